@@ -20,6 +20,7 @@ import (
 	"millrace/bench/internal/command"
 	"millrace/bench/volume"
 	"millrace/cmd/cli"
+	"millrace/cmd/cli/base"
 	"millrace/internal/hotpath"
 )
 
@@ -44,8 +45,8 @@ func serve(args []string) (exitCode int) {
 		fmt.Fprintln(os.Stderr, "bench-forks: serve is for the brokers that the command starts itself")
 		return 2
 	}
-	app := cli.App{Args: slices.Delete(args, at-1, at+1), Out: os.Stdout, Err: os.Stderr, Context: hotpath.With(context.Background(), t)}
-	return app.Run()
+	app := base.App{Args: slices.Delete(args, at-1, at+1), Out: os.Stdout, Err: os.Stderr, Context: hotpath.With(context.Background(), t)}
+	return cli.Run(&app)
 }
 
 func run(ctx context.Context, args []string, out io.Writer) error {

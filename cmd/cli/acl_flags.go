@@ -7,24 +7,14 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/cmd/cli/base"
+	"millrace/cmd/cli/remote"
 )
-
-// aclRule is one ACL. With empty or Any fields it acts as a filter.
-type aclRule struct {
-	Principal  string                      `json:"principal"`
-	Permission kmsg.ACLPermissionType      `json:"permission"`
-	Operation  kmsg.ACLOperation           `json:"operation"`
-	Resource   kmsg.ACLResourceType        `json:"resource"`
-	Pattern    kmsg.ACLResourcePatternType `json:"pattern"`
-	Name       string                      `json:"name"`
-	Host       string                      `json:"host"`
-}
-
-func (r aclRule) lacksOperation() bool { return r.Operation == kmsg.ACLOperationUnknown }
 
 // aclFlags selects one rule for each combination of user, resource and operation.
 type aclFlags struct {
-	client clientFlags
+	client remote.Flags
 	asJSON bool
 
 	users, operations                      []string
@@ -35,7 +25,7 @@ type aclFlags struct {
 }
 
 func (f *aclFlags) add(cmd *cobra.Command) {
-	f.client.addLocal(cmd)
+	f.client.AddLocal(cmd)
 	flags := cmd.Flags()
 	flags.StringArrayVarP(&f.users, "user", "u", nil,
 		"`NAME` of a user, * for all, or Group:NAME for OAuth tokens that list that group; repeatable")
@@ -56,7 +46,7 @@ func (f *aclFlags) add(cmd *cobra.Command) {
 
 const mqttRulePrefix = "mqtt:"
 
-func (f *aclFlags) resources() (rules []aclRule) {
+func (f *aclFlags) resources() (rules []remote.ACLRule) {
 	namesByKind := [][]string{
 		kmsg.ACLResourceTypeTopic:           f.topics,
 		kmsg.ACLResourceTypeGroup:           f.groups,
@@ -64,7 +54,7 @@ func (f *aclFlags) resources() (rules []aclRule) {
 	}
 	for kind, names := range namesByKind {
 		for _, name := range names {
-			r := aclRule{Resource: kmsg.ACLResourceType(kind), Pattern: kmsg.ACLResourcePatternTypeLiteral, Name: name}
+			r := remote.ACLRule{Resource: kmsg.ACLResourceType(kind), Pattern: kmsg.ACLResourcePatternTypeLiteral, Name: name}
 			if prefix, ok := strings.CutSuffix(name, "*"); ok && prefix != "" {
 				r.Pattern, r.Name = kmsg.ACLResourcePatternTypePrefixed, prefix
 			}
@@ -78,14 +68,14 @@ func (f *aclFlags) resources() (rules []aclRule) {
 	}
 	for operation, filters := range filtersByOperation {
 		for _, filter := range filters {
-			rules = append(rules, aclRule{
+			rules = append(rules, remote.ACLRule{
 				Resource: kmsg.ACLResourceTypeTopic, Pattern: kmsg.ACLResourcePatternTypeLiteral,
 				Name: mqttRulePrefix + filter, Operation: kmsg.ACLOperation(operation),
 			})
 		}
 	}
 	if f.cluster {
-		rules = append(rules, aclRule{
+		rules = append(rules, remote.ACLRule{
 			Resource: kmsg.ACLResourceTypeCluster, Pattern: kmsg.ACLResourcePatternTypeLiteral, Name: "kafka-cluster",
 		})
 	}
@@ -94,8 +84,8 @@ func (f *aclFlags) resources() (rules []aclRule) {
 
 func (f *aclFlags) hasOperations() bool { return len(f.operations) > 0 || f.producer || f.consumer }
 
-func (f *aclFlags) operationsOn(r aclRule) (operations []kmsg.ACLOperation, _ error) {
-	if !r.lacksOperation() {
+func (f *aclFlags) operationsOn(r remote.ACLRule) (operations []kmsg.ACLOperation, _ error) {
+	if !r.LacksOperation() {
 		return []kmsg.ACLOperation{r.Operation}, nil
 	}
 	if !f.hasOperations() {
@@ -104,7 +94,7 @@ func (f *aclFlags) operationsOn(r aclRule) (operations []kmsg.ACLOperation, _ er
 	for _, name := range f.operations {
 		operation, err := kmsg.ParseACLOperation(name)
 		if err != nil || operation == kmsg.ACLOperationAny {
-			return nil, usagef("--operation %q is unknown", name)
+			return nil, base.Usagef("--operation %q is unknown", name)
 		}
 		operations = append(operations, operation)
 	}
@@ -119,28 +109,28 @@ func (f *aclFlags) operationsOn(r aclRule) (operations []kmsg.ACLOperation, _ er
 		operations = append(operations, kmsg.ACLOperationCreate)
 	}
 	if len(operations) == 0 {
-		return nil, usagef("--producer applies to topics and transactional ids, --consumer to topics and groups; " +
+		return nil, base.Usagef("--producer applies to topics and transactional ids, --consumer to topics and groups; " +
 			"for others use --operation")
 	}
 	return operations, nil
 }
 
 // rules expands the flags into rules. A field for which no flag is given matches anything.
-func (f *aclFlags) rules(permission kmsg.ACLPermissionType) (rules []aclRule, _ error) {
+func (f *aclFlags) rules(permission kmsg.ACLPermissionType) (rules []remote.ACLRule, _ error) {
 	names := slices.Concat(f.users, f.topics, f.groups, f.transactionalIDs, f.mqtt, f.publish, f.subscribe)
-	if slices.Contains(names, "") || f.client.given("topic") && len(f.topics) == 0 ||
-		f.client.given("operation") && len(f.operations) == 0 || f.client.given("host") && f.host == "" {
-		return nil, usagef("a flag is empty: give it a value or leave it out (a variable that is not set?)")
+	if slices.Contains(names, "") || f.client.Given("topic") && len(f.topics) == 0 ||
+		f.client.Given("operation") && len(f.operations) == 0 || f.client.Given("host") && f.host == "" {
+		return nil, base.Usagef("a flag is empty: give it a value or leave it out (a variable that is not set?)")
 	}
 	if _, _, err := net.ParseCIDR(f.host); err != nil && f.host != "" && f.host != "*" && net.ParseIP(f.host) == nil {
-		return nil, usagef("--host %q is not an IP address or a CIDR range", f.host)
+		return nil, base.Usagef("--host %q is not an IP address or a CIDR range", f.host)
 	}
 	resources, users := f.resources(), f.users
 	if len(resources) == 0 {
-		resources = []aclRule{{Resource: kmsg.ACLResourceTypeAny, Pattern: kmsg.ACLResourcePatternTypeAny}}
+		resources = []remote.ACLRule{{Resource: kmsg.ACLResourceTypeAny, Pattern: kmsg.ACLResourcePatternTypeAny}}
 	}
-	if f.hasOperations() && !slices.ContainsFunc(resources, aclRule.lacksOperation) {
-		return nil, usagef("--publish and --subscribe name their operation; to choose it, use --mqtt FILTER")
+	if f.hasOperations() && !slices.ContainsFunc(resources, remote.ACLRule.LacksOperation) {
+		return nil, base.Usagef("--publish and --subscribe name their operation; to choose it, use --mqtt FILTER")
 	}
 	if len(users) == 0 {
 		users = []string{""}

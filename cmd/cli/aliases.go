@@ -6,6 +6,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"millrace/cmd/cli/base"
 )
 
 // commandAliases lists the names that other tools use for each command. They apply at any level of the command tree.
@@ -55,9 +57,9 @@ func addAliases(cmd *cobra.Command) {
 		defined[flag.Name] = true
 		switch {
 		case flag.Value.Type() == "duration":
-			flag.Value = rewrittenValue{flag.Value, goDuration}
+			flag.Value = rewrittenValue{flag.Value, base.GoDuration}
 		case flag.Name == "key-separator":
-			flag.Value = rewrittenValue{flag.Value, unescapeSeparator}
+			flag.Value = rewrittenValue{flag.Value, base.UnescapeSeparator}
 		case flag.Name == "broker":
 			stripProtocols := strings.NewReplacer(
 				"SASL_SSL://", "", "SASL_PLAINTEXT://", "", "SSL://", "", "PLAINTEXT://", "", "plaintext://", "", " ", "")
@@ -134,7 +136,7 @@ func configArgument(cmd *cobra.Command, args []string) error {
 	case len(args) == 0:
 		return nil
 	case len(args) > 1 || cmd.Flags().Changed("config"):
-		return usagef("%s takes one settings file, not %q as well; give single settings with --set KEY=VALUE",
+		return base.Usagef("%s takes one settings file, not %q as well; give single settings with --set KEY=VALUE",
 			cmd.CommandPath(), args[len(args)-1])
 	}
 	return cmd.Flags().Set("config", args[0])

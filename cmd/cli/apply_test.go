@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"millrace/cmd/cli/base"
 )
 
 // guideBlock returns the code block of a language in docs/apply.md.
@@ -83,10 +85,10 @@ func TestApplyChangesThePasswordOfItsLogin(t *testing.T) {
 	s := newSecured(t)
 	s.serve()
 	var out bytes.Buffer
-	a := &App{Args: []string{"apply", "-f", "-", "--owner", "o", "--timeout", "1m", "--client-config", s.dir + "/admin.properties"},
+	a := &base.App{Args: []string{"apply", "-f", "-", "--owner", "o", "--timeout", "1m", "--client-config", s.dir + "/admin.properties"},
 		In: strings.NewReader(strings.Replace(guideBlock(t, "yaml"), "name: anna", "name: admin", 1)), Out: &out, Err: &out,
 		Environ: []string{"MILLRACE_SECRET_ADMIN_PASSWORD=hunter2"}, Context: t.Context()}
-	if code := a.Run(); code != 0 {
+	if code := Run(a); code != 0 {
 		t.Fatalf("code %d: %s", code, &out)
 	}
 	s.write("new.properties", s.read("client.properties"), "sasl.username=admin", "sasl.password=hunter2")

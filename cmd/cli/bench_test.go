@@ -41,25 +41,6 @@ func TestBenchUsage(t *testing.T) {
 	f("cannot be measured from here", "run", "P1", "--broker", "192.0.2.1:9092", "--broker-pid", "1")
 }
 
-func TestParseSize(t *testing.T) {
-	f := func(text string, want int64) {
-		t.Helper()
-		if got, err := parseSize(text); got != want || (err != nil) != (want == 0) {
-			t.Errorf("%q is %d, %v; want %d", text, got, err, want)
-		}
-	}
-	f("1", 1)
-	f("4GB", 4_000_000_000)
-	f("1.5MB", 1_500_000)
-	f("64 KiB", 65536)
-	f("7B", 7)
-	f("", 0)
-	f("-1", 0)
-	f("0", 0)
-	f("1e300", 0)
-	f("5XB", 0)
-}
-
 func TestBenchList(t *testing.T) {
 	code, out, _ := run(t, "", "bench", "list")
 	if code != 0 || strings.Count(out, "\n") != len(bench.Workloads()) || !strings.HasPrefix(out, "P1   produce, saturated") {

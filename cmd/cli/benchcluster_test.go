@@ -182,12 +182,16 @@ func TestBenchReportsADeadBroker(t *testing.T) {
 	if err == nil || r == nil || *r.Parts[0].Carried || r.Parts[0].Produced.Records == 0 {
 		t.Fatalf("%+v, %v", r, err)
 	}
-	var out strings.Builder
+
+	result, err := json.Marshal(r)
+	if err != nil {
+		t.Fatal(err)
+	}
 	page := filepath.Join(t.TempDir(), "run.html")
-	err = (&App{Out: &out}).showResult(r, &reportFlags{files: []string{page}})
-	if html, _ := os.ReadFile(page); err != nil || !strings.Contains(out.String(), "failed after") ||
-		!strings.Contains(string(html), "the broker has died") {
-		t.Errorf("%v, %s", err, &out)
+	code, out, errOut := run(t, "", "bench", "report", inputFile(t, string(result)), "--out", page)
+	html, _ := os.ReadFile(page)
+	if code != exitDone || !strings.Contains(out, "failed after") || !strings.Contains(string(html), "the broker has died") {
+		t.Errorf("exit code %d: %s%s", code, out, errOut)
 	}
 }
 

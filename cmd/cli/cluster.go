@@ -4,24 +4,26 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"millrace/cmd/cli/base"
 )
 
-func (a *App) clusterCommand() *cobra.Command {
+func clusterCommand(a *base.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "cluster",
 		Short: "Set up and operate a cluster of brokers",
-		Args:  noArgs,
+		Args:  base.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var names []string
 			for _, sub := range cmd.Commands() {
 				names = append(names, sub.Name())
 			}
-			return usagef("name a subcommand: %s", strings.Join(names, ", "))
+			return base.Usagef("name a subcommand: %s", strings.Join(names, ", "))
 		},
 	}
-	cmd.AddCommand(a.clusterSecretCommand())
-	cmd.AddCommand(a.clusterRecoverCommand(), a.clusterRestoreCommand(), a.clusterUploadCommand())
-	cmd.AddCommand(a.clusterStatusCommand(), a.clusterBalanceCommand(), a.clusterRemoveCommand(), a.clusterShrinkCommand())
-	cmd.AddCommand(a.clusterDrainCommand(), a.clusterMaintenanceCommand(), a.clusterUpgradeCommand())
+	cmd.AddCommand(clusterSecretCommand(a))
+	cmd.AddCommand(clusterRecoverCommand(a), clusterRestoreCommand(a), clusterUploadCommand(a))
+	cmd.AddCommand(clusterStatusCommand(a), clusterBalanceCommand(a), clusterRemoveCommand(a), clusterShrinkCommand(a))
+	cmd.AddCommand(clusterDrainCommand(a), clusterMaintenanceCommand(a), clusterUpgradeCommand(a))
 	return cmd
 }

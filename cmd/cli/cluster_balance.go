@@ -10,6 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"millrace/cmd/cli/base"
+	"millrace/cmd/cli/remote"
 	"millrace/internal/escape"
 	"millrace/internal/textfile"
 )
@@ -43,9 +45,9 @@ type brokerLoad struct {
 	LeadersAfter  int   `json:"leaders_after"`
 }
 
-func (a *App) clusterBalanceCommand() *cobra.Command {
+func clusterBalanceCommand(a *base.App) *cobra.Command {
 	var (
-		client clientFlags
+		client remote.Flags
 		f      balanceFlags
 	)
 	cmd := &cobra.Command{
@@ -65,36 +67,36 @@ After a restore, pass the file that it left in the data directory to --replicati
   millrace cluster balance --by bytes,traffic --save plan.json
   millrace cluster balance --plan plan.json --execute
   millrace cluster balance --replication-factors /var/lib/millrace/replication-factors.json --execute`,
-		Args: noArgs,
+		Args: base.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if f.cancel && (f.execute || f.throttle > 0) {
-				return usagef("--cancel cannot be combined with --execute or --throttle")
+				return base.Usagef("--cancel cannot be combined with --execute or --throttle")
 			}
 			if f.cancel && f.factorsFile != "" {
-				return usagef("--cancel cannot be combined with --replication-factors")
+				return base.Usagef("--cancel cannot be combined with --replication-factors")
 			}
-			if err := cmp.Or(refuseEmpty(cmd, "replication-factors"), f.load.check(cmd), f.plan.read(cmd)); err != nil {
+			if err := cmp.Or(base.RefuseEmpty(cmd, "replication-factors"), f.load.check(cmd), f.plan.read(cmd)); err != nil {
 				return err
 			}
 			factors, err := readFactors(f.factorsFile)
 			if err != nil {
 				return err
 			}
-			return client.admin(cmd.Context(), func(ctx context.Context, s *session) error {
+			return client.Admin(cmd.Context(), func(ctx context.Context, s *remote.Session) error {
 				if f.cancel {
-					return a.cancelMoves(ctx, s, f.asJSON)
+					return cancelMoves(ctx, a, s, f.asJSON)
 				}
 				if f.plan.saved != nil {
-					return a.balanceAsSaved(ctx, s, f)
+					return balanceAsSaved(ctx, a, s, f)
 				}
 				if len(f.load.by) > 0 {
-					return a.balanceLoad(ctx, s, f)
+					return balanceLoad(ctx, a, s, f)
 				}
-				return a.balance(ctx, s, f, factors)
+				return balance(ctx, a, s, f, factors)
 			})
 		},
 	}
-	client.add(cmd)
+	client.Add(cmd)
 	f.throttle.add(cmd)
 	f.load.add(cmd)
 	f.plan.add(cmd)
@@ -127,14 +129,14 @@ func (pl *planner) raiseFactors(factors map[string]int) error {
 	for i, p := range pl.partitions {
 		if factor := factors[p.Topic]; factor > len(pl.Replicas(i)) {
 			return fmt.Errorf("topic %s: there are brokers for only %s, not %d; start or add nodes (`millrace cluster status`), "+
-				"or lower the number in the file", p.Topic, count(int64(len(pl.Replicas(i))), "replica"), factor)
+				"or lower the number in the file", p.Topic, base.Count(int64(len(pl.Replicas(i))), "replica"), factor)
 		}
 	}
 	return pl.refusal(short)
 }
 
-func (a *App) balance(ctx context.Context, s *session, f balanceFlags, factors map[string]int) error {
-	pl, err := s.planner(ctx, planOptions{roomFlags: f.load.roomFlags})
+func balance(ctx context.Context, a *base.App, s *remote.Session, f balanceFlags, factors map[string]int) error {
+	pl, err := newPlanner(ctx, s, planOptions{roomFlags: f.load.roomFlags})
 	if err != nil {
 		return err
 	}
@@ -149,19 +151,19 @@ func (a *App) balance(ctx context.Context, s *session, f balanceFlags, factors m
 		err = f.plan.keep(savedPlan{pl.id, balanceCommand, r.Moves, arrivals, r.Elections})
 	}
 	if err == nil && !f.asJSON {
-		err = a.table(r.write)
+		err = a.Table(r.write)
 	}
 	r.Executed = f.execute
 	if err == nil && f.execute {
-		err = a.relocate(ctx, s, pl.clusterView, r.Moves, arrivals, f.throttle)
+		err = relocate(ctx, a, s, pl.clusterView, r.Moves, arrivals, f.throttle)
 		if err == nil {
-			err = s.elect(ctx, r.Elections, false)
+			err = elect(ctx, s, r.Elections, false)
 		}
 	}
 	switch {
 	case err != nil:
 	case f.asJSON:
-		err = a.printJSON(r)
+		err = a.PrintJSON(r)
 	case !f.execute && len(r.Moves)+len(r.Elections) > 0:
 		f.plan.advise(a)
 	case rest.Empty():
@@ -214,7 +216,7 @@ func (v *clusterView) leaderAfter(p partitionView, replicas []int32) int32 {
 
 func (r balanceResult) write(w *tabwriter.Writer) {
 	writeMoves(w, r.Moves)
-	fmt.Fprintf(w, "%s to change\n\nBROKER\tREPLICAS\tLEADERS\n", count(int64(len(r.Elections)), "leader"))
+	fmt.Fprintf(w, "%s to change\n\nBROKER\tREPLICAS\tLEADERS\n", base.Count(int64(len(r.Elections)), "leader"))
 	for _, b := range r.Brokers {
 		fmt.Fprintf(w, "%d\t%d -> %d\t%d -> %d\n", b.ID, b.Replicas, b.ReplicasAfter, b.Leaders, b.LeadersAfter)
 	}
@@ -223,8 +225,8 @@ func (r balanceResult) write(w *tabwriter.Writer) {
 	}
 }
 
-func (a *App) cancelMoves(ctx context.Context, s *session, asJSON bool) error {
-	v, err := s.currentView(ctx)
+func cancelMoves(ctx context.Context, a *base.App, s *remote.Session, asJSON bool) error {
+	v, err := currentView(ctx, s)
 	if err != nil {
 		return err
 	}
@@ -234,23 +236,23 @@ func (a *App) cancelMoves(ctx context.Context, s *session, asJSON bool) error {
 			moves = append(moves, move{topicPartition: p.topicPartition})
 		}
 	}
-	err = cmp.Or(s.startMoves(ctx, moves, 0), s.dropThrottles(ctx, v))
+	err = cmp.Or(startMoves(ctx, s, moves, 0), dropThrottles(ctx, s, v))
 	dirMoves := 0
 	if err == nil {
-		dirMoves, err = s.cancelDirMoves(ctx, v)
+		dirMoves, err = cancelDirMoves(ctx, s, v)
 	}
 	switch {
 	case err != nil:
 	case asJSON:
-		err = a.printJSON(struct {
+		err = a.PrintJSON(struct {
 			Moves    int `json:"cancelled"`
 			DirMoves int `json:"cancelled_directory_moves,omitempty"`
 		}{len(moves), dirMoves})
 	case dirMoves > 0:
-		_, err = fmt.Fprintf(a.Out, "cancelled %s and %s between directories\n", count(int64(len(moves)), "reassignment"),
-			count(int64(dirMoves), "move"))
+		_, err = fmt.Fprintf(a.Out, "cancelled %s and %s between directories\n", base.Count(int64(len(moves)), "reassignment"),
+			base.Count(int64(dirMoves), "move"))
 	default:
-		_, err = fmt.Fprintf(a.Out, "cancelled %s\n", count(int64(len(moves)), "reassignment"))
+		_, err = fmt.Fprintf(a.Out, "cancelled %s\n", base.Count(int64(len(moves)), "reassignment"))
 	}
 	return err
 }

@@ -11,6 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"millrace/cmd/cli/base"
+	"millrace/cmd/cli/remote"
 	"millrace/internal/escape"
 	"millrace/internal/sleep"
 	"millrace/meta/placement"
@@ -44,24 +46,24 @@ func (f *loadFlags) check(cmd *cobra.Command) error {
 		case "traffic":
 			f.goal.Traffic = true
 		default:
-			return usagef("--by %q: balance by bytes, traffic, or bytes,traffic", load)
+			return base.Usagef("--by %q: balance by bytes, traffic, or bytes,traffic", load)
 		}
 	}
 	switch {
 	case given("by") && len(f.by) == 0:
-		return usagef("--by is empty: balance by bytes, traffic, or bytes,traffic")
+		return base.Usagef("--by is empty: balance by bytes, traffic, or bytes,traffic")
 	case given("by") && (given("cancel") || given("replication-factors")):
-		return usagef("--by cannot be combined with --cancel or --replication-factors")
+		return base.Usagef("--by cannot be combined with --cancel or --replication-factors")
 	case !given("by") && given("tolerance"):
-		return usagef("--tolerance needs --by")
+		return base.Usagef("--tolerance needs --by")
 	case given("keep-free") && (given("plan") || given("cancel")):
-		return usagef("--keep-free cannot be combined with --plan or --cancel")
+		return base.Usagef("--keep-free cannot be combined with --plan or --cancel")
 	case f.fewerRacks && !given("replication-factors"):
-		return usagef("--allow-fewer-racks needs --replication-factors")
+		return base.Usagef("--allow-fewer-racks needs --replication-factors")
 	case given("sample") && !f.goal.Traffic:
-		return usagef("--sample needs --by traffic")
+		return base.Usagef("--sample needs --by traffic")
 	case f.sample < time.Second:
-		return usagef("--sample must be at least 1s")
+		return base.Usagef("--sample must be at least 1s")
 	}
 	return nil
 }
@@ -88,25 +90,25 @@ type diskRow struct {
 	TrafficAfter  int64    `json:"traffic_after"`
 }
 
-func (a *App) balanceLoad(ctx context.Context, s *session, f balanceFlags) error {
-	pl, r, err := a.planLoad(ctx, s, f.load)
+func balanceLoad(ctx context.Context, a *base.App, s *remote.Session, f balanceFlags) error {
+	pl, r, err := planLoad(ctx, a, s, f.load)
 	if err == nil {
 		err = f.plan.keep(savedPlan{pl.id, balanceCommand, r.Moves, r.DirMoves, r.Elections})
 	}
 	if err == nil && !f.asJSON {
-		err = a.table(r.write)
+		err = a.Table(r.write)
 	}
 	r.Executed = f.execute
 	if err == nil && f.execute {
-		err = a.relocate(ctx, s, pl.clusterView, r.Moves, r.DirMoves, f.throttle)
+		err = relocate(ctx, a, s, pl.clusterView, r.Moves, r.DirMoves, f.throttle)
 		if err == nil {
-			err = s.elect(ctx, r.Elections, false)
+			err = elect(ctx, s, r.Elections, false)
 		}
 	}
 	switch {
 	case err != nil:
 	case f.asJSON:
-		err = a.printJSON(r)
+		err = a.PrintJSON(r)
 	case !f.execute && len(r.Moves)+len(r.DirMoves)+len(r.Elections) > 0:
 		f.plan.advise(a)
 	case r.Even:
@@ -118,16 +120,16 @@ func (a *App) balanceLoad(ctx context.Context, s *session, f balanceFlags) error
 	return err
 }
 
-func (a *App) planLoad(ctx context.Context, s *session, f loadFlags) (pl *planner, r loadResult, err error) {
+func planLoad(ctx context.Context, a *base.App, s *remote.Session, f loadFlags) (pl *planner, r loadResult, err error) {
 	var traffic map[topicPartition]placement.Traffic
 	r.traffic = f.goal.Traffic
 	if r.traffic {
-		if traffic, err = a.measureTraffic(ctx, s, f.sample); err != nil {
+		if traffic, err = measureTraffic(ctx, a, s, f.sample); err != nil {
 			return nil, r, err
 		}
 	}
 	f.keepFree = cmp.Or(f.keepFree, keepFreeDefault)
-	if pl, err = s.planner(ctx, planOptions{roomFlags: f.roomFlags, byLoad: true, traffic: traffic}); err != nil {
+	if pl, err = newPlanner(ctx, s, planOptions{roomFlags: f.roomFlags, byLoad: true, traffic: traffic}); err != nil {
 		return nil, r, err
 	}
 	for _, id := range pl.liveBrokers() {
@@ -153,12 +155,12 @@ func (a *App) planLoad(ctx context.Context, s *session, f loadFlags) (pl *planne
 }
 
 // measureTraffic reads the brokers' counters twice, span apart, and returns the rates of each partition.
-func (a *App) measureTraffic(ctx context.Context, s *session, span time.Duration) (map[topicPartition]placement.Traffic, error) {
-	v, err := s.currentView(ctx)
+func measureTraffic(ctx context.Context, a *base.App, s *remote.Session, span time.Duration) (map[topicPartition]placement.Traffic, error) {
+	v, err := currentView(ctx, s)
 	if err != nil {
 		return nil, err
 	}
-	first := s.dirView(ctx, v.liveBrokers()...)
+	first := readDirView(ctx, s, v.liveBrokers()...)
 	for name, r := range first.replicas {
 		if r.dir != nil && !r.metered {
 			return nil, fmt.Errorf("broker %d does not report its traffic: upgrade it, or balance --by bytes", name.broker)
@@ -168,7 +170,7 @@ func (a *App) measureTraffic(ctx context.Context, s *session, span time.Duration
 	if !sleep.For(ctx, span) {
 		return nil, errors.New("interrupted")
 	}
-	second := s.dirView(ctx, v.liveBrokers()...)
+	second := readDirView(ctx, s, v.liveBrokers()...)
 	seconds, traffic := second.taken.Sub(first.taken).Seconds(), map[topicPartition]placement.Traffic{}
 	for _, p := range v.partitions {
 		var u placement.Traffic
@@ -196,11 +198,12 @@ func (r loadResult) write(w *tabwriter.Writer) {
 	for _, d := range r.Disks {
 		capacity := "closed"
 		if d.Open {
-			capacity = size(d.CapacityBytes)
+			capacity = base.Size(d.CapacityBytes)
 		}
-		escape.Fprintf(w, "%d\t%s\t%s\t%s -> %s", d.Broker, strings.Join(d.Directories, ","), capacity, size(d.Bytes), size(d.BytesAfter))
+		escape.Fprintf(w, "%d\t%s\t%s\t%s -> %s",
+			d.Broker, strings.Join(d.Directories, ","), capacity, base.Size(d.Bytes), base.Size(d.BytesAfter))
 		if r.traffic {
-			fmt.Fprintf(w, "\t%s/s -> %s/s", size(d.Traffic), size(d.TrafficAfter))
+			fmt.Fprintf(w, "\t%s/s -> %s/s", base.Size(d.Traffic), base.Size(d.TrafficAfter))
 		}
 		fmt.Fprintln(w)
 	}

@@ -11,6 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/cmd/cli/base"
+	"millrace/cmd/cli/remote"
 	"millrace/internal/escape"
 	"millrace/kafka/adminapi"
 )
@@ -44,52 +46,52 @@ func writeDirMoves(w *tabwriter.Writer, moves []dirMove) {
 	}
 	var local, bytes int64
 	for _, m := range moves {
-		escape.Fprintf(w, "%s\t%d\t%d\t%s\t%s\t%s\n", m.Topic, m.Partition, m.Broker, cmp.Or(m.From, "(new)"), m.To, size(m.Bytes))
+		escape.Fprintf(w, "%s\t%d\t%d\t%s\t%s\t%s\n", m.Topic, m.Partition, m.Broker, cmp.Or(m.From, "(new)"), m.To, base.Size(m.Bytes))
 		if m.From != "" {
 			local, bytes = local+1, bytes+m.Bytes
 		}
 	}
-	fmt.Fprintf(w, "%s to move between directories, %s to copy\n", count(local, "replica"), size(bytes))
+	fmt.Fprintf(w, "%s to move between directories, %s to copy\n", base.Count(local, "replica"), base.Size(bytes))
 }
 
 // relocate carries out reassignments and moves between directories together, and waits until they finish. If rate is set, it
 // throttles both meanwhile.
-func (a *App) relocate(ctx context.Context, s *session, v *clusterView, moves []move, dirMoves []dirMove, rate rateFlag) error {
-	if rate > 0 && !s.movesCarryRates(ctx, v) {
-		return s.throttleByConfigs(ctx, v, moves, dirMoves, rate, func() error { return a.relocate(ctx, s, v, moves, dirMoves, 0) })
+func relocate(ctx context.Context, a *base.App, s *remote.Session, v *clusterView, moves []move, dirMoves []dirMove, rate rateFlag) error {
+	if rate > 0 && !movesCarryRates(ctx, s, v) {
+		return throttleByConfigs(ctx, s, v, moves, dirMoves, rate, func() error { return relocate(ctx, a, s, v, moves, dirMoves, 0) })
 	}
 
-	err := s.startDirMoves(ctx, dirMoves, rate) // This also tells the brokers where their new replicas belong.
+	err := startDirMoves(ctx, s, dirMoves, rate) // This also tells the brokers where their new replicas belong.
 	if err == nil {
-		err = a.reassign(ctx, s, moves, rate)
+		err = reassign(ctx, a, s, moves, rate)
 	}
 	if err == nil { // A broker that has restarted, or is of an older release, may have put a new replica elsewhere.
-		err = s.startDirMoves(ctx, slices.DeleteFunc(slices.Clone(dirMoves), func(m dirMove) bool { return m.From != "" }), rate)
+		err = startDirMoves(ctx, s, slices.DeleteFunc(slices.Clone(dirMoves), func(m dirMove) bool { return m.From != "" }), rate)
 	}
 	if err == nil {
-		err = a.awaitDirMoves(ctx, s, dirMoves)
+		err = awaitDirMoves(ctx, a, s, dirMoves)
 	}
 	return err
 }
 
 // throttleDirMoves sets the rate of the brokers that have moves, and returns the values to restore afterwards. A value is taken
 // to be left from an interrupted run, and is not restored, if it equals rate or if its broker is moving replicas already.
-func (s *session) throttleDirMoves(ctx context.Context, v *clusterView, moves []dirMove, rate rateFlag) (map[int32]string, error) {
+func throttleDirMoves(ctx context.Context, s *remote.Session, v *clusterView, moves []dirMove, rate rateFlag) (map[int32]string, error) {
 	restore, brokers := map[int32]string{}, dirMoveBrokers(moves)
-	dirs := s.dirView(ctx, brokers...)
+	dirs := readDirView(ctx, s, brokers...)
 	for _, id := range v.liveBrokers() {
 		before := ""
-		err := s.eachConfig(ctx, kmsg.ConfigResourceTypeBroker, []string{fmt.Sprint(id)}, []string{dirMoveRate},
+		err := eachConfig(ctx, s, kmsg.ConfigResourceTypeBroker, []string{fmt.Sprint(id)}, []string{dirMoveRate},
 			func(_ string, c kmsg.DescribeConfigsResponseResourceConfig) {
 				if c.Source == kmsg.ConfigSourceDynamicBrokerConfig {
-					before = deref(c.Value)
+					before = base.Deref(c.Value)
 				}
 			})
 		if before == rate.String() || dirs.moving(id) {
 			restore[id], before = "", ""
 		}
 		if err == nil && slices.Contains(brokers, id) {
-			restore[id], err = before, s.configureBroker(ctx, id, dirMoveRate, rate.String())
+			restore[id], err = before, configureBroker(ctx, s, id, dirMoveRate, rate.String())
 		}
 		if err != nil {
 			return restore, err
@@ -99,19 +101,19 @@ func (s *session) throttleDirMoves(ctx context.Context, v *clusterView, moves []
 }
 
 // restoreDirMoveRates sets the rates of brokers, except of those whose moves still need the current one.
-func (s *session) restoreDirMoveRates(ctx context.Context, rates map[int32]string) (err error) {
+func restoreDirMoveRates(ctx context.Context, s *remote.Session, rates map[int32]string) (err error) {
 	for id, rate := range rates {
-		if v := s.dirView(ctx, id); v.silent[id] != nil {
+		if v := readDirView(ctx, s, id); v.silent[id] != nil {
 			err = cmp.Or(err, v.silent[id])
 		} else if !v.moving(id) {
-			err = cmp.Or(err, s.configureBroker(ctx, id, dirMoveRate, rate))
+			err = cmp.Or(err, configureBroker(ctx, s, id, dirMoveRate, rate))
 		}
 	}
 	return err
 }
 
 // startDirMoves starts the moves. One to the directory that the replica is in cancels that replica's move.
-func (s *session) startDirMoves(ctx context.Context, moves []dirMove, rate rateFlag) (err error) {
+func startDirMoves(ctx context.Context, s *remote.Session, moves []dirMove, rate rateFlag) (err error) {
 	for chunk := range slices.Chunk(moves, resourcesMax) {
 		requests, asked := map[int32]*kmsg.AlterReplicaLogDirsRequest{}, map[replicaName]dirMove{}
 		for _, m := range chunk {
@@ -123,7 +125,7 @@ func (s *session) startDirMoves(ctx context.Context, moves []dirMove, rate rateF
 			req.Dirs = append(req.Dirs, kmsg.AlterReplicaLogDirsRequestDir{Dir: m.To, Topics: []kmsg.AlterReplicaLogDirsRequestDirTopic{topic}})
 			asked[m.replica()] = m
 		}
-		requestEach(ctx, s, requests, func(id int32, resp kmsg.Response, failed error) {
+		remote.RequestEach(ctx, s, requests, func(id int32, resp kmsg.Response, failed error) {
 			if failed != nil {
 				err = cmp.Or(err, fmt.Errorf("ask broker %d to move replicas: %w", id, failed))
 				return
@@ -140,7 +142,7 @@ func (s *session) startDirMoves(ctx context.Context, moves []dirMove, rate rateF
 
 // refused explains a broker's answer to the move. A replica that is not there yet, or no longer, is no error.
 func (m dirMove) refused(code int16) error {
-	err := refusal(code, nil)
+	err := remote.Refusal(code, nil)
 	switch {
 	case err == nil, errors.Is(err, kerr.ReplicaNotAvailable), errors.Is(err, kerr.UnknownTopicOrPartition):
 		return nil
@@ -152,10 +154,10 @@ func (m dirMove) refused(code int16) error {
 	return fmt.Errorf("move %s to %s on broker %d: %w", m.label(), m.To, m.Broker, err)
 }
 
-func (a *App) awaitDirMoves(ctx context.Context, s *session, moves []dirMove) error {
+func awaitDirMoves(ctx context.Context, a *base.App, s *remote.Session, moves []dirMove) error {
 	brokers := dirMoveBrokers(moves)
-	return a.await(ctx, func() (string, bool, error) {
-		v := s.dirView(ctx, brokers...)
+	return await(ctx, a, func() (string, bool, error) {
+		v := readDirView(ctx, s, brokers...)
 		left, bytes, obstacle := 0, int64(0), ""
 		for _, m := range moves {
 			switch r := v.replicas[m.replica()]; {
@@ -170,26 +172,26 @@ func (a *App) awaitDirMoves(ctx context.Context, s *session, moves []dirMove) er
 					"(\"shard not moved\"); repeat the command to finish", m.label(), m.To, m.Broker)
 			}
 		}
-		total := count(int64(len(moves)), "replica")
-		line := fmt.Sprintf("moved %d of %s between directories, %s left to copy%s", len(moves)-left, total, size(bytes), obstacle)
+		total := base.Count(int64(len(moves)), "replica")
+		line := fmt.Sprintf("moved %d of %s between directories, %s left to copy%s", len(moves)-left, total, base.Size(bytes), obstacle)
 		return line, left == 0, nil
 	})
 }
 
 // cancelDirMoves cancels all moves between directories, removes their throttles, and returns how many there were.
-func (s *session) cancelDirMoves(ctx context.Context, v *clusterView) (int, error) {
+func cancelDirMoves(ctx context.Context, s *remote.Session, v *clusterView) (int, error) {
 	var moves []dirMove
-	for name, r := range s.dirView(ctx, v.liveBrokers()...).replicas {
+	for name, r := range readDirView(ctx, s, v.liveBrokers()...).replicas {
 		if r.future != nil && r.dir != nil {
 			moves = append(moves, dirMove{topicPartition: name.topicPartition, Broker: name.broker, To: r.dir.path})
 		}
 	}
-	err := s.startDirMoves(ctx, moves, 0)
-	if s.movesCarryRates(ctx, v) {
+	err := startDirMoves(ctx, s, moves, 0)
+	if movesCarryRates(ctx, s, v) {
 		return len(moves), err
 	}
 	for _, id := range dirMoveBrokers(moves) {
-		err = cmp.Or(err, s.configureBroker(ctx, id, dirMoveRate, ""))
+		err = cmp.Or(err, configureBroker(ctx, s, id, dirMoveRate, ""))
 	}
 	return len(moves), err
 }

@@ -11,11 +11,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/cmd/cli/remote"
 	"millrace/kafka/adminapi"
 	"millrace/node"
 )
 
-// dirView holds the data directories of brokers, and the replicas in them.
+// readDirView holds the data directories of brokers, and the replicas in them.
 type dirView struct {
 	dirs     []*dataDir // by broker, and then in the broker's order
 	replicas map[replicaName]storedReplica
@@ -65,12 +66,12 @@ func (v *clusterView) liveBrokers() (ids []int32) {
 	return ids
 }
 
-func (s *session) dirView(ctx context.Context, brokers ...int32) *dirView {
-	return s.describeDirs(ctx, brokers, adminapi.LoadTag)
+func readDirView(ctx context.Context, s *remote.Session, brokers ...int32) *dirView {
+	return describeDirs(ctx, s, brokers, adminapi.LoadTag)
 }
 
 // describeDirs asks brokers for their directories, and for the further reports that tags name.
-func (s *session) describeDirs(ctx context.Context, brokers []int32, tags ...uint32) *dirView {
+func describeDirs(ctx context.Context, s *remote.Session, brokers []int32, tags ...uint32) *dirView {
 	v := &dirView{replicas: map[replicaName]storedReplica{}, silent: map[int32]error{}, taken: time.Now(),
 		unuploaded: map[topicPartition]int64{}}
 	requests := map[int32]*kmsg.DescribeLogDirsRequest{}
@@ -80,9 +81,9 @@ func (s *session) describeDirs(ctx context.Context, brokers []int32, tags ...uin
 			requests[id].UnknownTags.Set(tag, nil)
 		}
 	}
-	requestEach(ctx, s, requests, func(id int32, resp kmsg.Response, err error) {
+	remote.RequestEach(ctx, s, requests, func(id int32, resp kmsg.Response, err error) {
 		if err == nil {
-			err = refusal(resp.(*kmsg.DescribeLogDirsResponse).ErrorCode, nil)
+			err = remote.Refusal(resp.(*kmsg.DescribeLogDirsResponse).ErrorCode, nil)
 		}
 		if err != nil {
 			v.silent[id] = fmt.Errorf("broker %d does not describe its directories: %w", id, err)
@@ -192,7 +193,7 @@ func (v *clusterView) checkUp(id int32) error {
 }
 
 // configureBroker sets a dynamic config at the broker itself, which alone can check its directories. An empty value deletes it.
-func (s *session) configureBroker(ctx context.Context, id int32, name, value string) (err error) {
+func configureBroker(ctx context.Context, s *remote.Session, id int32, name, value string) (err error) {
 	c := kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: name, Op: kmsg.IncrementalAlterConfigOpDelete}
 	if value != "" {
 		c.Op, c.Value = kmsg.IncrementalAlterConfigOpSet, &value
@@ -201,10 +202,10 @@ func (s *session) configureBroker(ctx context.Context, id int32, name, value str
 		ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: fmt.Sprint(id),
 		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{c},
 	}}}
-	requestEach(ctx, s, map[int32]kmsg.Request{id: req}, func(_ int32, resp kmsg.Response, failed error) {
+	remote.RequestEach(ctx, s, map[int32]kmsg.Request{id: req}, func(_ int32, resp kmsg.Response, failed error) {
 		if err = failed; err == nil {
 			for _, r := range resp.(*kmsg.IncrementalAlterConfigsResponse).Resources {
-				err = refusal(r.ErrorCode, r.ErrorMessage)
+				err = remote.Refusal(r.ErrorCode, r.ErrorMessage)
 			}
 		}
 	})

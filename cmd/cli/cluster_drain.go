@@ -13,6 +13,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"millrace/cmd/cli/base"
+	"millrace/cmd/cli/remote"
 	"millrace/internal/escape"
 )
 
@@ -30,8 +32,8 @@ type drain struct {
 	asJSON   bool
 }
 
-func (a *App) clusterDrainCommand() *cobra.Command {
-	var client clientFlags
+func clusterDrainCommand(a *base.App) *cobra.Command {
+	var client remote.Flags
 	d := drain{Moves: []move{}, DirMoves: []dirMove{}}
 	cmd := &cobra.Command{
 		Use:   "drain ID DIRECTORY",
@@ -47,22 +49,23 @@ If it is interrupted, the moves continue; repeat it to finish.
   millrace cluster drain 2 /disk2/millrace --execute --throttle 50MB`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) != 2 {
-				return usagef("name a node and one of its directories: %s ID DIRECTORY; `millrace shard list` shows them", cmd.CommandPath())
+				return base.Usagef("name a node and one of its directories: %s ID DIRECTORY; `millrace shard list` shows them",
+					cmd.CommandPath())
 			}
 			id, err := strconv.ParseUint(args[0], 10, 31)
 			if err != nil {
-				return usagef("%q is not the id of a node; `millrace cluster status` lists them", args[0])
+				return base.Usagef("%q is not the id of a node; `millrace cluster status` lists them", args[0])
 			}
 			if err := d.files.read(cmd); err != nil {
 				return err
 			}
 			d.Node, d.Directory = int32(id), args[1]
-			return client.admin(cmd.Context(), func(ctx context.Context, s *session) error {
-				err := a.drain(ctx, s, &d)
+			return client.Admin(cmd.Context(), func(ctx context.Context, s *remote.Session) error {
+				err := runDrain(ctx, a, s, &d)
 				switch {
 				case err != nil:
 				case d.asJSON:
-					err = a.printJSON(d)
+					err = a.PrintJSON(d)
 				case d.Executed:
 					_, err = escape.Fprintf(a.Out, "%s of node %d is drained and cordoned\n", d.Directory, d.Node)
 				default:
@@ -72,7 +75,7 @@ If it is interrupted, the moves continue; repeat it to finish.
 			})
 		},
 	}
-	client.add(cmd)
+	client.Add(cmd)
 	d.throttle.add(cmd)
 	d.files.add(cmd)
 	addKeepFree(cmd, &d.keepFree)
@@ -81,10 +84,10 @@ If it is interrupted, the moves continue; repeat it to finish.
 	return cmd
 }
 
-// drain plans again after each round, because partitions may have arrived in the directory before it was cordoned.
-func (a *App) drain(ctx context.Context, s *session, d *drain) error {
+// runDrain plans again after each round, because partitions may have arrived in the directory before it was cordoned.
+func runDrain(ctx context.Context, a *base.App, s *remote.Session, d *drain) error {
 	for first := true; ; first = false {
-		pl, err := s.planner(ctx, planOptions{roomFlags: roomFlags{keepFree: d.keepFree}, byLoad: true, drain: d})
+		pl, err := newPlanner(ctx, s, planOptions{roomFlags: roomFlags{keepFree: d.keepFree}, byLoad: true, drain: d})
 		if err != nil {
 			return err
 		}
@@ -93,11 +96,11 @@ func (a *App) drain(ctx context.Context, s *session, d *drain) error {
 		if err != nil {
 			return err
 		} else if !first && len(moves)+len(dirMoves) == 0 {
-			return a.awaitVerified(ctx, s, d.Node, dir.path)
+			return awaitVerified(ctx, a, s, d.Node, dir.path)
 		}
 		d.Directory, d.Moves, d.DirMoves = dir.path, append(d.Moves, moves...), append(d.DirMoves, dirMoves...)
 		if !d.asJSON {
-			err = a.table(func(w *tabwriter.Writer) {
+			err = a.Table(func(w *tabwriter.Writer) {
 				writeDirMoves(w, dirMoves)
 				writeMoves(w, moves)
 			})
@@ -105,12 +108,12 @@ func (a *App) drain(ctx context.Context, s *session, d *drain) error {
 		if err != nil || !d.Executed {
 			return err
 		}
-		err = s.cordon(ctx, view, dir)
+		err = cordon(ctx, s, view, dir)
 		if errors.Is(err, kerr.KafkaStorageError) {
-			err = a.cordonLate(ctx, s, view, dir, dirMoves)
+			err = cordonLate(ctx, a, s, view, dir, dirMoves)
 		}
 		if err == nil {
-			err = a.relocate(ctx, s, pl.clusterView, moves, dirMoves, d.throttle)
+			err = relocate(ctx, a, s, pl.clusterView, moves, dirMoves, d.throttle)
 		}
 		if err != nil {
 			return err
@@ -120,12 +123,12 @@ func (a *App) drain(ctx context.Context, s *session, d *drain) error {
 
 // cordonLate is for a directory so full that the cluster state in it takes no change. Moves within the broker need none, so it
 // starts those, and cordons the directory as soon as they have made room.
-func (a *App) cordonLate(ctx context.Context, s *session, view *dirView, dir *dataDir, moves []dirMove) error {
-	if err := s.startDirMoves(ctx, moves, 0); err != nil {
+func cordonLate(ctx context.Context, a *base.App, s *remote.Session, view *dirView, dir *dataDir, moves []dirMove) error {
+	if err := startDirMoves(ctx, s, moves, 0); err != nil {
 		return err
 	}
-	return a.await(ctx, func() (string, bool, error) {
-		if err := s.cordon(ctx, view, dir); !errors.Is(err, kerr.KafkaStorageError) {
+	return await(ctx, a, func() (string, bool, error) {
+		if err := cordon(ctx, s, view, dir); !errors.Is(err, kerr.KafkaStorageError) {
 			return "the cordon is recorded", true, err
 		}
 		return fmt.Sprintf("waiting for room to record the cordon; if no move makes any, free a few MB on the disk of node %d that has meta/",
@@ -154,7 +157,7 @@ func (d *drain) plan(pl *planner, dir *dataDir) ([]move, []dirMove, error) {
 		return nil, nil, fmt.Errorf("there is no place for %s, such as %s (%s): no other directory of node %d and no node without "+
 			"that partition can take it and keep %d%% free; add a disk or a node, delete records, lower --keep-free, "+
 			"or move some partitions with `millrace shard move`",
-			count(int64(len(stuck)), "replica"), p.label(), size(pl.dirs.size(p)), d.Node, d.keepFree)
+			base.Count(int64(len(stuck)), "replica"), p.label(), base.Size(pl.dirs.size(p)), d.Node, d.keepFree)
 	}
 	concerned := func(p partitionView) bool {
 		r := pl.dirs.replicas[replicaName{p.topicPartition, d.Node}]
@@ -165,7 +168,7 @@ func (d *drain) plan(pl *planner, dir *dataDir) ([]move, []dirMove, error) {
 }
 
 // cordon adds a directory to those of its broker that get no new partitions (KIP-1066).
-func (s *session) cordon(ctx context.Context, view *dirView, dir *dataDir) error {
+func cordon(ctx context.Context, s *remote.Session, view *dirView, dir *dataDir) error {
 	if dir.cordoned {
 		return nil
 	}
@@ -175,5 +178,5 @@ func (s *session) cordon(ctx context.Context, view *dirView, dir *dataDir) error
 			paths = append(paths, d.path)
 		}
 	}
-	return s.configureBroker(ctx, dir.broker, "cordoned.log.dirs", strings.Join(paths, ","))
+	return configureBroker(ctx, s, dir.broker, "cordoned.log.dirs", strings.Join(paths, ","))
 }

@@ -13,18 +13,20 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/cmd/cli/base"
+	"millrace/cmd/cli/remote"
 	"millrace/internal/escape"
 	"millrace/kafka/adminapi"
 	"millrace/meta/cluster"
 	"millrace/node"
 )
 
-func (a *App) clusterMaintenanceCommand() *cobra.Command {
+func clusterMaintenanceCommand(a *base.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "maintenance",
 		Short: "Take a node out of service for a while, and bring it back",
-		Args:  noArgs,
-		RunE:  func(*cobra.Command, []string) error { return usagef("name a subcommand: begin or end") },
+		Args:  base.NoArgs,
+		RunE:  func(*cobra.Command, []string) error { return base.Usagef("name a subcommand: begin or end") },
 	}
 	begin := &cobra.Command{
 		Use:   "begin ID",
@@ -36,35 +38,38 @@ and leads only where no other can. That lasts through restarts. Self-healing doe
 		Use:   "end ID",
 		Short: "End a node's maintenance, wait until it is in sync, and give it its leaders back",
 	}
-	cmd.AddCommand(a.maintenanceStep(begin, true, a.awaitSafeToStop), a.maintenanceStep(end, false, a.awaitBackInService))
+	cmd.AddCommand(maintenanceStep(a, begin, true, awaitSafeToStop), maintenanceStep(a, end, false, awaitBackInService))
 	return cmd
 }
 
+// awaitFunc waits until a change of a node's maintenance has taken effect.
+type awaitFunc func(ctx context.Context, a *base.App, s *remote.Session, id int32, deadline time.Time) error
+
 // maintenanceStep completes a command that changes a node's maintenance, and then waits for the effect.
-func (a *App) maintenanceStep(cmd *cobra.Command, on bool, await func(context.Context, *session, int32, time.Time) error) *cobra.Command {
-	var client clientFlags
-	client.add(cmd)
+func maintenanceStep(a *base.App, cmd *cobra.Command, on bool, await awaitFunc) *cobra.Command {
+	var client remote.Flags
+	client.Add(cmd)
 	wait := cmd.Flags().Duration("wait", 10*time.Minute, "exit with 1 after waiting this long; the change stays")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		id, err := strconv.ParseUint(strings.Join(args, " "), 10, 31)
 		if err != nil {
-			return usagef("name one node by its id: %s ID; `millrace cluster status` lists them", cmd.CommandPath())
+			return base.Usagef("name one node by its id: %s ID; `millrace cluster status` lists them", cmd.CommandPath())
 		}
 		if *wait < 0 {
-			return usagef("--wait must not be negative")
+			return base.Usagef("--wait must not be negative")
 		}
-		return client.admin(cmd.Context(), func(ctx context.Context, s *session) error {
-			if err := s.changeMaintenance(ctx, adminapi.MaintenanceChange{NodeID: int32(id), On: on}); err != nil {
+		return client.Admin(cmd.Context(), func(ctx context.Context, s *remote.Session) error {
+			if err := changeMaintenance(ctx, s, adminapi.MaintenanceChange{NodeID: int32(id), On: on}); err != nil {
 				return err
 			}
-			return await(ctx, s, int32(id), time.Now().Add(*wait))
+			return await(ctx, a, s, int32(id), time.Now().Add(*wait))
 		})
 	}
 	return cmd
 }
 
-func (s *session) changeMaintenance(ctx context.Context, change adminapi.MaintenanceChange) error {
-	if _, err := s.currentView(ctx); err != nil {
+func changeMaintenance(ctx context.Context, s *remote.Session, change adminapi.MaintenanceChange) error {
+	if _, err := currentView(ctx, s); err != nil {
 		return err
 	}
 
@@ -86,14 +91,14 @@ func (s *session) changeMaintenance(ctx context.Context, change adminapi.Mainten
 	if message == nil && resp.ErrorCode == 0 {
 		return errors.New("this broker has no maintenance mode: it needs millrace 0.7 or later on all nodes")
 	}
-	return refusal(resp.ErrorCode, message)
+	return remote.Refusal(resp.ErrorCode, message)
 }
 
-func (a *App) awaitSafeToStop(ctx context.Context, s *session, id int32, deadline time.Time) error {
+func awaitSafeToStop(ctx context.Context, a *base.App, s *remote.Session, id int32, deadline time.Time) error {
 	var verdict string
 	seen := false // The node that is asked may lag behind the one that made the change.
-	err := a.await(ctx, func() (string, bool, error) {
-		v, err := s.view(ctx)
+	err := await(ctx, a, func() (string, bool, error) {
+		v, err := readView(ctx, s)
 		if err != nil {
 			return "", false, err
 		}
@@ -131,15 +136,15 @@ func maintenanceState(m node.Maintenance, up bool) string {
 		return "is down for maintenance"
 	case m.Dependents > 0:
 		return fmt.Sprintf("is in maintenance and ready to stop, but %s will refuse acks=all or be offline meanwhile, for lack of a spare replica",
-			count(int64(m.Dependents), "partition"))
+			base.Count(int64(m.Dependents), "partition"))
 	}
 	return "is in maintenance, and it is safe to stop it"
 }
 
-func (a *App) awaitBackInService(ctx context.Context, s *session, id int32, deadline time.Time) error {
+func awaitBackInService(ctx context.Context, a *base.App, s *remote.Session, id int32, deadline time.Time) error {
 	var due []topicPartition
-	err := a.await(ctx, func() (string, bool, error) {
-		v, err := s.view(ctx)
+	err := await(ctx, a, func() (string, bool, error) {
+		v, err := readView(ctx, s)
 		if err != nil {
 			return "", false, err
 		}
@@ -156,7 +161,7 @@ func (a *App) awaitBackInService(ctx context.Context, s *session, id int32, dead
 			}
 		}
 
-		obstacle := fmt.Sprintf("node %d is catching up in %s", id, count(behind, "partition"))
+		obstacle := fmt.Sprintf("node %d is catching up in %s", id, base.Count(behind, "partition"))
 		if !v.up(id) {
 			obstacle = fmt.Sprintf("node %d is down", id)
 		} else if behind == 0 {
@@ -168,7 +173,7 @@ func (a *App) awaitBackInService(ctx context.Context, s *session, id int32, dead
 		return "waiting: " + obstacle, false, nil
 	})
 	if err == nil {
-		err = s.elect(ctx, due, false)
+		err = elect(ctx, s, due, false)
 	}
 	if err == nil {
 		_, err = fmt.Fprintf(a.Out, "node %d is back in service\n", id)
@@ -177,18 +182,18 @@ func (a *App) awaitBackInService(ctx context.Context, s *session, id int32, dead
 }
 
 // closeToHealing keeps self-healing from using the running nodes that are being emptied.
-func (a *App) closeToHealing(ctx context.Context, s *session, v *clusterView, ids []int32) error {
+func closeToHealing(ctx context.Context, a *base.App, s *remote.Session, v *clusterView, ids []int32) error {
 	ids = slices.DeleteFunc(ids, func(id int32) bool { return !v.up(id) || v.inMaintenance(id) })
-	if len(ids) == 0 || s.healingStatus(ctx) == nil {
+	if len(ids) == 0 || healingStatus(ctx, s) == nil {
 		return nil
 	}
-	if level, _ := s.levels(ctx, v); level < int16(cluster.LevelHealing) {
+	if level, _ := readLevels(ctx, s, v); level < int16(cluster.LevelHealing) {
 		return nil
 	}
 
 	slices.Sort(ids)
 	for _, id := range slices.Compact(ids) {
-		if err := s.changeMaintenance(ctx, adminapi.MaintenanceChange{NodeID: id, On: true}); err != nil {
+		if err := changeMaintenance(ctx, s, adminapi.MaintenanceChange{NodeID: id, On: true}); err != nil {
 			return err
 		}
 		fmt.Fprintf(a.Err, "node %d is now in maintenance, so that self-healing gives it no replicas\n", id)

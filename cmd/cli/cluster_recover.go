@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"millrace/cmd/broker"
+	"millrace/cmd/cli/base"
 	"millrace/cmd/offline"
 	"millrace/internal/escape"
 	"millrace/internal/sys"
@@ -15,7 +16,7 @@ import (
 	"millrace/node/datadir"
 )
 
-func (a *App) clusterRecoverCommand() *cobra.Command {
+func clusterRecoverCommand(a *base.App) *cobra.Command {
 	var (
 		dirs   string
 		dryRun bool
@@ -37,14 +38,15 @@ writes nothing to its object store until it is recovered. It then adopts the rec
 retention settings, so the command creates the file retention.hold. Remove it once the topics' configs are right.`,
 		Example: `  millrace cluster recover --data-dir /var/lib/millrace
   millrace cluster recover --data-dir /var/lib/millrace --dry-run=false`,
-		Args: noArgs,
+		Args: base.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if dirs == "" {
-				return usagef("name the surviving node's data directory: --data-dir DIR")
+				return base.Usagef("name the surviving node's data directory: --data-dir DIR")
 			}
 			dir := datadir.FirstOf(strings.Split(dirs, ",")...)
-			defer a.restoreOwner(dir)
-			if err := offline.Recover(cmd.Context(), dir, !dryRun, a.printSurvivor); err != nil {
+			defer a.RestoreOwner(dir)
+			show := func(s *meta.Survivor) { printSurvivor(a, s) }
+			if err := offline.Recover(cmd.Context(), dir, !dryRun, show); err != nil {
 				return err
 			}
 			switch member := broker.IsMember([]string{dir}); {
@@ -72,7 +74,7 @@ retention settings, so the command creates the file retention.hold. Remove it on
 	return cmd
 }
 
-func (a *App) printSurvivor(s *meta.Survivor) {
+func printSurvivor(a *base.App, s *meta.Survivor) {
 	escape.Fprintf(a.Out, "Node %d of cluster %s: last entry at term %d, index %d\n", s.NodeID, s.ClusterID, s.Term, s.Index)
 	if s.FromCopy {
 		fmt.Fprintln(a.Out, "Its Raft log is gone; this state is from meta.copy, saved at its last snapshot, start or clean stop.")

@@ -12,6 +12,9 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/cmd/cli/base"
+	"millrace/cmd/cli/remote"
 )
 
 // removal is one run of cluster remove.
@@ -28,8 +31,8 @@ type removal struct {
 	moveOnly bool    // The node stays registered and may keep running.
 }
 
-func (a *App) clusterRemoveCommand() *cobra.Command {
-	var client clientFlags
+func clusterRemoveCommand(a *base.App) *cobra.Command {
+	var client remote.Flags
 	r := removal{Moves: []move{}}
 	cmd := &cobra.Command{
 		Use:   "remove ID",
@@ -42,15 +45,15 @@ If the other brokers lack disk space or memory for the replicas, it says how muc
 		RunE: func(cmd *cobra.Command, args []string) error {
 			id, err := strconv.ParseUint(strings.Join(args, " "), 10, 31)
 			if err != nil {
-				return usagef("name one node by its id: %s ID; `millrace cluster status` lists them", cmd.CommandPath())
+				return base.Usagef("name one node by its id: %s ID; `millrace cluster status` lists them", cmd.CommandPath())
 			}
 			r.Node = int32(id)
-			return client.admin(cmd.Context(), func(ctx context.Context, s *session) error {
-				err := a.remove(ctx, s, &r)
+			return client.Admin(cmd.Context(), func(ctx context.Context, s *remote.Session) error {
+				err := remove(ctx, a, s, &r)
 				switch {
 				case err != nil:
 				case r.asJSON:
-					err = a.printJSON(r)
+					err = a.PrintJSON(r)
 				case r.dryRun:
 					_, err = fmt.Fprintf(a.Out, "would remove node %d\n", id)
 				default:
@@ -60,7 +63,7 @@ If the other brokers lack disk space or memory for the replicas, it says how muc
 			})
 		},
 	}
-	client.add(cmd)
+	client.Add(cmd)
 	r.throttle.add(cmd)
 	r.room.add(cmd)
 	cmd.Flags().BoolVar(&r.lower, "lower-replication-factor", false, "drop the replicas for which no other broker is left")
@@ -72,14 +75,14 @@ If the other brokers lack disk space or memory for the replicas, it says how muc
 
 // remove moves the node's replicas away and unregisters it. It plans again after each step, because new topics may get replicas
 // on the node as long as it runs.
-func (a *App) remove(ctx context.Context, s *session, r *removal) error {
+func remove(ctx context.Context, a *base.App, s *remote.Session, r *removal) error {
 	verified := false // The node has stopped after all its logs were verified elsewhere.
 	for first := true; ; first = false {
-		pl, err := s.planner(ctx, planOptions{roomFlags: r.room})
+		pl, err := newPlanner(ctx, s, planOptions{roomFlags: r.room})
 		if err != nil {
 			return err
 		}
-		q, err := s.quorum(ctx)
+		q, err := s.Quorum(ctx)
 		if err != nil {
 			return err
 		}
@@ -89,37 +92,37 @@ func (a *App) remove(ctx context.Context, s *session, r *removal) error {
 		moves, err := r.plan(pl, q)
 		r.Moves = append(r.Moves, moves...)
 		if len(moves) > 0 && !r.asJSON {
-			err = a.table(func(w *tabwriter.Writer) { writeMoves(w, moves) })
+			err = a.Table(func(w *tabwriter.Writer) { writeMoves(w, moves) })
 		}
 		if first && err == nil && !r.dryRun {
-			err = a.closeToHealing(ctx, s, pl.clusterView, append([]int32{r.Node}, r.closed...))
+			err = closeToHealing(ctx, a, s, pl.clusterView, append([]int32{r.Node}, r.closed...))
 		}
 		switch {
 		case err != nil || r.dryRun:
 			return err
 		case first || len(moves) > 0: // even without moves an earlier run may have left its throttle
-			err = a.relocate(ctx, s, pl.clusterView, moves, pl.arrivals(), r.throttle)
+			err = relocate(ctx, a, s, pl.clusterView, moves, pl.arrivals(), r.throttle)
 		case r.moveOnly:
-			return a.awaitVerified(ctx, s, r.Node, "")
+			return awaitVerified(ctx, a, s, r.Node, "")
 		case pl.up(r.Node):
-			if err := a.awaitVerified(ctx, s, r.Node, ""); err != nil {
+			if err := awaitVerified(ctx, a, s, r.Node, ""); err != nil {
 				return err
 			}
 			verified = true
-			err = a.await(ctx, func() (string, bool, error) {
-				if v, err := s.view(ctx); err != nil || !v.up(r.Node) || slices.ContainsFunc(v.partitions, r.holds) {
+			err = await(ctx, a, func() (string, bool, error) {
+				if v, err := readView(ctx, s); err != nil || !v.up(r.Node) || slices.ContainsFunc(v.partitions, r.holds) {
 					return "", true, err
 				}
 				return fmt.Sprintf("node %d has no replicas left: stop it now; waiting", r.Node), false, nil
 			})
 		default:
 			if !verified && !r.loseDamaged {
-				if err := s.checkNotNeeded(ctx, pl.clusterView, r.Node); err != nil {
+				if err := checkNotNeeded(ctx, s, pl.clusterView, r.Node); err != nil {
 					return err
 				}
 			}
 			r.Executed = true
-			return a.unregister(ctx, s, r.Node, q)
+			return unregister(ctx, a, s, r.Node, q)
 		}
 		if err != nil {
 			return err
@@ -131,8 +134,8 @@ func (r *removal) holds(p partitionView) bool {
 	return slices.ContainsFunc(p.Replicas, func(id int32) bool { return id == r.Node || slices.Contains(r.closed, id) })
 }
 
-func (r *removal) plan(pl *planner, q *quorumView) ([]move, error) {
-	voters := memberIDs(q.CurrentVoters)
+func (r *removal) plan(pl *planner, q *remote.QuorumView) ([]move, error) {
+	voters := remote.MemberIDs(q.CurrentVoters)
 	others := except(voters, r.Node)
 	switch down := slices.DeleteFunc(slices.Clone(others), pl.up); {
 	case len(others) == 0:
@@ -167,17 +170,17 @@ func (r *removal) plan(pl *planner, q *quorumView) ([]move, error) {
 	return moves, nil
 }
 
-func (a *App) unregister(ctx context.Context, s *session, id int32, before *quorumView) error {
+func unregister(ctx context.Context, a *base.App, s *remote.Session, id int32, before *remote.QuorumView) error {
 	resp, err := (&kmsg.UnregisterBrokerRequest{BrokerID: id}).RequestWith(ctx, s)
 	if err == nil && resp.ErrorCode != kerr.BrokerIDNotRegistered.Code {
-		err = refusal(resp.ErrorCode, resp.ErrorMessage)
+		err = remote.Refusal(resp.ErrorCode, resp.ErrorMessage)
 	}
 	if err != nil {
 		return fmt.Errorf("unregister node %d: %w; repeat the command to finish", id, err)
 	}
-	if q, err := s.quorum(ctx); err == nil && len(q.CurrentVoters) < len(before.CurrentVoters) {
+	if q, err := s.Quorum(ctx); err == nil && len(q.CurrentVoters) < len(before.CurrentVoters) {
 		fmt.Fprintf(a.Err,
-			"the voters are now %v, so the cluster tolerates one failure fewer until a node is added\n", memberIDs(q.CurrentVoters))
+			"the voters are now %v, so the cluster tolerates one failure fewer until a node is added\n", remote.MemberIDs(q.CurrentVoters))
 	}
 	return nil
 }

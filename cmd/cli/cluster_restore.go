@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"millrace/cmd/broker"
+	"millrace/cmd/cli/base"
 	"millrace/cmd/offline"
 	"millrace/cmd/settings"
 	"millrace/engine/model"
@@ -21,7 +22,7 @@ import (
 	"millrace/objstore"
 )
 
-func (a *App) clusterRestoreCommand() *cobra.Command {
+func clusterRestoreCommand(a *base.App) *cobra.Command {
 	var (
 		flags  settings.Flags
 		o      offline.RestoreOptions
@@ -44,24 +45,24 @@ The endpoint and the credentials come from --config, --set and the environment, 
 		Example: `  millrace cluster restore --from s3://logs/prod --data-dir /var/lib/millrace
   millrace cluster restore --config broker.properties --data-dir /var/lib/millrace --dry-run=false
   millrace cluster restore --from s3://logs/prod --data-dir /tmp/drill --drill --dry-run=false`,
-		Args: noArgs,
+		Args: base.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := refuseEmpty(cmd, "from", "config", "cluster-id", "node-id"); err != nil {
+			if err := base.RefuseEmpty(cmd, "from", "config", "cluster-id", "node-id"); err != nil {
 				return err
 			}
 			if from != "" {
 				flags.Set = append(flags.Set, config.TierURL+"="+from)
 			}
-			loaded, err := a.loadSettings(flags)
+			loaded, err := loadSettings(a, flags)
 			switch {
 			case err != nil:
-				return usagef("settings:%s", listed(err))
+				return base.Usagef("settings:%s", listed(err))
 			case loaded.Tier.URL == "":
-				return usagef("name the lost cluster's store: --from s3://BUCKET/PREFIX or file:///PATH")
+				return base.Usagef("name the lost cluster's store: --from s3://BUCKET/PREFIX or file:///PATH")
 			case flags.DataDir == "":
-				return usagef("name an empty directory to restore into: --data-dir DIR")
+				return base.Usagef("name an empty directory to restore into: --data-dir DIR")
 			}
-			return a.restore(cmd.Context(), loaded, o, dryRun)
+			return restore(cmd.Context(), a, loaded, o, dryRun)
 		},
 	}
 	f := cmd.Flags()
@@ -76,8 +77,8 @@ The endpoint and the credentials come from --config, --set and the environment, 
 	return cmd
 }
 
-func (a *App) restore(parent context.Context, loaded *config.Broker, o offline.RestoreOptions, dryRun bool) error {
-	ctx, stop := interruptible(parent)
+func restore(parent context.Context, a *base.App, loaded *config.Broker, o offline.RestoreOptions, dryRun bool) error {
+	ctx, stop := base.Interruptible(parent)
 	defer stop()
 	store, closeStore, err := broker.OpenStore(loaded.Tier, a.Environ)
 	if err != nil {
@@ -91,7 +92,7 @@ func (a *App) restore(parent context.Context, loaded *config.Broker, o offline.R
 	if err != nil {
 		return err
 	}
-	if err := a.table(func(w *tabwriter.Writer) { writeRestoration(w, r) }); err != nil {
+	if err := a.Table(func(w *tabwriter.Writer) { writeRestoration(w, r) }); err != nil {
 		return err
 	}
 	switch {
@@ -107,7 +108,7 @@ func (a *App) restore(parent context.Context, loaded *config.Broker, o offline.R
 				"Add --drill to leave it alone.")
 		return nil
 	}
-	defer a.restoreOwner(o.DataDirs[0])
+	defer a.RestoreOwner(o.DataDirs[0])
 	if err := r.Apply(ctx); err != nil {
 		return err
 	}
@@ -161,16 +162,16 @@ func writeRestoration(w *tabwriter.Writer, r *offline.Restoration) {
 		case offsets == 0:
 			records = "none in the store"
 		}
-		escape.Fprintf(w, "%s\t%d\t%d\t%s\t%s\t%s\n", t.Name, len(t.Partitions), offsets, size(bytes), records, timeAndAge(newest))
+		escape.Fprintf(w, "%s\t%d\t%d\t%s\t%s\t%s\n", t.Name, len(t.Partitions), offsets, base.Size(bytes), records, timeAndAge(newest))
 	}
 	groups, offsets := r.Groups.Sizes()
 	for _, id := range r.Groups.IDs() {
 		offsets += len(r.Groups.SharePartitions(id))
 	}
-	fmt.Fprintf(w, "\n%s with %s, %d lowered to the end of a log; %s aborted\n%s, %s, %s\n", count(int64(groups), "group"),
-		count(int64(offsets), "offset"), r.Lowered, count(int64(r.Aborted), "open transaction"),
-		count(int64(len(r.Image.Users())), "user"), count(int64(len(r.Image.ACLs())), "ACL"),
-		count(int64(len(r.Image.QuotaEntities())), "quota"))
+	fmt.Fprintf(w, "\n%s with %s, %d lowered to the end of a log; %s aborted\n%s, %s, %s\n", base.Count(int64(groups), "group"),
+		base.Count(int64(offsets), "offset"), r.Lowered, base.Count(int64(r.Aborted), "open transaction"),
+		base.Count(int64(len(r.Image.Users())), "user"), base.Count(int64(len(r.Image.ACLs())), "ACL"),
+		base.Count(int64(len(r.Image.QuotaEntities())), "quota"))
 	for _, line := range damage {
 		escape.Fprintf(w, "%s\n", line)
 	}

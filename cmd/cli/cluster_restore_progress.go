@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"millrace/cmd/cli/base"
 	"millrace/internal/escape"
 	"millrace/objstore"
 )
@@ -60,9 +61,9 @@ func (p *restoreProgress) found(done, partitions int) {
 func (p *restoreProgress) showLocked() {
 	step := "reading the cluster state and the list of topics"
 	if p.partitions > 0 {
-		step = fmt.Sprintf("found the last upload of %d of %s", p.done, count(int64(p.partitions), "partition"))
+		step = fmt.Sprintf("found the last upload of %d of %s", p.done, base.Count(int64(p.partitions), "partition"))
 	}
-	fmt.Fprintf(p.out, "%s; %s, %d retried\n", step, count(p.requests, "request"), p.failed)
+	fmt.Fprintf(p.out, "%s; %s, %d retried\n", step, base.Count(p.requests, "request"), p.failed)
 	p.shown = time.Now()
 }
 

@@ -7,12 +7,13 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"millrace/cmd/cli/base"
 	"millrace/cmd/owner"
 	"millrace/internal/escape"
 	"millrace/netio/peer"
 )
 
-func (a *App) clusterSecretCommand() *cobra.Command {
+func clusterSecretCommand(a *base.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "secret FILE",
 		Short: "Create the secret that the nodes of a cluster share",
@@ -26,7 +27,7 @@ To change the secret, create a new file and restart the nodes one by one with it
 		Example: "  millrace cluster secret cluster.secret",
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) != 1 || args[0] == "" || args[0] == "-" {
-				return usagef("name one file to create, for example: millrace cluster secret cluster.secret")
+				return base.Usagef("name one file to create, for example: millrace cluster secret cluster.secret")
 			}
 			return nil
 		},

@@ -11,6 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"millrace/cmd/cli/base"
+	"millrace/cmd/cli/remote"
 	"millrace/internal/escape"
 )
 
@@ -27,9 +29,9 @@ type shrinkFlags struct {
 	optional   string
 }
 
-func (a *App) clusterShrinkCommand() *cobra.Command {
+func clusterShrinkCommand(a *base.App) *cobra.Command {
 	var (
-		client clientFlags
+		client remote.Flags
 		f      shrinkFlags
 	)
 	cmd := &cobra.Command{
@@ -39,12 +41,12 @@ func (a *App) clusterShrinkCommand() *cobra.Command {
 tool can run it at every change: with --move-only before it stops nodes, and without afterwards. At least three nodes must
 stay, and no replication factor is lowered.`,
 		Example: "  millrace cluster shrink --keep a:9093,b:9093,c:9093 --move-only --throttle 50MB",
-		Args:    noArgs,
+		Args:    base.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if len(f.keep) == 0 {
-				return usagef("list the nodes that stay with --keep; `millrace cluster status` shows their peer addresses")
+				return base.Usagef("list the nodes that stay with --keep; `millrace cluster status` shows their peer addresses")
 			}
-			if err := refuseEmpty(cmd, "if-resolves", "optional-unless"); err != nil {
+			if err := base.RefuseEmpty(cmd, "if-resolves", "optional-unless"); err != nil {
 				return err
 			}
 			if f.ifResolves != "" {
@@ -57,14 +59,14 @@ stay, and no replication factor is lowered.`,
 				}
 			}
 			if f.optional != "" {
-				if due, err := a.shrinkIsDue(cmd.Context(), &client, f); !due {
+				if due, err := shrinkIsDue(cmd.Context(), a, &client, f); !due {
 					return err
 				}
 			}
-			return client.admin(cmd.Context(), func(ctx context.Context, s *session) error { return a.shrink(ctx, s, f) })
+			return client.Admin(cmd.Context(), func(ctx context.Context, s *remote.Session) error { return shrink(ctx, a, s, f) })
 		},
 	}
-	client.add(cmd)
+	client.Add(cmd)
 	f.throttle.add(cmd)
 	f.room.add(cmd)
 	cmd.Flags().StringSliceVar(&f.keep, "keep", nil, "the peer addresses of the nodes that stay, as `HOST:PORT,...`")
@@ -78,22 +80,22 @@ stay, and no replication factor is lowered.`,
 
 // shrinkIsDue reports whether a node is about to be stopped: the caller's file says so, or the cluster has a surplus node that
 // runs. Any other change must not depend on the cluster, since it may be meant to fix it.
-func (a *App) shrinkIsDue(parent context.Context, client *clientFlags, f shrinkFlags) (due bool, _ error) {
+func shrinkIsDue(parent context.Context, a *base.App, client *remote.Flags, f shrinkFlags) (due bool, _ error) {
 	if expected, err := exists(f.optional); expected || err != nil {
 		return expected, err
 	}
-	ctx, stop := interruptible(parent)
+	ctx, stop := base.Interruptible(parent)
 	defer stop()
-	err := client.admin(ctx, func(ctx context.Context, s *session) error {
-		q, err := s.quorum(ctx)
+	err := client.Admin(ctx, func(ctx context.Context, s *remote.Session) error {
+		q, err := s.Quorum(ctx)
 		if err != nil {
 			return err
 		}
-		v, err := s.currentView(ctx)
+		v, err := currentView(ctx, s)
 		if err != nil {
 			return err
 		}
-		for id, address := range q.peers {
+		for id, address := range q.Peers {
 			due = due || v.up(id) && !slices.ContainsFunc(f.keep, sameAddress(address))
 		}
 		return nil
@@ -113,18 +115,18 @@ func sameAddress(peer string) func(listed string) bool {
 	return func(listed string) bool { return strings.EqualFold(strings.TrimSpace(listed), peer) }
 }
 
-func (a *App) shrink(ctx context.Context, s *session, f shrinkFlags) error {
-	q, err := s.quorum(ctx)
+func shrink(ctx context.Context, a *base.App, s *remote.Session, f shrinkFlags) error {
+	q, err := s.Quorum(ctx)
 	if err != nil {
 		return err
 	}
-	leaving, err := surplusNodes(q.peers, f.keep)
+	leaving, err := surplusNodes(q.Peers, f.keep)
 	if err != nil {
 		return err
 	}
 	for _, id := range leaving {
 		r := removal{Node: id, throttle: f.throttle, room: f.room, closed: leaving, moveOnly: true, dryRun: f.dryRun}
-		if err := a.remove(ctx, s, &r); err != nil {
+		if err := remove(ctx, a, s, &r); err != nil {
 			return err
 		}
 		if f.dryRun { // The first plan empties all the nodes.
@@ -135,8 +137,8 @@ func (a *App) shrink(ctx context.Context, s *session, f shrinkFlags) error {
 	// Take the nodes in the order in which they stop: one may wait until another's seat as a voter has been filled.
 	for len(leaving) > 0 && !f.moveOnly {
 		var stopped int32
-		if err := a.await(ctx, func() (string, bool, error) {
-			v, err := s.view(ctx)
+		if err := await(ctx, a, func() (string, bool, error) {
+			v, err := readView(ctx, s)
 			if err != nil {
 				return "", false, err
 			}
@@ -148,7 +150,7 @@ func (a *App) shrink(ctx context.Context, s *session, f shrinkFlags) error {
 		}); err != nil {
 			return err
 		}
-		if err := a.remove(ctx, s, &removal{Node: stopped, throttle: f.throttle, room: f.room, closed: leaving}); err != nil {
+		if err := remove(ctx, a, s, &removal{Node: stopped, throttle: f.throttle, room: f.room, closed: leaving}); err != nil {
 			return err
 		}
 		fmt.Fprintf(a.Out, "removed node %d\n", stopped)
@@ -175,7 +177,7 @@ func surplusNodes(peers map[int32]string, keep []string) (surplus []int32, err e
 			"`millrace cluster status` shows the addresses", unknown[0])
 	case staying < shrunkNodesMin:
 		return nil, fmt.Errorf("only %s would stay, and a cluster needs %d to survive a failure: keep more, "+
-			"or use `millrace cluster remove`", count(int64(staying), "node"), shrunkNodesMin)
+			"or use `millrace cluster remove`", base.Count(int64(staying), "node"), shrunkNodesMin)
 	}
 	return surplus, nil
 }

@@ -16,6 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/cmd/cli/base"
+	"millrace/cmd/cli/remote"
 	"millrace/internal/escape"
 	"millrace/kafka/adminapi"
 	"millrace/meta/controller"
@@ -77,9 +79,9 @@ type partitionStatus struct {
 	States []string `json:"states"`
 }
 
-func (a *App) clusterStatusCommand() *cobra.Command {
+func clusterStatusCommand(a *base.App) *cobra.Command {
 	var (
-		flags         clientFlags
+		flags         remote.Flags
 		check, asJSON bool
 		wait          time.Duration
 	)
@@ -90,33 +92,33 @@ func (a *App) clusterStatusCommand() *cobra.Command {
 A node is up, fenced (the controller gets no heartbeat from it), unreachable (not fenced, but it does not answer this command),
 unlisted (it has no listener of the name that this command reached) or unregistered.
 "At min ISR" counts under-replicated partitions that would refuse acks=all after one more failure.`,
-		Args: noArgs,
+		Args: base.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if wait > 0 {
-				if err := a.awaitHealthy(cmd.Context(), &flags, wait); err != nil {
+				if err := awaitHealthy(cmd.Context(), a, &flags, wait); err != nil {
 					return err
 				}
 			}
-			return flags.admin(cmd.Context(), func(ctx context.Context, s *session) error {
-				status, err := s.status(ctx)
+			return flags.Admin(cmd.Context(), func(ctx context.Context, s *remote.Session) error {
+				status, err := readStatus(ctx, s)
 				if err == nil && status.Healthy && !check && wait == 0 {
-					s.adviseOnCompression(ctx, status)
+					adviseOnCompression(ctx, s, status)
 				}
 				switch {
 				case err != nil:
 				case asJSON:
-					err = a.printJSON(status)
+					err = a.PrintJSON(status)
 				default:
-					err = a.table(status.write)
+					err = a.Table(status.write)
 				}
 				if err == nil && (check || wait > 0) && !status.Healthy {
-					return errQuiet
+					return base.ErrQuiet
 				}
 				return err
 			})
 		},
 	}
-	flags.add(cmd)
+	flags.Add(cmd)
 	cmd.Flags().BoolVar(&check, "check", false,
 		"exit with 1 unless there is a controller, all nodes are up and report no stall or clock skew, and all replicas are in sync")
 	cmd.Flags().DurationVar(&wait, "wait", 0, "like --check, but first wait this long for it to pass, also while no broker answers")
@@ -125,19 +127,19 @@ unlisted (it has no listener of the name that this command reached) or unregiste
 }
 
 // awaitHealthy returns once the cluster is healthy or the time is over. It fails only if waiting is of no use.
-func (a *App) awaitHealthy(parent context.Context, flags *clientFlags, wait time.Duration) error {
-	ctx, stop := interruptible(parent)
+func awaitHealthy(parent context.Context, a *base.App, flags *remote.Flags, wait time.Duration) error {
+	ctx, stop := base.Interruptible(parent)
 	defer stop()
 	end := time.Now().Add(wait)
-	return a.await(ctx, func() (string, bool, error) {
-		err := flags.admin(ctx, func(ctx context.Context, s *session) error {
-			status, err := s.status(ctx)
+	return await(ctx, a, func() (string, bool, error) {
+		err := flags.Admin(ctx, func(ctx context.Context, s *remote.Session) error {
+			status, err := readStatus(ctx, s)
 			if err == nil && !status.Healthy {
 				err = errors.New(status.trouble())
 			}
 			return err
 		})
-		if _, usage := errors.AsType[*usageError](err); usage {
+		if _, usage := errors.AsType[*base.UsageError](err); usage {
 			return "", false, err
 		}
 		switch {
@@ -153,40 +155,40 @@ func (a *App) awaitHealthy(parent context.Context, flags *clientFlags, wait time
 // trouble sums up why the cluster is not healthy.
 func (c *clusterStatus) trouble() string {
 	if c.unserved > 0 {
-		return "the logs of " + count(int64(c.unserved), "partition") + " cannot be opened"
+		return "the logs of " + base.Count(int64(c.unserved), "partition") + " cannot be opened"
 	}
 	return "a node is down or catching up"
 }
 
-func (s *session) status(ctx context.Context) (*clusterStatus, error) {
-	q, err := s.quorum(ctx)
+func readStatus(ctx context.Context, s *remote.Session) (*clusterStatus, error) {
+	q, err := s.Quorum(ctx)
 	if err != nil {
 		return nil, err
 	}
 	advice := []string{}
 	if q.LeaderID < 0 {
-		if id, second := s.secondOpinion(ctx, q); second != nil {
-			q, s.home = second, []*kgo.Broker{s.raw.Broker(int(id))}
+		if id, second := s.SecondOpinion(ctx, q); second != nil {
+			q, s.Home = second, []*kgo.Broker{s.Raw.Broker(int(id))}
 			advice = append(advice, fmt.Sprintf("The node that was asked is out of touch with the controller, so this is node %d's view.", id))
 		}
 	}
-	v, err := s.view(ctx)
+	v, err := readView(ctx, s)
 	if err != nil {
 		return nil, err
 	}
 	minISR := map[string]int{}
-	if err := s.eachConfig(ctx, kmsg.ConfigResourceTypeTopic, v.topics, []string{"min.insync.replicas"},
+	if err := eachConfig(ctx, s, kmsg.ConfigResourceTypeTopic, v.topics, []string{"min.insync.replicas"},
 		func(topic string, c kmsg.DescribeConfigsResponseResourceConfig) {
-			minISR[topic], _ = strconv.Atoi(deref(c.Value))
+			minISR[topic], _ = strconv.Atoi(base.Deref(c.Value))
 		}); err != nil {
 		return nil, err
 	}
-	level, supported := s.levels(ctx, v)
-	c := &clusterStatus{ClusterID: v.id, Controller: q.LeaderID, Term: q.LeaderEpoch, Voters: memberIDs(q.CurrentVoters), Level: level,
+	level, supported := readLevels(ctx, s, v)
+	c := &clusterStatus{ClusterID: v.id, Controller: q.LeaderID, Term: q.LeaderEpoch, Voters: remote.MemberIDs(q.CurrentVoters), Level: level,
 		Nodes: nodeStatuses(v, q, supported), Partitions: len(v.partitions), Affected: []partitionStatus{}, Advice: advice,
 		partitions: v.partitions}
-	unserved := s.addFindings(ctx, c)
-	s.addDirectories(ctx, c.Nodes)
+	unserved := addFindings(ctx, s, c)
+	addDirectories(ctx, s, c.Nodes)
 	racks := c.racks(v)
 	for _, p := range v.partitions {
 		if unserved[p.topicPartition] {
@@ -201,13 +203,13 @@ func (s *session) status(ctx context.Context) (*clusterStatus, error) {
 	slices.SortStableFunc(c.Affected, func(a, b partitionStatus) int {
 		return cmp.Or(cmp.Compare(min(a.Leader, 0), min(b.Leader, 0)), len(a.ISR)-len(b.ISR))
 	})
-	c.Store = sumStores(s.storeReports(ctx, slices.Collect(maps.Keys(supported))))
-	c.Healing = s.healingStatus(ctx)
+	c.Store = sumStores(storeReports(ctx, s, slices.Collect(maps.Keys(supported))))
+	c.Healing = healingStatus(ctx, s)
 	c.advise()
 	c.adviseOnMaintenance()
 	c.adviseOnDamage()
 	c.adviseOnPlacement(v)
-	s.adviseOnThrottles(ctx, c, v)
+	adviseOnThrottles(ctx, s, c, v)
 	if c.Store != nil { // still healthy: a rolling restart must not wait for the store
 		c.Advice = append(c.Advice, c.Store.advice()...)
 	}
@@ -215,7 +217,7 @@ func (s *session) status(ctx context.Context) (*clusterStatus, error) {
 }
 
 // addFindings adds what the nodes report of themselves, and returns the partitions whose leaders cannot open their logs.
-func (s *session) addFindings(ctx context.Context, c *clusterStatus) map[topicPartition]bool {
+func addFindings(ctx context.Context, s *remote.Session, c *clusterStatus) map[topicPartition]bool {
 	var unserved map[int32][]node.UnservedPartition
 	findings, err := clusterReport[[]string](ctx, s, adminapi.TagFindings)
 	if err == nil {
@@ -239,24 +241,24 @@ func (s *session) addFindings(ctx context.Context, c *clusterStatus) map[topicPa
 	return offline
 }
 
-func nodeStatuses(v *clusterView, q *quorumView, supported map[int32]int16) (list []nodeStatus) {
+func nodeStatuses(v *clusterView, q *remote.QuorumView, supported map[int32]int16) (list []nodeStatus) {
 	nodes := map[int32]*nodeStatus{}
 	get := func(id int32) *nodeStatus {
 		if nodes[id] == nil {
-			nodes[id] = &nodeStatus{ID: id, State: "unregistered", Peer: q.peers[id]}
+			nodes[id] = &nodeStatus{ID: id, State: "unregistered", Peer: q.Peers[id]}
 		}
 		return nodes[id]
 	}
 	for _, b := range v.brokers {
 		n := get(b.NodeID)
-		n.Address, n.Rack, n.State = hostPort(b.Host, b.Port), deref(b.Rack), "unreachable"
+		n.Address, n.Rack, n.State = remote.HostPort(b.Host, b.Port), base.Deref(b.Rack), "unreachable"
 		if level := int32(supported[n.ID]); level > 0 {
 			n.State, n.LevelMax = "up", &level
 		} else if b.IsFenced {
 			n.State = "fenced"
 		}
 	}
-	for role, members := range map[string][]raftMember{"voter": q.CurrentVoters, "learner": q.Observers} {
+	for role, members := range map[string][]remote.RaftMember{"voter": q.CurrentVoters, "learner": q.Observers} {
 		for _, m := range members {
 			n, lag := get(m.ReplicaID), max(0, q.HighWatermark-m.LogEndOffset)
 			n.Role = role
@@ -380,11 +382,11 @@ func (c *clusterStatus) write(w *tabwriter.Writer) {
 			n.State += ",maintenance"
 		}
 		escape.Fprintf(w, "%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%d\t%d\n",
-			n.ID, dash(n.Address), dash(n.Peer), dash(n.Rack), n.State, dash(n.Role),
+			n.ID, base.Dash(n.Address), base.Dash(n.Peer), base.Dash(n.Rack), n.State, base.Dash(n.Role),
 			number(n.RaftLag), number(n.LevelMax), n.Leaders, n.Replicas)
 	}
 	fmt.Fprintf(w, "\n%s: %d offline, %d under-replicated, %d under min ISR, %d at min ISR, %d reassigning\n",
-		count(int64(c.Partitions), "partition"), c.Offline, c.UnderReplicated, c.UnderMinISR, c.AtMinISR, c.Reassigning)
+		base.Count(int64(c.Partitions), "partition"), c.Offline, c.UnderReplicated, c.UnderMinISR, c.AtMinISR, c.Reassigning)
 	if summary := c.scrubSummary(); summary != "" {
 		fmt.Fprintln(w, "scrubber:", summary)
 	}
@@ -405,7 +407,7 @@ func (c *clusterStatus) write(w *tabwriter.Writer) {
 			state += fmt.Sprint(" to ", p.target())
 		}
 		if p.Throttle > 0 {
-			state += " at " + size(p.Throttle) + "/s"
+			state += " at " + base.Size(p.Throttle) + "/s"
 		}
 		escape.Fprintf(w, "%s\t%d\t%s\t%v\t%v\t%v\t%s\n", p.Topic, p.Partition, known(int64(p.Leader)), p.Replicas, p.ISR, p.ELR, state)
 	}

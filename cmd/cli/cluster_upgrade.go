@@ -10,6 +10,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/cmd/cli/base"
+	"millrace/cmd/cli/remote"
 	"millrace/kafka/adminapi"
 )
 
@@ -19,9 +21,9 @@ type upgradeResult struct {
 	Executed bool  `json:"executed"`
 }
 
-func (a *App) clusterUpgradeCommand() *cobra.Command {
+func clusterUpgradeCommand(a *base.App) *cobra.Command {
 	var (
-		flags          clientFlags
+		flags          remote.Flags
 		dryRun, asJSON bool
 	)
 	cmd := &cobra.Command{
@@ -29,14 +31,14 @@ func (a *App) clusterUpgradeCommand() *cobra.Command {
 		Short: "Finalise a rolling upgrade by raising the feature level",
 		Long: `Raise the feature level after every node was restarted with a newer release. Until then any node can go back to the
 previous release. Afterwards that release refuses to start, and the level cannot be lowered.`,
-		Args: noArgs,
+		Args: base.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return flags.admin(cmd.Context(), func(ctx context.Context, s *session) error {
-				r, err := s.upgrade(ctx, dryRun)
+			return flags.Admin(cmd.Context(), func(ctx context.Context, s *remote.Session) error {
+				r, err := upgrade(ctx, s, dryRun)
 				switch {
 				case err != nil:
 				case asJSON:
-					err = a.printJSON(r)
+					err = a.PrintJSON(r)
 				case r.From == r.To:
 					_, err = fmt.Fprintf(a.Out, "the feature level is %d, and no running node supports a higher one\n", r.From)
 				case dryRun:
@@ -48,18 +50,18 @@ previous release. Afterwards that release refuses to start, and the level cannot
 			})
 		},
 	}
-	flags.addLocal(cmd) // Logins are impossible until the feature level supports users.
+	flags.AddLocal(cmd) // Logins are impossible until the feature level supports users.
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only check whether the level can be raised")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
 }
 
-func (s *session) upgrade(ctx context.Context, dryRun bool) (upgradeResult, error) {
-	v, err := s.currentView(ctx)
+func upgrade(ctx context.Context, s *remote.Session, dryRun bool) (upgradeResult, error) {
+	v, err := currentView(ctx, s)
 	if err != nil {
 		return upgradeResult{}, err
 	}
-	level, supported := s.levels(ctx, v)
+	level, supported := readLevels(ctx, s, v)
 	if len(supported) == 0 {
 		return upgradeResult{}, errors.New("no node answers at its advertised address; see `millrace cluster status`")
 	}
@@ -74,17 +76,17 @@ func (s *session) upgrade(ctx context.Context, dryRun bool) (upgradeResult, erro
 		return r, err
 	}
 	r.Executed = !dryRun
-	return r, refusal(resp.ErrorCode, resp.ErrorMessage)
+	return r, remote.Refusal(resp.ErrorCode, resp.ErrorMessage)
 }
 
-// levels returns the cluster's feature level, and the highest level that each responding broker supports. A broker that reports
+// readLevels returns the cluster's feature level, and the highest level that each responding broker supports. A broker that reports
 // none supports level 1.
-func (s *session) levels(ctx context.Context, v *clusterView) (level int16, supported map[int32]int16) {
+func readLevels(ctx context.Context, s *remote.Session, v *clusterView) (level int16, supported map[int32]int16) {
 	level, supported = 1, map[int32]int16{}
 	requests := map[int32]kmsg.Request{}
 	for _, b := range v.brokers {
 		if !b.IsFenced {
-			requests[b.NodeID] = &kmsg.ApiVersionsRequest{ClientSoftwareName: clientID, ClientSoftwareVersion: "1", NodeID: -1}
+			requests[b.NodeID] = &kmsg.ApiVersionsRequest{ClientSoftwareName: remote.ClientID, ClientSoftwareVersion: "1", NodeID: -1}
 		}
 	}
 	noteLevel := func(versions *kmsg.ApiVersionsResponse) {
@@ -94,7 +96,7 @@ func (s *session) levels(ctx context.Context, v *clusterView) (level int16, supp
 			}
 		}
 	}
-	requestEach(ctx, s, requests, func(id int32, resp kmsg.Response, err error) {
+	remote.RequestEach(ctx, s, requests, func(id int32, resp kmsg.Response, err error) {
 		if err != nil {
 			return
 		}
@@ -108,7 +110,7 @@ func (s *session) levels(ctx context.Context, v *clusterView) (level int16, supp
 		noteLevel(versions)
 	})
 	if len(supported) == 0 { // No advertised address works, but the one that the command was given does.
-		ask := kmsg.ApiVersionsRequest{ClientSoftwareName: clientID, ClientSoftwareVersion: "1", NodeID: -1}
+		ask := kmsg.ApiVersionsRequest{ClientSoftwareName: remote.ClientID, ClientSoftwareVersion: "1", NodeID: -1}
 		if versions, err := ask.RequestWith(ctx, s); err == nil {
 			noteLevel(versions)
 		}

@@ -11,6 +11,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/cmd/cli/base"
+	"millrace/cmd/cli/remote"
 	"millrace/internal/escape"
 	"millrace/internal/sleep"
 	"millrace/kafka/adminapi"
@@ -45,9 +47,9 @@ type awaitedUpload struct {
 	final  bool // Set if waiting longer cannot help.
 }
 
-func (a *App) clusterUploadCommand() *cobra.Command {
+func clusterUploadCommand(a *base.App) *cobra.Command {
 	var (
-		flags  clientFlags
+		flags  remote.Flags
 		wait   time.Duration
 		asJSON bool
 	)
@@ -59,27 +61,27 @@ the cluster state, with the offsets of consumer and share groups. The exit code 
 		Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, names []string) error {
 			if wait <= 0 {
-				return usagef("--wait must be positive")
+				return base.Usagef("--wait must be positive")
 			}
-			return flags.admin(cmd.Context(), func(ctx context.Context, s *session) error {
-				r, err := a.uploadRecords(ctx, s, names, wait)
+			return flags.Admin(cmd.Context(), func(ctx context.Context, s *remote.Session) error {
+				r, err := uploadRecords(ctx, a, s, names, wait)
 				if err != nil {
 					return err
 				}
-				err = s.backUpState(ctx, wait)
+				err = backUpState(ctx, s, wait)
 				r.StateBackedUp = err == nil
-				return errors.Join(a.printUpload(r, asJSON), err)
+				return errors.Join(printUpload(a, r, asJSON), err)
 			})
 		},
 	}
-	flags.add(cmd)
+	flags.Add(cmd)
 	cmd.Flags().DurationVar(&wait, "wait", 2*time.Minute, "give up when nothing was uploaded for this long")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
 }
 
 // tieredPartitions lists the partitions of the named topics, which must be tiered, or of all tiered topics if names is empty.
-func (s *session) tieredPartitions(ctx context.Context, names []string) ([]*awaitedUpload, error) {
+func tieredPartitions(ctx context.Context, s *remote.Session, names []string) ([]*awaitedUpload, error) {
 	details, err := topics(ctx, s, names...)
 	if err != nil {
 		return nil, err
@@ -113,15 +115,15 @@ func (s *session) tieredPartitions(ctx context.Context, names []string) ([]*awai
 }
 
 // uploadRecords polls the leaders until they have uploaded everything or have made no progress for the duration wait.
-func (a *App) uploadRecords(ctx context.Context, s *session, names []string, wait time.Duration) (uploadResult, error) {
-	left, err := s.tieredPartitions(ctx, names)
+func uploadRecords(ctx context.Context, a *base.App, s *remote.Session, names []string, wait time.Duration) (uploadResult, error) {
+	left, err := tieredPartitions(ctx, s, names)
 	if err != nil {
 		return uploadResult{}, err
 	}
 	r := uploadResult{Partitions: len(left)}
 	progressed, shown := time.Now(), time.Now()
 	for {
-		moved, err := s.askForUploads(ctx, left)
+		moved, err := askForUploads(ctx, s, left)
 		if err != nil {
 			return r, err
 		}
@@ -135,13 +137,13 @@ func (a *App) uploadRecords(ctx context.Context, s *session, names []string, wai
 		}
 		if time.Since(shown) >= uploadLineInterval {
 			shown = time.Now()
-			escape.Fprintf(a.Err, "%s in %d of %s to go; %s\n", count(recordsOf(left), "record"), len(left),
-				count(int64(r.Partitions), "partition"), left[0].String())
+			escape.Fprintf(a.Err, "%s in %d of %s to go; %s\n", base.Count(recordsOf(left), "record"), len(left),
+				base.Count(int64(r.Partitions), "partition"), left[0].String())
 		}
 		if err := pauseUpload(ctx); err != nil {
 			return r, err
 		}
-		s.findLeaders(ctx, left)
+		findLeaders(ctx, s, left)
 	}
 }
 
@@ -163,7 +165,7 @@ func recordsOf(left []*awaitedUpload) (records int64) {
 
 // findLeaders refreshes the leader and end offset of the partitions for which no leader has reported. On an error they stay
 // unchanged.
-func (s *session) findLeaders(ctx context.Context, left []*awaitedUpload) {
+func findLeaders(ctx context.Context, s *remote.Session, left []*awaitedUpload) {
 	lost := map[topicPartition]*awaitedUpload{}
 	var names []string
 	for _, u := range left {
@@ -191,7 +193,7 @@ func (s *session) findLeaders(ctx context.Context, left []*awaitedUpload) {
 }
 
 // askForUploads asks each leader once to upload, records the responses, and reports whether any upload has advanced.
-func (s *session) askForUploads(ctx context.Context, left []*awaitedUpload) (moved bool, err error) {
+func askForUploads(ctx context.Context, s *remote.Session, left []*awaitedUpload) (moved bool, err error) {
 	var asked []topicDescription
 	awaited := map[topicPartition]*awaitedUpload{}
 	for _, u := range left {
@@ -204,7 +206,7 @@ func (s *session) askForUploads(ctx context.Context, left []*awaitedUpload) (mov
 		u.leader, u.Reason = -1, "no leader answers; see `millrace cluster status`"
 	}
 	requests := askLeaders(asked, adminapi.TierTag, func(partitionDescription) bool { return true })
-	err = s.takeUploadStep(ctx, adminapi.UploadRecords, requests, func(id int32, resp *kmsg.DescribeLogDirsResponse) {
+	err = takeUploadStep(ctx, s, adminapi.UploadRecords, requests, func(id int32, resp *kmsg.DescribeLogDirsResponse) {
 		store := adminapi.TierReport[adminapi.StoreReport](&resp.UnknownTags)
 		for _, dir := range resp.Dirs {
 			for _, t := range dir.Topics {
@@ -251,18 +253,18 @@ func (u *awaitedUpload) String() string {
 
 // takeUploadStep asks the brokers to perform a step of the upload and passes each successful response to handle. It returns an
 // error if a broker refuses, but not if one fails to answer.
-func (s *session) takeUploadStep(ctx context.Context, step string, requests map[int32]*kmsg.DescribeLogDirsRequest,
+func takeUploadStep(ctx context.Context, s *remote.Session, step string, requests map[int32]*kmsg.DescribeLogDirsRequest,
 	handle func(int32, *kmsg.DescribeLogDirsResponse)) (refused error) {
 	for _, req := range requests {
 		req.UnknownTags.Set(adminapi.UploadTag, []byte(step))
 	}
-	requestEach(ctx, s, requests, func(id int32, answer kmsg.Response, err error) {
+	remote.RequestEach(ctx, s, requests, func(id int32, answer kmsg.Response, err error) {
 		if err != nil {
 			return
 		}
 		resp := answer.(*kmsg.DescribeLogDirsResponse)
 		if resp.ErrorCode != 0 {
-			refused = fmt.Errorf("broker %d: %w", id, refusal(resp.ErrorCode, nil))
+			refused = fmt.Errorf("broker %d: %w", id, remote.Refusal(resp.ErrorCode, nil))
 		} else if failure := adminapi.UploadFailure(resp); failure != "" {
 			refused = fmt.Errorf("broker %d: %s", id, failure)
 		} else {
@@ -273,13 +275,13 @@ func (s *session) takeUploadStep(ctx context.Context, step string, requests map[
 }
 
 // takeUploadStepEverywhere is like takeUploadStep, but fails unless every broker in ids performs the step.
-func (s *session) takeUploadStepEverywhere(ctx context.Context, step string, ids []int32) error {
+func takeUploadStepEverywhere(ctx context.Context, s *remote.Session, step string, ids []int32) error {
 	requests := map[int32]*kmsg.DescribeLogDirsRequest{}
 	for _, id := range ids {
 		requests[id] = &kmsg.DescribeLogDirsRequest{Topics: []kmsg.DescribeLogDirsRequestTopic{}}
 	}
 	silent := slices.Clone(ids)
-	err := s.takeUploadStep(ctx, step, requests, func(id int32, _ *kmsg.DescribeLogDirsResponse) {
+	err := takeUploadStep(ctx, s, step, requests, func(id int32, _ *kmsg.DescribeLogDirsResponse) {
 		silent = slices.DeleteFunc(silent, func(other int32) bool { return other == id })
 	})
 	if err == nil && len(silent) > 0 {
@@ -290,8 +292,8 @@ func (s *session) takeUploadStepEverywhere(ctx context.Context, step string, ids
 
 // backUpState asks the brokers to checkpoint the share groups, then waits for a backup of the cluster state that began
 // afterwards.
-func (s *session) backUpState(ctx context.Context, wait time.Duration) error {
-	metadata, err := s.brokers(ctx)
+func backUpState(ctx context.Context, s *remote.Session, wait time.Duration) error {
+	metadata, err := s.Brokers(ctx)
 	if err != nil {
 		return err
 	}
@@ -299,16 +301,16 @@ func (s *session) backUpState(ctx context.Context, wait time.Duration) error {
 	for _, b := range metadata.Brokers {
 		ids = append(ids, b.NodeID)
 	}
-	err = s.takeUploadStepEverywhere(ctx, adminapi.UploadCheckpoint, ids)
+	err = takeUploadStepEverywhere(ctx, s, adminapi.UploadCheckpoint, ids)
 	began := time.Now()
 	for err == nil {
 		// Request the backup in every iteration. The delay of the report can make a backup that began immediately look older
 		// than this wait.
-		if err = s.takeUploadStepEverywhere(ctx, adminapi.UploadState, ids); err != nil {
+		if err = takeUploadStepEverywhere(ctx, s, adminapi.UploadState, ids); err != nil {
 			break
 		}
 		elapsed := time.Since(began)
-		status := cmp.Or(sumStores(s.storeReports(ctx, ids)), new(storeStatus))
+		status := cmp.Or(sumStores(storeReports(ctx, s, ids)), new(storeStatus))
 		switch {
 		case status.StateSeconds != nil && *status.StateSeconds <= elapsed.Seconds():
 			return nil
@@ -322,20 +324,20 @@ func (s *session) backUpState(ctx context.Context, wait time.Duration) error {
 }
 
 // printUpload prints the result, and returns an error if some records were not uploaded.
-func (a *App) printUpload(r uploadResult, asJSON bool) (err error) {
+func printUpload(a *base.App, r uploadResult, asJSON bool) (err error) {
 	switch {
 	case asJSON:
-		err = a.printJSON(r)
+		err = a.PrintJSON(r)
 	case len(r.Left) == 0 && r.StateBackedUp:
 		_, err = fmt.Fprintf(a.Out, "the object store has all records of %s, and the cluster state\n",
-			count(int64(r.Partitions), "tiered partition"))
+			base.Count(int64(r.Partitions), "tiered partition"))
 	default:
 		for _, u := range r.Left[:min(len(r.Left), uploadLeftLinesMax)] {
 			_, err = escape.Fprintf(a.Out, "not uploaded: %s\n", u.String())
 		}
 	}
 	if len(r.Left) > 0 {
-		return fmt.Errorf("the object store lacks records of %d of %s", len(r.Left), count(int64(r.Partitions), "tiered partition"))
+		return fmt.Errorf("the object store lacks records of %d of %s", len(r.Left), base.Count(int64(r.Partitions), "tiered partition"))
 	}
 	return err
 }

@@ -12,6 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/cmd/cli/base"
+	"millrace/cmd/cli/remote"
 	"millrace/internal/sleep"
 	"millrace/kafka/adminapi"
 	"millrace/node"
@@ -64,13 +66,13 @@ func (v *clusterView) up(id int32) bool {
 func (v *clusterView) rack(id int32) string {
 	for _, b := range v.brokers {
 		if b.NodeID == id {
-			return deref(b.Rack)
+			return base.Deref(b.Rack)
 		}
 	}
 	return ""
 }
 
-func (s *session) view(ctx context.Context) (*clusterView, error) {
+func readView(ctx context.Context, s *remote.Session) (*clusterView, error) {
 	describe := &kmsg.DescribeClusterRequest{EndpointType: 1, IncludeFencedBrokers: true}
 	describe.UnknownTags.Set(adminapi.TagMaintenance, nil)
 	cluster, err := describe.RequestWith(ctx, s)
@@ -104,9 +106,9 @@ func (s *session) view(ctx context.Context) (*clusterView, error) {
 			return nil, err
 		}
 		for _, t := range page.Topics {
-			v.topics = append(v.topics, deref(t.Topic))
+			v.topics = append(v.topics, base.Deref(t.Topic))
 			for _, in := range t.Partitions {
-				p := partitionView{topicPartition: topicPartition{deref(t.Topic), in.Partition}, Leader: in.LeaderID,
+				p := partitionView{topicPartition: topicPartition{base.Deref(t.Topic), in.Partition}, Leader: in.LeaderID,
 					Replicas: in.Replicas, ISR: except(in.ISR), ELR: in.EligibleLeaderReplicas, lastKnownELR: in.LastKnownELR}
 				if m, ok := moves[p.topicPartition]; ok {
 					p.Replicas, p.Adding, p.Removing = m.Replicas, m.AddingReplicas, m.RemovingReplicas
@@ -117,14 +119,14 @@ func (s *session) view(ctx context.Context) (*clusterView, error) {
 		}
 		if page.NextCursor == nil {
 			v.topics = slices.Compact(v.topics)
-			return v, cmp.Or(refusal(cluster.ErrorCode, cluster.ErrorMessage), refusal(moving.ErrorCode, moving.ErrorMessage))
+			return v, cmp.Or(remote.Refusal(cluster.ErrorCode, cluster.ErrorMessage), remote.Refusal(moving.ErrorCode, moving.ErrorMessage))
 		}
 		req.Cursor = &kmsg.DescribeTopicPartitionsRequestCursor{Topic: page.NextCursor.Topic, Partition: page.NextCursor.Partition}
 	}
 }
 
 // clusterReport asks for one of DescribeCluster's reports by node. It is empty if the broker does not know the tag.
-func clusterReport[T any](ctx context.Context, s *session, tag uint32) (report map[int32]T, _ error) {
+func clusterReport[T any](ctx context.Context, s *remote.Session, tag uint32) (report map[int32]T, _ error) {
 	req := &kmsg.DescribeClusterRequest{EndpointType: 1}
 	req.UnknownTags.Set(tag, nil)
 	resp, err := req.RequestWith(ctx, s)
@@ -141,86 +143,22 @@ func clusterReport[T any](ctx context.Context, s *session, tag uint32) (report m
 }
 
 // currentView is like view, but waits for a controller to be elected. Commands that change the cluster use it.
-func (s *session) currentView(ctx context.Context) (*clusterView, error) {
+func currentView(ctx context.Context, s *remote.Session) (*clusterView, error) {
 	for began := time.Now(); ; {
-		if v, err := s.view(ctx); err != nil || v.controller >= 0 {
+		if v, err := readView(ctx, s); err != nil || v.controller >= 0 {
 			return v, err
 		}
-		if time.Since(began) > s.timeout/2 || !sleep.For(ctx, 100*time.Millisecond) {
-			return nil, errNoQuorum
+		if time.Since(began) > s.Timeout/2 || !sleep.For(ctx, 100*time.Millisecond) {
+			return nil, remote.ErrNoQuorum
 		}
 	}
-}
-
-type raftMember = kmsg.DescribeQuorumResponseTopicPartitionReplicaState
-
-type quorumView struct {
-	kmsg.DescribeQuorumResponseTopicPartition
-	peers map[int32]string
-}
-
-func memberIDs(members []raftMember) []int32 {
-	ids := []int32{}
-	for _, m := range members {
-		ids = append(ids, m.ReplicaID)
-	}
-	return ids
-}
-
-func quorumRequest() *kmsg.DescribeQuorumRequest {
-	topic := kmsg.DescribeQuorumRequestTopic{Topic: node.ReservedTopic, Partitions: make([]kmsg.DescribeQuorumRequestTopicPartition, 1)}
-	return &kmsg.DescribeQuorumRequest{Topics: []kmsg.DescribeQuorumRequestTopic{topic}}
-}
-
-func (s *session) quorum(ctx context.Context) (*quorumView, error) {
-	resp, err := quorumRequest().RequestWith(ctx, s)
-	if err != nil {
-		return nil, err
-	}
-	return parseQuorum(resp)
-}
-
-// secondOpinionWait is how long silent brokers can delay secondOpinion.
-const secondOpinionWait = 2 * time.Second
-
-// secondOpinion is for a session whose broker knows no controller, which may be that broker's own fault. It returns a broker
-// that knows one and its view, or a nil view.
-func (s *session) secondOpinion(ctx context.Context, first *quorumView) (from int32, second *quorumView) {
-	ctx, cancel := context.WithTimeout(ctx, secondOpinionWait)
-	defer cancel()
-	requests := map[int32]kmsg.Request{}
-	for _, id := range memberIDs(first.CurrentVoters) {
-		requests[id] = quorumRequest()
-	}
-	requestEach(ctx, s, requests, func(id int32, resp kmsg.Response, err error) {
-		if err != nil || second != nil {
-			return
-		}
-		if q, err := parseQuorum(resp.(*kmsg.DescribeQuorumResponse)); err == nil && q.LeaderID >= 0 {
-			from, second = id, q
-		}
-	})
-	return from, second
-}
-
-func parseQuorum(resp *kmsg.DescribeQuorumResponse) (*quorumView, error) {
-	if len(resp.Topics) == 0 || len(resp.Topics[0].Partitions) == 0 {
-		return nil, fmt.Errorf("the broker does not describe its quorum: %v", refusal(resp.ErrorCode, resp.ErrorMessage))
-	}
-	q := &quorumView{resp.Topics[0].Partitions[0], map[int32]string{}}
-	for _, n := range resp.Nodes {
-		for _, l := range n.Listeners {
-			q.peers[n.NodeID] = hostPort(l.Host, int32(l.Port))
-		}
-	}
-	return q, refusal(q.ErrorCode, q.ErrorMessage)
 }
 
 // resourcesMax is the number of resources per config request. It keeps requests well below a broker's limits.
 const resourcesMax = 2000
 
 // eachConfig visits the named configs of many topics or brokers. Topics deleted meanwhile are skipped.
-func (s *session) eachConfig(ctx context.Context, kind kmsg.ConfigResourceType, owners, names []string,
+func eachConfig(ctx context.Context, s *remote.Session, kind kmsg.ConfigResourceType, owners, names []string,
 	visit func(owner string, c kmsg.DescribeConfigsResponseResourceConfig)) error {
 	for chunk := range slices.Chunk(owners, resourcesMax) {
 		var req kmsg.DescribeConfigsRequest
@@ -233,7 +171,7 @@ func (s *session) eachConfig(ctx context.Context, kind kmsg.ConfigResourceType, 
 			return err
 		}
 		for _, r := range resp.Resources {
-			if err := refusal(r.ErrorCode, r.ErrorMessage); err != nil && !errors.Is(err, kerr.UnknownTopicOrPartition) {
+			if err := remote.Refusal(r.ErrorCode, r.ErrorMessage); err != nil && !errors.Is(err, kerr.UnknownTopicOrPartition) {
 				return fmt.Errorf("configs of %s: %w", r.ResourceName, err)
 			}
 			for _, c := range r.Configs {

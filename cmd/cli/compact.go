@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"millrace/cmd/cli/base"
 	"millrace/diskio"
 	"millrace/engine"
 	"millrace/perf"
@@ -17,12 +18,12 @@ const compactName = "compact"
 
 // compactCommand returns the hidden command that a broker runs as a child process to compact its topics. It reads jobs from
 // stdin and reports on stdout.
-func (a *App) compactCommand() *cobra.Command {
+func compactCommand(a *base.App) *cobra.Command {
 	return &cobra.Command{
 		Use:    compactName,
 		Short:  "Compact segments for the broker that started this",
 		Hidden: true,
-		Args:   noArgs,
+		Args:   base.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
 			perf.StepAside()
 			_ = os.WriteFile("/proc/self/comm", []byte("millrace"), 0) // otherwise ps and top show "exe"

@@ -12,10 +12,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/cmd/cli/base"
+	"millrace/cmd/cli/remote"
 	"millrace/internal/escape"
 )
 
-func (a *App) configCommand() *cobra.Command {
+func configCommand(a *base.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "config",
 		Short: "Show and change configs of topics, brokers, loggers and groups",
@@ -25,12 +27,12 @@ func (a *App) configCommand() *cobra.Command {
   loggers ID        the log levels of one broker's components; changes last until it stops
   brokers           the dynamic configs that all brokers have in common
   group NAME        a consumer, share or streams group`,
-		Args: noArgs,
+		Args: base.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
-			return usagef("name a subcommand: describe, set or delete")
+			return base.Usagef("name a subcommand: describe, set or delete")
 		},
 	}
-	cmd.AddCommand(a.configDescribeCommand(), a.configSetCommand(), a.configDeleteCommand())
+	cmd.AddCommand(configDescribeCommand(a), configSetCommand(a), configDeleteCommand(a))
 	return cmd
 }
 
@@ -49,14 +51,14 @@ func parseOwner(cmd *cobra.Command, args []string) (configOwner, []string, error
 	kinds := map[string]kmsg.ConfigResourceType{"topic": kmsg.ConfigResourceTypeTopic, "broker": kmsg.ConfigResourceTypeBroker,
 		"loggers": kmsg.ConfigResourceTypeBrokerLogger, "group": kmsg.ConfigResourceTypeGroupConfig}
 	if len(args) == 0 || args[0] != "" && kinds[args[0]] == 0 {
-		return configOwner{}, nil, usagef("name what the configs belong to: "+
+		return configOwner{}, nil, base.Usagef("name what the configs belong to: "+
 			"%s topic NAME, broker ID, brokers, loggers ID or group NAME", cmd.CommandPath())
 	}
 	if len(args) < 2 || args[1] == "" {
-		return configOwner{}, nil, usagef("name the %s: %s %s NAME", args[0], cmd.CommandPath(), args[0])
+		return configOwner{}, nil, base.Usagef("name the %s: %s %s NAME", args[0], cmd.CommandPath(), args[0])
 	}
 	if _, err := strconv.ParseInt(args[1], 10, 32); (args[0] == "broker" || args[0] == "loggers") && err != nil {
-		return configOwner{}, nil, usagef("%q is not a broker id", args[1])
+		return configOwner{}, nil, base.Usagef("%q is not a broker id", args[1])
 	}
 	name := escape.ParseID(args[1])
 	return configOwner{kinds[args[0]], name, args[0] + " " + escape.Label(name)}, args[2:], nil
@@ -70,9 +72,9 @@ type configEntry struct {
 	Documentation *string `json:"documentation,omitempty"`
 }
 
-func (a *App) configDescribeCommand() *cobra.Command {
+func configDescribeCommand(a *base.App) *cobra.Command {
 	var (
-		flags              clientFlags
+		flags              remote.Flags
 		all, docs, jsonOut bool
 	)
 	cmd := &cobra.Command{
@@ -86,8 +88,8 @@ func (a *App) configDescribeCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return flags.admin(cmd.Context(), func(ctx context.Context, s *session) error {
-				client := a.configRoute(ctx, s, owner)
+			return flags.Admin(cmd.Context(), func(ctx context.Context, s *remote.Session) error {
+				client := configRoute(ctx, a, s, owner)
 				entries, err := describeConfigs(ctx, client, owner, names, docs)
 				if err != nil {
 					return err
@@ -98,13 +100,13 @@ func (a *App) configDescribeCommand() *cobra.Command {
 					})
 				}
 				if jsonOut {
-					return a.printJSON(entries)
+					return a.PrintJSON(entries)
 				}
-				return a.table(func(w *tabwriter.Writer) { writeConfigs(w, entries, docs) })
+				return a.Table(func(w *tabwriter.Writer) { writeConfigs(w, entries, docs) })
 			})
 		},
 	}
-	flags.add(cmd)
+	flags.Add(cmd)
 	cmd.Flags().BoolVarP(&all, "all", "a", false, "also show configs that have their default value")
 	cmd.Flags().BoolVar(&docs, "docs", false, "show the description of each config")
 	cmd.Flags().BoolVar(&jsonOut, "json", false, "print JSON")
@@ -120,14 +122,14 @@ func writeConfigs(w *tabwriter.Writer, entries []configEntry, docs bool) {
 	for _, e := range entries {
 		value, changes := "(hidden)", "at run time"
 		if !e.Sensitive {
-			value = dash(deref(e.Value))
+			value = base.Dash(base.Deref(e.Value))
 		}
 		if e.ReadOnly {
 			changes = "at start"
 		}
 		escape.Fprintf(w, "%s\t%s\t%s\t%s", e.Name, value, e.Source, changes)
 		if docs {
-			escape.Fprintf(w, "\t%s", deref(e.Documentation))
+			escape.Fprintf(w, "\t%s", base.Deref(e.Documentation))
 		}
 		fmt.Fprintln(w)
 	}
@@ -165,21 +167,21 @@ func describeConfigs(ctx context.Context, client kmsg.Requestor, owner configOwn
 }
 
 // configValue returns the value of one config.
-func (s *session) configValue(ctx context.Context, kind kmsg.ConfigResourceType, owner, name string) (string, error) {
-	entries, err := describeConfigs(ctx, s.raw, configOwner{kind, owner, owner}, []string{name}, false)
+func configValue(ctx context.Context, s *remote.Session, kind kmsg.ConfigResourceType, owner, name string) (string, error) {
+	entries, err := describeConfigs(ctx, s.Raw, configOwner{kind, owner, owner}, []string{name}, false)
 	if err != nil {
 		return "", err
 	}
-	return deref(entries[0].Value), nil
+	return base.Deref(entries[0].Value), nil
 }
 
 // explain adds the resource's name to a broker's error.
 func (o configOwner) explain(err error, message *string) error {
 	if o.kind == kmsg.ConfigResourceTypeTopic {
-		return explain(o.name, withMessage(err, deref(message)))
+		return remote.Explain(o.name, remote.WithMessage(err, base.Deref(message)))
 	}
-	err = withMessage(err, deref(message))
-	return &hinted{text: o.text + ": " + brief(err), err: err}
+	err = remote.WithMessage(err, base.Deref(message))
+	return &remote.HintedError{Text: o.text + ": " + base.Brief(err), Err: err}
 }
 
 // unasked explains the error of a request that could not be sent to the broker that it concerns.
@@ -190,8 +192,8 @@ func (o configOwner) unasked(err error) error {
 	return err
 }
 
-func (a *App) configSetCommand() *cobra.Command {
-	return a.configAlterCommand(&cobra.Command{
+func configSetCommand(a *base.App) *cobra.Command {
+	return configAlterCommand(a, &cobra.Command{
 		Use:   "set topic|broker|brokers|loggers|group [NAME] CONFIG=VALUE...",
 		Short: "Set configs; if one is invalid, none is changed",
 		Example: `  millrace config set topic orders retention.ms=3600000 cleanup.policy=compact,delete
@@ -199,21 +201,21 @@ func (a *App) configSetCommand() *cobra.Command {
 	}, "CONFIG=VALUE", func(arg string, c *kmsg.IncrementalAlterConfigsRequestResourceConfig) error {
 		name, value, ok := strings.Cut(arg, "=")
 		if !ok || strings.TrimSpace(name) == "" {
-			return usagef("%q is not CONFIG=VALUE", arg)
+			return base.Usagef("%q is not CONFIG=VALUE", arg)
 		}
 		c.Op, c.Name, c.Value = kmsg.IncrementalAlterConfigOpSet, strings.TrimSpace(name), &value
 		return nil
 	})
 }
 
-func (a *App) configDeleteCommand() *cobra.Command {
-	return a.configAlterCommand(&cobra.Command{
+func configDeleteCommand(a *base.App) *cobra.Command {
+	return configAlterCommand(a, &cobra.Command{
 		Use:     "delete topic|broker|brokers|loggers|group [NAME] CONFIG...",
 		Short:   "Reset configs to their defaults",
 		Example: `  millrace config delete topic orders retention.ms`,
 	}, "CONFIG", func(arg string, c *kmsg.IncrementalAlterConfigsRequestResourceConfig) error {
 		if strings.Contains(arg, "=") {
-			return usagef("%q includes a value, but delete takes only config names", arg)
+			return base.Usagef("%q includes a value, but delete takes only config names", arg)
 		}
 		c.Op, c.Name = kmsg.IncrementalAlterConfigOpDelete, arg
 		return nil
@@ -222,11 +224,11 @@ func (a *App) configDeleteCommand() *cobra.Command {
 
 // configAlterCommand adds the flags and RunE to a command that changes configs. parse converts one argument into a change, and
 // what is the form of an argument, for usage errors.
-func (a *App) configAlterCommand(
+func configAlterCommand(a *base.App,
 	cmd *cobra.Command, what string, parse func(string, *kmsg.IncrementalAlterConfigsRequestResourceConfig) error,
 ) *cobra.Command {
 	var (
-		flags  clientFlags
+		flags  remote.Flags
 		dryRun bool
 	)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -235,7 +237,7 @@ func (a *App) configAlterCommand(
 			return err
 		}
 		if len(rest) == 0 {
-			return usagef("say what to change: %s ... %s", cmd.CommandPath(), what)
+			return base.Usagef("say what to change: %s ... %s", cmd.CommandPath(), what)
 		}
 		resource := kmsg.NewIncrementalAlterConfigsRequestResource()
 		resource.ResourceType, resource.ResourceName = owner.kind, owner.name
@@ -246,12 +248,12 @@ func (a *App) configAlterCommand(
 			}
 			sameName := func(o kmsg.IncrementalAlterConfigsRequestResourceConfig) bool { return o.Name == c.Name }
 			if slices.ContainsFunc(resource.Configs, sameName) {
-				return usagef("%s is named twice", c.Name)
+				return base.Usagef("%s is named twice", c.Name)
 			}
 			resource.Configs = append(resource.Configs, c)
 		}
-		return flags.admin(cmd.Context(), func(ctx context.Context, s *session) error {
-			client := a.configRoute(ctx, s, owner)
+		return flags.Admin(cmd.Context(), func(ctx context.Context, s *remote.Session) error {
+			client := configRoute(ctx, a, s, owner)
 			req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 			req.Resources, req.ValidateOnly = append(req.Resources, resource), dryRun
 			resp, err := req.RequestWith(ctx, client)
@@ -267,30 +269,30 @@ func (a *App) configAlterCommand(
 			if dryRun {
 				done = "would change"
 			}
-			_, err = escape.Fprintf(a.Out, "%s %s of %s\n", done, count(int64(len(resource.Configs)), "config"), owner.text)
-			a.warnOfDeadLetterTopic(ctx, s, &resource)
+			_, err = escape.Fprintf(a.Out, "%s %s of %s\n", done, base.Count(int64(len(resource.Configs)), "config"), owner.text)
+			warnOfDeadLetterTopic(ctx, a, s, &resource)
 			return err
 		})
 	}
-	flags.add(cmd)
+	flags.Add(cmd)
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only check whether the broker would accept the change")
 	return cmd
 }
 
 // configRoute returns the client for config requests about owner. If owner is a broker that is down, requests go to any other
 // broker, since all of them know its dynamic configs.
-func (a *App) configRoute(ctx context.Context, s *session, owner configOwner) kmsg.Requestor {
+func configRoute(ctx context.Context, a *base.App, s *remote.Session, owner configOwner) kmsg.Requestor {
 	id, err := strconv.ParseInt(owner.name, 10, 32)
 	if err != nil || owner.kind != kmsg.ConfigResourceTypeBroker {
-		return s.raw
+		return s.Raw
 	}
 	cluster, err := (&kmsg.DescribeClusterRequest{EndpointType: 1, IncludeFencedBrokers: true}).RequestWith(ctx, s)
 	if err != nil {
-		return s.raw
+		return s.Raw
 	}
 	v := &clusterView{brokers: cluster.Brokers}
-	if _, answering := s.levels(ctx, v); len(v.brokers) == 1 || !v.registered(int32(id)) || answering[int32(id)] > 0 {
-		return s.raw
+	if _, answering := readLevels(ctx, s, v); len(v.brokers) == 1 || !v.registered(int32(id)) || answering[int32(id)] > 0 {
+		return s.Raw
 	}
 	fmt.Fprintf(a.Err, "millrace: broker %d is down: only its dynamic configs are known\n", id)
 	return s

@@ -17,12 +17,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"millrace/cmd/cli/base"
+	"millrace/cmd/cli/remote"
 	"millrace/internal/escape"
 )
 
 // consumeFlags are the options of consume.
 type consumeFlags struct {
-	client       clientFlags
+	client       remote.Flags
 	group        groupFlags
 	share        shareFlags
 	format       string
@@ -72,7 +74,7 @@ on a terminal. string turns decoding off.
   -N                N offsets before the end; transaction markers count as offsets
   time:T            the first record at or after T: milliseconds since 1970 or ISO 8601, UTC if it has no zone`
 
-func (a *App) consumeCommand() *cobra.Command {
+func consumeCommand(a *base.App) *cobra.Command {
 	var f consumeFlags
 	cmd := &cobra.Command{
 		Use:   "consume TOPIC",
@@ -85,10 +87,10 @@ func (a *App) consumeCommand() *cobra.Command {
   millrace consume counts -K ' ' --key-format time-window --value-format long
   millrace consume orders --group billing --follow
   millrace consume jobs --share workers --follow`,
-		Args: oneTopic,
+		Args: base.OneTopic,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if f.beginning && cmd.Flags().Changed("from") {
-				return usagef("--from-beginning and --from both say where to begin: give one")
+				return base.Usagef("--from-beginning and --from both say where to begin: give one")
 			}
 			if err := f.resolveIsolation(cmd.Flags().Changed("isolation-level")); err != nil {
 				return err
@@ -99,10 +101,10 @@ func (a *App) consumeCommand() *cobra.Command {
 			if err := f.decode.open(a.Environ, a.OutTerminal); err != nil {
 				return err
 			}
-			return f.client.blameAddresses(cmd.Context(), a.consume(cmd.Context(), args[0], &f))
+			return f.client.BlameAddresses(cmd.Context(), consume(cmd.Context(), a, args[0], &f))
 		},
 	}
-	f.client.add(cmd)
+	f.client.Add(cmd)
 	f.group.add(cmd)
 	f.share.add(cmd)
 	f.decode.add(cmd)
@@ -128,10 +130,10 @@ func (f *consumeFlags) resolveIsolation(given bool) error {
 		f.committed = true
 	case "uncommitted":
 		if given && f.committed {
-			return usagef("--read-committed contradicts --isolation-level %s: give one", f.isolation)
+			return base.Usagef("--read-committed contradicts --isolation-level %s: give one", f.isolation)
 		}
 	default:
-		return usagef("--isolation-level %q is neither read_committed nor read_uncommitted", f.isolation)
+		return base.Usagef("--isolation-level %q is neither read_committed nor read_uncommitted", f.isolation)
 	}
 	return nil
 }
@@ -163,14 +165,14 @@ func parseStart(flag, text string) (start, error) {
 	n, err := strconv.ParseInt(text, 10, 64)
 	if err != nil {
 		when, marked := strings.CutPrefix(text, "time:")
-		t, err := parseTime(when)
+		t, err := base.ParseTime(when)
 		if err == nil {
 			return start{kind: fromTime, number: max(t.UnixMilli(), 0)}, nil // negative times mean logStart and logEnd
 		}
 		if marked {
-			return start{}, usagef("--%s: %w", flag, err)
+			return start{}, base.Usagef("--%s: %w", flag, err)
 		}
-		return start{}, usagef("--%s %q must be start, end, an offset, -N or time:T", flag, text)
+		return start{}, base.Usagef("--%s %q must be start, end, an offset, -N or time:T", flag, text)
 	}
 	if n < 0 || strings.HasPrefix(text, "-") {
 		return start{kind: fromBeforeEnd, number: -n}, nil
@@ -180,13 +182,13 @@ func parseStart(flag, text string) (start, error) {
 
 func (f *consumeFlags) check() (start, error) {
 	if f.format != "lines" && f.format != "json" {
-		return start{}, usagef("--format %q is neither lines nor json", f.format)
+		return start{}, base.Usagef("--format %q is neither lines nor json", f.format)
 	}
 	if f.format == "json" && f.keySeparator != "" {
-		return start{}, usagef("--key-separator is for --format lines")
+		return start{}, base.Usagef("--key-separator is for --format lines")
 	}
 	if f.count < 0 {
-		return start{}, usagef("--count %d must be 0 or more", f.count)
+		return start{}, base.Usagef("--count %d must be 0 or more", f.count)
 	}
 	if err := checkPartitions(f.partitions); err != nil {
 		return start{}, err
@@ -202,43 +204,43 @@ func (f *consumeFlags) check() (start, error) {
 func checkPartitions(partitions []int32) error {
 	for _, p := range partitions {
 		if p < 0 {
-			return usagef("--partition %d must be 0 or more", p)
+			return base.Usagef("--partition %d must be 0 or more", p)
 		}
 	}
 	return nil
 }
 
-func (a *App) consume(parent context.Context, topic string, f *consumeFlags) error {
+func consume(parent context.Context, a *base.App, topic string, f *consumeFlags) error {
 	from, err := f.check()
 	if err != nil {
 		return err
 	}
 	if f.share.id != "" {
-		return a.consumeShared(parent, topic, f)
+		return consumeShared(parent, a, topic, f)
 	}
 	if from.kind == fromTime {
-		a.warnOfSeconds("from", from.number)
+		a.WarnOfSeconds("from", from.number)
 	}
 	opts := []kgo.Opt{kgo.KeepControlRecords(), kgo.KeepRetryableFetchErrors(), kgo.FetchMaxWait(500 * time.Millisecond)}
 	if f.committed {
 		opts = append(opts, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	}
 	if f.group.id != "" {
-		return a.consumeInGroup(parent, topic, f, from, opts)
+		return consumeInGroup(parent, a, topic, f, from, opts)
 	}
-	ctx, stop := interruptible(parent)
+	ctx, stop := base.Interruptible(parent)
 	defer stop()
-	client, err := f.client.consumer(ctx, append(opts, kgo.ConsumeResetOffset(kgo.NoResetOffset()))...)
+	client, err := f.client.Consumer(ctx, append(opts, kgo.ConsumeResetOffset(kgo.NoResetOffset()))...)
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	starts, ends, err := f.bounds(ctx, f.client.session(client), topic, from)
+	starts, ends, err := f.bounds(ctx, f.client.Session(client), topic, from)
 	if err != nil {
 		return err
 	}
-	a.noteHoldUps(ctx, f.client.session(client), topic, f, ends)
-	c := a.newConsumption(topic, client, f, starts, ends)
+	noteHoldUps(ctx, a, f.client.Session(client), topic, f, ends)
+	c := newConsumption(a, topic, client, f, starts, ends)
 	assigned := map[int32]kgo.Offset{}
 	for p, at := range starts {
 		if !f.follow && at >= ends[p] {
@@ -251,30 +253,35 @@ func (a *App) consume(parent context.Context, topic string, f *consumeFlags) err
 		return nil
 	}
 	client.AddConsumePartitions(map[string]map[int32]kgo.Offset{topic: assigned})
-	return a.print(ctx, c, f, c.run)
+	return printRecords(ctx, a, c, f, c.run)
 }
 
 // noteHoldUps reports the open transactions that keep a read_committed consumer from reaching the end of its partitions.
-func (a *App) noteHoldUps(ctx context.Context, adm *session, topic string, f *consumeFlags, partitions map[int32]int64) {
+func noteHoldUps(ctx context.Context, a *base.App, adm *remote.Session, topic string, f *consumeFlags, partitions map[int32]int64) {
 	if !f.committed || f.quiet {
 		return
 	}
 	set := kadm.TopicsSet{}
 	set.Add(topic, slices.Collect(maps.Keys(partitions))...)
-	ends, _ := adm.knownOffsets(ctx, offsetQuery{at: logEnd}, set) // the fetches will report any error
-	_, open := adm.holdingUp(ctx, set, ends)
-	a.printHoldUps(&f.client, open)
+	ends, _ := knownOffsets(ctx, adm, offsetQuery{at: logEnd}, set) // the fetches will report any error
+	_, open := holdingUp(ctx, adm, set, ends)
+	printHoldUps(a, &f.client, open)
 }
 
-func (a *App) newConsumption(topic string, client *kgo.Client, f *consumeFlags, starts, ends map[int32]int64) *consumption {
+func newConsumption(a *base.App, topic string, client *kgo.Client, f *consumeFlags, starts, ends map[int32]int64) *consumption {
+	s := f.client.Session(client)
+	hint := func(topic string, partition int32, offset int64) (string, bool) {
+		return askStoreHint(s, topic, partition, offset)
+	}
+
 	c := &consumption{
 		topic: topic, topicID: f.topicID, idChecked: time.Now(), client: client,
 		ends: ends, follow: f.follow, committed: f.committed, left: f.count,
-		patience: newPatience(topic, f.client.timeout, starts, f.client.session(client).storeHint),
+		patience: newPatience(topic, f.client.Timeout, starts, hint),
 		out:      bufio.NewWriterSize(a.Out, 1<<16),
 		warnings: a.Err,
 	}
-	c.traffic = f.client.traffic()
+	c.traffic = f.client.Traffic()
 	c.decoder = &recordDecoder{decodeFlags: &f.decode, warnings: a.Err, warned: map[string]bool{}}
 	c.write = c.writeLine(f.keySeparator, a.OutTerminal)
 	if f.format == "json" {
@@ -283,33 +290,33 @@ func (a *App) newConsumption(topic string, client *kgo.Client, f *consumeFlags, 
 	return c
 }
 
-// print calls run with a progress display, and flushes the output afterwards.
-func (a *App) print(ctx context.Context, c *consumption, f *consumeFlags, run func(context.Context) error) error {
+// printRecords calls run with a progress display, and flushes the output afterwards.
+func printRecords(ctx context.Context, a *base.App, c *consumption, f *consumeFlags, run func(context.Context) error) error {
 	// Show no progress line if the records themselves go to the terminal.
-	c.progress = startProgress(a.Err, "consumed", a.Terminal && !a.OutTerminal && !f.quiet)
+	c.progress = base.StartProgress(a.Err, "consumed", a.Terminal && !a.OutTerminal && !f.quiet)
 	err := run(ctx)
 	if flushErr := c.out.Flush(); err == nil {
 		err = flushErr
 	}
-	c.progress.finish(a.Terminal && !a.OutTerminal && !f.quiet)
+	c.progress.Finish(a.Terminal && !a.OutTerminal && !f.quiet)
 	return err
 }
 
 // bounds returns the offsets at which reading starts and, without --follow, stops in each partition.
-func (f *consumeFlags) bounds(ctx context.Context, adm *session, topic string, from start) (starts, ends map[int32]int64, err error) {
+func (f *consumeFlags) bounds(ctx context.Context, adm *remote.Session, topic string, from start) (starts, ends map[int32]int64, err error) {
 	details, err := adm.ListTopics(ctx, topic)
 	if err != nil {
 		return nil, nil, err
 	}
 	d := details[topic]
 	if d.Err != nil {
-		return nil, nil, explain(topic, d.Err)
+		return nil, nil, remote.Explain(topic, d.Err)
 	}
 	f.topicID = d.ID
 	for _, p := range f.partitions {
 		if _, ok := d.Partitions[p]; !ok {
 			return nil, nil, fmt.Errorf("topic %s has no partition %d: it has %s, numbered from 0",
-				topic, p, count(int64(len(d.Partitions)), "partition"))
+				topic, p, base.Count(int64(len(d.Partitions)), "partition"))
 		}
 	}
 	set := kadm.TopicsSet{}
@@ -317,17 +324,17 @@ func (f *consumeFlags) bounds(ctx context.Context, adm *session, topic string, f
 	if len(f.partitions) == 0 {
 		set.Add(topic, d.Partitions.Numbers()...)
 	}
-	first, err := adm.allOffsets(ctx, offsetQuery{at: logStart}, set)
+	first, err := allOffsets(ctx, adm, offsetQuery{at: logStart}, set)
 	if err != nil {
 		return nil, nil, err
 	}
-	last, err := adm.allOffsets(ctx, offsetQuery{at: logEnd, committed: f.committed, provisional: f.provisional}, set)
+	last, err := allOffsets(ctx, adm, offsetQuery{at: logEnd, committed: f.committed, provisional: f.provisional}, set)
 	if err != nil {
 		return nil, nil, err
 	}
 	var timed map[topicPartition]kadm.ListedOffset
 	if from.kind == fromTime {
-		timed, err = adm.allOffsets(ctx, offsetQuery{at: from.number, provisional: f.provisional}, set)
+		timed, err = allOffsets(ctx, adm, offsetQuery{at: from.number, provisional: f.provisional}, set)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -378,11 +385,11 @@ type consumption struct {
 	committed bool  // the isolation level is read_committed
 	left      int64 // Records still to print; 0 from the start means no limit.
 	patience  *patience
-	traffic   *transfers
+	traffic   *remote.Transfers
 	out       *bufio.Writer
 	write     func(context.Context, *kgo.Record) error
 	decoder   *recordDecoder
-	progress  *progress
+	progress  *base.Progress
 
 	warnings io.Writer
 	warned   bool // Whether the current stall has been reported.
@@ -467,7 +474,7 @@ func (c *consumption) watch(fetches kgo.Fetches) {
 // warnOfStall reports a stall once, since --follow keeps waiting. A nil stall means that there is none.
 func (c *consumption) warnOfStall(stall error) {
 	if stall != nil && !c.warned {
-		printError(c.warnings, fmt.Errorf("%w; still waiting", stall))
+		base.PrintError(c.warnings, fmt.Errorf("%w; still waiting", stall))
 	}
 	c.warned = stall != nil
 }
@@ -527,7 +534,7 @@ func (c *consumption) take(ctx context.Context, r *kgo.Record) (done bool, err e
 	if err := c.write(ctx, r); err != nil {
 		return true, err
 	}
-	c.progress.add(len(r.Key) + len(r.Value))
+	c.progress.Add(len(r.Key) + len(r.Value))
 	c.member.passed(r)
 	if c.left > 0 {
 		c.left--

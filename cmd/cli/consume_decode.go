@@ -12,6 +12,8 @@ import (
 
 	"millrace/admin/schemas"
 	"millrace/admin/serdes"
+	"millrace/cmd/cli/base"
+	"millrace/cmd/cli/recordjson"
 	"millrace/internal/escape"
 	"millrace/meta/config"
 )
@@ -46,7 +48,7 @@ func (f *decodeFlags) add(cmd *cobra.Command) {
 func formatOf(flag, name string, key, terminal bool) (f serdes.Format, err error) {
 	if name != "" {
 		if f, err = serdes.Parse(name, key); err != nil {
-			return f, usagef("--%s %w", flag, err)
+			return f, base.Usagef("--%s %w", flag, err)
 		}
 	} else if terminal {
 		f = serdes.Guess(key)
@@ -68,7 +70,7 @@ func (f *decodeFlags) open(environ []string, terminal bool) (err error) {
 		}
 	}
 	if err := config.CheckSchemaRegistry(f.address, login, registryLoginVariable); err != nil {
-		return usagef("--schema-registry %w", err)
+		return base.Usagef("--schema-registry %w", err)
 	}
 	f.registry = schemas.New(f.address, login)
 	return nil
@@ -136,8 +138,8 @@ func (d *recordDecoder) text(ctx context.Context, r *kgo.Record, format serdes.F
 	return raw
 }
 
-func (d *recordDecoder) jsonRecord(ctx context.Context, r *kgo.Record) jsonRecord {
-	j := newJSONRecord(r)
+func (d *recordDecoder) jsonRecord(ctx context.Context, r *kgo.Record) recordjson.Record {
+	j := recordjson.New(r)
 	j.DeliveryCount = r.DeliveryCount()
 	j.KeySchemaID, j.KeyFormat, j.KeyDecoded, j.KeyError = d.decode(ctx, d.key, r.Key).fields()
 	j.ValueSchemaID, j.ValueFormat, j.ValueDecoded, j.ValueError = d.decode(ctx, d.value, r.Value).fields()

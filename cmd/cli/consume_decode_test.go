@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"millrace/admin/schemas/schemastest"
+	"millrace/cmd/cli/base"
 	"millrace/test/brokertest"
 )
 
@@ -20,9 +21,9 @@ func TestConsumeDecodesBySchemas(t *testing.T) {
 	consume := func(args ...string) (string, string) {
 		t.Helper()
 		var out, errOut bytes.Buffer
-		a := &App{Args: append([]string{"consume", topic.Name, "--broker", b.Addr, "--schema-registry", registry.URL}, args...),
+		a := &base.App{Args: append([]string{"consume", topic.Name, "--broker", b.Addr, "--schema-registry", registry.URL}, args...),
 			Environ: []string{registryLoginVariable + "=" + schemastest.UserInfo}, Out: &out, Err: &errOut, Context: t.Context()}
-		if code := a.Run(); code != 0 {
+		if code := Run(a); code != 0 {
 			t.Fatalf("code %d: %s", code, &errOut)
 		}
 		return out.String(), errOut.String()
@@ -57,9 +58,9 @@ func TestConsumeDecodesNumbersAndWindows(t *testing.T) {
 	f := func(terminal bool, args string, wantCode int, want, wantErr string) string {
 		t.Helper()
 		var out, errOut bytes.Buffer
-		a := &App{Args: append([]string{"consume", topic.Name, "--broker", b.Addr}, strings.Fields(args)...),
+		a := &base.App{Args: append([]string{"consume", topic.Name, "--broker", b.Addr}, strings.Fields(args)...),
 			Out: &out, Err: &errOut, OutTerminal: terminal, Context: t.Context()}
-		if code := a.Run(); code != wantCode || !strings.Contains(out.String(), want) || !strings.Contains(errOut.String(), wantErr) {
+		if code := Run(a); code != wantCode || !strings.Contains(out.String(), want) || !strings.Contains(errOut.String(), wantErr) {
 			t.Errorf("%s: code %d, %q, with %q", args, code, &out, &errOut)
 		}
 		return out.String()

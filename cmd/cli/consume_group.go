@@ -13,6 +13,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"millrace/cmd/cli/base"
+	"millrace/cmd/cli/remote"
 )
 
 // groupFlags are the options of consume as a member of a group.
@@ -32,17 +35,17 @@ func (f *groupFlags) add(cmd *cobra.Command) {
 func (f *groupFlags) check(c *consumeFlags, from start) error {
 	switch {
 	case f.id == "" && f.instance != "":
-		return usagef("--group-instance is for reading in a group: give --group")
+		return base.Usagef("--group-instance is for reading in a group: give --group")
 	case f.id == "" && f.protocol != "":
-		return usagef("--group-protocol is for reading in a group: give --group")
+		return base.Usagef("--group-protocol is for reading in a group: give --group")
 	case f.id == "":
 		return nil
 	case f.protocol != "" && f.protocol != "classic" && f.protocol != "consumer":
-		return usagef("--group-protocol %q is neither classic nor consumer", f.protocol)
+		return base.Usagef("--group-protocol %q is neither classic nor consumer", f.protocol)
 	case len(c.partitions) > 0:
-		return usagef("--partition cannot be chosen in a group, which divides the partitions among its members")
+		return base.Usagef("--partition cannot be chosen in a group, which divides the partitions among its members")
 	case from.kind == fromOffset || from.kind == fromBeforeEnd:
-		return usagef("--from %s is for reading without a group; "+
+		return base.Usagef("--from %s is for reading without a group; "+
 			"in a group, --from start, end or time:T applies to partitions without a committed offset, "+
 			"and `millrace group reset-offsets` moves committed offsets", c.from)
 	}
@@ -178,44 +181,44 @@ func (m *membership) commit(ctx context.Context, client *kgo.Client) error {
 }
 
 // consumeInGroup is consume as a member of a group.
-func (a *App) consumeInGroup(parent context.Context, topic string, f *consumeFlags, from start, opts []kgo.Opt) error {
-	ctx, stop := interruptible(parent)
+func consumeInGroup(parent context.Context, a *base.App, topic string, f *consumeFlags, from start, opts []kgo.Opt) error {
+	ctx, stop := base.Interruptible(parent)
 	defer stop()
 	m := &membership{group: f.group.id, topic: topic, owned: map[int32]int64{}, printed: map[int32]*kgo.Record{}}
-	lookup, err := f.client.consumer(ctx)
+	lookup, err := f.client.Consumer(ctx)
 	if err != nil {
 		return err
 	}
-	m.starts, m.ends, err = f.bounds(ctx, f.client.session(lookup), topic, from)
+	m.starts, m.ends, err = f.bounds(ctx, f.client.Session(lookup), topic, from)
 	if err == nil {
-		a.noteHoldUps(ctx, f.client.session(lookup), topic, f, m.ends)
+		noteHoldUps(ctx, a, f.client.Session(lookup), topic, f, m.ends)
 	}
 	lookup.Close()
 	if err != nil {
 		return err
 	}
 	// The client outlives an interrupt, so that it can commit the printed records and leave the group.
-	client, err := f.client.consumer(ctx, append(opts, f.group.options(context.WithoutCancel(ctx), topic, from, m)...)...)
+	client, err := f.client.Consumer(ctx, append(opts, f.group.options(context.WithoutCancel(ctx), topic, from, m)...)...)
 	if err != nil {
 		return err
 	}
 	defer client.CloseAllowingRebalance()
-	c := a.newConsumption(topic, client, f, map[int32]int64{}, map[int32]int64{})
+	c := newConsumption(a, topic, client, f, map[int32]int64{}, map[int32]int64{})
 	c.member = m
-	err = a.print(ctx, c, f, c.run)
+	err = printRecords(ctx, a, c, f, c.run)
 	if ctx.Err() != nil && errors.Is(err, context.Canceled) { // the interrupt hit a commit, which is repeated below
 		err = c.interrupted()
 	}
-	last, cancel := context.WithTimeout(context.WithoutCancel(parent), max(f.client.timeout, time.Second))
+	last, cancel := context.WithTimeout(context.WithoutCancel(parent), max(f.client.Timeout, time.Second))
 	defer cancel()
 	if commitErr := m.commit(last, client); err == nil {
 		err = commitErr
 	}
-	return explainOtherKind(last, f.client.session(client), f.group.id, err)
+	return explainOtherKind(last, f.client.Session(client), f.group.id, err)
 }
 
 // explainOtherKind replaces the error for joining a share or streams group with advice.
-func explainOtherKind(ctx context.Context, adm *session, group string, err error) error {
+func explainOtherKind(ctx context.Context, adm *remote.Session, group string, err error) error {
 	if !errors.Is(err, kerr.InconsistentGroupProtocol) && !errors.Is(err, kerr.GroupIDNotFound) {
 		return err
 	}

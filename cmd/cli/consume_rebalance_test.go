@@ -11,6 +11,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"millrace/cmd/cli/base"
+	"millrace/cmd/cli/remote"
 	bt "millrace/test/brokertest"
 )
 
@@ -37,12 +39,12 @@ func newGatedReader(t *testing.T) *gatedReader {
 // start returns once the reader has its partition.
 func (r *gatedReader) start(from startKind, follow bool) {
 	flags := &consumeFlags{follow: follow, group: groupFlags{id: r.topic.Name},
-		client: clientFlags{brokers: []string{r.broker.Addr}, timeout: bt.Patience, cmd: &cobra.Command{}}}
+		client: remote.Flags{Brokers: []string{r.broker.Addr}, Timeout: bt.Patience, Cmd: &cobra.Command{}}}
 	opts := []kgo.Opt{kgo.Dialer(r.gate.Dial), kgo.HeartbeatInterval(100 * time.Millisecond), kgo.RebalanceTimeout(3 * time.Second),
 		kgo.FetchMaxPartitionBytes(1), kgo.FetchMaxWait(100 * time.Millisecond)}
 	go func() {
 		defer close(r.ended)
-		if err := (&App{Out: r, Err: io.Discard}).consumeInGroup(r.Context(), r.topic.Name, flags, start{kind: from}, opts); err != nil {
+		if err := consumeInGroup(r.Context(), &base.App{Out: r, Err: io.Discard}, r.topic.Name, flags, start{kind: from}, opts); err != nil {
 			r.Error(err)
 		}
 	}()

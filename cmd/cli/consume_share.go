@@ -16,6 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/cmd/cli/base"
+	"millrace/cmd/cli/remote"
 	"millrace/internal/escape"
 )
 
@@ -36,21 +38,21 @@ func (f *shareFlags) add(cmd *cobra.Command) {
 }
 
 func (f *shareFlags) check(cmd *cobra.Command) error {
-	if err := refuseEmpty(cmd, "share"); err != nil {
+	if err := base.RefuseEmpty(cmd, "share"); err != nil {
 		return err
 	}
 	if f.id == "" {
 		if cmd.Flags().Changed("acknowledge") {
-			return usagef("--acknowledge is for reading in a share group: give --share")
+			return base.Usagef("--acknowledge is for reading in a share group: give --share")
 		}
 		return nil
 	}
 	f.status = map[string]kgo.AckStatus{"accept": kgo.AckAccept, "release": kgo.AckRelease, "reject": kgo.AckReject}[f.acknowledge]
 	if f.status == 0 {
-		return usagef("--acknowledge %q must be accept, release or reject", f.acknowledge)
+		return base.Usagef("--acknowledge %q must be accept, release or reject", f.acknowledge)
 	}
 	if follow, _ := cmd.Flags().GetBool("follow"); follow && f.status == kgo.AckRelease {
-		return usagef("--follow cannot be given with --acknowledge release: " +
+		return base.Usagef("--follow cannot be given with --acknowledge release: " +
 			"the same records would be redelivered until they reach the delivery limit")
 	}
 	const (
@@ -60,7 +62,7 @@ func (f *shareFlags) check(cmd *cobra.Command) error {
 	for _, c := range [][2]string{{"group", "--share names the group"}, {"partition", "the group assigns the partitions"},
 		{"from", start}, {"from-beginning", start}, {"isolation-level", isolation}, {"read-committed", isolation}} {
 		if cmd.Flags().Changed(c[0]) {
-			return usagef("--%s cannot be given with --share: %s", c[0], c[1])
+			return base.Usagef("--%s cannot be given with --share: %s", c[0], c[1])
 		}
 	}
 	return nil
@@ -70,7 +72,7 @@ func (f *shareFlags) check(cmd *cobra.Command) error {
 type sharing struct {
 	*consumption
 	flags    *shareFlags
-	adm      *session
+	adm      *remote.Session
 	timeout  time.Duration
 	answered time.Time             // When the leaders of all unfinished partitions last reported the group's progress.
 	refused  atomic.Pointer[error] // The error of a refused acknowledgement; set by the client.
@@ -81,15 +83,15 @@ type sharing struct {
 	toldOfWait, toldOfLetters bool
 }
 
-func (a *App) consumeShared(parent context.Context, topic string, f *consumeFlags) error {
-	ctx, stop := interruptible(parent)
+func consumeShared(parent context.Context, a *base.App, topic string, f *consumeFlags) error {
+	ctx, stop := base.Interruptible(parent)
 	defer stop()
-	lookup, err := f.client.consumer(ctx)
+	lookup, err := f.client.Consumer(ctx)
 	if err != nil {
 		return err
 	}
 	defer lookup.Close()
-	s := &sharing{flags: &f.share, adm: f.client.session(lookup), timeout: max(f.client.timeout, time.Second), answered: time.Now(),
+	s := &sharing{flags: &f.share, adm: f.client.Session(lookup), timeout: max(f.client.Timeout, time.Second), answered: time.Now(),
 		notes: a.Err, lastTaken: time.Now()}
 	if f.quiet {
 		s.notes = io.Discard
@@ -101,7 +103,7 @@ func (a *App) consumeShared(parent context.Context, topic string, f *consumeFlag
 	maps.DeleteFunc(ends, func(p int32, end int64) bool { return starts[p] >= end })
 	switch view, err := viewGroup(ctx, s.adm, f.share.id); {
 	case errors.Is(err, kerr.GroupIDNotFound):
-		reset, _ := s.adm.configValue(ctx, kmsg.ConfigResourceTypeGroupConfig, f.share.id, "share.auto.offset.reset")
+		reset, _ := configValue(ctx, s.adm, kmsg.ConfigResourceTypeGroupConfig, f.share.id, "share.auto.offset.reset")
 		if reset == "latest" && len(ends) > 0 {
 			s.notef("is new and gets only records produced from now on; " +
 				"for a group to get all records, set share.auto.offset.reset=earliest before its first use")
@@ -114,7 +116,7 @@ func (a *App) consumeShared(parent context.Context, topic string, f *consumeFlag
 		batch = min(batch, f.count) // Acquiring a record raises its delivery count even if it is not printed.
 	}
 	// The client outlives an interrupt, so that it can acknowledge the printed records and leave the group.
-	client, err := f.client.consumer(ctx, kgo.WithContext(context.WithoutCancel(ctx)), kgo.ShareGroup(f.share.id), kgo.ConsumeTopics(topic),
+	client, err := f.client.Consumer(ctx, kgo.WithContext(context.WithoutCancel(ctx)), kgo.ShareGroup(f.share.id), kgo.ConsumeTopics(topic),
 		kgo.FetchMaxWait(pollInterval), kgo.ShareMaxRecords(int32(batch)), kgo.ShareMaxRecordsStrict(),
 		kgo.ShareAckCallback(func(_ *kgo.Client, results kgo.ShareAckResults) {
 			if err := results.Error(); err != nil {
@@ -125,8 +127,8 @@ func (a *App) consumeShared(parent context.Context, topic string, f *consumeFlag
 		return err
 	}
 	defer client.Close()
-	s.consumption = a.newConsumption(topic, client, f, starts, ends)
-	err = a.print(ctx, s.consumption, f, s.run)
+	s.consumption = newConsumption(a, topic, client, f, starts, ends)
+	err = printRecords(ctx, a, s.consumption, f, s.run)
 	if err == nil && s.taken > 0 {
 		s.noteOutcome(ctx)
 	}
@@ -136,7 +138,7 @@ func (a *App) consumeShared(parent context.Context, topic string, f *consumeFlag
 // explain names the topic or the group, whichever the error is about.
 func (s *sharing) explain(err error) error {
 	if errors.Is(err, kerr.TopicAuthorizationFailed) {
-		return explain(s.topic, err)
+		return remote.Explain(s.topic, err)
 	}
 	return explainGroup(s.flags.id, err)
 }
@@ -195,7 +197,7 @@ func (s *sharing) run(ctx context.Context) error {
 func (s *sharing) stalled(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
-	rows, _ := s.adm.queues(ctx, s.flags.id) // the fetches will report any error
+	rows, _ := describeQueues(ctx, s.adm, s.flags.id) // the fetches will report any error
 	ends, unloaded := map[int32]int64{}, error(nil)
 	for _, r := range rows {
 		switch {
@@ -221,7 +223,7 @@ func (s *sharing) deliver(ctx context.Context, records []*kgo.Record) (err error
 	}
 	for i := 0; i < len(records) && err == nil; i++ {
 		err = s.write(ctx, records[i])
-		s.progress.add(len(records[i].Key) + len(records[i].Value))
+		s.progress.Add(len(records[i].Key) + len(records[i].Value))
 	}
 	if err == nil {
 		err = s.out.Flush()
@@ -270,7 +272,7 @@ func mayComeAgain(err error) bool {
 func (s *sharing) drained(ctx context.Context) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
-	rows, err := s.adm.queues(ctx, s.flags.id)
+	rows, err := describeQueues(ctx, s.adm, s.flags.id)
 	joined := false
 	for _, r := range rows {
 		end, unfinished := s.ends[r.Partition]

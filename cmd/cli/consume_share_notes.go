@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"millrace/cmd/cli/base"
 	"millrace/internal/escape"
 )
 
@@ -31,7 +32,7 @@ func (s *sharing) noteWait(rows []groupLagRow) {
 	s.toldOfWait = retrying+locked > 0
 	if s.toldOfWait {
 		s.notef("has %s awaiting a retry (see millrace.share.retry.backoff.ms) and %d with other members; waiting for them",
-			count(retrying, "record"), locked)
+			base.Count(retrying, "record"), locked)
 	}
 }
 
@@ -43,7 +44,7 @@ func (s *sharing) noteLetters(ctx context.Context) (open bool) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
-	rows, _ := s.adm.queues(ctx, s.flags.id) // the records are acknowledged regardless
+	rows, _ := describeQueues(ctx, s.adm, s.flags.id) // the records are acknowledged regardless
 	if f, ok := deadLetterFinding(escape.Label(s.flags.id), rows); ok {
 		escape.Fprintf(s.notes, "millrace: share group %s: %s\n", escape.Label(s.flags.id), f.Says)
 		s.toldOfLetters = true
@@ -61,7 +62,7 @@ func (s *sharing) noteOutcome(ctx context.Context) {
 	case kgo.AckRelease:
 		s.notef("got %s back, one batch of each partition at most; "+
 			"that counts as a delivery, and a record is given up at share.delivery.count.limit",
-			count(s.taken, "record"))
+			base.Count(s.taken, "record"))
 	case kgo.AckReject:
 		// The broker writes dead letters after it has confirmed the rejection.
 		for began := time.Now(); s.noteLetters(ctx) && time.Since(began) < s.timeout; {

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"testing"
 
+	"millrace/cmd/cli/base"
 	bt "millrace/test/brokertest"
 )
 
@@ -19,10 +20,10 @@ type backgroundConsume struct {
 func startConsume(t *testing.T, address, args string) *backgroundConsume {
 	c := &backgroundConsume{t: t}
 	ctx, cancel := context.WithCancel(t.Context())
-	a := &App{Args: strings.Fields("consume " + args + " --broker " + address + " --timeout " + bt.Patience.String()),
+	a := &base.App{Args: strings.Fields("consume " + args + " --broker " + address + " --timeout " + bt.Patience.String()),
 		Out: c, Err: c, Context: ctx}
 	var running sync.WaitGroup
-	running.Go(func() { a.Run() })
+	running.Go(func() { Run(a) })
 	t.Cleanup(func() {
 		cancel()
 		running.Wait()

@@ -8,28 +8,29 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/cobra/doc"
 
+	"millrace/cmd/cli/base"
 	"millrace/kafka"
 	"millrace/meta/config"
 )
 
 // docsCommand returns the hidden command with which the Makefile generates reference pages from the broker's tables, and man
 // pages from the commands.
-func (a *App) docsCommand() *cobra.Command {
+func docsCommand(a *base.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:    "docs",
 		Short:  "Print a generated page of the documentation",
 		Hidden: true,
-		Args:   noArgs,
+		Args:   base.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
-			return usagef("name a page: configuration, inactive-settings, protocol or man")
+			return base.Usagef("name a page: configuration, inactive-settings, protocol or man")
 		},
 	}
 	cmd.AddCommand(
-		&cobra.Command{Use: "configuration", Short: "Print docs/reference/configuration.md", Args: noArgs,
+		&cobra.Command{Use: "configuration", Short: "Print docs/reference/configuration.md", Args: base.NoArgs,
 			RunE: func(*cobra.Command, []string) error { return config.WriteDocumentation(a.Out) }},
-		&cobra.Command{Use: "inactive-settings", Short: "Print docs/reference/inactive-settings.md", Args: noArgs,
+		&cobra.Command{Use: "inactive-settings", Short: "Print docs/reference/inactive-settings.md", Args: base.NoArgs,
 			RunE: func(*cobra.Command, []string) error { return config.WriteInactiveSettings(a.Out) }},
-		&cobra.Command{Use: "protocol", Short: "Print docs/reference/protocol.md", Args: noArgs,
+		&cobra.Command{Use: "protocol", Short: "Print docs/reference/protocol.md", Args: base.NoArgs,
 			RunE: func(*cobra.Command, []string) error { return kafka.WriteProtocol(a.Out) }},
 		&cobra.Command{Use: "man DIR", Short: "Write a man page for each command into a directory", Args: cobra.ExactArgs(1),
 			RunE: func(cmd *cobra.Command, args []string) error { return writeManPages(cmd.Root(), args[0]) }},

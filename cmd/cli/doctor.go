@@ -7,6 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"millrace/cmd/cli/base"
+	"millrace/cmd/cli/remote"
 	"millrace/cmd/doctor"
 	"millrace/cmd/offline"
 	"millrace/cmd/settings"
@@ -14,9 +16,9 @@ import (
 	"millrace/meta/config"
 )
 
-func (a *App) doctorCommand() *cobra.Command {
+func doctorCommand(a *base.App) *cobra.Command {
 	var flags settings.Flags
-	var client clientFlags
+	var client remote.Flags
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "doctor [FILE]",
@@ -39,20 +41,20 @@ In the container image, --container is the default.`,
   millrace doctor --config /etc/millrace/broker.properties`,
 		Args: configArgument,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := refuseEmpty(cmd, "data-dir", "config", "cluster-secret", "client-config"); err != nil {
+			if err := base.RefuseEmpty(cmd, "data-dir", "config", "cluster-secret", "client-config"); err != nil {
 				return err
 			}
 			configured := flags.ConfigFile != "" || len(flags.Set) > 0 || flags.KafkaEnv || flags.Container
 			inImage := settings.InImage(a.Environ)
 			if inImage && !configured && !cmd.Flags().Changed("data-dir") {
 				// The broker's own command line may complete the environment. Without it, the volume can still be checked.
-				_, err := a.loadSettings(settings.Flags{Container: true})
+				_, err := loadSettings(a, settings.Flags{Container: true})
 				configured, flags.Container, flags.DataDir = err == nil, err == nil, settings.VolumeDir()
 			}
 			if configured && !cmd.Flags().Changed("data-dir") {
 				flags.DataDir = "" // the settings name it
 			}
-			loaded, err := a.doctorSettings(flags, configured)
+			loaded, err := doctorSettings(a, flags, configured)
 			if err != nil {
 				return err
 			}
@@ -60,17 +62,17 @@ In the container image, --container is the default.`,
 			host.Disk.Backend, host.Disk.RingBytesMin = loaded.IOBackend, loaded.GivenRingBytesMin()
 			host.InContainer = inImage || flags.Container
 			findings := slices.Concat(doctor.Check(host), doctor.Settings(loaded), doctor.Peers(cmd.Context(), loaded, configured))
-			if flags.Container && !client.given("broker") {
+			if flags.Container && !client.Given("broker") {
 				findings = append(findings, doctor.Reach(loaded)...)
 			}
 			findings = append(findings, doctor.Packing(loaded.DataDirs, offline.StoredTopicConfigs(cmd.Context(), loaded))...)
-			findings = slices.Concat(findings, a.checkStore(cmd.Context(), loaded), checkBroker(cmd.Context(), &client, loaded))
-			if err := a.printFindings(findings, asJSON); err != nil {
+			findings = slices.Concat(findings, checkStore(cmd.Context(), a, loaded), checkBroker(cmd.Context(), &client, loaded))
+			if err := printFindings(a, findings, asJSON); err != nil {
 				return err
 			}
 			for _, f := range findings {
 				if f.Level == doctor.Serious {
-					return errQuiet
+					return base.ErrQuiet
 				}
 			}
 			return nil
@@ -81,7 +83,7 @@ In the container image, --container is the default.`,
 	cmd.Flags().StringArrayVarP(&flags.Set, "set", "s", nil, "KEY=VALUE of a setting; repeatable")
 	cmd.Flags().StringArrayVar(&flags.Cluster, "cluster", nil, "peer addresses to check, as `HOST:PORT,...`")
 	cmd.Flags().StringVar(&flags.ClusterSecret, "cluster-secret", "", "`FILE` with the secret that all nodes share")
-	client.add(cmd)
+	client.Add(cmd)
 	cmd.Flags().Lookup("broker").DefValue = "the one that runs on the data directory"
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	addImageFlags(cmd, &flags)
@@ -89,9 +91,9 @@ In the container image, --container is the default.`,
 }
 
 // checkBroker runs the checks that ask a running broker.
-func checkBroker(ctx context.Context, flags *clientFlags, loaded *config.Broker) (found []doctor.Finding) {
-	flags.reportsAddresses = true
-	if flags.given("broker") || flags.given("client-config") {
+func checkBroker(ctx context.Context, flags *remote.Flags, loaded *config.Broker) (found []doctor.Finding) {
+	flags.ReportsAddresses = true
+	if flags.Given("broker") || flags.Given("client-config") {
 		if found = checkAdvertised(ctx, flags); len(found) > 0 && found[0].Level == doctor.Serious {
 			return found // The other checks would take the nodes for down.
 		}
@@ -101,16 +103,16 @@ func checkBroker(ctx context.Context, flags *clientFlags, loaded *config.Broker)
 }
 
 // checkAdvertised returns no finding if no broker answers, which checkTransactions reports.
-func checkAdvertised(ctx context.Context, flags *clientFlags) []doctor.Finding {
-	client, err := flags.connect(ctx)
+func checkAdvertised(ctx context.Context, flags *remote.Flags) []doctor.Finding {
+	client, err := flags.Connect(ctx)
 	if err != nil {
 		return nil
 	}
 	defer client.Close()
 	f := doctor.Finding{Check: "advertised addresses", Level: doctor.OK, Found: "reachable from here"}
-	if m := flags.findMisdirection(ctx, flags.session(client), true); m != nil {
-		f.Level, f.Found, f.Says, f.Repair = doctor.Warning, "not reachable from here", m.found(), m.cure()
-		if m.all {
+	if m := flags.FindMisdirection(ctx, flags.Session(client), true); m != nil {
+		f.Level, f.Found, f.Says, f.Repair = doctor.Warning, "not reachable from here", m.Found(), m.Cure()
+		if m.All {
 			f.Level = doctor.Serious
 		}
 	}
@@ -118,30 +120,21 @@ func checkAdvertised(ctx context.Context, flags *clientFlags) []doctor.Finding {
 }
 
 // doctorSettings reads the settings as serve does. A faulty environment does not prevent a check of the host alone.
-func (a *App) doctorSettings(flags settings.Flags, configured bool) (*config.Broker, error) {
-	loaded, err := a.loadSettings(flags)
+func doctorSettings(a *base.App, flags settings.Flags, configured bool) (*config.Broker, error) {
+	loaded, err := loadSettings(a, flags)
 	switch {
 	case err == nil:
 		return loaded, nil
 	case configured || flags.Cluster != nil || flags.ClusterSecret != "":
-		return nil, usagef("settings:%s", listed(err))
+		return nil, base.Usagef("settings:%s", listed(err))
 	}
-	dirs, err := dataDirs(flags.DataDir)
+	dirs, err := base.DataDirs(flags.DataDir)
 	return &config.Broker{DataDirs: dirs}, err
 }
 
-// dataDirs splits and validates the value of --data-dir as serve does.
-func dataDirs(text string) ([]string, error) {
-	b, err := config.ParseBroker(config.Settings{"log.dirs": {Value: text, Origin: "--data-dir"}})
-	if err != nil {
-		return nil, usagef("%w", err)
-	}
-	return b.DataDirs, nil
-}
-
-func (a *App) printFindings(findings []doctor.Finding, asJSON bool) error {
+func printFindings(a *base.App, findings []doctor.Finding, asJSON bool) error {
 	if asJSON {
-		return a.printJSON(findings)
+		return a.PrintJSON(findings)
 	}
 	for _, f := range findings {
 		what := f.Check

@@ -4,15 +4,16 @@ import (
 	"context"
 	"fmt"
 
+	"millrace/cmd/cli/remote"
 	"millrace/cmd/doctor"
 	"millrace/meta/config"
 )
 
 // checkHealth sums up cluster status. It returns no finding if no broker answers, which checkTransactions reports. A finding is
 // at most a warning, since scripts run doctor before they start the node that the partitions wait for.
-func checkHealth(ctx context.Context, flags *clientFlags, settings *config.Broker) (found []doctor.Finding) {
-	_ = askRunningBroker(ctx, flags, settings, func(ctx context.Context, adm *session) error {
-		status, err := adm.status(ctx)
+func checkHealth(ctx context.Context, flags *remote.Flags, settings *config.Broker) (found []doctor.Finding) {
+	_ = askRunningBroker(ctx, flags, settings, func(ctx context.Context, adm *remote.Session) error {
+		status, err := readStatus(ctx, adm)
 		if err != nil {
 			return err
 		}

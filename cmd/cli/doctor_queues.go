@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 
+	"millrace/cmd/cli/base"
+	"millrace/cmd/cli/remote"
 	"millrace/cmd/doctor"
 	"millrace/internal/escape"
 	"millrace/meta/config"
@@ -11,11 +13,11 @@ import (
 
 // checkQueues looks for dead letters that cannot be written. It returns no finding if there are no share groups or they cannot
 // be listed; checkTransactions reports an unreachable broker.
-func checkQueues(ctx context.Context, flags *clientFlags, settings *config.Broker) (found []doctor.Finding) {
-	_ = askRunningBroker(ctx, flags, settings, func(ctx context.Context, adm *session) error {
+func checkQueues(ctx context.Context, flags *remote.Flags, settings *config.Broker) (found []doctor.Finding) {
+	_ = askRunningBroker(ctx, flags, settings, func(ctx context.Context, adm *remote.Session) error {
 		listed, err := adm.ListGroupsByType(ctx, []string{typeShare})
 		for _, name := range listed.Groups() {
-			if rows, err := adm.queues(ctx, name); err != nil {
+			if rows, err := describeQueues(ctx, adm, name); err != nil {
 				says := explainGroup(name, err).Error()
 				found = append(found, doctor.Finding{Check: "queues", Level: doctor.Note, Found: "not all checked", Says: says})
 			} else if f, ok := deadLetterFinding(escape.Label(name), rows); ok {
@@ -23,7 +25,7 @@ func checkQueues(ctx context.Context, flags *clientFlags, settings *config.Broke
 			}
 		}
 		if len(found) == 0 && len(listed) > 0 {
-			summary := count(int64(len(listed)), "share group") + ", no dead letter waits"
+			summary := base.Count(int64(len(listed)), "share group") + ", no dead letter waits"
 			found = append(found, doctor.Finding{Check: "queues", Level: doctor.OK, Found: summary})
 		}
 		return err
@@ -40,7 +42,7 @@ func deadLetterFinding(name string, rows []groupLagRow) (f doctor.Finding, ok bo
 			waiting, f.Says = waiting+q.DeadLetters, q.Problem
 		}
 	}
-	f.Check, f.Level, f.Found = "queues", doctor.Warning, fmt.Sprintf("group %s has %s waiting", name, count(waiting, "dead letter"))
+	f.Check, f.Level, f.Found = "queues", doctor.Warning, fmt.Sprintf("group %s has %s waiting", name, base.Count(waiting, "dead letter"))
 	f.Repair = fmt.Sprintf("give the topic %s=true and a name that begins with %s, or change the group's %s",
 		config.TakesDeadLetters, config.DeadLetterPrefix, config.DeadLetterTopic)
 	return f, waiting > 0

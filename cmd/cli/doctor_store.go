@@ -7,13 +7,15 @@ import (
 	"slices"
 
 	"millrace/cmd/broker"
+	"millrace/cmd/cli/base"
+	"millrace/cmd/cli/remote"
 	"millrace/cmd/doctor"
 	"millrace/cmd/offline"
 	"millrace/meta/config"
 )
 
 // checkStore tests the configured object store.
-func (a *App) checkStore(ctx context.Context, settings *config.Broker) (found []doctor.Finding) {
+func checkStore(ctx context.Context, a *base.App, settings *config.Broker) (found []doctor.Finding) {
 	if t := settings.Tier; t.URL != "" {
 		store, closeStore, err := broker.OpenStore(t, a.Environ)
 		if err != nil {
@@ -31,10 +33,10 @@ func (a *App) checkStore(ctx context.Context, settings *config.Broker) (found []
 }
 
 // checkUploads asks the running brokers for the state of their uploads to the object store.
-func checkUploads(ctx context.Context, flags *clientFlags, settings *config.Broker) (found []doctor.Finding) {
+func checkUploads(ctx context.Context, flags *remote.Flags, settings *config.Broker) (found []doctor.Finding) {
 	var status *storeStatus
-	_ = askRunningBroker(ctx, flags, settings, func(ctx context.Context, adm *session) error { // checkTransactions reports the error
-		brokers, err := adm.brokers(ctx)
+	_ = askRunningBroker(ctx, flags, settings, func(ctx context.Context, adm *remote.Session) error { // checkTransactions reports the error
+		brokers, err := adm.Brokers(ctx)
 		if err != nil {
 			return err
 		}
@@ -42,7 +44,7 @@ func checkUploads(ctx context.Context, flags *clientFlags, settings *config.Brok
 		for _, b := range brokers.Brokers {
 			ids = append(ids, b.NodeID)
 		}
-		status = sumStores(adm.storeReports(ctx, ids))
+		status = sumStores(storeReports(ctx, adm, ids))
 		return nil
 	})
 	if status == nil {

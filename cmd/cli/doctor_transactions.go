@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"millrace/cmd/cli/remote"
 	"millrace/cmd/doctor"
 	"millrace/cmd/offline"
 	"millrace/meta/config"
@@ -23,20 +24,22 @@ const (
 )
 
 // askRunningBroker asks the broker that the flags name, or else the one that runs on the data directories, if any does.
-func askRunningBroker(ctx context.Context, flags *clientFlags, settings *config.Broker, ask func(context.Context, *session) error) error {
-	if flags.given("broker") || flags.given("client-config") {
-		return flags.admin(ctx, ask)
+func askRunningBroker(
+	ctx context.Context, flags *remote.Flags, settings *config.Broker, ask func(context.Context, *remote.Session) error,
+) error {
+	if flags.Given("broker") || flags.Given("client-config") {
+		return flags.Admin(ctx, ask)
 	}
-	return atRunningBroker(ctx, flags, settings.DataDirs, func() error { return flags.admin(ctx, ask) })
+	return atRunningBroker(ctx, flags, settings.DataDirs, func() error { return flags.Admin(ctx, ask) })
 }
 
-func checkTransactions(ctx context.Context, flags *clientFlags, settings *config.Broker) (found []doctor.Finding) {
-	err := askRunningBroker(ctx, flags, settings, func(ctx context.Context, adm *session) error {
+func checkTransactions(ctx context.Context, flags *remote.Flags, settings *config.Broker) (found []doctor.Finding) {
+	err := askRunningBroker(ctx, flags, settings, func(ctx context.Context, adm *remote.Session) error {
 		set, err := topicPartitions(ctx, adm, nil, nil)
 		if err != nil {
 			return err
 		}
-		scan, err := adm.openTransactions(ctx, set)
+		scan, err := openTransactions(ctx, adm, set)
 		if err == nil {
 			found = transactionFindings(flags, scan)
 		}
@@ -50,17 +53,17 @@ func checkTransactions(ctx context.Context, flags *clientFlags, settings *config
 }
 
 // atRunningBroker points the flags at the broker that runs on the data directories, and calls do. Without one it does nothing.
-func atRunningBroker(ctx context.Context, flags *clientFlags, dataDirs []string, do func() error) error {
+func atRunningBroker(ctx context.Context, flags *remote.Flags, dataDirs []string, do func() error) error {
 	dir, brokers, running := offline.Running(ctx, dataDirs)
 	if !running {
 		return nil
 	}
 	if _, err := os.Stat(filepath.Join(dir, config.AdminSocketName)); err == nil {
 		if len(brokers) == 1 { // the socket leads to no other node
-			flags.dataDir = dir
+			flags.DataDir = dir
 			return do()
 		}
-		if access, err := flags.access(ctx); err != nil || access.Brokers == nil {
+		if access, err := flags.Access(ctx); err != nil || access.Brokers == nil {
 			return errors.New("the cluster needs a login")
 		}
 		return do()
@@ -68,19 +71,19 @@ func atRunningBroker(ctx context.Context, flags *clientFlags, dataDirs []string,
 	var addresses []string
 	for _, b := range brokers {
 		if len(b.Endpoints) > 0 && !b.Fenced {
-			addresses = append(addresses, hostPort(b.Endpoints[0].Host, b.Endpoints[0].Port))
+			addresses = append(addresses, remote.HostPort(b.Endpoints[0].Host, b.Endpoints[0].Port))
 		}
 	}
 	if len(addresses) == 0 {
 		return errors.New("the data directory names no broker that is up")
 	}
-	if err := flags.cmd.Flags().Set("broker", strings.Join(addresses, ",")); err != nil {
+	if err := flags.Cmd.Flags().Set("broker", strings.Join(addresses, ",")); err != nil {
 		return err
 	}
 	return do()
 }
 
-func transactionFindings(flags *clientFlags, scan transactionScan) (found []doctor.Finding) {
+func transactionFindings(flags *remote.Flags, scan transactionScan) (found []doctor.Finding) {
 	all := holdUps(scan.open)
 	troubled := slices.DeleteFunc(slices.Clone(all), func(h holdUp) bool { return !h.olderThan(transactionOld) })
 	for _, h := range troubled[:min(len(troubled), transactionFindingsMax)] {

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"millrace/cmd/cli/base"
 	"millrace/cmd/settings"
 	"millrace/internal/sleep"
 	"millrace/meta/config"
@@ -22,12 +23,12 @@ var ephemeralDefaults = map[string]string{
 }
 
 // serveEphemeral runs a broker for another program's tests, on a temporary directory that it removes afterwards.
-func (a *App) serveEphemeral(parent context.Context, flags settings.Flags, started time.Time) error {
+func serveEphemeral(parent context.Context, a *base.App, flags settings.Flags, started time.Time) error {
 	ctx, stop := untilOrphaned(parent)
 	defer stop()
 	given, err := settings.Merge(flags, a.Environ)
 	if err != nil {
-		return usagef("settings:%s", listed(err))
+		return base.Usagef("settings:%s", listed(err))
 	}
 	dir, err := os.MkdirTemp("", "millrace-")
 	if err != nil {
@@ -47,17 +48,17 @@ func (a *App) serveEphemeral(parent context.Context, flags settings.Flags, start
 			flags.Set = append(flags.Set, name+"="+value)
 		}
 	}
-	load := func() (*config.Broker, error) { return a.loadSettings(flags) }
+	load := func() (*config.Broker, error) { return loadSettings(a, flags) }
 	loaded, err := load()
 	if err != nil {
-		return usagef("settings:%s", listed(err))
+		return base.Usagef("settings:%s", listed(err))
 	}
 	announce := func(addresses []string) {
 		if _, err := fmt.Fprintln(a.Out, addresses[0]); err != nil {
 			stop() // The parent exited before untilOrphaned began to watch it.
 		}
 	}
-	return a.withLog(loaded, func(log *slog.Logger) error { return a.serve(ctx, log, loaded, started, load, announce) })
+	return withLog(a, loaded, func(log *slog.Logger) error { return runServe(ctx, a, log, loaded, started, load, announce) })
 }
 
 // untilOrphaned returns a context that is cancelled when the parent process exits. It polls, because PR_SET_PDEATHSIG fires as

@@ -5,6 +5,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/cmd/cli/base"
+	"millrace/cmd/cli/remote"
 	"millrace/engine/footprint"
 	"millrace/internal/escape"
 	"millrace/kafka/adminapi"
@@ -33,9 +35,9 @@ func askLeaders(topics []topicDescription, tag uint32, wanted func(partitionDesc
 }
 
 // eachLogDirPartition sends the requests and visits the partitions in the responses. It skips brokers that fail or refuse.
-func (s *session) eachLogDirPartition(ctx context.Context, requests map[int32]*kmsg.DescribeLogDirsRequest,
+func eachLogDirPartition(ctx context.Context, s *remote.Session, requests map[int32]*kmsg.DescribeLogDirsRequest,
 	visit func(topicPartition, *kmsg.DescribeLogDirsResponseDirTopicPartition)) {
-	requestEach(ctx, s, requests, func(_ int32, resp kmsg.Response, err error) {
+	remote.RequestEach(ctx, s, requests, func(_ int32, resp kmsg.Response, err error) {
 		if err != nil {
 			return
 		}
@@ -49,14 +51,17 @@ func (s *session) eachLogDirPartition(ctx context.Context, requests map[int32]*k
 	})
 }
 
-// footprints asks the leaders for size estimates of their partitions. Brokers other than millrace return none.
-func (s *session) footprints(ctx context.Context, topics []topicDescription) map[topicPartition]footprint.Size {
-	return s.askFootprints(ctx, askLeaders(topics, adminapi.FootprintTag, func(p partitionDescription) bool { return p.EndOffset > p.StartOffset }))
+// readFootprints asks the leaders for size estimates of their partitions. Brokers other than millrace return none.
+func readFootprints(ctx context.Context, s *remote.Session, topics []topicDescription) map[topicPartition]footprint.Size {
+	return askFootprints(ctx, s,
+		askLeaders(topics, adminapi.FootprintTag, func(p partitionDescription) bool { return p.EndOffset > p.StartOffset }))
 }
 
-func (s *session) askFootprints(ctx context.Context, requests map[int32]*kmsg.DescribeLogDirsRequest) map[topicPartition]footprint.Size {
+func askFootprints(
+	ctx context.Context, s *remote.Session, requests map[int32]*kmsg.DescribeLogDirsRequest,
+) map[topicPartition]footprint.Size {
 	sizes := map[topicPartition]footprint.Size{}
-	s.eachLogDirPartition(ctx, requests, func(tp topicPartition, p *kmsg.DescribeLogDirsResponseDirTopicPartition) {
+	eachLogDirPartition(ctx, s, requests, func(tp topicPartition, p *kmsg.DescribeLogDirsResponseDirTopicPartition) {
 		if size := adminapi.Footprint(p); size.Bytes > 0 {
 			sizes[tp] = size
 		}
@@ -64,8 +69,8 @@ func (s *session) askFootprints(ctx context.Context, requests map[int32]*kmsg.De
 	return sizes
 }
 
-func (s *session) addTopicSizes(ctx context.Context, topics []topicDescription) {
-	sizes := s.footprints(ctx, topics)
+func addTopicSizes(ctx context.Context, s *remote.Session, topics []topicDescription) {
+	sizes := readFootprints(ctx, s, topics)
 	for i := range topics {
 		t := &topics[i]
 		for _, p := range t.Partitions {
@@ -77,8 +82,8 @@ func (s *session) addTopicSizes(ctx context.Context, topics []topicDescription) 
 
 // addContentBytes estimates each replica's uncompressed size from the leader's compression ratio, since all replicas hold the
 // same appends.
-func (s *session) addContentBytes(ctx context.Context, topics []topicDescription, rows []shardRow) {
-	sizes := s.footprints(ctx, topics)
+func addContentBytes(ctx context.Context, s *remote.Session, topics []topicDescription, rows []shardRow) {
+	sizes := readFootprints(ctx, s, topics)
 	for i, r := range rows {
 		rows[i].ContentBytes = -1
 		if size, ok := sizes[topicPartition{r.Topic, r.Partition}]; ok && r.Bytes >= 0 {
@@ -89,7 +94,7 @@ func (s *session) addContentBytes(ctx context.Context, topics []topicDescription
 
 // printTopicSize prints a topic's compression ratio and advice. It prints nothing for a topic that is not compressed and would
 // not gain from it.
-func (a *App) printTopicSize(t *topicDescription) error {
+func printTopicSize(a *base.App, t *topicDescription) error {
 	s := t.Size
 	if s.Content <= 0 || s.Content <= s.Bytes && t.Advice == "" {
 		return nil

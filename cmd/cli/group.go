@@ -13,22 +13,24 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
+	"millrace/cmd/cli/base"
+	"millrace/cmd/cli/remote"
 	"millrace/internal/escape"
 )
 
-func (a *App) groupCommand() *cobra.Command {
+func groupCommand(a *base.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "group",
 		Short: "List, describe, reset and delete groups",
 		Long: `List, describe, reset and delete classic, consumer, share and streams groups. Control characters and invalid UTF-8 in an id
 are printed as escapes such as \x1b, and these commands accept a group id in that form.`,
-		Args: noArgs,
+		Args: base.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
-			return usagef("name a subcommand: list, describe, reset-offsets, delete or delete-offsets")
+			return base.Usagef("name a subcommand: list, describe, reset-offsets, delete or delete-offsets")
 		},
 	}
 	cmd.AddCommand(
-		a.groupListCommand(), a.groupDescribeCommand(), a.groupResetCommand(), a.groupDeleteCommand(), a.groupDeleteOffsetsCommand(),
+		groupListCommand(a), groupDescribeCommand(a), groupResetCommand(a), groupDeleteCommand(a), groupDeleteOffsetsCommand(a),
 	)
 	return cmd
 }
@@ -37,9 +39,9 @@ are printed as escapes such as \x1b, and these commands accept a group id in tha
 func oneGroup(cmd *cobra.Command, args []string) error {
 	switch {
 	case len(args) == 0 || args[0] == "":
-		return usagef("name a group: %s GROUP", cmd.CommandPath())
+		return base.Usagef("name a group: %s GROUP", cmd.CommandPath())
 	case len(args) > 1:
-		return usagef("%s takes one group, not %q as well", cmd.CommandPath(), args[1])
+		return base.Usagef("%s takes one group, not %q as well", cmd.CommandPath(), args[1])
 	}
 	return nil
 }
@@ -47,7 +49,7 @@ func oneGroup(cmd *cobra.Command, args []string) error {
 // someGroups validates the arguments of a command that takes one or more groups.
 func someGroups(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 || slices.Contains(args, "") {
-		return usagef("name a group: %s GROUP...", cmd.CommandPath())
+		return base.Usagef("name a group: %s GROUP...", cmd.CommandPath())
 	}
 	return nil
 }
@@ -77,7 +79,7 @@ func explainGroup(group string, err error) error {
 	if hint == "" {
 		return fmt.Errorf("group %s: %w", group, err)
 	}
-	return &hinted{text: fmt.Sprintf("group %s: %s; %s", group, brief(err), hint), err: err}
+	return &remote.HintedError{Text: fmt.Sprintf("group %s: %s; %s", group, base.Brief(err), hint), Err: err}
 }
 
 // Types of groups, as brokers list them.
@@ -115,7 +117,7 @@ type groupView struct {
 }
 
 // viewGroup describes a group of any kind. It tries each kind's API in turn, since each finds only groups of its own kind.
-func viewGroup(ctx context.Context, adm *session, name string) (groupView, error) {
+func viewGroup(ctx context.Context, adm *remote.Session, name string) (groupView, error) {
 	v, err := viewConsumerGroup(ctx, adm, name)
 	if !errors.Is(err, kerr.GroupIDNotFound) {
 		return v, err
@@ -129,8 +131,9 @@ func viewGroup(ctx context.Context, adm *session, name string) (groupView, error
 
 // undescribed returns the error for a describe request that found no group: GROUP_ID_NOT_FOUND if the request succeeded or the
 // broker lacks that API, and otherwise err.
-func (s *session) undescribed(ctx context.Context, key kmsg.Key, err error) error {
-	resp, failed := (&kmsg.ApiVersionsRequest{ClientSoftwareName: clientID, ClientSoftwareVersion: "1", NodeID: -1}).RequestWith(ctx, s)
+func undescribed(ctx context.Context, s *remote.Session, key kmsg.Key, err error) error {
+	resp, failed := (&kmsg.ApiVersionsRequest{ClientSoftwareName: remote.ClientID, ClientSoftwareVersion: "1", NodeID: -1}).RequestWith(ctx,
+		s)
 	if err == nil || failed == nil && !kversion.FromApiVersionsResponse(resp).HasKey(key.Int16()) {
 		return kerr.GroupIDNotFound
 	}
@@ -138,7 +141,7 @@ func (s *session) undescribed(ctx context.Context, key kmsg.Key, err error) erro
 }
 
 // viewConsumerGroup describes a group as a KIP-848 consumer group or, failing that, as a classic group.
-func viewConsumerGroup(ctx context.Context, adm *session, name string) (groupView, error) {
+func viewConsumerGroup(ctx context.Context, adm *remote.Session, name string) (groupView, error) {
 	// A broker without KIP-848 refuses the request. One that has the group as a classic group answers GROUP_ID_NOT_FOUND.
 	if modern, err := adm.DescribeConsumerGroups(ctx, name); err == nil {
 		g := modern[name]
@@ -167,7 +170,7 @@ func viewConsumerGroup(ctx context.Context, adm *session, name string) (groupVie
 		Coordinator: g.Coordinator.NodeID, Members: []groupMember{},
 	}
 	for _, m := range g.Members {
-		member := groupMember{ID: escape.ID(m.MemberID), InstanceID: escape.ID(deref(m.InstanceID)), ClientID: escape.ID(m.ClientID),
+		member := groupMember{ID: escape.ID(m.MemberID), InstanceID: escape.ID(base.Deref(m.InstanceID)), ClientID: escape.ID(m.ClientID),
 			Host: m.ClientHost, Assigned: []topicPartition{}}
 		if assigned, ok := m.Assigned.AsConsumer(); ok {
 			for _, t := range assigned.Topics {
@@ -189,7 +192,7 @@ func modernView(g kadm.DescribedConsumerGroup) groupView {
 	}
 	for _, m := range g.Members {
 		v.Members = append(v.Members, groupMember{
-			ID: escape.ID(m.MemberID), InstanceID: escape.ID(deref(m.InstanceID)), ClientID: escape.ID(m.ClientID),
+			ID: escape.ID(m.MemberID), InstanceID: escape.ID(base.Deref(m.InstanceID)), ClientID: escape.ID(m.ClientID),
 			Host: m.ClientHost, Epoch: &m.MemberEpoch, Assigned: partitionsOf(m.Assignment),
 		})
 	}
@@ -212,13 +215,3 @@ func sortPartitions(list []topicPartition) { slices.SortFunc(list, comparePartit
 func comparePartitions(a, b topicPartition) int {
 	return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 }
-
-func deref(s *string) string {
-	if s == nil {
-		return ""
-	}
-	return *s
-}
-
-// dash returns s, or "-" for an empty table cell.
-func dash(s string) string { return cmp.Or(s, "-") }

@@ -13,6 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"millrace/cmd/cli/base"
+	"millrace/cmd/cli/remote"
 	"millrace/internal/escape"
 )
 
@@ -25,8 +27,8 @@ type groupResult struct {
 	Error     string `json:"error,omitempty"`
 }
 
-// reportGroups prints the results of a change, and returns errQuiet if any of them is a failure.
-func (a *App) reportGroups(asJSON bool, results []groupResult) error {
+// reportGroups prints the results of a change, and returns ErrQuiet if any of them is a failure.
+func reportGroups(a *base.App, asJSON bool, results []groupResult) error {
 	failed := false
 	for _, r := range results {
 		failed = failed || r.Error != ""
@@ -48,19 +50,19 @@ func (a *App) reportGroups(asJSON bool, results []groupResult) error {
 		}
 	}
 	if asJSON {
-		if err := a.printJSON(results); err != nil {
+		if err := a.PrintJSON(results); err != nil {
 			return err
 		}
 	}
 	if failed {
-		return errQuiet
+		return base.ErrQuiet
 	}
 	return nil
 }
 
-func (a *App) groupDeleteCommand() *cobra.Command {
+func groupDeleteCommand(a *base.App) *cobra.Command {
 	var (
-		flags  clientFlags
+		flags  remote.Flags
 		asJSON bool
 	)
 	cmd := &cobra.Command{
@@ -68,7 +70,7 @@ func (a *App) groupDeleteCommand() *cobra.Command {
 		Short: "Delete empty groups and their offsets",
 		Args:  someGroups,
 		RunE: func(cmd *cobra.Command, names []string) error {
-			return flags.admin(cmd.Context(), func(ctx context.Context, adm *session) error {
+			return flags.Admin(cmd.Context(), func(ctx context.Context, adm *remote.Session) error {
 				results := []groupResult{}
 				for _, name := range names {
 					name = escape.ParseID(name)
@@ -78,18 +80,18 @@ func (a *App) groupDeleteCommand() *cobra.Command {
 					}
 					results = append(results, r)
 				}
-				return a.reportGroups(asJSON, results)
+				return reportGroups(a, asJSON, results)
 			})
 		},
 	}
-	flags.add(cmd)
+	flags.Add(cmd)
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
 }
 
-func (a *App) groupDeleteOffsetsCommand() *cobra.Command {
+func groupDeleteOffsetsCommand(a *base.App) *cobra.Command {
 	var (
-		flags  clientFlags
+		flags  remote.Flags
 		topics []string
 		asJSON bool
 	)
@@ -105,9 +107,9 @@ func (a *App) groupDeleteOffsetsCommand() *cobra.Command {
 				return err
 			}
 			if len(wanted) == 0 {
-				return usagef("name the topics: --topic TOPIC or --topic TOPIC:P,P")
+				return base.Usagef("name the topics: --topic TOPIC or --topic TOPIC:P,P")
 			}
-			return flags.admin(cmd.Context(), func(ctx context.Context, adm *session) error {
+			return flags.Admin(cmd.Context(), func(ctx context.Context, adm *remote.Session) error {
 				set, err := groupPartitions(ctx, adm, wanted)
 				if err != nil {
 					return err
@@ -119,7 +121,7 @@ func (a *App) groupDeleteOffsetsCommand() *cobra.Command {
 						if err != nil {
 							return err
 						}
-						return a.reportGroups(asJSON, results)
+						return reportGroups(a, asJSON, results)
 					}
 				}
 				if err != nil {
@@ -137,11 +139,11 @@ func (a *App) groupDeleteOffsetsCommand() *cobra.Command {
 					}
 					results = append(results, r)
 				}
-				return a.reportGroups(asJSON, results)
+				return reportGroups(a, asJSON, results)
 			})
 		},
 	}
-	flags.add(cmd)
+	flags.Add(cmd)
 	cmd.Flags().StringArrayVarP(&topics, "topic", "t", nil, "TOPIC, or TOPIC:P,P for some partitions; repeatable")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
@@ -153,7 +155,7 @@ func parseGroupTopics(texts []string) (map[string][]int32, error) {
 	for _, text := range texts {
 		topic, list, some := strings.Cut(text, ":")
 		if _, twice := wanted[topic]; twice || topic == "" {
-			return nil, usagef("--topic %q is empty or repeats a topic", text)
+			return nil, base.Usagef("--topic %q is empty or repeats a topic", text)
 		}
 		wanted[topic] = nil
 		if !some {
@@ -162,7 +164,7 @@ func parseGroupTopics(texts []string) (map[string][]int32, error) {
 		for _, number := range strings.Split(list, ",") {
 			p, err := strconv.ParseInt(number, 10, 32)
 			if err != nil || p < 0 {
-				return nil, usagef("--topic %q: %q is not a partition; write TOPIC:0,1", text, number)
+				return nil, base.Usagef("--topic %q: %q is not a partition; write TOPIC:0,1", text, number)
 			}
 			wanted[topic] = append(wanted[topic], int32(p))
 		}
@@ -171,7 +173,7 @@ func parseGroupTopics(texts []string) (map[string][]int32, error) {
 }
 
 // groupPartitions resolves the wanted topics to existing partitions.
-func groupPartitions(ctx context.Context, adm *session, wanted map[string][]int32) (kadm.TopicsSet, error) {
+func groupPartitions(ctx context.Context, adm *remote.Session, wanted map[string][]int32) (kadm.TopicsSet, error) {
 	set := kadm.TopicsSet{}
 	for _, name := range slices.Sorted(maps.Keys(wanted)) {
 		one, err := topicPartitions(ctx, adm, []string{name}, wanted[name])

@@ -10,6 +10,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"millrace/cmd/cli/base"
+	"millrace/cmd/cli/remote"
 	"millrace/internal/escape"
 )
 
@@ -37,9 +39,9 @@ type groupDescription struct {
 	Partitions []groupLagRow `json:"partitions"`
 }
 
-func (a *App) groupDescribeCommand() *cobra.Command {
+func groupDescribeCommand(a *base.App) *cobra.Command {
 	var (
-		flags          clientFlags
+		flags          remote.Flags
 		members, state bool
 		asJSON         bool
 	)
@@ -54,15 +56,15 @@ describe the record at START.`,
 		Args: someGroups,
 		RunE: func(cmd *cobra.Command, names []string) error {
 			if members && state {
-				return usagef("--members and --state are different views: give one")
+				return base.Usagef("--members and --state are different views: give one")
 			}
-			return flags.admin(cmd.Context(), func(ctx context.Context, adm *session) error {
+			return flags.Admin(cmd.Context(), func(ctx context.Context, adm *remote.Session) error {
 				descriptions, failed := []groupDescription{}, false
 				for _, name := range names {
 					d, err := describeGroup(ctx, adm, escape.ParseID(name))
 					if err != nil {
 						failed = true
-						printError(a.Err, err)
+						base.PrintError(a.Err, err)
 						continue
 					}
 					descriptions = append(descriptions, d)
@@ -70,12 +72,12 @@ describe the record at START.`,
 				var err error
 				switch {
 				case asJSON:
-					err = a.printJSON(descriptions)
+					err = a.PrintJSON(descriptions)
 				case len(descriptions) == 0:
 				case members || state:
-					err = a.table(func(w *tabwriter.Writer) { writeGroups(w, descriptions, members, state) })
+					err = a.Table(func(w *tabwriter.Writer) { writeGroups(w, descriptions, members, state) })
 				default:
-					err = a.printGroupOffsets(&flags, descriptions)
+					err = printGroupOffsets(a, &flags, descriptions)
 				}
 				for _, d := range descriptions {
 					if d.Status != "" && !asJSON {
@@ -83,20 +85,20 @@ describe the record at START.`,
 					}
 				}
 				if err == nil && failed {
-					err = errQuiet
+					err = base.ErrQuiet
 				}
 				return err
 			})
 		},
 	}
-	flags.add(cmd)
+	flags.Add(cmd)
 	cmd.Flags().BoolVar(&members, "members", false, "show the members and their partitions")
 	cmd.Flags().BoolVar(&state, "state", false, "show coordinator, assignor, state, epoch and number of members")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON, with all of the views")
 	return cmd
 }
 
-func describeGroup(ctx context.Context, adm *session, name string) (groupDescription, error) {
+func describeGroup(ctx context.Context, adm *remote.Session, name string) (groupDescription, error) {
 	view, err := viewGroup(ctx, adm, name)
 	if err != nil {
 		return groupDescription{}, err
@@ -126,11 +128,11 @@ func describeGroup(ctx context.Context, adm *session, name string) (groupDescrip
 		}
 	}
 	commits.Each(func(o kadm.OffsetResponse) { set.Add(o.Topic, o.Partition) })
-	ends, err := adm.knownOffsets(ctx, offsetQuery{at: logEnd}, set)
+	ends, err := knownOffsets(ctx, adm, offsetQuery{at: logEnd}, set)
 	if err != nil {
 		return d, explainGroup(name, err)
 	}
-	stable, open := adm.holdingUp(ctx, set, ends)
+	stable, open := holdingUp(ctx, adm, set, ends)
 	for _, tp := range partitionsOf(set) {
 		m := owners[tp]
 		row := groupLagRow{topicPartition: tp, MemberID: m.ID, InstanceID: m.InstanceID, ClientID: m.ClientID, Host: m.Host}
@@ -156,7 +158,7 @@ func describeGroup(ctx context.Context, adm *session, name string) (groupDescrip
 }
 
 // printGroupOffsets prints the groups' offsets, with a separate table for share groups.
-func (a *App) printGroupOffsets(f *clientFlags, groups []groupDescription) error {
+func printGroupOffsets(a *base.App, f *remote.Flags, groups []groupDescription) error {
 	var shares, others []groupDescription
 	for _, g := range groups {
 		if g.Type == typeShare {
@@ -165,7 +167,7 @@ func (a *App) printGroupOffsets(f *clientFlags, groups []groupDescription) error
 			others = append(others, g)
 		}
 	}
-	err := a.table(func(w *tabwriter.Writer) {
+	err := a.Table(func(w *tabwriter.Writer) {
 		if len(others) > 0 {
 			writeGroups(w, others, false, false)
 		}
@@ -176,12 +178,12 @@ func (a *App) printGroupOffsets(f *clientFlags, groups []groupDescription) error
 			writeQueues(w, shares)
 		}
 	})
-	a.printGroupHoldUps(f, others)
-	a.printQueueNotes(shares)
+	printGroupHoldUps(a, f, others)
+	printQueueNotes(a, shares)
 	return err
 }
 
-func (a *App) printGroupHoldUps(f *clientFlags, groups []groupDescription) {
+func printGroupHoldUps(a *base.App, f *remote.Flags, groups []groupDescription) {
 	var open []openTransaction
 	for _, g := range groups {
 		for _, r := range g.Partitions {
@@ -190,7 +192,7 @@ func (a *App) printGroupHoldUps(f *clientFlags, groups []groupDescription) {
 			}
 		}
 	}
-	a.printHoldUps(f, firstOfEachPartition(open))
+	printHoldUps(a, f, firstOfEachPartition(open))
 }
 
 func writeGroups(w *tabwriter.Writer, groups []groupDescription, members, state bool) {
@@ -217,7 +219,8 @@ func writeGroups(w *tabwriter.Writer, groups []groupDescription, members, state 
 					assigned += fmt.Sprintf("%s:%d", tp.Topic, tp.Partition)
 				}
 				escape.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%d\t%s",
-					g.Group, m.ID, dash(m.InstanceID), dash(m.ClientID), dash(m.Host), number(m.Epoch), len(m.Assigned), dash(assigned))
+					g.Group, m.ID, base.Dash(m.InstanceID), base.Dash(m.ClientID), base.Dash(m.Host), number(m.Epoch), len(m.Assigned),
+					base.Dash(assigned))
 				if process, active, standby := m.Streams.cells(); tasks {
 					escape.Fprintf(w, "\t%s\t%s\t%s", process, active, standby)
 				}
@@ -225,12 +228,12 @@ func writeGroups(w *tabwriter.Writer, groups []groupDescription, members, state 
 			}
 		case state:
 			escape.Fprintf(w, "%s\t%d\t%s\t%s\t%s\t%s\t%d\n",
-				g.Group, g.Coordinator, g.Type, dash(g.Assignor), g.State, number(g.Epoch), len(g.Members))
+				g.Group, g.Coordinator, g.Type, base.Dash(g.Assignor), g.State, number(g.Epoch), len(g.Members))
 		default:
 			for _, r := range g.Partitions {
 				escape.Fprintf(w, "%s\t%s\t%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n",
 					g.Group, r.Topic, r.Partition, number(r.Current), number(r.End), number(r.Lag),
-					dash(r.MemberID), dash(r.InstanceID), dash(r.ClientID), dash(r.Host))
+					base.Dash(r.MemberID), base.Dash(r.InstanceID), base.Dash(r.ClientID), base.Dash(r.Host))
 			}
 		}
 	}

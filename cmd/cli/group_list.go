@@ -10,6 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"millrace/cmd/cli/base"
+	"millrace/cmd/cli/remote"
 	"millrace/internal/escape"
 )
 
@@ -23,29 +25,29 @@ const (
 func oneOf(flag string, values []string, known string) error {
 	for _, v := range values {
 		if !slices.ContainsFunc(strings.Fields(known), func(k string) bool { return strings.EqualFold(k, v) }) {
-			return usagef("--%s %s: must be one of %s", flag, v, strings.ReplaceAll(known, " ", ", "))
+			return base.Usagef("--%s %s: must be one of %s", flag, v, strings.ReplaceAll(known, " ", ", "))
 		}
 	}
 	return nil
 }
 
-func (a *App) groupListCommand() *cobra.Command {
+func groupListCommand(a *base.App) *cobra.Command {
 	var (
-		flags         clientFlags
+		flags         remote.Flags
 		states, types []string
 		asJSON        bool
 	)
 	cmd := &cobra.Command{
 		Use:   "list",
 		Short: "List groups",
-		Args:  noArgs,
+		Args:  base.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := errors.Join(oneOf("state", states, groupStates), oneOf("type", types, groupTypes)); err != nil {
 				return err
 			}
-			return flags.admin(cmd.Context(), func(ctx context.Context, adm *session) error {
+			return flags.Admin(cmd.Context(), func(ctx context.Context, adm *remote.Session) error {
 				listed, err := adm.ListGroupsByType(ctx, types, states...)
-				if err := a.partial(err); err != nil {
+				if err := remote.TolerateSilent(a, err); err != nil {
 					return err
 				}
 				type row struct {
@@ -59,18 +61,18 @@ func (a *App) groupListCommand() *cobra.Command {
 					rows = append(rows, row{escape.ID(g.Group), g.State, g.GroupType, escape.ID(g.ProtocolType)})
 				}
 				if asJSON {
-					return a.printJSON(rows)
+					return a.PrintJSON(rows)
 				}
-				return a.table(func(w *tabwriter.Writer) {
+				return a.Table(func(w *tabwriter.Writer) {
 					fmt.Fprintln(w, "GROUP\tSTATE\tTYPE\tPROTOCOL")
 					for _, r := range rows {
-						escape.Fprintf(w, "%s\t%s\t%s\t%s\n", r.Group, dash(r.State), dash(r.Type), dash(r.Protocol))
+						escape.Fprintf(w, "%s\t%s\t%s\t%s\n", r.Group, base.Dash(r.State), base.Dash(r.Type), base.Dash(r.Protocol))
 					}
 				})
 			})
 		},
 	}
-	flags.add(cmd)
+	flags.Add(cmd)
 	cmd.Flags().StringSliceVar(&states, "state", nil, "list only groups in this state, such as Stable or Empty; repeatable")
 	cmd.Flags().StringSliceVar(&types, "type", nil, "list only groups of this type: classic, consumer, share or streams; repeatable")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")

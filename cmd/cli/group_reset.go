@@ -11,13 +11,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"millrace/cmd/cli/base"
+	"millrace/cmd/cli/remote"
 	"millrace/internal/escape"
 	"millrace/kafka/group/reset"
 )
 
 // resetFlags are the options of reset-offsets.
 type resetFlags struct {
-	client                     clientFlags
+	client                     remote.Flags
 	topics                     []string
 	allTopics, execute, asJSON bool
 	earliest, latest, current  bool
@@ -42,7 +44,7 @@ type resetRow struct {
 const noTarget = "choose the new offsets with one of " +
 	"--to-earliest, --to-latest, --to-current, --to-offset, --to-datetime, --by-duration, --shift-by, --from-file"
 
-func (a *App) groupResetCommand() *cobra.Command {
+func groupResetCommand(a *base.App) *cobra.Command {
 	var f resetFlags
 	cmd := &cobra.Command{
 		Use:   "reset-offsets GROUP",
@@ -59,14 +61,14 @@ In a share group it moves the start offsets: every record from there on is deliv
 				return err
 			}
 			if f.target == "to-datetime" {
-				a.warnOfSeconds(f.target, f.fromMilli)
+				a.WarnOfSeconds(f.target, f.fromMilli)
 			}
-			return f.client.admin(cmd.Context(), func(ctx context.Context, adm *session) error {
-				return a.resetOffsets(ctx, adm, escape.ParseID(args[0]), &f)
+			return f.client.Admin(cmd.Context(), func(ctx context.Context, adm *remote.Session) error {
+				return resetOffsets(ctx, a, adm, escape.ParseID(args[0]), &f)
 			})
 		},
 	}
-	f.client.add(cmd)
+	f.client.Add(cmd)
 	flags := cmd.Flags()
 	flags.StringArrayVarP(&f.topics, "topic", "t", nil, "TOPIC, or TOPIC:P,P for some partitions; repeatable")
 	flags.BoolVar(&f.allTopics, "all-topics", false, "all partitions for which the group has committed offsets")
@@ -95,33 +97,33 @@ func (f *resetFlags) check(cmd *cobra.Command, group string) error {
 			continue
 		}
 		if f.target != "" {
-			return usagef("--%s and --%s are two targets: give one", f.target, name)
+			return base.Usagef("--%s and --%s are two targets: give one", f.target, name)
 		}
 		f.target = name
 	}
-	if err := refuseEmpty(cmd, "to-datetime", "from-file"); err != nil {
+	if err := base.RefuseEmpty(cmd, "to-datetime", "from-file"); err != nil {
 		return err
 	}
 	scoped := len(f.topics) > 0 || f.allTopics
 	switch {
 	case f.dryRun && f.execute:
-		return usagef("give either --dry-run or --execute")
+		return base.Usagef("give either --dry-run or --execute")
 	case f.export && f.asJSON:
-		return usagef("give either --export or --json")
+		return base.Usagef("give either --export or --json")
 	case f.target == "":
-		return usagef("%s", noTarget)
+		return base.Usagef("%s", noTarget)
 	case f.target == "from-file" && scoped:
-		return usagef("--from-file names the partitions: leave --topic and --all-topics out")
+		return base.Usagef("--from-file names the partitions: leave --topic and --all-topics out")
 	case f.target != "from-file" && (len(f.topics) > 0) == f.allTopics:
-		return usagef("select the partitions: either --topic TOPIC[:P,P] or --all-topics")
+		return base.Usagef("select the partitions: either --topic TOPIC[:P,P] or --all-topics")
 	case f.target == "by-duration" && f.ago < 0:
-		return usagef("--by-duration %v must be 0 or more", f.ago)
+		return base.Usagef("--by-duration %v must be 0 or more", f.ago)
 	case f.target == "by-duration":
 		f.fromMilli = time.Now().Add(-f.ago).UnixMilli()
 	case f.target == "to-datetime":
-		t, err := parseTime(f.datetime)
+		t, err := base.ParseTime(f.datetime)
 		if err != nil {
-			return usagef("--to-datetime: %w", err)
+			return base.Usagef("--to-datetime: %w", err)
 		}
 		f.fromMilli = t.UnixMilli()
 	case f.target == "from-file":
@@ -132,7 +134,7 @@ func (f *resetFlags) check(cmd *cobra.Command, group string) error {
 	return nil
 }
 
-func (a *App) resetOffsets(ctx context.Context, adm *session, group string, f *resetFlags) error {
+func resetOffsets(ctx context.Context, a *base.App, adm *remote.Session, group string, f *resetFlags) error {
 	// A group that does not exist yet may be given offsets. It then starts from them.
 	view, err := viewGroup(ctx, adm, group)
 	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
@@ -146,7 +148,12 @@ func (a *App) resetOffsets(ctx context.Context, adm *session, group string, f *r
 	}
 	fetch, commit := adm.FetchOffsets, adm.CommitAllOffsets
 	if f.share || view.Type == typeShare {
-		fetch, commit = adm.startOffsets, adm.setStartOffsets
+		fetch = func(ctx context.Context, group string) (kadm.OffsetResponses, error) {
+			return startOffsets(ctx, adm, group)
+		}
+		commit = func(ctx context.Context, group string, offsets kadm.Offsets) error {
+			return setStartOffsets(ctx, adm, group, offsets)
+		}
 	}
 	commits, err := fetch(ctx, group)
 	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
@@ -157,7 +164,7 @@ func (a *App) resetOffsets(ctx context.Context, adm *session, group string, f *r
 		return err
 	}
 	if f.file != nil && f.file.others > 0 {
-		fmt.Fprintf(a.Err, "skipped %s of other groups\n", count(int64(f.file.others), "row"))
+		fmt.Fprintf(a.Err, "skipped %s of other groups\n", base.Count(int64(f.file.others), "row"))
 	}
 	if f.execute && len(rows) > 0 {
 		offsets := kadm.Offsets{}
@@ -172,9 +179,9 @@ func (a *App) resetOffsets(ctx context.Context, adm *session, group string, f *r
 		return writeOffsetFile(a.Out, rows)
 	}
 	if f.asJSON {
-		return a.printJSON(map[string]any{"group": escape.ID(group), "executed": f.execute, "partitions": rows})
+		return a.PrintJSON(map[string]any{"group": escape.ID(group), "executed": f.execute, "partitions": rows})
 	}
-	if err := a.table(func(w *tabwriter.Writer) {
+	if err := a.Table(func(w *tabwriter.Writer) {
 		fmt.Fprintln(w, "TOPIC\tPARTITION\tBEFORE\tAFTER\tCHANGE\tNOTE")
 		for _, r := range rows {
 			escape.Fprintf(w, "%s\t%d\t%s\t%d\t%s\t%s\n", r.Topic, r.Partition, number(r.Before), r.After, number(r.Change), r.Note)
@@ -189,22 +196,22 @@ func (a *App) resetOffsets(ctx context.Context, adm *session, group string, f *r
 }
 
 // plan computes the new offset of each partition.
-func (f *resetFlags) plan(ctx context.Context, adm *session, group string, commits kadm.OffsetResponses) ([]resetRow, error) {
+func (f *resetFlags) plan(ctx context.Context, adm *remote.Session, group string, commits kadm.OffsetResponses) ([]resetRow, error) {
 	set, err := f.scope(ctx, adm, group, commits)
 	if err != nil || len(set) == 0 {
 		return []resetRow{}, err
 	}
-	low, err := adm.allOffsets(ctx, offsetQuery{at: logStart}, set)
+	low, err := allOffsets(ctx, adm, offsetQuery{at: logStart}, set)
 	if err != nil {
 		return nil, err
 	}
-	high, err := adm.allOffsets(ctx, offsetQuery{at: logEnd}, set)
+	high, err := allOffsets(ctx, adm, offsetQuery{at: logEnd}, set)
 	if err != nil {
 		return nil, err
 	}
 	var timed map[topicPartition]kadm.ListedOffset
 	if f.target == "to-datetime" || f.target == "by-duration" {
-		timed, err = adm.allOffsets(ctx, offsetQuery{at: max(f.fromMilli, 0)}, set)
+		timed, err = allOffsets(ctx, adm, offsetQuery{at: max(f.fromMilli, 0)}, set)
 		if err != nil {
 			return nil, err
 		}
@@ -240,7 +247,7 @@ func (f *resetFlags) plan(ctx context.Context, adm *session, group string, commi
 }
 
 // scope returns the partitions that the flags select.
-func (f *resetFlags) scope(ctx context.Context, adm *session, group string, commits kadm.OffsetResponses) (kadm.TopicsSet, error) {
+func (f *resetFlags) scope(ctx context.Context, adm *remote.Session, group string, commits kadm.OffsetResponses) (kadm.TopicsSet, error) {
 	set := kadm.TopicsSet{}
 	switch {
 	case f.target == "from-file":

@@ -13,6 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/cmd/cli/base"
+	"millrace/cmd/cli/remote"
 	"millrace/internal/escape"
 	"millrace/kafka"
 )
@@ -26,11 +28,11 @@ type queueDetails struct {
 	Problem     string `json:"problem,omitempty"`
 }
 
-func viewShareGroup(ctx context.Context, adm *session, name string) (groupView, error) {
+func viewShareGroup(ctx context.Context, adm *remote.Session, name string) (groupView, error) {
 	described, err := adm.DescribeShareGroups(ctx, name)
 	g, ok := described[name]
 	if !ok {
-		return groupView{}, adm.undescribed(ctx, kmsg.ShareGroupDescribe, err)
+		return groupView{}, undescribed(ctx, adm, kmsg.ShareGroupDescribe, err)
 	}
 	v := groupView{Group: escape.ID(name), Type: typeShare, State: g.GroupState, Assignor: g.Assignor, Epoch: &g.GroupEpoch,
 		Coordinator: g.Coordinator.NodeID, Members: []groupMember{}}
@@ -41,12 +43,12 @@ func viewShareGroup(ctx context.Context, adm *session, name string) (groupView, 
 	return v, g.Err
 }
 
-// queues returns the partitions of a share group in order. Current is the start offset; the end is left to the caller.
-func (s *session) queues(ctx context.Context, name string) ([]groupLagRow, error) {
+// describeQueues returns the partitions of a share group in order. Current is the start offset; the end is left to the caller.
+func describeQueues(ctx context.Context, s *remote.Session, name string) ([]groupLagRow, error) {
 	asked := kmsg.DescribeShareGroupOffsetsRequestGroup{GroupID: name}
 	asked.UnknownTags.Set(kafka.QueueStatusTag, nil)
 	req := &kmsg.DescribeShareGroupOffsetsRequest{Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{asked}}
-	resp, err := req.RequestWith(ctx, s.raw)
+	resp, err := req.RequestWith(ctx, s.Raw)
 	if err != nil {
 		return nil, err
 	}
@@ -69,7 +71,7 @@ func queueRow(topic string, p *kmsg.DescribeShareGroupOffsetsResponseGroupTopicP
 	row := groupLagRow{topicPartition: topicPartition{topic, p.Partition}}
 	row.fault = kerr.ErrorForCode(p.ErrorCode)
 	if row.fault != nil {
-		row.Queue = &queueDetails{Problem: cmp.Or(deref(p.ErrorMessage), brief(row.fault))}
+		row.Queue = &queueDetails{Problem: cmp.Or(base.Deref(p.ErrorMessage), base.Brief(row.fault))}
 		return row
 	}
 	start, lag := p.StartOffset, p.Lag
@@ -86,8 +88,8 @@ func queueRow(topic string, p *kmsg.DescribeShareGroupOffsetsResponseGroupTopicP
 	return row
 }
 
-func describeShareGroup(ctx context.Context, adm *session, name string, view groupView) (groupDescription, error) {
-	rows, err := adm.queues(ctx, name)
+func describeShareGroup(ctx context.Context, adm *remote.Session, name string, view groupView) (groupDescription, error) {
+	rows, err := describeQueues(ctx, adm, name)
 	if err != nil {
 		return groupDescription{}, explainGroup(name, err)
 	}
@@ -95,7 +97,7 @@ func describeShareGroup(ctx context.Context, adm *session, name string, view gro
 	for _, r := range rows {
 		set.Add(r.Topic, r.Partition)
 	}
-	ends, err := adm.knownOffsets(ctx, offsetQuery{at: logEnd}, set)
+	ends, err := knownOffsets(ctx, adm, offsetQuery{at: logEnd}, set)
 	for i := range rows {
 		r := &rows[i]
 		if end, ok := ends[r.topicPartition]; ok && end.Err == nil {
@@ -122,14 +124,15 @@ func writeQueues(w *tabwriter.Writer, groups []groupDescription) {
 			}
 			escape.Fprintf(w, "%s\t%s\t%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n",
 				g.Group, r.Topic, r.Partition, number(r.Current), number(r.End), number(r.Lag),
-				number(locked), number(retrying), number(letters), number(deliveries), dash(r.MemberID), dash(r.ClientID), dash(r.Host))
+				number(locked), number(retrying), number(letters), number(deliveries), base.Dash(r.MemberID), base.Dash(r.ClientID),
+				base.Dash(r.Host))
 		}
 	}
 }
 
 // printQueueNotes prints the problems that need an operator and, where the oldest unfinished record was delivered repeatedly,
 // the command that shows it.
-func (a *App) printQueueNotes(groups []groupDescription) {
+func printQueueNotes(a *base.App, groups []groupDescription) {
 	for _, g := range groups {
 		for _, r := range g.Partitions {
 			switch q := r.Queue; {
@@ -146,8 +149,8 @@ func (a *App) printQueueNotes(groups []groupDescription) {
 }
 
 // startOffsets returns a share group's start offsets in the form of committed offsets. An unknown one does not prevent a reset.
-func (s *session) startOffsets(ctx context.Context, name string) (kadm.OffsetResponses, error) {
-	rows, err := s.queues(ctx, name)
+func startOffsets(ctx context.Context, s *remote.Session, name string) (kadm.OffsetResponses, error) {
+	rows, err := describeQueues(ctx, s, name)
 	starts := kadm.OffsetResponses{}
 	for _, r := range rows {
 		offset := kadm.Offset{Topic: r.Topic, Partition: r.Partition, At: *cmp.Or(r.Current, new(int64(-1)))}
@@ -156,7 +159,7 @@ func (s *session) startOffsets(ctx context.Context, name string) (kadm.OffsetRes
 	return starts, err
 }
 
-func (s *session) setStartOffsets(ctx context.Context, name string, offsets kadm.Offsets) error {
+func setStartOffsets(ctx context.Context, s *remote.Session, name string, offsets kadm.Offsets) error {
 	req := &kmsg.AlterShareGroupOffsetsRequest{GroupID: name} // kadm drops the broker's message
 	for topic, partitions := range offsets {
 		t := kmsg.AlterShareGroupOffsetsRequestTopic{Topic: topic}
@@ -165,7 +168,7 @@ func (s *session) setStartOffsets(ctx context.Context, name string, offsets kadm
 		}
 		req.Topics = append(req.Topics, t)
 	}
-	resp, err := req.RequestWith(ctx, s.raw)
+	resp, err := req.RequestWith(ctx, s.Raw)
 	if err != nil {
 		return err
 	}
@@ -175,30 +178,30 @@ func (s *session) setStartOffsets(ctx context.Context, name string, offsets kadm
 			code = cmp.Or(code, p.ErrorCode)
 		}
 	}
-	return withPolicy(kerr.ErrorForCode(code), deref(resp.ErrorMessage))
+	return withPolicy(kerr.ErrorForCode(code), base.Deref(resp.ErrorMessage))
 }
 
 // withPolicy replaces POLICY_VIOLATION with the broker's message, which alone gives the reason, such as pending dead letters.
 func withPolicy(err error, message string) error {
 	if errors.Is(err, kerr.PolicyViolation) && message != "" {
-		return &hinted{text: "nothing was changed: " + message, err: err}
+		return &remote.HintedError{Text: "nothing was changed: " + message, Err: err}
 	}
 	return err
 }
 
 // deleteShareOffsets deletes a share group's state for whole topics.
-func deleteShareOffsets(ctx context.Context, adm *session, name string, wanted map[string][]int32) ([]groupResult, error) {
+func deleteShareOffsets(ctx context.Context, adm *remote.Session, name string, wanted map[string][]int32) ([]groupResult, error) {
 	topics := slices.Sorted(maps.Keys(wanted))
 	if i := slices.IndexFunc(topics, func(topic string) bool { return wanted[topic] != nil }); i >= 0 {
-		return nil, usagef("a share group forgets whole topics: give --topic %s without partitions", topics[i])
+		return nil, base.Usagef("a share group forgets whole topics: give --topic %s without partitions", topics[i])
 	}
 	req := &kmsg.DeleteShareGroupOffsetsRequest{GroupID: name} // kadm drops the broker's message
 	for _, topic := range topics {
 		req.Topics = append(req.Topics, kmsg.DeleteShareGroupOffsetsRequestTopic{Topic: topic})
 	}
-	resp, err := req.RequestWith(ctx, adm.raw)
+	resp, err := req.RequestWith(ctx, adm.Raw)
 	if err == nil {
-		err = withPolicy(kerr.ErrorForCode(resp.ErrorCode), deref(resp.ErrorMessage))
+		err = withPolicy(kerr.ErrorForCode(resp.ErrorCode), base.Deref(resp.ErrorMessage))
 	}
 	if err != nil {
 		return nil, explainGroup(name, err)

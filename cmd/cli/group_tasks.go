@@ -9,6 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/cmd/cli/base"
+	"millrace/cmd/cli/remote"
 	"millrace/internal/escape"
 	"millrace/kafka/groupapi"
 )
@@ -22,16 +24,16 @@ type streamsMember struct {
 }
 
 // viewStreamsGroup describes a streams group. A member's assignment is the partitions that its active tasks read.
-func viewStreamsGroup(ctx context.Context, adm *session, name string) (groupView, error) {
+func viewStreamsGroup(ctx context.Context, adm *remote.Session, name string) (groupView, error) {
 	coordinator := adm.FindGroupCoordinators(ctx, name)[name] // the client does not route this request
 	if coordinator.Err != nil {
 		return groupView{}, coordinator.Err
 	}
 	req := &kmsg.StreamsGroupDescribeRequest{Groups: []string{name}}
 	req.UnknownTags.Set(groupapi.StreamsStatusTag, nil)
-	resp, err := req.RequestWith(ctx, adm.raw.Broker(int(coordinator.NodeID)))
+	resp, err := req.RequestWith(ctx, adm.Raw.Broker(int(coordinator.NodeID)))
 	if err != nil || len(resp.Groups) != 1 {
-		return groupView{}, adm.undescribed(ctx, kmsg.StreamsGroupDescribe, err)
+		return groupView{}, undescribed(ctx, adm, kmsg.StreamsGroupDescribe, err)
 	}
 	g := &resp.Groups[0]
 	if err := kerr.ErrorForCode(g.ErrorCode); err != nil {
@@ -42,12 +44,12 @@ func viewStreamsGroup(ctx context.Context, adm *session, name string) (groupView
 	if err != nil {
 		return groupView{}, err
 	}
-	v := groupView{Group: escape.ID(name), Type: typeStreams, State: g.State, Assignor: deref(g.AssignorName), Epoch: &g.Epoch,
+	v := groupView{Group: escape.ID(name), Type: typeStreams, State: g.State, Assignor: base.Deref(g.AssignorName), Epoch: &g.Epoch,
 		Coordinator: coordinator.NodeID, Members: []groupMember{}}
 	v.Status, _ = groupapi.StreamsStatus(&g.UnknownTags)
 	for _, m := range g.Members {
 		member := groupMember{
-			ID: escape.ID(m.MemberID), InstanceID: escape.ID(deref(m.InstanceID)), ClientID: escape.ID(m.ClientID),
+			ID: escape.ID(m.MemberID), InstanceID: escape.ID(base.Deref(m.InstanceID)), ClientID: escape.ID(m.ClientID),
 			Host: m.ClientHost, Epoch: &m.MemberEpoch, Assigned: []topicPartition{},
 			Streams: &streamsMember{escape.ID(m.ProcessID), taskNames(m.Assignment.ActiveTasks), taskNames(m.Assignment.StandbyTasks)},
 		}
@@ -98,5 +100,5 @@ func (m *streamsMember) cells() (process, active, standby string) {
 	if m == nil {
 		m = &streamsMember{}
 	}
-	return dash(m.Process), dash(strings.Join(m.Active, ",")), dash(strings.Join(m.Standby, ","))
+	return base.Dash(m.Process), base.Dash(strings.Join(m.Active, ",")), base.Dash(strings.Join(m.Standby, ","))
 }

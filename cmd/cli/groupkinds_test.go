@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/cmd/cli/remote"
 	bt "millrace/test/brokertest"
 )
 
@@ -105,9 +106,9 @@ func TestFailedDescribeIsNotTakenForAMissingGroup(t *testing.T) {
 	client, err := kgo.NewClient(kgo.SeedBrokers(b.address))
 	bt.Want(t, "client", err, nil)
 	defer client.Close()
-	adm, lost := (&clientFlags{timeout: bt.Patience}).session(client), errors.New("connection lost")
-	bt.Want(t, "an API that the broker has", adm.undescribed(t.Context(), kmsg.ShareGroupDescribe, lost), lost)
-	bt.Want(t, "one that it lacks", adm.undescribed(t.Context(), kmsg.ReadShareGroupState, lost), error(kerr.GroupIDNotFound))
+	adm, lost := (&remote.Flags{Timeout: bt.Patience}).Session(client), errors.New("connection lost")
+	bt.Want(t, "an API that the broker has", undescribed(t.Context(), adm, kmsg.ShareGroupDescribe, lost), lost)
+	bt.Want(t, "one that it lacks", undescribed(t.Context(), adm, kmsg.ReadShareGroupState, lost), error(kerr.GroupIDNotFound))
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, err := viewShareGroup(ended, adm, "q"); err == nil || errors.Is(err, kerr.GroupIDNotFound) {

@@ -4,12 +4,10 @@ import (
 	"fmt"
 	"io"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kgo"
+	"millrace/cmd/cli/base"
 )
 
 func TestProduceWritesAllOfAFileOrNothing(t *testing.T) {
@@ -55,9 +53,9 @@ func TestProduceContinuesAPipeWithoutDuplicates(t *testing.T) {
 	in, pipe := io.Pipe()
 	defer pipe.Close()
 	var errOut strings.Builder
-	a := &App{Args: strings.Fields("produce a -K : --skip 1 --timeout 1m -b " + b.Listeners), In: in, Out: io.Discard, Err: &errOut}
+	a := &base.App{Args: strings.Fields("produce a -K : --skip 1 --timeout 1m -b " + b.Listeners), In: in, Out: io.Discard, Err: &errOut}
 	code := make(chan int, 1)
-	go func() { code <- a.Run(); in.Close() }()
+	go func() { code <- Run(a); in.Close() }()
 	io.WriteString(pipe, "k:0\nk:1\n")
 	for began := time.Now(); b.must("", "consume", "a") == ""; time.Sleep(20 * time.Millisecond) {
 		if time.Since(began) > time.Minute {
@@ -71,23 +69,5 @@ func TestProduceContinuesAPipeWithoutDuplicates(t *testing.T) {
 	b.must("k:0\nk:1\nk:2\nk:3\nk:4\n", "produce", "a", "-K", ":", "--skip", "3")
 	if got := b.must("", "consume", "a"); got != "1\n2\n3\n4\n" {
 		t.Errorf("the topic has %q", got)
-	}
-}
-
-func TestProduceNamesDuplicatesAfterAGap(t *testing.T) {
-	p := &production{skipped: 10, progress: &progress{}, complaint: &complaint{}, beyond: new(atomic.Pointer[error])}
-	for index, err := range map[uint64]error{0: nil, 1: kerr.InvalidTimestamp, 2: nil, 3: kerr.InvalidTimestamp} {
-		p.settle(index, &kgo.Record{}, err)
-	}
-	if err := p.outcome(nil); !strings.HasSuffix(err.Error(), "--skip 11, which writes 1 acknowledged record a second time") {
-		t.Error(err)
-	}
-}
-
-func TestProduceWarnsOfDuplicatesAfterATimeout(t *testing.T) {
-	p := &production{progress: &progress{}, complaint: &complaint{}, beyond: new(atomic.Pointer[error])}
-	p.settle(0, &kgo.Record{}, kerr.RequestTimedOut)
-	if err := p.outcome(nil); !strings.Contains(err.Error(), "may have stored") {
-		t.Error(err)
 	}
 }

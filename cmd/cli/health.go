@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"millrace/cmd/cli/base"
 	"millrace/cmd/settings"
 	"millrace/internal/escape"
 	"millrace/meta/config"
@@ -21,7 +22,7 @@ import (
 
 const healthTimeout = 5 * time.Second
 
-func (a *App) healthCommand() *cobra.Command {
+func healthCommand(a *base.App) *cobra.Command {
 	var flags settings.Flags
 	cmd := &cobra.Command{
 		Use:   "health [FILE]",
@@ -31,9 +32,9 @@ check of the container image, which has no shell. Without an admin endpoint, the
 		Example: "  millrace health --config /etc/millrace/broker.properties\n  millrace health --container",
 		Args:    configArgument,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			loaded, err := a.loadSettings(flags)
+			loaded, err := loadSettings(a, flags)
 			if err != nil {
-				return usagef("settings:%s", listed(err))
+				return base.Usagef("settings:%s", listed(err))
 			}
 			ctx, cancel := context.WithTimeout(cmd.Context(), healthTimeout)
 			defer cancel()

@@ -12,6 +12,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"millrace/cmd/cli/base"
 )
 
 const (
@@ -112,8 +114,8 @@ func TestHostilePayloadIsEscapedOnTerminalOnly(t *testing.T) {
 	harmless(t, b.http("GET", "/api/records?topic=a", ""), `\u009b`)
 	for _, flag := range []string{"--key-separator==", "--format=json"} {
 		var out bytes.Buffer
-		(&App{Args: []string{"consume", "a", flag, "--broker", b.Listeners, "--timeout", "1m"},
-			Out: &out, Err: io.Discard, OutTerminal: true}).Run()
+		Run(&base.App{Args: []string{"consume", "a", flag, "--broker", b.Listeners, "--timeout", "1m"},
+			Out: &out, Err: io.Discard, OutTerminal: true})
 		harmless(t, out.String(), `\u009b`, `\u202e`)
 	}
 }

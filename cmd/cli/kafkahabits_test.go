@@ -5,7 +5,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 )
 
 func inputFile(t *testing.T, text string) string {
@@ -62,26 +61,4 @@ func TestKafkaHabits(t *testing.T) {
 	f(0, reset+"--by-duration P0DT1H", "orders,0,1\n")
 	f(0, reset+"--by-duration P36500D", "orders,0,0\n")
 	f(2, reset+"--to-latest --execute", "either --dry-run or --execute")
-}
-
-func TestTypedValues(t *testing.T) {
-	for _, text := range []string{"1769817600000", "2026-01-31", "2026-01-31 00:00", "2026-01-31T00:00:00.000",
-		"2026-01-31T01:00:00.000+01",
-		"2026-01-31T01:00:00+0100", "2026-01-30T23:00:00-01:00", "2026-01-31 00:00:00,000", "2026-01-31 00:00:00 UTC"} {
-		if got, err := parseTime(text); err != nil || got.UnixMilli() != 1769817600000 {
-			t.Errorf("%s: %v, %v", text, got, err)
-		}
-	}
-	for text, want := range map[string]string{"P1DT2H3M4.5S": "26h3m4.5s", "pt5m": "5m0s", "1d12h": "36h0m0s", "5ms": "5ms",
-		"P": "", "PT": "", "P1M": "", "5": "", "999999999d": ""} {
-		if got, err := time.ParseDuration(goDuration(text)); (err != nil) != (want == "") || err == nil && got.String() != want {
-			t.Errorf("%s: %v, %v; want %q", text, got, err, want)
-		}
-	}
-	for text, want := range map[string]string{`\t`: "\t", `\\t`: `\t`, `\`: `\`, `\|`: `\|`, `\0`: "\x00",
-		`\001`: "\x01", `:\x1f`: ":\x1f"} {
-		if got := unescapeSeparator(text); got != want {
-			t.Errorf("%s: %q, want %q", text, got, want)
-		}
-	}
 }

@@ -6,34 +6,35 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"millrace/cmd/cli/base"
 	"millrace/cmd/kubernetes"
 	"millrace/internal/escape"
 )
 
-func (a *App) kubernetesCommand() *cobra.Command {
+func kubernetesCommand(a *base.App) *cobra.Command {
 	var accountDir string
 	open := func() (*kubernetes.Client, error) {
 		if accountDir == "" {
-			return nil, usagef("name the directory of the service account's token with --account DIR")
+			return nil, base.Usagef("name the directory of the service account's token with --account DIR")
 		}
 		return kubernetes.Open(accountDir, a.Environ)
 	}
-	cmd := parentCommand("kubernetes", "Steps for the Helm chart's Pods, which have no shell", a.kubernetesSecretCommand(open),
-		a.kubernetesRackCommand(open), a.kubernetesMaintenanceCommand(), a.kubernetesRejoinCommand(),
-		a.kubernetesPauseCommand(), a.kubernetesResumeCommand())
+	cmd := parentCommand("kubernetes", "Steps for the Helm chart's Pods, which have no shell", kubernetesSecretCommand(a, open),
+		kubernetesRackCommand(open), kubernetesMaintenanceCommand(a), kubernetesRejoinCommand(a),
+		kubernetesPauseCommand(a), kubernetesResumeCommand(a))
 	cmd.PersistentFlags().StringVar(&accountDir, "account", "",
 		"`DIR` with the service account's token, ca.crt and namespace, for secret and rack")
 	return cmd
 }
 
-func (a *App) kubernetesSecretCommand(open func() (*kubernetes.Client, error)) *cobra.Command {
+func kubernetesSecretCommand(a *base.App, open func() (*kubernetes.Client, error)) *cobra.Command {
 	return &cobra.Command{
 		Use:   "secret NAME",
 		Short: "Create a Secret with random credentials, unless it exists",
 		Long:  "Create the Secret NAME with random values for cluster.secret, admin-token and admin-password. An existing one stays.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) != 1 {
-				return usagef("name one Secret: %s NAME", cmd.CommandPath())
+				return base.Usagef("name one Secret: %s NAME", cmd.CommandPath())
 			}
 			client, err := open()
 			if err != nil {
@@ -52,13 +53,13 @@ func (a *App) kubernetesSecretCommand(open func() (*kubernetes.Client, error)) *
 	}
 }
 
-func (a *App) kubernetesRackCommand(open func() (*kubernetes.Client, error)) *cobra.Command {
+func kubernetesRackCommand(open func() (*kubernetes.Client, error)) *cobra.Command {
 	return &cobra.Command{
 		Use:   "rack NODE LABEL FILE",
 		Short: "Write a Node's label to a file, for broker.rack.file",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) != 3 {
-				return usagef("name a Node, its label and the file to write: %s NODE LABEL FILE", cmd.CommandPath())
+				return base.Usagef("name a Node, its label and the file to write: %s NODE LABEL FILE", cmd.CommandPath())
 			}
 			client, err := open()
 			if err != nil {

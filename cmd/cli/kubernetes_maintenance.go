@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"millrace/cmd/cli/base"
 	"millrace/cmd/offline"
 	"millrace/diskio"
 	"millrace/internal/escape"
@@ -28,15 +29,15 @@ func exists(path string) (bool, error) {
 	return err == nil, err
 }
 
-func (a *App) kubernetesMaintenanceCommand() *cobra.Command {
+func kubernetesMaintenanceCommand(a *base.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "maintenance FILE",
 		Short: "Wait while a file exists, which keeps a Pod's broker from starting",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) != 1 || args[0] == "" {
-				return usagef("name one file: %s FILE", cmd.CommandPath())
+				return base.Usagef("name one file: %s FILE", cmd.CommandPath())
 			}
-			ctx, stop := interruptible(cmd.Context())
+			ctx, stop := base.Interruptible(cmd.Context())
 			defer stop()
 			for first := true; ; first = false {
 				if held, err := exists(args[0]); !held {
@@ -55,30 +56,30 @@ func (a *App) kubernetesMaintenanceCommand() *cobra.Command {
 }
 
 // dataDirStep completes a command that works on the data directory with a node's cluster state.
-func (a *App) dataDirStep(cmd *cobra.Command, step func(ctx context.Context, dir string) error) *cobra.Command {
+func dataDirStep(a *base.App, cmd *cobra.Command, step func(ctx context.Context, a *base.App, dir string) error) *cobra.Command {
 	dir := cmd.Flags().StringP("data-dir", "d", "", "the node's data directory; of several, any")
-	cmd.Use, cmd.Args = cmd.Use+" --data-dir DIR", noArgs
+	cmd.Use, cmd.Args = cmd.Use+" --data-dir DIR", base.NoArgs
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if *dir == "" {
-			return usagef("name the node's data directory: --data-dir DIR")
+			return base.Usagef("name the node's data directory: --data-dir DIR")
 		}
 		first := datadir.FirstOf(*dir)
-		defer a.restoreOwner(first)
-		return step(cmd.Context(), first)
+		defer a.RestoreOwner(first)
+		return step(cmd.Context(), a, first)
 	}
 	return cmd
 }
 
-func (a *App) kubernetesRejoinCommand() *cobra.Command {
-	return a.dataDirStep(&cobra.Command{
+func kubernetesRejoinCommand(a *base.App) *cobra.Command {
+	return dataDirStep(a, &cobra.Command{
 		Use:   "rejoin",
 		Short: "Move a stopped node's meta directory away, so that it joins its cluster again",
 		Long: `Rename the directory meta. The node's next start gets the cluster state from the other nodes, and keeps its partitions.
 This is for a node whose volume comes from a snapshot, and for the other survivors after cluster recover.`,
-	}, a.rejoin)
+	}, rejoin)
 }
 
-func (a *App) rejoin(ctx context.Context, dir string) error {
+func rejoin(ctx context.Context, a *base.App, dir string) error {
 	aside, err := offline.Rejoin(ctx, dir)
 	if err != nil {
 		return err
@@ -90,18 +91,18 @@ func (a *App) rejoin(ctx context.Context, dir string) error {
 	return err
 }
 
-func (a *App) kubernetesPauseCommand() *cobra.Command {
-	return a.dataDirStep(&cobra.Command{
+func kubernetesPauseCommand(a *base.App) *cobra.Command {
+	return dataDirStep(a, &cobra.Command{
 		Use: "pause-retention", Short: "Create " + datadir.HoldName + ", which pauses a node's retention and compaction",
-	}, a.pauseRetention)
+	}, pauseRetention)
 }
 
-func (a *App) kubernetesResumeCommand() *cobra.Command {
-	return a.dataDirStep(&cobra.Command{Use: "resume-retention", Short: "Remove " + datadir.HoldName}, a.resumeRetention)
+func kubernetesResumeCommand(a *base.App) *cobra.Command {
+	return dataDirStep(a, &cobra.Command{Use: "resume-retention", Short: "Remove " + datadir.HoldName}, resumeRetention)
 }
 
 // pauseRetention creates the directory too, since an empty node needs the file before its first start.
-func (a *App) pauseRetention(_ context.Context, dir string) error {
+func pauseRetention(_ context.Context, a *base.App, dir string) error {
 	if err := diskio.MakeHostDir(dir); err != nil {
 		return fmt.Errorf("data directory: %w", err)
 	}
@@ -112,7 +113,7 @@ func (a *App) pauseRetention(_ context.Context, dir string) error {
 	return err
 }
 
-func (a *App) resumeRetention(_ context.Context, dir string) error {
+func resumeRetention(_ context.Context, a *base.App, dir string) error {
 	if _, err := os.Stat(dir); err != nil {
 		return fmt.Errorf("data directory: %w", err)
 	}

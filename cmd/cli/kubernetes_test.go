@@ -15,6 +15,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"millrace/cmd/cli/base"
 )
 
 func TestKubernetesSteps(t *testing.T) {
@@ -46,8 +48,8 @@ func TestKubernetesSteps(t *testing.T) {
 	f := func(wantCode int, want string, args ...string) {
 		t.Helper()
 		var out bytes.Buffer
-		a := &App{Args: append([]string{"kubernetes", "--account", dir}, args...), Out: &out, Err: &out, Environ: environ}
-		if code := a.Run(); code != wantCode || !strings.Contains(out.String(), want) {
+		a := &base.App{Args: append([]string{"kubernetes", "--account", dir}, args...), Out: &out, Err: &out, Environ: environ}
+		if code := Run(a); code != wantCode || !strings.Contains(out.String(), want) {
 			t.Errorf("%q: code %d, %q; want code %d and %q", args, code, &out, wantCode, want)
 		}
 	}
@@ -94,7 +96,7 @@ func TestKubernetesMaintenanceWaitsWhileItsFileExists(t *testing.T) {
 		go func() {
 			defer close(code)
 			defer out.Close()
-			code <- (&App{Context: ctx, Args: []string{"kubernetes", "maintenance", file}, Out: out, Err: io.Discard}).Run()
+			code <- Run(&base.App{Context: ctx, Args: []string{"kubernetes", "maintenance", file}, Out: out, Err: io.Discard})
 		}()
 		if line, _ := bufio.NewReader(said).ReadString('\n'); !strings.Contains(line, "-c maintenance") {
 			t.Errorf("it says %q", line)

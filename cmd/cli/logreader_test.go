@@ -137,7 +137,7 @@ func TestSIGQUITDumpsAndKeepsServing(t *testing.T) {
 	t.Parallel()
 	b := servePiped(t, t.TempDir())
 	b.logUntilDropped(syscall.SIGQUIT)
-	b.await("cli.(*App).serve(")
+	b.await("cli.runServe(")
 	b.await("log lines dropped")
 	go io.Copy(io.Discard, b.lines)
 	b.servesAndStops()

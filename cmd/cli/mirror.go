@@ -13,19 +13,23 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"millrace/cmd/cli/base"
+	"millrace/cmd/cli/remote"
 	"millrace/internal/escape"
 	"millrace/internal/sleep"
 	"millrace/mirror"
 )
 
-func (a *App) mirrorCommand() *cobra.Command {
+func mirrorCommand(a *base.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "mirror",
 		Short: "Copy a running Kafka into this cluster at the same offsets, and take over from it",
-		Args:  noArgs,
-		RunE:  func(cmd *cobra.Command, _ []string) error { return usagef("name a subcommand: %s", commandNames(cmd)) },
+		Args:  base.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return base.Usagef("name a subcommand: %s", base.CommandNames(cmd))
+		},
 	}
-	cmd.AddCommand(a.mirrorStartCommand(), a.mirrorStatusCommand(), a.mirrorPromoteCommand(), a.mirrorAcknowledgeCommand())
+	cmd.AddCommand(mirrorStartCommand(a), mirrorStatusCommand(a), mirrorPromoteCommand(a), mirrorAcknowledgeCommand(a))
 	return cmd
 }
 
@@ -47,14 +51,14 @@ type mirrorStartFlags struct {
 func (f *mirrorStartFlags) request(cmd *cobra.Command, sources []string) (r mirror.StartRequest, err error) {
 	for address := range strings.SplitSeq(strings.Join(sources, ","), ",") {
 		if _, _, err := net.SplitHostPort(address); err != nil {
-			return r, usagef("source %q is not HOST:PORT", address)
+			return r, base.Usagef("source %q is not HOST:PORT", address)
 		}
 		r.Addresses = append(r.Addresses, address)
 	}
 	var rate rateFlag
 	if cmd.Flags().Changed("throttle") && f.throttle != "0" {
 		if err := rate.Set(f.throttle); err != nil {
-			return r, usagef("--throttle: %w", err)
+			return r, base.Usagef("--throttle: %w", err)
 		}
 	}
 	if f.configFile != "" {
@@ -63,14 +67,14 @@ func (f *mirrorStartFlags) request(cmd *cobra.Command, sources []string) (r mirr
 	r.ConfigFile, r.BytesPerSecond = ifGiven(cmd, "source-config", f.configFile), ifGiven(cmd, "throttle", int64(rate))
 	r.Topics, r.Exclude = ifGiven(cmd, "topics", f.topics), ifGiven(cmd, "exclude", f.exclude)
 	if err == nil {
-		err = refuseEmpty(cmd, "topics")
+		err = base.RefuseEmpty(cmd, "topics")
 	}
 	return r, err
 }
 
-func (a *App) mirrorStartCommand() *cobra.Command {
+func mirrorStartCommand(a *base.App) *cobra.Command {
 	var (
-		admin  adminClient
+		admin  remote.AdminClient
 		f      mirrorStartFlags
 		asJSON bool
 	)
@@ -85,7 +89,7 @@ Run it again to change addresses or flags; those that you omit keep their values
   millrace mirror start kafka1:9093,kafka2:9093 --source-config /etc/millrace/source.properties --exclude 'test-.*' --throttle 50MB`,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) == 0 {
-				return usagef("name a broker of the source: millrace mirror start HOST:PORT")
+				return base.Usagef("name a broker of the source: millrace mirror start HOST:PORT")
 			}
 			return nil
 		},
@@ -95,23 +99,24 @@ Run it again to change addresses or flags; those that you omit keep their values
 				return err
 			}
 			var started mirror.Started
-			if err := admin.post(cmd, a.Environ, "mirror/start", request, &started); err != nil {
+			if err := admin.Post(cmd, a.Environ, "mirror/start", request, &started); err != nil {
 				return err
 			}
 			if asJSON {
-				return a.printJSON(started)
+				return a.PrintJSON(started)
 			}
 			if space := started.Space; space != nil {
 				fmt.Fprintf(a.Out,
-					"what is left to copy takes %s with its replicas; %s are free\n", size(space.NeededBytes), size(space.FreeBytes))
+					"what is left to copy takes %s with its replicas; %s are free\n",
+					base.Size(space.NeededBytes), base.Size(space.FreeBytes))
 			}
-			a.printMirrorNotes(started.Skipped, started.Notes)
+			printMirrorNotes(a, started.Skipped, started.Notes)
 			_, err = escape.Fprintf(a.Out, "mirroring %s of cluster %s; `millrace mirror status` shows the progress\n",
-				count(int64(len(started.Topics)), "topic"), started.ClusterID)
+				base.Count(int64(len(started.Topics)), "topic"), started.ClusterID)
 			return err
 		},
 	}
-	admin.addFlags(cmd, mirrorTimeout)
+	admin.AddFlags(cmd, mirrorTimeout)
 	flags := cmd.Flags()
 	flags.StringVar(&f.configFile, "source-config", "",
 		"`FILE` of Kafka client properties with TLS and login for the source; every node reads it at this path")
@@ -130,7 +135,7 @@ func noteText(n mirror.TopicNote) string {
 	return "topic " + n.Topic + ": " + n.Text
 }
 
-func (a *App) printMirrorNotes(skipped, notes []mirror.TopicNote) {
+func printMirrorNotes(a *base.App, skipped, notes []mirror.TopicNote) {
 	for _, n := range skipped {
 		escape.Fprintf(a.Out, "not mirrored: %s\n", noteText(n))
 	}
@@ -143,17 +148,17 @@ func topicsOrAll(all *bool) cobra.PositionalArgs {
 	return func(_ *cobra.Command, args []string) error {
 		switch {
 		case *all && len(args) > 0:
-			return usagef("name topics or give --all, but not both")
+			return base.Usagef("name topics or give --all, but not both")
 		case !*all && len(args) == 0:
-			return usagef("name topics or give --all")
+			return base.Usagef("name topics or give --all")
 		}
 		return nil
 	}
 }
 
-func (a *App) mirrorAcknowledgeCommand() *cobra.Command {
+func mirrorAcknowledgeCommand(a *base.App) *cobra.Command {
 	var (
-		admin   adminClient
+		admin   remote.AdminClient
 		request mirror.AcknowledgeRequest
 		asJSON  bool
 	)
@@ -166,28 +171,28 @@ They no longer count for status --check and the metrics. Later ones do.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			request.Topics = args
 			var acknowledged mirror.Acknowledgement
-			if err := admin.post(cmd, a.Environ, "mirror/acknowledge", request, &acknowledged); err != nil {
+			if err := admin.Post(cmd, a.Environ, "mirror/acknowledge", request, &acknowledged); err != nil {
 				return err
 			}
 			if asJSON {
-				return a.printJSON(acknowledged)
+				return a.PrintJSON(acknowledged)
 			}
 			for _, n := range acknowledged.Faults {
 				escape.Fprintf(a.Out, "%s\n", noteText(n))
 			}
-			_, err := fmt.Fprintf(a.Out, "acknowledged %s\n", count(int64(len(acknowledged.Faults)), "fault"))
+			_, err := fmt.Fprintf(a.Out, "acknowledged %s\n", base.Count(int64(len(acknowledged.Faults)), "fault"))
 			return err
 		},
 	}
-	admin.addFlags(cmd, mirrorTimeout)
+	admin.AddFlags(cmd, mirrorTimeout)
 	cmd.Flags().BoolVar(&request.All, "all", false, "all topics that are or were mirrored")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
 }
 
-func (a *App) mirrorPromoteCommand() *cobra.Command {
+func mirrorPromoteCommand(a *base.App) *cobra.Command {
 	var (
-		admin   adminClient
+		admin   remote.AdminClient
 		request mirror.PromoteRequest
 		asJSON  bool
 	)
@@ -206,22 +211,22 @@ changes the source.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			request.Topics = args
 			if request.Fence && request.Force {
-				return usagef("--force does not contact the source, so it cannot --fence it")
+				return base.Usagef("--force does not contact the source, so it cannot --fence it")
 			}
-			ctx, stop := interruptible(cmd.Context())
+			ctx, stop := base.Interruptible(cmd.Context())
 			defer stop()
 			cmd.SetContext(ctx)
-			promotion, err := a.promote(cmd, &admin, request)
+			promotion, err := promote(a, cmd, &admin, request)
 			if err != nil {
 				return err
 			}
 			if asJSON {
-				return a.printJSON(promotion)
+				return a.PrintJSON(promotion)
 			}
-			return a.printPromotion(request, promotion)
+			return printPromotion(a, request, promotion)
 		},
 	}
-	admin.addFlags(cmd, mirrorTimeout)
+	admin.AddFlags(cmd, mirrorTimeout)
 	flags := cmd.Flags()
 	flags.BoolVar(&request.All, "all", false, "promote all mirror topics, and end the mirror")
 	flags.BoolVar(&request.Fence, "fence", false, "first stop the writes to the topics on the source, and print how to undo that")
@@ -236,10 +241,12 @@ changes the source.`,
 const promotePause = time.Second
 
 // promote repeats the request while the copy catches up, and prints the progress.
-func (a *App) promote(cmd *cobra.Command, admin *adminClient, request mirror.PromoteRequest) (promotion mirror.Promotion, _ error) {
+func promote(
+	a *base.App, cmd *cobra.Command, admin *remote.AdminClient, request mirror.PromoteRequest,
+) (promotion mirror.Promotion, _ error) {
 	for ctx := cmd.Context(); ; {
-		switch err := admin.post(cmd, a.Environ, "mirror/promote", request, &promotion); {
-		case errors.As(err, new(tooEarlyError)) && !request.DryRun:
+		switch err := admin.Post(cmd, a.Environ, "mirror/promote", request, &promotion); {
+		case errors.As(err, new(remote.TooEarlyError)) && !request.DryRun:
 			progress, _, _ := strings.Cut(err.Error(), "\n") // without the commands that lift fences
 			escape.Fprintf(a.Err, "%s\n", progress)
 			if !sleep.For(ctx, promotePause) {
@@ -255,7 +262,7 @@ func (a *App) promote(cmd *cobra.Command, admin *adminClient, request mirror.Pro
 	}
 }
 
-func (a *App) printPromotion(request mirror.PromoteRequest, p mirror.Promotion) error {
+func printPromotion(a *base.App, request mirror.PromoteRequest, p mirror.Promotion) error {
 	var text strings.Builder
 	verb, ended := "promoted", "the mirror has ended"
 	if request.DryRun {
@@ -268,19 +275,19 @@ func (a *App) printPromotion(request mirror.PromoteRequest, p mirror.Promotion) 
 		} else if request.Force || *t.Lag > 0 {
 			lag = fmt.Sprintf("; last known lag %d", *t.Lag)
 		}
-		escape.Fprintf(&text, "%s %s with %s%s\n", verb, t.Name, count(int64(t.Partitions), "partition"), lag)
+		escape.Fprintf(&text, "%s %s with %s%s\n", verb, t.Name, base.Count(int64(t.Partitions), "partition"), lag)
 	}
 	for _, name := range p.Already {
 		escape.Fprintf(&text, "%s is promoted already\n", name)
 	}
 	if p.Groups > 0 && !request.DryRun {
-		fmt.Fprintf(&text, "copied the offsets of %s\n", count(int64(p.Groups), "group"))
+		fmt.Fprintf(&text, "copied the offsets of %s\n", base.Count(int64(p.Groups), "group"))
 	}
 	if p.Ended {
 		fmt.Fprintln(&text, ended)
 	}
 	printUndo(&text, "is", p.Undo)
-	a.printMirrorNotes(nil, p.Notes)
+	printMirrorNotes(a, nil, p.Notes)
 	_, err := fmt.Fprint(a.Out, text.String())
 	return err
 }

@@ -16,6 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/admin"
+	"millrace/cmd/cli/base"
+	"millrace/cmd/cli/remote"
 	"millrace/internal/escape"
 	"millrace/meta/cluster"
 	"millrace/mirror"
@@ -24,7 +26,7 @@ import (
 
 type mirrorStatusFlags struct {
 	cmd                   *cobra.Command
-	admin                 adminClient
+	admin                 remote.AdminClient
 	verify, check, asJSON bool
 	sourceConfig          string
 	brokers               []string
@@ -37,7 +39,7 @@ type mirrorReport struct {
 	Difference string         `json:"difference,omitempty"`
 }
 
-func (a *App) mirrorStatusCommand() *cobra.Command {
+func mirrorStatusCommand(a *base.App) *cobra.Command {
 	var f mirrorStatusFlags
 	cmd := &cobra.Command{
 		Use:   "status",
@@ -46,21 +48,21 @@ func (a *App) mirrorStatusCommand() *cobra.Command {
 
 --verify reads both clusters as a client and compares every record that both have by now (of a compacted topic, the last
 value of each key), the configs and the committed offsets. It names the first difference and then exits with 1.`,
-		Args: noArgs,
+		Args: base.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if !f.verify && (f.sourceConfig != "" || len(f.brokers) > 0) {
-				return usagef("--source-config and --broker are for --verify")
+				return base.Usagef("--source-config and --broker are for --verify")
 			}
-			ctx, stop := interruptible(cmd.Context())
+			ctx, stop := base.Interruptible(cmd.Context())
 			defer stop()
-			if err := f.admin.prepare(cmd, a.Environ); err != nil {
+			if err := f.admin.Prepare(cmd, a.Environ); err != nil {
 				return err
 			}
-			return a.mirrorStatus(ctx, &f)
+			return mirrorStatus(ctx, a, &f)
 		},
 	}
 	f.cmd = cmd
-	f.admin.addFlags(cmd, adminTimeout)
+	f.admin.AddFlags(cmd, remote.AdminTimeout)
 	flags := cmd.Flags()
 	flags.BoolVar(&f.verify, "verify", false, "compare records, configs and committed offsets with the source's")
 	flags.BoolVar(&f.check, "check", false,
@@ -72,11 +74,11 @@ value of each key), the configs and the committed offsets. It names the first di
 	return cmd
 }
 
-func (a *App) mirrorStatus(ctx context.Context, f *mirrorStatusFlags) error {
+func mirrorStatus(ctx context.Context, a *base.App, f *mirrorStatusFlags) error {
 	var report mirrorReport
-	err := f.admin.ask(ctx, "mirror", &report.MirrorStatus)
+	err := f.admin.Ask(ctx, "mirror", &report.MirrorStatus)
 	if err == nil && !f.asJSON {
-		err = a.printMirrorStatus(report.Status)
+		err = printMirrorStatus(a, report.Status)
 	}
 	if err != nil {
 		return err
@@ -91,17 +93,18 @@ func (a *App) mirrorStatus(ctx context.Context, f *mirrorStatusFlags) error {
 		}
 		if err == nil && !f.asJSON {
 			_, err = fmt.Fprintf(a.Out, "verified: %s in %s, their configs and %s are the source's\n",
-				count(result.Records, "record"), count(int64(result.Topics), "topic"), count(int64(result.Offsets), "committed offset"))
+				base.Count(result.Records, "record"), base.Count(int64(result.Topics), "topic"),
+				base.Count(int64(result.Offsets), "committed offset"))
 			if left := len(report.Topics) - result.Topics; left > 0 {
-				fmt.Fprintf(a.Out, "left out: %s, promoted by force or since deleted on the source\n", count(int64(left), "topic"))
+				fmt.Fprintf(a.Out, "left out: %s, promoted by force or since deleted on the source\n", base.Count(int64(left), "topic"))
 			}
 		}
 	}
 	if f.asJSON {
-		err = cmp.Or(a.printJSON(report), err)
+		err = cmp.Or(a.PrintJSON(report), err)
 	}
 	if err == nil && f.check && (len(report.Faults)+len(report.Skipped) > 0 || report.State == "none") {
-		return errQuiet
+		return base.ErrQuiet
 	}
 	return err
 }
@@ -114,13 +117,13 @@ func percentCopied(p mirror.Progress) string {
 }
 
 func mirrorSummary(s mirror.Status) string {
-	rate := size(int64(s.BytesPerSecond)) + "/s"
+	rate := base.Size(int64(s.BytesPerSecond)) + "/s"
 	if s.Throttle > 0 {
-		rate += " of at most " + size(s.Throttle) + "/s"
+		rate += " of at most " + base.Size(s.Throttle) + "/s"
 	}
 	switch {
 	case s.Unknown > 0:
-		return fmt.Sprintf("the lag of %s is not known; %s", count(int64(s.Unknown), "partition"), rate)
+		return fmt.Sprintf("the lag of %s is not known; %s", base.Count(int64(s.Unknown), "partition"), rate)
 	case s.Lag == 0:
 		return "no lag; " + rate
 	case s.SecondsLeft == nil:
@@ -130,7 +133,7 @@ func mirrorSummary(s mirror.Status) string {
 	return fmt.Sprintf("%s copied, lag %d, about %v left; %s", percentCopied(s.Progress), s.Lag, left, rate)
 }
 
-func (a *App) printMirrorStatus(s mirror.Status) error {
+func printMirrorStatus(a *base.App, s mirror.Status) error {
 	if s.State == "none" {
 		_, err := fmt.Fprintln(a.Out, "there is no mirror; `millrace mirror start HOST:PORT` starts one")
 		return err
@@ -141,11 +144,11 @@ func (a *App) printMirrorStatus(s mirror.Status) error {
 	}
 	if s.State == "active" {
 		fmt.Fprintf(a.Out,
-			"%s\nconfigs, and offsets of %s, as of %.0f s ago\n", mirrorSummary(s), count(int64(s.Groups), "group"), s.SyncAgeSeconds)
+			"%s\nconfigs, and offsets of %s, as of %.0f s ago\n", mirrorSummary(s), base.Count(int64(s.Groups), "group"), s.SyncAgeSeconds)
 	}
 	_, err := fmt.Fprint(a.Out, "\n", mirrorTable(s.Topics))
 	printUndo(a.Out, "was", s.Undo)
-	a.printMirrorNotes(s.Skipped, s.Notes)
+	printMirrorNotes(a, s.Skipped, s.Notes)
 	for _, n := range s.Faults {
 		escape.Fprintf(a.Out, "FAULT: %s\n", noteText(n))
 	}
@@ -194,17 +197,17 @@ func (f *mirrorStatusFlags) compare(ctx context.Context, s admin.MirrorStatus) (
 	}
 	sourceCtx := ctx
 	if f.sourceConfig == "" { // this cluster's credentials must not go to the source
-		sourceCtx = context.WithValue(ctx, environKey{}, []string(nil))
+		sourceCtx = context.WithValue(ctx, base.EnvironKey{}, []string(nil))
 	}
-	remote := &clientFlags{brokers: s.Addresses, configFile: f.sourceConfig, timeout: f.admin.timeout}
-	source, err := clientOfCluster(sourceCtx, remote, s.ClusterID)
+	origin := &remote.Flags{Brokers: s.Addresses, ConfigFile: f.sourceConfig, Timeout: f.admin.Timeout}
+	source, err := clientOfCluster(sourceCtx, origin, s.ClusterID)
 	if err != nil {
 		return result, fmt.Errorf("the source: %w", err)
 	}
 	defer source.Close()
-	local := &clientFlags{brokers: []string{s.LocalBroker}, configFile: f.admin.configFile, timeout: f.admin.timeout}
+	local := &remote.Flags{Brokers: []string{s.LocalBroker}, ConfigFile: f.admin.ConfigFile, Timeout: f.admin.Timeout}
 	if len(f.brokers) > 0 {
-		local.brokers, local.cmd = f.brokers, f.cmd
+		local.Brokers, local.Cmd = f.brokers, f.cmd
 	}
 	copied, err := clientOfCluster(ctx, local, s.LocalClusterID)
 	if err != nil {
@@ -221,14 +224,14 @@ func (f *mirrorStatusFlags) compare(ctx context.Context, s admin.MirrorStatus) (
 }
 
 // clientOfCluster connects and checks the cluster id, since comparing a cluster with itself would always pass.
-func clientOfCluster(ctx context.Context, f *clientFlags, id string) (*kgo.Client, error) {
-	client, err := f.consumer(ctx, kgo.MetadataMinAge(250*time.Millisecond))
+func clientOfCluster(ctx context.Context, f *remote.Flags, id string) (*kgo.Client, error) {
+	client, err := f.Consumer(ctx, kgo.MetadataMinAge(250*time.Millisecond))
 	if err != nil {
 		return nil, err
 	}
 	metadata, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}).RequestWith(ctx, client)
 	if err == nil && (metadata.ClusterID == nil || *metadata.ClusterID != id) {
-		err = fmt.Errorf("%s does not belong to cluster %s", strings.Join(f.brokers, ","), id)
+		err = fmt.Errorf("%s does not belong to cluster %s", strings.Join(f.Brokers, ","), id)
 	}
 	if err != nil {
 		client.Close()

@@ -5,20 +5,22 @@ import (
 	"fmt"
 	"slices"
 
+	"millrace/cmd/cli/base"
+	"millrace/cmd/cli/remote"
 	"millrace/internal/escape"
 	"millrace/node/repair"
 )
 
 // awaitVerified waits until a node has removed the logs that were moved away from one of its directories, or from all with "".
 // Until then they may hold the only intact copy of a record, so the disk must stay.
-func (a *App) awaitVerified(ctx context.Context, s *session, node int32, dir string) error {
-	return a.await(ctx, func() (string, bool, error) {
-		v, err := s.view(ctx)
+func awaitVerified(ctx context.Context, a *base.App, s *remote.Session, node int32, dir string) error {
+	return await(ctx, a, func() (string, bool, error) {
+		v, err := readView(ctx, s)
 		if err != nil || !v.up(node) {
 			return fmt.Sprintf("node %d has stopped", node), true, err
 		}
 		nodes := []nodeStatus{{ID: node, State: "up"}}
-		s.addDirectories(ctx, nodes)
+		addDirectories(ctx, s, nodes)
 		if nodes[0].Directories == nil && !nodes[0].earlierRelease {
 			return fmt.Sprintf("waiting for node %d to answer", node), false, nil
 		}
@@ -44,18 +46,18 @@ func verifying(node int32, dir string, reports []repair.Report) string {
 	if logs == 0 {
 		return ""
 	}
-	return fmt.Sprintf("node %d keeps %s until the new replicas have verified the records%s", node, count(int64(logs), "moved log"), why)
+	return fmt.Sprintf("node %d keeps %s until the new replicas have verified the records%s", node, base.Count(int64(logs), "moved log"), why)
 }
 
 // checkNotNeeded refuses to remove a node that is down while others wait for a copy of damaged records, since it may have that.
-func (s *session) checkNotNeeded(ctx context.Context, v *clusterView, node int32) error {
+func checkNotNeeded(ctx context.Context, s *remote.Session, v *clusterView, node int32) error {
 	var nodes []nodeStatus
 	for _, b := range v.brokers {
 		if v.up(b.NodeID) {
 			nodes = append(nodes, nodeStatus{ID: b.NodeID, State: "up"})
 		}
 	}
-	s.addDirectories(ctx, nodes)
+	addDirectories(ctx, s, nodes)
 	for _, n := range nodes {
 		for _, r := range n.Directories {
 			if i := slices.IndexFunc(r.Damage, func(d repair.Finding) bool { return !d.Lost() }); i >= 0 {

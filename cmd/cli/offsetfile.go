@@ -13,6 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"millrace/cmd/cli/remote"
 	"millrace/internal/escape"
 	"millrace/internal/textfile"
 )
@@ -190,7 +191,7 @@ func parseCell(name, cell string, bits int) (int64, error) {
 }
 
 // partitions returns the file's partitions, or an error with the lines of those that do not exist.
-func (f *offsetFile) partitions(ctx context.Context, adm *session) (kadm.TopicsSet, error) {
+func (f *offsetFile) partitions(ctx context.Context, adm *remote.Session) (kadm.TopicsSet, error) {
 	set := kadm.TopicsSet{}
 	for tp := range f.offsets {
 		set.Add(tp.Topic, tp.Partition)
@@ -219,9 +220,9 @@ func (f *offsetFile) partitions(ctx context.Context, adm *session) (kadm.TopicsS
 func missingPartition(details kadm.TopicDetails, tp topicPartition) error {
 	if topic, ok := details[tp.Topic]; ok {
 		if topic.Err == nil && int(tp.Partition) >= len(topic.Partitions) {
-			return noPartition(tp.Topic, tp.Partition, len(topic.Partitions))
+			return remote.NoPartition(tp.Topic, tp.Partition, len(topic.Partitions))
 		}
-		return explain(tp.Topic, topic.Err)
+		return remote.Explain(tp.Topic, topic.Err)
 	}
 	for name := range details {
 		if strings.EqualFold(name, tp.Topic) {

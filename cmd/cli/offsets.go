@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/cmd/cli/remote"
 	"millrace/internal/sleep"
 )
 
@@ -41,13 +42,13 @@ type replicaName struct {
 
 // replicaOffsets queries each replica once. Every replica is in the result; if its broker did not answer, it has offset -1 and
 // an error.
-func (s *session) replicaOffsets(ctx context.Context, q offsetQuery, replicas []replicaName) map[replicaName]kadm.ListedOffset {
+func replicaOffsets(ctx context.Context, s *remote.Session, q offsetQuery, replicas []replicaName) map[replicaName]kadm.ListedOffset {
 	listed, requests := map[replicaName]kadm.ListedOffset{}, map[int32]*kmsg.ListOffsetsRequest{}
 	for _, r := range replicas {
 		listed[r] = kadm.ListedOffset{Offset: -1, LeaderEpoch: -1, Err: kerr.LeaderNotAvailable}
 		req := requests[r.broker]
 		if req == nil {
-			req = &kmsg.ListOffsetsRequest{ReplicaID: -1, TimeoutMillis: s.brokerTimeout()}
+			req = &kmsg.ListOffsetsRequest{ReplicaID: -1, TimeoutMillis: s.BrokerTimeout()}
 			if q.anyReplica {
 				req.ReplicaID = -2
 			}
@@ -64,7 +65,7 @@ func (s *session) replicaOffsets(ctx context.Context, q offsetQuery, replicas []
 		t.Partitions = append(t.Partitions, partition)
 	}
 	delete(requests, -1)
-	requestEach(ctx, s, requests, func(id int32, resp kmsg.Response, err error) {
+	remote.RequestEach(ctx, s, requests, func(id int32, resp kmsg.Response, err error) {
 		if err != nil {
 			err = fmt.Errorf("%w (broker %d: %w)", kerr.LeaderNotAvailable, id, err)
 			for r, o := range listed {
@@ -86,7 +87,7 @@ func (s *session) replicaOffsets(ctx context.Context, q offsetQuery, replicas []
 }
 
 // knownOffsets asks the leaders once. Every partition is in the result, as in replicaOffsets.
-func (s *session) knownOffsets(ctx context.Context, q offsetQuery, set kadm.TopicsSet) (map[topicPartition]kadm.ListedOffset, error) {
+func knownOffsets(ctx context.Context, s *remote.Session, q offsetQuery, set kadm.TopicsSet) (map[topicPartition]kadm.ListedOffset, error) {
 	if len(set) == 0 {
 		return nil, nil
 	}
@@ -103,19 +104,19 @@ func (s *session) knownOffsets(ctx context.Context, q offsetQuery, set kadm.Topi
 			listed[tp] = kadm.ListedOffset{Offset: -1, Err: kerr.UnknownTopicOrPartition}
 		}
 	}
-	for r, o := range s.replicaOffsets(ctx, q, leaders) {
+	for r, o := range replicaOffsets(ctx, s, q, leaders) {
 		listed[r.topicPartition] = o
 	}
 	return listed, ctx.Err()
 }
 
 // allOffsets returns an offset for every partition, or fails. It waits up to half the timeout for a failover.
-func (s *session) allOffsets(ctx context.Context, q offsetQuery, set kadm.TopicsSet) (map[topicPartition]kadm.ListedOffset, error) {
+func allOffsets(ctx context.Context, s *remote.Session, q offsetQuery, set kadm.TopicsSet) (map[topicPartition]kadm.ListedOffset, error) {
 	partitions := partitionsOf(set)
 	for began := time.Now(); ; {
-		listed, err := s.knownOffsets(ctx, q, set)
-		if q.provisional && time.Since(began) > min(settleTime, s.timeout/4) {
-			s.settleFor(ctx, q, listed)
+		listed, err := knownOffsets(ctx, s, q, set)
+		if q.provisional && time.Since(began) > min(settleTime, s.Timeout/4) {
+			settleFor(ctx, s, q, listed)
 		}
 		at := slices.IndexFunc(partitions, func(tp topicPartition) bool { return listed[tp].Err != nil })
 		if err != nil || at < 0 {
@@ -125,37 +126,37 @@ func (s *session) allOffsets(ctx context.Context, q offsetQuery, set kadm.Topics
 		err = listed[tp].Err
 		moving := errors.Is(err, kerr.LeaderNotAvailable) || errors.Is(err, kerr.NotLeaderForPartition) ||
 			errors.Is(err, kerr.OffsetNotAvailable)
-		if !moving || time.Since(began) > s.timeout/2 || !sleep.For(ctx, 100*time.Millisecond) {
-			return nil, s.explainOffset(ctx, q, tp, err)
+		if !moving || time.Since(began) > s.Timeout/2 || !sleep.For(ctx, 100*time.Millisecond) {
+			return nil, explainOffset(ctx, s, q, tp, err)
 		}
 	}
 }
 
 // settleFor answers the queries that new leaders have put off, by what those have committed so far.
-func (s *session) settleFor(ctx context.Context, q offsetQuery, listed map[topicPartition]kadm.ListedOffset) {
+func settleFor(ctx context.Context, s *remote.Session, q offsetQuery, listed map[topicPartition]kadm.ListedOffset) {
 	for tp, o := range listed {
 		if !errors.Is(o.Err, kerr.OffsetNotAvailable) {
 			continue
 		}
 		if q.at != logEnd { // No committed record is that recent.
 			listed[tp] = kadm.ListedOffset{Offset: -1}
-		} else if high, ok := s.highWatermark(ctx, tp); ok {
+		} else if high, ok := highWatermark(ctx, s, tp); ok {
 			listed[tp] = kadm.ListedOffset{Offset: high}
 		}
 	}
 }
 
 // highWatermark asks with a Fetch, which a leader never puts off.
-func (s *session) highWatermark(ctx context.Context, tp topicPartition) (high int64, ok bool) {
+func highWatermark(ctx context.Context, s *remote.Session, tp topicPartition) (high int64, ok bool) {
 	details, _ := s.ListTopics(ctx, tp.Topic)
 	topic := details[tp.Topic]
 	leader := replicaName{tp, topic.Partitions[tp.Partition].Leader}
 	partition := kmsg.NewFetchRequestTopicPartition()
 	partition.Partition, partition.PartitionMaxBytes = tp.Partition, 1
-	partition.FetchOffset = s.replicaOffsets(ctx, offsetQuery{at: logStart}, []replicaName{leader})[leader].Offset
+	partition.FetchOffset = replicaOffsets(ctx, s, offsetQuery{at: logStart}, []replicaName{leader})[leader].Offset
 	req := kmsg.NewPtrFetchRequest()
 	req.Topics = []kmsg.FetchRequestTopic{{Topic: tp.Topic, TopicID: topic.ID, Partitions: []kmsg.FetchRequestTopicPartition{partition}}}
-	resp, err := req.RequestWith(ctx, s.raw.Broker(int(leader.broker)))
+	resp, err := req.RequestWith(ctx, s.Raw.Broker(int(leader.broker)))
 	if err != nil || len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
 		return 0, false
 	}
@@ -163,11 +164,11 @@ func (s *session) highWatermark(ctx context.Context, tp topicPartition) (high in
 	return answer.HighWatermark, answer.ErrorCode == 0
 }
 
-func (s *session) explainOffset(ctx context.Context, q offsetQuery, tp topicPartition, err error) error {
+func explainOffset(ctx context.Context, s *remote.Session, q offsetQuery, tp topicPartition, err error) error {
 	if q.at >= 0 && ctx.Err() == nil { // a search by time may need any record
-		if hint, fails := s.storeHint(tp.Topic, tp.Partition, 0); fails {
+		if hint, fails := askStoreHint(s, tp.Topic, tp.Partition, 0); fails {
 			return fmt.Errorf("topic %s partition %d cannot be searched by time: %s", tp.Topic, tp.Partition, hint)
 		}
 	}
-	return explain(tp.Topic, fmt.Errorf("partition %d: %w", tp.Partition, err))
+	return remote.Explain(tp.Topic, fmt.Errorf("partition %d: %w", tp.Partition, err))
 }

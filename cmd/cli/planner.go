@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 
+	"millrace/cmd/cli/base"
+	"millrace/cmd/cli/remote"
 	"millrace/kafka/adminapi"
 	"millrace/meta/cluster"
 	"millrace/meta/placement"
@@ -32,8 +34,8 @@ type planOptions struct {
 	drain   *drain
 }
 
-func (s *session) planner(ctx context.Context, o planOptions) (*planner, error) {
-	v, err := s.currentView(ctx)
+func newPlanner(ctx context.Context, s *remote.Session, o planOptions) (*planner, error) {
+	v, err := currentView(ctx, s)
 	if err != nil {
 		return nil, err
 	}
@@ -41,9 +43,9 @@ func (s *session) planner(ctx context.Context, o planOptions) (*planner, error) 
 	if err != nil {
 		return nil, err
 	}
-	dirs := s.describeDirs(ctx, v.liveBrokers(), adminapi.LoadTag, adminapi.TierTag)
+	dirs := describeDirs(ctx, s, v.liveBrokers(), adminapi.LoadTag, adminapi.TierTag)
 	if !o.byLoad {
-		if err := s.discountTiered(ctx, dirs); err != nil {
+		if err := discountTiered(ctx, s, dirs); err != nil {
 			return nil, err
 		}
 	}
@@ -79,7 +81,7 @@ func (pl *planner) begin() {
 
 func (v *clusterView) placementBrokers() (brokers []placement.Broker) {
 	for _, b := range v.brokers {
-		brokers = append(brokers, placement.Broker{ID: b.NodeID, Rack: deref(b.Rack)})
+		brokers = append(brokers, placement.Broker{ID: b.NodeID, Rack: base.Deref(b.Rack)})
 	}
 	return brokers
 }

@@ -4,21 +4,22 @@ import (
 	"fmt"
 	"text/tabwriter"
 
+	"millrace/cmd/cli/base"
 	"millrace/internal/escape"
 	"millrace/meta/config"
 )
 
 // printConfig lists every setting of the broker.
-func (a *App) printConfig(loaded *config.Broker, asJSON bool) error {
+func printConfig(a *base.App, loaded *config.Broker, asJSON bool) error {
 	for _, n := range loaded.Notices {
 		escape.Fprintf(a.Err, "warning: %s\n", n.String())
 	}
 	rows := loaded.Rows()
 	if !asJSON {
-		return a.table(func(w *tabwriter.Writer) {
+		return a.Table(func(w *tabwriter.Writer) {
 			fmt.Fprintln(w, "SETTING\tVALUE\tDEFAULT\tSOURCE\tEFFECT\tMEANING")
 			for _, r := range rows {
-				escape.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", r.Name, shown(r.Value), shown(r.Default), r.Source, r.Effect, r.Doc)
+				escape.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", r.Name, base.Dash(r.Value), base.Dash(r.Default), r.Source, r.Effect, r.Doc)
 			}
 		})
 	}
@@ -34,13 +35,5 @@ func (a *App) printConfig(loaded *config.Broker, asJSON bool) error {
 	for i, r := range rows {
 		list[i] = row{r.Name, r.Value, r.Default, r.Source, r.Effect, r.Doc}
 	}
-	return a.printJSON(list)
-}
-
-// shown returns value, or "-" for an empty table cell.
-func shown(value string) string {
-	if value == "" {
-		return "-"
-	}
-	return value
+	return a.PrintJSON(list)
 }

@@ -11,6 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/cmd/cli/base"
+	"millrace/cmd/cli/remote"
 	"millrace/internal/escape"
 	"millrace/internal/sleep"
 	"millrace/kafka/adminapi"
@@ -32,17 +34,17 @@ func writeMoves(w *tabwriter.Writer, moves []move) {
 	}
 	var bytes int64
 	for _, m := range moves {
-		escape.Fprintf(w, "%s\t%d\t%v\t%v\t%s\n", m.Topic, m.Partition, m.From, m.To, size(m.Bytes))
+		escape.Fprintf(w, "%s\t%d\t%v\t%v\t%s\n", m.Topic, m.Partition, m.From, m.To, base.Size(m.Bytes))
 		bytes += m.Bytes
 	}
-	fmt.Fprintf(w, "%s to reassign, %s to copy\n", count(int64(len(moves)), "partition"), size(bytes))
+	fmt.Fprintf(w, "%s to reassign, %s to copy\n", base.Count(int64(len(moves)), "partition"), base.Size(bytes))
 }
 
 // reassign starts the moves and waits until they finish.
-func (a *App) reassign(ctx context.Context, s *session, moves []move, rate rateFlag) error {
-	err := s.startMoves(ctx, moves, rate)
+func reassign(ctx context.Context, a *base.App, s *remote.Session, moves []move, rate rateFlag) error {
+	err := startMoves(ctx, s, moves, rate)
 	if err == nil {
-		err = a.awaitMoves(ctx, s, moves)
+		err = awaitMoves(ctx, a, s, moves)
 	}
 	if ctx.Err() != nil {
 		err = errors.New("interrupted")
@@ -55,7 +57,7 @@ func (a *App) reassign(ctx context.Context, s *session, moves []move, rate rateF
 }
 
 // startMoves starts the moves. A move whose To is nil cancels that partition's reassignment.
-func (s *session) startMoves(ctx context.Context, moves []move, rate rateFlag) error {
+func startMoves(ctx context.Context, s *remote.Session, moves []move, rate rateFlag) error {
 	for chunk := range slices.Chunk(moves, resourcesMax) {
 		req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
 		adminapi.SetMoveRate(&req.UnknownTags, int64(rate))
@@ -71,14 +73,14 @@ func (s *session) startMoves(ctx context.Context, moves []move, rate rateFlag) e
 		}
 		resp, err := req.RequestWith(ctx, s)
 		if err == nil {
-			err = refusal(resp.ErrorCode, resp.ErrorMessage)
+			err = remote.Refusal(resp.ErrorCode, resp.ErrorMessage)
 		}
 		if err != nil {
 			return err
 		}
 		for _, t := range resp.Topics {
 			for _, p := range t.Partitions {
-				err := refusal(p.ErrorCode, p.ErrorMessage)
+				err := remote.Refusal(p.ErrorCode, p.ErrorMessage)
 				if err != nil && !errors.Is(err, kerr.NoReassignmentInProgress) && !errors.Is(err, kerr.UnknownTopicOrPartition) {
 					return fmt.Errorf("reassign %s-%d: %w", t.Topic, p.Partition, err)
 				}
@@ -88,23 +90,23 @@ func (s *session) startMoves(ctx context.Context, moves []move, rate rateFlag) e
 	return nil
 }
 
-func (a *App) awaitMoves(ctx context.Context, s *session, moves []move) error {
+func awaitMoves(ctx context.Context, a *base.App, s *remote.Session, moves []move) error {
 	targets := map[topicPartition][]int32{}
 	for _, m := range moves {
 		targets[m.topicPartition] = m.To
 	}
-	return a.await(ctx, func() (string, bool, error) {
-		v, err := s.view(ctx)
+	return await(ctx, a, func() (string, bool, error) {
+		v, err := readView(ctx, s)
 		if err != nil {
 			return "", false, err
 		}
-		dirs := s.dirView(ctx, v.liveBrokers()...)
+		dirs := readDirView(ctx, s, v.liveBrokers()...)
 		left, bytes, obstacle := 0, int64(0), ""
 		for _, p := range v.partitions {
 			switch to := targets[p.topicPartition]; {
 			case to == nil:
 			case v.controller < 0:
-				return "waiting: " + errNoQuorum.Error(), false, nil
+				return "waiting: " + remote.ErrNoQuorum.Error(), false, nil
 			case !slices.Equal(to, p.target()):
 				return "", false, fmt.Errorf("the move of %s was cancelled or redirected by someone else", p.label())
 			case p.moving():
@@ -121,14 +123,14 @@ func (a *App) awaitMoves(ctx context.Context, s *session, moves []move) error {
 				}
 			}
 		}
-		total := count(int64(len(moves)), "partition")
-		return fmt.Sprintf("reassigned %d of %s, %s left to copy%s", len(moves)-left, total, size(bytes), obstacle), left == 0, nil
+		total := base.Count(int64(len(moves)), "partition")
+		return fmt.Sprintf("reassigned %d of %s, %s left to copy%s", len(moves)-left, total, base.Size(bytes), obstacle), left == 0, nil
 	})
 }
 
 // await polls look until it is done or fails. It shows every progress line on a terminal, and erases the last. Elsewhere it logs
 // one every ten seconds and then the final one, unless that is empty, so that the log does not end with an outdated line.
-func (a *App) await(ctx context.Context, look func() (line string, done bool, err error)) error {
+func await(ctx context.Context, a *base.App, look func() (line string, done bool, err error)) error {
 	if a.Terminal {
 		defer fmt.Fprint(a.Err, "\r\033[K")
 	}

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"millrace/cmd/cli/base"
 	bt "millrace/test/brokertest"
 )
 
@@ -13,7 +14,7 @@ func TestLoggedProgressEndsWithTheFinalLine(t *testing.T) {
 		t.Helper()
 		var log strings.Builder
 		done := -1
-		err := (&App{Err: &log}).await(t.Context(), func() (string, bool, error) {
+		err := await(t.Context(), &base.App{Err: &log}, func() (string, bool, error) {
 			done++
 			return fmt.Sprintf("%d of %d", done, total), done == total, nil
 		})

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"millrace/cmd/cli/base"
 )
 
 // TestRepair damages the cluster state of a stopped broker, which then does not start, and repairs it.
@@ -28,7 +30,7 @@ func TestRepair(t *testing.T) {
 	}
 	f(0, "nothing to repair")
 	// Main passes no context, and repair must not panic without one.
-	if a := (&App{Args: []string{"inspect", "--data-dir", dir, "--repair"}, Out: io.Discard, Err: io.Discard}); a.Run() != 0 {
+	if a := (&base.App{Args: []string{"inspect", "--data-dir", dir, "--repair"}, Out: io.Discard, Err: io.Discard}); Run(a) != 0 {
 		t.Error("repair without a context fails")
 	}
 	damaged, err := filepath.Glob(filepath.Join(dir, "meta", "MANIFEST-*"))

@@ -11,6 +11,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/cmd/cli/base"
+	"millrace/cmd/cli/remote"
 	"millrace/engine"
 	"millrace/meta/placement"
 )
@@ -86,16 +88,16 @@ func (pl *planner) roomOf(dir *dataDir, neighbours []*dataDir) int64 {
 }
 
 // discountTiered leaves the uploaded records of tiered partitions out of the sizes, since a filling disk evicts those.
-func (s *session) discountTiered(ctx context.Context, view *dirView) error {
+func discountTiered(ctx context.Context, s *remote.Session, view *dirView) error {
 	var topics []string
 	for tp := range view.unuploaded {
 		topics = append(topics, tp.Topic)
 	}
 	slices.Sort(topics)
 	evicts := map[string]bool{}
-	err := s.eachConfig(ctx, kmsg.ConfigResourceTypeTopic, slices.Compact(topics), []string{"cleanup.policy"},
+	err := eachConfig(ctx, s, kmsg.ConfigResourceTypeTopic, slices.Compact(topics), []string{"cleanup.policy"},
 		func(topic string, c kmsg.DescribeConfigsResponseResourceConfig) {
-			evicts[topic] = !strings.Contains(deref(c.Value), "compact")
+			evicts[topic] = !strings.Contains(base.Deref(c.Value), "compact")
 		})
 
 	for name, r := range view.replicas {
@@ -121,7 +123,7 @@ func (pl *planner) missing(short placement.Shortage) (lines []string) {
 			places = append(places, place)
 		}
 		lines = append(lines, fmt.Sprintf("the disk with %s lacks %s to take %s",
-			strings.Join(places, " and "), size(space.MissingBytes), size(space.SentBytes)))
+			strings.Join(places, " and "), base.Size(space.MissingBytes), base.Size(space.SentBytes)))
 	}
 	return append(lines, short.Budgets...)
 }

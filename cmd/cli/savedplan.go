@@ -11,6 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"millrace/cmd/cli/base"
+	"millrace/cmd/cli/remote"
 	"millrace/internal/escape"
 	"millrace/internal/textfile"
 	"millrace/meta/cluster"
@@ -41,12 +43,12 @@ func (f *planFlags) add(cmd *cobra.Command) {
 
 // read checks the flags, and reads the file of --plan.
 func (f *planFlags) read(cmd *cobra.Command) error {
-	if err := refuseEmpty(cmd, "save", "plan"); err != nil {
+	if err := base.RefuseEmpty(cmd, "save", "plan"); err != nil {
 		return err
 	}
 	for flag, others := range map[string][]string{"save": {"plan", "execute", "cancel"}, "plan": {"by", "replication-factors", "cancel"}} {
 		if i := slices.IndexFunc(others, cmd.Flags().Changed); i >= 0 && cmd.Flags().Changed(flag) {
-			return usagef("--%s cannot be combined with --%s", flag, others[i])
+			return base.Usagef("--%s cannot be combined with --%s", flag, others[i])
 		}
 	}
 	if f.file == "" {
@@ -81,7 +83,7 @@ func (f *planFlags) keep(p savedPlan) error {
 }
 
 // advise tells how to go on after a plan was only shown.
-func (f *planFlags) advise(a *App) {
+func (f *planFlags) advise(a *base.App) {
 	switch {
 	case f.file != "":
 		fmt.Fprintln(a.Err, "nothing was changed: add --execute to apply this plan")
@@ -216,35 +218,35 @@ func (r roomTaken) take(d *dataDir, bytes int64) error {
 	disk := d.space()
 	r[disk] += bytes
 	if room := d.SpareBytes + d.evictableBytes; r[disk] > room {
-		return fmt.Errorf("%s on broker %d has room for only %s", d.path, d.broker, size(max(room, 0)))
+		return fmt.Errorf("%s on broker %d has room for only %s", d.path, d.broker, base.Size(max(room, 0)))
 	}
 	return nil
 }
 
 // balanceAsSaved is cluster balance --plan.
-func (a *App) balanceAsSaved(ctx context.Context, s *session, f balanceFlags) error {
-	pl, err := s.planner(ctx, planOptions{})
+func balanceAsSaved(ctx context.Context, a *base.App, s *remote.Session, f balanceFlags) error {
+	pl, err := newPlanner(ctx, s, planOptions{})
 	if err != nil {
 		return err
 	}
 	p, err := f.plan.remaining(balanceCommand, pl)
 	if err == nil && !f.asJSON {
-		err = a.table(func(w *tabwriter.Writer) {
+		err = a.Table(func(w *tabwriter.Writer) {
 			writeDirMoves(w, p.DirMoves)
 			writeMoves(w, p.Moves)
-			fmt.Fprintf(w, "%s to change\n", count(int64(len(p.Elections)), "leader"))
+			fmt.Fprintf(w, "%s to change\n", base.Count(int64(len(p.Elections)), "leader"))
 		})
 	}
 	if err == nil && f.execute {
-		err = a.relocate(ctx, s, pl.clusterView, p.Moves, p.DirMoves, f.throttle)
+		err = relocate(ctx, a, s, pl.clusterView, p.Moves, p.DirMoves, f.throttle)
 		if err == nil {
-			err = s.elect(ctx, p.Elections, false)
+			err = elect(ctx, s, p.Elections, false)
 		}
 	}
 	switch {
 	case err != nil:
 	case f.asJSON:
-		err = a.printJSON(struct {
+		err = a.PrintJSON(struct {
 			Executed bool `json:"executed"`
 			savedPlan
 		}{f.execute, p})

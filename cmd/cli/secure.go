@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"millrace/cmd/cli/base"
 	"millrace/cmd/secure"
 	"millrace/internal/escape"
 )
@@ -17,7 +18,7 @@ TLS, SCRAM logins and ACLs, and admin.properties with the random password of the
 Only --renew replaces files. Running brokers pick up a renewed broker.pem within 10 seconds. To add a node, repeat
 --cluster with the new address at the end.`
 
-func (a *App) secureCommand() *cobra.Command {
+func secureCommand(a *base.App) *cobra.Command {
 	var (
 		dir, client    string
 		hosts, cluster []string
@@ -25,17 +26,17 @@ func (a *App) secureCommand() *cobra.Command {
 		renew, mqtt    bool
 	)
 	cmd := &cobra.Command{
-		Use: "secure", Short: "Write certificates and settings for a secured broker or cluster", Long: secureHelp, Args: noArgs,
+		Use: "secure", Short: "Write certificates and settings for a secured broker or cluster", Long: secureHelp, Args: base.NoArgs,
 		Example: `  millrace secure --host broker1.example.org
   millrace secure --cluster a.example.org,b.example.org,c.example.org
   millrace secure --renew`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := refuseEmpty(cmd, "dir", "client"); err != nil {
+			if err := base.RefuseEmpty(cmd, "dir", "client"); err != nil {
 				return err
 			}
 			names, err := secure.ParseHosts(hosts)
 			if err != nil {
-				return usagef("--host: %w", err)
+				return base.Usagef("--host: %w", err)
 			}
 			d := &secure.Directory{Path: dir, Wrote: func(path, what string) { escape.Fprintf(a.Out, "wrote %-32s %s\n", path, what) }}
 			switch {
@@ -46,14 +47,14 @@ func (a *App) secureCommand() *cobra.Command {
 			}
 			nodes, err := secure.Plan(names, cluster, port)
 			if err != nil {
-				return usagef("%w", err)
+				return base.Usagef("%w", err)
 			}
 			for i := range nodes {
 				nodes[i].MQTT = mqtt
 			}
 			nodes, err = d.Create(nodes)
 			if err == nil {
-				a.printNextSteps(dir, nodes)
+				printNextSteps(a, dir, nodes)
 			}
 			return err
 		},
@@ -74,7 +75,7 @@ func (a *App) secureCommand() *cobra.Command {
 	return cmd
 }
 
-func (a *App) printNextSteps(dir string, nodes []secure.Node) {
+func printNextSteps(a *base.App, dir string, nodes []secure.Node) {
 	path := func(parts ...string) string {
 		p := filepath.Join(dir, filepath.Join(parts...))
 		if strings.ContainsAny(p, " '\"$`&;|<>()*?#") {

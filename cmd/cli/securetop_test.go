@@ -54,12 +54,3 @@ func TestTopAndPageOverHTTPS(t *testing.T) {
 		return resp.TLS.PeerCertificates[0].Equal(renewed.Leaf)
 	})
 }
-
-func TestPasswordLeavesTheHostOnlyEncrypted(t *testing.T) {
-	for address, want := range map[string]string{"[::1]:1": "http://[::1]:1", "b.invalid:1": "https://b.invalid:1",
-		"http://b.invalid:1/#/": "http://b.invalid:1"} {
-		if got := (&adminClient{address: address, config: clientconfig.Config{User: "anna"}}).base(); got != want {
-			t.Errorf("%s: got %s, want %s", address, got, want)
-		}
-	}
-}

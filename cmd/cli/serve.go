@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"millrace/cmd/broker"
+	"millrace/cmd/cli/base"
 	"millrace/cmd/doctor"
 	"millrace/cmd/owner"
 	"millrace/cmd/settings"
@@ -27,7 +28,7 @@ import (
 // stopTimeout limits how long a shutdown waits for clients. Service managers kill the process after 90 s or less.
 const stopTimeout = 30 * time.Second
 
-func (a *App) serveCommand() *cobra.Command {
+func serveCommand(a *base.App) *cobra.Command {
 	var (
 		flags     settings.Flags
 		print     bool
@@ -52,29 +53,29 @@ retention.ms, are set in the same places; topic create --config overrides them f
   millrace serve --config broker.properties --set log.retention.ms=86400000`,
 		Args: configArgument,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			err := refuseEmpty(cmd, "config", "data-dir", "listen", "advertise", "node-id", "peer-listen", "cluster-secret")
+			err := base.RefuseEmpty(cmd, "config", "data-dir", "listen", "advertise", "node-id", "peer-listen", "cluster-secret")
 			if err != nil {
 				return err
 			}
 			if ephemeral {
-				return a.serveEphemeral(cmd.Context(), flags, started)
+				return serveEphemeral(cmd.Context(), a, flags, started)
 			}
-			loaded, err := a.loadSettings(flags)
+			loaded, err := loadSettings(a, flags)
 			if err != nil {
-				return usagef("settings:%s", listed(err))
+				return base.Usagef("settings:%s", listed(err))
 			}
 			if print {
-				return a.printConfig(loaded, asJSON)
+				return printConfig(a, loaded, asJSON)
 			}
 			if asJSON {
-				return usagef("--json requires --print-config")
+				return base.Usagef("--json requires --print-config")
 			}
-			again := func() (*config.Broker, error) { return a.loadSettings(flags) }
-			return a.withLog(loaded, func(log *slog.Logger) error {
+			again := func() (*config.Broker, error) { return loadSettings(a, flags) }
+			return withLog(a, loaded, func(log *slog.Logger) error {
 				if flags.Container {
 					logReach(log, loaded)
 				}
-				return a.serve(cmd.Context(), log, loaded, started, again, nil)
+				return runServe(cmd.Context(), a, log, loaded, started, again, nil)
 			})
 		},
 	}
@@ -113,13 +114,13 @@ func logReach(log *slog.Logger, loaded *config.Broker) {
 
 // loadSettings reads the broker's settings. It accepts settings that are valid only in a cluster if the data directory belongs
 // to a cluster member.
-func (a *App) loadSettings(flags settings.Flags) (*config.Broker, error) {
+func loadSettings(a *base.App, flags settings.Flags) (*config.Broker, error) {
 	merged, err := settings.Merge(flags, a.Environ)
 	if err != nil {
 		return nil, err
 	}
-	if _, given := merged[config.MemoryLimit]; !given && a.heapLimit.Value != "" {
-		merged[config.MemoryLimit] = a.heapLimit
+	if _, given := merged[config.MemoryLimit]; !given && a.HeapLimit.Value != "" {
+		merged[config.MemoryLimit] = a.HeapLimit
 	}
 	loaded, err := config.ParseBroker(merged)
 	if err == nil {
@@ -177,13 +178,13 @@ func tuneRuntime(log *slog.Logger, loaded *config.Broker) {
 	}
 }
 
-// serve runs a broker until it is interrupted or expelled from its cluster. again reloads the settings on SIGHUP, and onReady,
+// runServe runs a broker until it is interrupted or expelled from its cluster. again reloads the settings on SIGHUP, and onReady,
 // which may be nil, receives the listeners' addresses.
-func (a *App) serve(
-	parent context.Context, log *slog.Logger, loaded *config.Broker, started time.Time,
+func runServe(
+	parent context.Context, a *base.App, log *slog.Logger, loaded *config.Broker, started time.Time,
 	again func() (*config.Broker, error), onReady func(addresses []string),
 ) error {
-	ctx, stop := interruptible(parent)
+	ctx, stop := base.Interruptible(parent)
 	defer stop()
 	hangups := make(chan os.Signal, 1)
 	signal.Notify(hangups, syscall.SIGHUP) // A SIGHUP during startup is queued and handled afterwards.

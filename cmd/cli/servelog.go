@@ -7,13 +7,14 @@ import (
 	"sync"
 	"syscall"
 
+	"millrace/cmd/cli/base"
 	"millrace/internal/logs"
 	"millrace/meta/config"
 )
 
 // withLog calls run with a logger that can neither block nor kill the broker. It answers SIGQUIT with a goroutine dump, even
 // during startup and shutdown.
-func (a *App) withLog(loaded *config.Broker, run func(*slog.Logger) error) error {
+func withLog(a *base.App, loaded *config.Broker, run func(*slog.Logger) error) error {
 	// Go kills a process whose standard error is a broken pipe unless SIGPIPE is handled. The handler is never removed, since a
 	// blocked write may fail after this function returns. signal.Ignore is no alternative: child processes would inherit it.
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
@@ -21,8 +22,8 @@ func (a *App) withLog(loaded *config.Broker, run func(*slog.Logger) error) error
 	defer onSignal(syscall.SIGQUIT, out.DumpGoroutines)()
 	defer out.Flush()
 	if err := run(logs.New(out, loaded.LogLevels, "broker")); err != nil {
-		printError(out, err) // App.Run would bypass the log's queue, and could block.
-		return errQuiet
+		base.PrintError(out, err) // App.Run would bypass the log's queue, and could block.
+		return base.ErrQuiet
 	}
 	return nil
 }

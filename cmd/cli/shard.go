@@ -8,17 +8,19 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"millrace/cmd/cli/base"
+	"millrace/cmd/cli/remote"
 	"millrace/internal/escape"
 )
 
-func (a *App) shardCommand() *cobra.Command {
+func shardCommand(a *base.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "shard",
 		Short: "List the partitions' logs, and move them between directories",
-		Args:  noArgs,
-		RunE:  func(*cobra.Command, []string) error { return usagef("name a subcommand: list, move") },
+		Args:  base.NoArgs,
+		RunE:  func(*cobra.Command, []string) error { return base.Usagef("name a subcommand: list, move") },
 	}
-	cmd.AddCommand(a.shardListCommand(), a.shardMoveCommand())
+	cmd.AddCommand(shardListCommand(a), shardMoveCommand(a))
 	return cmd
 }
 
@@ -36,9 +38,9 @@ type shardRow struct {
 	sole         bool   // the partition has no other replica
 }
 
-func (a *App) shardListCommand() *cobra.Command {
+func shardListCommand(a *base.App) *cobra.Command {
 	var (
-		flags  clientFlags
+		flags  remote.Flags
 		asJSON bool
 	)
 	cmd := &cobra.Command{
@@ -50,22 +52,22 @@ Failed directories are reported on standard error.`,
 		Example: `  millrace shard list
   millrace shard list orders --json`,
 		RunE: func(cmd *cobra.Command, names []string) error {
-			return flags.admin(cmd.Context(), func(ctx context.Context, adm *session) error {
+			return flags.Admin(cmd.Context(), func(ctx context.Context, adm *remote.Session) error {
 				described, err := describeTopics(ctx, adm, names, false)
 				if err != nil {
 					return err
 				}
 				dirs, err := adm.DescribeAllLogDirs(ctx, nil)
-				if err := a.partial(err); err != nil {
+				if err := remote.TolerateSilent(a, err); err != nil {
 					return err
 				}
 				rows := shardRows(described, dirs)
-				adm.addReplicaOffsets(ctx, rows)
-				adm.addContentBytes(ctx, described, rows)
+				addReplicaOffsets(ctx, adm, rows)
+				addContentBytes(ctx, adm, described, rows)
 				if asJSON {
-					err = a.printJSON(rows)
+					err = a.PrintJSON(rows)
 				} else {
-					err = a.printShards(rows)
+					err = printShards(a, rows)
 				}
 				for _, d := range dirs.Sorted() {
 					if d.Err != nil {
@@ -76,7 +78,7 @@ Failed directories are reported on standard error.`,
 			})
 		},
 	}
-	flags.add(cmd)
+	flags.Add(cmd)
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
 }
@@ -103,7 +105,7 @@ func shardRows(described []topicDescription, dirs kadm.DescribedAllLogDirs) []sh
 }
 
 // addReplicaOffsets replaces the offsets of replicated partitions with those of each replica's own log.
-func (s *session) addReplicaOffsets(ctx context.Context, rows []shardRow) {
+func addReplicaOffsets(ctx context.Context, s *remote.Session, rows []shardRow) {
 	var replicas []replicaName
 	var asked []*shardRow
 	for i, r := range rows {
@@ -111,18 +113,18 @@ func (s *session) addReplicaOffsets(ctx context.Context, rows []shardRow) {
 			replicas, asked = append(replicas, replicaName{topicPartition{r.Topic, r.Partition}, r.Broker}), append(asked, &rows[i])
 		}
 	}
-	starts := s.replicaOffsets(ctx, offsetQuery{at: logStart, anyReplica: true}, replicas)
-	ends := s.replicaOffsets(ctx, offsetQuery{at: logEnd, anyReplica: true}, replicas)
+	starts := replicaOffsets(ctx, s, offsetQuery{at: logStart, anyReplica: true}, replicas)
+	ends := replicaOffsets(ctx, s, offsetQuery{at: logEnd, anyReplica: true}, replicas)
 	for i, r := range replicas {
 		asked[i].StartOffset, asked[i].EndOffset = starts[r].Offset, ends[r].Offset
 	}
 }
 
-func (a *App) printShards(rows []shardRow) error {
-	return a.table(func(w *tabwriter.Writer) {
+func printShards(a *base.App, rows []shardRow) error {
+	return a.Table(func(w *tabwriter.Writer) {
 		fmt.Fprintln(w, "TOPIC\tPARTITION\tBROKER\tDIRECTORY\tBYTES\tSTART\tEND\tEPOCH\tCONTENT")
 		for _, r := range rows {
-			escape.Fprintf(w, "%s\t%d\t%d\t%s\t%s\t%s\t%s\t%d\t%s\n", r.Topic, r.Partition, r.Broker, shown(r.Directory),
+			escape.Fprintf(w, "%s\t%d\t%d\t%s\t%s\t%s\t%s\t%d\t%s\n", r.Topic, r.Partition, r.Broker, base.Dash(r.Directory),
 				known(r.Bytes), known(r.StartOffset), known(r.EndOffset), r.LeaderEpoch, known(r.ContentBytes))
 		}
 	})

@@ -9,12 +9,14 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"millrace/cmd/cli/base"
+	"millrace/cmd/cli/remote"
 	"millrace/internal/escape"
 )
 
-func (a *App) shardMoveCommand() *cobra.Command {
+func shardMoveCommand(a *base.App) *cobra.Command {
 	var (
-		client   clientFlags
+		client   remote.Flags
 		m        dirMove
 		throttle rateFlag
 		keepFree percentFlag
@@ -29,28 +31,28 @@ If the command is interrupted, the move continues. Naming the directory that the
   millrace shard move orders 3 /disk2/millrace --node 2 --throttle 50MB`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) != 3 {
-				return usagef("name a partition and where it should go: %s TOPIC PARTITION DIRECTORY", cmd.CommandPath())
+				return base.Usagef("name a partition and where it should go: %s TOPIC PARTITION DIRECTORY", cmd.CommandPath())
 			}
 			partition, err := strconv.ParseUint(args[1], 10, 31)
 			if err != nil {
-				return usagef("%q is not the number of a partition", args[1])
+				return base.Usagef("%q is not the number of a partition", args[1])
 			}
 			m.topicPartition, m.To = topicPartition{args[0], int32(partition)}, args[2]
-			return client.admin(cmd.Context(), func(ctx context.Context, s *session) error {
-				v, err := s.view(ctx)
+			return client.Admin(cmd.Context(), func(ctx context.Context, s *remote.Session) error {
+				v, err := readView(ctx, s)
 				if err == nil {
 					err = m.chooseBroker(v, cmd.Flags().Changed("node"))
 				}
 				if err == nil {
-					err = m.plan(s.dirView(ctx, m.Broker), keepFree)
+					err = m.plan(readDirView(ctx, s, m.Broker), keepFree)
 				}
 				if err == nil {
-					err = a.relocate(ctx, s, v, nil, []dirMove{m}, throttle)
+					err = relocate(ctx, a, s, v, nil, []dirMove{m}, throttle)
 				}
 				switch {
 				case err != nil:
 				case asJSON:
-					err = a.printJSON(m)
+					err = a.PrintJSON(m)
 				default:
 					_, err = escape.Fprintf(a.Out, "%s is in %s on node %d\n", m.label(), m.To, m.Broker)
 				}
@@ -58,7 +60,7 @@ If the command is interrupted, the move continues. Naming the directory that the
 			})
 		},
 	}
-	client.add(cmd)
+	client.Add(cmd)
 	addKeepFree(cmd, &keepFree)
 	cmd.Flags().Int32Var(&m.Broker, "node", 0, "`ID` of the node whose replica moves; needed if the partition has several")
 	cmd.Flags().Var(&throttle, "throttle", "bytes per second, like 50MB, that the node may copy; removed afterwards")
@@ -72,7 +74,7 @@ func (m *dirMove) chooseBroker(v *clusterView, named bool) error {
 	if i < 0 && slices.ContainsFunc(v.partitions, func(p partitionView) bool { return p.Topic == m.Topic }) {
 		return fmt.Errorf("topic %s has no partition %d: `millrace topic describe %[1]s` lists them", m.Topic, m.Partition)
 	} else if i < 0 {
-		return explain(m.Topic, kerr.UnknownTopicOrPartition)
+		return remote.Explain(m.Topic, kerr.UnknownTopicOrPartition)
 	}
 	switch replicas := v.partitions[i].Replicas; {
 	case !named && len(replicas) == 1:
@@ -103,7 +105,7 @@ func (m *dirMove) plan(view *dirView, keepFree percentFlag) error {
 	}
 	if room := to.room(keepFree); !to.failed && !to.cordoned && room < m.Bytes { // The broker refuses those itself.
 		return fmt.Errorf("%s needs %s, but %s can take only %s and keep %d%% free: choose another directory, or lower --keep-free",
-			m.label(), size(m.Bytes), to.path, size(max(room, 0)), keepFree)
+			m.label(), base.Size(m.Bytes), to.path, base.Size(max(room, 0)), keepFree)
 	}
 	return nil
 }

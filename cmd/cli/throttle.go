@@ -14,6 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/cmd/cli/base"
+	"millrace/cmd/cli/remote"
 	"millrace/meta/cluster"
 )
 
@@ -36,45 +38,45 @@ func (r *rateFlag) add(cmd *cobra.Command) {
 func (r *rateFlag) Type() string   { return "rate" }
 func (r *rateFlag) String() string { return fmt.Sprint(int64(*r)) }
 func (r *rateFlag) Set(text string) error {
-	n, err := parseSize(strings.TrimSuffix(text, "/s"))
+	n, err := base.ParseSize(strings.TrimSuffix(text, "/s"))
 	*r = rateFlag(n)
 	return err
 }
 
 // movesCarryRates reports whether the brokers take a throttle as part of a move, so that both end together.
-func (s *session) movesCarryRates(ctx context.Context, v *clusterView) bool {
-	level, _ := s.levels(ctx, v)
+func movesCarryRates(ctx context.Context, s *remote.Session, v *clusterView) bool {
+	level, _ := readLevels(ctx, s, v)
 	return level >= int16(cluster.LevelMoveRate)
 }
 
 // throttleByConfigs sets Kafka's throttle configs while run carries out the moves. Only this process can restore them, so it
 // outlasts its terminal until then.
-func (s *session) throttleByConfigs(
-	ctx context.Context, v *clusterView, moves []move, dirMoves []dirMove, rate rateFlag, run func() error,
+func throttleByConfigs(
+	ctx context.Context, s *remote.Session, v *clusterView, moves []move, dirMoves []dirMove, rate rateFlag, run func() error,
 ) error {
-	defer postponeHangup()()
-	before, err := s.throttles(ctx, v)
+	defer base.PostponeHangup()()
+	before, err := readThrottles(ctx, s, v)
 	if err != nil {
 		return err
 	}
 
 	var dirRates map[int32]string
 	if dirMoves != nil { // An empty list still removes what an interrupted run has left.
-		dirRates, err = s.throttleDirMoves(ctx, v, dirMoves, rate)
+		dirRates, err = throttleDirMoves(ctx, s, v, dirMoves, rate)
 	}
 	if err == nil {
-		err = s.setThrottles(ctx, before.with(v, moves, rate))
+		err = setThrottles(ctx, s, before.with(v, moves, rate))
 	}
 	if err == nil {
 		err = run()
 	}
-	return cmp.Or(err, s.resetThrottles(ctx, before.permanent()), s.restoreDirMoveRates(ctx, dirRates))
+	return cmp.Or(err, resetThrottles(ctx, s, before.permanent()), restoreDirMoveRates(ctx, s, dirRates))
 }
 
 // dropThrottles removes the throttle configs of the reassignments in v, which have been cancelled. Where moves carry their rates,
 // the configs are the operator's, unless they name a replica that was being added.
-func (s *session) dropThrottles(ctx context.Context, v *clusterView) error {
-	current, err := s.throttles(ctx, v)
+func dropThrottles(ctx context.Context, s *remote.Session, v *clusterView) error {
+	current, err := readThrottles(ctx, s, v)
 	if err != nil {
 		return err
 	}
@@ -82,10 +84,10 @@ func (s *session) dropThrottles(ctx context.Context, v *clusterView) error {
 		list := current[throttleKey{kmsg.ConfigResourceTypeTopic, p.Topic, followerReplicas}]
 		return len(p.Adding) > 0 && p.Throttle == 0 && slices.Contains(throttledReplicas(list), throttledReplica(p.Partition, p.Adding[0]))
 	}
-	if s.movesCarryRates(ctx, v) && !slices.ContainsFunc(v.partitions, listed) {
+	if movesCarryRates(ctx, s, v) && !slices.ContainsFunc(v.partitions, listed) {
 		return nil
 	}
-	return s.resetThrottles(ctx, current.permanent())
+	return resetThrottles(ctx, s, current.permanent())
 }
 
 // throttledReplicas splits the value of leaderReplicas or followerReplicas.
@@ -103,12 +105,12 @@ type throttleKey struct {
 	owner, name string
 }
 
-func (s *session) throttles(ctx context.Context, v *clusterView) (throttles, error) {
+func readThrottles(ctx context.Context, s *remote.Session, v *clusterView) (throttles, error) {
 	found := throttles{}
 	read := func(kind kmsg.ConfigResourceType, source kmsg.ConfigSource, owners []string, names ...string) error {
-		return s.eachConfig(ctx, kind, owners, names, func(owner string, c kmsg.DescribeConfigsResponseResourceConfig) {
+		return eachConfig(ctx, s, kind, owners, names, func(owner string, c kmsg.DescribeConfigsResponseResourceConfig) {
 			if c.Source == source {
-				found[throttleKey{kind, owner, c.Name}] = deref(c.Value)
+				found[throttleKey{kind, owner, c.Name}] = base.Deref(c.Value)
 			}
 		})
 	}
@@ -164,7 +166,7 @@ func (t throttles) with(v *clusterView, moves []move, rate rateFlag) throttles {
 	return changes
 }
 
-func (s *session) setThrottles(ctx context.Context, changes throttles) error {
+func setThrottles(ctx context.Context, s *remote.Session, changes throttles) error {
 	resources := map[throttleKey]kmsg.IncrementalAlterConfigsRequestResource{}
 	for key, value := range changes {
 		c := kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: key.name, Op: kmsg.IncrementalAlterConfigOpDelete}
@@ -182,7 +184,7 @@ func (s *session) setThrottles(ctx context.Context, changes throttles) error {
 			return err
 		}
 		for _, r := range resp.Resources {
-			if err := refusal(r.ErrorCode, r.ErrorMessage); err != nil && !errors.Is(err, kerr.UnknownTopicOrPartition) {
+			if err := remote.Refusal(r.ErrorCode, r.ErrorMessage); err != nil && !errors.Is(err, kerr.UnknownTopicOrPartition) {
 				return fmt.Errorf("throttle of %s: %w", r.ResourceName, err)
 			}
 		}
@@ -191,12 +193,12 @@ func (s *session) setThrottles(ctx context.Context, changes throttles) error {
 }
 
 // resetThrottles restores the permanent throttles, except where a reassignment in progress still needs the current ones.
-func (s *session) resetThrottles(ctx context.Context, permanent throttles) error {
-	v, err := s.view(ctx)
+func resetThrottles(ctx context.Context, s *remote.Session, permanent throttles) error {
+	v, err := readView(ctx, s)
 	if err != nil {
 		return err
 	}
-	current, err := s.throttles(ctx, v)
+	current, err := readThrottles(ctx, s, v)
 	if err != nil {
 		return err
 	}
@@ -212,5 +214,5 @@ func (s *session) resetThrottles(ctx context.Context, permanent throttles) error
 			changes[key] = permanent[key]
 		}
 	}
-	return s.setThrottles(ctx, changes)
+	return setThrottles(ctx, s, changes)
 }

@@ -12,6 +12,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/cmd/cli/base"
+	"millrace/cmd/cli/remote"
 	"millrace/internal/escape"
 	"millrace/kafka/adminapi"
 	"millrace/meta/config"
@@ -22,13 +24,13 @@ import (
 const storeHintTimeout = 2 * time.Second
 
 // storeReports asks brokers about their object store. A broker that answers but has no store maps to nil.
-func (s *session) storeReports(ctx context.Context, ids []int32) map[int32]*adminapi.StoreReport {
+func storeReports(ctx context.Context, s *remote.Session, ids []int32) map[int32]*adminapi.StoreReport {
 	requests, reports := map[int32]*kmsg.DescribeLogDirsRequest{}, map[int32]*adminapi.StoreReport{}
 	for _, id := range ids {
 		requests[id] = &kmsg.DescribeLogDirsRequest{Topics: []kmsg.DescribeLogDirsRequestTopic{}}
 		requests[id].UnknownTags.Set(adminapi.TierTag, nil)
 	}
-	requestEach(ctx, s, requests, func(id int32, resp kmsg.Response, err error) {
+	remote.RequestEach(ctx, s, requests, func(id int32, resp kmsg.Response, err error) {
 		if dirs, _ := resp.(*kmsg.DescribeLogDirsResponse); err == nil && dirs.ErrorCode == 0 {
 			reports[id] = adminapi.TierReport[adminapi.StoreReport](&dirs.UnknownTags)
 		}
@@ -37,10 +39,10 @@ func (s *session) storeReports(ctx context.Context, ids []int32) map[int32]*admi
 }
 
 // addTierReports asks the leaders about tiered partitions. It skips brokers that fail, refuse or are not millrace.
-func (s *session) addTierReports(ctx context.Context, topics []topicDescription) {
+func addTierReports(ctx context.Context, s *remote.Session, topics []topicDescription) {
 	requests := askLeaders(topics, adminapi.TierTag, func(p partitionDescription) bool { return p.EndOffset >= 0 })
 	reports := map[topicPartition]*node.TierReport{}
-	s.eachLogDirPartition(ctx, requests, func(tp topicPartition, p *kmsg.DescribeLogDirsResponseDirTopicPartition) {
+	eachLogDirPartition(ctx, s, requests, func(tp topicPartition, p *kmsg.DescribeLogDirsResponseDirTopicPartition) {
 		reports[tp] = cmp.Or(reports[tp], adminapi.TierReport[node.TierReport](&p.UnknownTags))
 	})
 	for i := range topics {
@@ -53,10 +55,10 @@ func (s *session) addTierReports(ctx context.Context, topics []topicDescription)
 	}
 }
 
-// storeHint explains a stalled read if the leader reports that the offset is only in the object store. It also reports whether
+// askStoreHint explains a stalled read if the leader reports that the offset is only in the object store. It also reports whether
 // the store is failing.
-func (s *session) storeHint(topic string, partition int32, offset int64) (hint string, fails bool) {
-	ctx, cancel := context.WithTimeout(context.Background(), min(s.timeout, storeHintTimeout))
+func askStoreHint(s *remote.Session, topic string, partition int32, offset int64) (hint string, fails bool) {
+	ctx, cancel := context.WithTimeout(context.Background(), min(s.Timeout, storeHintTimeout))
 	defer cancel()
 	details, _ := s.ListTopics(ctx, topic)
 	p, known := details[topic].Partitions[partition]
@@ -64,11 +66,11 @@ func (s *session) storeHint(topic string, partition int32, offset int64) (hint s
 		return "", false
 	}
 	asked := []topicDescription{{Topic: topic, Partitions: []partitionDescription{{Partition: partition, Leader: p.Leader}}}}
-	s.addTierReports(ctx, asked)
+	addTierReports(ctx, s, asked)
 	if r := asked[0].Partitions[0].Tier; r == nil || offset >= r.LocalStart {
 		return "", false
 	}
-	if r := s.storeReports(ctx, []int32{p.Leader})[p.Leader]; r != nil && r.Error != "" {
+	if r := storeReports(ctx, s, []int32{p.Leader})[p.Leader]; r != nil && r.Error != "" {
 		return fmt.Sprintf("these records are only in the object store, which fails: %s; `millrace cluster status` shows its state",
 			r.Error), true
 	}
@@ -77,22 +79,22 @@ func (s *session) storeHint(topic string, partition int32, offset int64) (hint s
 
 func tierSummary(f node.TierFigures) string {
 	return fmt.Sprintf("%s local, %s remote (%s in the store), %s",
-		size(f.LocalBytes), size(f.RemoteBytes), size(f.ObjectBytes), backlog(f))
+		base.Size(f.LocalBytes), base.Size(f.RemoteBytes), base.Size(f.ObjectBytes), backlog(f))
 }
 
 func backlog(f node.TierFigures) string {
 	text, notes := "nothing", []string{}
 	if f.PendingBytes > 0 {
-		text = size(f.PendingBytes)
+		text = base.Size(f.PendingBytes)
 		if f.PendingSeconds > 0 || f.Disabled == 0 {
 			notes = append(notes, fmt.Sprintf("%v behind", wholeSeconds(f.PendingSeconds)))
 		}
 	}
 	if f.Held > 0 {
-		notes = append(notes, count(int64(f.Held), "partition")+" held by an open transaction")
+		notes = append(notes, base.Count(int64(f.Held), "partition")+" held by an open transaction")
 	}
 	if f.Disabled > 0 {
-		disabled := count(int64(f.Disabled), "partition")
+		disabled := base.Count(int64(f.Disabled), "partition")
 		notes = append(notes, fmt.Sprintf("uploads are disabled for %s by %s", disabled, config.RemoteCopyDisable))
 	}
 	if len(notes) == 0 {
@@ -123,8 +125,8 @@ func writeTierRows(w io.Writer, t *topicDescription) {
 	for _, p := range t.Partitions {
 		if r := p.Tier; r != nil {
 			fmt.Fprintf(w, "%d\t%d\t%d\t%s\t%s\t%s\t%s\t%v\n",
-				p.Partition, r.LocalStart, r.TieredEnd, size(r.LocalBytes), size(r.RemoteBytes),
-				size(r.ObjectBytes), size(r.PendingBytes), behind(r.TierFigures))
+				p.Partition, r.LocalStart, r.TieredEnd, base.Size(r.LocalBytes), base.Size(r.RemoteBytes),
+				base.Size(r.ObjectBytes), base.Size(r.PendingBytes), behind(r.TierFigures))
 		}
 	}
 	if t.Tier.Error != "" {
@@ -157,7 +159,7 @@ func sumStores(reports map[int32]*adminapi.StoreReport) (sum *storeStatus) {
 func (s *storeStatus) place() string { return cmp.Or(s.URL, "tier/ in the data directory") }
 
 func (s *storeStatus) summary() string {
-	text := fmt.Sprintf("%s, %s", count(int64(s.Partitions), "tiered partition"), tierSummary(s.TierFigures))
+	text := fmt.Sprintf("%s, %s", base.Count(int64(s.Partitions), "tiered partition"), tierSummary(s.TierFigures))
 	if s.StateSeconds != nil && s.Error == "" {
 		text += fmt.Sprintf("; cluster state backed up %v ago", wholeSeconds(*s.StateSeconds))
 	}
@@ -196,7 +198,7 @@ func (s *storeStatus) localDamage(blocks bool) (list []string) {
 func (s *storeStatus) advice() []string {
 	list := append(s.troubles(), s.localDamage(false)...)
 	if s.Waiting > 0 {
-		list = append(list, fmt.Sprintf("Still being restored from the object store: %s.", count(int64(s.Waiting), "partition")))
+		list = append(list, fmt.Sprintf("Still being restored from the object store: %s.", base.Count(int64(s.Waiting), "partition")))
 	}
 	if s.Drill {
 		list = append(list, "This is a drill: nothing is written to the object store.")

@@ -17,19 +17,21 @@ import (
 	"golang.org/x/term"
 
 	"millrace/admin"
+	"millrace/cmd/cli/base"
+	"millrace/cmd/cli/remote"
 	"millrace/internal/escape"
 )
 
 // topFlags holds the flags of top.
 type topFlags struct {
-	adminClient
+	remote.AdminClient
 	interval time.Duration
 	rows     int
 	asJSON   bool
 	by, sort string
 }
 
-func (a *App) topCommand() *cobra.Command {
+func topCommand(a *base.App) *cobra.Command {
 	var flags topFlags
 	cmd := &cobra.Command{
 		Use:   "top",
@@ -37,35 +39,35 @@ func (a *App) topCommand() *cobra.Command {
 		Long: `Show who writes and reads the most, and the busiest topics and groups, for the whole cluster; and the clients of one
 node. STORED is what a producer adds to each replica's disk. The view is refreshed every --interval until Ctrl-C. If the
 output is not a terminal, it is shown once, after one interval. It comes from the broker's admin endpoint
-(millrace.admin.listen); the environment's ` + tokenName + ` is sent as its token.
+(millrace.admin.listen); the environment's ` + remote.TokenVariable + ` is sent as its token.
 On a secured broker, --client-config gives the login. If that file uses TLS, so does top, and the default host is that of
 its bootstrap.servers.`,
 		Example: "  millrace top\n  millrace top --by user --sort stored\n  millrace top --json --rows 3 | jq .topics",
-		Args:    noArgs,
+		Args:    base.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			switch {
 			case flags.interval < time.Second:
-				return usagef("--interval %v must be 1s or more", flags.interval)
-			case flags.timeout <= 0:
-				return usagef("--timeout %v must be above zero", flags.timeout)
+				return base.Usagef("--interval %v must be 1s or more", flags.interval)
+			case flags.Timeout <= 0:
+				return base.Usagef("--timeout %v must be above zero", flags.Timeout)
 			case flags.rows < 1 || flags.rows > 1000:
-				return usagef("--rows %d must be 1 to 1000", flags.rows)
+				return base.Usagef("--rows %d must be 1 to 1000", flags.rows)
 			case !slices.Contains([]string{"all", "user", "client", "topic"}, flags.by):
-				return usagef("--by %q must be user, client, topic or all", flags.by)
+				return base.Usagef("--by %q must be user, client, topic or all", flags.by)
 			case !slices.Contains([]string{"rate", "stored", "fetched"}, flags.sort):
-				return usagef("--sort %q must be rate, stored or fetched", flags.sort)
+				return base.Usagef("--sort %q must be rate, stored or fetched", flags.sort)
 			}
-			if err := flags.prepare(cmd, a.Environ); err != nil {
+			if err := flags.Prepare(cmd, a.Environ); err != nil {
 				return err
 			}
-			defer flags.http.CloseIdleConnections()
-			ctx, stop := interruptible(cmd.Context())
+			defer flags.HTTP.CloseIdleConnections()
+			ctx, stop := base.Interruptible(cmd.Context())
 			defer stop()
-			return a.top(ctx, &flags)
+			return top(ctx, a, &flags)
 		},
 	}
 	f := cmd.Flags()
-	flags.addFlags(cmd, adminTimeout)
+	flags.AddFlags(cmd, remote.AdminTimeout)
 	f.DurationVar(&flags.interval, "interval", 2*time.Second, "time between refreshes; rates are averaged over it")
 	f.IntVar(&flags.rows, "rows", 10, "rows to show in each table")
 	f.StringVar(&flags.by, "by", "all", "sum the traffic by user, client or topic; all divides it by the three")
@@ -91,7 +93,7 @@ type busiest struct {
 	standalone clusterHealth // Of a single broker only the damage is shown.
 }
 
-func (a *App) top(ctx context.Context, flags *topFlags) error {
+func top(ctx context.Context, a *base.App, flags *topFlags) error {
 	look, err := flags.look(ctx)
 	if err != nil {
 		return err
@@ -105,7 +107,7 @@ func (a *App) top(ctx context.Context, flags *topFlags) error {
 	defer tick.Stop()
 	for {
 		if live {
-			if err := a.paint(look); err != nil {
+			if err := paint(a, look); err != nil {
 				return err
 			}
 		}
@@ -125,7 +127,7 @@ func (a *App) top(ctx context.Context, flags *topFlags) error {
 			return err
 		}
 		if flags.asJSON {
-			return a.printJSON(look)
+			return a.PrintJSON(look)
 		}
 		if !live {
 			return look.write(a.Out)
@@ -134,7 +136,7 @@ func (a *App) top(ctx context.Context, flags *topFlags) error {
 }
 
 // paint redraws the screen, truncating the output to the terminal's size.
-func (a *App) paint(look *busiest) error {
+func paint(a *base.App, look *busiest) error {
 	width, height := 80, 24
 	if out, ok := a.Out.(*os.File); ok {
 		if w, h, err := term.GetSize(int(out.Fd())); err == nil && w > 0 && h > 0 {
@@ -164,7 +166,7 @@ func (f *topFlags) look(ctx context.Context) (*busiest, error) {
 	var clients admin.List[admin.ClientRow]
 	var groups admin.List[admin.GroupRow]
 	rows := "limit=" + strconv.Itoa(f.rows)
-	if err := f.ask(ctx, "overview", &out.Overview); err != nil {
+	if err := f.Ask(ctx, "overview", &out.Overview); err != nil {
 		return nil, err
 	}
 	asks := map[string]any{"topics?sort=rate&" + rows: &topics, "groups?sort=rate&" + rows: &groups}
@@ -172,23 +174,23 @@ func (f *topFlags) look(ctx context.Context) (*busiest, error) {
 		recent := "history?after=" + strconv.FormatInt(time.Now().Add(-10*time.Second).UnixMilli(), 10)
 		asks[recent] = &history
 		// A broker of an earlier release has none of these, and other faults show below.
-		_ = f.ask(ctx, "traffic?by="+f.by+"&sort="+f.sort+"&"+rows, &out.Traffic)
-		_ = f.ask(ctx, "old-clients?"+rows, &out.OldClients)
-		if len(out.Overview.Brokers) > 1 && f.ask(ctx, recent+"&scope=cluster", &history) == nil {
+		_ = f.Ask(ctx, "traffic?by="+f.by+"&sort="+f.sort+"&"+rows, &out.Traffic)
+		_ = f.Ask(ctx, "old-clients?"+rows, &out.OldClients)
+		if len(out.Overview.Brokers) > 1 && f.Ask(ctx, recent+"&scope=cluster", &history) == nil {
 			out.ClusterFigures = latest(&history)
 		}
 		asks["clients?sort=rate&"+rows] = &clients
 		if len(out.Overview.Brokers) > 1 {
 			asks["cluster"] = &out.Cluster
 		} else {
-			_ = f.ask(ctx, "cluster", &out.standalone)
+			_ = f.Ask(ctx, "cluster", &out.standalone)
 		}
 		if out.Overview.MQTT {
 			asks["mqtt?"+rows] = &out.MQTT
 		}
 	}
 	for path, into := range asks {
-		if err := f.ask(ctx, path, into); err != nil {
+		if err := f.Ask(ctx, path, into); err != nil {
 			return nil, err
 		}
 	}
@@ -213,13 +215,13 @@ func (b *busiest) writeSummary(out io.Writer) {
 		}
 		return nil
 	}
-	escape.Fprintf(out, "node %d, up %v, %s, %s, %s", o.NodeID, o.Now.Sub(o.Started).Round(time.Second), count(int64(o.Topics), "topic"),
-		count(int64(o.Partitions), "partition"), count(int64(o.Groups), "group"))
+	escape.Fprintf(out, "node %d, up %v, %s, %s, %s", o.NodeID, o.Now.Sub(o.Started).Round(time.Second), base.Count(int64(o.Topics), "topic"),
+		base.Count(int64(o.Partitions), "partition"), base.Count(int64(o.Groups), "group"))
 	if o.Limited {
 		fmt.Fprint(out, "\nload and clients are left out: they need DESCRIBE on the cluster\n\n")
 		return
 	}
-	escape.Fprintf(out, ", %s\n", count(o.Connections, "connection"))
+	escape.Fprintf(out, ", %s\n", base.Count(o.Connections, "connection"))
 	if o.Health != "" {
 		escape.Fprintf(out, "UNHEALTHY: %s\n", o.Health)
 	}
@@ -228,8 +230,8 @@ func (b *busiest) writeSummary(out io.Writer) {
 		b.Cluster.write(out, o.Health)
 	}
 	if all := b.ClusterFigures; len(all) > 0 {
-		fmt.Fprintf(out, "all nodes: in %s/s, out %s/s\nthis node: ", size(int64(all["produced_bytes_per_second"])),
-			size(int64(all["fetched_bytes_per_second"])))
+		fmt.Fprintf(out, "all nodes: in %s/s, out %s/s\nthis node: ", base.Size(int64(all["produced_bytes_per_second"])),
+			base.Size(int64(all["fetched_bytes_per_second"])))
 	}
 	fixed := func(v float64) string { return strconv.FormatFloat(v, 'f', 2, 64) }
 	milliseconds := func(v float64) string { return strconv.FormatFloat(v*1000, 'f', 1, 64) + " ms" }
@@ -241,12 +243,12 @@ func (b *busiest) writeSummary(out io.Writer) {
 	}
 	if m := b.MQTT; m != nil {
 		escape.Fprintf(out, "MQTT: %s, %s (%d offline), %s, %d queued, lag %d, in %s/s, out %s/s\n",
-			count(m.Clients, "client"), count(m.Sessions, "session"),
-			m.OfflineSessions, count(m.Subscriptions, "subscription"), m.Queued, m.Lag, rateOf(m.PublishedRate), rateOf(m.DeliveredRate))
+			base.Count(m.Clients, "client"), base.Count(m.Sessions, "session"),
+			m.OfflineSessions, base.Count(m.Subscriptions, "subscription"), m.Queued, m.Lag, rateOf(m.PublishedRate), rateOf(m.DeliveredRate))
 		if m.OfflineSessions > 0 {
 			fmt.Fprintf(out, "MQTT offline: %s, %d queued, lag %d (largest %d), %s past retention\n",
-				count(m.OfflineSubscriptions, "subscription"),
-				m.OfflineQueued, m.OfflineLag, m.OfflineLagMax, count(m.OfflineOvertaken, "session"))
+				base.Count(m.OfflineSubscriptions, "subscription"),
+				m.OfflineQueued, m.OfflineLag, m.OfflineLagMax, base.Count(m.OfflineOvertaken, "session"))
 		}
 		if len(m.NodesMissing) > 0 {
 			fmt.Fprintln(out, "MQTT: no response from the nodes", m.NodesMissing)
@@ -269,26 +271,27 @@ func (b *busiest) write(out io.Writer) error {
 			partitions, atLeast = fmt.Sprintf("%d (%d unavailable)", t.Partitions, t.Unknown), ">="
 		}
 		escape.Fprintf(w, "%s\t%s\t%s%d\t%s%s\t%s\t%s\n",
-			t.Name, partitions, atLeast, t.Offsets, atLeast, size(t.Bytes), rateOf(t.InRate), sizeOf(t.GrowthRate))
+			t.Name, partitions, atLeast, t.Offsets, atLeast, base.Size(t.Bytes), rateOf(t.InRate), sizeOf(t.GrowthRate))
 	}
 	if !b.Overview.Limited {
 		fmt.Fprintln(w, "\nCLIENT\tADDRESS\tCONNECTIONS\tREQUESTS/S\tPRODUCED/S\tFETCHED/S")
 	}
 	for _, c := range b.Clients {
 		escape.Fprintf(w, "%s\t%s\t%d\t%s\t%s\t%s\n",
-			dash(c.ID), c.Address, c.Connections, rateOf(c.RequestRate), sizeOf(c.ProducedRate), sizeOf(c.FetchedRate))
+			base.Dash(c.ID), c.Address, c.Connections, rateOf(c.RequestRate), sizeOf(c.ProducedRate), sizeOf(c.FetchedRate))
 	}
 	if b.OldClients != nil && len(b.OldClients.Rows) > 0 {
 		writeOldClients(w, b.OldClients, b.Overview.Now)
 	}
 	fmt.Fprintln(w, "\nGROUP\tSTATE\tMEMBERS\tLAG\tLAG GROWS/S\tCOMMITTED/S")
 	for _, g := range b.Groups {
-		escape.Fprintf(w, "%s\t%s\t%d\t%s\t%s\t%s\n", dash(g.ID), g.State, g.Members, lagOf(&g), rateOf(g.LagRate), rateOf(g.ReadRate))
+		escape.Fprintf(w, "%s\t%s\t%d\t%s\t%s\t%s\n", base.Dash(g.ID), g.State, g.Members, lagOf(&g), rateOf(g.LagRate), rateOf(g.ReadRate))
 	}
 	if b.MQTT != nil {
 		fmt.Fprintln(w, "\nMQTT SESSION\tSTATE\tADDRESS\tSUBSCRIPTIONS\tIN FLIGHT\tQUEUED\tLAG")
 		for _, s := range b.MQTT.Rows {
-			escape.Fprintf(w, "%s\t%s\t%s\t%d\t%d\t%d\t%d\n", s.ID, s.State, dash(s.Address), s.Subscriptions, s.Inflight, s.Queued, s.Lag)
+			escape.Fprintf(w, "%s\t%s\t%s\t%d\t%d\t%d\t%d\n",
+				s.ID, s.State, base.Dash(s.Address), s.Subscriptions, s.Inflight, s.Queued, s.Lag)
 		}
 	}
 	return w.Flush()
@@ -297,8 +300,8 @@ func (b *busiest) write(out io.Writer) error {
 func writeTraffic(w io.Writer, traffic *admin.Traffic) {
 	fmt.Fprintln(w, "USER\tCLIENT\tTOPIC\tPRODUCED/S\tSTORED/S\tFETCHED/S\tSTORED\tFETCHED")
 	for _, r := range traffic.Rows {
-		escape.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", dash(r.User), dash(r.Client), dash(r.Topic),
-			sizeOf(r.ProducedRate), sizeOf(r.StoredRate), sizeOf(r.FetchedRate), size(r.Stored), size(r.Fetched))
+		escape.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", base.Dash(r.User), base.Dash(r.Client), base.Dash(r.Topic),
+			sizeOf(r.ProducedRate), sizeOf(r.StoredRate), sizeOf(r.FetchedRate), base.Size(r.Stored), base.Size(r.Fetched))
 	}
 	if len(traffic.NodesMissing) > 0 {
 		fmt.Fprintln(w, "no response from the nodes", traffic.NodesMissing)
@@ -313,7 +316,7 @@ func writeOldClients(w io.Writer, old *admin.OldClients, now time.Time) {
 		if r.Refused {
 			answer = "REFUSED"
 		}
-		escape.Fprintf(w, "%s\t%s\t%s\t%s v%d\t%s\t%d\t%v ago\n", dash(r.Client), dash(r.User), r.Address, r.API, r.Version, answer,
+		escape.Fprintf(w, "%s\t%s\t%s\t%s v%d\t%s\t%d\t%v ago\n", base.Dash(r.Client), base.Dash(r.User), r.Address, r.API, r.Version, answer,
 			r.Requests, max(now.Sub(r.Last), 0).Round(time.Second))
 	}
 	if more := old.Total - len(old.Rows); more > 0 {
@@ -344,5 +347,5 @@ func rateOf(r *float64) string {
 }
 
 func sizeOf(r *float64) string {
-	return knownAs(r, func(v float64) string { return size(int64(v)) })
+	return knownAs(r, func(v float64) string { return base.Size(int64(v)) })
 }

@@ -5,6 +5,7 @@ import (
 	"io"
 	"strings"
 
+	"millrace/cmd/cli/base"
 	"millrace/internal/escape"
 )
 
@@ -64,6 +65,6 @@ func (c *clusterHealth) write(out io.Writer, health string) {
 
 func (c *clusterHealth) writeDamage(out io.Writer) {
 	if damaged := c.Partitions.Corrupt + c.Partitions.LostRecords; damaged > 0 {
-		fmt.Fprintf(out, "UNHEALTHY: damaged records in %s, which `millrace cluster status` names\n", count(int64(damaged), "partition"))
+		fmt.Fprintf(out, "UNHEALTHY: damaged records in %s, which `millrace cluster status` names\n", base.Count(int64(damaged), "partition"))
 	}
 }

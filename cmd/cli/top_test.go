@@ -7,6 +7,8 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+
+	"millrace/cmd/cli/base"
 )
 
 // TestTop runs top against an admin endpoint that reports hostile client names.
@@ -34,9 +36,9 @@ func TestTop(t *testing.T) {
 	}
 	with := func(args ...string) (int, string, string) {
 		var o, e strings.Builder
-		a := &App{Args: append([]string{"top", "--admin", address, "--interval", "1s"}, args...), Out: &o, Err: &e,
+		a := &base.App{Args: append([]string{"top", "--admin", address, "--interval", "1s"}, args...), Out: &o, Err: &e,
 			Environ: []string{"MILLRACE_ADMIN_TOKEN=a token of some length"}, Context: t.Context()}
-		return a.Run(), o.String(), e.String()
+		return Run(a), o.String(), e.String()
 	}
 	code, out, errOut := with()
 	for _, want := range []string{"node 7", `UNHEALTHY: disk \x1b[2J`, "0.50 CPUs", "p99 -,",

@@ -3,29 +3,29 @@ package cli
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"millrace/cmd/cli/base"
+	"millrace/cmd/cli/remote"
 	"millrace/internal/escape"
 )
 
-func (a *App) topicCommand() *cobra.Command {
+func topicCommand(a *base.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "topic",
 		Short: "Create, list, describe, alter and delete topics; delete old records; elect leaders",
-		Args:  noArgs,
+		Args:  base.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
-			return usagef("name a subcommand: create, list, describe, alter, elect, delete or delete-records")
+			return base.Usagef("name a subcommand: create, list, describe, alter, elect, delete or delete-records")
 		},
 	}
-	cmd.AddCommand(a.topicCreateCommand(), a.topicListCommand(), a.topicDescribeCommand(), a.topicAlterCommand(), a.topicDeleteCommand(),
-		a.topicDeleteRecordsCommand(), a.topicElectCommand())
+	cmd.AddCommand(topicCreateCommand(a), topicListCommand(a), topicDescribeCommand(a), topicAlterCommand(a), topicDeleteCommand(a),
+		topicDeleteRecordsCommand(a), topicElectCommand(a))
 	return cmd
 }
 
@@ -39,18 +39,18 @@ type topicResult struct {
 	Error             string `json:"error,omitempty"`
 }
 
-// report prints the results of a change, and returns errQuiet if any of them is a failure.
-func (a *App) report(asJSON bool, results []topicResult) error {
+// reportTopics prints the results of a change, and returns ErrQuiet if any of them is a failure.
+func reportTopics(a *base.App, asJSON bool, results []topicResult) error {
 	failed := false
 	for _, r := range results {
 		failed = failed || r.Error != ""
 	}
 	if asJSON {
-		if err := a.printJSON(results); err != nil {
+		if err := a.PrintJSON(results); err != nil {
 			return err
 		}
 		if failed {
-			return errQuiet
+			return base.ErrQuiet
 		}
 		return nil
 	}
@@ -61,14 +61,14 @@ func (a *App) report(asJSON bool, results []topicResult) error {
 		}
 		line := fmt.Sprintf("%s %s", r.Result, r.Topic)
 		if r.Partitions > 0 {
-			line += fmt.Sprintf(", %s", count(int64(r.Partitions), "partition"))
+			line += fmt.Sprintf(", %s", base.Count(int64(r.Partitions), "partition"))
 		}
 		if _, err := fmt.Fprintln(a.Out, escape.Line(line)); err != nil {
 			return err
 		}
 	}
 	if failed {
-		return errQuiet
+		return base.ErrQuiet
 	}
 	return nil
 }
@@ -80,10 +80,10 @@ func parseConfigs(flag string, pairs []string) (map[string]*string, error) {
 		name, value, ok := strings.Cut(pair, "=")
 		name = strings.TrimSpace(name)
 		if !ok || name == "" {
-			return nil, usagef("--%s %q is not NAME=VALUE", flag, pair)
+			return nil, base.Usagef("--%s %q is not NAME=VALUE", flag, pair)
 		}
 		if configs[name] != nil {
-			return nil, usagef("--%s sets %s twice", flag, name)
+			return nil, base.Usagef("--%s sets %s twice", flag, name)
 		}
 		configs[name] = &value
 	}
@@ -91,7 +91,7 @@ func parseConfigs(flag string, pairs []string) (map[string]*string, error) {
 }
 
 // topics asks for the named topics, or for all, sorted by name.
-func topics(ctx context.Context, adm *session, names ...string) ([]kadm.TopicDetail, error) {
+func topics(ctx context.Context, adm *remote.Session, names ...string) ([]kadm.TopicDetail, error) {
 	details, err := adm.ListTopicsWithInternal(ctx, names...)
 	if err != nil {
 		return nil, err
@@ -102,22 +102,4 @@ func topics(ctx context.Context, adm *session, names ...string) ([]kadm.TopicDet
 	}
 	slices.SortFunc(list, func(a, b kadm.TopicDetail) int { return cmp.Compare(a.Topic, b.Topic) })
 	return list, nil
-}
-
-// table writes aligned columns.
-func (a *App) table(rows func(w *tabwriter.Writer)) error {
-	w := tabwriter.NewWriter(a.Out, 0, 0, 2, ' ', 0)
-	rows(w)
-	return w.Flush()
-}
-
-func count(n int64, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return fmt.Sprintf("%d %ss", n, noun)
-}
-
-func joinErrors(errs []error) error {
-	return errors.Join(errs...)
 }

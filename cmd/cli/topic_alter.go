@@ -7,6 +7,9 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
+
+	"millrace/cmd/cli/base"
+	"millrace/cmd/cli/remote"
 )
 
 type alterFlags struct {
@@ -19,9 +22,9 @@ type alterFlags struct {
 	all, asJSON      bool
 }
 
-func (a *App) topicAlterCommand() *cobra.Command {
+func topicAlterCommand(a *base.App) *cobra.Command {
 	var (
-		client clientFlags
+		client remote.Flags
 		f      alterFlags
 	)
 	cmd := &cobra.Command{
@@ -36,25 +39,25 @@ func (a *App) topicAlterCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return client.admin(cmd.Context(), func(ctx context.Context, s *session) (err error) {
+			return client.Admin(cmd.Context(), func(ctx context.Context, s *remote.Session) (err error) {
 				var results []topicResult
 				if !f.all {
 					results = []topicResult{{Topic: names[0], Result: "altered"}}
 					err = alterTopic(ctx, s, names[0], changes, f.partitions > 0, int(f.partitions))
 				}
 				if err == nil && f.factor > 0 {
-					results, err = a.setReplicationFactor(ctx, s, names, f)
+					results, err = setReplicationFactor(ctx, a, s, names, f)
 				}
 				if err != nil && f.all {
 					return err
 				} else if err != nil {
 					results = []topicResult{{Topic: names[0], Result: "failed", Error: err.Error()}}
 				}
-				return a.report(f.asJSON, results)
+				return reportTopics(a, f.asJSON, results)
 			})
 		},
 	}
-	client.add(cmd)
+	client.Add(cmd)
 	f.throttle.add(cmd)
 	f.room.add(cmd)
 	flags := cmd.Flags()
@@ -76,7 +79,7 @@ func (f *alterFlags) changes(cmd *cobra.Command) (changes []kadm.AlterConfig, er
 	}
 	for name, value := range values {
 		if slices.Contains(f.deleted, name) {
-			return nil, usagef("--config and --delete-config both name %s", name)
+			return nil, base.Usagef("--config and --delete-config both name %s", name)
 		}
 		changes = append(changes, kadm.AlterConfig{Op: kadm.SetConfig, Name: name, Value: value})
 	}
@@ -85,24 +88,24 @@ func (f *alterFlags) changes(cmd *cobra.Command) (changes []kadm.AlterConfig, er
 	}
 	switch grow, resize := cmd.Flags().Changed("partitions"), cmd.Flags().Changed("replication-factor"); {
 	case !grow && !resize && len(changes) == 0:
-		err = usagef("say what to alter: --partitions, --replication-factor, --config or --delete-config")
+		err = base.Usagef("say what to alter: --partitions, --replication-factor, --config or --delete-config")
 	case grow && f.partitions < 1:
-		err = usagef("--partitions %d must be at least 1", f.partitions)
+		err = base.Usagef("--partitions %d must be at least 1", f.partitions)
 	case resize && f.factor < 1:
-		err = usagef("--replication-factor %d must be at least 1", f.factor)
+		err = base.Usagef("--replication-factor %d must be at least 1", f.factor)
 	case f.all && (grow || len(changes) > 0):
-		err = usagef("--all can be used only with --replication-factor")
+		err = base.Usagef("--all can be used only with --replication-factor")
 	case f.throttle > 0 && !resize:
-		err = usagef("--throttle needs --replication-factor")
+		err = base.Usagef("--throttle needs --replication-factor")
 	case f.room != roomFlags{} && !resize:
-		err = usagef("--keep-free and --allow-fewer-racks need --replication-factor")
+		err = base.Usagef("--keep-free and --allow-fewer-racks need --replication-factor")
 	case f.dryRun && (grow || len(changes) > 0):
-		err = usagef("--dry-run can be used only with --replication-factor")
+		err = base.Usagef("--dry-run can be used only with --replication-factor")
 	}
 	return changes, err
 }
 
-func alterTopic(ctx context.Context, adm *session, topic string, changes []kadm.AlterConfig, grow bool, partitions int) error {
+func alterTopic(ctx context.Context, adm *remote.Session, topic string, changes []kadm.AlterConfig, grow bool, partitions int) error {
 	// Change the configs first. The broker validates them together, so an invalid one leaves the topic unchanged.
 	if len(changes) > 0 {
 		responses, err := adm.AlterTopicConfigs(ctx, changes, topic)
@@ -111,7 +114,7 @@ func alterTopic(ctx context.Context, adm *session, topic string, changes []kadm.
 		}
 		for _, r := range responses {
 			if r.Err != nil {
-				return explain(topic, withMessage(r.Err, r.ErrMessage))
+				return remote.Explain(topic, remote.WithMessage(r.Err, r.ErrMessage))
 			}
 		}
 	}
@@ -124,7 +127,7 @@ func alterTopic(ctx context.Context, adm *session, topic string, changes []kadm.
 	}
 	for _, r := range responses {
 		if r.Err != nil {
-			err := explain(topic, withMessage(r.Err, r.ErrMessage))
+			err := remote.Explain(topic, remote.WithMessage(r.Err, r.ErrMessage))
 			if len(changes) > 0 {
 				err = fmt.Errorf("%w (the configs were changed)", err)
 			}

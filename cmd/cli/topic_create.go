@@ -7,11 +7,14 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"millrace/cmd/cli/base"
+	"millrace/cmd/cli/remote"
 )
 
-func (a *App) topicCreateCommand() *cobra.Command {
+func topicCreateCommand(a *base.App) *cobra.Command {
 	var (
-		flags       clientFlags
+		flags       remote.Flags
 		partitions  int32
 		replication int16
 		configs     []string
@@ -24,19 +27,19 @@ func (a *App) topicCreateCommand() *cobra.Command {
 		Short: "Create topics",
 		Example: `  millrace topic create greetings
   millrace topic create orders --partitions 12 --config retention.ms=86400000`,
-		Args: someTopics,
+		Args: base.SomeTopics,
 		RunE: func(cmd *cobra.Command, names []string) error {
 			values, err := parseConfigs("config", configs)
 			if err != nil {
 				return err
 			}
 			if cmd.Flags().Changed("partitions") && partitions < 1 {
-				return usagef("--partitions %d must be at least 1", partitions)
+				return base.Usagef("--partitions %d must be at least 1", partitions)
 			}
 			if cmd.Flags().Changed("replication-factor") && replication < 1 {
-				return usagef("--replication-factor %d must be at least 1", replication)
+				return base.Usagef("--replication-factor %d must be at least 1", replication)
 			}
-			return flags.admin(cmd.Context(), func(ctx context.Context, adm *session) error {
+			return flags.Admin(cmd.Context(), func(ctx context.Context, adm *remote.Session) error {
 				create := adm.CreateTopics
 				if dryRun {
 					create = adm.ValidateCreateTopics
@@ -45,11 +48,11 @@ func (a *App) topicCreateCommand() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				return a.report(asJSON, createResults(created, names, ifNotExists, dryRun))
+				return reportTopics(a, asJSON, createResults(created, names, ifNotExists, dryRun))
 			})
 		},
 	}
-	flags.add(cmd)
+	flags.Add(cmd)
 	f := cmd.Flags()
 	f.Int32VarP(&partitions, "partitions", "p", -1, "number of partitions; the broker's num.partitions if not given")
 	f.Int16VarP(&replication, "replication-factor", "r", -1, "replicas of each partition; the broker's default if not given")
@@ -74,11 +77,11 @@ func createResults(created kadm.CreateTopicResponses, names []string, ifNotExist
 		case errors.Is(c.Err, kerr.TopicAlreadyExists) && ifNotExists:
 			r.Result = "kept"
 		case c.Err != nil:
-			r.Result, r.Error = "failed", explain(name, withMessage(c.Err, c.ErrMessage)).Error()
+			r.Result, r.Error = "failed", remote.Explain(name, remote.WithMessage(c.Err, c.ErrMessage)).Error()
 		default:
 			r.Partitions, r.ReplicationFactor = c.NumPartitions, c.ReplicationFactor
 			if c.ID != (kadm.TopicID{}) {
-				r.ID = topicID(c.ID)
+				r.ID = remote.TopicID(c.ID)
 			}
 		}
 		results = append(results, r)

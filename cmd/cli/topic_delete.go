@@ -9,12 +9,14 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"millrace/cmd/cli/base"
+	"millrace/cmd/cli/remote"
 	"millrace/node"
 )
 
-func (a *App) topicDeleteCommand() *cobra.Command {
+func topicDeleteCommand(a *base.App) *cobra.Command {
 	var (
-		flags    clientFlags
+		flags    remote.Flags
 		ifExists bool
 		force    bool
 		asJSON   bool
@@ -22,9 +24,9 @@ func (a *App) topicDeleteCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "delete TOPIC...",
 		Short: "Delete topics and all their records",
-		Args:  someTopics,
+		Args:  base.SomeTopics,
 		RunE: func(cmd *cobra.Command, names []string) error {
-			return flags.admin(cmd.Context(), func(ctx context.Context, adm *session) error {
+			return flags.Admin(cmd.Context(), func(ctx context.Context, adm *remote.Session) error {
 				if !force {
 					if err := protectShareState(ctx, adm, names); err != nil {
 						return err
@@ -44,15 +46,15 @@ func (a *App) topicDeleteCommand() *cobra.Command {
 					case errors.Is(d.Err, kerr.UnknownTopicOrPartition) && ifExists:
 						r.Result = "absent"
 					case d.Err != nil:
-						r.Result, r.Error = "failed", explain(name, withMessage(d.Err, d.ErrMessage)).Error()
+						r.Result, r.Error = "failed", remote.Explain(name, remote.WithMessage(d.Err, d.ErrMessage)).Error()
 					}
 					results = append(results, r)
 				}
-				return a.report(asJSON, results)
+				return reportTopics(a, asJSON, results)
 			})
 		},
 	}
-	flags.add(cmd)
+	flags.Add(cmd)
 	cmd.Flags().BoolVar(&ifExists, "if-exists", false, "do not fail if a topic does not exist")
 	cmd.Flags().BoolVar(&force, "force", false, "also delete "+node.ShareStateTopic+", and with it what share groups have acknowledged")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
@@ -61,7 +63,7 @@ func (a *App) topicDeleteCommand() *cobra.Command {
 
 // protectShareState refuses to delete the internal topic that holds share groups' acknowledgements. A user's topic of the same
 // name may be deleted.
-func protectShareState(ctx context.Context, adm *session, names []string) error {
+func protectShareState(ctx context.Context, adm *remote.Session, names []string) error {
 	if !slices.Contains(names, node.ShareStateTopic) {
 		return nil
 	}

@@ -15,6 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/cmd/cli/base"
+	"millrace/cmd/cli/remote"
 	"millrace/internal/escape"
 )
 
@@ -26,9 +28,9 @@ type deletionRow struct {
 	Error       string `json:"error,omitempty"`
 }
 
-func (a *App) topicDeleteRecordsCommand() *cobra.Command {
+func topicDeleteRecordsCommand(a *base.App) *cobra.Command {
 	var (
-		client     clientFlags
+		client     remote.Flags
 		before     string
 		partitions []int32
 		asJSON     bool
@@ -43,11 +45,11 @@ func (a *App) topicDeleteRecordsCommand() *cobra.Command {
   time:T            the first record at or after T: milliseconds since 1970 or ISO 8601, UTC if it has no zone`,
 		Example: `  millrace topic delete-records orders --before end
   millrace topic delete-records orders --before time:2026-01-31T12:00:00Z --partition 0,1`,
-		Args: oneTopic,
+		Args: base.OneTopic,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			place, err := parseStart("before", before)
 			if before == "" || err == nil && place.kind == fromStart {
-				return usagef("say which records to delete: --before end, an offset, -N before the end, or time:T")
+				return base.Usagef("say which records to delete: --before end, an offset, -N before the end, or time:T")
 			}
 			if err != nil {
 				return err
@@ -56,25 +58,25 @@ func (a *App) topicDeleteRecordsCommand() *cobra.Command {
 				return err
 			}
 			if place.kind == fromTime {
-				a.warnOfSeconds("before", place.number)
+				a.WarnOfSeconds("before", place.number)
 			}
-			return client.admin(cmd.Context(), func(ctx context.Context, adm *session) error {
+			return client.Admin(cmd.Context(), func(ctx context.Context, adm *remote.Session) error {
 				rows, err := deleteRecords(ctx, adm, args[0], place, partitions)
 				if err != nil {
 					return err
 				}
-				return a.reportDeletions(asJSON, rows)
+				return reportDeletions(a, asJSON, rows)
 			})
 		},
 	}
-	client.add(cmd)
+	client.Add(cmd)
 	cmd.Flags().StringVar(&before, "before", "", "first offset to keep: end, an offset, -N before the end, or time:T")
 	cmd.Flags().Int32SliceVarP(&partitions, "partition", "p", nil, "partition to delete from; all if not given; repeatable")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
 }
 
-func deleteRecords(ctx context.Context, adm *session, topic string, place start, partitions []int32) ([]deletionRow, error) {
+func deleteRecords(ctx context.Context, adm *remote.Session, topic string, place start, partitions []int32) ([]deletionRow, error) {
 	// Full disks keep the replicas out of sync, and this command is what frees them.
 	places, ends, err := (&consumeFlags{partitions: partitions, provisional: true}).bounds(ctx, adm, topic, place)
 	if err != nil {
@@ -86,7 +88,7 @@ func deleteRecords(ctx context.Context, adm *session, topic string, place start,
 	}
 	answers, err := adm.DeleteRecords(ctx, offsets)
 	if err != nil {
-		return nil, explain(topic, err)
+		return nil, remote.Explain(topic, err)
 	}
 	rows, policy := []deletionRow{}, sync.OnceValue(func() string { return deletionPolicy(ctx, adm, topic) })
 	for _, p := range slices.Sorted(maps.Keys(places)) {
@@ -98,7 +100,7 @@ func deleteRecords(ctx context.Context, adm *session, topic string, place start,
 		case errors.Is(answer.Err, kerr.PolicyViolation):
 			row.Error = fmt.Sprintf("topic %s partition %d: %s", topic, p, policy())
 		case answer.Err != nil:
-			row.Error = explain(topic, fmt.Errorf("partition %d: %w", p, answer.Err)).Error()
+			row.Error = remote.Explain(topic, fmt.Errorf("partition %d: %w", p, answer.Err)).Error()
 		default:
 			row.StartOffset = answer.LowWatermark
 		}
@@ -108,13 +110,13 @@ func deleteRecords(ctx context.Context, adm *session, topic string, place start,
 }
 
 // deletionPolicy explains a POLICY_VIOLATION of DeleteRecords, whose response has no message.
-func deletionPolicy(ctx context.Context, adm *session, topic string) string {
+func deletionPolicy(ctx context.Context, adm *remote.Session, topic string) string {
 	const mirrored = "it is a read-only mirror: delete the records at the source, or first run `millrace mirror promote`"
 	const compacted = "its cleanup.policy keeps the last record of each key; write records with a null value to delete keys, or add " +
 		"delete to the policy together with retention.ms=-1 and retention.bytes=-1, without which retention deletes old keys too"
 	policy := ""
-	err := adm.eachConfig(ctx, kmsg.ConfigResourceTypeTopic, []string{topic}, []string{"cleanup.policy"},
-		func(_ string, c kmsg.DescribeConfigsResponseResourceConfig) { policy = deref(c.Value) })
+	err := eachConfig(ctx, adm, kmsg.ConfigResourceTypeTopic, []string{topic}, []string{"cleanup.policy"},
+		func(_ string, c kmsg.DescribeConfigsResponseResourceConfig) { policy = base.Deref(c.Value) })
 	switch {
 	case err != nil:
 		return "either " + mirrored + "; or " + compacted
@@ -125,12 +127,12 @@ func deletionPolicy(ctx context.Context, adm *session, topic string) string {
 }
 
 // reportDeletions prints the partitions' new log start offsets, and fails if the deletion failed in any of them.
-func (a *App) reportDeletions(asJSON bool, rows []deletionRow) error {
+func reportDeletions(a *base.App, asJSON bool, rows []deletionRow) error {
 	var err error
 	if asJSON {
-		err = a.printJSON(rows)
+		err = a.PrintJSON(rows)
 	} else {
-		err = a.table(func(w *tabwriter.Writer) {
+		err = a.Table(func(w *tabwriter.Writer) {
 			fmt.Fprintln(w, "PARTITION\tSTART\tEND")
 			for _, r := range rows {
 				escape.Fprintf(w, "%d\t%s\t%d\n", r.Partition, known(r.StartOffset), r.EndOffset)
@@ -141,7 +143,7 @@ func (a *App) reportDeletions(asJSON bool, rows []deletionRow) error {
 		if r.Error == "" {
 			continue
 		}
-		err = errors.Join(err, errQuiet)
+		err = errors.Join(err, base.ErrQuiet)
 		if !asJSON {
 			escape.Fprintf(a.Err, "millrace: %s\n", r.Error)
 		}

@@ -13,6 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/cmd/cli/base"
+	"millrace/cmd/cli/remote"
 	"millrace/engine/footprint"
 	"millrace/internal/escape"
 	"millrace/meta/config"
@@ -53,9 +55,9 @@ type partitionDescription struct {
 	Tier *node.TierReport `json:"tier,omitempty"`
 }
 
-func (a *App) topicDescribeCommand() *cobra.Command {
+func topicDescribeCommand(a *base.App) *cobra.Command {
 	var (
-		flags  clientFlags
+		flags  remote.Flags
 		all    bool
 		asJSON bool
 	)
@@ -64,7 +66,7 @@ func (a *App) topicDescribeCommand() *cobra.Command {
 		Short: "Show partitions, offsets and configs of the named topics, or of all",
 		Args:  cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, names []string) error {
-			return flags.admin(cmd.Context(), func(ctx context.Context, adm *session) error {
+			return flags.Admin(cmd.Context(), func(ctx context.Context, adm *remote.Session) error {
 				described, err := describeTopics(ctx, adm, names, all)
 				if err != nil {
 					return err
@@ -72,14 +74,14 @@ func (a *App) topicDescribeCommand() *cobra.Command {
 				if len(described) > 0 && described[0].configsDenied {
 					fmt.Fprintln(a.Err, "warning: configs are left out: they need the DESCRIBE_CONFIGS permission on each topic")
 				}
-				adm.explainUnavailable(ctx, described)
-				adm.addTopicSizes(ctx, described)
-				adm.addTierReports(ctx, described)
+				explainUnavailable(ctx, adm, described)
+				addTopicSizes(ctx, adm, described)
+				addTierReports(ctx, adm, described)
 				if asJSON {
-					return a.printJSON(described)
+					return a.PrintJSON(described)
 				}
 				for i := range described {
-					if err := a.printTopic(&described[i], i > 0); err != nil {
+					if err := printTopic(a, &described[i], i > 0); err != nil {
 						return err
 					}
 				}
@@ -87,13 +89,13 @@ func (a *App) topicDescribeCommand() *cobra.Command {
 			})
 		},
 	}
-	flags.add(cmd)
+	flags.Add(cmd)
 	cmd.Flags().BoolVar(&all, "all-configs", false, "also show configs that have their default value")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
 }
 
-func describeTopics(ctx context.Context, adm *session, names []string, allConfigs bool) ([]topicDescription, error) {
+func describeTopics(ctx context.Context, adm *remote.Session, names []string, allConfigs bool) ([]topicDescription, error) {
 	details, err := topics(ctx, adm, names...)
 	if err != nil {
 		return nil, err
@@ -103,17 +105,17 @@ func describeTopics(ctx context.Context, adm *session, names []string, allConfig
 	for _, d := range details {
 		set.Add(d.Topic, d.Partitions.Numbers()...)
 		if d.Err != nil {
-			errs = append(errs, explain(d.Topic, d.Err))
+			errs = append(errs, remote.Explain(d.Topic, d.Err))
 		}
 	}
 	if len(errs) > 0 {
-		return nil, joinErrors(errs)
+		return nil, errors.Join(errs...)
 	}
-	starts, err := adm.knownOffsets(ctx, offsetQuery{at: logStart}, set)
+	starts, err := knownOffsets(ctx, adm, offsetQuery{at: logStart}, set)
 	if err != nil {
 		return nil, err
 	}
-	ends, err := adm.knownOffsets(ctx, offsetQuery{at: logEnd}, set)
+	ends, err := knownOffsets(ctx, adm, offsetQuery{at: logEnd}, set)
 	if err != nil {
 		return nil, err
 	}
@@ -127,7 +129,7 @@ func describeTopics(ctx context.Context, adm *session, names []string, allConfig
 	list := make([]topicDescription, 0, len(details))
 	for _, d := range details {
 		t := topicDescription{
-			Topic: d.Topic, ID: topicID(d.ID), ReplicationFactor: d.Partitions.NumReplicas(),
+			Topic: d.Topic, ID: remote.TopicID(d.ID), ReplicationFactor: d.Partitions.NumReplicas(),
 			Configs: []configDescription{}, configsDenied: denied,
 		}
 		for _, p := range d.Partitions.Sorted() {
@@ -146,7 +148,7 @@ func describeTopics(ctx context.Context, adm *session, names []string, allConfig
 				continue
 			}
 			if rc.Err != nil {
-				return nil, explain(d.Topic, withMessage(rc.Err, rc.ErrMessage))
+				return nil, remote.Explain(d.Topic, remote.WithMessage(rc.Err, rc.ErrMessage))
 			}
 			for _, c := range rc.Configs {
 				if allConfigs || c.Source == kmsg.ConfigSourceDynamicTopicConfig {
@@ -165,20 +167,20 @@ func inheritedValues(configs []kadm.Config) map[string]string {
 	for _, c := range configs {
 		for _, synonym := range c.Synonyms {
 			if config.IsInherited(synonym.Key) {
-				values[synonym.Key] = deref(synonym.Value)
+				values[synonym.Key] = base.Deref(synonym.Value)
 			}
 		}
 	}
 	return values
 }
 
-func (a *App) printTopic(t *topicDescription, separate bool) error {
+func printTopic(a *base.App, t *topicDescription, separate bool) error {
 	if separate {
 		if _, err := fmt.Fprintln(a.Out); err != nil {
 			return err
 		}
 	}
-	partitions, replicas := count(int64(len(t.Partitions)), "partition"), count(int64(t.ReplicationFactor), "replica")
+	partitions, replicas := base.Count(int64(len(t.Partitions)), "partition"), base.Count(int64(t.ReplicationFactor), "replica")
 	if _, err := escape.Fprintf(a.Out, "%s  id %s, %s, %s\n", t.Topic, t.ID, partitions, replicas); err != nil {
 		return err
 	}
@@ -196,10 +198,10 @@ func (a *App) printTopic(t *topicDescription, separate bool) error {
 			return err
 		}
 	}
-	if err := a.printTopicSize(t); err != nil {
+	if err := printTopicSize(a, t); err != nil {
 		return err
 	}
-	return a.table(func(w *tabwriter.Writer) {
+	return a.Table(func(w *tabwriter.Writer) {
 		if t.Tier != nil {
 			fmt.Fprintf(w, "  %s\n", tierSummary(*t.Tier))
 		}

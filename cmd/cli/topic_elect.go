@@ -13,6 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/cmd/cli/base"
+	"millrace/cmd/cli/remote"
 	"millrace/internal/escape"
 )
 
@@ -38,9 +40,9 @@ type candidate struct {
 	EndOffset int64 `json:"end_offset"`
 }
 
-func (a *App) topicElectCommand() *cobra.Command {
+func topicElectCommand(a *base.App) *cobra.Command {
 	var (
-		client clientFlags
+		client remote.Flags
 		f      electFlags
 	)
 	cmd := &cobra.Command{
@@ -56,13 +58,13 @@ running replica with the longest log (last epoch, then end offset) leads, and th
 		Args: oneTopicOrAll,
 		RunE: func(cmd *cobra.Command, names []string) error {
 			if len(names) == 0 && len(f.partitions) > 0 {
-				return usagef("--partition needs a topic, not --all")
+				return base.Usagef("--partition needs a topic, not --all")
 			}
 			f.execute = f.execute || !f.unclean && !cmd.Flags().Changed("execute")
-			return client.admin(cmd.Context(), func(ctx context.Context, s *session) error { return a.elect(ctx, s, names, f) })
+			return client.Admin(cmd.Context(), func(ctx context.Context, s *remote.Session) error { return runElect(ctx, a, s, names, f) })
 		},
 	}
-	client.add(cmd)
+	client.Add(cmd)
 	cmd.Flags().Bool("all", false, "all topics")
 	cmd.Flags().Int32SliceVarP(&f.partitions, "partition", "p", nil, "partition to elect for; all if not given; repeatable")
 	cmd.Flags().BoolVar(&f.unclean, "unclean", false, "elect replicas that may lack records, for offline partitions")
@@ -71,8 +73,8 @@ running replica with the longest log (last epoch, then end offset) leads, and th
 	return cmd
 }
 
-func (a *App) elect(ctx context.Context, s *session, names []string, f electFlags) error {
-	rows, err := s.dueElections(ctx, names, f)
+func runElect(ctx context.Context, a *base.App, s *remote.Session, names []string, f electFlags) error {
+	rows, err := dueElections(ctx, s, names, f)
 	if err != nil {
 		return err
 	}
@@ -82,8 +84,8 @@ func (a *App) elect(ctx context.Context, s *session, names []string, f electFlag
 		for i := range rows {
 			byName[rows[i].topicPartition] = &rows[i]
 		}
-		failed = s.elect(ctx, slices.Collect(maps.Keys(byName)), f.unclean)
-		after, err := s.view(ctx)
+		failed = elect(ctx, s, slices.Collect(maps.Keys(byName)), f.unclean)
+		after, err := readView(ctx, s)
 		if err != nil {
 			return cmp.Or(failed, err)
 		}
@@ -95,14 +97,14 @@ func (a *App) elect(ctx context.Context, s *session, names []string, f electFlag
 	}
 	switch {
 	case f.asJSON:
-		err = a.printJSON(map[string]any{"executed": f.execute, "partitions": rows})
+		err = a.PrintJSON(map[string]any{"executed": f.execute, "partitions": rows})
 	case len(rows) == 0:
 		_, err = fmt.Fprintln(a.Out, "no partition needs this election")
 	case f.execute && !f.unclean && len(rows) > 20:
 		moved := slices.DeleteFunc(slices.Clone(rows), func(r election) bool { return r.Leader == r.Before })
 		_, err = fmt.Fprintf(a.Out, "%d of %d partitions changed their leader; --json lists them\n", len(moved), len(rows))
 	default:
-		err = a.table(func(w *tabwriter.Writer) { writeElections(w, rows) })
+		err = a.Table(func(w *tabwriter.Writer) { writeElections(w, rows) })
 		if !f.execute {
 			fmt.Fprintln(a.Err, "nothing was changed: add --execute to elect; records that the new leader lacks are then lost")
 		}
@@ -110,8 +112,8 @@ func (a *App) elect(ctx context.Context, s *session, names []string, f electFlag
 	return cmp.Or(failed, err)
 }
 
-func (s *session) dueElections(ctx context.Context, names []string, f electFlags) ([]election, error) {
-	v, err := s.currentView(ctx)
+func dueElections(ctx context.Context, s *remote.Session, names []string, f electFlags) ([]election, error) {
+	v, err := currentView(ctx, s)
 	if err != nil {
 		return nil, err
 	}
@@ -122,7 +124,7 @@ func (s *session) dueElections(ctx context.Context, names []string, f electFlags
 	due := slices.DeleteFunc(v.partitions, func(p partitionView) bool { return !chosen(p) })
 	for _, index := range f.partitions {
 		if index < 0 || int(index) >= len(due) {
-			return nil, noPartition(names[0], index, len(due))
+			return nil, remote.NoPartition(names[0], index, len(due))
 		}
 	}
 	due = slices.DeleteFunc(due, func(p partitionView) bool {
@@ -138,7 +140,7 @@ func (s *session) dueElections(ctx context.Context, names []string, f electFlags
 			replicas = append(replicas, replicaName{p.topicPartition, id})
 		}
 	}
-	ends, rows := s.replicaOffsets(ctx, offsetQuery{at: logEnd, anyReplica: true}, replicas), []election{}
+	ends, rows := replicaOffsets(ctx, s, offsetQuery{at: logEnd, anyReplica: true}, replicas), []election{}
 	for _, p := range due {
 		row := election{topicPartition: p.topicPartition, Before: p.Leader, Leader: p.Leader}
 		for _, id := range p.Replicas {
@@ -162,7 +164,7 @@ func writeElections(w *tabwriter.Writer, rows []election) {
 	}
 }
 
-func (s *session) elect(ctx context.Context, partitions []topicPartition, unclean bool) error {
+func elect(ctx context.Context, s *remote.Session, partitions []topicPartition, unclean bool) error {
 	req, set := kmsg.ElectLeadersRequest{Topics: []kmsg.ElectLeadersRequestTopic{}}, kadm.TopicsSet{}
 	if unclean {
 		req.ElectionType = 1
@@ -181,13 +183,13 @@ func (s *session) elect(ctx context.Context, partitions []topicPartition, unclea
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
 			if p.ErrorCode != 0 && p.ErrorCode != kerr.ElectionNotNeeded.Code {
-				failed = append(failed, fmt.Errorf("%s-%d: %w", t.Topic, p.Partition, refusal(p.ErrorCode, p.ErrorMessage)))
+				failed = append(failed, fmt.Errorf("%s-%d: %w", t.Topic, p.Partition, remote.Refusal(p.ErrorCode, p.ErrorMessage)))
 			}
 		}
 	}
 	if failed != nil {
 		return fmt.Errorf("%s failed, first %w; repeat the command when that replica is back (`millrace cluster status`)",
-			count(int64(len(failed)), "election"), failed[0])
+			base.Count(int64(len(failed)), "election"), failed[0])
 	}
-	return refusal(resp.ErrorCode, nil)
+	return remote.Refusal(resp.ErrorCode, nil)
 }

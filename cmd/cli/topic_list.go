@@ -7,21 +7,23 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"millrace/cmd/cli/base"
+	"millrace/cmd/cli/remote"
 	"millrace/internal/escape"
 )
 
-func (a *App) topicListCommand() *cobra.Command {
+func topicListCommand(a *base.App) *cobra.Command {
 	var (
-		flags    clientFlags
+		flags    remote.Flags
 		internal bool
 		asJSON   bool
 	)
 	cmd := &cobra.Command{
 		Use:   "list",
 		Short: "List topics",
-		Args:  noArgs,
+		Args:  base.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return flags.admin(cmd.Context(), func(ctx context.Context, adm *session) error {
+			return flags.Admin(cmd.Context(), func(ctx context.Context, adm *remote.Session) error {
 				all, err := topics(ctx, adm)
 				if err != nil {
 					return err
@@ -37,12 +39,12 @@ func (a *App) topicListCommand() *cobra.Command {
 					if t.IsInternal && !internal {
 						continue
 					}
-					rows = append(rows, row{t.Topic, topicID(t.ID), len(t.Partitions), t.Partitions.NumReplicas()})
+					rows = append(rows, row{t.Topic, remote.TopicID(t.ID), len(t.Partitions), t.Partitions.NumReplicas()})
 				}
 				if asJSON {
-					return a.printJSON(rows)
+					return a.PrintJSON(rows)
 				}
-				return a.table(func(w *tabwriter.Writer) {
+				return a.Table(func(w *tabwriter.Writer) {
 					fmt.Fprintln(w, "TOPIC\tPARTITIONS\tREPLICAS")
 					for _, r := range rows {
 						escape.Fprintf(w, "%s\t%d\t%d\n", r.Topic, r.Partitions, r.ReplicationFactor)
@@ -51,7 +53,7 @@ func (a *App) topicListCommand() *cobra.Command {
 			})
 		},
 	}
-	flags.add(cmd)
+	flags.Add(cmd)
 	cmd.Flags().BoolVar(&internal, "internal", false, "list internal topics as well")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd

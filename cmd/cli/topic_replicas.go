@@ -9,11 +9,14 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"millrace/cmd/cli/base"
+	"millrace/cmd/cli/remote"
 )
 
 // setReplicationFactor reassigns the partitions of the named topics, or of all, and returns a result for each topic.
-func (a *App) setReplicationFactor(ctx context.Context, s *session, names []string, f alterFlags) ([]topicResult, error) {
-	pl, err := s.planner(ctx, planOptions{roomFlags: f.room})
+func setReplicationFactor(ctx context.Context, a *base.App, s *remote.Session, names []string, f alterFlags) ([]topicResult, error) {
+	pl, err := newPlanner(ctx, s, planOptions{roomFlags: f.room})
 	if err != nil {
 		return nil, err
 	}
@@ -40,7 +43,7 @@ func (a *App) setReplicationFactor(ctx context.Context, s *session, names []stri
 		if len(pl.Replicas(i)) < int(f.factor) {
 			return nil, fmt.Errorf("topic %s: there are brokers for only %s, not %d; "+
 				"start or add nodes (`millrace cluster status`), end any maintenance, and check cordoned.log.dirs",
-				p.Topic, count(int64(len(pl.Replicas(i))), "replica"), f.factor)
+				p.Topic, base.Count(int64(len(pl.Replicas(i))), "replica"), f.factor)
 		}
 		if p.Partition == 0 {
 			results = append(results, topicResult{Topic: p.Topic, ReplicationFactor: f.factor, Result: outcome})
@@ -54,9 +57,9 @@ func (a *App) setReplicationFactor(ctx context.Context, s *session, names []stri
 	case err != nil:
 		return nil, err
 	case !f.dryRun:
-		err = a.relocate(ctx, s, pl.clusterView, moves, pl.arrivals(), f.throttle)
+		err = relocate(ctx, a, s, pl.clusterView, moves, pl.arrivals(), f.throttle)
 	case !f.asJSON:
-		err = a.table(func(w *tabwriter.Writer) { writeMoves(w, moves) })
+		err = a.Table(func(w *tabwriter.Writer) { writeMoves(w, moves) })
 	}
 	return results, err
 }
@@ -65,7 +68,7 @@ func (a *App) setReplicationFactor(ctx context.Context, s *session, names []stri
 func (v *clusterView) choose(names []string) (func(partitionView) bool, error) {
 	for _, name := range names {
 		if !slices.Contains(v.topics, name) {
-			return nil, explain(name, kerr.UnknownTopicOrPartition)
+			return nil, remote.Explain(name, kerr.UnknownTopicOrPartition)
 		}
 	}
 	return func(p partitionView) bool { return len(names) == 0 || slices.Contains(names, p.Topic) }, nil
@@ -75,9 +78,9 @@ func (v *clusterView) choose(names []string) (func(partitionView) bool, error) {
 func oneTopicOrAll(cmd *cobra.Command, args []string) error {
 	switch all, _ := cmd.Flags().GetBool("all"); {
 	case !all:
-		return oneTopic(cmd, args)
+		return base.OneTopic(cmd, args)
 	case len(args) > 0:
-		return usagef("give a topic or --all, not both")
+		return base.Usagef("give a topic or --all, not both")
 	}
 	return nil
 }

@@ -6,12 +6,13 @@ import (
 	"io"
 	"slices"
 
+	"millrace/cmd/cli/remote"
 	"millrace/internal/escape"
 )
 
 // explainUnavailable fills in the reason for each partition that has no leader or returned no offsets. It queries the cluster
 // only if there is such a partition.
-func (s *session) explainUnavailable(ctx context.Context, topics []topicDescription) {
+func explainUnavailable(ctx context.Context, s *remote.Session, topics []topicDescription) {
 	rows := map[topicPartition]*partitionDescription{}
 	for _, t := range topics {
 		for i, p := range t.Partitions {
@@ -23,7 +24,7 @@ func (s *session) explainUnavailable(ctx context.Context, topics []topicDescript
 	if len(rows) == 0 {
 		return
 	}
-	v, _ := s.view(ctx) // The view is usable even if listing reassignments was refused.
+	v, _ := readView(ctx, s) // The view is usable even if listing reassignments was refused.
 	if v == nil {
 		return
 	}

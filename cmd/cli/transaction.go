@@ -16,6 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/cmd/cli/base"
+	"millrace/cmd/cli/remote"
 	"millrace/internal/escape"
 )
 
@@ -25,7 +27,7 @@ const transactionStates = "Empty Ongoing PrepareCommit PrepareAbort CompleteComm
 // endingStates are the states in which a transaction is decided and its markers are being written.
 const endingStates = "PrepareCommit PrepareAbort PrepareEpochFence"
 
-func (a *App) transactionCommand() *cobra.Command {
+func transactionCommand(a *base.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "transaction",
 		Short: "List, describe and abort transactions, and find hanging ones",
@@ -34,12 +36,12 @@ consumers of its partitions. It is hanging if a partition has it open and the co
 
 Control characters and invalid UTF-8 in a transactional id are printed as escapes such as \x1b, and these commands
 accept an id in that form.`,
-		Args: noArgs,
+		Args: base.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
-			return usagef("name a subcommand: list, describe, find-hanging or abort")
+			return base.Usagef("name a subcommand: list, describe, find-hanging or abort")
 		},
 	}
-	cmd.AddCommand(a.transactionListCommand(), a.transactionDescribeCommand(), a.findHangingCommand(), a.transactionAbortCommand())
+	cmd.AddCommand(transactionListCommand(a), transactionDescribeCommand(a), findHangingCommand(a), transactionAbortCommand(a))
 	return cmd
 }
 
@@ -91,17 +93,17 @@ func explainTransaction(id string, err error) error {
 		hint = "there is no such transactional id; see `millrace transaction list`"
 	case strings.Contains(err.Error(), kerr.TransactionalIDAuthorizationFailed.Message): // kadm does not always wrap the code
 		err = kerr.TransactionalIDAuthorizationFailed
-		hint = "either the data is from an earlier release and needs `millrace cluster upgrade`, or " + rightHint
+		hint = "either the data is from an earlier release and needs `millrace cluster upgrade`, or " + base.RightHint
 	case errors.Is(err, kerr.CoordinatorNotAvailable), errors.Is(err, kerr.NotCoordinator), errors.Is(err, kerr.CoordinatorLoadInProgress):
 		hint = "the transaction coordinator is not ready; try again"
 	default:
 		return fmt.Errorf("transaction %s: %w", id, err)
 	}
-	return &hinted{text: fmt.Sprintf("transaction %s: %s; %s", id, brief(err), hint), err: err}
+	return &remote.HintedError{Text: fmt.Sprintf("transaction %s: %s; %s", id, base.Brief(err), hint), Err: err}
 }
 
-// transaction asks the coordinator about one transactional id.
-func (s *session) transaction(ctx context.Context, id string) (transactionView, error) {
+// describeTransaction asks the coordinator about one transactional id.
+func describeTransaction(ctx context.Context, s *remote.Session, id string) (transactionView, error) {
 	described, err := s.DescribeTransactions(ctx, id)
 	d, ok := described[id]
 	err = cmp.Or(err, d.Err)
@@ -111,10 +113,10 @@ func (s *session) transaction(ctx context.Context, id string) (transactionView, 
 	return transactionViewOf(d), explainTransaction(id, err)
 }
 
-// transactions describes the transactional ids that pass the filters, sorted by id. A broker that does not answer may be a
+// listTransactions describes the transactional ids that pass the filters, sorted by id. A broker that does not answer may be a
 // coordinator, so it is reported in a *kadm.ShardErrors, together with the other brokers' results.
-func (s *session) transactions(ctx context.Context, filters *kmsg.ListTransactionsRequest) ([]transactionView, error) {
-	shards := s.raw.RequestSharded(ctx, filters)
+func listTransactions(ctx context.Context, s *remote.Session, filters *kmsg.ListTransactionsRequest) ([]transactionView, error) {
+	shards := s.Raw.RequestSharded(ctx, filters)
 	silent := &kadm.ShardErrors{Name: "ListTransactions"}
 	var ids []string
 	for _, shard := range shards {
@@ -151,9 +153,9 @@ func (s *session) transactions(ctx context.Context, filters *kmsg.ListTransactio
 	return views, nil
 }
 
-func (a *App) transactionListCommand() *cobra.Command {
+func transactionListCommand(a *base.App) *cobra.Command {
 	var (
-		flags   clientFlags
+		flags   remote.Flags
 		filters = kmsg.NewPtrListTransactionsRequest()
 		older   time.Duration
 		pattern string
@@ -163,17 +165,17 @@ func (a *App) transactionListCommand() *cobra.Command {
 		Use:     "list",
 		Short:   "List transactional ids, with the age of their open transactions",
 		Example: "  millrace transaction list --older-than 1m\n  millrace transaction list --state Ongoing --pattern 'billing-.*'",
-		Args:    noArgs,
+		Args:    base.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := refuseEmpty(cmd, "pattern"); err != nil {
+			if err := base.RefuseEmpty(cmd, "pattern"); err != nil {
 				return err
 			}
 			if err := completeFilters(filters, pattern, older, cmd.Flags().Changed("older-than")); err != nil {
 				return err
 			}
-			return flags.admin(cmd.Context(), func(ctx context.Context, adm *session) error {
-				list, err := adm.transactions(ctx, filters)
-				if err := a.partial(err); err != nil {
+			return flags.Admin(cmd.Context(), func(ctx context.Context, adm *remote.Session) error {
+				list, err := listTransactions(ctx, adm, filters)
+				if err := remote.TolerateSilent(a, err); err != nil {
 					return err
 				}
 				// Filter again: a transaction may have ended, and the next begun, between listing and describing it.
@@ -181,11 +183,11 @@ func (a *App) transactionListCommand() *cobra.Command {
 					return filters.StateFilters != nil && !slices.Contains(filters.StateFilters, t.State) ||
 						filters.DurationFilterMillis >= 0 && t.AgeMillis == nil
 				})
-				return a.printTransactions(list, asJSON, func(t transactionView) string { return fmt.Sprint(len(t.Partitions)) })
+				return printTransactions(a, list, asJSON, func(t transactionView) string { return fmt.Sprint(len(t.Partitions)) })
 			})
 		},
 	}
-	flags.add(cmd)
+	flags.Add(cmd)
 	cmd.Flags().StringSliceVar(&filters.StateFilters, "state", nil, "list only ids in this state, such as Ongoing; repeatable")
 	cmd.Flags().Int64SliceVar(&filters.ProducerIDFilters, "producer-id", nil, "list only the id that has this producer id; repeatable")
 	cmd.Flags().DurationVar(&older, "older-than", 0, "list only transactions that have been open for longer than this")
@@ -204,13 +206,13 @@ func completeFilters(filters *kmsg.ListTransactionsRequest, pattern string, olde
 		filters.StateFilters[i] = known[slices.IndexFunc(known, func(k string) bool { return strings.EqualFold(k, state) })]
 	}
 	if _, err := regexp.Compile(pattern); err != nil {
-		return usagef("--pattern %q is not a regular expression such as 'billing-.*': %w", pattern, err)
+		return base.Usagef("--pattern %q is not a regular expression such as 'billing-.*': %w", pattern, err)
 	}
 	if pattern != "" {
 		filters.TransactionalIDPattern = &pattern
 	}
 	if older < 0 {
-		return usagef("--older-than %v must be 0 or more", older)
+		return base.Usagef("--older-than %v must be 0 or more", older)
 	}
 	if byAge {
 		filters.DurationFilterMillis = older.Milliseconds()
@@ -221,11 +223,11 @@ func completeFilters(filters *kmsg.ListTransactionsRequest, pattern string, olde
 	return nil
 }
 
-func (a *App) printTransactions(list []transactionView, asJSON bool, partitions func(transactionView) string) error {
+func printTransactions(a *base.App, list []transactionView, asJSON bool, partitions func(transactionView) string) error {
 	if asJSON {
-		return a.printJSON(list)
+		return a.PrintJSON(list)
 	}
-	return a.table(func(w *tabwriter.Writer) {
+	return a.Table(func(w *tabwriter.Writer) {
 		fmt.Fprintln(w, "TRANSACTIONAL-ID\tSTATE\tAGE\tTIMEOUT\tPRODUCER\tEPOCH\tCOORDINATOR\tPARTITIONS")
 		for _, t := range list {
 			timeout := int64(t.TimeoutMillis)
@@ -245,12 +247,12 @@ func partitionsText(list []topicPartition) string {
 			fmt.Fprintf(&text, " %s:%d", tp.Topic, tp.Partition)
 		}
 	}
-	return dash(strings.TrimSpace(text.String()))
+	return base.Dash(strings.TrimSpace(text.String()))
 }
 
-func (a *App) transactionDescribeCommand() *cobra.Command {
+func transactionDescribeCommand(a *base.App) *cobra.Command {
 	var (
-		flags  clientFlags
+		flags  remote.Flags
 		asJSON bool
 	)
 	cmd := &cobra.Command{
@@ -258,30 +260,31 @@ func (a *App) transactionDescribeCommand() *cobra.Command {
 		Short: "Show the state, age, timeout and partitions of transactions",
 		Args: func(cmd *cobra.Command, ids []string) error {
 			if len(ids) == 0 || slices.Contains(ids, "") {
-				return usagef("name a transactional id: %s TRANSACTIONAL-ID...; `millrace transaction list` shows them", cmd.CommandPath())
+				return base.Usagef("name a transactional id: %s TRANSACTIONAL-ID...; `millrace transaction list` shows them",
+					cmd.CommandPath())
 			}
 			return nil
 		},
 		RunE: func(cmd *cobra.Command, ids []string) error {
-			return flags.admin(cmd.Context(), func(ctx context.Context, adm *session) (failed error) {
+			return flags.Admin(cmd.Context(), func(ctx context.Context, adm *remote.Session) (failed error) {
 				list := []transactionView{}
 				for _, id := range ids {
-					if t, err := adm.transaction(ctx, escape.ParseID(id)); err == nil {
+					if t, err := describeTransaction(ctx, adm, escape.ParseID(id)); err == nil {
 						list = append(list, t)
 					} else {
-						failed = errQuiet
-						printError(a.Err, err)
+						failed = base.ErrQuiet
+						base.PrintError(a.Err, err)
 					}
 				}
 				if len(list) == 0 && !asJSON {
 					return failed
 				}
 				partitions := func(t transactionView) string { return partitionsText(t.Partitions) }
-				return cmp.Or(a.printTransactions(list, asJSON, partitions), failed)
+				return cmp.Or(printTransactions(a, list, asJSON, partitions), failed)
 			})
 		},
 	}
-	flags.add(cmd)
+	flags.Add(cmd)
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
 }

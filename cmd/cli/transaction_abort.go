@@ -11,6 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/cmd/cli/base"
+	"millrace/cmd/cli/remote"
 	"millrace/internal/escape"
 	"millrace/internal/sleep"
 )
@@ -24,9 +26,9 @@ type abortResult struct {
 	Partitions      []topicPartition `json:"partitions"`
 }
 
-func (a *App) transactionAbortCommand() *cobra.Command {
+func transactionAbortCommand(a *base.App) *cobra.Command {
 	var (
-		flags  clientFlags
+		flags  remote.Flags
 		at     topicPartition
 		start  int64
 		asJSON bool
@@ -41,22 +43,22 @@ With --topic, --partition and --start-offset, as find-hanging prints them, abort
 One that the coordinator has open is refused, since it could commit without these records. This needs ALTER on the cluster.`,
 		Example: "  millrace transaction abort billing-7\n  millrace transaction abort --topic orders --partition 3 --start-offset 1200",
 		Args: func(cmd *cobra.Command, ids []string) error {
-			given := slices.DeleteFunc([]string{"topic", "partition", "start-offset"}, func(name string) bool { return !flags.given(name) })
+			given := slices.DeleteFunc([]string{"topic", "partition", "start-offset"}, func(name string) bool { return !flags.Given(name) })
 			switch {
 			case len(ids) > 1:
-				return usagef("%s takes one transactional id, not %q as well", cmd.CommandPath(), ids[1])
+				return base.Usagef("%s takes one transactional id, not %q as well", cmd.CommandPath(), ids[1])
 			case len(ids) == 1 && len(given) > 0:
-				return usagef("a transactional id and --%s are two ways to name a transaction: give one", given[0])
+				return base.Usagef("a transactional id and --%s are two ways to name a transaction: give one", given[0])
 			case len(ids) == 1 && ids[0] != "":
 				return nil
 			case len(given) < 3:
-				return usagef("name a transactional id, or give --topic, " +
+				return base.Usagef("name a transactional id, or give --topic, " +
 					"--partition and --start-offset as `millrace transaction find-hanging` prints them")
 			}
-			return errors.Join(refuseEmpty(cmd, "topic"), checkPartitions([]int32{at.Partition}))
+			return errors.Join(base.RefuseEmpty(cmd, "topic"), checkPartitions([]int32{at.Partition}))
 		},
 		RunE: func(cmd *cobra.Command, ids []string) error {
-			return flags.admin(cmd.Context(), func(ctx context.Context, adm *session) (err error) {
+			return flags.Admin(cmd.Context(), func(ctx context.Context, adm *remote.Session) (err error) {
 				var r abortResult
 				if len(ids) == 1 {
 					r, err = abortLive(ctx, adm, escape.ParseID(ids[0]))
@@ -67,19 +69,19 @@ One that the coordinator has open is refused, since it could commit without thes
 				case err != nil:
 					return err
 				case asJSON:
-					return a.printJSON(r)
+					return a.PrintJSON(r)
 				case r.StartOffset != nil:
 					_, err = fmt.Fprintf(a.Out, "aborted the transaction of producer %d in %s from offset %d\n",
 						r.ProducerID, escape.Line(partitionsText(r.Partitions)), start)
 				default:
 					_, err = fmt.Fprintf(a.Out, "aborted transaction %s in %s, and fenced its producer\n",
-						escape.Line(r.TransactionalID), count(int64(len(r.Partitions)), "partition"))
+						escape.Line(r.TransactionalID), base.Count(int64(len(r.Partitions)), "partition"))
 				}
 				return err
 			})
 		},
 	}
-	flags.add(cmd)
+	flags.Add(cmd)
 	cmd.Flags().StringVarP(&at.Topic, "topic", "t", "", "topic of a hanging transaction")
 	cmd.Flags().Int32VarP(&at.Partition, "partition", "p", 0, "partition of the hanging transaction")
 	cmd.Flags().Int64Var(&start, "start-offset", 0, "first offset of the hanging transaction")
@@ -89,8 +91,8 @@ One that the coordinator has open is refused, since it could commit without thes
 
 // abortLive aborts a transaction by taking over its transactional id, as a new producer would. It describes the id first,
 // because taking over an unknown id would create it.
-func abortLive(ctx context.Context, adm *session, id string) (abortResult, error) {
-	t, err := adm.transaction(ctx, id)
+func abortLive(ctx context.Context, adm *remote.Session, id string) (abortResult, error) {
+	t, err := describeTransaction(ctx, adm, id)
 	switch {
 	case err != nil:
 		return abortResult{}, err
@@ -103,9 +105,9 @@ func abortLive(ctx context.Context, adm *session, id string) (abortResult, error
 	}
 	// The first request names the epoch, so that it cannot abort a later transaction (KIP-890), but it lets the producer
 	// continue. The second names none, which fences the producer.
-	err = adm.initProducer(ctx, id, t.TimeoutMillis, t.ProducerID, t.ProducerEpoch)
+	err = initProducer(ctx, adm, id, t.TimeoutMillis, t.ProducerID, t.ProducerEpoch)
 	if err == nil {
-		err = adm.initProducer(ctx, id, t.TimeoutMillis, -1, -1)
+		err = initProducer(ctx, adm, id, t.TimeoutMillis, -1, -1)
 	}
 	switch {
 	case errors.Is(err, kerr.ProducerFenced), errors.Is(err, kerr.InvalidProducerEpoch):
@@ -119,28 +121,28 @@ func abortLive(ctx context.Context, adm *session, id string) (abortResult, error
 }
 
 // initProducer sends InitProducerId, and retries until the timeout while markers are being written.
-func (s *session) initProducer(ctx context.Context, id string, timeoutMillis int32, producerID int64, epoch int16) error {
+func initProducer(ctx context.Context, s *remote.Session, id string, timeoutMillis int32, producerID int64, epoch int16) error {
 	for began := time.Now(); ; {
 		req := &kmsg.InitProducerIDRequest{
 			TransactionalID: &id, TransactionTimeoutMillis: timeoutMillis, ProducerID: producerID, ProducerEpoch: epoch,
 		}
-		resp, err := req.RequestWith(ctx, s.raw)
+		resp, err := req.RequestWith(ctx, s.Raw)
 		if err == nil {
 			err = kerr.ErrorForCode(resp.ErrorCode)
 		}
-		if !errors.Is(err, kerr.ConcurrentTransactions) || time.Since(began) > s.timeout || !sleep.For(ctx, 50*time.Millisecond) {
+		if !errors.Is(err, kerr.ConcurrentTransactions) || time.Since(began) > s.Timeout || !sleep.For(ctx, 50*time.Millisecond) {
 			return err
 		}
 	}
 }
 
 // abortHanging writes an abort marker to one partition.
-func abortHanging(ctx context.Context, adm *session, flags *clientFlags, at topicPartition, start int64) (r abortResult, _ error) {
+func abortHanging(ctx context.Context, adm *remote.Session, flags *remote.Flags, at topicPartition, start int64) (r abortResult, _ error) {
 	set, err := topicPartitions(ctx, adm, []string{at.Topic}, []int32{at.Partition})
 	if err != nil {
 		return r, err
 	}
-	scan, err := adm.openTransactions(ctx, set)
+	scan, err := openTransactions(ctx, adm, set)
 	if err = errors.Join(err, scan.fault()); err != nil {
 		return r, err
 	}
@@ -163,7 +165,7 @@ func abortHanging(ctx context.Context, adm *session, flags *clientFlags, at topi
 		ProducerID: o.ProducerID, ProducerEpoch: o.ProducerEpoch, CoordinatorEpoch: max(o.coordinatorEpoch, 0),
 		Topics: []kmsg.WriteTxnMarkersRequestMarkerTopic{{Topic: at.Topic, Partitions: []int32{at.Partition}}}}}}
 	err = errors.New("the broker did not answer for it")
-	requestEach(ctx, adm, map[int32]kmsg.Request{o.leader: req}, func(_ int32, resp kmsg.Response, failed error) {
+	remote.RequestEach(ctx, adm, map[int32]kmsg.Request{o.leader: req}, func(_ int32, resp kmsg.Response, failed error) {
 		if failed != nil {
 			err = failed
 			return
@@ -177,7 +179,7 @@ func abortHanging(ctx context.Context, adm *session, flags *clientFlags, at topi
 		}
 	})
 	if err != nil {
-		return r, explain(at.Topic, fmt.Errorf("partition %d: %w", at.Partition, err))
+		return r, remote.Explain(at.Topic, fmt.Errorf("partition %d: %w", at.Partition, err))
 	}
 	return abortResult{Result: "aborted", ProducerID: o.ProducerID, StartOffset: &start, Partitions: []topicPartition{at}}, nil
 }

@@ -12,6 +12,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"millrace/cmd/cli/base"
+	"millrace/cmd/cli/remote"
 	"millrace/internal/escape"
 )
 
@@ -21,9 +23,9 @@ type hangingRow struct {
 	Command string `json:"command"`
 }
 
-func (a *App) findHangingCommand() *cobra.Command {
+func findHangingCommand(a *base.App) *cobra.Command {
 	var (
-		flags      clientFlags
+		flags      remote.Flags
 		partitions []int32
 		asJSON     bool
 	)
@@ -37,51 +39,51 @@ The exit code is 1 if one is found or a partition could not be checked. It needs
 transactional ids.`,
 		RunE: func(cmd *cobra.Command, names []string) error {
 			if len(partitions) > 0 && len(names) != 1 {
-				return usagef("--partition needs one topic: %s TOPIC --partition N", cmd.CommandPath())
+				return base.Usagef("--partition needs one topic: %s TOPIC --partition N", cmd.CommandPath())
 			}
 			if err := checkPartitions(partitions); err != nil {
 				return err
 			}
-			return flags.admin(cmd.Context(), func(ctx context.Context, adm *session) error {
+			return flags.Admin(cmd.Context(), func(ctx context.Context, adm *remote.Session) error {
 				set, err := topicPartitions(ctx, adm, names, partitions)
 				if err != nil {
 					return err
 				}
-				scan, err := adm.openTransactions(ctx, set)
+				scan, err := openTransactions(ctx, adm, set)
 				if err != nil {
 					return err
 				}
 				rows := []hangingRow{}
 				for _, o := range scan.open {
 					if o.Hanging {
-						rows = append(rows, hangingRow{o, flags.abortCommand(o)})
+						rows = append(rows, hangingRow{o, abortCommand(&flags, o)})
 					}
 				}
 				if asJSON {
-					err = a.printJSON(rows)
+					err = a.PrintJSON(rows)
 				} else {
-					err = a.printHanging(rows, len(partitionsOf(set))-len(scan.unread))
+					err = printHanging(a, rows, len(partitionsOf(set))-len(scan.unread))
 				}
 				err = cmp.Or(err, scan.fault())
 				if err == nil && len(rows) > 0 {
-					return errQuiet
+					return base.ErrQuiet
 				}
 				return err
 			})
 		},
 	}
-	flags.add(cmd)
+	flags.Add(cmd)
 	cmd.Flags().Int32SliceVarP(&partitions, "partition", "p", nil, "partition to check; all if not given; repeatable")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
 }
 
-func (a *App) printHanging(rows []hangingRow, checked int) error {
+func printHanging(a *base.App, rows []hangingRow, checked int) error {
 	if len(rows) == 0 {
-		_, err := fmt.Fprintf(a.Out, "no hanging transaction in %s\n", count(int64(checked), "partition"))
+		_, err := fmt.Fprintf(a.Out, "no hanging transaction in %s\n", base.Count(int64(checked), "partition"))
 		return err
 	}
-	return a.table(func(w *tabwriter.Writer) {
+	return a.Table(func(w *tabwriter.Writer) {
 		fmt.Fprintln(w, "TOPIC\tPARTITION\tSTART-OFFSET\tPRODUCER\tEPOCH\tLAST-RECORD\tTRANSACTIONAL-ID\tSTATE")
 		for _, r := range rows {
 			t, last := cmp.Or(r.Transaction, &transactionView{}), "-"
@@ -89,7 +91,7 @@ func (a *App) printHanging(rows []hangingRow, checked int) error {
 				last = time.UnixMilli(r.LastTimestamp).UTC().Format(time.RFC3339)
 			}
 			escape.Fprintf(w, "%s\t%d\t%d\t%d\t%d\t%s\t%s\t%s\n",
-				r.Topic, r.Partition, r.StartOffset, r.ProducerID, r.ProducerEpoch, last, dash(t.ID), dash(t.State))
+				r.Topic, r.Partition, r.StartOffset, r.ProducerID, r.ProducerEpoch, last, base.Dash(t.ID), base.Dash(t.State))
 		}
 		fmt.Fprintln(w, "\nA millrace broker ends these by itself within about two minutes, and keeps a commit that it still knows of.")
 		fmt.Fprintln(w, "To abort at once, which hides their records from read_committed consumers for good:")
@@ -100,19 +102,19 @@ func (a *App) printHanging(rows []hangingRow, checked int) error {
 }
 
 // abortCommand returns the command line that ends a transaction, on the cluster that this command talks to.
-func (f *clientFlags) abortCommand(o openTransaction) string {
+func abortCommand(f *remote.Flags, o openTransaction) string {
 	line := "millrace transaction abort "
 	if o.Hanging {
 		line += fmt.Sprintf("--topic %s --partition %d --start-offset %d", escape.Word(o.Topic), o.Partition, o.StartOffset)
 	} else {
 		line += "--transactional-id " + escape.Word(o.Transaction.ID)
 	}
-	if f.given("broker") {
-		line += " --broker " + escape.Word(strings.Join(f.brokers, ","))
+	if f.Given("broker") {
+		line += " --broker " + escape.Word(strings.Join(f.Brokers, ","))
 	}
-	if f.given("client-config") {
-		line += " --client-config " + escape.Word(f.configFile)
-	} else if f.dataDir != "" {
+	if f.Given("client-config") {
+		line += " --client-config " + escape.Word(f.ConfigFile)
+	} else if f.DataDir != "" {
 		line += " --client-config FILE"
 	}
 	return line
@@ -147,13 +149,13 @@ func (h *holdUp) olderThan(age time.Duration) bool {
 }
 
 // words returns a description of the transaction, and the command that ends or diagnoses it.
-func (h *holdUp) words(f *clientFlags) (what, wayOut string) {
+func (h *holdUp) words(f *remote.Flags) (what, wayOut string) {
 	t := h.Transaction
 	switch {
 	case h.Hanging:
 		what = fmt.Sprintf("a hanging transaction of producer %d from offset %d, which the broker should end within two minutes",
 			h.ProducerID, h.StartOffset)
-		return what, f.abortCommand(h.openTransaction)
+		return what, abortCommand(f, h.openTransaction)
 	case !h.live():
 		return fmt.Sprintf("an open transaction from offset %d", h.StartOffset), "millrace transaction find-hanging"
 	case t.ending():
@@ -162,15 +164,15 @@ func (h *holdUp) words(f *clientFlags) (what, wayOut string) {
 	}
 	timeout := int64(t.TimeoutMillis)
 	what = fmt.Sprintf("transaction %s, open for %s of its timeout of %s", t.ID, millisText(t.AgeMillis), millisText(&timeout))
-	return what, f.abortCommand(h.openTransaction)
+	return what, abortCommand(f, h.openTransaction)
 }
 
 // holdingUp finds the partitions whose last stable offset is below their offset in ends. For each it returns the last stable
 // offset and the oldest open transaction, in as much detail as this user may see.
-func (s *session) holdingUp(
-	ctx context.Context, set kadm.TopicsSet, ends map[topicPartition]kadm.ListedOffset,
+func holdingUp(
+	ctx context.Context, s *remote.Session, set kadm.TopicsSet, ends map[topicPartition]kadm.ListedOffset,
 ) (map[topicPartition]int64, []openTransaction) {
-	listed, _ := s.knownOffsets(ctx, offsetQuery{at: logEnd, committed: true}, set) // Partitions that fail are left out.
+	listed, _ := knownOffsets(ctx, s, offsetQuery{at: logEnd, committed: true}, set) // Partitions that fail are left out.
 	stable, held := map[topicPartition]int64{}, kadm.TopicsSet{}
 	for tp, o := range listed {
 		if o.Err == nil && o.Offset < ends[tp].Offset { // the end was read first, so new records make no difference
@@ -178,8 +180,8 @@ func (s *session) holdingUp(
 			held.Add(tp.Topic, tp.Partition)
 		}
 	}
-	scan, _ := s.openTransactions(ctx, held) // After an error, some are marked neither live nor hanging.
-	for tp := range scan.unread {            // DescribeProducers needs READ, which a monitoring user may lack
+	scan, _ := openTransactions(ctx, s, held) // After an error, some are marked neither live nor hanging.
+	for tp := range scan.unread {             // DescribeProducers needs READ, which a monitoring user may lack
 		scan.open = append(scan.open, openTransaction{
 			topicPartition: tp, StartOffset: stable[tp], ProducerID: -1, ProducerEpoch: -1, LastTimestamp: -1,
 		})
@@ -194,7 +196,7 @@ func firstOfEachPartition(open []openTransaction) []openTransaction {
 
 // printHoldUps reports the transactions that block read_committed consumers. It omits live ones less than a second old, which
 // are normal.
-func (a *App) printHoldUps(f *clientFlags, open []openTransaction) {
+func printHoldUps(a *base.App, f *remote.Flags, open []openTransaction) {
 	for _, h := range holdUps(open) {
 		if what, wayOut := h.words(f); h.olderThan(time.Second) {
 			escape.Fprintf(a.Err, "millrace: read_committed consumers of %s are held up by %s; if it does not end: %s\n",

@@ -12,6 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/cmd/cli/base"
+	"millrace/cmd/cli/remote"
 	"millrace/kafka/txn"
 )
 
@@ -61,12 +63,12 @@ func (s transactionScan) fault() error {
 	if len(list) == 0 {
 		return nil
 	}
-	first := explain(list[0].Topic, fmt.Errorf("partition %d: %w", list[0].Partition, s.unread[list[0]]))
-	return fmt.Errorf("%s could not be checked: %w", count(int64(len(list)), "partition"), first)
+	first := remote.Explain(list[0].Topic, fmt.Errorf("partition %d: %w", list[0].Partition, s.unread[list[0]]))
+	return fmt.Errorf("%s could not be checked: %w", base.Count(int64(len(list)), "partition"), first)
 }
 
 // scanProducers asks the leaders once for their open transactions.
-func (s *session) scanProducers(ctx context.Context, set kadm.TopicsSet) (transactionScan, error) {
+func scanProducers(ctx context.Context, s *remote.Session, set kadm.TopicsSet) (transactionScan, error) {
 	scan := transactionScan{unread: map[topicPartition]error{}}
 	if len(set) == 0 {
 		return scan, nil
@@ -90,7 +92,7 @@ func (s *session) scanProducers(ctx context.Context, set kadm.TopicsSet) (transa
 			last.Partitions, requests[p.Leader] = append(last.Partitions, tp.Partition), req
 		}
 	}
-	requestEach(ctx, s, requests, func(leader int32, resp kmsg.Response, err error) {
+	remote.RequestEach(ctx, s, requests, func(leader int32, resp kmsg.Response, err error) {
 		if err == nil {
 			scan.add(leader, resp.(*kmsg.DescribeProducersResponse))
 		}
@@ -126,15 +128,15 @@ func (s *transactionScan) add(leader int32, resp *kmsg.DescribeProducersResponse
 //
 // A coordinator knows a transaction from before its first record until all its markers are written. So a transaction is
 // hanging, however recent, if a partition has it open both before and after the coordinator reports that it does not.
-func (s *session) openTransactions(ctx context.Context, set kadm.TopicsSet) (transactionScan, error) {
-	scan, err := s.scanProducers(ctx, set)
+func openTransactions(ctx context.Context, s *remote.Session, set kadm.TopicsSet) (transactionScan, error) {
+	scan, err := scanProducers(ctx, s, set)
 	if err != nil || len(scan.open) == 0 {
 		return scan, err
 	}
-	if s.attribute(ctx, scan.open) == nil && !slices.ContainsFunc(scan.open, func(o openTransaction) bool { return !o.live() }) {
+	if attribute(ctx, s, scan.open) == nil && !slices.ContainsFunc(scan.open, func(o openTransaction) bool { return !o.live() }) {
 		return scan, nil
 	}
-	if err := s.attributeSurely(ctx, scan.open); err != nil {
+	if err := attributeSurely(ctx, s, scan.open); err != nil {
 		return scan, err
 	}
 	suspects := kadm.TopicsSet{}
@@ -143,7 +145,7 @@ func (s *session) openTransactions(ctx context.Context, set kadm.TopicsSet) (tra
 			suspects.Add(o.Topic, o.Partition)
 		}
 	}
-	again, err := s.scanProducers(ctx, suspects)
+	again, err := scanProducers(ctx, s, suspects)
 	for tp, err := range again.unread {
 		scan.unread[tp] = err
 	}
@@ -165,7 +167,7 @@ func (s *session) openTransactions(ctx context.Context, set kadm.TopicsSet) (tra
 }
 
 // attribute sets the Transaction field of each open transaction from the coordinator's list.
-func (s *session) attribute(ctx context.Context, open []openTransaction) error {
+func attribute(ctx context.Context, s *remote.Session, open []openTransaction) error {
 	// A transaction that ends in its producer's last epoch is listed under the next producer id, with epoch 0.
 	const lastEpoch = 32766
 	byProducer, byState := kmsg.NewPtrListTransactionsRequest(), kmsg.NewPtrListTransactionsRequest()
@@ -173,7 +175,7 @@ func (s *session) attribute(ctx context.Context, open []openTransaction) error {
 	for _, o := range open {
 		byProducer.ProducerIDFilters = append(byProducer.ProducerIDFilters, o.ProducerID)
 	}
-	list, err := s.transactions(ctx, byProducer)
+	list, err := listTransactions(ctx, s, byProducer)
 	owners := map[int64]*transactionView{}
 	for i := range list {
 		owners[list[i].ProducerID] = &list[i]
@@ -183,7 +185,7 @@ func (s *session) attribute(ctx context.Context, open []openTransaction) error {
 		o.Transaction = owners[o.ProducerID]
 		if o.Transaction == nil && o.ProducerEpoch == lastEpoch && err == nil {
 			var ending []transactionView
-			ending, err = s.transactions(ctx, byState)
+			ending, err = listTransactions(ctx, s, byState)
 			if at := slices.IndexFunc(ending, func(t transactionView) bool { return t.ProducerEpoch == 0 && o.partOf(&t) }); at >= 0 {
 				o.Transaction = &ending[at]
 			}
@@ -198,9 +200,9 @@ var errUndecided = errors.New("cannot tell live transactions from hanging ones")
 // attributeSurely is like attribute, but makes sure that a transaction missing from the list is really unknown to the
 // coordinator. A list silently omits ids that the user may not describe, and all ids while the coordinator moves. Describing an
 // unused id before and after detects both cases.
-func (s *session) attributeSurely(ctx context.Context, open []openTransaction) error {
+func attributeSurely(ctx context.Context, s *remote.Session, open []openTransaction) error {
 	coordinator := func() (int32, error) {
-		t, err := s.transaction(ctx, "millrace-cli-probe")
+		t, err := describeTransaction(ctx, s, "millrace-cli-probe")
 		switch {
 		case err == nil, errors.Is(err, kerr.TransactionalIDNotFound):
 			return t.Coordinator, nil
@@ -211,7 +213,7 @@ func (s *session) attributeSurely(ctx context.Context, open []openTransaction) e
 	}
 	before, err := coordinator()
 	if err == nil {
-		err = s.attribute(ctx, open)
+		err = attribute(ctx, s, open)
 	}
 	after := before
 	if err == nil {
@@ -228,16 +230,16 @@ func (s *session) attributeSurely(ctx context.Context, open []openTransaction) e
 
 // topicPartitions returns the partitions of the named topics, or of all topics. If numbers is not empty, it returns only those
 // partitions.
-func topicPartitions(ctx context.Context, adm *session, names []string, numbers []int32) (kadm.TopicsSet, error) {
+func topicPartitions(ctx context.Context, adm *remote.Session, names []string, numbers []int32) (kadm.TopicsSet, error) {
 	list, err := topics(ctx, adm, names...)
 	set := kadm.TopicsSet{}
 	for _, t := range list {
 		if t.Err != nil {
-			return nil, explain(t.Topic, t.Err)
+			return nil, remote.Explain(t.Topic, t.Err)
 		}
 		for _, p := range numbers {
 			if _, ok := t.Partitions[p]; !ok {
-				return nil, noPartition(t.Topic, p, len(t.Partitions))
+				return nil, remote.NoPartition(t.Topic, p, len(t.Partitions))
 			}
 		}
 		set.Add(t.Topic, numbers...)

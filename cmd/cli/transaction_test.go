@@ -13,6 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"millrace/cmd/cli/remote"
 	"millrace/cmd/doctor"
 	"millrace/internal/escape"
 	bt "millrace/test/brokertest"
@@ -73,12 +74,12 @@ func (o operator) paste(out, want string) {
 }
 
 func transactional(t *testing.T, address, id string) *kgo.Client {
-	return transactionalAs(t, clientFlags{brokers: []string{address}}, id)
+	return transactionalAs(t, remote.Flags{Brokers: []string{address}}, id)
 }
 
-func transactionalAs(t *testing.T, flags clientFlags, id string) *kgo.Client {
-	flags.timeout = 2 * time.Minute
-	c, err := flags.client(t.Context(), kgo.TransactionalID(id), kgo.TransactionTimeout(10*time.Minute),
+func transactionalAs(t *testing.T, flags remote.Flags, id string) *kgo.Client {
+	flags.Timeout = 2 * time.Minute
+	c, err := flags.Client(t.Context(), kgo.TransactionalID(id), kgo.TransactionTimeout(10*time.Minute),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0))
 	if err != nil {
 		t.Fatal(err)
@@ -249,7 +250,7 @@ func TestHiddenTransactionIsNotTakenForHanging(t *testing.T) {
 	s.want(0, "", "", "topic create orders --partitions 1 @admin")
 	s.want(0, "", "", "acl allow --user anna --topic orders --operation read @admin")
 	s.want(0, "", "", "acl allow --user anna --cluster --operation alter @admin")
-	mustSucceed(t, begin(transactionalAs(t, clientFlags{configFile: s.dir + "/admin.properties"}, "billing"), "orders", "pending", 0))
+	mustSucceed(t, begin(transactionalAs(t, remote.Flags{ConfigFile: s.dir + "/admin.properties"}, "billing"), "orders", "pending", 0))
 	const byHand = "transaction abort --topic orders --partition 0 --start-offset 0 @anna"
 	s.want(1, "may not describe all transactional ids", "", "transaction find-hanging @anna")
 	s.want(1, "may not describe all transactional ids", "", byHand)
@@ -274,7 +275,7 @@ func TestDoctorWarnsOfOldTransactions(t *testing.T) {
 	want := doctor.Finding{Check: "transactions", Level: doctor.Warning, Found: "transaction job 1, open for 6m40s of its timeout of 15m0s",
 		Says:   "it holds up the read_committed consumers and MQTT subscribers of orders:1",
 		Repair: "millrace transaction abort --transactional-id 'job 1'"}
-	if found := transactionFindings(&clientFlags{}, scan); !slices.Equal(found, []doctor.Finding{want}) {
+	if found := transactionFindings(&remote.Flags{}, scan); !slices.Equal(found, []doctor.Finding{want}) {
 		t.Errorf("%+v", found)
 	}
 }

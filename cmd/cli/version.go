@@ -3,17 +3,18 @@ package cli
 import (
 	"fmt"
 	"runtime"
-	"runtime/debug"
 
 	"github.com/spf13/cobra"
+
+	"millrace/cmd/cli/base"
 )
 
-func (a *App) versionCommand() *cobra.Command {
+func versionCommand(a *base.App) *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "version",
 		Short: "Print the version",
-		Args:  noArgs,
+		Args:  base.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
 			facts := struct {
 				Version  string `json:"version"`
@@ -23,11 +24,11 @@ func (a *App) versionCommand() *cobra.Command {
 				Go       string `json:"go"`
 				Platform string `json:"platform"`
 			}{
-				Version: a.Version, Revision: revision(), Time: buildSetting("vcs.time"), Modified: modified(),
+				Version: a.Version, Revision: base.Revision(), Time: base.BuildSetting("vcs.time"), Modified: base.Modified(),
 				Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH,
 			}
 			if asJSON {
-				return a.printJSON(facts)
+				return a.PrintJSON(facts)
 			}
 			built := ""
 			if facts.Revision != "" {
@@ -43,23 +44,4 @@ func (a *App) versionCommand() *cobra.Command {
 	}
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
-}
-
-// revision returns the commit that the binary was built from, or "" if the build did not record it.
-func revision() string { return buildSetting("vcs.revision") }
-
-// modified reports whether the binary was built with uncommitted changes.
-func modified() bool { return buildSetting("vcs.modified") == "true" }
-
-func buildSetting(key string) string {
-	info, ok := debug.ReadBuildInfo()
-	if !ok {
-		return ""
-	}
-	for _, s := range info.Settings {
-		if s.Key == key {
-			return s.Value
-		}
-	}
-	return ""
 }

@@ -17,6 +17,7 @@ import (
 
 	"millrace/cmd/broker"
 	"millrace/cmd/cli"
+	"millrace/cmd/cli/base"
 	"millrace/cmd/settings"
 	"millrace/diskio/disktest"
 	"millrace/internal/hotpath"
@@ -205,7 +206,7 @@ func Command(h *kernel.Host, args ...string) (string, error) { return CommandWit
 func CommandWithInput(h *kernel.Host, input string, args ...string) (string, error) {
 	var out bytes.Buffer
 	err := RunOn(h, func() error {
-		exitCode := (&cli.App{Args: args, In: strings.NewReader(input), Out: &out, Err: &out, Environ: simulatedEnviron}).Run()
+		exitCode := cli.Run(&base.App{Args: args, In: strings.NewReader(input), Out: &out, Err: &out, Environ: simulatedEnviron})
 		Note("millrace %q exited with %d: %s", args, exitCode, &out)
 		if exitCode == 0 {
 			return nil

@@ -16,6 +16,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"millrace/cmd/cli"
+	"millrace/cmd/cli/base"
 	"millrace/cmd/settings"
 	"millrace/meta/config"
 	bt "millrace/test/brokertest"
@@ -259,8 +260,8 @@ func TestEverythingOn(t *testing.T) {
 // checkContainer checks that the program has the container's command and flags, and that the Pod has its volumes.
 func checkContainer(t *testing.T, name string, pod podSpec, c container) {
 	var out bytes.Buffer
-	app := cli.App{Args: append(c.Args, "--help"), Out: &out, Err: &out}
-	if app.Run() != 0 || !strings.Contains(out.String(), "millrace "+c.Args[0]) {
+	app := base.App{Args: append(c.Args, "--help"), Out: &out, Err: &out}
+	if cli.Run(&app) != 0 || !strings.Contains(out.String(), "millrace "+c.Args[0]) {
 		t.Errorf("%s: %q: %s", name, c.Args, &out)
 	}
 	for _, m := range c.VolumeMounts {

@@ -1,0 +1,240 @@
+package producecmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strconv"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/cmd/cli/base"
+	"millrace/cmd/cli/remote"
+	"millrace/internal/textfile"
+)
+
+// batchOverheadMin is the minimum size of a one-record batch, excluding key, value and headers.
+const batchOverheadMin = 68
+
+type recordReader interface {
+	// read returns io.EOF at the end.
+	read() (*kgo.Record, error)
+	// place describes where the last record was in the input, for error messages.
+	place() string
+}
+
+// input turns the bytes given to produce into complete, checked records.
+type input struct {
+	in       io.Reader
+	flags    *produceFlags
+	template *template
+	limits   *topicLimits
+	warn     func(string)
+
+	warnedOfSeconds bool
+}
+
+// each passes the records after --skip to yield, until the input ends, an error occurs or ctx is cancelled.
+func (in *input) each(ctx context.Context, text io.Reader, yield func(*kgo.Record)) error {
+	reader := in.reader(text)
+	for n := uint64(0); ctx.Err() == nil; n++ {
+		r, err := reader.read()
+		switch {
+		case err == io.EOF && n < in.flags.skip:
+			return fmt.Errorf("--skip %d is more than the input's %s", in.flags.skip, base.Count(int64(n), "record"))
+		case err == io.EOF:
+			return nil
+		case err != nil:
+			return err
+		case n < in.flags.skip:
+			continue
+		}
+		if text := base.SecondsWarning(r.Timestamp); text != "" && !in.warnedOfSeconds {
+			in.warnedOfSeconds = true
+			in.warn(reader.place() + ": " + text + "; retention may delete such records at once")
+		}
+		in.template.apply(in.limits.topic, r)
+		if err := in.limits.check(ctx, r); err != nil {
+			return fmt.Errorf("%s: %w", reader.place(), err)
+		}
+		yield(r)
+	}
+	return errInputInterrupted
+}
+
+func (in *input) reader(text io.Reader) recordReader {
+	if !in.flags.raw {
+		text = textfile.NewReader(text)
+	}
+	if in.flags.format == "json" {
+		return newJSONReader(text)
+	}
+	lines := newLineReader(text, in.flags.keySeparator)
+	lines.raw, lines.warn, lines.bytesMax = in.flags.raw, in.warn, max(lineBytesMax, in.limits.batchBytes)
+	return lines
+}
+
+// checkFile validates the whole input and rewinds it, if it is seekable. It reports whether it was.
+func (in *input) checkFile(ctx context.Context) (bool, error) {
+	if file, ok := in.in.(*os.File); ok {
+		if info, err := file.Stat(); err != nil || !info.Mode().IsRegular() {
+			return false, nil
+		}
+	}
+	seeker, ok := in.in.(io.Seeker)
+	if !ok {
+		return false, nil
+	}
+	start, err := seeker.Seek(0, io.SeekCurrent)
+	if err != nil {
+		return false, nil
+	}
+	err = in.each(ctx, in.in, func(*kgo.Record) {})
+	if err == nil {
+		_, err = seeker.Seek(start, io.SeekStart)
+	}
+	return true, err
+}
+
+// feed validates as much of the input as possible up front, then passes each record to send. It returns nil at the end of the
+// input.
+func (in *input) feed(ctx context.Context, send func(*kgo.Record)) error {
+	checked, err := in.checkFile(ctx)
+	if err != nil {
+		return err
+	}
+	text := in.in
+	if !checked {
+		pipe := newPipeReader(ctx, text)
+		if err := in.each(ctx, pipe.peek(ctx), func(*kgo.Record) {}); err != nil && !errors.Is(err, errPipeOpen) {
+			return err
+		}
+		text = pipe
+	}
+	// A read may block forever, so this goroutine is not waited for once ctx has ended.
+	records := make(chan *kgo.Record, min(1024, remote.RequestBytesMax/in.limits.batchBytes))
+	var readErr error // valid once records is closed
+	go func() {
+		defer close(records)
+		readErr = in.each(ctx, text, func(r *kgo.Record) {
+			select {
+			case records <- r:
+			case <-ctx.Done():
+			}
+		})
+	}()
+	for ctx.Err() == nil {
+		select {
+		case <-ctx.Done():
+		case r, ok := <-records:
+			if !ok {
+				return readErr
+			}
+			send(r)
+		}
+	}
+	return errInputInterrupted
+}
+
+func payloadBytes(r *kgo.Record) int {
+	n := len(r.Key) + len(r.Value)
+	for _, h := range r.Headers {
+		n += len(h.Key) + len(h.Value)
+	}
+	return n
+}
+
+// topicLimits detects records that the broker is certain to refuse. Limits that the broker does not report are not checked.
+type topicLimits struct {
+	session    *remote.Session
+	topic      string
+	batchBytes int
+	follows    bool // Whether batchBytes was taken from the topic's limit.
+	compressed bool
+
+	partitions   int // 0: not asked yet; -1: unknown
+	messageBytes int // 0: unknown
+	compacted    bool
+}
+
+// check asks the broker again before it refuses a record, since the topic may have been altered during a long run.
+func (l *topicLimits) check(ctx context.Context, r *kgo.Record) error {
+	if l.fault(r) == nil {
+		return nil
+	}
+	if r.Partition >= 0 {
+		l.loadPartitions(ctx)
+	}
+	l.loadConfigs(ctx)
+	return l.fault(r)
+}
+
+func (l *topicLimits) fault(r *kgo.Record) error {
+	switch bytes := payloadBytes(r); {
+	case l.partitions >= 0 && int(r.Partition) >= l.partitions:
+		return remote.NoPartition(l.topic, r.Partition, l.partitions)
+	case l.compacted && r.Key == nil:
+		return fmt.Errorf("topic %s is compacted, so each record needs a key (--key, --key-separator)", l.topic)
+	case bytes+batchOverheadMin > l.batchBytes && (!l.follows || bytes+batchOverheadMin <= l.messageBytes):
+		return fmt.Errorf("a record of %d bytes does not fit in --batch-bytes %d; "+
+			"by default it grows with the topic's max.message.bytes", bytes, l.batchBytes)
+	case l.messageBytes > 0 && bytes+batchOverheadMin > l.messageBytes && (!l.compressed || bytes+batchOverheadMin > l.batchBytes):
+		return fmt.Errorf("a record of %d bytes does not fit in the topic's limit of %d: "+
+			"raise it with `millrace topic alter %s --config max.message.bytes=N`", bytes, l.messageBytes, l.topic)
+	}
+	return nil
+}
+
+func (l *topicLimits) loadPartitions(ctx context.Context) {
+	l.partitions = -1
+	req := kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: &l.topic}}, AllowAutoTopicCreation: true}
+	if resp, err := req.RequestWith(ctx, l.session); err == nil && len(resp.Topics) == 1 && resp.Topics[0].ErrorCode == 0 {
+		l.partitions = len(resp.Topics[0].Partitions)
+	}
+}
+
+// sizeBatches returns the batch size limit for the client. Unless --batch-bytes is given, it rises to the topic's limit or, if
+// the topic does not exist yet, the broker's.
+func (l *topicLimits) sizeBatches(ctx context.Context, given bool) int32 {
+	const lengthPrefix = 4 // The client counts the batch's length prefix too.
+	l.loadConfigs(ctx)
+	if !given && l.messageBytes == 0 {
+		if cluster, err := l.session.Brokers(ctx); err == nil && len(cluster.Brokers) > 0 {
+			l.describe(ctx, kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(cluster.Brokers[0].NodeID)), "message.max.bytes")
+		}
+	}
+	l.follows = !given && l.messageBytes > messageBytesDefault
+	if l.follows {
+		l.batchBytes = min(l.messageBytes, remote.RequestBytesMax-requestOverheadMax)
+		return int32(l.batchBytes + lengthPrefix)
+	}
+	if !l.compressed && l.messageBytes > 0 { // small records must not add up to a batch that the topic refuses
+		return int32(min(l.batchBytes, max(l.messageBytes+lengthPrefix, batchBytesMin)))
+	}
+	return int32(l.batchBytes)
+}
+
+func (l *topicLimits) loadConfigs(ctx context.Context) {
+	l.describe(ctx, kmsg.ConfigResourceTypeTopic, l.topic, "cleanup.policy", "max.message.bytes")
+}
+
+func (l *topicLimits) describe(ctx context.Context, kind kmsg.ConfigResourceType, name string, configs ...string) {
+	resource := kmsg.DescribeConfigsRequestResource{ResourceType: kind, ResourceName: name, ConfigNames: configs}
+	req := kmsg.DescribeConfigsRequest{Resources: []kmsg.DescribeConfigsRequestResource{resource}}
+	resp, err := req.RequestWith(ctx, l.session)
+	if err != nil || len(resp.Resources) != 1 {
+		return
+	}
+	for _, c := range resp.Resources[0].Configs {
+		switch c.Name {
+		case "cleanup.policy":
+			l.compacted = strings.Contains(base.Deref(c.Value), "compact")
+		case "max.message.bytes", "message.max.bytes":
+			l.messageBytes, _ = strconv.Atoi(base.Deref(c.Value))
+		}
+	}
+}

@@ -1,0 +1,127 @@
+package producecmd
+
+import (
+	"bytes"
+	"encoding/json"
+	"io"
+	"reflect"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"millrace/cmd/cli/recordjson"
+)
+
+// TestJSONRecordRoundTrip checks that a record survives conversion to JSON and back.
+func TestJSONRecordRoundTrip(t *testing.T) {
+	f := func(r *kgo.Record, want string) {
+		t.Helper()
+		var b bytes.Buffer
+		encoder := json.NewEncoder(&b)
+		encoder.SetEscapeHTML(false)
+		if err := encoder.Encode(recordjson.New(r)); err != nil {
+			t.Fatal(err)
+		}
+		if got := strings.TrimSpace(b.String()); got != want {
+			t.Errorf("got  %s\nwant %s", got, want)
+		}
+		back, err := newJSONReader(&b).read()
+		if err != nil {
+			t.Fatal(err)
+		}
+		back.Topic, back.Offset, back.LeaderEpoch = r.Topic, r.Offset, r.LeaderEpoch
+		back.Attrs = r.Attrs
+		if !reflect.DeepEqual(back, r) {
+			t.Errorf("read back %+v, want %+v", back, r)
+		}
+	}
+	at := time.UnixMilli(1700000000123)
+	head := `{"topic":"t","partition":1,"offset":7,"leader_epoch":0,"timestamp":1700000000123,"timestamp_type":"create",`
+	record := func(key, value []byte, headers ...kgo.RecordHeader) *kgo.Record {
+		return &kgo.Record{Topic: "t", Partition: 1, Offset: 7, Timestamp: at, Key: key, Value: value, Headers: headers}
+	}
+	f(record(nil, []byte("v")), head+`"key":null,"value":"v"}`)
+	f(record([]byte{}, []byte{}), head+`"key":"","value":""}`)
+	f(record([]byte("k"), nil), head+`"key":"k","value":null}`)
+	f(record([]byte{0xff}, []byte{0xfe, 0}), head+`"key_base64":"/w==","value_base64":"/gA="}`)
+	f(record([]byte("<&>"), []byte("é\n")), head+`"key":"<&>","value":"é\n"}`)
+	f(record(nil, []byte("v"), kgo.RecordHeader{Key: "h", Value: []byte("1")}, kgo.RecordHeader{Key: "h"},
+		kgo.RecordHeader{Key: "\xff", Value: []byte{0xff}},
+		kgo.RecordHeader{Key: "", Value: []byte{}}),
+		head+`"key":null,"value":"v","headers":[{"key":"h","value":"1"},{"key":"h","value":null},`+
+			`{"key_base64":"/w==","value_base64":"/w=="},{"key":"","value":""}]}`)
+}
+
+func TestJSONReaderFaults(t *testing.T) {
+	f := func(in, want string) {
+		t.Helper()
+		r := newJSONReader(strings.NewReader(in))
+		var err error
+		for err == nil {
+			_, err = r.read()
+		}
+		if want == "" && err != io.EOF || want != "" && !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v, want %q", in, err, want)
+		}
+	}
+	f(``, "")
+	f(`{"value":"a"}{"value":null}`+"\n\n", "")
+	f(`{"value":"a"}{"valu":"b"}`, `input record 2, line 1: unknown field "valu"; a record's fields are key`)
+	f(`{"key":"a"}`, "input record 1, line 1: neither value nor value_base64")
+	f(`{"value":"a","value_base64":"YQ=="}`, "both given")
+	f(`{"value_base64":"!"}`, "value_base64: illegal base64")
+	f(`{"value":"a","headers":[{"value":"x"}]}`, "header 0 has no key")
+	f(`{"value":1}`, "input record 1, line 1: field value is a number and must be a string or null")
+	f("{\"value\":\"a\"}\n\n"+`{"value":"a","partition":"x"}`+"\n{}",
+		"input record 2, line 3: field partition is a string and must be a whole number")
+	f(`{"value":"a","timestamp":1.5}`, "field timestamp is number 1.5 and must be a whole number")
+	f(`{"value":"a","headers":[{"key":"h","value":1}]}`, "must be a string or null")
+	f(`{"value":"a","headers":{}}`, "field headers is an object and must be an array")
+	f("{\"value\":\"a\"}\n7\n", `input record 2, line 2: a number is not a record; a record is an object`)
+	f("{\"value\":\"a\"}\n{\"value\":\n x}", "input record 2, line 3: not JSON")
+	f("{\"value\":\"a\"}\n{\"value\":", "input record 2, line 2: the input ends within the record")
+	f(`x`, "input record 1, line 1: not JSON")
+	f("\r\n [\n {\"Value\":\"a\"} ,\n {\"value\":\"b\"}\n ]\n [ ]\n{\"value\":\"c\"}\n", "")
+	f("[{\"value\":\"a\"},\n{\"value\":\nx}]", "input record 2, line 3: not JSON")
+	f("[{\"value\":\"a\"},\n{\"key\":true}]", "input record 2, line 2: field key is a bool and must be a string or null")
+	f(`[{"value":"a"},]`, "input record 2, line 1: not JSON")
+	f(`[,{"value":"a"}]`, "input record 1, line 1: not JSON")
+	f(`[{"value":"a"}`, "the input ends within the record")
+	f(`[{"value":"a"},`, "the input ends within the record")
+	f(`{"value":"a"}]`, "input record 2, line 1: not JSON")
+	f(`{"value":"a","headers":[{"name":"h"}]}`, `unknown field "headers.name"`)
+}
+
+func TestLineReader(t *testing.T) {
+	f := func(in, separator string, want ...string) {
+		t.Helper()
+		r := newLineReader(strings.NewReader(in), separator)
+		var got []string
+		for {
+			record, err := r.read()
+			if err != nil {
+				if err != io.EOF {
+					got = append(got, err.Error())
+				}
+				break
+			}
+			if separator != "" {
+				got = append(got, string(record.Key)+"|"+string(record.Value))
+				continue
+			}
+			got = append(got, string(record.Value))
+		}
+		if !reflect.DeepEqual(got, want) {
+			t.Errorf("%q gives %q, want %q", in, got, want)
+		}
+	}
+	f("", "")
+	f("a\nb", "", "a", "b")
+	f("a\r\n\nb\n", "", "a", "", "b")
+	f("k:v:w\n:x\ny:\n", ":", "k|v:w", "|x", "y|")
+	f("k=v\nnone\n", "=", "k|v", `input line 2 has no key separator "="`)
+	long := strings.Repeat("x", 1<<19)
+	f(long+"\n"+long, "", long, long)
+}
