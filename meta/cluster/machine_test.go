@@ -170,11 +170,40 @@ func parseNewTopic(t *testing.T, line string, id int) NewTopic {
 	return n
 }
 
+// codeNames is indexed by the numbers that results encode, so the transcripts also fail if their codes are renumbered.
+var codeNames = []string{
+	"OK",
+	"ErrTopicExists",
+	"ErrUnknownTopic",
+	"ErrUnknownTopicID",
+	"ErrInvalidName",
+	"ErrNameCollision",
+	"ErrInvalidPartitions",
+	"ErrTooManyPartitions",
+	"ErrInvalidReplicationFactor",
+	"ErrInvalidAssignment",
+	"ErrInvalidRequest",
+	"ErrUnknownBroker",
+	"ErrClusterMismatch",
+	"ErrConflict",
+	"ErrTopicIDExists",
+	"ErrStaleBroker",
+	"ErrUnsupportedLevel",
+	"ErrElectionNotNeeded",
+	"ErrPreferredUnavailable",
+	"ErrNoEligibleLeader",
+	"ErrNoReassignment",
+	"ErrInvalidCredential",
+	"ErrUnknownCredential",
+	"ErrInvalidConfig",
+	"ErrMirror",
+}
+
 func printOutcome(o Outcome) string {
 	if !o.Failed() {
 		return "ok"
 	}
-	return fmt.Sprintf("code %d: %s", o.Code, o.Message)
+	return fmt.Sprintf("%s: %s", codeNames[o.Code], o.Message)
 }
 
 func printOutcomes(out *strings.Builder, run func() ([]Outcome, error)) error {
