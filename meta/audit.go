@@ -26,11 +26,14 @@ func (a *audit) stop() {
 	}
 }
 
+// stateHash identifies the state at an entry. sum holds the length of its encoding and, in the low half, its checksum.
 type stateHash struct{ index, sum uint64 }
 
+// startAudit makes the leader append an audit's entry, if one is due and entries were applied since the last.
 func (l *loop) startAudit() {
 	c := l.node.options.Cluster
-	if l.ticks-l.audit.lastAt >= int64(c.AuditInterval/c.Tick) && l.applied > l.audit.index && len(l.roster.Members) > 1 {
+	due := l.ticks-l.audit.lastAt >= int64(c.AuditInterval/c.Tick)
+	if due && l.applied > l.audit.index && len(l.roster.Members) > 1 {
 		l.audit.lastAt = l.ticks
 		_ = l.raft.Propose(appendPayload(nil, rosterMachine, 0, nil))
 	}
@@ -41,28 +44,36 @@ func (l *loop) beginHash() {
 	if !l.serving || l.applied+entriesKept < l.hard.GetCommit() {
 		return // The other nodes are long past this entry.
 	}
-	l.audit.lastAt, l.audit.index = l.ticks, l.applied
+	l.audit.lastAt = l.ticks
+	l.audit.index = l.applied
 	if l.audit.hashing != nil {
 		return
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
-	index, state, hashing := l.applied, l.freeze(), make(chan stateHash, 1)
-	l.audit.cancel, l.audit.hashing = cancel, hashing
+	index := l.applied
+	state := l.freeze()
+	hashing := make(chan stateHash, 1)
+	l.audit.cancel = cancel
+	l.audit.hashing = hashing
 	go func() {
 		defer cancel()
 		d, _ := state.encode(ctx, nowhere{}) // It fails only when stop cancels it, which drops the hash.
-		hashing <- stateHash{index, uint64(d.bytes)<<32 | uint64(d.crc)}
+		hashing <- stateHash{index: index, sum: uint64(d.bytes)<<32 | uint64(d.crc)}
 	}()
 }
 
 // endHash announces this node's hash, and compares it with those that came first.
 func (l *loop) endHash(own stateHash) {
-	l.audit.own, l.audit.hashing = own, nil
+	l.audit.own = own
+	l.audit.hashing = nil
+
 	for _, m := range l.node.Members() {
 		if m.ID != l.self() && slices.Contains(l.conf.Voters, l.self()) {
 			l.send(m.ID, appendWords([]byte{kindHash}, own.index, own.sum))
 		}
 	}
+
 	for from, h := range l.audit.others {
 		l.noteHash(from, h)
 	}
@@ -71,20 +82,23 @@ func (l *loop) endHash(own stateHash) {
 // noteHash records another voter's hash. It fails this node if a majority of the voters, and at least two, agree on a different
 // state.
 func (l *loop) noteHash(from uint64, h stateHash) {
-	n, sender := l.node, l.roster.find(from)
+	n := l.node
+	sender := l.roster.find(from)
 	l.audit.others[from] = h
 	if h.index != l.audit.own.index || sender == nil {
 		return
 	}
+
 	n.metrics.Audits.Add(1)
 	if h == l.audit.own {
 		return
 	}
 	n.metrics.AuditMismatches.Add(1)
 	n.options.Logger.Error("cluster state differs from that of another node", "node", sender.NodeID, "index", h.index)
+
 	agree := 0
 	for _, id := range l.conf.Voters {
-		agree += count(l.audit.others[id] == h)
+		agree += oneIf(l.audit.others[id] == h)
 	}
 	if agree > max(len(l.conf.Voters)/2, 1) {
 		n.fence.Freeze(fmt.Errorf("the cluster state at entry %d differs from that of %d voters that agree; stop this node, %s",

@@ -15,16 +15,20 @@ func (n *Node) Backup(ctx context.Context, dst []byte) (index uint64, _ []byte, 
 	type backup struct {
 		index    uint64
 		state    frozen
-		expected int64
+		expected int64 // About the most bytes that the state can have grown to.
 	}
 	made := make(chan backup, 1)
-	if err := n.post(ctx, func(l *loop) { made <- backup{l.applied, freeze(n.options.Machines), l.snapshotBytes + l.logBytes} }); err != nil {
+	take := func(l *loop) {
+		made <- backup{index: l.applied, state: freeze(n.options.Machines), expected: l.snapshotBytes + l.logBytes}
+	}
+	if err := n.post(ctx, take); err != nil {
 		return 0, nil, err
 	}
 	b, err := receive(ctx, n, made)
 	if err != nil {
 		return 0, nil, err
 	}
+
 	w := &buffer{b: slices.Grow(dst, int(b.expected))}
 	_, err = b.state.encode(ctx, io.NewOffsetWriter(w, int64(len(dst))))
 	return b.index, w.b, err
@@ -36,7 +40,10 @@ func FirstMachineEnd(head []byte, stateBytes int64) int64 {
 	if len(head) < 1+machineHeaderBytes || head[0] != stateVersion {
 		return min(int64(len(head)), stateBytes) // LoadBackup reports it.
 	}
-	return min(1+machineHeaderBytes+int64(min(binary.BigEndian.Uint64(head[2:]), uint64(stateBytes))), stateBytes)
+
+	// A damaged length is capped first, so that the sum cannot overflow.
+	length := min(binary.BigEndian.Uint64(head[2:]), uint64(stateBytes))
+	return min(1+machineHeaderBytes+int64(length), stateBytes)
 }
 
 // LoadBackup fills machines with a state that Backup returned.
@@ -53,8 +60,10 @@ func Create(o Options, recovery uint64, commit func() error) error {
 	if err != nil {
 		return err
 	}
+
 	made := o
-	made.Dir, made.Sync = o.Dir+".new", true
+	made.Dir = o.Dir + ".new"
+	made.Sync = true
 	id := identity{nodeID: o.NodeID, clusterID: o.ClusterID, recovery: recovery}
 	err = restoreCopy(&made, &stateCopy{id: id, index: 1, term: 1, state: state})
 	if err == nil {
@@ -63,5 +72,8 @@ func Create(o Options, recovery uint64, commit func() error) error {
 	if err != nil {
 		return errors.Join(err, o.FS.RemoveAll(made.Dir))
 	}
-	return cmp.Or(o.FS.Rename(made.Dir, o.Dir), syncDir(o.FS, o.FS.PathDir(o.Dir)))
+
+	renameErr := o.FS.Rename(made.Dir, o.Dir)
+	syncErr := syncDir(o.FS, o.FS.PathDir(o.Dir))
+	return cmp.Or(renameErr, syncErr)
 }

@@ -26,8 +26,8 @@ type barrier struct {
 // node has applied everything committed by then. It writes nothing, and waits for a leader until ctx is done.
 func (n *Node) Barrier(ctx context.Context) error { return n.pass(ctx, false) }
 
-// SharedBarrier is like Barrier, but on a learner may take a tick longer. The leader asks the voters once for all such barriers,
-// so their load does not grow with the number of learners.
+// SharedBarrier is like Barrier, but on a learner may take a tick longer. The leader asks the voters once for all shared barriers
+// of a tick, so the voters' load does not grow with the number of learners.
 func (n *Node) SharedBarrier(ctx context.Context) error { return n.pass(ctx, true) }
 
 func (n *Node) pass(ctx context.Context, shared bool) error {
@@ -45,19 +45,22 @@ func (l *loop) advanceBarriers() {
 	if len(l.barriers) == 0 {
 		return
 	}
+
 	status := l.raft.BasicStatus()
 	for id, b := range l.barriers {
+		newTerm := b.askedIn != status.GetTerm()
 		switch {
 		case b.ctx.Err() != nil:
 			delete(l.barriers, id)
 		case b.index != 0 && b.index <= l.applied:
 			delete(l.barriers, id)
 			close(b.passed)
-		case b.index == 0 && status.Lead != raft.None && (b.askedIn != status.GetTerm() || b.retryAt <= l.ticks):
-			if b.askedIn != status.GetTerm() {
+		case b.index == 0 && status.Lead != raft.None && (newTerm || b.retryAt <= l.ticks):
+			if newTerm {
 				b.askedAt = l.ticks
 			}
-			b.askedIn, b.retryAt = status.GetTerm(), l.ticks+retryTicks
+			b.askedIn = status.GetTerm()
+			b.retryAt = l.ticks + retryTicks
 			if !l.unsureOfCommit() {
 				l.raft.ReadIndex(b.requestContext(id))
 			}
@@ -73,13 +76,16 @@ func (b *barrier) requestContext(id uint64) []byte {
 	return appendWords(nil, id)
 }
 
-// defers keeps a learner's ReadIndex request for the next shared barrier, if the request allows that.
-func (l *loop) defers(m *raftpb.Message) bool {
-	mark, _ := cutWords(m.Entries[0].GetData(), new(uint64))
-	if len(mark) == 0 || !l.leading() || !slices.Contains(l.conf.Learners, m.GetFrom()) {
+// deferRead keeps a learner's ReadIndex request for the next shared barrier if the request allows that, and reports whether it did.
+func (l *loop) deferRead(m *raftpb.Message) bool {
+	var id uint64
+	sharedMark, _ := cutWords(m.Entries[0].GetData(), &id)
+	if len(sharedMark) == 0 || !l.leading() || !slices.Contains(l.conf.Learners, m.GetFrom()) {
 		return false
 	}
-	n, o := l.node, l.inOffice()
+
+	n := l.node
+	o := l.inOffice()
 	if o.deferred == nil {
 		time.AfterFunc(n.options.Cluster.Tick, func() { _ = n.post(context.Background(), (*loop).beginSharedBarrier) })
 	}
@@ -87,7 +93,8 @@ func (l *loop) defers(m *raftpb.Message) bool {
 	return true
 }
 
-// beginSharedBarrier begins after all the deferred requests have arrived, so its index is recent enough for each.
+// beginSharedBarrier starts one barrier for the deferred requests. It begins after all of them have arrived, so its index is
+// recent enough for each.
 func (l *loop) beginSharedBarrier() {
 	l.barriers[l.nextID()] = &barrier{ctx: context.Background(), passed: make(chan struct{}), answering: l.office.deferred}
 	l.office.deferred = nil
@@ -107,17 +114,21 @@ func (l *loop) barrierOverdue(term uint64) bool {
 // its term.
 func (l *loop) unsureOfCommit() bool { return l.soleVoter() && !l.leading() }
 
+// confirmBarriers gives barriers the indexes that a quorum has confirmed, and passes those on to the learners that share them.
 func (l *loop) confirmBarriers(states []raft.ReadState) {
 	for _, s := range states {
 		var id uint64
 		cutWords(s.RequestCtx, &id)
-		if b := l.barriers[id]; b != nil && b.index == 0 {
-			b.index = s.Index
-			for _, m := range b.answering {
-				l.sendRaft([]*raftpb.Message{
-					{Type: raftpb.MsgReadIndexResp.Enum(), To: m.From, From: new(l.self()), Index: new(s.Index), Entries: m.Entries},
-				})
-			}
+		b := l.barriers[id]
+		if b == nil || b.index != 0 {
+			continue
+		}
+
+		b.index = s.Index
+		for _, m := range b.answering {
+			l.sendRaft([]*raftpb.Message{
+				{Type: raftpb.MsgReadIndexResp.Enum(), To: m.From, From: new(l.self()), Index: new(s.Index), Entries: m.Entries},
+			})
 		}
 	}
 }

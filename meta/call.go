@@ -10,13 +10,14 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// request is a query or membership change that only the leader can handle. All requests are idempotent.
+// request is a query or membership change that only the leader can handle. Beside ID, one field is set. All requests are
+// idempotent: the leader proposes a change without waiting for it, and replies Done to the retry that finds it applied.
 type request struct {
 	ID     uint64
 	Quorum bool
 	Admit  *Admission
 	Update *Member
-	Remove *int32
+	Remove *int32 // a node id
 
 	PassVote *uint64 // a member id
 }
@@ -43,12 +44,14 @@ const (
 // ask retries a request until the leader has carried it out or refused it.
 func (n *Node) ask(ctx context.Context, r request) (reply, error) {
 	for {
-		switch got := n.attempt(ctx, r); {
+		got := n.attempt(ctx, r)
+		switch {
 		case got.Refusal != "":
 			return reply{}, fmt.Errorf("%w: %s", ErrRefused, got.Refusal)
 		case got.Done:
 			return got, nil
 		}
+
 		_, err := receive(ctx, n, time.After(callPause))
 		select {
 		case <-n.removed:
@@ -61,23 +64,27 @@ func (n *Node) ask(ctx context.Context, r request) (reply, error) {
 	}
 }
 
+// attempt sends a request once. It returns the zero reply if none comes within callTimeout.
 func (n *Node) attempt(ctx context.Context, r request) (got reply) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
+
 	c := &call{ctx: ctx, reply: make(chan reply, 1)}
-	if n.post(ctx, func(l *loop) { l.startCall(c, r) }) == nil {
+	if err := n.post(ctx, func(l *loop) { l.startCall(c, r) }); err == nil {
 		got, _ = receive(ctx, n, c.reply)
 	}
 	return got
 }
 
+// startCall sends a request to the leader, or answers it here if no other node leads.
 func (l *loop) startCall(c *call, r request) {
-	switch lead := l.raft.BasicStatus().Lead; {
+	lead := l.raft.BasicStatus().Lead
+	switch {
 	case lead != raft.None && lead != l.self():
 		r.ID = l.nextID()
 		l.calls[r.ID] = c
 		l.sendJSON(lead, kindRequest, r)
-	case r.Quorum:
+	case r.Quorum: // This node's own view is the answer, even if it does not lead.
 		c.reply <- reply{Done: true, Quorum: l.quorum()}
 	default:
 		c.reply <- l.handle(&r)
@@ -91,9 +98,10 @@ func (l *loop) finishCall(r reply) {
 	}
 }
 
+// handle is the leader's side of a request.
 func (l *loop) handle(r *request) (got reply) {
 	switch {
-	case !l.leading():
+	case !l.leading(): // The caller retries.
 	case r.Quorum:
 		got = reply{Done: true, Quorum: l.quorum()}
 	case r.Remove != nil:
@@ -119,7 +127,8 @@ func (l *loop) quorum() Quorum {
 	for _, m := range l.node.Members() {
 		p := MemberProgress{Member: m, Match: status.Progress[m.ID].Match, Silent: -1}
 		if m.ID == l.self() {
-			p.Match, p.Silent = l.lastIndex(), 0
+			p.Match = l.lastIndex()
+			p.Silent = 0
 		} else if at, ok := l.heard[m.ID]; ok {
 			p.Silent = time.Since(at)
 		}
@@ -131,39 +140,46 @@ func (l *loop) quorum() Quorum {
 	return q
 }
 
+// admit proposes a new member as a learner. Its node id must be free, or that of the member which it replaces.
 func (l *loop) admit(a *Admission) reply {
-	m, next := a.Member, l.roster.clone()
+	m := a.Member
+	next := l.roster.clone()
 	if s := next.find(m.ID); s != nil {
 		return reply{Done: true, Member: s.Member}
 	}
 	if _, former := next.Former[m.ID]; former || m.ID == raft.None || raft.IsLocalMsgTarget(m.ID) {
 		return reply{Refusal: fmt.Sprintf("member id %x cannot be used; start the node again", m.ID)}
 	}
+
 	if m.NodeID < 0 {
 		m.NodeID = next.freeNodeID(a.Prefer, a.Avoid)
 	} else if old := next.findNode(m.NodeID); old != nil {
 		if old.ID != a.Replaces || old.ID == l.self() {
 			return reply{Refusal: fmt.Sprintf("node.id %d belongs to the node at %s; set another node.id, or none", m.NodeID, old.Address)}
 		}
-		old.Leaving, old.Replaced = true, true
+		old.Leaving = true
+		old.Replaced = true
 	}
+
 	next.Members = append(next.Members, seat{Member: m})
-	l.changeMembers(next, change(raftpb.ConfChangeAddLearnerNode, m.ID))
+	l.changeMembers(next, confChange(raftpb.ConfChangeAddLearnerNode, m.ID))
 	return reply{}
 }
 
+// update proposes a member's new address, rack and wanted voters.
 func (l *loop) update(m Member) reply {
 	next := l.roster.clone()
 	s := next.find(m.ID)
-	m.Voter = false
+	m.Voter = false // Only Raft's configuration records who votes.
 	if s == nil || s.NodeID != m.NodeID {
 		return reply{Refusal: fmt.Sprintf("node %d is not a member", m.NodeID)}
 	}
 	if s.Member == m {
 		return reply{Done: true}
 	}
+
 	s.Member = m
-	l.changeMembers(next, change(raftpb.ConfChangeUpdateNode, m.ID))
+	l.changeMembers(next, confChange(raftpb.ConfChangeUpdateNode, m.ID))
 	return reply{}
 }
 
@@ -171,14 +187,17 @@ func (l *loop) update(m Member) reply {
 func (l *loop) remove(nodeID int32) reply {
 	next := l.roster.clone()
 	s := next.findNode(nodeID)
+	staysRunning := func(c candidate) bool { return c.NodeID != nodeID && !c.Leaving && c.alive }
+
 	switch {
 	case s == nil && nodeID != l.node.NodeID():
 		return reply{Done: true}
-	case !slices.ContainsFunc(l.candidates(), func(c candidate) bool { return c.NodeID != nodeID && !c.Leaving && c.alive }):
+	case !slices.ContainsFunc(l.candidates(), staysRunning):
 		return reply{Refusal: fmt.Sprintf("node %d is the last running member; start or add another node first", nodeID)}
 	case !s.Leaving:
-		s.Leaving, next.Founding = true, false
-		l.changeMembers(next, change(raftpb.ConfChangeUpdateNode, s.ID))
+		s.Leaving = true
+		next.Founding = false
+		l.changeMembers(next, confChange(raftpb.ConfChangeUpdateNode, s.ID))
 	}
 	return reply{}
 }

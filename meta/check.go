@@ -32,6 +32,7 @@ func invalidRecord(fsys vfs.FS, dir string) error {
 		if !isLog || err != nil {
 			continue
 		}
+
 		path := fsys.PathJoin(dir, name)
 		b, _ := readFile(fsys, path)
 		if position, found := invalidChunk(b, uint32(number)); found {
@@ -41,22 +42,32 @@ func invalidRecord(fsys vfs.FS, dir string) error {
 	return nil
 }
 
-// invalidChunk finds the first chunk of a log that does not verify. Files are reused, so the log also ends where its number does.
+// invalidChunk finds the first chunk of a log that does not verify. Pebble reuses its files, so a chunk with another log number is
+// left from an earlier use, and ends the log.
 func invalidChunk(file []byte, number uint32) (position int, found bool) {
 	le := binary.LittleEndian
 	for position+chunkHeaderBytes <= len(file) {
 		if left := logBlockBytes - position%logBlockBytes; left < chunkHeaderBytes {
-			position += left
+			position += left // The rest of the block is padding.
 			continue
 		}
+
 		b := file[position:]
-		size, ours := chunkHeaderBytes+int(le.Uint16(b[4:])), le.Uint32(b[7:]) == number
+		stored := le.Uint32(b)
+		size := chunkHeaderBytes + int(le.Uint16(b[4:]))
+		chunkType := b[6]
+		ours := le.Uint32(b[7:]) == number
 		if size > len(b) {
 			return position, ours
 		}
-		sum := perf.UpdateCRC32C(perf.CRC32C(le.AppendUint32([]byte{b[6]}, number)), b[11:size])
-		if valid := bits.RotateLeft32(sum, -15)+0xa282ead8 == le.Uint32(b); !valid || !ours {
-			return position, valid || ours // A valid chunk that is not ours has the damage in its number.
+
+		// The checksum is computed with the expected log number, so a valid chunk that is not ours has the damage in its number.
+		sum := perf.CRC32C(le.AppendUint32([]byte{chunkType}, number))
+		sum = perf.UpdateCRC32C(sum, b[11:size])
+		masked := bits.RotateLeft32(sum, -15) + 0xa282ead8 // Pebble stores checksums in this form.
+		valid := masked == stored
+		if !valid || !ours {
+			return position, valid || ours
 		}
 		position += size
 	}
@@ -66,14 +77,14 @@ func invalidChunk(file []byte, number uint32) (position int, found bool) {
 // Check returns the damage that the directory has, an fs.ErrPermission if it may not be read, or nil. It neither locks nor changes the
 // directory, and leaves o.Machines unfit for further use. While a broker writes there, it may report damage that a second call does not.
 func Check(ctx context.Context, o Options) error {
-	o.EnsureDefaults()
-	o.Sync, o.anyNode, o.ClusterID = true, true, ""
+	o.prepareOffline()
 	if _, err := o.FS.Stat(o.Dir); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
+
 	saved, _ := loadCopy(&o)
-	if _, err := openClone(ctx, o, saved, func(name string) bool { return name == lockFile }); errors.Is(err, ErrDamaged) ||
-		errors.Is(err, fs.ErrPermission) {
+	_, err := openClone(ctx, o, saved, isLockFile)
+	if errors.Is(err, ErrDamaged) || errors.Is(err, fs.ErrPermission) {
 		return err
 	}
 	if err := invalidRecord(o.FS, o.Dir); err != nil {

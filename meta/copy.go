@@ -40,28 +40,41 @@ var errCopyDamaged = errors.New("it is damaged")
 // appendHeader appends what precedes the state, with a checksum of zero.
 func (c *stateCopy) appendHeader(dst []byte) []byte {
 	id := c.id.append(nil)
-	dst = appendWords(append(dst, 0, 0, 0, 0, copyVersion), c.index, c.term)
-	return append(append(dst, byte(len(id))), id...)
+	dst = binary.BigEndian.AppendUint32(dst, 0)
+	dst = append(dst, copyVersion)
+	dst = binary.BigEndian.AppendUint64(dst, c.index)
+	dst = binary.BigEndian.AppendUint64(dst, c.term)
+	dst = append(dst, byte(len(id)))
+	return append(dst, id...)
 }
 
-// checksum returns that of a file with this header and a state.
+// checksum returns the checksum of a file with this header and the given state.
 func (c *stateCopy) checksum(state digest) uint32 {
-	return digestOf(c.appendHeader(nil)[4:]).followedBy(state).crc
+	header := digestOf(c.appendHeader(nil)[4:])
+	return header.followedBy(state).crc
 }
 
 // foreignTo reports whether a copy, which may be nil, belongs to another cluster.
 func (c *stateCopy) foreignTo(id identity) bool { return c != nil && c.id.clusterID != id.clusterID }
 
-// newerThan compares two copies, either of which may be nil. One of another cluster is never replaced.
+// newerThan reports whether c should replace other. Either may be nil. A copy of another cluster is never replaced.
 func (c *stateCopy) newerThan(other *stateCopy) bool {
-	return c != nil && (other == nil || !other.foreignTo(c.id) && (logEnd{other.term, other.index}).before(logEnd{c.term, c.index}))
+	switch {
+	case c == nil:
+		return false
+	case other == nil:
+		return true
+	case other.foreignTo(c.id):
+		return false
+	}
+	return logEnd{term: other.term, index: other.index}.before(logEnd{term: c.term, index: c.index})
 }
 
 func parseCopy(b []byte) (*stateCopy, error) {
 	return parseCopyHead(b, perf.CRC32C(b[min(4, len(b)):]))
 }
 
-// parseCopyHead decodes the beginning of a copy, given the checksum that the whole should begin with.
+// parseCopyHead decodes the beginning of a copy. crc is computed over all of the file that follows its stored checksum.
 func parseCopyHead(b []byte, crc uint32) (c *stateCopy, err error) {
 	if len(b) < copyHeaderBytes || binary.BigEndian.Uint32(b) != crc {
 		return nil, errCopyDamaged
@@ -70,7 +83,13 @@ func parseCopyHead(b []byte, crc uint32) (c *stateCopy, err error) {
 	if b[4] != copyVersion || end > len(b) {
 		return nil, fmt.Errorf("version %d is unknown", b[4])
 	}
-	c = &stateCopy{index: binary.BigEndian.Uint64(b[5:]), term: binary.BigEndian.Uint64(b[13:]), state: b[end:], crc: crc}
+
+	c = &stateCopy{
+		crc:   crc,
+		index: binary.BigEndian.Uint64(b[5:]),
+		term:  binary.BigEndian.Uint64(b[13:]),
+		state: b[end:],
+	}
 	c.id, err = parseIdentity(b[copyHeaderBytes:end])
 	if err != nil {
 		return nil, err
@@ -111,17 +130,20 @@ func scanCopy(fsys vfs.FS, path string) (*stateCopy, error) {
 		return nil, err
 	}
 	defer f.Close()
+
 	head, err := io.ReadAll(io.LimitReader(f, copyHeaderBytes+math.MaxUint8))
 	if err != nil {
 		return nil, err
 	}
-	d, err := copyOf(io.MultiReader(bytes.NewReader(head[min(4, len(head)):]), f))(context.Background(), nowhere{})
+	checked := io.MultiReader(bytes.NewReader(head[min(4, len(head)):]), f)
+	d, err := copyOf(checked)(context.Background(), nowhere{})
 	if err != nil {
 		return nil, err
 	}
 	return parseCopyHead(head, d.crc)
 }
 
+// loadCopy reads and verifies the directory's state copy.
 func loadCopy(o *Options) (c *stateCopy, err error) {
 	path := o.Dir + copySuffix
 	b, err := readFile(o.FS, path)
@@ -143,12 +165,14 @@ func (c *stateCopy) check(o *Options) (promised uint64, err error) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) && !unreadable {
 		return 0, err
 	}
+
 	promised, ok := parseDurable(b, c.id.clusterID)
 	if !ok || unreadable {
 		return 0, fmt.Errorf("%s is of another cluster, %s, or %s is damaged too: if the copy is the right one, rename the "+
 			"latter file and repair again",
 			o.Dir+copySuffix, c.id.clusterID, path)
 	}
+
 	if err := restoreState(c.state, o.Machines); err != nil {
 		return 0, fmt.Errorf("%s: %w", o.Dir+copySuffix, err)
 	}
@@ -165,19 +189,24 @@ func readFile(fsys vfs.FS, path string) ([]byte, error) {
 		return nil, lsm.MarkUnreadable(err)
 	}
 	defer f.Close()
+
 	var b bytes.Buffer
 	if info, err := f.Stat(); err == nil {
 		b.Grow(int(info.Size()) + bytes.MinRead) // Growing by steps would take a large state twice over.
 	}
 	_, err = b.ReadFrom(f)
-	if errors.Is(err, syscall.EIO) { // A large read may fail as a whole.
+
+	if errors.Is(err, syscall.EIO) {
+		// A large read may fail as a whole, so the rest is read sector by sector.
 		sector := make([]byte, sectorBytes)
-		for err = nil; err == nil; {
+		err = nil
+		for err == nil {
 			var n int
 			n, err = f.ReadAt(sector[:sectorBytes-b.Len()%sectorBytes], int64(b.Len()))
 			b.Write(sector[:n])
 		}
 	}
+
 	if errors.Is(err, io.EOF) {
 		err = nil
 	}
@@ -204,6 +233,7 @@ func (c *stateCopy) write(ctx context.Context, o *Options, state encoding) error
 		_ = o.FS.Remove(path + ".new") // It may hold the space that the log needs. The next write replaces what stays.
 		return err
 	}
+
 	if err := o.FS.Rename(path+".new", path); err != nil {
 		return err
 	}
@@ -212,6 +242,7 @@ func (c *stateCopy) write(ctx context.Context, o *Options, state encoding) error
 
 // writeAndClose fills an empty file with this header and a state, and fsyncs it. It returns the digest of the state.
 func (c *stateCopy) writeAndClose(ctx context.Context, f vfs.File, state encoding) (digest, error) {
+	// The header is written last, since its checksum covers the state.
 	header := c.appendHeader(nil)
 	d, err := state(ctx, io.NewOffsetWriter(&steadyFile{File: f}, int64(len(header))))
 	if err == nil {
@@ -238,7 +269,8 @@ func (f *steadyFile) WriteAt(b []byte, at int64) (int, error) {
 	n, err := f.File.WriteAt(b, at)
 	f.dirty += n
 	if err == nil && f.dirty >= dirtyBytesMax {
-		f.dirty, err = 0, f.SyncData()
+		f.dirty = 0
+		err = f.SyncData()
 	}
 	return n, err
 }
@@ -249,6 +281,7 @@ func createPrivate(fsys vfs.FS, path string) (vfs.File, error) {
 	if fsys != vfs.Default {
 		return fsys.Create(path, vfs.WriteCategoryUnspecified)
 	}
+
 	_ = os.Remove(path) // If this fails, O_EXCL reports the leftover file.
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o640)
 	if err != nil {
@@ -271,7 +304,9 @@ func (s *save) writeCopy(ctx context.Context, state encoding) {
 	if s.header.index == 0 {
 		return // a new member has nothing yet
 	}
-	o, saved := &s.node.options, readCopyHeader(&s.node.options)
+
+	o := &s.node.options
+	saved := readCopyHeader(o)
 	var err error
 	if saved == nil || saved.foreignTo(s.header.id) {
 		_, err = o.FS.Stat(o.Dir) // The directory may have been moved away.
@@ -279,6 +314,7 @@ func (s *save) writeCopy(ctx context.Context, state encoding) {
 	if err == nil && s.serving && saved.foreignTo(s.header.id) {
 		err = errors.New("the existing copy belongs to another cluster")
 	}
+
 	if err == nil && !s.isIn(ctx, saved) { // Saves an idle node two fsyncs when it stops.
 		err = s.header.write(ctx, o, state)
 	}

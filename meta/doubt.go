@@ -15,9 +15,10 @@ const (
 	// doubtMax is how long a member waits for the other voters if there is a sign that its log went back. The usual cause is a power
 	// failure, and that must not keep a majority from electing a leader for good.
 	doubtMax = 30 * time.Second
-	// doubtTimeouts is the same wait without such a sign, in election timeouts. It covers nodes that are started together.
+	// doubtTimeouts is how many election timeouts a starting member waits for all voters when nothing suggests that its log was
+	// rolled back. It covers nodes that are started together.
 	doubtTimeouts = 3
-	// termsSkipped is more than the elections that can lie between the snapshots of one backup.
+	// termsSkipped is how far skipTerms jumps. It exceeds the elections that can lie between the disk snapshots of one backup.
 	termsSkipped = 1000
 )
 
@@ -25,15 +26,17 @@ const (
 // or because it was restored from a snapshot, and its vote could then elect a leader that lacks committed ones. So it supports only a
 // log that is as long as that of every voter.
 type doubt struct {
-	until   time.Time
+	until   time.Time         // The end of the wait for the voters.
 	ends    map[uint64]logEnd // by voter
 	torn    bool              // The write-ahead log ended in an invalid record.
 	expired bool              // The time is over, and the member votes as usual.
-	skipped bool              // see skipsTerms
+	skipped bool              // skipTerms has acted, which it does once.
 }
 
+// logEnd is the last entry of a Raft log.
 type logEnd struct{ term, index uint64 }
 
+// before reports whether a log is less up to date than another, in the order of Raft's elections.
 func (e logEnd) before(other logEnd) bool {
 	return cmp.Or(cmp.Compare(e.term, other.term), cmp.Compare(e.index, other.index)) < 0
 }
@@ -41,8 +44,8 @@ func (e logEnd) before(other logEnd) bool {
 // AwaitsVoters reports whether this node helps to elect a leader only once it has heard from all voters.
 func (n *Node) AwaitsVoters() bool { return n.awaitsVoters.Load() }
 
-// beginDoubt is called with the result of invalidRecord. It reports whether the write-ahead logs must be kept, so that another restart
-// finds that record too.
+// beginDoubt starts the wait for the other voters, if there are any. invalid is the result of invalidRecord. beginDoubt reports
+// whether the write-ahead logs must be kept, so that another restart finds the invalid record too.
 func (l *loop) beginDoubt(invalid error) (keepLogs bool) {
 	o := &l.node.options
 	if invalid != nil {
@@ -51,9 +54,10 @@ func (l *loop) beginDoubt(invalid error) (keepLogs bool) {
 	if !l.clustered() || l.soleVoter() {
 		return false
 	}
+
 	wait := doubtTimeouts * l.electionTimeout()
-	if invalid != nil ||
-		o.Cluster.MayBeRestored { //rule: the first election waits for a newer snapshot; off: false
+	mayBeRestored := o.Cluster.MayBeRestored //rule: the first election waits for a newer snapshot; off: false
+	if invalid != nil || mayBeRestored {
 		wait = doubtMax
 	}
 	l.doubt = &doubt{until: time.Now().Add(wait), ends: map[uint64]logEnd{}, torn: invalid != nil}
@@ -61,12 +65,15 @@ func (l *loop) beginDoubt(invalid error) (keepLogs bool) {
 	return l.doubt.torn
 }
 
-// withholds reports whether a message must be dropped because it could elect a log that is too short.
+// withholds reports whether a message must be dropped because it could elect a log that is too short. It also notes the log end
+// of a voter that campaigns.
 func (l *loop) withholds(from uint64, m *raftpb.Message) bool {
-	if l.reviewDoubt(); l.doubt == nil {
+	l.reviewDoubt()
+	if l.doubt == nil {
 		return false
 	}
-	candidate := logEnd{m.GetLogTerm(), m.GetIndex()}
+
+	candidate := logEnd{term: m.GetLogTerm(), index: m.GetIndex()}
 	switch m.GetType() {
 	case raftpb.MsgPreVote, raftpb.MsgVote:
 		l.doubt.ends[from] = candidate // An earlier release tells its log's end in no other way.
@@ -74,12 +81,16 @@ func (l *loop) withholds(from uint64, m *raftpb.Message) bool {
 		if m.GetReject() {
 			return false
 		}
-		candidate = l.logEnd()
+		candidate = l.logEnd() // This node is the candidate.
 	default:
 		return false
 	}
-	return !l.doubt.expired && (len(l.unheard()) > 0 ||
-		slices.ContainsFunc(l.conf.Voters, func(id uint64) bool { return candidate.before(l.doubt.ends[id]) }))
+
+	if l.doubt.expired {
+		return false
+	}
+	hasLongerLog := func(voter uint64) bool { return candidate.before(l.doubt.ends[voter]) }
+	return len(l.unheard()) > 0 || slices.ContainsFunc(l.conf.Voters, hasLongerLog)
 }
 
 // unheard returns the other voters whose log ends are unknown.
@@ -90,14 +101,19 @@ func (l *loop) unheard() []uint64 {
 	})
 }
 
-// skipsTerms restarts a promising campaign in a far later term if a member that takes no part may have a newer snapshot. The new
-// leader's entries then differ from all of that member's by their terms, so that it notices; see lacksApplied.
-func (l *loop) skipsTerms(m *raftpb.Message) bool {
+// skipTerms handles the answer to a pre-vote, and reports whether it has restarted the campaign in a far later term. It does so if
+// the pre-vote was granted and a member that takes no part may have been restored to a newer state. The new leader's entries then
+// differ from all of that member's by their terms, so that it notices; see lacksApplied.
+func (l *loop) skipTerms(m *raftpb.Message) bool {
 	status := l.raft.BasicStatus()
-	if l.doubt == nil || l.doubt.skipped || m.GetReject() || status.RaftState != raft.StatePreCandidate ||
-		len(l.unheard())+len(l.conf.Learners) == 0 {
+	if l.doubt == nil || l.doubt.skipped || m.GetReject() || status.RaftState != raft.StatePreCandidate {
 		return false
 	}
+	absent := len(l.unheard()) + len(l.conf.Learners)
+	if absent == 0 {
+		return false
+	}
+
 	l.doubt.skipped = true
 	l.enterTerm(status.GetTerm() + termsSkipped)
 	_ = l.raft.Campaign()
@@ -106,33 +122,38 @@ func (l *loop) skipsTerms(m *raftpb.Message) bool {
 
 func (l *loop) logEnd() logEnd {
 	term, _ := l.memory.Term(l.lastIndex())
-	return logEnd{term, l.lastIndex()}
+	return logEnd{term: term, index: l.lastIndex()}
 }
 
-// askForLogEnds runs at every tick.
+// askForLogEnds asks the voters that have not answered yet, while this member is in doubt and has no leader. It runs at every tick.
 func (l *loop) askForLogEnds() {
-	if l.reviewDoubt(); l.doubt != nil && l.raft.BasicStatus().Lead == raft.None {
+	l.reviewDoubt()
+	if l.doubt != nil && l.raft.BasicStatus().Lead == raft.None {
 		for _, id := range l.unheard() {
 			l.send(id, []byte{kindAskLogEnd})
 		}
 	}
 }
 
+// tellLogEnd answers askForLogEnds. It also says whether this member is past its own doubt.
 func (l *loop) tellLogEnd(to uint64) {
 	end := l.logEnd()
-	l.send(to, appendWords([]byte{kindLogEnd}, end.term, end.index, uint64(count(l.doubt == nil))))
+	settled := uint64(oneIf(l.doubt == nil))
+	l.send(to, appendWords([]byte{kindLogEnd}, end.term, end.index, settled))
 }
 
+// parseLogEnd returns the event that takes in a message of tellLogEnd.
 func parseLogEnd(from uint64, body []byte) (func(*loop), error) {
 	var end logEnd
 	var settled uint64
 	if _, ok := cutWords(body, &end.term, &end.index, &settled); !ok {
 		return nil, io.ErrUnexpectedEOF
 	}
+
 	return func(l *loop) {
 		switch {
-		case l.doubt == nil:
-		case settled != 0 && !l.doubt.torn: // That voter has followed a leader since its start, so the cluster was not restored.
+		case l.doubt == nil: // The answer is late.
+		case settled != 0 && !l.doubt.torn: // The sender has followed a leader since its start, so the cluster was not restored.
 			l.endDoubt()
 		default:
 			l.doubt.ends[from] = end
@@ -146,7 +167,9 @@ func (l *loop) reviewDoubt() {
 	if d == nil {
 		return
 	}
-	if status := l.raft.BasicStatus(); status.Lead != raft.None && l.logEnd().term == status.GetTerm() {
+
+	status := l.raft.BasicStatus()
+	if status.Lead != raft.None && l.logEnd().term == status.GetTerm() {
 		l.endDoubt()
 	} else if !d.expired && !time.Now().Before(d.until) {
 		if d.torn {
@@ -161,28 +184,35 @@ func (l *loop) endDoubt() {
 	l.doubt = nil
 }
 
+// endWait lets the member vote as usual. Its doubt stays, since skipTerms may still be needed.
 func (l *loop) endWait() {
 	if l.doubt.torn {
 		l.releaseLogs()
 	}
-	l.doubt.torn, l.doubt.expired = false, true
+	l.doubt.torn = false
+	l.doubt.expired = true
 	l.node.awaitsVoters.Store(false)
 }
 
 // lacksApplied reports whether an append or a snapshot shows that the leader's log lacks an entry that this member has applied. Raft
 // rules that out unless a majority went back in time. It would confirm the leader's entries without storing them, and wait for ever.
 func (l *loop) lacksApplied(m *raftpb.Message) bool {
+	if m.GetTerm() < l.raft.BasicStatus().GetTerm() {
+		return false // Raft takes no entries from a deposed leader.
+	}
+
+	// Terms never fall within a log, so an entry can conflict with the last applied one without having its index.
 	conflicts := func(index, term uint64) bool {
 		if index > l.applied {
 			return term < l.appliedTerm
 		}
 		own, err := l.memory.Term(index)
-		return term > l.appliedTerm || err == nil && own != term
+		return term > l.appliedTerm || (err == nil && own != term)
 	}
 	snapshot := m.GetSnapshot().GetMetadata()
-	return m.GetTerm() >= l.raft.BasicStatus().GetTerm() &&
-		(conflicts(m.GetIndex(), m.GetLogTerm()) || conflicts(snapshot.GetIndex(), snapshot.GetTerm()) ||
-			slices.ContainsFunc(m.Entries, func(e *raftpb.Entry) bool { return conflicts(e.GetIndex(), e.GetTerm()) }))
+	return conflicts(m.GetIndex(), m.GetLogTerm()) ||
+		conflicts(snapshot.GetIndex(), snapshot.GetTerm()) ||
+		slices.ContainsFunc(m.Entries, func(e *raftpb.Entry) bool { return conflicts(e.GetIndex(), e.GetTerm()) })
 }
 
 func (l *loop) errOthersWentBack() error {

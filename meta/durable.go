@@ -27,7 +27,8 @@ const (
 	durableBytes = 4 + 8
 )
 
-// durable is the open durableName file. Its checksum is seeded with the cluster ID, so another cluster's file is not trusted.
+// durable is the open durableName file. Its checksum is seeded with the cluster ID, so another cluster's file is not trusted. The
+// methods of a nil or closed one do nothing.
 type durable struct {
 	file vfs.File
 	seed uint32
@@ -42,6 +43,7 @@ func openDurable(o *Options, clusterID string) (*durable, uint64, error) {
 		return nil, 0, fmt.Errorf("open %s: %w", path, err)
 	}
 	d := &durable{file: f, seed: perf.UpdateCRC32C(0, []byte(clusterID)), log: o.Logger}
+
 	var b [durableBytes]byte
 	n, err := f.ReadAt(b[:], 0)
 	if err != nil && !errors.Is(err, io.EOF) {
@@ -56,7 +58,9 @@ func parseDurable(b []byte, clusterID string) (promised uint64, ok bool) {
 	if len(b) < durableBytes || [durableBytes]byte(b) == [durableBytes]byte{} {
 		return 0, true // Never written, or lost in a power failure.
 	}
-	if binary.BigEndian.Uint32(b) != perf.UpdateCRC32C(perf.UpdateCRC32C(0, []byte(clusterID)), b[4:durableBytes]) {
+
+	seed := perf.UpdateCRC32C(0, []byte(clusterID))
+	if binary.BigEndian.Uint32(b) != perf.UpdateCRC32C(seed, b[4:durableBytes]) {
 		return 0, false
 	}
 	return binary.BigEndian.Uint64(b[4:]), true
@@ -69,21 +73,29 @@ func (d *durable) set(index uint64) error {
 	if d == nil || d.file == nil {
 		return nil
 	}
+
 	var b [durableBytes]byte
 	binary.BigEndian.PutUint64(b[4:], index)
 	binary.BigEndian.PutUint32(b[:], perf.UpdateCRC32C(d.seed, b[4:]))
-	if _, err := d.file.WriteAt(b[:], 0); errors.Is(err, syscall.EIO) {
+
+	_, err := d.file.WriteAt(b[:], 0)
+	if errors.Is(err, syscall.EIO) {
 		return err
-	} else if err != nil {
-		d.log.Warn("durable index of the meta log cannot be recorded", "err", errors.Join(err, d.close()))
+	}
+	if err != nil {
+		closeErr := d.close()
+		d.log.Warn("durable index of the meta log cannot be recorded", "err", errors.Join(err, closeErr))
 	}
 	return nil
 }
 
 // lower durably reduces the recorded index. It must be called before the entries after index are removed.
 func (d *durable) lower(index uint64) error {
-	if err := d.set(index); err != nil || d == nil || d.file == nil {
+	if err := d.set(index); err != nil {
 		return err
+	}
+	if d == nil || d.file == nil {
+		return nil
 	}
 	return d.file.Sync()
 }
@@ -102,6 +114,7 @@ func checkEnd(o *Options, last, promised uint64) error {
 	if last >= promised {
 		return nil
 	}
+
 	place := "a log file was removed, or files are older than they were"
 	names, err := o.FS.List(o.Dir)
 	if err != nil {
@@ -120,17 +133,24 @@ func checkEnd(o *Options, last, promised uint64) error {
 
 // checkNew refuses to initialize an empty directory if there is evidence that it was in use before.
 func checkNew(o *Options) error {
-	path := o.FS.PathJoin(o.Dir, durableName)
-	if info, err := o.FS.Stat(path); err != nil || info.Size() == 0 {
-		path = o.Dir + copySuffix
-		if saved := readCopyHeader(o); saved == nil || o.Cluster != nil || saved.id.member != 0 && o.anyNode {
-			return nil // a member gets the state back from its cluster
-		} else if saved.id.member != 0 {
-			return saved.id.check(o)
+	witness := o.FS.PathJoin(o.Dir, durableName)
+	if info, err := o.FS.Stat(witness); err != nil || info.Size() == 0 {
+		witness = o.Dir + copySuffix
+		saved := readCopyHeader(o)
+		if saved == nil {
+			return nil
+		}
+
+		wasMember := saved.id.member != 0
+		if o.Cluster != nil || (wasMember && o.anyNode) {
+			return nil // A member gets the state back from its cluster.
+		}
+		if wasMember {
+			return saved.id.check(o) // It says that a member cannot run alone.
 		}
 	}
 	return fmt.Errorf("%w: nothing is left in %s, which %s says was in use (a new cluster needs another data directory)",
-		ErrDamaged, o.Dir, path)
+		ErrDamaged, o.Dir, witness)
 }
 
 // logFault returns the position and error at which a write-ahead log becomes unreadable. err is nil if the log ends cleanly.
@@ -140,6 +160,7 @@ func logFault(fsys vfs.FS, path string) (position int64, err error) {
 	if !ok || err != nil {
 		return 0, nil
 	}
+
 	f, err := fsys.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return 0, nil
@@ -148,6 +169,7 @@ func logFault(fsys vfs.FS, path string) (position int64, err error) {
 		return 0, err
 	}
 	defer f.Close()
+
 	r := newLogReader(record.NewReader, f, number)
 	for {
 		position = r.Offset()

@@ -10,6 +10,9 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
+// Raft's election timeout replaces a silent leader. This file starts elections sooner: when the leader's process is gone, and when
+// its answers are late. Both begin with a pre-vote, which raises no term, so one node's wrong suspicion cannot depose a leader.
+
 const (
 	electionTicks  = 10
 	heartbeatTicks = 2
@@ -36,16 +39,18 @@ type election struct {
 func (n *Node) MemberDown(ctx context.Context, id uint64) {
 	_ = n.post(ctx, func(l *loop) {
 		l.election.down[id] = time.Now()
-		l.countDown()
+		l.updateMajorityDown()
 		l.raft.ReportUnreachable(id)
 		status := l.raft.BasicStatus()
 		if status.Lead != id {
 			return
 		}
+
 		_ = l.raft.ForgetLeader()
 		others := slices.DeleteFunc(slices.Clone(l.conf.Voters), func(v uint64) bool { return v == id })
 		if rank := slices.Index(others, l.self()); rank >= 0 {
-			l.election.term, l.election.until = status.GetTerm(), time.Now().Add(l.electionTimeout())
+			l.election.term = status.GetTerm()
+			l.election.until = time.Now().Add(l.electionTimeout())
 			l.election.due = time.After(time.Duration(rank) * campaignStagger)
 		}
 	})
@@ -55,7 +60,7 @@ func (n *Node) MemberDown(ctx context.Context, id uint64) {
 // majority.
 func (n *Node) MajorityDown() bool { return n.majorityDown.Load() }
 
-func (l *loop) countDown() {
+func (l *loop) updateMajorityDown() {
 	up := slices.DeleteFunc(slices.Clone(l.conf.Voters), l.down)
 	// Followers do not hear from each other, so their reports may be stale. Hearing from a leader proves that a majority is up.
 	lead := l.raft.BasicStatus().Lead
@@ -63,6 +68,7 @@ func (l *loop) countDown() {
 	l.node.majorityDown.Store(len(up) <= len(l.conf.Voters)/2 && !led)
 }
 
+// down reports whether a member was reported down, and has not been heard from since.
 func (l *loop) down(id uint64) bool { return l.election.down[id].After(l.heard[id]) }
 
 // campaignEarly repeats the pre-vote, which voters ignore until they too have noticed that the leader is gone. It stops once
@@ -70,22 +76,29 @@ func (l *loop) down(id uint64) bool { return l.election.down[id].After(l.heard[i
 func (l *loop) campaignEarly() {
 	status := l.raft.BasicStatus()
 	l.election.due = nil
-	if status.Lead == raft.None && status.GetTerm() == l.election.term && time.Now().Before(l.election.until) &&
-		slices.Contains(l.conf.Voters, l.self()) {
+
+	undecided := status.Lead == raft.None && status.GetTerm() == l.election.term
+	if undecided && time.Now().Before(l.election.until) && slices.Contains(l.conf.Voters, l.self()) {
 		_ = l.raft.Campaign()
 		l.election.due = time.After(time.Duration(len(l.conf.Voters)-1) * campaignStagger)
 	}
 }
 
 // challengeSlowLeader starts a pre-vote against a leader whose heartbeats still arrive, but whose answers are late. It succeeds
-// only if a majority finds the same, and says so before the next heartbeat ends the campaign. Nothing changes, therefore, if it
+// only if a majority finds the leader slow, and says so before the next heartbeat ends the campaign. So nothing changes if it
 // is this node's link that is slow, or if all links are.
 func (l *loop) challengeSlowLeader(status raft.BasicStatus) {
 	e := &l.election
 	if l.barrierOverdue(status.GetTerm()) {
-		e.slowIn, e.slowUntil = status.GetTerm(), l.ticks+2*electionTicks
+		e.slowIn = status.GetTerm()
+		e.slowUntil = l.ticks + 2*electionTicks
 	}
-	if l.leaderSlow() && l.ticks >= e.nextChallenge && slices.Contains(l.conf.Voters, l.self()) && l.node.Waiting() == nil {
+	if !l.leaderSlow() || l.ticks < e.nextChallenge {
+		return
+	}
+
+	canLead := slices.Contains(l.conf.Voters, l.self()) && l.node.Waiting() == nil
+	if canLead {
 		e.nextChallenge = l.ticks + electionTicks/2 + rand.Int64N(electionTicks/2)
 		l.node.challenged.Store(status.GetTerm())
 		_ = l.raft.Campaign()
@@ -98,6 +111,7 @@ func (l *loop) applyCommitted() bool {
 	if l.applied >= l.raft.BasicStatus().GetCommit() {
 		return true
 	}
+
 	err := l.drive()
 	if err != nil {
 		l.node.fence.Freeze(err)
@@ -105,11 +119,13 @@ func (l *loop) applyCommitted() bool {
 	return err == nil
 }
 
+// leaderSlow reports whether the current leader has lately left a barrier of this node overdue.
 func (l *loop) leaderSlow() bool {
 	return l.ticks < l.election.slowUntil && l.election.slowIn == l.raft.BasicStatus().GetTerm()
 }
 
-// outranks breaks the tie between early candidates with equal logs, who would grant each other's pre-vote and split the vote.
+// outranks reports whether this node ignores another's pre-vote. Early candidates with equal logs would grant each other's
+// pre-vote and split the vote, so the lower id wins.
 func (l *loop) outranks(other uint64, preVote *raftpb.Message) bool {
 	term, _ := l.memory.Term(l.lastIndex())
 	return l.election.due != nil && l.self() < other && preVote.GetIndex() == l.lastIndex() && preVote.GetLogTerm() == term
@@ -119,7 +135,7 @@ func (l *loop) outranks(other uint64, preVote *raftpb.Message) bool {
 // in a term. It does not apply if that leader transferred leadership or was reported down.
 func (n *Node) SilenceBeforeElection(term uint64) time.Duration {
 	if n.challenged.Load() == term-1 {
-		return 0
+		return 0 // A leader that is replaced for being slow may have had its quorum until the election.
 	}
 	return (electionTicks - 1) * n.options.Cluster.Tick
 }

@@ -59,7 +59,7 @@ type advisedError struct {
 // Unwrap returns the error without its advice.
 func (e advisedError) Unwrap() error { return e.cause }
 
-// withoutAdvice is for a caller that is the remedy.
+// withoutAdvice strips the remedy from an error. Repair and recovery use it, since they are the remedy.
 func withoutAdvice(err error) error {
 	if advised, ok := errors.AsType[advisedError](err); ok {
 		return advised.cause
@@ -75,8 +75,10 @@ func (o *Options) advise(err error) error {
 	if pebble.IsCorruptionError(err) && !errors.Is(err, ErrDamaged) {
 		err = fmt.Errorf("%w: %w", ErrDamaged, err)
 	}
+
 	cause := err
-	switch dataDir := o.FS.PathDir(o.Dir); {
+	dataDir := o.FS.PathDir(o.Dir)
+	switch {
 	case !errors.Is(err, ErrDamaged):
 		err = lsm.AdviseOnOwner(err, o.Dir)
 	case o.Member || o.Cluster != nil:
@@ -86,5 +88,5 @@ func (o *Options) advise(err error) error {
 		err = fmt.Errorf("%w; while the broker is stopped, `millrace inspect --repair --data-dir %s` shows what can be saved, or "+
 			"restore %s from a backup: topics and configs live there, the records in the shards are not affected", err, dataDir, o.Dir)
 	}
-	return advisedError{err, cause}
+	return advisedError{error: err, cause: cause}
 }

@@ -24,10 +24,13 @@ type origin struct {
 
 // take accepts p and the proposals queued behind it, up to the limits of one round.
 func (l *loop) take(p *proposal) {
-	for count, bytes := 1, 0; ; count++ {
+	bytes := 0
+	for count := 1; ; count++ {
 		p.id = l.nextID()
-		l.waiting[p.id], l.unsent = p, append(l.unsent, p)
+		l.waiting[p.id] = p
+		l.unsent = append(l.unsent, p)
 		bytes += payloadHeaderBytes + len(p.command)
+
 		if count == roundProposals || bytes >= roundBytes || len(l.node.proposals) == 0 {
 			l.node.metrics.Proposals.Add(int64(count))
 			l.node.metrics.ProposalsBytes.Add(int64(bytes))
@@ -52,41 +55,53 @@ func (l *loop) submit() {
 	if len(l.unsent) == 0 {
 		return
 	}
-	status, leading := l.raft.BasicStatus(), l.leading()
-	l.unsent = slices.DeleteFunc(l.unsent, func(p *proposal) bool {
-		if l.waiting[p.id] != nil && p.fenced && (!leading || p.term != status.GetTerm()) {
+	status := l.raft.BasicStatus()
+	leading := l.leading()
+
+	for _, p := range l.unsent {
+		outdated := p.fenced && (!leading || p.term != status.GetTerm())
+		if outdated && l.waiting[p.id] != nil {
 			l.answer(p, answer{err: errNotLeaderIn(p.term)})
 		}
-		return l.waiting[p.id] == nil
-	})
+	}
+	l.unsent = slices.DeleteFunc(l.unsent, func(p *proposal) bool { return l.waiting[p.id] == nil })
 	if len(l.unsent) == 0 || status.Lead == raft.None || status.LeadTransferee != raft.None {
 		return
 	}
+
 	if status.Lead != l.self() {
 		l.forward(l.unsent)
 	} else {
 		entries := make([]*raftpb.Entry, len(l.unsent))
 		for i, p := range l.unsent {
-			entries[i] = &raftpb.Entry{Data: appendPayload(make([]byte, 0, payloadHeaderBytes+len(p.command)), p.machine, p.id, p.command)}
+			data := make([]byte, 0, payloadHeaderBytes+len(p.command))
+			entries[i] = &raftpb.Entry{Data: appendPayload(data, p.machine, p.id, p.command)}
 		}
-		if l.raft.Step(&raftpb.Message{Type: raftpb.MsgProp.Enum(), From: new(l.self()), Entries: entries}) != nil {
-			return
+		err := l.raft.Step(&raftpb.Message{Type: raftpb.MsgProp.Enum(), From: new(l.self()), Entries: entries})
+		if err != nil {
+			return // The proposals stay unsent.
 		}
 	}
+
 	for _, p := range l.unsent {
 		p.sentIn = status.GetTerm()
 	}
 	l.unsent = slices.Delete(l.unsent, 0, len(l.unsent))
 }
 
+// forward sends proposals to the leader. Each names the lowest ID that still waits, so that the leader can forget earlier ones.
 func (l *loop) forward(proposals []*proposal) {
-	status, floor := l.raft.BasicStatus(), l.lastID
+	status := l.raft.BasicStatus()
+	floor := l.lastID
 	for id := range l.waiting {
 		floor = min(floor, id)
 	}
+
 	for _, p := range proposals {
-		p.retryAt = l.ticks + retryTicks + int64(len(p.command)>>19) // large commands take longer
-		l.send(status.Lead, appendPayload(appendWords([]byte{kindForward}, status.GetTerm(), l.session, floor), p.machine, p.id, p.command))
+		p.retryAt = l.ticks + retryTicks + int64(len(p.command)>>19) // A command gets one more tick for each 512 KiB.
+		message := appendWords([]byte{kindForward}, status.GetTerm(), l.session, floor)
+		message = appendPayload(message, p.machine, p.id, p.command)
+		l.send(status.Lead, message)
 	}
 	l.node.metrics.Forwarded.Add(int64(len(proposals)))
 }
@@ -102,6 +117,7 @@ func (l *loop) retryProposals() {
 			due = append(due, p)
 		}
 	}
+
 	if status.Lead != raft.None && status.Lead != l.self() {
 		l.forward(due)
 	}
@@ -111,7 +127,8 @@ func (l *loop) retryProposals() {
 func (l *loop) resubmitBefore(term uint64) {
 	for _, p := range l.waiting {
 		if p.sentIn != 0 && p.sentIn < term {
-			p.sentIn, l.unsent = 0, append(l.unsent, p)
+			p.sentIn = 0
+			l.unsent = append(l.unsent, p)
 		}
 	}
 	slices.SortFunc(l.unsent, func(a, b *proposal) int { return cmp.Compare(a.id, b.id) })
@@ -120,14 +137,16 @@ func (l *loop) resubmitBefore(term uint64) {
 // parseForward returns the event that appends a forwarded proposal.
 func parseForward(from uint64, body []byte) (func(*loop), error) {
 	var term, session, floor uint64
-	payload, _ := cutWords(body, &term, &session, &floor)
+	payload, _ := cutWords(body, &term, &session, &floor) // parsePayload reports a short message.
 	machine, id, _, err := parsePayload(payload)
+
 	return func(l *loop) {
 		status := l.raft.BasicStatus()
 		isLeader := status.RaftState == raft.StateLeader && status.GetTerm() == term
 		if !isLeader || l.roster.find(from) == nil || l.node.options.Machines[machine] == nil {
 			return
 		}
+
 		origins := l.inOffice().origins
 		o := origins[session]
 		if o == nil {
@@ -138,7 +157,11 @@ func parseForward(from uint64, body []byte) (func(*loop), error) {
 			o.floor = floor
 			maps.DeleteFunc(o.appended, func(id uint64, _ struct{}) bool { return id < floor })
 		}
-		if _, repeated := o.appended[id]; !repeated && id >= o.floor && l.raft.Propose(payload) == nil {
+
+		if _, repeated := o.appended[id]; repeated || id < o.floor {
+			return
+		}
+		if err := l.raft.Propose(payload); err == nil {
 			o.appended[id] = struct{}{}
 		}
 	}, err

@@ -220,7 +220,7 @@ type hostFS struct {
 }
 
 func (f hostFS) GetDiskUsage(string) (vfs.DiskUsage, error) {
-	return vfs.DiskUsage{AvailBytes: uint64(count(!f.full.Load())) << 30}, nil
+	return vfs.DiskUsage{AvailBytes: uint64(oneIf(!f.full.Load())) << 30}, nil
 }
 
 func (h *host) start() {

@@ -36,25 +36,36 @@ func (id identity) public() Identity {
 	return Identity{ClusterID: id.clusterID, Recovery: id.recovery, NodeID: id.nodeID, Member: id.raftID()}
 }
 
+// append encodes the identity in the lowest version that can hold it.
 func (id identity) append(dst []byte) []byte {
 	if id.member == 0 && id.recovery == 0 {
-		dst = binary.BigEndian.AppendUint32(append(dst, identityAlone), uint32(id.nodeID))
+		dst = append(dst, identityAlone)
+		dst = binary.BigEndian.AppendUint32(dst, uint32(id.nodeID))
 	} else {
-		dst = binary.BigEndian.AppendUint32(append(dst, identityMember), uint32(id.nodeID))
-		dst = appendWords(dst, id.member, id.recovery)
+		dst = append(dst, identityMember)
+		dst = binary.BigEndian.AppendUint32(dst, uint32(id.nodeID))
+		dst = binary.BigEndian.AppendUint64(dst, id.member)
+		dst = binary.BigEndian.AppendUint64(dst, id.recovery)
 	}
 	return append(dst, id.clusterID...)
 }
 
 func parseIdentity(src []byte) (identity, error) {
+	// The bytes that precede the cluster ID, which is never empty.
+	const (
+		aloneBytes  = 1 + 4
+		memberBytes = aloneBytes + 8 + 8
+	)
 	switch {
-	case len(src) < 6 || src[0] == identityMember && len(src) < 22:
+	case len(src) <= aloneBytes || (src[0] == identityMember && len(src) <= memberBytes):
 		return identity{}, fmt.Errorf("identity of %d bytes is damaged", len(src))
 	case src[0] != identityAlone && src[0] != identityMember:
 		return identity{}, fmt.Errorf("identity version %d is unknown (this program knows up to %d): a newer program wrote this directory",
 			src[0], identityMember)
 	}
-	id, rest := identity{nodeID: int32(binary.BigEndian.Uint32(src[1:]))}, src[5:]
+
+	id := identity{nodeID: int32(binary.BigEndian.Uint32(src[1:]))}
+	rest := src[aloneBytes:]
 	if src[0] == identityMember {
 		rest, _ = cutWords(rest, &id.member, &id.recovery)
 	}
@@ -89,8 +100,9 @@ func newClusterID() string {
 		if _, err := rand.Read(b[:]); err != nil {
 			panic(err) // crypto/rand never fails
 		}
-		b[6] = b[6]&0x0f | 0x40
-		b[8] = b[8]&0x3f | 0x80
+		b[6] = b[6]&0x0f | 0x40 // the version
+		b[8] = b[8]&0x3f | 0x80 // the variant
+
 		if s := base64.RawURLEncoding.EncodeToString(b[:]); s[0] != '-' {
 			return s
 		}

@@ -58,17 +58,22 @@ func (n *Node) IsLeader() bool { return n.view.Load().leadingIn != 0 }
 // that no change is missed.
 func (n *Node) LeadershipChanged() <-chan struct{} { return n.view.Load().changed }
 
+// publish sets what Leader and Leading return. A node that has failed or resigned names no leader. Any goroutine may call it.
 func (n *Node) publish(now leadership) {
 	n.viewMu.Lock()
 	defer n.viewMu.Unlock()
-	if n.Failed() != nil || now.leadingIn != 0 && now.leadingIn == n.resigned.Load() {
+
+	failed := n.Failed() != nil
+	resigned := now.leadingIn != 0 && now.leadingIn == n.resigned.Load()
+	if failed || resigned {
 		now = leadership{}
 	}
 	old := n.view.Load()
 	if old.leadership == now {
 		return
 	}
-	n.view.Store(&view{now, make(chan struct{})})
+
+	n.view.Store(&view{leadership: now, changed: make(chan struct{})})
 	close(old.changed)
 	if now.known && (!old.known || old.leader != now.leader) {
 		n.metrics.LeaderChanges.Add(1)
@@ -78,23 +83,28 @@ func (n *Node) publish(now leadership) {
 	}
 }
 
+// publishLeader publishes the leadership as Raft has it now.
 func (l *loop) publishLeader() {
 	status := l.raft.BasicStatus()
 	l.node.metrics.Term.Store(int64(status.GetTerm()))
 	l.node.metrics.Commit.Store(int64(status.GetCommit()))
+
 	var now leadership
 	for _, m := range l.node.Members() {
 		if m.ID == status.Lead {
-			now.known, now.leader = true, m.NodeID
+			now.known = true
+			now.leader = m.NodeID
 		}
 	}
 	if status.RaftState == raft.StateLeader && l.appliedTerm == status.GetTerm() {
 		now.leadingIn = l.appliedTerm
 	}
+
 	l.node.publish(now)
 	l.countHandover(now)
 }
 
+// countHandover counts a change of the leader as planned, once the previous leader is known to have stopped cleanly.
 func (l *loop) countHandover(now leadership) {
 	s := &l.succession
 	if now.known && (!s.current.known || s.current.leader != now.leader) {
@@ -106,6 +116,7 @@ func (l *loop) countHandover(now leadership) {
 	}
 }
 
+// leading reports whether this node leads, has applied an entry of its term, and has not resigned.
 func (l *loop) leading() bool {
 	status := l.raft.BasicStatus()
 	return status.RaftState == raft.StateLeader && l.appliedTerm == status.GetTerm() && l.appliedTerm != l.node.resigned.Load()
@@ -123,21 +134,36 @@ func (l *loop) inOffice() *office {
 func (l *loop) govern() {
 	o := l.inOffice()
 	o.ticked = true
-	self := l.roster.find(l.self())
-	switch {
-	case l.node.resigned.Load() == o.term:
-		l.enterTerm(o.term + 1)
-	case !l.leading():
-	case self != nil && self.Leaving && l.handOver():
-	case l.ticks%(2*electionTicks) == 0 && l.node.Waiting() != nil && l.handOver():
-		l.node.options.Logger.Warn("raft leader transfers leadership: its log cannot be written", "err", l.node.Waiting())
-	case l.joint() && l.ticks%electionTicks == 0:
-		_ = l.raft.Propose(nil) // Raft retries leaving a joint configuration only when it applies an entry
-	default:
-		l.adjustMembers()
-		l.startAudit()
+	if l.node.resigned.Load() == o.term {
+		l.enterTerm(o.term + 1) // watchDisk has announced the resignation, but only the loop can tell Raft.
+	} else if l.leading() {
+		l.maintainGroup()
 	}
 	o.mark = l.applied
+}
+
+// maintainGroup hands the leadership over if this node should not keep it, and otherwise looks after the voters and the audits.
+func (l *loop) maintainGroup() {
+	if self := l.roster.find(l.self()); self != nil && self.Leaving {
+		transferring := l.handOver()
+		if transferring {
+			return
+		}
+	}
+	if l.ticks%(2*electionTicks) == 0 && l.node.Waiting() != nil {
+		transferring := l.handOver()
+		if transferring {
+			l.node.options.Logger.Warn("raft leader transfers leadership: its log cannot be written", "err", l.node.Waiting())
+			return
+		}
+	}
+
+	if l.joint() && l.ticks%electionTicks == 0 {
+		_ = l.raft.Propose(nil) // Raft retries leaving a joint configuration only when it applies an entry.
+		return
+	}
+	l.adjustMembers()
+	l.startAudit()
 }
 
 // enterTerm makes this node a follower in a later term. The library has no call for it, but any message of that term has the effect.
@@ -153,31 +179,45 @@ func (l *loop) watchDisk() (end func() bool) {
 	if !leads || !l.clustered() || l.soleVoter() {
 		return func() bool { return false }
 	}
-	return time.AfterFunc(2*l.electionTimeout(), func() {
+
+	timer := time.AfterFunc(2*l.electionTimeout(), func() {
 		n.resigned.Store(term)
 		n.publish(leadership{})
 		n.options.Logger.Warn("raft leader steps down: a write hangs; check the disk", "dir", n.options.Dir)
-	}).Stop
+	})
+	return timer.Stop
 }
 
 // handOver starts a leadership transfer and reports whether one is in progress.
 func (l *loop) handOver() bool {
-	if status := l.raft.BasicStatus(); status.RaftState != raft.StateLeader || status.LeadTransferee != raft.None {
-		return status.LeadTransferee != raft.None
+	status := l.raft.BasicStatus()
+	if status.LeadTransferee != raft.None {
+		return true
 	}
+	if status.RaftState != raft.StateLeader {
+		return false
+	}
+
 	heirs := slices.DeleteFunc(l.candidates(), func(c candidate) bool {
 		return c.leader || !slices.Contains(l.conf.Voters, c.ID) || !c.alive || c.Leaving
 	})
 	if len(heirs) == 0 {
 		return false
 	}
+
+	// The best heir is not stopping, is caught up, and was heard from last.
 	slices.SortStableFunc(heirs, func(a, b candidate) int {
-		return cmp.Or(count(a.stopped)-count(b.stopped), count(b.fit)-count(a.fit), l.heard[b.ID].Compare(l.heard[a.ID]))
+		return cmp.Or(
+			oneIf(a.stopped)-oneIf(b.stopped),
+			oneIf(b.fit)-oneIf(a.fit),
+			l.heard[b.ID].Compare(l.heard[a.ID]),
+		)
 	})
 	heir := heirs[0].ID
 	if heir == l.office.heir && len(heirs) > 1 {
-		heir = heirs[1].ID
+		heir = heirs[1].ID // The last transfer went to the best one, and has failed.
 	}
+
 	l.office.heir = heir
 	l.raft.TransferLeader(heir)
 	return true
@@ -188,10 +228,16 @@ func (l *loop) handOver() bool {
 func (n *Node) TransferLeadership(ctx context.Context) error {
 	for begun := false; ; begun = true {
 		waits := make(chan bool, 1)
-		if err := n.post(ctx, func(l *loop) { waits <- l.handOver() || begun && l.awaitsHeir() }); err != nil {
+		advance := func(l *loop) {
+			transferring := l.handOver()
+			waits <- transferring || (begun && l.awaitsHeir())
+		}
+		if err := n.post(ctx, advance); err != nil {
 			return err
 		}
-		if wait, err := receive(ctx, n, waits); !wait {
+
+		wait, err := receive(ctx, n, waits)
+		if !wait {
 			return err
 		}
 		if _, err := receive(ctx, n, time.After(callPause/2)); err != nil {
@@ -200,6 +246,7 @@ func (n *Node) TransferLeadership(ctx context.Context) error {
 	}
 }
 
+// awaitsHeir reports whether the target of the last transfer may still be campaigning.
 func (l *loop) awaitsHeir() bool {
 	return l.raft.BasicStatus().Lead == raft.None && l.alive(l.office.heir)
 }

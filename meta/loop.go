@@ -54,24 +54,34 @@ type loop struct {
 	outgoing map[uint64]outgoing // The snapshots in the messages that Raft has not handed over yet, by index.
 	incoming *incoming           // The snapshot that Raft was given in this step, or nil.
 
-	stepApplied   int // Bytes of the entries that this step has applied.
-	applied       uint64
+	stepApplied   int    // Bytes of the entries that this step has applied.
+	applied       uint64 // Index of the last applied entry.
 	appliedTerm   uint64
 	snapshotIndex uint64
 	snapshotBytes int64
-	logBytes      int64
-	copied        bool // The state copy is as recent as the log was at startup.
-	fresh         bool // The directory is new and nothing has been proposed yet.
-	serving       bool // Startup has finished.
+	logBytes      int64 // Of the entries after the snapshot.
+	copied        bool  // The state copy is as recent as the log was at startup.
+	fresh         bool  // The directory is new and nothing has been proposed yet.
+	serving       bool  // Startup has finished.
 }
 
 // run opens the store, serves proposals and closes the store.
 func (n *Node) run(opened chan<- error) {
 	defer close(n.done)
-	l := &loop{node: n, waiting: map[uint64]*proposal{}, session: rand.Uint64() >> 1,
-		barriers: map[uint64]*barrier{}, calls: map[uint64]*call{}, heard: map[uint64]time.Time{}}
-	l.lastID, l.election.down, l.audit.others = l.session, map[uint64]time.Time{}, map[uint64]stateHash{}
-	l.outgoing, n.machines = map[uint64]outgoing{}, withRoster(n.options.Machines, &l.roster)
+	l := &loop{
+		node:     n,
+		waiting:  map[uint64]*proposal{},
+		session:  rand.Uint64() >> 1,
+		barriers: map[uint64]*barrier{},
+		calls:    map[uint64]*call{},
+		heard:    map[uint64]time.Time{},
+	}
+	l.lastID = l.session
+	l.election.down = map[uint64]time.Time{}
+	l.audit.others = map[uint64]stateHash{}
+	l.outgoing = map[uint64]outgoing{}
+	n.machines = withRoster(n.options.Machines, &l.roster)
+
 	err := l.open()
 	opened <- err
 	if err == nil {
@@ -84,14 +94,17 @@ func (n *Node) run(opened chan<- error) {
 			l.saveCopy()
 		}
 	}
+
 	l.abandon()
 	n.publish(leadership{})
 	l.endSave()
 	l.audit.stop()
+
 	<-n.stop // a failed node keeps its directory locked until Close
 	if l.store != nil {
 		reported := n.Failed() != nil
-		if err := l.store.close(); !reported {
+		err := l.store.close()
+		if !reported {
 			n.closeErr = err
 		}
 	}
@@ -119,18 +132,24 @@ func (l *loop) serve() error {
 	}
 	always := make(chan struct{})
 	close(always)
+
 	for {
+		// A step that was full may have left entries to apply, so the next does not wait for an event.
 		var unfinished <-chan struct{}
 		if l.stepApplied >= stepBytes {
 			unfinished = always
 		}
-		first := func(*loop) {}
+
+		first := func(*loop) {} // The event that begins the step.
 		select {
 		case p := <-n.proposals:
 			first = func(l *loop) { l.take(p) }
 		case first = <-n.events:
 		case <-ticks:
-			first = func(l *loop) { l.tick(); l.askForLogEnds() }
+			first = func(l *loop) {
+				l.tick()
+				l.askForLogEnds()
+			}
 		case <-l.election.due:
 			first = (*loop).campaignEarly
 		case <-l.saved():
@@ -143,6 +162,7 @@ func (l *loop) serve() error {
 		case <-n.failed:
 			return n.Failed()
 		}
+
 		var err error
 		took := perf.CPUTimeOf(func() {
 			first(l)
@@ -158,22 +178,25 @@ func (l *loop) serve() error {
 // round handles all pending events and proposals together, so that they share one write and one fsync.
 func (l *loop) round() error {
 	for range len(l.node.events) {
-		(<-l.node.events)(l)
+		event := <-l.node.events
+		event(l)
 	}
 	if err := l.node.Failed(); err != nil {
 		return err
 	}
+
 	l.stepApplied = 0
 	for again := true; again && l.stepApplied < stepBytes; {
 		l.submit()
 		l.advanceBarriers()
-		again = l.raft.HasReady()
+		again = l.raft.HasReady() // What drive applies may release barriers and requeue proposals.
 		if err := l.drive(); err != nil {
 			return err
 		}
 	}
 	l.dropIncoming()
 	l.office.ticked = false
+
 	if l.fresh && l.node.metrics.Proposals.Load() > 0 {
 		l.fresh = false
 		done := l.watchDisk()
@@ -183,12 +206,15 @@ func (l *loop) round() error {
 	return l.compact()
 }
 
+// tick advances Raft's clock, and does the periodic work of this node's role.
 func (l *loop) tick() {
 	l.ticks++
 	l.raft.Tick()
 	l.retryProposals()
 	maps.DeleteFunc(l.calls, func(_ uint64, c *call) bool { return c.ctx.Err() != nil })
-	switch status := l.raft.BasicStatus(); {
+
+	status := l.raft.BasicStatus()
+	switch {
 	case status.RaftState == raft.StateLeader:
 		l.govern()
 	case l.soleVoter():
@@ -205,6 +231,7 @@ func (l *loop) tick() {
 func (l *loop) drive() error {
 	for l.raft.HasReady() && (!l.serving || l.stepApplied < stepBytes) {
 		ready := l.raft.Ready()
+
 		// An established leader writes in parallel with its followers. Any other node must write first, because its messages
 		// assert what is on its disk.
 		early := l.leading()
@@ -219,12 +246,14 @@ func (l *loop) drive() error {
 		if !early {
 			l.sendRaft(ready.Messages)
 		}
+
 		for _, e := range ready.CommittedEntries {
 			l.stepApplied += len(e.Data) + payloadHeaderBytes
 			if err := l.apply(e); err != nil {
 				return &entryError{index: e.GetIndex(), soleVoter: l.soleVoter() && len(l.conf.Learners) == 0, err: err}
 			}
 		}
+
 		l.confirmBarriers(ready.ReadStates)
 		l.raft.Advance(ready)
 		l.publishLeader()
@@ -241,6 +270,7 @@ func (l *loop) persist(ready *raft.Ready) error {
 			return err
 		}
 	}
+
 	if !raft.IsEmptySnap(ready.Snapshot) {
 		if err := l.install(ready.Snapshot.GetMetadata()); err != nil {
 			return err
@@ -253,9 +283,11 @@ func (l *loop) persist(ready *raft.Ready) error {
 
 // write appends entries to the log, together with the latest hard state.
 func (l *loop) write(entries []*raftpb.Entry) error {
-	defer l.watchDisk()()
+	done := l.watchDisk()
+	defer done()
 	l.node.writing.Store(new(time.Now()))
 	defer l.node.writing.Store(nil)
+
 	if err := l.store.append(l.hard, entries, l.lastIndex()); err != nil {
 		return fmt.Errorf("write %d entries: %w", len(entries), err)
 	}
@@ -263,6 +295,7 @@ func (l *loop) write(entries []*raftpb.Entry) error {
 		l.saveCopy() // The acknowledged changes no longer exist anywhere else.
 		return err
 	}
+
 	for _, e := range entries {
 		l.logBytes += int64(len(e.Data)) + payloadHeaderBytes
 	}
@@ -279,15 +312,18 @@ func (n *Node) WriteDelay() time.Duration {
 
 func changesMembers(e *raftpb.Entry) bool { return e.GetType() != raftpb.EntryNormal }
 
+// setApplied advances the applied index. The first entry of a term proves that waiting proposals of earlier terms are lost.
 func (l *loop) setApplied(index, term uint64) {
 	if term > l.appliedTerm {
 		l.resubmitBefore(term)
 	}
-	l.applied, l.appliedTerm = index, term
+	l.applied = index
+	l.appliedTerm = term
 	l.node.term.Store(term)
 	l.node.metrics.Applied.Store(int64(index))
 }
 
+// apply carries out one committed entry, and answers its proposal if that was made on this node.
 func (l *loop) apply(e *raftpb.Entry) error {
 	l.setApplied(e.GetIndex(), e.GetTerm())
 	if changesMembers(e) {
@@ -296,14 +332,16 @@ func (l *loop) apply(e *raftpb.Entry) error {
 	if len(e.Data) == 0 {
 		return nil // a new leader's first entry
 	}
+
 	number, id, command, err := parsePayload(e.Data)
 	if err != nil {
 		return err
 	}
 	if number == rosterMachine && len(l.roster.Members) > 0 {
-		l.beginHash()
+		l.beginHash() // The roster has no commands, so its number marks an audit.
 		return nil
 	}
+
 	machine := l.node.options.Machines[number]
 	if machine == nil {
 		return fmt.Errorf("unknown state machine %d", number)

@@ -97,7 +97,8 @@ func (n *Node) UpdateMember(ctx context.Context, m Member) error {
 // nothing for a node that is not a member, and returns ErrRefused for the last running member.
 func (n *Node) RemoveMember(ctx context.Context, nodeID int32) error {
 	_, err := n.ask(ctx, request{Remove: &nodeID})
-	switch own := nodeID == n.NodeID(); {
+	own := nodeID == n.NodeID()
+	switch {
 	case own && (err == nil || errors.Is(err, ErrRemoved)):
 		n.Dismiss()
 		return nil

@@ -41,14 +41,16 @@ func (n *Node) Deliver(ctx context.Context, from uint64, message []byte) error {
 	var event func(*loop)
 	var err error
 	if len(message) > 0 && message[0] == kindRaft {
-		m, state, malformed := parseRaft(message[1:])
-		if malformed == nil && m.GetType() == raftpb.MsgSnap {
+		m, state, parseErr := parseRaft(message[1:])
+		if parseErr == nil && m.GetType() == raftpb.MsgSnap {
 			return n.receiveSnapshot(ctx, from, m, state)
 		}
-		event, err = func(l *loop) { l.step(from, m) }, malformed
+		event = func(l *loop) { l.step(from, m) }
+		err = parseErr
 	} else {
 		event, err = parseMessage(from, message)
 	}
+
 	if err != nil {
 		return fmt.Errorf("malformed message from member %x: %w", from, err)
 	}
@@ -61,24 +63,29 @@ func (n *Node) postFrom(ctx context.Context, from uint64, event func(*loop)) err
 		l.heard[from] = time.Now()
 		event(l)
 		if n.majorityDown.Load() {
-			l.countDown()
+			l.updateMajorityDown()
 		}
 	})
 }
 
+// parseMessage returns the event that handles a message of any kind but kindRaft.
 func parseMessage(from uint64, message []byte) (func(*loop), error) {
 	if len(message) == 0 {
 		return nil, io.ErrUnexpectedEOF
 	}
-	switch body := message[1:]; message[0] {
+
+	body := message[1:]
+	switch message[0] {
 	case kindForward:
 		return parseForward(from, body)
 	case kindRequest:
 		r := &request{}
-		return func(l *loop) { l.sendJSON(from, kindReply, l.handle(r)) }, json.Unmarshal(body, r)
+		err := json.Unmarshal(body, r)
+		return func(l *loop) { l.sendJSON(from, kindReply, l.handle(r)) }, err
 	case kindReply:
 		r := &reply{}
-		return func(l *loop) { l.finishCall(*r) }, json.Unmarshal(body, r)
+		err := json.Unmarshal(body, r)
+		return func(l *loop) { l.finishCall(*r) }, err
 	case kindHash:
 		var h stateHash
 		if _, ok := cutWords(body, &h.index, &h.sum); !ok {
@@ -95,25 +102,34 @@ func parseMessage(from uint64, message []byte) (func(*loop), error) {
 
 // step passes a message to Raft, unless it is one that must be dropped.
 func (l *loop) step(from uint64, m *raftpb.Message) {
-	drop := false
-	if m.GetTo() != l.self() ||
-		l.withholds(from, m) { //rule: a damaged Raft log elects no shorter one; off: false
+	if m.GetTo() != l.self() {
 		return
 	}
+	drop := l.withholds(from, m) //rule: a damaged Raft log elects no shorter one; off: false
+	if drop {
+		return
+	}
+
 	switch m.GetType() {
 	case raftpb.MsgProp:
-		drop = true
+		drop = true // Proposals come as kindForward, which is deduplicated.
 	case raftpb.MsgReadIndex:
-		drop = len(m.Entries) != 1 || l.unsureOfCommit() || l.defers(m)
+		if len(m.Entries) != 1 || l.unsureOfCommit() {
+			return
+		}
+		drop = l.deferRead(m)
 	case raftpb.MsgTimeoutNow:
-		drop = l.node.Waiting() != nil || !l.applyCommitted()
+		if l.node.Waiting() != nil {
+			return // A node that cannot write its log must not take over.
+		}
+		drop = !l.applyCommitted()
 	case raftpb.MsgPreVote:
 		drop = l.outranks(from, m)
 		if l.leaderSlow() {
 			_ = l.raft.ForgetLeader() // Raft ignores a pre-vote while it hears from a leader.
 		}
 	case raftpb.MsgPreVoteResp:
-		drop = l.skipsTerms(m) //rule: an election without a member skips terms; off: false
+		drop = l.skipTerms(m) //rule: an election without a member skips terms; off: false
 	case raftpb.MsgApp, raftpb.MsgSnap:
 		drop = l.lacksApplied(m) //rule: a node notices that the others went back; off: false
 		if drop {
@@ -128,6 +144,7 @@ func (l *loop) step(from uint64, m *raftpb.Message) {
 				dir, l.lastIndex(), m.GetCommit(), RejoinAdvice(dir)))
 		}
 	}
+
 	if !drop {
 		_ = l.raft.Step(m) // Fails only for messages that are not from a member.
 	}
@@ -137,6 +154,7 @@ func (l *loop) sendRaft(messages []*raftpb.Message) {
 	if !l.clustered() {
 		return
 	}
+
 	for _, m := range messages {
 		to := m.GetTo()
 		if m.GetType() == raftpb.MsgHeartbeat && !l.office.ticked && slices.Contains(l.conf.Learners, to) {
@@ -145,13 +163,13 @@ func (l *loop) sendRaft(messages []*raftpb.Message) {
 		if m.GetType() == raftpb.MsgSnap {
 			l.sendSnapshot(m)
 		} else {
-			l.send(to, appendRaft(m))
+			l.send(to, encodeRaft(m))
 		}
 	}
 	clear(l.outgoing)
 }
 
-func appendRaft(m *raftpb.Message) []byte {
+func encodeRaft(m *raftpb.Message) []byte {
 	message, err := proto.MarshalOptions{}.MarshalAppend([]byte{kindRaft}, m)
 	if err != nil {
 		panic(err)
@@ -177,6 +195,7 @@ func appendJSON(dst []byte, value any) []byte {
 	return append(dst, b...)
 }
 
+// appendWords appends each integer as eight big-endian bytes.
 func appendWords(dst []byte, words ...uint64) []byte {
 	for _, w := range words {
 		dst = binary.BigEndian.AppendUint64(dst, w)
@@ -190,7 +209,8 @@ func cutWords(src []byte, words ...*uint64) (rest []byte, ok bool) {
 		return nil, false
 	}
 	for _, w := range words {
-		*w, src = binary.BigEndian.Uint64(src), src[8:]
+		*w = binary.BigEndian.Uint64(src)
+		src = src[8:]
 	}
 	return src, true
 }

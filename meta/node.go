@@ -43,8 +43,8 @@ type Node struct {
 	term       atomic.Uint64 // term of the last applied entry
 	metrics    Metrics
 	found      uint64 // index of the last entry in the log at startup
-	foundTerm  uint64
-	closeErr   error // written before done is closed
+	foundTerm  uint64 // term of the entry at found
+	closeErr   error  // written before done is closed
 
 	view       atomic.Pointer[view]
 	viewMu     sync.Mutex    // serializes writers of view
@@ -82,6 +82,7 @@ func Open(ctx context.Context, o Options) (*Node, error) {
 	if err := o.Validate(); err != nil {
 		return nil, err
 	}
+
 	n := &Node{
 		options:   o,
 		proposals: make(chan *proposal, proposalsQueued),
@@ -98,6 +99,7 @@ func Open(ctx context.Context, o Options) (*Node, error) {
 	if o.Watch != nil {
 		o.Watch(n.Waiting)
 	}
+
 	opened := make(chan error, 1)
 	go n.run(opened)
 	var err error
@@ -110,6 +112,7 @@ func Open(ctx context.Context, o Options) (*Node, error) {
 	case <-ctx.Done():
 		err = context.Cause(ctx)
 	}
+
 	_ = n.Close()
 	err = o.advise(err)
 	var entry *entryError
@@ -150,7 +153,9 @@ func (n *Node) propose(ctx context.Context, p *proposal) ([]byte, error) {
 	if err := errors.Join(n.ended(), n.admits()); err != nil {
 		return nil, err
 	}
-	p.ctx, p.answer = ctx, make(chan answer, 1)
+
+	p.ctx = ctx
+	p.answer = make(chan answer, 1)
 	n.metrics.Waiting.Add(1)
 	defer n.metrics.Waiting.Add(-1)
 	select {
@@ -169,13 +174,15 @@ func (n *Node) propose(ctx context.Context, p *proposal) ([]byte, error) {
 func (n *Node) await(ctx context.Context, p *proposal) (result []byte, err error) {
 	for err == nil {
 		var changed <-chan struct{}
-		if v := n.view.Load(); p.fenced && n.options.Cluster != nil {
+		v := n.view.Load()
+		if p.fenced && n.options.Cluster != nil {
 			changed = v.changed
 			if v.leadingIn != p.term {
 				err = cmp.Or(n.ended(), errNotLeaderIn(p.term))
 				break
 			}
 		}
+
 		select {
 		case a := <-p.answer:
 			return a.result, a.err
@@ -188,6 +195,7 @@ func (n *Node) await(ctx context.Context, p *proposal) (result []byte, err error
 			return nil, context.Cause(ctx)
 		}
 	}
+
 	select {
 	case a := <-p.answer: // The answer arrived just before the error.
 		return a.result, a.err

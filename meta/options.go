@@ -61,10 +61,10 @@ type Options struct {
 	Member bool
 
 	recovery   uint64 // become the only voter, under this recovery epoch
-	onRecovery func()
-	anyNode    bool // use the node ID stored in the directory
-	wholeLog   bool // also apply the entries beyond the stored commit index, which lags on a member
-	used       bool // the directory is known not to be new
+	onRecovery func() // may change the machines before a recovery saves them
+	anyNode    bool   // use the node ID stored in the directory
+	wholeLog   bool   // also apply the entries beyond the stored commit index, which lags on a member
+	used       bool   // the directory is known not to be new
 
 	cutUnreadable bool // a clone ends each file at its first unreadable sector
 }
@@ -111,6 +111,7 @@ func (o *Options) EnsureDefaults() {
 		c.SilenceMax = cmp.Or(c.SilenceMax, 5*time.Minute)
 		c.AuditInterval = cmp.Or(c.AuditInterval, time.Minute)
 	}
+
 	if o.SnapshotEntries == 0 {
 		o.SnapshotEntries = 10_000
 	}
@@ -121,6 +122,15 @@ func (o *Options) EnsureDefaults() {
 		o.SnapshotFiles = func() bool { return false }
 	}
 	o.SnapshotInlineBytes = cmp.Or(o.SnapshotInlineBytes, memTableBytes/2)
+}
+
+// prepareOffline sets the options for work on a directory as it is found: any node and cluster may own it, and it is checked for
+// lost entries whatever the broker's own setting.
+func (o *Options) prepareOffline() {
+	o.EnsureDefaults()
+	o.Sync = true
+	o.anyNode = true
+	o.ClusterID = ""
 }
 
 // Validate reports all invalid options in one error.
@@ -145,6 +155,7 @@ func (o *Options) Validate() error {
 	if o.SnapshotEntries < 0 || o.SnapshotBytes < 0 {
 		faults = append(faults, errors.New("snapshot limits are negative"))
 	}
+
 	if len(faults) > 0 {
 		return fmt.Errorf("meta options: %w", errors.Join(faults...))
 	}

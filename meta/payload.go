@@ -13,7 +13,8 @@ const (
 )
 
 func appendPayload(dst []byte, machine uint8, id uint64, command []byte) []byte {
-	dst = append(dst, payloadVersion, machine)
+	dst = append(dst, payloadVersion)
+	dst = append(dst, machine)
 	dst = binary.BigEndian.AppendUint64(dst, id)
 	return append(dst, command...)
 }
@@ -26,5 +27,9 @@ func parsePayload(src []byte) (machine uint8, id uint64, command []byte, err err
 		return 0, 0, nil, fmt.Errorf("entry version %d is unknown (this program knows %d): a newer program wrote it",
 			src[0], payloadVersion)
 	}
-	return src[1], binary.BigEndian.Uint64(src[2:]), src[payloadHeaderBytes:], nil
+
+	machine = src[1]
+	id = binary.BigEndian.Uint64(src[2:])
+	command = src[payloadHeaderBytes:]
+	return machine, id, command, nil
 }

@@ -16,18 +16,19 @@ type Survivor struct {
 	FromCopy    bool  // The log is gone or damaged, and what is left may be older.
 	Damage      error // What is wrong with the directory, which Recover sets aside; usually nil.
 
-	left *stateCopy // Set with FromCopy.
+	left *stateCopy // The state that is left, if FromCopy is set.
 }
 
 // ReadSurvivor reads a directory that is not in use, and changes nothing. Options are used as by RepairDir.
 func ReadSurvivor(ctx context.Context, o Options) (*Survivor, error) {
-	o.EnsureDefaults()
-	o.Sync, o.anyNode, o.ClusterID = true, true, ""
+	o.prepareOffline()
 	saved := readCopy(&o)
-	n, err := openClone(ctx, o, saved, func(name string) bool { return name == lockFile })
+	n, err := openClone(ctx, o, saved, isLockFile)
+
 	switch {
 	case errors.Is(err, ErrDamaged):
-		if read, _ := salvage(ctx, o); read.newerThan(saved) {
+		read, _ := salvage(ctx, o)
+		if read.newerThan(saved) {
 			saved = read
 		}
 		if saved == nil || saved.id.member == 0 {
@@ -38,16 +39,17 @@ func ReadSurvivor(ctx context.Context, o Options) (*Survivor, error) {
 		return nil, err
 	case slices.Contains(n.Membership().Former, n.id.member):
 		return nil, fmt.Errorf("%w: recover from another node", ErrRemoved)
-	case n.id.member != 0 && n.found > 0:
+	case n.id.member != 0 && n.found > 0: // A member with its log.
 		return &Survivor{Identity: n.Identity(), Term: n.foundTerm, Index: n.found, Members: n.Members()}, nil
-	case saved != nil && saved.id.member != 0:
+	case saved != nil && saved.id.member != 0: // A member of which only the state copy is left.
 		return survivorOf(&o, saved, nil)
-	case !o.Member && n.found > 1:
+	case !o.Member && n.found > 1: // A standalone broker. Entry 1 is the snapshot with which a new directory begins.
 		return &Survivor{Identity: n.Identity(), Term: n.foundTerm, Index: n.found}, nil
 	}
 	return nil, fmt.Errorf("%s holds no cluster state: name the data directory of a node that has run", o.Dir)
 }
 
+// survivorOf describes a member by a state copy.
 func survivorOf(o *Options, left *stateCopy, damage error) (*Survivor, error) {
 	var r roster
 	if err := restoreState(left.state, withRoster(o.Machines, &r)); err != nil {
@@ -56,6 +58,7 @@ func survivorOf(o *Options, left *stateCopy, damage error) (*Survivor, error) {
 	if _, removed := r.Former[left.id.member]; removed && damage != nil {
 		return nil, fmt.Errorf("%w: recover from another node", ErrRemoved)
 	}
+
 	s := &Survivor{Identity: left.id.public(), Term: left.term, Index: left.index, FromCopy: true, Damage: damage, left: left}
 	for _, m := range r.Members {
 		if !m.Replaced {
@@ -70,14 +73,15 @@ func survivorOf(o *Options, left *stateCopy, damage error) (*Survivor, error) {
 // recoveries of one cluster never accept each other's nodes.
 func Recover(ctx context.Context, o Options, s *Survivor, amend func()) error {
 	o.onRecovery = amend
-	o.EnsureDefaults()
-	o.Sync, o.anyNode, o.ClusterID = true, true, ""
+	o.prepareOffline()
 	o.recovery = max(s.Recovery+1, uint64(time.Now().UnixMilli()))
+
 	if s.FromCopy {
 		left := *s.left
 		left.id.recovery = o.recovery // a crash must not leave a single voter of the old epoch
 		if s.Damage != nil {
-			if err := (&Repair{Aside: asideName(o.Dir)}).setAside(ctx, &o, readCopyHeader(&o), s.left); err != nil {
+			repair := &Repair{Aside: asideName(o.Dir)}
+			if err := repair.setAside(ctx, &o, readCopyHeader(&o), s.left); err != nil {
 				return err
 			}
 		}
@@ -85,6 +89,7 @@ func Recover(ctx context.Context, o Options, s *Survivor, amend func()) error {
 			return err
 		}
 	}
+
 	n, err := Open(ctx, o)
 	if err != nil {
 		return err

@@ -35,8 +35,7 @@ type Repair struct {
 // leaves o.Machines unfit for further use. It fails with ErrInUse, with any error of Open other than damage, or if no state can
 // be recovered.
 func RepairDir(ctx context.Context, o Options, apply bool) (*Repair, error) {
-	o.EnsureDefaults()
-	o.Sync, o.anyNode, o.ClusterID = true, true, ""
+	o.prepareOffline()
 	if _, err := o.FS.Stat(o.Dir); err == nil {
 		lock, err := lockDir(&o)
 		if err != nil {
@@ -44,23 +43,29 @@ func RepairDir(ctx context.Context, o Options, apply bool) (*Repair, error) {
 		}
 		defer lock.Close()
 	}
+
 	saved, unfit := loadCopy(&o)
 	if _, err := o.FS.Stat(o.Dir); errors.Is(err, fs.ErrNotExist) && saved == nil {
 		return &Repair{}, nil // never used
 	}
-	_, damage := openClone(ctx, o, saved, func(name string) bool { return name == "LOCK" || saved == nil && name == durableName })
+	omitted := func(name string) bool { return name == lockFile || (saved == nil && name == durableName) }
+	_, damage := openClone(ctx, o, saved, omitted)
 	if damage == nil || !errors.Is(damage, ErrDamaged) {
 		return &Repair{}, damage
 	}
+
 	damage = withoutAdvice(damage)
 	r := &Repair{Damage: damage, Aside: asideName(o.Dir)}
 	read, readTo := salvage(ctx, o)
-	r.Rejoin = o.Member || saved != nil && saved.id.member != 0 || read != nil && read.id.member != 0
-	if r.Rejoin && apply {
+	ofMember := func(c *stateCopy) bool { return c != nil && c.id.member != 0 }
+	r.Rejoin = o.Member || ofMember(saved) || ofMember(read)
+	if r.Rejoin {
+		if !apply {
+			return r, nil
+		}
 		return r, r.setAside(ctx, &o, saved, read)
-	} else if r.Rejoin {
-		return r, nil
 	}
+
 	var promised uint64
 	if saved != nil {
 		promised, unfit = saved.check(&o)
@@ -68,22 +73,28 @@ func RepairDir(ctx context.Context, o Options, apply bool) (*Repair, error) {
 			saved = nil
 		}
 	}
-	from := saved
+
+	var from *stateCopy
 	switch {
 	case read != nil && (saved == nil || readTo >= saved.index):
-		r.From, from = fmt.Sprintf("what can be read of it, up to change %d", readTo), read
+		from = read
+		r.From = fmt.Sprintf("what can be read of it, up to change %d", readTo)
 	case saved != nil:
-		r.From, readTo = fmt.Sprintf("%s, which has the state up to change %d", o.Dir+copySuffix, saved.index), saved.index
+		from = saved
+		readTo = saved.index
+		r.From = fmt.Sprintf("%s, which has the state up to change %d", o.Dir+copySuffix, saved.index)
 	default:
 		return nil, fmt.Errorf("%w; it cannot be rebuilt from its copy (%w): restore it from a backup", damage, unfit)
 	}
 	if promised > readTo {
 		r.From += fmt.Sprintf("; changes %d to %d were acknowledged and are lost", readTo+1, promised)
 	}
+
 	if !apply {
 		return r, nil
 	}
-	return r, r.apply(&o, func(_ string, made *Options) error { return restoreCopy(made, from) }, from == saved)
+	build := func(_ string, made *Options) error { return restoreCopy(made, from) }
+	return r, r.apply(&o, build, from == saved)
 }
 
 // setAside is the repair of a member. One that has lost entries or a vote must not return under the same member ID. The state copy
@@ -98,12 +109,18 @@ func (r *Repair) setAside(ctx context.Context, o *Options, saved, read *stateCop
 			return fmt.Errorf("write %s: %w", o.Dir+copySuffix, err)
 		}
 	}
-	return cmp.Or(o.FS.Rename(o.Dir, r.Aside), syncDir(o.FS, o.FS.PathDir(o.Dir)))
+
+	renameErr := o.FS.Rename(o.Dir, r.Aside)
+	syncErr := syncDir(o.FS, o.FS.PathDir(o.Dir))
+	return cmp.Or(renameErr, syncErr)
 }
 
 // salvage returns the state that can still be read from a damaged directory, or nil, and the last entry that it includes.
 func salvage(ctx context.Context, o Options) (read *stateCopy, last uint64) {
-	o.used, o.wholeLog, o.cutUnreadable = true, true, true
+	o.used = true
+	o.wholeLog = true
+	o.cutUnreadable = true
+
 	n, err := openClone(ctx, o, nil, needless)
 	if err != nil {
 		return nil, 0
@@ -116,17 +133,23 @@ func salvage(ctx context.Context, o Options) (read *stateCopy, last uint64) {
 // writing there.
 func Peek(ctx context.Context, o Options) error {
 	o.EnsureDefaults()
-	o.Sync, o.anyNode, o.used, o.wholeLog = true, true, true, true
+	o.Sync = true
+	o.anyNode = true
+	o.used = true
+	o.wholeLog = true
+
 	_, err := openClone(ctx, o, nil, needless)
 	return err
 }
 
 func asideName(dir string) string { return fmt.Sprintf("%s.damaged-%d", dir, time.Now().UnixMilli()) }
 
+func isLockFile(name string) bool { return name == lockFile }
+
 // needless reports whether a repaired directory omits this file: the lock, the durable index, and Pebble's OPTIONS files, which
 // Pebble would compare with its own options.
 func needless(name string) bool {
-	return name == "LOCK" || name == durableName || strings.HasPrefix(name, "OPTIONS-")
+	return name == lockFile || name == durableName || strings.HasPrefix(name, "OPTIONS-")
 }
 
 // openClone opens and closes a node on an in-memory clone of the directory, and returns the closed node. The clone omits the
@@ -139,12 +162,15 @@ func openClone(ctx context.Context, o Options, saved *stateCopy, without func(na
 	if err := cloneFiles(&o, memory, without); err != nil {
 		return nil, o.advise(fmt.Errorf("read %s: %w", o.Dir, err))
 	}
-	o.FS, o.Logger = memory, slog.New(slog.DiscardHandler)
+
+	o.FS = memory
+	o.Logger = slog.New(slog.DiscardHandler)
 	if saved != nil {
 		if err := saved.write(ctx, &o, copyOf(bytes.NewReader(saved.state))); err != nil {
 			return nil, err
 		}
 	}
+
 	n, err := Open(ctx, o)
 	if err != nil {
 		return nil, err
@@ -159,28 +185,33 @@ func cloneFiles(o *Options, to vfs.FS, without func(name string) bool) error {
 		return lsm.MarkUnreadable(err)
 	}
 	slices.Sort(names)
+
 	for _, name := range slices.DeleteFunc(names, without) {
 		path := o.FS.PathJoin(o.Dir, name)
 		b, err := readFile(o.FS, path)
 		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.EISDIR) {
 			continue // A running broker has removed the file, or it is none of the store's.
-		} else if err != nil && !(o.cutUnreadable && errors.Is(err, syscall.EIO)) {
+		}
+		cut := o.cutUnreadable && errors.Is(err, syscall.EIO)
+		if err != nil && !cut {
 			return err
 		}
+
 		f, err := to.Create(path, vfs.WriteCategoryUnspecified)
 		if err != nil {
 			return err
 		}
 		_, err = f.Write(b)
-		if err = errors.Join(err, f.Close()); err != nil {
+		err = errors.Join(err, f.Close())
+		if err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// apply lets build fill a new directory next to the old one, and then swaps it in. Unless it is built from the state copy, that is set
-// aside too, since it may not fit.
+// apply lets build fill a new directory next to the old one, and then swaps it in. Unless the new one is built from the state copy,
+// the copy is set aside too, since it may not match the new log.
 func (r *Repair) apply(o *Options, build func(old string, made *Options) error, fromCopy bool) error {
 	made := *o
 	made.Dir = o.Dir + ".new"
@@ -190,6 +221,7 @@ func (r *Repair) apply(o *Options, build func(old string, made *Options) error, 
 	if err := build(o.Dir, &made); err != nil {
 		return fmt.Errorf("make %s: %w", made.Dir, err)
 	}
+
 	if err := o.FS.Rename(o.Dir, r.Aside); errors.Is(err, fs.ErrNotExist) {
 		r.Aside = ""
 	} else if err != nil {
@@ -198,6 +230,7 @@ func (r *Repair) apply(o *Options, build func(old string, made *Options) error, 
 	if err := o.FS.Rename(made.Dir, o.Dir); err != nil {
 		return fmt.Errorf("put %s into place: %w", made.Dir, err)
 	}
+
 	if !fromCopy {
 		// The copy goes last, so that a crash between the two renames does not look like a directory that was never used.
 		err := o.FS.Rename(o.Dir+copySuffix, o.FS.PathJoin(r.Aside, o.FS.PathBase(o.Dir)+copySuffix))
@@ -210,10 +243,12 @@ func (r *Repair) apply(o *Options, build func(old string, made *Options) error, 
 
 // restoreCopy creates a new directory from a state copy.
 func restoreCopy(o *Options, c *stateCopy) error {
-	return editStore(o, func(s *store) error {
-		return s.bootstrap(c.id, &raftpb.SnapshotMetadata{Index: &c.index, Term: &c.term,
-			ConfState: &raftpb.ConfState{Voters: []uint64{c.id.raftID()}}}, c.state)
-	})
+	metadata := &raftpb.SnapshotMetadata{
+		Index:     &c.index,
+		Term:      &c.term,
+		ConfState: &raftpb.ConfState{Voters: []uint64{c.id.raftID()}},
+	}
+	return editStore(o, func(s *store) error { return s.bootstrap(c.id, metadata, c.state) })
 }
 
 // editStore opens a store without a node, calls edit and closes the store.
@@ -224,5 +259,8 @@ func editStore(o *Options, edit func(*store) error) error {
 	if err != nil {
 		return err
 	}
-	return cmp.Or(edit(s), s.close())
+
+	editErr := edit(s)
+	closeErr := s.close()
+	return cmp.Or(editErr, closeErr)
 }

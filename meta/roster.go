@@ -25,6 +25,7 @@ type roster struct {
 	Founding bool             `json:"founding,omitempty"`
 }
 
+// seat is a member's entry in the roster.
 type seat struct {
 	Member
 	Leaving  bool `json:"leaving,omitempty"`  // to be demoted, then removed
@@ -43,7 +44,8 @@ func (r *roster) View() io.WriterTo {
 // Load implements Machine.
 func (r *roster) Load(state []byte) (install func(), err error) {
 	var loaded roster
-	return func() { *r = loaded }, json.Unmarshal(state, &loaded)
+	err = json.Unmarshal(state, &loaded)
+	return func() { *r = loaded }, err
 }
 
 func withRoster(machines map[uint8]Machine, r *roster) map[uint8]Machine {
@@ -69,8 +71,10 @@ func (r *roster) recovered(survivor uint64) roster {
 	return c
 }
 
+// find returns the seat of a member id, or nil.
 func (r *roster) find(id uint64) *seat { return r.first(func(s seat) bool { return s.ID == id }) }
 
+// findNode returns the seat of the member that has a node id now, or nil.
 func (r *roster) findNode(nodeID int32) *seat {
 	return r.first(func(s seat) bool { return s.NodeID == nodeID && !s.Replaced })
 }
@@ -82,34 +86,47 @@ func (r *roster) first(match func(seat) bool) *seat {
 	return nil
 }
 
-// freeNodeID returns a node id that no member has or had.
+// freeNodeID returns a node id that no member has or had, and that is not in avoid: prefer if it can, or else the lowest.
 func (r *roster) freeNodeID(prefer int32, avoid []int32) int32 {
 	avoid = slices.AppendSeq(slices.Clone(avoid), maps.Values(r.Former))
-	for id, next := max(prefer, 1), int32(1); ; id, next = next, next+1 {
-		if r.findNode(id) == nil && !slices.Contains(avoid, id) {
+	free := func(id int32) bool { return r.findNode(id) == nil && !slices.Contains(avoid, id) }
+
+	if preferred := max(prefer, 1); free(preferred) {
+		return preferred
+	}
+	for id := int32(1); ; id++ {
+		if free(id) {
 			return id
 		}
 	}
 }
 
-func change(kind raftpb.ConfChangeType, id uint64) *raftpb.ConfChangeSingle {
+func confChange(kind raftpb.ConfChangeType, id uint64) *raftpb.ConfChangeSingle {
 	return &raftpb.ConfChangeSingle{Type: kind.Enum(), NodeId: &id}
 }
 
 // changeMembers proposes a membership change unless another is in progress, so that each roster derives from the previous one.
 func (l *loop) changeMembers(next roster, changes ...*raftpb.ConfChangeSingle) {
-	if o := l.inOffice(); !o.changing && !l.joint() {
-		o.changing = l.raft.ProposeConfChange(&raftpb.ConfChangeV2{Changes: changes, Context: appendJSON(nil, next)}) == nil
+	o := l.inOffice()
+	if o.changing || l.joint() {
+		return
 	}
+
+	err := l.raft.ProposeConfChange(&raftpb.ConfChangeV2{Changes: changes, Context: appendJSON(nil, next)})
+	o.changing = err == nil
 }
 
+// joint reports whether Raft is in a joint configuration, which needs majorities of both the old and the new voters.
 func (l *loop) joint() bool { return len(l.conf.VotersOutgoing) > 0 }
 
+// applyMembers applies a committed membership change to the roster and to Raft.
 func (l *loop) applyMembers(e *raftpb.Entry) error {
 	c := &raftpb.ConfChangeV2{}
-	if e.GetType() != raftpb.EntryConfChangeV2 || len(l.roster.Members) == 0 || proto.Unmarshal(e.Data, c) != nil {
+	err := proto.Unmarshal(e.Data, c)
+	if err != nil || e.GetType() != raftpb.EntryConfChangeV2 || len(l.roster.Members) == 0 {
 		return errors.New("a change of membership that this program cannot read")
 	}
+
 	if len(c.Context) > 0 { // The entry that leaves a joint configuration has no roster.
 		install, err := l.roster.Load(c.Context)
 		if err != nil {
@@ -117,6 +134,7 @@ func (l *loop) applyMembers(e *raftpb.Entry) error {
 		}
 		install()
 	}
+
 	l.conf = nil // Raft may ask for a snapshot before it returns the new configuration
 	l.conf = l.raft.ApplyConfChange(c)
 	l.office.changing = false
@@ -127,15 +145,18 @@ func (l *loop) applyMembers(e *raftpb.Entry) error {
 	return nil
 }
 
+// publishMembers sets what Node.Membership returns, and dismisses this node if it is no longer a member.
 func (l *loop) publishMembers() {
 	n := l.node
 	next := &Membership{Former: slices.Collect(maps.Keys(l.roster.Former)), Founding: l.roster.Founding, changed: make(chan struct{})}
-	if n.id.member == 0 {
+	if n.id.member == 0 { // A standalone broker has no roster.
 		next.Members = []Member{{ID: l.self(), NodeID: n.id.nodeID, Voter: true}}
 	}
+
 	leaving := false
 	for _, s := range l.roster.Members {
-		s.Voter, leaving = slices.Contains(l.conf.GetVoters(), s.ID), leaving || s.Leaving
+		s.Voter = slices.Contains(l.conf.GetVoters(), s.ID)
+		leaving = leaving || s.Leaving
 		if s.Replaced {
 			next.Former = append(next.Former, s.ID)
 		} else {
@@ -143,9 +164,13 @@ func (l *loop) publishMembers() {
 		}
 	}
 	slices.SortFunc(next.Members, func(a, b Member) int { return cmp.Compare(a.NodeID, b.NodeID) })
+
 	next.joint = l.joint()
-	next.Settled = !leaving && !next.joint && len(l.conf.Voters) == oddUpTo(min(l.roster.votersWanted(), len(next.Members)))
-	close(n.members.Swap(next).changed)
+	voters := oddUpTo(min(l.roster.votersWanted(), len(next.Members)))
+	next.Settled = !leaving && !next.joint && len(l.conf.Voters) == voters
+
+	previous := n.members.Swap(next)
+	close(previous.changed)
 	if slices.Contains(next.Former, l.self()) {
 		n.Dismiss()
 	}

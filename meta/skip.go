@@ -36,8 +36,7 @@ func (e *entryError) advice(dataDir string) string {
 // because one that a newer version wrote holds an acknowledged change. It refuses any other entry, and a node that is not the
 // only voter. Options are used as by RepairDir.
 func SkipEntry(ctx context.Context, o Options, index uint64, apply bool) (*Repair, error) {
-	o.EnsureDefaults()
-	o.Sync, o.anyNode, o.ClusterID = true, true, ""
+	o.prepareOffline()
 	if _, err := o.FS.Stat(o.Dir); err != nil {
 		return nil, fmt.Errorf("entry %d is not skipped: %w; name the data directory that holds the cluster state", index, err)
 	}
@@ -46,7 +45,8 @@ func SkipEntry(ctx context.Context, o Options, index uint64, apply bool) (*Repai
 		return nil, err
 	}
 	defer lock.Close()
-	_, err = openClone(ctx, o, readCopy(&o), func(name string) bool { return name == lockFile })
+
+	_, err = openClone(ctx, o, readCopy(&o), isLockFile)
 	var entry *entryError
 	switch {
 	case err == nil:
@@ -54,6 +54,7 @@ func SkipEntry(ctx context.Context, o Options, index uint64, apply bool) (*Repai
 	case !errors.As(err, &entry) || entry.index != index || !entry.soleVoter:
 		return nil, fmt.Errorf("entry %d is not skipped: %w", index, err)
 	}
+
 	from := fmt.Sprintf("its log without entry %d, whose change is lost", index)
 	r := &Repair{Damage: entry, From: from, Aside: asideName(o.Dir), skip: index}
 	if !apply {
@@ -71,6 +72,7 @@ func (r *Repair) cloneWithoutEntry(from string, made *Options) error {
 	if _, err := vfs.Clone(made.FS, made.FS, from, made.Dir, skip, vfs.CloneSync); err != nil {
 		return fmt.Errorf("copy %s: %w", from, err)
 	}
+
 	if err := editStore(made, func(s *store) error { return s.blank(r.skip) }); err != nil {
 		return fmt.Errorf("skip entry %d: %w", r.skip, err)
 	}
@@ -83,6 +85,7 @@ func (s *store) blank(index uint64) error {
 	if err != nil {
 		return err
 	}
+
 	for _, e := range stored.entries {
 		if e.GetIndex() == index {
 			return s.append(nil, []*raftpb.Entry{{Index: e.Index, Term: e.Term}}, index)

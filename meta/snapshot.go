@@ -27,9 +27,9 @@ type save struct {
 	metadata *raftpb.SnapshotMetadata // nil if only the copy is written.
 	hard     *raftpb.HardState        // Set only if the loop waits, since it might otherwise write a newer one.
 	toFile   bool                     // A large state may go to a snapshot file.
-	serving  bool
-	expected int64 // About the most that the state can have grown to.
-	logBytes int64 // Of the entries that the snapshot replaces.
+	serving  bool                     // Startup has finished, after which the copy of another cluster is not replaced.
+	expected int64                    // About the most that the state can have grown to.
+	logBytes int64                    // Of the entries that the snapshot replaces.
 
 	cancel context.CancelFunc
 	done   chan struct{}
@@ -39,14 +39,18 @@ type save struct {
 
 // compact begins a snapshot when the log is long enough.
 func (l *loop) compact() error {
-	o, m := &l.node.options, &l.node.metrics
+	o := &l.node.options
+	m := &l.node.metrics
 	entries := int64(l.applied - l.snapshotIndex)
 	m.LogEntries.Store(entries)
 	m.LogBytes.Store(l.logBytes)
+
 	short := entries < int64(o.SnapshotEntries) && l.logBytes < o.SnapshotBytes
-	if l.saving != nil || entries == 0 || short || l.logBytes+entries*entryOverheadBytes < l.snapshotBytes/2 {
+	smallBesideState := l.logBytes+entries*entryOverheadBytes < l.snapshotBytes/2
+	if l.saving != nil || entries == 0 || short || smallBesideState {
 		return nil
 	}
+
 	// The stored commit index must not be before the snapshot.
 	if err := l.write(nil); err != nil {
 		return err
@@ -55,16 +59,24 @@ func (l *loop) compact() error {
 	return nil
 }
 
-// newSave returns a save of the copy alone.
+// newSave returns a save of the applied state that writes only the state copy.
 func (l *loop) newSave() *save {
-	return &save{node: l.node, store: l.store, state: l.freeze(), serving: l.serving,
-		header: stateCopy{id: l.node.id, index: l.applied, term: l.appliedTerm}}
+	return &save{
+		node:    l.node,
+		store:   l.store,
+		state:   l.freeze(),
+		serving: l.serving,
+		header:  stateCopy{id: l.node.id, index: l.applied, term: l.appliedTerm},
+	}
 }
 
+// newSnapshot returns a save of the applied state that writes both the snapshot and the state copy.
 func (l *loop) newSnapshot() *save {
 	s := l.newSave()
-	s.metadata, s.toFile = l.metadata(), l.node.options.SnapshotFiles()
-	s.expected, s.logBytes = l.snapshotBytes+l.logBytes, l.logBytes
+	s.metadata = l.metadata()
+	s.toFile = l.node.options.SnapshotFiles()
+	s.expected = l.snapshotBytes + l.logBytes
+	s.logBytes = l.logBytes
 	return s
 }
 
@@ -72,10 +84,13 @@ func (l *loop) metadata() *raftpb.SnapshotMetadata {
 	return &raftpb.SnapshotMetadata{Index: new(l.applied), Term: new(l.appliedTerm), ConfState: l.conf}
 }
 
+// beginSave runs a save beside the loop, until endSave. No other save may be running.
 func (l *loop) beginSave(s *save) {
 	var ctx context.Context
 	ctx, s.cancel = context.WithCancel(context.Background())
-	s.done, l.saving = make(chan struct{}), s
+	s.done = make(chan struct{})
+	l.saving = s
+
 	go func() {
 		defer close(s.done)
 		if err := s.run(ctx); !errors.Is(err, context.Canceled) {
@@ -98,10 +113,13 @@ func (l *loop) endSave() {
 	if s == nil {
 		return
 	}
+
 	s.cancel()
 	<-s.done
 	l.saving = nil
-	if err := errors.Join(s.err, l.dropEntries(s)); err != nil {
+
+	dropErr := l.dropEntries(s)
+	if err := errors.Join(s.err, dropErr); err != nil {
 		l.node.fence.Freeze(err)
 	}
 }
@@ -127,6 +145,7 @@ func (l *loop) dropEntries(s *save) error {
 	if s.stored == 0 {
 		return nil
 	}
+
 	index := s.metadata.GetIndex()
 	upTo := index
 	if len(l.roster.Members) > 1 {
@@ -135,7 +154,10 @@ func (l *loop) dropEntries(s *save) error {
 	if err := l.memory.Compact(upTo); err != nil && !errors.Is(err, raft.ErrCompacted) {
 		return fmt.Errorf("compact log to %d: %w", upTo, err)
 	}
-	l.snapshotIndex, l.snapshotBytes, l.logBytes = index, s.stored, l.logBytes-s.logBytes
+
+	l.snapshotIndex = index
+	l.snapshotBytes = s.stored
+	l.logBytes -= s.logBytes
 	l.node.metrics.Snapshots.Add(1)
 	l.node.metrics.SnapshotBytes.Store(s.stored)
 	l.node.options.Logger.Debug("meta snapshot", "index", index, "bytes", s.stored)
@@ -153,7 +175,8 @@ func (s *save) run(ctx context.Context) error {
 	return nil
 }
 
-// writeSnapshot encodes the state once, for the store. The copy is made from those bytes.
+// writeSnapshot encodes the state for the store: inline or, if it turns out too large and files are allowed, into a snapshot file.
+// The state copy is made from the stored bytes.
 func (s *save) writeSnapshot(ctx context.Context) error {
 	inline := buffer{bytesMax: s.node.options.SnapshotInlineBytes}
 	if !s.toFile {
@@ -167,12 +190,14 @@ func (s *save) writeSnapshot(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	replaced, err := s.store.snapshot(s.header.id, s.hard, s.metadata, state, s.header.index)
 	if err != nil {
 		return err
 	}
 	s.stored = d.bytes
 	s.store.removeSnapshotFile(replaced)
+
 	if state.file == "" {
 		s.writeCopy(ctx, copyOf(bytes.NewReader(state.inline)))
 	} else {

@@ -73,12 +73,12 @@ func TestN101StreamedStateHasTheReleasedBytes(t *testing.T) {
 		t.Errorf("encoded %d of %d bytes with the digest %+v: %v", len(got.b), len(want), d, err)
 	}
 	m := &raftpb.Message{Type: raftpb.MsgSnap.Enum(), Snapshot: &raftpb.Snapshot{Metadata: firstSnapshot(1)}}
-	whole, sent := proto.CloneOf(m), fields.Bytes(outgoing{state: state, message: appendRaft(m)})
+	whole, sent := proto.CloneOf(m), fields.Bytes(outgoing{state: state, message: encodeRaft(m)})
 	whole.Snapshot.Data = want
 	if released := (&raftpb.Message{}); proto.Unmarshal(sent[1:], released) != nil || !proto.Equal(released, whole) {
 		t.Error("an earlier release reads another message")
 	}
-	for _, message := range [][]byte{sent, appendRaft(whole)} {
+	for _, message := range [][]byte{sent, encodeRaft(whole)} {
 		if parsed, state, err := parseRaft(message[1:]); err != nil || !proto.Equal(parsed, m) || !bytes.Equal(state, want) {
 			t.Errorf("parsed %v with %d bytes of state: %v", parsed, len(state), err)
 		}
@@ -140,7 +140,7 @@ func TestN103SnapshotFilesNeedTheLevelOfTheLeader(t *testing.T) {
 		g.agreed(g.hosts...)
 		h.crash()
 		h.start()
-		if files := snapshotFiles(h.disk, "meta"); len(files) != count(!inline) || len(g.agreed(g.hosts...)) != 1 {
+		if files := snapshotFiles(h.disk, "meta"); len(files) != oneIf(!inline) || len(g.agreed(g.hosts...)) != 1 {
 			t.Errorf("inline %v: the new member has the snapshot files %q", inline, files)
 		}
 	}

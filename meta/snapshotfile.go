@@ -15,8 +15,8 @@ import (
 	"millrace/diskio/lsm"
 )
 
-// A large state is kept in a snapshot file beside Pebble's files, in the format of the state copy. As a value it would be in memory
-// several times over, for each of Pebble's compactions too, and the log's appends would wait behind it.
+// A large state is kept in a snapshot file beside Pebble's files, in the format of the state copy. As a Pebble value it would be in
+// memory several times over, again in each compaction, and the log's appends would wait behind it.
 
 // stateInFile takes the place of stateVersion in a stored snapshot whose state is in a file. The file's name follows.
 const stateInFile = 2
@@ -42,6 +42,7 @@ func (s *store) writeSnapshotFile(ctx context.Context, header *stateCopy, state 
 	if err != nil {
 		return storedState{}, digest{}, err
 	}
+
 	d, err := header.writeAndClose(ctx, f, state)
 	if err == nil {
 		err = cmp.Or(syncDir(s.fence, s.dir), s.fence.Failed())
@@ -61,7 +62,10 @@ func (s *store) snapshotFileState(name string, header *stateCopy, want digest) e
 			return digest{}, err
 		}
 		defer f.Close()
-		d, err := copyOf(io.NewSectionReader(f, int64(len(header.appendHeader(nil))), want.bytes))(ctx, to)
+
+		headerBytes := int64(len(header.appendHeader(nil)))
+		state := io.NewSectionReader(f, headerBytes, want.bytes)
+		d, err := copyOf(state)(ctx, to)
 		if err == nil && d != want {
 			err = fmt.Errorf("%s: %w", name, errCopyDamaged)
 		}
@@ -74,9 +78,11 @@ func (s *store) readSnapshotFile(name string, index uint64) ([]byte, error) {
 	b, err := readFile(s.fs, s.fs.PathJoin(s.dir, name))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("%w: %w", ErrDamaged, err)
-	} else if err != nil {
+	}
+	if err != nil {
 		return nil, err
 	}
+
 	c, err := parseCopy(b)
 	if err == nil && c.index != index {
 		err = fmt.Errorf("it has the state at entry %d, not at %d", c.index, index)

@@ -24,6 +24,7 @@ func (l *loop) open() error {
 		return err
 	}
 	n.store = l.store
+
 	if err := l.identify(); err != nil {
 		return err
 	}
@@ -34,11 +35,13 @@ func (l *loop) open() error {
 		return err
 	}
 	l.store.removeStraySnapshotFiles()
+
 	began := time.Now()
 	if err := l.drive(); err != nil {
 		return err
 	}
-	if keepLogs := l.beginDoubt(invalid); !keepLogs {
+	keepLogs := l.beginDoubt(invalid)
+	if !keepLogs {
 		l.releaseLogs()
 	}
 	if l.soleVoter() {
@@ -46,14 +49,18 @@ func (l *loop) open() error {
 			return err
 		}
 	}
-	if n.options.recovery != 0 && n.id.member == 0 { // A standalone broker stays standalone.
+
+	recovering := n.options.recovery != 0
+	standalone := n.id.member == 0
+	if recovering && standalone { // A standalone broker stays standalone.
 		n.id.recovery = n.options.recovery
 		n.options.onRecovery()
 		return cmp.Or(l.snapshot(), n.Failed())
 	}
-	if n.options.recovery != 0 || l.clustered() && n.id.member == 0 {
-		return l.found()
+	if recovering || (l.clustered() && standalone) {
+		return l.foundCluster()
 	}
+
 	// A few entries can be expensive, such as new leader epochs for every partition after each crash. Take a snapshot after a
 	// slow replay so that the next startup does not repeat it.
 	if time.Since(began) > replayTarget {
@@ -66,6 +73,7 @@ func (l *loop) open() error {
 	return n.Failed()
 }
 
+// leadAlone elects the only voter, which commits and applies its whole log.
 func (l *loop) leadAlone() error {
 	if err := l.raft.Campaign(); err != nil {
 		return fmt.Errorf("campaign: %w", err)
@@ -86,6 +94,7 @@ func (l *loop) identify() error {
 	if err != nil {
 		return fmt.Errorf("read identity of %s: %w", o.Dir, err)
 	}
+
 	if id == nil {
 		if o.used {
 			return fmt.Errorf("%w: nothing is left in %s", ErrDamaged, o.Dir)
@@ -96,6 +105,7 @@ func (l *loop) identify() error {
 			}
 		}
 	}
+
 	var member uint64
 	if l.clustered() {
 		member, err = l.enroll(id)
@@ -109,6 +119,7 @@ func (l *loop) identify() error {
 			return fmt.Errorf("bootstrap %s: %w", o.Dir, err)
 		}
 	}
+
 	l.node.id = *id
 	if o.anyNode {
 		o.NodeID = id.nodeID
@@ -125,14 +136,17 @@ func (l *loop) enroll(id *identity) (member uint64, err error) {
 	} else if saved := readCopyHeader(o); saved != nil {
 		stored = Identity{ClusterID: saved.id.clusterID, NodeID: saved.id.nodeID}
 	}
+
 	l.enrolled, err = o.Cluster.Enroll(stored)
 	if err != nil {
 		return 0, err
 	}
-	o.NodeID, o.ClusterID = l.enrolled.Member.NodeID, l.enrolled.ClusterID
+	o.NodeID = l.enrolled.Member.NodeID
+	o.ClusterID = l.enrolled.ClusterID
 	return l.enrolled.Member.ID, nil
 }
 
+// bootstrap writes the identity and the first snapshot of a new directory.
 func (l *loop) bootstrap(id identity) error {
 	o := &l.node.options
 	state, err := encodeState(o.Machines)
@@ -142,6 +156,7 @@ func (l *loop) bootstrap(id identity) error {
 	if err := keepUnreadableCopy(o); err != nil {
 		return err
 	}
+
 	first := firstSnapshot(o.NodeID)
 	if id.member != 0 {
 		first = &raftpb.SnapshotMetadata{ConfState: &raftpb.ConfState{}} // the leader sends everything
@@ -151,11 +166,13 @@ func (l *loop) bootstrap(id identity) error {
 	return l.store.bootstrap(id, first, state)
 }
 
-// found makes this node the only voter of a cluster that starts from its state. That happens when a cluster is founded, when a
+// foundCluster makes this node the only voter of a cluster that starts from its state. That happens for a new cluster, when a
 // standalone broker becomes a cluster, and on recovery. No other node shares the log yet, so a single local write suffices.
-func (l *loop) found() error {
+func (l *loop) foundCluster() error {
 	n := l.node
-	n.id.member, n.id.recovery = n.id.raftID(), cmp.Or(n.options.recovery, n.id.recovery)
+	n.id.member = n.id.raftID()
+	n.id.recovery = cmp.Or(n.options.recovery, n.id.recovery)
+
 	if n.options.recovery == 0 {
 		self := l.enrolled.Member
 		self.ID = n.id.member
@@ -164,6 +181,7 @@ func (l *loop) found() error {
 		l.roster = l.roster.recovered(n.id.member)
 		n.options.onRecovery()
 	}
+
 	l.conf = &raftpb.ConfState{Voters: []uint64{n.id.member}}
 	for _, m := range l.roster.Members {
 		if m.ID != n.id.member {
@@ -177,7 +195,9 @@ func (l *loop) found() error {
 // firstSnapshot returns the initial snapshot metadata of a new group, which makes the node its only voter.
 func firstSnapshot(nodeID int32) *raftpb.SnapshotMetadata {
 	return &raftpb.SnapshotMetadata{
-		Index: new(uint64(1)), Term: new(uint64(1)), ConfState: &raftpb.ConfState{Voters: []uint64{raftID(nodeID)}},
+		Index:     new(uint64(1)),
+		Term:      new(uint64(1)),
+		ConfState: &raftpb.ConfState{Voters: []uint64{raftID(nodeID)}},
 	}
 }
 
@@ -191,6 +211,7 @@ func (l *loop) verify() error {
 	}
 	l.node.found = last
 	l.node.foundTerm, _ = l.memory.Term(last)
+
 	saved := readCopyHeader(o)
 	if saved.foreignTo(l.node.id) {
 		o.Logger.Warn("copy of the cluster state belongs to another cluster and will be replaced",
@@ -200,6 +221,7 @@ func (l *loop) verify() error {
 	if saved != nil && saved.id.raftID() != l.node.id.raftID() {
 		saved = nil // It is from an earlier member, so it says nothing about this log.
 	}
+
 	if o.Sync {
 		var promised uint64
 		l.store.durable, promised, err = openDurable(o, l.node.id.clusterID)
@@ -213,16 +235,19 @@ func (l *loop) verify() error {
 			return err
 		}
 	}
+
 	l.copied = saved != nil && saved.index == last
 	return nil
 }
 
+// releaseLogs deletes the obsolete write-ahead logs, which were kept in case they showed damage.
 func (l *loop) releaseLogs() {
 	if err := l.store.held.release(); err != nil {
 		l.node.options.Logger.Warn("old meta log cannot be removed", "err", err)
 	}
 }
 
+// load restores the machines from the stored snapshot, and creates the Raft node over the stored log. It applies no entry.
 func (l *loop) load() error {
 	o := &l.node.options
 	stored, err := l.store.load()
@@ -232,26 +257,32 @@ func (l *loop) load() error {
 	if err := restoreState(stored.state, l.node.machines); err != nil {
 		return fmt.Errorf("%s: %w", o.Dir, err)
 	}
+
 	l.memory = raft.NewMemoryStorage()
 	if err := l.memory.ApplySnapshot(&raftpb.Snapshot{Metadata: stored.metadata}); err != nil {
 		return fmt.Errorf("%s: %w", o.Dir, err)
 	}
-	if n := len(stored.entries); (o.recovery != 0 || o.wholeLog) && n > 0 {
-		stored.hard.Commit = stored.entries[n-1].Index // the majority may have acknowledged any of them
+	commitAll := o.recovery != 0 || o.wholeLog
+	if n := len(stored.entries); commitAll && n > 0 {
+		stored.hard.Commit = stored.entries[n-1].Index // A majority may have acknowledged any of the entries.
 	}
-	l.hard, l.conf = stored.hard, stored.metadata.ConfState
+	l.hard = stored.hard
+	l.conf = stored.metadata.ConfState
 	l.publishMembers()
 	if err := errors.Join(l.memory.SetHardState(stored.hard), l.memory.Append(stored.entries)); err != nil {
 		return fmt.Errorf("%s: %w", o.Dir, err)
 	}
+
 	l.logBytes = stored.bytes
 	l.setApplied(stored.metadata.GetIndex(), stored.metadata.GetTerm())
-	l.snapshotIndex, l.snapshotBytes = l.applied, int64(len(stored.state))
+	l.snapshotIndex = l.applied
+	l.snapshotBytes = int64(len(stored.state))
+
 	l.raft, err = raft.NewRawNode(&raft.Config{
 		ID:                        l.self(),
 		ElectionTick:              electionTicks,
 		HeartbeatTick:             heartbeatTicks,
-		Storage:                   storage{l.memory, l},
+		Storage:                   storage{MemoryStorage: l.memory, loop: l},
 		Applied:                   l.applied,
 		MaxSizePerMsg:             roundBytes,
 		MaxCommittedSizePerReady:  stepBytes,
@@ -261,7 +292,7 @@ func (l *loop) load() error {
 		CheckQuorum:               true,
 		StepDownOnRemoval:         true,
 		DisableProposalForwarding: true, // Raft's own may lose or duplicate a command; see forward.go.
-		Logger:                    raftLogger{o.Logger},
+		Logger:                    raftLogger{logger: o.Logger},
 	})
 	if err != nil {
 		return fmt.Errorf("%s: %w", o.Dir, err)

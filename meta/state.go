@@ -29,7 +29,7 @@ type frozenMachine struct {
 
 func freeze(machines map[uint8]Machine) (f frozen) {
 	for _, number := range slices.Sorted(maps.Keys(machines)) {
-		f = append(f, frozenMachine{number, machines[number].View()})
+		f = append(f, frozenMachine{number: number, view: machines[number].View()})
 	}
 	return f
 }
@@ -51,18 +51,21 @@ type digest struct {
 	crc   uint32
 }
 
-func digestOf(b []byte) digest { return digest{int64(len(b)), perf.CRC32C(b)} }
+func digestOf(b []byte) digest { return digest{bytes: int64(len(b)), crc: perf.CRC32C(b)} }
 
+// followedBy returns the digest of the concatenation.
 func (d digest) followedBy(next digest) digest {
-	return digest{d.bytes + next.bytes, perf.JoinCRC32C(d.crc, next.crc, uint32(next.bytes))}
+	return digest{bytes: d.bytes + next.bytes, crc: perf.JoinCRC32C(d.crc, next.crc, uint32(next.bytes))}
 }
 
-// encode is an encoding. It makes one pass, and so writes each machine's length after its state.
+// encode writes the state, and has the type encoding. It makes one pass, so it leaves room for each machine's header and fills
+// that in once the length is known.
 func (f frozen) encode(ctx context.Context, to io.WriterAt) (digest, error) {
 	all := &cursor{ctx: ctx, to: to}
 	if _, err := all.Write([]byte{stateVersion}); err != nil {
 		return digest{}, err
 	}
+
 	for _, m := range f {
 		body := &cursor{ctx: ctx, to: io.NewOffsetWriter(to, all.bytes+machineHeaderBytes)}
 		if _, err := m.view.WriteTo(body); err != nil {
@@ -82,7 +85,8 @@ func (m frozenMachine) header(length int64) []byte {
 
 // stream writes the state to a writer that cannot seek, after what head returns for its size. That takes two passes.
 func (f frozen) stream(to io.Writer, head func(stateBytes int64) []byte) (written int64, err error) {
-	lengths, total := make([]int64, len(f)), int64(1)
+	lengths := make([]int64, len(f))
+	total := int64(1) // The version.
 	for i, m := range f {
 		lengths[i], err = m.view.WriteTo(&cursor{ctx: context.Background(), to: nowhere{}})
 		if err != nil {
@@ -90,13 +94,16 @@ func (f frozen) stream(to io.Writer, head func(stateBytes int64) []byte) (writte
 		}
 		total += machineHeaderBytes + lengths[i]
 	}
-	pending := append(head(total), stateVersion)
+
+	pending := append(head(total), stateVersion) // It is written together with the first header.
 	for i, m := range f {
 		n, err := to.Write(append(pending, m.header(lengths[i])...))
-		written, pending = written+int64(n), nil
+		written += int64(n)
+		pending = nil
 		if err != nil {
 			return written, err
 		}
+
 		body, err := m.view.WriteTo(&cursor{ctx: context.Background(), to: inOrder{to}})
 		written += body
 		if err != nil {
@@ -132,11 +139,15 @@ func (c *cursor) Write(b []byte) (written int, err error) {
 		if c.ctx.Err() != nil {
 			return written, context.Cause(c.ctx)
 		}
+
 		sum := perf.UpdateCRC32C(c.crc, piece) // A Pebble file may overwrite what it is given.
 		if _, err := c.to.WriteAt(piece, c.bytes); err != nil {
 			return written, err
 		}
-		written, c.digest = written+len(piece), digest{c.bytes + int64(len(piece)), sum}
+		written += len(piece)
+		c.bytes += int64(len(piece))
+		c.crc = sum
+
 		if len(piece) >= cursorPieceBytes/4 {
 			c.yielder.GiveWay()
 		}
@@ -190,22 +201,28 @@ func loadState(src []byte, machines map[uint8]Machine) (install func(), err erro
 		return nil, fmt.Errorf("snapshot begins with %x, not with version %d: it is damaged or was written by a newer program",
 			src[:min(1, len(src))], stateVersion)
 	}
+
 	var installs []func()
-	for src = src[1:]; len(src) > 0; {
+	src = src[1:]
+	for len(src) > 0 {
 		if len(src) < machineHeaderBytes || binary.BigEndian.Uint64(src[1:]) > uint64(len(src)-machineHeaderBytes) {
 			return nil, fmt.Errorf("snapshot is damaged: it ends within the state of machine %d", src[0])
 		}
-		number, end := src[0], machineHeaderBytes+binary.BigEndian.Uint64(src[1:])
+		number := src[0]
+		end := machineHeaderBytes + binary.BigEndian.Uint64(src[1:])
 		m := machines[number]
 		if m == nil {
 			return nil, fmt.Errorf("snapshot holds the state of machine %d, which this program does not have", number)
 		}
+
 		install, err := m.Load(src[machineHeaderBytes:end])
 		if err != nil {
 			return nil, fmt.Errorf("restore machine %d: %w", number, err)
 		}
-		installs, src = append(installs, install), src[end:]
+		installs = append(installs, install)
+		src = src[end:]
 	}
+
 	return func() {
 		for _, install := range installs {
 			install()

@@ -65,6 +65,7 @@ func openStore(o *Options, fence *lsm.Fence, metrics *Metrics) (*store, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	s := &store{lock: lock, metrics: metrics, held: &heldLogs{fs: fence}, fs: o.FS, fence: fence, dir: o.Dir}
 	err = markFormat(fence, o.Dir)
 	if err == nil {
@@ -87,11 +88,12 @@ func openStore(o *Options, fence *lsm.Fence, metrics *Metrics) (*store, error) {
 			OnCompactionError: func(err error) { fence.Freeze(o.advise(err)) },
 		})
 	}
+
 	if err != nil {
 		// Pebble marks only some corruption as such, so treat every error that is not an errno as damage. A missing file is
 		// damage too, since another file refers to it.
-		var refused syscall.Errno
-		if errors.Is(err, fs.ErrNotExist) || !errors.As(err, &refused) && !errors.Is(err, errNewer) {
+		_, isErrno := errors.AsType[syscall.Errno](err)
+		if errors.Is(err, fs.ErrNotExist) || (!isErrno && !errors.Is(err, errNewer)) {
 			err = fmt.Errorf("%w: %w", ErrDamaged, err)
 		}
 		return nil, errors.Join(fmt.Errorf("open %s: %w", o.Dir, err), lock.Close())
@@ -99,11 +101,14 @@ func openStore(o *Options, fence *lsm.Fence, metrics *Metrics) (*store, error) {
 	return s, nil
 }
 
+// lockDir takes the directory's lock. Any failure is ErrInUse, except a lack of permission to open the lock file.
 func lockDir(o *Options) (*pebble.Lock, error) {
 	lock, err := pebble.LockDirectory(o.Dir, o.FS)
-	if _, cannotOpen := errors.AsType[*fs.PathError](err); cannotOpen && errors.Is(err, fs.ErrPermission) {
+	_, cannotOpen := errors.AsType[*fs.PathError](err)
+	if cannotOpen && errors.Is(err, fs.ErrPermission) {
 		return nil, o.advise(err)
-	} else if err != nil {
+	}
+	if err != nil {
 		return nil, fmt.Errorf("%w: lock %s: %w", ErrInUse, o.Dir, err)
 	}
 	return lock, nil
@@ -151,6 +156,7 @@ func markFormat(fs vfs.FS, dir string) error {
 	if err != nil {
 		return err
 	}
+
 	if len(names) <= 1 { // The directory holds only the lock file.
 		err = marker.Move(lsm.Format.String())
 	} else if format, _ := strconv.Atoi(value); format > int(lsm.Format) {
@@ -209,6 +215,7 @@ func (s *store) append(hard *raftpb.HardState, entries []*raftpb.Entry, last uin
 			return err
 		}
 	}
+
 	for _, e := range entries {
 		var err error
 		s.scratch, err = (proto.MarshalOptions{}).MarshalAppend(s.scratch[:0], e)
@@ -224,11 +231,14 @@ func (s *store) append(hard *raftpb.HardState, entries []*raftpb.Entry, last uin
 			return err
 		}
 	}
-	err := s.commit(b)
-	if n := len(entries); err == nil && n > 0 {
-		err = s.durable.set(entries[n-1].GetIndex())
+
+	if err := s.commit(b); err != nil {
+		return err
 	}
-	return err
+	if n := len(entries); n > 0 {
+		return s.durable.set(entries[n-1].GetIndex())
+	}
+	return nil
 }
 
 // cut removes the entries after end, up to last.
@@ -249,8 +259,11 @@ func (s *store) snapshot(id identity, hard *raftpb.HardState, metadata *raftpb.S
 	last uint64,
 ) (replaced string, err error) {
 	b := s.db.NewBatch()
-	err = errors.Join(b.Set([]byte{keyIdentity}, id.append(nil), nil), s.cut(b, metadata.GetIndex(), last),
-		b.DeleteRange(entryKey(0), entryKey(metadata.GetIndex()+1), nil))
+	err = errors.Join(
+		b.Set([]byte{keyIdentity}, id.append(nil), nil),
+		s.cut(b, metadata.GetIndex(), last),
+		b.DeleteRange(entryKey(0), entryKey(metadata.GetIndex()+1), nil),
+	)
 	if err == nil && hard != nil {
 		err = s.putHardState(b, &raftpb.HardState{Term: hard.Term, Vote: hard.Vote, Commit: metadata.Index})
 	}
@@ -263,7 +276,9 @@ func (s *store) snapshot(id identity, hard *raftpb.HardState, metadata *raftpb.S
 	if err != nil {
 		return "", err
 	}
-	replaced, s.snapshotFile = s.snapshotFile, state.file
+
+	replaced = s.snapshotFile
+	s.snapshotFile = state.file
 	return replaced, nil
 }
 
@@ -272,6 +287,7 @@ func (s *store) putSnapshot(b lsm.Batch, metadata *raftpb.SnapshotMetadata, stat
 	if err != nil {
 		return fmt.Errorf("encode snapshot metadata: %w", err)
 	}
+
 	op := b.SetDeferred(1, 4+len(m)+len(state))
 	op.Key[0] = keySnapshot
 	binary.BigEndian.PutUint32(op.Value, uint32(len(m)))
@@ -288,7 +304,7 @@ func (s *store) putHardState(b lsm.Batch, hard *raftpb.HardState) error {
 	return b.Set([]byte{keyHardState}, value, nil)
 }
 
-// commit writes the batch.
+// commit writes the batch. It always asks for an fsync, which storeFS drops unless Options.Sync is set.
 func (s *store) commit(b lsm.Batch) error {
 	s.metrics.Writes.Add(1)
 	return s.db.Commit(b, true)
@@ -312,6 +328,7 @@ func (s *store) load() (*loaded, error) {
 	if err := proto.Unmarshal(b, l.hard); err != nil {
 		return nil, fmt.Errorf("decode hard state: %w: %w", ErrDamaged, err)
 	}
+
 	b, err = s.get(keySnapshot)
 	if err != nil {
 		return nil, fmt.Errorf("read snapshot: %w", err)
@@ -323,6 +340,7 @@ func (s *store) load() (*loaded, error) {
 	if err := proto.Unmarshal(b[4:end], l.metadata); err != nil {
 		return nil, fmt.Errorf("decode snapshot metadata: %w: %w", ErrDamaged, err)
 	}
+
 	l.state = b[end:]
 	if len(l.state) > 0 && l.state[0] == stateInFile {
 		s.snapshotFile = string(l.state[1:])
@@ -334,12 +352,14 @@ func (s *store) load() (*loaded, error) {
 	return l, s.loadEntries(l)
 }
 
+// loadEntries reads the log into l. It must continue the snapshot without a gap.
 func (s *store) loadEntries(l *loaded) (err error) {
 	it, err := s.db.Range([]byte{keyEntry}, []byte{keyEntry + 1})
 	if err != nil {
 		return fmt.Errorf("read log: %w", err)
 	}
 	defer func() { err = errors.Join(err, it.Close()) }()
+
 	next := l.metadata.GetIndex() + 1
 	for ok := it.First(); ok; ok = it.Next() {
 		value, err := it.ValueAndErr()
@@ -353,6 +373,7 @@ func (s *store) loadEntries(l *loaded) (err error) {
 		if e.GetIndex() != next {
 			return fmt.Errorf("%w: log has entry %d where %d was expected", ErrDamaged, e.GetIndex(), next)
 		}
+
 		next++
 		l.entries = append(l.entries, e)
 		l.bytes += int64(len(value))
@@ -361,5 +382,7 @@ func (s *store) loadEntries(l *loaded) (err error) {
 }
 
 func entryKey(index uint64) []byte {
-	return binary.BigEndian.AppendUint64(append(make([]byte, 0, 9), keyEntry), index)
+	key := make([]byte, 0, 1+8)
+	key = append(key, keyEntry)
+	return binary.BigEndian.AppendUint64(key, index)
 }

@@ -52,6 +52,7 @@ func (h *heldLogs) release() error {
 	return errors.Join(faults...)
 }
 
+// relaxed reports whether a file's fsyncs are dropped.
 func (fs storeFS) relaxed(name string) bool { return !fs.syncLogs && strings.HasSuffix(name, ".log") }
 
 // Create implements vfs.FS.
@@ -74,15 +75,21 @@ func (fs storeFS) ReuseForWrite(oldname, newname string, category vfs.DiskWriteC
 
 // Remove implements vfs.FS.
 func (fs storeFS) Remove(name string) error {
-	if strings.HasSuffix(name, ".log") && fs.held.hold(name) {
-		return nil
+	if strings.HasSuffix(name, ".log") {
+		deferred := fs.held.hold(name)
+		if deferred {
+			return nil
+		}
 	}
 	return fs.Fence.Remove(name)
 }
 
 // Open implements vfs.FS. If file descriptors run out it waits for one, because a failed read would fail the node.
 func (fs storeFS) Open(name string, opts ...vfs.OpenOption) (f vfs.File, err error) {
-	err = fs.Try(func() (err error) { f, err = fs.Fence.Open(name, opts...); return err })
+	err = fs.Try(func() (err error) {
+		f, err = fs.Fence.Open(name, opts...)
+		return err
+	})
 	return f, err
 }
 

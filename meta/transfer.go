@@ -46,16 +46,21 @@ func (s storage) Snapshot() (*raftpb.Snapshot, error) {
 // outgoing is a snapshot on its way to a member.
 type outgoing struct {
 	state   frozen
-	toFile  bool
+	toFile  bool   // The receiver may keep the state in a snapshot file.
 	message []byte // Without the state.
 }
 
+// sendSnapshot sends Raft's message with the state that storage.Snapshot has frozen for it, and later reports the outcome to Raft.
 func (l *loop) sendSnapshot(m *raftpb.Message) {
-	n, to, o := l.node, m.GetTo(), l.outgoing[m.GetSnapshot().GetMetadata().GetIndex()]
+	n := l.node
+	to := m.GetTo()
+	index := m.GetSnapshot().GetMetadata().GetIndex()
+	o := l.outgoing[index]
 	if o.toFile {
 		m.Context = []byte(filesAllowed)
 	}
-	o.message = appendRaft(m)
+	o.message = encodeRaft(m)
+
 	n.options.Cluster.Transport.SendSnapshot(to, o, func(err error) {
 		status := raft.SnapshotFailure
 		if err == nil {
@@ -69,17 +74,23 @@ func (l *loop) sendSnapshot(m *raftpb.Message) {
 // WriteTo implements io.WriterTo. The state follows as a second snapshot field, which protobuf merges with the first.
 func (o outgoing) WriteTo(to io.Writer) (int64, error) {
 	return o.state.stream(to, func(stateBytes int64) []byte {
-		data := protowire.AppendVarint(protowire.AppendTag(nil, dataField, protowire.BytesType), uint64(stateBytes))
-		head := protowire.AppendTag(bytes.Clone(o.message), snapshotField, protowire.BytesType)
-		return append(protowire.AppendVarint(head, uint64(len(data))+uint64(stateBytes)), data...)
+		dataHead := protowire.AppendTag(nil, dataField, protowire.BytesType)
+		dataHead = protowire.AppendVarint(dataHead, uint64(stateBytes))
+
+		head := bytes.Clone(o.message)
+		head = protowire.AppendTag(head, snapshotField, protowire.BytesType)
+		head = protowire.AppendVarint(head, uint64(len(dataHead))+uint64(stateBytes))
+		return append(head, dataHead...)
 	})
 }
 
 // parseRaft decodes a message of Raft. It returns the state of a snapshot apart, and without copying it.
 func parseRaft(body []byte) (m *raftpb.Message, state []byte, err error) {
-	if bytes.HasPrefix(body, []byte{byte(protowire.EncodeTag(typeField, protowire.VarintType)), byte(raftpb.MsgSnap)}) {
+	snapshotPrefix := []byte{byte(protowire.EncodeTag(typeField, protowire.VarintType)), byte(raftpb.MsgSnap)}
+	if bytes.HasPrefix(body, snapshotPrefix) {
 		body, state = cutField(body, snapshotField, dataField)
 	}
+
 	m = &raftpb.Message{}
 	err = proto.Unmarshal(body, m)
 	if state == nil {
@@ -96,9 +107,11 @@ func cutField(src []byte, path ...protowire.Number) (rest, value []byte) {
 			break
 		}
 		if number != path[0] || kind != protowire.BytesType {
-			rest, src = append(rest, src[:length]...), src[length:]
+			rest = append(rest, src[:length]...)
+			src = src[length:]
 			continue
 		}
+
 		_, _, tagLength := protowire.ConsumeTag(src)
 		inner, _ := protowire.ConsumeBytes(src[tagLength:])
 		src = src[length:]
@@ -106,11 +119,13 @@ func cutField(src []byte, path ...protowire.Number) (rest, value []byte) {
 			value = inner
 			continue
 		}
+
 		inner, found := cutField(inner, path[1:]...)
 		if found != nil {
 			value = found
 		}
-		rest = protowire.AppendBytes(protowire.AppendTag(rest, number, kind), inner)
+		rest = protowire.AppendTag(rest, number, kind)
+		rest = protowire.AppendBytes(rest, inner)
 	}
 	return append(rest, src...), value
 }
@@ -132,10 +147,12 @@ func (n *Node) receiveSnapshot(ctx context.Context, from uint64, m *raftpb.Messa
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
+
 	metadata := m.GetSnapshot().GetMetadata()
 	if metadata.GetIndex() <= uint64(n.metrics.Commit.Load()) { // Raft answers, and installs nothing.
 		return n.postFrom(ctx, from, func(l *loop) { l.step(from, m) })
 	}
+
 	in := &incoming{state: storedState{inline: state}, bytes: int64(len(state)), unused: make(chan string, 1)}
 	in.install, in.err = loadState(state, n.machines)
 	if in.err == nil && string(m.Context) == filesAllowed && in.bytes > n.options.SnapshotInlineBytes {
@@ -146,6 +163,7 @@ func (n *Node) receiveSnapshot(ctx context.Context, from uint64, m *raftpb.Messa
 			return cmp.Or(n.ended(), err)
 		}
 	}
+
 	if err := n.postFrom(ctx, from, func(l *loop) { l.offer(from, m, in) }); err != nil {
 		return err
 	}
@@ -174,10 +192,12 @@ func (l *loop) dropIncoming() {
 
 // install replaces the log and the state by the leader's snapshot.
 func (l *loop) install(metadata *raftpb.SnapshotMetadata) error {
-	index, in := metadata.GetIndex(), l.incoming
+	index := metadata.GetIndex()
+	in := l.incoming
 	if in.err != nil {
 		return fmt.Errorf("the leader's snapshot at %d: %w", index, in.err)
 	}
+
 	l.endSave()
 	in.install()
 	replaced, err := l.store.snapshot(l.node.id, l.hard, metadata, in.state, max(index, l.lastIndex()))
@@ -186,20 +206,26 @@ func (l *loop) install(metadata *raftpb.SnapshotMetadata) error {
 	}
 	in.unused <- replaced
 	l.incoming = nil
+
 	if err := l.store.durable.set(index); err != nil {
 		return err
 	}
 	if err := l.memory.ApplySnapshot(&raftpb.Snapshot{Metadata: metadata}); err != nil {
 		return err
 	}
+
+	// The snapshot does not tell which commands it includes, and proposing one again could apply it twice.
 	for _, p := range l.waiting {
 		if p.sentIn != 0 && p.sentIn <= metadata.GetTerm() {
 			l.answer(p, answer{err: ErrUnknownOutcome})
 		}
 	}
+
 	l.conf = metadata.ConfState
 	l.setApplied(index, metadata.GetTerm())
-	l.snapshotIndex, l.snapshotBytes, l.logBytes = index, in.bytes, 0
+	l.snapshotIndex = index
+	l.snapshotBytes = in.bytes
+	l.logBytes = 0
 	l.publishMembers()
 	l.beginSave(l.newSave())
 	l.node.metrics.SnapshotsReceived.Add(1)

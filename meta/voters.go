@@ -10,6 +10,10 @@ import (
 	"go.etcd.io/raft/v3/tracker"
 )
 
+// The leader chooses the voters at every tick. Their number is odd, since one more would tolerate no further failure. A change is
+// proposed only if a majority of the new voters is alive and caught up, since the group could otherwise commit nothing, not even
+// the change back.
+
 // candidate is a member as the leader sees it.
 type candidate struct {
 	seat
@@ -20,6 +24,7 @@ type candidate struct {
 	stopped bool // see ClusterOptions.Stopped
 }
 
+// candidates describes all members. It also starts the clock for those that this leader sees for the first time.
 func (l *loop) candidates() []candidate {
 	o := l.inOffice()
 	var list []candidate
@@ -31,8 +36,10 @@ func (l *loop) candidates() []candidate {
 		if _, ok := o.since[id]; !ok {
 			o.since[id] = time.Now()
 		}
+
 		c := candidate{seat: *s, leader: id == l.self(), alive: l.alive(id), stopped: l.node.stopped(s.NodeID)}
-		c.Voter, c.fit = !p.IsLearner, c.alive && p.Match >= max(o.mark, 1)
+		c.Voter = !p.IsLearner
+		c.fit = c.alive && p.Match >= max(o.mark, 1)
 		c.lost = l.awaited(id) > l.node.options.Cluster.SilenceMax
 		list = append(list, c)
 	})
@@ -55,11 +62,14 @@ func (n *Node) PassVote(ctx context.Context) error {
 	self := n.Identity().Member
 	votes := func(m Member) bool { return m.ID == self && m.Voter }
 	runningLearner := func(m Member) bool { return !m.Voter && !n.stopped(m.NodeID) }
-	for view := n.Membership(); ; view = n.Membership() {
-		passes := slices.ContainsFunc(view.Members, votes) && slices.ContainsFunc(view.Members, runningLearner)
-		if !passes && !view.joint || n.MajorityDown() {
+
+	for {
+		view := n.Membership()
+		canPass := slices.ContainsFunc(view.Members, votes) && slices.ContainsFunc(view.Members, runningLearner)
+		if (!canPass && !view.joint) || n.MajorityDown() {
 			return nil
 		}
+
 		// The leader may be stopping too, so an answer gets little time.
 		attempt, cancel := context.WithTimeout(ctx, n.options.Cluster.Tick)
 		got := n.attempt(attempt, request{PassVote: &self})
@@ -78,17 +88,19 @@ func (n *Node) PassVote(ctx context.Context) error {
 func (l *loop) passVote(id uint64) reply {
 	candidates := l.candidates()
 	l.adjustMembers()
+
 	// A new leader has not heard from the learners yet, so one that is merely silent gets an election timeout.
-	successor := slices.ContainsFunc(candidates, func(c candidate) bool {
+	learnerCanVote := slices.ContainsFunc(candidates, func(c candidate) bool {
 		return !c.Voter && !c.Leaving && !c.stopped && !l.down(c.ID) && l.awaited(c.ID) < l.electionTimeout()
 	})
-	heir := slices.ContainsFunc(candidates, func(c candidate) bool { return c.Voter && c.alive && !c.Leaving && !c.stopped })
+	voterCanLead := slices.ContainsFunc(candidates, func(c candidate) bool { return c.Voter && c.alive && !c.Leaving && !c.stopped })
+
 	switch {
-	case l.node.MajorityDown():
+	case l.node.MajorityDown(): // No change can be committed, so waiting is of no use.
 	case l.office.changing || l.joint():
 		return reply{}
-	case successor && slices.Contains(l.conf.Voters, id):
-		if id == l.self() && heir { // A leader always votes.
+	case learnerCanVote && slices.Contains(l.conf.Voters, id):
+		if id == l.self() && voterCanLead { // A leader always votes, so it has to hand over first.
 			l.handOver()
 		}
 		return reply{}
@@ -101,21 +113,24 @@ func (l *loop) passVote(id uint64) reply {
 func (l *loop) adjustMembers() {
 	candidates := l.candidates()
 	voters := chooseVoters(candidates, l.roster.votersWanted())
+
 	var changes []*raftpb.ConfChangeSingle
 	for _, c := range candidates {
-		switch chosen := slices.Contains(voters, c.ID); {
+		chosen := slices.Contains(voters, c.ID)
+		switch {
 		case c.Leaving && !c.Voter:
 			next := l.roster.clone()
 			next.Former[c.ID] = c.NodeID
 			next.Members = slices.DeleteFunc(next.Members, func(s seat) bool { return s.ID == c.ID })
-			l.changeMembers(next, change(raftpb.ConfChangeRemoveNode, c.ID))
+			l.changeMembers(next, confChange(raftpb.ConfChangeRemoveNode, c.ID))
 			return
 		case chosen && !c.Voter:
-			changes = append(changes, change(raftpb.ConfChangeAddNode, c.ID))
+			changes = append(changes, confChange(raftpb.ConfChangeAddNode, c.ID))
 		case !chosen && c.Voter && voters != nil:
-			changes = append(changes, change(raftpb.ConfChangeAddLearnerNode, c.ID))
+			changes = append(changes, confChange(raftpb.ConfChangeAddLearnerNode, c.ID))
 		}
 	}
+
 	if len(changes) > 0 {
 		l.changeMembers(l.roster, changes...)
 	}
@@ -124,33 +139,48 @@ func (l *loop) adjustMembers() {
 // chooseVoters returns the members that should vote, always an odd number, or nil if no change is safe now. A
 // voter that has stopped gives way to any learner that runs and is caught up, but is kept rather than have fewer voters.
 func chooseVoters(candidates []candidate, wanted int) (voters []uint64) {
-	var pool []candidate
-	current, expected := 0, 0
+	var pool []candidate // The members that could vote now.
+	current := 0         // The voters so far.
+	expected := 0        // The learners that may yet catch up.
 	for _, c := range candidates {
-		current += count(c.Voter)
+		current += oneIf(c.Voter)
 		if !c.Leaving && (c.Voter || c.fit) {
 			pool = append(pool, c)
 		} else if !c.Leaving && !c.lost {
 			expected++
 		}
 	}
+
 	size := oddUpTo(min(wanted, len(pool)))
 	if size < min(current, oddUpTo(min(wanted, len(pool)+expected))) {
 		return nil // a learner is catching up and will fill the gap
 	}
-	racks, fit := map[string]int{}, 0
+
+	// Voters are picked one by one, at the lowest cost. An earlier line of the cost outweighs all later ones.
+	racks := map[string]int{}
 	cost := func(c candidate) []int {
 		return []int{
-			count(!c.leader), count(c.lost), count(c.stopped), count(c.stopped && !c.Voter), count(size < current && !c.fit),
-			racks[c.Rack], count(!c.Voter), count(!c.fit), int(c.NodeID),
+			oneIf(!c.leader),
+			oneIf(c.lost),
+			oneIf(c.stopped),
+			oneIf(c.stopped && !c.Voter),    // One stopped member does not replace another.
+			oneIf(size < current && !c.fit), // A group that shrinks keeps those that are caught up.
+			racks[c.Rack],
+			oneIf(!c.Voter), // Between equals, nothing changes.
+			oneIf(!c.fit),
+			int(c.NodeID),
 		}
 	}
+
+	fit := 0
 	for range size {
 		best := slices.MinFunc(pool, func(a, b candidate) int { return slices.Compare(cost(a), cost(b)) })
 		pool = slices.DeleteFunc(pool, func(c candidate) bool { return c.ID == best.ID })
-		voters, fit = append(voters, best.ID), fit+count(best.fit)
+		voters = append(voters, best.ID)
+		fit += oneIf(best.fit)
 		racks[best.Rack]++
 	}
+
 	if fit <= size/2 {
 		return nil
 	}
@@ -160,7 +190,7 @@ func chooseVoters(candidates []candidate, wanted int) (voters []uint64) {
 // oddUpTo returns the largest odd number that is at most n, or 0.
 func oddUpTo(n int) int { return max(n-1+n%2, 0) }
 
-func count(b bool) int {
+func oneIf(b bool) int {
 	if b {
 		return 1
 	}
