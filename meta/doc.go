@@ -21,7 +21,7 @@
 //
 //   - A member sends no vote and acknowledges no entry before that is on its disk, since a forgotten vote can elect two leaders
 //     (loop.go).
-//   - A command is applied at most once, however often it is forwarded, since commands need not be idempotent (forward.go).
+//   - A command is applied at most once, however often it is forwarded, since commands need not be idempotent (proposal.go).
 //   - A log that has lost fsynced entries is refused, since Raft counts on what a member has acknowledged (durable.go). Its node
 //     returns as a new member (repair.go).
 //   - A loss may leave no trace, as after a restore. A starting member therefore waits a while for the log ends of all voters

@@ -5,14 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"log/slog"
 	"slices"
-	"strconv"
-	"strings"
 	"syscall"
 
-	"github.com/cockroachdb/pebble/v2/record"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"millrace/diskio/lsm"
@@ -151,42 +147,4 @@ func checkNew(o *Options) error {
 	}
 	return fmt.Errorf("%w: nothing is left in %s, which %s says was in use (a new cluster needs another data directory)",
 		ErrDamaged, o.Dir, witness)
-}
-
-// logFault returns the position and error at which a write-ahead log becomes unreadable. err is nil if the log ends cleanly.
-func logFault(fsys vfs.FS, path string) (position int64, err error) {
-	digits, ok := strings.CutSuffix(fsys.PathBase(path), ".log")
-	number, err := strconv.ParseUint(digits, 10, 64)
-	if !ok || err != nil {
-		return 0, nil
-	}
-
-	f, err := fsys.Open(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return 0, nil
-	}
-	if err != nil {
-		return 0, err
-	}
-	defer f.Close()
-
-	r := newLogReader(record.NewReader, f, number)
-	for {
-		position = r.Offset()
-		content, err := r.Next()
-		if err == nil {
-			_, err = io.Copy(io.Discard, content)
-		}
-		if errors.Is(err, io.EOF) {
-			return position, nil
-		}
-		if err != nil {
-			return position, err
-		}
-	}
-}
-
-// newLogReader calls record.NewReader, whose file number type is internal to Pebble and cannot be named here.
-func newLogReader[N ~uint64](make func(io.Reader, N) *record.Reader, r io.Reader, number uint64) *record.Reader {
-	return make(r, N(number))
 }

@@ -291,7 +291,7 @@ func (l *loop) load() error {
 		PreVote:                   true,
 		CheckQuorum:               true,
 		StepDownOnRemoval:         true,
-		DisableProposalForwarding: true, // Raft's own may lose or duplicate a command; see forward.go.
+		DisableProposalForwarding: true, // Raft's own may lose or duplicate a command; see proposal.go.
 		Logger:                    raftLogger{logger: o.Logger},
 	})
 	if err != nil {

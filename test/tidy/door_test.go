@@ -19,7 +19,7 @@ var unsimulated = map[string]string{
 	"cmd/broker/hostname.go":       "a listener without an address",
 	"cmd/broker/objectstore.go":    "a store in a directory",
 	"kafka/layout/gen":             "a generator",
-	"meta/copy.go":                 "the mode of a file on a real disk",
+	"meta/file.go":                 "the mode of a file on a real disk",
 	"netio/limits.go":              "connection limits by host name",
 	"netio/peer/secret.go":         "a secret in a file",
 	"netio/unixsocket.go":          "Unix sockets",
