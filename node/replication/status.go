@@ -1,12 +1,10 @@
 package replication
 
 import (
-	"context"
 	"slices"
 	"time"
 
 	"millrace/engine/model"
-	"millrace/internal/sleep"
 )
 
 // Follower is a leader's view of one follower.
@@ -71,25 +69,4 @@ func (r *Replicator) Undisputed(id model.ShardID) bool {
 		}
 	}
 	return true
-}
-
-// Drain prepares a clean stop: it returns when the in-sync followers have every record that this broker acknowledged, or ctx ends.
-func (r *Replicator) Drain(ctx context.Context) {
-	r.stopping.Store(true)
-	for {
-		drained := true
-		r.eachPartition(func(p *partition) {
-			if p.leader != nil {
-				p.leader.Stop(r.now())
-				drained = drained && p.leader.Drained()
-			}
-		})
-
-		if drained || ctx.Err() != nil {
-			return
-		}
-		if !sleep.For(r.ctx, time.Millisecond) {
-			return
-		}
-	}
 }
