@@ -132,7 +132,7 @@ func (sh *Shard) admitStoredLocked(run *storedRun) error {
 	}
 	empty := sh.next == sh.logStart.Load()
 	overlaps := run.first.LastOffset < sh.next || run.straddles(sh.next) && !(empty && sh.list.Load().active() == nil)
-	if epoch := sh.epochsLocked().latest(); overlaps || run.epoch < epoch || run.lastBase-sh.next > storedOffsetsMax {
+	if epoch := sh.epochsLocked().Latest(); overlaps || run.epoch < epoch || run.lastBase-sh.next > storedOffsetsMax {
 		return fmt.Errorf("%w: shard %s ends at offset %d in epoch %d and got offset %d in epoch %d", ErrDiverged, sh.id,
 			sh.next, epoch, run.first.BaseOffset, run.first.LeaderEpoch)
 	}
@@ -140,14 +140,14 @@ func (sh *Shard) admitStoredLocked(run *storedRun) error {
 }
 
 func (sh *Shard) gatherStoredLocked(stored []byte, done Completion) {
-	c, epochs, now := sh.chunkLocked(), sh.epochsLocked(), sh.store.nowMillis()
+	c, history, now := sh.chunkLocked(), sh.epochsLocked(), sh.store.nowMillis()
 	buffer := c.borrow(stored, done)
 	sh.loop = noLoop
 	_, hasPlaceholders := done.(placeholderCompletion)
 	var h model.AppendHeader
 	for position := 0; position < len(stored); position += int(h.Length) {
 		_ = h.Parse(stored[position:], sh.identity) // verified before
-		epoch := max(h.LeaderEpoch, epochs.latest())
+		epoch := max(h.LeaderEpoch, history.Latest())
 		if h.Kind == model.KindEmpty && (h.BaseOffset < sh.next || h.LeaderEpoch < epoch) {
 			// This empty append fills a gap in the leader's log, but this replica still has some of those offsets.
 			sh.coverLocked(c, h.LastOffset+1, epoch, h.Lost())
@@ -165,7 +165,7 @@ func (sh *Shard) gatherStoredLocked(stored []byte, done Completion) {
 			sh.states.trim(sh.logStart.Load())
 		}
 	}
-	sh.leaderEpoch.Store(max(sh.leaderEpoch.Load(), epochs.latest()))
+	sh.leaderEpoch.Store(max(sh.leaderEpoch.Load(), history.Latest()))
 }
 
 // coverLocked adds empty appends to c that fill the offsets up to end. Their records are lost, or else compacted.

@@ -86,7 +86,7 @@ func (p *compactionPlan) job() (*compact.Job, error) {
 	job.TombstoneBound = min(p.bound, sh.tombstonesDroppable())
 	replicated := job.TombstoneBound != Unreplicated || sh.replicatedEnd != Unreplicated
 	if replicated {
-		for _, e := range sh.epochsLocked().epochList {
+		for _, e := range sh.epochsLocked().List {
 			job.EpochStarts = append(job.EpochStarts, e.Start)
 		}
 	}

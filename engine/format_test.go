@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"millrace/engine/epochs"
 	"millrace/engine/indexstore"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
@@ -79,7 +80,7 @@ func FuzzSegmentHeader(f *testing.F) {
 // FuzzIndexValues feeds arbitrary index store values to their parsers.
 func FuzzIndexValues(f *testing.F) {
 	id := testID(1)
-	c := ondisk.CheckpointValue{Segment: 3, Position: 500, Next: 9, Epochs: epochList{{Epoch: 1, Start: 2}}}
+	c := ondisk.CheckpointValue{Segment: 3, Position: 500, Next: 9, Epochs: epochs.List{{Epoch: 1, Start: 2}}}
 	m := ondisk.SegmentMeta{Number: 4, Generation: 1, Base: 3, End: 9, Bytes: 500}
 	f.Add(ondisk.AppendShardKey(nil, ondisk.KeyCheckpoint, id), c.Append(nil))
 	f.Add(ondisk.AppendSegmentKey(nil, id, 4), m.Append(nil))
@@ -103,7 +104,7 @@ func FuzzIndexValues(f *testing.F) {
 
 func TestIndexValuesRoundTrip(t *testing.T) {
 	c := ondisk.CheckpointValue{
-		Segment: 3, Position: 500, Next: 9, HighWatermark: 8, Epochs: epochList{{Epoch: 1, Start: 2}, {Epoch: 4, Start: 7}},
+		Segment: 3, Position: 500, Next: 9, HighWatermark: 8, Epochs: epochs.List{{Epoch: 1, Start: 2}, {Epoch: 4, Start: 7}},
 	}
 	var c2 ondisk.CheckpointValue
 	if err := c2.Parse(c.Append(nil)); err != nil || c2.Segment != 3 || c2.Position != 500 ||

@@ -101,7 +101,7 @@ func (r *shardRecovery) completeGap(s *segment, end int64) error {
 		sh.replayMark.doubt()
 	}
 
-	epochAt := func(offset int64) int32 { return max(s.epoch, sh.epochsLocked().at(offset)) }
+	epochAt := func(offset int64) int32 { return max(s.epoch, sh.epochsLocked().At(offset)) }
 	loss := ondisk.Loss{Base: s.base, End: end, EpochAt: epochAt, Outcomes: outcomes}
 	content := loss.Append(segmentHeaderOf(sh.id, new(s.meta())), sh.identity)
 	r.sizes[s.number] = int64(len(content))

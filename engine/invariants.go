@@ -57,7 +57,7 @@ func (sh *Shard) checkSegments() error {
 }
 
 func (sh *Shard) checkEpochs() error {
-	epochs := sh.epochsLocked().epochList
+	epochs := sh.epochsLocked().List
 	for i := 1; i < len(epochs); i++ {
 		if epochs[i-1].Epoch >= epochs[i].Epoch || epochs[i-1].Start >= epochs[i].Start {
 			return fmt.Errorf("the epochs %v do not increase", epochs)
@@ -66,7 +66,7 @@ func (sh *Shard) checkEpochs() error {
 	if start := sh.logStart.Load(); len(epochs) > 0 && epochs[0].Start < start {
 		return fmt.Errorf("the epochs %v begin below the log start %d", epochs, start)
 	}
-	if known := sh.leaderEpoch.Load(); known < epochs.latest() {
+	if known := sh.leaderEpoch.Load(); known < epochs.Latest() {
 		return fmt.Errorf("the leader epoch %d is below the epochs %v", known, epochs)
 	}
 	return nil

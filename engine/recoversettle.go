@@ -53,7 +53,7 @@ func (r *shardRecovery) settle() {
 	sh.logEnd.Store(next)
 	sh.resumeReplication(high, 0) // until EnsureShard says whether there are followers
 	sh.states.trim(sh.logStart.Load())
-	sh.leaderEpoch.Store(sh.epochsLocked().latest())
+	sh.leaderEpoch.Store(sh.epochsLocked().Latest())
 	sh.producers.expire(sh.store.producerCutoff(), math.MaxInt)
 	if r.scanned > 0 || r.cutAt >= 0 || r.known.Checkpoint == nil {
 		sh.noteChanged(r.scanned)

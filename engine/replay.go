@@ -7,6 +7,7 @@ import (
 	"math"
 	"slices"
 
+	"millrace/engine/epochs"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
 )
@@ -20,7 +21,7 @@ type replay struct {
 
 	transactions transactionTable
 	producers    producerTable // only those that the shard tracks
-	epochs       epochList
+	epochs       epochs.List
 	timestamps   map[*segment]timestampAt // of the segments that know of none as large
 	undated      undatedRange
 	unread       []unreadSpan
@@ -95,7 +96,7 @@ func (r *replay) apply(s *segment, h *model.AppendHeader, stored []byte) {
 		r.producers.apply(notedAppend{header: h}, nil)
 	}
 	if h.Kind != model.KindEmpty {
-		r.epochs = r.epochs.assign(h.LeaderEpoch, h.BaseOffset)
+		r.epochs = r.epochs.Assign(h.LeaderEpoch, h.BaseOffset)
 	}
 	if known, ok := r.timestamps[s]; h.MaxTimestamp > s.maxTimestamp.Load() && (!ok || h.MaxTimestamp > known.timestamp) {
 		r.timestamps[s] = timestampAt{h.MaxTimestamp, h.BaseOffset}
@@ -133,12 +134,11 @@ func (r *replay) differ(format string, args ...any) {
 // not have reached its end.
 func (r *replay) correctLocked() {
 	sh := r.shard
-	epochs := sh.epochsLocked()
-	for _, e := range r.epochs.truncateStart(sh.logStart.Load()) {
-		if e.Start < r.next && epochs.at(e.Start) < e.Epoch {
+	history := sh.epochsLocked()
+	for _, e := range r.epochs.TruncateStart(sh.logStart.Load()) {
+		if e.Start < r.next && history.At(e.Start) < e.Epoch {
 			r.differ("leader epoch %d begins at offset %d", e.Epoch, e.Start)
-			later := slices.DeleteFunc(slices.Clone(epochs.epochList), func(known ondisk.EpochEntry) bool { return known.Epoch <= e.Epoch })
-			epochs.epochList = slices.Concat(epochs.below(e.Start), epochList{e}, later)
+			history.List = history.Insert(e)
 		}
 	}
 	for found := r.producers.head; found != nil; found = found.next {

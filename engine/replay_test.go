@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"millrace/diskio/disktest"
+	"millrace/engine/epochs"
 	"millrace/engine/indexstore"
 	"millrace/engine/ondisk"
 )
@@ -170,7 +171,7 @@ func TestV107StateOfAnEarlierReleaseIsChecked(t *testing.T) {
 			sh.transactions.replace(transactionTable{ended: []transaction{
 				{producer: 1, marker: 3, stableAfter: 4, aborted: true}, {producer: 2, first: 4, marker: 5, stableAfter: 6, aborted: true}}})
 		},
-		"an epoch begins late": func(sh *Shard) { sh.epochsLocked().epochList = epochList{{}, {Epoch: 1, Start: 7}} },
+		"an epoch begins late": func(sh *Shard) { sh.epochsLocked().List = epochs.List{{}, {Epoch: 1, Start: 7}} },
 	}
 	for name, spoil := range wrong {
 		t.Run(name, func(t *testing.T) {

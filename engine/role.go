@@ -1,6 +1,10 @@
 package engine
 
-import "sync/atomic"
+import (
+	"sync/atomic"
+
+	"millrace/engine/epochs"
+)
 
 // role is a shard's part in replication. It changes under Shard.mu. A shard that was moved to another directory forwards
 // changes to its successor, so none is lost to a race with the move.
@@ -152,7 +156,7 @@ func (sh *Shard) Tail() (end int64, lastEpoch int32, settled bool) {
 	defer sh.mu.Unlock()
 	end, lastEpoch = sh.logEnd.Load(), -1
 	if end > sh.logStart.Load() {
-		lastEpoch = sh.epochsLocked().at(end - 1)
+		lastEpoch = sh.epochsLocked().At(end - 1)
 	}
 	return end, lastEpoch, sh.gather == nil && len(sh.pending) == 0
 }
@@ -179,7 +183,7 @@ func (sh *Shard) handOver(to *Shard) {
 	to.mu.Lock()
 	defer to.mu.Unlock()
 	to.leaderEpoch.Store(sh.leaderEpoch.Load())
-	to.epochsLocked().epochList = append(epochList(nil), sh.epochsLocked().epochList...)
+	to.epochsLocked().List = append(epochs.List(nil), sh.epochsLocked().List...)
 	to.following.Store(sh.following.Load())
 	to.epochStart.Store(sh.epochStart.Load())
 	to.tombstoneBound.Store(sh.tombstoneBound.Load())

@@ -7,45 +7,7 @@ import (
 	"time"
 
 	"millrace/engine/model"
-	"millrace/engine/ondisk"
 )
-
-func TestF09EpochEnds(t *testing.T) {
-	var l epochList
-	for _, e := range []ondisk.EpochEntry{{Epoch: 0, Start: 0}, {Epoch: 2, Start: 100}, {Epoch: 5, Start: 130}} {
-		l = l.assign(e.Epoch, e.Start)
-	}
-	check := func(ask int32, logEnd int64, epoch int32, end int64) {
-		t.Helper()
-		if e, o := l.endOffset(ask, logEnd); e != epoch || o != end {
-			t.Errorf("epoch %d: got (%d, %d), want (%d, %d)", ask, e, o, epoch, end)
-		}
-	}
-	check(5, 150, 5, 150)
-	check(3, 150, 2, 130)
-	check(2, 150, 2, 130)
-	check(1, 150, 0, 100)
-	check(0, 150, 0, 100)
-	check(7, 150, -1, -1)
-	check(-1, 150, -1, -1)
-	l = l.truncateStart(120)
-	check(0, 150, 0, 120)
-	check(1, 150, 1, 120)
-	check(2, 150, 2, 130)
-	l = l.assign(6, 150)
-	check(5, 150, 5, 150)
-	check(6, 150, 6, 150)
-	if l.at(119) != -1 || l.at(125) != 2 || l.at(149) != 5 || l.at(151) != 6 {
-		t.Errorf("epochs at offsets: %v", l)
-	}
-	l = l.truncateEnd(140)
-	check(5, 140, 5, 140)
-	check(6, 140, 6, 140)
-	l = l.assign(7, 140)
-	if len(l) != 3 || l.latest() != 7 {
-		t.Errorf("an epoch that wrote nothing stays: %v", l)
-	}
-}
 
 // producerDriver feeds a table as a shard does.
 type producerDriver struct {

@@ -149,7 +149,7 @@ func (sh *Shard) notify() {
 func (sh *Shard) EndOffsetForEpoch(epoch int32) (int32, int64) {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
-	return sh.epochsLocked().endOffset(epoch, sh.logEnd.Load())
+	return sh.epochsLocked().EndOffset(epoch, sh.logEnd.Load())
 }
 
 // NextOffset returns the log end including appends that are submitted but not yet written. It falls if their write fails.
@@ -163,7 +163,7 @@ func (sh *Shard) NextOffset() int64 {
 func (sh *Shard) EpochAt(offset int64) int32 {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
-	return sh.epochsLocked().at(offset)
+	return sh.epochsLocked().At(offset)
 }
 
 // Reader returns the reading side of the shard.

@@ -66,6 +66,7 @@ var rooms = []room{
 	{dir: "engine/patch", may: []string{"engine/model"}, tests: []string{"engine/ondisk"}, pure: true},
 	{dir: "engine/iosched", pure: true},
 	{dir: "engine/copies", pure: true},
+	{dir: "engine/epochs", may: []string{"engine/ondisk"}, pure: true},
 	{dir: "engine/model", may: []string{"perf"}, pure: true},
 	{dir: "engine/tailcache", may: []string{"perf"}},
 	{dir: "engine/tierformat", may: []string{"engine/model", "perf"},
