@@ -32,7 +32,7 @@ func (sh *Shard) swapIn(old []*segment, as []compact.Segment, cuts int64, done *
 	s := newSegment(sh, new(m.Header(sh.id)), done.Path)
 	s.restore(m)
 	s.sealed.Store(true)
-	s.index.replace(&segmentIndex{entries: done.Index}, m.Bytes, m.Bytes)
+	s.index.Replace(done.Index, m.Bytes, m.Bytes)
 	if err := sh.commitReplaced(old, s); err != nil {
 		return err
 	}

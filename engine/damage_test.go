@@ -221,7 +221,7 @@ func TestK05IndexEntriesWrong(t *testing.T) {
 		if err := s.index.Commit(b, true); err != nil {
 			t.Fatal(err)
 		}
-		active.index.unload()
+		active.index.Unload()
 		var sp Span
 		for offset := int64(5990); offset > 0; offset -= 777 {
 			if err := sh.Reader().ReadBlocking(&sp, offset, 1<<62, 1000); err != nil {
@@ -440,7 +440,7 @@ func TestK05IndexStoreDamagedInUse(t *testing.T) {
 		}
 		f.Close()
 	}
-	sh.active.index.unload()
+	sh.active.index.Unload()
 	wantValues(t, sh, 0, 6000)
 	if !s.index.Damaged.Load() {
 		t.Error("the damage was not met")

@@ -190,7 +190,7 @@ func (c *handleCache) evictLocked(most int, keep *handle) (out []*handle) {
 func (c *handleCache) releaseEvicted(out []*handle) {
 	for _, victim := range out {
 		c.store.metrics.SegmentEvictions.Add(1)
-		victim.segment.index.unload()
+		victim.segment.index.Unload()
 		victim.release()
 	}
 	if len(out) == 0 {

@@ -6,6 +6,7 @@ import (
 	"millrace/diskio"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
+	"millrace/engine/sparseindex"
 )
 
 // headerScan walks the append headers of a segment, from a position to the published end, and builds its index entries. It
@@ -16,7 +17,7 @@ type headerScan struct {
 	limit      int64
 	position   int64 // position of the current append
 	loaded     int64
-	index      segmentIndex
+	index      sparseindex.Index
 	latest     int64 // largest timestamp so far
 	latestBase int64 // base offset of the first append that has it
 	next       int64 // offset after the last append
@@ -62,7 +63,7 @@ func (s *headerScan) step() error {
 	}
 	stored := s.mapping.Slice(s.position, end)
 	first := ondisk.IndexEntry{Offset: h.BaseOffset, Position: s.position, MaxBefore: s.latest}
-	ondisk.IndexCandidates(first, stored, h.MaxTimestamp, func(at ondisk.IndexEntry) { s.index.add(at) })
+	ondisk.IndexCandidates(first, stored, h.MaxTimestamp, func(at ondisk.IndexEntry) { s.index.Add(at) })
 	if h.MaxTimestamp > s.latest {
 		s.latest, s.latestBase = h.MaxTimestamp, h.BaseOffset
 	}

@@ -62,10 +62,10 @@ func (x *indexer) flush() {
 	b := x.store.index.NewBatch()
 	count := 0
 	for _, s := range queue {
-		s.index.pin()
-		defer s.index.unpin()
+		s.index.Pin()
+		defer s.index.Unpin()
 		var purges bool
-		x.entries, purges = s.index.unflushed(x.entries[:0])
+		x.entries, purges = s.index.TakeUnflushed(x.entries[:0])
 		if s.removed.Load() || s.shard.deleted.Load() {
 			continue
 		}
@@ -88,7 +88,7 @@ func (x *indexer) flush() {
 // loadIndex loads a segment's index from the index store, or rebuilds it by a scan if the store has no entries. The caller
 // has pinned the index. It blocks.
 func (s *segment) loadIndex() error {
-	if s.index.complete() {
+	if s.index.Complete() {
 		return nil
 	}
 	entries, err := s.shard.store.index.SegmentIndex(s.id(), s.published.Load())
@@ -99,7 +99,7 @@ func (s *segment) loadIndex() error {
 	if len(entries) == 0 && s.published.Load() > ondisk.SegmentHeaderSize+walkMax {
 		return s.rebuildIndex()
 	}
-	s.index.loaded(entries, true)
+	s.index.Prepend(entries, true)
 	return nil
 }
 
@@ -119,7 +119,7 @@ func (s *segment) rebuildIndex() error {
 	}
 	stored, _ := s.shard.store.index.SegmentIndex(s.id(), s.published.Load())
 	scan := headerScan{segment: s, mapping: mapping, limit: limit}
-	scan.index.reset(true)
+	scan.index.Reset(true)
 	for pos := int64(ondisk.SegmentHeaderSize); ; {
 		scan.position = pos
 		scanErr := Guard(&scan)
@@ -129,7 +129,7 @@ func (s *segment) rebuildIndex() error {
 		s.shard.store.warnDamage("segment is damaged", s, "position", scan.position, "err", scanErr)
 		s.shard.Suspect(max(scan.next, s.base))
 		if errors.Is(scanErr, ErrStorage) {
-			s.index.loaded(stored, true)
+			s.index.Prepend(stored, true)
 			limit = scan.position
 			break
 		}
@@ -145,9 +145,10 @@ func (s *segment) rebuildIndex() error {
 			break
 		}
 	}
-	s.index.replace(&scan.index, limit, s.written.Load())
+	found := scan.index.TakeEntries()
+	s.index.Replace(found, limit, s.written.Load())
 	s.shard.store.metrics.IndexRebuilds.Add(1)
-	s.shard.store.log.Debug("segment index rebuilt", "segment", s.path, "entries", len(scan.index.entries))
+	s.shard.store.log.Debug("segment index rebuilt", "segment", s.path, "entries", len(found))
 	s.shard.store.indexer.enqueue(s)
 	return nil
 }

@@ -18,7 +18,7 @@ func (x sparseIndex) place(s *segment, position int64, e *entry, stored []byte) 
 func (sparseIndex) cut(c *logCut) func() {
 	return func() {
 		if !c.recovering { // recovery resets the index of each segment that it scans
-			c.last().index.truncate(c.position)
+			c.last().index.Truncate(c.position)
 			c.batch.DeleteIndex(c.last().id(), c.end)
 		}
 	}

@@ -44,7 +44,7 @@ func (sh *Shard) checkSegments() error {
 			return fmt.Errorf("%s was written, and may lose the descriptor that would report a failed writeback", s.path)
 		case s.unsynced && !slices.Contains(sh.unsynced, s):
 			return fmt.Errorf("%s is not queued for its fsync", s.path)
-		case s.index.pins.Load() < 0:
+		case s.index.Pins() < 0:
 			return fmt.Errorf("the index of %s was unpinned more often than pinned, so it may be unloaded under a reader", s.path)
 		}
 	}

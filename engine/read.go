@@ -186,19 +186,19 @@ func (r *Reader) planRead(sp *Span, s *segment, h *handle, maxBytes int, blockin
 // indexFloor finds the index entry at which the walk begins, loading the index if it is not in memory.
 func (r *Reader) indexFloor(w *walk, blocking bool) error {
 	var ok bool
-	w.from, ok = w.segment.index.floor(w.segment.base, w.offset) //path: read: from the index
+	w.from, ok = w.segment.index.Floor(w.segment.base, w.offset) //path: read: from the index
 	if ok {
 		return nil
 	}
 	if !blocking {
 		return ErrNeedsLoad
 	}
-	w.segment.index.pin()
-	defer w.segment.index.unpin()
+	w.segment.index.Pin()
+	defer w.segment.index.Unpin()
 	if err := w.segment.loadIndex(); err != nil {
 		return err
 	}
-	w.from, _ = w.segment.index.floor(w.segment.base, w.offset)
+	w.from, _ = w.segment.index.Floor(w.segment.base, w.offset)
 	return nil
 }
 

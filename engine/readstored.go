@@ -175,9 +175,9 @@ func (t *tailWalk) RunGuarded() error {
 	}
 	w.end, t.next = w.start+int64(h.Length), h.LastOffset+1
 	w.ending = w.start + min(w.most, w.limit-w.start)
-	floor, _ := s.index.floorPosition(s.base, w.ending)
+	floor, _ := s.index.FloorPosition(s.base, w.ending)
 	if floor.Offset >= w.offset {
-		floor, _ = s.index.floor(s.base, w.offset-1)
+		floor, _ = s.index.Floor(s.base, w.offset-1)
 	}
 	// Compacted segments take no shortcut through the index: an append's base offset does not reveal where the previous one
 	// ends.

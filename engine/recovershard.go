@@ -407,7 +407,7 @@ func (s *segment) restore(m *ondisk.SegmentMeta) {
 	s.maxTimestampBase.Store(m.MaxTimestampBase)
 	s.lastWritten.Store(m.LastWritten)
 	s.recorded.Store(m.Sealed)
-	s.index.reset(false)
+	s.index.Reset(false)
 }
 
 // readFile reads the topic's name and the backup copy of the log start from the shard file.
@@ -617,11 +617,11 @@ func (r *shardRecovery) activate(s *segment, position, next int64) {
 func (r *shardRecovery) scanOne(s *segment, position, next, limit int64, durable bool) (*appendScan, error) {
 	sh := r.shard
 	if position == ondisk.SegmentHeaderSize {
-		s.index.reset(true)
+		s.index.Reset(true)
 		s.maxTimestamp.Store(ondisk.NoTimestamp)
 		s.maxTimestampBase.Store(-1)
 	} else {
-		s.index.reset(false)
+		s.index.Reset(false)
 	}
 	// Index entries after the checkpoint may point to bytes that were lost.
 	b := sh.store.index.NewBatch()

@@ -82,7 +82,7 @@ func (sh *Shard) roll(base, now int64) error {
 	for {
 		header.Number = sh.nextNumber
 		s := newSegment(sh, &header, filepath.Join(sh.dir, ondisk.SegmentName(header.Number)))
-		s.index.reset(true)
+		s.index.Reset(true)
 		file, err := store.fs.Create(s.path)
 		if errors.Is(err, fs.ErrExist) {
 			// An unknown or set-aside file already has this number.

@@ -6,6 +6,7 @@ import (
 
 	"millrace/engine/indexstore"
 	"millrace/engine/ondisk"
+	"millrace/engine/sparseindex"
 )
 
 // segment is one file of a shard's log. The fields that readers use are atomic. The writer's fields belong to whoever appends
@@ -50,7 +51,7 @@ type segment struct {
 	syncs       int          // fsyncs and waits for writeback in progress; guarded by the store's syncEnded
 	syncers     int          // fsyncs in progress, and those that wait for syncs to fall to 0; guarded likewise
 	opening     sync.Mutex   // held while opening the file; never taken on an event loop
-	index       segmentIndex
+	index       sparseindex.Index
 	committed   int64 // bytes known to be durable with the help of the journal; belongs to the group committer
 
 	// The following fields belong to the writer.
@@ -114,10 +115,10 @@ func (s *segment) retentionTime() int64 {
 func (s *segment) noteAppend(e *entry, b []byte, position int64) (queue bool) {
 	const firstEntry = ondisk.SegmentHeaderSize + ondisk.IndexStride // No entry points below it.
 	if position <= firstEntry && position+int64(len(b)) > firstEntry {
-		queue = s.index.purge()
+		queue = s.index.Purge()
 	}
 	first := ondisk.IndexEntry{Offset: e.base, Position: position, MaxBefore: s.maxTimestamp.Load()}
-	ondisk.IndexCandidates(first, b, e.maxTimestamp, func(at ondisk.IndexEntry) { queue = s.index.add(at) || queue })
+	ondisk.IndexCandidates(first, b, e.maxTimestamp, func(at ondisk.IndexEntry) { queue = s.index.Add(at) || queue })
 	s.noteTimestamp(e.maxTimestamp, e.base)
 	return queue
 }

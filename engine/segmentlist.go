@@ -116,7 +116,7 @@ func (l *segmentList) size() (bytes int64) {
 // behind estimates the bytes between offset and the log end.
 func (l *segmentList) behind(offset int64) (bytes int64) {
 	for _, s := range l.segments[l.find(offset):] {
-		from, _ := s.index.floor(s.base, offset)
+		from, _ := s.index.Floor(s.base, offset)
 		next := s.next.Load()
 		if rest := s.published.Load() - from.Position; next > max(offset, from.Offset) && rest > 0 {
 			bytes += int64(math.Ceil(float64(rest) * min(float64(next-offset)/float64(next-from.Offset), 1)))

@@ -84,13 +84,13 @@ func (s *segment) scanFrom(file io.ReaderAt, offset int64) *ondisk.Scanner {
 	scan := &ondisk.Scanner{File: file, Identity: sh.identity, Position: ondisk.SegmentHeaderSize, Size: s.published.Load(),
 		Next: s.base, End: s.next.Load()}
 	sh.mu.Unlock()
-	s.index.pin()
-	defer s.index.unpin()
+	s.index.Pin()
+	defer s.index.Unpin()
 	if offset <= s.base || s.loadIndex() != nil {
 		return scan
 	}
 	for {
-		e, _ := s.index.floor(s.base, offset)
+		e, _ := s.index.Floor(s.base, offset)
 		if e.Position == ondisk.SegmentHeaderSize {
 			return scan
 		}

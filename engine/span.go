@@ -81,7 +81,7 @@ func (sp *Span) EndBefore(offset int64) {
 		return
 	}
 	s, w := sp.handle.segment, &sp.walk
-	from, ok := s.index.floor(s.base, offset)
+	from, ok := s.index.Floor(s.base, offset)
 	if !ok || from.Position > sp.end {
 		return
 	}

@@ -45,7 +45,7 @@ func TestIndexHasNoEntriesOfALostSegmentWithTheSameNumber(t *testing.T) {
 	s, _ = crashed(t, s, disk, disktest.CrashDrop)
 	sh := fill(3000)
 	for from := int64(99); from >= 0; from -= 3 {
-		sh.list.Load().active().index.unload()
+		sh.list.Load().active().index.Unload()
 		wantValues(t, sh, from, 100)
 	}
 	if n := s.metrics.IndexRebuilds.Load(); n != 0 {

@@ -103,8 +103,8 @@ func (s *segment) search(t *timeSearch) error {
 		return err
 	}
 	defer h.release()
-	s.index.pin()
-	defer s.index.unpin()
+	s.index.Pin()
+	defer s.index.Unpin()
 	if err := s.loadIndex(); err != nil {
 		return err
 	}
@@ -113,9 +113,9 @@ func (s *segment) search(t *timeSearch) error {
 	if err != nil {
 		return err
 	}
-	entry, _ := s.index.floorTime(s.base, t.ts)
+	entry, _ := s.index.FloorTime(s.base, t.ts)
 	if t.largest {
-		entry, _ = s.index.floor(s.base, t.from)
+		entry, _ = s.index.Floor(s.base, t.from)
 	}
 	t.position = entry.Position
 	if entry.Block {

@@ -226,7 +226,7 @@ func (w *walk) measure() error {
 		w.end = w.limit
 		return nil
 	}
-	w.floor, w.floors = w.segment.index.floorPosition(w.segment.base, w.ending)
+	w.floor, w.floors = w.segment.index.FloorPosition(w.segment.base, w.ending)
 	if w.floors && w.ending-w.floor.Position < (w.ending-w.start)/8 { // The index is close enough, and spares reading headers.
 		w.end = w.floor.Position
 		return nil

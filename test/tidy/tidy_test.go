@@ -67,6 +67,7 @@ var rooms = []room{
 	{dir: "engine/iosched", pure: true},
 	{dir: "engine/copies", pure: true},
 	{dir: "engine/epochs", may: []string{"engine/ondisk"}, pure: true},
+	{dir: "engine/sparseindex", may: []string{"engine/ondisk"}},
 	{dir: "engine/model", may: []string{"perf"}, pure: true},
 	{dir: "engine/tailcache", may: []string{"perf"}},
 	{dir: "engine/tierformat", may: []string{"engine/model", "perf"},

@@ -1,4 +1,4 @@
-package engine
+package sparseindex
 
 import (
 	"math"
@@ -9,9 +9,9 @@ import (
 	"millrace/engine/ondisk"
 )
 
-// segmentIndex is the in-memory part of a segment's sparse index: all entries at or above the position from. Its lock is held
+// Index is the in-memory part of a segment's sparse index: all entries at or above the position from. Its lock is held
 // only for in-memory searches and appends.
-type segmentIndex struct {
+type Index struct {
 	mu      sync.Mutex
 	entries []ondisk.IndexEntry
 	from    int64
@@ -23,14 +23,19 @@ type segmentIndex struct {
 	pins atomic.Int32
 }
 
-// pin keeps the entries in memory until unpin. Without it, they could be unloaded before the index store has them, or before the
+// Pin keeps the entries in memory until Unpin. Without it, they could be unloaded before the index store has them, or before the
 // reader who has loaded them is done.
-func (x *segmentIndex) pin()   { x.pins.Add(1) }
-func (x *segmentIndex) unpin() { x.pins.Add(-1) }
+func (x *Index) Pin() { x.pins.Add(1) }
 
-// reset empties the in-memory index. If complete is true, the index is being built from the segment's start; otherwise its
+// Unpin ends one Pin.
+func (x *Index) Unpin() { x.pins.Add(-1) }
+
+// Pins returns the number of pins that have not ended.
+func (x *Index) Pins() int32 { return x.pins.Load() }
+
+// Reset empties the in-memory index. If complete is true, the index is being built from the segment's start; otherwise its
 // entries have yet to be loaded.
-func (x *segmentIndex) reset(complete bool) {
+func (x *Index) Reset(complete bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.entries, x.flushed = nil, 0
@@ -40,9 +45,9 @@ func (x *segmentIndex) reset(complete bool) {
 	}
 }
 
-// add adds an entry for an append or block, if it is at least IndexStride past the previous entry. It reports whether the
+// Add adds an entry for an append or block, if it is at least IndexStride past the previous entry. It reports whether the
 // caller must queue the segment at the indexer.
-func (x *segmentIndex) add(e ondisk.IndexEntry) (queue bool) {
+func (x *Index) Add(e ondisk.IndexEntry) (queue bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if e.Position-x.last < ondisk.IndexStride {
@@ -58,9 +63,9 @@ func (x *segmentIndex) add(e ondisk.IndexEntry) (queue bool) {
 	return queue
 }
 
-// purge has the indexer delete the segment's stored entries. They may be those of an earlier segment with the same number, which a
+// Purge has the indexer delete the segment's stored entries. They may be those of an earlier segment with the same number, which a
 // power cut has lost. It reports whether the caller must queue the segment at the indexer.
-func (x *segmentIndex) purge() (queue bool) {
+func (x *Index) Purge() (queue bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	queue = !x.queued
@@ -68,8 +73,8 @@ func (x *segmentIndex) purge() (queue bool) {
 	return queue
 }
 
-// floor returns the last entry at or below offset. ok is false if that entry may exist only in the index store.
-func (x *segmentIndex) floor(base, offset int64) (e ondisk.IndexEntry, ok bool) {
+// Floor returns the last entry at or below offset. ok is false if that entry may exist only in the index store.
+func (x *Index) Floor(base, offset int64) (e ondisk.IndexEntry, ok bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	i := sort.Search(len(x.entries), func(i int) bool { return x.entries[i].Offset > offset })
@@ -79,8 +84,8 @@ func (x *segmentIndex) floor(base, offset int64) (e ondisk.IndexEntry, ok bool) 
 	return segmentStart(base), x.from == ondisk.SegmentHeaderSize
 }
 
-// floorPosition returns the last entry at or below a position.
-func (x *segmentIndex) floorPosition(base, position int64) (e ondisk.IndexEntry, ok bool) {
+// FloorPosition returns the last entry at or below a position.
+func (x *Index) FloorPosition(base, position int64) (e ondisk.IndexEntry, ok bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	i := sort.Search(len(x.entries), func(i int) bool { return x.entries[i].Position > position })
@@ -90,8 +95,8 @@ func (x *segmentIndex) floorPosition(base, position int64) (e ondisk.IndexEntry,
 	return segmentStart(base), x.from == ondisk.SegmentHeaderSize
 }
 
-// floorTime returns the last entry before which every record is older than ts.
-func (x *segmentIndex) floorTime(base, ts int64) (e ondisk.IndexEntry, ok bool) {
+// FloorTime returns the last entry before which every record is older than ts.
+func (x *Index) FloorTime(base, ts int64) (e ondisk.IndexEntry, ok bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	i := sort.Search(len(x.entries), func(i int) bool { return x.entries[i].MaxBefore >= ts })
@@ -106,15 +111,15 @@ func segmentStart(base int64) ondisk.IndexEntry {
 	return ondisk.IndexEntry{Offset: base, Position: ondisk.SegmentHeaderSize, MaxBefore: ondisk.NoTimestamp}
 }
 
-// complete reports whether the whole index is in memory.
-func (x *segmentIndex) complete() bool {
+// Complete reports whether the whole index is in memory.
+func (x *Index) Complete() bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	return x.from == ondisk.SegmentHeaderSize
 }
 
-// loaded prepends entries to those in memory. stored says whether they came from the index store rather than from a scan.
-func (x *segmentIndex) loaded(entries []ondisk.IndexEntry, stored bool) {
+// Prepend prepends entries to those in memory. stored says whether they came from the index store rather than from a scan.
+func (x *Index) Prepend(entries []ondisk.IndexEntry, stored bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.from == ondisk.SegmentHeaderSize {
@@ -134,8 +139,8 @@ func (x *segmentIndex) loaded(entries []ondisk.IndexEntry, stored bool) {
 	x.entries, x.from = merged, ondisk.SegmentHeaderSize
 }
 
-// unload frees the in-memory entries if all of them are in the index store, and they are not pinned.
-func (x *segmentIndex) unload() {
+// Unload frees the in-memory entries if all of them are in the index store, and they are not pinned.
+func (x *Index) Unload() {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.flushed < len(x.entries) || x.purges || x.pins.Load() > 0 {
@@ -144,8 +149,8 @@ func (x *segmentIndex) unload() {
 	x.entries, x.flushed, x.from = nil, 0, math.MaxInt64
 }
 
-// truncate drops the entries at and above a position.
-func (x *segmentIndex) truncate(position int64) {
+// Truncate drops the entries at and above a position.
+func (x *Index) Truncate(position int64) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	n := sort.Search(len(x.entries), func(i int) bool { return x.entries[i].Position >= position })
@@ -153,8 +158,8 @@ func (x *segmentIndex) truncate(position int64) {
 	x.flushed = min(x.flushed, n)
 }
 
-// unflushed appends to dst the entries that are not in the index store yet, and marks them as flushed.
-func (x *segmentIndex) unflushed(dst []ondisk.IndexEntry) (_ []ondisk.IndexEntry, purges bool) {
+// TakeUnflushed appends to dst the entries that are not in the index store yet, and marks them as flushed.
+func (x *Index) TakeUnflushed(dst []ondisk.IndexEntry) (_ []ondisk.IndexEntry, purges bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	dst = append(dst, x.entries[x.flushed:]...)
@@ -163,12 +168,12 @@ func (x *segmentIndex) unflushed(dst []ondisk.IndexEntry) (_ []ondisk.IndexEntry
 	return dst, purges
 }
 
-// replace installs the entries of a scan that covered the segment up to the position scanned. Entries that were added in the
+// Replace installs the entries of a scan that covered the segment up to the position scanned. Entries that were added in the
 // meantime, between scanned and written, are kept.
-func (x *segmentIndex) replace(scan *segmentIndex, scanned, written int64) {
+func (x *Index) Replace(found []ondisk.IndexEntry, scanned, written int64) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	merged := scan.entries
+	merged := found
 	for _, e := range x.entries {
 		if e.Position >= scanned && e.Position < written {
 			merged = append(merged, e)
@@ -179,4 +184,11 @@ func (x *segmentIndex) replace(scan *segmentIndex, scanned, written int64) {
 	if n := len(merged); n > 0 {
 		x.last = merged[n-1].Position
 	}
+}
+
+// TakeEntries ends the use of an index that a scan has built and never shared, and returns its entries for Replace.
+func (x *Index) TakeEntries() []ondisk.IndexEntry {
+	entries := x.entries
+	x.entries = nil
+	return entries
 }
