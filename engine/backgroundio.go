@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"millrace/diskio"
+	"millrace/engine/iosched"
 	"millrace/perf"
 )
 
@@ -99,3 +100,7 @@ func (r durableReader) ReadAt(b []byte, position int64) (n int, err error) {
 	}
 	return n, err
 }
+
+// GiveWay blocks while writeback is behind. Work that nobody has to wait for calls it with the bytes that it is about to read or
+// write by other means, and so gets what the producers leave of the disk, but at least a share.
+func (s *Store) GiveWay(bytes int64) { s.io.Withdraw(s.io.Begin(iosched.Background, bytes)) }

@@ -80,7 +80,7 @@ func (k *checkpointer) round(now time.Time) time.Duration {
 	}
 	due, wait := k.takeDue(now)
 	if len(due) > 0 {
-		rest := k.store.io.step(len(due), func() { k.checkpoint(due) })
+		rest := k.store.io.Step(len(due), func() { k.checkpoint(due) })
 		k.restUntil = time.Now().Add(k.hurry(rest, len(due)))
 	}
 	return wait
@@ -104,7 +104,7 @@ func (k *checkpointer) checkpoint(shards []*Shard) {
 }
 
 func (k *checkpointer) takeFull() (full []*Shard) {
-	most := k.store.io.batch()
+	most := k.store.io.Batch()
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for k.full.Len() > 0 && len(full) < most {
@@ -128,14 +128,14 @@ func (k *checkpointer) takeDue(now time.Time) (due []*Shard, wait time.Duration)
 	if k.dirty.Len() == 0 {
 		return nil, time.Hour
 	}
-	most, left := io.batch(), k.dirty.All()[0].deadline.Sub(now)
+	most, left := io.Batch(), k.dirty.All()[0].deadline.Sub(now)
 	if left <= 0 {
 		most = iosched.BatchMax
 	} else if now.Before(k.restUntil) {
 		return nil, min(k.restUntil.Sub(now), left)
 	}
 	// The margin is for an estimate that is too low, and for other jobs that share the pacer.
-	lead := min(3*io.pacedDuration(k.dirty.Len())+2*tick, k.store.opts.CheckpointInterval/2)
+	lead := min(3*io.PacedDuration(k.dirty.Len())+2*tick, k.store.opts.CheckpointInterval/2)
 	if due = k.takeLocked(most, now.Add(lead)); len(due) == most {
 		return due, 0
 	}

@@ -72,7 +72,7 @@ func (p *compactionPlan) job() (*compact.Job, error) {
 	job := &compact.Job{
 		Shard: sh.id, Dir: sh.dir, From: p.from, Now: p.now, DeleteRetention: config.DeleteRetention.Milliseconds(),
 		SegmentBytes: config.SegmentBytes, MemoryBytes: store.upkeep.Load().CleanMemoryBytes, ReserveBytes: store.opts.ReserveBytes,
-		WindowBytes: 2 * store.io.piece.Load(),
+		WindowBytes: 2 * store.io.Piece(),
 		Unfinished:  unfinishedSuffix(),
 	}
 	for _, s := range p.segments {

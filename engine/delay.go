@@ -108,12 +108,12 @@ type loads struct {
 // load is Mapping.Load for a read that a client waits for. Each piece counts as a read of its own, so that a long one that moves
 // on is no stall.
 func (s *Store) load(m diskio.Mapping, from, to int64) error {
-	return s.io.eachPiece(m, from, to, func(from, to int64) error {
+	return s.io.EachPiece(m, from, to, func(from, to int64) error {
 		running := &s.loads.running[s.loads.current.Load()]
 		running.Add(1)
 		defer running.Add(-1)
 		defer s.loads.bytes.Add(to - from)
-		return s.io.loadPiece(m, from, to, m.Load)
+		return s.io.LoadPiece(m, from, to, m.Load)
 	})
 }
 

@@ -30,8 +30,8 @@ func (t *dirtyThrottle) sample() {
 	io, m := t.store.io, t.store.metrics
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	now := iosched.WriteSample{At: io.now(), Appended: m.AppendBytes.Load(), WrittenBack: m.WritebackBytes.Load(),
-		Paused: time.Duration(m.PausedWriteNanos.Load()), Lagging: io.lags()}
+	now := iosched.WriteSample{At: io.Now(), Appended: m.AppendBytes.Load(), WrittenBack: m.WritebackBytes.Load(),
+		Paused: time.Duration(m.PausedWriteNanos.Load()), Lagging: io.Lags()}
 	t.limited.Store(t.rule.Update(now, float64(m.DiskSpeed.Load())))
 
 	if t.burstSpent() {
@@ -53,7 +53,7 @@ func (t *dirtyThrottle) overLimitLocked() bool {
 		return true
 	}
 	s := t.store
-	return s.metrics.DirtyBytes.Estimate() > t.backlog() && t.rule.Exceeded(s.io.now(), s.metrics.AppendBytes.Load())
+	return s.metrics.DirtyBytes.Estimate() > t.backlog() && t.rule.Exceeded(s.io.Now(), s.metrics.AppendBytes.Load())
 }
 
 // busy reports whether a shard waits for writeback with about its share of the backlog, or more.

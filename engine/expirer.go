@@ -95,7 +95,7 @@ func (e *expirer) retainPaced(shards []*Shard, retain func(*Shard)) (remaining [
 	race := e.store.newDeletionRace()
 	for i, sh := range shards {
 		before, start := sh.list.Load().segments, sh.logStart.Load()
-		pause := e.store.io.step(0, func() { retain(sh) })
+		pause := e.store.io.Step(0, func() { retain(sh) })
 		if sh.following.Load() {
 			continue
 		}

@@ -123,7 +123,7 @@ func (f *fileReaper) round(now time.Time) time.Duration {
 	for i := 0; i < len(due) && !stopped(f.stop); i++ {
 		size, _ := f.store.fs.Size(due[i].path) // The removal reports a failure.
 		race.freed += size
-		pause := f.store.io.step(0, func() { f.carryOut(&due[i]) })
+		pause := f.store.io.Step(0, func() { f.carryOut(&due[i]) })
 		if behind := time.Since(due[i].at) > removalLate && race.losing(); pause > 0 && !behind && !f.store.space.scarce() {
 			rest(f.stop, pause)
 			f.store.handles.closeRetired()

@@ -80,7 +80,7 @@ func (s *headerScan) load(end int64) error {
 	}
 	from := max(s.position, s.loaded)
 	to := min(max(end, from+loadWindow), s.limit)
-	err := s.segment.shard.store.io.loadInBackground(s.mapping, from, to, s.mapping.Load)
+	err := s.segment.shard.store.io.LoadInBackground(s.mapping, from, to, s.mapping.Load)
 	if err != nil && to > end { // the unreadable part may lie beyond end
 		to = end
 		err = s.mapping.Load(from, to)

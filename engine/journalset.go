@@ -121,8 +121,8 @@ func (j *journalSet) syncSegments(f *journalFile) (err error) {
 		if seg.synced.Load() < end {
 			group.add(seg.shard) //rule: the journal outlives unsynced segments
 		}
-		if !j.hurried() && len(group.shards) >= s.io.batch() {
-			pause := s.io.step(len(group.shards), func() { err = group.sync(s) })
+		if !j.hurried() && len(group.shards) >= s.io.Batch() {
+			pause := s.io.Step(len(group.shards), func() { err = group.sync(s) })
 			if err != nil {
 				return err
 			}

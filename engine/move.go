@@ -210,7 +210,7 @@ func (m *shardMove) copyChunk(s *segment, from io.ReaderAt, out diskio.File, at 
 	if _, err := out.WriteAt(b, at); err != nil || !yields {
 		return err
 	}
-	defer m.to.io.end(m.to.io.begin(iosched.Background, int64(len(b))))
+	defer m.to.io.End(m.to.io.Begin(iosched.Background, int64(len(b))))
 	return out.WriteBack(at, int64(len(b)), true)
 }
 

@@ -72,8 +72,8 @@ func (r *readAhead) run(h *handle) {
 	for from, to := r.next(&h.ahead); from < to; from, to = r.next(&h.ahead) {
 		m, s := h.mapped(to), h.segment.shard.store
 		h.segment.shard.throughput.noteLoad(m, from, to)
-		_ = s.io.loadInBackground(m, from, to, func(from, to int64) error { // The reader reports errors.
-			if s.io.speed() < prefetchSpeedMin {
+		_ = s.io.LoadInBackground(m, from, to, func(from, to int64) error { // The reader reports errors.
+			if s.io.Speed() < prefetchSpeedMin {
 				return m.Load(from, to)
 			}
 			m.(diskio.Prefetcher).Prefetch(from, to)

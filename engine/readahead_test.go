@@ -45,11 +45,11 @@ func TestOnlyAFastColdReaderStartsReadAhead(t *testing.T) {
 // readAheadOn reads twice from a disk of a speed, and reports whether the kernel's read-ahead was used.
 func readAheadOn(t *testing.T, speed float64) bool {
 	s := openTest(t, testOptions(t, t.TempDir()))
-	s.io.change(func() { // The scheduler has seen this speed for a second, before the store has any I/O of its own.
-		s.io.queue.Add(iosched.Background, int64(min(speed, 1e15)), make(chan iosched.Ticket, 1))
-		_, ticket, _ := s.io.queue.Next(s.io.now()-time.Second, false)
-		s.io.queue.End(s.io.now(), ticket)
-	})
+	// The scheduler measures this speed before the store has any I/O of its own.
+	ticket := s.io.Begin(iosched.Background, int64(min(speed/5, 1e15)))
+	time.Sleep(time.Second / 5)
+	s.io.End(ticket)
+
 	sh := s.shard(1, ShardConfig{SegmentBytes: 1 << 30})
 	s.append(sh, batchOf(80, 100_000, 1))
 	var sp Span

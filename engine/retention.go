@@ -140,7 +140,7 @@ func (sh *Shard) FollowLogStart(offset int64) (err error) {
 		return nil
 	}
 	// A client may be waiting, so it does not rest. The leader has paced it, and this store's other jobs rest for it.
-	sh.store.io.step(0, func() {
+	sh.store.io.Step(0, func() {
 		if _, err = sh.DeleteRecords(offset); err == nil {
 			err = sh.retain(0, false)
 		}

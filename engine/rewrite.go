@@ -36,7 +36,7 @@ func (w *rewrite) run() error {
 	}
 	old := compact.Segment{Path: s.path, Meta: s.meta()}
 	suffix := unfinishedSuffix()
-	w.writer.WindowBytes = max(2*sh.store.io.piece.Load(), 2*ondisk.WriteBytes)
+	w.writer.WindowBytes = max(2*sh.store.io.Piece(), 2*ondisk.WriteBytes)
 	w.writer.Pace = func(bytes int) error {
 		sh.store.GiveWay(int64(bytes))
 		sh.store.space.wrote(int64(bytes))

@@ -14,6 +14,7 @@ import (
 
 	"millrace/diskio"
 	"millrace/engine/indexstore"
+	"millrace/engine/iosched/gate"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
 	"millrace/internal/logs"
@@ -51,7 +52,7 @@ type Store struct {
 	flushTimer   *flushTimer
 	fileReaper   *fileReaper
 	indexer      *indexer
-	io           *ioScheduler
+	io           *gate.Gate
 	preallocator *preallocator
 	writeback    *writeback
 	throttle     dirtyThrottle
@@ -183,7 +184,9 @@ func newStore(o Options, lock io.Closer) *Store {
 		s.committers = append(s.committers, newGroupCommitter(s))
 	}
 	s.flushTimer, s.fileReaper, s.indexer = newFlushTimer(s), newFileReaper(s), newIndexer(s)
-	s.io, s.preallocator, s.writeback = newIOScheduler(s), newPreallocator(s.jobsStop), newWriteback(s)
+	meters := gate.Meters{Appended: &s.metrics.AppendBytes, Speed: &s.metrics.DiskSpeed, WaitNanos: &s.metrics.DiskWaitNanos}
+	s.io = gate.New(o.Thresholds.DiskPieceMin, o.Thresholds.DiskPieceMax, meters)
+	s.preallocator, s.writeback = newPreallocator(s.jobsStop), newWriteback(s)
 	s.throttle.store = s
 	s.checkpointer, s.expirer = newCheckpointer(s), newExpirer(s)
 	s.compaction, s.space, s.verifier = newCompactionScheduler(s), newSpaceMonitor(s), newVerifier()

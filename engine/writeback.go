@@ -40,7 +40,7 @@ func (w *writeback) due(dirty int64) bool {
 		return false
 	}
 	most := w.dirtyMax()
-	return dirty >= 2*s.io.piece.Load() || s.metrics.DirtyBytes.Estimate() > most && dirty*s.metrics.SegmentsOpen.Load() >= most
+	return dirty >= 2*s.io.Piece() || s.metrics.DirtyBytes.Estimate() > most && dirty*s.metrics.SegmentsOpen.Load() >= most
 }
 
 // dirtyMax is what writeback keeps the store's dirty pages below. The kernel writes them all at once when they expire, which is to take
@@ -87,7 +87,7 @@ func (w *writeback) run() {
 // writePiece writes a queued segment's next piece back. The rest is queued again before the wait, so that a single busy segment also
 // keeps the disk busy.
 func (w *writeback) writePiece(s dueSegment) {
-	w.store.io.noteLag(time.Since(s.since))
+	w.store.io.NoteLag(time.Since(s.since))
 	p, ok := w.begin(s.segment, s.written.Load())
 	if ok && w.due(s.dirtyBytes.Load()) {
 		w.enqueue(s)
@@ -105,7 +105,7 @@ func (w *writeback) drain(sh *Shard, hurried func() bool) (drained bool) {
 	var g syncGroup
 	g.collect(sh)
 	for i, s := range g.segments {
-		if s.dirtyBytes.Load() < 2*w.store.io.piece.Load() || !w.store.io.serves() {
+		if s.dirtyBytes.Load() < 2*w.store.io.Piece() || !w.store.io.ServesProducers() {
 			continue
 		}
 		drained = true
@@ -138,12 +138,12 @@ func (w *writeback) begin(s *segment, end int64) (p writebackPiece, ok bool) {
 	if p.handle = s.acquire(); p.handle == nil {
 		return p, false
 	}
-	p.to = min(end, (p.from+io.nextPiece(end-p.from)+folio-1)/folio*folio)
+	p.to = min(end, (p.from+io.NextPiece(end-p.from)+folio-1)/folio*folio)
 	s.writtenBack.Store(p.to) //path: write: writeback
-	p.ticket = io.begin(iosched.Writeback, p.to-p.from)
+	p.ticket = io.Begin(iosched.Writeback, p.to-p.from)
 	s.cleanUpTo(max(s.writtenBack.Load(), s.synced.Load()))
 	if !w.beginWait(s) {
-		io.withdraw(p.ticket)
+		io.Withdraw(p.ticket)
 		p.release()
 		return p, false
 	}
@@ -154,7 +154,7 @@ func (w *writeback) begin(s *segment, end int64) (p writebackPiece, ok bool) {
 func (w *writeback) finish(p writebackPiece) {
 	defer p.release()
 	w.endWait(p.segment, p.file.WriteBack(p.from, p.to-p.from, true))
-	w.store.io.end(p.ticket)
+	w.store.io.End(p.ticket)
 	w.store.metrics.WritebackBytes.Add(p.to - p.from)
 	w.store.throttle.sample()
 }

@@ -132,7 +132,7 @@ func TestSaturatedDiskHoldsBackOnlyBusyShards(t *testing.T) {
 		took(busy, 200)
 		s.throttle.mu.Lock()
 		for i := range time.Duration(2) { // The kernel has paused the writers for two seconds.
-			at := s.io.now() + (i+1)*time.Second
+			at := s.io.Now() + (i+1)*time.Second
 			paused := iosched.WriteSample{At: at, Paused: at, Lagging: true}
 			s.throttle.limited.Store(s.throttle.rule.Update(paused, 0))
 		}
