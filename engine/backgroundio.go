@@ -26,7 +26,7 @@ type backgroundIO struct {
 	took   time.Duration
 }
 
-func (b *backgroundIO) close() { b.device.Close() }
+func (b *backgroundIO) Close() { b.device.Close() }
 
 // fromCache calls read with a segment as clients see it. The page cache may hold what the disk has lost.
 func (b *backgroundIO) fromCache(s *segment, read func(io.ReaderAt) error) error {
@@ -43,10 +43,13 @@ func (b *backgroundIO) fromDevice(s *segment, read func(io.ReaderAt) error) erro
 	return read(scheduledReader{b, durableReader{&b.device, s}})
 }
 
-// open returns a reader, past the page cache, of a file that nobody writes. It is valid until the next call.
-func (b *backgroundIO) open(path string) (io.ReaderAt, error) {
+// Open returns a reader, past the page cache, of a file that nobody writes. It is valid until the next call.
+func (b *backgroundIO) Open(path string) (io.ReaderAt, error) {
 	return scheduledReader{b, &b.device}, b.device.Open(b.store.fs, path)
 }
+
+// Charge counts time that was spent elsewhere toward the next rest.
+func (b *backgroundIO) Charge(took time.Duration) { b.took += took }
 
 // spent returns how much was read since its last call, and how long that took.
 func (b *backgroundIO) spent() (bytes int64, took time.Duration) {
@@ -54,8 +57,8 @@ func (b *backgroundIO) spent() (bytes int64, took time.Duration) {
 	return bytes, took
 }
 
-// rest paces unhurried work, and holds it while clients wait for the disk. It returns false once stop is closed.
-func (b *backgroundIO) rest(stop <-chan struct{}) bool {
+// Rest paces unhurried work, and holds it while clients wait for the disk. It returns false once stop is closed.
+func (b *backgroundIO) Rest(stop <-chan struct{}) bool {
 	if restFactor*b.took >= restMin {
 		_, took := b.spent()
 		for rest(stop, restFactor*took); b.store.Slow() && !stopped(stop); {

@@ -70,7 +70,7 @@ func (c *collector) failure() error {
 // bytes, unless nothing is gained where a gain was wanted.
 func (c *collector) objection(wanted bool) error {
 	d := &c.damage
-	ok, missing := copies.MayGo(partOf(&d.Extent), c.supplied)
+	ok, missing := copies.MayGo(d.Part(), c.supplied)
 	switch {
 	case wanted && c.failure() != nil:
 		return c.failure()

@@ -40,7 +40,7 @@ type cutTail struct {
 
 // noteCutTails remembers where a replica has bytes beyond its log end. They may stem from an earlier start.
 func (r *shardRecovery) noteCutTails() {
-	r.shard.store.noteCutFiles(r.aside...)
+	r.shard.store.setAside.AddCutFiles(r.aside...)
 	w := &r.shard.store.evidence
 	if r.garbled || len(r.headless) > 0 {
 		w.garbled.Add(1)
@@ -65,7 +65,7 @@ func (r *shardRecovery) noteCutTails() {
 		note(path, ondisk.SegmentHeaderSize)
 	}
 	for _, path := range r.headless { // clearTraces renames them
-		r.shard.store.noteCutFiles(path + cutSuffix)
+		r.shard.store.setAside.AddCutFiles(path + cutSuffix)
 		note(path+cutSuffix, ondisk.SegmentHeaderSize)
 	}
 	slices.SortFunc(found.files, func(a, b cutTail) int { return strings.Compare(a.path, b.path) })
@@ -138,7 +138,7 @@ func (sh *Shard) spareCutTail(s *segment) bool {
 		return true // The tail stays readable under its old name, until the next start removes the file.
 	}
 	m.files[i].path = aside
-	store.noteCutFiles(aside)
+	store.setAside.AddCutFiles(aside)
 	store.log.Info("segment is kept for the records beyond its end", "segment", aside)
 
 	if err := store.syncDir(sh.dir); err != nil {
@@ -156,7 +156,7 @@ func (sh *Shard) cutTailMayGo(f *cutTail) bool {
 			if err != nil {
 				return err
 			}
-			if ok, _ := copies.MayGo(partOf(&e), deleted); !ok {
+			if ok, _ := copies.MayGo(e.Part(), deleted); !ok {
 				return ErrOnlyCopy
 			}
 		}
@@ -288,12 +288,12 @@ func (sh *Shard) DiscardCutTails(ctx context.Context) (kept error) {
 	m.mu.Lock()
 	files := slices.Clone(m.files) // An election must not wait for the comparison.
 	m.mu.Unlock()
-	d := sh.store.newDiscard(ctx, sh.id, []Verifier{sh.VerifyCopy})
-	defer d.close()
+	d := sh.store.setAside.NewDiscarder(ctx, sh.id, []copies.Verifier{sh.VerifyCopy})
+	defer d.Close()
 	for _, f := range files {
 		var err error
 		if strings.HasSuffix(f.path, cutSuffix) {
-			err = d.file(f.path, unknownBase, math.MaxInt64)
+			err = d.CutFile(f.path)
 		} else if sh.awaitsRepair() { // A tail inside a live segment has no file to remove, but the repair may need it.
 			err = errNotVerified
 		}

@@ -127,7 +127,7 @@ func TestV37CutTailOutlivesItsSegment(t *testing.T) {
 
 			first := r.list.Load().segments[0]
 			remove(leader, r)
-			if kept := r.s.SetAsideBytes() > 0; kept != wantKept || !first.removed.Load() {
+			if kept := r.s.setAside.Bytes() > 0; kept != wantKept || !first.removed.Load() {
 				t.Fatalf("the segment is removed: %t, and its file is kept: %t", first.removed.Load(), kept)
 			}
 			if !wantKept {
@@ -141,7 +141,7 @@ func TestV37CutTailOutlivesItsSegment(t *testing.T) {
 			r.must(r.Repair(r.Damage()[0], []Donor{tails}))
 			r.wantDamage("")
 			r.must(r.DiscardCutTails(t.Context()))
-			if r.s.SetAsideBytes() > 0 || r.HasCutTails() {
+			if r.s.setAside.Bytes() > 0 || r.HasCutTails() {
 				t.Error("the file stays although the log has its records")
 			}
 		})

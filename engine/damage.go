@@ -48,7 +48,7 @@ func (d *Damage) Restorable() bool {
 
 // mayBeIntact reports whether the bytes must stay until another copy of them is verified.
 func (d Damage) mayBeIntact() bool {
-	ok, _ := copies.MayGo(partOf(&d.Extent), copies.Verified{LogStart: d.segment.shard.logStart.Load()})
+	ok, _ := copies.MayGo(d.Part(), copies.Verified{LogStart: d.segment.shard.logStart.Load()})
 	return !ok //rule: unreadable is not lost; off: false
 }
 

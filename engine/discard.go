@@ -18,28 +18,35 @@ import (
 // unknownBase stands for the base offset of a file whose header is damaged or was not read.
 const unknownBase = -1
 
-var errNotVerified = errors.New("the log is not complete yet")
+var (
+	// ErrOnlyCopy means that a file has records, or unreadable bytes, that no replica has verified.
+	ErrOnlyCopy = errors.New("the replicas may lack these records")
+	// errNotVerified means that a replica may yet get the missing records, so a later attempt can succeed.
+	errNotVerified = errors.New("the log is not complete yet")
+)
 
 // discard removes segment files that were set aside, once replicas have verified their records.
 type discard struct {
 	ctx      context.Context
 	id       model.ShardID
-	replicas []Verifier // each is asked only for what those before it lack
-	io       backgroundIO
+	replicas []copies.Verifier // each is asked only for what those before it lack
+	opts     *setAsideOptions
+	io       pacedReader
 	// moved is set for a log that was an ordinary replica. Its offsets identify its records, and the operator waits for its space.
 	moved *movedLog
 }
 
-func (s *Store) newDiscard(ctx context.Context, id model.ShardID, replicas []Verifier) *discard {
-	return &discard{ctx: ctx, id: id, replicas: replicas, io: backgroundIO{store: s}}
+// NewDiscarder returns a Discarder for the files of one shard. The caller must close it.
+func (s *setAsideLogs) NewDiscarder(ctx context.Context, id model.ShardID, replicas []copies.Verifier) *discard {
+	return &discard{ctx: ctx, id: id, replicas: replicas, opts: &s.opts, io: s.opts.NewReader()}
 }
 
-func (d *discard) close() { d.io.close() }
+// Close releases the reader.
+func (d *discard) Close() { d.io.Close() }
 
 // file removes a segment, of which only the offsets below end were part of a log. It returns ErrOnlyCopy for a file that has to stay,
 // and other errors where it cannot tell yet. It blocks, and gives way to clients.
 func (d *discard) file(path string, base, end int64) error {
-	store := d.io.store
 	whole := copies.Part{Range: copies.Range{From: max(base, 0), End: end, Epoch: copies.UnknownEpoch}}
 	if d.moved != nil && base != unknownBase && end != math.MaxInt64 {
 		whole.Epoch = copies.AnyEpoch
@@ -54,21 +61,21 @@ func (d *discard) file(path string, base, end int64) error {
 	if err != nil {
 		return err
 	}
-	if err := store.fs.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := d.opts.FS.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	if d.moved == nil {
-		store.log.Info("segment that was set aside is removed: the log has its records", "segment", path)
+		d.opts.Logger.Info("segment that was set aside is removed: the log has its records", "segment", path)
 	}
 	return nil
 }
 
 // read returns the parts of a file that hold records, or may.
 func (d *discard) read(path string, end int64) (parts []copies.Part, err error) {
-	size, err := d.io.store.fs.Size(path)
+	size, err := d.opts.FS.Size(path)
 	scan := ondisk.Scanner{Identity: d.id.Identity(), Position: ondisk.SegmentHeaderSize, Size: size, End: end}
 	if err == nil {
-		scan.File, err = d.io.open(path)
+		scan.File, err = d.io.Open(path)
 	}
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -82,7 +89,7 @@ func (d *discard) read(path string, end int64) (parts []copies.Part, err error) 
 		if err = cmp.Or(err, d.rest()); err != nil {
 			return nil, err
 		}
-		p := partOf(&e)
+		p := e.Part()
 		if d.moved != nil {
 			p.Epoch = copies.AnyEpoch
 		} else if e.Unreadable {
@@ -95,16 +102,6 @@ func (d *discard) read(path string, end int64) (parts []copies.Part, err error) 
 		}
 	}
 	return parts, nil
-}
-
-// partOf describes an extent for package copies.
-func partOf(e *ondisk.Extent) copies.Part {
-	p := copies.Part{Range: copies.Range{From: e.Base, End: e.End, Epoch: e.Header.LeaderEpoch}}
-	p.Useless = !e.Unreadable && (e.Err != nil || e.Header.Kind == model.KindEmpty || e.Header.Lost())
-	if e.Err != nil {
-		p.Epoch = copies.AnyEpoch
-	}
-	return p
 }
 
 // check returns nil if the parts may go.
@@ -147,7 +144,7 @@ func (d *discard) check(path string, parts ...copies.Part) error {
 }
 
 // verify has a replica read the offsets of the parts.
-func (d *discard) verify(replica Verifier, parts []copies.Part) (all Verification, err error) {
+func (d *discard) verify(replica copies.Verifier, parts []copies.Part) (all copies.Verification, err error) {
 	from, end := parts[0].From, int64(0)
 	for _, p := range parts {
 		if p.Epoch != copies.UnknownEpoch {
@@ -157,7 +154,7 @@ func (d *discard) verify(replica Verifier, parts []copies.Part) (all Verificatio
 	for {
 		began := time.Now()
 		v, err := replica(from, end)
-		d.io.took += time.Since(began)
+		d.io.Charge(time.Since(began))
 		if err = cmp.Or(err, d.rest()); err != nil {
 			return all, err
 		}
@@ -175,7 +172,11 @@ func (d *discard) verify(replica Verifier, parts []copies.Part) (all Verificatio
 
 func (d *discard) rest() error {
 	if d.moved == nil {
-		d.io.rest(d.ctx.Done())
+		d.io.Rest(d.ctx.Done())
 	}
 	return d.ctx.Err()
 }
+
+// CutFile removes a file with cutSuffix. It returns ErrOnlyCopy if that has to stay, and other errors where it cannot tell yet.
+// It blocks, and gives way to clients.
+func (d *discard) CutFile(path string) error { return d.file(path, unknownBase, math.MaxInt64) }

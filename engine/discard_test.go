@@ -2,11 +2,14 @@ package engine
 
 import (
 	"errors"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
 	"millrace/diskio/disktest"
+	"millrace/engine/copies"
+	"millrace/engine/ondisk"
 	"millrace/engine/patch"
 )
 
@@ -31,20 +34,24 @@ func copiedAgain(t *testing.T, settings ShardConfig) (leader, behind, r *testRep
 // wantSetAside tries to remove the damaged log, and checks the outcome and the number of segments that are left.
 func (r *testReplica) wantSetAside(want error, segments int, by ...*testReplica) {
 	r.t.Helper()
-	logs := r.s.SetAsideLogs()
+	logs := r.s.setAside.Logs()
 	if len(logs) != 1 {
 		r.t.Fatalf("set aside: %v", logs)
 	}
-	var verifiers []Verifier
+	var verifiers []copies.Verifier
 	for _, replica := range by {
 		verifiers = append(verifiers, replica.VerifyCopy)
 	}
 	if by == nil {
 		verifiers = append(verifiers, r.VerifyCopy)
 	}
-	err := r.s.DiscardSetAside(r.t.Context(), logs[0], verifiers)
-	left, _, _ := r.s.segmentFiles(r.id, logs[0].Dir)
-	if _, listErr := r.disk.List(logs[0].Dir); !errors.Is(err, want) || len(left) != segments || (listErr == nil) != (want != nil) {
+	err := r.s.setAside.Discard(r.t.Context(), logs[0], verifiers)
+	names, listErr := r.disk.List(logs[0].Dir)
+	left := slices.DeleteFunc(names, func(name string) bool {
+		_, err := ondisk.ReadSegmentHeader(r.disk, filepath.Join(logs[0].Dir, name))
+		return err != nil || !strings.HasSuffix(name, ondisk.SegmentSuffix)
+	})
+	if !errors.Is(err, want) || len(left) != segments || (listErr == nil) != (want != nil) {
 		r.t.Fatalf("%v with %d segments left (%v), want %v with %d", err, len(left), listErr, want, segments)
 	}
 }
@@ -90,7 +97,7 @@ func TestV76SetAsideLogOutlivesDamageInItsReplacement(t *testing.T) {
 
 // donorAside offers what a replica has set aside.
 func (r *testReplica) donorAside(q patch.Request) (patch.Offer, error) {
-	return r.s.OfferFiles(r.id, r.s.SetAsideLogs()[0].Dir, q)
+	return r.s.setAside.Offer(r.id, r.s.setAside.Logs()[0].Dir, q)
 }
 
 func TestV101MovedLogStaysUntilItsRecordsAreVerified(t *testing.T) {
@@ -158,7 +165,7 @@ func TestV101UncommittedRecordsDoNotPinAMovedLog(t *testing.T) {
 
 func TestV101CrashWhileALogIsSetAsideDeletesNothing(t *testing.T) {
 	restart := func(sh *Shard, start int64) error { return sh.Restart(start, nil) }
-	for _, setAside := range []func(*Shard, int64) error{restart, (*Shard).SetAside} {
+	for _, setAside := range []func(*Shard, int64) error{restart, (*Shard).ResetDiverged} {
 		for n, finished := int64(0), false; !finished; n++ {
 			_, r, log := filledPair(t, ShardConfig{})
 			r.disk.CutAfter(n)

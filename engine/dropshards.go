@@ -31,7 +31,7 @@ func (s *Store) DropShards(ids ...model.ShardID) error {
 	return errors.Join(errs...)
 }
 
-// RetireShards is DropShards for replicas that were reassigned. Their records are set aside until DiscardSetAside has them verified
+// RetireShards is DropShards for replicas that were reassigned. Their records are set aside until they are verified
 // elsewhere. After GiveUp, the remaining shards are left to be orphans at the next start.
 func (s *Store) RetireShards(ids ...model.ShardID) error {
 	var errs []error
@@ -279,12 +279,12 @@ func (l *leaving) remove() {
 	if l.suffix == orphanSuffix {
 		l.store.log.Warn("shard of a topic that does not exist is set aside, and its records are kept",
 			"shard", l.id.String(), "topic", l.topicName, "dir", l.aside)
-		l.store.noteSetAside(SetAsideLog{l.id, l.aside})
+		l.store.setAside.Add(SetAsideLog{ID: l.id, Dir: l.aside})
 		return
 	}
 	l.store.log.Log(context.Background(), perShardLevel(l.id), "shard dropped", "shard", l.id.String(), "topic", l.topicName)
 	if l.suffix == movedSuffix {
-		l.noteMoved(l.aside, l.asMoved())
+		l.store.setAside.AddMoved(l.id, l.aside, l.asMoved())
 	} else {
 		l.store.fileReaper.remove(l.aside, true, l.config.Load().FileDeleteDelay)
 	}
@@ -325,4 +325,9 @@ func (sh *Shard) closeSegmentsLocked() {
 		}
 	}
 	sh.unsynced = nil
+}
+
+// asMoved describes the shard for the time after it is set aside.
+func (sh *Shard) asMoved() movedLog {
+	return movedLog{HighWatermark: sh.highWatermark.Load(), Progress: sh.progress()}
 }

@@ -62,8 +62,6 @@ var (
 	ErrUnfitCopy = errors.New("a replica has the records, but this log can get them only by being copied again")
 	// ErrUncommittedDamage means that a part of the damage has no copy and is not committed, so the rest is not repaired yet.
 	ErrUncommittedDamage = errors.New("some of the damaged records are not committed, and no replica has them")
-	// ErrOnlyCopy means that a file that was set aside has records, or unreadable bytes, that no replica has verified.
-	ErrOnlyCopy = errors.New("the replicas may lack these records")
 	// ErrClock means that the clock differs too much from the time of the newest append; see Options.CheckClock.
 	ErrClock = errors.New("the clock is far off the newest records")
 	// ErrNotEmpty means that the data directory holds files of something else.

@@ -363,7 +363,7 @@ func (sh *Shard) leaveMoved(keep bool) error {
 			return fmt.Errorf("shard %s was moved, and its old directory %s stays until the next start: %w", sh.id, sh.dir, err)
 		}
 		if keep {
-			sh.noteMoved(aside, sh.asMoved())
+			sh.store.setAside.AddMoved(sh.id, aside, sh.asMoved())
 		} else {
 			store.fileReaper.remove(aside, true, sh.config.Load().FileDeleteDelay)
 		}

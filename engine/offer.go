@@ -13,7 +13,7 @@ import (
 // shard offers what its files still hold. It blocks.
 func (sh *Shard) Offer(r patch.Request) (patch.Offer, error) {
 	if sh.quarantine.Load() != nil {
-		return sh.store.OfferFiles(sh.id, sh.dir, r)
+		return sh.store.setAside.Offer(sh.id, sh.dir, r)
 	}
 	sh.wantCompacted(r.Compact)
 	cuts, state := sh.cleaned.cuts.Load(), sh.State()
@@ -32,41 +32,13 @@ func (sh *Shard) Offer(r patch.Request) (patch.Offer, error) {
 			o.Next, o.Resume, o.Unreadable = max(o.Next, st.Base), st.End, st.Unreadable
 			return false
 		}
-		return addToOffer(&o, r, &st.Header, stored)
+		return o.Add(r, &st.Header, stored)
 	})
 	o.Epoch, o.EpochAtEnd, o.Purged = sh.epochInLog(o.Next-1), sh.epochInLog(r.End), sh.Purged()
 	if err == nil && (sh.cleaned.cuts.Load() != cuts || sh.logStart.Load() > r.From) {
 		err = errLogChanged
 	}
 	return o, err
-}
-
-// addToOffer adds an append that overlaps the requested offsets, and reports whether more may follow.
-func addToOffer(o *patch.Offer, r patch.Request, h *model.AppendHeader, stored []byte) bool {
-	from, end := max(h.BaseOffset, r.From), min(h.LastOffset+1, r.End)
-	switch {
-	case h.Kind == model.KindEmpty && (from > h.BaseOffset || end <= h.LastOffset): // Replicas divide a gap in different ways.
-		part := ondisk.GapHeader(h.Identity, h.LeaderEpoch, from, end)
-		part.MaxTimestamp = h.MaxTimestamp
-		o.Appends = ondisk.AppendEmpty(o.Appends, part)
-	case end <= h.LastOffset:
-		return false
-	default:
-		o.Appends = append(o.Appends, stored...)
-	}
-	o.Next, o.Epoch = end, h.LeaderEpoch
-	return end < r.End && len(o.Appends) < patch.OfferBytes
-}
-
-// OfferArchived makes an offer of verified appends that come from outside a log, such as the object store.
-func OfferArchived(appends []byte, identity uint32, r patch.Request) patch.Offer {
-	o := patch.Offer{Archived: true, EpochAtEnd: -1}
-	for h := (model.AppendHeader{}); h.Parse(appends, identity) == nil && h.BaseOffset < r.End; appends = appends[h.Length:] {
-		if h.LastOffset >= r.From && !addToOffer(&o, r, &h, appends[:h.Length]) {
-			break
-		}
-	}
-	return o
 }
 
 func (sh *Shard) progress() patch.Progress {

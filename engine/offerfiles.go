@@ -13,8 +13,8 @@ import (
 	"millrace/engine/patch"
 )
 
-// OfferFiles is Shard.Offer for the segments in a directory that is out of service. It blocks.
-func (s *Store) OfferFiles(id model.ShardID, dir string, r patch.Request) (best patch.Offer, err error) {
+// Offer answers the request of a repair from the segments in a directory that is out of service. It blocks.
+func (s *setAsideLogs) Offer(id model.ShardID, dir string, r patch.Request) (best patch.Offer, err error) {
 	files, unreadable, err := s.segmentFiles(id, dir)
 	best.Unreadable = unreadable
 	end := int64(math.MaxInt64)
@@ -36,8 +36,8 @@ func (s *Store) OfferFiles(id model.ShardID, dir string, r patch.Request) (best 
 	return best, err
 }
 
-func (s *Store) offerFile(path string, h *ondisk.SegmentHeader, end int64, r patch.Request) (o patch.Offer, err error) {
-	file, err := s.fs.OpenReadOnly(path)
+func (s *setAsideLogs) offerFile(path string, h *ondisk.SegmentHeader, end int64, r patch.Request) (o patch.Offer, err error) {
+	file, err := s.opts.FS.OpenReadOnly(path)
 	if err != nil {
 		return o, err
 	}
@@ -63,15 +63,15 @@ func (s *Store) offerFile(path string, h *ondisk.SegmentHeader, end int64, r pat
 				o.Epoch = o.EpochAtEnd
 			}
 		default:
-			more = addToOffer(&o, r, &st.Header, stored)
+			more = o.Add(r, &st.Header, stored)
 		}
 	}
 	return o, err
 }
 
 // segmentFiles returns the intact headers of the segments in a directory, newest first, and whether some cannot be read.
-func (s *Store) segmentFiles(id model.ShardID, dir string) (headers []ondisk.SegmentHeader, unreadable bool, err error) {
-	names, err := s.fs.List(dir)
+func (s *setAsideLogs) segmentFiles(id model.ShardID, dir string) (headers []ondisk.SegmentHeader, unreadable bool, err error) {
+	names, err := s.opts.FS.List(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, false, nil
 	}
@@ -79,7 +79,7 @@ func (s *Store) segmentFiles(id model.ShardID, dir string) (headers []ondisk.Seg
 		if _, _, ok := ondisk.ParseSegmentName(name); !ok {
 			continue
 		}
-		h, err := ondisk.ReadSegmentHeader(s.fs, filepath.Join(dir, name))
+		h, err := ondisk.ReadSegmentHeader(s.opts.FS, filepath.Join(dir, name))
 		if diskio.Short(err) {
 			return nil, false, err
 		} else if err == nil && h.Shard == id {

@@ -18,10 +18,6 @@ import (
 	"millrace/engine/ondisk"
 )
 
-// cutSuffix marks segment files that are no longer part of the log, because recovery cut the log before them. They are kept until
-// Shard.DiscardCutTails finds them needless.
-const cutSuffix = ".cut"
-
 // recoverShard recovers one shard. A problem with the shard's own files quarantines the shard but does not fail the start, and
 // a shortage of host resources is waited out. An error means that the start must be aborted.
 func (s *Store) recoverShard(ctx context.Context, id model.ShardID, k *indexstore.ShardRecord) (sh *Shard, err error) {

@@ -141,7 +141,7 @@ func (s *Store) listShards() (map[model.ShardID]string, error) {
 		switch suffix := filepath.Ext(name); {
 		case !ok:
 		case suffix == damagedSuffix, suffix == movedSuffix, suffix == divergedSuffix, suffix == orphanSuffix:
-			s.noteSetAside(SetAsideLog{id, path})
+			s.setAside.Add(SetAsideLog{ID: id, Dir: path})
 		case suffix == deletedSuffix || suffix == futureSuffix:
 			if suffix == futureSuffix { // rename it first, or its removal could race with the shard's next move
 				left := s.asideName(path, deletedSuffix)

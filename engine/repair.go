@@ -27,7 +27,7 @@ func (sh *Shard) Repair(d Damage, donors []Donor) error {
 		return err
 	}
 	background := backgroundIO{store: sh.store}
-	defer background.close()
+	defer background.Close()
 	appends, err := sh.readAgain(d, background.fromCache)
 	var stored []byte
 	if err == nil {

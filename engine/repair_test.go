@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"millrace/diskio/disktest"
+	"millrace/engine/copies"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
 )
@@ -450,13 +451,13 @@ func TestV76SetAsideLogSuppliesItsReplacementAndThenGoes(t *testing.T) {
 	leader.flip(8, inRecords)
 	leader.wantDamage("8-9")
 	r.copyDamaged(leader)
-	logs, replacement := r.s.SetAsideLogs(), []Verifier{r.VerifyCopy}
-	if len(logs) != 1 || r.s.DiscardSetAside(t.Context(), logs[0], replacement) == nil {
+	logs, replacement := r.s.setAside.Logs(), []copies.Verifier{r.VerifyCopy}
+	if len(logs) != 1 || r.s.setAside.Discard(t.Context(), logs[0], replacement) == nil {
 		t.Fatalf("%v: want one log that is kept while its replacement has damage", logs)
 	}
 	r.must(r.Repair(r.Damage()[0], []Donor{r.donorAside}))
-	r.must(r.s.DiscardSetAside(t.Context(), logs[0], replacement))
-	if logs := r.s.SetAsideLogs(); len(logs) > 0 {
+	r.must(r.s.setAside.Discard(t.Context(), logs[0], replacement))
+	if logs := r.s.setAside.Logs(); len(logs) > 0 {
 		t.Fatal(logs)
 	}
 	r.restart(disktest.CrashDrop)

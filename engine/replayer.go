@@ -69,7 +69,7 @@ func (p *replayer) run() {
 
 // round replays the logs that are due, and reports whether none is left.
 func (p *replayer) round() (done bool) {
-	defer p.io.close()
+	defer p.io.Close()
 	p.urgent.Store(false)
 	due, began := p.due(), time.Now()
 	done = true
@@ -124,7 +124,7 @@ func (p *replayer) replay(sh *Shard) error {
 		return err
 	}
 	hurried := func() bool { return !stopped(p.stop) }
-	pause := func() bool { return p.io.rest(p.stop) && !p.urgent.Load() }
+	pause := func() bool { return p.io.Rest(p.stop) && !p.urgent.Load() }
 	if unread != nil {
 		pause = hurried
 	}

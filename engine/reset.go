@@ -6,17 +6,14 @@ import (
 	"io/fs"
 )
 
-// divergedSuffix marks the directory of a shard that SetAside replaced. Only its topic's deletion removes it.
-const divergedSuffix = ".diverged"
-
 // Reset empties the log and sets its start, high watermark and end to start, which may be lower than before. It heals a
 // quarantined or damaged shard, whose files are kept under another name. Leases keep their bytes. A crash leaves the old
 // log, an empty one or, if it was damaged, a quarantined shard. Evidence does not report a reset, so the replica must have
 // left the ISR before. It blocks.
 func (sh *Shard) Reset(start int64) error { return sh.reset(start, deletedSuffix, nil) }
 
-// SetAside is Reset for a log whose records may exist nowhere else. Its files are kept under another name.
-func (sh *Shard) SetAside(start int64) error { return sh.reset(start, divergedSuffix, nil) }
+// ResetDiverged is Reset for a log whose records may exist nowhere else. Its files are kept under another name.
+func (sh *Shard) ResetDiverged(start int64) error { return sh.reset(start, divergedSuffix, nil) }
 
 // reset renames the old directory with the given suffix, unless the log is damaged.
 func (sh *Shard) reset(start int64, suffix string, producers []*producerState) error {
@@ -124,13 +121,13 @@ func (sh *Shard) resetFiles(start int64, damage error, suffix string, moved move
 		case damage != nil:
 			store.log.Warn("damaged shard is set aside until its replacement is whole", "shard", sh.id.String(),
 				"topic", sh.name(), "dir", aside, "err", damage)
-			store.noteSetAside(SetAsideLog{sh.id, aside})
+			store.setAside.Add(SetAsideLog{ID: sh.id, Dir: aside})
 		case suffix == movedSuffix:
-			sh.noteMoved(aside, moved)
+			sh.store.setAside.AddMoved(sh.id, aside, moved)
 		case suffix == divergedSuffix:
 			store.log.Warn("diverged shard is set aside, and its records are kept", "shard", sh.id.String(),
 				"topic", sh.name(), "dir", aside)
-			store.noteSetAside(SetAsideLog{sh.id, aside})
+			store.setAside.Add(SetAsideLog{ID: sh.id, Dir: aside})
 		default:
 			store.fileReaper.remove(aside, true, sh.config.Load().FileDeleteDelay)
 		}

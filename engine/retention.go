@@ -12,9 +12,6 @@ import (
 // deletedSuffix marks files and directories that are no longer part of a log and await deletion.
 const deletedSuffix = ".deleted"
 
-// orphanSuffix marks the directory of a shard that has records but whose topic is unknown. Only its topic's deletion removes it.
-const orphanSuffix = ".orphan"
-
 // The wall clock has jumped if, between two checks, it moved more than clockJump away from the monotonic clock. Nothing is then
 // deleted by age for clockHold checks. A jump that is corrected soon thus costs no data, while a lasting change takes effect
 // after the hold.

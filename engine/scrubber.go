@@ -131,7 +131,7 @@ func (c *scrubber) sleep(d time.Duration) {
 
 // pass verifies the shards in the order of their ids, from where the last call ended.
 func (c *scrubber) pass() error {
-	defer c.io.close()
+	defer c.io.Close()
 	if !c.state.Running {
 		c.change(func(s *scrubState) { s.Running, s.Began, s.Bytes, s.At = true, c.store.nowMillis(), 0, scrubPlace{} })
 	}

@@ -50,7 +50,7 @@ func verifierOf(name string) func(file io.ReaderAt, size int64) error {
 // recheckTables forgets the damaged tables that are gone or whole.
 func (c *scrubber) recheckTables() {
 	if len(c.state.Tables) > 0 {
-		defer c.io.close()
+		defer c.io.Close()
 		left := slices.DeleteFunc(slices.Clone(c.state.Tables), func(name string) bool { _, err := c.verifyTable(name); return err == nil })
 		c.change(func(s *scrubState) { s.Tables = left })
 	}
@@ -83,7 +83,7 @@ func (c *scrubber) verifyTable(name string) (size int64, err error) {
 	if err != nil || verifierOf(name) == nil {
 		return 0, nil
 	}
-	file, err := c.io.open(path)
+	file, err := c.io.Open(path)
 	if err != nil {
 		return 0, nil
 	}

@@ -6,23 +6,33 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
+	"log/slog"
 	"math"
 	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
+	"millrace/diskio"
+	"millrace/engine/copies"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
 	"millrace/engine/patch"
 )
 
-// Suffixes of the directories of logs that are set aside until their records are verified elsewhere.
+// The suffix of a directory says why its log was set aside.
 const (
-	damagedSuffix = ".damaged" // Reset has replaced it.
-	movedSuffix   = ".moved"   // It was an ordinary replica, and is no longer needed here.
+	damagedSuffix  = ".damaged"  // A new copy has replaced it.
+	movedSuffix    = ".moved"    // It was an ordinary replica, and is no longer needed here.
+	divergedSuffix = ".diverged" // A log of another history has replaced it.
+	orphanSuffix   = ".orphan"   // Its topic is unknown.
 )
+
+// cutSuffix marks a segment file that has left its log, and may have records beyond the place where recovery has cut that.
+const cutSuffix = ".cut"
 
 // SetAsideLog is the directory of a log that is out of service, but may hold the only intact copy of a record.
 type SetAsideLog struct {
@@ -39,59 +49,89 @@ func (l SetAsideLog) Foreign() bool {
 	return strings.HasSuffix(l.Dir, divergedSuffix) || strings.HasSuffix(l.Dir, orphanSuffix)
 }
 
-// setAsideLogs lists those of a store.
+// setAsideOptions connect a Set to its data directory. All are required.
+type setAsideOptions struct {
+	FS     diskio.FS
+	Logger *slog.Logger
+	// LogLevel returns the level of routine log lines about a shard.
+	LogLevel func(model.ShardID) slog.Level
+	// NewReader returns a reader for one comparison.
+	NewReader func() pacedReader
+	// Added is called for each log that is added. It must not block or use the Set.
+	Added func()
+}
+
+// pacedReader reads files past the page cache, and gives way to clients. It belongs to one goroutine.
+type pacedReader interface {
+	// Open returns a file, which is valid until the next call.
+	Open(path string) (io.ReaderAt, error)
+	// Charge counts the time that another replica has spent reading toward the next rest.
+	Charge(time.Duration)
+	// Rest pauses in proportion to the time spent. It returns false once stop is closed.
+	Rest(stop <-chan struct{}) bool
+	Close()
+}
+
+// setAsideLogs is all that one data directory has set aside. It is safe for concurrent use.
 type setAsideLogs struct {
+	opts setAsideOptions
+
 	mu   sync.Mutex // a leaf
 	list []SetAsideLog
-	cut  []string // the files with cutSuffix that the start has found or made
+	cut  []string // the files with cutSuffix that this run has found or made
 }
 
-// SetAsideLogs returns the logs that are set aside, oldest first. It does not block.
-func (s *Store) SetAsideLogs() []SetAsideLog {
-	s.setAside.mu.Lock()
-	defer s.setAside.mu.Unlock()
-	return slices.Clone(s.setAside.list)
+// newSetAside returns an empty set.
+func newSetAside(o setAsideOptions) *setAsideLogs { return &setAsideLogs{opts: o} }
+
+// Logs returns the logs that are set aside, oldest first. It does not block.
+func (s *setAsideLogs) Logs() []SetAsideLog {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Clone(s.list)
 }
 
-// HasMovedLog reports whether a moved log of a partition is set aside. It does not block.
-func (s *Store) HasMovedLog(id model.ShardID) bool {
-	s.setAside.mu.Lock()
-	defer s.setAside.mu.Unlock()
-	return slices.ContainsFunc(s.setAside.list, func(l SetAsideLog) bool { return l.ID == id && l.Moved() })
+// HasMoved reports whether a moved log of a partition is set aside. It does not block.
+func (s *setAsideLogs) HasMoved(id model.ShardID) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.ContainsFunc(s.list, func(l SetAsideLog) bool { return l.ID == id && l.Moved() })
 }
 
-// SetAsideBytes returns the size of the logs and the cut segments that are set aside. Files that cannot be found count as removed.
+// Bytes returns the size of the logs and the cut segments that are set aside. Files that cannot be found count as removed.
 // It blocks.
-func (s *Store) SetAsideBytes() (bytes int64) {
-	s.setAside.mu.Lock()
-	paths := slices.Clone(s.setAside.cut)
-	s.setAside.mu.Unlock()
-	for _, l := range s.SetAsideLogs() {
-		names, _ := s.fs.List(l.Dir)
+func (s *setAsideLogs) Bytes() (bytes int64) {
+	s.mu.Lock()
+	paths := slices.Clone(s.cut)
+	s.mu.Unlock()
+	for _, l := range s.Logs() {
+		names, _ := s.opts.FS.List(l.Dir)
 		for _, name := range names {
 			paths = append(paths, filepath.Join(l.Dir, name))
 		}
 	}
 
 	for _, path := range paths {
-		if size, err := s.fs.Size(path); err == nil {
+		if size, err := s.opts.FS.Size(path); err == nil {
 			bytes += size
 		}
 	}
 	return bytes
 }
 
-func (s *Store) noteCutFiles(paths ...string) {
-	s.setAside.mu.Lock()
-	defer s.setAside.mu.Unlock()
-	s.setAside.cut = append(s.setAside.cut, paths...)
+// AddCutFiles makes Bytes count segment files that have cutSuffix.
+func (s *setAsideLogs) AddCutFiles(paths ...string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.cut = append(s.cut, paths...)
 }
 
-func (s *Store) noteSetAside(l SetAsideLog) {
-	s.setAside.mu.Lock()
-	defer s.setAside.mu.Unlock()
-	s.setAside.list = append(s.setAside.list, l)
-	signal(s.verifier.found)
+// Add lists a log whose directory has one of the suffixes.
+func (s *setAsideLogs) Add(l SetAsideLog) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.list = append(s.list, l)
+	s.opts.Added()
 }
 
 // movedLog is the content of ondisk.MovedName: what the index store knew of a moved log. It is only a hint, and is not fsynced.
@@ -100,28 +140,25 @@ type movedLog struct {
 	patch.Progress
 }
 
-// noteMoved is called once the directory of a shard that is out of service has been renamed to dir.
-func (sh *Shard) noteMoved(dir string, m movedLog) {
+// AddMoved is called once the directory of a shard that is out of service has been renamed to dir.
+func (s *setAsideLogs) AddMoved(id model.ShardID, dir string, m movedLog) {
 	b, _ := json.Marshal(&m) // Numbers always marshal.
-	_ = ondisk.ReplaceFile(sh.store.fs, filepath.Join(dir, ondisk.MovedName), append(b, '\n'), false)
-	sh.store.noteSetAside(SetAsideLog{sh.id, dir})
+	_ = ondisk.ReplaceFile(s.opts.FS, filepath.Join(dir, ondisk.MovedName), append(b, '\n'), false)
+	s.Add(SetAsideLog{ID: id, Dir: dir})
 }
 
-// asMoved describes the shard for noteMoved.
-func (sh *Shard) asMoved() movedLog { return movedLog{sh.highWatermark.Load(), sh.progress()} }
-
-func (s *Store) readMoved(dir string) *movedLog {
+func (s *setAsideLogs) readMoved(dir string) *movedLog {
 	m := new(movedLog)
-	if b, err := ondisk.ReadFile(s.fs, filepath.Join(dir, ondisk.MovedName), 1<<10); err != nil || json.Unmarshal(b, m) != nil {
+	if b, err := ondisk.ReadFile(s.opts.FS, filepath.Join(dir, ondisk.MovedName), 1<<10); err != nil || json.Unmarshal(b, m) != nil {
 		*m = movedLog{}
 	}
 	return m
 }
 
-// DiscardSetAside deletes the segments of a log that the replicas verify, and its directory once none is left. It returns ErrOnlyCopy
+// Discard deletes the segments of a log that the replicas verify, and its directory once none is left. It returns ErrOnlyCopy
 // if some have to stay. It blocks, and gives way to clients.
-func (s *Store) DiscardSetAside(ctx context.Context, l SetAsideLog, replicas []Verifier) (kept error) {
-	names, err := s.fs.List(l.Dir)
+func (s *setAsideLogs) Discard(ctx context.Context, l SetAsideLog, replicas []copies.Verifier) (kept error) {
+	names, err := s.opts.FS.List(l.Dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
@@ -129,8 +166,8 @@ func (s *Store) DiscardSetAside(ctx context.Context, l SetAsideLog, replicas []V
 	if err != nil {
 		return err
 	}
-	d := s.newDiscard(ctx, l.ID, replicas)
-	defer d.close()
+	d := s.NewDiscarder(ctx, l.ID, replicas)
+	defer d.Close()
 	if l.Moved() {
 		d.moved = s.readMoved(l.Dir)
 	}
@@ -149,7 +186,7 @@ func (s *Store) DiscardSetAside(ctx context.Context, l SetAsideLog, replicas []V
 			}
 		}
 		if m := d.moved; kept != nil && m != nil && m.Cleaned < m.Purged && base < m.Purged {
-			continue // A repair from the segment that stays needs this one as evidence; see keepsAllOf.
+			continue // A repair from the segment that stays needs this one as evidence that no tombstone is missing.
 		}
 		if err := d.file(filepath.Join(l.Dir, name), base, end); errors.Is(err, ErrOnlyCopy) {
 			kept = cmp.Or(kept, err)
@@ -160,27 +197,27 @@ func (s *Store) DiscardSetAside(ctx context.Context, l SetAsideLog, replicas []V
 	if kept != nil {
 		return kept
 	}
-	return s.DeleteSetAside(l)
+	return s.Delete(l)
 }
 
-// DeleteSetAside deletes a log whatever it holds, as when its topic was deleted. It blocks.
-func (s *Store) DeleteSetAside(l SetAsideLog) error {
-	if err := s.fs.RemoveAll(l.Dir); err != nil {
+// Delete deletes a log whatever it holds, as when its topic was deleted. It blocks.
+func (s *setAsideLogs) Delete(l SetAsideLog) error {
+	if err := s.opts.FS.RemoveAll(l.Dir); err != nil {
 		return fmt.Errorf("remove %s: %w", l.Dir, err)
 	}
 	if l.Moved() {
-		s.log.Log(context.Background(), perShardLevel(l.ID), "moved log is removed", "dir", l.Dir)
+		s.opts.Logger.Log(context.Background(), s.opts.LogLevel(l.ID), "moved log is removed", "dir", l.Dir)
 	} else {
-		s.log.Info("log that was set aside is removed", "dir", l.Dir)
+		s.opts.Logger.Info("log that was set aside is removed", "dir", l.Dir)
 	}
-	s.setAside.mu.Lock()
-	defer s.setAside.mu.Unlock()
-	s.setAside.list = slices.DeleteFunc(s.setAside.list, func(other SetAsideLog) bool { return other == l })
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.list = slices.DeleteFunc(s.list, func(other SetAsideLog) bool { return other == l })
 	return nil
 }
 
 // Deleted reports whether the operator has removed the log's directory. It blocks.
-func (s *Store) Deleted(l SetAsideLog) bool {
-	_, err := s.fs.Place(l.Dir)
+func (s *setAsideLogs) Deleted(l SetAsideLog) bool {
+	_, err := s.opts.FS.Place(l.Dir)
 	return errors.Is(err, fs.ErrNotExist)
 }

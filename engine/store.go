@@ -65,7 +65,7 @@ type Store struct {
 	verifier     *verifier
 	scrubber     *scrubber
 	replayer     *replayer
-	setAside     setAsideLogs
+	setAside     *setAsideLogs
 	progress     progress
 	loads        loads
 	stall        stall
@@ -192,6 +192,13 @@ func newStore(o Options, lock io.Closer) *Store {
 	s.compaction, s.space, s.verifier = newCompactionScheduler(s), newSpaceMonitor(s), newVerifier()
 	s.scrubber, s.evictor = newScrubber(s), &producerEvictor{store: s, stop: make(chan struct{})}
 	s.replayer, s.producerFloor = newReplayer(s), lowestRank()
+	s.setAside = newSetAside(setAsideOptions{
+		FS:        s.fs,
+		Logger:    s.log,
+		LogLevel:  perShardLevel,
+		NewReader: func() pacedReader { return &backgroundIO{store: s} },
+		Added:     func() { signal(s.verifier.found) },
+	})
 	return s
 }
 
@@ -243,6 +250,9 @@ func (s *Store) Clean() bool { return s.clean && !s.lost.Load() }
 
 // Metrics returns the counters.
 func (s *Store) Metrics() *Metrics { return s.metrics }
+
+// SetAside returns the logs that are out of service, but may hold the only copy of a record.
+func (s *Store) SetAside() *setAsideLogs { return s.setAside }
 
 // SetSinks sets the sinks that receive completed appends, one per event loop. The results for a loop without a sink are
 // discarded. Calls must not overlap.

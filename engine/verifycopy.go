@@ -12,26 +12,14 @@ import (
 // verifyCopyTime is how long one call of VerifyCopy reads, so that another node can wait for the answer.
 const verifyCopyTime = 250 * time.Millisecond
 
-// Verification is a replica's answer to the question whether it has some offsets intact. It travels between nodes as JSON.
-type Verification struct {
-	copies.Verified
-	Next          int64 `json:"next"` // where to continue
-	HighWatermark int64 `json:"high_watermark"`
-	LogEnd        int64 `json:"log_end_offset"`
-	Repairing     bool  `json:"repairing,omitempty"` // A copy of some damaged records is being fetched.
-}
-
-// Verifier is the VerifyCopy of a replica that is in sync.
-type Verifier func(from, end int64) (Verification, error)
-
 // VerifyCopy reads the committed records at the offsets [from, end) from the device, or the first of them, so that another copy
 // may go. What it lists is fsynced. It records the damage that it finds, blocks, and gives way to clients.
-func (sh *Shard) VerifyCopy(from, end int64) (v Verification, err error) {
+func (sh *Shard) VerifyCopy(from, end int64) (v copies.Verification, err error) {
 	if err := errors.Join(sh.store.Failed(), sh.damaged(), sh.unusable()); err != nil {
 		return v, err
 	}
 	cuts, state := sh.cleaned.cuts.Load(), sh.State()
-	v = Verification{Next: max(from, state.LogStart), HighWatermark: state.HighWatermark, LogEnd: state.LogEnd}
+	v = copies.Verification{Next: max(from, state.LogStart), HighWatermark: state.HighWatermark, LogEnd: state.LogEnd}
 	if end = min(end, state.HighWatermark); v.Next < end {
 		err = sh.verifyInto(&v, end)
 	}
@@ -43,9 +31,9 @@ func (sh *Shard) VerifyCopy(from, end int64) (v Verification, err error) {
 	return v, err
 }
 
-func (sh *Shard) verifyInto(v *Verification, end int64) error {
+func (sh *Shard) verifyInto(v *copies.Verification, end int64) error {
 	background := backgroundIO{store: sh.store}
-	defer background.close()
+	defer background.Close()
 	began, durable, more := time.Now(), true, true
 	err := sh.scanBy(background.fromDevice, v.Next, func(s *segment, e *ondisk.Extent, _ []byte) bool {
 		if e.End <= v.Next {

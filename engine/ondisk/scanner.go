@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"millrace/diskio"
+	"millrace/engine/copies"
 	"millrace/engine/model"
 )
 
@@ -204,4 +205,14 @@ func (s *Scanner) noteFailure(from, to int64, err error) {
 	} else {
 		s.failed = append(s.failed, failure{from, to, err})
 	}
+}
+
+// Part describes the extent for package copies.
+func (e *Extent) Part() copies.Part {
+	p := copies.Part{Range: copies.Range{From: e.Base, End: e.End, Epoch: e.Header.LeaderEpoch}}
+	p.Useless = !e.Unreadable && (e.Err != nil || e.Header.Kind == model.KindEmpty || e.Header.Lost())
+	if e.Err != nil {
+		p.Epoch = copies.AnyEpoch
+	}
+	return p
 }

@@ -93,7 +93,7 @@ func (m *Service) Reports() (all []Report) {
 
 func (s *sweeper) addSetAside(r *Report) {
 	r.SetAsideBytes = s.bytes.Load()
-	for _, l := range s.store.SetAsideLogs() {
+	for _, l := range s.store.SetAside().Logs() {
 		if l.Moved() {
 			r.Moved++
 		}

@@ -47,11 +47,11 @@ func (m *Service) answer(_ context.Context, r offerRequest) (patch.Offer, error)
 // offerSetAside offers what the logs that are set aside on this broker have of a partition.
 func (m *Service) offerSetAside(id model.ShardID, r patch.Request) (best patch.Offer, failure error) {
 	for _, store := range m.o.Stores {
-		for _, l := range slices.Backward(store.SetAsideLogs()) {
+		for _, l := range slices.Backward(store.SetAside().Logs()) {
 			if l.ID != id || l.Foreign() {
 				continue
 			}
-			o, err := store.OfferFiles(id, l.Dir, r)
+			o, err := store.SetAside().Offer(id, l.Dir, r)
 			if err == nil && o.Next > r.From {
 				return o, nil
 			}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"millrace/engine"
+	"millrace/engine/copies"
 	"millrace/engine/model"
 	"millrace/meta/cluster"
 	"millrace/node/rpc"
@@ -26,7 +27,7 @@ const (
 )
 
 // verifyQuery asks an in-sync replica to read records from its disk, so that another copy of them may go.
-const verifyQuery rpc.Query[verifyRequest, engine.Verification] = "verify"
+const verifyQuery rpc.Query[verifyRequest, copies.Verification] = "verify"
 
 type verifyRequest struct {
 	Topic     model.TopicID `json:"topic"`
@@ -35,11 +36,11 @@ type verifyRequest struct {
 	End       int64         `json:"end"`
 }
 
-func (m *Service) verify(_ context.Context, r verifyRequest) (engine.Verification, error) {
+func (m *Service) verify(_ context.Context, r verifyRequest) (copies.Verification, error) {
 	id := model.ShardID{Topic: r.Topic, Partition: r.Partition}
 	shard := m.o.Shard(id)
 	if _, p := m.o.Image().Partition(id); p == nil || shard == nil || !slices.Contains(p.ISR, m.o.NodeID) {
-		return engine.Verification{}, fmt.Errorf("broker %d has no in-sync replica of %s", m.o.NodeID, id)
+		return copies.Verification{}, fmt.Errorf("broker %d has no in-sync replica of %s", m.o.NodeID, id)
 	}
 	return shard.VerifyCopy(r.From, r.End)
 }
@@ -83,7 +84,7 @@ func (s *sweeper) run() {
 // sweep removes what it can, and reports whether anything may be left.
 func (s *sweeper) sweep() bool {
 	s.measure()
-	all := s.store.SetAsideLogs()
+	all := s.store.SetAside().Logs()
 	for _, id := range s.store.WithCutTails() {
 		all = append(all, engine.SetAsideLog{ID: id})
 	}
@@ -98,8 +99,8 @@ func (s *sweeper) sweep() bool {
 }
 
 func (s *sweeper) measure() {
-	if logs := len(s.store.SetAsideLogs()); logs != s.measuredLogs || time.Since(s.measured) >= measureEvery {
-		s.bytes.Store(s.store.SetAsideBytes())
+	if logs := len(s.store.SetAside().Logs()); logs != s.measuredLogs || time.Since(s.measured) >= measureEvery {
+		s.bytes.Store(s.store.SetAside().Bytes())
 		s.measured = time.Now()
 		s.measuredLogs = logs
 	}
@@ -112,13 +113,13 @@ func (s *sweeper) try(l engine.SetAsideLog, k kept, silent map[int32]error) kept
 	switch {
 	case s.ctx.Err() != nil:
 		return k
-	case l.Dir != "" && (p == nil && slices.Contains(image.Deleted(), l.ID.Topic) || !k.since.IsZero() && s.store.Deleted(l)):
-		k.err = s.store.DeleteSetAside(l)
+	case l.Dir != "" && (p == nil && slices.Contains(image.Deleted(), l.ID.Topic) || !k.since.IsZero() && s.store.SetAside().Deleted(l)):
+		k.err = s.store.SetAside().Delete(l)
 	case l.Foreign(): // It goes only with its topic, or by the hand of the operator.
 	case p == nil || (time.Now().Before(k.retry) && !hurried):
 		return k
 	case l.Moved() || l.Dir != "" && !slices.Contains(p.Replicas, s.o.NodeID):
-		k.err = s.store.DiscardSetAside(s.ctx, l, s.verifiers(image, l.ID, p, silent))
+		k.err = s.store.SetAside().Discard(s.ctx, l, s.verifiers(image, l.ID, p, silent))
 	case s.replacementOf(l.ID) == nil || s.o.CatchUp(s.ctx) != nil:
 		return k
 	default:
@@ -143,14 +144,14 @@ func (s *sweeper) try(l engine.SetAsideLog, k kept, silent map[int32]error) kept
 }
 
 // verifiers lists the in-sync replicas of a partition. silent holds the brokers that are not waited for again in this sweep.
-func (s *sweeper) verifiers(image *cluster.Image, id model.ShardID, p *cluster.Partition, silent map[int32]error) (all []engine.Verifier) {
+func (s *sweeper) verifiers(image *cluster.Image, id model.ShardID, p *cluster.Partition, silent map[int32]error) (all []copies.Verifier) {
 	// An outage of the object store must hold up neither writes nor the removal of this node.
 	urgent := s.store.Full() || s.store.Shortfall() > 0 || !slices.Contains(p.Replicas, s.o.NodeID)
 	for _, peer := range slices.Backward(p.ISR) { // The newest has no old rot, and is least likely to lead.
 		if !image.Live(peer) {
 			continue
 		}
-		replica := func(from, end int64) (v engine.Verification, err error) {
+		replica := func(from, end int64) (v copies.Verification, err error) {
 			if err = silent[peer]; err == nil {
 				v, err = verifyQuery.Ask(s.ctx, s.o.RPC, peer, verifyRequest{id.Topic, id.Partition, from, end})
 			}
@@ -172,7 +173,7 @@ func (s *sweeper) discardReplaced(l engine.SetAsideLog) error {
 	case l.Dir == "":
 		return shard.DiscardCutTails(s.ctx)
 	default:
-		return s.store.DiscardSetAside(s.ctx, l, []engine.Verifier{shard.VerifyCopy})
+		return s.store.SetAside().Discard(s.ctx, l, []copies.Verifier{shard.VerifyCopy})
 	}
 }
 

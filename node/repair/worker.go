@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"millrace/engine"
+	"millrace/engine/copies"
 	"millrace/engine/model"
 	"millrace/engine/patch"
 	"millrace/meta/cluster"
@@ -39,7 +40,7 @@ type Options struct {
 	// Archive offers what the object store has of a shard.
 	Archive func(context.Context, *engine.Shard, patch.Request) (patch.Offer, error)
 	// WithEvicted extends a replica's verifier by what the object store has of the records that the replica has evicted.
-	WithEvicted func(ctx context.Context, id model.ShardID, replica engine.Verifier, urgent bool) engine.Verifier
+	WithEvicted func(ctx context.Context, id model.ShardID, replica copies.Verifier, urgent bool) copies.Verifier
 	Logger      *slog.Logger
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 
-	"millrace/engine"
 	"millrace/engine/copies"
 	"millrace/engine/model"
 	"millrace/meta/config"
@@ -12,8 +11,8 @@ import (
 
 // WithEvicted extends a replica's verifier by the records that it has evicted, which it would report as deleted. They count only if
 // the store has them. If the space is needed urgently, receipts stand in for a store that is down.
-func (s *Service) WithEvicted(ctx context.Context, id model.ShardID, replica engine.Verifier, urgent bool) engine.Verifier {
-	return func(from, end int64) (engine.Verification, error) {
+func (s *Service) WithEvicted(ctx context.Context, id model.ShardID, replica copies.Verifier, urgent bool) copies.Verifier {
+	return func(from, end int64) (copies.Verification, error) {
 		v, err := replica(from, end)
 		if topic := s.image().TopicByID(id.Topic); err != nil || v.LogStart == 0 || topic == nil || !config.Tiered(topic.Configs) {
 			return v, err

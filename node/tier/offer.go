@@ -23,5 +23,5 @@ func (s *Service) Offer(ctx context.Context, shard *engine.Shard, r patch.Reques
 	} else if err != nil {
 		return patch.Offer{}, err
 	}
-	return engine.OfferArchived(appends, shard.Identity(), r), nil
+	return patch.OfferArchived(appends, shard.Identity(), r), nil
 }

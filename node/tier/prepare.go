@@ -146,7 +146,7 @@ func (s *Service) setAside(p *partition, shard *engine.Shard, start int64, cause
 	state := shard.State()
 	s.report(p, slog.LevelError, "the local log is set aside as *.diverged, since its copy in the object store cannot be verified: "+
 		"delete it once consumers can read these offsets", "from", state.LogStart, "log_end", state.LogEnd, "err", cause)
-	return shard.SetAside(start)
+	return shard.ResetDiverged(start)
 }
 
 // tierIn returns a partition's tier unless the epoch has ended.
@@ -228,7 +228,7 @@ func (s *Service) rollForward(ctx context.Context, p *partition, shard *engine.S
 	case found.relation == diverged:
 		s.report(p, slog.LevelError, "the local log has other records than the object store at the same offsets, and is set aside",
 			"from", known.End, "log_end", shard.State().LogEnd, "tiered_end", found.newest.End)
-		if err := shard.SetAside(known.End); err != nil {
+		if err := shard.ResetDiverged(known.End); err != nil {
 			return false, err
 		}
 	}

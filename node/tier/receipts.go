@@ -58,7 +58,7 @@ func (r *receiptList) restore(saved copies.Receipts) {
 
 // trim forgets the receipts of deleted records, and most of those of evicted ones. A log that is set aside still needs the latter.
 func (r *receiptList) trim(l lead) {
-	setAside := l.shard.Store().HasMovedLog(l.id)
+	setAside := l.shard.Store().SetAside().HasMoved(l.id)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !l.tier.Holds() || l.config.CleanupCompact {
