@@ -15,6 +15,7 @@ import (
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
 	"millrace/engine/patch"
+	"millrace/engine/setaside"
 )
 
 // salvageBytes is the size from which Salvage adds no further append to its result.
@@ -65,8 +66,8 @@ func (r *shardRecovery) noteCutTails() {
 		note(path, ondisk.SegmentHeaderSize)
 	}
 	for _, path := range r.headless { // clearTraces renames them
-		r.shard.store.setAside.AddCutFiles(path + cutSuffix)
-		note(path+cutSuffix, ondisk.SegmentHeaderSize)
+		r.shard.store.setAside.AddCutFiles(path + setaside.CutSuffix)
+		note(path+setaside.CutSuffix, ondisk.SegmentHeaderSize)
 	}
 	slices.SortFunc(found.files, func(a, b cutTail) int { return strings.Compare(a.path, b.path) })
 	if found.cut || len(found.files) > 0 {
@@ -132,7 +133,7 @@ func (sh *Shard) spareCutTail(s *segment) bool {
 		return false
 	}
 
-	store, aside := sh.store, s.path+cutSuffix
+	store, aside := sh.store, s.path+setaside.CutSuffix
 	if err := store.fs.Rename(s.path, aside); err != nil {
 		store.log.Warn("segment rename failed", "segment", s.path, "err", err)
 		return true // The tail stays readable under its old name, until the next start removes the file.
@@ -157,7 +158,7 @@ func (sh *Shard) cutTailMayGo(f *cutTail) bool {
 				return err
 			}
 			if ok, _ := copies.MayGo(e.Part(), deleted); !ok {
-				return ErrOnlyCopy
+				return setaside.ErrOnlyCopy
 			}
 		}
 		return nil
@@ -292,12 +293,12 @@ func (sh *Shard) DiscardCutTails(ctx context.Context) (kept error) {
 	defer d.Close()
 	for _, f := range files {
 		var err error
-		if strings.HasSuffix(f.path, cutSuffix) {
+		if strings.HasSuffix(f.path, setaside.CutSuffix) {
 			err = d.CutFile(f.path)
 		} else if sh.awaitsRepair() { // A tail inside a live segment has no file to remove, but the repair may need it.
-			err = errNotVerified
+			err = setaside.ErrNotVerified
 		}
-		if errors.Is(err, ErrOnlyCopy) {
+		if errors.Is(err, setaside.ErrOnlyCopy) {
 			kept = cmp.Or(kept, err)
 			continue
 		} else if err != nil {

@@ -11,6 +11,7 @@ import (
 	"millrace/engine/inspect"
 	"millrace/engine/ondisk"
 	"millrace/engine/patch"
+	"millrace/engine/setaside"
 )
 
 // damagedReplica has had a record in each of the given leader epochs, each in a segment of its own, and has lost the second.
@@ -62,8 +63,8 @@ func TestV37OnlyCopiesAreKeptUntilTheLogStartPassesThem(t *testing.T) {
 		t.Helper()
 		kept := r.DiscardCutTails(t.Context())
 		names, _ := r.disk.List(r.dir)
-		names = slices.DeleteFunc(names, func(name string) bool { return !strings.HasSuffix(name, cutSuffix) })
-		if errors.Is(kept, ErrOnlyCopy) != (want > 0) || len(names) != want || r.HasCutTails() != (want > 0) {
+		names = slices.DeleteFunc(names, func(name string) bool { return !strings.HasSuffix(name, setaside.CutSuffix) })
+		if errors.Is(kept, setaside.ErrOnlyCopy) != (want > 0) || len(names) != want || r.HasCutTails() != (want > 0) {
 			t.Errorf("kept %v, found %v, want %d", kept, names, want)
 		}
 	}
@@ -97,7 +98,7 @@ func TestV37CompactionSparesACutTailThatMayBeTheOnlyCopy(t *testing.T) {
 	leader.wantDamage("3-3")
 	r.copyDamaged(leader)
 	r.wantDamage("3-3")
-	if err := r.DiscardCutTails(t.Context()); !errors.Is(err, errNotVerified) {
+	if err := r.DiscardCutTails(t.Context()); !errors.Is(err, setaside.ErrNotVerified) {
 		t.Fatal(err)
 	}
 	r.compact()

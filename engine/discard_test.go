@@ -11,6 +11,7 @@ import (
 	"millrace/engine/copies"
 	"millrace/engine/ondisk"
 	"millrace/engine/patch"
+	"millrace/engine/setaside"
 )
 
 // copiedAgain returns a replica that had six records of epoch 0, one in each segment. It has lost the first segment, and set the
@@ -60,14 +61,14 @@ func TestV76UncleanElectionDoesNotDeleteTheOnlyCopy(t *testing.T) {
 	_, leader, r := copiedAgain(t, ShardConfig{})
 	leader.Lead(1, Unreplicated)
 	r.catchUp(leader)
-	r.wantSetAside(ErrOnlyCopy, 2)
+	r.wantSetAside(setaside.ErrOnlyCopy, 2)
 	for range 3 {
 		leader.put("b=2")
 	}
 	r.catchUp(leader)
-	r.wantSetAside(ErrOnlyCopy, 2)
+	r.wantSetAside(setaside.ErrOnlyCopy, 2)
 	r.must(r.FollowLogStart(5))
-	r.wantSetAside(ErrOnlyCopy, 1)
+	r.wantSetAside(setaside.ErrOnlyCopy, 1)
 	r.must(r.FollowLogStart(6))
 	r.wantSetAside(nil, 0)
 }
@@ -88,9 +89,9 @@ func TestV76SetAsideLogOutlivesDamageInItsReplacement(t *testing.T) {
 	leader, _, r := copiedAgain(t, ShardConfig{})
 	r.catchUp(leader)
 	r.flip(3, inRecords)
-	r.wantSetAside(errNotVerified, 3)
+	r.wantSetAside(setaside.ErrNotVerified, 3)
 	r.SetDamageState(r.Damage()[0], DamageLost)
-	r.wantSetAside(ErrOnlyCopy, 1)
+	r.wantSetAside(setaside.ErrOnlyCopy, 1)
 	r.must(r.repairAll(leader))
 	r.wantSetAside(nil, 0)
 }
@@ -113,7 +114,7 @@ func TestV101MovedLogStaysUntilItsRecordsAreVerified(t *testing.T) {
 			r.wantDamage("4-5")
 			r.SetDamageState(r.Damage()[0], DamageStranded)
 		}
-		moved.wantSetAside(ErrOnlyCopy, 1, added, leader)
+		moved.wantSetAside(setaside.ErrOnlyCopy, 1, added, leader)
 		added.must(added.Repair(added.Damage()[0], []Donor{moved.donorAside}))
 		moved.wantSetAside(nil, 0, leader, added)
 		added.restart(disktest.CrashDrop)
@@ -134,7 +135,7 @@ func TestV101MovedLogKeepsTheSegmentsThatProveItsTombstones(t *testing.T) {
 		r.RaisePurged(10)
 	}
 	moved.must(moved.s.RetireShards(moved.id))
-	moved.wantSetAside(ErrOnlyCopy, 3, added)
+	moved.wantSetAside(setaside.ErrOnlyCopy, 3, added)
 	added.must(added.Repair(added.Damage()[0], []Donor{moved.donorAside}))
 	moved.wantSetAside(nil, 0, added)
 	wantLog(t, added.Shard, log)
@@ -151,7 +152,7 @@ func TestV101VerifiedRecordsSurviveAPowerCut(t *testing.T) {
 func TestV101MovedLogOutlivesAReplicaThatWasElectedEmpty(t *testing.T) {
 	_, moved, _ := filledPair(t, ShardConfig{})
 	moved.must(moved.s.RetireShards(moved.id))
-	moved.wantSetAside(ErrOnlyCopy, 1, newLeader(t, ShardConfig{}))
+	moved.wantSetAside(setaside.ErrOnlyCopy, 1, newLeader(t, ShardConfig{}))
 }
 
 func TestV101UncommittedRecordsDoNotPinAMovedLog(t *testing.T) {
@@ -175,7 +176,7 @@ func TestV101CrashWhileALogIsSetAsideDeletesNothing(t *testing.T) {
 			names, err := r.disk.List(r.s.Dir())
 			r.must(errors.Join(err, r.Fault()))
 			if !slices.ContainsFunc(names, func(name string) bool {
-				return strings.HasSuffix(name, movedSuffix) || strings.HasSuffix(name, divergedSuffix)
+				return strings.HasSuffix(name, setaside.MovedSuffix) || strings.HasSuffix(name, setaside.DivergedSuffix)
 			}) {
 				wantLog(t, r.Shard, log)
 			}
@@ -187,7 +188,7 @@ func TestV101FollowerThatStartsOverKeepsWhatTheLeaderLacks(t *testing.T) {
 	leader, r, _ := filledPair(t, ShardConfig{SegmentBytes: 1})
 	leader.flip(4, inRecords)
 	r.must(r.Restart(0, nil))
-	r.wantSetAside(errNotVerified, 4, leader)
+	r.wantSetAside(setaside.ErrNotVerified, 4, leader)
 	leader.must(leader.Repair(leader.Damage()[0], []Donor{r.donorAside}))
 	r.wantSetAside(nil, 0, leader)
 }

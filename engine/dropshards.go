@@ -9,6 +9,7 @@ import (
 	"millrace/engine/indexstore"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
+	"millrace/engine/setaside"
 )
 
 // leaveTogether is the number of shards that are dropped in one batch, which costs two fsyncs.
@@ -36,7 +37,7 @@ func (s *Store) DropShards(ids ...model.ShardID) error {
 func (s *Store) RetireShards(ids ...model.ShardID) error {
 	var errs []error
 	for some := range slices.Chunk(ids, leaveTogether) {
-		errs = append(errs, s.dropDetached(s.detach(some), func(sh *Shard) string { return sh.suffixIfNotEmpty(movedSuffix) }))
+		errs = append(errs, s.dropDetached(s.detach(some), func(sh *Shard) string { return sh.suffixIfNotEmpty(setaside.MovedSuffix) }))
 		if s.stopping.Load() {
 			break
 		}
@@ -142,7 +143,7 @@ const (
 // SetOrphansAside removes the shards that were not ensured from the store, each according to its fate. It blocks.
 func (s *Store) SetOrphansAside(fate func(model.ShardID) Fate) error {
 	suffix := func(sh *Shard) string {
-		return sh.suffixIfNotEmpty([...]string{FateUnknown: orphanSuffix, FateDeleted: deletedSuffix, FateMoved: movedSuffix}[fate(sh.id)])
+		return sh.suffixIfNotEmpty([...]string{FateUnknown: setaside.OrphanSuffix, FateDeleted: deletedSuffix, FateMoved: setaside.MovedSuffix}[fate(sh.id)])
 	}
 	var errs []error
 	for ids := range slices.Chunk(slices.SortedFunc(slices.Values(s.Orphans()), ondisk.CompareShardIDs), leaveTogether) {
@@ -276,14 +277,14 @@ func (l *leaving) remove() {
 	if l.aside == "" {
 		return
 	}
-	if l.suffix == orphanSuffix {
+	if l.suffix == setaside.OrphanSuffix {
 		l.store.log.Warn("shard of a topic that does not exist is set aside, and its records are kept",
 			"shard", l.id.String(), "topic", l.topicName, "dir", l.aside)
-		l.store.setAside.Add(SetAsideLog{ID: l.id, Dir: l.aside})
+		l.store.setAside.Add(setaside.Log{ID: l.id, Dir: l.aside})
 		return
 	}
 	l.store.log.Log(context.Background(), perShardLevel(l.id), "shard dropped", "shard", l.id.String(), "topic", l.topicName)
-	if l.suffix == movedSuffix {
+	if l.suffix == setaside.MovedSuffix {
 		l.store.setAside.AddMoved(l.id, l.aside, l.asMoved())
 	} else {
 		l.store.fileReaper.remove(l.aside, true, l.config.Load().FileDeleteDelay)
@@ -328,6 +329,6 @@ func (sh *Shard) closeSegmentsLocked() {
 }
 
 // asMoved describes the shard for the time after it is set aside.
-func (sh *Shard) asMoved() movedLog {
-	return movedLog{HighWatermark: sh.highWatermark.Load(), Progress: sh.progress()}
+func (sh *Shard) asMoved() setaside.MovedLog {
+	return setaside.MovedLog{HighWatermark: sh.highWatermark.Load(), Progress: sh.progress()}
 }

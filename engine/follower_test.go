@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"millrace/diskio/disktest"
+	"millrace/engine/setaside"
 )
 
 func newPair(t *testing.T, settings ShardConfig) (leader, follower *testReplica) {
@@ -218,7 +219,7 @@ func TestResetHealsDamageWhereverItIsInterrupted(t *testing.T) {
 		r.restart(disktest.CrashKeep)
 		r.must(r.Fault())
 		wantLog(t, r.Shard, keyedLog(t, leader.Shard))
-		if names, _ := r.disk.List("/data"); !strings.Contains(strings.Join(names, " "), damagedSuffix) {
+		if names, _ := r.disk.List("/data"); !strings.Contains(strings.Join(names, " "), setaside.DamagedSuffix) {
 			t.Fatalf("the damaged files are gone: %v", names)
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"millrace/engine/iosched"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
+	"millrace/engine/setaside"
 )
 
 const (
@@ -355,7 +356,7 @@ func (sh *Shard) leaveMoved(keep bool) error {
 	sh.notify()
 	store, suffix := sh.store, deletedSuffix
 	if keep {
-		suffix = movedSuffix
+		suffix = setaside.MovedSuffix
 	}
 	aside := store.asideName(sh.dir, suffix)
 	if sh.dirMade.Load() {

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"millrace/engine/indexstore"
+	"millrace/engine/setaside"
 )
 
 // exportedProducersMax limits the result of ProducersBelow to 2 MB, and with it the time for which appends are blocked.
@@ -44,7 +45,7 @@ func (sh *Shard) Restart(start int64, producers []byte) error {
 		states = append(states, p.clone())
 	}
 	slices.Reverse(states)
-	return sh.reset(start, movedSuffix, states)
+	return sh.reset(start, setaside.MovedSuffix, states)
 }
 
 // inheritProducersLocked gives an empty log the states of the log that it continues, and returns them packed.

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"millrace/engine/ondisk"
+	"millrace/engine/setaside"
 )
 
 // judge lowers the shard's evidence to Lost if recovery found less data than had been published.
@@ -56,7 +57,7 @@ func (r *shardRecovery) unpublishedAfter(i int) bool {
 func (r *shardRecovery) clearTraces() {
 	sh, store := r.shard, r.shard.store
 	for _, path := range r.headless {
-		_ = store.fs.Rename(path, path+cutSuffix)
+		_ = store.fs.Rename(path, path+setaside.CutSuffix)
 	}
 	if sh.active == nil {
 		store.evidence.unmark(sh.id)

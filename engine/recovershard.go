@@ -16,6 +16,7 @@ import (
 	"millrace/engine/indexstore"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
+	"millrace/engine/setaside"
 )
 
 // recoverShard recovers one shard. A problem with the shard's own files quarantines the shard but does not fail the start, and
@@ -72,7 +73,7 @@ type shardRecovery struct {
 	garbled     bool     // the files have damage that a power cut can cause, but killing the process cannot
 	headless    []string // files after the checkpoint without a valid header
 	torn        []string // files without a valid header, to be set aside once the log is recovered
-	aside       []string // files with cutSuffix
+	aside       []string // files with setaside.CutSuffix
 
 	replaced  []*segment // gaps, and backups that have taken their place
 	beforeGap replayedPrefix
@@ -130,7 +131,7 @@ func (r *shardRecovery) run() error {
 		return err
 	}
 	for _, path := range r.torn {
-		_ = sh.store.fs.Rename(path, path+cutSuffix) // After a failure, the next start tries again.
+		_ = sh.store.fs.Rename(path, path+setaside.CutSuffix) // After a failure, the next start tries again.
 	}
 	if r.scanned > 0 || r.cutAt >= 0 {
 		fields := []any{"shard", sh.id.String(), "topic", sh.topicName,
@@ -282,7 +283,7 @@ func (r *shardRecovery) other(name, path string) {
 		sh.nextNumber = max(sh.nextNumber, number+1)
 		if "."+suffix == ondisk.SegmentSuffix+deletedSuffix || strings.HasSuffix(suffix, ondisk.UnfinishedSuffix) {
 			sh.store.fileReaper.remove(path, false, 0)
-		} else if strings.HasSuffix(name, ondisk.SegmentSuffix+cutSuffix) {
+		} else if strings.HasSuffix(name, ondisk.SegmentSuffix+setaside.CutSuffix) {
 			r.aside = append(r.aside, path)
 		}
 		return
@@ -366,7 +367,7 @@ func (r *shardRecovery) omitHeadless(f segmentFile, garbled bool, cause error) {
 		level = slog.LevelWarn
 	}
 	store.log.Log(r.ctx, level, "segment file is not used: its header is damaged, as when a power failure tears a new segment",
-		"segment", f.path, "kept_as", f.path+cutSuffix, "err", cause)
+		"segment", f.path, "kept_as", f.path+setaside.CutSuffix, "err", cause)
 
 	// A replica must first save the evidence of its loss; see clearTraces.
 	replica := w.active.Load() || w.revoked
@@ -482,10 +483,10 @@ func (r *shardRecovery) setAside(s *segment, compacted bool) error {
 	if compacted {
 		return r.removeLeft(s.path)
 	}
-	if err := store.fs.Rename(s.path, s.path+cutSuffix); err != nil {
+	if err := store.fs.Rename(s.path, s.path+setaside.CutSuffix); err != nil {
 		return fmt.Errorf("set segment %s aside: %w", s.path, err)
 	}
-	r.aside = append(r.aside, s.path+cutSuffix)
+	r.aside = append(r.aside, s.path+setaside.CutSuffix)
 	return nil
 }
 

@@ -18,6 +18,7 @@ import (
 	"millrace/engine/indexstore"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
+	"millrace/engine/setaside"
 )
 
 // recover opens the index store and recovers every shard of the data directory.
@@ -140,8 +141,8 @@ func (s *Store) listShards() (map[model.ShardID]string, error) {
 		id, ok := ondisk.ParseShardName(first)
 		switch suffix := filepath.Ext(name); {
 		case !ok:
-		case suffix == damagedSuffix, suffix == movedSuffix, suffix == divergedSuffix, suffix == orphanSuffix:
-			s.setAside.Add(SetAsideLog{ID: id, Dir: path})
+		case suffix == setaside.DamagedSuffix, suffix == setaside.MovedSuffix, suffix == setaside.DivergedSuffix, suffix == setaside.OrphanSuffix:
+			s.setAside.Add(setaside.Log{ID: id, Dir: path})
 		case suffix == deletedSuffix || suffix == futureSuffix:
 			if suffix == futureSuffix { // rename it first, or its removal could race with the shard's next move
 				left := s.asideName(path, deletedSuffix)

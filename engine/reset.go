@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+
+	"millrace/engine/setaside"
 )
 
 // Reset empties the log and sets its start, high watermark and end to start, which may be lower than before. It heals a
@@ -13,7 +15,9 @@ import (
 func (sh *Shard) Reset(start int64) error { return sh.reset(start, deletedSuffix, nil) }
 
 // ResetDiverged is Reset for a log whose records may exist nowhere else. Its files are kept under another name.
-func (sh *Shard) ResetDiverged(start int64) error { return sh.reset(start, divergedSuffix, nil) }
+func (sh *Shard) ResetDiverged(start int64) error {
+	return sh.reset(start, setaside.DivergedSuffix, nil)
+}
 
 // reset renames the old directory with the given suffix, unless the log is damaged.
 func (sh *Shard) reset(start int64, suffix string, producers []*producerState) error {
@@ -42,17 +46,17 @@ func (sh *Shard) reset(start int64, suffix string, producers []*producerState) e
 	if !tiered {
 		deletedBelow = max(deletedBelow, start)
 	}
-	if suffix == movedSuffix && sh.logEnd.Load() <= deletedBelow {
+	if suffix == setaside.MovedSuffix && sh.logEnd.Load() <= deletedBelow {
 		suffix = deletedSuffix
 	}
-	mayBeOnlyCopy := suffix == divergedSuffix || (suffix == movedSuffix && tiered && sh.damaged() == nil)
+	mayBeOnlyCopy := suffix == setaside.DivergedSuffix || (suffix == setaside.MovedSuffix && tiered && sh.damaged() == nil)
 	if mayBeOnlyCopy && sh.journaled.Load() { // A replay would not find the renamed files.
 		kept := syncGroup{shards: []*Shard{sh}}
 		if err := kept.sync(store); err != nil {
 			return err
 		}
 	}
-	cause, moved := sh.damaged(), movedLog{Progress: sh.progress()}
+	cause, moved := sh.damaged(), setaside.MovedLog{Progress: sh.progress()}
 	store.indexer.flush() // a failed recovery may have queued segments that the shard does not list
 	inherited := sh.clearLog(start, producers)
 	sh.FailWaiting(ErrNotLeader, nil)
@@ -96,11 +100,11 @@ func (sh *Shard) clearLog(start int64, producers []*producerState) []byte {
 }
 
 // resetFiles renames the shard's directory, and then replaces the shard's entries in the index store.
-func (sh *Shard) resetFiles(start int64, damage error, suffix string, moved movedLog, producers []byte) error {
+func (sh *Shard) resetFiles(start int64, damage error, suffix string, moved setaside.MovedLog, producers []byte) error {
 	store := sh.store
 	if sh.dirMade.Load() {
 		if damage != nil {
-			suffix = damagedSuffix
+			suffix = setaside.DamagedSuffix
 		} else {
 			b := store.index.NewBatch()
 			b.SetResetting(sh.id)
@@ -121,13 +125,13 @@ func (sh *Shard) resetFiles(start int64, damage error, suffix string, moved move
 		case damage != nil:
 			store.log.Warn("damaged shard is set aside until its replacement is whole", "shard", sh.id.String(),
 				"topic", sh.name(), "dir", aside, "err", damage)
-			store.setAside.Add(SetAsideLog{ID: sh.id, Dir: aside})
-		case suffix == movedSuffix:
+			store.setAside.Add(setaside.Log{ID: sh.id, Dir: aside})
+		case suffix == setaside.MovedSuffix:
 			sh.store.setAside.AddMoved(sh.id, aside, moved)
-		case suffix == divergedSuffix:
+		case suffix == setaside.DivergedSuffix:
 			store.log.Warn("diverged shard is set aside, and its records are kept", "shard", sh.id.String(),
 				"topic", sh.name(), "dir", aside)
-			store.setAside.Add(SetAsideLog{ID: sh.id, Dir: aside})
+			store.setAside.Add(setaside.Log{ID: sh.id, Dir: aside})
 		default:
 			store.fileReaper.remove(aside, true, sh.config.Load().FileDeleteDelay)
 		}

@@ -17,6 +17,7 @@ import (
 	"millrace/engine/iosched/gate"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
+	"millrace/engine/setaside"
 	"millrace/internal/logs"
 	"millrace/perf"
 )
@@ -65,7 +66,7 @@ type Store struct {
 	verifier     *verifier
 	scrubber     *scrubber
 	replayer     *replayer
-	setAside     *setAsideLogs
+	setAside     *setaside.Set
 	progress     progress
 	loads        loads
 	stall        stall
@@ -192,11 +193,11 @@ func newStore(o Options, lock io.Closer) *Store {
 	s.compaction, s.space, s.verifier = newCompactionScheduler(s), newSpaceMonitor(s), newVerifier()
 	s.scrubber, s.evictor = newScrubber(s), &producerEvictor{store: s, stop: make(chan struct{})}
 	s.replayer, s.producerFloor = newReplayer(s), lowestRank()
-	s.setAside = newSetAside(setAsideOptions{
+	s.setAside = setaside.New(setaside.Options{
 		FS:        s.fs,
 		Logger:    s.log,
 		LogLevel:  perShardLevel,
-		NewReader: func() pacedReader { return &backgroundIO{store: s} },
+		NewReader: func() setaside.Reader { return &backgroundIO{store: s} },
 		Added:     func() { signal(s.verifier.found) },
 	})
 	return s
@@ -252,7 +253,7 @@ func (s *Store) Clean() bool { return s.clean && !s.lost.Load() }
 func (s *Store) Metrics() *Metrics { return s.metrics }
 
 // SetAside returns the logs that are out of service, but may hold the only copy of a record.
-func (s *Store) SetAside() *setAsideLogs { return s.setAside }
+func (s *Store) SetAside() *setaside.Set { return s.setAside }
 
 // SetSinks sets the sinks that receive completed appends, one per event loop. The results for a loop without a sink are
 // discarded. Calls must not overlap.

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"millrace/engine/setaside"
 )
 
 func TestV133TornFirstPageIsReportedOnce(t *testing.T) {
@@ -39,7 +41,7 @@ func TestV133TornFirstPageIsReportedOnce(t *testing.T) {
 	if strings.Contains(log.String(), "ERROR") || strings.Count(log.String(), "its header is damaged") != 1 {
 		t.Errorf("want one warning:\n%s", &log)
 	}
-	if kept, err := os.ReadFile(path + cutSuffix); !bytes.Equal(kept, torn) {
+	if kept, err := os.ReadFile(path + setaside.CutSuffix); !bytes.Equal(kept, torn) {
 		t.Errorf("the file is not kept: %v", err)
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"millrace/diskio"
 	"millrace/engine"
+	"millrace/engine/setaside"
 )
 
 // reportedMax limits the damage that a Report lists for one directory.
@@ -101,7 +102,7 @@ func (s *sweeper) addSetAside(r *Report) {
 			r.Foreign = append(r.Foreign, l.Dir)
 		}
 		if k := s.why(l); k.err != nil && time.Since(k.since) >= keptAfter && (l.Moved() || k.named) && len(r.Kept) < reportedMax {
-			r.Kept = append(r.Kept, Kept{l.Dir, k.err.Error(), errors.Is(k.err, engine.ErrOnlyCopy)})
+			r.Kept = append(r.Kept, Kept{l.Dir, k.err.Error(), errors.Is(k.err, setaside.ErrOnlyCopy)})
 		}
 	}
 }

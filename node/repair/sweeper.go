@@ -12,6 +12,7 @@ import (
 	"millrace/engine"
 	"millrace/engine/copies"
 	"millrace/engine/model"
+	"millrace/engine/setaside"
 	"millrace/meta/cluster"
 	"millrace/node/rpc"
 )
@@ -57,7 +58,7 @@ type sweeper struct {
 	measuredLogs int
 
 	mu   sync.Mutex // only the goroutine changes kept
-	kept map[engine.SetAsideLog]kept
+	kept map[setaside.Log]kept
 }
 
 // kept is the history of files that could not be removed. Those that recovery has cut off have no Dir.
@@ -86,9 +87,9 @@ func (s *sweeper) sweep() bool {
 	s.measure()
 	all := s.store.SetAside().Logs()
 	for _, id := range s.store.WithCutTails() {
-		all = append(all, engine.SetAsideLog{ID: id})
+		all = append(all, setaside.Log{ID: id})
 	}
-	left, silent := map[engine.SetAsideLog]kept{}, map[int32]error{}
+	left, silent := map[setaside.Log]kept{}, map[int32]error{}
 	for _, l := range all {
 		left[l] = s.try(l, s.kept[l], silent)
 	}
@@ -106,10 +107,10 @@ func (s *sweeper) measure() {
 	}
 }
 
-func (s *sweeper) try(l engine.SetAsideLog, k kept, silent map[int32]error) kept {
+func (s *sweeper) try(l setaside.Log, k kept, silent map[int32]error) kept {
 	image := s.o.Image()
 	_, p := image.Partition(l.ID)
-	hurried := l.Moved() && s.store.Full() && !errors.Is(k.err, engine.ErrOnlyCopy)
+	hurried := l.Moved() && s.store.Full() && !errors.Is(k.err, setaside.ErrOnlyCopy)
 	switch {
 	case s.ctx.Err() != nil:
 		return k
@@ -129,11 +130,11 @@ func (s *sweeper) try(l engine.SetAsideLog, k kept, silent map[int32]error) kept
 		k.since = time.Now()
 	}
 	age, retryMax := time.Since(k.since), retryMax
-	if errors.Is(k.err, engine.ErrOnlyCopy) {
+	if errors.Is(k.err, setaside.ErrOnlyCopy) {
 		retryMax = sweepRetryMax
 	}
 	k.retry = time.Now().Add(min(age/4, retryMax))
-	if errors.Is(k.err, engine.ErrOnlyCopy) && !k.named && age >= keptAfter {
+	if errors.Is(k.err, setaside.ErrOnlyCopy) && !k.named && age >= keptAfter {
 		k.named = true
 		s.o.Logger.Warn("segments that were set aside are kept: save the records that you need, then delete the files",
 			"shard", l.ID.String(), "err", k.err)
@@ -166,7 +167,7 @@ func (s *sweeper) verifiers(image *cluster.Image, id model.ShardID, p *cluster.P
 }
 
 // discardReplaced compares files with the log that has taken their place on this broker.
-func (s *sweeper) discardReplaced(l engine.SetAsideLog) error {
+func (s *sweeper) discardReplaced(l setaside.Log) error {
 	switch shard := s.replacementOf(l.ID); {
 	case shard == nil:
 		return nil
@@ -189,7 +190,7 @@ func (s *sweeper) replacementOf(id model.ShardID) *engine.Shard {
 }
 
 // why returns the reason why a log is still there, if an attempt has failed.
-func (s *sweeper) why(l engine.SetAsideLog) kept {
+func (s *sweeper) why(l setaside.Log) kept {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.kept[l]

@@ -1,4 +1,4 @@
-package engine
+package setaside
 
 import (
 	"cmp"
@@ -25,44 +25,44 @@ import (
 
 // The suffix of a directory says why its log was set aside.
 const (
-	damagedSuffix  = ".damaged"  // A new copy has replaced it.
-	movedSuffix    = ".moved"    // It was an ordinary replica, and is no longer needed here.
-	divergedSuffix = ".diverged" // A log of another history has replaced it.
-	orphanSuffix   = ".orphan"   // Its topic is unknown.
+	DamagedSuffix  = ".damaged"  // A new copy has replaced it.
+	MovedSuffix    = ".moved"    // It was an ordinary replica, and is no longer needed here.
+	DivergedSuffix = ".diverged" // A log of another history has replaced it.
+	OrphanSuffix   = ".orphan"   // Its topic is unknown.
 )
 
-// cutSuffix marks a segment file that has left its log, and may have records beyond the place where recovery has cut that.
-const cutSuffix = ".cut"
+// CutSuffix marks a segment file that has left its log, and may have records beyond the place where recovery has cut that.
+const CutSuffix = ".cut"
 
-// SetAsideLog is the directory of a log that is out of service, but may hold the only intact copy of a record.
-type SetAsideLog struct {
+// Log is the directory of a log that is out of service, but may hold the only intact copy of a record.
+type Log struct {
 	ID  model.ShardID
 	Dir string
 }
 
 // Moved reports whether the log was reassigned or replaced, rather than damaged.
-func (l SetAsideLog) Moved() bool { return strings.HasSuffix(l.Dir, movedSuffix) }
+func (l Log) Moved() bool { return strings.HasSuffix(l.Dir, MovedSuffix) }
 
 // Foreign reports whether the log may be of another history, which not even its leader epochs would show. It supplies no repair, and
 // no replica can verify it.
-func (l SetAsideLog) Foreign() bool {
-	return strings.HasSuffix(l.Dir, divergedSuffix) || strings.HasSuffix(l.Dir, orphanSuffix)
+func (l Log) Foreign() bool {
+	return strings.HasSuffix(l.Dir, DivergedSuffix) || strings.HasSuffix(l.Dir, OrphanSuffix)
 }
 
-// setAsideOptions connect a Set to its data directory. All are required.
-type setAsideOptions struct {
+// Options connect a Set to its data directory. All are required.
+type Options struct {
 	FS     diskio.FS
 	Logger *slog.Logger
 	// LogLevel returns the level of routine log lines about a shard.
 	LogLevel func(model.ShardID) slog.Level
 	// NewReader returns a reader for one comparison.
-	NewReader func() pacedReader
+	NewReader func() Reader
 	// Added is called for each log that is added. It must not block or use the Set.
 	Added func()
 }
 
-// pacedReader reads files past the page cache, and gives way to clients. It belongs to one goroutine.
-type pacedReader interface {
+// Reader reads files past the page cache, and gives way to clients. It belongs to one goroutine.
+type Reader interface {
 	// Open returns a file, which is valid until the next call.
 	Open(path string) (io.ReaderAt, error)
 	// Charge counts the time that another replica has spent reading toward the next rest.
@@ -72,35 +72,35 @@ type pacedReader interface {
 	Close()
 }
 
-// setAsideLogs is all that one data directory has set aside. It is safe for concurrent use.
-type setAsideLogs struct {
-	opts setAsideOptions
+// Set is all that one data directory has set aside. It is safe for concurrent use.
+type Set struct {
+	opts Options
 
 	mu   sync.Mutex // a leaf
-	list []SetAsideLog
-	cut  []string // the files with cutSuffix that this run has found or made
+	list []Log
+	cut  []string // the files with CutSuffix that this run has found or made
 }
 
-// newSetAside returns an empty set.
-func newSetAside(o setAsideOptions) *setAsideLogs { return &setAsideLogs{opts: o} }
+// New returns an empty set.
+func New(o Options) *Set { return &Set{opts: o} }
 
 // Logs returns the logs that are set aside, oldest first. It does not block.
-func (s *setAsideLogs) Logs() []SetAsideLog {
+func (s *Set) Logs() []Log {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Clone(s.list)
 }
 
 // HasMoved reports whether a moved log of a partition is set aside. It does not block.
-func (s *setAsideLogs) HasMoved(id model.ShardID) bool {
+func (s *Set) HasMoved(id model.ShardID) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.ContainsFunc(s.list, func(l SetAsideLog) bool { return l.ID == id && l.Moved() })
+	return slices.ContainsFunc(s.list, func(l Log) bool { return l.ID == id && l.Moved() })
 }
 
 // Bytes returns the size of the logs and the cut segments that are set aside. Files that cannot be found count as removed.
 // It blocks.
-func (s *setAsideLogs) Bytes() (bytes int64) {
+func (s *Set) Bytes() (bytes int64) {
 	s.mu.Lock()
 	paths := slices.Clone(s.cut)
 	s.mu.Unlock()
@@ -119,45 +119,45 @@ func (s *setAsideLogs) Bytes() (bytes int64) {
 	return bytes
 }
 
-// AddCutFiles makes Bytes count segment files that have cutSuffix.
-func (s *setAsideLogs) AddCutFiles(paths ...string) {
+// AddCutFiles makes Bytes count segment files that have CutSuffix.
+func (s *Set) AddCutFiles(paths ...string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.cut = append(s.cut, paths...)
 }
 
 // Add lists a log whose directory has one of the suffixes.
-func (s *setAsideLogs) Add(l SetAsideLog) {
+func (s *Set) Add(l Log) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.list = append(s.list, l)
 	s.opts.Added()
 }
 
-// movedLog is the content of ondisk.MovedName: what the index store knew of a moved log. It is only a hint, and is not fsynced.
-type movedLog struct {
+// MovedLog is the content of ondisk.MovedName: what the index store knew of a moved log. It is only a hint, and is not fsynced.
+type MovedLog struct {
 	HighWatermark int64 `json:"high_watermark"`
 	patch.Progress
 }
 
 // AddMoved is called once the directory of a shard that is out of service has been renamed to dir.
-func (s *setAsideLogs) AddMoved(id model.ShardID, dir string, m movedLog) {
+func (s *Set) AddMoved(id model.ShardID, dir string, m MovedLog) {
 	b, _ := json.Marshal(&m) // Numbers always marshal.
 	_ = ondisk.ReplaceFile(s.opts.FS, filepath.Join(dir, ondisk.MovedName), append(b, '\n'), false)
-	s.Add(SetAsideLog{ID: id, Dir: dir})
+	s.Add(Log{ID: id, Dir: dir})
 }
 
-func (s *setAsideLogs) readMoved(dir string) *movedLog {
-	m := new(movedLog)
+func (s *Set) readMoved(dir string) *MovedLog {
+	m := new(MovedLog)
 	if b, err := ondisk.ReadFile(s.opts.FS, filepath.Join(dir, ondisk.MovedName), 1<<10); err != nil || json.Unmarshal(b, m) != nil {
-		*m = movedLog{}
+		*m = MovedLog{}
 	}
 	return m
 }
 
 // Discard deletes the segments of a log that the replicas verify, and its directory once none is left. It returns ErrOnlyCopy
 // if some have to stay. It blocks, and gives way to clients.
-func (s *setAsideLogs) Discard(ctx context.Context, l SetAsideLog, replicas []copies.Verifier) (kept error) {
+func (s *Set) Discard(ctx context.Context, l Log, replicas []copies.Verifier) (kept error) {
 	names, err := s.opts.FS.List(l.Dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -172,7 +172,7 @@ func (s *setAsideLogs) Discard(ctx context.Context, l SetAsideLog, replicas []co
 		d.moved = s.readMoved(l.Dir)
 	}
 	for _, name := range names {
-		segment, cut := strings.CutSuffix(name, cutSuffix)
+		segment, cut := strings.CutSuffix(name, CutSuffix)
 		number, _, ok := ondisk.ParseSegmentName(segment)
 		if !ok {
 			continue
@@ -201,7 +201,7 @@ func (s *setAsideLogs) Discard(ctx context.Context, l SetAsideLog, replicas []co
 }
 
 // Delete deletes a log whatever it holds, as when its topic was deleted. It blocks.
-func (s *setAsideLogs) Delete(l SetAsideLog) error {
+func (s *Set) Delete(l Log) error {
 	if err := s.opts.FS.RemoveAll(l.Dir); err != nil {
 		return fmt.Errorf("remove %s: %w", l.Dir, err)
 	}
@@ -212,12 +212,12 @@ func (s *setAsideLogs) Delete(l SetAsideLog) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.list = slices.DeleteFunc(s.list, func(other SetAsideLog) bool { return other == l })
+	s.list = slices.DeleteFunc(s.list, func(other Log) bool { return other == l })
 	return nil
 }
 
 // Deleted reports whether the operator has removed the log's directory. It blocks.
-func (s *setAsideLogs) Deleted(l SetAsideLog) bool {
+func (s *Set) Deleted(l Log) bool {
 	_, err := s.opts.FS.Place(l.Dir)
 	return errors.Is(err, fs.ErrNotExist)
 }

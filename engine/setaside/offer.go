@@ -1,4 +1,4 @@
-package engine
+package setaside
 
 import (
 	"errors"
@@ -14,7 +14,7 @@ import (
 )
 
 // Offer answers the request of a repair from the segments in a directory that is out of service. It blocks.
-func (s *setAsideLogs) Offer(id model.ShardID, dir string, r patch.Request) (best patch.Offer, err error) {
+func (s *Set) Offer(id model.ShardID, dir string, r patch.Request) (best patch.Offer, err error) {
 	files, unreadable, err := s.segmentFiles(id, dir)
 	best.Unreadable = unreadable
 	end := int64(math.MaxInt64)
@@ -36,7 +36,7 @@ func (s *setAsideLogs) Offer(id model.ShardID, dir string, r patch.Request) (bes
 	return best, err
 }
 
-func (s *setAsideLogs) offerFile(path string, h *ondisk.SegmentHeader, end int64, r patch.Request) (o patch.Offer, err error) {
+func (s *Set) offerFile(path string, h *ondisk.SegmentHeader, end int64, r patch.Request) (o patch.Offer, err error) {
 	file, err := s.opts.FS.OpenReadOnly(path)
 	if err != nil {
 		return o, err
@@ -70,7 +70,7 @@ func (s *setAsideLogs) offerFile(path string, h *ondisk.SegmentHeader, end int64
 }
 
 // segmentFiles returns the intact headers of the segments in a directory, newest first, and whether some cannot be read.
-func (s *setAsideLogs) segmentFiles(id model.ShardID, dir string) (headers []ondisk.SegmentHeader, unreadable bool, err error) {
+func (s *Set) segmentFiles(id model.ShardID, dir string) (headers []ondisk.SegmentHeader, unreadable bool, err error) {
 	names, err := s.opts.FS.List(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, false, nil
@@ -84,7 +84,7 @@ func (s *setAsideLogs) segmentFiles(id model.ShardID, dir string) (headers []ond
 			return nil, false, err
 		} else if err == nil && h.Shard == id {
 			headers = append(headers, h)
-		} else if err != nil && !errors.Is(err, ErrCorrupt) && !errors.Is(err, fs.ErrNotExist) {
+		} else if err != nil && !errors.Is(err, ondisk.ErrCorrupt) && !errors.Is(err, fs.ErrNotExist) {
 			unreadable = true
 		}
 	}

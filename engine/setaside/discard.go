@@ -1,4 +1,4 @@
-package engine
+package setaside
 
 import (
 	"cmp"
@@ -21,38 +21,38 @@ const unknownBase = -1
 var (
 	// ErrOnlyCopy means that a file has records, or unreadable bytes, that no replica has verified.
 	ErrOnlyCopy = errors.New("the replicas may lack these records")
-	// errNotVerified means that a replica may yet get the missing records, so a later attempt can succeed.
-	errNotVerified = errors.New("the log is not complete yet")
+	// ErrNotVerified means that a replica may yet get the missing records, so a later attempt can succeed.
+	ErrNotVerified = errors.New("the log is not complete yet")
 )
 
-// discard removes segment files that were set aside, once replicas have verified their records.
-type discard struct {
+// Discarder removes segment files that were set aside, once replicas have verified their records.
+type Discarder struct {
 	ctx      context.Context
 	id       model.ShardID
 	replicas []copies.Verifier // each is asked only for what those before it lack
-	opts     *setAsideOptions
-	io       pacedReader
+	opts     *Options
+	io       Reader
 	// moved is set for a log that was an ordinary replica. Its offsets identify its records, and the operator waits for its space.
-	moved *movedLog
+	moved *MovedLog
 }
 
 // NewDiscarder returns a Discarder for the files of one shard. The caller must close it.
-func (s *setAsideLogs) NewDiscarder(ctx context.Context, id model.ShardID, replicas []copies.Verifier) *discard {
-	return &discard{ctx: ctx, id: id, replicas: replicas, opts: &s.opts, io: s.opts.NewReader()}
+func (s *Set) NewDiscarder(ctx context.Context, id model.ShardID, replicas []copies.Verifier) *Discarder {
+	return &Discarder{ctx: ctx, id: id, replicas: replicas, opts: &s.opts, io: s.opts.NewReader()}
 }
 
 // Close releases the reader.
-func (d *discard) Close() { d.io.Close() }
+func (d *Discarder) Close() { d.io.Close() }
 
 // file removes a segment, of which only the offsets below end were part of a log. It returns ErrOnlyCopy for a file that has to stay,
 // and other errors where it cannot tell yet. It blocks, and gives way to clients.
-func (d *discard) file(path string, base, end int64) error {
+func (d *Discarder) file(path string, base, end int64) error {
 	whole := copies.Part{Range: copies.Range{From: max(base, 0), End: end, Epoch: copies.UnknownEpoch}}
 	if d.moved != nil && base != unknownBase && end != math.MaxInt64 {
 		whole.Epoch = copies.AnyEpoch
 	}
 	err := d.check(path, whole) // That usually saves reading the file.
-	if errors.Is(err, ErrOnlyCopy) || errors.Is(err, errNotVerified) {
+	if errors.Is(err, ErrOnlyCopy) || errors.Is(err, ErrNotVerified) {
 		var parts []copies.Part
 		if parts, err = d.read(path, end); err == nil {
 			err = d.check(path, parts...)
@@ -71,7 +71,7 @@ func (d *discard) file(path string, base, end int64) error {
 }
 
 // read returns the parts of a file that hold records, or may.
-func (d *discard) read(path string, end int64) (parts []copies.Part, err error) {
+func (d *Discarder) read(path string, end int64) (parts []copies.Part, err error) {
 	size, err := d.opts.FS.Size(path)
 	scan := ondisk.Scanner{Identity: d.id.Identity(), Position: ondisk.SegmentHeaderSize, Size: size, End: end}
 	if err == nil {
@@ -105,7 +105,7 @@ func (d *discard) read(path string, end int64) (parts []copies.Part, err error) 
 }
 
 // check returns nil if the parts may go.
-func (d *discard) check(path string, parts ...copies.Part) error {
+func (d *Discarder) check(path string, parts ...copies.Part) error {
 	var remaining []copies.Verified
 	var failure error
 	var missing, logEnd int64
@@ -138,13 +138,13 @@ func (d *discard) check(path string, parts ...copies.Part) error {
 	case failure != nil:
 		return failure
 	case pending || remaining == nil:
-		return errNotVerified
+		return ErrNotVerified
 	}
 	return fmt.Errorf("%w: %s has offset %d", ErrOnlyCopy, path, missing)
 }
 
 // verify has a replica read the offsets of the parts.
-func (d *discard) verify(replica copies.Verifier, parts []copies.Part) (all copies.Verification, err error) {
+func (d *Discarder) verify(replica copies.Verifier, parts []copies.Part) (all copies.Verification, err error) {
 	from, end := parts[0].From, int64(0)
 	for _, p := range parts {
 		if p.Epoch != copies.UnknownEpoch {
@@ -170,13 +170,13 @@ func (d *discard) verify(replica copies.Verifier, parts []copies.Part) (all copi
 	}
 }
 
-func (d *discard) rest() error {
+func (d *Discarder) rest() error {
 	if d.moved == nil {
 		d.io.Rest(d.ctx.Done())
 	}
 	return d.ctx.Err()
 }
 
-// CutFile removes a file with cutSuffix. It returns ErrOnlyCopy if that has to stay, and other errors where it cannot tell yet.
+// CutFile removes a file with CutSuffix. It returns ErrOnlyCopy if that has to stay, and other errors where it cannot tell yet.
 // It blocks, and gives way to clients.
-func (d *discard) CutFile(path string) error { return d.file(path, unknownBase, math.MaxInt64) }
+func (d *Discarder) CutFile(path string) error { return d.file(path, unknownBase, math.MaxInt64) }
