@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io/fs"
 	"math"
 	"slices"
@@ -42,11 +41,11 @@ type cutTail struct {
 // noteCutTails remembers where a replica has bytes beyond its log end. They may stem from an earlier start.
 func (r *shardRecovery) noteCutTails() {
 	r.shard.store.setAside.AddCutFiles(r.aside...)
-	w := &r.shard.store.evidence
+	w := r.shard.store.evidence
 	if r.garbled || len(r.headless) > 0 {
-		w.garbled.Add(1)
+		r.shard.store.findings.garbled.Add(1)
 	}
-	if !w.active.Load() && !w.revoked || w.open.Load() {
+	if !w.Member() || !w.Recovering() {
 		return
 	}
 	found := &cutTails{cut: r.cutAt >= 0 || len(r.headless) > 0}
@@ -71,12 +70,12 @@ func (r *shardRecovery) noteCutTails() {
 	}
 	slices.SortFunc(found.files, func(a, b cutTail) int { return strings.Compare(a.path, b.path) })
 	if found.cut || len(found.files) > 0 {
-		w.cutTails.Store(r.shard.id, found)
+		r.shard.store.findings.cutTails.Store(r.shard.id, found)
 	}
 }
 
 func (sh *Shard) cutTails() *cutTails {
-	found, _ := sh.store.evidence.cutTails.Load(sh.id)
+	found, _ := sh.store.findings.cutTails.Load(sh.id)
 	m, _ := found.(*cutTails)
 	return m
 }
@@ -85,19 +84,7 @@ func (sh *Shard) cutTails() *cutTails {
 // the same signs, and some losses give none. It does not block.
 func (sh *Shard) RecoveredShort() bool {
 	m := sh.cutTails()
-	return len(sh.store.evidence.journalFaults) > 0 || m != nil && m.cut
-}
-
-// RecoveryFindings describes the damage that this run's start has found where a power cut can leave the like. It does not block.
-func (s *Store) RecoveryFindings() []string {
-	findings := slices.Clone(s.evidence.journalFaults)
-	if n := s.evidence.garbled.Load(); n > 0 {
-		findings = append(findings, fmt.Sprintf("%d of its logs ended in damaged or torn bytes", n))
-	}
-	if s.evidence.indexRebuilt {
-		findings = append(findings, "its index store was damaged")
-	}
-	return findings
+	return len(sh.store.findings.journalFaults) > 0 || m != nil && m.cut
 }
 
 // HasCutTails reports whether Salvage or DiscardCutTails may find anything. It does not block.
@@ -270,7 +257,7 @@ func (s *salvageSearch) in(f *cutTail, scan *ondisk.Scanner) error {
 
 // WithCutTails lists the shards for which HasCutTails holds. It does not block.
 func (s *Store) WithCutTails() (ids []model.ShardID) {
-	for id := range s.evidence.cutTails.Range {
+	for id := range s.findings.cutTails.Range {
 		if id := id.(model.ShardID); s.Shard(id) != nil {
 			ids = append(ids, id)
 		}
@@ -310,7 +297,7 @@ func (sh *Shard) DiscardCutTails(ctx context.Context) (kept error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if len(m.files) == 0 { // spareCutTail may have renamed a file meanwhile.
-		sh.store.evidence.cutTails.Delete(sh.id)
+		sh.store.findings.cutTails.Delete(sh.id)
 	}
 	return kept
 }

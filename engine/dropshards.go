@@ -110,7 +110,7 @@ func (s *Store) finishDrops(dirs map[model.ShardID]string, catalogue map[model.S
 				return fmt.Errorf("remove deleted shard %s: %w", dir, err)
 			}
 		}
-		s.evidence.removeMarker(id) // It would make the missing directory look like a loss.
+		s.evidence.RemoveMarker(id) // It would make the missing directory look like a loss.
 		delete(dirs, id)
 		delete(catalogue, id)
 	}
@@ -311,8 +311,8 @@ func (s *Store) forgetRecords(shards ...*Shard) error {
 		sh.mu.Lock()
 		sh.closeSegmentsLocked()
 		sh.mu.Unlock()
-		s.evidence.unmark(sh.id)
-		s.evidence.healed(sh.id)
+		s.evidence.Unmark(sh.id)
+		s.evidence.Healed(sh.id)
 	}
 	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
@@ -17,7 +18,7 @@ import (
 // Evidence rates how much a replica still has of the records that it confirmed under a broker epoch. Higher is better.
 type Evidence uint8
 
-// The levels of Evidence. The values are stored on disk and must not change.
+// The levels of evidence. The values are stored on disk and must not change.
 const (
 	Lost   Evidence = iota // any record may be missing
 	Synced                 // nothing proves a loss of fsynced records, but damage to the newest ones looks like a torn write
@@ -47,34 +48,61 @@ type evidenceFile struct {
 	Attempts []string `json:"attempts,omitempty"`
 }
 
+// evidenceOptions connect a Keeper to its data directory.
+type evidenceOptions struct {
+	FS     diskio.FS
+	Dir    string
+	BootID string // changes whenever the page cache is lost; empty if unknown
+	Logger *slog.Logger
+	// Fail stops all writes to the directory after a failed fsync. It may call Revoke, and nothing else of the Keeper.
+	Fail func(error) error
+	// Failed returns why the directory takes no more writes, or nil.
+	Failed func() error
+}
+
+// evidenceStart is what a start knows of its directory before it recovers the shards.
+type evidenceStart struct {
+	Place         diskio.Place
+	Clean         bool // the clean-stop mark is there
+	Blind         bool // recovery cannot detect missing data
+	MayBeRestored bool // the directory may be an old copy
+	ShardDirs     map[model.ShardID]string
+}
+
 // evidenceKeeper maintains a store's evidence file. It writes nothing to a directory that was never registered with a cluster.
 type evidenceKeeper struct {
-	store  *Store
+	opts   evidenceOptions
+	place  diskio.Place
 	active atomic.Bool // the directory has been registered, in this run or before
 	open   atomic.Bool // recovery is over
 	killed bool        // the last stop was not clean, but the page cache survived it
 	// revoked means that the directory was registered, but has no evidence file, as after a failure of its disk.
 	revoked bool
 
-	// What this run's start has found.
-	journalFaults []string
-	indexRebuilt  bool
-	garbled       atomic.Int64 // shards whose logs it cut at invalid bytes
-	cutTails      sync.Map     // model.ShardID to *cut tails
-
 	mu         sync.Mutex // held over I/O
 	file       evidenceFile
 	changed    bool
-	registered bool             // the directory has been registered in this run
-	traces     []*shardRecovery // recoveries whose clearTraces must wait until the evidence is saved
+	registered bool     // the directory has been registered in this run
+	traces     []func() // see AfterRecovery
 }
 
-// Evidence returns the evidence level of a shard, or of the directory alone if the shard is not in this store. It may block.
-func (s *Store) Evidence(id model.ShardID, brokerEpoch int64) Evidence {
-	if sh := s.Shard(id); s.Failed() != nil || sh != nil && sh.damaged() != nil {
-		return Lost
-	}
-	w := &s.evidence
+// newKeeper returns a keeper that knows nothing until Load.
+func newKeeper(o evidenceOptions) *evidenceKeeper { return &evidenceKeeper{opts: o} }
+
+// Member reports whether the directory was ever registered with a cluster, so that its logs may have other replicas.
+func (w *evidenceKeeper) Member() bool { return w.active.Load() || w.revoked }
+
+// Active reports whether evidence is kept: the start has found its file, or the directory has been registered since.
+func (w *evidenceKeeper) Active() bool { return w.active.Load() }
+
+// Killed reports whether the last stop was not clean, but the page cache has survived it.
+func (w *evidenceKeeper) Killed() bool { return w.killed }
+
+// Recovering reports whether EndRecovery has yet to be called.
+func (w *evidenceKeeper) Recovering() bool { return !w.open.Load() }
+
+// Level returns the evidence for what a shard has confirmed under a broker epoch.
+func (w *evidenceKeeper) Level(id model.ShardID, brokerEpoch int64) Evidence {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.file.BrokerEpoch != brokerEpoch || w.file.Lost[id.String()] {
@@ -83,35 +111,32 @@ func (s *Store) Evidence(id model.ShardID, brokerEpoch int64) Evidence {
 	return w.file.Level
 }
 
-// MayBeSnapshot reports whether a member's directory has been through a power failure or was copied while in use, and has not been
-// registered since. A restored snapshot looks like either. It may block.
-func (s *Store) MayBeSnapshot() bool {
-	w := &s.evidence
+// Lowered reports whether the level of the whole directory has fallen since its last registration.
+func (w *evidenceKeeper) Lowered() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.active.Load() && w.file.Level < Intact
 }
 
-// HasFiles reports whether the shard has a directory.
-func (sh *Shard) HasFiles() bool { return sh.dirMade.Load() }
-
-// HasLog reports whether the data directory holds anything of the shard. After a Reset, that is only the offset at which its
-// empty log begins. A quarantined shard without files has lost its directory, so its offset does not count.
-func (sh *Shard) HasLog() bool {
-	return sh.HasFiles() || sh.logStart.Load() > 0 && sh.quarantine.Load() == nil
+// IsLost reports whether a shard is Lost whatever the broker epoch.
+func (w *evidenceKeeper) IsLost(id model.ShardID) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.file.Level == Lost || w.file.Lost[id.String()]
 }
 
 func (w *evidenceKeeper) path(names ...string) string {
-	return filepath.Join(w.store.opts.Dir, filepath.Join(names...))
+	return filepath.Join(w.opts.Dir, filepath.Join(names...))
 }
 
-// load reads the evidence file and lowers its level according to how the last run ended. It runs before the shards are
-// recovered. blind means that recovery cannot detect missing data.
-func (w *evidenceKeeper) load(blind bool, dirs map[model.ShardID]string) error {
-	s, f := w.store, &w.file
-	b, err := ondisk.ReadFile(s.fs, w.path(ondisk.EvidenceName), evidenceBytesMax)
+// Load reads the evidence file and lowers its level according to how the last run ended. It runs before the shards are
+// recovered.
+func (w *evidenceKeeper) Load(start evidenceStart) error {
+	w.place = start.Place
+	f := &w.file
+	b, err := ondisk.ReadFile(w.opts.FS, w.path(ondisk.EvidenceName), evidenceBytesMax)
 	if errors.Is(err, fs.ErrNotExist) {
-		_, err = s.fs.List(w.path(writtenName))
+		_, err = w.opts.FS.List(w.path(writtenName))
 		w.revoked = err == nil
 		return nil
 	} else if diskio.Short(err) {
@@ -121,27 +146,26 @@ func (w *evidenceKeeper) load(blind bool, dirs map[model.ShardID]string) error {
 	if err != nil || json.Unmarshal(b, f) != nil || f.Version != evidenceVersion || f.Level > Intact {
 		*f, w.changed = evidenceFile{Version: evidenceVersion}, true
 	}
-	level, sameCache := f.Level, f.BootID != "" && f.BootID == s.opts.BootID && f.Device == s.place.Device
-	clean := s.cleanMark.Load()
-	copied := f.Inode != s.place.Inode ||
-		s.opts.MayBeRestored //rule: a restored node is not trusted; off: false
+	level, sameCache := f.Level, f.BootID != "" && f.BootID == w.opts.BootID && f.Device == w.place.Device
+	copied := f.Inode != w.place.Inode ||
+		start.MayBeRestored //rule: a restored node is not trusted; off: false
 	switch {
-	case blind, copied && (!clean || f.Crashed): // It may be a copy of a running broker's directory.
+	case start.Blind, copied && (!start.Clean || f.Crashed): // It may be a copy of a running broker's directory.
 		level = Lost
-	case clean:
+	case start.Clean:
 	case sameCache:
 		w.killed = true
 	default:
 		level = min(level, Synced) //rule: a reboot lowers the evidence
 	}
-	w.changed = w.changed || level != f.Level || !sameCache || f.Inode != s.place.Inode
-	f.Level, f.BootID, f.Device, f.Inode = level, s.opts.BootID, s.place.Device, s.place.Inode
-	return w.findRemoved(dirs)
+	w.changed = w.changed || level != f.Level || !sameCache || f.Inode != w.place.Inode
+	f.Level, f.BootID, f.Device, f.Inode = level, w.opts.BootID, w.place.Device, w.place.Inode
+	return w.findRemoved(start.ShardDirs)
 }
 
 // findRemoved finds shards that have a marker file in writtenName but no directory. After a power cut, that proves nothing.
 func (w *evidenceKeeper) findRemoved(dirs map[model.ShardID]string) error {
-	names, err := w.store.fs.List(w.path(writtenName))
+	names, err := w.opts.FS.List(w.path(writtenName))
 	if diskio.Short(err) {
 		return err
 	}
@@ -150,58 +174,73 @@ func (w *evidenceKeeper) findRemoved(dirs map[model.ShardID]string) error {
 		if id, ok := ondisk.ParseShardName(name); ok && dirs[id] == "" {
 			removed = append(removed, id)
 			if w.killed {
-				w.lose(id)
+				w.Lose(id)
 			}
 		}
 	}
-	w.save()
+	w.Save()
 	for _, id := range removed {
-		w.unmark(id)
+		w.Unmark(id)
 	}
 	return nil
 }
 
-// recovered ends recovery and saves the evidence of all shards at once.
-func (w *evidenceKeeper) recovered() {
-	w.save()
+// AfterRecovery has EndRecovery call a function that removes the signs of a loss, once the evidence is saved.
+func (w *evidenceKeeper) AfterRecovery(clearTraces func()) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.traces = append(w.traces, clearTraces)
+}
+
+// EndRecovery ends recovery and saves the evidence of all shards at once.
+func (w *evidenceKeeper) EndRecovery() {
+	w.Save()
 	w.open.Store(true)
-	for _, r := range w.traces {
-		r.clearTraces()
+	for _, clearTraces := range w.traces {
+		clearTraces()
 	}
 	w.traces = nil
 }
 
-// closing runs before the clean-stop mark is set. A start that has refused an old copy must not make it look like a complete one.
-func (w *evidenceKeeper) closing() {
+// Closing runs before the clean-stop mark is set. A start that has refused an old copy must not make it look like a complete one.
+func (w *evidenceKeeper) Closing(startedClean bool) {
 	w.mu.Lock()
-	if w.active.Load() && !w.registered && !w.store.clean && !w.file.Crashed {
+	if w.active.Load() && !w.registered && !startedClean && !w.file.Crashed {
 		w.file.Crashed, w.changed = true, true
 	}
 	w.mu.Unlock()
-	w.save()
+	w.Save()
 }
 
-// mark records that a shard has files. Errors are ignored, because they must not fail the append.
-func (w *evidenceKeeper) mark(id model.ShardID) {
-	if w.active.Load() && w.store.fs.MkdirAll(w.path(writtenName)) == nil {
-		if f, err := w.store.fs.Create(w.path(writtenName, id.String())); err == nil {
+// Mark records that a shard has files. Errors are ignored, because they must not fail the append.
+func (w *evidenceKeeper) Mark(id model.ShardID) {
+	if w.active.Load() && w.opts.FS.MkdirAll(w.path(writtenName)) == nil {
+		if f, err := w.opts.FS.Create(w.path(writtenName, id.String())); err == nil {
 			f.Close()
 		}
 	}
 }
 
-func (w *evidenceKeeper) unmark(id model.ShardID) {
-	if w.active.Load() || w.revoked {
-		w.removeMarker(id)
+// Marked reports whether a shard is recorded to have files.
+func (w *evidenceKeeper) Marked(id model.ShardID) bool {
+	_, err := w.opts.FS.Size(w.path(writtenName, id.String()))
+	return err == nil
+}
+
+// Unmark records that a shard has no files any more.
+func (w *evidenceKeeper) Unmark(id model.ShardID) {
+	if w.Member() {
+		w.RemoveMarker(id)
 	}
 }
 
-func (w *evidenceKeeper) removeMarker(id model.ShardID) {
-	_ = w.store.fs.Remove(w.path(writtenName, id.String())) // a leftover marker can only lower the evidence, which is safe
+// RemoveMarker is Unmark for the time before Load.
+func (w *evidenceKeeper) RemoveMarker(id model.ShardID) {
+	_ = w.opts.FS.Remove(w.path(writtenName, id.String())) // a leftover marker can only lower the evidence, which is safe
 }
 
-// lose notes that a shard may lack records. save makes that durable.
-func (w *evidenceKeeper) lose(id model.ShardID) {
+// Lose notes that a shard may lack records. Save makes that durable.
+func (w *evidenceKeeper) Lose(id model.ShardID) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.file.Lost == nil {
@@ -212,8 +251,8 @@ func (w *evidenceKeeper) lose(id model.ShardID) {
 	}
 }
 
-// healed clears the loss of a shard that was reset or dropped, unless the loss has not been reported to the cluster yet.
-func (w *evidenceKeeper) healed(id model.ShardID) {
+// Healed clears the loss of a shard that was reset or dropped, unless the loss has not been reported to the cluster yet.
+func (w *evidenceKeeper) Healed(id model.ShardID) {
 	if !w.active.Load() {
 		return
 	}
@@ -223,21 +262,22 @@ func (w *evidenceKeeper) healed(id model.ShardID) {
 		w.changed = true
 	}
 	w.mu.Unlock()
-	w.save()
+	w.Save()
 }
 
-// saveIfOpen is save, except during recovery, which saves once for all shards.
-func (w *evidenceKeeper) saveIfOpen() {
+// SaveUnlessRecovering is Save, except during recovery, which saves once for all shards.
+func (w *evidenceKeeper) SaveUnlessRecovering() {
 	if w.open.Load() {
-		w.save()
+		w.Save()
 	}
 }
 
-func (w *evidenceKeeper) save() {
+// Save makes the changes durable. If it cannot, it revokes the evidence.
+func (w *evidenceKeeper) Save() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if err := w.saveLocked(); err != nil {
-		w.store.log.Warn("replicas of this directory will count as incomplete after a restart", "err", err)
+		w.opts.Logger.Warn("replicas of this directory will count as incomplete after a restart", "err", err)
 	}
 }
 
@@ -248,24 +288,24 @@ func (w *evidenceKeeper) saveLocked() error {
 	w.changed = false
 	b, err := json.Marshal(&w.file)
 	if err == nil {
-		err = ondisk.ReplaceFile(w.store.fs, w.path(ondisk.EvidenceName), append(b, '\n'), true)
+		err = ondisk.ReplaceFile(w.opts.FS, w.path(ondisk.EvidenceName), append(b, '\n'), true)
 	}
-	err = errors.Join(err, w.store.Failed())
+	err = errors.Join(err, w.opts.Failed())
 	if err == nil {
 		return nil
 	}
-	if at := (*fs.PathError)(nil); errors.As(err, &at) && at.Op == "sync" && at.Path == w.store.opts.Dir {
-		w.store.fail(err) // directory entries of new shards may be lost, and no later fsync would report that
+	if at := (*fs.PathError)(nil); errors.As(err, &at) && at.Op == "sync" && at.Path == w.opts.Dir {
+		w.opts.Fail(err) // directory entries of new shards may be lost, and no later fsync would report that
 	}
-	w.revoke()
+	w.Revoke()
 	return fmt.Errorf("write %s: %w: %w", w.path(ondisk.EvidenceName), ErrStorage, err)
 }
 
-// revoke removes the file, which needs no free space and makes the whole directory Lost at the next start.
-func (w *evidenceKeeper) revoke() {
-	if s := w.store; w.active.Load() && s.fs.Remove(w.path(ondisk.EvidenceName)) == nil {
-		if err := s.fs.SyncDir(s.opts.Dir); err != nil && !diskio.Short(err) {
-			s.fail(err)
+// Revoke removes the file, which needs no free space and makes the whole directory Lost at the next start.
+func (w *evidenceKeeper) Revoke() {
+	if w.active.Load() && w.opts.FS.Remove(w.path(ondisk.EvidenceName)) == nil {
+		if err := w.opts.FS.SyncDir(w.opts.Dir); err != nil && !diskio.Short(err) {
+			w.opts.Fail(err)
 		}
 	}
 }

@@ -57,7 +57,7 @@ func TestEvidenceHoldsUntilRegistration(t *testing.T) {
 	f("new shard removed", Lost, func(r *testReplica) { r.crash(killed); r.must(r.disk.RemoveAll(r.dir)) })
 	f("new segment removed", Lost, func(r *testReplica) { r.crash(killed); r.must(r.disk.Remove(r.active.path)) })
 	f("index store removed", Lost, func(r *testReplica) { r.must(r.s.Close()); r.must(r.disk.RemoveAll("/data/index")) })
-	f("failed disk and a torn segment header", Lost, func(r *testReplica) { r.s.evidence.revoke(); r.crash(killed); r.overwrite(8) })
+	f("failed disk and a torn segment header", Lost, func(r *testReplica) { r.s.evidence.Revoke(); r.crash(killed); r.overwrite(8) })
 	f("failed fsync", Lost, func(r *testReplica) {
 		r.disk.Inject(disktest.Fault{Kind: disktest.KindSync, Path: ".msg"})
 		r.s.Close()

@@ -61,8 +61,8 @@ func (sh *Shard) MarkUnrepairable(end int64, cause error) {
 	}
 	if r := sh.unrepairable.Load(); r == nil || r.end < end {
 		sh.unrepairable.Store(&unrepairable{end, cause})
-		sh.store.evidence.lose(sh.id)
-		sh.store.evidence.saveIfOpen()
+		sh.store.evidence.Lose(sh.id)
+		sh.store.evidence.SaveUnlessRecovering()
 	}
 }
 

@@ -309,7 +309,7 @@ func TestLostFirstSegmentIsDamageAfterADiskFailure(t *testing.T) {
 	leader.put("a=1")
 	leader.put("b=2")
 	r.catchUp(leader)
-	r.s.evidence.revoke()
+	r.s.evidence.Revoke()
 	r.crash(disktest.CrashKeep)
 	r.must(r.disk.Remove(r.list.Load().segments[0].path))
 	r.open()

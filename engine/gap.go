@@ -75,7 +75,7 @@ func (r *shardRecovery) adoptGap(s *segment, end int64) error {
 // isUnmarkedGap recognizes what the repairs of earlier releases wrote: a bare header, or empty appends like those of compaction.
 // Those prove a gap only in a file that has shrunk, or on a single broker, which copies no leader.
 func (r *shardRecovery) isUnmarkedGap(s *segment, head []byte, end int64) bool {
-	sh, size, w := r.shard, r.sizes[s.number], &r.shard.store.evidence
+	sh, size, w := r.shard, r.sizes[s.number], r.shard.store.evidence
 	want := ondisk.AppendGap(segmentHeaderOf(sh.id, new(s.meta())), sh.identity, s.epoch, s.base, end)
 	if !bytes.HasPrefix(want, head) {
 		return false
@@ -85,7 +85,7 @@ func (r *shardRecovery) isUnmarkedGap(s *segment, head []byte, end int64) bool {
 	if size < s.published.Load() {
 		return whole || size == ondisk.SegmentHeaderSize
 	}
-	single := !w.active.Load() && !w.revoked
+	single := !w.Member()
 	return whole && single && s.generation == 1 && r.known.Checkpoint == nil
 }
 

@@ -179,14 +179,13 @@ func (s *Store) replayJournal() error {
 
 // reportJournal logs the first fault of each file. An entry's shard cannot be trusted, so every shard may be affected.
 func (s *Store) reportJournal(faults []journal.Fault) {
-	w := &s.evidence
-	w.journalFaults = nil
+	s.findings.journalFaults = nil
 	for _, f := range slices.CompactFunc(faults, func(a, b journal.Fault) bool { return a.Path == b.Path }) {
 		if f.Missing {
-			w.journalFaults = append(w.journalFaults, "the journal file "+f.Path+" was missing")
+			s.findings.journalFaults = append(s.findings.journalFaults, "the journal file "+f.Path+" was missing")
 			s.log.Error("journal file is missing: logs may lack acknowledged records, which only other replicas can supply", "path", f.Path)
 		} else {
-			w.journalFaults = append(w.journalFaults, "the journal file "+f.Path+" was damaged or torn")
+			s.findings.journalFaults = append(s.findings.journalFaults, "the journal file "+f.Path+" was damaged or torn")
 			s.log.Error("journal is damaged or torn: logs may lack acknowledged records, which only other replicas can supply",
 				"path", f.Path, "position", f.Position)
 		}

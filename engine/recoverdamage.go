@@ -58,8 +58,8 @@ func (r *shardRecovery) longDurable(i int) bool {
 
 // emptied reports whether a segment lacks even its header, which was durable before it was recorded. No power cut does that.
 func (r *shardRecovery) emptied(s *segment) bool {
-	w := &r.shard.store.evidence
-	return (w.active.Load() || w.revoked) && r.sizes[s.number] == 0 &&
+	w := r.shard.store.evidence
+	return w.Member() && r.sizes[s.number] == 0 &&
 		slices.ContainsFunc(r.known.Segments, func(m ondisk.SegmentMeta) bool { return m.Number == s.number })
 }
 
@@ -99,8 +99,8 @@ func (r *shardRecovery) scanBehindDamage(s *segment, scan *appendScan) error {
 // does not cover is made anew, empty, for the scan to pass. A broker without replicas takes the shard out of service instead, until
 // the operator restores or gives them up.
 func (r *shardRecovery) listMissing(files map[uint64][]segmentFile) error {
-	w, c := &r.shard.store.evidence, r.known.Checkpoint
-	if !w.active.Load() && !w.revoked || c == nil {
+	w, c := r.shard.store.evidence, r.known.Checkpoint
+	if !w.Member() || c == nil {
 		return nil
 	}
 	present := slices.Sorted(maps.Keys(files))

@@ -11,40 +11,32 @@ import (
 // judge lowers the shard's evidence to Lost if recovery found less data than had been published.
 func (r *shardRecovery) judge() {
 	sh, c := r.shard, r.known.Checkpoint
-	w := &sh.store.evidence
-	if !w.active.Load() && !w.revoked {
+	w := sh.store.evidence
+	if !w.Member() {
 		return
 	}
-	traces := r.garbled || len(r.headless) > 0 || len(r.segments) == 0 && r.marked()
-	if traces && !w.open.Load() {
-		w.mu.Lock()
-		w.traces = append(w.traces, r)
-		w.mu.Unlock()
+	traces := r.garbled || len(r.headless) > 0 || len(r.segments) == 0 && w.Marked(sh.id)
+	if traces && w.Recovering() {
+		w.AfterRecovery(r.clearTraces)
 	}
-	if !w.active.Load() { // The missing evidence file already says that every shard may have lost records.
+	if !w.Active() { // The missing evidence file already says that every shard may have lost records.
 		return
 	}
 	// A kill can only leave a short last append, which was never published.
-	lost := w.killed && traces
+	lost := w.Killed() && traces
 	if c != nil && sh.next < c.Next {
 		truncated := sh.active != nil && sh.active.number > c.Segment && sh.active.base < c.Next
 		lost = lost || !truncated
 	}
 	if lost {
-		w.lose(sh.id)
+		w.Lose(sh.id)
 	}
-}
-
-func (r *shardRecovery) marked() bool {
-	store := r.shard.store
-	_, err := store.fs.Size(store.evidence.path(writtenName, r.shard.id.String()))
-	return err == nil
 }
 
 // loseNow durably marks the shard as Lost, before recovery removes the signs of the loss.
 func (r *shardRecovery) loseNow() {
-	r.shard.store.evidence.lose(r.shard.id)
-	r.shard.store.evidence.save()
+	r.shard.store.evidence.Lose(r.shard.id)
+	r.shard.store.evidence.Save()
 }
 
 // unpublishedAfter reports whether the segments after the i-th are empty, as after a kill between a roll and its write.
@@ -60,7 +52,7 @@ func (r *shardRecovery) clearTraces() {
 		_ = store.fs.Rename(path, path+setaside.CutSuffix)
 	}
 	if sh.active == nil {
-		store.evidence.unmark(sh.id)
+		store.evidence.Unmark(sh.id)
 	} else if sh.active.mustRoll && sh.roll(sh.next, store.nowMillis()) == nil {
 		sh.list.enlist(sh.active, sh.store.fileReaper)
 		sh.noteChanged(0)
@@ -71,16 +63,14 @@ func (r *shardRecovery) clearTraces() {
 // start instead, but a follower that did so would never fetch those records again.
 func (r *shardRecovery) cutAtLeadingGap() error {
 	sh, start := r.shard, max(r.known.LogStart, r.fileStart, 0)
-	w := &sh.store.evidence
-	if !w.active.Load() && !w.revoked || len(r.segments) == 0 ||
+	w := sh.store.evidence
+	if !w.Member() || len(r.segments) == 0 ||
 		//rule: a lost first segment is damage; off: true
 		slices.ContainsFunc(r.segments, func(s *segment) bool { return s.base <= start }) {
 		return nil
 	}
 	cause := fmt.Errorf("%w: offsets %d to %d of %s are missing", ErrCorrupt, start, r.segments[0].base-1, sh.dir)
-	w.mu.Lock()
-	blind := w.file.Level == Lost || w.file.Lost[sh.id.String()]
-	w.mu.Unlock()
+	blind := w.IsLost(sh.id)
 	// The stored log start may itself be lost, so keep the log until another replica can replace it. A checkpoint means that an
 	// earlier start decided the same.
 	if blind || r.known.Checkpoint != nil {

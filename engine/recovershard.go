@@ -351,7 +351,7 @@ func (r *shardRecovery) adopt(f segmentFile) (*segment, error) {
 // aside, so that only one start reports it.
 func (r *shardRecovery) omitHeadless(f segmentFile, garbled bool, cause error) {
 	store, c := r.shard.store, r.known.Checkpoint
-	w := &store.evidence
+	w := store.evidence
 	recent := c == nil || f.number > c.Segment
 	if recent {
 		r.headless = append(r.headless, f.path)
@@ -370,7 +370,7 @@ func (r *shardRecovery) omitHeadless(f segmentFile, garbled bool, cause error) {
 		"segment", f.path, "kept_as", f.path+setaside.CutSuffix, "err", cause)
 
 	// A replica must first save the evidence of its loss; see clearTraces.
-	replica := w.active.Load() || w.revoked
+	replica := w.Member()
 	if !recent || !replica {
 		r.torn = append(r.torn, f.path)
 	}
@@ -379,7 +379,7 @@ func (r *shardRecovery) omitHeadless(f segmentFile, garbled bool, cause error) {
 // neverWritten reports whether a power cut has left a new segment's size, but none of its bytes.
 func (r *shardRecovery) neverWritten(f segmentFile, size int64) bool {
 	store := r.shard.store
-	if c := r.known.Checkpoint; store.clean || store.evidence.killed || f.generation > 1 || c != nil && f.number <= c.Segment {
+	if c := r.known.Checkpoint; store.clean || store.evidence.Killed() || f.generation > 1 || c != nil && f.number <= c.Segment {
 		return false
 	}
 	file, err := store.fs.OpenReadOnly(f.path)
@@ -678,7 +678,7 @@ func (r *shardRecovery) cutBehind(i int, scan *appendScan) error {
 	if r.cause == nil {
 		r.cause = fmt.Errorf("offsets %d to %d are missing", scan.next, r.segments[i+1].base-1)
 	}
-	if r.shard.store.evidence.killed && !r.unpublishedAfter(i) {
+	if r.shard.store.evidence.Killed() && !r.unpublishedAfter(i) {
 		r.loseNow()
 	}
 	for _, s := range r.segments[i+1:] {

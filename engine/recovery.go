@@ -59,8 +59,15 @@ func (s *Store) recover(ctx context.Context, endCensus func() producerRank) erro
 	if err := s.finishDrops(dirs, catalogue); err != nil {
 		return err
 	}
-	s.unsaved, s.evidence.indexRebuilt = s.syncFailed(), fresh
-	if err := s.evidence.load(first || fresh || s.unsaved, dirs); err != nil {
+	s.unsaved, s.findings.indexRebuilt = s.syncFailed(), fresh
+	start := evidenceStart{
+		Place:         s.place,
+		Clean:         s.cleanMark.Load(),
+		Blind:         first || fresh || s.unsaved,
+		MayBeRestored: s.opts.MayBeRestored,
+		ShardDirs:     dirs,
+	}
+	if err := s.evidence.Load(start); err != nil {
 		return err
 	}
 	if err := s.index.Fence.Try(s.replayJournal); err != nil {
@@ -74,7 +81,7 @@ func (s *Store) recover(ctx context.Context, endCensus func() producerRank) erro
 	if err := s.recoverShards(ctx, dirs, catalogue); err != nil {
 		return err
 	}
-	s.evidence.recovered()
+	s.evidence.EndRecovery()
 	s.forgetSyncFailed()
 	return nil
 }
@@ -182,7 +189,7 @@ func (s *Store) missingShard(id model.ShardID, k *indexstore.ShardRecord) {
 // wayBack begins the remedy for a shard that has lost files.
 func (s *Store) wayBack() string {
 	const repair = "`millrace inspect --repair` brings the shard back"
-	if s.evidence.active.Load() || s.evidence.revoked {
+	if s.evidence.Member() {
 		return "the replica is copied again once another leads; only if none can, with all nodes up, " + repair
 	}
 	return repair
@@ -286,4 +293,24 @@ func (s *Store) indexOptions() *indexstore.Options {
 		Dir: o.Dir, FS: o.IndexFS, CacheBytes: o.IndexCacheBytes, StateKeys: stateKeys(), Logger: o.Logger, Now: o.Now,
 		BulkKey: keyProducer, VisitBulk: o.Producers.census.count, Watch: o.Watch, OnFail: func(err error) { s.fail(err) },
 	}
+}
+
+// recoveryFindings is the damage that this run's start has found.
+type recoveryFindings struct {
+	journalFaults []string
+	indexRebuilt  bool
+	garbled       atomic.Int64 // shards whose logs it cut at invalid bytes
+	cutTails      sync.Map     // model.ShardID to *cutTails
+}
+
+// RecoveryFindings describes the damage that this run's start has found where a power cut can leave the like. It does not block.
+func (s *Store) RecoveryFindings() []string {
+	findings := slices.Clone(s.findings.journalFaults)
+	if n := s.findings.garbled.Load(); n > 0 {
+		findings = append(findings, fmt.Sprintf("%d of its logs ended in damaged or torn bytes", n))
+	}
+	if s.findings.indexRebuilt {
+		findings = append(findings, "its index store was damaged")
+	}
+	return findings
 }

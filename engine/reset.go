@@ -65,7 +65,7 @@ func (sh *Shard) reset(start int64, suffix string, producers []*producerState) e
 		return sh.unusable()
 	}
 	sh.clearFaults()
-	store.evidence.healed(sh.id)
+	store.evidence.Healed(sh.id)
 	return nil
 }
 
@@ -120,7 +120,7 @@ func (sh *Shard) resetFiles(start int64, damage error, suffix string, moved seta
 			return store.fail(err)
 		}
 		sh.dirMade.Store(false)
-		store.evidence.unmark(sh.id)
+		store.evidence.Unmark(sh.id)
 		switch {
 		case damage != nil:
 			store.log.Warn("damaged shard is set aside until its replacement is whole", "shard", sh.id.String(),

@@ -102,7 +102,7 @@ func (sh *Shard) roll(base, now int64) error {
 		}
 		h := &handle{segment: s, file: file}
 		if sh.active == nil {
-			store.evidence.mark(sh.id)
+			store.evidence.Mark(sh.id)
 		}
 		s.previous = sh.active
 		sh.nextNumber++

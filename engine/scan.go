@@ -104,7 +104,7 @@ func isNewer(err error) bool {
 func (s *appendScan) take(h model.AppendHeader, b []byte) {
 	s.header, s.entry = h, entry{base: h.BaseOffset, last: h.LastOffset, maxTimestamp: h.MaxTimestamp}
 	noted := notedAppend{header: &s.header, stored: b, now: s.now, replayed: true}
-	if s.shard.store.evidence.active.Load() { // replicas keep the last append of each epoch
+	if s.shard.store.evidence.Active() { // replicas keep the last append of each epoch
 		noted.skipped = h.BaseOffset - s.next
 	}
 	if h.ProducerID >= 0 {

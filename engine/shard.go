@@ -224,8 +224,8 @@ func (sh *Shard) setQuarantine(err error) {
 		sh.store.metrics.QuarantinedShards.Add(1)
 	}
 	sh.invalidateCaches()
-	sh.store.evidence.lose(sh.id)
-	sh.store.evidence.saveIfOpen()
+	sh.store.evidence.Lose(sh.id)
+	sh.store.evidence.SaveUnlessRecovering()
 	if sh.topicName == "" {
 		// EnsureShard logs the topic's name later.
 		sh.store.log.Error("shard quarantined", "shard", sh.id.String(), "partition", sh.id.Partition, "err", err)
@@ -260,4 +260,13 @@ func perShardLevel(id model.ShardID) slog.Level {
 		return slog.LevelInfo
 	}
 	return slog.LevelDebug
+}
+
+// HasFiles reports whether the shard has a directory.
+func (sh *Shard) HasFiles() bool { return sh.dirMade.Load() }
+
+// HasLog reports whether the data directory holds anything of the shard. After a Reset, that is only the offset at which its
+// empty log begins. A quarantined shard without files has lost its directory, so its offset does not count.
+func (sh *Shard) HasLog() bool {
+	return sh.HasFiles() || sh.logStart.Load() > 0 && sh.quarantine.Load() == nil
 }

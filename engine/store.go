@@ -39,7 +39,8 @@ type Store struct {
 	readAhead readAhead
 	chunks    chunkPool
 	loops     atomic.Pointer[[]loopEntry]
-	evidence  evidenceKeeper
+	evidence  *evidenceKeeper
+	findings  recoveryFindings
 	clean     bool
 	offline   bool // see OpenOffline
 
@@ -170,7 +171,8 @@ func newStore(o Options, lock io.Closer) *Store {
 		opts: o, fs: o.FS, pool: o.Pool, log: o.Logger, metrics: new(Metrics), lock: lock,
 		shards: make(map[model.ShardID]*Shard), orphans: make(map[model.ShardID]*Shard), syncEnded: sync.NewCond(new(sync.Mutex)),
 	}
-	s.evidence.store, s.remains = s, make(map[model.ShardID]bool)
+	s.evidence = newKeeper(evidenceOptions{FS: s.fs, Dir: o.Dir, BootID: o.BootID, Logger: s.log, Fail: s.fail, Failed: s.Failed})
+	s.remains = make(map[model.ShardID]bool)
 	s.deliverers.New = func() any { return &deliverer{store: s} }
 	s.upkeep.Store(&o.Upkeep)
 	s.SetSinks(o.Sinks)
@@ -312,7 +314,7 @@ func (s *Store) fail(err error) error {
 		s.log.Error("data directory takes no more writes: repair or mount its disk, and restart the broker",
 			"dir", s.opts.Dir, "err", err)
 		if !diskio.Short(err) {
-			s.evidence.revoke()
+			s.evidence.Revoke()
 		}
 	}
 	return s.Failed()
@@ -476,6 +478,6 @@ func (s *Store) closeClean() error {
 	if err := s.checkpointer.checkpointAll(s.all()); err != nil {
 		return err
 	}
-	s.evidence.closing() //rule: a refused start is no clean stop
+	s.evidence.Closing(s.clean) //rule: a refused start is no clean stop
 	return s.index.SetClean(true)
 }
