@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"millrace/diskio/disktest"
+	"millrace/engine/evidence"
 	"millrace/engine/ondisk"
 )
 
@@ -19,7 +20,7 @@ func (r *testReplica) overwrite(position int64) {
 
 func TestEvidenceHoldsUntilRegistration(t *testing.T) {
 	const killed, powerCut = disktest.CrashKeep, disktest.CrashTear
-	f := func(name string, want Evidence, event func(*testReplica)) {
+	f := func(name string, want evidence.Level, event func(*testReplica)) {
 		t.Run(name, func(t *testing.T) {
 			r := newReplica(t, 1, ShardConfig{})
 			r.must(r.s.Registered(5))
@@ -28,7 +29,7 @@ func TestEvidenceHoldsUntilRegistration(t *testing.T) {
 			event(r)
 			for i, stop := range []func(){func() { r.crash(killed) }, func() { r.must(r.s.Close()); r.boots++ }, func() {}} {
 				r.open()
-				if r.s.Evidence(r.id, 5) != want || r.s.Evidence(r.id, 4) != Lost {
+				if r.s.Evidence(r.id, 5) != want || r.s.Evidence(r.id, 4) != evidence.Lost {
 					t.Fatalf("start %d: evidence %d, want %d", i, r.s.Evidence(r.id, 5), want)
 				}
 				stop()
@@ -38,27 +39,27 @@ func TestEvidenceHoldsUntilRegistration(t *testing.T) {
 				r.must(r.Reset(0))
 			}
 			r.restart(killed)
-			if r.s.Evidence(r.id, 6) != Intact {
+			if r.s.Evidence(r.id, 6) != evidence.Intact {
 				t.Fatal("not intact after registration and a kill")
 			}
 		})
 	}
-	f("clean stop and reboot", Intact, func(r *testReplica) { r.must(r.s.Close()); r.crash(powerCut) })
-	f("kill", Intact, func(r *testReplica) { r.crash(killed) })
-	f("kill in a write", Intact, func(r *testReplica) { r.crash(killed); r.overwrite(r.Reader().Size()) })
-	f("power cut", Synced, func(r *testReplica) { r.crash(powerCut) })
-	f("power cut in a write", Synced, func(r *testReplica) { r.crash(killed); r.overwrite(260); r.boots++ })
-	f("wiped", Lost, func(r *testReplica) { r.crash(killed); r.disk = disktest.New(1) })
-	f("damaged tail", Lost, func(r *testReplica) { r.crash(killed); r.overwrite(260) })
-	f("damaged segment header", Lost, func(r *testReplica) { r.crash(killed); r.overwrite(8) })
-	f("damage that can be repaired", Intact, func(r *testReplica) { r.overwrite(260); r.Reader().Verify(0); r.must(r.s.Close()) })
-	f("unrepairable", Lost, func(r *testReplica) { r.MarkUnrepairable(1, ErrUnfitCopy); r.must(r.s.Close()) })
-	f("shard removed", Lost, func(r *testReplica) { r.must(r.s.Close()); r.must(r.disk.RemoveAll(r.dir)) })
-	f("new shard removed", Lost, func(r *testReplica) { r.crash(killed); r.must(r.disk.RemoveAll(r.dir)) })
-	f("new segment removed", Lost, func(r *testReplica) { r.crash(killed); r.must(r.disk.Remove(r.active.path)) })
-	f("index store removed", Lost, func(r *testReplica) { r.must(r.s.Close()); r.must(r.disk.RemoveAll("/data/index")) })
-	f("failed disk and a torn segment header", Lost, func(r *testReplica) { r.s.evidence.Revoke(); r.crash(killed); r.overwrite(8) })
-	f("failed fsync", Lost, func(r *testReplica) {
+	f("clean stop and reboot", evidence.Intact, func(r *testReplica) { r.must(r.s.Close()); r.crash(powerCut) })
+	f("kill", evidence.Intact, func(r *testReplica) { r.crash(killed) })
+	f("kill in a write", evidence.Intact, func(r *testReplica) { r.crash(killed); r.overwrite(r.Reader().Size()) })
+	f("power cut", evidence.Synced, func(r *testReplica) { r.crash(powerCut) })
+	f("power cut in a write", evidence.Synced, func(r *testReplica) { r.crash(killed); r.overwrite(260); r.boots++ })
+	f("wiped", evidence.Lost, func(r *testReplica) { r.crash(killed); r.disk = disktest.New(1) })
+	f("damaged tail", evidence.Lost, func(r *testReplica) { r.crash(killed); r.overwrite(260) })
+	f("damaged segment header", evidence.Lost, func(r *testReplica) { r.crash(killed); r.overwrite(8) })
+	f("damage that can be repaired", evidence.Intact, func(r *testReplica) { r.overwrite(260); r.Reader().Verify(0); r.must(r.s.Close()) })
+	f("unrepairable", evidence.Lost, func(r *testReplica) { r.MarkUnrepairable(1, ErrUnfitCopy); r.must(r.s.Close()) })
+	f("shard removed", evidence.Lost, func(r *testReplica) { r.must(r.s.Close()); r.must(r.disk.RemoveAll(r.dir)) })
+	f("new shard removed", evidence.Lost, func(r *testReplica) { r.crash(killed); r.must(r.disk.RemoveAll(r.dir)) })
+	f("new segment removed", evidence.Lost, func(r *testReplica) { r.crash(killed); r.must(r.disk.Remove(r.active.path)) })
+	f("index store removed", evidence.Lost, func(r *testReplica) { r.must(r.s.Close()); r.must(r.disk.RemoveAll("/data/index")) })
+	f("failed disk and a torn segment header", evidence.Lost, func(r *testReplica) { r.s.evidence.Revoke(); r.crash(killed); r.overwrite(8) })
+	f("failed fsync", evidence.Lost, func(r *testReplica) {
 		r.disk.Inject(disktest.Fault{Kind: disktest.KindSync, Path: ".msg"})
 		r.s.Close()
 		r.crash(killed)
@@ -74,7 +75,7 @@ func TestKillDuringAResetIsNoLoss(t *testing.T) {
 		r.disk.CutAfter(n)
 		finished = r.Reset(7) == nil
 		r.restart(disktest.CrashKeep)
-		if got := r.s.Evidence(r.id, 5); got != Intact {
+		if got := r.s.Evidence(r.id, 5); got != evidence.Intact {
 			t.Fatalf("killed after %d operations: evidence %d", n, got)
 		}
 	}
@@ -110,7 +111,7 @@ func TestBrokerAloneWritesNoEvidence(t *testing.T) {
 	r.overwrite(260)
 	r.Reader().Verify(0)
 	r.restart(disktest.CrashKeep)
-	if names, _ := r.disk.List("/data"); slices.Contains(names, ondisk.EvidenceName) || slices.Contains(names, writtenName) {
+	if names, _ := r.disk.List("/data"); slices.Contains(names, ondisk.EvidenceName) || slices.Contains(names, "written") {
 		t.Fatal(names)
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"millrace/diskio/disktest"
+	"millrace/engine/evidence"
 	"millrace/engine/setaside"
 )
 
@@ -296,7 +297,7 @@ func TestLostFirstSegmentIsFetchedAgain(t *testing.T) {
 	r.crash(disktest.CrashKeep)
 	r.must(r.disk.Remove(r.list.Load().segments[0].path))
 	r.open()
-	if r.s.Evidence(r.id, 1) != Lost {
+	if r.s.Evidence(r.id, 1) != evidence.Lost {
 		t.Error("the loss is not reported")
 	}
 	r.catchUp(leader)

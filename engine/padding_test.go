@@ -9,6 +9,7 @@ import (
 
 	"millrace/diskio"
 	"millrace/diskio/disktest"
+	"millrace/engine/evidence"
 	"millrace/engine/inspect"
 	"millrace/engine/ondisk"
 )
@@ -34,7 +35,7 @@ func inspectDamage(fsys diskio.FS) error {
 }
 
 func TestPaddingIsNotTakenForDamage(t *testing.T) {
-	f := func(name string, want Evidence, records int, event func(*testReplica)) {
+	f := func(name string, want evidence.Level, records int, event func(*testReplica)) {
 		t.Run(name, func(t *testing.T) {
 			r := paddedReplica(t, 1)
 			event(r)
@@ -51,17 +52,17 @@ func TestPaddingIsNotTakenForDamage(t *testing.T) {
 			}
 		})
 	}
-	f("kill", Intact, 2, func(*testReplica) {})
-	f("sealed", Intact, 2, func(r *testReplica) { roll(r.Shard); r.must(inspectDamage(r.disk)) })
-	f("kill between a roll and its write", Intact, 2, func(r *testReplica) { r.must(r.Shard.roll(3, 0)) })
-	f("kill in a write", Intact, 2, func(r *testReplica) {
+	f("kill", evidence.Intact, 2, func(*testReplica) {})
+	f("sealed", evidence.Intact, 2, func(r *testReplica) { roll(r.Shard); r.must(inspectDamage(r.disk)) })
+	f("kill between a roll and its write", evidence.Intact, 2, func(r *testReplica) { r.must(r.Shard.roll(3, 0)) })
+	f("kill in a write", evidence.Intact, 2, func(r *testReplica) {
 		r.put(valueOfSize(20_000))
 		file, err := r.disk.Open(r.active.path)
 		r.must(err)
 		_, err = file.WriteAt(make([]byte, 20_000), ondisk.PaddingFrom+8192)
 		r.must(errors.Join(err, file.Close(), inspectDamage(r.disk)))
 	})
-	f("full disk", Intact, 3, func(r *testReplica) {
+	f("full disk", evidence.Intact, 3, func(r *testReplica) {
 		r.disk.Inject(disktest.Fault{Kind: disktest.KindWrite, Path: ".msg", Err: syscall.ENOSPC, WrittenBytes: 100})
 		b := batchOf(1, 70_000, 0)
 		if r.s.append(r.Shard, b).Err == nil {
@@ -69,7 +70,7 @@ func TestPaddingIsNotTakenForDamage(t *testing.T) {
 		}
 		r.must(errors.Join(r.s.append(r.Shard, b).Err, inspectDamage(r.disk)))
 	})
-	f("damage before the padding", Lost, 1, func(r *testReplica) {
+	f("damage before the padding", evidence.Lost, 1, func(r *testReplica) {
 		r.overwrite(r.Reader().Size() - 10)
 		if inspectDamage(r.disk) == nil {
 			r.t.Error("inspect finds nothing")

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"millrace/diskio"
+	"millrace/engine/evidence"
 	"millrace/engine/indexstore"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
@@ -60,7 +61,7 @@ func (s *Store) recover(ctx context.Context, endCensus func() producerRank) erro
 		return err
 	}
 	s.unsaved, s.findings.indexRebuilt = s.syncFailed(), fresh
-	start := evidenceStart{
+	start := evidence.Start{
 		Place:         s.place,
 		Clean:         s.cleanMark.Load(),
 		Blind:         first || fresh || s.unsaved,

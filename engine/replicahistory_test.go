@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"millrace/diskio/disktest"
+	"millrace/engine/evidence"
 	"millrace/engine/model"
 	"millrace/packed/packedtest"
 )
@@ -250,14 +251,14 @@ func (h *replicaHistory) elect(r *testReplica) {
 }
 
 func (h *replicaHistory) crash(r *testReplica) {
-	mode, want := disktest.CrashKeep, Intact
+	mode, want := disktest.CrashKeep, evidence.Intact
 	if h.random.IntN(2) == 0 {
-		mode, want = disktest.CrashMix, Synced
+		mode, want = disktest.CrashMix, evidence.Synced
 	}
 	before, interrupted := r.State(), r.disk.IsCut()
 	r.restart(mode)
 	h.trace = append(h.trace, fmt.Sprintf("crash %v, interrupted %v: %+v to %+v", mode, interrupted, before, r.State()))
-	if !interrupted && (want == Intact || r.settings.FlushMessages == 1) && r.State().LogEnd != before.LogEnd {
+	if !interrupted && (want == evidence.Intact || r.settings.FlushMessages == 1) && r.State().LogEnd != before.LogEnd {
 		h.t.Fatal("confirmed records are lost")
 	}
 	if r.State().LogStart > max(before.LogStart, h.leader.State().LogStart) {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"millrace/diskio"
+	"millrace/engine/evidence"
 	"millrace/engine/indexstore"
 	"millrace/engine/iosched/gate"
 	"millrace/engine/model"
@@ -39,7 +40,7 @@ type Store struct {
 	readAhead readAhead
 	chunks    chunkPool
 	loops     atomic.Pointer[[]loopEntry]
-	evidence  *evidenceKeeper
+	evidence  *evidence.Keeper
 	findings  recoveryFindings
 	clean     bool
 	offline   bool // see OpenOffline
@@ -171,7 +172,7 @@ func newStore(o Options, lock io.Closer) *Store {
 		opts: o, fs: o.FS, pool: o.Pool, log: o.Logger, metrics: new(Metrics), lock: lock,
 		shards: make(map[model.ShardID]*Shard), orphans: make(map[model.ShardID]*Shard), syncEnded: sync.NewCond(new(sync.Mutex)),
 	}
-	s.evidence = newKeeper(evidenceOptions{FS: s.fs, Dir: o.Dir, BootID: o.BootID, Logger: s.log, Fail: s.fail, Failed: s.Failed})
+	s.evidence = evidence.New(evidence.Options{FS: s.fs, Dir: o.Dir, BootID: o.BootID, Logger: s.log, Fail: s.fail, Failed: s.Failed})
 	s.remains = make(map[model.ShardID]bool)
 	s.deliverers.New = func() any { return &deliverer{store: s} }
 	s.upkeep.Store(&o.Upkeep)

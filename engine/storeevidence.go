@@ -3,13 +3,14 @@ package engine
 import (
 	"errors"
 
+	"millrace/engine/evidence"
 	"millrace/engine/model"
 )
 
 // Evidence returns the evidence level of a shard, or of the directory alone if the shard is not in this store. It may block.
-func (s *Store) Evidence(id model.ShardID, brokerEpoch int64) Evidence {
+func (s *Store) Evidence(id model.ShardID, brokerEpoch int64) evidence.Level {
 	if sh := s.Shard(id); s.Failed() != nil || sh != nil && sh.damaged() != nil {
-		return Lost
+		return evidence.Lost
 	}
 	return s.evidence.Level(id, brokerEpoch)
 }

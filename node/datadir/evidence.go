@@ -4,18 +4,18 @@ import (
 	"errors"
 	"slices"
 
-	"millrace/engine"
+	"millrace/engine/evidence"
 	"millrace/engine/model"
 )
 
 // Evidence says how much of the data that a replica acknowledged it is known to still have. Higher is better.
-type Evidence = engine.Evidence
+type Evidence = evidence.Level
 
 // The levels of Evidence.
 const (
-	Lost   = engine.Lost
-	Synced = engine.Synced
-	Intact = engine.Intact
+	Lost   = evidence.Lost
+	Synced = evidence.Synced
+	Intact = evidence.Intact
 )
 
 // Evidence returns the Evidence of a shard, on which Ensure must have been called, relative to the broker's last registration.

@@ -53,8 +53,10 @@ var formatPhrases = map[string]map[string]string{
 		"Block, %d bytes":                      "BlockHeaderSize",
 		"KiB (%d bytes); a larger":             "BlockPayloadTarget",
 	},
+	"engine/evidence": {
+		"`version` (%d), `broker_epoch`": "evidenceVersion",
+	},
 	"engine": {
-		"`version` (%d), `broker_epoch`":   "evidenceVersion",
 		"| `%c` | producer id":             "keyProducer",
 		"`version` (%d), `verified_since`": "scrubStateVersion",
 	},
