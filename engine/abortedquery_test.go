@@ -147,7 +147,7 @@ func TestAbortedListsOfRandomHistories(t *testing.T) {
 func (s *transactionScript) takeBack(end int64) {
 	s.shard.mu.Lock()
 	defer s.shard.mu.Unlock()
-	if err := s.shard.transactions.unarchive(end); err != nil {
+	if err := s.shard.transactions.unarchive(end, func(read func()) { read() }); err != nil {
 		s.Fatal(err)
 	}
 	s.shard.transactions.undo(end)

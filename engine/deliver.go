@@ -134,7 +134,7 @@ func (d *deliverer) publish(c *chunk) {
 		for j := p.from; j < p.to; j++ {
 			e := &c.entries[j]
 			if e.length != 0 {
-				sh.states.place(p.segment, p.position, e, c.bytesOf(e))
+				p.segment.noteAppend(e, c.bytesOf(e), p.position)
 				p.position += int64(e.length)
 				records += int64(e.records)
 				bytes += int64(e.length)

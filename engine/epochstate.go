@@ -20,8 +20,6 @@ func (sh *Shard) epochsLocked() *epochLog { return stateOf[*epochLog](sh) }
 
 func (l *epochLog) begin(epoch int32, start int64) { l.List = l.Assign(epoch, start) }
 
-func (*epochLog) place(*segment, int64, *entry, []byte) {}
-
 func (*epochLog) confirm(int64) {}
 
 func (l *epochLog) trim(start int64) { l.List = l.TruncateStart(start) }
@@ -42,12 +40,12 @@ func (l *epochLog) undo(end int64) {
 	}
 }
 
-func (l *epochLog) cut(c *logCut) func() {
+func (l *epochLog) cut(c *stateCut) func() {
 	return func() {
-		if c.recovering { // keeping the newest epoch would hide the older ones that the replay finds
-			l.List = slices.DeleteFunc(l.List, func(e ondisk.EpochEntry) bool { return e.Start > c.end })
+		if c.Recovering { // keeping the newest epoch would hide the older ones that the replay finds
+			l.List = slices.DeleteFunc(l.List, func(e ondisk.EpochEntry) bool { return e.Start > c.End })
 		} else {
-			l.undo(c.end)
+			l.undo(c.End)
 		}
 	}
 }

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"errors"
+	"slices"
 
 	"millrace/diskio"
 	"millrace/engine/indexstore"
@@ -9,23 +10,19 @@ import (
 	"millrace/engine/ondisk"
 )
 
-// logCut describes a truncation to logState.cut, and lets it read the log that remains.
+// logCut is a truncation while the derived state is prepared for it.
 type logCut struct {
-	end      int64      // the new log end offset
-	segments []*segment // oldest first; the cut lies in the last
-	position int64      // byte position of the cut in the last segment
-	// recovering means that only the state is rewound, not the log. Recovery then replays the log from end on.
-	recovering bool
-	batch      *indexstore.Batch // committed with the truncation; nil when recovering
-	err        error
-	unread     []unreadSpan // the segments that replay could not read to their end
+	stateCut
+	segments []*segment        // those of Segments
+	position int64             // byte position of the cut in the last segment
+	batch    *indexstore.Batch // committed with the truncation; nil when recovering
+	unread   []unreadSpan      // the segments that replay could not read to their end
 }
 
 // last returns the segment in which the cut lies.
 func (c *logCut) last() *segment { return c.segments[len(c.segments)-1] }
 
-// replay visits a segment's appends below the cut and reports whether it could read them all. It releases Shard.mu
-// meanwhile, so visit must not touch shared state.
+// replay is the Replay function of a segment.
 func (c *logCut) replay(s *segment, visit func(h model.AppendHeader, stored []byte)) bool {
 	limit := s.published.Load()
 	if s == c.last() {
@@ -35,12 +32,12 @@ func (c *logCut) replay(s *segment, visit func(h model.AppendHeader, stored []by
 	sh.mu.Unlock()
 	defer sh.mu.Lock()
 	_, err := s.scanHeaders(limit, visit)
-	if errors.Is(err, ErrCorrupt) || err != nil && c.recovering && !diskio.Short(err) {
+	if errors.Is(err, ErrCorrupt) || err != nil && c.Recovering && !diskio.Short(err) {
 		// Old damage must not keep the shard from being truncated or opened.
 		sh.store.warnDamage("segment is damaged: state derived from it is not restored", s, "err", err)
-		c.unread = append(c.unread, unreadSpan{c.segments[0].base, s.base, min(s.next.Load(), c.end)})
+		c.unread = append(c.unread, unreadSpan{c.segments[0].base, s.base, min(s.next.Load(), c.End)})
 	} else if err != nil {
-		c.err = err
+		c.Err = err
 	}
 	return err == nil
 }
@@ -49,15 +46,34 @@ func (c *logCut) replay(s *segment, visit func(h model.AppendHeader, stored []by
 func (sh *Shard) prepareCut(c *logCut) (applyLocked func(), err error) {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
+	c.Unlocked = func(read func()) {
+		sh.mu.Unlock()
+		defer sh.mu.Lock()
+		read()
+	}
+	for _, s := range c.segments {
+		replay := func(visit func(model.AppendHeader, []byte)) bool { return c.replay(s, visit) }
+		c.Segments = append(c.Segments, cutSegment{End: s.next.Load(), Created: s.created, Replay: replay})
+	}
+
 	steps := make([]func(), len(sh.states))
 	for i, state := range sh.states {
-		steps[i] = state.cut(c)
+		steps[i] = state.cut(&c.stateCut)
 	}
 	return func() {
 		for _, apply := range steps {
 			apply()
 		}
-	}, c.err
+		if !c.Recovering { // Recovery resets the index of each segment that it scans.
+			c.last().index.Truncate(c.position)
+			c.batch.DeleteIndex(c.last().id(), c.End)
+		}
+		if c.unread != nil {
+			sh.replayMark.set(slices.Concat(sh.replayMark.spans(), c.unread))
+			sh.replayMark.doubt()
+			sh.requestReplay()
+		}
+	}, c.Err
 }
 
 // rewindStates rewinds the loaded state to the point where recovery begins its scan. resumed says that the checkpoint covers
@@ -69,7 +85,8 @@ func (r *shardRecovery) rewindStates(first int, position, next int64, resumed bo
 	if !resumed {
 		return r.forgetStates()
 	}
-	apply, err := r.shard.prepareCut(&logCut{end: next, segments: r.segments[:first+1], position: position, recovering: true})
+	c := &logCut{stateCut: stateCut{End: next, Recovering: true}, segments: r.segments[:first+1], position: position}
+	apply, err := r.shard.prepareCut(c)
 	if err == nil {
 		apply()
 	}

@@ -66,8 +66,6 @@ func (l *producerLog) borrowJournal() {
 	l.owned, l.journal = l.journal, append((*l.borrowed)[:0], l.journal...)
 }
 
-func (*producerLog) place(*segment, int64, *entry, []byte) {}
-
 func (l *producerLog) confirm(end int64) {
 	n := 0
 	for n < len(l.journal) && l.journal[n].offset < end {
@@ -93,10 +91,10 @@ func (*producerLog) trim(int64) {}
 
 // cut restores the last batches below the cut for each producer that loses batches. It reads segments newest first, until it
 // has found those batches or they would have expired.
-func (l *producerLog) cut(c *logCut) func() {
+func (l *producerLog) cut(c *stateCut) func() {
 	rewound, incomplete := map[int64]*producerState{}, map[int64]*producerState{}
 	for p := l.head; p != nil; p = p.next {
-		n := slices.IndexFunc(p.batches, func(b producerBatch) bool { return b.lastOffset >= c.end })
+		n := slices.IndexFunc(p.batches, func(b producerBatch) bool { return b.lastOffset >= c.End })
 		if n < 0 {
 			continue
 		}
@@ -107,14 +105,14 @@ func (l *producerLog) cut(c *logCut) func() {
 			incomplete[p.id] = rewound[p.id]
 		}
 	}
-	for _, s := range slices.Backward(c.segments) {
-		if len(incomplete) == 0 || !refillProducers(c, s, incomplete) || s.created < l.shard.store.producerCutoff() {
+	for _, s := range slices.Backward(c.Segments) {
+		if len(incomplete) == 0 || !refillProducers(s, incomplete) || s.Created < l.shard.store.producerCutoff() {
 			break
 		}
 	}
 	return func() {
 		for p := l.head; p != nil; p = p.next {
-			if p.cutMarker(c.end) {
+			if p.cutMarker(c.End) {
 				l.mark(p)
 			}
 		}
@@ -136,9 +134,9 @@ func (l *producerLog) cut(c *logCut) func() {
 
 // refillProducers prepends a segment's batches to the incomplete producers, and removes those from the map that need no
 // older ones. It reports whether the segment could be read.
-func refillProducers(c *logCut, s *segment, incomplete map[int64]*producerState) bool {
+func refillProducers(s cutSegment, incomplete map[int64]*producerState) bool {
 	var older producerTable
-	ok := c.replay(s, func(h model.AppendHeader, _ []byte) {
+	ok := s.Replay(func(h model.AppendHeader, _ []byte) {
 		p := incomplete[h.ProducerID]
 		if p != nil && h.Kind != model.KindControl && (len(p.batches) == 0 || h.LastOffset < p.batches[0].baseOffset) {
 			older.apply(notedAppend{header: &h}, nil)

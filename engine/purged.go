@@ -56,14 +56,12 @@ func (m *purgeMark) note(a notedAppend) {
 	}
 }
 
-func (*purgeMark) place(*segment, int64, *entry, []byte) {}
-
 func (*purgeMark) confirm(int64) {}
 
 func (*purgeMark) undo(int64) {}
 
-func (m *purgeMark) cut(c *logCut) func() {
-	return func() { m.offset.Store(min(m.offset.Load(), c.end)) }
+func (m *purgeMark) cut(c *stateCut) func() {
+	return func() { m.offset.Store(min(m.offset.Load(), c.End)) }
 }
 
 func (*purgeMark) trim(int64) {}

@@ -70,23 +70,14 @@ func (m *replayMark) keep(needed func(unreadSpan) bool) {
 	}
 }
 
-func (*replayMark) note(notedAppend)                      {}
-func (*replayMark) place(*segment, int64, *entry, []byte) {}
-func (*replayMark) confirm(int64)                         {}
-func (*replayMark) undo(int64)                            {}
+func (*replayMark) note(notedAppend) {}
+func (*replayMark) confirm(int64)    {}
+func (*replayMark) undo(int64)       {}
 
 func (m *replayMark) trim(start int64) { m.keep(func(u unreadSpan) bool { return u.end > start }) }
 
-// cut takes over the spans that the other states could not read, so it comes last.
-func (m *replayMark) cut(c *logCut) func() {
-	return func() {
-		m.keep(func(u unreadSpan) bool { return u.base < c.end })
-		if c.unread != nil {
-			m.set(slices.Concat(m.spans(), c.unread))
-			m.checked = false
-			c.last().shard.requestReplay()
-		}
-	}
+func (m *replayMark) cut(c *stateCut) func() {
+	return func() { m.keep(func(u unreadSpan) bool { return u.base < c.End }) }
 }
 
 func (m *replayMark) checkpoint(c *stateCheckpoint) func() {

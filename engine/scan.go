@@ -111,7 +111,7 @@ func (s *appendScan) take(h model.AppendHeader, b []byte) {
 		s.shard.makeRoomForReplay(s.now)
 	}
 	s.shard.states.note(noted)
-	s.shard.states.place(s.segment, s.position, &s.entry, b)
+	s.segment.noteAppend(&s.entry, b, s.position)
 	s.next, s.epoch = h.LastOffset+1, h.LeaderEpoch
 }
 

@@ -110,9 +110,10 @@ func (s *segment) retentionTime() int64 {
 	return max(newest, s.shard.unreadUntil(s))
 }
 
-// noteAppend adds the stored append b to the in-memory index and the largest timestamp. It reports whether the segment
-// has to be queued for the indexer.
-func (s *segment) noteAppend(e *entry, b []byte, position int64) (queue bool) {
+// noteAppend adds the stored append b to the in-memory index and the largest timestamp. It is called just before readers can
+// see the append, so there is never an entry to undo.
+func (s *segment) noteAppend(e *entry, b []byte, position int64) {
+	queue := false
 	const firstEntry = ondisk.SegmentHeaderSize + ondisk.IndexStride // No entry points below it.
 	if position <= firstEntry && position+int64(len(b)) > firstEntry {
 		queue = s.index.Purge()
@@ -120,7 +121,9 @@ func (s *segment) noteAppend(e *entry, b []byte, position int64) (queue bool) {
 	first := ondisk.IndexEntry{Offset: e.base, Position: position, MaxBefore: s.maxTimestamp.Load()}
 	ondisk.IndexCandidates(first, b, e.maxTimestamp, func(at ondisk.IndexEntry) { queue = s.index.Add(at) || queue })
 	s.noteTimestamp(e.maxTimestamp, e.base)
-	return queue
+	if queue {
+		s.shard.store.indexer.enqueue(s)
+	}
 }
 
 // id names the segment in the index store.

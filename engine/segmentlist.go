@@ -2,6 +2,7 @@ package engine
 
 import (
 	"errors"
+	"fmt"
 	"math"
 	"slices"
 	"sync/atomic"
@@ -173,4 +174,15 @@ func (r *Reader) BytesBetween(offset, upTo int64) (bytes int64, err error) {
 		bytes += end - start
 	}
 	return bytes, nil
+}
+
+// describeIndex serves DescribeState. It leaves out the entries, whose spacing depends on restarts.
+func (l *segmentList) describeIndex() (lines []string) {
+	for _, s := range l.segments {
+		if !s.empty() {
+			lines = append(lines, fmt.Sprintf("offsets %d-%d: largest timestamp %d at offset %d", s.base, s.next.Load()-1,
+				s.maxTimestamp.Load(), s.maxTimestampBase.Load()))
+		}
+	}
+	return lines
 }

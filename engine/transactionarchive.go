@@ -96,16 +96,14 @@ func (l *transactionLog) archived(after archive) bool {
 }
 
 // unarchive prepares a truncation at end. If that reaches into the archive, as a truncation far below the high watermark may,
-// the whole archive is loaded back into memory until the next checkpoint. It releases Shard.mu while it reads.
-func (l *transactionLog) unarchive(end int64) (err error) {
+// the whole archive is loaded back into memory until the next checkpoint. It reads without the shard's lock.
+func (l *transactionLog) unarchive(end int64, unlocked func(read func())) (err error) {
 	l.mu.Lock()
 	l.archive.cuts++
 	l.mu.Unlock()
 	var list []transaction
 	if a := l.archive; end < a.end && a.holdsFrom(0) {
-		l.shard.mu.Unlock()
-		list, err = l.readArchive(nil, a, a.start, math.MaxInt)
-		l.shard.mu.Lock()
+		unlocked(func() { list, err = l.readArchive(nil, a, a.start, math.MaxInt) })
 		if err != nil {
 			return err
 		}

@@ -65,8 +65,6 @@ func (l *transactionLog) highWatermark(high int64) {
 	}
 }
 
-func (*transactionLog) place(*segment, int64, *entry, []byte) {}
-
 func (*transactionLog) confirm(int64) {}
 
 func (l *transactionLog) undo(end int64) { l.takeBack(end, nil) }
@@ -100,18 +98,18 @@ func (l *transactionLog) replace(t transactionTable) {
 }
 
 // cut replays the log only if the truncation removes markers below the high watermark, as after an unclean election.
-func (l *transactionLog) cut(c *logCut) func() {
+func (l *transactionLog) cut(c *stateCut) func() {
 	l.cutting = true
-	if err := l.unarchive(c.end); err != nil {
-		c.err, l.cutting = err, false
+	if err := l.unarchive(c.End, c.Unlocked); err != nil {
+		c.Err, l.cutting = err, false
 		return nil
 	}
 	var replayed transactionTable
-	if c.end < l.forgottenEnd {
-		from := l.replayStart(c.end)
-		for _, s := range c.segments {
-			if s == c.last() || s.next.Load() > from {
-				c.replay(s, func(h model.AppendHeader, stored []byte) {
+	if c.End < l.forgottenEnd {
+		from := l.replayStart(c.End)
+		for i, s := range c.Segments {
+			if i == len(c.Segments)-1 || s.End > from {
+				s.Replay(func(h model.AppendHeader, stored []byte) {
 					replayed.apply(&h, stored)
 					replayed.ending = replayed.ending[:0]
 				})
@@ -119,7 +117,7 @@ func (l *transactionLog) cut(c *logCut) func() {
 		}
 	}
 	return func() {
-		l.takeBack(c.end, replayed.open)
+		l.takeBack(c.End, replayed.open)
 		l.cutting = false
 	}
 }

@@ -55,10 +55,9 @@ func (u *undatedRange) note(a notedAppend) {
 	}
 }
 
-func (*undatedRange) place(*segment, int64, *entry, []byte) {}
-func (*undatedRange) confirm(int64)                         {}
-func (*undatedRange) undo(int64)                            {}
-func (*undatedRange) cut(*logCut) func()                    { return func() {} }
+func (*undatedRange) confirm(int64)        {}
+func (*undatedRange) undo(int64)           {}
+func (*undatedRange) cut(*stateCut) func() { return func() {} }
 
 func (u *undatedRange) trim(start int64) {
 	if end := u.end.Load(); 0 < end && end <= start {
