@@ -131,7 +131,7 @@ func TestAbortedListsOfRandomHistories(t *testing.T) {
 				case n == 201:
 					start += max(stable-start, 0) / 4
 					s.shard.mu.Lock()
-					l.trim(start)
+					l.Trim(start)
 					s.shard.mu.Unlock()
 				case n < 205:
 					s.takeBack(max(s.next-random.Int64N(60), start))
@@ -150,7 +150,7 @@ func (s *transactionScript) takeBack(end int64) {
 	if err := s.shard.transactions.unarchive(end, func(read func()) { read() }); err != nil {
 		s.Fatal(err)
 	}
-	s.shard.transactions.undo(end)
+	s.shard.transactions.Undo(end)
 	s.next = end
 	s.aborted = slices.DeleteFunc(s.aborted, func(a model.Aborted) bool { return a.Last >= end })
 }

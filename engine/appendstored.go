@@ -162,7 +162,7 @@ func (sh *Shard) gatherStoredLocked(stored []byte, done Completion) {
 		c.header = h
 		sh.addLocked(c, nil, &c.header, buffer, position, now)
 		if straddles {
-			sh.states.trim(sh.logStart.Load())
+			sh.states.Trim(sh.logStart.Load())
 		}
 	}
 	sh.leaderEpoch.Store(max(sh.leaderEpoch.Load(), history.Latest()))

@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"testing"
 	"time"
+
+	"millrace/engine/logstate"
 )
 
 // benchSink collects completed appends, so that a benchmark can limit those in flight.
@@ -212,7 +214,7 @@ func BenchmarkIdempotence(b *testing.B) {
 		if repeated, err := table.byID[h.ProducerID].check(&h); err != nil || repeated != nil {
 			b.Fatal(repeated, err)
 		}
-		table.apply(notedAppend{header: &h, now: int64(i)}, &undo)
+		table.apply(logstate.Append{Header: &h, Now: int64(i)}, &undo)
 	}
 	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/records, "ns/record")
 }

@@ -7,6 +7,7 @@ import (
 
 	"millrace/engine/indexstore"
 	"millrace/engine/iosched"
+	"millrace/engine/logstate"
 	"millrace/engine/ondisk"
 )
 
@@ -53,7 +54,7 @@ type captured struct {
 	value    ondisk.CheckpointValue
 	segments []ondisk.SegmentMeta
 	of       []*segment
-	states   []stateCheckpoint
+	states   []logstate.Checkpoint
 	retries  []func()
 }
 
@@ -81,7 +82,7 @@ func (sh *Shard) capture() (c captured, ok bool) {
 			c.of = append(c.of, s)
 		}
 	}
-	c.states, c.retries = sh.states.checkpoint(&c.value)
+	c.states, c.retries = sh.states.Checkpoint(&c.value)
 	return c, true
 }
 
@@ -98,9 +99,9 @@ func (c *captured) write(b *indexstore.Batch) {
 // committed runs the callbacks of the states that asked to be notified of the commit.
 func (c *captured) committed() {
 	for _, state := range c.states {
-		if state.committed != nil {
+		if state.Committed != nil {
 			c.shard.mu.Lock()
-			state.committed()
+			state.Committed()
 			c.shard.mu.Unlock()
 		}
 	}
@@ -161,7 +162,7 @@ func (k *checkpointer) checkpointSome(shards []*Shard) (n int, err error) {
 		if c, ok := shards[n].capture(); ok {
 			taken = append(taken, c)
 			for _, state := range c.states {
-				packed += len(state.packed)
+				packed += len(state.Packed)
 			}
 		}
 	}

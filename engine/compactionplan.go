@@ -82,7 +82,7 @@ func (p *compactionPlan) job() (*compact.Job, error) {
 	job.Last = sh.lastAppends(end)
 	sh.mu.Lock()
 	// Earlier compactions removed these aborted records. Their ranges stayed until now for readers that still held them.
-	sh.transactions.trim(min(p.from, sh.Cleaned()))
+	sh.transactions.Trim(min(p.from, sh.Cleaned()))
 	job.TombstoneBound = min(p.bound, sh.tombstonesDroppable())
 	replicated := job.TombstoneBound != Unreplicated || sh.replicatedEnd != Unreplicated
 	if replicated {

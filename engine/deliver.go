@@ -178,7 +178,7 @@ func (sh *Shard) publishParts(d *deliverer, c *chunk) (advanced bool) {
 		s.published.Store(p.end)
 		s.next.Store(logEnd)
 	}
-	sh.states.confirm(logEnd)
+	sh.states.Confirm(logEnd)
 	sh.logEnd.Store(logEnd)
 	advanced = sh.raiseHighWatermarkLocked(d)
 	sh.holdLocked(c)
@@ -195,7 +195,7 @@ func (d *deliverer) fail(c *chunk, from int, err error) {
 	refused := c.entries[from:]
 	c.entries = c.entries[:from]
 	sh.next = min(sh.next, refused[0].at) // an earlier chunk may have failed already
-	sh.states.undo(sh.next)
+	sh.states.Undo(sh.next)
 	sh.invalidateCaches()
 	sh.epochStart.Store(min(sh.epochStart.Load(), sh.next))
 	if from == 0 {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 
+	"millrace/engine/logstate"
 	"millrace/engine/model"
 )
 
@@ -139,7 +140,7 @@ func (sh *Shard) addLocked(c *chunk, a *Append, h *model.AppendHeader, buffer in
 	if a != nil {
 		n.received = cmp.Or(a.ReceivedBytes, h.Length)
 	}
-	sh.states.note(notedAppend{header: h, stored: c.bytesOf(&n), now: now, pending: true, submitted: a != nil && !a.Mirrored})
+	sh.states.Note(logstate.Append{Header: h, Stored: c.bytesOf(&n), Now: now, Pending: true, Submitted: a != nil && !a.Mirrored})
 	sh.next = h.LastOffset + 1
 	c.entries = append(c.entries, n)
 	c.bytes += int64(n.length)

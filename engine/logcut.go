@@ -6,13 +6,14 @@ import (
 
 	"millrace/diskio"
 	"millrace/engine/indexstore"
+	"millrace/engine/logstate"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
 )
 
 // logCut is a truncation while the derived state is prepared for it.
 type logCut struct {
-	stateCut
+	logstate.Cut
 	segments []*segment        // those of Segments
 	position int64             // byte position of the cut in the last segment
 	batch    *indexstore.Batch // committed with the truncation; nil when recovering
@@ -53,12 +54,12 @@ func (sh *Shard) prepareCut(c *logCut) (applyLocked func(), err error) {
 	}
 	for _, s := range c.segments {
 		replay := func(visit func(model.AppendHeader, []byte)) bool { return c.replay(s, visit) }
-		c.Segments = append(c.Segments, cutSegment{End: s.next.Load(), Created: s.created, Replay: replay})
+		c.Segments = append(c.Segments, logstate.Segment{End: s.next.Load(), Created: s.created, Replay: replay})
 	}
 
 	steps := make([]func(), len(sh.states))
 	for i, state := range sh.states {
-		steps[i] = state.cut(&c.stateCut)
+		steps[i] = state.Cut(&c.Cut)
 	}
 	return func() {
 		for _, apply := range steps {
@@ -85,7 +86,7 @@ func (r *shardRecovery) rewindStates(first int, position, next int64, resumed bo
 	if !resumed {
 		return r.forgetStates()
 	}
-	c := &logCut{stateCut: stateCut{End: next, Recovering: true}, segments: r.segments[:first+1], position: position}
+	c := &logCut{Cut: logstate.Cut{End: next, Recovering: true}, segments: r.segments[:first+1], position: position}
 	apply, err := r.shard.prepareCut(c)
 	if err == nil {
 		apply()

@@ -5,11 +5,12 @@ import (
 	"fmt"
 
 	"millrace/engine/indexstore"
+	"millrace/engine/logstate"
 	"millrace/engine/model"
 )
 
 // stateKinds lists the state that is derived from a shard's log. Appends, truncation, retention, checkpoints, recovery,
-// moves and deletion all work from this list, so a new kind is one logState and one line here.
+// moves and deletion all work from this list, so a new kind is one logstate.State and one line here.
 func stateKinds() []stateKind {
 	return []stateKind{
 		{name: "transactions", key: keyTransaction, open: openTransactions}, // first: open ones pin their producers
@@ -23,21 +24,21 @@ func stateKinds() []stateKind {
 
 type stateKind struct {
 	name string
-	key  byte                  // key prefix of the state's entries in the index store, or 0 if it has none
-	open func(*Shard) logState // returns the state of an empty log
+	key  byte                        // key prefix of the state's entries in the index store, or 0 if it has none
+	open func(*Shard) logstate.State // returns the state of an empty log
 }
 
 // resetStates gives the shard the states of an empty log.
 func (sh *Shard) resetStates() {
 	kinds := stateKinds()
-	sh.states = make(logStates, len(kinds))
+	sh.states = make(logstate.Set, len(kinds))
 	for i, kind := range kinds {
 		sh.states[i] = kind.open(sh)
 	}
 }
 
 // stateOf returns the shard's state of type T.
-func stateOf[T logState](sh *Shard) T {
+func stateOf[T logstate.State](sh *Shard) T {
 	for _, state := range sh.states {
 		if found, ok := state.(T); ok {
 			return found
@@ -56,13 +57,13 @@ func stateKeys() (keys []byte) {
 	return keys
 }
 
-// writeStates adds the result of logStates.Checkpoint to a batch.
-func writeStates(b *indexstore.Batch, id model.ShardID, parts []stateCheckpoint) {
+// writeStates adds the result of logstate.Set.Checkpoint to a batch.
+func writeStates(b *indexstore.Batch, id model.ShardID, parts []logstate.Checkpoint) {
 	for i, kind := range stateKinds() {
-		for _, e := range parts[i].entries {
+		for _, e := range parts[i].Entries {
 			b.SetState(cmp.Or(e.Kind, kind.key), id, e)
 		}
-		writePacked(b, kind.key, id, parts[i].packed)
+		logstate.WritePacked(b, kind.key, id, parts[i].Packed)
 	}
 }
 
@@ -81,7 +82,7 @@ func (sh *Shard) loadStates(k *indexstore.ShardRecord) error {
 	}
 	for i, kind := range stateKinds() {
 		entries, stored := k.States[kind.key]
-		if err := sh.states[i].load(&stateCheckpoint{shared: k.Checkpoint, entries: entries, stored: stored}); err != nil {
+		if err := sh.states[i].Load(&logstate.Checkpoint{Shared: k.Checkpoint, Entries: entries, Stored: stored}); err != nil {
 			return fmt.Errorf("load %s: %w", kind.name, err)
 		}
 	}
@@ -94,7 +95,7 @@ func (sh *Shard) DescribeState() map[string][]string {
 	defer sh.mu.Unlock()
 	out := make(map[string][]string)
 	for i, kind := range stateKinds() {
-		out[kind.name] = sh.states[i].inspect()
+		out[kind.name] = sh.states[i].Inspect()
 	}
 	out["index"] = sh.list.Load().describeIndex()
 	return out

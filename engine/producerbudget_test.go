@@ -12,6 +12,7 @@ import (
 
 	"millrace/diskio/disktest"
 	"millrace/engine/indexstore"
+	"millrace/engine/logstate"
 	"millrace/engine/model"
 )
 
@@ -359,7 +360,7 @@ func TestProducersAreChargedWhatTheHeapHolds(t *testing.T) {
 		table := &producerTable{max: most}
 		for id := range producers {
 			for sequence := range batches {
-				table.apply(notedAppend{header: &producerAppend(id, sequence).Header, now: id}, nil)
+				table.apply(logstate.Append{Header: &producerAppend(id, sequence).Header, Now: id}, nil)
 			}
 		}
 		table.expire(expired, math.MaxInt)

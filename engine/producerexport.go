@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"millrace/engine/indexstore"
+	"millrace/engine/logstate"
 	"millrace/engine/setaside"
 )
 
@@ -38,7 +39,7 @@ func (sh *Shard) Restart(start int64, producers []byte) error {
 	var p producerState
 	for rest := producers; len(rest) > 0; {
 		var e indexstore.StateEntry
-		e, rest = cutPacked(rest)
+		e, rest = logstate.CutPacked(rest)
 		if err := p.parseEntry(e.Key, e.Value); err != nil {
 			return fmt.Errorf("restart shard %s: %w", sh.id, err)
 		}

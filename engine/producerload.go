@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"millrace/engine/indexstore"
+	"millrace/engine/logstate"
 )
 
 // The index stores may hold far more producer states than fit, after an upgrade or with less memory. A start therefore reads
@@ -96,8 +97,8 @@ func (c *producerCensus) end() producerRank {
 	return c.floor
 }
 
-func (l *producerLog) load(c *stateCheckpoint) error {
-	if !c.stored {
+func (l *producerLog) Load(c *logstate.Checkpoint) error {
+	if !c.Stored {
 		return nil
 	}
 	return l.loadBelow(math.MaxInt64)

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"millrace/engine/logstate"
 	"millrace/engine/model"
 )
 
@@ -160,8 +161,8 @@ func nextSequence(sequence, n int32) int32 { return int32(uint32(sequence+n) & m
 
 // apply updates the producer's state for an append. If undo is not nil, it receives the previous state. It reports whether the
 // state is new.
-func (t *producerTable) apply(a notedAppend, undo *producerUndo) (added bool) {
-	h, now := a.header, a.now
+func (t *producerTable) apply(a logstate.Append, undo *producerUndo) (added bool) {
+	h, now := a.Header, a.Now
 	p := t.byID[h.ProducerID]
 	if undo != nil {
 		undo.id, undo.existed = h.ProducerID, p != nil
@@ -172,7 +173,7 @@ func (t *producerTable) apply(a notedAppend, undo *producerUndo) (added bool) {
 	}
 	added = p == nil
 	if added {
-		t.makeWay(now, a.submitted || a.replayed)
+		t.makeWay(now, a.Submitted || a.Replayed)
 		p = t.add(h.ProducerID)
 	} else {
 		t.unlink(p)
@@ -187,7 +188,7 @@ func (t *producerTable) apply(a notedAppend, undo *producerUndo) (added bool) {
 	}
 	p.seen, p.retriedAfter = now, 0
 	if h.Kind == model.KindControl {
-		t.applyMarker(p, h, a.stored)
+		t.applyMarker(p, h, a.Stored)
 	} else {
 		p.applyBatch(h)
 	}

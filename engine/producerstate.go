@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"millrace/engine/logstate"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
 )
@@ -20,7 +21,7 @@ const journalKept = 8
 // appends pending, in one shard after the other.
 const journalOwned = 64
 
-// producerLog is the logState that keeps the shard's producerTable in step with the log.
+// producerLog is the logstate.State that keeps the shard's producerTable in step with the log.
 type producerLog struct {
 	*producerTable
 	shard   *Shard
@@ -30,7 +31,7 @@ type producerLog struct {
 	owned    []producerUndo  // the shard's own journal meanwhile
 }
 
-func openProducers(sh *Shard) logState {
+func openProducers(sh *Shard) logstate.State {
 	store := sh.store
 	sh.producers.clear()
 	sh.producers = producerTable{budget: store.opts.Producers, max: store.opts.ProducersMax, storeEvicted: &store.metrics.ProducersEvicted,
@@ -42,16 +43,16 @@ func openProducers(sh *Shard) logState {
 // memory, to about 16,000 of them.
 func (s *Store) producerCheckpointBytes() int64 { return s.opts.CheckpointBytes >> 14 }
 
-func (l *producerLog) note(a notedAppend) {
-	if a.header.ProducerID < 0 {
+func (l *producerLog) Note(a logstate.Append) {
+	if a.Header.ProducerID < 0 {
 		return
 	}
 	var undo *producerUndo
-	if a.pending {
+	if a.Pending {
 		if len(l.journal) >= journalOwned && l.borrowed == nil {
 			l.borrowJournal()
 		}
-		l.journal = append(l.journal, producerUndo{offset: a.header.LastOffset})
+		l.journal = append(l.journal, producerUndo{offset: a.Header.LastOffset})
 		undo = &l.journal[len(l.journal)-1]
 	}
 	if l.apply(a, undo) {
@@ -66,7 +67,7 @@ func (l *producerLog) borrowJournal() {
 	l.owned, l.journal = l.journal, append((*l.borrowed)[:0], l.journal...)
 }
 
-func (l *producerLog) confirm(end int64) {
+func (l *producerLog) Confirm(end int64) {
 	n := 0
 	for n < len(l.journal) && l.journal[n].offset < end {
 		n++
@@ -79,19 +80,19 @@ func (l *producerLog) confirm(end int64) {
 	}
 }
 
-func (l *producerLog) undo(end int64) {
+func (l *producerLog) Undo(end int64) {
 	for n := len(l.journal); n > 0 && l.journal[n-1].offset >= end; n-- {
 		l.revert(&l.journal[n-1])
 		l.journal = l.journal[:n-1]
 	}
 }
 
-// trim does nothing: producers outlive their records until they expire (KIP-360).
-func (*producerLog) trim(int64) {}
+// Trim does nothing: producers outlive their records until they expire (KIP-360).
+func (*producerLog) Trim(int64) {}
 
-// cut restores the last batches below the cut for each producer that loses batches. It reads segments newest first, until it
+// Cut restores the last batches below the cut for each producer that loses batches. It reads segments newest first, until it
 // has found those batches or they would have expired.
-func (l *producerLog) cut(c *stateCut) func() {
+func (l *producerLog) Cut(c *logstate.Cut) func() {
 	rewound, incomplete := map[int64]*producerState{}, map[int64]*producerState{}
 	for p := l.head; p != nil; p = p.next {
 		n := slices.IndexFunc(p.batches, func(b producerBatch) bool { return b.lastOffset >= c.End })
@@ -134,12 +135,12 @@ func (l *producerLog) cut(c *stateCut) func() {
 
 // refillProducers prepends a segment's batches to the incomplete producers, and removes those from the map that need no
 // older ones. It reports whether the segment could be read.
-func refillProducers(s cutSegment, incomplete map[int64]*producerState) bool {
+func refillProducers(s logstate.Segment, incomplete map[int64]*producerState) bool {
 	var older producerTable
 	ok := s.Replay(func(h model.AppendHeader, _ []byte) {
 		p := incomplete[h.ProducerID]
 		if p != nil && h.Kind != model.KindControl && (len(p.batches) == 0 || h.LastOffset < p.batches[0].baseOffset) {
-			older.apply(notedAppend{header: &h}, nil)
+			older.apply(logstate.Append{Header: &h}, nil)
 		}
 	})
 	if !ok {
@@ -163,12 +164,12 @@ func (s *Store) producerCutoff() int64 {
 	return s.clock.Earliest(s.opts.Now()) - s.upkeep.Load().ProducerExpiration.Milliseconds()
 }
 
-func (l *producerLog) checkpoint(c *stateCheckpoint) func() {
+func (l *producerLog) Checkpoint(c *logstate.Checkpoint) func() {
 	if len(l.journal) == 0 && cap(l.journal) > journalKept {
 		l.journal = nil
 	}
 	changed := l.takeChanged()
-	c.packed = make([]byte, 0, len(changed)*(packedHeadSize+producerHeadSize+producerBatchSize))
+	c.Packed = make([]byte, 0, len(changed)*(logstate.PackedHeadSize+producerHeadSize+producerBatchSize))
 	published := make(map[int64]*producerUndo) // the state before each producer's first pending append
 	for i := len(l.journal) - 1; i >= 0; i-- {
 		published[l.journal[i].id] = &l.journal[i]
@@ -180,11 +181,11 @@ func (l *producerLog) checkpoint(c *stateCheckpoint) func() {
 		}
 		switch u := published[id]; {
 		case u != nil && u.existed:
-			c.packed = appendProducer(c.packed, id, u.epoch, u.seen, u.batches[:u.count], marker)
+			c.Packed = appendProducer(c.Packed, id, u.epoch, u.seen, u.batches[:u.count], marker)
 		case u == nil && p != nil:
-			c.packed = appendProducer(c.packed, id, p.epoch, p.seen, p.batches, marker)
+			c.Packed = appendProducer(c.Packed, id, p.epoch, p.seen, p.batches, marker)
 		default:
-			c.packed = append(binary.BigEndian.AppendUint64(c.packed, uint64(id)), 0)
+			c.Packed = append(binary.BigEndian.AppendUint64(c.Packed, uint64(id)), 0)
 		}
 	}
 	for id := range published {
@@ -207,7 +208,7 @@ func (l *producerLog) markUnsaved(id int64) {
 	}
 }
 
-func (l *producerLog) inspect() (lines []string) {
+func (l *producerLog) Inspect() (lines []string) {
 	for _, id := range slices.Sorted(maps.Keys(l.byID)) {
 		p := l.byID[id]
 		for _, b := range p.batches {

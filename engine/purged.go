@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"millrace/engine/indexstore"
+	"millrace/engine/logstate"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
 )
@@ -27,13 +28,13 @@ func (sh *Shard) RaisePurged(offset int64) {
 	sh.Current().noteChanged(0)
 }
 
-// purgeMark is the logState that holds the Purged offset.
+// purgeMark is the logstate.State that holds the Purged offset.
 type purgeMark struct {
 	offset atomic.Int64
 	saved  atomic.Int64 // the value in the index store
 }
 
-func openPurgeMark(sh *Shard) logState {
+func openPurgeMark(sh *Shard) logstate.State {
 	sh.purged.offset.Store(0)
 	sh.purged.saved.Store(0)
 	return &sh.purged
@@ -41,42 +42,42 @@ func openPurgeMark(sh *Shard) logState {
 
 func (m *purgeMark) raise(offset int64) { m.offset.Store(max(m.offset.Load(), offset)) }
 
-// note reconstructs the offset during recovery, for appends that no checkpoint covers. Recovery cannot tell which records
+// Note reconstructs the offset during recovery, for appends that no checkpoint covers. Recovery cannot tell which records
 // compaction removed, so it assumes that they included tombstones.
-func (m *purgeMark) note(a notedAppend) {
-	if a.pending {
+func (m *purgeMark) Note(a logstate.Append) {
+	if a.Pending {
 		return
 	}
-	h := a.header
+	h := a.Header
 	thinned := h.Kind == model.KindData && int64(h.RecordCount) <= h.LastOffset-h.BaseOffset
 	if thinned || h.Kind == model.KindEmpty {
 		m.raise(h.LastOffset + 1)
-	} else if a.skipped > 0 {
+	} else if a.Skipped > 0 {
 		m.raise(h.BaseOffset)
 	}
 }
 
-func (*purgeMark) confirm(int64) {}
+func (*purgeMark) Confirm(int64) {}
 
-func (*purgeMark) undo(int64) {}
+func (*purgeMark) Undo(int64) {}
 
-func (m *purgeMark) cut(c *stateCut) func() {
+func (m *purgeMark) Cut(c *logstate.Cut) func() {
 	return func() { m.offset.Store(min(m.offset.Load(), c.End)) }
 }
 
-func (*purgeMark) trim(int64) {}
+func (*purgeMark) Trim(int64) {}
 
-func (m *purgeMark) checkpoint(c *stateCheckpoint) func() {
+func (m *purgeMark) Checkpoint(c *logstate.Checkpoint) func() {
 	if offset := m.offset.Load(); offset != m.saved.Load() {
 		value := binary.BigEndian.AppendUint64([]byte{ondisk.ValueVersion}, uint64(offset))
-		c.entries = append(c.entries, indexstore.StateEntry{Value: value})
-		c.committed = func() { m.saved.Store(offset) }
+		c.Entries = append(c.Entries, indexstore.StateEntry{Value: value})
+		c.Committed = func() { m.saved.Store(offset) }
 	}
 	return nil
 }
 
-func (m *purgeMark) load(c *stateCheckpoint) error {
-	for _, e := range c.entries {
+func (m *purgeMark) Load(c *logstate.Checkpoint) error {
+	for _, e := range c.Entries {
 		if len(e.Value) != 9 || e.Value[0] != ondisk.ValueVersion {
 			return fmt.Errorf("purged offset: %w", ErrCorrupt)
 		}
@@ -87,5 +88,5 @@ func (m *purgeMark) load(c *stateCheckpoint) error {
 	return nil
 }
 
-// inspect returns nothing, since equal logs may have different Purged offsets.
-func (*purgeMark) inspect() []string { return nil }
+// Inspect returns nothing, since equal logs may have different Purged offsets.
+func (*purgeMark) Inspect() []string { return nil }

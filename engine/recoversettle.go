@@ -14,7 +14,7 @@ func (r *shardRecovery) settleCleaned() error {
 	lower := v.UpTo > sh.next
 	v.UpTo = min(v.UpTo, sh.next)
 	sh.cleaned.upTo.Store(v.UpTo)
-	sh.transactions.trim(v.UpTo) // their markers may be gone
+	sh.transactions.Trim(v.UpTo) // their markers may be gone
 	sh.cleaned.horizon.Store(v.Horizon)
 	if !lower {
 		return nil
@@ -52,7 +52,7 @@ func (r *shardRecovery) settle() {
 	sh.next = next
 	sh.logEnd.Store(next)
 	sh.resumeReplication(high, 0) // until EnsureShard says whether there are followers
-	sh.states.trim(sh.logStart.Load())
+	sh.states.Trim(sh.logStart.Load())
 	sh.leaderEpoch.Store(sh.epochsLocked().Latest())
 	sh.producers.expire(sh.store.producerCutoff(), math.MaxInt)
 	if r.scanned > 0 || r.cutAt >= 0 || r.known.Checkpoint == nil {

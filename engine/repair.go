@@ -159,7 +159,7 @@ func (sh *Shard) rewriteDamaged(target Damage, donors []Donor) error {
 		return err
 	}
 	sh.mu.Lock()
-	sh.transactions.trim(sh.Cleaned()) // The donor may have removed the abort markers that readers would wait for.
+	sh.transactions.Trim(sh.Cleaned()) // The donor may have removed the abort markers that readers would wait for.
 	sh.mu.Unlock()
 	sh.wantCompacted(cleaned) // It may also have removed the markers of records that this log still has.
 	return nil

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"millrace/engine/epochs"
+	"millrace/engine/logstate"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
 )
@@ -91,9 +92,9 @@ func (r *replay) apply(s *segment, h *model.AppendHeader, stored []byte) {
 		r.compareOutcome(h, stored)
 	}
 	r.transactions.apply(h, stored)
-	r.undated.note(notedAppend{header: h})
+	r.undated.Note(logstate.Append{Header: h})
 	if h.Kind != model.KindControl && r.tracked[h.ProducerID] {
-		r.producers.apply(notedAppend{header: h}, nil)
+		r.producers.apply(logstate.Append{Header: h}, nil)
 	}
 	if h.Kind != model.KindEmpty {
 		r.epochs = r.epochs.Assign(h.LeaderEpoch, h.BaseOffset)
@@ -175,9 +176,9 @@ func (r *replay) install() error {
 	r.correctLocked()
 	sh.transactions.replace(r.transactions)
 	sh.transactions.highWatermark(sh.highWatermark.Load())
-	sh.transactions.trim(sh.Cleaned())
+	sh.transactions.Trim(sh.Cleaned())
 	sh.replayMark.set(r.unread)
-	sh.replayMark.trim(sh.logStart.Load())
+	sh.replayMark.Trim(sh.logStart.Load())
 	sh.checkpoint.last.Store(nil)
 	sh.mu.Unlock()
 	sh.notify()

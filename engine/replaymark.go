@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"millrace/engine/indexstore"
+	"millrace/engine/logstate"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
 )
@@ -22,7 +23,7 @@ type unreadSpan struct {
 	base, end int64 // the offsets that could not be read
 }
 
-// replayMark is the logState that says how far the others can be trusted. It is saved with them, in one checkpoint.
+// replayMark is the logstate.State that says how far the others can be trusted. It is saved with them, in one checkpoint.
 type replayMark struct {
 	unread atomic.Pointer[[]unreadSpan] // in order; nil if there are none
 	due    atomic.Bool                  // the replayer should look at the shard
@@ -32,7 +33,7 @@ type replayMark struct {
 	changed bool // since the last checkpoint
 }
 
-func openReplayMark(sh *Shard) logState {
+func openReplayMark(sh *Shard) logstate.State {
 	sh.replayMark.set(nil)
 	return &sh.replayMark
 }
@@ -70,17 +71,17 @@ func (m *replayMark) keep(needed func(unreadSpan) bool) {
 	}
 }
 
-func (*replayMark) note(notedAppend) {}
-func (*replayMark) confirm(int64)    {}
-func (*replayMark) undo(int64)       {}
+func (*replayMark) Note(logstate.Append) {}
+func (*replayMark) Confirm(int64)        {}
+func (*replayMark) Undo(int64)           {}
 
-func (m *replayMark) trim(start int64) { m.keep(func(u unreadSpan) bool { return u.end > start }) }
+func (m *replayMark) Trim(start int64) { m.keep(func(u unreadSpan) bool { return u.end > start }) }
 
-func (m *replayMark) cut(c *stateCut) func() {
+func (m *replayMark) Cut(c *logstate.Cut) func() {
 	return func() { m.keep(func(u unreadSpan) bool { return u.base < c.End }) }
 }
 
-func (m *replayMark) checkpoint(c *stateCheckpoint) func() {
+func (m *replayMark) Checkpoint(c *logstate.Checkpoint) func() {
 	if !m.changed {
 		return nil
 	}
@@ -90,15 +91,15 @@ func (m *replayMark) checkpoint(c *stateCheckpoint) func() {
 			value = binary.BigEndian.AppendUint64(value, uint64(offset))
 		}
 	}
-	c.entries, m.changed = append(c.entries, indexstore.StateEntry{Value: value}), false
+	c.Entries, m.changed = append(c.Entries, indexstore.StateEntry{Value: value}), false
 	return func() { m.changed = true }
 }
 
-func (m *replayMark) load(c *stateCheckpoint) error {
+func (m *replayMark) Load(c *logstate.Checkpoint) error {
 	const headSize, spanSize = 2, 3 * 8
 	var unread []unreadSpan
 	checked := false
-	for _, e := range c.entries {
+	for _, e := range c.Entries {
 		if len(e.Value) < headSize || e.Value[0] != ondisk.ValueVersion || (len(e.Value)-headSize)%spanSize != 0 {
 			return fmt.Errorf("replay mark: %w", ErrCorrupt)
 		}
@@ -113,7 +114,7 @@ func (m *replayMark) load(c *stateCheckpoint) error {
 	return nil
 }
 
-func (m *replayMark) inspect() (lines []string) {
+func (m *replayMark) Inspect() (lines []string) {
 	for _, u := range m.spans() {
 		lines = append(lines, fmt.Sprintf("offsets %d-%d: not replayed", u.base, u.end-1))
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 
+	"millrace/engine/logstate"
 	"millrace/engine/setaside"
 )
 
@@ -138,6 +139,6 @@ func (sh *Shard) resetFiles(start int64, damage error, suffix string, moved seta
 	}
 	b := store.index.NewBatch()
 	store.index.ResetShard(b, sh.id, start)
-	writePacked(b, keyProducer, sh.id, producers)
+	logstate.WritePacked(b, keyProducer, sh.id, producers)
 	return store.index.Commit(b, true)
 }

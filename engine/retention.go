@@ -172,7 +172,7 @@ func (sh *Shard) deleteSegments(n int, start int64) error {
 	sh.logStart.Store(max(start, sh.logStart.Load()))
 	sh.consumerCache.DropBelow(start)
 	sh.followerCache.DropBelow(start)
-	sh.states.trim(start)
+	sh.states.Trim(start)
 	// The writer may have added a segment since.
 	sh.list.dropFirst(n)
 	sh.mu.Unlock()

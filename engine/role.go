@@ -80,7 +80,7 @@ func (sh *Shard) Follow(epoch int32) {
 	sh.changeRole(func(sh *Shard, d *deliverer) {
 		sh.following.Store(true)
 		sh.leaderEpoch.Store(max(epoch, sh.leaderEpoch.Load()))
-		sh.epochsLocked().undo(sh.next)
+		sh.epochsLocked().Undo(sh.next)
 		sh.replicatedEnd, sh.holdAcks = 0, false
 		sh.failWaitingLocked(d, ErrNotLeader, nil)
 		sh.abandonUnwrittenLocked(d, ErrNotLeader, nil)

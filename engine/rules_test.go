@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"millrace/engine/logstate"
 	"millrace/engine/model"
 )
 
@@ -28,7 +29,7 @@ func (d *producerDriver) send(id int64, epoch int16, sequence, n int32) (base in
 	}
 	h.BaseOffset, h.LastOffset = d.next, d.next+int64(n)-1
 	var undo producerUndo
-	d.table.apply(notedAppend{header: &h, now: d.next}, &undo)
+	d.table.apply(logstate.Append{Header: &h, Now: d.next}, &undo)
 	d.next += int64(n)
 	return h.BaseOffset, false, nil
 }
@@ -79,10 +80,10 @@ func TestProducerRevert(t *testing.T) {
 		if i == 2 {
 			h.ProducerEpoch, h.BaseSequence, h.LastSequence = 1, 0, 0
 		}
-		d.table.apply(notedAppend{header: &h}, &undo[i])
+		d.table.apply(logstate.Append{Header: &h}, &undo[i])
 	}
 	var fresh producerUndo
-	d.table.apply(notedAppend{header: &model.AppendHeader{ProducerID: 5}}, &fresh)
+	d.table.apply(logstate.Append{Header: &model.AppendHeader{ProducerID: 5}}, &fresh)
 	d.table.revert(&fresh)
 	for i := len(undo) - 1; i >= 0; i-- {
 		d.table.revert(&undo[i])

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"millrace/diskio"
+	"millrace/engine/logstate"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
 )
@@ -103,14 +104,14 @@ func isNewer(err error) bool {
 // take applies a verified append to the shard's derived state.
 func (s *appendScan) take(h model.AppendHeader, b []byte) {
 	s.header, s.entry = h, entry{base: h.BaseOffset, last: h.LastOffset, maxTimestamp: h.MaxTimestamp}
-	noted := notedAppend{header: &s.header, stored: b, now: s.now, replayed: true}
+	noted := logstate.Append{Header: &s.header, Stored: b, Now: s.now, Replayed: true}
 	if s.shard.store.evidence.Active() { // replicas keep the last append of each epoch
-		noted.skipped = h.BaseOffset - s.next
+		noted.Skipped = h.BaseOffset - s.next
 	}
 	if h.ProducerID >= 0 {
 		s.shard.makeRoomForReplay(s.now)
 	}
-	s.shard.states.note(noted)
+	s.shard.states.Note(noted)
 	s.segment.noteAppend(&s.entry, b, s.position)
 	s.next, s.epoch = h.LastOffset+1, h.LeaderEpoch
 }

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 
 	"millrace/diskio"
+	"millrace/engine/logstate"
 	"millrace/engine/model"
 	"millrace/engine/tailcache"
 )
@@ -71,8 +72,8 @@ type Shard struct {
 	builder      model.Builder
 	gather       *chunk // collects new appends until the writer takes it
 	next         int64  // offset of the next append
-	states       logStates
-	producers    producerTable // maintained by its logState
+	states       logstate.Set
+	producers    producerTable // maintained by its logstate.State
 	transactions transactionLog
 	pending      []*chunk        // taken by the writer and not finished, oldest first
 	syncing      int             // how many pending chunks wait for the groupCommitter

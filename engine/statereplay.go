@@ -37,6 +37,6 @@ func (r *StateReplay) Append(h *model.AppendHeader, stored []byte) {
 
 // Describe returns the state as Shard.DescribeState does.
 func (r *StateReplay) Describe() map[string][]string {
-	r.shard.states.trim(r.shard.logStart.Load())
+	r.shard.states.Trim(r.shard.logStart.Load())
 	return r.shard.DescribeState()
 }

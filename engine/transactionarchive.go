@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"millrace/engine/indexstore"
+	"millrace/engine/logstate"
 	"millrace/engine/ondisk"
 )
 
@@ -63,10 +64,10 @@ func (l *transactionLog) readArchive(list []transaction, a archive, offset int64
 
 // archiveOldest adds the blocks that are due for archiving to a checkpoint. It returns the resulting archive and the number of
 // transactions moved into it.
-func (l *transactionLog) archiveOldest(c *stateCheckpoint) (after archive, moved int) {
+func (l *transactionLog) archiveOldest(c *logstate.Checkpoint) (after archive, moved int) {
 	after = l.archive
 	if l.staleBlocks {
-		c.entries = append(c.entries, indexstore.StateEntry{Kind: ondisk.KeyArchive, Key: markerKey(0), UpTo: markerKey(after.start)},
+		c.Entries = append(c.Entries, indexstore.StateEntry{Kind: ondisk.KeyArchive, Key: markerKey(0), UpTo: markerKey(after.start)},
 			indexstore.StateEntry{Kind: ondisk.KeyArchive, Key: markerKey(after.end), UpTo: markerKey(math.MaxInt64)})
 	}
 	for size := l.shard.store.opts.ArchiveBlock; !l.cutting && len(l.ended)-moved >= 2*size; moved += size {
@@ -74,10 +75,10 @@ func (l *transactionLog) archiveOldest(c *stateCheckpoint) (after archive, moved
 		for _, x := range l.ended[moved : moved+size] {
 			value = x.append(value)
 		}
-		c.entries, after.end = append(c.entries, indexstore.StateEntry{Kind: ondisk.KeyArchive, Key: markerKey(last), Value: value}), last+1
+		c.Entries, after.end = append(c.Entries, indexstore.StateEntry{Kind: ondisk.KeyArchive, Key: markerKey(last), Value: value}), last+1
 	}
 	if moved > 0 {
-		c.entries = append(c.entries, indexstore.StateEntry{Key: markerKey(0), UpTo: markerKey(after.end)})
+		c.Entries = append(c.Entries, indexstore.StateEntry{Key: markerKey(0), UpTo: markerKey(after.end)})
 	}
 	return after, moved
 }

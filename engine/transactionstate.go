@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 
 	"millrace/engine/indexstore"
+	"millrace/engine/logstate"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
 )
@@ -17,7 +18,7 @@ import (
 // the marker's offset (u64). The key without an offset holds the open and ending transactions and the bounds of the archive.
 const keyTransaction = 't'
 
-// transactionLog is the logState that keeps a transactionTable in step with the log. Its checkpoints include pending appends,
+// transactionLog is the logstate.State that keeps a transactionTable in step with the log. Its checkpoints include pending appends,
 // which recovery undoes in cut.
 type transactionLog struct {
 	// stable is an upper bound on the last stable offset. It is lowered before the high watermark can pass a new transaction.
@@ -37,7 +38,7 @@ type transactionLog struct {
 	cutting     bool // a truncation is prepared, so nothing is archived
 }
 
-func openTransactions(sh *Shard) logState {
+func openTransactions(sh *Shard) logstate.State {
 	l := &sh.transactions
 	l.change(func() { l.transactionTable, l.archive = transactionTable{}, archive{cuts: l.archive.cuts + 1} })
 	l.shard, l.changed, l.saved, l.deleted, l.staleBlocks, l.cutting = sh, false, 0, nil, false, false
@@ -52,9 +53,9 @@ func (l *transactionLog) change(f func()) {
 	l.stable.Store(l.firstUnstable())
 }
 
-func (l *transactionLog) note(a notedAppend) {
-	if a.header.Flags&model.FlagTransactional != 0 {
-		l.change(func() { l.apply(a.header, a.stored) })
+func (l *transactionLog) Note(a logstate.Append) {
+	if a.Header.Flags&model.FlagTransactional != 0 {
+		l.change(func() { l.apply(a.Header, a.Stored) })
 	}
 }
 
@@ -65,9 +66,9 @@ func (l *transactionLog) highWatermark(high int64) {
 	}
 }
 
-func (*transactionLog) confirm(int64) {}
+func (*transactionLog) Confirm(int64) {}
 
-func (l *transactionLog) undo(end int64) { l.takeBack(end, nil) }
+func (l *transactionLog) Undo(end int64) { l.takeBack(end, nil) }
 
 func (l *transactionLog) takeBack(end int64, reopened []transaction) {
 	if len(l.open)+len(l.ending)+len(l.ended) == 0 && l.forgottenEnd <= end {
@@ -97,8 +98,8 @@ func (l *transactionLog) replace(t transactionTable) {
 	})
 }
 
-// cut replays the log only if the truncation removes markers below the high watermark, as after an unclean election.
-func (l *transactionLog) cut(c *stateCut) func() {
+// Cut replays the log only if the truncation removes markers below the high watermark, as after an unclean election.
+func (l *transactionLog) Cut(c *logstate.Cut) func() {
 	l.cutting = true
 	if err := l.unarchive(c.End, c.Unlocked); err != nil {
 		c.Err, l.cutting = err, false
@@ -122,8 +123,8 @@ func (l *transactionLog) cut(c *stateCut) func() {
 	}
 }
 
-// trim forgets the transactions that ended below start, because their records were deleted or compacted away.
-func (l *transactionLog) trim(start int64) {
+// Trim forgets the transactions that ended below start, because their records were deleted or compacted away.
+func (l *transactionLog) Trim(start int64) {
 	l.trimArchive(start)
 	if n := fromMarker(l.ended, start); n > 0 {
 		l.change(func() {
@@ -134,16 +135,16 @@ func (l *transactionLog) trim(start int64) {
 	}
 }
 
-func (l *transactionLog) checkpoint(c *stateCheckpoint) func() {
+func (l *transactionLog) Checkpoint(c *logstate.Checkpoint) func() {
 	if !l.changed {
 		return nil
 	}
 	for _, marker := range l.deleted {
-		c.entries = append(c.entries, indexstore.StateEntry{Key: markerKey(marker)})
+		c.Entries = append(c.Entries, indexstore.StateEntry{Key: markerKey(marker)})
 	}
 	after, moved := l.archiveOldest(c)
 	for _, x := range l.ended[max(l.saved, moved):] {
-		c.entries = append(c.entries, indexstore.StateEntry{Key: markerKey(x.marker), Value: x.append([]byte{ondisk.ValueVersion})})
+		c.Entries = append(c.Entries, indexstore.StateEntry{Key: markerKey(x.marker), Value: x.append([]byte{ondisk.ValueVersion})})
 	}
 	head := []byte{ondisk.ValueVersion}
 	for _, offset := range [...]int64{l.forgottenEnd, after.start, after.end} {
@@ -152,14 +153,14 @@ func (l *transactionLog) checkpoint(c *stateCheckpoint) func() {
 	for _, x := range slices.Concat(l.open, l.ending) {
 		head = x.append(head)
 	}
-	c.entries = append(c.entries, indexstore.StateEntry{Value: head})
+	c.Entries = append(c.Entries, indexstore.StateEntry{Value: head})
 	deleted, staleBlocks := l.deleted, l.staleBlocks || moved > 0
 	l.changed, l.saved, l.deleted, l.staleBlocks = false, len(l.ended), nil, false
 	retry := func() {
 		l.changed, l.saved, l.deleted, l.staleBlocks = true, 0, append(l.deleted, deleted...), l.staleBlocks || staleBlocks
 	}
 	if moved > 0 {
-		c.committed = func() {
+		c.Committed = func() {
 			if !l.archived(after) {
 				retry()
 			}
@@ -168,13 +169,13 @@ func (l *transactionLog) checkpoint(c *stateCheckpoint) func() {
 	return retry
 }
 
-// load relies on the order of the keys, which is that of the markers.
-func (l *transactionLog) load(c *stateCheckpoint) (err error) {
-	if len(c.entries) == 0 {
+// Load relies on the order of the keys, which is that of the markers.
+func (l *transactionLog) Load(c *logstate.Checkpoint) (err error) {
+	if len(c.Entries) == 0 {
 		return nil
 	}
 	l.change(func() {
-		for _, e := range c.entries {
+		for _, e := range c.Entries {
 			if err = l.loadEntry(e); err != nil {
 				return
 			}
@@ -207,7 +208,7 @@ func (l *transactionLog) loadEntry(e indexstore.StateEntry) error {
 	return nil
 }
 
-func (l *transactionLog) inspect() (lines []string) {
+func (l *transactionLog) Inspect() (lines []string) {
 	aborted, err := l.allAborted(math.MaxInt64)
 	if err != nil {
 		lines = append(lines, err.Error())

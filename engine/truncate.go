@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"millrace/engine/indexstore"
+	"millrace/engine/logstate"
 	"millrace/engine/ondisk"
 )
 
@@ -124,7 +125,7 @@ func (sh *Shard) truncateTo(offset int64) error {
 	}
 	// An append that spans the log start is removed whole, but offsets below the log start are never reused.
 	cut = max(cut, sh.logStart.Load())
-	c := &logCut{stateCut: stateCut{End: cut}, segments: list.segments[:i+1], position: position, batch: sh.store.index.NewBatch()}
+	c := &logCut{Cut: logstate.Cut{End: cut}, segments: list.segments[:i+1], position: position, batch: sh.store.index.NewBatch()}
 	cutStatesLocked, err := sh.prepareCut(c)
 	if err != nil {
 		return fmt.Errorf("truncate to %d: %w", offset, err)

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"millrace/engine/indexstore"
+	"millrace/engine/logstate"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
 )
@@ -13,14 +14,14 @@ import (
 // keyUndated is the key prefix under which the index store holds a shard's undatedRange.
 const keyUndated = 'u'
 
-// undatedRange is the logState that bounds the offsets of records without a timestamp, so that retention does not age them by the
+// undatedRange is the logstate.State that bounds the offsets of records without a timestamp, so that retention does not age them by the
 // timestamps of their neighbours. It may be too wide, which only makes segments count their age from their last append.
 type undatedRange struct {
 	from, end atomic.Int64
 	changed   bool // since the last checkpoint
 }
 
-func openUndatedRange(sh *Shard) logState {
+func openUndatedRange(sh *Shard) logstate.State {
 	sh.undated.from.Store(0)
 	sh.undated.end.Store(0)
 	sh.undated.changed = false
@@ -49,37 +50,37 @@ func (u *undatedRange) add(from, end int64) {
 	u.set(from, end)
 }
 
-func (u *undatedRange) note(a notedAppend) {
-	if h := a.header; h.MaxTimestamp < 0 && h.Kind == model.KindData {
+func (u *undatedRange) Note(a logstate.Append) {
+	if h := a.Header; h.MaxTimestamp < 0 && h.Kind == model.KindData {
 		u.add(h.BaseOffset, h.LastOffset+1)
 	}
 }
 
-func (*undatedRange) confirm(int64)        {}
-func (*undatedRange) undo(int64)           {}
-func (*undatedRange) cut(*stateCut) func() { return func() {} }
+func (*undatedRange) Confirm(int64)            {}
+func (*undatedRange) Undo(int64)               {}
+func (*undatedRange) Cut(*logstate.Cut) func() { return func() {} }
 
-func (u *undatedRange) trim(start int64) {
+func (u *undatedRange) Trim(start int64) {
 	if end := u.end.Load(); 0 < end && end <= start {
 		u.set(0, 0)
 	}
 }
 
-func (u *undatedRange) checkpoint(c *stateCheckpoint) func() {
+func (u *undatedRange) Checkpoint(c *logstate.Checkpoint) func() {
 	if !u.changed {
 		return nil
 	}
 	value := []byte{ondisk.ValueVersion}
 	value = binary.BigEndian.AppendUint64(value, uint64(u.from.Load()))
 	value = binary.BigEndian.AppendUint64(value, uint64(u.end.Load()))
-	c.entries = append(c.entries, indexstore.StateEntry{Value: value})
+	c.Entries = append(c.Entries, indexstore.StateEntry{Value: value})
 
 	u.changed = false
 	return func() { u.changed = true }
 }
 
-func (u *undatedRange) load(c *stateCheckpoint) error {
-	for _, e := range c.entries {
+func (u *undatedRange) Load(c *logstate.Checkpoint) error {
+	for _, e := range c.Entries {
 		if len(e.Value) != 1+2*8 || e.Value[0] != ondisk.ValueVersion {
 			return fmt.Errorf("range of records without a timestamp: %w", ErrCorrupt)
 		}
@@ -89,5 +90,5 @@ func (u *undatedRange) load(c *stateCheckpoint) error {
 	return nil
 }
 
-// inspect returns nothing, since equal logs may have ranges of different widths.
-func (*undatedRange) inspect() []string { return nil }
+// Inspect returns nothing, since equal logs may have ranges of different widths.
+func (*undatedRange) Inspect() []string { return nil }
