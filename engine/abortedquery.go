@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"errors"
 	"math"
 
 	"millrace/engine/model"
@@ -11,9 +10,6 @@ import (
 // range, up to the end of the last transaction that was open there. Inside a long transaction, every read would thus scan all
 // transactions that completed in the meantime. To avoid that, the first read records a summary of each block in which it found
 // nothing, and later reads use the summary to skip the block.
-
-// abortedPerRead limits the number of aborted transactions that end within the range of one read.
-const abortedPerRead = 256
 
 // blockSummary describes a block of completed transactions, in memory or in the archive. It is valid until the log is
 // truncated.
@@ -61,35 +57,15 @@ func (q *abortedQuery) take(list []transaction) {
 	}
 }
 
-// AppendAborted appends to dst the aborted transactions that overlap the offsets [from, upTo), in marker order. upTo must not
-// exceed the last stable offset. If more than abortedPerRead transactions end in the range, it is shortened to [from, end),
-// which is never empty, and the caller must not read past end. If block is false, AppendAborted may fail with ErrNeedsLoad, and
-// allocates only to grow dst and to summarize a block for the first time. It returns ErrCorrupt where the outcome of a transaction
-// may lie in records that the shard has not replayed.
-func (sh *Shard) AppendAborted(dst []model.Aborted, from, upTo int64, block bool) (_ []model.Aborted, end int64, err error) {
-	if known := sh.outcomesKnownUntil(from, upTo); known < upTo {
-		if upTo = known; known == from {
-			return dst, upTo, errUnknownOutcome
-		}
-	}
-	list, end, err := sh.transactions.aborted(dst, from, upTo, abortedPerRead, block)
-	if errors.Is(err, ErrStorage) { // A move or a deletion takes the archive away under a reader.
-		if moved := sh.Current(); moved != sh {
-			return moved.AppendAborted(dst, from, upTo, block)
-		} else if sh.deleted.Load() {
-			err = ErrShardDeleted
-		}
-	}
-	return list, end, err
-}
-
-// allAborted returns the aborted transactions that begin below upTo. It blocks.
-func (l *transactionLog) allAborted(upTo int64) ([]model.Aborted, error) {
-	list, _, err := l.aborted(nil, 0, upTo, math.MaxInt32, true)
+// AllAborted returns the aborted transactions that begin below upTo. It blocks.
+func (l *transactionLog) AllAborted(upTo int64) ([]model.Aborted, error) {
+	list, _, err := l.Aborted(nil, 0, upTo, math.MaxInt32, true)
 	return list, err
 }
 
-func (l *transactionLog) aborted(dst []model.Aborted, from, upTo int64, most int, block bool) ([]model.Aborted, int64, error) {
+// Aborted appends to dst the aborted transactions that overlap the offsets [from, upTo), in marker order. It also returns upTo, which
+// it lowers if more than most transactions end in the range. Unless it may block, it returns ErrNeedsLoad rather than read the archive.
+func (l *transactionLog) Aborted(dst []model.Aborted, from, upTo int64, most int, block bool) ([]model.Aborted, int64, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !block && l.archive.holdsFrom(from) {
@@ -113,7 +89,7 @@ func (l *transactionLog) aborted(dst []model.Aborted, from, upTo int64, most int
 // searchEndedLocked feeds the completed transactions to q, block by block. It releases mu while reading the archive, and stops
 // if the archive changed in the meantime.
 func (l *transactionLog) searchEndedLocked(q *abortedQuery) (err error) {
-	archive, from, size := l.archive, q.next, l.shard.store.opts.ArchiveBlock
+	archive, from, size := l.archive, q.next, l.blockSize
 	var block []transaction
 	for !q.done {
 		if s, known := l.summaries[q.next]; known && s.firstAborted >= q.upTo {

@@ -1,38 +1,50 @@
 package engine
 
 import (
+	"cmp"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
 	"slices"
 	"testing"
+	"time"
 
+	"millrace/diskio/disktest"
 	"millrace/engine/indexstore"
+	"millrace/engine/logstate"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
 )
 
-// transactionScript writes transactions into a shard's table alone, which is much faster than appending their records.
+// The sizes that a broker uses.
+const (
+	blockSize = 512
+	perRead   = 256
+)
+
+// transactionScript writes transactions into an index, and remembers those that it has aborted.
 type transactionScript struct {
 	testing.TB
-	store   *testStore
-	shard   *Shard
+	index   transactionLog
 	next    int64
 	aborted []model.Aborted
 }
 
 func newTransactionScript(t testing.TB, blockSize int) *transactionScript {
-	o := testOptions(t, t.TempDir())
-	o.ArchiveBlock = blockSize
-	store := openTest(t, o)
-	return &transactionScript{TB: t, store: store, shard: store.shard(1, ShardConfig{RetentionAge: Forever})}
+	store, _, err := indexstore.Open(t.Context(), &indexstore.Options{Dir: "/", FS: disktest.New(1).PebbleFS(), CacheBytes: 16 << 20,
+		StateKeys: []byte{keyTransaction}, Logger: slog.New(slog.DiscardHandler), Now: time.Now, OnFail: func(err error) { t.Error(err) }})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { store.Close() })
+
+	s := &transactionScript{TB: t}
+	s.index.Init(store, model.ShardID{}, blockSize)
+	s.index.Reset()
+	return s
 }
 
-func (s *transactionScript) change(f func(l *transactionLog)) {
-	s.shard.mu.Lock()
-	defer s.shard.mu.Unlock()
-	l := &s.shard.transactions
-	l.change(func() { f(l) })
-}
+func (s *transactionScript) change(f func(l *transactionLog)) { s.index.change(func() { f(&s.index) }) }
 
 func (s *transactionScript) begin(producer int64) {
 	s.change(func(l *transactionLog) { l.reopen(transaction{producer: producer, first: s.next}) })
@@ -62,16 +74,29 @@ func (s *transactionScript) abortMany(count int) {
 }
 
 func (s *transactionScript) checkpoint() {
-	s.store.append(s.shard, batchOf(1, 16, 1))
-	if err := s.store.checkpointer.checkpointAll(s.store.all()); err != nil {
+	var c logstate.Checkpoint
+	l := &s.index
+	l.Checkpoint(&c)
+	b := l.store.NewBatch()
+	for _, e := range c.Entries {
+		b.SetState(cmp.Or(e.Kind, keyTransaction), l.shard, e)
+	}
+	if err := l.store.Commit(b, false); err != nil {
 		s.Fatal(err)
+	}
+	if c.Committed != nil {
+		c.Committed()
+	}
+
+	if len(l.ended) >= 2*l.blockSize {
+		s.Errorf("%d completed transactions stay in memory", len(l.ended))
 	}
 }
 
 // check compares one read with a search of all that was aborted, and returns where the next read begins.
 func (s *transactionScript) check(from, upTo int64) int64 {
 	s.Helper()
-	got, end, err := s.shard.AppendAborted(nil, from, upTo, true)
+	got, end, err := s.index.Aborted(nil, from, upTo, perRead, true)
 	want := slices.DeleteFunc(slices.Clone(s.aborted), func(a model.Aborted) bool { return a.Last < from || a.First >= end })
 	if err != nil || end <= from || end > upTo || !slices.Equal(got, want) {
 		s.Fatalf("offsets %d to %d: up to %d, error %v\n got %v\nwant %v", from, upTo, end, err, got, want)
@@ -84,27 +109,27 @@ func TestT52LongTransactionDoesNotMakeEachReadSearchAllOthers(t *testing.T) {
 	for _, archived := range []bool{false, true} {
 		for _, aborted := range []bool{false, true} {
 			t.Run(fmt.Sprintf("archived=%v,aborted=%v", archived, aborted), func(t *testing.T) {
-				s := newTransactionScript(t, archiveBlockDefault)
+				s := newTransactionScript(t, blockSize)
 				s.begin(2)
-				s.abortMany(10 * archiveBlockDefault)
+				s.abortMany(10 * blockSize)
 				s.end(2, aborted)
 				if archived {
 					s.checkpoint()
 				}
 				from := s.check(0, s.next)
 
-				const spoiled = 6*archiveBlockDefault - 1 // the last transaction of its block
+				const spoiled = 6*blockSize - 1 // the last transaction of its block
 				if archived {
-					b := s.store.index.NewBatch()
+					b := s.index.store.NewBatch()
 					entry := indexstore.StateEntry{Key: markerKey(s.aborted[spoiled].Last), Value: []byte("spoiled")}
-					b.SetState(ondisk.KeyArchive, s.shard.id, entry)
-					if err := s.store.index.Commit(b, false); err != nil {
+					b.SetState(ondisk.KeyArchive, s.index.shard, entry)
+					if err := s.index.store.Commit(b, false); err != nil {
 						t.Fatal(err)
 					}
 				} else {
 					s.change(func(l *transactionLog) { l.ended[spoiled].first = 0 })
 				}
-				for from < s.aborted[4*archiveBlockDefault].First {
+				for from < s.aborted[4*blockSize].First {
 					from = s.check(from, s.next)
 				}
 			})
@@ -117,7 +142,7 @@ func TestAbortedListsOfRandomHistories(t *testing.T) {
 	for seed := range uint64(4) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			s, random := newTransactionScript(t, 4), rand.New(rand.NewPCG(seed, 0))
-			l, start := &s.shard.transactions, int64(0)
+			l, start := &s.index, int64(0)
 			for range 3000 {
 				producer := int64(random.ExpFloat64() * 1.5) // rare ones stay open for long
 				stable := min(l.stable.Load(), s.next)
@@ -130,9 +155,7 @@ func TestAbortedListsOfRandomHistories(t *testing.T) {
 					s.checkpoint()
 				case n == 201:
 					start += max(stable-start, 0) / 4
-					s.shard.mu.Lock()
 					l.Trim(start)
-					s.shard.mu.Unlock()
 				case n < 205:
 					s.takeBack(max(s.next-random.Int64N(60), start))
 				case start < stable:
@@ -145,12 +168,10 @@ func TestAbortedListsOfRandomHistories(t *testing.T) {
 }
 
 func (s *transactionScript) takeBack(end int64) {
-	s.shard.mu.Lock()
-	defer s.shard.mu.Unlock()
-	if err := s.shard.transactions.unarchive(end, func(read func()) { read() }); err != nil {
+	if err := s.index.unarchive(end, func(read func()) { read() }); err != nil {
 		s.Fatal(err)
 	}
-	s.shard.transactions.Undo(end)
+	s.index.Undo(end)
 	s.next = end
 	s.aborted = slices.DeleteFunc(s.aborted, func(a model.Aborted) bool { return a.Last >= end })
 }
@@ -160,7 +181,7 @@ func BenchmarkCatchUpOverAborted(b *testing.B) {
 	for _, archived := range []bool{false, true} {
 		for _, long := range []bool{false, true} {
 			b.Run(fmt.Sprintf("archived=%v,long=%v", archived, long), func(b *testing.B) {
-				s := newTransactionScript(b, archiveBlockDefault)
+				s := newTransactionScript(b, blockSize)
 				if long {
 					s.begin(2)
 				}
@@ -174,7 +195,7 @@ func BenchmarkCatchUpOverAborted(b *testing.B) {
 				b.ReportAllocs()
 				for b.Loop() {
 					for from := int64(0); from < s.next; {
-						list, from, err = s.shard.AppendAborted(list[:0], from, s.next, true)
+						list, from, err = s.index.Aborted(list[:0], from, s.next, perRead, true)
 						if err != nil {
 							b.Fatal(err)
 						}

@@ -98,7 +98,7 @@ func (p *compactionPlan) job() (*compact.Job, error) {
 			return nil, err
 		}
 	}
-	job.Aborted, err = sh.transactions.allAborted(end)
+	job.Aborted, err = sh.transactions.AllAborted(end)
 	return job, err
 }
 

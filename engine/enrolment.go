@@ -49,25 +49,25 @@ func (sh *Shard) CoordinatorEpoch(producerID int64) int32 {
 
 // checkTransactionLocked checks a batch against the state of its producer's transaction.
 func (sh *Shard) checkTransactionLocked(h *model.AppendHeader, ticket *Ticket) error {
-	i, open := sh.transactions.find(h.ProducerID)
+	x, open := sh.transactions.OpenOf(h.ProducerID)
 	transactional := h.Flags&model.FlagTransactional != 0
 	if !open && !transactional {
 		return nil
 	}
 
 	p := sh.producers.byID[h.ProducerID]
-	sameEpoch := open && transactional && sh.transactions.open[i].epoch == h.ProducerEpoch
+	sameEpoch := open && transactional && x.ProducerEpoch == h.ProducerEpoch
 	switch {
-	case sameEpoch && !sh.inheritedLocked(&sh.transactions.open[i], p):
+	case sameEpoch && !sh.inheritedLocked(x, p):
 		return nil
 	case h.ProducerEpoch < p.newestEpoch():
 		return fencedProducer(h.ProducerID, h.ProducerEpoch, p.newestEpoch())
 	case transactional && !sh.ticketValidLocked(ticket, p):
 		return ErrNotEnrolled
-	case sameEpoch && !sh.isOtherLocked(&sh.transactions.open[i], h.ProducerEpoch, ticket.Started):
+	case sameEpoch && !sh.isOtherLocked(x, h.ProducerEpoch, ticket.Started):
 		return nil
 	case open:
-		return fmt.Errorf("%w: producer %d, from offset %d", ErrOpenTransaction, h.ProducerID, sh.transactions.open[i].first)
+		return fmt.Errorf("%w: producer %d, from offset %d", ErrOpenTransaction, h.ProducerID, x.First)
 	case ticket.FromZero && h.BaseSequence != 0 && (p == nil || len(p.batches) == 0):
 		return fmt.Errorf("%w: producer %d begins with sequence %d", ErrOutOfOrderSequence, h.ProducerID, h.BaseSequence)
 	}
@@ -76,9 +76,9 @@ func (sh *Shard) checkTransactionLocked(h *model.AppendHeader, ticket *Ticket) e
 
 // inheritedLocked reports whether the next batch of the open transaction x needs a ticket again: its producer p reuses its epoch,
 // and has not written since this leadership began. The log may have lost a marker then, and p may be in a later transaction.
-func (sh *Shard) inheritedLocked(x *transaction, p *producerState) bool {
+func (sh *Shard) inheritedLocked(x openTxn, p *producerState) bool {
 	start := sh.epochStart.Load()
-	return x.started != 0 && x.first < start &&
+	return x.Started != 0 && x.First < start &&
 		!p.wroteFrom(start) //rule: a new leader verifies open transactions; off: false
 }
 
@@ -89,11 +89,11 @@ func (p *producerState) wroteFrom(offset int64) bool {
 
 // isOtherLocked reports whether the open transaction x is known not to be the one that the coordinator names by its producer epoch
 // and start time. A start time of 0 names none.
-func (sh *Shard) isOtherLocked(x *transaction, epoch int16, started int64) bool {
-	if started == 0 || sh.unreadAfter(x.first) {
+func (sh *Shard) isOtherLocked(x openTxn, epoch int16, started int64) bool {
+	if started == 0 || sh.unreadAfter(x.First) {
 		return false
 	}
-	return x.epoch != epoch || (x.started != 0 && x.started != started)
+	return x.ProducerEpoch != epoch || (x.Started != 0 && x.Started != started)
 }
 
 // unreadAfter reports whether the derived state lacks records after an offset. A transaction that seems open from that offset may
@@ -170,7 +170,7 @@ func (m *Marker) EncodeAppend(b *model.Builder, offset int64) error {
 // and it is above the high watermark, so it was never acknowledged. A second marker would begin the wait again at the log end, and
 // behind a slow follower the transaction would never end.
 func (sh *Shard) replicatesMarkerLocked(p *producerState, m *Marker) bool {
-	_, open := sh.transactions.find(m.ProducerID)
+	_, open := sh.transactions.FirstOf(m.ProducerID)
 	waits := p.marker.offset >= max(sh.epochStart.Load(), sh.highWatermark.Load())
 	return waits && !open && m.CoordinatorEpoch == p.marker.CoordinatorEpoch
 }
@@ -179,7 +179,7 @@ func (sh *Shard) replicatesMarkerLocked(p *producerState, m *Marker) bool {
 func (sh *Shard) checkMarkerLocked(m *Marker) (*producerBatch, error) {
 	p := sh.producers.byID[m.ProducerID]
 	if h := m.Hanging; h != nil {
-		first, open := sh.transactions.firstOf[m.ProducerID]
+		first, open := sh.transactions.FirstOf(m.ProducerID)
 		if !open || first != h.First || p.wroteFrom(h.IdleFrom) || sh.unreadAfter(first) {
 			return nil, fmt.Errorf("%w: the transaction of producer %d from offset %d is not hanging",
 				ErrOpenTransaction, m.ProducerID, h.First)
@@ -194,14 +194,14 @@ func (sh *Shard) checkMarkerLocked(m *Marker) (*producerBatch, error) {
 			return &producerBatch{baseOffset: last.offset, lastOffset: last.offset, maxTimestamp: m.Timestamp}, nil
 		}
 	}
-	i, open := sh.transactions.find(m.ProducerID)
-	if m.ProducerEpoch < p.newestEpoch() || open && m.Raises && m.ProducerEpoch <= sh.transactions.open[i].epoch {
+	x, open := sh.transactions.OpenOf(m.ProducerID)
+	if m.ProducerEpoch < p.newestEpoch() || open && m.Raises && m.ProducerEpoch <= x.ProducerEpoch {
 		return nil, fencedProducer(m.ProducerID, m.ProducerEpoch, p.newestEpoch())
 	}
 	if open &&
 		//rule: a marker ends only its own transaction; off: false
-		sh.isOtherLocked(&sh.transactions.open[i], m.transactionEpoch(), m.Started) {
-		return nil, fmt.Errorf("%w: producer %d, from offset %d", ErrOpenTransaction, m.ProducerID, sh.transactions.open[i].first)
+		sh.isOtherLocked(x, m.transactionEpoch(), m.Started) {
+		return nil, fmt.Errorf("%w: producer %d, from offset %d", ErrOpenTransaction, m.ProducerID, x.First)
 	}
 	return nil, nil
 }

@@ -47,7 +47,7 @@ var (
 	// ErrOffsetOutOfRange means that the offset is below the log start or above the log end.
 	ErrOffsetOutOfRange = errors.New("offset out of range")
 	// ErrNeedsLoad means that the read would have to wait for the disk. Call ReadBlocking on a worker goroutine instead.
-	ErrNeedsLoad = errors.New("not in memory")
+	ErrNeedsLoad = ondisk.ErrNeedsLoad
 	// ErrCorrupt means that stored bytes failed verification. The wrapping error names the segment and the position.
 	ErrCorrupt = ondisk.ErrCorrupt
 	// ErrDamagedAppend means that an append was stored, but it or an earlier one was found damaged before it was acknowledged.

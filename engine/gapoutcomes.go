@@ -12,7 +12,7 @@ import (
 // checkpoint how they ended. One whose outcome the checkpoint does not know is aborted.
 func (r *shardRecovery) outcomesIn(s *segment, end int64) ([]ondisk.Outcome, error) {
 	sh := r.shard
-	aborted, _, err := sh.transactions.aborted(nil, s.base, end, math.MaxInt32, true)
+	aborted, _, err := sh.transactions.Aborted(nil, s.base, end, math.MaxInt32, true)
 	if err != nil {
 		return nil, err
 	}
@@ -31,18 +31,18 @@ func (r *shardRecovery) outcomesIn(s *segment, end int64) ([]ondisk.Outcome, err
 
 	var doubtful, commits []ondisk.Outcome
 	for _, x := range open {
-		o := ondisk.Outcome{ProducerID: x.producer, ProducerEpoch: x.epoch, Offset: -1}
-		first, stillOpen := sh.transactions.firstOf[x.producer]
+		o := ondisk.Outcome{ProducerID: x.ProducerID, ProducerEpoch: x.ProducerEpoch, Offset: -1}
+		first, stillOpen := sh.transactions.FirstOf(x.ProducerID)
 		stillOpen = stillOpen && first < s.base
-		isAborted := slices.ContainsFunc(aborted, func(a model.Aborted) bool { return a.ProducerID == x.producer && a.First < s.base })
+		isAborted := slices.ContainsFunc(aborted, func(a model.Aborted) bool { return a.ProducerID == x.ProducerID && a.First < s.base })
 		switch {
 		case isAborted, stillOpen && r.checkpointCovers(s):
-		case !stillOpen && r.checkpointKnows(x.first):
+		case !stillOpen && r.checkpointKnows(x.First):
 			o.Commit = true
 			commits = append(commits, o)
 		default:
 			sh.store.log.Warn("transaction is aborted: its outcome may have been in lost records", "topic", sh.topicName,
-				"partition", sh.id.Partition, "segment", s.path, "producer_id", x.producer, "offset", x.first)
+				"partition", sh.id.Partition, "segment", s.path, "producer_id", x.ProducerID, "offset", x.First)
 			doubtful = append(doubtful, o)
 		}
 	}
@@ -67,27 +67,25 @@ func (r *shardRecovery) checkpointKnows(offset int64) bool {
 }
 
 // openAt returns the transactions that are open at the base offset of a segment. The offset must not decrease from call to call.
-func (r *shardRecovery) openAt(base int64) ([]transaction, error) {
+func (r *shardRecovery) openAt(base int64) ([]openTxn, error) {
 	known, before := &r.shard.transactions, &r.beforeGap
-	never := len(known.open)+len(known.ending)+len(known.ended) == 0 && known.forgottenEnd == 0
-	if c := r.known.Checkpoint; never && c != nil && c.Next >= base {
+	if c := r.known.Checkpoint; !known.Used() && c != nil && c.Next >= base {
 		return nil, nil
 	}
 
-	if from := known.replayStart(base); from > before.end {
+	if from := known.ReplayStart(base); from > before.end {
 		*before = replayedPrefix{end: from}
 	}
 	err := r.visitAppends(before.end, base, func(h *model.AppendHeader, stored []byte) {
-		before.apply(h, stored)
-		before.ending = before.ending[:0]
+		before.TrackOpen(h, stored)
 	})
 	before.end = base
-	return before.open, err
+	return before.AllOpen(), err
 }
 
 // replayedPrefix holds the transactions that are open at the offset end.
 type replayedPrefix struct {
-	transactionTable
+	txnReplay
 	end int64
 }
 

@@ -3,16 +3,17 @@
 package engine
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"slices"
+
+	"millrace/engine/ondisk"
 )
 
 // checkInvariantsLocked panics if the shard's structures contradict each other. Most such bugs only leak memory or repeat work, so
 // no client would notice them.
 func (sh *Shard) checkInvariantsLocked() {
-	err := errors.Join(sh.checkOffsets(), sh.checkSegments(), sh.checkEpochs(), sh.producers.checkLinks(), sh.transactions.checkOrder())
+	err := errors.Join(sh.checkOffsets(), sh.checkSegments(), sh.checkEpochs(), sh.producers.checkLinks(), sh.transactions.CheckOrder())
 	if err != nil {
 		panic(fmt.Sprintf("engine: shard %s: %v", sh.id, err))
 	}
@@ -79,27 +80,13 @@ func (t *producerTable) checkLinks() error {
 		if linked++; p.prev != last || t.byID[p.id] != p {
 			return fmt.Errorf("producer %d is linked wrongly", p.id)
 		}
-		dirty, bytes = dirty+int(byteOf(p.dirty)), bytes+producerBytes(cap(p.batches), p.marker != nil)
+		dirty, bytes = dirty+int(ondisk.BoolByte(p.dirty)), bytes+producerBytes(cap(p.batches), p.marker != nil)
 	}
 	if dirty != t.dirty || bytes != t.bytes {
 		return fmt.Errorf("%d changed producers and %d bytes are counted as %d and %d", dirty, bytes, t.dirty, t.bytes)
 	}
 	if linked != len(t.byID) || t.tail != last {
 		return fmt.Errorf("%d of %d producers can expire", linked, len(t.byID))
-	}
-	return nil
-}
-
-func (t *transactionTable) checkOrder() error {
-	for _, x := range t.open {
-		if first, ok := t.firstOf[x.producer]; !ok || first != x.first {
-			return fmt.Errorf("the transaction at offset %d cannot be found by its producer", x.first)
-		}
-	}
-	byFirst := func(a, b transaction) int { return cmp.Compare(a.first, b.first) }
-	byMarker := func(a, b transaction) int { return cmp.Compare(a.marker, b.marker) }
-	if len(t.firstOf) != len(t.open) || !slices.IsSortedFunc(t.open, byFirst) || !slices.IsSortedFunc(slices.Concat(t.ended, t.ending), byMarker) {
-		return errors.New("its transactions are out of order")
 	}
 	return nil
 }

@@ -21,7 +21,7 @@ func (sh *Shard) CheckAtRest() error {
 		return fmt.Errorf("shard %s is deleted, and stays in memory", sh.id)
 	}
 	err := errors.Join(sh.checkIdle(), sh.checkOffsets(), sh.checkMarks(), sh.checkSegments(), sh.checkActive(), sh.checkEpochs(),
-		sh.checkCursors(), sh.producers.checkLinks(), sh.producers.checkStates(sh.next), sh.transactions.checkOrder())
+		sh.checkCursors(), sh.producers.checkLinks(), sh.producers.checkStates(sh.next), sh.transactions.CheckOrder())
 	if err != nil {
 		return fmt.Errorf("shard %s: %w", sh.id, err)
 	}

@@ -59,7 +59,7 @@ func (sh *Shard) epochInLog(offset int64) int32 {
 func (sh *Shard) Placeholders(d Damage, from, end int64) (appends []byte, err error) {
 	var aborted []model.Aborted
 	for next := from; next < end; {
-		if aborted, next, err = sh.transactions.aborted(aborted, next, end, abortedPerRead, true); err != nil {
+		if aborted, next, err = sh.transactions.Aborted(aborted, next, end, abortedPerRead, true); err != nil {
 			return nil, err
 		}
 	}

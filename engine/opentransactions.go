@@ -2,8 +2,12 @@ package engine
 
 import (
 	"cmp"
+	"errors"
 	"math"
 	"time"
+
+	"millrace/engine/logstate"
+	"millrace/engine/model"
 )
 
 // OpenTransaction is a transaction that has records in a shard and no marker.
@@ -19,15 +23,15 @@ type OpenTransaction struct {
 
 // OpenTransactions lists the open transactions in order of first offset. It takes no lock if there are none.
 func (sh *Shard) OpenTransactions() (list []OpenTransaction) {
-	if sh.transactions.stable.Load() == math.MaxInt64 {
+	if sh.transactions.StableBound() == math.MaxInt64 {
 		return nil
 	}
 	now := sh.store.nowMillis()
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
-	for _, x := range sh.transactions.open {
-		open := x.asOpen()
-		if p := sh.producers.byID[x.producer]; p != nil {
+	for _, x := range sh.transactions.AllOpen() {
+		open := withoutAge(x)
+		if p := sh.producers.byID[x.ProducerID]; p != nil {
 			open.Age = time.Duration(max(now-cmp.Or(p.opened, p.seen), 0)) * time.Millisecond
 		}
 		list = append(list, open)
@@ -37,16 +41,40 @@ func (sh *Shard) OpenTransactions() (list []OpenTransaction) {
 
 // TransactionOf returns a producer's open transaction, without its age.
 func (sh *Shard) TransactionOf(producer int64) (_ OpenTransaction, open bool) {
-	l := &sh.transactions
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	i, open := l.find(producer)
-	if !open {
-		return OpenTransaction{}, false
-	}
-	return l.open[i].asOpen(), true
+	x, open := sh.transactions.Lookup(producer)
+	return withoutAge(x), open
 }
 
-func (x transaction) asOpen() OpenTransaction {
-	return OpenTransaction{ProducerID: x.producer, ProducerEpoch: x.epoch, First: x.first, Started: x.started}
+func withoutAge(x openTxn) OpenTransaction {
+	return OpenTransaction{ProducerID: x.ProducerID, ProducerEpoch: x.ProducerEpoch, First: x.First, Started: x.Started}
+}
+
+// AppendAborted appends to dst the aborted transactions that overlap the offsets [from, upTo), in marker order. upTo must not
+// exceed the last stable offset. If more than abortedPerRead transactions end in the range, it is shortened to [from, end),
+// which is never empty, and the caller must not read past end. If block is false, AppendAborted may fail with ErrNeedsLoad, and
+// allocates only to grow dst and to summarize a block for the first time. It returns ErrCorrupt where the outcome of a transaction
+// may lie in records that the shard has not replayed.
+func (sh *Shard) AppendAborted(dst []model.Aborted, from, upTo int64, block bool) (_ []model.Aborted, end int64, err error) {
+	if known := sh.outcomesKnownUntil(from, upTo); known < upTo {
+		if upTo = known; known == from {
+			return dst, upTo, errUnknownOutcome
+		}
+	}
+	list, end, err := sh.transactions.Aborted(dst, from, upTo, abortedPerRead, block)
+	if errors.Is(err, ErrStorage) { // A move or a deletion takes the archive away under a reader.
+		if moved := sh.Current(); moved != sh {
+			return moved.AppendAborted(dst, from, upTo, block)
+		} else if sh.deleted.Load() {
+			err = ErrShardDeleted
+		}
+	}
+	return list, end, err
+}
+
+// abortedPerRead limits the number of aborted transactions that end within the range of one read.
+const abortedPerRead = 256
+
+func openTransactions(sh *Shard) logstate.State {
+	sh.transactions.Reset()
+	return &sh.transactions
 }

@@ -259,3 +259,6 @@ type ShardSpec struct {
 	// Replicated starts the shard as after Follow, with the high watermark of its last checkpoint and a tombstone bound of 0.
 	Replicated bool
 }
+
+// archiveBlockDefault is the number of transactions in a block. After a checkpoint memory holds fewer than twice as many.
+const archiveBlockDefault = 512

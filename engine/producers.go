@@ -9,6 +9,7 @@ import (
 
 	"millrace/engine/logstate"
 	"millrace/engine/model"
+	"millrace/engine/ondisk"
 )
 
 // producerBatchesMax is the number of recent batches per producer that are recognized as duplicates when retried. It equals the
@@ -41,7 +42,7 @@ type producerState struct {
 
 // producerBytes returns the memory of a state: the struct, its place in a map that is half full, its batches and its marker.
 func producerBytes(batchCapacity int, marker bool) int64 {
-	return int64(80 + 40 + 32*batchCapacity + 32*int(byteOf(marker)))
+	return int64(80 + 40 + 32*batchCapacity + 32*int(ondisk.BoolByte(marker)))
 }
 
 // lastMarker is a producer's last transaction marker. It does not change the producer's epoch or batches, so a truncation that
@@ -102,7 +103,7 @@ type producerTable struct {
 	evictedBelow int64         // above the id of every evicted state
 	storeEvicted *atomic.Int64 // counts evictions while there is a budget
 
-	transactions *transactionTable // a producer with an open transaction is neither expired nor evicted; may be nil
+	transactions *transactionLog // a producer with an open transaction is neither expired nor evicted; may be nil
 	// markers counts the markers since the table was created, and forgottenMarker is the highest number of any removed
 	// producer's marker. Tickets use these numbers instead of offsets, because offsets are reused after a failed write.
 	markers, forgottenMarker uint64
@@ -120,7 +121,7 @@ func (t *producerTable) pinned(p *producerState) bool {
 	if t.transactions == nil {
 		return false
 	}
-	_, open := t.transactions.firstOf[p.id]
+	_, open := t.transactions.FirstOf(p.id)
 	return open
 }
 
@@ -180,7 +181,7 @@ func (t *producerTable) apply(a logstate.Append, undo *producerUndo) (added bool
 		t.link(p)
 	}
 	if h.Flags&model.FlagTransactional != 0 && h.Kind == model.KindData && t.transactions != nil {
-		if first, open := t.transactions.firstOf[p.id]; !open || first == h.BaseOffset {
+		if first, open := t.transactions.FirstOf(p.id); !open || first == h.BaseOffset {
 			p.opened = now
 		} else if p.opened == 0 {
 			p.opened = p.seen

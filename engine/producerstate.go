@@ -35,7 +35,7 @@ func openProducers(sh *Shard) logstate.State {
 	store := sh.store
 	sh.producers.clear()
 	sh.producers = producerTable{budget: store.opts.Producers, max: store.opts.ProducersMax, storeEvicted: &store.metrics.ProducersEvicted,
-		transactions: &sh.transactions.transactionTable}
+		transactions: &sh.transactions}
 	return &producerLog{producerTable: &sh.producers, shard: sh}
 }
 
@@ -250,7 +250,7 @@ func appendProducerValue(dst []byte, epoch int16, seen int64, batches []producer
 	if m != nil {
 		dst = binary.BigEndian.AppendUint16(dst, uint16(m.epoch))
 		dst = binary.BigEndian.AppendUint32(dst, uint32(m.CoordinatorEpoch))
-		dst = append(binary.BigEndian.AppendUint64(dst, uint64(m.offset)), byteOf(m.Commit))
+		dst = append(binary.BigEndian.AppendUint64(dst, uint64(m.offset)), ondisk.BoolByte(m.Commit))
 	}
 	return dst
 }

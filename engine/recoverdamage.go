@@ -81,7 +81,8 @@ func (r *shardRecovery) scanBehindDamage(s *segment, scan *appendScan) error {
 			if stored = replayable(&e, stored); stored != nil {
 				scan.take(e.Header, stored)
 			} else {
-				sh.transactions.change(func() { sh.replayMark.set(sh.transactions.skip(sh.replayMark.spans(), e.Base, e.End)) })
+				unknownFrom := sh.transactions.Skip(e.Base, e.End)
+				sh.replayMark.set(withUnread(sh.replayMark.spans(), unknownFrom, e.Base, e.End))
 			}
 			sh.store.progress.scanned(e.To - e.From)
 			scan.position, scan.next = e.To, e.End

@@ -3,7 +3,6 @@ package engine
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"math"
 	"slices"
 
@@ -20,7 +19,7 @@ type replay struct {
 	cuts  int64
 	next  int64 // the offset after the last extent
 
-	transactions transactionTable
+	transactions txnReplay
 	producers    producerTable // only those that the shard tracks
 	epochs       epochs.List
 	timestamps   map[*segment]timestampAt // of the segments that know of none as large
@@ -45,9 +44,9 @@ func (sh *Shard) newReplay() (*replay, error) {
 		tracked: map[int64]bool{}, compacted: sh.progress().Compacted}
 	sh.visitProducers(func(p *producerState) { r.tracked[p.id] = true })
 	sh.mu.Lock()
-	r.end, r.open = sh.next, maps.Clone(sh.transactions.firstOf)
+	r.end, r.open = sh.next, sh.transactions.FirstOffsets()
 	sh.mu.Unlock()
-	aborted, err := sh.transactions.allAborted(math.MaxInt64)
+	aborted, err := sh.transactions.AllAborted(math.MaxInt64)
 	for _, a := range aborted {
 		r.aborted[a.ProducerID] = append(r.aborted[a.ProducerID], a)
 	}
@@ -73,16 +72,17 @@ func (r *replay) advance(open segmentOpener, upTo int64, pause func() bool) erro
 
 func (r *replay) take(s *segment, e *ondisk.Extent, stored []byte) {
 	if stored = replayable(e, stored); stored == nil {
-		r.unread = r.transactions.skip(r.unread, e.Base, e.End)
+		unknownFrom := r.transactions.Skip(e.Base, e.End)
+		r.unread = withUnread(r.unread, unknownFrom, e.Base, e.End)
 	} else {
 		r.apply(s, &e.Header, stored)
 	}
 	if r.next = e.End; r.next != r.end || r.compacted { // A repair can leave a compacted log with records whose marker is gone.
 		return
 	}
-	for _, x := range r.transactions.open {
-		if _, known := r.open[x.producer]; !known {
-			r.differ("the transaction from offset %d is open", x.first)
+	for _, x := range r.transactions.AllOpen() {
+		if _, known := r.open[x.ProducerID]; !known {
+			r.differ("the transaction from offset %d is open", x.First)
 		}
 	}
 }
@@ -91,7 +91,7 @@ func (r *replay) apply(s *segment, h *model.AppendHeader, stored []byte) {
 	if h.Kind == model.KindControl && r.cleaned <= h.BaseOffset && h.BaseOffset < r.end {
 		r.compareOutcome(h, stored)
 	}
-	r.transactions.apply(h, stored)
+	r.transactions.Apply(h, stored)
 	r.undated.Note(logstate.Append{Header: h})
 	if h.Kind != model.KindControl && r.tracked[h.ProducerID] {
 		r.producers.apply(logstate.Append{Header: h}, nil)
@@ -114,7 +114,7 @@ func (r *replay) compareOutcome(h *model.AppendHeader, stored []byte) {
 	i, _ := slices.BinarySearchFunc(list, at, func(a model.Aborted, at int64) int { return cmp.Compare(a.Last, at) })
 	aborted := i < len(list) && list[i].First < at
 	began, open := r.open[h.ProducerID]
-	first, hasRecords := r.transactions.firstOf[h.ProducerID]
+	first, hasRecords := r.transactions.FirstOf(h.ProducerID)
 	switch {
 	case open && began < at, aborted && list[i].Last != at:
 		r.differ("a transaction has ended at offset %d", at)
@@ -174,8 +174,8 @@ func (r *replay) install() error {
 	}
 	sh.mu.Lock()
 	r.correctLocked()
-	sh.transactions.replace(r.transactions)
-	sh.transactions.highWatermark(sh.highWatermark.Load())
+	sh.transactions.Replace(&r.transactions)
+	sh.transactions.SetHighWatermark(sh.highWatermark.Load())
 	sh.transactions.Trim(sh.Cleaned())
 	sh.replayMark.set(r.unread)
 	sh.replayMark.Trim(sh.logStart.Load())

@@ -13,6 +13,8 @@ import (
 	"millrace/diskio/disktest"
 	"millrace/engine/epochs"
 	"millrace/engine/indexstore"
+	"millrace/engine/logstate"
+	"millrace/engine/model"
 	"millrace/engine/ondisk"
 )
 
@@ -161,15 +163,27 @@ func TestV106RetentionDoesNotAgeUnreadRecordsByOlderOnes(t *testing.T) {
 }
 
 func TestV107StateOfAnEarlierReleaseIsChecked(t *testing.T) {
+	begin := func(producer, offset int64) logstate.Append {
+		h := model.AppendHeader{Kind: model.KindData, Flags: model.FlagTransactional, ProducerID: producer}
+		h.BaseOffset, h.LastOffset = offset, offset
+		return logstate.Append{Header: &h}
+	}
+	abort := func(sh *Shard, producer, first, offset int64) {
+		sh.transactions.Note(begin(producer, first))
+		marker := begin(producer, offset)
+		marker.Header.Kind = model.KindControl
+		marker.Stored = ondisk.AppendMarker(nil, *marker.Header, false)
+		sh.transactions.Note(marker)
+		sh.transactions.SetHighWatermark(offset + 1)
+	}
 	wrong := map[string]func(*Shard){
 		"nothing":          func(*Shard) {},
-		"aborted is shown": func(sh *Shard) { sh.transactions.replace(transactionTable{}) },
-		"left open": func(sh *Shard) {
-			sh.transactions.change(func() { sh.transactions.reopen(transaction{producer: 1, first: 2}) })
-		},
+		"aborted is shown": func(sh *Shard) { sh.transactions.Replace(new(txnReplay)) },
+		"left open":        func(sh *Shard) { sh.transactions.Note(begin(1, 2)) },
 		"committed is hidden": func(sh *Shard) {
-			sh.transactions.replace(transactionTable{ended: []transaction{
-				{producer: 1, marker: 3, stableAfter: 4, aborted: true}, {producer: 2, first: 4, marker: 5, stableAfter: 6, aborted: true}}})
+			sh.transactions.Replace(new(txnReplay))
+			abort(sh, 1, 0, 3)
+			abort(sh, 2, 4, 5)
 		},
 		"an epoch begins late": func(sh *Shard) { sh.epochsLocked().List = epochs.List{{}, {Epoch: 1, Start: 7}} },
 	}

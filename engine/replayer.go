@@ -101,9 +101,9 @@ func (p *replayer) due() []*Shard {
 		}
 		rank := 2
 		sh.mu.Lock()
-		if t := &sh.transactions; sh.replayMark.spans() != nil {
+		if sh.replayMark.spans() != nil {
 			rank = 0
-		} else if len(t.open)+len(t.ending)+len(t.ended) > 0 || t.forgottenEnd > 0 {
+		} else if sh.transactions.Used() {
 			rank = 1
 		}
 		sh.mu.Unlock()

@@ -85,7 +85,7 @@ func (m *replayMark) Checkpoint(c *logstate.Checkpoint) func() {
 	if !m.changed {
 		return nil
 	}
-	value := []byte{ondisk.ValueVersion, byteOf(m.checked)}
+	value := []byte{ondisk.ValueVersion, ondisk.BoolByte(m.checked)}
 	for _, u := range m.spans() {
 		for _, offset := range [...]int64{u.from, u.base, u.end} {
 			value = binary.BigEndian.AppendUint64(value, uint64(offset))
@@ -125,8 +125,8 @@ func (m *replayMark) Inspect() (lines []string) {
 // has to follow forgets the transactions that are open there.
 func (sh *Shard) noteUnreadLocked(base, end int64) {
 	m, from := &sh.replayMark, base
-	if open := sh.transactions.open; len(open) > 0 {
-		from = open[0].first
+	if first, open := sh.transactions.OldestOpen(); open {
+		from = first
 	}
 	m.set(append(slices.Clip(m.spans()), unreadSpan{from, base, end}))
 	m.checked = false
@@ -170,13 +170,8 @@ func replayable(e *ondisk.Extent, stored []byte) []byte {
 	return nil
 }
 
-// skip passes offsets that cannot be read, and adds them to spans. The open transactions are forgotten, since each may have ended
-// there. Left open, one would hold back the last stable offset, or take the outcome of its producer's next transaction.
-func (t *transactionTable) skip(spans []unreadSpan, base, end int64) []unreadSpan {
-	from := base
-	if len(t.open) > 0 {
-		from, t.open, t.firstOf, t.forgottenEnd = t.open[0].first, nil, nil, max(t.forgottenEnd, end)
-	}
+// withUnread returns spans with a further one at their end, which is merged with the last if they touch.
+func withUnread(spans []unreadSpan, from, base, end int64) []unreadSpan {
 	if last := len(spans) - 1; last >= 0 && spans[last].end == base {
 		from, base, spans = min(from, spans[last].from), spans[last].base, spans[:last:last]
 	}

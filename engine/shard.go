@@ -119,7 +119,7 @@ func (sh *Shard) State() State {
 	st := State{LogStart: sh.logStart.Load()}
 	st.HighWatermark = sh.highWatermark.Load()
 	st.LogStart = min(st.LogStart, st.HighWatermark)
-	st.LastStable = max(min(sh.transactions.stable.Load(), st.HighWatermark), st.LogStart)
+	st.LastStable = max(min(sh.transactions.StableBound(), st.HighWatermark), st.LogStart)
 	st.LogEnd = max(sh.logEnd.Load(), st.HighWatermark)
 	st.LeaderEpoch = sh.leaderEpoch.Load()
 	st.Deleted = sh.deleted.Load()
@@ -193,7 +193,7 @@ func (sh *Shard) Producers() []ProducerState {
 		if p.marker != nil {
 			st.CoordinatorEpoch, st.LastTimestamp = p.marker.CoordinatorEpoch, p.seen
 		}
-		if first, open := sh.transactions.firstOf[p.id]; open {
+		if first, open := sh.transactions.FirstOf(p.id); open {
 			st.TransactionStart = first
 		}
 		if n := len(p.batches); n > 0 && st.Epoch == p.epoch {
@@ -243,6 +243,7 @@ func newShard(s *Store, id model.ShardID) *Shard {
 	sh.consumerCache.Init(s.opts.Cache)
 	sh.followerCache.Init(s.opts.Cache)
 	sh.idle = sync.NewCond(&sh.mu)
+	sh.transactions.Init(s.index, id, s.opts.ArchiveBlock)
 	sh.resetStates()
 	sh.leaderEpoch.Store(-1)
 	sh.list.reset()

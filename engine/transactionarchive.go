@@ -16,9 +16,6 @@ import (
 // A shard keeps its newest completed transactions in memory. Checkpoints move older ones to the index store in blocks, where
 // lagging readers load them.
 
-// archiveBlockDefault is the number of transactions in a block. After a checkpoint memory holds fewer than twice as many.
-const archiveBlockDefault = 512
-
 // archive describes the completed transactions that exist only in the index store: those with markers in [start, end). The
 // stored blocks may also contain others.
 type archive struct {
@@ -35,8 +32,7 @@ var errEnoughBlocks = errors.New("enough blocks are read")
 // readArchive appends archived transactions to list, starting with the block that holds offset and reading at most the given
 // number of blocks. It blocks.
 func (l *transactionLog) readArchive(list []transaction, a archive, offset int64, blocks int) (_ []transaction, err error) {
-	sh := l.shard
-	err = sh.store.index.ScanState(ondisk.KeyArchive, sh.id, markerKey(max(a.start, offset)), markerKey(a.end), func(value []byte) error {
+	err = l.store.ScanState(ondisk.KeyArchive, l.shard, markerKey(max(a.start, offset)), markerKey(a.end), func(value []byte) error {
 		if len(value) <= 1 || value[0] != ondisk.ValueVersion || (len(value)-1)%transactionSize != 0 {
 			return ErrCorrupt
 		}
@@ -57,7 +53,7 @@ func (l *transactionLog) readArchive(list []transaction, a archive, offset int64
 		err = ErrCorrupt // continuing would expose aborted records
 	}
 	if err != nil && err != errEnoughBlocks {
-		return nil, fmt.Errorf("%w: aborted transactions of %s from offset %d: %w", ErrStorage, sh.id, offset, err)
+		return nil, fmt.Errorf("%w: aborted transactions of %s from offset %d: %w", ErrStorage, l.shard, offset, err)
 	}
 	return list, nil
 }
@@ -70,7 +66,7 @@ func (l *transactionLog) archiveOldest(c *logstate.Checkpoint) (after archive, m
 		c.Entries = append(c.Entries, indexstore.StateEntry{Kind: ondisk.KeyArchive, Key: markerKey(0), UpTo: markerKey(after.start)},
 			indexstore.StateEntry{Kind: ondisk.KeyArchive, Key: markerKey(after.end), UpTo: markerKey(math.MaxInt64)})
 	}
-	for size := l.shard.store.opts.ArchiveBlock; !l.cutting && len(l.ended)-moved >= 2*size; moved += size {
+	for size := l.blockSize; !l.cutting && len(l.ended)-moved >= 2*size; moved += size {
 		value, last := []byte{ondisk.ValueVersion}, l.ended[moved+size-1].marker
 		for _, x := range l.ended[moved : moved+size] {
 			value = x.append(value)

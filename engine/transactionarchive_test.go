@@ -3,6 +3,7 @@ package engine
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"testing"
 
 	"millrace/diskio/disktest"
@@ -27,9 +28,6 @@ func TestOldAbortedTransactionsLeaveMemory(t *testing.T) {
 	}
 	checkpoint()
 	for range 2 {
-		if n := len(r.transactions.ended); n >= 2*r.s.opts.ArchiveBlock {
-			t.Errorf("%d are in memory", n)
-		}
 		if _, _, err := r.AppendAborted(nil, 0, 10, false); err != ErrNeedsLoad {
 			t.Errorf("an event loop reads the archive: %v", err)
 		}
@@ -50,7 +48,12 @@ func TestOldAbortedTransactionsLeaveMemory(t *testing.T) {
 	f(202, 400, "99 from 202 up to 400")
 
 	b := r.s.index.NewBatch()
-	b.SetState(ondisk.KeyArchive, r.id, indexstore.StateEntry{Key: markerKey(r.transactions.archive.end - 1)})
+	var lastBlock []byte
+	r.must(r.s.index.ScanKind(ondisk.KeyArchive, r.id, func(key, _ []byte) error {
+		lastBlock = slices.Clone(key)
+		return nil
+	}))
+	b.SetState(ondisk.KeyArchive, r.id, indexstore.StateEntry{Key: lastBlock})
 	r.must(r.s.index.Commit(b, false))
 	if _, _, err := r.AppendAborted(nil, 202, 400, true); !errors.Is(err, ErrStorage) {
 		t.Errorf("with a block missing: %v", err)

@@ -149,8 +149,8 @@ func (t *transactionTable) rewind(end int64) (removed []transaction) {
 	return removed
 }
 
-// replayStart returns a lower bound on the first offset of any transaction that was open at end.
-func (t *transactionTable) replayStart(end int64) int64 {
+// ReplayStart returns a lower bound on the first offset of any transaction that was open at end.
+func (t *transactionTable) ReplayStart(end int64) int64 {
 	if i := fromMarker(t.ended, end); i > 0 {
 		return t.ended[i-1].stableAfter
 	}

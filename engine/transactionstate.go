@@ -29,7 +29,10 @@ type transactionLog struct {
 	transactionTable
 	archive archive
 
-	shard   *Shard
+	store     *indexstore.Store
+	shard     model.ShardID
+	blockSize int
+
 	changed bool    // since the last checkpoint
 	saved   int     // at least ended[:saved] is in the index store
 	deleted []int64 // marker offsets of the transactions to delete from the index store
@@ -38,11 +41,41 @@ type transactionLog struct {
 	cutting     bool // a truncation is prepared, so nothing is archived
 }
 
-func openTransactions(sh *Shard) logstate.State {
-	l := &sh.transactions
-	l.change(func() { l.transactionTable, l.archive = transactionTable{}, archive{cuts: l.archive.cuts + 1} })
-	l.shard, l.changed, l.saved, l.deleted, l.staleBlocks, l.cutting = sh, false, 0, nil, false, false
-	return l
+// Init names the index store that has the shard's archive, and the number of transactions in a block of it. Reset must follow.
+func (l *transactionLog) Init(store *indexstore.Store, shard model.ShardID, blockSize int) {
+	l.store = store
+	l.shard = shard
+	l.blockSize = blockSize
+}
+
+// Reset makes the index that of an empty log.
+func (l *transactionLog) Reset() {
+	l.change(func() {
+		l.transactionTable = transactionTable{}
+		l.archive = archive{cuts: l.archive.cuts + 1}
+	})
+
+	l.changed = false
+	l.saved = 0
+	l.deleted = nil
+	l.staleBlocks = false
+	l.cutting = false
+}
+
+// StableBound returns an upper bound on the last stable offset, or math.MaxInt64 if no transaction holds that back. It needs no lock.
+func (l *transactionLog) StableBound() int64 { return l.stable.Load() }
+
+// Lookup is OpenOf for a caller that does not hold the shard's lock.
+func (l *transactionLog) Lookup(producer int64) (_ openTxn, open bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.OpenOf(producer)
+}
+
+// Skip is Replay.Skip for recovery.
+func (l *transactionLog) Skip(base, end int64) (unknownFrom int64) {
+	l.change(func() { unknownFrom = l.skip(base, end) })
+	return unknownFrom
 }
 
 func (l *transactionLog) change(f func()) {
@@ -59,8 +92,8 @@ func (l *transactionLog) Note(a logstate.Append) {
 	}
 }
 
-// highWatermark releases the transactions whose markers are below high.
-func (l *transactionLog) highWatermark(high int64) {
+// SetHighWatermark releases the transactions whose markers are below high.
+func (l *transactionLog) SetHighWatermark(high int64) {
 	if len(l.ending) > 0 && l.ending[0].marker < high {
 		l.change(func() { l.settle(high) })
 	}
@@ -89,11 +122,11 @@ func (l *transactionLog) delete(list []transaction) {
 	}
 }
 
-// replace takes the result of a replay of the whole log. The next checkpoint replaces what the index store has.
-func (l *transactionLog) replace(t transactionTable) {
+// Replace takes the result of a replay of the whole log. The next checkpoint replaces what the index store has.
+func (l *transactionLog) Replace(r *txnReplay) {
 	l.change(func() {
 		l.delete(l.ended)
-		l.transactionTable, l.archive = t, archive{cuts: l.archive.cuts + 1}
+		l.transactionTable, l.archive = r.transactionTable, archive{cuts: l.archive.cuts + 1}
 		l.saved, l.staleBlocks = 0, true
 	})
 }
@@ -105,14 +138,13 @@ func (l *transactionLog) Cut(c *logstate.Cut) func() {
 		c.Err, l.cutting = err, false
 		return nil
 	}
-	var replayed transactionTable
+	var replayed txnReplay
 	if c.End < l.forgottenEnd {
-		from := l.replayStart(c.End)
+		from := l.ReplayStart(c.End)
 		for i, s := range c.Segments {
 			if i == len(c.Segments)-1 || s.End > from {
 				s.Replay(func(h model.AppendHeader, stored []byte) {
-					replayed.apply(&h, stored)
-					replayed.ending = replayed.ending[:0]
+					replayed.TrackOpen(&h, stored)
 				})
 			}
 		}
@@ -209,7 +241,7 @@ func (l *transactionLog) loadEntry(e indexstore.StateEntry) error {
 }
 
 func (l *transactionLog) Inspect() (lines []string) {
-	aborted, err := l.allAborted(math.MaxInt64)
+	aborted, err := l.AllAborted(math.MaxInt64)
 	if err != nil {
 		lines = append(lines, err.Error())
 	}
@@ -237,7 +269,7 @@ func (x transaction) append(dst []byte) []byte {
 	for _, n := range [...]int64{x.producer, x.first, x.marker, fourth} {
 		dst = binary.BigEndian.AppendUint64(dst, uint64(n))
 	}
-	return append(binary.BigEndian.AppendUint16(dst, uint16(x.epoch)), byteOf(x.aborted))
+	return append(binary.BigEndian.AppendUint16(dst, uint16(x.epoch)), ondisk.BoolByte(x.aborted))
 }
 
 func parseTransaction(b []byte) transaction {
@@ -250,11 +282,4 @@ func parseTransaction(b []byte) transaction {
 		x.started = startedOfAborted
 	}
 	return x
-}
-
-func byteOf(b bool) byte {
-	if b {
-		return 1
-	}
-	return 0
 }

@@ -52,7 +52,7 @@ func (sh *Shard) raiseHighWatermarkLocked(d *deliverer) (moved bool) {
 		sh.retryBehindDamageLocked(d, high)
 	}
 	sh.highWatermark.Store(high)
-	sh.transactions.highWatermark(high)
+	sh.transactions.SetHighWatermark(high)
 	n := 0
 	for ; n < len(sh.waiting) && sh.waiting[n].LastOffset < high; n++ {
 		d.complete(sh, sh.waiting[n], nil)
@@ -100,5 +100,5 @@ func (sh *Shard) resumeReplication(high, replicatedEnd int64) {
 	defer sh.mu.Unlock()
 	sh.replicatedEnd = replicatedEnd
 	sh.highWatermark.Store(min(max(high, sh.logStart.Load()), sh.logEnd.Load()))
-	sh.transactions.highWatermark(sh.highWatermark.Load())
+	sh.transactions.SetHighWatermark(sh.highWatermark.Load())
 }

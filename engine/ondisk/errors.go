@@ -7,8 +7,9 @@ import (
 
 // Errors for stored data. Package engine exports the same values.
 var (
-	ErrStorage = errors.New("storage error")
-	ErrCorrupt = errors.New("stored bytes are damaged")
+	ErrStorage   = errors.New("storage error")
+	ErrCorrupt   = errors.New("stored bytes are damaged")
+	ErrNeedsLoad = errors.New("not in memory")
 )
 
 // ErrUnreadable is the ErrStorage of a segment that cannot be opened or read.
