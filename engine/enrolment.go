@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"millrace/engine/model"
+	"millrace/engine/txnindex"
 )
 
 // Ticket permits an append to open a transaction. It is obtained before asking the coordinator whether the shard is part of the
@@ -76,7 +77,7 @@ func (sh *Shard) checkTransactionLocked(h *model.AppendHeader, ticket *Ticket) e
 
 // inheritedLocked reports whether the next batch of the open transaction x needs a ticket again: its producer p reuses its epoch,
 // and has not written since this leadership began. The log may have lost a marker then, and p may be in a later transaction.
-func (sh *Shard) inheritedLocked(x openTxn, p *producerState) bool {
+func (sh *Shard) inheritedLocked(x txnindex.Open, p *producerState) bool {
 	start := sh.epochStart.Load()
 	return x.Started != 0 && x.First < start &&
 		!p.wroteFrom(start) //rule: a new leader verifies open transactions; off: false
@@ -89,7 +90,7 @@ func (p *producerState) wroteFrom(offset int64) bool {
 
 // isOtherLocked reports whether the open transaction x is known not to be the one that the coordinator names by its producer epoch
 // and start time. A start time of 0 names none.
-func (sh *Shard) isOtherLocked(x openTxn, epoch int16, started int64) bool {
+func (sh *Shard) isOtherLocked(x txnindex.Open, epoch int16, started int64) bool {
 	if started == 0 || sh.unreadAfter(x.First) {
 		return false
 	}

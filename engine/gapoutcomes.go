@@ -6,6 +6,7 @@ import (
 
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
+	"millrace/engine/txnindex"
 )
 
 // outcomesIn returns the markers that a gap segment needs. The log before it shows which transactions were open there, and the
@@ -67,7 +68,7 @@ func (r *shardRecovery) checkpointKnows(offset int64) bool {
 }
 
 // openAt returns the transactions that are open at the base offset of a segment. The offset must not decrease from call to call.
-func (r *shardRecovery) openAt(base int64) ([]openTxn, error) {
+func (r *shardRecovery) openAt(base int64) ([]txnindex.Open, error) {
 	known, before := &r.shard.transactions, &r.beforeGap
 	if c := r.known.Checkpoint; !known.Used() && c != nil && c.Next >= base {
 		return nil, nil
@@ -85,7 +86,7 @@ func (r *shardRecovery) openAt(base int64) ([]openTxn, error) {
 
 // replayedPrefix holds the transactions that are open at the offset end.
 type replayedPrefix struct {
-	txnReplay
+	txnindex.Replay
 	end int64
 }
 

@@ -7,13 +7,14 @@ import (
 	"millrace/engine/indexstore"
 	"millrace/engine/logstate"
 	"millrace/engine/model"
+	"millrace/engine/txnindex"
 )
 
 // stateKinds lists the state that is derived from a shard's log. Appends, truncation, retention, checkpoints, recovery,
 // moves and deletion all work from this list, so a new kind is one logstate.State and one line here.
 func stateKinds() []stateKind {
 	return []stateKind{
-		{name: "transactions", key: keyTransaction, open: openTransactions}, // first: open ones pin their producers
+		{name: "transactions", key: txnindex.Key, open: openTransactions}, // first: open ones pin their producers
 		{name: "producers", key: keyProducer, open: openProducers},
 		{name: "epochs", open: openEpochs},
 		{name: "purged", key: keyPurged, open: openPurgeMark},

@@ -8,6 +8,7 @@ import (
 
 	"millrace/engine/logstate"
 	"millrace/engine/model"
+	"millrace/engine/txnindex"
 )
 
 // OpenTransaction is a transaction that has records in a shard and no marker.
@@ -45,7 +46,7 @@ func (sh *Shard) TransactionOf(producer int64) (_ OpenTransaction, open bool) {
 	return withoutAge(x), open
 }
 
-func withoutAge(x openTxn) OpenTransaction {
+func withoutAge(x txnindex.Open) OpenTransaction {
 	return OpenTransaction{ProducerID: x.ProducerID, ProducerEpoch: x.ProducerEpoch, First: x.First, Started: x.Started}
 }
 

@@ -10,6 +10,7 @@ import (
 	"millrace/engine/logstate"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
+	"millrace/engine/txnindex"
 )
 
 // producerBatchesMax is the number of recent batches per producer that are recognized as duplicates when retried. It equals the
@@ -103,7 +104,7 @@ type producerTable struct {
 	evictedBelow int64         // above the id of every evicted state
 	storeEvicted *atomic.Int64 // counts evictions while there is a budget
 
-	transactions *transactionLog // a producer with an open transaction is neither expired nor evicted; may be nil
+	transactions *txnindex.Index // a producer with an open transaction is neither expired nor evicted; may be nil
 	// markers counts the markers since the table was created, and forgottenMarker is the highest number of any removed
 	// producer's marker. Tickets use these numbers instead of offsets, because offsets are reused after a failed write.
 	markers, forgottenMarker uint64

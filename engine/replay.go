@@ -10,6 +10,7 @@ import (
 	"millrace/engine/logstate"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
+	"millrace/engine/txnindex"
 )
 
 // replay derives a shard's transactions, producers, epochs and timestamps from its log again, while that is read and written, and
@@ -19,7 +20,7 @@ type replay struct {
 	cuts  int64
 	next  int64 // the offset after the last extent
 
-	transactions txnReplay
+	transactions txnindex.Replay
 	producers    producerTable // only those that the shard tracks
 	epochs       epochs.List
 	timestamps   map[*segment]timestampAt // of the segments that know of none as large

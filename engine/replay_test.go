@@ -16,6 +16,7 @@ import (
 	"millrace/engine/logstate"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
+	"millrace/engine/txnindex"
 )
 
 // oldTransactions returns two replicas with these records, one in each segment and a day apart:
@@ -178,10 +179,10 @@ func TestV107StateOfAnEarlierReleaseIsChecked(t *testing.T) {
 	}
 	wrong := map[string]func(*Shard){
 		"nothing":          func(*Shard) {},
-		"aborted is shown": func(sh *Shard) { sh.transactions.Replace(new(txnReplay)) },
+		"aborted is shown": func(sh *Shard) { sh.transactions.Replace(new(txnindex.Replay)) },
 		"left open":        func(sh *Shard) { sh.transactions.Note(begin(1, 2)) },
 		"committed is hidden": func(sh *Shard) {
-			sh.transactions.Replace(new(txnReplay))
+			sh.transactions.Replace(new(txnindex.Replay))
 			abort(sh, 1, 0, 3)
 			abort(sh, 2, 4, 5)
 		},

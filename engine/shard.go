@@ -14,6 +14,7 @@ import (
 	"millrace/engine/logstate"
 	"millrace/engine/model"
 	"millrace/engine/tailcache"
+	"millrace/engine/txnindex"
 )
 
 // State is a snapshot of a shard's watermarks: LogStart <= LastStable <= HighWatermark <= LogEnd.
@@ -74,7 +75,7 @@ type Shard struct {
 	next         int64  // offset of the next append
 	states       logstate.Set
 	producers    producerTable // maintained by its logstate.State
-	transactions transactionLog
+	transactions txnindex.Index
 	pending      []*chunk        // taken by the writer and not finished, oldest first
 	syncing      int             // how many pending chunks wait for the groupCommitter
 	queued       bool            // one of the parties in dispatch.go owns its write side

@@ -1,6 +1,6 @@
 //go:build invariants
 
-package engine
+package txnindex
 
 import (
 	"cmp"

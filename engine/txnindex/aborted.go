@@ -1,9 +1,10 @@
-package engine
+package txnindex
 
 import (
 	"math"
 
 	"millrace/engine/model"
+	"millrace/engine/ondisk"
 )
 
 // Completed transactions are ordered by marker offset. To find those that began inside its range, a reader must search past the
@@ -58,18 +59,18 @@ func (q *abortedQuery) take(list []transaction) {
 }
 
 // AllAborted returns the aborted transactions that begin below upTo. It blocks.
-func (l *transactionLog) AllAborted(upTo int64) ([]model.Aborted, error) {
+func (l *Index) AllAborted(upTo int64) ([]model.Aborted, error) {
 	list, _, err := l.Aborted(nil, 0, upTo, math.MaxInt32, true)
 	return list, err
 }
 
 // Aborted appends to dst the aborted transactions that overlap the offsets [from, upTo), in marker order. It also returns upTo, which
 // it lowers if more than most transactions end in the range. Unless it may block, it returns ErrNeedsLoad rather than read the archive.
-func (l *transactionLog) Aborted(dst []model.Aborted, from, upTo int64, most int, block bool) ([]model.Aborted, int64, error) {
+func (l *Index) Aborted(dst []model.Aborted, from, upTo int64, most int, block bool) ([]model.Aborted, int64, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !block && l.archive.holdsFrom(from) {
-		return dst, upTo, ErrNeedsLoad
+		return dst, upTo, ondisk.ErrNeedsLoad
 	}
 	for {
 		q := abortedQuery{found: dst, next: from, upTo: upTo, room: most}
@@ -88,7 +89,7 @@ func (l *transactionLog) Aborted(dst []model.Aborted, from, upTo int64, most int
 
 // searchEndedLocked feeds the completed transactions to q, block by block. It releases mu while reading the archive, and stops
 // if the archive changed in the meantime.
-func (l *transactionLog) searchEndedLocked(q *abortedQuery) (err error) {
+func (l *Index) searchEndedLocked(q *abortedQuery) (err error) {
 	archive, from, size := l.archive, q.next, l.blockSize
 	var block []transaction
 	for !q.done {

@@ -1,4 +1,4 @@
-package engine
+package txnindex
 
 import (
 	"cmp"
@@ -25,14 +25,14 @@ const (
 // transactionScript writes transactions into an index, and remembers those that it has aborted.
 type transactionScript struct {
 	testing.TB
-	index   transactionLog
+	index   Index
 	next    int64
 	aborted []model.Aborted
 }
 
 func newTransactionScript(t testing.TB, blockSize int) *transactionScript {
 	store, _, err := indexstore.Open(t.Context(), &indexstore.Options{Dir: "/", FS: disktest.New(1).PebbleFS(), CacheBytes: 16 << 20,
-		StateKeys: []byte{keyTransaction}, Logger: slog.New(slog.DiscardHandler), Now: time.Now, OnFail: func(err error) { t.Error(err) }})
+		StateKeys: []byte{Key}, Logger: slog.New(slog.DiscardHandler), Now: time.Now, OnFail: func(err error) { t.Error(err) }})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -44,15 +44,15 @@ func newTransactionScript(t testing.TB, blockSize int) *transactionScript {
 	return s
 }
 
-func (s *transactionScript) change(f func(l *transactionLog)) { s.index.change(func() { f(&s.index) }) }
+func (s *transactionScript) change(f func(l *Index)) { s.index.change(func() { f(&s.index) }) }
 
 func (s *transactionScript) begin(producer int64) {
-	s.change(func(l *transactionLog) { l.reopen(transaction{producer: producer, first: s.next}) })
+	s.change(func(l *Index) { l.reopen(transaction{producer: producer, first: s.next}) })
 	s.next++
 }
 
 func (s *transactionScript) end(producer int64, aborted bool) {
-	s.change(func(l *transactionLog) {
+	s.change(func(l *Index) {
 		i, open := l.find(producer)
 		if !open {
 			return
@@ -79,7 +79,7 @@ func (s *transactionScript) checkpoint() {
 	l.Checkpoint(&c)
 	b := l.store.NewBatch()
 	for _, e := range c.Entries {
-		b.SetState(cmp.Or(e.Kind, keyTransaction), l.shard, e)
+		b.SetState(cmp.Or(e.Kind, Key), l.shard, e)
 	}
 	if err := l.store.Commit(b, false); err != nil {
 		s.Fatal(err)
@@ -127,7 +127,7 @@ func TestT52LongTransactionDoesNotMakeEachReadSearchAllOthers(t *testing.T) {
 						t.Fatal(err)
 					}
 				} else {
-					s.change(func(l *transactionLog) { l.ended[spoiled].first = 0 })
+					s.change(func(l *Index) { l.ended[spoiled].first = 0 })
 				}
 				for from < s.aborted[4*blockSize].First {
 					from = s.check(from, s.next)

@@ -1,24 +1,24 @@
-package engine
+package txnindex
 
 import "maps"
 
-// openTxn describes a transaction that has records and no marker.
-type openTxn struct {
+// Open describes a transaction that has records and no marker.
+type Open struct {
 	ProducerID    int64
 	First         int64 // its first offset
 	Started       int64 // see model.AppendHeader.TransactionStarted
 	ProducerEpoch int16
 }
 
-func (x *transaction) asOpen() openTxn {
-	return openTxn{ProducerID: x.producer, ProducerEpoch: x.epoch, First: x.first, Started: x.started}
+func (x *transaction) asOpen() Open {
+	return Open{ProducerID: x.producer, ProducerEpoch: x.epoch, First: x.first, Started: x.started}
 }
 
 // OpenOf returns a producer's open transaction.
-func (t *transactionTable) OpenOf(producer int64) (_ openTxn, open bool) {
+func (t *transactionTable) OpenOf(producer int64) (_ Open, open bool) {
 	i, open := t.find(producer)
 	if !open {
-		return openTxn{}, false
+		return Open{}, false
 	}
 	return t.open[i].asOpen(), true
 }
@@ -41,7 +41,7 @@ func (t *transactionTable) OldestOpen() (first int64, open bool) {
 }
 
 // AllOpen returns a copy of the open transactions, in order of first offset.
-func (t *transactionTable) AllOpen() (list []openTxn) {
+func (t *transactionTable) AllOpen() (list []Open) {
 	for i := range t.open {
 		list = append(list, t.open[i].asOpen())
 	}

@@ -1,4 +1,4 @@
-package engine
+package txnindex
 
 import (
 	"encoding/binary"
@@ -31,17 +31,17 @@ var errEnoughBlocks = errors.New("enough blocks are read")
 
 // readArchive appends archived transactions to list, starting with the block that holds offset and reading at most the given
 // number of blocks. It blocks.
-func (l *transactionLog) readArchive(list []transaction, a archive, offset int64, blocks int) (_ []transaction, err error) {
+func (l *Index) readArchive(list []transaction, a archive, offset int64, blocks int) (_ []transaction, err error) {
 	err = l.store.ScanState(ondisk.KeyArchive, l.shard, markerKey(max(a.start, offset)), markerKey(a.end), func(value []byte) error {
 		if len(value) <= 1 || value[0] != ondisk.ValueVersion || (len(value)-1)%transactionSize != 0 {
-			return ErrCorrupt
+			return ondisk.ErrCorrupt
 		}
 		list = slices.Grow(list, len(value)/transactionSize)
 		for b := range slices.Chunk(value[1:], transactionSize) {
 			list = append(list, parseTransaction(b))
 		}
 		if list[len(list)-1].marker < max(a.start, offset) { // the block does not match its key, and a reader would loop
-			return ErrCorrupt
+			return ondisk.ErrCorrupt
 		}
 		blocks--
 		if blocks == 0 {
@@ -50,17 +50,17 @@ func (l *transactionLog) readArchive(list []transaction, a archive, offset int64
 		return nil
 	})
 	if err == nil && (len(list) == 0 || list[len(list)-1].marker+1 != a.end) {
-		err = ErrCorrupt // continuing would expose aborted records
+		err = ondisk.ErrCorrupt // continuing would expose aborted records
 	}
 	if err != nil && err != errEnoughBlocks {
-		return nil, fmt.Errorf("%w: aborted transactions of %s from offset %d: %w", ErrStorage, l.shard, offset, err)
+		return nil, fmt.Errorf("%w: aborted transactions of %s from offset %d: %w", ondisk.ErrStorage, l.shard, offset, err)
 	}
 	return list, nil
 }
 
 // archiveOldest adds the blocks that are due for archiving to a checkpoint. It returns the resulting archive and the number of
 // transactions moved into it.
-func (l *transactionLog) archiveOldest(c *logstate.Checkpoint) (after archive, moved int) {
+func (l *Index) archiveOldest(c *logstate.Checkpoint) (after archive, moved int) {
 	after = l.archive
 	if l.staleBlocks {
 		c.Entries = append(c.Entries, indexstore.StateEntry{Kind: ondisk.KeyArchive, Key: markerKey(0), UpTo: markerKey(after.start)},
@@ -81,7 +81,7 @@ func (l *transactionLog) archiveOldest(c *logstate.Checkpoint) (after archive, m
 
 // archived frees the transactions that a committed checkpoint moved to the archive. It returns false if a truncation has
 // invalidated the move.
-func (l *transactionLog) archived(after archive) bool {
+func (l *Index) archived(after archive) bool {
 	if after.cuts != l.archive.cuts {
 		return false
 	}
@@ -94,7 +94,7 @@ func (l *transactionLog) archived(after archive) bool {
 
 // unarchive prepares a truncation at end. If that reaches into the archive, as a truncation far below the high watermark may,
 // the whole archive is loaded back into memory until the next checkpoint. It reads without the shard's lock.
-func (l *transactionLog) unarchive(end int64, unlocked func(read func())) (err error) {
+func (l *Index) unarchive(end int64, unlocked func(read func())) (err error) {
 	l.mu.Lock()
 	l.archive.cuts++
 	l.mu.Unlock()
@@ -116,7 +116,7 @@ func (l *transactionLog) unarchive(end int64, unlocked func(read func())) (err e
 }
 
 // trimArchive forgets the archived transactions that ended below start.
-func (l *transactionLog) trimArchive(start int64) {
+func (l *Index) trimArchive(start int64) {
 	if start <= l.archive.start {
 		return
 	}

@@ -1,0 +1,180 @@
+package txnindex
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"millrace/engine/indexstore"
+	"millrace/engine/logstate"
+	"millrace/engine/model"
+)
+
+// Index is the logstate.State that keeps a transactionTable in step with the log. Its checkpoints include pending appends,
+// which recovery undoes in Cut.
+type Index struct {
+	// stable is an upper bound on the last stable offset. It is lowered before the high watermark can pass a new transaction.
+	stable atomic.Int64
+
+	// mu lets readers access the table without Shard.mu, which is held while records are encoded. Changes need both locks.
+	mu sync.Mutex
+	transactionTable
+	archive archive
+
+	store     *indexstore.Store
+	shard     model.ShardID
+	blockSize int
+
+	changed bool    // since the last checkpoint
+	saved   int     // at least ended[:saved] is in the index store
+	deleted []int64 // marker offsets of the transactions to delete from the index store
+
+	staleBlocks bool // the index store has blocks outside the archive
+	cutting     bool // a truncation is prepared, so nothing is archived
+}
+
+// Init names the index store that has the shard's archive, and the number of transactions in a block of it. Reset must follow.
+func (l *Index) Init(store *indexstore.Store, shard model.ShardID, blockSize int) {
+	l.store = store
+	l.shard = shard
+	l.blockSize = blockSize
+}
+
+// Reset makes the index that of an empty log.
+func (l *Index) Reset() {
+	l.change(func() {
+		l.transactionTable = transactionTable{}
+		l.archive = archive{cuts: l.archive.cuts + 1}
+	})
+
+	l.changed = false
+	l.saved = 0
+	l.deleted = nil
+	l.staleBlocks = false
+	l.cutting = false
+}
+
+// StableBound returns an upper bound on the last stable offset, or math.MaxInt64 if no transaction holds that back. It needs no lock.
+func (l *Index) StableBound() int64 { return l.stable.Load() }
+
+// Lookup is OpenOf for a caller that does not hold the shard's lock.
+func (l *Index) Lookup(producer int64) (_ Open, open bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.OpenOf(producer)
+}
+
+// Skip is Replay.Skip for recovery.
+func (l *Index) Skip(base, end int64) (unknownFrom int64) {
+	l.change(func() { unknownFrom = l.skip(base, end) })
+	return unknownFrom
+}
+
+func (l *Index) change(f func()) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	f()
+	l.changed = true
+	l.stable.Store(l.firstUnstable())
+}
+
+// Note implements logstate.State.
+func (l *Index) Note(a logstate.Append) {
+	if a.Header.Flags&model.FlagTransactional != 0 {
+		l.change(func() { l.apply(a.Header, a.Stored) })
+	}
+}
+
+// SetHighWatermark releases the transactions whose markers are below high.
+func (l *Index) SetHighWatermark(high int64) {
+	if len(l.ending) > 0 && l.ending[0].marker < high {
+		l.change(func() { l.settle(high) })
+	}
+}
+
+// Confirm implements logstate.State.
+func (*Index) Confirm(int64) {}
+
+// Undo implements logstate.State.
+func (l *Index) Undo(end int64) { l.takeBack(end, nil) }
+
+func (l *Index) takeBack(end int64, reopened []transaction) {
+	if len(l.open)+len(l.ending)+len(l.ended) == 0 && l.forgottenEnd <= end {
+		return
+	}
+	l.change(func() {
+		l.delete(l.rewind(end))
+		l.saved = min(l.saved, len(l.ended))
+		for _, x := range reopened {
+			l.reopen(x)
+		}
+	})
+}
+
+func (l *Index) delete(list []transaction) {
+	for _, x := range list {
+		l.deleted = append(l.deleted, x.marker)
+	}
+}
+
+// Replace takes the result of a replay of the whole log. The next checkpoint replaces what the index store has.
+func (l *Index) Replace(r *Replay) {
+	l.change(func() {
+		l.delete(l.ended)
+		l.transactionTable, l.archive = r.transactionTable, archive{cuts: l.archive.cuts + 1}
+		l.saved, l.staleBlocks = 0, true
+	})
+}
+
+// Cut replays the log only if the truncation removes markers below the high watermark, as after an unclean election.
+func (l *Index) Cut(c *logstate.Cut) func() {
+	l.cutting = true
+	if err := l.unarchive(c.End, c.Unlocked); err != nil {
+		c.Err, l.cutting = err, false
+		return nil
+	}
+	var replayed Replay
+	if c.End < l.forgottenEnd {
+		from := l.ReplayStart(c.End)
+		for i, s := range c.Segments {
+			if i == len(c.Segments)-1 || s.End > from {
+				s.Replay(func(h model.AppendHeader, stored []byte) {
+					replayed.TrackOpen(&h, stored)
+				})
+			}
+		}
+	}
+	return func() {
+		l.takeBack(c.End, replayed.open)
+		l.cutting = false
+	}
+}
+
+// Trim forgets the transactions that ended below start, because their records were deleted or compacted away.
+func (l *Index) Trim(start int64) {
+	l.trimArchive(start)
+	if n := fromMarker(l.ended, start); n > 0 {
+		l.change(func() {
+			l.delete(l.ended[:n])
+			l.forgottenEnd = max(l.forgottenEnd, l.ended[n-1].marker+1)
+			l.ended, l.saved = slices.Clone(l.ended[n:]), max(l.saved-n, 0)
+		})
+	}
+}
+
+// Inspect implements logstate.State.
+func (l *Index) Inspect() (lines []string) {
+	aborted, err := l.AllAborted(math.MaxInt64)
+	if err != nil {
+		lines = append(lines, err.Error())
+	}
+	for _, a := range aborted {
+		lines = append(lines, fmt.Sprintf("producer %d: aborted at offsets %d-%d", a.ProducerID, a.First, a.Last))
+	}
+	for _, x := range l.open {
+		lines = append(lines, fmt.Sprintf("producer %d epoch %d: open from offset %d", x.producer, x.epoch, x.first))
+	}
+	return lines
+}

@@ -1,0 +1,5 @@
+//go:build race
+
+package txnindex
+
+const raceEnabled = true
