@@ -6,8 +6,6 @@ import (
 	"strconv"
 	"testing"
 	"time"
-
-	"millrace/engine/logstate"
 )
 
 // benchSink collects completed appends, so that a benchmark can limit those in flight.
@@ -186,35 +184,8 @@ func TestMemory(t *testing.T) {
 		s.shard(i, ShardConfig{})
 	}
 	shards := heap() - before - idle
-	d := producerDriver{t: t}
-	for i := range int64(200_000) {
-		d.want(i, 0, 0, 1, i, false, nil)
+	t.Logf("idle store %d KiB, shard without files %d bytes", idle>>10, shards/10_000)
+	if idle > 16<<20 || shards/10_000 > 3<<10 {
+		t.Errorf("idle store %d bytes, 10,000 shards %d", idle, shards)
 	}
-	producers := heap() - before - idle - shards
-	t.Logf("idle store %d KiB, shard without files %d bytes, producer %d bytes", idle>>10, shards/10_000, producers/200_000)
-	if idle > 16<<20 || shards/10_000 > 3<<10 || producers/200_000 > 400 {
-		t.Errorf("idle store %d bytes, 10,000 shards %d, 200,000 producers %d", idle, shards, producers)
-	}
-	runtime.KeepAlive(d)
-}
-
-// BenchmarkIdempotence measures the extra cost of an idempotent producer's batch: checking the last five batches, and recording
-// this one with its undo entry.
-func BenchmarkIdempotence(b *testing.B) {
-	const records = 100
-	table := producerTable{byID: map[int64]*producerState{}, max: 100_000}
-	var undo producerUndo
-	h := appendOf(batchOf(records, 100, 1)).Header
-	h.ProducerID, h.ProducerEpoch, h.RecordCount = 7, 0, records
-	b.ReportAllocs()
-	for i := range b.N {
-		h.BaseSequence = int32(int64(i) * records % (1 << 31))
-		h.LastSequence = int32((int64(i)*records + records - 1) % (1 << 31))
-		h.BaseOffset, h.LastOffset = int64(i)*records, int64(i)*records+records-1
-		if repeated, err := table.byID[h.ProducerID].check(&h); err != nil || repeated != nil {
-			b.Fatal(repeated, err)
-		}
-		table.apply(logstate.Append{Header: &h, Now: int64(i)}, &undo)
-	}
-	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/records, "ns/record")
 }

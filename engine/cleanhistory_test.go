@@ -312,13 +312,12 @@ func (h *cleanHistory) cut(end int64) {
 			h.sent[i] = nil
 		}
 	}
-	for i, p := range h.sequence {
-		h.sequence[i] = p
-		h.sh.mu.Lock()
-		if state := h.sh.producers.byID[int64(i)]; state != nil && len(state.batches) > 0 {
-			h.sequence[i] = nextSequence(state.batches[len(state.batches)-1].lastSequence, 1)
-		}
-		h.sh.mu.Unlock()
+	for i := range h.sequence {
+		h.sh.visitProducers(func(p recentBatches) {
+			if p.ID == int64(i) {
+				h.sequence[i] = nextSequence(p.LastSequence, 1)
+			}
+		})
 	}
 }
 

@@ -132,14 +132,9 @@ func TestUpkeepChanges(t *testing.T) {
 	roll(sh)
 	s.SetUpkeep(Upkeep{CleanInterval: time.Millisecond, ProducerExpiration: 24 * time.Hour})
 	eventually(t, "compaction", func() bool { return s.metrics.CleanedRecords.Load() == 1 })
-	producers := func() int {
-		sh.mu.Lock()
-		defer sh.mu.Unlock()
-		return len(sh.producers.byID)
-	}
-	if n := producers(); n != 1 {
+	if n := len(sh.Producers()); n != 1 {
 		t.Errorf("%d producers before", n)
 	}
 	s.SetUpkeep(Upkeep{CleanInterval: time.Hour, ProducerExpiration: time.Millisecond})
-	eventually(t, "the producer is forgotten", func() bool { return producers() == 0 })
+	eventually(t, "the producer is forgotten", func() bool { return len(sh.Producers()) == 0 })
 }

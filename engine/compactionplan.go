@@ -135,9 +135,9 @@ func (p *compactionPlan) stillValid(job *compact.Job) bool {
 // lastAppends returns the last append of each producer whose last append ends below the given offset.
 func (sh *Shard) lastAppends(below int64) map[int64]compact.LastAppend {
 	last := make(map[int64]compact.LastAppend)
-	sh.visitProducers(func(p *producerState) {
-		if batch := &p.batches[len(p.batches)-1]; batch.lastOffset < below {
-			last[p.id] = compact.LastAppend{Epoch: p.epoch, Sequence: batch.lastSequence, Offset: batch.lastOffset}
+	sh.visitProducers(func(p recentBatches) {
+		if p.LastOffset < below {
+			last[p.ID] = compact.LastAppend{Epoch: p.Epoch, Sequence: p.LastSequence, Offset: p.LastOffset}
 		}
 	})
 	return last
@@ -146,39 +146,13 @@ func (sh *Shard) lastAppends(below int64) map[int64]compact.LastAppend {
 // recentAppends returns the recent appends of the producers that have written more than one.
 func (sh *Shard) recentAppends() map[int64]compact.RecentAppends {
 	recent := make(map[int64]compact.RecentAppends)
-	sh.visitProducers(func(p *producerState) {
-		if first := &p.batches[0]; len(p.batches) > 1 {
-			recent[p.id] = compact.RecentAppends{From: first.baseOffset, Epoch: p.epoch, SequenceBefore: nextSequence(first.baseSequence, -1)}
+	sh.visitProducers(func(p recentBatches) {
+		if p.Batches > 1 {
+			before := nextSequence(p.FirstSequence, -1)
+			recent[p.ID] = compact.RecentAppends{From: p.FirstOffset, Epoch: p.Epoch, SequenceBefore: before}
 		}
 	})
 	return recent
-}
-
-// lastAppendsStep limits how many producers are visited per lock acquisition, since appends wait for the lock.
-const lastAppendsStep = 256
-
-// visitProducers calls visit, under the shard's lock, for each producer that has batches. Appends continue during the scan, so
-// a producer may be visited more than once.
-func (sh *Shard) visitProducers(visit func(*producerState)) {
-	var at *producerState // the producer visited last; the scan resumes after it unless it has written since
-	seen, done := int64(0), false
-	for !done {
-		sh.mu.Lock()
-		t := &sh.producers
-		next := t.head
-		if at != nil && t.byID[at.id] == at && at.seen == seen {
-			next = at.next
-		}
-		for n := 0; n < lastAppendsStep && next != nil; n++ {
-			at, seen = next, next.seen
-			if len(at.batches) > 0 {
-				visit(at)
-			}
-			next = at.next
-		}
-		done = next == nil
-		sh.mu.Unlock()
-	}
 }
 
 // noteCleaned stores the progress of compaction. It does not fsync: if a power cut loses the update, the work is repeated.

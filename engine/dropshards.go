@@ -222,7 +222,7 @@ func (sh *Shard) markDeleted() bool {
 	}
 	sh.mu.Lock()
 	sh.deleted.Store(true)
-	sh.producers.clear()
+	sh.producers.Clear()
 	sh.invalidateCaches()
 	sh.mu.Unlock()
 	sh.leave()

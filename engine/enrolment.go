@@ -2,7 +2,6 @@ package engine
 
 import (
 	"fmt"
-	"slices"
 
 	"millrace/engine/model"
 	"millrace/engine/txnindex"
@@ -17,55 +16,56 @@ type Ticket struct {
 	// Started becomes the TransactionStarted of the append.
 	Started int64
 
-	shard       *Shard
+	table       *producerLog
 	leaderEpoch int32
 	markers     uint64
 }
 
-// started returns Started, or 0 if t is nil.
-func (t *Ticket) started() int64 {
+// StartTime returns Started, or 0 if t is nil.
+func (t *Ticket) StartTime() int64 {
 	if t == nil {
 		return 0
 	}
 	return t.Started
 }
 
-// Ticket returns a ticket for the shard's current state.
-func (sh *Shard) Ticket() Ticket {
-	sh.mu.Lock()
-	defer sh.mu.Unlock()
-	return Ticket{shard: sh, leaderEpoch: sh.leaderEpoch.Load(), markers: sh.producers.markers}
+// Ticket returns a ticket that is valid in a leader epoch, until its producer gets a marker.
+func (l *producerLog) Ticket(leaderEpoch int32) Ticket {
+	return Ticket{table: l, leaderEpoch: leaderEpoch, markers: l.markers}
 }
 
-// CoordinatorEpoch returns the coordinator epoch of a producer's last marker, or -1. Call it after Ticket, so that no marker
-// escapes both.
-func (sh *Shard) CoordinatorEpoch(producerID int64) int32 {
-	sh.mu.Lock()
-	defer sh.mu.Unlock()
-	if p := sh.producers.byID[producerID]; p != nil && p.marker != nil {
-		return p.marker.CoordinatorEpoch
+// Leadership is what the checks of transactions need to know of the leader's log.
+type Leadership struct {
+	Epoch         int32
+	EpochStart    int64 // the log end at which this leadership began
+	HighWatermark int64
+	LastUnread    int64 // the highest offset at which records begin that could not be replayed, or 0
+}
+
+// InTransaction reports whether a batch is transactional, or its producer has a transaction open. Only then does it need
+// CheckTransaction.
+func (l *producerLog) InTransaction(h *model.AppendHeader) bool {
+	if h.Flags&model.FlagTransactional != 0 {
+		return true
 	}
-	return -1
+	_, open := l.transactions.FirstOf(h.ProducerID)
+	return open
 }
 
-// checkTransactionLocked checks a batch against the state of its producer's transaction.
-func (sh *Shard) checkTransactionLocked(h *model.AppendHeader, ticket *Ticket) error {
-	x, open := sh.transactions.OpenOf(h.ProducerID)
+// CheckTransaction checks a batch against the state of its producer's transaction.
+func (l *producerLog) CheckTransaction(h *model.AppendHeader, ticket *Ticket, lead Leadership) error {
+	x, open := l.transactions.OpenOf(h.ProducerID)
 	transactional := h.Flags&model.FlagTransactional != 0
-	if !open && !transactional {
-		return nil
-	}
-
-	p := sh.producers.byID[h.ProducerID]
+	p := l.byID[h.ProducerID]
 	sameEpoch := open && transactional && x.ProducerEpoch == h.ProducerEpoch
 	switch {
-	case sameEpoch && !sh.inheritedLocked(x, p):
+	case sameEpoch && !lead.inherited(x, p):
 		return nil
 	case h.ProducerEpoch < p.newestEpoch():
 		return fencedProducer(h.ProducerID, h.ProducerEpoch, p.newestEpoch())
-	case transactional && !sh.ticketValidLocked(ticket, p):
+	case transactional && !l.ticketValid(ticket, p, lead):
 		return ErrNotEnrolled
-	case sameEpoch && !sh.isOtherLocked(x, h.ProducerEpoch, ticket.Started):
+	case sameEpoch && !lead.isOther(x, h.ProducerEpoch, ticket.Started):
 		return nil
 	case open:
 		return fmt.Errorf("%w: producer %d, from offset %d", ErrOpenTransaction, h.ProducerID, x.First)
@@ -75,10 +75,10 @@ func (sh *Shard) checkTransactionLocked(h *model.AppendHeader, ticket *Ticket) e
 	return nil
 }
 
-// inheritedLocked reports whether the next batch of the open transaction x needs a ticket again: its producer p reuses its epoch,
+// inherited reports whether the next batch of the open transaction x needs a ticket again: its producer p reuses its epoch,
 // and has not written since this leadership began. The log may have lost a marker then, and p may be in a later transaction.
-func (sh *Shard) inheritedLocked(x txnindex.Open, p *producerState) bool {
-	start := sh.epochStart.Load()
+func (lead Leadership) inherited(x txnindex.Open, p *producerState) bool {
+	start := lead.EpochStart
 	return x.Started != 0 && x.First < start &&
 		!p.wroteFrom(start) //rule: a new leader verifies open transactions; off: false
 }
@@ -88,10 +88,10 @@ func (p *producerState) wroteFrom(offset int64) bool {
 	return p != nil && len(p.batches) > 0 && p.batches[len(p.batches)-1].lastOffset >= offset
 }
 
-// isOtherLocked reports whether the open transaction x is known not to be the one that the coordinator names by its producer epoch
+// isOther reports whether the open transaction x is known not to be the one that the coordinator names by its producer epoch
 // and start time. A start time of 0 names none.
-func (sh *Shard) isOtherLocked(x txnindex.Open, epoch int16, started int64) bool {
-	if started == 0 || sh.unreadAfter(x.First) {
+func (lead Leadership) isOther(x txnindex.Open, epoch int16, started int64) bool {
+	if started == 0 || lead.unreadAfter(x.First) {
 		return false
 	}
 	return x.ProducerEpoch != epoch || (x.Started != 0 && x.Started != started)
@@ -99,14 +99,12 @@ func (sh *Shard) isOtherLocked(x txnindex.Open, epoch int16, started int64) bool
 
 // unreadAfter reports whether the derived state lacks records after an offset. A transaction that seems open from that offset may
 // have ended there, and the next one begun.
-func (sh *Shard) unreadAfter(offset int64) bool {
-	return slices.ContainsFunc(sh.replayMark.spans(), func(u unreadSpan) bool { return u.base > offset })
-}
+func (lead Leadership) unreadAfter(offset int64) bool { return lead.LastUnread > offset }
 
-// ticketValidLocked reports whether ticket was issued by this shard in its current leader epoch, after p's last marker.
-func (sh *Shard) ticketValidLocked(ticket *Ticket, p *producerState) bool {
-	return ticket != nil && ticket.shard == sh && ticket.leaderEpoch == sh.leaderEpoch.Load() &&
-		ticket.markers >= sh.producers.lastMarker(p) //rule: markers void tickets; off: true
+// ticketValid reports whether ticket was issued by this shard in its current leader epoch, after p's last marker.
+func (l *producerLog) ticketValid(ticket *Ticket, p *producerState, lead Leadership) bool {
+	return ticket != nil && ticket.table == l && ticket.leaderEpoch == lead.Epoch &&
+		ticket.markers >= l.lastMarker(p) //rule: markers void tickets; off: true
 }
 
 // Marker ends a producer's transaction in a shard.
@@ -141,16 +139,6 @@ type Hanging struct {
 	IdleFrom int64 // the log end offset before the coordinator was asked
 }
 
-// SubmitMarker is Submit for a marker. It sets a's header, and a completes once the high watermark has passed it. A marker is
-// appended even if no transaction is open, because it invalidates tickets. A repeated marker completes as a duplicate only if
-// Raises or Retried is set. Besides Submit's errors it returns ErrCoordinatorFenced, and ErrOpenTransaction if the transaction
-// in Hanging is no longer hanging, or if another is open than the one that Started names.
-func (sh *Shard) SubmitMarker(a *Append, m *Marker) error {
-	a.RequireHighWatermark = true
-	a.Header = m.Header()
-	return sh.Submit(a, m)
-}
-
 // Header returns the header of the marker's append.
 func (m *Marker) Header() model.AppendHeader {
 	return model.AppendHeader{Kind: model.KindControl, Flags: model.FlagControl | model.FlagTransactional,
@@ -158,30 +146,30 @@ func (m *Marker) Header() model.AppendHeader {
 		ProducerID: m.ProducerID, ProducerEpoch: m.ProducerEpoch, BaseSequence: -1, LastSequence: -1}
 }
 
-// SizeBound implements Encoder.
+// SizeBound implements engine.Encoder.
 func (*Marker) SizeBound() int { return model.SizeBound(1, model.MarkerPayloadBytes) }
 
-// EncodeAppend implements Encoder.
+// EncodeAppend implements engine.Encoder.
 func (m *Marker) EncodeAppend(b *model.Builder, offset int64) error {
 	b.AddMarker(offset, m.Marker)
 	return nil
 }
 
-// replicatesMarkerLocked reports whether the coordinator of m still waits for the producer's last marker: this leader has written it,
+// replicatesMarker reports whether the coordinator of m still waits for the producer's last marker: this leader has written it,
 // and it is above the high watermark, so it was never acknowledged. A second marker would begin the wait again at the log end, and
 // behind a slow follower the transaction would never end.
-func (sh *Shard) replicatesMarkerLocked(p *producerState, m *Marker) bool {
-	_, open := sh.transactions.FirstOf(m.ProducerID)
-	waits := p.marker.offset >= max(sh.epochStart.Load(), sh.highWatermark.Load())
+func (l *producerLog) replicatesMarker(p *producerState, m *Marker, lead Leadership) bool {
+	_, open := l.transactions.FirstOf(m.ProducerID)
+	waits := p.marker.offset >= max(lead.EpochStart, lead.HighWatermark)
 	return waits && !open && m.CoordinatorEpoch == p.marker.CoordinatorEpoch
 }
 
-// checkMarkerLocked returns the earlier append of which m is a duplicate, if any, or the reason to refuse m.
-func (sh *Shard) checkMarkerLocked(m *Marker) (*producerBatch, error) {
-	p := sh.producers.byID[m.ProducerID]
+// CheckMarker returns the earlier append of which m is a duplicate, if any, or the reason to refuse m.
+func (l *producerLog) CheckMarker(m *Marker, lead Leadership) (*producerBatch, error) {
+	p := l.byID[m.ProducerID]
 	if h := m.Hanging; h != nil {
-		first, open := sh.transactions.FirstOf(m.ProducerID)
-		if !open || first != h.First || p.wroteFrom(h.IdleFrom) || sh.unreadAfter(first) {
+		first, open := l.transactions.FirstOf(m.ProducerID)
+		if !open || first != h.First || p.wroteFrom(h.IdleFrom) || lead.unreadAfter(first) {
 			return nil, fmt.Errorf("%w: the transaction of producer %d from offset %d is not hanging",
 				ErrOpenTransaction, m.ProducerID, h.First)
 		}
@@ -191,17 +179,17 @@ func (sh *Shard) checkMarkerLocked(m *Marker) (*producerBatch, error) {
 		if m.CoordinatorEpoch < last.CoordinatorEpoch && !m.Overrides {
 			return nil, fmt.Errorf("%w: epoch %d, newest %d", ErrCoordinatorFenced, m.CoordinatorEpoch, last.CoordinatorEpoch)
 		}
-		if m.ProducerEpoch == last.epoch && m.Commit == last.Commit && (m.Raises || m.Retried && sh.replicatesMarkerLocked(p, m)) {
+		if m.ProducerEpoch == last.epoch && m.Commit == last.Commit && (m.Raises || m.Retried && l.replicatesMarker(p, m, lead)) {
 			return &producerBatch{baseOffset: last.offset, lastOffset: last.offset, maxTimestamp: m.Timestamp}, nil
 		}
 	}
-	x, open := sh.transactions.OpenOf(m.ProducerID)
+	x, open := l.transactions.OpenOf(m.ProducerID)
 	if m.ProducerEpoch < p.newestEpoch() || open && m.Raises && m.ProducerEpoch <= x.ProducerEpoch {
 		return nil, fencedProducer(m.ProducerID, m.ProducerEpoch, p.newestEpoch())
 	}
 	if open &&
 		//rule: a marker ends only its own transaction; off: false
-		sh.isOtherLocked(x, m.transactionEpoch(), m.Started) {
+		lead.isOther(x, m.transactionEpoch(), m.Started) {
 		return nil, fmt.Errorf("%w: producer %d, from offset %d", ErrOpenTransaction, m.ProducerID, x.First)
 	}
 	return nil, nil

@@ -39,7 +39,7 @@ func (e *expirer) run() {
 		case <-e.reconfigured:
 			producers.Reset(e.expiryInterval())
 		case <-producers.C:
-			e.expireProducers()
+			e.store.producers.Expire()
 		}
 	}
 }
@@ -162,19 +162,4 @@ func (s *Store) held() bool { return s.opts.Held != nil && s.opts.Held() }
 // expiryInterval is the time between checks for idle producers.
 func (e *expirer) expiryInterval() time.Duration {
 	return min(max(e.store.upkeep.Load().ProducerExpiration/16, 100*time.Millisecond), 10*time.Minute)
-}
-
-// expireProducers removes the state of producers that have been idle for too long.
-func (e *expirer) expireProducers() {
-	before := e.store.producerCutoff()
-	for _, sh := range e.store.all() {
-		for n := evictionStep; n == evictionStep; {
-			sh.mu.Lock()
-			n = sh.producers.expire(before, evictionStep)
-			sh.mu.Unlock()
-			if n > 0 {
-				sh.noteChanged(int64(n) * e.store.producerCheckpointBytes())
-			}
-		}
-	}
 }

@@ -167,7 +167,7 @@ func TestProducerThatTheLeaderExpiredIsNoRetryAfterFailover(t *testing.T) {
 	leader, r := newPair(t, ShardConfig{})
 	leader.s.sendSequence(leader.Shard, 0, 0)
 	leader.s.sendSequence(leader.Shard, 0, 1)
-	leader.producers.expire(math.MaxInt64, math.MaxInt)
+	leader.producers.Expire(math.MaxInt64, math.MaxInt)
 	leader.s.sendSequence(leader.Shard, 0, 0)
 	r.catchUp(leader)
 	r.Lead(1, 0)

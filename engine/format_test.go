@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"encoding/binary"
 	"encoding/hex"
 	"errors"
 	"os"
@@ -84,7 +83,6 @@ func FuzzIndexValues(f *testing.F) {
 	m := ondisk.SegmentMeta{Number: 4, Generation: 1, Base: 3, End: 9, Bytes: 500}
 	f.Add(ondisk.AppendShardKey(nil, ondisk.KeyCheckpoint, id), c.Append(nil))
 	f.Add(ondisk.AppendSegmentKey(nil, id, 4), m.Append(nil))
-	f.Add(appendProducerKey(nil, id, 4), appendProducerValue(nil, 1, 2, []producerBatch{{1, 2, 3, 4, 5}}, nil))
 	f.Add(ondisk.AppendIndexKey(nil, id, 4, 1, 9), ondisk.AppendIndexValue(nil, &ondisk.IndexEntry{Offset: 9, Position: 200}))
 	f.Fuzz(func(t *testing.T, key, value []byte) {
 		_, rest, ok := ondisk.ParseShardKey(key)
@@ -95,7 +93,6 @@ func FuzzIndexValues(f *testing.F) {
 		for _, kind := range ondisk.ShardKinds(stateKeys()) {
 			_ = k.Decode(kind, rest, value)
 		}
-		_ = new(producerState).parseEntry(rest, value)
 		if e, ok := ondisk.ParseIndexEntry(key, value); ok && e.Position < ondisk.SegmentHeaderSize {
 			t.Fatal("entry before the first append")
 		}
@@ -119,12 +116,6 @@ func TestIndexValuesRoundTrip(t *testing.T) {
 	if err := m2.Parse(ondisk.AppendSegmentKey(nil, testID(1), 4)[ondisk.ShardKeySize:], m.Append(nil)); err != nil || m2 != m {
 		t.Errorf("segment %+v, %v", m2, err)
 	}
-	var p producerState
-	err := p.parseEntry(appendProducerKey(nil, testID(1), 9)[ondisk.ShardKeySize:],
-		appendProducerValue(nil, 3, 4, []producerBatch{{1, 2, 3, 4, 5}, {6, 7, 8, 9, 10}}, nil))
-	if err != nil || p.id != 9 || p.epoch != 3 || p.seen != 4 || len(p.batches) != 2 || p.batches[1].lastOffset != 9 {
-		t.Errorf("producer %+v, %v", p, err)
-	}
 	if id, ok := ondisk.ParseShardName(testID(5).String()); !ok || id != testID(5) {
 		t.Errorf("shard name %v", id)
 	}
@@ -135,8 +126,4 @@ func TestIndexValuesRoundTrip(t *testing.T) {
 		}
 	}
 	_ = model.HeaderSize
-}
-
-func appendProducerKey(dst []byte, id model.ShardID, producer int64) []byte {
-	return binary.BigEndian.AppendUint64(ondisk.AppendShardKey(dst, keyProducer, id), uint64(producer))
 }

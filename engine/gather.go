@@ -86,21 +86,6 @@ func (sh *Shard) gatherLocked(a *Append, e Encoder) error {
 	return sh.encodeLocked(a, e, epoch)
 }
 
-// checkProducerLocked returns the earlier batch of which a is a duplicate, if any, or the reason to refuse a.
-func (sh *Shard) checkProducerLocked(a *Append, e Encoder) (*producerBatch, error) {
-	if m, ok := e.(*Marker); ok {
-		return sh.checkMarkerLocked(m)
-	}
-	if err := sh.checkTransactionLocked(&a.Header, a.Ticket); err != nil || a.Header.BaseSequence < 0 {
-		return nil, err
-	}
-	p := sh.producers.byID[a.Header.ProducerID]
-	if p == nil && a.Refusable {
-		return nil, sh.admitProducerLocked(a)
-	}
-	return p.check(&a.Header)
-}
-
 // encodeLocked encodes the append straight into the gathered chunk.
 func (sh *Shard) encodeLocked(a *Append, e Encoder, epoch int32) error {
 	c := sh.chunkLocked()
@@ -108,7 +93,7 @@ func (sh *Shard) encodeLocked(a *Append, e Encoder, epoch int32) error {
 	start := len(buffer.B)
 	h := &a.Header
 	h.LeaderEpoch = epoch
-	h.TransactionStarted = a.Ticket.started()
+	h.TransactionStarted = a.Ticket.StartTime()
 	if h.Kind == 0 {
 		h.Kind = model.KindData
 	}
@@ -152,11 +137,11 @@ func (sh *Shard) addLocked(c *chunk, a *Append, h *model.AppendHeader, buffer in
 // and fails if the original does.
 func (sh *Shard) gatherDuplicateLocked(a *Append, b *producerBatch) {
 	a.Duplicate = true
-	sh.producers.noteRetry(a.Header.ProducerID, sh.store.nowMillis())
-	a.BaseOffset, a.LastOffset, a.MaxTimestamp = b.baseOffset, b.lastOffset, b.maxTimestamp
+	sh.producers.NoteRetry(a.Header.ProducerID, sh.store.nowMillis())
+	a.BaseOffset, a.LastOffset, a.MaxTimestamp = b.Result()
 	c := sh.chunkLocked()
 	c.durable = c.durable || a.Durable
-	c.entries = append(c.entries, entry{append: a, at: sh.next, base: b.baseOffset, last: b.lastOffset})
+	c.entries = append(c.entries, entry{append: a, at: sh.next, base: a.BaseOffset, last: a.LastOffset})
 	sh.store.metrics.DuplicateAppends.Add(1)
 }
 

@@ -25,7 +25,7 @@ type handleCache struct {
 	hand    int       // the clock algorithm's position in open
 	retired []*handle // to be closed by the fileReaper
 
-	makingRoom sync.Mutex // held over the fsyncs of makeRoom
+	makingRoom sync.Mutex // held over the fsyncs of MakeRoom
 
 	order   atomic.Int64 // sequence number that orders segments by when they became dirty
 	crowded atomic.Bool  // most open files are dirty, so the checkpointer should fsync early
@@ -101,7 +101,7 @@ func (c *handleCache) openToWrite(s *segment) (h *handle, err error) {
 // not open yet.
 func (c *handleCache) syncMax() int { return max(1, c.max/4) }
 
-// makeRoom closes files until one more may be opened. If only dirty files are left, it fsyncs those that have been dirty
+// MakeRoom closes files until one more may be opened. If only dirty files are left, it fsyncs those that have been dirty
 // longest. Files in use may still keep the cache full. It blocks, and returns an error only if an fsync failed.
 func (c *handleCache) makeRoom() error {
 	if c.trim() {

@@ -6,14 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-
-	"millrace/engine/ondisk"
 )
 
 // checkInvariantsLocked panics if the shard's structures contradict each other. Most such bugs only leak memory or repeat work, so
 // no client would notice them.
 func (sh *Shard) checkInvariantsLocked() {
-	err := errors.Join(sh.checkOffsets(), sh.checkSegments(), sh.checkEpochs(), sh.producers.checkLinks(), sh.transactions.CheckOrder())
+	err := errors.Join(sh.checkOffsets(), sh.checkSegments(), sh.checkEpochs(), sh.producers.CheckLinks(), sh.transactions.CheckOrder())
 	if err != nil {
 		panic(fmt.Sprintf("engine: shard %s: %v", sh.id, err))
 	}
@@ -69,24 +67,6 @@ func (sh *Shard) checkEpochs() error {
 	}
 	if known := sh.leaderEpoch.Load(); known < epochs.Latest() {
 		return fmt.Errorf("the leader epoch %d is below the epochs %v", known, epochs)
-	}
-	return nil
-}
-
-func (t *producerTable) checkLinks() error {
-	var last *producerState
-	linked, dirty, bytes := 0, 0, int64(0)
-	for p := t.head; p != nil; last, p = p, p.next {
-		if linked++; p.prev != last || t.byID[p.id] != p {
-			return fmt.Errorf("producer %d is linked wrongly", p.id)
-		}
-		dirty, bytes = dirty+int(ondisk.BoolByte(p.dirty)), bytes+producerBytes(cap(p.batches), p.marker != nil)
-	}
-	if dirty != t.dirty || bytes != t.bytes {
-		return fmt.Errorf("%d changed producers and %d bytes are counted as %d and %d", dirty, bytes, t.dirty, t.bytes)
-	}
-	if linked != len(t.byID) || t.tail != last {
-		return fmt.Errorf("%d of %d producers can expire", linked, len(t.byID))
 	}
 	return nil
 }

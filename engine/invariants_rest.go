@@ -21,7 +21,7 @@ func (sh *Shard) CheckAtRest() error {
 		return fmt.Errorf("shard %s is deleted, and stays in memory", sh.id)
 	}
 	err := errors.Join(sh.checkIdle(), sh.checkOffsets(), sh.checkMarks(), sh.checkSegments(), sh.checkActive(), sh.checkEpochs(),
-		sh.checkCursors(), sh.producers.checkLinks(), sh.producers.checkStates(sh.next), sh.transactions.CheckOrder())
+		sh.checkCursors(), sh.producers.CheckLinks(), sh.producers.CheckStates(sh.next), sh.transactions.CheckOrder())
 	if err != nil {
 		return fmt.Errorf("shard %s: %w", sh.id, err)
 	}
@@ -75,23 +75,6 @@ func (sh *Shard) checkCursors() error {
 	for _, c := range sh.reader.cursors.slots {
 		if s := c.segment; s != nil && c.entry.Position > s.published.Load() {
 			return fmt.Errorf("a cursor is beyond the end of %s", s.path)
-		}
-	}
-	return nil
-}
-
-func (t *producerTable) checkStates(next int64) error {
-	if n := len(t.byID); n > t.peak || t.peak >= shrunkMin && n <= t.peak/2 {
-		return fmt.Errorf("%d producers are in a map that has grown for %d", n, t.peak)
-	}
-	for p := t.head; p != nil; p = p.next {
-		switch {
-		case p.seen == 0 || cap(p.batches) > producerBatchesMax:
-			return fmt.Errorf("producer %d was seen at %d, and has room for %d batches", p.id, p.seen, cap(p.batches))
-		case !p.dirty && !p.saved:
-			return fmt.Errorf("producer %d would never leave the index store", p.id)
-		case p.marker != nil && p.marker.offset >= next || slices.ContainsFunc(p.batches, func(b producerBatch) bool { return b.lastOffset >= next }):
-			return fmt.Errorf("producer %d remembers an append that the log does not have", p.id)
 		}
 	}
 	return nil

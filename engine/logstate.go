@@ -76,7 +76,7 @@ func onlyInherited(k *indexstore.ShardRecord) bool {
 
 func (sh *Shard) loadStates(k *indexstore.ShardRecord) error {
 	if onlyInherited(k) {
-		return stateOf[*producerLog](sh).loadBelow(k.LogStart)
+		return sh.producers.LoadBelow(k.LogStart)
 	}
 	if k.Checkpoint == nil {
 		return nil

@@ -270,7 +270,7 @@ func (m *shardMove) swap() error {
 			return
 		}
 		if moved != nil {
-			moved.producers.clear()
+			moved.producers.Clear()
 		}
 		sh.countProducersIn(store.opts.Producers)
 	}()

@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"cmp"
 	"errors"
 	"math"
 	"time"
@@ -32,8 +31,8 @@ func (sh *Shard) OpenTransactions() (list []OpenTransaction) {
 	defer sh.mu.Unlock()
 	for _, x := range sh.transactions.AllOpen() {
 		open := withoutAge(x)
-		if p := sh.producers.byID[x.ProducerID]; p != nil {
-			open.Age = time.Duration(max(now-cmp.Or(p.opened, p.seen), 0)) * time.Millisecond
+		if began, known := sh.producers.TransactionBegan(x.ProducerID); known {
+			open.Age = time.Duration(max(now-began, 0)) * time.Millisecond
 		}
 		list = append(list, open)
 	}

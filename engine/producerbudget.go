@@ -42,8 +42,8 @@ type ProducerBudget struct {
 	wake    chan struct{}
 	census  producerCensus
 
-	mu     sync.Mutex // held during a pass of eviction
-	stores []*Store
+	mu   sync.Mutex // held during a pass of eviction
+	dirs []*producerDir
 }
 
 // ProducerMetrics are the counters and gauges of a ProducerBudget. All may be read at any time.
@@ -62,6 +62,22 @@ func NewProducerBudget(bytes int64, idleMin time.Duration, stores int) *Producer
 	b.passAt.Store(b.percent(producersEvicting))
 	b.census.init(b.percent(producersFull), stores)
 	return b
+}
+
+// Limit returns the budget in bytes.
+func (b *ProducerBudget) Limit() int64 { return b.limit }
+
+// Wake is signalled when MakeRoom should be called.
+func (b *ProducerBudget) Wake() <-chan struct{} { return b.wake }
+
+// Evicting reports whether the budget is so full that MakeRoom evicts the states that become idle.
+func (b *ProducerBudget) Evicting() bool { return b.reached(producersEvicting) }
+
+func (b *ProducerBudget) wakeEvictor() {
+	select {
+	case b.wake <- struct{}{}:
+	default:
+	}
 }
 
 func (b *ProducerBudget) percent(n int64) int64 { return b.limit / 100 * n }
@@ -91,43 +107,36 @@ func (t *producerTable) charge(bytes, states int64) {
 		b.tables.Add(-1)
 	}
 	if bytes > 0 && b.passDue() {
-		signal(b.wake)
+		b.wakeEvictor()
 	}
 }
 
-// setBudget moves the table's states to another budget, or with nil to none.
-func (t *producerTable) setBudget(b *ProducerBudget) {
+// SetBudget moves the table's states to another budget, or with nil to none.
+func (t *producerTable) SetBudget(b *ProducerBudget) {
 	bytes, states := t.bytes, int64(len(t.byID))
 	t.charge(-bytes, -states)
 	t.budget = b
 	t.charge(bytes, states)
 }
 
-// clear frees the table of a shard that is out of use, since others may still refer to the shard.
-func (t *producerTable) clear() {
-	t.setBudget(nil)
+// Clear frees the table of a shard that is out of use, since others may still refer to the shard.
+func (t *producerTable) Clear() {
+	t.SetBudget(nil)
 	*t = producerTable{}
 }
 
-// countProducersIn is setBudget for a shard that may be shared.
-func (sh *Shard) countProducersIn(b *ProducerBudget) {
-	sh.mu.Lock()
-	defer sh.mu.Unlock()
-	sh.producers.setBudget(b)
-}
-
-// admitProducerLocked decides on an append whose producer has no state in the shard.
-func (sh *Shard) admitProducerLocked(a *Append) error {
-	t, b := &sh.producers, sh.store.opts.Producers
-	a.Crowds = b.reached(producersCrowded) || len(t.byID) >= t.max
-	if a.Header.Flags&model.FlagTransactional != 0 {
-		return nil
+// Admit decides on an append whose producer has no state in the shard. crowds reports that there are very many already.
+func (l *producerLog) Admit(h *model.AppendHeader) (crowds bool, err error) {
+	b := l.dir.opts.Budget
+	crowds = b.reached(producersCrowded) || len(l.byID) >= l.max
+	if h.Flags&model.FlagTransactional != 0 {
+		return crowds, nil
 	}
 	// Ids are allocated in rising order, so one that is not above an evicted id has most likely been at work for long.
-	newcomer := a.Header.ProducerID >= t.evictedBelow
-	if b.reached(producersFull) || b.reached(producersScarce) && newcomer && t.bytes > b.share() {
+	newcomer := h.ProducerID >= l.evictedBelow
+	if b.reached(producersFull) || b.reached(producersScarce) && newcomer && l.bytes > b.share() {
 		b.Metrics.Refused.Add(1)
-		return ErrTooManyProducers
+		return crowds, ErrTooManyProducers
 	}
-	return nil
+	return crowds, nil
 }

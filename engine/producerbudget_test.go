@@ -3,8 +3,7 @@ package engine
 import (
 	"errors"
 	"log/slog"
-	"math"
-	"runtime"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -12,7 +11,6 @@ import (
 
 	"millrace/diskio/disktest"
 	"millrace/engine/indexstore"
-	"millrace/engine/logstate"
 	"millrace/engine/model"
 )
 
@@ -60,7 +58,7 @@ func (b *budgeted) close() {
 }
 
 // pass moves the clock, and evicts as the evictor would.
-func (b *budgeted) pass(d time.Duration) { b.budget.makeRoom(b.now.Add(d.Milliseconds())) }
+func (b *budgeted) pass(d time.Duration) { b.budget.MakeRoom(b.now.Add(d.Milliseconds())) }
 
 func producerAppend(id int64, sequence int32) *Append {
 	return &Append{ExpectedEpoch: -1, Refusable: true,
@@ -117,14 +115,12 @@ func (b *budgeted) copyTo(sh *Shard, n int64) {
 }
 
 func (b *budgeted) knows(sh *Shard, id int64) bool {
-	sh.mu.Lock()
-	defer sh.mu.Unlock()
-	return sh.producers.byID[id] != nil
+	return slices.ContainsFunc(sh.Producers(), func(p ProducerState) bool { return p.ID == id })
 }
 
 func (b *budgeted) wantPercent(from, to int64) {
 	b.Helper()
-	if used := b.budget.Metrics.Bytes.Load() * 100 / b.budget.limit; used < from || used > to {
+	if used := b.budget.Metrics.Bytes.Load() * 100 / b.budget.Limit(); used < from || used > to {
 		b.Fatalf("%d%% of the budget are used, want %d to %d", used, from, to)
 	}
 }
@@ -143,7 +139,7 @@ func TestD17LongestIdleProducersOfAllDirectoriesAreEvicted(t *testing.T) {
 	b.pass(time.Hour)
 	ok(b.send(old, 2, 0)) // a retry
 	b.flood(recent, 250)
-	eventually(t, "the evictor is woken", func() bool { return !b.budget.reached(producersEvicting) })
+	eventually(t, "the evictor is woken", func() bool { return !b.budget.Evicting() })
 	b.pass(0)
 	b.wantPercent(81, 83)
 	if !b.knows(old, 1) || !b.knows(old, 2) || b.knows(old, 3) || len(recent.Producers()) != 550 {
@@ -199,11 +195,6 @@ func TestD19FollowerThatCatchesUpDisplacesOnlyItsOwnProducers(t *testing.T) {
 	if len(led.Producers()) != 500 || len(steady.Producers()) != 100 || b.budget.Metrics.EvictedInUse.Load() < 4600 {
 		t.Fatalf("%d and %d producers", len(led.Producers()), len(steady.Producers()))
 	}
-	behind.mu.Lock()
-	if n := cap(stateOf[*producerLog](behind).journal); n > 2*journalOwned {
-		t.Errorf("the shard keeps room to undo %d appends", n)
-	}
-	behind.mu.Unlock()
 	behind.Lead(1, Unreplicated)
 	if a := expect(t, nil)(b.send(behind, b.nextID-200, 0)); !a.Duplicate {
 		t.Errorf("a recent producer's retry at the new leader: %+v", a)
@@ -266,11 +257,6 @@ func TestD20ReplayOfAWholeLogStaysWithinTheBudget(t *testing.T) {
 	if a := expect(t, nil)(b.send(sh, b.nextID-400, 0)); !a.Duplicate {
 		t.Errorf("the retry of a recent producer: %+v", a)
 	}
-	sh.mu.Lock()
-	defer sh.mu.Unlock()
-	if n := len(sh.producers.dropped); n != 0 {
-		t.Errorf("%d states that were never stored wait for their deletion", n)
-	}
 }
 
 func TestD20ReplayKeepsTheRecentProducersOfEveryShard(t *testing.T) {
@@ -331,13 +317,13 @@ func TestProducersOfShardsOutOfUseAreNotCounted(t *testing.T) {
 		b.flood(sh, 100)
 	}
 	err := errors.Join(s.DropShards(dropped.id), reset.Reset(0), moved.Move(t.Context(), b.stores[1].Store, nil, new(MoveProgress)))
-	if err != nil || len(dropped.producers.byID)+len(moved.producers.byID) != 0 || len(moved.Producers()) != 100 {
+	if err != nil || len(dropped.producers.Describe())+len(moved.producers.Describe()) != 0 || len(moved.Producers()) != 100 {
 		t.Fatalf("%v; the moved shard has %d producers", err, len(moved.Producers()))
 	}
 	b.wantPercent(10, 10)
 	b.close()
-	if m := &b.budget.Metrics; m.Bytes.Load() != 0 || m.States.Load() != 0 || b.budget.tables.Load() != 0 {
-		t.Errorf("%d bytes, %d states and %d tables are left", m.Bytes.Load(), m.States.Load(), b.budget.tables.Load())
+	if m := &b.budget.Metrics; m.Bytes.Load() != 0 || m.States.Load() != 0 {
+		t.Errorf("%d bytes and %d states are left", m.Bytes.Load(), m.States.Load())
 	}
 }
 
@@ -345,36 +331,4 @@ func TestManyNewProducersBringTheCheckpointForward(t *testing.T) {
 	b := newBudgeted(t, 100_000, "/a")
 	b.flood(b.stores[0].shard(1, ShardConfig{}), 1<<14)
 	eventually(t, "a checkpoint", func() bool { return b.stores[0].metrics.Checkpoints.Load() > 0 })
-}
-
-func TestProducersAreChargedWhatTheHeapHolds(t *testing.T) {
-	heap := func() int64 {
-		var m runtime.MemStats
-		runtime.GC()
-		runtime.GC()
-		runtime.ReadMemStats(&m)
-		return int64(m.HeapAlloc)
-	}
-	f := func(what string, producers int64, batches int32, most int, expired int64) {
-		t.Helper()
-		table := &producerTable{max: most}
-		for id := range producers {
-			for sequence := range batches {
-				table.apply(logstate.Append{Header: &producerAppend(id, sequence).Header, Now: id}, nil)
-			}
-		}
-		table.expire(expired, math.MaxInt)
-		heap() // Finalizers of earlier tests free their memory.
-		with, n, charged := heap(), int64(len(table.byID)), table.bytes
-		table.clear()
-		held := with - heap()
-		t.Logf("%s: %d bytes of heap per state, %d charged", what, held/n, charged/n)
-		if held > charged*5/4 || held < charged*3/4 {
-			t.Errorf("%s: %d bytes are charged, and the heap holds %d", what, charged, held)
-		}
-	}
-	f("one batch", 50_000, 1, 0, 0)
-	f("five batches", 30_000, 5, 0, 0)
-	f("under eviction", 100_000, 1, 30_000, 0)
-	f("after most have expired", 100_000, 1, 0, 85_000)
 }

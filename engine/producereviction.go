@@ -1,82 +1,49 @@
 package engine
 
-import (
-	"slices"
-	"time"
+import "slices"
 
-	"millrace/internal/logs"
-)
+// evictionStep limits how many states are evicted per lock acquisition, since appends wait for the lock.
+const evictionStep = 256
 
-const (
-	// evictionStep limits how many states are evicted per lock acquisition, since appends wait for the lock.
-	evictionStep = 256
-	// evictionRetry is the time between passes while too few states are idle.
-	evictionRetry = 250 * time.Millisecond
-)
-
-// producerEvictor is the goroutine that makes room in the ProducerBudget. That of any store serves all stores.
-type producerEvictor struct {
-	store    *Store
-	stop     chan struct{}
-	lost     int64 // EvictedInUse at the last warning
-	warnings logs.Limiter
-}
-
-func (e *producerEvictor) run() { runTimedRounds(e.store.opts.Producers.wake, e.stop, e.round) }
-
-func (e *producerEvictor) round(now time.Time) time.Duration {
-	b := e.store.opts.Producers
-	b.makeRoom(e.store.nowMillis())
-	if lost := b.Metrics.EvictedInUse.Load(); lost > e.lost {
-		if _, ok := e.warnings.Allow(now, time.Minute); ok {
-			e.store.log.Warn("producer states in use were evicted: where this broker leads, now or later, a retry may be stored twice",
-				"states", lost-e.lost, "bytes_max", b.limit,
-				"remedy", "raise millrace.producers.bytes.max or the memory limit, and restart the broker")
-			e.lost = lost
-		}
-	}
-	if b.reached(producersEvicting) {
-		return evictionRetry
-	}
-	return time.Hour
-}
-
-// join lets the budget evict from a store's shards.
-func (b *ProducerBudget) join(s *Store) {
+// Join lets the budget evict from a store's shards.
+func (b *ProducerBudget) Join(d *producerDir) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.stores = append(b.stores, s)
+	b.dirs = append(b.dirs, d)
 }
 
-// leave ends join, and no longer counts the store's states.
-func (b *ProducerBudget) leave(s *Store) {
+// Leave ends Join, and no longer counts the store's states.
+func (b *ProducerBudget) Leave(d *producerDir) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.stores = slices.DeleteFunc(b.stores, func(other *Store) bool { return other == s })
-	for _, sh := range s.all() {
-		sh.countProducersIn(nil)
+	b.dirs = slices.DeleteFunc(b.dirs, func(other *producerDir) bool { return other == d })
+	for _, sh := range d.opts.Shards() {
+		sh.Shrink(func(l *producerLog) int {
+			l.SetBudget(nil)
+			return 0
+		})
 	}
 }
 
 // evictable is what a pass of eviction knows of a shard.
 type evictable struct {
-	shard *Shard
+	shard producerOwner
 	idle  int64 // how long its first evictable state has been idle, in milliseconds; -1 if it has none
 	bytes int64
 }
 
-// makeRoom runs a pass of eviction if one is needed. The caller must hold no shard's lock.
-func (b *ProducerBudget) makeRoom(now int64) {
+// MakeRoom runs a pass of eviction if one is needed. The caller must hold no shard's lock.
+func (b *ProducerBudget) MakeRoom(now int64) {
 	b.pass(now, b.share(), follows)
 }
 
-func follows(sh *Shard) bool { return !sh.Leads() }
+func follows(sh producerOwner) bool { return !sh.Leads() }
 
-// makeRoomForReplay precedes each append of a producer that recovery replays. No evictor may be running yet, and a pass does not reach
+// MakeRoomForReplay precedes each append of a producer that recovery replays. No evictor may be running yet, and a pass does not reach
 // the shards that are being recovered. A replay makes old states look recent, so the largest table gives way, which may be the shard's own.
 // Each keeps an even share, so those that are replayed together may exceed the budget until a pass can reach them.
-func (sh *Shard) makeRoomForReplay(now int64) {
-	b, t := sh.store.opts.Producers, &sh.producers
+func (l *producerLog) MakeRoomForReplay(now int64) {
+	b, t := l.dir.opts.Budget, &l.producerTable
 	even := func() int64 { return b.percent(producersTrimmed) / max(b.tables.Load(), 1) }
 	if b.passDue() {
 		b.pass(now, max(t.bytes, even()), follows)
@@ -90,25 +57,25 @@ func (sh *Shard) makeRoomForReplay(now int64) {
 	}
 }
 
-// settle ends a store's recovery. A replay makes old states look recent, and shards that are loaded after it may exceed the budget.
+// Settle ends a store's recovery. A replay makes old states look recent, and shards that are loaded after it may exceed the budget.
 // No shard serves clients yet, so all are trimmed like followers.
-func (b *ProducerBudget) settle(now int64) {
+func (b *ProducerBudget) Settle(now int64) {
 	if b.reached(producersExceeded) {
-		b.pass(now, b.share(), func(*Shard) bool { return true })
+		b.pass(now, b.share(), func(producerOwner) bool { return true })
 	}
 	if b.reached(producersEvicting) || b.Metrics.EvictedInUse.Load() > 0 { // The evictor also logs what the start has evicted.
-		signal(b.wake)
+		b.wakeEvictor()
 	}
 }
 
 // pass evicts idle states and, if that is not enough, states in use from the shards that follow and have more than floor bytes.
-func (b *ProducerBudget) pass(now, floor int64, follows func(*Shard) bool) {
+func (b *ProducerBudget) pass(now, floor int64, follows func(producerOwner) bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.reached(producersEvicting) {
 		var list []evictable
-		for _, s := range b.stores {
-			for _, sh := range s.all() {
+		for _, d := range b.dirs {
+			for _, sh := range d.opts.Shards() {
 				x := evictable{shard: sh}
 				if x.evict(now, b.idleMin, func(*producerTable) bool { return false }); x.bytes > 0 {
 					list = append(list, x)
@@ -147,7 +114,7 @@ func (b *ProducerBudget) evictIdle(list []evictable, now int64) {
 
 // trimFollowers evicts states that are in use, from the followers that have the most. A follower that catches up sees the
 // producers of hours within seconds, and must not displace those of other partitions.
-func (b *ProducerBudget) trimFollowers(list []evictable, now, floor int64, follows func(*Shard) bool) {
+func (b *ProducerBudget) trimFollowers(list []evictable, now, floor int64, follows func(producerOwner) bool) {
 	for level := largestOf(list); level > floor && b.reached(producersTrimmed); {
 		level = max(level*7/8, floor)
 		for i := range list {
@@ -167,28 +134,26 @@ func largestOf(list []evictable) (bytes int64) {
 
 // evict evicts states that have been idle for idleMin, in order, for as long as more returns true. It keeps x up to date.
 func (x *evictable) evict(now, idleMin int64, more func(*producerTable) bool) {
-	sh, t := x.shard, &x.shard.producers
 	for n := evictionStep; n == evictionStep; {
-		sh.mu.Lock()
-		x.idle, n = -1, 0
-		for p := t.head; t.budget != nil && n < evictionStep; n++ {
-			if p = t.nextIdle(p, now, idleMin); p == nil {
-				x.idle = -1
-				break
+		x.shard.Shrink(func(l *producerLog) int {
+			t := &l.producerTable
+			x.idle, n = -1, 0
+			for p := t.head; t.budget != nil && n < evictionStep; n++ {
+				if p = t.nextIdle(p, now, idleMin); p == nil {
+					x.idle = -1
+					break
+				}
+				x.idle = p.idleFor(now)
+				if !more(t) {
+					break
+				}
+				next := p.next
+				t.evict(p, now)
+				p = next
 			}
-			x.idle = p.idleFor(now)
-			if !more(t) {
-				break
-			}
-			next := p.next
-			t.evict(p, now)
-			p = next
-		}
-		x.bytes = t.bytes
-		sh.mu.Unlock()
-		if n > 0 {
-			sh.noteChanged(int64(n) * sh.store.producerCheckpointBytes())
-		}
+			x.bytes = t.bytes
+			return n
+		})
 	}
 }
 

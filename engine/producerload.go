@@ -55,8 +55,9 @@ func (c *producerCensus) init(room int64, stores int) {
 	c.room, c.pending, c.floor, c.ended.L = room, stores, lowestRank(), &c.mu
 }
 
-// count counts a stored state. One that is damaged is left for its shard to report.
-func (c *producerCensus) count(value []byte) {
+// CountStored counts a stored state. One that is damaged is left for its shard to report.
+func (b *ProducerBudget) CountStored(value []byte) {
+	c := &b.census
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	p := &c.scratch
@@ -82,9 +83,10 @@ func (c *producerCensus) raiseFloorLocked() {
 	c.above = slices.Delete(c.above, 0, n)
 }
 
-// end reports that a store has counted its states, or has failed. It waits for the other stores, and returns the highest rank that
+// EndCensus reports that a store has counted its states, or has failed. It waits for the other stores, and returns the highest rank that
 // does not fit.
-func (c *producerCensus) end() producerRank {
+func (b *ProducerBudget) EndCensus() producerRank {
+	c := &b.census
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.pending--
@@ -101,20 +103,20 @@ func (l *producerLog) Load(c *logstate.Checkpoint) error {
 	if !c.Stored {
 		return nil
 	}
-	return l.loadBelow(math.MaxInt64)
+	return l.LoadBelow(math.MaxInt64)
 }
 
-// loadBelow loads the states that fit and lie wholly below an offset, and deletes the others.
-func (l *producerLog) loadBelow(end int64) error {
+// LoadBelow loads the states that fit and lie wholly below an offset, and deletes the others.
+func (l *producerLog) LoadBelow(end int64) error {
 	var kept []*producerState
 	var p producerState
-	store, left := l.shard.store, leftProducers{shard: l.shard}
-	budget, now := store.opts.Producers, store.nowMillis()
-	err := store.index.ScanKind(keyProducer, l.shard.id, func(key, value []byte) error {
+	left := leftProducers{dir: l.dir, home: l.home}
+	budget, now := l.dir.opts.Budget, l.dir.opts.Now()
+	err := l.home.Store.ScanKind(keyProducer, l.home.Shard, func(key, value []byte) error {
 		if err := p.parseEntry(key, value); err != nil {
 			return err
 		}
-		if rank := p.rank(); rank.offset >= end || rank.compare(store.producerFloor) <= 0 && !l.pinned(&p) {
+		if rank := p.rank(); rank.offset >= end || rank.compare(l.dir.floor) <= 0 && !l.pinned(&p) {
 			l.evictedBelow = max(l.evictedBelow, p.id+1)
 			if rank.offset < end && p.idleFor(now) < budget.idleMin {
 				budget.Metrics.EvictedInUse.Add(1)
@@ -141,7 +143,8 @@ func (l *producerLog) loadBelow(end int64) error {
 
 // leftProducers deletes the states that a shard does not load. They would miss its truncations, and be wrong at a later start.
 type leftProducers struct {
-	shard   *Shard
+	dir     *producerDir
+	home    producerHome
 	run     []int64 // adjacent in the index store; of a long run, the first leftRunMax-1 and the last
 	entries []indexstore.StateEntry
 	states  int64
@@ -173,17 +176,16 @@ func (l *leftProducers) endRun() {
 
 // commit does not fsync. The commit of a later truncation does, and covers this one.
 func (l *leftProducers) commit() error {
-	store := l.shard.store
-	store.metrics.ProducersEvicted.Add(l.states)
-	store.opts.Producers.Metrics.Evicted.Add(l.states)
+	l.dir.opts.Evicted.Add(l.states)
+	l.dir.opts.Budget.Metrics.Evicted.Add(l.states)
 	l.states = 0
 	if len(l.entries) == 0 {
 		return nil
 	}
-	b := store.index.NewBatch()
+	b := l.home.Store.NewBatch()
 	for _, e := range l.entries {
-		b.SetState(keyProducer, l.shard.id, e)
+		b.SetState(keyProducer, l.home.Shard, e)
 	}
 	l.entries = l.entries[:0]
-	return store.index.Commit(b, false)
+	return l.home.Store.Commit(b, false)
 }

@@ -24,6 +24,11 @@ type producerBatch struct {
 	maxTimestamp               int64
 }
 
+// Result returns what the batch was acknowledged with.
+func (b *producerBatch) Result() (baseOffset, lastOffset, maxTimestamp int64) {
+	return b.baseOffset, b.lastOffset, b.maxTimestamp
+}
+
 // producerState is a shard's state of one producer. The states form a list ordered from least to most recently active.
 type producerState struct {
 	id    int64
@@ -126,6 +131,14 @@ func (t *producerTable) pinned(p *producerState) bool {
 	return open
 }
 
+// CheckSequence returns the earlier batch of which an append is a duplicate, if any, or the reason to refuse it. known says whether
+// the producer has a state. The batch is valid until the table changes.
+func (t *producerTable) CheckSequence(h *model.AppendHeader) (repeated *producerBatch, known bool, err error) {
+	p := t.byID[h.ProducerID]
+	repeated, err = p.check(h)
+	return repeated, p != nil, err
+}
+
 // check validates an append before it is written, by the rules of Kafka's ProducerAppendInfo. It returns the earlier batch of
 // which the append is a duplicate, if any. p may be nil. Errors: ErrInvalidProducerEpoch, ErrOutOfOrderSequence.
 func (p *producerState) check(h *model.AppendHeader) (*producerBatch, error) {
@@ -198,8 +211,8 @@ func (t *producerTable) apply(a logstate.Append, undo *producerUndo) (added bool
 	return added
 }
 
-// noteRetry keeps the state of a producer in use while it repeats a batch.
-func (t *producerTable) noteRetry(id, now int64) {
+// NoteRetry keeps the state of a producer in use while it repeats a batch.
+func (t *producerTable) NoteRetry(id, now int64) {
 	p := t.byID[id]
 	p.retriedAfter = uint16(min(max(now-p.seen+999, 0)/1000, math.MaxUint16))
 }
@@ -267,8 +280,8 @@ func (t *producerTable) revert(u *producerUndo) {
 	t.mark(p)
 }
 
-// expire removes up to most producers that last wrote before the given time, and returns how many.
-func (t *producerTable) expire(before int64, most int) (n int) {
+// Expire removes up to most producers that last wrote before the given time, and returns how many.
+func (t *producerTable) Expire(before int64, most int) (n int) {
 	for p := t.head; p != nil && p.seen < before && n < most; {
 		next := p.next
 		if !t.pinned(p) {

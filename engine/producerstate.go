@@ -5,10 +5,13 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync/atomic"
 
+	"millrace/engine/indexstore"
 	"millrace/engine/logstate"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
+	"millrace/engine/txnindex"
 )
 
 // keyProducer is the key prefix of producers in the index store. It is followed by the shard id and the producer id (u64).
@@ -21,27 +24,34 @@ const journalKept = 8
 // appends pending, in one shard after the other.
 const journalOwned = 64
 
-// producerLog is the logstate.State that keeps the shard's producerTable in step with the log.
+// producerLog holds the producers of one shard, and is the logstate.State that keeps them in step with its log. Reset makes it ready.
 type producerLog struct {
-	*producerTable
-	shard   *Shard
+	producerTable
+	dir     *producerDir
+	home    producerHome
 	journal []producerUndo // one for each pending append of a producer, oldest first
 
-	borrowed *[]producerUndo // holds journal for Store.undoJournals, or nil
+	borrowed *[]producerUndo // holds journal for producerDir.undoJournals, or nil
 	owned    []producerUndo  // the shard's own journal meanwhile
 }
 
-func openProducers(sh *Shard) logstate.State {
-	store := sh.store
-	sh.producers.clear()
-	sh.producers = producerTable{budget: store.opts.Producers, max: store.opts.ProducersMax, storeEvicted: &store.metrics.ProducersEvicted,
-		transactions: &sh.transactions}
-	return &producerLog{producerTable: &sh.producers, shard: sh}
+// producerHome is what a table knows of its shard.
+type producerHome struct {
+	Shard           model.ShardID
+	Store           *indexstore.Store
+	Transactions    *txnindex.Index
+	CheckpointBytes *atomic.Int64 // counts toward the shard's next checkpoint
 }
 
-// producerCheckpointBytes is what a new or removed state counts toward CheckpointBytes. It keeps a checkpoint, which is built in
-// memory, to about 16,000 of them.
-func (s *Store) producerCheckpointBytes() int64 { return s.opts.CheckpointBytes >> 14 }
+// Reset makes the table that of an empty log.
+func (l *producerLog) Reset(dir *producerDir, home producerHome) {
+	l.Clear()
+	*l = producerLog{dir: dir, home: home}
+	l.budget = dir.opts.Budget
+	l.max = dir.opts.StatesMax
+	l.storeEvicted = dir.opts.Evicted
+	l.transactions = home.Transactions
+}
 
 func (l *producerLog) Note(a logstate.Append) {
 	if a.Header.ProducerID < 0 {
@@ -56,12 +66,12 @@ func (l *producerLog) Note(a logstate.Append) {
 		undo = &l.journal[len(l.journal)-1]
 	}
 	if l.apply(a, undo) {
-		l.shard.checkpoint.bytes.Add(l.shard.store.producerCheckpointBytes())
+		l.home.CheckpointBytes.Add(l.dir.opts.CheckpointBytes)
 	}
 }
 
 func (l *producerLog) borrowJournal() {
-	if l.borrowed, _ = l.shard.store.undoJournals.Get().(*[]producerUndo); l.borrowed == nil {
+	if l.borrowed, _ = l.dir.undoJournals.Get().(*[]producerUndo); l.borrowed == nil {
 		l.borrowed = new([]producerUndo)
 	}
 	l.owned, l.journal = l.journal, append((*l.borrowed)[:0], l.journal...)
@@ -75,7 +85,7 @@ func (l *producerLog) Confirm(end int64) {
 	l.journal = append(l.journal[:0], l.journal[n:]...)
 	if len(l.journal) == 0 && l.borrowed != nil {
 		*l.borrowed = l.journal
-		l.shard.store.undoJournals.Put(l.borrowed)
+		l.dir.undoJournals.Put(l.borrowed)
 		l.journal, l.borrowed, l.owned = l.owned[:0], nil, nil
 	}
 }
@@ -107,7 +117,7 @@ func (l *producerLog) Cut(c *logstate.Cut) func() {
 		}
 	}
 	for _, s := range slices.Backward(c.Segments) {
-		if len(incomplete) == 0 || !refillProducers(s, incomplete) || s.Created < l.shard.store.producerCutoff() {
+		if len(incomplete) == 0 || !refillProducers(s, incomplete) || s.Created < l.dir.opts.Cutoff() {
 			break
 		}
 	}
@@ -157,11 +167,6 @@ func refillProducers(s logstate.Segment, incomplete map[int64]*producerState) bo
 		}
 	}
 	return true
-}
-
-// producerCutoff returns the time, in milliseconds, before which a producer's last append counts as expired.
-func (s *Store) producerCutoff() int64 {
-	return s.clock.Earliest(s.opts.Now()) - s.upkeep.Load().ProducerExpiration.Milliseconds()
 }
 
 func (l *producerLog) Checkpoint(c *logstate.Checkpoint) func() {

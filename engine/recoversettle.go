@@ -54,7 +54,7 @@ func (r *shardRecovery) settle() {
 	sh.resumeReplication(high, 0) // until EnsureShard says whether there are followers
 	sh.states.Trim(sh.logStart.Load())
 	sh.leaderEpoch.Store(sh.epochsLocked().Latest())
-	sh.producers.expire(sh.store.producerCutoff(), math.MaxInt)
+	sh.producers.Expire(sh.store.producerCutoff(), math.MaxInt)
 	if r.scanned > 0 || r.cutAt >= 0 || r.known.Checkpoint == nil {
 		sh.noteChanged(r.scanned)
 	}

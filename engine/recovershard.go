@@ -24,7 +24,7 @@ import (
 func (s *Store) recoverShard(ctx context.Context, id model.ShardID, k *indexstore.ShardRecord) (sh *Shard, err error) {
 	err = s.index.Fence.Try(func() error {
 		if sh != nil {
-			sh.producers.clear() // of the attempt before
+			sh.producers.Clear() // of the attempt before
 		}
 		sh, err = s.findLog(ctx, id, k)
 		return err

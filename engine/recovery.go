@@ -42,9 +42,9 @@ func (s *Store) recover(ctx context.Context, endCensus func() producerRank) erro
 		}
 		fresh = true
 	}
-	s.producerFloor = endCensus()
-	defer func() { s.producerFloor = lowestRank() }() // A shard that is moved here has been counted already.
-	defer context.AfterFunc(ctx, s.GiveUp)()          // recovery writes to the index store, which may stall too
+	s.producers.LoadAbove(endCensus())
+	defer s.producers.LoadAll()              // A shard that is moved here has been counted already.
+	defer context.AfterFunc(ctx, s.GiveUp)() // recovery writes to the index store, which may stall too
 	if err := s.checkClock(catalogue); err != nil {
 		return err
 	}
@@ -292,7 +292,7 @@ func (s *Store) indexOptions() *indexstore.Options {
 	o := &s.opts
 	return &indexstore.Options{
 		Dir: o.Dir, FS: o.IndexFS, CacheBytes: o.IndexCacheBytes, StateKeys: stateKeys(), Logger: o.Logger, Now: o.Now,
-		BulkKey: keyProducer, VisitBulk: o.Producers.census.count, Watch: o.Watch, OnFail: func(err error) { s.fail(err) },
+		BulkKey: keyProducer, VisitBulk: o.Producers.CountStored, Watch: o.Watch, OnFail: func(err error) { s.fail(err) },
 	}
 }
 

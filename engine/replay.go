@@ -21,7 +21,7 @@ type replay struct {
 	next  int64 // the offset after the last extent
 
 	transactions txnindex.Replay
-	producers    producerTable // only those that the shard tracks
+	producers    producerReplay // only those that the shard tracks
 	epochs       epochs.List
 	timestamps   map[*segment]timestampAt // of the segments that know of none as large
 	undated      undatedRange
@@ -43,7 +43,7 @@ type timestampAt struct{ timestamp, base int64 }
 func (sh *Shard) newReplay() (*replay, error) {
 	r := &replay{shard: sh, cuts: sh.cleaned.cuts.Load(), timestamps: map[*segment]timestampAt{}, aborted: map[int64][]model.Aborted{},
 		tracked: map[int64]bool{}, compacted: sh.progress().Compacted}
-	sh.visitProducers(func(p *producerState) { r.tracked[p.id] = true })
+	sh.visitProducers(func(p recentBatches) { r.tracked[p.ID] = true })
 	sh.mu.Lock()
 	r.end, r.open = sh.next, sh.transactions.FirstOffsets()
 	sh.mu.Unlock()
@@ -95,7 +95,7 @@ func (r *replay) apply(s *segment, h *model.AppendHeader, stored []byte) {
 	r.transactions.Apply(h, stored)
 	r.undated.Note(logstate.Append{Header: h})
 	if h.Kind != model.KindControl && r.tracked[h.ProducerID] {
-		r.producers.apply(logstate.Append{Header: h}, nil)
+		r.producers.Apply(h)
 	}
 	if h.Kind != model.KindEmpty {
 		r.epochs = r.epochs.Assign(h.LeaderEpoch, h.BaseOffset)
@@ -143,17 +143,7 @@ func (r *replay) correctLocked() {
 			history.List = history.Insert(e)
 		}
 	}
-	for found := r.producers.head; found != nil; found = found.next {
-		p := sh.producers.byID[found.id]
-		if p == nil || len(p.batches) == 0 || len(found.batches) == 0 {
-			continue
-		}
-		if last := found.batches[len(found.batches)-1].lastOffset; p.batches[len(p.batches)-1].lastOffset < last {
-			r.differ("producer %d has written up to offset %d", p.id, last)
-			p.epoch, p.batches = found.epoch, slices.Clone(found.batches)
-			sh.producers.mark(p)
-		}
-	}
+	sh.producers.CatchUp(&r.producers, func(id, last int64) { r.differ("producer %d has written up to offset %d", id, last) })
 	sh.undated.add(r.undated.from.Load(), r.undated.end.Load())
 	for s, at := range r.timestamps {
 		s.noteTimestamp(at.timestamp, at.base)

@@ -21,7 +21,7 @@ func (sh *Shard) ResetDiverged(start int64) error {
 }
 
 // reset renames the old directory with the given suffix, unless the log is damaged.
-func (sh *Shard) reset(start int64, suffix string, producers []*producerState) error {
+func (sh *Shard) reset(start int64, suffix string, inherited Inherited) error {
 	if start < 0 {
 		return fmt.Errorf("reset shard %s to %d: %w", sh.id, start, ErrOffsetOutOfRange)
 	}
@@ -59,9 +59,9 @@ func (sh *Shard) reset(start int64, suffix string, producers []*producerState) e
 	}
 	cause, moved := sh.damaged(), setaside.MovedLog{Progress: sh.progress()}
 	store.indexer.flush() // a failed recovery may have queued segments that the shard does not list
-	inherited := sh.clearLog(start, producers)
+	packed := sh.clearLog(start, inherited)
 	sh.FailWaiting(ErrNotLeader, nil)
-	if err := sh.resetFiles(start, cause, suffix, moved, inherited); err != nil {
+	if err := sh.resetFiles(start, cause, suffix, moved, packed); err != nil {
 		sh.setQuarantine(fmt.Errorf("reset to offset %d: %w", start, err))
 		return sh.unusable()
 	}
@@ -72,7 +72,7 @@ func (sh *Shard) reset(start int64, suffix string, producers []*producerState) e
 
 // clearLog empties the log in memory, and keeps checkpoints and compactions in progress from recording the old one. It returns
 // the given producers as packed entries.
-func (sh *Shard) clearLog(start int64, producers []*producerState) []byte {
+func (sh *Shard) clearLog(start int64, inherited Inherited) []byte {
 	store := sh.store
 	store.catalogue.Lock()
 	defer store.catalogue.Unlock()
@@ -97,11 +97,11 @@ func (sh *Shard) clearLog(start int64, producers []*producerState) []byte {
 	sh.cleaned.horizon.Store(0)
 	sh.cleaned.held.Store(0)
 	sh.cleaned.wanted.Store(0)
-	return sh.inheritProducersLocked(producers)
+	return sh.producers.Inherit(inherited)
 }
 
 // resetFiles renames the shard's directory, and then replaces the shard's entries in the index store.
-func (sh *Shard) resetFiles(start int64, damage error, suffix string, moved setaside.MovedLog, producers []byte) error {
+func (sh *Shard) resetFiles(start int64, damage error, suffix string, moved setaside.MovedLog, packedProducers []byte) error {
 	store := sh.store
 	if sh.dirMade.Load() {
 		if damage != nil {
@@ -139,6 +139,16 @@ func (sh *Shard) resetFiles(start int64, damage error, suffix string, moved seta
 	}
 	b := store.index.NewBatch()
 	store.index.ResetShard(b, sh.id, start)
-	logstate.WritePacked(b, keyProducer, sh.id, producers)
+	logstate.WritePacked(b, keyProducer, sh.id, packedProducers)
 	return store.index.Commit(b, true)
+}
+
+// Restart is Reset for a log that continues another log from start. encoded is the result of the other's
+// ProducersBelow(start). No record could rebuild that state, so it is stored in one commit with the log start.
+func (sh *Shard) Restart(start int64, encoded []byte) error {
+	inherited, err := ParseInherited(encoded)
+	if err != nil {
+		return fmt.Errorf("restart shard %s: %w", sh.id, err)
+	}
+	return sh.reset(start, setaside.MovedSuffix, inherited)
 }

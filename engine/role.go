@@ -194,6 +194,6 @@ func (sh *Shard) handOver(to *Shard) {
 	to.holdAcks, to.waiting, sh.waiting = sh.holdAcks, sh.waiting, nil
 	sh.successor.Store(to)
 	sh.deleted.Store(true)
-	sh.producers.clear()
+	sh.producers.Clear()
 	sh.invalidateCaches()
 }

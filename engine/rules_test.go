@@ -3,8 +3,8 @@ package engine
 import (
 	"errors"
 	"math"
+	"runtime"
 	"testing"
-	"time"
 
 	"millrace/engine/logstate"
 	"millrace/engine/model"
@@ -108,7 +108,7 @@ func TestD16ProducersAreBounded(t *testing.T) {
 	}
 	d.want(5, 0, 77, 1, 200_000, false, nil)      // evicted, so any sequence is accepted
 	d.want(199_999, 0, 0, 1, 199_999, true, nil)  // remembered
-	d.table.expire(199_500, math.MaxInt)          // seen is the offset here
+	d.table.Expire(199_500, math.MaxInt)          // seen is the offset here
 	d.want(199_400, 0, 1, 1, 200_001, false, nil) // as new
 	d.want(199_600, 0, 0, 1, 199_600, true, nil)  // remembered
 	if n := len(d.table.byID); n > 600 {
@@ -116,23 +116,55 @@ func TestD16ProducersAreBounded(t *testing.T) {
 	}
 }
 
-func TestK14ClockJumps(t *testing.T) {
-	var c ClockWatch
-	wall, mono := time.Unix(1_000_000, 0), time.Unix(0, 0)
-	look := func(pass, jump time.Duration, want bool) {
+func TestProducersAreChargedWhatTheHeapHolds(t *testing.T) {
+	heap := func() int64 {
+		var m runtime.MemStats
+		runtime.GC()
+		runtime.GC()
+		runtime.ReadMemStats(&m)
+		return int64(m.HeapAlloc)
+	}
+	f := func(what string, producers int64, batches int32, most int, expired int64) {
 		t.Helper()
-		wall, mono = wall.Add(pass+jump), mono.Add(pass)
-		if got := c.Trusted(wall, mono); got != want {
-			t.Errorf("after %v and a jump of %v: trusted %v", pass, jump, got)
+		table := &producerTable{max: most}
+		for id := range producers {
+			for sequence := range batches {
+				h := model.AppendHeader{ProducerID: id, BaseSequence: sequence, LastSequence: sequence}
+				table.apply(logstate.Append{Header: &h, Now: id}, nil)
+			}
+		}
+		table.Expire(expired, math.MaxInt)
+		heap() // Finalizers of earlier tests free their memory.
+		with, n, charged := heap(), int64(len(table.byID)), table.bytes
+		table.Clear()
+		held := with - heap()
+		t.Logf("%s: %d bytes of heap per state, %d charged", what, held/n, charged/n)
+		if held > charged*5/4 || held < charged*3/4 {
+			t.Errorf("%s: %d bytes are charged, and the heap holds %d", what, charged, held)
 		}
 	}
-	look(0, 0, true)
-	look(5*time.Minute, 0, true)
-	look(5*time.Minute, 24*time.Hour, false)
-	look(5*time.Minute, 0, false)
-	look(5*time.Minute, -24*time.Hour, false) // the clock is corrected
-	look(5*time.Minute, 0, false)
-	look(5*time.Minute, 0, false)
-	look(5*time.Minute, 0, true)
-	look(5*time.Minute, -time.Hour, false)
+	f("one batch", 50_000, 1, 0, 0)
+	f("five batches", 30_000, 5, 0, 0)
+	f("under eviction", 100_000, 1, 30_000, 0)
+	f("after most have expired", 100_000, 1, 0, 85_000)
+}
+
+// BenchmarkIdempotence measures the extra cost of an idempotent producer's batch: checking the last five batches, and recording
+// this one with its undo entry.
+func BenchmarkIdempotence(b *testing.B) {
+	const records = 100
+	table := producerTable{byID: map[int64]*producerState{}, max: 100_000}
+	var undo producerUndo
+	h := model.AppendHeader{ProducerID: 7, RecordCount: records}
+	b.ReportAllocs()
+	for i := range b.N {
+		h.BaseSequence = int32(int64(i) * records % (1 << 31))
+		h.LastSequence = int32((int64(i)*records + records - 1) % (1 << 31))
+		h.BaseOffset, h.LastOffset = int64(i)*records, int64(i)*records+records-1
+		if repeated, err := table.byID[h.ProducerID].check(&h); err != nil || repeated != nil {
+			b.Fatal(repeated, err)
+		}
+		table.apply(logstate.Append{Header: &h, Now: int64(i)}, &undo)
+	}
+	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/records, "ns/record")
 }

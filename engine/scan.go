@@ -109,7 +109,7 @@ func (s *appendScan) take(h model.AppendHeader, b []byte) {
 		noted.Skipped = h.BaseOffset - s.next
 	}
 	if h.ProducerID >= 0 {
-		s.shard.makeRoomForReplay(s.now)
+		s.shard.producers.MakeRoomForReplay(s.now)
 	}
 	s.shard.states.Note(noted)
 	s.segment.noteAppend(&s.entry, b, s.position)

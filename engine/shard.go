@@ -74,7 +74,7 @@ type Shard struct {
 	gather       *chunk // collects new appends until the writer takes it
 	next         int64  // offset of the next append
 	states       logstate.Set
-	producers    producerTable // maintained by its logstate.State
+	producers    producerLog
 	transactions txnindex.Index
 	pending      []*chunk        // taken by the writer and not finished, oldest first
 	syncing      int             // how many pending chunks wait for the groupCommitter
@@ -170,41 +170,6 @@ func (sh *Shard) EpochAt(offset int64) int32 {
 
 // Reader returns the reading side of the shard.
 func (sh *Shard) Reader() *Reader { return &sh.reader }
-
-// ProducerState describes a producer for DescribeProducers. A field is -1 if it does not apply.
-type ProducerState struct {
-	ID            int64
-	Epoch         int16
-	LastSequence  int32
-	LastTimestamp int64 // of its last batch in this epoch, or else of its marker, in milliseconds
-	LastOffset    int64
-
-	CoordinatorEpoch int32 // from its last marker
-	TransactionStart int64 // first offset of its open transaction
-}
-
-// Producers lists the producers that the shard tracks, least recently active first.
-func (sh *Shard) Producers() []ProducerState {
-	sh = sh.lockCurrent()
-	defer sh.mu.Unlock()
-	out := make([]ProducerState, 0, len(sh.producers.byID))
-	for p := sh.producers.head; p != nil; p = p.next {
-		st := ProducerState{ID: p.id, Epoch: p.newestEpoch(), LastSequence: -1, LastTimestamp: -1, LastOffset: -1,
-			CoordinatorEpoch: -1, TransactionStart: -1}
-		if p.marker != nil {
-			st.CoordinatorEpoch, st.LastTimestamp = p.marker.CoordinatorEpoch, p.seen
-		}
-		if first, open := sh.transactions.FirstOf(p.id); open {
-			st.TransactionStart = first
-		}
-		if n := len(p.batches); n > 0 && st.Epoch == p.epoch {
-			b := p.batches[n-1]
-			st.LastSequence, st.LastTimestamp, st.LastOffset = b.lastSequence, b.maxTimestamp, b.lastOffset
-		}
-		out = append(out, st)
-	}
-	return out
-}
 
 // unusable returns the reason why the shard is out of service, or nil.
 func (sh *Shard) unusable() error {

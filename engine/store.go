@@ -74,11 +74,10 @@ type Store struct {
 	stall        stall
 	refusals     refusals
 	deliverers   sync.Pool      // for callers without a deliverer of their own
-	undoJournals sync.Pool      // see journalOwned
 	tasks        sync.WaitGroup // the goroutines that write
 	helpers      sync.WaitGroup // all other goroutines
 
-	producerFloor producerRank // during recovery, the highest rank of a producer state that is not loaded
+	producers *producerDir
 
 	journal *journalSet
 	// firstNumber is the lowest segment number for a new shard. It keeps the journal entries of a dropped shard from fitting
@@ -128,7 +127,7 @@ const cpusPerHelper = 4
 // it. It logs progress of long work.
 func Open(ctx context.Context, o Options) (*Store, error) {
 	o.EnsureDefaults()
-	endCensus := sync.OnceValue(o.Producers.census.end)
+	endCensus := sync.OnceValue(o.Producers.EndCensus)
 	defer endCensus() // The other stores wait for this one, even if it fails.
 	if err := o.Validate(); err != nil {
 		return nil, fmt.Errorf("options of the shard store: %w", err)
@@ -145,14 +144,14 @@ func Open(ctx context.Context, o Options) (*Store, error) {
 		return nil, fmt.Errorf("lock data directory %s: %w", o.Dir, err)
 	}
 	s := newStore(o, lock)
-	o.Producers.join(s)
+	o.Producers.Join(s.producers)
 	s.ringBytesMin = o.FS.RingBytesMin()
 	s.place, err = o.FS.Place(o.Dir)
 	if err == nil {
 		err = s.recover(ctx, endCensus)
 	}
 	if err != nil {
-		o.Producers.leave(s)
+		o.Producers.Leave(s.producers)
 		s.handles.closeAll()
 		if s.index != nil {
 			s.index.Close()
@@ -162,7 +161,7 @@ func Open(ctx context.Context, o Options) (*Store, error) {
 	}
 	s.space.check()
 	s.metrics.RecoveryNanos.Store(int64(time.Since(start)))
-	o.Producers.settle(s.nowMillis())
+	o.Producers.Settle(s.nowMillis())
 	s.start()
 	return s, nil
 }
@@ -195,7 +194,8 @@ func newStore(o Options, lock io.Closer) *Store {
 	s.checkpointer, s.expirer = newCheckpointer(s), newExpirer(s)
 	s.compaction, s.space, s.verifier = newCompactionScheduler(s), newSpaceMonitor(s), newVerifier()
 	s.scrubber, s.evictor = newScrubber(s), &producerEvictor{store: s, stop: make(chan struct{})}
-	s.replayer, s.producerFloor = newReplayer(s), lowestRank()
+	s.replayer = newReplayer(s)
+	s.producers = newProducerDirectory(s)
 	s.setAside = setaside.New(setaside.Options{
 		FS:        s.fs,
 		Logger:    s.log,
@@ -440,7 +440,7 @@ func (s *Store) Close() error {
 		close(task.stop)
 	}
 	s.helpers.Wait()
-	s.opts.Producers.leave(s)
+	s.opts.Producers.Leave(s.producers)
 	s.readAhead.stop()
 	for _, sh := range s.all() {
 		sh.FailWaiting(ErrClosed, nil)

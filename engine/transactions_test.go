@@ -82,7 +82,7 @@ func TestT43LateBatchOpensNoTransaction(t *testing.T) {
 	expect(t, ErrNotEnrolled)(r.send(sent{producer: 1, ticket: &early}))
 	ok(r.send(sent{producer: 2, ticket: &others}))
 
-	r.producers.expire(1<<62, 100)
+	r.producers.Expire(1<<62, 100)
 	expect(t, ErrNotEnrolled)(r.send(sent{producer: 1, ticket: &early}))
 	deposed := r.Ticket()
 	r.Lead(1, Unreplicated)
@@ -134,12 +134,13 @@ func TestT44RepeatedMarkerSucceedsAndEndsNothing(t *testing.T) {
 
 func TestT45OpenTransactionPinsItsProducer(t *testing.T) {
 	r, ok := newLeader(t, ShardConfig{}), expect(t, nil)
-	r.producers.max = 2
+	r.s.opts.ProducersMax = 2
+	r.producers.Reset(newProducerDirectory(r.s.Store), producerHome{Transactions: &r.transactions, CheckpointBytes: &r.checkpoint.bytes})
 	ok(r.send(sent{producer: 1, ticket: new(r.Ticket())}))
 	for id := range int64(3) {
 		ok(r.send(sent{producer: 2 + id, plain: true}))
 	}
-	r.producers.expire(1<<62, 100)
+	r.producers.Expire(1<<62, 100)
 	if a := ok(r.send(sent{producer: 1})); !a.Duplicate || len(r.Producers()) != 1 {
 		t.Fatalf("retry %+v, producers %+v", a, r.Producers())
 	}

@@ -1,0 +1,92 @@
+package engine
+
+import "cmp"
+
+// CoordinatorEpoch returns the coordinator epoch of a producer's last marker, or -1.
+func (l *producerLog) CoordinatorEpoch(producerID int64) int32 {
+	if p := l.byID[producerID]; p != nil && p.marker != nil {
+		return p.marker.CoordinatorEpoch
+	}
+	return -1
+}
+
+// ProducerState describes a producer for DescribeProducers. A field is -1 if it does not apply.
+type ProducerState struct {
+	ID            int64
+	Epoch         int16
+	LastSequence  int32
+	LastTimestamp int64 // of its last batch in this epoch, or else of its marker, in milliseconds
+	LastOffset    int64
+
+	CoordinatorEpoch int32 // from its last marker
+	TransactionStart int64 // first offset of its open transaction
+}
+
+// Describe lists the producers, least recently active first.
+func (l *producerLog) Describe() []ProducerState {
+	out := make([]ProducerState, 0, len(l.byID))
+	for p := l.head; p != nil; p = p.next {
+		st := ProducerState{ID: p.id, Epoch: p.newestEpoch(), LastSequence: -1, LastTimestamp: -1, LastOffset: -1,
+			CoordinatorEpoch: -1, TransactionStart: -1}
+		if p.marker != nil {
+			st.CoordinatorEpoch, st.LastTimestamp = p.marker.CoordinatorEpoch, p.seen
+		}
+		if first, open := l.transactions.FirstOf(p.id); open {
+			st.TransactionStart = first
+		}
+		if n := len(p.batches); n > 0 && st.Epoch == p.epoch {
+			b := p.batches[n-1]
+			st.LastSequence, st.LastTimestamp, st.LastOffset = b.lastSequence, b.maxTimestamp, b.lastOffset
+		}
+		out = append(out, st)
+	}
+	return out
+}
+
+// TransactionBegan returns when a producer's latest transaction began, in milliseconds. After a restart that may be the time of a
+// later batch.
+func (l *producerLog) TransactionBegan(producerID int64) (millis int64, known bool) {
+	p := l.byID[producerID]
+	if p == nil {
+		return 0, false
+	}
+	return cmp.Or(p.opened, p.seen), true
+}
+
+// recentBatches sums up the batches of a producer whose retries are recognized.
+type recentBatches struct {
+	ID                          int64
+	Epoch                       int16
+	Batches                     int
+	FirstOffset, LastOffset     int64
+	FirstSequence, LastSequence int32
+}
+
+// producerCursor is the place of a scan. The zero value is the beginning.
+type producerCursor struct {
+	at   *producerState // visited last; the scan resumes after it unless it has written since
+	seen int64
+}
+
+// Scan passes up to most producers, and visits those that have batches. The table may change between calls, so a producer may be
+// visited more than once.
+func (l *producerLog) Scan(c *producerCursor, most int, visit func(recentBatches)) (done bool) {
+	p := l.head
+	if c.at != nil && l.byID[c.at.id] == c.at && c.at.seen == c.seen {
+		p = c.at.next
+	}
+
+	for n := 0; n < most && p != nil; n++ {
+		*c = producerCursor{at: p, seen: p.seen}
+		if len(p.batches) > 0 {
+			first, last := &p.batches[0], &p.batches[len(p.batches)-1]
+			visit(recentBatches{
+				ID: p.id, Epoch: p.epoch, Batches: len(p.batches),
+				FirstOffset: first.baseOffset, LastOffset: last.lastOffset,
+				FirstSequence: first.baseSequence, LastSequence: last.lastSequence,
+			})
+		}
+		p = p.next
+	}
+	return p == nil
+}

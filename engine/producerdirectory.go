@@ -1,0 +1,59 @@
+package engine
+
+import (
+	"sync"
+	"sync/atomic"
+)
+
+// producerOptions are what the tables of one data directory have in common. All are required.
+type producerOptions struct {
+	Budget *ProducerBudget
+	// StatesMax is the size of a table from which a new state replaces an idle one.
+	StatesMax int
+	// CheckpointBytes is what a new state counts toward its shard's next checkpoint.
+	CheckpointBytes int64
+	// Evicted counts the states that are evicted in this directory.
+	Evicted *atomic.Int64
+	// Now returns the time in milliseconds, and Cutoff the time before which a producer's last append counts as expired.
+	Now, Cutoff func() int64
+	// Shards lists the directory's shards.
+	Shards func() []producerOwner
+}
+
+// producerOwner is how eviction and expiry reach a table. Appends do not use it.
+type producerOwner interface {
+	// Shrink calls remove under the shard's lock, and schedules a checkpoint if that has removed any states.
+	Shrink(remove func(*producerLog) (removed int))
+	Leads() bool
+}
+
+// producerDir is shared by the tables of one data directory.
+type producerDir struct {
+	opts         producerOptions
+	floor        producerRank // the highest rank of a state that is not loaded
+	undoJournals sync.Pool    // see journalOwned
+}
+
+// newProducerDir returns a directory whose tables load all their states.
+func newProducerDir(o producerOptions) *producerDir {
+	return &producerDir{opts: o, floor: lowestRank()}
+}
+
+// LoadAbove makes the tables load only the states above the result of the census. No table may be loading meanwhile.
+func (d *producerDir) LoadAbove(floor producerRank) { d.floor = floor }
+
+// LoadAll ends LoadAbove.
+func (d *producerDir) LoadAll() { d.floor = lowestRank() }
+
+// Expire removes the states of the producers that have been idle for too long.
+func (d *producerDir) Expire() {
+	before := d.opts.Cutoff()
+	for _, sh := range d.opts.Shards() {
+		for n := evictionStep; n == evictionStep; {
+			sh.Shrink(func(l *producerLog) int {
+				n = l.Expire(before, evictionStep)
+				return n
+			})
+		}
+	}
+}

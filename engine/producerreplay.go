@@ -1,0 +1,31 @@
+package engine
+
+import (
+	"slices"
+
+	"millrace/engine/logstate"
+	"millrace/engine/model"
+)
+
+// producerReplay derives the batches of producers from a log beside the table that is in use. No budget counts it. The zero value is ready.
+type producerReplay struct{ producers producerTable }
+
+// Apply takes the log's next append, which must not be a marker.
+func (r *producerReplay) Apply(h *model.AppendHeader) {
+	r.producers.apply(logstate.Append{Header: h}, nil)
+}
+
+// CatchUp corrects the producers of which a replay has found later batches, and reports each.
+func (l *producerLog) CatchUp(r *producerReplay, corrected func(producerID, lastOffset int64)) {
+	for found := r.producers.head; found != nil; found = found.next {
+		p := l.byID[found.id]
+		if p == nil || len(p.batches) == 0 || len(found.batches) == 0 {
+			continue
+		}
+		if last := found.batches[len(found.batches)-1].lastOffset; p.batches[len(p.batches)-1].lastOffset < last {
+			corrected(p.id, last)
+			p.epoch, p.batches = found.epoch, slices.Clone(found.batches)
+			l.mark(p)
+		}
+	}
+}

@@ -1,0 +1,104 @@
+package engine
+
+import "millrace/engine/logstate"
+
+func openProducers(sh *Shard) logstate.State {
+	sh.producers.Reset(sh.store.producers, producerHome{
+		Shard:           sh.id,
+		Store:           sh.store.index,
+		Transactions:    &sh.transactions,
+		CheckpointBytes: &sh.checkpoint.bytes,
+	})
+	return &sh.producers
+}
+
+// checkProducerLocked returns the earlier batch of which a is a duplicate, if any, or the reason to refuse a.
+func (sh *Shard) checkProducerLocked(a *Append, e Encoder) (*producerBatch, error) {
+	if m, ok := e.(*Marker); ok {
+		return sh.producers.CheckMarker(m, sh.leadershipLocked())
+	}
+	h := &a.Header
+	if sh.producers.InTransaction(h) {
+		if err := sh.producers.CheckTransaction(h, a.Ticket, sh.leadershipLocked()); err != nil {
+			return nil, err
+		}
+	}
+	if h.BaseSequence < 0 {
+		return nil, nil
+	}
+
+	repeated, known, err := sh.producers.CheckSequence(h)
+	if !known && a.Refusable {
+		a.Crowds, err = sh.producers.Admit(h)
+	}
+	return repeated, err
+}
+
+func (sh *Shard) leadershipLocked() Leadership {
+	lead := Leadership{Epoch: sh.leaderEpoch.Load(), EpochStart: sh.epochStart.Load(), HighWatermark: sh.highWatermark.Load()}
+	for _, u := range sh.replayMark.spans() {
+		lead.LastUnread = max(lead.LastUnread, u.base)
+	}
+	return lead
+}
+
+// Ticket returns a ticket for the shard's current state.
+func (sh *Shard) Ticket() Ticket {
+	sh.mu.Lock()
+	defer sh.mu.Unlock()
+	return sh.producers.Ticket(sh.leaderEpoch.Load())
+}
+
+// CoordinatorEpoch returns the coordinator epoch of a producer's last marker, or -1. Call it after Ticket, so that no marker
+// escapes both.
+func (sh *Shard) CoordinatorEpoch(producerID int64) int32 {
+	sh.mu.Lock()
+	defer sh.mu.Unlock()
+	return sh.producers.CoordinatorEpoch(producerID)
+}
+
+// SubmitMarker is Submit for a marker. It sets a's header, and a completes once the high watermark has passed it. A marker is
+// appended even if no transaction is open, because it invalidates tickets. A repeated marker completes as a duplicate only if
+// Raises or Retried is set. Besides Submit's errors it returns ErrCoordinatorFenced, and ErrOpenTransaction if the transaction
+// in Hanging is no longer hanging, or if another is open than the one that Started names.
+func (sh *Shard) SubmitMarker(a *Append, m *Marker) error {
+	a.RequireHighWatermark = true
+	a.Header = m.Header()
+	return sh.Submit(a, m)
+}
+
+// Producers lists the producers that the shard tracks, least recently active first.
+func (sh *Shard) Producers() []ProducerState {
+	sh = sh.lockCurrent()
+	defer sh.mu.Unlock()
+	return sh.producers.Describe()
+}
+
+// ProducersBelow encodes the producer state needed by a log that begins at offset: each producer's last batches below it, as
+// far as the shard still has them. If there are too many producers, it keeps the most recently active.
+func (sh *Shard) ProducersBelow(offset int64) (encoded []byte) {
+	sh = sh.lockCurrent()
+	defer sh.mu.Unlock()
+	return sh.producers.EncodeBelow(offset)
+}
+
+// countProducersIn is SetBudget for a shard that may be shared.
+func (sh *Shard) countProducersIn(b *ProducerBudget) {
+	sh.mu.Lock()
+	defer sh.mu.Unlock()
+	sh.producers.SetBudget(b)
+}
+
+// lastAppendsStep limits how many producers are visited per lock acquisition, since appends wait for the lock.
+const lastAppendsStep = 256
+
+// visitProducers calls visit, under the shard's lock, for each producer that has batches. Appends continue during the scan, so
+// a producer may be visited more than once.
+func (sh *Shard) visitProducers(visit func(recentBatches)) {
+	var at producerCursor
+	for done := false; !done; {
+		sh.mu.Lock()
+		done = sh.producers.Scan(&at, lastAppendsStep, visit)
+		sh.mu.Unlock()
+	}
+}
