@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"millrace/engine/model"
+	"millrace/engine/producers"
 )
 
 // plainSink hands back finished appends one by one without allocating.
@@ -47,8 +48,8 @@ func TestAppendDoesNotAllocate(t *testing.T) {
 			}
 			run := func() {
 				if c.producer {
-					a.Header.BaseSequence = nextSequence(a.Header.LastSequence, 1)
-					a.Header.LastSequence = nextSequence(a.Header.BaseSequence, 99)
+					a.Header.BaseSequence = producers.NextSequence(a.Header.LastSequence, 1)
+					a.Header.LastSequence = producers.NextSequence(a.Header.BaseSequence, 99)
 				}
 				if err := sh.Submit(a, b); err != nil {
 					t.Fatal(err)

@@ -28,7 +28,7 @@ type Append struct {
 	// Mirrored marks a copy from another cluster. Its producer state is recorded but not validated, and it is refused with
 	// ErrDiverged unless Header.BaseOffset is the shard's next offset.
 	Mirrored bool
-	// Refusable lets the ProducerBudget refuse the append if its producer is not known. The broker's own producers are few.
+	// Refusable lets the producers.Budget refuse the append if its producer is not known. The broker's own producers are few.
 	Refusable bool
 	// Header holds the kind, flags, codec, producer fields and offset range. LastOffset-BaseOffset must be the number of
 	// records minus one; the shard shifts the range to its next offset. The Encoder fills in the timestamps in the Builder's

@@ -16,6 +16,7 @@ import (
 	"millrace/engine/compact"
 	"millrace/engine/inspect"
 	"millrace/engine/model"
+	"millrace/engine/producers"
 	"millrace/packed/packedtest"
 )
 
@@ -313,9 +314,9 @@ func (h *cleanHistory) cut(end int64) {
 		}
 	}
 	for i := range h.sequence {
-		h.sh.visitProducers(func(p recentBatches) {
+		h.sh.visitProducers(func(p producers.Recent) {
 			if p.ID == int64(i) {
-				h.sequence[i] = nextSequence(p.LastSequence, 1)
+				h.sequence[i] = producers.NextSequence(p.LastSequence, 1)
 			}
 		})
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"millrace/diskio/disktest"
+	"millrace/engine/producers"
 )
 
 // A leader that is cut off compacts its log while it holds five batches that it will have to truncate.
@@ -17,7 +18,7 @@ func TestSequenceGoesOnAfterACompactedLogIsTruncated(t *testing.T) {
 	put(t, s, sh, -1, 0, "b=2")
 	roll(sh)
 	sh.SetReplicatedEnd(3)
-	for i := range int32(producerBatchesMax) {
+	for i := range int32(producers.BatchesMax) {
 		put(t, s, sh, 7, 2+i, "c=1")
 	}
 	if err := cleanNow(t, s, sh); err != nil {

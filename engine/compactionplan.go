@@ -6,6 +6,7 @@ import (
 
 	"millrace/engine/compact"
 	"millrace/engine/ondisk"
+	"millrace/engine/producers"
 )
 
 // compactionPlan describes the input of one compaction of a shard.
@@ -135,7 +136,7 @@ func (p *compactionPlan) stillValid(job *compact.Job) bool {
 // lastAppends returns the last append of each producer whose last append ends below the given offset.
 func (sh *Shard) lastAppends(below int64) map[int64]compact.LastAppend {
 	last := make(map[int64]compact.LastAppend)
-	sh.visitProducers(func(p recentBatches) {
+	sh.visitProducers(func(p producers.Recent) {
 		if p.LastOffset < below {
 			last[p.ID] = compact.LastAppend{Epoch: p.Epoch, Sequence: p.LastSequence, Offset: p.LastOffset}
 		}
@@ -146,9 +147,9 @@ func (sh *Shard) lastAppends(below int64) map[int64]compact.LastAppend {
 // recentAppends returns the recent appends of the producers that have written more than one.
 func (sh *Shard) recentAppends() map[int64]compact.RecentAppends {
 	recent := make(map[int64]compact.RecentAppends)
-	sh.visitProducers(func(p recentBatches) {
+	sh.visitProducers(func(p producers.Recent) {
 		if p.Batches > 1 {
-			before := nextSequence(p.FirstSequence, -1)
+			before := producers.NextSequence(p.FirstSequence, -1)
 			recent[p.ID] = compact.RecentAppends{From: p.FirstOffset, Epoch: p.Epoch, SequenceBefore: before}
 		}
 	})

@@ -31,6 +31,6 @@
 //   - verifier, scrubber: locate the damage that readers meet; verify every segment in turn.
 //   - replayer: derives state from the log again after a repair.
 //   - fileReaper, spaceMonitor: close and remove files, watch free space.
-//   - producerEvictor: makes room in the ProducerBudget that all stores share.
+//   - producerEvictor: makes room in the producers.Budget that all stores share.
 //   - preallocator, writeback: allocate blocks ahead of growing segments, and write their dirty pages steadily.
 package engine

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"millrace/engine/ondisk"
+	"millrace/engine/producers"
 )
 
 // These errors are returned, possibly wrapped, by Submit, Read and the other methods of a shard.
@@ -23,20 +24,19 @@ var (
 	// ErrUnknownEpoch means that the caller's leader epoch is newer than the shard's.
 	ErrUnknownEpoch = errors.New("leader epoch is not known yet")
 	// ErrOutOfOrderSequence means that the sequence number does not follow the producer's last one.
-	ErrOutOfOrderSequence = errors.New("producer sequence is out of order")
+	ErrOutOfOrderSequence = producers.ErrOutOfOrderSequence
 	// ErrInvalidProducerEpoch means that the producer has already written with a newer epoch.
-	ErrInvalidProducerEpoch = errors.New("producer epoch is fenced")
+	ErrInvalidProducerEpoch = producers.ErrInvalidProducerEpoch
 	// ErrUnknownProducer means that the append needs producer state that the shard does not have.
 	ErrUnknownProducer = errors.New("producer is not known")
-	// ErrTooManyProducers means that the ProducerBudget has no room for another producer. The caller should retry later.
-	ErrTooManyProducers = errors.New("the broker has no memory for more producers until others are idle: reuse producers, " +
-		"or raise millrace.producers.bytes.max and restart the broker")
+	// ErrTooManyProducers means that the producers.Budget has no room for another producer. The caller should retry later.
+	ErrTooManyProducers = producers.ErrTooManyProducers
 	// ErrNotEnrolled means that the append would open a transaction but has no valid Ticket.
-	ErrNotEnrolled = errors.New("partition is not known to be part of the transaction")
+	ErrNotEnrolled = producers.ErrNotEnrolled
 	// ErrOpenTransaction means that the append is not part of its producer's open transaction.
-	ErrOpenTransaction = errors.New("another transaction of the producer is open")
+	ErrOpenTransaction = producers.ErrOpenTransaction
 	// ErrCoordinatorFenced means that a newer transaction coordinator has written a marker for the producer.
-	ErrCoordinatorFenced = errors.New("transaction coordinator is fenced")
+	ErrCoordinatorFenced = producers.ErrCoordinatorFenced
 	// ErrShardDeleted means that the shard was dropped.
 	ErrShardDeleted = errors.New("shard is deleted")
 	// ErrBackpressure means that too many bytes are waiting to be written, or that the shard is being truncated. The caller

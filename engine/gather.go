@@ -6,6 +6,7 @@ import (
 
 	"millrace/engine/logstate"
 	"millrace/engine/model"
+	"millrace/engine/producers"
 )
 
 // Submit adds an append to the shard's next write. It is called on event loops: it encodes under the shard's lock and never
@@ -135,7 +136,7 @@ func (sh *Shard) addLocked(c *chunk, a *Append, h *model.AppendHeader, buffer in
 
 // gatherDuplicateLocked queues a duplicate batch behind its original, so that it completes only once the original is published,
 // and fails if the original does.
-func (sh *Shard) gatherDuplicateLocked(a *Append, b *producerBatch) {
+func (sh *Shard) gatherDuplicateLocked(a *Append, b *producers.Batch) {
 	a.Duplicate = true
 	sh.producers.NoteRetry(a.Header.ProducerID, sh.store.nowMillis())
 	a.BaseOffset, a.LastOffset, a.MaxTimestamp = b.Result()

@@ -7,6 +7,7 @@ import (
 	"millrace/engine/indexstore"
 	"millrace/engine/logstate"
 	"millrace/engine/model"
+	"millrace/engine/producers"
 	"millrace/engine/txnindex"
 )
 
@@ -15,7 +16,7 @@ import (
 func stateKinds() []stateKind {
 	return []stateKind{
 		{name: "transactions", key: txnindex.Key, open: openTransactions}, // first: open ones pin their producers
-		{name: "producers", key: keyProducer, open: openProducers},
+		{name: "producers", key: producers.Key, open: openProducers},
 		{name: "epochs", open: openEpochs},
 		{name: "purged", key: keyPurged, open: openPurgeMark},
 		{name: "undated", key: keyUndated, open: openUndatedRange},
@@ -70,7 +71,7 @@ func writeStates(b *indexstore.Batch, id model.ShardID, parts []logstate.Checkpo
 
 // onlyInherited reports whether a shard has no state in the index store but the producers that Restart has stored.
 func onlyInherited(k *indexstore.ShardRecord) bool {
-	_, stored := k.States[keyProducer]
+	_, stored := k.States[producers.Key]
 	return stored && len(k.States) == 1 && k.Checkpoint == nil && !k.Damaged
 }
 

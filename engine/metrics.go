@@ -53,7 +53,7 @@ type Metrics struct {
 	IndexRebuilds     atomic.Int64 // segments whose index was rebuilt by a scan
 	Checkpoints       atomic.Int64 // shard checkpoints committed
 	RetentionHeld     atomic.Int64 // retention checks held back by a clock jump or by Options.Held
-	ProducersEvicted  atomic.Int64 // producer states evicted because of ProducersMax or the ProducerBudget
+	ProducersEvicted  atomic.Int64 // producer states evicted because of ProducersMax or the producers.Budget
 	ReadsNotResident  atomic.Int64 // reads that returned ErrNeedsLoad
 	RecoveryNanos     atomic.Int64 // duration of recovery in Open
 	RecoveredBytes    atomic.Int64 // bytes scanned by recovery

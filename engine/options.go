@@ -13,6 +13,7 @@ import (
 
 	"millrace/diskio"
 	"millrace/diskio/lsm"
+	"millrace/engine/producers"
 	"millrace/engine/tailcache"
 	"millrace/engine/topicconfig"
 	"millrace/internal/hotpath"
@@ -96,7 +97,7 @@ type Options struct {
 	// refused; see Store.Shortfall for what happens before. Default 16 MiB.
 	ReserveBytes int64
 	// Producers is shared by all stores. By default the store has 2 GiB of its own, and no state counts as in use.
-	Producers *ProducerBudget
+	Producers *producers.Budget
 	// ProducersMax is the number of producers from which a shard evicts the one that has been idle longest for each new one, unless
 	// all are in use. Default 100,000.
 	ProducersMax int
@@ -160,7 +161,7 @@ func (o *Options) EnsureDefaults() {
 		o.Cache = tailcache.New(0)
 	}
 	if o.Producers == nil {
-		o.Producers = NewProducerBudget(producerBytesDefault, 0, 1)
+		o.Producers = producers.NewBudget(producerBytesDefault, 0, 1)
 	}
 	if o.Pool == nil {
 		o.Pool = perf.NewPool(64 << 20)

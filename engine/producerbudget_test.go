@@ -12,17 +12,18 @@ import (
 	"millrace/diskio/disktest"
 	"millrace/engine/indexstore"
 	"millrace/engine/model"
+	"millrace/engine/producers"
 )
 
 // stateBytes is what a producer with one batch is charged.
 const stateBytes = 152
 
-// budgeted is a broker's stores under one ProducerBudget, with a clock that moves only when told to.
+// budgeted is a broker's stores under one producers.Budget, with a clock that moves only when told to.
 type budgeted struct {
 	*testing.T
 	disk   *disktest.Disk
 	now    atomic.Int64
-	budget *ProducerBudget
+	budget *producers.Budget
 	stores []*testStore
 	nextID int64
 	log    logText
@@ -36,7 +37,7 @@ func newBudgeted(t *testing.T, states int64, dirs ...string) *budgeted {
 }
 
 func (b *budgeted) open(states int64, dirs ...string) {
-	b.budget, b.stores = NewProducerBudget(states*stateBytes, time.Minute, len(dirs)), make([]*testStore, len(dirs))
+	b.budget, b.stores = producers.NewBudget(states*stateBytes, time.Minute, len(dirs)), make([]*testStore, len(dirs))
 	var opening sync.WaitGroup
 	for i, dir := range dirs {
 		opening.Go(func() {
@@ -115,7 +116,7 @@ func (b *budgeted) copyTo(sh *Shard, n int64) {
 }
 
 func (b *budgeted) knows(sh *Shard, id int64) bool {
-	return slices.ContainsFunc(sh.Producers(), func(p ProducerState) bool { return p.ID == id })
+	return slices.ContainsFunc(sh.Producers(), func(p producers.Description) bool { return p.ID == id })
 }
 
 func (b *budgeted) wantPercent(from, to int64) {
@@ -204,7 +205,7 @@ func TestD19FollowerThatCatchesUpDisplacesOnlyItsOwnProducers(t *testing.T) {
 func (b *budgeted) storedProducers() (n int) {
 	for _, s := range b.stores {
 		for _, sh := range s.all() {
-			if err := s.index.ScanKind(keyProducer, sh.id, func(_, _ []byte) error { n++; return nil }); err != nil {
+			if err := s.index.ScanKind(producers.Key, sh.id, func(_, _ []byte) error { n++; return nil }); err != nil {
 				b.Fatal(err)
 			}
 		}

@@ -19,11 +19,12 @@ import (
 	"millrace/engine/indexstore"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
+	"millrace/engine/producers"
 	"millrace/engine/setaside"
 )
 
 // recover opens the index store and recovers every shard of the data directory.
-func (s *Store) recover(ctx context.Context, endCensus func() producerRank) error {
+func (s *Store) recover(ctx context.Context, endCensus func() producers.Rank) error {
 	_, err := s.opts.IndexFS.Stat(filepath.Join(s.opts.Dir, indexstore.DirName))
 	first := errors.Is(err, fs.ErrNotExist)
 	x, fresh, err := indexstore.Open(ctx, s.indexOptions())
@@ -292,7 +293,7 @@ func (s *Store) indexOptions() *indexstore.Options {
 	o := &s.opts
 	return &indexstore.Options{
 		Dir: o.Dir, FS: o.IndexFS, CacheBytes: o.IndexCacheBytes, StateKeys: stateKeys(), Logger: o.Logger, Now: o.Now,
-		BulkKey: keyProducer, VisitBulk: o.Producers.CountStored, Watch: o.Watch, OnFail: func(err error) { s.fail(err) },
+		BulkKey: producers.Key, VisitBulk: o.Producers.CountStored, Watch: o.Watch, OnFail: func(err error) { s.fail(err) },
 	}
 }
 

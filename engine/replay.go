@@ -10,6 +10,7 @@ import (
 	"millrace/engine/logstate"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
+	"millrace/engine/producers"
 	"millrace/engine/txnindex"
 )
 
@@ -21,7 +22,7 @@ type replay struct {
 	next  int64 // the offset after the last extent
 
 	transactions txnindex.Replay
-	producers    producerReplay // only those that the shard tracks
+	producers    producers.Replay // only those that the shard tracks
 	epochs       epochs.List
 	timestamps   map[*segment]timestampAt // of the segments that know of none as large
 	undated      undatedRange
@@ -43,7 +44,7 @@ type timestampAt struct{ timestamp, base int64 }
 func (sh *Shard) newReplay() (*replay, error) {
 	r := &replay{shard: sh, cuts: sh.cleaned.cuts.Load(), timestamps: map[*segment]timestampAt{}, aborted: map[int64][]model.Aborted{},
 		tracked: map[int64]bool{}, compacted: sh.progress().Compacted}
-	sh.visitProducers(func(p recentBatches) { r.tracked[p.ID] = true })
+	sh.visitProducers(func(p producers.Recent) { r.tracked[p.ID] = true })
 	sh.mu.Lock()
 	r.end, r.open = sh.next, sh.transactions.FirstOffsets()
 	sh.mu.Unlock()

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 
 	"millrace/engine/logstate"
+	"millrace/engine/producers"
 	"millrace/engine/setaside"
 )
 
@@ -21,7 +22,7 @@ func (sh *Shard) ResetDiverged(start int64) error {
 }
 
 // reset renames the old directory with the given suffix, unless the log is damaged.
-func (sh *Shard) reset(start int64, suffix string, inherited Inherited) error {
+func (sh *Shard) reset(start int64, suffix string, inherited producers.Inherited) error {
 	if start < 0 {
 		return fmt.Errorf("reset shard %s to %d: %w", sh.id, start, ErrOffsetOutOfRange)
 	}
@@ -72,7 +73,7 @@ func (sh *Shard) reset(start int64, suffix string, inherited Inherited) error {
 
 // clearLog empties the log in memory, and keeps checkpoints and compactions in progress from recording the old one. It returns
 // the given producers as packed entries.
-func (sh *Shard) clearLog(start int64, inherited Inherited) []byte {
+func (sh *Shard) clearLog(start int64, inherited producers.Inherited) []byte {
 	store := sh.store
 	store.catalogue.Lock()
 	defer store.catalogue.Unlock()
@@ -139,14 +140,14 @@ func (sh *Shard) resetFiles(start int64, damage error, suffix string, moved seta
 	}
 	b := store.index.NewBatch()
 	store.index.ResetShard(b, sh.id, start)
-	logstate.WritePacked(b, keyProducer, sh.id, packedProducers)
+	logstate.WritePacked(b, producers.Key, sh.id, packedProducers)
 	return store.index.Commit(b, true)
 }
 
 // Restart is Reset for a log that continues another log from start. encoded is the result of the other's
 // ProducersBelow(start). No record could rebuild that state, so it is stored in one commit with the log start.
 func (sh *Shard) Restart(start int64, encoded []byte) error {
-	inherited, err := ParseInherited(encoded)
+	inherited, err := producers.ParseInherited(encoded)
 	if err != nil {
 		return fmt.Errorf("restart shard %s: %w", sh.id, err)
 	}

@@ -13,6 +13,7 @@ import (
 	"millrace/diskio"
 	"millrace/engine/logstate"
 	"millrace/engine/model"
+	"millrace/engine/producers"
 	"millrace/engine/tailcache"
 	"millrace/engine/txnindex"
 )
@@ -74,7 +75,7 @@ type Shard struct {
 	gather       *chunk // collects new appends until the writer takes it
 	next         int64  // offset of the next append
 	states       logstate.Set
-	producers    producerLog
+	producers    producers.Table
 	transactions txnindex.Index
 	pending      []*chunk        // taken by the writer and not finished, oldest first
 	syncing      int             // how many pending chunks wait for the groupCommitter

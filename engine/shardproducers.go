@@ -1,9 +1,19 @@
 package engine
 
-import "millrace/engine/logstate"
+import (
+	"millrace/engine/logstate"
+	"millrace/engine/producers"
+)
+
+// These types are part of an Append, and of SubmitMarker.
+type (
+	Ticket  = producers.Ticket
+	Marker  = producers.Marker
+	Hanging = producers.Hanging
+)
 
 func openProducers(sh *Shard) logstate.State {
-	sh.producers.Reset(sh.store.producers, producerHome{
+	sh.producers.Reset(sh.store.producers, producers.Home{
 		Shard:           sh.id,
 		Store:           sh.store.index,
 		Transactions:    &sh.transactions,
@@ -13,7 +23,7 @@ func openProducers(sh *Shard) logstate.State {
 }
 
 // checkProducerLocked returns the earlier batch of which a is a duplicate, if any, or the reason to refuse a.
-func (sh *Shard) checkProducerLocked(a *Append, e Encoder) (*producerBatch, error) {
+func (sh *Shard) checkProducerLocked(a *Append, e Encoder) (*producers.Batch, error) {
 	if m, ok := e.(*Marker); ok {
 		return sh.producers.CheckMarker(m, sh.leadershipLocked())
 	}
@@ -34,8 +44,8 @@ func (sh *Shard) checkProducerLocked(a *Append, e Encoder) (*producerBatch, erro
 	return repeated, err
 }
 
-func (sh *Shard) leadershipLocked() Leadership {
-	lead := Leadership{Epoch: sh.leaderEpoch.Load(), EpochStart: sh.epochStart.Load(), HighWatermark: sh.highWatermark.Load()}
+func (sh *Shard) leadershipLocked() producers.Leadership {
+	lead := producers.Leadership{Epoch: sh.leaderEpoch.Load(), EpochStart: sh.epochStart.Load(), HighWatermark: sh.highWatermark.Load()}
 	for _, u := range sh.replayMark.spans() {
 		lead.LastUnread = max(lead.LastUnread, u.base)
 	}
@@ -68,7 +78,7 @@ func (sh *Shard) SubmitMarker(a *Append, m *Marker) error {
 }
 
 // Producers lists the producers that the shard tracks, least recently active first.
-func (sh *Shard) Producers() []ProducerState {
+func (sh *Shard) Producers() []producers.Description {
 	sh = sh.lockCurrent()
 	defer sh.mu.Unlock()
 	return sh.producers.Describe()
@@ -83,7 +93,7 @@ func (sh *Shard) ProducersBelow(offset int64) (encoded []byte) {
 }
 
 // countProducersIn is SetBudget for a shard that may be shared.
-func (sh *Shard) countProducersIn(b *ProducerBudget) {
+func (sh *Shard) countProducersIn(b *producers.Budget) {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
 	sh.producers.SetBudget(b)
@@ -94,8 +104,8 @@ const lastAppendsStep = 256
 
 // visitProducers calls visit, under the shard's lock, for each producer that has batches. Appends continue during the scan, so
 // a producer may be visited more than once.
-func (sh *Shard) visitProducers(visit func(recentBatches)) {
-	var at producerCursor
+func (sh *Shard) visitProducers(visit func(producers.Recent)) {
+	var at producers.Cursor
 	for done := false; !done; {
 		sh.mu.Lock()
 		done = sh.producers.Scan(&at, lastAppendsStep, visit)

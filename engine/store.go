@@ -18,6 +18,7 @@ import (
 	"millrace/engine/iosched/gate"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
+	"millrace/engine/producers"
 	"millrace/engine/setaside"
 	"millrace/internal/logs"
 	"millrace/perf"
@@ -77,7 +78,7 @@ type Store struct {
 	tasks        sync.WaitGroup // the goroutines that write
 	helpers      sync.WaitGroup // all other goroutines
 
-	producers *producerDir
+	producers *producers.Directory
 
 	journal *journalSet
 	// firstNumber is the lowest segment number for a new shard. It keeps the journal entries of a dropped shard from fitting

@@ -3,18 +3,19 @@ package engine
 import (
 	"time"
 
+	"millrace/engine/producers"
 	"millrace/internal/logs"
 )
 
-func newProducerDirectory(s *Store) *producerDir {
-	return newProducerDir(producerOptions{
+func newProducerDirectory(s *Store) *producers.Directory {
+	return producers.NewDirectory(producers.Options{
 		Budget:          s.opts.Producers,
 		StatesMax:       s.opts.ProducersMax,
 		CheckpointBytes: s.producerCheckpointBytes(),
 		Evicted:         &s.metrics.ProducersEvicted,
 		Now:             s.nowMillis,
 		Cutoff:          s.producerCutoff,
-		Shards: func() (all []producerOwner) {
+		Shards: func() (all []producers.Shard) {
 			for _, sh := range s.all() {
 				all = append(all, evictableShard{sh})
 			}
@@ -26,8 +27,8 @@ func newProducerDirectory(s *Store) *producerDir {
 // evictableShard keeps Shrink out of the exported methods of Shard.
 type evictableShard struct{ *Shard }
 
-// Shrink implements producerOwner.
-func (sh evictableShard) Shrink(remove func(*producerLog) int) {
+// Shrink implements producers.Shard.
+func (sh evictableShard) Shrink(remove func(*producers.Table) int) {
 	sh.mu.Lock()
 	removed := remove(&sh.producers)
 	sh.mu.Unlock()
@@ -48,7 +49,7 @@ func (s *Store) producerCutoff() int64 {
 // evictionRetry is the time between passes while too few states are idle.
 const evictionRetry = 250 * time.Millisecond
 
-// producerEvictor is the goroutine that makes room in the ProducerBudget. That of any store serves all stores.
+// producerEvictor is the goroutine that makes room in the producers.Budget. That of any store serves all stores.
 type producerEvictor struct {
 	store    *Store
 	stop     chan struct{}

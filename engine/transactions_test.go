@@ -7,6 +7,7 @@ import (
 
 	"millrace/diskio/disktest"
 	"millrace/engine/model"
+	"millrace/engine/producers"
 )
 
 // sent is a batch of one record of a transactional producer.
@@ -135,7 +136,7 @@ func TestT44RepeatedMarkerSucceedsAndEndsNothing(t *testing.T) {
 func TestT45OpenTransactionPinsItsProducer(t *testing.T) {
 	r, ok := newLeader(t, ShardConfig{}), expect(t, nil)
 	r.s.opts.ProducersMax = 2
-	r.producers.Reset(newProducerDirectory(r.s.Store), producerHome{Transactions: &r.transactions, CheckpointBytes: &r.checkpoint.bytes})
+	r.producers.Reset(newProducerDirectory(r.s.Store), producers.Home{Transactions: &r.transactions, CheckpointBytes: &r.checkpoint.bytes})
 	ok(r.send(sent{producer: 1, ticket: new(r.Ticket())}))
 	for id := range int64(3) {
 		ok(r.send(sent{producer: 2 + id, plain: true}))

@@ -13,6 +13,7 @@ import (
 
 	"millrace/diskio"
 	"millrace/engine"
+	"millrace/engine/producers"
 	"millrace/internal/sys"
 	"millrace/meta/config"
 )
@@ -137,7 +138,7 @@ func (d *Set) EngineOptions(settings *config.Broker) engine.Options {
 			usable++
 		}
 	}
-	d.Producers = engine.NewProducerBudget(settings.Memory.Producers, settings.Memory.ProducerIdleMin, usable)
+	d.Producers = producers.NewBudget(settings.Memory.Producers, settings.Memory.ProducerIdleMin, usable)
 	o := engine.Options{
 		Producers:              d.Producers,
 		CheckClock:             settings.ClockCheck,

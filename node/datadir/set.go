@@ -13,6 +13,7 @@ import (
 	"millrace/diskio"
 	"millrace/engine"
 	"millrace/engine/model"
+	"millrace/engine/producers"
 	"millrace/internal/sys"
 	"millrace/meta/config"
 )
@@ -28,7 +29,7 @@ const (
 // log.dirs. Call Find, Open, Close and Release in that order; the last two may be called even if one of the first two failed.
 type Set struct {
 	// Producers is the budget that the stores share. EngineOptions sets it.
-	Producers *engine.ProducerBudget
+	Producers *producers.Budget
 
 	list       []*directory
 	stateApart bool // see StateApart

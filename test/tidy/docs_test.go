@@ -56,8 +56,10 @@ var formatPhrases = map[string]map[string]string{
 	"engine/evidence": {
 		"`version` (%d), `broker_epoch`": "evidenceVersion",
 	},
+	"engine/producers": {
+		"| `%c` | producer id": "Key",
+	},
 	"engine": {
-		"| `%c` | producer id":             "keyProducer",
 		"`version` (%d), `verified_since`": "scrubStateVersion",
 	},
 	"engine/ondisk": {

@@ -73,6 +73,7 @@ var rooms = []room{
 	{dir: "engine/evidence", may: []string{"diskio/.", "engine/model", "engine/ondisk"}},
 	{dir: "engine/logstate", may: []string{"engine/indexstore", "engine/model", "engine/ondisk"}},
 	{dir: "engine/txnindex", may: []string{"engine/indexstore", "engine/logstate", "engine/model", "engine/ondisk"}},
+	{dir: "engine/producers", may: []string{"engine/indexstore", "engine/logstate", "engine/model", "engine/ondisk", "engine/txnindex"}},
 	{dir: "engine/model", may: []string{"perf"}, pure: true},
 	{dir: "engine/tailcache", may: []string{"perf"}},
 	{dir: "engine/tierformat", may: []string{"engine/model", "perf"},

@@ -1,4 +1,4 @@
-package engine
+package producers
 
 import (
 	"slices"
@@ -11,10 +11,10 @@ import (
 const exportedProducersMax = 10_000
 
 // EncodeBelow encodes what the most recently active producers have written below an offset, for ParseInherited.
-func (l *producerLog) EncodeBelow(offset int64) (encoded []byte) {
+func (l *Table) EncodeBelow(offset int64) (encoded []byte) {
 	for p, n := l.tail, 0; p != nil && n < exportedProducersMax; p, n = p.prev, n+1 {
 		batches, marker := p.batches, p.marker
-		if i := slices.IndexFunc(batches, func(b producerBatch) bool { return b.lastOffset >= offset }); i == 0 {
+		if i := slices.IndexFunc(batches, func(b Batch) bool { return b.lastOffset >= offset }); i == 0 {
 			continue // its epoch may have begun above offset
 		} else if i > 0 {
 			batches = batches[:i]
@@ -28,12 +28,12 @@ func (l *producerLog) EncodeBelow(offset int64) (encoded []byte) {
 }
 
 // Inherited is the producers that an empty log takes over from the log that it continues.
-type Inherited []*producerState
+type Inherited []*state
 
 // ParseInherited decodes the result of EncodeBelow.
 func ParseInherited(encoded []byte) (Inherited, error) {
 	var states Inherited
-	var p producerState
+	var p state
 	for rest := encoded; len(rest) > 0; {
 		var e indexstore.StateEntry
 		e, rest = logstate.CutPacked(rest)
@@ -47,7 +47,7 @@ func ParseInherited(encoded []byte) (Inherited, error) {
 }
 
 // Inherit gives an empty log the states of the log that it continues, and returns them packed.
-func (l *producerLog) Inherit(states Inherited) (packed []byte) {
+func (l *Table) Inherit(states Inherited) (packed []byte) {
 	for _, p := range states {
 		if l.byID[p.id] == nil {
 			p.saved = true

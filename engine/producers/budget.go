@@ -1,4 +1,4 @@
-package engine
+package producers
 
 import (
 	"sync"
@@ -8,7 +8,7 @@ import (
 	"millrace/engine/model"
 )
 
-// What happens as a ProducerBudget fills, in percent of its limit.
+// What happens as a Budget fills, in percent of its limit.
 const (
 	producersCrowded  = 75 // Appends that add a state are flagged, so that their client can be named.
 	producersKept     = 82 // The eviction of idle states ends here,
@@ -21,7 +21,7 @@ const (
 	producersReserve = producersFull - producersScarce
 )
 
-// ProducerBudget bounds the memory of the producer states in all stores of a broker. It gives way in this order:
+// Budget bounds the memory of the producer states in all stores of a broker. It gives way in this order:
 //
 //  1. The states that have been idle longest are evicted, but none that is in use or has an open transaction. An evicted producer
 //     may continue with any sequence, like an expired one.
@@ -31,8 +31,8 @@ const (
 //     replica, once it leads, would store a retry of that producer again.
 //
 // It is safe for concurrent use.
-type ProducerBudget struct {
-	Metrics ProducerMetrics
+type Budget struct {
+	Metrics Metrics
 
 	limit   int64
 	idleMin int64        // in milliseconds; a state that has been idle for less is in use
@@ -43,11 +43,11 @@ type ProducerBudget struct {
 	census  producerCensus
 
 	mu   sync.Mutex // held during a pass of eviction
-	dirs []*producerDir
+	dirs []*Directory
 }
 
-// ProducerMetrics are the counters and gauges of a ProducerBudget. All may be read at any time.
-type ProducerMetrics struct {
+// Metrics are the counters and gauges of a Budget. All may be read at any time.
+type Metrics struct {
 	Bytes        atomic.Int64 // gauge
 	States       atomic.Int64 // gauge: one for each producer in each shard
 	Evicted      atomic.Int64
@@ -55,44 +55,44 @@ type ProducerMetrics struct {
 	Refused      atomic.Int64 // appends
 }
 
-// NewProducerBudget returns a budget of the given bytes, in which a state counts as in use until it has been idle for idleMin.
+// NewBudget returns a budget of the given bytes, in which a state counts as in use until it has been idle for idleMin.
 // stores is the number of stores that begin with it. They must be opened concurrently, since they agree on which states to load.
-func NewProducerBudget(bytes int64, idleMin time.Duration, stores int) *ProducerBudget {
-	b := &ProducerBudget{limit: bytes, idleMin: idleMin.Milliseconds(), wake: make(chan struct{}, 1)}
+func NewBudget(bytes int64, idleMin time.Duration, stores int) *Budget {
+	b := &Budget{limit: bytes, idleMin: idleMin.Milliseconds(), wake: make(chan struct{}, 1)}
 	b.passAt.Store(b.percent(producersEvicting))
 	b.census.init(b.percent(producersFull), stores)
 	return b
 }
 
 // Limit returns the budget in bytes.
-func (b *ProducerBudget) Limit() int64 { return b.limit }
+func (b *Budget) Limit() int64 { return b.limit }
 
 // Wake is signalled when MakeRoom should be called.
-func (b *ProducerBudget) Wake() <-chan struct{} { return b.wake }
+func (b *Budget) Wake() <-chan struct{} { return b.wake }
 
 // Evicting reports whether the budget is so full that MakeRoom evicts the states that become idle.
-func (b *ProducerBudget) Evicting() bool { return b.reached(producersEvicting) }
+func (b *Budget) Evicting() bool { return b.reached(producersEvicting) }
 
-func (b *ProducerBudget) wakeEvictor() {
+func (b *Budget) wakeEvictor() {
 	select {
 	case b.wake <- struct{}{}:
 	default:
 	}
 }
 
-func (b *ProducerBudget) percent(n int64) int64 { return b.limit / 100 * n }
+func (b *Budget) percent(n int64) int64 { return b.limit / 100 * n }
 
-func (b *ProducerBudget) reached(percent int64) bool {
+func (b *Budget) reached(percent int64) bool {
 	return b.Metrics.Bytes.Load() >= b.percent(percent)
 }
 
-func (b *ProducerBudget) passDue() bool { return b.Metrics.Bytes.Load() >= b.passAt.Load() }
+func (b *Budget) passDue() bool { return b.Metrics.Bytes.Load() >= b.passAt.Load() }
 
 // share is each table's part of the reserve, which keeps a flood of producers in one partition from locking others out.
-func (b *ProducerBudget) share() int64 { return b.percent(producersReserve) / max(b.tables.Load(), 1) }
+func (b *Budget) share() int64 { return b.percent(producersReserve) / max(b.tables.Load(), 1) }
 
 // charge adds bytes and states, which may be negative, to a table and its budget.
-func (t *producerTable) charge(bytes, states int64) {
+func (t *stateSet) charge(bytes, states int64) {
 	before := t.bytes
 	t.bytes += bytes
 	b := t.budget
@@ -112,7 +112,7 @@ func (t *producerTable) charge(bytes, states int64) {
 }
 
 // SetBudget moves the table's states to another budget, or with nil to none.
-func (t *producerTable) SetBudget(b *ProducerBudget) {
+func (t *stateSet) SetBudget(b *Budget) {
 	bytes, states := t.bytes, int64(len(t.byID))
 	t.charge(-bytes, -states)
 	t.budget = b
@@ -120,13 +120,13 @@ func (t *producerTable) SetBudget(b *ProducerBudget) {
 }
 
 // Clear frees the table of a shard that is out of use, since others may still refer to the shard.
-func (t *producerTable) Clear() {
+func (t *stateSet) Clear() {
 	t.SetBudget(nil)
-	*t = producerTable{}
+	*t = stateSet{}
 }
 
 // Admit decides on an append whose producer has no state in the shard. crowds reports that there are very many already.
-func (l *producerLog) Admit(h *model.AppendHeader) (crowds bool, err error) {
+func (l *Table) Admit(h *model.AppendHeader) (crowds bool, err error) {
 	b := l.dir.opts.Budget
 	crowds = b.reached(producersCrowded) || len(l.byID) >= l.max
 	if h.Flags&model.FlagTransactional != 0 {

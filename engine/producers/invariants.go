@@ -1,6 +1,6 @@
 //go:build invariants
 
-package engine
+package producers
 
 import (
 	"fmt"
@@ -10,8 +10,8 @@ import (
 )
 
 // CheckLinks reports a list of states that contradicts the map or the counters.
-func (t *producerTable) CheckLinks() error {
-	var last *producerState
+func (t *stateSet) CheckLinks() error {
+	var last *state
 	linked, dirty, bytes := 0, 0, int64(0)
 	for p := t.head; p != nil; last, p = p, p.next {
 		if linked++; p.prev != last || t.byID[p.id] != p {
@@ -29,17 +29,17 @@ func (t *producerTable) CheckLinks() error {
 }
 
 // CheckStates reports what is wrong with the states of an idle log that ends at the offset next.
-func (t *producerTable) CheckStates(next int64) error {
+func (t *stateSet) CheckStates(next int64) error {
 	if n := len(t.byID); n > t.peak || t.peak >= shrunkMin && n <= t.peak/2 {
 		return fmt.Errorf("%d producers are in a map that has grown for %d", n, t.peak)
 	}
 	for p := t.head; p != nil; p = p.next {
 		switch {
-		case p.seen == 0 || cap(p.batches) > producerBatchesMax:
+		case p.seen == 0 || cap(p.batches) > BatchesMax:
 			return fmt.Errorf("producer %d was seen at %d, and has room for %d batches", p.id, p.seen, cap(p.batches))
 		case !p.dirty && !p.saved:
 			return fmt.Errorf("producer %d would never leave the index store", p.id)
-		case p.marker != nil && p.marker.offset >= next || slices.ContainsFunc(p.batches, func(b producerBatch) bool { return b.lastOffset >= next }):
+		case p.marker != nil && p.marker.offset >= next || slices.ContainsFunc(p.batches, func(b Batch) bool { return b.lastOffset >= next }):
 			return fmt.Errorf("producer %d remembers an append that the log does not have", p.id)
 		}
 	}

@@ -1,4 +1,4 @@
-package engine
+package producers
 
 import "slices"
 
@@ -6,19 +6,19 @@ import "slices"
 const evictionStep = 256
 
 // Join lets the budget evict from a store's shards.
-func (b *ProducerBudget) Join(d *producerDir) {
+func (b *Budget) Join(d *Directory) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.dirs = append(b.dirs, d)
 }
 
 // Leave ends Join, and no longer counts the store's states.
-func (b *ProducerBudget) Leave(d *producerDir) {
+func (b *Budget) Leave(d *Directory) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.dirs = slices.DeleteFunc(b.dirs, func(other *producerDir) bool { return other == d })
+	b.dirs = slices.DeleteFunc(b.dirs, func(other *Directory) bool { return other == d })
 	for _, sh := range d.opts.Shards() {
-		sh.Shrink(func(l *producerLog) int {
+		sh.Shrink(func(l *Table) int {
 			l.SetBudget(nil)
 			return 0
 		})
@@ -27,23 +27,23 @@ func (b *ProducerBudget) Leave(d *producerDir) {
 
 // evictable is what a pass of eviction knows of a shard.
 type evictable struct {
-	shard producerOwner
+	shard Shard
 	idle  int64 // how long its first evictable state has been idle, in milliseconds; -1 if it has none
 	bytes int64
 }
 
 // MakeRoom runs a pass of eviction if one is needed. The caller must hold no shard's lock.
-func (b *ProducerBudget) MakeRoom(now int64) {
+func (b *Budget) MakeRoom(now int64) {
 	b.pass(now, b.share(), follows)
 }
 
-func follows(sh producerOwner) bool { return !sh.Leads() }
+func follows(sh Shard) bool { return !sh.Leads() }
 
 // MakeRoomForReplay precedes each append of a producer that recovery replays. No evictor may be running yet, and a pass does not reach
 // the shards that are being recovered. A replay makes old states look recent, so the largest table gives way, which may be the shard's own.
 // Each keeps an even share, so those that are replayed together may exceed the budget until a pass can reach them.
-func (l *producerLog) MakeRoomForReplay(now int64) {
-	b, t := l.dir.opts.Budget, &l.producerTable
+func (l *Table) MakeRoomForReplay(now int64) {
+	b, t := l.dir.opts.Budget, &l.stateSet
 	even := func() int64 { return b.percent(producersTrimmed) / max(b.tables.Load(), 1) }
 	if b.passDue() {
 		b.pass(now, max(t.bytes, even()), follows)
@@ -59,9 +59,9 @@ func (l *producerLog) MakeRoomForReplay(now int64) {
 
 // Settle ends a store's recovery. A replay makes old states look recent, and shards that are loaded after it may exceed the budget.
 // No shard serves clients yet, so all are trimmed like followers.
-func (b *ProducerBudget) Settle(now int64) {
+func (b *Budget) Settle(now int64) {
 	if b.reached(producersExceeded) {
-		b.pass(now, b.share(), func(producerOwner) bool { return true })
+		b.pass(now, b.share(), func(Shard) bool { return true })
 	}
 	if b.reached(producersEvicting) || b.Metrics.EvictedInUse.Load() > 0 { // The evictor also logs what the start has evicted.
 		b.wakeEvictor()
@@ -69,7 +69,7 @@ func (b *ProducerBudget) Settle(now int64) {
 }
 
 // pass evicts idle states and, if that is not enough, states in use from the shards that follow and have more than floor bytes.
-func (b *ProducerBudget) pass(now, floor int64, follows func(producerOwner) bool) {
+func (b *Budget) pass(now, floor int64, follows func(Shard) bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.reached(producersEvicting) {
@@ -77,7 +77,7 @@ func (b *ProducerBudget) pass(now, floor int64, follows func(producerOwner) bool
 		for _, d := range b.dirs {
 			for _, sh := range d.opts.Shards() {
 				x := evictable{shard: sh}
-				if x.evict(now, b.idleMin, func(*producerTable) bool { return false }); x.bytes > 0 {
+				if x.evict(now, b.idleMin, func(*stateSet) bool { return false }); x.bytes > 0 {
 					list = append(list, x)
 				}
 			}
@@ -94,7 +94,7 @@ func (b *ProducerBudget) pass(now, floor int64, follows func(producerOwner) bool
 
 // evictIdle evicts the states that have been idle longest. Each round takes those within an eighth of the longest time, which costs
 // far fewer locks than an exact order across shards.
-func (b *ProducerBudget) evictIdle(list []evictable, now int64) {
+func (b *Budget) evictIdle(list []evictable, now int64) {
 	for b.reached(producersKept) {
 		longest := int64(-1)
 		for _, x := range list {
@@ -106,7 +106,7 @@ func (b *ProducerBudget) evictIdle(list []evictable, now int64) {
 		idle := max(longest-longest/8, b.idleMin)
 		for i := range list {
 			if x := &list[i]; x.idle >= idle {
-				x.evict(now, b.idleMin, func(*producerTable) bool { return x.idle >= idle && b.reached(producersKept) })
+				x.evict(now, b.idleMin, func(*stateSet) bool { return x.idle >= idle && b.reached(producersKept) })
 			}
 		}
 	}
@@ -114,12 +114,12 @@ func (b *ProducerBudget) evictIdle(list []evictable, now int64) {
 
 // trimFollowers evicts states that are in use, from the followers that have the most. A follower that catches up sees the
 // producers of hours within seconds, and must not displace those of other partitions.
-func (b *ProducerBudget) trimFollowers(list []evictable, now, floor int64, follows func(producerOwner) bool) {
+func (b *Budget) trimFollowers(list []evictable, now, floor int64, follows func(Shard) bool) {
 	for level := largestOf(list); level > floor && b.reached(producersTrimmed); {
 		level = max(level*7/8, floor)
 		for i := range list {
 			if x := &list[i]; x.bytes > level && follows(x.shard) {
-				x.evict(now, 0, func(t *producerTable) bool { return t.bytes > level && b.reached(producersTrimmed) && follows(x.shard) })
+				x.evict(now, 0, func(t *stateSet) bool { return t.bytes > level && b.reached(producersTrimmed) && follows(x.shard) })
 			}
 		}
 	}
@@ -133,10 +133,10 @@ func largestOf(list []evictable) (bytes int64) {
 }
 
 // evict evicts states that have been idle for idleMin, in order, for as long as more returns true. It keeps x up to date.
-func (x *evictable) evict(now, idleMin int64, more func(*producerTable) bool) {
+func (x *evictable) evict(now, idleMin int64, more func(*stateSet) bool) {
 	for n := evictionStep; n == evictionStep; {
-		x.shard.Shrink(func(l *producerLog) int {
-			t := &l.producerTable
+		x.shard.Shrink(func(l *Table) int {
+			t := &l.stateSet
 			x.idle, n = -1, 0
 			for p := t.head; t.budget != nil && n < evictionStep; n++ {
 				if p = t.nextIdle(p, now, idleMin); p == nil {
@@ -159,14 +159,14 @@ func (x *evictable) evict(now, idleMin int64, more func(*producerTable) bool) {
 
 // idleFor returns the milliseconds since the producer's last append or retry. After the clock was set back, a time in the future
 // must not keep the state in use until the clock gets there.
-func (p *producerState) idleFor(now int64) int64 {
+func (p *state) idleFor(now int64) int64 {
 	return distance(now, p.seen+int64(p.retriedAfter)*1000)
 }
 
 func distance(a, b int64) int64 { return max(a-b, b-a) }
 
 // nextIdle returns the first state from p on that has been idle for idleMin and has no open transaction, or nil.
-func (t *producerTable) nextIdle(p *producerState, now, idleMin int64) *producerState {
+func (t *stateSet) nextIdle(p *state, now, idleMin int64) *state {
 	for ; p != nil && distance(now, p.seen) >= idleMin; p = p.next {
 		if p.idleFor(now) >= idleMin && !t.pinned(p) {
 			return p
@@ -177,7 +177,7 @@ func (t *producerTable) nextIdle(p *producerState, now, idleMin int64) *producer
 
 // makeWay precedes the addition of a state. It evicts an idle one if the table is at its own limit, and any if the budget is
 // exceeded by an append for which nobody has made room.
-func (t *producerTable) makeWay(now int64, hasRoom bool) {
+func (t *stateSet) makeWay(now int64, hasRoom bool) {
 	b, idleMin := t.budget, int64(0)
 	switch {
 	case b != nil && !hasRoom && b.reached(producersExceeded) && t.bytes > b.share():
@@ -191,7 +191,7 @@ func (t *producerTable) makeWay(now int64, hasRoom bool) {
 	}
 }
 
-func (t *producerTable) evict(p *producerState, now int64) {
+func (t *stateSet) evict(p *state, now int64) {
 	t.evictedBelow = max(t.evictedBelow, p.id+1)
 	t.drop(p)
 	if b := t.budget; b != nil {

@@ -1,4 +1,4 @@
-package engine
+package producers
 
 import (
 	"errors"
@@ -13,13 +13,13 @@ import (
 // producerDriver feeds a table as a shard does.
 type producerDriver struct {
 	t     *testing.T
-	table producerTable
+	table stateSet
 	next  int64
 }
 
 func (d *producerDriver) send(id int64, epoch int16, sequence, n int32) (base int64, duplicate bool, err error) {
 	h := model.AppendHeader{ProducerID: id, ProducerEpoch: epoch, BaseSequence: sequence,
-		LastSequence: nextSequence(sequence, n-1), Kind: model.KindData}
+		LastSequence: NextSequence(sequence, n-1), Kind: model.KindData}
 	repeated, err := d.table.byID[id].check(&h)
 	if err != nil {
 		return -1, false, err
@@ -126,7 +126,7 @@ func TestProducersAreChargedWhatTheHeapHolds(t *testing.T) {
 	}
 	f := func(what string, producers int64, batches int32, most int, expired int64) {
 		t.Helper()
-		table := &producerTable{max: most}
+		table := &stateSet{max: most}
 		for id := range producers {
 			for sequence := range batches {
 				h := model.AppendHeader{ProducerID: id, BaseSequence: sequence, LastSequence: sequence}
@@ -153,7 +153,7 @@ func TestProducersAreChargedWhatTheHeapHolds(t *testing.T) {
 // this one with its undo entry.
 func BenchmarkIdempotence(b *testing.B) {
 	const records = 100
-	table := producerTable{byID: map[int64]*producerState{}, max: 100_000}
+	table := stateSet{byID: map[int64]*state{}, max: 100_000}
 	var undo producerUndo
 	h := model.AppendHeader{ProducerID: 7, RecordCount: records}
 	b.ReportAllocs()

@@ -1,4 +1,4 @@
-package engine
+package producers
 
 import (
 	"slices"
@@ -7,16 +7,16 @@ import (
 	"millrace/engine/model"
 )
 
-// producerReplay derives the batches of producers from a log beside the table that is in use. No budget counts it. The zero value is ready.
-type producerReplay struct{ producers producerTable }
+// Replay derives the batches of producers from a log beside the table that is in use. No budget counts it. The zero value is ready.
+type Replay struct{ producers stateSet }
 
 // Apply takes the log's next append, which must not be a marker.
-func (r *producerReplay) Apply(h *model.AppendHeader) {
+func (r *Replay) Apply(h *model.AppendHeader) {
 	r.producers.apply(logstate.Append{Header: h}, nil)
 }
 
 // CatchUp corrects the producers of which a replay has found later batches, and reports each.
-func (l *producerLog) CatchUp(r *producerReplay, corrected func(producerID, lastOffset int64)) {
+func (l *Table) CatchUp(r *Replay, corrected func(producerID, lastOffset int64)) {
 	for found := r.producers.head; found != nil; found = found.next {
 		p := l.byID[found.id]
 		if p == nil || len(p.batches) == 0 || len(found.batches) == 0 {

@@ -1,17 +1,17 @@
-package engine
+package producers
 
 import "cmp"
 
 // CoordinatorEpoch returns the coordinator epoch of a producer's last marker, or -1.
-func (l *producerLog) CoordinatorEpoch(producerID int64) int32 {
+func (l *Table) CoordinatorEpoch(producerID int64) int32 {
 	if p := l.byID[producerID]; p != nil && p.marker != nil {
 		return p.marker.CoordinatorEpoch
 	}
 	return -1
 }
 
-// ProducerState describes a producer for DescribeProducers. A field is -1 if it does not apply.
-type ProducerState struct {
+// Description describes a producer for DescribeProducers. A field is -1 if it does not apply.
+type Description struct {
 	ID            int64
 	Epoch         int16
 	LastSequence  int32
@@ -23,10 +23,10 @@ type ProducerState struct {
 }
 
 // Describe lists the producers, least recently active first.
-func (l *producerLog) Describe() []ProducerState {
-	out := make([]ProducerState, 0, len(l.byID))
+func (l *Table) Describe() []Description {
+	out := make([]Description, 0, len(l.byID))
 	for p := l.head; p != nil; p = p.next {
-		st := ProducerState{ID: p.id, Epoch: p.newestEpoch(), LastSequence: -1, LastTimestamp: -1, LastOffset: -1,
+		st := Description{ID: p.id, Epoch: p.newestEpoch(), LastSequence: -1, LastTimestamp: -1, LastOffset: -1,
 			CoordinatorEpoch: -1, TransactionStart: -1}
 		if p.marker != nil {
 			st.CoordinatorEpoch, st.LastTimestamp = p.marker.CoordinatorEpoch, p.seen
@@ -45,7 +45,7 @@ func (l *producerLog) Describe() []ProducerState {
 
 // TransactionBegan returns when a producer's latest transaction began, in milliseconds. After a restart that may be the time of a
 // later batch.
-func (l *producerLog) TransactionBegan(producerID int64) (millis int64, known bool) {
+func (l *Table) TransactionBegan(producerID int64) (millis int64, known bool) {
 	p := l.byID[producerID]
 	if p == nil {
 		return 0, false
@@ -53,8 +53,8 @@ func (l *producerLog) TransactionBegan(producerID int64) (millis int64, known bo
 	return cmp.Or(p.opened, p.seen), true
 }
 
-// recentBatches sums up the batches of a producer whose retries are recognized.
-type recentBatches struct {
+// Recent sums up the batches of a producer whose retries are recognized.
+type Recent struct {
 	ID                          int64
 	Epoch                       int16
 	Batches                     int
@@ -62,25 +62,25 @@ type recentBatches struct {
 	FirstSequence, LastSequence int32
 }
 
-// producerCursor is the place of a scan. The zero value is the beginning.
-type producerCursor struct {
-	at   *producerState // visited last; the scan resumes after it unless it has written since
+// Cursor is the place of a scan. The zero value is the beginning.
+type Cursor struct {
+	at   *state // visited last; the scan resumes after it unless it has written since
 	seen int64
 }
 
 // Scan passes up to most producers, and visits those that have batches. The table may change between calls, so a producer may be
 // visited more than once.
-func (l *producerLog) Scan(c *producerCursor, most int, visit func(recentBatches)) (done bool) {
+func (l *Table) Scan(c *Cursor, most int, visit func(Recent)) (done bool) {
 	p := l.head
 	if c.at != nil && l.byID[c.at.id] == c.at && c.at.seen == c.seen {
 		p = c.at.next
 	}
 
 	for n := 0; n < most && p != nil; n++ {
-		*c = producerCursor{at: p, seen: p.seen}
+		*c = Cursor{at: p, seen: p.seen}
 		if len(p.batches) > 0 {
 			first, last := &p.batches[0], &p.batches[len(p.batches)-1]
-			visit(recentBatches{
+			visit(Recent{
 				ID: p.id, Epoch: p.epoch, Batches: len(p.batches),
 				FirstOffset: first.baseOffset, LastOffset: last.lastOffset,
 				FirstSequence: first.baseSequence, LastSequence: last.lastSequence,

@@ -1,13 +1,13 @@
-package engine
+package producers
 
 import (
 	"sync"
 	"sync/atomic"
 )
 
-// producerOptions are what the tables of one data directory have in common. All are required.
-type producerOptions struct {
-	Budget *ProducerBudget
+// Options are what the tables of one data directory have in common. All are required.
+type Options struct {
+	Budget *Budget
 	// StatesMax is the size of a table from which a new state replaces an idle one.
 	StatesMax int
 	// CheckpointBytes is what a new state counts toward its shard's next checkpoint.
@@ -17,40 +17,40 @@ type producerOptions struct {
 	// Now returns the time in milliseconds, and Cutoff the time before which a producer's last append counts as expired.
 	Now, Cutoff func() int64
 	// Shards lists the directory's shards.
-	Shards func() []producerOwner
+	Shards func() []Shard
 }
 
-// producerOwner is how eviction and expiry reach a table. Appends do not use it.
-type producerOwner interface {
+// Shard is how eviction and expiry reach a table. Appends do not use it.
+type Shard interface {
 	// Shrink calls remove under the shard's lock, and schedules a checkpoint if that has removed any states.
-	Shrink(remove func(*producerLog) (removed int))
+	Shrink(remove func(*Table) (removed int))
 	Leads() bool
 }
 
-// producerDir is shared by the tables of one data directory.
-type producerDir struct {
-	opts         producerOptions
-	floor        producerRank // the highest rank of a state that is not loaded
-	undoJournals sync.Pool    // see journalOwned
+// Directory is shared by the tables of one data directory.
+type Directory struct {
+	opts         Options
+	floor        Rank      // the highest rank of a state that is not loaded
+	undoJournals sync.Pool // see journalOwned
 }
 
-// newProducerDir returns a directory whose tables load all their states.
-func newProducerDir(o producerOptions) *producerDir {
-	return &producerDir{opts: o, floor: lowestRank()}
+// NewDirectory returns a directory whose tables load all their states.
+func NewDirectory(o Options) *Directory {
+	return &Directory{opts: o, floor: lowestRank()}
 }
 
 // LoadAbove makes the tables load only the states above the result of the census. No table may be loading meanwhile.
-func (d *producerDir) LoadAbove(floor producerRank) { d.floor = floor }
+func (d *Directory) LoadAbove(floor Rank) { d.floor = floor }
 
 // LoadAll ends LoadAbove.
-func (d *producerDir) LoadAll() { d.floor = lowestRank() }
+func (d *Directory) LoadAll() { d.floor = lowestRank() }
 
 // Expire removes the states of the producers that have been idle for too long.
-func (d *producerDir) Expire() {
+func (d *Directory) Expire() {
 	before := d.opts.Cutoff()
 	for _, sh := range d.opts.Shards() {
 		for n := evictionStep; n == evictionStep; {
-			sh.Shrink(func(l *producerLog) int {
+			sh.Shrink(func(l *Table) int {
 				n = l.Expire(before, evictionStep)
 				return n
 			})

@@ -1,4 +1,4 @@
-package engine
+package producers
 
 import (
 	"cmp"
@@ -13,17 +13,17 @@ import (
 // The index stores may hold far more producer states than fit, after an upgrade or with less memory. A start therefore reads
 // them twice: a census of all stores finds the most recent that fit, and each shard then loads those and deletes the others.
 
-// producerRank orders states by their last activity. The offset separates those that one scan has stamped with the same time.
-type producerRank struct{ seen, offset int64 }
+// Rank orders states by their last activity. The offset separates those that one scan has stamped with the same time.
+type Rank struct{ seen, offset int64 }
 
-func lowestRank() producerRank { return producerRank{math.MinInt64, math.MinInt64} }
+func lowestRank() Rank { return Rank{math.MinInt64, math.MinInt64} }
 
-func (r producerRank) compare(other producerRank) int {
+func (r Rank) compare(other Rank) int {
 	return cmp.Or(cmp.Compare(r.seen, other.seen), cmp.Compare(r.offset, other.offset))
 }
 
-func (p *producerState) rank() producerRank {
-	r := producerRank{p.seen, -1}
+func (p *state) rank() Rank {
+	r := Rank{p.seen, -1}
 	if n := len(p.batches); n > 0 {
 		r.offset = p.batches[n-1].lastOffset
 	}
@@ -40,14 +40,14 @@ type producerCensus struct {
 	mu      sync.Mutex
 	ended   sync.Cond
 	pending int // the stores that are still counting
-	floor   producerRank
+	floor   Rank
 	above   []countedProducer
 	bytes   int64 // of above
-	scratch producerState
+	scratch state
 }
 
 type countedProducer struct {
-	producerRank
+	Rank
 	bytes int64
 }
 
@@ -56,7 +56,7 @@ func (c *producerCensus) init(room int64, stores int) {
 }
 
 // CountStored counts a stored state. One that is damaged is left for its shard to report.
-func (b *ProducerBudget) CountStored(value []byte) {
+func (b *Budget) CountStored(value []byte) {
 	c := &b.census
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -75,17 +75,17 @@ func (c *producerCensus) raiseFloorLocked() {
 	if c.bytes <= c.room {
 		return
 	}
-	slices.SortFunc(c.above, func(a, b countedProducer) int { return a.compare(b.producerRank) })
+	slices.SortFunc(c.above, func(a, b countedProducer) int { return a.compare(b.Rank) })
 	n := 0
 	for ; c.bytes > c.room; n++ {
-		c.floor, c.bytes = c.above[n].producerRank, c.bytes-c.above[n].bytes
+		c.floor, c.bytes = c.above[n].Rank, c.bytes-c.above[n].bytes
 	}
 	c.above = slices.Delete(c.above, 0, n)
 }
 
 // EndCensus reports that a store has counted its states, or has failed. It waits for the other stores, and returns the highest rank that
 // does not fit.
-func (b *ProducerBudget) EndCensus() producerRank {
+func (b *Budget) EndCensus() Rank {
 	c := &b.census
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -99,7 +99,8 @@ func (b *ProducerBudget) EndCensus() producerRank {
 	return c.floor
 }
 
-func (l *producerLog) Load(c *logstate.Checkpoint) error {
+// Load implements logstate.State.
+func (l *Table) Load(c *logstate.Checkpoint) error {
 	if !c.Stored {
 		return nil
 	}
@@ -107,12 +108,12 @@ func (l *producerLog) Load(c *logstate.Checkpoint) error {
 }
 
 // LoadBelow loads the states that fit and lie wholly below an offset, and deletes the others.
-func (l *producerLog) LoadBelow(end int64) error {
-	var kept []*producerState
-	var p producerState
+func (l *Table) LoadBelow(end int64) error {
+	var kept []*state
+	var p state
 	left := leftProducers{dir: l.dir, home: l.home}
 	budget, now := l.dir.opts.Budget, l.dir.opts.Now()
-	err := l.home.Store.ScanKind(keyProducer, l.home.Shard, func(key, value []byte) error {
+	err := l.home.Store.ScanKind(Key, l.home.Shard, func(key, value []byte) error {
 		if err := p.parseEntry(key, value); err != nil {
 			return err
 		}
@@ -133,7 +134,7 @@ func (l *producerLog) LoadBelow(end int64) error {
 	if err != nil {
 		return err
 	}
-	slices.SortFunc(kept, func(a, b *producerState) int { return a.rank().compare(b.rank()) })
+	slices.SortFunc(kept, func(a, b *state) int { return a.rank().compare(b.rank()) })
 	for _, p := range kept {
 		p.saved = true
 		l.insert(p)
@@ -143,8 +144,8 @@ func (l *producerLog) LoadBelow(end int64) error {
 
 // leftProducers deletes the states that a shard does not load. They would miss its truncations, and be wrong at a later start.
 type leftProducers struct {
-	dir     *producerDir
-	home    producerHome
+	dir     *Directory
+	home    Home
 	run     []int64 // adjacent in the index store; of a long run, the first leftRunMax-1 and the last
 	entries []indexstore.StateEntry
 	states  int64
@@ -184,7 +185,7 @@ func (l *leftProducers) commit() error {
 	}
 	b := l.home.Store.NewBatch()
 	for _, e := range l.entries {
-		b.SetState(keyProducer, l.home.Shard, e)
+		b.SetState(Key, l.home.Shard, e)
 	}
 	l.entries = l.entries[:0]
 	return l.home.Store.Commit(b, false)

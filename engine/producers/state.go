@@ -1,4 +1,4 @@
-package engine
+package producers
 
 import (
 	"fmt"
@@ -13,24 +13,24 @@ import (
 	"millrace/engine/txnindex"
 )
 
-// producerBatchesMax is the number of recent batches per producer that are recognized as duplicates when retried. It equals the
+// BatchesMax is the number of recent batches per producer that are recognized as duplicates when retried. It equals the
 // number of requests that an idempotent client may have in flight.
-const producerBatchesMax = 5
+const BatchesMax = 5
 
-// producerBatch is one append of a producer.
-type producerBatch struct {
+// Batch is one append of a producer.
+type Batch struct {
 	baseSequence, lastSequence int32
 	baseOffset, lastOffset     int64
 	maxTimestamp               int64
 }
 
 // Result returns what the batch was acknowledged with.
-func (b *producerBatch) Result() (baseOffset, lastOffset, maxTimestamp int64) {
+func (b *Batch) Result() (baseOffset, lastOffset, maxTimestamp int64) {
 	return b.baseOffset, b.lastOffset, b.maxTimestamp
 }
 
-// producerState is a shard's state of one producer. The states form a list ordered from least to most recently active.
-type producerState struct {
+// state is a shard's state of one producer. The states form a list ordered from least to most recently active.
+type state struct {
 	id    int64
 	epoch int16
 	dirty bool   // changed since the last checkpoint
@@ -41,9 +41,9 @@ type producerState struct {
 
 	seen       int64 // when it last wrote, milliseconds
 	opened     int64 // when its latest transaction began, milliseconds; 0 if unknown (checkpoints omit it)
-	batches    []producerBatch
+	batches    []Batch
 	marker     *lastMarker // nil if the producer has had no marker
-	prev, next *producerState
+	prev, next *state
 }
 
 // producerBytes returns the memory of a state: the struct, its place in a map that is half full, its batches and its marker.
@@ -57,11 +57,11 @@ type lastMarker struct {
 	model.Marker
 	epoch  int16 // -1 if the marker was undone or truncated; only its coordinator epoch still applies
 	offset int64
-	number uint64 // see producerTable.markers
+	number uint64 // see stateSet.markers
 }
 
 // newestEpoch returns the epoch below which the producer is fenced. p may be nil.
-func (p *producerState) newestEpoch() int16 {
+func (p *state) newestEpoch() int16 {
 	switch {
 	case p == nil:
 		return -1
@@ -72,7 +72,7 @@ func (p *producerState) newestEpoch() int16 {
 }
 
 // cutMarker invalidates the last marker if it is at or above end, and reports whether it did.
-func (p *producerState) cutMarker(end int64) bool {
+func (p *state) cutMarker(end int64) bool {
 	if p.marker == nil || p.marker.offset < end {
 		return false
 	}
@@ -92,18 +92,18 @@ type producerUndo struct {
 	epoch   int16
 	count   int8
 	seen    int64
-	batches [producerBatchesMax]producerBatch
+	batches [BatchesMax]Batch
 }
 
-// producerTable holds a shard's producers. It has no lock of its own; its owner guards it.
-type producerTable struct {
-	byID       map[int64]*producerState
-	head, tail *producerState
+// stateSet holds a shard's producers. It has no lock of its own; its owner guards it.
+type stateSet struct {
+	byID       map[int64]*state
+	head, tail *state
 	dirty      int     // how many states have changed since the last checkpoint
 	dropped    []int64 // saved, and removed since the last checkpoint
 	peak       int     // the most states that byID has held
 
-	budget       *ProducerBudget // nil if the table is not counted
+	budget       *Budget // nil if the table is not counted
 	bytes        int64
 	max          int           // from this many states on, a new one replaces an idle one
 	evictedBelow int64         // above the id of every evicted state
@@ -116,14 +116,14 @@ type producerTable struct {
 }
 
 // lastMarker returns the number of p's last marker, or an upper bound on it. p may be nil.
-func (t *producerTable) lastMarker(p *producerState) uint64 {
+func (t *stateSet) lastMarker(p *state) uint64 {
 	if p != nil && p.marker != nil {
 		return p.marker.number
 	}
 	return t.forgottenMarker
 }
 
-func (t *producerTable) pinned(p *producerState) bool {
+func (t *stateSet) pinned(p *state) bool {
 	if t.transactions == nil {
 		return false
 	}
@@ -133,7 +133,7 @@ func (t *producerTable) pinned(p *producerState) bool {
 
 // CheckSequence returns the earlier batch of which an append is a duplicate, if any, or the reason to refuse it. known says whether
 // the producer has a state. The batch is valid until the table changes.
-func (t *producerTable) CheckSequence(h *model.AppendHeader) (repeated *producerBatch, known bool, err error) {
+func (t *stateSet) CheckSequence(h *model.AppendHeader) (repeated *Batch, known bool, err error) {
 	p := t.byID[h.ProducerID]
 	repeated, err = p.check(h)
 	return repeated, p != nil, err
@@ -141,7 +141,7 @@ func (t *producerTable) CheckSequence(h *model.AppendHeader) (repeated *producer
 
 // check validates an append before it is written, by the rules of Kafka's ProducerAppendInfo. It returns the earlier batch of
 // which the append is a duplicate, if any. p may be nil. Errors: ErrInvalidProducerEpoch, ErrOutOfOrderSequence.
-func (p *producerState) check(h *model.AppendHeader) (*producerBatch, error) {
+func (p *state) check(h *model.AppendHeader) (*Batch, error) {
 	if p == nil {
 		return nil, nil // an unknown, expired or evicted producer may begin with any sequence
 	}
@@ -164,19 +164,19 @@ func (p *producerState) check(h *model.AppendHeader) (*producerBatch, error) {
 		}
 	}
 	last := p.batches[len(p.batches)-1].lastSequence
-	if h.BaseSequence != nextSequence(last, 1) { //rule: sequences have no gaps; off: false
+	if h.BaseSequence != NextSequence(last, 1) { //rule: sequences have no gaps; off: false
 		return nil, fmt.Errorf("%w: producer %d epoch %d sends sequence %d after %d", ErrOutOfOrderSequence,
 			h.ProducerID, h.ProducerEpoch, h.BaseSequence, last)
 	}
 	return nil, nil
 }
 
-// nextSequence adds n to a sequence; 0 follows 2^31-1.
-func nextSequence(sequence, n int32) int32 { return int32(uint32(sequence+n) & math.MaxInt32) }
+// NextSequence adds n to a sequence; 0 follows 2^31-1.
+func NextSequence(sequence, n int32) int32 { return int32(uint32(sequence+n) & math.MaxInt32) }
 
 // apply updates the producer's state for an append. If undo is not nil, it receives the previous state. It reports whether the
 // state is new.
-func (t *producerTable) apply(a logstate.Append, undo *producerUndo) (added bool) {
+func (t *stateSet) apply(a logstate.Append, undo *producerUndo) (added bool) {
 	h, now := a.Header, a.Now
 	p := t.byID[h.ProducerID]
 	if undo != nil {
@@ -212,12 +212,12 @@ func (t *producerTable) apply(a logstate.Append, undo *producerUndo) (added bool
 }
 
 // NoteRetry keeps the state of a producer in use while it repeats a batch.
-func (t *producerTable) NoteRetry(id, now int64) {
+func (t *stateSet) NoteRetry(id, now int64) {
 	p := t.byID[id]
 	p.retriedAfter = uint16(min(max(now-p.seen+999, 0)/1000, math.MaxUint16))
 }
 
-func (p *producerState) applyBatch(h *model.AppendHeader) {
+func (p *state) applyBatch(h *model.AppendHeader) {
 	if p.epoch != h.ProducerEpoch {
 		p.epoch = h.ProducerEpoch
 		p.batches = p.batches[:0]
@@ -225,14 +225,14 @@ func (p *producerState) applyBatch(h *model.AppendHeader) {
 	if h.BaseSequence < 0 {
 		return
 	}
-	if n := len(p.batches); n > 0 && nextSequence(p.batches[n-1].lastSequence, -h.BaseSequence) < math.MaxInt32/2 {
+	if n := len(p.batches); n > 0 && NextSequence(p.batches[n-1].lastSequence, -h.BaseSequence) < math.MaxInt32/2 {
 		// The sequence went back, so the leader had expired the producer. Its new batches must not pass for retries.
 		p.batches = p.batches[:0]
 	}
-	p.push(producerBatch{h.BaseSequence, h.LastSequence, h.BaseOffset, h.LastOffset, h.MaxTimestamp})
+	p.push(Batch{h.BaseSequence, h.LastSequence, h.BaseOffset, h.LastOffset, h.MaxTimestamp})
 }
 
-func (t *producerTable) applyMarker(p *producerState, h *model.AppendHeader, stored []byte) {
+func (t *stateSet) applyMarker(p *state, h *model.AppendHeader, stored []byte) {
 	m, err := model.ParseMarker(stored)
 	if err != nil {
 		return
@@ -246,24 +246,24 @@ func (t *producerTable) applyMarker(p *producerState, h *model.AppendHeader, sto
 
 // push adds the latest batch. When there are very many producers, most write only one batch, so the full capacity is allocated
 // only for the second.
-func (p *producerState) push(b producerBatch) {
+func (p *state) push(b Batch) {
 	switch n := len(p.batches); {
-	case n == producerBatchesMax:
+	case n == BatchesMax:
 		copy(p.batches, p.batches[1:])
 		p.batches[n-1] = b
 		return
 	case n == cap(p.batches) && n > 0:
-		grown := make([]producerBatch, n, producerBatchesMax)
+		grown := make([]Batch, n, BatchesMax)
 		copy(grown, p.batches)
 		p.batches = grown
 	case n == cap(p.batches):
-		p.batches = make([]producerBatch, 0, 1)
+		p.batches = make([]Batch, 0, 1)
 	}
 	p.batches = append(p.batches, b)
 }
 
 // revert undoes an append. Appends must be reverted in the reverse order of apply.
-func (t *producerTable) revert(u *producerUndo) {
+func (t *stateSet) revert(u *producerUndo) {
 	p := t.byID[u.id]
 	if !u.existed {
 		if p != nil {
@@ -281,7 +281,7 @@ func (t *producerTable) revert(u *producerUndo) {
 }
 
 // Expire removes up to most producers that last wrote before the given time, and returns how many.
-func (t *producerTable) Expire(before int64, most int) (n int) {
+func (t *stateSet) Expire(before int64, most int) (n int) {
 	for p := t.head; p != nil && p.seen < before && n < most; {
 		next := p.next
 		if !t.pinned(p) {
@@ -293,16 +293,16 @@ func (t *producerTable) Expire(before int64, most int) (n int) {
 	return n
 }
 
-func (t *producerTable) add(id int64) *producerState {
-	p := &producerState{id: id, epoch: -1}
+func (t *stateSet) add(id int64) *state {
+	p := &state{id: id, epoch: -1}
 	t.insert(p)
 	return p
 }
 
 // insert adds p as the most recently active state.
-func (t *producerTable) insert(p *producerState) {
+func (t *stateSet) insert(p *state) {
 	if t.byID == nil {
-		t.byID = make(map[int64]*producerState)
+		t.byID = make(map[int64]*state)
 	}
 	t.byID[p.id] = p
 	t.peak = max(t.peak, len(t.byID))
@@ -314,7 +314,7 @@ func (t *producerTable) insert(p *producerState) {
 // shrunkMin is the number of states below which a table's map is not worth shrinking.
 const shrunkMin = 32
 
-func (t *producerTable) drop(p *producerState) {
+func (t *stateSet) drop(p *state) {
 	t.forgottenMarker = max(t.forgottenMarker, t.lastMarker(p))
 	t.unlink(p)
 	delete(t.byID, p.id)
@@ -326,14 +326,14 @@ func (t *producerTable) drop(p *producerState) {
 		t.dropped = append(t.dropped, p.id)
 	}
 	if n := len(t.byID); t.peak >= shrunkMin && n <= t.peak/2 { // A map never gives memory back.
-		shrunk := make(map[int64]*producerState, n)
+		shrunk := make(map[int64]*state, n)
 		maps.Copy(shrunk, t.byID)
 		t.byID, t.peak = shrunk, n
 	}
 }
 
 // mark follows every change of a state.
-func (t *producerTable) mark(p *producerState) {
+func (t *stateSet) mark(p *state) {
 	if !p.dirty {
 		p.dirty = true
 		t.dirty++
@@ -346,7 +346,7 @@ func (t *producerTable) mark(p *producerState) {
 
 // takeChanged returns the ids of the states that were changed or removed since its last call. The changed ones are nearly all at the
 // end of the list.
-func (t *producerTable) takeChanged() (ids []int64) {
+func (t *stateSet) takeChanged() (ids []int64) {
 	ids, t.dropped = slices.Grow(t.dropped, t.dirty), nil
 	for p := t.tail; t.dirty > 0; p = p.prev {
 		if p.dirty {
@@ -357,7 +357,7 @@ func (t *producerTable) takeChanged() (ids []int64) {
 	return ids
 }
 
-func (t *producerTable) link(p *producerState) {
+func (t *stateSet) link(p *state) {
 	p.prev, p.next = t.tail, nil
 	if t.tail != nil {
 		t.tail.next = p
@@ -367,7 +367,7 @@ func (t *producerTable) link(p *producerState) {
 	t.tail = p
 }
 
-func (t *producerTable) unlink(p *producerState) {
+func (t *stateSet) unlink(p *state) {
 	if p.prev != nil {
 		p.prev.next = p.next
 	} else {
