@@ -236,12 +236,3 @@ func (k *checkpointer) commit(taken []captured) error {
 	}
 	return nil
 }
-
-// meta returns the metadata of the segment's published part.
-func (s *segment) meta() ondisk.SegmentMeta {
-	return ondisk.SegmentMeta{
-		Number: s.number, Generation: s.generation, Sealed: s.sealed.Load(), Base: s.base, End: s.next.Load(),
-		Bytes: s.published.Load(), Epoch: s.epoch, Created: s.created, MaxTimestamp: s.maxTimestamp.Load(),
-		MaxTimestampBase: s.maxTimestampBase.Load(), LastWritten: s.lastWritten.Load(),
-	}
-}

@@ -11,7 +11,6 @@ import (
 
 	"millrace/engine/compact"
 	"millrace/engine/ondisk"
-	"millrace/internal/throttle"
 )
 
 // errCleanStopped aborts a compaction that has become obsolete: the store is closing, or the shard was dropped, was truncated,
@@ -269,34 +268,29 @@ func (c *compactionScheduler) pause(sh *Shard, bytes int64) error {
 	return c.throttle.wait(bytes)
 }
 
-// ioThrottle limits the disk traffic of compaction, or of a move between directories, to a rate.
-type ioThrottle struct {
-	perSecond func() int64 // the current limit in bytes per second, or 0 for no limit
-	stop      <-chan struct{}
-	bucket    throttle.Bucket
+// CompactionProgress tells the holder of a copy of the log how far compaction has changed the original.
+type CompactionProgress struct {
+	Rewrites int64 // see Shard.Rewrites
+	End      int64 // compaction has changed nothing from this offset on
+	// DirtySince is the time in milliseconds at which the oldest uncompacted record was written, or the current time if there
+	// is none. max.compaction.lag.ms is measured from it.
+	DirtySince int64
 }
 
-// throttleStep is the longest that wait sleeps before it reads the rate again.
-const throttleStep = 100 * time.Millisecond
+// Rewrites counts the segments that compaction has swapped in since the shard was opened. It does not block.
+func (sh *Shard) Rewrites() int64 { return sh.cleaned.rewrites.Load() }
 
-// wait blocks until the earlier bytes are paid for, and then books the given ones. It returns errCleanStopped if stop is closed.
-func (t *ioThrottle) wait(bytes int64) error {
-	for {
-		rate := t.perSecond()
-		if rate == 0 {
-			t.bucket.Reset()
-			return nil
+// CompactionProgress returns the shard's compaction progress. It does not block.
+func (sh *Shard) CompactionProgress() CompactionProgress {
+	cleaned := sh.Cleaned()
+	p := CompactionProgress{Rewrites: sh.Rewrites(), End: cleaned, DirtySince: sh.store.nowMillis()}
+	for _, s := range sh.list.Load().segments {
+		if s.generation > 1 { // the generation shows a rewrite even if a power cut lost the stored progress
+			p.End = max(p.End, s.next.Load())
 		}
-		now := time.Now()
-		free, _ := t.bucket.Reserve(now, 0, rate)
-		if !free.After(now) {
-			t.bucket.Reserve(now, bytes, rate)
-			return nil
-		}
-		select {
-		case <-t.stop:
-			return errCleanStopped
-		case <-time.After(min(free.Sub(now), throttleStep)):
+		if s.next.Load() > cleaned {
+			p.DirtySince = min(p.DirtySince, s.begun())
 		}
 	}
+	return p
 }

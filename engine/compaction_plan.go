@@ -179,10 +179,3 @@ func (p *compactionPlan) noteCleaned(v ondisk.CleanedValue, held int64) error {
 	sh.cleaned.horizon.Store(v.Horizon)
 	return nil
 }
-
-// name returns the name of the shard's topic, for messages.
-func (sh *Shard) name() string {
-	sh.mu.Lock()
-	defer sh.mu.Unlock()
-	return sh.topicName
-}

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"errors"
 	"fmt"
 
 	"millrace/diskio"
@@ -155,4 +156,25 @@ func (sp *Span) Release() {
 		sp.lease, sp.borrowed, sp.start, sp.end = nil, nil, 0, 0
 		lease.Release()
 	}
+}
+
+// Narrow reduces the span to its bytes [from, to), so that Load reads no others. They need not be whole blocks.
+func (sp *Span) Narrow(from, to int) {
+	if sp.Borrowed() {
+		sp.borrowed = sp.borrowed[from:to]
+	}
+	sp.start, sp.end = sp.start+int64(from), sp.start+int64(to)
+}
+
+// Guarded is work that reads the bytes of a Span.
+type Guarded = diskio.Guarded
+
+// Guard runs work that reads the bytes of a Span. If the disk cannot supply the mapped bytes, or another process has truncated
+// the file, it returns ErrStorage instead of crashing on SIGBUS. Other errors of work are returned unchanged.
+func Guard(work Guarded) error {
+	err := diskio.Guard(work)
+	if errors.Is(err, diskio.ErrFault) {
+		return fmt.Errorf("%w: %w", ErrStorage, err)
+	}
+	return err
 }

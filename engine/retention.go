@@ -1,47 +1,6 @@
 package engine
 
-import (
-	"errors"
-	"fmt"
-	"io/fs"
-	"time"
-
-	"millrace/perf"
-)
-
-// deletedSuffix marks files and directories that are no longer part of a log and await deletion.
-const deletedSuffix = ".deleted"
-
-// The wall clock has jumped if, between two checks, it moved more than clockJump away from the monotonic clock. Nothing is then
-// deleted by age for clockHold checks. A jump that is corrected soon thus costs no data, while a lasting change takes effect
-// after the hold.
-const (
-	clockJump = time.Minute
-	clockHold = 3
-)
-
-// ClockWatch detects jumps of the wall clock by comparing it with the monotonic clock.
-type ClockWatch struct {
-	wall time.Time // the store's wall clock at the last check
-	mono time.Time // the monotonic clock at the last check
-	hold int
-}
-
-// Trusted reports whether ages computed from the wall clock can be trusted. It must be called once per check.
-func (c *ClockWatch) Trusted(wall, mono time.Time) bool {
-	moved := perf.ClockSteps(wall) // for the first check, which has no previous reading
-	if !c.wall.IsZero() {
-		// Round strips the monotonic reading, so that the difference is the wall clock's.
-		moved = wall.Round(0).Sub(c.wall.Round(0)) - mono.Sub(c.mono)
-	}
-	if moved.Abs() > clockJump {
-		c.hold = clockHold
-	} else if c.hold > 0 {
-		c.hold--
-	}
-	c.wall, c.mono = wall, mono
-	return c.hold == 0
-}
+import "fmt"
 
 // retain deletes the shard's oldest sealed segments while they exceed retention.ms or retention.bytes, or lie below the log
 // start. It first seals the active segment if its newest record has expired, if it lies below the log start, or if
@@ -88,19 +47,6 @@ func (sh *Shard) retain(now int64, byAge bool) error {
 		return nil
 	}
 	return sh.deleteSegments(n, max(list.segments[n].base, start))
-}
-
-// rollAndWait asks the shard's writer to seal the active segment, and waits for it.
-func (sh *Shard) rollAndWait() {
-	done := make(chan struct{})
-	sh.mu.Lock()
-	if sh.exclusive || sh.deleted.Load() || sh.store.closing.Load() {
-		sh.mu.Unlock()
-		return
-	}
-	sh.rollAsked = append(sh.rollAsked, done)
-	sh.unlockAndQueue(true)
-	<-done
 }
 
 // DeleteRecords durably raises the log start to before, and deletes the segments below it. It returns the log start, which may
@@ -217,34 +163,4 @@ func (s *Store) commitStarts(starts []newStart) error {
 		return fmt.Errorf("%w: %w", ErrStorage, err)
 	}
 	return nil
-}
-
-// discard releases a segment whose records were deleted, and logs and counts the deletion.
-func (sh *Shard) discard(s *segment) {
-	sh.store.metrics.SegmentsDeleted.Add(1)
-	sh.retireSegment(s)
-	sh.store.log.Info("segment deleted", "segment", s.path, "base_offset", s.base, "end_offset", s.next.Load(),
-		"bytes", s.published.Load())
-}
-
-// retireSegment releases a segment that is no longer part of the log. Its file is renamed at once, and deleted after a delay
-// so that readers can finish.
-func (sh *Shard) retireSegment(s *segment) {
-	store := sh.store
-	s.removed.Store(true)
-	sh.dropUnsynced(s)
-	sh.reader.cursors.forget(s)
-	store.handles.forget(s)
-	if sh.spareCutTail(s) {
-		return
-	}
-
-	aside := s.path + deletedSuffix
-	if err := store.fs.Rename(s.path, aside); errors.Is(err, fs.ErrNotExist) {
-		return // It was missing, which has been reported as damage.
-	} else if err != nil {
-		store.log.Warn("segment rename failed", "segment", s.path, "err", err)
-		aside = s.path
-	}
-	store.fileReaper.remove(aside, false, sh.config.Load().FileDeleteDelay)
 }

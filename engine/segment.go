@@ -130,3 +130,28 @@ func (s *segment) noteAppend(e *entry, b []byte, position int64) {
 func (s *segment) id() indexstore.SegmentID {
 	return indexstore.SegmentID{Shard: s.shard.id, Number: s.number, Generation: s.generation}
 }
+
+// restore initializes a segment from its entry in the index store. The file and its directory entry are durable up to the
+// recorded size.
+func (s *segment) restore(m *ondisk.SegmentMeta) {
+	s.published.Store(m.Bytes)
+	s.written.Store(m.Bytes)
+	s.synced.Store(m.Bytes)
+	s.anchored.Store(true)
+	s.next.Store(m.End)
+	s.tail, s.writtenNext = m.Bytes, m.End
+	s.maxTimestamp.Store(m.MaxTimestamp)
+	s.maxTimestampBase.Store(m.MaxTimestampBase)
+	s.lastWritten.Store(m.LastWritten)
+	s.recorded.Store(m.Sealed)
+	s.index.Reset(false)
+}
+
+// meta returns the metadata of the segment's published part.
+func (s *segment) meta() ondisk.SegmentMeta {
+	return ondisk.SegmentMeta{
+		Number: s.number, Generation: s.generation, Sealed: s.sealed.Load(), Base: s.base, End: s.next.Load(),
+		Bytes: s.published.Load(), Epoch: s.epoch, Created: s.created, MaxTimestamp: s.maxTimestamp.Load(),
+		MaxTimestampBase: s.maxTimestampBase.Load(), LastWritten: s.lastWritten.Load(),
+	}
+}

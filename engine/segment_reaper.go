@@ -174,3 +174,36 @@ func (f *fileReaper) releaseTails() {
 		}
 	}
 }
+
+// deletedSuffix marks files and directories that are no longer part of a log and await deletion.
+const deletedSuffix = ".deleted"
+
+// discard releases a segment whose records were deleted, and logs and counts the deletion.
+func (sh *Shard) discard(s *segment) {
+	sh.store.metrics.SegmentsDeleted.Add(1)
+	sh.retireSegment(s)
+	sh.store.log.Info("segment deleted", "segment", s.path, "base_offset", s.base, "end_offset", s.next.Load(),
+		"bytes", s.published.Load())
+}
+
+// retireSegment releases a segment that is no longer part of the log. Its file is renamed at once, and deleted after a delay
+// so that readers can finish.
+func (sh *Shard) retireSegment(s *segment) {
+	store := sh.store
+	s.removed.Store(true)
+	sh.dropUnsynced(s)
+	sh.reader.cursors.forget(s)
+	store.handles.forget(s)
+	if sh.spareCutTail(s) {
+		return
+	}
+
+	aside := s.path + deletedSuffix
+	if err := store.fs.Rename(s.path, aside); errors.Is(err, fs.ErrNotExist) {
+		return // It was missing, which has been reported as damage.
+	} else if err != nil {
+		store.log.Warn("segment rename failed", "segment", s.path, "err", err)
+		aside = s.path
+	}
+	store.fileReaper.remove(aside, false, sh.config.Load().FileDeleteDelay)
+}

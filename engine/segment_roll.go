@@ -6,7 +6,6 @@ import (
 	"io/fs"
 	"math/bits"
 	"path/filepath"
-	"slices"
 	"time"
 
 	"millrace/engine/ondisk"
@@ -169,45 +168,15 @@ func (sh *Shard) rollIdle(now int64) {
 	sh.mu.Unlock()
 }
 
-// noteWritten records that a segment is written up to position end and offset next.
-func (sh *Shard) noteWritten(s *segment, end, next, now int64) {
-	s.inherited.Store(false)
-	grown := end - s.written.Swap(end)
-	s.writtenNext = next
-	s.lastWritten.Store(now)
-	if s.firstWritten.Load() == 0 {
-		s.firstWritten.Store(now)
-	}
-	if end >= s.staleEnd {
-		s.staleEnd = 0
-	}
-	sh.noteUnsynced(s)
-	if next <= sh.backlogEnd.Load() {
-		s.backlog.Store(end)
-	} else if s.preallocationDue(end) {
-		sh.store.preallocator.request(s)
-	}
-	s.noteDirty(grown)
-}
-
-// noteUnsynced remembers that the segment has bytes to be made durable.
-func (sh *Shard) noteUnsynced(s *segment) {
+// rollAndWait asks the shard's writer to seal the active segment, and waits for it.
+func (sh *Shard) rollAndWait() {
+	done := make(chan struct{})
 	sh.mu.Lock()
-	if !s.unsynced {
-		s.unsynced = true
-		s.unsyncedOrder.Store(sh.store.handles.order.Add(1))
-		sh.unsynced = append(sh.unsynced, s)
+	if sh.exclusive || sh.deleted.Load() || sh.store.closing.Load() {
+		sh.mu.Unlock()
+		return
 	}
-	sh.mu.Unlock()
-}
-
-func (sh *Shard) dropUnsynced(s *segment) {
-	sh.mu.Lock()
-	defer sh.mu.Unlock()
-	sh.dropUnsyncedLocked(s)
-}
-
-func (sh *Shard) dropUnsyncedLocked(s *segment) {
-	sh.unsynced = slices.DeleteFunc(sh.unsynced, func(u *segment) bool { return u == s })
-	s.unsynced = false
+	sh.rollAsked = append(sh.rollAsked, done)
+	sh.unlockAndQueue(true)
+	<-done
 }

@@ -2,15 +2,11 @@ package engine
 
 import (
 	"cmp"
-	"errors"
-	"fmt"
-	"io/fs"
 	"log/slog"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
 
-	"millrace/diskio"
 	"millrace/engine/logstate"
 	"millrace/engine/model"
 	"millrace/engine/producers"
@@ -106,9 +102,6 @@ type Shard struct {
 	unflushed  int64       // records written since the last fsync
 }
 
-// quarantine holds the reason why a shard is out of service.
-type quarantine struct{ err error }
-
 // ID returns the shard's id.
 func (sh *Shard) ID() model.ShardID { return sh.id }
 
@@ -146,15 +139,6 @@ func (sh *Shard) notify() {
 	d.flush()
 }
 
-// EndOffsetForEpoch returns the largest known leader epoch at or below the requested one, and the offset after its last record
-// (KIP-101, KIP-279). It returns (-1, -1) if the requested epoch is negative or newer than all known ones. For an epoch older
-// than all known ones, it returns the requested epoch and the start of the first.
-func (sh *Shard) EndOffsetForEpoch(epoch int32) (int32, int64) {
-	sh.mu.Lock()
-	defer sh.mu.Unlock()
-	return sh.epochsLocked().EndOffset(epoch, sh.logEnd.Load())
-}
-
 // NextOffset returns the log end including appends that are submitted but not yet written. It falls if their write fails.
 func (sh *Shard) NextOffset() int64 {
 	sh.mu.Lock()
@@ -162,45 +146,8 @@ func (sh *Shard) NextOffset() int64 {
 	return sh.next
 }
 
-// EpochAt returns the leader epoch of the record at offset, or -1 if it is not known.
-func (sh *Shard) EpochAt(offset int64) int32 {
-	sh.mu.Lock()
-	defer sh.mu.Unlock()
-	return sh.epochsLocked().At(offset)
-}
-
 // Reader returns the reading side of the shard.
 func (sh *Shard) Reader() *Reader { return &sh.reader }
-
-// unusable returns the reason why the shard is out of service, or nil.
-func (sh *Shard) unusable() error {
-	if sh.deleted.Load() {
-		return ErrShardDeleted
-	}
-	if q := sh.quarantine.Load(); q != nil {
-		return q.err
-	}
-	return nil
-}
-
-// setQuarantine takes the shard out of service. From then on it returns ErrStorage, whatever the cause was.
-func (sh *Shard) setQuarantine(err error) {
-	if errors.Is(err, fs.ErrPermission) {
-		err = fmt.Errorf("%w; then restart the broker", diskio.ExplainPermission(err))
-	}
-	if sh.quarantine.Swap(&quarantine{fmt.Errorf("shard %s is quarantined: %w: %v", sh.id, ErrStorage, err)}) == nil {
-		sh.store.metrics.QuarantinedShards.Add(1)
-	}
-	sh.invalidateCaches()
-	sh.store.evidence.Lose(sh.id)
-	sh.store.evidence.SaveUnlessRecovering()
-	if sh.topicName == "" {
-		// EnsureShard logs the topic's name later.
-		sh.store.log.Error("shard quarantined", "shard", sh.id.String(), "partition", sh.id.Partition, "err", err)
-		return
-	}
-	sh.store.log.Error("shard quarantined", "shard", sh.id.String(), "topic", sh.topicName, "partition", sh.id.Partition, "err", err)
-}
 
 // newShard makes an empty shard in memory.
 func newShard(s *Store, id model.ShardID) *Shard {
@@ -238,4 +185,38 @@ func (sh *Shard) HasFiles() bool { return sh.dirMade.Load() }
 // empty log begins. A quarantined shard without files has lost its directory, so its offset does not count.
 func (sh *Shard) HasLog() bool {
 	return sh.HasFiles() || sh.logStart.Load() > 0 && sh.quarantine.Load() == nil
+}
+
+// Store returns the store that the shard is in.
+func (sh *Shard) Store() *Store { return sh.store }
+
+// name returns the name of the shard's topic, for messages.
+func (sh *Shard) name() string {
+	sh.mu.Lock()
+	defer sh.mu.Unlock()
+	return sh.topicName
+}
+
+// enter begins the shard's exclusive section: it refuses new appends and waits for those in progress. leave ends it.
+func (sh *Shard) enter() error {
+	sh.mu.Lock()
+	defer sh.mu.Unlock()
+	if sh.deleted.Load() {
+		return ErrShardDeleted
+	}
+	for sh.exclusive {
+		sh.idle.Wait()
+	}
+	sh.exclusive = true
+	for sh.busyLocked() {
+		sh.idle.Wait()
+	}
+	return nil
+}
+
+func (sh *Shard) leave() {
+	sh.mu.Lock()
+	sh.exclusive = false
+	sh.idle.Broadcast()
+	sh.mu.Unlock()
 }

@@ -3,6 +3,9 @@ package engine
 import (
 	"errors"
 	"fmt"
+	"io/fs"
+
+	"millrace/diskio"
 )
 
 var errGaps = fmt.Errorf("%w: a repair replaced lost segments by empty ones", ErrCorrupt)
@@ -74,4 +77,37 @@ func (sh *Shard) Yield(cause error) {
 		y = &yielding{sh.leaderEpoch.Load(), fmt.Errorf("%w: %v", ErrStorage, cause)}
 	}
 	sh.damage.yield.Store(y)
+}
+
+// quarantine holds the reason why a shard is out of service.
+type quarantine struct{ err error }
+
+// unusable returns the reason why the shard is out of service, or nil.
+func (sh *Shard) unusable() error {
+	if sh.deleted.Load() {
+		return ErrShardDeleted
+	}
+	if q := sh.quarantine.Load(); q != nil {
+		return q.err
+	}
+	return nil
+}
+
+// setQuarantine takes the shard out of service. From then on it returns ErrStorage, whatever the cause was.
+func (sh *Shard) setQuarantine(err error) {
+	if errors.Is(err, fs.ErrPermission) {
+		err = fmt.Errorf("%w; then restart the broker", diskio.ExplainPermission(err))
+	}
+	if sh.quarantine.Swap(&quarantine{fmt.Errorf("shard %s is quarantined: %w: %v", sh.id, ErrStorage, err)}) == nil {
+		sh.store.metrics.QuarantinedShards.Add(1)
+	}
+	sh.invalidateCaches()
+	sh.store.evidence.Lose(sh.id)
+	sh.store.evidence.SaveUnlessRecovering()
+	if sh.topicName == "" {
+		// EnsureShard logs the topic's name later.
+		sh.store.log.Error("shard quarantined", "shard", sh.id.String(), "partition", sh.id.Partition, "err", err)
+		return
+	}
+	sh.store.log.Error("shard quarantined", "shard", sh.id.String(), "topic", sh.topicName, "partition", sh.id.Partition, "err", err)
 }

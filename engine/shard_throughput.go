@@ -56,3 +56,15 @@ func (in *intake) count(sh *Shard) {
 	sh.throughput.BytesIn.Add(in.bytes)
 	sh.store.metrics.RecordsIn.Add(in.records)
 }
+
+// Traffic returns running totals of the bytes that were appended to the shard, and that consumers fetched from it. Only the
+// difference between two readings has a meaning, and only if the shard has not been moved, truncated or reopened in between.
+func (sh *Shard) Traffic() (written, fetched int64) {
+	sh.mu.Lock()
+	defer sh.mu.Unlock()
+	written = sh.list.sealedBytes
+	if active := sh.list.Load().active(); active != nil {
+		written += active.published.Load()
+	}
+	return written, sh.throughput.BytesOut.Load()
+}

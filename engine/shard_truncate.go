@@ -8,30 +8,6 @@ import (
 	"millrace/engine/ondisk"
 )
 
-// enter begins the shard's exclusive section: it refuses new appends and waits for those in progress. leave ends it.
-func (sh *Shard) enter() error {
-	sh.mu.Lock()
-	defer sh.mu.Unlock()
-	if sh.deleted.Load() {
-		return ErrShardDeleted
-	}
-	for sh.exclusive {
-		sh.idle.Wait()
-	}
-	sh.exclusive = true
-	for sh.busyLocked() {
-		sh.idle.Wait()
-	}
-	return nil
-}
-
-func (sh *Shard) leave() {
-	sh.mu.Lock()
-	sh.exclusive = false
-	sh.idle.Broadcast()
-	sh.mu.Unlock()
-}
-
 // Truncate removes the append that holds offset and all later ones, and rewinds the derived state. Pending appends finish
 // first; new ones get ErrBackpressure meanwhile. At or above the log end it does nothing; below the log start it returns
 // ErrOffsetOutOfRange. It blocks.

@@ -67,3 +67,19 @@ func (l *epochLog) Inspect() (lines []string) {
 	}
 	return lines
 }
+
+// EndOffsetForEpoch returns the largest known leader epoch at or below the requested one, and the offset after its last record
+// (KIP-101, KIP-279). It returns (-1, -1) if the requested epoch is negative or newer than all known ones. For an epoch older
+// than all known ones, it returns the requested epoch and the start of the first.
+func (sh *Shard) EndOffsetForEpoch(epoch int32) (int32, int64) {
+	sh.mu.Lock()
+	defer sh.mu.Unlock()
+	return sh.epochsLocked().EndOffset(epoch, sh.logEnd.Load())
+}
+
+// EpochAt returns the leader epoch of the record at offset, or -1 if it is not known.
+func (sh *Shard) EpochAt(offset int64) int32 {
+	sh.mu.Lock()
+	defer sh.mu.Unlock()
+	return sh.epochsLocked().At(offset)
+}

@@ -8,7 +8,6 @@ import (
 	"millrace/engine/indexstore"
 	"millrace/engine/logstate"
 	"millrace/engine/model"
-	"millrace/engine/ondisk"
 )
 
 // logCut is a truncation while the derived state is prepared for it.
@@ -75,36 +74,4 @@ func (sh *Shard) prepareCut(c *logCut) (applyLocked func(), err error) {
 			sh.requestReplay()
 		}
 	}, c.Err
-}
-
-// rewindStates rewinds the loaded state to the point where recovery begins its scan. resumed says that the checkpoint covers
-// the log below that point.
-func (r *shardRecovery) rewindStates(first int, position, next int64, resumed bool) error {
-	if onlyInherited(r.known) {
-		return nil // They lie below the log start, so the scan continues them.
-	}
-	if !resumed {
-		return r.forgetStates()
-	}
-	c := &logCut{Cut: logstate.Cut{End: next, Recovering: true}, segments: r.segments[:first+1], position: position}
-	apply, err := r.shard.prepareCut(c)
-	if err == nil {
-		apply()
-	}
-	return err
-}
-
-// forgetStates discards the derived state before a full scan. Checkpoints are incremental, so entries left in the index
-// store would come back at the next start. The old checkpoint is deleted too.
-func (r *shardRecovery) forgetStates() error {
-	sh, index := r.shard, r.shard.store.index
-	sh.resetStates()
-	if len(r.known.States) == 0 {
-		return nil
-	}
-	b := index.NewBatch()
-	for _, kind := range append(stateKeys(), ondisk.KeyArchive, ondisk.KeyCheckpoint) {
-		b.DeleteKind(kind, sh.id)
-	}
-	return index.Commit(b, false)
 }

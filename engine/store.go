@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"log/slog"
 	"path/filepath"
 	"sync"
@@ -167,6 +166,16 @@ func Open(ctx context.Context, o Options) (*Store, error) {
 	return s, nil
 }
 
+// OpenOffline returns a placeholder store for a data directory that cannot be opened. It has no files and no goroutines. All
+// operations, including those on its ensured shards, fail with ErrStorage and the cause.
+func OpenOffline(o Options, cause error) *Store {
+	o.EnsureDefaults()
+	s := newStore(o, nil)
+	s.offline, s.clean = true, true // the real state is read from the disk once the directory can be opened
+	s.fail(cause)
+	return s
+}
+
 func newStore(o Options, lock io.Closer) *Store {
 	s := &Store{
 		opts: o, fs: o.FS, pool: o.Pool, log: o.Logger, metrics: new(Metrics), lock: lock,
@@ -253,6 +262,12 @@ func (s *Store) backgroundTasks() []backgroundTask {
 // epochs before making shards leaders, because consumers may have read lost records whose offsets will be reused.
 func (s *Store) Clean() bool { return s.clean && !s.lost.Load() }
 
+// Offline reports whether the directory could not be opened.
+func (s *Store) Offline() bool { return s.offline }
+
+// Dir returns the data directory.
+func (s *Store) Dir() string { return s.opts.Dir }
+
 // Metrics returns the counters.
 func (s *Store) Metrics() *Metrics { return s.metrics }
 
@@ -298,106 +313,6 @@ func (s *Store) nowMillis() int64 { return s.clock.Millis(s.opts.Now()) }
 // AppendTime converts a result of time.Now to the timestamp that the broker assigns to records. It does not immediately follow
 // a clock that is set back, because if that clock were wrong, retention would treat those records as old.
 func (s *Store) AppendTime(now time.Time) int64 { return s.clock.Latest(now) }
-
-// Failed returns the reason why the directory accepts no more writes, or nil. After a failed write or fsync it is unknown which
-// bytes reached the disk. Reads continue.
-func (s *Store) Failed() error {
-	if p := s.failed.Load(); p != nil {
-		return *p
-	}
-	return nil
-}
-
-// fail stops all writes permanently, and returns the error that later appends get.
-func (s *Store) fail(err error) error {
-	wrapped := fmt.Errorf("%w: writes to %s have stopped until a restart, even if its disk recovers first: %w",
-		ErrStorage, s.opts.Dir, err)
-	if s.failed.CompareAndSwap(nil, &wrapped) {
-		s.log.Error("data directory takes no more writes: repair or mount its disk, and restart the broker",
-			"dir", s.opts.Dir, "err", err)
-		if !diskio.Short(err) {
-			s.evidence.Revoke()
-		}
-	}
-	return s.Failed()
-}
-
-// checkPlace stops all writes if the directory has vanished from its path or been replaced, as after an unmount. New files
-// would otherwise be created where the next start does not find them.
-func (s *Store) checkPlace() error {
-	place, err := s.fs.Place(s.opts.Dir)
-	switch {
-	case errors.Is(err, fs.ErrNotExist):
-		return s.fail(err)
-	case err == nil && place != s.place:
-		return s.fail(errors.New("it was replaced by another directory"))
-	}
-	return nil
-}
-
-// writeFailed handles a failed segment write. It fails the store, unless the cause is a temporary shortage such as a full disk.
-func (s *Store) writeFailed(err error) {
-	if !diskio.Short(err) {
-		s.fail(err)
-		return
-	}
-	refused := fmt.Errorf("%s: the last write was refused, and each append tries again: %w", s.opts.Dir, err)
-	s.refused.Store(&refused) // not logged here: warnAppend logs the failed appends
-	s.NoteRefusal(err)
-}
-
-// writeTaken records a successful segment write, which clears refused.
-func (s *Store) writeTaken() {
-	if s.refused.Load() != nil {
-		s.refused.Store(nil)
-	}
-}
-
-// Waiting returns the temporary shortage, such as a full disk, for which appends are refused or index store changes are
-// stalled, or nil if there is none. It does not block.
-func (s *Store) Waiting() error {
-	if s.offline {
-		return nil
-	}
-	var full error
-	if s.metrics.SpaceLow.Load() != 0 {
-		full = fmt.Errorf("%s: %w, and appends are refused until there is room", s.opts.Dir, errSpaceLow)
-	}
-	var refused error
-	if p := s.refused.Load(); p != nil && full == nil {
-		refused = *p
-	}
-	return errors.Join(full, refused, s.index.Fence.Waiting())
-}
-
-// refusal returns the reason why the store cannot accept appends now, or nil.
-func (s *Store) refusal() error {
-	if p := s.failed.Load(); p != nil {
-		return *p
-	}
-	if s.closing.Load() {
-		return ErrClosed
-	}
-	if err := s.blocked(); err != nil {
-		return err
-	}
-	if s.metrics.GatheredBytes.Exceeds(min(s.opts.GatherBytesMax, s.space.gatherMax.Load())) {
-		s.metrics.Backpressured.Add(1)
-		return ErrBackpressure
-	}
-	return nil
-}
-
-// blocked returns the resource shortage that blocks appends, or nil. It clears by itself, without a write being attempted.
-func (s *Store) blocked() error {
-	if s.metrics.SpaceLow.Load() != 0 {
-		return errSpaceLow
-	}
-	if err := s.index.Fence.Waiting(); err != nil {
-		return fmt.Errorf("%w: the index store is stalled: %w", ErrStorage, err)
-	}
-	return nil
-}
 
 // markUnclean removes the clean-stop mark before the first change.
 func (s *Store) markUnclean() error {

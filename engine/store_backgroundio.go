@@ -6,6 +6,7 @@ import (
 
 	"millrace/diskio"
 	"millrace/engine/iosched"
+	"millrace/internal/throttle"
 	"millrace/perf"
 )
 
@@ -107,3 +108,35 @@ func (r durableReader) ReadAt(b []byte, position int64) (n int, err error) {
 // GiveWay blocks while writeback is behind. Work that nobody has to wait for calls it with the bytes that it is about to read or
 // write by other means, and so gets what the producers leave of the disk, but at least a share.
 func (s *Store) GiveWay(bytes int64) { s.io.Withdraw(s.io.Begin(iosched.Background, bytes)) }
+
+// ioThrottle limits the disk traffic of compaction, or of a move between directories, to a rate.
+type ioThrottle struct {
+	perSecond func() int64 // the current limit in bytes per second, or 0 for no limit
+	stop      <-chan struct{}
+	bucket    throttle.Bucket
+}
+
+// throttleStep is the longest that wait sleeps before it reads the rate again.
+const throttleStep = 100 * time.Millisecond
+
+// wait blocks until the earlier bytes are paid for, and then books the given ones. It returns errCleanStopped if stop is closed.
+func (t *ioThrottle) wait(bytes int64) error {
+	for {
+		rate := t.perSecond()
+		if rate == 0 {
+			t.bucket.Reset()
+			return nil
+		}
+		now := time.Now()
+		free, _ := t.bucket.Reserve(now, 0, rate)
+		if !free.After(now) {
+			t.bucket.Reserve(now, bytes, rate)
+			return nil
+		}
+		select {
+		case <-t.stop:
+			return errCleanStopped
+		case <-time.After(min(free.Sub(now), throttleStep)):
+		}
+	}
+}

@@ -111,3 +111,30 @@ func (s *Store) appendAll(out []*Shard) []*Shard {
 	}
 	return out
 }
+
+// Holds reports whether this store knows the shard, whether or not it was ensured.
+func (s *Store) Holds(id model.ShardID) bool {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.shards[id] != nil || s.orphans[id] != nil || s.remains[id]
+}
+
+// Count returns how many shards are ensured, and how many of them have no segment yet.
+func (s *Store) Count() (shards, unwritten int) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	for _, sh := range s.shards {
+		if len(sh.list.Load().segments) == 0 {
+			unwritten++
+		}
+	}
+	return len(s.shards), unwritten
+}
+
+// SyncRecords fsyncs the index store entries written for ShardSpec.Record. It blocks.
+func (s *Store) SyncRecords() error {
+	if s.offline {
+		return nil
+	}
+	return s.index.Sync()
+}

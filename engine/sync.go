@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -252,4 +253,26 @@ func (sh *Shard) noteSynced(s *segment, upTo int64) {
 	}
 	sh.dropUnsyncedLocked(s)
 	sh.store.fileReaper.sealed(s)
+}
+
+// noteUnsynced remembers that the segment has bytes to be made durable.
+func (sh *Shard) noteUnsynced(s *segment) {
+	sh.mu.Lock()
+	if !s.unsynced {
+		s.unsynced = true
+		s.unsyncedOrder.Store(sh.store.handles.order.Add(1))
+		sh.unsynced = append(sh.unsynced, s)
+	}
+	sh.mu.Unlock()
+}
+
+func (sh *Shard) dropUnsynced(s *segment) {
+	sh.mu.Lock()
+	defer sh.mu.Unlock()
+	sh.dropUnsyncedLocked(s)
+}
+
+func (sh *Shard) dropUnsyncedLocked(s *segment) {
+	sh.unsynced = slices.DeleteFunc(sh.unsynced, func(u *segment) bool { return u == s })
+	s.unsynced = false
 }

@@ -182,3 +182,9 @@ func (sh *Shard) coverLocked(c *chunk, end int64, epoch int32, lost bool) {
 		sh.addLocked(c, nil, &c.header, index, position, 0)
 	}
 }
+
+// Loss encodes what stands for records that were given up, for AppendStored.
+type Loss = ondisk.Loss
+
+// Outcome is the end of a transaction in a Loss.
+type Outcome = ondisk.Outcome

@@ -195,3 +195,24 @@ func (c *chunk) finish(d *deliverer) {
 	}
 	d.publish(c)
 }
+
+// noteWritten records that a segment is written up to position end and offset next.
+func (sh *Shard) noteWritten(s *segment, end, next, now int64) {
+	s.inherited.Store(false)
+	grown := end - s.written.Swap(end)
+	s.writtenNext = next
+	s.lastWritten.Store(now)
+	if s.firstWritten.Load() == 0 {
+		s.firstWritten.Store(now)
+	}
+	if end >= s.staleEnd {
+		s.staleEnd = 0
+	}
+	sh.noteUnsynced(s)
+	if next <= sh.backlogEnd.Load() {
+		s.backlog.Store(end)
+	} else if s.preallocationDue(end) {
+		sh.store.preallocator.request(s)
+	}
+	s.noteDirty(grown)
+}

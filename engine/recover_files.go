@@ -1,0 +1,286 @@
+package engine
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"maps"
+	"math"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"millrace/engine/model"
+	"millrace/engine/ondisk"
+	"millrace/engine/setaside"
+)
+
+// collect lists the shard's segment files, and returns an error if a segment is missing that recovery has to scan.
+func (r *shardRecovery) collect() error {
+	sh := r.shard
+	store := sh.store
+	names, err := store.fs.List(sh.dir)
+	if err != nil {
+		return fmt.Errorf("list %s: %w", sh.dir, err)
+	}
+	r.metas, r.sizes = make(map[uint64]*ondisk.SegmentMeta), make(map[uint64]int64)
+	for i := range r.known.Segments {
+		m := &r.known.Segments[i]
+		r.metas[m.Number] = m
+		sh.nextNumber = max(sh.nextNumber, m.Number+1)
+	}
+	files := make(map[uint64][]segmentFile)
+	for _, name := range names {
+		path := filepath.Join(sh.dir, name)
+		number, generation, ok := ondisk.ParseSegmentName(name)
+		if !ok {
+			r.other(name, path)
+			continue
+		}
+		sh.nextNumber = max(sh.nextNumber, number+1)
+		files[number] = append(files[number], segmentFile{number: number, generation: generation, path: path})
+	}
+	if err := r.recordBehind(files); err != nil {
+		return err
+	}
+	if err := r.listMissing(files); err != nil {
+		return err
+	}
+	for _, number := range slices.Backward(slices.Sorted(maps.Keys(files))) { // A later segment may show that an earlier one is dead.
+		if err := r.choose(files[number]); err != nil {
+			return err
+		}
+	}
+	for number := range r.metas {
+		path := filepath.Join(sh.dir, ondisk.SegmentFileName(number, r.metas[number].Generation))
+		return fmt.Errorf("segment %s is missing; %s without it", path, store.wayBack())
+	}
+	slices.Reverse(r.segments)
+	return nil
+}
+
+// segmentFile is a segment's file with the fields parsed from its name.
+type segmentFile struct {
+	number     uint64
+	generation uint32
+	path       string
+	missing    bool
+}
+
+// choose adopts the current one of a segment's files: the generation in the index store or, if none is recorded, the highest.
+// Both choices are safe, because a file gets its final name only when it is complete and durable, and loses it only after the
+// next generation is recorded. The other files are leftovers of compaction and are removed.
+func (r *shardRecovery) choose(files []segmentFile) error {
+	slices.SortFunc(files, func(a, b segmentFile) int { return int(b.generation) - int(a.generation) })
+	number := files[0].number
+	recorded := r.metas[number]
+	chosen := -1
+	for i, f := range files {
+		if recorded != nil && f.generation != recorded.Generation {
+			continue
+		}
+		s, err := r.adopt(f)
+		if err != nil {
+			return err
+		}
+		if s != nil {
+			r.segments = append(r.segments, s)
+			delete(r.metas, number)
+			chosen = i
+			break
+		}
+	}
+	for i, f := range files {
+		if chosen >= 0 && i != chosen {
+			if err := r.removeLeft(f.path); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// removeLeft removes an obsolete file that compaction left behind. Beside damage, it may be an operator's only backup instead.
+func (r *shardRecovery) removeLeft(path string) error {
+	if r.shard.store.clean && r.shard.store.hadDamage(r.shard.id) {
+		r.shard.store.log.Warn("segment file is not used, since compaction or a repair has replaced it: read its records with a "+
+			"single broker and produce them again, then delete it", "segment", path)
+		return nil
+	}
+	r.shard.store.log.Info("segment left by compaction removed", "segment", path)
+	if err := r.shard.store.fs.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("remove segment %s: %w", path, err)
+	}
+	return nil
+}
+
+// compacted reports whether the records of an unrecorded file are in a later segment that compaction produced.
+func (r *shardRecovery) compacted(number uint64, base int64) bool {
+	for i := range r.known.Segments {
+		if m := &r.known.Segments[i]; m.Number > number && m.Generation > 1 && m.Base <= base {
+			return true
+		}
+	}
+	return false
+}
+
+// other handles a file that is not a segment. The engine's own leftovers are removed, and unknown files are kept.
+func (r *shardRecovery) other(name, path string) {
+	sh := r.shard
+	first, suffix, _ := strings.Cut(name, ".")
+	if number, _, ok := ondisk.ParseSegmentName(first + ondisk.SegmentSuffix); ok {
+		sh.nextNumber = max(sh.nextNumber, number+1)
+		if "."+suffix == ondisk.SegmentSuffix+deletedSuffix || strings.HasSuffix(suffix, ondisk.UnfinishedSuffix) {
+			sh.store.fileReaper.remove(path, false, 0)
+		} else if strings.HasSuffix(name, ondisk.SegmentSuffix+setaside.CutSuffix) {
+			r.aside = append(r.aside, path)
+		}
+		return
+	}
+	if name != ondisk.ShardFileName && name != ondisk.ShardFileName+".new" {
+		sh.store.log.Warn("ignoring an unknown file in a shard's directory", "path", path)
+	}
+}
+
+// adopt builds a segment for a file, from its entry in the index store or else from its header. It returns nil if the file is
+// not part of the log.
+func (r *shardRecovery) adopt(f segmentFile) (*segment, error) {
+	sh := r.shard
+	store := sh.store
+	number, path := f.number, f.path
+	size, err := store.fs.Size(path)
+	if err != nil && !f.missing {
+		return nil, fmt.Errorf("size of segment %s: %w", path, err)
+	}
+	r.sizes[number] = size
+	if m := r.metas[number]; m != nil {
+		s := newSegment(sh, &ondisk.SegmentHeader{
+			Shard: sh.id, Number: number, Generation: m.Generation, BaseOffset: m.Base, LeaderEpoch: m.Epoch, Created: m.Created,
+		}, path)
+		s.restore(m)
+		return s, nil
+	}
+	header, err := ondisk.ReadSegmentHeader(store.fs, path)
+	garbled := errors.Is(err, ErrCorrupt)
+	if err == nil && (header.Shard != sh.id || header.Number != number || header.Generation != f.generation) {
+		err = fmt.Errorf("%w: header is of shard %s segment %d generation %d", ErrCorrupt, header.Shard, header.Number,
+			header.Generation)
+	}
+	if err != nil && !errors.Is(err, ErrCorrupt) && !errors.Is(err, model.ErrVersion) {
+		return nil, err // an I/O error says nothing about the file's contents
+	}
+	if err != nil {
+		if size <= ondisk.SegmentHeaderSize || r.neverWritten(f, size) {
+			// A crash interrupted the file's creation, so it holds no records.
+			store.log.Info("unfinished segment removed", "segment", path, "bytes", size)
+			return nil, store.fs.Remove(path)
+		}
+		r.omitHeadless(f, garbled, err)
+		return nil, nil
+	}
+	if c := r.known.Checkpoint; c != nil && number < c.Segment {
+		if r.compacted(number, header.BaseOffset) {
+			return nil, r.removeLeft(path)
+		}
+		if r.recordLost(number, header.BaseOffset) {
+			return nil, fmt.Errorf("%w: segment %s", errRecordLost, path)
+		}
+		if header.BaseOffset < r.known.LogStart {
+			// A power cut undid its deletion.
+			store.log.Warn("removing a deleted segment that has reappeared", "segment", path, "base_offset", header.BaseOffset)
+			return nil, store.fs.Remove(path)
+		}
+		store.log.Warn("ignoring a segment file that is not in the index store", "segment", path, "base_offset", header.BaseOffset)
+		return nil, nil
+	}
+	return newSegment(sh, &header, path), nil
+}
+
+// omitHeadless reports an unrecorded file whose header is of no use. If that is garbled, rather than foreign or newer, the file is set
+// aside, so that only one start reports it.
+func (r *shardRecovery) omitHeadless(f segmentFile, garbled bool, cause error) {
+	store, c := r.shard.store, r.known.Checkpoint
+	w := store.evidence
+	recent := c == nil || f.number > c.Segment
+	if recent {
+		r.headless = append(r.headless, f.path)
+	}
+	if !garbled || f.generation > 1 {
+		store.log.Error("segment file is not used: its header is damaged or foreign", "segment", f.path, "err", cause)
+		return
+	}
+
+	// A checkpoint would have recorded a durable segment. Without one, only the newest file is likely to be torn.
+	level := slog.LevelError
+	if c != nil || len(r.segments) == 0 {
+		level = slog.LevelWarn
+	}
+	store.log.Log(r.ctx, level, "segment file is not used: its header is damaged, as when a power failure tears a new segment",
+		"segment", f.path, "kept_as", f.path+setaside.CutSuffix, "err", cause)
+
+	// A replica must first save the evidence of its loss; see clearTraces.
+	replica := w.Member()
+	if !recent || !replica {
+		r.torn = append(r.torn, f.path)
+	}
+}
+
+// neverWritten reports whether a power cut has left a new segment's size, but none of its bytes.
+func (r *shardRecovery) neverWritten(f segmentFile, size int64) bool {
+	store := r.shard.store
+	if c := r.known.Checkpoint; store.clean || store.evidence.Killed() || f.generation > 1 || c != nil && f.number <= c.Segment {
+		return false
+	}
+	file, err := store.fs.OpenReadOnly(f.path)
+	if err != nil {
+		return false
+	}
+	defer file.Close()
+	zero, _ := ondisk.AllZero(file, 0, size)
+	return zero
+}
+
+// dropSuperseded removes the segments that begin at or above the base offset of a later one. Either the log was truncated
+// before them, or compaction merged them into the later segment.
+func (r *shardRecovery) dropSuperseded() error {
+	limit, generation := int64(math.MaxInt64), uint32(0)
+	for i := len(r.segments) - 1; i >= 0; i-- {
+		s := r.segments[i]
+		if s.base < limit {
+			limit, generation = s.base, s.generation
+			continue
+		}
+		if err := r.setAside(s, generation > 1); err != nil {
+			return err
+		}
+		r.segments = slices.Delete(r.segments, i, i+1)
+	}
+	return nil
+}
+
+// setAside takes a segment out of the log. Its file is renamed, or deleted if compaction merged its records into a later
+// segment.
+func (r *shardRecovery) setAside(s *segment, compacted bool) error {
+	store := r.shard.store
+	if !compacted {
+		store.log.Warn("segment is set aside: the log was cut before it", "segment", s.path, "base_offset", s.base)
+	}
+	s.removed.Store(true)
+	store.handles.forget(s)
+	// Delete the entry first, or the next start would report the segment as missing.
+	b := store.index.NewBatch()
+	b.DeleteSegment(s.id())
+	if err := store.index.Commit(b, true); err != nil {
+		return err
+	}
+	r.known.Segments = slices.DeleteFunc(slices.Clone(r.known.Segments), func(m ondisk.SegmentMeta) bool { return m.Number == s.number })
+	if compacted {
+		return r.removeLeft(s.path)
+	}
+	if err := store.fs.Rename(s.path, s.path+setaside.CutSuffix); err != nil {
+		return fmt.Errorf("set segment %s aside: %w", s.path, err)
+	}
+	r.aside = append(r.aside, s.path+setaside.CutSuffix)
+	return nil
+}

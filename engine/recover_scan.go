@@ -1,0 +1,244 @@
+package engine
+
+import (
+	"errors"
+	"fmt"
+	"math"
+
+	"millrace/engine/logstate"
+	"millrace/engine/model"
+	"millrace/engine/ondisk"
+)
+
+// scan verifies what was written after the checkpoint, or the whole log if there is none, and cuts the log at the first
+// incomplete append.
+func (r *shardRecovery) scan() error {
+	sh := r.shard
+	first, position, next, resumed := r.begin()
+	r.resumed = resumed
+	if err := r.rewindStates(first, position, next, resumed); err != nil {
+		return err
+	}
+	if first == len(r.segments) {
+		return nil
+	}
+	if sh.store.clean && r.trusted(first, position) {
+		r.activate(r.segments[first], position, next)
+		return nil
+	}
+	for i := first; i < len(r.segments); i++ {
+		s := r.segments[i]
+		if i > first {
+			position, next = ondisk.SegmentHeaderSize, s.base
+		}
+		last := i == len(r.segments)-1
+		limit := int64(math.MaxInt64)
+		if !last {
+			limit = r.segments[i+1].base
+		}
+		durable := !last && (r.longDurable(i) || r.emptied(s))
+		scan, err := r.scanOne(s, position, next, limit, durable)
+		if err != nil {
+			return err
+		}
+		if scan.position > position || (!last && scan.next < limit) {
+			s.lastWritten.Store(max(s.lastWritten.Load(), r.writtenBy(i))) //rule: recovery dates a segment late
+		}
+		if last {
+			return r.endAt(s, scan)
+		}
+		if scan.next < limit && limit > sh.logStart.Load() {
+			if !durable {
+				return r.cutBehind(i, scan)
+			}
+			if err := r.scanBehindDamage(s, scan); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// writtenBy returns the latest time at which segment i can have been appended to. Only a checkpoint has the exact time, and an
+// earlier one would let retention delete records without a timestamp too soon.
+func (r *shardRecovery) writtenBy(i int) int64 {
+	if i+1 < len(r.segments) {
+		return r.segments[i+1].created
+	}
+	return r.shard.store.nowMillis()
+}
+
+// begin finds where to scan from: the checkpoint, or the first segment that is not below the log start.
+func (r *shardRecovery) begin() (first int, position, next int64, resumed bool) {
+	sh := r.shard
+	if c := r.known.Checkpoint; c != nil {
+		first = -1
+		for i, s := range r.segments {
+			if s.number <= c.Segment {
+				first = i
+			}
+		}
+		if first >= 0 {
+			s := r.segments[first]
+			position, next = c.Position, c.Next
+			if s.number != c.Segment || !r.fits(first, c) {
+				// Either a crash kept a truncation from being recorded, or the file lost its tail.
+				sh.store.log.Warn("segment does not reach its checkpoint: it is scanned whole", "segment", s.path,
+					"bytes", r.sizes[s.number], "checkpoint_segment", c.Segment, "checkpoint_position", c.Position)
+				position, next = ondisk.SegmentHeaderSize, s.base
+			}
+			return first, position, next, true
+		}
+		sh.store.log.Warn("checkpoint does not fit the files: the whole log is scanned", "shard", sh.id.String(),
+			"segment", c.Segment, "position", c.Position)
+	}
+	for i := range r.segments {
+		if i+1 < len(r.segments) && r.segments[i+1].base <= sh.logStart.Load() {
+			continue
+		}
+		return i, ondisk.SegmentHeaderSize, r.segments[i].base, false
+	}
+	return len(r.segments), 0, 0, false
+}
+
+// fits reports whether the checkpoint lies within the current bounds of segment i.
+func (r *shardRecovery) fits(i int, c *ondisk.CheckpointValue) bool {
+	s := r.segments[i]
+	return c.Next >= s.base && r.sizes[s.number] >= c.Position && !r.wasReplaced(s) &&
+		(i+1 == len(r.segments) || c.Next <= r.segments[i+1].base)
+}
+
+// trusted reports whether the file's size matches the checkpoint of a clean stop, apart from padding.
+func (r *shardRecovery) trusted(first int, position int64) bool {
+	if r.known.Checkpoint == nil || first != len(r.segments)-1 {
+		return false
+	}
+	s := r.segments[first]
+	if size := r.sizes[s.number]; !ondisk.MayBePadding(position, size) {
+		return size == position
+	}
+	junk, err := r.shard.store.handles.junkBehind(s, position)
+	return err == nil && !junk
+}
+
+// activate sets the segment's end to the checkpoint's, without scanning it.
+func (r *shardRecovery) activate(s *segment, position, next int64) {
+	s.published.Store(position)
+	s.written.Store(position)
+	s.synced.Store(position)
+	s.tail, s.writtenNext = position, next
+	s.next.Store(next)
+}
+
+// scanOne fails at unreadable bytes, unless the segment is known to be durable, so that the log goes on behind it.
+func (r *shardRecovery) scanOne(s *segment, position, next, limit int64, durable bool) (*appendScan, error) {
+	sh := r.shard
+	if position == ondisk.SegmentHeaderSize {
+		s.index.Reset(true)
+		s.maxTimestamp.Store(ondisk.NoTimestamp)
+		s.maxTimestampBase.Store(-1)
+	} else {
+		s.index.Reset(false)
+	}
+	// Index entries after the checkpoint may point to bytes that were lost.
+	b := sh.store.index.NewBatch()
+	b.DeleteIndex(s.id(), next)
+	if err := sh.store.index.Commit(b, false); err != nil {
+		return nil, err
+	}
+	s.inherited.Store(true)
+	scan, err := sh.scanSegment(r.ctx, s, position, next, limit, math.MinInt32)
+	if err == nil && scan.unreadable && (!durable || isNewer(scan.bad)) {
+		// Do not end the log here: a later start, another disk or a newer version may be able to read the rest.
+		err = fmt.Errorf("read segment %s at %d: %w: %w", s.path, scan.position, ErrStorage, scan.bad)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if sh.store.unsaved {
+		if position == ondisk.SegmentHeaderSize {
+			position = 0 // the segment header must be rewritten too
+		}
+		if err := sh.store.handles.writeAgain(s, position, scan.position); err != nil {
+			return nil, err
+		}
+	}
+	r.scanned += scan.position - position
+	if r.wasReplaced(s) && s.maxTimestamp.Load() == model.LostTimestamp {
+		s.maxTimestampBase.Store(-1) // The next start knows a gap by that.
+	}
+	sh.noteUnsynced(s)
+	sh.unflushed = math.MaxInt64 / 2 // the number of unsynced records is unknown
+	return scan, nil
+}
+
+// endAt ends the log in its last segment. If anything but zeros follows the last valid append, the next append rolls a new
+// segment rather than overwrite the unknown bytes.
+func (r *shardRecovery) endAt(s *segment, scan *appendScan) error {
+	if scan.bad == nil {
+		return nil
+	}
+	junk, err := r.shard.store.handles.junkBehind(s, scan.position)
+	if err != nil {
+		return err
+	}
+	if junk {
+		r.cutAt, r.cause = scan.next, scan.bad
+		r.garbled = r.garbled || !errors.Is(scan.bad, model.ErrShort)
+		s.mustRoll = true
+	}
+	return nil
+}
+
+// cutBehind ends the log in segment i, which is not the last. Its tail was lost, and a log cannot continue after a gap, so the
+// later segments are set aside.
+func (r *shardRecovery) cutBehind(i int, scan *appendScan) error {
+	r.cutAt, r.cause = scan.next, scan.bad
+	r.garbled = r.garbled || scan.bad != nil && !errors.Is(scan.bad, model.ErrShort)
+	if r.cause == nil {
+		r.cause = fmt.Errorf("offsets %d to %d are missing", scan.next, r.segments[i+1].base-1)
+	}
+	if r.shard.store.evidence.Killed() && !r.unpublishedAfter(i) {
+		r.loseNow()
+	}
+	for _, s := range r.segments[i+1:] {
+		if err := r.setAside(s, false); err != nil {
+			return err
+		}
+	}
+	r.segments = r.segments[:i+1]
+	r.segments[i].mustRoll = true
+	return nil
+}
+
+// rewindStates rewinds the loaded state to the point where recovery begins its scan. resumed says that the checkpoint covers
+// the log below that point.
+func (r *shardRecovery) rewindStates(first int, position, next int64, resumed bool) error {
+	if onlyInherited(r.known) {
+		return nil // They lie below the log start, so the scan continues them.
+	}
+	if !resumed {
+		return r.forgetStates()
+	}
+	c := &logCut{Cut: logstate.Cut{End: next, Recovering: true}, segments: r.segments[:first+1], position: position}
+	apply, err := r.shard.prepareCut(c)
+	if err == nil {
+		apply()
+	}
+	return err
+}
+
+// forgetStates discards the derived state before a full scan. Checkpoints are incremental, so entries left in the index
+// store would come back at the next start. The old checkpoint is deleted too.
+func (r *shardRecovery) forgetStates() error {
+	sh, index := r.shard, r.shard.store.index
+	sh.resetStates()
+	if len(r.known.States) == 0 {
+		return nil
+	}
+	b := index.NewBatch()
+	for _, kind := range append(stateKeys(), ondisk.KeyArchive, ondisk.KeyCheckpoint) {
+		b.DeleteKind(kind, sh.id)
+	}
+	return index.Commit(b, false)
+}
