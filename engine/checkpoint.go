@@ -23,15 +23,15 @@ type checkpointState struct {
 
 // checkpointReach says how far a checkpoint has made the log and its derived state durable.
 type checkpointReach struct {
-	segment   uint64
-	committed int64 // The offset below which the records are durable and committed.
-	cuts      int64 // A later truncation or reset voids it.
+	segment     uint64
+	committed   int64 // The offset below which the records are durable and committed.
+	truncations int64 // A later truncation or reset voids it.
 }
 
 // checkpointedUpTo reports whether the last checkpoint lies in a segment or after it, and covers the offsets below end.
 func (sh *Shard) checkpointedUpTo(s *segment, end int64) bool {
 	last := sh.checkpoint.last.Load()
-	return last != nil && last.cuts == sh.cleaned.cuts.Load() && last.segment >= s.number && last.committed >= end
+	return last != nil && last.truncations == sh.compaction.truncations.Load() && last.segment >= s.number && last.committed >= end
 }
 
 // noteChanged schedules a checkpoint of the shard and counts bytes toward CheckpointBytes.
@@ -45,8 +45,8 @@ func (sh *Shard) noteChanged(bytes int64) {
 	}
 }
 
-// captured is a shard's checkpoint before it is committed.
-type captured struct {
+// capturedCheckpoint is a shard's checkpoint before it is committed.
+type capturedCheckpoint struct {
 	shard    *Shard
 	version  int64
 	cuts     int64
@@ -59,7 +59,7 @@ type captured struct {
 }
 
 // capture snapshots the published log end and the state derived up to it. ok is false if the shard has no segment.
-func (sh *Shard) capture() (c captured, ok bool) {
+func (sh *Shard) capture() (c capturedCheckpoint, ok bool) {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
 	list := sh.list.Load()
@@ -69,7 +69,7 @@ func (sh *Shard) capture() (c captured, ok bool) {
 	}
 	sh.checkInvariantsLocked()
 	c.shard, c.version, c.bytes = sh, sh.checkpoint.version.Load(), sh.checkpoint.bytes.Load()
-	c.cuts = sh.cleaned.cuts.Load()
+	c.cuts = sh.compaction.truncations.Load()
 	c.value = ondisk.CheckpointValue{
 		// Next is the segment's end, not the log end: if a power cut lost data below the log start, the segment ends below
 		// both.
@@ -87,7 +87,7 @@ func (sh *Shard) capture() (c captured, ok bool) {
 }
 
 // write adds the checkpoint to a batch.
-func (c *captured) write(b *indexstore.Batch) {
+func (c *capturedCheckpoint) write(b *indexstore.Batch) {
 	id := c.shard.id
 	b.SetCheckpoint(id, &c.value)
 	for i := range c.segments {
@@ -97,7 +97,7 @@ func (c *captured) write(b *indexstore.Batch) {
 }
 
 // committed runs the callbacks of the states that asked to be notified of the commit.
-func (c *captured) committed() {
+func (c *capturedCheckpoint) committed() {
 	for _, state := range c.states {
 		if state.Committed != nil {
 			c.shard.mu.Lock()
@@ -108,7 +108,7 @@ func (c *captured) committed() {
 }
 
 // giveBack undoes a capture that was not committed.
-func (c *captured) giveBack() {
+func (c *capturedCheckpoint) giveBack() {
 	sh := c.shard
 	if sh == nil {
 		return
@@ -157,7 +157,7 @@ const packedBytesMax = 1 << 20
 func (k *checkpointer) checkpointSome(shards []*Shard) (n int, err error) {
 	k.checkpoints.Lock()
 	defer k.checkpoints.Unlock()
-	var taken []captured
+	var taken []capturedCheckpoint
 	for packed := 0; n < len(shards) && packed < packedBytesMax; n++ {
 		if c, ok := shards[n].capture(); ok {
 			taken = append(taken, c)
@@ -183,7 +183,7 @@ func (k *checkpointer) checkpointSome(shards []*Shard) (n int, err error) {
 }
 
 // sync fsyncs the captured shards together, except that a busy one goes alone as soon as it is written back, if there is time.
-func (k *checkpointer) sync(taken []captured) error {
+func (k *checkpointer) sync(taken []capturedCheckpoint) error {
 	var group syncGroup
 	for i := range taken {
 		if sh := taken[i].shard; !k.store.writeback.drain(sh, k.hurried) {
@@ -197,7 +197,7 @@ func (k *checkpointer) sync(taken []captured) error {
 
 // commit writes the captured checkpoints, skipping shards that were deleted or whose segment list has changed since the
 // capture.
-func (k *checkpointer) commit(taken []captured) error {
+func (k *checkpointer) commit(taken []capturedCheckpoint) error {
 	s := k.store
 	s.catalogue.Lock()
 	defer s.catalogue.Unlock()

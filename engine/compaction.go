@@ -13,18 +13,18 @@ import (
 	"millrace/engine/ondisk"
 )
 
-// errCleanStopped aborts a compaction that has become obsolete: the store is closing, or the shard was dropped, was truncated,
+// errCompactionStopped aborts a compaction that has become obsolete: the store is closing, or the shard was dropped, was truncated,
 // or lost the segments to retention.
-var errCleanStopped = errors.New("compaction stopped")
+var errCompactionStopped = errors.New("compaction stopped")
 
-// cleanState records the progress of compaction in a shard.
-type cleanState struct {
-	upTo    atomic.Int64 // all records below this offset have been compacted
-	horizon atomic.Int64 // earliest time (ms) at which a tombstone below upTo may be removed, or 0 if there is none
-	held    atomic.Int64 // see compact.Result
-	cuts    atomic.Int64 // counts truncations, which may move the log end below the compacted range
-	damaged atomic.Bool  // compaction found corrupt data, and skips the shard until that is repaired or lost
-	wanted  atomic.Int64 // see wantCompacted
+// compactionState records the progress of compaction in a shard.
+type compactionState struct {
+	upTo        atomic.Int64 // all records below this offset have been compacted
+	horizon     atomic.Int64 // earliest time (ms) at which a tombstone below upTo may be removed, or 0 if there is none
+	held        atomic.Int64 // see compact.Result
+	truncations atomic.Int64 // counts truncations, which may move the log end below the compacted range
+	damaged     atomic.Bool  // compaction found corrupt data, and skips the shard until that is repaired or lost
+	wanted      atomic.Int64 // see wantCompacted
 
 	rewrites atomic.Int64 // segments swapped in or repaired since the start
 }
@@ -73,12 +73,12 @@ func (c *compactionScheduler) run() {
 // compactDue compacts the shards that are due. After a jump of the wall clock it does nothing until the clock is trusted
 // again, because the clock decides when tombstones are removed.
 func (c *compactionScheduler) compactDue(wall, mono time.Time) {
-	if !c.clock.Trusted(wall, mono) || c.store.held() {
+	if !c.clock.Trusted(wall, mono) || c.store.retentionHeld() {
 		return
 	}
 	now := c.store.clock.Millis(wall)
 	c.rollIdle(now)
-	defer c.dismiss()
+	defer c.stopWorker()
 	failed := make(map[*Shard]bool)
 	for c.usable() {
 		plan := c.pick(now, failed)
@@ -111,7 +111,7 @@ func (c *compactionScheduler) rollIdle(now int64) {
 		if active == nil || active.empty() {
 			continue
 		}
-		if now-active.begun() >= config.MaxCompactionLag.Milliseconds() || active.base < sh.cleaned.wanted.Load() {
+		if now-active.begun() >= config.MaxCompactionLag.Milliseconds() || active.base < sh.compaction.wanted.Load() {
 			sh.rollAndWait()
 		}
 	}
@@ -137,12 +137,12 @@ func (c *compactionScheduler) pick(now int64, but map[*Shard]bool) *compactionPl
 
 // failed logs and counts a failed compaction.
 func (c *compactionScheduler) failed(sh *Shard, err error) {
-	if errors.Is(err, errCleanStopped) || c.store.closing.Load() {
+	if errors.Is(err, errCompactionStopped) || c.store.closing.Load() {
 		return
 	}
 	c.store.metrics.CleanErrors.Add(1)
-	c.store.log.Error("compaction failed", "shard", sh.id.String(), "topic", sh.name(), "again",
-		!sh.cleaned.damaged.Load(), "err", err)
+	c.store.log.Error("compaction failed", "shard", sh.id.String(), "topic", sh.topic(), "again",
+		!sh.compaction.damaged.Load(), "err", err)
 }
 
 // clean compacts a shard as planned.
@@ -162,7 +162,7 @@ func (c *compactionScheduler) clean(p *compactionPlan) error {
 	result, err := c.compact(p, job)
 	if err != nil {
 		if !p.stillValid(job) {
-			return errCleanStopped // for example, its input files were deleted
+			return errCompactionStopped // for example, its input files were deleted
 		}
 		if end := job.Segments[len(job.Segments)-1].Meta.End; errors.Is(err, ErrCorrupt) {
 			p.shard.suspendCompaction(end)
@@ -174,13 +174,13 @@ func (c *compactionScheduler) clean(p *compactionPlan) error {
 	if result.Full {
 		metrics.CleanMapFull.Add(1)
 	}
-	p.moved = result.End > p.from || result.Horizon != p.shard.cleaned.horizon.Load()
+	p.moved = result.End > p.from || result.Horizon != p.shard.compaction.horizon.Load()
 	if err := p.noteCleaned(ondisk.CleanedValue{UpTo: max(result.End, p.from), Horizon: result.Horizon}, result.Held); err != nil {
 		return err
 	}
 	metrics.Cleanings.Add(1)
 	metrics.CleanNanos.Add(int64(time.Since(start)))
-	c.store.log.Info("shard compacted", "shard", p.shard.id.String(), "topic", p.shard.name(),
+	c.store.log.Info("shard compacted", "shard", p.shard.id.String(), "topic", p.shard.topic(),
 		"from_offset", p.from, "end_offset", result.End, "keys", result.Keys, "records_removed", metrics.CleanedRecords.Load()-removed,
 		"read_bytes", metrics.CleanReadBytes.Load()-read, "written_bytes", metrics.CleanWrittenBytes.Load()-written,
 		"took_ms", time.Since(start).Milliseconds())
@@ -189,7 +189,7 @@ func (c *compactionScheduler) clean(p *compactionPlan) error {
 
 // compact hands a job to the worker and swaps in each segment that the worker finishes.
 func (c *compactionScheduler) compact(p *compactionPlan, job *compact.Job) (*compact.Result, error) {
-	w := c.employ()
+	w := c.ensureWorker()
 	err := w.orders.Encode(job)
 	for err == nil {
 		var r compact.Report
@@ -217,12 +217,12 @@ func (c *compactionScheduler) compact(p *compactionPlan, job *compact.Job) (*com
 			err = c.pause(p.shard, r.Read+r.Written)
 		}
 		if err != nil {
-			c.dismiss() // interrupt the worker in the middle of its job
+			c.stopWorker() // interrupt the worker in the middle of its job
 			return nil, err
 		}
 		err = w.orders.Encode(true)
 	}
-	if ended := c.dismiss(); ended != nil {
+	if ended := c.stopWorker(); ended != nil {
 		err = ended
 	}
 	c.sweep(job)
@@ -256,13 +256,13 @@ func (c *compactionScheduler) record(p *compactionPlan) error {
 			return err
 		}
 	}
-	return fmt.Errorf("%w: a segment is not recorded in the index store yet", errCleanStopped)
+	return fmt.Errorf("%w: a segment is not recorded in the index store yet", errCompactionStopped)
 }
 
-// pause throttles compaction. It returns errCleanStopped if the compaction is no longer wanted.
+// pause throttles compaction. It returns errCompactionStopped if the compaction is no longer wanted.
 func (c *compactionScheduler) pause(sh *Shard, bytes int64) error {
 	if !c.usable() || sh.deleted.Load() || !sh.config.Load().CleanupCompact {
-		return errCleanStopped
+		return errCompactionStopped
 	}
 	c.store.GiveWay(bytes)
 	return c.throttle.wait(bytes)
@@ -278,7 +278,7 @@ type CompactionProgress struct {
 }
 
 // Rewrites counts the segments that compaction has swapped in since the shard was opened. It does not block.
-func (sh *Shard) Rewrites() int64 { return sh.cleaned.rewrites.Load() }
+func (sh *Shard) Rewrites() int64 { return sh.compaction.rewrites.Load() }
 
 // CompactionProgress returns the shard's compaction progress. It does not block.
 func (sh *Shard) CompactionProgress() CompactionProgress {

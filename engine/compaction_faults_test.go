@@ -35,7 +35,7 @@ func TestCleanFails(t *testing.T) {
 				disk.Inject(disktest.Fault{Kind: kind, Path: ondisk.UnfinishedSuffix, Err: cause})
 				s.compaction.compactDue(now, now)
 				wantLog(t, sh, before)
-				if s.metrics.CleanErrors.Load() != 1 || s.Failed() != nil || sh.cleaned.damaged.Load() {
+				if s.metrics.CleanErrors.Load() != 1 || s.Failed() != nil || sh.compaction.damaged.Load() {
 					t.Errorf("%d compactions failed, store %v", s.metrics.CleanErrors.Load(), s.Failed())
 				}
 				names, err := disk.List(filepath.Dir(segmentPath(1, 1)))
@@ -234,7 +234,7 @@ func TestCleanMeetsDamageLate(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.compaction.compactDue(now, now)
-	if first := sh.list.Load().segments[0]; first.generation != 2 || !sh.cleaned.damaged.Load() || s.metrics.CleanErrors.Load() != 1 {
-		t.Errorf("generation %d, damaged %t, %d errors", first.generation, sh.cleaned.damaged.Load(), s.metrics.CleanErrors.Load())
+	if first := sh.list.Load().segments[0]; first.generation != 2 || !sh.compaction.damaged.Load() || s.metrics.CleanErrors.Load() != 1 {
+		t.Errorf("generation %d, damaged %t, %d errors", first.generation, sh.compaction.damaged.Load(), s.metrics.CleanErrors.Load())
 	}
 }

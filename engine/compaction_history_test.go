@@ -272,15 +272,15 @@ func (h *cleanHistory) clean() {
 	} else {
 		err = h.store.cleanPlanned(&plan)
 	}
-	h.note("clean of %d segments from %d (due %t) up to %d: %v", len(plan.segments), plan.from, due, h.sh.cleaned.upTo.Load(), err)
+	h.note("clean of %d segments from %d (due %t) up to %d: %v", len(plan.segments), plan.from, due, h.sh.compaction.upTo.Load(), err)
 	if err != nil {
-		if !h.disk.IsCut() && !errors.Is(err, errCleanStopped) {
+		if !h.disk.IsCut() && !errors.Is(err, errCompactionStopped) {
 			h.t.Errorf("clean: %v", err)
 		}
 		return
 	}
 	h.durable = max(h.durable, plan.segments[len(plan.segments)-1].next.Load())
-	h.compare(h.sh.cleaned.upTo.Load())
+	h.compare(h.sh.compaction.upTo.Load())
 }
 
 func (h *cleanHistory) truncate() {

@@ -11,28 +11,28 @@ import (
 
 // compactionPlan describes the input of one compaction of a shard.
 type compactionPlan struct {
-	shard    *Shard
-	segments []*segment // the sealed segments that may be compacted, beginning at the log start
-	from     int64      // the first dirty offset: records from here on have never been compacted
-	ratio    float64    // the dirty ratio: the share of bytes in segments that end above from
-	now      int64      // milliseconds
-	bound    int64      // tombstones and markers at or above this offset are kept
-	cuts     int64      // the shard's truncation count at planning time
-	replaced int        // how many leading segments have been replaced or left unchanged so far
-	moved    bool       // the compaction made progress
+	shard       *Shard
+	segments    []*segment // the sealed segments that may be compacted, beginning at the log start
+	from        int64      // the first dirty offset: records from here on have never been compacted
+	ratio       float64    // the dirty ratio: the share of bytes in segments that end above from
+	now         int64      // milliseconds
+	bound       int64      // tombstones and markers at or above this offset are kept
+	truncations int64      // the shard's truncation count at planning time
+	replaced    int        // how many leading segments have been replaced or left unchanged so far
+	moved       bool       // the compaction made progress
 }
 
 // planCompaction returns the segments that may be compacted, and whether that is due: by the dirty ratio, by
 // max.compaction.lag.ms, because a tombstone has expired, or for wantCompacted.
 func (sh *Shard) planCompaction(now int64) (p compactionPlan, due bool) {
 	config := sh.config.Load()
-	if !config.CleanupCompact || sh.cleaned.damaged.Load() || sh.unusable() != nil || slices.ContainsFunc(sh.Damage(), Damage.mayBeIntact) {
+	if !config.CleanupCompact || sh.compaction.damaged.Load() || sh.unusable() != nil || slices.ContainsFunc(sh.Damage(), Damage.mayBeIntact) {
 		return p, false
 	}
-	cuts := sh.cleaned.cuts.Load() // first, so that a truncation from here on voids the plan
+	cuts := sh.compaction.truncations.Load() // first, so that a truncation from here on voids the plan
 	start := sh.logStart.Load()
 	below := sh.outcomesKnownUntil(start, sh.State().LastStable)
-	p = compactionPlan{shard: sh, cuts: cuts, bound: sh.tombstonesDroppable(), from: max(sh.cleaned.upTo.Load(), start), now: now}
+	p = compactionPlan{shard: sh, truncations: cuts, bound: sh.tombstonesDroppable(), from: max(sh.compaction.upTo.Load(), start), now: now}
 	list := sh.list.Load().segments
 	clean, dirty := int64(0), int64(0)
 	late := false
@@ -58,11 +58,11 @@ func (sh *Shard) planCompaction(now int64) (p compactionPlan, due bool) {
 		return p, false
 	}
 	p.ratio = float64(dirty) / float64(clean+dirty)
-	if held := sh.cleaned.held.Load(); held != 0 && held <= p.bound {
+	if held := sh.compaction.held.Load(); held != 0 && held <= p.bound {
 		return p, true
 	}
-	horizon := sh.cleaned.horizon.Load()
-	late = late || sh.cleaned.wanted.Load() > p.from
+	horizon := sh.compaction.horizon.Load()
+	late = late || sh.compaction.wanted.Load() > p.from
 	return p, dirty > 0 && (late || p.ratio > config.MinCleanableDirtyRatio) || horizon != 0 && horizon <= now
 }
 
@@ -121,7 +121,7 @@ func (p *compactionPlan) addLost(job *compact.Job) error {
 // wantCompacted makes compaction due until it has passed an offset, whatever the dirty ratio. It does not block.
 func (sh *Shard) wantCompacted(offset int64) {
 	if offset = min(offset, sh.logEnd.Load()); offset > sh.Cleaned() {
-		sh.cleaned.wanted.Store(max(offset, sh.cleaned.wanted.Load()))
+		sh.compaction.wanted.Store(max(offset, sh.compaction.wanted.Load()))
 		signal(sh.store.compaction.wake)
 	}
 }
@@ -162,8 +162,8 @@ func (p *compactionPlan) noteCleaned(v ondisk.CleanedValue, held int64) error {
 	store := sh.store
 	store.catalogue.Lock()
 	defer store.catalogue.Unlock()
-	if sh.deleted.Load() || sh.cleaned.cuts.Load() != p.cuts {
-		return errCleanStopped
+	if sh.deleted.Load() || sh.compaction.truncations.Load() != p.truncations {
+		return errCompactionStopped
 	}
 	b := store.index.NewBatch()
 	saved := v
@@ -174,8 +174,8 @@ func (p *compactionPlan) noteCleaned(v ondisk.CleanedValue, held int64) error {
 	if err := store.index.Commit(b, false); err != nil {
 		return fmt.Errorf("%w: %w", ErrStorage, err)
 	}
-	sh.cleaned.upTo.Store(v.UpTo)
-	sh.cleaned.held.Store(held)
-	sh.cleaned.horizon.Store(v.Horizon)
+	sh.compaction.upTo.Store(v.UpTo)
+	sh.compaction.held.Store(held)
+	sh.compaction.horizon.Store(v.Horizon)
 	return nil
 }

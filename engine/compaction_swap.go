@@ -8,7 +8,7 @@ import (
 
 // replace swaps a compacted segment for the segments that it was built from.
 func (c *compactionScheduler) replace(p *compactionPlan, job *compact.Job, done *compact.Output) error {
-	return p.shard.swapIn(p.segments[done.First:done.First+done.Count], job.Segments[done.First:], p.cuts, done, job.Unfinished)
+	return p.shard.swapIn(p.segments[done.First:done.First+done.Count], job.Segments[done.First:], p.truncations, done, job.Unfinished)
 }
 
 // swapIn replaces segments that are still as described, after as many truncations. The order of steps lets recovery resolve a
@@ -19,8 +19,8 @@ func (sh *Shard) swapIn(old []*segment, as []compact.Segment, cuts int64, done *
 	sh.maintain.Lock()
 	defer sh.maintain.Unlock()
 	// After a truncation, the records that superseded the removed ones may be gone.
-	if sh.cleaned.cuts.Load() != cuts || !sh.unchanged(old, as) {
-		return errCleanStopped
+	if sh.compaction.truncations.Load() != cuts || !sh.unchanged(old, as) {
+		return errCompactionStopped
 	}
 	if err := store.fs.Rename(done.Path+unfinished, done.Path); err != nil {
 		return fmt.Errorf("rename segment %s: %w: %w", done.Path, ErrStorage, err)
@@ -66,7 +66,7 @@ func (sh *Shard) commitReplaced(old []*segment, s *segment) error {
 	}
 	sh.mu.Lock()
 	sh.list.replace(old, s)
-	sh.cleaned.rewrites.Add(1)
+	sh.compaction.rewrites.Add(1)
 	sh.invalidateCaches()
 	sh.mu.Unlock()
 	for _, o := range old {

@@ -91,7 +91,7 @@ func cleanNow(t testing.TB, s *testStore, sh *Shard) error {
 
 // cleanPlanned compacts as planned, with a worker of its own.
 func (s *Store) cleanPlanned(plan *compactionPlan) error {
-	defer s.compaction.dismiss()
+	defer s.compaction.stopWorker()
 	return s.compaction.clean(plan)
 }
 
@@ -218,7 +218,7 @@ func TestCleanKeepsTheLastOfEachKey(t *testing.T) {
 	s = cleanStore(t, disk, &now)
 	sh = s.shard(1, compacting)
 	wantLog(t, sh, want)
-	if got := sh.cleaned.upTo.Load(); got != 8 {
+	if got := sh.compaction.upTo.Load(); got != 8 {
 		t.Errorf("compacted up to %d after a start", got)
 	}
 	put(t, s, sh, -1, 0, "f=1")
@@ -339,7 +339,7 @@ func TestCleanMeetsDamage(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.compaction.compactDue(now, now)
-	if !sh.cleaned.damaged.Load() || s.metrics.UncleanableShards.Load() != 1 {
+	if !sh.compaction.damaged.Load() || s.metrics.UncleanableShards.Load() != 1 {
 		t.Error("it goes on")
 	}
 	names, err := disk.List(filepath.Dir(segmentPath(1, 1)))

@@ -1,7 +1,7 @@
 package engine
 
 // Cleaned returns the offset below which compaction has removed every superseded record.
-func (sh *Shard) Cleaned() int64 { return max(sh.cleaned.upTo.Load(), sh.logStart.Load()) }
+func (sh *Shard) Cleaned() int64 { return max(sh.compaction.upTo.Load(), sh.logStart.Load()) }
 
 // SetTombstoneBound lets compaction drop tombstones only below offset, which is the lowest Cleaned of all replicas. Without it,
 // a replica that was offline would miss the tombstones and keep the deleted values. Unreplicated removes the limit.

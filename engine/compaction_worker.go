@@ -23,11 +23,11 @@ type compactionWorker struct {
 	ended   func() error
 }
 
-// employ returns the worker, starting one if there is none.
+// ensureWorker returns the worker, starting one if there is none.
 //
 // The worker runs in a child process so that it shares neither Go's scheduler nor the garbage collector with the broker: a
 // long-running low-priority thread would stall both. If no process can be started, compaction runs in this one.
-func (c *compactionScheduler) employ() *compactionWorker {
+func (c *compactionScheduler) ensureWorker() *compactionWorker {
 	if c.worker == nil && c.store.opts.CompactCommand != nil {
 		var err error
 		c.worker, err = startWorker(c.store.opts.CompactCommand(), c.store.lock)
@@ -37,7 +37,7 @@ func (c *compactionScheduler) employ() *compactionWorker {
 		}
 	}
 	if c.worker == nil {
-		c.worker = c.workWithin()
+		c.worker = c.startInProcess()
 	}
 	return c.worker
 }
@@ -81,8 +81,8 @@ func startPinned(cmd *exec.Cmd) (wait func() error, err error) {
 	return func() error { close(waiting); return <-result }, <-result
 }
 
-// workWithin starts a worker in this process.
-func (c *compactionScheduler) workWithin() *compactionWorker {
+// startInProcess starts a worker in this process.
+func (c *compactionScheduler) startInProcess() *compactionWorker {
 	orders, in := io.Pipe()
 	out, reports := io.Pipe()
 	done := make(chan error, 1)
@@ -95,8 +95,8 @@ func (c *compactionScheduler) workWithin() *compactionWorker {
 	return &compactionWorker{orders: gob.NewEncoder(in), reports: gob.NewDecoder(out), in: in, out: out, ended: wait}
 }
 
-// dismiss stops the worker and waits until it has abandoned its job. It returns the worker's exit error, if any.
-func (c *compactionScheduler) dismiss() error {
+// stopWorker stops the worker and waits until it has abandoned its job. It returns the worker's exit error, if any.
+func (c *compactionScheduler) stopWorker() error {
 	w := c.worker
 	if w == nil {
 		return nil

@@ -76,7 +76,7 @@ type damageList struct {
 	mu     sync.Mutex
 	list   []Damage // by offset
 	eased  bool     // some damage was repaired or given up since the last compaction began
-	listed bool     // the verifier has the shard in its damaged
+	listed bool     // the damageLocator has the shard in its damaged
 }
 
 // Damage returns the known damage of the log, by offset. It does not block.
@@ -133,7 +133,7 @@ func (sh *Shard) addDamage(s *segment, st ondisk.Extent) {
 	sh.store.metrics.DamageFound.Add(1)
 	sh.store.warnDamage("stored records are damaged", s, "partition", sh.id.Partition, "offset", d.Base, "next_good_offset", d.End,
 		"position", d.From, "err", diskio.ExplainPermission(d.Err))
-	sh.store.verifier.noteFound(sh, !l.listed)
+	sh.store.locator.noteFound(sh, !l.listed)
 	l.listed = true
 }
 
@@ -162,12 +162,12 @@ func (sh *Shard) noteRepaired(d Damage) {
 	l.any.Store(len(l.list) > 0)
 	sh.store.metrics.DamageRepaired.Add(1)
 	sh.resumeCompactionLocked()
-	signal(sh.store.verifier.changed)
+	signal(sh.store.locator.changed)
 }
 
 func (sh *Shard) resumeCompactionLocked() {
 	sh.damage.eased = true
-	if sh.cleaned.damaged.Swap(false) {
+	if sh.compaction.damaged.Swap(false) {
 		sh.store.metrics.UncleanableShards.Add(-1)
 	}
 }
@@ -182,7 +182,7 @@ func (sh *Shard) beginCompaction() {
 func (sh *Shard) suspendCompaction(end int64) {
 	sh.damage.mu.Lock()
 	defer sh.damage.mu.Unlock()
-	if !sh.damage.eased && !sh.cleaned.damaged.Swap(true) {
+	if !sh.damage.eased && !sh.compaction.damaged.Swap(true) {
 		sh.store.metrics.UncleanableShards.Add(1)
 		sh.suspectRange(0, end)
 	}
@@ -190,7 +190,7 @@ func (sh *Shard) suspendCompaction(end int64) {
 
 // Damaged returns the shards that have known damage. It does not block.
 func (s *Store) Damaged() (shards []*Shard) {
-	v := s.verifier
+	v := s.locator
 	v.mu.Lock()
 	listed := slices.Clone(v.damaged)
 	v.mu.Unlock()
@@ -205,7 +205,7 @@ func (s *Store) Damaged() (shards []*Shard) {
 }
 
 func (sh *Shard) unlistDamage() {
-	l, v := &sh.damage, sh.store.verifier
+	l, v := &sh.damage, sh.store.locator
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.list) > 0 && !sh.deleted.Load() {
@@ -220,4 +220,4 @@ func (sh *Shard) unlistDamage() {
 }
 
 // DamageFound is signalled when there is new damage, or a log was set aside. It serves one receiver.
-func (s *Store) DamageFound() <-chan struct{} { return s.verifier.found }
+func (s *Store) DamageFound() <-chan struct{} { return s.locator.found }

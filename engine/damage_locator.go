@@ -17,8 +17,8 @@ const (
 	suspicionsMax = 16
 )
 
-// verifier is the goroutine that locates the damage which others have met, and holds the list of damaged shards.
-type verifier struct {
+// damageLocator is the goroutine that locates the damage which others have met, and holds the list of damaged shards.
+type damageLocator struct {
 	wake, stop chan struct{}
 	found      chan struct{} // see Store.DamageFound
 	changed    chan struct{} // the known damage should be saved
@@ -31,8 +31,8 @@ type verifier struct {
 // suspicion is a part of a log that may be damaged: the offsets [from, end), and at least so many bytes.
 type suspicion struct{ from, end, bytes int64 }
 
-func newVerifier() *verifier {
-	return &verifier{wake: make(chan struct{}, 1), stop: make(chan struct{}), found: make(chan struct{}, 1), changed: make(chan struct{}, 1)}
+func newDamageLocator() *damageLocator {
+	return &damageLocator{wake: make(chan struct{}, 1), stop: make(chan struct{}), found: make(chan struct{}, 1), changed: make(chan struct{}, 1)}
 }
 
 // Suspect has Reader.Verify run in the background. It does not block.
@@ -50,7 +50,7 @@ func suggestsDamage(err error) bool {
 }
 
 func (sh *Shard) suspect(at suspicion) {
-	v := sh.store.verifier
+	v := sh.store.locator
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	switch n := len(sh.suspicions); {
@@ -67,7 +67,7 @@ func (sh *Shard) suspect(at suspicion) {
 	signal(v.wake)
 }
 
-func (v *verifier) noteFound(sh *Shard, first bool) {
+func (v *damageLocator) noteFound(sh *Shard, first bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if first {
@@ -77,7 +77,7 @@ func (v *verifier) noteFound(sh *Shard, first bool) {
 	signal(v.changed)
 }
 
-func (v *verifier) run() {
+func (v *damageLocator) run() {
 	for {
 		select {
 		case <-v.wake:
@@ -92,7 +92,7 @@ func (v *verifier) run() {
 	}
 }
 
-func (v *verifier) take() (sh *Shard, all []suspicion) {
+func (v *damageLocator) take() (sh *Shard, all []suspicion) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if len(v.suspects) == 0 {

@@ -28,7 +28,7 @@
 //   - journalSet: fsyncs the segments that a journal file covers, and removes it.
 //   - expirer: retention and producer expiry; while space is scarce, frees that of deleted records (reclaim.go).
 //   - compactionScheduler: picks the dirtiest shard and gives it to millrace compact.
-//   - verifier, scrubber: locate the damage that readers meet; verify every segment in turn.
+//   - damageLocator, scrubber: locate the damage that readers meet; verify every segment in turn.
 //   - replayer: derives state from the log again after a repair.
 //   - fileReaper, spaceMonitor: close and remove files, watch free space.
 //   - producerEvictor: makes room in the producers.Budget that all stores share.

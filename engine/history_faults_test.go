@@ -67,7 +67,7 @@ func (h *history) compact(i int) {
 		}
 	}
 	err := h.store.cleanPlanned(&plan)
-	h.note("compaction of %d, %d segments up to %d: %v", i, len(plan.segments), sh.cleaned.upTo.Load(), err)
+	h.note("compaction of %d, %d segments up to %d: %v", i, len(plan.segments), sh.compaction.upTo.Load(), err)
 	if err != nil && !h.disk.IsCut() {
 		h.t.Errorf("compaction: %v", err)
 	}

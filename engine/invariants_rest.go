@@ -44,7 +44,7 @@ func (sh *Shard) checkIdle() error {
 func (sh *Shard) checkMarks() error {
 	end, high := sh.logEnd.Load(), sh.highWatermark.Load()
 	for name, offset := range map[string]int64{
-		"start of the epoch": sh.epochStart.Load(), "end of compaction": sh.cleaned.upTo.Load(), "end wanted of compaction": sh.cleaned.wanted.Load(),
+		"start of the epoch": sh.epochStart.Load(), "end of compaction": sh.compaction.upTo.Load(), "end wanted of compaction": sh.compaction.wanted.Load(),
 	} {
 		if offset > end {
 			return fmt.Errorf("the %s is %d, and the log end %d", name, offset, end)
@@ -104,8 +104,8 @@ func (s *segment) CheckAtRest() error {
 
 // CheckAtRest reports a writer that has work left, or counts a stalled goroutine.
 func (w *writer) CheckAtRest() error {
-	if w.busy.Load() || w.writing || w.head < len(w.queue) || w.watched != 0 || w.store.stalled.Load() != 0 {
-		return fmt.Errorf("a writer is not idle, and %d are counted as stalled", w.store.stalled.Load())
+	if w.busy.Load() || w.writing || w.head < len(w.queue) || w.watched != 0 || w.store.stalledWriters.Load() != 0 {
+		return fmt.Errorf("a writer is not idle, and %d are counted as stalled", w.store.stalledWriters.Load())
 	}
 	return nil
 }

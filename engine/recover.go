@@ -61,11 +61,11 @@ func (s *Store) recover(ctx context.Context, endCensus func() producers.Rank) er
 	if err := s.finishDrops(dirs, catalogue); err != nil {
 		return err
 	}
-	s.unsaved, s.findings.indexRebuilt = s.syncFailed(), fresh
+	s.syncFailedBefore, s.findings.indexRebuilt = s.syncFailed(), fresh
 	start := evidence.Start{
 		Place:         s.place,
 		Clean:         s.cleanMark.Load(),
-		Blind:         first || fresh || s.unsaved,
+		Blind:         first || fresh || s.syncFailedBefore,
 		MayBeRestored: s.opts.MayBeRestored,
 		ShardDirs:     dirs,
 	}
@@ -184,12 +184,12 @@ func (s *Store) missingShard(id model.ShardID, k *indexstore.ShardRecord) {
 	s.orphans[id] = sh
 	s.mu.Unlock()
 	if len(k.Segments) > 0 {
-		sh.setQuarantine(fmt.Errorf("directory %s is missing; %s without its records", sh.dir, s.wayBack()))
+		sh.setQuarantine(fmt.Errorf("directory %s is missing; %s without its records", sh.dir, s.lostFilesRemedy()))
 	}
 }
 
-// wayBack begins the remedy for a shard that has lost files.
-func (s *Store) wayBack() string {
+// lostFilesRemedy begins the remedy for a shard that has lost files.
+func (s *Store) lostFilesRemedy() string {
 	const repair = "`millrace inspect --repair` brings the shard back"
 	if s.evidence.Member() {
 		return "the replica is copied again once another leads; only if none can, with all nodes up, " + repair
@@ -248,8 +248,8 @@ func (s *Store) recoverShards(
 	return errors.Join(faults...)
 }
 
-// progress logs the progress of a long recovery.
-type progress struct {
+// recoveryProgress logs the progress of a long recovery.
+type recoveryProgress struct {
 	store  *Store
 	total  int
 	start  time.Time
@@ -261,7 +261,7 @@ type progress struct {
 
 const progressInterval = 2 * time.Second
 
-func (p *progress) begin(s *Store, shards int) {
+func (p *recoveryProgress) begin(s *Store, shards int) {
 	p.store, p.total, p.start, p.stop = s, shards, time.Now(), make(chan struct{})
 	p.ended.Go(func() {
 		ticker := time.NewTicker(progressInterval)
@@ -277,12 +277,12 @@ func (p *progress) begin(s *Store, shards int) {
 	})
 }
 
-func (p *progress) scanned(bytes int64) {
+func (p *recoveryProgress) scanned(bytes int64) {
 	p.bytes.Add(bytes)
 	p.store.metrics.RecoveredBytes.Add(bytes)
 }
 
-func (p *progress) end() {
+func (p *recoveryProgress) end() {
 	close(p.stop)
 	p.ended.Wait()
 	p.store.log.Info("shards recovered", "shards", p.total, "clean", p.store.Clean(), "scanned_bytes", p.bytes.Load(),

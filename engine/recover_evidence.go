@@ -8,8 +8,8 @@ import (
 	"millrace/engine/setaside"
 )
 
-// judge lowers the shard's evidence to Lost if recovery found less data than had been published.
-func (r *shardRecovery) judge() {
+// assessEvidence lowers the shard's evidence to Lost if recovery found less data than had been published.
+func (r *shardRecovery) assessEvidence() {
 	sh, c := r.shard, r.known.Checkpoint
 	w := sh.store.evidence
 	if !w.Member() {

@@ -16,8 +16,8 @@ import (
 	"millrace/engine/setaside"
 )
 
-// collect lists the shard's segment files, and returns an error if a segment is missing that recovery has to scan.
-func (r *shardRecovery) collect() error {
+// collectSegments lists the shard's segment files, and returns an error if a segment is missing that recovery has to scan.
+func (r *shardRecovery) collectSegments() error {
 	sh := r.shard
 	store := sh.store
 	names, err := store.fs.List(sh.dir)
@@ -35,7 +35,7 @@ func (r *shardRecovery) collect() error {
 		path := filepath.Join(sh.dir, name)
 		number, generation, ok := ondisk.ParseSegmentName(name)
 		if !ok {
-			r.other(name, path)
+			r.handleOtherFile(name, path)
 			continue
 		}
 		sh.nextNumber = max(sh.nextNumber, number+1)
@@ -54,7 +54,7 @@ func (r *shardRecovery) collect() error {
 	}
 	for number := range r.metas {
 		path := filepath.Join(sh.dir, ondisk.SegmentFileName(number, r.metas[number].Generation))
-		return fmt.Errorf("segment %s is missing; %s without it", path, store.wayBack())
+		return fmt.Errorf("segment %s is missing; %s without it", path, store.lostFilesRemedy())
 	}
 	slices.Reverse(r.segments)
 	return nil
@@ -93,7 +93,7 @@ func (r *shardRecovery) choose(files []segmentFile) error {
 	}
 	for i, f := range files {
 		if chosen >= 0 && i != chosen {
-			if err := r.removeLeft(f.path); err != nil {
+			if err := r.removeLeftover(f.path); err != nil {
 				return err
 			}
 		}
@@ -101,8 +101,8 @@ func (r *shardRecovery) choose(files []segmentFile) error {
 	return nil
 }
 
-// removeLeft removes an obsolete file that compaction left behind. Beside damage, it may be an operator's only backup instead.
-func (r *shardRecovery) removeLeft(path string) error {
+// removeLeftover removes an obsolete file that compaction left behind. Beside damage, it may be an operator's only backup instead.
+func (r *shardRecovery) removeLeftover(path string) error {
 	if r.shard.store.clean && r.shard.store.hadDamage(r.shard.id) {
 		r.shard.store.log.Warn("segment file is not used, since compaction or a repair has replaced it: read its records with a "+
 			"single broker and produce them again, then delete it", "segment", path)
@@ -125,8 +125,8 @@ func (r *shardRecovery) compacted(number uint64, base int64) bool {
 	return false
 }
 
-// other handles a file that is not a segment. The engine's own leftovers are removed, and unknown files are kept.
-func (r *shardRecovery) other(name, path string) {
+// handleOtherFile handles a file that is not a segment. The engine's own leftovers are removed, and unknown files are kept.
+func (r *shardRecovery) handleOtherFile(name, path string) {
 	sh := r.shard
 	first, suffix, _ := strings.Cut(name, ".")
 	if number, _, ok := ondisk.ParseSegmentName(first + ondisk.SegmentSuffix); ok {
@@ -181,7 +181,7 @@ func (r *shardRecovery) adopt(f segmentFile) (*segment, error) {
 	}
 	if c := r.known.Checkpoint; c != nil && number < c.Segment {
 		if r.compacted(number, header.BaseOffset) {
-			return nil, r.removeLeft(path)
+			return nil, r.removeLeftover(path)
 		}
 		if r.recordLost(number, header.BaseOffset) {
 			return nil, fmt.Errorf("%w: segment %s", errRecordLost, path)
@@ -276,7 +276,7 @@ func (r *shardRecovery) setAside(s *segment, compacted bool) error {
 	}
 	r.known.Segments = slices.DeleteFunc(slices.Clone(r.known.Segments), func(m ondisk.SegmentMeta) bool { return m.Number == s.number })
 	if compacted {
-		return r.removeLeft(s.path)
+		return r.removeLeftover(s.path)
 	}
 	if err := store.fs.Rename(s.path, s.path+setaside.CutSuffix); err != nil {
 		return fmt.Errorf("set segment %s aside: %w", s.path, err)

@@ -74,7 +74,7 @@ func (sh *Shard) outlives(other *Shard) bool {
 	if sh.State().Quarantined || other.State().Quarantined {
 		return sh.State().Quarantined
 	}
-	if left := other.movedTo != ""; left != (sh.movedTo != "") && !sh.store.lost.Load() && !other.store.lost.Load() {
+	if left := other.movedTo != ""; left != (sh.movedTo != "") && !sh.store.tailLost.Load() && !other.store.tailLost.Load() {
 		return left // do not compare log ends: the new copy may have been truncated since the move
 	}
 	end, otherEnd := sh.logEnd.Load(), other.logEnd.Load()

@@ -155,7 +155,7 @@ func (r *shardRecovery) scanOne(s *segment, position, next, limit int64, durable
 	if err != nil {
 		return nil, err
 	}
-	if sh.store.unsaved {
+	if sh.store.syncFailedBefore {
 		if position == ondisk.SegmentHeaderSize {
 			position = 0 // the segment header must be rewritten too
 		}

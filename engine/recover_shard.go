@@ -38,7 +38,7 @@ func (s *Store) findLog(ctx context.Context, id model.ShardID, k *indexstore.Sha
 	sh := newShard(s, id)
 	sh.dirMade.Store(true)
 	sh.movedTo = k.MovedTo
-	sh.anchored.Store(s.clean)
+	sh.dirEntrySynced.Store(s.clean)
 	r := shardRecovery{ctx: ctx, shard: sh, known: k}
 	err := r.run()
 	if err != nil { // Nothing else would close these files, and their space would stay in use after their removal.
@@ -91,14 +91,14 @@ func (r *shardRecovery) run() error {
 			return err
 		}
 	}
-	err := r.collect()
+	err := r.collectSegments()
 	if errors.Is(err, errRecordLost) {
 		sh.store.log.Error("index store lost part of its records: the whole log is scanned", "shard", sh.id.String(), "err", err)
 		if err := r.distrust(); err != nil {
 			return err
 		}
 		r.segments = nil
-		err = r.collect()
+		err = r.collectSegments()
 	}
 	if err != nil {
 		return err
@@ -121,7 +121,7 @@ func (r *shardRecovery) run() error {
 	}
 	r.noteCutTails()
 	r.settle()
-	r.judge()
+	r.assessEvidence()
 	if err := errors.Join(r.settleCleaned(), r.settleHighWatermark()); err != nil {
 		return err
 	}
@@ -207,9 +207,9 @@ func (r *shardRecovery) settleCleaned() error {
 	v := r.known.Cleaned
 	lower := v.UpTo > sh.next
 	v.UpTo = min(v.UpTo, sh.next)
-	sh.cleaned.upTo.Store(v.UpTo)
+	sh.compaction.upTo.Store(v.UpTo)
 	sh.transactions.Trim(v.UpTo) // their markers may be gone
-	sh.cleaned.horizon.Store(v.Horizon)
+	sh.compaction.horizon.Store(v.Horizon)
 	if !lower {
 		return nil
 	}
@@ -239,7 +239,7 @@ func (r *shardRecovery) settle() {
 	if c := r.known.Checkpoint; c != nil {
 		high = c.HighWatermark
 		if next < c.Next {
-			sh.store.lost.Store(true)
+			sh.store.tailLost.Store(true)
 		}
 	}
 	sh.list.reset(r.segments)

@@ -38,7 +38,7 @@ func (sh *Shard) Repair(d Damage, donors []Donor) error {
 		appends = stored
 	}
 	if err == nil && appends == nil {
-		appends, err = sh.newCollector(d, donors).collect()
+		appends, err = sh.newPatchCollector(d, donors).collect()
 	}
 	switch {
 	case err != nil:
@@ -126,7 +126,7 @@ func (sh *Shard) overwriteAt(s *segment, b []byte, position int64) error {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
 	s.edits.Add(1)
-	sh.cleaned.rewrites.Add(1)
+	sh.compaction.rewrites.Add(1)
 	sh.invalidateCaches()
 	return nil
 }
@@ -142,7 +142,7 @@ func (sh *Shard) rewriteDamaged(target Damage, donors []Donor) error {
 		if !slices.ContainsFunc(known, func(other Damage) bool { return other.Same(&d) }) {
 			return errLogChanged
 		}
-		c := sh.newCollector(d, donors)
+		c := sh.newPatchCollector(d, donors)
 		for c.more() {
 			piece, err := c.piece()
 			if err == nil {

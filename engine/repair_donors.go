@@ -10,8 +10,8 @@ import (
 	"millrace/engine/patch"
 )
 
-// collector gets the appends for one range of damage from the donors, piece by piece.
-type collector struct {
+// patchCollector gets the appends for one range of damage from the donors, piece by piece.
+type patchCollector struct {
 	shard  *Shard
 	damage Damage
 	donors []Donor
@@ -29,17 +29,17 @@ type collector struct {
 	uncommitted bool
 }
 
-func (sh *Shard) newCollector(d Damage, donors []Donor) *collector {
-	c := &collector{shard: sh, damage: d, donors: donors, next: min(max(d.Base, sh.logStart.Load()), d.End)}
+func (sh *Shard) newPatchCollector(d Damage, donors []Donor) *patchCollector {
+	c := &patchCollector{shard: sh, damage: d, donors: donors, next: min(max(d.Base, sh.logStart.Load()), d.End)}
 	c.supplied.LogStart = c.next
 	c.found = c.next == d.End // Deleted records need no donor.
 	return c
 }
 
-func (c *collector) more() bool { return c.next < c.damage.End }
+func (c *patchCollector) more() bool { return c.next < c.damage.End }
 
 // collect returns as much as fits into memory, or an error if no donor has any of it.
-func (c *collector) collect() (appends []byte, err error) {
+func (c *patchCollector) collect() (appends []byte, err error) {
 	for c.more() && (!c.found || len(appends) < overwriteBytesMax) {
 		piece, err := c.piece()
 		if err != nil {
@@ -50,7 +50,7 @@ func (c *collector) collect() (appends []byte, err error) {
 	return appends, c.failure()
 }
 
-func (c *collector) failure() error {
+func (c *patchCollector) failure() error {
 	switch {
 	case c.found && c.uncommitted: //rule: no placeholder is stored above the high watermark; off: false
 		return ErrUncommittedDamage
@@ -68,7 +68,7 @@ func (c *collector) failure() error {
 
 // objection returns the reason why the pieces must not take the place of the damage, or nil. Placeholders may stand for corrupt
 // bytes, unless nothing is gained where a gain was wanted.
-func (c *collector) objection(wanted bool) error {
+func (c *patchCollector) objection(wanted bool) error {
 	d := &c.damage
 	ok, missing := copies.MayGo(d.Part(), c.supplied)
 	switch {
@@ -85,9 +85,9 @@ func (c *collector) objection(wanted bool) error {
 }
 
 // piece returns the next appends that a donor has, or else placeholders up to the next offset that one may have.
-func (c *collector) piece() ([]byte, error) {
+func (c *patchCollector) piece() ([]byte, error) {
 	sh, d, from := c.shard, &c.damage, c.next
-	log := patch.Log{Identity: sh.identity, EpochAt: sh.epochInLog, Progress: sh.progress()}
+	log := patch.Log{Identity: sh.identity, EpochAt: sh.epochInLog, Progress: sh.patchProgress()}
 	target := patch.Target{Base: d.Base, End: d.End, Bytes: d.To - d.From, Header: d.Header}
 	if from > max(d.Base, sh.logStart.Load()) {
 		target.Base, target.Bytes = from, max(target.Bytes, patch.OfferBytes+1)

@@ -16,8 +16,8 @@ func (sh *Shard) Offer(r patch.Request) (patch.Offer, error) {
 		return sh.store.setAside.Offer(sh.id, sh.dir, r)
 	}
 	sh.wantCompacted(r.Compact)
-	cuts, state := sh.cleaned.cuts.Load(), sh.State()
-	o := patch.Offer{Next: r.From, Progress: sh.progress()} // Cleaned must be older than the bytes, and Purged newer.
+	cuts, state := sh.compaction.truncations.Load(), sh.State()
+	o := patch.Offer{Next: r.From, Progress: sh.patchProgress()} // Cleaned must be older than the bytes, and Purged newer.
 	if r.From < state.LogStart || r.From >= state.LogEnd {
 		return patch.Offer{Resume: state.LogStart}, nil
 	}
@@ -35,14 +35,14 @@ func (sh *Shard) Offer(r patch.Request) (patch.Offer, error) {
 		return o.Add(r, &st.Header, stored)
 	})
 	o.Epoch, o.EpochAtEnd, o.Purged = sh.epochInLog(o.Next-1), sh.epochInLog(r.End), sh.Purged()
-	if err == nil && (sh.cleaned.cuts.Load() != cuts || sh.logStart.Load() > r.From) {
+	if err == nil && (sh.compaction.truncations.Load() != cuts || sh.logStart.Load() > r.From) {
 		err = errLogChanged
 	}
 	return o, err
 }
 
-func (sh *Shard) progress() patch.Progress {
-	compacted := sh.config.Load().CleanupCompact || sh.cleaned.upTo.Load() > sh.logStart.Load()
+func (sh *Shard) patchProgress() patch.Progress {
+	compacted := sh.config.Load().CleanupCompact || sh.compaction.upTo.Load() > sh.logStart.Load()
 	return patch.Progress{Compacted: compacted, Cleaned: sh.Cleaned(), Purged: sh.Purged()}
 }
 

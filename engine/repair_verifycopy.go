@@ -15,15 +15,15 @@ const verifyCopyTime = 250 * time.Millisecond
 // VerifyCopy reads the committed records at the offsets [from, end) from the device, or the first of them, so that another copy
 // may go. What it lists is fsynced. It records the damage that it finds, blocks, and gives way to clients.
 func (sh *Shard) VerifyCopy(from, end int64) (v copies.Verification, err error) {
-	if err := errors.Join(sh.store.Failed(), sh.damaged(), sh.unusable()); err != nil {
+	if err := errors.Join(sh.store.Failed(), sh.needsNewCopy(), sh.unusable()); err != nil {
 		return v, err
 	}
-	cuts, state := sh.cleaned.cuts.Load(), sh.State()
+	cuts, state := sh.compaction.truncations.Load(), sh.State()
 	v = copies.Verification{Next: max(from, state.LogStart), HighWatermark: state.HighWatermark, LogEnd: state.LogEnd}
 	if end = min(end, state.HighWatermark); v.Next < end {
 		err = sh.verifyInto(&v, end)
 	}
-	if err == nil && sh.cleaned.cuts.Load() != cuts {
+	if err == nil && sh.compaction.truncations.Load() != cuts {
 		err = errLogChanged
 	}
 	v.LogStart = sh.logStart.Load()
@@ -49,7 +49,7 @@ func (sh *Shard) verifyInto(v *copies.Verification, end int64) error {
 			v.Add(copies.Range{From: from, End: until, Epoch: max(epoch, 0)})
 			from = until
 		}
-		v.Next, durable = e.End, durable && s.anchored.Load() && e.To <= s.synced.Load()
+		v.Next, durable = e.End, durable && s.dirEntrySynced.Load() && e.To <= s.synced.Load()
 		more = v.Next < end && time.Since(began) < verifyCopyTime
 		return more
 	})

@@ -123,7 +123,7 @@ func (sh *Shard) deleteSegments(n int, start int64) error {
 	sh.list.dropFirst(n)
 	sh.mu.Unlock()
 	for _, s := range list.segments[:n] {
-		sh.discard(s)
+		sh.deleteSegment(s)
 	}
 	if n > 0 {
 		// Without this fsync, a power cut could bring the files back.

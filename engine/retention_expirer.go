@@ -46,7 +46,7 @@ func (e *expirer) run() {
 
 // retain applies retention to all shards.
 func (e *expirer) retain() {
-	if e.store.held() {
+	if e.store.retentionHeld() {
 		e.store.metrics.RetentionHeld.Add(1)
 		e.store.log.Warn("retention and compaction wait until retention.hold is removed from the data directory")
 		return
@@ -141,7 +141,7 @@ func (e *expirer) reclaim() {
 			e.store.log.Error("checkpoint failed", "err", err)
 		}
 	}
-	if e.store.held() {
+	if e.store.retentionHeld() {
 		return
 	}
 	for _, sh := range e.store.all() {
@@ -157,7 +157,7 @@ func (e *expirer) reclaim() {
 	}
 }
 
-func (s *Store) held() bool { return s.opts.Held != nil && s.opts.Held() }
+func (s *Store) retentionHeld() bool { return s.opts.Held != nil && s.opts.Held() }
 
 // expiryInterval is the time between checks for idle producers.
 func (e *expirer) expiryInterval() time.Duration {

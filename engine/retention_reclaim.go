@@ -50,7 +50,7 @@ func (sh *Shard) dropHead(s *segment, start, position int64) error {
 	if err == nil {
 		err = w.run()
 	}
-	if errors.Is(err, errLogChanged) || errors.Is(err, errCleanStopped) || errors.Is(err, ErrClosed) {
+	if errors.Is(err, errLogChanged) || errors.Is(err, errCompactionStopped) || errors.Is(err, ErrClosed) {
 		return nil
 	} else if err == nil {
 		store.log.Info("segment rewritten without its deleted records", "segment", s.path, "log_start_offset", start, "freed_bytes", position)

@@ -124,7 +124,7 @@ func (c *scrubber) sleep(d time.Duration) {
 	case <-timer.C:
 	case <-c.stop:
 	case <-c.reconfigured:
-	case <-c.store.verifier.changed:
+	case <-c.store.locator.changed:
 		c.save()
 	}
 }

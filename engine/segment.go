@@ -35,24 +35,24 @@ type segment struct {
 	removed          atomic.Bool  // no longer part of the log
 	edits            atomic.Int64 // rises after published bytes were overwritten
 
-	synced      atomic.Int64 // bytes known to be durable
-	anchored    atomic.Bool  // the file's directory entry is durable
-	inherited   atomic.Bool  // all unsynced bytes were written by a previous run
-	recorded    atomic.Bool  // the index store lists the segment as sealed
-	allocated   atomic.Int64 // end of the preallocated space
-	allocateAt  atomic.Int64 // after a step that was not taken, the position from which the next is tried
-	backlog     atomic.Int64 // the bytes at its start that a new replica has copied
-	allocating  atomic.Bool  // queued at the preallocator
-	dirtyBytes  atomic.Int64 // its part of Metrics.DirtyBytes
-	writtenBack atomic.Int64 // writeback was started up to here
-	writingBack atomic.Bool  // queued for writeback
-	handle      atomic.Pointer[handle]
-	pin         atomic.Int32 // unpinned, pinned or evicting
-	syncs       int          // fsyncs and waits for writeback in progress; guarded by the store's syncEnded
-	syncers     int          // fsyncs in progress, and those that wait for syncs to fall to 0; guarded likewise
-	opening     sync.Mutex   // held while opening the file; never taken on an event loop
-	index       sparseindex.Index
-	committed   int64 // bytes known to be durable with the help of the journal; belongs to the group committer
+	synced         atomic.Int64 // bytes known to be durable
+	dirEntrySynced atomic.Bool  // the file's directory entry is durable
+	inherited      atomic.Bool  // all unsynced bytes were written by a previous run
+	recorded       atomic.Bool  // the index store lists the segment as sealed
+	allocated      atomic.Int64 // end of the preallocated space
+	allocateAt     atomic.Int64 // after a step that was not taken, the position from which the next is tried
+	backlog        atomic.Int64 // the bytes at its start that a new replica has copied
+	allocating     atomic.Bool  // queued at the preallocator
+	dirtyBytes     atomic.Int64 // its part of Metrics.DirtyBytes
+	writtenBack    atomic.Int64 // writeback was started up to here
+	writingBack    atomic.Bool  // queued for writeback
+	handle         atomic.Pointer[handle]
+	pin            atomic.Int32 // unpinned, pinned or evicting
+	syncs          int          // fsyncs and waits for writeback in progress; guarded by the store's syncEnded
+	syncers        int          // fsyncs in progress, and those that wait for syncs to fall to 0; guarded likewise
+	opening        sync.Mutex   // held while opening the file; never taken on an event loop
+	index          sparseindex.Index
+	journaledEnd   int64 // bytes known to be durable with the help of the journal; belongs to the group committer
 
 	// The following fields belong to the writer.
 	written     atomic.Int64 // end position of the written bytes, published or not
@@ -85,11 +85,11 @@ func newSegment(sh *Shard, h *ondisk.SegmentHeader, path string) *segment {
 func (s *segment) empty() bool { return s.published.Load() == ondisk.SegmentHeaderSize }
 
 // dirty reports whether the segment has written bytes that are not known to be durable.
-func (s *segment) dirty() bool { return s.synced.Load() < s.written.Load() || !s.anchored.Load() }
+func (s *segment) dirty() bool { return s.synced.Load() < s.written.Load() || !s.dirEntrySynced.Load() }
 
-// held reports whether the file must stay open. Unsynced bytes were written through its descriptor, and only that descriptor is
+// mustStayOpen reports whether the file must stay open. Unsynced bytes were written through its descriptor, and only that descriptor is
 // certain to report a failed writeback. Bytes written by a previous run have no such descriptor.
-func (s *segment) held() bool { return s.dirty() && !s.inherited.Load() }
+func (s *segment) mustStayOpen() bool { return s.dirty() && !s.inherited.Load() }
 
 // noteTimestamp takes an append's largest timestamp into account.
 func (s *segment) noteTimestamp(ts, base int64) {
@@ -137,7 +137,7 @@ func (s *segment) restore(m *ondisk.SegmentMeta) {
 	s.published.Store(m.Bytes)
 	s.written.Store(m.Bytes)
 	s.synced.Store(m.Bytes)
-	s.anchored.Store(true)
+	s.dirEntrySynced.Store(true)
 	s.next.Store(m.End)
 	s.tail, s.writtenNext = m.Bytes, m.End
 	s.maxTimestamp.Store(m.MaxTimestamp)

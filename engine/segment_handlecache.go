@@ -139,7 +139,7 @@ func (c *handleCache) syncOldest(n int) error {
 	var all []waiting
 	c.mu.Lock()
 	for _, h := range c.open {
-		if s := h.segment; s.pin.Load() == unpinned && s.held() {
+		if s := h.segment; s.pin.Load() == unpinned && s.mustStayOpen() {
 			all = append(all, waiting{s.shard, s.unsyncedOrder.Load()})
 		}
 	}
@@ -219,7 +219,7 @@ func (c *handleCache) victimLocked(keep *handle) *handle {
 		}
 		h := c.open[c.hand]
 		switch {
-		case h.segment.pin.Load() == pinned || h.segment.held():
+		case h.segment.pin.Load() == pinned || h.segment.mustStayOpen():
 			held++
 		case h == keep || h.used.Swap(false):
 		case h.detach():
@@ -238,7 +238,7 @@ func (h *handle) detach() bool {
 		return false
 	}
 	defer s.unpin()
-	if s.held() {
+	if s.mustStayOpen() {
 		return false
 	}
 	s.handle.CompareAndSwap(h, nil)

@@ -178,8 +178,8 @@ func (f *fileReaper) releaseTails() {
 // deletedSuffix marks files and directories that are no longer part of a log and await deletion.
 const deletedSuffix = ".deleted"
 
-// discard releases a segment whose records were deleted, and logs and counts the deletion.
-func (sh *Shard) discard(s *segment) {
+// deleteSegment releases a segment whose records were deleted, and logs and counts the deletion.
+func (sh *Shard) deleteSegment(s *segment) {
 	sh.store.metrics.SegmentsDeleted.Add(1)
 	sh.retireSegment(s)
 	sh.store.log.Info("segment deleted", "segment", s.path, "base_offset", s.base, "end_offset", s.next.Load(),

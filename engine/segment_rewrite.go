@@ -30,7 +30,7 @@ type rewrite struct {
 // run blocks, and gives way to clients.
 func (w *rewrite) run() error {
 	s, sh := w.old, w.old.shard
-	cuts := sh.cleaned.cuts.Load()
+	cuts := sh.compaction.truncations.Load()
 	if err := sh.sealAndRecord(s); err != nil {
 		return err
 	}

@@ -43,7 +43,7 @@ type Shard struct {
 	quarantine    atomic.Pointer[quarantine]
 	unrepairable  atomic.Pointer[unrepairable]
 	damage        damageList
-	suspicions    []suspicion  // guarded by the verifier's mu
+	suspicions    []suspicion  // guarded by the damageLocator's mu
 	backlogEnd    atomic.Int64 // see ExpectBacklog
 	gapsEnd       atomic.Int64 // end offset of the last gap segment
 	watchers      watchers
@@ -57,7 +57,7 @@ type Shard struct {
 	doubtedStart  int64        // a log start that recovery took from the first file, although segments may be missing before it
 	journaled     atomic.Bool  // a journal file may name its segments
 	occupied      atomic.Int32 // SubmitLong calls in progress
-	cleaned       cleanState
+	compaction    compactionState
 	purged        purgeMark
 	undated       undatedRange
 	replayMark    replayMark
@@ -95,11 +95,11 @@ type Shard struct {
 	fileWriting sync.Mutex
 
 	// The following fields belong to the writer, or to the holder of the exclusive section.
-	active     *segment
-	nextNumber uint64
-	dirMade    atomic.Bool // the directory exists
-	anchored   atomic.Bool // the directory's entry in its parent is durable
-	unflushed  int64       // records written since the last fsync
+	active         *segment
+	nextNumber     uint64
+	dirMade        atomic.Bool // the directory exists
+	dirEntrySynced atomic.Bool // the directory's entry in its parent is durable
+	unflushed      int64       // records written since the last fsync
 }
 
 // ID returns the shard's id.
@@ -190,15 +190,15 @@ func (sh *Shard) HasLog() bool {
 // Store returns the store that the shard is in.
 func (sh *Shard) Store() *Store { return sh.store }
 
-// name returns the name of the shard's topic, for messages.
-func (sh *Shard) name() string {
+// topic returns the name of the shard's topic, for messages.
+func (sh *Shard) topic() string {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
 	return sh.topicName
 }
 
-// enter begins the shard's exclusive section: it refuses new appends and waits for those in progress. leave ends it.
-func (sh *Shard) enter() error {
+// beginExclusive begins the shard's exclusive section: it refuses new appends and waits for those in progress. endExclusive ends it.
+func (sh *Shard) beginExclusive() error {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
 	if sh.deleted.Load() {
@@ -214,7 +214,7 @@ func (sh *Shard) enter() error {
 	return nil
 }
 
-func (sh *Shard) leave() {
+func (sh *Shard) endExclusive() {
 	sh.mu.Lock()
 	sh.exclusive = false
 	sh.idle.Broadcast()

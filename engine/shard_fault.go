@@ -33,7 +33,7 @@ func (sh *Shard) Fault() error {
 		}
 		return err
 	}
-	if err := sh.damaged(); err != nil {
+	if err := sh.needsNewCopy(); err != nil {
 		return err
 	}
 	if y := sh.damage.yield.Load(); y != nil && y.epoch == sh.leaderEpoch.Load() && sh.Leads() {
@@ -42,8 +42,8 @@ func (sh *Shard) Fault() error {
 	return sh.store.shortage()
 }
 
-// damaged returns the reason why the log has to be copied again, or nil.
-func (sh *Shard) damaged() error {
+// needsNewCopy returns the reason why the log has to be copied again, or nil.
+func (sh *Shard) needsNewCopy() error {
 	if q := sh.quarantine.Load(); q != nil {
 		return fmt.Errorf("%w: %w", ErrCorrupt, q.err)
 	}

@@ -36,10 +36,10 @@ func (sh *Shard) reset(start int64, suffix string, inherited producers.Inherited
 	if err := store.Failed(); err != nil {
 		return err
 	}
-	if err := sh.enter(); err != nil {
+	if err := sh.beginExclusive(); err != nil {
 		return err
 	}
-	defer sh.leave()
+	defer sh.endExclusive()
 	if err := store.markUnclean(); err != nil {
 		return err
 	}
@@ -51,14 +51,14 @@ func (sh *Shard) reset(start int64, suffix string, inherited producers.Inherited
 	if suffix == setaside.MovedSuffix && sh.logEnd.Load() <= deletedBelow {
 		suffix = deletedSuffix
 	}
-	mayBeOnlyCopy := suffix == setaside.DivergedSuffix || (suffix == setaside.MovedSuffix && tiered && sh.damaged() == nil)
+	mayBeOnlyCopy := suffix == setaside.DivergedSuffix || (suffix == setaside.MovedSuffix && tiered && sh.needsNewCopy() == nil)
 	if mayBeOnlyCopy && sh.journaled.Load() { // A replay would not find the renamed files.
 		kept := syncGroup{shards: []*Shard{sh}}
 		if err := kept.sync(store); err != nil {
 			return err
 		}
 	}
-	cause, moved := sh.damaged(), setaside.MovedLog{Progress: sh.progress()}
+	cause, moved := sh.needsNewCopy(), setaside.MovedLog{Progress: sh.patchProgress()}
 	store.indexer.flush() // a failed recovery may have queued segments that the shard does not list
 	packed := sh.clearLog(start, inherited)
 	sh.FailWaiting(ErrNotLeader, nil)
@@ -83,7 +83,7 @@ func (sh *Shard) clearLog(start int64, inherited producers.Inherited) []byte {
 	sh.closeSegmentsLocked()
 	sh.list.reset()
 	sh.active, sh.next, sh.unflushed = nil, start, 0
-	sh.anchored.Store(false)
+	sh.dirEntrySynced.Store(false)
 	sh.logEnd.Store(start)
 	sh.highWatermark.Store(start)
 	sh.logStart.Store(start)
@@ -93,11 +93,11 @@ func (sh *Shard) clearLog(start int64, inherited producers.Inherited) []byte {
 		sh.replicatedEnd = 0
 	}
 	sh.resetStates()
-	sh.cleaned.cuts.Add(1)
-	sh.cleaned.upTo.Store(0)
-	sh.cleaned.horizon.Store(0)
-	sh.cleaned.held.Store(0)
-	sh.cleaned.wanted.Store(0)
+	sh.compaction.truncations.Add(1)
+	sh.compaction.upTo.Store(0)
+	sh.compaction.horizon.Store(0)
+	sh.compaction.held.Store(0)
+	sh.compaction.wanted.Store(0)
 	return sh.producers.Inherit(inherited)
 }
 
@@ -126,13 +126,13 @@ func (sh *Shard) resetFiles(start int64, damage error, suffix string, moved seta
 		switch {
 		case damage != nil:
 			store.log.Warn("damaged shard is set aside until its replacement is whole", "shard", sh.id.String(),
-				"topic", sh.name(), "dir", aside, "err", damage)
+				"topic", sh.topic(), "dir", aside, "err", damage)
 			store.setAside.Add(setaside.Log{ID: sh.id, Dir: aside})
 		case suffix == setaside.MovedSuffix:
 			sh.store.setAside.AddMoved(sh.id, aside, moved)
 		case suffix == setaside.DivergedSuffix:
 			store.log.Warn("diverged shard is set aside, and its records are kept", "shard", sh.id.String(),
-				"topic", sh.name(), "dir", aside)
+				"topic", sh.topic(), "dir", aside)
 			store.setAside.Add(setaside.Log{ID: sh.id, Dir: aside})
 		default:
 			store.fileReaper.remove(aside, true, sh.config.Load().FileDeleteDelay)

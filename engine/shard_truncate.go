@@ -26,10 +26,10 @@ func (sh *Shard) Truncate(offset int64) error {
 	}()
 	sh.maintain.Lock()
 	defer sh.maintain.Unlock()
-	if err := sh.enter(); err != nil {
+	if err := sh.beginExclusive(); err != nil {
 		return err
 	}
-	defer sh.leave()
+	defer sh.endExclusive()
 	if offset >= sh.logEnd.Load() {
 		return nil
 	}
@@ -145,7 +145,7 @@ func (sh *Shard) truncateTo(offset int64) error {
 	for _, g := range gone {
 		if err == nil {
 			sh.forgetCutTail(g.path) // It continues records that have diverged.
-			sh.discard(g)
+			sh.deleteSegment(g)
 		}
 	}
 	sh.noteChanged(0)
@@ -162,11 +162,11 @@ func (sh *Shard) commitCut(b *indexstore.Batch, cut int64, gone []*segment) erro
 		return ErrShardDeleted
 	}
 	checkpoint.write(b)
-	sh.cleaned.cuts.Add(1)
-	sh.cleaned.wanted.Store(min(sh.cleaned.wanted.Load(), cut))
-	if sh.cleaned.upTo.Load() > cut {
-		sh.cleaned.upTo.Store(cut)
-		b.SetCleaned(sh.id, ondisk.CleanedValue{UpTo: cut, Horizon: sh.cleaned.horizon.Load()})
+	sh.compaction.truncations.Add(1)
+	sh.compaction.wanted.Store(min(sh.compaction.wanted.Load(), cut))
+	if sh.compaction.upTo.Load() > cut {
+		sh.compaction.upTo.Store(cut)
+		b.SetCleaned(sh.id, ondisk.CleanedValue{UpTo: cut, Horizon: sh.compaction.horizon.Load()})
 	}
 	for _, g := range gone {
 		b.DeleteSegment(g.id())

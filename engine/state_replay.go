@@ -17,9 +17,9 @@ import (
 // replay derives a shard's transactions, producers, epochs and timestamps from its log again, while that is read and written, and
 // compares them with those in use.
 type replay struct {
-	shard *Shard
-	cuts  int64
-	next  int64 // the offset after the last extent
+	shard       *Shard
+	truncations int64
+	next        int64 // the offset after the last extent
 
 	transactions txnindex.Replay
 	producers    producers.Replay // only those that the shard tracks
@@ -42,8 +42,8 @@ type timestampAt struct{ timestamp, base int64 }
 
 // newReplay blocks.
 func (sh *Shard) newReplay() (*replay, error) {
-	r := &replay{shard: sh, cuts: sh.cleaned.cuts.Load(), timestamps: map[*segment]timestampAt{}, aborted: map[int64][]model.Aborted{},
-		tracked: map[int64]bool{}, compacted: sh.progress().Compacted}
+	r := &replay{shard: sh, truncations: sh.compaction.truncations.Load(), timestamps: map[*segment]timestampAt{}, aborted: map[int64][]model.Aborted{},
+		tracked: map[int64]bool{}, compacted: sh.patchProgress().Compacted}
 	sh.visitProducers(func(p producers.Recent) { r.tracked[p.ID] = true })
 	sh.mu.Lock()
 	r.end, r.open = sh.next, sh.transactions.FirstOffsets()
@@ -66,7 +66,7 @@ func (r *replay) advance(open segmentOpener, upTo int64, pause func() bool) erro
 		going = pause()
 		return going && r.next < upTo
 	})
-	if err == nil && (!going || sh.cleaned.cuts.Load() != r.cuts || resumed > 0 && sh.Cleaned() > max(resumed, r.cleaned)) {
+	if err == nil && (!going || sh.compaction.truncations.Load() != r.truncations || resumed > 0 && sh.Cleaned() > max(resumed, r.cleaned)) {
 		err = errLogChanged
 	}
 	return err
@@ -157,10 +157,10 @@ func (r *replay) install() error {
 	sh := r.shard
 	sh.maintain.Lock()
 	defer sh.maintain.Unlock()
-	if err := sh.enter(); err != nil {
+	if err := sh.beginExclusive(); err != nil {
 		return err
 	}
-	defer sh.leave()
+	defer sh.endExclusive()
 	if err := r.advance((*segment).withFile, math.MaxInt64, func() bool { return true }); err != nil {
 		return err
 	}

@@ -140,7 +140,7 @@ func (p *replayer) replay(sh *Shard) error {
 		return err
 	}
 	sh.noteChanged(0)
-	fields := []any{"shard", sh.id.String(), "topic", sh.name(), "partition", sh.id.Partition}
+	fields := []any{"shard", sh.id.String(), "topic", sh.topic(), "partition", sh.id.Partition}
 	if unread != nil {
 		p.store.log.Info("log is replayed after its repair", append(fields, "still_unread", len(r.unread))...)
 	} else if r.wrong != "" {
@@ -171,7 +171,7 @@ func (r *replay) confirm() error {
 	defer sh.maintain.Unlock()
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
-	if sh.cleaned.cuts.Load() != r.cuts || sh.deleted.Load() {
+	if sh.compaction.truncations.Load() != r.truncations || sh.deleted.Load() {
 		return errLogChanged
 	}
 	r.correctLocked()

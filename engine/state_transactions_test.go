@@ -39,8 +39,8 @@ func (r *testReplica) end(m Marker) (*Append, error) {
 	if err := r.SubmitMarker(a, &m); err != nil {
 		return nil, err
 	}
-	r.must(r.enter())
-	r.leave()
+	r.must(r.beginExclusive())
+	r.endExclusive()
 	r.FailWaiting(nil, nil)
 	return a, r.s.sink.wait(r.t, 1)[0].Err
 }

@@ -45,37 +45,37 @@ type Store struct {
 	clean     bool
 	offline   bool // see OpenOffline
 
-	writers      []*writer
-	writersStop  chan struct{}
-	stalled      atomic.Int64 // goroutines stuck in a write, whose writer has continued on a new goroutine
-	ringBytesMin int64
-	opener       *opener
-	committers   []*groupCommitter
-	syncEnded    *sync.Cond // signalled when a batch of fsyncs ends; its lock guards segment.syncs
-	flushTimer   *flushTimer
-	fileReaper   *fileReaper
-	indexer      *indexer
-	io           *gate.Gate
-	preallocator *preallocator
-	writeback    *writeback
-	throttle     dirtyThrottle
-	jobsStop     chan struct{}
-	checkpointer *checkpointer
-	expirer      *expirer
-	evictor      *producerEvictor
-	compaction   *compactionScheduler
-	space        *spaceMonitor
-	verifier     *verifier
-	scrubber     *scrubber
-	replayer     *replayer
-	setAside     *setaside.Set
-	progress     progress
-	loads        loads
-	stall        stall
-	refusals     refusals
-	deliverers   sync.Pool      // for callers without a deliverer of their own
-	tasks        sync.WaitGroup // the goroutines that write
-	helpers      sync.WaitGroup // all other goroutines
+	writers        []*writer
+	writersStop    chan struct{}
+	stalledWriters atomic.Int64 // goroutines stuck in a write, whose writer has continued on a new goroutine
+	ringBytesMin   int64
+	opener         *opener
+	committers     []*groupCommitter
+	syncEnded      *sync.Cond // signalled when a batch of fsyncs ends; its lock guards segment.syncs
+	flushTimer     *flushTimer
+	fileReaper     *fileReaper
+	indexer        *indexer
+	io             *gate.Gate
+	preallocator   *preallocator
+	writeback      *writeback
+	throttle       dirtyThrottle
+	jobsStop       chan struct{}
+	checkpointer   *checkpointer
+	expirer        *expirer
+	evictor        *producerEvictor
+	compaction     *compactionScheduler
+	space          *spaceMonitor
+	locator        *damageLocator
+	scrubber       *scrubber
+	replayer       *replayer
+	setAside       *setaside.Set
+	progress       recoveryProgress
+	coldReads      coldReads
+	stall          stallFlags
+	refusals       refusals
+	deliverers     sync.Pool      // for callers without a deliverer of their own
+	tasks          sync.WaitGroup // the goroutines that write
+	helpers        sync.WaitGroup // all other goroutines
 
 	producers *producers.Directory
 
@@ -94,10 +94,10 @@ type Store struct {
 	// stopping is set by GiveUp. Long-running work is then left to the next start.
 	stopping atomic.Bool
 	// cleanMark means that the clean-stop mark is on disk. It must be removed before anything is written.
-	cleanMark atomic.Bool
-	markMu    sync.Mutex
-	lost      atomic.Bool // a shard ends earlier than its last checkpoint says
-	unsaved   bool        // an fsync failed in the previous run; see noteSyncFailed
+	cleanMark        atomic.Bool
+	markMu           sync.Mutex
+	tailLost         atomic.Bool // a shard ends earlier than its last checkpoint says
+	syncFailedBefore bool        // an fsync failed in the previous run; see noteSyncFailed
 
 	// catalogue is held while committing a change to a shard's segment list, so that no checkpoint restores what a truncation
 	// or deletion removed.
@@ -107,10 +107,10 @@ type Store struct {
 	deletionCheckpoints combiner[*Shard]
 	deletionCommits     combiner[newStart]
 
-	mu      sync.RWMutex
-	shards  map[model.ShardID]*Shard
-	orphans map[model.ShardID]*Shard // found on disk, not ensured
-	remains map[model.ShardID]bool   // dropped, but the directory is still in place
+	mu           sync.RWMutex
+	shards       map[model.ShardID]*Shard
+	orphans      map[model.ShardID]*Shard // found on disk, not ensured
+	leftoverDirs map[model.ShardID]bool   // dropped, but the directory is still in place
 }
 
 // loopEntry holds the sink and the ring writer of one event loop.
@@ -182,7 +182,7 @@ func newStore(o Options, lock io.Closer) *Store {
 		shards: make(map[model.ShardID]*Shard), orphans: make(map[model.ShardID]*Shard), syncEnded: sync.NewCond(new(sync.Mutex)),
 	}
 	s.evidence = evidence.New(evidence.Options{FS: s.fs, Dir: o.Dir, BootID: o.BootID, Logger: s.log, Fail: s.fail, Failed: s.Failed})
-	s.remains = make(map[model.ShardID]bool)
+	s.leftoverDirs = make(map[model.ShardID]bool)
 	s.deliverers.New = func() any { return &deliverer{store: s} }
 	s.upkeep.Store(&o.Upkeep)
 	s.SetSinks(o.Sinks)
@@ -202,7 +202,7 @@ func newStore(o Options, lock io.Closer) *Store {
 	s.preallocator, s.writeback = newPreallocator(s.jobsStop), newWriteback(s)
 	s.throttle.store = s
 	s.checkpointer, s.expirer = newCheckpointer(s), newExpirer(s)
-	s.compaction, s.space, s.verifier = newCompactionScheduler(s), newSpaceMonitor(s), newVerifier()
+	s.compaction, s.space, s.locator = newCompactionScheduler(s), newSpaceMonitor(s), newDamageLocator()
 	s.scrubber, s.evictor = newScrubber(s), &producerEvictor{store: s, stop: make(chan struct{})}
 	s.replayer = newReplayer(s)
 	s.producers = newProducerDirectory(s)
@@ -211,7 +211,7 @@ func newStore(o Options, lock io.Closer) *Store {
 		Logger:    s.log,
 		LogLevel:  perShardLevel,
 		NewReader: func() setaside.Reader { return &backgroundIO{store: s} },
-		Added:     func() { signal(s.verifier.found) },
+		Added:     func() { signal(s.locator.found) },
 	})
 	return s
 }
@@ -248,7 +248,7 @@ func (s *Store) backgroundTasks() []backgroundTask {
 		{s.evictor.run, s.evictor.stop},
 		{s.compaction.run, s.compaction.stop},
 		{s.space.run, s.space.stop},
-		{s.verifier.run, s.verifier.stop},
+		{s.locator.run, s.locator.stop},
 		{s.scrubber.run, s.scrubber.stop},
 		{s.replayer.run, s.replayer.stop},
 	}
@@ -260,7 +260,7 @@ func (s *Store) backgroundTasks() []backgroundTask {
 
 // Clean reports whether the last stop was clean and no log has lost its tail since. If not, the caller must raise the leader
 // epochs before making shards leaders, because consumers may have read lost records whose offsets will be reused.
-func (s *Store) Clean() bool { return s.clean && !s.lost.Load() }
+func (s *Store) Clean() bool { return s.clean && !s.tailLost.Load() }
 
 // Offline reports whether the directory could not be opened.
 func (s *Store) Offline() bool { return s.offline }

@@ -119,7 +119,7 @@ type ioThrottle struct {
 // throttleStep is the longest that wait sleeps before it reads the rate again.
 const throttleStep = 100 * time.Millisecond
 
-// wait blocks until the earlier bytes are paid for, and then books the given ones. It returns errCleanStopped if stop is closed.
+// wait blocks until the earlier bytes are paid for, and then books the given ones. It returns errCompactionStopped if stop is closed.
 func (t *ioThrottle) wait(bytes int64) error {
 	for {
 		rate := t.perSecond()
@@ -135,7 +135,7 @@ func (t *ioThrottle) wait(bytes int64) error {
 		}
 		select {
 		case <-t.stop:
-			return errCleanStopped
+			return errCompactionStopped
 		case <-time.After(min(free.Sub(now), throttleStep)):
 		}
 	}

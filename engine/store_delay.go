@@ -89,7 +89,7 @@ func (m *DelayMeter) measureWrites(now time.Time) (delay time.Duration, fast boo
 }
 
 func (m *DelayMeter) measureReads(now time.Time) (delay time.Duration, fast bool) {
-	loads := &m.store.loads
+	loads := &m.store.coldReads
 	if older := 1 - loads.current.Load(); loads.running[older].Load() == 0 {
 		loads.current.Store(older)
 		m.reads = pendingWork{since: now, bytes: loads.bytes.Load()}
@@ -97,9 +97,9 @@ func (m *DelayMeter) measureReads(now time.Time) (delay time.Duration, fast bool
 	return m.reads.delay(now, loads.bytes.Load())
 }
 
-// loads counts the reads that wait for the disk, in two generations. A new one begins once the older has ended, so the age of
+// coldReads counts the reads that wait for the disk, in two generations. A new one begins once the older has ended, so the age of
 // the older one shows the slowest read.
-type loads struct {
+type coldReads struct {
 	current atomic.Int32
 	running [2]atomic.Int64
 	bytes   atomic.Int64
@@ -109,17 +109,17 @@ type loads struct {
 // on is no stall.
 func (s *Store) load(m diskio.Mapping, from, to int64) error {
 	return s.io.EachPiece(m, from, to, func(from, to int64) error {
-		running := &s.loads.running[s.loads.current.Load()]
+		running := &s.coldReads.running[s.coldReads.current.Load()]
 		running.Add(1)
 		defer running.Add(-1)
-		defer s.loads.bytes.Add(to - from)
+		defer s.coldReads.bytes.Add(to - from)
 		return s.io.LoadPiece(m, from, to, m.Load)
 	})
 }
 
 // Traffic returns the bytes that the store has loaded and appended. It does not block.
 func (s *Store) Traffic() diskio.Traffic {
-	return diskio.Traffic{ReadBytes: s.loads.bytes.Load(), WrittenBytes: s.metrics.AppendBytes.Load()}
+	return diskio.Traffic{ReadBytes: s.coldReads.bytes.Load(), WrittenBytes: s.metrics.AppendBytes.Load()}
 }
 
 // DeviceTraffic returns what the directory's block device has transferred, if it has one. Only that shows the progress of a long
@@ -128,7 +128,7 @@ func (s *Store) DeviceTraffic() (t diskio.Traffic, ok bool) { return diskio.Devi
 
 // ReadsInProgress returns how many reads wait for the disk.
 func (s *Store) ReadsInProgress() int {
-	return int(s.loads.running[0].Load() + s.loads.running[1].Load())
+	return int(s.coldReads.running[0].Load() + s.coldReads.running[1].Load())
 }
 
 // Probe writes a byte and fsyncs it, to show whether an idle disk responds. It blocks.

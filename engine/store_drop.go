@@ -158,8 +158,8 @@ func (s *Store) SetOrphansAside(fate func(model.ShardID) Fate) error {
 	return errors.Join(errs...)
 }
 
-// leaving is a shard that is being removed from the store.
-type leaving struct {
+// droppedShard is a shard that is being removed from the store.
+type droppedShard struct {
 	*Shard
 	suffix string // says what becomes of its directory
 	aside  string // the directory's new name
@@ -183,19 +183,19 @@ func (s *Store) detach(ids []model.ShardID) (shards []*Shard) {
 // dropDetached deletes detached shards from the index store and renames their directories. Those that get deletedSuffix
 // are then removed.
 func (s *Store) dropDetached(all []*Shard, suffix func(*Shard) string) error {
-	var group []leaving
+	var group []droppedShard
 	var shards []*Shard
 	for _, sh := range all {
 		sh.maintain.Lock()
 		defer sh.maintain.Unlock()
-		if l := (leaving{Shard: sh, suffix: suffix(sh)}); sh.markDeleted() {
+		if l := (droppedShard{Shard: sh, suffix: suffix(sh)}); sh.markDeleted() {
 			group, shards = append(group, l), append(shards, sh)
 		}
 	}
 	if s.offline || len(group) == 0 {
 		return nil // in an offline store, the shards become orphans when it next opens
 	}
-	if err := s.forgetRecords(shards...); err != nil {
+	if err := s.dropFromIndexStore(shards...); err != nil {
 		return err
 	}
 	var errs []error
@@ -217,7 +217,7 @@ func (s *Store) dropDetached(all []*Shard, suffix func(*Shard) string) error {
 
 // markDeleted marks the shard as deleted and fails its waiting appends. It returns false if the shard was already dropped.
 func (sh *Shard) markDeleted() bool {
-	if err := sh.enter(); err != nil {
+	if err := sh.beginExclusive(); err != nil {
 		return false
 	}
 	sh.mu.Lock()
@@ -225,7 +225,7 @@ func (sh *Shard) markDeleted() bool {
 	sh.producers.Clear()
 	sh.invalidateCaches()
 	sh.mu.Unlock()
-	sh.leave()
+	sh.endExclusive()
 	if sh.dirMade.Load() {
 		sh.store.setRemains(sh.id, true)
 	}
@@ -244,12 +244,12 @@ func (sh *Shard) clearFaults() {
 	if sh.quarantine.Swap(nil) != nil {
 		sh.store.metrics.QuarantinedShards.Add(-1)
 	}
-	if sh.cleaned.damaged.Swap(false) {
+	if sh.compaction.damaged.Swap(false) {
 		sh.store.metrics.UncleanableShards.Add(-1)
 	}
 }
 
-func (l *leaving) rename() error {
+func (l *droppedShard) rename() error {
 	if !l.dirMade.Load() {
 		return nil
 	}
@@ -266,14 +266,14 @@ func (s *Store) setRemains(id model.ShardID, there bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if there {
-		s.remains[id] = true
+		s.leftoverDirs[id] = true
 	} else {
-		delete(s.remains, id)
+		delete(s.leftoverDirs, id)
 	}
 }
 
 // remove schedules the deletion of the renamed directory, unless it is to be kept. The rename must already be durable.
-func (l *leaving) remove() {
+func (l *droppedShard) remove() {
 	if l.aside == "" {
 		return
 	}
@@ -291,8 +291,8 @@ func (l *leaving) remove() {
 	}
 }
 
-// forgetRecords durably removes deleted shards from the index store and closes their files.
-func (s *Store) forgetRecords(shards ...*Shard) error {
+// dropFromIndexStore durably removes deleted shards from the index store and closes their files.
+func (s *Store) dropFromIndexStore(shards ...*Shard) error {
 	ids := make([]model.ShardID, len(shards))
 	s.catalogue.Lock()
 	for i, sh := range shards {
@@ -330,5 +330,5 @@ func (sh *Shard) closeSegmentsLocked() {
 
 // asMoved describes the shard for the time after it is set aside.
 func (sh *Shard) asMoved() setaside.MovedLog {
-	return setaside.MovedLog{HighWatermark: sh.highWatermark.Load(), Progress: sh.progress()}
+	return setaside.MovedLog{HighWatermark: sh.highWatermark.Load(), Progress: sh.patchProgress()}
 }

@@ -34,8 +34,8 @@ func (s *Store) EnsureShard(id model.ShardID, spec ShardSpec) (*Shard, error) {
 			sh = newShard(s, id)
 			if s.offline {
 				sh.quarantine.Store(&quarantine{fmt.Errorf("shard %s: %w", id, s.Failed())})
-			} else if s.remains[id] {
-				delete(s.remains, id)
+			} else if s.leftoverDirs[id] {
+				delete(s.leftoverDirs, id)
 				sh.dirMade.Store(true)
 				sh.quarantine.Store(&quarantine{fmt.Errorf("%w: %s is left from a dropped replica", ErrStorage, sh.dir)})
 				s.metrics.QuarantinedShards.Add(1)
@@ -78,7 +78,7 @@ func (s *Store) EnsureShard(id model.ShardID, spec ShardSpec) (*Shard, error) {
 func (s *Store) SyncRecovered() error {
 	var recovered syncGroup
 	for _, sh := range s.all() {
-		if sh.damaged() == nil && sh.config.Load().FlushMessages == 1 {
+		if sh.needsNewCopy() == nil && sh.config.Load().FlushMessages == 1 {
 			recovered.add(sh) //rule: a recovered tail is fsynced
 		}
 	}
@@ -116,7 +116,7 @@ func (s *Store) appendAll(out []*Shard) []*Shard {
 func (s *Store) Holds(id model.ShardID) bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return s.shards[id] != nil || s.orphans[id] != nil || s.remains[id]
+	return s.shards[id] != nil || s.orphans[id] != nil || s.leftoverDirs[id]
 }
 
 // Count returns how many shards are ensured, and how many of them have no segment yet.

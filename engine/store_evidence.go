@@ -9,7 +9,7 @@ import (
 
 // Evidence returns the evidence level of a shard, or of the directory alone if the shard is not in this store. It may block.
 func (s *Store) Evidence(id model.ShardID, brokerEpoch int64) evidence.Level {
-	if sh := s.Shard(id); s.Failed() != nil || sh != nil && sh.damaged() != nil {
+	if sh := s.Shard(id); s.Failed() != nil || sh != nil && sh.needsNewCopy() != nil {
 		return evidence.Lost
 	}
 	return s.evidence.Level(id, brokerEpoch)
@@ -47,7 +47,7 @@ func (s *Store) Registered(brokerEpoch int64) error {
 	}
 	var lost []model.ShardID
 	for _, sh := range s.all() {
-		if sh.damaged() != nil {
+		if sh.needsNewCopy() != nil {
 			lost = append(lost, sh.id)
 		}
 	}

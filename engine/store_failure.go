@@ -56,8 +56,8 @@ func (s *Store) writeFailed(err error) {
 	s.NoteRefusal(err)
 }
 
-// writeTaken records a successful segment write, which clears refused.
-func (s *Store) writeTaken() {
+// writeSucceeded records a successful segment write, which clears refused.
+func (s *Store) writeSucceeded() {
 	if s.refused.Load() != nil {
 		s.refused.Store(nil)
 	}

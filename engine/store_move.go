@@ -236,10 +236,10 @@ func (m *shardMove) swap() error {
 	}
 	sh.maintain.Lock()
 	defer sh.maintain.Unlock()
-	if err := sh.enter(); err != nil {
+	if err := sh.beginExclusive(); err != nil {
 		return err
 	}
-	defer sh.leave()
+	defer sh.endExclusive()
 	if _, err := m.catchUp(); err != nil {
 		return err
 	}
@@ -368,5 +368,5 @@ func (sh *Shard) leaveMoved(keep bool) error {
 			store.fileReaper.remove(aside, true, sh.config.Load().FileDeleteDelay)
 		}
 	}
-	return store.forgetRecords(sh)
+	return store.dropFromIndexStore(sh)
 }

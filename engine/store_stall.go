@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// stall is what a store has been told about its disk, by whoever measures its Delay.
-type stall struct {
+// stallFlags is what a store has been told about its disk, by whoever measures its Delay.
+type stallFlags struct {
 	slow, refuses, reads, avoidsRings atomic.Bool
 }
 

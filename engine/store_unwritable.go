@@ -81,7 +81,7 @@ func (s *Store) CheckWritable() error {
 		err = removeErr
 	}
 	if err == nil {
-		s.writeTaken()
+		s.writeSucceeded()
 	}
 	return err
 }

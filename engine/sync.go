@@ -183,9 +183,9 @@ func syncDirs(s *Store, segments []*segment) error {
 	var fresh []*segment
 	parent := false
 	for _, seg := range segments {
-		if !seg.anchored.Load() && !seg.removed.Load() {
+		if !seg.dirEntrySynced.Load() && !seg.removed.Load() {
 			fresh = append(fresh, seg)
-			parent = parent || !seg.shard.anchored.Load()
+			parent = parent || !seg.shard.dirEntrySynced.Load()
 		}
 	}
 	if len(fresh) == 0 {
@@ -200,10 +200,10 @@ func syncDirs(s *Store, segments []*segment) error {
 		}
 	}
 	for _, seg := range fresh {
-		seg.anchored.Store(true)
+		seg.dirEntrySynced.Store(true)
 		seg.shard.mu.Lock()
 		if !seg.removed.Load() { // after a reset the shard has another directory
-			seg.shard.anchored.Store(true)
+			seg.shard.dirEntrySynced.Store(true)
 		}
 		seg.shard.mu.Unlock()
 	}

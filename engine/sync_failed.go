@@ -47,7 +47,7 @@ func (s *Store) syncFailed() bool {
 // the next start rewrites the data again.
 func (s *Store) forgetSyncFailed() {
 	path := filepath.Join(s.opts.Dir, syncFailedName)
-	if !s.unsaved || s.metrics.QuarantinedShards.Load() > 0 {
+	if !s.syncFailedBefore || s.metrics.QuarantinedShards.Load() > 0 {
 		return
 	}
 	if err := s.fs.Remove(path); err != nil {

@@ -81,7 +81,7 @@ func (y *groupCommitter) commit(chunks []*chunk) error {
 		if c.bytes < min(room, t.JournaledChunkMax) && c.journalable() &&
 			c.followsDurable() { //rule: the journal continues a durable log; off: true
 			y.small, room = append(y.small, c), room-c.bytes
-			c.parts[0].segment.committed = c.parts[0].end // This round makes it so, or fails the store.
+			c.parts[0].segment.journaledEnd = c.parts[0].end // This round makes it so, or fails the store.
 		} else {
 			y.group.add(c.shard)
 		}
@@ -127,5 +127,5 @@ func (c *chunk) followsDurable() bool {
 			return false
 		}
 	}
-	return s.anchored.Load() && max(s.synced.Load(), s.committed) >= p.position
+	return s.dirEntrySynced.Load() && max(s.synced.Load(), s.journaledEnd) >= p.position
 }

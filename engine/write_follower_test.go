@@ -314,7 +314,7 @@ func TestLostFirstSegmentIsDamageAfterADiskFailure(t *testing.T) {
 	r.crash(disktest.CrashKeep)
 	r.must(r.disk.Remove(r.list.Load().segments[0].path))
 	r.open()
-	if r.damaged() == nil {
+	if r.needsNewCopy() == nil {
 		t.Errorf("the log counts as whole from offset %d on", r.State().LogStart)
 	}
 }

@@ -127,7 +127,7 @@ func (c *chunk) settle(d *deliverer, now int64) {
 				p.segment.staleEnd = max(p.segment.staleEnd, p.end)
 				sh.store.writeFailed(p.err)
 			} else {
-				sh.store.writeTaken()
+				sh.store.writeSucceeded()
 			}
 		}
 		if p.err != nil && written == len(c.parts) {

@@ -131,7 +131,7 @@ func (w *writer) writeNextLocked(shift int64, own *writeRound) bool {
 	if w.shift != shift {
 		w.mu.Unlock()
 		own.end()
-		w.store.stalled.Add(-1)
+		w.store.stalledWriters.Add(-1)
 		w.mu.Lock()
 		return false
 	}
@@ -188,8 +188,8 @@ func (w *writer) blocksOthersLocked() bool {
 func (w *writer) relieve() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.watched == w.turn && w.blocksOthersLocked() && w.store.stalled.Load() < stalledMax {
-		w.store.stalled.Add(1) //path: write: a stalled writer is relieved
+	if w.watched == w.turn && w.blocksOthersLocked() && w.store.stalledWriters.Load() < stalledMax {
+		w.store.stalledWriters.Add(1) //path: write: a stalled writer is relieved
 		w.store.metrics.StalledWrites.Add(1)
 		w.startLocked()
 	}
