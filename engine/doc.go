@@ -7,26 +7,48 @@
 //
 // After a crash, Open verifies the appends written since the last checkpoint and ends each log at the last intact one.
 //
+// # Subjects
+//
+// A file's name begins with its subject, and the file that has only that name is the one to read first.
+//
+//   - store: one data directory. Opening and closing; creating, dropping and moving shards; a full, slow or failed disk.
+//   - shard: one log. Its role in replication, high watermark, faults, truncation and reset.
+//   - write: an append from Submit or AppendStored to its acknowledgement.
+//   - sync: fsync, group commit, the journal and writeback.
+//   - read: by offset, by timestamp, and as stored for followers.
+//   - segment: one file. Rolling, the cache of open files, its index, scans, rewriting and removal.
+//   - state: what is derived from the log, and the replay that derives it again.
+//   - checkpoint: the recovery points in the index store.
+//   - recover: what a start makes of the files that it finds.
+//   - retention: deletion by age, by size and on request.
+//   - compaction: when and what to compact, and swapping in the result. Package compact does the work.
+//   - damage: locating and listing bytes that fail verification.
+//   - scrub: verifying all stored bytes in the background.
+//   - repair: replacing damage from other copies, and serving as one.
+//
+// These share the locks of Shard and Store. What owns its state is a package that does not import this one: producers, txnindex,
+// epochs, sparseindex, evidence, setaside and iosched/gate.
+//
 // # Rules
 //
 //   - Call Shard.Watch first and check the shard's state afterwards. In the other order, an append in between would wake nobody.
 //   - State derived from the log, such as producer sequences, is updated when an append is submitted and rolled back if its write fails.
 //   - Every change of a log, except an append or a higher log start offset, calls invalidateCaches. Cached buffers are shared and never
 //     change.
-//   - A segment's file size is not its log end: large writes are padded with zeros (padding.go).
+//   - A segment's file size is not its log end: large writes are padded with zeros (write_padding.go).
 //   - Appends go through the page cache, not O_DIRECT (docs/contributing/hot-path.md).
 //   - A failed fsync is never retried: that data directory takes no more writes.
 //   - Files are never shortened below what was published. Readers run under a guard that turns SIGBUS into an error.
-//   - When an append is acknowledged is decided in watermark.go.
+//   - When an append is acknowledged is decided in shard_watermark.go.
 //   - A group commit of small appends copies them into a journal with one direct, durable write through io_uring, in place of an fsync of
-//     each segment (groupcommit.go). Segments are always written first, so no reader knows of the journal.
+//     each segment (sync_groupcommit.go). Segments are always written first, so no reader knows of the journal.
 //
 // # Background work
 //
 //   - groupCommitter, flushTimer: fsync for flush.messages and flush.ms.
 //   - indexer, checkpointer: save index entries and recovery points.
 //   - journalSet: fsyncs the segments that a journal file covers, and removes it.
-//   - expirer: retention and producer expiry; while space is scarce, frees that of deleted records (reclaim.go).
+//   - expirer: retention and producer expiry; while space is scarce, frees that of deleted records (retention_reclaim.go).
 //   - compactionScheduler: picks the dirtiest shard and gives it to millrace compact.
 //   - damageLocator, scrubber: locate the damage that readers meet; verify every segment in turn.
 //   - replayer: derives state from the log again after a repair.

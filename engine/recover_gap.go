@@ -14,7 +14,7 @@ import (
 )
 
 // A gap segment takes the place of a segment that an operator has given up. The repair only writes a draft. The next start completes
-// it with the markers of the transactions that ended there (gapoutcomes.go), and records it like any segment. So every rebuild,
+// it with the markers of the transactions that ended there (recover_gapoutcomes.go), and records it like any segment. So every rebuild,
 // replica and upload finds the same outcomes in the log.
 
 // adoptGaps examines the sealed segments that are not as the index store describes them, or that it describes as gaps.

@@ -10,7 +10,7 @@ import (
 // The stages, in order:
 //
 //  1. Gathered (Submit): epoch and sequence are checked, offsets assigned, and the records encoded into the shard's chunk.
-//  2. Written, through the io_uring of its event loop or by a writer (dispatch.go).
+//  2. Written, through the io_uring of its event loop or by a writer (write_dispatch.go).
 //  3. Synced (groupCommitter), if flush.messages or Durable requires it.
 //  4. Published (deliverer.publish): the log end passes the append. A failure before this stage undoes it.
 //  5. Replicated (SetReplicatedEnd): the high watermark passes the append, and consumers may read it.

@@ -9,7 +9,7 @@ import (
 	"millrace/engine/ondisk"
 )
 
-// The stages of a chunk's write, run by whoever owns its shard (see dispatch.go): plan assigns each append a segment and
+// The stages of a chunk's write, run by whoever owns its shard (see write_dispatch.go): plan assigns each append a segment and
 // position, rolling where due; write or a ring carries the writes out; settle undoes and fails everything from the first
 // failed write on; finish publishes the rest, or hands it to a groupCommitter where the flush policy wants an fsync first.
 

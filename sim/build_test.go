@@ -93,7 +93,7 @@ func TestMutantsAndCountersKeepTheSyntaxAndTheLines(t *testing.T) {
 }
 
 func TestSlipsChangeOneThingEach(t *testing.T) {
-	o := overlay.Overlay{filepath.Join("..", "engine/round.go"): `package p
+	o := overlay.Overlay{filepath.Join("..", "engine/write_round.go"): `package p
 func f() {
 	if a < b+1 && ok {
 		end = min(end, at)
@@ -101,7 +101,7 @@ func f() {
 	s.metrics.Add(1)
 	x := 1
 }`}
-	sources, err := parseSources(o, "..", []string{"engine/round.go"})
+	sources, err := parseSources(o, "..", []string{"engine/write_round.go"})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -88,7 +88,7 @@ func TestChosenTestsMustFitTheOtherFlags(t *testing.T) {
 }
 
 func TestOnlyMustMatchADrawnMutant(t *testing.T) {
-	drawn := []mutant{{name: "engine/round.go:7"}, {name: "kafka/fetch.go:9"}}
+	drawn := []mutant{{name: "engine/write_round.go:7"}, {name: "kafka/fetch.go:9"}}
 	if got, err := selectMutants(drawn, regexp.MustCompile("fetch")); err != nil || len(got) != 1 || got[0].name != drawn[1].name {
 		t.Errorf("got %v, %v", got, err)
 	}

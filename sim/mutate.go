@@ -14,10 +14,11 @@ import (
 
 // dataPath lists the files that append, fsync, replicate and fetch.
 var dataPath = []string{
-	"engine/append*.go", "engine/gather.go", "engine/chunk*.go", "engine/round.go", "engine/writer.go", "engine/dispatch.go",
-	"engine/deliver.go", "engine/roll.go", "engine/watermark.go", "engine/wake.go", "engine/watchers.go", "engine/producers.go",
-	"engine/groupcommit.go", "engine/syncgroup.go", "engine/flushtimer.go", "engine/checkpoint.go", "engine/journal*.go",
-	"engine/read.go", "engine/readstored.go", "engine/truncate.go",
+	"engine/write.go", "engine/write_follower.go", "engine/write_submit.go", "engine/write_chunk.go", "engine/write_stages.go",
+	"engine/write_round.go", "engine/write_writer.go", "engine/write_dispatch.go", "engine/write_publish.go", "engine/segment_roll.go",
+	"engine/shard_watermark.go", "engine/store_goroutines.go", "engine/shard_watchers.go", "engine/producers/state.go",
+	"engine/state_producers.go", "engine/sync_groupcommit.go", "engine/sync.go", "engine/sync_flushtimer.go", "engine/checkpoint.go",
+	"engine/sync_journal*.go", "engine/read.go", "engine/read_stored.go", "engine/shard_truncate.go",
 	"node/replica/leader.go", "node/replica/follower.go", "node/replica/isr.go",
 	"node/replication/sender.go", "node/replication/feed.go", "node/replication/fetcher.go", "node/replication/following.go",
 	"node/replication/leading.go",
