@@ -44,7 +44,9 @@ func (sh *Shard) checkIdle() error {
 func (sh *Shard) checkMarks() error {
 	end, high := sh.logEnd.Load(), sh.highWatermark.Load()
 	for name, offset := range map[string]int64{
-		"start of the epoch": sh.epochStart.Load(), "end of compaction": sh.compaction.upTo.Load(), "end wanted of compaction": sh.compaction.wanted.Load(),
+		"start of the epoch":       sh.epochStart.Load(),
+		"end of compaction":        sh.compaction.upTo.Load(),
+		"end wanted of compaction": sh.compaction.wanted.Load(),
 	} {
 		if offset > end {
 			return fmt.Errorf("the %s is %d, and the log end %d", name, offset, end)

@@ -42,8 +42,8 @@ type timestampAt struct{ timestamp, base int64 }
 
 // newReplay blocks.
 func (sh *Shard) newReplay() (*replay, error) {
-	r := &replay{shard: sh, truncations: sh.compaction.truncations.Load(), timestamps: map[*segment]timestampAt{}, aborted: map[int64][]model.Aborted{},
-		tracked: map[int64]bool{}, compacted: sh.patchProgress().Compacted}
+	r := &replay{shard: sh, truncations: sh.compaction.truncations.Load(), timestamps: map[*segment]timestampAt{},
+		aborted: map[int64][]model.Aborted{}, tracked: map[int64]bool{}, compacted: sh.patchProgress().Compacted}
 	sh.visitProducers(func(p producers.Recent) { r.tracked[p.ID] = true })
 	sh.mu.Lock()
 	r.end, r.open = sh.next, sh.transactions.FirstOffsets()

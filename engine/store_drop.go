@@ -143,7 +143,8 @@ const (
 // SetOrphansAside removes the shards that were not ensured from the store, each according to its fate. It blocks.
 func (s *Store) SetOrphansAside(fate func(model.ShardID) Fate) error {
 	suffix := func(sh *Shard) string {
-		return sh.suffixIfNotEmpty([...]string{FateUnknown: setaside.OrphanSuffix, FateDeleted: deletedSuffix, FateMoved: setaside.MovedSuffix}[fate(sh.id)])
+		suffixes := [...]string{FateUnknown: setaside.OrphanSuffix, FateDeleted: deletedSuffix, FateMoved: setaside.MovedSuffix}
+		return sh.suffixIfNotEmpty(suffixes[fate(sh.id)])
 	}
 	var errs []error
 	for ids := range slices.Chunk(slices.SortedFunc(slices.Values(s.Orphans()), ondisk.CompareShardIDs), leaveTogether) {
