@@ -23,7 +23,7 @@
 //   - A replica whose disk is full must not pull, or it would rejoin the ISR. It probes for the log start instead
 //     (node/replica/probe.go).
 //   - A replica leaves the ISR and ELR before its log is emptied, and a restart never makes its log count as more complete than before
-//     (engine/evidence.go).
+//     (engine/evidence).
 //   - A follower whose log ends below the last tombstone or marker that its leader has removed is copied again from the start
-//     (engine/purged.go).
+//     (engine/state_purged.go).
 package replication
