@@ -29,6 +29,8 @@ type durable struct {
 	file vfs.File
 	seed uint32
 	log  *slog.Logger
+
+	failing bool // whether the last write has failed
 }
 
 // openDurable opens a directory's durableName file and returns the index recorded in it, or 0 if there is none.
@@ -78,10 +80,10 @@ func (d *durable) set(index uint64) error {
 	if errors.Is(err, syscall.EIO) {
 		return err
 	}
-	if err != nil {
-		closeErr := d.close()
-		d.log.Warn("durable index of the meta log cannot be recorded", "err", errors.Join(err, closeErr))
+	if err != nil && !d.failing {
+		d.log.Warn("durable index of the meta log cannot be recorded", "err", err)
 	}
+	d.failing = err != nil // The file stays open, since a later truncation must lower the index.
 	return nil
 }
 
@@ -90,7 +92,7 @@ func (d *durable) lower(index uint64) error {
 	if err := d.set(index); err != nil {
 		return err
 	}
-	if d == nil || d.file == nil {
+	if d == nil || d.file == nil || d.failing {
 		return nil
 	}
 	return d.file.Sync()
