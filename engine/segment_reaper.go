@@ -194,6 +194,7 @@ func (sh *Shard) retireSegment(s *segment) {
 	sh.dropUnsynced(s)
 	sh.reader.cursors.forget(s)
 	store.handles.forget(s)
+	//rule: a cut tail outlives its segment
 	if sh.spareCutTail(s) {
 		return
 	}

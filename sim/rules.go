@@ -76,6 +76,7 @@ var rules = append([]rule{
 	// Damage that passes for a torn write.
 	{"logs are compared after a power cut", logTornRot},
 	{"the longest log is completed from cut tails", logTornRotOnAll},
+	{"a cut tail outlives its segment", script("TestV37CutTailOutlivesAnEvictionAndAPowerCut")},
 	{"a damaged Raft log elects no shorter one", logRaftRot},
 	{"a corrupt manifest leaves no gap", aim{"ledger", "rot in the index store"}},
 

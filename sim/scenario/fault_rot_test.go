@@ -373,3 +373,26 @@ func TestV40DamagedLeaderIsRepairedFromCutTails(t *testing.T) {
 		f.WantAll(3)
 	})
 }
+
+func TestV37CutTailOutlivesAnEvictionAndAPowerCut(t *testing.T) {
+	onStore(t, func(b *bare) {
+		b.Check(b.store.Registered(5))
+		sh := b.newShard(oneSegment)
+		for range 5 {
+			sh.append(batchOf(1).durable())
+		}
+		restartAsFollower := func() {
+			b.crash(disktest.CrashDrop)
+			sh.reopen()
+			sh.Follow(0)
+		}
+
+		sh.damageHeader(2)
+		restartAsFollower()
+		b.sees("the log end after the cut", "2", sh.State().LogEnd)
+
+		b.Check(sh.FollowLogStart(2))
+		restartAsFollower()
+		b.sees("the end of the records beyond the damage", "5", sh.Salvage(3, -1).End)
+	})
+}
