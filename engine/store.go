@@ -23,6 +23,15 @@ import (
 	"millrace/perf"
 )
 
+// Invariants of a store:
+//
+//   - The clean-stop mark is removed before the first write and set after the last checkpoint, because a start that finds it skips
+//     the recovery scan.
+//   - A failed write or fsync stops all writes until a restart, since it is unknown which bytes reached the disk. A temporary
+//     shortage, such as a full disk, only refuses appends while it lasts (store_failure.go).
+//   - A shard found on disk is an orphan until EnsureShard claims it. Only the cluster state can say whether it may be deleted.
+//   - A move between stores leaves a complete copy in at least one of them at every step, so that a crash loses nothing.
+
 // Store manages one data directory: its shards, its index store, and the goroutines that write, fsync and clean up.
 type Store struct {
 	opts    Options
@@ -42,7 +51,7 @@ type Store struct {
 	loops     atomic.Pointer[[]loopEntry]
 	evidence  *evidence.Keeper
 	findings  recoveryFindings
-	clean     bool
+	clean     bool // the previous run stopped cleanly, or the directory is new
 	offline   bool // see OpenOffline
 
 	writers        []*writer
@@ -132,6 +141,7 @@ func Open(ctx context.Context, o Options) (*Store, error) {
 	if err := o.Validate(); err != nil {
 		return nil, fmt.Errorf("options of the shard store: %w", err)
 	}
+
 	start := time.Now()
 	if err := diskio.MakeDir(o.FS, o.Dir); err != nil {
 		return nil, fmt.Errorf("make data directory %s: %w", o.Dir, err)
@@ -143,6 +153,7 @@ func Open(ctx context.Context, o Options) (*Store, error) {
 		}
 		return nil, fmt.Errorf("lock data directory %s: %w", o.Dir, err)
 	}
+
 	s := newStore(o, lock)
 	o.Producers.Join(s.producers)
 	s.ringBytesMin = o.FS.RingBytesMin()
@@ -159,6 +170,7 @@ func Open(ctx context.Context, o Options) (*Store, error) {
 		lock.Close()
 		return nil, err
 	}
+
 	s.space.check()
 	s.metrics.RecoveryNanos.Store(int64(time.Since(start)))
 	o.Producers.Settle(s.nowMillis())
@@ -171,23 +183,36 @@ func Open(ctx context.Context, o Options) (*Store, error) {
 func OpenOffline(o Options, cause error) *Store {
 	o.EnsureDefaults()
 	s := newStore(o, nil)
-	s.offline, s.clean = true, true // the real state is read from the disk once the directory can be opened
+	s.offline = true
+	s.clean = true // The real state is read from the disk once the directory can be opened.
 	s.fail(cause)
 	return s
 }
 
 func newStore(o Options, lock io.Closer) *Store {
 	s := &Store{
-		opts: o, fs: o.FS, pool: o.Pool, log: o.Logger, metrics: new(Metrics), lock: lock,
-		shards: make(map[model.ShardID]*Shard), orphans: make(map[model.ShardID]*Shard), syncEnded: sync.NewCond(new(sync.Mutex)),
+		opts:      o,
+		fs:        o.FS,
+		pool:      o.Pool,
+		log:       o.Logger,
+		metrics:   new(Metrics),
+		lock:      lock,
+		shards:    make(map[model.ShardID]*Shard),
+		orphans:   make(map[model.ShardID]*Shard),
+		syncEnded: sync.NewCond(new(sync.Mutex)),
 	}
 	s.evidence = evidence.New(evidence.Options{FS: s.fs, Dir: o.Dir, BootID: o.BootID, Logger: s.log, Fail: s.fail, Failed: s.Failed})
 	s.leftoverDirs = make(map[model.ShardID]bool)
 	s.deliverers.New = func() any { return &deliverer{store: s} }
 	s.upkeep.Store(&o.Upkeep)
 	s.SetSinks(o.Sinks)
-	s.handles.store, s.handles.max, s.handles.mappingsMax = s, o.OpenSegmentsMax, int64(o.MappingsMax)
-	s.writersStop, s.jobsStop = make(chan struct{}), make(chan struct{})
+
+	s.handles.store = s
+	s.handles.max = o.OpenSegmentsMax
+	s.handles.mappingsMax = int64(o.MappingsMax)
+
+	s.writersStop = make(chan struct{})
+	s.jobsStop = make(chan struct{})
 	s.journal = newJournalSet(s)
 	s.opener = newOpener(s)
 	for i := range o.Writers {
@@ -196,15 +221,25 @@ func newStore(o Options, lock io.Closer) *Store {
 	for range max(1, o.Writers/cpusPerHelper) {
 		s.committers = append(s.committers, newGroupCommitter(s))
 	}
-	s.flushTimer, s.fileReaper, s.indexer = newFlushTimer(s), newFileReaper(s), newIndexer(s)
+	s.flushTimer = newFlushTimer(s)
+	s.fileReaper = newFileReaper(s)
+	s.indexer = newIndexer(s)
+
 	meters := gate.Meters{Appended: &s.metrics.AppendBytes, Speed: &s.metrics.DiskSpeed, WaitNanos: &s.metrics.DiskWaitNanos}
 	s.io = gate.New(o.Thresholds.DiskPieceMin, o.Thresholds.DiskPieceMax, meters)
-	s.preallocator, s.writeback = newPreallocator(s.jobsStop), newWriteback(s)
+	s.preallocator = newPreallocator(s.jobsStop)
+	s.writeback = newWriteback(s)
 	s.throttle.store = s
-	s.checkpointer, s.expirer = newCheckpointer(s), newExpirer(s)
-	s.compaction, s.space, s.locator = newCompactionScheduler(s), newSpaceMonitor(s), newDamageLocator()
-	s.scrubber, s.evictor = newScrubber(s), &producerEvictor{store: s, stop: make(chan struct{})}
+
+	s.checkpointer = newCheckpointer(s)
+	s.expirer = newExpirer(s)
+	s.compaction = newCompactionScheduler(s)
+	s.space = newSpaceMonitor(s)
+	s.locator = newDamageLocator()
+	s.scrubber = newScrubber(s)
+	s.evictor = &producerEvictor{store: s, stop: make(chan struct{})}
 	s.replayer = newReplayer(s)
+
 	s.producers = newProducerDirectory(s)
 	s.setAside = setaside.New(setaside.Options{
 		FS:        s.fs,
@@ -239,21 +274,21 @@ type backgroundTask struct {
 // writeback, which jobsStop stops.
 func (s *Store) backgroundTasks() []backgroundTask {
 	tasks := []backgroundTask{
-		{s.flushTimer.run, s.flushTimer.stop},
-		{s.journal.run, s.journal.stop},
-		{s.fileReaper.run, s.fileReaper.stop},
-		{s.indexer.run, s.indexer.stop},
-		{s.checkpointer.run, s.checkpointer.stop},
-		{s.expirer.run, s.expirer.stop},
-		{s.evictor.run, s.evictor.stop},
-		{s.compaction.run, s.compaction.stop},
-		{s.space.run, s.space.stop},
-		{s.locator.run, s.locator.stop},
-		{s.scrubber.run, s.scrubber.stop},
-		{s.replayer.run, s.replayer.stop},
+		{run: s.flushTimer.run, stop: s.flushTimer.stop},
+		{run: s.journal.run, stop: s.journal.stop},
+		{run: s.fileReaper.run, stop: s.fileReaper.stop},
+		{run: s.indexer.run, stop: s.indexer.stop},
+		{run: s.checkpointer.run, stop: s.checkpointer.stop},
+		{run: s.expirer.run, stop: s.expirer.stop},
+		{run: s.evictor.run, stop: s.evictor.stop},
+		{run: s.compaction.run, stop: s.compaction.stop},
+		{run: s.space.run, stop: s.space.stop},
+		{run: s.locator.run, stop: s.locator.stop},
+		{run: s.scrubber.run, stop: s.scrubber.stop},
+		{run: s.replayer.run, stop: s.replayer.stop},
 	}
 	for _, c := range s.committers {
-		tasks = append(tasks, backgroundTask{c.run, c.stop})
+		tasks = append(tasks, backgroundTask{run: c.run, stop: c.stop})
 	}
 	return tasks
 }
@@ -281,15 +316,17 @@ func (s *Store) SetSinks(sinks []Sink) {
 	if p := s.loops.Load(); p != nil {
 		before = *p
 	}
+
 	loops := make([]loopEntry, len(sinks))
 	for i, sink := range sinks {
 		if i < len(before) && before[i].sink == sink {
 			loops[i] = before[i]
 		} else {
-			loops[i] = loopEntry{sink, newRingWriter(s, sink)}
+			loops[i] = loopEntry{sink: sink, ring: newRingWriter(s, sink)}
 		}
 	}
 	s.loops.Store(&loops)
+
 	for i, old := range before {
 		if i >= len(loops) || loops[i] != old {
 			old.ring.close()
@@ -319,11 +356,13 @@ func (s *Store) markUnclean() error {
 	if !s.cleanMark.Load() {
 		return nil
 	}
+
 	s.markMu.Lock()
 	defer s.markMu.Unlock()
 	if !s.cleanMark.Load() {
 		return nil
 	}
+
 	if err := s.index.SetClean(false); err != nil {
 		return s.fail(err)
 	}
@@ -349,6 +388,7 @@ func (s *Store) Close() error {
 	if s.offline {
 		return nil
 	}
+
 	s.GiveUp()
 	s.stopWriting()
 	close(s.jobsStop)
@@ -358,10 +398,12 @@ func (s *Store) Close() error {
 	s.helpers.Wait()
 	s.opts.Producers.Leave(s.producers)
 	s.readAhead.stop()
+
 	for _, sh := range s.all() {
 		sh.FailWaiting(ErrClosed, nil)
 	}
 	s.journal.round(true)
+
 	err := s.closeClean()
 	s.fileReaper.releaseTails()
 	s.handles.closeAll()
@@ -388,10 +430,12 @@ func (s *Store) closeClean() error {
 	if err := s.index.Fence.Waiting(); err != nil {
 		return fmt.Errorf("%w: the index store cannot be written; the next start scans what is new: %w", ErrStorage, err)
 	}
+
 	s.indexer.flush()
 	if s.cleanMark.Load() {
 		return nil // nothing was written
 	}
+
 	if err := s.checkpointer.checkpointAll(s.all()); err != nil {
 		return err
 	}

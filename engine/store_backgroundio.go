@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// restFactor is how many times as long as its reads took unhurried work rests. The reads of a busy disk queue behind those of
-	// clients, so the work slows down by itself.
+	// restFactor is the ratio of the time that background work pauses to the time that its reads took. On a busy disk those reads
+	// queue behind the reads of clients, so the work slows down by itself.
 	restFactor = 4
 	restMin    = 5 * time.Millisecond // Shorter rests add up first.
 	slowRetry  = time.Second
@@ -31,22 +31,27 @@ func (b *backgroundIO) Close() { b.device.Close() }
 
 // fromCache calls read with a segment as clients see it. The page cache may hold what the disk has lost.
 func (b *backgroundIO) fromCache(s *segment, read func(io.ReaderAt) error) error {
-	return s.withFile(func(file io.ReaderAt) error { return read(scheduledReader{b, file}) })
+	return s.withFile(func(file io.ReaderAt) error { return read(scheduledReader{backgroundIO: b, file: file}) })
 }
 
 // fromDevice calls read with a segment as it would be after a reboot. It leaves the page cache alone.
 func (b *backgroundIO) fromDevice(s *segment, read func(io.ReaderAt) error) error {
-	if err := b.device.Open(b.store.fs, s.path); diskio.Short(err) {
+	err := b.device.Open(b.store.fs, s.path)
+	if diskio.Short(err) {
 		return err
-	} else if err != nil {
+	}
+	if err != nil {
 		return read(unopened{err})
 	}
-	return read(scheduledReader{b, durableReader{&b.device, s}})
+
+	file := durableReader{device: &b.device, segment: s}
+	return read(scheduledReader{backgroundIO: b, file: file})
 }
 
 // Open returns a reader, past the page cache, of a file that nobody writes. It is valid until the next call.
 func (b *backgroundIO) Open(path string) (io.ReaderAt, error) {
-	return scheduledReader{b, &b.device}, b.device.Open(b.store.fs, path)
+	err := b.device.Open(b.store.fs, path)
+	return scheduledReader{backgroundIO: b, file: &b.device}, err
 }
 
 // Charge counts time that was spent elsewhere toward the next rest.
@@ -54,15 +59,17 @@ func (b *backgroundIO) Charge(took time.Duration) { b.took += took }
 
 // spent returns how much was read since its last call, and how long that took.
 func (b *backgroundIO) spent() (bytes int64, took time.Duration) {
-	bytes, took, b.bytes, b.took = b.bytes, b.took, 0, 0
+	bytes, took = b.bytes, b.took
+	b.bytes, b.took = 0, 0
 	return bytes, took
 }
 
-// Rest paces unhurried work, and holds it while clients wait for the disk. It returns false once stop is closed.
+// Rest pauses in proportion to the time spent reading, and then for as long as the disk is slow. It returns false once stop is closed.
 func (b *backgroundIO) Rest(stop <-chan struct{}) bool {
 	if restFactor*b.took >= restMin {
 		_, took := b.spent()
-		for rest(stop, restFactor*took); b.store.Slow() && !stopped(stop); {
+		rest(stop, restFactor*took)
+		for b.store.Slow() && !stopped(stop) {
 			rest(stop, slowRetry)
 		}
 		perf.GiveWay()
@@ -70,6 +77,7 @@ func (b *backgroundIO) Rest(stop <-chan struct{}) bool {
 	return !stopped(stop)
 }
 
+// scheduledReader makes each read of a file wait for the I/O scheduler, and counts it toward the next rest.
 type scheduledReader struct {
 	*backgroundIO
 	file io.ReaderAt
@@ -80,7 +88,8 @@ func (r scheduledReader) ReadAt(b []byte, position int64) (int, error) {
 	r.store.GiveWay(int64(len(b)))
 	began := time.Now()
 	n, err := r.file.ReadAt(b, position)
-	r.bytes, r.took = r.bytes+int64(n), r.took+time.Since(began)
+	r.bytes += int64(n)
+	r.took += time.Since(began)
 	return n, err
 }
 
@@ -94,19 +103,21 @@ type durableReader struct {
 // ReadAt implements io.ReaderAt.
 func (r durableReader) ReadAt(b []byte, position int64) (n int, err error) {
 	durable := int(min(max(r.segment.synced.Load()-position, 0), int64(len(b))))
-	if n, err = r.device.ReadAt(b[:durable], position); err == nil && n < len(b) {
-		var more int
-		err = r.segment.withFile(func(cached io.ReaderAt) (err error) {
-			more, err = cached.ReadAt(b[n:], position+int64(n))
-			return err
-		})
-		n += more
+	n, err = r.device.ReadAt(b[:durable], position)
+	if err != nil || n >= len(b) {
+		return n, err
 	}
-	return n, err
+
+	var more int
+	err = r.segment.withFile(func(cached io.ReaderAt) (err error) {
+		more, err = cached.ReadAt(b[n:], position+int64(n))
+		return err
+	})
+	return n + more, err
 }
 
-// GiveWay blocks while writeback is behind. Work that nobody has to wait for calls it with the bytes that it is about to read or
-// write by other means, and so gets what the producers leave of the disk, but at least a share.
+// GiveWay blocks while writeback is behind. Background work calls it with the bytes that it is about to read or write. It then gets
+// the bandwidth that the producers leave, but at least a minimum share.
 func (s *Store) GiveWay(bytes int64) { s.io.Withdraw(s.io.Begin(iosched.Background, bytes)) }
 
 // ioThrottle limits the disk traffic of compaction, or of a move between directories, to a rate.
@@ -127,12 +138,14 @@ func (t *ioThrottle) wait(bytes int64) error {
 			t.bucket.Reset()
 			return nil
 		}
+
 		now := time.Now()
 		free, _ := t.bucket.Reserve(now, 0, rate)
 		if !free.After(now) {
 			t.bucket.Reserve(now, bytes, rate)
 			return nil
 		}
+
 		select {
 		case <-t.stop:
 			return errCompactionStopped

@@ -9,7 +9,7 @@ import (
 	"millrace/engine/ondisk"
 )
 
-// fastBytesPerSecond is the average throughput from which a disk with long queues is overloaded, however unevenly it works.
+// fastBytesPerSecond is the average throughput above which a disk with long delays counts as overloaded rather than stalled.
 const fastBytesPerSecond = 8 << 20
 
 // Delay is how long the oldest unfinished work that a client may wait for has taken so far, to within the interval between two
@@ -17,7 +17,7 @@ const fastBytesPerSecond = 8 << 20
 type Delay struct {
 	Write time.Duration // of appends, including their fsyncs
 	Read  time.Duration // of reads that miss the page cache
-	// Fast means that the disk has moved much data meanwhile.
+	// Fast means that the disk has exceeded fastBytesPerSecond during the longer of the two delays.
 	Fast bool
 }
 
@@ -54,19 +54,22 @@ func (m *DelayMeter) Measure(now time.Time) Delay {
 	write, writesFast := m.measureWrites(now)
 	read, readsFast := m.measureReads(now)
 	if read > write {
-		return Delay{write, read, readsFast}
+		return Delay{Write: write, Read: read, Fast: readsFast}
 	}
-	return Delay{write, read, writesFast}
+	return Delay{Write: write, Read: read, Fast: writesFast}
 }
 
+// measureWrites returns the age of the oldest unpublished append, counted from the sample that first saw it.
 func (m *DelayMeter) measureWrites(now time.Time) (delay time.Duration, fast bool) {
 	metrics := m.store.metrics
 	if metrics.GatheredBytes.Load() == 0 {
 		clear(m.writes)
 		return 0, false
 	}
+
 	bytes := metrics.AppendBytes.Load()
-	oldest, pending := pendingWork{since: now, bytes: bytes}, m.spare
+	oldest := pendingWork{since: now, bytes: bytes}
+	pending := m.spare
 	m.shards = m.store.appendAll(m.shards[:0])
 	defer clear(m.shards)
 	for _, sh := range m.shards {
@@ -74,23 +77,27 @@ func (m *DelayMeter) measureWrites(now time.Time) (delay time.Duration, fast boo
 		if end >= next {
 			continue
 		}
+
 		w, known := m.writes[sh]
 		if !known || end >= w.end || next < w.end { // The appends were published, or have failed.
-			w = pendingWork{now, bytes, next}
+			w = pendingWork{since: now, bytes: bytes, end: next}
 		}
 		pending[sh] = w
 		if w.since.Before(oldest.since) {
 			oldest = w
 		}
 	}
+
 	clear(m.writes)
 	m.writes, m.spare = pending, m.writes
 	return oldest.delay(now, bytes)
 }
 
+// measureReads returns how long the older generation of coldReads has been draining. Once it is empty, the generations swap.
 func (m *DelayMeter) measureReads(now time.Time) (delay time.Duration, fast bool) {
 	loads := &m.store.coldReads
-	if older := 1 - loads.current.Load(); loads.running[older].Load() == 0 {
+	older := 1 - loads.current.Load()
+	if loads.running[older].Load() == 0 {
 		loads.current.Store(older)
 		m.reads = pendingWork{since: now, bytes: loads.bytes.Load()}
 	}
@@ -136,11 +143,13 @@ func (s *Store) Probe() error {
 	if err := s.Failed(); err != nil {
 		return err
 	}
+
 	f, err := s.fs.Open(filepath.Join(s.opts.Dir, ondisk.LockName)) // Its content means nothing.
 	if err != nil {
 		return err
 	}
 	defer f.Close()
+
 	if _, err := f.WriteAt([]byte{'\n'}, 0); err != nil {
 		return err
 	}

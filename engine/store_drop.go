@@ -12,8 +12,8 @@ import (
 	"millrace/engine/setaside"
 )
 
-// leaveTogether is the number of shards that are dropped in one batch, which costs two fsyncs.
-const leaveTogether = 256
+// dropBatchShards is the number of shards that are dropped in one batch, which costs two fsyncs.
+const dropBatchShards = 256
 
 // DropShards deletes shards, whether or not they were ensured. Their pending appends fail, and their directories are renamed at
 // once and removed after FileDeleteDelay. Readers that hold a Span keep their bytes. Unknown shards are ignored. A shard that
@@ -22,10 +22,10 @@ const leaveTogether = 256
 func (s *Store) DropShards(ids ...model.ShardID) error {
 	var errs []error
 	for len(ids) > 0 {
-		if len(ids) > leaveTogether && s.stopping.Load() {
+		if len(ids) > dropBatchShards && s.stopping.Load() {
 			return errors.Join(append(errs, s.deferDrops(ids))...)
 		}
-		n := min(len(ids), leaveTogether)
+		n := min(len(ids), dropBatchShards)
 		errs = append(errs, s.dropDetached(s.detach(ids[:n]), func(*Shard) string { return deletedSuffix }))
 		ids = ids[n:]
 	}
@@ -36,8 +36,9 @@ func (s *Store) DropShards(ids ...model.ShardID) error {
 // elsewhere. After GiveUp, the remaining shards are left to be orphans at the next start.
 func (s *Store) RetireShards(ids ...model.ShardID) error {
 	var errs []error
-	for some := range slices.Chunk(ids, leaveTogether) {
-		errs = append(errs, s.dropDetached(s.detach(some), func(sh *Shard) string { return sh.suffixIfNotEmpty(setaside.MovedSuffix) }))
+	for some := range slices.Chunk(ids, dropBatchShards) {
+		suffix := func(sh *Shard) string { return sh.suffixIfNotEmpty(setaside.MovedSuffix) }
+		errs = append(errs, s.dropDetached(s.detach(some), suffix))
 		if s.stopping.Load() {
 			break
 		}
@@ -59,6 +60,7 @@ func (s *Store) deferDrops(ids []model.ShardID) error {
 	if s.offline || len(shards) == 0 {
 		return nil
 	}
+
 	b := s.index.NewBatch()
 	for _, sh := range shards {
 		sh.maintain.Lock()
@@ -67,6 +69,7 @@ func (s *Store) deferDrops(ids []model.ShardID) error {
 		}
 		sh.maintain.Unlock()
 	}
+
 	s.log.Info("files of deleted shards are left for the next start to remove", "shards", len(shards))
 	return s.index.Commit(b, true)
 }
@@ -91,6 +94,7 @@ func (s *Store) finishDrops(dirs map[model.ShardID]string, catalogue map[model.S
 	if err := s.cancelResets(dirs, catalogue); err != nil {
 		return err
 	}
+
 	var ids []model.ShardID
 	for id, k := range catalogue {
 		if k.Dropped {
@@ -100,6 +104,7 @@ func (s *Store) finishDrops(dirs map[model.ShardID]string, catalogue map[model.S
 	if len(ids) == 0 {
 		return nil
 	}
+
 	s.log.Info("removing the files of deleted shards in the background", "shards", len(ids))
 	for _, id := range ids {
 		if dir, ok := dirs[id]; ok {
@@ -114,6 +119,7 @@ func (s *Store) finishDrops(dirs map[model.ShardID]string, catalogue map[model.S
 		delete(dirs, id)
 		delete(catalogue, id)
 	}
+
 	if err := s.syncDir(s.opts.Dir); err != nil {
 		return fmt.Errorf("sync directory %s: %w", s.opts.Dir, err)
 	}
@@ -146,8 +152,10 @@ func (s *Store) SetOrphansAside(fate func(model.ShardID) Fate) error {
 		suffixes := [...]string{FateUnknown: setaside.OrphanSuffix, FateDeleted: deletedSuffix, FateMoved: setaside.MovedSuffix}
 		return sh.suffixIfNotEmpty(suffixes[fate(sh.id)])
 	}
+
 	var errs []error
-	for ids := range slices.Chunk(slices.SortedFunc(slices.Values(s.Orphans()), ondisk.CompareShardIDs), leaveTogether) {
+	sorted := slices.SortedFunc(slices.Values(s.Orphans()), ondisk.CompareShardIDs)
+	for ids := range slices.Chunk(sorted, dropBatchShards) {
 		orphans := s.detach(ids)
 		for _, sh := range orphans {
 			config := unconfigured
@@ -189,16 +197,20 @@ func (s *Store) dropDetached(all []*Shard, suffix func(*Shard) string) error {
 	for _, sh := range all {
 		sh.maintain.Lock()
 		defer sh.maintain.Unlock()
-		if l := (droppedShard{Shard: sh, suffix: suffix(sh)}); sh.markDeleted() {
-			group, shards = append(group, l), append(shards, sh)
+		dropped := droppedShard{Shard: sh, suffix: suffix(sh)}
+		if sh.markDeleted() {
+			group = append(group, dropped)
+			shards = append(shards, sh)
 		}
 	}
 	if s.offline || len(group) == 0 {
 		return nil // in an offline store, the shards become orphans when it next opens
 	}
+
 	if err := s.dropFromIndexStore(shards...); err != nil {
 		return err
 	}
+
 	var errs []error
 	renamed := false
 	for i := range group {
@@ -210,6 +222,7 @@ func (s *Store) dropDetached(all []*Shard, suffix func(*Shard) string) error {
 			return s.fail(err)
 		}
 	}
+
 	for i := range group {
 		group[i].remove()
 	}
@@ -221,14 +234,16 @@ func (sh *Shard) markDeleted() bool {
 	if err := sh.beginExclusive(); err != nil {
 		return false
 	}
+
 	sh.mu.Lock()
 	sh.deleted.Store(true)
 	sh.producers.Clear()
 	sh.invalidateCaches()
 	sh.mu.Unlock()
 	sh.endExclusive()
+
 	if sh.dirMade.Load() {
-		sh.store.setRemains(sh.id, true)
+		sh.store.setLeftoverDir(sh.id, true)
 	}
 	sh.FailWaiting(ErrShardDeleted, nil)
 	sh.notify()
@@ -254,16 +269,18 @@ func (l *droppedShard) rename() error {
 	if !l.dirMade.Load() {
 		return nil
 	}
+
 	aside := l.store.asideName(l.dir, l.suffix)
 	if err := l.store.fs.Rename(l.dir, aside); err != nil {
 		return fmt.Errorf("drop shard %s: %w: %w", l.id, ErrStorage, err)
 	}
 	l.aside = aside
-	l.store.setRemains(l.id, false)
+	l.store.setLeftoverDir(l.id, false)
 	return nil
 }
 
-func (s *Store) setRemains(id model.ShardID, there bool) {
+// setLeftoverDir records whether the directory of a dropped shard is still in place. EnsureShard must not reuse such a directory.
+func (s *Store) setLeftoverDir(id model.ShardID, there bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if there {
@@ -278,12 +295,14 @@ func (l *droppedShard) remove() {
 	if l.aside == "" {
 		return
 	}
+
 	if l.suffix == setaside.OrphanSuffix {
 		l.store.log.Warn("shard of a topic that does not exist is set aside, and its records are kept",
 			"shard", l.id.String(), "topic", l.topicName, "dir", l.aside)
 		l.store.setAside.Add(setaside.Log{ID: l.id, Dir: l.aside})
 		return
 	}
+
 	l.store.log.Log(context.Background(), perShardLevel(l.id), "shard dropped", "shard", l.id.String(), "topic", l.topicName)
 	if l.suffix == setaside.MovedSuffix {
 		l.store.setAside.AddMoved(l.id, l.aside, l.asMoved())
@@ -308,6 +327,7 @@ func (s *Store) dropFromIndexStore(shards ...*Shard) error {
 	if err != nil {
 		return fmt.Errorf("drop %d shards, starting with %s: %w: %w", len(shards), ids[0], ErrStorage, err)
 	}
+
 	for _, sh := range shards {
 		sh.mu.Lock()
 		sh.closeSegmentsLocked()

@@ -22,41 +22,40 @@ func (s *Store) EnsureShard(id model.ShardID, spec ShardSpec) (*Shard, error) {
 	if s.closing.Load() {
 		return nil, ErrClosed
 	}
+
 	s.mu.Lock()
-	sh, made, found := s.shards[id], false, false
+	var created, found bool
+	sh := s.shards[id]
 	if sh == nil {
 		sh = s.orphans[id]
 		if sh != nil {
 			found = true
 			delete(s.orphans, id)
 		} else {
-			made = true
-			sh = newShard(s, id)
-			if s.offline {
-				sh.quarantine.Store(&quarantine{fmt.Errorf("shard %s: %w", id, s.Failed())})
-			} else if s.leftoverDirs[id] {
-				delete(s.leftoverDirs, id)
-				sh.dirMade.Store(true)
-				sh.quarantine.Store(&quarantine{fmt.Errorf("%w: %s is left from a dropped replica", ErrStorage, sh.dir)})
-				s.metrics.QuarantinedShards.Add(1)
-			}
+			created = true
+			sh = s.createShardLocked(id)
 		}
 		sh.assumeRole(spec)
 		s.shards[id] = sh
 	}
 	s.mu.Unlock()
+
 	sh.SetConfig(spec.Config)
 	sh.mu.Lock()
-	named, unsynced := sh.topicName != "", len(sh.unsynced) > 0
+	named := sh.topicName != ""
+	unsynced := len(sh.unsynced) > 0
 	sh.topicName = spec.TopicName
 	sh.mu.Unlock()
+
 	if found && sh.mayNeedReplay() {
 		sh.requestReplay()
 	}
 	if unsynced { // recovery left data that has not been fsynced
 		s.flushTimer.note(sh, sh.config.Load().FlushInterval)
 	}
-	if !named && sh.fileStale.Load() && sh.quarantine.Load() == nil && s.Failed() == nil { // An idle shard gets no checkpoint.
+
+	// A checkpoint would write the topic's name to the shard file, but an idle shard gets none.
+	if !named && sh.fileStale.Load() && sh.quarantine.Load() == nil && s.Failed() == nil {
 		s.catalogue.Lock()
 		sh.refreshFileLocked()
 		s.catalogue.Unlock()
@@ -65,12 +64,28 @@ func (s *Store) EnsureShard(id model.ShardID, spec ShardSpec) (*Shard, error) {
 		s.log.Error("shard of this topic is quarantined", "shard", id.String(), "topic", spec.TopicName, "partition", id.Partition,
 			"err", q.err)
 	}
-	if made && spec.Record && !s.offline {
+
+	if created && spec.Record && !s.offline {
 		b := s.index.NewBatch()
 		b.SetLogStart(id, 0)
 		return sh, s.index.Commit(b, false)
 	}
 	return sh, nil
+}
+
+// createShardLocked returns an empty shard. It is quarantined if the store is offline, or if a dropped shard's directory is in the way.
+func (s *Store) createShardLocked(id model.ShardID) *Shard {
+	sh := newShard(s, id)
+	switch {
+	case s.offline:
+		sh.quarantine.Store(&quarantine{err: fmt.Errorf("shard %s: %w", id, s.Failed())})
+	case s.leftoverDirs[id]:
+		delete(s.leftoverDirs, id)
+		sh.dirMade.Store(true)
+		sh.quarantine.Store(&quarantine{err: fmt.Errorf("%w: %s is left from a dropped replica", ErrStorage, sh.dir)})
+		s.metrics.QuarantinedShards.Add(1)
+	}
+	return sh
 }
 
 // SyncRecovered fsyncs the ensured shards that have flush.messages=1. They publish only fsynced data, but a killed process may have

@@ -9,7 +9,8 @@ import (
 
 // Evidence returns the evidence level of a shard, or of the directory alone if the shard is not in this store. It may block.
 func (s *Store) Evidence(id model.ShardID, brokerEpoch int64) evidence.Level {
-	if sh := s.Shard(id); s.Failed() != nil || sh != nil && sh.needsNewCopy() != nil {
+	sh := s.Shard(id)
+	if s.Failed() != nil || (sh != nil && sh.needsNewCopy() != nil) {
 		return evidence.Lost
 	}
 	return s.evidence.Level(id, brokerEpoch)
@@ -45,12 +46,14 @@ func (s *Store) Registered(brokerEpoch int64) error {
 	if s.Failed() != nil {
 		return nil
 	}
+
 	var lost []model.ShardID
 	for _, sh := range s.all() {
 		if sh.needsNewCopy() != nil {
 			lost = append(lost, sh.id)
 		}
 	}
+
 	if err := s.prepareEpoch(); err != nil {
 		return err
 	}

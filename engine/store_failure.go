@@ -51,6 +51,7 @@ func (s *Store) writeFailed(err error) {
 		s.fail(err)
 		return
 	}
+
 	refused := fmt.Errorf("%s: the last write was refused, and each append tries again: %w", s.opts.Dir, err)
 	s.refused.Store(&refused) // not logged here: warnAppend logs the failed appends
 	s.NoteRefusal(err)
@@ -69,6 +70,7 @@ func (s *Store) Waiting() error {
 	if s.offline {
 		return nil
 	}
+
 	var full error
 	if s.metrics.SpaceLow.Load() != 0 {
 		full = fmt.Errorf("%s: %w, and appends are refused until there is room", s.opts.Dir, errSpaceLow)
@@ -91,7 +93,9 @@ func (s *Store) refusal() error {
 	if err := s.blocked(); err != nil {
 		return err
 	}
-	if s.metrics.GatheredBytes.Exceeds(min(s.opts.GatherBytesMax, s.space.gatherMax.Load())) {
+
+	gatherMax := min(s.opts.GatherBytesMax, s.space.gatherMax.Load())
+	if s.metrics.GatheredBytes.Exceeds(gatherMax) {
 		s.metrics.Backpressured.Add(1)
 		return ErrBackpressure
 	}
@@ -118,6 +122,7 @@ func (s *Store) warnAppend(sh *Shard, err error) {
 	if !ok {
 		return
 	}
+
 	sh.mu.Lock()
 	topic := sh.topicName
 	sh.mu.Unlock()

@@ -64,7 +64,7 @@ func TestRequestsTakeTurnsAtTheOpener(t *testing.T) {
 }
 
 func TestStopLeavesDeletedShardsToTheNextStart(t *testing.T) {
-	const many = leaveTogether + 10
+	const many = dropBatchShards + 10
 	disk := disktest.New(1)
 	s := simStore(t, disk, func(*Options) {})
 	var ids []model.ShardID

@@ -43,20 +43,29 @@ type MoveProgress struct {
 //
 // rate returns the limit in bytes per second; nil or 0 means no limit. It does not apply while appends are blocked.
 func (sh *Shard) Move(ctx context.Context, to *Store, rate func() int64, progress *MoveProgress) error {
-	m := shardMove{ctx: ctx, from: sh, to: to, dir: filepath.Join(to.opts.Dir, sh.id.String()+futureSuffix),
-		copied: make(map[string]segmentCopy), progress: progress, rate: rate, throttle: ioThrottle{perSecond: rate, stop: ctx.Done()}}
-	err := m.run()
-	if err != nil && !m.done {
-		left := to.fs.RemoveAll(m.dir)
-		if m.named {
-			left = errors.Join(left, to.fs.RemoveAll(filepath.Join(to.opts.Dir, sh.id.String())))
-		}
-		if left != nil {
-			to.log.Warn("cannot remove the partial copy of a shard; the next start will remove it", "dir", m.dir, "err", left)
-		}
-		return fmt.Errorf("move shard %s to %s: %w", sh.id, to.opts.Dir, err)
+	m := shardMove{
+		ctx:      ctx,
+		from:     sh,
+		to:       to,
+		dir:      filepath.Join(to.opts.Dir, sh.id.String()+futureSuffix),
+		copied:   make(map[string]segmentCopy),
+		progress: progress,
+		rate:     rate,
+		throttle: ioThrottle{perSecond: rate, stop: ctx.Done()},
 	}
-	return err
+	err := m.run()
+	if err == nil || m.done {
+		return err
+	}
+
+	removeErr := to.fs.RemoveAll(m.dir)
+	if m.named {
+		removeErr = errors.Join(removeErr, to.fs.RemoveAll(filepath.Join(to.opts.Dir, sh.id.String())))
+	}
+	if removeErr != nil {
+		to.log.Warn("cannot remove the partial copy of a shard; the next start will remove it", "dir", m.dir, "err", removeErr)
+	}
+	return fmt.Errorf("move shard %s to %s: %w", sh.id, to.opts.Dir, err)
 }
 
 // shardMove is the state of one move in progress.
@@ -85,9 +94,11 @@ func (m *shardMove) run() error {
 	if err := m.checkRoom(m.from.Reader().Size()); err != nil {
 		return err
 	}
+
 	if err := errors.Join(m.to.fs.RemoveAll(m.dir), m.to.fs.MkdirAll(m.dir), m.to.markUnclean(), m.from.store.markUnclean()); err != nil {
 		return err
 	}
+
 	m.buffer = make([]byte, moveChunkBytes)
 	for {
 		n, err := m.catchUp()
@@ -115,7 +126,10 @@ func (m *shardMove) checkRoom(bytes int64) error {
 // catchUp copies the bytes published since its last call, and fsyncs them.
 func (m *shardMove) catchUp() (bytes int64, err error) {
 	for _, s := range m.from.list.Load().segments {
-		edits, next, upTo := s.edits.Load(), s.next.Load(), s.published.Load()
+		edits := s.edits.Load()
+		next := s.next.Load()
+		upTo := s.published.Load()
+
 		name := filepath.Base(s.path)
 		before, begun := m.copied[name]
 		at := before.bytes
@@ -124,11 +138,13 @@ func (m *shardMove) catchUp() (bytes int64, err error) {
 				return 0, err
 			}
 			delete(m.copied, name)
-			at, begun = 0, false
+			at = 0
+			begun = false
 		}
 		if at == upTo {
 			continue
 		}
+
 		err := m.copySegment(s, filepath.Join(m.dir, name), at, upTo, begun)
 		if s.removed.Load() && errors.Is(err, ErrOffsetOutOfRange) {
 			continue // the segment was removed from the log in the meantime
@@ -136,13 +152,15 @@ func (m *shardMove) catchUp() (bytes int64, err error) {
 		if err != nil {
 			return 0, err
 		}
-		m.copied[name] = segmentCopy{upTo, edits}
+
+		m.copied[name] = segmentCopy{bytes: upTo, edits: edits}
 		m.progress.Next.Store(next)
 		bytes += upTo - at
 	}
 	return bytes, nil
 }
 
+// copySegment copies the positions [at, upTo) of a segment to the file at path, and fsyncs it. begun says that the file exists.
 func (m *shardMove) copySegment(s *segment, path string, at, upTo int64, begun bool) error {
 	var from io.ReaderAt
 	h, err := m.from.store.handles.openSegment(s)
@@ -155,6 +173,7 @@ func (m *shardMove) copySegment(s *segment, path string, at, upTo int64, begun b
 	default:
 		return diskio.ExplainPermission(err)
 	}
+
 	var out diskio.File
 	if begun {
 		out, err = m.to.fs.Open(path)
@@ -165,6 +184,7 @@ func (m *shardMove) copySegment(s *segment, path string, at, upTo int64, begun b
 		return err
 	}
 	defer out.Close()
+
 	for at < upTo {
 		if m.ctx.Err() != nil {
 			return m.ctx.Err()
@@ -172,6 +192,7 @@ func (m *shardMove) copySegment(s *segment, path string, at, upTo int64, begun b
 		if m.from.deleted.Load() {
 			return ErrShardDeleted
 		}
+
 		chunk, err := m.pace(min(upTo-at, moveChunkBytes))
 		if err == nil {
 			err = m.checkRoom(upTo - at)
@@ -179,6 +200,7 @@ func (m *shardMove) copySegment(s *segment, path string, at, upTo int64, begun b
 		if err != nil {
 			return err
 		}
+
 		if err := m.copyChunk(s, from, out, at, m.buffer[:chunk]); err != nil {
 			return err
 		}
@@ -196,21 +218,29 @@ func (m *shardMove) copyChunk(s *segment, from io.ReaderAt, out diskio.File, at 
 	if yields {
 		m.from.store.GiveWay(int64(len(b)))
 	}
+
 	err := ondisk.ReadAround(from, b, at, func(int64, int64, error) {
-		if whole := (suspicion{from: s.base, end: s.next.Load()}); !slices.Contains(m.unread, whole) {
+		whole := suspicion{from: s.base, end: s.next.Load()}
+		if !slices.Contains(m.unread, whole) {
 			m.unread = append(m.unread, whole)
 		}
 	})
 	if err != nil {
 		return fmt.Errorf("read segment %s: %w: %w", s.path, ErrStorage, err)
 	}
-	if at == 0 && m.unread != nil {
+	if at == 0 && m.unread != nil { // The segment header may be among the unreadable bytes.
 		copy(b, segmentHeaderOf(m.from.id, new(s.meta())))
 	}
-	if _, err := out.WriteAt(b, at); err != nil || !yields {
+
+	if _, err := out.WriteAt(b, at); err != nil {
 		return err
 	}
-	defer m.to.io.End(m.to.io.Begin(iosched.Background, int64(len(b))))
+	if !yields {
+		return nil
+	}
+
+	turn := m.to.io.Begin(iosched.Background, int64(len(b)))
+	defer m.to.io.End(turn)
 	return out.WriteBack(at, int64(len(b)), true)
 }
 
@@ -228,31 +258,36 @@ func (m *shardMove) pace(most int64) (bytes int64, err error) {
 
 // swap blocks appends, copies the remaining bytes, and hands the shard over to the other store.
 func (m *shardMove) swap() error {
-	sh, store := m.from, m.from.store
+	sh := m.from
+	store := sh.store
 	m.rate = nil
 	m.progress.Swapping.Store(true)
 	if err := m.ctx.Err(); err != nil {
 		return err
 	}
+
 	sh.maintain.Lock()
 	defer sh.maintain.Unlock()
 	if err := sh.beginExclusive(); err != nil {
 		return err
 	}
 	defer sh.endExclusive()
+
 	if _, err := m.catchUp(); err != nil {
 		return err
 	}
-	if err := m.dropGone(); err != nil {
+	if err := m.removeStaleCopies(); err != nil {
 		return err
 	}
+
 	// Bring this index store up to date, so that its entries fully describe the copied files.
 	store.indexer.flush()
 	if err := store.checkpointer.checkpointAll([]*Shard{sh}); err != nil {
 		return err
 	}
-	made := sh.dirMade.Load()
-	if made {
+
+	hasDir := sh.dirMade.Load()
+	if hasDir {
 		path := filepath.Join(m.dir, ondisk.ShardFileName)
 		if err := ondisk.ReplaceFile(m.to.fs, path, sh.fileContent(), true); err != nil {
 			return err
@@ -262,8 +297,9 @@ func (m *shardMove) swap() error {
 	if err != nil {
 		return errors.Join(err, m.to.index.DropShards(sh.id))
 	}
+
 	sh.countProducersIn(nil) // Counted twice, its states would displace others.
-	moved, err := m.adopt(known, made)
+	moved, err := m.adopt(known, hasDir)
 	defer func() {
 		if m.done {
 			return
@@ -276,6 +312,7 @@ func (m *shardMove) swap() error {
 	if err != nil {
 		return errors.Join(err, m.to.index.DropShards(sh.id))
 	}
+
 	// From here on the copy accepts appends. Record the move, so that a start that finds only the old files does not mistake
 	// them for the current log.
 	b := store.index.NewBatch()
@@ -284,6 +321,7 @@ func (m *shardMove) swap() error {
 		return errors.Join(err, m.to.index.DropShards(sh.id))
 	}
 	m.done = true
+
 	sh.handOver(moved)
 	m.to.mu.Lock()
 	m.to.shards[sh.id] = moved
@@ -291,6 +329,7 @@ func (m *shardMove) swap() error {
 	store.mu.Lock()
 	delete(store.shards, sh.id)
 	store.mu.Unlock()
+
 	for _, at := range m.unread {
 		moved.suspect(at)
 	}
@@ -300,12 +339,13 @@ func (m *shardMove) swap() error {
 	return sh.leaveMoved(m.unread != nil)
 }
 
-// dropGone deletes the copies of segments that have since been removed from the log.
-func (m *shardMove) dropGone() error {
+// removeStaleCopies deletes the copies of segments that have since been removed from the log.
+func (m *shardMove) removeStaleCopies() error {
 	kept := make(map[string]bool)
 	for _, s := range m.from.list.Load().segments {
 		kept[filepath.Base(s.path)] = true
 	}
+
 	for name := range m.copied {
 		if !kept[name] {
 			if err := m.to.fs.Remove(filepath.Join(m.dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -317,10 +357,10 @@ func (m *shardMove) dropGone() error {
 }
 
 // adopt renames the copy to its final name and opens it as a shard of the target store. It may return a shard with an error.
-func (m *shardMove) adopt(k *indexstore.ShardRecord, made bool) (*Shard, error) {
+func (m *shardMove) adopt(k *indexstore.ShardRecord, hasDir bool) (*Shard, error) {
 	sh := m.from
 	moved := newEmptyShard(m.to, sh.id, k.LogStart)
-	if made {
+	if hasDir {
 		dir := filepath.Join(m.to.opts.Dir, sh.id.String())
 		if err := m.to.fs.Rename(m.dir, dir); err != nil {
 			return nil, err
@@ -329,18 +369,23 @@ func (m *shardMove) adopt(k *indexstore.ShardRecord, made bool) (*Shard, error) 
 		if err := m.to.syncDir(m.to.opts.Dir); err != nil {
 			return nil, m.to.fail(err)
 		}
+
 		var err error
 		moved, err = m.to.findLog(context.WithoutCancel(m.ctx), sh.id, k)
 		if err != nil {
 			return moved, err
 		}
-	} else if err := m.to.fs.RemoveAll(m.dir); err != nil {
-		return nil, err
-	} else if onlyInherited(k) {
-		if err := moved.loadStates(k); err != nil {
-			return moved, err
+	} else {
+		if err := m.to.fs.RemoveAll(m.dir); err != nil {
+			return nil, err
+		}
+		if onlyInherited(k) {
+			if err := moved.loadStates(k); err != nil {
+				return moved, err
+			}
 		}
 	}
+
 	if end := moved.logEnd.Load(); end != sh.logEnd.Load() {
 		return moved, fmt.Errorf("%w: the copy ends at offset %d, not %d", ErrCorrupt, end, sh.logEnd.Load())
 	}
@@ -353,10 +398,12 @@ func (m *shardMove) adopt(k *indexstore.ShardRecord, made bool) (*Shard, error) 
 // so that the old copy is complete for as long as its directory exists. With keep, it is set aside until the new one is verified.
 func (sh *Shard) leaveMoved(keep bool) error {
 	sh.notify()
-	store, suffix := sh.store, deletedSuffix
+	store := sh.store
+	suffix := deletedSuffix
 	if keep {
 		suffix = setaside.MovedSuffix
 	}
+
 	aside := store.asideName(sh.dir, suffix)
 	if sh.dirMade.Load() {
 		if err := errors.Join(store.fs.Rename(sh.dir, aside), store.syncDir(store.opts.Dir)); err != nil {

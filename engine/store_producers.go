@@ -49,7 +49,7 @@ func (s *Store) producerCutoff() int64 {
 // evictionRetry is the time between passes while too few states are idle.
 const evictionRetry = 250 * time.Millisecond
 
-// producerEvictor is the goroutine that makes room in the producers.Budget. That of any store serves all stores.
+// producerEvictor is the goroutine that makes room in the producers.Budget. The budget is shared, so it evicts from all stores.
 type producerEvictor struct {
 	store    *Store
 	stop     chan struct{}
@@ -62,6 +62,7 @@ func (e *producerEvictor) run() { runTimedRounds(e.store.opts.Producers.Wake(), 
 func (e *producerEvictor) round(now time.Time) time.Duration {
 	b := e.store.opts.Producers
 	b.MakeRoom(e.store.nowMillis())
+
 	if lost := b.Metrics.EvictedInUse.Load(); lost > e.lost {
 		if _, ok := e.warnings.Allow(now, time.Minute); ok {
 			e.store.log.Warn("producer states in use were evicted: where this broker leads, now or later, a retry may be stored twice",
@@ -70,6 +71,7 @@ func (e *producerEvictor) round(now time.Time) time.Duration {
 			e.lost = lost
 		}
 	}
+
 	if b.Evicting() {
 		return evictionRetry
 	}

@@ -27,12 +27,14 @@ func (s *Store) SaveReceipts(all map[model.ShardID]copies.Receipts) error {
 	if err := s.Failed(); err != nil {
 		return err
 	}
+
 	b := make([]byte, crc32.Size)
 	for _, id := range slices.SortedFunc(maps.Keys(all), ondisk.CompareShardIDs) {
 		b = append(b, id.Topic[:]...)
 		b = binary.AppendVarint(b, int64(id.Partition))
 		b = all[id].Append(b)
 	}
+
 	binary.BigEndian.PutUint32(b, perf.CRC32C(b[crc32.Size:]))
 	return ondisk.ReplaceFile(s.fs, filepath.Join(s.opts.Dir, receiptsName), b, false)
 }
@@ -42,6 +44,7 @@ func (s *Store) LoadReceipts() (map[model.ShardID]copies.Receipts, error) {
 	if err := s.Failed(); err != nil {
 		return nil, err
 	}
+
 	path := filepath.Join(s.opts.Dir, receiptsName)
 	b, err := ondisk.ReadFile(s.fs, path, receiptsBytesMax)
 	if err != nil {
@@ -52,8 +55,11 @@ func (s *Store) LoadReceipts() (map[model.ShardID]copies.Receipts, error) {
 	}
 
 	all := map[model.ShardID]copies.Receipts{}
-	for src := fields.New(b[crc32.Size:]); len(src.Rest()) > 0; {
-		id := model.ShardID{Topic: src.ID(), Partition: src.Int32()}
+	src := fields.New(b[crc32.Size:])
+	for len(src.Rest()) > 0 {
+		var id model.ShardID
+		id.Topic = src.ID()
+		id.Partition = src.Int32()
 		all[id] = copies.ReadReceipts(&src)
 		if err := src.Err(); err != nil {
 			return nil, fmt.Errorf("%s: %w", path, err)

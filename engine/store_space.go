@@ -38,25 +38,25 @@ type spaceMonitor struct {
 
 // Intervals between checks of the free space, in bytes written and in time.
 const (
-	spaceLookBytesMin = 1 << 20
-	spaceLookBytesMax = 64 << 20
-	spaceLookIdle     = 5 * time.Second
-	spaceLookScarce   = time.Second
-	spaceLookFull     = 100 * time.Millisecond
+	spaceCheckBytesMin = 1 << 20
+	spaceCheckBytesMax = 64 << 20
+	spaceCheckIdle     = 5 * time.Second
+	spaceCheckScarce   = time.Second
+	spaceCheckFull     = 100 * time.Millisecond
 )
 
 // scarceShare is the divisor of the file system's size that gives the margin above the reserve in which space is scarce.
 const scarceShare = 20
 
-// NearlyFullShare is the divisor of the space that a directory can use, below which it is nearly full. It exceeds scarceShare, since
-// eviction keeps a directory of tiered topics right at that bound.
+// NearlyFullShare says when a directory is nearly full: once less than 1/NearlyFullShare of its usable space is left. It exceeds
+// scarceShare, since eviction keeps a directory of tiered topics right at the bound of scarcity.
 const NearlyFullShare = 25
 
 // nearlyFullBytesMin leaves a tiny disk room for one more answer of replication.
 const nearlyFullBytesMin = 2 << 20
 
-// NearlyFull reports whether what is left of the disk must be kept for the logs that it has. It counts all appends that were
-// accepted since the free space was measured, because many copies at once can bring more than that rest. It does not block.
+// NearlyFull reports whether the remaining space must be kept for the logs that the directory already has. It counts all appends
+// accepted since the free space was measured, because many replicas that are copied at once can use it up sooner. It does not block.
 func (s *Store) NearlyFull() bool {
 	return !s.offline && s.space.written.Load()+s.metrics.GatheredBytes.Load() > s.space.nearlyFullAt.Load()
 }
@@ -115,14 +115,18 @@ func (p *spaceMonitor) took(bytes int64) { p.nearlyFullAt.Add(-bytes) }
 func (p *spaceMonitor) count(bytes int64) bool {
 	p.written.Add(bytes)
 	due := p.due.Load()
-	return p.written.Exceeds(due) && p.due.CompareAndSwap(due, due+p.step(0))
+	if !p.written.Exceeds(due) {
+		return false
+	}
+	return p.due.CompareAndSwap(due, due+p.step(0))
 }
 
 // step returns the bytes between two checks: a quarter of the reserve, or more while plenty is free. Close to the reserve
 // it is what remains above it.
 func (p *spaceMonitor) step(free int64) int64 {
 	reserve := p.store.opts.ReserveBytes
-	return max(spaceLookBytesMin, min(max(reserve/4, free/1024), free-reserve, spaceLookBytesMax))
+	wanted := max(reserve/4, free/1024)
+	return max(spaceCheckBytesMin, min(wanted, free-reserve, spaceCheckBytesMax))
 }
 
 // check compares the free space with the reserve, provided that the directory is still in place.
@@ -134,19 +138,27 @@ func (p *spaceMonitor) check() {
 	if err != nil {
 		return
 	}
+
 	p.due.Store(p.written.Load() + p.step(free))
-	p.gatherMax.Store(max(free-p.store.opts.ReserveBytes/2, spaceLookBytesMin))
-	if shortfall := max(p.scarceBelow()-free, 0); p.shortfall.Swap(shortfall) == 0 && shortfall > 0 {
+	p.gatherMax.Store(max(free-p.store.opts.ReserveBytes/2, spaceCheckBytesMin))
+
+	shortfall := max(p.scarceBelow()-free, 0)
+	wasScarce := p.shortfall.Swap(shortfall) != 0
+	if shortfall > 0 && !wasScarce {
 		p.store.fileReaper.hurry()
 		signal(p.wake)
 	}
+
 	spare := free - p.store.opts.ReserveBytes
 	p.spare.Store(spare)
 	p.setNearlyFull()
+
 	ample := spare > 2*p.store.journal.bytesMax
-	if p.ample.Swap(ample) && !ample {
+	wasAmple := p.ample.Swap(ample)
+	if wasAmple && !ample {
 		signal(p.store.journal.wake)
 	}
+
 	low := free < p.store.opts.ReserveBytes
 	metrics := p.store.metrics
 	if low && metrics.SpaceLow.CompareAndSwap(0, 1) {
@@ -160,8 +172,8 @@ func (p *spaceMonitor) check() {
 	}
 }
 
-// measure reads the size of the file system, which an operator may change.
-func (p *spaceMonitor) measure() {
+// measureSize reads the size of the file system, which an operator may change.
+func (p *spaceMonitor) measureSize() {
 	if usage, err := p.store.opts.IndexFS.GetDiskUsage(p.store.opts.Dir); err == nil {
 		p.size.Store(int64(usage.TotalBytes))
 	}
@@ -172,8 +184,8 @@ func (p *spaceMonitor) setNearlyFull() {
 	p.nearlyFullAt.Store(p.written.Load() + p.spare.Load() - margin)
 }
 
-// weigh measures the usable space. It must follow a check.
-func (p *spaceMonitor) weigh() {
+// measureUsable adds up the size of the logs and the spare bytes. It must follow a check, which measures the latter.
+func (p *spaceMonitor) measureUsable() {
 	if p.spare.Load() <= 0 {
 		return
 	}
@@ -189,32 +201,36 @@ func (p *spaceMonitor) weigh() {
 }
 
 func (p *spaceMonitor) run() {
-	p.measure()
-	timer := time.NewTimer(spaceLookIdle)
+	p.measureSize()
+	timer := time.NewTimer(spaceCheckIdle)
 	defer timer.Stop()
-	for measured := time.Now(); ; {
+
+	measured := time.Now()
+	for {
 		select {
 		case <-p.stop:
 			return
 		case <-p.wake:
 		case <-timer.C:
 		}
-		if time.Since(measured) >= spaceLookScarce {
+
+		if time.Since(measured) >= spaceCheckScarce {
 			measured = time.Now()
-			p.measure()
+			p.measureSize()
 			if p.scarce() {
 				signal(p.store.expirer.spaceScarce)
 			}
 		}
 		p.check()
-		p.weigh()
+		p.measureUsable()
+
 		switch {
 		case p.store.metrics.SpaceLow.Load() != 0:
-			timer.Reset(spaceLookFull)
+			timer.Reset(spaceCheckFull)
 		case p.scarce():
-			timer.Reset(spaceLookScarce)
+			timer.Reset(spaceCheckScarce)
 		default:
-			timer.Reset(spaceLookIdle)
+			timer.Reset(spaceCheckIdle)
 		}
 	}
 }
@@ -249,11 +265,13 @@ func (s *Store) Reclaimable() (bytes int64) {
 	if s.offline {
 		return 0
 	}
+
 	s.fileReaper.mu.Lock()
 	removals := slices.Clone(s.fileReaper.removals)
 	s.fileReaper.mu.Unlock()
+
 	for _, r := range removals {
-		names := []string{""}
+		names := []string{""} // For a single file, this joins to its own path.
 		if r.tree {
 			names, _ = s.fs.List(r.path) // What has been removed meanwhile counts as nothing.
 		}

@@ -7,7 +7,10 @@ import (
 
 // stallFlags is what a store has been told about its disk, by whoever measures its Delay.
 type stallFlags struct {
-	slow, refuses, reads, avoidsRings atomic.Bool
+	slow        atomic.Bool // see SetSlow
+	refuses     atomic.Bool // see RefuseAppends
+	reads       atomic.Bool // see SetReadsStalled
+	avoidsRings atomic.Bool // see AvoidRings
 }
 
 // SetSlow records whether an operation of the disk is taking long.
@@ -16,7 +19,7 @@ func (s *Store) SetSlow(on bool) { s.stall.slow.Store(on) }
 // Slow reports whether an operation of the disk is taking long.
 func (s *Store) Slow() bool { return s.stall.slow.Load() }
 
-// RefuseAppends makes Submit return ErrStalled, or ends that.
+// RefuseAppends sets whether Submit returns ErrStalled.
 func (s *Store) RefuseAppends(on bool) { s.stall.refuses.Store(on) }
 
 // Stalled returns ErrStalled while the store refuses appends, and otherwise nil.
@@ -52,12 +55,14 @@ func (sh *Shard) Abandon(err error, match func(*Append) bool) {
 func (sh *Shard) abandonUnwrittenLocked(d *deliverer, err error, match func(*Append) bool) {
 	abandon := func(c *chunk) {
 		for i := range c.entries {
-			if e := &c.entries[i]; e.append != nil && (match == nil || match(e.append)) {
+			e := &c.entries[i]
+			if e.append != nil && (match == nil || match(e.append)) {
 				d.complete(sh, e.append, err)
 				e.append = nil
 			}
 		}
 	}
+
 	for _, c := range sh.pending {
 		abandon(c)
 	}
@@ -66,7 +71,7 @@ func (sh *Shard) abandonUnwrittenLocked(d *deliverer, err error, match func(*App
 	}
 }
 
-// AvoidRings makes the store use ordinary system calls, or ends that. The workers of io_uring and their file hash belong to the
+// AvoidRings sets whether the store uses only ordinary system calls. The workers of io_uring and their file hash belong to the
 // submitting thread and not to the ring, so writes to a healthy disk may queue behind those to one that hangs.
 func (s *Store) AvoidRings(on bool) { s.stall.avoidsRings.Store(on) }
 

@@ -17,7 +17,7 @@ import (
 // has no file descriptors. The store only records such refusals and keeps trying each append, since a log without another replica
 // has nothing better to do. Whoever watches the store decides when they make it unwritable, which is a Fault of all its shards.
 
-// The check asks for more than an append needs, so that a directory at the very edge of a limit does not pass.
+// CheckWritable writes more than an append needs, so that a directory at the very edge of a limit does not pass.
 const (
 	checkFiles     = 8
 	checkFileBytes = 256 << 10
@@ -29,6 +29,7 @@ const verdictTime = 3 * time.Second
 // refusalRun is the time of the first and of the last refusal of a run.
 type refusalRun struct{ began, last time.Time }
 
+// refusals records the writes that the file system has refused.
 type refusals struct {
 	run        atomic.Pointer[refusalRun]
 	fresh      atomic.Pointer[error] // the last one, until TakeRefusal
@@ -39,7 +40,8 @@ type refusals struct {
 func (s *Store) NoteRefusal(err error) {
 	s.space.check()
 	s.refusals.fresh.Store(&err)
-	run := refusalRun{time.Now(), time.Now()}
+
+	run := refusalRun{began: time.Now(), last: time.Now()}
 	if before := s.refusals.run.Load(); before != nil && time.Since(before.last) < verdictTime {
 		run.began = before.began
 	}
@@ -73,13 +75,16 @@ func (s *Store) CheckWritable() error {
 	if err := s.Failed(); err != nil {
 		return err
 	}
+
 	// Under the name of a dropped shard, what a crash leaves behind is removed by the next start.
 	dir := filepath.Join(s.opts.Dir, model.ShardID{}.String()+".check"+deletedSuffix)
 	_ = s.fs.RemoveAll(dir) // If something remains, writeCheckFiles fails.
 	err := s.writeCheckFiles(dir)
-	if removeErr := s.fs.RemoveAll(dir); err == nil {
+	removeErr := s.fs.RemoveAll(dir)
+	if err == nil {
 		err = removeErr
 	}
+
 	if err == nil {
 		s.writeSucceeded()
 	}
@@ -90,6 +95,7 @@ func (s *Store) writeCheckFiles(dir string) error {
 	if err := s.fs.MkdirAll(dir); err != nil {
 		return err
 	}
+
 	content := make([]byte, checkFileBytes)
 	for i := range checkFiles {
 		f, err := s.fs.Create(filepath.Join(dir, strconv.Itoa(i)))
@@ -104,7 +110,7 @@ func (s *Store) writeCheckFiles(dir string) error {
 	return nil
 }
 
-// SetUnwritable makes a refusal the Fault of all shards. nil ends that.
+// SetUnwritable makes a refusal the Fault of all shards. A nil refusal clears the fault.
 func (s *Store) SetUnwritable(refusal error) {
 	if refusal == nil {
 		s.refusals.unwritable.Store(nil)
@@ -120,6 +126,7 @@ func ExplainRefusal(err error) string {
 	if !errors.As(err, &errno) {
 		return err.Error()
 	}
+
 	remedy := "check the directory's permissions, and dmesg"
 	switch {
 	case errno == syscall.EROFS:
