@@ -23,15 +23,25 @@ import (
 	"millrace/engine/setaside"
 )
 
+// Invariants of recovery (recover_shard.go has the steps for one shard):
+//
+//   - A checkpoint covers only fsynced bytes, so only what follows it has to be scanned.
+//   - A log ends before its first torn append. Damage in a segment that is known to have been durable is no torn write: the log
+//     continues after it, and the damage is left to a repair.
+//   - A read error or a newer format never ends a log, because a later start may be able to read on.
+//   - What is cut off a log stays on disk, since it may be the only intact copy (recover_cuttails.go).
+//   - A problem with one shard's files quarantines that shard, and lets the others start.
+
 // recover opens the index store and recovers every shard of the data directory.
 func (s *Store) recover(ctx context.Context, endCensus func() producers.Rank) error {
 	_, err := s.opts.IndexFS.Stat(filepath.Join(s.opts.Dir, indexstore.DirName))
-	first := errors.Is(err, fs.ErrNotExist)
-	x, fresh, err := indexstore.Open(ctx, s.indexOptions())
+	indexMissing := errors.Is(err, fs.ErrNotExist)
+	index, indexRebuilt, err := indexstore.Open(ctx, s.indexOptions())
 	if err != nil {
 		return err
 	}
-	s.index = x
+	s.index = index
+
 	catalogue, err := s.index.Load()
 	if diskio.Short(err) {
 		return err // a resource shortage, not damage
@@ -41,15 +51,18 @@ func (s *Store) recover(ctx context.Context, endCensus func() producers.Rank) er
 		if err != nil {
 			return err
 		}
-		fresh = true
+		indexRebuilt = true
 	}
+
 	s.producers.LoadAbove(endCensus())
-	defer s.producers.LoadAll()              // A shard that is moved here has been counted already.
-	defer context.AfterFunc(ctx, s.GiveUp)() // recovery writes to the index store, which may stall too
+	defer s.producers.LoadAll()                      // A shard that is moved here has been counted already.
+	stopWatching := context.AfterFunc(ctx, s.GiveUp) // Recovery writes to the index store, which may stall too.
+	defer stopWatching()
 	if err := s.checkClock(catalogue); err != nil {
 		return err
 	}
-	s.clean = !fresh && s.index.Clean()
+
+	s.clean = !indexRebuilt && s.index.Clean()
 	s.cleanMark.Store(s.clean)
 	dirs, err := s.listShards()
 	if err != nil {
@@ -57,21 +70,25 @@ func (s *Store) recover(ctx context.Context, endCensus func() producers.Rank) er
 	}
 	// A directory that was never used counts as stopped cleanly. The absence of shards does not prove that on its own: a power
 	// cut may have lost the only shards, with records that consumers had read.
-	s.clean = s.clean || first && !fresh && len(dirs) == 0
+	neverUsed := indexMissing && !indexRebuilt && len(dirs) == 0
+	s.clean = s.clean || neverUsed
 	if err := s.finishDrops(dirs, catalogue); err != nil {
 		return err
 	}
-	s.syncFailedBefore, s.findings.indexRebuilt = s.syncFailed(), fresh
+
+	s.syncFailedBefore = s.syncFailed()
+	s.findings.indexRebuilt = indexRebuilt
 	start := evidence.Start{
 		Place:         s.place,
 		Clean:         s.cleanMark.Load(),
-		Blind:         first || fresh || s.syncFailedBefore,
+		Blind:         indexMissing || indexRebuilt || s.syncFailedBefore,
 		MayBeRestored: s.opts.MayBeRestored,
 		ShardDirs:     dirs,
 	}
 	if err := s.evidence.Load(start); err != nil {
 		return err
 	}
+
 	if err := s.index.Fence.Try(s.replayJournal); err != nil {
 		return err
 	}
@@ -83,6 +100,7 @@ func (s *Store) recover(ctx context.Context, endCensus func() producers.Rank) er
 	if err := s.recoverShards(ctx, dirs, catalogue); err != nil {
 		return err
 	}
+
 	s.evidence.EndRecovery()
 	s.forgetSyncFailed()
 	return nil
@@ -106,8 +124,11 @@ func (s *Store) checkClock(catalogue map[model.ShardID]*indexstore.ShardRecord) 
 	if newest == 0 || !s.opts.CheckClock {
 		return nil
 	}
-	now, last := s.opts.Now().Round(0), time.UnixMilli(newest)
-	if ahead := now.Sub(last); ahead < -clockBehindMax || ahead > clockAheadMax {
+
+	now := s.opts.Now().Round(0)
+	last := time.UnixMilli(newest)
+	ahead := now.Sub(last)
+	if ahead < -clockBehindMax || ahead > clockAheadMax {
 		return fmt.Errorf("%w: it says %s, and the newest ones in %s were written at %s", ErrClock,
 			now.UTC().Format(time.RFC3339), s.opts.Dir, last.UTC().Format(time.RFC3339))
 	}
@@ -122,9 +143,11 @@ func (s *Store) replaceIndexStore(ctx context.Context, cause error) (map[model.S
 	aside := fmt.Sprintf("%s.damaged-%d", dir, s.opts.Now().UnixMilli())
 	s.log.Error("index store cannot be read: set aside and rebuilt from the segments", "dir", dir,
 		"aside", aside, "err", cause)
+
 	if err := s.opts.IndexFS.Rename(dir, aside); err != nil {
 		return nil, fmt.Errorf("set index store %s aside: %w", dir, err)
 	}
+
 	x, _, err := indexstore.Open(ctx, s.indexOptions())
 	if err != nil {
 		return nil, err
@@ -139,6 +162,7 @@ func (s *Store) listShards() (map[model.ShardID]string, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list data directory %s: %w", s.opts.Dir, err)
 	}
+
 	dirs := make(map[model.ShardID]string)
 	for _, name := range names {
 		path := filepath.Join(s.opts.Dir, name)
@@ -146,21 +170,24 @@ func (s *Store) listShards() (map[model.ShardID]string, error) {
 			dirs[id] = path
 			continue
 		}
+
 		first, _, _ := strings.Cut(name, ".")
 		id, ok := ondisk.ParseShardName(first)
-		switch suffix := filepath.Ext(name); {
-		case !ok:
-		case suffix == setaside.DamagedSuffix, suffix == setaside.MovedSuffix, suffix == setaside.DivergedSuffix, suffix == setaside.OrphanSuffix:
+		if !ok {
+			continue
+		}
+		switch filepath.Ext(name) {
+		case setaside.DamagedSuffix, setaside.MovedSuffix, setaside.DivergedSuffix, setaside.OrphanSuffix:
 			s.setAside.Add(setaside.Log{ID: id, Dir: path})
-		case suffix == deletedSuffix || suffix == futureSuffix:
-			if suffix == futureSuffix { // rename it first, or its removal could race with the shard's next move
-				left := s.asideName(path, deletedSuffix)
-				if err := s.fs.Rename(path, left); err != nil {
-					return nil, fmt.Errorf("set aside %s, left by an interrupted move: %w", path, err)
-				}
-				path = left
-			}
+		case deletedSuffix:
 			s.fileReaper.remove(path, true, 0)
+		case futureSuffix:
+			// Rename it first, or its removal could race with the shard's next move.
+			renamed := s.asideName(path, deletedSuffix)
+			if err := s.fs.Rename(path, renamed); err != nil {
+				return nil, fmt.Errorf("set aside %s, left by an interrupted move: %w", path, err)
+			}
+			s.fileReaper.remove(renamed, true, 0)
 		}
 	}
 	return dirs, nil
@@ -173,6 +200,7 @@ func (s *Store) missingShard(id model.ShardID, k *indexstore.ShardRecord) {
 	if len(k.Segments) == 0 && k.LogStart < 0 {
 		return
 	}
+
 	sh := newEmptyShard(s, id, k.LogStart)
 	sh.movedTo = k.MovedTo
 	if onlyInherited(k) {
@@ -180,6 +208,7 @@ func (s *Store) missingShard(id model.ShardID, k *indexstore.ShardRecord) {
 			sh.setQuarantine(err)
 		}
 	}
+
 	s.mu.Lock()
 	s.orphans[id] = sh
 	s.mu.Unlock()
@@ -188,7 +217,7 @@ func (s *Store) missingShard(id model.ShardID, k *indexstore.ShardRecord) {
 	}
 }
 
-// lostFilesRemedy begins the remedy for a shard that has lost files.
+// lostFilesRemedy returns the advice for a shard that has lost files. The caller ends the sentence with what is given up.
 func (s *Store) lostFilesRemedy() string {
 	const repair = "`millrace inspect --repair` brings the shard back"
 	if s.evidence.Member() {
@@ -218,10 +247,12 @@ func (s *Store) recoverShards(
 ) error {
 	s.progress.begin(s, len(dirs))
 	defer s.progress.end()
+
 	work := make(chan model.ShardID)
 	var group sync.WaitGroup
 	var faults []error
-	for range min(max(runtime.GOMAXPROCS(0), recoveryDepth), s.handles.syncMax(), len(dirs)) {
+	workers := min(max(runtime.GOMAXPROCS(0), recoveryDepth), s.handles.syncMax(), len(dirs))
+	for range workers {
 		group.Go(func() {
 			for id := range work {
 				k := catalogue[id]
@@ -229,6 +260,7 @@ func (s *Store) recoverShards(
 					k = &indexstore.ShardRecord{LogStart: -1}
 				}
 				sh, err := s.recoverShard(ctx, id, k)
+
 				s.mu.Lock()
 				if err != nil {
 					faults = append(faults, err)
@@ -240,6 +272,7 @@ func (s *Store) recoverShards(
 			}
 		})
 	}
+
 	for _, id := range slices.SortedFunc(maps.Keys(dirs), ondisk.CompareShardIDs) {
 		work <- id
 	}
@@ -262,7 +295,11 @@ type recoveryProgress struct {
 const progressInterval = 2 * time.Second
 
 func (p *recoveryProgress) begin(s *Store, shards int) {
-	p.store, p.total, p.start, p.stop = s, shards, time.Now(), make(chan struct{})
+	p.store = s
+	p.total = shards
+	p.start = time.Now()
+	p.stop = make(chan struct{})
+
 	p.ended.Go(func() {
 		ticker := time.NewTicker(progressInterval)
 		defer ticker.Stop()
@@ -292,8 +329,16 @@ func (p *recoveryProgress) end() {
 func (s *Store) indexOptions() *indexstore.Options {
 	o := &s.opts
 	return &indexstore.Options{
-		Dir: o.Dir, FS: o.IndexFS, CacheBytes: o.IndexCacheBytes, StateKeys: stateKeys(), Logger: o.Logger, Now: o.Now,
-		BulkKey: producers.Key, VisitBulk: o.Producers.CountStored, Watch: o.Watch, OnFail: func(err error) { s.fail(err) },
+		Dir:        o.Dir,
+		FS:         o.IndexFS,
+		CacheBytes: o.IndexCacheBytes,
+		StateKeys:  stateKeys(),
+		Logger:     o.Logger,
+		Now:        o.Now,
+		BulkKey:    producers.Key,
+		VisitBulk:  o.Producers.CountStored,
+		Watch:      o.Watch,
+		OnFail:     func(err error) { s.fail(err) },
 	}
 }
 
@@ -305,7 +350,7 @@ type recoveryFindings struct {
 	cutTails      sync.Map     // model.ShardID to *cutTails
 }
 
-// RecoveryFindings describes the damage that this run's start has found where a power cut can leave the like. It does not block.
+// RecoveryFindings describes the damage found by this run's start that a power cut could also explain. It does not block.
 func (s *Store) RecoveryFindings() []string {
 	findings := slices.Clone(s.findings.journalFaults)
 	if n := s.findings.garbled.Load(); n > 0 {

@@ -30,7 +30,7 @@ type appendScan struct {
 	header model.AppendHeader
 	entry  entry
 
-	loaded int64
+	loaded int64 // position up to which the mapping has been read from the disk
 	yield  int64 // position at which to return to the caller, so that it can report progress
 	done   bool
 	bad    error // why the scan stopped; nil at the end of the file or at limit
@@ -50,16 +50,19 @@ func (s *appendScan) RunGuarded() error {
 	return nil
 }
 
+// step verifies and applies the append at the current position, or ends the scan.
 func (s *appendScan) step() {
 	if s.position >= s.size || s.next >= s.limit {
 		s.done = true
 		return
 	}
+
 	s.bad = s.load(min(s.position+model.HeaderSize, s.size))
 	if s.bad != nil {
 		s.done = true
 		return
 	}
+
 	var h model.AppendHeader
 	err := h.Parse(s.mapping.Slice(s.position, min(s.position+model.HeaderSize, s.size)), s.shard.identity)
 	if err == nil && h.LastOffset >= s.limit {
@@ -67,11 +70,13 @@ func (s *appendScan) step() {
 		return
 	}
 	s.unreadable = isNewer(err)
+
 	end := s.position + model.HeaderSize
 	if err == nil {
 		end = s.position + int64(h.Length)
 		err = s.load(min(end, s.size))
 	}
+
 	n := 0
 	if err == nil {
 		b := s.mapping.Slice(s.position, min(end, s.size))
@@ -84,11 +89,13 @@ func (s *appendScan) step() {
 			s.take(h, b)
 		}
 	}
+
 	if err != nil {
 		if !s.unreadable && ondisk.EndsInPadding(s.file, s.position, end, s.size) {
 			err = model.ErrShort
 		}
-		s.bad, s.done = err, true
+		s.bad = err
+		s.done = true
 		return
 	}
 	s.position += int64(n)
@@ -103,7 +110,9 @@ func isNewer(err error) bool {
 
 // take applies a verified append to the shard's derived state.
 func (s *appendScan) take(h model.AppendHeader, b []byte) {
-	s.header, s.entry = h, entry{base: h.BaseOffset, last: h.LastOffset, maxTimestamp: h.MaxTimestamp}
+	s.header = h
+	s.entry = entry{base: h.BaseOffset, last: h.LastOffset, maxTimestamp: h.MaxTimestamp}
+
 	noted := logstate.Append{Header: &s.header, Stored: b, Now: s.now, Replayed: true}
 	if s.shard.store.evidence.Active() { // replicas keep the last append of each epoch
 		noted.Skipped = h.BaseOffset - s.next
@@ -113,13 +122,17 @@ func (s *appendScan) take(h model.AppendHeader, b []byte) {
 	}
 	s.shard.states.Note(noted)
 	s.segment.noteAppend(&s.entry, b, s.position)
-	s.next, s.epoch = h.LastOffset+1, h.LeaderEpoch
+
+	s.next = h.LastOffset + 1
+	s.epoch = h.LeaderEpoch
 }
 
+// load reads the mapping from the disk up to at least the position end.
 func (s *appendScan) load(end int64) error {
 	if end <= s.loaded {
 		return nil
 	}
+
 	from := max(s.position, s.loaded)
 	to := min(max(end, from+loadWindow), s.size)
 	if err := s.mapping.Load(from, to); err != nil {
@@ -142,9 +155,17 @@ func (sh *Shard) scanSegment(ctx context.Context, s *segment, from, next, limit 
 	if err != nil {
 		return nil, fmt.Errorf("size of segment %s: %w: %w", s.path, ErrStorage, err)
 	}
+
 	scan := &appendScan{
-		shard: sh, segment: s, file: h.file, size: size, limit: limit, now: sh.store.nowMillis(),
-		position: from, next: next, epoch: epoch,
+		shard:    sh,
+		segment:  s,
+		file:     h.file,
+		size:     size,
+		limit:    limit,
+		now:      sh.store.nowMillis(),
+		position: from,
+		next:     next,
+		epoch:    epoch,
 	}
 	if from < size {
 		scan.mapping, err = h.mapTo(size)
@@ -152,6 +173,7 @@ func (sh *Shard) scanSegment(ctx context.Context, s *segment, from, next, limit 
 			return nil, err
 		}
 	}
+
 	for !scan.done {
 		if err := ctx.Err(); err != nil {
 			return nil, err
@@ -159,26 +181,31 @@ func (sh *Shard) scanSegment(ctx context.Context, s *segment, from, next, limit 
 		start := scan.position
 		scan.yield = start + scanWindow
 		if err := diskio.Guard(scan); err != nil {
-			scan.bad, scan.done, scan.unreadable = err, true, true
+			scan.bad = err
+			scan.done = true
+			scan.unreadable = true
 		}
 		sh.store.progress.scanned(scan.position - start)
 	}
+
 	s.recorded.Store(false) // the recorded metadata may predate a truncation
 	s.published.Store(scan.position)
 	s.written.Store(scan.position)
 	s.synced.Store(min(s.synced.Load(), scan.position))
-	s.tail, s.writtenNext = scan.position, scan.next
+	s.tail = scan.position
+	s.writtenNext = scan.next
 	s.next.Store(scan.next)
 	return scan, nil
 }
 
-// junkBehind reports whether the file holds anything but zeros after a position.
-func (c *handleCache) junkBehind(s *segment, position int64) (bool, error) {
+// hasJunkAfter reports whether the file holds anything but zeros after a position.
+func (c *handleCache) hasJunkAfter(s *segment, position int64) (bool, error) {
 	h, err := c.openSegment(s)
 	if err != nil {
 		return false, err
 	}
 	defer h.release()
+
 	size, err := h.file.Size()
 	if err != nil {
 		return false, fmt.Errorf("size of segment %s: %w: %w", s.path, ErrStorage, err)

@@ -33,7 +33,7 @@ type cutTails struct {
 // cutTail is the end of a segment of the log, or a whole file that was set aside.
 type cutTail struct {
 	path string
-	from int64
+	from int64 // position at which the tail begins
 	// No intact append before position reaches offset, so that the next search need not begin again.
 	position, offset int64
 }
@@ -41,17 +41,20 @@ type cutTail struct {
 // noteCutTails remembers where a replica has bytes beyond its log end. They may stem from an earlier start.
 func (r *shardRecovery) noteCutTails() {
 	r.shard.store.setAside.AddCutFiles(r.aside...)
-	w := r.shard.store.evidence
+	evidence := r.shard.store.evidence
 	if r.garbled || len(r.headless) > 0 {
 		r.shard.store.findings.garbled.Add(1)
 	}
-	if !w.Member() || !w.Recovering() {
+	if !evidence.Member() || !evidence.Recovering() {
 		return
 	}
+
 	found := &cutTails{cut: r.cutAt >= 0 || len(r.headless) > 0}
 	note := func(path string, from int64) {
 		found.files = append(found.files, cutTail{path: path, from: from, position: from})
 	}
+
+	// Only the last segment that has records, and the empty ones after it, can hold bytes beyond the log end.
 	for i, s := range slices.Backward(r.segments) {
 		end := s.published.Load()
 		if r.sizes[s.number] > end && (s.mustRoll || i < len(r.segments)-1) {
@@ -68,6 +71,7 @@ func (r *shardRecovery) noteCutTails() {
 		r.shard.store.setAside.AddCutFiles(path + setaside.CutSuffix)
 		note(path+setaside.CutSuffix, ondisk.SegmentHeaderSize)
 	}
+
 	slices.SortFunc(found.files, func(a, b cutTail) int { return strings.Compare(a.path, b.path) })
 	if found.cut || len(found.files) > 0 {
 		r.shard.store.findings.cutTails.Store(r.shard.id, found)
@@ -76,15 +80,15 @@ func (r *shardRecovery) noteCutTails() {
 
 func (sh *Shard) cutTails() *cutTails {
 	found, _ := sh.store.findings.cutTails.Load(sh.id)
-	m, _ := found.(*cutTails)
-	return m
+	tails, _ := found.(*cutTails)
+	return tails
 }
 
 // RecoveredShort reports whether this run's start found a sign that the replica may have lost fsynced records. A torn write gives
 // the same signs, and some losses give none. It does not block.
 func (sh *Shard) RecoveredShort() bool {
-	m := sh.cutTails()
-	return len(sh.store.findings.journalFaults) > 0 || m != nil && m.cut
+	tails := sh.cutTails()
+	return len(sh.store.findings.journalFaults) > 0 || (tails != nil && tails.cut)
 }
 
 // HasCutTails reports whether Salvage or DiscardCutTails may find anything. It does not block.
@@ -93,13 +97,14 @@ func (sh *Shard) HasCutTails() bool { return sh.cutTails() != nil }
 // needsCutTailOf reports whether the bytes beyond a segment's end may be the only intact copy of records that this replica has yet to
 // fetch or repair.
 func (sh *Shard) needsCutTailOf(s *segment) bool {
-	m := sh.cutTails()
-	if m == nil || sh.Leads() && !sh.awaitsRepair() {
+	tails := sh.cutTails()
+	if tails == nil || (sh.Leads() && !sh.awaitsRepair()) {
 		return false
 	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return slices.ContainsFunc(m.files, func(f cutTail) bool { return f.path == s.path })
+
+	tails.mu.Lock()
+	defer tails.mu.Unlock()
+	return slices.ContainsFunc(tails.files, func(f cutTail) bool { return f.path == s.path })
 }
 
 // spareCutTail is asked before the file of a segment that has left the log is deleted. If its cut tail may not go, it sets the file
@@ -108,24 +113,25 @@ func (sh *Shard) spareCutTail(s *segment) bool {
 	if !sh.needsCutTailOf(s) {
 		return false
 	}
-	m := sh.cutTails()
-	if m == nil {
+	tails := sh.cutTails()
+	if tails == nil {
 		return false
 	}
 
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	i := slices.IndexFunc(m.files, func(f cutTail) bool { return f.path == s.path })
-	if i < 0 || sh.cutTailMayGo(&m.files[i]) {
+	tails.mu.Lock()
+	defer tails.mu.Unlock()
+	i := slices.IndexFunc(tails.files, func(f cutTail) bool { return f.path == s.path })
+	if i < 0 || sh.cutTailMayGo(&tails.files[i]) {
 		return false
 	}
 
-	store, aside := sh.store, s.path+setaside.CutSuffix
+	store := sh.store
+	aside := s.path + setaside.CutSuffix
 	if err := store.fs.Rename(s.path, aside); err != nil {
 		store.log.Warn("segment rename failed", "segment", s.path, "err", err)
 		return true // The tail stays readable under its old name, until the next start removes the file.
 	}
-	m.files[i].path = aside
+	tails.files[i].path = aside
 	store.setAside.AddCutFiles(aside)
 	store.log.Info("segment is kept for the records beyond its end", "segment", aside)
 
@@ -155,10 +161,10 @@ func (sh *Shard) cutTailMayGo(f *cutTail) bool {
 
 // forgetCutTail gives up the tail in a file, if it has one.
 func (sh *Shard) forgetCutTail(path string) {
-	if m := sh.cutTails(); m != nil {
-		m.mu.Lock()
-		defer m.mu.Unlock()
-		m.files = slices.DeleteFunc(m.files, func(f cutTail) bool { return f.path == path })
+	if tails := sh.cutTails(); tails != nil {
+		tails.mu.Lock()
+		defer tails.mu.Unlock()
+		tails.files = slices.DeleteFunc(tails.files, func(f cutTail) bool { return f.path == path })
 	}
 }
 
@@ -189,18 +195,22 @@ func (sh *Shard) OfferCutTails(r patch.Request) patch.Offer {
 	return patch.Offer{Appends: run.Stored, Next: run.End, Epoch: run.LastEpoch, EpochAtEnd: -1, Archived: true}
 }
 
+// salvage is Salvage for the appends below the offset limit.
 func (sh *Shard) salvage(end, limit int64, lastEpoch int32) (run Salvaged) {
-	m := sh.cutTails()
-	if m == nil {
+	tails := sh.cutTails()
+	if tails == nil {
 		return run
 	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
+
+	tails.mu.Lock()
+	defer tails.mu.Unlock()
 	ownEnd, ownEpoch, _ := sh.Tail()
 	search := salvageSearch{end: end, limit: limit, lastEpoch: lastEpoch}
-	search.follows = lastEpoch < 0 || ownEnd == end && ownEpoch == lastEpoch
-	for i := range m.files {
-		_ = sh.scanCutTail(&m.files[i], func(scan *ondisk.Scanner) error { return search.in(&m.files[i], scan) })
+	search.follows = lastEpoch < 0 || (ownEnd == end && ownEpoch == lastEpoch)
+
+	for i := range tails.files {
+		f := &tails.files[i]
+		_ = sh.scanCutTail(f, func(scan *ondisk.Scanner) error { return search.in(f, scan) })
 		if len(search.run.Stored) > 0 {
 			break
 		}
@@ -230,10 +240,13 @@ type salvageSearch struct {
 	run       Salvaged
 }
 
+// in searches one cut tail, and puts the appends that it finds into s.run.
 func (s *salvageSearch) in(f *cutTail, scan *ondisk.Scanner) error {
 	if f.offset < s.end {
 		scan.Position = f.position
 	}
+
+	// The record before end shows whether this tail is of the same history as the log to be continued.
 	e, stored, err := scan.Find(s.end - 1)
 	if stored != nil {
 		f.position, f.offset = e.From, s.end-1
@@ -242,12 +255,17 @@ func (s *salvageSearch) in(f *cutTail, scan *ondisk.Scanner) error {
 		s.follows = s.follows || e.Header.LeaderEpoch == s.lastEpoch
 		e, stored, err = scan.Find(s.end)
 	}
-	if stored == nil || e.Header.LeaderEpoch != s.lastEpoch && !s.follows {
+	if stored == nil || (e.Header.LeaderEpoch != s.lastEpoch && !s.follows) {
 		return err
 	}
+
 	run := &s.run
 	run.End, run.LastEpoch = s.end, s.lastEpoch
-	for stored != nil && e.Base == run.End && e.End <= s.limit && e.Header.LeaderEpoch >= run.LastEpoch && len(run.Stored) < salvageBytes {
+	for stored != nil && len(run.Stored) < salvageBytes {
+		continues := e.Base == run.End && e.Header.LeaderEpoch >= run.LastEpoch
+		if !continues || e.End > s.limit {
+			break
+		}
 		run.Stored = append(run.Stored, stored...)
 		run.End, run.LastEpoch = e.End, e.Header.LeaderEpoch
 		e, stored, err = scan.Find(run.End)
@@ -269,13 +287,15 @@ func (s *Store) WithCutTails() (ids []model.ShardID) {
 // DiscardCutTails removes the files that recovery set aside and whose records the log has again. It returns ErrOnlyCopy if others
 // have to stay. The replica must be in sync with others. It blocks, and gives way to clients.
 func (sh *Shard) DiscardCutTails(ctx context.Context) (kept error) {
-	m := sh.cutTails()
-	if m == nil {
+	tails := sh.cutTails()
+	if tails == nil {
 		return nil
 	}
-	m.mu.Lock()
-	files := slices.Clone(m.files) // An election must not wait for the comparison.
-	m.mu.Unlock()
+
+	tails.mu.Lock()
+	files := slices.Clone(tails.files) // An election must not wait for the comparison.
+	tails.mu.Unlock()
+
 	d := sh.store.setAside.NewDiscarder(ctx, sh.id, []copies.Verifier{sh.VerifyCopy})
 	defer d.Close()
 	for _, f := range files {
@@ -285,18 +305,20 @@ func (sh *Shard) DiscardCutTails(ctx context.Context) (kept error) {
 		} else if sh.awaitsRepair() { // A tail inside a live segment has no file to remove, but the repair may need it.
 			err = setaside.ErrNotVerified
 		}
+
 		if errors.Is(err, setaside.ErrOnlyCopy) {
 			kept = cmp.Or(kept, err)
 			continue
-		} else if err != nil {
+		}
+		if err != nil {
 			return err
 		}
 		sh.forgetCutTail(f.path)
 	}
 
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if len(m.files) == 0 { // spareCutTail may have renamed a file meanwhile.
+	tails.mu.Lock()
+	defer tails.mu.Unlock()
+	if len(tails.files) == 0 { // spareCutTail may have renamed a file meanwhile.
 		sh.store.findings.cutTails.Delete(sh.id)
 	}
 	return kept

@@ -21,21 +21,25 @@ func (r *shardRecovery) recordLost(number uint64, base int64) bool {
 			return false
 		}
 	}
-	return !slices.ContainsFunc(r.segments, func(s *segment) bool { return s.number > number && s.base <= base && s.generation == 1 })
+
+	supersedes := func(s *segment) bool { return s.number > number && s.base <= base && s.generation == 1 }
+	return !slices.ContainsFunc(r.segments, supersedes)
 }
 
-// recordBehind returns errRecordLost if a recorded segment's file is missing because of a compaction that the index store does
+// checkIndexCurrent returns errRecordLost if a recorded segment's file is missing because of a compaction that the index store does
 // not know of, as when corruption rolled the store back to an older state. It runs before recovery removes any file.
-func (r *shardRecovery) recordBehind(files map[uint64][]segmentFile) error {
+func (r *shardRecovery) checkIndexCurrent(files map[uint64][]segmentFile) error {
 	for number, m := range r.metas {
 		there := func(f segmentFile) bool { return f.generation == m.Generation }
 		if slices.ContainsFunc(files[number], there) {
 			continue
 		}
+
 		for later, generations := range files {
 			for _, f := range generations {
 				recorded := r.metas[later]
-				if later >= number && f.generation > 1 && (recorded == nil || f.generation > recorded.Generation) {
+				unknownCompaction := f.generation > 1 && (recorded == nil || f.generation > recorded.Generation)
+				if later >= number && unknownCompaction {
 					return fmt.Errorf("%w: segment %d, which %s may have replaced", errRecordLost, number, f.path)
 				}
 			}
@@ -56,62 +60,70 @@ func (r *shardRecovery) longDurable(i int) bool {
 	return r.known.Checkpoint == nil && age > checkpointsUntilDurable*max(r.shard.store.opts.CheckpointInterval.Milliseconds(), 1)
 }
 
-// emptied reports whether a segment lacks even its header, which was durable before it was recorded. No power cut does that.
+// emptied reports whether a replica's recorded segment has an empty file. No power cut does that, because a segment is recorded only
+// once its header is durable.
 func (r *shardRecovery) emptied(s *segment) bool {
-	w := r.shard.store.evidence
-	return w.Member() && r.sizes[s.number] == 0 &&
+	return r.shard.store.evidence.Member() && r.sizes[s.number] == 0 &&
 		slices.ContainsFunc(r.known.Segments, func(m ondisk.SegmentMeta) bool { return m.Number == s.number })
 }
 
-// scanBehindDamage keeps the log after damage in a segment that was durable, because one flipped bit must not cost all later records.
+// scanPastDamage keeps the log after damage in a segment that was durable, because one flipped bit must not cost all later records.
 // It replays all that can be read, and notes the rest for a replay after its repair.
-func (r *shardRecovery) scanBehindDamage(s *segment, scan *appendScan) error {
+func (r *shardRecovery) scanPastDamage(s *segment, scan *appendScan) error {
 	sh := r.shard
 	sh.store.log.Error("segment is damaged: some of its offsets cannot be read", "segment", s.path,
 		"position", scan.position, "offset", scan.next, "end_offset", scan.limit, "err", scan.bad)
 	sh.suspectRange(scan.next, scan.limit)
+
 	err := s.withFile(func(file io.ReaderAt) error {
 		behind := ondisk.Scanner{File: file, Identity: sh.identity, Position: scan.position, Size: scan.size, Next: scan.next, End: scan.limit}
 		for behind.Next < behind.End {
 			e, stored, err := behind.Step()
-			if err = cmp.Or(err, r.ctx.Err()); err != nil {
+			if err := cmp.Or(err, r.ctx.Err()); err != nil {
 				return err
 			}
+
+			stored = replayable(&e, stored)
 			//rule: the log is replayed behind damage; off: { scan.position, scan.next = e.To, e.End; continue }
-			if stored = replayable(&e, stored); stored != nil {
+			if stored != nil {
 				scan.take(e.Header, stored)
 			} else {
 				unknownFrom := sh.transactions.Skip(e.Base, e.End)
 				sh.replayMark.set(withUnread(sh.replayMark.spans(), unknownFrom, e.Base, e.End))
 			}
+
 			sh.store.progress.scanned(e.To - e.From)
 			scan.position, scan.next = e.To, e.End
 		}
 		return nil
 	})
+
 	s.published.Store(scan.position)
 	s.written.Store(scan.position)
-	s.tail, s.writtenNext = scan.position, scan.limit
+	s.tail = scan.position
+	s.writtenNext = scan.limit
 	s.next.Store(scan.limit)
 	return err
 }
 
-// listMissing adds the sealed files that a replica lacks. They are damage, as for a broker that is running. One that the checkpoint
-// does not cover is made anew, empty, for the scan to pass. A broker without replicas takes the shard out of service instead, until
-// the operator restores or gives them up.
+// listMissing adds to files the sealed segments that a replica has recorded but lacks, so that they are repaired like other damage.
+// If the checkpoint does not cover one, an empty file is created for the scan to pass. A broker without replicas quarantines the
+// shard instead, until the operator restores the files or gives them up.
 func (r *shardRecovery) listMissing(files map[uint64][]segmentFile) error {
-	w, c := r.shard.store.evidence, r.known.Checkpoint
-	if !w.Member() || c == nil {
+	checkpoint := r.known.Checkpoint
+	if !r.shard.store.evidence.Member() || checkpoint == nil {
 		return nil
 	}
+
 	present := slices.Sorted(maps.Keys(files))
 	for number, m := range r.metas {
-		covered := m.Sealed && number < c.Segment
+		covered := m.Sealed && number < checkpoint.Segment
 		// At the start of the log, retention may have deleted it before the index store was rolled back.
 		inside := len(present) > 0 && present[0] < number && number < present[len(present)-1]
-		if files[number] != nil || !covered && !inside {
+		if files[number] != nil || (!covered && !inside) {
 			continue
 		}
+
 		path := filepath.Join(r.shard.dir, ondisk.SegmentFileName(number, m.Generation))
 		files[number] = []segmentFile{{number: number, generation: m.Generation, path: path, missing: covered}}
 		if covered {

@@ -10,26 +10,28 @@ import (
 
 // assessEvidence lowers the shard's evidence to Lost if recovery found less data than had been published.
 func (r *shardRecovery) assessEvidence() {
-	sh, c := r.shard, r.known.Checkpoint
-	w := sh.store.evidence
-	if !w.Member() {
+	sh := r.shard
+	evidence := sh.store.evidence
+	if !evidence.Member() {
 		return
 	}
-	traces := r.garbled || len(r.headless) > 0 || len(r.segments) == 0 && w.Marked(sh.id)
-	if traces && w.Recovering() {
-		w.AfterRecovery(r.clearTraces)
+
+	traces := r.garbled || len(r.headless) > 0 || (len(r.segments) == 0 && evidence.Marked(sh.id))
+	if traces && evidence.Recovering() {
+		evidence.AfterRecovery(r.clearTraces)
 	}
-	if !w.Active() { // The missing evidence file already says that every shard may have lost records.
+	if !evidence.Active() { // The missing evidence file already says that every shard may have lost records.
 		return
 	}
+
 	// A kill can only leave a short last append, which was never published.
-	lost := w.Killed() && traces
-	if c != nil && sh.next < c.Next {
+	lost := evidence.Killed() && traces
+	if c := r.known.Checkpoint; c != nil && sh.next < c.Next {
 		truncated := sh.active != nil && sh.active.number > c.Segment && sh.active.base < c.Next
 		lost = lost || !truncated
 	}
 	if lost {
-		w.Lose(sh.id)
+		evidence.Lose(sh.id)
 	}
 }
 
@@ -44,16 +46,25 @@ func (r *shardRecovery) unpublishedAfter(i int) bool {
 	return !slices.ContainsFunc(r.segments[i+1:], func(s *segment) bool { return r.sizes[s.number] > ondisk.SegmentHeaderSize })
 }
 
-// clearTraces removes the signs of loss that judge relied on, once its verdict is saved. Otherwise the torn tail of one power
+// clearTraces removes the signs of loss that assessEvidence relied on, once its verdict is saved. Otherwise the torn tail of one power
 // cut would count as damage after every later kill. A failure can only lower the evidence, which is safe.
 func (r *shardRecovery) clearTraces() {
-	sh, store := r.shard, r.shard.store
+	sh := r.shard
+	store := sh.store
 	for _, path := range r.headless {
 		_ = store.fs.Rename(path, path+setaside.CutSuffix)
 	}
+
 	if sh.active == nil {
 		store.evidence.Unmark(sh.id)
-	} else if sh.active.mustRoll && sh.roll(sh.next, store.nowMillis()) == nil {
+		return
+	}
+	if !sh.active.mustRoll {
+		return
+	}
+
+	// The torn bytes stay in the old segment, whose scan now ends at the base offset of the new one.
+	if err := sh.roll(sh.next, store.nowMillis()); err == nil {
 		sh.list.enlist(sh.active, sh.store.fileReaper)
 		sh.noteChanged(0)
 	}
@@ -62,15 +73,20 @@ func (r *shardRecovery) clearTraces() {
 // cutAtLeadingGap empties a replica that lost its first segment before any checkpoint. A standalone broker raises the log
 // start instead, but a follower that did so would never fetch those records again.
 func (r *shardRecovery) cutAtLeadingGap() error {
-	sh, start := r.shard, max(r.known.LogStart, r.fileStart, 0)
-	w := sh.store.evidence
-	if !w.Member() || len(r.segments) == 0 ||
-		//rule: a lost first segment is damage; off: true
-		slices.ContainsFunc(r.segments, func(s *segment) bool { return s.base <= start }) {
+	sh := r.shard
+	evidence := sh.store.evidence
+	if !evidence.Member() || len(r.segments) == 0 {
 		return nil
 	}
+
+	start := max(r.known.LogStart, r.fileStart, 0)
+	coversStart := func(s *segment) bool { return s.base <= start }
+	if slices.ContainsFunc(r.segments, coversStart) { //rule: a lost first segment is damage; off: true
+		return nil
+	}
+
 	cause := fmt.Errorf("%w: offsets %d to %d of %s are missing", ErrCorrupt, start, r.segments[0].base-1, sh.dir)
-	blind := w.IsLost(sh.id)
+	blind := evidence.IsLost(sh.id)
 	// The stored log start may itself be lost, so keep the log until another replica can replace it. A checkpoint means that an
 	// earlier start decided the same.
 	if blind || r.known.Checkpoint != nil {
@@ -78,7 +94,9 @@ func (r *shardRecovery) cutAtLeadingGap() error {
 		sh.MarkUnrepairable(r.segments[0].base+1, cause)
 		return nil
 	}
-	r.cutAt, r.cause = start, cause
+
+	r.cutAt = start
+	r.cause = cause
 	for _, s := range slices.Backward(r.segments) {
 		if err := r.setAside(s, false); err != nil {
 			return err

@@ -24,12 +24,15 @@ func (r *shardRecovery) collectSegments() error {
 	if err != nil {
 		return fmt.Errorf("list %s: %w", sh.dir, err)
 	}
-	r.metas, r.sizes = make(map[uint64]*ondisk.SegmentMeta), make(map[uint64]int64)
+
+	r.metas = make(map[uint64]*ondisk.SegmentMeta)
+	r.sizes = make(map[uint64]int64)
 	for i := range r.known.Segments {
 		m := &r.known.Segments[i]
 		r.metas[m.Number] = m
 		sh.nextNumber = max(sh.nextNumber, m.Number+1)
 	}
+
 	files := make(map[uint64][]segmentFile)
 	for _, name := range names {
 		path := filepath.Join(sh.dir, name)
@@ -41,17 +44,21 @@ func (r *shardRecovery) collectSegments() error {
 		sh.nextNumber = max(sh.nextNumber, number+1)
 		files[number] = append(files[number], segmentFile{number: number, generation: generation, path: path})
 	}
-	if err := r.recordBehind(files); err != nil {
+
+	if err := r.checkIndexCurrent(files); err != nil {
 		return err
 	}
 	if err := r.listMissing(files); err != nil {
 		return err
 	}
+
 	for _, number := range slices.Backward(slices.Sorted(maps.Keys(files))) { // A later segment may show that an earlier one is dead.
 		if err := r.choose(files[number]); err != nil {
 			return err
 		}
 	}
+
+	// choose has taken every segment that has a file out of r.metas.
 	for number := range r.metas {
 		path := filepath.Join(sh.dir, ondisk.SegmentFileName(number, r.metas[number].Generation))
 		return fmt.Errorf("segment %s is missing; %s without it", path, store.lostFilesRemedy())
@@ -65,7 +72,7 @@ type segmentFile struct {
 	number     uint64
 	generation uint32
 	path       string
-	missing    bool
+	missing    bool // the file does not exist; see listMissing
 }
 
 // choose adopts the current one of a segment's files: the generation in the index store or, if none is recorded, the highest.
@@ -75,6 +82,7 @@ func (r *shardRecovery) choose(files []segmentFile) error {
 	slices.SortFunc(files, func(a, b segmentFile) int { return int(b.generation) - int(a.generation) })
 	number := files[0].number
 	recorded := r.metas[number]
+
 	chosen := -1
 	for i, f := range files {
 		if recorded != nil && f.generation != recorded.Generation {
@@ -91,6 +99,7 @@ func (r *shardRecovery) choose(files []segmentFile) error {
 			break
 		}
 	}
+
 	for i, f := range files {
 		if chosen >= 0 && i != chosen {
 			if err := r.removeLeftover(f.path); err != nil {
@@ -101,13 +110,15 @@ func (r *shardRecovery) choose(files []segmentFile) error {
 	return nil
 }
 
-// removeLeftover removes an obsolete file that compaction left behind. Beside damage, it may be an operator's only backup instead.
+// removeLeftover removes an obsolete file that compaction left behind. It keeps the file if the shard had damage and the stop was
+// clean, because an operator may then have put the only backup there.
 func (r *shardRecovery) removeLeftover(path string) error {
 	if r.shard.store.clean && r.shard.store.hadDamage(r.shard.id) {
 		r.shard.store.log.Warn("segment file is not used, since compaction or a repair has replaced it: read its records with a "+
 			"single broker and produce them again, then delete it", "segment", path)
 		return nil
 	}
+
 	r.shard.store.log.Info("segment left by compaction removed", "segment", path)
 	if err := r.shard.store.fs.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("remove segment %s: %w", path, err)
@@ -138,6 +149,7 @@ func (r *shardRecovery) handleOtherFile(name, path string) {
 		}
 		return
 	}
+
 	if name != ondisk.ShardFileName && name != ondisk.ShardFileName+".new" {
 		sh.store.log.Warn("ignoring an unknown file in a shard's directory", "path", path)
 	}
@@ -154,13 +166,20 @@ func (r *shardRecovery) adopt(f segmentFile) (*segment, error) {
 		return nil, fmt.Errorf("size of segment %s: %w", path, err)
 	}
 	r.sizes[number] = size
+
 	if m := r.metas[number]; m != nil {
 		s := newSegment(sh, &ondisk.SegmentHeader{
-			Shard: sh.id, Number: number, Generation: m.Generation, BaseOffset: m.Base, LeaderEpoch: m.Epoch, Created: m.Created,
+			Shard:       sh.id,
+			Number:      number,
+			Generation:  m.Generation,
+			BaseOffset:  m.Base,
+			LeaderEpoch: m.Epoch,
+			Created:     m.Created,
 		}, path)
 		s.restore(m)
 		return s, nil
 	}
+
 	header, err := ondisk.ReadSegmentHeader(store.fs, path)
 	garbled := errors.Is(err, ErrCorrupt)
 	if err == nil && (header.Shard != sh.id || header.Number != number || header.Generation != f.generation) {
@@ -179,6 +198,8 @@ func (r *shardRecovery) adopt(f segmentFile) (*segment, error) {
 		r.omitHeadless(f, garbled, err)
 		return nil, nil
 	}
+
+	// The checkpoint should have recorded a segment this old, so either it has left the log or the index store has lost its entry.
 	if c := r.known.Checkpoint; c != nil && number < c.Segment {
 		if r.compacted(number, header.BaseOffset) {
 			return nil, r.removeLeftover(path)
@@ -200,9 +221,9 @@ func (r *shardRecovery) adopt(f segmentFile) (*segment, error) {
 // omitHeadless reports an unrecorded file whose header is of no use. If that is garbled, rather than foreign or newer, the file is set
 // aside, so that only one start reports it.
 func (r *shardRecovery) omitHeadless(f segmentFile, garbled bool, cause error) {
-	store, c := r.shard.store, r.known.Checkpoint
-	w := store.evidence
-	recent := c == nil || f.number > c.Segment
+	store := r.shard.store
+	checkpoint := r.known.Checkpoint
+	recent := checkpoint == nil || f.number > checkpoint.Segment
 	if recent {
 		r.headless = append(r.headless, f.path)
 	}
@@ -213,14 +234,14 @@ func (r *shardRecovery) omitHeadless(f segmentFile, garbled bool, cause error) {
 
 	// A checkpoint would have recorded a durable segment. Without one, only the newest file is likely to be torn.
 	level := slog.LevelError
-	if c != nil || len(r.segments) == 0 {
+	if checkpoint != nil || len(r.segments) == 0 {
 		level = slog.LevelWarn
 	}
 	store.log.Log(r.ctx, level, "segment file is not used: its header is damaged, as when a power failure tears a new segment",
 		"segment", f.path, "kept_as", f.path+setaside.CutSuffix, "err", cause)
 
 	// A replica must first save the evidence of its loss; see clearTraces.
-	replica := w.Member()
+	replica := store.evidence.Member()
 	if !recent || !replica {
 		r.torn = append(r.torn, f.path)
 	}
@@ -229,9 +250,13 @@ func (r *shardRecovery) omitHeadless(f segmentFile, garbled bool, cause error) {
 // neverWritten reports whether a power cut has left a new segment's size, but none of its bytes.
 func (r *shardRecovery) neverWritten(f segmentFile, size int64) bool {
 	store := r.shard.store
-	if c := r.known.Checkpoint; store.clean || store.evidence.Killed() || f.generation > 1 || c != nil && f.number <= c.Segment {
+	checkpoint := r.known.Checkpoint
+	powerCut := !store.clean && !store.evidence.Killed()
+	wasDurable := f.generation > 1 || (checkpoint != nil && f.number <= checkpoint.Segment)
+	if !powerCut || wasDurable {
 		return false
 	}
+
 	file, err := store.fs.OpenReadOnly(f.path)
 	if err != nil {
 		return false
@@ -244,11 +269,14 @@ func (r *shardRecovery) neverWritten(f segmentFile, size int64) bool {
 // dropSuperseded removes the segments that begin at or above the base offset of a later one. Either the log was truncated
 // before them, or compaction merged them into the later segment.
 func (r *shardRecovery) dropSuperseded() error {
-	limit, generation := int64(math.MaxInt64), uint32(0)
+	// limit and generation describe the nearest later segment that stays.
+	limit := int64(math.MaxInt64)
+	var generation uint32
 	for i := len(r.segments) - 1; i >= 0; i-- {
 		s := r.segments[i]
 		if s.base < limit {
-			limit, generation = s.base, s.generation
+			limit = s.base
+			generation = s.generation
 			continue
 		}
 		if err := r.setAside(s, generation > 1); err != nil {
@@ -268,6 +296,7 @@ func (r *shardRecovery) setAside(s *segment, compacted bool) error {
 	}
 	s.removed.Store(true)
 	store.handles.forget(s)
+
 	// Delete the entry first, or the next start would report the segment as missing.
 	b := store.index.NewBatch()
 	b.DeleteSegment(s.id())
@@ -275,6 +304,7 @@ func (r *shardRecovery) setAside(s *segment, compacted bool) error {
 		return err
 	}
 	r.known.Segments = slices.DeleteFunc(slices.Clone(r.known.Segments), func(m ondisk.SegmentMeta) bool { return m.Number == s.number })
+
 	if compacted {
 		return r.removeLeftover(s.path)
 	}

@@ -41,8 +41,10 @@ func (r *shardRecovery) adoptGaps() error {
 
 // adoptGap brings a segment in line with its file, if that is a gap, or a backup that has replaced a gap.
 func (r *shardRecovery) adoptGap(s *segment, end int64) error {
-	sh, size, recorded := r.shard, r.sizes[s.number], s.published.Load()
-	// A follower's segment may consist of lost appends too, but it has the offset of its largest timestamp.
+	sh := r.shard
+	size, recorded := r.sizes[s.number], s.published.Load()
+	// A gap is recorded with LostTimestamp at no offset. A follower's ordinary segment may consist of lost appends too, but it has the
+	// offset of its largest timestamp.
 	wasGap := s.maxTimestamp.Load() == model.LostTimestamp && s.maxTimestampBase.Load() < 0
 	if !wasGap && (size == recorded || ondisk.MayBePadding(recorded, size)) {
 		return nil
@@ -55,7 +57,8 @@ func (r *shardRecovery) adoptGap(s *segment, end int64) error {
 	})
 	if diskio.Short(err) {
 		return err
-	} else if err != nil || len(head) < ondisk.SegmentHeaderSize {
+	}
+	if err != nil || len(head) < ondisk.SegmentHeaderSize {
 		return nil // That is damage, which the caller or the scan reports.
 	}
 
@@ -75,7 +78,8 @@ func (r *shardRecovery) adoptGap(s *segment, end int64) error {
 // isUnmarkedGap recognizes what the repairs of earlier releases wrote: a bare header, or empty appends like those of compaction.
 // Those prove a gap only in a file that has shrunk, or on a single broker, which copies no leader.
 func (r *shardRecovery) isUnmarkedGap(s *segment, head []byte, end int64) bool {
-	sh, size, w := r.shard, r.sizes[s.number], r.shard.store.evidence
+	sh := r.shard
+	size := r.sizes[s.number]
 	want := ondisk.AppendGap(segmentHeaderOf(sh.id, new(s.meta())), sh.identity, s.epoch, s.base, end)
 	if !bytes.HasPrefix(want, head) {
 		return false
@@ -85,7 +89,7 @@ func (r *shardRecovery) isUnmarkedGap(s *segment, head []byte, end int64) bool {
 	if size < s.published.Load() {
 		return whole || size == ondisk.SegmentHeaderSize
 	}
-	single := !w.Member()
+	single := !sh.store.evidence.Member()
 	return whole && single && s.generation == 1 && r.known.Checkpoint == nil
 }
 
@@ -110,10 +114,13 @@ func (r *shardRecovery) completeGap(s *segment, end int64) error {
 
 // describeFile takes the size and timestamps of a gap, or of what was one, from its file.
 func (r *shardRecovery) describeFile(s *segment, end int64, wasGap bool) error {
-	sh, m := r.shard, s.meta()
-	m.End, m.Sealed = end, s.recorded.Load()
+	sh := r.shard
+	m := s.meta()
+	m.End = end
+	m.Sealed = s.recorded.Load()
 	m.MaxTimestamp, m.MaxTimestampBase = model.LostTimestamp, -1
-	damaged, hasRecords := false, false
+
+	var damaged, hasRecords bool
 	err := r.visitFile(s, end, func(e *ondisk.Extent, _ []byte) {
 		m.Bytes = e.To
 		damaged = damaged || e.Err != nil
@@ -122,11 +129,14 @@ func (r *shardRecovery) describeFile(s *segment, end int64, wasGap bool) error {
 			m.MaxTimestamp, m.MaxTimestampBase = e.Header.MaxTimestamp, e.Base
 		}
 	})
+	if err != nil {
+		return err
+	}
 
 	isGap := m.MaxTimestamp == model.LostTimestamp
 	switch {
-	case err != nil, isGap && damaged, !isGap && !wasGap:
-		return err
+	case isGap && damaged, !isGap && !wasGap:
+		return nil
 	case isGap:
 		s.gap = !hasRecords
 		sh.gapsEnd.Store(end)
@@ -150,11 +160,17 @@ func (r *shardRecovery) describeFile(s *segment, end int64, wasGap bool) error {
 // visitFile visits the extents of a segment's file below an offset, before recovery has settled the segment's size.
 func (r *shardRecovery) visitFile(s *segment, end int64, visit func(e *ondisk.Extent, stored []byte)) error {
 	return r.withFile(s, func(file io.ReaderAt) error {
-		scan := ondisk.Scanner{File: file, Identity: r.shard.identity, Position: ondisk.SegmentHeaderSize, Size: r.sizes[s.number],
-			Next: s.base, End: end}
+		scan := ondisk.Scanner{
+			File:     file,
+			Identity: r.shard.identity,
+			Position: ondisk.SegmentHeaderSize,
+			Size:     r.sizes[s.number],
+			Next:     s.base,
+			End:      end,
+		}
 		for scan.More() && scan.Next < end {
 			e, stored, err := scan.Step()
-			if err = cmp.Or(err, r.ctx.Err()); err != nil {
+			if err := cmp.Or(err, r.ctx.Err()); err != nil {
 				return err
 			}
 			visit(&e, stored)

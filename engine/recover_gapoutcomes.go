@@ -38,6 +38,7 @@ func (r *shardRecovery) outcomesIn(s *segment, end int64) ([]ondisk.Outcome, err
 		isAborted := slices.ContainsFunc(aborted, func(a model.Aborted) bool { return a.ProducerID == x.ProducerID && a.First < s.base })
 		switch {
 		case isAborted, stillOpen && r.checkpointCovers(s):
+			// Its marker is in aborts already, or does not belong in the gap.
 		case !stillOpen && r.checkpointKnows(x.First):
 			o.Commit = true
 			commits = append(commits, o)
@@ -49,7 +50,7 @@ func (r *shardRecovery) outcomesIn(s *segment, end int64) ([]ondisk.Outcome, err
 	}
 
 	others := slices.Concat(doubtful, commits)
-	if int64(len(aborts)+len(others)) > end-s.base {
+	if int64(len(aborts)+len(others)) > end-s.base { // Each marker needs an offset of its own.
 		others, err = r.withoutRepeated(others, end)
 	}
 	return slices.Concat(aborts, others), err
@@ -61,7 +62,8 @@ func (r *shardRecovery) checkpointCovers(s *segment) bool {
 	return c != nil && (c.Segment > s.number || r.shard.store.clean)
 }
 
-// checkpointKnows reports whether the checkpoint lists the transaction at an offset, unless that was committed.
+// checkpointKnows reports whether the checkpoint knows the outcome of the transaction at an offset. If so, one that it lists as
+// neither open nor aborted was committed.
 func (r *shardRecovery) checkpointKnows(offset int64) bool {
 	c := r.known.Checkpoint
 	return c != nil && offset < c.Next && r.shard.outcomesKnownUntil(offset, offset+1) > offset
@@ -69,7 +71,8 @@ func (r *shardRecovery) checkpointKnows(offset int64) bool {
 
 // openAt returns the transactions that are open at the base offset of a segment. The offset must not decrease from call to call.
 func (r *shardRecovery) openAt(base int64) ([]txnindex.Open, error) {
-	known, before := &r.shard.transactions, &r.beforeGap
+	known := &r.shard.transactions
+	before := &r.beforeGap
 	if c := r.known.Checkpoint; !known.Used() && c != nil && c.Next >= base {
 		return nil, nil
 	}
@@ -90,7 +93,8 @@ type replayedPrefix struct {
 	end int64
 }
 
-// withoutRepeated makes room in a small gap. It drops the outcomes that their producers' next markers, from an offset on, have too.
+// withoutRepeated makes room in a gap that has fewer offsets than outcomes. It drops each outcome that equals the producer's first
+// marker from the offset from on, since that marker ends the transaction in the same way.
 func (r *shardRecovery) withoutRepeated(outcomes []ondisk.Outcome, from int64) ([]ondisk.Outcome, error) {
 	commits := map[int64]bool{}
 	err := r.visitAppends(from, math.MaxInt64, func(h *model.AppendHeader, stored []byte) {
@@ -101,6 +105,7 @@ func (r *shardRecovery) withoutRepeated(outcomes []ondisk.Outcome, from int64) (
 			commits[h.ProducerID] = m.Commit
 		}
 	})
+
 	return slices.DeleteFunc(outcomes, func(o ondisk.Outcome) bool {
 		commit, seen := commits[o.ProducerID]
 		return seen && commit == o.Commit
@@ -117,8 +122,10 @@ func (r *shardRecovery) visitAppends(from, end int64, visit func(h *model.Append
 		if limit <= from || s.base >= end {
 			continue
 		}
+
 		err := r.visitFile(s, limit, func(e *ondisk.Extent, stored []byte) {
-			if stored = replayable(e, stored); stored != nil {
+			stored = replayable(e, stored)
+			if stored != nil {
 				visit(&e.Header, stored)
 			}
 		})

@@ -27,6 +27,7 @@ func SettleMoves(stores []*Store) error {
 			if lose == nil {
 				continue
 			}
+
 			if keep.State().Quarantined && lose.dirMade.Load() {
 				lose.store.mu.Lock()
 				delete(lose.store.orphans, id)
@@ -36,6 +37,7 @@ func SettleMoves(stores []*Store) error {
 					"out of service until a start can read both", "shard", id.String(), "unreadable", keep.dir, "other", lose.dir)
 				continue
 			}
+
 			s.log.Info("shard is in two directories after an interrupted move: one copy is dropped", "shard", id.String(),
 				"kept", keep.dir, "dropped", lose.dir)
 			if err := lose.store.RetireShards(id); err != nil {
@@ -43,10 +45,12 @@ func SettleMoves(stores []*Store) error {
 			}
 		}
 	}
+
 	for id, sh := range best {
 		if sh.movedTo == "" {
 			continue
 		}
+
 		s := sh.store
 		if slices.ContainsFunc(stores, func(to *Store) bool { return to.offline && to.opts.Dir == sh.movedTo }) {
 			s.mu.Lock()
@@ -57,6 +61,7 @@ func SettleMoves(stores []*Store) error {
 				"shard", id.String(), "moved_to", sh.movedTo, "old", sh.dir)
 			continue
 		}
+
 		b := s.index.NewBatch() // the move was interrupted, or its copy has been discarded
 		b.DeleteKind(ondisk.KeyMoved, id)
 		if err := s.index.Commit(b, true); err != nil {
@@ -74,9 +79,15 @@ func (sh *Shard) outlives(other *Shard) bool {
 	if sh.State().Quarantined || other.State().Quarantined {
 		return sh.State().Quarantined
 	}
-	if left := other.movedTo != ""; left != (sh.movedTo != "") && !sh.store.tailLost.Load() && !other.store.tailLost.Load() {
-		return left // do not compare log ends: the new copy may have been truncated since the move
+
+	movedAway, otherMovedAway := sh.movedTo != "", other.movedTo != ""
+	if movedAway != otherMovedAway && !sh.store.tailLost.Load() && !other.store.tailLost.Load() {
+		return otherMovedAway // Do not compare log ends: the new copy may have been truncated since the move.
 	}
+
 	end, otherEnd := sh.logEnd.Load(), other.logEnd.Load()
-	return end > otherEnd || end == otherEnd && sh.logStart.Load() > other.logStart.Load()
+	if end != otherEnd {
+		return end > otherEnd
+	}
+	return sh.logStart.Load() > other.logStart.Load()
 }

@@ -19,6 +19,7 @@ func (r *shardRecovery) scan() error {
 	if err := r.rewindStates(first, position, next, resumed); err != nil {
 		return err
 	}
+
 	if first == len(r.segments) {
 		return nil
 	}
@@ -26,6 +27,7 @@ func (r *shardRecovery) scan() error {
 		r.activate(r.segments[first], position, next)
 		return nil
 	}
+
 	for i := first; i < len(r.segments); i++ {
 		s := r.segments[i]
 		if i > first {
@@ -36,6 +38,7 @@ func (r *shardRecovery) scan() error {
 		if !last {
 			limit = r.segments[i+1].base
 		}
+
 		durable := !last && (r.longDurable(i) || r.emptied(s))
 		scan, err := r.scanOne(s, position, next, limit, durable)
 		if err != nil {
@@ -44,14 +47,15 @@ func (r *shardRecovery) scan() error {
 		if scan.position > position || (!last && scan.next < limit) {
 			s.lastWritten.Store(max(s.lastWritten.Load(), r.writtenBy(i))) //rule: recovery dates a segment late
 		}
+
 		if last {
 			return r.endAt(s, scan)
 		}
 		if scan.next < limit && limit > sh.logStart.Load() {
 			if !durable {
-				return r.cutBehind(i, scan)
+				return r.cutInSealed(i, scan)
 			}
-			if err := r.scanBehindDamage(s, scan); err != nil {
+			if err := r.scanPastDamage(s, scan); err != nil {
 				return err
 			}
 		}
@@ -69,6 +73,7 @@ func (r *shardRecovery) writtenBy(i int) int64 {
 }
 
 // begin finds where to scan from: the checkpoint, or the first segment that is not below the log start.
+// It returns the index of that segment, the position and the offset in it, and whether the checkpoint covers the log before them.
 func (r *shardRecovery) begin() (first int, position, next int64, resumed bool) {
 	sh := r.shard
 	if c := r.known.Checkpoint; c != nil {
@@ -92,6 +97,7 @@ func (r *shardRecovery) begin() (first int, position, next int64, resumed bool) 
 		sh.store.log.Warn("checkpoint does not fit the files: the whole log is scanned", "shard", sh.id.String(),
 			"segment", c.Segment, "position", c.Position)
 	}
+
 	for i := range r.segments {
 		if i+1 < len(r.segments) && r.segments[i+1].base <= sh.logStart.Load() {
 			continue
@@ -104,8 +110,10 @@ func (r *shardRecovery) begin() (first int, position, next int64, resumed bool) 
 // fits reports whether the checkpoint lies within the current bounds of segment i.
 func (r *shardRecovery) fits(i int, c *ondisk.CheckpointValue) bool {
 	s := r.segments[i]
-	return c.Next >= s.base && r.sizes[s.number] >= c.Position && !r.wasReplaced(s) &&
-		(i+1 == len(r.segments) || c.Next <= r.segments[i+1].base)
+	if c.Next < s.base || r.sizes[s.number] < c.Position || r.wasReplaced(s) {
+		return false
+	}
+	return i+1 == len(r.segments) || c.Next <= r.segments[i+1].base
 }
 
 // trusted reports whether the file's size matches the checkpoint of a clean stop, apart from padding.
@@ -113,11 +121,12 @@ func (r *shardRecovery) trusted(first int, position int64) bool {
 	if r.known.Checkpoint == nil || first != len(r.segments)-1 {
 		return false
 	}
+
 	s := r.segments[first]
 	if size := r.sizes[s.number]; !ondisk.MayBePadding(position, size) {
 		return size == position
 	}
-	junk, err := r.shard.store.handles.junkBehind(s, position)
+	junk, err := r.shard.store.handles.hasJunkAfter(s, position)
 	return err == nil && !junk
 }
 
@@ -126,11 +135,13 @@ func (r *shardRecovery) activate(s *segment, position, next int64) {
 	s.published.Store(position)
 	s.written.Store(position)
 	s.synced.Store(position)
-	s.tail, s.writtenNext = position, next
+	s.tail = position
+	s.writtenNext = next
 	s.next.Store(next)
 }
 
-// scanOne fails at unreadable bytes, unless the segment is known to be durable, so that the log goes on behind it.
+// scanOne scans a segment from a position up to the offset limit, rebuilds that part of its index, and queues it for an fsync.
+// Unreadable bytes are an error, unless the segment is known to be durable, in which case the log continues after them.
 func (r *shardRecovery) scanOne(s *segment, position, next, limit int64, durable bool) (*appendScan, error) {
 	sh := r.shard
 	if position == ondisk.SegmentHeaderSize {
@@ -140,12 +151,14 @@ func (r *shardRecovery) scanOne(s *segment, position, next, limit int64, durable
 	} else {
 		s.index.Reset(false)
 	}
+
 	// Index entries after the checkpoint may point to bytes that were lost.
 	b := sh.store.index.NewBatch()
 	b.DeleteIndex(s.id(), next)
 	if err := sh.store.index.Commit(b, false); err != nil {
 		return nil, err
 	}
+
 	s.inherited.Store(true)
 	scan, err := sh.scanSegment(r.ctx, s, position, next, limit, math.MinInt32)
 	if err == nil && scan.unreadable && (!durable || isNewer(scan.bad)) {
@@ -155,6 +168,7 @@ func (r *shardRecovery) scanOne(s *segment, position, next, limit int64, durable
 	if err != nil {
 		return nil, err
 	}
+
 	if sh.store.syncFailedBefore {
 		if position == ondisk.SegmentHeaderSize {
 			position = 0 // the segment header must be rewritten too
@@ -163,9 +177,10 @@ func (r *shardRecovery) scanOne(s *segment, position, next, limit int64, durable
 			return nil, err
 		}
 	}
+
 	r.scanned += scan.position - position
 	if r.wasReplaced(s) && s.maxTimestamp.Load() == model.LostTimestamp {
-		s.maxTimestampBase.Store(-1) // The next start knows a gap by that.
+		s.maxTimestampBase.Store(-1) // adoptGap recognizes a gap by this at the next start.
 	}
 	sh.noteUnsynced(s)
 	sh.unflushed = math.MaxInt64 / 2 // the number of unsynced records is unknown
@@ -178,29 +193,35 @@ func (r *shardRecovery) endAt(s *segment, scan *appendScan) error {
 	if scan.bad == nil {
 		return nil
 	}
-	junk, err := r.shard.store.handles.junkBehind(s, scan.position)
+
+	junk, err := r.shard.store.handles.hasJunkAfter(s, scan.position)
 	if err != nil {
 		return err
 	}
 	if junk {
-		r.cutAt, r.cause = scan.next, scan.bad
+		r.cutAt = scan.next
+		r.cause = scan.bad
 		r.garbled = r.garbled || !errors.Is(scan.bad, model.ErrShort)
 		s.mustRoll = true
 	}
 	return nil
 }
 
-// cutBehind ends the log in segment i, which is not the last. Its tail was lost, and a log cannot continue after a gap, so the
+// cutInSealed ends the log in segment i, which is not the last. Its tail was lost, and a log cannot continue after a gap, so the
 // later segments are set aside.
-func (r *shardRecovery) cutBehind(i int, scan *appendScan) error {
-	r.cutAt, r.cause = scan.next, scan.bad
-	r.garbled = r.garbled || scan.bad != nil && !errors.Is(scan.bad, model.ErrShort)
+func (r *shardRecovery) cutInSealed(i int, scan *appendScan) error {
+	r.cutAt = scan.next
+	r.cause = scan.bad
+	if scan.bad != nil && !errors.Is(scan.bad, model.ErrShort) {
+		r.garbled = true
+	}
 	if r.cause == nil {
 		r.cause = fmt.Errorf("offsets %d to %d are missing", scan.next, r.segments[i+1].base-1)
 	}
 	if r.shard.store.evidence.Killed() && !r.unpublishedAfter(i) {
 		r.loseNow()
 	}
+
 	for _, s := range r.segments[i+1:] {
 		if err := r.setAside(s, false); err != nil {
 			return err
@@ -215,11 +236,12 @@ func (r *shardRecovery) cutBehind(i int, scan *appendScan) error {
 // the log below that point.
 func (r *shardRecovery) rewindStates(first int, position, next int64, resumed bool) error {
 	if onlyInherited(r.known) {
-		return nil // They lie below the log start, so the scan continues them.
+		return nil // Inherited states describe offsets below the log start, so the scan continues them.
 	}
 	if !resumed {
 		return r.forgetStates()
 	}
+
 	c := &logCut{Cut: logstate.Cut{End: next, Recovering: true}, segments: r.segments[:first+1], position: position}
 	apply, err := r.shard.prepareCut(c)
 	if err == nil {
@@ -231,11 +253,13 @@ func (r *shardRecovery) rewindStates(first int, position, next int64, resumed bo
 // forgetStates discards the derived state before a full scan. Checkpoints are incremental, so entries left in the index
 // store would come back at the next start. The old checkpoint is deleted too.
 func (r *shardRecovery) forgetStates() error {
-	sh, index := r.shard, r.shard.store.index
+	sh := r.shard
+	index := sh.store.index
 	sh.resetStates()
 	if len(r.known.States) == 0 {
 		return nil
 	}
+
 	b := index.NewBatch()
 	for _, kind := range append(stateKeys(), ondisk.KeyArchive, ondisk.KeyCheckpoint) {
 		b.DeleteKind(kind, sh.id)

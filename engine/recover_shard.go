@@ -19,7 +19,7 @@ import (
 func (s *Store) recoverShard(ctx context.Context, id model.ShardID, k *indexstore.ShardRecord) (sh *Shard, err error) {
 	err = s.index.Fence.Try(func() error {
 		if sh != nil {
-			sh.producers.Clear() // of the attempt before
+			sh.producers.Clear() // The failed attempt's states still count against the budget.
 		}
 		sh, err = s.findLog(ctx, id, k)
 		return err
@@ -39,6 +39,7 @@ func (s *Store) findLog(ctx context.Context, id model.ShardID, k *indexstore.Sha
 	sh.dirMade.Store(true)
 	sh.movedTo = k.MovedTo
 	sh.dirEntrySynced.Store(s.clean)
+
 	r := shardRecovery{ctx: ctx, shard: sh, known: k}
 	err := r.run()
 	if err != nil { // Nothing else would close these files, and their space would stay in use after their removal.
@@ -54,17 +55,17 @@ func (s *Store) findLog(ctx context.Context, id model.ShardID, k *indexstore.Sha
 type shardRecovery struct {
 	ctx      context.Context
 	shard    *Shard
-	known    *indexstore.ShardRecord
+	known    *indexstore.ShardRecord // what the index store has recorded
 	segments []*segment
-	metas    map[uint64]*ondisk.SegmentMeta
-	sizes    map[uint64]int64
-	scanned  int64
-	resumed  bool // the scan relied on the checkpoint
+	metas    map[uint64]*ondisk.SegmentMeta // recorded segments whose file has not been adopted yet, by number
+	sizes    map[uint64]int64               // of the files, by segment number
+	scanned  int64                          // bytes
+	resumed  bool                           // the scan relied on the checkpoint
 	// fileStart is the log start offset stored in the shard file.
 	fileStart   int64
 	fileMissing bool
-	cutAt       int64 // offset at which recovery cut the log short of its files' end, or -1
-	cause       error
+	cutAt       int64    // offset at which recovery cut the log short of its files' end, or -1
+	cause       error    // of the cut
 	garbled     bool     // the files have damage that a power cut can cause, but killing the process cannot
 	headless    []string // files after the checkpoint without a valid header
 	torn        []string // files without a valid header, to be set aside once the log is recovered
@@ -74,15 +75,18 @@ type shardRecovery struct {
 	beforeGap replayedPrefix
 }
 
+// run loads what was recorded of the shard, chooses the files that form its log, scans their tail, and initializes the shard.
 func (r *shardRecovery) run() error {
 	sh := r.shard
 	r.cutAt = -1
 	if err := r.readFile(); err != nil { // first, so that later messages can name the topic
 		return err
 	}
-	if err := sh.loadStates(r.known); err != nil && !errors.Is(err, ErrCorrupt) {
-		return err
-	} else if err != nil {
+
+	if err := sh.loadStates(r.known); err != nil {
+		if !errors.Is(err, ErrCorrupt) {
+			return err
+		}
 		sh.store.log.Error("index store entry is damaged", "shard", sh.id.String(), "err", err)
 		r.known.Damaged = true
 	}
@@ -91,6 +95,7 @@ func (r *shardRecovery) run() error {
 			return err
 		}
 	}
+
 	err := r.collectSegments()
 	if errors.Is(err, errRecordLost) {
 		sh.store.log.Error("index store lost part of its records: the whole log is scanned", "shard", sh.id.String(), "err", err)
@@ -106,6 +111,7 @@ func (r *shardRecovery) run() error {
 	if r.fileMissing { // It was removed, or a power cut has left only the new directory.
 		sh.fileStale.Store(true)
 	}
+
 	if err := r.cutAtLeadingGap(); err != nil {
 		return err
 	}
@@ -119,6 +125,7 @@ func (r *shardRecovery) run() error {
 	if err := r.scan(); err != nil {
 		return err
 	}
+
 	r.noteCutTails()
 	r.settle()
 	r.assessEvidence()
@@ -128,23 +135,31 @@ func (r *shardRecovery) run() error {
 	for _, path := range r.torn {
 		_ = sh.store.fs.Rename(path, path+setaside.CutSuffix) // After a failure, the next start tries again.
 	}
+
 	if r.scanned > 0 || r.cutAt >= 0 {
-		fields := []any{"shard", sh.id.String(), "topic", sh.topicName,
-			"log_start_offset", sh.logStart.Load(), "log_end_offset", sh.logEnd.Load(), "segments", len(r.segments),
-			"scanned_bytes", r.scanned, "cut", r.cutAt >= 0}
-		if r.cause != nil {
-			fields = append(fields, "cause", r.cause.Error())
-		}
-		level := perShardLevel(sh.id)
-		if r.cutAt >= 0 {
-			level = slog.LevelWarn
-			if sh.active != nil {
-				fields = append(fields, "segment", sh.active.path)
-			}
-		}
-		sh.store.log.Log(r.ctx, level, "shard recovered", fields...)
+		r.logResult()
 	}
 	return nil
+}
+
+// logResult logs what the scan has found, as a warning if it has cut the log.
+func (r *shardRecovery) logResult() {
+	sh := r.shard
+	fields := []any{"shard", sh.id.String(), "topic", sh.topicName,
+		"log_start_offset", sh.logStart.Load(), "log_end_offset", sh.logEnd.Load(), "segments", len(r.segments),
+		"scanned_bytes", r.scanned, "cut", r.cutAt >= 0}
+	if r.cause != nil {
+		fields = append(fields, "cause", r.cause.Error())
+	}
+
+	level := perShardLevel(sh.id)
+	if r.cutAt >= 0 {
+		level = slog.LevelWarn
+		if sh.active != nil {
+			fields = append(fields, "segment", sh.active.path)
+		}
+	}
+	sh.store.log.Log(r.ctx, level, "shard recovered", fields...)
 }
 
 // distrust discards what the index store knows of the shard, so that a full scan rebuilds it. The segment entries are deleted
@@ -155,9 +170,10 @@ func (r *shardRecovery) distrust() error {
 		return err
 	}
 	r.known.Distrust()
-	id, index := r.shard.id, r.shard.store.index
+
+	index := r.shard.store.index
 	b := index.NewBatch()
-	b.DeleteKind(ondisk.KeySegment, id)
+	b.DeleteKind(ondisk.KeySegment, r.shard.id)
 	return index.Commit(b, true)
 }
 
@@ -167,7 +183,8 @@ func (r *shardRecovery) readFile() error {
 	content, err := ondisk.ReadShardFile(sh.store.fs, sh.dir, sh.id)
 	switch {
 	case err == nil:
-		sh.topicName, r.fileStart = content.Topic, content.LogStart
+		sh.topicName = content.Topic
+		r.fileStart = content.LogStart
 	case errors.Is(err, fs.ErrNotExist):
 		r.fileMissing = true
 	case diskio.Short(err):
@@ -194,6 +211,7 @@ func (r *shardRecovery) findLogStart() {
 		}
 		start = max(start, first)
 	}
+
 	if r.fileStart < start && !r.fileMissing {
 		sh.fileStale.Store(true)
 	}
@@ -213,6 +231,7 @@ func (r *shardRecovery) settleCleaned() error {
 	if !lower {
 		return nil
 	}
+
 	b := sh.store.index.NewBatch()
 	b.SetCleaned(sh.id, v)
 	return sh.store.index.Commit(b, true)
@@ -235,6 +254,7 @@ func (r *shardRecovery) settle() {
 		}
 		next = max(next, end)
 	}
+
 	high := int64(0)
 	if c := r.known.Checkpoint; c != nil {
 		high = c.HighWatermark
@@ -242,10 +262,12 @@ func (r *shardRecovery) settle() {
 			sh.store.tailLost.Store(true)
 		}
 	}
+
 	sh.list.reset(r.segments)
 	sh.next = next
 	sh.logEnd.Store(next)
 	sh.resumeReplication(high, 0) // until EnsureShard says whether there are followers
+
 	sh.states.Trim(sh.logStart.Load())
 	sh.leaderEpoch.Store(sh.epochsLocked().Latest())
 	sh.producers.Expire(sh.store.producerCutoff(), math.MaxInt)
@@ -257,11 +279,13 @@ func (r *shardRecovery) settle() {
 // settleHighWatermark lowers a checkpointed high watermark that lies above the log end, as after a crash during a truncation.
 // Otherwise, after another crash, it would cover uncommitted records that reuse those offsets.
 func (r *shardRecovery) settleHighWatermark() error {
-	sh, c := r.shard, r.known.Checkpoint
-	if c == nil || c.HighWatermark <= sh.next {
+	sh := r.shard
+	checkpoint := r.known.Checkpoint
+	if checkpoint == nil || checkpoint.HighWatermark <= sh.next {
 		return nil
 	}
-	lowered := *c
+
+	lowered := *checkpoint
 	lowered.HighWatermark = sh.next
 	b := sh.store.index.NewBatch()
 	if r.resumed {
