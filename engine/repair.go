@@ -10,6 +10,13 @@ import (
 	"millrace/engine/patch"
 )
 
+// Invariants of repair (docs/contributing/repair.md has the design):
+//
+//   - Only bytes that fail verification are overwritten in place, so a crash during a repair loses nothing.
+//   - A donor's appends must be of the same history, and must not bring back records that compaction has removed (package patch).
+//   - Unreadable bytes may be intact, so only a verified copy replaces them, and never a placeholder (copies.MayGo).
+//   - No placeholder is stored above the high watermark, or followers would commit records that nobody has.
+
 // overwriteBytesMax is how much Repair collects in memory. Larger damage is streamed into a new segment.
 const overwriteBytesMax = 64 << 20
 
@@ -26,38 +33,50 @@ func (sh *Shard) Repair(d Damage, donors []Donor) error {
 	if err := sh.store.Failed(); err != nil {
 		return err
 	}
+
+	// The page cache or the device may still have the intact bytes, and then no donor is needed.
 	background := backgroundIO{store: sh.store}
 	defer background.Close()
-	appends, err := sh.readAgain(d, background.fromCache)
-	var stored []byte
-	if err == nil {
-		stored, err = sh.readAgain(d, background.fromDevice)
+	cached, err := sh.readAgain(d, background.fromCache)
+	if err != nil {
+		return err
 	}
-	healed := appends != nil && stored != nil
+	onDevice, err := sh.readAgain(d, background.fromDevice)
+	if err != nil {
+		return err
+	}
+
+	appends := cached
 	if appends == nil && !d.Unreadable {
-		appends = stored
+		appends = onDevice
 	}
-	if err == nil && appends == nil {
+	if appends == nil {
 		appends, err = sh.newPatchCollector(d, donors).collect()
+		if err != nil {
+			return err
+		}
 	}
+
 	switch {
-	case err != nil:
-	case healed: // The reads failed only for a while, or the file has its owner back.
+	case cached != nil && onDevice != nil: // The read error was transient, or the file's ownership has been corrected.
 		err = d.reindex()
-	case !d.Unreadable && !d.Missing() && d.fits(appends): // To write part of a block, the kernel would have to read it.
-		if err = sh.overwriteAt(d.segment, appends, d.From); err == nil {
+	case !d.Unreadable && !d.Missing() && d.fits(appends): // To write part of an unreadable block, the kernel would have to read it.
+		err = sh.overwriteAt(d.segment, appends, d.From)
+		if err == nil {
 			err = d.reindex()
 		}
 	default:
 		err = sh.rewriteDamaged(d, donors)
 	}
-	if err == nil {
-		sh.noteRepaired(d)
+	if err != nil {
+		return err
 	}
-	return err
+
+	sh.noteRepaired(d)
+	return nil
 }
 
-// readAgain returns the bytes of the damage if they verify now.
+// readAgain returns the bytes of the damage, up to about overwriteBytesMax, if all of them verify now. Otherwise it returns nil.
 func (sh *Shard) readAgain(d Damage, open segmentOpener) (appends []byte, err error) {
 	err = open(d.segment, func(file io.ReaderAt) error {
 		scan := ondisk.Scanner{File: file, Identity: sh.identity, Position: d.From, Size: d.To, Next: d.Base, End: d.End}
@@ -81,16 +100,26 @@ func (d *Damage) fits(appends []byte) bool {
 	if int64(len(appends)) != d.To-d.From {
 		return false
 	}
-	s, next := d.segment, d.Base
-	for h := (model.AppendHeader{}); len(appends) > 0; appends, next = appends[h.Length:], h.LastOffset+1 {
-		if h.Verify(appends, s.shard.identity) != nil || s.generation == 1 && h.BaseOffset != next {
+
+	s := d.segment
+	next := d.Base
+	var h model.AppendHeader
+	for len(appends) > 0 {
+		if err := h.Verify(appends, s.shard.identity); err != nil {
 			return false
 		}
+		if s.generation == 1 && h.BaseOffset != next {
+			return false
+		}
+		appends = appends[h.Length:]
+		next = h.LastOffset + 1
 	}
-	return next == d.End || s.generation > 1 && d.To < s.published.Load()
+
+	// Only a rewritten segment may skip offsets, and not at its end.
+	return next == d.End || (s.generation > 1 && d.To < s.published.Load())
 }
 
-// reindex follows a repair in place. An index that was built meanwhile lacks the appends whose headers were damaged.
+// reindex rebuilds the segment's index after a repair in place, if it may lack the appends whose headers were damaged.
 func (d *Damage) reindex() error {
 	if !d.HasHeader() || d.Placeholder {
 		return d.segment.rebuildIndex()
@@ -98,13 +127,15 @@ func (d *Damage) reindex() error {
 	return nil
 }
 
-// overwriteAt is safe against a crash, since its callers change only bytes that are useless as they are.
+// overwriteAt writes b over published bytes of a segment, and fsyncs it. The write is not atomic, so callers may only replace bytes
+// that are useless as they are.
 func (sh *Shard) overwriteAt(s *segment, b []byte, position int64) error {
 	sh.maintain.Lock()
 	defer sh.maintain.Unlock()
 	if s.removed.Load() || sh.unusable() != nil || s.published.Load() < position+int64(len(b)) {
 		return errLogChanged
 	}
+
 	h, err := sh.store.handles.openSegment(s)
 	if err != nil {
 		return err
@@ -113,6 +144,7 @@ func (sh *Shard) overwriteAt(s *segment, b []byte, position int64) error {
 	if _, err := h.file.WriteAt(b, position); err != nil {
 		return fmt.Errorf("repair segment %s at %d: %w: %w", s.path, position, ErrStorage, err)
 	}
+
 	// A second descriptor keeps this fsync from consuming the writeback error that a group commit must see.
 	own, err := sh.store.fs.Open(s.path)
 	if err != nil {
@@ -123,6 +155,7 @@ func (sh *Shard) overwriteAt(s *segment, b []byte, position int64) error {
 		sh.store.metrics.SyncErrors.Add(1)
 		return sh.store.fail(err)
 	}
+
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
 	s.edits.Add(1)
@@ -133,15 +166,19 @@ func (sh *Shard) overwriteAt(s *segment, b []byte, position int64) error {
 
 // rewriteDamaged replaces the damaged segment by one with all that the donors have of its damage.
 func (sh *Shard) rewriteDamaged(target Damage, donors []Donor) error {
-	s, known, cleaned := target.segment, sh.Damage(), int64(0)
+	s := target.segment
+	known := sh.Damage()
 	w := rewrite{old: s, from: s.base, bytesMax: s.published.Load()}
 	if free, err := sh.store.fs.Free(sh.dir); err == nil && free-w.bytesMax < sh.store.opts.ReserveBytes {
 		return fmt.Errorf("rewrite segment %s of %d bytes: %w", s.path, w.bytesMax, errSpaceLow)
 	}
+
+	var cleaned int64 // the furthest that a donor has compacted
 	w.replace = func(d Damage) error {
 		if !slices.ContainsFunc(known, func(other Damage) bool { return other.Same(&d) }) {
 			return errLogChanged
 		}
+
 		c := sh.newPatchCollector(d, donors)
 		for c.more() {
 			piece, err := c.piece()
@@ -158,6 +195,7 @@ func (sh *Shard) rewriteDamaged(target Damage, donors []Donor) error {
 	if err := w.run(); err != nil {
 		return err
 	}
+
 	sh.mu.Lock()
 	sh.transactions.Trim(sh.Cleaned()) // The donor may have removed the abort markers that readers would wait for.
 	sh.mu.Unlock()

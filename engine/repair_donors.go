@@ -30,7 +30,8 @@ type patchCollector struct {
 }
 
 func (sh *Shard) newPatchCollector(d Damage, donors []Donor) *patchCollector {
-	c := &patchCollector{shard: sh, damage: d, donors: donors, next: min(max(d.Base, sh.logStart.Load()), d.End)}
+	from := min(max(d.Base, sh.logStart.Load()), d.End)
+	c := &patchCollector{shard: sh, damage: d, donors: donors, next: from}
 	c.supplied.LogStart = c.next
 	c.found = c.next == d.End // Deleted records need no donor.
 	return c
@@ -50,6 +51,7 @@ func (c *patchCollector) collect() (appends []byte, err error) {
 	return appends, c.failure()
 }
 
+// failure returns why the collected pieces repair nothing, or nil if they can be used.
 func (c *patchCollector) failure() error {
 	switch {
 	case c.found && c.uncommitted: //rule: no placeholder is stored above the high watermark; off: false
@@ -67,12 +69,12 @@ func (c *patchCollector) failure() error {
 }
 
 // objection returns the reason why the pieces must not take the place of the damage, or nil. Placeholders may stand for corrupt
-// bytes, unless nothing is gained where a gain was wanted.
-func (c *patchCollector) objection(wanted bool) error {
+// bytes, but not for unreadable ones. isTarget says that the rewrite was begun for this damage, so that some of it must be repaired.
+func (c *patchCollector) objection(isTarget bool) error {
 	d := &c.damage
 	ok, missing := copies.MayGo(d.Part(), c.supplied)
 	switch {
-	case wanted && c.failure() != nil:
+	case isTarget && c.failure() != nil:
 		return c.failure()
 	case c.uncommitted:
 		return ErrUncommittedDamage
@@ -86,43 +88,67 @@ func (c *patchCollector) objection(wanted bool) error {
 
 // piece returns the next appends that a donor has, or else placeholders up to the next offset that one may have.
 func (c *patchCollector) piece() ([]byte, error) {
-	sh, d, from := c.shard, &c.damage, c.next
+	sh := c.shard
+	d := &c.damage
+	from := c.next
 	log := patch.Log{Identity: sh.identity, EpochAt: sh.epochInLog, Progress: sh.patchProgress()}
 	target := patch.Target{Base: d.Base, End: d.End, Bytes: d.To - d.From, Header: d.Header}
 	if from > max(d.Base, sh.logStart.Load()) {
-		target.Base, target.Bytes = from, max(target.Bytes, patch.OfferBytes+1)
+		// Earlier pieces have covered a part, so the rest is judged as damage that takes several offers.
+		target.Base = from
+		target.Bytes = max(target.Bytes, patch.OfferBytes+1)
 	}
-	request, resume, failed := patch.Request{From: from, End: d.End}, d.End, false
+
+	request := patch.Request{From: from, End: d.End}
+	resume := d.End
+	failed := false
 	var stale []Donor
 	for _, donor := range c.donors {
 		o, err := donor(request)
 		if errors.Is(err, ErrClosed) {
 			return nil, err
-		} else if err != nil {
+		}
+		if err != nil {
 			failed = true
 			continue
 		}
+
+		// Judge knows only how far each log is compacted. Comparing their records can show that the difference is harmless.
 		verdict := patch.Judge(log, target, from, o)
-		if verdict == patch.Unfit && sh.keepsNoMoreThan(donor, from) ||
-			verdict == patch.Stale && log.Cleaned <= from && o.Next == d.End && sh.keepsAllOf(donor, d.End, log.Level()) {
+		switch {
+		case verdict == patch.Unfit && sh.keepsNoMoreThan(donor, from):
+			verdict = patch.Usable
+		case verdict == patch.Stale && log.Cleaned <= from && o.Next == d.End && sh.keepsAllOf(donor, d.End, log.Level()):
 			verdict = patch.Usable
 		}
+
 		if verdict == patch.Usable { //rule: damage is repaired; off: false
 			c.supplied.Add(copies.Range{From: from, End: o.Next, Epoch: copies.AnyEpoch})
-			c.next, c.found, c.cleaned = o.Next, true, max(c.cleaned, o.Cleaned)
+			c.next = o.Next
+			c.found = true
+			c.cleaned = max(c.cleaned, o.Cleaned)
 			return o.Appends, nil
-		} else if verdict == patch.Stale {
+		}
+
+		if verdict == patch.Stale {
 			stale = append(stale, donor)
 		}
-		c.best, c.unreadable = max(c.best, verdict), c.unreadable || o.Unreadable && o.Next <= from
-		if o.Resume > from && o.Next <= from {
+		c.best = max(c.best, verdict)
+		offersNothing := o.Next <= from
+		if offersNothing && o.Unreadable {
+			c.unreadable = true
+		}
+		if offersNothing && o.Resume > from {
 			resume = min(resume, o.Resume)
 		}
 	}
+
 	for _, donor := range stale {
 		_, _ = donor(patch.Request{Compact: log.Level()}) // The next attempt asks again.
 	}
-	c.next, c.doubted = resume, c.doubted || failed
+
+	c.next = resume
+	c.doubted = c.doubted || failed
 	c.uncommitted = c.uncommitted || resume > sh.State().HighWatermark
 	return sh.Placeholders(*d, from, resume)
 }
@@ -130,10 +156,12 @@ func (c *patchCollector) piece() ([]byte, error) {
 // keepsNoMoreThan reports whether a donor still has every record that this log has below an offset. Then none of them waits for a
 // tombstone that the donor has purged. Compaction removes records in the same order everywhere, so counting them is enough.
 func (sh *Shard) keepsNoMoreThan(donor Donor, end int64) bool {
-	start, kept := sh.logStart.Load(), true
+	start := sh.logStart.Load()
+	kept := true
 	var theirs patch.Offer
 	err := sh.scan(start, func(_ *segment, e *ondisk.Extent, stored []byte) bool {
-		if stored == nil || e.Header.Kind != model.KindData || e.Header.RecordCount == 0 || e.End <= start || e.Base >= end {
+		hasRecords := stored != nil && e.Header.Kind == model.KindData && e.Header.RecordCount != 0
+		if !hasRecords || e.End <= start || e.Base >= end {
 			return e.Base < end
 		}
 		if e.Base >= theirs.Next {
@@ -154,13 +182,16 @@ func (sh *Shard) keepsAllOf(donor Donor, from, end int64) bool {
 		if err != nil || theirs.Next <= from {
 			return false
 		}
+
 		var h model.AppendHeader
 		for b := theirs.Appends; len(b) > 0; b = b[h.Length:] {
-			if h.Parse(b, sh.identity) != nil || int(h.Length) > len(b) {
+			if err := h.Parse(b, sh.identity); err != nil || int(h.Length) > len(b) {
 				return false
-			} else if h.RecordCount == 0 {
+			}
+			if h.RecordCount == 0 {
 				continue
 			}
+
 			if h.BaseOffset >= own.Next {
 				own, err = sh.Offer(patch.Request{From: h.BaseOffset, End: end})
 			}

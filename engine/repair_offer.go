@@ -16,26 +16,35 @@ func (sh *Shard) Offer(r patch.Request) (patch.Offer, error) {
 		return sh.store.setAside.Offer(sh.id, sh.dir, r)
 	}
 	sh.wantCompacted(r.Compact)
-	cuts, state := sh.compaction.truncations.Load(), sh.State()
-	o := patch.Offer{Next: r.From, Progress: sh.patchProgress()} // Cleaned must be older than the bytes, and Purged newer.
+
+	truncations := sh.compaction.truncations.Load()
+	state := sh.State()
+	// Compaction may run during the scan. To be safe bounds, Cleaned is read before the appends, and Purged again after them.
+	o := patch.Offer{Next: r.From, Progress: sh.patchProgress()}
 	if r.From < state.LogStart || r.From >= state.LogEnd {
 		return patch.Offer{Resume: state.LogStart}, nil
 	}
-	err := sh.scan(r.From, func(s *segment, st *ondisk.Extent, stored []byte) bool {
+
+	err := sh.scan(r.From, func(s *segment, e *ondisk.Extent, stored []byte) bool {
 		switch {
-		case st.End <= r.From:
+		case e.End <= r.From:
 			return true
-		case st.Base >= r.End:
+		case e.Base >= r.End:
 			o.Next = r.End
 			return false
-		case st.Err != nil || s.gap:
-			o.Next, o.Resume, o.Unreadable = max(o.Next, st.Base), st.End, st.Unreadable
+		case e.Err != nil || s.gap:
+			o.Next = max(o.Next, e.Base)
+			o.Resume = e.End
+			o.Unreadable = e.Unreadable
 			return false
 		}
-		return o.Add(r, &st.Header, stored)
+		return o.Add(r, &e.Header, stored)
 	})
-	o.Epoch, o.EpochAtEnd, o.Purged = sh.epochInLog(o.Next-1), sh.epochInLog(r.End), sh.Purged()
-	if err == nil && (sh.compaction.truncations.Load() != cuts || sh.logStart.Load() > r.From) {
+
+	o.Epoch = sh.epochInLog(o.Next - 1)
+	o.EpochAtEnd = sh.epochInLog(r.End)
+	o.Purged = sh.Purged()
+	if err == nil && (sh.compaction.truncations.Load() != truncations || sh.logStart.Load() > r.From) {
 		err = errLogChanged
 	}
 	return o, err
@@ -59,7 +68,8 @@ func (sh *Shard) epochInLog(offset int64) int32 {
 func (sh *Shard) Placeholders(d Damage, from, end int64) (appends []byte, err error) {
 	var aborted []model.Aborted
 	for next := from; next < end; {
-		if aborted, next, err = sh.transactions.Aborted(aborted, next, end, abortedPerRead, true); err != nil {
+		aborted, next, err = sh.transactions.Aborted(aborted, next, end, abortedPerRead, true)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -68,11 +78,21 @@ func (sh *Shard) Placeholders(d Damage, from, end int64) (appends []byte, err er
 		aborts[a.Last] = a.ProducerID
 	}
 	replayed := !slices.ContainsFunc(sh.replayMark.spans(), func(u unreadSpan) bool { return u.base < end && from < u.end })
-	if h := d.Header; d.HasHeader() && h.Kind == model.KindData && from <= h.BaseOffset && h.LastOffset < end {
-		return ondisk.AppendPlaceholder(nil, h), nil
-	} else if _, aborts := aborts[from]; h.Kind == model.KindControl && (aborts || end <= sh.State().LastStable && replayed) {
-		return ondisk.AppendMarker(nil, h, !aborts), nil
+
+	// An intact header says what the damaged append was.
+	header := d.Header
+	if d.HasHeader() && header.Kind == model.KindData && from <= header.BaseOffset && header.LastOffset < end {
+		return ondisk.AppendPlaceholder(nil, header), nil
 	}
+	if header.Kind == model.KindControl {
+		_, isAbort := aborts[from]
+		isCommit := !isAbort && end <= sh.State().LastStable && replayed
+		if isAbort || isCommit {
+			return ondisk.AppendMarker(nil, header, isCommit), nil
+		}
+	}
+
+	// Otherwise the range is divided at each new leader epoch and at each abort marker.
 	for from < end {
 		epoch := max(sh.EpochAt(from), 0)
 		h := ondisk.GapHeader(sh.identity, epoch, from, sh.sameEpochUntil(epoch, from, end))
@@ -81,8 +101,11 @@ func (sh *Shard) Placeholders(d Damage, from, end int64) (appends []byte, err er
 				h.LastOffset = min(h.LastOffset, marker-1)
 			}
 		}
+
 		if producer, ok := aborts[from]; ok {
-			h.LastOffset, h.ProducerID, h.ProducerEpoch = from, producer, 0
+			h.LastOffset = from
+			h.ProducerID = producer
+			h.ProducerEpoch = 0
 			appends = ondisk.AppendMarker(appends, h, false)
 		} else {
 			appends = ondisk.AppendPlaceholder(appends, h)
@@ -92,6 +115,7 @@ func (sh *Shard) Placeholders(d Damage, from, end int64) (appends []byte, err er
 	return appends, nil
 }
 
+// sameEpochUntil returns the offset in (from, end] at which a leader epoch ends, or end if it does not end there.
 func (sh *Shard) sameEpochUntil(epoch int32, from, end int64) int64 {
 	_, until := sh.EndOffsetForEpoch(epoch)
 	if until <= from {

@@ -18,23 +18,32 @@ func (sh *Shard) VerifyCopy(from, end int64) (v copies.Verification, err error) 
 	if err := errors.Join(sh.store.Failed(), sh.needsNewCopy(), sh.unusable()); err != nil {
 		return v, err
 	}
-	cuts, state := sh.compaction.truncations.Load(), sh.State()
+
+	truncations := sh.compaction.truncations.Load()
+	state := sh.State()
 	v = copies.Verification{Next: max(from, state.LogStart), HighWatermark: state.HighWatermark, LogEnd: state.LogEnd}
-	if end = min(end, state.HighWatermark); v.Next < end {
+	end = min(end, state.HighWatermark)
+	if v.Next < end {
 		err = sh.verifyInto(&v, end)
 	}
-	if err == nil && sh.compaction.truncations.Load() != cuts {
+	if err == nil && sh.compaction.truncations.Load() != truncations {
 		err = errLogChanged
 	}
+
 	v.LogStart = sh.logStart.Load()
 	v.Repairing = slices.ContainsFunc(sh.Damage(), func(d Damage) bool { return d.State == DamageRepairing })
 	return v, err
 }
 
+// verifyInto adds the intact ranges of [v.Next, end) to v, and advances v.Next, for about verifyCopyTime at most. If some of them are
+// not fsynced yet, it takes a checkpoint.
 func (sh *Shard) verifyInto(v *copies.Verification, end int64) error {
 	background := backgroundIO{store: sh.store}
 	defer background.Close()
-	began, durable, more := time.Now(), true, true
+
+	began := time.Now()
+	durable := true
+	more := true
 	err := sh.scanBy(background.fromDevice, v.Next, func(s *segment, e *ondisk.Extent, _ []byte) bool {
 		if e.End <= v.Next {
 			return true
@@ -43,16 +52,20 @@ func (sh *Shard) verifyInto(v *copies.Verification, end int64) error {
 		if e.Err == nil && !e.Header.Lost() {
 			intact = e.End
 		}
+
 		for from := max(e.After, v.Next); from < min(intact, end); {
 			epoch := sh.EpochAt(from)
 			until := sh.sameEpochUntil(epoch, from, min(intact, end))
 			v.Add(copies.Range{From: from, End: until, Epoch: max(epoch, 0)})
 			from = until
 		}
-		v.Next, durable = e.End, durable && s.dirEntrySynced.Load() && e.To <= s.synced.Load()
+
+		v.Next = e.End
+		durable = durable && s.dirEntrySynced.Load() && e.To <= s.synced.Load()
 		more = v.Next < end && time.Since(began) < verifyCopyTime
 		return more
 	})
+
 	if more {
 		v.Next = end
 	}

@@ -40,7 +40,8 @@ type Verified struct {
 
 // Add notes intact records, which must not lie below those that were added before.
 func (v *Verified) Add(r Range) {
-	if last := len(v.Intact) - 1; last >= 0 && v.Intact[last].End >= r.From && v.Intact[last].Epoch == r.Epoch {
+	last := len(v.Intact) - 1
+	if last >= 0 && v.Intact[last].End >= r.From && v.Intact[last].Epoch == r.Epoch {
 		v.Intact[last].End = max(v.Intact[last].End, r.End)
 	} else if r.From < r.End {
 		v.Intact = append(v.Intact, r)
@@ -53,6 +54,7 @@ func MayGo(p Part, remaining ...Verified) (ok bool, missing int64) {
 	if p.Useless {
 		return true, 0
 	}
+
 	for missing = p.From; missing < p.End; {
 		next := missing
 		for i := range remaining {
@@ -66,11 +68,12 @@ func MayGo(p Part, remaining ...Verified) (ok bool, missing int64) {
 	return true, 0
 }
 
-// reach returns the end of what the copy accounts for from an offset on, or that offset.
+// reach returns the end of the deleted or intact range that holds the record of an offset and epoch. If there is none, it returns offset.
 func (v *Verified) reach(offset int64, epoch int32) int64 {
 	if offset < v.LogStart {
 		return v.LogStart
 	}
+
 	i := sort.Search(len(v.Intact), func(i int) bool { return v.Intact[i].End > offset })
 	if i == len(v.Intact) || v.Intact[i].From > offset || epoch == UnknownEpoch {
 		return offset

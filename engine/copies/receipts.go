@@ -63,10 +63,12 @@ func (all Receipts) With(run Receipts) Receipts {
 // Without returns the list without the offsets [from, end).
 func (all Receipts) Without(from, end int64) Receipts { return all.replace(from, end, nil) }
 
+// replace returns a list that has run at the offsets [from, end). Receipts that straddle either bound are shortened.
 func (all Receipts) replace(from, end int64, run Receipts) Receipts {
 	if from >= end {
 		return all
 	}
+
 	before := all[:sort.Search(len(all), func(i int) bool { return all[i].From >= from })]
 	next := slices.Concat(before, run, all.From(end))
 

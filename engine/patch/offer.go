@@ -18,15 +18,26 @@ func (o *Offer) Add(r Request, h *model.AppendHeader, stored []byte) bool {
 	default:
 		o.Appends = append(o.Appends, stored...)
 	}
-	o.Next, o.Epoch = end, h.LeaderEpoch
+
+	o.Next = end
+	o.Epoch = h.LeaderEpoch
 	return end < r.End && len(o.Appends) < OfferBytes
 }
 
 // OfferArchived makes an offer of verified appends that come from outside a log, such as the object store.
 func OfferArchived(appends []byte, identity uint32, r Request) Offer {
 	o := Offer{Archived: true, EpochAtEnd: -1}
-	for h := (model.AppendHeader{}); h.Parse(appends, identity) == nil && h.BaseOffset < r.End; appends = appends[h.Length:] {
-		if h.LastOffset >= r.From && !o.Add(r, &h, appends[:h.Length]) {
+	var h model.AppendHeader
+	for {
+		if err := h.Parse(appends, identity); err != nil || h.BaseOffset >= r.End {
+			break
+		}
+		stored := appends[:h.Length]
+		appends = appends[h.Length:]
+		if h.LastOffset < r.From {
+			continue
+		}
+		if more := o.Add(r, &h, stored); !more {
 			break
 		}
 	}

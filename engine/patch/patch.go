@@ -37,13 +37,17 @@ type Offer struct {
 // Take drops the offered appends up to the one at the offsets of h, and reports whether that has at least as many records as h.
 func (o *Offer) Take(identity uint32, h *model.AppendHeader) bool {
 	var own model.AppendHeader
-	for own.Parse(o.Appends, identity) == nil && own.BaseOffset <= h.BaseOffset && int(own.Length) <= len(o.Appends) {
+	for {
+		err := own.Parse(o.Appends, identity)
+		if err != nil || own.BaseOffset > h.BaseOffset || int(own.Length) > len(o.Appends) {
+			return false
+		}
+
 		o.Appends = o.Appends[own.Length:]
 		if own.BaseOffset == h.BaseOffset {
 			return own.LeaderEpoch == h.LeaderEpoch && own.RecordCount >= h.RecordCount
 		}
 	}
-	return false
 }
 
 // Progress says how far compaction has changed a log.
@@ -82,21 +86,21 @@ const (
 func (l Log) Level() int64 { return max(l.Cleaned, l.Purged) }
 
 // Judge decides whether an offer may fill a target from an offset on.
-func Judge(l Log, h Target, from int64, o Offer) Verdict {
-	c, valid := examine(l.Identity, h, from, o)
-	if !valid || !sameHistory(l, h, o) {
+func Judge(l Log, target Target, from int64, o Offer) Verdict {
+	c, valid := examine(l.Identity, target, from, o)
+	if !valid || !sameHistory(l, target, o) {
 		return Useless
 	}
 
 	// A log that was copied after its topic ceased to be compacted shows that only by its empty appends.
 	compacted := l.Compacted || o.Compacted || (c.empties && !o.Archived)
-	thinned := c.records < o.Next-c.base
+	thinned := c.records < o.Next-c.base // Some of the offered offsets have no record.
 	switch {
 	case c.same:
 		return Usable
 	case !compacted && c.covered < o.Next-c.base:
 		return Useless
-	case c.lost && (o.Archived || h.Bytes < OfferBytes):
+	case c.lost && (o.Archived || target.Bytes < OfferBytes):
 		return Useless // Another donor may have the records that this one has given up.
 	case !compacted && c.empties:
 		return Useless // In the archives of earlier releases, plain empty appends stand for lost records too.
@@ -112,9 +116,13 @@ func Judge(l Log, h Target, from int64, o Offer) Verdict {
 	return Usable
 }
 
-// sameHistory also looks behind the target, since a log that was recovered across it does not know which epochs began in it.
-func sameHistory(l Log, h Target, o Offer) bool {
-	return o.Epoch == l.EpochAt(o.Next-1) || o.EpochAtEnd >= 0 && o.EpochAtEnd == l.EpochAt(h.End)
+// sameHistory reports whether the log and the donor agree on the leader epoch at the last offered offset, or else just after the
+// target. The second test is needed because a log that was recovered across the damage does not know which epochs began in it.
+func sameHistory(l Log, target Target, o Offer) bool {
+	if o.Epoch == l.EpochAt(o.Next-1) {
+		return true
+	}
+	return o.EpochAtEnd >= 0 && o.EpochAtEnd == l.EpochAt(target.End)
 }
 
 // content sums up the appends of an offer.
@@ -126,33 +134,44 @@ type content struct {
 	same          bool  // They are those that the target had.
 }
 
-func examine(identity uint32, h Target, from int64, o Offer) (c content, valid bool) {
-	if o.Next <= from || o.Next > h.End {
+// examine sums up an offer. It is valid if its appends pass verification, are in order, and lie within the target.
+func examine(identity uint32, target Target, from int64, o Offer) (c content, valid bool) {
+	if o.Next <= from || o.Next > target.End {
 		return c, false
 	}
+
 	var last model.AppendHeader
 	c.base = from
-	next := h.Base // The log start may lie inside the first append.
+	next := target.Base // The log start may lie inside the first append.
 	for b := o.Appends; len(b) > 0; b = b[last.Length:] {
 		var err error
 		last, _, err = model.ScanAppend(b, identity, -1, math.MinInt32)
 		if err != nil || last.BaseOffset < next || last.LastOffset < from || last.LastOffset >= o.Next {
 			return c, false
 		}
-		next, c.covered = last.LastOffset+1, c.covered+last.LastOffset+1-last.BaseOffset
-		c.base, c.records = min(c.base, last.BaseOffset), c.records+int64(last.RecordCount)
+
+		next = last.LastOffset + 1
+		c.covered += next - last.BaseOffset
+		c.base = min(c.base, last.BaseOffset)
+		c.records += int64(last.RecordCount)
 		c.empties = c.empties || (last.Kind == model.KindEmpty && !last.Lost())
 		c.lost = c.lost || last.Lost()
 	}
+
 	// Compaction removes records in the same order everywhere, so an equal size means equal records.
-	c.same = c.base == h.Base && o.Next == h.End && int64(len(o.Appends)) == h.Bytes && (h.Header.Length == 0 || alike(h.Header, last))
+	sameOffsets := c.base == target.Base && o.Next == target.End
+	sameSize := int64(len(o.Appends)) == target.Bytes
+	sameHeader := target.Header.Length == 0 || alike(target.Header, last)
+	c.same = sameOffsets && sameSize && sameHeader
 	return c, true
 }
 
-// alike ignores the delete horizon, which each replica sets by its own clock, and the field that it overwrites.
+// alike reports whether two headers are equal, apart from the delete horizon, which each replica sets by its own clock, and from
+// TransactionStarted, which the horizon overwrites.
 func alike(a, b model.AppendHeader) bool {
-	a.Flags, a.DeleteHorizon = a.Flags&^model.FlagDeleteHorizon, 0
-	b.Flags, b.DeleteHorizon = b.Flags&^model.FlagDeleteHorizon, 0
+	a.Flags &^= model.FlagDeleteHorizon
+	b.Flags &^= model.FlagDeleteHorizon
+	a.DeleteHorizon, b.DeleteHorizon = 0, 0
 	a.TransactionStarted, b.TransactionStarted = 0, 0
 	return a == b
 }
