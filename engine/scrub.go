@@ -13,6 +13,12 @@ import (
 	"millrace/internal/logs"
 )
 
+// Invariants of the scrubber:
+//
+//   - It reads fsynced bytes from the device, because the page cache may still hold what the disk has lost.
+//   - Clients come before its schedule: it pauses in proportion to its reads, and for as long as the disk is slow.
+//   - Its saved state is only a hint (scrub_state.go), so it needs no fsync.
+
 const (
 	// scrubFirstDelay keeps the first pass over a directory away from the load of a start.
 	scrubFirstDelay = 10 * time.Minute
@@ -57,8 +63,14 @@ type scrubber struct {
 
 func newScrubber(s *Store) *scrubber {
 	now := s.nowMillis()
-	return &scrubber{store: s, io: backgroundIO{store: s},
-		stop: make(chan struct{}), reconfigured: make(chan struct{}, 1), opened: now, state: scrubState{Since: now}}
+	return &scrubber{
+		store:        s,
+		io:           backgroundIO{store: s},
+		stop:         make(chan struct{}),
+		reconfigured: make(chan struct{}, 1),
+		opened:       now,
+		state:        scrubState{Since: now},
+	}
 }
 
 // ScrubStatus returns the progress of the scrubber. It does not block.
@@ -66,8 +78,14 @@ func (s *Store) ScrubStatus() ScrubStatus {
 	c := s.scrubber
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	status := ScrubStatus{PeriodSeconds: c.period().Seconds(), Running: c.state.Running && c.period() > 0, Passes: c.state.Passes,
-		AgeSeconds: max(float64(s.nowMillis()-c.state.Since)/1000, 0), DamagedTables: c.state.Tables}
+
+	status := ScrubStatus{
+		PeriodSeconds: c.period().Seconds(),
+		Running:       c.state.Running && c.period() > 0,
+		Passes:        c.state.Passes,
+		AgeSeconds:    max(float64(s.nowMillis()-c.state.Since)/1000, 0),
+		DamagedTables: c.state.Tables,
+	}
 	if status.Running {
 		status.Progress = float64(c.state.Bytes) / float64(max(c.state.Bytes+c.left, 1))
 	}
@@ -76,6 +94,7 @@ func (s *Store) ScrubStatus() ScrubStatus {
 
 func (c *scrubber) period() time.Duration { return c.store.upkeep.Load().ScrubPeriod }
 
+// change calls f with c.mu held, and marks the state as unsaved.
 func (c *scrubber) change(f func(*scrubState)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -86,14 +105,17 @@ func (c *scrubber) change(f func(*scrubState)) {
 func (c *scrubber) run() {
 	c.load()
 	defer c.save()
+
 	for !stopped(c.stop) {
 		c.recheckTables()
-		switch wait := c.untilDue(); {
-		case wait > 0:
+		if wait := c.untilDue(); wait > 0 {
 			c.sleep(min(wait, time.Hour))
-		case c.pass() != nil:
+			continue
+		}
+
+		if err := c.pass(); err != nil {
 			c.sleep(scrubRetry)
-		default:
+		} else {
 			c.sleep(restMin) // However short the period is, the passes over an empty directory must not spin.
 		}
 	}
@@ -105,18 +127,19 @@ func (c *scrubber) untilDue() time.Duration {
 	if half <= 0 || c.store.Failed() != nil {
 		return time.Hour
 	}
+
 	due := c.state.Began + half.Milliseconds()
 	if c.state.Began == 0 {
 		due = c.opened + min(half, scrubFirstDelay).Milliseconds()
 	}
 	wait := time.Duration(due-c.store.nowMillis()) * time.Millisecond
-	if c.state.Running || wait > half { // So long a wait tells of a clock that was wrong.
+	if c.state.Running || wait > half { // A wait above half a period means that the clock was wrong.
 		return 0
 	}
 	return wait
 }
 
-// sleep returns early for a stop, new settings or new damage, which it saves.
+// sleep waits for d. It returns early for a stop, for new settings, and after saving a change of the known damage.
 func (c *scrubber) sleep(d time.Duration) {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
@@ -133,16 +156,26 @@ func (c *scrubber) sleep(d time.Duration) {
 func (c *scrubber) pass() error {
 	defer c.io.Close()
 	if !c.state.Running {
-		c.change(func(s *scrubState) { s.Running, s.Began, s.Bytes, s.At = true, c.store.nowMillis(), 0, scrubPlace{} })
+		c.change(func(s *scrubState) {
+			s.Running = true
+			s.Began = c.store.nowMillis()
+			s.Bytes = 0
+			s.At = scrubPlace{}
+		})
 	}
+
 	from, _ := ondisk.ParseShardName(c.state.At.Shard)
 	shards := slices.DeleteFunc(c.store.all(), func(sh *Shard) bool { return ondisk.CompareShardIDs(sh.id, from) < 0 })
 	slices.SortFunc(shards, func(a, b *Shard) int { return ondisk.CompareShardIDs(a.id, b.id) })
-	left, ends := int64(0), make([]int64, len(shards))
+
+	var left int64
+	ends := make([]int64, len(shards))
 	for i, sh := range shards { // What is appended from now on belongs to the next pass.
-		left, ends[i] = left+sh.reader.Behind(c.offsetIn(sh)), sh.logEnd.Load()
+		left += sh.reader.Behind(c.offsetIn(sh))
+		ends[i] = sh.logEnd.Load()
 	}
 	c.change(func(*scrubState) { c.left = left })
+
 	for i, sh := range shards {
 		if err := c.scrubShard(sh, ends[i]); err != nil {
 			return err
@@ -151,7 +184,13 @@ func (c *scrubber) pass() error {
 	if err := c.scrubTables(); err != nil {
 		return err
 	}
-	c.change(func(s *scrubState) { s.Running, s.Since, s.Passes, s.At = false, s.Began, s.Passes+1, scrubPlace{} })
+
+	c.change(func(s *scrubState) {
+		s.Running = false
+		s.Since = s.Began
+		s.Passes++
+		s.At = scrubPlace{}
+	})
 	if suppressed, ok := c.passLog.Allow(time.Now(), scrubFirstDelay); ok {
 		c.store.log.Info("data directory is scrubbed", "dir", c.store.opts.Dir, "bytes", c.state.Bytes,
 			"took_ms", c.store.nowMillis()-c.state.Began, "damaged_partitions", len(c.store.Damaged()), "suppressed", suppressed)
@@ -160,6 +199,7 @@ func (c *scrubber) pass() error {
 	return nil
 }
 
+// offsetIn returns the offset at which the pass begins or resumes in a shard.
 func (c *scrubber) offsetIn(sh *Shard) int64 {
 	if c.state.At.Shard == sh.id.String() {
 		return c.state.At.Offset
@@ -169,16 +209,19 @@ func (c *scrubber) offsetIn(sh *Shard) int64 {
 
 func (c *scrubber) scrubShard(sh *Shard, end int64) error {
 	offset := c.offsetIn(sh)
-	c.change(func(s *scrubState) { s.At = scrubPlace{sh.id.String(), offset} })
+	c.change(func(s *scrubState) { s.At = scrubPlace{Shard: sh.id.String(), Offset: offset} })
+
 	for sh.unusable() == nil && c.state.At.Offset < end {
 		list := sh.list.Load()
 		i := list.find(c.state.At.Offset)
 		if i == len(list.segments) {
 			break
 		}
+
 		s := list.segments[i]
-		if err := c.io.fromDevice(s, func(file io.ReaderAt) error { return c.scrubSegment(s, file) }); errors.Is(err, errLogChanged) {
-			c.sleep(restMin) // The list changes just after the segment.
+		err := c.io.fromDevice(s, func(file io.ReaderAt) error { return c.scrubSegment(s, file) })
+		if errors.Is(err, errLogChanged) {
+			c.sleep(restMin) // The segment list is updated just after the segment has changed.
 		} else if err != nil {
 			return err
 		}
@@ -186,37 +229,46 @@ func (c *scrubber) scrubShard(sh *Shard, end int64) error {
 	return nil
 }
 
+// scrubSegment verifies a segment from the current offset of the pass on. Each step of the scan records the damage that it meets.
 func (c *scrubber) scrubSegment(s *segment, file io.ReaderAt) error {
 	offset := c.state.At.Offset
 	if offset <= s.base {
 		c.scrubHeader(s, file)
 	}
+
 	scan := s.scanFrom(file, offset)
 	for scan.More() {
-		st, _, err := s.step(scan)
+		e, _, err := s.step(scan)
 		if err != nil {
 			return err
 		}
 		c.change(func(state *scrubState) {
-			state.At.Offset, state.Bytes, c.left = max(offset, st.End), state.Bytes+st.To-st.From, max(c.left-(st.To-st.From), 0)
+			size := e.To - e.From
+			state.At.Offset = max(offset, e.End)
+			state.Bytes += size
+			c.left = max(c.left-size, 0)
 		})
 		if err := c.rest(); err != nil {
 			return err
 		}
 	}
+
 	c.change(func(state *scrubState) { state.At.Offset = max(offset, scan.End) })
 	return nil
 }
 
-// scrubHeader writes a damaged segment header again. It is needed only once the index store is lost, and then it is too late.
+// scrubHeader rewrites a damaged segment header. Recovery needs the header only once the index store is lost, and by then nothing
+// could restore it.
 func (c *scrubber) scrubHeader(s *segment, file io.ReaderAt) {
-	want, got := segmentHeaderOf(s.shard.id, new(s.meta())), make([]byte, ondisk.SegmentHeaderSize)
+	want := segmentHeaderOf(s.shard.id, new(s.meta()))
+	got := make([]byte, ondisk.SegmentHeaderSize)
 	if _, err := file.ReadAt(got, 0); err != nil || bytes.Equal(got, want) {
 		return // A file without a whole header is repaired with its records. A header alone would pass for a gap segment.
 	}
 	if err := new(ondisk.SegmentHeader).Parse(got); err == nil || errors.Is(err, model.ErrVersion) {
 		return
 	}
+
 	c.store.metrics.DamageFound.Add(1)
 	err := s.shard.overwriteAt(s, want, 0)
 	if err == nil {
@@ -227,8 +279,10 @@ func (c *scrubber) scrubHeader(s *segment, file io.ReaderAt) {
 
 // timeFor returns how long the pass may spend on so many bytes. A tenth of its time is kept in reserve.
 func (c *scrubber) timeFor(bytes int64) time.Duration {
-	remaining := c.period()/20*9 - time.Duration(c.store.nowMillis()-c.state.Began)*time.Millisecond
-	return time.Duration(float64(bytes) * min(float64(remaining)/float64(max(c.left, 1)), float64(time.Second)/scrubRateMin))
+	budget := c.period() / 20 * 9 // nine tenths of half a period
+	elapsed := time.Duration(c.store.nowMillis()-c.state.Began) * time.Millisecond
+	nanosPerByte := float64(budget-elapsed) / float64(max(c.left, 1))
+	return time.Duration(float64(bytes) * min(nanosPerByte, float64(time.Second)/scrubRateMin))
 }
 
 // rest paces the pass, and holds it while clients wait for the disk.
@@ -240,10 +294,13 @@ func (c *scrubber) rest() error {
 	if c.owed < restMin {
 		return nil
 	}
+
 	c.sleep(c.owed)
-	for c.owed = 0; c.store.Slow() && !stopped(c.stop); {
+	c.owed = 0
+	for c.store.Slow() && !stopped(c.stop) {
 		c.sleep(scrubRetry)
 	}
+
 	if time.Since(c.saved) >= scrubSaveEvery {
 		c.save()
 	}

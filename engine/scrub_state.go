@@ -44,7 +44,11 @@ func (c *scrubber) path() string { return filepath.Join(c.store.opts.Dir, ondisk
 
 func (s *Store) readScrubState() (state scrubState, ok bool) {
 	b, err := ondisk.ReadFile(s.fs, filepath.Join(s.opts.Dir, ondisk.ScrubName), scrubStateBytesMax)
-	return state, err == nil && json.Unmarshal(b, &state) == nil && state.Version == scrubStateVersion
+	if err != nil {
+		return state, false
+	}
+	err = json.Unmarshal(b, &state)
+	return state, err == nil && state.Version == scrubStateVersion
 }
 
 // hadDamage reports whether the last run knew of damage in a shard. It blocks.
@@ -62,6 +66,7 @@ func (c *scrubber) load() {
 	}
 	c.change(func(s *scrubState) { *s = state })
 	c.unsaved = false
+
 	for _, d := range state.Damage {
 		id, _ := ondisk.ParseShardName(d.Shard)
 		c.store.mu.RLock()
@@ -81,15 +86,18 @@ func (c *scrubber) save() {
 	var damage []savedDamage
 	for _, sh := range c.store.Damaged() {
 		for _, d := range sh.Damage() {
-			damage = append(damage, savedDamage{scrubPlace{sh.id.String(), d.Base}, d.End})
+			place := scrubPlace{Shard: sh.id.String(), Offset: d.Base}
+			damage = append(damage, savedDamage{scrubPlace: place, End: d.End})
 		}
 	}
-	if damage = damage[:min(len(damage), scrubDamageMax)]; !slices.Equal(damage, c.state.Damage) {
+	damage = damage[:min(len(damage), scrubDamageMax)]
+	if !slices.Equal(damage, c.state.Damage) {
 		c.change(func(s *scrubState) { s.Damage = damage })
 	}
 	if !c.unsaved || c.store.Failed() != nil {
 		return
 	}
+
 	state := c.state
 	state.Version = scrubStateVersion
 	b, _ := json.Marshal(&state) // Numbers and strings always marshal.
@@ -97,5 +105,6 @@ func (c *scrubber) save() {
 	if err != nil {
 		c.store.log.Debug("the scrubber's progress is not saved", "path", c.path(), "err", err)
 	}
-	c.saved, c.unsaved = time.Now(), err != nil
+	c.saved = time.Now()
+	c.unsaved = err != nil
 }

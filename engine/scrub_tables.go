@@ -24,8 +24,9 @@ func (c *scrubber) scrubTables() error {
 			return err
 		}
 		for _, name := range names {
-			if name = filepath.Join(dir, name); verifierOf(name) != nil && c.tableDamaged(name) {
-				damaged = append(damaged, name)
+			table := filepath.Join(dir, name)
+			if verifierOf(table) != nil && c.tableDamaged(table) {
+				damaged = append(damaged, table)
 			}
 			if err := c.rest(); err != nil {
 				return err
@@ -36,7 +37,7 @@ func (c *scrubber) scrubTables() error {
 	return nil
 }
 
-// verifierOf returns nil for a file that is neither a table nor a snapshot, which counts as one.
+// verifierOf returns the function that verifies a Pebble table or a snapshot, or nil for any other file.
 func verifierOf(name string) func(file io.ReaderAt, size int64) error {
 	switch filepath.Ext(name) {
 	case lsm.TableSuffix:
@@ -49,48 +50,62 @@ func verifierOf(name string) func(file io.ReaderAt, size int64) error {
 
 // recheckTables forgets the damaged tables that are gone or whole.
 func (c *scrubber) recheckTables() {
-	if len(c.state.Tables) > 0 {
-		defer c.io.Close()
-		left := slices.DeleteFunc(slices.Clone(c.state.Tables), func(name string) bool { _, err := c.verifyTable(name); return err == nil })
-		c.change(func(s *scrubState) { s.Tables = left })
+	if len(c.state.Tables) == 0 {
+		return
 	}
+
+	defer c.io.Close()
+	damaged := slices.DeleteFunc(slices.Clone(c.state.Tables), func(name string) bool {
+		_, err := c.verifyTable(name)
+		return err == nil
+	})
+	c.change(func(s *scrubState) { s.Tables = damaged })
 }
 
+// tableDamaged verifies a table. New damage counts, and is logged, only if it is still there after tableSettleTime.
 func (c *scrubber) tableDamaged(name string) bool {
 	size, err := c.verifyTable(name)
 	if err == nil {
 		return false
-	} else if slices.Contains(c.state.Tables, name) {
+	}
+	if slices.Contains(c.state.Tables, name) {
 		return true
 	}
+
 	for end := time.Now().Add(tableSettleTime); time.Now().Before(end); {
-		if c.sleep(time.Until(end)); stopped(c.stop) {
+		c.sleep(time.Until(end))
+		if stopped(c.stop) {
 			return false
 		}
 	}
 	if again, err := c.verifyTable(name); err == nil || again != size {
 		return false
 	}
+
 	c.store.metrics.DamageFound.Add(1)
 	c.store.log.Error("table is damaged: `millrace cluster status` gives the remedy", "path", filepath.Join(c.store.opts.Dir, name), "err", err)
 	return true
 }
 
-// verifyTable returns no error for a table that cannot be opened, as when Pebble has removed it.
+// verifyTable returns a table's size, and an error if it is damaged. One that cannot be opened, as when Pebble has removed it, is not.
 func (c *scrubber) verifyTable(name string) (size int64, err error) {
 	path := filepath.Join(c.store.opts.Dir, name)
 	size, err = c.store.fs.Size(path)
 	if err != nil || verifierOf(name) == nil {
 		return 0, nil
 	}
+
 	file, err := c.io.Open(path)
 	if err != nil {
 		return 0, nil
 	}
-	if err := verifierOf(name)(tableReader{c, file}, size); !diskio.Short(err) && !stopped(c.stop) {
-		return size, err
+
+	verify := verifierOf(name)
+	err = verify(tableReader{scrubber: c, file: file}, size)
+	if diskio.Short(err) || stopped(c.stop) {
+		return size, nil
 	}
-	return size, nil
+	return size, err
 }
 
 // tableReader reads a table for the scrubber, at its pace.
@@ -104,6 +119,7 @@ func (r tableReader) ReadAt(b []byte, position int64) (int, error) {
 	n, err := r.file.ReadAt(b, position)
 	bytes, took := r.io.spent()
 	r.store.metrics.ScrubbedBytes.Add(bytes)
+
 	r.owed += restFactor * took
 	if r.owed >= restMin {
 		r.sleep(r.owed)
