@@ -12,6 +12,13 @@ import (
 	"millrace/engine/ondisk"
 )
 
+// Invariants of the list of damage:
+//
+//   - A reader's error is only a suspicion. Damage is listed once a scan has found its bounds (damage_locator.go), so that the log
+//     around it stays in service.
+//   - Damage belongs to a segment. When that leaves the log, the offsets are verified again, since a rewrite may have kept the damage.
+//   - Records in known damage are not acknowledged, because the followers may hold only placeholders for them (damage_acks.go).
+
 // damageMax limits the damage that a shard remembers. What it forgets is found again by the next reader, or by the scrubber.
 const damageMax = 1024
 
@@ -43,7 +50,7 @@ func (d *Damage) Path() string { return d.segment.path }
 
 // Restorable reports whether a backup of the segment's file can take its place. Compaction replaces segments.
 func (d *Damage) Restorable() bool {
-	return d.segment == nil || d.segment.generation == 1 && !d.segment.shard.config.Load().CleanupCompact
+	return d.segment == nil || (d.segment.generation == 1 && !d.segment.shard.config.Load().CleanupCompact)
 }
 
 // mayBeIntact reports whether the bytes must stay until another copy of them is verified.
@@ -59,13 +66,21 @@ func (d *Damage) Same(other *Damage) bool {
 
 // current reports whether the bytes are still part of the log.
 func (d *Damage) current() bool {
-	s, sh := d.segment, d.segment.shard
+	s := d.segment
+	sh := s.shard
 	if s.removed.Load() || sh.unusable() != nil || s.published.Load() < d.To {
 		return false
 	}
+
 	start := sh.logStart.Load()
-	// Readers walk from an index entry, which may lie before the log start, and compaction reads whole segments.
-	return d.End > start || d.Unreadable && s.next.Load() > start || sh.config.Load().CleanupCompact && d.From < d.To
+	switch {
+	case d.End > start:
+		return true
+	case d.Unreadable && s.next.Load() > start: // Readers walk from an index entry, which may lie before the log start.
+		return true
+	default: // Compaction reads whole segments, even below the log start.
+		return sh.config.Load().CleanupCompact && d.From < d.To
+	}
 }
 
 // damageList is the known damage of a shard.
@@ -76,7 +91,7 @@ type damageList struct {
 	mu     sync.Mutex
 	list   []Damage // by offset
 	eased  bool     // some damage was repaired or given up since the last compaction began
-	listed bool     // the damageLocator has the shard in its damaged
+	listed bool     // the shard is in damageLocator.damaged
 }
 
 // Damage returns the known damage of the log, by offset. It does not block.
@@ -86,6 +101,7 @@ func (sh *Shard) Damage() []Damage {
 	if !l.any.Load() {
 		return nil
 	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.list = slices.DeleteFunc(l.list, func(d Damage) bool {
@@ -116,20 +132,26 @@ func (sh *Shard) DamageAt(offset int64) (Damage, bool) {
 }
 
 // addDamage records a range that failed verification, unless the log has changed since it was read.
-func (sh *Shard) addDamage(s *segment, st ondisk.Extent) {
-	d, l := Damage{Extent: st, Found: time.Now(), segment: s}, &sh.damage
+func (sh *Shard) addDamage(s *segment, e ondisk.Extent) {
+	d := Damage{Extent: e, Found: time.Now(), segment: s}
+	l := &sh.damage
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	if i := slices.IndexFunc(l.list, func(known Damage) bool { return known.Same(&d) }); i >= 0 {
 		l.list[i].After = min(l.list[i].After, d.After)
 		return
-	} else if !d.current() {
+	}
+	if !d.current() {
 		return
 	}
-	l.list = slices.DeleteFunc(l.list, func(known Damage) bool { return known.segment == s && known.From < d.To && d.From < known.To })
+
+	overlaps := func(known Damage) bool { return known.segment == s && known.From < d.To && d.From < known.To }
+	l.list = slices.DeleteFunc(l.list, overlaps)
 	l.list = append(l.list[:min(len(l.list), damageMax-1)], d)
 	slices.SortFunc(l.list, func(a, b Damage) int { return cmp.Compare(a.Base, b.Base) })
 	l.any.Store(true)
+
 	sh.store.metrics.DamageFound.Add(1)
 	sh.store.warnDamage("stored records are damaged", s, "partition", sh.id.Partition, "offset", d.Base, "next_good_offset", d.End,
 		"position", d.From, "err", diskio.ExplainPermission(d.Err))
@@ -142,11 +164,14 @@ func (sh *Shard) SetDamageState(d Damage, state DamageState) {
 	l := &d.segment.shard.damage
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if i := slices.IndexFunc(l.list, func(known Damage) bool { return known.Same(&d) }); i >= 0 && l.list[i].State != state {
-		l.list[i].State = state
-		if state == DamageLost && sh.tombstoneBound.Load() != Unreplicated {
-			sh.resumeCompactionLocked()
-		}
+	i := slices.IndexFunc(l.list, func(known Damage) bool { return known.Same(&d) })
+	if i < 0 || l.list[i].State == state {
+		return
+	}
+
+	l.list[i].State = state
+	if state == DamageLost && sh.tombstoneBound.Load() != Unreplicated {
+		sh.resumeCompactionLocked()
 	}
 }
 
@@ -155,6 +180,7 @@ func (sh *Shard) noteRepaired(d Damage) {
 	if sh.replayMark.spans() != nil {
 		sh.requestReplay()
 	}
+
 	l := &sh.damage
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -165,6 +191,7 @@ func (sh *Shard) noteRepaired(d Damage) {
 	signal(sh.store.locator.changed)
 }
 
+// resumeCompactionLocked undoes suspendCompaction. The caller holds damageList.mu.
 func (sh *Shard) resumeCompactionLocked() {
 	sh.damage.eased = true
 	if sh.compaction.damaged.Swap(false) {
@@ -172,6 +199,7 @@ func (sh *Shard) resumeCompactionLocked() {
 	}
 }
 
+// beginCompaction resets eased, so that suspendCompaction can tell whether damage was repaired or given up during this compaction.
 func (sh *Shard) beginCompaction() {
 	sh.damage.mu.Lock()
 	defer sh.damage.mu.Unlock()
@@ -182,7 +210,12 @@ func (sh *Shard) beginCompaction() {
 func (sh *Shard) suspendCompaction(end int64) {
 	sh.damage.mu.Lock()
 	defer sh.damage.mu.Unlock()
-	if !sh.damage.eased && !sh.compaction.damaged.Swap(true) {
+	if sh.damage.eased {
+		return
+	}
+
+	wasSuspended := sh.compaction.damaged.Swap(true)
+	if !wasSuspended {
 		sh.store.metrics.UncleanableShards.Add(1)
 		sh.suspectRange(0, end)
 	}
@@ -190,10 +223,10 @@ func (sh *Shard) suspendCompaction(end int64) {
 
 // Damaged returns the shards that have known damage. It does not block.
 func (s *Store) Damaged() (shards []*Shard) {
-	v := s.locator
-	v.mu.Lock()
-	listed := slices.Clone(v.damaged)
-	v.mu.Unlock()
+	s.locator.mu.Lock()
+	listed := slices.Clone(s.locator.damaged)
+	s.locator.mu.Unlock()
+
 	for _, sh := range listed {
 		if !sh.deleted.Load() && len(sh.Damage()) > 0 {
 			shards = append(shards, sh)
@@ -204,19 +237,23 @@ func (s *Store) Damaged() (shards []*Shard) {
 	return shards
 }
 
+// unlistDamage takes the shard off the store's list of damaged shards, unless new damage was found meanwhile.
 func (sh *Shard) unlistDamage() {
-	l, v := &sh.damage, sh.store.locator
+	l := &sh.damage
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.list) > 0 && !sh.deleted.Load() {
 		return
 	}
+
 	l.listed = false
 	sh.resumeCompactionLocked()
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	v.damaged = slices.DeleteFunc(v.damaged, func(other *Shard) bool { return other == sh })
-	signal(v.changed)
+
+	locator := sh.store.locator
+	locator.mu.Lock()
+	defer locator.mu.Unlock()
+	locator.damaged = slices.DeleteFunc(locator.damaged, func(other *Shard) bool { return other == sh })
+	signal(locator.changed)
 }
 
 // DamageFound is signalled when there is new damage, or a log was set aside. It serves one receiver.

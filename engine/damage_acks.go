@@ -22,17 +22,22 @@ func (sh *Shard) checkIntact(a *Append) error {
 	if a.Header.Kind == model.KindControl { // Markers are rebuilt.
 		return nil
 	}
-	l, by := &sh.damage, sequencer{a.Header.ProducerID, a.Header.ProducerEpoch}
+
+	producer := sequencer{producerID: a.Header.ProducerID, epoch: a.Header.ProducerEpoch}
+	l := &sh.damage
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for i := range l.list {
 		d := &l.list[i]
-		refused := slices.Contains(d.refused, by)
-		if a.LastOffset < d.Base || a.BaseOffset >= d.End && !refused || !d.current() {
+		refused := slices.Contains(d.refused, producer)
+		before := a.LastOffset < d.Base
+		after := a.BaseOffset >= d.End
+		if before || (after && !refused) || !d.current() {
 			continue
 		}
+
 		if a.sequenced() && !refused {
-			d.refused = append(d.refused, by)
+			d.refused = append(d.refused, producer)
 		}
 		if a.Duplicate && d.State == DamageLost { // Under the same sequence it would be a duplicate forever.
 			return fmt.Errorf("%w: %v, and no replica has them", ErrOutOfOrderSequence, ErrDamagedAppend)
@@ -45,7 +50,8 @@ func (sh *Shard) checkIntact(a *Append) error {
 // retryBehindDamageLocked has the waiting idempotent producers retry if the high watermark is about to pass damage. The damaged
 // batch may have timed out already, and only its retry tells checkIntact whose it is.
 func (sh *Shard) retryBehindDamageLocked(d *deliverer, high int64) {
-	l, from := &sh.damage, sh.highWatermark.Load()
+	from := sh.highWatermark.Load()
+	l := &sh.damage
 	l.mu.Lock()
 	passes := slices.ContainsFunc(l.list, func(known Damage) bool { return from < known.End && known.Base < high && known.current() })
 	l.mu.Unlock()

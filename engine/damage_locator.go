@@ -32,13 +32,18 @@ type damageLocator struct {
 type suspicion struct{ from, end, bytes int64 }
 
 func newDamageLocator() *damageLocator {
-	return &damageLocator{wake: make(chan struct{}, 1), stop: make(chan struct{}), found: make(chan struct{}, 1), changed: make(chan struct{}, 1)}
+	return &damageLocator{
+		wake:    make(chan struct{}, 1),
+		stop:    make(chan struct{}),
+		found:   make(chan struct{}, 1),
+		changed: make(chan struct{}, 1),
+	}
 }
 
 // Suspect has Reader.Verify run in the background. It does not block.
 func (sh *Shard) Suspect(offset int64) {
 	if _, known := sh.DamageAt(offset); !known {
-		sh.suspect(suspicion{offset, offset + 1, verifyBytes})
+		sh.suspect(suspicion{from: offset, end: offset + 1, bytes: verifyBytes})
 	}
 }
 
@@ -49,24 +54,29 @@ func suggestsDamage(err error) bool {
 	return !diskio.Short(err) && (errors.Is(err, ErrCorrupt) || errors.Is(err, ErrStorage))
 }
 
+// suspect queues a suspicion for the damageLocator, whose mutex guards sh.suspicions.
 func (sh *Shard) suspect(at suspicion) {
 	v := sh.store.locator
 	v.mu.Lock()
 	defer v.mu.Unlock()
+
 	switch n := len(sh.suspicions); {
 	case slices.Contains(sh.suspicions, at):
 	case n == suspicionsMax:
 		last := &sh.suspicions[n-1]
-		*last = suspicion{min(last.from, at.from), max(last.end, at.end), max(last.bytes, at.bytes)}
-	case n == 0:
-		v.suspects = append(v.suspects, sh)
-		fallthrough
+		last.from = min(last.from, at.from)
+		last.end = max(last.end, at.end)
+		last.bytes = max(last.bytes, at.bytes)
 	default:
+		if n == 0 {
+			v.suspects = append(v.suspects, sh)
+		}
 		sh.suspicions = append(sh.suspicions, at)
 	}
 	signal(v.wake)
 }
 
+// noteFound announces new damage in a shard. first says that the shard is not listed as damaged yet.
 func (v *damageLocator) noteFound(sh *Shard, first bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -84,6 +94,7 @@ func (v *damageLocator) run() {
 		case <-v.stop:
 			return
 		}
+
 		for sh, all := v.take(); sh != nil; sh, all = v.take() {
 			for _, at := range all {
 				_ = sh.Current().locate(at) // After a shortage, the next reader or the scrubber finds the damage.
@@ -92,14 +103,18 @@ func (v *damageLocator) run() {
 	}
 }
 
+// take dequeues the next shard with all its suspicions, or returns nil.
 func (v *damageLocator) take() (sh *Shard, all []suspicion) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if len(v.suspects) == 0 {
 		return nil, nil
 	}
-	sh, v.suspects = v.suspects[0], v.suspects[1:]
-	all, sh.suspicions = sh.suspicions, nil
+
+	sh = v.suspects[0]
+	v.suspects = v.suspects[1:]
+	all = sh.suspicions
+	sh.suspicions = nil
 	return sh, all
 }
 
@@ -108,19 +123,19 @@ func (r *Reader) Verify(offset int64) { r.verify(offset, verifyBytes) }
 
 func (r *Reader) verify(offset, bytes int64) {
 	if _, known := r.shard.DamageAt(offset); !known {
-		_ = r.shard.locate(suspicion{offset, offset + 1, bytes}) // The reader has an error to report already.
+		_ = r.shard.locate(suspicion{from: offset, end: offset + 1, bytes: bytes}) // The reader has an error to report already.
 	}
 }
 
 // VerifyAll checks the whole log, so that Shard.Damage is complete. It blocks.
 func (r *Reader) VerifyAll() error { return r.shard.locate(suspicion{end: math.MaxInt64}) }
 
-// locate records the damage in a part of the log.
+// locate scans a part of the log. The scan itself records the damage that it meets.
 func (sh *Shard) locate(at suspicion) error {
-	return sh.scan(at.from, func(_ *segment, st *ondisk.Extent, _ []byte) bool {
-		if st.End > at.from {
-			at.bytes -= st.To - st.From
+	return sh.scan(at.from, func(_ *segment, e *ondisk.Extent, _ []byte) bool {
+		if e.End > at.from {
+			at.bytes -= e.To - e.From
 		}
-		return st.End < at.end || at.bytes > 0
+		return e.End < at.end || at.bytes > 0
 	})
 }
