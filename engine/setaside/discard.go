@@ -51,16 +51,19 @@ func (d *Discarder) file(path string, base, end int64) error {
 	if d.moved != nil && base != unknownBase && end != math.MaxInt64 {
 		whole.Epoch = copies.AnyEpoch
 	}
-	err := d.check(path, whole) // That usually saves reading the file.
+
+	err := d.check(path, whole) // Checking the whole range first usually saves reading the file.
 	if errors.Is(err, ErrOnlyCopy) || errors.Is(err, ErrNotVerified) {
 		var parts []copies.Part
-		if parts, err = d.read(path, end); err == nil {
+		parts, err = d.read(path, end)
+		if err == nil {
 			err = d.check(path, parts...)
 		}
 	}
 	if err != nil {
 		return err
 	}
+
 	if err := d.opts.FS.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
@@ -77,34 +80,44 @@ func (d *Discarder) read(path string, end int64) (parts []copies.Part, err error
 	if err == nil {
 		scan.File, err = d.io.Open(path)
 	}
-	if errors.Is(err, fs.ErrNotExist) {
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
 		return nil, nil
-	} else if diskio.Short(err) {
+	case diskio.Short(err):
 		return nil, err
-	} else if err != nil {
+	case err != nil:
 		return nil, fmt.Errorf("%w: %w", ErrOnlyCopy, diskio.ExplainPermission(err))
 	}
+
 	for scan.More() {
 		e, _, err := scan.Step()
-		if err = cmp.Or(err, d.rest()); err != nil {
+		err = cmp.Or(err, d.rest())
+		if err != nil {
 			return nil, err
 		}
+
 		p := e.Part()
+		if p.Useless {
+			continue
+		}
 		if d.moved != nil {
 			p.Epoch = copies.AnyEpoch
 		} else if e.Unreadable {
 			p.Epoch = copies.UnknownEpoch
 		}
-		if last := len(parts) - 1; last >= 0 && parts[last].End == p.From && parts[last].Epoch == p.Epoch && !p.Useless {
+
+		last := len(parts) - 1
+		if last >= 0 && parts[last].End == p.From && parts[last].Epoch == p.Epoch {
 			parts[last].End = p.End
-		} else if !p.Useless {
+		} else {
 			parts = append(parts, p)
 		}
 	}
 	return parts, nil
 }
 
-// check returns nil if the parts may go.
+// check asks the replicas in turn, and returns nil once they have verified all parts between them. Otherwise it returns the errors
+// of replicas that failed, ErrNotVerified if a replica may yet repair or commit what is missing, or else ErrOnlyCopy.
 func (d *Discarder) check(path string, parts ...copies.Part) error {
 	var remaining []copies.Verified
 	var failure error
@@ -119,18 +132,26 @@ func (d *Discarder) check(path string, parts ...copies.Part) error {
 			failure = errors.Join(failure, err)
 			continue
 		}
-		remaining, logEnd = append(remaining, v.Verified), max(logEnd, v.LogEnd)
-		for ok := true; ok && len(parts) > 0; {
+		remaining = append(remaining, v.Verified)
+		logEnd = max(logEnd, v.LogEnd)
+
+		for len(parts) > 0 {
 			p := parts[0]
 			if d.moved != nil { // What was never committed and is in no log has been truncated.
 				p.End = min(p.End, max(logEnd, d.moved.HighWatermark))
 			}
-			if ok, missing = copies.MayGo(p, remaining...); ok {
-				parts = parts[1:]
+			var mayGo bool
+			mayGo, missing = copies.MayGo(p, remaining...)
+			if !mayGo {
+				break
 			}
+			parts = parts[1:]
 		}
-		pending = pending || v.Repairing || v.HighWatermark <= missing && missing < v.LogEnd
+
+		uncommitted := v.HighWatermark <= missing && missing < v.LogEnd
+		pending = pending || v.Repairing || uncommitted
 	}
+
 	switch {
 	//rule: the only copy stays set aside; off: len(parts) == 0 || (failure == nil && !pending && d.moved == nil && parts[0].Epoch >= 0)
 	case len(parts) == 0:
@@ -143,7 +164,8 @@ func (d *Discarder) check(path string, parts ...copies.Part) error {
 	return fmt.Errorf("%w: %s has offset %d", ErrOnlyCopy, path, missing)
 }
 
-// verify has a replica read the offsets of the parts.
+// verify has a replica read the offsets of the parts, in as many calls as it takes. It returns the last answer, with the intact
+// ranges of all answers.
 func (d *Discarder) verify(replica copies.Verifier, parts []copies.Part) (all copies.Verification, err error) {
 	from, end := parts[0].From, int64(0)
 	for _, p := range parts {
@@ -151,25 +173,31 @@ func (d *Discarder) verify(replica copies.Verifier, parts []copies.Part) (all co
 			end = p.End
 		}
 	}
+
 	for {
 		began := time.Now()
 		v, err := replica(from, end)
 		d.io.Charge(time.Since(began))
-		if err = cmp.Or(err, d.rest()); err != nil {
+		err = cmp.Or(err, d.rest())
+		if err != nil {
 			return all, err
 		}
+
 		for _, r := range v.Intact {
 			all.Add(r)
 		}
 		v.Intact = all.Intact
 		all = v
-		if end = min(end, v.HighWatermark); v.Next >= end || v.Next <= from {
+
+		end = min(end, v.HighWatermark)
+		if v.Next >= end || v.Next <= from {
 			return all, nil
 		}
 		from = v.Next
 	}
 }
 
+// rest gives way to clients, except for a moved log, whose space is waited for. It returns the context's error.
 func (d *Discarder) rest() error {
 	if d.moved == nil {
 		d.io.Rest(d.ctx.Done())

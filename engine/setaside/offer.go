@@ -17,6 +17,7 @@ import (
 func (s *Set) Offer(id model.ShardID, dir string, r patch.Request) (best patch.Offer, err error) {
 	files, unreadable, err := s.segmentFiles(id, dir)
 	best.Unreadable = unreadable
+
 	end := int64(math.MaxInt64)
 	for _, h := range files { // A later segment supersedes the offsets from its base on.
 		if h.BaseOffset <= r.From {
@@ -25,7 +26,8 @@ func (s *Set) Offer(id model.ShardID, dir string, r patch.Request) (best patch.O
 				o.Resume = best.Resume
 			}
 			if p := s.readMoved(dir).Progress; p.Compacted {
-				o.Archived, o.Progress = false, p
+				o.Archived = false
+				o.Progress = p
 			}
 			o.Unreadable = o.Unreadable || unreadable
 			return o, err
@@ -36,37 +38,49 @@ func (s *Set) Offer(id model.ShardID, dir string, r patch.Request) (best patch.O
 	return best, err
 }
 
+// offerFile answers a request from one segment file, of which only the offsets below end were part of the log.
 func (s *Set) offerFile(path string, h *ondisk.SegmentHeader, end int64, r patch.Request) (o patch.Offer, err error) {
 	file, err := s.opts.FS.OpenReadOnly(path)
 	if err != nil {
 		return o, err
 	}
 	defer file.Close()
+
 	scan := ondisk.Scanner{File: file, Identity: h.Shard.Identity(), Position: ondisk.SegmentHeaderSize, Next: h.BaseOffset, End: end}
 	scan.Size, err = file.Size()
 	if err == nil {
 		err = scan.Skip(r.From)
 	}
+
 	o = patch.Offer{Archived: true, EpochAtEnd: -1}
-	for more := true; more && err == nil && scan.More(); {
-		var st ondisk.Extent
-		var stored []byte
-		if st, stored, err = scan.Step(); err != nil || st.End <= r.From {
-			continue
-		}
+	if err != nil {
+		return o, err
+	}
+	for scan.More() {
+		e, stored, err := scan.Step()
 		switch {
-		case st.Err != nil:
-			o.Resume, o.Unreadable, more = st.End, st.Unreadable, false
-		case st.Base >= r.End: // Compaction has removed the rest, which may be of the epoch before or behind it.
-			o.Next, o.EpochAtEnd, more = r.End, st.Header.LeaderEpoch, false
+		case err != nil:
+			return o, err
+		case e.End <= r.From:
+			continue
+		case e.Err != nil:
+			o.Resume = e.End
+			o.Unreadable = e.Unreadable
+			return o, nil
+		case e.Base >= r.End: // Compaction has removed the rest, which may be of the epoch before or behind it.
+			o.Next = r.End
+			o.EpochAtEnd = e.Header.LeaderEpoch
 			if len(o.Appends) == 0 {
 				o.Epoch = o.EpochAtEnd
 			}
-		default:
-			more = o.Add(r, &st.Header, stored)
+			return o, nil
+		}
+
+		if more := o.Add(r, &e.Header, stored); !more {
+			break
 		}
 	}
-	return o, err
+	return o, nil
 }
 
 // segmentFiles returns the intact headers of the segments in a directory, newest first, and whether some cannot be read.
@@ -75,16 +89,18 @@ func (s *Set) segmentFiles(id model.ShardID, dir string) (headers []ondisk.Segme
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, false, nil
 	}
+
 	for _, name := range slices.Backward(names) {
 		if _, _, ok := ondisk.ParseSegmentName(name); !ok {
 			continue
 		}
 		h, err := ondisk.ReadSegmentHeader(s.opts.FS, filepath.Join(dir, name))
-		if diskio.Short(err) {
+		switch {
+		case diskio.Short(err):
 			return nil, false, err
-		} else if err == nil && h.Shard == id {
+		case err == nil && h.Shard == id:
 			headers = append(headers, h)
-		} else if err != nil && !errors.Is(err, ondisk.ErrCorrupt) && !errors.Is(err, fs.ErrNotExist) {
+		case err != nil && !errors.Is(err, ondisk.ErrCorrupt) && !errors.Is(err, fs.ErrNotExist):
 			unreadable = true
 		}
 	}

@@ -31,7 +31,7 @@ const (
 	OrphanSuffix   = ".orphan"   // Its topic is unknown.
 )
 
-// CutSuffix marks a segment file that has left its log, and may have records beyond the place where recovery has cut that.
+// CutSuffix marks a segment file that has left its log, and may have records beyond the offset at which recovery cut the log.
 const CutSuffix = ".cut"
 
 // Log is the directory of a log that is out of service, but may hold the only intact copy of a record.
@@ -140,16 +140,21 @@ type MovedLog struct {
 	patch.Progress
 }
 
-// AddMoved is called once the directory of a shard that is out of service has been renamed to dir.
+// AddMoved lists a moved log whose directory has been renamed to dir, and saves m there.
 func (s *Set) AddMoved(id model.ShardID, dir string, m MovedLog) {
 	b, _ := json.Marshal(&m) // Numbers always marshal.
 	_ = ondisk.ReplaceFile(s.opts.FS, filepath.Join(dir, ondisk.MovedName), append(b, '\n'), false)
 	s.Add(Log{ID: id, Dir: dir})
 }
 
+// readMoved returns what AddMoved has saved in a directory, or the zero value if that cannot be read.
 func (s *Set) readMoved(dir string) *MovedLog {
 	m := new(MovedLog)
-	if b, err := ondisk.ReadFile(s.opts.FS, filepath.Join(dir, ondisk.MovedName), 1<<10); err != nil || json.Unmarshal(b, m) != nil {
+	b, err := ondisk.ReadFile(s.opts.FS, filepath.Join(dir, ondisk.MovedName), 1<<10)
+	if err != nil {
+		return m
+	}
+	if err := json.Unmarshal(b, m); err != nil {
 		*m = MovedLog{}
 	}
 	return m
@@ -166,17 +171,20 @@ func (s *Set) Discard(ctx context.Context, l Log, replicas []copies.Verifier) (k
 	if err != nil {
 		return err
 	}
+
 	d := s.NewDiscarder(ctx, l.ID, replicas)
 	defer d.Close()
 	if l.Moved() {
 		d.moved = s.readMoved(l.Dir)
 	}
+
 	for _, name := range names {
 		segment, cut := strings.CutSuffix(name, CutSuffix)
 		number, _, ok := ondisk.ParseSegmentName(segment)
 		if !ok {
 			continue
 		}
+
 		base, end := int64(unknownBase), int64(math.MaxInt64)
 		for _, h := range headers {
 			if h.Number > number && !cut { // What a truncation has left in a segment was no part of the log.
@@ -188,12 +196,15 @@ func (s *Set) Discard(ctx context.Context, l Log, replicas []copies.Verifier) (k
 		if m := d.moved; kept != nil && m != nil && m.Cleaned < m.Purged && base < m.Purged {
 			continue // A repair from the segment that stays needs this one as evidence that no tombstone is missing.
 		}
-		if err := d.file(filepath.Join(l.Dir, name), base, end); errors.Is(err, ErrOnlyCopy) {
+
+		err := d.file(filepath.Join(l.Dir, name), base, end)
+		if errors.Is(err, ErrOnlyCopy) {
 			kept = cmp.Or(kept, err)
 		} else if err != nil {
 			return err
 		}
 	}
+
 	if kept != nil {
 		return kept
 	}
@@ -210,6 +221,7 @@ func (s *Set) Delete(l Log) error {
 	} else {
 		s.opts.Logger.Info("log that was set aside is removed", "dir", l.Dir)
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.list = slices.DeleteFunc(s.list, func(other Log) bool { return other == l })
