@@ -139,36 +139,52 @@ func (k *Keeper) Load(start Start) error {
 		_, err = k.opts.FS.List(k.path(writtenName))
 		k.revoked = err == nil
 		return nil
-	} else if diskio.Short(err) {
+	}
+	if diskio.Short(err) {
 		return err
 	}
+
 	k.active.Store(true)
-	if err != nil || json.Unmarshal(b, f) != nil || f.Version != evidenceVersion || f.Level > Intact {
-		*f, k.changed = evidenceFile{Version: evidenceVersion}, true
+	if err == nil {
+		err = json.Unmarshal(b, f)
 	}
-	level, sameCache := f.Level, f.BootID != "" && f.BootID == k.opts.BootID && f.Device == k.place.Device
-	copied := f.Inode != k.place.Inode ||
-		start.MayBeRestored //rule: a restored node is not trusted; off: false
+	if err != nil || f.Version != evidenceVersion || f.Level > Intact {
+		*f = evidenceFile{Version: evidenceVersion, Level: Lost}
+		k.changed = true
+	}
+
+	level := f.Level
+	sameCache := f.BootID != "" && f.BootID == k.opts.BootID && f.Device == k.place.Device
+	copied := f.Inode != k.place.Inode
+	if !copied {
+		copied = start.MayBeRestored //rule: a restored node is not trusted; off: false
+	}
 	switch {
 	case start.Blind, copied && (!start.Clean || f.Crashed): // It may be a copy of a running broker's directory.
 		level = Lost
-	case start.Clean:
+	case start.Clean: // Everything was fsynced, so the level stays.
 	case sameCache:
 		k.killed = true
 	default:
 		level = min(level, Synced) //rule: a reboot lowers the evidence
 	}
+
 	k.changed = k.changed || level != f.Level || !sameCache || f.Inode != k.place.Inode
-	f.Level, f.BootID, f.Device, f.Inode = level, k.opts.BootID, k.place.Device, k.place.Inode
+	f.Level = level
+	f.BootID = k.opts.BootID
+	f.Device = k.place.Device
+	f.Inode = k.place.Inode
 	return k.findRemoved(start.ShardDirs)
 }
 
-// findRemoved finds shards that have a marker file in writtenName but no directory. After a power cut, that proves nothing.
+// findRemoved removes the marker files in writtenName of shards that have no directory. After a kill, those shards are Lost. After a
+// power cut, a missing directory proves nothing.
 func (k *Keeper) findRemoved(dirs map[model.ShardID]string) error {
 	names, err := k.opts.FS.List(k.path(writtenName))
 	if diskio.Short(err) {
 		return err
 	}
+
 	var removed []model.ShardID
 	for _, name := range names {
 		if id, ok := ondisk.ParseShardName(name); ok && dirs[id] == "" {
@@ -178,6 +194,7 @@ func (k *Keeper) findRemoved(dirs map[model.ShardID]string) error {
 			}
 		}
 	}
+
 	k.Save()
 	for _, id := range removed {
 		k.Unmark(id)
@@ -202,11 +219,13 @@ func (k *Keeper) EndRecovery() {
 	k.traces = nil
 }
 
-// Closing runs before the clean-stop mark is set. A start that has refused an old copy must not make it look like a complete one.
+// Closing runs before the clean-stop mark is set. If this run followed a crash and never registered, it records the crash. The mark
+// would otherwise make an old copy of the directory, which this start has refused, look complete.
 func (k *Keeper) Closing(startedClean bool) {
 	k.mu.Lock()
 	if k.active.Load() && !k.registered && !startedClean && !k.file.Crashed {
-		k.file.Crashed, k.changed = true, true
+		k.file.Crashed = true
+		k.changed = true
 	}
 	k.mu.Unlock()
 	k.Save()
@@ -214,10 +233,14 @@ func (k *Keeper) Closing(startedClean bool) {
 
 // Mark records that a shard has files. Errors are ignored, because they must not fail the append.
 func (k *Keeper) Mark(id model.ShardID) {
-	if k.active.Load() && k.opts.FS.MkdirAll(k.path(writtenName)) == nil {
-		if f, err := k.opts.FS.Create(k.path(writtenName, id.String())); err == nil {
-			f.Close()
-		}
+	if !k.active.Load() {
+		return
+	}
+	if err := k.opts.FS.MkdirAll(k.path(writtenName)); err != nil {
+		return
+	}
+	if f, err := k.opts.FS.Create(k.path(writtenName, id.String())); err == nil {
+		f.Close()
 	}
 }
 
@@ -247,7 +270,8 @@ func (k *Keeper) Lose(id model.ShardID) {
 		k.file.Lost = make(map[string]bool)
 	}
 	if name := id.String(); k.active.Load() && !k.file.Lost[name] {
-		k.file.Lost[name], k.changed = true, true
+		k.file.Lost[name] = true
+		k.changed = true
 	}
 }
 
@@ -256,6 +280,7 @@ func (k *Keeper) Healed(id model.ShardID) {
 	if !k.active.Load() {
 		return
 	}
+
 	k.mu.Lock()
 	if name := id.String(); k.registered && k.file.Lost[name] {
 		delete(k.file.Lost, name)
@@ -286,6 +311,7 @@ func (k *Keeper) saveLocked() error {
 		return nil
 	}
 	k.changed = false
+
 	b, err := json.Marshal(&k.file)
 	if err == nil {
 		err = ondisk.ReplaceFile(k.opts.FS, k.path(ondisk.EvidenceName), append(b, '\n'), true)
@@ -294,7 +320,9 @@ func (k *Keeper) saveLocked() error {
 	if err == nil {
 		return nil
 	}
-	if at := (*fs.PathError)(nil); errors.As(err, &at) && at.Op == "sync" && at.Path == k.opts.Dir {
+
+	var pathErr *fs.PathError
+	if errors.As(err, &pathErr) && pathErr.Op == "sync" && pathErr.Path == k.opts.Dir {
 		k.opts.Fail(err) // directory entries of new shards may be lost, and no later fsync would report that
 	}
 	k.Revoke()
@@ -303,9 +331,13 @@ func (k *Keeper) saveLocked() error {
 
 // Revoke removes the file, which needs no free space and makes the whole directory Lost at the next start.
 func (k *Keeper) Revoke() {
-	if k.active.Load() && k.opts.FS.Remove(k.path(ondisk.EvidenceName)) == nil {
-		if err := k.opts.FS.SyncDir(k.opts.Dir); err != nil && !diskio.Short(err) {
-			k.opts.Fail(err)
-		}
+	if !k.active.Load() {
+		return
+	}
+	if err := k.opts.FS.Remove(k.path(ondisk.EvidenceName)); err != nil {
+		return
+	}
+	if err := k.opts.FS.SyncDir(k.opts.Dir); err != nil && !diskio.Short(err) {
+		k.opts.Fail(err)
 	}
 }

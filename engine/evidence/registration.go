@@ -22,7 +22,8 @@ func (k *Keeper) Registering(incarnation [16]byte) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	attempts := append(k.file.Attempts, hex.EncodeToString(incarnation[:]))
-	k.file.Attempts, k.changed = attempts[max(0, len(attempts)-AttemptsMax):], true
+	k.file.Attempts = attempts[max(0, len(attempts)-AttemptsMax):]
+	k.changed = true
 	return k.saveLocked()
 }
 
@@ -30,9 +31,15 @@ func (k *Keeper) Registering(incarnation [16]byte) error {
 func (k *Keeper) Adopt(brokerEpoch int64, incarnation [16]byte) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.file.BrokerEpoch != brokerEpoch &&
-		slices.Contains(k.file.Attempts, hex.EncodeToString(incarnation[:])) { //rule: only an own registration is adopted; off: true
-		k.file.BrokerEpoch, k.file.Attempts, k.changed = brokerEpoch, nil, true
+	if k.file.BrokerEpoch == brokerEpoch {
+		return
+	}
+
+	own := slices.Contains(k.file.Attempts, hex.EncodeToString(incarnation[:]))
+	if own { //rule: only an own registration is adopted; off: true
+		k.file.BrokerEpoch = brokerEpoch
+		k.file.Attempts = nil
+		k.changed = true
 	}
 }
 
@@ -45,9 +52,17 @@ func (k *Keeper) Registered(brokerEpoch int64, damaged []model.ShardID) error {
 
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.file = evidenceFile{Version: evidenceVersion, BrokerEpoch: brokerEpoch, BootID: k.opts.BootID,
-		Device: k.place.Device, Inode: k.place.Inode, Level: Intact, Lost: lost}
-	k.changed, k.registered = true, true
+	k.file = evidenceFile{
+		Version:     evidenceVersion,
+		BrokerEpoch: brokerEpoch,
+		BootID:      k.opts.BootID,
+		Device:      k.place.Device,
+		Inode:       k.place.Inode,
+		Level:       Intact,
+		Lost:        lost,
+	}
+	k.changed = true
+	k.registered = true
 	k.active.Store(true)
 	return k.saveLocked()
 }
