@@ -22,6 +22,7 @@ func (sh *Shard) checkOffsets() error {
 	if high > end || end > sh.next {
 		return fmt.Errorf("the high watermark is %d, the log end %d and the next offset %d", high, end, sh.next)
 	}
+
 	for _, a := range sh.waiting {
 		if a.LastOffset < high {
 			return fmt.Errorf("the append at offset %d still waits for the high watermark, or behind offset %d", a.LastOffset, high)
@@ -47,6 +48,7 @@ func (sh *Shard) checkSegments() error {
 			return fmt.Errorf("the index of %s was unpinned more often than pinned, so it may be unloaded under a reader", s.path)
 		}
 	}
+
 	for i, s := range sh.unsynced {
 		if !s.unsynced || slices.Index(sh.unsynced, s) != i {
 			return fmt.Errorf("%s stays queued after its fsync", s.path)
@@ -62,6 +64,7 @@ func (sh *Shard) checkEpochs() error {
 			return fmt.Errorf("the epochs %v do not increase", epochs)
 		}
 	}
+
 	if start := sh.logStart.Load(); len(epochs) > 0 && epochs[0].Start < start {
 		return fmt.Errorf("the epochs %v begin below the log start %d", epochs, start)
 	}

@@ -20,6 +20,7 @@ func (sh *Shard) CheckAtRest() error {
 	case sh.deleted.Load():
 		return fmt.Errorf("shard %s is deleted, and stays in memory", sh.id)
 	}
+
 	err := errors.Join(sh.checkIdle(), sh.checkOffsets(), sh.checkMarks(), sh.checkSegments(), sh.checkActive(), sh.checkEpochs(),
 		sh.checkCursors(), sh.producers.CheckLinks(), sh.producers.CheckStates(sh.next), sh.transactions.CheckOrder())
 	if err != nil {
@@ -52,14 +53,16 @@ func (sh *Shard) checkMarks() error {
 			return fmt.Errorf("the %s is %d, and the log end %d", name, offset, end)
 		}
 	}
-	if high < min(sh.replicatedEnd, end) || sh.following.Load() && sh.replicatedEnd > end {
+
+	if high < min(sh.replicatedEnd, end) || (sh.following.Load() && sh.replicatedEnd > end) {
 		return fmt.Errorf("the high watermark is %d, the replicated end %d and the log end %d", high, sh.replicatedEnd, end)
 	}
 	return nil
 }
 
 func (sh *Shard) checkActive() error {
-	s, last := sh.active, sh.list.Load().active()
+	s := sh.active
+	last := sh.list.Load().active()
 	switch {
 	case s == nil:
 		return nil
@@ -86,7 +89,8 @@ func (sh *Shard) checkCursors() error {
 func (s *segment) CheckAtRest() error {
 	switch sh := s.shard; {
 	case sh.successor.Load() != nil || sh.quarantine.Load() != nil:
-	case s.removed.Load() || !s.empty() && !slices.Contains(sh.list.Load().segments, s):
+		return nil
+	case s.removed.Load() || (!s.empty() && !slices.Contains(sh.list.Load().segments, s)):
 		return fmt.Errorf("%s has left the log, and stays in memory", s.path)
 	case s.syncs != 0 || s.syncers != 0:
 		return fmt.Errorf("%s counts %d fsyncs and %d waits for them", s.path, s.syncs, s.syncers)

@@ -40,7 +40,7 @@ type Metrics struct {
 	JournalEntries    perf.Counter // each stands in for an fsync of a segment
 	JournalSyncs      atomic.Int64
 	JournalRingBytes  perf.Counter // bytes written to the journal through io_uring, with zeros and repeated blocks
-	JournalPlainBytes perf.Counter // the same by ordinary system calls
+	JournalPlainBytes perf.Counter // bytes written to the journal by ordinary system calls
 	JournalSize       atomic.Int64 // gauge: bytes in journal files
 	SpaceLow          atomic.Int64 // 1 while appends are refused for lack of disk space
 	SegmentsOpen      atomic.Int64 // gauge: open segment files
@@ -77,6 +77,7 @@ type Metrics struct {
 func (m *Metrics) noteWrite(path *perf.Counter, c *chunk, started time.Time) {
 	path.Add(c.bytes)
 	m.Writes.Add(int64(len(c.ops)))
+
 	took := time.Since(started)
 	c.timing.Written = started.Add(took)
 	m.WriteDuration.Observe(took.Microseconds())
@@ -95,8 +96,12 @@ type Limits struct {
 
 // Limits returns the limits currently in force.
 func (s *Store) Limits() Limits {
-	return Limits{GatheredBytes: s.opts.GatherBytesMax, SegmentsOpen: int64(s.opts.OpenSegmentsMax),
-		Mappings: int64(s.opts.MappingsMax), CleanMapBytes: s.upkeep.Load().CleanMemoryBytes}
+	return Limits{
+		GatheredBytes: s.opts.GatherBytesMax,
+		SegmentsOpen:  int64(s.opts.OpenSegmentsMax),
+		Mappings:      int64(s.opts.MappingsMax),
+		CleanMapBytes: s.upkeep.Load().CleanMemoryBytes,
+	}
 }
 
 // Histogram counts values in buckets of powers of two. It is safe for concurrent use.

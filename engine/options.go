@@ -26,22 +26,22 @@ const Forever = time.Duration(-1)
 
 // Defaults and limits of Options.
 const (
-	openSegmentsDefault   = 16384
-	indexCacheDefault     = 16 << 20
-	gatherBytesDefault    = 256 << 20
-	dirtyBytesDefault     = 512 << 20
-	reserveBytesDefault   = 16 << 20
-	producersMaxDefault   = 100_000
-	producerBytesDefault  = 2 << 30
-	checkpointBytesDef    = 64 << 20
-	checkpointIntervalDef = time.Minute
-	retentionIntervalDef  = 5 * time.Minute
-	producerExpirationDef = 24 * time.Hour
-	cleanIntervalDef      = 15 * time.Second
-	cleanMemoryDef        = 128 << 20
-	journalFileBytesDef   = 16 << 20
-	journalRoundMinDef    = 3
-	cleanMemoryMin        = 1 << 20
+	openSegmentsDefault       = 16384
+	indexCacheDefault         = 16 << 20
+	gatherBytesDefault        = 256 << 20
+	dirtyBytesDefault         = 512 << 20
+	reserveBytesDefault       = 16 << 20
+	producersMaxDefault       = 100_000
+	producerBytesDefault      = 2 << 30
+	checkpointBytesDefault    = 64 << 20
+	checkpointIntervalDefault = time.Minute
+	retentionIntervalDefault  = 5 * time.Minute
+	producerExpirationDefault = 24 * time.Hour
+	cleanIntervalDefault      = 15 * time.Second
+	cleanMemoryDefault        = 128 << 20
+	journalFileBytesDefault   = 16 << 20
+	journalRoundMinDefault    = 3
+	cleanMemoryMin            = 1 << 20
 )
 
 // Options configure a Store. EnsureDefaults fills in zero fields, and Validate reports all invalid ones at once.
@@ -141,9 +141,9 @@ type Upkeep struct {
 
 // EnsureDefaults sets zero fields to their defaults.
 func (u *Upkeep) EnsureDefaults() {
-	fill(&u.CleanInterval, cleanIntervalDef)
-	fill(&u.CleanMemoryBytes, cleanMemoryDef)
-	fill(&u.ProducerExpiration, producerExpirationDef)
+	fill(&u.CleanInterval, cleanIntervalDefault)
+	fill(&u.CleanMemoryBytes, cleanMemoryDefault)
+	fill(&u.ProducerExpiration, producerExpirationDefault)
 }
 
 // EnsureDefaults sets zero fields to their defaults.
@@ -166,6 +166,7 @@ func (o *Options) EnsureDefaults() {
 	if o.Pool == nil {
 		o.Pool = perf.NewPool(64 << 20)
 	}
+
 	fill(&o.Writers, runtime.GOMAXPROCS(0))
 	fill(&o.IndexCacheBytes, indexCacheDefault)
 	fill(&o.OpenSegmentsMax, openSegmentsLimit())
@@ -179,16 +180,18 @@ func (o *Options) EnsureDefaults() {
 	}
 	fill(&o.ReserveBytes, reserveBytesDefault)
 	fill(&o.ProducersMax, producersMaxDefault)
-	fill(&o.JournalFileBytes, journalFileBytesDef)
-	fill(&o.JournalRoundMin, journalRoundMinDef)
+	fill(&o.JournalFileBytes, journalFileBytesDefault)
+	fill(&o.JournalRoundMin, journalRoundMinDefault)
 	fill(&o.ArchiveBlock, archiveBlockDefault)
-	fill(&o.CheckpointBytes, checkpointBytesDef)
-	fill(&o.CheckpointInterval, checkpointIntervalDef)
-	fill(&o.RetentionCheckInterval, retentionIntervalDef)
+	fill(&o.CheckpointBytes, checkpointBytesDefault)
+	fill(&o.CheckpointInterval, checkpointIntervalDefault)
+	fill(&o.RetentionCheckInterval, retentionIntervalDefault)
+
 	o.Thresholds.EnsureDefaults()
 	o.Upkeep.EnsureDefaults()
 }
 
+// fill sets *v to value if it is zero.
 func fill[T int | int64 | time.Duration](v *T, value T) {
 	if *v == 0 {
 		*v = value
@@ -213,6 +216,7 @@ func (o *Options) Validate() error {
 			faults = append(faults, fmt.Errorf(format, args...))
 		}
 	}
+
 	fault(o.Dir == "", "no data directory")
 	fault(o.FS == nil, "no file system")
 	fault(o.Writers < 1, "number of writers %d is below 1", o.Writers)
@@ -222,7 +226,7 @@ func (o *Options) Validate() error {
 	fault(o.GatherBytesMax < 1, "limit of %d gathered bytes is below 1", o.GatherBytesMax)
 	fault(o.ReserveBytes < 0, "reserve of %d bytes is negative", o.ReserveBytes)
 	fault(o.ProducersMax < 1, "limit of %d producers is below 1", o.ProducersMax)
-	fault(o.JournalFileBytes < 1 || o.JournalFileBytes > journalFileBytesDef,
+	fault(o.JournalFileBytes < 1 || o.JournalFileBytes > journalFileBytesDefault,
 		"journal files of %d bytes are not between 1 byte and 16 MiB", o.JournalFileBytes)
 	fault(o.CheckpointBytes < 1, "checkpoint bytes %d is below 1", o.CheckpointBytes)
 	fault(o.CheckpointInterval < 0, "checkpoint interval %s is negative", o.CheckpointInterval)
