@@ -11,11 +11,18 @@ import (
 	"millrace/engine/ondisk"
 )
 
+// A checkpoint is the point in a shard's log from which recovery scans, with the derived state at that point. Invariants:
+//
+//   - The bytes and index entries below a checkpoint are stored before it is, because recovery does not scan them.
+//   - Checkpoints are committed in the order of their capture, so that an older one never replaces a newer one.
+//   - A capture is discarded if checkpointState.version has changed since, because it may name segments that are gone.
+//   - A discarded capture of a live shard is given back, so that the next one includes its changes to the derived state.
+
 // checkpointState tracks the changes to a shard since its last checkpoint.
 type checkpointState struct {
 	bytes   atomic.Int64 // bytes published since the last checkpoint
 	queued  atomic.Bool  // the shard is in the checkpointer's list of dirty shards
-	full    atomic.Bool  // and in that of full ones
+	full    atomic.Bool  // the shard is in the checkpointer's list of those that have reached CheckpointBytes
 	version atomic.Int64 // version of the segment list; changed under the store's catalogue lock
 
 	last atomic.Pointer[checkpointReach] // nil before the first checkpoint of this run
@@ -31,55 +38,68 @@ type checkpointReach struct {
 // checkpointedUpTo reports whether the last checkpoint lies in a segment or after it, and covers the offsets below end.
 func (sh *Shard) checkpointedUpTo(s *segment, end int64) bool {
 	last := sh.checkpoint.last.Load()
-	return last != nil && last.truncations == sh.compaction.truncations.Load() && last.segment >= s.number && last.committed >= end
+	if last == nil || last.truncations != sh.compaction.truncations.Load() {
+		return false
+	}
+	return last.segment >= s.number && last.committed >= end
 }
 
 // noteChanged schedules a checkpoint of the shard and counts bytes toward CheckpointBytes.
 func (sh *Shard) noteChanged(bytes int64) {
 	total := sh.checkpoint.bytes.Add(bytes)
-	if !sh.checkpoint.queued.Load() && !sh.checkpoint.queued.Swap(true) {
+
+	if trySet(&sh.checkpoint.queued) {
 		sh.store.checkpointer.changed(sh)
 	}
-	if total >= sh.store.opts.CheckpointBytes && !sh.checkpoint.full.Load() && !sh.checkpoint.full.Swap(true) {
+	if total >= sh.store.opts.CheckpointBytes && trySet(&sh.checkpoint.full) {
 		sh.store.checkpointer.filled(sh)
 	}
 }
 
+// trySet sets a flag, and reports whether this call changed it. It loads first, which is cheaper than a swap if the flag is set.
+func trySet(flag *atomic.Bool) bool { return !flag.Load() && !flag.Swap(true) }
+
 // capturedCheckpoint is a shard's checkpoint before it is committed.
 type capturedCheckpoint struct {
-	shard    *Shard
-	version  int64
-	cuts     int64
-	bytes    int64
-	value    ondisk.CheckpointValue
-	segments []ondisk.SegmentMeta
-	of       []*segment
-	states   []logstate.Checkpoint
-	retries  []func()
+	shard       *Shard // nil once the capture is discarded
+	version     int64  // checkpointState.version at the capture
+	truncations int64
+	bytes       int64 // checkpointState.bytes at the capture
+	value       ondisk.CheckpointValue
+	segments    []*segment           // the active segment, and those that the index store does not have as sealed
+	metas       []ondisk.SegmentMeta // one for each of segments
+	states      []logstate.Checkpoint
+	retries     []func() // run by giveBack
 }
 
 // capture snapshots the published log end and the state derived up to it. ok is false if the shard has no segment.
 func (sh *Shard) capture() (c capturedCheckpoint, ok bool) {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
+
 	list := sh.list.Load()
 	active := list.active()
 	if active == nil || sh.deleted.Load() {
 		return c, false
 	}
 	sh.checkInvariantsLocked()
-	c.shard, c.version, c.bytes = sh, sh.checkpoint.version.Load(), sh.checkpoint.bytes.Load()
-	c.cuts = sh.compaction.truncations.Load()
+
+	c.shard = sh
+	c.version = sh.checkpoint.version.Load()
+	c.bytes = sh.checkpoint.bytes.Load()
+	c.truncations = sh.compaction.truncations.Load()
 	c.value = ondisk.CheckpointValue{
-		// Next is the segment's end, not the log end: if a power cut lost data below the log start, the segment ends below
-		// both.
-		Segment: active.number, Position: active.published.Load(), Next: active.next.Load(),
+		Segment:  active.number,
+		Position: active.published.Load(),
+		// Next is the segment's end, not the log end: if a power cut lost data below the log start, the segment ends below both.
+		Next:          active.next.Load(),
 		HighWatermark: sh.highWatermark.Load(),
 	}
+
 	for _, s := range list.segments {
 		if !s.recorded.Load() || s == active {
-			c.segments = append(c.segments, s.meta())
-			c.of = append(c.of, s)
+			c.segments = append(c.segments, s)
+			c.metas = append(c.metas, s.meta())
 		}
 	}
 	c.states, c.retries = sh.states.Checkpoint(&c.value)
@@ -90,8 +110,8 @@ func (sh *Shard) capture() (c capturedCheckpoint, ok bool) {
 func (c *capturedCheckpoint) write(b *indexstore.Batch) {
 	id := c.shard.id
 	b.SetCheckpoint(id, &c.value)
-	for i := range c.segments {
-		b.SetSegment(id, &c.segments[i])
+	for i := range c.metas {
+		b.SetSegment(id, &c.metas[i])
 	}
 	writeStates(b, id, c.states)
 }
@@ -114,6 +134,7 @@ func (c *capturedCheckpoint) giveBack() {
 		return
 	}
 	c.shard = nil
+
 	sh.mu.Lock()
 	for _, retry := range c.retries {
 		retry()
@@ -137,14 +158,15 @@ func (k *checkpointer) checkpointAll(shards []*Shard) error {
 // deletionPatience is how long a deletion lets checkpoints write back one shard after another.
 const deletionPatience = 2 * time.Second
 
-// checkpointForDeletion is checkpointAll for one deletion at a time. On a saturated disk, each busy shard's writeback takes about a
-// second, and the disk would fill up while the deletion waits for all of them.
+// checkpointForDeletion is checkpointAll, but stops writing shards back one by one after deletionPatience. On a saturated disk, each
+// busy shard's writeback takes about a second, and the disk would fill up while the deletion waits. Calls must not overlap.
 func (k *checkpointer) checkpointForDeletion(shards []*Shard) error {
 	k.hurryAt.Store(new(time.Now().Add(deletionPatience)))
 	defer k.hurryAt.Store(nil)
 	return k.checkpointAll(shards)
 }
 
+// hurried reports whether a deletion has waited for its checkpoint for longer than deletionPatience.
 func (k *checkpointer) hurried() bool {
 	at := k.hurryAt.Load()
 	return at != nil && time.Now().After(*at)
@@ -157,21 +179,28 @@ const packedBytesMax = 1 << 20
 func (k *checkpointer) checkpointSome(shards []*Shard) (n int, err error) {
 	k.checkpoints.Lock()
 	defer k.checkpoints.Unlock()
+
 	var taken []capturedCheckpoint
-	for packed := 0; n < len(shards) && packed < packedBytesMax; n++ {
-		if c, ok := shards[n].capture(); ok {
-			taken = append(taken, c)
-			for _, state := range c.states {
-				packed += len(state.Packed)
-			}
+	packedBytes := 0
+	for n < len(shards) && packedBytes < packedBytesMax {
+		c, ok := shards[n].capture()
+		n++
+		if !ok {
+			continue
+		}
+		taken = append(taken, c)
+		for _, state := range c.states {
+			packedBytes += len(state.Packed)
 		}
 	}
 	if len(taken) == 0 {
 		return n, nil
 	}
+
 	// Recovery scans nothing below a checkpoint, so the index entries there must be stored first.
 	k.store.indexer.flush()
-	if err = k.sync(taken); err == nil {
+	err = k.sync(taken)
+	if err == nil {
 		err = k.commit(taken)
 	}
 	if err != nil {
@@ -182,13 +211,20 @@ func (k *checkpointer) checkpointSome(shards []*Shard) (n int, err error) {
 	return n, err
 }
 
-// sync fsyncs the captured shards together, except that a busy one goes alone as soon as it is written back, if there is time.
+// sync fsyncs the captured shards together. Unless a deletion is in a hurry, a shard with many dirty pages is written back first, and
+// then fsynced at once, before it dirties more.
 func (k *checkpointer) sync(taken []capturedCheckpoint) error {
 	var group syncGroup
 	for i := range taken {
-		if sh := taken[i].shard; !k.store.writeback.drain(sh, k.hurried) {
+		sh := taken[i].shard
+		drained := k.store.writeback.drain(sh, k.hurried)
+		if !drained {
 			group.add(sh)
-		} else if err := (&syncGroup{shards: []*Shard{sh}}).sync(k.store); err != nil {
+			continue
+		}
+
+		alone := syncGroup{shards: []*Shard{sh}}
+		if err := alone.sync(k.store); err != nil {
 			return err
 		}
 	}
@@ -201,6 +237,7 @@ func (k *checkpointer) commit(taken []capturedCheckpoint) error {
 	s := k.store
 	s.catalogue.Lock()
 	defer s.catalogue.Unlock()
+
 	b := s.index.NewBatch()
 	for i := range taken {
 		c := &taken[i]
@@ -218,17 +255,23 @@ func (k *checkpointer) commit(taken []capturedCheckpoint) error {
 	if err := s.index.Commit(b, true); err != nil {
 		return fmt.Errorf("%w: %w", ErrStorage, err)
 	}
+
 	for i := range taken {
 		c := &taken[i]
 		if c.shard == nil {
 			continue
 		}
+
 		c.shard.checkpoint.bytes.Add(-c.bytes)
-		c.shard.checkpoint.last.Store(&checkpointReach{c.value.Segment, min(c.value.Next, c.value.HighWatermark), c.cuts})
+		c.shard.checkpoint.last.Store(&checkpointReach{
+			segment:     c.value.Segment,
+			committed:   min(c.value.Next, c.value.HighWatermark),
+			truncations: c.truncations,
+		})
 		c.committed()
 		c.shard.refreshFileLocked()
-		for j, seg := range c.of {
-			if c.segments[j].Sealed {
+		for j, seg := range c.segments {
+			if c.metas[j].Sealed {
 				seg.recorded.Store(true)
 			}
 		}

@@ -13,7 +13,7 @@ import (
 // shard under its lock; one group commit fsyncs their segments; commit writes the snapshots to the index store. A snapshot
 // whose shard changed its list of segments in between is discarded and taken again later.
 //
-// It takes a few shards at a time and rests in between. That begins so early that each shard still meets its CheckpointInterval.
+// It takes a few shards at a time and rests in between, and starts early enough that each shard still meets its CheckpointInterval.
 type checkpointer struct {
 	store *Store
 	wake  chan struct{}
@@ -49,7 +49,7 @@ func (k *checkpointer) kick() {
 func (k *checkpointer) changed(sh *Shard) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.dirty.Push(dirtyShard{sh, time.Now().Add(k.store.opts.CheckpointInterval)})
+	k.dirty.Push(dirtyShard{shard: sh, deadline: time.Now().Add(k.store.opts.CheckpointInterval)})
 	if k.dirty.Len() == 1 {
 		k.kick()
 	}
@@ -65,6 +65,7 @@ func (k *checkpointer) filled(sh *Shard) {
 
 func (k *checkpointer) run() { runTimedRounds(k.wake, k.stop, k.round) }
 
+// tick is how often the checkpointer looks for shards that are due, and how long it waits after a failure.
 func (k *checkpointer) tick() time.Duration {
 	return min(max(k.store.opts.CheckpointInterval/8, 10*time.Millisecond), time.Second)
 }
@@ -75,9 +76,12 @@ func (k *checkpointer) round(now time.Time) time.Duration {
 	if now.Before(k.retryAt) {
 		return k.retryAt.Sub(now)
 	}
-	if full := k.takeFull(); len(full) > 0 {
+
+	full := k.takeFull()
+	if len(full) > 0 {
 		k.checkpoint(full)
 	}
+
 	due, wait := k.takeDue(now)
 	if len(due) > 0 {
 		rest := k.store.io.Step(len(due), func() { k.checkpoint(due) })
@@ -103,10 +107,12 @@ func (k *checkpointer) checkpoint(shards []*Shard) {
 	}
 }
 
+// takeFull returns the next batch of shards that have reached CheckpointBytes, and asks for another round if more are queued.
 func (k *checkpointer) takeFull() (full []*Shard) {
 	most := k.store.io.Batch()
 	k.mu.Lock()
 	defer k.mu.Unlock()
+
 	for k.full.Len() > 0 && len(full) < most {
 		sh := k.full.Take(0)
 		sh.checkpoint.full.Store(false)
@@ -114,6 +120,7 @@ func (k *checkpointer) takeFull() (full []*Shard) {
 			full = append(full, sh)
 		}
 	}
+
 	if k.full.Len() > 0 {
 		k.kick()
 	}
@@ -122,21 +129,28 @@ func (k *checkpointer) takeFull() (full []*Shard) {
 
 // takeDue returns the next batch of shards that CheckpointInterval asks for, and the time until there may be another.
 func (k *checkpointer) takeDue(now time.Time) (due []*Shard, wait time.Duration) {
-	io, tick := k.store.io, k.tick()
+	io := k.store.io
+	tick := k.tick()
+
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.dirty.Len() == 0 {
 		return nil, time.Hour
 	}
-	most, left := io.Batch(), k.dirty.All()[0].deadline.Sub(now)
+
+	most := io.Batch()
+	left := k.dirty.All()[0].deadline.Sub(now)
 	if left <= 0 {
 		most = iosched.BatchMax
 	} else if now.Before(k.restUntil) {
 		return nil, min(k.restUntil.Sub(now), left)
 	}
-	// The margin is for an estimate that is too low, and for other jobs that share the pacer.
+
+	// Shards are taken ahead of their deadline by the time that all dirty ones need. The margin is for an estimate that is too low,
+	// and for other jobs that share the pacer.
 	lead := min(3*io.PacedDuration(k.dirty.Len())+2*tick, k.store.opts.CheckpointInterval/2)
-	if due = k.takeLocked(most, now.Add(lead)); len(due) == most {
+	due = k.takeLocked(most, now.Add(lead))
+	if len(due) == most {
 		return due, 0
 	}
 	return due, tick
@@ -164,7 +178,8 @@ func (k *checkpointer) checkpointDirty() error {
 // to wait for it.
 func (k *checkpointer) syncEarly() {
 	handles := &k.store.handles
-	if !handles.crowded.Swap(false) {
+	crowded := handles.crowded.Swap(false)
+	if !crowded {
 		return
 	}
 	if err := handles.syncOldest(handles.syncMax()); err != nil {
