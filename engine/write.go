@@ -6,6 +6,15 @@ import (
 	"millrace/engine/model"
 )
 
+// Invariants of the write path:
+//
+//   - Offsets are assigned under Shard.mu, before the write. So a failed write also fails every append gathered after it, because the
+//     log must have no gap.
+//   - A shard has one write in flight, and its chunks are published in log order.
+//   - Readers see only published bytes, and a published append is not undone by a later failure.
+//   - Every append that Submit accepts completes exactly once, since its owner reuses it afterwards.
+//   - Sinks and observers are called without Shard.mu, so they may call back into the shard.
+
 // Append carries one batch through a shard and then holds its result. The owner may reuse it once the Sink has received it.
 // The stages, in order:
 //
@@ -28,7 +37,8 @@ type Append struct {
 	// Mirrored marks a copy from another cluster. Its producer state is recorded but not validated, and it is refused with
 	// ErrDiverged unless Header.BaseOffset is the shard's next offset.
 	Mirrored bool
-	// Refusable lets the producers.Budget refuse the append if its producer is not known. The broker's own producers are few.
+	// Refusable lets the producers.Budget refuse the append if its producer is not known. The broker's own producers are few, so
+	// they leave it unset.
 	Refusable bool
 	// Header holds the kind, flags, codec, producer fields and offset range. LastOffset-BaseOffset must be the number of
 	// records minus one; the shard shifts the range to its next offset. The Encoder fills in the timestamps in the Builder's
@@ -125,7 +135,8 @@ type DirectSink struct{}
 func (DirectSink) Complete(done *Append, _ []*Shard) {
 	for done != nil {
 		a := done
-		done, a.Next = a.Next, nil
+		done = a.Next
+		a.Next = nil
 		a.Owner.Appended(a)
 	}
 }

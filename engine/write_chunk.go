@@ -10,21 +10,22 @@ import (
 
 // gatherBufferMax limits the growth of a chunk's buffers. The first buffer just fits its append, so that 10,000 shards with one
 // small append each use little memory. Each further buffer is twice as large, so that a busy shard is written in large pieces.
-const (
-	gatherBufferMax = 1 << 20
-)
+const gatherBufferMax = 1 << 20
+
+// pooledEntriesMax is the capacity above which a chunk is not reused, so that one burst does not pin memory forever.
+const pooledEntriesMax = 1 << 14
 
 // entry is one append in a chunk. A duplicate has no bytes.
 type entry struct {
 	append       *Append // nil on a follower, and once holdLocked has taken it or it is abandoned
 	at           int64   // the shard's next offset before this entry was added
-	base, last   int64
+	base, last   int64   // its offsets, inclusive
 	maxTimestamp int64
 	records      int32
 	length       uint32
 	received     uint32 // its bytes for Throughput; 0 for a copy from another replica
 	buffer       int32  // see chunk.buffer
-	position     uint32
+	position     uint32 // where it begins in its buffer
 }
 
 // part is the run of a chunk's entries that goes into one segment.
@@ -69,9 +70,10 @@ type borrowed struct {
 	done  Completion
 }
 
-// borrow adds the caller's bytes to the chunk without copying them, and returns their index for chunk.buffer.
+// borrow adds the caller's bytes to the chunk without copying them, and returns their index for chunk.buffer. The index is negative,
+// which tells it from that of a pooled buffer.
 func (c *chunk) borrow(bytes []byte, done Completion) int32 {
-	c.borrowed = append(c.borrowed, borrowed{bytes, done})
+	c.borrowed = append(c.borrowed, borrowed{bytes: bytes, done: done})
 	return ^int32(len(c.borrowed) - 1)
 }
 
@@ -94,6 +96,7 @@ func (c *chunk) room(pool *perf.Pool, n int) (*perf.Buffer, int32) {
 		}
 		size = max(n, min(2*cap(b.B), gatherBufferMax))
 	}
+
 	b := pool.Get(size)
 	c.buffers = append(c.buffers, b)
 	return b, int32(last + 1)
@@ -134,7 +137,12 @@ func newChunk() *chunk {
 		op     [1]diskio.WriteOp
 		buf    [1][]byte
 	})
-	a.buffers, a.entries, a.parts, a.ops, a.bufs = a.buffer[:0], a.entry[:0], a.part[:0], a.op[:0], a.buf[:0]
+
+	a.buffers = a.buffer[:0]
+	a.entries = a.entry[:0]
+	a.parts = a.part[:0]
+	a.ops = a.op[:0]
+	a.bufs = a.buf[:0]
 	return &a.chunk
 }
 
@@ -158,13 +166,18 @@ func (p *chunkPool) put(c *chunk) {
 	clear(c.ops)
 	clear(c.bufs)
 	clear(c.borrowed)
-	// Drop oversized chunks, so that one burst does not pin memory forever.
-	if cap(c.entries) > 1<<14 {
+
+	if cap(c.entries) > pooledEntriesMax {
 		return
 	}
+
 	*c = chunk{
-		buffers: c.buffers, entries: c.entries[:0], parts: c.parts[:0],
-		ops: c.ops[:0], bufs: c.bufs[:0], borrowed: c.borrowed[:0],
+		buffers:  c.buffers,
+		entries:  c.entries[:0],
+		parts:    c.parts[:0],
+		ops:      c.ops[:0],
+		bufs:     c.bufs[:0],
+		borrowed: c.borrowed[:0],
 	}
 	p.free.Put(c)
 }

@@ -24,17 +24,25 @@ func (sh *Shard) unlockAndQueue(work bool) {
 	sh.unlockAndDispatch()
 }
 
+// unlockAndDispatch releases mu and passes the shard, which is marked as queued, to a ring or a writer.
 func (sh *Shard) unlockAndDispatch() {
-	s, loop := sh.store, sh.loop
+	s := sh.store
+	loop := sh.loop
 	large := sh.gather != nil && sh.gather.bytes >= s.ringBytesMin
 	sh.mu.Unlock()
+
 	if loop == noLoop {
 		s.writerOf(sh).enqueue(sh)
 		return
 	}
+
 	if large && !s.stall.avoidsRings.Load() {
-		if loops := s.loopList(); loop < len(loops) && loops[loop].ring.enqueue(sh) {
-			return
+		loops := s.loopList()
+		if loop < len(loops) {
+			accepted := loops[loop].ring.enqueue(sh)
+			if accepted {
+				return
+			}
 		}
 	}
 	s.writers[loop%len(s.writers)].enqueue(sh)
@@ -53,12 +61,14 @@ func (sh *Shard) release() {
 	sh.releaseWaiting()
 }
 
+// releaseWaiting does the work of release. It waits for the shard's lock, which a SubmitLong may hold for long.
 func (sh *Shard) releaseWaiting() {
 	sh.mu.Lock()
 	if sh.gather != nil || len(sh.rollAsked) > 0 {
 		sh.unlockAndDispatch()
 		return
 	}
+
 	sh.queued = false
 	sh.signalLocked()
 	sh.mu.Unlock()
@@ -72,15 +82,19 @@ func (sh *Shard) takeReady(now int64) *chunk {
 		s.opener.enqueue(nil, sh)
 		return nil
 	}
+
 	sh.mu.Lock()
-	if s.throttle.holdLocked(sh) {
+	held := s.throttle.holdLocked(sh)
+	if held {
 		sh.mu.Unlock()
 		return nil
 	}
+
+	// The opener handles rolls, the first write to a segment, the first write after the store was marked clean, and a failed store.
 	c := sh.gather
+	continuesSegment := c != nil && len(sh.rollAsked) == 0 && !sh.rollDue(c.bytes, now) && sh.active.tail != ondisk.SegmentHeaderSize
 	var h *handle
-	if c != nil && len(sh.rollAsked) == 0 && !sh.rollDue(c.bytes, now) && sh.active.tail != ondisk.SegmentHeaderSize &&
-		!s.cleanMark.Load() && s.Failed() == nil {
+	if continuesSegment && !s.cleanMark.Load() && s.Failed() == nil {
 		h = sh.active.pinOpen()
 	}
 	if h == nil {
@@ -92,6 +106,7 @@ func (sh *Shard) takeReady(now int64) *chunk {
 		s.opener.enqueue(request, sh) //path: write: opener
 		return nil
 	}
+
 	sh.takeLocked()
 	sh.mu.Unlock()
 	c.planInto(h)
@@ -102,7 +117,8 @@ func (sh *Shard) takeReady(now int64) *chunk {
 func (sh *Shard) takeLocked() *chunk {
 	c := sh.gather
 	if c != nil {
-		sh.gather, sh.pending = nil, append(sh.pending, c)
+		sh.gather = nil
+		sh.pending = append(sh.pending, c)
 	}
 	return c
 }
@@ -125,7 +141,8 @@ type writeRound struct {
 
 // settle adds the result of a chunk's write.
 func (r *writeRound) settle(c *chunk, now int64) {
-	r.shards, r.bytes = append(r.shards, c.shard), r.bytes+c.bytes
+	r.shards = append(r.shards, c.shard)
+	r.bytes += c.bytes
 	c.settle(&r.deliverer, now)
 }
 
@@ -133,7 +150,8 @@ func (r *writeRound) settle(c *chunk, now int64) {
 func (r *writeRound) absorb(other *writeRound) {
 	r.deliverer.absorb(&other.deliverer)
 	r.shards, other.shards = moveAll(r.shards, other.shards)
-	r.bytes, other.bytes = r.bytes+other.bytes, 0
+	r.bytes += other.bytes
+	other.bytes = 0
 }
 
 // end delivers the results and releases the shards.
@@ -142,12 +160,15 @@ func (r *writeRound) end() {
 		r.store.metrics.WriteBatches.Add(1)
 		r.store.metrics.WriteBatchBytes.Observe(r.bytes)
 	}
+
 	r.flush()
 	for _, sh := range r.shards {
 		sh.release()
 	}
+
 	clear(r.shards)
-	r.shards, r.bytes = r.shards[:0], 0
+	r.shards = r.shards[:0]
+	r.bytes = 0
 }
 
 func newWriteRound(s *Store) writeRound { return writeRound{deliverer: deliverer{store: s}} }

@@ -32,34 +32,40 @@ func (sh *Shard) AppendStored(stored []byte, done Completion) error {
 	return sh.appendStored(stored, done, nil)
 }
 
-// appendStored leaves the start of the write to round, unless that is nil.
+// appendStored implements AppendStored. With a round, the write may wait until Round.End.
 func (sh *Shard) appendStored(stored []byte, done Completion, round *Round) error {
 	if err := sh.store.refusal(); err != nil {
 		return err
 	}
+
 	run, err := verifyStored(stored, sh.identity)
 	if err != nil {
 		return fmt.Errorf("appends for shard %s: %w: %w", sh.id, ErrCorrupt, err)
 	}
 	if run.placeholdersEnd > 0 {
-		done = placeholderCompletion{done, sh, suspicion{from: run.first.BaseOffset, end: run.placeholdersEnd}}
+		done = placeholderCompletion{Completion: done, shard: sh, at: suspicion{from: run.first.BaseOffset, end: run.placeholdersEnd}}
 	}
-	if start := sh.logStart.Load(); run.straddles(start) && !sh.Leads() && sh.list.Load().active() != nil {
+
+	start := sh.logStart.Load()
+	if run.straddles(start) && !sh.Leads() && sh.list.Load().active() != nil {
 		// The append begins below the log start, so it needs a segment with a lower base offset than those left in the empty
 		// log.
-		if end, _, settled := sh.Tail(); end == start && settled {
+		end, _, settled := sh.Tail()
+		if end == start && settled {
 			if err := sh.Restart(start, sh.ProducersBelow(start)); err != nil {
 				return err
 			}
 		}
 	}
+
 	sh.mu.Lock()
 	err = sh.admitStoredLocked(&run)
 	if err == nil {
 		sh.gatherStoredLocked(stored, done)
 	}
 	if err == nil && round != nil && !sh.queued {
-		sh.queued, round.shards = true, append(round.shards, sh)
+		sh.queued = true
+		round.shards = append(round.shards, sh)
 	}
 	sh.unlockAndQueue(err == nil)
 	return err
@@ -68,13 +74,14 @@ func (sh *Shard) appendStored(stored []byte, done Completion, round *Round) erro
 // storedRun summarises verified appends.
 type storedRun struct {
 	first    model.AppendHeader
-	lastBase int64
+	lastBase int64 // the base offset of the last append
 	epoch    int32 // of the first append with records
 
 	placeholdersEnd int64 // the offset after the last placeholder, or 0
 }
 
-// placeholderCompletion has stored placeholders listed as damage, so that they are repaired if the records turn up.
+// placeholderCompletion wraps the Completion of appends that include placeholders. It reports them as suspected damage, so that they
+// are repaired if the records turn up.
 type placeholderCompletion struct {
 	Completion
 	shard *Shard
@@ -100,29 +107,41 @@ func verifyStored(b []byte, identity uint32) (run storedRun, err error) {
 	if len(b) == 0 || len(b) > math.MaxInt32 {
 		return run, fmt.Errorf("%w: %d bytes", model.ErrMalformed, len(b))
 	}
+
 	run.epoch = math.MaxInt32
-	next, epoch := int64(0), int32(math.MinInt32)
-	for h := (model.AppendHeader{}); len(b) > 0; b = b[h.Length:] {
-		if err := h.Verify(b, identity); err != nil && !ondisk.IsPlaceholder(b, identity) {
-			return run, err
-		} else if err != nil {
+	next := int64(0)              // the offset after the previous append
+	epoch := int32(math.MinInt32) // the highest epoch so far
+	var h model.AppendHeader
+	for len(b) > 0 {
+		if err := h.Verify(b, identity); err != nil {
+			if !ondisk.IsPlaceholder(b, identity) {
+				return run, err
+			}
 			run.placeholdersEnd = h.LastOffset + 1
 		}
-		if h.BaseOffset < next || h.LeaderEpoch < epoch && h.Kind != model.KindEmpty {
+
+		epochFalls := h.LeaderEpoch < epoch && h.Kind != model.KindEmpty
+		if h.BaseOffset < next || epochFalls {
 			return run, fmt.Errorf("%w: offset %d in epoch %d after offset %d in epoch %d",
 				model.ErrOrder, h.BaseOffset, h.LeaderEpoch, next-1, epoch)
 		}
+
 		if next == 0 {
 			run.first = h
 		}
 		if h.Kind != model.KindEmpty {
 			run.epoch = min(run.epoch, h.LeaderEpoch)
 		}
-		run.lastBase, next, epoch = h.BaseOffset, h.LastOffset+1, max(epoch, h.LeaderEpoch)
+		run.lastBase = h.BaseOffset
+
+		next = h.LastOffset + 1
+		epoch = max(epoch, h.LeaderEpoch)
+		b = b[h.Length:]
 	}
 	return run, nil
 }
 
+// admitStoredLocked returns nil if the shard is a follower that accepts appends, and the run continues its log.
 func (sh *Shard) admitStoredLocked(run *storedRun) error {
 	if err := sh.refusalLocked(); err != nil {
 		return err
@@ -130,29 +149,42 @@ func (sh *Shard) admitStoredLocked(run *storedRun) error {
 	if !sh.following.Load() {
 		return errLeads
 	}
+
 	empty := sh.next == sh.logStart.Load()
-	overlaps := run.first.LastOffset < sh.next || run.straddles(sh.next) && !(empty && sh.list.Load().active() == nil)
-	if epoch := sh.epochsLocked().Latest(); overlaps || run.epoch < epoch || run.lastBase-sh.next > storedOffsetsMax {
+	overlaps := run.first.LastOffset < sh.next
+	if run.straddles(sh.next) {
+		// Only an empty log without segments can take records that begin below its end.
+		overlaps = !empty || sh.list.Load().active() != nil
+	}
+
+	skipsTooFar := run.lastBase-sh.next > storedOffsetsMax
+	epoch := sh.epochsLocked().Latest()
+	if overlaps || run.epoch < epoch || skipsTooFar {
 		return fmt.Errorf("%w: shard %s ends at offset %d in epoch %d and got offset %d in epoch %d", ErrDiverged, sh.id,
 			sh.next, epoch, run.first.BaseOffset, run.first.LeaderEpoch)
 	}
 	return nil
 }
 
+// gatherStoredLocked adds verified appends to the gathered chunk, and fills the offset gaps before them with empty appends.
 func (sh *Shard) gatherStoredLocked(stored []byte, done Completion) {
-	c, history, now := sh.chunkLocked(), sh.epochsLocked(), sh.store.nowMillis()
+	c := sh.chunkLocked()
+	history := sh.epochsLocked()
+	now := sh.store.nowMillis()
 	buffer := c.borrow(stored, done)
 	sh.loop = noLoop
+
 	_, hasPlaceholders := done.(placeholderCompletion)
 	var h model.AppendHeader
 	for position := 0; position < len(stored); position += int(h.Length) {
-		_ = h.Parse(stored[position:], sh.identity) // verified before
+		_ = h.Parse(stored[position:], sh.identity) // verifyStored has checked it.
 		epoch := max(h.LeaderEpoch, history.Latest())
 		if h.Kind == model.KindEmpty && (h.BaseOffset < sh.next || h.LeaderEpoch < epoch) {
 			// This empty append fills a gap in the leader's log, but this replica still has some of those offsets.
 			sh.coverLocked(c, h.LastOffset+1, epoch, h.Lost())
 			continue
 		}
+
 		// Compaction keeps the last append of each epoch, so a gap belongs to the epoch of what follows it.
 		sh.coverLocked(c, h.BaseOffset, epoch, false)
 		straddles := h.BaseOffset < sh.next
@@ -165,16 +197,18 @@ func (sh *Shard) gatherStoredLocked(stored []byte, done Completion) {
 			sh.states.Trim(sh.logStart.Load())
 		}
 	}
+
 	sh.leaderEpoch.Store(max(sh.leaderEpoch.Load(), history.Latest()))
 }
 
-// coverLocked adds empty appends to c that fill the offsets up to end. Their records are lost, or else compacted.
+// coverLocked adds empty appends to c that fill the offsets up to end. lost marks their records as lost rather than compacted away.
 func (sh *Shard) coverLocked(c *chunk, end int64, epoch int32, lost bool) {
 	for sh.next < end {
 		c.header = ondisk.GapHeader(sh.identity, epoch, sh.next, end)
 		if lost {
 			c.header.MaxTimestamp = model.LostTimestamp
 		}
+
 		buffer, index := c.room(sh.store.pool, model.HeaderSize)
 		position := len(buffer.B)
 		buffer.B = buffer.B[:position+model.HeaderSize]

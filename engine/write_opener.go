@@ -27,13 +27,16 @@ func newOpener(s *Store) *opener {
 	return &opener{store: s, most: most, waiting: map[Owner][]*Shard{}}
 }
 
+// enqueue queues a shard on behalf of a request, which may be nil. It does not block.
 func (o *opener) enqueue(request Owner, sh *Shard) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+
 	if len(o.waiting[request]) == 0 {
 		o.turns = append(o.turns, request)
 	}
 	o.waiting[request] = append(o.waiting[request], sh)
+
 	if o.running < o.most {
 		o.running++
 		o.store.tasks.Go(o.run)
@@ -44,17 +47,22 @@ func (o *opener) enqueue(request Owner, sh *Shard) {
 func (o *opener) next() *Shard {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+
 	if len(o.turns) == 0 {
 		o.running--
 		return nil
 	}
+
 	request := o.turns[0]
-	o.turns[0], o.turns = nil, o.turns[1:]
+	o.turns[0] = nil
+	o.turns = o.turns[1:]
+
 	shards := o.waiting[request]
 	if len(shards) == 1 {
 		delete(o.waiting, request)
 	} else {
-		o.waiting[request], o.turns = shards[1:], append(o.turns, request)
+		o.waiting[request] = shards[1:]
+		o.turns = append(o.turns, request)
 	}
 	return shards[0]
 }
@@ -75,10 +83,13 @@ func (o *opener) write(sh *Shard, round *writeRound) {
 	if refusal == nil {
 		refusal = s.markUnclean()
 	}
+
 	sh.mu.Lock()
-	c, rolls := sh.takeLocked(), sh.rollAsked
+	c := sh.takeLocked()
+	rolls := sh.rollAsked
 	sh.rollAsked = nil
 	sh.mu.Unlock()
+
 	now := s.nowMillis()
 	if len(rolls) > 0 && refusal == nil {
 		sh.rollIdle(now)
@@ -86,12 +97,14 @@ func (o *opener) write(sh *Shard, round *writeRound) {
 	for _, done := range rolls {
 		close(done)
 	}
+
 	if c != nil && refusal == nil {
 		c.plan(now)
 		c.write()
 		round.settle(c, now)
 		return
 	}
+
 	if c != nil {
 		round.fail(c, 0, refusal)
 	}

@@ -22,7 +22,9 @@ func (p *part) zerosBehind() int64 {
 // cheaper.
 func (p *part) padding() int64 {
 	aligned := (p.end + ondisk.PaddingBytes - 1) &^ (ondisk.PaddingBytes - 1)
-	store, config := p.segment.shard.store, p.segment.shard.config.Load()
+	store := p.segment.shard.store
+	config := p.segment.shard.config.Load()
+
 	switch {
 	case p.end-p.position < store.opts.Thresholds.PaddedWriteMin, p.end <= ondisk.PaddingFrom, !store.fs.LargeFolios():
 		return 0

@@ -10,15 +10,17 @@ type deliverer struct {
 	stored    []storedResult
 
 	// Scratch space of flush.
-	loops   []loopBatch
-	touched []int
+	loops   []loopBatch // indexed by loop
+	touched []int       // the loops whose batch is not empty
 }
 
+// storedResult is the outcome of one AppendStored.
 type storedResult struct {
 	done Completion
 	err  error
 }
 
+// loopBatch holds the arguments of one call of a loop's Sink.
 type loopBatch struct {
 	head, tail *Append
 	advanced   []*Shard
@@ -29,8 +31,10 @@ func (d *deliverer) complete(sh *Shard, a *Append, err error) {
 	if err == nil && sh.damage.any.Load() {
 		err = sh.checkIntact(a)
 	}
+
 	a.Err = err
-	a.LogStartOffset, a.LeaderEpoch = sh.logStart.Load(), sh.leaderEpoch.Load()
+	a.LogStartOffset = sh.logStart.Load()
+	a.LeaderEpoch = sh.leaderEpoch.Load()
 	d.done = append(d.done, a)
 }
 
@@ -59,7 +63,7 @@ func (d *deliverer) logMoved(sh *Shard) {
 // recycle returns a chunk to the pool and queues the completions of the AppendStored calls whose bytes it borrowed.
 func (d *deliverer) recycle(c *chunk, err error) {
 	for _, b := range c.borrowed {
-		d.stored = append(d.stored, storedResult{b.done, err})
+		d.stored = append(d.stored, storedResult{done: b.done, err: err})
 	}
 	d.store.chunks.put(c)
 }
@@ -74,9 +78,12 @@ func (d *deliverer) flush() {
 	}
 	clear(d.observers)
 	clear(d.stored)
-	d.observers, d.stored = d.observers[:0], d.stored[:0]
+	d.observers = d.observers[:0]
+	d.stored = d.stored[:0]
+
 	noteReplicated(d.done)
 	d.sortByLoop()
+
 	loops := d.store.loopList()
 	for _, i := range d.touched {
 		b := &d.loops[i]
@@ -101,21 +108,26 @@ func (d *deliverer) sortByLoop() {
 		}
 		b.tail = a
 	}
+
 	for _, sh := range d.moved {
 		for loop := range sh.watchers.all {
 			b := d.batchOf(loop)
 			b.advanced = append(b.advanced, sh)
 		}
 	}
+
 	clear(d.done)
 	clear(d.moved)
-	d.done, d.moved = d.done[:0], d.moved[:0]
+	d.done = d.done[:0]
+	d.moved = d.moved[:0]
 }
 
+// batchOf returns a loop's batch, to which the caller must add something.
 func (d *deliverer) batchOf(loop int) *loopBatch {
 	for loop >= len(d.loops) {
 		d.loops = append(d.loops, loopBatch{})
 	}
+
 	b := &d.loops[loop]
 	if b.head == nil && len(b.advanced) == 0 {
 		d.touched = append(d.touched, loop)
@@ -127,7 +139,8 @@ func (d *deliverer) batchOf(loop int) *loopBatch {
 func (d *deliverer) publish(c *chunk) {
 	sh := c.shard
 	metrics := d.store.metrics
-	records, bytes, appends := int64(0), int64(0), int64(0)
+
+	var records, bytes, appends int64
 	var submitted intake
 	for i := range c.parts {
 		p := &c.parts[i]
@@ -143,16 +156,21 @@ func (d *deliverer) publish(c *chunk) {
 			}
 		}
 	}
+
 	sh.cacheForFollowers(c)
-	if sh.publishParts(d, c) {
+	advanced := sh.publishParts(d, c)
+	if advanced {
 		d.advanced(sh)
 	}
+
+	// publishParts has taken out the appends that wait for the high watermark.
 	for i := range c.entries[:c.good] {
 		if a := c.entries[i].append; a != nil {
 			a.Timing = c.timing
 			d.complete(sh, a, nil)
 		}
 	}
+
 	if appends > 0 {
 		metrics.Appends.Add(appends)
 		metrics.Records.Add(records)
@@ -169,6 +187,7 @@ func (d *deliverer) publish(c *chunk) {
 func (sh *Shard) publishParts(d *deliverer, c *chunk) (advanced bool) {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
+
 	logEnd := sh.logEnd.Load()
 	for i := range c.parts {
 		p := &c.parts[i]
@@ -178,6 +197,7 @@ func (sh *Shard) publishParts(d *deliverer, c *chunk) (advanced bool) {
 		s.published.Store(p.end)
 		s.next.Store(logEnd)
 	}
+
 	sh.states.Confirm(logEnd)
 	sh.logEnd.Store(logEnd)
 	advanced = sh.raiseHighWatermarkLocked(d)
@@ -186,14 +206,16 @@ func (sh *Shard) publishParts(d *deliverer, c *chunk) (advanced bool) {
 	return advanced
 }
 
-// fail undoes and fails c.entries[from:] and all appends gathered since, whose offsets depended on them.
+// fail undoes and fails c.entries[from:] and all appends gathered since, whose offsets depended on them. If from is 0, it also
+// recycles c.
 func (d *deliverer) fail(c *chunk, from int, err error) {
 	sh := c.shard
 	sh.mu.Lock()
-	behind := sh.gather
+	later := sh.gather
 	sh.gather = nil
 	refused := c.entries[from:]
 	c.entries = c.entries[:from]
+
 	sh.next = min(sh.next, refused[0].at) // an earlier chunk may have failed already
 	sh.states.Undo(sh.next)
 	sh.invalidateCaches()
@@ -203,26 +225,30 @@ func (d *deliverer) fail(c *chunk, from int, err error) {
 	}
 	sh.signalLocked()
 	sh.mu.Unlock()
+
 	d.refuse(sh, refused, err)
 	if from == 0 {
 		d.recycle(c, err)
 	}
-	if behind != nil {
-		d.refuse(sh, behind.entries, err)
-		d.recycle(behind, err)
+	if later != nil {
+		d.refuse(sh, later.entries, err)
+		d.recycle(later, err)
 	}
 }
 
+// refuse completes with err the appends of entries that were not stored.
 func (d *deliverer) refuse(sh *Shard, entries []entry, err error) {
 	bytes := int64(0)
 	for i := range entries {
 		e := &entries[i]
 		bytes += int64(e.length)
 		if a := e.append; a != nil {
-			a.BaseOffset, a.LastOffset, a.MaxTimestamp = -1, -1, -1
+			a.BaseOffset, a.LastOffset = -1, -1
+			a.MaxTimestamp = -1
 			d.complete(sh, a, err)
 		}
 	}
+
 	d.store.metrics.AppendErrors.Add(int64(len(entries)))
 	d.store.metrics.GatheredBytes.Add(-bytes)
 	clear(entries)

@@ -27,13 +27,14 @@ type ringWriter struct {
 
 	running sync.Mutex // held by run, rescue and close; guards the fields below
 	ended   bool
-	pinned  bool     // The loop is locked to its thread.
-	taken   []*Shard // swapped with queue
-	writes  []ringWrite
-	free    []int // unused indexes of writes
+	pinned  bool        // The loop is locked to its thread.
+	taken   []*Shard    // swapped with queue
+	writes  []ringWrite // indexed by the ring's slots
+	free    []int       // unused indexes of writes
 	round   writeRound
 }
 
+// ringWrite is a write in flight, or zero in a free slot.
 type ringWrite struct {
 	chunk   *chunk
 	started time.Time
@@ -54,11 +55,19 @@ func (r *ringWriter) enqueue(sh *Shard) bool {
 	if r == nil {
 		return false
 	}
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.closed || r.ring == nil && !r.openLocked() {
+	if r.closed {
 		return false
 	}
+	if r.ring == nil {
+		opened := r.openLocked()
+		if !opened {
+			return false
+		}
+	}
+
 	r.queue = append(r.queue, sh)
 	if len(r.queue) == 1 {
 		r.wake()
@@ -66,10 +75,12 @@ func (r *ringWriter) enqueue(sh *Shard) bool {
 	return true
 }
 
+// openLocked opens the ring and attaches it to the loop. After a failure it returns false for ringRetry without trying.
 func (r *ringWriter) openLocked() bool {
 	if time.Now().Before(r.retryAt) {
 		return false
 	}
+
 	ring, err := r.store.fs.OpenRing()
 	if err == nil {
 		r.wake, r.detach, err = r.loop.Attach(ring.FD(), r.run, r.close)
@@ -79,6 +90,7 @@ func (r *ringWriter) openLocked() bool {
 		}
 		ring.Close()
 	}
+
 	r.retryAt = time.Now().Add(ringRetry)
 	r.store.log.Warn("an event loop has no io_uring: its appends use plain writes for a minute", "dir", r.store.opts.Dir, "err", err)
 	return false
@@ -93,17 +105,24 @@ func (r *ringWriter) run() {
 	if r.ended {
 		return
 	}
+
 	r.mu.Lock()
 	ring := r.ring
 	r.mu.Unlock()
+
 	r.reap(ring, false)
-	if r.submit(ring) {
+	started := r.submit(ring)
+	if started {
 		r.reap(ring, false) // some file systems complete the write during submission
 	}
-	if len(r.free) == len(r.writes) {
+
+	if !r.inFlight() {
 		r.pin(false)
 	}
 }
+
+// inFlight reports whether any write has yet to be reaped.
+func (r *ringWriter) inFlight() bool { return len(r.free) < len(r.writes) }
 
 // pin locks the loop to its thread, or unlocks it. The kernel completes a write on the thread that submitted it, which must not get
 // stuck in another directory's system call meanwhile. A locked loop pays two thread switches at each idle poll, so it stays locked
@@ -112,6 +131,7 @@ func (r *ringWriter) pin(pinned bool) {
 	if pinned == r.pinned {
 		return
 	}
+
 	r.pinned = pinned
 	if pinned {
 		runtime.LockOSThread()
@@ -120,6 +140,7 @@ func (r *ringWriter) pin(pinned bool) {
 	}
 }
 
+// submit starts the writes of the queued shards, and reports whether any were queued. Shards that find the ring full go to a writer.
 func (r *ringWriter) submit(ring diskio.Ring) (started bool) {
 	r.mu.Lock()
 	r.taken, r.queue = r.queue, r.taken
@@ -127,22 +148,35 @@ func (r *ringWriter) submit(ring diskio.Ring) (started bool) {
 	if len(r.taken) == 0 {
 		return false
 	}
+
 	r.pin(r.store.opts.HasSiblings)
-	now, at := r.store.nowMillis(), time.Now()
+	now := r.store.nowMillis()
+	startedAt := time.Now()
 	for _, sh := range r.taken {
 		if len(r.free) == 0 && len(r.writes) < diskio.RingSlots {
-			r.free, r.writes = append(r.free, len(r.writes)), append(r.writes, ringWrite{})
+			r.free = append(r.free, len(r.writes))
+			r.writes = append(r.writes, ringWrite{})
 		}
 		if len(r.free) == 0 {
 			r.store.writerOf(sh).enqueue(sh)
-		} else if c := sh.takeReady(now); c != nil && len(c.ops) == 0 { // only duplicates
-			r.round.settle(c, now)
-		} else if c != nil {
-			slot := r.free[len(r.free)-1]
-			r.free, r.writes[slot] = r.free[:len(r.free)-1], ringWrite{c, at}
-			ring.Start(slot, &c.ops[0]) //path: write: ring
+			continue
 		}
+
+		c := sh.takeReady(now)
+		if c == nil { // The opener or the throttle has taken the shard.
+			continue
+		}
+		if len(c.ops) == 0 { // The chunk holds only duplicates.
+			r.round.settle(c, now)
+			continue
+		}
+
+		slot := r.free[len(r.free)-1]
+		r.free = r.free[:len(r.free)-1]
+		r.writes[slot] = ringWrite{chunk: c, started: startedAt}
+		ring.Start(slot, &c.ops[0]) //path: write: ring
 	}
+
 	clear(r.taken)
 	r.taken = r.taken[:0]
 	ring.Submit()
@@ -154,17 +188,21 @@ func (r *ringWriter) reap(ring diskio.Ring, wait bool) {
 	s := r.store
 	for {
 		// Reap is called also with nothing in flight, since the answer to a cancellation would keep the ring readable.
-		slot, ok := ring.Reap(wait && len(r.free) < len(r.writes))
+		slot, ok := ring.Reap(wait && r.inFlight())
 		if !ok {
 			break
 		}
+
 		write := r.writes[slot]
-		r.free, r.writes[slot] = append(r.free, slot), ringWrite{}
+		r.writes[slot] = ringWrite{}
+		r.free = append(r.free, slot)
+
 		c := write.chunk
 		if c.ops[0].Err == nil {
 			s.metrics.noteWrite(&s.metrics.RingBytes, c, write.started)
 			s.space.wroteOnLoop(c.bytes)
 		}
+
 		if c.ops[0].Err != nil || c.shard.Occupied() {
 			s.tasks.Go(c.settleOffLoop)
 		} else {
@@ -179,9 +217,11 @@ func (r *ringWriter) rescue(before time.Time) (found bool) {
 	if r == nil || !r.running.TryLock() {
 		return false
 	}
+
 	r.mu.Lock()
 	ring := r.ring
 	r.mu.Unlock()
+
 	for slot, write := range r.writes {
 		if write.chunk != nil && write.started.Before(before) {
 			ring.Cancel(slot)
@@ -192,6 +232,7 @@ func (r *ringWriter) rescue(before time.Time) (found bool) {
 		ring.Submit()
 	}
 	r.running.Unlock()
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.ring != nil { // The loop may have found running locked.
@@ -205,6 +246,7 @@ func (c *chunk) settleOffLoop() {
 	if errors.Is(c.ops[0].Err, diskio.ErrUnfinished) {
 		c.write()
 	}
+
 	round := newWriteRound(c.shard.store)
 	round.settle(c, round.store.nowMillis())
 	round.end()
@@ -218,14 +260,20 @@ func (r *ringWriter) close() {
 	}
 	r.running.Lock()
 	defer r.running.Unlock()
+
 	r.mu.Lock()
-	ring, queue := r.ring, r.queue
-	r.closed, r.ring, r.queue = true, nil, nil
+	ring := r.ring
+	queue := r.queue
+	r.closed = true
+	r.ring = nil
+	r.queue = nil
 	r.mu.Unlock()
+
 	r.ended = true
 	if ring == nil {
 		return
 	}
+
 	r.detach()
 	for _, sh := range queue {
 		r.store.writerOf(sh).enqueue(sh)

@@ -4,16 +4,16 @@ package engine
 // loop is woken once. It belongs to one goroutine. The zero value is ready, and nothing waits longer than until End.
 type Round struct {
 	results deliverer
-	shards  []*Shard
+	shards  []*Shard // marked as queued, and passed to a writer by End
 }
 
-// AppendStored is Shard.AppendStored.
+// AppendStored is Shard.AppendStored, but the write may wait until End.
 func (r *Round) AppendStored(sh *Shard, stored []byte, done Completion) error {
 	r.use(sh.store)
 	return sh.appendStored(stored, done, r) //path: write: a follower's, with its frame
 }
 
-// SetReplicatedEnd is Shard.SetReplicatedEnd.
+// SetReplicatedEnd is Shard.SetReplicatedEnd, but the acknowledgements may wait until End.
 func (r *Round) SetReplicatedEnd(sh *Shard, end int64) {
 	r.use(sh.Current().store)
 	sh = sh.lockCurrent()
@@ -21,6 +21,7 @@ func (r *Round) SetReplicatedEnd(sh *Shard, end int64) {
 	sh.mu.Unlock()
 }
 
+// use switches the round to a store. A round serves one store at a time, so it first ends what it has collected for another.
 func (r *Round) use(s *Store) {
 	if r.results.store != s {
 		r.End()
@@ -34,6 +35,7 @@ func (r *Round) End() {
 	if s == nil {
 		return
 	}
+
 	if len(r.shards) > 0 {
 		s.writerOf(r.shards[0]).enqueue(r.shards...)
 		clear(r.shards)

@@ -9,16 +9,21 @@ import (
 	"millrace/engine/ondisk"
 )
 
-// The stages of a chunk's write, run by whoever owns its shard (see write_dispatch.go): plan assigns each append a segment and
-// position, rolling where due; write or a ring carries the writes out; settle undoes and fails everything from the first
-// failed write on; finish publishes the rest, or hands it to a groupCommitter where the flush policy wants an fsync first.
+// The stages of a chunk's write, run by whoever owns its shard (see write_dispatch.go):
+//
+//  1. plan assigns each append a segment and position, rolling where due.
+//  2. write, or a ring, carries the writes out.
+//  3. settle undoes and fails everything from the first failed write on.
+//  4. finish publishes the rest, or hands it to a groupCommitter where the flush policy wants an fsync first.
 
 // write performs the planned writes with ordinary system calls, without io_uring.
 func (c *chunk) write() {
 	if len(c.ops) == 0 {
 		return
 	}
-	s, start := c.shard.store, time.Now()
+
+	s := c.shard.store
+	start := time.Now()
 	s.fs.Write(c.ops)
 	s.metrics.noteWrite(&s.metrics.PlainBytes, c, start)
 	s.space.wrote(c.bytes)
@@ -27,12 +32,14 @@ func (c *chunk) write() {
 // planInto is a non-blocking version of plan for a chunk that fits into the active segment, whose file must be open and pinned.
 func (c *chunk) planInto(h *handle) {
 	s := h.segment
-	c.good, c.err = len(c.entries), nil
+	c.good = len(c.entries)
+	c.err = nil
 	if c.bytes == 0 { // only duplicates
 		s.unpin()
 		h.release()
 		return
 	}
+
 	c.parts = append(c.parts, part{segment: s, to: c.good, position: s.tail, end: s.tail + c.bytes, handle: h})
 	s.tail += c.bytes
 	c.addOp(&c.parts[0])
@@ -42,38 +49,44 @@ func (c *chunk) planInto(h *handle) {
 // be placed are left out, as recorded in c.good and c.err.
 func (c *chunk) plan(now int64) {
 	sh := c.shard
-	c.good, c.err = len(c.entries), nil
+	c.good = len(c.entries)
+	c.err = nil
+
 	for i := range c.entries {
 		e := &c.entries[i]
 		if e.length == 0 {
 			continue
 		}
-		made := false
+
 		// An empty segment can have the wrong base offset, if the write of an append that straddled the log start failed.
-		if sh.rollDue(int64(e.length), now) || sh.active.tail == ondisk.SegmentHeaderSize && sh.active.base != e.base {
+		rolls := sh.rollDue(int64(e.length), now) || (sh.active.tail == ondisk.SegmentHeaderSize && sh.active.base != e.base)
+		if rolls {
 			if err := sh.roll(e.base, now); err != nil {
-				c.good, c.err = i, err
+				c.good = i
+				c.err = err
 				sh.store.NoteRefusal(err)
 				break
 			}
-			made = true
 		}
+
 		s := sh.active
 		n := len(c.parts)
-		if made || n == 0 {
+		if rolls || n == 0 {
 			if n > 0 {
 				c.parts[n-1].to = i
 			}
-			c.parts = append(c.parts, part{segment: s, from: i, position: s.tail, op: -1, made: made})
+			c.parts = append(c.parts, part{segment: s, from: i, position: s.tail, op: -1, made: rolls})
 			n++
 		}
 		s.tail += int64(e.length)
 		c.parts[n-1].end = s.tail
 	}
+
 	if n := len(c.parts); n > 0 {
 		c.parts[0].from = 0 // duplicates before the first append belong to the first part
 		c.parts[n-1].to = c.good
 	}
+
 	for i := range c.parts {
 		p := &c.parts[i]
 		p.handle, p.err = sh.store.handles.openToWrite(p.segment)
@@ -88,7 +101,8 @@ func (c *chunk) plan(now int64) {
 // addOp adds the write of a part: entries that are adjacent in a buffer are coalesced.
 func (c *chunk) addOp(p *part) {
 	first := len(c.bufs)
-	buffer, start, end := int32(math.MaxInt32), uint32(0), uint32(0)
+	buffer := int32(math.MaxInt32) // No buffer has this index.
+	var start, end uint32          // the current run of entries in buffer
 	for i := p.from; i < p.to; i++ {
 		e := &c.entries[i]
 		if e.length == 0 {
@@ -98,15 +112,19 @@ func (c *chunk) addOp(p *part) {
 			if end > 0 {
 				c.bufs = append(c.bufs, c.buffer(buffer)[start:end])
 			}
-			buffer, start = e.buffer, e.position
+			buffer = e.buffer
+			start = e.position
 		}
 		end = e.position + e.length
 	}
 	c.bufs = append(c.bufs, c.buffer(buffer)[start:end])
+
 	if n := p.zerosBehind(); n > 0 {
 		c.bufs = append(c.bufs, zeros[:n])
 	}
-	p.op, p.masks = len(c.ops), p.segment.staleEnd != 0
+
+	p.op = len(c.ops)
+	p.masks = p.segment.staleEnd != 0
 	c.ops = append(c.ops, diskio.WriteOp{
 		File: p.handle.file, Pos: p.position, Bufs: c.bufs[first:len(c.bufs):len(c.bufs)],
 	})
@@ -116,7 +134,7 @@ func (c *chunk) addOp(p *part) {
 // Parts after a failed one are undone too, because no data may follow a gap.
 func (c *chunk) settle(d *deliverer, now int64) {
 	sh := c.shard
-	written := len(c.parts)
+	written := len(c.parts) // the number of parts before the first that failed
 	for i := range c.parts {
 		p := &c.parts[i]
 		if p.handle != nil {
@@ -136,9 +154,11 @@ func (c *chunk) settle(d *deliverer, now int64) {
 			c.err = fmt.Errorf("append to %s at %d: %w: %w", p.segment.path, p.position, ErrStorage, p.err)
 		}
 	}
+
 	for i := len(c.parts) - 1; i >= written; i-- {
 		sh.undoPart(&c.parts[i], i > written)
 	}
+
 	parts := c.parts
 	c.parts = parts[:written]
 	for i := range c.parts {
@@ -150,9 +170,10 @@ func (c *chunk) settle(d *deliverer, now int64) {
 			parts[i].segment.unpin()
 		}
 	}
+
 	if c.good < len(c.entries) {
 		sh.store.warnAppend(sh, c.err)
-		good := c.good
+		good := c.good // If it is 0, fail recycles the chunk.
 		d.fail(c, good, c.err)
 		if good == 0 {
 			return
@@ -182,6 +203,7 @@ func (c *chunk) finish(d *deliverer) {
 	} else if config.FlushInterval != math.MaxInt64 && c.records > 0 {
 		sh.store.flushTimer.note(sh, config.FlushInterval)
 	}
+
 	sh.mu.Lock()
 	wait := c.flushes || sh.syncing > 0
 	if wait {
@@ -189,8 +211,10 @@ func (c *chunk) finish(d *deliverer) {
 		c.syncing = true
 	}
 	sh.mu.Unlock()
+
 	if wait {
-		sh.store.committers[sh.identity%uint32(len(sh.store.committers))].enqueue(c)
+		committers := sh.store.committers
+		committers[sh.identity%uint32(len(committers))].enqueue(c)
 		return
 	}
 	d.publish(c)
@@ -208,6 +232,7 @@ func (sh *Shard) noteWritten(s *segment, end, next, now int64) {
 	if end >= s.staleEnd {
 		s.staleEnd = 0
 	}
+
 	sh.noteUnsynced(s)
 	if next <= sh.backlogEnd.Load() {
 		s.backlog.Store(end)

@@ -22,6 +22,7 @@ func (sh *Shard) Submit(a *Append, e Encoder) error {
 	if err := sh.store.Stalled(); err != nil {
 		return err
 	}
+
 	sh.mu.Lock()
 	err := sh.gatherLocked(a, e)
 	if err == nil {
@@ -56,6 +57,7 @@ func (sh *Shard) refusalLocked() error {
 	return nil
 }
 
+// gatherLocked checks the shard's role, the leader epoch and the producer's sequence, and adds the append to the gathered chunk.
 func (sh *Shard) gatherLocked(a *Append, e Encoder) error {
 	if sh.following.Load() {
 		return ErrNotLeader
@@ -63,6 +65,7 @@ func (sh *Shard) gatherLocked(a *Append, e Encoder) error {
 	if err := sh.refusalLocked(); err != nil {
 		return err
 	}
+
 	epoch := sh.leaderEpoch.Load()
 	if a.ExpectedEpoch >= 0 && a.ExpectedEpoch != epoch {
 		if a.ExpectedEpoch < epoch {
@@ -70,7 +73,13 @@ func (sh *Shard) gatherLocked(a *Append, e Encoder) error {
 		}
 		return ErrUnknownEpoch
 	}
-	a.Next, a.Err, a.Duplicate, a.Crowds = nil, nil, false, false
+
+	// The append may still hold the results of its last use.
+	a.Next = nil
+	a.Err = nil
+	a.Duplicate = false
+	a.Crowds = false
+
 	if a.Mirrored && a.Header.BaseOffset != sh.next {
 		return ErrDiverged
 	}
@@ -92,12 +101,14 @@ func (sh *Shard) encodeLocked(a *Append, e Encoder, epoch int32) error {
 	c := sh.chunkLocked()
 	buffer, index := c.room(sh.store.pool, e.SizeBound())
 	start := len(buffer.B)
+
 	h := &a.Header
 	h.LeaderEpoch = epoch
 	h.TransactionStarted = a.Ticket.StartTime()
 	if h.Kind == 0 {
 		h.Kind = model.KindData
 	}
+
 	sh.builder.Begin(buffer.B, sh.identity, h, sh.next)
 	if err := e.EncodeAppend(&sh.builder, sh.next); err != nil {
 		sh.dropEmptyLocked(c)
@@ -107,31 +118,44 @@ func (sh *Shard) encodeLocked(a *Append, e Encoder, epoch int32) error {
 	if h.BaseOffset != sh.next || h.LastOffset < h.BaseOffset {
 		panic(fmt.Sprintf("engine: append encoded for offsets %d to %d at %d", h.BaseOffset, h.LastOffset, sh.next))
 	}
+
 	now := int64(0)
 	if h.ProducerID >= 0 {
 		now = sh.store.nowMillis()
 	}
-	a.BaseOffset, a.LastOffset, a.MaxTimestamp = h.BaseOffset, h.LastOffset, h.MaxTimestamp
+	a.BaseOffset, a.LastOffset = h.BaseOffset, h.LastOffset
+	a.MaxTimestamp = h.MaxTimestamp
 	c.durable = c.durable || a.Durable
 	sh.addLocked(c, a, h, index, start, now)
 	return nil
 }
 
-// addLocked adds an entry to c for the append that is encoded at position in the given buffer.
+// addLocked adds an entry to c for the append that is encoded at position in the given buffer, and updates the derived state. On a
+// follower, a is nil.
 func (sh *Shard) addLocked(c *chunk, a *Append, h *model.AppendHeader, buffer int32, position int, now int64) {
-	n := entry{
-		append: a, at: sh.next, base: h.BaseOffset, last: h.LastOffset, maxTimestamp: h.MaxTimestamp,
-		records: int32(h.RecordCount), length: h.Length, buffer: buffer, position: uint32(position),
+	e := entry{
+		append:       a,
+		at:           sh.next,
+		base:         h.BaseOffset,
+		last:         h.LastOffset,
+		maxTimestamp: h.MaxTimestamp,
+		records:      int32(h.RecordCount),
+		length:       h.Length,
+		buffer:       buffer,
+		position:     uint32(position),
 	}
 	if a != nil {
-		n.received = cmp.Or(a.ReceivedBytes, h.Length)
+		e.received = cmp.Or(a.ReceivedBytes, h.Length)
 	}
-	sh.states.Note(logstate.Append{Header: h, Stored: c.bytesOf(&n), Now: now, Pending: true, Submitted: a != nil && !a.Mirrored})
+
+	submitted := a != nil && !a.Mirrored
+	sh.states.Note(logstate.Append{Header: h, Stored: c.bytesOf(&e), Now: now, Pending: true, Submitted: submitted})
 	sh.next = h.LastOffset + 1
-	c.entries = append(c.entries, n)
-	c.bytes += int64(n.length)
-	c.records += int64(max(n.records, 1)) // flush.messages covers empty appends too
-	sh.store.metrics.GatheredBytes.Add(int64(n.length))
+
+	c.entries = append(c.entries, e)
+	c.bytes += int64(e.length)
+	c.records += int64(max(e.records, 1)) // flush.messages covers empty appends too
+	sh.store.metrics.GatheredBytes.Add(int64(e.length))
 }
 
 // gatherDuplicateLocked queues a duplicate batch behind its original, so that it completes only once the original is published,
@@ -140,12 +164,14 @@ func (sh *Shard) gatherDuplicateLocked(a *Append, b *producers.Batch) {
 	a.Duplicate = true
 	sh.producers.NoteRetry(a.Header.ProducerID, sh.store.nowMillis())
 	a.BaseOffset, a.LastOffset, a.MaxTimestamp = b.Result()
+
 	c := sh.chunkLocked()
 	c.durable = c.durable || a.Durable
 	c.entries = append(c.entries, entry{append: a, at: sh.next, base: a.BaseOffset, last: a.LastOffset})
 	sh.store.metrics.DuplicateAppends.Add(1)
 }
 
+// chunkLocked returns the chunk that gathers new appends, and begins one if there is none.
 func (sh *Shard) chunkLocked() *chunk {
 	if sh.gather == nil {
 		sh.gather = sh.store.chunks.get(sh)
@@ -153,6 +179,7 @@ func (sh *Shard) chunkLocked() *chunk {
 	return sh.gather
 }
 
+// dropEmptyLocked discards the gathered chunk c if it has no entry, since the write path expects at least one.
 func (sh *Shard) dropEmptyLocked(c *chunk) {
 	if len(c.entries) == 0 {
 		sh.gather = nil
@@ -170,6 +197,7 @@ func (sh *Shard) finishLocked(c *chunk) {
 			break
 		}
 	}
+
 	if c.syncing {
 		sh.syncing--
 	}

@@ -21,18 +21,26 @@ type dirtyThrottle struct {
 	mu    sync.Mutex
 	rule  iosched.Throttle
 	held  []*Shard
-	since time.Time
+	since time.Time // when the wait of the held shards began, or was last renewed
 	timer *time.Timer
 }
 
 // sample updates the limit. Writeback calls it for each piece.
 func (t *dirtyThrottle) sample() {
-	io, m := t.store.io, t.store.metrics
+	io := t.store.io
+	metrics := t.store.metrics
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	now := iosched.WriteSample{At: io.Now(), Appended: m.AppendBytes.Load(), WrittenBack: m.WritebackBytes.Load(),
-		Paused: time.Duration(m.PausedWriteNanos.Load()), Lagging: io.Lags()}
-	t.limited.Store(t.rule.Update(now, float64(m.DiskSpeed.Load())))
+
+	sample := iosched.WriteSample{
+		At:          io.Now(),
+		Appended:    metrics.AppendBytes.Load(),
+		WrittenBack: metrics.WritebackBytes.Load(),
+		Paused:      time.Duration(metrics.PausedWriteNanos.Load()),
+		Lagging:     io.Lags(),
+	}
+	limited := t.rule.Update(sample, float64(metrics.DiskSpeed.Load()))
+	t.limited.Store(limited)
 
 	if t.burstSpent() {
 		t.since = time.Now() // Writeback does not hang, so the held shards go on waiting for it.
@@ -48,6 +56,7 @@ func (t *dirtyThrottle) burstSpent() bool {
 // backlog is the amount of dirty pages up to which nobody waits. It keeps the disk busy, and is too little to wake the kernel's flusher.
 func (t *dirtyThrottle) backlog() int64 { return t.store.writeback.dirtyMax() / 2 }
 
+// overLimitLocked reports whether busy shards must wait: the burst is spent, or there is a backlog and appends exceed their rate.
 func (t *dirtyThrottle) overLimitLocked() bool {
 	if t.burstSpent() {
 		return true
@@ -58,7 +67,8 @@ func (t *dirtyThrottle) overLimitLocked() bool {
 
 // busy reports whether a shard waits for writeback with about its share of the backlog, or more.
 func (t *dirtyThrottle) busy(sh *Shard) bool {
-	active, sharers := sh.list.Load().active(), int64(len(t.store.writeback.queue)+writebackWorkers)
+	active := sh.list.Load().active()
+	sharers := int64(len(t.store.writeback.queue) + writebackWorkers)
 	return active != nil && active.writingBack.Load() && active.dirtyBytes.Load()*sharers > t.backlog()*2/3
 }
 
@@ -69,21 +79,28 @@ func (t *dirtyThrottle) holdLocked(sh *Shard) bool {
 		sh.throttled = false
 		return false
 	}
+
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if !t.overLimitLocked() {
 		return false
 	}
-	if c := sh.gather; c != nil && t.rule.Exempts(c.bytes, len(c.entries)) {
-		return false
+	if c := sh.gather; c != nil {
+		exempt := t.rule.Exempts(c.bytes, len(c.entries))
+		if exempt {
+			return false
+		}
 	}
 
 	sh.throttled = true
 	t.store.metrics.ThrottledWrites.Add(1)
-	if t.held = append(t.held, sh); len(t.held) > 1 {
-		return true
+	t.held = append(t.held, sh)
+	if len(t.held) > 1 {
+		return true // The first held shard has started the timer.
 	}
-	if t.since = time.Now(); t.timer == nil {
+
+	t.since = time.Now()
+	if t.timer == nil {
 		t.timer = time.AfterFunc(throttlePoll, t.poll)
 	} else {
 		t.timer.Reset(throttlePoll)
@@ -94,15 +111,17 @@ func (t *dirtyThrottle) holdLocked(sh *Shard) bool {
 // poll queues the shards again once the limit has room. It does not wait long for a writeback that hangs.
 func (t *dirtyThrottle) poll() {
 	t.mu.Lock()
-	if t.overLimitLocked() && slices.ContainsFunc(t.held, t.busy) &&
-		time.Since(t.since) < iosched.Patience && !t.store.closing.Load() {
+	saturated := t.overLimitLocked() && slices.ContainsFunc(t.held, t.busy)
+	if saturated && time.Since(t.since) < iosched.Patience && !t.store.closing.Load() {
 		t.timer.Reset(throttlePoll)
 		t.mu.Unlock()
 		return
 	}
+
 	held := t.held
 	t.held = nil
 	t.mu.Unlock()
+
 	for _, sh := range held {
 		sh.release()
 	}

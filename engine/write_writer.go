@@ -17,8 +17,8 @@ const (
 	// stallAfter is how long other shards wait behind one write before a new goroutine takes over. Detection may take up to
 	// twice as long.
 	stallAfter = 5 * time.Millisecond
-	// stalledMax limits the threads of a store that are stuck in such writes. Reaching it means that the whole disk has
-	// stalled.
+	// stalledMax limits the threads of a store that are stuck in a write for longer than stallAfter. Reaching it means that the
+	// whole disk has stalled.
 	stalledMax = 256
 )
 
@@ -68,6 +68,7 @@ func (w *writer) rouseLocked() {
 		w.watchLocked()
 		return
 	}
+
 	w.busy.Store(true)
 	if w.running {
 		signal(w.wake)
@@ -76,26 +77,35 @@ func (w *writer) rouseLocked() {
 	}
 }
 
+// startLocked starts a goroutine for the writer, which replaces any earlier one.
 func (w *writer) startLocked() {
-	w.running, w.writing = true, false
+	w.running = true
+	w.writing = false
 	w.shift++
 	shift := w.shift
 	w.store.tasks.Go(func() { w.run(shift) })
 }
 
+// run writes the queued shards, and delivers their results whenever the queue is empty or the round has reached RoundCostMax. It
+// returns when another goroutine has taken over or the store closes.
 func (w *writer) run(shift int64) {
-	own := newWriteRound(w.store)
+	own := newWriteRound(w.store) // Unlike w.round, it may be used without the lock.
 	w.mu.Lock()
 	defer w.mu.Unlock()
+
 	for {
-		switch written := int64(len(w.round.shards)); {
-		case w.head < len(w.queue) && w.round.bytes+written*writeOverhead < w.store.opts.Thresholds.RoundCostMax:
-			if !w.writeNextLocked(shift, &own) {
+		written := int64(len(w.round.shards))
+		roundCost := w.round.bytes + written*writeOverhead
+		more := w.head < len(w.queue)
+
+		switch {
+		case more && roundCost < w.store.opts.Thresholds.RoundCostMax:
+			current := w.writeNextLocked(shift, &own)
+			if !current {
 				return
 			}
 		case written > 0:
 			own.absorb(&w.round)
-			more := w.head < len(w.queue)
 			w.mu.Unlock()
 			own.end()
 			if more {
@@ -103,8 +113,11 @@ func (w *writer) run(shift int64) {
 				runtime.Gosched() // the loop may need this P to send the acknowledgements
 			}
 			w.mu.Lock()
-		case !w.sleepLocked():
-			return
+		default:
+			running := w.sleepLocked()
+			if !running {
+				return
+			}
 		}
 	}
 }
@@ -115,18 +128,23 @@ func (w *writer) writeNextLocked(shift int64, own *writeRound) bool {
 	sh := w.queue[w.head]
 	w.head++
 	if 2*w.head >= len(w.queue) {
-		w.queue, w.head = slices.Delete(w.queue, 0, w.head), 0
+		w.queue = slices.Delete(w.queue, 0, w.head)
+		w.head = 0
 	}
 	w.shareLocked()
+
 	w.writing = true
 	w.turn++
 	w.watchLocked()
 	w.mu.Unlock()
+
 	now := w.store.nowMillis()
-	if c := sh.takeReady(now); c != nil {
+	c := sh.takeReady(now)
+	if c != nil {
 		c.write() //path: write: writer
 		own.settle(c, now)
 	}
+
 	w.mu.Lock()
 	if w.shift != shift {
 		w.mu.Unlock()
@@ -135,7 +153,9 @@ func (w *writer) writeNextLocked(shift int64, own *writeRound) bool {
 		w.mu.Lock()
 		return false
 	}
-	w.writing, w.lastCost = false, own.bytes+writeOverhead
+
+	w.writing = false
+	w.lastCost = own.bytes + writeOverhead
 	w.round.absorb(own)
 	return true
 }
@@ -144,10 +164,12 @@ func (w *writer) writeNextLocked(shift int64, own *writeRound) bool {
 func (w *writer) sleepLocked() bool {
 	w.busy.Store(false)
 	w.mu.Unlock()
+
 	select {
 	case <-w.wake:
 	case <-w.store.writersStop:
 	}
+
 	w.mu.Lock()
 	w.running = w.busy.Load() || !stopped(w.store.writersStop)
 	return w.running
@@ -155,20 +177,27 @@ func (w *writer) sleepLocked() bool {
 
 // shareLocked gives half of a long queue to the next idle writer.
 func (w *writer) shareLocked() {
-	backlog, writers := len(w.queue)-w.head, w.store.writers
+	backlog := len(w.queue) - w.head
+	writers := w.store.writers
 	if int64(backlog)*w.lastCost < w.store.opts.Thresholds.SharedCostMin {
 		return
 	}
+
 	for i := 1; i < len(writers); i++ {
-		// Use TryLock to avoid a deadlock, because the other writer may be sharing too.
-		if other := writers[(w.index+i)%len(writers)]; !other.busy.Load() && other.mu.TryLock() {
-			keep := w.head + backlog/2
-			other.queue, _ = moveAll(other.queue, w.queue[keep:])
-			w.queue = w.queue[:keep]
-			other.rouseLocked() //path: write: shared backlog
-			other.mu.Unlock()
-			return
+		other := writers[(w.index+i)%len(writers)]
+		if other.busy.Load() {
+			continue
 		}
+		if !other.mu.TryLock() { // Lock could deadlock, because the other writer may be sharing too.
+			continue
+		}
+
+		keep := w.head + backlog/2
+		other.queue, _ = moveAll(other.queue, w.queue[keep:])
+		w.queue = w.queue[:keep]
+		other.rouseLocked() //path: write: shared backlog
+		other.mu.Unlock()
+		return
 	}
 }
 
@@ -188,11 +217,14 @@ func (w *writer) blocksOthersLocked() bool {
 func (w *writer) relieve() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.watched == w.turn && w.blocksOthersLocked() && w.store.stalledWriters.Load() < stalledMax {
+
+	stalled := w.watched == w.turn && w.blocksOthersLocked()
+	if stalled && w.store.stalledWriters.Load() < stalledMax {
 		w.store.stalledWriters.Add(1) //path: write: a stalled writer is relieved
 		w.store.metrics.StalledWrites.Add(1)
 		w.startLocked()
 	}
+
 	w.watched = 0
 	w.watchLocked()
 }
