@@ -12,6 +12,13 @@ import (
 	"millrace/diskio"
 )
 
+// Invariants of fsync:
+//
+//   - A segment's written position is read before its fsync begins, since the fsync may miss later writes.
+//   - Bytes count as durable only once the directory entries that lead to their file are durable too.
+//   - An fsync counts only after concurrent fsyncs and writeback of its file have succeeded, since only one of them sees an error.
+//   - A failed fsync fails the store and is never retried, since the kernel may have marked the unwritten pages clean.
+
 // syncGroup fsyncs all written bytes of a set of shards as one batch. It is reusable, but not safe for concurrent use.
 //
 // In order: collect notes how far each dirty segment is written; syncDirs makes new directory entries durable; syncTogether
@@ -19,7 +26,7 @@ import (
 type syncGroup struct {
 	shards   []*Shard
 	segments []*segment
-	upTo     []int64
+	upTo     []int64 // the written position of each of segments when it was collected
 	handles  []*handle
 	ops      []diskio.SyncOp
 }
@@ -29,8 +36,12 @@ func (g *syncGroup) reset() {
 	clear(g.segments)
 	clear(g.handles)
 	clear(g.ops)
-	g.shards, g.segments, g.upTo = g.shards[:0], g.segments[:0], g.upTo[:0]
-	g.handles, g.ops = g.handles[:0], g.ops[:0]
+
+	g.shards = g.shards[:0]
+	g.segments = g.segments[:0]
+	g.upTo = g.upTo[:0]
+	g.handles = g.handles[:0]
+	g.ops = g.ops[:0]
 }
 
 // add puts a shard into the group. Only consecutive duplicates are filtered; others are harmless.
@@ -47,14 +58,18 @@ func (g *syncGroup) sync(s *Store) error {
 	if err := s.Failed(); err != nil {
 		return err
 	}
+
 	for _, sh := range g.shards {
 		g.collect(sh)
 	}
 	if len(g.segments) == 0 {
 		return nil
 	}
-	for from, most := 0, s.handles.syncMax(); from < len(g.segments); from += most {
-		if err := g.syncSome(s, from, min(from+most, len(g.segments))); err != nil {
+
+	filesMax := s.handles.syncMax()
+	for from := 0; from < len(g.segments); from += filesMax {
+		to := min(from+filesMax, len(g.segments))
+		if err := g.syncSome(s, from, to); err != nil {
 			return err
 		}
 	}
@@ -63,7 +78,9 @@ func (g *syncGroup) sync(s *Store) error {
 
 // syncSome fsyncs the collected segments [from, to), holding their files open at the same time.
 func (g *syncGroup) syncSome(s *Store, from, to int) error {
-	g.handles, g.ops = g.handles[:0], g.ops[:0]
+	g.handles = g.handles[:0]
+	g.ops = g.ops[:0]
+
 	start := time.Now()
 	err := g.syncFiles(s, g.segments[from:to])
 	for _, h := range g.handles {
@@ -76,6 +93,7 @@ func (g *syncGroup) syncSome(s *Store, from, to int) error {
 		s.metrics.SyncErrors.Add(1)
 		return s.fail(err)
 	}
+
 	s.metrics.Syncs.Add(int64(len(g.ops)))
 	for i := from; i < to; i++ {
 		seg := g.segments[i]
@@ -96,6 +114,7 @@ func (g *syncGroup) collect(sh *Shard) {
 	}
 }
 
+// syncFiles opens and fsyncs the segments, and the directories of new ones. The caller releases g.handles, which may contain nil.
 func (g *syncGroup) syncFiles(s *Store, segments []*segment) error {
 	for _, seg := range segments {
 		h, err := s.handles.openSegment(seg)
@@ -111,6 +130,7 @@ func (g *syncGroup) syncFiles(s *Store, segments []*segment) error {
 		}
 		g.ops = append(g.ops, diskio.SyncOp{File: h.file})
 	}
+
 	if err := syncDirs(s, segments); err != nil {
 		return err
 	}
@@ -126,6 +146,7 @@ func (g *syncGroup) syncTogether(s *Store, segments []*segment) error {
 		seg.syncers++
 	}
 	s.syncEnded.L.Unlock()
+
 	s.fs.Sync(g.ops)
 	for i := range g.ops {
 		if err := g.ops[i].Err; err != nil {
@@ -133,12 +154,14 @@ func (g *syncGroup) syncTogether(s *Store, segments []*segment) error {
 			s.noteSyncFailed()
 		}
 	}
+
 	s.syncEnded.L.Lock()
 	defer s.syncEnded.L.Unlock()
 	for _, seg := range segments {
 		seg.syncs--
 	}
 	s.syncEnded.Broadcast()
+
 	for _, seg := range segments {
 		for seg.syncs > 0 && s.Failed() == nil {
 			s.syncEnded.Wait()
@@ -154,10 +177,12 @@ const openRetry = 50 * time.Millisecond
 // openLater pauses and reports true if an open failed for lack of file descriptors or memory. Unlike a failed fsync,
 // that can be retried, until the store closes.
 func (s *Store) openLater(err error) bool {
-	var at *fs.PathError
-	if !diskio.Short(err) || !errors.As(err, &at) || at.Op != "open" || s.closing.Load() {
+	var pathErr *fs.PathError
+	retriable := diskio.Short(err) && errors.As(err, &pathErr) && pathErr.Op == "open"
+	if !retriable || s.closing.Load() {
 		return false
 	}
+
 	if suppressed, ok := s.openWarnings.Allow(time.Now(), logLimitInterval); ok {
 		s.log.Warn("fsync is delayed: no file can be opened", "err", err, "suppressed", suppressed)
 	}
@@ -181,24 +206,26 @@ const dirSyncsMax = 16
 // syncDirs makes the entries of new files and directories durable.
 func syncDirs(s *Store, segments []*segment) error {
 	var fresh []*segment
-	parent := false
+	newShardDir := false
 	for _, seg := range segments {
 		if !seg.dirEntrySynced.Load() && !seg.removed.Load() {
 			fresh = append(fresh, seg)
-			parent = parent || !seg.shard.dirEntrySynced.Load()
+			newShardDir = newShardDir || !seg.shard.dirEntrySynced.Load()
 		}
 	}
 	if len(fresh) == 0 {
 		return nil
 	}
+
 	if err := syncShardDirs(s, fresh); err != nil {
 		return err
 	}
-	if parent {
+	if newShardDir {
 		if err := s.syncDir(s.opts.Dir); err != nil {
 			return fmt.Errorf("sync directory %s: %w", s.opts.Dir, err)
 		}
 	}
+
 	for _, seg := range fresh {
 		seg.dirEntrySynced.Store(true)
 		seg.shard.mu.Lock()
@@ -217,19 +244,18 @@ func syncShardDirs(s *Store, fresh []*segment) error {
 	var group sync.WaitGroup
 	for range min(len(fresh), dirSyncsMax, s.handles.syncMax()) {
 		group.Go(func() {
-			for i := next.Add(1) - 1; i < int64(len(fresh)); i = next.Add(1) - 1 {
-				sh := fresh[i].shard
-				dir := sh.dir
-				if err := s.syncDir(dir); err != nil {
-					if (sh.deleted.Load() || fresh[i].removed.Load()) && errors.Is(err, fs.ErrNotExist) {
-						continue // a drop or reset has renamed it meanwhile
-					}
-					err = fmt.Errorf("sync directory %s: %w", dir, err)
+			for {
+				i := next.Add(1) - 1
+				if i >= int64(len(fresh)) {
+					return
+				}
+				if err := syncShardDir(s, fresh[i]); err != nil {
 					failed.CompareAndSwap(nil, &err)
 				}
 			}
 		})
 	}
+
 	group.Wait()
 	if err := failed.Load(); err != nil {
 		return *err
@@ -237,15 +263,32 @@ func syncShardDirs(s *Store, fresh []*segment) error {
 	return nil
 }
 
+// syncShardDir fsyncs the directory of a segment, unless a drop or reset has renamed it meanwhile.
+func syncShardDir(s *Store, seg *segment) error {
+	dir := seg.shard.dir
+	err := s.syncDir(dir)
+	if err == nil {
+		return nil
+	}
+
+	gone := seg.shard.deleted.Load() || seg.removed.Load()
+	if gone && errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return fmt.Errorf("sync directory %s: %w", dir, err)
+}
+
 // noteSynced records that a segment is durable up to a position.
 func (sh *Shard) noteSynced(s *segment, upTo int64) {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
+
 	s.synced.Store(max(s.synced.Load(), upTo))
 	s.cleanUpTo(max(s.synced.Load(), s.writtenBack.Load()))
 	if !s.unsynced {
 		return
 	}
+
 	if s.dirty() {
 		// The remaining dirty bytes were written after the fsync began.
 		s.unsyncedOrder.Store(sh.store.handles.order.Add(1))

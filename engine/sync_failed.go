@@ -28,6 +28,7 @@ func (s *Store) noteSyncFailed() {
 	if err != nil || place != s.place {
 		return
 	}
+
 	f, err := s.fs.Create(path)
 	if err == nil {
 		err = f.Close()
@@ -62,6 +63,7 @@ func (c *handleCache) writeAgain(s *segment, from, to int64) error {
 		return err
 	}
 	defer h.release()
+
 	buffer := make([]byte, min(to-from, moveChunkBytes))
 	for from < to {
 		b := buffer[:min(int64(len(buffer)), to-from)]

@@ -28,11 +28,16 @@ func newFlushTimer(s *Store) *flushTimer {
 
 // note starts the shard's timer unless it is running.
 func (f *flushTimer) note(sh *Shard, interval time.Duration) {
-	if interval == math.MaxInt64 || sh.flushWaits.Swap(true) {
+	if interval == math.MaxInt64 {
 		return
 	}
+	running := sh.flushWaits.Swap(true)
+	if running {
+		return
+	}
+
 	f.mu.Lock()
-	f.due = append(f.due, flushDue{sh, time.Now().Add(interval)})
+	f.due = append(f.due, flushDue{shard: sh, at: time.Now().Add(interval)})
 	f.mu.Unlock()
 	signal(f.wake)
 }
@@ -43,6 +48,7 @@ func (f *flushTimer) run() { runTimedRounds(f.wake, f.stop, f.round) }
 func (f *flushTimer) round(now time.Time) time.Duration {
 	f.group.reset()
 	next := time.Hour
+
 	f.mu.Lock()
 	kept := f.due[:0]
 	for _, d := range f.due {
@@ -57,6 +63,7 @@ func (f *flushTimer) round(now time.Time) time.Duration {
 	clear(f.due[len(kept):])
 	f.due = kept
 	f.mu.Unlock()
+
 	if len(f.group.shards) > 0 {
 		if err := f.group.sync(f.store); err != nil {
 			f.store.log.Error("timed flush failed", "err", err)

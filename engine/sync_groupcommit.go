@@ -18,18 +18,23 @@ type groupCommitter struct {
 	deliver deliverer
 	group   syncGroup
 	journal *journalStream
-	small   []*chunk
+	small   []*chunk // the chunks of this round that go into the journal
 	wake    chan struct{}
 	stop    chan struct{}
 
 	mu    sync.Mutex
 	queue []*chunk
-	spare []*chunk
+	spare []*chunk // swapped with queue, so that a round allocates nothing
 }
 
 func newGroupCommitter(s *Store) *groupCommitter {
-	return &groupCommitter{store: s, deliver: deliverer{store: s}, journal: s.journal.newStream(),
-		wake: make(chan struct{}, 1), stop: make(chan struct{})}
+	return &groupCommitter{
+		store:   s,
+		deliver: deliverer{store: s},
+		journal: s.journal.newStream(),
+		wake:    make(chan struct{}, 1),
+		stop:    make(chan struct{}),
+	}
 }
 
 // enqueue queues a written chunk for the next group commit. A shard's chunks must arrive in log order.
@@ -48,10 +53,12 @@ func (y *groupCommitter) round() bool {
 	chunks := y.queue
 	y.queue = y.spare[:0]
 	y.mu.Unlock()
+
 	y.spare = chunks
 	if len(chunks) == 0 {
 		return false
 	}
+
 	err := y.commit(chunks)
 	synced := time.Now()
 	for i, c := range chunks {
@@ -70,24 +77,36 @@ func (y *groupCommitter) round() bool {
 // commit makes the chunks durable that need it. It fails once any fsync has failed.
 func (y *groupCommitter) commit(chunks []*chunk) error {
 	y.group.reset()
-	t, room := &y.store.opts.Thresholds, int64(0)
+	thresholds := &y.store.opts.Thresholds
+	room := int64(0) // the bytes that this round may still put into the journal
 	if y.journals(chunks) {
-		room = t.JournaledRoundMax
+		room = thresholds.JournaledRoundMax
 	}
+
 	for _, c := range chunks {
-		if !c.flushes { // Its fsync would make the next chunk wait too, so that a busy shard would never stop fsyncing.
+		if !c.flushes {
+			// The chunk is here only to stay in log order. An fsync for it would make the next chunk wait too, so that a busy
+			// shard would never stop fsyncing.
 			continue
 		}
-		if c.bytes < min(room, t.JournaledChunkMax) && c.journalable() &&
-			c.followsDurable() { //rule: the journal continues a durable log; off: true
-			y.small, room = append(y.small, c), room-c.bytes
-			c.parts[0].segment.journaledEnd = c.parts[0].end // This round makes it so, or fails the store.
+
+		journaled := c.bytes < min(room, thresholds.JournaledChunkMax) && c.journalable()
+		if journaled {
+			journaled = c.followsDurable() //rule: the journal continues a durable log; off: true
+		}
+		if journaled {
+			y.small = append(y.small, c)
+			room -= c.bytes
+			// The end may be recorded early, since this round either makes the chunk durable or fails the store.
+			c.parts[0].segment.journaledEnd = c.parts[0].end
 		} else {
 			y.group.add(c.shard)
 		}
 	}
+
 	if len(y.small) > 0 {
-		if y.journal.commit(y.small) != nil {
+		if err := y.journal.commit(y.small); err != nil {
+			// Fall back to an fsync of each segment.
 			for _, c := range y.small {
 				y.group.add(c.shard)
 			}
@@ -106,11 +125,13 @@ func (y *groupCommitter) journals(chunks []*chunk) bool {
 			shards++
 		}
 	}
+
 	s := y.store
 	return s.journal.usable() && (shards >= s.opts.JournalRoundMin || s.journal.bytes() > 0)
 }
 
-// journalable reports whether one journal entry can describe the chunk's write. The zeros that mask a failed write are in none.
+// journalable reports whether one journal entry can describe the chunk's write: it goes to one segment that was never rewritten, and
+// does not mask a failed write, since an entry would lack the masking zeros.
 func (c *chunk) journalable() bool {
 	return len(c.parts) == 1 && c.parts[0].segment.generation == 1 && !c.parts[0].masks
 }
@@ -118,10 +139,12 @@ func (c *chunk) journalable() bool {
 // followsDurable reports whether all of the log before the chunk is durable, including the segment's directory entry. Otherwise a
 // replay would put the chunk behind a gap.
 func (c *chunk) followsDurable() bool {
-	p, sh := &c.parts[0], c.shard
+	sh := c.shard
+	p := &c.parts[0]
 	s := p.segment
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
+
 	for _, other := range sh.unsynced {
 		if other.number < s.number {
 			return false

@@ -18,7 +18,8 @@ import (
 const (
 	// journalFilesMax limits the journal's size, in full files, and with it the work of a replay.
 	journalFilesMax = 16
-	// A file is sealed after one checkpoint interval, and removed after journalIntervals, when checkpoints have fsynced its segments.
+	// journalIntervals is the age, in checkpoint intervals, at which a file is removed. It is sealed after one interval, so by then
+	// checkpoints have fsynced its segments.
 	journalIntervals = 3
 )
 
@@ -37,7 +38,12 @@ type journalSet struct {
 }
 
 func newJournalSet(s *Store) *journalSet {
-	return &journalSet{store: s, bytesMax: journalFilesMax * s.opts.JournalFileBytes, wake: make(chan struct{}, 1), stop: make(chan struct{})}
+	return &journalSet{
+		store:    s,
+		bytesMax: journalFilesMax * s.opts.JournalFileBytes,
+		wake:     make(chan struct{}, 1),
+		stop:     make(chan struct{}),
+	}
 }
 
 // EnableJournal lets the store write journal files, which older programs would ignore.
@@ -51,6 +57,7 @@ func (j *journalSet) newStream() *journalStream {
 
 func (j *journalSet) bytes() int64 { return j.store.metrics.JournalSize.Load() }
 
+// usable reports whether group commits may write to the journal now.
 func (j *journalSet) usable() bool {
 	s := j.store
 	return j.enabled.Load() && s.space.ample.Load() && j.bytes() < j.bytesMax && s.Failed() == nil
@@ -80,23 +87,28 @@ func (j *journalSet) run() {
 // round removes the files that are due, or all, and returns the time until the next one is.
 func (j *journalSet) round(all bool) time.Duration {
 	interval := j.store.opts.CheckpointInterval
-	next, sealAge := time.Hour, interval
+	sealAge := interval
 	if all || j.pressed() {
 		sealAge = 0
 	}
+	next := time.Hour
 	for _, stream := range j.streams {
 		next = min(next, stream.sealOlder(sealAge))
 	}
+
 	for f := j.oldest(); f != nil; f = j.oldest() {
-		if wait := journalIntervals*interval - time.Since(f.created); wait > 0 && !all && !j.pressed() {
+		wait := journalIntervals*interval - time.Since(f.created)
+		if wait > 0 && !all && !j.pressed() {
 			return min(next, wait)
 		}
+
 		if err := j.retire(f); err != nil {
 			if j.store.Failed() == nil {
 				j.store.log.Warn("journal file cannot be removed, retrying", "path", f.Name(), "err", err)
 			}
 			return logLimitInterval
 		}
+
 		j.mu.Lock()
 		j.sealed = slices.Delete(j.sealed, 0, 1)
 		j.mu.Unlock()
@@ -139,14 +151,19 @@ func (j *journalSet) retire(f *journalFile) error {
 	if err := j.syncSegments(f); err != nil {
 		return err
 	}
+
+	// The marker must be durably gone first, or a start after a crash would report the file as lost.
 	if err := s.fs.Remove(filepath.Join(s.opts.Dir, f.id.MarkerName())); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if err := s.syncDir(s.opts.Dir); diskio.Short(err) {
+	err := s.syncDir(s.opts.Dir)
+	if diskio.Short(err) {
 		return err
-	} else if err != nil {
+	}
+	if err != nil {
 		return s.fail(err)
 	}
+
 	if err := s.fs.Remove(f.Name()); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
@@ -168,6 +185,7 @@ func (s *Store) replayJournal() error {
 			"and partitions with one replica may lose them", err)
 	}
 	defer contents.Close()
+
 	if n := contents.Segments(); n > 0 {
 		s.log.Info("replaying the journal", "dir", s.opts.Dir, "segments", n)
 	}
@@ -177,7 +195,7 @@ func (s *Store) replayJournal() error {
 	return contents.Replay()
 }
 
-// reportJournal logs the first fault of each file. An entry's shard cannot be trusted, so every shard may be affected.
+// reportJournal logs the first fault of each file. The shard id in a damaged entry cannot be trusted, so any shard may be affected.
 func (s *Store) reportJournal(faults []journal.Fault) {
 	s.findings.journalFaults = nil
 	for _, f := range slices.CompactFunc(faults, func(a, b journal.Fault) bool { return a.Path == b.Path }) {

@@ -25,29 +25,33 @@ type journalStream struct {
 
 	mu     sync.Mutex   // held over the file's I/O
 	file   *journalFile // nil until the next write
-	pieces [][]byte
+	pieces [][]byte     // scratch space of appendEntries
 }
 
+// journalFile is one file of the journal. It is closed when it is sealed.
 type journalFile struct {
 	diskio.File
-	id        journal.FileID
-	created   time.Time
-	end, size int64              // Zeros lie between the two.
-	tail      []byte             // the bytes before end in its block
-	reach     map[*segment]int64 // where each segment's entries end
+	id      journal.FileID
+	created time.Time
+	end     int64              // where the entries end
+	size    int64              // The file holds zeros from end to size.
+	tail    []byte             // the bytes before end in its block
+	reach   map[*segment]int64 // where each segment's entries end
 }
 
 // commit makes chunks of one part each durable, with one write. After an error their segments must be fsynced.
 func (j *journalStream) commit(chunks []*chunk) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
+
 	if j.file == nil {
 		if err := j.createLocked(); err != nil {
 			return err
 		}
 	}
+
 	err := j.appendLocked(chunks)
-	if err != nil || j.file.end >= j.set.store.opts.JournalFileBytes { // No entry follows a torn one.
+	if err != nil || j.file.end >= j.set.store.opts.JournalFileBytes { // A failed write may leave a torn entry, which none may follow.
 		j.sealLocked()
 	} else if j.set.pressed() {
 		signal(j.set.wake)
@@ -57,19 +61,27 @@ func (j *journalStream) commit(chunks []*chunk) error {
 
 // appendLocked writes the chunks' entries in whole blocks, which begin with the file's last partial block.
 func (j *journalStream) appendLocked(chunks []*chunk) error {
-	s, f := j.set.store, j.file
-	from, end := f.end-int64(len(f.tail)), f.end
+	s := j.set.store
+	f := j.file
+	end := f.end
 	for _, c := range chunks {
 		end += journal.HeaderSize + c.parts[0].end - c.parts[0].position // c.bytes also counts the appends that have failed.
 	}
+
+	// The write covers [from, to). A small write that grows the file adds a step of zeros for the next ones.
+	from := f.end - int64(len(f.tail))
 	to := (end + diskio.BlockBytes - 1) &^ (diskio.BlockBytes - 1)
-	if step := min(max(f.size, journalStepMin), journalStepMax); to > f.size && to-from < step/2 {
+	step := min(max(f.size, journalStepMin), journalStepMax)
+	if to > f.size && to-from < step/2 {
 		to += step
 	}
+
 	buffer := s.pool.Get(int(to - from))
 	defer buffer.Release()
 	b := j.appendEntries(append(buffer.B, f.tail...), chunks)
-	f.end, f.tail = end, append(f.tail[:0], b[len(b)&^(diskio.BlockBytes-1):]...)
+	lastBlock := len(b) &^ (diskio.BlockBytes - 1)
+	f.tail = append(f.tail[:0], b[lastBlock:]...)
+	f.end = end
 	clear(b[len(b) : to-from])
 
 	grown := max(to-f.size, 0)
@@ -80,6 +92,7 @@ func (j *journalStream) appendLocked(chunks []*chunk) error {
 	return j.writeDurablyLocked(b[:to-from], from)
 }
 
+// appendEntries encodes one journal entry for each chunk, and records that their segments now depend on the file.
 func (j *journalStream) appendEntries(b []byte, chunks []*chunk) []byte {
 	for _, c := range chunks {
 		p := &c.parts[0]
@@ -88,10 +101,13 @@ func (j *journalStream) appendEntries(b []byte, chunks []*chunk) []byte {
 				j.pieces = append(j.pieces, c.bytesOf(e))
 			}
 		}
+
 		id := journal.Segment{Shard: c.shard.id, Number: p.segment.number, Created: p.segment.created}
 		b = journal.AppendEntry(b, j.file.id, id, p.position, j.pieces)
+
 		clear(j.pieces)
-		j.pieces, j.file.reach[p.segment] = j.pieces[:0], p.end
+		j.pieces = j.pieces[:0]
+		j.file.reach[p.segment] = p.end
 		c.shard.journaled.Store(true)
 	}
 	return b
@@ -99,12 +115,15 @@ func (j *journalStream) appendEntries(b []byte, chunks []*chunk) []byte {
 
 // writeDurablyLocked writes through io_uring if it can, and otherwise with an ordinary write and fsync.
 func (j *journalStream) writeDurablyLocked(b []byte, position int64) error {
-	s, f := j.set.store, j.file.File
+	s := j.set.store
+	f := j.file.File
 	defer s.metrics.SyncDuration.observeSince(time.Now())
-	path, err := &s.metrics.JournalRingBytes, s.fs.WriteThrough(f, b, position)
+
+	counter := &s.metrics.JournalRingBytes
+	err := s.fs.WriteThrough(f, b, position)
 	if errors.Is(err, diskio.ErrUnfinished) {
-		path = &s.metrics.JournalPlainBytes //path: fsync: journal, written and fsynced
-		if _, err = f.WriteAt(b, position); err != nil {
+		counter = &s.metrics.JournalPlainBytes //path: fsync: journal, written and fsynced
+		if _, err := f.WriteAt(b, position); err != nil {
 			s.metrics.WriteErrors.Add(1)
 			s.writeFailed(err)
 			return err
@@ -114,18 +133,22 @@ func (j *journalStream) writeDurablyLocked(b []byte, position int64) error {
 	if err != nil {
 		return s.failSync(fmt.Errorf("sync %s: %w", f.Name(), err))
 	}
-	path.Add(int64(len(b))) //path: fsync: journal, written through; if path == &s.metrics.JournalRingBytes
+
+	counter.Add(int64(len(b))) //path: fsync: journal, written through; if counter == &s.metrics.JournalRingBytes
 	s.metrics.Syncs.Add(1)
 	s.metrics.JournalSyncs.Add(1)
 	return nil
 }
 
+// createLocked creates the stream's next file and then its marker, and makes their directory entries durable.
 func (j *journalStream) createLocked() error {
 	s := j.set.store
 	if err := s.checkPlace(); err != nil {
 		return err
 	}
-	dir, id := filepath.Join(s.opts.Dir, journal.DirName), journal.FileID(rand.Uint64())
+
+	dir := filepath.Join(s.opts.Dir, journal.DirName)
+	id := journal.FileID(rand.Uint64())
 	if err := s.fs.MkdirAll(dir); err != nil {
 		return err
 	}
@@ -135,11 +158,14 @@ func (j *journalStream) createLocked() error {
 	}
 	j.file = &journalFile{File: file, id: id, created: time.Now(), reach: map[*segment]int64{}}
 	signal(j.set.wake)
+
 	if err := s.syncDir(dir); err != nil {
 		return s.fail(err)
 	}
+
 	// Without its marker the loss of a file goes unreported, but elections do not rely on that report.
-	if marker, err := s.fs.Create(filepath.Join(s.opts.Dir, id.MarkerName())); err == nil {
+	marker, err := s.fs.Create(filepath.Join(s.opts.Dir, id.MarkerName()))
+	if err == nil {
 		marker.Close()
 	}
 	if err := s.syncDir(s.opts.Dir); err != nil {
@@ -154,10 +180,11 @@ func (j *journalStream) sealLocked() {
 	j.file = nil
 }
 
-// sealOlder seals the file if it has reached an age, and returns how long it is until the next one does.
+// sealOlder seals the file if it has reached an age. It returns the time until the file does, or an hour if none is left open.
 func (j *journalStream) sealOlder(age time.Duration) time.Duration {
 	j.mu.Lock()
 	defer j.mu.Unlock()
+
 	if j.file == nil {
 		return time.Hour
 	}

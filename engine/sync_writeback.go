@@ -23,6 +23,7 @@ type writeback struct {
 	stop  chan struct{}
 }
 
+// dueSegment is a segment in the writeback queue, with the time at which it became due.
 type dueSegment struct {
 	*segment
 	since time.Time
@@ -39,12 +40,16 @@ func (w *writeback) due(dirty int64) bool {
 	if dirty < s.opts.Thresholds.DiskPieceMin/4 {
 		return false
 	}
+
 	most := w.dirtyMax()
-	return dirty >= 2*s.io.Piece() || s.metrics.DirtyBytes.Estimate() > most && dirty*s.metrics.SegmentsOpen.Load() >= most
+	if dirty >= 2*s.io.Piece() {
+		return true
+	}
+	return s.metrics.DirtyBytes.Estimate() > most && dirty*s.metrics.SegmentsOpen.Load() >= most
 }
 
-// dirtyMax is what writeback keeps the store's dirty pages below. The kernel writes them all at once when they expire, which is to take
-// a second at most. Less would make the pieces small.
+// dirtyMax is the bound, in bytes, that writeback keeps the store's dirty pages below. It is at most what the disk writes in a second,
+// because the kernel writes them all at once when they expire. A lower bound would make the pieces small.
 func (w *writeback) dirtyMax() int64 {
 	return min(w.store.opts.DirtyBytesMax, w.store.metrics.DiskSpeed.Load())
 }
@@ -53,8 +58,9 @@ func (w *writeback) dirtyMax() int64 {
 func (s *segment) noteDirty(bytes int64) {
 	store := s.shard.store
 	store.metrics.DirtyBytes.Add(bytes)
-	if store.writeback.due(s.dirtyBytes.Add(bytes)) && !s.writingBack.Load() && !s.writingBack.Swap(true) {
-		store.writeback.enqueue(dueSegment{s, time.Now()})
+	dirty := s.dirtyBytes.Add(bytes)
+	if store.writeback.due(dirty) && trySet(&s.writingBack) {
+		store.writeback.enqueue(dueSegment{segment: s, since: time.Now()})
 	}
 }
 
@@ -89,25 +95,30 @@ func (w *writeback) run() {
 func (w *writeback) writePiece(s dueSegment) {
 	w.store.io.NoteLag(time.Since(s.since))
 	p, ok := w.begin(s.segment, s.written.Load())
+
 	if ok && w.due(s.dirtyBytes.Load()) {
 		w.enqueue(s)
 	} else {
 		s.writingBack.Store(false)
 	}
+
 	if ok {
 		w.finish(p)
 	}
 }
 
-// drain writes back what a shard has written so far, if that is several pieces, and reports whether it was. An fsync would put it all
-// into the device's queue, where the file system's journal, and with it every append, waits behind it. It gives up once it is hurried.
+// drain prepares an fsync: while producers are at work, it writes back those segments of a shard that have several dirty pieces. The
+// fsync would put them all into the device's queue, where the file system's journal, and with it every append, waits behind them.
+// drain returns false if there was no such segment, or if it gave up because hurried returned true.
 func (w *writeback) drain(sh *Shard, hurried func() bool) (drained bool) {
 	var g syncGroup
 	g.collect(sh)
+
 	for i, s := range g.segments {
 		if s.dirtyBytes.Load() < 2*w.store.io.Piece() || !w.store.io.ServesProducers() {
 			continue
 		}
+
 		drained = true
 		for !hurried() {
 			p, ok := w.begin(s, g.upTo[i])
@@ -130,19 +141,26 @@ type writebackPiece struct {
 // begin waits for the turn of a segment's next piece below end, if there is one. finish must then follow. The last folio stays,
 // since the next append dirties it again.
 func (w *writeback) begin(s *segment, end int64) (p writebackPiece, ok bool) {
-	io, folio := w.store.io, min(ondisk.PaddingBytes, w.store.opts.Thresholds.DiskPieceMin/4)
-	p.from, end = max(s.writtenBack.Load(), s.synced.Load()), end/folio*folio
+	io := w.store.io
+	folio := min(ondisk.PaddingBytes, w.store.opts.Thresholds.DiskPieceMin/4)
+	p.from = max(s.writtenBack.Load(), s.synced.Load())
+	end = end / folio * folio
 	if p.from >= end {
 		return p, false
 	}
-	if p.handle = s.acquire(); p.handle == nil {
+	p.handle = s.acquire()
+	if p.handle == nil {
 		return p, false
 	}
-	p.to = min(end, (p.from+io.NextPiece(end-p.from)+folio-1)/folio*folio)
+
+	pieceEnd := p.from + io.NextPiece(end-p.from)
+	p.to = min(end, (pieceEnd+folio-1)/folio*folio)
 	s.writtenBack.Store(p.to) //path: write: writeback
 	p.ticket = io.Begin(iosched.Writeback, p.to-p.from)
 	s.cleanUpTo(max(s.writtenBack.Load(), s.synced.Load()))
-	if !w.beginWait(s) {
+
+	allowed := w.beginWait(s)
+	if !allowed {
 		io.Withdraw(p.ticket)
 		p.release()
 		return p, false
@@ -153,14 +171,17 @@ func (w *writeback) begin(s *segment, end int64) (p writebackPiece, ok bool) {
 // finish writes a piece back, and waits for it.
 func (w *writeback) finish(p writebackPiece) {
 	defer p.release()
-	w.endWait(p.segment, p.file.WriteBack(p.from, p.to-p.from, true))
+	err := p.file.WriteBack(p.from, p.to-p.from, true)
+	w.endWait(p.segment, err)
+
 	w.store.io.End(p.ticket)
 	w.store.metrics.WritebackBytes.Add(p.to - p.from)
 	w.store.throttle.sample()
 }
 
-// beginWait reports whether a segment may be written back. The wait for that consumes the file's writeback error, as an fsync does,
-// so fsyncs have to wait for its result. It never begins during one, which would otherwise wait for one piece after another.
+// beginWait registers a writeback of a segment, and returns false if none may begin. Waiting for writeback consumes the file's
+// writeback error, so fsyncs have to wait for its result. No writeback begins during an fsync, which would otherwise wait for one
+// piece after another.
 func (w *writeback) beginWait(s *segment) bool {
 	w.store.syncEnded.L.Lock()
 	defer w.store.syncEnded.L.Unlock()
@@ -171,10 +192,12 @@ func (w *writeback) beginWait(s *segment) bool {
 	return true
 }
 
+// endWait ends what beginWait has registered. An error fails the store before the waiting fsyncs wake, so that they see it.
 func (w *writeback) endWait(s *segment, err error) {
 	if err != nil { //rule: a failed writeback counts as a failed fsync; off: false
 		w.store.failSync(err)
 	}
+
 	w.store.syncEnded.L.Lock()
 	defer w.store.syncEnded.L.Unlock()
 	s.syncs--

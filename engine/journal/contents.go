@@ -42,6 +42,7 @@ func Read(fsys diskio.FS, dataDir string) (*Contents, error) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("list the journal: %w", err)
 	}
+
 	for _, name := range names {
 		if err := c.readFile(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			c.Close()
@@ -52,6 +53,7 @@ func Read(fsys diskio.FS, dataDir string) (*Contents, error) {
 		c.Close()
 		return nil, err
 	}
+
 	for _, extents := range c.extents {
 		slices.SortFunc(extents, func(a, b extent) int { return cmp.Compare(a.position, b.position) })
 	}
@@ -64,11 +66,14 @@ func (c *Contents) findMissing(files []string) error {
 	if err != nil {
 		return fmt.Errorf("list the journal's markers: %w", err)
 	}
+
 	for _, name := range names {
-		file, marks := strings.CutSuffix(name, markerSuffix)
-		if _, _, ok := parseName(file); !ok || !marks {
+		file, isMarker := strings.CutSuffix(name, markerSuffix)
+		_, _, validName := parseName(file)
+		if !isMarker || !validName {
 			continue
 		}
+
 		c.markers = append(c.markers, filepath.Join(c.dataDir, name))
 		if !slices.Contains(files, file) {
 			c.Faults = append(c.Faults, Fault{Path: filepath.Join(c.dir(), file), Missing: true})
@@ -79,6 +84,7 @@ func (c *Contents) findMissing(files []string) error {
 
 func (c *Contents) dir() string { return filepath.Join(c.dataDir, DirName) }
 
+// readFile indexes the entries of one file. It ignores a name that is not that of a journal file.
 func (c *Contents) readFile(name string) error {
 	id, fileVersion, ok := parseName(name)
 	if !ok {
@@ -87,6 +93,7 @@ func (c *Contents) readFile(name string) error {
 	if fileVersion != version {
 		return fmt.Errorf("%w %s, this program knows %s", model.ErrVersion, fileVersion, version)
 	}
+
 	f, err := c.fs.OpenReadOnly(filepath.Join(c.dir(), name))
 	if err != nil {
 		return err
@@ -96,6 +103,7 @@ func (c *Contents) readFile(name string) error {
 	if err != nil {
 		return err
 	}
+
 	invalid := parse(b, id, func(s Segment, e extent) {
 		e.file = int32(len(c.files) - 1)
 		c.extents[s] = append(c.extents[s], e)
@@ -124,6 +132,7 @@ func (c *Contents) Overlay(s Segment, f diskio.File) diskio.File {
 	return &overlay{File: f, journal: c.files, extents: c.extents[s]}
 }
 
+// overlay is a segment's file with its journal entries laid over it. Entries that follow a gap after the file's end are not visible.
 type overlay struct {
 	diskio.File
 	journal []diskio.File
@@ -147,17 +156,20 @@ func (o *overlay) ReadAt(b []byte, position int64) (int, error) {
 	if err != nil && !errors.Is(err, io.EOF) {
 		return n, err
 	}
+
 	first := sort.Search(len(o.extents), func(i int) bool { return o.extents[i].end() > position })
 	for _, e := range o.extents[first:] {
-		from, to := max(e.position-position, 0), min(e.end()-position, int64(len(b)))
+		from, to := max(e.position-position, 0), min(e.end()-position, int64(len(b))) // the part of b that e covers
 		if from > int64(n) || from >= to {
 			break
 		}
-		if _, err := o.journal[e.file].ReadAt(b[from:to], int64(e.at)+position+from-e.position); err != nil {
+		skipped := position + from - e.position
+		if _, err := o.journal[e.file].ReadAt(b[from:to], int64(e.at)+skipped); err != nil {
 			return 0, err
 		}
 		n = max(n, int(to))
 	}
+
 	if n < len(b) {
 		return n, io.EOF
 	}

@@ -28,6 +28,17 @@ const (
 	sectorBytes = 512
 )
 
+// The positions of an entry's fields, which follow the file id. The checksum covers the entry from lengthAt to its end.
+const (
+	checksumAt  = 8
+	lengthAt    = 12
+	topicAt     = 16
+	partitionAt = 32
+	numberAt    = 36
+	createdAt   = 44
+	positionAt  = 52
+)
+
 // FileID is the random number that names a file and begins each of its entries. Records cannot imitate it, so a reader can
 // search for it after damage.
 type FileID uint64
@@ -39,11 +50,12 @@ func (id FileID) Name() string { return fmt.Sprintf("%016x.v%s", uint64(id), ver
 // alone reveals that the file was lost.
 func (id FileID) MarkerName() string { return id.Name() + markerSuffix }
 
+// parseName is the inverse of FileID.Name, for any version.
 func parseName(name string) (id FileID, fileVersion string, ok bool) {
 	digits, fileVersion, ok := strings.Cut(name, ".v")
-	n, err := strconv.ParseUint(digits, 16, 64)
-	_, notNumber := strconv.Atoi(fileVersion)
-	return FileID(n), fileVersion, ok && err == nil && notNumber == nil
+	n, idErr := strconv.ParseUint(digits, 16, 64)
+	_, versionErr := strconv.Atoi(fileVersion)
+	return FileID(n), fileVersion, ok && idErr == nil && versionErr == nil
 }
 
 // Segment identifies the first generation of a segment.
@@ -59,23 +71,31 @@ func (s Segment) path(dataDir string) string {
 
 // AppendEntry appends the entry that puts the concatenation of pieces at a position of a segment.
 func AppendEntry(dst []byte, id FileID, s Segment, position int64, pieces [][]byte) []byte {
-	be, start := binary.BigEndian, len(dst)
-	dst = be.AppendUint64(be.AppendUint64(dst, uint64(id)), 0)
-	dst = be.AppendUint32(append(dst, s.Shard.Topic[:]...), uint32(s.Shard.Partition))
-	dst = be.AppendUint64(be.AppendUint64(be.AppendUint64(dst, s.Number), uint64(s.Created)), uint64(position))
+	be := binary.BigEndian
+	start := len(dst)
+
+	dst = be.AppendUint64(dst, uint64(id))
+	dst = be.AppendUint32(dst, 0) // the checksum, set below
+	dst = be.AppendUint32(dst, 0) // the length, set below
+	dst = append(dst, s.Shard.Topic[:]...)
+	dst = be.AppendUint32(dst, uint32(s.Shard.Partition))
+	dst = be.AppendUint64(dst, s.Number)
+	dst = be.AppendUint64(dst, uint64(s.Created))
+	dst = be.AppendUint64(dst, uint64(position))
 	for _, piece := range pieces {
 		dst = append(dst, piece...)
 	}
-	e := dst[start:]
-	be.PutUint32(e[12:], uint32(len(e)-HeaderSize))
-	be.PutUint32(e[8:], perf.CRC32C(e[12:]))
+
+	entry := dst[start:]
+	be.PutUint32(entry[lengthAt:], uint32(len(entry)-HeaderSize))
+	be.PutUint32(entry[checksumAt:], perf.CRC32C(entry[lengthAt:]))
 	return dst
 }
 
 // extent is the place of an entry's bytes.
 type extent struct {
 	position   int64 // in the segment
-	file       int32
+	file       int32 // an index of Contents.files
 	at, length int32 // in the journal file
 }
 
@@ -85,37 +105,64 @@ func (e extent) end() int64 { return e.position + int64(e.length) }
 // an interrupted write leaves, do not count.
 func parse(file []byte, id FileID, visit func(Segment, extent)) (invalid []int64) {
 	be := binary.BigEndian
-	mark, used := be.AppendUint64(nil, uint64(id)), len(bytes.TrimRight(file, "\x00"))
+	mark := be.AppendUint64(nil, uint64(id))
+	used := len(bytes.TrimRight(file, "\x00"))
+
 	for at := 0; at < used && len(file)-at >= HeaderSize; {
 		b := file[at:]
-		size, marked := HeaderSize+int64(be.Uint32(b[12:])), bytes.HasPrefix(b, mark)
-		if marked && size <= int64(len(b)) && be.Uint32(b[8:]) == perf.CRC32C(b[12:size]) {
-			shard := model.ShardID{Topic: model.TopicID(b[16:32]), Partition: int32(be.Uint32(b[32:]))}
-			visit(Segment{shard, be.Uint64(b[36:]), int64(be.Uint64(b[44:]))},
-				extent{position: int64(be.Uint64(b[52:])), at: int32(at + HeaderSize), length: int32(size - HeaderSize)})
+		marked := bytes.HasPrefix(b, mark)
+		size := HeaderSize + int64(be.Uint32(b[lengthAt:]))
+		valid := marked && size <= int64(len(b)) && be.Uint32(b[checksumAt:]) == perf.CRC32C(b[lengthAt:size])
+		if valid {
+			segment, position := parseTarget(b)
+			visit(segment, extent{position: position, at: int32(at + HeaderSize), length: int32(size - HeaderSize)})
 			at += int(size)
 			continue
 		}
+
 		next := bytes.Index(b[1:], mark)
-		if next < 0 {
-			written := int64(min((used+sectorBytes-1)&^(sectorBytes-1), len(file)) - at)
-			if used-at < HeaderSize || marked && size > written && !lengthFlipped(b) {
-				return invalid
-			}
-			return append(invalid, int64(at))
+		if next >= 0 {
+			invalid = append(invalid, int64(at))
+			at += 1 + next
+			continue
 		}
-		at, invalid = at+1+next, append(invalid, int64(at))
+
+		// This is the last entry. It is merely incomplete if it reaches beyond the last sector that holds data.
+		writtenEnd := min((used+sectorBytes-1)&^(sectorBytes-1), len(file))
+		headerCut := used-at < HeaderSize
+		bodyCut := marked && size > int64(writtenEnd-at)
+		if headerCut || (bodyCut && !lengthFlipped(b)) {
+			return invalid
+		}
+		return append(invalid, int64(at))
 	}
 	return invalid
+}
+
+// parseTarget returns the segment and the position at which the bytes of a valid entry belong.
+func parseTarget(entry []byte) (s Segment, position int64) {
+	be := binary.BigEndian
+	s.Shard.Topic = model.TopicID(entry[topicAt:partitionAt])
+	s.Shard.Partition = int32(be.Uint32(entry[partitionAt:]))
+	s.Number = be.Uint64(entry[numberAt:])
+	s.Created = int64(be.Uint64(entry[createdAt:]))
+	position = int64(be.Uint64(entry[positionAt:]))
+	return s, position
 }
 
 // lengthFlipped reports whether b begins with an entry that is whole but for one bit of its length.
 func lengthFlipped(b []byte) bool {
 	be := binary.BigEndian
 	for bit := range 32 {
-		length := be.Uint32(b[12:]) ^ 1<<bit
-		if size := HeaderSize + int64(length); size <= int64(len(b)) &&
-			be.Uint32(b[8:]) == perf.UpdateCRC32C(perf.CRC32C(be.AppendUint32(nil, length)), b[16:size]) {
+		length := be.Uint32(b[lengthAt:]) ^ (1 << bit)
+		size := HeaderSize + int64(length)
+		if size > int64(len(b)) {
+			continue
+		}
+
+		checksum := perf.CRC32C(be.AppendUint32(nil, length))
+		checksum = perf.UpdateCRC32C(checksum, b[topicAt:size])
+		if checksum == be.Uint32(b[checksumAt:]) {
 			return true
 		}
 	}
