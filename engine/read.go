@@ -7,6 +7,14 @@ import (
 	"millrace/engine/ondisk"
 )
 
+// Invariants of reads:
+//
+//   - A read stays below its segment's published position, since the bytes beyond it may still be undone.
+//   - Read does not take Shard.mu and never waits for the disk, because it runs on event loops. It returns ErrNeedsLoad instead.
+//   - A Span holds a reference to its file, so its bytes stay valid when the segment is removed or replaced.
+//   - Index entries and cursors are hints: the header at which a read starts is checked, and a wrong index is rebuilt.
+//   - A blocking read that fails while the segment list changes is repeated, so that a race is not mistaken for damage.
+
 // Reader reads the log of one shard: by offset, by time, and as it is stored. It is safe for concurrent use. Unless a
 // comment says otherwise, a method may block.
 type Reader struct {
@@ -57,6 +65,7 @@ func (r *Reader) ReadLoaded(sp *Span, offset, upTo int64, maxBytes int) error {
 	if err == nil {
 		return nil
 	}
+
 	sp.Release()
 	if maxBytes > 1 && errors.Is(err, ErrStorage) {
 		return r.ReadLoaded(sp, offset, upTo, 1)
@@ -67,29 +76,36 @@ func (r *Reader) ReadLoaded(sp *Span, offset, upTo int64, maxBytes int) error {
 	return err
 }
 
+// read implements Read and, if blocking is set, one attempt of ReadBlocking.
 func (r *Reader) read(sp *Span, offset, upTo int64, maxBytes int, blocking bool) error {
 	sp.Release()
 	if err := r.shard.unusable(); err != nil {
 		return err
 	}
+
 	// Load the list after the log end and before the log start. Otherwise deleted records would look like a gap of compaction.
 	sp.LogEnd = r.shard.logEnd.Load()
 	list := r.list.Load()
 	if offset < r.shard.logStart.Load() || offset > sp.LogEnd {
 		return ErrOffsetOutOfRange
 	}
+
 	sp.Offset = offset
-	if offset >= min(upTo, sp.LogEnd) {
+	end := min(upTo, sp.LogEnd)
+	if offset >= end {
 		return nil
 	}
 	i := list.find(offset)
 	if i == len(list.segments) {
 		return nil
 	}
+
 	// Skip gap segments. A gap at the end of the log is served as an empty batch, which moves consumers to the log end.
-	for ; list.segments[i].gap && i+1 < len(list.segments) && list.segments[i+1].base < min(upTo, sp.LogEnd); i++ {
-		sp.Offset = list.segments[i+1].base
+	for list.segments[i].gap && i+1 < len(list.segments) && list.segments[i+1].base < end {
+		i++
+		sp.Offset = list.segments[i].base
 	}
+
 	err := r.readSegment(sp, list.segments[i], max(maxBytes, 1), blocking)
 	if err == nil {
 		r.shard.store.readAhead.follow(sp)
@@ -107,7 +123,7 @@ func (r *Reader) read(sp *Span, offset, upTo int64, maxBytes int, blocking bool)
 	return err
 }
 
-// readSegment plans the read in one segment.
+// readSegment leases to sp the bytes of one segment from sp.Offset on.
 func (r *Reader) readSegment(sp *Span, s *segment, maxBytes int, blocking bool) error {
 	h := s.acquire()
 	if h == nil {
@@ -120,21 +136,27 @@ func (r *Reader) readSegment(sp *Span, s *segment, maxBytes int, blocking bool) 
 			return err
 		}
 	}
+
 	w := &sp.walk
 	if err := r.planRead(sp, s, h, maxBytes, blocking); err != nil {
-		w.mapping, w.segment = nil, nil
+		w.detach()
 		h.release()
 		return err
 	}
-	sp.handle, sp.mapping = h, w.mapping
+
+	sp.handle = h
+	sp.mapping = w.mapping
 	sp.start, sp.end = w.start, w.end
-	sp.Header, sp.AtBlock = w.header, w.atBlock
+	sp.Header = w.header
+	sp.AtBlock = w.atBlock
 	sp.Offset = max(sp.Offset, w.header.BaseOffset)
-	sp.resident = w.residentFrom <= sp.start && sp.end <= w.resident
-	w.mapping, w.segment = nil, nil
+	sp.resident = w.residentFrom <= sp.start && sp.end <= w.residentTo
+	w.detach()
 	return nil
 }
 
+// planRead runs sp.walk, which finds the range of bytes to serve. The walk starts at the span's resume point, else at a cursor, else
+// at an index entry.
 func (r *Reader) planRead(sp *Span, s *segment, h *handle, maxBytes int, blocking bool) error {
 	w := &sp.walk
 	// Load next before published. A cursor made from the two can then only have too low an offset, which its user detects.
@@ -151,7 +173,8 @@ func (r *Reader) planRead(sp *Span, s *segment, h *handle, maxBytes int, blockin
 			return err
 		}
 	}
-	*w = walk{segment: s, mapping: mapping, limit: limit, blocking: blocking, offset: sp.Offset, most: int64(maxBytes), form: sp.Form}
+
+	*w = walk{segment: s, mapping: mapping, limit: limit, blocking: blocking, offset: sp.Offset, maxBytes: int64(maxBytes), form: sp.Form}
 	hinted := false
 	if sp.resume.segment == s {
 		w.from = sp.resume.entry
@@ -163,9 +186,13 @@ func (r *Reader) planRead(sp *Span, s *segment, h *handle, maxBytes int, blockin
 			}
 		}
 	}
+
 	err := Guard(w)
 	if hinted && errors.Is(err, errBadLanding) {
-		*w = walk{segment: s, mapping: mapping, limit: limit, blocking: blocking, offset: sp.Offset, most: int64(maxBytes), form: sp.Form}
+		// The cursor was stale, so start again from the index.
+		*w = walk{
+			segment: s, mapping: mapping, limit: limit, blocking: blocking, offset: sp.Offset, maxBytes: int64(maxBytes), form: sp.Form,
+		}
 		err = r.indexFloor(w, blocking)
 		if err == nil {
 			err = Guard(w)
@@ -174,10 +201,12 @@ func (r *Reader) planRead(sp *Span, s *segment, h *handle, maxBytes int, blockin
 	if err != nil {
 		return err
 	}
+
+	// Leave a cursor for the next read, if the offset at the end of this one is known.
 	switch {
 	case w.end == limit && !s.sealed.Load():
 		r.cursors.note(s, ondisk.IndexEntry{Offset: next, Position: limit})
-	case w.floors && w.end == w.floor.Position:
+	case w.hasFloor && w.end == w.floor.Position:
 		r.cursors.note(s, w.floor)
 	}
 	return nil
@@ -190,6 +219,7 @@ func (r *Reader) indexFloor(w *walk, blocking bool) error {
 	if ok {
 		return nil
 	}
+
 	if !blocking {
 		return ErrNeedsLoad
 	}
@@ -209,11 +239,13 @@ func (r *Reader) repairAndRead(sp *Span, offset, upTo int64, maxBytes int, cause
 	if i == len(list.segments) {
 		return cause
 	}
+
 	s := list.segments[i]
 	r.shard.store.warnDamage("segment index is wrong", s, "offset", offset, "err", cause)
 	if err := s.rebuildIndex(); err != nil && !errors.Is(err, ErrOffsetOutOfRange) {
 		return err // ErrOffsetOutOfRange means that the segment was replaced
 	}
+
 	r.cursors.forget(s)
 	err := r.read(sp, offset, upTo, maxBytes, true)
 	if indexWrong(err) {
@@ -222,7 +254,8 @@ func (r *Reader) repairAndRead(sp *Span, offset, upTo int64, maxBytes int, cause
 	return err
 }
 
-// findAppend returns base offset and position of the append that holds offset, or of the next. sp is scratch space.
+// findAppend returns base offset and position of the append that holds offset, or of the next. If the index is wrong, it rebuilds it
+// and tries once more. sp is scratch space.
 func (r *Reader) findAppend(sp *Span, s *segment, offset int64) (base, position int64, err error) {
 	for range 2 {
 		sp.Offset = offset
@@ -231,6 +264,7 @@ func (r *Reader) findAppend(sp *Span, s *segment, offset int64) (base, position 
 			sp.Release()
 			return sp.Header.BaseOffset, sp.walk.headerPosition, nil
 		}
+
 		if !indexWrong(err) {
 			return 0, 0, err
 		}

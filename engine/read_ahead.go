@@ -11,8 +11,8 @@ const (
 	// A read that crosses a multiple of readAheadStep has the next readAheadBytes loaded in the background.
 	readAheadStep  = 2 << 20
 	readAheadBytes = 8 << 20
-	// readAheadPause is the longest interval between two such reads of a segment that still triggers read-ahead. Slower readers
-	// gain little from it, and thousands of them would evict each other's pages from the page cache.
+	// readAheadPause is the longest time between two crossings of a step in a segment that still triggers read-ahead. Slower
+	// readers gain little from it, and thousands of them would evict each other's pages from the page cache.
 	readAheadPause = 500 * time.Millisecond
 	readAheadsMax  = 8 // concurrent read-aheads per store
 	// prefetchSpeedMin is the disk speed, in bytes per second, from which the kernel's read-ahead is used too. It saves CPU, but
@@ -39,26 +39,33 @@ type aheadState struct {
 
 // follow starts or extends the read-ahead past the end of a leased span. It does not block.
 func (r *readAhead) follow(sp *Span) {
-	step, to := sp.end/readAheadStep, min(sp.end+readAheadBytes, sp.walk.limit)
+	step := sp.end / readAheadStep
+	to := min(sp.end+readAheadBytes, sp.walk.limit)
 	if step == sp.start/readAheadStep || to <= sp.end {
 		return
 	}
-	if _, can := sp.mapping.(diskio.Prefetcher); !can || sp.mapping.Cached(max(sp.end, to-readAheadStep), to) {
+	_, canPrefetch := sp.mapping.(diskio.Prefetcher)
+	if !canPrefetch || sp.mapping.Cached(max(sp.end, to-readAheadStep), to) {
 		return
 	}
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	h, now := sp.handle, time.Now()
+	now := time.Now()
+	h := sp.handle
 	a := &h.ahead
 	fast := step != a.step && now.Sub(a.crossed) < readAheadPause
-	a.step, a.crossed = step, now
+	a.step = step
+	a.crossed = now
 	if !fast {
 		return
 	}
+
 	a.to = to
 	if a.from < sp.end || a.from > to {
 		a.from = sp.end
 	}
+
 	if !a.running && !r.stopped && r.running < readAheadsMax {
 		a.running = true
 		r.running++
@@ -67,10 +74,17 @@ func (r *readAhead) follow(sp *Span) {
 	}
 }
 
+// run loads a handle's pending range step by step, and then releases the reference that follow has taken.
 func (r *readAhead) run(h *handle) {
 	defer h.release()
-	for from, to := r.next(&h.ahead); from < to; from, to = r.next(&h.ahead) {
-		m, s := h.mapped(to), h.segment.shard.store
+	for {
+		from, to := r.next(&h.ahead)
+		if from >= to {
+			return
+		}
+
+		m := h.mapped(to)
+		s := h.segment.shard.store
 		h.segment.shard.throughput.noteLoad(m, from, to)
 		_ = s.io.LoadInBackground(m, from, to, func(from, to int64) error { // The reader reports errors.
 			if s.io.Speed() < prefetchSpeedMin {
@@ -91,8 +105,10 @@ func (r *readAhead) next(a *aheadState) (from, to int64) {
 		r.running--
 		return 0, 0
 	}
-	from, a.from = a.from, min(a.from+readAheadStep, a.to)
-	return from, a.from
+
+	from, to = a.from, min(a.from+readAheadStep, a.to)
+	a.from = to
+	return from, to
 }
 
 // stop ends read-ahead and waits for the loads in progress.

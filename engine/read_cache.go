@@ -24,12 +24,15 @@ func (sh *Shard) cacheForFollowers(c *chunk) {
 	if !sh.followerCache.Wanted() {
 		return
 	}
+
 	sh.followerCache.DropBelow(sh.highWatermark.Load()) // every in-sync replica has these
 	view := sh.followerCache.View()
 	for i := range c.entries[:c.good] {
-		if e := &c.entries[i]; e.length != 0 && e.buffer >= 0 {
-			piece := perf.Piece{Buffer: c.buffers[e.buffer], From: int(e.position), To: int(e.position + e.length)}
-			view.Put(tailcache.Batch{Piece: piece, Offset: e.base, Next: e.last + 1})
+		e := &c.entries[i]
+		if e.length == 0 || e.buffer < 0 { // A duplicate has no bytes, and borrowed bytes cannot be shared.
+			continue
 		}
+		piece := perf.Piece{Buffer: c.buffers[e.buffer], From: int(e.position), To: int(e.position + e.length)}
+		view.Put(tailcache.Batch{Piece: piece, Offset: e.base, Next: e.last + 1})
 	}
 }

@@ -13,7 +13,7 @@ const cursorSlots = 4
 type cursorCache struct {
 	mu    sync.Mutex
 	slots [cursorSlots]cursor
-	next  int
+	next  int // the slot that is replaced next, round-robin
 }
 
 type cursor struct {
@@ -43,7 +43,8 @@ func (c *cursorCache) note(s *segment, e ondisk.IndexEntry) {
 			return
 		}
 	}
-	c.slots[c.next] = cursor{s, e}
+
+	c.slots[c.next] = cursor{segment: s, entry: e}
 	c.next = (c.next + 1) % cursorSlots
 }
 

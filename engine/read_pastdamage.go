@@ -24,45 +24,57 @@ func (r *Reader) NextGoodOffset(offset int64) (int64, error) {
 	return at.offset, err
 }
 
+// resumeFrom finds the first intact append of the log that holds offset or follows it.
 func (r *Reader) resumeFrom(offset int64) (resumePoint, error) {
 	if err := r.shard.unusable(); err != nil {
 		return resumePoint{}, err
 	}
-	end, list := r.shard.logEnd.Load(), r.list.Load()
+
+	end := r.shard.logEnd.Load()
+	list := r.list.Load()
 	for _, s := range list.segments[list.find(offset):] {
-		if at, err := r.resumeIn(s, max(offset, s.base)); err != nil || at.segment != nil {
+		at, err := r.resumeIn(s, max(offset, s.base))
+		if err != nil || at.segment != nil {
 			return at, err
 		}
 	}
 	return resumePoint{offset: end}, nil
 }
 
-// resumeIn fails at unreadable bytes, since nobody may skip records that could be intact.
+// resumeIn finds the first intact append of a segment that holds offset or follows it. If there is none, at.segment is nil. It fails
+// at unreadable bytes, since nobody may skip records that could be intact.
 func (r *Reader) resumeIn(s *segment, offset int64) (at resumePoint, err error) {
 	err = s.withFile(func(file io.ReaderAt) error {
 		scan := s.scanFrom(file, offset)
-		for _, d := range r.shard.Damage() { // Each attempt to read a bad sector can take seconds.
+		// Start after the known unreadable ranges below offset, since each attempt to read a bad sector can take seconds.
+		for _, d := range r.shard.Damage() {
 			if d.segment == s && d.Unreadable && d.End <= offset && d.To > scan.Position {
-				scan.Position, scan.Next = d.To, d.End
+				scan.Position = d.To
+				scan.Next = d.End
 			}
 		}
-		for err := scan.Skip(offset); scan.More(); err = scan.Skip(offset) {
-			var e ondisk.Extent
-			if err == nil {
-				e, _, err = scan.Step()
+
+		for {
+			err := scan.Skip(offset)
+			if !scan.More() {
+				return nil
 			}
+			if err != nil {
+				return err
+			}
+
+			e, _, err := scan.Step()
 			switch {
 			case err != nil:
 				return err
 			case e.Err == nil:
-				at = resumePoint{offset, s, ondisk.IndexEntry{Offset: e.Base, Position: e.From}}
+				at = resumePoint{offset: offset, segment: s, entry: ondisk.IndexEntry{Offset: e.Base, Position: e.From}}
 				return nil
 			case e.Unreadable && e.End > offset:
 				return fmt.Errorf("read segment %s at %d: %w: %w", s.path, e.From, ErrStorage, e.Err)
 			}
 			offset = max(offset, e.End)
 		}
-		return nil
 	})
 	return at, err
 }
@@ -77,6 +89,7 @@ func (r *Reader) readBehindDamage(sp *Span, offset, upTo int64, maxBytes int, ca
 	if err != nil || at.segment == nil || at.offset != offset {
 		return cause
 	}
+
 	sp.resume = at
 	defer func() { sp.resume = resumePoint{} }()
 	return r.read(sp, offset, upTo, maxBytes, true)

@@ -60,7 +60,9 @@ type Span struct {
 // Borrow makes a released span refer to b[start:end], which lease owns. Releasing the span releases the lease. The caller sets
 // the exported fields.
 func (sp *Span) Borrow(lease Lease, b []byte, start, end int) {
-	sp.lease, sp.borrowed, sp.start, sp.end = lease, b[start:end], int64(start), int64(end)
+	sp.lease = lease
+	sp.borrowed = b[start:end]
+	sp.start, sp.end = int64(start), int64(end)
 }
 
 // Borrowed reports whether the bytes came from Borrow rather than from a segment.
@@ -81,16 +83,22 @@ func (sp *Span) EndBefore(offset int64) {
 	if sp.handle == nil || offset >= min(sp.LogEnd, sp.handle.segment.next.Load()) {
 		return
 	}
-	s, w := sp.handle.segment, &sp.walk
+
+	s := sp.handle.segment
 	from, ok := s.index.Floor(s.base, offset)
 	if !ok || from.Position > sp.end {
 		return
 	}
-	*w = walk{segment: s, mapping: sp.mapping, limit: w.limit, from: from, offset: offset, most: 1}
-	if Guard(w) == nil && w.header.BaseOffset >= offset && w.headerPosition > sp.start && w.headerPosition <= sp.end {
-		sp.end, w.limit = w.headerPosition, w.headerPosition
+
+	w := &sp.walk
+	*w = walk{segment: s, mapping: sp.mapping, limit: w.limit, from: from, offset: offset, maxBytes: 1}
+	err := Guard(w)
+	found := err == nil && w.header.BaseOffset >= offset
+	if found && sp.start < w.headerPosition && w.headerPosition <= sp.end {
+		sp.end = w.headerPosition
+		w.limit = w.headerPosition // This makes Limited report false.
 	}
-	w.mapping, w.segment = nil, nil
+	w.detach()
 }
 
 // Bytes returns the leased bytes, which are not verified, and are empty at the log end. They may be accessed only under
@@ -118,6 +126,7 @@ func (sp *Span) Load() error {
 	if sp.handle == nil {
 		return nil
 	}
+
 	if !sp.resident {
 		sp.handle.segment.shard.throughput.noteLoad(sp.mapping, sp.start, sp.end)
 	}
@@ -150,10 +159,15 @@ func (sp *Span) PlaceOf(i int) (segment string, position int64) {
 // Release ends the lease. It does nothing if there is none.
 func (sp *Span) Release() {
 	if h := sp.handle; h != nil {
-		sp.handle, sp.mapping, sp.start, sp.end, sp.resident = nil, nil, 0, 0, false
+		sp.handle = nil
+		sp.mapping = nil
+		sp.start, sp.end = 0, 0
+		sp.resident = false
 		h.release()
 	} else if lease := sp.lease; lease != nil {
-		sp.lease, sp.borrowed, sp.start, sp.end = nil, nil, 0, 0
+		sp.lease = nil
+		sp.borrowed = nil
+		sp.start, sp.end = 0, 0
 		lease.Release()
 	}
 }

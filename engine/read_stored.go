@@ -10,7 +10,7 @@ import (
 type Stored struct {
 	span  Span
 	tail  tailWalk
-	frame [model.HeaderSize]byte
+	frame [model.HeaderSize]byte // scratch space of locate
 }
 
 // Len returns the number of leased bytes.
@@ -56,6 +56,7 @@ func (r *Reader) ReadStored(s *Stored, offset, upTo int64, maxBytes int) error {
 		if err := r.shard.unusable(); err != nil {
 			return err
 		}
+
 		list, in, err := r.viewAt(offset)
 		if err != nil || in.segment == nil || offset >= upTo {
 			return err
@@ -64,6 +65,8 @@ func (r *Reader) ReadStored(s *Stored, offset, upTo int64, maxBytes int) error {
 		if err == nil {
 			return nil
 		}
+
+		// If the log has changed meanwhile, the error may come from that race, and the read is repeated.
 		if !r.changedSince(list) {
 			s.Release()
 			if suggestsDamage(err) {
@@ -87,10 +90,11 @@ func (r *Reader) viewAt(offset int64) (list *segmentList, in segmentView, err er
 	if offset < r.shard.logStart.Load() || offset > r.shard.logEnd.Load() {
 		return nil, in, ErrOffsetOutOfRange
 	}
+
 	list = r.list.Load()
 	if i := list.find(offset); i < len(list.segments) {
 		s := list.segments[i]
-		in = segmentView{s, s.published.Load(), s.next.Load()}
+		in = segmentView{segment: s, limit: s.published.Load(), next: s.next.Load()}
 	}
 	return list, in, nil
 }
@@ -103,14 +107,18 @@ func (r *Reader) changedSince(list *segmentList) bool {
 	return r.list.Load() != list || r.shard.deleted.Load()
 }
 
+// lease does the work of ReadStored in one segment. The caller must release s also after an error.
 func (s *Stored) lease(in segmentView, offset, upTo, maxBytes int64) error {
-	sh, sp := in.segment.shard, &s.span
+	sh := in.segment.shard
+	sp := &s.span
 	h, err := sh.store.handles.openSegment(in.segment)
 	if err != nil {
 		return err
 	}
+
 	start, err := s.locate(h, offset)
-	sp.handle, sp.start, sp.end = h, start, in.limit
+	sp.handle = h
+	sp.start, sp.end = start, in.limit
 	if err != nil {
 		return err
 	}
@@ -118,16 +126,25 @@ func (s *Stored) lease(in segmentView, offset, upTo, maxBytes int64) error {
 	if err != nil {
 		return err
 	}
+
+	// A lease up to the segment's published end, as for a follower that keeps up, needs no walk over headers.
 	s.tail.next = in.next
 	if in.next > upTo || in.limit-start > maxBytes {
 		sp.walk = walk{
-			segment: in.segment, mapping: sp.mapping, limit: in.limit, blocking: true,
-			start: start, most: maxBytes, offset: upTo,
+			segment:  in.segment,
+			mapping:  sp.mapping,
+			limit:    in.limit,
+			blocking: true,
+			start:    start,
+			maxBytes: maxBytes,
+			offset:   upTo,
 		}
 		s.tail.walk = &sp.walk
 		err = Guard(&s.tail)
-		sp.end, sp.walk = sp.walk.end, walk{}
+		sp.end = sp.walk.end
+		sp.walk = walk{}
 	}
+
 	if err == nil {
 		sh.reader.cursors.note(in.segment, ondisk.IndexEntry{Offset: s.tail.next, Position: sp.end})
 	}
@@ -138,10 +155,14 @@ func (s *Stored) lease(in segmentView, offset, upTo, maxBytes int64) error {
 // the mapping would fault in the pages around the header, which sendfile does not need.
 func (s *Stored) locate(h *handle, offset int64) (int64, error) {
 	sh := h.segment.shard
-	if at, ok := sh.reader.cursors.find(h.segment, offset); ok && !at.Block {
+	at, ok := sh.reader.cursors.find(h.segment, offset)
+	if ok && !at.Block {
 		var header model.AppendHeader
 		_, err := h.file.ReadAt(s.frame[:], at.Position)
-		if err == nil && header.Parse(s.frame[:], sh.identity) == nil && header.BaseOffset == offset {
+		if err == nil {
+			err = header.Parse(s.frame[:], sh.identity)
+		}
+		if err == nil && header.BaseOffset == offset {
 			return at.Position, nil
 		}
 	}
@@ -152,7 +173,8 @@ func (s *Stored) locate(h *handle, offset int64) (int64, error) {
 func (r *Reader) positionOf(sp *Span, s *segment, offset int64) (int64, error) {
 	_, position, err := r.findAppend(sp, s, offset)
 	if suggestsDamage(err) {
-		if at, failed := r.resumeIn(s, offset); failed == nil && at.segment != nil && at.offset == offset {
+		at, resumeErr := r.resumeIn(s, offset)
+		if resumeErr == nil && at.segment != nil && at.offset == offset {
 			return at.entry.Position, nil
 		}
 	}
@@ -160,35 +182,51 @@ func (r *Reader) positionOf(sp *Span, s *segment, offset int64) (int64, error) {
 }
 
 // tailWalk finds the end of a lease that stops before the end of its segment: after the last append that begins below
-// walk.offset and ends within walk.most bytes.
+// walk.offset and ends within walk.maxBytes bytes.
 type tailWalk struct {
 	walk *walk
-	next int64
+	next int64 // the offset after the lease
 }
 
 // RunGuarded implements diskio.Guarded.
 func (t *tailWalk) RunGuarded() error {
 	w := t.walk
-	h, s := &w.header, w.segment
+	h := &w.header
+	s := w.segment
+
+	// The first append is leased whatever its size.
 	if err := w.parseHeader(w.start, h); err != nil {
 		return err
 	}
-	w.end, t.next = w.start+int64(h.Length), h.LastOffset+1
-	w.ending = w.start + min(w.most, w.limit-w.start)
-	floor, _ := s.index.FloorPosition(s.base, w.ending)
+	w.end = w.start + int64(h.Length)
+	t.next = h.LastOffset + 1
+
+	// Skip ahead to the last index entry within both limits.
+	w.wantedEnd = w.start + min(w.maxBytes, w.limit-w.start)
+	floor, _ := s.index.FloorPosition(s.base, w.wantedEnd)
 	if floor.Offset >= w.offset {
 		floor, _ = s.index.Floor(s.base, w.offset-1)
 	}
 	// Compacted segments take no shortcut through the index: an append's base offset does not reveal where the previous one
 	// ends.
 	if floor.Position > w.end && s.generation == 1 {
-		if position, err := w.land(&floor, h); err == nil && position > w.end {
-			w.end, t.next = position, h.BaseOffset
+		position, err := w.land(&floor, h)
+		if err == nil && position > w.end {
+			w.end = position
+			t.next = h.BaseOffset
 		}
 	}
-	// A damaged header ends the lease, and the next read reports it.
-	for w.end < w.ending && w.parseHeader(w.end, h) == nil && h.BaseOffset < w.offset && w.end+int64(h.Length) <= w.ending {
-		w.end, t.next = w.end+int64(h.Length), h.LastOffset+1
+
+	for w.end < w.wantedEnd {
+		if err := w.parseHeader(w.end, h); err != nil {
+			break // A damaged header ends the lease, and the next read reports it.
+		}
+		end := w.end + int64(h.Length)
+		if h.BaseOffset >= w.offset || end > w.wantedEnd {
+			break
+		}
+		w.end = end
+		t.next = h.LastOffset + 1
 	}
 	return nil
 }

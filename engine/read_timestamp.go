@@ -16,6 +16,7 @@ func (r *Reader) OffsetForTimestamp(from, ts int64) (offset, timestamp int64, ep
 	if err := r.shard.unusable(); err != nil {
 		return -1, -1, -1, false, err
 	}
+
 	start, end := max(from, r.shard.logStart.Load()), r.shard.highWatermark.Load()
 	list := r.list.Load()
 	for _, s := range list.segments {
@@ -25,10 +26,14 @@ func (r *Reader) OffsetForTimestamp(from, ts int64) (offset, timestamp int64, ep
 		if s.base >= end {
 			break
 		}
+
 		search := timeSearch{from: start, below: end, ts: ts}
-		if err := s.search(&search); r.list.replaced(&list, err) {
+		err := s.search(&search)
+		replaced := r.list.replaced(&list, err)
+		if replaced {
 			return r.OffsetForTimestamp(from, ts)
-		} else if err != nil {
+		}
+		if err != nil {
 			return -1, -1, -1, false, fmt.Errorf("offset for timestamp %d: %w", ts, err)
 		}
 		if search.found {
@@ -44,6 +49,7 @@ func (r *Reader) MaxTimestamp(from int64) (offset, timestamp int64, epoch int32,
 	if err := r.shard.unusable(); err != nil {
 		return -1, -1, -1, false, err
 	}
+
 	start, end := max(from, r.shard.logStart.Load()), r.shard.highWatermark.Load()
 	list := r.list.Load()
 	best := timeSearch{timestamp: ondisk.NoTimestamp}
@@ -51,10 +57,12 @@ func (r *Reader) MaxTimestamp(from int64) (offset, timestamp int64, epoch int32,
 		if s.next.Load() <= start || s.base >= end || s.maxTimestamp.Load() <= best.timestamp {
 			continue
 		}
+
 		search := timeSearch{from: start, below: end, ts: s.maxTimestamp.Load()}
 		if s.maxTimestampBase.Load() < start {
 			// The segment's largest timestamp may lie below the log start, so scan all appends.
-			search.ts, search.largest = math.MinInt64, true
+			search.ts = math.MinInt64
+			search.largest = true
 		}
 		err := s.search(&search)
 		if err == nil && !search.found && !search.largest && s.next.Load() > end {
@@ -62,15 +70,19 @@ func (r *Reader) MaxTimestamp(from int64) (offset, timestamp int64, epoch int32,
 			search = timeSearch{from: start, below: end, ts: math.MinInt64, largest: true}
 			err = s.search(&search)
 		}
-		if r.list.replaced(&list, err) {
+
+		replaced := r.list.replaced(&list, err)
+		if replaced {
 			return r.MaxTimestamp(from)
-		} else if err != nil {
+		}
+		if err != nil {
 			return -1, -1, -1, false, fmt.Errorf("largest timestamp: %w", err)
 		}
 		if search.found && search.timestamp > best.timestamp {
 			best = search
 		}
 	}
+
 	if !best.found || best.timestamp < 0 {
 		return -1, -1, -1, false, nil // a timestamp of -1 means none
 	}
@@ -86,9 +98,9 @@ type timeSearch struct {
 
 	segment  *segment
 	mapping  diskio.Mapping
-	limit    int64
-	position int64
-	loaded   int64
+	limit    int64 // the segment's published position
+	position int64 // of the append to examine next
+	loaded   int64 // the position up to which the bytes have been brought into memory
 	records  packed.Reader
 
 	found             bool
@@ -103,16 +115,20 @@ func (s *segment) search(t *timeSearch) error {
 		return err
 	}
 	defer h.release()
+
 	s.index.Pin()
 	defer s.index.Unpin()
 	if err := s.loadIndex(); err != nil {
 		return err
 	}
-	t.segment, t.limit = s, s.published.Load()
+
+	t.segment = s
+	t.limit = s.published.Load()
 	t.mapping, err = h.mapTo(t.limit)
 	if err != nil {
 		return err
 	}
+
 	entry, _ := s.index.FloorTime(s.base, t.ts)
 	if t.largest {
 		entry, _ = s.index.Floor(s.base, t.from)
@@ -124,13 +140,16 @@ func (s *segment) search(t *timeSearch) error {
 			t.position = ondisk.SegmentHeaderSize
 		}
 	}
+
 	err = Guard(t)
 	if err != nil && t.position == entry.Position && entry.Position != ondisk.SegmentHeaderSize {
 		// The index entry was wrong; retry from the start of the segment.
-		t.position, t.loaded = ondisk.SegmentHeaderSize, 0
+		t.position = ondisk.SegmentHeaderSize
+		t.loaded = 0
 		err = Guard(t)
 	}
 	t.mapping = nil
+
 	if suggestsDamage(err) && len(s.shard.Damage()) == 0 { // Known damage would be located again at every retry.
 		s.shard.suspectRange(s.base, s.next.Load())
 	}
@@ -159,14 +178,16 @@ func (l *landing) RunGuarded() (err error) {
 	return err
 }
 
-// RunGuarded implements diskio.Guarded.
+// RunGuarded walks the append headers from t.position on, and reads the records of only those appends that can hold a match.
 func (t *timeSearch) RunGuarded() error {
 	for t.position < t.limit {
-		var h model.AppendHeader
-		if err := t.load(t.position, min(t.position+model.HeaderSize, t.limit)); err != nil {
+		headerEnd := min(t.position+model.HeaderSize, t.limit)
+		if err := t.load(t.position, headerEnd); err != nil {
 			return err
 		}
-		err := h.Parse(t.mapping.Slice(t.position, min(t.position+model.HeaderSize, t.limit)), t.segment.shard.identity)
+
+		var h model.AppendHeader
+		err := h.Parse(t.mapping.Slice(t.position, headerEnd), t.segment.shard.identity)
 		if err == nil && t.position+int64(h.Length) > t.limit {
 			err = model.ErrShort
 		}
@@ -176,6 +197,7 @@ func (t *timeSearch) RunGuarded() error {
 		if h.BaseOffset >= t.below {
 			return nil
 		}
+
 		least := t.ts
 		if t.largest && t.found {
 			least = t.timestamp + 1
@@ -199,30 +221,38 @@ func (t *timeSearch) scanAppend(h *model.AppendHeader, least int64) error {
 	if err := t.load(t.position, end); err != nil {
 		return err
 	}
+
 	r := &t.records
 	r.Pool = t.segment.shard.store.pool
 	defer r.Close()
 	r.Reset(packed.Source{Bytes: t.mapping.Slice(t.position, end), Identity: h.Identity, From: t.from, UpTo: t.below})
+
 	for r.Next() {
 		if r.Timestamp() < least {
 			continue
 		}
-		t.found, t.offset, t.timestamp, t.epoch = true, r.Record.Offset, r.Timestamp(), h.LeaderEpoch
+		t.found = true
+		t.offset = r.Record.Offset
+		t.timestamp = r.Timestamp()
+		t.epoch = h.LeaderEpoch
 		if !t.largest {
 			return nil
 		}
 		least = t.timestamp + 1
 	}
+
 	if err := r.Err(); err != nil {
 		return fmt.Errorf("%w: %s at %d: %w", ErrCorrupt, t.segment.path, t.position, err)
 	}
 	return nil
 }
 
+// load brings the bytes [from, end) into memory, and reads ahead so that a run of small appends needs few loads.
 func (t *timeSearch) load(from, end int64) error {
 	if end <= t.loaded {
 		return nil
 	}
+
 	from = max(from, t.loaded)
 	to := min(max(end, from+residencyStep), t.limit)
 	if err := t.segment.shard.store.load(t.mapping, from, to); err != nil {

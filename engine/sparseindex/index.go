@@ -9,6 +9,13 @@ import (
 	"millrace/engine/ondisk"
 )
 
+const (
+	// unloaded is Index.from while memory holds no part of the index.
+	unloaded = math.MaxInt64
+	// lastUnknown is an Index.last so low that Add accepts any entry, but not so low that the distance to it overflows.
+	lastUnknown = math.MinInt64 / 2
+)
+
 // Index is the in-memory part of a segment's sparse index: all entries at or above the position from. Its lock is held
 // only for in-memory searches and appends.
 type Index struct {
@@ -38,10 +45,15 @@ func (x *Index) Pins() int32 { return x.pins.Load() }
 func (x *Index) Reset(complete bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.entries, x.flushed = nil, 0
-	x.from, x.last = ondisk.SegmentHeaderSize, ondisk.SegmentHeaderSize
-	if !complete {
-		x.from, x.last = math.MaxInt64, math.MinInt64/2
+
+	x.entries = nil
+	x.flushed = 0
+	if complete {
+		x.from = ondisk.SegmentHeaderSize
+		x.last = ondisk.SegmentHeaderSize
+	} else {
+		x.from = unloaded
+		x.last = lastUnknown
 	}
 }
 
@@ -53,11 +65,13 @@ func (x *Index) Add(e ondisk.IndexEntry) (queue bool) {
 	if e.Position-x.last < ondisk.IndexStride {
 		return false
 	}
-	if x.from == math.MaxInt64 {
+
+	if x.from == unloaded {
 		x.from = e.Position
 	}
 	x.entries = append(x.entries, e)
 	x.last = e.Position
+
 	queue = !x.queued
 	x.queued = true
 	return queue
@@ -69,11 +83,13 @@ func (x *Index) Purge() (queue bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	queue = !x.queued
-	x.purges, x.queued = true, true
+	x.queued = true
+	x.purges = true
 	return queue
 }
 
-// Floor returns the last entry at or below offset. ok is false if that entry may exist only in the index store.
+// Floor returns the last entry at or below offset, in a segment whose base offset is base. ok is false if that entry may exist only in
+// the index store.
 func (x *Index) Floor(base, offset int64) (e ondisk.IndexEntry, ok bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -84,7 +100,7 @@ func (x *Index) Floor(base, offset int64) (e ondisk.IndexEntry, ok bool) {
 	return segmentStart(base), x.from == ondisk.SegmentHeaderSize
 }
 
-// FloorPosition returns the last entry at or below a position.
+// FloorPosition is like Floor, but returns the last entry at or below a position.
 func (x *Index) FloorPosition(base, position int64) (e ondisk.IndexEntry, ok bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -95,7 +111,7 @@ func (x *Index) FloorPosition(base, position int64) (e ondisk.IndexEntry, ok boo
 	return segmentStart(base), x.from == ondisk.SegmentHeaderSize
 }
 
-// FloorTime returns the last entry before which every record is older than ts.
+// FloorTime is like Floor, but returns the last entry before which every record is older than ts.
 func (x *Index) FloorTime(base, ts int64) (e ondisk.IndexEntry, ok bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -118,16 +134,20 @@ func (x *Index) Complete() bool {
 	return x.from == ondisk.SegmentHeaderSize
 }
 
-// Prepend prepends entries to those in memory. stored says whether they came from the index store rather than from a scan.
+// Prepend completes the index with those of entries that precede the ones in memory. stored says whether they came from the index
+// store rather than from a scan.
 func (x *Index) Prepend(entries []ondisk.IndexEntry, stored bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.from == ondisk.SegmentHeaderSize {
 		return
 	}
+
 	n := sort.Search(len(entries), func(i int) bool { return entries[i].Position >= x.from })
 	merged := make([]ondisk.IndexEntry, 0, n+len(x.entries))
-	merged = append(append(merged, entries[:n]...), x.entries...)
+	merged = append(merged, entries[:n]...)
+	merged = append(merged, x.entries...)
+
 	if stored {
 		x.flushed += n
 	} else {
@@ -136,7 +156,8 @@ func (x *Index) Prepend(entries []ondisk.IndexEntry, stored bool) {
 	if len(merged) > 0 {
 		x.last = max(x.last, merged[len(merged)-1].Position)
 	}
-	x.entries, x.from = merged, ondisk.SegmentHeaderSize
+	x.entries = merged
+	x.from = ondisk.SegmentHeaderSize
 }
 
 // Unload frees the in-memory entries if all of them are in the index store, and they are not pinned.
@@ -146,7 +167,10 @@ func (x *Index) Unload() {
 	if x.flushed < len(x.entries) || x.purges || x.pins.Load() > 0 {
 		return
 	}
-	x.entries, x.flushed, x.from = nil, 0, math.MaxInt64
+
+	x.entries = nil
+	x.flushed = 0
+	x.from = unloaded
 }
 
 // Truncate drops the entries at and above a position.
@@ -158,13 +182,17 @@ func (x *Index) Truncate(position int64) {
 	x.flushed = min(x.flushed, n)
 }
 
-// TakeUnflushed appends to dst the entries that are not in the index store yet, and marks them as flushed.
+// TakeUnflushed appends to dst the entries that are not in the index store yet, and marks them as flushed. If purges is true, the
+// caller must first delete the segment's stored entries.
 func (x *Index) TakeUnflushed(dst []ondisk.IndexEntry) (_ []ondisk.IndexEntry, purges bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
+
 	dst = append(dst, x.entries[x.flushed:]...)
 	x.flushed = len(x.entries)
-	purges, x.purges, x.queued = x.purges, false, false
+	purges = x.purges
+	x.purges = false
+	x.queued = false
 	return dst, purges
 }
 
@@ -173,17 +201,25 @@ func (x *Index) TakeUnflushed(dst []ondisk.IndexEntry) (_ []ondisk.IndexEntry, p
 func (x *Index) Replace(found []ondisk.IndexEntry, scanned, written int64) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
+
 	merged := found
 	for _, e := range x.entries {
 		if e.Position >= scanned && e.Position < written {
 			merged = append(merged, e)
 		}
 	}
-	x.entries, x.from, x.flushed, x.queued, x.purges = merged, ondisk.SegmentHeaderSize, 0, true, true
+
+	x.entries = merged
+	x.from = ondisk.SegmentHeaderSize
 	x.last = ondisk.SegmentHeaderSize
 	if n := len(merged); n > 0 {
 		x.last = merged[n-1].Position
 	}
+
+	// The stored entries are to be replaced too.
+	x.flushed = 0
+	x.purges = true
+	x.queued = true
 }
 
 // TakeEntries ends the use of an index that a scan has built and never shared, and returns its entries for Replace.

@@ -33,6 +33,7 @@ type Cache struct {
 // Traffic counts the bytes sent from the cache and from segment files.
 type Traffic struct{ HitBytes, MissBytes perf.Counter }
 
+// stripe holds the entries of some logs in a circular list, in order of arrival.
 type stripe struct {
 	cache  *Cache
 	oldest atomic.Int64 // arrival time of the oldest entry, ring.newer
@@ -44,13 +45,14 @@ type stripe struct {
 	_      perf.Padding
 }
 
+// never is the arrival time that an empty stripe reports.
 const never = math.MaxInt64
 
 type entry struct {
 	Batch
 	log          *Log
 	older, newer *entry
-	cost         int64
+	cost         int64 // the bytes that the entry counts toward the budget
 	sweeps       int64 // the stripe's sweep count when the entry arrived
 	arrival      int64 // nanoseconds since the cache's start
 }
@@ -60,7 +62,8 @@ func New(limit int64) *Cache {
 	c := &Cache{limit: limit, started: time.Now(), stripes: make([]stripe, stripesPerP*perf.Stripes())}
 	for i := range c.stripes {
 		s := &c.stripes[i]
-		s.cache, s.ring = c, entry{older: &s.ring, newer: &s.ring, arrival: never}
+		s.cache = c
+		s.ring = entry{older: &s.ring, newer: &s.ring, arrival: never}
 		s.oldest.Store(never)
 	}
 	return c
@@ -81,14 +84,17 @@ func (c *Cache) Sweep() {
 // evictOldest evicts one batch, and returns false if there is none. The caller holds no stripe's lock.
 func (c *Cache) evictOldest() bool {
 	var s *stripe
-	for i, oldest := 0, int64(never); i < len(c.stripes); i++ {
+	oldest := int64(never)
+	for i := range c.stripes {
 		if arrival := c.stripes[i].oldest.Load(); arrival < oldest {
-			s, oldest = &c.stripes[i], arrival
+			s = &c.stripes[i]
+			oldest = arrival
 		}
 	}
 	if s == nil {
 		return false
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if e := s.ring.newer; e != &s.ring {
@@ -97,6 +103,7 @@ func (c *Cache) evictOldest() bool {
 	return true
 }
 
+// sweepSome evicts up to sweepStep batches for Sweep, and reports whether there may be more.
 func (s *stripe) sweepSome() (more bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -112,27 +119,38 @@ func (s *stripe) sweepSome() (more bool) {
 	return true
 }
 
+// addLocked links a batch in as the newest, and takes a reference to its buffer. The caller has charged it to the budget.
 func (s *stripe) addLocked(l *Log, b Batch) *entry {
 	e := s.free
 	if e == nil {
 		e = new(entry)
 	}
 	s.free = e.newer
+
 	*e = entry{
-		Batch: b, log: l, older: s.ring.older, newer: &s.ring, cost: entryBytes + int64(cap(b.Buffer.B)), sweeps: s.sweeps,
+		Batch:   b,
+		log:     l,
+		older:   s.ring.older,
+		newer:   &s.ring,
+		cost:    entryBytes + int64(cap(b.Buffer.B)),
+		sweeps:  s.sweeps,
 		arrival: int64(time.Since(s.cache.started)),
 	}
-	e.older.newer, s.ring.older = e, e
+	e.older.newer = e
+	s.ring.older = e
 	s.oldest.Store(s.ring.newer.arrival)
 	b.Buffer.Share()
 	return e
 }
 
 func (s *stripe) removeLocked(e *entry) {
-	e.older.newer, e.newer.older = e.newer, e.older
+	e.older.newer = e.newer
+	e.newer.older = e.older
 	s.oldest.Store(s.ring.newer.arrival)
+
 	s.cache.Bytes.Add(-e.cost)
 	e.Buffer.Release()
+
 	*e = entry{newer: s.free}
 	s.free = e
 }

@@ -58,7 +58,9 @@ type Log struct {
 
 // Init ties l to its cache.
 func (l *Log) Init(c *Cache) {
-	l.cache, l.stripe = c, &c.stripes[c.logs.Add(1)/2%uint32(len(c.stripes))] // a shard has two logs
+	shard := c.logs.Add(1) / 2 // A shard has two logs.
+	l.cache = c
+	l.stripe = &c.stripes[shard%uint32(len(c.stripes))]
 }
 
 // Cache returns the cache that l belongs to.
@@ -108,7 +110,12 @@ func (l *Log) DropBelow(offset int64) {
 // dropPassedLocked evicts what all readers have probably passed. The buffers are then reused while they are in the CPU's cache,
 // and the budget is left to the logs that need it.
 func (l *Log) dropPassedLocked() {
-	for len(l.entries) > 0 && l.cache.Bytes.Estimate() > passedBytesKept && (l.readTo-l.entries[l.head].Next)>>1 >= l.spread {
+	for len(l.entries) > 0 && l.cache.Bytes.Estimate() > passedBytesKept {
+		// A batch counts as passed once it is twice as far behind as readers have been seen.
+		behind := l.readTo - l.entries[l.head].Next
+		if behind>>1 < l.spread {
+			return
+		}
 		l.evictLocked()
 	}
 }
@@ -119,10 +126,12 @@ func (l *Log) evictLocked() {
 	if e.Offset >= l.readTo {
 		l.wanted.Store(false)
 	}
+
 	l.stripe.removeLocked(e)
 	l.head++
 	if 2*l.head >= len(l.entries) {
-		l.entries, l.head = slices.Delete(l.entries, 0, l.head), 0
+		l.entries = slices.Delete(l.entries, 0, l.head)
+		l.head = 0
 	}
 	if len(l.entries) == 0 && cap(l.entries) > indexKept {
 		l.entries = nil
@@ -131,7 +140,7 @@ func (l *Log) evictLocked() {
 
 // searchLocked returns the index of the first batch that ends above offset.
 func (l *Log) searchLocked(offset int64) int {
-	// Most readers are at the end, and each older entry that a search visits is a miss in the CPU's cache.
+	// The search gallops back from the end: most readers are there, and each older entry that it visits is a miss in the CPU's cache.
 	live := l.entries[l.head:]
 	for step := 1; ; step *= 2 {
 		from := max(len(live)-step, 0)
@@ -163,11 +172,21 @@ func (v *View) Put(b Batch) {
 	if !v.Admits(cap(b.Buffer.B)) {
 		return
 	}
-	for !v.tryPut(b) && v.log.cache.evictOldest() {
+
+	for {
+		done := v.tryPut(b)
+		if done {
+			return
+		}
+		evicted := v.log.cache.evictOldest()
+		if !evicted {
+			return
+		}
 	}
 }
 
-// tryPut returns false if the cache has to make room first.
+// tryPut stores a batch, or declines it if the view is invalid, or if it overlaps a cached batch or is too far out of order. It returns
+// false only if the cache has to make room first.
 func (v *View) tryPut(b Batch) bool {
 	l := v.log
 	l.stripe.mu.Lock()
@@ -179,20 +198,24 @@ func (v *View) tryPut(b Batch) bool {
 		l.clearLocked()
 		l.form = v.Form
 	}
+
 	l.dropPassedLocked()
 	i := l.searchLocked(b.Offset)
 	if i < len(l.entries) && (l.entries[i].Offset < b.Next || len(l.entries)-i > reorderMax) {
 		return true
 	}
+
 	added := entryBytes + int64(cap(b.Buffer.B))
-	common := i > l.head && l.entries[i-1].Buffer == b.Buffer // a shared buffer is charged to its last batch
-	if common {
+	sharesBuffer := i > l.head && l.entries[i-1].Buffer == b.Buffer // A shared buffer is charged to its last batch.
+	if sharesBuffer {
 		added -= l.entries[i-1].cost - entryBytes
 	}
-	if !l.cache.Bytes.TryAdd(added, l.cache.limit) {
+	fits := l.cache.Bytes.TryAdd(added, l.cache.limit)
+	if !fits {
 		return false
 	}
-	if common {
+
+	if sharesBuffer {
 		l.entries[i-1].cost = entryBytes
 	}
 	l.entries = slices.Insert(l.entries, i, l.stripe.addLocked(l, b))
@@ -209,16 +232,22 @@ type Run struct {
 // Read appends to dst the consecutive whole batches in [offset, upTo) that fit in maxBytes. There are none unless one begins
 // exactly at offset. The caller must Release them.
 func (v *View) Read(dst []Batch, offset, upTo int64, maxBytes int) ([]Batch, Run) {
-	l, run := v.log, Run{Next: offset}
+	l := v.log
+	run := Run{Next: offset}
 	if l == nil || l.stripe.oldest.Load() == never {
 		return dst, run
 	}
+
 	l.stripe.mu.Lock()
 	defer l.stripe.mu.Unlock()
 	if v.generation != l.generation.Load() || v.Form != l.form {
 		return dst, run
 	}
-	l.spread, l.sweeps = max(l.spread>>(l.stripe.sweeps-l.sweeps), l.readTo-offset), l.stripe.sweeps
+
+	decayed := l.spread >> (l.stripe.sweeps - l.sweeps)
+	l.spread = max(decayed, l.readTo-offset)
+	l.sweeps = l.stripe.sweeps
+
 	for _, e := range l.entries[l.searchLocked(offset):] {
 		if e.Offset != run.Next || e.Next > upTo || len(dst) >= readBatchesMax {
 			break
@@ -227,10 +256,13 @@ func (v *View) Read(dst []Batch, offset, upTo int64, maxBytes int) ([]Batch, Run
 			run.Refused = e.Len()
 			break
 		}
+
 		e.Buffer.Share()
 		dst = append(dst, e.Batch)
-		run.Next, run.Bytes = e.Next, run.Bytes+e.Len()
+		run.Next = e.Next
+		run.Bytes += e.Len()
 	}
+
 	if run.Bytes > 0 {
 		l.wantLocked(run.Next)
 	}
