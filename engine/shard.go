@@ -14,6 +14,13 @@ import (
 	"millrace/engine/txnindex"
 )
 
+// Invariants of a shard:
+//
+//   - logStart <= highWatermark <= logEnd <= next. The first three are atomic, so that event loops read them without the lock.
+//   - The high watermark and the log end fall only in a truncation or a reset. Those run in the exclusive section, since no write may
+//     be in flight while offsets are taken back.
+//   - mu is never held over I/O, because event loops take it. Slow changes of the log hold maintain, which is taken first.
+
 // State is a snapshot of a shard's watermarks: LogStart <= LastStable <= HighWatermark <= LogEnd.
 type State struct {
 	LogStart      int64
@@ -151,17 +158,26 @@ func (sh *Shard) Reader() *Reader { return &sh.reader }
 
 // newShard makes an empty shard in memory.
 func newShard(s *Store, id model.ShardID) *Shard {
-	sh := &Shard{id: id, identity: id.Identity(), store: s, dir: filepath.Join(s.opts.Dir, id.String()),
-		config: new(atomic.Pointer[ShardConfig]), throughput: new(Throughput)}
-	sh.loop = noLoop
+	sh := &Shard{
+		id:         id,
+		identity:   id.Identity(),
+		store:      s,
+		dir:        filepath.Join(s.opts.Dir, id.String()),
+		config:     new(atomic.Pointer[ShardConfig]),
+		throughput: new(Throughput),
+		loop:       noLoop,
+	}
+
 	sh.consumerCache.Init(s.opts.Cache)
 	sh.followerCache.Init(s.opts.Cache)
 	sh.idle = sync.NewCond(&sh.mu)
 	sh.transactions.Init(s.index, id, s.opts.ArchiveBlock)
 	sh.resetStates()
+
 	sh.leaderEpoch.Store(-1)
 	sh.list.reset()
-	sh.reader.shard, sh.reader.list = sh, &sh.list
+	sh.reader.shard = sh
+	sh.reader.list = &sh.list
 	sh.nextNumber = 1
 	sh.replicatedEnd = Unreplicated
 	sh.tombstoneBound.Store(Unreplicated)
@@ -184,7 +200,7 @@ func (sh *Shard) HasFiles() bool { return sh.dirMade.Load() }
 // HasLog reports whether the data directory holds anything of the shard. After a Reset, that is only the offset at which its
 // empty log begins. A quarantined shard without files has lost its directory, so its offset does not count.
 func (sh *Shard) HasLog() bool {
-	return sh.HasFiles() || sh.logStart.Load() > 0 && sh.quarantine.Load() == nil
+	return sh.HasFiles() || (sh.logStart.Load() > 0 && sh.quarantine.Load() == nil)
 }
 
 // Store returns the store that the shard is in.
@@ -204,10 +220,12 @@ func (sh *Shard) beginExclusive() error {
 	if sh.deleted.Load() {
 		return ErrShardDeleted
 	}
+
 	for sh.exclusive {
 		sh.idle.Wait()
 	}
 	sh.exclusive = true
+
 	for sh.busyLocked() {
 		sh.idle.Wait()
 	}

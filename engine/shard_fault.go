@@ -33,6 +33,7 @@ func (sh *Shard) Fault() error {
 		}
 		return err
 	}
+
 	if err := sh.needsNewCopy(); err != nil {
 		return err
 	}
@@ -47,6 +48,7 @@ func (sh *Shard) needsNewCopy() error {
 	if q := sh.quarantine.Load(); q != nil {
 		return fmt.Errorf("%w: %w", ErrCorrupt, q.err)
 	}
+
 	start := sh.logStart.Load()
 	if r := sh.unrepairable.Load(); r != nil && r.end > start {
 		return r.err
@@ -62,19 +64,20 @@ func (sh *Shard) MarkUnrepairable(end int64, cause error) {
 	if !errors.Is(cause, ErrCorrupt) {
 		cause = fmt.Errorf("%w: %w", ErrCorrupt, cause)
 	}
+
 	if r := sh.unrepairable.Load(); r == nil || r.end < end {
-		sh.unrepairable.Store(&unrepairable{end, cause})
+		sh.unrepairable.Store(&unrepairable{end: end, err: cause})
 		sh.store.evidence.Lose(sh.id)
 		sh.store.evidence.SaveUnlessRecovering()
 	}
 }
 
-// Yield makes Fault report cause for as long as the shard leads in its current epoch, so that another replica takes over. nil
-// withdraws that. It does not block.
+// Yield makes Fault report cause for as long as the shard leads in its current epoch, so that another replica takes over. A nil
+// cause withdraws the request. It does not block.
 func (sh *Shard) Yield(cause error) {
 	var y *yielding
 	if cause != nil {
-		y = &yielding{sh.leaderEpoch.Load(), fmt.Errorf("%w: %v", ErrStorage, cause)}
+		y = &yielding{epoch: sh.leaderEpoch.Load(), err: fmt.Errorf("%w: %v", ErrStorage, cause)}
 	}
 	sh.damage.yield.Store(y)
 }
@@ -98,12 +101,15 @@ func (sh *Shard) setQuarantine(err error) {
 	if errors.Is(err, fs.ErrPermission) {
 		err = fmt.Errorf("%w; then restart the broker", diskio.ExplainPermission(err))
 	}
-	if sh.quarantine.Swap(&quarantine{fmt.Errorf("shard %s is quarantined: %w: %v", sh.id, ErrStorage, err)}) == nil {
+
+	previous := sh.quarantine.Swap(&quarantine{err: fmt.Errorf("shard %s is quarantined: %w: %v", sh.id, ErrStorage, err)})
+	if previous == nil {
 		sh.store.metrics.QuarantinedShards.Add(1)
 	}
 	sh.invalidateCaches()
 	sh.store.evidence.Lose(sh.id)
 	sh.store.evidence.SaveUnlessRecovering()
+
 	if sh.topicName == "" {
 		// EnsureShard logs the topic's name later.
 		sh.store.log.Error("shard quarantined", "shard", sh.id.String(), "partition", sh.id.Partition, "err", err)

@@ -10,14 +10,19 @@ import (
 	"millrace/engine/ondisk"
 )
 
-// fileContent returns the encoded contents of the shard file.
+// fileContent returns the encoded contents of the shard file, shard.json.
 func (sh *Shard) fileContent() []byte {
 	sh.mu.Lock()
 	content := ondisk.ShardFile{
-		Version: 1, TopicID: sh.id.Topic.String(), Topic: sh.topicName, Partition: sh.id.Partition,
-		Identity: sh.identity, LogStart: sh.logStart.Load(),
+		Version:   1,
+		TopicID:   sh.id.Topic.String(),
+		Topic:     sh.topicName,
+		Partition: sh.id.Partition,
+		Identity:  sh.identity,
+		LogStart:  sh.logStart.Load(),
 	}
 	sh.mu.Unlock()
+
 	b, err := json.MarshalIndent(content, "", "  ")
 	if err != nil {
 		panic(err)
@@ -32,9 +37,11 @@ func (sh *Shard) makeShardFile() error {
 	if errors.Is(err, fs.ErrExist) {
 		return nil
 	}
+
 	if err == nil {
 		_, err = f.WriteAt(sh.fileContent(), 0)
-		if closeErr := f.Close(); err == nil {
+		closeErr := f.Close()
+		if err == nil {
 			err = closeErr
 		}
 		if err != nil { // the retry finds a torn file, which the next checkpoint replaces
@@ -49,10 +56,15 @@ func (sh *Shard) makeShardFile() error {
 
 // refreshFileLocked replaces the shard file if it is stale. The store's catalogue lock must be held.
 func (sh *Shard) refreshFileLocked() {
-	// While the file keeps its lower log start, the next start finds the same segments missing.
-	if !sh.fileStale.Load() || sh.doubtedStart > 0 && sh.doubtedStart == sh.logStart.Load() && !sh.Leads() {
+	if !sh.fileStale.Load() {
 		return
 	}
+	startInDoubt := sh.doubtedStart > 0 && sh.doubtedStart == sh.logStart.Load()
+	if startInDoubt && !sh.Leads() {
+		// The file keeps its lower log start, so that the next recovery also notices the missing segments.
+		return
+	}
+
 	if err := sh.writeShardFile(false); err != nil {
 		sh.store.log.Warn("shard file cannot be written", "shard", sh.id.String(), "err", err)
 	}
@@ -63,15 +75,20 @@ func (sh *Shard) refreshFileLocked() {
 func (sh *Shard) writeShardFile(durable bool) error {
 	sh.fileWriting.Lock()
 	defer sh.fileWriting.Unlock()
-	if stale := sh.fileStale.Swap(false); !stale && !durable {
+
+	stale := sh.fileStale.Swap(false)
+	if !stale && !durable {
 		return nil
 	}
+
 	path := filepath.Join(sh.dir, ondisk.ShardFileName)
 	if err := ondisk.ReplaceFile(sh.store.fs, path, sh.fileContent(), durable); err != nil {
 		if durable { // The next checkpoint tries again.
 			sh.fileStale.Store(true)
 		}
-		if at := (*fs.PathError)(nil); errors.As(err, &at) && at.Op == "sync" && at.Path == sh.dir {
+		var pathErr *fs.PathError
+		dirSyncFailed := errors.As(err, &pathErr) && pathErr.Op == "sync" && pathErr.Path == sh.dir
+		if dirSyncFailed {
 			return sh.store.fail(err) // directory entries of new segments may be lost, and no later fsync would report that
 		}
 		return fmt.Errorf("write %s: %w: %w", path, ErrStorage, err)

@@ -21,11 +21,13 @@ func (sh *Shard) ResetDiverged(start int64) error {
 	return sh.reset(start, setaside.DivergedSuffix, nil)
 }
 
-// reset renames the old directory with the given suffix, unless the log is damaged.
+// reset implements Reset and its variants. The old directory is renamed with suffix, which decides whether it is deleted or set aside.
+// A damaged log is set aside whatever the suffix. The new log begins with the inherited producers.
 func (sh *Shard) reset(start int64, suffix string, inherited producers.Inherited) error {
 	if start < 0 {
 		return fmt.Errorf("reset shard %s to %d: %w", sh.id, start, ErrOffsetOutOfRange)
 	}
+
 	store := sh.store
 	defer sh.notify()
 	sh.maintain.Lock()
@@ -36,6 +38,7 @@ func (sh *Shard) reset(start int64, suffix string, inherited producers.Inherited
 	if err := store.Failed(); err != nil {
 		return err
 	}
+
 	if err := sh.beginExclusive(); err != nil {
 		return err
 	}
@@ -43,22 +46,28 @@ func (sh *Shard) reset(start int64, suffix string, inherited producers.Inherited
 	if err := store.markUnclean(); err != nil {
 		return err
 	}
-	// Users have deleted the records below start, unless they may have been evicted.
-	deletedBelow, tiered := sh.logStart.Load(), sh.config.Load().RemoteStorage
+
+	// A log whose records users have all deleted need not be set aside. With tiered storage, start does not prove a deletion: the
+	// records below it may only have been evicted.
+	deletedBelow := sh.logStart.Load()
+	tiered := sh.config.Load().RemoteStorage
 	if !tiered {
 		deletedBelow = max(deletedBelow, start)
 	}
 	if suffix == setaside.MovedSuffix && sh.logEnd.Load() <= deletedBelow {
 		suffix = deletedSuffix
 	}
+
 	mayBeOnlyCopy := suffix == setaside.DivergedSuffix || (suffix == setaside.MovedSuffix && tiered && sh.needsNewCopy() == nil)
-	if mayBeOnlyCopy && sh.journaled.Load() { // A replay would not find the renamed files.
+	if mayBeOnlyCopy && sh.journaled.Load() { // A replay of the journal would not find the renamed files.
 		kept := syncGroup{shards: []*Shard{sh}}
 		if err := kept.sync(store); err != nil {
 			return err
 		}
 	}
-	cause, moved := sh.needsNewCopy(), setaside.MovedLog{Progress: sh.patchProgress()}
+
+	cause := sh.needsNewCopy()
+	moved := setaside.MovedLog{Progress: sh.patchProgress()}
 	store.indexer.flush() // a failed recovery may have queued segments that the shard does not list
 	packed := sh.clearLog(start, inherited)
 	sh.FailWaiting(ErrNotLeader, nil)
@@ -66,6 +75,7 @@ func (sh *Shard) reset(start int64, suffix string, inherited producers.Inherited
 		sh.setQuarantine(fmt.Errorf("reset to offset %d: %w", start, err))
 		return sh.unusable()
 	}
+
 	sh.clearFaults()
 	store.evidence.Healed(sh.id)
 	return nil
@@ -79,11 +89,15 @@ func (sh *Shard) clearLog(start int64, inherited producers.Inherited) []byte {
 	defer store.catalogue.Unlock()
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
+
 	sh.checkpoint.version.Add(1)
 	sh.closeSegmentsLocked()
 	sh.list.reset()
-	sh.active, sh.next, sh.unflushed = nil, start, 0
+	sh.active = nil
+	sh.next = start
+	sh.unflushed = 0
 	sh.dirEntrySynced.Store(false)
+
 	sh.logEnd.Store(start)
 	sh.highWatermark.Store(start)
 	sh.logStart.Store(start)
@@ -93,6 +107,7 @@ func (sh *Shard) clearLog(start int64, inherited producers.Inherited) []byte {
 		sh.replicatedEnd = 0
 	}
 	sh.resetStates()
+
 	sh.compaction.truncations.Add(1)
 	sh.compaction.upTo.Store(0)
 	sh.compaction.horizon.Store(0)
@@ -114,6 +129,7 @@ func (sh *Shard) resetFiles(start int64, damage error, suffix string, moved seta
 				return err
 			}
 		}
+
 		aside := store.asideName(sh.dir, suffix)
 		if err := store.fs.Rename(sh.dir, aside); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
@@ -123,6 +139,7 @@ func (sh *Shard) resetFiles(start int64, damage error, suffix string, moved seta
 		}
 		sh.dirMade.Store(false)
 		store.evidence.Unmark(sh.id)
+
 		switch {
 		case damage != nil:
 			store.log.Warn("damaged shard is set aside until its replacement is whole", "shard", sh.id.String(),
@@ -138,6 +155,7 @@ func (sh *Shard) resetFiles(start int64, damage error, suffix string, moved seta
 			store.fileReaper.remove(aside, true, sh.config.Load().FileDeleteDelay)
 		}
 	}
+
 	b := store.index.NewBatch()
 	store.index.ResetShard(b, sh.id, start)
 	logstate.WritePacked(b, producers.Key, sh.id, packedProducers)

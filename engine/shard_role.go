@@ -10,12 +10,12 @@ import (
 // changes to its successor, so none is lost to a race with the move.
 type role struct {
 	following      atomic.Bool
-	epochStart     atomic.Int64
+	epochStart     atomic.Int64 // see EpochStart
 	tombstoneBound atomic.Int64
 	backedUp       atomic.Int64
 	observer       atomic.Pointer[Observer]
-	successor      atomic.Pointer[Shard]
-	holdAcks       bool
+	successor      atomic.Pointer[Shard] // the shard's copy in the directory that it was moved to
+	holdAcks       bool                  // see HoldAcks
 }
 
 // Observer watches a shard's log for replication.
@@ -35,9 +35,11 @@ func (sh *Shard) Current() *Shard {
 
 // lockCurrent returns the current shard with its lock held.
 func (sh *Shard) lockCurrent() *Shard {
-	for sh.mu.Lock(); sh.successor.Load() != nil; sh.mu.Lock() {
+	sh.mu.Lock()
+	for sh.successor.Load() != nil {
 		sh.mu.Unlock()
 		sh = sh.Current()
+		sh.mu.Lock()
 	}
 	return sh
 }
@@ -48,6 +50,7 @@ func (sh *Shard) changeRole(change func(*Shard, *deliverer)) {
 	d := sh.store.deliverers.Get().(*deliverer)
 	change(sh, d)
 	sh.mu.Unlock()
+
 	d.flush()
 	sh.store.deliverers.Put(d)
 }
@@ -57,8 +60,9 @@ func (sh *Shard) changeRole(change func(*Shard, *deliverer)) {
 // their records stay in the log. Lead does not block, and must not overlap AppendStored, Truncate or Reset.
 func (sh *Shard) Lead(epoch int32, replicatedEnd int64) (epochStart int64) {
 	sh.changeRole(func(sh *Shard, d *deliverer) {
-		if fence := sh.leaderEpoch.Load(); epoch >= fence {
-			if epoch > fence || sh.following.Load() {
+		known := sh.leaderEpoch.Load()
+		if epoch >= known {
+			if epoch > known || sh.following.Load() {
 				sh.epochStart.Store(sh.next)
 				sh.leaderEpoch.Store(epoch)
 				sh.epochsLocked().begin(epoch, sh.next)
@@ -81,7 +85,9 @@ func (sh *Shard) Follow(epoch int32) {
 		sh.following.Store(true)
 		sh.leaderEpoch.Store(max(epoch, sh.leaderEpoch.Load()))
 		sh.epochsLocked().Undo(sh.next)
-		sh.replicatedEnd, sh.holdAcks = 0, false
+		sh.replicatedEnd = 0
+		sh.holdAcks = false
+
 		sh.failWaitingLocked(d, ErrNotLeader, nil)
 		sh.abandonUnwrittenLocked(d, ErrNotLeader, nil)
 		d.advanced(sh)
@@ -107,6 +113,7 @@ func (sh *Shard) HoldAcks(on bool) (logEnd int64) {
 
 func (sh *Shard) holdAcksLocked(d *deliverer, on bool) {
 	if sh.holdAcks && !on {
+		// With a nil error, this acknowledges the appends that waited only because of HoldAcks.
 		sh.failWaitingLocked(d, nil, func(a *Append) bool { return !a.RequireHighWatermark })
 	}
 	sh.holdAcks = on
@@ -127,11 +134,14 @@ func (sh *Shard) Tail() (end int64, lastEpoch int32, settled bool) {
 	sh = sh.Current()
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
-	end, lastEpoch = sh.logEnd.Load(), -1
+
+	end = sh.logEnd.Load()
+	lastEpoch = -1
 	if end > sh.logStart.Load() {
 		lastEpoch = sh.epochsLocked().At(end - 1)
 	}
-	return end, lastEpoch, sh.gather == nil && len(sh.pending) == 0
+	settled = sh.gather == nil && len(sh.pending) == 0
+	return end, lastEpoch, settled
 }
 
 // assumeRole gives a shard its first role, before it is shared.
@@ -141,6 +151,7 @@ func (sh *Shard) assumeRole(spec ShardSpec) {
 		sh.Follow(spec.LeaderEpoch)
 		return
 	}
+
 	sh.resumeReplication(sh.logEnd.Load(), Unreplicated)
 	sh.Lead(spec.LeaderEpoch, Unreplicated)
 }
@@ -150,9 +161,11 @@ func (sh *Shard) handOver(to *Shard) {
 	for _, d := range sh.Damage() {
 		to.suspectRange(d.Base, d.End)
 	}
+
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
 	to.resumeReplication(sh.highWatermark.Load(), sh.replicatedEnd)
+
 	to.mu.Lock()
 	defer to.mu.Unlock()
 	to.leaderEpoch.Store(sh.leaderEpoch.Load())
@@ -164,7 +177,10 @@ func (sh *Shard) handOver(to *Shard) {
 	to.observer.Store(sh.observer.Load())
 	to.unrepairable.Store(sh.unrepairable.Load())
 	to.gapsEnd.Store(sh.gapsEnd.Load())
-	to.holdAcks, to.waiting, sh.waiting = sh.holdAcks, sh.waiting, nil
+	to.holdAcks = sh.holdAcks
+	to.waiting = sh.waiting
+	sh.waiting = nil
+
 	sh.successor.Store(to)
 	sh.deleted.Store(true)
 	sh.producers.Clear()

@@ -38,15 +38,18 @@ func (t *Throughput) noteLoad(m diskio.Mapping, from, to int64) {
 	}
 }
 
-// intake sums the appends of a chunk that were submitted here.
+// intake sums the appends of a chunk that came from Submit rather than from another replica.
 type intake struct{ appends, records, bytes int64 }
 
 func (in *intake) add(e *entry) {
 	if e.received > 0 {
-		in.appends, in.records, in.bytes = in.appends+1, in.records+int64(e.records), in.bytes+int64(e.received)
+		in.appends++
+		in.records += int64(e.records)
+		in.bytes += int64(e.received)
 	}
 }
 
+// count adds the sums to the counters of the shard and its store.
 func (in *intake) count(sh *Shard) {
 	if in.appends == 0 {
 		return
@@ -62,6 +65,7 @@ func (in *intake) count(sh *Shard) {
 func (sh *Shard) Traffic() (written, fetched int64) {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
+
 	written = sh.list.sealedBytes
 	if active := sh.list.Load().active(); active != nil {
 		written += active.published.Load()

@@ -18,18 +18,22 @@ func (sh *Shard) Truncate(offset int64) error {
 	if err := sh.unusable(); err != nil {
 		return err
 	}
+
+	// Watchers are notified after the locks are released.
 	list := sh.list.Load()
 	defer func() {
 		if sh.list.Load() != list {
 			sh.notify()
 		}
 	}()
+
 	sh.maintain.Lock()
 	defer sh.maintain.Unlock()
 	if err := sh.beginExclusive(); err != nil {
 		return err
 	}
 	defer sh.endExclusive()
+
 	if offset >= sh.logEnd.Load() {
 		return nil
 	}
@@ -48,42 +52,55 @@ func (sh *Shard) findCut(s *segment, offset int64) (cut, position int64, err err
 	if !suggestsDamage(err) {
 		return cut, position, err
 	}
+
+	// The index and the headers do not lead to the append, so scan for the extent that holds the offset.
 	var at ondisk.Extent
-	if err := sh.scan(offset, func(_ *segment, st *ondisk.Extent, _ []byte) bool { at = *st; return st.End <= offset }); err != nil {
-		return 0, 0, err
+	scanErr := sh.scan(offset, func(_ *segment, extent *ondisk.Extent, _ []byte) bool {
+		at = *extent
+		return extent.End <= offset
+	})
+	if scanErr != nil {
+		return 0, 0, scanErr
 	}
 	if at.End > offset && (at.HasHeader() || at.Base >= offset) {
 		return at.Base, at.From, nil
 	}
+
 	// A cut at the start of the damage would remove records that this replica has confirmed, so they must be repaired first.
-	if d, known := sh.DamageAt(offset); !known || d.State == DamageLost || d.Unreadable && d.State == DamageStranded {
+	d, known := sh.DamageAt(offset)
+	if !known || d.State == DamageLost || (d.Unreadable && d.State == DamageStranded) {
 		sh.MarkUnrepairable(sh.logEnd.Load(), err)
 	}
 	return 0, 0, err
 }
 
-// scanBelow is scanHeaders, but goes on behind damage.
+// scanBelow finds the end offset and the largest timestamp of the appends below a position. Unlike scanHeaders, it continues past damage.
 func (s *segment) scanBelow(position int64) (*headerScan, error) {
 	below, err := s.scanHeaders(position, nil)
 	if !suggestsDamage(err) {
 		return below, err
 	}
+
 	below = &headerScan{latest: ondisk.NoTimestamp, latestBase: -1, next: s.base}
-	return below, s.shard.scan(s.base, func(_ *segment, st *ondisk.Extent, _ []byte) bool {
-		below.next = st.End
-		if st.HasHeader() && st.Header.MaxTimestamp > below.latest {
-			below.latest, below.latestBase = st.Header.MaxTimestamp, st.Base
+	err = s.shard.scan(s.base, func(_ *segment, extent *ondisk.Extent, _ []byte) bool {
+		below.next = extent.End
+		if extent.HasHeader() && extent.Header.MaxTimestamp > below.latest {
+			below.latest = extent.Header.MaxTimestamp
+			below.latestBase = extent.Base
 		}
-		return st.To < position
+		return extent.To < position
 	})
+	return below, err
 }
 
+// truncateTo carries out the steps of Truncate for an offset within the log. The caller holds maintain and the exclusive section.
 func (sh *Shard) truncateTo(offset int64) error {
 	sh.mu.Lock()
 	if s := sh.active; s != nil && s.previous == sh.list.Load().active() { // An empty segment that rollIdle could not list has to go too.
 		sh.list.enlist(s, sh.store.fileReaper)
 	}
 	sh.mu.Unlock()
+
 	list := sh.list.Load()
 	i := list.find(offset)
 	s := list.segments[i]
@@ -101,11 +118,14 @@ func (sh *Shard) truncateTo(offset int64) error {
 	}
 	// An append that spans the log start is removed whole, but offsets below the log start are never reused.
 	cut = max(cut, sh.logStart.Load())
+
 	c := &logCut{Cut: logstate.Cut{End: cut}, segments: list.segments[:i+1], position: position, batch: sh.store.index.NewBatch()}
 	cutStatesLocked, err := sh.prepareCut(c)
 	if err != nil {
 		return fmt.Errorf("truncate to %d: %w", offset, err)
 	}
+
+	// Once the new segment is durable, it supersedes the tail, also after a crash.
 	if err := sh.roll(cut, sh.store.nowMillis()); err != nil {
 		return fmt.Errorf("truncate to %d: %w", offset, err)
 	}
@@ -114,13 +134,16 @@ func (sh *Shard) truncateTo(offset int64) error {
 	if err := group.sync(sh.store); err != nil {
 		return err // the store has failed permanently
 	}
+
 	kept, gone := list.segments[:i+1], list.segments[i+1:]
-	if position == ondisk.SegmentHeaderSize {
+	if position == ondisk.SegmentHeaderSize { // Nothing of s remains.
 		kept, gone = list.segments[:i], list.segments[i:]
 	}
+
 	// A checkpoint in flight holds changes that the cut's own checkpoint would miss.
 	sh.store.checkpointer.checkpoints.Lock()
 	sh.store.indexer.flush() // Recovery scans nothing below the cut's checkpoint either.
+
 	sh.mu.Lock()
 	s.recorded.Store(false)
 	s.sealed.Store(true)
@@ -129,6 +152,7 @@ func (sh *Shard) truncateTo(offset int64) error {
 	s.written.Store(position)
 	s.maxTimestamp.Store(below.latest)
 	s.maxTimestampBase.Store(below.latestBase)
+
 	sh.next = cut
 	cutStatesLocked()
 	d := deliverer{store: sh.store}
@@ -139,11 +163,13 @@ func (sh *Shard) truncateTo(offset int64) error {
 	sh.list.reset(kept, []*segment{sh.active})
 	sh.invalidateCaches()
 	sh.mu.Unlock()
+
 	sh.reader.cursors.forget(s)
 	err = sh.commitCut(c.batch, cut, gone)
 	sh.store.checkpointer.checkpoints.Unlock()
-	for _, g := range gone {
-		if err == nil {
+
+	if err == nil {
+		for _, g := range gone {
 			sh.forgetCutTail(g.path) // It continues records that have diverged.
 			sh.deleteSegment(g)
 		}
@@ -157,17 +183,20 @@ func (sh *Shard) commitCut(b *indexstore.Batch, cut int64, gone []*segment) erro
 	store := sh.store
 	store.catalogue.Lock()
 	defer store.catalogue.Unlock()
+
 	checkpoint, ok := sh.capture()
 	if !ok {
 		return ErrShardDeleted
 	}
 	checkpoint.write(b)
+
 	sh.compaction.truncations.Add(1)
 	sh.compaction.wanted.Store(min(sh.compaction.wanted.Load(), cut))
 	if sh.compaction.upTo.Load() > cut {
 		sh.compaction.upTo.Store(cut)
 		b.SetCleaned(sh.id, ondisk.CleanedValue{UpTo: cut, Horizon: sh.compaction.horizon.Load()})
 	}
+
 	for _, g := range gone {
 		b.DeleteSegment(g.id())
 	}

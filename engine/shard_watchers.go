@@ -13,22 +13,24 @@ type watchers struct {
 
 // find returns the word and the bit of a loop.
 func (w *watchers) find(loop int) (*atomic.Uint64, uint64) {
-	for ; loop >= 64; w, loop = w.next.Load(), loop-64 {
+	for ; loop >= 64; loop -= 64 {
 		if w.next.Load() == nil {
 			w.next.CompareAndSwap(nil, new(watchers))
 		}
+		w = w.next.Load()
 	}
 	return &w.word, 1 << loop
 }
 
 // all yields the loops in the set.
 func (w *watchers) all(yield func(loop int) bool) {
-	for first := 0; w != nil; w, first = w.next.Load(), first+64 {
+	for first := 0; w != nil; first += 64 {
 		for word := w.word.Load(); word != 0; word &= word - 1 {
 			if !yield(first + bits.TrailingZeros64(word)) {
 				return
 			}
 		}
+		w = w.next.Load()
 	}
 }
 

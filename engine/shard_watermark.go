@@ -18,7 +18,8 @@ func (sh *Shard) SetReplicatedEnd(end int64) {
 
 func (sh *Shard) setReplicatedEndLocked(d *deliverer, end int64) {
 	sh.replicatedEnd = end
-	if sh.raiseHighWatermarkLocked(d) {
+	moved := sh.raiseHighWatermarkLocked(d)
+	if moved {
 		d.advanced(sh)
 		sh.noteChanged(0)
 	}
@@ -48,16 +49,19 @@ func (sh *Shard) raiseHighWatermarkLocked(d *deliverer) (moved bool) {
 	if high <= sh.highWatermark.Load() {
 		return false
 	}
+
 	if sh.damage.any.Load() {
 		sh.retryBehindDamageLocked(d, high)
 	}
 	sh.highWatermark.Store(high)
 	sh.transactions.SetHighWatermark(high)
-	n := 0
-	for ; n < len(sh.waiting) && sh.waiting[n].LastOffset < high; n++ {
-		d.complete(sh, sh.waiting[n], nil)
+
+	passed := 0
+	for passed < len(sh.waiting) && sh.waiting[passed].LastOffset < high {
+		d.complete(sh, sh.waiting[passed], nil)
+		passed++
 	}
-	sh.waiting = slices.Delete(sh.waiting, 0, n)
+	sh.waiting = slices.Delete(sh.waiting, 0, passed)
 	return true
 }
 
@@ -67,19 +71,25 @@ func (sh *Shard) holdLocked(c *chunk) {
 	if high == sh.logEnd.Load() {
 		return
 	}
+
 	for i := range c.entries[:c.good] {
 		e := &c.entries[i]
-		if e.append == nil ||
-			e.last < high || //rule: a repeated batch waits for the watermark; off: e.last < high || e.append.Duplicate
-			!e.append.RequireHighWatermark && !sh.holdAcks {
+		if e.append == nil {
 			continue
 		}
+		replicated := e.last < high //rule: a repeated batch waits for the watermark; off: e.last < high || e.append.Duplicate
+		needsReplication := e.append.RequireHighWatermark || sh.holdAcks
+		if replicated || !needsReplication {
+			continue
+		}
+
 		e.append.Timing = c.timing
 		e.append.Timing.held = true
 
-		// It is inserted at the end, unless it is a duplicate.
+		// The append's place is at the end, unless it is a duplicate, which has the offsets of its original.
 		at := sort.Search(len(sh.waiting), func(i int) bool { return sh.waiting[i].LastOffset > e.last })
-		sh.waiting, e.append = slices.Insert(sh.waiting, at, e.append), nil
+		sh.waiting = slices.Insert(sh.waiting, at, e.append)
+		e.append = nil
 	}
 }
 
