@@ -24,8 +24,11 @@ type Pace struct {
 // Step books work that began and ended at the given times, and returns how long its job is to rest. Jobs that work at once rest for
 // longer, but later steps of others never prolong a rest.
 func (p *Pace) Step(began, ended time.Duration) (rest time.Duration) {
-	p.restUntil = min(max(p.restUntil, began)+paceFactor*(ended-began), ended+restMax)
-	if rest = p.restUntil - ended; rest < restMin {
+	paced := paceFactor * (ended - began)
+	p.restUntil = min(max(p.restUntil, began)+paced, ended+restMax)
+
+	rest = p.restUntil - ended
+	if rest < restMin {
 		return 0
 	}
 	return rest
@@ -34,9 +37,12 @@ func (p *Pace) Step(began, ended time.Duration) (rest time.Duration) {
 // Measure notes how long a batch of fsyncs took.
 func (p *Pace) Measure(files int, took time.Duration) {
 	if files < batchMin {
-		return // The time is mostly that of the batch itself.
+		return // The time is mostly the fixed cost of a batch.
 	}
-	p.perFile = max(p.fileTime()+(took/time.Duration(files)-p.fileTime())/4, 1)
+
+	average := p.fileTime()
+	sample := took / time.Duration(files)
+	p.perFile = max(average+(sample-average)/4, 1) // A 0 would mean that nothing was measured.
 }
 
 // Batch returns how many files to fsync in one step.
@@ -47,6 +53,7 @@ func (p *Pace) Duration(files int) time.Duration {
 	return paceFactor * time.Duration(files) * p.fileTime()
 }
 
+// fileTime returns the time of one file's fsync. Before any measurement it assumes a disk that gets the smallest batch.
 func (p *Pace) fileTime() time.Duration {
 	if p.perFile == 0 {
 		return windowTime / batchMin

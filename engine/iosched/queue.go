@@ -19,9 +19,10 @@ const (
 	// windowPiecesMax limits the window of a disk that seems infinitely fast.
 	windowPiecesMax = 8
 
+	// probeInterval is how often a disk with a high latency is tried with the normal window again. See Distant.
 	probeInterval = 4 * time.Second
 
-	// backgroundShare is the divisor of the bytes that Background gets while Writeback always has more to do.
+	// Background gets one byte in backgroundShare while Writeback always has more to do.
 	backgroundShare = 10
 
 	// Patience is how long the requests in flight may all hang before they no longer hold up others. A disk may well read while its
@@ -54,6 +55,7 @@ type Queue[T any] struct {
 	generation int           // counts how often the requests in flight were given up
 	progressAt time.Duration // when a request last ended, or began on an idle disk
 
+	// The disk has moved movedBytes in the time busy. Both decay, see count.
 	movedBytes float64
 	busy       time.Duration
 	quickAt    time.Duration // when a request last took less than the window's time
@@ -79,18 +81,22 @@ func New[T any](pieceMin, pieceMax int64) *Queue[T] {
 // Speed returns the bytes per second that the disk has lately moved while it had requests.
 func (q *Queue[T]) Speed() float64 { return q.movedBytes / max(q.busy, time.Microsecond).Seconds() }
 
+// window returns how many bytes may be in flight.
 func (q *Queue[T]) window(relaxed bool) int64 {
 	bytes := q.Speed() * windowTime.Seconds()
 	if relaxed {
 		bytes *= relaxedFactor
 	}
-	return max(int64(min(bytes, float64(windowPiecesMax*q.pieceMax))), 2*q.pieceMin)
+	bytes = min(bytes, float64(windowPiecesMax*q.pieceMax))
+	return max(int64(bytes), 2*q.pieceMin)
 }
 
 // Distant reports whether the disk's latency is so high that only the relaxed window fills it. Since that window makes all requests
 // slow, it says no for a moment in each probeInterval.
 func (q *Queue[T]) Distant(now time.Duration) bool {
-	return now-q.quickAt > probeInterval/2 && now%probeInterval > 2*relaxedFactor*windowTime
+	slow := now-q.quickAt > probeInterval/2
+	probing := now%probeInterval <= 2*relaxedFactor*windowTime
+	return slow && !probing
 }
 
 // Piece returns the size into which long transfers are to be cut. Several fit the window, so that the disk does not idle.
@@ -99,15 +105,19 @@ func (q *Queue[T]) Piece(relaxed bool) int64 {
 }
 
 // Add queues a request.
-func (q *Queue[T]) Add(class Class, bytes int64, id T) { q.waiting[class].Push(request[T]{id, bytes}) }
+func (q *Queue[T]) Add(class Class, bytes int64, id T) {
+	q.waiting[class].Push(request[T]{id: id, bytes: bytes})
+}
 
 // Next starts the request whose turn it is, if the window has room for it. End or Withdraw must follow.
 func (q *Queue[T]) Next(now time.Duration, relaxed bool) (id T, t Ticket, ok bool) {
 	if q.inFlight > 0 && now-q.progressAt >= Patience {
+		// The requests in flight hang, so they give up their room in the window.
 		q.count(now, 0)
 		q.inFlight = 0
 		q.generation++
 	}
+
 	class, ok := q.turn()
 	if !ok {
 		return id, t, false
@@ -116,20 +126,24 @@ func (q *Queue[T]) Next(now time.Duration, relaxed bool) (id T, t Ticket, ok boo
 	if q.inFlight > 0 && q.inFlight+r.bytes > q.window(relaxed) {
 		return id, t, false
 	}
+
 	q.waiting[class].Drop(1)
 	q.passed += r.bytes
 	if class == Background || q.waiting[Background].Len() == 0 {
 		q.passed = 0
 	}
+
 	if q.inFlight == 0 {
 		q.progressAt = now
 	}
 	q.inFlight += r.bytes
-	return r.id, Ticket{r.bytes, q.generation, now}, true
+	return r.id, Ticket{bytes: r.bytes, generation: q.generation, began: now}, true
 }
 
+// turn returns the class to serve next: Writeback, unless it has no request or Background is due its share. ok is false if none waits.
 func (q *Queue[T]) turn() (class Class, ok bool) {
-	writes, others := q.waiting[Writeback].All(), q.waiting[Background].All()
+	writes := q.waiting[Writeback].All()
+	others := q.waiting[Background].All()
 	if len(others) > 0 && (len(writes) == 0 || q.passed >= (backgroundShare-1)*others[0].bytes) {
 		return Background, true
 	}
@@ -154,9 +168,15 @@ func (q *Queue[T]) Withdraw(t Ticket) {
 	}
 }
 
+// count adds bytes, and the time since the last progress, to the estimate of the disk's speed.
 func (q *Queue[T]) count(now time.Duration, bytes int64) {
-	q.movedBytes, q.busy, q.progressAt = q.movedBytes+float64(bytes), q.busy+now-q.progressAt, now
+	q.movedBytes += float64(bytes)
+	q.busy += now - q.progressAt
+	q.progressAt = now
+
 	if q.busy > speedMemory {
-		q.movedBytes, q.busy = q.movedBytes*float64(speedMemory)/2/float64(q.busy), speedMemory/2
+		// Scaling both down keeps the speed, and gives the past less weight.
+		q.movedBytes = q.movedBytes * float64(speedMemory) / 2 / float64(q.busy)
+		q.busy = speedMemory / 2
 	}
 }

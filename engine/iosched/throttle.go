@@ -10,13 +10,14 @@ const (
 	// KernelPause is the shortest time for which the kernel usually pauses a writer when there are too many dirty pages.
 	KernelPause = 10 * time.Millisecond
 
+	// throttleInterval is the shortest time between two adjustments of the limit.
 	throttleInterval = time.Second
 	// throttleShare is the part of the disk's speed that writers get while their backlog of dirty pages drains.
 	throttleShare = 0.9
 
 	// smallAppendBytes is the largest average size of the appends of a write that may pass the limit.
 	smallAppendBytes = 4 << 10
-	// smallShare is the part of the limit that such writes get without waiting.
+	// smallShare is the part of the limit that writes of small appends get without waiting.
 	smallShare = 0.1
 )
 
@@ -47,21 +48,31 @@ func (t *Throttle) Update(s WriteSample, speed float64) (limited bool) {
 	if took < throttleInterval {
 		return t.rate > 0
 	}
+
 	appended := float64(s.Appended-t.last.Appended) / took.Seconds()
 	wroteBack := float64(s.WrittenBack-t.last.WrittenBack) / took.Seconds()
 	copy(t.wroteBack[1:], t.wroteBack[:])
 	t.wroteBack[0] = wroteBack
+
 	paused := s.Paused-t.last.Paused > took/2
+	// The first limit needs two intervals with pauses, since the one in which they begin still holds part of the burst.
+	needsFirstLimit := t.rate == 0 && t.paused
+	belowLimit := appended < 0.97*t.rate
 	switch {
 	case !s.Lagging && wroteBack < speed*3/4:
+		// The disk keeps up, with room to spare.
 		t.rate = 0
-	case s.Lagging && paused && (t.rate == 0 && t.paused || appended < 0.97*t.rate):
-		// The kernel, and not the limit, has set the pace. The interval in which its pauses begin still holds part of the burst.
+	case s.Lagging && paused && (needsFirstLimit || belowLimit):
+		// The kernel, and not the limit, has set the pace.
 		t.rate = max(throttleShare*appended, 1)
-	case t.rate > 0: // The disk may have become faster. Writeback also seems fast for a moment where the flusher has been before it.
+	case t.rate > 0:
+		// The disk may have become faster. The slowest recent interval counts, because writeback also seems fast for a moment on
+		// pages that the kernel's flusher has already written.
 		t.rate = max(t.rate, throttleShare*slices.Min(t.wroteBack[:]))
 	}
-	t.last, t.paused = s, paused
+
+	t.last = s
+	t.paused = paused
 	t.exempted = 0
 	return t.rate > 0
 }
@@ -79,10 +90,12 @@ func (t *Throttle) Exempts(bytes int64, appends int) bool {
 	if bytes > int64(appends)*smallAppendBytes {
 		return false
 	}
+
 	rate := cmp.Or(t.rate, t.wroteBack[0]) // Writers that wait without a limit go at the pace of writeback.
 	if float64(t.exempted+bytes) > smallShare*rate*throttleInterval.Seconds() {
 		return false
 	}
+
 	t.exempted += bytes
 	return true
 }

@@ -52,9 +52,11 @@ func (g *Gate) Piece() int64 { return g.piece.Load() }
 // Now returns the time since the gate was made, which is the clock of iosched.
 func (g *Gate) Now() time.Duration { return time.Since(g.began) }
 
+// servesLocked reports whether an append was noticed within appendsMemory. It notices them itself, by polling their counter.
 func (g *Gate) servesLocked(now time.Duration) bool {
 	if appended := g.meters.Appended.Load(); appended != g.appended {
-		g.appended, g.servesUntil = appended, now+appendsMemory
+		g.appended = appended
+		g.servesUntil = now + appendsMemory
 	}
 	return now < g.servesUntil
 }
@@ -66,10 +68,16 @@ func (g *Gate) ServesProducers() bool {
 	return g.servesLocked(g.Now())
 }
 
+// relaxedLocked reports whether throughput matters more than latency: writeback lags on a disk with a high latency, or no producer
+// is at work.
 func (g *Gate) relaxedLocked(now time.Duration) bool {
-	return now < g.lagsUntil && g.queue.Distant(now) || !g.servesLocked(now)
+	if now < g.lagsUntil && g.queue.Distant(now) {
+		return true
+	}
+	return !g.servesLocked(now)
 }
 
+// publishLocked updates the piece size and the speed that others read without the lock.
 func (g *Gate) publishLocked() {
 	g.piece.Store(g.queue.Piece(false))
 	g.meters.Speed.Store(int64(min(g.queue.Speed(), 1e12)))
@@ -102,7 +110,10 @@ func (g *Gate) Lags() bool {
 func (g *Gate) NextPiece(bytes int64) int64 {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if piece := g.queue.Piece(g.relaxedLocked(g.Now())); bytes >= piece+piece/2 {
+
+	relaxed := g.relaxedLocked(g.Now())
+	piece := g.queue.Piece(relaxed)
+	if bytes >= piece+piece/2 {
 		return piece
 	}
 	return bytes
@@ -115,17 +126,21 @@ func (g *Gate) Begin(class iosched.Class, bytes int64) iosched.Ticket {
 	if len(ready) > 0 {
 		return <-ready
 	}
+
 	if class == iosched.Background {
 		defer func(since time.Time) { g.meters.WaitNanos.Add(int64(time.Since(since))) }(time.Now())
 	}
-	patience := time.NewTicker(iosched.Patience) //path: write: writeback waits for its turn; if class == iosched.Writeback
-	defer patience.Stop()                        //path: write: background work gives way; if class == iosched.Background
+
+	//path: write: writeback waits for its turn; if class == iosched.Writeback
+	patience := time.NewTicker(iosched.Patience)
+	//path: write: background work gives way; if class == iosched.Background
+	defer patience.Stop()
 	for {
 		select {
 		case t := <-ready:
 			return t
 		case <-patience.C:
-			g.change(func() {})
+			g.change(func() {}) // This lets the queue give up on requests that hang.
 		}
 	}
 }
@@ -146,7 +161,9 @@ func (g *Gate) change(apply func()) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	apply()
-	for now := g.Now(); ; {
+
+	now := g.Now()
+	for {
 		ready, t, ok := g.queue.Next(now, g.relaxedLocked(now))
 		if !ok {
 			return
@@ -160,11 +177,13 @@ func (g *Gate) EachPiece(m diskio.Mapping, from, to int64, load func(from, to in
 	if m.Cached(from, to) {
 		return load(from, to)
 	}
-	for end := from; from < to; from = end {
-		end = from + g.NextPiece(to-from)
+
+	for from < to {
+		end := from + g.NextPiece(to-from)
 		if err := load(from, end); err != nil {
 			return err
 		}
+		from = end
 	}
 	return nil
 }
@@ -172,7 +191,8 @@ func (g *Gate) EachPiece(m diskio.Mapping, from, to int64, load func(from, to in
 // LoadPiece calls load, which brings a piece of a mapping into memory. If that needs the disk, it waits for its turn first.
 func (g *Gate) LoadPiece(m diskio.Mapping, from, to int64, load func(from, to int64) error) error {
 	if !m.Cached(from, to) {
-		defer g.End(g.Begin(iosched.Background, to-from))
+		ticket := g.Begin(iosched.Background, to-from)
+		defer g.End(ticket)
 	}
 	return load(from, to)
 }
@@ -204,12 +224,14 @@ func (g *Gate) PacedDuration(files int) time.Duration {
 func (g *Gate) Step(files int, work func()) (rest time.Duration) {
 	began := g.Now()
 	work()
+
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	now := g.Now()
 	if !g.servesLocked(now) {
 		return 0
 	}
+
 	g.pace.Measure(files, now-began)
 	return g.pace.Step(began, now)
 }
