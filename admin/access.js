@@ -1,11 +1,10 @@
-// The admin page's views of users, ACLs and quotas. Values become text nodes only.
+// The admin page's views of users and ACLs. Values become text nodes only.
 
 /**
  * @typedef {{name: string, mechanisms: string[], super: boolean, acls: number}} User
  * @typedef {{principal: string, permission: string, operations: string[], resource: string, name: string, prefixed: boolean,
  *   host: string}} Rule
- * @typedef {{entity: Record<string, ?string>, quotas: Record<string, number>}} Quota
- * @typedef {import("./records.js").Kit & {refresh: () => void, seesCluster: () => boolean}} Kit
+ * @typedef {import("./records.js").Kit & {refresh: () => void}} Kit
  */
 
 /**
@@ -13,10 +12,10 @@
  * @typedef {import("./cluster.js").Column<Row>} Column
  */
 
-const limit = 200;
+export const limit = 200;
 
 /** @type {(kit: Kit, view: string, given: URLSearchParams, label: string) => {form: HTMLElement, text: () => string}} */
-function filterForm(kit, view, given, label) {
+export function filterForm(kit, view, given, label) {
   const oninput = () => { kit.here(view, { filter: input.value }); kit.refresh(); };
   const input = /** @type {HTMLInputElement} */ (kit.h("input", { type: "search", value: given.get("filter") ?? "", oninput }));
   const form = kit.h("form", { onsubmit: (/** @type {Event} */ e) => e.preventDefault() }, kit.field(label, input));
@@ -32,7 +31,7 @@ function filterForm(kit, view, given, label) {
  * @param {string} none what to say if there are no rows at all
  * @param {string} advice how to see the rows that are left out
  */
-function list(kit, title, columns, none, advice = " Use the filter.") {
+export function list(kit, title, columns, none, advice = " Use the filter.") {
   const table = kit.table(title, columns, (row) => JSON.stringify(row)), left = kit.h("p", { class: "soft" });
   return {
     element: kit.h("div", {}, table.element, left),
@@ -57,19 +56,18 @@ const ruleColumns = [
   { title: "From", text: (r) => r.host === "*" ? "any host" : r.host },
 ];
 
-/**
- * The ACLs that apply to a topic. They are hidden from users who may not list ACLs, and on a node that does not enforce them.
- * @type {(kit: Kit, topic: string) => {element: HTMLElement, update: () => Promise<void>}}
- */
+const notEnforced = "This node has no authorizer, so every client may do everything.";
+
+/** @type {(kit: Kit, topic: string) => import("./topic.js").Tab} the ACLs that apply to a topic */
 export function topicRules(kit, topic) {
   const rules = list(kit, "ACLs", ruleColumns, "No ACL applies to this topic.", "");
-  const element = kit.h("section", { hidden: true }, kit.h("h2", {}, "ACLs that apply to this topic"), rules.element);
+  const open = kit.h("p", { class: "soft", hidden: true }, notEnforced);
   return {
-    element,
+    elements: [open, rules.element],
     async update() {
-      const found = kit.seesCluster() && await kit.ask("acls", { topic, limit });
-      element.hidden = !found?.enforced;
-      if (found) rules.update(found);
+      const found = await kit.ask("acls", { topic, limit });
+      rules.update(found);
+      open.hidden = found.enforced;
     },
   };
 }
@@ -83,7 +81,7 @@ export function accessView(kit, given) {
     { title: "Own rights", text: (u) => u.super ? "super user" : u.acls === 1 ? "1 ACL" : kit.whole(u.acls) + " ACLs" },
   ]), "No user has a password. `millrace user create` adds one.");
   const rules = list(kit, "ACLs", ruleColumns, "There are no ACLs.");
-  const open = h("p", { class: "soft", hidden: true }, "This node has no authorizer, so every client may do everything.");
+  const open = h("p", { class: "soft", hidden: true }, notEnforced);
   return {
     title: "Users and ACLs",
     elements: [filter.form, h("h2", {}, "Users"), users.element, h("h2", {}, "ACLs"), open, rules.element],
@@ -93,25 +91,5 @@ export function accessView(kit, given) {
       rules.update(a);
       open.hidden = a.enforced;
     },
-  };
-}
-
-/** @type {(kit: Kit, given: URLSearchParams) => object} */
-export function quotasView(kit, given) {
-  const filter = filterForm(kit, "quotas", given, "Filter");
-  /** @type {(title: string, type: string) => Column<Quota>} */
-  const part = (title, type) => ({ title, text: (q) => type in q.entity ? q.entity[type] ?? "(default)" : "–" });
-  /** @type {(title: string, key: string, format: (n: number) => string) => Column<Quota>} */
-  const quota = (title, key, format) => ({ title, number: true, text: (q) => key in q.quotas ? format(q.quotas[key]) : "–" });
-  const quotas = list(kit, "Quotas", [
-    part("User", "user"), part("Client id", "client-id"), part("Address", "ip"),
-    quota("Produce", "producer_byte_rate", (n) => kit.bytes(n) + "/s"), quota("Fetch", "consumer_byte_rate", (n) => kit.bytes(n) + "/s"),
-    quota("Request time", "request_percentage", (n) => n + "%"), quota("Partition changes", "controller_mutation_rate", (n) => n + "/s"),
-    quota("New connections", "connection_creation_rate", (n) => n + "/s"),
-  ], "There are no quotas. `millrace quota set` adds one.");
-  return {
-    title: "Quotas",
-    elements: [kit.h("p", { class: "soft" }, "Each node applies these limits by itself."), filter.form, quotas.element],
-    async update() { quotas.update(await kit.ask("quotas", { filter: filter.text(), limit })); },
   };
 }

@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"encoding/json"
 	"io"
+	"maps"
 	"mime"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -91,6 +93,8 @@ func refusal(response kmsg.Response) error {
 		code, message = r.Topics[0].ErrorCode, r.Topics[0].ErrorMessage
 	case *kmsg.IncrementalAlterConfigsResponse:
 		code, message = r.Resources[0].ErrorCode, r.Resources[0].ErrorMessage
+	case *kmsg.AlterClientQuotasResponse:
+		code, message = r.Entries[0].ErrorCode, r.Entries[0].ErrorMessage
 	case *kmsg.DeleteTopicsResponse:
 		code, message = r.Topics[0].ErrorCode, r.Topics[0].ErrorMessage
 	case *kmsg.DeleteGroupsResponse:
@@ -120,12 +124,16 @@ func createTopic(_ *view, body []byte) (kmsg.Request, error) {
 	wish, err := wanted[struct {
 		Name       string            `json:"name"`
 		Partitions *int32            `json:"partitions"`
+		Replicas   *int16            `json:"replication_factor"`
 		Configs    map[string]string `json:"configs"`
 	}](body)
 	topic := kmsg.NewCreateTopicsRequestTopic()
 	topic.Topic, topic.NumPartitions, topic.ReplicationFactor = wish.Name, -1, -1
 	if wish.Partitions != nil {
 		topic.NumPartitions = *wish.Partitions
+	}
+	if wish.Replicas != nil {
+		topic.ReplicationFactor = *wish.Replicas
 	}
 	for name, value := range wish.Configs {
 		topic.Configs = append(topic.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: name, Value: &value})
@@ -169,6 +177,37 @@ func alterConfigs(kind kmsg.ConfigResourceType) change {
 		req.Resources = append(req.Resources, resource)
 		return req, err
 	}
+}
+
+// alterQuotas builds a request that changes the quotas of one entity, which is named as in quotaRow.
+func alterQuotas(_ *view, body []byte) (kmsg.Request, error) {
+	wish, err := wanted[struct {
+		Entity map[string]*string `json:"entity"`
+		Set    map[string]float64 `json:"set"`
+		Delete []string           `json:"delete"`
+	}](body)
+	if err != nil {
+		return nil, err
+	}
+	if len(wish.Set)+len(wish.Delete) == 0 {
+		return nil, refusef(http.StatusBadRequest, "name at least one quota to set or delete")
+	}
+
+	var entry kmsg.AlterClientQuotasRequestEntry
+	for _, kind := range slices.Sorted(maps.Keys(wish.Entity)) {
+		part := kmsg.AlterClientQuotasRequestEntryEntity{Type: kind}
+		if name := wish.Entity[kind]; name != nil {
+			part.Name = new(escape.ParseID(*name))
+		}
+		entry.Entity = append(entry.Entity, part)
+	}
+	for key, value := range wish.Set {
+		entry.Ops = append(entry.Ops, kmsg.AlterClientQuotasRequestEntryOp{Key: key, Value: value})
+	}
+	for _, key := range wish.Delete {
+		entry.Ops = append(entry.Ops, kmsg.AlterClientQuotasRequestEntryOp{Key: key, Remove: true})
+	}
+	return &kmsg.AlterClientQuotasRequest{Entries: []kmsg.AlterClientQuotasRequestEntry{entry}}, nil
 }
 
 func deleteTopic(_ *view, body []byte) (kmsg.Request, error) {

@@ -7,7 +7,7 @@
  * @typedef {{id: number, state: string, seconds: number, leaders: number, loops?: Resource[], disks?: Resource[],
  *   cpu: {allowed?: number[], process_seconds: number, busy_seconds: number}, produce: {requests: number}}} SampledNode
  * @typedef {{summary: string, findings: ?Finding[], notes: ?string[], produce_time: ?Part[], sample: {nodes: SampledNode[]}}} Report
- * @typedef {import("./overview.js").Kit} Kit
+ * @typedef {import("./topic.js").Kit} Kit
  */
 
 /**
@@ -16,6 +16,9 @@
  */
 
 const lengths = ["5", "2", "15", "30"]; // In seconds. The first is the default.
+
+/** @type {Record<string, string>} The link to the quotas, by the causes that a quota cures. */
+const quotaLinks = { quota: "Change the quota", cold_reads: "Add a quota" };
 
 /** @type {(ratio: number) => string} */
 export const percent = (ratio) => Math.round(100 * Math.min(ratio, 1)) + " %";
@@ -39,10 +42,11 @@ function nodeColumns(kit) {
 }
 
 /** @type {(kit: Kit, finding: Finding) => HTMLElement} */
-function findingBox({ h, visible }, finding) {
+function findingBox({ h, go, visible, withCode, session }, finding) {
+  const link = session().describe_quotas && quotaLinks[finding.cause];
   return h("div", { class: "bad finding" },
     h("p", {}, h("strong", {}, visible(finding.text))),
-    h("p", {}, visible(finding.advice)),
+    h("p", {}, ...withCode(finding.advice), ...(link ? [" ", h("a", { href: go("quotas", {}) }, link)] : [])),
     ...(finding.commands ?? []).map((command) => h("pre", {}, visible(command))));
 }
 
@@ -51,7 +55,7 @@ function findingBox({ h, visible }, finding) {
  * @type {(kit: Kit, given: URLSearchParams) => {title: string, elements: HTMLElement[], update: () => void}}
  */
 export function diagnosisView(kit, given) {
-  const { h, visible, setText } = kit;
+  const { h, setText } = kit;
   const parts = kit.table("Produce time", /** @type {Column<Part>[]} */ ([
     { title: "Part", text: (p) => p.name },
     { title: "Per request", number: true, text: (p) => kit.seconds(p.seconds) },
@@ -72,10 +76,12 @@ export function diagnosisView(kit, given) {
   /** @param {Report} report */
   function show(report) {
     const findings = report.findings ?? [], notes = report.notes ?? [];
+    // With findings the summary can name a client, whose id must not pass for a command.
+    const summary = findings.length ? [kit.visible(report.summary)] : kit.withCode(report.summary);
     verdict.replaceChildren(
-      h("p", findings.length + notes.length ? {} : { class: "good" }, visible(report.summary)),
+      h("p", findings.length + notes.length ? {} : { class: "good" }, ...summary),
       ...findings.map((finding) => findingBox(kit, finding)),
-      ...notes.map((note) => h("p", {}, visible(note))));
+      ...notes.map((note) => h("p", {}, ...kit.withCode(note))));
     parts.update(report.produce_time ?? [], "No Produce request was answered.");
     nodes.update(report.sample.nodes);
     result.hidden = false;
@@ -92,7 +98,7 @@ export function diagnosisView(kit, given) {
     } catch (e) {
       result.hidden = true;
       status.className = "bad";
-      setText(status, "There is no diagnosis: " + visible(/** @type {Error} */ (e).message));
+      status.replaceChildren("There is no diagnosis: ", ...kit.withCode(/** @type {Error} */ (e).message));
     }
     button.disabled = false;
   }

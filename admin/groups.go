@@ -224,6 +224,7 @@ type groupOffset struct {
 	Partition int32  `json:"partition"`
 	Offset    int64  `json:"offset"` // The committed offset; without one, the log start offset.
 	Lag       int64  `json:"lag"`
+	End       int64  `json:"end_offset"` // The high watermark, which a committed offset may exceed.
 
 	unknown bool // The partition's leader has not answered.
 }
@@ -288,9 +289,33 @@ func (v *view) group(p *parameters) (any, error) {
 			out.OffsetsLeft++
 			continue
 		}
-		out.OffsetList = append(out.OffsetList, groupOffset{Topic: l.Topic, Partition: l.Partition, Offset: l.Offset, Lag: l.Records})
+		out.OffsetList = append(out.OffsetList, groupOffset{
+			Topic: l.Topic, Partition: l.Partition, Offset: l.Offset, Lag: l.Records, End: l.End,
+		})
 	}
+	v.refreshEnds(out.OffsetList)
 	return out, nil
+}
+
+// refreshEnds takes the end offsets from the leaders. This node's own can be older than a commit, and a consumer that keeps up would
+// seem to be past the end.
+func (v *view) refreshEnds(offsets []groupOffset) {
+	if !v.Clustered() || len(offsets) == 0 {
+		return
+	}
+	topics := map[string]bool{}
+	for _, o := range offsets {
+		topics[o.Topic] = true
+	}
+
+	extents := v.extents(topics)
+	for i := range offsets {
+		o := &offsets[i]
+		if e, known := extents[o.Topic][o.Partition]; known {
+			o.End = e.End
+			o.Lag = max(e.End-o.Offset, 0)
+		}
+	}
 }
 
 // sizeOf estimates the size of a member in the response, in bytes.

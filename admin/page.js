@@ -1,18 +1,18 @@
 // The admin page: views by the part of the address after #, filled from /api/. Values become text nodes only.
 
-import { accessView, quotasView, topicRules } from "./access.js";
-import { atLeast, clusterView, isFault, partitionColumns, topicState } from "./cluster.js";
+import { accessView } from "./access.js";
+import { atLeast, clusterView, isFault, topicState } from "./cluster.js";
+import { settingsView } from "./configs.js";
 import { diagnosisView } from "./diagnosis.js";
 import { mqttView } from "./mqtt.js";
 import { nodeView, overviewView } from "./overview.js";
-import { recordsView } from "./records.js";
+import { quotasView } from "./quotas.js";
 import { resetForm } from "./reset.js";
 import { showLogin, showSession } from "./session.js";
-import { tierSection } from "./tier.js";
+import { newTopicForm, topicView } from "./topic.js";
 import { mirrorView } from "./mirror.js";
 import { trafficView } from "./traffic.js";
 import { transactionsView } from "./transactions.js";
-import { inUnits } from "./units.js";
 
 const $ = (id) => document.getElementById(id);
 const period = 2000; // ms between looks
@@ -44,6 +44,16 @@ const setText = (e, text) => { if (e.textContent !== text) e.textContent = text;
 const visible = (s) => s.replace(/[\u0000-\u0008\u000b-\u001f\u007f-\u009f\u061c\u200b-\u200f\u2028-\u202e\u2060-\u2069\ufeff]/g,
   (c) => "\\u" + c.charCodeAt(0).toString(16).padStart(4, "0"));
 
+// withCode returns a message as nodes, with what it has in backticks as code. Names in double quotes are the clients', and stay as they are.
+const withCode = (text) => visible(text).split(/("(?:[^"\\]|\\.)*"|`[^`]+`)/)
+  .map((part, i) => i % 2 && part[0] === "`" ? h("code", {}, part.slice(1, -1)) : part);
+
+// setMessage leaves an unchanged message alone, so that a command in it can be selected and copied.
+function setMessage(e, text) {
+  const next = h("p", {}, ...(text ? withCode(text) : []));
+  if (e.textContent !== next.textContent) e.replaceChildren(...next.childNodes);
+}
+
 // -- Words for values
 
 function scaled(n, units) {
@@ -71,6 +81,8 @@ function ago(from, to) {
 
 class Refused extends Error {}
 class Forbidden extends Refused {}
+
+const reasonOf = (e) => e instanceof Refused ? e.message : "The broker cannot be reached: " + e.message;
 
 // ask answers a look, or with a body asks for a change.
 async function ask(path, parameters = {}, body = undefined) {
@@ -105,18 +117,25 @@ function askToken(wrong) {
 // -- Tables, whose rows stay the same elements so that focus and selection stay, too
 
 // table has columns of {title, number, text(row), link(row), meter(row), alarm(row), sort}. key tells rows apart.
+// A column with cell(row) makes its own content once for each row, as {element, update(row)}.
 function table(label, columns, key, sorting) {
   const body = h("tbody"), kept = new Map(), none = h("p", { class: "soft" });
   const heads = columns.map((c) => h("th", { scope: "col", ...(c.number ? { class: "number" } : {}) },
     c.sort && sorting ? h("button", { type: "button", onclick: () => sorting.by(c.sort) }, c.title) : c.title));
   const whole = h("table", { "aria-label": label }, h("thead", {}, h("tr", {}, ...heads)), body);
-  function make() {
+  const updates = new WeakMap();
+  function custom({ element, update }) {
+    updates.set(element, update);
+    return element;
+  }
+  function make(row) {
     return h("tr", {}, ...columns.map((c) => h("td", { "data-label": c.title, ...(c.number ? { class: "number" } : {}) },
-      c.link ? h("a") : c.meter ? h("meter") : h("span"))));
+      c.cell ? custom(c.cell(row)) : c.link ? h("a") : c.meter ? h("meter") : h("span"))));
   }
   function fill(tr, row) {
     columns.forEach((c, i) => {
       const e = tr.children[i].firstChild;
+      if (c.cell) return updates.get(e)(row);
       if (c.meter) {
         const m = c.meter(row);
         e.hidden = m === null;
@@ -124,26 +143,28 @@ function table(label, columns, key, sorting) {
         return;
       }
       setText(e, visible(c.text(row)));
+      tr.children[i].classList.toggle("long", /\S{21}/.test(e.textContent)); // Only long names may break within a word.
       if (c.alarm) e.classList.toggle("alarm", c.alarm(row));
       if (c.link) e.setAttribute("href", c.link(row));
     });
   }
   return {
-    element: h("div", {}, whole, none),
+    element: h("div", { class: "table" }, whole, none),
     update(rows, empty = "None.") {
-      const seen = new Set();
+      const seen = new Set(), focused = document.activeElement;
       let at = body.firstChild;
       for (const row of rows) {
         const k = key(row);
         seen.add(k);
         let tr = kept.get(k);
-        if (!tr) kept.set(k, tr = make());
+        if (!tr) kept.set(k, tr = make(row));
         fill(tr, row);
         if (tr === at) at = at.nextSibling; else body.insertBefore(tr, at);
       }
       for (const [k, tr] of kept) if (!seen.has(k)) { tr.remove(); kept.delete(k); }
+      if (focused !== document.activeElement) focused.focus({ preventScroll: true }); // Moving a row takes its focus.
       whole.hidden = rows.length === 0;
-      setText(none, rows.length === 0 ? empty : "");
+      setMessage(none, rows.length === 0 ? empty : "");
       if (sorting) columns.forEach((c, i) => c.sort === sorting.now() ? heads[i].setAttribute("aria-sort", c.ascending ? "ascending" : "descending") : heads[i].removeAttribute("aria-sort"));
     },
   };
@@ -154,11 +175,26 @@ function table(label, columns, key, sorting) {
 const field = (label, e) => h("label", {}, label, e);
 
 // changeForm asks for one change. make returns its path and object; done follows it.
-function changeForm(button, fields, make, done = refresh) {
+// The elements of after follow the button, and a refusal appears below them.
+function changeForm(button, fields, make, done = refresh, after = []) {
+  const refusal = h("p", { class: "bad", role: "alert", hidden: true });
+  let busy = false;
   return h("form", { onsubmit: async (e) => {
     e.preventDefault();
-    try { const [path, body] = make(); await ask(path, {}, body); say(""); done(); } catch (e) { say(e.message); }
-  } }, ...fields, h("button", {}, button));
+    if (busy) return;
+    busy = true;
+    refusal.hidden = true;
+    try {
+      const [path, body] = make(e.submitter);
+      await ask(path, {}, body);
+      if (refusal.isConnected) done();
+    } catch (e) {
+      refusal.replaceChildren(...withCode(reasonOf(e)));
+      refusal.hidden = false;
+      if (!refusal.isConnected) say(reasonOf(e));
+    }
+    busy = false;
+  } }, ...fields, h("button", {}, button), ...after, refusal);
 }
 
 // whyReadOnly says why the page offers none of the changes that need these ACL operations, or returns "" if it offers some.
@@ -171,7 +207,7 @@ function whyReadOnly(operations, denied) {
 // changesOf takes pairs of an ACL operation and its form. show offers those that are not denied, or says why there are none.
 function changesOf(...pairs) {
   const forms = h("section", { hidden: true }, h("h2", {}, "Change"), ...pairs.map(([, form]) => form)), why = h("p", { class: "soft" });
-  return { element: h("div", { hidden: pairs.length === 0 }, forms, why), show(denied = []) {
+  return { element: h("div", {}, forms, why), show(denied = []) {
     for (const [operation, form] of pairs) form.hidden = denied.includes(operation);
     setText(why, whyReadOnly(pairs.map(([operation]) => operation), denied));
     forms.hidden = why.textContent !== "";
@@ -305,22 +341,22 @@ const clientColumns = [
 
 const kit = { h, table, ask, go, setText, visible, whole, bytes, seconds, time, refresh, here, field, Refused, say: (text) => say(text),
   whyReadOnly, seesCluster: () => session.describe_cluster, chart, points: () => past.load(), clusterPoints: () => clusterPast.load(),
-  nodesMissing: () => clusterPast.missing, count, ago, topicColumns, groupColumns };
+  nodesMissing: () => clusterPast.missing, count, ago, topicColumns, groupColumns,
+  session: () => session, withCode, changeForm, changesOf, named, packingNotes };
 
 // listView is a list with a filter and an order.
-function listView(name, title, columns, key, orders, forms = []) {
+function listView(name, title, columns, key, orders) {
   return (given) => {
     let sort = orders.includes(given.get("sort")) ? given.get("sort") : orders[0], wait;
     const filter = h("input", { type: "search", value: given.get("filter") ?? "", oninput: () => { clearTimeout(wait); wait = setTimeout(change, 250); } });
     const change = () => { here(name, { sort: sort === orders[0] ? "" : sort, filter: filter.value }); refresh(); };
     const rows = table(title, columns, key, { by: (s) => { sort = s; change(); }, now: () => sort });
-    const left = h("p", { class: "soft" }), changes = changesOf(...forms.map((make) => ["CREATE", make()]));
+    const left = h("p", { class: "soft" });
     return {
       title,
-      elements: [h("form", { onsubmit: (e) => e.preventDefault() }, h("label", {}, "Filter", filter)), left, rows.element, changes.element],
+      elements: [h("form", { onsubmit: (e) => e.preventDefault() }, h("label", {}, "Filter", filter)), left, rows.element],
       async update() {
         const l = await ask(name, { sort, filter: filter.value, limit: 200 });
-        changes.show(session.create_topics ? [] : ["CREATE"]);
         setText(left, `${whole(l.rows.length)} of ${whole(l.matches)}` + (l.matches < l.total ? ` that match, ${whole(l.total)} in total` : "") +
           (l.unranked && sort !== "id" ? `; ${whole(l.unranked)} long idle groups are not ranked` : ""));
         rows.update(l.rows);
@@ -329,91 +365,34 @@ function listView(name, title, columns, key, orders, forms = []) {
   };
 }
 
-// withPacking adds to a view of topics which of them would shrink by half or more, and for one topic its size against its content.
-function withPacking(makeView) {
+// packingNotes says which topics would shrink by half or more, and for one topic its size against its content.
+function packingNotes(name) {
   const everyMs = 30000, percent = (part, all) => Math.round(100 * part / all) + "%";
-  return (given) => {
-    const inner = makeView(given), name = given.get("name"), notes = h("div", { id: "packing" });
-    let asked = 0;
-    const show = (l) => notes.replaceChildren(...l.rows.filter((t) => t.content_bytes > 0 && (name ? t.name === name : t.advice)).map((t) =>
-      h("p", { class: "soft" }, `${visible(t.name)} takes about ${percent(t.bytes, t.content_bytes)} of its content on disk. `,
-        ...(t.advice ? [`If kept compressed, new records would take about ${percent(t.packed_bytes, t.bytes)} of that, and save ${bytes(t.bytes - t.packed_bytes)} on each replica: `, h("code", {}, visible(t.advice))] : []))));
-    return {
-      ...inner,
-      elements: [...inner.elements.slice(0, 3), notes, ...inner.elements.slice(3)],
-      async update() {
-        await inner.update();
-        if (Date.now() - asked < everyMs) return;
-        show(await ask("packing", { filter: name ?? "", limit: 200 }));
-        asked = Date.now();
-      },
-    };
+  const notes = h("div", { id: "packing" });
+  let asked = 0;
+  const show = (l) => notes.replaceChildren(...l.rows.filter((t) => t.content_bytes > 0 && (name ? t.name === name : t.advice)).map((t) =>
+    h("p", { class: "soft" }, `${visible(t.name)} takes about ${percent(t.bytes, t.content_bytes)} of its content on disk. `,
+      ...(t.advice ? [`If kept compressed, new records would take about ${percent(t.packed_bytes, t.bytes)} of that, and save ${bytes(t.bytes - t.packed_bytes)} on each replica: `, h("code", {}, visible(t.advice))] : []))));
+  return {
+    element: notes,
+    async update() {
+      if (Date.now() - asked < everyMs) return;
+      show(await ask("packing", { filter: name ?? "", limit: 200 }));
+      asked = Date.now();
+    },
   };
 }
 
-function newTopicForm() {
-  const name = h("input", { required: true, id: "new-topic", maxlength: "249" }), partitions = h("input", { type: "number", min: "1", placeholder: "default" });
-  return changeForm("Create topic", [field("Name", name), field("Partitions", partitions)],
-    () => ["topic/create", { name: name.value, ...(partitions.value ? { partitions: Number(partitions.value) } : {}) }], () => { name.value = ""; refresh(); });
-}
-
-function topicChanges(name) {
-  const config = h("input", { required: true, id: "config", placeholder: "retention.ms" }), value = h("input", { id: "value", placeholder: "the default" });
-  const count = h("input", { type: "number", min: "2", required: true }), partition = h("input", { type: "number", min: "0", placeholder: "all" }), before = h("input", { type: "number", min: "0", placeholder: "the end" });
-  const [again, check] = named("topic", name);
-  return changesOf(
-    ["ALTER_CONFIGS", changeForm("Set config", [field("Config", config), field("Value", value)], () => ["topic/configs", value.value ? { name, set: { [config.value]: value.value } } : { name, delete: [config.value] }])],
-    ["ALTER", changeForm("Add partitions", [field("New partition count", count)], () => ["topic/partitions", { name, count: Number(count.value) }])],
-    ["DELETE", changeForm("Delete records", [field("Partition", partition), field("Before offset", before)], () => {
-      const [text, offset] = [partition.value, before.value];
-      if (!confirm(`Delete the records of ${text ? "partition " + text : "all partitions"} before ${offset ? "offset " + offset : "the end"}?`)) throw new Refused("Nothing was deleted.");
-      return ["records/delete", { name, ...(text ? { partition: Number(text) } : {}), before: offset ? Number(offset) : -1 }];
-    })],
-    ["DELETE", changeForm("Delete topic", [again], () => {
-      check();
-      if (name === "__share_group_state" && !confirm("Share groups keep their acknowledgements in this topic. Without it they get finished records again. Delete it?")) throw new Refused("Nothing was deleted.");
-      return ["topic/delete", { name }];
-    }, () => { location.hash = "#/topics"; })]);
-}
-
-const configSources = { DYNAMIC_TOPIC_CONFIG: "this topic", DYNAMIC_BROKER_CONFIG: "this broker", DYNAMIC_DEFAULT_BROKER_CONFIG: "all brokers",
-  STATIC_BROKER_CONFIG: "the broker's settings", DEFAULT_CONFIG: "default" };
-
-function valueInUnits({ name, value }) {
-  const words = inUnits(name, value, bytes);
-  return words ? `${words} (${value})` : value ?? "–";
-}
-
-function topicView(given) {
-  const name = given.get("name") ?? "", page = 200;
-  let from = 0;
-  const sum = table("Totals", topicColumns.slice(1), () => 1), configs = table("Configs", [
-    { title: "Config", text: (c) => c.name }, { title: "Value", text: (c) => valueInUnits(c) },
-    { title: "Source", text: (c) => (configSources[c.source] ?? c.source) + (c.setting === c.name ? "" : ": " + c.setting) },
-  ], (c) => c.name);
-  const readers = table("Groups", [...groupColumns.slice(0, 2), groupColumns[3], { title: "Partitions", number: true, text: (g) => whole(g.offsets + (g.uncommitted ?? 0)) }, groupColumns[4]], (g) => g.id);
-  const moreReaders = h("p", { class: "soft" });
-  const rows = table("Partitions", partitionColumns(kit, name), (p) => p.partition), tier = tierSection(kit), rules = topicRules(kit, name);
-  const turn = (by) => () => { from += by; refresh(); };
-  const back = h("button", { type: "button", onclick: turn(-page) }, "Previous"), on = h("button", { type: "button", onclick: turn(page) }, "Next"), created = h("p", { class: "soft" });
-  const pages = h("form", { onsubmit: (e) => e.preventDefault() }, back, on), changes = topicChanges(name);
-  const records = h("p", {}, h("a", { href: go("records", { topic: name }) }, "Records"));
+function topicsView(given) {
+  const list = listView("topics", "Topics", topicColumns, (t) => t.id, ["name", "rate", "size", "offsets", "condition"])(given);
+  const form = newTopicForm(kit), packing = packingNotes();
   return {
-    title: "Topic " + visible(name),
-    elements: [created, records, sum.element, h("h2", {}, "Partitions"), pages, rows.element, tier.element, h("h2", {}, "Groups that read this topic"), readers.element, moreReaders,
-      rules.element, h("h2", {}, "Effective configs"), configs.element, changes.element],
+    title: list.title,
+    elements: [form.element, ...list.elements, packing.element],
     async update() {
-      const t = await ask("topic", { name, from, limit: page }), denied = t.denied ?? [];
-      changes.show(denied);
-      records.hidden = denied.includes("READ");
-      setText(created, `Created ${time(t.created)}, id ${t.id}`);
-      sum.update([t]); rows.update(t.rows); tier.update(t.rows);
-      pages.hidden = t.partitions <= page; back.disabled = from === 0; on.disabled = from + page >= t.partitions;
-      const groups = await ask("topic/groups", { name });
-      readers.update(groups.rows, groups.unranked ? "No recently used group reads this topic." : "No group reads this topic.");
-      setText(moreReaders, groups.total > groups.rows.length ? whole(groups.total - groups.rows.length) + " more with less lag are not shown." : "");
-      configs.update(denied.includes("DESCRIBE_CONFIGS") ? [] : (await ask("topic/configs", { name })).rows, "You lack DESCRIBE_CONFIGS on this topic.");
-      await rules.update();
+      form.update();
+      await list.update();
+      await packing.update();
     },
   };
 }
@@ -445,7 +424,8 @@ function groupView(given) {
   const offsets = table("Offsets", [
     { title: "Topic", text: (o) => visible(o.topic), link: (o) => go("topic", { name: o.topic }) }, { title: "Partition", text: (o) => String(o.partition), link: (o) => go("records", { topic: o.topic, partition: o.partition, offset: o.offset }) },
     { title: "Client", text: (o) => o.member ? `${o.member.client_id} at ${o.member.host}` : "–" },
-    { title: "Committed", number: true, text: (o) => o.uncommitted ? "none" : whole(o.offset) }, { title: "Lag", number: true, text: (o) => whole(o.lag) },
+    { title: "Committed", number: true, text: (o) => o.uncommitted ? "none" : whole(o.offset) },
+    { title: "End", number: true, text: (o) => whole(o.end_offset) }, { title: "Lag", number: true, text: (o) => whole(o.lag) },
   ], (o) => o.topic + " " + o.partition);
   const topics = table("Lag by topic", [
     { title: "Topic", text: (t) => t.topic, link: (t) => go("topic", { name: t.topic }) },
@@ -496,16 +476,18 @@ function groupView(given) {
 
 const views = {
   "": () => overviewView(kit), node: () => nodeView(kit), access: (given) => accessView(kit, given), quotas: (given) => quotasView(kit, given),
-  topics: withPacking(listView("topics", "Topics", topicColumns, (t) => t.id, ["name", "rate", "size", "offsets", "condition"], [newTopicForm])),
+  topics: topicsView, settings: (given) => settingsView(kit, given),
   groups: listView("groups", "Groups", groupColumns, (g) => g.id, ["id", "lag", "rate"]),
   clients: listView("clients", "Clients", clientColumns, (c) => c.id, ["id", "rate", "requests"]),
-  topic: withPacking(topicView), group: groupView, records: (given) => recordsView(kit, given), cluster: () => clusterView(kit), mqtt: () => mqttView(kit),
+  topic: (given) => topicView(kit, given.get("name") ?? "", given.get("tab"), given),
+  records: (given) => topicView(kit, given.get("topic") ?? "", "records", given),
+  group: groupView, cluster: () => clusterView(kit), mqtt: () => mqttView(kit),
   traffic: (given) => trafficView(kit, given), transactions: () => transactionsView(kit), mirror: () => mirrorView(kit),
   diagnosis: (given) => diagnosisView(kit, given),
 };
-let view = null, paused = false, asking = false;
+let view = null, paused = false, asking = false, askAgain = false;
 
-const say = (text) => setText($("state"), visible(text));
+const say = (text) => setMessage($("state"), text);
 
 function open() {
   if (location.hash === "#main") { $("main").focus(); return; }
@@ -514,11 +496,13 @@ function open() {
   const shown = make ? make(new URLSearchParams(query)) : { title: "There is no such view", elements: [], update() {} };
   view = shown;
   document.title = shown.title + " – millrace";
-  for (const a of document.querySelectorAll("nav a")) {
+  for (const a of document.querySelectorAll("header nav a")) {
     if (a.getAttribute("href") === "#/" + path || path && a.getAttribute("href") === "#/" + path + "s" || path === "records" && a.getAttribute("href") === "#/topics") a.setAttribute("aria-current", "page"); else a.removeAttribute("aria-current");
   }
   $("main").classList.remove("forbidden");
+  const inTabs = document.activeElement.closest(".tabs");
   $("main").replaceChildren(h("h1", {}, shown.title), ...shown.elements);
+  if (inTabs) document.querySelector(".tabs [aria-current]")?.focus();
   say("");
   shown.start?.();
   refresh();
@@ -526,6 +510,7 @@ function open() {
 
 async function refresh() {
   const shown = view;
+  askAgain = asking; // The response that is under way may be older than the change that calls for this one.
   if (!shown || asking) return;
   asking = true;
   try {
@@ -535,10 +520,10 @@ async function refresh() {
     if (view === shown && view.failed) { view.failed = false; say(""); }
   } catch (e) {
     if (view === shown && e instanceof Forbidden) $("main").classList.add("forbidden");
-    if (view === shown) { shown.failed = true; say(e instanceof Refused ? e.message : "The broker cannot be reached: " + e.message); }
+    if (view === shown) { shown.failed = true; say(reasonOf(e)); }
   } finally {
     asking = false;
-    if (view !== shown) refresh();
+    if (view !== shown || askAgain) refresh();
   }
 }
 
@@ -559,5 +544,5 @@ window.addEventListener("userchange", () => {
   if (location.hash === "#main") here("");
   open();
 });
-setInterval(() => { if (!paused && !document.hidden) refresh(); }, period);
+setInterval(() => { if (!paused && !asking && !document.hidden) refresh(); }, period);
 open();

@@ -28,6 +28,7 @@ const (
 	queryRecords rpc.Query[url.Values, relayed]   = "admin.records"
 	queryBrowse  rpc.Query[browseQuery, relayed]  = "admin.browse"
 	queryChange  rpc.Query[routedChange, relayed] = "admin.change"
+	queryConfigs rpc.Query[struct{}, relayed]     = "admin.configs"
 )
 
 // AnswerPeers registers the queries that other nodes' admin endpoints send to this member. It is needed even if this member has
@@ -58,6 +59,9 @@ func AnswerPeers(source Source) {
 		ctx, cancel := beforeAsker(ctx)
 		defer cancel()
 		return relay(v.ownRun(ctx, q), nil)
+	})
+	queryConfigs.Answer(v.RPC, func(ctx context.Context, _ struct{}) (relayed, error) {
+		return relay(v.ownConfigs(ctx))
 	})
 	queryChange.Answer(v.RPC, func(ctx context.Context, c routedChange) (relayed, error) {
 		return relay(c.apply(ctx, v))

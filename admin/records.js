@@ -41,6 +41,13 @@ export const input = (kit, attributes, name = "input") => /** @type {HTMLInputEl
 export const select = ({ h }, id, options) =>
   /** @type {HTMLSelectElement} */ (h("select", { id }, ...Object.entries(options).map(([value, text]) => h("option", { value }, text))));
 
+/** @param {HTMLElement} form */
+export function selectFirstField(form) {
+  const first = form.querySelector("input");
+  first?.focus();
+  first?.select();
+}
+
 /**
  * Adapts an input to a kind of position: a time, none (hidden), or a number. Returns a function that reads its value.
  * @param {HTMLInputElement} at
@@ -246,9 +253,9 @@ function queryFields(kit, given) {
   };
 }
 
-/** @type {(kit: Kit, given: URLSearchParams) => object} */
-export function recordsView(kit, given) {
-  const { h } = kit, topic = given.get("topic") ?? "", list = recordList(kit, topic), { fields, query } = queryFields(kit, given);
+/** @type {(kit: Kit, topic: string, given: URLSearchParams) => import("./topic.js").Tab} */
+export function recordsTab(kit, topic, given) {
+  const { h } = kit, list = recordList(kit, topic), { fields, query } = queryFields(kit, given);
   const told = h("span", { id: "told", role: "status" }), faults = h("p", { class: "bad", hidden: true });
   const progress = h("progress", { hidden: true, "aria-label": "Search" });
   const stop = h("button", { type: "button", id: "stop", hidden: true, onclick: () => { walk.stopped = true; } }, "Stop");
@@ -303,22 +310,21 @@ export function recordsView(kit, given) {
     goOn(walk = { query, found: 0, scanned: 0, undecoded: 0, passed: 0, busy: false, stopped: false });
   }
   return {
-    title: "Records of " + kit.visible(topic),
-    elements: [h("p", {}, h("a", { href: kit.go("topic", { name: topic }) }, "Topic")), producer.element,
+    elements: [producer.element,
       h("form", { id: "browse", onsubmit: (/** @type {Event} */ e) => { e.preventDefault(); begin(query()); } },
         ...fields, h("button", {}, "Show")),
       h("p", { class: "progress soft" }, progress, told, stop), faults,
       h("div", { class: "heads", "aria-hidden": "true" },
         ...["Partition", "Offset", "Time", "Key", "Value"].map((title) => h("span", {}, title))), list.element, more],
     start: () => begin(query()),
-    async update() {
+    async update({ denied = [] }) {
+      producer.offer(denied);
       if (walk.query.order === "tail" && !walk.busy) await step(walk);
-      await producer.offer();
     },
   };
 }
 
-/** @type {(kit: Kit, topic: string, done: () => void) => {element: HTMLElement, offer: () => Promise<void>}} */
+/** @type {(kit: Kit, topic: string, done: () => void) => {element: HTMLElement, offer: (denied: string[]) => void}} */
 function produceForm(kit, topic, done) {
   const { h, field } = kit, told = h("span", { id: "produced", class: "soft", role: "status" }), send = input(kit, {}, "button");
   const key = input(kit, { id: "new-key", placeholder: "null" });
@@ -349,13 +355,13 @@ function produceForm(kit, topic, done) {
     send.disabled = false;
   }
   const why = h("p", { class: "soft" });
-  const form = h("details", { class: "produce", hidden: true }, h("summary", {}, "Produce a record"),
+  const form = h("details", { class: "panel", hidden: true }, h("summary", {}, "Produce a record"),
     h("form", { id: "produce", onsubmit }, field("Key", key), field("Partition", partition), field("Value format", kind),
       field("Value", value), field("Headers, one NAME=VALUE per line", headers), send, told));
   return {
     element: h("div", {}, form, why),
-    async offer() {
-      kit.setText(why, kit.whyReadOnly(["WRITE"], (await kit.ask("topic", { name: topic, limit: 1 })).denied ?? []));
+    offer(denied) {
+      kit.setText(why, kit.whyReadOnly(["WRITE"], denied));
       form.hidden = why.textContent !== "";
     },
   };

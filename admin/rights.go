@@ -141,6 +141,7 @@ type sessionInfo struct {
 	NodeID          int32  `json:"node_id"`
 	DescribeCluster bool   `json:"describe_cluster"`
 	DescribeQuotas  bool   `json:"describe_quotas"`
+	AlterQuotas     bool   `json:"alter_quotas"`
 	CreateTopics    bool   `json:"create_topics"`
 	Write           bool   `json:"write"` // millrace.admin.write
 	MQTT            bool   `json:"mqtt"`
@@ -153,6 +154,7 @@ func (v *view) session(p *parameters) (any, error) {
 		DescribeCluster: p.sees(acl.Cluster, acl.ClusterName),
 		NodeID:          v.ID,
 		DescribeQuotas:  p.session.Rights().Allows(acl.DescribeConfigs, acl.Cluster, acl.ClusterName),
+		AlterQuotas:     p.session.Rights().Allows(acl.AlterConfigs, acl.Cluster, acl.ClusterName),
 		CreateTopics:    p.session.Rights().AllowsAny(acl.Create, acl.Topic),
 		Write:           v.Config.AdminWrite,
 		MQTT:            v.usesMQTT(),

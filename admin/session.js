@@ -2,7 +2,7 @@
 
 /**
  * @typedef {{user: string, method: string, describe_cluster: boolean, node_id?: number, describe_quotas?: boolean,
- *   mqtt?: boolean, mirror?: boolean, write?: boolean}} Session
+ *   alter_quotas?: boolean, create_topics?: boolean, mqtt?: boolean, mirror?: boolean, write?: boolean}} Session
  */
 
 /** @type {(id: string) => HTMLElement} */
@@ -34,6 +34,7 @@ export function showSession(session) {
   byId("where").textContent = session.node_id === undefined ? "" : "node " + session.node_id;
   byId("read-only").hidden = session.write !== false;
   byId("quotas").hidden = !session.describe_quotas;
+  byId("settings").hidden = !session.describe_quotas; // Both need DESCRIBE_CONFIGS on the cluster.
   byId("mqtt").hidden = !(session.mqtt && session.describe_cluster);
   byId("mirror").hidden = !(session.mirror && session.describe_cluster);
   for (const link of document.querySelectorAll("nav .operator")) link.toggleAttribute("hidden", !session.describe_cluster);

@@ -2,49 +2,12 @@ package admin
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
-
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/access/acl"
 	"millrace/engine/model"
 )
-
-type configRow struct {
-	Name    string  `json:"name"`
-	Value   *string `json:"value"`
-	Source  string  `json:"source"`  // As Kafka's tools name it.
-	Setting string  `json:"setting"` // The name of the setting that supplies the value.
-}
-
-// topicConfigs lists a topic's effective configs, as DescribeConfigs does. Those that were set explicitly come first.
-func (v *view) topicConfigs(p *parameters) (any, error) {
-	t, err := v.topicNamed(p.text("name"))
-	if err != nil {
-		return nil, err
-	}
-	response, err := v.Kafka.DoAs(p.ctx, v.Access.Internal(), &kmsg.DescribeConfigsRequest{IncludeSynonyms: true,
-		Resources: []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: t.Name}}})
-	described, ok := response.(*kmsg.DescribeConfigsResponse)
-	if !ok {
-		return nil, fmt.Errorf("the broker did not answer: %v", err)
-	}
-	resource := described.Resources[0]
-	slices.SortFunc(resource.Configs, func(a, b kmsg.DescribeConfigsResponseResourceConfig) int {
-		return cmp.Or(cmp.Compare(a.Source, b.Source), strings.Compare(a.Name, b.Name))
-	})
-	rows := []configRow{}
-	for _, c := range resource.Configs {
-		row := configRow{c.Name, c.Value, c.Source.String(), c.Name}
-		if len(c.ConfigSynonyms) > 0 {
-			row.Setting = c.ConfigSynonyms[0].Name
-		}
-		rows = append(rows, row)
-	}
-	return List[configRow]{len(rows), len(rows), rows}, refusalOf(resource.ErrorCode, resource.ErrorMessage)
-}
 
 // readerRow is a group's progress in one topic.
 type readerRow struct {

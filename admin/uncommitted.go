@@ -24,6 +24,18 @@ func (v *view) ledExtents(topics []string) map[string]map[int32]extent {
 	return led
 }
 
+// extents asks the leaders for the extents of the partitions of some topics. It lacks those whose leader does not answer.
+func (v *view) extents(topics map[string]bool) map[string]map[int32]extent {
+	extents := map[string]map[int32]extent{}
+	for _, led := range survey(v, queryExtents, v.ledExtents, slices.Collect(maps.Keys(topics))) {
+		for topic, partitions := range led {
+			maps.Copy(partitions, extents[topic])
+			extents[topic] = partitions
+		}
+	}
+	return extents
+}
+
 // uncommitted returns, by group, the partitions that are assigned to a member but have no committed offset. The member's position
 // is not known, so all their records count as lag.
 func (v *view) uncommitted() map[string][]groupOffset {
@@ -36,19 +48,15 @@ func (v *view) uncommitted() map[string][]groupOffset {
 	if len(topics) == 0 {
 		return nil
 	}
-	extents := map[string]map[int32]extent{}
-	for _, led := range survey(v, queryExtents, v.ledExtents, slices.Collect(maps.Keys(topics))) {
-		for topic, partitions := range led {
-			maps.Copy(partitions, extents[topic])
-			extents[topic] = partitions
-		}
-	}
+	extents := v.extents(topics)
 	rows := map[string][]groupOffset{}
 	for id, list := range assigned {
 		for _, a := range list {
 			for _, p := range a.Partitions {
 				e, known := extents[a.Topic][p]
-				rows[id] = append(rows[id], groupOffset{Topic: a.Topic, Partition: p, Offset: e.Start, Lag: e.End - e.Start, unknown: !known})
+				rows[id] = append(rows[id], groupOffset{
+					Topic: a.Topic, Partition: p, Offset: e.Start, Lag: e.End - e.Start, End: e.End, unknown: !known,
+				})
 			}
 		}
 	}

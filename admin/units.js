@@ -28,3 +28,30 @@ export function inUnits(name, value, bytes) {
   const [unit, word] = binarySizes.find(([size]) => n >= size) ?? binarySizes[3];
   return n % 1000 === 0 && n % unit !== 0 ? bytes(n) : `${figure(n, unit)} ${word}`;
 }
+
+// A bare "m" is left out, since it could mean minutes or months, and the shorter reading would delete records.
+const typedUnits = [
+  { names: /\.ms$/, example: "3 days", factors: new Map(Object.entries({
+    ms: 1, s: 1e3, second: 1e3, seconds: 1e3, min: 6e4, minute: 6e4, minutes: 6e4,
+    h: 36e5, hour: 36e5, hours: 36e5, d: 864e5, day: 864e5, days: 864e5,
+  })) },
+  { names: /\.bytes$|_byte_rate$/, example: "10 MB", factors: new Map(Object.entries({
+    b: 1, kb: 1e3, mb: 1e6, gb: 1e9, tb: 1e12, kib: 2 ** 10, mib: 2 ** 20, gib: 2 ** 30, tib: 2 ** 40,
+  })) },
+];
+
+/** @param {string} name */
+const unitsOf = (name) => typedUnits.find(({ names }) => names.test(name));
+
+/** @type {(name: string) => string} a value with a unit that suits a config, or "" if it takes none */
+export const unitExample = (name) => unitsOf(name)?.example ?? "";
+
+/**
+ * Converts a value such as "3 days" or "10 MB" to the config's own unit. Any other text is only trimmed, for the broker to judge.
+ * @type {(name: string, text: string) => string}
+ */
+export function fromUnits(name, text) {
+  const [, number, unit = ""] = text.trim().match(/^(\d+(?:\.\d+)?) *([a-z]+)$/i) ?? [];
+  const factor = unitsOf(name)?.factors.get(unit.toLowerCase());
+  return factor ? String(Math.round(Number(number) * factor)) : text.trim();
+}

@@ -307,8 +307,9 @@ func (v *view) topic(p *parameters) (any, error) {
 		return nil, err
 	}
 	out := topicDetail{TopicRow: TopicRow{Name: t.Name, Partitions: len(t.Partitions)}, Created: t.Created, Configs: [][2]string{}}
+	out.ID = base64.RawURLEncoding.EncodeToString(t.ID[:]) // The cached rows lack a topic that has just been created.
 	for _, row := range v.topicRows() {
-		if row.Name == t.Name {
+		if row.ID == out.ID {
 			out.TopicRow = row
 		}
 	}

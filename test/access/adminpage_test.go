@@ -88,7 +88,8 @@ var adminRoutes = map[string]struct{ needs, rest string }{
 	"GET /{$}": {"nothing", ""}, "GET /page.css": {"nothing", ""}, "GET /page.svg": {"nothing", ""},
 	"GET /page.js": {"nothing", ""}, "GET /cluster.js": {"nothing", ""}, "GET /session.js": {"nothing", ""},
 	"GET /records.js": {"nothing", ""}, "GET /reset.js": {"nothing", ""},
-	"GET /diagnosis.js": {"nothing", ""},
+	"GET /diagnosis.js": {"nothing", ""}, "GET /topic.js": {"nothing", ""},
+	"GET /configs.js": {"nothing", ""}, "GET /quotas.js": {"nothing", ""},
 
 	"GET /tier.js": {"nothing", ""}, "GET /mirror.js": {"nothing", ""}, "GET /traffic.js": {"nothing", ""},
 	"GET /transactions.js": {"nothing", ""}, "GET /mqtt.js": {"nothing", ""},
@@ -126,6 +127,7 @@ var adminRoutes = map[string]struct{ needs, rest string }{
 	"GET /api/users":             {"describe cluster", ""},
 	"GET /api/acls":              {"describe cluster", ""},
 	"GET /api/quotas":            {"describe_configs cluster", ""},
+	"GET /api/broker/configs":    {"describe_configs cluster", ""},
 	"GET /api/topic":             {"describe topic t", "?name=t"},
 	"GET /api/group":             {"describe group g", "?id=g"},
 	"GET /api/records":           {"read topic t", "?topic=t"},
@@ -139,6 +141,7 @@ var adminRoutes = map[string]struct{ needs, rest string }{
 	"POST /api/topic/partitions": {"alter topic t", ` {"name":"t","count":2}`},
 	"POST /api/topic/configs":    {"alter_configs topic t", ` {"name":"t","set":{"retention.ms":"-1"}}`},
 	"POST /api/broker/configs":   {"alter_configs cluster", ` {"name":"","set":{"max.connections":"99"}}`},
+	"POST /api/quotas":           {"alter_configs cluster", ` {"entity":{"user":"bob"},"set":{"producer_byte_rate":5000}}`},
 	"POST /api/topic/delete":     {"delete topic new", ` {"name":"new"}`},
 	"POST /api/records/delete":   {"delete topic t", ` {"name":"t","before":-1}`},
 	"POST /api/group/delete":     {"delete group g", ` {"id":"g"}`},
@@ -185,14 +188,16 @@ func TestS59EveryAdminRouteNeedsItsRight(t *testing.T) {
 			status := map[bool]string{true: "409", false: "200"}[strings.HasPrefix(pattern, "POST /api/mirror/")]
 			got = f.wantWeb(alice, line, status)
 		}
-		// DESCRIBE on the cluster reveals the data directories, as it does in DescribeLogDirs.
-		if strings.Contains(got, `"hidden"`) || route.needs != "describe cluster" && strings.Contains(got, f.broker.DataDir) {
+		// DESCRIBE on the cluster reveals the data directories, as it does in DescribeLogDirs. So do a broker's settings.
+		showsDirs := route.needs == "describe cluster" || pattern == "GET /api/broker/configs"
+		if strings.Contains(got, `"hidden"`) || (!showsDirs && strings.Contains(got, f.broker.DataDir)) {
 			t.Errorf("%s shows too much: %s", line, got)
 		}
 		f.wantWeb("", line, "401")
 		f.wantWeb(bearer, line, map[bool]string{true: "200", false: "401"}[route.needs == "token"])
 	}
 	f.awaitAudit("changed", "User:alice", "127.0.0.1", "HTTP", "DeleteTopics", "new")
+	f.awaitAudit("changed", "User:alice", "HTTP", "AlterClientQuotas", "bob")
 	f.awaitAudit("denied", "User:alice", "HTTP", "READ")
 	f.awaitAudit("changed", "User:alice", "HTTP", "Produce", "partition 0 offset 2")
 	f.awaitAudit("changed", "User:alice", "HTTP", "OffsetCommit", "t 0=1")
@@ -321,7 +326,7 @@ func TestAdminLoginEndsAtOnce(t *testing.T) {
 func TestAdminRightsInACluster(t *testing.T) {
 	brokertest.Long(t)
 	t.Parallel()
-	c := brokertest.NewCluster(t, 3, authorizer, useSASL, bootstrap(), adminWrite, "default.replication.factor=1")
+	c := brokertest.NewCluster(t, 3, authorizer, useSASL, bootstrap(), adminWrite, "default.replication.factor=1", "super.users=User:admin")
 	for _, n := range c.Nodes {
 		n.Spawn(t)
 	}
@@ -338,5 +343,21 @@ func TestAdminRightsInACluster(t *testing.T) {
 		f.awaitWeb(alice, line, "200")
 		f.wantWeb(basic("bob"), line, "403")
 		(&fixture{T: t, broker: n.Broker}).awaitAudit("changed", "User:alice", "HTTP", "DeleteRecords")
+	}
+
+	f.wantWeb(basic("admin"), `POST /api/topic/create {"name":"twice","replication_factor":2}`, "200")
+	f.awaitWeb(basic("admin"), "GET /api/topic?name=twice", `200.*"replication_factor":2`)
+	f.wantWeb(alice, "GET /api/session", `200.*"alter_quotas":false`)
+	for i, n := range c.Nodes {
+		settings := fmt.Sprint("GET /api/broker/configs?name=", i+1)
+		f.wantWeb(alice, settings, "403")
+		f.awaitWeb(basic("admin"), settings, fmt.Sprintf(`200.*"millrace.bootstrap.users","value":null.*"node.id","value":"%d"`, i+1))
+
+		there := &fixture{T: t, broker: n.Broker}
+		quota := fmt.Sprintf(`POST /api/quotas {"entity":{"user":"bob"},"set":{"producer_byte_rate":%d}}`, 5000+i)
+		there.wantWeb(alice, quota, "403")
+		there.wantWeb(basic("admin"), quota, "200")
+		there.awaitAudit("changed", "User:admin", "HTTP", "AlterClientQuotas", "bob")
+		f.awaitWeb(basic("admin"), "GET /api/quotas", fmt.Sprintf(`200.*"producer_byte_rate":%d`, 5000+i))
 	}
 }

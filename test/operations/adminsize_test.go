@@ -56,8 +56,8 @@ func TestPageAtSize(t *testing.T) {
 	browser.await("further partitions", "document.getElementById('main').innerText.includes('\\n399\\t')")
 	show("groups", "200 of 1,000")
 	show("groups?filter=group-999", "1 of 1 that match")
-	show("group?id=group-999", "Committed offsets")
-	show("records?topic=topic-9&partition=999", "1 records from offset 0 on")
+	show("group?id=group-999", "Offsets")
+	show("records?topic=topic-9&partition=999", "1 record; no more records")
 	if got := browser.reported(); len(got) > 0 {
 		t.Errorf("the browser reports: %v", got)
 	}

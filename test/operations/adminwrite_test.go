@@ -2,7 +2,6 @@ package operations
 
 import (
 	"encoding/json"
-	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -118,55 +117,5 @@ func TestAdminWrites(t *testing.T) {
 	b.AdminJSON(t, "overview", &overview)
 	if !overview.Write {
 		t.Error("the page is not told that it may write")
-	}
-}
-
-// TestPageWrites makes a topic on the page, changes it and deletes it, by keyboard.
-func TestPageWrites(t *testing.T) {
-	browser := startChromium(t)
-	b := bt.Start(t, map[string]string{"millrace.admin.write": "true"})
-	if b.AdminAddr == "" {
-		t.Skip("the broker from outside has no page")
-	}
-	c := bt.Dial(t, b.Addr)
-	into := func(input, text string, submit bool) {
-		t.Helper()
-		browser.await(input, fmt.Sprintf("%s && !%[1]s.closest('[hidden]')", input))
-		browser.eval(input + ".focus()")
-		for _, r := range text {
-			browser.press(string(r), "", 0, string(r))
-		}
-		if submit {
-			browser.press("Enter", "Enter", 13, "\r")
-		}
-	}
-	browser.show("http://"+b.AdminAddr+"/#/topics", 400, 900, "light")
-	into("document.getElementById('new-topic')", "made/here", true)
-	browser.await("the refusal", "document.getElementById('state').textContent.includes('INVALID_TOPIC_EXCEPTION')")
-	browser.eval("document.getElementById('new-topic').value = ''")
-	into("document.getElementById('new-topic')", "made-here", true)
-	browser.await("the topic in the list",
-		"document.querySelector('main a[href*=made-here]') && !document.getElementById('state').textContent")
-	browser.show("http://"+b.AdminAddr+"/#/topic?name=made-here", 400, 900, "light")
-	into("document.getElementById('config')", "retention.ms", false)
-	into("document.getElementById('value')", "86400000", true)
-	browser.await("the config", `/1 day \(86400000\)\s+this topic/.test(document.getElementById('main').innerText)`)
-	bt.Want(t, "retention.ms", *c.TopicConfig(t, "made-here", "retention.ms").Value, "86400000")
-	if wide := browser.eval("document.documentElement.scrollWidth > window.innerWidth"); wide != "false" {
-		t.Error("the forms are wider than the window")
-	}
-	last := "[...document.querySelectorAll('main section input')].at(-1)"
-	into(last, "made", true)
-	browser.await("another name to delete nothing", "document.getElementById('state').textContent.includes('not the name')")
-	bt.Want(t, "it is there", c.TopicExists("made-here"), true)
-	into(last, "-here", true)
-	browser.await("the list", "location.hash === '#/topics'")
-	bt.Want(t, "it is there", c.TopicExists("made-here"), false)
-	for _, fault := range browser.reported() {
-		// A refresh of the topic's page may race with its deletion.
-		gone := strings.Contains(fault, "status of 404") && strings.Contains(fault, "?name=made-here")
-		if !strings.Contains(fault, "status of 400") && !gone {
-			t.Errorf("the browser reports: %s", fault)
-		}
 	}
 }

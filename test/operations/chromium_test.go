@@ -4,8 +4,10 @@ import (
 	"bufio"
 	"encoding/base64"
 	"encoding/json"
+	"fmt"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -215,4 +217,52 @@ func (c *chromium) reported() []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.faults
+}
+
+// sees waits until the page's text matches a JavaScript regular expression.
+func (c *chromium) sees(pattern string) {
+	c.t.Helper()
+	c.await(pattern, fmt.Sprintf("new RegExp(%q, 's').test(document.body?.innerText)", pattern))
+}
+
+// focus waits for a visible control whose label begins with name, and focuses it.
+func (c *chromium) focus(selector, name string) {
+	c.t.Helper()
+	c.await("the control "+name, fmt.Sprintf(`[...document.querySelectorAll('main :is(%s)')]
+		.filter((e) => e.checkVisibility() && (e.ariaLabel ?? (e.labels?.[0] ?? e).textContent).startsWith(%q))
+		.some((e) => (e.focus(), e === document.activeElement))`, selector, name))
+}
+
+// fill types text over the content of the field with a label.
+func (c *chromium) fill(label, text string) {
+	c.t.Helper()
+	c.focus("input, textarea", label)
+	c.eval("document.activeElement.select()")
+	c.press("Backspace", "Backspace", 8, "")
+	c.call("Input.insertText", map[string]any{"text": text})
+}
+
+// activate presses Enter on the button, link or summary with a label.
+func (c *chromium) activate(label string) {
+	c.t.Helper()
+	c.focus("button, a, summary", label)
+	c.press("Enter", "Enter", 13, "\r")
+}
+
+// wantNoFaults fails if the browser has reported anything but responses with these HTTP statuses.
+func (c *chromium) wantNoFaults(statuses ...int) {
+	c.t.Helper()
+	for _, fault := range c.reported() {
+		if !slices.ContainsFunc(statuses, func(status int) bool { return strings.Contains(fault, fmt.Sprint("status of ", status)) }) {
+			c.t.Errorf("the browser reports: %s", fault)
+		}
+	}
+}
+
+// wantFit fails if the page, or one of its tables, must be scrolled sideways.
+func (c *chromium) wantFit(what string) {
+	c.t.Helper()
+	if c.eval("[...document.querySelectorAll('html, .table')].some((e) => e.scrollWidth > e.clientWidth)") != "false" {
+		c.t.Errorf("%s is wider than the window of %s pixels", what, c.eval("document.documentElement.clientWidth"))
+	}
 }

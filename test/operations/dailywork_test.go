@@ -24,10 +24,11 @@ func TestAssignedPartitionsWithoutACommitHaveLag(t *testing.T) {
 		{Topic: topic.Name, Partitions: []int32{0, 1, 2, 2, 9, -1}}, {Topic: "absent", Partitions: []int32{0}}}}
 	bt.Want(t, "sync", m.Sync(map[string]string{m.ID: string(assignment.AppendTo(nil))}).ErrorCode, bt.ErrNone)
 	bt.Want(t, "commit", m.Commit(8, topic, 2, nil), bt.ErrNone)
+	const uncommitted = `"uncommitted_list":\[{[^}]*"partition":1,"offset":0,"lag":3,"end_offset":3},{[^}]*"partition":2,[^}]*}\]`
 	for target, pattern := range map[string]string{
 		"/api/groups":                          `"offsets":1,"lag":7,.*"uncommitted":2`,
 		"/api/topic/groups?name=" + topic.Name: `"offsets":1,"lag":7,"uncommitted":2`,
-		"/api/group?id=g":                      `"uncommitted_list":\[{[^}]*"partition":1,"offset":0,"lag":3},{[^}]*"partition":2,[^}]*}\]`,
+		"/api/group?id=g":                      uncommitted,
 	} {
 		for _, n := range c.Nodes {
 			bt.Eventually(t, target+" has "+pattern, func() bool {
@@ -113,9 +114,9 @@ func TestPageShowsTheACLsOfATopic(t *testing.T) {
 	allow("by-wildcard", kmsg.ACLResourceTypeTopic, kmsg.ACLResourcePatternTypeLiteral, "*")
 	allow("other-topic", kmsg.ACLResourceTypeTopic, kmsg.ACLResourcePatternTypeLiteral, "orders-old")
 	allow("other-resource", kmsg.ACLResourceTypeGroup, kmsg.ACLResourcePatternTypeLiteral, "orders")
-	browser.show("http://"+b.AdminAddr+"/#/topic?name=orders", 1280, 640, "light")
+	browser.show("http://"+b.AdminAddr+"/#/topic?name=orders&tab=acls", 1280, 640, "light")
 	browser.await("the login", "Boolean(document.getElementById('password'))")
 	browser.eval("user.value = 'root', password.value = 'right', document.forms[0].requestSubmit()")
-	browser.await("the three ACLs", `[...document.querySelectorAll('section:not([hidden]) [data-label=Principal]')]
+	browser.await("the three ACLs", `[...document.querySelectorAll('[data-label=Principal]')]
 		.map((cell) => cell.textContent).sort().join() === 'User:by-name,User:by-prefix,User:by-wildcard'`)
 }

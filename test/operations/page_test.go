@@ -62,7 +62,7 @@ func TestPageWithKeys(t *testing.T) {
 	browser.await("the page to see a record more by itself", "document.getElementById('main').innerText.includes('\\t62\\t')")
 	tabTo("the topic", "e => e.textContent === 'orders'")
 	enter()
-	browser.await("the topic", "document.getElementById('main').innerText.includes('retention.ms')")
+	browser.await("the topic", "document.getElementById('main').innerText.includes('Last stable')")
 	tabTo("partition 1", "e => e.textContent === '1' && e.tagName === 'A'")
 	enter()
 	browser.await("the records", "document.querySelector('.records summary')")
@@ -141,7 +141,7 @@ func TestPageInBrowser(t *testing.T) {
 	looks := []struct {
 		width  int
 		scheme string
-	}{{1280, "light"}, {400, "dark"}, {1280, "dark"}, {400, "light"}}
+	}{{1280, "light"}, {390, "dark"}, {1280, "dark"}, {390, "light"}}
 	if shots == "" {
 		shots, looks = t.TempDir(), looks[:2]
 	}
@@ -150,7 +150,9 @@ func TestPageInBrowser(t *testing.T) {
 		{"overview", "#/", "Produce latency"},
 		{"topics", "#/topics", topic.Name},
 		{"advice", "#/topics", "millrace config set topic logs " + bt.KeepCompressed},
-		{"topic", "#/topic?name=" + topic.Name, "1 hour (3600000)"},
+		{"topic", "#/topic?name=" + topic.Name, "Created"},
+		{"configs", "#/topic?tab=configs&name=" + topic.Name, "1 hour (3600000)"},
+		{"settings", "#/settings", "set at start"},
 		{"records", "#/records?topic=" + topic.Name + "&partition=0", "order-59"},
 		{"groups", "#/groups", "Empty"},
 		{"clients", "#/clients", "127.0.0.1"},
@@ -166,13 +168,23 @@ func TestPageInBrowser(t *testing.T) {
 			browser.await(v.name,
 				fmt.Sprintf("document.getElementById('main')?.innerText.includes(%q) && !document.getElementById('state').textContent",
 					v.holds))
-			if wide := browser.eval("document.documentElement.scrollWidth > window.innerWidth"); wide != "false" {
-				t.Errorf("%s at %d pixels is wider than the window", v.name, look.width)
-			}
+			browser.wantFit(v.name)
 			browser.shot(filepath.Join(shots, fmt.Sprintf("%s-%d-%s.png", v.name, look.width, look.scheme)))
 		}
 	}
 	if got := browser.reported(); len(got) > 0 {
 		t.Errorf("the browser reports: %s", strings.Join(got, "\n"))
 	}
+}
+
+func TestPageWrapsNeitherMenuNorState(t *testing.T) {
+	browser, b := startChromium(t), startWithPage(t, nil)
+	b.CreateTopic(t, strings.Repeat("long", 60), 1, nil)
+	browser.show("http://"+b.AdminAddr+"/#/topics", 1280, 800, "light")
+	browser.sees("healthy")
+	browser.eval("document.querySelectorAll('header [hidden]').forEach((e) => e.hidden = false)")
+
+	bt.Want(t, "lines of the menu", browser.eval("new Set([...document.querySelectorAll('header a')].map((a) => a.offsetTop)).size"), "1")
+	bt.Want(t, "lines of the state", browser.eval("document.querySelector('[data-label=State] span').getClientRects().length"), "1")
+	browser.wantFit("a long name")
 }

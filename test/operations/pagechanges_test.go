@@ -88,6 +88,41 @@ func TestAdminShowsConfigSources(t *testing.T) {
 	wantGet(t, b, "/api/topic/configs?name=t", `200 .*"rows":\[{"name":"segment.ms","value":"99000","source":"DYNAMIC_TOPIC_CONFIG".*`+
 		`"retention.ms","value":"3600000","source":"STATIC_BROKER_CONFIG","setting":"log.retention.hours".*`+
 		`"cleanup.policy","value":"delete","source":"DEFAULT_CONFIG"`)
+	b.CreateTopic(t, "kept", 1, map[string]string{"retention.ms": "-1"})
+	wantGet(t, b, "/api/topic/configs?name=kept", `200 .*"rows":\[{"name":"retention.ms","value":"-1"[^}]*"fallback":"3600000"}`)
+	wantPost(t, b, "/api/quotas", `{"entity":{"user":"a"},"set":{"producer_byte_rate":1}}`, 405, "millrace.admin.write")
 	wantPost(t, b, "/api/records/produce", `{"name":"t"}`, 405, "millrace.admin.write")
 	wantPost(t, b, "/api/group/reset", `{"id":"g","topic":"t","offsets":{"0":0}}`, 405, "millrace.admin.write")
+}
+
+func TestAdminChangesQuotas(t *testing.T) {
+	b := writableBroker(t)
+	f := func(entity, rest string, code int, text string) {
+		t.Helper()
+		wantPost(t, b, "/api/quotas", `{"entity":{`+entity+`},`+rest+`}`, code, text)
+	}
+	f(`"user":"a"`, `"set":{}`, 400, "at least one quota")
+	f(`"user":"a"`, `"set":{"producer_byte_rate":"1"}`, 400, "cannot parse")
+	f(`"user":"a"`, `"set":{"producer_byte_rate":-1}`, 400, "producer_byte_rate")
+	f(`"user":"a"`, `"set":{"producer_byte_rate":1,"speed":1}`, 400, `"speed" is unknown`)
+	f(`"user":"a"`, `"set":{"producer_byte_rate":1},"delete":["producer_byte_rate"]`, 400, "more than once")
+	f(`"team":"a"`, `"set":{"producer_byte_rate":1}`, 400, `"team" is unknown`)
+	wantGet(t, b, "/api/quotas", `200 {"total":0`)
+
+	f(`"ip":null`, `"set":{"connection_creation_rate":50}`, 200, "")
+	wantGet(t, b, "/api/quotas", `200 .*\[{"entity":{"ip":null},"quotas":{"connection_creation_rate":50}}\]`)
+	f(`"ip":null`, `"delete":["connection_creation_rate"]`, 200, "")
+	wantGet(t, b, "/api/quotas", `200 {"total":0`)
+}
+
+func TestAdminShowsSettingsButNoSecrets(t *testing.T) {
+	b := startWithPage(t, map[string]string{
+		"num.partitions": "3", "ssl.key.password": "confidential", "listener.name.plaintext.ssl.keystore.password": "confidential",
+	})
+	wantGet(t, b, "/api/broker/configs", `200 .*"num.partitions","value":"3","source":"STATIC_BROKER_CONFIG".*`+
+		`"ssl.key.password","value":null,"source":"STATIC_BROKER_CONFIG"[^}]*"sensitive":true`)
+	_, body := b.AskAdmin(t, "GET", "/api/broker/configs")
+	bt.Want(t, "a secret is shown", strings.Contains(body, "confidential"), false)
+	wantGet(t, b, "/api/broker/configs?name=7", "404 .*no broker 7")
+	wantGet(t, b, "/api/broker/configs?name=x", "400 .*not a whole number")
 }

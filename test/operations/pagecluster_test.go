@@ -1,6 +1,8 @@
 package operations
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 
 	bt "millrace/test/brokertest"
@@ -29,7 +31,32 @@ func TestPageShowsALostNode(t *testing.T) {
 	f("topic?name="+lost.Name, "offline", "≥ 0")
 	f("topic?name="+topic.Name, "at min ISR", "node 3: 1", "millrace.admin.write=true")
 	f("records?topic="+topic.Name, "Records", "millrace.admin.write=true")
+	f("settings?node=2", c.Node(2).DataDir, "<b>rack</b>")
+	wantGet(t, c.Node(1).Broker, "/api/broker/configs?name=3", "503 .*broker 3")
+	f("diagnosis?seconds=2", "is down: see millrace cluster status.")
+	bt.Want(t, "code", browser.eval("[...findings.querySelectorAll('code')].some((e) => e.innerText === 'millrace cluster status')"), "true")
 	if faults := browser.reported(); len(faults) > 0 {
 		t.Error(faults)
 	}
+}
+
+func TestGroupThatKeepsUpIsNotPastTheEnd(t *testing.T) {
+	bt.Long(t)
+	c := bt.StartCluster(t, 3)
+	topic, leader := c.NewTopic(t, nil, []int32{2}), bt.Dial(t, c.Node(2).Addr)
+	m := c.Controller(t, c.Node(1)).NewMember(t, "g")
+	m.Generation = -1
+
+	// A cached end is right only just after it was fetched, so it cannot match several times in a row.
+	var end, matches int64
+	bt.Eventually(t, "the leader's end offset on another node", func() bool {
+		leader.MustProduce(topic, 0, bt.BatchOf("a"))
+		end++
+		m.Commit(8, topic, end, nil)
+		matches++
+		if _, body := c.Node(1).AskAdmin(t, "GET", "/api/group?id=g"); !strings.Contains(body, fmt.Sprintf(`"end_offset":%d}`, end)) {
+			matches = 0
+		}
+		return matches == 5
+	})
 }

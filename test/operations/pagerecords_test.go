@@ -54,10 +54,13 @@ func TestPageWorksWithRecords(t *testing.T) {
 	bt.Want(t, "produce", x.Produce(12, "pending"), bt.ErrNone)
 	sees(`open transaction\s*pending`, "")
 	bt.Want(t, "abort", x.End(5, false), bt.ErrNone)
-	click(".produce summary")
+	click(".panel summary")
 	set("new-key", "order-1044")
 	set("new-partition", "1")
 	set("new-value", "<b>typed</b>")
+	set("new-headers", "trace")
+	click("#produce > button")
+	sees(`not NAME=VALUE: trace`, "")
 	set("new-headers", "trace=a=b")
 	click("#produce > button")
 	sees(`Stored in partition 1 at offset 2.*<b>typed<.b>`, "")
@@ -66,19 +69,23 @@ func TestPageWorksWithRecords(t *testing.T) {
 
 	wantPost(t, b, "/api/group/reset", `{"id":"billing","topic":"orders","offsets":{"0":1,"2":40}}`, 200, "")
 	awaitText(t, b, "/api/groups", "billing")
-	browser.eval("location.hash = '#/topic?name=orders'")
-	sees(`billing\s+Empty\s+0\s+2\s+24.*max.message.bytes\s+2 MB \(2000000\)\s+this topic.*`+
-		`1 day \(86400000\)\s+the broker.s settings: log.retention.hours`,
+	browser.activate("Groups")
+	sees(`billing\s+Empty\s+0\s+2\s+24`, "")
+	browser.activate("Configs")
+	sees(`max.message.bytes\s+2 MB \(2000000\)\s+Edit\s+this topic.*`+
+		`1 day \(86400000\)\s+Edit\s+the broker.s settings: log.retention.hours`,
 		"topic")
 	browser.eval("location.hash = '#/group?id=billing'")
 	sees(`orders\s+2\s+–\s+40.*Preview`, "")
+	set("reset-partitions", "some")
+	click("#reset > button")
+	sees(`neither a number nor a range`, "")
+	set("reset-partitions", "")
 	click("#reset > button")
 	sees(`2\s+40\s+0\s+-40\s+61.*Nothing has changed yet`, "reset")
 	bt.Want(t, "the offset after the preview", c.Committed("billing", topic).Offset, 1)
 	click("#reset-apply")
 	sees(`The offsets are reset`, "")
 	bt.Want(t, "the offset after the reset", c.Committed("billing", topic).Offset, 0)
-	for _, fault := range browser.reported() {
-		t.Errorf("the browser reports: %s", fault)
-	}
+	browser.wantNoFaults(400)
 }

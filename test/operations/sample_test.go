@@ -163,11 +163,14 @@ func TestSampleHasAThrottleThatBeganBeforeIt(t *testing.T) {
 func TestPageShowsADiagnosisWithNamesAsText(t *testing.T) {
 	browser := startChromium(t)
 	b := bt.Start(t, nil)
-	throttleForLong(t, b, "<img src=x>"+strings.Repeat("w", 80))
+	throttleForLong(t, b, "<img src=x>`rm`"+strings.Repeat("w", 80))
 
 	browser.show("http://"+b.AdminAddr+"/#/diagnosis?seconds=2", 390, 800, "light")
 	browser.await("the client's id", "document.querySelector('#findings')?.innerText.includes('<img src=x>')")
 	browser.await("text that fits", "!document.querySelector('main img') && document.documentElement.scrollWidth <= 390")
+	bt.Want(t, "a name as code", browser.eval("[...findings.querySelectorAll('code')].some((e) => e.innerText === 'rm')"), "false")
+	browser.activate("Change the quota")
+	browser.sees(`Each node applies these limits.*<img src=x>.*100 B/s`)
 	if faults := browser.reported(); len(faults) > 0 {
 		t.Error(faults)
 	}

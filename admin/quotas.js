@@ -1,0 +1,130 @@
+// The admin page's view of quotas, which adds, changes and removes them. Values become text nodes only.
+
+import { filterForm, limit, list } from "./access.js";
+import { input, selectFirstField } from "./records.js";
+import { fromUnits } from "./units.js";
+
+/**
+ * @typedef {Record<string, ?string>} Entity names by type, where null is the default
+ * @typedef {{entity: Entity, quotas: Record<string, number>}} Quota
+ * @typedef {import("./cluster.js").Column<Quota>} Column
+ * @typedef {import("./topic.js").Kit} Kit
+ */
+
+const parts = [{ type: "user", title: "User" }, { type: "client-id", title: "Client id" }, { type: "ip", title: "Address" }];
+
+const kinds = [
+  { key: "producer_byte_rate", title: "Produce", unit: "bytes/s", example: "10 MB" },
+  { key: "consumer_byte_rate", title: "Fetch", unit: "bytes/s", example: "10 MB" },
+  { key: "request_percentage", title: "Request time", unit: "%", example: "25" },
+  { key: "controller_mutation_rate", title: "Partition changes", unit: "per second", example: "10" },
+  { key: "connection_creation_rate", title: "New connections", unit: "per second", example: "10" },
+];
+
+/** @type {(kit: Kit, n: number, unit: string) => string} */
+function limitText(kit, n, unit) {
+  if (unit === "%") return n + "%";
+  return (unit === "bytes/s" ? kit.bytes(n) : n) + "/s";
+}
+
+/** @type {(kit: Kit, entity: Entity) => string} */
+const entityText = (kit, entity) => kit.visible(parts.filter(({ type }) => type in entity)
+  .map(({ type, title }) => `${title.toLowerCase()} ${entity[type] ?? "(default)"}`).join(", "));
+
+/** @type {(kit: Kit, kind: typeof kinds[0], text: string) => number} */
+function parseLimit(kit, { key, title, example }, text) {
+  const n = Number(fromUnits(key, text.replace(key === "request_percentage" ? /%$/ : /\/s$/, "")));
+  if (!Number.isFinite(n) || n <= 0) throw new kit.Refused(`${title}: "${text}" is not a number above 0, such as ${example}.`);
+  return n;
+}
+
+/**
+ * The form for a new quota or, if one is given, for changing it.
+ * @type {(kit: Kit, old: ?Quota, close: () => void) => HTMLFormElement}
+ */
+function quotaForm(kit, old, close) {
+  const { h, field } = kit;
+  const names = parts.map((part) => ({ ...part, box: input(kit, { autocapitalize: "none" }) }));
+  const limits = kinds
+    .filter(({ key }) => !old || ("ip" in old.entity) === (key === "connection_creation_rate"))
+    .map((kind) => ({ ...kind, box: input(kit, { value: old?.quotas[kind.key] ?? "", placeholder: "not set", size: "14" }) }));
+
+  /** @returns {[string, object]} */
+  function change() {
+    const named = names.map(({ type, box }) => [type, box.value.trim()]).filter(([, name]) => name);
+    // Untouched fields are not sent, so that they cannot undo what somebody else has changed meanwhile.
+    const touched = limits.map((l) => ({ ...l, text: l.box.value.trim() })).filter((l) => l.text !== l.box.defaultValue);
+    if (touched.length === 0) throw new kit.Refused(old ? "No limit was changed." : "Give at least one limit.");
+    return ["quotas", {
+      entity: old?.entity ?? Object.fromEntries(named.map(([type, name]) => [type, name === "*" ? null : name])),
+      set: Object.fromEntries(touched.filter((l) => l.text).map((l) => [l.key, parseLimit(kit, l, l.text)])),
+      delete: touched.filter((l) => !l.text).map((l) => l.key),
+    }];
+  }
+
+  const who = old ? [] : [
+    ...names.map(({ title, box }) => field(title, box)),
+    h("p", { class: "soft" }, "Name a user, a client id or both; for new connections, an address. * is the default for all others."),
+  ];
+  return kit.changeForm("Save", [
+    ...who,
+    ...limits.map(({ title, unit, box }) => field(`${title}, ${unit}`, box)),
+    h("p", { class: "soft" }, "Bytes count as sent, before decompression, and take units, as in 10 MB." +
+      (old ? " Empty a field to remove its limit." : "")),
+  ], change, () => { close(); kit.refresh(); }, [h("button", { type: "button", onclick: close }, "Cancel")]);
+}
+
+/** @type {(kit: Kit, given: URLSearchParams) => object} */
+export function quotasView(kit, given) {
+  const { h } = kit;
+  const filter = filterForm(kit, "quotas", given, "Filter");
+  const why = h("p", { class: "soft" });
+  const title = h("summary");
+  const panel = h("details", { class: "panel", hidden: true }, title, h("form"));
+
+  /** @param {?Quota} quota the one to edit, or null for the closed form of a new one */
+  function offer(quota) {
+    kit.setText(title, quota ? "Quota of " + entityText(kit, quota.entity) : "New quota");
+    panel.lastChild?.replaceWith(quotaForm(kit, quota, () => { offer(null); title.focus(); }));
+    panel.toggleAttribute("open", quota !== null);
+    if (quota) selectFirstField(panel);
+  }
+  offer(null);
+
+  /** @param {Quota} quota */
+  async function remove({ entity, quotas }) {
+    if (!confirm(`Remove the quota of ${entityText(kit, entity)}?`)) return;
+    try {
+      await kit.ask("quotas", {}, { entity, delete: Object.keys(quotas) });
+      kit.say("");
+      kit.refresh();
+    } catch (e) { kit.say(/** @type {Error} */ (e).message); }
+  }
+
+  /** @param {Quota} quota stays current, because the list makes a new row for a quota that has changed */
+  function actionsCell(quota) {
+    /** @type {(text: string, onclick: () => void) => HTMLElement} */
+    const button = (text, onclick) =>
+      h("button", { type: "button", class: "link", "aria-label": `${text} ${entityText(kit, quota.entity)}`, onclick }, text);
+    const element = h("div", { class: "actions" }, button("Edit", () => offer(quota)), button("Remove", () => remove(quota)));
+    return { element, update() { element.hidden = panel.hidden; } };
+  }
+
+  /** @type {(part: typeof parts[0]) => Column} */
+  const partColumn = ({ type, title }) => ({ title, text: (q) => type in q.entity ? q.entity[type] ?? "(default)" : "–" });
+  /** @type {(kind: typeof kinds[0]) => Column} */
+  const kindColumn = ({ key, title, unit }) =>
+    ({ title, number: true, text: (q) => key in q.quotas ? limitText(kit, q.quotas[key], unit) : "–" });
+  const columns = [...parts.map(partColumn), ...kinds.map(kindColumn), { title: "", cell: actionsCell }];
+  const quotas = list(kit, "Quotas", columns, "There are no quotas.");
+
+  return {
+    title: "Quotas",
+    elements: [h("p", { class: "soft" }, "Each node applies these limits by itself."), why, panel, filter.form, quotas.element],
+    async update() {
+      kit.setText(why, kit.whyReadOnly(["ALTER_CONFIGS"], kit.session().alter_quotas ? [] : ["ALTER_CONFIGS"]));
+      panel.hidden = why.textContent !== "";
+      quotas.update(await kit.ask("quotas", { filter: filter.text(), limit }));
+    },
+  };
+}

@@ -1,0 +1,225 @@
+// The admin page's view of one topic, in tabs, and its form for a new topic. Values become text nodes only.
+
+import { topicRules } from "./access.js";
+import { partitionColumns } from "./cluster.js";
+import { topicConfigs } from "./configs.js";
+import { input, recordsTab } from "./records.js";
+import { tierSection } from "./tier.js";
+import { fromUnits } from "./units.js";
+
+/**
+ * @typedef {import("./cluster.js").Partition} Partition
+ * @typedef {{id: string, created: number, partitions: number, rows: Partition[], denied?: string[]}} Topic
+ * @typedef {{elements: HTMLElement[], update: (topic: Topic) => Promise<void>, start?: () => void,
+ *   page?: () => {from: number, limit: number}}} Tab page names the partitions that update needs
+ * @typedef {import("./overview.js").Kit & {
+ *   refresh: () => void, session: () => import("./session.js").Session, withCode: (text: string) => (Node | string)[],
+ *   changeForm: (button: string, fields: HTMLElement[], make: (pressed: ?HTMLElement) => [string, object], done?: () => void,
+ *     after?: HTMLElement[]) => HTMLFormElement,
+ *   changesOf: (...pairs: [string, HTMLElement][]) => {element: HTMLElement, show: (denied?: string[]) => void},
+ *   named: (what: string, name: string) => [HTMLElement, () => void],
+ *   packingNotes: (topic: string) => {element: HTMLElement, update: () => Promise<void>}}} Kit
+ */
+
+const pageSize = 200; // Partitions.
+
+// Two responses give a rate if they are this far apart. Nearer ones are mostly noise, and after a pause a rate is not current.
+const rateSecondsMin = 1, rateSecondsMax = 30;
+
+/** @type {(kit: Kit, name: string, chosen: ?string, given: URLSearchParams) => object} */
+export function topicView(kit, name, chosen, given) {
+  const { h, go } = kit;
+  /** @type {(title: string, href: string, make: () => Tab) => {link: HTMLElement, make: () => Tab}} */
+  const entry = (title, href, make) => ({ link: h("a", { href }, title), make });
+  const tabs = {
+    records: entry("Records", go("records", { topic: name }), () => recordsTab(kit, name, given)),
+    partitions: entry("Partitions", go("topic", { name }), () => partitionsTab(kit, name)),
+    configs: entry("Configs", go("topic", { name, tab: "configs" }), () => topicConfigs(kit, name)),
+    groups: entry("Groups", go("topic", { name, tab: "groups" }), () => groupsTab(kit, name)),
+    acls: entry("ACLs", go("topic", { name, tab: "acls" }), () => topicRules(kit, name)),
+  };
+  const current = Object.entries(tabs).find(([key]) => key === chosen)?.[1] ?? tabs.partitions;
+  const tab = current.make();
+  current.link.setAttribute("aria-current", "page");
+  tabs.acls.link.hidden = true;
+
+  return {
+    title: "Topic " + kit.visible(name),
+    elements: [h("nav", { class: "tabs", "aria-label": "Topic" }, ...Object.values(tabs).map((t) => t.link)), ...tab.elements],
+    start: tab.start,
+    async update() {
+      tabs.acls.link.hidden = !(kit.session().user && kit.seesCluster());
+      /** @type {Topic} */
+      const topic = await kit.ask("topic", { name, limit: 1, ...tab.page?.() });
+      const denied = topic.denied ?? [];
+      tabs.records.link.hidden = denied.includes("READ");
+      tabs.configs.link.hidden = denied.includes("DESCRIBE_CONFIGS");
+      await tab.update(topic);
+    },
+  };
+}
+
+/** Derives the rates of partitions from consecutive responses, so that the broker keeps no history for each partition. */
+function partitionRates() {
+  /** @type {Map<number, Partition>} */
+  let before = new Map();
+  let beforeMs = -Infinity;
+  /** @type {Map<number, {records: number, bytes: number}>} */
+  const rates = new Map();
+  return {
+    /** @param {Partition} p */
+    of: (p) => rates.get(p.partition),
+    /** @param {Partition[]} partitions */
+    update(partitions) {
+      const nowMs = performance.now();
+      const seconds = (nowMs - beforeMs) / 1000;
+      if (seconds < rateSecondsMin) return;
+
+      rates.clear();
+      for (const p of partitions) {
+        const old = before.get(p.partition);
+        // Replicas differ in size, so only the figures of one node are compared.
+        if (seconds > rateSecondsMax || p.source < 0 || old?.source !== p.source) continue;
+        rates.set(p.partition, {
+          records: Math.max(p.high_watermark - old.high_watermark, 0) / seconds,
+          bytes: Math.max(p.bytes - old.bytes, 0) / seconds,
+        });
+      }
+      before = new Map(partitions.map((p) => [p.partition, p]));
+      beforeMs = nowMs;
+    },
+  };
+}
+
+/** @type {(kit: Kit, name: string) => Tab} */
+function partitionsTab(kit, name) {
+  const { h } = kit;
+  const rates = partitionRates();
+  /** @type {(n: number | undefined, format: (n: number) => string) => string} */
+  const perSecond = (n, format) => n === undefined ? "–" : format(n) + "/s";
+  const partitions = kit.table("Partitions", [
+    ...partitionColumns(kit, name),
+    { title: "Records in", number: true, text: (p) => perSecond(rates.of(p)?.records, kit.count) },
+    { title: "Growth", number: true, text: (p) => perSecond(rates.of(p)?.bytes, kit.bytes) },
+  ], (p) => p.partition);
+  const created = h("p", { class: "soft" });
+  const totals = kit.table("Totals", kit.topicColumns.slice(1), () => 1);
+  const packing = kit.packingNotes(name);
+  const tier = tierSection(kit);
+  const changes = topicChanges(kit, name);
+
+  let from = 0;
+  /** @type {(title: string, by: number) => HTMLElement} */
+  const turn = (title, by) => h("button", { type: "button", onclick() { from = Math.max(from + by, 0); kit.refresh(); } }, title);
+  const previous = turn("Previous", -pageSize), next = turn("Next", pageSize);
+  const pages = h("form", { hidden: true }, previous, next);
+
+  return {
+    elements: [created, totals.element, packing.element, h("h2", {}, "Partitions"), pages, partitions.element, tier.element,
+      changes.element],
+    page: () => ({ from, limit: pageSize }),
+    async update(topic) {
+      kit.setText(created, `Created ${kit.time(topic.created)}, id ${topic.id}`);
+      totals.update([topic]);
+      rates.update(topic.rows);
+      partitions.update(topic.rows);
+      tier.update(topic.rows);
+      changes.show(topic.denied);
+
+      pages.hidden = topic.partitions <= pageSize;
+      previous.toggleAttribute("disabled", from === 0);
+      next.toggleAttribute("disabled", from + pageSize >= topic.partitions);
+      await packing.update();
+    },
+  };
+}
+
+/** @type {(kit: Kit, name: string) => Tab} */
+function groupsTab(kit, name) {
+  const [group, state, , members, lag] = kit.groupColumns;
+  const groups = kit.table("Groups", [
+    group, state, members, { title: "Partitions", number: true, text: (g) => kit.whole(g.offsets + (g.uncommitted ?? 0)) }, lag,
+  ], (g) => g.id);
+  const more = kit.h("p", { class: "soft" });
+  return {
+    elements: [groups.element, more],
+    async update() {
+      const { rows, total, unranked } = await kit.ask("topic/groups", { name });
+      groups.update(rows, unranked ? "No recently used group reads this topic." : "No group reads this topic.");
+      kit.setText(more, total > rows.length ? kit.whole(total - rows.length) + " more with less lag are not shown." : "");
+    },
+  };
+}
+
+/** @type {(field: HTMLInputElement) => number | undefined} JSON leaves out the undefined of an empty field. */
+const numberIn = (field) => field.value ? Number(field.value) : undefined;
+
+/** @type {(kit: Kit, name: string) => ReturnType<Kit["changesOf"]>} */
+function topicChanges(kit, name) {
+  const { changeForm, field } = kit;
+  /** @param {string} question */
+  function confirmDeletion(question) {
+    if (!confirm(question)) throw new kit.Refused("Nothing was deleted.");
+  }
+
+  const count = input(kit, { type: "number", min: "2", max: 2 ** 31 - 1, required: true });
+  const addPartitions = changeForm("Add partitions", [field("New partition count", count)],
+    () => ["topic/partitions", { name, count: numberIn(count) }]);
+
+  const partition = input(kit, { type: "number", min: "0", max: 2 ** 31 - 1, placeholder: "all" });
+  const before = input(kit, { type: "number", min: "0", max: Number.MAX_SAFE_INTEGER, placeholder: "the end" });
+  const deleteRecords = changeForm("Delete records", [field("Partition", partition), field("Before offset", before)], () => {
+    const where = partition.value ? "partition " + partition.value : "all partitions";
+    confirmDeletion(`Delete the records of ${where} before ${before.value ? "offset " + before.value : "the end"}?`);
+    return ["records/delete", { name, partition: numberIn(partition), before: numberIn(before) ?? -1 }];
+  });
+
+  const [again, checkName] = kit.named("topic", name);
+  const deleteTopic = changeForm("Delete topic", [again], () => {
+    checkName();
+    if (name === "__share_group_state") {
+      confirmDeletion("Share groups keep their acknowledgements in this topic. Without it they get finished records again. Delete it?");
+    }
+    return ["topic/delete", { name }];
+  }, () => { location.hash = "#/topics"; });
+
+  return kit.changesOf(["ALTER", addPartitions], ["DELETE", deleteRecords], ["DELETE", deleteTopic]);
+}
+
+/** @type {(kit: Kit, text: string) => Record<string, string>} reads lines of NAME=VALUE */
+function parseConfigs(kit, text) {
+  const configs = new Map();
+  for (const line of text.split("\n").map((line) => line.trim()).filter(Boolean)) {
+    const at = line.indexOf("=");
+    if (at < 1) throw new kit.Refused("This config is not NAME=VALUE: " + line);
+    const name = line.slice(0, at).trim();
+    if (configs.has(name)) throw new kit.Refused("This config is given twice: " + name);
+    configs.set(name, fromUnits(name, line.slice(at + 1)));
+  }
+  return Object.fromEntries(configs);
+}
+
+/** @type {(kit: Kit) => {element: HTMLElement, update: () => void}} */
+export function newTopicForm(kit) {
+  const { h, field } = kit;
+  const name = input(kit, { id: "new-topic", required: true, maxlength: "249", autocapitalize: "none" });
+  const partitions = input(kit, { type: "number", min: "1", max: 2 ** 31 - 1, placeholder: "default" });
+  const replicas = input(kit, { type: "number", min: "1", max: 2 ** 15 - 1, placeholder: "default" });
+  const configs = input(kit, { rows: "3", placeholder: "retention.ms=3 days\ncleanup.policy=compact", spellcheck: false }, "textarea");
+  const fields = [
+    field("Name", name), field("Partitions", partitions), field("Replicas", replicas), field("Configs, one NAME=VALUE per line", configs),
+  ];
+  const form = kit.changeForm("Create topic", fields, () => ["topic/create", {
+    name: name.value, partitions: numberIn(partitions), replication_factor: numberIn(replicas), configs: parseConfigs(kit, configs.value),
+  }], () => { location.hash = kit.go("topic", { name: name.value }); });
+
+  const panel = h("details", { class: "panel", hidden: true }, h("summary", {}, "New topic"), form);
+  const why = h("p", { class: "soft" });
+  return {
+    element: h("div", {}, panel, why),
+    update() {
+      kit.setText(why, kit.whyReadOnly(["CREATE"], kit.session().create_topics ? [] : ["CREATE"]));
+      panel.hidden = why.textContent !== "";
+    },
+  };
+}

@@ -1,0 +1,169 @@
+package operations
+
+import (
+	"testing"
+
+	bt "millrace/test/brokertest"
+)
+
+func writableBroker(t *testing.T) *bt.Broker {
+	return startWithPage(t, map[string]string{"millrace.admin.write": "true"})
+}
+
+func TestPageCreatesAndDeletesATopic(t *testing.T) {
+	browser, b := startChromium(t), writableBroker(t)
+	c := bt.Dial(t, b.Addr)
+	create := func(name, replicas, configs, want string) {
+		t.Helper()
+		browser.fill("Name", name)
+		browser.fill("Replicas", replicas)
+		browser.fill("Configs", configs)
+		browser.activate("Create topic")
+		browser.sees(want)
+		browser.wantFit(want)
+	}
+	browser.show("http://"+b.AdminAddr+"/#/topics", 390, 900, "light")
+	browser.activate("New topic")
+	browser.fill("Partitions", "2")
+	create("made/here", "", "", "INVALID_TOPIC_EXCEPTION")
+	create("made", "2", "", "INVALID_REPLICATION_FACTOR")
+	create("made", "1", "<b>compact</b>", "not NAME=VALUE: <b>compact</b>")
+	create("made", "1", "a=1\na=2", "given twice: a")
+	create("made", "1", "retention.ms=3m", "INVALID_CONFIG.*3m")
+	create("made", "1", "retention.ms = 1.5 days\n\nsegment.bytes=16MiB", `Topic made.*Created .*, id \S{22}`)
+	bt.Want(t, "retention.ms", *c.TopicConfig(t, "made", "retention.ms").Value, "129600000")
+	bt.Want(t, "segment.bytes", *c.TopicConfig(t, "made", "segment.bytes").Value, "16777216")
+
+	submit := func(field, text, button, want string) {
+		t.Helper()
+		browser.fill(field, text)
+		browser.activate(button)
+		browser.sees(want)
+	}
+	submit("New partition count", "2", "Add partitions", "INVALID_PARTITIONS")
+	submit("New partition count", "3", "Add partitions", `\n2\s+healthy`)
+
+	topic := bt.Topic{Name: "made"}
+	c.MustProduce(topic, 0, bt.BatchOf("a", "b", "c"))
+	browser.fill("Partition", "0")
+	browser.eval("window.confirm = () => false")
+	submit("Before offset", "3", "Delete records", "Nothing was deleted")
+	browser.eval("window.confirm = () => true")
+	submit("Before offset", "9", "Delete records", "OFFSET_OUT_OF_RANGE")
+	submit("Before offset", "2", "Delete records", `\s2\s+3\s+3\s`)
+	bt.Want(t, "the log start offset", c.LogStart(topic, 0), 2)
+
+	submit("Type the topic's name", "mad", "Delete topic", "not the name")
+	bt.Want(t, "the topic exists", c.TopicExists("made"), true)
+	submit("Type the topic's name", "made", "Delete topic", "0 of 0")
+	browser.wantNoFaults(400, 404) // A refresh of the topic's view may race with its deletion.
+}
+
+func TestPageEditsConfigsInPlace(t *testing.T) {
+	browser, b := startChromium(t), writableBroker(t)
+	b.CreateTopic(t, "t", 1, map[string]string{"segment.ms": "60000"})
+	c := bt.Dial(t, b.Addr)
+	browser.show("http://"+b.AdminAddr+"/#/topic?name=t", 390, 900, "light")
+	browser.activate("Configs")
+	browser.sees(`segment.ms\s+1 minute.*this topic.*cleanup.policy.*more defaults`)
+
+	browser.activate("Edit retention.ms")
+	browser.fill("retention.ms", "<b>soon</b>")
+	browser.activate("Save")
+	browser.sees("INVALID_CONFIG.*<b>soon</b>")
+	browser.wantFit("the form")
+
+	// Somebody else's change moves the row while half of a value is typed.
+	browser.fill("retention.ms", "3")
+	wantPost(t, b, "/api/topic/configs", `{"name":"t","set":{"retention.ms":"5000"}}`, 200, "")
+	browser.sees(`retention.ms.*this topic\s+segment.ms`)
+	browser.press("d", "KeyD", 68, "d")
+	browser.press("Enter", "Enter", 13, "\r")
+	browser.sees(`3 days \(259200000\)\s+Edit\s+this topic`)
+	bt.Want(t, "retention.ms", *c.TopicConfig(t, "t", "retention.ms").Value, "259200000")
+
+	browser.activate("Edit retention.ms")
+	browser.fill("retention.ms", "1")
+	browser.activate("Cancel")
+	browser.activate("Edit segment.ms")
+	browser.activate("Reset to 7 days")
+	browser.sees(`3 days.*segment.ms\s+7 days \(604800000\)\s+Edit\s+default`)
+
+	browser.fill("Filter", "dirty")
+	browser.sees(`Source\s+min.cleanable.dirty.ratio`)
+	browser.wantNoFaults(400)
+}
+
+func TestPageShowsWhichPartitionIsWritten(t *testing.T) {
+	browser, b := startChromium(t), startWithPage(t, nil)
+	topic, c := b.CreateTopic(t, "t", 2, nil), bt.Dial(t, b.Addr)
+	browser.show("http://"+b.AdminAddr+"/#/topic?name=t", 1280, 900, "light")
+	browser.sees("Created")
+	bt.Eventually(t, "a rate in partition 1 alone", func() bool {
+		c.MustProduce(topic, 1, bt.BatchOf("a"))
+		return browser.eval(`[...document.querySelectorAll('[aria-label=Partitions] [data-label="Records in"]')]
+			.map((cell) => Math.sign(parseFloat(cell.textContent)))`) == "0,1"
+	})
+}
+
+func TestPageChangesQuotas(t *testing.T) {
+	browser, b := startChromium(t), writableBroker(t)
+	save := func(field, text, want string) {
+		t.Helper()
+		browser.fill(field, text)
+		browser.activate("Save")
+		browser.sees(want)
+		browser.wantFit(want)
+	}
+	browser.show("http://"+b.AdminAddr+"/#/quotas", 390, 900, "light")
+	browser.activate("New quota")
+	save("Produce", "", "at least one limit")
+	save("Produce", "fast", `"fast" is not a number above 0`)
+	save("Produce", "0", `"0" is not a number above 0`)
+	save("Produce", "10 MB/s", "must be for a user")
+	save("Address", "nowhere", "is not an address")
+	browser.fill("Address", "")
+	browser.fill("User", "*")
+	save("Client id", "<b>etl</b>", `\(default\)\s+<b>etl</b>\s+–\s+10 MB/s`)
+
+	browser.activate("Edit user (default)")
+	browser.fill("Produce", "")
+	wantPost(t, b, "/api/quotas", `{"entity":{"user":null,"client-id":"<b>etl</b>"},"set":{"request_percentage":25}}`, 200, "")
+	browser.sees("25%")
+	save("Fetch", "2000", "2 kB/s")
+	wantGet(t, b, "/api/quotas", `200 {"total":1,.*"quotas":{"consumer_byte_rate":2000,"request_percentage":25}`)
+
+	browser.eval("window.confirm = () => true")
+	browser.activate("Remove user (default)")
+	browser.sees("There are no quotas")
+	browser.wantNoFaults(400)
+}
+
+func TestPageDeletesAGroup(t *testing.T) {
+	browser, b := startChromium(t), writableBroker(t)
+	bt.Dial(t, b.Addr).MustProduce(b.CreateTopic(t, "t", 1, nil), 0, bt.BatchOf("a", "b", "c"))
+	m := b.NewMember(t, "g")
+	m.Generation = -1
+	m.Commit(8, bt.Topic{Name: "t"}, 10, nil)
+	browser.show("http://"+b.AdminAddr+"/#/group?id=g", 1280, 900, "light")
+	browser.sees(`Committed\s+End\s+Lag\s+t\s+0\s+–\s+10\s+3\s+0`) // The end is not the sum of the offset and the lag.
+
+	browser.fill("Type the group's name", "h")
+	browser.activate("Delete group")
+	browser.sees("not the name of the group")
+	browser.fill("Type the group's name", "g")
+	browser.activate("Delete group")
+	browser.sees("0 of 0")
+	browser.wantNoFaults(404)
+}
+
+func TestReadOnlyPageOffersNoChanges(t *testing.T) {
+	browser, b := startChromium(t), startWithPage(t, nil)
+	b.CreateTopic(t, "orders", 1, nil)
+	throttleForLong(t, b, "greedy")
+	for view, loaded := range map[string]string{"topics": "orders", "topic?name=orders&tab=configs": "retention.ms", "quotas": "greedy"} {
+		browser.show("http://"+b.AdminAddr+"/#/"+view, 1280, 900, "light")
+		browser.sees("This page is read-only.*" + loaded)
+		bt.Want(t, view+" offers a change", browser.eval("/Edit|Remove|New (topic|quota)/.test(document.body.innerText)"), "false")
+	}
+}
