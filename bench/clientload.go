@@ -101,7 +101,7 @@ func (r *runner) runClients(ctx context.Context, s Settings, configs map[string]
 		return nil, err
 	}
 	if l.appendTime.Load() {
-		r.note("the topics have LogAppendTime, so %q counts from the append", DueToReceived)
+		r.note("the topics have LogAppendTime, so %q counts from the append", Label(DueToReceived))
 	}
 	f.Part, f.Settings, f.Durability, f.Extras = r.part, s, s.durability(), l.extras
 	if s.Role == RoleFile {

@@ -2,6 +2,7 @@ package bench
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/HdrHistogram/hdrhistogram-go"
@@ -126,6 +127,11 @@ const (
 // SendAfterDue names the load generator's own latency: how long after its scheduled time an open-loop request was sent. Unless
 // it is far below the other latencies, those reflect this host rather than the broker.
 const SendAfterDue = "sent after due"
+
+// Label returns the name under which reports show a latency or a figure. JSON keeps the released names, which scripts match.
+func Label(name string) string {
+	return strings.NewReplacer(DueToReceived, "end-to-end", SendAfterDue, "send delay").Replace(name)
+}
 
 // Latency holds latency percentiles in milliseconds.
 type Latency struct {

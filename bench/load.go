@@ -322,7 +322,7 @@ func (f *Figures) describe(part string, s Settings) {
 	}
 	for _, l := range f.Latencies {
 		if l.Of == SendAfterDue && s.Rate > 0 && l.P99 > 1+float64(s.Linger.Milliseconds())/2 {
-			f.Notes = append(f.Notes, fmt.Sprintf("1 %% of the %s were sent %.1f ms or more after they were due: "+
+			f.Notes = append(f.Notes, fmt.Sprintf("1 %% of the %s were sent %.1f ms or more behind schedule: "+
 				"this host is too busy to measure lower latencies, or %s", unit, l.P99, held))
 		}
 	}

@@ -89,7 +89,7 @@ func (f *Figures) judgeFile() (carried bool) {
 	case !f.reachedRate():
 		f.Verdict = fmt.Sprintf("not carried: %s of %.0f were reached%s", reached, s.Rate, advice)
 	case s.Backlog == 0 && late > (keepingUp+s.Linger).Seconds():
-		f.Verdict = fmt.Sprintf("not carried: the last records of %s were received %.1f s after they were due%s", reached, late, advice)
+		f.Verdict = fmt.Sprintf("not carried: the last records of %s were received %.1f s behind schedule%s", reached, late, advice)
 	default:
 		f.Verdict, carried = fmt.Sprintf("carried: %s, with a produce p99 of %.1f ms", reached, latencyOf(f.Latencies, Produce).P99), true
 	}

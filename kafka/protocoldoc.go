@@ -74,7 +74,7 @@ func privateTags() []privateTag {
 		{"DescribeCluster", "response", adminapi.TagUnprotected, "JSON",
 			"by node id, the security measures that a broker lacks although another enforces them; " +
 				"sent only if there are any and the client may describe the cluster"},
-		{"DescribeCluster", "request", adminapi.TagFindings, "empty", "asks what ails the nodes; needs DESCRIBE on the cluster"},
+		{"DescribeCluster", "request", adminapi.TagFindings, "empty", "asks for the nodes' faults; needs DESCRIBE on the cluster"},
 		{"DescribeCluster", "response", adminapi.TagFindings, "JSON",
 			"by node id, the stalled disks, followers and links and the clock skew that it reports"},
 		{"DescribeCluster", likewise, adminapi.TagUnserved, "JSON", "by node id, the partitions that it leads and cannot open"},

@@ -121,8 +121,8 @@ func (c *cluster) besideSteadyLoad(ctx context.Context, name string, moved func(
 	c.report(name+": MB/s", rate)
 	for i, l := range beside[0].Latencies {
 		if l.Of != bench.SendAfterDue {
-			c.report(fmt.Sprintf("%s: %s p99 before, ms", name, l.Of), alone[0].Latencies[i].P99)
-			c.report(fmt.Sprintf("%s: %s p99 meanwhile, ms", name, l.Of), l.P99)
+			c.report(fmt.Sprintf("%s: %s p99 before, ms", name, bench.Label(l.Of)), alone[0].Latencies[i].P99)
+			c.report(fmt.Sprintf("%s: %s p99 meanwhile, ms", name, bench.Label(l.Of)), l.P99)
 		}
 	}
 	return nil

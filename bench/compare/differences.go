@@ -168,7 +168,7 @@ func (r *Report) differences() []string {
 	}
 	for side, b := range r.Brokers {
 		if how := r.gettingCheaper(side); how != "" {
-			lines = append(lines, b.Name+" was still getting cheaper, so its figures are too high: "+how+"; give it a longer --warmup")
+			lines = append(lines, b.Name+" was still warming up, so its figures are too high: "+how+"; give it a longer --warmup")
 		}
 	}
 	return lines
@@ -222,7 +222,7 @@ func (r *Report) gettingCheaper(side int) string {
 		return fmt.Sprintf("a record took %.0f %% less CPU at the end of a run than at its start", 100*(1-median(shares)))
 	}
 	if slices.ContainsFunc(r.Starts, func(s Start) bool { return s.Side == side && s.Warming }) {
-		return "its cost was still falling when the warm-up gave up"
+		return "its CPU cost was still falling when the warm-up ended"
 	}
 	return ""
 }

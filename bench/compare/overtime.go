@@ -41,7 +41,8 @@ func RunPage(r *bench.Result, verdicts []string, figures string) ([]byte, error)
 		s.chart("Throughput", "records/s", false, lineOf("produced", f, produced), lineOf("consumed", f, fetched))
 		for _, l := range f.Latencies {
 			if l.Of != bench.SendAfterDue {
-				s.chart("Latency", l.Of, true, lineOf("p50", f, latency(l.Of, p50)), lineOf("p99", f, latency(l.Of, p99)),
+				s.chart("Latency", bench.Label(l.Of), true,
+					lineOf("p50", f, latency(l.Of, p50)), lineOf("p99", f, latency(l.Of, p99)),
 					lineOf("p99.9", f, latency(l.Of, p999)), lineOf("maximum", f, latency(l.Of, maximum)))
 			}
 		}
@@ -65,8 +66,8 @@ func (r *Report) overTime() section {
 		if a.Settings.Role == bench.RoleFile && a.Seconds > 1.5*bench.IntervalDefault.Seconds() { // One point is no line.
 			both("records/s produced", false, produced)
 			for _, of := range []string{bench.Produce, bench.DueToReceived} {
-				both(of+" p99", true, latency(of, p99))
-				both(of+" maximum", true, latency(of, maximum))
+				both(bench.Label(of)+" p99", true, latency(of, p99))
+				both(bench.Label(of)+" maximum", true, latency(of, maximum))
 			}
 		}
 	}

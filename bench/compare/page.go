@@ -86,7 +86,8 @@ func (r *Report) view() page {
 			class = string(row.Verdict)
 		}
 		medianA, medianB := row.Medians()
-		p.Rows = append(p.Rows, pageRow{r.rowName(row), row.Metric, medianA, medianB, row.Unit, row.Ratios(), row.Says(), class})
+		p.Rows = append(p.Rows, pageRow{r.rowName(row), bench.Label(row.Metric), medianA, medianB, row.Unit,
+			row.Ratios(), row.Says(), class})
 	}
 	for _, d := range r.Durability() {
 		p.Notes = append(p.Notes, "Meaning of an acknowledgement in "+d+".")
@@ -139,7 +140,7 @@ func (r *Report) sections() []section {
 		Text: "Open loop, measured from each request's scheduled time; all rounds pooled. Lower is better."}
 	for _, c := range r.Latencies {
 		curves.Figures = append(curves.Figures, figure{Name: r.placed(part(c.Workload, c.Part), c.Placement),
-			Detail: c.Of, SVG: curveChart(c, r.Brokers[0].Name, r.Brokers[1].Name)})
+			Detail: bench.Label(c.Of), SVG: curveChart(c, r.Brokers[0].Name, r.Brokers[1].Name)})
 	}
 	return []section{
 		bars("throughput", "Throughput", "What was reached. Higher is better.", is(MetricThroughput)),

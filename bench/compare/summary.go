@@ -99,7 +99,7 @@ func (r *Report) listed(rows []Row) string {
 	})
 	var names []string
 	for _, row := range rows[:min(len(rows), namedMax)] {
-		name := strings.Replace(row.Metric, bench.DueToReceived, "end-to-end", 1)
+		name := bench.Label(row.Metric)
 		if row.Unit == bench.UnitBytes {
 			name = "bytes " + name
 		} else if row.Metric == MetricMemory {

@@ -40,7 +40,7 @@ func (c *comparison) warmUp(ctx context.Context, p *peer.Process, start *Start) 
 		cost, err := c.warmPass(ctx, p, c.Plan.Warm/furtherPassDivisor)
 		if err == nil {
 			start.Warming, lowest = cost < (1-noiseCPU)*lowest, min(lowest, cost)
-			c.say("warming up %s until its cost stops falling: %s ns of CPU per record", name, Number(cost))
+			c.say("warming up %s until its CPU cost is steady: %s ns of CPU per record", name, Number(cost))
 		}
 		return cost, err
 	})

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"millrace/bench"
 	"millrace/bench/compare"
 )
 
@@ -50,7 +51,7 @@ func (r *Report) Config() string {
 		for _, row := range r.Confirmed.Rows {
 			if row.Decides {
 				line("# %s, %s: %s %s instead of %s, ratio %s, %s", strings.TrimSpace(row.Workload+" "+row.Part),
-					row.Metric, compare.Number(row.MedianA), row.Unit, compare.Number(row.MedianB), row.Ratios(), row.Says())
+					bench.Label(row.Metric), compare.Number(row.MedianA), row.Unit, compare.Number(row.MedianB), row.Ratios(), row.Says())
 			}
 		}
 	}

@@ -162,7 +162,7 @@ func TestBenchRun(t *testing.T) {
 		t.Errorf("groups %v are left", left)
 	}
 	code, out, errOut := run(t, "", append([]string{"bench", "run", "P3", "--broker", c.address}, rated...)...)
-	if code != 0 || !strings.Contains(out, "sent after due p99") || strings.Contains(out, "broker CPU") || !strings.Contains(out,
+	if code != 0 || !strings.Contains(out, "send delay p99") || strings.Contains(out, "broker CPU") || !strings.Contains(out,
 		"\nchanged by --duration 200ms --warmup 20ms\n") || !strings.Contains(out, "\nacknowledged means: written") {
 		t.Errorf("code %d, %s%s", code, out, errOut)
 	}

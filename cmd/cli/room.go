@@ -41,7 +41,7 @@ func (p *percentFlag) Set(text string) error {
 // addKeepFree adds --keep-free.
 func addKeepFree(cmd *cobra.Command, p *percentFlag) {
 	*p = keepFreeDefault
-	cmd.Flags().Var(p, "keep-free", "the part of each target disk that must stay free, besides the broker's own floor")
+	cmd.Flags().Var(p, "keep-free", "the part of each target disk that must stay free, besides millrace.disk.free.bytes.min")
 }
 
 // room returns the bytes that moves may add to a directory.
@@ -62,7 +62,7 @@ type roomFlags struct {
 
 func (f *roomFlags) add(cmd *cobra.Command) {
 	cmd.Flags().Var(&f.keepFree, "keep-free",
-		"the part of each target disk that must stay free, besides the broker's own floor (default 10)")
+		"the part of each target disk that must stay free, besides millrace.disk.free.bytes.min (default 10)")
 	cmd.Flags().BoolVar(&f.fewerRacks, "allow-fewer-racks", false, "use a rack twice where the other racks have no room")
 }
 

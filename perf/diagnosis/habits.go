@@ -97,7 +97,7 @@ func (a *analysis) tinyBatches() (found []Finding) {
 		found = append(found, Finding{
 			Cause: TinyBatches, Nodes: t.nodes, severity: t.batches,
 			Subject: "tiny batches in topic " + name,
-			Text: sentence("topic %s gets %.0f batches a second with only %.1f records and %.0f bytes each, and brokers spend CPU by the batch.",
+			Text: sentence("topic %s gets %.0f batches a second with only %.1f records and %.0f bytes each, and every batch costs CPU.",
 				name, t.batches, t.records/t.batches, t.produced/t.batches) + t.clients.blame("them"),
 			Advice: advice,
 		})

@@ -41,7 +41,7 @@ func (a *analysis) quotas() (major, minor []Finding) {
 		f := Finding{
 			Cause: Quota, Nodes: e.nodes, severity: e.share,
 			Subject: "a quota on " + k.identity.String(),
-			Text: sentence("the quota %s held back %s for %s of the time on %s.",
+			Text: sentence("the quota %s throttled %s for %s of the time on %s.",
 				quota, k.identity, percent(e.share), a.name(e.nodes...)),
 			Advice:   "Unless that is intended, raise the quota. A throttled client does not show how much it wants, so look again afterwards.",
 			Commands: e.rule.raise(),

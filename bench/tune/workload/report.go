@@ -67,7 +67,7 @@ func (r *Report) summary() []string {
 	case search.NotConfirmed:
 		all = append(all, "Nothing to recommend: "+r.name(r.Best)+" led the search, but did not win clearly when it was measured again.")
 	case search.NoneHolds:
-		all = append(all, "Nothing to recommend: no candidate carried the load within the bound. Raise --p99, or lower --rate.")
+		all = append(all, "Nothing to recommend: no candidate carried the load within the p99 target. Raise --p99, or lower --rate.")
 	case search.Unfinished:
 		all = append(all, "Nothing to recommend yet: the search did not finish.")
 		if r.Best != r.Start {
@@ -76,10 +76,10 @@ func (r *Report) summary() []string {
 	}
 
 	if r.StartRate > 0 {
-		all = append(all, fmt.Sprintf("Your settings held the bound up to %.0f records/s.", r.StartRate))
+		all = append(all, fmt.Sprintf("Your settings met the p99 target up to %.0f records/s.", r.StartRate))
 	}
 	if r.BestRate > r.StartRate {
-		all = append(all, fmt.Sprintf("The change held the bound up to %.0f records/s, in one trial.", r.BestRate))
+		all = append(all, fmt.Sprintf("The change met the p99 target up to %.0f records/s, in one trial.", r.BestRate))
 	}
 	if len(r.Pairs) > 0 {
 		all = append(all, r.pairSentences()...)
@@ -100,7 +100,7 @@ func (r *Report) pairSentences() []string {
 	}
 	start, best := search.Typical(starts), search.Typical(bests)
 
-	all := []string{fmt.Sprintf("At %.0f records/s the change held the bound in %d of %d fresh pairs, and your settings in %d. "+
+	all := []string{fmt.Sprintf("At %.0f records/s the change met the p99 target in %d of %d new pairs, and your settings in %d. "+
 		"The %s went from %s to %s ms.",
 		bests[0].Rate, r.held(bests), len(r.Pairs), r.held(starts), r.latencyName(), figure(start.P99Ms), figure(best.P99Ms))}
 	if len(gains) > 0 {
@@ -141,7 +141,7 @@ func (r *Report) warnings() []string {
 
 	// The search repeats a trial that a single stall has spoilt.
 	if len(limits) > 1 {
-		all = append(all, fmt.Sprintf("The load generator was the limit in %d of the %d trials that missed the rate or the bound: %s. "+
+		all = append(all, fmt.Sprintf("The load generator was the limit in %d of the %d trials that missed the rate or the p99: %s. "+
 			"The cluster may do better: give tune a host without brokers or other work, or more CPUs.",
 			len(limits), len(r.Trials)-r.held(r.Trials), limits[len(limits)-1]))
 	} else if 2*len(distortions) > len(r.Trials) {

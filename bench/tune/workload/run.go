@@ -130,7 +130,7 @@ func (o *Options) validate(s bench.Settings) error {
 	case o.Limit < least:
 		return fmt.Errorf("--time %v is too short for trials of %v: give more than %v", o.Limit, s.Warmup+s.Duration, least)
 	case s.Backlog > 0:
-		return errors.New("records in a backlog hold no bound on their latency: add --backlog 0")
+		return errors.New("records in a backlog cannot meet a latency target: add --backlog 0")
 	case o.Goal == search.Throughput:
 		return nil
 	case s.Rate == 0:

@@ -96,7 +96,7 @@ command with --resume.`,
 		"pinned (the broker on the first CPU, the load on the others), unpinned, or both; the default is pinned where possible")
 	flags.StringVar(&f.bytes, "bytes", "", "payload of P1, 4GB if not given; the bytes and times of all workloads shrink in proportion")
 	flags.DurationVar(&f.warm, "warm", time.Minute,
-		"how long to warm up the other broker after each start; Kafka goes on until its cost stops falling")
+		"how long to warm up the other broker after each start; Kafka goes on until its CPU cost is steady")
 	flags.StringVarP(&f.out, "out", "o", "", "output directory; bench-results/TIME if not given")
 	flags.StringVar(&f.dir, "dir", "", "parent directory of the data directories; the output directory if not given")
 	flags.BoolVar(&f.resume, "resume", false, "continue the comparison in --out, if there is one")
@@ -392,7 +392,7 @@ func printCompare(a *base.App, r *compare.Report, out string) error {
 				name += ", " + row.Placement
 			}
 			medianA, medianB := row.Medians()
-			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", name, row.Metric, row.Unit, medianA, medianB, row.Ratios(), row.Says())
+			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", name, bench.Label(row.Metric), row.Unit, medianA, medianB, row.Ratios(), row.Says())
 		}
 	})
 	if err != nil {

@@ -232,7 +232,7 @@ func latencyRows(r *bench.Result) []benchRow {
 			}
 			seen[l.Of] = true
 			for _, p := range percentiles(l.Of) {
-				rows = append(rows, benchRow{l.Of + " " + p.name, func(f *bench.Figures) string {
+				rows = append(rows, benchRow{bench.Label(l.Of) + " " + p.name, func(f *bench.Figures) string {
 					for _, other := range f.Latencies {
 						if other.Of == l.Of {
 							return fmt.Sprintf("%.2f ms", p.value(other))

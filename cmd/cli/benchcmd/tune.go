@@ -199,7 +199,8 @@ func printCapacity(a *base.App, c *tune.Capacity) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(a.Out, "\nthe broker takes %s CPU seconds for a GB of 1 KB records and one consumer, and has %s\n\n",
+	fmt.Fprintf(a.Out, "\nthe broker takes %s CPU seconds for a GB of 1 KB records and one consumer, "+
+		"in batches of 16 KB without TLS, and has %s\n\n",
 		compare.Number(c.CPUSecondsPerGB), base.Count(int64(c.CPUs), "CPU"))
 	err = a.Table(func(w *tabwriter.Writer) {
 		fmt.Fprintln(w, "ONE NODE CARRIES\tMB/S\tLIMITED BY")
@@ -352,7 +353,7 @@ func tuneRows(w *tabwriter.Writer, prefix string, t tune.Trial) {
 		}
 		a, b := row.Medians()
 		workload := strings.TrimSpace(row.Workload + " " + row.Part)
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", name, workload, row.Metric, row.Unit, a, b, row.Ratios(), says)
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", name, workload, bench.Label(row.Metric), row.Unit, a, b, row.Ratios(), says)
 		name = ""
 	}
 }

@@ -25,7 +25,7 @@ func Diagnose(a *base.App) *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "diagnose",
-		Short: "Say what limits the cluster, and how to cure it",
+		Short: "Say what limits the cluster, and how to fix it",
 		Long: `Watch all nodes for some seconds, and say what limits the present load or makes it costly: CPUs, disks, followers,
 quotas, uneven traffic or the clients' habits. The worst comes first, with its figures and its cure. Nothing is changed,
 and findings do not affect the exit status.
