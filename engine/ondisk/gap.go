@@ -15,14 +15,15 @@ func GapSegment(id model.ShardID, m *SegmentMeta, end int64) []byte {
 
 	for base := m.Base; base < end; {
 		h := GapHeader(id.Identity(), m.Epoch, base, end)
-		h.BaseTimestamp, h.MaxTimestamp = model.LostTimestamp, model.LostTimestamp
+		h.BaseTimestamp = model.LostTimestamp
+		h.MaxTimestamp = model.LostTimestamp
 		b = AppendEmpty(b, h)
 		base = h.LastOffset + 1
 	}
 	return b
 }
 
-// IsGapDraft reports whether GapSegment has written an append.
+// IsGapDraft reports whether an append was written by GapSegment, and is yet to be completed as a Loss.
 func IsGapDraft(h *model.AppendHeader) bool {
 	return h.Lost() && h.BaseTimestamp == model.LostTimestamp
 }
@@ -47,8 +48,17 @@ func AppendEmpty(dst []byte, h model.AppendHeader) []byte {
 // GapHeader returns an empty append for the offsets from base up to end, or as many as one append can cover.
 func GapHeader(identity uint32, epoch int32, base, end int64) model.AppendHeader {
 	return model.AppendHeader{
-		Kind: model.KindEmpty, Identity: identity, Length: model.HeaderSize, LeaderEpoch: epoch,
-		BaseOffset: base, LastOffset: base + min(end-base, math.MaxInt32) - 1, BaseTimestamp: -1, MaxTimestamp: -1,
-		ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1, LastSequence: -1,
+		Kind:          model.KindEmpty,
+		Identity:      identity,
+		Length:        model.HeaderSize,
+		LeaderEpoch:   epoch,
+		BaseOffset:    base,
+		LastOffset:    base + min(end-base, math.MaxInt32) - 1,
+		BaseTimestamp: -1,
+		MaxTimestamp:  -1,
+		ProducerID:    -1,
+		ProducerEpoch: -1,
+		BaseSequence:  -1,
+		LastSequence:  -1,
 	}
 }

@@ -19,7 +19,7 @@ type IndexEntry struct {
 	Position int64
 	// MaxBefore is at least the largest timestamp of the segment's records before the position.
 	MaxBefore int64
-	Block     bool
+	Block     bool // the entry points to a block inside an append
 }
 
 // IndexCandidates visits the positions in a stored append that an index entry may point to: first, which is the append's
@@ -29,6 +29,8 @@ func IndexCandidates(first IndexEntry, stored []byte, maxTimestamp int64, visit 
 	if len(stored) <= IndexStride || model.IsPacked(stored) {
 		return
 	}
+
+	// Blocks have no maximum timestamp of their own, so that of the whole append serves as the bound.
 	before := max(first.MaxBefore, maxTimestamp)
 	for pos := nextBlock(stored, 0); pos != 0; pos = nextBlock(stored, pos) {
 		visit(IndexEntry{Offset: FirstOffset(stored[pos:]), Position: first.Position + int64(pos), MaxBefore: before, Block: true})
@@ -45,6 +47,7 @@ func nextBlock(b []byte, pos int) int {
 	if pos >= len(b) || block.Parse(b[pos:]) != nil || block.Last {
 		return 0
 	}
+
 	pos += block.Size()
 	if pos+model.BlockHeaderSize+8 > len(b) {
 		return 0

@@ -81,18 +81,15 @@ const indexValueSize = 1 + 1 + 8 + 8
 
 // AppendIndexValue appends the value of an index entry.
 func AppendIndexValue(dst []byte, e *IndexEntry) []byte {
-	block := byte(0)
-	if e.Block {
-		block = 1
-	}
-	dst = append(dst, ValueVersion, block)
+	dst = append(dst, ValueVersion, BoolByte(e.Block))
 	dst = binary.BigEndian.AppendUint64(dst, uint64(e.Position))
 	return binary.BigEndian.AppendUint64(dst, uint64(e.MaxBefore))
 }
 
 // MarshalBinary implements encoding.BinaryMarshaler.
 func (e IndexEntry) MarshalBinary() ([]byte, error) {
-	return AppendIndexValue(binary.BigEndian.AppendUint64(nil, uint64(e.Offset)), &e), nil
+	dst := binary.BigEndian.AppendUint64(nil, uint64(e.Offset))
+	return AppendIndexValue(dst, &e), nil
 }
 
 // UnmarshalBinary implements encoding.BinaryUnmarshaler.
@@ -105,10 +102,11 @@ func (e *IndexEntry) UnmarshalBinary(b []byte) error {
 
 // ParseIndexEntry decodes an index entry.
 func ParseIndexEntry(key, value []byte) (e IndexEntry, ok bool) {
-	if len(key) != ShardKeySize+20 {
+	const offsetAt = ShardKeySize + 8 + 4 // after the segment's number and generation
+	if len(key) != offsetAt+8 {
 		return e, false
 	}
-	ok = e.parse(key[ShardKeySize+12:], value)
+	ok = e.parse(key[offsetAt:], value)
 	return e, ok
 }
 
@@ -117,6 +115,7 @@ func (e *IndexEntry) parse(offset, value []byte) (ok bool) {
 	if len(value) != indexValueSize || value[0] != ValueVersion {
 		return false
 	}
+
 	e.Offset = int64(binary.BigEndian.Uint64(offset))
 	e.Block = value[1] == 1
 	e.Position = int64(binary.BigEndian.Uint64(value[2:]))
@@ -143,37 +142,44 @@ const segmentValueSize = 1 + 1 + 4 + 4 + 7*8
 
 // AppendSegmentKey appends the key of a SegmentMeta.
 func AppendSegmentKey(dst []byte, id model.ShardID, number uint64) []byte {
-	return binary.BigEndian.AppendUint64(AppendShardKey(dst, KeySegment, id), number)
+	dst = AppendShardKey(dst, KeySegment, id)
+	return binary.BigEndian.AppendUint64(dst, number)
 }
 
 // Append appends the encoded value.
 func (m *SegmentMeta) Append(dst []byte) []byte {
-	sealed := byte(0)
-	if m.Sealed {
-		sealed = 1
-	}
-	dst = append(dst, ValueVersion, sealed)
-	dst = binary.BigEndian.AppendUint32(dst, m.Generation)
-	dst = binary.BigEndian.AppendUint32(dst, uint32(m.Epoch))
-	for _, v := range [...]int64{m.Base, m.End, m.Bytes, m.Created, m.MaxTimestamp, m.MaxTimestampBase, m.LastWritten} {
-		dst = binary.BigEndian.AppendUint64(dst, uint64(v))
-	}
-	return dst
+	be := binary.BigEndian
+	dst = append(dst, ValueVersion, BoolByte(m.Sealed))
+	dst = be.AppendUint32(dst, m.Generation)
+	dst = be.AppendUint32(dst, uint32(m.Epoch))
+	dst = be.AppendUint64(dst, uint64(m.Base))
+	dst = be.AppendUint64(dst, uint64(m.End))
+	dst = be.AppendUint64(dst, uint64(m.Bytes))
+	dst = be.AppendUint64(dst, uint64(m.Created))
+	dst = be.AppendUint64(dst, uint64(m.MaxTimestamp))
+	dst = be.AppendUint64(dst, uint64(m.MaxTimestampBase))
+	return be.AppendUint64(dst, uint64(m.LastWritten))
 }
 
-// Parse decodes the value. Errors wrap ErrCorrupt.
+// Parse decodes an entry. rest is the part of its key after the shard. Errors wrap ErrCorrupt.
 func (m *SegmentMeta) Parse(rest, value []byte) error {
 	if len(rest) != 8 || len(value) != segmentValueSize || value[0] != ValueVersion {
 		return fmt.Errorf("segment entry: %w", ErrCorrupt)
 	}
+
 	be := binary.BigEndian
 	m.Number = be.Uint64(rest)
 	m.Sealed = value[1] == 1
 	m.Generation = be.Uint32(value[2:])
 	m.Epoch = int32(be.Uint32(value[6:]))
-	for i, v := range [...]*int64{&m.Base, &m.End, &m.Bytes, &m.Created, &m.MaxTimestamp, &m.MaxTimestampBase, &m.LastWritten} {
-		*v = int64(be.Uint64(value[10+8*i:]))
-	}
+	m.Base = int64(be.Uint64(value[10:]))
+	m.End = int64(be.Uint64(value[18:]))
+	m.Bytes = int64(be.Uint64(value[26:]))
+	m.Created = int64(be.Uint64(value[34:]))
+	m.MaxTimestamp = int64(be.Uint64(value[42:]))
+	m.MaxTimestampBase = int64(be.Uint64(value[50:]))
+	m.LastWritten = int64(be.Uint64(value[58:]))
+
 	if m.Base < 0 || m.End < m.Base || m.Bytes < SegmentHeaderSize {
 		return fmt.Errorf("segment entry: %w", ErrCorrupt)
 	}
@@ -187,7 +193,8 @@ func (m SegmentMeta) MarshalBinary() ([]byte, error) {
 
 // UnmarshalBinary implements encoding.BinaryUnmarshaler.
 func (m *SegmentMeta) UnmarshalBinary(b []byte) error {
-	return m.Parse(b[:min(8, len(b))], b[min(8, len(b)):])
+	numberEnd := min(8, len(b))
+	return m.Parse(b[:numberEnd], b[numberEnd:])
 }
 
 // CheckpointValue records how far a shard's log is known to be durable and valid. Recovery scans the rest.
@@ -202,9 +209,11 @@ type CheckpointValue struct {
 // Append appends the encoded value.
 func (c *CheckpointValue) Append(dst []byte) []byte {
 	dst = append(dst, ValueVersion)
-	for _, v := range [...]int64{int64(c.Segment), c.Position, c.Next, c.HighWatermark} {
-		dst = binary.BigEndian.AppendUint64(dst, uint64(v))
-	}
+	dst = binary.BigEndian.AppendUint64(dst, c.Segment)
+	dst = binary.BigEndian.AppendUint64(dst, uint64(c.Position))
+	dst = binary.BigEndian.AppendUint64(dst, uint64(c.Next))
+	dst = binary.BigEndian.AppendUint64(dst, uint64(c.HighWatermark))
+
 	dst = binary.BigEndian.AppendUint32(dst, uint32(len(c.Epochs)))
 	for _, e := range c.Epochs {
 		dst = binary.BigEndian.AppendUint32(dst, uint32(e.Epoch))
@@ -215,18 +224,24 @@ func (c *CheckpointValue) Append(dst []byte) []byte {
 
 // Parse decodes the value. Errors wrap ErrCorrupt.
 func (c *CheckpointValue) Parse(value []byte) error {
-	const fixed = 1 + 4*8 + 4
+	const fixed = 1 + 4*8 + 4 // ends with the number of epochs
+	const epochSize = 4 + 8
 	be := binary.BigEndian
-	if len(value) < fixed || value[0] != ValueVersion || int64(len(value)-fixed) != 12*int64(be.Uint32(value[33:])) {
+	if len(value) < fixed || value[0] != ValueVersion || int64(len(value)-fixed) != epochSize*int64(be.Uint32(value[33:])) {
 		return fmt.Errorf("checkpoint: %w", ErrCorrupt)
 	}
+
 	c.Segment = be.Uint64(value[1:])
 	c.Position = int64(be.Uint64(value[9:]))
 	c.Next = int64(be.Uint64(value[17:]))
 	c.HighWatermark = int64(be.Uint64(value[25:]))
-	for b := value[fixed:]; len(b) > 0; b = b[12:] {
-		c.Epochs = append(c.Epochs, EpochEntry{int32(be.Uint32(b)), int64(be.Uint64(b[4:]))})
+	for b := value[fixed:]; len(b) > 0; b = b[epochSize:] {
+		c.Epochs = append(c.Epochs, EpochEntry{
+			Epoch: int32(be.Uint32(b)),
+			Start: int64(be.Uint64(b[4:])),
+		})
 	}
+
 	if c.Position < SegmentHeaderSize || c.Next < 0 {
 		return fmt.Errorf("checkpoint: %w", ErrCorrupt)
 	}

@@ -26,12 +26,14 @@ type Loss struct {
 
 // Append encodes the markers, and empty appends for the other offsets. AppendHeader.Lost holds for all of them.
 func (l *Loss) Append(dst []byte, identity uint32) []byte {
-	markers, next := l.place(), l.Base
+	markers := l.place()
+	next := l.Base
 	for _, offset := range slices.Sorted(maps.Keys(markers)) {
 		dst = l.appendEmpty(dst, identity, next, offset)
 		next = offset + 1
 
-		o, h := markers[offset], l.header(identity, offset, next)
+		o := markers[offset]
+		h := l.header(identity, offset, next)
 		h.ProducerID, h.ProducerEpoch = o.ProducerID, o.ProducerEpoch
 		dst = AppendMarker(dst, h, o.Commit)
 	}
@@ -49,6 +51,7 @@ func (l *Loss) place() map[int64]Outcome {
 			markers[o.Offset] = o //rule: a gap has the markers of its transactions
 		}
 	}
+
 	for offset := l.Base; offset < l.End && len(unplaced) > 0; offset++ {
 		if _, taken := markers[offset]; !taken {
 			markers[offset] = unplaced[0]
@@ -67,7 +70,8 @@ func (l *Loss) appendEmpty(dst []byte, identity uint32, base, end int64) []byte 
 	return dst
 }
 
-// header takes the epoch of the last offset, which is the one that a follower compares with its leader's.
+// header returns the header of an append for lost offsets. It has the leader epoch of its last offset, which is the one that a
+// follower compares with its leader's.
 func (l *Loss) header(identity uint32, base, end int64) model.AppendHeader {
 	h := GapHeader(identity, 0, base, end)
 	h.LeaderEpoch = l.EpochAt(h.LastOffset)
@@ -77,7 +81,9 @@ func (l *Loss) header(identity uint32, base, end int64) model.AppendHeader {
 
 // AppendMarker encodes a transaction marker with the offset, epoch, timestamps and producer of h.
 func AppendMarker(dst []byte, h model.AppendHeader, commit bool) []byte {
-	h.Kind, h.Flags = model.KindControl, model.FlagControl|model.FlagTransactional
+	h.Kind = model.KindControl
+	h.Flags = model.FlagControl | model.FlagTransactional
+
 	var b model.Builder
 	b.Begin(dst, h.Identity, &h, h.BaseOffset)
 	b.AddMarker(h.BaseOffset, model.Marker{Commit: commit})

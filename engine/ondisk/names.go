@@ -37,7 +37,8 @@ func ParseSegmentName(name string) (number uint64, generation uint32, ok bool) {
 	if !ok {
 		return 0, 0, false
 	}
-	digits, count, later := strings.Cut(digits, "-")
+
+	digits, generationDigits, hasGeneration := strings.Cut(digits, "-")
 	if len(digits) != 20 {
 		return 0, 0, false
 	}
@@ -45,10 +46,11 @@ func ParseSegmentName(name string) (number uint64, generation uint32, ok bool) {
 	if err != nil {
 		return 0, 0, false
 	}
-	if !later {
+	if !hasGeneration {
 		return number, 1, true
 	}
-	g, err := strconv.ParseUint(count, 10, 32)
+
+	g, err := strconv.ParseUint(generationDigits, 10, 32)
 	generation = uint32(g)
 	return number, generation, err == nil && generation > 1 && SegmentFileName(number, generation) == name
 }
@@ -59,6 +61,7 @@ func ParseShardName(name string) (id model.ShardID, ok bool) {
 	if !ok || len(topic) != 2*len(id.Topic) {
 		return id, false
 	}
+
 	for i := range id.Topic {
 		v, err := strconv.ParseUint(topic[2*i:2*i+2], 16, 8)
 		if err != nil {
@@ -66,6 +69,7 @@ func ParseShardName(name string) (id model.ShardID, ok bool) {
 		}
 		id.Topic[i] = byte(v)
 	}
+
 	p, err := strconv.ParseInt(partition, 10, 32)
 	if err != nil || p < 0 {
 		return id, false

@@ -23,7 +23,8 @@ func MayBePadding(position, size int64) bool {
 // EndsInPadding reports whether the invalid bytes [position, end) are a write that was interrupted inside padding, meaning that
 // only zeros follow from their last page on. Without padding, the file would have ended there.
 func EndsInPadding(f io.ReaderAt, position, end, size int64) bool {
-	from := max(position, (end-1)&^(pageBytes-1))
+	lastPage := (end - 1) &^ (pageBytes - 1)
+	from := max(position, lastPage)
 	if !MayBePadding(from, size) {
 		return false
 	}

@@ -19,13 +19,19 @@ var ErrPlaceholder = errors.New("the records were damaged in the log that this o
 // timestamps and producer of h, so that the state derived from the log stays the same. Its only block has an inverted checksum.
 // So readers of every release refuse it as they refuse the damage, and it is repaired in the same way.
 func AppendPlaceholder(dst []byte, h model.AppendHeader) []byte {
-	h.Kind, h.Flags, h.Codec, h.DeleteHorizon = model.KindData, h.Flags&model.FlagTransactional, model.CodecNone, 0
+	h.Kind = model.KindData
+	h.Flags &= model.FlagTransactional
+	h.Codec = model.CodecNone
+	h.DeleteHorizon = 0
+
 	var b model.Builder
 	b.Begin(dst, h.Identity, &h, h.BaseOffset)
 	b.AddValue(h.BaseOffset, 0, []byte(placeholderValue))
 	out := b.Finish(nil)
+
+	checksumAt := len(dst) + model.HeaderSize
 	for i := range model.BlockSumStart {
-		out[len(dst)+model.HeaderSize+i] ^= 0xFF
+		out[checksumAt+i] ^= 0xFF
 	}
 	return out
 }
@@ -33,5 +39,8 @@ func AppendPlaceholder(dst []byte, h model.AppendHeader) []byte {
 // IsPlaceholder reports whether b begins with exactly what AppendPlaceholder encodes.
 func IsPlaceholder(b []byte, identity uint32) bool {
 	var h model.AppendHeader
-	return h.Parse(b, identity) == nil && int(h.Length) == placeholderBytes && bytes.HasPrefix(b, AppendPlaceholder(nil, h))
+	if err := h.Parse(b, identity); err != nil {
+		return false
+	}
+	return int(h.Length) == placeholderBytes && bytes.HasPrefix(b, AppendPlaceholder(nil, h))
 }

@@ -14,6 +14,7 @@ func ScanAppend(b []byte, generation, identity uint32, next int64, epoch int32) 
 	if generation > 1 {
 		expect = -1
 	}
+
 	h, n, err = model.ScanAppend(b, identity, expect, epoch)
 	if errors.Is(err, model.ErrChecksum) && IsPlaceholder(b, identity) {
 		n, err = int(h.Length), nil

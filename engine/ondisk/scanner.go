@@ -37,41 +37,52 @@ type Extent struct {
 }
 
 // HasHeader reports whether the extent is one append whose header is intact.
-func (s *Extent) HasHeader() bool { return s.Header.Length != 0 }
+func (e *Extent) HasHeader() bool { return e.Header.Length != 0 }
 
 // Missing reports whether the extent's file does not exist.
-func (s *Extent) Missing() bool { return errors.Is(s.Err, fs.ErrNotExist) }
+func (e *Extent) Missing() bool { return errors.Is(e.Err, fs.ErrNotExist) }
 
 // Scanner divides a segment file into intact appends and damage. Unlike a reader it goes on behind damage, also behind unreadable
 // blocks and the end of a file that is too short. It blocks.
 type Scanner struct {
-	File           io.ReaderAt
-	Identity       uint32
-	Position, Size int64 // of the next extent, which must begin an append; of the segment's end
-	Next, End      int64 // the same as offsets; End is math.MaxInt64 if it is not known
+	File     io.ReaderAt
+	Identity uint32
+	Position int64 // where the next extent begins, which must be the start of an append
+	Size     int64 // the position of the segment's end
+	Next     int64 // the lowest offset that the next extent may have
+	End      int64 // the offset after the segment, or math.MaxInt64 if it is not known
 
 	window []byte
 	start  int64     // the position of window
 	failed []failure // the reads that have failed at or after Position
 }
 
+// failure is a range of positions that could not be read.
 type failure struct {
 	from, to int64
 	err      error
 }
 
 // More reports whether another extent follows.
-func (s *Scanner) More() bool { return s.Position < s.Size || s.Next < s.End && s.End != math.MaxInt64 }
+func (s *Scanner) More() bool {
+	offsetsLeft := s.Next < s.End && s.End != math.MaxInt64
+	return s.Position < s.Size || offsetsLeft
+}
 
 // Step returns the next extent, and its bytes if it is intact. They are valid until the next call. It fails only for a
-// shortage, see diskio.Short.
+// shortage of resources, see diskio.Short. Damage and other read errors are reported in the extent.
 func (s *Scanner) Step() (st Extent, stored []byte, err error) {
 	st = Extent{From: s.Position, Base: s.Next, After: s.Next}
 	if s.Position >= s.Size {
-		st.To, st.End, st.Err, s.Next = st.From, s.End, errNoBytes, s.End
+		st.To = st.From
+		st.End = s.End
+		st.Err = errNoBytes
+		s.Next = s.End
 		return st, nil, nil
 	}
-	if stored, err = s.read(st.From, model.HeaderSize); err != nil {
+
+	stored, err = s.read(st.From, model.HeaderSize)
+	if err != nil {
 		return st, nil, err
 	}
 	st.Err = s.parse(&st.Header, stored, st.From)
@@ -79,23 +90,31 @@ func (s *Scanner) Step() (st Extent, stored []byte, err error) {
 		st.Header = model.AppendHeader{}
 		st.To, st.End, err = s.findHeader(st.From + 1)
 	} else {
-		st.To, st.Base, st.End = st.From+int64(st.Header.Length), st.Header.BaseOffset, st.Header.LastOffset+1
-		if stored, err = s.read(st.From, int64(st.Header.Length)); err == nil {
+		st.To = st.From + int64(st.Header.Length)
+		st.Base, st.End = st.Header.BaseOffset, st.Header.LastOffset+1
+		stored, err = s.read(st.From, int64(st.Header.Length))
+		if err == nil {
 			st.Err = new(model.AppendHeader).Verify(stored, s.Identity)
 		}
 	}
 	if err != nil {
 		return st, nil, err
 	}
+
 	if st.Err != nil && IsPlaceholder(stored, s.Identity) {
-		st.Placeholder, st.Err = true, ErrPlaceholder
+		st.Placeholder = true
+		st.Err = ErrPlaceholder
 	}
+
+	// Unreadable bytes were replaced by zeros, so the read error overrides the result of the verification.
 	if len(s.failed) > 0 && s.failed[0].from < st.To {
 		st.Err = s.failed[0].err
 		st.Unreadable = !st.Missing()
 		s.failed = slices.DeleteFunc(s.failed, func(f failure) bool { return f.to <= st.To })
 	}
-	s.Position, s.Next = st.To, st.End
+
+	s.Position = st.To
+	s.Next = st.End
 	if st.Err != nil {
 		stored = nil
 	}
@@ -104,24 +123,37 @@ func (s *Scanner) Step() (st Extent, stored []byte, err error) {
 
 // Skip passes the appends that end below an offset, as far as their headers are intact. It does not verify their records.
 func (s *Scanner) Skip(offset int64) error {
-	for h := (model.AppendHeader{}); s.Position < s.Size; s.Position, s.Next = s.Position+int64(h.Length), h.LastOffset+1 {
+	var h model.AppendHeader
+	for s.Position < s.Size {
 		b, err := s.read(s.Position, model.HeaderSize)
-		if err != nil || s.parse(&h, b, s.Position) != nil || h.LastOffset >= offset {
+		intact := false
+		if err == nil {
+			intact = s.parse(&h, b, s.Position) == nil
+		}
+		if !intact || h.LastOffset >= offset {
 			s.failed = slices.DeleteFunc(s.failed, func(f failure) bool { return f.to <= s.Position })
 			return err
 		}
+
+		s.Position += int64(h.Length)
+		s.Next = h.LastOffset + 1
 	}
 	return nil
 }
 
 // Find returns the first intact append that ends at or above an offset. Its bytes are nil if there is none.
 func (s *Scanner) Find(offset int64) (st Extent, stored []byte, err error) {
-	for err = s.Skip(offset); err == nil && s.More(); err = s.Skip(offset) {
-		if st, stored, err = s.Step(); err != nil || stored != nil {
+	for {
+		err = s.Skip(offset)
+		if err != nil || !s.More() {
+			return Extent{}, nil, err
+		}
+
+		st, stored, err = s.Step()
+		if err != nil || stored != nil {
 			return st, stored, err
 		}
 	}
-	return Extent{}, nil, err
 }
 
 // parse accepts only a header that fits into what is left of the segment.
@@ -139,17 +171,24 @@ func (s *Scanner) parse(h *model.AppendHeader, b []byte, position int64) error {
 func (s *Scanner) findHeader(position int64) (_, base int64, err error) {
 	const magicAt = 4
 	magic := []byte{model.Magic >> 8, model.Magic & math.MaxUint8}
-	for h := (model.AppendHeader{}); position+model.HeaderSize <= s.Size; position++ {
+
+	var h model.AppendHeader
+	for position+model.HeaderSize <= s.Size {
 		if _, err := s.read(position, model.HeaderSize); err != nil {
 			return 0, 0, err
 		}
+
 		b := s.window[position-s.start:]
-		if at := bytes.Index(b[magicAt:], magic); at < 0 {
-			position += int64(len(b) - model.HeaderSize)
-		} else if at > 0 {
-			position += int64(at - 1)
-		} else if s.parse(&h, b, position) == nil {
-			return position, h.BaseOffset, nil
+		switch at := bytes.Index(b[magicAt:], magic); {
+		case at < 0: // No whole header is left in the window.
+			position += int64(len(b)-model.HeaderSize) + 1
+		case at > 0:
+			position += int64(at)
+		default:
+			if err := s.parse(&h, b, position); err == nil {
+				return position, h.BaseOffset, nil
+			}
+			position++
 		}
 	}
 	return s.Size, s.End, nil
@@ -158,11 +197,15 @@ func (s *Scanner) findHeader(position int64) (_, base int64, err error) {
 // read returns n bytes, or as many as the segment has left. Positions must not decrease.
 func (s *Scanner) read(position, n int64) ([]byte, error) {
 	n = min(n, s.Size-position)
-	if have := s.start + int64(len(s.window)) - position; have < n {
+	have := s.start + int64(len(s.window)) - position
+	if have < n {
+		// The window slides to position and keeps the bytes that it has, so that no bad block is read again.
 		have = max(have, 0)
 		copy(s.window, s.window[int64(len(s.window))-have:])
 		size := min(max(n, have+scanWindow), s.Size-position)
-		s.window, s.start = slices.Grow(s.window[:have], int(size-have))[:size], position
+		s.window = slices.Grow(s.window[:have], int(size-have))[:size]
+		s.start = position
+
 		if err := ReadAround(s.File, s.window[have:], position+have, s.noteFailure); err != nil {
 			s.window = s.window[:have]
 			return nil, err
@@ -172,28 +215,34 @@ func (s *Scanner) read(position, n int64) ([]byte, error) {
 }
 
 // ReadAround reads b, with zeros in place of what is beyond the end of the file or unreadable. It reports the latter to failed, and
-// fails only for a shortage.
+// fails only for a shortage of resources, see diskio.Short.
 func ReadAround(file io.ReaderAt, b []byte, position int64, failed func(from, to int64, err error)) error {
-	var cause error
-	for step, bad := int64(len(b)), 0; len(b) > 0; {
+	var cause error // the error of the first attempt, which reads all of b
+	step := int64(len(b))
+	bad := 0
+	for len(b) > 0 {
 		part := b[:min(step, int64(len(b)))]
 		n, err := 0, cause
 		if bad < badBlocksMax {
 			n, err = file.ReadAt(part, position)
 		}
+
 		switch {
 		case diskio.Short(err):
 			return err
 		case err == nil || errors.Is(err, io.EOF):
 			clear(part[n:])
 		case cause == nil: // Reading block by block shows which ones are bad.
-			cause, part = err, nil
+			cause = err
+			part = nil
 		default:
 			clear(part)
 			failed(position, position+int64(len(part)), cmp.Or(err, cause))
 			bad++
 		}
-		b, position = b[len(part):], position+int64(len(part))
+
+		b = b[len(part):]
+		position += int64(len(part))
 		step = diskio.BlockBytes - position%diskio.BlockBytes
 	}
 	return nil
@@ -203,7 +252,7 @@ func (s *Scanner) noteFailure(from, to int64, err error) {
 	if last := len(s.failed) - 1; last >= 0 && s.failed[last].to == from {
 		s.failed[last].to = to
 	} else {
-		s.failed = append(s.failed, failure{from, to, err})
+		s.failed = append(s.failed, failure{from: from, to: to, err: err})
 	}
 }
 

@@ -30,7 +30,14 @@ type SegmentHeader struct {
 
 // Header returns the header of the segment's file.
 func (m *SegmentMeta) Header(id model.ShardID) SegmentHeader {
-	return SegmentHeader{Shard: id, Number: m.Number, Generation: m.Generation, BaseOffset: m.Base, LeaderEpoch: m.Epoch, Created: m.Created}
+	return SegmentHeader{
+		Shard:       id,
+		Number:      m.Number,
+		Generation:  m.Generation,
+		BaseOffset:  m.Base,
+		LeaderEpoch: m.Epoch,
+		Created:     m.Created,
+	}
 }
 
 // Put writes the frame with its checksum into dst[:SegmentHeaderSize].
@@ -38,6 +45,7 @@ func (h *SegmentHeader) Put(dst []byte) {
 	be := binary.BigEndian
 	d := dst[:SegmentHeaderSize:SegmentHeaderSize]
 	clear(d)
+
 	be.PutUint32(d[4:], segmentMagic)
 	be.PutUint16(d[8:], segmentHeaderVersion)
 	copy(d[12:], h.Shard.Topic[:])
@@ -47,6 +55,7 @@ func (h *SegmentHeader) Put(dst []byte) {
 	be.PutUint32(d[44:], uint32(h.LeaderEpoch))
 	be.PutUint64(d[48:], uint64(h.BaseOffset))
 	be.PutUint64(d[56:], uint64(h.Created))
+
 	be.PutUint32(d, perf.CRC32C(d[4:]))
 }
 
@@ -66,6 +75,7 @@ func (h *SegmentHeader) Parse(b []byte) error {
 	if v := be.Uint16(d[8:]); v != segmentHeaderVersion {
 		return fmt.Errorf("segment header: %w %d, this program knows %d", model.ErrVersion, v, segmentHeaderVersion)
 	}
+
 	copy(h.Shard.Topic[:], d[12:])
 	h.Shard.Partition = int32(be.Uint32(d[28:]))
 	h.Number = be.Uint64(d[32:])
@@ -73,6 +83,7 @@ func (h *SegmentHeader) Parse(b []byte) error {
 	h.LeaderEpoch = int32(be.Uint32(d[44:]))
 	h.BaseOffset = int64(be.Uint64(d[48:]))
 	h.Created = int64(be.Uint64(d[56:]))
+
 	if h.BaseOffset < 0 || h.Shard.Partition < 0 {
 		return fmt.Errorf("segment header: %w: base offset %d, partition %d", ErrCorrupt, h.BaseOffset, h.Shard.Partition)
 	}
@@ -86,6 +97,7 @@ func ReadSegmentHeader(fsys diskio.FS, path string) (h SegmentHeader, err error)
 		return h, fmt.Errorf("open segment %s: %w", path, err)
 	}
 	defer f.Close()
+
 	var frame [SegmentHeaderSize]byte
 	n, err := f.ReadAt(frame[:], 0)
 	if err != nil && !errors.Is(err, io.EOF) {

@@ -33,20 +33,31 @@ type SegmentWriter struct {
 	file     diskio.File
 	out      WrittenSegment
 	indexed  int64 // the position of the last index entry
-	position int64 // that of Buffer
+	position int64 // where in the file Buffer will be written
 	waited   int64 // writeback has completed below this position, though without an fsync
 }
 
 // Create begins the file of a segment, with a suffix to its name. m gives its header and the time of its last append.
 func (w *SegmentWriter) Create(fsys diskio.FS, dir, suffix string, id model.ShardID, m SegmentMeta, bytesMax int64) (err error) {
-	m.Sealed, m.End, m.MaxTimestamp, m.MaxTimestampBase = true, m.Base, NoTimestamp, -1
+	m.Sealed = true
+	m.End = m.Base
+	m.MaxTimestamp = NoTimestamp
+	m.MaxTimestampBase = -1
 	w.out = WrittenSegment{Path: filepath.Join(dir, SegmentFileName(m.Number, m.Generation)), Meta: m}
+
 	file, err := fsys.Create(w.out.Path + suffix)
 	if err != nil {
 		return fmt.Errorf("create segment %s: %w: %w", w.out.Path, ErrStorage, err)
 	}
 	_ = file.Preallocate(0, bytesMax) // It is only an optimization.
-	w.fs, w.path, w.file, w.indexed, w.position, w.waited = fsys, w.out.Path+suffix, file, SegmentHeaderSize, 0, 0
+
+	w.fs = fsys
+	w.path = w.out.Path + suffix
+	w.file = file
+	w.indexed = SegmentHeaderSize
+	w.position = 0
+	w.waited = 0
+
 	if cap(w.Buffer) < WriteBytes {
 		w.Buffer = make([]byte, 0, 2*WriteBytes)
 	}
@@ -66,22 +77,26 @@ func (w *SegmentWriter) Add(h *model.AppendHeader, stored []byte) error {
 	return w.Added(h, start)
 }
 
-// Added takes the append at Buffer[start:].
+// Added indexes the append that was encoded at Buffer[start:], and writes the buffer if it is full.
 func (w *SegmentWriter) Added(h *model.AppendHeader, start int) error {
 	m := &w.out.Meta
 	if h.BaseOffset < m.End {
 		return fmt.Errorf("%w: segment %s: %w: offset %d after %d", ErrCorrupt, w.out.Path, model.ErrOrder, h.BaseOffset, m.End-1)
 	}
+
 	first := IndexEntry{Offset: h.BaseOffset, Position: w.position + int64(start), MaxBefore: m.MaxTimestamp}
 	IndexCandidates(first, w.Buffer[start:], h.MaxTimestamp, func(e IndexEntry) {
 		if e.Position-w.indexed >= IndexStride {
-			w.out.Index, w.indexed = append(w.out.Index, e), e.Position
+			w.out.Index = append(w.out.Index, e)
+			w.indexed = e.Position
 		}
 	})
+
 	if h.MaxTimestamp > m.MaxTimestamp {
 		m.MaxTimestamp, m.MaxTimestampBase = h.MaxTimestamp, h.BaseOffset
 	}
 	m.End = h.LastOffset + 1
+
 	if len(w.Buffer) < WriteBytes {
 		return nil
 	}
@@ -94,14 +109,18 @@ func (w *SegmentWriter) flush() error {
 	if err := w.Pace(len(w.Buffer)); err != nil {
 		return err
 	}
+
 	_, err := w.file.WriteAt(w.Buffer, w.position)
 	if err == nil {
 		err = w.file.WriteBack(w.position, n, false)
 	}
-	w.position, w.Buffer = w.position+n, w.Buffer[:0]
+	w.position += n
+	w.Buffer = w.Buffer[:0]
+
 	if err == nil && w.position-w.waited >= w.WindowBytes {
-		err = w.file.WriteBack(w.waited, w.position-w.WindowBytes/2-w.waited, true)
-		w.waited = w.position - w.WindowBytes/2
+		upTo := w.position - w.WindowBytes/2
+		err = w.file.WriteBack(w.waited, upTo-w.waited, true)
+		w.waited = upTo
 	}
 	if err != nil {
 		return fmt.Errorf("write segment %s at %d: %w: %w", w.out.Path, w.position-n, ErrStorage, err)
@@ -117,16 +136,19 @@ func (w *SegmentWriter) Finish(end int64) (WrittenSegment, error) {
 	if err := w.flush(); err != nil {
 		return WrittenSegment{}, err
 	}
+
 	err := w.file.ReleasePreallocated()
 	if err == nil {
 		err = w.file.Sync() // If it fails, the file is discarded: nothing depends on it yet.
 	}
 	if err == nil {
-		err, w.file = w.file.Close(), nil
+		err = w.file.Close()
+		w.file = nil
 	}
 	if err != nil {
 		return WrittenSegment{}, fmt.Errorf("finish segment %s: %w: %w", w.out.Path, ErrStorage, err)
 	}
+
 	w.out.Meta.Bytes = w.position
 	return w.out, nil
 }
@@ -142,5 +164,8 @@ func (w *SegmentWriter) Abandon() {
 	if w.path != "" {
 		_ = w.fs.Remove(w.path) // On failure, the next start removes the file.
 	}
-	w.path, w.file, w.Buffer = "", nil, w.Buffer[:0]
+
+	w.path = ""
+	w.file = nil
+	w.Buffer = w.Buffer[:0]
 }

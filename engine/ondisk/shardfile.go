@@ -37,6 +37,7 @@ func ReplaceFile(fsys diskio.FS, path string, b []byte, durable bool) error {
 	if err != nil {
 		return err
 	}
+
 	_, err = f.WriteAt(b, 0)
 	if err == nil && durable {
 		err = f.Sync()
@@ -44,6 +45,7 @@ func ReplaceFile(fsys diskio.FS, path string, b []byte, durable bool) error {
 	if closeErr := f.Close(); err == nil {
 		err = closeErr
 	}
+
 	if err == nil {
 		err = fsys.Rename(temporary, path)
 	}
@@ -60,6 +62,7 @@ func ReadShardFile(fsys diskio.FS, dir string, id model.ShardID) (content ShardF
 	if err != nil {
 		return content, fmt.Errorf("read %s: %w", path, err)
 	}
+
 	if len(bytes.TrimLeft(b, "\x00")) == 0 {
 		return content, fmt.Errorf("read %s: %w", path, ErrUnwritten)
 	}
@@ -80,6 +83,7 @@ func ReadFile(fsys diskio.FS, path string, max int64) ([]byte, error) {
 		return nil, err
 	}
 	defer f.Close()
+
 	size, err := f.Size()
 	if err != nil {
 		return nil, err
@@ -87,6 +91,7 @@ func ReadFile(fsys diskio.FS, path string, max int64) ([]byte, error) {
 	if size > max {
 		return nil, fmt.Errorf("%w: %d bytes", ErrCorrupt, size)
 	}
+
 	b := make([]byte, size)
 	if _, err := f.ReadAt(b, 0); err != nil && size > 0 {
 		return nil, err
