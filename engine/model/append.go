@@ -56,6 +56,7 @@ type AppendHeader struct {
 func (h *AppendHeader) Put(dst []byte) {
 	be := binary.BigEndian
 	d := dst[:HeaderSize:HeaderSize]
+
 	be.PutUint16(d[4:], Magic)
 	d[6] = Version
 	d[7] = byte(h.Kind)
@@ -84,6 +85,7 @@ func (h *AppendHeader) Put(dst []byte) {
 	be.PutUint32(d[92:], h.BodyCRC)
 	be.PutUint32(d[96:], h.ContentLength)
 	clear(d[100:])
+
 	be.PutUint32(d, perf.UpdateCRC32C(h.Identity, d[4:]))
 }
 
@@ -99,6 +101,8 @@ func (h *AppendHeader) Parse(b []byte, identity uint32) error {
 	if be.Uint16(d[4:]) != Magic {
 		return ErrNotAppend
 	}
+
+	// The checksum is seeded with the stored identity, so that another shard's append can be told from damage.
 	h.Identity = be.Uint32(d[12:])
 	if be.Uint32(d) != perf.UpdateCRC32C(h.Identity, d[4:]) {
 		return fmt.Errorf("append header: %w", ErrChecksum)
@@ -109,7 +113,11 @@ func (h *AppendHeader) Parse(b []byte, identity uint32) error {
 	if d[6] != Version {
 		return fmt.Errorf("append header: %w %d, this program knows %d", ErrVersion, d[6], Version)
 	}
-	h.Kind, h.Flags, h.Codec = Kind(d[7]), Flags(be.Uint16(d[8:])), Codec(d[10])
+
+	h.Kind = Kind(d[7])
+	h.Flags = Flags(be.Uint16(d[8:]))
+	h.Codec = Codec(d[10])
+	h.BodyCodec = Codec(d[11])
 	h.Length = be.Uint32(d[16:])
 	h.RecordCount = be.Uint32(d[20:])
 	h.BlockCount = be.Uint32(d[24:])
@@ -122,12 +130,16 @@ func (h *AppendHeader) Parse(b []byte, identity uint32) error {
 	h.ProducerEpoch = int16(be.Uint16(d[72:]))
 	h.BaseSequence = int32(be.Uint32(d[76:]))
 	h.LastSequence = int32(be.Uint32(d[80:]))
-	if at := int64(be.Uint64(d[84:])); h.Flags&FlagDeleteHorizon != 0 {
-		h.DeleteHorizon, h.TransactionStarted = at, 0
+	if h.Flags&FlagDeleteHorizon != 0 {
+		h.DeleteHorizon = int64(be.Uint64(d[84:]))
+		h.TransactionStarted = 0
 	} else {
-		h.DeleteHorizon, h.TransactionStarted = 0, at
+		h.DeleteHorizon = 0
+		h.TransactionStarted = int64(be.Uint64(d[84:]))
 	}
-	h.BodyCodec, h.BodyCRC, h.ContentLength = Codec(d[11]), be.Uint32(d[92:]), be.Uint32(d[96:])
+	h.BodyCRC = be.Uint32(d[92:])
+	h.ContentLength = be.Uint32(d[96:])
+
 	if h.BodyCodec > CodecMax {
 		return fmt.Errorf("append header: %w %d", ErrBodyCodec, d[11])
 	}
@@ -145,7 +157,7 @@ func (h *AppendHeader) Parse(b []byte, identity uint32) error {
 func (h *AppendHeader) check() error {
 	switch h.Kind {
 	case KindData, KindControl:
-		if h.RecordCount == 0 || h.BlockCount == 0 && !h.Packed() || h.BlockCount > h.RecordCount {
+		if h.RecordCount == 0 || (h.BlockCount == 0 && !h.Packed()) || h.BlockCount > h.RecordCount {
 			return fmt.Errorf("append header: %w: %d records in %d blocks", ErrMalformed, h.RecordCount, h.BlockCount)
 		}
 	case KindEmpty:
@@ -159,12 +171,14 @@ func (h *AppendHeader) check() error {
 	if (h.Kind == KindControl) != (h.Flags&FlagControl != 0) {
 		return fmt.Errorf("append header: %w: kind %s with flags %s", ErrMalformed, h.Kind, h.Flags)
 	}
+
 	span := h.LastOffset - h.BaseOffset
 	if h.BaseOffset < 0 || h.LastOffset < h.BaseOffset || h.LastOffset == math.MaxInt64 ||
 		span > math.MaxInt32 || int64(h.RecordCount) > span+1 {
 		return fmt.Errorf("append header: %w: %d records in offsets %d to %d", ErrMalformed,
 			h.RecordCount, h.BaseOffset, h.LastOffset)
 	}
+
 	if h.Packed() {
 		return h.checkPacked()
 	}

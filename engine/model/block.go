@@ -45,10 +45,15 @@ func (h *BlockHeader) Parse(b []byte) error {
 	if len(b) < BlockHeaderSize {
 		return ErrShort
 	}
+
 	d := b[:BlockHeaderSize:BlockHeaderSize]
-	h.Length, h.Back, h.Count = be.Uint32(d[4:]), be.Uint32(d[8:]), be.Uint32(d[12:])
-	flags := be.Uint32(d[16:])
-	h.First, h.Last = flags&(blockFirst<<24) != 0, flags&(blockLast<<24) != 0
+	h.Length = be.Uint32(d[4:])
+	h.Back = be.Uint32(d[8:])
+	h.Count = be.Uint32(d[12:])
+	flags := be.Uint32(d[16:]) // one byte of flags, then three reserved bytes
+	h.First = flags&(blockFirst<<24) != 0
+	h.Last = flags&(blockLast<<24) != 0
+
 	if flags&^((blockFirst|blockLast)<<24) != 0 {
 		return fmt.Errorf("block header: %w %08x", ErrFlags, flags)
 	}
@@ -70,6 +75,7 @@ func (h *BlockHeader) Verify(b []byte, identity uint32) error {
 	if len(b) < h.Size() {
 		return ErrShort
 	}
+
 	if err := h.CheckSum(b, perf.UpdateFarCRC32C(identity, b[BlockSumStart:h.Size()])); err != nil {
 		return err
 	}

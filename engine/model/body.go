@@ -50,7 +50,10 @@ func (h *AppendHeader) checkPacked() error {
 // together must decompress to contentLength bytes holding the given number of records.
 func (b *Builder) AddPacked(codec Codec, records, contentLength int, body ...[]byte) {
 	h := &b.Header
-	h.BodyCodec, h.RecordCount, h.ContentLength = codec, uint32(records), uint32(contentLength)
+	h.BodyCodec = codec
+	h.RecordCount = uint32(records)
+	h.ContentLength = uint32(contentLength)
+
 	for _, part := range body {
 		b.reserve(len(part))
 		h.BodyCRC = perf.CopyCRC32C(h.BodyCRC, b.buf[b.pos:], part)

@@ -40,12 +40,20 @@ func (b *Builder) Begin(dst []byte, identity uint32, h *AppendHeader, baseOffset
 	b.Header.Identity = identity
 	b.Header.LastOffset = baseOffset + (h.LastOffset - h.BaseOffset)
 	b.Header.BaseOffset = baseOffset
-	b.Header.RecordCount, b.Header.BlockCount = 0, 0
-	b.Header.BodyCodec, b.Header.BodyCRC, b.Header.ContentLength = CodecNone, 0, 0
+	b.Header.RecordCount = 0
+	b.Header.BlockCount = 0
+	b.Header.BodyCodec = CodecNone
+	b.Header.BodyCRC = 0
+	b.Header.ContentLength = 0
+
 	b.buf = dst[:cap(dst)]
 	b.start = len(dst)
 	b.pos = b.start
-	b.block, b.room, b.count, b.last = 0, 0, 0, -1
+	b.block = 0
+	b.room = 0
+	b.count = 0
+	b.last = -1
+
 	b.reserve(HeaderSize)
 	b.pos += HeaderSize
 }
@@ -57,8 +65,10 @@ func (b *Builder) Add(r *Record) {
 	if size > b.room {
 		b.makeRoom(size)
 	}
+
 	end := b.pos + size
 	r.put(b.buf[b.pos:end:end], flags, metadata)
+
 	b.pos = end
 	b.room -= size
 	b.count++
@@ -69,31 +79,34 @@ func (b *Builder) Add(r *Record) {
 // common kind of record, and keeps all its arguments in registers.
 func (b *Builder) AddValue(offset, timestampDelta int64, value []byte) {
 	be := binary.BigEndian
-	u, metadata := zigzag(timestampDelta), 0
+	delta := zigzag(timestampDelta)
+	metadata := 0 // the size of the flags byte and the delta's varint, which a delta of 0 omits
 	switch {
-	case u == 0:
-	case u < 0x80:
+	case delta == 0:
+	case delta < 0x80:
 		metadata = 2
 	default:
-		metadata = 1 + uvarintLen(u)
+		metadata = 1 + uvarintLen(delta)
 	}
 	size := RecordOverhead + metadata + len(value)
 	if size > b.room {
 		b.makeRoom(size)
 	}
+
 	pos := b.pos
 	d := b.buf[pos : pos+size : pos+size]
 	be.PutUint64(d, uint64(offset))
-	be.PutUint64(d[8:], uint64(size-12)<<32|uint64(metadata))
+	be.PutUint64(d[8:], uint64(size-recordPrefix)<<32|uint64(metadata)) // total_len and metadata_len in one store
 	if metadata != 0 {
 		d[16] = MetaTimestamp
-		d[17] = byte(u)
+		d[17] = byte(delta)
 		if metadata > 2 {
-			putUvarint(d[17:], u)
+			putUvarint(d[17:], delta)
 		}
 	}
 	be.PutUint64(d[16+metadata:], uint64(len(value))) // no protocol data
 	perf.Copy(d[RecordOverhead+metadata:], value)
+
 	b.pos = pos + size
 	b.room -= size
 	b.count++
@@ -131,12 +144,14 @@ func (b *Builder) Finish(h *AppendHeader) []byte {
 	if b.block != 0 {
 		b.closeBlock(blockLast)
 	}
+
 	b.Header.LastOffset = max(b.Header.LastOffset, b.last)
 	b.Header.Length = uint32(b.pos - b.start)
 	b.Header.Put(b.buf[b.start:])
 	if h != nil {
 		*h = b.Header
 	}
+
 	out := b.buf[:b.pos]
 	b.buf = nil
 	return out
@@ -147,6 +162,7 @@ func (b *Builder) makeRoom(size int) {
 	if b.block != 0 && b.pos-b.block-BlockHeaderSize+size > BlockPayloadTarget {
 		b.closeBlock(0)
 	}
+
 	if b.block == 0 {
 		b.reserve(BlockHeaderSize + size)
 		b.block = b.pos
@@ -154,6 +170,7 @@ func (b *Builder) makeRoom(size int) {
 	} else {
 		b.reserve(size)
 	}
+
 	used := b.pos - b.block - BlockHeaderSize
 	b.room = min(max(size, BlockPayloadTarget-used), len(b.buf)-b.pos)
 }
@@ -165,7 +182,10 @@ func (b *Builder) closeBlock(flags byte) {
 	putBlock(b.buf[b.block:b.pos], uint32(b.block-b.start), b.count, flags, b.Header.Identity)
 	b.Header.BlockCount++
 	b.Header.RecordCount += b.count
-	b.block, b.count, b.room = 0, 0, 0
+
+	b.block = 0
+	b.count = 0
+	b.room = 0
 }
 
 // reserve grows the buffer, if necessary, so that n bytes fit after pos.

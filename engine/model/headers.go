@@ -19,6 +19,7 @@ func ReadHeaders(raw []byte) HeaderReader {
 	if len(raw) == 0 {
 		return r
 	}
+
 	count, n := uvarint(raw)
 	r.left = unzigzag(count)
 	// Each header takes at least two bytes, so the remaining length limits the count.
@@ -37,17 +38,20 @@ func (r *HeaderReader) Next(h *Header) bool {
 	if r.bad || r.left == 0 {
 		return false
 	}
+
 	var ok bool
 	h.Name, ok = r.bytes()
 	if !ok || h.Name == nil {
 		r.bad = true
 		return false
 	}
+
 	h.Value, ok = r.bytes()
 	if !ok {
 		r.bad = true
 		return false
 	}
+
 	r.left--
 	return true
 }
@@ -72,6 +76,7 @@ func (r *HeaderReader) bytes() ([]byte, bool) {
 		r.rest = r.rest[n:]
 		return nil, true
 	}
+
 	end := n + int(length)
 	b := r.rest[n:end:end]
 	r.rest = r.rest[end:]

@@ -36,6 +36,8 @@ func ParseMarker(stored []byte) (Marker, error) {
 	if _, err := ParseRecord(stored[min(len(stored), HeaderSize+BlockHeaderSize):], &r); err != nil {
 		return Marker{}, err
 	}
+
+	// The type in the key is 0 for an abort and 1 for a commit.
 	if len(r.Key) < markerKeyBytes || len(r.Value) < markerValueBytes || binary.BigEndian.Uint16(r.Key[2:]) > 1 {
 		return Marker{}, fmt.Errorf("%w: control record is not a transaction marker", ErrMalformed)
 	}

@@ -10,6 +10,17 @@ import (
 // RecordOverhead is the size of a record's fixed fields in bytes: the offset and four lengths.
 const RecordOverhead = 24
 
+// recordPrefix is the size of a record's offset and total_len, which total_len does not count. The byte positions in this file
+// follow from the layout of a record:
+//
+//	0   offset u64
+//	8   total_len u32
+//	12  metadata_len u32
+//	16  metadata: nothing, or a byte of flags and the fields that it announces
+//	    protocol_data_len u32, protocol_data
+//	    data_len u32, data: the value
+const recordPrefix = 12
+
 // Flags in the first byte of a record's metadata. Each one except MetaNullValue announces a field; the fields follow in this
 // order.
 const (
@@ -66,8 +77,9 @@ func (r *Record) layout() (flags byte, length int) {
 func (r *Record) put(d []byte, flags byte, metadata int) {
 	be := binary.BigEndian
 	be.PutUint64(d, uint64(r.Offset))
-	be.PutUint32(d[8:], uint32(len(d)-12))
+	be.PutUint32(d[8:], uint32(len(d)-recordPrefix))
 	be.PutUint32(d[12:], uint32(metadata))
+
 	i := 16
 	if flags != 0 {
 		d[i] = flags
@@ -87,6 +99,7 @@ func (r *Record) put(d []byte, flags byte, metadata int) {
 			i += 8
 		}
 	}
+
 	be.PutUint32(d[i:], uint32(len(r.ProtocolData)))
 	i += 4
 	i += copy(d[i:], r.ProtocolData)
@@ -102,15 +115,17 @@ func ParseRecord(b []byte, r *Record) (n int, err error) {
 	if len(b) < RecordOverhead {
 		return 0, ErrShort
 	}
+
 	total := uint64(be.Uint32(b[8:]))
 	metadata := uint64(be.Uint32(b[12:]))
-	if total > uint64(len(b)-12) {
+	if total > uint64(len(b)-recordPrefix) {
 		return 0, ErrShort
 	}
-	if metadata+12 > total {
+	if metadata+(RecordOverhead-recordPrefix) > total {
 		return 0, malformedRecord(b)
 	}
-	d := b[12 : 12+total : 12+total]
+
+	d := b[recordPrefix : recordPrefix+total : recordPrefix+total]
 	rest := d[4+metadata:]
 	protocol := uint64(be.Uint32(rest))
 	if protocol+8 > uint64(len(rest)) {
@@ -120,20 +135,22 @@ func ParseRecord(b []byte, r *Record) (n int, err error) {
 	if protocol != 0 {
 		r.ProtocolData = rest[4 : 4+protocol : 4+protocol]
 	}
+
 	value := rest[4+protocol:]
 	if uint64(be.Uint32(value)) != uint64(len(value)-4) {
 		return 0, malformedRecord(b)
 	}
 	r.Offset = int64(be.Uint64(b))
 	r.Value = value[4:]
+
 	if metadata == 0 {
-		r.TimestampDelta, r.Expiry, r.Key, r.Headers = 0, 0, nil, nil
-		return int(12 + total), nil
+		r.clearMetadata()
+		return int(recordPrefix + total), nil
 	}
 	if err := r.parseMetadata(d[4 : 4+metadata : 4+metadata]); err != nil {
 		return 0, err
 	}
-	return int(12 + total), nil
+	return int(recordPrefix + total), nil
 }
 
 // ParseValue is a fast path of ParseRecord for a record that AddValue wrote with a timestamp delta of at most two bytes. It
@@ -143,15 +160,16 @@ func ParseValue(b []byte) (offset, timestampDelta int64, value []byte, n int) {
 	if len(b) < RecordOverhead {
 		return 0, 0, nil, 0
 	}
-	lengths := be.Uint64(b[8:])
-	at := int(uint32(lengths)) // bytes of metadata
-	if at != 0 {
+
+	lengths := be.Uint64(b[8:]) // total_len and metadata_len in one load
+	metadata := int(uint32(lengths))
+	if metadata != 0 {
 		// The metadata must be the flags byte followed by a varint of one or two bytes.
-		if at != 2 && at != 3 || len(b) < RecordOverhead+at || b[16] != MetaTimestamp || b[15+at] >= 0x80 {
+		if (metadata != 2 && metadata != 3) || len(b) < RecordOverhead+metadata || b[16] != MetaTimestamp || b[15+metadata] >= 0x80 {
 			return 0, 0, nil, 0
 		}
 		u := uint64(b[17])
-		if at == 3 {
+		if metadata == 3 {
 			if u < 0x80 {
 				return 0, 0, nil, 0
 			}
@@ -159,9 +177,10 @@ func ParseValue(b []byte) (offset, timestampDelta int64, value []byte, n int) {
 		}
 		timestampDelta = unzigzag(u)
 	}
-	at += RecordOverhead
-	size := be.Uint64(b[at-8:]) // the upper half is the length of the protocol data, which must be 0
-	n = int(12 + lengths>>32)
+
+	at := metadata + RecordOverhead // the position of the value
+	size := be.Uint64(b[at-8:])     // the upper half is the length of the protocol data, which must be 0
+	n = int(recordPrefix + lengths>>32)
 	if size > uint64(len(b)-at) || at+int(size) != n {
 		return 0, 0, nil, 0
 	}
@@ -174,36 +193,51 @@ func ParseKeyed(b []byte) (offset, timestampDelta int64, key, value []byte, n in
 	if len(b) < RecordOverhead+4 {
 		return 0, 0, nil, nil, 0
 	}
-	lengths := be.Uint64(b[8:])
-	at := 17
+
+	lengths := be.Uint64(b[8:]) // total_len and metadata_len in one load
+	at := 17                    // the position of the key's length, which follows the flags and the timestamp
 	switch flags := b[16]; {
 	case flags == MetaKey:
 	case flags == MetaKey|MetaTimestamp && b[17] < 0x80:
-		timestampDelta, at = unzigzag(uint64(b[17])), 18
+		timestampDelta = unzigzag(uint64(b[17]))
+		at = 18
 	case flags == MetaKey|MetaTimestamp && b[18] < 0x80:
-		timestampDelta, at = unzigzag(uint64(b[17]&0x7f)|uint64(b[18])<<7), 19
+		timestampDelta = unzigzag(uint64(b[17]&0x7f) | uint64(b[18])<<7)
+		at = 19
 	default:
 		return 0, 0, nil, nil, 0
 	}
+
+	// The key must end where the metadata ends.
 	end := at + 1 + int(b[at])
 	if b[at] >= 64 || uint32(end-16) != uint32(lengths) || end+8 > len(b) {
 		return 0, 0, nil, nil, 0
 	}
+
 	size := be.Uint64(b[end:]) // the upper half is the length of the protocol data, which must be 0
-	if n = int(12 + lengths>>32); size > uint64(len(b)-end-8) || end+8+int(size) != n {
+	n = int(recordPrefix + lengths>>32)
+	if size > uint64(len(b)-end-8) || end+8+int(size) != n {
 		return 0, 0, nil, nil, 0
 	}
 	return int64(be.Uint64(b)), timestampDelta, b[at+1 : end : end], b[end+8 : n : n], n
 }
 
+func (r *Record) clearMetadata() {
+	r.TimestampDelta = 0
+	r.Expiry = 0
+	r.Key = nil
+	r.Headers = nil
+}
+
 // parseMetadata reads m, which is not empty. r.Value is already set.
 func (r *Record) parseMetadata(m []byte) error {
-	r.TimestampDelta, r.Expiry, r.Key, r.Headers = 0, 0, nil, nil
+	r.clearMetadata()
 	flags := m[0]
 	m = m[1:]
 	if flags&^metaKnown != 0 {
 		return fmt.Errorf("record at offset %d: %w %02x, written by a newer version", r.Offset, ErrFlags, flags)
 	}
+
 	if flags&MetaTimestamp != 0 {
 		v, n := uvarint(m)
 		if n == 0 {
@@ -227,6 +261,8 @@ func (r *Record) parseMetadata(m []byte) error {
 		}
 		r.Value = nil
 	}
+
+	// The headers have no length of their own: they are what remains once the expiry is cut off the end.
 	if flags&MetaExpiry != 0 {
 		if len(m) < 8 {
 			return r.malformed("expiry")
@@ -241,6 +277,7 @@ func (r *Record) parseMetadata(m []byte) error {
 		r.Headers = m[:len(m):len(m)]
 		m = nil
 	}
+
 	if len(m) != 0 {
 		return r.malformed("metadata length")
 	}

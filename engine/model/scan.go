@@ -20,6 +20,7 @@ func ScanAppend(b []byte, identity uint32, expectOffset int64, minEpoch int32) (
 	if h.LeaderEpoch < minEpoch {
 		return h, 0, fmt.Errorf("%w: leader epoch %d after %d", ErrOrder, h.LeaderEpoch, minEpoch)
 	}
+
 	if uint64(h.Length) > uint64(len(b)) {
 		return h, 0, ErrShort
 	}
@@ -43,12 +44,15 @@ func (h *AppendHeader) Verify(b []byte, identity uint32) error {
 	return nil
 }
 
+// scanBlocks verifies the blocks or the packed body of b, which is exactly the append that h describes.
 func scanBlocks(b []byte, h *AppendHeader, parseRecords bool) error {
 	if h.Packed() {
 		_, err := h.Body(b)
 		return err
 	}
-	next, records := h.BaseOffset, uint32(0)
+
+	next := h.BaseOffset
+	records := uint32(0)
 	pos := HeaderSize
 	for i := uint32(0); i < h.BlockCount; i++ {
 		var block BlockHeader
@@ -58,6 +62,7 @@ func scanBlocks(b []byte, h *AppendHeader, parseRecords bool) error {
 		if int64(block.Back) != int64(pos) || block.First != (i == 0) || block.Last != (i == h.BlockCount-1) {
 			return fmt.Errorf("block %d at %d: %w: the block does not belong to this append", i, pos, ErrMalformed)
 		}
+
 		var err error
 		if parseRecords {
 			next, err = scanRecords(b[pos+BlockHeaderSize:pos+block.Size()], block.Count, next, h.LastOffset)
@@ -65,9 +70,11 @@ func scanBlocks(b []byte, h *AppendHeader, parseRecords bool) error {
 		if err != nil {
 			return fmt.Errorf("block %d at %d: %w", i, pos, err)
 		}
+
 		records += block.Count
 		pos += block.Size()
 	}
+
 	if pos != len(b) || records != h.RecordCount {
 		return fmt.Errorf("%w: %d records in %d bytes", ErrMalformed, records, pos)
 	}
@@ -89,9 +96,11 @@ func scanRecords(b []byte, count uint32, next, last int64) (int64, error) {
 		if r.Headers != nil && CheckHeaders(r.Headers) != nil {
 			return 0, r.malformed("headers")
 		}
+
 		next = r.Offset + 1
 		b = b[n:]
 	}
+
 	if len(b) != 0 {
 		return 0, fmt.Errorf("%w: %d bytes after the last record", ErrMalformed, len(b))
 	}
