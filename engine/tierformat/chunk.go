@@ -28,7 +28,7 @@ type Decoder struct{ zstd *zstd.Decoder }
 // NewDecoder returns a decoder, which needs no closing.
 func NewDecoder() Decoder {
 	d, _ := zstd.NewReader(nil, zstd.WithDecoderConcurrency(0), zstd.WithDecodeAllCapLimit(true)) // only options can fail
-	return Decoder{d}
+	return Decoder{zstd: d}
 }
 
 // Decode verifies a chunk and returns its appends in dst, which is empty and has room for c.Bytes.
@@ -38,6 +38,7 @@ func (d Decoder) Decode(dst, src []byte, c Chunk, identity uint32) (_ []byte, er
 	} else {
 		dst = append(dst, src...)
 	}
+
 	var h model.AppendHeader
 	for rest := dst; err == nil && len(rest) > 0; {
 		err = h.Verify(rest, identity)
@@ -48,6 +49,7 @@ func (d Decoder) Decode(dst, src []byte, c Chunk, identity uint32) (_ []byte, er
 	if err == nil && (int64(len(dst)) != c.Bytes || h.LastOffset < c.End-1) {
 		err = fmt.Errorf("%d bytes up to offset %d: %w", len(dst), h.LastOffset, model.ErrMalformed)
 	}
+
 	if err != nil {
 		// err is not wrapped, because errors of package model reach clients as a corrupt message, which they do not retry.
 		return nil, fmt.Errorf("%w: chunk at %d with offsets %d to %d: %v", ErrDamaged, c.Position, c.Base, c.End-1, err)
@@ -67,9 +69,11 @@ type Part struct {
 func Seek(appends []byte, identity uint32, offset int64, maxBytes int) (p Part) {
 	at := 0
 	length, last := model.PeekAppend(appends)
-	for ; last < offset; length, last = model.PeekAppend(appends[at:]) {
+	for last < offset {
 		at += length
+		length, last = model.PeekAppend(appends[at:])
 	}
+
 	_ = p.Header.Parse(appends[at:], identity) // Decode has verified it
 	p.Start, p.End = at, at+length
 	if p.Header.BlockCount > 1 {
@@ -78,6 +82,7 @@ func Seek(appends []byte, identity uint32, offset int64, maxBytes int) (p Part) 
 			return p
 		}
 	}
+
 	for p.End < len(appends) {
 		length, _ = model.PeekAppend(appends[p.End:])
 		if p.End+length-p.Start > maxBytes {
@@ -95,14 +100,20 @@ func (p *Part) seekBlock(b []byte, offset int64, maxBytes int) {
 		_ = block.Parse(b[at:])
 		return at + block.Size()
 	}
+	firstOffset := func(at int) int64 { return int64(binary.BigEndian.Uint64(b[at+model.BlockHeaderSize:])) }
+
 	p.End = after(p.Start + model.HeaderSize)
-	for p.End < len(b) && int64(binary.BigEndian.Uint64(b[p.End+model.BlockHeaderSize:])) <= offset {
-		p.Start, p.End, p.AtBlock = p.End, after(p.End), true
+	for p.End < len(b) && firstOffset(p.End) <= offset {
+		p.Start, p.End = p.End, after(p.End)
+		p.AtBlock = true
 	}
+
 	// Compaction may have removed the offset and all later ones from the first block, so include the next.
-	if h := &p.Header; p.End < len(b) && int64(h.RecordCount) <= h.LastOffset-h.BaseOffset {
+	hasGaps := int64(p.Header.RecordCount) <= p.Header.LastOffset-p.Header.BaseOffset
+	if p.End < len(b) && hasGaps {
 		p.End = after(p.End)
 	}
+
 	for p.End < len(b) && after(p.End)-p.Start <= maxBytes {
 		p.End = after(p.End)
 	}

@@ -58,7 +58,8 @@ func (f *Footer) ChunksFrom(offset int64) []Chunk {
 
 // AppendAborted adds the aborted transactions that overlap the offsets [from, upTo) to dst.
 func AppendAborted(dst, all []model.Aborted, from, upTo int64) []model.Aborted {
-	for _, a := range all[sort.Search(len(all), func(i int) bool { return all[i].Last >= from }):] {
+	first := sort.Search(len(all), func(i int) bool { return all[i].Last >= from })
+	for _, a := range all[first:] {
 		if a.First < upTo {
 			dst = append(dst, a)
 		}
@@ -70,8 +71,10 @@ func AppendAborted(dst, all []model.Aborted, from, upTo int64) []model.Aborted {
 func (f *Footer) ownEntry() Entry {
 	e := Entry{Ref: f.Ref, From: f.Base, End: f.End, ObjectBytes: f.Size, MaxTimestamp: math.MinInt64}
 	for _, c := range f.Chunks {
-		e.Bytes, e.MaxTimestamp = e.Bytes+c.Bytes, max(e.MaxTimestamp, c.MaxTimestamp)
+		e.Bytes += c.Bytes
+		e.MaxTimestamp = max(e.MaxTimestamp, c.MaxTimestamp)
 	}
+
 	e.Time = e.MaxTimestamp
 	if e.Time < 0 || slices.ContainsFunc(f.Chunks, Chunk.undated) {
 		e.Time = max(e.Time, f.Uploaded)
@@ -79,40 +82,88 @@ func (f *Footer) ownEntry() Entry {
 	return e
 }
 
-func appendInts(dst []byte, values ...int64) []byte {
-	for _, v := range values {
-		dst = binary.AppendVarint(dst, v)
-	}
-	return dst
-}
-
 func appendID(dst []byte, id ID) []byte {
-	return appendInts(dst, id.Sequence, int64(id.LeaderEpoch), id.Base, int64(id.Random))
+	dst = binary.AppendVarint(dst, id.Sequence)
+	dst = binary.AppendVarint(dst, int64(id.LeaderEpoch))
+	dst = binary.AppendVarint(dst, id.Base)
+	return binary.AppendVarint(dst, int64(id.Random))
 }
 
-func readID(r *fields.Reader) ID { return ID{r.Varint(), r.Int32(), r.Varint(), uint64(r.Varint())} }
+func readID(r *fields.Reader) (id ID) {
+	id.Sequence = r.Varint()
+	id.LeaderEpoch = r.Int32()
+	id.Base = r.Varint()
+	id.Random = uint64(r.Varint())
+	return id
+}
+
+func appendEntry(dst []byte, e Entry) []byte {
+	dst = appendID(dst, e.ID)
+	dst = binary.AppendVarint(dst, e.Size)
+	dst = binary.AppendVarint(dst, e.FooterSize)
+	dst = binary.AppendVarint(dst, e.From)
+	dst = binary.AppendVarint(dst, e.End)
+	dst = binary.AppendVarint(dst, e.Bytes)
+	dst = binary.AppendVarint(dst, e.ObjectBytes)
+	dst = binary.AppendVarint(dst, e.MaxTimestamp)
+	dst = binary.AppendVarint(dst, e.Time)
+	return fields.AppendBool(dst, e.Run)
+}
+
+func readEntry(r *fields.Reader) (e Entry) {
+	e.ID = readID(r)
+	e.Size = r.Varint()
+	e.FooterSize = r.Varint()
+	e.From = r.Varint()
+	e.End = r.Varint()
+	e.Bytes = r.Varint()
+	e.ObjectBytes = r.Varint()
+	e.MaxTimestamp = r.Varint()
+	e.Time = r.Varint()
+	e.Run = r.Bool()
+	return e
+}
 
 // append encodes the footer and the trailer. The manifest must not include the object's own entry yet.
 func (f *Footer) append(dst []byte) []byte {
 	begin := len(dst)
-	dst = appendID(appendInts(append(dst, f.Shard.Topic[:]...), int64(f.Shard.Partition)), f.ID)
-	dst = fields.AppendBool(appendInts(dst, int64(f.LastEpoch), f.Start, f.Uploaded), f.Partial)
+	dst = append(dst, f.Shard.Topic[:]...)
+	dst = binary.AppendVarint(dst, int64(f.Shard.Partition))
+	dst = appendID(dst, f.ID)
+	dst = binary.AppendVarint(dst, int64(f.LastEpoch))
+	dst = binary.AppendVarint(dst, f.Start)
+	dst = binary.AppendVarint(dst, f.Uploaded)
+	dst = fields.AppendBool(dst, f.Partial)
+
 	dst = binary.AppendUvarint(dst, uint64(len(f.Chunks)))
 	for _, c := range f.Chunks {
-		dst = fields.AppendBool(appendInts(dst, c.End-c.Base, c.Size, c.Bytes, c.MaxTimestamp), c.Compressed)
+		dst = binary.AppendVarint(dst, c.End-c.Base)
+		dst = binary.AppendVarint(dst, c.Size)
+		dst = binary.AppendVarint(dst, c.Bytes)
+		dst = binary.AppendVarint(dst, c.MaxTimestamp)
+		dst = fields.AppendBool(dst, c.Compressed)
 	}
-	dst = binary.AppendUvarint(appendInts(dst, f.Producers.Size, int64(f.Producers.CRC)), uint64(len(f.Aborted)))
+
+	dst = binary.AppendVarint(dst, f.Producers.Size)
+	dst = binary.AppendVarint(dst, int64(f.Producers.CRC))
+
+	dst = binary.AppendUvarint(dst, uint64(len(f.Aborted)))
 	for _, a := range f.Aborted {
-		dst = appendInts(dst, a.ProducerID, a.First, a.Last)
+		dst = binary.AppendVarint(dst, a.ProducerID)
+		dst = binary.AppendVarint(dst, a.First)
+		dst = binary.AppendVarint(dst, a.Last)
 	}
+
 	dst = binary.AppendUvarint(dst, uint64(len(f.Manifest)))
 	for _, e := range f.Manifest {
-		dst = appendInts(appendID(dst, e.ID), e.Size, e.FooterSize, e.From, e.End, e.Bytes, e.ObjectBytes, e.MaxTimestamp, e.Time)
-		dst = fields.AppendBool(dst, e.Run)
+		dst = appendEntry(dst, e)
 	}
-	dst = binary.BigEndian.AppendUint32(dst, perf.CRC32C(dst[begin:]))
-	dst = binary.BigEndian.AppendUint32(dst, uint32(len(dst)-begin+TrailerSize-4))
-	return append(binary.BigEndian.AppendUint32(dst, version), magic...)
+
+	body := dst[begin:]
+	dst = binary.BigEndian.AppendUint32(dst, perf.CRC32C(body))
+	dst = binary.BigEndian.AppendUint32(dst, uint32(len(body)+TrailerSize))
+	dst = binary.BigEndian.AppendUint32(dst, version)
+	return append(dst, magic...)
 }
 
 // FooterSize returns the size of an object's footer, including the trailer. tail is the end of the object, and size its length.
@@ -124,6 +175,7 @@ func FooterSize(tail []byte, size int64) (int64, error) {
 	if v := binary.BigEndian.Uint32(trailer[8:]); v != version {
 		return 0, fmt.Errorf("%w: version %d, this program knows %d", ErrVersion, v, version)
 	}
+
 	n := int64(binary.BigEndian.Uint32(trailer[4:]))
 	if n < TrailerSize || n > size {
 		return 0, fmt.Errorf("%w: footer of %d bytes in an object of %d", ErrDamaged, n, size)
@@ -142,15 +194,25 @@ func ParseFooter(b []byte, shard model.ShardID, ref Ref) (*Footer, error) {
 	if n != int64(len(b)) || n != ref.FooterSize || perf.CRC32C(body) != binary.BigEndian.Uint32(b[len(body):]) {
 		return nil, fmt.Errorf("%w: footer: %w", ErrDamaged, model.ErrChecksum)
 	}
+
 	r := fields.New(body)
-	f := &Footer{Shard: model.ShardID{Topic: r.ID(), Partition: r.Int32()}, Ref: Ref{readID(&r), ref.Size, n},
-		LastEpoch: r.Int32(), Start: r.Varint(), Uploaded: r.Varint(), Partial: r.Bool()}
+	f := &Footer{Ref: Ref{Size: ref.Size, FooterSize: n}}
+	f.Shard.Topic = r.ID()
+	f.Shard.Partition = r.Int32()
+	f.ID = readID(&r)
+	f.LastEpoch = r.Int32()
+	f.Start = r.Varint()
+	f.Uploaded = r.Varint()
+	f.Partial = r.Bool()
 	f.readChunks(&r)
 	f.Aborted = make([]model.Aborted, r.Count(3))
 	for i := range f.Aborted {
-		f.Aborted[i] = model.Aborted{ProducerID: r.Varint(), First: r.Varint(), Last: r.Varint()}
+		f.Aborted[i].ProducerID = r.Varint()
+		f.Aborted[i].First = r.Varint()
+		f.Aborted[i].Last = r.Varint()
 	}
 	f.readManifest(&r)
+
 	if err := r.End(); err != nil {
 		return nil, fmt.Errorf("%w: footer: %w", ErrDamaged, err)
 	}
@@ -162,23 +224,36 @@ func ParseFooter(b []byte, shard model.ShardID, ref Ref) (*Footer, error) {
 
 // readChunks reads the chunk index and computes the positions of the chunks and the producer section, which are contiguous.
 func (f *Footer) readChunks(r *fields.Reader) {
-	f.Chunks, f.End = make([]Chunk, r.Count(5)), f.Base
+	f.Chunks = make([]Chunk, r.Count(5))
+	f.End = f.Base
 	var position int64
 	for i := range f.Chunks {
-		c := Chunk{Base: f.End, End: f.End + r.Varint(), Position: position, Size: r.Varint(), Bytes: r.Varint(),
-			MaxTimestamp: r.Varint(), Compressed: r.Bool()}
-		badSize := c.Size < 1 || c.Size > c.Bytes || c.Bytes > math.MaxInt32 || !c.Compressed && c.Size != c.Bytes
+		c := Chunk{Base: f.End, Position: position}
+		c.End = c.Base + r.Varint()
+		c.Size = r.Varint()
+		c.Bytes = r.Varint()
+		c.MaxTimestamp = r.Varint()
+		c.Compressed = r.Bool()
+
+		badSize := c.Size < 1 || c.Size > c.Bytes || c.Bytes > math.MaxInt32 || (!c.Compressed && c.Size != c.Bytes)
 		if c.Base < 0 || c.End <= c.Base || badSize {
 			r.Fail(fmt.Errorf("chunk %d: %w", i, model.ErrMalformed))
 		}
-		f.Chunks[i], f.End, position = c, c.End, position+c.Size
+
+		f.Chunks[i] = c
+		f.End = c.End
+		position += c.Size
 	}
-	f.Producers = Section{position, r.Varint(), uint32(r.Varint())}
+
+	f.Producers.Position = position
+	f.Producers.Size = r.Varint()
+	f.Producers.CRC = uint32(r.Varint())
 	if len(f.Chunks) == 0 || f.Producers.Size < 0 || f.Producers.Size != f.Size-f.FooterSize-position {
 		r.Fail(fmt.Errorf("its parts do not add up to %d bytes", f.Size))
 	}
 }
 
+// readManifest reads the entries of earlier objects and adds the object's own. They must be adjacent, with the runs first.
 func (f *Footer) readManifest(r *fields.Reader) {
 	f.Manifest = make(Manifest, r.Count(13)+1)
 	for i := range f.Manifest {
@@ -186,10 +261,14 @@ func (f *Footer) readManifest(r *fields.Reader) {
 		if i == len(f.Manifest)-1 {
 			*e = f.ownEntry()
 		} else {
-			*e = Entry{Ref: Ref{readID(r), r.Varint(), r.Varint()}, From: r.Varint(), End: r.Varint(), Bytes: r.Varint(),
-				ObjectBytes: r.Varint(), MaxTimestamp: r.Varint(), Time: r.Varint(), Run: r.Bool()}
+			*e = readEntry(r)
 		}
-		follows := i == 0 || e.From == f.Manifest[i-1].End && (!e.Run || f.Manifest[i-1].Run)
+
+		follows := true
+		if i > 0 {
+			previous := &f.Manifest[i-1]
+			follows = e.From == previous.End && (!e.Run || previous.Run)
+		}
 		if !follows || e.End <= e.From || e.FooterSize < TrailerSize || e.FooterSize > min(e.Size, math.MaxInt32) {
 			r.Fail(fmt.Errorf("entry %d of the manifest: %w", i, model.ErrMalformed))
 		}

@@ -38,9 +38,12 @@ func (m Manifest) Objects() Manifest {
 func (m Manifest) Sum() Entry {
 	sum := Entry{Run: true, MaxTimestamp: math.MinInt64}
 	for _, e := range m {
-		sum.Ref, sum.From, sum.End = e.Ref, m[0].From, e.End
-		sum.Bytes, sum.ObjectBytes = sum.Bytes+e.Bytes, sum.ObjectBytes+e.ObjectBytes
-		sum.MaxTimestamp, sum.Time = max(sum.MaxTimestamp, e.MaxTimestamp), max(sum.Time, e.Time)
+		sum.Ref = e.Ref
+		sum.From, sum.End = m[0].From, e.End
+		sum.Bytes += e.Bytes
+		sum.ObjectBytes += e.ObjectBytes
+		sum.MaxTimestamp = max(sum.MaxTimestamp, e.MaxTimestamp)
+		sum.Time = max(sum.Time, e.Time)
 	}
 	return sum
 }
@@ -49,7 +52,8 @@ func (m Manifest) Sum() Entry {
 func (m Manifest) Next(start int64) Manifest {
 	m = m.From(start)
 	if objects := m.Objects(); len(objects) >= RunObjects {
-		return slices.Concat(m[:len(m)-len(objects)], Manifest{objects.Sum()})
+		runs := m[:len(m)-len(objects)]
+		return slices.Concat(runs, Manifest{objects.Sum()})
 	}
 	return m
 }

@@ -24,8 +24,12 @@ type Writer struct {
 
 // Begin starts an object. In f, the caller sets Shard, ID, Start, Uploaded and the Manifest of earlier objects.
 func (w *Writer) Begin(f Footer, compress bool) {
-	w.footer, w.object, w.bytes, w.compress = f, w.object[:0], 0, compress
+	w.footer = f
 	w.footer.End = f.Base
+	w.object = w.object[:0]
+	w.bytes = 0
+	w.compress = compress
+
 	if compress && w.zstd == nil {
 		// The appends have their own checksums, so the frame needs none. NewWriter fails only for invalid options.
 		w.zstd, _ = zstd.NewWriter(nil,
@@ -53,14 +57,17 @@ func (w *Writer) AddAborted(list []model.Aborted) {
 // AddChunk verifies stored appends that continue the object, and adds those that begin below upTo as one chunk, which ends at
 // upTo at the latest. It returns the errors of package model; the appends before an invalid one are still added.
 //
-// The object's first records without a timestamp get a chunk of their own, by which the footer shows that it has some.
+// The object's first records without a timestamp get a chunk of their own. The footer has only each chunk's largest timestamp, and
+// would otherwise not show that retention must take the upload time into account (see Entry.Time).
 func (w *Writer) AddChunk(appends []byte, upTo int64) (err error) {
 	f := &w.footer
-	var rest []byte
-	separates := !slices.ContainsFunc(f.Chunks, Chunk.undated)
 	c := Chunk{Base: f.End, End: f.End, Position: int64(len(w.object)), MaxTimestamp: math.MinInt64}
-	decoded := false // whether any append is uncompressed; packed ones would not shrink
-	for h := (model.AppendHeader{}); c.Bytes < int64(len(appends)); c.Bytes += int64(h.Length) {
+	separateUndated := !slices.ContainsFunc(f.Chunks, Chunk.undated)
+	compressible := false // whether any append is uncompressed; packed ones would not shrink
+	var rest []byte       // the appends that are left for another chunk
+
+	var h model.AppendHeader
+	for c.Bytes < int64(len(appends)) {
 		err = h.Verify(appends[c.Bytes:], f.Shard.Identity())
 		if err != nil || h.BaseOffset >= upTo {
 			break
@@ -69,19 +76,27 @@ func (w *Writer) AddChunk(appends []byte, upTo int64) (err error) {
 			err = fmt.Errorf("%w: offset %d after %d", model.ErrOrder, h.LastOffset, c.End-1)
 			break
 		}
+
 		if h.Kind != model.KindEmpty && !h.Lost() {
-			if separates && c.MaxTimestamp != math.MinInt64 && c.undated() != (h.MaxTimestamp == -1) {
+			hasRecords := c.MaxTimestamp != math.MinInt64
+			undated := h.MaxTimestamp == -1
+			if separateUndated && hasRecords && c.undated() != undated {
 				rest = appends[c.Bytes:]
 				break
 			}
 			c.MaxTimestamp = max(c.MaxTimestamp, h.MaxTimestamp)
 		}
-		c.End, decoded = min(h.LastOffset+1, upTo), decoded || !h.Packed()
+
+		c.End = min(h.LastOffset+1, upTo)
+		c.Bytes += int64(h.Length)
+		compressible = compressible || !h.Packed()
 	}
 	if c.Bytes == 0 {
 		return err
 	}
-	if w.compress && decoded {
+
+	// The compressed frame is kept only if it saves at least a tenth.
+	if w.compress && compressible {
 		w.addFrame(appends[:c.Bytes])
 		c.Compressed = int64(len(w.object))-c.Position <= c.Bytes*9/10
 	}
@@ -89,7 +104,10 @@ func (w *Writer) AddChunk(appends []byte, upTo int64) (err error) {
 		w.object = append(w.object[:c.Position], appends[:c.Bytes]...)
 	}
 	c.Size = int64(len(w.object)) - c.Position
-	f.Chunks, f.End, w.bytes = append(f.Chunks, c), c.End, w.bytes+c.Bytes
+
+	f.Chunks = append(f.Chunks, c)
+	f.End = c.End
+	w.bytes += c.Bytes
 	if rest != nil {
 		return w.AddChunk(rest, upTo)
 	}
@@ -108,9 +126,14 @@ func (w *Writer) addFrame(appends []byte) {
 // Finish completes an object, which must have at least one chunk. The returned bytes are valid until the next Begin.
 func (w *Writer) Finish(producers []byte, lastEpoch int32, partial bool) ([]byte, *Footer) {
 	f := w.footer
-	f.LastEpoch, f.Partial, f.Aborted = lastEpoch, partial, AppendAborted([]model.Aborted{}, f.Aborted, f.Base, f.End)
-	f.Producers = Section{int64(len(w.object)), int64(len(producers)), perf.CRC32C(producers)}
-	w.object = f.append(append(w.object, producers...))
+	f.LastEpoch = lastEpoch
+	f.Partial = partial
+	f.Aborted = AppendAborted([]model.Aborted{}, f.Aborted, f.Base, f.End)
+	f.Producers = Section{Position: int64(len(w.object)), Size: int64(len(producers)), CRC: perf.CRC32C(producers)}
+
+	w.object = append(w.object, producers...)
+	w.object = f.append(w.object)
+
 	f.Size = int64(len(w.object))
 	f.FooterSize = f.Size - f.Producers.Position - f.Producers.Size
 	f.Manifest = slices.Concat(f.Manifest, Manifest{f.ownEntry()})
