@@ -17,6 +17,7 @@ func (in *inspection) readJournal() (err error) {
 	if err != nil {
 		return in.visitor.damage(&Corruption{Path: filepath.Join(in.dir, journal.DirName), Offset: -1, Err: err})
 	}
+
 	for _, f := range in.lastingFaults() {
 		cause := "an entry is damaged, or was torn by a power failure"
 		if f.Missing {
@@ -36,6 +37,7 @@ func (in *inspection) lastingFaults() []journal.Fault {
 	if len(in.journal.Faults) == 0 {
 		return nil
 	}
+
 	time.Sleep(rereadPause)
 	again, err := journal.Read(in.fs, in.dir)
 	if err != nil {

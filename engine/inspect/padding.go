@@ -13,13 +13,17 @@ const (
 	rereadPause = 10 * time.Millisecond
 )
 
-// unverified decides whether the next length bytes, which do not verify, are an unfinished write or damage.
+// unverified decides whether the next length bytes, which do not verify, are an unfinished write or damage. If it cannot tell yet,
+// it pauses and leaves the position unchanged, so that the next step reads them again.
 func (w *segmentWalk) unverified(length int64, cause error) error {
 	s := w.info
 	end := s.Bytes + length
-	if !w.last || s.Bytes < w.recorded || !ondisk.MayBePadding(min(end, s.FileBytes)-1, s.FileBytes) || w.rereads == rereadsMax {
+	inUnrecordedTail := w.last && s.Bytes >= w.recorded
+	inPadding := ondisk.MayBePadding(min(end, s.FileBytes)-1, s.FileBytes)
+	if !inUnrecordedTail || !inPadding || w.rereads == rereadsMax {
 		return w.broken(cause)
 	}
+
 	w.done = end > s.FileBytes || ondisk.EndsInPadding(w.file, s.Bytes, end, s.FileBytes)
 	if !w.done {
 		w.rereads++

@@ -29,12 +29,13 @@ type inspection struct {
 
 // readRecords loads the shards' entries from the index store.
 func (in *inspection) readRecords(names []string) (err error) {
-	if !slices.ContainsFunc(names, func(name string) bool { return name == indexstore.DirName }) {
-		if slices.ContainsFunc(names, func(name string) bool { _, ok := ondisk.ParseShardName(name); return ok }) {
+	if !slices.Contains(names, indexstore.DirName) {
+		if slices.ContainsFunc(names, isShardName) {
 			return in.note("there is no index store: the segments are not compared with what is on record")
 		}
 		return nil
 	}
+
 	in.records, err = indexstore.ReadRecords(filepath.Join(in.dir, indexstore.DirName))
 	if errors.Is(err, ondisk.ErrCorrupt) {
 		return in.visitor.damage(&Corruption{Path: filepath.Join(in.dir, indexstore.DirName), Offset: -1,
@@ -44,6 +45,11 @@ func (in *inspection) readRecords(names []string) (err error) {
 		return in.note(fmt.Sprintf("the segments are not compared with what is on record: %v", err))
 	}
 	return nil
+}
+
+func isShardName(name string) bool {
+	_, ok := ondisk.ParseShardName(name)
+	return ok
 }
 
 func (in *inspection) note(text string) error {
@@ -63,6 +69,7 @@ func (in *inspection) stillRecorded(id model.ShardID, number uint64) bool {
 			in.again = in.records
 		}
 	}
+
 	k := in.again[id]
 	return k != nil && slices.ContainsFunc(k.Segments, func(m ondisk.SegmentMeta) bool { return m.Number == number })
 }
@@ -76,6 +83,7 @@ func (in *inspection) missingShards(seen map[model.ShardID]bool) error {
 		}
 	}
 	slices.SortFunc(missing, ondisk.CompareShardIDs)
+
 	for _, id := range missing {
 		info := ShardInfo{ID: id, Dir: filepath.Join(in.dir, id.String()), LogStart: max(in.records[id].LogStart, 0)}
 		if in.visitor.Shard != nil {
@@ -85,6 +93,7 @@ func (in *inspection) missingShards(seen map[model.ShardID]bool) error {
 				return err
 			}
 		}
+
 		cause := fmt.Errorf("%w: the directory is missing, %d segments are on record", ondisk.ErrCorrupt, len(in.records[id].Segments))
 		if err := in.visitor.damage(&Corruption{Path: info.Dir, Offset: info.LogStart, Err: cause}); err != nil {
 			return err
@@ -103,6 +112,7 @@ func (d *shardInspection) findMissing() {
 		if d.files[m.Number] || !d.stillRecorded(d.info.ID, m.Number) {
 			continue
 		}
+
 		d.found(filepath.Join(d.info.Dir, ondisk.SegmentName(m.Number)), m.Base,
 			fmt.Errorf("%w: the segment is missing, %d bytes are on record", ondisk.ErrCorrupt, m.Bytes))
 		for _, s := range d.segments {
@@ -113,11 +123,23 @@ func (d *shardInspection) findMissing() {
 	}
 }
 
+// hasRecord reports whether the index store has an undamaged record of the shard.
+func (d *shardInspection) hasRecord() bool { return d.record != nil && !d.record.Damaged }
+
+// checkpoint returns the shard's recovery checkpoint, or nil if it has none that can be trusted.
+func (d *shardInspection) checkpoint() *ondisk.CheckpointValue {
+	if !d.hasRecord() {
+		return nil
+	}
+	return d.record.Checkpoint
+}
+
 // recordedBytes returns the size that the index store records for a segment, or 0 if it records none.
 func (d *shardInspection) recordedBytes(number uint64) (bytes int64) {
-	if d.record == nil || d.record.Damaged {
+	if !d.hasRecord() {
 		return 0
 	}
+
 	for i := range d.record.Segments {
 		if m := &d.record.Segments[i]; m.Number == number {
 			bytes = m.Bytes
@@ -131,10 +153,8 @@ func (d *shardInspection) recordedBytes(number uint64) (bytes int64) {
 
 // recordedEnd returns the log end offset at the last checkpoint, if that lies within the segment's file, and otherwise 0.
 func (d *shardInspection) recordedEnd(s *SegmentInfo) int64 {
-	if d.record != nil && !d.record.Damaged {
-		if c := d.record.Checkpoint; c != nil && c.Segment == s.Number && c.Position <= s.FileBytes {
-			return c.Next
-		}
+	if c := d.checkpoint(); c != nil && c.Segment == s.Number && c.Position <= s.FileBytes {
+		return c.Next
 	}
 	return 0
 }
@@ -142,7 +162,7 @@ func (d *shardInspection) recordedEnd(s *SegmentInfo) int64 {
 // recordedHeader rebuilds a segment's header from the index store. A broker serves the segment from that entry, even if the
 // header in the file is damaged.
 func (d *shardInspection) recordedHeader(number uint64) (ondisk.SegmentHeader, bool) {
-	if d.record != nil && !d.record.Damaged {
+	if d.hasRecord() {
 		for _, m := range d.record.Segments {
 			if m.Number == number {
 				return ondisk.SegmentHeader{Generation: m.Generation, BaseOffset: m.Base, LeaderEpoch: m.Epoch, Created: m.Created}, true

@@ -23,10 +23,12 @@ func Repair(dir string, fsys diskio.FS, apply bool, report func(string)) error {
 		return fmt.Errorf("lock data directory %s: %w", dir, err)
 	}
 	defer lock.Close()
+
 	records, err := indexstore.ReadRecords(filepath.Join(dir, indexstore.DirName))
 	if err != nil {
 		return nil
 	}
+
 	ids := slices.SortedFunc(maps.Keys(records), ondisk.CompareShardIDs)
 	for _, id := range ids {
 		if err := repairShard(filepath.Join(dir, id.String()), fsys, id, records[id], apply, report); err != nil {
@@ -36,28 +38,35 @@ func Repair(dir string, fsys diskio.FS, apply bool, report func(string)) error {
 	return nil
 }
 
+// repairShard does the work of Repair for the shard in dir, whose record in the index store is k.
 func repairShard(dir string, fsys diskio.FS, id model.ShardID, k *indexstore.ShardRecord, apply bool, report func(string)) error {
 	names, err := fsys.List(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("list %s: %w", dir, err)
 	}
-	there, lastFile := make(map[uint64]bool), uint64(0)
+
+	hasFile := make(map[uint64]bool)
+	var lastFile uint64
 	for _, name := range names {
 		if number, _, ok := ondisk.ParseSegmentName(name); ok {
-			there[number], lastFile = true, max(lastFile, number)
+			hasFile[number] = true
+			lastFile = max(lastFile, number)
 		}
 	}
+
 	for i := range k.Segments {
 		m := &k.Segments[i]
-		if there[m.Number] || k.Damaged {
+		if hasFile[m.Number] || k.Damaged {
 			continue // a file of another generation is left for recovery to resolve
 		}
+
 		path := filepath.Join(dir, ondisk.SegmentFileName(m.Number, m.Generation))
 		end := successorBase(dir, fsys, names, k, m)
 		newest := i == len(k.Segments)-1 && m.Number > lastFile && m.End > m.Base
 		if newest {
 			end = m.End
 		}
+
 		if apply {
 			if err := revokeEvidence(fsys, filepath.Dir(dir)); err != nil {
 				return err
@@ -66,13 +75,16 @@ func repairShard(dir string, fsys diskio.FS, id model.ShardID, k *indexstore.Sha
 				return err
 			}
 		}
-		if newest && apply { // reusing the lost offsets would hide new records from groups that had committed them
+
+		if newest && apply {
+			// The log continues after the lost offsets. Reusing them would hide new records from groups that had committed them.
 			next := ondisk.SegmentMeta{Number: m.Number + 1, Generation: 1, Base: end, Epoch: m.Epoch, Created: m.Created}
 			nextPath := filepath.Join(dir, ondisk.SegmentFileName(next.Number, 1))
 			if err := writeSegment(fsys, nextPath, ondisk.GapSegment(id, &next, end)); err != nil {
 				return fmt.Errorf("make the segment after %s: %w", path, err)
 			}
 		}
+
 		verb := "would be"
 		if apply {
 			verb = "was"
@@ -80,6 +92,7 @@ func repairShard(dir string, fsys diskio.FS, id model.ShardID, k *indexstore.Sha
 				return fmt.Errorf("make segment %s: %w", path, err)
 			}
 		}
+
 		end = max(end, m.End)
 		held := fmt.Sprintf("the offsets from %d to %d", m.Base, end-1)
 		if end == m.Base {
@@ -101,8 +114,9 @@ func successorBase(dir string, fsys diskio.FS, names []string, k *indexstore.Sha
 		}
 	}
 	if len(bases) > 0 {
-		names = nil
+		return max(slices.Min(bases), m.Base)
 	}
+
 	for _, name := range names {
 		if number, _, ok := ondisk.ParseSegmentName(name); ok && number > m.Number {
 			if h, err := ondisk.ReadSegmentHeader(fsys, filepath.Join(dir, name)); err == nil {

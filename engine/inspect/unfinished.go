@@ -41,8 +41,8 @@ func (d *shardInspection) lastWritten() int {
 
 // durable reports whether the index store shows that a segment has been fsynced.
 func (d *shardInspection) durable(number uint64) bool {
-	r := d.record
-	return d.recordedBytes(number) > 0 || r != nil && !r.Damaged && r.Checkpoint != nil && number <= r.Checkpoint.Segment
+	c := d.checkpoint()
+	return d.recordedBytes(number) > 0 || (c != nil && number <= c.Segment)
 }
 
 // blank reports whether a segment has nothing but zeros after its header.
@@ -52,6 +52,7 @@ func (d *shardInspection) blank(path string, id journal.Segment) bool {
 		return false
 	}
 	defer f.Close()
+
 	replayed := d.journal.Overlay(id, f)
 	size, err := replayed.Size()
 	if err != nil {

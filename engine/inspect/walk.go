@@ -103,6 +103,7 @@ func Walk(dir string, fsys diskio.FS, v *Visitor) error {
 	if err != nil {
 		return fmt.Errorf("list %s: %w", dir, err)
 	}
+
 	in := &inspection{dir: dir, fs: fsys, visitor: v}
 	if err := in.readRecords(names); err != nil {
 		return err
@@ -113,6 +114,7 @@ func Walk(dir string, fsys diskio.FS, v *Visitor) error {
 	if in.journal != nil {
 		defer in.journal.Close()
 	}
+
 	seen := make(map[model.ShardID]bool)
 	for _, name := range names {
 		id, ok := ondisk.ParseShardName(name)
@@ -124,6 +126,7 @@ func Walk(dir string, fsys diskio.FS, v *Visitor) error {
 			return err
 		}
 	}
+
 	if in.unwritten > 0 {
 		text := fmt.Sprintf("%s is empty in %d of %d directories, as after a power failure: no records are affected, "+
 			"but their topics are unknown until the broker has run", ondisk.ShardFileName, in.unwritten, len(seen))
@@ -140,11 +143,13 @@ func (in *inspection) shard(dir string, id model.ShardID) error {
 	if err != nil {
 		return in.visitor.damage(&Corruption{Path: dir, Offset: -1, Err: err})
 	}
+
 	d := shardInspection{inspection: in, info: ShardInfo{ID: id, Dir: dir}, record: in.records[id]}
 	d.readSegments(names)
-	d.readFile()
+	d.readShardFile()
 	d.findMissing()
 	d.info.Segments = len(d.segments)
+
 	if v := in.visitor; v.Shard != nil {
 		if err := v.Shard(&d.info); errors.Is(err, ErrSkipShard) {
 			return nil
@@ -162,6 +167,7 @@ func (in *inspection) shard(dir string, id model.ShardID) error {
 			return err
 		}
 	}
+
 	last := d.lastWritten()
 	for i, s := range d.segments {
 		if err := d.walk(s, i >= last); errors.Is(err, ErrSkipShard) {
@@ -170,6 +176,7 @@ func (in *inspection) shard(dir string, id model.ShardID) error {
 			return err
 		}
 	}
+
 	if in.visitor.ShardEnd != nil {
 		return in.visitor.ShardEnd(&d.info)
 	}
@@ -181,12 +188,13 @@ type shardInspection struct {
 	*inspection
 	info     ShardInfo
 	record   *indexstore.ShardRecord // nil if the index store has no entry for the shard
-	files    map[uint64]bool
+	files    map[uint64]bool         // the numbers of the segments that have a file
 	segments []*SegmentInfo
 	damages  []Corruption // found before any segment is walked
-	notes    []string     // likewise
+	notes    []string     // remarks made before any segment is walked
 }
 
+// found queues damage, which is reported once the visitor has been told of the shard.
 func (d *shardInspection) found(path string, offset int64, err error) {
 	d.damages = append(d.damages, Corruption{Path: path, Offset: offset, Err: err})
 }
@@ -195,11 +203,12 @@ func (d *shardInspection) found(path string, offset int64, err error) {
 func (d *shardInspection) readSegments(names []string) {
 	id := d.info.ID
 	d.files = make(map[uint64]bool)
-	counting := d.counting(names)
-	d.omitUnfinished(counting)
-	for _, number := range slices.Sorted(maps.Keys(counting)) {
+	current := d.currentFiles(names)
+	d.omitUnfinished(current)
+
+	for _, number := range slices.Sorted(maps.Keys(current)) {
 		d.files[number] = true
-		path := filepath.Join(d.info.Dir, counting[number])
+		path := filepath.Join(d.info.Dir, current[number])
 		h, err := ondisk.ReadSegmentHeader(d.fs, path)
 		if err == nil && (h.Shard != id || h.Number != number) {
 			err = fmt.Errorf("%w: header is of shard %s segment %d", ondisk.ErrCorrupt, h.Shard, h.Number)
@@ -212,48 +221,62 @@ func (d *shardInspection) readSegments(names []string) {
 				continue
 			}
 		}
+
 		d.segments = append(d.segments, &SegmentInfo{
-			Shard: id, Path: path, Number: number, Generation: h.Generation, BaseOffset: h.BaseOffset,
-			EndOffset: h.BaseOffset, Bytes: ondisk.SegmentHeaderSize, LeaderEpoch: h.LeaderEpoch, Created: h.Created,
-			Limit: math.MaxInt64,
+			Shard:       id,
+			Path:        path,
+			Number:      number,
+			Generation:  h.Generation,
+			BaseOffset:  h.BaseOffset,
+			EndOffset:   h.BaseOffset,
+			Bytes:       ondisk.SegmentHeaderSize,
+			LeaderEpoch: h.LeaderEpoch,
+			Created:     h.Created,
+			Limit:       math.MaxInt64,
 		})
 	}
 	d.segments = visible(d.segments)
 }
 
-// counting returns each segment's current file: the recorded generation, or else the highest.
-func (d *shardInspection) counting(names []string) map[uint64]string {
+// currentFiles returns the name of each segment's current file: that of the recorded generation, or else of the highest.
+func (d *shardInspection) currentFiles(names []string) map[uint64]string {
 	recorded := make(map[uint64]uint32)
-	if d.record != nil && !d.record.Damaged {
+	if d.hasRecord() {
 		for i := range d.record.Segments {
 			recorded[d.record.Segments[i].Number] = d.record.Segments[i].Generation
 		}
 	}
-	generations, out := make(map[uint64]uint32), make(map[uint64]string)
+
+	generations := make(map[uint64]uint32)
+	out := make(map[uint64]string)
 	for _, name := range names {
 		number, generation, ok := ondisk.ParseSegmentName(name)
 		if !ok {
 			continue
 		}
-		if counts, known := recorded[number]; known && generation != counts || generation < generations[number] {
+		want, known := recorded[number]
+		if (known && generation != want) || generation < generations[number] {
 			continue
 		}
-		generations[number], out[number] = generation, name
+		generations[number] = generation
+		out[number] = name
 	}
 	return out
 }
 
-// readFile reads the shard file. It is created before the first segment, so it must exist if any segment does.
-func (d *shardInspection) readFile() {
+// readShardFile reads the shard file. It is created before the first segment, so it must exist if any segment does.
+func (d *shardInspection) readShardFile() {
 	content, err := ondisk.ReadShardFile(d.fs, d.info.Dir, d.info.ID)
 	switch {
 	case err == nil:
-		d.info.Topic, d.info.LogStart = content.Topic, content.LogStart
+		d.info.Topic = content.Topic
+		d.info.LogStart = content.LogStart
 	case errors.Is(err, ondisk.ErrUnwritten):
 		d.unwritten++
 	case len(d.files) > 0 || !errors.Is(err, fs.ErrNotExist):
 		d.found(filepath.Join(d.info.Dir, ondisk.ShardFileName), -1, err)
 	}
+
 	if d.record != nil {
 		d.info.LogStart = max(d.info.LogStart, d.record.LogStart)
 	}
@@ -267,11 +290,13 @@ func visible(segments []*SegmentInfo) []*SegmentInfo {
 		}
 		return 1
 	})
+
 	limit := int64(math.MaxInt64)
 	var out []*SegmentInfo
 	for _, s := range slices.Backward(segments) {
 		if s.BaseOffset < limit {
-			s.Limit, limit = limit, s.BaseOffset
+			s.Limit = limit
+			limit = s.BaseOffset
 			out = append(out, s)
 		}
 	}
@@ -294,6 +319,7 @@ func (d *shardInspection) walk(s *SegmentInfo, last bool) error {
 		return v.damage(&Corruption{Path: s.Path, Offset: -1, Err: err})
 	}
 	defer f.Close()
+
 	if s.Generation == 1 {
 		f = d.journal.Overlay(journal.Segment{Shard: s.Shard, Number: s.Number, Created: s.Created}, f)
 	}
@@ -301,6 +327,7 @@ func (d *shardInspection) walk(s *SegmentInfo, last bool) error {
 	if err != nil {
 		return v.damage(&Corruption{Path: s.Path, Offset: -1, Err: err})
 	}
+
 	if v.Segment != nil {
 		if err := v.Segment(s); errors.Is(err, ErrSkipSegment) {
 			return nil
@@ -308,14 +335,24 @@ func (d *shardInspection) walk(s *SegmentInfo, last bool) error {
 			return err
 		}
 	}
-	w := segmentWalk{info: s, file: f, last: last, start: d.info.LogStart, visitor: v, epoch: math.MinInt32,
-		recorded: d.recordedBytes(s.Number), behind: s.Limit}
-	if r := d.record; r != nil && !r.Damaged && r.Checkpoint != nil {
-		w.checkpointed = r.Checkpoint.Segment > s.Number
+
+	w := segmentWalk{
+		info:      s,
+		file:      f,
+		last:      last,
+		start:     d.info.LogStart,
+		visitor:   v,
+		epoch:     math.MinInt32,
+		recorded:  d.recordedBytes(s.Number),
+		endOffset: s.Limit,
+	}
+	if c := d.checkpoint(); c != nil {
+		w.checkpointed = c.Segment > s.Number
 	}
 	if last {
-		w.behind = d.recordedEnd(s)
+		w.endOffset = d.recordedEnd(s)
 	}
+
 	skipped := false
 	for !w.done {
 		if err := w.step(); errors.Is(err, ErrSkipSegment) {
@@ -330,6 +367,7 @@ func (d *shardInspection) walk(s *SegmentInfo, last bool) error {
 			return err
 		}
 	}
+
 	if v.End != nil {
 		return v.End(s)
 	}
@@ -341,16 +379,16 @@ type segmentWalk struct {
 	reader  packed.Reader
 	info    *SegmentInfo
 	file    diskio.File
-	last    bool
+	last    bool  // the log ends in this segment, so a write may be in progress
 	start   int64 // the log start; gaps below it are harmless
 	visitor *Visitor
-	epoch   int32
+	epoch   int32 // the leader epoch of the previous append
 	buffer  []byte
 	done    bool
 	damaged bool
 	// recorded is the size that the index store records for the segment, or 0 if it records none.
 	recorded     int64
-	behind       int64 // offset after the segment, 0 if it is not known
+	endOffset    int64 // offset after the segment, 0 if it is not known
 	checkpointed bool  // a checkpoint lies in a later segment, so recovery does not scan this one
 	records      bool  // the segment has at least one record
 	lost         bool  // some of its records were given up
@@ -360,15 +398,18 @@ type segmentWalk struct {
 // compare reports a segment that was given up, or is shorter than recorded.
 func (w *segmentWalk) compare() error {
 	s := w.info
-	if !w.records && (w.lost || s.FileBytes < w.recorded) && s.EndOffset >= s.Limit && w.visitor.Note != nil {
+	givenUp := !w.records && (w.lost || s.FileBytes < w.recorded) && s.EndOffset >= s.Limit
+	if givenUp && w.visitor.Note != nil {
 		return w.visitor.Note(fmt.Sprintf("%s: offsets %d to %d are lost, and consumers skip them", s.Path, s.BaseOffset, s.Limit-1))
 	}
+
 	if w.damaged || s.Bytes >= w.recorded || s.EndOffset >= s.Limit {
 		return nil
 	}
 	return w.broken(fmt.Errorf("%w: appends are missing", ondisk.ErrCorrupt))
 }
 
+// step verifies and visits the next append. It sets done at the end of the segment and at damage.
 func (w *segmentWalk) step() error {
 	s := w.info
 	if s.EndOffset >= s.Limit || s.Bytes >= s.FileBytes {
@@ -378,6 +419,7 @@ func (w *segmentWalk) step() error {
 		}
 		return nil
 	}
+
 	head, err := w.read(s.Bytes, model.HeaderSize)
 	if err != nil {
 		return w.broken(err)
@@ -397,6 +439,7 @@ func (w *segmentWalk) step() error {
 		}
 		return w.broken(model.ErrShort)
 	}
+
 	b, err := w.read(s.Bytes, int(h.Length))
 	if err != nil {
 		return w.broken(err)
@@ -409,6 +452,7 @@ func (w *segmentWalk) step() error {
 	if err := w.visit(&h, b); err != nil {
 		return err
 	}
+
 	w.epoch = h.LeaderEpoch
 	w.lost = w.lost || h.Lost()
 	w.records = w.records || (h.RecordCount > 0 && !h.Lost())
@@ -432,12 +476,16 @@ func (w *segmentWalk) end(cause error) error {
 	return nil
 }
 
+// broken ends the walk and reports damage at the current position. Damage below the log start is only worth a note.
 func (w *segmentWalk) broken(err error) error {
-	w.done, w.damaged = true, true
+	w.done = true
+	w.damaged = true
+
 	nextGood := w.nextGood()
 	if nextGood > 0 && nextGood <= w.start && w.visitor.Note != nil {
 		return w.visitor.Note(fmt.Sprintf("%s has damage in deleted records, below offset %d, and is not read further", w.info.Path, nextGood))
 	}
+
 	if w.info.FileBytes < w.recorded {
 		err = fmt.Errorf("%w: the file has %d bytes, %d are on record", err, w.info.FileBytes, w.recorded)
 	} else if w.info.Bytes < w.recorded {
@@ -456,12 +504,13 @@ func (w *segmentWalk) nextGood() int64 {
 	if next, stored, _ := scan.Find(s.EndOffset); stored != nil && next.Base > s.EndOffset {
 		return next.Base
 	}
-	if w.behind > s.EndOffset {
-		return w.behind
+	if w.endOffset > s.EndOffset {
+		return w.endOffset
 	}
 	return 0
 }
 
+// visit shows a verified append and its records to the visitor. A placeholder is damage, unless it is below the log start.
 func (w *segmentWalk) visit(h *model.AppendHeader, b []byte) error {
 	if w.visitor.Append != nil {
 		if err := w.visitor.Append(w.info, w.info.Bytes, h); err != nil {
@@ -471,12 +520,23 @@ func (w *segmentWalk) visit(h *model.AppendHeader, b []byte) error {
 	if w.visitor.Stored != nil {
 		w.visitor.Stored(h, b)
 	}
-	if placeholder := ondisk.IsPlaceholder(b, h.Identity); placeholder && h.LastOffset >= w.start {
-		return w.visitor.damage(&Corruption{w.info.Path, w.info.Bytes, h.BaseOffset, h.LastOffset + 1, ondisk.ErrPlaceholder})
-	} else if placeholder || w.visitor.Record == nil {
+
+	placeholder := ondisk.IsPlaceholder(b, h.Identity)
+	if placeholder && h.LastOffset >= w.start {
+		return w.visitor.damage(&Corruption{
+			Path:     w.info.Path,
+			Position: w.info.Bytes,
+			Offset:   h.BaseOffset,
+			NextGood: h.LastOffset + 1,
+			Err:      ondisk.ErrPlaceholder,
+		})
+	}
+	if placeholder || w.visitor.Record == nil {
 		return nil
 	}
-	for w.reader.Reset(packed.Whole(h, b)); w.reader.Next(); {
+
+	w.reader.Reset(packed.Whole(h, b))
+	for w.reader.Next() {
 		if err := w.visitor.Record(w.info, h, &w.reader.Record); err != nil {
 			return err
 		}
