@@ -31,7 +31,7 @@ type Size struct {
 
 // Plus returns the sum of two sizes.
 func (s Size) Plus(t Size) Size {
-	return Size{s.Bytes + t.Bytes, s.Content + t.Content, s.Packed + t.Packed}
+	return Size{Bytes: s.Bytes + t.Bytes, Content: s.Content + t.Content, Packed: s.Packed + t.Packed}
 }
 
 // Advice returns the command that would shrink the topic by half or more, or "".
@@ -63,23 +63,28 @@ type segment struct {
 
 // Estimate sorts logs by size, largest first, and sets their Size until the deadline. Unreadable logs are skipped.
 func Estimate(logs []Log, deadline time.Time) {
+	// Listing may take half of the time. Both steps handle at least one log, however near the deadline is.
 	listUntil := time.Now().Add(time.Until(deadline) / 2)
 	for i := 0; i < len(logs) && (i == 0 || time.Now().Before(listUntil)); i++ {
 		logs[i].list()
 	}
 	slices.SortStableFunc(logs, func(a, b Log) int { return cmp.Compare(b.bytes, a.bytes) })
+
 	var s sampler
 	for i := 0; i < len(logs) && logs[i].bytes > 0 && (i == 0 || time.Now().Before(deadline)); i++ {
-		logs[i].estimate(&s, int64(min(max(probesAll/len(logs), probesMin), probesMax)))
+		probes := min(max(probesAll/len(logs), probesMin), probesMax)
+		logs[i].estimate(&s, int64(probes))
 	}
 }
 
+// list finds the log's segment files that hold more than a header.
 func (l *Log) list() {
 	dir := filepath.Join(l.DataDir, l.ID.String())
 	entries, _ := sys.ReadDir(dir) // a shard without records has no directory
 	for _, e := range entries {
-		if info, err := e.Info(); err == nil && filepath.Ext(e.Name()) == ".msg" && info.Size() > ondisk.SegmentHeaderSize {
-			l.segments = append(l.segments, segment{filepath.Join(dir, e.Name()), info.Size()})
+		info, err := e.Info()
+		if err == nil && filepath.Ext(e.Name()) == ondisk.SegmentSuffix && info.Size() > ondisk.SegmentHeaderSize {
+			l.segments = append(l.segments, segment{path: filepath.Join(dir, e.Name()), bytes: info.Size()})
 			l.bytes += info.Size()
 		}
 	}
@@ -87,16 +92,23 @@ func (l *Log) list() {
 
 // estimate averages the ratios found at evenly spaced positions.
 func (l *Log) estimate(s *sampler, probes int64) {
-	var content, packed, found float64
-	s.identity, s.config, s.lastPacked = l.ID.Identity(), cmp.Or(l.Config, new(topicconfig.Topic)), false
+	s.identity = l.ID.Identity()
+	s.config = cmp.Or(l.Config, new(topicconfig.Topic))
 	s.topic = l.Topic
+	s.lastPacked = false
+
+	var content, packed, found float64
 	width := min(l.bytes/probes, probeBytes)
 	for i := range probes {
-		position, in := (l.bytes-width)*i/(probes-1), l.segments
-		for len(in) > 1 && position >= in[0].bytes {
-			position, in = position-in[0].bytes, in[1:]
+		position := (l.bytes - width) * i / (probes - 1)
+		segments := l.segments
+		for len(segments) > 1 && position >= segments[0].bytes {
+			position -= segments[0].bytes
+			segments = segments[1:]
 		}
-		if got := s.probe(in[0].path, position, position+width); got.Bytes > 0 {
+
+		got := s.probe(segments[0].path, position, position+width)
+		if got.Bytes > 0 {
 			content += float64(got.Content) / float64(got.Bytes)
 			packed += float64(got.Packed) / float64(got.Bytes)
 			found++
@@ -105,8 +117,13 @@ func (l *Log) estimate(s *sampler, probes int64) {
 	if found == 0 {
 		return
 	}
+
 	bytes := cmp.Or(l.Stored, l.bytes)
-	l.Size = Size{bytes, int64(content / found * float64(bytes)), int64(packed / found * float64(bytes))}
+	l.Size = Size{
+		Bytes:   bytes,
+		Content: int64(content / found * float64(bytes)),
+		Packed:  int64(packed / found * float64(bytes)),
+	}
 	if s.lastPacked {
 		l.Size.Packed = bytes
 	}

@@ -42,12 +42,20 @@ func (s *sampler) probe(path string, from, to int64) (sum Size) {
 		return sum
 	}
 	defer s.file.Close()
+
 	position := s.findHeader(from)
 	var h model.AppendHeader
-	for n := 0; n < probeAppends && position < to && h.Parse(s.read(position, model.HeaderSize), s.identity) == nil; n++ {
+	for n := 0; n < probeAppends && position < to; n++ {
+		if err := h.Parse(s.read(position, model.HeaderSize), s.identity); err != nil {
+			break
+		}
+
 		length := int64(h.Length)
-		size, share := s.measure(&h, position), max(min(position+length, to)-max(position, from), 0)
-		sum = sum.Plus(Size{size.Bytes * share / length, size.Content * share / length, size.Packed * share / length})
+		size := s.measure(&h, position)
+		overlap := max(min(position+length, to)-max(position, from), 0)
+		sum.Bytes += size.Bytes * overlap / length
+		sum.Content += size.Content * overlap / length
+		sum.Packed += size.Packed * overlap / length
 		position += length
 	}
 	return sum
@@ -70,17 +78,21 @@ func (s *sampler) findHeader(position int64) int64 {
 
 // measure returns the sizes of an append. For one stored uncompressed, it extrapolates from the first records.
 func (s *sampler) measure(h *model.AppendHeader, position int64) Size {
-	size := Size{int64(h.Length), int64(h.ContentLength), int64(h.Length)}
+	size := Size{Bytes: int64(h.Length), Content: int64(h.ContentLength), Packed: int64(h.Length)}
 	if h.Packed() || h.Codec != model.CodecNone {
 		s.lastPacked = h.Packed()
 	}
 	if h.BlockCount == 0 {
 		return size
 	}
+
 	s.content = s.content[:0]
-	seen, all := int64(0), size.Bytes-model.HeaderSize-int64(h.BlockCount)*model.BlockHeaderSize
+	all := size.Bytes - model.HeaderSize - int64(h.BlockCount)*model.BlockHeaderSize // stored bytes of all records
+	var seen int64                                                                   // stored bytes of the sampled records
+	stored := s.read(position, int(min(h.Length, readBytes)))
 	r := &s.reader
-	for r.Reset(packed.Whole(h, s.read(position, int(min(h.Length, readBytes))))); seen < probeBytes && r.Next(); {
+	r.Reset(packed.Whole(h, stored))
+	for seen < probeBytes && r.Next() {
 		s.content = packed.AppendRecord(s.content, &r.Record, r.Record.Offset-h.BaseOffset)
 		seen += int64(len(r.Raw()))
 	}
@@ -88,7 +100,9 @@ func (s *sampler) measure(h *model.AppendHeader, position int64) Size {
 		return Size{}
 	}
 	size.Content = int64(len(s.content)) * all / seen
-	if codec := packed.KeptByAuto(s.config, s.topic, h.Codec).Codec; codec != model.CodecNone && !s.config.Keeps(s.topic) {
+
+	codec := packed.KeptByAuto(s.config, s.topic, h.Codec).Codec
+	if codec != model.CodecNone && !s.config.Keeps(s.topic) {
 		var err error
 		s.body, err = s.packer.Pack(s.body[:0], packed.Default(codec), s.content)
 		if err == nil && packed.Worthwhile(len(s.body), len(s.content)) {

@@ -49,7 +49,8 @@ func (b *Batch) set(key, value []byte) {
 
 // SetLogStart stores the log start offset.
 func (b *Batch) SetLogStart(id model.ShardID, offset int64) {
-	value := binary.BigEndian.AppendUint64(append(b.value, ondisk.ValueVersion), uint64(offset))
+	value := append(b.value, ondisk.ValueVersion)
+	value = binary.BigEndian.AppendUint64(value, uint64(offset))
 	b.set(ondisk.AppendShardKey(b.key, ondisk.KeyStart, id), value)
 }
 
@@ -65,7 +66,9 @@ func (b *Batch) SetCleaned(id model.ShardID, v ondisk.CleanedValue) {
 
 // SetMoved stores the data directory that a shard was moved to.
 func (b *Batch) SetMoved(id model.ShardID, dir string) {
-	b.set(ondisk.AppendShardKey(b.key, ondisk.KeyMoved, id), append(append(b.value, ondisk.ValueVersion), dir...))
+	value := append(b.value, ondisk.ValueVersion)
+	value = append(value, dir...)
+	b.set(ondisk.AppendShardKey(b.key, ondisk.KeyMoved, id), value)
 }
 
 // SetDropped marks a shard for deletion at the next start.
@@ -111,8 +114,9 @@ func (b *Batch) DeleteSegment(s SegmentID) {
 
 // DeleteIndex deletes a segment's index entries at and above an offset.
 func (b *Batch) DeleteIndex(s SegmentID, from int64) {
-	b.raw.DeleteRange(ondisk.AppendIndexKey(b.key, s.Shard, s.Number, s.Generation, from),
-		ondisk.AppendIndexKey(nil, s.Shard, s.Number, s.Generation+1, 0), nil)
+	lower := ondisk.AppendIndexKey(b.key, s.Shard, s.Number, s.Generation, from)
+	upper := ondisk.AppendIndexKey(nil, s.Shard, s.Number, s.Generation+1, 0)
+	b.raw.DeleteRange(lower, upper, nil)
 }
 
 // DeleteKind deletes a shard's keys of one kind.

@@ -27,6 +27,7 @@ func ReadRecords(dir string) (records map[model.ShardID]*ShardRecord, err error)
 			return records, nil
 		}
 	}
+
 	if pebble.IsCorruptionError(err) && !errors.Is(err, fs.ErrNotExist) {
 		err = fmt.Errorf("%w: %w", ondisk.ErrCorrupt, err)
 	}
@@ -41,6 +42,7 @@ func tryReadRecords(dir string) (records map[model.ShardID]*ShardRecord, err err
 			err = fmt.Errorf("index store %s: %v", dir, r)
 		}
 	}()
+
 	db, err := lsm.Open(dir, lsm.Options{
 		Fence:             lsm.NewFence(readOnlyFS{lsm.HostFS()}, silent, "index store", func(error) {}),
 		ReadOnly:          true,
@@ -50,6 +52,7 @@ func tryReadRecords(dir string) (records map[model.ShardID]*ShardRecord, err err
 	if err != nil {
 		return nil, fmt.Errorf("index store %s: %w", dir, err)
 	}
+
 	x := &Store{DB: db, Dir: dir, log: silent}
 	records, err = x.catalogue(ondisk.KeyStart, ondisk.KeyCheckpoint, ondisk.KeySegment)
 	return records, errors.Join(err, db.Close())

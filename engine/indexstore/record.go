@@ -31,7 +31,7 @@ func (x *Store) Load() (map[model.ShardID]*ShardRecord, error) {
 // catalogue reads all keys of the given kinds and groups them by shard.
 func (x *Store) catalogue(kinds ...byte) (map[model.ShardID]*ShardRecord, error) {
 	shards := make(map[model.ShardID]*ShardRecord)
-	of := func(id model.ShardID) *ShardRecord {
+	recordOf := func(id model.ShardID) *ShardRecord {
 		k := shards[id]
 		if k == nil {
 			k = &ShardRecord{LogStart: -1}
@@ -39,6 +39,7 @@ func (x *Store) catalogue(kinds ...byte) (map[model.ShardID]*ShardRecord, error)
 		}
 		return k
 	}
+
 	for _, kind := range kinds {
 		err := x.scan([]byte{kind}, []byte{kind + 1}, func(key, value []byte) error {
 			id, rest, ok := ondisk.ParseShardKey(key)
@@ -46,7 +47,8 @@ func (x *Store) catalogue(kinds ...byte) (map[model.ShardID]*ShardRecord, error)
 				x.log.Warn("index store has a key that is not understood", "key", fmt.Sprintf("%x", key))
 				return nil
 			}
-			k := of(id)
+
+			k := recordOf(id)
 			if kind == x.bulkKey {
 				k.setStates(kind, nil)
 				x.visitBulk(value)
@@ -88,7 +90,8 @@ func (k *ShardRecord) Decode(kind byte, rest, value []byte) error {
 		}
 		k.MovedTo = string(value[1:])
 	case ondisk.KeyDropped:
-		k.Dropped, k.Resetting = true, len(value) > 1
+		k.Dropped = true
+		k.Resetting = len(value) > 1 // Batch.SetResetting adds a byte after the version.
 	case ondisk.KeyIndex, ondisk.KeyArchive: // loaded on demand
 	default:
 		k.setStates(kind, append(k.States[kind], StateEntry{Key: slices.Clone(rest), Value: slices.Clone(value)}))
@@ -105,7 +108,10 @@ func (k *ShardRecord) setStates(kind byte, entries []StateEntry) {
 
 // Distrust clears the fields that a full scan rebuilds.
 func (k *ShardRecord) Distrust() {
-	k.Checkpoint, k.Segments, k.States, k.Cleaned = nil, nil, nil, ondisk.CleanedValue{}
+	k.Checkpoint = nil
+	k.Segments = nil
+	k.States = nil
+	k.Cleaned = ondisk.CleanedValue{}
 }
 
 // StateEntry is one item of derived state, in the encoding of its owner.
@@ -118,8 +124,9 @@ type StateEntry struct {
 
 // ScanState visits the values of a shard's keys of one kind in [from, upTo).
 func (x *Store) ScanState(kind byte, id model.ShardID, from, upTo []byte, visit func(value []byte) error) error {
-	return x.scan(append(ondisk.AppendShardKey(nil, kind, id), from...), append(ondisk.AppendShardKey(nil, kind, id), upTo...),
-		func(_, value []byte) error { return visit(value) })
+	lower := append(ondisk.AppendShardKey(nil, kind, id), from...)
+	upper := append(ondisk.AppendShardKey(nil, kind, id), upTo...)
+	return x.scan(lower, upper, func(_, value []byte) error { return visit(value) })
 }
 
 // ScanKind visits all of a shard's entries of one kind. key is the part after the shard. Both slices are valid during the call only.
@@ -145,6 +152,7 @@ func (x *Store) CopyShard(to *Store, id model.ShardID, logStart int64) (*ShardRe
 			if err := b.raw.Set(key, value, nil); err != nil {
 				return err
 			}
+
 			if kind == x.bulkKey {
 				k.setStates(kind, nil)
 				return nil
@@ -157,6 +165,7 @@ func (x *Store) CopyShard(to *Store, id model.ShardID, logStart int64) (*ShardRe
 			return nil, err
 		}
 	}
+
 	b.SetLogStart(id, logStart)
 	k.LogStart = logStart
 	return k, to.Commit(b, true)

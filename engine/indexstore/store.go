@@ -68,6 +68,7 @@ func Open(ctx context.Context, o *Options) (x *Store, fresh bool, err error) {
 	if err := checkAccess(o.FS, dir); err != nil {
 		return nil, false, lsm.AdviseOnOwner(fmt.Errorf("open index store: %w", err), dir)
 	}
+
 	if _, statErr := o.FS.Stat(marker); statErr == nil {
 		err = fmt.Errorf("%w: found damaged while it was in use", ondisk.ErrCorrupt)
 	} else {
@@ -82,12 +83,14 @@ func Open(ctx context.Context, o *Options) (x *Store, fresh bool, err error) {
 			return nil, false, err // not damage: the start was cancelled, resources are short, or another process holds the lock
 		}
 	}
+
 	aside := fmt.Sprintf("%s.damaged-%d", dir, o.Now().UnixMilli())
 	o.Logger.Error("index store cannot be opened: set aside and rebuilt from the segments", "dir", dir,
 		"aside", aside, "err", err)
 	if err := o.FS.Rename(dir, aside); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, false, fmt.Errorf("set index store %s aside: %w", dir, err)
 	}
+
 	x, err = tryOpen(ctx, o, dir)
 	if err != nil {
 		return nil, true, err
@@ -107,10 +110,12 @@ func checkAccess(fsys vfs.FS, dir string) error {
 			continue
 		}
 		var f vfs.File
-		if f, err = fsys.Open(filepath.Join(dir, names[i])); err == nil {
+		f, err = fsys.Open(filepath.Join(dir, names[i]))
+		if err == nil {
 			f.Close()
 		}
 	}
+
 	if errors.Is(err, fs.ErrPermission) {
 		return err
 	}
@@ -125,7 +130,9 @@ func tryOpen(ctx context.Context, o *Options, dir string) (x *Store, err error) 
 	if o.Watch != nil {
 		o.Watch(x.Fence.Waiting)
 	}
-	defer context.AfterFunc(ctx, x.Fence.GiveUp)()
+	stop := context.AfterFunc(ctx, x.Fence.GiveUp)
+	defer stop()
+
 	x.DB, err = lsm.Open(dir, lsm.Options{
 		Name:              "index store",
 		Fence:             x.Fence,
@@ -133,7 +140,7 @@ func tryOpen(ctx context.Context, o *Options, dir string) (x *Store, err error) 
 		MemTableBytes:     memTableBytes,
 		MemTablesMax:      4,
 		OpenFilesMax:      256,
-		OnDamage:          x.corrupt(o),
+		OnDamage:          x.corruptionHandler(o),
 		OnCompactionError: func(err error) { o.Logger.Warn("index store could not be compacted", "dir", dir, "err", err) },
 	})
 	if err != nil {
@@ -142,14 +149,15 @@ func tryOpen(ctx context.Context, o *Options, dir string) (x *Store, err error) 
 	return x, nil
 }
 
-// corrupt returns the handler for corruption in Pebble's files. It leaves a marker, so the next start rebuilds the store.
-func (x *Store) corrupt(o *Options) func(pebble.DataCorruptionInfo) {
+// corruptionHandler returns the handler for corruption in Pebble's files. It leaves a marker, so the next start rebuilds the store.
+func (x *Store) corruptionHandler(o *Options) func(pebble.DataCorruptionInfo) {
 	return func(info pebble.DataCorruptionInfo) {
 		if x.Damaged.Swap(true) {
 			return
 		}
 		o.Logger.Error("index store is damaged: the next start rebuilds it from the segments", "dir", x.Dir,
 			"path", info.Path, "err", info.Details)
+
 		f, err := o.FS.Create(filepath.Join(o.Dir, DamagedName), vfs.WriteCategoryUnspecified)
 		if err == nil {
 			err = f.Close()
@@ -166,6 +174,7 @@ func (x *Store) scan(lower, upper []byte, visit func(key, value []byte) error) e
 	if err != nil {
 		return fmt.Errorf("index store %s: %w", x.Dir, err)
 	}
+
 	for ok := it.First(); ok; ok = it.Next() {
 		value, err := it.ValueAndErr()
 		if err == nil {
@@ -176,6 +185,7 @@ func (x *Store) scan(lower, upper []byte, visit func(key, value []byte) error) e
 			return err
 		}
 	}
+
 	if err := it.Close(); err != nil {
 		return fmt.Errorf("index store %s: %w", x.Dir, err)
 	}
@@ -213,6 +223,7 @@ func (x *Store) DropShards(ids ...model.ShardID) error {
 		for n < len(ids) && ids[n].Topic == ids[0].Topic && ids[n].Partition == ids[n-1].Partition+1 {
 			n++
 		}
+
 		for _, kind := range x.kinds {
 			b.raw.DeleteRange(ondisk.AppendShardKey(nil, kind, ids[0]), ondisk.ShardKeyEnd(kind, ids[n-1]), nil)
 		}
@@ -236,7 +247,8 @@ func (x *Store) SegmentIndex(s SegmentID, limit int64) (entries []ondisk.IndexEn
 	upper := ondisk.AppendIndexKey(nil, id, s.Number, s.Generation+1, 0)
 	err = x.scan(lower, upper, func(key, value []byte) error {
 		e, ok := ondisk.ParseIndexEntry(key, value)
-		if n := len(entries); !ok || e.Position >= limit || n > 0 && e.Position <= entries[n-1].Position {
+		outOfOrder := len(entries) > 0 && e.Position <= entries[len(entries)-1].Position
+		if !ok || e.Position >= limit || outOfOrder {
 			return nil // skip an invalid entry; a seek then begins at the previous one
 		}
 		entries = append(entries, e)

@@ -11,5 +11,5 @@ type ReplicaSet struct {
 
 // Has reports whether the broker's replica of the partition is in the set.
 func (s *ReplicaSet) Has(partition, broker int32) bool {
-	return s != nil && (s.All || s.Listed[Replica{partition, broker}])
+	return s != nil && (s.All || s.Listed[Replica{Partition: partition, Broker: broker}])
 }

@@ -78,7 +78,7 @@ func (t *Topic) SuitsAuto(name string) bool {
 
 // Keeps reports whether the named topic keeps the batches that compress well.
 func (t *Topic) Keeps(name string) bool {
-	return t.Keep == KeepAlways || t.Keep == KeepAuto && t.SuitsAuto(name)
+	return t.Keep == KeepAlways || (t.Keep == KeepAuto && t.SuitsAuto(name))
 }
 
 // Compression is a value of compression.type.
