@@ -259,7 +259,7 @@ func brokerOwn() []*Definition {
 				"Without https:// it is sent unencrypted."},
 			token, "16 characters or more"),
 		{Name: "millrace.admin.write", Type: Bool, Default: "false",
-			Doc: "Whether the admin endpoint may change topics, their configs and records, and broker configs, produce " +
+			Doc: "Whether the admin endpoint may change topics, their configs and records, broker configs and quotas, produce " +
 				"records, and reset and delete groups. If false, the admin endpoint is read-only."},
 		{Name: schemaRegistryURL, Type: String, Default: "",
 			Doc: "The http:// or https:// address of a schema registry, which the admin page uses to decode Avro, Protobuf " +
