@@ -37,7 +37,13 @@ const (
 
 // Bytes returns the memory that the state counts toward the Budget.
 func (s *State) Bytes() int64 {
-	n := idBytes + 2*len(s.ID) + len(s.partitions)*partitionBytes + (min(len(s.partitions), 1)+min(len(s.groups), 1))*setBytes
+	n := idBytes + 2*len(s.ID)
+	if len(s.partitions) > 0 {
+		n += setBytes + len(s.partitions)*partitionBytes
+	}
+	if len(s.groups) > 0 {
+		n += setBytes
+	}
 	for group := range s.groups {
 		n += groupBytes + 2*len(group)
 	}
@@ -55,15 +61,19 @@ func (c *Change) participantBytes() int64 {
 
 // exceeds reports whether further ids and bytes would pass the given percentage of the budget, or the limit of ids.
 func (c *Coordinator) exceeds(ids int, bytes, percent int64) bool {
-	most := c.o.Budget.Bytes
-	return c.count()+ids > idsMax || most > 0 && c.bytes+bytes > most/100*percent
+	budget := c.o.Budget.Bytes
+	tooManyIDs := c.count()+ids > idsMax
+	tooManyBytes := budget > 0 && c.bytes+bytes > budget/100*percent
+	return tooManyIDs || tooManyBytes
 }
 
+// crowded reports whether the ids take more than crowdedPercent of idsMax or of the budget.
 func (c *Coordinator) crowded() bool {
-	return c.exceeds(idsMax-idsMax/100*crowdedPercent, 0, crowdedPercent)
+	const headroom = idsMax - idsMax/100*crowdedPercent
+	return c.exceeds(headroom, 0, crowdedPercent)
 }
 
-// admit is makeRoom for a request, which is refused if there is none.
+// admit makes room for a request and reports whether it fits. If not, it counts the request as refused.
 func (c *Coordinator) admit(ids int, bytes, percent int64, keep *entry) bool {
 	ok := c.makeRoom(ids, bytes, percent, keep)
 	if !ok {
@@ -79,6 +89,7 @@ func (c *Coordinator) makeRoom(ids int, bytes, percent int64, keep *entry) bool 
 	if !full() {
 		return true
 	}
+
 	c.loadAll()
 	due := func(e *entry) bool {
 		idleMin := c.o.Budget.IdleMin.Milliseconds()
@@ -98,17 +109,22 @@ func (c *Coordinator) makeRoom(ids int, bytes, percent int64, keep *entry) bool 
 // forget deletes ids from each list of byUse, the longest idle first, until due returns false. It skips keep and unfinished
 // transactions, and calls deleted for the others.
 func (c *Coordinator) forget(keep *entry, due func(*entry) bool, deleted func(*entry)) {
-	n := 0
+	deletions := 0
 	for i := range c.byUse {
-		for at := c.byUse[i].Front(); at != nil && n < deletionsMax; {
-			e := at.Value.(*entry)
-			if at = at.Next(); !due(e) {
+		next := c.byUse[i].Front()
+		for next != nil && deletions < deletionsMax {
+			e := next.Value.(*entry)
+			next = next.Next() // Deleting e unlinks it.
+			if !due(e) {
 				break
 			}
-			if e != keep && e.Phase != Ongoing && !e.Phase.Decided() {
-				deleted(c.emit(&Change{Record: Record{ID: e.ID}, Delete: true}))
-				n++
+			if e == keep || e.Phase.unfinished() {
+				continue
 			}
+
+			c.emit(&Change{Record: Record{ID: e.ID}, Delete: true})
+			deleted(e)
+			deletions++
 		}
 	}
 }

@@ -19,23 +19,29 @@ func (c *Change) Size() int {
 
 // Append encodes the change; see docs/reference/format.md.
 func (c *Change) Append(dst []byte) []byte {
-	dst = fields.AppendBool(fields.AppendText(dst, c.ID), c.Delete)
+	dst = fields.AppendText(dst, c.ID)
+	dst = fields.AppendBool(dst, c.Delete)
 	if c.Delete {
 		return dst
 	}
+
 	dst = append(dst, byte(c.Phase))
-	for _, flag := range [...]bool{c.Forced, c.Committed, c.Raises} {
-		dst = fields.AppendBool(dst, flag)
-	}
-	for _, p := range [...]Producer{c.Producer, c.Previous, c.Marker} {
-		dst = binary.AppendVarint(binary.AppendVarint(dst, p.ID), int64(p.Epoch))
-	}
-	for _, n := range [...]int64{int64(c.Timeout), c.Started, c.Updated} {
-		dst = binary.AppendVarint(dst, n)
-	}
+	dst = fields.AppendBool(dst, c.Forced)
+	dst = fields.AppendBool(dst, c.Committed)
+	dst = fields.AppendBool(dst, c.Raises)
+
+	dst = appendProducer(dst, c.Producer)
+	dst = appendProducer(dst, c.Previous)
+	dst = appendProducer(dst, c.Marker)
+
+	dst = binary.AppendVarint(dst, int64(c.Timeout))
+	dst = binary.AppendVarint(dst, c.Started)
+	dst = binary.AppendVarint(dst, c.Updated)
+
 	dst = binary.AppendUvarint(dst, uint64(len(c.Partitions)))
 	for _, p := range c.Partitions {
-		dst = binary.AppendVarint(append(dst, p.Topic[:]...), int64(p.Partition))
+		dst = append(dst, p.Topic[:]...)
+		dst = binary.AppendVarint(dst, int64(p.Partition))
 	}
 	dst = binary.AppendUvarint(dst, uint64(len(c.Groups)))
 	for _, group := range c.Groups {
@@ -46,23 +52,48 @@ func (c *Change) Append(dst []byte) []byte {
 
 // ParseChange decodes what Append wrote. Errors are recorded in r.
 func ParseChange(r *fields.Reader) *Change {
-	c := &Change{Record: Record{ID: r.Text()}, Delete: r.Bool()}
+	c := &Change{}
+	c.ID = r.Text()
+	c.Delete = r.Bool()
 	if c.Delete {
 		return c
 	}
-	c.Phase, c.Forced, c.Committed, c.Raises = Phase(r.Byte()), r.Bool(), r.Bool(), r.Bool()
+
+	c.Phase = Phase(r.Byte())
+	c.Forced = r.Bool()
+	c.Committed = r.Bool()
+	c.Raises = r.Bool()
 	if c.Phase >= phaseCount {
 		r.Fail(fmt.Errorf("unknown transaction phase %d", c.Phase))
 	}
-	for _, p := range [...]*Producer{&c.Producer, &c.Previous, &c.Marker} {
-		*p = Producer{r.Varint(), int16(r.Int32())}
-	}
-	c.Timeout, c.Started, c.Updated = r.Int32(), r.Varint(), r.Varint()
+
+	c.Producer = parseProducer(r)
+	c.Previous = parseProducer(r)
+	c.Marker = parseProducer(r)
+
+	c.Timeout = r.Int32()
+	c.Started = r.Varint()
+	c.Updated = r.Varint()
+
 	for range r.Count(len(model.TopicID{}) + 1) {
-		c.Partitions = append(c.Partitions, model.ShardID{Topic: r.ID(), Partition: r.Int32()})
+		var p model.ShardID
+		p.Topic = r.ID()
+		p.Partition = r.Int32()
+		c.Partitions = append(c.Partitions, p)
 	}
 	for range r.Count(1) {
 		c.Groups = append(c.Groups, r.Text())
 	}
 	return c
+}
+
+func appendProducer(dst []byte, p Producer) []byte {
+	dst = binary.AppendVarint(dst, p.ID)
+	return binary.AppendVarint(dst, int64(p.Epoch))
+}
+
+func parseProducer(r *fields.Reader) (p Producer) {
+	p.ID = r.Varint()
+	p.Epoch = int16(r.Int32())
+	return p
 }

@@ -56,9 +56,10 @@ type Log interface {
 
 // Markers describes the control records that end one transaction in each of its partitions.
 type Markers struct {
-	Producer       Producer
-	Commit, Raises bool
-	Partitions     []model.ShardID
+	Producer   Producer
+	Commit     bool
+	Raises     bool // Whether the epoch of Producer is one above the transaction's.
+	Partitions []model.ShardID
 	// Started is the start time of the transaction. Unless it is 0, a partition in which another one is open refuses the marker.
 	Started int64
 }
@@ -90,17 +91,22 @@ type Result struct {
 	// Logged is set if the result is backed by a change replicated for this request. Other results may come from a deposed
 	// coordinator.
 	Logged bool
-	// Verified is set if the result needs no quorum either; see Enrolment.MemoryFrom.
+	// Verified is set if a verification has succeeded and needs no confirmation by a quorum; see Enrolment.MemoryFrom.
 	Verified bool
 	// Crowds is set if an Init has asked for a new id while there are very many.
 	Crowds bool
 }
 
-// Codes returns the code of each partition of an Enrolment.
+// Codes returns the code of each partition of an Enrolment. If r lists missing partitions, only they have failed.
 func (r Result) Codes(partitions []model.ShardID) []int16 {
-	codes, missing := slices.Repeat([]int16{r.Code}, len(partitions)), withKeys(nil, r.Missing)
+	codes := slices.Repeat([]int16{r.Code}, len(partitions))
+	if len(r.Missing) == 0 {
+		return codes
+	}
+
+	missing := withKeys(nil, r.Missing)
 	for i, id := range partitions {
-		if _, ok := missing[id]; missing != nil && !ok {
+		if _, failed := missing[id]; !failed {
 			codes[i] = 0
 		}
 	}
@@ -127,7 +133,7 @@ type Coordinator struct {
 // entry is a transactional id in memory.
 type entry struct {
 	State
-	use      *list.Element
+	use      *list.Element // Its place in Coordinator.byUse.
 	changed  uint64        // The sequence number of its last change, or zero.
 	deadline time.Duration // When an ongoing transaction times out, or a completion must be recorded.
 	unsaved  bool          // Whether it is complete while the store still has it as decided.
@@ -149,7 +155,14 @@ type waiter struct {
 // New returns a coordinator for the stored transactional IDs, and resumes writing their markers. stored must not change.
 func New(o Options, log Log, stored Table, now Now) *Coordinator {
 	o.Budget = cmp.Or(o.Budget, new(Budget))
-	c := &Coordinator{o: o, log: log, now: now, ids: map[string]*entry{}, owners: map[int64]*entry{}, active: map[*entry]struct{}{}}
+	c := &Coordinator{
+		o:      o,
+		log:    log,
+		now:    now,
+		ids:    map[string]*entry{},
+		owners: map[int64]*entry{},
+		active: map[*entry]struct{}{},
+	}
 	c.beginLoading(stored)
 	return c
 }
@@ -163,11 +176,13 @@ func (c *Coordinator) Close() {
 		for _, w := range e.waiting {
 			w.giveUp(kerr.NotCoordinator.Code)
 		}
-		e.waiting, e.cancel = nil, nil
+		e.waiting = nil
+		e.cancel = nil
 	}
 }
 
-// apply makes a change in memory.
+// apply makes a change in memory. It takes the id out of the indexes and the byte count, changes it, and puts it back as the most
+// recently used.
 func (c *Coordinator) apply(change *Change) *entry {
 	e := c.ids[change.ID]
 	if e == nil {
@@ -184,18 +199,20 @@ func (c *Coordinator) apply(change *Change) *entry {
 		delete(c.active, e)
 		return e
 	}
+
 	e.Apply(change)
+	e.unsaved = false
 	if e.Phase != Empty && e.Phase != Ongoing {
 		e.decidedStarted = e.Started
 	}
+
 	c.owners[e.Producer.ID] = e
 	if e.Marker != nobody {
 		c.owners[e.Marker.ID] = e
 	}
 	c.bytes += e.Bytes()
 	e.use = c.listOf(e).PushBack(e)
-	e.unsaved = false
-	if e.Phase == Ongoing || e.Phase.Decided() {
+	if e.Phase.unfinished() {
 		c.active[e] = struct{}{}
 	}
 	return e
@@ -212,12 +229,18 @@ func (c *Coordinator) emit(change *Change) *entry {
 
 // reply delivers a result once all changes that it may depend on are applied.
 func (c *Coordinator) reply(done func(Result), r Result) {
-	c.log.Settle(func() { done(r) }, func() { done(Result{Code: kerr.NotCoordinator.Code}) })
+	applied := func() { done(r) }
+	lost := func() { done(Result{Code: kerr.NotCoordinator.Code}) }
+	c.log.Settle(applied, lost)
 }
 
 // awaitMarkers repeats a request when the markers of e are written.
 func (c *Coordinator) awaitMarkers(e *entry, done func(Result), again func()) {
-	e.waiting = append(e.waiting, waiter{c.now.Monotonic + markerWait, again, func(code int16) { done(Result{Code: code}) }})
+	e.waiting = append(e.waiting, waiter{
+		until:  c.now.Monotonic + markerWait,
+		resume: again,
+		giveUp: func(code int16) { done(Result{Code: code}) },
+	})
 }
 
 // Deadline returns the monotonic time at which Tick may have something to do.
@@ -237,38 +260,49 @@ func (c *Coordinator) Tick(now Now) {
 	if c.loading() && now.Monotonic >= c.backlog.due {
 		c.loadSlice()
 	}
+
 	if now.Monotonic < c.ticked+tickInterval {
 		return
 	}
 	c.ticked = now.Monotonic
 	for e := range c.active {
-		c.tend(e)
+		c.checkDeadlines(e)
 	}
+
 	if c.loading() {
-		return
+		return // A deleted id would be loaded again.
 	}
-	c.forget(nil, func(e *entry) bool { return now.Earliest()-e.Updated >= c.o.Expiration.Milliseconds() }, func(*entry) {})
+	expired := func(e *entry) bool { return now.Earliest()-e.Updated >= c.o.Expiration.Milliseconds() }
+	c.forget(nil, expired, func(*entry) {})
 	c.makeRoom(0, 0, 100, nil) // The last coordinator may have had a larger budget.
 }
 
-func (c *Coordinator) tend(e *entry) {
+// checkDeadlines does what is due for an active entry, and removes it from the active ones once nothing can become due.
+func (c *Coordinator) checkDeadlines(e *entry) {
 	now := c.now.Monotonic
 	switch {
 	case e.Phase.Decided():
 		e.waiting = slices.DeleteFunc(e.waiting, func(w waiter) bool {
-			if now >= w.until {
+			late := now >= w.until
+			if late {
 				w.giveUp(kerr.ConcurrentTransactions.Code)
 			}
-			return now >= w.until
+			return late
 		})
-	case e.Phase != Ongoing && !e.unsaved:
-		delete(c.active, e)
-	case now < e.deadline:
+
 	case e.unsaved:
-		c.emit(&Change{Record: e.Record})
+		if now >= e.deadline { // No other change has recorded the completion.
+			c.emit(&Change{Record: e.Record})
+		}
+
+	case e.Phase == Ongoing:
+		if now >= e.deadline {
+			c.ends.Timeout++
+			c.forceAbort(e, e.Producer, "it exceeded the producer's transaction.timeout.ms")
+		}
+
 	default:
-		c.ends.Timeout++
-		c.force(e, e.Producer, "it exceeded the producer's transaction.timeout.ms")
+		delete(c.active, e)
 	}
 }
 

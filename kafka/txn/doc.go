@@ -10,4 +10,15 @@
 // CONCURRENT_TRANSACTIONS, after which clients back off.
 //
 // The changes share the group coordinator's Raft commands (kafka/group), so offsets and decisions are in one order.
+//
+// # Invariants
+//
+//   - A marker is written only after its decision is applied. Otherwise the next coordinator could abort a transaction that some
+//     partitions have committed.
+//   - The state in memory runs ahead of the store. A result is therefore sent only after the changes that it depends on are applied,
+//     and a coordinator that has lost a change is replaced.
+//   - An id begins no transaction until all markers of the last one are written, since it stores only one set of participants.
+//   - An abort by the coordinator bumps the epoch, so that the producer cannot commit the rest of the transaction alone. No producer
+//     gets an epoch above EpochMax, so there is always one left for that.
+//   - An id with an unfinished transaction neither expires nor is evicted. Its partitions would never get their markers.
 package txn

@@ -9,7 +9,7 @@ type End struct {
 	ID       string
 	Producer Producer
 	Commit   bool
-	Raises   bool  // the epoch is bumped (KIP-890)
+	Raises   bool  // Whether ending the transaction bumps the epoch (KIP-890).
 	SpareID  int64 // A producer ID that is not in use; needed once the epoch reaches EpochMax.
 }
 
@@ -25,26 +25,46 @@ func (c *Coordinator) End(now Now, q End, done func(Result)) {
 		c.awaitMarkers(e, done, func() { c.End(c.now, q, done) })
 		return
 	}
-	own := q.Producer == e.Producer && e.Producer.Epoch <= EpochMax
-	repeats := own && !q.Raises || q.Raises && q.Producer == e.Previous && (e.Phase == CompleteCommit || e.Phase == CompleteAbort)
-	next, r := e.Record, Result{Producer: e.Producer}
-	switch {
-	case own && e.Phase == Ongoing:
+
+	current := q.Producer == e.Producer && e.Producer.Epoch <= EpochMax
+	if current && e.Phase == Ongoing {
 		c.decideAndReply(e, q, done)
 		return
-	case repeats && e.Phase == completion(q.Commit):
-		if q.Raises && e.Producer.Epoch > EpochMax { // it timed out in its last epoch
+	}
+
+	// The producer has no open transaction. If the request is a retry, it carries the epoch from before its first attempt.
+	mayBeRetry := current
+	if q.Raises {
+		completed := e.Phase == CompleteCommit || e.Phase == CompleteAbort
+		mayBeRetry = completed && q.Producer == e.Previous
+	}
+
+	next := e.Record
+	r := Result{Producer: e.Producer}
+	switch {
+	case mayBeRetry && e.Phase == completion(q.Commit):
+		// The transaction has ended as requested. If it timed out in its last epoch, the producer still needs a new ID.
+		if q.Raises && e.Producer.Epoch > EpochMax {
 			next.Producer = bump(e.Producer, q.SpareID)
-			r = Result{Producer: c.emit(&Change{Record: next}).Producer, Logged: true}
+			c.emit(&Change{Record: next})
+			r = Result{Producer: next.Producer, Logged: true}
 		}
-	case own && q.Raises && !q.Commit: // The client cannot know whether a lost request has opened a transaction.
-		next.Producer, next.Previous, next.Phase, next.Forced = bump(e.Producer, q.SpareID), e.Producer, CompleteAbort, false
-		r = Result{Producer: c.emit(&Change{Record: next}).Producer, Logged: true}
-	case own, repeats && !e.Forced:
+
+	case current && q.Raises && !q.Commit:
+		// An abort of nothing succeeds: the client cannot know whether a lost request has opened a transaction.
+		next.Producer = bump(e.Producer, q.SpareID)
+		next.Previous = e.Producer
+		next.Phase = CompleteAbort
+		next.Forced = false
+		c.emit(&Change{Record: next})
+		r = Result{Producer: next.Producer, Logged: true}
+
+	case current || (mayBeRetry && !e.Forced):
 		r.Code = kerr.InvalidTxnState.Code
-	// This includes a commit that lost the race with a timeout. Clients recover from PRODUCER_FENCED, but not from
-	// INVALID_TXN_STATE.
+
 	default:
+		// This includes a commit that lost the race with a timeout. Clients recover from PRODUCER_FENCED, but not from
+		// INVALID_TXN_STATE.
 		r.Code = kerr.ProducerFenced.Code
 	}
 	c.reply(done, r)
@@ -57,46 +77,72 @@ func completion(commit bool) Phase {
 	return CompleteAbort
 }
 
+// decideAndReply ends an ongoing transaction at its producer's request. The request has succeeded once the decision is applied, but
+// the response waits up to replyWait for the markers.
 func (c *Coordinator) decideAndReply(e *entry, q End, done func(Result)) {
 	next := e.Record
-	next.Phase, next.Marker, next.Committed, next.Raises = PrepareAbort, e.Producer, q.Commit, q.Raises
+	next.Marker = e.Producer
+	next.Committed = q.Commit
+	next.Raises = q.Raises
 	if q.Commit {
 		next.Phase = PrepareCommit
 		c.ends.Commit++
 	} else {
+		next.Phase = PrepareAbort
 		c.ends.Abort++
 	}
 	if q.Raises {
 		next.Marker.Epoch++
-		next.Producer, next.Previous = bump(e.Producer, q.SpareID), e.Producer
+		next.Producer = bump(e.Producer, q.SpareID)
+		next.Previous = e.Producer
 	}
+
 	succeed := func() { done(Result{Producer: next.Producer, Logged: true}) }
-	c.decide(next, func() {
-		e.waiting = append(e.waiting, waiter{c.now.Monotonic + replyWait, succeed, func(int16) { succeed() }})
-	}, func() { done(Result{Code: kerr.NotCoordinator.Code}) })
+	applied := func() {
+		e.waiting = append(e.waiting, waiter{
+			until:  c.now.Monotonic + replyWait,
+			resume: succeed,
+			giveUp: func(int16) { succeed() },
+		})
+	}
+	lost := func() { done(Result{Code: kerr.NotCoordinator.Code}) }
+	c.decide(next, applied, lost)
 }
 
-// force aborts an ongoing transaction and fences its producer. Only heir may continue, with an Init or an abort.
-func (c *Coordinator) force(e *entry, heir Producer, reason string) {
+// forceAbort aborts an ongoing transaction and fences its producer. Only heir may continue, with an Init or an abort.
+func (c *Coordinator) forceAbort(e *entry, heir Producer, reason string) {
 	c.o.Forced(e.ID, reason)
+
 	next := e.Record
 	next.Producer.Epoch++
-	next.Phase, next.Previous, next.Forced = PrepareAbort, heir, true
-	next.Marker, next.Committed, next.Raises = next.Producer, false, true
+	next.Previous = heir
+	next.Phase = PrepareAbort
+	next.Forced = true
+	next.Marker = next.Producer
+	next.Committed = false
+	next.Raises = true
 	c.decide(next, func() {}, func() {})
 }
 
 // decide records a decision, and writes the markers once it is applied.
 func (c *Coordinator) decide(next Record, applied, lost func()) {
 	e := c.emit(&Change{Record: next})
-	c.log.Settle(func() { //rule: markers follow the decision; off: { applied(); c.writeMarkers(e) }
+	proceed := func() {
 		applied()
 		c.writeMarkers(e)
-	}, lost)
+	}
+	c.log.Settle(proceed, lost) //rule: markers follow the decision; off: { proceed() }
 }
 
+// writeMarkers starts writing the markers of a decided transaction, and completes it once all are written.
 func (c *Coordinator) writeMarkers(e *entry) {
-	m := Markers{Producer: e.Marker, Commit: e.Phase == PrepareCommit, Raises: e.Raises, Partitions: e.Whole().Partitions, Started: e.Started}
+	m := Markers{
+		Producer:   e.Marker,
+		Commit:     e.Phase == PrepareCommit,
+		Raises:     e.Raises,
+		Partitions: e.Whole().Partitions,
+		Started:    e.Started,
+	}
 	e.cancel = c.o.WriteMarkers(m, func(now Now) {
 		c.now = now
 		if e.cancel != nil { // A nil cancel means that the coordinator was closed.
@@ -105,11 +151,18 @@ func (c *Coordinator) writeMarkers(e *entry) {
 	})
 }
 
+// complete ends a transaction in memory, and resumes the requests that have waited for its markers. The store need not know at once:
+// a new coordinator would only write the markers again.
 func (c *Coordinator) complete(e *entry, commit bool) {
-	next, waiting := e.Record, e.waiting
+	next := e.Record
 	next.Phase = completion(commit)
 	c.apply(&Change{Record: next})
-	e.unsaved, e.deadline, e.cancel, e.waiting = true, c.now.Monotonic+completionDelay, nil, nil
+	e.unsaved = true
+	e.deadline = c.now.Monotonic + completionDelay
+	e.cancel = nil
+
+	waiting := e.waiting
+	e.waiting = nil // A resumed request may wait again.
 	for _, w := range waiting {
 		w.resume()
 	}

@@ -28,33 +28,42 @@ type Enrolment struct {
 func (c *Coordinator) Enrol(now Now, q Enrolment, accepted func(), done func(Result)) {
 	c.now = now
 	e := c.find(q.ID)
-	code := e.identify(q.Producer)
-	switch {
-	case code != 0:
-	case q.Producer != e.Producer || e.Producer.Epoch > EpochMax:
-		code = kerr.ProducerFenced.Code
-	case e.Phase.Decided() && !q.VerifyOnly:
-		c.awaitMarkers(e, done, func() { c.Enrol(c.now, q, accepted, done) })
-		return
-	}
-	if code != 0 {
+	if code := e.identify(q.Producer); code != 0 {
 		c.reply(done, Result{Code: code})
 		return
 	}
-	r, change := Result{}, &Change{Record: e.Record}
+	if q.Producer != e.Producer || e.Producer.Epoch > EpochMax {
+		c.reply(done, Result{Code: kerr.ProducerFenced.Code})
+		return
+	}
+	if e.Phase.Decided() && !q.VerifyOnly {
+		c.awaitMarkers(e, done, func() { c.Enrol(c.now, q, accepted, done) })
+		return
+	}
+
 	open := e.Phase == Ongoing
-	change.Partitions, change.Groups = absent(q.Partitions, e.partitions, open), absent(q.Groups, e.groups, open)
+	change := &Change{
+		Record:     e.Record,
+		Partitions: absent(q.Partitions, e.partitions, open),
+		Groups:     absent(q.Groups, e.groups, open),
+	}
+
+	var r Result
 	switch {
 	case len(change.Partitions)+len(change.Groups) == 0:
+	// All are part of the transaction already.
 	case q.VerifyOnly:
 		r = Result{Code: kerr.TransactionAbortable.Code, Missing: change.Partitions}
 	case len(e.partitions)+len(change.Partitions) > partitionsMax || len(e.groups)+len(change.Groups) > groupsMax:
 		r.Code = kerr.TransactionAbortable.Code
-	case !c.admit(0, change.participantBytes(), 100, e):
-		r.Code = kerr.CoordinatorNotAvailable.Code
 	default:
-		c.open(e, change)
-		r.Logged = true
+		admitted := c.admit(0, change.participantBytes(), 100, e)
+		if admitted {
+			c.addParticipants(e, change)
+			r.Logged = true
+		} else {
+			r.Code = kerr.CoordinatorNotAvailable.Code
+		}
 	}
 	if q.VerifyOnly && open {
 		r.Started = e.Started
@@ -62,18 +71,23 @@ func (c *Coordinator) Enrol(now Now, q Enrolment, accepted func(), done func(Res
 	if r.Code == 0 && accepted != nil {
 		accepted()
 	}
-	r.Verified = r.Code == 0 && q.VerifyOnly && q.MemoryFrom > 0 &&
-		c.o.Term() >= q.MemoryFrom //rule: a later marker makes a verification ask the quorum; off: true
+
+	if r.Code == 0 && q.VerifyOnly && q.MemoryFrom > 0 {
+		r.Verified = c.o.Term() >= q.MemoryFrom //rule: a later marker makes a verification ask the quorum; off: true
+	}
 	if r.Verified && accepted == nil && c.log.Applied(e.changed) {
-		done(r)
+		done(r) // The result depends on this id alone, so it need not wait for the changes of others.
 		return
 	}
 	c.reply(done, r)
 }
 
-func (c *Coordinator) open(e *entry, change *Change) {
+// addParticipants emits a change that adds participants, and opens a transaction for them if there is none.
+func (c *Coordinator) addParticipants(e *entry, change *Change) {
 	if e.Phase != Ongoing {
-		change.Phase, change.Started, change.Forced = Ongoing, e.nextStarted(c.now.Unix), false
+		change.Phase = Ongoing
+		change.Started = e.nextStarted(c.now.Unix)
+		change.Forced = false
 		e.deadline = c.now.Monotonic + time.Duration(e.Timeout)*time.Millisecond
 	}
 	c.emit(change)
@@ -94,7 +108,13 @@ func (e *entry) nextStarted(now int64) int64 {
 
 // identify returns an error code unless p has the current or previous producer ID of the transactional ID. e may be nil.
 func (e *entry) identify(p Producer) int16 {
-	if e == nil || p.ID != e.Producer.ID && (p.ID != e.Previous.ID || p.ID < 0) {
+	if e == nil {
+		return kerr.InvalidProducerIDMapping.Code
+	}
+
+	current := p.ID == e.Producer.ID
+	previous := p.ID >= 0 && p.ID == e.Previous.ID
+	if !current && !previous {
 		return kerr.InvalidProducerIDMapping.Code
 	}
 	return 0
@@ -104,9 +124,9 @@ func (e *entry) identify(p Producer) int16 {
 func absent[K comparable](keys []K, set map[K]struct{}, valid bool) []K {
 	seen := map[K]bool{}
 	return slices.DeleteFunc(slices.Clone(keys), func(key K) bool {
-		_, in := set[key]
-		again := seen[key]
+		_, inSet := set[key]
+		duplicate := seen[key]
 		seen[key] = true
-		return in && valid || again
+		return (valid && inSet) || duplicate
 	})
 }

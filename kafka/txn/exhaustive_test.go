@@ -220,7 +220,7 @@ func (r *run) pass(d time.Duration) {
 	r.now = Now{Monotonic: r.now.Monotonic + d, Unix: r.now.Unix + d.Milliseconds()}
 	r.c.now = r.now
 	if r.ownIDs && r.c.ids["b"] != nil {
-		r.c.tend(r.c.ids["a"]) // first, since Tick has no fixed order and a path must replay
+		r.c.checkDeadlines(r.c.ids["a"]) // first, since Tick has no fixed order and a path must replay
 	}
 	r.c.Tick(r.now)
 }

@@ -14,7 +14,7 @@ type Coverage struct {
 // A transaction can also begin or end between reading the partition and asking the coordinator. Before acting on the result,
 // the caller must therefore know that the partition had it open both before and after the coordinator answered.
 func (c Coverage) Hangs() bool {
-	willEnd := c.Phase.Decided() || c.Phase == Ongoing && c.SameEpoch
+	willEnd := c.Phase.Decided() || (c.Phase == Ongoing && c.SameEpoch)
 	return !c.Listed || !willEnd
 }
 

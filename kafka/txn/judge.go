@@ -25,7 +25,7 @@ func (c *Coordinator) Judge(suspects []Suspect, done func([]*Markers, Result)) {
 
 // judge returns the verdict for one suspect. e may be nil.
 func (e *entry) judge(s Suspect) *Markers {
-	fence := &Markers{Producer: Producer{s.Producer.ID, s.Producer.Epoch + 1}, Raises: true}
+	fence := &Markers{Producer: Producer{ID: s.Producer.ID, Epoch: s.Producer.Epoch + 1}, Raises: true}
 	if e == nil {
 		return fence
 	}
@@ -34,14 +34,16 @@ func (e *entry) judge(s Suspect) *Markers {
 	sameStart := s.Started == 0 || s.Started == e.Started
 	ongoing := e.Phase == Ongoing && e.Producer == s.Producer && sameStart
 	decided := e.decidedFor(s.Producer)
+	ending := e.Phase.Decided() && decided && sameStart
+
 	switch {
-	case listed && (ongoing || (e.Phase.Decided() && decided && sameStart)):
-		return nil
+	case listed && (ongoing || ending):
+		return nil // The partition will get its marker.
 	case ongoing && (!decided || s.Started != 0):
 		return nil // It hangs for now, but the producer may still enrol the partition, and aborting it would tear the transaction.
 	case decided:
-		return &Markers{Producer: e.Marker, Commit: e.Committed &&
-			e.covers(s), Raises: e.Raises} //rule: a verdict commits only what the decision covers; off: true
+		covered := e.covers(s) //rule: a verdict commits only what the decision covers; off: true
+		return &Markers{Producer: e.Marker, Commit: e.Committed && covered, Raises: e.Raises}
 	}
 	return fence
 }

@@ -18,23 +18,31 @@ const (
 // backlog is what a coordinator has yet to load.
 type backlog struct {
 	stored Table
-	states []*State // The longest idle first. Some may have been loaded out of turn.
-	ids    int      // Those that are not loaded.
-	due    time.Duration
+	states []*State      // The longest idle first. Some may have been loaded out of turn.
+	ids    int           // The number of ids that are not loaded.
+	due    time.Duration // When the next slice is loaded.
 }
 
 // beginLoading loads the unfinished transactions and resumes them, and then a first slice.
 func (c *Coordinator) beginLoading(stored Table) {
 	states := slices.AppendSeq(make([]*State, 0, stored.Len()), stored.All())
 	slices.SortFunc(states, func(a, b *State) int { return cmp.Compare(a.Updated, b.Updated) })
-	c.backlog, c.bytes = backlog{stored: stored, states: states, ids: len(states)}, stored.Bytes()
+	c.backlog = backlog{stored: stored, states: states, ids: len(states)}
+	c.bytes = stored.Bytes()
+
 	for _, s := range states {
-		if timeout := int64(s.Timeout); s.Phase == Ongoing {
-			c.load(s).deadline = c.now.Monotonic + time.Duration(min(s.Started+timeout-c.now.Earliest(), timeout))*time.Millisecond
+		if s.Phase == Ongoing {
+			// The last coordinator's clock may have been ahead, so at most a whole timeout remains.
+			timeout := int64(s.Timeout)
+			remaining := min(s.Started+timeout-c.now.Earliest(), timeout)
+			e := c.load(s)
+			e.deadline = c.now.Monotonic + time.Duration(remaining)*time.Millisecond
 		} else if s.Phase.Decided() { //rule: a new coordinator resumes markers; off: false
-			c.writeMarkers(c.load(s))
+			e := c.load(s)
+			c.writeMarkers(e)
 		}
 	}
+
 	c.loadSlice()
 }
 
@@ -43,7 +51,7 @@ func (c *Coordinator) loading() bool { return len(c.backlog.states) > 0 }
 // count returns the number of ids, loaded or not.
 func (c *Coordinator) count() int { return len(c.ids) + c.backlog.ids }
 
-// find returns the entry of an id, or nil if there is none.
+// find returns the entry of an id, which it loads if necessary, or nil if there is none.
 func (c *Coordinator) find(id string) *entry {
 	if e := c.ids[id]; e != nil || !c.loading() {
 		return e
@@ -69,17 +77,19 @@ func (c *Coordinator) loadSlice() {
 		if e == nil {
 			e = c.load(s)
 		}
-		if e.Updated == s.Updated {
+		if e.Updated == s.Updated { // An id that has changed since it was loaded keeps its place.
 			c.listOf(e).MoveToFront(e.use)
 		}
 	}
-	b.states, b.due = b.states[:rest], c.now.Monotonic+slicePause
+
+	b.states = b.states[:rest]
+	b.due = c.now.Monotonic + slicePause
 	if rest == 0 {
 		*b = backlog{}
 	}
 }
 
-// loadAll precedes whatever has to see every id.
+// loadAll loads the whole backlog at once, for a caller that has to see every id.
 func (c *Coordinator) loadAll() {
 	for c.loading() {
 		c.loadSlice()

@@ -55,14 +55,15 @@ type Unfinished struct {
 // Includes reports whether ending u also ends the transaction that its producer has open in the partition at the given epoch.
 func (u *Unfinished) Includes(partition model.ShardID, epoch int16) bool {
 	_, listed := slices.BinarySearchFunc(u.Partitions, partition, compareShards)
-	return !Coverage{Phase: u.Phase, Listed: listed, SameEpoch: u.Producer.Epoch == epoch}.Hangs()
+	coverage := Coverage{Phase: u.Phase, Listed: listed, SameEpoch: u.Producer.Epoch == epoch}
+	return !coverage.Hangs()
 }
 
 // Unfinished lists the unfinished transactions in no order.
 func (c *Coordinator) Unfinished() (list []Unfinished) {
 	for e := range c.active {
-		if e.Phase == Ongoing || e.Phase.Decided() {
-			list = append(list, Unfinished{e.Whole(), c.since(e.Started)})
+		if e.Phase.unfinished() {
+			list = append(list, Unfinished{Change: e.Whole(), Age: c.since(e.Started)})
 		}
 	}
 	return list

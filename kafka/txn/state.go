@@ -31,6 +31,9 @@ func (p Phase) String() string {
 // Decided reports whether the outcome is decided but the markers are still being written.
 func (p Phase) Decided() bool { return p == PrepareCommit || p == PrepareAbort }
 
+// unfinished reports whether the transaction is open, or still lacks markers.
+func (p Phase) unfinished() bool { return p == Ongoing || p.Decided() }
+
 // Producer is a producer id at an epoch.
 type Producer struct {
 	ID    int64
@@ -38,7 +41,7 @@ type Producer struct {
 }
 
 // nobody is the producer of a request that names none.
-var nobody = Producer{-1, -1}
+var nobody = Producer{ID: -1, Epoch: -1}
 
 // Record is the state of a transactional id, without its participants.
 type Record struct {
@@ -50,10 +53,14 @@ type Record struct {
 	Phase    Phase
 	// Forced says that the coordinator aborted the latest transaction: it timed out, or its producer was fenced.
 	Forced bool
-	// Marker is the producer in the markers of the latest decision. Raises says that its epoch is above the transaction's.
-	Marker            Producer
-	Committed, Raises bool
-	Started, Updated  int64 // Unix milliseconds; Started is -1 before the first transaction
+
+	// These fields describe the latest decision. They outlast its transaction, because Judge needs them.
+	Marker    Producer // The producer in its markers. The ID is -1 before the first decision.
+	Committed bool
+	Raises    bool // Whether the epoch of Marker is one above the transaction's.
+
+	Started int64 // When the latest transaction began, in Unix milliseconds, or -1 if none has since the last Init.
+	Updated int64 // When the record last changed, in Unix milliseconds.
 }
 
 // State is a transactional id with the participants of its transaction.
@@ -73,13 +80,18 @@ type Change struct {
 
 // Apply applies a change, which must not be a deletion.
 func (s *State) Apply(c *Change) {
-	if c.Phase != Ongoing && !c.Phase.Decided() || s.Phase != Ongoing {
-		s.partitions, s.groups = nil, nil
+	sameTransaction := s.Phase == Ongoing && c.Phase.unfinished()
+	if !sameTransaction {
+		s.partitions = nil
+		s.groups = nil
 	}
+
 	s.Record = c.Record
-	s.partitions, s.groups = withKeys(s.partitions, c.Partitions), withKeys(s.groups, c.Groups)
+	s.partitions = withKeys(s.partitions, c.Partitions)
+	s.groups = withKeys(s.groups, c.Groups)
 }
 
+// withKeys adds keys to a set that may be nil, and returns the set.
 func withKeys[K comparable](set map[K]struct{}, keys []K) map[K]struct{} {
 	if set == nil && len(keys) > 0 {
 		set = make(map[K]struct{}, len(keys))

@@ -53,25 +53,25 @@ func (t *Table) All() iter.Seq[*State] {
 
 // Apply applies a change and returns the new state as Get does, or nil after a deletion.
 func (t *Table) Apply(c *Change) *State {
-	id, e, ok := t.states.Get(c.ID)
-	if ok {
+	id, e, exists := t.states.Get(c.ID)
+	if exists {
 		t.bytes -= e.Bytes()
 	}
 	if c.Delete {
 		t.states.Delete(c.ID)
 		return nil
 	}
-	if !ok {
+
+	if !exists {
 		id = c.ID
-	}
-	if !ok || e.clones != t.clones {
-		own := &tableEntry{clones: t.clones}
-		if ok {
-			own.State = State{e.Record, maps.Clone(e.partitions), maps.Clone(e.groups)}
-		}
-		e = own
+		e = &tableEntry{clones: t.clones}
+		t.states.ReplaceOrInsert(id, e)
+	} else if e.clones != t.clones { // A clone shares the entry, so the change goes to a copy.
+		state := State{Record: e.Record, partitions: maps.Clone(e.partitions), groups: maps.Clone(e.groups)}
+		e = &tableEntry{State: state, clones: t.clones}
 		t.states.ReplaceOrInsert(id, e)
 	}
+
 	e.Apply(c)
 	e.ID = id // The key and the record share one string.
 	t.bytes += e.Bytes()
