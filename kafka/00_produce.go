@@ -18,8 +18,20 @@ import (
 
 // Produce, key 0, versions 3 to 13 (KIP-98, KIP-467 record errors from v8, KIP-516 topic ids from v13,
 // KIP-951 leader hints from v10).
-// The request is parsed in place twice. The first pass checks that it is complete, so that a truncated request appends nothing,
-// and the second appends. The response is sent when every partition's append has met the request's acks.
+//
+// Invariants:
+//   - A malformed request appends nothing. So it is parsed in place twice: checkProduce validates it, and producer.walk appends.
+//   - A connection's batches reach their shards in the order in which they were sent, or idempotent producers would get sequence
+//     errors. While a request is away from its loop, the later ones of the connection wait.
+//   - One goroutine owns a request at a time, so it needs no lock. The appends that finish while it is away are only queued.
+//   - A request is answered and pooled only after each of its appends has met the acks or failed, since the appends point to it.
+
+// The values of a request's acks.
+const (
+	acksAll    = -1
+	acksNone   = 0
+	acksLeader = 1
+)
 
 // errZstdVersion refuses zstd in request versions that predate it (KIP-110).
 var errZstdVersion = fmt.Errorf("%w: zstd needs Produce version 7", recordbatch.ErrUnsupportedCodec)
@@ -42,13 +54,13 @@ type produceRequest struct {
 	partitionsLeft int         // Partitions of the current topic in rest.
 	refusal        int16       // If set, every partition gets this code and nothing is appended.
 	work           int64       // The cost of appending so far; see recordWork.
-	unpackCredit   int64       // What its batches have earned and not used on a worker; see expansionMax.
-	expands        bool        // It has used that up.
-	demoted        bool        // It has just done so, and has yet to change queues.
+	unpackCredit   int64       // The bytes that a worker may still decompress, without expansionSlack.
+	expands        bool        // Whether it has exceeded unpackCredit, and so runs in work.Expanding.
+	demoted        bool        // Whether it has exceeded unpackCredit, and has yet to move to work.Expanding.
 	accepted       int64       // Bytes of accepted batches.
 	recordErrors   int         // The number of bad records listed so far.
-	crowding       int         // Batches with engine.Append.Crowds,
-	crowdedOut     int         // and those of them that were refused.
+	crowding       int         // Batches that needed a new producer state while the broker had very many.
+	crowdedOut     int         // Batches that were refused for lack of memory for their producer state.
 	metered        bool        // Whether a producer_byte_rate applies.
 
 	timing     engine.Timing // Of the append that finished last.
@@ -61,12 +73,12 @@ type produceRequest struct {
 	// These fields are used only with a transactional ID; see producetxn.go.
 	transactional   bool
 	enrols          bool // Whether appending paused to ask the coordinator.
-	enrolled        bool // Whether it is being asked, so that appending continues after the answer.
+	enrolled        bool // Whether the coordinator is being asked, so that appending continues after its answer.
 	transactionalID string
 	enrolments      map[model.ShardID]*enrolment
 
 	// These fields are used only in a cluster.
-	deadline  int64
+	deadline  int64 // When it stops waiting for followers, on the clock of loop.now.
 	wait      purgatory.Wait[*engine.Shard]
 	catchesUp bool // Whether appending paused to wait for a newer cluster state.
 	released  bool // Whether its records no longer count against the memory budget.
@@ -75,15 +87,17 @@ type produceRequest struct {
 	done *engine.Append // The appends that finished while away was set.
 }
 
+// produceTopic is one topic of a request.
 type produceTopic struct {
-	nameFrom, nameTo int
-	id               model.TopicID
-	slots            int
+	nameFrom, nameTo int           // The name's range in produceRequest.names.
+	id               model.TopicID // Sent instead of the name from version 13 on.
+	slots            int           // How many of produceRequest.slots are its partitions. They follow those of the previous topic.
 
 	found    model.TopicID // Set once a batch is accepted.
 	accepted acceptedBatches
 }
 
+// produceSlot is the result for one partition of a request.
 type produceSlot struct {
 	partition  int32
 	code       int16
@@ -99,52 +113,66 @@ type produceSlot struct {
 
 // produce starts a Produce request.
 func (l *loop) produce(e *exchange) {
-	most := l.server.node.Config.QueuedRequestBytesMax / 2 / producedPartitionBytes // More could never fit in memory.
-	size, whole := checkProduce(wire.NewReader(e.body, e.flexible()), e.version, int(most))
-	if !whole {
+	entriesMax := l.server.node.Config.QueuedRequestBytesMax / 2 / producedPartitionBytes // More could never fit in memory.
+	size, valid := checkProduce(wire.NewReader(e.body, e.flexible()), e.version, int(entriesMax))
+	if !valid {
 		l.closeConn(e, "Produce request is malformed or has too many partitions")
 		return
 	}
-	n := size.topics + size.partitions
-	if n > l.server.thresholds.WideRequest && !l.afford(e, int64(n)*producedPartitionBytes) {
-		return
+
+	entries := size.topics + size.partitions
+	if entries > l.server.thresholds.WideRequest {
+		charged := l.afford(e, int64(entries)*producedPartitionBytes)
+		if !charged { // It waits for memory and starts over, or its connection was closed.
+			return
+		}
 	}
+
 	p := l.newProduce(e) //path: decode: a wide request; if e.charged > 0
 	// Growing by append would leave several times as much garbage.
-	p.slots, p.names = slices.Grow(p.slots, size.partitions), slices.Grow(p.names, size.nameBytes)
+	p.slots = slices.Grow(p.slots, size.partitions)
+	p.names = slices.Grow(p.names, size.nameBytes)
 	p.topics = slices.Grow(p.topics, size.topics)
 	p.metered = e.conn.quota.Has(cluster.ProducerByteRate)
+
 	p.rest = wire.NewReader(e.body, e.flexible())
 	id, transactional := p.rest.NullableString()
 	p.acks = p.rest.Int16()
 	p.timeout = time.Duration(p.rest.Int32()) * time.Millisecond
 	p.diskDeadline = e.Received.Add(p.timeout)
-	if p.acks != -1 { // These clients do not expect a short timeout to apply.
+	if p.acks != acksAll { // Clients that do not wait for followers do not expect a short timeout to apply.
 		p.diskDeadline = e.Received.Add(max(p.timeout, l.server.node.Config.Cluster.StallMax()))
 	}
+
 	switch {
-	case p.acks < -1 || p.acks > 1:
+	case p.acks < acksAll || p.acks > acksLeader:
 		p.refusal = errcode.InvalidRequiredAcks
 	case transactional:
 		p.refusal = p.beginTransactional(id)
 	}
+
 	p.topicsLeft = p.rest.Array(1)
 	l.appendRest(p)
 }
 
 // appendRest appends the rest of a request on the loop, and hands it off if the loop cannot finish it.
 func (l *loop) appendRest(p *produceRequest) {
-	if l.producer.walk(p) {
+	complete := l.producer.walk(p)
+	if complete {
 		l.submitted(p)
 	} else {
 		l.leave(p)
 	}
 }
 
+// ref names one of p's topics for a lookup, which checks that the client may write to it.
 func (p *produceRequest) ref(t *produceTopic) node.TopicRef {
 	return node.TopicRef{
-		Name: p.names[t.nameFrom:t.nameTo], ID: t.id, ByID: p.e.version >= 13,
-		Session: p.e.conn.session, Operation: acl.Write,
+		Name:      p.names[t.nameFrom:t.nameTo],
+		ID:        t.id,
+		ByID:      p.e.version >= 13,
+		Session:   p.e.conn.session,
+		Operation: acl.Write,
 	}
 }
 
@@ -155,28 +183,33 @@ const producedPartitionBytes = 256
 // produceSize counts the contents of a request.
 type produceSize struct{ topics, partitions, nameBytes int }
 
-// checkProduce reports whether a request is well-formed and has no more than most topics and partitions in total.
-func checkProduce(r wire.Reader, version int16, most int) (size produceSize, whole bool) {
-	r.NullableString()
-	r.Int16()
-	r.Int32()
+// checkProduce reports whether a request is well-formed and has at most entriesMax topics and partitions in total.
+func checkProduce(r wire.Reader, version int16, entriesMax int) (size produceSize, valid bool) {
+	r.NullableString() // transactional ID
+	r.Int16()          // acks
+	r.Int32()          // timeout
+
 	for range r.Array(1) {
 		if version >= 13 {
 			r.Take(len(model.TopicID{}))
-		} else if name, ok := r.NullableString(); ok {
-			size.nameBytes += len(name)
 		} else {
-			return size, false
+			name, present := r.NullableString()
+			if !present {
+				return size, false
+			}
+			size.nameBytes += len(name)
 		}
-		n := r.Array(6)
+
+		partitions := r.Array(6)
 		size.topics++
-		size.partitions += n
-		if size.topics+size.partitions > most {
+		size.partitions += partitions
+		if size.topics+size.partitions > entriesMax {
 			return size, false
 		}
-		for range n {
-			r.Int32()
-			r.NullableBytes()
+
+		for range partitions {
+			r.Int32()         // index
+			r.NullableBytes() // records
 			r.SkipTags()
 		}
 		r.SkipTags()
@@ -185,12 +218,14 @@ func checkProduce(r wire.Reader, version int16, most int) (size produceSize, who
 	return size, !r.Bad()
 }
 
-// Appended implements engine.Owner.
+// Appended implements engine.Owner. It runs on the loop when an append has met its acks or failed.
 func (p *produceRequest) Appended(a *engine.Append) {
-	if p.away { // a worker has the slots
-		a.Next, p.done = p.done, a
+	if p.away { // Another goroutine owns the slots. RunOnLoop records the result.
+		a.Next = p.done
+		p.done = a
 		return
 	}
+
 	p.finished(a)
 	if p.pending == 0 {
 		p.e.conn.loop.produced(p)
@@ -201,17 +236,23 @@ func (p *produceRequest) Appended(a *engine.Append) {
 func (p *produceRequest) finished(a *engine.Append) {
 	s := &p.slots[a.Slot]
 	if a.Err != nil {
-		s.code, s.message, p.failed = p.e.conn.loop.server.codeOfAppend(s.shard, a.Err), a.Err.Error(), true
-		if a.BaseOffset < 0 {
+		s.code = p.e.conn.loop.server.codeOfAppend(s.shard, a.Err)
+		s.message = a.Err.Error()
+		p.failed = true
+		if a.BaseOffset < 0 { // Nothing was stored.
 			countRefusedAppend(s.shard, s.code)
 		}
 	}
+
+	// Records that only lack replicas are in the leader's log, so the producer learns their offset too.
 	if a.Err == nil || a.Err == errNotReplicated || s.code == errcode.NotEnoughReplicasAfterAppend {
-		s.baseOffset, s.logStart = a.BaseOffset, a.LogStartOffset
+		s.baseOffset = a.BaseOffset
+		s.logStart = a.LogStartOffset
 		if a.Duplicate || a.Header.Flags&model.FlagLogAppendTime != 0 {
 			s.appendTime = a.MaxTimestamp
 		}
 	}
+
 	s.shard = nil
 	p.timing = a.Timing
 	p.pending--
@@ -221,7 +262,8 @@ func (p *produceRequest) finished(a *engine.Append) {
 // produced answers a request once all its appends are done.
 func (l *loop) produced(p *produceRequest) {
 	l.polls.Remove(&p.wait)
-	if !l.checksGaps(p) {
+	deferred := l.startGapCheck(p)
+	if !deferred {
 		l.answerProduce(p)
 	}
 }
@@ -240,14 +282,18 @@ func (l *loop) answerProduce(p *produceRequest) {
 	if p.crowding > 0 {
 		l.noteCrowding(p)
 	}
-	if p.failed && e.old != nil {
-		e.old.explain(p)
+
+	if p.failed {
+		if e.old != nil {
+			e.old.explain(p)
+		}
+		for i := range p.slots {
+			l.server.errorCounts(e).add(p.slots[i].code)
+		}
 	}
-	for i := 0; p.failed && i < len(p.slots); i++ {
-		l.server.errorCounts(e).add(p.slots[i].code)
-	}
+
 	switch {
-	case p.acks != 0:
+	case p.acks != acksNone:
 		l.replyProduce(p)
 	case p.failed:
 		l.closeConn(e, "Produce with acks=0 failed")
@@ -257,16 +303,21 @@ func (l *loop) answerProduce(p *produceRequest) {
 	l.freeProduce(p)
 }
 
+// replyProduce encodes and sends the response.
 func (l *loop) replyProduce(p *produceRequest) {
-	e, flexible := p.e, p.e.flexible()
+	e := p.e
+	flexible := e.flexible()
+
 	size := 64 + len(p.names) + len(p.topics)*32 + len(p.slots)*64
 	for i := range p.slots {
 		size += len(p.slots[i].message) + p.slots[i].bad.wireBytes()
 	}
 	reply := l.server.o.Pool.Reserve(size)
+
 	b := wire.BeginReply(reply.B, e.correlation, flexible)
 	b = wire.AppendArrayLength(b, len(p.topics), flexible)
-	slots, hints := p.slots, l.server.leaderHints(e, produceHintVersion)
+	slots := p.slots
+	hints := l.server.leaderHints(e, produceHintVersion)
 	for i := range p.topics {
 		t := &p.topics[i]
 		if e.version >= 13 {
@@ -274,6 +325,7 @@ func (l *loop) replyProduce(p *produceRequest) {
 		} else {
 			b = wire.AppendString(b, p.names[t.nameFrom:t.nameTo], flexible)
 		}
+
 		b = wire.AppendArrayLength(b, t.slots, flexible)
 		for j := range slots[:t.slots] {
 			s := &slots[j]
@@ -290,9 +342,11 @@ func (l *loop) replyProduce(p *produceRequest) {
 	b = wire.AppendInt32(b, e.throttled)
 	reply.B = hints.appendEndpoints(b, e)
 	wire.EndReply(reply.B)
+
 	l.reply(e, reply)
 }
 
+// append encodes the partition's part of the response, up to its tagged fields.
 func (s *produceSlot) append(b []byte, version int16, flexible bool) []byte {
 	b = wire.AppendInt32(b, s.partition)
 	b = wire.AppendInt16(b, s.code)
@@ -326,7 +380,8 @@ func (l *loop) newProduce(e *exchange) *produceRequest {
 func (l *loop) freeProduce(p *produceRequest) {
 	clear(p.slots)
 	*p = produceRequest{topics: p.topics[:0], slots: p.slots[:0], names: p.names[:0]}
-	if l.keeps(len(l.freeProduces), p.holds()) {
+	fits := l.chargePool(len(l.freeProduces), p.holds())
+	if fits {
 		l.freeProduces = append(l.freeProduces, p)
 	}
 }
@@ -344,7 +399,9 @@ func (l *loop) newAppend() *engine.Append {
 		l.freeAppends = a.Next
 		a.Next = nil
 	}
-	a.Loop, a.ExpectedEpoch = l.inbox.Index, -1
+
+	a.Loop = l.inbox.Index
+	a.ExpectedEpoch = -1 // Produce carries no leader epoch.
 	return a
 }
 

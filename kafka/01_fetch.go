@@ -27,6 +27,15 @@ import (
 // moves to a worker if records must be read from disk or compressed, or if the response is large. It becomes a long poll if
 // there is too little to send. A large response to a consumer that is far behind is mostly encoded while it is sent
 // (fetchstream.go).
+//
+// Invariants:
+//   - No record at or above the high watermark is sent, since it may yet be truncated. With read_committed the bound is the last
+//     stable offset, since records above it may yet be aborted.
+//   - The loop never waits for the disk, which would hold up all its connections.
+//   - Every attempt resolves its partitions again, since leadership and ACLs may change during a wait.
+//   - A long poll holds no lease on records, so it keeps neither segments nor cached batches alive.
+//   - A long poll checks its shards again after it has begun to watch them. Otherwise it could miss a wake-up.
+//   - Only the first batch of a response may exceed the limits, so that a consumer always makes progress (KIP-74).
 
 // fetchRequest is a Fetch being answered. It is pooled per loop. When it cannot be answered yet, one of these calls attempt
 // again later:
@@ -43,30 +52,30 @@ type fetchRequest struct {
 	minBytes      int
 	maxBytes      int
 	readCommitted bool
-	usesIDs       bool
-	rack          string // see knownRack
+	usesIDs       bool   // Whether topics are named by ID.
+	rack          string // The client's rack, if a replica is to be selected by it.
 
 	topics       wire.Reader           // The unparsed topics, until the session is opened.
 	session      *fetchsession.Session // Nil for a sessionless fetch.
 	sessionID    int32                 // The request's session ID until the session is opened, then the response's.
 	sessionEpoch int32                 // The epoch in the request.
 	wide         bool                  // Whether it has so many partitions that a worker does all the work.
-	opened       bool                  // Whether that worker has opened the session.
+	opened       bool                  // Whether the worker of a wide request has opened the session.
 	full         bool                  // Whether the response lists every partition, changed or not.
 	partial      bool                  // Whether the session has parked partitions, which have no slots; see fetchpark.go.
 	code         int16                 // The session's error code.
 	overQuota    bool                  // Whether the client is over its quota and gets no records.
 
 	slots    []fetchSlot
-	names    []byte
-	cached   []tailcache.Batch // leased for the slots
-	aborted  []model.Aborted   // for the slots of a read_committed fetch
-	uncached bool              // the cache is bypassed
-	terms    fetchTerms        // under which the slots were resolved, if there is a session
+	names    []byte            // The slots' topic names, copied because a long poll releases its frame.
+	cached   []tailcache.Batch // The batches that the slots have leased from the tail cache.
+	aborted  []model.Aborted   // The slots' aborted transactions, with read_committed.
+	uncached bool              // Whether the tail cache is bypassed.
+	terms    fetchTerms        // The terms under which the slots were resolved, if there is a session.
 	deadline int64             // The end of the long poll, or 0 if it has not started.
 	wait     purgatory.Wait[*engine.Shard]
-	woken    bool // Whether the long poll is in loop.woken.
-	connPrev *fetchRequest
+	woken    bool          // Whether the long poll is in loop.woken.
+	connPrev *fetchRequest // With connNext, its links in conn.polls.
 	connNext *fetchRequest
 
 	capped  bool         // Whether there are more records than one response can carry; see due.
@@ -76,8 +85,8 @@ type fetchRequest struct {
 	reply   *perf.Buffer // The encoded response.
 	stream  fetchStream  // Used if the response has holes.
 	hints   leaderHints
-	records int
-	bytes   int
+	records int // The number of records in the response so far.
+	bytes   int // The bytes of records in the response so far.
 }
 
 // fetchSlot is one requested partition.
@@ -101,9 +110,9 @@ type fetchSlot struct {
 	state                  engine.State
 	upTo                   int64 // The exclusive upper bound of the offsets to serve.
 	cache                  tailcache.View
-	cachedFrom, cachedTo   int   // in fetchRequest.cached
-	abortedFrom, abortedTo int   // in fetchRequest.aborted
-	spanOffset             int64 // where the cached batches end and the span takes over
+	cachedFrom, cachedTo   int   // Its range in fetchRequest.cached.
+	abortedFrom, abortedTo int   // Its range in fetchRequest.aborted.
+	spanOffset             int64 // The offset at which the cached batches end and the span takes over.
 	span                   engine.Span
 	spanBytes              int
 	divergesEpoch          int32 // With divergesAt, where the client's log diverges; -1 if it does not.
@@ -125,17 +134,20 @@ func (l *loop) fetch(e *exchange) {
 		l.freeFetch(f)
 		return
 	}
-	f.withinQuota()
+
+	f.limitToQuota()
 	f.overQuota = e.conn.overQuota()
 	if f.overQuota && f.sessionEpoch <= 0 { // The client will start a new session.
 		l.server.sessions.Close(f.sessionID)
 		l.sendFetch(f, nil)
 		return
 	}
+
 	if f.wide {
-		at := len(e.body) - len(f.topics.Rest())
+		// A worker opens the session, so it needs the frame. Retaining the frame may move it.
+		parsed := len(e.body) - len(f.topics.Rest())
 		e.retain()
-		f.topics = wire.NewReader(e.body[at:], e.flexible())
+		f.topics = wire.NewReader(e.body[parsed:], e.flexible())
 	} else {
 		l.reader.openSession(f)
 		if f.withoutTopics() {
@@ -151,33 +163,48 @@ func (f *fetchRequest) withoutTopics() bool { return f.code != errcode.None || f
 
 // attempt answers f with the available records, hands it to a worker, or makes it wait.
 func (l *loop) attempt(f *fetchRequest) {
-	if l.stalls(f) {
+	stalled := l.stall(f)
+	if stalled {
 		return
 	}
-	superseded := f.partial && !l.addWoken(f)
-	hurried := superseded || f.e.conn.hurried || f.deadline != 0 && l.now() >= f.deadline || !l.mayPoll(f)
+
+	superseded := false // Whether a later request has taken over the session.
+	if f.partial {
+		superseded = !l.addWoken(f)
+	}
+	// A hurried request is answered with whatever there is.
+	hurried := superseded || f.e.conn.hurried || (f.deadline != 0 && l.now() >= f.deadline) || !l.mayPoll(f)
 	if f.wide {
 		l.fetchWide(f, hurried)
 		return
 	}
+
 	failed := l.reader.resolve(f)
-	if failed && l.catchesUp(f) {
-		return
+	if failed {
+		deferred := l.startCatchUp(f)
+		if deferred {
+			return
+		}
 	}
-	total, outOfReach := f.plan(false)
+
+	total, needsDisk := f.plan(false)
 	switch {
-	case outOfReach:
+	case needsDisk:
 		l.fetchOnWorker(f, work.Ordinary) //path: encode: on a worker, for the disk
+
 	case hurried || f.due(failed):
-		if of := f.encoders(); of != work.Ordinary {
-			l.fetchOnWorker(f, of)
+		if class := f.encoderClass(); class != work.Ordinary {
+			l.fetchOnWorker(f, class)
 			return
 		}
 		l.chargeReply(f, total, f.e.conn.credit())
 		f.encode(&l.encoder) //path: encode: on the loop; if total > 0
 		l.sendFetch(f, f.reply)
+
 	default:
-		f.uncached = f.uncached || len(f.cached) > f.thresholds().PollBatchesMax
+		if len(f.cached) > f.thresholds().PollBatchesMax {
+			f.uncached = true // Every wake-up would lease all those batches again.
+		}
 		f.releaseSpans()
 		l.poll(f) //path: wake: a poll gives up the cache; if f.uncached
 	}
@@ -189,24 +216,34 @@ func (f *fetchRequest) thresholds() *hotpath.Thresholds { return f.loop.server.t
 // as that limit, although a response ends with a whole block or batch. A response takes each partition's records from one segment
 // or remote chunk, with a limited list of aborted transactions. If that or maxBytes has capped it, waiting would not add more records.
 func (f *fetchRequest) due(failed bool) bool {
-	return failed || f.offered >= f.minBytes || f.capped || f.maxWait <= 0 || len(f.slots) == 0 && !f.partial
+	noPartitions := len(f.slots) == 0 && !f.partial
+	return failed || f.offered >= f.minBytes || f.capped || f.maxWait <= 0 || noPartitions
 }
 
-// resolve finds each partition's shard and validates the request for it. It reports whether any partition has an error.
+// resolve finds each partition's shard and validates the request for it. It reports whether any partition has an answer that must
+// not wait: an error, a diverging epoch or a preferred read replica.
 func (d *fetchReader) resolve(f *fetchRequest) (failed bool) {
 	if f.session != nil {
 		f.terms = f.currentTerms()
 	}
+
 	for i := range f.slots {
 		s := &f.slots[i]
-		s.spanBytes, s.divergesEpoch, s.recordBytes = 0, -1, 0
-		s.readReplica, s.early, s.loading = -1, false, false
+		s.spanBytes = 0
+		s.divergesEpoch = -1
+		s.recordBytes = 0
+		s.readReplica = -1
+		s.early = false
+		s.loading = false
+
 		f.giveWayAt(i)
 		s.check(d.lookup, f)
 		if f.rack != "" {
-			s.steer(f)
+			s.selectReplica(f)
 		}
-		failed = failed || !s.serves() && !s.early
+		if !s.serves() && !s.early {
+			failed = true
+		}
 	}
 	return failed
 }
@@ -216,6 +253,7 @@ func (s *fetchSlot) serves() bool {
 	return s.code == errcode.None && s.divergesEpoch < 0 && s.readReplica < 0
 }
 
+// topicOf names the topic of s for a lookup, which checks that the client may read it.
 func (f *fetchRequest) topicOf(s *fetchSlot) node.TopicRef {
 	return node.TopicRef{Name: f.name(s), ID: s.topic, ByID: f.usesIDs, Session: f.e.conn.session, Operation: acl.Read}
 }
@@ -234,25 +272,33 @@ func (s *fetchSlot) check(lookup *node.Lookup, f *fetchRequest) {
 	if s.found.Topic.Name == node.OffsetsTopic && node.IsInternal(s.found.Topic) {
 		f.loop.server.explainEmptyOffsetsTopic()
 	}
-	s.cache = (tailcache.View{})
+
+	s.cache = tailcache.View{}
 	if !f.uncached && f.e.version >= cachedFetchVersion && !s.found.Log().Remote(s.offset) {
 		s.cache = s.found.Shard.ConsumerCache().View()
 	}
 	s.state, err = s.found.State(max(s.leaderEpoch, -1))
 	s.cache.Form = cacheForm(s.found.Config, s.state.LeaderEpoch)
+
 	s.upTo = s.state.HighWatermark
 	if f.readCommitted {
 		s.upTo = s.state.LastStable //rule: read_committed ends at the stable offset; off: s.upTo
 	}
+
 	s.code = errcode.Of(err)
 	switch {
 	case s.state.Deleted && f.usesIDs:
 		s.code = errcode.UnknownTopicID
 	case err != nil:
-	case !s.atLeader && s.offset > s.state.LogEnd: // only the leader knows whether it is out of range
-		s.code, s.early = errcode.NotLeaderOrFollower, true
-	case !s.atLeader && s.offset > s.state.HighWatermark: // this part of a follower's log may yet be truncated
-	case !s.atLeader && s.found.Log().Remote(s.offset): // only the leader reads the object store
+	// The error's code stands.
+	case !s.atLeader && s.offset > s.state.LogEnd:
+		// Only the leader knows whether the offset is out of range. This follower may still reach it during the wait.
+		s.code = errcode.NotLeaderOrFollower
+		s.early = true
+	case !s.atLeader && s.offset > s.state.HighWatermark:
+	// This part of a follower's log may yet be truncated, so the client's epoch is not compared with it.
+	case !s.atLeader && s.found.Log().Remote(s.offset):
+		// Only the leader reads the object store.
 		s.code = errcode.NotLeaderOrFollower
 	case s.offset < s.state.LogStart:
 		s.code = errcode.OffsetOutOfRange
@@ -279,31 +325,44 @@ func (s *fetchSlot) checkDivergence() {
 }
 
 // plan leases the bytes that each partition can serve, within the limits of the request. Unless block is set, it touches
-// neither the disk nor non-resident pages, and returns outOfReach if it would have to. total is the room that the records need.
-func (f *fetchRequest) plan(block bool) (total int, outOfReach bool) {
+// neither the disk nor non-resident pages, and returns needsDisk if it would have to. total is the room that the records need.
+func (f *fetchRequest) plan(block bool) (total int, needsDisk bool) {
+	f.aborted = f.aborted[:0]
+	f.capped = false
+	f.offered = 0
+	f.planned = 0
+
 	left := f.maxBytes
-	f.aborted, f.capped, f.offered, f.planned = f.aborted[:0], false, 0, 0
 	for i := range f.slots {
 		f.giveWayAt(i)
 		s := &f.slots[i]
 		s.abortedFrom, s.abortedTo = 0, 0
-		if !s.serves() || s.offset >= s.upTo || (left <= 0 && total > 0) {
+		replyFull := left <= 0 && total > 0
+		if !s.serves() || s.offset >= s.upTo || replyFull {
 			continue
 		}
 		if block && total > 0 && s.found.Shard.Store().ShortOfFiles() {
-			continue // as if the reply were full: the next fetch gets it
+			continue // Reading it may open another file, so it is left to the next fetch.
 		}
-		if err := f.listAborted(s, block); errors.Is(err, engine.ErrNeedsLoad) {
+
+		err := f.listAborted(s, block)
+		if errors.Is(err, engine.ErrNeedsLoad) {
 			f.releaseSpans()
 			return 0, true
-		} else if err != nil {
+		}
+		if err != nil {
 			f.readFailed(s, err)
 			continue
 		}
+
+		// A partition's records come from the tail cache as far as it has them, and from a span of the log after that.
 		limit := max(min(s.maxBytes, left), 1)
 		cached, full := f.planCached(s, limit, left == f.maxBytes)
-		total, left, limit = total+cached, left-cached, limit-cached
+		total += cached
+		left -= cached
+		limit -= cached
 		f.planned += cached
+
 		if !full && s.spanOffset < s.upTo {
 			sent, err := f.planSpan(s, limit, block)
 			if errors.Is(err, engine.ErrNeedsLoad) {
@@ -315,10 +374,14 @@ func (f *fetchRequest) plan(block bool) (total int, outOfReach bool) {
 			}
 			left -= sent
 		}
+
 		f.offered += s.offers(cached, full, total == 0)
 		total += min(s.spanBytes, limit)
 	}
-	f.capped = f.capped || left <= 0 && total > 0
+
+	if left <= 0 && total > 0 {
+		f.capped = true
+	}
 	return min(total, max(f.maxBytes, 1)), false
 }
 
@@ -338,15 +401,18 @@ func (f *fetchRequest) planSpan(s *fetchSlot, limit int, block bool) (sent int, 
 	if err != nil || s.span.Len() == 0 {
 		return 0, err
 	}
+
 	if s.upTo < s.state.HighWatermark && f.minBytes > 1 { // As in Kafka, nothing behind the last stable offset counts towards minBytes.
 		s.span.EndBefore(s.upTo)
 	}
 	s.spanBytes = s.span.Len()
 	s.behind = block || s.span.Limited()
 	f.capped = f.capped || s.span.Borrowed() || s.span.SegmentEndsBelow(s.upTo)
+
 	sent = form.Sent(&s.span.Header, s.spanBytes)
-	goesWhole := f.planned == 0 && s.spanBytes > wholeBatchMax
-	if sent > limit && !goesWhole { // Only a part of its one block is encoded.
+	goesWhole := f.planned == 0 && s.spanBytes > wholeBatchMax // It may be a first batch, which is exempt from the limits.
+	if sent > limit && !goesWhole {
+		// Only a part of its one block is encoded.
 		f.planned += form.Stored(&s.span.Header, limit)
 	} else {
 		f.planned += s.spanBytes
@@ -374,6 +440,7 @@ func (f *fetchRequest) listAborted(s *fetchSlot, block bool) (err error) {
 	if !f.readCommitted {
 		return nil
 	}
+
 	stable := s.upTo
 	s.abortedFrom = len(f.aborted)
 	f.aborted, s.upTo, err = s.found.Log().AppendAborted(f.aborted, s.offset, stable, block)
@@ -399,6 +466,8 @@ func (s *fetchSlot) changed() bool {
 	if !s.loading {
 		return false
 	}
+
+	// The end of a download does not show in the log's state, so try to read.
 	defer s.span.Release()
 	return log.Read(&s.span, s.offset, s.upTo, 1, false) != tier.ErrLoading
 }
@@ -443,12 +512,18 @@ func (l *loop) chargeReply(f *fetchRequest, total, credit int) {
 	if total > credit {
 		f.heldTo = credit
 	}
-	if most := min(max(int(l.server.replyRoom(f.e.Conn)/2), leastReply), credit); total > most {
-		total = most
-		f.maxBytes = min(f.maxBytes, most)
+
+	// One response may take half of the room that slow readers have left.
+	share := max(int(l.server.replyRoom(f.e.Conn)/2), leastReply)
+	allowed := min(share, credit)
+	if total > allowed {
+		total = allowed
+		f.maxBytes = min(f.maxBytes, allowed)
 	}
+
 	for size := total; size > leastReply; size /= 4 {
-		if f.e.Charge(int64(size)) {
+		charged := f.e.Charge(int64(size))
+		if charged {
 			f.maxBytes = min(f.maxBytes, max(size, 1))
 			return
 		}
@@ -478,20 +553,24 @@ func (l *loop) sendFetch(f *fetchRequest, reply *perf.Buffer) {
 	}
 	m.FetchedRecords.Add(int64(f.records))
 	m.FetchPartitions.Add(int64(len(f.slots)))
+
 	if reply == nil {
 		reply = f.replyWithoutTopics()
 	}
-	if throttled := e.conn.throttle(cluster.ConsumerByteRate, float64(f.bytes)); throttled > 0 {
+	throttled := e.conn.throttle(cluster.ConsumerByteRate, float64(f.bytes))
+	if throttled > 0 {
 		f.putThrottle(reply.B, throttled)
 	}
 	if f.heldTo > 2*f.bytes {
+		// The credit has limited a response that used less than half of it, so the next batch needs more.
 		e.conn.unusedCredit += f.heldTo
 	}
 	l.park(f)
+
 	f.reply = nil
 	if f.stream.request != nil {
 		f.e = nil
-		e.SetStream(&f.stream)
+		e.SetStream(&f.stream) // The stream frees f when it ends.
 	} else {
 		l.freeFetch(f)
 	}
@@ -513,10 +592,15 @@ func (l *loop) freeFetch(f *fetchRequest) {
 	f.releaseSpans()
 	for i := range f.slots {
 		s := &f.slots[i]
-		s.known, s.found, s.cache, s.hole = nil, node.Partition{}, tailcache.View{}, hole{}
+		s.known = nil
+		s.found = node.Partition{}
+		s.cache = tailcache.View{}
+		s.hole = hole{}
 	}
+
 	*f = fetchRequest{loop: l, slots: f.slots[:0], names: f.names[:0], cached: f.cached, aborted: f.aborted[:0], wait: f.wait}
-	if l.keeps(len(l.freeFetches), f.holds()) {
+	fits := l.chargePool(len(l.freeFetches), f.holds())
+	if fits {
 		l.freeFetches = append(l.freeFetches, f)
 	}
 }

@@ -162,7 +162,7 @@ func (f *shareRequest) take(r *delivery.Reader, effort delivery.Effort) (needs d
 func (f *shareRequest) fitFirstBatch(p *delivery.Partition) {
 	s, got := f.loop.server, &f.fetch
 	limit := got.Size() + got.Bytes
-	if isOversize(got.Size(), limit) && !s.keepsWhole(f.e, got.Size()) {
+	if isOversize(got.Size(), limit) && !s.chargeOversize(f.e, got.Size()) {
 		f.e.outline = outlineBatch(s.node.Log(p.Shard()), got.Batches.B)
 		got.ReleaseBatches()
 	}

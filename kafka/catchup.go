@@ -25,9 +25,9 @@ type catchUp struct {
 	mu       sync.Mutex
 	running  bool
 	waiting  []func()  // The requests for the next round.
-	deadline time.Time // The deadline of the first of them.
-	covered  time.Time // start of the last finished round
-	passed   time.Time // start of the last round whose barrier has passed
+	deadline time.Time // The deadline of the oldest waiting request.
+	covered  time.Time // The start of the last finished round.
+	passed   time.Time // The start of the last round whose barrier has passed.
 }
 
 // needed reports whether a request must still wait. A node that is cut off from the controller would wait in vain.
@@ -61,10 +61,13 @@ func (c *catchUp) then(resume func()) {
 	}
 }
 
+// run does rounds of one barrier each until no request waits. A request that arrives during a round needs the next one.
 func (c *catchUp) run() {
 	for more := true; more; {
 		c.mu.Lock()
-		waiting, deadline, began := c.waiting, c.deadline, time.Now()
+		waiting := c.waiting
+		deadline := c.deadline
+		began := time.Now()
 		c.waiting = nil
 		c.mu.Unlock()
 
@@ -74,11 +77,13 @@ func (c *catchUp) run() {
 
 		c.mu.Lock()
 		more = len(c.waiting) > 0
-		c.covered, c.running = began, more
+		c.covered = began
+		c.running = more
 		if err == nil {
 			c.passed = began
 		}
 		c.mu.Unlock()
+
 		for _, resume := range waiting {
 			resume()
 		}

@@ -37,6 +37,7 @@ func (s *Server) readFailed(p readPlace, err error) int16 {
 	if code != errcode.CorruptMessage && code != errcode.KafkaStorageError {
 		return code
 	}
+
 	s.metrics.CorruptReads.Add(1)
 	if p.shard != nil && p.offset >= 0 {
 		if d, known := p.shard.DamageAt(p.offset); known && d.State == engine.DamageLost {
@@ -49,10 +50,12 @@ func (s *Server) readFailed(p readPlace, err error) int16 {
 		}
 		return errcode.KafkaStorageError // Clients retry this one, while CORRUPT_MESSAGE ends a Java consumer's poll.
 	}
+
 	suppressed, ok := s.damage.limiter.Allow(s.o.Now(), damageLogInterval)
 	if !ok {
 		return code
 	}
+
 	fields := []any{"topic", p.topic, "partition", p.partition}
 	if p.offset >= 0 {
 		fields = append(fields, "offset", p.offset)
@@ -69,13 +72,19 @@ func (s *Server) readFailed(p readPlace, err error) int16 {
 // runs on a goroutine, and on only one at a time in case the disk hangs.
 func (s *Server) logDamage(p readPlace, fields []any) {
 	const message = "stored records cannot be read: damaged or unreadable bytes"
-	if p.shard == nil || p.offset < 0 || s.damage.searching.Swap(true) {
+	searches := false
+	if p.shard != nil && p.offset >= 0 {
+		searches = !s.damage.searching.Swap(true)
+	}
+	if !searches {
 		s.o.Logger.Error(message, fields...)
 		return
 	}
+
 	s.damage.search.Go(func() {
 		defer s.damage.searching.Store(false)
-		if next, err := p.shard.Reader().NextGoodOffset(p.offset); err == nil && next > p.offset {
+		next, err := p.shard.Reader().NextGoodOffset(p.offset)
+		if err == nil && next > p.offset {
 			fields = append(fields, "next_good_offset", next,
 				"remedy", "move consumers there with `millrace group reset-offsets --to-offset`")
 		}

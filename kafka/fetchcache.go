@@ -17,6 +17,7 @@ import (
 // cachedFetchVersion is the first version of Fetch that supports every codec, and so can carry any cached batch.
 const cachedFetchVersion = zstdFetchVersion
 
+// cacheForm returns what cached batches depend on besides their records: the leader epoch and the topic's compression.
 func cacheForm(topic *config.Topic, leaderEpoch int32) tailcache.Form {
 	m := packed.Configured(topic)
 	return tailcache.Form{LeaderEpoch: leaderEpoch, Codec: int32(m.Codec), Level: int32(m.Level)}
@@ -28,16 +29,21 @@ func (c *producer) cacheProduced(view tailcache.View, to node.Partition, records
 	if !to.Shard.ConsumerCache().Wanted() || a.Duplicate || !c.server.thresholds.Relays {
 		return
 	}
+
 	h := &a.Header
 	view.Form = cacheForm(to.Config, h.LeaderEpoch)
 	size := c.decoder.RelayedSize(h, model.Codec(view.Form.Codec))
 	if size == 0 || !view.Admits(size) {
 		return
 	}
+
 	b := c.server.o.Pool.Get(size)
 	b.B = c.decoder.AppendRelayed(b.B, records, h) //path: reply: Produce fills the cache
 	view.Put(tailcache.Batch{
-		Piece: perf.Piece{Buffer: b, To: size}, Offset: h.BaseOffset, Next: h.LastOffset + 1, Records: int(h.RecordCount),
+		Piece:   perf.Piece{Buffer: b, To: size},
+		Offset:  h.BaseOffset,
+		Next:    h.LastOffset + 1,
+		Records: int(h.RecordCount),
 	})
 	b.Release()
 }
@@ -45,16 +51,26 @@ func (c *producer) cacheProduced(view tailcache.View, to node.Partition, records
 // cacheEncoded offers the cache the batches in b, which a fetch encoded for the offsets [from, to). If cut is set, the last
 // batch may have been truncated to this consumer's limit and is left out.
 func (f *fetchRequest) cacheEncoded(s *fetchSlot, b *perf.Buffer, from, to int64, cut bool) {
-	if !s.cache.Admits(cap(b.B)) || float64(s.upTo-to)*float64(len(b.B)) > float64(f.thresholds().NearEndBytes)*float64(to-from) {
+	if !s.cache.Admits(cap(b.B)) {
 		return
 	}
+
+	// The consumer's lag in bytes is about lag * len(b.B) / offsets. The comparison is multiplied out.
+	lag := float64(s.upTo - to)
+	offsets := float64(to - from)
+	farBehind := lag*float64(len(b.B)) > float64(f.thresholds().NearEndBytes)*offsets
+	if farBehind {
+		return
+	}
+
 	for at := 0; at < len(b.B); {
 		size, next, records := recordbatch.Extent(b.B[at:])
 		if cut && at+size == len(b.B) {
 			break
 		}
 		s.cache.Put(tailcache.Batch{Piece: perf.Piece{Buffer: b, From: at, To: at + size}, Offset: from, Next: next, Records: records})
-		at, from = at+size, next //path: reply: Fetch fills the cache
+		at += size //path: reply: Fetch fills the cache
+		from = next
 	}
 	s.found.Shard.ConsumerCache().Want(to)
 }
@@ -72,8 +88,14 @@ func (f *fetchRequest) planCached(s *fetchSlot, limit int, first bool) (bytes in
 		f.cached = f.cached[:s.cachedFrom]
 		run = tailcache.Run{Next: s.offset}
 	}
-	s.cachedTo, s.spanOffset = len(f.cached), run.Next
-	return run.Bytes, run.Bytes == limit || run.Refused > 0 && (run.Bytes > 0 || !first && run.Refused <= s.maxBytes)
+	s.cachedTo = len(f.cached)
+	s.spanOffset = run.Next
+
+	// run.Refused is the size of a next batch that only the limit has kept out. It can wait if the consumer gets other records of
+	// the partition, or if it fits the partition's own limit and only other partitions have taken its room.
+	fitsNextFetch := !first && run.Refused <= s.maxBytes
+	leavesBatch := run.Refused > 0 && (run.Bytes > 0 || fitsNextFetch)
+	return run.Bytes, run.Bytes == limit || leavesBatch
 }
 
 // takeCached adds the leased batches of s to c.pieces and returns their size. all is false if the reply has shrunk since it was

@@ -22,6 +22,7 @@ func (f *fetchRequest) encode(c *fetchEncoder) {
 	spare := f.smallBytes()
 	f.reply = c.pool.Get(size + spare)
 	w := replyWriter{b: f.reply.B, flexible: f.e.flexible(), splices: f.reply.Splices, spare: spare, thresholds: f.thresholds()}
+
 	f.beginReply(&w)
 	f.hints = f.loop.server.leaderHints(f.e, fetchHintVersion)
 	topics := w.openCount(len(f.slots))
@@ -30,11 +31,14 @@ func (f *fetchRequest) encode(c *fetchEncoder) {
 	}
 	w.closeCount(topics)
 	w.b = f.hints.appendEndpoints(w.b, f.e)
-	f.reply.B, f.reply.Splices = w.b, w.splices
-	binary.BigEndian.PutUint32(w.b, uint32(f.reply.Len()-4))
+
+	f.reply.B = w.b
+	f.reply.Splices = w.splices
+	binary.BigEndian.PutUint32(w.b, uint32(f.reply.Len()-4)) // The frame's length includes the splices, but not itself.
+
 	if f.session != nil && !f.full {
 		f.session.Lock()
-		f.session.Rotate()
+		f.session.Rotate() // The partitions that got records go last next time, so that none starves.
 		f.session.Unlock()
 	}
 	f.releaseSpans()
@@ -73,6 +77,7 @@ func (f *fetchRequest) replyWithoutTopics() *perf.Buffer {
 		f.sessionID = 0
 	}
 	f.loop.server.errorCounts(f.e).add(f.code)
+
 	f.beginReply(&w)
 	w.b = wire.AppendArrayLength(w.b, 0, w.flexible)
 	reply.B = wire.AppendNoTags(w.b, w.flexible)
@@ -89,16 +94,21 @@ func (f *fetchRequest) encodeTopic(c *fetchEncoder, w *replyWriter, topics *coun
 	} else {
 		w.b = wire.AppendString(w.b, f.name(s), w.flexible)
 	}
-	for next = first + 1; next < len(f.slots) && f.sameTopic(s, &f.slots[next]); {
+
+	next = first + 1
+	for next < len(f.slots) && f.sameTopic(s, &f.slots[next]) {
 		next++
 	}
+
+	// An incremental response omits unchanged partitions. That is known only after encoding, so their bytes are taken back.
 	partitions := w.openCount(next - first)
 	for i := first; i < next; i++ {
 		at := len(w.b)
 		s := &f.slots[i]
 		f.giveWayAt(i)
 		f.encodePartition(c, w, s)
-		if f.news(s) || f.full || !s.serves() {
+		changed := f.updateSession(s)
+		if changed || f.full || !s.serves() {
 			partitions.n++
 		} else {
 			w.b = w.b[:at]
@@ -108,15 +118,16 @@ func (f *fetchRequest) encodeTopic(c *fetchEncoder, w *replyWriter, topics *coun
 		w.b = w.b[:start]
 		return next
 	}
+
 	w.closeCount(partitions)
 	w.b = wire.AppendNoTags(w.b, w.flexible)
 	topics.n++
 	return next
 }
 
-// news reports whether an incremental response must include a partition. It locks the session only for this check, not while
-// records are encoded, because an event loop may need the session meanwhile.
-func (f *fetchRequest) news(s *fetchSlot) bool {
+// updateSession records a partition's answer in the session, and reports whether an incremental response must include it. It locks
+// the session only for this, not while records are encoded, because an event loop may need the session meanwhile.
+func (f *fetchRequest) updateSession(s *fetchSlot) (changed bool) {
 	if s.known == nil {
 		return true
 	}
@@ -135,45 +146,49 @@ func (f *fetchRequest) encodePartition(c *fetchEncoder, w *replyWriter, s *fetch
 		w.appendRecords(c.pool, c.pieces, s.recordBytes)
 	}
 	c.pieces = c.pieces[:0]
-	if f.hints.wanted(s.code) {
+
+	switch {
+	case f.hints.wanted(s.code):
 		w.b = f.hints.appendLeader(w.b, fetchHintTag, f.topicOf(s), s.partition)
-		return
-	}
-	if s.divergesEpoch < 0 {
+	case s.divergesEpoch < 0:
 		w.b = wire.AppendNoTags(w.b, w.flexible)
-		return
+	default:
+		w.b = append(w.b, 1, 0, 13) // one tag: 0, the diverging epoch, of 13 bytes
+		w.b = wire.AppendInt32(w.b, s.divergesEpoch)
+		w.b = wire.AppendInt64(w.b, s.divergesAt)
+		w.b = append(w.b, 0) // no tags of its own
 	}
-	w.b = append(w.b, 1, 0, 13) // one tag: 0, the diverging epoch, of 13 bytes
-	w.b = wire.AppendInt32(w.b, s.divergesEpoch)
-	w.b = wire.AppendInt64(w.b, s.divergesAt)
-	w.b = append(w.b, 0)
 }
 
+// encodePartitionHead writes the fields before a partition's records. It also counts the partition's error, if any.
 func (f *fetchRequest) encodePartitionHead(w *replyWriter, s *fetchSlot) {
 	version := f.e.version
-	high, stable, start := s.state.HighWatermark, s.state.LastStable, s.state.LogStart
 	if s.code != errcode.None {
 		f.loop.server.errorCounts(f.e).add(s.code)
 		countFailedRead(s.found.Shard, s.code)
-		high, stable, start = -1, -1, -1
 		s.state = engine.State{HighWatermark: -1, LastStable: -1, LogStart: -1}
 	}
+
 	w.b = wire.AppendInt32(w.b, s.partition)
 	w.b = wire.AppendInt16(w.b, s.code)
-	w.b = wire.AppendInt64(w.b, high)
-	w.b = wire.AppendInt64(w.b, stable)
+	w.b = wire.AppendInt64(w.b, s.state.HighWatermark)
+	w.b = wire.AppendInt64(w.b, s.state.LastStable)
 	if version >= 5 {
-		w.b = wire.AppendInt64(w.b, start)
+		w.b = wire.AppendInt64(w.b, s.state.LogStart)
 	}
+
 	if f.readCommitted && s.code == errcode.None {
 		aborted := f.aborted[s.abortedFrom:s.abortedTo]
 		w.b = wire.AppendArrayLength(w.b, len(aborted), w.flexible)
 		for _, a := range aborted {
-			w.b = wire.AppendNoTags(wire.AppendInt64(wire.AppendInt64(w.b, a.ProducerID), a.First), w.flexible)
+			w.b = wire.AppendInt64(w.b, a.ProducerID)
+			w.b = wire.AppendInt64(w.b, a.First)
+			w.b = wire.AppendNoTags(w.b, w.flexible)
 		}
 	} else {
 		w.b = wire.AppendArrayLength(w.b, -1, w.flexible)
 	}
+
 	if version >= 11 {
 		w.b = wire.AppendInt32(w.b, s.readReplica)
 	}
@@ -189,6 +204,7 @@ func (f *fetchRequest) putThrottle(reply []byte, milliseconds int32) {
 	binary.BigEndian.PutUint32(reply[at:], uint32(milliseconds))
 }
 
+// place describes where s reads, for the report of a failed read.
 func (f *fetchRequest) place(s *fetchSlot) readPlace {
 	p := readPlace{topic: s.found.Topic.Name, partition: s.partition, offset: s.offset}
 	if !s.found.Log().Remote(s.offset) {

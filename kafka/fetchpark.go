@@ -11,8 +11,8 @@ import (
 	"millrace/node/auth"
 )
 
-// A busy fetch session parks its partitions that have no news, so that a request costs only as much as the others. A parked
-// partition wakes when its shard changes or the client names it. All wake when the terms change, and after parkTime, because no
+// A busy fetch session parks its idle partitions: they get no slots, so a request costs only as much as its active ones. A parked
+// partition wakes when its shard changes or the client names it. All wake when the fetchTerms change, and after parkTime, because no
 // event signals that a lease expired.
 const (
 	parkTime      = time.Second
@@ -33,8 +33,14 @@ type fetchTerms struct {
 
 func (f *fetchRequest) currentTerms() fetchTerms {
 	n := f.loop.server.node
-	t := fetchTerms{image: n.Image(), settings: n.Settings(), rack: f.rack, version: f.e.version, readCommitted: f.readCommitted,
-		waits: f.maxWait > 0 && f.minBytes > 0}
+	t := fetchTerms{
+		image:         n.Image(),
+		settings:      n.Settings(),
+		rack:          f.rack,
+		version:       f.e.version,
+		readCommitted: f.readCommitted,
+		waits:         f.maxWait > 0 && f.minBytes > 0,
+	}
 	if session := f.e.conn.session; session != nil {
 		t.rights = session.Stamp()
 	}
@@ -47,7 +53,7 @@ type parking struct {
 	session *fetchsession.Session
 	terms   fetchTerms
 	expiry  purgatory.Wait[*engine.Shard]
-	watches []*parkedPartition // The first live ones are in use.
+	watches []*parkedPartition // watches[:live] are in use, and the others are free.
 	live    int
 }
 
@@ -59,7 +65,7 @@ type parkedPartition struct {
 	wait      purgatory.Wait[*engine.Shard]
 }
 
-// park parks the partitions that had no news for f, whose response is complete.
+// park parks the partitions in which f has found nothing to read. The response to f is complete.
 func (l *loop) park(f *fetchRequest) {
 	c := f.e.conn
 	if f.session == nil || f.wide || f.bytes == 0 || !f.terms.waits || !f.thresholds().Parks {
@@ -72,11 +78,15 @@ func (l *loop) park(f *fetchRequest) {
 	if p != nil && (p.session != f.session || p.terms != f.terms) {
 		return
 	}
+
 	f.session.Lock()
 	defer f.session.Unlock()
-	if !f.session.Latest(f.sessionEpoch) || p != nil && p.live > parkedRepeats*f.session.Len() {
+	superseded := !f.session.Latest(f.sessionEpoch)
+	tooManyWatches := p != nil && p.live > parkedRepeats*f.session.Len()
+	if superseded || tooManyWatches {
 		return
 	}
+
 	for i := range f.slots {
 		s := &f.slots[i]
 		if !s.serves() || s.recordBytes > 0 || s.offset < s.upTo {
@@ -91,6 +101,7 @@ func (l *loop) park(f *fetchRequest) {
 			l.quiet = append(l.quiet, s.known)
 		}
 	}
+
 	if len(l.quiet) > 0 {
 		f.session.Park(p, l.quiet)
 		clear(l.quiet)
@@ -104,6 +115,7 @@ func (l *loop) addWoken(f *fetchRequest) bool {
 	if p := f.e.conn.parking; p != nil && p.session == f.session && p.terms != f.currentTerms() {
 		p.end()
 	}
+
 	f.session.Lock()
 	defer f.session.Unlock()
 	if !f.session.Latest(f.sessionEpoch) {
@@ -113,29 +125,40 @@ func (l *loop) addWoken(f *fetchRequest) bool {
 	return true
 }
 
+// newParking gives f's connection an empty parking that ends after parkTime.
 func (l *loop) newParking(f *fetchRequest) (p *parking) {
 	if n := len(l.freeParkings) - 1; n >= 0 {
-		p, l.freeParkings = l.freeParkings[n], l.freeParkings[:n]
+		p = l.freeParkings[n]
+		l.freeParkings = l.freeParkings[:n]
 		l.freeBytes -= len(p.watches) * parkedBytes
 	} else {
 		p = new(parking)
 	}
-	p.conn, p.session, p.terms, p.expiry.Owner = f.e.conn, f.session, f.terms, p
+
+	p.conn = f.e.conn
+	p.session = f.session
+	p.terms = f.terms
 	p.conn.parking = p
+
+	p.expiry.Owner = p
 	l.polls.Add(&p.expiry, l.now()+int64(parkTime), nil)
 	l.armTimer()
 	return p
 }
 
+// watch makes the next change of the shard of s wake its partition.
 func (p *parking) watch(s *fetchSlot) {
 	if p.live == len(p.watches) {
 		p.watches = append(p.watches, &parkedPartition{parking: p, index: p.live})
 	}
-	l, w := p.conn.loop, p.watches[p.live]
+	l := p.conn.loop
+	w := p.watches[p.live]
 	p.live++
 	l.parkedSlots++
-	w.partition, w.wait.Owner = s.known, w //timer: parking begins
-	s.found.Shard.Watch(l.inbox.Index)     //rule: wake-up: records wake a parked partition
+
+	w.partition = s.known //timer: parking begins
+	w.wait.Owner = w
+	s.found.Shard.Watch(l.inbox.Index) //rule: wake-up: records wake a parked partition
 	l.polls.Add(&w.wait, purgatory.Never, []*engine.Shard{s.found.Shard})
 }
 
@@ -148,32 +171,46 @@ func (w *parkedPartition) wake() {
 	w.free()
 }
 
+// free ends the watch, and keeps it for reuse.
 func (w *parkedPartition) free() {
 	p := w.parking
 	p.conn.loop.polls.Remove(&w.wait)
 	p.conn.loop.parkedSlots--
+	w.partition = nil
+
+	// Swapping with the last live watch keeps the live ones together.
 	p.live--
 	last := p.watches[p.live]
 	p.watches[w.index], p.watches[p.live] = last, w
-	last.index, w.index, w.partition = w.index, p.live, nil
+	last.index = w.index
+	w.index = p.live
 }
 
 // end wakes all partitions, and retries the connection's long polls so that they watch those themselves.
 func (p *parking) end() {
-	c, l := p.conn, p.conn.loop
+	c := p.conn
+	l := c.loop
+
 	p.session.Lock()
 	if p.session.WatchedBy(p) {
 		p.session.WakeAll()
 	}
 	p.session.Unlock()
+
 	for p.live > 0 {
 		p.watches[p.live-1].free()
 	}
 	l.polls.Remove(&p.expiry)
-	c.parking, p.conn, p.session, p.terms = nil, nil, nil, fetchTerms{}
-	if l.keeps(len(l.freeParkings), len(p.watches)*parkedBytes) {
+	c.parking = nil
+
+	p.conn = nil
+	p.session = nil
+	p.terms = fetchTerms{}
+	fits := l.chargePool(len(l.freeParkings), len(p.watches)*parkedBytes)
+	if fits {
 		l.freeParkings = append(l.freeParkings, p)
 	}
+
 	for f := c.polls; f != nil; f = f.connNext {
 		if f.partial {
 			l.polls.Expire(&f.wait) //path: wake: parking ends

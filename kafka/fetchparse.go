@@ -51,54 +51,70 @@ func (l *loop) parseFetch(f *fetchRequest, r *wire.Reader) fetchParsed {
 	if version < 15 {
 		r.Int32() // replica id
 	}
+
 	f.maxWait = min(max(time.Duration(r.Int32()), 0)*time.Millisecond, maxWaitMax)
 	if f.maxWait > 0 && f.e.version <= roundingFetchVersion {
 		f.maxWait += time.Millisecond
 	}
-	f.minBytes, f.maxBytes = int(r.Int32()), int(r.Int32())
+
+	f.minBytes = int(r.Int32())
+	f.maxBytes = int(r.Int32())
 	f.maxBytes = max(min(f.maxBytes, l.server.node.Config.FetchBytesMax), 0)
 	f.minBytes = min(f.minBytes, max(f.maxBytes, 1))
 	f.readCommitted = r.Int8() == 1
-	id, epoch := int32(0), int32(-1)
+
+	sessionID := int32(0)
+	sessionEpoch := int32(sessionlessEpoch)
 	if version >= 7 {
-		id, epoch = r.Int32(), r.Int32()
+		sessionID = r.Int32()
+		sessionEpoch = r.Int32()
 	}
 	if f.e.conn.session != nil {
-		id = f.confine(id)
+		sessionID = f.confine(sessionID)
 	}
-	topics := *r
-	partitions, rack, whole := checkFetch(r, version, int(l.server.node.Config.QueuedRequestBytesMax/2/fetchedPartitionBytes))
-	if !whole {
+
+	topics := *r // openSession parses them again from here.
+	partitionsMax := int(l.server.node.Config.QueuedRequestBytesMax / 2 / fetchedPartitionBytes)
+	partitions, rack, valid := checkFetch(r, version, partitionsMax)
+	if !valid {
 		return fetchMalformed
 	}
-	partitions += l.server.sessions.Follows(id)
+
+	partitions += l.server.sessions.Follows(sessionID) // The session's partitions need slots too.
 	f.wide = partitions > l.server.thresholds.WideRequest
-	if f.wide && !l.afford(f.e, int64(partitions)*fetchedPartitionBytes) {
-		return fetchNotNow
+	if f.wide {
+		charged := l.afford(f.e, int64(partitions)*fetchedPartitionBytes)
+		if !charged {
+			return fetchNotNow
+		}
 	}
+
 	f.slots = slices.Grow(f.slots, partitions) // Growing by append would leave as much again in garbage.
 	f.rack = l.server.knownRack(rack)
-	f.topics, f.sessionID, f.sessionEpoch = topics, id, epoch
+	f.topics = topics
+	f.sessionID = sessionID
+	f.sessionEpoch = sessionEpoch
 	return fetchReady
 }
 
-// checkFetch validates the request from its topics on, and counts its partitions. whole is false if it is malformed or has more
-// than most partitions.
-func checkFetch(r *wire.Reader, version int16, most int) (partitions int, rack []byte, whole bool) {
+// checkFetch validates the request from its topics on, and counts its partitions. valid is false if it is malformed or has more
+// than partitionsMax.
+func checkFetch(r *wire.Reader, version int16, partitionsMax int) (partitions int, rack []byte, valid bool) {
 	ok := true
 	count := func() {
 		partitions++
-		if partitions > most {
+		if partitions > partitionsMax {
 			r.Fail(wire.ErrElements)
 		}
 	}
+
 	eachFetched(r, version, func([]byte, model.TopicID, fetchedPartition) { count() }, &ok)
 	if version >= 7 {
 		eachForgotten(r, version, func([]byte, model.TopicID, int32) { count() }, &ok)
 	}
 	if version >= 11 {
 		var present bool
-		rack, present = r.NullableString() // which may be empty, but not null
+		rack, present = r.NullableString() // The rack may be empty, but not null.
 		ok = ok && present
 	}
 	checkFetchTags(r)
@@ -108,7 +124,8 @@ func checkFetch(r *wire.Reader, version int16, most int) (partitions int, rack [
 // checkFetchTags validates the tagged fields of a Fetch request. Only followers send known ones.
 func checkFetchTags(r *wire.Reader) {
 	for n := r.TagCount(); n > 0 && !r.Bad(); n-- {
-		switch tag, value := r.Tag(); tag {
+		tag, value := r.Tag()
+		switch tag {
 		case 0: // cluster id
 			value.NullableString()
 			r.EndTag(&value)
@@ -123,7 +140,8 @@ func checkFetchTags(r *wire.Reader) {
 // checkPartitionTags validates the tagged fields of a fetched partition.
 func checkPartitionTags(r *wire.Reader) {
 	for n := r.TagCount(); n > 0 && !r.Bad(); n-- {
-		switch tag, value := r.Tag(); tag {
+		tag, value := r.Tag()
+		switch tag {
 		case 0: // directory id
 			value.Take(16)
 			r.EndTag(&value)
@@ -143,7 +161,8 @@ type fetchedPartition struct {
 	maxBytes         int32
 }
 
-func eachFetched(r *wire.Reader, version int16, f func(name []byte, id model.TopicID, p fetchedPartition), ok *bool) {
+// eachFetched reads a request's list of topics and visits each partition. It clears *ok if a topic's name is null.
+func eachFetched(r *wire.Reader, version int16, visit func(name []byte, id model.TopicID, p fetchedPartition), ok *bool) {
 	for range r.Array(1) {
 		name, id := topicRef(r, version, ok)
 		for range r.Array(16) {
@@ -160,16 +179,18 @@ func eachFetched(r *wire.Reader, version int16, f func(name []byte, id model.Top
 			}
 			p.maxBytes = r.Int32()
 			checkPartitionTags(r)
+
 			if r.Bad() {
 				return
 			}
-			f(name, id, p)
+			visit(name, id, p)
 		}
 		r.SkipTags()
 	}
 }
 
-func eachForgotten(r *wire.Reader, version int16, f func(name []byte, id model.TopicID, index int32), ok *bool) {
+// eachForgotten reads and visits the partitions that a request removes from its session. It clears *ok if a topic's name is null.
+func eachForgotten(r *wire.Reader, version int16, visit func(name []byte, id model.TopicID, index int32), ok *bool) {
 	for range r.Array(1) {
 		name, id := topicRef(r, version, ok)
 		for range r.Array(4) {
@@ -177,7 +198,7 @@ func eachForgotten(r *wire.Reader, version int16, f func(name []byte, id model.T
 			if r.Bad() {
 				return
 			}
-			f(name, id, index)
+			visit(name, id, index)
 		}
 		r.SkipTags()
 	}
@@ -194,46 +215,63 @@ func topicRef(r *wire.Reader, version int16, ok *bool) (name []byte, id model.To
 	return name, id
 }
 
+// The session epochs of a full fetch, which lists all its partitions and closes the session that it names. Any other epoch makes a
+// fetch incremental.
+const (
+	newSessionEpoch  = 0
+	sessionlessEpoch = -1
+)
+
 // openSession finds or creates the request's session (KIP-227) and fills f.slots with the partitions to serve. A session error
 // is stored in f.code.
 func (d *fetchReader) openSession(f *fetchRequest) {
 	sessions := d.server.sessions
 	now := d.server.now() / int64(time.Millisecond)
-	topics, id, epoch := f.topics, f.sessionID, f.sessionEpoch
-	f.topics, f.sessionID = wire.Reader{}, 0
-	if epoch == 0 || epoch == -1 {
+	topics := f.topics
+	id := f.sessionID
+	epoch := f.sessionEpoch
+	f.topics = wire.Reader{}
+	f.sessionID = 0
+
+	if epoch == newSessionEpoch || epoch == sessionlessEpoch {
 		f.full = true
 		if id != 0 {
 			sessions.Close(id)
 		}
 		d.fillSlots(f, &topics)
 		f.e.keepLast(0)
-		if epoch == 0 && len(f.slots) > 0 {
+		if epoch == newSessionEpoch && len(f.slots) > 0 {
 			d.createSession(f, now)
 		}
 		return
 	}
+
 	s, err := sessions.Continue(now, id, epoch, f.usesIDs)
 	if err != nil {
 		f.code = errcode.Of(err)
 		return
 	}
-	defer s.Unlock()
+	defer s.Unlock() // Continue has locked it.
 	if f.wide || !s.WatchedBy(f.e.conn.parking) {
 		s.WakeAll()
 	}
-	ok, full := true, false
+
+	ok := true // It stays true, since checkFetch has validated the request.
+	overflowed := false
 	eachFetched(&topics, f.e.version, func(name []byte, id model.TopicID, p fetchedPartition) {
-		if s.Put(name, id, p.index, p.offset, p.maxBytes, p.leaderEpoch, p.lastFetchedEpoch) == nil {
-			full = true
+		entry := s.Put(name, id, p.index, p.offset, p.maxBytes, p.leaderEpoch, p.lastFetchedEpoch)
+		if entry == nil {
+			overflowed = true
 		}
 	}, &ok)
+
 	held := s.Len()
 	eachForgotten(&topics, f.e.version, s.Forget, &ok)
 	if s.Len() < held && f.minBytes == 1 {
 		f.maxWait = min(f.maxWait, shrunkWaitMax)
 	}
-	if full { // The client will start over without a session.
+
+	if overflowed { // The client will start over without a session.
 		sessions.Close(s.ID)
 		f.code = errcode.FetchSessionIDNotFound
 		return
@@ -243,7 +281,9 @@ func (d *fetchReader) openSession(f *fetchRequest) {
 		f.full = true
 		return
 	}
-	f.session, f.sessionID = s, s.ID
+
+	f.session = s
+	f.sessionID = s.ID
 	f.partial = !f.wide && s.WatchedBy(f.e.conn.parking)
 	f.takeActive(false)
 }
@@ -252,19 +292,28 @@ func (d *fetchReader) openSession(f *fetchRequest) {
 // when the request began.
 func (f *fetchRequest) takeActive(woken bool) {
 	for p := range f.session.Take {
-		f.addSlot(p.Topic, fetchedPartition{index: p.Index, leaderEpoch: p.LeaderEpoch,
-			offset: p.FetchOffset, lastFetchedEpoch: p.LastFetchedEpoch, maxBytes: p.MaxBytes})
-		slot := &f.slots[len(f.slots)-1]
-		slot.known, slot.atLeader = p, woken && p.AtLeader
-		if !f.usesIDs {
-			if n := len(f.slots) - 1; n > 0 && f.slots[n-1].known.Name == p.Name {
-				slot.nameFrom, slot.nameTo = f.slots[n-1].nameFrom, f.slots[n-1].nameTo
-				continue
-			}
-			slot.nameFrom = len(f.names)
-			f.names = append(f.names, p.Name...)
-			slot.nameTo = len(f.names)
+		f.addSlot(p.Topic, fetchedPartition{
+			index:            p.Index,
+			leaderEpoch:      p.LeaderEpoch,
+			offset:           p.FetchOffset,
+			lastFetchedEpoch: p.LastFetchedEpoch,
+			maxBytes:         p.MaxBytes,
+		})
+		i := len(f.slots) - 1
+		slot := &f.slots[i]
+		slot.known = p
+		slot.atLeader = woken && p.AtLeader
+		if f.usesIDs {
+			continue
 		}
+
+		if i > 0 && f.slots[i-1].known.Name == p.Name { // Neighbours share one copy of their topic's name.
+			slot.nameFrom, slot.nameTo = f.slots[i-1].nameFrom, f.slots[i-1].nameTo
+			continue
+		}
+		slot.nameFrom = len(f.names)
+		f.names = append(f.names, p.Name...)
+		slot.nameTo = len(f.names)
 	}
 }
 
@@ -274,12 +323,13 @@ func (d *fetchReader) createSession(f *fetchRequest, now int64) {
 	if s == nil {
 		return
 	}
+
 	s.Lock()
 	defer s.Unlock()
 	for i := range f.slots {
-		t := &f.slots[i]
-		t.known = s.Put(f.name(t), t.topic, t.partition, t.offset, int32(t.maxBytes), t.leaderEpoch, t.lastFetchedEpoch)
-		if t.known == nil { // too many: go on without a session
+		slot := &f.slots[i]
+		slot.known = s.Put(f.name(slot), slot.topic, slot.partition, slot.offset, int32(slot.maxBytes), slot.leaderEpoch, slot.lastFetchedEpoch)
+		if slot.known == nil { // There are too many partitions, so the fetch goes on without a session.
 			d.server.sessions.Close(s.ID)
 			for j := range f.slots[:i] {
 				f.slots[j].known = nil
@@ -287,46 +337,57 @@ func (d *fetchReader) createSession(f *fetchRequest, now int64) {
 			return
 		}
 	}
-	f.session, f.sessionID = s, s.ID
+
+	f.session = s
+	f.sessionID = s.ID
 }
 
 // fillSlots creates a slot for each partition in the request. If a partition is listed twice, the last entry wins.
 func (d *fetchReader) fillSlots(f *fetchRequest, topics *wire.Reader) {
 	clear(d.seen)
-	if len(topics.Rest()) > loopEstimateMax { // growing by append would leave several times as much garbage
+	if len(topics.Rest()) > loopEstimateMax { // Growing by append would leave several times as much garbage.
 		f.names = slices.Grow(f.names, fetchedNameBytes(*topics, f.e.version))
 	}
+
+	var lastName []byte
+	nameFrom := 0 // The position of lastName in f.names.
+	visited := 0
 	ok := true
-	name, nameFrom, named := []byte(nil), 0, 0
-	eachFetched(topics, f.e.version, func(n []byte, id model.TopicID, p fetchedPartition) {
-		f.giveWayAt(named)
-		named++
+	eachFetched(topics, f.e.version, func(name []byte, id model.TopicID, p fetchedPartition) {
+		f.giveWayAt(visited)
+		visited++
 		if f.usesIDs {
-			if !d.replaceSlot(f, fetchsession.Key{Topic: id, Index: p.index}, p) {
+			replaced := d.replaceSlot(f, fetchsession.Key{Topic: id, Index: p.index}, p)
+			if !replaced {
 				f.addSlot(id, p)
 			}
 			return
 		}
-		if len(f.slots) == 0 || string(n) != string(name) {
-			name, nameFrom = n, len(f.names)
-			f.names = append(f.names, n...)
+
+		if len(f.slots) == 0 || string(name) != string(lastName) {
+			lastName = name
+			nameFrom = len(f.names)
+			f.names = append(f.names, name...)
 		}
-		key := fetchsession.Key{Index: p.index}
-		if t := d.server.node.Image().TopicByName(n); t != nil && f.mayKnow(t.Name) {
-			key.Topic = t.ID
-			if d.replaceSlot(f, key, p) {
+
+		// Duplicates are found by the topic's ID, so merging them reveals that the topic exists.
+		if t := d.server.node.Image().TopicByName(name); t != nil && f.mayKnow(t.Name) {
+			replaced := d.replaceSlot(f, fetchsession.Key{Topic: t.ID, Index: p.index}, p)
+			if replaced {
 				return
 			}
 		}
+
 		f.addSlot(id, p)
 		s := &f.slots[len(f.slots)-1]
-		s.nameFrom, s.nameTo = nameFrom, nameFrom+len(n)
+		s.nameFrom, s.nameTo = nameFrom, nameFrom+len(name)
 	}, &ok)
 }
 
 // fetchedNameBytes returns the bytes of topic names that fillSlots copies.
 func fetchedNameBytes(topics wire.Reader, version int16) (bytes int) {
-	last, ok := []byte(nil), true
+	var last []byte
+	ok := true
 	eachFetched(&topics, version, func(name []byte, _ model.TopicID, _ fetchedPartition) {
 		if string(name) != string(last) {
 			bytes += len(name)
@@ -336,15 +397,20 @@ func fetchedNameBytes(topics wire.Reader, version int16) (bytes int) {
 	return bytes
 }
 
-// replaceSlot overwrites the slot of a partition that was named before and tells whether there is one.
+// replaceSlot overwrites the slot of a partition that was named before, and reports whether there is one. If not, the caller must
+// add the partition's slot next.
 func (d *fetchReader) replaceSlot(f *fetchRequest, key fetchsession.Key, p fetchedPartition) bool {
 	i, again := d.seen[key]
 	if !again {
 		d.seen[key] = len(f.slots)
 		return false
 	}
+
 	s := &f.slots[i]
-	s.offset, s.maxBytes, s.leaderEpoch, s.lastFetchedEpoch = p.offset, int(p.maxBytes), p.leaderEpoch, p.lastFetchedEpoch
+	s.offset = p.offset
+	s.maxBytes = int(p.maxBytes)
+	s.leaderEpoch = p.leaderEpoch
+	s.lastFetchedEpoch = p.lastFetchedEpoch
 	return true
 }
 
@@ -354,15 +420,23 @@ func (f *fetchRequest) addSlot(id model.TopicID, p fetchedPartition) {
 	} else {
 		f.slots = append(f.slots, fetchSlot{})
 	}
+
 	s := &f.slots[len(f.slots)-1]
-	*s = fetchSlot{topic: id, partition: p.index, offset: p.offset, maxBytes: int(p.maxBytes),
-		leaderEpoch: p.leaderEpoch, lastFetchedEpoch: p.lastFetchedEpoch, divergesEpoch: -1}
+	*s = fetchSlot{
+		topic:            id,
+		partition:        p.index,
+		offset:           p.offset,
+		maxBytes:         int(p.maxBytes),
+		leaderEpoch:      p.leaderEpoch,
+		lastFetchedEpoch: p.lastFetchedEpoch,
+		divergesEpoch:    -1,
+	}
 }
 
-// withinQuota lowers f's byte limits to the burst that the client's quota allows.
-func (f *fetchRequest) withinQuota() {
-	if most, limited := f.e.conn.quota.Burst(cluster.ConsumerByteRate); limited {
-		f.maxBytes = int(min(float64(f.maxBytes), most))
+// limitToQuota lowers f's byte limits to the burst that the client's quota allows.
+func (f *fetchRequest) limitToQuota() {
+	if burst, limited := f.e.conn.quota.Burst(cluster.ConsumerByteRate); limited {
+		f.maxBytes = int(min(float64(f.maxBytes), burst))
 		f.minBytes = min(f.minBytes, f.maxBytes)
 	}
 }

@@ -23,14 +23,16 @@ type fetchEncoder struct {
 	dst    []byte
 	pieces []perf.Piece // The current partition's records; each piece holds a reference to its buffer.
 
-	measured int // see measure
+	measured int // The result of measuring.RunGuarded.
 
 	compressor recordbatch.Compressor // used on workers only
 	compresses bool                   // Whether the current partition needs the compressor.
 }
 
 func (c *fetchEncoder) init(s *Server) {
-	c.pool, c.compressor.Pool, c.in.Thresholds = s.o.Pool, s.o.Pool, s.thresholds
+	c.pool = s.o.Pool
+	c.compressor.Pool = s.o.Pool
+	c.in.Thresholds = s.thresholds
 }
 
 // RunGuarded implements engine.Guarded. Encoding needs the guard because it reads memory-mapped bytes.
@@ -50,7 +52,8 @@ func (f *fetchRequest) needsCompressor(in *recordbatch.Input, s *fetchSlot) bool
 	// On a topic that stores decoded records, compression.type names the codec of every Fetch, whatever its version.
 	forcesZstd := codec == model.CodecZstd && s.found.Config.Keep != topicconfig.KeepAlways
 	in.NoZstd = f.e.version < zstdFetchVersion && !forcesZstd
-	in.UpTo, in.PackedOnly = s.upTo, codec != model.CodecNone
+	in.UpTo = s.upTo
+	in.PackedOnly = codec != model.CodecNone
 	return in.NeedsCompressor(&s.span.Header)
 }
 
@@ -69,17 +72,21 @@ func (c *fetchEncoder) add(p perf.Piece) {
 func (f *fetchRequest) collectRecords(c *fetchEncoder, s *fetchSlot) {
 	hit, all := f.takeCached(c, s)
 	s.recordBytes = hit
+
 	if all && s.spanBytes > 0 {
-		if at, err := f.encodeSpan(c, s); err != nil && s.recordBytes == 0 {
+		at, err := f.encodeSpan(c, s)
+		if err != nil && s.recordBytes == 0 {
 			place := f.place(s)
 			place.segment, place.position = s.span.PlaceOf(at)
-			if s.found.Log().FallBack(&s.span, s.spanOffset, err) { // the client asks again, and gets the object store's copy
+			fellBack := s.found.Log().FallBack(&s.span, s.spanOffset, err)
+			if fellBack { // The client asks again, and gets the object store's copy.
 				f.loop.server.metrics.CorruptReads.Add(1)
 			} else {
 				s.code = f.loop.server.readFailed(place, err)
 			}
 		}
 	}
+
 	if s.recordBytes > 0 {
 		s.found.Shard.Throughput().Served(s.recordBytes)
 		traffic := &s.found.Shard.ConsumerCache().Cache().Consumers
@@ -99,46 +106,69 @@ func (f *fetchRequest) encodeSpan(c *fetchEncoder, s *fetchSlot) (at int, err er
 	if c.compresses {
 		c.compressor.Method = packed.Configured(s.found.Config)
 	}
-	in, span, t := &c.in, s.span.Bytes(), f.thresholds()
-	in.AtBlock, in.Header = s.span.AtBlock, s.span.Header
-	in.Identity, in.From = s.found.Shard.Identity(), s.spanOffset
-	window, streams, before := t.PieceBytes, !c.compresses && f.streams(s), s.recordBytes
+	in := &c.in
+	in.AtBlock = s.span.AtBlock
+	in.Header = s.span.Header
+	in.Identity = s.found.Shard.Identity()
+	in.From = s.spanOffset
+
+	t := f.thresholds()
+	span := s.span.Bytes()
+	cachedBytes := s.recordBytes
+	streams := !c.compresses && f.streams(s)
+	window := t.PieceBytes // The stored bytes that make one piece.
 	if streams {
 		window = s.headBytes(t)
 	}
+
 	for {
 		end := min(at+window, len(span))
 		err = f.encodePiece(c, s, span[at:end])
 		at += c.result.Consumed
+		encoded := s.recordBytes - cachedBytes
+
 		switch {
 		case end == len(span):
 			return at, err
-		case errors.Is(err, model.ErrShort): // a block that is larger than the window
+		case errors.Is(err, model.ErrShort): // The next block is larger than the window.
 			window *= 2
 		case err != nil || c.result.Consumed == 0:
 			return at, err
-		case streams && s.recordBytes-before >= t.StreamHeadBytes/16: // Enough to estimate the ratio of encoded to stored size.
-			f.leaveHole(c, s, at, s.recordBytes-before)
+		case streams && encoded >= t.StreamHeadBytes/16: // Enough to estimate the ratio of encoded to stored size.
+			f.leaveHole(c, s, at, encoded)
 			return at, nil
 		}
-		in.AtBlock, in.From = c.result.AtBlock, c.result.NextOffset //path: encode: in several pieces
+
+		in.AtBlock = c.result.AtBlock //path: encode: in several pieces
+		in.From = c.result.NextOffset
 	}
 }
 
+// encodePiece encodes as much of stored as the limits allow, adds it to c.pieces and offers it to the cache. c.result tells how far
+// it got. An oversize first batch for which there is no memory becomes the response's outline instead; see oversize.go.
 func (f *fetchRequest) encodePiece(c *fetchEncoder, s *fetchSlot, stored []byte) error {
-	in, result := &c.in, &c.result
+	in := &c.in
+	result := &c.result
 	in.MaxBytes = max(min(s.maxBytes-s.recordBytes, f.maxBytes-f.bytes), 0)
 	in.AtLeastOne = f.bytes == 0
+
 	b := c.pool.Get(min(len(stored), in.MaxBytes))
 	defer b.Release()
-	in.Span, c.dst = stored, b.B
+	in.Span = stored
+	c.dst = b.B
 	err := engine.Guard(c)
-	b.B, in.Span, c.dst = c.dst, nil, nil
+	b.B = c.dst
+	in.Span = nil
+	c.dst = nil
 	if err != nil || len(b.B) == 0 {
 		return err
 	}
 
-	outlined := isOversize(len(b.B), in.MaxBytes) && !f.loop.server.keepsWhole(f.e, len(b.B))
+	outlined := false
+	if isOversize(len(b.B), in.MaxBytes) {
+		charged := f.loop.server.chargeOversize(f.e, len(b.B))
+		outlined = !charged
+	}
 	if outlined && recordbatch.Served(b.B).Compressed() && !s.span.Header.Packed() && c.compressor.Method.Codec != model.CodecNone {
 		// The log lacks the bytes that were compressed for this fetch, so the record is streamed uncompressed.
 		c.compressor.Method = packed.Method{}

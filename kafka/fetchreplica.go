@@ -34,28 +34,43 @@ func (s *fetchSlot) locate(lookup *node.Lookup, f *fetchRequest) (err error) {
 	return err
 }
 
-// steer sets the preferred read replica for a client that sent its rack.
-func (s *fetchSlot) steer(f *fetchRequest) {
-	switch n := f.loop.server.node; {
-	case s.code == errcode.NotLeaderOrFollower && !s.atLeader:
+// selectReplica sets the preferred read replica for a client that sent its rack. A broker that cannot serve the client names the
+// leader, and a leader in another rack names an in-sync replica in the client's.
+func (s *fetchSlot) selectReplica(f *fetchRequest) {
+	n := f.loop.server.node
+	if s.code == errcode.NotLeaderOrFollower && !s.atLeader {
 		// Redirect to the leader instead of failing: after an error, some clients stay with a follower until the leader
 		// changes.
-		if s.found.Leader >= 0 && s.found.Leader != n.ID && (s.leaderEpoch < 0 || s.leaderEpoch == s.found.LeaderEpoch) {
-			s.code, s.readReplica = errcode.None, s.found.Leader
+		otherLeads := s.found.Leader >= 0 && s.found.Leader != n.ID
+		epochMatches := s.leaderEpoch < 0 || s.leaderEpoch == s.found.LeaderEpoch
+		if otherLeads && epochMatches {
+			s.code = errcode.None
+			s.readReplica = s.found.Leader
 			if s.found.Shard == nil {
 				s.state = engine.State{HighWatermark: -1, LastStable: -1, LogStart: -1}
 			}
 		}
-	case s.serves() && s.atLeader && f.rack != n.Config.Rack && s.offset <= s.state.HighWatermark && !n.CutOff() &&
-		!s.found.Log().Remote(s.offset):
-		image, p := n.Image(), s.found.Topic.Partition(s.partition)
-		for _, id := range p.Replicas {
-			if b := image.Broker(id); b != nil && b.Rack == f.rack && slices.Contains(p.ISR, id) {
-				if _, reachable := b.Endpoint(f.e.Conn.Listener()); reachable {
-					s.readReplica = id
-					return
-				}
-			}
+		return
+	}
+
+	if !s.serves() || !s.atLeader || f.rack == n.Config.Rack {
+		return
+	}
+	// Followers serve only committed, local records, and a leader that is cut off may have a stale ISR.
+	if s.offset > s.state.HighWatermark || n.CutOff() || s.found.Log().Remote(s.offset) {
+		return
+	}
+
+	image := n.Image()
+	p := s.found.Topic.Partition(s.partition)
+	for _, id := range p.Replicas {
+		b := image.Broker(id)
+		if b == nil || b.Rack != f.rack || !slices.Contains(p.ISR, id) {
+			continue
+		}
+		if _, reachable := b.Endpoint(f.e.Conn.Listener()); reachable {
+			s.readReplica = id
+			return
 		}
 	}
 }

@@ -40,22 +40,27 @@ type fetchStream struct {
 	slot    int // The first slot that may still have a hole.
 }
 
-// streams reports whether the span of s is sent while it is encoded. A loaded span does not count as resident on a file system that
-// cannot tell, and all of its hole would be padding.
+// streams reports whether the span of s is encoded while it is sent. It must be resident even if it was just loaded: on a file system
+// that cannot tell, no piece would count as resident later, and all of the hole would be padding.
 func (f *fetchRequest) streams(s *fetchSlot) bool {
-	h, t := &s.span.Header, f.thresholds()
+	t := f.thresholds()
 	if f.planned <= t.LoopReplyMax || f.wide || s.spanBytes < t.StreamSpanMin || s.span.Borrowed() || f.e.old != nil {
 		return false
 	}
-	perOffset := float64(h.Length) / float64(h.LastOffset-h.BaseOffset+1)
-	small := perOffset <= streamRecordMax
+
+	h := &s.span.Header
+	bytesPerOffset := float64(h.Length) / float64(h.LastOffset-h.BaseOffset+1)
+	small := bytesPerOffset <= streamRecordMax
 	if h.Packed() { // It is encoded whole or not at all.
 		small = int(h.Length) <= min(t.StreamPieceBytes, s.spanBytes/2)
 	}
-	return small && perOffset*float64(s.upTo-s.spanOffset) > float64(s.spanBytes+t.NearEndBytes) && s.span.Resident()
+
+	lagBytes := bytesPerOffset * float64(s.upTo-s.spanOffset)
+	farBehind := lagBytes > float64(s.spanBytes+t.NearEndBytes)
+	return small && farBehind && s.span.Resident()
 }
 
-// headBytes returns how much of a streamed span is encoded up front. It holds a whole batch, so that the consumer gets on.
+// headBytes returns how much of a streamed span is encoded up front. It holds a whole batch, so that the consumer makes progress.
 func (s *fetchSlot) headBytes(t *hotpath.Thresholds) int {
 	if h := &s.span.Header; h.Packed() {
 		return max(int(h.Length), t.StreamHeadBytes/8)
@@ -77,17 +82,23 @@ func (f *fetchRequest) streamedBytes() (bytes int) {
 // the span, which took encoded bytes in the response.
 func (f *fetchRequest) leaveHole(c *fetchEncoder, s *fetchSlot, consumed, encoded int) {
 	room := min(s.maxBytes-s.recordBytes, f.maxBytes-f.bytes)
-	size := min(int(int64(s.spanBytes-consumed)*int64(encoded)/int64(consumed)), room)
+	remaining := s.spanBytes - consumed
+	estimate := int(int64(remaining) * int64(encoded) / int64(consumed))
+	size := min(estimate, room)
+
 	// The hole must also end before an append that needs the compressor, or all the rest would be padding.
-	if h := &s.span.Header; h.Packed() && !c.result.AtBlock && (h.Length >= measuredAppendMin || c.in.NoZstd || c.in.PackedOnly) {
+	mayNeedCompressor := c.in.NoZstd || c.in.PackedOnly
+	h := &s.span.Header
+	if h.Packed() && !c.result.AtBlock && (h.Length >= measuredAppendMin || mayNeedCompressor) {
 		size = c.measure(s.span.Bytes()[consumed:], room)
 	}
 	if size <= 0 {
 		return
 	}
-	s.hole = hole{offset: c.result.NextOffset, bytes: size, loaded: s.spanBytes - consumed, noZstd: c.in.NoZstd, packedOnly: c.in.PackedOnly}
+
+	s.hole = hole{offset: c.result.NextOffset, bytes: size, loaded: remaining, noZstd: c.in.NoZstd, packedOnly: c.in.PackedOnly}
 	f.stream = fetchStream{request: f, conn: f.e.conn}
-	c.pieces = append(c.pieces, perf.Piece{To: size})
+	c.pieces = append(c.pieces, perf.Piece{To: size}) // A piece without a buffer is a hole.
 	s.recordBytes += size
 	f.bytes += size
 }
@@ -103,13 +114,15 @@ func (m *measuring) RunGuarded() error {
 
 // measure returns the size in a response of the leading appends of stored that fit in room, or 0 if they cannot be read.
 func (c *fetchEncoder) measure(stored []byte, room int) int {
-	c.in.Span, c.in.MaxBytes, c.measured = stored, room, 0
-	_ = engine.Guard((*measuring)(c)) // The next fetch meets that fault again, and reports it.
+	c.in.Span = stored
+	c.in.MaxBytes = room
+	c.measured = 0
+	_ = engine.Guard((*measuring)(c)) // If the read faults, so does that of the next fetch, which reports it.
 	c.in.Span = nil
 	return c.measured
 }
 
-// Next implements netio.Stream.
+// Next implements netio.Stream. It returns the next piece of the first unfilled hole: records, padding, or both.
 func (t *fetchStream) Next() (b *perf.Buffer) {
 	f := t.request
 	for f.slots[t.slot].hole.bytes == 0 {
@@ -117,18 +130,22 @@ func (t *fetchStream) Next() (b *perf.Buffer) {
 	}
 	s := &f.slots[t.slot]
 	h := &s.hole
+
 	if !h.padded {
 		t.conn.quota.During(func() { b = t.encode(s) })
 	}
 	if b == nil {
 		b = f.loop.encoder.pool.Get(min(h.bytes, f.thresholds().StreamPieceBytes))
 	}
-	if len(b.B) == 0 || h.bytes-len(b.B) <= streamPadMax && h.bytes <= cap(b.B) {
+
+	nearlyFilled := h.bytes-len(b.B) <= streamPadMax && h.bytes <= cap(b.B)
+	if len(b.B) == 0 || nearlyFilled {
 		records := len(b.B)
 		b.B = h.pad(b.B)
 		f.loop.server.metrics.FetchPadding.Add(int64(len(b.B) - records))
 	}
-	b.B = b.B[:min(len(b.B), h.bytes)]
+
+	b.B = b.B[:min(len(b.B), h.bytes)] // The end of the hole truncates the last batch.
 	h.bytes -= len(b.B)
 	return b
 }
@@ -138,6 +155,7 @@ func (h *hole) pad(b []byte) []byte {
 	if len(b) >= h.bytes {
 		return b
 	}
+
 	padding := b[len(b):min(h.bytes, cap(b))]
 	clear(padding)
 	if !h.padded {
@@ -149,18 +167,28 @@ func (h *hole) pad(b []byte) []byte {
 
 // lease reads the next piece of the hole of s into its span, and reports whether that piece is resident.
 func (s *fetchSlot) lease(t *hotpath.Thresholds) bool {
-	h, reader := &s.hole, s.found.Shard.Reader()
+	h := &s.hole
+	reader := s.found.Shard.Reader()
 	read := func(bytes int) bool { return reader.Read(&s.span, h.offset, s.upTo, bytes) == nil && s.span.Resident() }
+
 	// It asks for a little more than the hole, since records are larger when they are stored. That excess may be on disk.
 	wanted := min(h.bytes+t.StreamHeadBytes, t.StreamPieceBytes)
-	return read(wanted) || h.loaded > 0 && h.loaded < wanted && read(h.loaded)
+	resident := read(wanted)
+	if !resident && h.loaded > 0 && h.loaded < wanted {
+		resident = read(h.loaded)
+	}
+	return resident
 }
 
 // encode returns the next batches of s, or nil if they cannot be read without blocking.
 func (t *fetchStream) encode(s *fetchSlot) *perf.Buffer {
-	l, h, shard := t.request.loop, &s.hole, s.found.Shard
+	l := t.request.loop
+	h := &s.hole
+	shard := s.found.Shard
+
 	defer s.span.Release()
-	if !s.lease(l.server.thresholds) {
+	resident := s.lease(l.server.thresholds)
+	if !resident {
 		return nil
 	}
 	if s.span.Len() > l.server.thresholds.LoopReplyMax {
@@ -169,22 +197,39 @@ func (t *fetchStream) encode(s *fetchSlot) *perf.Buffer {
 	if now := shard.State(); now.LeaderEpoch != s.state.LeaderEpoch || now.HighWatermark < s.upTo {
 		return nil // The log may have been truncated.
 	}
+
 	c := &l.encoder
-	c.in = recordbatch.Input{Span: s.span.Bytes(), AtBlock: s.span.AtBlock, Header: s.span.Header, Identity: shard.Identity(),
-		From: h.offset, UpTo: s.upTo, MaxBytes: h.bytes, AtLeastOne: true, NoZstd: h.noZstd, PackedOnly: h.packedOnly,
-		Thresholds: l.server.thresholds}
+	c.in = recordbatch.Input{
+		Span:       s.span.Bytes(),
+		AtBlock:    s.span.AtBlock,
+		Header:     s.span.Header,
+		Identity:   shard.Identity(),
+		From:       h.offset,
+		UpTo:       s.upTo,
+		MaxBytes:   h.bytes,
+		AtLeastOne: true,
+		NoZstd:     h.noZstd,
+		PackedOnly: h.packedOnly,
+		Thresholds: l.server.thresholds,
+	}
+	c.compresses = false
+
 	b := c.pool.Get(s.span.Len())
-	c.dst, c.compresses = b.B, false
+	c.dst = b.B
 	err := engine.Guard(c)
-	b.B, c.in.Span, c.dst = c.dst, nil, nil
+	b.B = c.dst
+	c.in.Span = nil
+	c.dst = nil
 	if err != nil || len(b.B) == 0 {
 		b.Release()
 		return nil
 	}
-	if len(b.B) <= h.bytes {
+
+	if len(b.B) <= h.bytes { // Otherwise the batch is truncated, and the client discards it.
 		l.server.metrics.FetchedRecords.Add(int64(c.result.Records))
 	}
-	h.offset, h.loaded = c.result.NextOffset, h.loaded-c.result.Consumed //path: encode: while it is sent
+	h.offset = c.result.NextOffset //path: encode: while it is sent
+	h.loaded -= c.result.Consumed
 	return b
 }
 

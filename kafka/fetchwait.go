@@ -44,13 +44,17 @@ func (l *loop) poll(f *fetchRequest) {
 		f.pollsAs = f.e.conn.session.User()
 		l.pollSlots.Add(f.pollsAs, len(f.slots))
 	}
+
 	l.keys = l.keys[:0]
-	watched, until := f.slots, f.deadline
+	watched := f.slots
+	until := f.deadline
 	if len(watched) > f.thresholds().WatchedSlotsMax {
-		watched, until = nil, min(until, l.now()+int64(unwatchedRetry)) //path: wake: too wide to watch
+		watched = nil //path: wake: too wide to watch
+		until = min(until, l.now()+int64(unwatchedRetry))
 	} else if l.server.node.Clustered() {
 		until = min(until, l.now()+int64(roleRetry))
 	}
+
 	for i := range watched {
 		if sh := watched[i].found.Shard; sh != nil {
 			sh.Watch(l.inbox.Index) //rule: wake-up: records wake a long poll
@@ -59,12 +63,14 @@ func (l *loop) poll(f *fetchRequest) {
 	}
 	f.wait.Owner = f
 	l.polls.Add(&f.wait, until, l.keys)
+
 	c := f.e.conn
 	f.connNext = c.polls
 	if f.connNext != nil {
 		f.connNext.connPrev = f
 	}
 	c.polls = f
+
 	// A change between planning and watching causes no notification, so check for one.
 	for i := range watched {
 		s := &watched[i]
@@ -85,6 +91,7 @@ func (l *loop) unpoll(f *fetchRequest) {
 	if len(f.slots) > pollSlotsFree {
 		l.pollSlots.Add(f.pollsAs, -len(f.slots))
 	}
+
 	if f.connPrev != nil {
 		f.connPrev.connNext = f.connNext
 	} else {
@@ -110,8 +117,8 @@ func (l *loop) abandon(f *fetchRequest) {
 	l.drop(e)
 }
 
-// catchesUp lets a new request wait for the cluster state if its errors may come from a stale one.
-func (l *loop) catchesUp(f *fetchRequest) bool {
+// startCatchUp makes a new request wait for the cluster state if its errors may come from a stale one, and reports whether it waits.
+func (l *loop) startCatchUp(f *fetchRequest) bool {
 	stale := false
 	for i := range f.slots {
 		stale = stale || mayBeStale(f.slots[i].code)
@@ -119,17 +126,21 @@ func (l *loop) catchesUp(f *fetchRequest) bool {
 	if !stale || f.deadline != 0 || !l.server.partitionCatchUp.needed(f.e) {
 		return false
 	}
-	f.e.conn.alone++
+
+	f.e.conn.alone++ // Later requests must not overtake this one.
 	l.server.partitionCatchUp.then(func() { l.net.Post((*caughtUpFetch)(f)) })
 	return true
 }
 
+// caughtUpFetch is a fetchRequest that returns to its loop after startCatchUp.
 type caughtUpFetch fetchRequest
 
 // RunOnLoop tries the request again.
 func (u *caughtUpFetch) RunOnLoop(*netio.Loop) {
-	f, c := (*fetchRequest)(u), u.e.conn
+	f := (*fetchRequest)(u)
+	c := f.e.conn
 	c.alone--
+
 	if c.net.Closed() {
 		c.loop.abandonStalled([]*fetchRequest{f})
 	} else {
@@ -139,18 +150,23 @@ func (u *caughtUpFetch) RunOnLoop(*netio.Loop) {
 }
 
 // fetchOnWorker hands f to a worker, to read from disk, compress, or encode a large response.
-func (l *loop) fetchOnWorker(f *fetchRequest, of work.Class) {
+func (l *loop) fetchOnWorker(f *fetchRequest, class work.Class) {
 	f.e.conn.fetching = true
 	l.server.metrics.FetchesBlocking.Add(1)
 	l.chargeReply(f, f.askedBytes(), f.e.conn.credit())
 	l.watchWorker(&f.wait, f.e.conn)
-	q := f.e.conn.quota
-	l.server.node.Work.Run(of, func() { q.During(func() { f.runOnWorker(of) }) })
+
+	quota := f.e.conn.quota
+	l.server.node.Work.Run(class, func() {
+		quota.During(func() { f.runOnWorker(class) })
+	})
 }
 
-// workerWait owns the wait of a request for log reads that a worker has. Nothing else of the request may be touched meanwhile.
+// workerWait is the owner of the timeout for a worker that reads the log. It is the connection rather than the request, because the
+// loop must not touch a request that a worker has.
 type workerWait conn
 
+// watchWorker schedules workerLate for a time by which a stalled disk would have been detected.
 func (l *loop) watchWorker(w *purgatory.Wait[*engine.Shard], c *conn) {
 	w.Owner = (*workerWait)(c)
 	l.polls.Add(w, l.now()+int64(l.server.node.Config.Cluster.StallMax()+roleRetry), nil)
@@ -181,23 +197,25 @@ func (f *fetchRequest) askedBytes() int {
 	return total
 }
 
-func (f *fetchRequest) runOnWorker(of work.Class) {
-	//path: encode: on a worker, for its size; if of == work.Replies
-	if of == work.Replies { // the loop has planned it and found all bytes resident
-		f.encodeOnWorker()
+// runOnWorker reads and encodes the response on a worker of the given class. If the records turn out to need another class, it
+// hands the encoding on.
+func (f *fetchRequest) runOnWorker(class work.Class) {
+	if class == work.Replies { // The loop has planned it and found all bytes resident.
+		f.encodeOnWorker() //path: encode: on a worker, for its size
 		return
 	}
+
 	f.releaseSpans()
 	f.plan(true)
-	if next := f.encoders(); next != work.Ordinary && next != of {
+	if next := f.encoderClass(); next != work.Ordinary && next != class {
 		f.loop.server.node.Work.Run(next, f.encodeOnWorker)
 		return
 	}
 	f.encodeOnWorker()
 }
 
-// encoders returns the class of worker that must encode the planned response. work.Ordinary means that an event loop can do it.
-func (f *fetchRequest) encoders() work.Class {
+// encoderClass returns the class of worker that must encode the planned response. work.Ordinary means that an event loop can do it.
+func (f *fetchRequest) encoderClass() work.Class {
 	switch {
 	case f.compresses():
 		return work.Busy
@@ -222,8 +240,12 @@ func (l *loop) fetchWide(f *fetchRequest, hurried bool) {
 	f.e.conn.alone++
 	l.server.metrics.FetchesBlocking.Add(1)
 	l.watchWorker(&f.wait, f.e.conn)
-	q, credit := f.e.conn.quota, f.e.conn.credit()
-	l.server.node.Work.Run(work.Large, func() { q.During(func() { f.runWide(hurried, credit) }) })
+
+	quota := f.e.conn.quota
+	credit := f.e.conn.credit()
+	l.server.node.Work.Run(work.Large, func() {
+		quota.During(func() { f.runWide(hurried, credit) })
+	})
 }
 
 // runWide builds the response on a worker, unless there is too little to send.
@@ -238,25 +260,29 @@ func (f *fetchRequest) runWide(hurried bool, credit int) {
 		f.loop.net.Post(f)
 		return
 	}
+
 	failed := d.resolve(f)
-	_, outOfReach := f.plan(false)
-	if !outOfReach && !hurried && !f.due(failed) {
+	_, needsDisk := f.plan(false)
+	if !needsDisk && !hurried && !f.due(failed) {
 		f.releaseSpans()
 		f.loop.net.Post(f)
 		return
 	}
+
 	f.loop.chargeReply(f, f.askedBytes(), credit)
 	f.runOnWorker(work.Large) //path: encode: on a worker, for its width
 }
 
 // RunOnLoop sends the response that a worker built, or makes f wait.
 func (f *fetchRequest) RunOnLoop(*netio.Loop) {
-	l, c := f.loop, f.e.conn
+	l := f.loop
+	c := f.e.conn
 	c.fetching = false
 	l.polls.Remove(&f.wait)
 	if f.wide {
 		c.alone--
 	}
+
 	switch {
 	case f.reply != nil || f.withoutTopics():
 		l.sendFetch(f, f.reply)
@@ -267,6 +293,7 @@ func (f *fetchRequest) RunOnLoop(*netio.Loop) {
 	default:
 		l.poll(f)
 	}
+
 	c.pump()
 	if len(c.stalled) > 0 {
 		l.retryStalled()

@@ -11,20 +11,25 @@ import (
 // pinnedRatioMax bounds the memory that an unread reply keeps alive, as a multiple of its size.
 const pinnedRatioMax = 4
 
-// replyWriter appends to a reply whose counts are known only afterwards.
+// replyWriter appends to a reply whose array lengths are known only afterwards. Small pieces of records are copied into it. Large
+// ones are spliced: they stay in their own buffers, and the reply notes where they belong.
 type replyWriter struct {
 	b        []byte
 	flexible bool
 	splices  []perf.Splice
 	spare    int          // The room left in b for copied records.
 	copies   *perf.Buffer // Collects small pieces once spare is used up; splices holds the reference.
-	copied   int
+	copied   int          // The bytes that spliceCopy has copied, which size its next buffer.
 
 	thresholds *hotpath.Thresholds // Only appendRecords needs them.
 }
 
 // count is a placeholder for an array length that is filled in later.
-type count struct{ at, reserved, n int }
+type count struct {
+	at       int // Its position in the reply.
+	reserved int // Its size in bytes.
+	n        int // The number of elements so far.
+}
 
 // openCount reserves room for an array length, sized for the expected number of elements.
 func (w *replyWriter) openCount(expected int) count {
@@ -42,6 +47,7 @@ func (w *replyWriter) closeCount(c count) {
 		binary.BigEndian.PutUint32(w.b[c.at:], uint32(c.n))
 		return
 	}
+
 	if need := uvarintSize(uint64(c.n) + 1); need != c.reserved {
 		body := w.b[c.at+c.reserved:]
 		if need > c.reserved {
@@ -68,10 +74,14 @@ func uvarintSize(v uint64) int {
 func (w *replyWriter) appendRecords(pool *perf.Pool, pieces []perf.Piece, bytes int) {
 	w.b = wire.AppendArrayLength(w.b, bytes, w.flexible)
 	for _, p := range pieces {
-		switch size := p.Len(); {
-		case p.Buffer == nil || size >= w.thresholds.SpliceBytesMin && size*pinnedRatioMax >= cap(p.Buffer.B):
+		size := p.Len()
+		isHole := p.Buffer == nil
+		worthSplice := !isHole && size >= w.thresholds.SpliceBytesMin && size*pinnedRatioMax >= cap(p.Buffer.B)
+
+		switch {
+		case isHole || worthSplice:
 			w.splices = append(w.splices, perf.Splice{At: len(w.b), Piece: p})
-			continue //path: reply: spliced; if p.Buffer != nil
+			continue //path: reply: spliced; if !isHole
 		case size <= w.spare:
 			w.b = append(w.b, p.Bytes()...)
 			w.spare -= size //path: reply: copied
@@ -91,9 +101,11 @@ func (w *replyWriter) spliceCopy(pool *perf.Pool, records []byte) {
 		w.copies = pool.Get(max(len(records), min(w.copied, w.thresholds.CopyBytesMax)))
 		w.splices = append(w.splices, perf.Splice{At: len(w.b), Piece: perf.Piece{Buffer: w.copies}})
 	case w.splices[last].Buffer != b || w.splices[last].At != len(w.b):
+		// The buffer has room, but other bytes follow its last splice in the reply, so that splice cannot be extended.
 		b.Share()
 		w.splices = append(w.splices, perf.Splice{At: len(w.b), Piece: perf.Piece{Buffer: b, From: len(b.B)}})
 	}
+
 	w.copies.B = append(w.copies.B, records...)
 	w.splices[len(w.splices)-1].To = len(w.copies.B)
 	w.copied += len(records) //path: reply: copied and spliced

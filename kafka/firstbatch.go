@@ -40,29 +40,41 @@ type producerPartition struct {
 
 // producerOf reads a batch header that has not been validated. The sequence is negative unless the batch is idempotent.
 func producerOf(topic node.TopicRef, partition int32, batch []byte) (key producerPartition, sequence int32) {
-	const producerAt, sequenceAt, nameBytesMax = 43, 53, 249
+	const (
+		producerAt   = 43
+		sequenceAt   = 53
+		nameBytesMax = 249
+	)
 	if len(batch) < sequenceAt+4 || len(topic.Name) > nameBytesMax {
 		return key, -1
 	}
-	key = producerPartition{int64(binary.BigEndian.Uint64(batch[producerAt:])), topic.ID, crc32.ChecksumIEEE(topic.Name), partition}
+
+	key = producerPartition{
+		producer:  int64(binary.BigEndian.Uint64(batch[producerAt:])),
+		topicID:   topic.ID,
+		topicName: crc32.ChecksumIEEE(topic.Name),
+		partition: partition,
+	}
 	if key.producer < 0 {
 		return key, -1
 	}
 	return key, int32(binary.BigEndian.Uint32(batch[sequenceAt:]))
 }
 
-// note records the refusal of a batch.
+// note records the refusal of a batch, if it was its producer's first and a retry may succeed.
 func (f *firstBatches) note(topic node.TopicRef, s *produceSlot, batch []byte) {
 	key, sequence := producerOf(topic, s.partition, batch)
-	first := s.crowdedOut || sequence == 0 && (mayBeStale(s.code) || s.code == errcode.NotEnoughReplicas)
+	transient := mayBeStale(s.code) || s.code == errcode.NotEnoughReplicas
+	first := s.crowdedOut || (sequence == 0 && transient)
 	if !first || len(f.refused) >= firstBatchesMax {
 		return
 	}
+
 	if f.refused == nil {
 		f.refused = make(map[producerPartition]refusedBatch)
 	}
 	f.until = time.Now().Add(firstBatchHold)
-	f.refused[key] = refusedBatch{s.code, sequence, f.until}
+	f.refused[key] = refusedBatch{code: s.code, sequence: sequence, until: f.until}
 }
 
 // refusal returns the code for a batch that would overtake a refused first one, or None.
@@ -70,8 +82,11 @@ func (f *firstBatches) refusal(topic node.TopicRef, partition int32, batch []byt
 	if received.After(f.until) {
 		f.refused = nil
 	}
+
 	key, sequence := producerOf(topic, partition, batch)
-	if held := f.refused[key]; sequence == 0 || sequence == held.sequence || received.After(held.until) {
+	held := f.refused[key]
+	startsOver := sequence == 0 || sequence == held.sequence
+	if startsOver || received.After(held.until) {
 		delete(f.refused, key)
 	}
 	return f.refused[key].code

@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	keepAdviceBytes     = 16 << 20 // A topic with fewer such records is not worth a line in the log.
+	keepAdviceBytes     = 16 << 20 // A topic with fewer bytes of well-compressed records is not worth a line in the log.
 	keepAdviceTopicsMax = 1 << 16  // Deleted topics are forgotten only by starting over.
 )
 
@@ -33,33 +33,47 @@ type adviceKey struct {
 
 // note counts a compressed batch that was appended. metered says that its producer has a byte quota.
 func (k *keepAdvice) note(log *slog.Logger, to node.Partition, batch *recordbatch.Batch, contentBytes int, metered bool) {
-	config, name := to.Config, to.Topic.Name
+	config := to.Config
+	name := to.Topic.Name
 	if config.Keep != topicconfig.KeepUnset || !packed.Halved(len(batch.Records), contentBytes) ||
 		!packed.KeptByAuto(config, name, batch.Codec()).IfWorthwhile || node.IsOwnTopic(name) {
 		return
 	}
-	key := adviceKey{to.Topic.ID, metered}
+
+	key := adviceKey{topic: to.Topic.ID, metered: metered}
 	entry, ok := k.decoded.Load(key)
 	if !ok {
-		if k.topics.Add(1)%keepAdviceTopicsMax == 0 {
+		topics := k.topics.Add(1)
+		if topics%keepAdviceTopicsMax == 0 {
 			k.decoded.Clear()
 		}
 		entry, _ = k.decoded.LoadOrStore(key, new(atomic.Int64))
 	}
-	decoded, due := entry.(*atomic.Int64), int64(keepAdviceBytes)
+	decoded := entry.(*atomic.Int64)
 	if decoded.Load() < 0 {
 		return
 	}
-	level, text := slog.LevelInfo, "topic is stored and fetched decompressed although its producers compress"
+
+	due := int64(keepAdviceBytes)
+	level := slog.LevelInfo
+	text := "topic is stored and fetched decompressed although its producers compress"
 	if config.CleanupDelete && config.RetentionBytes >= 0 {
 		due = min(due, config.RetentionBytes/2)
-		level, text = slog.LevelWarn, text+", so retention.bytes deletes sooner than in Kafka"
+		level = slog.LevelWarn
+		text += ", so retention.bytes deletes sooner than in Kafka"
 	}
 	if metered {
 		due = min(due, keepAdviceBytes/16)
-		level, text = slog.LevelWarn, text+"; producer_byte_rate counts the bytes as sent, and so does not bound the disk"
+		level = slog.LevelWarn
+		text += "; producer_byte_rate counts the bytes as sent, and so does not bound the disk"
 	}
-	if decoded.Add(int64(contentBytes)) < due || decoded.Swap(math.MinInt64) < 0 {
+
+	total := decoded.Add(int64(contentBytes))
+	if total < due {
+		return
+	}
+	previous := decoded.Swap(math.MinInt64)
+	if previous < 0 { // Another goroutine logs the line.
 		return
 	}
 	log.Log(context.Background(), level, text, "topic", name, "compressed_percent", 100*len(batch.Records)/contentBytes,

@@ -12,8 +12,11 @@ import (
 
 // The first versions whose responses name the current leader, and the tag of the partition field that holds it.
 const (
-	produceHintVersion, produceHintTag = 10, 0
-	fetchHintVersion, fetchHintTag     = 16, 1
+	produceHintVersion = 10
+	produceHintTag     = 0
+
+	fetchHintVersion = 16
+	fetchHintTag     = 1
 )
 
 // leaderHints writes the leaders of refused partitions into one response, and their addresses at its end (KIP-951). It reads
@@ -21,7 +24,7 @@ const (
 // no hints.
 type leaderHints struct {
 	node  *node.Node
-	named []int32
+	named []int32 // The brokers that the hints so far name as leaders.
 }
 
 func (s *Server) leaderHints(e *exchange, fromVersion int16) leaderHints {
@@ -42,6 +45,7 @@ func (h *leaderHints) leader(ref node.TopicRef, index int32) (leader, epoch int3
 	if err != nil || topic.Partition(index) == nil {
 		return -1, -1, false
 	}
+
 	p := topic.Partition(index)
 	leader = h.node.LeaderOf(model.ShardID{Topic: topic.ID, Partition: index}, p)
 	if leader >= 0 && !slices.Contains(h.named, leader) {
@@ -56,6 +60,7 @@ func (h *leaderHints) appendLeader(b []byte, tag byte, ref node.TopicRef, index 
 	if !exists {
 		return wire.AppendNoTags(b, true)
 	}
+
 	b = append(b, 1, tag, 9) // one field of 9 bytes
 	b = wire.AppendInt32(b, leader)
 	b = wire.AppendInt32(b, epoch)
@@ -67,9 +72,11 @@ func (h *leaderHints) appendEndpoints(b []byte, e *exchange) []byte {
 	if len(h.named) == 0 {
 		return wire.AppendNoTags(b, e.flexible())
 	}
+
 	field := h.appendBrokers(nil, e)
 	b = append(b, 1, 0) // one field, of tag 0
-	return append(binary.AppendUvarint(b, uint64(len(field))), field...)
+	b = binary.AppendUvarint(b, uint64(len(field)))
+	return append(b, field...)
 }
 
 // appendBrokers writes the list of the named leaders.
@@ -77,9 +84,10 @@ func (h *leaderHints) appendBrokers(b []byte, e *exchange) []byte {
 	if len(h.named) == 0 {
 		return wire.AppendArrayLength(b, 0, true)
 	}
-	list := metadataWriter{version: 9, flexible: true} // the same layout as Metadata's brokers
-	list.brokers(slices.DeleteFunc(h.node.Endpoints(h.node.Image(), e.Conn.Listener()), func(at node.Endpoint) bool {
-		return !slices.Contains(h.named, at.Node)
-	}))
+
+	endpoints := h.node.Endpoints(h.node.Image(), e.Conn.Listener())
+	endpoints = slices.DeleteFunc(endpoints, func(at node.Endpoint) bool { return !slices.Contains(h.named, at.Node) })
+	list := metadataWriter{version: 9, flexible: true} // The list has the layout of Metadata's brokers.
+	list.brokers(endpoints)
 	return append(b, list.b...)
 }

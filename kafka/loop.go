@@ -31,9 +31,9 @@ type loop struct {
 	parkedSlots int                           // The parked partitions of all sessions.
 	waiting     []*exchange                   // Requests that wait for memory.
 	timerAt     int64                         // When the loop's timer fires, or 0 if it is not set.
-	woken       []*fetchRequest
-	keys        []*engine.Shard
-	quiet       []*fetchsession.Partition // Scratch space of park.
+	woken       []*fetchRequest               // Scratch space of wake.
+	keys        []*engine.Shard               // Scratch space of poll.
+	quiet       []*fetchsession.Partition     // Scratch space of park.
 
 	shares shareLoop
 
@@ -56,10 +56,14 @@ func newLoop(s *Server) *loop {
 	l.freeBytesMax = int(s.node.Config.Memory.Fit(freeBytesMax, 64*int64(s.o.Loops)))
 	l.pollSlots.Max = pollSlotsMax
 	l.inbox = s.node.NewInbox(l.wake)
+
 	l.reader = fetchReader{server: s, lookup: &l.lookup, seen: make(map[fetchsession.Key]int)}
 	l.producer = newProducer(s, l)
 	l.encoder.init(s)
-	l.shares.loop, l.shares.reader.Pool, l.shares.reader.Thresholds = l, s.o.Pool, s.thresholds
+	l.shares.loop = l
+	l.shares.reader.Pool = s.o.Pool
+	l.shares.reader.Thresholds = s.thresholds
+
 	l.polls = purgatory.NewSet(func(sh *engine.Shard) { sh.Unwatch(l.inbox.Index) })
 	return l
 }
@@ -69,8 +73,8 @@ func (s *Server) now() int64 { return int64(time.Since(s.started)) }
 
 func (l *loop) now() int64 { return l.server.now() }
 
-// wake retries the long polls that watch any of the shards. It first wakes all parked partitions, so that one response has the
-// news of them all.
+// wake retries the long polls that watch any of the shards. It first wakes the parked partitions of all the shards, so that one
+// response covers them all.
 func (l *loop) wake(shards []*engine.Shard) {
 	for _, sh := range shards {
 		for _, w := range l.polls.Watching(sh) {
@@ -85,6 +89,7 @@ func (l *loop) wake(shards []*engine.Shard) {
 			}
 		}
 	}
+
 	for _, f := range l.woken {
 		if f.woken { // An earlier retry may have ended it.
 			l.retryPoll(f)
@@ -94,12 +99,15 @@ func (l *loop) wake(shards []*engine.Shard) {
 	l.woken = l.woken[:0]
 }
 
+// markWoken queues f for one retry, however many of its shards have changed.
 func (l *loop) markWoken(f *fetchRequest) {
 	if !f.woken {
-		f.woken, l.woken = true, append(l.woken, f)
+		f.woken = true
+		l.woken = append(l.woken, f)
 	}
 }
 
+// onTimer handles the waits that are due, and retries the requests that wait for memory or for their peer to read.
 func (l *loop) onTimer() {
 	l.timerAt = 0
 	now := l.now()
@@ -122,6 +130,7 @@ func (l *loop) onTimer() {
 			l.shareDue(request)
 		}
 	}
+
 	l.retryAdmission()
 	l.retryStalled()
 	l.armTimer()
@@ -129,13 +138,17 @@ func (l *loop) onTimer() {
 
 // armTimer sets the loop's timer to the earliest deadline.
 func (l *loop) armTimer() {
-	at, ok := l.polls.Next()
+	at, needed := l.polls.Next()
 	if len(l.waiting) > 0 || len(l.stalled) > 0 {
-		if retry := l.now() + int64(admissionRetry); !ok || retry < at {
-			at, ok = retry, true
+		retry := l.now() + int64(admissionRetry)
+		if !needed || retry < at {
+			at = retry
+			needed = true
 		}
 	}
-	if !ok || (l.timerAt != 0 && l.timerAt <= at) {
+
+	firesInTime := l.timerAt != 0 && l.timerAt <= at
+	if !needed || firesInTime {
 		return
 	}
 	l.timerAt = at
@@ -148,8 +161,8 @@ const (
 	freeBytesMax = 16 << 20
 )
 
-// keeps reports whether a request that retains the given bytes may join a pool of n others, and counts it if so.
-func (l *loop) keeps(n, bytes int) bool {
+// chargePool counts a request that retains the given bytes as pooled beside n others. It returns false if there is no room for it.
+func (l *loop) chargePool(n, bytes int) bool {
 	if n >= freeListMax || l.freeBytes+bytes > l.freeBytesMax {
 		return false
 	}

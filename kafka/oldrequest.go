@@ -221,7 +221,7 @@ func (o *oldRequest) convertOnWorker(reply *perf.Buffer, room int) {
 		} else if err == nil {
 			o.body = o.fetch.Request(s.o.Now())
 		}
-		if isOversize(messageBytes, room) && !s.keepsWhole(o.e, messageBytes) && o.replyInOutline(fetched) {
+		if isOversize(messageBytes, room) && !s.chargeOversize(o.e, messageBytes) && o.replyInOutline(fetched) {
 			return
 		}
 	}

@@ -23,10 +23,14 @@ const (
 // isOversize reports whether size bytes of records need more memory than a response of limit bytes was granted.
 func isOversize(size, limit int) bool { return size > max(limit, wholeBatchMax) }
 
-// keepsWhole charges an oversize batch to the budget, and reports whether it has room. Such batches leave half of the budget to the
-// responses that can be made smaller.
-func (s *Server) keepsWhole(e *exchange, size int) bool {
-	return s.replyRoom(e.Conn)-int64(size) >= s.node.Config.QueuedRequestBytesMax/2 && e.Charge(int64(size))
+// chargeOversize charges an oversize batch to the budget, and reports whether it has room. Oversize batches leave half of the budget
+// to the responses that can be made smaller.
+func (s *Server) chargeOversize(e *exchange, size int) bool {
+	roomLeft := s.replyRoom(e.Conn) - int64(size)
+	if roomLeft < s.node.Config.QueuedRequestBytesMax/2 {
+		return false
+	}
+	return e.Charge(int64(size))
 }
 
 // payloadKind names bytes that are the same in the log and in every format of a response.

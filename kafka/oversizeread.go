@@ -41,7 +41,10 @@ func (r *payloadReader) left() int { return r.payloads[r.index].size - r.done }
 // lease loads the stored bytes from which take fills piece. class is that of the calling worker.
 func (r *payloadReader) lease(piece []byte, class work.Class) error {
 	r.piece = piece
-	r.narrowed = r.done > 0 && !r.costly && r.leasePiece()
+	r.narrowed = false
+	if r.done > 0 && !r.costly { // The first piece has located the payload in the span.
+		r.narrowed = r.leasePiece()
+	}
 	if r.narrowed {
 		return nil
 	}
@@ -58,7 +61,10 @@ func (r *payloadReader) lease(piece []byte, class work.Class) error {
 // consumers would otherwise have to load each record once for every piece.
 func (r *payloadReader) leasePiece() bool {
 	shard := r.log.Shard
-	if shard.Store().ReadsStalled() || shard.Reader().ReadBlocking(&r.span, r.offset, r.offset+1, 1) != nil {
+	if shard.Store().ReadsStalled() {
+		return false
+	}
+	if err := shard.Reader().ReadBlocking(&r.span, r.offset, r.offset+1, 1); err != nil {
 		return false
 	}
 	if r.span.Header != r.header || r.span.Len() != r.spanBytes {
@@ -125,7 +131,8 @@ func (r *payloadReader) RunGuarded() error {
 
 // find verifies the span and returns the current payload, or nil if the span lacks it.
 func (r *payloadReader) find(records *packed.Reader) ([]byte, error) {
-	span, kind := &r.span, r.payloads[r.index].kind
+	span := &r.span
+	kind := r.payloads[r.index].kind
 	if kind == packedBody {
 		if !span.Header.Packed() {
 			return nil, nil
@@ -133,8 +140,14 @@ func (r *payloadReader) find(records *packed.Reader) ([]byte, error) {
 		return span.Header.Body(span.Bytes())
 	}
 
-	records.Reset(packed.Source{Bytes: span.Bytes(), AtBlock: span.AtBlock, Header: span.Header, Identity: r.log.Shard.Identity(),
-		From: r.offset, UpTo: r.offset + 1})
+	records.Reset(packed.Source{
+		Bytes:    span.Bytes(),
+		AtBlock:  span.AtBlock,
+		Header:   span.Header,
+		Identity: r.log.Shard.Identity(),
+		From:     r.offset,
+		UpTo:     r.offset + 1,
+	})
 	if !records.Next() {
 		return nil, records.Err()
 	}

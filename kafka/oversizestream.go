@@ -36,7 +36,7 @@ func (l *loop) streamPayloads(e *exchange) {
 	e.SetStream(&payloadStream{reader: payloadReader{outline: e.outline, server: s}, loop: l, conn: e.conn, unread: e.outline.omitted})
 }
 
-// Next implements netio.Stream.
+// Next implements netio.Stream. It returns nil until a worker has read the next piece, and RunOnLoop then resumes the stream.
 func (t *payloadStream) Next() *perf.Buffer {
 	if t.reading {
 		return nil
@@ -51,7 +51,8 @@ func (t *payloadStream) Next() *perf.Buffer {
 
 // pieceBytes returns the size of the next piece. It grows with what the peer has taken, so that one that stalls holds little.
 func (t *payloadStream) pieceBytes() int {
-	s, r := t.loop.server, &t.reader
+	s := t.loop.server
+	r := &t.reader
 	room := int(s.replyRoom(t.conn.net))
 	size := min(room/pieceShare, r.done, s.thresholds.StreamPieceBytes)
 	if r.costly {
@@ -65,7 +66,9 @@ func (t *payloadStream) pieceBytes() int {
 
 // read has a worker read the next piece.
 func (t *payloadStream) read() {
-	s, q := t.loop.server, t.conn.quota
+	s := t.loop.server
+	quota := t.conn.quota
+
 	size := t.pieceBytes()
 	t.piece = s.o.Pool.Get(size)
 	t.piece.B = t.piece.B[:size]
@@ -74,7 +77,7 @@ func (t *payloadStream) read() {
 	t.reading = true
 
 	take := func() {
-		q.During(func() { t.err = t.reader.take() })
+		quota.During(func() { t.err = t.reader.take() })
 		t.loop.net.Post(t)
 	}
 	s.node.Work.Run(work.Ordinary, func() {

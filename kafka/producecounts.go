@@ -15,7 +15,7 @@ type ProduceTime struct {
 	Write     float64 // Validating, encoding and writing.
 	Fsync     float64
 	Followers float64
-	Throttle  float64 // For which they have muted their connections.
+	Throttle  float64 // The time for which the requests have muted their connections.
 }
 
 // ProduceTime returns the totals since the start.
@@ -56,6 +56,8 @@ func (m *produceTime) add(p *produceRequest, took time.Duration) {
 }
 
 // acceptedBatches sums the batches of one request and topic, so that the shared counters of their node.Flow are written once.
+// produced is their size on the wire and stored their size in the log. decoded and decodedStored are those two sizes for the batches
+// that arrived compressed and are stored decompressed.
 type acceptedBatches struct {
 	records, stored, decodedStored int64
 	batches, produced, decoded     int32 // The size of a frame bounds these.

@@ -11,19 +11,20 @@ import (
 // another epoch. A leader that was replaced without knowing it sees the same gap, because its successor has the batches between.
 // A gap is therefore reported only after a quorum has confirmed that this broker still leads.
 
-// gapCheck is a finished Produce request that waits for that confirmation.
+// gapCheck is a finished Produce request that waits for a quorum to confirm this broker's leadership.
 type gapCheck struct {
 	p     *produceRequest
 	began time.Time
 }
 
-// checksGaps reports whether the response to p has to wait, and if so, sends it later.
-func (l *loop) checksGaps(p *produceRequest) bool {
+// startGapCheck starts a gapCheck if p has a doubtful gap, and reports whether it has. The check then sends the response.
+func (l *loop) startGapCheck(p *produceRequest) bool {
 	if !p.failed || !l.server.node.Clustered() {
 		return false
 	}
-	for range p.doubtfulGaps {
-		check := &gapCheck{p, time.Now()}
+
+	for range p.doubtfulGaps { // One check covers all gaps.
+		check := &gapCheck{p: p, began: time.Now()}
 		l.server.metadataCatchUp.then(func() { l.net.Post(check) })
 		return true
 	}
@@ -33,10 +34,11 @@ func (l *loop) checksGaps(p *produceRequest) bool {
 // RunOnLoop makes the gaps that were not confirmed retriable, and sends the response.
 func (g *gapCheck) RunOnLoop(*netio.Loop) {
 	l := g.p.e.conn.loop
-	current := l.server.metadataCatchUp.passedSince(g.began)
+	caughtUp := l.server.metadataCatchUp.passedSince(g.began)
 	for s, leads := range g.p.doubtfulGaps {
-		if !current || !leads {
-			s.code, s.message = errcode.NotLeaderOrFollower, ""
+		if !caughtUp || !leads {
+			s.code = errcode.NotLeaderOrFollower
+			s.message = ""
 		}
 	}
 	l.answerProduce(g.p)
@@ -52,9 +54,13 @@ func (p *produceRequest) doubtfulGaps(yield func(s *produceSlot, leads bool) boo
 			if s.code != errcode.OutOfOrderSequence {
 				continue
 			}
+
 			found, err := p.e.conn.loop.lookup.Partition(p.ref(t), s.partition)
-			alone := err == nil && len(found.Topic.Partition(s.partition).Replicas) == 1
-			if !alone && !yield(s, err == nil) {
+			leads := err == nil
+			if leads && len(found.Topic.Partition(s.partition).Replicas) == 1 {
+				continue
+			}
+			if !yield(s, leads) {
 				return
 			}
 		}

@@ -30,7 +30,7 @@ const (
 
 // On a worker of class work.Busy, the batches of a request may decompress to expansionMax times their size, plus expansionSlack. A
 // request that needs more is continued in work.Expanding. So a decompression bomb, which costs its sender next to nothing, delays
-// only its like.
+// only other requests that expand as much.
 const (
 	expansionMax   = 16
 	expansionSlack = 2 << 20
@@ -52,6 +52,7 @@ type producer struct {
 	overdraft int64     // The decoder's memory beyond the budget.
 }
 
+// newProducer returns the producer of l, or one for workers if l is nil.
 func newProducer(s *Server, l *loop) *producer {
 	c := &producer{server: s, loop: l, lookup: new(s.node.Lookup())}
 	if l != nil {
@@ -67,8 +68,9 @@ func (c *producer) walk(p *produceRequest) bool {
 	for {
 		for ; p.partitionsLeft > 0; p.partitionsLeft-- {
 			before := p.rest
-			if !c.partition(p) {
-				p.rest = before
+			handled := c.partition(p)
+			if !handled {
+				p.rest = before // The next walk parses this partition again.
 				return false
 			}
 			p.e.keepLast(len(p.rest.Rest()))
@@ -76,6 +78,7 @@ func (c *producer) walk(p *produceRequest) bool {
 		if len(p.topics) > 0 {
 			p.rest.SkipTags()
 		}
+
 		if p.topicsLeft == 0 {
 			return true
 		}
@@ -95,6 +98,7 @@ func (c *producer) topic(p *produceRequest) {
 		p.names = append(p.names, name...)
 	}
 	t.nameTo = len(p.names)
+
 	p.topics = append(p.topics, t)
 	p.partitionsLeft = p.rest.Array(1)
 }
@@ -105,28 +109,36 @@ func (c *producer) partition(p *produceRequest) bool {
 	s := produceSlot{partition: p.rest.Int32(), code: p.refusal, baseOffset: -1, appendTime: -1, logStart: -1}
 	records, _ := p.rest.NullableBytes()
 	p.rest.SkipTags()
+
 	p.work += partitionWork
 	if c.loop != nil && p.work > c.server.thresholds.LoopWorkMax {
 		return false
 	}
-	t, first := &p.topics[len(p.topics)-1], &p.e.conn.first
-	if first.refused != nil && s.code == errcode.None {
-		s.code = first.refusal(p.ref(t), s.partition, records, p.e.Received)
+
+	t := &p.topics[len(p.topics)-1]
+	firstBatches := &p.e.conn.first
+	if firstBatches.refused != nil && s.code == errcode.None {
+		s.code = firstBatches.refusal(p.ref(t), s.partition, records, p.e.Received)
 	}
+
 	if s.code == errcode.None {
 		to, err := c.lookup.Partition(p.ref(t), s.partition)
 		s.code = errcode.Of(err)
-		if err == nil && !c.append(p, &s, to, records) {
+		if err == nil {
+			handled := c.append(p, &s, to, records)
+			if !handled {
+				return false
+			}
+		} else if c.loop != nil && c.server.partitionCatchUp.needed(p.e) {
+			p.catchesUp = true // The client may know a newer cluster state than this broker.
 			return false
 		}
-		if err != nil && c.loop != nil && c.server.partitionCatchUp.needed(p.e) {
-			p.catchesUp = true
-			return false
-		}
+
 		if s.code != errcode.None && (c.server.node.Clustered() || p.transactional || s.crowdedOut) {
-			first.note(p.ref(t), &s, records)
+			firstBatches.note(p.ref(t), &s, records)
 		}
 	}
+
 	if c.loop == nil {
 		perf.GiveWayAt(len(p.slots))
 	}
@@ -136,19 +148,25 @@ func (c *producer) partition(p *produceRequest) bool {
 	return true
 }
 
-// append checks one batch and hands it to its shard.
+// append checks one batch and hands it to its shard, or records its refusal in s. It returns false if the batch must be tried again
+// on a worker, or after the transaction coordinator has answered.
 func (c *producer) append(p *produceRequest, s *produceSlot, to node.Partition, records []byte) bool {
 	a := c.newAppend(p)
-	a.Owner, a.Slot, a.Deadline, a.Refusable = p, int32(len(p.slots)), p.diskDeadline, true
+	a.Owner = p
+	a.Slot = int32(len(p.slots))
+	a.Deadline = p.diskDeadline
+	a.Refusable = true
 	a.ReceivedBytes = uint32(len(records))
 	// Without a lease another broker may be about to lead, so acks=1 is treated as acks=all.
-	a.RequireHighWatermark = p.acks == -1 || p.acks == 1 && c.server.node.CutOff()
+	a.RequireHighWatermark = p.acks == acksAll || (p.acks == acksLeader && c.server.node.CutOff())
+
 	err := c.submit(p, s, to, records, a)
 	if a.Crowds {
 		p.crowding++
 	}
 	if err == nil {
-		s.shard, s.lastOffset = to.Shard, a.Header.LastOffset
+		s.shard = to.Shard
+		s.lastOffset = a.Header.LastOffset
 		p.pending++
 		p.accepted += int64(len(records))
 		t := &p.topics[len(p.topics)-1]
@@ -156,6 +174,7 @@ func (c *producer) append(p *produceRequest, s *produceSlot, to node.Partition, 
 		t.accepted.add(&a.Header, len(records))
 		return true
 	}
+
 	if c.loop != nil {
 		c.loop.freeAppend(a)
 	}
@@ -163,6 +182,7 @@ func (c *producer) append(p *produceRequest, s *produceSlot, to node.Partition, 
 	if p.enrols || err == errNotOnLoop {
 		return false
 	}
+
 	s.code = c.server.codeOfAppend(to.Shard, err)
 	s.message = err.Error()
 	countRefusedAppend(to.Shard, s.code)
@@ -171,7 +191,7 @@ func (c *producer) append(p *produceRequest, s *produceSlot, to node.Partition, 
 		p.crowdedOut++
 	}
 	if s.code == errcode.MessageTooLarge && c.server.largeBatches.Due(time.Minute) {
-		c.server.o.Logger.Warn("batch refused", "topic", to.Topic.Name, "err", s.message) // few clients show the message
+		c.server.o.Logger.Warn("batch refused", "topic", to.Topic.Name, "err", s.message) // Few clients show the message.
 	}
 	return true
 }
@@ -185,7 +205,8 @@ func (c *producer) newAppend(p *produceRequest) *engine.Append {
 
 // submit decodes a batch into its shard. The decoder is open only within the call.
 func (c *producer) submit(p *produceRequest, s *produceSlot, to node.Partition, records []byte, a *engine.Append) error {
-	shard, config := to.Shard, to.Config
+	shard := to.Shard
+	config := to.Config
 	if err := c.server.node.CheckWritable(to.Topic); err != nil {
 		return err
 	}
@@ -195,6 +216,7 @@ func (c *producer) submit(p *produceRequest, s *produceSlot, to node.Partition, 
 	if c.loop != nil && (p.work+int64(len(records)) > c.server.thresholds.LoopWorkMax || shard.Occupied()) {
 		return errNotOnLoop
 	}
+
 	batch := &c.batch
 	if err := batch.ParseProduced(records, config.MessageBytesMax); err != nil {
 		p.work += int64(len(records))
@@ -208,6 +230,7 @@ func (c *producer) submit(p *produceRequest, s *produceSlot, to node.Partition, 
 	if batch.Codec() == model.CodecZstd && p.e.version < 7 {
 		return errZstdVersion
 	}
+
 	decoded := c.server.node.Config.DecodedLimit(config)
 	c.limits = recordbatch.Limits{
 		Now:                to.Shard.Store().AppendTime(c.server.o.Now()),
@@ -225,8 +248,10 @@ func (c *producer) submit(p *produceRequest, s *produceSlot, to node.Partition, 
 		c.limits.PlainBytesMax = decoded.Bytes
 	}
 	if config.Keep > topicconfig.KeepNever && c.server.node.Image().Level >= cluster.LevelPacked {
-		c.limits.Pack, c.limits.BatchBytesMax = packed.Stored(config, to.Topic.Name, batch.Codec()), config.MessageBytesMax
+		c.limits.Pack = packed.Stored(config, to.Topic.Name, batch.Codec())
+		c.limits.BatchBytesMax = config.MessageBytesMax
 	}
+
 	c.charging = p.e
 	err := c.open(p, s)
 	if err == nil {
@@ -238,12 +263,14 @@ func (c *producer) submit(p *produceRequest, s *produceSlot, to node.Partition, 
 		} else {
 			err = shard.SubmitLong(a, c.decoder) //path: decode: on a worker
 		}
+
 		if err != nil {
 			err = c.listBadRecords(p, s, err)
 		} else {
 			c.cacheProduced(view, to, records, a)
 		}
 	}
+
 	stored := int64(0)
 	if err == nil && batch.Codec() != model.CodecNone {
 		stored = min(int64(c.decoder.DecodedBytes()), int64(a.Header.Length))
@@ -251,82 +278,108 @@ func (c *producer) submit(p *produceRequest, s *produceSlot, to node.Partition, 
 	}
 	c.decoder.Close()
 	c.charging = nil
+
 	// The decompressed records now wait to be written, so charge them. If they do not fit, no more requests are read anyway.
 	p.e.Charge(stored)
 	return err
 }
 
-// open opens and prepares the decoder on c.batch and counts the work. On a loop it may return errNotOnLoop.
+// open opens and prepares the decoder on c.batch and counts the work. It returns errNotOnLoop if the batch is too much work for a
+// loop, or expands too much for a worker of class work.Busy.
 func (c *producer) open(p *produceRequest, s *produceSlot) error {
-	batch, limits, t := &c.batch, &c.limits, c.server.thresholds
-	records := int64(batch.Count) * recordWork
-	if c.loop != nil {
-		compressed, packs := batch.Codec() != model.CodecNone, limits.Pack.Codec != model.CodecNone
+	batch := &c.batch
+	limits := &c.limits
+	t := c.server.thresholds
+	onLoop := c.loop != nil
+	compressed := batch.Codec() != model.CodecNone
+	recordsWork := int64(batch.Count) * recordWork
+
+	// The decompressed size is not known in advance, so decompression stops at what this goroutine can afford.
+	if onLoop {
+		packs := limits.Pack.Codec != model.CodecNone
 		changesCodec := packs && limits.Pack.Codec != batch.Codec()
-		if p.work+records >= t.LoopWorkMax || compressed && len(batch.Records) > t.LoopPackedMax || changesCodec {
+		slowToUnpack := compressed && len(batch.Records) > t.LoopPackedMax
+		if p.work+recordsWork >= t.LoopWorkMax || slowToUnpack || changesCodec {
 			return errNotOnLoop
 		}
-		most := t.LoopDecodedMax
+
+		affordable := t.LoopDecodedMax
 		if packs {
-			most *= 2 // the records are only validated
+			affordable *= 2 // Records that stay compressed are only validated.
 		}
-		most = min(most, t.LoopWorkMax-p.work-records)
-		if most < limits.DecodedBytesMax {
-			limits.UnpackBytesMax = most
+		affordable = min(affordable, t.LoopWorkMax-p.work-recordsWork)
+		if affordable < limits.DecodedBytesMax {
+			limits.UnpackBytesMax = affordable
 		}
-	} else if !p.expands && batch.Codec() != model.CodecNone {
+	} else if !p.expands && compressed {
 		p.unpackCredit += expansionMax * int64(len(batch.Records))
-		if most := max(p.unpackCredit+expansionSlack, 1); most < limits.DecodedBytesMax {
-			limits.UnpackBytesMax = most
+		affordable := max(p.unpackCredit+expansionSlack, 1)
+		if affordable < limits.DecodedBytesMax {
+			limits.UnpackBytesMax = affordable
 		}
 	}
+
 	err := c.decoder.Open(batch, limits)
-	if limits.UnpackBytesMax > 0 && errors.Is(err, recordbatch.ErrTooLarge) || err == nil && c.loop != nil && c.decoder.Compresses() {
-		p.demoted = c.loop == nil
+	unaffordable := limits.UnpackBytesMax > 0 && errors.Is(err, recordbatch.ErrTooLarge)
+	compressesOnLoop := err == nil && onLoop && c.decoder.Compresses()
+	if unaffordable || compressesOnLoop {
+		p.demoted = !onLoop
 		return errNotOnLoop
 	}
+
 	unpacked := int64(c.decoder.DecodedBytes())
-	if err != nil && batch.Codec() != model.CodecNone { // A stream may be invalid only at its very end.
+	if err != nil && compressed { // Assume the worst: a stream may be invalid only at its very end.
 		unpacked = limits.UnpackBytesMax
 	}
-	p.work += records + unpacked
-	if c.loop == nil && batch.Codec() != model.CodecNone {
+	p.work += recordsWork + unpacked
+	if !onLoop && compressed {
 		p.unpackCredit -= unpacked
 	}
 	if err != nil {
 		return err
 	}
+
 	if err := c.decoder.Prepare(); err != nil {
 		return c.listBadRecords(p, s, err)
 	}
 	return nil
 }
 
-// charge charges the decoder's memory to the budget for bytes in flight. A negative size releases it.
+// charge charges the decoder's memory to the budget for bytes in flight, and reports whether the decoder may use it. A negative size
+// releases memory, the overdraft first.
 func (c *producer) charge(bytes int64) bool {
-	switch {
-	case bytes < 0:
+	if bytes < 0 {
 		repaid := min(-bytes, c.overdraft)
+		released := -bytes - repaid
 		c.overdraft -= repaid
-		c.charged -= -bytes - repaid
-		c.charging.Uncharge(-bytes - repaid)
-	case c.charging.Charge(bytes):
-		c.charged += bytes
-	case c.mayOverdraw(bytes):
-		c.overdraft += bytes
-	default:
-		return false
+		c.charged -= released
+		c.charging.Uncharge(released)
+		return true
 	}
-	return true
+
+	fits := c.charging.Charge(bytes)
+	if fits {
+		c.charged += bytes
+		return true
+	}
+
+	granted := c.claimOverdraft(bytes)
+	if granted {
+		c.overdraft += bytes
+	}
+	return granted
 }
 
-// mayOverdraw lets a batch exceed the memory budget if it is within the topic's limits but, together with its frame, would
+// claimOverdraft lets a batch exceed the memory budget if it is within the topic's limits but, together with its frame, would
 // barely fit even an empty budget, so that a retry would fail again. Only one batch of one request may do so at a time.
-func (c *producer) mayOverdraw(bytes int64) bool {
-	e, queue := c.charging, c.server.node.Config.QueuedRequestBytesMax
-	if e.overdrawn || c.loop != nil || int64(len(e.Frame))+c.charged+bytes <= queue-queue/8 {
-		return c.overdraft > 0
+func (c *producer) claimOverdraft(bytes int64) bool {
+	e := c.charging
+	budget := c.server.node.Config.QueuedRequestBytesMax
+	retryMayFit := int64(len(e.Frame))+c.charged+bytes <= budget-budget/8
+	if e.overdrawn || c.loop != nil || retryMayFit {
+		return c.overdraft > 0 // The batch that has the overdraft may extend it.
 	}
+
 	e.overdrawn = c.server.overdrawn.CompareAndSwap(false, true)
 	return e.overdrawn
 }
@@ -334,20 +387,23 @@ func (c *producer) mayOverdraw(bytes int64) bool {
 // leave hands the rest of p to a worker, or makes p wait for the cluster state or the transaction coordinator.
 func (l *loop) leave(p *produceRequest) {
 	e := p.e
-	at := len(e.body) - len(p.rest.Rest())
-	e.retain()
-	p.rest = wire.NewReader(e.body[at:], e.flexible())
+	parsed := len(e.body) - len(p.rest.Rest())
+	e.retain() // This may move the frame.
+	p.rest = wire.NewReader(e.body[parsed:], e.flexible())
 	p.away = true
-	e.conn.alone++
+	e.conn.alone++ // Later requests must not overtake this one.
+
 	if p.catchesUp {
 		l.server.partitionCatchUp.then(func() { l.net.Post(p) })
 		return
 	}
 	if p.enrols {
-		p.enrols, p.enrolled = false, true
+		p.enrols = false
+		p.enrolled = true
 		l.server.enrolling.Go(p.enrol)
 		return
 	}
+
 	p.leftAt = l.now()
 	if p.expands {
 		l.server.node.Work.Run(work.Expanding, p.runOnWorker)
@@ -357,9 +413,11 @@ func (l *loop) leave(p *produceRequest) {
 	l.server.node.Work.Run(work.Busy, p.runOnWorker)
 }
 
+// runOnWorker appends as much of p as this worker may. If it stops early, p.demoted or p.enrols tells RunOnLoop why.
 func (p *produceRequest) runOnWorker() {
 	l := p.e.conn.loop
 	p.workerWait += time.Duration(l.now() - p.leftAt)
+
 	c := l.server.producers.Get().(*producer)
 	c.walk(p)
 	l.server.producers.Put(c)
@@ -371,21 +429,26 @@ func (p *produceRequest) RunOnLoop(*netio.Loop) {
 	c := p.e.conn
 	p.away = false
 	c.alone--
+
 	done := p.done
 	p.done = nil
 	for done != nil {
 		a := done
-		done, a.Next = a.Next, nil
+		done = a.Next
+		a.Next = nil
 		p.finished(a)
 	}
+
 	switch {
 	case p.demoted:
-		p.demoted, p.expands = false, true
+		p.demoted = false
+		p.expands = true
 		c.loop.leave(p)
 	case p.enrols: // A worker has stopped for the coordinator. Another attempt on the loop would only return the batch to a worker.
 		c.loop.leave(p)
 	case p.catchesUp || p.enrolled:
-		p.catchesUp, p.enrolled = false, false
+		p.catchesUp = false
+		p.enrolled = false
 		c.quota.During(func() { c.loop.appendRest(p) })
 	default:
 		c.loop.submitted(p)

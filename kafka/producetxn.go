@@ -16,17 +16,23 @@ import (
 	"millrace/node"
 )
 
-// A shard opens a transaction only with a ticket. At the first batch that needs one, the request leaves its loop, draws tickets
-// for all its remaining transactional batches, asks the coordinator once, and continues. Later batches of the transaction need
-// no such call, except for the first at a new leader if the producer predates KIP-890.
+// A shard opens a transaction only with an engine.Ticket, which is drawn before the coordinator is asked and is void after a later
+// marker. That keeps a delayed batch from opening a transaction that no coordinator will end.
+//
+// At the first batch that needs a ticket, the request leaves its loop, draws tickets for all its remaining transactional batches,
+// asks the coordinator once, and continues. Later batches of the transaction do not ask, except for the first at a new leader if
+// the producer predates KIP-890.
 
 const (
 	// implicitEnrolmentVersion is the first Produce version that adds its partitions to the transaction itself (KIP-890). For
 	// older versions the coordinator only verifies that they were added.
 	implicitEnrolmentVersion = 12
-	abortableVersion         = 11
-	enrolmentWaitMin         = time.Second
-	enrolmentWaitMax         = 5 * time.Minute
+	// abortableVersion is the first Produce version whose clients know TRANSACTION_ABORTABLE.
+	abortableVersion = 11
+
+	// A request waits for the coordinator for its own timeout, within these bounds.
+	enrolmentWaitMin = time.Second
+	enrolmentWaitMax = 5 * time.Minute
 )
 
 // enrolment is the coordinator's answer for one partition.
@@ -38,10 +44,12 @@ type enrolment struct {
 // beginTransactional records a request's transactional ID, and returns an error code if the client may not use it.
 func (p *produceRequest) beginTransactional(id []byte) int16 {
 	c := p.e.conn
-	if c.transactionalID != string(id) {
+	if c.transactionalID != string(id) { // Reusing the connection's string saves an allocation per request.
 		c.transactionalID = string(id)
 	}
-	p.transactionalID, p.transactional = c.transactionalID, true
+	p.transactionalID = c.transactionalID
+	p.transactional = true
+
 	if c.loop.server.node.CheckTransactions() != nil ||
 		!c.session.Authorize(acl.Write, acl.TransactionalID, p.transactionalID) {
 		return errcode.TransactionalIDAuthorizationFailed
@@ -63,18 +71,27 @@ func (c *producer) prepareTransactional(p *produceRequest, to node.Partition, a 
 func (p *produceRequest) enrol() {
 	s := p.e.conn.loop.server
 	defer p.e.conn.loop.net.Post(p)
+
 	q := txn.Enrolment{ID: p.transactionalID, VerifyOnly: p.e.version < implicitEnrolmentVersion}
 	result := txn.Result{}
 	p.enrolments = map[model.ShardID]*enrolment{}
-	if !p.drawTickets(&q) {
+	oneProducer := p.drawTickets(&q)
+	if !oneProducer {
 		result.Code = errcode.InvalidProducerIDMapping
 	}
-	ctx, cancel := context.WithDeadline(s.serving, p.e.Received.Add(min(max(p.timeout, enrolmentWaitMin), enrolmentWaitMax)))
+
+	wait := min(max(p.timeout, enrolmentWaitMin), enrolmentWaitMax)
+	ctx, cancel := context.WithDeadline(s.serving, p.e.Received.Add(wait))
 	defer cancel()
 	if s.node.Clustered() {
 		ids := slices.Clone(q.Partitions)
-		defer time.AfterFunc(produceReviewMax, func() { s.awaitDeposed(ctx, ids); cancel() }).Stop()
+		watchdog := time.AfterFunc(produceReviewMax, func() {
+			s.awaitDeposed(ctx, ids)
+			cancel()
+		})
+		defer watchdog.Stop()
 	}
+
 	var err error
 	if result.Code == errcode.None && ctx.Err() == nil {
 		result, err = s.transactions.Enrol(ctx, q)
@@ -82,6 +99,7 @@ func (p *produceRequest) enrol() {
 	if err != nil || ctx.Err() != nil {
 		result = txn.Result{Code: errcode.NotEnoughReplicas} // As in Kafka: the only retriable code that all clients accept here.
 	}
+
 	for i, code := range result.Codes(q.Partitions) {
 		if code == errcode.ProducerFenced {
 			code = errcode.InvalidProducerEpoch
@@ -98,7 +116,8 @@ func (p *produceRequest) enrol() {
 // coordinator, and must still send the producer to the new leader.
 func (s *Server) awaitDeposed(ctx context.Context, ids []model.ShardID) {
 	lookup := s.node.Lookup()
-	for !slices.ContainsFunc(ids, func(id model.ShardID) bool { return s.deposed(&lookup, id) }) {
+	deposed := func(id model.ShardID) bool { return s.deposed(&lookup, id) }
+	for !slices.ContainsFunc(ids, deposed) {
 		if !sleep.For(ctx, produceReviewMax) {
 			return
 		}
@@ -106,15 +125,20 @@ func (s *Server) awaitDeposed(ctx context.Context, ids []model.ShardID) {
 }
 
 // drawTickets adds the partitions of the remaining transactional batches to q, and reports whether all are of one producer.
-func (p *produceRequest) drawTickets(q *txn.Enrolment) (same bool) {
+func (p *produceRequest) drawTickets(q *txn.Enrolment) (oneProducer bool) {
 	n := p.e.conn.loop.server.node
-	rest, lookup, ref := p.rest, n.Lookup(), p.ref(&p.topics[len(p.topics)-1])
-	same = true
-	for topics, partitions := p.topicsLeft, p.partitionsLeft; ; topics-- {
+	rest := p.rest // A copy, since the batches are still to be appended.
+	lookup := n.Lookup()
+	ref := p.ref(&p.topics[len(p.topics)-1])
+	partitions := p.partitionsLeft
+
+	oneProducer = true
+	for topics := p.topicsLeft; ; topics-- {
 		for range partitions {
 			index := rest.Int32()
 			records, _ := rest.NullableBytes()
 			rest.SkipTags()
+
 			id, epoch, transactional := recordbatch.PeekTransactional(records)
 			if !transactional {
 				continue
@@ -123,15 +147,25 @@ func (p *produceRequest) drawTickets(q *txn.Enrolment) (same bool) {
 			if err != nil || n.CheckWritable(to.Topic) != nil {
 				continue
 			}
+
 			producer := txn.Producer{ID: id, Epoch: epoch}
-			same = same && (len(q.Partitions) == 0 || producer == q.Producer)
+			if len(q.Partitions) > 0 && producer != q.Producer {
+				oneProducer = false
+			}
+			q.Producer = producer
+			q.Partitions = append(q.Partitions, to.Shard.ID())
+
 			e := &enrolment{ticket: to.Shard.Ticket()}
 			e.ticket.FromZero = !q.VerifyOnly
-			q.MemoryFrom = max(q.MemoryFrom, uint64(max(to.Shard.CoordinatorEpoch(id), 1)))
-			q.Producer, q.Partitions, p.enrolments[to.Shard.ID()] = producer, append(q.Partitions, to.Shard.ID()), e
+			p.enrolments[to.Shard.ID()] = e
+
+			// The term of the last marker is read after the ticket is drawn, so that no marker escapes both.
+			markerTerm := max(to.Shard.CoordinatorEpoch(id), 1)
+			q.MemoryFrom = max(q.MemoryFrom, uint64(markerTerm))
 		}
+
 		if topics == 0 {
-			return same
+			return oneProducer
 		}
 		rest.SkipTags()
 		partitions = p.readTopic(&rest, &ref)

@@ -22,31 +22,37 @@ var errNotReplicated = fmt.Errorf("the leader has the records, but an in-sync re
 
 // submitted answers a request whose appends were all handed to their shards, or lets it wait for them.
 func (l *loop) submitted(p *produceRequest) {
-	switch n := l.server.node; {
-	case p.pending == 0:
+	if p.pending == 0 {
 		l.produced(p)
-	case n.Clustered():
-		if p.acks != -1 { // It waits only during a leader handover, and clients do not expect their timeout to apply.
-			p.timeout = max(p.timeout, n.Config.Cluster.SessionTimeout)
-		}
-		now := l.now()
-		p.deadline = now + int64(p.timeout)
-		l.scheduleReview(p, now)
-		l.armTimer()
+		return
 	}
+	n := l.server.node
+	if !n.Clustered() {
+		return // There are no followers to time out on. The last call of Appended answers.
+	}
+
+	if p.acks != acksAll { // It waits only during a leader handover, and clients do not expect their timeout to apply.
+		p.timeout = max(p.timeout, n.Config.Cluster.SessionTimeout)
+	}
+	now := l.now()
+	p.deadline = now + int64(p.timeout)
+	l.scheduleReview(p, now)
+	l.armTimer()
 }
 
 func (l *loop) scheduleReview(p *produceRequest, now int64) {
+	interval := min(max(p.deadline-now, int64(produceReviewMin)), int64(produceReviewMax))
 	p.wait.Owner = p
-	l.polls.Add(&p.wait, now+min(max(p.deadline-now, int64(produceReviewMin)), int64(produceReviewMax)), nil)
+	l.polls.Add(&p.wait, now+interval, nil)
 }
 
 // review fails the appends that should stop waiting for replication; their results arrive through Appended. The timeout of
 // appends that wait for the disk is enforced by node/health, also on a single broker.
 func (l *loop) review(p *produceRequest, now int64) {
 	c := p.e.conn
-	over := now >= p.deadline || c.net.Closed() || c.draining
+	givesUp := now >= p.deadline || c.net.Closed() || c.draining
 	own := func(a *engine.Append) bool { return a.Owner == p }
+
 	written := true
 	for i := range p.slots {
 		s := &p.slots[i]
@@ -56,10 +62,11 @@ func (l *loop) review(p *produceRequest, now int64) {
 		written = written && s.lastOffset < s.shard.Current().State().LogEnd
 		if l.server.deposed(&l.lookup, s.shard.ID()) { // A lease expires without any event.
 			s.shard.Abandon(engine.ErrNotLeader, own)
-		} else if over {
+		} else if givesUp {
 			s.shard.FailWaiting(errNotReplicated, own)
 		}
 	}
+
 	if written && !p.released {
 		// The records are in the log now, so release their memory. Otherwise one unresponsive follower could stop all reading
 		// of requests.

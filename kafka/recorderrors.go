@@ -12,11 +12,11 @@ import (
 // once. The limits are per request; the first bad record of a batch is always listed, with a message.
 const (
 	recordErrorsMax   = 1_000_000
-	recordMessagesMax = 1000 // further records have a null message
+	recordMessagesMax = 1000 // Further records have a null message.
 
-	recordErrorWireBytes = 7   // Per record in the response, without the message text.
-	recordErrorBytes     = 11  // The same, plus the index in memory.
-	recordMessageBytes   = 256 // Approximately, per message, in memory and in the response.
+	recordErrorWireBytes = 7                        // Per record in the response, without the message text.
+	recordErrorBytes     = recordErrorWireBytes + 4 // Per record in the response and in memory.
+	recordMessageBytes   = 256                      // Approximately, per message, in memory and in the response.
 )
 
 // recordErrors are the bad records of one batch. nil means none.
@@ -32,16 +32,21 @@ func (c *producer) listBadRecords(p *produceRequest, s *produceSlot, err error) 
 	if !errors.As(err, &first) || first.Index < 0 {
 		return err
 	}
-	p.work += 2 * int64(c.batch.Count) * recordWork
-	count, cause := 0, first.Err
+	p.work += 2 * int64(c.batch.Count) * recordWork // One pass counts the bad records, and one lists them.
+
+	count := 0
+	cause := first.Err
 	for bad := range c.decoder.BadRecords {
 		count++
 		if cause != recordbatch.ErrTimestamp && bad.Cause() == recordbatch.ErrTimestamp {
-			cause, err = bad.Cause(), bad.Refusal() // as in Kafka, any bad timestamp decides the error code
+			// As in Kafka, any bad timestamp decides the error code.
+			cause = bad.Cause()
+			err = bad.Refusal()
 		}
 	}
+
 	listed, explained := p.admitRecordErrors(count)
-	s.bad = &recordErrors{make([]int32, 0, listed), make([]string, 0, explained)}
+	s.bad = &recordErrors{indexes: make([]int32, 0, listed), messages: make([]string, 0, explained)}
 	for bad := range c.decoder.BadRecords {
 		if len(s.bad.messages) < explained {
 			s.bad.messages = append(s.bad.messages, bad.Refusal().Error())
@@ -51,6 +56,7 @@ func (c *producer) listBadRecords(p *produceRequest, s *produceSlot, err error) 
 			break
 		}
 	}
+
 	if count > 1 {
 		return fmt.Errorf("%w (%d bad records in the batch, %d listed)", err, count, listed)
 	}
@@ -63,7 +69,12 @@ func (p *produceRequest) admitRecordErrors(count int) (listed, explained int) {
 	listed = max(min(count, recordErrorsMax-p.recordErrors), 1)
 	explained = max(min(listed, recordMessagesMax-p.recordErrors), 1)
 	bytes := int64(listed*recordErrorBytes + explained*recordMessageBytes)
-	if p.e.version < 8 || bytes > p.e.conn.loop.server.replyRoom(p.e.Conn)/2 || !p.e.Charge(bytes) {
+	if p.e.version < 8 || bytes > p.e.conn.loop.server.replyRoom(p.e.Conn)/2 {
+		return 1, 1
+	}
+
+	charged := p.e.Charge(bytes)
+	if !charged {
 		return 1, 1
 	}
 	p.recordErrors += listed
@@ -86,6 +97,7 @@ func (r *recordErrors) append(b []byte, flexible bool) []byte {
 	if r == nil {
 		return wire.AppendArrayLength(b, 0, flexible)
 	}
+
 	b = wire.AppendArrayLength(b, len(r.indexes), flexible)
 	for i, index := range r.indexes {
 		b = wire.AppendInt32(b, index)

@@ -231,7 +231,7 @@ func (l *loop) freeShare(f *shareRequest) {
 		slots: f.slots[:0], acks: f.acks[:0], named: f.named[:0], forgotten: f.forgotten[:0], inSession: f.inSession[:0],
 		fetch: delivery.Fetch{Acquired: f.fetch.Acquired[:0]},
 	}
-	if l.keeps(len(l.shares.free), f.holds()) {
+	if l.chargePool(len(l.shares.free), f.holds()) {
 		l.shares.free = append(l.shares.free, f)
 	}
 }

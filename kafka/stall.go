@@ -5,12 +5,13 @@ import "slices"
 // A client may pipeline many fetches without reading any response. Its fetches are therefore answered one at a time: the next
 // starts when no worker is building a response for the connection and the peer has read enough of the earlier ones.
 
-// stalls reports whether f has to wait for the peer to read, and queues it if so.
-func (l *loop) stalls(f *fetchRequest) bool {
+// stall queues f if it has to wait for the peer to read, and reports whether it waits.
+func (l *loop) stall(f *fetchRequest) bool {
 	c := f.e.conn
 	if c.mayAnswer(f) {
 		return false
 	}
+
 	if f.e.charged == 0 {
 		f.e.forget() // The wait may be long. A wide request stays charged, because of its slots.
 	}
@@ -27,8 +28,13 @@ func (l *loop) stalls(f *fetchRequest) bool {
 // small, both absolutely and relative to what the peer has read. The oldest request always proceeds, because later responses
 // wait for it.
 func (c *conn) mayAnswer(f *fetchRequest) bool {
-	waits := min(c.loop.server.node.Config.OutboundBytesMax, c.net.TakenBytes()/2)
-	return !c.fetching && (len(c.stalled) == 0 && c.net.OutboundBytes() <= waits || f.e.First())
+	if c.fetching {
+		return false
+	}
+
+	unsentMax := min(c.loop.server.node.Config.OutboundBytesMax, c.net.TakenBytes()/2)
+	keepsUp := len(c.stalled) == 0 && c.net.OutboundBytes() <= unsentMax
+	return keepsUp || f.e.First()
 }
 
 // firstReplyMax limits the first Fetch response on a connection.
