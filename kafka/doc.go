@@ -12,8 +12,8 @@
 // # Rules
 //
 //   - A connection, its requests and its long polls belong to its loop. State that refers to the loop follows it in move.go.
-//   - A few bytes of request must not cost much memory. Fetch replies grow with what the peer has read (stall.go), and are never empty
-//     while there are records. Responses about many partitions are built a few at a time (largereplies.go).
+//   - A few bytes of request must not cost much memory. Fetch replies grow with what the peer has read (fetchbackpressure.go), and are
+//     never empty while there are records. Responses about many partitions are built a few at a time (largereplies.go).
 //   - A fetch's limits count bytes as they are sent. A read converts them by its first append's header (engine.Form), and the encoder
 //     enforces them. A first batch may exceed them, but not the budget for responses (oversize.go).
 //   - No request changes a process-wide setting.

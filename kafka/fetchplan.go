@@ -1,0 +1,182 @@
+package kafka
+
+import (
+	"errors"
+
+	"millrace/engine"
+	"millrace/engine/tailcache"
+	"millrace/kafka/recordbatch"
+	"millrace/node/tier"
+)
+
+// plan leases the bytes that each partition can serve, within the limits of the request. Unless block is set, it touches
+// neither the disk nor non-resident pages, and returns needsDisk if it would have to. total is the room that the records need.
+func (f *fetchRequest) plan(block bool) (total int, needsDisk bool) {
+	f.aborted = f.aborted[:0]
+	f.capped = false
+	f.offered = 0
+	f.planned = 0
+
+	left := f.maxBytes
+	for i := range f.slots {
+		f.giveWayAt(i)
+		s := &f.slots[i]
+		s.abortedFrom, s.abortedTo = 0, 0
+		replyFull := left <= 0 && total > 0
+		if !s.serves() || s.offset >= s.upTo || replyFull {
+			continue
+		}
+		if block && total > 0 && s.found.Shard.Store().ShortOfFiles() {
+			continue // Reading it may open another file, so it is left to the next fetch.
+		}
+
+		err := f.listAborted(s, block)
+		if errors.Is(err, engine.ErrNeedsLoad) {
+			f.releaseSpans()
+			return 0, true
+		}
+		if err != nil {
+			f.readFailed(s, err)
+			continue
+		}
+
+		// A partition's records come from the tail cache as far as it has them, and from a span of the log after that.
+		limit := max(min(s.maxBytes, left), 1)
+		cached, full := f.planCached(s, limit, left == f.maxBytes)
+		total += cached
+		left -= cached
+		limit -= cached
+		f.planned += cached
+
+		if !full && s.spanOffset < s.upTo {
+			sent, err := f.planSpan(s, limit, block)
+			if errors.Is(err, engine.ErrNeedsLoad) {
+				f.releaseSpans()
+				return 0, true
+			}
+			if err != nil && cached == 0 {
+				f.readFailed(s, err)
+			}
+			left -= sent
+		}
+
+		f.offered += s.offers(cached, full, total == 0)
+		total += min(s.spanBytes, limit)
+	}
+
+	if left <= 0 && total > 0 {
+		f.capped = true
+	}
+	return min(total, max(f.maxBytes, 1)), false
+}
+
+// fewBatchesBytes is the limit up to which one missing batch would leave much of a response empty. There it is better to lease too
+// much, although the encoder may then have to cut the last batch.
+const fewBatchesBytes = 256 << 10
+
+// planSpan leases the stored bytes for limit bytes of the response, and estimates how many they will be there.
+func (f *fetchRequest) planSpan(s *fetchSlot, limit int, block bool) (sent int, err error) {
+	form := engine.Form(recordbatch.ServedSize)
+	s.span.Form = form
+	if limit <= fewBatchesBytes {
+		s.span.Form = recordbatch.LeastServedSize
+	}
+	err = s.found.Log().ReadUnlessStalled(&s.span, s.spanOffset, s.upTo, limit, block)
+	s.span.Form = nil // The later reads of a stream count stored bytes.
+	if err != nil || s.span.Len() == 0 {
+		return 0, err
+	}
+
+	if s.upTo < s.state.HighWatermark && f.minBytes > 1 { // As in Kafka, nothing behind the last stable offset counts towards minBytes.
+		s.span.EndBefore(s.upTo)
+	}
+	s.spanBytes = s.span.Len()
+	s.behind = block || s.span.Limited()
+	f.capped = f.capped || s.span.Borrowed() || s.span.SegmentEndsBelow(s.upTo)
+
+	sent = form.Sent(&s.span.Header, s.spanBytes)
+	goesWhole := f.planned == 0 && s.spanBytes > wholeBatchMax // It may be a first batch, which is exempt from the limits.
+	if sent > limit && !goesWhole {
+		// Only a part of its one block is encoded.
+		f.planned += form.Stored(&s.span.Header, limit)
+	} else {
+		f.planned += s.spanBytes
+	}
+	return sent, nil
+}
+
+// offers returns how much a planned partition counts towards minBytes. A span counts by its stored size: an estimate of its size
+// in the response may be too low, and would then hold up a consumer. first is whether the span begins the response, whose first
+// batch may exceed the limits.
+func (s *fetchSlot) offers(cached int, full, first bool) int {
+	bytes := max(s.maxBytes, 1)
+	if !full && !s.span.Limited() {
+		bytes = min(bytes, cached+s.spanBytes)
+	}
+	if first && s.spanBytes > 0 {
+		bytes = max(bytes, int(s.span.Header.Length))
+	}
+	return bytes
+}
+
+// listAborted lists the slot's aborted transactions. It must run before the records are leased: a shard forgets a transaction
+// once its records are deleted, but a lease would still hold them.
+func (f *fetchRequest) listAborted(s *fetchSlot, block bool) (err error) {
+	if !f.readCommitted {
+		return nil
+	}
+
+	stable := s.upTo
+	s.abortedFrom = len(f.aborted)
+	f.aborted, s.upTo, err = s.found.Log().AppendAborted(f.aborted, s.offset, stable, block)
+	s.abortedTo = len(f.aborted)
+	f.capped = f.capped || s.upTo < stable
+	return err
+}
+
+// readFailed records why a partition returns no records. Waiting for the object store is not an error.
+func (f *fetchRequest) readFailed(s *fetchSlot, err error) {
+	s.loading = err == tier.ErrLoading
+	if !s.loading {
+		s.code = f.loop.server.readFailed(f.place(s), err)
+	}
+}
+
+// changed reports whether a partition may have more to serve than when it was planned.
+func (s *fetchSlot) changed() bool {
+	log := s.found.Log()
+	if log.State() != s.state {
+		return true
+	}
+	if !s.loading {
+		return false
+	}
+
+	// The end of a download does not show in the log's state, so try to read.
+	defer s.span.Release()
+	return log.Read(&s.span, s.offset, s.upTo, 1, false) != tier.ErrLoading
+}
+
+// compresses reports whether any partition's records have to be compressed or unpacked.
+func (f *fetchRequest) compresses() bool {
+	var in recordbatch.Input
+	for i := range f.slots {
+		if s := &f.slots[i]; s.spanBytes > 0 && f.needsCompressor(&in, s) {
+			return true
+		}
+	}
+	return false
+}
+
+// releaseSpans ends the leases of plan.
+func (f *fetchRequest) releaseSpans() {
+	f.cached = tailcache.Release(f.cached)
+	for i := range f.slots {
+		s := &f.slots[i]
+		s.cachedFrom, s.cachedTo = 0, 0
+		if s.spanBytes > 0 {
+			s.span.Release()
+			s.spanBytes = 0
+		}
+	}
+}

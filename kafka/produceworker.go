@@ -1,0 +1,81 @@
+package kafka
+
+import (
+	"time"
+
+	"millrace/kafka/wire"
+	"millrace/netio"
+	"millrace/node/work"
+)
+
+// leave hands the rest of p to a worker, or makes p wait for the cluster state or the transaction coordinator.
+func (l *loop) leave(p *produceRequest) {
+	e := p.e
+	parsed := len(e.body) - len(p.rest.Rest())
+	e.retain() // This may move the frame.
+	p.rest = wire.NewReader(e.body[parsed:], e.flexible())
+	p.away = true
+	e.conn.alone++ // Later requests must not overtake this one.
+
+	if p.catchesUp {
+		l.server.partitionCatchUp.then(func() { l.net.Post(p) })
+		return
+	}
+	if p.enrols {
+		p.enrols = false
+		p.enrolled = true
+		l.server.enrolling.Go(p.enrol)
+		return
+	}
+
+	p.leftAt = l.now()
+	if p.expands {
+		l.server.node.Work.Run(work.Expanding, p.runOnWorker)
+		return
+	}
+	l.server.metrics.ProducesLeft.Add(1) //path: decode: begun on the loop, ended on a worker; if p.pending > 0
+	l.server.node.Work.Run(work.Busy, p.runOnWorker)
+}
+
+// runOnWorker appends as much of p as this worker may. If it stops early, p.demoted or p.enrols tells RunOnLoop why.
+func (p *produceRequest) runOnWorker() {
+	l := p.e.conn.loop
+	p.workerWait += time.Duration(l.now() - p.leftAt)
+
+	c := l.server.producers.Get().(*producer)
+	c.walk(p)
+	l.server.producers.Put(c)
+	l.net.Post(p)
+}
+
+// RunOnLoop takes p back after leave.
+func (p *produceRequest) RunOnLoop(*netio.Loop) {
+	c := p.e.conn
+	p.away = false
+	c.alone--
+
+	done := p.done
+	p.done = nil
+	for done != nil {
+		a := done
+		done = a.Next
+		a.Next = nil
+		p.finished(a)
+	}
+
+	switch {
+	case p.demoted:
+		p.demoted = false
+		p.expands = true
+		c.loop.leave(p)
+	case p.enrols: // A worker has stopped for the coordinator. Another attempt on the loop would only return the batch to a worker.
+		c.loop.leave(p)
+	case p.catchesUp || p.enrolled:
+		p.catchesUp = false
+		p.enrolled = false
+		c.quota.During(func() { c.loop.appendRest(p) })
+	default:
+		c.loop.submitted(p)
+	}
+	c.pump()
+}
