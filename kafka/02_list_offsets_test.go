@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/kafka/errcode"
 )
 
 func (h *handlerTest) listOffsets(version int16, isolation int8, topic string, asked ...[3]int64) string {
@@ -23,7 +25,7 @@ func (h *handlerTest) listOffsets(version int16, isolation int8, topic string, a
 	for _, out := range ask[*kmsg.ListOffsetsResponse](h, version, req).Topics {
 		equal(h, "topic", out.Topic, topic)
 		for _, p := range out.Partitions {
-			got += fmt.Sprintf("%d:code %d offset %d ts %d epoch %d ", p.Partition, p.ErrorCode, p.Offset, p.Timestamp, p.LeaderEpoch)
+			got += fmt.Sprintf("%d:code %s offset %d ts %d epoch %d ", p.Partition, errcode.Name(p.ErrorCode), p.Offset, p.Timestamp, p.LeaderEpoch)
 		}
 	}
 	return got
@@ -41,7 +43,7 @@ func TestF01EmptyLog(t *testing.T) {
 			equal(h, "by time", h.listOffsets(v, isolation, "a", [3]int64{0, 5, -1}), "0:code 0 "+nothing)
 		}
 	}
-	equal(h, "isolation level 7", h.listOffsets(7, 7, "a", [3]int64{0, -1, -1}), "0:code 42 "+nothing)
+	equal(h, "isolation level 7", h.listOffsets(7, 7, "a", [3]int64{0, -1, -1}), "0:code INVALID_REQUEST "+nothing)
 }
 
 func TestF05Specials(t *testing.T) {
@@ -55,7 +57,7 @@ func TestF05Specials(t *testing.T) {
 				want = "0:code 0 offset 0 ts -1 epoch 0 "
 			}
 			if v < first {
-				want = "0:code 35 " + nothing
+				want = "0:code UNSUPPORTED_VERSION " + nothing
 			}
 			equal(h, fmt.Sprint(at, " v", v), h.listOffsets(v, 0, "a", [3]int64{0, at, -1}), want)
 		}
@@ -66,21 +68,22 @@ func TestF06PartitionTwice(t *testing.T) {
 	h := newHandlerTest(t)
 	h.create("a", 2)
 	equal(h, "answer", h.listOffsets(7, 0, "a", [3]int64{0, -1, -1}, [3]int64{1, -1, -1}, [3]int64{0, -2, -1}),
-		"0:code 42 "+nothing+"1:code 0 offset 0 ts -1 epoch 0 ")
+		"0:code INVALID_REQUEST "+nothing+"1:code 0 offset 0 ts -1 epoch 0 ")
 }
 
 func TestE16LeaderEpochs(t *testing.T) {
 	h := newHandlerTest(t)
 	h.create("a", 1)
-	equal(h, "newer", h.listOffsets(7, 0, "a", [3]int64{0, -1, 5}), "0:code 75 "+nothing)
-	equal(h, "older", h.listOffsets(7, 0, "a", [3]int64{0, -1, -2}), "0:code 74 "+nothing)
+	equal(h, "newer", h.listOffsets(7, 0, "a", [3]int64{0, -1, 5}), "0:code UNKNOWN_LEADER_EPOCH "+nothing)
+	equal(h, "older", h.listOffsets(7, 0, "a", [3]int64{0, -1, -2}), "0:code FENCED_LEADER_EPOCH "+nothing)
 	equal(h, "right", h.listOffsets(7, 0, "a", [3]int64{0, -1, 0}), "0:code 0 offset 0 ts -1 epoch 0 ")
 }
 
 func TestE22EveryPartitionIsEchoed(t *testing.T) {
 	h := newHandlerTest(t)
 	h.create("a", 1)
-	equal(h, "partitions", h.listOffsets(7, 0, "a", [3]int64{5, -1, -1}, [3]int64{-1, -1, -1}), "5:code 3 "+nothing+"-1:code 3 "+nothing)
-	equal(h, "topic", h.listOffsets(7, 0, "none", [3]int64{0, -1, -1}), "0:code 3 "+nothing)
-	equal(h, "illegal topic", h.listOffsets(7, 0, "a b", [3]int64{0, -1, -1}), "0:code 3 "+nothing)
+	equal(h, "partitions", h.listOffsets(7, 0, "a", [3]int64{5, -1, -1}, [3]int64{-1, -1, -1}),
+		"5:code UNKNOWN_TOPIC_OR_PARTITION "+nothing+"-1:code UNKNOWN_TOPIC_OR_PARTITION "+nothing)
+	equal(h, "topic", h.listOffsets(7, 0, "none", [3]int64{0, -1, -1}), "0:code UNKNOWN_TOPIC_OR_PARTITION "+nothing)
+	equal(h, "illegal topic", h.listOffsets(7, 0, "a b", [3]int64{0, -1, -1}), "0:code UNKNOWN_TOPIC_OR_PARTITION "+nothing)
 }

@@ -32,7 +32,7 @@ func (h *handlerTest) metadata(version int16, req *kmsg.MetadataRequest) *kmsg.M
 func summary(resp *kmsg.MetadataResponse) string {
 	var b strings.Builder
 	for _, t := range resp.Topics {
-		fmt.Fprintf(&b, "%s/%d/%d ", textOf(t.Topic), t.ErrorCode, len(t.Partitions))
+		fmt.Fprintf(&b, "%s/%s/%d ", textOf(t.Topic), errcode.Name(t.ErrorCode), len(t.Partitions))
 	}
 	return strings.TrimSpace(b.String())
 }
@@ -56,10 +56,10 @@ func TestB01NullAndEmptyLists(t *testing.T) {
 func TestB02UnknownTopicIsNotCreated(t *testing.T) {
 	h := newHandlerTest(t)
 	h.create("good", 1)
-	equal(h, "v4", summary(h.metadata(4, metadataOf(false, "good", "none", "good"))), "good/0/1 none/3/0") // B06, M08
+	equal(h, "v4", summary(h.metadata(4, metadataOf(false, "good", "none", "good"))), "good/0/1 none/UNKNOWN_TOPIC_OR_PARTITION/0") // B06, M08
 	equal(h, "topics", h.s.node.Image().TopicCount(), 1)
 	off := newHandlerTest(t, "auto.create.topics.enable", "false")
-	equal(off, "v1 with the setting off", summary(off.metadata(1, metadataOf(true, "none"))), "none/3/0")
+	equal(off, "v1 with the setting off", summary(off.metadata(1, metadataOf(true, "none"))), "none/UNKNOWN_TOPIC_OR_PARTITION/0")
 }
 
 func TestB03AutoCreationByManyAtOnce(t *testing.T) {
@@ -83,7 +83,7 @@ func TestB03AutoCreationByManyAtOnce(t *testing.T) {
 func TestB03AutoCreationThatFailsIsRetriable(t *testing.T) {
 	h := newHandlerTest(t)
 	h.apply.err = errors.New("no quorum")
-	equal(h, "answer", summary(h.metadata(12, metadataOf(true, "new"))), "new/5/0")
+	equal(h, "answer", summary(h.metadata(12, metadataOf(true, "new"))), "new/LEADER_NOT_AVAILABLE/0")
 }
 
 func TestAutoCreationIsBounded(t *testing.T) {
@@ -102,7 +102,7 @@ func TestB04IllegalNames(t *testing.T) {
 	h := newHandlerTest(t)
 	for _, name := range []string{"", ".", "..", strings.Repeat("x", 250), "a b", "ü", "a/b"} {
 		for _, create := range []bool{true, false} {
-			equal(h, name, summary(h.metadata(12, metadataOf(create, name))), name+"/17/0")
+			equal(h, name, summary(h.metadata(12, metadataOf(create, name))), name+"/INVALID_TOPIC_EXCEPTION/0")
 		}
 	}
 	equal(h, "249", h.metadata(12, metadataOf(true, strings.Repeat("x", 249))).Topics[0].ErrorCode, errcode.None)
@@ -123,12 +123,12 @@ func TestB05ByTopicID(t *testing.T) {
 	equal(h, "known", summary(known), "a/0/1")
 	equal(h, "id", known.Topics[0].TopicID, id)
 	unknown := h.metadata(12, byID([16]byte{9}))
-	equal(h, "unknown", summary(unknown), "(null)/100/0")
+	equal(h, "unknown", summary(unknown), "(null)/UNKNOWN_TOPIC_ID/0")
 	equal(h, "unknown id", unknown.Topics[0].TopicID, [16]byte{9})
 	for _, version := range []int16{10, 11} {
 		req := byID([16]byte{}, id)
 		req.Topics = append(req.Topics, metadataOf(false, "b").Topics...)
-		equal(h, "old version", summary(h.metadata(version, req)), "/42/0 /42/0 b/0/1")
+		equal(h, "old version", summary(h.metadata(version, req)), "/INVALID_REQUEST/0 /INVALID_REQUEST/0 b/0/1")
 	}
 }
 
@@ -170,7 +170,7 @@ func TestM07NamesBesideIDs(t *testing.T) {
 	}
 	f("a/0/1", kmsg.MetadataRequestTopic{TopicID: id}, kmsg.MetadataRequestTopic{Topic: &other})
 	f("a/0/1", kmsg.MetadataRequestTopic{TopicID: id, Topic: &other})
-	f("/42/0 b/0/1", kmsg.MetadataRequestTopic{}, kmsg.MetadataRequestTopic{Topic: &other})
+	f("/INVALID_REQUEST/0 b/0/1", kmsg.MetadataRequestTopic{}, kmsg.MetadataRequestTopic{Topic: &other})
 }
 
 func TestB08AddressOfTheListener(t *testing.T) {

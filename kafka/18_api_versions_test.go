@@ -41,7 +41,7 @@ func TestApiVersionsListsTheTable(t *testing.T) {
 func TestA01UnknownVersionIsAnsweredInV0(t *testing.T) {
 	h := newHandlerTest(t)
 	resp := h.s.apiVersionsUnsupported()
-	// error 35, one entry: key 18 from 0 to 5; no throttle time
+	// UNSUPPORTED_VERSION, one entry: key 18 from 0 to 5; no throttle time
 	if got, want := string(resp.AppendTo(nil)), "\x00\x23\x00\x00\x00\x01\x00\x12\x00\x00\x00\x05"; got != want {
 		t.Errorf("% x, want % x", got, want)
 	}

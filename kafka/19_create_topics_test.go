@@ -112,7 +112,7 @@ func TestI05NameTwice(t *testing.T) {
 	h := newHandlerTest(t)
 	out := h.createTopics(7, false, topicToCreate("twice", 1, 1), topicToCreate("once", 1, 1), topicToCreate("twice", 1, 1))
 	equal(h, "answers", len(out), 2)
-	equal(h, "twice", fmt.Sprintf("%s %d", out[0].Topic, out[0].ErrorCode), "twice 42")
+	equal(h, "twice", fmt.Sprintf("%s %s", out[0].Topic, errcode.Name(out[0].ErrorCode)), "twice INVALID_REQUEST")
 	equal(h, "once", fmt.Sprintf("%s %d", out[1].Topic, out[1].ErrorCode), "once 0")
 }
 

@@ -17,7 +17,7 @@ func (h *handlerTest) deleteTopics(topics ...kmsg.DeleteTopicsRequestTopic) stri
 	req.Topics = topics
 	var b strings.Builder
 	for _, t := range ask[*kmsg.DeleteTopicsResponse](h, 6, req).Topics {
-		fmt.Fprintf(&b, "%s/%x/%d ", textOf(t.Topic), t.TopicID[:1], t.ErrorCode)
+		fmt.Fprintf(&b, "%s/%x/%s ", textOf(t.Topic), t.TopicID[:1], errcode.Name(t.ErrorCode))
 		equal(h, "message", t.ErrorMessage == nil, t.ErrorCode == errcode.None)
 	}
 	return strings.TrimSpace(b.String())
@@ -38,11 +38,11 @@ func TestI13DeleteTopics(t *testing.T) {
 	both.TopicID = c
 	hex := func(id [16]byte) string { return fmt.Sprintf("%x", id[:1]) }
 	equal(h, "good", h.deleteTopics(byName("a"), byID(b)), "a/"+hex(a)+"/0 b/"+hex(b)+"/0")
-	equal(h, "unknown", h.deleteTopics(byName("a"), byID(b)), "a/00/3 (null)/"+hex(b)+"/100")
-	equal(h, "both, neither", h.deleteTopics(both, byID([16]byte{})), "c/"+hex(c)+"/42 (null)/00/42")
-	equal(h, "name twice", h.deleteTopics(byName("c"), byName("c")), "c/"+hex(c)+"/42")
-	equal(h, "id twice", h.deleteTopics(byID(c), byID(c)), "(null)/"+hex(c)+"/42")
-	equal(h, "name and id", h.deleteTopics(byName("c"), byID(c)), "c/"+hex(c)+"/42 (null)/"+hex(c)+"/42")
+	equal(h, "unknown", h.deleteTopics(byName("a"), byID(b)), "a/00/UNKNOWN_TOPIC_OR_PARTITION (null)/"+hex(b)+"/UNKNOWN_TOPIC_ID")
+	equal(h, "both, neither", h.deleteTopics(both, byID([16]byte{})), "c/"+hex(c)+"/INVALID_REQUEST (null)/00/INVALID_REQUEST")
+	equal(h, "name twice", h.deleteTopics(byName("c"), byName("c")), "c/"+hex(c)+"/INVALID_REQUEST")
+	equal(h, "id twice", h.deleteTopics(byID(c), byID(c)), "(null)/"+hex(c)+"/INVALID_REQUEST")
+	equal(h, "name and id", h.deleteTopics(byName("c"), byID(c)), "c/"+hex(c)+"/INVALID_REQUEST (null)/"+hex(c)+"/INVALID_REQUEST")
 	equal(h, "topics", h.s.node.Image().TopicCount(), 1)
 	equal(h, "made anew with another id", h.create("a", 1) != a, true)
 	for v := int16(1); v <= 5; v++ {
@@ -60,7 +60,7 @@ func TestI13DeleteTopics(t *testing.T) {
 func TestI18DeleteTopicsSwitchedOff(t *testing.T) {
 	h := newHandlerTest(t, "delete.topic.enable", "false")
 	h.create("a", 1)
-	equal(h, "v6", strings.HasSuffix(h.deleteTopics(byName("a")), "/73"), true)
-	equal(h, "a missing topic", h.deleteTopics(byName("b")), "b/00/73")
+	equal(h, "v6", strings.HasSuffix(h.deleteTopics(byName("a")), "/TOPIC_DELETION_DISABLED"), true)
+	equal(h, "a missing topic", h.deleteTopics(byName("b")), "b/00/TOPIC_DELETION_DISABLED")
 	equal(h, "topics", h.s.node.Image().TopicCount(), 1)
 }

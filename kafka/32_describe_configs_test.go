@@ -22,7 +22,7 @@ func (h *handlerTest) described(version int16, kind kmsg.ConfigResourceType, nam
 	req.Resources, req.IncludeSynonyms = append(req.Resources, r), true
 	out := ask[*kmsg.DescribeConfigsResponse](h, version, req).Resources[0]
 	if out.ErrorCode != 0 {
-		return fmt.Sprint("code ", out.ErrorCode)
+		return fmt.Sprint("code ", errcode.Name(out.ErrorCode))
 	}
 	var b strings.Builder
 	for _, c := range out.Configs {
@@ -45,13 +45,13 @@ func TestI11DescribeConfigs(t *testing.T) {
 	equal(h, "one", h.described(4, topicKind, "a", "retention.ms", "nonsense", "retention.ms"),
 		"retention.ms=5000 1 [retention.ms=5000 1]\n")
 	equal(h, "default", h.described(1, topicKind, "a", "segment.bytes"), "segment.bytes=1073741824 5 [log.segment.bytes=1073741824 5]\n")
-	equal(h, "unknown topic", h.described(4, topicKind, "none"), "code 3")
-	equal(h, "illegal topic", h.described(4, topicKind, "a b"), "code 17")
+	equal(h, "unknown topic", h.described(4, topicKind, "none"), "code UNKNOWN_TOPIC_OR_PARTITION")
+	equal(h, "illegal topic", h.described(4, topicKind, "a b"), "code INVALID_TOPIC_EXCEPTION")
 	equal(h, "dynamic defaults", h.described(4, brokerKind, ""), "")
 	equal(h, "own broker", lines(h.described(4, brokerKind, "1")) > 30, true)
-	equal(h, "other broker", h.described(4, brokerKind, "2"), "code 42")
-	equal(h, "no broker", h.described(4, brokerKind, "x"), "code 42")
-	equal(h, "kind 3", h.described(4, 3, "x"), "code 42")
+	equal(h, "other broker", h.described(4, brokerKind, "2"), "code INVALID_REQUEST")
+	equal(h, "no broker", h.described(4, brokerKind, "x"), "code INVALID_REQUEST")
+	equal(h, "kind 3", h.described(4, 3, "x"), "code INVALID_REQUEST")
 }
 
 func TestI11TypesAndDocumentation(t *testing.T) {

@@ -29,21 +29,21 @@ func TestI07CreatePartitions(t *testing.T) {
 			req.Topics, req.ValidateOnly = topics, validateOnly || v < 3
 			got := ""
 			for _, out := range ask[*kmsg.CreatePartitionsResponse](h, v, req).Topics {
-				got += fmt.Sprintf("%s/%d ", out.Topic, out.ErrorCode)
+				got += fmt.Sprintf("%s/%s ", out.Topic, errcode.Name(out.ErrorCode))
 				equal(h, "message", out.ErrorMessage == nil, out.ErrorCode == 0)
 			}
 			equal(h, fmt.Sprint("v", v), got, want)
 		}
 	}
-	f("a/37 none/3 b/0 ", true, topic("a", 1), topic("none", 5), topic("b", 2))
-	f("a/37 ", false, topic("a", 2))
-	f("a/37 ", false, topic("a", -1))
-	f("a/39 ", false, topic("a", 4, []int32{1}))
-	f("a/39 ", false, topic("a", 3, []int32{7}))
-	f("a/39 ", false, topic("a", 3, []int32{}))
-	f("a/39 ", false, topic("a", 3, []int32{1, 1}))
-	f("a/42 b/0 ", true, topic("a", 3), topic("b", 2), topic("a", 4))
-	f("a/44 ", false, topic("a", 2147483647))
+	f("a/INVALID_PARTITIONS none/UNKNOWN_TOPIC_OR_PARTITION b/0 ", true, topic("a", 1), topic("none", 5), topic("b", 2))
+	f("a/INVALID_PARTITIONS ", false, topic("a", 2))
+	f("a/INVALID_PARTITIONS ", false, topic("a", -1))
+	f("a/INVALID_REPLICA_ASSIGNMENT ", false, topic("a", 4, []int32{1}))
+	f("a/INVALID_REPLICA_ASSIGNMENT ", false, topic("a", 3, []int32{7}))
+	f("a/INVALID_REPLICA_ASSIGNMENT ", false, topic("a", 3, []int32{}))
+	f("a/INVALID_REPLICA_ASSIGNMENT ", false, topic("a", 3, []int32{1, 1}))
+	f("a/INVALID_REQUEST b/0 ", true, topic("a", 3), topic("b", 2), topic("a", 4))
+	f("a/POLICY_VIOLATION ", false, topic("a", 2147483647))
 	equal(h, "partitions", len(h.s.node.Image().TopicByName([]byte("a")).Partitions), 2)
 	f("a/0 ", false, topic("a", 3, []int32{1}))
 	equal(h, "partitions", len(h.s.node.Image().TopicByName([]byte("a")).Partitions), 3)

@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/kafka/errcode"
 )
 
 func TestReassignments(t *testing.T) {
@@ -22,17 +24,17 @@ func TestReassignments(t *testing.T) {
 			out := resp.Topics[0].Partitions[0]
 			equal(h, "message", out.ErrorMessage == nil, out.ErrorCode == 0)
 			equal(h, fmt.Sprint("v", v),
-				fmt.Sprintf("%s-%d/%d/%d", resp.Topics[0].Topic, out.Partition, resp.ErrorCode, out.ErrorCode), want)
+				fmt.Sprintf("%s-%d/%d/%s", resp.Topics[0].Topic, out.Partition, resp.ErrorCode, errcode.Name(out.ErrorCode)), want)
 		}
 	}
 	f("a-1/0/0", "a", 1, []int32{1})
-	f("a-0/0/85", "a", 0, nil)
-	f("a-2/0/3", "a", 2, []int32{1})
-	f("a--1/0/3", "a", -1, []int32{1})
-	f("b-0/0/3", "b", 0, []int32{1})
-	f("a-0/0/39", "a", 0, []int32{})
-	f("a-0/0/39", "a", 0, []int32{7})
-	f("a-0/0/39", "a", 0, []int32{1, 1})
+	f("a-0/0/NO_REASSIGNMENT_IN_PROGRESS", "a", 0, nil)
+	f("a-2/0/UNKNOWN_TOPIC_OR_PARTITION", "a", 2, []int32{1})
+	f("a--1/0/UNKNOWN_TOPIC_OR_PARTITION", "a", -1, []int32{1})
+	f("b-0/0/UNKNOWN_TOPIC_OR_PARTITION", "b", 0, []int32{1})
+	f("a-0/0/INVALID_REPLICA_ASSIGNMENT", "a", 0, []int32{})
+	f("a-0/0/INVALID_REPLICA_ASSIGNMENT", "a", 0, []int32{7})
+	f("a-0/0/INVALID_REPLICA_ASSIGNMENT", "a", 0, []int32{1, 1})
 	list := ask[*kmsg.ListPartitionReassignmentsResponse](h, 0, kmsg.NewPtrListPartitionReassignmentsRequest())
 	equal(h, "under way", len(list.Topics), 0)
 }

@@ -16,8 +16,10 @@ func TestErrorsAreFoundInEveryResponse(t *testing.T) {
 			t.Errorf("%T has no error code", response)
 		}
 	}
-	response := &kmsg.OffsetFetchResponse{Groups: []kmsg.OffsetFetchResponseGroup{{ErrorCode: 6}, {ErrorCode: 30_000}, {
-		Topics: []kmsg.OffsetFetchResponseGroupTopic{{Partitions: []kmsg.OffsetFetchResponseGroupTopicPartition{{}, {ErrorCode: 6}}}},
+
+	const notLeader = errcode.NotLeaderOrFollower
+	response := &kmsg.OffsetFetchResponse{Groups: []kmsg.OffsetFetchResponseGroup{{ErrorCode: notLeader}, {ErrorCode: 30_000}, {
+		Topics: []kmsg.OffsetFetchResponseGroupTopic{{Partitions: []kmsg.OffsetFetchResponseGroupTopicPartition{{}, {ErrorCode: notLeader}}}},
 	}}}
 	var counts ErrorCounts
 	findErrorFields(reflect.TypeOf(response)).count(reflect.ValueOf(response), &counts)

@@ -26,7 +26,7 @@ func (h *handlerTest) topicPartitions(limit int32, cursor string, names ...strin
 	resp := ask[*kmsg.DescribeTopicPartitionsResponse](h, 0, req)
 	got := ""
 	for _, t := range resp.Topics {
-		got += fmt.Sprintf("%s/%d", *t.Topic, t.ErrorCode)
+		got += fmt.Sprintf("%s/%s", *t.Topic, errcode.Name(t.ErrorCode))
 		for _, p := range t.Partitions {
 			got += fmt.Sprintf(",%d", p.Partition)
 		}
@@ -46,7 +46,7 @@ func TestDescribeTopicPartitions(t *testing.T) {
 		t.Helper()
 		equal(h, fmt.Sprint(limit, cursor, names), h.topicPartitions(limit, cursor, names...), want)
 	}
-	f("a b/17 r1/0,0,1,2 r2/0,0,1 zz/3 ", 2000, "", "r2", "r1", "r1", "zz", "a b")
+	f("a b/INVALID_TOPIC_EXCEPTION r1/0,0,1,2 r2/0,0,1 zz/UNKNOWN_TOPIC_OR_PARTITION ", 2000, "", "r2", "r1", "r1", "zz", "a b")
 	f("r1/0,0,1,2 r2/0,0,1 ", 2000, "")
 	f("r1/0,0,1 next r1 2", 2, "", "r2", "r1", "zz")
 	f("r1/0,0,1,2 next r2 0", 3, "", "r2", "r1", "zz")
@@ -55,10 +55,10 @@ func TestDescribeTopicPartitions(t *testing.T) {
 	f("r1/0,1,2 next r2 0", 2, "r1 1", "r2", "r1", "zz")
 	f("r1/0,2 r2/0,0 next r2 1", 2, "r1 2")
 	f("r2/0,0,1 ", 5, "r15 2")
-	f("r1/42 r2/42 ", 9, "r15 2", "r1", "r2")
-	f("r1/42 ", 9, "r1 -1", "r1")
+	f("r1/INVALID_REQUEST r2/INVALID_REQUEST ", 9, "r15 2", "r1", "r2")
+	f("r1/INVALID_REQUEST ", 9, "r1 -1", "r1")
 	f("r1/0 r2/0,0,1 ", 9, "r1 99", "r1", "r2")
-	f("zz/3 ", 9, "zz 0", "r1", "zz")
+	f("zz/UNKNOWN_TOPIC_OR_PARTITION ", 9, "zz 0", "r1", "zz")
 }
 
 func TestDescribeTopicPartitionsIsBounded(t *testing.T) {
@@ -83,7 +83,7 @@ func TestListConfigResources(t *testing.T) {
 		resp := ask[*kmsg.ListConfigResourcesResponse](h, version, req)
 		got := ""
 		if resp.ErrorCode != 0 {
-			got = fmt.Sprint("code ", resp.ErrorCode)
+			got = fmt.Sprint("code ", errcode.Name(resp.ErrorCode))
 		}
 		for _, r := range resp.ConfigResources {
 			got += fmt.Sprintf("%s/%d ", r.Name, r.Type)
@@ -95,8 +95,8 @@ func TestListConfigResources(t *testing.T) {
 	f(1, "a/2 b/2 ", 2, 2)
 	f(1, "1/4 ", 4)
 	f(1, "1/8 ", 8, 16, 32)
-	f(1, "code 35", 3)
-	f(1, "code 35", 2, 2, 0)
+	f(1, "code UNSUPPORTED_VERSION", 3)
+	f(1, "code UNSUPPORTED_VERSION", 2, 2, 0)
 }
 
 func TestDescribeClusterEndpointTypes(t *testing.T) {

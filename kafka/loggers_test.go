@@ -39,6 +39,6 @@ func TestLevelsOfLoggers(t *testing.T) {
 	equal(h, "after a check", h.described(4, loggers, "1", "kafka"), "kafka=FATAL 6 \n")
 	equal(h, "another broker", h.increment(loggers, "2", false, configOp{"kafka", 0, "INFO"}), errcode.InvalidRequest)
 	equal(h, "no broker", h.increment(loggers, "", false, configOp{"kafka", 0, "INFO"}), errcode.InvalidRequest)
-	equal(h, "of another broker", h.described(4, loggers, "2"), "code 42")
+	equal(h, "of another broker", h.described(4, loggers, "2"), "code INVALID_REQUEST")
 	equal(h, "replaced", h.replace(loggers, "1", "kafka", "INFO"), errcode.InvalidRequest)
 }

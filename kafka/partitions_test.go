@@ -24,16 +24,17 @@ func TestI08DeleteRecordsOfAnEmptyLog(t *testing.T) {
 			req.Topics = append(req.Topics, in)
 			got := ""
 			for _, p := range ask[*kmsg.DeleteRecordsResponse](h, v, req).Topics[0].Partitions {
-				got += fmt.Sprintf("%d:code %d low %d ", p.Partition, p.ErrorCode, p.LowWatermark)
+				got += fmt.Sprintf("%d:code %s low %d ", p.Partition, errcode.Name(p.ErrorCode), p.LowWatermark)
 			}
 			equal(h, "answer", got, want)
 		}
 	}
-	f("0:code 0 low 0 1:code 0 low 0 2:code 1 low -1 9:code 3 low -1 ", "a", [2]int64{0, -1}, [2]int64{1, 0},
+	f("0:code 0 low 0 1:code 0 low 0 2:code OFFSET_OUT_OF_RANGE low -1 9:code UNKNOWN_TOPIC_OR_PARTITION low -1 ",
+		"a", [2]int64{0, -1}, [2]int64{1, 0},
 		[2]int64{2, 5}, [2]int64{9, 0})
-	f("0:code 1 low -1 ", "a", [2]int64{0, -2})
+	f("0:code OFFSET_OUT_OF_RANGE low -1 ", "a", [2]int64{0, -2})
 	f("0:code 0 low 0 ", "a", [2]int64{0, -2}, [2]int64{0, 0})
-	f("0:code 3 low -1 ", "none", [2]int64{0, -1})
+	f("0:code UNKNOWN_TOPIC_OR_PARTITION low -1 ", "none", [2]int64{0, -1})
 }
 
 func TestF09OffsetForLeaderEpochOfAnEmptyLog(t *testing.T) {
@@ -52,15 +53,16 @@ func TestF09OffsetForLeaderEpochOfAnEmptyLog(t *testing.T) {
 			req.Topics = append(req.Topics, in)
 			got := ""
 			for _, p := range ask[*kmsg.OffsetForLeaderEpochResponse](h, v, req).Topics[0].Partitions {
-				got += fmt.Sprintf("%d:code %d (%d,%d) ", p.Partition, p.ErrorCode, p.LeaderEpoch, p.EndOffset)
+				got += fmt.Sprintf("%d:code %s (%d,%d) ", p.Partition, errcode.Name(p.ErrorCode), p.LeaderEpoch, p.EndOffset)
 			}
 			equal(h, "answer", got, want)
 		}
 	}
-	f("0:code 0 (0,0) 1:code 75 (-1,-1) 1:code 74 (-1,-1) 9:code 3 (-1,-1) ", "a", [3]int32{0, -1, 0},
+	f("0:code 0 (0,0) 1:code UNKNOWN_LEADER_EPOCH (-1,-1) 1:code FENCED_LEADER_EPOCH (-1,-1) 9:code UNKNOWN_TOPIC_OR_PARTITION (-1,-1) ",
+		"a", [3]int32{0, -1, 0},
 		[3]int32{1, 5, 0}, [3]int32{1, -3, 0}, [3]int32{9, -1, 0})
 	f("0:code 0 (-1,-1) 1:code 0 (-1,-1) ", "a", [3]int32{0, -1, -1}, [3]int32{1, -1, 7})
-	f("0:code 3 (-1,-1) ", "none", [3]int32{0, -1, 0})
+	f("0:code UNKNOWN_TOPIC_OR_PARTITION (-1,-1) ", "none", [3]int32{0, -1, 0})
 }
 
 func TestDescribeProducersEchoesOnce(t *testing.T) {
@@ -73,10 +75,11 @@ func TestDescribeProducersEchoesOnce(t *testing.T) {
 	got := ""
 	for _, out := range ask[*kmsg.DescribeProducersResponse](h, 0, req).Topics {
 		for _, p := range out.Partitions {
-			got += fmt.Sprintf("%s-%d/%d ", out.Topic, p.Partition, p.ErrorCode)
+			got += fmt.Sprintf("%s-%d/%s ", out.Topic, p.Partition, errcode.Name(p.ErrorCode))
 		}
 	}
-	equal(h, "answer", got, "a-0/0 a-7/3 none-0/3 none-7/3 a b-0/17 a b-7/17 ")
+	equal(h, "answer", got, "a-0/0 a-7/UNKNOWN_TOPIC_OR_PARTITION none-0/UNKNOWN_TOPIC_OR_PARTITION "+
+		"none-7/UNKNOWN_TOPIC_OR_PARTITION a b-0/INVALID_TOPIC_EXCEPTION a b-7/INVALID_TOPIC_EXCEPTION ")
 }
 
 func TestDescribeLogDirs(t *testing.T) {

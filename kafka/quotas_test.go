@@ -68,7 +68,7 @@ func (h *handlerTest) quotas(strict bool, filter string) string {
 
 func describedQuotasText(resp *kmsg.DescribeClientQuotasResponse) string {
 	if resp.ErrorCode != 0 {
-		return fmt.Sprint("code ", resp.ErrorCode)
+		return fmt.Sprint("code ", errcode.Name(resp.ErrorCode))
 	}
 	var list []string
 	for _, e := range resp.Entries {
@@ -158,17 +158,17 @@ func TestDescribeClientQuotas(t *testing.T) {
 	f(true, "ip=::1", "7")
 	f(true, "ip=*", "")
 	f(false, "user=nobody", "")
-	f(false, "group", "code 35")
-	f(false, "=", "code 42")
-	f(false, "user user", "code 42")
-	f(false, "user ip", "code 42")
+	f(false, "group", "code UNSUPPORTED_VERSION")
+	f(false, "=", "code INVALID_REQUEST")
+	f(false, "user user", "code INVALID_REQUEST")
+	f(false, "user ip", "code INVALID_REQUEST")
 	wrong := func(match kmsg.QuotasMatchType, name *string) {
 		t.Helper()
 		c := kmsg.NewDescribeClientQuotasRequestComponent()
 		c.EntityType, c.MatchType, c.Match = "user", match, name
 		req := kmsg.NewPtrDescribeClientQuotasRequest()
 		req.Components = append(req.Components, c)
-		equal(h, fmt.Sprint(match), describedQuotasText(ask[*kmsg.DescribeClientQuotasResponse](h, 0, req)), "code 42")
+		equal(h, fmt.Sprint(match), describedQuotasText(ask[*kmsg.DescribeClientQuotasResponse](h, 0, req)), "code INVALID_REQUEST")
 	}
 	name := "u"
 	wrong(kmsg.QuotasMatchTypeExact, nil)

@@ -28,7 +28,7 @@ func TestT49IDsAreBounded(t *testing.T) {
 	}
 	f("a", "{200000 0}; code 0", "7")
 	f("b", "{200000 0}; code 0", "9")
-	f("c", "code 15; code 49", "c")
+	f("c", "COORDINATOR_NOT_AVAILABLE; INVALID_PRODUCER_ID_MAPPING", "c")
 }
 
 func TestT49ParticipantsAreBounded(t *testing.T) {
@@ -42,7 +42,7 @@ func TestT49ParticipantsAreBounded(t *testing.T) {
 	}
 	w.c.Enrol(w.now, all, nil, w.done)
 	w.c.Enrol(w.now, Enrolment{ID: "a", Producer: p, Groups: []string{"beyond"}}, nil, w.done)
-	w.enrol(p, partitionsMax).enrol(p, 0).sees("code 0; code 120; code 120; code 0")
+	w.enrol(p, partitionsMax).enrol(p, 0).sees("code 0; TRANSACTION_ABORTABLE; TRANSACTION_ABORTABLE; code 0")
 	w.end(p, false, true).write().sees(fmt.Sprintf("markers {101 1} commit=false in %d; {101 1}", partitionsMax))
 	w.enrol(Producer{101, 1}, partitionsMax).sees("code 0")
 }

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"millrace/engine/model"
 	"millrace/internal/fields"
 )
@@ -116,8 +118,10 @@ func (w *world) pass(d time.Duration) *world {
 }
 
 func (w *world) done(r Result) {
-	if r.Code != 0 || r.Producer.ID == 0 {
-		w.events = append(w.events, fmt.Sprint("code ", r.Code))
+	if r.Code != 0 {
+		w.events = append(w.events, kerr.TypedErrorForCode(r.Code).Message)
+	} else if r.Producer.ID == 0 {
+		w.events = append(w.events, "code 0")
 	} else {
 		w.events = append(w.events, fmt.Sprint(r.Producer))
 	}
@@ -162,7 +166,7 @@ func TestInitBumpsOnceForARepetition(t *testing.T) {
 	w := newWorld(t)
 	w.init(nobody).init(nobody).sees("{101 0}; {101 1}")
 	w.init(Producer{101, 1}).init(Producer{101, 1}).sees("{101 2}; {101 2}")
-	w.init(Producer{101, 0}).init(Producer{101, 3}).init(Producer{7, 2}).sees("code 90; code 90; code 90")
+	w.init(Producer{101, 0}).init(Producer{101, 3}).init(Producer{7, 2}).sees("PRODUCER_FENCED; PRODUCER_FENCED; PRODUCER_FENCED")
 }
 
 func TestMarkersFollowTheDecisionAndRequestsWaitForThem(t *testing.T) {
@@ -174,24 +178,24 @@ func TestMarkersFollowTheDecisionAndRequestsWaitForThem(t *testing.T) {
 	w.enrol(Producer{101, 1}, 2).sees("markers {101 1} commit=true in 2")
 	w.pass(replyWait).sees("{101 1}")
 	w.write().sees("code 0")
-	w.end(p, true, true).end(Producer{101, 1}, false, true).sees("code 90; markers {101 2} commit=false in 1")
-	w.enrol(Producer{101, 2}, 0).pass(markerWait).sees("{101 2}; code 51")
+	w.end(p, true, true).end(Producer{101, 1}, false, true).sees("PRODUCER_FENCED; markers {101 2} commit=false in 1")
+	w.enrol(Producer{101, 2}, 0).pass(markerWait).sees("{101 2}; CONCURRENT_TRANSACTIONS")
 }
 
 func TestEndIsRepeatable(t *testing.T) {
 	w, p := open(t, 0)
 	w.end(p, true, true).write().sees("markers {101 1} commit=true in 2; {101 1}")
-	w.end(p, true, true).end(p, false, true).end(Producer{101, 1}, true, true).sees("{101 1}; code 48; code 48")
+	w.end(p, true, true).end(p, false, true).end(Producer{101, 1}, true, true).sees("{101 1}; INVALID_TXN_STATE; INVALID_TXN_STATE")
 	w.end(Producer{101, 1}, false, true).end(Producer{101, 1}, false, true).sees("{101 2}; {101 2}")
 
 	w, p = open(t, 0)
 	w.end(p, false, false).end(p, false, false).write().sees("markers {101 0} commit=false in 2; {101 0}; {101 0}")
-	w.end(p, true, false).end(Producer{5, 0}, true, false).sees("code 48; code 49")
+	w.end(p, true, false).end(Producer{5, 0}, true, false).sees("INVALID_TXN_STATE; INVALID_PRODUCER_ID_MAPPING")
 }
 
 func TestNewCoordinatorFinishesWhatWasDecided(t *testing.T) {
 	w, p := open(t, 0)
-	w.end(p, true, true).failOver().sees("code 16")
+	w.end(p, true, true).failOver().sees("NOT_COORDINATOR")
 	w.end(p, true, true).sees("markers {101 1} commit=true in 2")
 	w.failOver().end(p, true, true).sees("{101 1}; markers {101 1} commit=true in 2")
 	w.write().sees("{101 1}")
@@ -205,7 +209,7 @@ func TestTimeoutOutlastsAFailoverAndFencesTheCommit(t *testing.T) {
 	w, p := open(t, 0)
 	w.pass(9 * time.Second).failOver().sees("")
 	w.pass(time.Second).write().sees("markers {101 1} commit=false in 2")
-	w.enrol(p, 0).end(p, true, true).end(p, false, true).init(p).sees("code 90; code 90; {101 1}; {101 1}")
+	w.enrol(p, 0).end(p, true, true).end(p, false, true).init(p).sees("PRODUCER_FENCED; PRODUCER_FENCED; {101 1}; {101 1}")
 	w.pass(time.Hour).sees("")
 	if len(w.store) != 0 || w.c.bytes != 0 {
 		t.Errorf("not expired: %v, %d bytes", w.store, w.c.bytes)
@@ -215,14 +219,14 @@ func TestTimeoutOutlastsAFailoverAndFencesTheCommit(t *testing.T) {
 func TestLastEpochGivesWayToANewProducerID(t *testing.T) {
 	w, p := open(t, EpochMax)
 	w.end(p, true, true).write().sees("markers {101 32767} commit=true in 2; {102 0}")
-	w.end(p, true, true).enrol(p, 0).sees("{102 0}; code 90")
+	w.end(p, true, true).enrol(p, 0).sees("{102 0}; PRODUCER_FENCED")
 
 	w, _ = open(t, EpochMax)
 	w.init(nobody).write().sees("markers {101 32767} commit=false in 2; {102 0}")
 
 	w, p = open(t, EpochMax)
 	w.pass(time.Minute).write().sees("markers {101 32767} commit=false in 2")
-	w.enrol(Producer{101, EpochMax + 1}, 0).end(p, false, true).sees("code 90; {102 0}")
+	w.enrol(Producer{101, EpochMax + 1}, 0).end(p, false, true).sees("PRODUCER_FENCED; {102 0}")
 }
 
 func TestIdleIDsMakeRoomAndOpenOnesStay(t *testing.T) {
@@ -232,7 +236,7 @@ func TestIdleIDsMakeRoomAndOpenOnesStay(t *testing.T) {
 	w.c.Init(w.now, Init{ID: "next", Producer: nobody, Timeout: 1, SpareID: 2}, w.done)
 	w.sees("{1 0}; {2 0}")
 	w.c.Init(w.now, Init{ID: strings.Repeat("x", 1000), Producer: nobody, Timeout: 1, SpareID: 3}, w.done)
-	w.sees("code 15")
+	w.sees("COORDINATOR_NOT_AVAILABLE")
 	if !reflect.DeepEqual(w.store, map[string]*State{"a": w.store["a"]}) || w.store["a"].Phase != Ongoing {
 		t.Errorf("%v", w.store)
 	}

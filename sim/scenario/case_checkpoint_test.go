@@ -4,6 +4,7 @@ package scenario
 
 import (
 	"encoding/json"
+	"fmt"
 	"path/filepath"
 	"syscall"
 	"testing"
@@ -40,7 +41,7 @@ func TestCheckpointReplacesAShardFileThatIsTorn(t *testing.T) {
 		e.begin()
 		topic := e.newTopic(1)
 		e.node.Disk().Inject(disktest.Fault{Kind: disktest.KindWrite, Path: ondisk.ShardFileName, WrittenBytes: 10, Err: syscall.ENOSPC})
-		e.sees("the first code", "56", produce(e.conn, toAll(topic, 1, -1, numbered(0, 10)))[0].ErrorCode)
+		e.sees("the first code", fmt.Sprint(bt.ErrKafkaStorage), produce(e.conn, toAll(topic, 1, -1, numbered(0, 10)))[0].ErrorCode)
 		e.fill(topic, 0, 1, 10)
 		time.Sleep(65 * time.Second) // A checkpoint falls due.
 		path := filepath.Join(filepath.Dir(segmentsOf(e.node)[0]), ondisk.ShardFileName)

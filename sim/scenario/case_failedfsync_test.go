@@ -75,7 +75,7 @@ func TestRecoveredTailThatCannotBeFsyncedStopsWritesButNotReads(t *testing.T) {
 		e.Await("the broker serves", func() bool { return strings.Count(e.node.Log(), "broker ready") == 2 })
 		e.conn = e.dial(e.node)
 		e.sees("the records", "2", e.numberedIn(e.conn.Fetch(topic, 0, 0), 0))
-		e.sees("the code of a Produce", "56", produce(e.conn, toAll(topic, 1, -1, numbered(2, 10)))[0].ErrorCode)
+		e.sees("the code of a Produce", fmt.Sprint(bt.ErrKafkaStorage), produce(e.conn, toAll(topic, 1, -1, numbered(2, 10)))[0].ErrorCode)
 		e.kill(e.node)
 		e.begin()
 		e.node.CutPower(disktest.CrashDrop)
@@ -90,7 +90,7 @@ func TestFolderThatIsGoneAtItsFsyncAcknowledgesNothing(t *testing.T) {
 		e.begin()
 		topic := e.newTopic(1, fsyncEach)
 		e.node.Disk().Inject(disktest.Fault{Kind: disktest.KindSyncDir, Path: strings.TrimSuffix(folderOf(topic, 0), "/"), Err: syscall.ENOENT})
-		e.sees("the code", "56", produce(e.conn, toAll(topic, 1, -1, numbered(0, 10)))[0].ErrorCode)
+		e.sees("the code", fmt.Sprint(bt.ErrKafkaStorage), produce(e.conn, toAll(topic, 1, -1, numbered(0, 10)))[0].ErrorCode)
 		e.kill(e.node)
 		e.begin()
 	})
@@ -179,7 +179,7 @@ func TestIOErrorOfEachJournalWriteEndsAllWrites(t *testing.T) {
 			for range after {
 				e.fill(topic, 0, 1, 4000)
 			}
-			e.sees("the code", "56", produce(e.conn, toAll(topic, 1, -1, numbered(0, 10)))[0].ErrorCode)
+			e.sees("the code", fmt.Sprint(bt.ErrKafkaStorage), produce(e.conn, toAll(topic, 1, -1, numbered(0, 10)))[0].ErrorCode)
 			e.kill(e.node)
 		}
 		e.begin()

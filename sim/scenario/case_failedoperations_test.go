@@ -147,7 +147,7 @@ func (r *retrier) awaitDisk() {
 	time.Sleep(time.Second) // This is the backoff of the producer.
 	if r.doubtful {
 		r.sees("whether the directory has failed", "1", r.sumOf(r.node, "engine_failed", ""))
-		r.sees("the answer to a Produce", "56", produce(r.conn, toAll(r.topic, 1, -1, bt.BatchOf("v")))[0].ErrorCode)
+		r.sees("the answer to a Produce", fmt.Sprint(bt.ErrKafkaStorage), produce(r.conn, toAll(r.topic, 1, -1, bt.BatchOf("v")))[0].ErrorCode)
 		r.restart()
 	}
 	r.wantAtRest()
@@ -221,7 +221,8 @@ func TestRecoveryIgnoresWholeAppendsOfAFailedWrite(t *testing.T) {
 		topic := e.newTopic(1)
 		e.fill(topic, 0, 1, 300)
 		e.counted("a failed write", e.node, counts{"topic_refused_batches_total": 4, "engine_write_errors_total": 1}, func() {
-			e.sees("its codes", "[56 56 56 56]", e.failGathered(topic, 1000, numbered(1, 300), numbered(2, 300), numbered(3, 300), numbered(4, 300)))
+			e.sees("its codes", fmt.Sprintf("[%[1]d %[1]d %[1]d %[1]d]", bt.ErrKafkaStorage),
+				e.failGathered(topic, 1000, numbered(1, 300), numbered(2, 300), numbered(3, 300), numbered(4, 300)))
 		})
 		e.fill(topic, 0, 1, 300)
 		e.kill(e.node)
@@ -240,7 +241,8 @@ func TestFailedWriteTakesBackItsSegmentsAndItsProducers(t *testing.T) {
 		}
 		e.conn.MustProduce(topic, 0, of(7, 0, 0, 0))
 		codes := e.failGathered(topic, 0, of(7, 0, 1, 1), of(7, 0, 2, 2), of(7, 1, 0, 3), of(8, 0, 0, 4), of(8, 0, 1, 5), of(7, 1, 1, 6))
-		e.sees("the codes, the segments and the producers", "[56 56 56 56 56 56] 1 [7/0/1/-1]", codes, len(segmentsOf(e.node)), e.producersOf(topic))
+		e.sees("the codes, the segments and the producers", fmt.Sprintf("[%[1]d %[1]d %[1]d %[1]d %[1]d %[1]d] 1 [7/0/1/-1]", bt.ErrKafkaStorage),
+			codes, len(segmentsOf(e.node)), e.producersOf(topic))
 		e.sees("the offsets of a retry and of the next batches", "1 2 3",
 			e.conn.MustProduce(topic, 0, of(7, 0, 1, 1)), e.conn.MustProduce(topic, 0, of(7, 0, 2, 2)), e.conn.MustProduce(topic, 0, of(8, 0, 5, 3)))
 		time.Sleep(time.Minute) // A checkpoint is made.
@@ -335,7 +337,7 @@ func TestNodeIsReadyAgainWithTheFirstWriteAfterARefusal(t *testing.T) {
 			_, readyz := e.node.AskAdmin(e.T, "GET", "/readyz")
 			return fmt.Sprint(code, "/", strings.Contains(readyz, "refused"))
 		}
-		e.sees("the code, and whether /readyz names a refusal", "56/true 0/false", write(), write())
+		e.sees("the code, and whether /readyz names a refusal", fmt.Sprintf("%d/true 0/false", bt.ErrKafkaStorage), write(), write())
 	})
 }
 
@@ -349,7 +351,7 @@ func TestSegmentThatCannotBeOpenedMakesItsDirectoryUnwritable(t *testing.T) {
 		e.begin()
 		end := noDescriptors.sparingState(e.node)
 		for range 10 {
-			e.sees("the code", "56", produce(e.conn, toAll(topic, 1, -1, numbered(1, 10)))[0].ErrorCode)
+			e.sees("the code", fmt.Sprint(bt.ErrKafkaStorage), produce(e.conn, toAll(topic, 1, -1, numbered(1, 10)))[0].ErrorCode)
 			time.Sleep(500 * time.Millisecond) // This is the backoff of the producer.
 		}
 		e.sees("the directories that are unwritable", "1", e.sumOf(e.node, "disk_unwritable", ""))
@@ -364,7 +366,8 @@ func TestFirstWriteOfASegmentFailsAndTheSegmentIsUsedAgain(t *testing.T) {
 		topic, second := e.newTopic(1, smallSegments), ondisk.SegmentName(2)
 		e.fill(topic, 0, 3, 300)
 		e.node.Disk().Inject(disktest.Fault{Kind: disktest.KindWrite, Path: second, After: 1, Err: syscall.ENOSPC})
-		e.sees("the code and the segments", "56 2", produce(e.conn, toAll(topic, 1, -1, numbered(3, 300)))[0].ErrorCode, len(segmentsOf(e.node)))
+		e.sees("the code and the segments", fmt.Sprint(bt.ErrKafkaStorage, 2),
+			produce(e.conn, toAll(topic, 1, -1, numbered(3, 300)))[0].ErrorCode, len(segmentsOf(e.node)))
 		e.wantAtRest()
 		e.fill(topic, 0, 1, 300)
 		e.sees("the segments after the retry", "2", len(segmentsOf(e.node)))
@@ -411,6 +414,6 @@ func TestFailedWriteLeavesTheStartOfTheEpochAlone(t *testing.T) {
 		write := func() int16 { return produce(e.conn, toAll(topic, 1, 1, numbered(1, 10)))[0].ErrorCode }
 		write()
 		e.node.Disk().Inject(disktest.Fault{Kind: disktest.KindWrite, Path: ".msg", Err: syscall.ENOSPC})
-		e.sees("the code, and the latest offset", "56 1", write(), e.conn.ListOffset(topic, 0, -1).Offset)
+		e.sees("the code, and the latest offset", fmt.Sprint(bt.ErrKafkaStorage, 1), write(), e.conn.ListOffset(topic, 0, -1).Offset)
 	})
 }

@@ -49,7 +49,7 @@ func TestFileThatCannotBeOpenedOrMappedFailsOneFetch(t *testing.T) {
 			e.node.Stop(e.T)
 			e.begin()
 			e.node.Disk().Inject(disktest.Fault{Kind: kind, Path: ".msg", Times: -1, Err: syscall.ENOMEM})
-			e.sees("the code", "56", e.conn.Fetch(topic, 0, 0).ErrorCode)
+			e.sees("the code", fmt.Sprint(bt.ErrKafkaStorage), e.conn.Fetch(topic, 0, 0).ErrorCode)
 			e.node.Disk().ClearFaults()
 			e.sees("the records afterwards", "3", e.numberedIn(e.conn.Fetch(topic, 0, 0), 0))
 		}

@@ -40,7 +40,8 @@ func TestFetchIsConfinedToItsLogin(t *testing.T) {
 		owner, other := e.logIn("owner"), e.logIn("other")
 		session := owner.NewFetchSession(topic, 2, 12)
 		session.Request(0)
-		e.sees("the answer to another user in that session", "70", fetch(other, inSession(bt.FetchRequest(12, 0, topic), session.ID, 1)).ErrorCode)
+		e.sees("the answer to another user in that session", fmt.Sprint(bt.ErrFetchSessionNotFound),
+			fetch(other, inSession(bt.FetchRequest(12, 0, topic), session.ID, 1)).ErrorCode)
 		e.sees("the answers to a partition that is named twice", "1",
 			len(fetch(other, bt.FetchRequest(12, 0, topic, bt.FetchFrom{}, bt.FetchFrom{})).Topics[0].Partitions))
 

@@ -98,11 +98,13 @@ func TestFetchReportsEachPartitionsErrorWithoutOffsets(t *testing.T) {
 			}
 			return all
 		}
-		for version, gone := range map[int16]string{12: "3", 16: "100"} {
+		for version, gone := range map[int16]string{12: fmt.Sprint(bt.ErrUnknownTopicOrPartition), 16: fmt.Sprint(bt.ErrUnknownTopicID)} {
 			ask := func(from ...bt.FetchFrom) []string {
 				return describe(fetch(e.conn, bt.FetchRequest(version, 0, topic, from...)))
 			}
-			e.sees("code/log start/last stable/high watermark/batches", "[1/-1/-1/-1/0 0/1/3/3/2 1/-1/-1/-1/0 3/-1/-1/-1/0]",
+			e.sees("code/log start/last stable/high watermark/batches",
+				fmt.Sprintf("[%d/-1/-1/-1/0 0/1/3/3/2 %d/-1/-1/-1/0 %d/-1/-1/-1/0]",
+					bt.ErrOffsetOutOfRange, bt.ErrOffsetOutOfRange, bt.ErrUnknownTopicOrPartition),
 				ask(bt.FetchFrom{}, bt.FetchFrom{Partition: 1, Offset: 1}, bt.FetchFrom{Partition: 2, Offset: 4}, bt.FetchFrom{Partition: 3}))
 			e.sees("a partition that is named twice", "[0/1/3/3/1 0/1/3/3/2]",
 				ask(bt.FetchFrom{Offset: 9}, bt.FetchFrom{Partition: 1, Offset: 1}, bt.FetchFrom{Offset: 2}))
@@ -192,11 +194,13 @@ func TestNodeWithoutAReplicaSendsAClientWithARackToTheLeader(t *testing.T) {
 			return fmt.Sprint(p.ErrorCode, "/", p.PreferredReadReplica, "/", p.HighWatermark)
 		}
 		other, follower := e.Nodes[2], e.Nodes[1]
-		e.sees("code/replica/high watermark with a rack, without one, and with a newer epoch", "0/1/-1 6/-1/-1 6/-1/-1",
+		e.sees("code/replica/high watermark with a rack, without one, and with a newer epoch",
+			fmt.Sprintf("0/1/-1 %[1]d/-1/-1 %[1]d/-1/-1", bt.ErrNotLeader),
 			ask(other, 12, "rack-3", 0, 0), ask(other, 12, "", 0, 0), ask(other, 12, "rack-3", 0, 1))
-		e.sees("those of a follower for v11 and v10", "0/-1/1 6/-1/-1", ask(follower, 11, "", 0, 0), ask(follower, 10, "", 0, 0))
+		e.sees("those of a follower for v11 and v10", fmt.Sprintf("0/-1/1 %d/-1/-1", bt.ErrNotLeader),
+			ask(follower, 11, "", 0, 0), ask(follower, 10, "", 0, 0))
 		e.takes("an offset that a follower does not have yet", 20*time.Millisecond, atOnce, func() {
-			e.sees("the answer", "6/-1/-1", ask(follower, 12, "", 2, 0))
+			e.sees("the answer", fmt.Sprintf("%d/-1/-1", bt.ErrNotLeader), ask(follower, 12, "", 2, 0))
 		})
 	})
 }

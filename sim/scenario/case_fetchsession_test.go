@@ -123,11 +123,12 @@ func TestSessionListsWhatHasChangedAndEndsWhenItIsTold(t *testing.T) {
 			e.sees("the same after two have moved on", "[0/1/0/1]", next(b, bt.FetchFrom{Offset: 2}, bt.FetchFrom{Partition: 1, Offset: 1}))
 			e.conn.Request(bt.DeleteRecordsRequest(b, 0, 1), 2)
 			e.sees("a new log start, and then nothing", "[1/0/0/0] []", next(a, bt.FetchFrom{Partition: 1, Offset: 1}), next(a))
-			e.sees("an error, twice", "[0/0/1/0] [0/0/1/0]", next(a, bt.FetchFrom{Offset: 9}), next(a))
+			e.sees("an error, twice", fmt.Sprintf("[0/0/%[1]d/0] [0/0/%[1]d/0]", bt.ErrOffsetOutOfRange), next(a, bt.FetchFrom{Offset: 9}), next(a))
 
 			epoch++
 			wrong := fetch(e.conn, request(a))
-			e.sees("the code, the id and the topics for a wrong epoch", "71 0 0", wrong.ErrorCode, wrong.SessionID, len(wrong.Topics))
+			e.sees("the code, the id and the topics for a wrong epoch", fmt.Sprint(bt.ErrInvalidFetchEpoch, 0, 0),
+				wrong.ErrorCode, wrong.SessionID, len(wrong.Topics))
 			epoch = -1
 			e.sees("the last request, and the sessions", "[0/0/0/0] 0", next(a, bt.FetchFrom{}), sessions())
 			open()
@@ -238,7 +239,7 @@ func TestParkedPartitionsOfAFormerLeaderAreNotServedByItAsAFollower(t *testing.T
 		e.conn.Request(kmsg.NewPtrElectLeadersRequest(), 2)
 		e.takes("the poll", 0, 20*time.Millisecond, func() {
 			parts := poll()
-			e.sees("its partition and code", "2 6", parts[0].Partition, parts[0].ErrorCode)
+			e.sees("its partition and code", fmt.Sprint(2, bt.ErrNotLeader), parts[0].Partition, parts[0].ErrorCode)
 		})
 	})
 }

@@ -218,7 +218,8 @@ func TestNoFileIsCreatedOnceTheDirectoryIsGone(t *testing.T) {
 			}
 			e.inOneRound(func() {
 				e.Check(e.node.Disk().Rename(dir, dir+"-gone"))
-				e.sees("the code of an append that needs "+needs, "56", produce(e.conn, toAll(topic, 3, -1, numbered(1, 10)))[2].ErrorCode)
+				e.sees("the code of an append that needs "+needs, fmt.Sprint(bt.ErrKafkaStorage),
+					produce(e.conn, toAll(topic, 3, -1, numbered(1, 10)))[2].ErrorCode)
 			})
 			_, err := e.node.Disk().List(dir)
 			e.sees("whether the directory is still gone", "true", err != nil)
@@ -259,7 +260,8 @@ func TestFsyncBesideOneThatFailsAcknowledgesNothing(t *testing.T) {
 		}
 		e.fill(topic, 0, 1, 10)
 		time.Sleep(110 * time.Millisecond) // The fsync of flush.ms begins.
-		e.sees("the code of the second append", "56", produce(e.conn, toAll(topic, 1, -1, numbered(1, 10)))[0].ErrorCode)
+		e.sees("the code of the second append", fmt.Sprint(bt.ErrKafkaStorage),
+			produce(e.conn, toAll(topic, 1, -1, numbered(1, 10)))[0].ErrorCode)
 		time.Sleep(atOnce) // Both fsyncs have ended.
 		e.complains("timed flush failed", "takes no more writes")
 		e.kill(e.node)

@@ -223,7 +223,7 @@ func TestLeaderWithoutAControllerLeadsWhileItsFollowerPulls(t *testing.T) {
 			kept = max(kept, code(time.Second))
 		}
 		heals = append(heals, isolate(p.leader, p.follower))
-		e.sees("the codes with the follower and without it", "0 6", kept, code(3*time.Second))
+		e.sees("the codes with the follower and without it", fmt.Sprint(0, bt.ErrNotLeader), kept, code(3*time.Second))
 		for _, heal := range heals {
 			heal()
 		}

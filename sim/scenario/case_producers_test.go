@@ -36,7 +36,7 @@ func TestD18FloodOfProducersLeavesASteadyOneExact(t *testing.T) {
 					s.T.Fatal("no producer is refused")
 				}
 			}
-			lab.Sees(s.T, "the refusal", "19", codeOf(send(next, 0)))
+			lab.Sees(s.T, "the refusal", fmt.Sprint(bt.ErrNotEnoughReplicas), codeOf(send(next, 0)))
 		}
 		flood()
 		if !strings.Contains(leader.Log(), "very many idempotent producers") {
@@ -46,7 +46,7 @@ func TestD18FloodOfProducersLeavesASteadyOneExact(t *testing.T) {
 		// Room is made between the two batches of some attempt. If the second were accepted, the first could never be.
 		for codeOf(send(next, 0)) == refused {
 			time.Sleep(900 * time.Millisecond) // A refusal is remembered for a second.
-			lab.Sees(s.T, "a batch behind a refused one", "19", codeOf(send(next, 1)))
+			lab.Sees(s.T, "a batch behind a refused one", fmt.Sprint(bt.ErrNotEnoughReplicas), codeOf(send(next, 1)))
 		}
 		steady := next
 		code, offset := send(steady, 1)

@@ -109,7 +109,7 @@ func TestMarkerFencesAnEpochAndAnOpenTransactionKeepsItsProducer(t *testing.T) {
 		x.AwaitState("CompleteCommit")
 		for range 2 {
 			zombie := produce(e.conn, toAll(topic, 1, -1, bt.BatchOf("v").Idempotent(x.ProducerID, 0, 2)))[0]
-			e.sees("a batch in the epoch before the marker", "47", zombie.ErrorCode)
+			e.sees("a batch in the epoch before the marker", fmt.Sprint(bt.ErrInvalidProducerEpoch), zombie.ErrorCode)
 			e.node.Stop(e.T)
 			e.begin()
 		}
@@ -247,7 +247,9 @@ func TestOnlyABatchWithBothItsSequencesIsARetry(t *testing.T) {
 		for _, p := range produce(e.conn, req) {
 			answers = append(answers, fmt.Sprint(p.ErrorCode, "/", p.BaseOffset, "/", p.ErrorMessage != nil))
 		}
-		e.sees("code/offset/whether there is a message", "[0/0/false 0/2/false 0/0/false 0/3/false 45/-1/true 45/-1/true 45/-1/true]", answers)
+		e.sees("code/offset/whether there is a message",
+			fmt.Sprintf("[0/0/false 0/2/false 0/0/false 0/3/false %[1]d/-1/true %[1]d/-1/true %[1]d/-1/true]", bt.ErrOutOfOrderSequence),
+			answers)
 		e.sees("the records", "4", e.numberedIn(e.conn.Fetch(topic, 0, 0), 0))
 	})
 }

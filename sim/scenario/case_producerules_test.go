@@ -81,9 +81,12 @@ func TestProduceAnswersEachPartitionForItself(t *testing.T) {
 			}
 			return all
 		}
-		e.sees("partition/code/offset/log start/whether there is a time", "[0/2/-1/-1/false 1/0/3/2/false 2/3/-1/-1/false 0/0/0/0/true]", describe())
+		e.sees("partition/code/offset/log start/whether there is a time",
+			fmt.Sprintf("[0/%d/-1/-1/false 1/0/3/2/false 2/%d/-1/-1/false 0/0/0/0/true]", bt.ErrCorruptMessage, bt.ErrUnknownTopicOrPartition),
+			describe())
 		req.Acks = 2
-		e.sees("the same with acks=2", "[0/21/-1/-1/false 1/21/-1/-1/false 2/21/-1/-1/false 0/21/-1/-1/false]", describe())
+		e.sees("the same with acks=2",
+			fmt.Sprintf("[0/%[1]d/-1/-1/false 1/%[1]d/-1/-1/false 2/%[1]d/-1/-1/false 0/%[1]d/-1/-1/false]", bt.ErrInvalidRequiredAcks), describe())
 		e.wantClosed("a failure with acks=0", bt.FrameOf(toAll(bt.Topic{Name: "unknown"}, 1, 0, bt.BatchOf("v")), 12, 1, nil))
 		e.conn.Send(toAll(stamped, 1, 0, bt.BatchOf("v")), 12)
 		e.sees("the offset behind a success with acks=0", "2", e.conn.MustProduce(stamped, 0, bt.BatchOf("v")))
@@ -125,7 +128,9 @@ func TestProduceWaitsForFollowersUntilItsOwnTimeout(t *testing.T) {
 		e.counted("a timeout", e.node, counts{
 			"topic_refused_batches_total": 0, `kafka_request_errors_total{api="Produce",error="REQUEST_TIMED_OUT"`: 1,
 		}, func() {
-			e.takes("a timeout of 350 ms", 345*time.Millisecond, 20*time.Millisecond, func() { e.sees("its answer", "7/2", hasty()) })
+			e.takes("a timeout of 350 ms", 345*time.Millisecond, 20*time.Millisecond, func() {
+				e.sees("its answer", fmt.Sprintf("%d/2", bt.ErrRequestTimedOut), hasty())
+			})
 		})
 		e.sees("the committed records", "1", e.conn.LogEnd(topic, 0))
 		thaw()
@@ -141,10 +146,12 @@ func TestProduceFailsAndNothingIsCommittedBelowMinISR(t *testing.T) {
 		e.fill(topic, 0, 1, 10)
 		thaw := hang(e.Nodes[2], ".msg")
 		e.counted("a follower that lags", e.node, counts{"replication_isr_shrinks_total": 1}, func() {
-			e.takes("the wait for it", 1500*time.Millisecond, 1100*time.Millisecond, func() { e.sees("the answer", "20/1", e.awaiting(topic, 60_000)()) })
+			e.takes("the wait for it", 1500*time.Millisecond, 1100*time.Millisecond, func() {
+				e.sees("the answer", fmt.Sprintf("%d/1", bt.ErrNotEnoughAfterAppend), e.awaiting(topic, 60_000)())
+			})
 		})
 		e.wantLogged(e.node, `msg="ISR changed" topic=`+topic.Name)
-		e.sees("the next answers, with acks=all and acks=1", "19/-1 2", e.awaiting(topic, 60_000)(),
+		e.sees("the next answers, with acks=all and acks=1", fmt.Sprintf("%d/-1 2", bt.ErrNotEnoughReplicas), e.awaiting(topic, 60_000)(),
 			produce(e.conn, toAll(topic, 1, 1, bt.BatchOf("v")))[0].BaseOffset)
 		time.Sleep(time.Second) // The other follower has both records.
 		e.sees("the committed records", "1", e.conn.LogEnd(topic, 0))
@@ -164,7 +171,8 @@ func TestLeaderThatIsCutOffEndsItsWaitsAndNamesItsSuccessor(t *testing.T) {
 		heal := isolate(e.node, e.Others(e.node)...)
 		poll := send[*kmsg.FetchResponse](e.dial(e.node), bt.FetchRequest(16, 60_000, topic, bt.FetchFrom{Offset: 2}))
 		e.takes("the end of the lease", time.Second, 4*time.Second, func() {
-			e.sees("the answers to a Produce and a long poll", "6/-1 6", e.awaiting(topic, 60_000)(), poll().Topics[0].Partitions[0].ErrorCode)
+			e.sees("the answers to a Produce and a long poll", fmt.Sprintf("%[1]d/-1 %[1]d", bt.ErrNotLeader),
+				e.awaiting(topic, 60_000)(), poll().Topics[0].Partitions[0].ErrorCode)
 		})
 		successor := e.Node(e.Nodes[1].AwaitPartition(e.T, topic, 0, func(p bt.Partition) bool { return p.Leader > 1 }).Leader)
 		e.dial(successor).MustProduce(topic, 0, numbered(2, 10))
@@ -193,9 +201,9 @@ func (e *exact) wantEpochsChecked(leader *bt.Node, topic bt.Topic) {
 	e.sees("a client that is in step"+fields, "0 3 true -1 -1 -1 0", ask(2, 1, 0))
 	e.sees("one with a stray record"+fields, "0 3 false 0 2 -1 0", ask(3, 1, 0))
 	e.sees("one with more stray records than the log has"+fields, "0 3 false 0 2 -1 0", ask(9, 1, 0))
-	e.sees("one with records of the future"+fields, "1 -1 false -1 -1 -1 0", ask(2, 1, 5))
-	e.sees("one that knows an old leader"+fields, "74 -1 false -1 -1 1 1", ask(2, 0, -1))
-	e.sees("one that knows a newer leader"+fields, "75 -1 false -1 -1 -1 0", ask(2, 2, -1))
+	e.sees("one with records of the future"+fields, fmt.Sprintf("%d -1 false -1 -1 -1 0", bt.ErrOffsetOutOfRange), ask(2, 1, 5))
+	e.sees("one that knows an old leader"+fields, fmt.Sprintf("%d -1 false -1 -1 1 1", bt.ErrFencedLeaderEpoch), ask(2, 0, -1))
+	e.sees("one that knows a newer leader"+fields, fmt.Sprintf("%d -1 false -1 -1 -1 0", bt.ErrUnknownLeaderEpoch), ask(2, 2, -1))
 }
 
 // A record is checked while it is encoded, when the partition has begun a write for it.
@@ -206,16 +214,17 @@ func TestRecordThatIsRefusedLeavesItsPartitionIdle(t *testing.T) {
 		topic := e.newTopic(1, "cleanup.policy=compact")
 		valid, keyless := bt.NewBatch(keyed("k", nil)), bt.NewBatch(keyed("k", nil), bt.Record{Value: []byte("v")})
 		code := func(b *bt.Batch) int16 { return produce(e.conn, toAll(topic, 1, -1, b))[0].ErrorCode }
-		e.sees("the codes and the log end", "87 0 87 1", code(keyless), code(valid), code(keyless), e.conn.LogEnd(topic, 0))
+		e.sees("the codes and the log end", fmt.Sprint(bt.ErrInvalidRecord, 0, bt.ErrInvalidRecord, 1),
+			code(keyless), code(valid), code(keyless), e.conn.LogEnd(topic, 0))
 		release := e.hold(disktest.KindWrite, folderOf(topic, 0))
 		first := send[*kmsg.ProduceResponse](e.dial(e.node), toAll(topic, 1, -1, valid))
 		time.Sleep(time.Millisecond) // Its write begins.
 		second := send[*kmsg.ProduceResponse](e.dial(e.node), toAll(topic, 1, -1, valid))
 		time.Sleep(time.Millisecond) // It is gathered.
-		e.sees("the code behind a gathered batch", "87", code(keyless))
+		e.sees("the code behind a gathered batch", fmt.Sprint(bt.ErrInvalidRecord), code(keyless))
 		release()
 		e.sees("the offsets", "1 2", first().Topics[0].Partitions[0].BaseOffset, second().Topics[0].Partitions[0].BaseOffset)
-		e.sees("the last code, and the leased bytes", "87 0", code(keyless), e.sumOf(e.node, "pool_leased_bytes", ""))
+		e.sees("the last code, and the leased bytes", fmt.Sprint(bt.ErrInvalidRecord, 0), code(keyless), e.sumOf(e.node, "pool_leased_bytes", ""))
 		e.takes("a stop", 0, time.Second, func() { e.node.Stop(e.T) })
 		e.begin()
 	})
@@ -244,7 +253,7 @@ func TestAppendDuringAHandoverIsAnsweredByTheOutcome(t *testing.T) {
 			time.Sleep(100 * time.Millisecond) // The leader waits for the follower.
 			e.takes("the held appends", 390*time.Millisecond, 200*time.Millisecond, func() {
 				for _, receive := range []func() *kmsg.ProduceResponse{write(5), write(6), write(7)} {
-					e.sees("the code", "6", receive().Topics[0].Partitions[0].ErrorCode)
+					e.sees("the code", fmt.Sprint(bt.ErrNotLeader), receive().Topics[0].Partitions[0].ErrorCode)
 				}
 			})
 			stopping.Wait()
@@ -265,7 +274,7 @@ func TestProduceForAKnownAndANewTopicIsAnsweredOnce(t *testing.T) {
 		req.Topics = append(req.Topics, toAll(bt.Topic{Name: "unknown"}, 1, -1, numbered(0, 10)).Topics...)
 		e.takes("the request", 100*time.Millisecond, 150*time.Millisecond, func() {
 			topics := send[*kmsg.ProduceResponse](e.dial(late), req)().Topics
-			e.sees("its codes", "0 3", topics[0].Partitions[0].ErrorCode, topics[1].Partitions[0].ErrorCode)
+			e.sees("its codes", fmt.Sprint(0, bt.ErrUnknownTopicOrPartition), topics[0].Partitions[0].ErrorCode, topics[1].Partitions[0].ErrorCode)
 		})
 		late.Host().Delay = 0
 	})
@@ -277,7 +286,7 @@ func TestBatchThatIsStoredAndTimesOutIsNotCountedAsRefused(t *testing.T) {
 		topic := p.newTopic(1)
 		resume := hang(p.follower, ".msg")
 		e.counted("the first batch", p.leader, counts{"topic_refused_batches_total": 0}, func() {
-			e.sees("its answer", "7/0", e.awaiting(topic, 50)())
+			e.sees("its answer", fmt.Sprintf("%d/0", bt.ErrRequestTimedOut), e.awaiting(topic, 50)())
 		})
 		resume()
 	})

@@ -208,7 +208,8 @@ func TestBatchThatItsMarkerOvertakesOpensNoTransaction(t *testing.T) {
 		}
 		e.sees("the abort", "0", x.End(3, false))
 		topics := receive().Topics
-		e.sees("the codes of the first batch and of the late one", "0 48", topics[0].Partitions[0].ErrorCode, topics[2].Partitions[0].ErrorCode)
+		e.sees("the codes of the first batch and of the late one", fmt.Sprint(0, bt.ErrInvalidTxnState),
+			topics[0].Partitions[0].ErrorCode, topics[2].Partitions[0].ErrorCode)
 		leader.Host().Delay = 0
 	})
 }
@@ -228,7 +229,7 @@ func TestLeaderThatStopsAcknowledgesNothingInANewEpoch(t *testing.T) {
 		held := send[*kmsg.ProduceResponse](e.conn, toAll(topic, 1, 1, numbered(2, 10)))
 		e.conn = e.dial(third)
 		e.reassign(topic, 0, p.leader.ID, p.follower.ID)
-		e.sees("the code of the held append", "6", held().Topics[0].Partitions[0].ErrorCode)
+		e.sees("the code of the held append", fmt.Sprint(bt.ErrNotLeader), held().Topics[0].Partitions[0].ErrorCode)
 		p.leader.AwaitExit(e.T)
 		e.begin()
 	})

@@ -3,6 +3,7 @@
 package scenario
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -21,14 +22,14 @@ func TestN85ReplacedLeaderReportsNoGapInTheSequence(t *testing.T) {
 		send := func(n *bt.Node, sequence int32) int16 {
 			return lab.WireClient{T: s.T, Node: n, Topic: p.Topic}.Produce(-1, lab.OneRecord().Idempotent(id, epoch, sequence)).ErrorCode
 		}
-		lab.Sees(s.T, "the first batch and a real gap", "0 45", send(old, 0), send(old, 2))
+		lab.Sees(s.T, "the first batch and a real gap", fmt.Sprint(0, bt.ErrOutOfOrderSequence), send(old, 0), send(old, 2))
 
 		// The controller fences a node at once whose port refuses it, while that node still trusts its lease.
 		block(kernel.Reject, route{controller.Host(), old.Host()})
 		old.Host().ResetConnections(1)
 		heir := p.AwaitSuccessor(old)
 		s.Await("the heir takes the second batch", func() bool { return send(heir, 1) == 0 })
-		lab.Sees(s.T, "the third batch at the old leader and at its heir", "6 0", send(old, 2), send(heir, 2))
+		lab.Sees(s.T, "the third batch at the old leader and at its heir", fmt.Sprint(bt.ErrNotLeader, 0), send(old, 2), send(heir, 2))
 	})
 }
 
@@ -81,7 +82,8 @@ func TestSequencesAndEpochsAreCheckedAlikeByEachLeader(t *testing.T) {
 			}
 			s.Await("a new epoch begins at sequence 0", func() bool { return send(epoch, 0) == 0 })
 			end := w.LogEnd()
-			lab.Sees(s.T, "the next batch, a retry, a gap, an old epoch, and a new one that does not begin at 0", "0 0 45 47 45",
+			lab.Sees(s.T, "the next batch, a retry, a gap, an old epoch, and a new one that does not begin at 0",
+				fmt.Sprint(0, 0, bt.ErrOutOfOrderSequence, bt.ErrInvalidProducerEpoch, bt.ErrOutOfOrderSequence),
 				send(epoch, 1), send(epoch, 0), send(epoch, 3), send(epoch-1, 2), send(epoch+1, 2))
 			bt.Want(s.T, "records stored", w.LogEnd()-end, 1)
 			s.kill(leader)

@@ -100,7 +100,7 @@ func TestSlowWriteTimesOutOnlyForAcksAll(t *testing.T) {
 		e.begin()
 		topic := e.newTopic(1)
 		e.fill(topic, 0, 1, 10)
-		for acks, want := range map[int16]string{1: "0", -1: "7"} {
+		for acks, want := range map[int16]string{1: "0", -1: fmt.Sprint(bt.ErrRequestTimedOut)} {
 			time.AfterFunc(2*time.Second, e.hold(disktest.KindWrite, folderOf(topic, 0)))
 			req := toAll(topic, 1, acks, bt.BatchOf("v"))
 			req.TimeoutMillis = 100
@@ -156,7 +156,7 @@ func TestDiskThatHangsRefusesFurtherAppendsAtOnce(t *testing.T) {
 		time.Sleep(time.Minute) // The disk counts as stalled.
 		e.counted("a further append", e.node, counts{"engine_gathered_bytes": 0}, func() {
 			e.takes("its answer", 0, atOnce, func() {
-				e.sees("its code", "6", produce(e.dial(e.node), toAll(topic, 1, -1, numbered(2, 10)))[0].ErrorCode)
+				e.sees("its code", fmt.Sprint(bt.ErrNotLeader), produce(e.dial(e.node), toAll(topic, 1, -1, numbered(2, 10)))[0].ErrorCode)
 			})
 		})
 	})

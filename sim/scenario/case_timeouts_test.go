@@ -75,7 +75,7 @@ func TestT41IdleTransactionalIDExpires(t *testing.T) {
 		x := c.NewTransactor(topic)
 		time.Sleep(59 * time.Second)
 		lab.Sees(t, "before the expiry", "0", x.Describe().ErrorCode)
-		bt.Eventually(t, "the id expires", func() bool { return x.Describe().ErrorCode == 105 })
+		bt.Eventually(t, "the id expires", func() bool { return x.Describe().ErrorCode == bt.ErrTransactionalIDNotFound })
 		lab.Sees(t, "expired", "49 49 49 49", x.Produce(12, "a"), x.Add(), x.Stage(5, "g", 1), x.End(5, false))
 		old := x.ProducerID
 		lab.Sees(t, "code, new id, epoch", "0 true 0", x.Bump(5), x.ProducerID != old, x.Epoch)

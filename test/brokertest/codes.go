@@ -8,12 +8,15 @@ const (
 	ErrUnknownTopicOrPartition = 3
 	ErrLeaderNotAvailable      = 5
 	ErrNotLeader               = 6
+	ErrRequestTimedOut         = 7
 	ErrMessageTooLarge         = 10
 	ErrMetadataTooLarge        = 12
 	ErrNetwork                 = 13
 	ErrNotCoordinator          = 16
 	ErrInvalidTopic            = 17
 	ErrRecordListTooLarge      = 18
+	ErrNotEnoughReplicas       = 19
+	ErrNotEnoughAfterAppend    = 20
 	ErrInvalidRequiredAcks     = 21
 	ErrIllegalGeneration       = 22
 	ErrInconsistentProtocol    = 23
@@ -32,6 +35,7 @@ const (
 	ErrPolicyViolation         = 44
 	ErrOutOfOrderSequence      = 45
 	ErrInvalidProducerEpoch    = 47
+	ErrInvalidTxnState         = 48
 	ErrKafkaStorage            = 56
 	ErrNonEmptyGroup           = 68
 	ErrGroupNotFound           = 69
@@ -48,6 +52,7 @@ const (
 	ErrThrottlingQuotaExceeded = 89
 	ErrUnknownTopicID          = 100
 	ErrInconsistentTopicID     = 103
+	ErrTransactionalIDNotFound = 105
 	ErrFetchSessionTopicID     = 106
 	ErrFencedEpoch             = 110
 	ErrUnreleasedInstance      = 111

@@ -109,6 +109,6 @@ func TestW44LettersWaitForTheirTopic(t *testing.T) {
 		q.awaitOffset("start 2 lag 0")
 	}
 	c := queues[0].conn
-	codes(t, "letters", "[3 0 0 0]", int16(c.LogEnd(good, 0)), int16(c.LogEnd(bad[1], 0)),
+	numbers(t, "letters", "[3 0 0 0]", int16(c.LogEnd(good, 0)), int16(c.LogEnd(bad[1], 0)),
 		int16(c.LogEnd(bad[2], 0)), int16(c.LogEnd(bad[3], 0)))
 }

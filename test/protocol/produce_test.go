@@ -69,7 +69,7 @@ func TestC05RecordsEmptyNullOrShort(t *testing.T) {
 		bt.WantOneOf(t, what, answers[0].ErrorCode, codes...)
 		bt.Want(t, what+": base offset", answers[0].BaseOffset, -1)
 		bt.Want(t, what+": log start", answers[0].LogStartOffset, -1)
-		if codes[0] == bt.ErrInvalidRecord || bt.Outside() == "" { // Apache Kafka fails the whole request with code 2
+		if codes[0] == bt.ErrInvalidRecord || bt.Outside() == "" { // Apache Kafka fails the whole request with CORRUPT_MESSAGE
 			bt.Want(t, what+": the good partition", answers[1].ErrorCode, bt.ErrNone)
 		}
 	}

@@ -39,8 +39,8 @@ func TestW56WaitingLettersOutlastOperators(t *testing.T) {
 	q := newWorkQueue(t, []int{3}, deadLetterTopic+"="+missing)
 	group, topic := q.a.Group, q.topic.Name
 	q.see("0-2#1, ok", q.a.Take(), q.a.Ack("0-2aja"))
-	codes(t, "delete with a member, leave", "[68 0]", q.conn.DeleteGroup(group), q.member.Leave())
-	codes(t, "delete the group, delete its offsets, skip the letter", fmt.Sprint([]int16{refused, refused, refused}),
+	codes(t, "delete with a member, leave", "[NON_EMPTY_GROUP 0]", q.conn.DeleteGroup(group), q.member.Leave())
+	codes(t, "delete the group, delete its offsets, skip the letter", errorNames(refused, refused, refused),
 		q.conn.DeleteGroup(group), q.conn.DeleteShareOffsets(group, topic), q.conn.AlterShareOffset(group, topic, 0, 2))
 	codes(t, "reset another partition, and this one to before the letter", "[0 0]",
 		q.conn.AlterShareOffset(group, topic, 1, 0), q.conn.AlterShareOffset(group, topic, 0, 1))

@@ -124,11 +124,11 @@ func TestT34ListOffsetsByIsolationLevel(t *testing.T) {
 			return int16(x.Conn.Request(req, 9).(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0].Offset)
 		})
 	}
-	codes(t, "read_uncommitted", "[3 0 2 0 1 2]", list(0, -1, -2, -3, began-1000, began, later)...)
-	codes(t, "read_committed", "[1 0 -1 0 -1 -1]", list(1, -1, -2, -3, began-1000, began, later)...)
+	numbers(t, "read_uncommitted", "[3 0 2 0 1 2]", list(0, -1, -2, -3, began-1000, began, later)...)
+	numbers(t, "read_committed", "[1 0 -1 0 -1 -1]", list(1, -1, -2, -3, began-1000, began, later)...)
 	codes(t, "abort", "[0]", x.End(5, false))
 	x.AwaitState("CompleteAbort")
-	codes(t, "aborted records count", "[4 1]", list(1, -1, began)...)
+	numbers(t, "aborted records count", "[4 1]", list(1, -1, began)...)
 }
 
 func TestT35DeleteRecordsInsideATransaction(t *testing.T) {
@@ -162,7 +162,8 @@ func TestT36CommitIsReadableWhenItReturns(t *testing.T) {
 
 func TestT37DescribeAndListTransactions(t *testing.T) {
 	x := newTransactor(t)
-	codes(t, "unknown, empty", "[105 42]", each(strangers(x)[3:], func(y *bt.Transactor) int16 { return y.Describe().ErrorCode })...)
+	codes(t, "unknown, empty", "[TRANSACTIONAL_ID_NOT_FOUND INVALID_REQUEST]",
+		each(strangers(x)[3:], func(y *bt.Transactor) int16 { return y.Describe().ErrorCode })...)
 	idle, began := x.Conn.NewTransactor(x.Topic), bt.Now()
 	codes(t, "produce", "[0]", x.Produce(12, "a"))
 	bt.Want(t, "started", x.Describe().StartTimestamp >= began, true)
@@ -176,7 +177,7 @@ func TestT37DescribeAndListTransactions(t *testing.T) {
 			states = append(states, s.TransactionState)
 		}
 		slices.Sort(states)
-		bt.Want(t, "code, states, unknown filters", fmt.Sprint(resp.ErrorCode, states, resp.UnknownStateFilters), want)
+		bt.Want(t, "code, states, unknown filters", fmt.Sprint(errorName(resp.ErrorCode), " ", states, resp.UnknownStateFilters), want)
 	}
 	type request = kmsg.ListTransactionsRequest
 	f("0 [Empty Ongoing] []", func(r *request) { r.TransactionalIDPattern = new("") })
@@ -185,7 +186,7 @@ func TestT37DescribeAndListTransactions(t *testing.T) {
 	f("0 [Ongoing] []", func(r *request) { r.ProducerIDFilters = r.ProducerIDFilters[1:] })
 	f("0 [Empty] []", func(r *request) { r.DurationFilterMillis = 3_600_000 })
 	f("0 [] []", func(r *request) { r.StateFilters, r.TransactionalIDPattern = []string{"Empty"}, &x.ID })
-	f("128 [] []", func(r *request) { r.TransactionalIDPattern = new("(") })
+	f("INVALID_REGULAR_EXPRESSION [] []", func(r *request) { r.TransactionalIDPattern = new("(") })
 }
 
 func producers(x *bt.Transactor) []kmsg.DescribeProducersResponseTopicPartitionActiveProducer {
@@ -217,8 +218,9 @@ func TestT39WriteTxnMarkersChecksEpochs(t *testing.T) {
 		return x.Conn.Request(req, 2).(*kmsg.WriteTxnMarkersResponse).Markers[0].Topics[0].Partitions[0].ErrorCode
 	}
 	codes(t, "open", "[0 0]", x.Init(60_000), x.Produce(12, "a"))
-	codes(t, "behind, not bumped, no partition", "[47 47 3]", abort(strangers(x)[0], 5, 0, 0), abort(x, 5, 2, 0), abort(x, 5, 0, 1))
-	codes(t, "abort, older coordinator, again, unknown producer", "[0 52 0 0]",
+	codes(t, "behind, not bumped, no partition", "[INVALID_PRODUCER_EPOCH INVALID_PRODUCER_EPOCH UNKNOWN_TOPIC_OR_PARTITION]",
+		abort(strangers(x)[0], 5, 0, 0), abort(x, 5, 2, 0), abort(x, 5, 0, 1))
+	codes(t, "abort, older coordinator, again, unknown producer", "[0 TRANSACTION_COORDINATOR_FENCED 0 0]",
 		abort(x, 5, 0, 0), abort(x, 4, 0, 0), abort(x, 5, 0, 0), abort(strangers(x)[2], 0, 0, 0))
 	bt.Want(t, "log", committed(t, x), "4 batches, stable 4, high 4, aborted from [0]")
 	wantState(t, x, "Ongoing 1 1")

@@ -66,7 +66,7 @@ func TestT15InitProducerIDBumpsTheEpoch(t *testing.T) {
 	bt.Want(t, "id, epoch, timeout", fmt.Sprint(x.ProducerID, x.Epoch, x.Describe().TimeoutMillis), fmt.Sprint(first, 2, 900_000))
 	again := *x
 	codes(t, "with its epoch, twice", "[0 0]", x.Bump(5), again.Bump(5))
-	codes(t, "epochs", "[3 3]", x.Epoch, again.Epoch)
+	bt.Want(t, "epochs", fmt.Sprint(x.Epoch, again.Epoch), "3 3")
 	codes(t, "over its own open transaction", "[0 0]", x.Produce(12, "a"), x.Bump(5))
 	wantState(t, x, "Empty 4 0")
 	codes(t, "over another's", "[0 0]", x.Produce(12, "b"), x.Init(60_000))
@@ -76,12 +76,16 @@ func TestT15InitProducerIDBumpsTheEpoch(t *testing.T) {
 
 func TestT16InitProducerIDRefusals(t *testing.T) {
 	x := newTransactor(t)
-	codes(t, "timeouts", "[50 50 50 50 0]", each([]int32{0, -1, 900_001, math.MaxInt32, 1000}, x.Init)...)
-	codes(t, "strangers, v3", "[47 47 47]", each(strangers(x)[:3], func(y *bt.Transactor) int16 { return y.Bump(3) })...)
+	codes(t, "timeouts",
+		"[INVALID_TRANSACTION_TIMEOUT INVALID_TRANSACTION_TIMEOUT INVALID_TRANSACTION_TIMEOUT INVALID_TRANSACTION_TIMEOUT 0]",
+		each([]int32{0, -1, 900_001, math.MaxInt32, 1000}, x.Init)...)
+	codes(t, "strangers, v3", "[INVALID_PRODUCER_EPOCH INVALID_PRODUCER_EPOCH INVALID_PRODUCER_EPOCH]",
+		each(strangers(x)[:3], func(y *bt.Transactor) int16 { return y.Bump(3) })...)
 	all := strangers(x)
-	codes(t, "strangers", "[90 90 90 0 42]", each(all, func(y *bt.Transactor) int16 { return y.Bump(4) })...)
+	codes(t, "strangers", "[PRODUCER_FENCED PRODUCER_FENCED PRODUCER_FENCED 0 INVALID_REQUEST]",
+		each(all, func(y *bt.Transactor) int16 { return y.Bump(4) })...)
 	bt.Want(t, "an unknown transactional id starts anew", all[3].ProducerID != x.ProducerID && all[3].Epoch == 0, true)
-	codes(t, "an id without an epoch", "[42]", unlike(x, func(y *bt.Transactor) { y.Epoch = -1 }).Bump(5))
+	codes(t, "an id without an epoch", "[INVALID_REQUEST]", unlike(x, func(y *bt.Transactor) { y.Epoch = -1 }).Bump(5))
 	plain := x.Conn.Request(&kmsg.InitProducerIDRequest{ProducerID: x.ProducerID, ProducerEpoch: x.Epoch}, 5).(*kmsg.InitProducerIDResponse)
 	bt.Want(t, "no transactional id", fmt.Sprint(plain.ErrorCode, plain.ProducerID != x.ProducerID, plain.ProducerEpoch), "0 true 0")
 	wantState(t, x, "Empty 1 0")
@@ -106,7 +110,7 @@ func TestT17LastEpochGivesWayToANewProducerID(t *testing.T) {
 	}
 	codes(t, "produce", "[0]", x.Produce(12, "a"))
 	old, again := *x, *x
-	codes(t, "commit; the old id produces, and repeats its commit", "[0 47 0]",
+	codes(t, "commit; the old id produces, and repeats its commit", "[0 INVALID_PRODUCER_EPOCH 0]",
 		completed(x, 5), old.Produce(12, "late"), again.End(5, true))
 	bt.Want(t, "new id", x.ProducerID != old.ProducerID && x.Epoch == 0 && again.ProducerID == x.ProducerID, true)
 	codes(t, "goes on", "[0 0]", x.Produce(12, "b"), x.End(5, true))
@@ -134,21 +138,21 @@ func TestT18AddPartitionsEnrolsAllOrNone(t *testing.T) {
 	x := newWideTransactor(t, 4)
 	req := x.AddRequest(0, 7)
 	req.Topics = append(req.Topics, kmsg.AddPartitionsToTxnRequestTopic{Topic: bt.FreshName("missing"), Partitions: []int32{0}})
-	codes(t, "one good partition", "[55 3 3]", added(x, 3, req)...)
+	codes(t, "one good partition", "[OPERATION_NOT_ATTEMPTED UNKNOWN_TOPIC_OR_PARTITION UNKNOWN_TOPIC_OR_PARTITION]", added(x, 3, req)...)
 	codes(t, "nothing, v3", "[]", added(x, 3, &kmsg.AddPartitionsToTxnRequest{TransactionalID: x.ID, ProducerID: x.ProducerID})...)
 	codes(t, "nothing, v5", "[]", added(x, 5, &kmsg.AddPartitionsToTxnRequest{})...)
 	verify := x.AddRequest(0, 3)
 	verify.Transactions[0].VerifyOnly = true
-	codes(t, "verified before", "[120 120]", added(x, 4, verify)...)
+	codes(t, "verified before", "[TRANSACTION_ABORTABLE TRANSACTION_ABORTABLE]", added(x, 4, verify)...)
 	wantState(t, x, "Empty 0 0")
 	for version := range int16(6) {
 		codes(t, "add", "[0]", added(x, version, x.AddRequest(int32(version%3)))...)
 	}
-	codes(t, "verified after", "[0 120]", added(x, 5, verify)...)
+	codes(t, "verified after", "[0 TRANSACTION_ABORTABLE]", added(x, 5, verify)...)
 	wantState(t, x, "Ongoing 0 3")
 	codes(t, "commit", "[0 0]", x.Produce(11, "a"), x.End(4, true))
 	wantState(t, x, "CompleteCommit 0 0")
-	codes(t, "a marker in each", "[2 1 1 0]", each([]int32{0, 1, 2, 3}, func(p int32) int16 { return int16(x.Conn.LogEnd(x.Topic, p)) })...)
+	numbers(t, "a marker in each", "[2 1 1 0]", each([]int32{0, 1, 2, 3}, func(p int32) int16 { return int16(x.Conn.LogEnd(x.Topic, p)) })...)
 }
 
 func TestT19StrangersAreRefused(t *testing.T) {
@@ -158,7 +162,8 @@ func TestT19StrangersAreRefused(t *testing.T) {
 		t.Helper()
 		codes(t, what, want, each(strangers(x), send)...)
 	}
-	const older, newer = "[47 47 49 49 42]", "[90 90 49 49 42]"
+	const older = "[INVALID_PRODUCER_EPOCH INVALID_PRODUCER_EPOCH INVALID_PRODUCER_ID_MAPPING INVALID_PRODUCER_ID_MAPPING INVALID_REQUEST]"
+	const newer = "[PRODUCER_FENCED PRODUCER_FENCED INVALID_PRODUCER_ID_MAPPING INVALID_PRODUCER_ID_MAPPING INVALID_REQUEST]"
 	for version, want := range []string{older, older, newer, newer} {
 		f("AddPartitionsToTxn", want, func(y *bt.Transactor) int16 { return added(y, int16(version), y.AddRequest(1))[0] })
 		f("AddOffsetsToTxn", want, func(y *bt.Transactor) int16 { return y.AddGroup(int16(version), group) })
@@ -168,7 +173,7 @@ func TestT19StrangersAreRefused(t *testing.T) {
 	f("TxnOffsetCommit", older, func(y *bt.Transactor) int16 { return y.Stage(5, group, 1) })
 	for _, version := range []int16{9, 11, 12} {
 		f("Produce to another partition", older, func(y *bt.Transactor) int16 { return y.Produce(version, "b", 1) })
-		codes(t, "Produce to its partition", "[47 47 49]",
+		codes(t, "Produce to its partition", "[INVALID_PRODUCER_EPOCH INVALID_PRODUCER_EPOCH INVALID_PRODUCER_ID_MAPPING]",
 			each(strangers(x)[:3], func(y *bt.Transactor) int16 { return y.Produce(version, "b") })...)
 	}
 	wantState(t, x, "Ongoing 1 1")
@@ -177,10 +182,10 @@ func TestT19StrangersAreRefused(t *testing.T) {
 
 func TestT20ProduceEnrolsItsPartitions(t *testing.T) {
 	x := newWideTransactor(t, 64)
-	codes(t, "by name, by id, no partition", "[0 0 3]", x.Produce(12, "a", 0),
+	codes(t, "by name, by id, no partition", "[0 0 UNKNOWN_TOPIC_OR_PARTITION]", x.Produce(12, "a", 0),
 		x.Produce(13, "a", 1), produced(x, 12, unknownPartition(x))[0])
 	missing := unlike(x, func(y *bt.Transactor) { y.Topic = bt.Topic{Name: bt.FreshName("missing"), ID: [16]byte{1}} })
-	codes(t, "no topic", "[3 100]", missing.Produce(12, "a"), missing.Produce(13, "a"))
+	codes(t, "no topic", "[UNKNOWN_TOPIC_OR_PARTITION UNKNOWN_TOPIC_ID]", missing.Produce(12, "a"), missing.Produce(13, "a"))
 	wantState(t, x, "Ongoing 0 2")
 	unanswered, leaderOnly := x.ProduceRequest("a", 2), x.ProduceRequest("a", 3)
 	unanswered.Acks, leaderOnly.Acks = 0, 1
@@ -245,15 +250,16 @@ func TestT22BatchesThatDoNotFitTheTransaction(t *testing.T) {
 	}
 	anonymous := x.ProduceRequest("a")
 	anonymous.TransactionID = nil
-	codes(t, "no transactional id", "[53]", produced(x, 12, anonymous)...)
-	codes(t, "two producers", "[49 49]",
+	codes(t, "no transactional id", "[TRANSACTIONAL_ID_AUTHORIZATION_FAILED]", produced(x, 12, anonymous)...)
+	codes(t, "two producers", "[INVALID_PRODUCER_ID_MAPPING INVALID_PRODUCER_ID_MAPPING]",
 		send(batch(x.ProducerID, 0, bt.TransactionalBit), batch(x.ProducerID+1, 0, bt.TransactionalBit))...)
-	codes(t, "no producer id", "[87]", send(batch(-1, -1, bt.TransactionalBit))...)
-	codes(t, "markers", "[87 87]", send(batch(x.ProducerID, 0, bt.TransactionalBit|bt.ControlBit), batch(-1, -1, bt.ControlBit))...)
+	codes(t, "no producer id", "[INVALID_RECORD]", send(batch(-1, -1, bt.TransactionalBit))...)
+	codes(t, "markers", "[INVALID_RECORD INVALID_RECORD]",
+		send(batch(x.ProducerID, 0, bt.TransactionalBit|bt.ControlBit), batch(-1, -1, bt.ControlBit))...)
 	codes(t, "idempotent, before", "[0]", send(batch(x.ProducerID, 0, 0))...)
 	wantState(t, x, "Empty 0 0")
 	codes(t, "beside a plain batch", "[0 0]", send(batch(x.ProducerID, 1, bt.TransactionalBit), bt.BatchOf("plain"))...)
-	codes(t, "idempotent, inside", "[48]", send(batch(x.ProducerID, 2, 0))...)
+	codes(t, "idempotent, inside", "[INVALID_TXN_STATE]", send(batch(x.ProducerID, 2, 0))...)
 	wantState(t, x, "Ongoing 0 1")
 }
 
@@ -262,17 +268,17 @@ func TestT23SequencesAcrossTransactions(t *testing.T) {
 	at := func(sequence int32) *bt.Transactor {
 		return unlike(x, func(y *bt.Transactor) { y.Sequences[0], y.Sequences[1] = sequence, sequence })
 	}
-	codes(t, "the first ever with sequence 5", "[45]", at(5).Produce(12, "a"))
+	codes(t, "the first ever with sequence 5", "[OUT_OF_ORDER_SEQUENCE_NUMBER]", at(5).Produce(12, "a"))
 	wantState(t, x, "Ongoing 0 1")
 	first := *x
-	codes(t, "two, a gap", "[0 0 45]", x.Produce(12, "a"), x.Produce(12, "b"), at(3).Produce(12, "c"))
+	codes(t, "two, a gap", "[0 0 OUT_OF_ORDER_SEQUENCE_NUMBER]", x.Produce(12, "a"), x.Produce(12, "b"), at(3).Produce(12, "c"))
 	again := x.Conn.Request(first.ProduceRequest("a"), 12).(*kmsg.ProduceResponse).Topics[0].Partitions[0]
 	bt.Want(t, "repeated", fmt.Sprint(again.ErrorCode, again.BaseOffset), "0 0")
-	codes(t, "repeated after a bump", "[0 47]", completed(x, 5), first.Produce(12, "a"))
-	codes(t, "a bump restarts them", "[45 0]", at(2).Produce(12, "c"), x.Produce(12, "c"))
-	codes(t, "repeated after an old end", "[0 120]", completed(x, 4), at(0).Produce(11, "c"))
+	codes(t, "repeated after a bump", "[0 INVALID_PRODUCER_EPOCH]", completed(x, 5), first.Produce(12, "a"))
+	codes(t, "a bump restarts them", "[OUT_OF_ORDER_SEQUENCE_NUMBER 0]", at(2).Produce(12, "c"), x.Produce(12, "c"))
+	codes(t, "repeated after an old end", "[0 TRANSACTION_ABORTABLE]", completed(x, 4), at(0).Produce(11, "c"))
 	wantState(t, x, "CompleteCommit 1 0")
-	codes(t, "an old end does not", "[0 45 0]", x.Add(0, 1), at(7).Produce(11, "d"), x.Produce(11, "d"))
+	codes(t, "an old end does not", "[0 OUT_OF_ORDER_SEQUENCE_NUMBER 0]", x.Add(0, 1), at(7).Produce(11, "d"), x.Produce(11, "d"))
 	codes(t, "the first ever with sequence 5, in v11", "[0]", at(5).Produce(11, "a", 1))
 	bt.Want(t, "log", committed(t, x), "5 batches, stable 5, high 6, aborted from []")
 }
@@ -280,21 +286,21 @@ func TestT23SequencesAcrossTransactions(t *testing.T) {
 func TestT24EndTxnWithABump(t *testing.T) {
 	x := newTransactor(t)
 	at := func(epoch int16) *bt.Transactor { return unlike(x, func(y *bt.Transactor) { y.Epoch = epoch }) }
-	codes(t, "nothing written: commit, abort, abort, that again", "[48 0 0 0]",
+	codes(t, "nothing written: commit, abort, abort, that again", "[INVALID_TXN_STATE 0 0 0]",
 		x.End(5, true), x.End(5, false), x.End(5, false), at(1).End(5, false))
 	wantState(t, x, "CompleteAbort 2 0")
 	again := at(2)
 	codes(t, "commit, again", "[0 0 0]", x.Produce(12, "a"), x.End(5, true), again.End(5, true))
-	codes(t, "epochs", "[3 3]", x.Epoch, again.Epoch)
-	codes(t, "abort of the committed one, commit of nothing", "[48 48]", at(2).End(5, false), x.End(5, true))
-	codes(t, "again while the next is open", "[0 90]", x.Produce(12, "b"), at(2).End(5, true))
+	bt.Want(t, "epochs", fmt.Sprint(x.Epoch, again.Epoch), "3 3")
+	codes(t, "abort of the committed one, commit of nothing", "[INVALID_TXN_STATE INVALID_TXN_STATE]", at(2).End(5, false), x.End(5, true))
+	codes(t, "again while the next is open", "[0 PRODUCER_FENCED]", x.Produce(12, "b"), at(2).End(5, true))
 	wantState(t, x, "Ongoing 3 1")
 }
 
 func TestT25EndTxnWithoutABump(t *testing.T) {
 	x := newTransactor(t)
-	codes(t, "nothing written", "[48 48]", x.End(4, true), x.End(4, false))
-	codes(t, "commit, twice again, abort", "[0 0 0 0 0 48]", x.Add(), x.Produce(9, "a"),
+	codes(t, "nothing written", "[INVALID_TXN_STATE INVALID_TXN_STATE]", x.End(4, true), x.End(4, false))
+	codes(t, "commit, twice again, abort", "[0 0 0 0 0 INVALID_TXN_STATE]", x.Add(), x.Produce(9, "a"),
 		x.End(0, true), x.End(3, true), x.End(4, true), x.End(4, false))
 	wantState(t, x, "CompleteCommit 0 0")
 	bt.Want(t, "log", committed(t, x), "2 batches, stable 2, high 2, aborted from []")
@@ -361,12 +367,13 @@ func TestT28OnlyCurrentMembersStageOffsets(t *testing.T) {
 	bt.Settle(t, 1, consumer)
 	f := func(group, member string, epoch int32) {
 		t.Helper()
-		codes(t, "right, behind, ahead, unknown, nobody", "[0 22 22 25 0]", as(group, member, epoch, nil), as(group, member, 0, nil),
+		codes(t, "right, behind, ahead, unknown, nobody", "[0 ILLEGAL_GENERATION ILLEGAL_GENERATION UNKNOWN_MEMBER_ID 0]",
+			as(group, member, epoch, nil), as(group, member, 0, nil),
 			as(group, member, epoch+1, nil), as(group, "stranger", epoch, nil), as(group, "", -1, nil))
 	}
 	f(classic.Group, classic.ID, classic.Generation)
 	f(consumer.Group, consumer.ID, consumer.Epoch)
-	codes(t, "another's instance; no group", "[82 22]",
+	codes(t, "another's instance; no group", "[FENCED_INSTANCE_ID ILLEGAL_GENERATION]",
 		as(classic.Group, "stranger", classic.Generation, classic.Instance), as(bt.FreshName("group"), "", 3, nil))
 }
 
@@ -383,16 +390,18 @@ func TestT58StaleCommittersInVersion6(t *testing.T) {
 	classic.JoinAlone(t)
 	consumer.Join()
 	thread.Beat()
-	f(classic.Group, classic.ID, "[22 22]")
-	f(consumer.Group, consumer.ID, "[22 113]")
-	f(thread.Group, thread.ID, "[22 113]")
-	f(bt.FreshName("group"), "member", "[22 69]")
+	f(classic.Group, classic.ID, "[ILLEGAL_GENERATION ILLEGAL_GENERATION]")
+	f(consumer.Group, consumer.ID, "[ILLEGAL_GENERATION STALE_MEMBER_EPOCH]")
+	f(thread.Group, thread.ID, "[ILLEGAL_GENERATION STALE_MEMBER_EPOCH]")
+	f(bt.FreshName("group"), "member", "[ILLEGAL_GENERATION GROUP_ID_NOT_FOUND]")
 }
 
 func TestT29BadOffsetsInATransaction(t *testing.T) {
 	x, group := newTransactor(t), bt.FreshName("group")
 	type request = kmsg.TxnOffsetCommitRequest
-	codes(t, "no group, topic, partition, topic id; long metadata", "[24 3 3 100 12]", x.Stage(5, "", 1),
+	codes(t, "no group, topic, partition, topic id; long metadata",
+		"[INVALID_GROUP_ID UNKNOWN_TOPIC_OR_PARTITION UNKNOWN_TOPIC_OR_PARTITION UNKNOWN_TOPIC_ID OFFSET_METADATA_TOO_LARGE]",
+		x.Stage(5, "", 1),
 		staged(x, 5, group, func(r *request) { r.Topics[0].Topic += "-missing" }),
 		staged(x, 5, group, func(r *request) { r.Topics[0].Partitions[0].Partition = 1 }),
 		staged(x, 6, group, func(r *request) { r.Topics[0].TopicID[0]++ }),

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	bt "millrace/test/brokertest"
@@ -17,7 +18,29 @@ func newWideTransactor(t *testing.T, partitions int32) *bt.Transactor {
 	return c.NewTransactor(b.NewTopic(t, partitions, nil))
 }
 
+// errorName returns Kafka's name of an error code, or the number of a code that has none, such as 0.
+func errorName(code int16) string {
+	if err := kerr.TypedErrorForCode(code); err != nil && err.Code == code {
+		return err.Message
+	}
+	return fmt.Sprint(code)
+}
+
+func errorNames(codes ...int16) string {
+	var names []string
+	for _, code := range codes {
+		names = append(names, errorName(code))
+	}
+	return fmt.Sprint(names)
+}
+
+// codes compares error codes with a list such as "[0 PRODUCER_FENCED]".
 func codes(t *testing.T, what string, want string, got ...int16) {
+	t.Helper()
+	bt.Want(t, what, errorNames(got...), want)
+}
+
+func numbers(t *testing.T, what string, want string, got ...int16) {
 	t.Helper()
 	bt.Want(t, what, fmt.Sprint(got), want)
 }
@@ -59,11 +82,11 @@ func TestT01T02ReadCommittedSeesOnlyEndedTransactions(t *testing.T) {
 
 func TestT03LateBatchJoinsNoTransaction(t *testing.T) {
 	x := newTransactor(t)
-	codes(t, "not enrolled", "[48 120]", x.Produce(9, "a"), x.Produce(11, "a"))
-	codes(t, "enrolled, and after the end", "[0 0 0 48]", x.Add(), x.Produce(9, "a"), completed(x, 3), x.Produce(9, "late"))
+	codes(t, "not enrolled", "[INVALID_TXN_STATE TRANSACTION_ABORTABLE]", x.Produce(9, "a"), x.Produce(11, "a"))
+	codes(t, "enrolled, and after the end", "[0 0 0 INVALID_TXN_STATE]", x.Add(), x.Produce(9, "a"), completed(x, 3), x.Produce(9, "late"))
 	codes(t, "with a bump", "[0]", x.Produce(12, "b"))
 	late := *x
-	codes(t, "with a bump", "[0 47 0]", completed(x, 5), late.Produce(12, "late"), late.End(5, true))
+	codes(t, "with a bump", "[0 INVALID_PRODUCER_EPOCH 0]", completed(x, 5), late.Produce(12, "late"), late.End(5, true))
 	bt.Want(t, "log", committed(t, x), "4 batches, stable 4, high 4, aborted from []")
 }
 
@@ -72,14 +95,18 @@ func TestT04T05ZombiesAreFenced(t *testing.T) {
 	codes(t, "produce", "[0]", x.Produce(12, "a"))
 	zombie := *x
 	codes(t, "take over", "[0]", x.Init(50))
-	codes(t, "zombie", "[47 90 47 90 47]", zombie.Produce(12, "b"), zombie.Add(),
+	codes(t, "zombie", "[INVALID_PRODUCER_EPOCH PRODUCER_FENCED INVALID_PRODUCER_EPOCH PRODUCER_FENCED INVALID_PRODUCER_EPOCH]",
+		zombie.Produce(12, "b"), zombie.Add(),
 		zombie.Stage(5, "g", 1), zombie.End(5, true), zombie.End(1, true))
 	codes(t, "until the timeout", "[0]", x.Add())
 	x.AwaitState("CompleteAbort")
-	codes(t, "after the timeout", "[47 47 90 90 90 47]", x.Produce(12, "c"),
+	codes(t, "after the timeout",
+		"[INVALID_PRODUCER_EPOCH INVALID_PRODUCER_EPOCH PRODUCER_FENCED PRODUCER_FENCED PRODUCER_FENCED INVALID_PRODUCER_EPOCH]",
+		x.Produce(12, "c"),
 		x.Stage(5, "g", 1), x.Add(), x.End(5, true), x.End(4, true), x.End(1, true))
 	again := *x
-	codes(t, "abort, or a bump with its epoch", "[0 0 3 3]", x.End(5, false), again.Bump(5), x.Epoch, again.Epoch)
+	codes(t, "abort, or a bump with its epoch", "[0 0]", x.End(5, false), again.Bump(5))
+	bt.Want(t, "epochs", fmt.Sprint(x.Epoch, again.Epoch), "3 3")
 	bt.Want(t, "log", committed(t, x), "3 batches, stable 3, high 3, aborted from [0]")
 }
 
@@ -92,10 +119,10 @@ func TestT06OffsetsWaitForTheCommit(t *testing.T) {
 			Topics:        []kmsg.OffsetFetchRequestTopic{{Topic: x.Topic.Name, Partitions: []int32{0}}},
 		}
 		p := x.Conn.Request(req, 7).(*kmsg.OffsetFetchResponse).Topics[0].Partitions[0]
-		return fmt.Sprint(p.ErrorCode, p.Offset)
+		return fmt.Sprint(errorName(p.ErrorCode), " ", p.Offset)
 	}
-	codes(t, "stage", "[48 120 0]", x.Stage(3, group, 5), x.Stage(4, group, 5), x.Stage(5, group, 5))
-	bt.Want(t, "staged", stable(), "88 -1")
+	codes(t, "stage", "[INVALID_TXN_STATE TRANSACTION_ABORTABLE 0]", x.Stage(3, group, 5), x.Stage(4, group, 5), x.Stage(5, group, 5))
+	bt.Want(t, "staged", stable(), "UNSTABLE_OFFSET_COMMIT -1")
 	codes(t, "commit", "[0]", x.End(5, true))
 	bt.Want(t, "committed", stable(), "0 5")
 	codes(t, "abort", "[0 0]", x.Stage(6, group, 9), x.End(5, false))
