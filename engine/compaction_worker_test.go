@@ -95,7 +95,7 @@ func TestCleanInAProcess(t *testing.T) {
 func TestLastAppends(t *testing.T) {
 	s := openTest(t, testOptions(t, t.TempDir()))
 	sh := s.shard(1, ShardConfig{})
-	const producers = 3*lastAppendsStep + 5
+	const producers = 3*producerVisitStep + 5
 	for id := range int64(producers) {
 		put(t, s, sh, id, 0, "k=1")
 	}

@@ -11,11 +11,19 @@ import (
 	"millrace/engine/txnindex"
 )
 
+// Invariants of derived state, beside those of package logstate:
+//
+//   - Shard.states has the order of stateKinds, because checkpoints pair the two by index.
+//   - All kinds are saved in one batch, so that recovery can continue them from one place in the log.
+//   - Offsets that could not be read for the state are recorded with it (state_unread.go). The outcome of a transaction is not
+//     guessed there, and the log is replayed after its repair (state_replayer.go).
+
 // stateKinds lists the state that is derived from a shard's log. Appends, truncation, retention, checkpoints, recovery,
 // moves and deletion all work from this list, so a new kind is one logstate.State and one line here.
 func stateKinds() []stateKind {
 	return []stateKind{
-		{name: "transactions", key: txnindex.Key, open: openTransactions}, // first: open ones pin their producers
+		// Transactions are loaded first, because an open one keeps its producer from being evicted.
+		{name: "transactions", key: txnindex.Key, open: openTransactions},
 		{name: "producers", key: producers.Key, open: openProducers},
 		{name: "epochs", open: openEpochs},
 		{name: "purged", key: keyPurged, open: openPurgeMark},
@@ -75,6 +83,7 @@ func onlyInherited(k *indexstore.ShardRecord) bool {
 	return stored && len(k.States) == 1 && k.Checkpoint == nil && !k.Damaged
 }
 
+// loadStates restores every kind of state from what the index store has of the shard.
 func (sh *Shard) loadStates(k *indexstore.ShardRecord) error {
 	if onlyInherited(k) {
 		return sh.producers.LoadBelow(k.LogStart)
@@ -82,6 +91,7 @@ func (sh *Shard) loadStates(k *indexstore.ShardRecord) error {
 	if k.Checkpoint == nil {
 		return nil
 	}
+
 	for i, kind := range stateKinds() {
 		entries, stored := k.States[kind.key]
 		if err := sh.states[i].Load(&logstate.Checkpoint{Shared: k.Checkpoint, Entries: entries, Stored: stored}); err != nil {
@@ -95,6 +105,7 @@ func (sh *Shard) loadStates(k *indexstore.ShardRecord) error {
 func (sh *Shard) DescribeState() map[string][]string {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
+
 	out := make(map[string][]string)
 	for i, kind := range stateKinds() {
 		out[kind.name] = sh.states[i].Inspect()

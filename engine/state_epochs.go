@@ -32,7 +32,7 @@ func (l *epochLog) Note(a logstate.Append) {
 	l.List = l.Below(start).Assign(a.Header.LeaderEpoch, start)
 }
 
-// Undo keeps a leader's own epoch, even without records.
+// Undo drops the epochs that begin at or above end. A leader keeps its own epoch even without records, since it has announced it.
 func (l *epochLog) Undo(end int64) {
 	if l.shard.following.Load() {
 		l.List = l.Below(end)

@@ -13,7 +13,7 @@ type StateReplay struct{ shard *Shard }
 func NewStateReplay(id model.ShardID, logStart int64) *StateReplay {
 	var o Options
 	o.EnsureDefaults()
-	return &StateReplay{newEmptyShard(newStore(o, nil), id, logStart)}
+	return &StateReplay{shard: newEmptyShard(newStore(o, nil), id, logStart)}
 }
 
 // Segment begins the next segment.

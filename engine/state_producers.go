@@ -27,6 +27,7 @@ func (sh *Shard) checkProducerLocked(a *Append, e Encoder) (*producers.Batch, er
 	if m, ok := e.(*Marker); ok {
 		return sh.producers.CheckMarker(m, sh.leadershipLocked())
 	}
+
 	h := &a.Header
 	if sh.producers.InTransaction(h) {
 		if err := sh.producers.CheckTransaction(h, a.Ticket, sh.leadershipLocked()); err != nil {
@@ -44,6 +45,7 @@ func (sh *Shard) checkProducerLocked(a *Append, e Encoder) (*producers.Batch, er
 	return repeated, err
 }
 
+// leadershipLocked returns what the checks of transactional batches and markers need to know of the log.
 func (sh *Shard) leadershipLocked() producers.Leadership {
 	lead := producers.Leadership{Epoch: sh.leaderEpoch.Load(), EpochStart: sh.epochStart.Load(), HighWatermark: sh.highWatermark.Load()}
 	for _, u := range sh.replayMark.spans() {
@@ -59,8 +61,8 @@ func (sh *Shard) Ticket() Ticket {
 	return sh.producers.Ticket(sh.leaderEpoch.Load())
 }
 
-// CoordinatorEpoch returns the coordinator epoch of a producer's last marker, or -1. Call it after Ticket, so that no marker
-// escapes both.
+// CoordinatorEpoch returns the coordinator epoch of a producer's last marker, or -1. Call it after Ticket: each marker then either
+// shows in the result or voids the ticket.
 func (sh *Shard) CoordinatorEpoch(producerID int64) int32 {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
@@ -92,15 +94,15 @@ func (sh *Shard) ProducersBelow(offset int64) (encoded []byte) {
 	return sh.producers.EncodeBelow(offset)
 }
 
-// countProducersIn is SetBudget for a shard that may be shared.
+// countProducersIn moves the shard's producer states to the budget b, or with nil to none.
 func (sh *Shard) countProducersIn(b *producers.Budget) {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
 	sh.producers.SetBudget(b)
 }
 
-// lastAppendsStep limits how many producers are visited per lock acquisition, since appends wait for the lock.
-const lastAppendsStep = 256
+// producerVisitStep limits how many producers are visited per lock acquisition, since appends wait for the lock.
+const producerVisitStep = 256
 
 // visitProducers calls visit, under the shard's lock, for each producer that has batches. Appends continue during the scan, so
 // a producer may be visited more than once.
@@ -108,7 +110,7 @@ func (sh *Shard) visitProducers(visit func(producers.Recent)) {
 	var at producers.Cursor
 	for done := false; !done; {
 		sh.mu.Lock()
-		done = sh.producers.Scan(&at, lastAppendsStep, visit)
+		done = sh.producers.Scan(&at, producerVisitStep, visit)
 		sh.mu.Unlock()
 	}
 }

@@ -21,9 +21,11 @@ func (sh *Shard) Purged() int64 { return sh.Current().purged.offset.Load() }
 
 // RaisePurged raises Purged to offset, or to the log end if that is lower. The next checkpoint saves it. It does not block.
 func (sh *Shard) RaisePurged(offset int64) {
-	if current := sh.Current(); offset <= max(current.purged.offset.Load(), current.logStart.Load()) {
+	current := sh.Current()
+	if offset <= max(current.purged.offset.Load(), current.logStart.Load()) {
 		return
 	}
+
 	sh.changeRole(func(sh *Shard, _ *deliverer) { sh.purged.raise(min(offset, sh.logEnd.Load())) })
 	sh.Current().noteChanged(0)
 }
@@ -48,9 +50,11 @@ func (m *purgeMark) Note(a logstate.Append) {
 	if a.Pending {
 		return
 	}
+
 	h := a.Header
-	thinned := h.Kind == model.KindData && int64(h.RecordCount) <= h.LastOffset-h.BaseOffset
-	if thinned || h.Kind == model.KindEmpty {
+	offsets := h.LastOffset - h.BaseOffset + 1
+	lacksRecords := h.Kind == model.KindData && int64(h.RecordCount) < offsets
+	if lacksRecords || h.Kind == model.KindEmpty {
 		m.raise(h.LastOffset + 1)
 	} else if a.Skipped > 0 {
 		m.raise(h.BaseOffset)
@@ -68,17 +72,21 @@ func (m *purgeMark) Cut(c *logstate.Cut) func() {
 func (*purgeMark) Trim(int64) {}
 
 func (m *purgeMark) Checkpoint(c *logstate.Checkpoint) func() {
-	if offset := m.offset.Load(); offset != m.saved.Load() {
-		value := binary.BigEndian.AppendUint64([]byte{ondisk.ValueVersion}, uint64(offset))
-		c.Entries = append(c.Entries, indexstore.StateEntry{Value: value})
-		c.Committed = func() { m.saved.Store(offset) }
+	offset := m.offset.Load()
+	if offset == m.saved.Load() {
+		return nil
 	}
+
+	value := []byte{ondisk.ValueVersion}
+	value = binary.BigEndian.AppendUint64(value, uint64(offset))
+	c.Entries = append(c.Entries, indexstore.StateEntry{Value: value})
+	c.Committed = func() { m.saved.Store(offset) }
 	return nil
 }
 
 func (m *purgeMark) Load(c *logstate.Checkpoint) error {
 	for _, e := range c.Entries {
-		if len(e.Value) != 9 || e.Value[0] != ondisk.ValueVersion {
+		if len(e.Value) != 1+8 || e.Value[0] != ondisk.ValueVersion {
 			return fmt.Errorf("purged offset: %w", ErrCorrupt)
 		}
 		offset := int64(binary.BigEndian.Uint64(e.Value[1:]))

@@ -18,36 +18,46 @@ import (
 // compares them with those in use.
 type replay struct {
 	shard       *Shard
-	truncations int64
+	truncations int64 // the shard's count of truncations when the replay began
 	next        int64 // the offset after the last extent
 
 	transactions txnindex.Replay
 	producers    producers.Replay // only those that the shard tracks
 	epochs       epochs.List
-	timestamps   map[*segment]timestampAt // of the segments that know of none as large
+	timestamps   map[*segment]timestampAt // the largest timestamp found in a segment, if it exceeds the one in use
 	undated      undatedRange
 	unread       []unreadSpan
 
-	// The state in use when the log ended at end. It says nothing of the offsets below cleaned.
+	// A snapshot of the state in use, taken when the log end offset was end. It says nothing of the offsets below cleaned.
 	end, cleaned int64
 	aborted      map[int64][]model.Aborted // by producer, in order
 	open         map[int64]int64           // first offsets by producer
-	tracked      map[int64]bool            // the producers
+	tracked      map[int64]bool            // the ids of the producers that have batches
 	compacted    bool
 
-	wrong string // the first difference
+	wrong string // describes the first difference between the log and the state in use; empty if there is none
 }
 
+// timestampAt is a timestamp, and the base offset of the first append that has it.
 type timestampAt struct{ timestamp, base int64 }
 
-// newReplay blocks.
+// newReplay takes a snapshot of the state in use, and returns a replay that has read nothing yet. It blocks.
 func (sh *Shard) newReplay() (*replay, error) {
-	r := &replay{shard: sh, truncations: sh.compaction.truncations.Load(), timestamps: map[*segment]timestampAt{},
-		aborted: map[int64][]model.Aborted{}, tracked: map[int64]bool{}, compacted: sh.patchProgress().Compacted}
+	r := &replay{
+		shard:       sh,
+		truncations: sh.compaction.truncations.Load(),
+		timestamps:  map[*segment]timestampAt{},
+		aborted:     map[int64][]model.Aborted{},
+		tracked:     map[int64]bool{},
+		compacted:   sh.patchProgress().Compacted,
+	}
 	sh.visitProducers(func(p producers.Recent) { r.tracked[p.ID] = true })
+
 	sh.mu.Lock()
-	r.end, r.open = sh.next, sh.transactions.FirstOffsets()
+	r.end = sh.next
+	r.open = sh.transactions.FirstOffsets()
 	sh.mu.Unlock()
+
 	aborted, err := sh.transactions.AllAborted(math.MaxInt64)
 	for _, a := range aborted {
 		r.aborted[a.ProducerID] = append(r.aborted[a.ProducerID], a)
@@ -57,8 +67,11 @@ func (sh *Shard) newReplay() (*replay, error) {
 }
 
 // advance replays the log up to an offset, or as far as it is published. After each extent it asks pause whether to go on.
+// It returns errLogChanged if pause says no, or if a truncation or compaction has invalidated the replay.
 func (r *replay) advance(open segmentOpener, upTo int64, pause func() bool) error {
-	sh, resumed, going := r.shard, r.next, true
+	sh := r.shard
+	resumed := r.next
+	going := true
 	err := sh.scanBy(open, resumed, func(s *segment, e *ondisk.Extent, stored []byte) bool {
 		if e.End > r.next {
 			r.take(s, e, stored)
@@ -66,20 +79,34 @@ func (r *replay) advance(open segmentOpener, upTo int64, pause func() bool) erro
 		going = pause()
 		return going && r.next < upTo
 	})
-	if err == nil && (!going || sh.compaction.truncations.Load() != r.truncations || resumed > 0 && sh.Cleaned() > max(resumed, r.cleaned)) {
-		err = errLogChanged
+	if err != nil {
+		return err
 	}
-	return err
+
+	if !going || sh.compaction.truncations.Load() != r.truncations {
+		return errLogChanged
+	}
+	overtakenByCompaction := resumed > 0 && sh.Cleaned() > max(resumed, r.cleaned)
+	if overtakenByCompaction {
+		return errLogChanged
+	}
+	return nil
 }
 
+// take replays one extent, or records it as unread. On reaching the snapshot's end, it checks that the snapshot has every transaction
+// that is open there.
 func (r *replay) take(s *segment, e *ondisk.Extent, stored []byte) {
-	if stored = replayable(e, stored); stored == nil {
+	stored = replayable(e, stored)
+	if stored == nil {
 		unknownFrom := r.transactions.Skip(e.Base, e.End)
 		r.unread = withUnread(r.unread, unknownFrom, e.Base, e.End)
 	} else {
 		r.apply(s, &e.Header, stored)
 	}
-	if r.next = e.End; r.next != r.end || r.compacted { // A repair can leave a compacted log with records whose marker is gone.
+	r.next = e.End
+
+	// A compacted log is not checked, because a repair can leave it with records whose marker is gone.
+	if r.next != r.end || r.compacted {
 		return
 	}
 	for _, x := range r.transactions.AllOpen() {
@@ -89,10 +116,12 @@ func (r *replay) take(s *segment, e *ondisk.Extent, stored []byte) {
 	}
 }
 
+// apply adds an append of the segment s to each kind of replayed state.
 func (r *replay) apply(s *segment, h *model.AppendHeader, stored []byte) {
 	if h.Kind == model.KindControl && r.cleaned <= h.BaseOffset && h.BaseOffset < r.end {
 		r.compareOutcome(h, stored)
 	}
+
 	r.transactions.Apply(h, stored)
 	r.undated.Note(logstate.Append{Header: h})
 	if h.Kind != model.KindControl && r.tracked[h.ProducerID] {
@@ -101,32 +130,53 @@ func (r *replay) apply(s *segment, h *model.AppendHeader, stored []byte) {
 	if h.Kind != model.KindEmpty {
 		r.epochs = r.epochs.Assign(h.LeaderEpoch, h.BaseOffset)
 	}
-	if known, ok := r.timestamps[s]; h.MaxTimestamp > s.maxTimestamp.Load() && (!ok || h.MaxTimestamp > known.timestamp) {
-		r.timestamps[s] = timestampAt{h.MaxTimestamp, h.BaseOffset}
+
+	largest, found := r.timestamps[s]
+	largestSoFar := !found || h.MaxTimestamp > largest.timestamp
+	if h.MaxTimestamp > s.maxTimestamp.Load() && largestSoFar {
+		r.timestamps[s] = timestampAt{timestamp: h.MaxTimestamp, base: h.BaseOffset}
 	}
 }
 
 // compareOutcome checks what the state in use says of the transaction that a marker ends.
 func (r *replay) compareOutcome(h *model.AppendHeader, stored []byte) {
-	at, list := h.BaseOffset, r.aborted[h.ProducerID]
 	m, err := model.ParseMarker(stored)
 	if err != nil {
 		return
 	}
+
+	// By the state in use, no transaction of the producer may continue past the marker.
+	at := h.BaseOffset
+	list := r.aborted[h.ProducerID]
 	i, _ := slices.BinarySearchFunc(list, at, func(a model.Aborted, at int64) int { return cmp.Compare(a.Last, at) })
 	aborted := i < len(list) && list[i].First < at
 	began, open := r.open[h.ProducerID]
-	first, hasRecords := r.transactions.FirstOf(h.ProducerID)
-	switch {
-	case open && began < at, aborted && list[i].Last != at:
+	stillOpen := open && began < at
+	abortedLater := aborted && list[i].Last != at
+	if stillOpen || abortedLater {
 		r.differ("a transaction has ended at offset %d", at)
-	case hasRecords && m.Commit && (aborted || (i > 0 && list[i-1].Last > first)):
-		r.differ("the transaction at offsets %d to %d was committed", first, at)
-	case hasRecords && !m.Commit && (!aborted || list[i].First > first && first >= r.cleaned):
+		return
+	}
+
+	// After a commit none of the transaction's records may be listed as aborted, and after an abort all must be.
+	first, hasRecords := r.transactions.FirstOf(h.ProducerID)
+	if !hasRecords {
+		return
+	}
+	if m.Commit {
+		partlyAborted := i > 0 && list[i-1].Last > first
+		if aborted || partlyAborted {
+			r.differ("the transaction at offsets %d to %d was committed", first, at)
+		}
+		return
+	}
+	beginsTooLate := aborted && list[i].First > first && first >= r.cleaned
+	if !aborted || beginsTooLate {
 		r.differ("the transaction at offsets %d to %d was aborted", first, at)
 	}
 }
 
+// differ notes a difference between the log and the state in use. Only the first is kept.
 func (r *replay) differ(format string, args ...any) {
 	if r.wrong == "" {
 		r.wrong = fmt.Sprintf(format, args...)
@@ -144,6 +194,7 @@ func (r *replay) correctLocked() {
 			history.List = history.Insert(e)
 		}
 	}
+
 	sh.producers.CatchUp(&r.producers, func(id, last int64) { r.differ("producer %d has written up to offset %d", id, last) })
 	sh.undated.add(r.undated.from.Load(), r.undated.end.Load())
 	for s, at := range r.timestamps {
@@ -161,9 +212,11 @@ func (r *replay) install() error {
 		return err
 	}
 	defer sh.endExclusive()
+
 	if err := r.advance((*segment).withFile, math.MaxInt64, func() bool { return true }); err != nil {
 		return err
 	}
+
 	sh.mu.Lock()
 	r.correctLocked()
 	sh.transactions.Replace(&r.transactions)
@@ -173,6 +226,7 @@ func (r *replay) install() error {
 	sh.replayMark.Trim(sh.logStart.Load())
 	sh.checkpoint.last.Store(nil)
 	sh.mu.Unlock()
+
 	sh.notify()
 	return nil
 }

@@ -52,85 +52,111 @@ func (sh *Shard) mayNeedReplay() bool {
 
 func (p *replayer) run() {
 	var retry <-chan time.Time
-	for wait := replayRetryMin; ; {
+	backoff := replayRetryMin
+	for {
 		select {
 		case <-p.wake:
 		case <-retry:
 		case <-p.stop:
 			return
 		}
-		if p.round() {
-			retry, wait = nil, replayRetryMin
+
+		done := p.round()
+		if done {
+			retry = nil
+			backoff = replayRetryMin
 		} else {
-			retry, wait = time.After(wait), min(2*wait, replayRetryMax)
+			retry = time.After(backoff)
+			backoff = min(2*backoff, replayRetryMax)
 		}
 	}
 }
 
-// round replays the logs that are due, and reports whether none is left.
+// round replays the logs that are due, and reports whether none is left. An urgent request ends it early, so that the next round
+// takes that shard first.
 func (p *replayer) round() (done bool) {
 	defer p.io.Close()
 	p.urgent.Store(false)
-	due, began := p.due(), time.Now()
+	due := p.due()
+	began := time.Now()
+
 	done = true
 	for i, sh := range due {
 		if p.store.Failed() != nil || stopped(p.stop) || p.urgent.Load() {
 			return false
 		}
+
 		sh.replayMark.due.Store(false)
 		if err := p.replay(sh); err != nil && sh.unusable() == nil {
 			p.store.log.Debug("log is not replayed yet", "shard", sh.id.String(), "err", err)
 			sh.replayMark.due.Store(true)
 			done = false
 		}
+
 		if time.Since(began) < replayLogEvery {
 			continue
-		} else if _, ok := p.progress.Allow(time.Now(), replayLogEvery); ok || i == len(due)-1 {
+		}
+		_, allowed := p.progress.Allow(time.Now(), replayLogEvery)
+		if allowed || i == len(due)-1 {
 			p.store.log.Info("checking transactions and producers against the logs", "dir", p.store.opts.Dir, "shards", i+1, "of", len(due))
 		}
 	}
 	return done
 }
 
-// due lists first the shards that refuse readers, and then those whose state matters most.
+// due lists the shards to replay. Those with unread spans come first, because they refuse readers; then those with transactions.
 func (p *replayer) due() []*Shard {
-	var ranks [3][]*Shard
+	var unread, transactional, others []*Shard
 	for _, sh := range p.store.all() {
 		if !sh.replayMark.due.Load() || p.store.Shard(sh.id) != sh {
 			continue
 		}
-		rank := 2
+
 		sh.mu.Lock()
-		if sh.replayMark.spans() != nil {
-			rank = 0
-		} else if sh.transactions.Used() {
-			rank = 1
+		switch {
+		case sh.replayMark.spans() != nil:
+			unread = append(unread, sh)
+		case sh.transactions.Used():
+			transactional = append(transactional, sh)
+		default:
+			others = append(others, sh)
 		}
 		sh.mu.Unlock()
-		ranks[rank] = append(ranks[rank], sh)
 	}
-	return slices.Concat(ranks[:]...)
+	return slices.Concat(unread, transactional, others)
 }
 
+// replay derives a shard's state from its log again, and corrects the state in use where that is incomplete or wrong.
 func (p *replayer) replay(sh *Shard) error {
 	sh.mu.Lock()
-	checked, unread := sh.replayMark.checked, sh.replayMark.spans()
+	checked := sh.replayMark.checked
+	unread := sh.replayMark.spans()
 	sh.mu.Unlock()
-	if readable, err := p.anyReadable(sh, unread); err != nil || checked && !readable {
+
+	readable, err := p.anyReadable(sh, unread)
+	if err != nil {
 		return err
 	}
+	if checked && !readable {
+		return nil // A replay would find nothing new.
+	}
+
 	r, err := sh.newReplay()
 	if err != nil {
 		return err
 	}
+
+	// A mere check is paced, and yields to urgent replays. With unread spans, consumers may be waiting.
 	hurried := func() bool { return !stopped(p.stop) }
 	pause := func() bool { return p.io.Rest(p.stop) && !p.urgent.Load() }
 	if unread != nil {
 		pause = hurried
 	}
-	if err := errors.Join(r.advance(p.io.fromDevice, r.end, pause), sh.store.markUnclean()); err != nil {
+	err = r.advance(p.io.fromDevice, r.end, pause)
+	if err := errors.Join(err, sh.store.markUnclean()); err != nil {
 		return err
 	}
+
 	if unread != nil || r.wrong != "" {
 		err = p.complete(r, hurried)
 	} else {
@@ -140,6 +166,7 @@ func (p *replayer) replay(sh *Shard) error {
 		return err
 	}
 	sh.noteChanged(0)
+
 	fields := []any{"shard", sh.id.String(), "topic", sh.topic(), "partition", sh.id.Partition}
 	if unread != nil {
 		p.store.log.Info("log is replayed after its repair", append(fields, "still_unread", len(r.unread))...)
@@ -157,7 +184,8 @@ func (p *replayer) complete(r *replay, pause func() bool) error {
 		before := r.next
 		if err := r.advance(p.io.fromCache, math.MaxInt64, pause); err != nil {
 			return err
-		} else if r.next == before {
+		}
+		if r.next == before {
 			break
 		}
 	}
@@ -171,6 +199,7 @@ func (r *replay) confirm() error {
 	defer sh.maintain.Unlock()
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
+
 	if sh.compaction.truncations.Load() != r.truncations || sh.deleted.Load() {
 		return errLogChanged
 	}
@@ -183,14 +212,21 @@ func (r *replay) confirm() error {
 // compacted replica may leave no append at all for them.
 func (p *replayer) anyReadable(sh *Shard, unread []unreadSpan) (readable bool, err error) {
 	for _, u := range unread {
-		if u.base < u.end && !readable && err == nil {
-			next := u.base
-			err = sh.scanBy(p.io.fromCache, u.base, func(_ *segment, e *ondisk.Extent, stored []byte) bool {
-				readable = e.Base > next || e.End > u.base && e.Base < u.end && replayable(e, stored) != nil
-				next = max(next, e.End)
-				return !readable && e.End < u.end
-			})
+		if u.base >= u.end {
+			continue
+		}
+
+		next := u.base
+		err = sh.scanBy(p.io.fromCache, u.base, func(_ *segment, e *ondisk.Extent, stored []byte) bool {
+			compactedAway := e.Base > next
+			inSpan := e.End > u.base && e.Base < u.end
+			readable = compactedAway || (inSpan && replayable(e, stored) != nil)
+			next = max(next, e.End)
+			return !readable && e.End < u.end
+		})
+		if readable || err != nil {
+			return readable, err
 		}
 	}
-	return readable, err
+	return false, nil
 }

@@ -26,6 +26,7 @@ func (sh *Shard) OpenTransactions() (list []OpenTransaction) {
 	if sh.transactions.StableBound() == math.MaxInt64 {
 		return nil
 	}
+
 	now := sh.store.nowMillis()
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
@@ -56,15 +57,18 @@ func withoutAge(x txnindex.Open) OpenTransaction {
 // may lie in records that the shard has not replayed.
 func (sh *Shard) AppendAborted(dst []model.Aborted, from, upTo int64, block bool) (_ []model.Aborted, end int64, err error) {
 	if known := sh.outcomesKnownUntil(from, upTo); known < upTo {
-		if upTo = known; known == from {
+		upTo = known
+		if upTo == from {
 			return dst, upTo, errUnknownOutcome
 		}
 	}
+
 	list, end, err := sh.transactions.Aborted(dst, from, upTo, abortedPerRead, block)
 	if errors.Is(err, ErrStorage) { // A move or a deletion takes the archive away under a reader.
 		if moved := sh.Current(); moved != sh {
 			return moved.AppendAborted(dst, from, upTo, block)
-		} else if sh.deleted.Load() {
+		}
+		if sh.deleted.Load() {
 			err = ErrShardDeleted
 		}
 	}

@@ -13,7 +13,7 @@ import (
 // logCut is a truncation while the derived state is prepared for it.
 type logCut struct {
 	logstate.Cut
-	segments []*segment        // those of Segments
+	segments []*segment        // the segments that Cut.Segments describes
 	position int64             // byte position of the cut in the last segment
 	batch    *indexstore.Batch // committed with the truncation; nil when recovering
 	unread   []unreadSpan      // the segments that replay could not read to their end
@@ -22,30 +22,38 @@ type logCut struct {
 // last returns the segment in which the cut lies.
 func (c *logCut) last() *segment { return c.segments[len(c.segments)-1] }
 
-// replay is the Replay function of a segment.
+// replay visits the appends of s below the cut, and reports whether it could read them all. The caller holds the shard's mu, which
+// is released meanwhile. Damage is added to c.unread, and other errors fail the truncation.
 func (c *logCut) replay(s *segment, visit func(h model.AppendHeader, stored []byte)) bool {
 	limit := s.published.Load()
 	if s == c.last() {
 		limit = c.position
 	}
+
 	sh := s.shard
 	sh.mu.Unlock()
 	defer sh.mu.Lock()
 	_, err := s.scanHeaders(limit, visit)
-	if errors.Is(err, ErrCorrupt) || err != nil && c.Recovering && !diskio.Short(err) {
+	if err == nil {
+		return true
+	}
+
+	damaged := errors.Is(err, ErrCorrupt) || (c.Recovering && !diskio.Short(err))
+	if damaged {
 		// Old damage must not keep the shard from being truncated or opened.
 		sh.store.warnDamage("segment is damaged: state derived from it is not restored", s, "err", err)
-		c.unread = append(c.unread, unreadSpan{c.segments[0].base, s.base, min(s.next.Load(), c.End)})
-	} else if err != nil {
+		c.unread = append(c.unread, unreadSpan{from: c.segments[0].base, base: s.base, end: min(s.next.Load(), c.End)})
+	} else {
 		c.Err = err
 	}
-	return err == nil
+	return false
 }
 
 // prepareCut prepares every kind of state for a truncation. applyLocked cannot fail. It blocks.
 func (sh *Shard) prepareCut(c *logCut) (applyLocked func(), err error) {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
+
 	c.Unlocked = func(read func()) {
 		sh.mu.Unlock()
 		defer sh.mu.Lock()
@@ -60,7 +68,8 @@ func (sh *Shard) prepareCut(c *logCut) (applyLocked func(), err error) {
 	for i, state := range sh.states {
 		steps[i] = state.Cut(&c.Cut)
 	}
-	return func() {
+
+	applyLocked = func() {
 		for _, apply := range steps {
 			apply()
 		}
@@ -73,5 +82,6 @@ func (sh *Shard) prepareCut(c *logCut) (applyLocked func(), err error) {
 			sh.replayMark.doubt()
 			sh.requestReplay()
 		}
-	}, c.Err
+	}
+	return applyLocked, c.Err
 }

@@ -70,6 +70,7 @@ func (u *undatedRange) Checkpoint(c *logstate.Checkpoint) func() {
 	if !u.changed {
 		return nil
 	}
+
 	value := []byte{ondisk.ValueVersion}
 	value = binary.BigEndian.AppendUint64(value, uint64(u.from.Load()))
 	value = binary.BigEndian.AppendUint64(value, uint64(u.end.Load()))

@@ -23,12 +23,13 @@ type unreadSpan struct {
 	base, end int64 // the offsets that could not be read
 }
 
-// replayMark is the logstate.State that says how far the others can be trusted. It is saved with them, in one checkpoint.
+// replayMark is the logstate.State that says how far the other kinds of state can be trusted. It is saved in one checkpoint with them.
 type replayMark struct {
 	unread atomic.Pointer[[]unreadSpan] // in order; nil if there are none
 	due    atomic.Bool                  // the replayer should look at the shard
 
-	// checked is false for state that an earlier release has derived. That may have skipped the records behind damage.
+	// checked is false until a replay has compared doubtful state with the log. An earlier release, for one, may have skipped the
+	// records behind damage.
 	checked bool
 	changed bool // since the last checkpoint
 }
@@ -40,7 +41,8 @@ func openReplayMark(sh *Shard) logstate.State {
 
 // set notes that the state reflects all of the log but the given spans.
 func (m *replayMark) set(unread []unreadSpan) {
-	m.checked, m.changed = true, true
+	m.checked = true
+	m.changed = true
 	if len(unread) == 0 {
 		m.unread.Store(nil)
 	} else {
@@ -54,6 +56,7 @@ func (m *replayMark) doubt() {
 	m.changed = true
 }
 
+// spans returns the unread spans, which the caller must not change. It needs no lock.
 func (m *replayMark) spans() []unreadSpan {
 	if unread := m.unread.Load(); unread != nil {
 		return *unread
@@ -64,7 +67,8 @@ func (m *replayMark) spans() []unreadSpan {
 // keep forgets the spans for which needed is false.
 func (m *replayMark) keep(needed func(unreadSpan) bool) {
 	all := m.spans()
-	if left := slices.DeleteFunc(slices.Clone(all), func(u unreadSpan) bool { return !needed(u) }); len(left) < len(all) {
+	left := slices.DeleteFunc(slices.Clone(all), func(u unreadSpan) bool { return !needed(u) })
+	if len(left) < len(all) {
 		checked := m.checked
 		m.set(left)
 		m.checked = checked
@@ -85,18 +89,25 @@ func (m *replayMark) Checkpoint(c *logstate.Checkpoint) func() {
 	if !m.changed {
 		return nil
 	}
+
 	value := []byte{ondisk.ValueVersion, ondisk.BoolByte(m.checked)}
 	for _, u := range m.spans() {
-		for _, offset := range [...]int64{u.from, u.base, u.end} {
-			value = binary.BigEndian.AppendUint64(value, uint64(offset))
-		}
+		value = binary.BigEndian.AppendUint64(value, uint64(u.from))
+		value = binary.BigEndian.AppendUint64(value, uint64(u.base))
+		value = binary.BigEndian.AppendUint64(value, uint64(u.end))
 	}
-	c.Entries, m.changed = append(c.Entries, indexstore.StateEntry{Value: value}), false
+
+	c.Entries = append(c.Entries, indexstore.StateEntry{Value: value})
+	m.changed = false
 	return func() { m.changed = true }
 }
 
 func (m *replayMark) Load(c *logstate.Checkpoint) error {
-	const headSize, spanSize = 2, 3 * 8
+	const (
+		headSize = 2 // version, checked
+		spanSize = 3 * 8
+	)
+
 	var unread []unreadSpan
 	checked := false
 	for _, e := range c.Entries {
@@ -105,12 +116,17 @@ func (m *replayMark) Load(c *logstate.Checkpoint) error {
 		}
 		checked = e.Value[1] != 0
 		for b := range slices.Chunk(e.Value[headSize:], spanSize) {
-			offset := func(i int) int64 { return int64(binary.BigEndian.Uint64(b[8*i:])) }
-			unread = append(unread, unreadSpan{offset(0), offset(1), offset(2)})
+			unread = append(unread, unreadSpan{
+				from: int64(binary.BigEndian.Uint64(b)),
+				base: int64(binary.BigEndian.Uint64(b[8:])),
+				end:  int64(binary.BigEndian.Uint64(b[16:])),
+			})
 		}
 	}
+
 	m.set(unread)
-	m.checked, m.changed = checked, false
+	m.checked = checked
+	m.changed = false
 	return nil
 }
 
@@ -121,14 +137,16 @@ func (m *replayMark) Inspect() (lines []string) {
 	return lines
 }
 
-// noteUnreadLocked is called for a placeholder without a producer, which may stand for any appends and markers. The replay that
-// has to follow forgets the transactions that are open there.
+// noteUnreadLocked records the offsets [base, end) as unread. It is called for a placeholder without a producer, which may stand for
+// any appends and markers. The replay that has to follow forgets the transactions that are open there.
 func (sh *Shard) noteUnreadLocked(base, end int64) {
-	m, from := &sh.replayMark, base
+	from := base
 	if first, open := sh.transactions.OldestOpen(); open {
 		from = first
 	}
-	m.set(append(slices.Clip(m.spans()), unreadSpan{from, base, end}))
+
+	m := &sh.replayMark
+	m.set(append(slices.Clip(m.spans()), unreadSpan{from: from, base: base, end: end}))
 	m.checked = false
 }
 
@@ -139,8 +157,12 @@ func (sh *Shard) outcomesKnownUntil(from, upTo int64) int64 {
 		if u.end <= from || u.from >= upTo {
 			continue
 		}
+
 		// Lost records that interrupt no transaction are just damage, which compaction and uploads can pass.
-		if d, known := sh.DamageAt(max(u.base, from)); u.from < u.base || !known || d.State != DamageLost || d.End < u.end {
+		d, known := sh.DamageAt(max(u.base, from))
+		lost := known && d.State == DamageLost && d.End >= u.end
+		interruptsTransaction := u.from < u.base
+		if interruptsTransaction || !lost {
 			upTo = max(u.from, from)
 		}
 	}
@@ -150,7 +172,8 @@ func (sh *Shard) outcomesKnownUntil(from, upTo int64) int64 {
 // unreadUntil returns the time by which the records that a segment could not replay were written, or 0 if there are none. Their
 // timestamps are unknown, and retention must not delete them from the other replicas by those of older records.
 func (sh *Shard) unreadUntil(s *segment) int64 {
-	list, end := sh.list.Load(), s.next.Load()
+	list := sh.list.Load()
+	end := s.next.Load()
 	unread := slices.ContainsFunc(sh.replayMark.spans(), func(u unreadSpan) bool { return u.base < end && s.base < u.end })
 	if next := list.find(end); unread && next < len(list.segments) {
 		return list.segments[next].created
@@ -161,10 +184,13 @@ func (sh *Shard) unreadUntil(s *segment) int64 {
 // replayable returns what stands for an extent in the derived state, or nil if the extent may have held anything. A data append
 // changes the state only by its header.
 func replayable(e *ondisk.Extent, stored []byte) []byte {
-	switch {
-	case e.Err == nil:
+	if e.Err == nil {
 		return stored
-	case e.HasHeader() && e.Header.Kind == model.KindData && (!e.Placeholder || e.Header.ProducerID >= 0):
+	}
+
+	isData := e.HasHeader() && e.Header.Kind == model.KindData
+	standsForAnything := e.Placeholder && e.Header.ProducerID < 0
+	if isData && !standsForAnything {
 		return ondisk.AppendPlaceholder(nil, e.Header)
 	}
 	return nil
@@ -173,7 +199,10 @@ func replayable(e *ondisk.Extent, stored []byte) []byte {
 // withUnread returns spans with a further one at their end, which is merged with the last if they touch.
 func withUnread(spans []unreadSpan, from, base, end int64) []unreadSpan {
 	if last := len(spans) - 1; last >= 0 && spans[last].end == base {
-		from, base, spans = min(from, spans[last].from), spans[last].base, spans[:last:last]
+		from = min(from, spans[last].from)
+		base = spans[last].base
+		spans = spans[:last]
 	}
-	return append(slices.Clip(spans), unreadSpan{from, base, end})
+	// Clip forces a copy, since readers may share the old slice.
+	return append(slices.Clip(spans), unreadSpan{from: from, base: base, end: end})
 }

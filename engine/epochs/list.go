@@ -51,6 +51,7 @@ func (l List) TruncateStart(logStart int64) List {
 	if i == 0 {
 		return l
 	}
+
 	out := append(List(nil), l[i-1:]...)
 	out[0].Start = logStart
 	return out
@@ -77,6 +78,7 @@ func (l List) EndOffset(epoch int32, logEnd int64) (int32, int64) {
 	if epoch == l.Latest() {
 		return epoch, logEnd
 	}
+
 	above := sort.Search(len(l), func(i int) bool { return l[i].Epoch > epoch })
 	if above == 0 {
 		return epoch, l[0].Start

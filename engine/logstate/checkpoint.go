@@ -8,24 +8,31 @@ import (
 
 // Checkpoint is one kind's part of a checkpoint.
 type Checkpoint struct {
-	Shared  *ondisk.CheckpointValue
+	Shared  *ondisk.CheckpointValue // the shard's checkpoint record, which all kinds share
 	Entries []indexstore.StateEntry // applied in order
 	Packed  []byte                  // further entries, for a kind that may have very many; see CutPacked
-	Stored  bool                    // for Load: the index store has entries of the kind. It leaves the producers' to be read from there.
+	// Stored tells Load that the index store has entries of this kind. The producers' are not passed in Entries, but read from there.
+	Stored bool
 	// Committed, if not nil, is called with Shard.mu held once the entries are in the index store.
 	Committed func()
 }
 
+const packedKeySize = 8
+
 // PackedHeadSize is the size of a packed entry before its value: a key of 8 bytes and the value's length u8.
-const PackedHeadSize = 8 + 1
+const PackedHeadSize = packedKeySize + 1
 
 // CutPacked returns the first packed entry of b, and the rest. An empty value is a deletion. If b is cut short, both are empty.
 func CutPacked(b []byte) (e indexstore.StateEntry, rest []byte) {
-	if len(b) < PackedHeadSize || len(b) < PackedHeadSize+int(b[8]) {
+	if len(b) < PackedHeadSize {
 		return e, nil
 	}
-	end := PackedHeadSize + int(b[8])
-	e.Key = b[:8]
+	end := PackedHeadSize + int(b[packedKeySize])
+	if len(b) < end {
+		return e, nil
+	}
+
+	e.Key = b[:packedKeySize]
 	if end > PackedHeadSize {
 		e.Value = b[PackedHeadSize:end]
 	}

@@ -33,7 +33,7 @@ type Append struct {
 	Pending bool  // not written yet, so Confirm or Undo follows
 	// Submitted means that this shard has accepted the append as the leader. Others were accepted elsewhere or earlier.
 	Submitted bool
-	Replayed  bool // by recovery, which has made room for its producer
+	Replayed  bool // recovery is replaying the append, and has made room for its producer in the budget
 }
 
 // Cut describes a truncation, and lets a State read the log that remains.
