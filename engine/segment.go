@@ -9,6 +9,15 @@ import (
 	"millrace/engine/sparseindex"
 )
 
+// Invariants of segments:
+//
+//   - Readers see only published bytes, because a write that is not published yet may fail and be undone.
+//   - The list of segments is replaced and never changed, so readers need no lock (segment_list.go).
+//   - A file stays open while it has unsynced writes, because a descriptor that is opened later may miss a writeback error
+//     (segment_handlecache.go).
+//   - A file is unmapped only after its last reference is released, so a reader keeps the bytes of a deleted segment (segment_handle.go).
+//   - Index entries can be rebuilt from the file, so they are saved without an fsync (segment_index.go).
+
 // segment is one file of a shard's log. The fields that readers use are atomic. The writer's fields belong to whoever appends
 // to the shard: its writer, or the holder of its exclusive section.
 type segment struct {
@@ -40,7 +49,7 @@ type segment struct {
 	inherited      atomic.Bool  // all unsynced bytes were written by a previous run
 	recorded       atomic.Bool  // the index store lists the segment as sealed
 	allocated      atomic.Int64 // end of the preallocated space
-	allocateAt     atomic.Int64 // after a step that was not taken, the position from which the next is tried
+	allocateAt     atomic.Int64 // after a skipped or failed preallocation, the position from which it is tried again
 	backlog        atomic.Int64 // the bytes at its start that a new replica has copied
 	allocating     atomic.Bool  // queued at the preallocator
 	dirtyBytes     atomic.Int64 // its part of Metrics.DirtyBytes
@@ -49,7 +58,7 @@ type segment struct {
 	handle         atomic.Pointer[handle]
 	pin            atomic.Int32 // unpinned, pinned or evicting
 	syncs          int          // fsyncs and waits for writeback in progress; guarded by the store's syncEnded
-	syncers        int          // fsyncs in progress, and those that wait for syncs to fall to 0; guarded likewise
+	syncers        int          // fsyncs in progress, and those that wait for syncs to fall to 0; guarded by the store's syncEnded
 	opening        sync.Mutex   // held while opening the file; never taken on an event loop
 	index          sparseindex.Index
 	journaledEnd   int64 // bytes known to be durable with the help of the journal; belongs to the group committer
@@ -66,15 +75,23 @@ type segment struct {
 	unsyncedOrder atomic.Int64 // handleCache.order at the time of the oldest unsynced write
 }
 
+// newSegment returns an empty segment with the given header. It touches no file.
 func newSegment(sh *Shard, h *ondisk.SegmentHeader, path string) *segment {
 	s := &segment{
-		shard: sh, number: h.Number, generation: h.Generation, base: h.BaseOffset,
-		epoch: h.LeaderEpoch, created: h.Created, path: path,
+		shard:       sh,
+		number:      h.Number,
+		generation:  h.Generation,
+		base:        h.BaseOffset,
+		epoch:       h.LeaderEpoch,
+		created:     h.Created,
+		path:        path,
+		tail:        ondisk.SegmentHeaderSize,
+		writtenNext: h.BaseOffset,
 	}
+
 	s.published.Store(ondisk.SegmentHeaderSize)
 	s.written.Store(ondisk.SegmentHeaderSize)
 	s.next.Store(h.BaseOffset)
-	s.tail, s.writtenNext = ondisk.SegmentHeaderSize, h.BaseOffset
 	s.maxTimestamp.Store(ondisk.NoTimestamp)
 	s.maxTimestampBase.Store(-1)
 	s.lastWritten.Store(h.Created)
@@ -103,8 +120,11 @@ func (s *segment) noteTimestamp(ts, base int64) {
 // counts as stamped at the segment's last append.
 func (s *segment) retentionTime() int64 {
 	newest := s.maxTimestamp.Load()
-	if newest < 0 ||
-		s.shard.undated.overlaps(s.base, s.next.Load()) { //rule: a record without a timestamp ages from its append; off: false
+	undated := newest < 0
+	if !undated {
+		undated = s.shard.undated.overlaps(s.base, s.next.Load()) //rule: a record without a timestamp ages from its append; off: false
+	}
+	if undated {
 		newest = max(newest, s.lastWritten.Load())
 	}
 	return max(newest, s.shard.unreadUntil(s))
@@ -116,11 +136,17 @@ func (s *segment) noteAppend(e *entry, b []byte, position int64) {
 	queue := false
 	const firstEntry = ondisk.SegmentHeaderSize + ondisk.IndexStride // No entry points below it.
 	if position <= firstEntry && position+int64(len(b)) > firstEntry {
+		// The index store may still have the entries of an earlier segment with this number, which a power cut has lost.
 		queue = s.index.Purge()
 	}
+
 	first := ondisk.IndexEntry{Offset: e.base, Position: position, MaxBefore: s.maxTimestamp.Load()}
-	ondisk.IndexCandidates(first, b, e.maxTimestamp, func(at ondisk.IndexEntry) { queue = s.index.Add(at) || queue })
+	ondisk.IndexCandidates(first, b, e.maxTimestamp, func(at ondisk.IndexEntry) {
+		mustQueue := s.index.Add(at)
+		queue = queue || mustQueue
+	})
 	s.noteTimestamp(e.maxTimestamp, e.base)
+
 	if queue {
 		s.shard.store.indexer.enqueue(s)
 	}
@@ -139,7 +165,8 @@ func (s *segment) restore(m *ondisk.SegmentMeta) {
 	s.synced.Store(m.Bytes)
 	s.dirEntrySynced.Store(true)
 	s.next.Store(m.End)
-	s.tail, s.writtenNext = m.Bytes, m.End
+	s.tail = m.Bytes
+	s.writtenNext = m.End
 	s.maxTimestamp.Store(m.MaxTimestamp)
 	s.maxTimestampBase.Store(m.MaxTimestampBase)
 	s.lastWritten.Store(m.LastWritten)
@@ -150,8 +177,16 @@ func (s *segment) restore(m *ondisk.SegmentMeta) {
 // meta returns the metadata of the segment's published part.
 func (s *segment) meta() ondisk.SegmentMeta {
 	return ondisk.SegmentMeta{
-		Number: s.number, Generation: s.generation, Sealed: s.sealed.Load(), Base: s.base, End: s.next.Load(),
-		Bytes: s.published.Load(), Epoch: s.epoch, Created: s.created, MaxTimestamp: s.maxTimestamp.Load(),
-		MaxTimestampBase: s.maxTimestampBase.Load(), LastWritten: s.lastWritten.Load(),
+		Number:           s.number,
+		Generation:       s.generation,
+		Sealed:           s.sealed.Load(),
+		Base:             s.base,
+		End:              s.next.Load(),
+		Bytes:            s.published.Load(),
+		Epoch:            s.epoch,
+		Created:          s.created,
+		MaxTimestamp:     s.maxTimestamp.Load(),
+		MaxTimestampBase: s.maxTimestampBase.Load(),
+		LastWritten:      s.lastWritten.Load(),
 	}
 }

@@ -41,13 +41,15 @@ func (s *segment) acquire() *handle {
 			}
 			return h
 		}
-		// Its last reference is gone: it was evicted between the two loads.
+
+		// The handle was evicted after it was loaded. Another attempt helps only if the segment has changed its handle since.
 		if s.handle.Load() == h {
 			return nil
 		}
 	}
 }
 
+// tryRef takes a reference, unless the last one is gone and the handle is about to be closed.
 func (h *handle) tryRef() bool {
 	for {
 		n := h.refs.Load()
@@ -83,6 +85,7 @@ func (h *handle) mapTo(end int64) (diskio.Mapping, error) {
 	if m := h.mapped(end); m != nil {
 		return m, nil
 	}
+
 	size := end
 	if s := h.segment; !s.sealed.Load() {
 		size = max(size, s.shard.config.Load().SegmentBytes)
@@ -92,10 +95,11 @@ func (h *handle) mapTo(end int64) (diskio.Mapping, error) {
 		return nil, fmt.Errorf("map segment %s: %w: %w", h.segment.path, ErrStorage, err)
 	}
 	h.segment.shard.store.metrics.Mappings.Add(1)
+
 	if old := h.view.Load(); old != nil {
 		h.retired = append(h.retired, old.mapping)
 	}
-	h.view.Store(&view{m})
+	h.view.Store(&view{mapping: m})
 	return m, nil
 }
 
@@ -106,6 +110,7 @@ func (h *handle) close() error {
 	if v := h.view.Load(); v != nil {
 		mappings = append(mappings, v.mapping)
 	}
+
 	var first error
 	for _, m := range mappings {
 		metrics.Mappings.Add(-1)
@@ -113,6 +118,7 @@ func (h *handle) close() error {
 			first = err
 		}
 	}
+
 	metrics.SegmentsOpen.Add(-1)
 	h.segment.cleanUpTo(math.MaxInt64)
 	if err := h.file.Close(); err != nil && first == nil {

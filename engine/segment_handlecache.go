@@ -11,6 +11,10 @@ import (
 // makeRoomSyncs limits how many files the opener fsyncs while its appends wait for a slot in the cache of open files.
 const makeRoomSyncs = 64
 
+// evictionStepMax ends a run of evictions once it has taken more handles than this. The count of mappings falls only when they are
+// closed, so a run for too many mappings would otherwise empty the cache.
+const evictionStepMax = 64
+
 // handleCache limits the number of open segment files and mappings. A segment that is being written or has unsynced bytes stays
 // open, because the kernel reliably reports a writeback error only to a descriptor that was open when it happened. If such
 // segments fill the cache, those that have been dirty longest are fsynced early: by the checkpointer once they are the
@@ -25,7 +29,7 @@ type handleCache struct {
 	hand    int       // the clock algorithm's position in open
 	retired []*handle // to be closed by the fileReaper
 
-	makingRoom sync.Mutex // held over the fsyncs of MakeRoom
+	makingRoom sync.Mutex // held over the fsyncs of makeRoom
 
 	order   atomic.Int64 // sequence number that orders segments by when they became dirty
 	crowded atomic.Bool  // most open files are dirty, so the checkpointer should fsync early
@@ -36,6 +40,7 @@ func (c *handleCache) openSegment(s *segment) (*handle, error) {
 	if h := s.acquire(); h != nil {
 		return h, nil
 	}
+
 	s.opening.Lock()
 	defer s.opening.Unlock()
 	if h := s.acquire(); h != nil {
@@ -44,6 +49,7 @@ func (c *handleCache) openSegment(s *segment) (*handle, error) {
 	if s.removed.Load() {
 		return nil, fmt.Errorf("open segment %s: %w", s.path, ErrOffsetOutOfRange)
 	}
+
 	file, err := c.store.fs.Open(s.path)
 	if err != nil && s.removed.Load() { // removed since the check above
 		return nil, fmt.Errorf("open segment %s: %w", s.path, ErrOffsetOutOfRange)
@@ -51,6 +57,7 @@ func (c *handleCache) openSegment(s *segment) (*handle, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open segment %s: %w: %w", s.path, ErrStorage, err)
 	}
+
 	h := &handle{segment: s, file: file}
 	h.refs.Store(1) // the caller's
 	c.add(h)
@@ -84,9 +91,12 @@ func (c *handleCache) openToWrite(s *segment) (h *handle, err error) {
 	if h != nil {
 		return h, nil
 	}
+
+	// Under mu no eviction is in progress, so the pin cannot be overwritten by one.
 	c.mu.Lock()
 	s.pin.Store(pinned)
 	c.mu.Unlock()
+
 	err = c.makeRoom()
 	if err == nil {
 		h, err = c.openSegment(s)
@@ -101,17 +111,21 @@ func (c *handleCache) openToWrite(s *segment) (h *handle, err error) {
 // not open yet.
 func (c *handleCache) syncMax() int { return max(1, c.max/4) }
 
-// MakeRoom closes files until one more may be opened. If only dirty files are left, it fsyncs those that have been dirty
+// makeRoom closes files until one more may be opened. If only dirty files are left, it fsyncs those that have been dirty
 // longest. Files in use may still keep the cache full. It blocks, and returns an error only if an fsync failed.
 func (c *handleCache) makeRoom() error {
-	if c.trim() {
+	hasRoom := c.trim()
+	if hasRoom {
 		return nil
 	}
+
 	c.makingRoom.Lock()
 	defer c.makingRoom.Unlock()
-	if c.trim() { // another goroutine has made room
+	hasRoom = c.trim() // Another goroutine may have made room meanwhile.
+	if hasRoom {
 		return nil
 	}
+
 	if err := c.syncOldest(min(c.syncMax(), makeRoomSyncs)); err != nil {
 		return err
 	}
@@ -136,17 +150,19 @@ func (c *handleCache) syncOldest(n int) error {
 		shard *Shard
 		order int64
 	}
+
 	var all []waiting
 	c.mu.Lock()
 	for _, h := range c.open {
 		if s := h.segment; s.pin.Load() == unpinned && s.mustStayOpen() {
-			all = append(all, waiting{s.shard, s.unsyncedOrder.Load()})
+			all = append(all, waiting{shard: s.shard, order: s.unsyncedOrder.Load()})
 		}
 	}
 	c.mu.Unlock()
 	if len(all) == 0 {
 		return nil
 	}
+
 	slices.SortFunc(all, func(a, b waiting) int { return cmp.Compare(a.order, b.order) })
 	var group syncGroup
 	for _, w := range all[:min(n, len(all))] {
@@ -162,6 +178,7 @@ func (c *handleCache) add(h *handle) {
 	h.used.Store(true)
 	c.store.metrics.SegmentsOpen.Add(1)
 	h.segment.handle.Store(h)
+
 	c.mu.Lock()
 	h.slot = len(c.open)
 	c.open = append(c.open, h)
@@ -170,15 +187,16 @@ func (c *handleCache) add(h *handle) {
 	c.releaseEvicted(out)
 }
 
-// evictLocked removes handles other than keep from the cache until at most most remain, or no more can be evicted.
-func (c *handleCache) evictLocked(most int, keep *handle) (out []*handle) {
-	for len(c.open) > most || c.store.metrics.Mappings.Load() > c.mappingsMax {
+// evictLocked removes handles other than keep from the cache while there are more than limit, or too many mappings. The caller must
+// pass the result to releaseEvicted, without mu.
+func (c *handleCache) evictLocked(limit int, keep *handle) (out []*handle) {
+	for len(c.open) > limit || c.store.metrics.Mappings.Load() > c.mappingsMax {
 		victim := c.victimLocked(keep)
 		if victim == nil {
 			break
 		}
 		out = append(out, victim)
-		if len(out) > 64 {
+		if len(out) > evictionStepMax {
 			break
 		}
 	}
@@ -196,6 +214,7 @@ func (c *handleCache) releaseEvicted(out []*handle) {
 	if len(out) == 0 {
 		return
 	}
+
 	c.mu.Lock()
 	behind := len(c.retired) > c.max/8
 	c.mu.Unlock()
@@ -209,35 +228,42 @@ func (c *handleCache) releaseEvicted(out []*handle) {
 func (c *handleCache) victimLocked(keep *handle) *handle {
 	held := 0
 	defer func() {
-		if held > len(c.open)/2 && !c.crowded.Swap(true) {
+		if held <= len(c.open)/2 {
+			return
+		}
+		wasCrowded := c.crowded.Swap(true)
+		if !wasCrowded {
 			c.store.checkpointer.kick()
 		}
 	}()
-	for range 2 * len(c.open) {
+
+	for range 2 * len(c.open) { // The first sweep may do no more than clear the reference bits.
 		if c.hand >= len(c.open) {
 			c.hand = 0
 		}
 		h := c.open[c.hand]
-		switch {
-		case h.segment.pin.Load() == pinned || h.segment.mustStayOpen():
+		if h.segment.pin.Load() == pinned || h.segment.mustStayOpen() {
 			held++
-		case h == keep || h.used.Swap(false):
-		case h.detach():
-			c.removeLocked(c.hand)
-			return h
+		} else if h != keep {
+			wasUsed := h.used.Swap(false)
+			if !wasUsed && h.tryDetach() {
+				c.removeLocked(c.hand)
+				return h
+			}
 		}
 		c.hand++
 	}
 	return nil
 }
 
-// detach unlinks the handle from its segment, unless a write has intervened. The next write opens the file again.
-func (h *handle) detach() bool {
+// tryDetach unlinks the handle from its segment, unless a write has intervened. The next write opens the file again.
+func (h *handle) tryDetach() bool {
 	s := h.segment
 	if !s.pin.CompareAndSwap(unpinned, evicting) {
 		return false
 	}
 	defer s.unpin()
+
 	if s.mustStayOpen() {
 		return false
 	}
@@ -245,6 +271,7 @@ func (h *handle) detach() bool {
 	return true
 }
 
+// removeLocked removes the handle in slot i, and moves the last one there.
 func (c *handleCache) removeLocked(i int) {
 	last := len(c.open) - 1
 	c.open[i] = c.open[last]
@@ -259,6 +286,7 @@ func (c *handleCache) forget(s *segment) {
 	if h == nil {
 		return
 	}
+
 	c.mu.Lock()
 	cached := h.slot < len(c.open) && c.open[h.slot] == h
 	if cached {
@@ -284,6 +312,7 @@ func (c *handleCache) closeRetired() {
 	retired := c.retired
 	c.retired = nil
 	c.mu.Unlock()
+
 	for _, h := range retired {
 		if err := h.close(); err != nil {
 			c.store.log.Warn("segment close failed", "segment", h.segment.path, "err", err)
@@ -297,6 +326,7 @@ func (c *handleCache) closeAll() {
 	open := c.open
 	c.open = nil
 	c.mu.Unlock()
+
 	for _, h := range open {
 		h.segment.handle.CompareAndSwap(h, nil)
 		h.release()

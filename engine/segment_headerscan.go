@@ -14,14 +14,14 @@ import (
 type headerScan struct {
 	segment    *segment
 	mapping    diskio.Mapping
-	limit      int64
+	limit      int64 // the position at which the scan ends
 	position   int64 // position of the current append
-	loaded     int64
+	loaded     int64 // the bytes up to this position have been brought into memory
 	index      sparseindex.Index
-	latest     int64 // largest timestamp so far
-	latestBase int64 // base offset of the first append that has it
-	next       int64 // offset after the last append
-	started    bool
+	latest     int64                                     // largest timestamp so far
+	latestBase int64                                     // base offset of the first append that has it
+	next       int64                                     // offset after the last append
+	started    bool                                      // a scan that is resumed after an error keeps its largest timestamp
 	visit      func(h model.AppendHeader, stored []byte) // may be nil
 }
 
@@ -31,8 +31,10 @@ const loadWindow = 4 << 20
 // RunGuarded implements diskio.Guarded.
 func (s *headerScan) RunGuarded() error {
 	if !s.started {
-		s.started, s.latest, s.latestBase = true, ondisk.NoTimestamp, -1
+		s.started = true
+		s.latest, s.latestBase = ondisk.NoTimestamp, -1
 	}
+
 	for s.position < s.limit {
 		if err := s.step(); err != nil {
 			return err
@@ -41,6 +43,7 @@ func (s *headerScan) RunGuarded() error {
 	return nil
 }
 
+// step indexes and visits the append at the current position, and moves past it.
 func (s *headerScan) step() error {
 	if s.position+model.HeaderSize > s.limit {
 		return fmt.Errorf("%w: %w", ErrCorrupt, model.ErrShort)
@@ -52,6 +55,7 @@ func (s *headerScan) step() error {
 	if err := h.Parse(s.mapping.Slice(s.position, s.position+model.HeaderSize), s.segment.shard.identity); err != nil {
 		return fmt.Errorf("%w: %w", ErrCorrupt, err)
 	}
+
 	end := s.position + int64(h.Length)
 	if end > s.limit {
 		return fmt.Errorf("%w: %w", ErrCorrupt, model.ErrShort)
@@ -61,23 +65,28 @@ func (s *headerScan) step() error {
 			return err
 		}
 	}
+
 	stored := s.mapping.Slice(s.position, end)
 	first := ondisk.IndexEntry{Offset: h.BaseOffset, Position: s.position, MaxBefore: s.latest}
 	ondisk.IndexCandidates(first, stored, h.MaxTimestamp, func(at ondisk.IndexEntry) { s.index.Add(at) })
 	if h.MaxTimestamp > s.latest {
 		s.latest, s.latestBase = h.MaxTimestamp, h.BaseOffset
 	}
+
 	if s.visit != nil {
 		s.visit(h, stored)
 	}
-	s.position, s.next = end, h.LastOffset+1
+	s.position = end
+	s.next = h.LastOffset + 1
 	return nil
 }
 
+// load brings the bytes below the position end into memory, and reads ahead by up to loadWindow.
 func (s *headerScan) load(end int64) error {
 	if end <= s.loaded {
 		return nil
 	}
+
 	from := max(s.position, s.loaded)
 	to := min(max(end, from+loadWindow), s.limit)
 	err := s.segment.shard.store.io.LoadInBackground(s.mapping, from, to, s.mapping.Load)
@@ -95,12 +104,18 @@ func (s *headerScan) load(end int64) error {
 // scanHeaders walks a segment's appends below a position. visit may be nil.
 func (s *segment) scanHeaders(limit int64, visit func(model.AppendHeader, []byte)) (*headerScan, error) {
 	scan := &headerScan{
-		segment: s, limit: limit, position: ondisk.SegmentHeaderSize,
-		latest: ondisk.NoTimestamp, latestBase: -1, next: s.base, visit: visit,
+		segment:    s,
+		limit:      limit,
+		position:   ondisk.SegmentHeaderSize,
+		latest:     ondisk.NoTimestamp,
+		latestBase: -1,
+		next:       s.base,
+		visit:      visit,
 	}
 	if limit == ondisk.SegmentHeaderSize {
 		return scan, nil
 	}
+
 	h, err := s.shard.store.handles.openSegment(s)
 	if err != nil {
 		return nil, err
@@ -110,6 +125,7 @@ func (s *segment) scanHeaders(limit int64, visit func(model.AppendHeader, []byte
 	if err != nil {
 		return nil, err
 	}
+
 	if err := Guard(scan); err != nil {
 		return nil, fmt.Errorf("segment %s at %d: %w", s.path, scan.position, err)
 	}

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -19,8 +20,8 @@ type indexer struct {
 	mu    sync.Mutex
 	queue []*segment
 
-	round   sync.Mutex // one flush at a time
-	entries []ondisk.IndexEntry
+	round   sync.Mutex          // one flush at a time
+	entries []ondisk.IndexEntry // a buffer that flush reuses
 }
 
 func newIndexer(s *Store) *indexer { return &indexer{store: s, stop: make(chan struct{})} }
@@ -49,6 +50,7 @@ func (x *indexer) run() {
 func (x *indexer) flush() {
 	x.round.Lock()
 	defer x.round.Unlock()
+
 	x.mu.Lock()
 	queue := x.queue
 	x.queue = nil
@@ -56,9 +58,11 @@ func (x *indexer) flush() {
 	if len(queue) == 0 || x.store.index.Fence.Failed() != nil {
 		return
 	}
+
 	// Hold the catalogue lock, so that this flush cannot restore entries that a concurrent truncation or deletion removes.
 	x.store.catalogue.Lock()
 	defer x.store.catalogue.Unlock()
+
 	b := x.store.index.NewBatch()
 	count := 0
 	for _, s := range queue {
@@ -69,6 +73,7 @@ func (x *indexer) flush() {
 		if s.removed.Load() || s.shard.deleted.Load() {
 			continue
 		}
+
 		if purges {
 			b.DeleteIndex(s.id(), 0)
 		}
@@ -77,6 +82,7 @@ func (x *indexer) flush() {
 		}
 		count += len(x.entries)
 	}
+
 	if err := x.store.index.Commit(b, false); err != nil {
 		x.store.log.Warn("index flush failed", "err", err)
 		return
@@ -91,6 +97,7 @@ func (s *segment) loadIndex() error {
 	if s.index.Complete() {
 		return nil
 	}
+
 	entries, err := s.shard.store.index.SegmentIndex(s.id(), s.published.Load())
 	if err != nil {
 		s.shard.store.log.Warn("index entries cannot be read", "segment", s.path, "err", err)
@@ -117,15 +124,16 @@ func (s *segment) rebuildIndex() error {
 	if err != nil {
 		return err
 	}
+
 	stored, _ := s.shard.store.index.SegmentIndex(s.id(), s.published.Load())
-	scan := headerScan{segment: s, mapping: mapping, limit: limit}
+	scan := headerScan{segment: s, mapping: mapping, limit: limit, position: ondisk.SegmentHeaderSize}
 	scan.index.Reset(true)
-	for pos := int64(ondisk.SegmentHeaderSize); ; {
-		scan.position = pos
+	for {
 		scanErr := Guard(&scan)
 		if scanErr == nil {
 			break
 		}
+
 		s.shard.store.warnDamage("segment is damaged", s, "position", scan.position, "err", scanErr)
 		s.shard.Suspect(max(scan.next, s.base))
 		if errors.Is(scanErr, ErrStorage) {
@@ -133,18 +141,15 @@ func (s *segment) rebuildIndex() error {
 			limit = scan.position
 			break
 		}
+
 		// Resume at the next append that the index store knows.
-		pos = 0
-		for _, e := range stored {
-			if e.Position > scan.position && !e.Block {
-				pos = e.Position
-				break
-			}
-		}
-		if pos == 0 {
+		next := slices.IndexFunc(stored, func(e ondisk.IndexEntry) bool { return e.Position > scan.position && !e.Block })
+		if next < 0 {
 			break
 		}
+		scan.position = stored[next].Position
 	}
+
 	found := scan.index.TakeEntries()
 	s.index.Replace(found, limit, s.written.Load())
 	s.shard.store.metrics.IndexRebuilds.Add(1)

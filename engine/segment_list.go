@@ -23,7 +23,7 @@ func (set *segmentSet) Load() *segmentList { return set.list.Load() }
 
 // reset replaces the list with the concatenation of parts.
 func (set *segmentSet) reset(parts ...[]*segment) {
-	set.list.Store(&segmentList{slices.Concat(parts...)})
+	set.list.Store(&segmentList{segments: slices.Concat(parts...)})
 }
 
 // add puts a segment at the end.
@@ -35,6 +35,7 @@ func (set *segmentSet) enlist(s *segment, reaper *fileReaper) {
 	if last == s {
 		return
 	}
+
 	s.previous = nil // otherwise the chain would keep every old segment in memory
 	set.add(s)
 	if last != nil {
@@ -91,15 +92,16 @@ func (l *segmentList) active() *segment {
 	return l.segments[len(l.segments)-1]
 }
 
-// holds reports whether the segments are still in the list, are sealed, and have the end offsets given in as. A truncation
+// holds reports whether the segments are still in the list, are sealed, and have the end offsets given in planned. A truncation
 // changes those.
-func (l *segmentList) holds(segments []*segment, as []compact.Segment) bool {
+func (l *segmentList) holds(segments []*segment, planned []compact.Segment) bool {
 	at := slices.Index(l.segments, segments[0])
 	if at < 0 || len(l.segments)-at <= len(segments) {
 		return false // retention deleted some, or one is the active segment
 	}
+
 	for i, s := range segments {
-		if l.segments[at+i] != s || s.next.Load() != as[i].Meta.End {
+		if l.segments[at+i] != s || s.next.Load() != planned[i].Meta.End {
 			return false
 		}
 	}
@@ -119,8 +121,11 @@ func (l *segmentList) behind(offset int64) (bytes int64) {
 	for _, s := range l.segments[l.find(offset):] {
 		from, _ := s.index.Floor(s.base, offset)
 		next := s.next.Load()
-		if rest := s.published.Load() - from.Position; next > max(offset, from.Offset) && rest > 0 {
-			bytes += int64(math.Ceil(float64(rest) * min(float64(next-offset)/float64(next-from.Offset), 1)))
+		rest := s.published.Load() - from.Position
+		if next > max(offset, from.Offset) && rest > 0 {
+			// The records after the index entry are taken to be of equal size.
+			fraction := min(float64(next-offset)/float64(next-from.Offset), 1)
+			bytes += int64(math.Ceil(float64(rest) * fraction))
 		}
 	}
 	return bytes
@@ -138,8 +143,14 @@ type SegmentInfo struct {
 // Segments describes the log's segments, of which the last is the active one. It does not block.
 func (r *Reader) Segments() (all []SegmentInfo) {
 	for _, s := range r.list.Load().segments {
-		all = append(all, SegmentInfo{s.base, s.next.Load(), s.published.Load() - ondisk.SegmentHeaderSize, s.maxTimestamp.Load(),
-			s.retentionTime(), s.lastWritten.Load()})
+		all = append(all, SegmentInfo{
+			Base:         s.base,
+			End:          s.next.Load(),
+			Bytes:        s.published.Load() - ondisk.SegmentHeaderSize,
+			MaxTimestamp: s.maxTimestamp.Load(),
+			Time:         s.retentionTime(),
+			Written:      s.lastWritten.Load(),
+		})
 	}
 	return all
 }
@@ -152,16 +163,19 @@ func (r *Reader) BytesFrom(offset int64) (bytes int64, err error) {
 	return r.BytesBetween(offset, math.MaxInt64)
 }
 
-// BytesBetween is like BytesFrom, but stops before the append that holds upTo.
+// BytesBetween returns the exact size of the appends from the one that holds offset up to, but without, the one that holds upTo.
 func (r *Reader) BytesBetween(offset, upTo int64) (bytes int64, err error) {
 	list := r.list.Load()
 	for _, s := range list.segments[list.find(offset):] {
 		if s.base >= upTo {
 			break
 		}
+
 		r.shard.mu.Lock() // so that the offset and the position are consistent
-		start, end, next := int64(ondisk.SegmentHeaderSize), s.published.Load(), s.next.Load()
+		start, end := int64(ondisk.SegmentHeaderSize), s.published.Load()
+		next := s.next.Load()
 		r.shard.mu.Unlock()
+
 		if offset > s.base {
 			start, err = r.positionOf(new(Span), s, offset)
 		}
@@ -176,7 +190,8 @@ func (r *Reader) BytesBetween(offset, upTo int64) (bytes int64, err error) {
 	return bytes, nil
 }
 
-// describeIndex serves DescribeState. It leaves out the entries, whose spacing depends on restarts.
+// describeIndex lists each segment's offsets and largest timestamp for DescribeState. It leaves out the index entries, whose spacing
+// depends on restarts.
 func (l *segmentList) describeIndex() (lines []string) {
 	for _, s := range l.segments {
 		if !s.empty() {

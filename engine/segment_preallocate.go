@@ -4,6 +4,9 @@ package engine
 const (
 	allocateMin = 256 << 10
 	allocateMax = 32 << 20
+
+	// allocateStepMin is the smallest step that is worth a system call.
+	allocateStepMin = allocateMin / 4
 )
 
 // preallocator is the goroutines that reserve blocks for growing segments, off the append path.
@@ -13,14 +16,16 @@ type preallocator struct {
 }
 
 func newPreallocator(stop <-chan struct{}) *preallocator {
-	return &preallocator{make(chan *segment, segmentQueueMax), stop}
+	return &preallocator{queue: make(chan *segment, segmentQueueMax), stop: stop}
 }
 
 // request queues a segment unless it is already queued. It does not block.
 func (p *preallocator) request(s *segment) {
-	if s.allocating.Swap(true) {
+	queued := s.allocating.Swap(true)
+	if queued {
 		return
 	}
+
 	select {
 	case p.queue <- s:
 	default:
@@ -39,6 +44,7 @@ func (p *preallocator) run() {
 	}
 }
 
+// serve preallocates for a queued segment, unless its file has been closed.
 func (p *preallocator) serve(s *segment) {
 	if h := s.acquire(); h != nil {
 		s.preallocate(h)
@@ -54,10 +60,14 @@ func (sh *Shard) ExpectBacklog(end int64) { sh.backlogEnd.Store(end) }
 // preallocationDue reports whether a segment that is written up to end has used half of its last preallocation step.
 func (s *segment) preallocationDue(end int64) bool {
 	allocated := s.allocated.Load()
-	return end >= max(allocateMin, s.allocateAt.Load()) && allocated-end <= s.allocationStep(end)/2 &&
-		s.nextAllocation(end)-max(allocated, end) >= allocateMin/4
+	if end < max(allocateMin, s.allocateAt.Load()) {
+		return false
+	}
+	halfUsed := allocated-end <= s.allocationStep(end)/2
+	return halfUsed && s.nextAllocation(end)-max(allocated, end) >= allocateStepMin
 }
 
+// allocationStep returns how many bytes to preallocate beyond end: as many as were written, without a new replica's backlog.
 func (s *segment) allocationStep(end int64) int64 {
 	return min(max(end-s.backlog.Load(), 0), allocateMax)
 }
@@ -72,13 +82,20 @@ func (s *segment) nextAllocation(end int64) int64 {
 func (s *segment) preallocate(h *handle) {
 	end := s.written.Load()
 	from, to := max(s.allocated.Load(), end), s.nextAllocation(end)
-	if s.sealed.Load() || to-from < allocateMin/4 {
+	if s.sealed.Load() || to-from < allocateStepMin {
 		return
 	}
-	if !s.shard.store.space.spares(to-from) || h.file.Preallocate(from, to-from) != nil {
+
+	allocated := false
+	if s.shard.store.space.spares(to - from) {
+		err := h.file.Preallocate(from, to-from)
+		allocated = err == nil
+	}
+	if !allocated {
 		s.allocateAt.Store(to) // Otherwise every append would ask the file system again.
 		return
 	}
+
 	s.allocated.Store(to)
 	s.shard.store.space.took(to - from)
 	// If the segment was sealed in the meantime, the fileReaper may already have released its tail.

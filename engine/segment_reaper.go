@@ -22,9 +22,9 @@ type fileReaper struct {
 	warnings logs.Limiter
 
 	mu       sync.Mutex
-	removals []removal // ordered by time; after a stop, the next start recognizes leftovers by their names
-	seals    []*segment
-	busy     bool // a round is removing files
+	removals []removal  // ordered by time; after a stop, the next start recognizes leftovers by their names
+	seals    []*segment // sealed segments whose preallocated tails are to be released
+	busy     bool       // a round is removing files
 }
 
 // removalsPerRound keeps a long list of removals from delaying the closing of files.
@@ -33,7 +33,7 @@ const removalsPerRound = 256
 // removalRetry is the pause after a removal that failed for lack of descriptors, memory or space.
 const removalRetry = time.Second
 
-// removalLate is the delay from which removals may go without rests.
+// removalLate is how long a removal must be overdue before the fileReaper may skip the pause after it.
 const removalLate = time.Second
 
 // removal is a path that is scheduled for deletion.
@@ -52,12 +52,18 @@ func (f *fileReaper) kick() {
 	signal(f.wake)
 }
 
-// sealed queues a segment for the release of its preallocated tail, if it is sealed and durable. Whichever comes last calls it. The
-// size decides, because an earlier run may have made the preallocation.
+// sealed queues a segment for the release of its preallocated tail, if it is both sealed and durable. It is called after either
+// event, since they come in any order.
 func (f *fileReaper) sealed(s *segment) {
-	if !s.sealed.Load() || s.dirty() || (s.written.Load() < allocateMin && s.allocated.Load() == 0) {
+	if !s.sealed.Load() || s.dirty() {
 		return
 	}
+	// The size counts too, because allocated does not show what an earlier run has preallocated.
+	mayHaveTail := s.written.Load() >= allocateMin || s.allocated.Load() != 0
+	if !mayHaveTail {
+		return
+	}
+
 	f.mu.Lock()
 	f.seals = append(f.seals, s)
 	f.mu.Unlock()
@@ -76,7 +82,7 @@ func (f *fileReaper) remove(path string, tree bool, delay time.Duration) {
 
 func (f *fileReaper) scheduleLocked(path string, tree bool, delay time.Duration) {
 	at := time.Now().Add(max(delay, 0))
-	f.removals = slices.Insert(f.removals, f.dueLocked(at), removal{path, tree, at})
+	f.removals = slices.Insert(f.removals, f.dueLocked(at), removal{path: path, tree: tree, at: at})
 	f.kick()
 }
 
@@ -109,7 +115,8 @@ func (f *fileReaper) run() { runTimedRounds(f.wake, f.stop, f.round) }
 func (f *fileReaper) round(now time.Time) time.Duration {
 	f.mu.Lock()
 	due := f.removals[:min(f.dueLocked(now), removalsPerRound)]
-	f.removals, f.busy = f.removals[len(due):], len(due) > 0
+	f.removals = f.removals[len(due):]
+	f.busy = len(due) > 0
 	next := time.Hour
 	if len(f.removals) > 0 {
 		next = f.removals[0].at.Sub(now)
@@ -117,18 +124,23 @@ func (f *fileReaper) round(now time.Time) time.Duration {
 		f.removals = nil
 	}
 	f.mu.Unlock()
+
 	f.store.handles.closeRetired() // An open file would keep its space.
 	f.releaseTails()
+
 	race := f.store.newDeletionRace()
 	for i := 0; i < len(due) && !stopped(f.stop); i++ {
 		size, _ := f.store.fs.Size(due[i].path) // The removal reports a failure.
 		race.freed += size
 		pause := f.store.io.Step(0, func() { f.carryOut(&due[i]) })
-		if behind := time.Since(due[i].at) > removalLate && race.losing(); pause > 0 && !behind && !f.store.space.scarce() {
+
+		behind := time.Since(due[i].at) > removalLate && race.losing()
+		if pause > 0 && !behind && !f.store.space.scarce() {
 			rest(f.stop, pause)
 			f.store.handles.closeRetired()
 		}
 	}
+
 	if len(due) > 0 && f.store.space.scarce() {
 		f.store.space.check()
 	}
@@ -138,12 +150,15 @@ func (f *fileReaper) round(now time.Time) time.Duration {
 	return next
 }
 
+// carryOut removes a file or a tree. A removal that fails for a shortage of resources is scheduled again.
 func (f *fileReaper) carryOut(r *removal) {
 	remove := f.store.fs.Remove
 	if r.tree {
 		remove = f.store.fs.RemoveAll
 	}
-	if err := remove(r.path); diskio.Short(err) {
+
+	err := remove(r.path)
+	if diskio.Short(err) {
 		if suppressed, ok := f.warnings.Allow(time.Now(), logLimitInterval); ok {
 			f.store.log.Warn("removal will be retried", "path", r.path, "err", err, "suppressed", suppressed)
 		}
@@ -194,15 +209,18 @@ func (sh *Shard) retireSegment(s *segment) {
 	sh.dropUnsynced(s)
 	sh.reader.cursors.forget(s)
 	store.handles.forget(s)
+
 	//rule: a cut tail outlives its segment
 	if sh.spareCutTail(s) {
 		return
 	}
 
 	aside := s.path + deletedSuffix
-	if err := store.fs.Rename(s.path, aside); errors.Is(err, fs.ErrNotExist) {
-		return // It was missing, which has been reported as damage.
-	} else if err != nil {
+	err := store.fs.Rename(s.path, aside)
+	if errors.Is(err, fs.ErrNotExist) {
+		return // The file was missing, which has been reported as damage.
+	}
+	if err != nil {
 		store.log.Warn("segment rename failed", "segment", s.path, "err", err)
 		aside = s.path
 	}

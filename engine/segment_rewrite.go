@@ -23,17 +23,19 @@ type rewrite struct {
 	replace func(Damage) error
 
 	writer ondisk.SegmentWriter
-	begun  bool
+	begun  bool  // the new file has been created
 	epoch  int32 // of the last append
 }
 
-// run blocks, and gives way to clients.
+// run seals the segment, copies it and swaps in the copy. It blocks, and yields the disk to clients.
 func (w *rewrite) run() error {
-	s, sh := w.old, w.old.shard
-	cuts := sh.compaction.truncations.Load()
+	s := w.old
+	sh := s.shard
+	truncations := sh.compaction.truncations.Load()
 	if err := sh.sealAndRecord(s); err != nil {
 		return err
 	}
+
 	old := compact.Segment{Path: s.path, Meta: s.meta()}
 	suffix := unfinishedSuffix()
 	w.writer.WindowBytes = max(2*sh.store.io.Piece(), 2*ondisk.WriteBytes)
@@ -43,6 +45,7 @@ func (w *rewrite) run() error {
 		return nil
 	}
 	defer w.writer.Abandon()
+
 	background := backgroundIO{store: sh.store}
 	err := background.fromCache(s, func(file io.ReaderAt) error { return w.copy(file, old.Meta, suffix) })
 	var done compact.Output
@@ -53,11 +56,12 @@ func (w *rewrite) run() error {
 		err = s.recreateIfMissing()
 	}
 	if err == nil {
-		err = sh.swapIn([]*segment{s}, []compact.Segment{old}, cuts, &done, suffix)
+		err = sh.swapIn([]*segment{s}, []compact.Segment{old}, truncations, &done, suffix)
 	}
 	if err != nil {
 		return fmt.Errorf("rewrite segment %s: %w", s.path, err)
 	}
+
 	w.writer.HandedOver()
 	return nil
 }
@@ -66,9 +70,11 @@ func (w *rewrite) run() error {
 // would take the index store for an old one.
 func (s *segment) recreateIfMissing() error {
 	store := s.shard.store
-	if _, err := store.fs.Size(s.path); !errors.Is(err, fs.ErrNotExist) || s.removed.Load() {
+	_, err := store.fs.Size(s.path)
+	if !errors.Is(err, fs.ErrNotExist) || s.removed.Load() {
 		return nil
 	}
+
 	file, err := store.fs.Create(s.path)
 	if err != nil {
 		return err
@@ -81,7 +87,8 @@ func unfinishedSuffix() string {
 	return fmt.Sprintf(".%x%s", time.Now().UnixNano(), ondisk.UnfinishedSuffix)
 }
 
-// sealAndRecord moves recovery past the segment. The checkpoint also saves the state that only its records could rebuild.
+// sealAndRecord seals a segment and checkpoints the shard, so that recovery begins after the segment. The checkpoint also saves the
+// state that only the segment's records could rebuild.
 func (sh *Shard) sealAndRecord(s *segment) error {
 	if !s.sealed.Load() {
 		sh.rollAndWait()
@@ -97,38 +104,52 @@ func (sh *Shard) sealAndRecord(s *segment) error {
 	return nil
 }
 
+// copy writes the old segment, which m describes, to a new file with the given suffix. That file is created at the first extent that
+// is kept, which decides its base offset.
 func (w *rewrite) copy(file io.ReaderAt, m ondisk.SegmentMeta, suffix string) error {
-	s, sh := w.old, w.old.shard
+	s := w.old
+	sh := s.shard
 	for scan := s.scanFrom(file, w.from); scan.More(); {
 		e, stored, err := s.step(scan)
 		if err != nil {
 			return err
-		} else if e.End <= w.from && w.from > s.base {
-			continue
 		}
+		if e.End <= w.from && w.from > s.base {
+			continue // The scan begins at an index entry, which may lie before w.from.
+		}
+
 		if !w.begun {
-			m.Generation, m.Base, w.begun = m.Generation+1, min(e.Base, w.from), true
-			err = w.writer.Create(sh.store.fs, sh.dir, suffix, sh.id, m, w.bytesMax)
+			w.begun = true
+			m.Generation++
+			m.Base = min(e.Base, w.from)
+			if err := w.writer.Create(sh.store.fs, sh.dir, suffix, sh.id, m, w.bytesMax); err != nil {
+				return err
+			}
 		}
-		if err == nil && e.Err != nil {
+
+		if e.Err != nil {
 			err = w.replace(Damage{Extent: e, segment: s})
-		} else if err == nil {
+		} else {
 			err = w.add(stored)
 		}
 		if err != nil {
 			return err
 		}
 	}
+
 	if !w.begun {
 		return errLogChanged
 	}
-	// The end offset of a segment must follow from its file.
-	return w.add(ondisk.AppendGap(nil, sh.identity, max(w.epoch, sh.EpochAt(m.End-1)), w.writer.Next(), m.End))
+
+	// The end offset of a segment must follow from its file, so the offsets after the last append are written as a gap.
+	epoch := max(w.epoch, sh.EpochAt(m.End-1))
+	return w.add(ondisk.AppendGap(nil, sh.identity, epoch, w.writer.Next(), m.End))
 }
 
 // add writes whole appends.
 func (w *rewrite) add(appends []byte) error {
-	for h := (model.AppendHeader{}); len(appends) > 0; appends = appends[h.Length:] {
+	var h model.AppendHeader
+	for len(appends) > 0 {
 		if err := h.Parse(appends, w.old.shard.identity); err != nil {
 			return err
 		}
@@ -136,6 +157,7 @@ func (w *rewrite) add(appends []byte) error {
 			return err
 		}
 		w.epoch = h.LeaderEpoch
+		appends = appends[h.Length:]
 	}
 	return nil
 }

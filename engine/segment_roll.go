@@ -22,6 +22,7 @@ func (sh *Shard) rollDue(bytes, now int64) bool {
 	if s.tail == ondisk.SegmentHeaderSize {
 		return false
 	}
+
 	config := sh.config.Load()
 	return s.tail+bytes > config.SegmentBytes || s.tooOld(sh.identity, config, now)
 }
@@ -31,8 +32,9 @@ func (sh *Shard) rollDue(bytes, now int64) bool {
 func (s *segment) tooOld(identity uint32, config *ShardConfig, now int64) bool {
 	age := config.SegmentAge
 	if config.SegmentJitter > 0 {
-		draw, _ := bits.Mul64(mix(uint64(identity)<<32^s.number), uint64(config.SegmentJitter))
-		age -= min(age, time.Duration(draw))
+		hash := mix((uint64(identity) << 32) ^ s.number)
+		jitter, _ := bits.Mul64(hash, uint64(config.SegmentJitter)) // in [0, SegmentJitter)
+		age -= min(age, time.Duration(jitter))
 	}
 	if config.CleanupCompact {
 		age = min(age, config.MaxCompactionLag)
@@ -65,19 +67,26 @@ func (sh *Shard) roll(base, now int64) error {
 	if err := sh.makeDir(); err != nil {
 		return err
 	}
+
 	if sh.active == nil {
 		sh.nextNumber = max(sh.nextNumber, sh.store.firstNumber.Load())
 	}
 	header := ondisk.SegmentHeader{
-		Shard: sh.id, Generation: 1, BaseOffset: base, LeaderEpoch: sh.leaderEpoch.Load(), Created: now,
+		Shard:       sh.id,
+		Generation:  1,
+		BaseOffset:  base,
+		LeaderEpoch: sh.leaderEpoch.Load(),
+		Created:     now,
 	}
 	if sh.following.Load() {
 		header.LeaderEpoch = sh.EpochAt(base - 1) // the shard's leader epoch may be ahead of the records still to be replicated
 	}
+
 	store := sh.store
 	if err := store.handles.makeRoom(); err != nil {
 		return fmt.Errorf("make segment in %s: %w", sh.dir, err)
 	}
+
 	for {
 		header.Number = sh.nextNumber
 		s := newSegment(sh, &header, filepath.Join(sh.dir, ondisk.SegmentName(header.Number)))
@@ -91,6 +100,7 @@ func (sh *Shard) roll(base, now int64) error {
 		if err != nil {
 			return fmt.Errorf("make segment %s: %w: %w", s.path, ErrStorage, err)
 		}
+
 		var frame [ondisk.SegmentHeaderSize]byte
 		header.Put(frame[:])
 		if _, err := file.WriteAt(frame[:], 0); err != nil {
@@ -99,6 +109,7 @@ func (sh *Shard) roll(base, now int64) error {
 			store.writeFailed(err)
 			return fmt.Errorf("make segment %s: %w: %w", s.path, ErrStorage, err)
 		}
+
 		h := &handle{segment: s, file: file}
 		if sh.active == nil {
 			store.evidence.Mark(sh.id)
@@ -122,8 +133,9 @@ func (sh *Shard) unroll(s *segment) {
 	sh.withdraw(s, s.previous)
 }
 
-// withdraw removes the file of a segment that has no appends, and ends the segment before it, if there is one. The removal may fail,
-// or a power cut may undo it. Recovery would then cut the log at that file's base offset, unless a later segment supersedes it.
+// withdraw removes the file of a segment that has no appends, and forbids further appends to the previous segment, if there is one.
+// The removal may fail, or a power cut may undo it. Recovery would then cut the log at that file's base offset, unless a later
+// segment supersedes it.
 func (sh *Shard) withdraw(s, previous *segment) {
 	if err := sh.store.fs.Remove(s.path); err != nil {
 		sh.store.log.Warn("segment remove failed", "segment", s.path, "err", err)
@@ -138,6 +150,7 @@ func (sh *Shard) makeDir() error {
 	if sh.dirMade.Load() {
 		return nil
 	}
+
 	if err := sh.store.fs.MkdirAll(sh.dir); err != nil {
 		return fmt.Errorf("make shard %s: %w: %w", sh.dir, ErrStorage, err)
 	}
@@ -160,6 +173,7 @@ func (sh *Shard) rollIdle(now int64) {
 			return
 		}
 	}
+
 	sh.mu.Lock()
 	// The new segment must not enter the log while a chunk of the old one waits for its fsync. Retention will ask again.
 	if sh.syncing == 0 {

@@ -20,9 +20,10 @@ type visitor func(s *segment, e *ondisk.Extent, stored []byte) (more bool)
 // segmentOpener calls read with a segment's bytes. It is segment.withFile, or a method of backgroundIO.
 type segmentOpener func(s *segment, read func(io.ReaderAt) error) error
 
-// scanBy is scan with another way to read a segment.
+// scanBy visits the extents of the log from about offset on, like scan, but reads each segment through open.
 func (sh *Shard) scanBy(open segmentOpener, offset int64, visit visitor) error {
-	list, more := sh.list.Load(), true
+	list := sh.list.Load()
+	more := true
 	for _, s := range list.segments[list.find(offset):] {
 		err := open(s, func(file io.ReaderAt) error {
 			for scan := s.scanFrom(file, offset); more && scan.More(); {
@@ -41,22 +42,28 @@ func (sh *Shard) scanBy(open segmentOpener, offset int64, visit visitor) error {
 	return sh.unusable()
 }
 
-// step is scan.Step, and records damage. It fails once the segment has left the log, or the store is stopping.
-func (s *segment) step(scan *ondisk.Scanner) (st ondisk.Extent, stored []byte, err error) {
-	st, stored, err = scan.Step()
-	switch sh := s.shard; {
-	case err != nil:
+// step returns the scanner's next extent, and records it if it is damaged. It fails once the segment has left the log, or the store
+// is stopping.
+func (s *segment) step(scan *ondisk.Scanner) (e ondisk.Extent, stored []byte, err error) {
+	e, stored, err = scan.Step()
+	if err != nil {
+		return e, stored, err
+	}
+
+	sh := s.shard
+	switch {
 	case sh.store.stopping.Load():
 		err = ErrClosed
 	case s.removed.Load() || sh.unusable() != nil:
 		err = errLogChanged
-	case st.Err != nil:
-		sh.addDamage(s, st)
+	case e.Err != nil:
+		sh.addDamage(s, e)
 	}
-	return st, stored, err
+	return e, stored, err
 }
 
-// withFile calls read with the segment's open file. Every read of a file that cannot be opened fails.
+// withFile calls read with the segment's open file. If the open fails in a way that suggests damage, read gets a file whose every
+// read fails, so that a scan records the damage.
 func (s *segment) withFile(read func(io.ReaderAt) error) error {
 	h, err := s.shard.store.handles.openSegment(s)
 	switch {
@@ -64,7 +71,7 @@ func (s *segment) withFile(read func(io.ReaderAt) error) error {
 		defer h.release()
 		return read(h.file)
 	case suggestsDamage(err):
-		return read(unopened{err})
+		return read(unopened{err: err})
 	case diskio.Short(err):
 		return err
 	}
@@ -81,40 +88,60 @@ func (u unopened) ReadAt([]byte, int64) (int, error) { return 0, u.err }
 func (s *segment) scanFrom(file io.ReaderAt, offset int64) *ondisk.Scanner {
 	sh := s.shard
 	sh.mu.Lock() // The end as a position and as an offset must agree.
-	scan := &ondisk.Scanner{File: file, Identity: sh.identity, Position: ondisk.SegmentHeaderSize, Size: s.published.Load(),
-		Next: s.base, End: s.next.Load()}
+	scan := &ondisk.Scanner{
+		File:     file,
+		Identity: sh.identity,
+		Position: ondisk.SegmentHeaderSize,
+		Size:     s.published.Load(),
+		Next:     s.base,
+		End:      s.next.Load(),
+	}
 	sh.mu.Unlock()
+
 	s.index.Pin()
 	defer s.index.Unpin()
-	if offset <= s.base || s.loadIndex() != nil {
+	if offset <= s.base {
 		return scan
 	}
+	if err := s.loadIndex(); err != nil {
+		return scan // A scan from the segment's start needs no index.
+	}
+
 	for {
 		e, _ := s.index.Floor(s.base, offset)
 		if e.Position == ondisk.SegmentHeaderSize {
 			return scan
 		}
 		if position, base, ok := headerOfEntry(file, sh.identity, e); ok && position < scan.Size {
-			scan.Position, scan.Next = position, base
+			scan.Position = position
+			scan.Next = base
 			return scan
 		}
 		offset = e.Offset - 1
 	}
 }
 
-// headerOfEntry finds the append that an index entry points into.
+// headerOfEntry returns the position and base offset of the append that an index entry points into. ok is false if its header
+// cannot be read, or does not match the entry.
 func headerOfEntry(file io.ReaderAt, identity uint32, e ondisk.IndexEntry) (position, base int64, ok bool) {
 	var frame [model.HeaderSize]byte
 	position = e.Position
 	if e.Block {
 		var block model.BlockHeader
-		if _, err := file.ReadAt(frame[:model.BlockHeaderSize], position); err != nil || block.Parse(frame[:]) != nil {
+		if _, err := file.ReadAt(frame[:model.BlockHeaderSize], position); err != nil {
+			return 0, 0, false
+		}
+		if err := block.Parse(frame[:]); err != nil {
 			return 0, 0, false
 		}
 		position = max(position-int64(block.Back), 0)
 	}
+
 	var h model.AppendHeader
 	_, err := file.ReadAt(frame[:], position)
-	ok = err == nil && h.Parse(frame[:], identity) == nil && h.BaseOffset <= e.Offset && e.Offset <= h.LastOffset
+	if err == nil {
+		err = h.Parse(frame[:], identity)
+	}
+	ok = err == nil && h.BaseOffset <= e.Offset && e.Offset <= h.LastOffset
 	return position, h.BaseOffset, ok
 }
