@@ -2,35 +2,50 @@ package engine
 
 import "fmt"
 
+// Invariants of retention:
+//
+//   - The log start is never raised above the high watermark, because the records above that are not committed.
+//   - A checkpoint covers the records before they are deleted, because the state that is derived from them cannot be rebuilt.
+//   - The new log start is durable before a file is removed, or a start after a crash would find a segment missing.
+//   - Only sealed segments are deleted, oldest first, so the log has no hole and keeps its active segment.
+
 // retain deletes the shard's oldest sealed segments while they exceed retention.ms or retention.bytes, or lie below the log
 // start. It first seals the active segment if its newest record has expired, if it lies below the log start, or if
 // retention.bytes is 0, so that retention also applies to idle topics. Followers and tiered topics delete only by the log
-// start.
+// start. now is in milliseconds. If byAge is false, retention.ms is not applied.
 func (sh *Shard) retain(now int64, byAge bool) error {
 	list := sh.list.Load()
 	active := list.active()
 	if active == nil || sh.unusable() != nil {
 		return nil
 	}
+
 	config := sh.config.Load()
 	deletes := config.CleanupDelete && !config.RemoteStorage && !sh.following.Load()
 	expired := func(s *segment) bool {
 		return byAge && deletes && config.RetentionAge >= 0 && now-s.retentionTime() > config.RetentionAge.Milliseconds()
 	}
 	bySize := deletes && config.RetentionBytes >= 0
-	start, nothing := sh.logStart.Load(), bySize && config.RetentionBytes == 0
-	if !active.empty() && (nothing || expired(active) || active.next.Load() <= start) {
+	keepsNothing := bySize && config.RetentionBytes == 0
+
+	start := sh.logStart.Load()
+	if !active.empty() && (keepsNothing || expired(active) || active.next.Load() <= start) {
 		sh.rollAndWait()
 	}
+
 	sh.maintain.Lock()
 	defer sh.maintain.Unlock()
-	list, start = sh.list.Load(), sh.logStart.Load() // a reset may have lowered it
+	list = sh.list.Load()
+	start = sh.logStart.Load() // A reset may have lowered the log start meanwhile.
 	size := sh.Reader().Size()
-	n := 0
-	for _, s := range list.segments[:max(len(list.segments)-1, 0)] {
+
+	sealed := list.segments[:max(len(list.segments)-1, 0)]
+	n := 0 // the number of segments to delete
+	for _, s := range sealed {
 		bytes := s.published.Load()
-		tooMany := nothing || bySize && size-bytes >= config.RetentionBytes
-		if !expired(s) && !tooMany && s.next.Load() > start {
+		overSize := keepsNothing || (bySize && size-bytes >= config.RetentionBytes)
+		deletable := expired(s) || overSize || s.next.Load() <= start
+		if !deletable {
 			break
 		}
 		if high := sh.highWatermark.Load(); s.next.Load() > high {
@@ -43,6 +58,7 @@ func (sh *Shard) retain(now int64, byAge bool) error {
 		size -= bytes
 		n++
 	}
+
 	if n == 0 {
 		return nil
 	}
@@ -55,6 +71,7 @@ func (sh *Shard) DeleteRecords(before int64) (logStart int64, err error) {
 	if err := sh.unusable(); err != nil {
 		return -1, err
 	}
+
 	sh.maintain.Lock()
 	defer sh.maintain.Unlock()
 	if before > sh.highWatermark.Load() || before < 0 {
@@ -64,6 +81,7 @@ func (sh *Shard) DeleteRecords(before int64) (logStart int64, err error) {
 	if start := sh.logStart.Load(); before <= start {
 		return start, nil
 	}
+
 	list := sh.list.Load()
 	n := 0
 	for n < len(list.segments)-1 && list.segments[n].next.Load() <= before {
@@ -82,9 +100,12 @@ func (sh *Shard) FollowLogStart(offset int64) (err error) {
 	if offset <= sh.logStart.Load() {
 		return nil
 	}
-	// A client may be waiting, so it does not rest. The leader has paced it, and this store's other jobs rest for it.
+
+	// The pause that Step returns is not taken, because a client may be waiting and the leader has already paced the deletion.
+	// The step still counts toward the pauses of this store's other background jobs.
 	sh.store.io.Step(0, func() {
-		if _, err = sh.DeleteRecords(offset); err == nil {
+		_, err = sh.DeleteRecords(offset)
+		if err == nil {
 			err = sh.retain(0, false)
 		}
 	})
@@ -101,27 +122,35 @@ func (sh *Shard) deleteSegments(n int, start int64) error {
 	if sh.deleted.Load() {
 		return ErrShardDeleted // dropped while the caller waited for maintain
 	}
+
 	list := sh.list.Load()
 	// First make the log durable up to its new start, with the state of producers and transactions that only the deleted records
 	// could rebuild. This is needed even if no segment is deleted: a power cut could otherwise lose markers and sequences.
 	// Mostly an earlier checkpoint has done so, and a new one would wait for the newest records to reach a busy disk.
-	if n >= len(list.segments) ||
-		!sh.checkpointedUpTo(list.segments[n], start) { //rule: the log is durable up to its start; off: n > 0
+	needsCheckpoint := true
+	if n < len(list.segments) {
+		needsCheckpoint = !sh.checkpointedUpTo(list.segments[n], start) //rule: the log is durable up to its start; off: n > 0
+	}
+	if needsCheckpoint {
 		if err := store.deletionCheckpoints.do(sh, store.checkpointer.checkpointForDeletion); err != nil {
 			return err
 		}
 	}
-	if err := store.deletionCommits.do(newStart{sh, list.segments[:n], start}, store.commitStarts); err != nil {
+
+	change := newStart{shard: sh, gone: list.segments[:n], offset: start}
+	if err := store.deletionCommits.do(change, store.commitStarts); err != nil {
 		return err
 	}
+
 	sh.mu.Lock()
 	sh.logStart.Store(max(start, sh.logStart.Load()))
 	sh.consumerCache.DropBelow(start)
 	sh.followerCache.DropBelow(start)
 	sh.states.Trim(start)
-	// The writer may have added a segment since.
+	// The current list is shortened, not the snapshot, because the writer may have added a segment since.
 	sh.list.dropFirst(n)
 	sh.mu.Unlock()
+
 	for _, s := range list.segments[:n] {
 		sh.deleteSegment(s)
 	}
@@ -131,6 +160,7 @@ func (sh *Shard) deleteSegments(n int, start int64) error {
 			return store.fail(err)
 		}
 	}
+
 	if sh.dirMade.Load() {
 		if err := sh.writeShardFile(true); err != nil {
 			store.log.Warn("cannot update the copy of the log start in the shard file", "shard", sh.id.String(), "err", err)
@@ -151,6 +181,7 @@ type newStart struct {
 func (s *Store) commitStarts(starts []newStart) error {
 	s.catalogue.Lock()
 	defer s.catalogue.Unlock()
+
 	b := s.index.NewBatch()
 	for _, start := range starts {
 		b.SetLogStart(start.shard.id, start.offset)
@@ -159,6 +190,7 @@ func (s *Store) commitStarts(starts []newStart) error {
 		}
 		start.shard.checkpoint.version.Add(1)
 	}
+
 	if err := s.index.Commit(b, true); err != nil {
 		return fmt.Errorf("%w: %w", ErrStorage, err)
 	}

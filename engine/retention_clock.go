@@ -18,7 +18,7 @@ const (
 type ClockWatch struct {
 	wall time.Time // the store's wall clock at the last check
 	mono time.Time // the monotonic clock at the last check
-	hold int
+	hold int       // the checks that remain until the clock is trusted again
 }
 
 // Trusted reports whether ages computed from the wall clock can be trusted. It must be called once per check.
@@ -28,6 +28,7 @@ func (c *ClockWatch) Trusted(wall, mono time.Time) bool {
 		// Round strips the monotonic reading, so that the difference is the wall clock's.
 		moved = wall.Round(0).Sub(c.wall.Round(0)) - mono.Sub(c.mono)
 	}
+
 	if moved.Abs() > clockJump {
 		c.hold = clockHold
 	} else if c.hold > 0 {

@@ -4,10 +4,10 @@ import "sync"
 
 // combiner is a group commit for rare work: the callers that arrive while one batch runs share the next, and its fsyncs.
 type combiner[T any] struct {
-	running sync.Mutex
+	running sync.Mutex // held while a batch runs
 
 	mu   sync.Mutex
-	next *combined[T]
+	next *combined[T] // the batch that callers join; nil if none is waiting
 }
 
 // combined is one batch. Its result is guarded by the combiner's running.
@@ -17,7 +17,8 @@ type combined[T any] struct {
 	err   error
 }
 
-// do returns the result of a call of run that began after do, and whose items include this one.
+// do adds item to the next batch, waits until that batch has run, and returns its result. The first of the batch's callers to get
+// its turn calls run for all of them.
 func (c *combiner[T]) do(item T, run func([]T) error) error {
 	c.mu.Lock()
 	if c.next == nil {
@@ -33,7 +34,9 @@ func (c *combiner[T]) do(item T, run func([]T) error) error {
 		c.mu.Lock()
 		c.next = nil
 		c.mu.Unlock()
-		batch.done, batch.err = true, run(batch.items)
+
+		batch.err = run(batch.items)
+		batch.done = true
 	}
 	return batch.err
 }

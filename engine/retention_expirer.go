@@ -14,7 +14,7 @@ type expirer struct {
 	store        *Store
 	stop         chan struct{}
 	reconfigured chan struct{} // signalled when the Upkeep settings change
-	spaceScarce  chan struct{} // signalled about once a second while that lasts
+	spaceScarce  chan struct{} // signalled about once a second while disk space is scarce
 	clock        ClockWatch
 	warnings     logs.Limiter
 }
@@ -28,6 +28,7 @@ func (e *expirer) run() {
 	defer retention.Stop()
 	producers := time.NewTicker(e.expiryInterval())
 	defer producers.Stop()
+
 	for {
 		select {
 		case <-e.stop:
@@ -51,12 +52,14 @@ func (e *expirer) retain() {
 		e.store.log.Warn("retention and compaction wait until retention.hold is removed from the data directory")
 		return
 	}
+
 	now := e.store.opts.Now()
 	byAge := e.clock.Trusted(now, time.Now())
 	if !byAge {
 		e.store.metrics.RetentionHeld.Add(1)
 		e.store.log.Warn("clock jumped: time-based retention is paused", "looks", e.clock.hold)
 	}
+
 	retain := func(sh *Shard) {
 		if e.store.Failed() != nil || e.store.closing.Load() {
 			return
@@ -66,11 +69,17 @@ func (e *expirer) retain() {
 		}
 	}
 	remaining := e.retainPaced(e.store.all(), retain)
+
+	// The shards for which there was no time are handled concurrently, so that their deletions share fsyncs.
 	var next atomic.Int64
 	var together sync.WaitGroup
 	for range min(len(remaining), deletionsMax) {
 		together.Go(func() {
-			for i := next.Add(1) - 1; i < int64(len(remaining)); i = next.Add(1) - 1 {
+			for {
+				i := next.Add(1) - 1
+				if i >= int64(len(remaining)) {
+					return
+				}
 				retain(remaining[i])
 			}
 		})
@@ -81,56 +90,67 @@ func (e *expirer) retain() {
 // deletionsMax limits the shards whose segments are deleted at once.
 const deletionsMax = 32
 
-// retainPaced takes one shard at a time, and rests after each deletion as far as free space and the deadline allow. If the next
-// check is due and the appends are ahead, it returns the remaining shards, which are to share their fsyncs.
+// retainPaced applies retention to one shard at a time, and pauses after each deletion as far as free space and the deadline allow.
+// If the next check is due while appends outrun the deletions, it stops and returns the remaining shards.
 func (e *expirer) retainPaced(shards []*Shard, retain func(*Shard)) (remaining []*Shard) {
 	nextCheck := time.Now().Add(e.store.opts.RetentionCheckInterval)
 	latest := time.Now().Add(max(e.store.opts.RetentionCheckInterval, e.store.opts.CheckpointInterval))
-	led := 0 // A follower's segments are deleted when its leader's are.
+
+	// The time is divided among the leaders only, since a follower's segments are deleted when its leader's are.
+	leadersLeft := 0
 	for _, sh := range shards {
 		if !sh.following.Load() {
-			led++
+			leadersLeft++
 		}
 	}
+
 	race := e.store.newDeletionRace()
 	for i, sh := range shards {
-		before, start := sh.list.Load().segments, sh.logStart.Load()
+		segmentsBefore := sh.list.Load().segments
+		startBefore := sh.logStart.Load()
 		pause := e.store.io.Step(0, func() { retain(sh) })
 		if sh.following.Load() {
 			continue
 		}
-		led--
-		if sh.logStart.Load() <= start {
+		leadersLeft--
+		if sh.logStart.Load() <= startBefore {
 			continue
 		}
-		for ; len(before) > 0 && before[0].removed.Load(); before = before[1:] {
-			race.freed += before[0].published.Load()
+
+		for _, s := range segmentsBefore {
+			if !s.removed.Load() {
+				break
+			}
+			race.freed += s.published.Load()
 		}
+
 		deadline := latest
 		if race.losing() {
 			deadline = nextCheck
 		}
 		if race.losing() && time.Now().After(nextCheck) {
 			return shards[i+1:]
-		} else if !e.store.space.scarce() {
-			rest(e.stop, iosched.Hurry(pause, time.Until(deadline), led))
+		}
+		if !e.store.space.scarce() {
+			rest(e.stop, iosched.Hurry(pause, time.Until(deadline), leadersLeft))
 		}
 	}
 	return nil
 }
 
-// deletionRace compares what a paced job has freed with what the store has taken in meanwhile. On a saturated disk every step is
-// slow, and with its rests the job would fall behind for good.
+// deletionRace compares the bytes that a paced job has freed with those appended to the store meanwhile. On a saturated disk every
+// step is slow, and a job that kept pausing would never catch up.
 type deletionRace struct {
-	metrics         *Metrics
-	appended, freed int64
+	metrics  *Metrics
+	appended int64 // Metrics.AppendBytes when the job began
+	freed    int64
 }
 
 func (s *Store) newDeletionRace() deletionRace {
 	return deletionRace{metrics: s.metrics, appended: s.metrics.AppendBytes.Load()}
 }
 
-// losing has a margin, since the job must also work off what has piled up.
+// losing reports whether the job has freed less than twice what was appended. The margin lets it work off its backlog.
 func (r *deletionRace) losing() bool { return r.freed < 2*(r.metrics.AppendBytes.Load()-r.appended) }
 
 // reclaim frees the space of deleted records in all shards. On a full disk it first checkpoints them.
@@ -141,6 +161,7 @@ func (e *expirer) reclaim() {
 			e.store.log.Error("checkpoint failed", "err", err)
 		}
 	}
+
 	if e.store.retentionHeld() {
 		return
 	}
@@ -157,6 +178,7 @@ func (e *expirer) reclaim() {
 	}
 }
 
+// retentionHeld reports whether a retention.hold file suspends retention and compaction.
 func (s *Store) retentionHeld() bool { return s.opts.Held != nil && s.opts.Held() }
 
 // expiryInterval is the time between checks for idle producers.

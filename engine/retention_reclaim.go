@@ -5,12 +5,12 @@ import (
 	"fmt"
 )
 
-// reclaimedBytesMin is the least for which a segment is rewritten without its deleted records.
+// reclaimedBytesMin is the least space that a rewrite of a segment without its deleted records must free.
 const reclaimedBytesMin = 64 << 10
 
 // reclaim frees the space of the records below the log start without waiting for retention. A few records above the log start
-// would keep a whole segment, so a first segment that is mostly deleted is rewritten. When all replicas are full, that is the
-// rule: each ends with appends that were never committed. It blocks.
+// would keep a whole segment, so a first segment that is mostly deleted is rewritten. That is the usual case when the disks of all
+// replicas are full, because each log then ends with appends that were never committed. It blocks.
 func (sh *Shard) reclaim() error {
 	if sh.partlyDeleted() == nil {
 		return nil
@@ -18,17 +18,23 @@ func (sh *Shard) reclaim() error {
 	if err := sh.retain(0, false); err != nil {
 		return err
 	}
+
 	s := sh.partlyDeleted()
 	if s == nil || s.next.Load() <= sh.logStart.Load() {
 		return nil
 	}
+
 	start := sh.logStart.Load()
 	_, position, err := sh.reader.findAppend(new(Span), s, start)
 	if errors.Is(err, ErrOffsetOutOfRange) { // the log has changed meanwhile
 		return nil
 	}
-	if err != nil || position < max(reclaimedBytesMin, s.published.Load()/2) {
+	if err != nil {
 		return err
+	}
+
+	if position < max(reclaimedBytesMin, s.published.Load()/2) {
+		return nil
 	}
 	return sh.dropHead(s, start, position)
 }
@@ -41,21 +47,26 @@ func (sh *Shard) dropHead(s *segment, start, position int64) error {
 	if d, damaged := sh.DamageFrom(start); damaged && d.segment == s {
 		return w.replace(d)
 	}
+
 	// The copy may borrow most of the reserve, since it frees more than it takes.
 	free, err := store.fs.Free(store.opts.Dir)
-	if room := free - min(free/2, store.opts.ReserveBytes/4); err == nil && w.bytesMax > room {
+	room := free - min(free/2, store.opts.ReserveBytes/4)
+	if err == nil && w.bytesMax > room {
 		err = fmt.Errorf("segment %s keeps %d bytes, and there is room to copy %d: delete its records below offset %d, or add space",
 			s.path, w.bytesMax, room, s.next.Load())
 	}
 	if err == nil {
 		err = w.run()
 	}
+
 	if errors.Is(err, errLogChanged) || errors.Is(err, errCompactionStopped) || errors.Is(err, ErrClosed) {
 		return nil
-	} else if err == nil {
-		store.log.Info("segment rewritten without its deleted records", "segment", s.path, "log_start_offset", start, "freed_bytes", position)
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	store.log.Info("segment rewritten without its deleted records", "segment", s.path, "log_start_offset", start, "freed_bytes", position)
+	return nil
 }
 
 // partlyDeleted returns the first segment if it begins below the log start, or else nil.
