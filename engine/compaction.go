@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -12,6 +13,14 @@ import (
 	"millrace/engine/compact"
 	"millrace/engine/ondisk"
 )
+
+// Invariants of compaction:
+//
+//   - Only sealed segments below the last stable offset are compacted, because the outcome of each transaction must be known.
+//   - A checkpoint covers the segments first, because the state that is derived from removed records cannot be rebuilt.
+//   - A truncation voids a running compaction, because it may remove the records that superseded others.
+//   - The Purged offset is durable before a tombstone is removed, so that a replica that has missed the tombstone can be recognized.
+//   - The worker only writes new files. The log changes in swapIn, which recovery can resolve after a crash at any point.
 
 // errCompactionStopped aborts a compaction that has become obsolete: the store is closing, or the shard was dropped, was truncated,
 // or lost the segments to retention.
@@ -21,17 +30,17 @@ var errCompactionStopped = errors.New("compaction stopped")
 type compactionState struct {
 	upTo        atomic.Int64 // all records below this offset have been compacted
 	horizon     atomic.Int64 // earliest time (ms) at which a tombstone below upTo may be removed, or 0 if there is none
-	held        atomic.Int64 // see compact.Result
+	held        atomic.Int64 // the lowest tombstone bound that would release another expired tombstone, or 0
 	truncations atomic.Int64 // counts truncations, which may move the log end below the compacted range
 	damaged     atomic.Bool  // compaction found corrupt data, and skips the shard until that is repaired or lost
-	wanted      atomic.Int64 // see wantCompacted
+	wanted      atomic.Int64 // compaction is due until it has passed this offset; see wantCompacted
 
 	rewrites atomic.Int64 // segments swapped in or repaired since the start
 }
 
 // compactionScheduler is the goroutine that compacts one shard at a time, the dirtiest first. The stages, in order:
-// planCompaction selects sealed segments; record checkpoints them; a compactionWorker rewrites them, throttled by pause; replace
-// swaps in each finished file; noteCleaned stores the progress. No lock of the append path is held over I/O.
+// planCompaction selects sealed segments; checkpointInput checkpoints them; a compactionWorker rewrites them, throttled by pause;
+// replace swaps in each finished file; noteCleaned stores the progress. No lock of the append path is held over I/O.
 type compactionScheduler struct {
 	store *Store
 	stop  chan struct{}
@@ -47,13 +56,15 @@ type compactionScheduler struct {
 
 func newCompactionScheduler(s *Store) *compactionScheduler {
 	c := &compactionScheduler{store: s, stop: make(chan struct{}), reconfigured: make(chan struct{}, 1), wake: make(chan struct{}, 1)}
-	c.throttle.perSecond, c.throttle.stop = func() int64 { return s.upkeep.Load().CleanBytesPerSecond }, c.stop
+	c.throttle.perSecond = func() int64 { return s.upkeep.Load().CleanBytesPerSecond }
+	c.throttle.stop = c.stop
 	return c
 }
 
 func (c *compactionScheduler) run() {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
+
 	for {
 		timer.Reset(max(c.store.upkeep.Load().CleanInterval, time.Millisecond))
 		select {
@@ -61,7 +72,8 @@ func (c *compactionScheduler) run() {
 			return
 		case <-c.reconfigured:
 		case <-c.wake:
-			if c.store.upkeep.Load().CleanInterval != math.MaxInt64 { // That turns compaction off.
+			enabled := c.store.upkeep.Load().CleanInterval != math.MaxInt64
+			if enabled {
 				c.compactDue(c.store.opts.Now(), time.Now())
 			}
 		case <-timer.C:
@@ -73,23 +85,27 @@ func (c *compactionScheduler) run() {
 // compactDue compacts the shards that are due. After a jump of the wall clock it does nothing until the clock is trusted
 // again, because the clock decides when tombstones are removed.
 func (c *compactionScheduler) compactDue(wall, mono time.Time) {
-	if !c.clock.Trusted(wall, mono) || c.store.retentionHeld() {
+	trusted := c.clock.Trusted(wall, mono)
+	if !trusted || c.store.retentionHeld() {
 		return
 	}
+
 	now := c.store.clock.Millis(wall)
 	c.rollIdle(now)
 	defer c.stopWorker()
-	failed := make(map[*Shard]bool)
+
+	// A shard that fails or makes no progress is skipped for the rest of the round, or it would be picked forever.
+	skipped := make(map[*Shard]bool)
 	for c.usable() {
-		plan := c.pick(now, failed)
+		plan := c.pick(now, skipped)
 		if plan == nil {
 			return
 		}
 		if err := c.clean(plan); err != nil {
-			failed[plan.shard] = true
-			c.failed(plan.shard, err)
+			skipped[plan.shard] = true
+			c.reportFailure(plan.shard, err)
 		} else if !plan.moved {
-			failed[plan.shard] = true // no progress; skip the shard for the rest of this round
+			skipped[plan.shard] = true
 		}
 	}
 }
@@ -107,22 +123,24 @@ func (c *compactionScheduler) rollIdle(now int64) {
 		if !config.CleanupCompact || sh.unusable() != nil || !c.usable() {
 			continue
 		}
+
 		active := sh.list.Load().active()
 		if active == nil || active.empty() {
 			continue
 		}
-		if now-active.begun() >= config.MaxCompactionLag.Milliseconds() || active.base < sh.compaction.wanted.Load() {
+		overdue := now-active.begun() >= config.MaxCompactionLag.Milliseconds()
+		if overdue || active.base < sh.compaction.wanted.Load() {
 			sh.rollAndWait()
 		}
 	}
 }
 
-// pick returns the plan of the dirtiest shard that is due and not in but, or nil if there is none.
-func (c *compactionScheduler) pick(now int64, but map[*Shard]bool) *compactionPlan {
+// pick returns the plan of the dirtiest shard that is due and not skipped, or nil if there is none.
+func (c *compactionScheduler) pick(now int64, skipped map[*Shard]bool) *compactionPlan {
 	var best *compactionPlan
 	dirtiest := 0.0
 	for _, sh := range c.store.all() {
-		if but[sh] {
+		if skipped[sh] {
 			continue
 		}
 		plan, due := sh.planCompaction(now)
@@ -131,12 +149,13 @@ func (c *compactionScheduler) pick(now int64, but map[*Shard]bool) *compactionPl
 			best = &plan
 		}
 	}
+
 	c.store.metrics.DirtiestPermille.Store(int64(dirtiest * 1000))
 	return best
 }
 
-// failed logs and counts a failed compaction.
-func (c *compactionScheduler) failed(sh *Shard, err error) {
+// reportFailure logs and counts a failed compaction, unless it was stopped on purpose.
+func (c *compactionScheduler) reportFailure(sh *Shard, err error) {
 	if errors.Is(err, errCompactionStopped) || c.store.closing.Load() {
 		return
 	}
@@ -149,9 +168,12 @@ func (c *compactionScheduler) failed(sh *Shard, err error) {
 func (c *compactionScheduler) clean(p *compactionPlan) error {
 	start := time.Now()
 	metrics := c.store.metrics
-	read, written, removed := metrics.CleanReadBytes.Load(), metrics.CleanWrittenBytes.Load(), metrics.CleanedRecords.Load()
+	readBefore := metrics.CleanReadBytes.Load()
+	writtenBefore := metrics.CleanWrittenBytes.Load()
+	removedBefore := metrics.CleanedRecords.Load()
 	defer metrics.CleanMapBytes.Store(0)
-	if err := c.record(p); err != nil {
+
+	if err := c.checkpointInput(p); err != nil {
 		return err
 	}
 	p.shard.beginCompaction()
@@ -159,18 +181,21 @@ func (c *compactionScheduler) clean(p *compactionPlan) error {
 	if err != nil {
 		return err
 	}
+
 	result, err := c.compact(p, job)
 	if err != nil {
 		if !p.stillValid(job) {
 			return errCompactionStopped // for example, its input files were deleted
 		}
-		if end := job.Segments[len(job.Segments)-1].Meta.End; errors.Is(err, ErrCorrupt) {
+		end := job.Segments[len(job.Segments)-1].Meta.End
+		if errors.Is(err, ErrCorrupt) {
 			p.shard.suspendCompaction(end)
 		} else if errors.Is(err, ondisk.ErrUnreadable) {
 			p.shard.suspectRange(0, end)
 		}
 		return err
 	}
+
 	if result.Full {
 		metrics.CleanMapFull.Add(1)
 	}
@@ -178,11 +203,14 @@ func (c *compactionScheduler) clean(p *compactionPlan) error {
 	if err := p.noteCleaned(ondisk.CleanedValue{UpTo: max(result.End, p.from), Horizon: result.Horizon}, result.Held); err != nil {
 		return err
 	}
+
 	metrics.Cleanings.Add(1)
 	metrics.CleanNanos.Add(int64(time.Since(start)))
 	c.store.log.Info("shard compacted", "shard", p.shard.id.String(), "topic", p.shard.topic(),
-		"from_offset", p.from, "end_offset", result.End, "keys", result.Keys, "records_removed", metrics.CleanedRecords.Load()-removed,
-		"read_bytes", metrics.CleanReadBytes.Load()-read, "written_bytes", metrics.CleanWrittenBytes.Load()-written,
+		"from_offset", p.from, "end_offset", result.End, "keys", result.Keys,
+		"records_removed", metrics.CleanedRecords.Load()-removedBefore,
+		"read_bytes", metrics.CleanReadBytes.Load()-readBefore,
+		"written_bytes", metrics.CleanWrittenBytes.Load()-writtenBefore,
 		"took_ms", time.Since(start).Milliseconds())
 	return nil
 }
@@ -193,13 +221,16 @@ func (c *compactionScheduler) compact(p *compactionPlan, job *compact.Job) (*com
 	err := w.orders.Encode(job)
 	for err == nil {
 		var r compact.Report
-		if err = w.reports.Decode(&r); err != nil {
+		err = w.reports.Decode(&r)
+		if err != nil {
 			break
 		}
+
 		c.store.metrics.CleanReadBytes.Add(r.Read)
 		c.store.metrics.CleanWrittenBytes.Add(r.Written)
 		c.store.metrics.CleanMapBytes.Store(r.MapBytes)
 		c.store.space.wrote(r.Written)
+
 		switch {
 		case r.Result != nil:
 			_ = c.throttle.wait(r.Read + r.Written) // delays the next job; this one is complete even if a stop interrupts the wait
@@ -207,6 +238,7 @@ func (c *compactionScheduler) compact(p *compactionPlan, job *compact.Job) (*com
 		case r.Failure != nil:
 			return nil, r.Failure
 		}
+
 		if r.Segment != nil {
 			err = c.replace(p, job, r.Segment)
 			if err == nil {
@@ -220,10 +252,12 @@ func (c *compactionScheduler) compact(p *compactionPlan, job *compact.Job) (*com
 			c.stopWorker() // interrupt the worker in the middle of its job
 			return nil, err
 		}
-		err = w.orders.Encode(true)
+		err = w.orders.Encode(true) // The worker waits for this permission to continue.
 	}
-	if ended := c.stopWorker(); ended != nil {
-		err = ended
+
+	// A pipe has failed. The worker's exit status, if it has one, explains more than the pipe's error.
+	if exitErr := c.stopWorker(); exitErr != nil {
+		err = exitErr
 	}
 	c.sweep(job)
 	return nil, fmt.Errorf("the compaction process exited: %w", err)
@@ -239,17 +273,15 @@ func (c *compactionScheduler) sweep(job *compact.Job) {
 	}
 }
 
-// record checkpoints the shard, if necessary, so that the index store lists all segments of the plan as sealed and holds the
+// checkpointInput checkpoints the shard, if necessary, so that the index store lists all segments of the plan as sealed and holds the
 // offset up to which tombstones may be removed.
-func (c *compactionScheduler) record(p *compactionPlan) error {
+func (c *compactionScheduler) checkpointInput(p *compactionPlan) error {
 	p.shard.RaisePurged(min(p.bound, p.segments[len(p.segments)-1].next.Load()))
 	purged := p.shard.Purged()
+
 	for range 2 {
-		n := 0
-		for n < len(p.segments) && p.segments[n].recorded.Load() {
-			n++
-		}
-		if n == len(p.segments) && p.shard.purged.saved.Load() >= purged {
+		unrecorded := slices.ContainsFunc(p.segments, func(s *segment) bool { return !s.recorded.Load() })
+		if !unrecorded && p.shard.purged.saved.Load() >= purged {
 			return nil
 		}
 		if err := c.store.checkpointer.checkpointAll([]*Shard{p.shard}); err != nil {

@@ -26,61 +26,90 @@ type compactionPlan struct {
 // max.compaction.lag.ms, because a tombstone has expired, or for wantCompacted.
 func (sh *Shard) planCompaction(now int64) (p compactionPlan, due bool) {
 	config := sh.config.Load()
-	if !config.CleanupCompact || sh.compaction.damaged.Load() || sh.unusable() != nil || slices.ContainsFunc(sh.Damage(), Damage.mayBeIntact) {
+	if !config.CleanupCompact || sh.compaction.damaged.Load() || sh.unusable() != nil {
 		return p, false
 	}
-	cuts := sh.compaction.truncations.Load() // first, so that a truncation from here on voids the plan
+	if slices.ContainsFunc(sh.Damage(), Damage.mayBeIntact) { // A rewrite would discard bytes that may be the only good copy.
+		return p, false
+	}
+
+	truncations := sh.compaction.truncations.Load() // This is read first, so that any later truncation voids the plan.
 	start := sh.logStart.Load()
-	below := sh.outcomesKnownUntil(start, sh.State().LastStable)
-	p = compactionPlan{shard: sh, truncations: cuts, bound: sh.tombstonesDroppable(), from: max(sh.compaction.upTo.Load(), start), now: now}
+	stableEnd := sh.outcomesKnownUntil(start, sh.State().LastStable)
+	p = compactionPlan{
+		shard:       sh,
+		truncations: truncations,
+		bound:       sh.tombstonesDroppable(),
+		from:        max(sh.compaction.upTo.Load(), start),
+		now:         now,
+	}
+
 	list := sh.list.Load().segments
-	clean, dirty := int64(0), int64(0)
-	late := false
-	for _, s := range list[:max(len(list)-1, 0)] {
+	sealed := list[:max(len(list)-1, 0)]
+	var cleanBytes, dirtyBytes int64
+	overdue := false
+	for _, s := range sealed {
 		end := s.next.Load()
 		if end <= start {
 			continue
 		}
-		fresh := end > p.from
-		if end > below || fresh && config.MinCompactionLag > 0 && now-s.retentionTime() < config.MinCompactionLag.Milliseconds() ||
-			sh.needsCutTailOf(s) {
+
+		if end > stableEnd {
 			break
 		}
+		dirty := end > p.from
+		tooYoung := dirty && config.MinCompactionLag > 0 && now-s.retentionTime() < config.MinCompactionLag.Milliseconds()
+		if tooYoung || sh.needsCutTailOf(s) {
+			break
+		}
+
 		p.segments = append(p.segments, s)
-		if !fresh {
-			clean += s.published.Load()
+		if !dirty {
+			cleanBytes += s.published.Load()
 			continue
 		}
-		dirty += s.published.Load()
-		late = late || now-s.begun() >= config.MaxCompactionLag.Milliseconds()
+		dirtyBytes += s.published.Load()
+		overdue = overdue || now-s.begun() >= config.MaxCompactionLag.Milliseconds()
 	}
 	if len(p.segments) == 0 {
 		return p, false
 	}
-	p.ratio = float64(dirty) / float64(clean+dirty)
+	p.ratio = float64(dirtyBytes) / float64(cleanBytes+dirtyBytes)
+
 	if held := sh.compaction.held.Load(); held != 0 && held <= p.bound {
-		return p, true
+		return p, true // The bound has passed an expired tombstone that the last compaction had to keep.
 	}
 	horizon := sh.compaction.horizon.Load()
-	late = late || sh.compaction.wanted.Load() > p.from
-	return p, dirty > 0 && (late || p.ratio > config.MinCleanableDirtyRatio) || horizon != 0 && horizon <= now
+	tombstoneExpired := horizon != 0 && horizon <= now
+	urgent := overdue || sh.compaction.wanted.Load() > p.from
+	dirtyEnough := dirtyBytes > 0 && (urgent || p.ratio > config.MinCleanableDirtyRatio)
+	return p, dirtyEnough || tombstoneExpired
 }
 
 // job builds the description of the plan that is sent to the worker.
 func (p *compactionPlan) job() (*compact.Job, error) {
 	sh := p.shard
-	store, config := sh.store, sh.config.Load()
+	store := sh.store
+	config := sh.config.Load()
+
 	job := &compact.Job{
-		Shard: sh.id, Dir: sh.dir, From: p.from, Now: p.now, DeleteRetention: config.DeleteRetention.Milliseconds(),
-		SegmentBytes: config.SegmentBytes, MemoryBytes: store.upkeep.Load().CleanMemoryBytes, ReserveBytes: store.opts.ReserveBytes,
-		WindowBytes: 2 * store.io.Piece(),
-		Unfinished:  unfinishedSuffix(),
+		Shard:           sh.id,
+		Dir:             sh.dir,
+		From:            p.from,
+		Now:             p.now,
+		DeleteRetention: config.DeleteRetention.Milliseconds(),
+		SegmentBytes:    config.SegmentBytes,
+		MemoryBytes:     store.upkeep.Load().CleanMemoryBytes,
+		ReserveBytes:    store.opts.ReserveBytes,
+		WindowBytes:     2 * store.io.Piece(),
+		Unfinished:      unfinishedSuffix(),
 	}
 	for _, s := range p.segments {
 		job.Segments = append(job.Segments, compact.Segment{Path: s.path, Meta: s.meta()})
 	}
 	end := p.segments[len(p.segments)-1].next.Load()
 	job.Last = sh.lastAppends(end)
+
 	sh.mu.Lock()
 	// Earlier compactions removed these aborted records. Their ranges stayed until now for readers that still held them.
 	sh.transactions.Trim(min(p.from, sh.Cleaned()))
@@ -92,6 +121,7 @@ func (p *compactionPlan) job() (*compact.Job, error) {
 		}
 	}
 	sh.mu.Unlock()
+
 	var err error
 	if replicated {
 		job.Recent = sh.recentAppends()
@@ -99,6 +129,7 @@ func (p *compactionPlan) job() (*compact.Job, error) {
 			return nil, err
 		}
 	}
+
 	job.Aborted, err = sh.transactions.AllAborted(end)
 	return job, err
 }
@@ -107,20 +138,24 @@ func (p *compactionPlan) job() (*compact.Job, error) {
 // tombstone that is repaired later would not be applied.
 func (p *compactionPlan) addLost(job *compact.Job) error {
 	for _, d := range p.shard.Damage() {
-		if i := slices.Index(p.segments, d.segment); i >= 0 && d.State == DamageLost && !d.mayBeIntact() {
-			placeholders, err := p.shard.Placeholders(d, d.Base, d.End)
-			if err != nil {
-				return err
-			}
-			job.Segments[i].Lost = append(job.Segments[i].Lost, compact.Lost{From: d.From, To: d.To, Placeholders: placeholders})
+		i := slices.Index(p.segments, d.segment)
+		if i < 0 || d.State != DamageLost || d.mayBeIntact() {
+			continue
 		}
+
+		placeholders, err := p.shard.Placeholders(d, d.Base, d.End)
+		if err != nil {
+			return err
+		}
+		job.Segments[i].Lost = append(job.Segments[i].Lost, compact.Lost{From: d.From, To: d.To, Placeholders: placeholders})
 	}
 	return nil
 }
 
 // wantCompacted makes compaction due until it has passed an offset, whatever the dirty ratio. It does not block.
 func (sh *Shard) wantCompacted(offset int64) {
-	if offset = min(offset, sh.logEnd.Load()); offset > sh.Cleaned() {
+	offset = min(offset, sh.logEnd.Load())
+	if offset > sh.Cleaned() {
 		sh.compaction.wanted.Store(max(offset, sh.compaction.wanted.Load()))
 		signal(sh.store.compaction.wake)
 	}
@@ -165,6 +200,7 @@ func (p *compactionPlan) noteCleaned(v ondisk.CleanedValue, held int64) error {
 	if sh.deleted.Load() || sh.compaction.truncations.Load() != p.truncations {
 		return errCompactionStopped
 	}
+
 	b := store.index.NewBatch()
 	saved := v
 	if held != 0 {
@@ -174,6 +210,7 @@ func (p *compactionPlan) noteCleaned(v ondisk.CleanedValue, held int64) error {
 	if err := store.index.Commit(b, false); err != nil {
 		return fmt.Errorf("%w: %w", ErrStorage, err)
 	}
+
 	sh.compaction.upTo.Store(v.UpTo)
 	sh.compaction.held.Store(held)
 	sh.compaction.horizon.Store(v.Horizon)

@@ -8,26 +8,32 @@ import (
 
 // replace swaps a compacted segment for the segments that it was built from.
 func (c *compactionScheduler) replace(p *compactionPlan, job *compact.Job, done *compact.Output) error {
-	return p.shard.swapIn(p.segments[done.First:done.First+done.Count], job.Segments[done.First:], p.truncations, done, job.Unfinished)
+	old := p.segments[done.First : done.First+done.Count]
+	return p.shard.swapIn(old, job.Segments[done.First:], p.truncations, done, job.Unfinished)
 }
 
-// swapIn replaces segments that are still as described, after as many truncations. The order of steps lets recovery resolve a
-// crash at any point: the new file, already fsynced, gets its final name; the index store commits the swap; and only then are the
-// old files deleted.
-func (sh *Shard) swapIn(old []*segment, as []compact.Segment, cuts int64, done *compact.Output, unfinished string) error {
+// swapIn replaces the old segments by done, whose file name still has the suffix unfinished. It returns errCompactionStopped if the
+// segments are no longer as planned, or if the shard's count of truncations has changed.
+//
+// The order of steps lets recovery resolve a crash at any point: the new file, already fsynced, gets its final name; the index store
+// commits the swap; and only then are the old files deleted.
+func (sh *Shard) swapIn(old []*segment, planned []compact.Segment, truncations int64, done *compact.Output, unfinished string) error {
 	store := sh.store
 	sh.maintain.Lock()
 	defer sh.maintain.Unlock()
+
 	// After a truncation, the records that superseded the removed ones may be gone.
-	if sh.compaction.truncations.Load() != cuts || !sh.unchanged(old, as) {
+	if sh.compaction.truncations.Load() != truncations || !sh.unchanged(old, planned) {
 		return errCompactionStopped
 	}
+
 	if err := store.fs.Rename(done.Path+unfinished, done.Path); err != nil {
 		return fmt.Errorf("rename segment %s: %w: %w", done.Path, ErrStorage, err)
 	}
 	if err := store.syncDir(sh.dir); err != nil {
 		return store.fail(err)
 	}
+
 	m := &done.Meta
 	s := newSegment(sh, new(m.Header(sh.id)), done.Path)
 	s.restore(m)
@@ -36,6 +42,7 @@ func (sh *Shard) swapIn(old []*segment, as []compact.Segment, cuts int64, done *
 	if err := sh.commitReplaced(old, s); err != nil {
 		return err
 	}
+
 	for _, o := range old {
 		sh.retireSegment(o)
 	}
@@ -43,9 +50,9 @@ func (sh *Shard) swapIn(old []*segment, as []compact.Segment, cuts int64, done *
 	return nil
 }
 
-// unchanged reports whether the segments are still in the log, as described. The caller holds maintain.
-func (sh *Shard) unchanged(segments []*segment, as []compact.Segment) bool {
-	return !sh.deleted.Load() && sh.store.Failed() == nil && sh.list.Load().holds(segments, as)
+// unchanged reports whether the segments are still in the log as they were when planned. The caller holds maintain.
+func (sh *Shard) unchanged(segments []*segment, planned []compact.Segment) bool {
+	return !sh.deleted.Load() && sh.store.Failed() == nil && sh.list.Load().holds(segments, planned)
 }
 
 // commitReplaced durably records that s replaces the old segments, and publishes it.
@@ -53,6 +60,7 @@ func (sh *Shard) commitReplaced(old []*segment, s *segment) error {
 	store := sh.store
 	store.catalogue.Lock()
 	defer store.catalogue.Unlock()
+
 	b := store.index.NewBatch()
 	for _, o := range old {
 		b.DeleteSegment(o.id())
@@ -64,11 +72,13 @@ func (sh *Shard) commitReplaced(old []*segment, s *segment) error {
 	if err := store.index.Commit(b, true); err != nil {
 		return fmt.Errorf("%w: %w", ErrStorage, err)
 	}
+
 	sh.mu.Lock()
 	sh.list.replace(old, s)
 	sh.compaction.rewrites.Add(1)
 	sh.invalidateCaches()
 	sh.mu.Unlock()
+
 	for _, o := range old {
 		o.removed.Store(true) // keeps the indexer from writing its entries again
 	}

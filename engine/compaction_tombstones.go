@@ -9,14 +9,16 @@ func (sh *Shard) SetTombstoneBound(offset int64) {
 	if sh.Current().tombstoneBound.Load() == offset { // the common case, on nearly every pull
 		return
 	}
-	if offset != Unreplicated { // raise it now, so that followers know of it before compaction removes anything
+
+	if offset != Unreplicated {
+		// Followers must learn the Purged offset before compaction removes anything below it.
 		sh.RaisePurged(offset)
 	}
 	sh.changeRole(func(sh *Shard, _ *deliverer) { sh.tombstoneBound.Store(offset) })
 }
 
-// SetBackedUp is SetTombstoneBound for the copy of a tiered topic in the object store. Until the first call, all tombstones are
-// kept.
+// SetBackedUp lets compaction of a tiered topic drop tombstones only below offset, so that the copy in the object store does not miss
+// them. Until the first call, all tombstones are kept.
 func (sh *Shard) SetBackedUp(offset int64) { sh.backedUp.Store(offset) }
 
 // tombstonesDroppable returns the offset below which expired tombstones may be removed.

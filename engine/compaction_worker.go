@@ -18,9 +18,9 @@ import (
 type compactionWorker struct {
 	orders  *gob.Encoder
 	reports *gob.Decoder
-	in      io.Closer // closes the pipe of orders
-	out     io.Reader // the pipe of reports
-	ended   func() error
+	in      io.Closer    // closes the pipe of orders
+	out     io.Reader    // the pipe of reports
+	ended   func() error // waits for the worker to exit
 }
 
 // ensureWorker returns the worker, starting one if there is none.
@@ -36,6 +36,7 @@ func (c *compactionScheduler) ensureWorker() *compactionWorker {
 			c.store.log.Warn("compaction runs within the broker, which may raise latency: cannot start a child process", "err", err)
 		}
 	}
+
 	if c.worker == nil {
 		c.worker = c.startInProcess()
 	}
@@ -46,8 +47,10 @@ func (c *compactionScheduler) ensureWorker() *compactionWorker {
 // lock, so that the lock is not free before its last write has returned.
 func startWorker(cmd *exec.Cmd, lock io.Closer) (*compactionWorker, error) {
 	// A separate process group keeps the child from receiving the signals that a terminal sends to the broker.
-	cmd.SysProcAttr, cmd.Stderr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}, os.Stderr
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
+	cmd.Stderr = os.Stderr
 	diskio.ShareLock(lock, cmd)
+
 	in, err := cmd.StdinPipe()
 	if err != nil {
 		return nil, fmt.Errorf("start compaction: %w", err)
@@ -67,18 +70,24 @@ func startWorker(cmd *exec.Cmd, lock io.Closer) (*compactionWorker, error) {
 // startPinned starts cmd from an OS thread that stays reserved until wait is called. Pdeathsig fires when the parent thread
 // exits, and an unreserved thread can exit early, together with a goroutine that was locked to it.
 func startPinned(cmd *exec.Cmd) (wait func() error, err error) {
-	result, waiting := make(chan error), make(chan struct{})
+	result := make(chan error) // first of Start, then of Wait
+	waiting := make(chan struct{})
 	go func() {
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
 		err := cmd.Start()
 		result <- err
 		if err == nil {
-			<-waiting // Wait closes the pipes
+			<-waiting // Wait closes the pipes, so it must not run before the caller has drained them.
 			result <- cmd.Wait()
 		}
 	}()
-	return func() error { close(waiting); return <-result }, <-result
+
+	wait = func() error {
+		close(waiting)
+		return <-result
+	}
+	return wait, <-result
 }
 
 // startInProcess starts a worker in this process.
@@ -91,6 +100,7 @@ func (c *compactionScheduler) startInProcess() *compactionWorker {
 		reports.Close()
 		done <- err
 	}()
+
 	wait := func() error { return <-done }
 	return &compactionWorker{orders: gob.NewEncoder(in), reports: gob.NewDecoder(out), in: in, out: out, ended: wait}
 }
@@ -102,6 +112,7 @@ func (c *compactionScheduler) stopWorker() error {
 		return nil
 	}
 	c.worker = nil
+
 	w.in.Close()
 	_, _ = io.Copy(io.Discard, w.out) // otherwise the worker could block on writing a report
 	return w.ended()

@@ -5,4 +5,12 @@
 // It has a process of its own because a low-priority thread inside the broker stalls Go's scheduler and collector. The child
 // inherits the directory's locks and dies with the broker. Its output has the number of the last segment that it replaces, the base
 // offset of the first and a higher generation, so the log can be found from the files alone, without a manifest.
+//
+// # Invariants
+//
+//   - Records keep their offsets and their order, so the positions of consumers stay valid.
+//   - An output ends at the same offset as the segments that it replaces, if necessary with an empty append, because recovery reads
+//     a segment's end offset from its file.
+//   - A record of an aborted transaction supersedes nothing, or a key would lose its last committed value.
+//   - A tombstone stays until its delete horizon has passed and it lies below Job.TombstoneBound, so that readers and replicas see it.
 package compact

@@ -113,17 +113,24 @@ func (f *Failure) Error() string { return f.Text }
 
 // Is implements the interface that errors.Is looks for.
 func (f *Failure) Is(target error) bool {
-	return f.Corrupt && target == ondisk.ErrCorrupt || !f.Corrupt && target == ondisk.ErrStorage ||
-		f.Unreadable && target == ondisk.ErrUnreadable
+	switch target {
+	case ondisk.ErrCorrupt:
+		return f.Corrupt
+	case ondisk.ErrStorage:
+		return !f.Corrupt
+	case ondisk.ErrUnreadable:
+		return f.Unreadable
+	}
+	return false
 }
 
 // cleanStrideMax limits the number of bytes that are read or written between reports.
 const cleanStrideMax = 4 << 20
 
-// stride returns the number of bytes between reports, and of those whose writeback may be unfinished.
+// stride returns the number of bytes between reports. It also limits the written bytes whose writeback may be unfinished.
 func (j *Job) stride() int64 { return min(max(j.WindowBytes, 2*ondisk.WriteBytes), cleanStrideMax) }
 
-// compactor runs one job at a time. The stages, in order: fill maps each key in the dirty range to its last offset;
+// compactor runs one job at a time. The stages, in order: buildKeyMap maps each key in the dirty range to its last offset;
 // settle turns the map into a bitmap if memory allows; cleanGroup rewrites each group of segments and reports the new
 // file, which the store swaps in.
 type compactor struct {
@@ -146,10 +153,13 @@ type compactor struct {
 	touched int64          // see keyMap.touch
 }
 
-// Serve reads jobs from in and writes reports to out, both in gob, until in ends. It tells begins each job's MemoryBytes.
+// Serve reads jobs from in and writes reports to out, both in gob, until in ends. Before each job it calls begins with the job's
+// MemoryBytes.
 func Serve(fs diskio.FS, in io.Reader, out io.Writer, begins func(memoryBytes int64)) error {
 	c := &compactor{fs: fs, orders: gob.NewDecoder(in), out: gob.NewEncoder(out)}
-	c.reader.compactor, c.output.compactor = c, c
+	c.reader.compactor = c
+	c.output.compactor = c
+
 	for {
 		job := &Job{}
 		if err := c.orders.Decode(job); err == io.EOF {
@@ -157,15 +167,19 @@ func Serve(fs diskio.FS, in io.Reader, out io.Writer, begins func(memoryBytes in
 		} else if err != nil {
 			return fmt.Errorf("read compaction job: %w", err)
 		}
+
 		begins(job.MemoryBytes)
 		result, err := c.compact(job)
 		if err != nil {
-			c.report.Failure = &Failure{Text: err.Error(), Corrupt: errors.Is(err, ondisk.ErrCorrupt),
-				Unreadable: errors.Is(err, ondisk.ErrUnreadable) && !diskio.Short(err)}
+			c.report.Failure = &Failure{
+				Text:       err.Error(),
+				Corrupt:    errors.Is(err, ondisk.ErrCorrupt),
+				Unreadable: errors.Is(err, ondisk.ErrUnreadable) && !diskio.Short(err),
+			}
 		} else {
 			c.report.Result = result
 		}
-		if err := c.tell(); err != nil {
+		if err := c.sendReport(); err != nil {
 			return err
 		}
 	}
@@ -173,15 +187,23 @@ func Serve(fs diskio.FS, in io.Reader, out io.Writer, begins func(memoryBytes in
 
 // compact does one job.
 func (c *compactor) compact(job *Job) (*Result, error) {
-	c.job, c.keys, c.transactions = job, newKeyMap(job.MemoryBytes), newTransactions(job.Aborted)
+	c.job = job
+	c.keys = newKeyMap(job.MemoryBytes)
+	c.transactions = newTransactions(job.Aborted)
 	defer c.reader.close()
-	defer func() { c.repacker, c.keys = repacker{}, nil }()
-	end, full, err := c.fill()
+	defer func() { // The memory is not kept between jobs.
+		c.repacker = repacker{}
+		c.keys = nil
+	}()
+
+	end, full, err := c.buildKeyMap()
 	if err != nil {
 		return nil, err
 	}
-	c.end, c.held = end, 0
+	c.end = end
+	c.held = 0
 	c.keys.settle(job.From, end)
+
 	result := &Result{End: end, Keys: c.keys.count, Full: full}
 	for first := 0; first < len(job.Segments) && job.Segments[first].Meta.Base < end; {
 		count := job.group(first, end)
@@ -194,6 +216,7 @@ func (c *compactor) compact(job *Job) (*Result, error) {
 		}
 		first += count
 	}
+
 	result.Held = c.held
 	return result, nil
 }
@@ -219,15 +242,16 @@ func (c *compactor) pace(read, written int) error {
 	if c.report.Read+c.report.Written < c.job.stride() {
 		return nil
 	}
-	return c.ask()
+	return c.reportAndWait()
 }
 
-// ask sends an interim report and waits for the store's permission to continue.
-func (c *compactor) ask() error {
+// reportAndWait sends an interim report and waits for the store's permission to continue.
+func (c *compactor) reportAndWait() error {
 	c.report.MapBytes = c.keys.bytes()
-	if err := c.tell(); err != nil {
+	if err := c.sendReport(); err != nil {
 		return err
 	}
+
 	var goOn bool
 	if err := c.orders.Decode(&goOn); err != nil {
 		return fmt.Errorf("compaction stopped: %w", err)
@@ -235,7 +259,8 @@ func (c *compactor) ask() error {
 	return nil
 }
 
-func (c *compactor) tell() error {
+// sendReport sends the accumulated report, and begins a new one.
+func (c *compactor) sendReport() error {
 	err := c.out.Encode(&c.report)
 	c.report = Report{}
 	if err != nil {

@@ -21,6 +21,7 @@ type keyMap struct {
 // keyHash is the 128-bit hash that stands for a key.
 type keyHash struct{ high, low uint64 }
 
+// keySlot is an entry of the hash table, which uses open addressing with linear probing.
 type keySlot struct {
 	high, low uint64
 	next      int64 // the offset plus one; 0 in a free slot
@@ -30,7 +31,7 @@ const (
 	KeySlotSize   = int64(3 * 8)
 	KeySlotsMin   = 4
 	keySlotsFirst = 1 << 10
-	keyLoadParts  = 8 // maximum load factor, in tenths
+	keyLoadTenths = 8 // the maximum load factor
 )
 
 // newKeyMap returns a map that stays within bytesMax, even while it grows.
@@ -44,7 +45,7 @@ func (m *keyMap) bytes() int64 { return int64(len(m.slots))*KeySlotSize + int64(
 
 // hash returns the hash under which the map keeps a key.
 func (m *keyMap) hash(key []byte) keyHash {
-	return keyHash{maphash.Bytes(m.high, key), maphash.Bytes(m.low, key)}
+	return keyHash{high: maphash.Bytes(m.high, key), low: maphash.Bytes(m.low, key)}
 }
 
 // touch prefetches the records' slots, so that their cache misses overlap. The result only keeps the compiler from
@@ -64,7 +65,7 @@ func (m *keyMap) put(key keyHash, offset int64) bool {
 	high, low := key.high, key.low
 	slot := m.find(high, low)
 	if slot.next == 0 {
-		if (m.count+1)*10 > len(m.slots)*keyLoadParts {
+		if (m.count+1)*10 > len(m.slots)*keyLoadTenths {
 			if !m.grow() {
 				return false
 			}
@@ -73,6 +74,7 @@ func (m *keyMap) put(key keyHash, offset int64) bool {
 		slot.high, slot.low = high, low
 		m.count++
 	}
+
 	slot.next = offset + 1
 	return true
 }
@@ -88,7 +90,9 @@ func (m *keyMap) settle(from, end int64) {
 	if words > (m.bytesMax-m.bytes())/8 {
 		return
 	}
-	m.settled, m.last = from, make([]uint64, words)
+
+	m.settled = from
+	m.last = make([]uint64, words)
 	for i := range m.slots {
 		if next := m.slots[i].next; next != 0 {
 			at := uint64(next - 1 - from)
@@ -99,16 +103,16 @@ func (m *keyMap) settle(from, end int64) {
 
 // replaced reports whether the bitmap covers offset and shows that a later record has the same key.
 func (m *keyMap) replaced(offset int64) bool {
-	at := uint64(offset - m.settled)
-	return at < uint64(m.end-m.settled) && m.last[at/64]>>(at%64)&1 == 0
+	at := uint64(offset - m.settled) // An offset below the bitmap wraps around, and fails the range check too.
+	return at < uint64(m.end-m.settled) && (m.last[at/64]>>(at%64))&1 == 0
 }
 
 // find returns the slot of a key, or the free slot where it would be inserted.
 func (m *keyMap) find(high, low uint64) *keySlot {
-	at, _ := bits.Mul64(high, uint64(len(m.slots)))
+	at, _ := bits.Mul64(high, uint64(len(m.slots))) // This scales the hash to a slot without a division.
 	for {
 		slot := &m.slots[at]
-		if slot.next == 0 || slot.high == high && slot.low == low {
+		if slot.next == 0 || (slot.high == high && slot.low == low) {
 			return slot
 		}
 		at++
@@ -119,12 +123,14 @@ func (m *keyMap) find(high, low uint64) *keySlot {
 }
 
 // grow doubles the table, or enlarges it as far as the memory limit allows while both tables exist.
+// It returns false if the table cannot grow by at least a quarter.
 func (m *keyMap) grow() bool {
 	n := int64(len(m.slots))
 	size := min(2*n, m.bytesMax/KeySlotSize-n)
 	if size < n+n/4 {
 		return false
 	}
+
 	old := m.slots
 	m.slots = make([]keySlot, size)
 	for i := range old {

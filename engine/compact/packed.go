@@ -14,18 +14,22 @@ type repacker struct {
 	body    []byte
 }
 
-// parsePacked is parse for a packed append.
+// parsePacked decompresses a packed append into c.records, and hashes the keys at offsets [from, to).
 func (c *compactor) parsePacked(h *model.AppendHeader, b []byte, from, to int64) error {
 	p := &c.repacker
 	p.records = p.records[:0]
-	for p.reader.Reset(packed.Whole(h, b)); p.reader.Next(); {
+	p.reader.Reset(packed.Whole(h, b))
+
+	for p.reader.Next() {
 		r := &p.reader.Record
 		j := judgedRecord{offset: r.Offset, replaced: true}
 		if !c.keys.replaced(r.Offset) {
 			j = c.judged(r, from, to)
 		}
-		c.records, p.records = append(c.records, j), append(p.records, p.reader.Raw())
+		c.records = append(c.records, j)
+		p.records = append(p.records, p.reader.Raw())
 	}
+
 	if err := p.reader.Err(); err != nil {
 		return c.reader.damage(err)
 	}
@@ -42,6 +46,7 @@ func (p *repacker) addKept(b *model.Builder, codec model.Codec, kept []bool) (er
 			count++
 		}
 	}
+
 	p.body, err = p.packer.Pack(p.body[:0], packed.Default(codec), p.content)
 	if err != nil {
 		return err

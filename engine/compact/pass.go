@@ -19,20 +19,23 @@ type cleanPass struct {
 }
 
 // cleanGroup writes the retained records of a group of segments to a new file and hands it to the store. A single segment
-// without changes is not rewritten.
+// without changes is not rewritten. It returns the earliest delete horizon among the kept appends, or 0.
 func (c *compactor) cleanGroup(first, count int) (earliest int64, err error) {
 	pass := &cleanPass{compactor: c, group: c.job.Segments[first : first+count]}
 	defer c.output.Abandon()
 	if err := pass.run(); err != nil || !pass.writing {
 		return pass.earliest, err
 	}
+
 	finished, err := c.output.finish()
 	if err != nil {
 		return 0, err
 	}
-	finished.First, finished.Count, finished.Removed = first, count, pass.removed
+	finished.First, finished.Count = first, count
+	finished.Removed = pass.removed
+
 	c.report.Segment = finished
-	if err := c.ask(); err != nil {
+	if err := c.reportAndWait(); err != nil {
 		return 0, err
 	}
 	c.output.HandedOver()
@@ -41,15 +44,18 @@ func (c *compactor) cleanGroup(first, count int) (earliest int64, err error) {
 
 // run reads the group and writes the records that are kept.
 func (p *cleanPass) run() error {
-	if len(p.group) > 1 || len(p.group[0].Lost) > 0 { // A prefix cannot be copied up to the middle of what is lost.
+	// A merge always needs an output. So does lost damage, because change could not copy a prefix that ends in the middle of it.
+	if len(p.group) > 1 || len(p.group[0].Lost) > 0 {
 		if err := p.begin(); err != nil {
 			return err
 		}
 	}
-	final := len(p.group) - 1
+
+	final := len(p.group) - 1 // the last segment that has appends
 	for final > 0 && p.group[final].empty() {
 		final--
 	}
+
 	for i := range p.group {
 		if err := p.reader.open(&p.group[i]); err != nil {
 			return err
@@ -58,11 +64,11 @@ func (p *cleanPass) run() error {
 			position := p.reader.position
 			var h model.AppendHeader
 			b, err := p.reader.read(&h)
-			if err == nil {
-				last := i == final && !p.reader.more()
-				err = p.append(&h, b, position, last)
-			}
 			if err != nil {
+				return err
+			}
+			last := i == final && !p.reader.more()
+			if err := p.append(&h, b, position, last); err != nil {
 				return err
 			}
 		}
@@ -103,37 +109,46 @@ func (p *cleanPass) append(h *model.AppendHeader, b []byte, position int64, last
 		}
 		return p.change(position)
 	}
+
 	v, err := p.judge(h, b)
 	if err != nil {
 		return err
 	}
-	horizon := h.DeleteHorizon
-	if h.Flags&model.FlagDeleteHorizon == 0 {
-		horizon = 0
+
+	// The first compaction that keeps a tombstone stamps the append with the time from which it may go (KIP-534).
+	hadHorizon := h.Flags&model.FlagDeleteHorizon != 0
+	var horizon int64
+	if v.tombstones {
+		horizon = h.DeleteHorizon
+		if !hadHorizon || horizon == 0 {
+			horizon = max(p.job.Now+p.job.DeleteRetention, 1)
+		}
 	}
-	if v.tombstones && horizon == 0 {
-		horizon = max(p.job.Now+p.job.DeleteRetention, 1)
-	} else if !v.tombstones {
-		horizon = 0
-	}
-	if horizon != 0 && horizon <= p.job.Now && h.LastOffset >= p.job.TombstoneBound {
+	hasHorizon := horizon != 0
+
+	// The store schedules the next compaction by what the tombstones wait for: a higher TombstoneBound, or their horizon.
+	if hasHorizon && horizon <= p.job.Now && h.LastOffset >= p.job.TombstoneBound {
 		p.held = cmp.Or(p.held, h.LastOffset+1)
-	} else if horizon != 0 && (p.earliest == 0 || horizon < p.earliest) {
+	} else if hasHorizon && (p.earliest == 0 || horizon < p.earliest) {
 		p.earliest = horizon
 	}
 	p.removed += int64(h.RecordCount) - int64(v.kept)
-	same := horizon == h.DeleteHorizon && (horizon != 0) == (h.Flags&model.FlagDeleteHorizon != 0)
-	if v.kept == int(h.RecordCount) && same {
+
+	sameHeader := horizon == h.DeleteHorizon && hasHorizon == hadHorizon
+	if v.kept == int(h.RecordCount) && sameHeader {
 		return p.copy(h, b)
 	}
+
 	if err := p.change(position); err != nil {
 		return err
 	}
 	changed := *h
-	changed.DeleteHorizon, changed.Flags = horizon, h.Flags&^model.FlagDeleteHorizon
-	if horizon != 0 {
+	changed.DeleteHorizon = horizon
+	changed.Flags &^= model.FlagDeleteHorizon
+	if hasHorizon {
 		changed.Flags |= model.FlagDeleteHorizon
 	}
+
 	switch {
 	case v.kept == int(h.RecordCount):
 		return p.output.addHeader(&changed, b)
@@ -145,7 +160,7 @@ func (p *cleanPass) append(h *model.AppendHeader, b []byte, position int64, last
 	return nil
 }
 
-// copy retains an append unchanged.
+// copy retains an append unchanged. Before the first change it writes nothing, since change copies the whole prefix.
 func (p *cleanPass) copy(h *model.AppendHeader, b []byte) error {
 	if !p.writing {
 		return nil
@@ -166,18 +181,22 @@ func (p *cleanPass) judge(h *model.AppendHeader, b []byte) (v verdict, err error
 		p.transactions.retained[h.ProducerID] = true
 		return verdict{kept: 1}, nil
 	}
+
+	// Only the keys below the bitmap have to be hashed and looked up.
 	if err := p.parse(h, b, 0, p.keys.settled); err != nil {
 		return v, err
 	}
 	p.kept = p.kept[:0]
 	v.latest = ondisk.NoTimestamp
 	expired := p.job.expired(h)
+
 	for left := p.records; len(left) > 0; {
 		batch := left[:min(judgeBatch, len(left))]
 		left = left[len(batch):]
 		if batch[0].offset < p.keys.settled {
 			p.touched += p.keys.touch(batch)
 		}
+
 		for i := range batch {
 			r := &batch[i]
 			stays := true
@@ -187,8 +206,12 @@ func (p *cleanPass) judge(h *model.AppendHeader, b []byte) (v verdict, err error
 				} else {
 					stays = !r.replaced
 				}
-				stays = stays && !(r.tombstone && expired)
-				v.tombstones = v.tombstones || stays && r.tombstone
+				if r.tombstone && expired {
+					stays = false
+				}
+				if r.tombstone && stays {
+					v.tombstones = true
+				}
 			}
 			if stays {
 				v.kept++
@@ -197,6 +220,7 @@ func (p *cleanPass) judge(h *model.AppendHeader, b []byte) (v verdict, err error
 			p.kept = append(p.kept, stays)
 		}
 	}
+
 	if v.kept > 0 && h.Flags&model.FlagTransactional != 0 {
 		p.transactions.retained[h.ProducerID] = true
 	}
@@ -215,7 +239,9 @@ func (j *Job) keepsHeader(h *model.AppendHeader) bool {
 			return true
 		}
 	}
-	last, ok := j.Last[h.ProducerID]
-	_, endsEpoch := slices.BinarySearch(j.EpochStarts, h.LastOffset+1)
-	return endsEpoch || ok && last == LastAppend{h.ProducerEpoch, h.LastSequence, h.LastOffset}
+
+	last, known := j.Last[h.ProducerID]
+	lastOfProducer := known && last == LastAppend{Epoch: h.ProducerEpoch, Sequence: h.LastSequence, Offset: h.LastOffset}
+	_, lastOfEpoch := slices.BinarySearch(j.EpochStarts, h.LastOffset+1)
+	return lastOfProducer || lastOfEpoch
 }

@@ -27,26 +27,34 @@ type appendReader struct {
 	limit     int64
 	next      int64 // the lowest valid base offset of the next append
 
-	lost        []Lost // those of the segment that are still to come
-	lostRead    int    // the bytes of the first one's placeholders that have been returned
-	placeholder bool   // the last append has no readable records
+	lost        []Lost // the segment's lost damage that has not been passed yet
+	lostRead    int    // how many bytes of lost[0].Placeholders have been returned
+	placeholder bool   // the append that read returned last is a placeholder, without readable records
 }
 
 // open starts reading a segment. The file is closed by the next open or by close.
 func (r *appendReader) open(s *Segment) error {
 	r.close()
-	if len(s.Lost) == 0 || s.Lost[0].To-s.Lost[0].From < s.Meta.Bytes-ondisk.SegmentHeaderSize { // Otherwise the file may be missing.
+
+	// A segment that is lost as a whole may have no file.
+	allLost := len(s.Lost) > 0 && s.Lost[0].To-s.Lost[0].From >= s.Meta.Bytes-ondisk.SegmentHeaderSize
+	if !allLost {
 		file, err := r.compactor.fs.OpenReadOnly(s.Path)
 		if err != nil {
 			return fmt.Errorf("open segment: %w: %w", ondisk.ErrUnreadable, err)
 		}
 		r.file = file
 	}
+
 	if r.buffer == nil {
 		r.buffer = make([]byte, cleanReadBytes)
 	}
-	r.segment, r.lost, r.lostRead = s, s.Lost, 0
-	r.window, r.position, r.limit, r.next = r.buffer[:0], ondisk.SegmentHeaderSize, s.Meta.Bytes, s.Meta.Base
+	r.segment = s
+	r.lost = s.Lost
+	r.lostRead = 0
+	r.window = r.buffer[:0]
+	r.position, r.limit = ondisk.SegmentHeaderSize, s.Meta.Bytes
+	r.next = s.Meta.Base
 	return nil
 }
 
@@ -54,10 +62,13 @@ func (r *appendReader) close() {
 	if r.file != nil {
 		r.file.Close()
 	}
-	r.segment, r.file, r.window = nil, nil, nil
+	r.segment = nil
+	r.file = nil
+	r.window = nil
 }
 
-// more reports whether another append follows. Offsets that the segment lacks at its end must not pass for compacted ones.
+// more reports whether another append must follow. That includes a file that ends before its end offset: the next read then fails,
+// so that the missing records are not mistaken for compacted ones.
 func (r *appendReader) more() bool { return r.position < r.limit || r.next < r.segment.Meta.End }
 
 // read returns the next append with its checksums verified; its bytes are valid until the next call.
@@ -67,6 +78,7 @@ func (r *appendReader) read(h *model.AppendHeader) ([]byte, error) {
 	if len(r.lost) > 0 && r.lost[0].From == r.position {
 		return r.readLost(h, identity)
 	}
+
 	if err := r.fill(model.HeaderSize); err != nil {
 		return nil, err
 	}
@@ -76,6 +88,7 @@ func (r *appendReader) read(h *model.AppendHeader) ([]byte, error) {
 	if h.BaseOffset < r.next {
 		return nil, r.damage(fmt.Errorf("%w: base offset %d after %d", model.ErrOrder, h.BaseOffset, r.next-1))
 	}
+
 	if err := r.fill(int(h.Length)); err != nil {
 		return nil, err
 	}
@@ -83,6 +96,7 @@ func (r *appendReader) read(h *model.AppendHeader) ([]byte, error) {
 	if err := h.Verify(b, identity); err != nil {
 		return nil, r.damage(err)
 	}
+
 	r.window = r.window[h.Length:]
 	r.position += int64(h.Length)
 	r.next = h.LastOffset + 1
@@ -96,9 +110,16 @@ func (r *appendReader) readLost(h *model.AppendHeader, identity uint32) ([]byte,
 	if err := h.Parse(b, identity); err != nil {
 		return nil, r.damage(err)
 	}
-	r.placeholder, r.next, r.lostRead = h.Kind == model.KindData, h.LastOffset+1, r.lostRead+int(h.Length)
-	if r.lostRead == len(lost.Placeholders) {
-		r.window, r.position, r.lost, r.lostRead = r.buffer[:0], lost.To, r.lost[1:], 0
+
+	r.placeholder = h.Kind == model.KindData
+	r.next = h.LastOffset + 1
+	r.lostRead += int(h.Length)
+
+	if r.lostRead == len(lost.Placeholders) { // Reading continues in the file, behind the damage.
+		r.window = r.buffer[:0]
+		r.position = lost.To
+		r.lost = r.lost[1:]
+		r.lostRead = 0
 	}
 	return b[:h.Length], nil
 }
@@ -112,6 +133,7 @@ func (r *appendReader) fill(n int) error {
 	if r.position+int64(n) > r.limit {
 		return r.damage(model.ErrShort)
 	}
+
 	if n > len(r.buffer) {
 		grown := make([]byte, n)
 		copy(grown, r.window)
@@ -119,6 +141,7 @@ func (r *appendReader) fill(n int) error {
 	} else {
 		copy(r.buffer, r.window)
 	}
+
 	end := int(min(int64(len(r.buffer)), r.limit-r.position))
 	if err := r.compactor.pace(end-have, 0); err != nil {
 		return err
@@ -131,16 +154,18 @@ func (r *appendReader) fill(n int) error {
 	return nil
 }
 
+// damage wraps err as ErrCorrupt at the reader's position.
 func (r *appendReader) damage(err error) error {
 	return fmt.Errorf("%w: segment %s at %d: %w", ondisk.ErrCorrupt, r.segment.Path, r.position, err)
 }
 
 // recordSize returns the size of the record at the start of b, which must already be validated.
+// A record begins with its offset (8 bytes) and the length of the rest (4 bytes).
 func recordSize(b []byte) int { return 12 + int(binary.BigEndian.Uint32(b[8:])) }
 
-// fill maps each key in the dirty range to its last offset. It returns the end of the job's segments, or the offset at
+// buildKeyMap maps each key in the dirty range to its last offset. It returns the end of the job's segments, or the offset at
 // which the map became full.
-func (c *compactor) fill() (end int64, full bool, err error) {
+func (c *compactor) buildKeyMap() (end int64, full bool, err error) {
 	from := c.job.From
 	end = from
 	for i := range c.job.Segments {
@@ -148,6 +173,7 @@ func (c *compactor) fill() (end int64, full bool, err error) {
 		if s.Meta.End <= from {
 			continue
 		}
+
 		if err := c.reader.open(s); err != nil {
 			return 0, false, err
 		}
@@ -160,6 +186,7 @@ func (c *compactor) fill() (end int64, full bool, err error) {
 			if h.Kind != model.KindData || h.LastOffset < from || c.reader.placeholder || c.transactions.isAborted(&h) {
 				continue
 			}
+
 			stopped, err := c.noteKeys(&h, b, from)
 			if err != nil {
 				return 0, false, err
@@ -193,12 +220,14 @@ func (c *compactor) parse(h *model.AppendHeader, b []byte, from, to int64) error
 	if h.Packed() {
 		return c.parsePacked(h, b, from, to)
 	}
+
 	rest := b[model.HeaderSize:]
 	for range h.BlockCount {
 		var block model.BlockHeader
 		if err := block.Parse(rest); err != nil {
 			return c.reader.damage(err)
 		}
+
 		records := rest[model.BlockHeaderSize:block.Size()]
 		for len(records) > 0 {
 			if len(records) >= model.RecordOverhead {
@@ -209,6 +238,7 @@ func (c *compactor) parse(h *model.AppendHeader, b []byte, from, to int64) error
 					continue
 				}
 			}
+
 			var r model.Record
 			n, err := model.ParseRecord(records, &r)
 			if err != nil {
@@ -219,12 +249,14 @@ func (c *compactor) parse(h *model.AppendHeader, b []byte, from, to int64) error
 		}
 		rest = rest[block.Size():]
 	}
+
 	if len(c.records) != int(h.RecordCount) {
 		return c.reader.damage(model.ErrMalformed)
 	}
 	return nil
 }
 
+// judged extracts the fields that decide on a record. It hashes the key only at the offsets [from, to).
 func (c *compactor) judged(r *model.Record, from, to int64) judgedRecord {
 	j := judgedRecord{offset: r.Offset, timestampDelta: r.TimestampDelta, keyed: r.Key != nil, tombstone: r.Value == nil}
 	if j.keyed && r.Offset >= from && r.Offset < to {
@@ -239,12 +271,18 @@ func (c *compactor) noteKeys(h *model.AppendHeader, b []byte, from int64) (full 
 	if err := c.parse(h, b, from, math.MaxInt64); err != nil {
 		return -1, err
 	}
+
 	for left := c.records; len(left) > 0; {
 		batch := left[:min(judgeBatch, len(left))]
 		left = left[len(batch):]
 		c.touched += c.keys.touch(batch)
 		for i := range batch {
-			if r := &batch[i]; r.keyed && r.offset >= from && !c.keys.put(r.hash, r.offset) {
+			r := &batch[i]
+			if !r.keyed || r.offset < from {
+				continue
+			}
+			fits := c.keys.put(r.hash, r.offset)
+			if !fits {
 				return r.offset, nil
 			}
 		}

@@ -27,6 +27,7 @@ func (t *transactions) isAborted(h *model.AppendHeader) bool {
 	if h.Flags&model.FlagTransactional == 0 {
 		return false
 	}
+
 	list := t.aborted[h.ProducerID]
 	i, _ := slices.BinarySearchFunc(list, h.BaseOffset, func(a model.Aborted, offset int64) int { return cmp.Compare(a.Last, offset) })
 	return i < len(list) && list[i].First <= h.LastOffset
@@ -37,9 +38,10 @@ func (t *transactions) isAborted(h *model.AppendHeader) bool {
 // that a reader or replica that already has the records still learns the outcome.
 func (p *cleanPass) judgeMarker(h *model.AppendHeader) verdict {
 	//rule: compaction keeps the markers of kept records; off: false
-	needed := p.transactions.retained[h.ProducerID] || p.transactions.isAborted(h) ||
-		h.LastOffset >= p.end
+	hasRecords := p.transactions.retained[h.ProducerID] || p.transactions.isAborted(h)
+	needed := hasRecords || h.LastOffset >= p.end
 	delete(p.transactions.retained, h.ProducerID)
+
 	if !needed && p.job.expired(h) {
 		return verdict{}
 	}

@@ -21,17 +21,30 @@ type segmentOutput struct {
 // open creates the file. It takes the number of the group's last segment and the base offset of the first, so recovery
 // treats the whole group as superseded.
 func (o *segmentOutput) open(group []Segment) error {
-	job, fs, bytes := o.compactor.job, o.compactor.fs, int64(0)
+	job := o.compactor.job
+	fs := o.compactor.fs
+
+	var bytes int64
 	for i := range group {
 		bytes += group[i].Meta.Bytes
 	}
 	if free, err := fs.Free(job.Dir); err == nil && free-bytes < job.ReserveBytes {
 		return fmt.Errorf("%w: %d bytes free, %d to be written", errCleanSpace, free, bytes)
 	}
+
 	first, last := &group[0].Meta, &group[len(group)-1].Meta
-	o.Pace, o.WindowBytes, o.end = func(n int) error { return o.compactor.pace(0, n) }, job.stride(), last.End
-	next := ondisk.SegmentMeta{Number: last.Number, Generation: last.Generation + 1, Base: first.Base, Epoch: first.Epoch,
-		Created: first.Created, LastWritten: last.LastWritten}
+	o.Pace = func(n int) error { return o.compactor.pace(0, n) }
+	o.WindowBytes = job.stride()
+	o.end = last.End
+
+	next := ondisk.SegmentMeta{
+		Number:      last.Number,
+		Generation:  last.Generation + 1,
+		Base:        first.Base,
+		Epoch:       first.Epoch,
+		Created:     first.Created,
+		LastWritten: last.LastWritten,
+	}
 	return o.Create(fs, job.Dir, job.Unfinished, job.Shard, next, bytes)
 }
 
@@ -45,10 +58,14 @@ func (o *segmentOutput) addHeader(h *model.AppendHeader, b []byte) error {
 
 // addEmpty writes an append without records that keeps the offsets and producer fields of h.
 func (o *segmentOutput) addEmpty(h *model.AppendHeader) error {
-	if h.Kind == model.KindControl { // otherwise it would count as a batch of its producer
-		h.Flags, h.ProducerID, h.ProducerEpoch = 0, -1, -1
+	if h.Kind == model.KindControl {
+		// An emptied marker that kept its producer would count as a batch of that producer.
+		h.Flags = 0
+		h.ProducerID, h.ProducerEpoch = -1, -1
 	}
-	h.Kind, h.BaseTimestamp, h.MaxTimestamp = model.KindEmpty, -1, -1
+	h.Kind = model.KindEmpty
+	h.BaseTimestamp, h.MaxTimestamp = -1, -1
+
 	start := len(o.Buffer)
 	o.builder.Begin(o.Buffer, h.Identity, h, h.BaseOffset)
 	o.Buffer = o.builder.Finish(h)
@@ -61,12 +78,14 @@ func (o *segmentOutput) addKept(h *model.AppendHeader, b []byte, kept []bool, la
 	if h.Flags&model.FlagLogAppendTime == 0 {
 		h.MaxTimestamp = max(h.BaseTimestamp+latest, -1)
 	}
+
 	last := h.LastOffset
 	o.builder.Begin(o.Buffer, h.Identity, h, h.BaseOffset)
 	if err := o.addRecords(h, b, kept); err != nil {
 		return err
 	}
 	o.Buffer = o.builder.Finish(h)
+
 	if h.LastOffset != last {
 		return fmt.Errorf("%w: append at offset %d has a record at %d, past its last offset", ondisk.ErrCorrupt, h.BaseOffset, h.LastOffset)
 	}
@@ -78,6 +97,7 @@ func (o *segmentOutput) addRecords(h *model.AppendHeader, b []byte, kept []bool)
 	if h.Packed() {
 		return o.compactor.repacker.addKept(&o.builder, h.BodyCodec, kept)
 	}
+
 	at := 0
 	for rest := b[model.HeaderSize:]; len(rest) > 0; {
 		var block model.BlockHeader
@@ -103,13 +123,14 @@ func (o *segmentOutput) copyPrefix(s *Segment, position int64) error {
 		return err
 	}
 	defer reader.close()
+
 	for reader.position < position {
 		var h model.AppendHeader
 		b, err := reader.read(&h)
-		if err == nil {
-			err = o.Add(&h, b)
-		}
 		if err != nil {
+			return err
+		}
+		if err := o.Add(&h, b); err != nil {
 			return err
 		}
 	}
