@@ -11,8 +11,8 @@ import (
 // What happens as a Budget fills, in percent of its limit.
 const (
 	producersCrowded  = 75 // Appends that add a state are flagged, so that their client can be named.
-	producersKept     = 82 // The eviction of idle states ends here,
-	producersEvicting = 85 // and begins here.
+	producersKept     = 82 // The eviction of idle states ends here.
+	producersEvicting = 85 // The eviction of idle states begins here.
 	producersScarce   = 90 // A new producer is refused by the shards that have more than their share of the reserve.
 	producersTrimmed  = 93 // The trimming of followers ends here.
 	producersFull     = 95 // All shards refuse unknown producers, and the largest followers are trimmed.
@@ -36,8 +36,8 @@ type Budget struct {
 
 	limit   int64
 	idleMin int64        // in milliseconds; a state that has been idle for less is in use
-	tables  atomic.Int64 // those that hold a state
-	passAt  atomic.Int64 // the use at which the next pass of eviction is due
+	tables  atomic.Int64 // the number of tables that hold a state
+	passAt  atomic.Int64 // the bytes in use at which the next pass of eviction is due
 	largest atomic.Int64 // the bytes of the largest table after the last pass
 	wake    chan struct{}
 	census  producerCensus
@@ -80,8 +80,10 @@ func (b *Budget) wakeEvictor() {
 	}
 }
 
+// percent returns n percent of the limit, in bytes.
 func (b *Budget) percent(n int64) int64 { return b.limit / 100 * n }
 
+// reached reports whether at least the given percentage of the limit is in use.
 func (b *Budget) reached(percent int64) bool {
 	return b.Metrics.Bytes.Load() >= b.percent(percent)
 }
@@ -95,10 +97,12 @@ func (b *Budget) share() int64 { return b.percent(producersReserve) / max(b.tabl
 func (t *stateSet) charge(bytes, states int64) {
 	before := t.bytes
 	t.bytes += bytes
+
 	b := t.budget
 	if b == nil || bytes == 0 {
 		return
 	}
+
 	b.Metrics.Bytes.Add(bytes)
 	b.Metrics.States.Add(states)
 	if before == 0 {
@@ -106,6 +110,7 @@ func (t *stateSet) charge(bytes, states int64) {
 	} else if t.bytes == 0 {
 		b.tables.Add(-1)
 	}
+
 	if bytes > 0 && b.passDue() {
 		b.wakeEvictor()
 	}
@@ -125,16 +130,18 @@ func (t *stateSet) Clear() {
 	*t = stateSet{}
 }
 
-// Admit decides on an append whose producer has no state in the shard. crowds reports that there are very many already.
+// Admit decides on an append whose producer has no state in the shard, and may return ErrTooManyProducers. crowds reports that the
+// budget is filling up, or that the table is at its own limit.
 func (l *Table) Admit(h *model.AppendHeader) (crowds bool, err error) {
 	b := l.dir.opts.Budget
 	crowds = b.reached(producersCrowded) || len(l.byID) >= l.max
 	if h.Flags&model.FlagTransactional != 0 {
 		return crowds, nil
 	}
+
 	// Ids are allocated in rising order, so one that is not above an evicted id has most likely been at work for long.
 	newcomer := h.ProducerID >= l.evictedBelow
-	if b.reached(producersFull) || b.reached(producersScarce) && newcomer && l.bytes > b.share() {
+	if b.reached(producersFull) || (b.reached(producersScarce) && newcomer && l.bytes > b.share()) {
 		b.Metrics.Refused.Add(1)
 		return crowds, ErrTooManyProducers
 	}

@@ -26,19 +26,30 @@ type Description struct {
 func (l *Table) Describe() []Description {
 	out := make([]Description, 0, len(l.byID))
 	for p := l.head; p != nil; p = p.next {
-		st := Description{ID: p.id, Epoch: p.newestEpoch(), LastSequence: -1, LastTimestamp: -1, LastOffset: -1,
-			CoordinatorEpoch: -1, TransactionStart: -1}
+		d := Description{
+			ID:               p.id,
+			Epoch:            p.newestEpoch(),
+			LastSequence:     -1,
+			LastTimestamp:    -1,
+			LastOffset:       -1,
+			CoordinatorEpoch: -1,
+			TransactionStart: -1,
+		}
+
 		if p.marker != nil {
-			st.CoordinatorEpoch, st.LastTimestamp = p.marker.CoordinatorEpoch, p.seen
+			d.CoordinatorEpoch = p.marker.CoordinatorEpoch
+			d.LastTimestamp = p.seen
 		}
 		if first, open := l.transactions.FirstOf(p.id); open {
-			st.TransactionStart = first
+			d.TransactionStart = first
 		}
-		if n := len(p.batches); n > 0 && st.Epoch == p.epoch {
-			b := p.batches[n-1]
-			st.LastSequence, st.LastTimestamp, st.LastOffset = b.lastSequence, b.maxTimestamp, b.lastOffset
+		if n := len(p.batches); n > 0 && d.Epoch == p.epoch {
+			last := p.batches[n-1]
+			d.LastSequence = last.lastSequence
+			d.LastTimestamp = last.maxTimestamp
+			d.LastOffset = last.lastOffset
 		}
-		out = append(out, st)
+		out = append(out, d)
 	}
 	return out
 }
@@ -65,7 +76,7 @@ type Recent struct {
 // Cursor is the place of a scan. The zero value is the beginning.
 type Cursor struct {
 	at   *state // visited last; the scan resumes after it unless it has written since
-	seen int64
+	seen int64  // at.seen at the time of the visit
 }
 
 // Scan passes up to most producers, and visits those that have batches. The table may change between calls, so a producer may be

@@ -39,7 +39,7 @@ func NewDirectory(o Options) *Directory {
 	return &Directory{opts: o, floor: lowestRank()}
 }
 
-// LoadAbove makes the tables load only the states above the result of the census. No table may be loading meanwhile.
+// LoadAbove makes the tables load only the states above floor, the result of Budget.EndCensus. No table may be loading meanwhile.
 func (d *Directory) LoadAbove(floor Rank) { d.floor = floor }
 
 // LoadAll ends LoadAbove.
@@ -49,6 +49,7 @@ func (d *Directory) LoadAll() { d.floor = lowestRank() }
 func (d *Directory) Expire() {
 	before := d.opts.Cutoff()
 	for _, sh := range d.opts.Shards() {
+		// The shard's lock is released between steps. A step that removes less than its limit was the last.
 		for n := evictionStep; n == evictionStep; {
 			sh.Shrink(func(l *Table) int {
 				n = l.Expire(before, evictionStep)

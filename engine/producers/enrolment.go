@@ -18,7 +18,7 @@ type Ticket struct {
 
 	table       *Table
 	leaderEpoch int32
-	markers     uint64
+	markers     uint64 // the table's count of markers when the ticket was issued
 }
 
 // StartTime returns Started, or 0 if t is nil.
@@ -52,21 +52,23 @@ func (l *Table) InTransaction(h *model.AppendHeader) bool {
 	return open
 }
 
-// CheckTransaction checks a batch against the state of its producer's transaction.
+// CheckTransaction checks a batch against the state of its producer's transaction. ticket may be nil; ErrNotEnrolled then tells the
+// caller to get one, and to ask the coordinator.
 func (l *Table) CheckTransaction(h *model.AppendHeader, ticket *Ticket, lead Leadership) error {
 	x, open := l.transactions.OpenOf(h.ProducerID)
 	transactional := h.Flags&model.FlagTransactional != 0
 	p := l.byID[h.ProducerID]
 	sameEpoch := open && transactional && x.ProducerEpoch == h.ProducerEpoch
+
 	switch {
 	case sameEpoch && !lead.inherited(x, p):
-		return nil
+		return nil // The batch continues the open transaction.
 	case h.ProducerEpoch < p.newestEpoch():
 		return fencedProducer(h.ProducerID, h.ProducerEpoch, p.newestEpoch())
 	case transactional && !l.ticketValid(ticket, p, lead):
 		return ErrNotEnrolled
 	case sameEpoch && !lead.isOther(x, h.ProducerEpoch, ticket.Started):
-		return nil
+		return nil // The coordinator's answer fits the inherited transaction.
 	case open:
 		return fmt.Errorf("%w: producer %d, from offset %d", ErrOpenTransaction, h.ProducerID, x.First)
 	case ticket.FromZero && h.BaseSequence != 0 && (p == nil || len(p.batches) == 0):
@@ -78,9 +80,10 @@ func (l *Table) CheckTransaction(h *model.AppendHeader, ticket *Ticket, lead Lea
 // inherited reports whether the next batch of the open transaction x needs a ticket again: its producer p reuses its epoch,
 // and has not written since this leadership began. The log may have lost a marker then, and p may be in a later transaction.
 func (lead Leadership) inherited(x txnindex.Open, p *state) bool {
-	start := lead.EpochStart
-	return x.Started != 0 && x.First < start &&
-		!p.wroteFrom(start) //rule: a new leader verifies open transactions; off: false
+	if x.Started == 0 || x.First >= lead.EpochStart {
+		return false
+	}
+	return !p.wroteFrom(lead.EpochStart) //rule: a new leader verifies open transactions; off: false
 }
 
 // wroteFrom reports whether the producer has a batch that ends at or above an offset. p may be nil.
@@ -103,6 +106,8 @@ func (lead Leadership) unreadAfter(offset int64) bool { return lead.LastUnread >
 
 // ticketValid reports whether ticket was issued by this shard in its current leader epoch, after p's last marker.
 func (l *Table) ticketValid(ticket *Ticket, p *state, lead Leadership) bool {
-	return ticket != nil && ticket.table == l && ticket.leaderEpoch == lead.Epoch &&
-		ticket.markers >= l.lastMarker(p) //rule: markers void tickets; off: true
+	if ticket == nil || ticket.table != l || ticket.leaderEpoch != lead.Epoch {
+		return false
+	}
+	return ticket.markers >= l.lastMarker(p) //rule: markers void tickets; off: true
 }

@@ -16,6 +16,7 @@ func (b *Budget) Join(d *Directory) {
 func (b *Budget) Leave(d *Directory) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	b.dirs = slices.DeleteFunc(b.dirs, func(other *Directory) bool { return other == d })
 	for _, sh := range d.opts.Shards() {
 		sh.Shrink(func(l *Table) int {
@@ -39,17 +40,21 @@ func (b *Budget) MakeRoom(now int64) {
 
 func follows(sh Shard) bool { return !sh.Leads() }
 
-// MakeRoomForReplay precedes each append of a producer that recovery replays. No evictor may be running yet, and a pass does not reach
-// the shards that are being recovered. A replay makes old states look recent, so the largest table gives way, which may be the shard's own.
-// Each keeps an even share, so those that are replayed together may exceed the budget until a pass can reach them.
+// MakeRoomForReplay must precede each append of a producer that recovery replays, because no evictor may be running yet, and a pass
+// of eviction does not reach the shards that are being recovered.
+//
+// A replay makes old states look recent, so states are evicted from the largest table, which may be this one. Each table keeps an even
+// share, so tables that are replayed together may exceed the budget until a pass can reach them.
 func (l *Table) MakeRoomForReplay(now int64) {
-	b, t := l.dir.opts.Budget, &l.stateSet
-	even := func() int64 { return b.percent(producersTrimmed) / max(b.tables.Load(), 1) }
+	b := l.dir.opts.Budget
+	t := &l.stateSet
+	evenShare := func() int64 { return b.percent(producersTrimmed) / max(b.tables.Load(), 1) }
 	if b.passDue() {
-		b.pass(now, max(t.bytes, even()), follows)
+		b.pass(now, max(t.bytes, evenShare()), follows)
 	}
-	for range 2 { // The append adds one state at most.
-		if t.budget != nil && b.reached(producersTrimmed) && t.bytes > max(b.largest.Load(), even()) {
+
+	for range 2 { // The append adds one state at most, so two evictions shrink the table.
+		if t.budget != nil && b.reached(producersTrimmed) && t.bytes > max(b.largest.Load(), evenShare()) {
 			if p := t.nextIdle(t.head, now, 0); p != nil {
 				t.evict(p, now)
 			}
@@ -72,22 +77,26 @@ func (b *Budget) Settle(now int64) {
 func (b *Budget) pass(now, floor int64, follows func(Shard) bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	if b.reached(producersEvicting) {
 		var list []evictable
 		for _, d := range b.dirs {
 			for _, sh := range d.opts.Shards() {
 				x := evictable{shard: sh}
-				if x.evict(now, b.idleMin, func(*stateSet) bool { return false }); x.bytes > 0 {
+				x.measure(now, b.idleMin)
+				if x.bytes > 0 {
 					list = append(list, x)
 				}
 			}
 		}
+
 		b.evictIdle(list, now)
 		if b.reached(producersFull) {
 			b.trimFollowers(list, now, floor, follows)
 		}
 		b.largest.Store(largestOf(list))
 	}
+
 	// A pass visits every shard, so one that has found too little is not repeated for each new state.
 	b.passAt.Store(max(b.percent(producersEvicting), b.Metrics.Bytes.Load()+b.percent(1)))
 }
@@ -103,6 +112,7 @@ func (b *Budget) evictIdle(list []evictable, now int64) {
 		if longest < 0 {
 			return
 		}
+
 		idle := max(longest-longest/8, b.idleMin)
 		for i := range list {
 			if x := &list[i]; x.idle >= idle {
@@ -132,14 +142,23 @@ func largestOf(list []evictable) (bytes int64) {
 	return bytes
 }
 
+// measure sets x.idle and x.bytes without evicting anything.
+func (x *evictable) measure(now, idleMin int64) {
+	x.evict(now, idleMin, func(*stateSet) bool { return false })
+}
+
 // evict evicts states that have been idle for idleMin, in order, for as long as more returns true. It keeps x up to date.
 func (x *evictable) evict(now, idleMin int64, more func(*stateSet) bool) {
+	// The shard's lock is released between steps. A step that evicts less than its limit was the last.
 	for n := evictionStep; n == evictionStep; {
 		x.shard.Shrink(func(l *Table) int {
 			t := &l.stateSet
-			x.idle, n = -1, 0
+			x.idle = -1
+			n = 0
+
 			for p := t.head; t.budget != nil && n < evictionStep; n++ {
-				if p = t.nextIdle(p, now, idleMin); p == nil {
+				p = t.nextIdle(p, now, idleMin)
+				if p == nil {
 					x.idle = -1
 					break
 				}
@@ -147,6 +166,7 @@ func (x *evictable) evict(now, idleMin int64, more func(*stateSet) bool) {
 				if !more(t) {
 					break
 				}
+
 				next := p.next
 				t.evict(p, now)
 				p = next
@@ -178,22 +198,28 @@ func (t *stateSet) nextIdle(p *state, now, idleMin int64) *state {
 // makeWay precedes the addition of a state. It evicts an idle one if the table is at its own limit, and any if the budget is
 // exceeded by an append for which nobody has made room.
 func (t *stateSet) makeWay(now int64, hasRoom bool) {
-	b, idleMin := t.budget, int64(0)
-	switch {
-	case b != nil && !hasRoom && b.reached(producersExceeded) && t.bytes > b.share():
-	case t.max == 0 || len(t.byID) < t.max:
+	b := t.budget
+	overBudget := b != nil && !hasRoom && b.reached(producersExceeded) && t.bytes > b.share()
+	atLimit := t.max != 0 && len(t.byID) >= t.max
+	if !overBudget && !atLimit {
 		return
-	case b != nil:
+	}
+
+	var idleMin int64
+	if !overBudget && b != nil {
 		idleMin = b.idleMin
 	}
+
 	if p := t.nextIdle(t.head, now, idleMin); p != nil {
 		t.evict(p, now)
 	}
 }
 
+// evict drops a state before it has expired, and counts that.
 func (t *stateSet) evict(p *state, now int64) {
 	t.evictedBelow = max(t.evictedBelow, p.id+1)
 	t.drop(p)
+
 	if b := t.budget; b != nil {
 		t.storeEvicted.Add(1)
 		b.Metrics.Evicted.Add(1)

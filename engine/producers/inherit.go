@@ -12,13 +12,20 @@ const exportedProducersMax = 10_000
 
 // EncodeBelow encodes what the most recently active producers have written below an offset, for ParseInherited.
 func (l *Table) EncodeBelow(offset int64) (encoded []byte) {
-	for p, n := l.tail, 0; p != nil && n < exportedProducersMax; p, n = p.prev, n+1 {
-		batches, marker := p.batches, p.marker
-		if i := slices.IndexFunc(batches, func(b Batch) bool { return b.lastOffset >= offset }); i == 0 {
-			continue // its epoch may have begun above offset
-		} else if i > 0 {
-			batches = batches[:i]
+	visited := 0
+	for p := l.tail; p != nil && visited < exportedProducersMax; p = p.prev {
+		visited++
+
+		batches := p.batches
+		firstAbove := slices.IndexFunc(batches, func(b Batch) bool { return b.lastOffset >= offset })
+		if firstAbove == 0 {
+			continue // The producer's epoch may have begun above offset.
 		}
+		if firstAbove > 0 {
+			batches = batches[:firstAbove]
+		}
+
+		marker := p.marker
 		if marker != nil && marker.offset >= offset {
 			marker = nil
 		}
@@ -42,7 +49,8 @@ func ParseInherited(encoded []byte) (Inherited, error) {
 		}
 		states = append(states, p.clone())
 	}
-	slices.Reverse(states)
+
+	slices.Reverse(states) // A table lists the least recently active first.
 	return states, nil
 }
 

@@ -16,14 +16,14 @@ import (
 // Rank orders states by their last activity. The offset separates those that one scan has stamped with the same time.
 type Rank struct{ seen, offset int64 }
 
-func lowestRank() Rank { return Rank{math.MinInt64, math.MinInt64} }
+func lowestRank() Rank { return Rank{seen: math.MinInt64, offset: math.MinInt64} }
 
 func (r Rank) compare(other Rank) int {
 	return cmp.Or(cmp.Compare(r.seen, other.seen), cmp.Compare(r.offset, other.offset))
 }
 
 func (p *state) rank() Rank {
-	r := Rank{p.seen, -1}
+	r := Rank{seen: p.seen, offset: -1}
 	if n := len(p.batches); n > 0 {
 		r.offset = p.batches[n-1].lastOffset
 	}
@@ -35,14 +35,14 @@ func (p *state) rank() Rank {
 
 // producerCensus finds the rank above which the stored states fit.
 type producerCensus struct {
-	room int64
+	room int64 // the bytes that the loaded states may take
 
 	mu      sync.Mutex
 	ended   sync.Cond
-	pending int // the stores that are still counting
-	floor   Rank
-	above   []countedProducer
-	bytes   int64 // of above
+	pending int               // the stores that are still counting
+	floor   Rank              // the highest rank that is known not to fit
+	above   []countedProducer // the states counted so far that rank above floor
+	bytes   int64             // the sum over above
 	scratch state
 }
 
@@ -52,7 +52,10 @@ type countedProducer struct {
 }
 
 func (c *producerCensus) init(room int64, stores int) {
-	c.room, c.pending, c.floor, c.ended.L = room, stores, lowestRank(), &c.mu
+	c.room = room
+	c.pending = stores
+	c.floor = lowestRank()
+	c.ended.L = &c.mu
 }
 
 // CountStored counts a stored state. One that is damaged is left for its shard to report.
@@ -60,25 +63,32 @@ func (b *Budget) CountStored(value []byte) {
 	c := &b.census
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	p := &c.scratch
-	if p.parse(value) != nil || p.rank().compare(c.floor) <= 0 {
+	err := p.parse(value)
+	if err != nil || p.rank().compare(c.floor) <= 0 {
 		return
 	}
+
 	bytes := producerBytes(batchCapacity(len(p.batches)), p.marker != nil)
-	c.above, c.bytes = append(c.above, countedProducer{p.rank(), bytes}), c.bytes+bytes
-	if c.bytes/2 > c.room {
+	c.above = append(c.above, countedProducer{Rank: p.rank(), bytes: bytes})
+	c.bytes += bytes
+	if c.bytes/2 > c.room { // Waiting for twice the room amortizes the sort.
 		c.raiseFloorLocked()
 	}
 }
 
+// raiseFloorLocked drops the states of the lowest ranks until the rest fit.
 func (c *producerCensus) raiseFloorLocked() {
 	if c.bytes <= c.room {
 		return
 	}
+
 	slices.SortFunc(c.above, func(a, b countedProducer) int { return a.compare(b.Rank) })
 	n := 0
 	for ; c.bytes > c.room; n++ {
-		c.floor, c.bytes = c.above[n].Rank, c.bytes-c.above[n].bytes
+		c.floor = c.above[n].Rank
+		c.bytes -= c.above[n].bytes
 	}
 	c.above = slices.Delete(c.above, 0, n)
 }
@@ -89,13 +99,16 @@ func (b *Budget) EndCensus() Rank {
 	c := &b.census
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	c.pending--
 	c.ended.Broadcast()
 	for c.pending > 0 {
 		c.ended.Wait()
 	}
+
 	c.raiseFloorLocked()
-	c.above, c.bytes = nil, 0
+	c.above = nil
+	c.bytes = 0
 	return c.floor
 }
 
@@ -111,29 +124,39 @@ func (l *Table) Load(c *logstate.Checkpoint) error {
 func (l *Table) LoadBelow(end int64) error {
 	var kept []*state
 	var p state
-	left := leftProducers{dir: l.dir, home: l.home}
-	budget, now := l.dir.opts.Budget, l.dir.opts.Now()
+	deleter := stateDeleter{dir: l.dir, home: l.home}
+	budget := l.dir.opts.Budget
+	now := l.dir.opts.Now()
+
 	err := l.home.Store.ScanKind(Key, l.home.Shard, func(key, value []byte) error {
 		if err := p.parseEntry(key, value); err != nil {
 			return err
 		}
-		if rank := p.rank(); rank.offset >= end || rank.compare(l.dir.floor) <= 0 && !l.pinned(&p) {
+
+		rank := p.rank()
+		pastEnd := rank.offset >= end
+		fits := rank.compare(l.dir.floor) > 0 || l.pinned(&p)
+		if pastEnd || !fits {
 			l.evictedBelow = max(l.evictedBelow, p.id+1)
-			if rank.offset < end && p.idleFor(now) < budget.idleMin {
+			if !pastEnd && p.idleFor(now) < budget.idleMin {
 				budget.Metrics.EvictedInUse.Add(1)
 			}
-			return left.add(p.id)
+			return deleter.add(p.id)
 		}
+
 		kept = append(kept, p.clone())
-		left.endRun()
+		deleter.endRun()
 		return nil
 	})
-	if left.endRun(); err == nil {
-		err = left.commit()
-	}
 	if err != nil {
 		return err
 	}
+
+	deleter.endRun()
+	if err := deleter.commit(); err != nil {
+		return err
+	}
+
 	slices.SortFunc(kept, func(a, b *state) int { return a.rank().compare(b.rank()) })
 	for _, p := range kept {
 		p.saved = true
@@ -142,51 +165,61 @@ func (l *Table) LoadBelow(end int64) error {
 	return nil
 }
 
-// leftProducers deletes the states that a shard does not load. They would miss its truncations, and be wrong at a later start.
-type leftProducers struct {
+// stateDeleter deletes the states that a shard does not load. They would miss its truncations, and be wrong at a later start.
+type stateDeleter struct {
 	dir     *Directory
 	home    Home
-	run     []int64 // adjacent in the index store; of a long run, the first leftRunMax-1 and the last
-	entries []indexstore.StateEntry
-	states  int64
+	run     []int64                 // ids that are adjacent in the index store; of a long run, the first deletedRunMax-1 and the last
+	entries []indexstore.StateEntry // deletions that are not committed yet
+	states  int64                   // how many states were added since the last commit
 }
 
 const (
-	leftRunMax     = 256 // From this length on a run is deleted as a range, which costs Pebble more than a few keys.
-	leftEntriesMax = 4096
+	deletedRunMax     = 256  // From this length on a run is deleted as a range, which costs Pebble more than a few keys.
+	deletedEntriesMax = 4096 // This many deletions are committed together.
 )
 
-func (l *leftProducers) add(id int64) error {
-	l.run, l.states = append(l.run[:min(len(l.run), leftRunMax-1)], id), l.states+1
-	if len(l.entries) < leftEntriesMax {
+// add extends the current run by the producer that is next in the index store.
+func (d *stateDeleter) add(id int64) error {
+	if len(d.run) == deletedRunMax {
+		d.run[deletedRunMax-1] = id
+	} else {
+		d.run = append(d.run, id)
+	}
+	d.states++
+
+	if len(d.entries) < deletedEntriesMax {
 		return nil
 	}
-	return l.commit()
+	return d.commit()
 }
 
-func (l *leftProducers) endRun() {
-	if n := len(l.run); n == leftRunMax {
-		l.entries = append(l.entries, indexstore.StateEntry{Key: producerKey(l.run[0]), UpTo: append(producerKey(l.run[n-1]), 0)})
+// endRun turns the current run into deletions. It must be called at each state that is kept, so that no range covers that state.
+func (d *stateDeleter) endRun() {
+	if n := len(d.run); n == deletedRunMax {
+		afterLast := append(producerKey(d.run[n-1]), 0)
+		d.entries = append(d.entries, indexstore.StateEntry{Key: producerKey(d.run[0]), UpTo: afterLast})
 	} else {
-		for _, id := range l.run {
-			l.entries = append(l.entries, indexstore.StateEntry{Key: producerKey(id)})
+		for _, id := range d.run {
+			d.entries = append(d.entries, indexstore.StateEntry{Key: producerKey(id)})
 		}
 	}
-	l.run = l.run[:0]
+	d.run = d.run[:0]
 }
 
-// commit does not fsync. The commit of a later truncation does, and covers this one.
-func (l *leftProducers) commit() error {
-	l.dir.opts.Evicted.Add(l.states)
-	l.dir.opts.Budget.Metrics.Evicted.Add(l.states)
-	l.states = 0
-	if len(l.entries) == 0 {
+// commit writes the deletions to the index store. It does not fsync: the commit of a later truncation does, and covers this one.
+func (d *stateDeleter) commit() error {
+	d.dir.opts.Evicted.Add(d.states)
+	d.dir.opts.Budget.Metrics.Evicted.Add(d.states)
+	d.states = 0
+	if len(d.entries) == 0 {
 		return nil
 	}
-	b := l.home.Store.NewBatch()
-	for _, e := range l.entries {
-		b.SetState(Key, l.home.Shard, e)
+
+	b := d.home.Store.NewBatch()
+	for _, e := range d.entries {
+		b.SetState(Key, d.home.Shard, e)
 	}
-	l.entries = l.entries[:0]
-	return l.home.Store.Commit(b, false)
+	d.entries = d.entries[:0]
+	return d.home.Store.Commit(b, false)
 }

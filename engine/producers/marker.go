@@ -40,9 +40,16 @@ type Hanging struct {
 
 // Header returns the header of the marker's append.
 func (m *Marker) Header() model.AppendHeader {
-	return model.AppendHeader{Kind: model.KindControl, Flags: model.FlagControl | model.FlagTransactional,
-		BaseTimestamp: m.Timestamp, MaxTimestamp: m.Timestamp,
-		ProducerID: m.ProducerID, ProducerEpoch: m.ProducerEpoch, BaseSequence: -1, LastSequence: -1}
+	return model.AppendHeader{
+		Kind:          model.KindControl,
+		Flags:         model.FlagControl | model.FlagTransactional,
+		BaseTimestamp: m.Timestamp,
+		MaxTimestamp:  m.Timestamp,
+		ProducerID:    m.ProducerID,
+		ProducerEpoch: m.ProducerEpoch,
+		BaseSequence:  -1,
+		LastSequence:  -1,
+	}
 }
 
 // SizeBound implements engine.Encoder.
@@ -64,22 +71,30 @@ func (l *Table) CheckMarker(m *Marker, lead Leadership) (*Batch, error) {
 				ErrOpenTransaction, m.ProducerID, h.First)
 		}
 	}
+
 	if p != nil && p.marker != nil {
 		last := p.marker
 		if m.CoordinatorEpoch < last.CoordinatorEpoch && !m.Overrides {
 			return nil, fmt.Errorf("%w: epoch %d, newest %d", ErrCoordinatorFenced, m.CoordinatorEpoch, last.CoordinatorEpoch)
 		}
-		if m.ProducerEpoch == last.epoch && m.Commit == last.Commit && (m.Raises || m.Retried && l.replicatesMarker(p, m, lead)) {
+
+		// An equal marker need not be a duplicate: a producer that keeps its epoch ends many transactions with equal markers.
+		equal := m.ProducerEpoch == last.epoch && m.Commit == last.Commit
+		retry := equal && m.Retried && l.replicatesMarker(p, m, lead)
+		if retry || (equal && m.Raises) {
 			return &Batch{baseOffset: last.offset, lastOffset: last.offset, maxTimestamp: m.Timestamp}, nil
 		}
 	}
+
 	x, open := l.transactions.OpenOf(m.ProducerID)
-	if m.ProducerEpoch < p.newestEpoch() || open && m.Raises && m.ProducerEpoch <= x.ProducerEpoch {
+	forEarlierTransaction := open && m.Raises && m.ProducerEpoch <= x.ProducerEpoch
+	if m.ProducerEpoch < p.newestEpoch() || forEarlierTransaction {
 		return nil, fencedProducer(m.ProducerID, m.ProducerEpoch, p.newestEpoch())
 	}
-	if open &&
-		//rule: a marker ends only its own transaction; off: false
-		lead.isOther(x, m.transactionEpoch(), m.Started) {
+
+	//rule: a marker ends only its own transaction; off: false
+	anotherIsOpen := open && lead.isOther(x, m.transactionEpoch(), m.Started)
+	if anotherIsOpen {
 		return nil, fmt.Errorf("%w: producer %d, from offset %d", ErrOpenTransaction, m.ProducerID, x.First)
 	}
 	return nil, nil

@@ -22,9 +22,13 @@ func (l *Table) CatchUp(r *Replay, corrected func(producerID, lastOffset int64))
 		if p == nil || len(p.batches) == 0 || len(found.batches) == 0 {
 			continue
 		}
-		if last := found.batches[len(found.batches)-1].lastOffset; p.batches[len(p.batches)-1].lastOffset < last {
-			corrected(p.id, last)
-			p.epoch, p.batches = found.epoch, slices.Clone(found.batches)
+
+		known := p.batches[len(p.batches)-1].lastOffset
+		replayed := found.batches[len(found.batches)-1].lastOffset
+		if known < replayed {
+			corrected(p.id, replayed)
+			p.epoch = found.epoch
+			p.batches = slices.Clone(found.batches)
 			l.mark(p)
 		}
 	}

@@ -35,7 +35,7 @@ type state struct {
 	epoch int16
 	dirty bool   // changed since the last checkpoint
 	saved bool   // the index store may have an entry for it
-	bytes uint16 // what it is charged with
+	bytes uint16 // the memory that is charged to the budget for it
 	// retriedAfter is the seconds from seen to the last retry, which keeps the state in use but does not delay its expiry.
 	retriedAfter uint16
 
@@ -76,7 +76,8 @@ func (p *state) cutMarker(end int64) bool {
 	if p.marker == nil || p.marker.offset < end {
 		return false
 	}
-	p.marker.epoch, p.marker.offset = -1, -1
+	p.marker.epoch = -1
+	p.marker.offset = -1
 	return true
 }
 
@@ -88,9 +89,9 @@ func fencedProducer(id int64, epoch, newest int16) error {
 type producerUndo struct {
 	offset  int64 // last offset of the append
 	id      int64
-	existed bool
+	existed bool // the producer had a state; only then are the following fields set
 	epoch   int16
-	count   int8
+	count   int8 // how many of batches are used
 	seen    int64
 	batches [BatchesMax]Batch
 }
@@ -100,7 +101,7 @@ type stateSet struct {
 	byID       map[int64]*state
 	head, tail *state
 	dirty      int     // how many states have changed since the last checkpoint
-	dropped    []int64 // saved, and removed since the last checkpoint
+	dropped    []int64 // the ids that the next checkpoint must delete from the index store
 	peak       int     // the most states that byID has held
 
 	budget       *Budget // nil if the table is not counted
@@ -123,6 +124,7 @@ func (t *stateSet) lastMarker(p *state) uint64 {
 	return t.forgottenMarker
 }
 
+// pinned reports whether p has an open transaction, which keeps it from being expired or evicted.
 func (t *stateSet) pinned(p *state) bool {
 	if t.transactions == nil {
 		return false
@@ -155,6 +157,7 @@ func (p *state) check(h *model.AppendHeader) (*Batch, error) {
 		}
 		return nil, nil
 	}
+
 	if len(p.batches) == 0 {
 		return nil, nil
 	}
@@ -163,6 +166,7 @@ func (p *state) check(h *model.AppendHeader) (*Batch, error) {
 			return b, nil
 		}
 	}
+
 	last := p.batches[len(p.batches)-1].lastSequence
 	if h.BaseSequence != NextSequence(last, 1) { //rule: sequences have no gaps; off: false
 		return nil, fmt.Errorf("%w: producer %d epoch %d sends sequence %d after %d", ErrOutOfOrderSequence,
@@ -177,15 +181,20 @@ func NextSequence(sequence, n int32) int32 { return int32(uint32(sequence+n) & m
 // apply updates the producer's state for an append. If undo is not nil, it receives the previous state. It reports whether the
 // state is new.
 func (t *stateSet) apply(a logstate.Append, undo *producerUndo) (added bool) {
-	h, now := a.Header, a.Now
+	h := a.Header
+	now := a.Now
 	p := t.byID[h.ProducerID]
+
 	if undo != nil {
-		undo.id, undo.existed = h.ProducerID, p != nil
+		undo.id = h.ProducerID
+		undo.existed = p != nil
 		if p != nil {
-			undo.epoch, undo.seen = p.epoch, p.seen
+			undo.epoch = p.epoch
+			undo.seen = p.seen
 			undo.count = int8(copy(undo.batches[:], p.batches))
 		}
 	}
+
 	added = p == nil
 	if added {
 		t.makeWay(now, a.Submitted || a.Replayed)
@@ -194,14 +203,18 @@ func (t *stateSet) apply(a logstate.Append, undo *producerUndo) (added bool) {
 		t.unlink(p)
 		t.link(p)
 	}
+
 	if h.Flags&model.FlagTransactional != 0 && h.Kind == model.KindData && t.transactions != nil {
+		// The transaction index may have noted this append already, and then has a transaction that begins with it.
 		if first, open := t.transactions.FirstOf(p.id); !open || first == h.BaseOffset {
 			p.opened = now
 		} else if p.opened == 0 {
-			p.opened = p.seen
+			p.opened = p.seen // Checkpoints omit the time. That of the previous batch is the best estimate.
 		}
 	}
-	p.seen, p.retriedAfter = now, 0
+
+	p.seen = now
+	p.retriedAfter = 0
 	if h.Kind == model.KindControl {
 		t.applyMarker(p, h, a.Stored)
 	} else {
@@ -214,9 +227,11 @@ func (t *stateSet) apply(a logstate.Append, undo *producerUndo) (added bool) {
 // NoteRetry keeps the state of a producer in use while it repeats a batch.
 func (t *stateSet) NoteRetry(id, now int64) {
 	p := t.byID[id]
-	p.retriedAfter = uint16(min(max(now-p.seen+999, 0)/1000, math.MaxUint16))
+	seconds := max(now-p.seen+999, 0) / 1000 // rounded up
+	p.retriedAfter = uint16(min(seconds, math.MaxUint16))
 }
 
+// applyBatch remembers a batch, so that its retries are recognized. A change of epoch forgets the earlier batches.
 func (p *state) applyBatch(h *model.AppendHeader) {
 	if p.epoch != h.ProducerEpoch {
 		p.epoch = h.ProducerEpoch
@@ -225,23 +240,37 @@ func (p *state) applyBatch(h *model.AppendHeader) {
 	if h.BaseSequence < 0 {
 		return
 	}
-	if n := len(p.batches); n > 0 && NextSequence(p.batches[n-1].lastSequence, -h.BaseSequence) < math.MaxInt32/2 {
-		// The sequence went back, so the leader had expired the producer. Its new batches must not pass for retries.
-		p.batches = p.batches[:0]
+
+	if n := len(p.batches); n > 0 {
+		// Sequences wrap around, so one has gone back if it is less than half of their range behind the last.
+		behind := NextSequence(p.batches[n-1].lastSequence, -h.BaseSequence)
+		if behind < math.MaxInt32/2 {
+			// The leader had expired the producer. Its new batches must not be mistaken for retries.
+			p.batches = p.batches[:0]
+		}
 	}
-	p.push(Batch{h.BaseSequence, h.LastSequence, h.BaseOffset, h.LastOffset, h.MaxTimestamp})
+
+	p.push(Batch{
+		baseSequence: h.BaseSequence,
+		lastSequence: h.LastSequence,
+		baseOffset:   h.BaseOffset,
+		lastOffset:   h.LastOffset,
+		maxTimestamp: h.MaxTimestamp,
+	})
 }
 
+// applyMarker makes a control append the producer's last marker, which voids its earlier tickets.
 func (t *stateSet) applyMarker(p *state, h *model.AppendHeader, stored []byte) {
 	m, err := model.ParseMarker(stored)
 	if err != nil {
 		return
 	}
+
 	if p.marker == nil {
 		p.marker = new(lastMarker)
 	}
 	t.markers++
-	*p.marker = lastMarker{m, h.ProducerEpoch, h.BaseOffset, t.markers}
+	*p.marker = lastMarker{Marker: m, epoch: h.ProducerEpoch, offset: h.BaseOffset, number: t.markers}
 }
 
 // push adds the latest batch. When there are very many producers, most write only one batch, so the full capacity is allocated
@@ -271,10 +300,12 @@ func (t *stateSet) revert(u *producerUndo) {
 		}
 		return
 	}
+
 	if p == nil {
 		p = t.add(u.id)
 	}
-	p.epoch, p.seen = u.epoch, u.seen
+	p.epoch = u.epoch
+	p.seen = u.seen
 	p.cutMarker(u.offset)
 	p.batches = append(p.batches[:0], u.batches[:u.count]...)
 	t.mark(p)
@@ -307,6 +338,7 @@ func (t *stateSet) insert(p *state) {
 	t.byID[p.id] = p
 	t.peak = max(t.peak, len(t.byID))
 	t.link(p)
+
 	p.bytes = uint16(producerBytes(cap(p.batches), p.marker != nil))
 	t.charge(int64(p.bytes), 1)
 }
@@ -314,25 +346,29 @@ func (t *stateSet) insert(p *state) {
 // shrunkMin is the number of states below which a table's map is not worth shrinking.
 const shrunkMin = 32
 
+// drop removes a state from memory. The next checkpoint removes it from the index store.
 func (t *stateSet) drop(p *state) {
 	t.forgottenMarker = max(t.forgottenMarker, t.lastMarker(p))
 	t.unlink(p)
 	delete(t.byID, p.id)
 	t.charge(-int64(p.bytes), -1)
+
 	if p.dirty {
 		t.dirty--
 	}
 	if p.saved {
 		t.dropped = append(t.dropped, p.id)
 	}
+
 	if n := len(t.byID); t.peak >= shrunkMin && n <= t.peak/2 { // A map never gives memory back.
 		shrunk := make(map[int64]*state, n)
 		maps.Copy(shrunk, t.byID)
-		t.byID, t.peak = shrunk, n
+		t.byID = shrunk
+		t.peak = n
 	}
 }
 
-// mark follows every change of a state.
+// mark schedules p for the next checkpoint, and charges the budget for its current size. It must follow every change of a state.
 func (t *stateSet) mark(p *state) {
 	if !p.dirty {
 		p.dirty = true
@@ -347,16 +383,21 @@ func (t *stateSet) mark(p *state) {
 // takeChanged returns the ids of the states that were changed or removed since its last call. The changed ones are nearly all at the
 // end of the list.
 func (t *stateSet) takeChanged() (ids []int64) {
-	ids, t.dropped = slices.Grow(t.dropped, t.dirty), nil
+	ids = slices.Grow(t.dropped, t.dirty)
+	t.dropped = nil
+
 	for p := t.tail; t.dirty > 0; p = p.prev {
 		if p.dirty {
-			ids, p.dirty, p.saved = append(ids, p.id), false, true
+			ids = append(ids, p.id)
+			p.dirty = false
+			p.saved = true
 			t.dirty--
 		}
 	}
 	return ids
 }
 
+// link puts p at the end of the list, as the most recently active state.
 func (t *stateSet) link(p *state) {
 	p.prev, p.next = t.tail, nil
 	if t.tail != nil {

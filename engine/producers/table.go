@@ -1,7 +1,6 @@
 package producers
 
 import (
-	"encoding/binary"
 	"fmt"
 	"maps"
 	"slices"
@@ -27,8 +26,8 @@ type Table struct {
 	home    Home
 	journal []producerUndo // one for each pending append of a producer, oldest first
 
-	borrowed *[]producerUndo // holds journal for Directory.undoJournals, or nil
-	owned    []producerUndo  // the shard's own journal meanwhile
+	borrowed *[]producerUndo // the item of Directory.undoJournals whose memory journal uses, or nil
+	owned    []producerUndo  // the shard's own journal, set aside while one is borrowed
 }
 
 // Home is what a table knows of its shard.
@@ -54,6 +53,7 @@ func (l *Table) Note(a logstate.Append) {
 	if a.Header.ProducerID < 0 {
 		return
 	}
+
 	var undo *producerUndo
 	if a.Pending {
 		if len(l.journal) >= journalOwned && l.borrowed == nil {
@@ -62,16 +62,21 @@ func (l *Table) Note(a logstate.Append) {
 		l.journal = append(l.journal, producerUndo{offset: a.Header.LastOffset})
 		undo = &l.journal[len(l.journal)-1]
 	}
-	if l.apply(a, undo) {
+
+	added := l.apply(a, undo)
+	if added {
 		l.home.CheckpointBytes.Add(l.dir.opts.CheckpointBytes)
 	}
 }
 
+// borrowJournal moves the undo journal into memory from the directory's pool. Confirm gives that back once no append is pending.
 func (l *Table) borrowJournal() {
-	if l.borrowed, _ = l.dir.undoJournals.Get().(*[]producerUndo); l.borrowed == nil {
+	l.borrowed, _ = l.dir.undoJournals.Get().(*[]producerUndo)
+	if l.borrowed == nil {
 		l.borrowed = new([]producerUndo)
 	}
-	l.owned, l.journal = l.journal, append((*l.borrowed)[:0], l.journal...)
+	l.owned = l.journal
+	l.journal = append((*l.borrowed)[:0], l.journal...)
 }
 
 // Confirm implements logstate.State.
@@ -81,10 +86,13 @@ func (l *Table) Confirm(end int64) {
 		n++
 	}
 	l.journal = append(l.journal[:0], l.journal[n:]...)
+
 	if len(l.journal) == 0 && l.borrowed != nil {
 		*l.borrowed = l.journal
 		l.dir.undoJournals.Put(l.borrowed)
-		l.journal, l.borrowed, l.owned = l.owned[:0], nil, nil
+		l.journal = l.owned[:0]
+		l.borrowed = nil
+		l.owned = nil
 	}
 }
 
@@ -102,40 +110,52 @@ func (*Table) Trim(int64) {}
 // Cut restores the last batches below the cut for each producer that loses batches. It reads segments newest first, until it
 // has found those batches or they would have expired.
 func (l *Table) Cut(c *logstate.Cut) func() {
-	rewound, incomplete := map[int64]*state{}, map[int64]*state{}
+	rewound := map[int64]*state{}    // the state after the cut, of each producer that loses batches
+	incomplete := map[int64]*state{} // the rewound states that may have older batches in the log
 	for p := l.head; p != nil; p = p.next {
-		n := slices.IndexFunc(p.batches, func(b Batch) bool { return b.lastOffset >= c.End })
-		if n < 0 {
+		kept := slices.IndexFunc(p.batches, func(b Batch) bool { return b.lastOffset >= c.End })
+		if kept < 0 {
 			continue
 		}
-		rewound[p.id] = &state{epoch: p.epoch, batches: slices.Clone(p.batches[:n])}
+		rewound[p.id] = &state{epoch: p.epoch, batches: slices.Clone(p.batches[:kept])}
+
 		// If the history is not full and begins at sequence 0, it already covers the whole producer epoch.
-		whole := len(p.batches) < BatchesMax && p.batches[0].baseSequence == 0
-		if !whole || n == 0 && p.epoch > 0 {
+		wholeEpoch := len(p.batches) < BatchesMax && p.batches[0].baseSequence == 0
+		backToOlderEpoch := kept == 0 && p.epoch > 0
+		if !wholeEpoch || backToOlderEpoch {
 			incomplete[p.id] = rewound[p.id]
 		}
 	}
+
 	for _, s := range slices.Backward(c.Segments) {
-		if len(incomplete) == 0 || !refillProducers(s, incomplete) || s.Created < l.dir.opts.Cutoff() {
+		if len(incomplete) == 0 {
+			break
+		}
+		readable := refillProducers(s, incomplete)
+		if !readable || s.Created < l.dir.opts.Cutoff() {
 			break
 		}
 	}
+
 	return func() {
 		for p := l.head; p != nil; p = p.next {
 			if p.cutMarker(c.End) {
 				l.mark(p)
 			}
 		}
+
 		for id, to := range rewound {
 			switch p := l.byID[id]; {
 			case p == nil: // expired meanwhile
 			case len(to.batches) == 0 && p.marker == nil:
 				l.drop(p)
-			case len(to.batches) == 0:
-				p.epoch, p.batches = -1, nil
+			case len(to.batches) == 0: // Only the marker remains.
+				p.epoch = -1
+				p.batches = nil
 				l.mark(p)
 			default:
-				p.epoch, p.batches = to.epoch, to.batches
+				p.epoch = to.epoch
+				p.batches = to.batches
 				l.mark(p)
 			}
 		}
@@ -148,51 +168,64 @@ func refillProducers(s logstate.Segment, incomplete map[int64]*state) bool {
 	var older stateSet
 	ok := s.Replay(func(h model.AppendHeader, _ []byte) {
 		p := incomplete[h.ProducerID]
-		if p != nil && h.Kind != model.KindControl && (len(p.batches) == 0 || h.LastOffset < p.batches[0].baseOffset) {
+		if p == nil || h.Kind == model.KindControl {
+			return
+		}
+		if len(p.batches) == 0 || h.LastOffset < p.batches[0].baseOffset {
 			older.apply(logstate.Append{Header: &h}, nil)
 		}
 	})
 	if !ok {
 		return false
 	}
+
 	for id, found := range older.byID {
 		p := incomplete[id]
 		if len(p.batches) == 0 || p.epoch == found.epoch {
 			all := append(found.batches, p.batches...)
-			p.epoch, p.batches = found.epoch, all[max(len(all)-BatchesMax, 0):]
+			p.epoch = found.epoch
+			p.batches = all[max(len(all)-BatchesMax, 0):]
 		}
-		if n := len(p.batches); p.epoch != found.epoch || n == BatchesMax || n > 0 && p.batches[0].baseSequence == 0 {
+
+		fromZero := len(p.batches) > 0 && p.batches[0].baseSequence == 0
+		wholeEpoch := fromZero || p.epoch != found.epoch
+		if wholeEpoch || len(p.batches) == BatchesMax {
 			delete(incomplete, id)
 		}
 	}
 	return true
 }
 
-// Checkpoint implements logstate.State.
+// Checkpoint implements logstate.State. A producer with pending appends is saved as it was before them.
 func (l *Table) Checkpoint(c *logstate.Checkpoint) func() {
 	if len(l.journal) == 0 && cap(l.journal) > journalKept {
 		l.journal = nil
 	}
+
 	changed := l.takeChanged()
 	c.Packed = make([]byte, 0, len(changed)*(logstate.PackedHeadSize+producerHeadSize+producerBatchSize))
 	published := make(map[int64]*producerUndo) // the state before each producer's first pending append
 	for i := len(l.journal) - 1; i >= 0; i-- {
 		published[l.journal[i].id] = &l.journal[i]
 	}
+
 	for _, id := range changed {
-		p, marker := l.byID[id], (*lastMarker)(nil)
+		p := l.byID[id]
+		var marker *lastMarker
 		if p != nil {
-			marker = p.marker // if the marker is still pending, recovery undoes it in cut
+			marker = p.marker // If the marker is still pending, recovery undoes it in Cut.
 		}
 		switch u := published[id]; {
 		case u != nil && u.existed:
 			c.Packed = appendProducer(c.Packed, id, u.epoch, u.seen, u.batches[:u.count], marker)
 		case u == nil && p != nil:
 			c.Packed = appendProducer(c.Packed, id, p.epoch, p.seen, p.batches, marker)
-		default:
-			c.Packed = append(binary.BigEndian.AppendUint64(c.Packed, uint64(id)), 0)
+		default: // The producer was removed, or has nothing but pending appends.
+			c.Packed = appendDeletion(c.Packed, id)
 		}
 	}
+
+	// The pending appends are left to the next checkpoint.
 	for id := range published {
 		l.markUnsaved(id)
 	}
