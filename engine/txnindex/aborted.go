@@ -46,6 +46,7 @@ func (q *abortedQuery) take(list []transaction) {
 		if q.done {
 			return
 		}
+
 		if q.room == 0 {
 			q.upTo = min(q.upTo, x.marker)
 		} else if x.marker < q.upTo {
@@ -54,7 +55,9 @@ func (q *abortedQuery) take(list []transaction) {
 		if x.aborted && x.first < q.upTo {
 			q.found = append(q.found, model.Aborted{ProducerID: x.producer, First: x.first, Last: x.marker})
 		}
-		q.next, q.done = x.marker+1, x.stableAfter >= q.upTo
+
+		q.next = x.marker + 1
+		q.done = x.stableAfter >= q.upTo
 	}
 }
 
@@ -72,16 +75,18 @@ func (l *Index) Aborted(dst []model.Aborted, from, upTo int64, most int, block b
 	if !block && l.archive.holdsFrom(from) {
 		return dst, upTo, ondisk.ErrNeedsLoad
 	}
+
 	for {
 		q := abortedQuery{found: dst, next: from, upTo: upTo, room: most}
 		before := l.archive
 		err := l.searchEndedLocked(&q)
 		if l.archive != before {
-			continue
+			continue // The archive changed while mu was released, so neither the result nor the error counts.
 		}
 		if err != nil {
 			return dst, upTo, err
 		}
+
 		q.take(l.ending)
 		return q.found, q.upTo, nil
 	}
@@ -90,14 +95,20 @@ func (l *Index) Aborted(dst []model.Aborted, from, upTo int64, most int, block b
 // searchEndedLocked feeds the completed transactions to q, block by block. It releases mu while reading the archive, and stops
 // if the archive changed in the meantime.
 func (l *Index) searchEndedLocked(q *abortedQuery) (err error) {
-	archive, from, size := l.archive, q.next, l.blockSize
+	archive := l.archive
+	from := q.next
+	size := l.blockSize
+
 	var block []transaction
 	for !q.done {
 		if s, known := l.summaries[q.next]; known && s.firstAborted >= q.upTo {
-			q.next, q.done = s.end, s.stableAfter >= q.upTo
+			q.next = s.end
+			q.done = s.stableAfter >= q.upTo
 			continue
 		}
-		start, found := q.next, len(q.found)
+
+		start := q.next
+		foundBefore := len(q.found)
 		if archive.holdsFrom(start) { // archived blocks come first, so block never aliases l.ended here
 			l.mu.Unlock()
 			block, err = l.readArchive(block[:0], archive, start, 1)
@@ -107,12 +118,16 @@ func (l *Index) searchEndedLocked(q *abortedQuery) (err error) {
 			}
 			q.next = max(start, archive.start)
 		} else if i := fromMarker(l.ended, start); i < len(l.ended) {
-			block = l.ended[i:min(i-i%size+size, len(l.ended))] // the same block boundaries that a checkpoint will use
+			blockEnd := i - i%size + size // These are the block boundaries that a checkpoint will use.
+			block = l.ended[i:min(blockEnd, len(l.ended))]
 		} else {
 			return nil
 		}
 		q.take(block)
-		if len(q.found) == found && !q.done && start > from && len(block) == size {
+
+		// A query may begin in the middle of its first block, where no later one would look for a summary.
+		wholeBlock := start > from && len(block) == size
+		if wholeBlock && len(q.found) == foundBefore && !q.done {
 			if l.summaries == nil {
 				l.summaries = map[int64]blockSummary{}
 			}

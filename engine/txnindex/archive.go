@@ -23,16 +23,19 @@ type archive struct {
 	cuts       int // counts truncations; a block that was read or written across one may be invalid
 }
 
+// holdsFrom reports whether the archive covers any marker at or above offset. With 0, it reports whether the archive is in use.
 func (a archive) holdsFrom(offset int64) bool { return max(a.start, offset) < a.end }
 
 func markerKey(marker int64) []byte { return binary.BigEndian.AppendUint64(nil, uint64(marker)) }
 
+// errEnoughBlocks ends a scan of the archive early.
 var errEnoughBlocks = errors.New("enough blocks are read")
 
 // readArchive appends archived transactions to list, starting with the block that holds offset and reading at most the given
 // number of blocks. It blocks.
 func (l *Index) readArchive(list []transaction, a archive, offset int64, blocks int) (_ []transaction, err error) {
-	err = l.store.ScanState(ondisk.KeyArchive, l.shard, markerKey(max(a.start, offset)), markerKey(a.end), func(value []byte) error {
+	from := max(a.start, offset)
+	err = l.store.ScanState(ondisk.KeyArchive, l.shard, markerKey(from), markerKey(a.end), func(value []byte) error {
 		if len(value) <= 1 || value[0] != ondisk.ValueVersion || (len(value)-1)%transactionSize != 0 {
 			return ondisk.ErrCorrupt
 		}
@@ -40,17 +43,19 @@ func (l *Index) readArchive(list []transaction, a archive, offset int64, blocks 
 		for b := range slices.Chunk(value[1:], transactionSize) {
 			list = append(list, parseTransaction(b))
 		}
-		if list[len(list)-1].marker < max(a.start, offset) { // the block does not match its key, and a reader would loop
+		if list[len(list)-1].marker < from { // The block does not match its key, and a reader would loop.
 			return ondisk.ErrCorrupt
 		}
+
 		blocks--
 		if blocks == 0 {
 			return errEnoughBlocks
 		}
 		return nil
 	})
+
 	if err == nil && (len(list) == 0 || list[len(list)-1].marker+1 != a.end) {
-		err = ondisk.ErrCorrupt // continuing would expose aborted records
+		err = ondisk.ErrCorrupt // The last block is missing. Continuing would expose aborted records.
 	}
 	if err != nil && err != errEnoughBlocks {
 		return nil, fmt.Errorf("%w: aborted transactions of %s from offset %d: %w", ondisk.ErrStorage, l.shard, offset, err)
@@ -63,17 +68,27 @@ func (l *Index) readArchive(list []transaction, a archive, offset int64, blocks 
 func (l *Index) archiveOldest(c *logstate.Checkpoint) (after archive, moved int) {
 	after = l.archive
 	if l.staleBlocks {
-		c.Entries = append(c.Entries, indexstore.StateEntry{Kind: ondisk.KeyArchive, Key: markerKey(0), UpTo: markerKey(after.start)},
-			indexstore.StateEntry{Kind: ondisk.KeyArchive, Key: markerKey(after.end), UpTo: markerKey(math.MaxInt64)})
+		deleteBelow := indexstore.StateEntry{Kind: ondisk.KeyArchive, Key: markerKey(0), UpTo: markerKey(after.start)}
+		deleteAbove := indexstore.StateEntry{Kind: ondisk.KeyArchive, Key: markerKey(after.end), UpTo: markerKey(math.MaxInt64)}
+		c.Entries = append(c.Entries, deleteBelow, deleteAbove)
 	}
-	for size := l.blockSize; !l.cutting && len(l.ended)-moved >= 2*size; moved += size {
-		value, last := []byte{ondisk.ValueVersion}, l.ended[moved+size-1].marker
-		for _, x := range l.ended[moved : moved+size] {
+
+	// At least one block's worth of the newest transactions stays in memory.
+	for !l.cutting && len(l.ended)-moved >= 2*l.blockSize {
+		block := l.ended[moved : moved+l.blockSize]
+		value := []byte{ondisk.ValueVersion}
+		for _, x := range block {
 			value = x.append(value)
 		}
-		c.Entries, after.end = append(c.Entries, indexstore.StateEntry{Kind: ondisk.KeyArchive, Key: markerKey(last), Value: value}), last+1
+
+		lastMarker := block[len(block)-1].marker
+		c.Entries = append(c.Entries, indexstore.StateEntry{Kind: ondisk.KeyArchive, Key: markerKey(lastMarker), Value: value})
+		after.end = lastMarker + 1
+		moved += len(block)
 	}
+
 	if moved > 0 {
+		// The blocks replace the entries of the single transactions.
 		c.Entries = append(c.Entries, indexstore.StateEntry{Key: markerKey(0), UpTo: markerKey(after.end)})
 	}
 	return after, moved
@@ -85,10 +100,13 @@ func (l *Index) archived(after archive) bool {
 	if after.cuts != l.archive.cuts {
 		return false
 	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	n := fromMarker(l.ended, after.end)
-	l.ended, l.saved, l.archive.end = slices.Clone(l.ended[n:]), max(l.saved-n, 0), after.end
+	l.ended = slices.Clone(l.ended[n:])
+	l.saved = max(l.saved-n, 0)
+	l.archive.end = after.end
 	return true
 }
 
@@ -98,6 +116,7 @@ func (l *Index) unarchive(end int64, unlocked func(read func())) (err error) {
 	l.mu.Lock()
 	l.archive.cuts++
 	l.mu.Unlock()
+
 	var list []transaction
 	if a := l.archive; end < a.end && a.holdsFrom(0) {
 		unlocked(func() { list, err = l.readArchive(nil, a, a.start, math.MaxInt) })
@@ -105,11 +124,15 @@ func (l *Index) unarchive(end int64, unlocked func(read func())) (err error) {
 			return err
 		}
 	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if end < l.archive.end {
-		l.ended, l.saved = slices.Concat(list[fromMarker(list, l.archive.start):], l.ended), 0
-		l.archive.end, l.changed, l.staleBlocks = 0, true, true
+		l.ended = slices.Concat(list[fromMarker(list, l.archive.start):], l.ended)
+		l.saved = 0
+		l.archive.end = 0
+		l.changed = true
+		l.staleBlocks = true
 	}
 	l.archive.start = min(l.archive.start, end)
 	return nil
@@ -120,10 +143,13 @@ func (l *Index) trimArchive(start int64) {
 	if start <= l.archive.start {
 		return
 	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.archive.holdsFrom(0) {
-		l.forgottenEnd, l.changed, l.staleBlocks = max(l.forgottenEnd, min(start, l.archive.end)), true, true
+		l.forgottenEnd = max(l.forgottenEnd, min(start, l.archive.end))
+		l.changed = true
+		l.staleBlocks = true
 	}
 	l.archive.start = start
 	maps.DeleteFunc(l.summaries, func(offset int64, _ blockSummary) bool { return offset < start })

@@ -19,6 +19,7 @@ func (l *Index) Checkpoint(c *logstate.Checkpoint) func() {
 	if !l.changed {
 		return nil
 	}
+
 	for _, marker := range l.deleted {
 		c.Entries = append(c.Entries, indexstore.StateEntry{Key: markerKey(marker)})
 	}
@@ -26,22 +27,33 @@ func (l *Index) Checkpoint(c *logstate.Checkpoint) func() {
 	for _, x := range l.ended[max(l.saved, moved):] {
 		c.Entries = append(c.Entries, indexstore.StateEntry{Key: markerKey(x.marker), Value: x.append([]byte{ondisk.ValueVersion})})
 	}
+
 	head := []byte{ondisk.ValueVersion}
-	for _, offset := range [...]int64{l.forgottenEnd, after.start, after.end} {
-		head = binary.BigEndian.AppendUint64(head, uint64(offset))
-	}
+	head = binary.BigEndian.AppendUint64(head, uint64(l.forgottenEnd))
+	head = binary.BigEndian.AppendUint64(head, uint64(after.start))
+	head = binary.BigEndian.AppendUint64(head, uint64(after.end))
 	for _, x := range slices.Concat(l.open, l.ending) {
 		head = x.append(head)
 	}
 	c.Entries = append(c.Entries, indexstore.StateEntry{Value: head})
-	deleted, staleBlocks := l.deleted, l.staleBlocks || moved > 0
-	l.changed, l.saved, l.deleted, l.staleBlocks = false, len(l.ended), nil, false
+
+	deleted := l.deleted
+	staleBlocks := l.staleBlocks || moved > 0
+	l.changed = false
+	l.saved = len(l.ended)
+	l.deleted = nil
+	l.staleBlocks = false
+
 	retry := func() {
-		l.changed, l.saved, l.deleted, l.staleBlocks = true, 0, append(l.deleted, deleted...), l.staleBlocks || staleBlocks
+		l.changed = true
+		l.saved = 0
+		l.deleted = append(l.deleted, deleted...)
+		l.staleBlocks = l.staleBlocks || staleBlocks
 	}
 	if moved > 0 {
 		c.Committed = func() {
-			if !l.archived(after) {
+			valid := l.archived(after)
+			if !valid {
 				retry()
 			}
 		}
@@ -49,35 +61,43 @@ func (l *Index) Checkpoint(c *logstate.Checkpoint) func() {
 	return retry
 }
 
-// Load relies on the order of the keys, which is that of the markers.
+// Load implements logstate.State. It relies on the order of the keys, which is that of the markers.
 func (l *Index) Load(c *logstate.Checkpoint) (err error) {
 	if len(c.Entries) == 0 {
 		return nil
 	}
+
 	l.change(func() {
 		for _, e := range c.Entries {
-			if err = l.loadEntry(e); err != nil {
+			err = l.loadEntry(e)
+			if err != nil {
 				return
 			}
 		}
 	})
-	l.changed, l.saved = false, len(l.ended)
+	l.changed = false
+	l.saved = len(l.ended)
 	return err
 }
 
+// loadEntry loads one completed transaction, or the head: the entry whose key has no offset.
 func (l *Index) loadEntry(e indexstore.StateEntry) error {
 	const headSize = 1 + 3*8
 	isHead := len(e.Key) == 0 && len(e.Value) >= headSize && (len(e.Value)-headSize)%transactionSize == 0
-	if !isHead && (len(e.Key) != 8 || len(e.Value) != 1+transactionSize) || e.Value[0] != ondisk.ValueVersion {
+	isCompleted := len(e.Key) == 8 && len(e.Value) == 1+transactionSize
+	wellFormed := isHead || isCompleted
+	if !wellFormed || e.Value[0] != ondisk.ValueVersion {
 		return fmt.Errorf("transaction: %w", ondisk.ErrCorrupt)
 	}
-	if !isHead {
+
+	if isCompleted {
 		l.ended = append(l.ended, parseTransaction(e.Value[1:]))
 		return nil
 	}
-	for i, offset := range [...]*int64{&l.forgottenEnd, &l.archive.start, &l.archive.end} {
-		*offset = int64(binary.BigEndian.Uint64(e.Value[1+8*i:]))
-	}
+
+	l.forgottenEnd = int64(binary.BigEndian.Uint64(e.Value[1:]))
+	l.archive.start = int64(binary.BigEndian.Uint64(e.Value[9:]))
+	l.archive.end = int64(binary.BigEndian.Uint64(e.Value[17:]))
 	for b := range slices.Chunk(e.Value[headSize:], transactionSize) {
 		if x := parseTransaction(b); x.marker == 0 {
 			l.reopen(x)
@@ -96,22 +116,33 @@ const startedOfAborted = -2
 
 // append encodes a transaction. An open one has its start time in the place of stableAfter.
 func (x transaction) append(dst []byte) []byte {
-	fourth := x.stableAfter
+	stableOrStarted := x.stableAfter
 	if x.marker == 0 {
-		fourth = x.started
+		stableOrStarted = x.started
 	}
-	for _, n := range [...]int64{x.producer, x.first, x.marker, fourth} {
-		dst = binary.BigEndian.AppendUint64(dst, uint64(n))
-	}
-	return append(binary.BigEndian.AppendUint16(dst, uint16(x.epoch)), ondisk.BoolByte(x.aborted))
+
+	dst = binary.BigEndian.AppendUint64(dst, uint64(x.producer))
+	dst = binary.BigEndian.AppendUint64(dst, uint64(x.first))
+	dst = binary.BigEndian.AppendUint64(dst, uint64(x.marker))
+	dst = binary.BigEndian.AppendUint64(dst, uint64(stableOrStarted))
+	dst = binary.BigEndian.AppendUint16(dst, uint16(x.epoch))
+	return append(dst, ondisk.BoolByte(x.aborted))
 }
 
+// parseTransaction decodes the transactionSize bytes that transaction.append has written.
 func parseTransaction(b []byte) transaction {
-	number := func(i int) int64 { return int64(binary.BigEndian.Uint64(b[8*i:])) }
-	x := transaction{producer: number(0), first: number(1), marker: number(2), stableAfter: number(3),
-		epoch: int16(binary.BigEndian.Uint16(b[32:])), aborted: b[34] != 0}
-	if x.marker == 0 {
-		x.started, x.stableAfter = number(3), 0
+	x := transaction{
+		producer:    int64(binary.BigEndian.Uint64(b)),
+		first:       int64(binary.BigEndian.Uint64(b[8:])),
+		marker:      int64(binary.BigEndian.Uint64(b[16:])),
+		stableAfter: int64(binary.BigEndian.Uint64(b[24:])),
+		epoch:       int16(binary.BigEndian.Uint16(b[32:])),
+		aborted:     b[34] != 0,
+	}
+
+	if x.marker == 0 { // An open transaction has its start time in the place of stableAfter.
+		x.started = x.stableAfter
+		x.stableAfter = 0
 	} else if x.aborted {
 		x.started = startedOfAborted
 	}

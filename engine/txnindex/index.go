@@ -59,19 +59,21 @@ func (l *Index) Reset() {
 // StableBound returns an upper bound on the last stable offset, or math.MaxInt64 if no transaction holds that back. It needs no lock.
 func (l *Index) StableBound() int64 { return l.stable.Load() }
 
-// Lookup is OpenOf for a caller that does not hold the shard's lock.
+// Lookup returns a producer's open transaction. Unlike OpenOf, it does not need the shard's lock.
 func (l *Index) Lookup(producer int64) (_ Open, open bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.OpenOf(producer)
 }
 
-// Skip is Replay.Skip for recovery.
+// Skip lets recovery pass the offsets [base, end), which cannot be read. It forgets the open transactions, and returns the offset
+// from which outcomes are unknown. See Replay.Skip.
 func (l *Index) Skip(base, end int64) (unknownFrom int64) {
 	l.change(func() { unknownFrom = l.skip(base, end) })
 	return unknownFrom
 }
 
+// change runs f under mu, marks the index for the next checkpoint, and publishes the new bound on the last stable offset.
 func (l *Index) change(f func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -100,12 +102,16 @@ func (*Index) Confirm(int64) {}
 // Undo implements logstate.State.
 func (l *Index) Undo(end int64) { l.takeBack(end, nil) }
 
+// takeBack undoes the appends from end on. reopened are the transactions that a replay has found open at end, which the table may
+// have forgotten.
 func (l *Index) takeBack(end int64, reopened []transaction) {
 	if len(l.open)+len(l.ending)+len(l.ended) == 0 && l.forgottenEnd <= end {
 		return
 	}
+
 	l.change(func() {
-		l.delete(l.rewind(end))
+		removed := l.rewind(end)
+		l.deleteStored(removed)
 		l.saved = min(l.saved, len(l.ended))
 		for _, x := range reopened {
 			l.reopen(x)
@@ -113,7 +119,8 @@ func (l *Index) takeBack(end int64, reopened []transaction) {
 	})
 }
 
-func (l *Index) delete(list []transaction) {
+// deleteStored makes the next checkpoint delete completed transactions from the index store.
+func (l *Index) deleteStored(list []transaction) {
 	for _, x := range list {
 		l.deleted = append(l.deleted, x.marker)
 	}
@@ -122,19 +129,24 @@ func (l *Index) delete(list []transaction) {
 // Replace takes the result of a replay of the whole log. The next checkpoint replaces what the index store has.
 func (l *Index) Replace(r *Replay) {
 	l.change(func() {
-		l.delete(l.ended)
-		l.transactionTable, l.archive = r.transactionTable, archive{cuts: l.archive.cuts + 1}
-		l.saved, l.staleBlocks = 0, true
+		l.deleteStored(l.ended)
+		l.transactionTable = r.transactionTable
+		l.archive = archive{cuts: l.archive.cuts + 1}
+		l.saved = 0
+		l.staleBlocks = true
 	})
 }
 
-// Cut replays the log only if the truncation removes markers below the high watermark, as after an unclean election.
+// Cut implements logstate.State. It replays the log only if the truncation removes markers below the high watermark, as after an
+// unclean election.
 func (l *Index) Cut(c *logstate.Cut) func() {
 	l.cutting = true
 	if err := l.unarchive(c.End, c.Unlocked); err != nil {
-		c.Err, l.cutting = err, false
+		c.Err = err
+		l.cutting = false
 		return nil
 	}
+
 	var replayed Replay
 	if c.End < l.forgottenEnd {
 		from := l.ReplayStart(c.End)
@@ -146,6 +158,7 @@ func (l *Index) Cut(c *logstate.Cut) func() {
 			}
 		}
 	}
+
 	return func() {
 		l.takeBack(c.End, replayed.open)
 		l.cutting = false
@@ -157,9 +170,10 @@ func (l *Index) Trim(start int64) {
 	l.trimArchive(start)
 	if n := fromMarker(l.ended, start); n > 0 {
 		l.change(func() {
-			l.delete(l.ended[:n])
+			l.deleteStored(l.ended[:n])
 			l.forgottenEnd = max(l.forgottenEnd, l.ended[n-1].marker+1)
-			l.ended, l.saved = slices.Clone(l.ended[n:]), max(l.saved-n, 0)
+			l.ended = slices.Clone(l.ended[n:])
+			l.saved = max(l.saved-n, 0)
 		})
 	}
 }
@@ -170,6 +184,7 @@ func (l *Index) Inspect() (lines []string) {
 	if err != nil {
 		lines = append(lines, err.Error())
 	}
+
 	for _, a := range aborted {
 		lines = append(lines, fmt.Sprintf("producer %d: aborted at offsets %d-%d", a.ProducerID, a.First, a.Last))
 	}

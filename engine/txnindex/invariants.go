@@ -16,9 +16,11 @@ func (t *transactionTable) CheckOrder() error {
 			return fmt.Errorf("the transaction at offset %d cannot be found by its producer", x.first)
 		}
 	}
+
 	byFirst := func(a, b transaction) int { return cmp.Compare(a.first, b.first) }
 	byMarker := func(a, b transaction) int { return cmp.Compare(a.marker, b.marker) }
-	if len(t.firstOf) != len(t.open) || !slices.IsSortedFunc(t.open, byFirst) || !slices.IsSortedFunc(slices.Concat(t.ended, t.ending), byMarker) {
+	sorted := slices.IsSortedFunc(t.open, byFirst) && slices.IsSortedFunc(slices.Concat(t.ended, t.ending), byMarker)
+	if !sorted || len(t.firstOf) != len(t.open) {
 		return errors.New("its transactions are out of order")
 	}
 	return nil

@@ -25,7 +25,8 @@ func (t *transactionTable) skip(base, end int64) (unknownFrom int64) {
 		return base
 	}
 
-	t.open, t.firstOf = nil, nil
+	t.open = nil
+	t.firstOf = nil
 	t.forgottenEnd = max(t.forgottenEnd, end)
 	return first
 }

@@ -63,8 +63,12 @@ func (t *transactionTable) find(producer int64) (int, bool) {
 // apply updates the table for an append. An append that compaction has emptied opens no transaction, since its marker may have
 // been removed.
 func (t *transactionTable) apply(h *model.AppendHeader, stored []byte) {
-	switch i, open := t.find(h.ProducerID); {
-	case h.Flags&model.FlagTransactional == 0:
+	if h.Flags&model.FlagTransactional == 0 {
+		return
+	}
+
+	i, open := t.find(h.ProducerID)
+	switch {
 	case h.Kind == model.KindData && !open:
 		t.reopen(transaction{producer: h.ProducerID, first: h.BaseOffset, started: h.TransactionStarted, epoch: h.ProducerEpoch})
 	case h.Kind == model.KindControl && open:
@@ -82,6 +86,7 @@ func (t *transactionTable) reopen(x transaction) {
 		}
 		t.open = slices.Delete(t.open, i, i+1)
 	}
+
 	if t.firstOf == nil {
 		t.firstOf = map[int64]int64{}
 	}
@@ -90,14 +95,19 @@ func (t *transactionTable) reopen(x transaction) {
 	t.firstOf[x.producer] = x.first
 }
 
+// end moves the transaction t.open[i] to t.ending, for its marker at the given offset.
 func (t *transactionTable) end(i int, marker int64, aborted bool) {
 	x := t.open[i]
 	t.open = slices.Delete(t.open, i, i+1)
 	delete(t.firstOf, x.producer)
-	x.marker, x.aborted, x.stableAfter = marker, aborted, marker+1
+
+	x.marker = marker
+	x.aborted = aborted
+	x.stableAfter = marker + 1
 	if len(t.open) > 0 {
 		x.stableAfter = t.open[0].first
 	}
+
 	t.ending = append(t.ending, x)
 	if len(t.ending) > endingMax {
 		t.settle(t.ending[endingMax/2].marker)
@@ -108,7 +118,8 @@ func (t *transactionTable) end(i int, marker int64, aborted bool) {
 func (t *transactionTable) settle(high int64) {
 	n := fromMarker(t.ending, high)
 	for _, x := range t.ending[:n] {
-		if x.aborted || len(t.ended) == 0 || x.marker-t.ended[len(t.ended)-1].marker >= anchorOffsets {
+		anchor := len(t.ended) == 0 || x.marker-t.ended[len(t.ended)-1].marker >= anchorOffsets
+		if x.aborted || anchor {
 			t.ended = append(t.ended, x)
 		} else {
 			t.forgottenEnd = x.marker + 1
@@ -138,14 +149,19 @@ func (t *transactionTable) rewind(end int64) (removed []transaction) {
 	}
 	t.open = t.open[:i]
 	t.summaries = nil
-	ended, ending := fromMarker(t.ended, end), fromMarker(t.ending, end)
-	removed = slices.Clone(t.ended[ended:])
-	for _, x := range slices.Concat(removed, t.ending[ending:]) {
+
+	endedKept := fromMarker(t.ended, end)
+	endingKept := fromMarker(t.ending, end)
+	removed = slices.Clone(t.ended[endedKept:])
+	for _, x := range slices.Concat(removed, t.ending[endingKept:]) {
 		if x.first < end { //rule: truncation reopens transactions; off: false
 			t.reopen(x)
 		}
 	}
-	t.ended, t.ending, t.forgottenEnd = t.ended[:ended], t.ending[:ending], min(t.forgottenEnd, end)
+
+	t.ended = t.ended[:endedKept]
+	t.ending = t.ending[:endingKept]
+	t.forgottenEnd = min(t.forgottenEnd, end)
 	return removed
 }
 
