@@ -88,7 +88,11 @@ func (c *Client) RaiseLeaderEpochs(ctx context.Context, command RaiseLeaderEpoch
 
 // RegisterMember registers a broker that is a member of a cluster.
 func (c *Client) RegisterMember(ctx context.Context, command RegisterMember) (RegisterBrokerResult, error) {
+	founding := c.Image().ClusterID == ""
 	o, epoch, err := c.number(ctx, command)
+	if founding && err == nil && !o.Failed() { // The first registration sets the level.
+		err = c.requireLevel(ctx, c.Image().Level)
+	}
 	return RegisterBrokerResult{Outcome: o, Epoch: epoch}, err
 }
 
@@ -98,7 +102,21 @@ func (c *Client) RaiseLevel(ctx context.Context, command RaiseLevel) ([]Outcome,
 	if image := c.Image(); command.Level <= image.Level {
 		return image.Check(command)
 	}
-	return c.outcomes(ctx, command)
+
+	outcomes, err := c.outcomes(ctx, command)
+	if err != nil || outcomes[0].Failed() {
+		return outcomes, err
+	}
+	return outcomes, c.requireLevel(ctx, command.Level)
+}
+
+// requireLevel stops the releases that lack a level, which must have been reached, from replaying the log.
+func (c *Client) requireLevel(ctx context.Context, level Level) error {
+	if level < LevelRequired {
+		return nil
+	}
+	_, err := c.propose(ctx, RequireLevel{Level: level})
+	return err
 }
 
 // Operate applies a LevelCluster command that has no method of its own. It returns one outcome per item, or a single outcome if

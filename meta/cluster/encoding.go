@@ -55,6 +55,8 @@ const (
 	// From LevelHealing on.
 	kindSetMaintenance byte = 36
 	kindHeal           byte = 37
+	// From LevelRequired on.
+	kindRequireLevel byte = 38
 )
 
 // commandVersion is the version of every command so far.
@@ -107,6 +109,7 @@ var commandKinds = map[byte]commandKind{
 	kindReassignThrottled:   parsedBy(parseReassignThrottled),
 	kindSetMaintenance:      parsedBy(parseSetMaintenance),
 	kindHeal:                parsedBy(parseHeal),
+	kindRequireLevel:        parsedBy(parseRequireLevel),
 }
 
 // AppendCommand implements Command.

@@ -300,3 +300,11 @@ func TestSingleBrokerRaisesItsLevel(t *testing.T) {
 		}
 	}
 }
+
+func TestReplayStopsAtAnUnsupportedLevel(t *testing.T) {
+	for level, stops := range map[Level]bool{LevelMax: false, LevelMax + 1: true} {
+		if _, err := ParseCommand(RequireLevel{level}.AppendCommand(nil)); (err != nil) != stops {
+			t.Errorf("level %d: got %v", level, err)
+		}
+	}
+}

@@ -34,6 +34,7 @@ const (
 	LevelMoveRate            = LevelKafka3Configs // a reassignment carries its throttle
 	LevelRacksFirst          = LevelKafka3Configs // the state machine places replicas in racks that are down
 	LevelHealing             = LevelKafka3Configs // maintenance and self-healing
+	LevelRequired            = LevelKafka3Configs // RequireLevel, and snapshots of version 7
 
 	LevelMax = LevelKafka3Configs
 )
@@ -84,3 +85,26 @@ func (c RaiseLevel) run(t *transaction) Outcome {
 	t.delta.Brokers = true
 	return Outcome{}
 }
+
+// RequireLevel follows a raise of the level in the log. It changes nothing, but a release that lacks the level cannot parse it. Such a
+// release would otherwise replay the later commands by its own rules, and write a snapshot without the level's sections. RaiseLevel
+// cannot do this job, since nodes of that release must be able to refuse it.
+type RequireLevel struct {
+	Level Level
+}
+
+// AppendCommand implements Command.
+func (c RequireLevel) AppendCommand(dst []byte) []byte {
+	dst = append(dst, kindRequireLevel, commandVersion)
+	return append(dst, byte(c.Level))
+}
+
+func parseRequireLevel(r *reader) RequireLevel {
+	level := Level(r.Byte())
+	if level > LevelMax {
+		r.Fail(fmt.Errorf("the data is at feature level %d and this program supports up to %d", level, LevelMax))
+	}
+	return RequireLevel{Level: level}
+}
+
+func (RequireLevel) apply(*transaction) []byte { return appendOutcomes(nil, []Outcome{{}}) }

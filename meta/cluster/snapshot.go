@@ -16,11 +16,13 @@ import (
 //   - Every format that was ever written can still be read.
 
 // snapshotVersion is the format of appendImage. Version 1 had no configs of groups, version 2 no deleted topics, version 3 no
-// quotas. Version 4, which LevelAlone writes, ends before appendReplication; version 5, of a cluster at LevelCluster, after it.
+// quotas. Version 4, which LevelAlone writes, ends before appendReplication; version 5, of a cluster at LevelCluster, after it. From
+// version 6 on, the level selects the sections. Version 7 differs only in that releases below LevelRequired call it unknown, not damaged.
 const (
-	snapshotVersion        = 6
-	clusterSnapshotVersion = 5
-	aloneSnapshotVersion   = 4
+	snapshotVersion         = 7
+	sectionsSnapshotVersion = 6
+	clusterSnapshotVersion  = 5
+	aloneSnapshotVersion    = 4
 )
 
 func appendImage(dst []byte, i *Image) []byte {
@@ -36,7 +38,11 @@ func appendImage(dst []byte, i *Image) []byte {
 		return appendReplication(dst, i)
 	}
 
-	dst = append(dst, snapshotVersion)
+	if i.Level < LevelRequired {
+		dst = append(dst, sectionsSnapshotVersion)
+	} else {
+		dst = append(dst, snapshotVersion)
+	}
 	dst = appendState(dst, i)
 	dst = appendReplication(dst, i)
 	dst = fields.AppendBool(dst, i.clustered)

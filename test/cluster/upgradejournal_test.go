@@ -10,8 +10,8 @@ import (
 	bt "millrace/test/brokertest"
 )
 
-// An older release would ignore a journal, which may hold the only copy of acknowledged records. It learns the feature level only
-// after it has recovered the logs, and then marks the stop as clean, so the next start must not rely on that mark.
+// An older release would ignore a journal, which may hold the only copy of acknowledged records. Its refused start may mark the stop
+// as clean, so the next start must not rely on that mark.
 func TestN62OlderReleaseRefusesAJournal(t *testing.T) {
 	released := os.Getenv("MILLRACE_TEST_RELEASED")
 	if released == "" {
@@ -48,7 +48,7 @@ func TestN62OlderReleaseRefusesAJournal(t *testing.T) {
 		}
 	}
 	n.Binary = released
-	wantRefusal("install the release that wrote it")
+	wantRefusal("is unknown") // a command or a snapshot of the cluster state
 	meta, away := n.DataDir+"/meta", t.TempDir()+"/meta"
 	o.is("move meta away", os.Rename(meta, away), nil)
 	wantRefusal("files of the cluster state are damaged")

@@ -1,0 +1,43 @@
+package cluster
+
+import (
+	"os"
+	"strings"
+	"testing"
+
+	bt "millrace/test/brokertest"
+)
+
+// A release that got to the end of the Raft log could write a snapshot that no release can read.
+func TestN62LastReleaseDoesNotReplayAHigherLevel(t *testing.T) {
+	released := os.Getenv("MILLRACE_TEST_RELEASED")
+	if released == "" {
+		t.Skip("MILLRACE_TEST_RELEASED does not name the last release: make test-upgrade")
+	}
+	for name, founder := range map[string]string{"upgraded": released, "new": ""} {
+		t.Run(name, func(t *testing.T) {
+			o := operated{t, bt.NewCluster(t, 1)}
+			n := o.Node(1)
+			n.Binary = founder
+			n.Restart(t)
+			topic := n.NewTopic(t, 1, nil)
+			n.Stop(t)
+
+			n.Binary = ""
+			n.Restart(t)
+			o.cli(0, "cluster upgrade")
+			n.Stop(t)
+
+			n.Binary = released
+			n.Spawn(t)
+			o.is("the exit status of the last release", n.AwaitExit(t), 1)
+			if log := n.Log(); !strings.Contains(log, "kind 38 is unknown") && !strings.Contains(log, "version 7 is unknown") {
+				t.Errorf("it has not stopped at the level:\n%s", log)
+			}
+
+			n.Binary = ""
+			n.Restart(t)
+			n.AwaitPartition(t, topic, 0, bt.InSync)
+		})
+	}
+}
