@@ -48,12 +48,15 @@ const (
 // scarceShare is the divisor of the file system's size that gives the margin above the reserve in which space is scarce.
 const scarceShare = 20
 
-// NearlyFullShare says when a directory is nearly full: once less than 1/NearlyFullShare of its usable space is left. It exceeds
+// nearlyFullShare says when a directory is nearly full: once less than 1/nearlyFullShare of its usable space is left. It exceeds
 // scarceShare, since eviction keeps a directory of tiered topics right at the bound of scarcity.
-const NearlyFullShare = 25
+const nearlyFullShare = 25
 
 // nearlyFullBytesMin leaves a tiny disk room for one more answer of replication.
 const nearlyFullBytesMin = 2 << 20
+
+// NearlyFullMargin returns the spare bytes below which a directory with so many usable bytes is NearlyFull.
+func NearlyFullMargin(usable int64) int64 { return max(usable/nearlyFullShare, nearlyFullBytesMin) }
 
 // NearlyFull reports whether the remaining space must be kept for the logs that the directory already has. It counts all appends
 // accepted since the free space was measured, because many replicas that are copied at once can use it up sooner. It does not block.
@@ -180,7 +183,7 @@ func (p *spaceMonitor) measureSize() {
 }
 
 func (p *spaceMonitor) setNearlyFull() {
-	margin := max(p.usable.Load()/NearlyFullShare, nearlyFullBytesMin)
+	margin := NearlyFullMargin(p.usable.Load())
 	p.nearlyFullAt.Store(p.written.Load() + p.spare.Load() - margin)
 }
 

@@ -51,7 +51,7 @@ func (d *dataDir) room(keepFree percentFlag) int64 {
 
 // margin returns the bytes that must stay spare. With less than the broker's own bound, a copy would never finish.
 func (d *dataDir) margin(keepFree percentFlag) int64 {
-	return max(int64(float64(d.totalBytes)*keepFree.fraction()), (d.heldBytes+d.SpareBytes)/engine.NearlyFullShare)
+	return max(int64(float64(d.totalBytes)*keepFree.fraction()), engine.NearlyFullMargin(d.heldBytes+d.SpareBytes))
 }
 
 // roomFlags are the flags of the commands that must find a place for every replica.
