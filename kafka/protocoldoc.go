@@ -70,6 +70,7 @@ func privateTags() []privateTag {
 		{"ElectLeaders", "request", adminapi.MaintenanceTag, "JSON", "begins or ends the maintenance of a node, in place of an election"},
 		{"ElectLeaders", "response", adminapi.MaintenanceTag, "text", "why that failed; empty on success"},
 		{"AlterPartitionReassignments", "request", adminapi.MoveRateTag, "INT64", "the throttle of its moves, in bytes per second"},
+		{"AlterPartitionReassignments", "request", adminapi.PlannedTag, "empty", "lets self-healing move these replicas again"},
 		{"ListPartitionReassignments", partition, adminapi.MoveRateTag, "INT64", "the throttle of the move, if it has one"},
 		{"DescribeCluster", "response", adminapi.TagUnprotected, "JSON",
 			"by node id, the security measures that a broker lacks although another enforces them; " +

@@ -9,7 +9,8 @@
 //   - A transaction holds back the last stable offset until its marker is below the high watermark, since an election may still
 //     remove the marker.
 //   - A truncation reopens the transactions whose markers it removes. For those that were forgotten, it replays the log.
-//   - A block that is missing from the archive is an error. A shorter list would show aborted records to consumers.
+//   - An archive that ends early, or has a malformed block, is an error. A shorter list would show aborted records to consumers.
+//     Blocks are not chained, so only the index store's own checks notice the loss of an earlier one.
 //   - A change needs the shard's lock, and takes the index's own below it, so either is enough for reading. Aborted, AllAborted,
 //     Lookup and StableBound do without the shard's, because fetches must not wait while records are encoded.
 package txnindex
