@@ -194,16 +194,6 @@ func (f *fetchRequest) encodePartitionHead(w *replyWriter, s *fetchSlot) {
 	}
 }
 
-// putThrottle patches the throttle time into an encoded Fetch response, after the length, the correlation ID and the header's
-// tags.
-func (f *fetchRequest) putThrottle(reply []byte, milliseconds int32) {
-	at := 8
-	if f.e.flexible() {
-		at++
-	}
-	binary.BigEndian.PutUint32(reply[at:], uint32(milliseconds))
-}
-
 // place describes where s reads, for the report of a failed read.
 func (f *fetchRequest) place(s *fetchSlot) readPlace {
 	p := readPlace{topic: s.found.Topic.Name, partition: s.partition, offset: s.offset}

@@ -7,7 +7,6 @@ import (
 	"millrace/engine/model"
 	"millrace/kafka/fetchsession"
 	"millrace/kafka/wire"
-	"millrace/meta/cluster"
 	"millrace/node"
 )
 
@@ -208,12 +207,4 @@ func topicRef(r *wire.Reader, version int16, ok *bool) (name []byte, id model.To
 	name, present := r.NullableString()
 	*ok = *ok && present
 	return name, id
-}
-
-// limitToQuota lowers f's byte limits to the burst that the client's quota allows.
-func (f *fetchRequest) limitToQuota() {
-	if burst, limited := f.e.conn.quota.Burst(cluster.ConsumerByteRate); limited {
-		f.maxBytes = int(min(float64(f.maxBytes), burst))
-		f.minBytes = min(f.minBytes, f.maxBytes)
-	}
 }

@@ -141,3 +141,11 @@ func (u *caughtUpFetch) RunOnLoop(*netio.Loop) {
 	}
 	c.pump()
 }
+
+// due reports whether f, which is planned, should be answered now. As in Kafka, a partition with more records than its limit counts
+// as that limit, although a response ends with a whole block or batch. A response takes each partition's records from one segment
+// or remote chunk, with a limited list of aborted transactions. If that or maxBytes has capped it, waiting would not add more records.
+func (f *fetchRequest) due(failed bool) bool {
+	noPartitions := len(f.slots) == 0 && !f.partial
+	return failed || f.offered >= f.minBytes || f.capped || f.maxWait <= 0 || noPartitions
+}

@@ -22,9 +22,9 @@
 //   - A member sends no vote and acknowledges no entry before that is on its disk, since a forgotten vote can elect two leaders
 //     (loop.go).
 //   - A command is applied at most once, however often it is forwarded, since commands need not be idempotent (proposal.go).
-//   - A log that has lost fsynced entries is refused, since Raft counts on what a member has acknowledged (durable.go). Its node
+//   - A log that has lost fsynced entries is refused, since Raft counts on what a member has acknowledged (durableindex.go). Its node
 //     returns as a new member (repair.go).
 //   - A loss may leave no trace, as after a restore. A starting member therefore waits a while for the log ends of all voters
-//     before it helps to elect a leader (doubt.go).
+//     before it helps to elect a leader (votewithholding.go).
 //   - One membership change is in flight at a time, since each carries the whole roster (roster.go).
 package meta

@@ -19,10 +19,11 @@ var dataPath = []string{
 	"engine/shard_watermark.go", "engine/store_goroutines.go", "engine/shard_watchers.go", "engine/producers/state.go",
 	"engine/state_producers.go", "engine/sync_groupcommit.go", "engine/sync.go", "engine/sync_flushtimer.go", "engine/checkpoint.go",
 	"engine/sync_journal*.go", "engine/read.go", "engine/read_stored.go", "engine/shard_truncate.go",
-	"node/replica/leader.go", "node/replica/follower.go", "node/replica/isr.go",
+	"node/replica/leader.go", "node/replica/highwatermark.go", "node/replica/divergence.go",
+	"node/replica/follower.go", "node/replica/isr.go",
 	"node/replication/sender.go", "node/replication/feed.go", "node/replication/fetcher.go", "node/replication/following.go",
-	"node/replication/leading.go",
-	"kafka/00_produce.go", "kafka/producewait.go", "kafka/01_fetch.go", "kafka/fetch*.go",
+	"node/replication/truncation.go", "node/replication/leading.go",
+	"kafka/00_produce.go", "kafka/produceacks.go", "kafka/01_fetch.go", "kafka/fetch*.go",
 }
 
 // mutant is a bug of one line. All that are drawn are built into one program, and each is switched on like a rule is switched off.

@@ -2,7 +2,6 @@ package replica
 
 import (
 	"math"
-	"slices"
 	"time"
 
 	"millrace/engine/model"
@@ -98,41 +97,8 @@ func (l *Leader) Follower(nodeID int32) *Progress {
 	return nil
 }
 
-// UnderMinISR reports whether the high watermark is stalled for lack of in-sync replicas.
-func (l *Leader) UnderMinISR() bool { return l.state.UnderMinISR(l.minISR) }
-
-// Awaits reports whether the high watermark waits for a follower. A proposed member counts: it may be in the ISR, and be
-// elected, before this leader hears of it.
-func (l *Leader) Awaits(f *Progress) bool {
-	proposed := l.proposed != nil && //rule: watermark waits for proposed members; off: false
-		slices.ContainsFunc(l.proposed.Add, func(s cluster.Session) bool { return s.NodeID == f.NodeID })
-	inSync := slices.Contains(l.state.ISR, f.NodeID) //rule: acks wait for the ISR; off: false
-	return inSync || f.joining || proposed
-}
-
 // CatchesUp reports whether a follower is copying a backlog that no acknowledgement waits for.
 func (l *Leader) CatchesUp(f *Progress) bool { return !f.near && !l.Awaits(f) }
-
-// confirmed returns the lowest log end of the awaited followers.
-func (l *Leader) confirmed() int64 {
-	end := int64(unbounded)
-	for _, f := range l.followers {
-		if l.Awaits(f) {
-			end = min(end, max(f.LogEnd, 0))
-		}
-	}
-	return end
-}
-
-// limitWatermark tells the log how far its high watermark may advance.
-func (l *Leader) limitWatermark() {
-	if l.UnderMinISR() { //rule: the watermark stands below min.insync; off: false
-		// The ELR stays eligible only because nothing is committed in this state.
-		l.log.SetReplicatedEnd(0)
-	} else {
-		l.log.SetReplicatedEnd(l.confirmed())
-	}
-}
 
 // Pull handles a follower's pull; ok is false if it is stale or comes from a state that the image does not show yet. An answer
 // of kind Records is to be sent once the log has records between the pull's Next and ReadLimit; any other kind immediately.
@@ -166,47 +132,6 @@ func (l *Leader) Pull(image *cluster.Image, from cluster.Session, p Pull, now ti
 	a.Number = p.Number
 	a.Marks = l.Marks()
 	return a, true
-}
-
-// match compares the follower's log with the leader's, and decides whether it is continued, truncated or begun again.
-func (l *Leader) match(f *Progress, p Pull) Answer {
-	start, _, end := l.log.Offsets()
-	empty := p.LastEpoch < 0
-	if p.Next < start { //rule: a follower below the log start begins again; off: false
-		return Answer{Kind: Restart}
-	}
-	if empty && p.Next > end { //rule: restart above the log end; off: false
-		return Answer{Kind: Restart}
-	}
-
-	// Logs that do not overlap cannot be compared, so a replica that is neither eligible nor confirmed in this epoch must
-	// restart at the leader's log start.
-	disjoint := empty || p.Next == start
-	unproven := f.LogEnd < 0 &&
-		!l.state.Eligible(f.NodeID) //rule: no restart of eligible replicas; off: true
-	if disjoint && unproven && p.LogStart != start { //rule: restart without overlap; off: false
-		return Answer{Kind: Restart}
-	}
-
-	// A broker that missed its removal and was assigned again has a log for which no tombstones were kept.
-	if unproven && !empty && l.state.Incoming(f.NodeID) && l.log.Compacted() { //rule: restart after a missed removal; off: false
-		return Answer{Kind: Restart}
-	}
-
-	// A log that went back in time, such as a restored backup, may end before tombstones and markers that have since been
-	// purged. It would keep deleted keys, and mistake a later commit marker for the end of an aborted transaction.
-	if unproven && !empty && p.Next < l.log.Purged() { //rule: an old copy that missed tombstones is copied again; off: false
-		return Answer{Kind: Restart}
-	}
-
-	// The follower's log is a prefix of the leader's if the leader has its last epoch, and at least as much of it (KIP-279).
-	epoch, epochEnd := l.log.EndOffsetForEpoch(p.LastEpoch)
-	unknownEpoch := !disjoint && epoch != p.LastEpoch //rule: divergence by epoch; off: false
-	beyondEpoch := !disjoint && epochEnd < p.Next     //rule: divergence by offset; off: false
-	if unknownEpoch || beyondEpoch {                  //rule: followers truncate; off: false
-		return Answer{Kind: Diverged, Epoch: epoch, EpochEnd: epochEnd}
-	}
-	return Answer{Kind: Records}
 }
 
 // confirm records the progress of a follower whose log matches. Under load it never reaches the moving log end, so it is measured

@@ -16,7 +16,7 @@ import (
 func (o operated) nextRelease() string {
 	root, err := brokertest.Root()
 	o.is("root", err, nil)
-	dir, original := o.TempDir(), filepath.Join(root, "meta/cluster/level.go")
+	dir, original := o.TempDir(), filepath.Join(root, "meta/cluster/featurelevel.go")
 	source, err := os.ReadFile(original)
 	o.is("source", err, nil)
 	o.is("patch", os.WriteFile(dir+"/level.go", regexp.MustCompile(`\tLevelMax += \w+`).ReplaceAll(source, []byte("$0 + 1")), 0o644), nil)

@@ -1,0 +1,69 @@
+package replication
+
+import (
+	"log/slog"
+
+	"millrace/node/replica"
+)
+
+// cut truncates or empties the log. producers is the encoded producer state below the leader's log start.
+func (p *partition) cut(a replica.Answer, producers []byte) {
+	offset, reset := replica.Cut(p.log, a)
+	_, high, end := p.log.Offsets()
+
+	job := p.shard().Truncate
+	message := "replica truncates to match the leader"
+	count := &p.r.Metrics.Truncations
+	if reset {
+		job = func(start int64) error { return p.shard().Restart(start, producers) }
+		message = "replica starts over at the leader's log start"
+		count = &p.r.Metrics.Resets
+	}
+	level := slog.LevelInfo
+	if offset < high { // Committed records are removed, as after an unclean election.
+		level = slog.LevelWarn
+	}
+
+	count.Add(1)
+	p.report(level, message, "offset", offset, "high_watermark", high, "log_end", end, "leader", p.state.Leader)
+	p.diskJob(func() error { return job(offset) }, p.finish)
+}
+
+// trim advances the log start offset to the leader's, concurrently with appends.
+func (p *partition) trim() {
+	start, high, _ := p.log.Offsets()
+	shard := p.shard()
+	target := min(p.logStart, high)
+	if !p.trimming && target > start && p.r.o.Tier != nil {
+		// Records stay until their copy in the object store is verified.
+		target = p.r.o.Tier.Follow(shard, target, func() { p.trimAgain(start) })
+	}
+	if p.trimming || target <= start {
+		return
+	}
+
+	p.trimming = true
+	p.diskJob(func() error { return shard.FollowLogStart(target) }, func(err error) {
+		p.trimming = false
+		if err == nil {
+			p.pull() // DeleteRecords waits for it
+		} else {
+			p.cleaned = -1 // makes the next sweep pull, which fetches the log start again
+		}
+	})
+}
+
+// trimAgain resumes a trim that tiered storage has held back. held is the log start of that time, which tiered storage itself
+// may have raised since.
+func (p *partition) trimAgain(held int64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.gone || p.busy || p.leader != nil {
+		return
+	}
+
+	p.trim()
+	if start, _, _ := p.log.Offsets(); start > held {
+		p.pull() // DeleteRecords waits for it
+	}
+}
