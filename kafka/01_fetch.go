@@ -28,7 +28,8 @@ import (
 //   - No record at or above the high watermark is sent, since it may yet be truncated. With read_committed the bound is the last
 //     stable offset, since records above it may yet be aborted.
 //   - The loop never waits for the disk, which would hold up all its connections.
-//   - Every attempt resolves its partitions again, since leadership and ACLs may change during a wait.
+//   - Every attempt resolves its partitions again, since leadership and ACLs may change during a wait. Parked partitions are exempt
+//     until they wake (fetchpark.go).
 //   - A long poll holds no lease on records, so it keeps neither segments nor cached batches alive.
 //   - A long poll checks its shards again after it has begun to watch them. Otherwise it could miss a wake-up.
 //   - Only the first batch of a response may exceed the limits, so that a consumer always makes progress (KIP-74).

@@ -87,7 +87,8 @@ func (f *fetchRequest) planSpan(s *fetchSlot, limit int, block bool) (sent int, 
 		return 0, err
 	}
 
-	if s.upTo < s.state.HighWatermark && f.minBytes > 1 { // As in Kafka, nothing behind the last stable offset counts towards minBytes.
+	if s.upTo < s.state.HighWatermark && f.minBytes > 1 {
+		// As in Kafka, nothing at or above the last stable offset counts towards minBytes.
 		s.span.EndBefore(s.upTo)
 	}
 	s.spanBytes = s.span.Len()

@@ -12,6 +12,8 @@ import (
 	"millrace/diskio/lsm"
 )
 
+// The invariants are in doc.go.
+
 const (
 	// proposalsQueued limits the proposals queued for the loop; further ones block in Propose.
 	proposalsQueued = 4096

@@ -195,7 +195,8 @@ func (l *loop) endWait() {
 }
 
 // lacksApplied reports whether an append or a snapshot shows that the leader's log lacks an entry that this member has applied. Raft
-// rules that out unless a majority went back in time. It would confirm the leader's entries without storing them, and wait for ever.
+// rules that out unless a majority went back in time. Without this check, the member would confirm the leader's entries
+// without storing them, and wait for ever.
 func (l *loop) lacksApplied(m *raftpb.Message) bool {
 	if m.GetTerm() < l.raft.BasicStatus().GetTerm() {
 		return false // Raft takes no entries from a deposed leader.

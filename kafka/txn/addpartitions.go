@@ -57,7 +57,7 @@ func (c *Coordinator) Enrol(now Now, q Enrolment, accepted func(), done func(Res
 	case len(e.partitions)+len(change.Partitions) > partitionsMax || len(e.groups)+len(change.Groups) > groupsMax:
 		r.Code = kerr.TransactionAbortable.Code
 	default:
-		admitted := c.admit(0, change.participantBytes(), 100, e)
+		admitted := c.admit(0, change.participantBytes(), wholeBudgetPercent, e)
 		if admitted {
 			c.addParticipants(e, change)
 			r.Logged = true

@@ -16,6 +16,8 @@ type Budget struct {
 }
 
 const (
+	// wholeBudgetPercent is the part of the budget that known ids and their transactions may fill.
+	wholeBudgetPercent = 100
 	// newIDsPercent is the part of the budget up to which new ids are accepted. The rest is for the transactions of known ids.
 	newIDsPercent = 90
 	// crowdedPercent is the part of the budget from which Result.Crowds is set.

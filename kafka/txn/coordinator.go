@@ -11,6 +11,8 @@ import (
 	"millrace/engine/model"
 )
 
+// The invariants are in doc.go.
+
 // Limits on the state that clients can make a coordinator hold.
 const (
 	idsMax        = 200_000

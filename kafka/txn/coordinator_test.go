@@ -243,10 +243,11 @@ func TestIdleIDsMakeRoomAndOpenOnesStay(t *testing.T) {
 }
 
 func TestVerificationWaitsOnlyForItsOwnChanges(t *testing.T) {
+	const unanswered = -1
 	w, p := open(t, 0)
 	verify := func(partition int32, memoryFrom uint64) (answer *Result) {
 		q := Enrolment{ID: "a", Producer: p, Partitions: []model.ShardID{{Partition: partition}}, VerifyOnly: true, MemoryFrom: memoryFrom}
-		answer = &Result{Code: -1}
+		answer = &Result{Code: unanswered}
 		w.c.Enrol(w.now, q, nil, func(r Result) { *answer = r })
 		return answer
 	}

@@ -59,7 +59,7 @@ func (c *Coordinator) Tick(now Now) {
 	}
 	expired := func(e *entry) bool { return now.Earliest()-e.Updated >= c.o.Expiration.Milliseconds() }
 	c.forget(nil, expired, func(*entry) {})
-	c.makeRoom(0, 0, 100, nil) // The last coordinator may have had a larger budget.
+	c.makeRoom(0, 0, wholeBudgetPercent, nil) // The last coordinator may have had a larger budget.
 }
 
 // checkDeadlines does what is due for an active entry, and removes it from the active ones once nothing can become due.

@@ -8,6 +8,8 @@ import (
 	"millrace/meta/cluster"
 )
 
+// The invariants are in doc.go.
+
 // unbounded is the replicated end of a leader that is alone in its ISR. It equals engine.Unreplicated.
 const unbounded = math.MaxInt64
 

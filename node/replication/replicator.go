@@ -20,6 +20,8 @@ import (
 	"millrace/netio/peer"
 )
 
+// The invariants are in doc.go.
+
 // ErrISRShrank fails an acks=all append that was stored, but whose ISR fell below min.insync.replicas before it was committed.
 var ErrISRShrank = errors.New("the ISR fell below min.insync.replicas after the append")
 
