@@ -2,6 +2,7 @@ package fetchsession
 
 import (
 	"errors"
+	"math"
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
@@ -64,26 +65,41 @@ func (c *Cache) Evicted() int64 {
 func (c *Cache) Create(nowMillis int64, usesIDs bool, partitions int, owner string) *Session {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	if int64(partitions) > c.partitionsMax {
 		return nil
 	}
 	for len(c.sessions) >= c.slots || c.follows.Load()+int64(partitions) > c.partitionsMax {
-		if !c.evictLocked(nowMillis) && !c.displaceLocked(owner, partitions) {
+		evicted := c.evictLocked(nowMillis)
+		if !evicted {
+			evicted = c.displaceLocked(owner, partitions)
+		}
+		if !evicted {
 			return nil
 		}
 	}
-	id := rand.Int32N(1<<31-1) + 1
+
+	id := rand.Int32N(math.MaxInt32) + 1 // The ID 0 means no session.
 	for c.sessions[id] != nil {
-		id = rand.Int32N(1<<31-1) + 1
+		id = rand.Int32N(math.MaxInt32) + 1
 	}
-	s := &Session{ID: id, UsesIDs: usesIDs, cache: c, owner: owner, epoch: 1,
-		byKey: make(map[Key]*Partition, partitions), order: make([]*Partition, 0, partitions)}
+
+	s := &Session{
+		ID:      id,
+		UsesIDs: usesIDs,
+		cache:   c,
+		owner:   owner,
+		epoch:   1,
+		byKey:   make(map[Key]*Partition, partitions),
+		order:   make([]*Partition, 0, partitions),
+	}
 	s.usedMillis.Store(nowMillis)
 	c.sessions[id] = s
 	c.byID.Store(id, s)
 	return s
 }
 
+// evictLocked evicts the least recently used session if it has been idle for over idleMillis, and reports whether it did.
 func (c *Cache) evictLocked(nowMillis int64) bool {
 	var oldest *Session
 	for _, s := range c.sessions {
@@ -94,6 +110,7 @@ func (c *Cache) evictLocked(nowMillis int64) bool {
 	if oldest == nil || nowMillis-oldest.usedMillis.Load() <= idleMillis {
 		return false
 	}
+
 	c.removeLocked(oldest)
 	c.evicted++
 	return true
@@ -105,15 +122,18 @@ func (c *Cache) displaceLocked(owner string, partitions int) bool {
 	share := func(partitions int64) float64 {
 		return 1/float64(c.slots) + float64(partitions)/float64(c.partitionsMax)
 	}
-	shares, greediest := map[string]float64{owner: share(int64(partitions))}, owner
+	shares := map[string]float64{owner: share(int64(partitions))}
+	greediest := owner
 	for _, s := range c.sessions {
-		if shares[s.owner] += share(s.follows.Load()); shares[s.owner] > shares[greediest] {
+		shares[s.owner] += share(s.follows.Load())
+		if shares[s.owner] > shares[greediest] {
 			greediest = s.owner
 		}
 	}
 	if shares[greediest] <= 2*shares[owner] {
 		return false
 	}
+
 	var largest *Session
 	for _, s := range c.sessions {
 		if s.owner == greediest && (largest == nil || s.follows.Load() > largest.follows.Load()) {
@@ -145,6 +165,7 @@ func (c *Cache) Continue(nowMillis int64, id, epoch int32, usesIDs bool) (*Sessi
 		return nil, ErrNotFound
 	}
 	s.usedMillis.Store(nowMillis)
+
 	s.Lock()
 	switch {
 	case s.UsesIDs != usesIDs:

@@ -10,6 +10,7 @@ func (s *Session) Park(watcher any, partitions []*Partition) {
 		s.WakeAll()
 	}
 	s.watcher = watcher
+
 	for _, p := range partitions {
 		if p.parkedAt == 0 && !p.forgotten {
 			s.parked = append(s.parked, p)
@@ -27,11 +28,17 @@ func (s *Session) Wake(p *Partition) {
 	if p.parkedAt == 0 {
 		return
 	}
+
+	// The last parked partition, which may be p itself, takes the place of p.
 	n := len(s.parked) - 1
 	last := s.parked[n]
-	s.parked[p.parkedAt-1], last.parkedAt = last, p.parkedAt
-	s.parked[n], s.parked = nil, s.parked[:n]
-	p.parkedAt, s.order = 0, append(s.order, p)
+	s.parked[p.parkedAt-1] = last
+	last.parkedAt = p.parkedAt
+	s.parked[n] = nil
+	s.parked = s.parked[:n]
+
+	p.parkedAt = 0
+	s.order = append(s.order, p)
 }
 
 // WakeAll makes all partitions active, and dismisses their watcher.
@@ -40,6 +47,8 @@ func (s *Session) WakeAll() {
 		p.parkedAt = 0
 	}
 	s.order = append(s.order, s.parked...)
+
 	clear(s.parked)
-	s.parked, s.watcher = s.parked[:0], nil
+	s.parked = s.parked[:0]
+	s.watcher = nil
 }

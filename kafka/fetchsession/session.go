@@ -12,6 +12,11 @@ import (
 	"millrace/engine/model"
 )
 
+// Invariants:
+//   - A partition of a session is either active or parked. Requests skip a parked one, so its watcher must wake it when it has news.
+//   - An incremental request must carry the expected epoch, since a response has only what changed after the previous one.
+//   - A removed session no longer counts towards the cache's limit, although a request may still be using it.
+
 // Key names a partition in a session: by topic id from Fetch v13 on, by name before.
 type Key struct {
 	Name  string
@@ -41,7 +46,9 @@ type Partition struct {
 // every response.
 func (p *Partition) Changed(code int16, recordBytes int, highWatermark, logStart int64) bool {
 	changed := recordBytes > 0 || code != 0 || p.sentHighWatermark != highWatermark || p.sentLogStart != logStart
-	p.sentHighWatermark, p.sentLogStart = highWatermark, logStart
+
+	p.sentHighWatermark = highWatermark
+	p.sentLogStart = logStart
 	p.served = recordBytes > 0
 	if code != 0 {
 		p.sentHighWatermark = -1
@@ -79,13 +86,15 @@ func (s *Session) Latest(epoch int32) bool { return s.epoch == nextEpoch(epoch) 
 func (s *Session) Take(yield func(*Partition) bool) {
 	for _, p := range s.active() {
 		if p.takenAt != s.epoch {
-			if p.takenAt = s.epoch; !yield(p) {
+			p.takenAt = s.epoch
+			if !yield(p) {
 				return
 			}
 		}
 	}
 }
 
+// active returns the active partitions in serving order, after dropping the forgotten ones.
 func (s *Session) active() []*Partition {
 	if s.forgot { // Remove them in one pass, since a request may forget very many.
 		s.order = slices.DeleteFunc(s.order, func(p *Partition) bool { return p.forgotten })
@@ -97,11 +106,13 @@ func (s *Session) active() []*Partition {
 // leftSession is the value of Session.follows once the session has been removed from its cache.
 const leftSession = math.MinInt64
 
-// grow counts n more partitions and returns whether that is allowed.
+// grow adds n, which may be negative, to the partition counts of the session and its cache. It returns false, and adds nothing, if
+// the cache has no room.
 func (s *Session) grow(n int64) bool {
 	if n > 0 && s.cache.follows.Load()+n > s.cache.partitionsMax {
 		return false
 	}
+
 	for {
 		had := s.follows.Load()
 		if had == leftSession {
@@ -127,32 +138,43 @@ func (s *Session) leave() {
 func (s *Session) Put(
 	name []byte, topic model.TopicID, index int32, offset int64, maxBytes, leaderEpoch, lastFetchedEpoch int32,
 ) *Partition {
-	p := s.byKey[Key{string(name), topic, index}]
+	p := s.byKey[Key{Name: string(name), Topic: topic, Index: index}]
 	if p == nil {
-		if len(name) > nameBytesMax || !s.grow(1) {
+		if len(name) > nameBytesMax {
 			return nil
 		}
+		fits := s.grow(1)
+		if !fits {
+			return nil
+		}
+
 		if s.name != string(name) {
 			s.name = string(name)
 		}
-		p = &Partition{Key: Key{s.name, topic, index}, sentHighWatermark: -1, sentLogStart: -1}
+		p = &Partition{Key: Key{Name: s.name, Topic: topic, Index: index}, sentHighWatermark: -1, sentLogStart: -1}
 		s.byKey[p.Key] = p
 		s.order = append(s.order, p)
 	}
+
 	s.Wake(p)
-	p.FetchOffset, p.MaxBytes, p.LeaderEpoch, p.LastFetchedEpoch = offset, maxBytes, leaderEpoch, lastFetchedEpoch
+	p.FetchOffset = offset
+	p.MaxBytes = maxBytes
+	p.LeaderEpoch = leaderEpoch
+	p.LastFetchedEpoch = lastFetchedEpoch
 	return p
 }
 
 // Forget removes a partition; unknown ones are ignored. Call it under the lock.
 func (s *Session) Forget(name []byte, topic model.TopicID, index int32) {
-	p := s.byKey[Key{string(name), topic, index}]
+	p := s.byKey[Key{Name: string(name), Topic: topic, Index: index}]
 	if p == nil {
 		return
 	}
+
 	s.Wake(p)
 	delete(s.byKey, p.Key)
-	p.forgotten, s.forgot = true, true
+	p.forgotten = true
+	s.forgot = true
 	s.grow(-1)
 }
 
@@ -170,10 +192,12 @@ func (s *Session) Rotate() {
 			kept = append(kept, p)
 		}
 	}
+
 	s.order = append(kept, s.moved...)
 	clear(s.moved)
 }
 
+// nextEpoch wraps around to 1, since the epoch 0 asks for a new session and -1 closes one.
 func nextEpoch(epoch int32) int32 {
 	if epoch == math.MaxInt32 {
 		return 1
