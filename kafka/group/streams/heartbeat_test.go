@@ -15,7 +15,7 @@ func TestR02BadHeartbeats(t *testing.T) {
 	a := w.client("a")
 	f := func(change func(*beat)) {
 		t.Helper()
-		w.equal(a.beat(change), "error 42")
+		w.equal(a.beat(change), "INVALID_REQUEST")
 	}
 	task := func(id string, p int32) []kmsg.TaskIDs {
 		return []kmsg.TaskIDs{{SubtopologyID: id, Partitions: []int32{p}}}
@@ -122,16 +122,16 @@ func TestR07InvalidTopologies(t *testing.T) {
 		w.equal(w.client("a").beat(), want)
 		w.equal(w.stored.Exists(), false)
 	}
-	f("error 42", func(s *subtopology) { s.SourceTopicRegex = []string{"a.*"} })
-	f("error 130", func(s *subtopology) { s.StateChangelogTopics = []kmsg.TopicInfo{{Topic: "log", NumPartitions: 2}} })
-	f("error 130", func(s *subtopology) { s.RepartitionSourceTopics = []kmsg.TopicInfo{{Topic: "unwritten"}} })
-	f("error 130", func(s *subtopology) { s.RepartitionSourceTopics = []kmsg.TopicInfo{{Topic: "r", NumPartitions: -1}} })
-	f("error 130", func(s *subtopology) { s.SourceTopics = nil })
-	f("error 130", func(s *subtopology) { s.CopartitionGroups = []copartition{{SourceTopics: []int16{0, 4}}} })
-	f("error 130", func(s *subtopology) { s.SubtopologyID = strings.Repeat("0", subtopologyIDBytesMax+1) })
-	f("error 130", func(*subtopology) {}, stateless("other"))
-	f("error 130", func(s *subtopology) { s.SubtopologyID = "1" }, stateless("in"))
-	f("error 130", func(s *subtopology) {
+	f("INVALID_REQUEST", func(s *subtopology) { s.SourceTopicRegex = []string{"a.*"} })
+	f("STREAMS_INVALID_TOPOLOGY", func(s *subtopology) { s.StateChangelogTopics = []kmsg.TopicInfo{{Topic: "log", NumPartitions: 2}} })
+	f("STREAMS_INVALID_TOPOLOGY", func(s *subtopology) { s.RepartitionSourceTopics = []kmsg.TopicInfo{{Topic: "unwritten"}} })
+	f("STREAMS_INVALID_TOPOLOGY", func(s *subtopology) { s.RepartitionSourceTopics = []kmsg.TopicInfo{{Topic: "r", NumPartitions: -1}} })
+	f("STREAMS_INVALID_TOPOLOGY", func(s *subtopology) { s.SourceTopics = nil })
+	f("STREAMS_INVALID_TOPOLOGY", func(s *subtopology) { s.CopartitionGroups = []copartition{{SourceTopics: []int16{0, 4}}} })
+	f("STREAMS_INVALID_TOPOLOGY", func(s *subtopology) { s.SubtopologyID = strings.Repeat("0", subtopologyIDBytesMax+1) })
+	f("STREAMS_INVALID_TOPOLOGY", func(*subtopology) {}, stateless("other"))
+	f("STREAMS_INVALID_TOPOLOGY", func(s *subtopology) { s.SubtopologyID = "1" }, stateless("in"))
+	f("STREAMS_INVALID_TOPOLOGY", func(s *subtopology) {
 		s.StateChangelogTopics =
 			[]kmsg.TopicInfo{{Topic: "log", Configs: []kmsg.TopicInfoConfig{{Value: strings.Repeat("x", topologyBytesMax)}}}}
 	})
@@ -175,9 +175,9 @@ func TestR10OnlyAnEmptyGroupTakesAnotherTopology(t *testing.T) {
 	b.topology, c.topology = topology{Subtopologies: []subtopology{stateless("other")}},
 		topology{Subtopologies: []subtopology{stateless("more", "in")}}
 	w.settle(a, c)
-	w.equal(b.beat(), "error 42")
+	w.equal(b.beat(), "INVALID_REQUEST")
 	b.topology.Epoch = 1
-	w.equal(b.beat(), "error 42")
+	w.equal(b.beat(), "INVALID_REQUEST")
 	a.beat(at(-1))
 	c.beat(at(-1))
 	w.equal(b.beat(), "0_0 0_1 0_2")
@@ -188,11 +188,11 @@ func TestR11StaticMembers(t *testing.T) {
 	a, successor, b := w.client("a1"), w.client("a2"), w.client("b")
 	a.instance, successor.instance = new("i"), new("i")
 	w.settle(a, b)
-	w.equal(successor.beat(), "error 111")
+	w.equal(successor.beat(), "UNRELEASED_INSTANCE_ID")
 	epoch := w.stored.Epoch()
 	a.beat(at(-2))
 	w.equal([]any{b.beat(), successor.beat(), w.stored.Epoch()}, []any{"0_1", "0_0", epoch})
-	w.equal(a.beat(at(epoch)), "error 82")
+	w.equal(a.beat(at(epoch)), "FENCED_INSTANCE_ID")
 }
 
 func TestR12Endpoints(t *testing.T) {
@@ -225,14 +225,15 @@ func TestR13Epochs(t *testing.T) {
 	w := newWorld(t, topicSet{"in": 2}, stateless("in"))
 	a, b := w.client("a"), w.client("b")
 	w.settle(a)
-	w.equal([]string{b.beat(at(1)), b.beat(at(-1)), a.beat(at(a.epoch + 1))}, []string{"error 25", "error 25", "error 110"})
+	w.equal([]string{b.beat(at(1)), b.beat(at(-1)), a.beat(at(a.epoch + 1))},
+		[]string{"UNKNOWN_MEMBER_ID", "UNKNOWN_MEMBER_ID", "FENCED_MEMBER_EPOCH"})
 	before := a.epoch
 	w.settle(a, b)
-	w.equal([]string{a.beat(at(before)), a.beat(at(before - 1))}, []string{"0_0", "error 110"})
+	w.equal([]string{a.beat(at(before)), a.beat(at(before - 1))}, []string{"0_0", "FENCED_MEMBER_EPOCH"})
 	a.epoch, a.active = 0, nil
 	w.equal(a.beat(), "0_0")
 	w.configure(func(c *Config) { c.MembersMax = 2 })
-	w.equal(w.client("c").beat(), "error 81")
+	w.equal(w.client("c").beat(), "GROUP_MAX_SIZE_REACHED")
 }
 
 func TestR14Commits(t *testing.T) {
@@ -288,7 +289,7 @@ func TestR19SilentAndSlowMembersAreRemoved(t *testing.T) {
 		w.send(a.request()) // it never revokes
 		w.pass(15 * time.Second)
 	}
-	w.equal(a.beat()+", "+b.beat(), "error 25, 0_0 0_1")
+	w.equal(a.beat()+", "+b.beat(), "UNKNOWN_MEMBER_ID, 0_0 0_1")
 	w.pass(45 * time.Second)
 	w.equal(w.g.Phase(), "Empty")
 }

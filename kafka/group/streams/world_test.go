@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/engine/model"
@@ -176,7 +177,7 @@ func (c *client) beat(changes ...func(*beat)) string {
 	}
 	c.last = c.w.send(r)
 	if c.last.ErrorCode != 0 {
-		return fmt.Sprint("error ", c.last.ErrorCode)
+		return kerr.TypedErrorForCode(c.last.ErrorCode).Message
 	}
 	c.epoch = max(c.last.MemberEpoch, 0)
 	if c.last.ActiveTasks != nil || c.epoch == 0 {
