@@ -227,11 +227,6 @@ func (p *cleanPass) judge(h *model.AppendHeader, b []byte) (v verdict, err error
 	return v, nil
 }
 
-// expired reports whether an append's tombstones, or its marker, may be removed.
-func (j *Job) expired(h *model.AppendHeader) bool {
-	return h.Flags&model.FlagDeleteHorizon != 0 && h.DeleteHorizon <= j.Now && h.LastOffset < j.TombstoneBound
-}
-
 // keepsHeader reports whether an append is among the last of a producer, or the last of a leader epoch.
 func (j *Job) keepsHeader(h *model.AppendHeader) bool {
 	if r, ok := j.Recent[h.ProducerID]; ok && h.BaseSequence >= 0 && h.ProducerEpoch == r.Epoch {

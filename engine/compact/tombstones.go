@@ -1,0 +1,8 @@
+package compact
+
+import "millrace/engine/model"
+
+// expired reports whether an append's tombstones, or its marker, may be removed.
+func (j *Job) expired(h *model.AppendHeader) bool {
+	return h.Flags&model.FlagDeleteHorizon != 0 && h.DeleteHorizon <= j.Now && h.LastOffset < j.TombstoneBound
+}
