@@ -19,7 +19,7 @@ import (
 //   - Only sealed segments below the last stable offset are compacted, because the outcome of each transaction must be known.
 //   - A checkpoint covers the segments first, because the state that is derived from removed records cannot be rebuilt.
 //   - A truncation voids a running compaction, because it may remove the records that superseded others.
-//   - The Purged offset is durable before a tombstone is removed, so that a replica that has missed the tombstone can be recognized.
+//   - The Purged offset is durable before an expired tombstone is removed, so that a replica that has missed it can be recognized.
 //   - The worker only writes new files. The log changes in swapIn, which recovery can resolve after a crash at any point.
 
 // errCompactionStopped aborts a compaction that has become obsolete: the store is closing, or the shard was dropped, was truncated,

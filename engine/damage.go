@@ -18,6 +18,7 @@ import (
 //     around it stays in service.
 //   - Damage belongs to a segment. When that leaves the log, the offsets are verified again, since a rewrite may have kept the damage.
 //   - Records in known damage are not acknowledged, because the followers may hold only placeholders for them (damage_acks.go).
+//     Transaction markers are exempt, since they are rebuilt.
 
 // damageMax limits the damage that a shard remembers. What it forgets is found again by the next reader, or by the scrubber.
 const damageMax = 1024
@@ -206,7 +207,8 @@ func (sh *Shard) beginCompaction() {
 	sh.damage.eased = false
 }
 
-// suspendCompaction keeps compaction from meeting the same damage again and again, and has it located.
+// suspendCompaction keeps compaction from meeting the same damage again and again, and queues the offsets below end for the
+// damageLocator.
 func (sh *Shard) suspendCompaction(end int64) {
 	sh.damage.mu.Lock()
 	defer sh.damage.mu.Unlock()

@@ -47,8 +47,8 @@ func (sh *Shard) checkIntact(a *Append) error {
 	return nil
 }
 
-// retryBehindDamageLocked has the waiting idempotent producers retry if the high watermark is about to pass damage. The damaged
-// batch may have timed out already, and only its retry tells checkIntact whose it is.
+// retryBehindDamageLocked fails the waiting appends of idempotent producers, which then retry, if the high watermark is about to pass
+// damage. The damaged batch may have timed out already, and only its retry tells checkIntact whose it is.
 func (sh *Shard) retryBehindDamageLocked(d *deliverer, high int64) {
 	from := sh.highWatermark.Load()
 	l := &sh.damage

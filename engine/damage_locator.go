@@ -40,14 +40,14 @@ func newDamageLocator() *damageLocator {
 	}
 }
 
-// Suspect has Reader.Verify run in the background. It does not block.
+// Suspect queues an offset for verification by the damageLocator, unless it lies in known damage. It does not block.
 func (sh *Shard) Suspect(offset int64) {
 	if _, known := sh.DamageAt(offset); !known {
 		sh.suspect(suspicion{from: offset, end: offset + 1, bytes: verifyBytes})
 	}
 }
 
-// suspectRange has the offsets [from, end) verified in the background. Recovery may call it. It does not block.
+// suspectRange queues the offsets [from, end) for verification by the damageLocator. Recovery may call it. It does not block.
 func (sh *Shard) suspectRange(from, end int64) { sh.suspect(suspicion{from: from, end: end}) }
 
 func suggestsDamage(err error) bool {

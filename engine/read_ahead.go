@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	// A read that crosses a multiple of readAheadStep has the next readAheadBytes loaded in the background.
+	// A read that crosses a multiple of readAheadStep queues a background load of the next readAheadBytes.
 	readAheadStep  = 2 << 20
 	readAheadBytes = 8 << 20
 	// readAheadPause is the longest time between two crossings of a step in a segment that still triggers read-ahead. Slower

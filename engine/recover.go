@@ -29,7 +29,8 @@ import (
 //   - A log ends before its first torn append. Damage in a segment that is known to have been durable is no torn write: the log
 //     continues after it, and the damage is left to a repair.
 //   - A read error or a newer format never ends a log, because a later start may be able to read on.
-//   - What is cut off a log stays on disk, since it may be the only intact copy (recover_cuttails.go).
+//   - Recovery does not delete the records that it cuts off. A cluster member keeps them while they may be the only intact copy, unless
+//     a truncation supersedes them (recover_cuttails.go).
 //   - A problem with one shard's files quarantines that shard, and lets the others start.
 
 // recover opens the index store and recovers every shard of the data directory.

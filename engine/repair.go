@@ -12,10 +12,11 @@ import (
 
 // Invariants of repair (docs/contributing/repair.md has the design):
 //
-//   - Only bytes that fail verification are overwritten in place, so a crash during a repair loses nothing.
+//   - Only a range that has failed verification, in the page cache or on the device, is overwritten in place, and only with verified
+//     appends, because that write is not atomic.
 //   - A donor's appends must be of the same history, and must not bring back records that compaction has removed (package patch).
 //   - Unreadable bytes may be intact, so only a verified copy replaces them, and never a placeholder (copies.MayGo).
-//   - No placeholder is stored above the high watermark, or followers would commit records that nobody has.
+//   - A repair stores no placeholder above the high watermark, or followers would commit records that nobody has.
 
 // overwriteBytesMax is how much Repair collects in memory. Larger damage is streamed into a new segment.
 const overwriteBytesMax = 64 << 20

@@ -4,7 +4,7 @@ import "fmt"
 
 // Invariants of retention:
 //
-//   - The log start is never raised above the high watermark, because the records above that are not committed.
+//   - Retention and DeleteRecords never raise the log start above the high watermark, because the records there are not committed.
 //   - A checkpoint covers the records before they are deleted, because the state that is derived from them cannot be rebuilt.
 //   - The new log start is durable before a file is removed, or a start after a crash would find a segment missing.
 //   - Only sealed segments are deleted, oldest first, so the log has no hole and keeps its active segment.

@@ -57,7 +57,7 @@ func (s *Store) hadDamage(id model.ShardID) bool {
 	return slices.ContainsFunc(state.Damage, func(d savedDamage) bool { return d.Shard == id.String() })
 }
 
-// load resumes the last run's pass, and has the damage that it knew located again.
+// load resumes the last run's pass, and scans each saved range of damage again. It blocks.
 func (c *scrubber) load() {
 	c.saved = time.Now()
 	state, ok := c.store.readScrubState()

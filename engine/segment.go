@@ -13,8 +13,8 @@ import (
 //
 //   - Readers see only published bytes, because a write that is not published yet may fail and be undone.
 //   - The list of segments is replaced and never changed, so readers need no lock (segment_list.go).
-//   - A file stays open while it has unsynced writes, because a descriptor that is opened later may miss a writeback error
-//     (segment_handlecache.go).
+//   - A file stays open while it has unsynced writes of this process, because a descriptor that is opened later may miss a writeback
+//     error (segment_handlecache.go).
 //   - A file is unmapped only after its last reference is released, so a reader keeps the bytes of a deleted segment (segment_handle.go).
 //   - Index entries can be rebuilt from the file, so they are saved without an fsync (segment_index.go).
 

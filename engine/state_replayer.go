@@ -33,7 +33,7 @@ func newReplayer(s *Store) *replayer {
 	return &replayer{store: s, wake: make(chan struct{}, 1), stop: make(chan struct{}), io: backgroundIO{store: s}}
 }
 
-// requestReplay has the log replayed if that can improve its state. It does not block.
+// requestReplay wakes the replayer, which replays the log if that can improve its state. It does not block.
 func (sh *Shard) requestReplay() {
 	p := sh.store.replayer
 	sh.replayMark.due.Store(true)

@@ -50,7 +50,7 @@ func (m *replayMark) set(unread []unreadSpan) {
 	}
 }
 
-// doubt has the state compared with the log once the shard is in use.
+// doubt marks the state as unchecked. The replayer compares it with the log once the shard is in use.
 func (m *replayMark) doubt() {
 	m.checked = false
 	m.changed = true

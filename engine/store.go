@@ -25,10 +25,11 @@ import (
 
 // Invariants of a store:
 //
-//   - The clean-stop mark is removed before the first write and set after the last checkpoint, because a start that finds it skips
-//     the recovery scan.
-//   - A failed write or fsync stops all writes until a restart, since it is unknown which bytes reached the disk. A temporary
-//     shortage, such as a full disk, only refuses appends while it lasts (store_failure.go).
+//   - The clean-stop mark is removed before the first append or truncation and set after the last checkpoint, because a start that
+//     finds it skips the recovery scan.
+//   - A failed write of appends, or a failed fsync of a segment, stops all writes until a restart, since it is unknown which bytes
+//     reached the disk. A write that meets a temporary shortage, such as a full disk, only refuses appends while that lasts
+//     (store_failure.go).
 //   - A shard found on disk is an orphan until EnsureShard claims it. Only the cluster state can say whether it may be deleted.
 //   - A move between stores leaves a complete copy in at least one of them at every step, so that a crash loses nothing.
 

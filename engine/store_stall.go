@@ -75,8 +75,8 @@ func (sh *Shard) abandonUnwrittenLocked(d *deliverer, err error, match func(*App
 // submitting thread and not to the ring, so writes to a healthy disk may queue behind those to one that hangs.
 func (s *Store) AvoidRings(on bool) { s.stall.avoidsRings.Store(on) }
 
-// RescueRingWrites has the writes that went to io_uring before a time repeated with ordinary system calls, unless the kernel has
-// begun them. It reports whether there are any such writes, and does not wait for the disk.
+// RescueRingWrites requests the cancellation of the writes that went to io_uring before a time. Those that the kernel has not begun are
+// repeated later with ordinary system calls. It reports whether there are any such writes, and does not wait for the disk.
 func (s *Store) RescueRingWrites(before time.Time) (found bool) {
 	for _, l := range s.loopList() {
 		found = l.ring.rescue(before) || found

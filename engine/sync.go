@@ -17,7 +17,7 @@ import (
 //   - A segment's written position is read before its fsync begins, since the fsync may miss later writes.
 //   - Bytes count as durable only once the directory entries that lead to their file are durable too.
 //   - An fsync counts only after concurrent fsyncs and writeback of its file have succeeded, since only one of them sees an error.
-//   - A failed fsync fails the store and is never retried, since the kernel may have marked the unwritten pages clean.
+//   - A failed fsync of a segment fails the store and is never retried, since the kernel may have marked the unwritten pages clean.
 
 // syncGroup fsyncs all written bytes of a set of shards as one batch. It is reusable, but not safe for concurrent use.
 //

@@ -11,7 +11,7 @@ import (
 //   - Offsets are assigned under Shard.mu, before the write. So a failed write also fails every append gathered after it, because the
 //     log must have no gap.
 //   - A shard has one write in flight, and its chunks are published in log order.
-//   - Readers see only published bytes, and a published append is not undone by a later failure.
+//   - Readers see only published bytes, and a published append is not undone by the failure of a later write.
 //   - Every append that Submit accepts completes exactly once, since its owner reuses it afterwards.
 //   - Sinks and observers are called without Shard.mu, so they may call back into the shard.
 

@@ -12,5 +12,6 @@
 //   - An output ends at the same offset as the segments that it replaces, if necessary with an empty append, because recovery reads
 //     a segment's end offset from its file.
 //   - A record of an aborted transaction supersedes nothing, or a key would lose its last committed value.
-//   - A tombstone stays until its delete horizon has passed and it lies below Job.TombstoneBound, so that readers and replicas see it.
+//   - A tombstone that is the last committed record of its key stays until its delete horizon has passed and it lies below
+//     Job.TombstoneBound, so that readers and replicas see it (tombstones.go).
 package compact

@@ -3,7 +3,8 @@
 //
 // # Invariants
 //
-//   - Between two registrations of the broker a level can only fall. A second restart must not hide what the first has found.
+//   - A loss is not forgotten before a registration of the broker has reported it. A second restart must not hide what the first has
+//     found. After that, resetting or dropping the shard clears it (Healed).
 //   - Evidence counts for one broker epoch, so an old copy of the directory proves nothing.
 //   - A loss is saved before recovery removes its signs (AfterRecovery). A crash in between would otherwise erase both.
 //   - Every failure errs toward Lost. If the file cannot be written it is removed, which needs no free space.

@@ -202,7 +202,7 @@ func (k *Keeper) findRemoved(dirs map[model.ShardID]string) error {
 	return nil
 }
 
-// AfterRecovery has EndRecovery call a function that removes the signs of a loss, once the evidence is saved.
+// AfterRecovery registers a function that removes the signs of a loss. EndRecovery calls it once the evidence is saved.
 func (k *Keeper) AfterRecovery(clearTraces func()) {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -9,6 +9,6 @@
 //   - A truncation is prepared in every state before it is applied in any, and applying cannot fail. So the states never disagree
 //     on the log end.
 //   - Checkpoints are incremental. One that is not committed must be given back by its retry, or its changes would never be saved.
-//   - All methods run under the shard's lock, or before the shard is shared. Note and Confirm are on the append path, and must not
-//     allocate in the steady state.
+//   - All methods are called under the shard's lock, or before the shard is shared. Cut may release it to read the log (Cut.Unlocked).
+//     Note and Confirm are on the append path, and must not allocate in the steady state.
 package logstate

@@ -5,6 +5,6 @@
 // Invariants:
 //   - Files of earlier releases must still open, so a released encoding never changes.
 //   - The keys defined here have big-endian integers, so that a shard's segments and index entries sort in log order.
-//   - Records that are gone keep their offsets. Empty appends cover what was removed (gap.go) or given up (lost.go), and a
-//     placeholder covers what may still be repaired (placeholder.go).
+//   - Offsets are never renumbered. Compaction may skip those that it removes. Empty appends cover other missing ranges (gap.go) and
+//     what was given up (lost.go), and a placeholder covers what may still be repaired (placeholder.go).
 package ondisk

@@ -107,8 +107,8 @@ func (l *Table) Undo(end int64) {
 // Trim does nothing: producers outlive their records until they expire (KIP-360).
 func (*Table) Trim(int64) {}
 
-// Cut restores the last batches below the cut for each producer that loses batches. It reads segments newest first, until it
-// has found those batches or they would have expired.
+// Cut restores the last batches below the cut for each producer that loses batches. It reads segments newest first, until it has found
+// those batches or they would have expired. It changes nothing until the returned function is called, under the shard's lock.
 func (l *Table) Cut(c *logstate.Cut) func() {
 	rewound := map[int64]*state{}    // the state after the cut, of each producer that loses batches
 	incomplete := map[int64]*state{} // the rewound states that may have older batches in the log

@@ -164,8 +164,8 @@ func (d *Discarder) check(path string, parts ...copies.Part) error {
 	return fmt.Errorf("%w: %s has offset %d", ErrOnlyCopy, path, missing)
 }
 
-// verify has a replica read the offsets of the parts, in as many calls as it takes. It returns the last answer, with the intact
-// ranges of all answers.
+// verify asks a replica to read the offsets of the parts, in as many blocking calls as it takes. It returns the last answer, with the
+// intact ranges of all answers.
 func (d *Discarder) verify(replica copies.Verifier, parts []copies.Part) (all copies.Verification, err error) {
 	from, end := parts[0].From, int64(0)
 	for _, p := range parts {

@@ -77,8 +77,8 @@ func (x *Index) Add(e ondisk.IndexEntry) (queue bool) {
 	return queue
 }
 
-// Purge has the indexer delete the segment's stored entries. They may be those of an earlier segment with the same number, which a
-// power cut has lost. It reports whether the caller must queue the segment at the indexer.
+// Purge marks the segment's stored entries for deletion at the indexer's next flush. They may be those of an earlier segment with the
+// same number, which a power cut has lost. It reports whether the caller must queue the segment at the indexer.
 func (x *Index) Purge() (queue bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
