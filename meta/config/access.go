@@ -64,11 +64,19 @@ func (b *Broker) BootstrapUsers() iter.Seq2[string, scram.Credential] {
 		password := b.settings[bootstrapAdmin].Value
 		for element := range splitList(b.settings[bootstrapUsers].Value) {
 			name, credential, err := scram.ParseUser(element)
-			if err == nil && (name != admin || password == "") && !yield(name, credential) {
+			overridden := name == admin && password != ""
+			if err != nil || overridden {
+				continue
+			}
+			if !yield(name, credential) {
 				return
 			}
 		}
-		if password != "" && yield(admin, scram.New(scram.SHA256, password)) {
+
+		if password == "" {
+			return
+		}
+		if yield(admin, scram.New(scram.SHA256, password)) {
 			yield(admin, scram.New(scram.SHA512, password))
 		}
 	}
@@ -89,11 +97,15 @@ func (p *brokerParser) access(listeners []Listener) Access {
 	}
 	a.AllowDowngrade = p.value(SecurityDowngrade).Bool
 	a.Enabled = a.Authorizer || a.AuditFile != "" || p.hasBootstrapUsers()
+
 	for _, l := range listeners {
 		login := p.login(l)
 		clientAuth := p.value(p.loginSetting(l, "", "ssl.client.auth")).Text
-		login.Required = len(login.Mechanisms) > 0 || l.Protocol == "SSL" && strings.EqualFold(clientAuth, "required")
-		login.Open = !login.Required && (!a.Authorizer || a.OpenByDefault || slices.Contains(a.SuperUsers, "User:ANONYMOUS"))
+		needsCertificate := l.Protocol == "SSL" && strings.EqualFold(clientAuth, "required")
+		anonymousAllowed := !a.Authorizer || a.OpenByDefault || slices.Contains(a.SuperUsers, "User:ANONYMOUS")
+		login.Required = len(login.Mechanisms) > 0 || needsCertificate
+		login.Open = !login.Required && anonymousAllowed
+
 		a.Logins[l.Name] = login
 		a.Enabled = a.Enabled || l.Protocol == "SSL" || login.Required
 	}
@@ -129,9 +141,12 @@ func (p *brokerParser) login(l Listener) (login Login) {
 	if !strings.HasPrefix(l.Protocol, "SASL_") {
 		return login
 	}
+
 	name := p.loginSetting(l, "", saslMechanisms)
-	login.Mechanisms, login.Lifetimes = p.value(name).List, map[string]time.Duration{}
+	login.Mechanisms = p.value(name).List
+	login.Lifetimes = map[string]time.Duration{}
 	login.FrameBytesMax = int(p.value(p.loginSetting(l, "", "sasl.server.max.receive.size")).Number)
+
 	const choices = "use PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER"
 	if len(login.Mechanisms) == 0 {
 		p.fault(name, fmt.Sprintf("listener %s has no mechanism: %s", l.Name, choices))
@@ -142,6 +157,7 @@ func (p *brokerParser) login(l Listener) (login Login) {
 		}
 		login.Lifetimes[m] = milliseconds(p.value(p.loginSetting(l, m, "connections.max.reauth.ms")).Number)
 	}
+
 	if slices.Contains(login.Mechanisms, sasl.Plain) {
 		login.Passwords = map[string]Secret{}
 		for user, password := range sasl.JAASUsers(p.value(p.loginSetting(l, sasl.Plain, "sasl.jaas.config")).Text) {
@@ -156,10 +172,16 @@ func (p *brokerParser) login(l Listener) (login Login) {
 
 func (p *brokerParser) oauth(l Listener) *OAuth {
 	value := func(name string) Parsed { return p.value(p.loginSetting(l, sasl.OAuthBearer, oauth+name)) }
-	o := &OAuth{KeysURL: value("jwks.endpoint.url").Text, KeysRefresh: milliseconds(value("jwks.endpoint.refresh.ms").Number),
-		Issuer: value("expected.issuer").Text, Audiences: value("expected.audience").List, SubjectClaim: value("sub.claim.name").Text,
-		GroupsClaim: p.value(p.loginSetting(l, sasl.OAuthBearer, GroupsClaim)).Text,
-		ClockSkew:   time.Duration(value("clock.skew.seconds").Number) * time.Second}
+	o := &OAuth{
+		KeysURL:      value("jwks.endpoint.url").Text,
+		KeysRefresh:  milliseconds(value("jwks.endpoint.refresh.ms").Number),
+		Issuer:       value("expected.issuer").Text,
+		Audiences:    value("expected.audience").List,
+		SubjectClaim: value("sub.claim.name").Text,
+		GroupsClaim:  p.value(p.loginSetting(l, sasl.OAuthBearer, GroupsClaim)).Text,
+		ClockSkew:    time.Duration(value("clock.skew.seconds").Number) * time.Second,
+	}
+
 	required := "must be set for OAUTHBEARER on listener " + l.Name
 	if o.KeysURL == "" {
 		p.fault(oauth+"jwks.endpoint.url", required+": unsigned tokens are never accepted")

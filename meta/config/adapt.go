@@ -9,11 +9,14 @@ import (
 
 // adapt rewrites a static setting that Kafka would accept into the form that the table accepts, or removes it with a notice.
 func (p *brokerParser) adapt(name string) {
-	s, d := p.settings[name], BrokerDefinition(name)
-	text, ignored := strings.TrimSpace(s.Value), ""
+	s := p.settings[name]
+	d := BrokerDefinition(name)
+	text := strings.TrimSpace(s.Value)
 	if s.Replaces != "" {
 		p.notice(name, "replaces the different value at "+s.Replaces)
 	}
+
+	ignored := ""
 	switch {
 	case d == nil:
 		ignored = whyIgnored(name, s)
@@ -35,6 +38,7 @@ func (p *brokerParser) adapt(name string) {
 			p.notice(name, fmt.Sprintf("%s counts as %d, the nearest supported value", clip(text), bound))
 		}
 	}
+
 	p.settings[name] = s
 	if ignored != "" {
 		p.notice(name, ignored)
@@ -44,7 +48,8 @@ func (p *brokerParser) adapt(name string) {
 
 // nearestSupported clamps a number that Kafka accepts but the table does not. ok is false if no clamping applies.
 func nearestSupported(d *Definition, text string) (bound int64, ok bool) {
-	kafkaLow, low, high := math.Inf(-1), math.Inf(-1), math.Inf(1)
+	kafkaLow := math.Inf(-1) // Kafka refuses lower values too, so they are not clamped.
+	low, high := math.Inf(-1), math.Inf(1)
 	switch d.Name {
 	case "connections.max.idle.ms", "log.retention.ms", "log.retention.minutes", "log.retention.hours":
 		low = -1
@@ -68,9 +73,12 @@ func nearestSupported(d *Definition, text string) (bound int64, ok bool) {
 	default:
 		return 0, false
 	}
+
 	v, err := (&Definition{Type: d.Type}).parse(text)
 	n := v.Double + float64(v.Number) // Only one of the two is set, depending on the type.
-	return int64(min(max(n, low), high)), err == nil && n >= kafkaLow && (n < low || n > high)
+	kafkaAccepts := err == nil && n >= kafkaLow
+	unsupported := n < low || n > high
+	return int64(min(max(n, low), high)), kafkaAccepts && unsupported
 }
 
 const derivedFrom = "derived from "
@@ -84,13 +92,19 @@ func (p *brokerParser) derive(name string, value int64, from string) {
 // fitRequestQueue raises queued.max.request.bytes to fit the largest request and the largest decoded batch. Files written for
 // Kafka need this: its queue is unbounded by default, and it has no limit on decoded batches.
 func (p *brokerParser) fitRequestQueue() {
-	const name, request, decoded = "queued.max.request.bytes", "socket.request.max.bytes", "millrace.produce.decoded.bytes.max"
-	given, largest := p.value(name).Number, request
+	const (
+		name    = "queued.max.request.bytes"
+		request = "socket.request.max.bytes"
+		decoded = "millrace.produce.decoded.bytes.max"
+	)
+	given := p.value(name).Number
+	largest := request
 	if p.value(decoded).Number > p.value(request).Number {
 		largest = decoded
 	}
 	needed := p.value(largest).Number
 	roomy := max(needed, p.value(request).Number*5/4) // one request may take only seven eighths of the queue
+
 	switch {
 	case !p.isGiven(name) && given < roomy:
 		needed = roomy

@@ -43,22 +43,28 @@ func checkAdminAddress(v Parsed) error {
 func (p *brokerParser) admin(b *Broker) {
 	b.AdminListen, b.AdminTLS = splitAdminAddress(p.value(adminListen).Text)
 	p.schemaRegistry(b)
+
 	b.AdminLogin = b.Access.Authorizer || p.hasBootstrapUsers()
 	for name, login := range b.Access.Logins {
-		b.AdminLogin = b.AdminLogin || name != "" && !login.Open
+		if name != "" && !login.Open { // The entry "" is not a listener.
+			b.AdminLogin = true
+		}
 	}
 	if b.AdminTLS {
 		if slices.ContainsFunc(b.Listeners, func(l Listener) bool { return l.Name == AdminListener }) {
 			p.fault("listeners", "the name "+AdminListener+" belongs to "+adminListen+"=https://...: rename the listener")
 		}
 		const clientAuth = "listener.name.https.ssl.client.auth"
-		b.AdminLogin = b.AdminLogin || p.isSet(clientAuth) && !strings.EqualFold(p.value(clientAuth).Text, "none")
+		if p.isSet(clientAuth) && !strings.EqualFold(p.value(clientAuth).Text, "none") {
+			b.AdminLogin = true
+		}
 		b.Access.Logins[AdminListener] = p.login(Listener{Name: AdminListener})
 	}
 	b.Access.Enabled = b.Access.Enabled || b.AdminLogin
 
 	host, _, err := splitHostPort(b.AdminListen)
-	switch hasToken := b.AdminToken != "" || p.bad["millrace.admin.token"]; {
+	hasToken := b.AdminToken != "" || p.bad["millrace.admin.token"]
+	switch {
 	case err != nil, IsLoopback(host), b.AdminLogin && b.AdminTLS:
 	case !hasToken && b.AdminLogin:
 		p.fault(adminListen, "would accept passwords from other hosts unencrypted: use https://"+b.AdminListen+", listen on "+
@@ -76,7 +82,8 @@ const (
 )
 
 func (p *brokerParser) schemaRegistry(b *Broker) {
-	b.SchemaRegistryURL, b.SchemaRegistryUserInfo = p.value(schemaRegistryURL).Text, p.value(schemaRegistryUserInfo).Text
+	b.SchemaRegistryURL = p.value(schemaRegistryURL).Text
+	b.SchemaRegistryUserInfo = p.value(schemaRegistryUserInfo).Text
 	if err := CheckSchemaRegistry(b.SchemaRegistryURL, b.SchemaRegistryUserInfo, schemaRegistryUserInfo); err != nil {
 		p.fault(schemaRegistryURL, err.Error())
 	}
@@ -85,11 +92,13 @@ func (p *brokerParser) schemaRegistry(b *Broker) {
 // CheckSchemaRegistry validates a registry's address, which may be empty, and its login. userInfoName is the setting or flag
 // that the login came from. Errors quote neither value, since either may contain a password.
 func CheckSchemaRegistry(address, userInfo, userInfoName string) error {
-	switch u, err := url.Parse(address); {
+	u, err := url.Parse(address)
+	isHTTP := err == nil && (u.Scheme == "http" || u.Scheme == "https")
+	switch {
 	case address == "":
 	case strings.Contains(address, "@"):
 		return errors.New("must not hold a login: put USER:PASSWORD into " + userInfoName)
-	case err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" || strings.ContainsAny(address, "?#,"):
+	case !isHTTP || u.Hostname() == "" || strings.ContainsAny(address, "?#,"):
 		return errors.New("must be one address such as http://HOST:8081 or https://HOST/PATH")
 	case userInfo != "" && !strings.Contains(userInfo, ":"):
 		return errors.New("needs its login in " + userInfoName + " as USER:PASSWORD")

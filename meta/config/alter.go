@@ -62,6 +62,7 @@ func CheckBrokerConfigs(configs map[string]string) error {
 	if len(faults) > 0 {
 		return join(faults)
 	}
+
 	return checkLags("log.cleaner.", func(name string) int64 {
 		d := BrokerDefinition(name)
 		if v, err := d.parse(configs[name]); err == nil {
@@ -98,6 +99,7 @@ func Alter(scope Scope, current map[string]string, ops []Op) (map[string]string,
 	if next == nil {
 		next = map[string]string{}
 	}
+
 	var faults []error
 	for _, op := range ops {
 		if len(faults) == faultsMax {
@@ -146,6 +148,7 @@ func alterOne(scope Scope, next map[string]string, op Op) error {
 	case d.Type != List:
 		return &Error{Kind: KindNotList, Name: op.Name}
 	}
+
 	value, stored := next[op.Name]
 	if !stored {
 		value = d.Default

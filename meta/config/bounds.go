@@ -70,13 +70,17 @@ func (r *Resolver) CheckGroup(overrides map[string]string) error {
 					Reason: "must be " + rangeText(low, high) + ", as the broker's settings say"})
 			}
 		}
+
 		if session, ok := sessionOf(d.Name); ok {
-			if interval, timeout := r.groupValue(d.Name, overrides).Number, r.groupValue(session, overrides).Number; interval >= timeout {
+			interval := r.groupValue(d.Name, overrides).Number
+			timeout := r.groupValue(session, overrides).Number
+			if interval >= timeout {
 				conflicts = append(conflicts, &Error{Kind: KindConflict, Name: d.Name, Reason: fmt.Sprintf(
 					"%d must be below %s, %d, or members would be removed between two heartbeats: set both", interval, session, timeout)})
 			}
 		}
 	}
+
 	if len(faults) > 0 {
 		return join(faults)
 	}
@@ -98,7 +102,8 @@ func (p *brokerParser) compareGroupBounds() {
 		}
 		name := d.Synonyms[0].Name
 		lowName, highName := boundNames(d.Name)
-		switch low, high := boundsOf(d.Name, p.value); {
+		low, high := boundsOf(d.Name, p.value)
+		switch {
 		case low > high:
 			p.fault(lowName, "is above "+highName)
 		case p.value(name).Number > high && low == math.MinInt64:
@@ -108,6 +113,7 @@ func (p *brokerParser) compareGroupBounds() {
 		case p.value(name).Number < low || p.value(name).Number > high:
 			p.fault(name, "must be from "+lowName+" to "+highName)
 		}
+
 		if session, ok := sessionOf(name); ok && p.value(name).Number >= p.value(session).Number {
 			p.fault(name, "must be below "+session+", or members would be removed between two heartbeats")
 		}

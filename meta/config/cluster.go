@@ -102,7 +102,8 @@ const originCluster = "the cluster"
 func (p *brokerParser) cluster(listener *Listener) Cluster {
 	duration := func(name string, unit time.Duration) time.Duration {
 		n := p.value(name).Number
-		if d := BrokerDefinition(name); !p.isSet(name) {
+		if !p.isSet(name) {
+			d := BrokerDefinition(name)
 			n, _ = parseNumber(d.defaultFor(true), d.Type)
 		}
 		if n < 1 && p.clustered {
@@ -110,6 +111,7 @@ func (p *brokerParser) cluster(listener *Listener) Cluster {
 		}
 		return time.Duration(min(n, math.MaxInt64/int64(unit))) * unit
 	}
+
 	c := Cluster{
 		Enabled:              p.clustered,
 		Listener:             listener,
@@ -133,6 +135,7 @@ func (p *brokerParser) cluster(listener *Listener) Cluster {
 	if c.Enabled {
 		c.Addresses = p.peerAddresses()
 	}
+
 	if c.Enabled && c.SessionTimeout < 2*c.HeartbeatInterval {
 		p.fault(sessionTimeout, fmt.Sprintf("is %d and must be at least twice %s (%d), or one late heartbeat fences a healthy node",
 			c.SessionTimeout.Milliseconds(), heartbeatInterval, c.HeartbeatInterval.Milliseconds()))
@@ -182,6 +185,7 @@ func parsePeerAddress(element string) (string, error) {
 			return "", err
 		}
 	}
+
 	if ip, err := parseAddress(host); err == nil {
 		host = ip
 	} else {
@@ -191,6 +195,7 @@ func parsePeerAddress(element string) (string, error) {
 			return "", fmt.Errorf("%q is not HOST:PORT", element)
 		}
 	}
+
 	if isWildcard(host) || port == 0 {
 		return "", fmt.Errorf("other nodes cannot connect to %q: name the host and the port at which they reach it", element)
 	}
@@ -214,13 +219,15 @@ func (p *brokerParser) takePeerListener(
 		}
 	}
 	if host, port, err := splitHostPort(p.value(peerListen).Text); err == nil {
-		peers = append(peers, endpoint{peerListenerName, host, port})
+		peers = append(peers, endpoint{name: peerListenerName, host: host, port: port})
 	}
 	if len(peers) == 0 {
 		return clients, nil
 	}
+
 	e := peers[0]
-	switch protocol := protocols[e.name]; {
+	protocol := protocols[e.name]
+	switch {
 	case len(peers) > 1:
 		p.fault("listeners", "there is more than one peer listener: keep one of --peer-listen, the entry PEER and those in "+
 			"controller.listener.names")
@@ -234,6 +241,7 @@ func (p *brokerParser) takePeerListener(
 		p.fault("listeners", fmt.Sprintf("peer listener %s cannot speak %s: give every node --cluster-secret FILE or "+
 			"MILLRACE_CLUSTER_SECRET, which turns on mutual TLS between them instead", e.name, protocol))
 	}
+
 	a, ok := advertised[e.name]
 	delete(advertised, e.name)
 	if !ok && !isWildcard(e.host) {

@@ -8,8 +8,11 @@
 // the broker's static settings, and finally the table's default. Resolver does this lookup and returns a typed Topic or the
 // entries for DescribeConfigs.
 //
-// The package is pure: no files, no environment, no clock. Everything it returns is immutable.
-//
-// A cluster.Topic's Configs may hold inherited defaults (inherited.go). Read a value through the resolver or Override, and apply a
-// client's change with Image.Reconfigure.
+// Invariants:
+//   - The package is pure: no files, no environment, no clock. The caller gathers the settings.
+//   - Everything it returns is immutable, so goroutines share it without locks.
+//   - Every default in the table parses, so a lookup can always fall back on it.
+//   - Resolver skips a stored value that does not parse, since another version may have accepted it.
+//   - A cluster.Topic's Configs may hold inherited defaults (inherited.go). Read a value through the resolver or Override, and
+//     apply a client's change with Image.Reconfigure.
 package config

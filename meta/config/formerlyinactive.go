@@ -25,21 +25,28 @@ func waive(waived map[string]string, settings Settings, faults []error) bool {
 	had := len(waived)
 	for _, fault := range faults {
 		var e *Error
-		if !errors.As(fault, &e) || onceInactive(e.Name) == "" || e.Kind != KindInvalid && e.Kind != KindConflict {
+		if !errors.As(fault, &e) || onceInactive(e.Name) == "" {
 			continue
 		}
+		if e.Kind != KindInvalid && e.Kind != KindConflict {
+			continue
+		}
+
 		_, given := settings[e.Name]
-		_, gone := waived[e.Name]
+		_, alreadyWaived := waived[e.Name]
+		defaultAtFault := !given || alreadyWaived
 		for name, s := range settings {
 			d := BrokerDefinition(name)
-			meant := name == e.Name || (!given || gone) && onceInactive(name) == onceInactive(e.Name)
-			if !meant || d == nil || d.Type != Int && d.Type != Long {
+			blamed := name == e.Name || (defaultAtFault && onceInactive(name) == onceInactive(e.Name))
+			isInteger := d != nil && (d.Type == Int || d.Type == Long)
+			if !blamed || !isInteger {
 				continue
 			}
 			if _, err := (&Definition{Type: d.Type}).parse(s.Value); err == nil && waived[name] == "" {
 				waived[name] = e.Name + ": " + e.Reason
 			}
 		}
+
 		if len(waived) > had { // the other faults may follow from this one
 			return true
 		}

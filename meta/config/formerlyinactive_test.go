@@ -7,7 +7,7 @@ import (
 
 func TestOnceInactiveSettingsNeverStopAStart(t *testing.T) {
 	for _, d := range BrokerDefinitions() {
-		if onceInactive(d.Name) == "" || d.Type != Int && d.Type != Long {
+		if onceInactive(d.Name) == "" || (d.Type != Int && d.Type != Long) {
 			continue
 		}
 		for _, value := range []string{"-5", "0", "1", "2000000000"} {

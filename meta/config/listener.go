@@ -69,6 +69,7 @@ func parseEndpoints(list []string) ([]endpoint, error) {
 		if err != nil {
 			return nil, err
 		}
+
 		e := endpoint{name: strings.ToUpper(name), host: host, port: port}
 		for _, other := range endpoints {
 			if other.name == e.name {
@@ -77,6 +78,7 @@ func parseEndpoints(list []string) ([]endpoint, error) {
 		}
 		endpoints = append(endpoints, e)
 	}
+
 	if len(endpoints) == 0 {
 		return nil, errors.New("no listener is named")
 	}
@@ -95,7 +97,7 @@ func isWildcard(host string) bool {
 // IsLoopback reports whether host is reachable only from this machine.
 func IsLoopback(host string) bool {
 	a, err := netip.ParseAddr(host)
-	return host == "localhost" || err == nil && a.Unmap().IsLoopback()
+	return host == "localhost" || (err == nil && a.Unmap().IsLoopback())
 }
 
 // parseProtocols reads NAME:PROTOCOL,....
@@ -103,10 +105,12 @@ func parseProtocols(text string) (map[string]string, error) {
 	protocols := map[string]string{}
 	for element := range splitList(text) {
 		name, protocol, ok := strings.Cut(element, ":")
-		name, protocol = strings.ToUpper(strings.TrimSpace(name)), strings.ToUpper(strings.TrimSpace(protocol))
+		name = strings.ToUpper(strings.TrimSpace(name))
+		protocol = strings.ToUpper(strings.TrimSpace(protocol))
 		if !ok || name == "" {
 			return nil, fmt.Errorf("%q is not NAME:PROTOCOL", element)
 		}
+
 		switch protocol {
 		case plaintext, "SSL", "SASL_PLAINTEXT", "SASL_SSL":
 		default:
@@ -133,26 +137,31 @@ func (p *brokerParser) listeners() (listeners []Listener, peer *Listener) {
 		p.fault("listener.security.protocol.map", err.Error())
 		return nil, nil
 	}
+
 	advertised := map[string]endpoint{}
 	for _, e := range p.advertised() {
 		advertised[e.name] = e
 	}
-	bound, peer = p.takePeerListener(p.fitControllerListeners(bound, advertised), advertised, protocols)
+	bound = p.fitControllerListeners(bound, advertised)
+	bound, peer = p.takePeerListener(bound, advertised, protocols)
+
 	for i, e := range bound {
 		for _, other := range bound[:i] {
 			if e.conflicts(other) {
 				p.fault("listeners", fmt.Sprintf("listeners %s and %s both bind port %d", other.name, e.name, e.port))
 			}
 		}
+
 		l := Listener{Name: e.name, Protocol: protocols[e.name], Host: e.host, Port: e.port}
 		if l.Protocol == "" {
 			p.fault("listeners", fmt.Sprintf("listener %s has no protocol: add %s:PLAINTEXT to "+
 				"listener.security.protocol.map", e.name, e.name))
 		}
-		a, ok := advertised[e.name]
+
+		a, isAdvertised := advertised[e.name]
 		delete(advertised, e.name)
 		switch {
-		case ok:
+		case isAdvertised:
 		case e.host == "", isWildcard(e.host) && p.clustered:
 			a.port = e.port // Broker.OnHost or AsNode adds the host
 		case isWildcard(e.host):
@@ -168,6 +177,7 @@ func (p *brokerParser) listeners() (listeners []Listener, peer *Listener) {
 		l.AdvertisedHost, l.AdvertisedPort = a.host, a.port
 		listeners = append(listeners, l)
 	}
+
 	for name := range advertised {
 		p.fault("advertised.listeners", fmt.Sprintf("listener %s is advertised but not in listeners: add it there, or leave it out here; "+
 			"--listen replaces all listeners, and takes them as %[1]s://HOST:PORT,...", name))
@@ -206,9 +216,11 @@ func (b *Broker) AllListeners() []Listener {
 
 // listenersFor returns the listeners on which a setting listener.name.* can have an effect.
 func (b *Broker) listenersFor(name string) []Listener {
-	if _, setting := ofListener(name); strings.HasPrefix(setting, "ssl.") {
+	_, setting := ofListener(name)
+	if strings.HasPrefix(setting, "ssl.") {
 		return b.AllListeners()
-	} else if setting == proxyAddresses {
+	}
+	if setting == proxyAddresses {
 		list := slices.Clone(b.Listeners)
 		for _, l := range b.MQTT.Listeners {
 			list = append(list, Listener{Name: l.Name()})

@@ -179,13 +179,15 @@ func topicMQTT() *Definition {
 				return fmt.Errorf("%q would match no name: names are UTF-8 without control characters", filter)
 			}
 			for i, level := range levels {
-				if strings.ContainsAny(level, "+#") && level != "+" && (level != "#" || i < len(levels)-1) {
+				validWildcard := level == "+" || (level == "#" && i == len(levels)-1)
+				if strings.ContainsAny(level, "+#") && !validWildcard {
 					return fmt.Errorf("%q is not a topic filter: + and # must be whole levels, and # the last", filter)
 				}
 			}
 		}
 		return nil
 	}
+
 	return &Definition{Name: MQTTTopics, Type: List, Check: check, Valid: "FILTER,...",
 		Doc: "The MQTT topic filters whose messages are stored in this topic instead of the topic mqtt. " +
 			"If several topics match, the most specific filter wins. Every record of this topic is also delivered to MQTT " +

@@ -51,6 +51,7 @@ func whyIgnored(name string, s Setting) string {
 	case !s.Lenient || protects(name):
 		return ""
 	}
+
 	switch name {
 	case "port", "host.name", "listen":
 		return "ignored: the setting for this is listeners"
@@ -75,6 +76,7 @@ func protects(name string) bool {
 	if d := misspelled(name); d != nil && slices.ContainsFunc(wordsOf(d.Name), isSecurity) {
 		return true
 	}
+
 	words := wordsOf(name)
 	if len(words) > 0 && (words[0] == "kafka" || words[0] == "millrace") {
 		words = words[1:]

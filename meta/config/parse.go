@@ -16,7 +16,8 @@ import (
 func ParseBroker(settings Settings) (*Broker, error) { return parseBroker(settings, false) }
 
 func parseBroker(settings Settings, member bool) (*Broker, error) {
-	for waived := map[string]string{}; ; {
+	waived := map[string]string{}
+	for {
 		b, faults := parseWithout(settings, waived, member)
 		if len(faults) == 0 {
 			return b, nil
@@ -42,28 +43,35 @@ func parseWithout(settings Settings, waived map[string]string, member bool) (*Br
 			p.check(name, s)
 		}
 	}
+
 	p.fitMemory()
 	p.fitRequestQueue()
-	p.clustered = member || len(p.peerAddresses()) > 0 && !p.standsAlone()
+	p.clustered = member || (len(p.peerAddresses()) > 0 && !p.standsAlone())
 	if p.clustered {
 		p.fitQuorum()
 	}
+
 	b := p.broker()
-	b.given, b.settings, b.Notices = maps.Clone(settings), p.settings, p.notices
+	b.given = maps.Clone(settings)
+	b.settings = p.settings
+	b.Notices = p.notices
+
 	resolver := NewResolver(b, nil, nil)
-	b.Topic, b.Upkeep = resolver.Topic(nil), resolver.Upkeep()
+	b.Topic = resolver.Topic(nil)
+	b.Upkeep = resolver.Upkeep()
 	return b, p.faults
 }
 
 type brokerParser struct {
 	settings  Settings
-	values    map[string]Parsed
-	bad       map[string]bool
+	values    map[string]Parsed // The settings that are set and valid.
+	bad       map[string]bool   // The settings whose invalid value has been reported.
 	faults    []error
 	notices   []Notice
 	clustered bool
 }
 
+// check validates one setting on its own, and records either its value or a fault.
 func (p *brokerParser) check(name string, s Setting) {
 	d := BrokerDefinition(name)
 	if d == nil {
@@ -72,6 +80,7 @@ func (p *brokerParser) check(name string, s Setting) {
 		p.faults = append(p.faults, err)
 		return
 	}
+
 	v, err := d.parse(s.Value)
 	if err != nil {
 		e := *err.(*Error)
@@ -127,15 +136,18 @@ func (p *brokerParser) broker() *Broker {
 		AdminListenSet:       p.isSet("millrace.admin.listen"),
 		ReplicationFactorSet: p.isSet("default.replication.factor"),
 	}
+
 	p.topicDefaults(b)
 	p.requestLimits(b)
 	p.groups(b)
 	p.transactions(b)
 	p.quotas(b)
 	p.process(b)
+
 	b.Access = p.access(slices.Concat(b.Listeners, b.MQTT.tlsListeners()))
 	p.admin(b)
 	p.secureMQTT(b)
+
 	p.compare(b)
 	return b
 }
@@ -215,7 +227,8 @@ func (p *brokerParser) compare(b *Broker) {
 	for _, name := range slices.Sorted(maps.Keys(p.values)) {
 		listener, _ := ofListener(name)
 		ofController := slices.Contains(p.controllerListenerNames(), strings.ToUpper(listener))
-		switch reason := b.unfit(name, p.values[name].Text); {
+		reason := b.unfit(name, p.values[name].Text)
+		switch {
 		case reason == "":
 		case listener != "" && p.settings[name].Lenient && (!protects(name) || ofController):
 			p.notice(name, "ignored: "+reason)
@@ -223,6 +236,7 @@ func (p *brokerParser) compare(b *Broker) {
 			p.fault(name, reason)
 		}
 	}
+
 	if b.ConnectionsMax == 0 {
 		p.notice("max.connections", "0 lets no client connect; leave it out for no limit")
 	}
@@ -230,6 +244,7 @@ func (p *brokerParser) compare(b *Broker) {
 		p.notice("advertised.listeners",
 			"only this host can connect, since listeners defaults to loopback; Kafka's default is listeners=PLAINTEXT://:9092")
 	}
+
 	if b.GroupSessionMin > b.GroupSessionMax {
 		p.fault("group.min.session.timeout.ms", "is above group.max.session.timeout.ms: no member could join")
 	}
@@ -275,6 +290,7 @@ func (p *brokerParser) dataDirs() []string {
 			dirs = slices.Collect(splitList(p.value(name).Text))
 		}
 	}
+
 	if len(dirs) == 0 {
 		p.fault(name, "names no directory (a variable that is not set?); give it one or leave it out")
 		return []string{""}
@@ -282,13 +298,14 @@ func (p *brokerParser) dataDirs() []string {
 	if len(dirs) > dataDirsMax {
 		p.fault(name, fmt.Sprintf("names %d directories; the maximum is %d", len(dirs), dataDirsMax))
 	}
+
 	seen := map[string]bool{}
 	for _, dir := range dirs {
-		if clean := path.Clean(dir); seen[clean] {
+		clean := path.Clean(dir)
+		if seen[clean] {
 			p.fault(name, fmt.Sprintf("names %s twice: leave one out", clean))
-		} else {
-			seen[clean] = true
 		}
+		seen[clean] = true
 	}
 	return dirs
 }

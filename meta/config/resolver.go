@@ -54,22 +54,22 @@ func (r *Resolver) search(d *Definition, overrides map[string]string) []found {
 		}
 		if parsed, err := definition.parse(value); err == nil {
 			parsed.Number = scale(parsed.Number, factor)
-			all = append(all, found{SynonymValue{Name: definition.Name, Value: value, Source: source}, parsed})
+			all = append(all, found{SynonymValue: SynonymValue{Name: definition.Name, Value: value, Source: source}, parsed: parsed})
 		}
 	}
+
 	own := SourceTopic
 	if d.Scope == ScopeGroup {
 		own = SourceGroup
 	}
 	add(d, 1, overrides, own)
 	all = append(all, d.inherited(overrides, Inherited(d.Name))...)
-	for _, place := range []struct {
-		values map[string]string
-		source Source
-	}{{r.dynamic, SourceDynamicBroker}, {r.dynamicAll, SourceDynamicDefaultBroker}} {
-		for _, s := range d.Synonyms {
-			add(BrokerDefinition(s.Name), s.Factor, place.values, place.source)
-		}
+
+	for _, s := range d.Synonyms {
+		add(BrokerDefinition(s.Name), s.Factor, r.dynamic, SourceDynamicBroker)
+	}
+	for _, s := range d.Synonyms {
+		add(BrokerDefinition(s.Name), s.Factor, r.dynamicAll, SourceDynamicDefaultBroker)
 	}
 	for _, s := range d.Synonyms {
 		if setting, ok := r.static[s.Name]; ok {
@@ -216,11 +216,15 @@ func (r *Resolver) describe(definitions []*Definition, overrides map[string]stri
 		if least, set := overrides[RetentionBytesMin]; set && d.Name == RetentionBytes {
 			synonyms = append(synonyms, SynonymValue{Name: RetentionBytesMin, Value: least, Source: SourceInherited})
 		}
+
 		e := d.entry(synonyms)
 		if len(all) > 0 {
-			e.Value, e.Source = d.shown(&all[0]), all[0].Source
+			e.Value = d.shown(&all[0])
+			e.Source = all[0].Source
 		} else {
-			e.Value, e.Null, e.Source = d.Default, d.Null, SourceDefault
+			e.Value = d.Default
+			e.Null = d.Null
+			e.Source = SourceDefault
 		}
 		entries = append(entries, e)
 	}
@@ -258,6 +262,7 @@ func (r *Resolver) DescribeBroker(own bool) []Entry {
 				synonyms = append(synonyms, SynonymValue{Name: d.Name, Value: value, Source: source})
 			}
 		}
+
 		if own {
 			value, ok := r.dynamic[d.Name]
 			add(value, ok, SourceDynamicBroker)
@@ -267,17 +272,22 @@ func (r *Resolver) DescribeBroker(own bool) []Entry {
 			continue
 		}
 		add(value, ok, SourceDynamicDefaultBroker)
+
 		setting, ok := r.static[d.Name]
 		add(setting.Value, ok, SourceStaticBroker)
 		if !ok && (d.Name == "node.id" || d.Name == "broker.id") { // They mean the same, and tools read either.
 			add(r.nodeID(d.Name))
 		}
 		add(d.defaultFor(r.clustered), !d.Null, SourceDefault)
+
 		e := d.entry(synonyms)
 		if len(synonyms) > 0 {
-			e.Value, e.Null, e.Source = synonyms[0].Value, synonyms[0].Null, synonyms[0].Source
+			e.Value = synonyms[0].Value
+			e.Null = synonyms[0].Null
+			e.Source = synonyms[0].Source
 		} else {
-			e.Null, e.Source = true, SourceDefault
+			e.Null = true
+			e.Source = SourceDefault
 		}
 		entries = append(entries, e)
 	}

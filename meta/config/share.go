@@ -107,7 +107,8 @@ func OfShareGroups(configs map[string]string) string {
 func shareNumbers() (group, broker []*Definition) {
 	add := func(name, value string, floor int64, low, high, doc string) {
 		d := numbered(name, Int, value, floor, "group."+name, doc)
-		group, broker = append(group, d), append(broker, bounded(d, floor, low, high)...)
+		group = append(group, d)
+		broker = append(broker, bounded(d, floor, low, high)...)
 	}
 	add("share.session.timeout.ms", "45000", 1, "45000", "60000",
 		"How long the coordinator waits for a heartbeat before it removes a member from a share group.")
@@ -117,6 +118,7 @@ func shareNumbers() (group, broker []*Definition) {
 	add("share.delivery.count.limit", "5", 2, "2", "10", "The maximum number of delivery attempts for a record.")
 	add("share.partition.max.record.locks", "2000", 100, "100", "4000",
 		"The maximum number of records per partition that the members of a share group may have acquired at a time.")
+
 	for _, d := range broker {
 		switch { // Kafka's own ceilings; a delivery count is 16 bits on the wire
 		case strings.HasSuffix(d.Name, "delivery.count.limit"):
@@ -170,7 +172,9 @@ func brokerShareGroups() []*Definition {
 
 func deadLetterTopic(v Parsed) error {
 	illegal := func(c rune) bool {
-		return !(c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' || c == '.' || c == '_' || c == '-')
+		letter := (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z')
+		digit := c >= '0' && c <= '9'
+		return !letter && !digit && c != '.' && c != '_' && c != '-'
 	}
 	switch {
 	case strings.HasPrefix(v.Text, "__"):
@@ -182,7 +186,8 @@ func deadLetterTopic(v Parsed) error {
 }
 
 func parseOffsetReset(text string) (OffsetReset, time.Duration, error) {
-	switch period, byDuration := strings.CutPrefix(text, "by_duration:"); {
+	period, byDuration := strings.CutPrefix(text, "by_duration:")
+	switch {
 	case text == "latest":
 		return ResetLatest, 0, nil
 	case text == "earliest":
@@ -199,21 +204,29 @@ func parseOffsetReset(text string) (OffsetReset, time.Duration, error) {
 func parseISODuration(text string) (time.Duration, bool) {
 	rest, ok := strings.CutPrefix(strings.ToUpper(text), "P")
 	days, clock, timed := strings.Cut(rest, "T")
-	if !ok || rest == "" || timed && clock == "" {
+	if !ok || rest == "" || (timed && clock == "") {
 		return 0, false
 	}
+
 	seconds := 0.0
+	// take consumes a leading number with its unit. Malformed text is left in place, which fails the parse at the end.
 	take := func(from *string, unit string, factor float64) {
-		if number, after, found := strings.Cut(*from, unit); found && strings.Trim(number, "0123456789.") == "" {
-			if n, err := strconv.ParseFloat(number, 64); err == nil && (unit == "S" || !strings.Contains(number, ".")) {
-				seconds, *from = seconds+n*factor, after
-			}
+		number, after, found := strings.Cut(*from, unit)
+		if !found || strings.Trim(number, "0123456789.") != "" {
+			return
 		}
+		n, err := strconv.ParseFloat(number, 64)
+		if err != nil || (unit != "S" && strings.Contains(number, ".")) {
+			return
+		}
+		seconds += n * factor
+		*from = after
 	}
 	take(&days, "D", 86_400)
 	take(&clock, "H", 3600)
 	take(&clock, "M", 60)
 	take(&clock, "S", 1)
+
 	const century = 100 * 365 * 86_400
 	return time.Duration(min(seconds, century) * float64(time.Second)), days == "" && clock == ""
 }

@@ -115,8 +115,9 @@ func knownMechanism(name string) bool {
 func withoutMechanism(setting string) string {
 	mechanism, rest, _ := strings.Cut(setting, ".")
 	ofAny := rest == "sasl.jaas.config" || rest == "sasl.server.callback.handler.class" || rest == "connections.max.reauth.ms"
-	if ofAny && mechanism == strings.ToLower(mechanism) && knownMechanism(strings.ToUpper(mechanism)) ||
-		mechanism == "oauthbearer" && (strings.HasPrefix(rest, oauth) || rest == GroupsClaim) {
+	known := mechanism == strings.ToLower(mechanism) && knownMechanism(strings.ToUpper(mechanism))
+	ofOAuth := strings.HasPrefix(rest, oauth) || rest == GroupsClaim
+	if (ofAny && known) || (ofOAuth && mechanism == "oauthbearer") {
 		return rest
 	}
 	return setting
@@ -159,13 +160,23 @@ func checkBootstrapUsers(v Parsed) error {
 
 func checkKeysURL(v Parsed) error {
 	u, err := url.Parse(v.Text)
-	isValid := err == nil &&
-		(u.Scheme == "file" && u.Host == "" || u.Scheme == "https" && u.Host != "" || u.Scheme == "http" && IsLoopback(u.Hostname()))
-	if !isValid {
+	if err != nil || !isSafeKeySource(u) {
 		return errors.New("expected https://HOST/PATH or file:PATH; http is only accepted on loopback, since whoever can " +
 			"replace the keys can log in")
 	}
 	return nil
+}
+
+func isSafeKeySource(u *url.URL) bool {
+	switch u.Scheme {
+	case "file":
+		return u.Host == ""
+	case "https":
+		return u.Host != ""
+	case "http":
+		return IsLoopback(u.Hostname())
+	}
+	return false
 }
 
 func checkJAAS(v Parsed) error {

@@ -118,10 +118,20 @@ const keyAdvice = "must not hold a key: put that into a file, and name the file 
 
 // tier parses the tiered storage settings. Its errors omit the value, since people put access keys into URLs.
 func (p *brokerParser) tier() Tier {
-	t := Tier{URL: p.value(TierURL).Text, Endpoint: p.value(TierEndpoint).Text, Region: p.value(TierRegion).Text,
-		Credentials: p.value(TierCredentials).Text, CA: p.value(TierCA).Text, CacheBytes: p.value("millrace.tier.cache.bytes").Number,
-		Addressing: p.value(tierAddressing).Text, Encryption: p.value(tierEncryption).Text, KMSKeyID: p.value(tierKMSKeyID).Text}
-	switch enable := p.value(tierEnable).Bool; {
+	t := Tier{
+		URL:         p.value(TierURL).Text,
+		Endpoint:    p.value(TierEndpoint).Text,
+		Region:      p.value(TierRegion).Text,
+		Credentials: p.value(TierCredentials).Text,
+		CA:          p.value(TierCA).Text,
+		CacheBytes:  p.value("millrace.tier.cache.bytes").Number,
+		Addressing:  p.value(tierAddressing).Text,
+		Encryption:  p.value(tierEncryption).Text,
+		KMSKeyID:    p.value(tierKMSKeyID).Text,
+	}
+
+	enable := p.value(tierEnable).Bool
+	switch {
 	case t.URL != "" && p.isSet(tierEnable) && !enable:
 		p.fault(tierEnable, "is false, but "+TierURL+" names a store: leave one of them out")
 	case t.URL != "":
@@ -134,6 +144,7 @@ func (p *brokerParser) tier() Tier {
 	default:
 		t.Enabled = enable
 	}
+
 	if strings.ContainsAny(t.Endpoint, "@?") {
 		p.fault(TierEndpoint, keyAdvice)
 	}
@@ -143,6 +154,7 @@ func (p *brokerParser) tier() Tier {
 	if t.KMSKeyID != "" && t.Encryption != "sse-kms" {
 		p.fault(tierKMSKeyID, "needs "+tierEncryption+"=sse-kms")
 	}
+
 	for _, name := range []string{TierEndpoint, TierRegion, TierCredentials, TierCA, tierAddressing, tierEncryption, tierKMSKeyID} {
 		if p.isSet(name) && p.value(name).Text != "" && t.Bucket == "" {
 			p.notice(name, "ignored: "+TierURL+" names no S3 bucket")
@@ -153,7 +165,8 @@ func (p *brokerParser) tier() Tier {
 
 func (t *Tier) parseURL() error {
 	u, err := url.Parse(t.URL)
-	switch lower := strings.ToLower(t.URL); {
+	lower := strings.ToLower(t.URL)
+	switch {
 	case regexp.MustCompile(`^(az|azblob|azure|abfss?|wasbs?):|^https?:.*\.core\.windows\.net`).MatchString(lower):
 		return errors.New("names Azure Storage, which has no S3 interface: put an S3 gateway in front of it, or mount a " +
 			"share for file:///PATH")
@@ -161,7 +174,7 @@ func (t *Tier) parseURL() error {
 		return errors.New("must be s3://BUCKET/PREFIX; the server's address belongs in " + TierEndpoint)
 	case strings.HasPrefix(lower, "s3:") && strings.Contains(t.URL, "@"):
 		return errors.New(keyAdvice)
-	case err != nil || u.Opaque != "" || strings.ContainsAny(t.URL, "?#") || u.Scheme != "s3" && u.Scheme != "file":
+	case err != nil || u.Opaque != "" || strings.ContainsAny(t.URL, "?#") || (u.Scheme != "s3" && u.Scheme != "file"):
 		return errors.New("must be s3://BUCKET/PREFIX or file:///PATH")
 	case u.Scheme == "file" && (u.Host != "" || !path.IsAbs(u.Path)):
 		return errors.New("needs an absolute path, so three slashes: file:///PATH")
@@ -172,7 +185,9 @@ func (t *Tier) parseURL() error {
 		return errors.New("must be s3://BUCKET/PREFIX, where a bucket has 3 to 63 letters, digits, dots or hyphens; " +
 			"a server's address belongs in " + TierEndpoint)
 	}
-	t.Bucket, t.Prefix = u.Host, strings.Trim(u.Path, "/")
+
+	t.Bucket = u.Host
+	t.Prefix = strings.Trim(u.Path, "/")
 	if t.Prefix != "" && path.Clean("/"+t.Prefix) != "/"+t.Prefix {
 		return errors.New("has a prefix with an empty part, or a part of dots")
 	}

@@ -65,12 +65,14 @@ func (r *Resolver) TLS(l Listener) TLS {
 		}
 		return cmp.Or(own, r.broker(name).Text)
 	})
+
 	file := func(name string) string {
 		if r.broker(prefix+name).Text != "" {
 			name = prefix + name
 		}
 		_, own := r.dynamic[name]
-		if _, all := r.dynamicAll[name]; own || all {
+		_, all := r.dynamicAll[name]
+		if own || all {
 			return ""
 		}
 		return r.static[name].File
@@ -112,26 +114,31 @@ func (t TLS) Restrict(c *tls.Config) error {
 			return fmt.Errorf("protocol %q is unknown: use TLSv1.2, TLSv1.3 or both", name)
 		}
 	}
-	suites, modern := tls.CipherSuites(), map[string]bool{}
+
+	suites := tls.CipherSuites()
+	tls13Suites := map[string]bool{}
 	for name := range splitList(t.CipherSuites) {
-		switch i := slices.IndexFunc(suites, func(s *tls.CipherSuite) bool { return s.Name == name }); {
+		i := slices.IndexFunc(suites, func(s *tls.CipherSuite) bool { return s.Name == name })
+		switch {
 		case i < 0:
 			return fmt.Errorf("cipher suite %q is unknown or insecure: remove it from ssl.cipher.suites", name)
 		case suites[i].SupportedVersions[0] == tls.VersionTLS13:
-			modern[name] = true
+			tls13Suites[name] = true
 		default:
 			c.CipherSuites = append(c.CipherSuites, suites[i].ID)
 		}
 	}
-	if len(modern) == 1 || len(modern) == 2 {
+	if len(tls13Suites) == 1 || len(tls13Suites) == 2 {
 		return errors.New("the suites of TLS 1.3 cannot be chosen: list all or none of TLS_AES_128_GCM_SHA256, " +
 			"TLS_AES_256_GCM_SHA384 and TLS_CHACHA20_POLY1305_SHA256")
 	}
+
+	// The range of versions starts empty, and each usable version widens it.
 	c.MinVersion, c.MaxVersion = tls.VersionTLS13, tls.VersionTLS12
 	if slices.Contains(protocols, "TLSv1.2") && (t.CipherSuites == "" || len(c.CipherSuites) > 0) {
 		c.MinVersion = tls.VersionTLS12
 	}
-	if slices.Contains(protocols, "TLSv1.3") && (t.CipherSuites == "" || len(modern) > 0) {
+	if slices.Contains(protocols, "TLSv1.3") && (t.CipherSuites == "" || len(tls13Suites) > 0) {
 		c.MaxVersion = tls.VersionTLS13
 	}
 	if c.MinVersion > c.MaxVersion {

@@ -16,17 +16,16 @@ func (d *Definition) parse(value string) (Parsed, error) {
 	if len(value) > valueBytesMax {
 		return Parsed{}, d.invalid(value, fmt.Sprintf("longer than %d bytes", valueBytesMax))
 	}
+
 	v := Parsed{Text: strings.TrimSpace(value)}
 	var ok bool
 	switch d.Type {
 	case Bool:
 		switch strings.ToLower(v.Text) {
 		case "true":
-			v.Bool, ok = true, true
+			v.Bool = true
 		case "false":
-			ok = true
-		}
-		if !ok {
+		default:
 			return v, d.invalid(value, "expected true or false")
 		}
 	case Int, Short, Long:
@@ -48,6 +47,7 @@ func (d *Definition) parse(value string) (Parsed, error) {
 			}
 		}
 	}
+
 	if d.Check != nil {
 		if err := d.Check(v); err != nil {
 			return v, d.invalid(value, err.Error())
