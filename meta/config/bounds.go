@@ -33,10 +33,10 @@ func boundsOf(name string, setting func(name string) Parsed) (low, high int64) {
 func bounded(config *Definition, floor int64, low, high string) []*Definition {
 	lowName, highName := boundNames(config.Name)
 	return []*Definition{
-		numbered("group."+config.Name, config.Type, config.Default, floor, "",
+		numbered("group."+config.Name, config.Type, config.Default, floor,
 			"Default of "+config.Name+" for groups that do not set it. "+config.Doc),
-		numbered(lowName, Int, low, floor, "", "The lowest "+config.Name+" that a group may set."),
-		numbered(highName, Int, high, floor, "", "The highest "+config.Name+" that a group may set."),
+		numbered(lowName, Int, low, floor, "The lowest "+config.Name+" that a group may set."),
+		numbered(highName, Int, high, floor, "The highest "+config.Name+" that a group may set."),
 	}
 }
 

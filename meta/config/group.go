@@ -19,12 +19,12 @@ type Group struct {
 // groupTable lists the configs of groups of every kind.
 func groupTable() []*Definition {
 	list := []*Definition{
-		numbered("consumer.session.timeout.ms", Int, "45000", 1, "group.consumer.session.timeout.ms",
-			"How long the coordinator waits for a member's heartbeat before it removes the member from the group."),
-		numbered("consumer.heartbeat.interval.ms", Int, "5000", 1, "group.consumer.heartbeat.interval.ms",
-			"How often members of the group are told to send heartbeats."),
-		numbered("consumer.assignment.interval.ms", Int, "1000", 0, "group.consumer.assignment.interval.ms",
-			"The minimum time between two computations of the group's assignment. Changes within that time are handled together."),
+		withSynonym("group.consumer.session.timeout.ms", numbered("consumer.session.timeout.ms", Int, "45000", 1,
+			"How long the coordinator waits for a member's heartbeat before it removes the member from the group.")),
+		withSynonym("group.consumer.heartbeat.interval.ms", numbered("consumer.heartbeat.interval.ms", Int, "5000", 1,
+			"How often members of the group are told to send heartbeats.")),
+		withSynonym("group.consumer.assignment.interval.ms", numbered("consumer.assignment.interval.ms", Int, "1000", 0,
+			"The minimum time between two computations of the group's assignment. Changes within that time are handled together.")),
 	}
 	streams, _ := streamsConfigs()
 	list = slices.Concat(list, shareGroupConfigs(), streams)
@@ -40,27 +40,27 @@ func groupTable() []*Definition {
 func brokerConsumerGroups() []*Definition {
 	policy, policyValid := oneOf("bidirectional", "upgrade", "downgrade", "disabled")
 	return []*Definition{
-		numbered("group.consumer.session.timeout.ms", Int, "45000", 1, "",
+		numbered("group.consumer.session.timeout.ms", Int, "45000", 1,
 			"How long the coordinator waits for a heartbeat before it removes a member from a group that uses the consumer protocol."),
-		numbered("group.consumer.min.session.timeout.ms", Int, "45000", 1, "",
+		numbered("group.consumer.min.session.timeout.ms", Int, "45000", 1,
 			"The lowest consumer.session.timeout.ms that a group may set."),
-		numbered("group.consumer.max.session.timeout.ms", Int, "60000", 1, "",
+		numbered("group.consumer.max.session.timeout.ms", Int, "60000", 1,
 			"The highest consumer.session.timeout.ms that a group may set."),
-		numbered("group.consumer.heartbeat.interval.ms", Int, "5000", 1, "",
+		numbered("group.consumer.heartbeat.interval.ms", Int, "5000", 1,
 			"How often members of groups that use the consumer protocol are told to send heartbeats."),
-		numbered("group.consumer.min.heartbeat.interval.ms", Int, "5000", 1, "",
+		numbered("group.consumer.min.heartbeat.interval.ms", Int, "5000", 1,
 			"The lowest consumer.heartbeat.interval.ms that a group may set."),
-		numbered("group.consumer.max.heartbeat.interval.ms", Int, "15000", 1, "",
+		numbered("group.consumer.max.heartbeat.interval.ms", Int, "15000", 1,
 			"The highest consumer.heartbeat.interval.ms that a group may set."),
-		dynamic(numbered("group.consumer.assignment.interval.ms", Int, "1000", 0, "",
+		dynamic(numbered("group.consumer.assignment.interval.ms", Int, "1000", 0,
 			"The minimum time between two computations of a group's assignment. Changes within that time are handled together.")),
-		numbered("group.consumer.min.assignment.interval.ms", Int, "0", 0, "",
+		numbered("group.consumer.min.assignment.interval.ms", Int, "0", 0,
 			"The lowest consumer.assignment.interval.ms that a group may set."),
-		numbered("group.consumer.max.assignment.interval.ms", Int, "15000", 0, "",
+		numbered("group.consumer.max.assignment.interval.ms", Int, "15000", 0,
 			"The highest consumer.assignment.interval.ms that a group may set."),
-		numbered("group.consumer.regex.refresh.interval.ms", Int, "600000", 10_000, "",
+		numbered("group.consumer.regex.refresh.interval.ms", Int, "600000", 10_000,
 			"How often the regular expressions of subscriptions are matched again while no topic is created or deleted."),
-		numbered("group.consumer.max.size", Int, "2147483647", 1, "",
+		numbered("group.consumer.max.size", Int, "2147483647", 1,
 			"The maximum number of members in a group that uses the consumer protocol."),
 		checked(&Definition{Name: "group.consumer.assignors", Type: List, Default: "uniform,range",
 			Doc: "The server-side partition assignors available to groups that use the consumer protocol. " +

@@ -106,7 +106,7 @@ func OfShareGroups(configs map[string]string) string {
 // shareNumbers returns the numeric share group configs, and the broker settings that hold their defaults and bounds.
 func shareNumbers() (group, broker []*Definition) {
 	add := func(name, value string, floor int64, low, high, doc string) {
-		d := numbered(name, Int, value, floor, "group."+name, doc)
+		d := withSynonym("group."+name, numbered(name, Int, value, floor, doc))
 		group = append(group, d)
 		broker = append(broker, bounded(d, floor, low, high)...)
 	}
@@ -162,7 +162,7 @@ func brokerShareGroups() []*Definition {
 	_, numbers := shareNumbers()
 	return append(numbers,
 		limited("group.share.max.size", Int, "200", 1, 1000, "The maximum number of members in a share group."),
-		numbered("group.share.max.share.sessions", Int, "2000", 1, "",
+		numbered("group.share.max.share.sessions", Int, "2000", 1,
 			"The maximum number of share consumers that may fetch from this broker at a time."),
 		dynamic(&Definition{Name: DeadLetterPrefix, Type: String, Default: "dlq.",
 			Doc: "The prefix that the name of a dead-letter topic must have. It limits where dead letters can go, since the " +

@@ -65,7 +65,7 @@ func OfLaterStreamsGroups(configs map[string]string) string {
 // streamsConfigs lists the configs of streams groups, and the broker's settings for them.
 func streamsConfigs() (group, broker []*Definition) {
 	add := func(name, value string, floor int64, low, high, doc string) (fallback *Definition) {
-		d := numbered(name, Int, value, floor, "group."+name, doc)
+		d := withSynonym("group."+name, numbered(name, Int, value, floor, doc))
 		settings := bounded(d, floor, low, high)
 		group = append(group, d)
 		for _, s := range settings {
@@ -87,19 +87,19 @@ func streamsConfigs() (group, broker []*Definition) {
 	add("streams.task.offset.interval.ms", "60000", 1, "15000", "",
 		"How often members of a streams group report the offsets of their state, by which the broker finds the best place for a task.")
 	unlisted(group[len(group)-1])
-	lag := numbered("streams.acceptable.recovery.lag", Long, "10000", 0, "group.streams.acceptable.recovery.lag",
-		"The lag in records up to which a task's state counts as caught up. It is passed on to the members of a streams group.")
+	lag := withSynonym("group.streams.acceptable.recovery.lag", numbered("streams.acceptable.recovery.lag", Long, "10000", 0,
+		"The lag in records up to which a task's state counts as caught up. It is passed on to the members of a streams group."))
 	tags := &Definition{Name: rackTags, Type: List, Check: tagKeys, Synonyms: []Synonym{{Name: "group." + rackTags, Factor: 1}},
 		Doc: "The client tags (client.tag.KEY) in whose values a task and its standbys should differ."}
 	group = append(group, unlisted(lag), tags,
 		&Definition{Name: "streams.assignor.name", Type: String, Default: "sticky", Standing: Refused,
 			Reason: "the only task assignor is sticky, and Java classes cannot be loaded: leave it out",
 			Doc:    "The task assignor of a streams group. Only the default is accepted, because Java classes cannot be loaded."},
-		unlisted(without(numbered("streams.num.warmup.replicas", Int, "2", 0, "",
+		unlisted(without(numbered("streams.num.warmup.replicas", Int, "2", 0,
 			"The number of warm-up tasks of a streams group. Accepted, and changes nothing: the broker assigns only standbys."))))
 	return group, append(broker, bounded(lag, 0, "", "")[0],
 		&Definition{Name: "group." + rackTags, Type: List, Doc: "Default of " + rackTags + " for groups that do not set it. " + tags.Doc},
-		numbered("group.streams.max.size", Int, "2147483647", 1, "", "The maximum number of members in a streams group."))
+		numbered("group.streams.max.size", Int, "2147483647", 1, "The maximum number of members in a streams group."))
 }
 
 func tagKeys(v Parsed) error {

@@ -58,7 +58,7 @@ func limited(name string, t Type, value string, low, high int64, doc string) *De
 
 func brokerIdentity() []*Definition {
 	return []*Definition{
-		ranked(High, numbered("node.id", Int, "1", 0, "", "The id of this broker, which must be unique in the cluster. "+
+		ranked(High, numbered("node.id", Int, "1", 0, "The id of this broker, which must be unique in the cluster. "+
 			"It is stored in the data directory. If it is not set, a new node is assigned a free id when it joins a cluster.")),
 		ranked(High, &Definition{Name: "broker.id", Type: Int, Null: true,
 			Doc: "The older name of node.id. If both are set they must be equal; -1 means not set."}),
@@ -76,7 +76,7 @@ func brokerIdentity() []*Definition {
 		{Name: cordonedDirs, Type: List, Default: "", Dynamic: true,
 			Doc: "The directories in log.dirs that receive no new partitions. * means all of them, in which case no topic " +
 				"can be created. Existing partitions stay and are still served."},
-		unlisted(dynamic(numbered("replica.alter.log.dirs.io.max.bytes.per.second", Long, "9223372036854775807", 1, "",
+		unlisted(dynamic(numbered("replica.alter.log.dirs.io.max.bytes.per.second", Long, "9223372036854775807", 1,
 			"The rate limit, in bytes per second, for moving partitions between data directories. It does not slow down producers."))),
 		ranked(High, &Definition{Name: "log.dir", Type: String, Default: "millrace-data",
 			Doc: "The data directory, used if log.dirs is not set. A relative path is resolved against the working directory."}),
@@ -113,19 +113,19 @@ func brokerTopics() []*Definition {
 				"POLICY is the cleanup.policy; what is left out takes the broker's default."},
 			checkBootstrapTopics, "NAME[:PARTITIONS[:REPLICAS[:POLICY]]],..."),
 		ranked(High, &Definition{Name: "delete.topic.enable", Type: Bool, Default: "true", Doc: "Whether topics can be deleted."}),
-		numbered("log.retention.check.interval.ms", Long, "300000", 1, "",
+		numbered("log.retention.check.interval.ms", Long, "300000", 1,
 			"How often the broker checks for segments that retention should delete."),
 		{Name: "log.cleaner.enable", Type: Bool, Default: "true",
 			Doc: "Whether log compaction runs. If false, topics with cleanup.policy=compact keep growing."},
-		dynamic(numbered("log.cleaner.backoff.ms", Long, "15000", 1, "", "How often the broker checks for partitions to compact.")),
-		dynamic(numbered("log.cleaner.dedupe.buffer.size", Long, "134217728", 1<<20, "",
+		dynamic(numbered("log.cleaner.backoff.ms", Long, "15000", 1, "How often the broker checks for partitions to compact.")),
+		dynamic(numbered("log.cleaner.dedupe.buffer.size", Long, "134217728", 1<<20,
 			"The memory limit, in bytes, for the keys of one compaction. Each key uses 24 bytes, plus half as much again "+
 				"while the key table grows. A partition with more keys is compacted in several passes.")),
 		checked(&Definition{Name: "log.cleaner.io.max.bytes.per.second", Type: Double, Default: "1.7976931348623157E308", Dynamic: true,
 			Doc: "The rate limit, in bytes per second, for the reads and writes of compaction."}, rate, "[1024,...]"),
-		ranked(Low, dynamic(numbered("producer.id.expiration.ms", Int, "86400000", 1, "",
+		ranked(Low, dynamic(numbered("producer.id.expiration.ms", Int, "86400000", 1,
 			"How long a partition keeps the state of an idempotent producer that has stopped sending."))),
-		dynamic(numbered("millrace.scrub.period.ms", Long, "1209600000", 0, "",
+		dynamic(numbered("millrace.scrub.period.ms", Long, "1209600000", 0,
 			"The time within which the scrubber verifies every stored record, and has damage repaired. It reads each data "+
 				"directory twice in that time. 0 turns it off.")),
 	}
@@ -155,7 +155,7 @@ func brokerNetwork() []*Definition {
 				"request closes its connection, with a warning that names the client. `millrace top` lists these clients either way."},
 		limited("max.incremental.fetch.session.cache.slots", Int, "1000", 0, 1_000_000,
 			"The maximum number of incremental fetch sessions kept for clients."),
-		numbered("connections.max.idle.ms", Long, "600000", -1, "",
+		numbered("connections.max.idle.ms", Long, "600000", -1,
 			"How long a connection may be idle before it is closed; -1 keeps it forever."),
 		dynamic(limited("max.connections", Int, "2147483647", 0, math.MaxInt32,
 			"The maximum number of open connections. The process's limit on open files also applies.")),
@@ -196,18 +196,18 @@ func brokerQuotas() []*Definition {
 func brokerGroups() []*Definition {
 	positive, positiveValid := atLeast(1)
 	list := []*Definition{
-		numbered("group.min.session.timeout.ms", Int, "6000", 0, "", "The shortest session timeout that a member of a group may ask for."),
-		numbered("group.max.session.timeout.ms", Int, "1800000", 0, "",
+		numbered("group.min.session.timeout.ms", Int, "6000", 0, "The shortest session timeout that a member of a group may ask for."),
+		numbered("group.max.session.timeout.ms", Int, "1800000", 0,
 			"The longest session timeout that a member of a group may ask for."),
-		numbered("group.initial.rebalance.delay.ms", Int, "3000", 0, "",
+		numbered("group.initial.rebalance.delay.ms", Int, "3000", 0,
 			"How long the first rebalance of an empty group waits for more members. "+
 				"The wait is extended while members keep joining, up to their rebalance timeout."),
-		numbered("group.max.size", Int, "2147483647", 1, "", "The maximum number of members in a classic group."),
-		ranked(High, numbered("offset.metadata.max.bytes", Int, "4096", 0, "",
+		numbered("group.max.size", Int, "2147483647", 1, "The maximum number of members in a classic group."),
+		ranked(High, numbered("offset.metadata.max.bytes", Int, "4096", 0,
 			"The maximum length of the metadata string that a client commits with an offset.")),
-		ranked(High, numbered("offsets.retention.minutes", Int, "10080", 1, "",
+		ranked(High, numbered("offsets.retention.minutes", Int, "10080", 1,
 			"How long committed offsets are kept after their group becomes empty or, if it never had members, after they were committed.")),
-		ranked(High, numbered("offsets.retention.check.interval.ms", Long, "600000", 1, "",
+		ranked(High, numbered("offsets.retention.check.interval.ms", Long, "600000", 1,
 			"How often the coordinator checks for expired offsets.")),
 		{Name: "transaction.max.timeout.ms", Type: Int, Default: "900000", Importance: High, Check: positive, Valid: positiveValid,
 			Doc: "The longest transaction.timeout.ms that a producer may ask for. " +

@@ -25,7 +25,7 @@ func topicKafka3() []*Definition {
 		return nil
 	}
 
-	difference := numbered(timestampDifference, Long, "", 0, "",
+	difference := numbered(timestampDifference, Long, "", 0,
 		"Replaces each of message.timestamp.before.max.ms and message.timestamp.after.max.ms for which neither the topic nor "+
 			"the broker sets a limit."+origin)
 	difference.Null = true

@@ -95,16 +95,19 @@ func checked(d *Definition, check func(Parsed) error, valid string) *Definition 
 	return d
 }
 
-// numbered defines a numeric setting with the minimum low and an optional synonym.
-func numbered(name string, t Type, value string, low int64, synonym, doc string) *Definition {
-	check, valid := atLeast(low)
-	d := &Definition{Name: name, Type: t, Default: value, Check: check, Valid: valid, Doc: doc}
-	if synonym != "" {
-		d.Synonyms = []Synonym{{Name: synonym, Factor: 1}}
-	}
+// numbered defines a numeric setting that has a minimum and no maximum.
+func numbered(name string, t Type, defaultValue string, minimum int64, doc string) *Definition {
+	check, valid := atLeast(minimum)
+	return &Definition{Name: name, Type: t, Default: defaultValue, Check: check, Valid: valid, Doc: doc}
+}
+
+// withSynonym names the broker setting that supplies the default of the topic or group config d.
+func withSynonym(name string, d *Definition) *Definition {
+	d.Synonyms = []Synonym{{Name: name, Factor: 1}}
 	return d
 }
 
+// without marks a setting as accepted but without effect.
 func without(d *Definition) *Definition {
 	d.Standing = NoMeaning
 	return d
@@ -149,8 +152,8 @@ func topicMessages() []*Definition {
 	timestamp, timestampValid := oneOf("CreateTime", "LogAppendTime")
 	decompressed, decompressedValid := between(1, 2147483639)
 	return []*Definition{
-		numbered("max.message.bytes", Int, strconv.Itoa(messageBytesDefault), 0, "message.max.bytes",
-			"The largest batch that a producer may send, in bytes on the wire (after compression, if any)."),
+		withSynonym("message.max.bytes", numbered("max.message.bytes", Int, strconv.Itoa(messageBytesDefault), 0,
+			"The largest batch that a producer may send, in bytes on the wire (after compression, if any).")),
 		checked(&Definition{Name: "max.decompressed.message.bytes", Type: Int, Default: strconv.Itoa(decompressedBytesDefault),
 			Synonyms: same("max.decompressed.message.bytes"),
 			Doc: "The largest size of a record after decompression, in bytes; a larger record is refused as invalid. " +
@@ -161,10 +164,10 @@ func topicMessages() []*Definition {
 			Doc: "Whether a record keeps the time that its producer gave it (CreateTime) or gets the time of its append " +
 				"(LogAppendTime)."},
 			timestamp, timestampValid),
-		numbered("message.timestamp.before.max.ms", Long, forever, 0, "log.message.timestamp.before.max.ms",
-			"How far a record's timestamp may be behind the broker's clock; an older record is refused. It applies only to CreateTime."),
-		numbered("message.timestamp.after.max.ms", Long, "3600000", 0, "log.message.timestamp.after.max.ms",
-			"How far a record's timestamp may be ahead of the broker's clock; a later record is refused. It applies only to CreateTime."),
+		withSynonym("log.message.timestamp.before.max.ms", numbered("message.timestamp.before.max.ms", Long, forever, 0,
+			"How far a record's timestamp may be behind the broker's clock; an older record is refused. It applies only to CreateTime.")),
+		withSynonym("log.message.timestamp.after.max.ms", numbered("message.timestamp.after.max.ms", Long, "3600000", 0,
+			"How far a record's timestamp may be ahead of the broker's clock; a later record is refused. It applies only to CreateTime.")),
 	}
 }
 
@@ -188,8 +191,8 @@ func topicRetention() []*Definition {
 		{Name: "retention.bytes", Type: Long, Default: "-1", Synonyms: same("log.retention.bytes"),
 			Doc: "How large a partition may grow, in bytes, before its oldest sealed segments are deleted. " +
 				"0 deletes all existing data; a negative value means unlimited."},
-		numbered("segment.bytes", Int, "1073741824", 1<<20, "log.segment.bytes",
-			"The size in bytes at which a new segment is started. A segment may exceed it by one append."),
+		withSynonym("log.segment.bytes", numbered("segment.bytes", Int, "1073741824", 1<<20,
+			"The size in bytes at which a new segment is started. A segment may exceed it by one append.")),
 		checked(&Definition{Name: "segment.ms", Type: Long, Default: "604800000",
 			Synonyms: []Synonym{{Name: "log.roll.ms", Factor: 1}, {Name: "log.roll.hours", Factor: hour}},
 			Doc: "The age at which a segment is sealed and a new one started, so that retention " +
@@ -198,9 +201,9 @@ func topicRetention() []*Definition {
 			Synonyms: []Synonym{{Name: "log.roll.jitter.ms", Factor: 1}, {Name: "log.roll.jitter.hours", Factor: hour}},
 			Doc: "The maximum random time subtracted from segment.ms for each segment, so that segments do not all " +
 				"roll at once."}, firstOf(atLeast(0)), "[0,...]"),
-		numbered("file.delete.delay.ms", Long, "60000", 0, "log.segment.delete.delay.ms",
+		withSynonym("log.segment.delete.delay.ms", numbered("file.delete.delay.ms", Long, "60000", 0,
 			"How long the files of a deleted segment or partition are kept before their disk space is freed, unless the "+
-				"disk is nearly full."),
+				"disk is nearly full.")),
 	}
 	return list
 }
@@ -222,13 +225,13 @@ func checkCleanupPolicy(v Parsed) error {
 }
 
 func topicFlush() []*Definition {
-	interval := numbered("flush.ms", Long, forever, 0, "log.flush.interval.ms",
-		"The longest time that appended records stay in the page cache before the partition is fsynced.")
+	interval := withSynonym("log.flush.interval.ms", numbered("flush.ms", Long, forever, 0,
+		"The longest time that appended records stay in the page cache before the partition is fsynced."))
 	interval.Synonyms[0].Null = true
 	return []*Definition{
-		numbered("flush.messages", Long, forever, 1, "log.flush.interval.messages",
+		withSynonym("log.flush.interval.messages", numbered("flush.messages", Long, forever, 1,
 			"The number of records after which a partition is fsynced. With 1, no produce request is acknowledged before its "+
-				"records are on disk."),
+				"records are on disk.")),
 		interval,
 	}
 }
@@ -241,12 +244,12 @@ func topicCompaction() []*Definition {
 		return nil
 	}
 	return []*Definition{
-		numbered("delete.retention.ms", Long, "86400000", 0, "log.cleaner.delete.retention.ms",
-			"How long a tombstone stays in a compacted topic after it was first compacted, so that consumers have time to read it."),
-		numbered("min.compaction.lag.ms", Long, "0", 0, "log.cleaner.min.compaction.lag.ms",
-			"How old the newest record of a segment must be before the segment is compacted."),
-		numbered("max.compaction.lag.ms", Long, forever, 1, "log.cleaner.max.compaction.lag.ms",
-			"The longest time after its append that a record may remain uncompacted. The active segment is sealed early if necessary."),
+		withSynonym("log.cleaner.delete.retention.ms", numbered("delete.retention.ms", Long, "86400000", 0,
+			"How long a tombstone stays in a compacted topic after it was first compacted, so that consumers have time to read it.")),
+		withSynonym("log.cleaner.min.compaction.lag.ms", numbered("min.compaction.lag.ms", Long, "0", 0,
+			"How old the newest record of a segment must be before the segment is compacted.")),
+		withSynonym("log.cleaner.max.compaction.lag.ms", numbered("max.compaction.lag.ms", Long, forever, 1,
+			"The longest time after its append that a record may remain uncompacted. The active segment is sealed early if necessary.")),
 		checked(&Definition{Name: "min.cleanable.dirty.ratio", Type: Double, Default: "0.5",
 			Synonyms: same("log.cleaner.min.cleanable.ratio"),
 			Doc: "A partition is compacted when more than this fraction of its compactable data was written since the " +
@@ -256,28 +259,28 @@ func topicCompaction() []*Definition {
 
 func topicWithoutMeaning() []*Definition {
 	return []*Definition{
-		without(numbered("index.interval.bytes", Int, "4096", 0, "log.index.interval.bytes",
+		without(withSynonym("log.index.interval.bytes", numbered("index.interval.bytes", Int, "4096", 0,
 			"The number of bytes between entries of the offset index. Accepted, and changes nothing: "+
-				"millrace indexes about every 64 KiB.")),
-		without(numbered("segment.index.bytes", Int, "10485760", 4, "log.index.size.max.bytes",
+				"millrace indexes about every 64 KiB."))),
+		without(withSynonym("log.index.size.max.bytes", numbered("segment.index.bytes", Int, "10485760", 4,
 			"The maximum size of a segment's index. Accepted, and changes nothing: "+
-				"millrace keeps one index for all segments, without a size limit.")),
+				"millrace keeps one index for all segments, without a size limit."))),
 		without(&Definition{Name: "preallocate", Type: Bool, Default: "false", Synonyms: same("log.preallocate"),
 			Doc: "Whether a new segment's file is preallocated in full. Accepted, and changes nothing: " +
 				"millrace preallocates in steps that follow the write rate."}),
-		without(numbered("remote.copy.lag.ms", Long, "0", -1, "log.remote.copy.lag.ms",
-			"How long a sealed segment waits before it is tiered. "+noCopyLag)),
-		without(numbered("remote.copy.lag.bytes", Long, "-1", -1, "log.remote.copy.lag.bytes",
-			"How many bytes of a partition may remain before they are tiered. "+noCopyLag)),
+		without(withSynonym("log.remote.copy.lag.ms", numbered("remote.copy.lag.ms", Long, "0", -1,
+			"How long a sealed segment waits before it is tiered. "+noCopyLag))),
+		without(withSynonym("log.remote.copy.lag.bytes", numbered("remote.copy.lag.bytes", Long, "-1", -1,
+			"How many bytes of a partition may remain before they are tiered. "+noCopyLag))),
 	}
 }
 
 func topicReplication() []*Definition {
 	return []*Definition{
-		numbered("min.insync.replicas", Int, "1", 1, "min.insync.replicas",
+		withSynonym("min.insync.replicas", numbered("min.insync.replicas", Int, "1", 1,
 			"The minimum number of in-sync replicas for a produce request with acks=all to be accepted. "+
 				"With fewer, the high watermark does not advance either. A value above the replication factor is treated as "+
-				"the replication factor."),
+				"the replication factor.")),
 		{Name: "unclean.leader.election.enable", Type: Bool, Default: "false", Synonyms: same("unclean.leader.election.enable"),
 			Doc: "Whether an out-of-sync replica may become leader when no other is left. " +
 				"Acknowledged records that it lacks are then lost."},

@@ -21,11 +21,11 @@ func topicTiering() []*Definition {
 			Doc: "Whether records are uploaded to the object store and then kept on local disks only for local.retention.ms " +
 				"and local.retention.bytes. A compacted topic is uploaded as a backup and also stays local. " +
 				"It needs feature level 9."},
-		numbered("local.retention.ms", Long, "-2", asTotal, "log.local.retention.ms",
-			"How long uploaded records of a tiered topic stay on local disks; -2 means the value of retention.ms, and -1 means forever."),
-		numbered("local.retention.bytes", Long, "-2", asTotal, "log.local.retention.bytes",
+		withSynonym("log.local.retention.ms", numbered("local.retention.ms", Long, "-2", asTotal,
+			"How long uploaded records of a tiered topic stay on local disks; -2 means the value of retention.ms, and -1 means forever.")),
+		withSynonym("log.local.retention.bytes", numbered("local.retention.bytes", Long, "-2", asTotal,
 			"How large the local part of a tiered partition may grow, in bytes, before its oldest uploaded segments are "+
-				"evicted; -2 means the value of retention.bytes, and -1 means unlimited."),
+				"evicted; -2 means the value of retention.bytes, and -1 means unlimited.")),
 		{Name: RemoteCopyDisable, Type: Bool, Default: "false",
 			Doc: "Whether uploads of a tiered topic are stopped. Records already in the store stay readable until they " +
 				"expire, and newer records stay local."},
