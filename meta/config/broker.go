@@ -164,8 +164,12 @@ func (b *Broker) Reread(again *Broker) (now *Broker, waiting []string, err error
 			delete(merged, d.Name)
 		}
 	}
-	if now, err = parseBroker(merged, b.Cluster.Enabled); err == nil {
-		now.DataDir, now.DataDirs, now.MetadataOnly = b.DataDir, b.DataDirs, b.MetadataOnly
+
+	now, err = parseBroker(merged, b.Cluster.Enabled)
+	if err == nil {
+		now.DataDir = b.DataDir
+		now.DataDirs = b.DataDirs
+		now.MetadataOnly = b.MetadataOnly
 	}
 	return now, waiting, err
 }
@@ -177,7 +181,8 @@ func (b *Broker) WithMetadataDir() *Broker {
 	}
 	with := *b
 	others := slices.DeleteFunc(slices.Clone(b.DataDirs), func(dir string) bool { return sameDir(dir, b.MetadataDir) })
-	with.DataDir, with.DataDirs = b.MetadataDir, append([]string{b.MetadataDir}, others...)
+	with.DataDir = b.MetadataDir
+	with.DataDirs = append([]string{b.MetadataDir}, others...)
 	with.MetadataIgnored = ""
 	with.MetadataOnly = len(others) == len(b.DataDirs)
 	return &with
@@ -207,13 +212,16 @@ func (b *Broker) unfit(name, value string) string {
 	if b.AdminTLS && strings.HasPrefix(name, "listener.name.https.ssl.") {
 		return ""
 	}
-	if listener, _ := ofListener(name); listener != "" &&
-		!slices.ContainsFunc(b.listenersFor(name), func(l Listener) bool { return strings.ToLower(l.Name) == listener }) {
+	listener, _ := ofListener(name)
+	isNamed := func(l Listener) bool { return strings.ToLower(l.Name) == listener }
+	if listener != "" && !slices.ContainsFunc(b.listenersFor(name), isNamed) {
 		return "there is no listener " + listener + " (names are in lower case here)"
 	}
+
 	if name == perAddressMax && strings.TrimSpace(value) == "0" && len(b.ConnectionsMaxOverrides) == 0 {
 		return "0 lets nobody in unless max.connections.per.ip.overrides is in the broker's static settings"
 	}
+
 	if name != cordonedDirs {
 		return ""
 	}

@@ -72,9 +72,12 @@ func (b *Broker) AsMember() (*Broker, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	member := *b
-	member.Cluster, member.Listeners = parsed.Cluster, parsed.Listeners
-	member.settings, member.Notices = parsed.settings, parsed.Notices
+	member.Cluster = parsed.Cluster
+	member.Listeners = parsed.Listeners
+	member.settings = parsed.settings
+	member.Notices = parsed.Notices
 	return &member, nil
 }
 
@@ -85,7 +88,8 @@ func ParseMember(settings Settings) (*Broker, error) { return parseBroker(settin
 // wildcard address advertise that host.
 func (b *Broker) AsNode(id int32, host string) *Broker {
 	node := *b
-	node.NodeID, node.Listeners = id, slices.Clone(b.Listeners)
+	node.NodeID = id
+	node.Listeners = slices.Clone(b.Listeners)
 	for i := range node.Listeners {
 		node.Listeners[i].AdvertisedHost = cmp.Or(node.Listeners[i].AdvertisedHost, host)
 	}

@@ -29,7 +29,8 @@ func (b *Broker) Rows() []Row {
 			row.Doc = firstSentence(d.Doc)
 		}
 		if s, ok := b.settings[d.Name]; ok {
-			row.Value, row.Source = s.Value, s.Origin
+			row.Value = s.Value
+			row.Source = s.Origin
 			if d.Sensitive {
 				row.Value = "[hidden]"
 			}

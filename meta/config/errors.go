@@ -49,6 +49,7 @@ func (e *Error) Error() string {
 	case KindConflict:
 		fmt.Fprintf(&b, "%s: %s", e.Name, e.Reason)
 	}
+
 	if e.Origin != "" {
 		fmt.Fprintf(&b, " (%s)", e.Origin)
 	}

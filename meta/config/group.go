@@ -31,8 +31,11 @@ func groupTable() []*Definition {
 	list = append(list, definitionsOf(NoMeaning, "Whether the group's assignment is computed on a background thread. "+
 		"Accepted, and changes nothing: the coordinator computes it directly.", "",
 		"consumer.assignor.offload.enable boolean \"true\"\nstreams.assignor.offload.enable boolean \"true\"")...)
+
 	for _, d := range list {
-		d.Scope, d.Importance, d.Standing = ScopeGroup, Medium, cmp.Or(d.Standing, Effective)
+		d.Scope = ScopeGroup
+		d.Importance = Medium
+		d.Standing = cmp.Or(d.Standing, Effective)
 	}
 	return list
 }

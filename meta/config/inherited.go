@@ -38,7 +38,8 @@ func IsInherited(stored string) bool { return strings.HasPrefix(stored, inherite
 
 // Override returns a topic's own value of a config, or else its inherited one.
 func Override(overrides map[string]string, name string) (value string, set bool) {
-	if value, set = overrides[name]; !set {
+	value, set = overrides[name]
+	if !set {
 		value, set = overrides[Inherited(name)]
 	}
 	return value, set
@@ -67,7 +68,7 @@ func Replace(scope Scope, current, configs map[string]string) (map[string]string
 func (d *Definition) inherited(overrides map[string]string, stored string) []found {
 	if value, set := overrides[stored]; set {
 		if parsed, err := d.parse(value); err == nil {
-			return []found{{SynonymValue{Name: stored, Value: value, Source: SourceInherited}, parsed}}
+			return []found{{SynonymValue: SynonymValue{Name: stored, Value: value, Source: SourceInherited}, parsed: parsed}}
 		}
 	}
 	return nil
@@ -103,7 +104,8 @@ func limitOf(v Parsed) int64 {
 // brokers' default would not.
 func (r *Resolver) KeepsMore(name, text string) bool {
 	value, err := TopicDefinition(name).parse(text)
-	switch here := r.topicValue(name, nil); {
+	here := r.topicValue(name, nil)
+	switch {
 	case err != nil:
 		return false
 	case name == KeepCompressed:

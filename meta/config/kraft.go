@@ -27,6 +27,7 @@ func (p *brokerParser) standsAlone() bool {
 	if len(addresses) != 1 || p.hasSecret() || !slices.Contains(p.value(processRoles).List, "controller") {
 		return false
 	}
+
 	host, port, _ := splitHostPort(addresses[0])
 	bound, _ := parseEndpoints(p.value("listeners").List) // Errors are reported by p.listeners.
 	advertised, _ := parseEndpoints(p.value("advertised.listeners").List)
@@ -66,7 +67,8 @@ func (p *brokerParser) fitControllerListeners(bound []endpoint, advertised map[s
 		switch {
 		case i < 0:
 		case wanted || len(bound) == 1:
-			bound[i].host, wanted = p.controllerHost(bound[i]), false
+			bound[i].host = p.controllerHost(bound[i])
+			wanted = false
 			continue
 		case p.clustered:
 			p.notice(controllerListeners, "listener "+name+" is not opened: a node has one peer listener")

@@ -60,6 +60,7 @@ func ParseLogLevels(text string) (LogLevels, error) {
 		if named && !slices.Contains(strings.Fields(logComponents), component) {
 			return nil, fmt.Errorf("there is no component %q, only %s", component, strings.ReplaceAll(logComponents, " ", ", "))
 		}
+
 		at := slices.Index([]string{"debug", "info", "warn", "error"}, strings.ToLower(name))
 		if at < 0 {
 			return nil, fmt.Errorf("there is no level %q, only debug, info, warn, error", name)

@@ -56,15 +56,15 @@ type budget struct {
 func budgets() []budget {
 	const mqtt = "millrace.mqtt.listeners"
 	return []budget{
-		{BudgetRequests, 20, 125, ""}, // Paused slow senders have an extra quarter.
-		{BudgetCache, 6, 100, ""},
-		{BudgetProducers, 12, 100, ""},
-		{BudgetGroups, 28, 100, ""},
-		{BudgetTransactions, 4, 100, ""},
-		{BudgetTierCache, 10, 100, TierURL},
-		{BudgetRetained, 8, 200, mqtt}, // The keys of compacted topics have a second index of this size.
-		{BudgetSessions, 8, 100, mqtt},
-		{BudgetMailboxes, 3, 100, mqtt},
+		{name: BudgetRequests, weight: 20, percent: 125}, // Paused slow senders have an extra quarter.
+		{name: BudgetCache, weight: 6, percent: 100},
+		{name: BudgetProducers, weight: 12, percent: 100},
+		{name: BudgetGroups, weight: 28, percent: 100},
+		{name: BudgetTransactions, weight: 4, percent: 100},
+		{name: BudgetTierCache, weight: 10, percent: 100, needs: TierURL},
+		{name: BudgetRetained, weight: 8, percent: 200, needs: mqtt}, // The keys of compacted topics have a second index of this size.
+		{name: BudgetSessions, weight: 8, percent: 100, needs: mqtt},
+		{name: BudgetMailboxes, weight: 3, percent: 100, needs: mqtt},
 	}
 }
 
@@ -105,13 +105,16 @@ func (p *brokerParser) fitMemory() {
 		return
 	}
 	limit = max(limit, memoryLimitMin)
+
 	var claimed int64
 	for _, b := range budgets() {
 		if b.needs == "" || p.settings[b.needs].Value != "" {
 			claimed += b.weight * b.percent
 		}
 	}
-	for _, b := range budgets() { // Also the others: a node without MQTT listeners may have to coordinate the sessions.
+
+	// Unclaimed budgets are lowered too: a node without MQTT listeners may have to coordinate the sessions.
+	for _, b := range budgets() {
 		p.lower(b.name, limit/claimed*budgetsPercent*b.weight)
 	}
 	p.lower(BudgetPartitions, limit/100*partitionsPercent)
@@ -147,9 +150,14 @@ func (p *brokerParser) isDerived(name string) bool {
 func (p *brokerParser) isGiven(name string) bool { return p.isSet(name) && !p.isDerived(name) }
 
 func (p *brokerParser) memory() Memory {
-	return Memory{Limit: p.number(MemoryLimit), Producers: p.number(BudgetProducers), Groups: p.number(BudgetGroups),
-		Transactions: p.number(BudgetTransactions), Partitions: p.number(BudgetPartitions),
-		ProducerIdleMin: milliseconds(p.number(ProducerIdleMin))}
+	return Memory{
+		Limit:           p.number(MemoryLimit),
+		Producers:       p.number(BudgetProducers),
+		Groups:          p.number(BudgetGroups),
+		Transactions:    p.number(BudgetTransactions),
+		Partitions:      p.number(BudgetPartitions),
+		ProducerIdleMin: milliseconds(p.number(ProducerIdleMin)),
+	}
 }
 
 // PartitionBudgetWith returns BudgetPartitions for a broker that has these dynamic configs of its own.

@@ -67,7 +67,8 @@ func (l MQTTListener) sharesName(other Listener) bool { return other.Name == l.N
 
 // secureMQTT must run after admin. Like the admin endpoint, MQTT requires a login as soon as any other listener does.
 func (p *brokerParser) secureMQTT(b *Broker) {
-	b.MQTT.Login, b.MQTT.AllowAnonymous = b.AdminLogin, p.value("millrace.mqtt.allow.anonymous").Bool
+	b.MQTT.Login = b.AdminLogin
+	b.MQTT.AllowAnonymous = p.value("millrace.mqtt.allow.anonymous").Bool
 	for _, l := range b.MQTT.Listeners {
 		if l.UsesTLS() && slices.ContainsFunc(b.Listeners, l.sharesName) {
 			p.fault("listeners", "the name "+l.Name()+" belongs to --mqtt "+l.Scheme+"://...: rename the listener")
@@ -80,9 +81,11 @@ func MQTTClaims(configs map[string]string) iter.Seq[string] { return splitList(c
 
 func parseMQTTListeners(list []string) (listeners []MQTTListener, err error) {
 	for _, text := range list {
-		l, address := MQTTListener{Scheme: "mqtt"}, text
+		l := MQTTListener{Scheme: "mqtt"}
+		address := text
 		if scheme, rest, ok := strings.Cut(text, "://"); ok {
-			l.Scheme, address = strings.ToLower(scheme), rest
+			l.Scheme = strings.ToLower(scheme)
+			address = rest
 		}
 		if l.UsesWebSocket() {
 			address, _, _ = strings.Cut(address, "/") // every path is served

@@ -105,9 +105,11 @@ func wordsOf(name string) []string {
 
 // misspelled returns the nearest setting within two edits, with or without the prefix that the environment may omit.
 func misspelled(name string) (nearest *Definition) {
-	name, least := strings.ToLower(name), 3
+	name = strings.ToLower(name)
+	least := 3
 	for _, d := range BrokerDefinitions() {
-		if n := min(editDistance(name, d.Name, least), editDistance(name, strings.TrimPrefix(d.Name, "millrace."), least)); n < least {
+		n := min(editDistance(name, d.Name, least), editDistance(name, strings.TrimPrefix(d.Name, "millrace."), least))
+		if n < least {
 			nearest, least = d, n
 		}
 	}

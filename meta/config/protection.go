@@ -27,7 +27,8 @@ func (b *Broker) Protection() Protection {
 	has := func(test func(Login) bool) bool {
 		return slices.ContainsFunc(b.Listeners, func(l Listener) bool { return test(a.Logins[l.Name]) })
 	}
-	open, anonymousIsSuper := has(func(l Login) bool { return l.Open }), slices.Contains(a.SuperUsers, "User:ANONYMOUS")
+	open := has(func(l Login) bool { return l.Open })
+	anonymousIsSuper := slices.Contains(a.SuperUsers, "User:ANONYMOUS")
 	switch {
 	case !b.AdminLogin:
 		return 0
@@ -36,6 +37,7 @@ func (b *Broker) Protection() Protection {
 	case open && anonymousIsSuper:
 		return 0
 	}
+
 	p := ProtectEndpoints
 	if has(func(l Login) bool { return l.Required }) {
 		p |= ProtectKafka

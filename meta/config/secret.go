@@ -34,7 +34,8 @@ func (b Broker) Format(f fmt.State, _ rune) {
 // Exposed returns, in order, the names of the secrets that were given on the command line.
 func (b *Broker) Exposed() []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(b.settings)), func(name string) bool {
-		s, d := b.settings[name], BrokerDefinition(name)
+		s := b.settings[name]
+		d := BrokerDefinition(name)
 		return s.Origin != "--set" || s.Value == "" || d == nil || !d.Sensitive
 	})
 }

@@ -21,17 +21,19 @@ type SizeLimit struct {
 // DecodedLimit returns the largest decompressed size of a batch for t. Unless the broker sets its own limit, a batch that the
 // topic would accept uncompressed is also accepted compressed, provided that it fits the request queue.
 func (b *Broker) DecodedLimit(t *Topic) SizeLimit {
-	own := SizeLimit{b.ProduceDecodedBytesMax, "millrace.produce.decoded.bytes.max"}
-	topic := SizeLimit{int64(t.MessageBytesMax), "max.message.bytes, which millrace.produce.decoded.bytes.max follows"}
+	own := SizeLimit{Bytes: b.ProduceDecodedBytesMax, Setting: "millrace.produce.decoded.bytes.max"}
+	topic := SizeLimit{Bytes: int64(t.MessageBytesMax), Setting: "max.message.bytes, which millrace.produce.decoded.bytes.max follows"}
 	if n := int64(t.DecompressedMessageBytesMax); n > topic.Bytes && n < decompressedBytesDefault {
 		const recordLengthBytes = 5
-		topic = SizeLimit{n + recordLengthBytes, "max.decompressed.message.bytes, which millrace.produce.decoded.bytes.max follows"}
+		topic.Bytes = n + recordLengthBytes
+		topic.Setting = "max.decompressed.message.bytes, which millrace.produce.decoded.bytes.max follows"
 	}
+
 	switch {
 	case b.ProduceDecodedSet || topic.Bytes <= own.Bytes:
 		return own
 	case topic.Bytes > b.QueuedRequestBytesMax:
-		return SizeLimit{b.QueuedRequestBytesMax, "queued.max.request.bytes"}
+		return SizeLimit{Bytes: b.QueuedRequestBytesMax, Setting: "queued.max.request.bytes"}
 	}
 	return topic
 }

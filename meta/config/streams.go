@@ -75,6 +75,7 @@ func streamsConfigs() (group, broker []*Definition) {
 		}
 		return settings[0]
 	}
+
 	add("streams.session.timeout.ms", "45000", 1, "45000", "60000",
 		"How long the coordinator waits for a heartbeat from a member of a streams group before it reassigns the member's tasks.")
 	add("streams.heartbeat.interval.ms", "5000", 1, "5000", "15000", "How often members of a streams group are told to send heartbeats.")
@@ -87,6 +88,7 @@ func streamsConfigs() (group, broker []*Definition) {
 	add("streams.task.offset.interval.ms", "60000", 1, "15000", "",
 		"How often members of a streams group report the offsets of their state, by which the broker finds the best place for a task.")
 	unlisted(group[len(group)-1])
+
 	lag := withSynonym("group.streams.acceptable.recovery.lag", numbered("streams.acceptable.recovery.lag", Long, "10000", 0,
 		"The lag in records up to which a task's state counts as caught up. It is passed on to the members of a streams group."))
 	tags := &Definition{Name: rackTags, Type: List, Check: tagKeys, Synonyms: []Synonym{{Name: "group." + rackTags, Factor: 1}},
@@ -97,6 +99,7 @@ func streamsConfigs() (group, broker []*Definition) {
 			Doc:    "The task assignor of a streams group. Only the default is accepted, because Java classes cannot be loaded."},
 		unlisted(without(numbered("streams.num.warmup.replicas", Int, "2", 0,
 			"The number of warm-up tasks of a streams group. Accepted, and changes nothing: the broker assigns only standbys."))))
+
 	return group, append(broker, bounded(lag, 0, "", "")[0],
 		&Definition{Name: "group." + rackTags, Type: List, Doc: "Default of " + rackTags + " for groups that do not set it. " + tags.Doc},
 		numbered("group.streams.max.size", Int, "2147483647", 1, "The maximum number of members in a streams group."))

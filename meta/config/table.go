@@ -21,10 +21,14 @@ var theTable = sync.OnceValue(func() *table {
 	for _, d := range t.topic {
 		t.broker = append(t.broker, synonymDefinitions(d)...)
 	}
-	t.topicByName, t.brokerByName, t.groupByName = index(t.topic), index(t.broker), index(t.group)
+
+	t.topicByName = index(t.topic)
+	t.brokerByName = index(t.broker)
+	t.groupByName = index(t.group)
 	return t
 })
 
+// index sorts definitions in place, and returns them keyed by name.
 func index(definitions []*Definition) map[string]*Definition {
 	slices.SortFunc(definitions, func(a, b *Definition) int { return strings.Compare(a.Name, b.Name) })
 	byName := make(map[string]*Definition, len(definitions))
@@ -45,6 +49,7 @@ func synonymDefinitions(topic *Definition) []*Definition {
 			Doc:   "Default of " + topic.Name + " for topics that do not set it. " + topic.Doc,
 			short: "Default of " + topic.Name + ": " + firstSentence(topic.Doc),
 		}
+
 		last := i == len(topic.Synonyms)-1
 		if i == 0 {
 			d.Dynamic = true
@@ -60,6 +65,7 @@ func synonymDefinitions(topic *Definition) []*Definition {
 				d.Default = strconv.FormatInt(topic.defaultValue().Number/s.Factor, 10)
 			}
 		}
+
 		if d.Null {
 			d.Default = ""
 		}
@@ -143,8 +149,11 @@ func BrokerDefinition(name string) *Definition {
 	if listener == "" || d == nil || !d.PerListener {
 		return nil
 	}
+
 	one := *d
-	one.Name, one.Default, one.Null = name, "", true
+	one.Name = name
+	one.Default = ""
+	one.Null = true
 	return &one
 }
 
@@ -181,6 +190,7 @@ func Nearest(scope Scope, name string) string {
 	if len(name) > 256 {
 		return ""
 	}
+
 	definitions := definitions(scope)
 	name = strings.ToLower(name)
 	best, bestDistance := "", max(2, len(name)/3)+1
@@ -192,12 +202,14 @@ func Nearest(scope Scope, name string) string {
 	if best != "" {
 		return best
 	}
+
 	// Edit distance misses a name whose first or last words were left out.
 	for _, d := range definitions {
 		if len(name) >= 5 && (strings.HasSuffix(d.Name, "."+name) || strings.HasPrefix(d.Name, name+".")) {
 			return d.Name
 		}
 	}
+
 	// It also misses a valid name with extra text after it. Going backward finds the longest match first.
 	for _, d := range slices.Backward(definitions) {
 		if strings.HasPrefix(name, d.Name) {
@@ -213,10 +225,12 @@ func editDistance(a, b string, most int) int {
 	if len(a)-len(b) >= most || len(b)-len(a) >= most {
 		return most
 	}
+
 	row := make([]int, len(b)+1)
 	for j := range row {
 		row[j] = j
 	}
+
 	for i := range len(a) {
 		diagonal := row[0]
 		row[0] = i + 1

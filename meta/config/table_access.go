@@ -115,9 +115,10 @@ func knownMechanism(name string) bool {
 func withoutMechanism(setting string) string {
 	mechanism, rest, _ := strings.Cut(setting, ".")
 	ofAny := rest == "sasl.jaas.config" || rest == "sasl.server.callback.handler.class" || rest == "connections.max.reauth.ms"
-	known := mechanism == strings.ToLower(mechanism) && knownMechanism(strings.ToUpper(mechanism))
-	ofOAuth := strings.HasPrefix(rest, oauth) || rest == GroupsClaim
-	if (ofAny && known) || (ofOAuth && mechanism == "oauthbearer") {
+	if ofAny && mechanism == strings.ToLower(mechanism) && knownMechanism(strings.ToUpper(mechanism)) {
+		return rest
+	}
+	if mechanism == "oauthbearer" && (strings.HasPrefix(rest, oauth) || rest == GroupsClaim) {
 		return rest
 	}
 	return setting

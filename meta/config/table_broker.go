@@ -29,6 +29,7 @@ func brokerTable() []*Definition {
 	list = append(list, brokerOwn()...)
 	list = append(list, brokerWithoutEffect()...)
 	list = append(list, brokerInternal()...)
+
 	for _, d := range list {
 		d.Scope = ScopeBroker
 		if d.Standing == 0 {

@@ -16,6 +16,7 @@ func brokerWithoutEffect() []*Definition {
 		doc += " Only the default is accepted, because " + strings.TrimSuffix(reason, ": leave it out") + "."
 		list = append(list, definitionsOf(Refused, doc, reason, rows)...)
 	}
+
 	refuse("Configures Kerberos, the broker as a SASL client, or Java's token handling.",
 		"Kerberos is not supported, brokers do not log in by SASL, and token validation is built in: leave it out", rowsOfSASL)
 	refuse("Configures a security feature that is either built in or not supported.",
@@ -28,6 +29,7 @@ func brokerWithoutEffect() []*Definition {
 	refuse("The providers that resolve ${PROVIDER:PATH:KEY}. "+
 		"In the static settings, Kafka's file, directory and environment providers work.",
 		"dynamic configs cannot use providers", rowsOfProviders)
+
 	accept("Names a Java class that reports on the broker. millrace serves its metrics at millrace.admin.listen.", rowsOfReporters)
 	accept("Lists the enabled group protocols. In millrace all kinds of groups are always available.", rowsOfProtocols)
 	accept("Configures Kafka's plug-ins, threads and caches for tiered storage. "+

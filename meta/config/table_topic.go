@@ -76,6 +76,7 @@ func (r *Resolver) parseTopic(overrides map[string]string) *Topic {
 		LeaderThrottled:             replicaSetOf(value("leader.replication.throttled.replicas").List),
 		FollowerThrottled:           replicaSetOf(value("follower.replication.throttled.replicas").List),
 	}
+
 	if set := r.search(TopicDefinition(KeepCompressed), overrides); len(set) > 0 {
 		t.Keep = KeepOf(set[0].parsed.Text)
 	}
@@ -103,7 +104,7 @@ func numbered(name string, t Type, defaultValue string, minimum int64, doc strin
 
 // withSynonym names the broker setting that supplies the default of the topic or group config d.
 func withSynonym(name string, d *Definition) *Definition {
-	d.Synonyms = []Synonym{{Name: name, Factor: 1}}
+	d.Synonyms = same(name)
 	return d
 }
 

@@ -32,9 +32,15 @@ type TLSFiles struct {
 
 // WithKeystoreOf returns t with its key and certificate settings replaced by those of other.
 func (t TLS) WithKeystoreOf(other TLS) TLS {
-	other.TruststoreLocation, other.TruststorePassword, other.Trusted = t.TruststoreLocation, t.TruststorePassword, t.Trusted
-	other.Files.TruststorePassword, other.Files.Trusted = t.Files.TruststorePassword, t.Files.Trusted
-	other.ClientAuth, other.Protocols, other.CipherSuites = t.ClientAuth, t.Protocols, t.CipherSuites
+	other.TruststoreLocation = t.TruststoreLocation
+	other.TruststorePassword = t.TruststorePassword
+	other.Trusted = t.Trusted
+	other.Files.TruststorePassword = t.Files.TruststorePassword
+	other.Files.Trusted = t.Files.Trusted
+
+	other.ClientAuth = t.ClientAuth
+	other.Protocols = t.Protocols
+	other.CipherSuites = t.CipherSuites
 	return other
 }
 

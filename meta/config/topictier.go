@@ -62,7 +62,9 @@ func Compacts(configs map[string]string) bool {
 
 // parseTiering fills the tiering fields of t, whose retention and cleanup fields must already be set.
 func parseTiering(t *Topic, value func(name string) Parsed) {
-	t.RemoteStorage, t.RemoteCopyDisabled = value(RemoteStorage).Bool, value(RemoteCopyDisable).Bool
+	t.RemoteStorage = value(RemoteStorage).Bool
+	t.RemoteCopyDisabled = value(RemoteCopyDisable).Bool
+
 	t.LocalRetentionAge, t.LocalRetentionBytes = -1, -1
 	if t.CleanupDelete {
 		t.LocalRetentionAge, t.LocalRetentionBytes = t.RetentionAge, t.RetentionBytes
