@@ -252,7 +252,7 @@ func (k *checkpointer) commit(taken []capturedCheckpoint) error {
 		}
 		c.write(b)
 	}
-	if err := s.index.Commit(b, true); err != nil {
+	if err := s.index.Commit(b, true /* sync */); err != nil {
 		return fmt.Errorf("%w: %w", ErrStorage, err)
 	}
 

@@ -207,7 +207,7 @@ func (p *compactionPlan) noteCleaned(v ondisk.CleanedValue, held int64) error {
 		saved.Horizon = p.now // the first compaction after a start finds the held tombstones again
 	}
 	b.SetCleaned(sh.id, saved)
-	if err := store.index.Commit(b, false); err != nil {
+	if err := store.index.Commit(b, false /* sync */); err != nil {
 		return fmt.Errorf("%w: %w", ErrStorage, err)
 	}
 

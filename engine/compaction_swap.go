@@ -69,7 +69,7 @@ func (sh *Shard) commitReplaced(old []*segment, s *segment) error {
 	b.SetSegment(sh.id, &meta)
 	b.DeleteIndex(s.id(), 0) // entries left by a failed earlier attempt
 	sh.checkpoint.version.Add(1)
-	if err := store.index.Commit(b, true); err != nil {
+	if err := store.index.Commit(b, true /* sync */); err != nil {
 		return fmt.Errorf("%w: %w", ErrStorage, err)
 	}
 

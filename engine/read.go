@@ -34,14 +34,14 @@ func (r *Reader) Behind(offset int64) int64 { return r.list.Load().behind(offset
 // Read may be called on event loops: it does not block and does not allocate. Errors: ErrOffsetOutOfRange,
 // ErrNeedsLoad (call ReadBlocking elsewhere), ErrStorage, ErrShardDeleted. sp is released first.
 func (r *Reader) Read(sp *Span, offset, upTo int64, maxBytes int) error {
-	return r.read(sp, offset, upTo, maxBytes, false)
+	return r.read(sp, offset, upTo, maxBytes, false /* blocking */)
 }
 
 // ReadBlocking is like Read, but opens files and loads index entries and headers as needed. Call sp.Load afterwards to load the
 // record bytes. It reports damage as ErrCorrupt.
 func (r *Reader) ReadBlocking(sp *Span, offset, upTo int64, maxBytes int) error {
 	list := r.list.Load()
-	err := r.read(sp, offset, upTo, maxBytes, true)
+	err := r.read(sp, offset, upTo, maxBytes, true /* blocking */)
 	if indexWrong(err) && !r.changedSince(list) {
 		err = r.repairAndRead(sp, offset, upTo, maxBytes, err)
 	}
@@ -247,7 +247,7 @@ func (r *Reader) repairAndRead(sp *Span, offset, upTo int64, maxBytes int, cause
 	}
 
 	r.cursors.forget(s)
-	err := r.read(sp, offset, upTo, maxBytes, true)
+	err := r.read(sp, offset, upTo, maxBytes, true /* blocking */)
 	if indexWrong(err) {
 		err = fmt.Errorf("%w: segment %s: %w", ErrCorrupt, s.path, err) // the index was just rebuilt, so the data is at fault
 	}
@@ -259,7 +259,7 @@ func (r *Reader) repairAndRead(sp *Span, offset, upTo int64, maxBytes int, cause
 func (r *Reader) findAppend(sp *Span, s *segment, offset int64) (base, position int64, err error) {
 	for range 2 {
 		sp.Offset = offset
-		err = r.readSegment(sp, s, 1, true)
+		err = r.readSegment(sp, s, 1, true /* blocking */)
 		if err == nil {
 			sp.Release()
 			return sp.Header.BaseOffset, sp.walk.headerPosition, nil

@@ -92,5 +92,5 @@ func (r *Reader) readBehindDamage(sp *Span, offset, upTo int64, maxBytes int, ca
 
 	sp.resume = at
 	defer func() { sp.resume = resumePoint{} }()
-	return r.read(sp, offset, upTo, maxBytes, true)
+	return r.read(sp, offset, upTo, maxBytes, true /* blocking */)
 }

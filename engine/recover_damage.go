@@ -35,6 +35,7 @@ func (r *shardRecovery) checkIndexCurrent(files map[uint64][]segmentFile) error 
 			continue
 		}
 
+		// A compaction's output has the number of the last segment that it replaces, and a generation above 1.
 		for later, generations := range files {
 			for _, f := range generations {
 				recorded := r.metas[later]
@@ -129,7 +130,7 @@ func (r *shardRecovery) listMissing(files map[uint64][]segmentFile) error {
 		if covered {
 			continue
 		}
-		if err := ondisk.ReplaceFile(r.shard.store.fs, path, nil, true); err != nil {
+		if err := ondisk.ReplaceFile(r.shard.store.fs, path, nil, true /* durable */); err != nil {
 			return fmt.Errorf("replace missing segment %s: %w", path, err)
 		}
 	}

@@ -35,14 +35,14 @@ func (r *shardRecovery) assessEvidence() {
 	}
 }
 
-// loseNow durably marks the shard as Lost, before recovery removes the signs of the loss.
-func (r *shardRecovery) loseNow() {
+// markLostDurably durably marks the shard as Lost, before recovery removes the signs of the loss.
+func (r *shardRecovery) markLostDurably() {
 	r.shard.store.evidence.Lose(r.shard.id)
 	r.shard.store.evidence.Save()
 }
 
-// unpublishedAfter reports whether the segments after the i-th are empty, as after a kill between a roll and its write.
-func (r *shardRecovery) unpublishedAfter(i int) bool {
+// emptyAfter reports whether the segments after the i-th are empty, as after a kill between a roll and its write.
+func (r *shardRecovery) emptyAfter(i int) bool {
 	return !slices.ContainsFunc(r.segments[i+1:], func(s *segment) bool { return r.sizes[s.number] > ondisk.SegmentHeaderSize })
 }
 
@@ -98,7 +98,7 @@ func (r *shardRecovery) cutAtLeadingGap() error {
 	r.cutAt = start
 	r.cause = cause
 	for _, s := range slices.Backward(r.segments) {
-		if err := r.setAside(s, false); err != nil {
+		if err := r.setAside(s); err != nil {
 			return err
 		}
 	}

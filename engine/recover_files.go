@@ -143,7 +143,7 @@ func (r *shardRecovery) handleOtherFile(name, path string) {
 	if number, _, ok := ondisk.ParseSegmentName(first + ondisk.SegmentSuffix); ok {
 		sh.nextNumber = max(sh.nextNumber, number+1)
 		if "."+suffix == ondisk.SegmentSuffix+deletedSuffix || strings.HasSuffix(suffix, ondisk.UnfinishedSuffix) {
-			sh.store.fileReaper.remove(path, false, 0)
+			sh.store.fileReaper.remove(path, false /* dir */, 0)
 		} else if strings.HasSuffix(name, ondisk.SegmentSuffix+setaside.CutSuffix) {
 			r.aside = append(r.aside, path)
 		}
@@ -279,7 +279,12 @@ func (r *shardRecovery) dropSuperseded() error {
 			generation = s.generation
 			continue
 		}
-		if err := r.setAside(s, generation > 1); err != nil {
+
+		drop := r.setAside
+		if generation > 1 {
+			drop = r.removeCompacted
+		}
+		if err := drop(s); err != nil {
 			return err
 		}
 		r.segments = slices.Delete(r.segments, i, i+1)
@@ -287,30 +292,40 @@ func (r *shardRecovery) dropSuperseded() error {
 	return nil
 }
 
-// setAside takes a segment out of the log. Its file is renamed, or deleted if compaction merged its records into a later
-// segment.
-func (r *shardRecovery) setAside(s *segment, compacted bool) error {
+// setAside takes a segment out of the log, and keeps its file under another name.
+func (r *shardRecovery) setAside(s *segment) error {
 	store := r.shard.store
-	if !compacted {
-		store.log.Warn("segment is set aside: the log was cut before it", "segment", s.path, "base_offset", s.base)
-	}
-	s.removed.Store(true)
-	store.handles.forget(s)
-
-	// Delete the entry first, or the next start would report the segment as missing.
-	b := store.index.NewBatch()
-	b.DeleteSegment(s.id())
-	if err := store.index.Commit(b, true); err != nil {
+	store.log.Warn("segment is set aside: the log was cut before it", "segment", s.path, "base_offset", s.base)
+	if err := r.forgetSegment(s); err != nil {
 		return err
 	}
-	r.known.Segments = slices.DeleteFunc(slices.Clone(r.known.Segments), func(m ondisk.SegmentMeta) bool { return m.Number == s.number })
 
-	if compacted {
-		return r.removeLeftover(s.path)
-	}
 	if err := store.fs.Rename(s.path, s.path+setaside.CutSuffix); err != nil {
 		return fmt.Errorf("set segment %s aside: %w", s.path, err)
 	}
 	r.aside = append(r.aside, s.path+setaside.CutSuffix)
+	return nil
+}
+
+// removeCompacted deletes a segment whose records compaction has merged into a later one.
+func (r *shardRecovery) removeCompacted(s *segment) error {
+	if err := r.forgetSegment(s); err != nil {
+		return err
+	}
+	return r.removeLeftover(s.path)
+}
+
+// forgetSegment durably deletes a segment's entry in the index store. If its file went first, the next start would report it as missing.
+func (r *shardRecovery) forgetSegment(s *segment) error {
+	store := r.shard.store
+	s.removed.Store(true)
+	store.handles.forget(s)
+
+	b := store.index.NewBatch()
+	b.DeleteSegment(s.id())
+	if err := store.index.Commit(b, true /* sync */); err != nil {
+		return err
+	}
+	r.known.Segments = slices.DeleteFunc(slices.Clone(r.known.Segments), func(m ondisk.SegmentMeta) bool { return m.Number == s.number })
 	return nil
 }

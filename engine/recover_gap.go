@@ -109,7 +109,7 @@ func (r *shardRecovery) completeGap(s *segment, end int64) error {
 	loss := ondisk.Loss{Base: s.base, End: end, EpochAt: epochAt, Outcomes: outcomes}
 	content := loss.Append(segmentHeaderOf(sh.id, new(s.meta())), sh.identity)
 	r.sizes[s.number] = int64(len(content))
-	return ondisk.ReplaceFile(sh.store.fs, s.path, content, true)
+	return ondisk.ReplaceFile(sh.store.fs, s.path, content, true /* durable */)
 }
 
 // describeFile takes the size and timestamps of a gap, or of what was one, from its file.
@@ -154,7 +154,7 @@ func (r *shardRecovery) describeFile(s *segment, end int64, wasGap bool) error {
 	if !isGap { // The backup may end transactions in another way than the gap did, so the state is compared with the log.
 		sh.replayMark.doubt()
 	}
-	return sh.store.index.Commit(b, false)
+	return sh.store.index.Commit(b, false /* sync */)
 }
 
 // visitFile visits the extents of a segment's file below an offset, before recovery has settled the segment's size.

@@ -13,7 +13,7 @@ import (
 // checkpoint how they ended. One whose outcome the checkpoint does not know is aborted.
 func (r *shardRecovery) outcomesIn(s *segment, end int64) ([]ondisk.Outcome, error) {
 	sh := r.shard
-	aborted, _, err := sh.transactions.Aborted(nil, s.base, end, math.MaxInt32, true)
+	aborted, _, err := sh.transactions.Aborted(nil, s.base, end, math.MaxInt32, true /* block */)
 	if err != nil {
 		return nil, err
 	}

@@ -64,7 +64,7 @@ func SettleMoves(stores []*Store) error {
 
 		b := s.index.NewBatch() // the move was interrupted, or its copy has been discarded
 		b.DeleteKind(ondisk.KeyMoved, id)
-		if err := s.index.Commit(b, true); err != nil {
+		if err := s.index.Commit(b, true /* sync */); err != nil {
 			return err
 		}
 	}
@@ -77,9 +77,11 @@ func (sh *Shard) outlives(other *Shard) bool {
 		return here
 	}
 	if sh.State().Quarantined || other.State().Quarantined {
-		return sh.State().Quarantined
+		return sh.State().Quarantined // The unreadable copy may be the newer one.
 	}
 
+	// The record of the move decides, unless some log of either store ends before its checkpoint. That disk has lost durable
+	// records, perhaps of this shard, so the longer log wins.
 	movedAway, otherMovedAway := sh.movedTo != "", other.movedTo != ""
 	if movedAway != otherMovedAway && !sh.store.tailLost.Load() && !other.store.tailLost.Load() {
 		return otherMovedAway // Do not compare log ends: the new copy may have been truncated since the move.

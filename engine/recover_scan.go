@@ -145,17 +145,17 @@ func (r *shardRecovery) activate(s *segment, position, next int64) {
 func (r *shardRecovery) scanOne(s *segment, position, next, limit int64, durable bool) (*appendScan, error) {
 	sh := r.shard
 	if position == ondisk.SegmentHeaderSize {
-		s.index.Reset(true)
+		s.index.Reset(true /* complete */)
 		s.maxTimestamp.Store(ondisk.NoTimestamp)
 		s.maxTimestampBase.Store(-1)
 	} else {
-		s.index.Reset(false)
+		s.index.Reset(false /* complete */)
 	}
 
 	// Index entries after the checkpoint may point to bytes that were lost.
 	b := sh.store.index.NewBatch()
 	b.DeleteIndex(s.id(), next)
-	if err := sh.store.index.Commit(b, false); err != nil {
+	if err := sh.store.index.Commit(b, false /* sync */); err != nil {
 		return nil, err
 	}
 
@@ -218,12 +218,14 @@ func (r *shardRecovery) cutInSealed(i int, scan *appendScan) error {
 	if r.cause == nil {
 		r.cause = fmt.Errorf("offsets %d to %d are missing", scan.next, r.segments[i+1].base-1)
 	}
-	if r.shard.store.evidence.Killed() && !r.unpublishedAfter(i) {
-		r.loseNow()
+
+	// A kill leaves the page cache intact, so a gap before later records is a real loss. It is recorded before its signs are set aside.
+	if r.shard.store.evidence.Killed() && !r.emptyAfter(i) {
+		r.markLostDurably()
 	}
 
 	for _, s := range r.segments[i+1:] {
-		if err := r.setAside(s, false); err != nil {
+		if err := r.setAside(s); err != nil {
 			return err
 		}
 	}
@@ -264,5 +266,5 @@ func (r *shardRecovery) forgetStates() error {
 	for _, kind := range append(stateKeys(), ondisk.KeyArchive, ondisk.KeyCheckpoint) {
 		b.DeleteKind(kind, sh.id)
 	}
-	return index.Commit(b, false)
+	return index.Commit(b, false /* sync */)
 }

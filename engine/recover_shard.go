@@ -165,7 +165,7 @@ func (r *shardRecovery) logResult() {
 // distrust discards what the index store knows of the shard, so that a full scan rebuilds it. The segment entries are deleted
 // at once; otherwise the next start would report as missing any segment that this scan does not find.
 func (r *shardRecovery) distrust() error {
-	r.loseNow()
+	r.markLostDurably()
 	if err := r.forgetStates(); err != nil {
 		return err
 	}
@@ -174,7 +174,7 @@ func (r *shardRecovery) distrust() error {
 	index := r.shard.store.index
 	b := index.NewBatch()
 	b.DeleteKind(ondisk.KeySegment, r.shard.id)
-	return index.Commit(b, true)
+	return index.Commit(b, true /* sync */)
 }
 
 // readFile reads the topic's name and the backup copy of the log start from the shard file.
@@ -234,7 +234,7 @@ func (r *shardRecovery) settleCleaned() error {
 
 	b := sh.store.index.NewBatch()
 	b.SetCleaned(sh.id, v)
-	return sh.store.index.Commit(b, true)
+	return sh.store.index.Commit(b, true /* sync */)
 }
 
 // settle initializes the shard from the recovered segments.
@@ -292,7 +292,7 @@ func (r *shardRecovery) settleHighWatermark() error {
 		b.SetCheckpoint(sh.id, &lowered)
 	} else {
 		b.DeleteKind(ondisk.KeyCheckpoint, sh.id)
-		r.loseNow()
+		r.markLostDurably()
 	}
-	return sh.store.index.Commit(b, true)
+	return sh.store.index.Commit(b, true /* sync */)
 }

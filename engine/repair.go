@@ -85,7 +85,7 @@ func (sh *Shard) readAgain(d Damage, open segmentOpener) (appends []byte, err er
 			_, stored, err := scan.Step()
 			if stored == nil {
 				appends = nil
-				return err
+				return err // It is nil if the bytes are damaged or unreadable.
 			}
 			if len(appends) < overwriteBytesMax {
 				appends = append(appends, stored...)

@@ -68,7 +68,7 @@ func (sh *Shard) epochInLog(offset int64) int32 {
 func (sh *Shard) Placeholders(d Damage, from, end int64) (appends []byte, err error) {
 	var aborted []model.Aborted
 	for next := from; next < end; {
-		aborted, next, err = sh.transactions.Aborted(aborted, next, end, abortedPerRead, true)
+		aborted, next, err = sh.transactions.Aborted(aborted, next, end, abortedPerRead, true /* block */)
 		if err != nil {
 			return nil, err
 		}
@@ -106,7 +106,7 @@ func (sh *Shard) Placeholders(d Damage, from, end int64) (appends []byte, err er
 			h.LastOffset = from
 			h.ProducerID = producer
 			h.ProducerEpoch = 0
-			appends = ondisk.AppendMarker(appends, h, false)
+			appends = ondisk.AppendMarker(appends, h, false /* commit */)
 		} else {
 			appends = ondisk.AppendPlaceholder(appends, h)
 		}

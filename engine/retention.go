@@ -115,7 +115,7 @@ func (sh *Shard) deleteSegments(n int, start int64) error {
 	}
 
 	if sh.dirMade.Load() {
-		if err := sh.writeShardFile(true); err != nil {
+		if err := sh.writeShardFile(true /* durable */); err != nil {
 			store.log.Warn("cannot update the copy of the log start in the shard file", "shard", sh.id.String(), "err", err)
 		}
 	}
@@ -144,7 +144,7 @@ func (s *Store) commitStarts(starts []newStart) error {
 		start.shard.checkpoint.version.Add(1)
 	}
 
-	if err := s.index.Commit(b, true); err != nil {
+	if err := s.index.Commit(b, true /* sync */); err != nil {
 		return fmt.Errorf("%w: %w", ErrStorage, err)
 	}
 	return nil

@@ -43,7 +43,7 @@ func (sh *Shard) FollowLogStart(offset int64) (err error) {
 	sh.store.io.Step(0, func() {
 		_, err = sh.DeleteRecords(offset)
 		if err == nil {
-			err = sh.retain(0, false)
+			err = sh.retain(0, false /* byAge */)
 		}
 	})
 	return err

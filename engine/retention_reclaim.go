@@ -15,7 +15,7 @@ func (sh *Shard) reclaim() error {
 	if sh.partlyDeleted() == nil {
 		return nil
 	}
-	if err := sh.retain(0, false); err != nil {
+	if err := sh.retain(0, false /* byAge */); err != nil {
 		return err
 	}
 

@@ -101,7 +101,7 @@ func (c *scrubber) save() {
 	state := c.state
 	state.Version = scrubStateVersion
 	b, _ := json.Marshal(&state) // Numbers and strings always marshal.
-	err := ondisk.ReplaceFile(c.store.fs, c.path(), append(b, '\n'), false)
+	err := ondisk.ReplaceFile(c.store.fs, c.path(), append(b, '\n'), false /* durable */)
 	if err != nil {
 		c.store.log.Debug("the scrubber's progress is not saved", "path", c.path(), "err", err)
 	}

@@ -171,7 +171,7 @@ func (s *segment) restore(m *ondisk.SegmentMeta) {
 	s.maxTimestampBase.Store(m.MaxTimestampBase)
 	s.lastWritten.Store(m.LastWritten)
 	s.recorded.Store(m.Sealed)
-	s.index.Reset(false)
+	s.index.Reset(false /* complete */)
 }
 
 // meta returns the metadata of the segment's published part.

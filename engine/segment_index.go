@@ -83,7 +83,7 @@ func (x *indexer) flush() {
 		count += len(x.entries)
 	}
 
-	if err := x.store.index.Commit(b, false); err != nil {
+	if err := x.store.index.Commit(b, false /* sync */); err != nil {
 		x.store.log.Warn("index flush failed", "err", err)
 		return
 	}
@@ -106,7 +106,7 @@ func (s *segment) loadIndex() error {
 	if len(entries) == 0 && s.published.Load() > ondisk.SegmentHeaderSize+walkMax {
 		return s.rebuildIndex()
 	}
-	s.index.Prepend(entries, true)
+	s.index.Prepend(entries, true /* stored */)
 	return nil
 }
 
@@ -127,7 +127,7 @@ func (s *segment) rebuildIndex() error {
 
 	stored, _ := s.shard.store.index.SegmentIndex(s.id(), s.published.Load())
 	scan := headerScan{segment: s, mapping: mapping, limit: limit, position: ondisk.SegmentHeaderSize}
-	scan.index.Reset(true)
+	scan.index.Reset(true /* complete */)
 	for {
 		scanErr := Guard(&scan)
 		if scanErr == nil {
@@ -137,7 +137,7 @@ func (s *segment) rebuildIndex() error {
 		s.shard.store.warnDamage("segment is damaged", s, "position", scan.position, "err", scanErr)
 		s.shard.Suspect(max(scan.next, s.base))
 		if errors.Is(scanErr, ErrStorage) {
-			s.index.Prepend(stored, true)
+			s.index.Prepend(stored, true /* stored */)
 			limit = scan.position
 			break
 		}

@@ -90,7 +90,7 @@ func (sh *Shard) roll(base, now int64) error {
 	for {
 		header.Number = sh.nextNumber
 		s := newSegment(sh, &header, filepath.Join(sh.dir, ondisk.SegmentName(header.Number)))
-		s.index.Reset(true)
+		s.index.Reset(true /* complete */)
 		file, err := store.fs.Create(s.path)
 		if errors.Is(err, fs.ErrExist) {
 			// An unknown or set-aside file already has this number.
@@ -191,6 +191,6 @@ func (sh *Shard) rollAndWait() {
 		return
 	}
 	sh.rollAsked = append(sh.rollAsked, done)
-	sh.unlockAndQueue(true)
+	sh.unlockAndQueue(true /* work */)
 	<-done
 }

@@ -65,7 +65,7 @@ func (sh *Shard) refreshFileLocked() {
 		return
 	}
 
-	if err := sh.writeShardFile(false); err != nil {
+	if err := sh.writeShardFile(false /* durable */); err != nil {
 		sh.store.log.Warn("shard file cannot be written", "shard", sh.id.String(), "err", err)
 	}
 }

@@ -125,7 +125,7 @@ func (sh *Shard) resetFiles(start int64, damage error, suffix string, moved seta
 		} else {
 			b := store.index.NewBatch()
 			b.SetResetting(sh.id)
-			if err := store.index.Commit(b, true); err != nil {
+			if err := store.index.Commit(b, true /* sync */); err != nil {
 				return err
 			}
 		}
@@ -152,14 +152,14 @@ func (sh *Shard) resetFiles(start int64, damage error, suffix string, moved seta
 				"topic", sh.topic(), "dir", aside)
 			store.setAside.Add(setaside.Log{ID: sh.id, Dir: aside})
 		default:
-			store.fileReaper.remove(aside, true, sh.config.Load().FileDeleteDelay)
+			store.fileReaper.remove(aside, true /* dir */, sh.config.Load().FileDeleteDelay)
 		}
 	}
 
 	b := store.index.NewBatch()
 	store.index.ResetShard(b, sh.id, start)
 	logstate.WritePacked(b, producers.Key, sh.id, packedProducers)
-	return store.index.Commit(b, true)
+	return store.index.Commit(b, true /* sync */)
 }
 
 // Restart is Reset for a log that continues another log from start. encoded is the result of the other's

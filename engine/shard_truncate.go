@@ -201,7 +201,7 @@ func (sh *Shard) commitCut(b *indexstore.Batch, cut int64, gone []*segment) erro
 		b.DeleteSegment(g.id())
 	}
 	sh.checkpoint.version.Add(1)
-	if err := store.index.Commit(b, true); err != nil {
+	if err := store.index.Commit(b, true /* sync */); err != nil {
 		checkpoint.giveBack()
 		return fmt.Errorf("%w: %w", ErrStorage, err)
 	}

@@ -20,7 +20,7 @@ func NewStateReplay(id model.ShardID, logStart int64) *StateReplay {
 func (r *StateReplay) Segment(baseOffset int64) {
 	sh := r.shard
 	if sh.active != nil {
-		sh.active.index.Reset(false) // bounds memory
+		sh.active.index.Reset(false /* complete */) // bounds memory
 	}
 	sh.active = newSegment(sh, &ondisk.SegmentHeader{BaseOffset: baseOffset}, "")
 	sh.list.add(sh.active)

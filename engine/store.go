@@ -403,7 +403,7 @@ func (s *Store) Close() error {
 	for _, sh := range s.all() {
 		sh.FailWaiting(ErrClosed, nil)
 	}
-	s.journal.round(true)
+	s.journal.round(true /* all */)
 
 	err := s.closeClean()
 	s.fileReaper.releaseTails()

@@ -71,7 +71,7 @@ func (s *Store) deferDrops(ids []model.ShardID) error {
 	}
 
 	s.log.Info("files of deleted shards are left for the next start to remove", "shards", len(shards))
-	return s.index.Commit(b, true)
+	return s.index.Commit(b, true /* sync */)
 }
 
 // cancelResets undoes the resets that a crash interrupted before their rename. Such a log may hold the only copy of a record.
@@ -82,7 +82,7 @@ func (s *Store) cancelResets(dirs map[model.ShardID]string, catalogue map[model.
 			k.Dropped = false
 			b := s.index.NewBatch()
 			b.DeleteKind(ondisk.KeyDropped, id)
-			errs = append(errs, s.index.Commit(b, true))
+			errs = append(errs, s.index.Commit(b, true /* sync */))
 		}
 	}
 	return errors.Join(errs...)
@@ -110,7 +110,7 @@ func (s *Store) finishDrops(dirs map[model.ShardID]string, catalogue map[model.S
 		if dir, ok := dirs[id]; ok {
 			aside := s.asideName(dir, deletedSuffix)
 			if s.fs.Rename(dir, aside) == nil {
-				s.fileReaper.remove(aside, true, 0)
+				s.fileReaper.remove(aside, true /* dir */, 0)
 			} else if err := s.fs.RemoveAll(dir); err != nil { // a full disk may have no room for the longer name
 				return fmt.Errorf("remove deleted shard %s: %w", dir, err)
 			}
@@ -307,7 +307,7 @@ func (l *droppedShard) remove() {
 	if l.suffix == setaside.MovedSuffix {
 		l.store.setAside.AddMoved(l.id, l.aside, l.asMoved())
 	} else {
-		l.store.fileReaper.remove(l.aside, true, l.config.Load().FileDeleteDelay)
+		l.store.fileReaper.remove(l.aside, true /* dir */, l.config.Load().FileDeleteDelay)
 	}
 }
 

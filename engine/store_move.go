@@ -241,7 +241,7 @@ func (m *shardMove) copyChunk(s *segment, from io.ReaderAt, out diskio.File, at 
 
 	turn := m.to.io.Begin(iosched.Background, int64(len(b)))
 	defer m.to.io.End(turn)
-	return out.WriteBack(at, int64(len(b)), true)
+	return out.WriteBack(at, int64(len(b)), true /* wait */)
 }
 
 // pace waits until the rate allows more bytes to be copied, and returns how many, up to most.
@@ -289,7 +289,7 @@ func (m *shardMove) swap() error {
 	hasDir := sh.dirMade.Load()
 	if hasDir {
 		path := filepath.Join(m.dir, ondisk.ShardFileName)
-		if err := ondisk.ReplaceFile(m.to.fs, path, sh.fileContent(), true); err != nil {
+		if err := ondisk.ReplaceFile(m.to.fs, path, sh.fileContent(), true /* durable */); err != nil {
 			return err
 		}
 	}
@@ -317,7 +317,7 @@ func (m *shardMove) swap() error {
 	// them for the current log.
 	b := store.index.NewBatch()
 	b.SetMoved(sh.id, m.to.opts.Dir)
-	if err := store.index.Commit(b, true); err != nil {
+	if err := store.index.Commit(b, true /* sync */); err != nil {
 		return errors.Join(err, m.to.index.DropShards(sh.id))
 	}
 	m.done = true
@@ -412,7 +412,7 @@ func (sh *Shard) leaveMoved(keep bool) error {
 		if keep {
 			sh.store.setAside.AddMoved(sh.id, aside, sh.asMoved())
 		} else {
-			store.fileReaper.remove(aside, true, sh.config.Load().FileDeleteDelay)
+			store.fileReaper.remove(aside, true /* dir */, sh.config.Load().FileDeleteDelay)
 		}
 	}
 	return store.dropFromIndexStore(sh)

@@ -36,7 +36,7 @@ func (s *Store) SaveReceipts(all map[model.ShardID]copies.Receipts) error {
 	}
 
 	binary.BigEndian.PutUint32(b, perf.CRC32C(b[crc32.Size:]))
-	return ondisk.ReplaceFile(s.fs, filepath.Join(s.opts.Dir, receiptsName), b, false)
+	return ondisk.ReplaceFile(s.fs, filepath.Join(s.opts.Dir, receiptsName), b, false /* durable */)
 }
 
 // LoadReceipts returns what SaveReceipts has written, or nothing and an error. It blocks.

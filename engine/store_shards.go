@@ -68,7 +68,7 @@ func (s *Store) EnsureShard(id model.ShardID, spec ShardSpec) (*Shard, error) {
 	if created && spec.Record && !s.offline {
 		b := s.index.NewBatch()
 		b.SetLogStart(id, 0)
-		return sh, s.index.Commit(b, false)
+		return sh, s.index.Commit(b, false /* sync */)
 	}
 	return sh, nil
 }

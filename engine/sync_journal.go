@@ -81,7 +81,7 @@ func (j *journalSet) addSealed(f *journalFile) {
 }
 
 func (j *journalSet) run() {
-	runTimedRounds(j.wake, j.stop, func(time.Time) time.Duration { return j.round(false) })
+	runTimedRounds(j.wake, j.stop, func(time.Time) time.Duration { return j.round(false /* all */) })
 }
 
 // round removes the files that are due, or all, and returns the time until the next one is.

@@ -171,7 +171,7 @@ func (w *writeback) begin(s *segment, end int64) (p writebackPiece, ok bool) {
 // finish writes a piece back, and waits for it.
 func (w *writeback) finish(p writebackPiece) {
 	defer p.release()
-	err := p.file.WriteBack(p.from, p.to-p.from, true)
+	err := p.file.WriteBack(p.from, p.to-p.from, true /* wait */)
 	w.endWait(p.segment, err)
 
 	w.store.io.End(p.ticket)

@@ -186,7 +186,7 @@ func (sh *Shard) gatherStoredLocked(stored []byte, done Completion) {
 		}
 
 		// Compaction keeps the last append of each epoch, so a gap belongs to the epoch of what follows it.
-		sh.coverLocked(c, h.BaseOffset, epoch, false)
+		sh.coverLocked(c, h.BaseOffset, epoch, false /* lost */)
 		straddles := h.BaseOffset < sh.next
 		if hasPlaceholders && h.ProducerID < 0 && ondisk.IsPlaceholder(stored[position:], sh.identity) {
 			sh.noteUnreadLocked(h.BaseOffset, h.LastOffset+1)

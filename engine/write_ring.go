@@ -110,10 +110,10 @@ func (r *ringWriter) run() {
 	ring := r.ring
 	r.mu.Unlock()
 
-	r.reap(ring, false)
+	r.reap(ring, false /* wait */)
 	started := r.submit(ring)
 	if started {
-		r.reap(ring, false) // some file systems complete the write during submission
+		r.reap(ring, false /* wait */) // some file systems complete the write during submission
 	}
 
 	if !r.inFlight() {
@@ -278,6 +278,6 @@ func (r *ringWriter) close() {
 	for _, sh := range queue {
 		r.store.writerOf(sh).enqueue(sh)
 	}
-	r.reap(ring, true)
+	r.reap(ring, true /* wait */)
 	ring.Close()
 }

@@ -184,7 +184,7 @@ func (l *loop) attempt(f *fetchRequest) {
 		}
 	}
 
-	total, needsDisk := f.plan(false)
+	total, needsDisk := f.plan(false /* block */)
 	switch {
 	case needsDisk:
 		l.fetchOnWorker(f, work.Ordinary) //path: encode: on a worker, for the disk

@@ -121,7 +121,7 @@ func (l *loop) addWoken(f *fetchRequest) bool {
 	if !f.session.Latest(f.sessionEpoch) {
 		return false
 	}
-	f.takeActive(true)
+	f.takeActive(true /* woken */)
 	return true
 }
 

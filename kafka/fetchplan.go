@@ -155,7 +155,7 @@ func (s *fetchSlot) changed() bool {
 
 	// The end of a download does not show in the log's state, so try to read.
 	defer s.span.Release()
-	return log.Read(&s.span, s.offset, s.upTo, 1, false) != tier.ErrLoading
+	return log.Read(&s.span, s.offset, s.upTo, 1, false /* block */) != tier.ErrLoading
 }
 
 // compresses reports whether any partition's records have to be compressed or unpacked.

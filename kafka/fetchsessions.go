@@ -80,7 +80,7 @@ func (d *fetchReader) openSession(f *fetchRequest) {
 	f.session = s
 	f.sessionID = s.ID
 	f.partial = !f.wide && s.WatchedBy(f.e.conn.parking)
-	f.takeActive(false)
+	f.takeActive(false /* woken */)
 }
 
 // takeActive adds a slot for each active partition of the locked session that has none yet. woken means that they were parked

@@ -69,7 +69,7 @@ func (f *fetchRequest) runOnWorker(class work.Class) {
 	}
 
 	f.releaseSpans()
-	f.plan(true)
+	f.plan(true /* block */)
 	if next := f.encoderClass(); next != work.Ordinary && next != class {
 		f.loop.server.node.Work.Run(next, f.encodeOnWorker)
 		return
@@ -125,7 +125,7 @@ func (f *fetchRequest) runWide(hurried bool, credit int) {
 	}
 
 	failed := d.resolve(f)
-	_, needsDisk := f.plan(false)
+	_, needsDisk := f.plan(false /* block */)
 	if !needsDisk && !hurried && !f.due(failed) {
 		f.releaseSpans()
 		f.loop.net.Post(f)

@@ -60,7 +60,7 @@ func SkipEntry(ctx context.Context, o Options, index uint64, apply bool) (*Repai
 	if !apply {
 		return r, nil
 	}
-	return r, r.apply(&o, r.cloneWithoutEntry, false)
+	return r, r.apply(&o, r.cloneWithoutEntry, false /* fromCopy */)
 }
 
 // cloneWithoutEntry fills the directory of made with the files in from, and drops the entry there.

@@ -307,7 +307,7 @@ func (s *store) putHardState(b lsm.Batch, hard *raftpb.HardState) error {
 // commit writes the batch. It always asks for an fsync, which storeFS drops unless Options.Sync is set.
 func (s *store) commit(b lsm.Batch) error {
 	s.metrics.Writes.Add(1)
-	return s.db.Commit(b, true)
+	return s.db.Commit(b, true /* sync */)
 }
 
 // loaded holds the contents of a store when it was opened.

@@ -119,10 +119,7 @@ func (p *cleanPass) append(h *model.AppendHeader, b []byte, position int64, last
 	hadHorizon := h.Flags&model.FlagDeleteHorizon != 0
 	var horizon int64
 	if v.tombstones {
-		horizon = h.DeleteHorizon
-		if !hadHorizon || horizon == 0 {
-			horizon = max(p.job.Now+p.job.DeleteRetention, 1)
-		}
+		horizon = p.job.deleteHorizon(h)
 	}
 	hasHorizon := horizon != 0
 

@@ -2,8 +2,16 @@ package compact
 
 import "millrace/engine/model"
 
-// expired reports whether an append's tombstones, or its marker, may be removed. The first compaction that keeps a tombstone sets the
-// delete horizon to delete.retention.ms from then (cleanPass.append).
+// deleteHorizon returns the time from which an append's tombstones may go: delete.retention.ms after the first compaction that kept
+// them. It is never 0, which stands for none.
+func (j *Job) deleteHorizon(h *model.AppendHeader) int64 {
+	if h.Flags&model.FlagDeleteHorizon != 0 && h.DeleteHorizon != 0 {
+		return h.DeleteHorizon
+	}
+	return max(j.Now+j.DeleteRetention, 1)
+}
+
+// expired reports whether an append's tombstones, or its marker, may be removed.
 func (j *Job) expired(h *model.AppendHeader) bool {
 	return h.Flags&model.FlagDeleteHorizon != 0 && h.DeleteHorizon <= j.Now && h.LastOffset < j.TombstoneBound
 }

@@ -314,7 +314,7 @@ func (k *Keeper) saveLocked() error {
 
 	b, err := json.Marshal(&k.file)
 	if err == nil {
-		err = ondisk.ReplaceFile(k.opts.FS, k.path(ondisk.EvidenceName), append(b, '\n'), true)
+		err = ondisk.ReplaceFile(k.opts.FS, k.path(ondisk.EvidenceName), append(b, '\n'), true /* durable */)
 	}
 	err = errors.Join(err, k.opts.Failed())
 	if err == nil {

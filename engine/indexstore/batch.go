@@ -38,7 +38,7 @@ func (x *Store) Commit(b *Batch, sync bool) error {
 func (x *Store) Sync() error {
 	b := x.NewBatch()
 	b.raw.LogData(nil, nil)
-	return x.Commit(b, true)
+	return x.Commit(b, true /* sync */)
 }
 
 // set adds a key and value to the batch, and reuses their slices as scratch space, since Pebble copies them.

@@ -145,7 +145,7 @@ func (x *Store) CopyShard(to *Store, id model.ShardID, logStart int64) (*ShardRe
 			if b.raw.Len() > batchBytes {
 				full := b
 				b = to.NewBatch()
-				if err := to.Commit(full, false); err != nil {
+				if err := to.Commit(full, false /* sync */); err != nil {
 					return err
 				}
 			}
@@ -168,5 +168,5 @@ func (x *Store) CopyShard(to *Store, id model.ShardID, logStart int64) (*ShardRe
 
 	b.SetLogStart(id, logStart)
 	k.LogStart = logStart
-	return k, to.Commit(b, true)
+	return k, to.Commit(b, true /* sync */)
 }

@@ -210,7 +210,7 @@ func (x *Store) SetClean(clean bool) error {
 	} else {
 		b.raw.Delete([]byte{ondisk.KeyClean}, nil)
 	}
-	return x.Commit(b, true)
+	return x.Commit(b, true /* sync */)
 }
 
 // DropShards durably deletes all entries of the shards. Consecutive partitions of a topic share their range deletions, which
@@ -229,7 +229,7 @@ func (x *Store) DropShards(ids ...model.ShardID) error {
 		}
 		ids = ids[n:]
 	}
-	return x.Commit(b, true)
+	return x.Commit(b, true /* sync */)
 }
 
 // ResetShard adds to a batch the replacement of all entries of a shard with a log start offset.

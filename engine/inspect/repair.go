@@ -137,7 +137,7 @@ func writeSegment(fsys diskio.FS, path string, content []byte) error {
 	if err := diskio.MakeDir(fsys, filepath.Dir(path)); err != nil {
 		return err
 	}
-	return ondisk.ReplaceFile(fsys, path, content, true)
+	return ondisk.ReplaceFile(fsys, path, content, true /* durable */)
 }
 
 // revokeEvidence keeps the replicas of a repaired data directory from being elected as complete.

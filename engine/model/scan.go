@@ -24,7 +24,7 @@ func ScanAppend(b []byte, identity uint32, expectOffset int64, minEpoch int32) (
 	if uint64(h.Length) > uint64(len(b)) {
 		return h, 0, ErrShort
 	}
-	if err := scanBlocks(b[:h.Length], &h, true); err != nil {
+	if err := scanBlocks(b[:h.Length], &h, true /* parseRecords */); err != nil {
 		return h, 0, fmt.Errorf("append at offset %d: %w", h.BaseOffset, err)
 	}
 	return h, int(h.Length), nil
@@ -38,7 +38,7 @@ func (h *AppendHeader) Verify(b []byte, identity uint32) error {
 	if uint64(h.Length) > uint64(len(b)) {
 		return ErrShort
 	}
-	if err := scanBlocks(b[:h.Length], h, false); err != nil {
+	if err := scanBlocks(b[:h.Length], h, false /* parseRecords */); err != nil {
 		return fmt.Errorf("append at offset %d: %w", h.BaseOffset, err)
 	}
 	return nil

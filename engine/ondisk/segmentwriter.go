@@ -112,14 +112,14 @@ func (w *SegmentWriter) flush() error {
 
 	_, err := w.file.WriteAt(w.Buffer, w.position)
 	if err == nil {
-		err = w.file.WriteBack(w.position, n, false)
+		err = w.file.WriteBack(w.position, n, false /* wait */)
 	}
 	w.position += n
 	w.Buffer = w.Buffer[:0]
 
 	if err == nil && w.position-w.waited >= w.WindowBytes {
 		upTo := w.position - w.WindowBytes/2
-		err = w.file.WriteBack(w.waited, upTo-w.waited, true)
+		err = w.file.WriteBack(w.waited, upTo-w.waited, true /* wait */)
 		w.waited = upTo
 	}
 	if err != nil {

@@ -221,5 +221,5 @@ func (d *stateDeleter) commit() error {
 		b.SetState(Key, d.home.Shard, e)
 	}
 	d.entries = d.entries[:0]
-	return d.home.Store.Commit(b, false)
+	return d.home.Store.Commit(b, false /* sync */)
 }

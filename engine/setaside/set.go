@@ -143,7 +143,7 @@ type MovedLog struct {
 // AddMoved lists a moved log whose directory has been renamed to dir, and saves m there.
 func (s *Set) AddMoved(id model.ShardID, dir string, m MovedLog) {
 	b, _ := json.Marshal(&m) // Numbers always marshal.
-	_ = ondisk.ReplaceFile(s.opts.FS, filepath.Join(dir, ondisk.MovedName), append(b, '\n'), false)
+	_ = ondisk.ReplaceFile(s.opts.FS, filepath.Join(dir, ondisk.MovedName), append(b, '\n'), false /* durable */)
 	s.Add(Log{ID: id, Dir: dir})
 }
 

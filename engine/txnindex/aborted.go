@@ -63,7 +63,7 @@ func (q *abortedQuery) take(list []transaction) {
 
 // AllAborted returns the aborted transactions that begin below upTo. It blocks.
 func (l *Index) AllAborted(upTo int64) ([]model.Aborted, error) {
-	list, _, err := l.Aborted(nil, 0, upTo, math.MaxInt32, true)
+	list, _, err := l.Aborted(nil, 0, upTo, math.MaxInt32, true /* block */)
 	return list, err
 }
 

@@ -83,7 +83,7 @@ func (m HealingMove) apply(d *draft, rate int64) Outcome {
 	if m.PartitionEpoch != d.PartitionEpoch {
 		return Outcome{ErrConflict, "the partition changed meanwhile"}
 	}
-	if o := d.reassign(m.Replicas, true, rate); o.Failed() {
+	if o := d.reassign(m.Replicas, true /* keepFactor */, rate); o.Failed() {
 		return o
 	}
 

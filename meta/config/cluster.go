@@ -68,7 +68,7 @@ func (b *Broker) AsMember() (*Broker, error) {
 	if b.Cluster.Enabled {
 		return b, nil
 	}
-	parsed, err := parseBroker(b.given, true)
+	parsed, err := parseBroker(b.given, true /* member */)
 	if err != nil {
 		return nil, err
 	}
@@ -82,7 +82,7 @@ func (b *Broker) AsMember() (*Broker, error) {
 }
 
 // ParseMember is ParseBroker for a node whose data directory belongs to a cluster.
-func ParseMember(settings Settings) (*Broker, error) { return parseBroker(settings, true) }
+func ParseMember(settings Settings) (*Broker, error) { return parseBroker(settings, true /* member */) }
 
 // AsNode returns the settings completed with the node id and peer host, which a node learns when it joins. Listeners on a
 // wildcard address advertise that host.

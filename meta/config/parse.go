@@ -13,7 +13,7 @@ import (
 // ParseBroker validates the static settings, individually and against each other, and returns them typed. The error reports
 // every problem at once, each with the setting, its origin, the reason and, for an unknown setting, the most similar valid
 // name.
-func ParseBroker(settings Settings) (*Broker, error) { return parseBroker(settings, false) }
+func ParseBroker(settings Settings) (*Broker, error) { return parseBroker(settings, false /* member */) }
 
 func parseBroker(settings Settings, member bool) (*Broker, error) {
 	waived := map[string]string{}

@@ -167,7 +167,7 @@ func (p *Plan) improve(part *partition, targets []target, source func(*replica) 
 			}
 		}
 
-		to := p.destination(r, candidates, false, false)
+		to := p.destination(r, candidates, false /* needsRack */, false /* byRoom */)
 		if to == nil || !p.fits(r, to) {
 			continue
 		}

@@ -107,7 +107,7 @@ func (p *Plan) fill(vacancies []vacancy) Shortage {
 
 	// Replicas that have a choice must not take the room of those that have none.
 	slices.SortStableFunc(vacancies, func(a, b vacancy) int { return a.choices - b.choices })
-	if short := p.placeEach(vacancies, false); short.Empty() {
+	if short := p.placeEach(vacancies, false /* byRoom */); short.Empty() {
 		return short
 	}
 
@@ -115,7 +115,7 @@ func (p *Plan) fill(vacancies []vacancy) Shortage {
 		v.put(p.nowhere)
 	}
 	slices.SortStableFunc(vacancies, func(a, b vacancy) int { return cmp.Or(a.choices-b.choices, cmp.Compare(b.bytes(), a.bytes())) })
-	return p.placeEach(vacancies, true)
+	return p.placeEach(vacancies, true /* byRoom */)
 }
 
 // placeEach puts each vacancy on its best disk, even if it does not fit there, and returns what is then missing.
