@@ -181,14 +181,14 @@ func (s *Store) listShards() (map[model.ShardID]string, error) {
 		case setaside.DamagedSuffix, setaside.MovedSuffix, setaside.DivergedSuffix, setaside.OrphanSuffix:
 			s.setAside.Add(setaside.Log{ID: id, Dir: path})
 		case deletedSuffix:
-			s.fileReaper.remove(path, true /* dir */, 0)
+			s.fileReaper.remove(path, true /* tree */, 0)
 		case futureSuffix:
 			// Rename it first, or its removal could race with the shard's next move.
 			renamed := s.asideName(path, deletedSuffix)
 			if err := s.fs.Rename(path, renamed); err != nil {
 				return nil, fmt.Errorf("set aside %s, left by an interrupted move: %w", path, err)
 			}
-			s.fileReaper.remove(renamed, true /* dir */, 0)
+			s.fileReaper.remove(renamed, true /* tree */, 0)
 		}
 	}
 	return dirs, nil

@@ -143,7 +143,7 @@ func (r *shardRecovery) handleOtherFile(name, path string) {
 	if number, _, ok := ondisk.ParseSegmentName(first + ondisk.SegmentSuffix); ok {
 		sh.nextNumber = max(sh.nextNumber, number+1)
 		if "."+suffix == ondisk.SegmentSuffix+deletedSuffix || strings.HasSuffix(suffix, ondisk.UnfinishedSuffix) {
-			sh.store.fileReaper.remove(path, false /* dir */, 0)
+			sh.store.fileReaper.remove(path, false /* tree */, 0)
 		} else if strings.HasSuffix(name, ondisk.SegmentSuffix+setaside.CutSuffix) {
 			r.aside = append(r.aside, path)
 		}

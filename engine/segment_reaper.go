@@ -224,5 +224,5 @@ func (sh *Shard) retireSegment(s *segment) {
 		store.log.Warn("segment rename failed", "segment", s.path, "err", err)
 		aside = s.path
 	}
-	store.fileReaper.remove(aside, false /* dir */, sh.config.Load().FileDeleteDelay)
+	store.fileReaper.remove(aside, false /* tree */, sh.config.Load().FileDeleteDelay)
 }

@@ -152,7 +152,7 @@ func (sh *Shard) resetFiles(start int64, damage error, suffix string, moved seta
 				"topic", sh.topic(), "dir", aside)
 			store.setAside.Add(setaside.Log{ID: sh.id, Dir: aside})
 		default:
-			store.fileReaper.remove(aside, true /* dir */, sh.config.Load().FileDeleteDelay)
+			store.fileReaper.remove(aside, true /* tree */, sh.config.Load().FileDeleteDelay)
 		}
 	}
 

@@ -110,7 +110,7 @@ func (s *Store) finishDrops(dirs map[model.ShardID]string, catalogue map[model.S
 		if dir, ok := dirs[id]; ok {
 			aside := s.asideName(dir, deletedSuffix)
 			if s.fs.Rename(dir, aside) == nil {
-				s.fileReaper.remove(aside, true /* dir */, 0)
+				s.fileReaper.remove(aside, true /* tree */, 0)
 			} else if err := s.fs.RemoveAll(dir); err != nil { // a full disk may have no room for the longer name
 				return fmt.Errorf("remove deleted shard %s: %w", dir, err)
 			}
@@ -307,7 +307,7 @@ func (l *droppedShard) remove() {
 	if l.suffix == setaside.MovedSuffix {
 		l.store.setAside.AddMoved(l.id, l.aside, l.asMoved())
 	} else {
-		l.store.fileReaper.remove(l.aside, true /* dir */, l.config.Load().FileDeleteDelay)
+		l.store.fileReaper.remove(l.aside, true /* tree */, l.config.Load().FileDeleteDelay)
 	}
 }
 

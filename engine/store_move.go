@@ -412,7 +412,7 @@ func (sh *Shard) leaveMoved(keep bool) error {
 		if keep {
 			sh.store.setAside.AddMoved(sh.id, aside, sh.asMoved())
 		} else {
-			store.fileReaper.remove(aside, true /* dir */, sh.config.Load().FileDeleteDelay)
+			store.fileReaper.remove(aside, true /* tree */, sh.config.Load().FileDeleteDelay)
 		}
 	}
 	return store.dropFromIndexStore(sh)
