@@ -381,18 +381,20 @@ func TestV37CutTailOutlivesAnEvictionAndAPowerCut(t *testing.T) {
 		for range 5 {
 			sh.append(batchOf(1).durable())
 		}
-		restartAsFollower := func() {
-			b.crash(disktest.CrashDrop)
-			sh.reopen()
-			sh.Follow(0)
-		}
 
-		sh.damageHeader(2)
-		restartAsFollower()
+		third := sh.appends()[2]
+		b.Check(b.node.Disk().Corrupt(third.path, third.To-1, 1))
+		b.crash(disktest.CrashDrop)
+		sh.reopen()
 		b.sees("the log end after the cut", "2", sh.State().LogEnd)
 
+		sh.append(batchOf(1).durable()) // It begins the next segment.
+		sh.Follow(0)
 		b.Check(sh.FollowLogStart(2))
-		restartAsFollower()
+		b.sees("the log start", "2", sh.State().LogStart)
+
+		b.crash(disktest.CrashDrop)
+		sh.reopen()
 		b.sees("the end of the records beyond the damage", "5", sh.Salvage(3, -1).End)
 	})
 }
