@@ -350,7 +350,7 @@ func (f *consumeFlags) bounds(ctx context.Context, adm *remote.Session, topic st
 		}
 		if from.kind == fromOffset && (starts[p] < low.Offset || starts[p] > high.Offset) {
 			return nil, nil, fmt.Errorf("topic %s partition %d has offsets %d to %d, not %d; "+
-				"use --from start or end, or select other partitions with --partition", topic, p, low.Offset, high.Offset, starts[p])
+				"give an offset in that range, or select other partitions with --partition", topic, p, low.Offset, high.Offset, starts[p])
 		}
 	}
 	return starts, ends, nil
