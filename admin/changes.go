@@ -3,6 +3,8 @@ package admin
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
+	"fmt"
 	"io"
 	"maps"
 	"mime"
@@ -14,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/internal/escape"
+	"millrace/meta/cluster"
 )
 
 // change converts the JSON body of a POST under /api/ into a Kafka request, which the broker then handles as if a client had
@@ -42,6 +45,9 @@ func readJSON(w http.ResponseWriter, r *http.Request) ([]byte, error) {
 	}
 	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(bodyTimeout)) // The login may have used up the first deadline.
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, changeBytesMax))
+	if _, tooLarge := errors.AsType[*http.MaxBytesError](err); tooLarge {
+		return nil, refusef(http.StatusBadRequest, "the request is too large: the admin API takes at most %d KiB", changeBytesMax>>10)
+	}
 	if err != nil {
 		return nil, refusef(http.StatusBadRequest, "cannot read the request body: %v", err)
 	}
@@ -100,11 +106,15 @@ func refusal(response kmsg.Response) error {
 	case *kmsg.DeleteGroupsResponse:
 		code, message = r.Groups[0].ErrorCode, r.Groups[0].ErrorMessage
 	case *kmsg.DeleteRecordsResponse:
+		var deleted []int32
 		for _, p := range r.Topics[0].Partitions {
-			if p.ErrorCode != 0 && code == 0 {
+			if p.ErrorCode == 0 {
+				deleted = append(deleted, p.Partition)
+			} else if code == 0 {
 				code = p.ErrorCode
 			}
 		}
+		return withDeleted(refusalOf(code, nil), deleted)
 	}
 	return refusalOf(code, message)
 }
@@ -251,9 +261,54 @@ func deleteRecords(v *view, body []byte) (kmsg.Request, error) {
 			add(int32(p))
 		}
 	}
+	if err := v.checkDeletion(t, topic.Partitions); err != nil {
+		return nil, err
+	}
+
 	req := kmsg.NewPtrDeleteRecordsRequest()
 	req.Topics, req.TimeoutMillis = append(req.Topics, topic), changeTimeout
 	return req, nil
+}
+
+// checkDeletion refuses a deletion that one of its partitions would refuse. DeleteRecords is not atomic, so the other partitions
+// would lose their records although the caller gets an error.
+func (v *view) checkDeletion(t *cluster.Topic, partitions []kmsg.DeleteRecordsRequestTopicPartition) error {
+	refuse := func(cause *kerr.Error, format string, values ...any) error {
+		return refusef(http.StatusBadRequest, "%s: %s; nothing was deleted", cause.Message, fmt.Sprintf(format, values...))
+	}
+	first := partitions[0]
+	switch settings := v.Settings().Topic(t.Configs); {
+	case t.Partition(first.Partition) == nil:
+		return refuse(kerr.UnknownTopicOrPartition, "the topic has partitions 0 to %d, not %d", len(t.Partitions)-1, first.Partition)
+	case t.Mirroring():
+		return refuse(kerr.PolicyViolation, "the topic is read-only while it is mirrored")
+	case settings.CleanupCompact && !settings.CleanupDelete:
+		return refuse(kerr.PolicyViolation, "the topic is compacted, and its cleanup.policy lacks delete")
+	case len(partitions) == 1 || first.Offset == -1:
+		return nil // The offset cannot be in range for only some of the partitions.
+	}
+
+	extents := v.extents(map[string]bool{t.Name: true})[t.Name]
+	for _, p := range partitions {
+		e, known := extents[p.Partition]
+		if !known {
+			return refusef(http.StatusServiceUnavailable, "partition %d has no leader that responds, so nothing was deleted", p.Partition)
+		}
+		if p.Offset > e.End {
+			return refuse(kerr.OffsetOutOfRange, "partition %d ends at offset %d, before %d", p.Partition, e.End, p.Offset)
+		}
+	}
+	return nil
+}
+
+// withDeleted adds to the error of a deletion the partitions in which it succeeded.
+func withDeleted(err error, deleted []int32) error {
+	refused, ok := errors.AsType[*statusError](err)
+	if !ok || len(deleted) == 0 {
+		return err
+	}
+	slices.Sort(deleted)
+	return refusef(refused.status, "%v (the records of partitions %v were deleted)", err, deleted)
 }
 
 func deleteGroup(_ *view, body []byte) (kmsg.Request, error) {

@@ -70,15 +70,26 @@ function configTable(kit, title, columns, pinned) {
   };
 }
 
+/** @type {(name: string, from: string, to: string) => boolean} whether a change lets the topic drop records that it keeps now */
+function dropsRecords(name, from, to) {
+  if (name === "cleanup.policy") return ["delete", "compact"].some((policy) => to.includes(policy) && !from.includes(policy));
+  if (name !== "retention.ms" && name !== "retention.bytes") return false;
+  /** @param {string} text */
+  const limit = (text) => text && Number(text) >= 0 ? Number(text) : Infinity;
+  return limit(to) < limit(from);
+}
+
 /** @type {(kit: Kit, topic: string, config: Config, close: () => void) => HTMLFormElement} */
 function configForm(kit, topic, config, close) {
   const { h } = kit, { name, fallback } = config;
   const value = input(kit, { value: config.value ?? "", "aria-label": name, autocapitalize: "none", spellcheck: false, oninput: explain });
   const meaning = h("p", { class: "soft" });
+  /** @param {string} plain */
+  const inWords = (plain) => inUnits(name, plain, kit.bytes) ||
+    (unitExample(name) ? `${plain} ${name.endsWith(".ms") ? "milliseconds" : "bytes"}` : `"${plain}"`);
   function explain() {
     const plain = fromUnits(name, value.value);
-    const words = inUnits(name, plain, kit.bytes) || `${plain} ${name.endsWith(".ms") ? "milliseconds" : "bytes"}`;
-    const reading = /^-?\d+$/.test(plain) ? `That is ${words}. ` : "";
+    const reading = /^-?\d+$/.test(plain) ? `That is ${inWords(plain)}. ` : "";
     meaning.hidden = !unitExample(name);
     kit.setText(meaning, `${reading}Units work too, as in ${unitExample(name)}.`);
   }
@@ -87,9 +98,22 @@ function configForm(kit, topic, config, close) {
   // The button names the result, because a reset that shortens the retention deletes records.
   const reset = h("button", { hidden: !isOwn(config) }, fallback ? "Reset to " + (inUnits(name, fallback, kit.bytes) || fallback) : "Reset");
   const cancel = h("button", { type: "button", onclick: close }, "Cancel");
-  /** @param {?HTMLElement} pressed */
-  const change = (pressed) => pressed === reset ? { delete: [name] } : { set: { [name]: fromUnits(name, value.value) } };
-  const form = kit.changeForm("Save", [value], (pressed) => ["topic/configs", { name: topic, ...change(pressed) }],
+
+  /** @type {(pressed: ?HTMLElement) => Promise<[string, object]>} */
+  async function change(pressed) {
+    const typed = fromUnits(name, value.value);
+    /** @type {{rows: Config[]}} The config may have changed since the form was opened. */
+    const { rows } = await kit.ask("topic/configs", { name: topic });
+    const current = rows.find((c) => c.name === name) ?? config;
+    const from = current.value ?? "";
+    const to = pressed === reset ? current.fallback ?? from : typed;
+
+    const question = `Change ${name} from ${inWords(from)} to ${inWords(to)}? This can delete records for good.`;
+    if (dropsRecords(name, from, to) && !confirm(question)) throw new kit.Refused("Nothing was changed.");
+    return ["topic/configs", { name: topic, ...(pressed === reset ? { delete: [name] } : { set: { [name]: typed } }) }];
+  }
+
+  const form = kit.changeForm("Save", [value], change,
     () => { close(); kit.refresh(); }, [reset, cancel, meaning, h("p", { class: "soft" }, config.documentation ?? "")]);
   form.onkeydown = (e) => { if (e.key === "Escape") close(); };
   return form;

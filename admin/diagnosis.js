@@ -94,7 +94,7 @@ export function diagnosisView(kit, given) {
     setText(status, `Watching the cluster for ${seconds} seconds…`);
     try {
       show(await kit.ask("diagnosis", { seconds, sample: "nodes" }));
-      setText(status, `Watched for ${seconds} seconds, until ${new Date().toLocaleTimeString()}.`);
+      setText(status, `Watched for ${seconds} seconds, until ${kit.time(Date.now()).slice(11, 19)}.`);
     } catch (e) {
       result.hidden = true;
       status.className = "bad";

@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -115,10 +114,21 @@ func (v *view) deleteAtLeaders(ctx context.Context, by author, r *kmsg.DeleteRec
 			led[p.Leader] = append(led[p.Leader], asked)
 		}
 	}
+
+	var deleted []int32
 	for leader, partitions := range led {
 		records := &kmsg.DeleteRecordsRequestTopic{Topic: t.Name, Partitions: partitions}
 		_, failed := forward(ctx, v, leader, queryChange, routedChange{By: by, Records: records})
-		err = cmp.Or(err, failed)
+		switch refused, ok := errors.AsType[*statusError](err); {
+		case failed == nil:
+			for _, p := range partitions {
+				deleted = append(deleted, p.Partition)
+			}
+		case ok: // Each leader's error may name partitions that it deleted from.
+			err = refusef(refused.status, "%v; %v", err, failed)
+		default:
+			err = failed
+		}
 	}
-	return err
+	return withDeleted(err, deleted)
 }

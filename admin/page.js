@@ -13,6 +13,7 @@ import { newTopicForm, topicView } from "./topic.js";
 import { mirrorView } from "./mirror.js";
 import { trafficView } from "./traffic.js";
 import { transactionsView } from "./transactions.js";
+import { withNumberHint } from "./units.js";
 
 const $ = (id) => document.getElementById(id);
 const period = 2000; // ms between looks
@@ -144,6 +145,7 @@ function table(label, columns, key, sorting) {
       }
       setText(e, visible(c.text(row)));
       tr.children[i].classList.toggle("long", /\S{21}/.test(e.textContent)); // Only long names may break within a word.
+      tr.children[i].classList.toggle("blank", e.textContent === "–");
       if (c.alarm) e.classList.toggle("alarm", c.alarm(row));
       if (c.link) e.setAttribute("href", c.link(row));
     });
@@ -185,11 +187,11 @@ function changeForm(button, fields, make, done = refresh, after = []) {
     busy = true;
     refusal.hidden = true;
     try {
-      const [path, body] = make(e.submitter);
+      const [path, body] = await make(e.submitter);
       await ask(path, {}, body);
       if (refusal.isConnected) done();
     } catch (e) {
-      refusal.replaceChildren(...withCode(reasonOf(e)));
+      refusal.replaceChildren(...withCode(withNumberHint(reasonOf(e))));
       refusal.hidden = false;
       if (!refusal.isConnected) say(reasonOf(e));
     }

@@ -27,15 +27,49 @@ function limitText(kit, n, unit) {
   return (unit === "bytes/s" ? kit.bytes(n) : n) + "/s";
 }
 
+/** @type {(name: ?string) => string} spells the default as it is typed, and quotes a name that looks like it */
+const nameText = (name) => name === "*" ? '"*"' : name ?? "*";
+
 /** @type {(kit: Kit, entity: Entity) => string} */
 const entityText = (kit, entity) => kit.visible(parts.filter(({ type }) => type in entity)
-  .map(({ type, title }) => `${title.toLowerCase()} ${entity[type] ?? "(default)"}`).join(", "));
+  .map(({ type, title }) => `${title.toLowerCase()} ${nameText(entity[type])}`).join(", "));
 
 /** @type {(kit: Kit, kind: typeof kinds[0], text: string) => number} */
 function parseLimit(kit, { key, title, example }, text) {
   const n = Number(fromUnits(key, text.replace(key === "request_percentage" ? /%$/ : /\/s$/, "")));
   if (!Number.isFinite(n) || n <= 0) throw new kit.Refused(`${title}: "${text}" is not a number above 0, such as ${example}.`);
   return n;
+}
+
+/** @type {(kit: Kit, name: ?string) => Promise<boolean>} false if the users cannot be listed */
+async function isUnknownUser(kit, name) {
+  if (!name || name === "ANONYMOUS" || name.includes("=")) return false; // = marks a certificate's subject.
+  /** @type {?{rows: {name: string}[], matches: number}} */
+  const users = await kit.ask("users", { filter: name, limit }).catch(() => null);
+  return users !== null && users.rows.length === users.matches && !users.rows.some((u) => u.name === name);
+}
+
+/**
+ * Refuses limits that do not suit the entity, and asks before a new quota replaces a limit or names an unknown user.
+ * @type {(kit: Kit, entity: Entity, set: Record<string, number>) => Promise<void>}
+ */
+async function checkNewQuota(kit, entity, set) {
+  if ("connection_creation_rate" in set && !("ip" in entity)) throw new kit.Refused("New connections applies only to an address.");
+  if ("ip" in entity && Object.keys(set).some((key) => key !== "connection_creation_rate")) {
+    throw new kit.Refused("Only New connections applies to an address.");
+  }
+
+  /** @type {{rows: Quota[]}} */
+  const { rows } = await kit.ask("quotas", { filter: Object.values(entity).find(Boolean), limit });
+  const existing = rows.find((q) => parts.every(({ type }) => q.entity[type] === entity[type]))?.quotas ?? {};
+  const warnings = kinds.filter(({ key }) => key in set && key in existing)
+    .map(({ key, title, unit }) => `${title} is already limited to ${limitText(kit, existing[key], unit)}.`);
+  if (await isUnknownUser(kit, entity.user)) {
+    warnings.push("The user is unknown: check the name, unless it logs in by certificate or token.");
+  }
+  if (warnings.length && !confirm(`${warnings.join(" ")} Save the quota of ${entityText(kit, entity)}?`)) {
+    throw new kit.Refused("Nothing was changed.");
+  }
 }
 
 /**
@@ -49,17 +83,19 @@ function quotaForm(kit, old, close) {
     .filter(({ key }) => !old || ("ip" in old.entity) === (key === "connection_creation_rate"))
     .map((kind) => ({ ...kind, box: input(kit, { value: old?.quotas[kind.key] ?? "", placeholder: "not set", size: "14" }) }));
 
-  /** @returns {[string, object]} */
-  function change() {
+  /** @returns {Promise<[string, object]>} */
+  async function change() {
     const named = names.map(({ type, box }) => [type, box.value.trim()]).filter(([, name]) => name);
     // Untouched fields are not sent, so that they cannot undo what somebody else has changed meanwhile.
     const touched = limits.map((l) => ({ ...l, text: l.box.value.trim() })).filter((l) => l.text !== l.box.defaultValue);
     if (touched.length === 0) throw new kit.Refused(old ? "No limit was changed." : "Give at least one limit.");
-    return ["quotas", {
+    const body = {
       entity: old?.entity ?? Object.fromEntries(named.map(([type, name]) => [type, name === "*" ? null : name])),
       set: Object.fromEntries(touched.filter((l) => l.text).map((l) => [l.key, parseLimit(kit, l, l.text)])),
       delete: touched.filter((l) => !l.text).map((l) => l.key),
-    }];
+    };
+    if (!old) await checkNewQuota(kit, body.entity, body.set);
+    return ["quotas", body];
   }
 
   const who = old ? [] : [
@@ -111,7 +147,7 @@ export function quotasView(kit, given) {
   }
 
   /** @type {(part: typeof parts[0]) => Column} */
-  const partColumn = ({ type, title }) => ({ title, text: (q) => type in q.entity ? q.entity[type] ?? "(default)" : "–" });
+  const partColumn = ({ type, title }) => ({ title, text: (q) => type in q.entity ? nameText(q.entity[type]) : "–" });
   /** @type {(kind: typeof kinds[0]) => Column} */
   const kindColumn = ({ key, title, unit }) =>
     ({ title, number: true, text: (q) => key in q.quotas ? limitText(kit, q.quotas[key], unit) : "–" });

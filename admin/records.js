@@ -324,11 +324,17 @@ export function recordsTab(kit, topic, given) {
   };
 }
 
+/** @param {string} text may have line breaks, which the broker ignores */
+function isBase64(text) {
+  const joined = text.replaceAll("\n", "");
+  return joined.length % 4 === 0 && /^[A-Za-z0-9+/]*={0,2}$/.test(joined);
+}
+
 /** @type {(kit: Kit, topic: string, done: () => void) => {element: HTMLElement, offer: (denied: string[]) => void}} */
 function produceForm(kit, topic, done) {
   const { h, field } = kit, told = h("span", { id: "produced", class: "soft", role: "status" }), send = input(kit, {}, "button");
   const key = input(kit, { id: "new-key", placeholder: "null" });
-  const partition = input(kit, { id: "new-partition", type: "number", min: "0", placeholder: "by key" });
+  const partition = input(kit, { id: "new-partition", type: "number", min: "0", max: 2 ** 31 - 1, placeholder: "by key" });
   const value = input(kit, { id: "new-value", rows: "4" }, "textarea"), headers = input(kit, { id: "new-headers", rows: "2" }, "textarea");
   const kind = select(kit, "new-kind", { value: "text", value_base64: "base64", "": "null (tombstone)" });
   kind.onchange = () => { value.disabled = !kind.value; };
@@ -345,6 +351,7 @@ function produceForm(kit, topic, done) {
     send.disabled = true;
     kit.setText(told, "");
     try {
+      if (kind.value === "value_base64" && !isBase64(value.value)) throw new kit.Refused("The value is not base64, such as aGk=.");
       const stored = await kit.ask("records/produce", {}, { name: topic, key: key.value || null,
         partition: partition.value ? Number(partition.value) : null,
         ...(kind.value ? { [kind.value]: value.value } : {}), headers: headers.value.split("\n").filter(Boolean).map(header) });

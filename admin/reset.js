@@ -5,7 +5,7 @@ import { input, placeInput, select } from "./records.js";
 /** @typedef {{partition: number, current: ?number, offset: number, lag: number}} Move */
 
 /**
- * @param {import("./records.js").Kit} kit
+ * @param {import("./topic.js").Kit} kit
  * @param {string} id
  * @returns {{element: HTMLElement, suggest: (topics: string[]) => void}}
  */
@@ -52,6 +52,7 @@ export function resetForm(kit, id) {
     apply.onclick = () => reporting(async () => {
       await kit.ask("group/reset", {}, { id, topic: name, offsets: Object.fromEntries(rows.map((m) => [m.partition, m.offset])) });
       clear("The offsets are reset.");
+      kit.refresh();
     });
   }
   const form = h("form", { id: "reset", oninput: () => { fit(); clear(); },

@@ -14,8 +14,8 @@ import { fromUnits } from "./units.js";
  *   page?: () => {from: number, limit: number}}} Tab page names the partitions that update needs
  * @typedef {import("./overview.js").Kit & {
  *   refresh: () => void, session: () => import("./session.js").Session, withCode: (text: string) => (Node | string)[],
- *   changeForm: (button: string, fields: HTMLElement[], make: (pressed: ?HTMLElement) => [string, object], done?: () => void,
- *     after?: HTMLElement[]) => HTMLFormElement,
+ *   changeForm: (button: string, fields: HTMLElement[], make: (pressed: ?HTMLElement) => [string, object] | Promise<[string, object]>,
+ *     done?: () => void, after?: HTMLElement[]) => HTMLFormElement,
  *   changesOf: (...pairs: [string, HTMLElement][]) => {element: HTMLElement, show: (denied?: string[]) => void},
  *   named: (what: string, name: string) => [HTMLElement, () => void],
  *   packingNotes: (topic: string) => {element: HTMLElement, update: () => Promise<void>}}} Kit
@@ -154,6 +154,12 @@ function groupsTab(kit, name) {
 /** @type {(field: HTMLInputElement) => number | undefined} JSON leaves out the undefined of an empty field. */
 const numberIn = (field) => field.value ? Number(field.value) : undefined;
 
+const deletionWarnings = new Map([
+  ["__share_group_state", "Share groups keep their acknowledgements in this topic. Without it they get finished records again."],
+  ["mqtt.sessions", "MQTT keeps its sessions in this topic. Without it they all end."],
+  ["mqtt.retained", "MQTT keeps its retained messages in this topic. Without it they are lost."],
+]);
+
 /** @type {(kit: Kit, name: string) => ReturnType<Kit["changesOf"]>} */
 function topicChanges(kit, name) {
   const { changeForm, field } = kit;
@@ -177,9 +183,7 @@ function topicChanges(kit, name) {
   const [again, checkName] = kit.named("topic", name);
   const deleteTopic = changeForm("Delete topic", [again], () => {
     checkName();
-    if (name === "__share_group_state") {
-      confirmDeletion("Share groups keep their acknowledgements in this topic. Without it they get finished records again. Delete it?");
-    }
+    if (deletionWarnings.has(name)) confirmDeletion(deletionWarnings.get(name) + " Delete it?");
     return ["topic/delete", { name }];
   }, () => { location.hash = "#/topics"; });
 

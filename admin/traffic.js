@@ -51,12 +51,12 @@ export function trafficView(kit, given) {
     title: "Traffic",
     elements: [
       h("p", {}, "By:", ...Object.keys(divisions).flatMap((name) => choice(name, name === by, { by: name, sort }))),
-      h("p", {}, "Most:", ...orders.flatMap(([name, text]) => choice(text, name === sort, { by, sort: name }))),
+      h("p", {}, "Sort by:", ...orders.flatMap(([name, text]) => choice(text, name === sort, { by, sort: name }))),
       left, rows.element, h("h2", {}, "Old clients"), old.element],
     async update() {
       const l = await kit.ask("traffic", { by, sort, limit: 200 });
       kit.setText(left, `${kit.whole(l.rows.length)} of ${kit.whole(l.total)}. Stored is what each replica's disk gets. ` +
-        "Totals reach back to each node's start at most." + (l.nodes_missing.length ? ` No response from node ${l.nodes_missing.join(", ")}.` : ""));
+        "Totals reset when a node restarts." + (l.nodes_missing.length ? ` No response from node ${l.nodes_missing.join(", ")}.` : ""));
       rows.update(l.rows, "Nobody has written or read records yet.");
       old.update((await kit.ask("old-clients", { limit: 200 })).rows, "No client has used a request version that Kafka 4 lacks.");
     },

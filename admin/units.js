@@ -31,11 +31,11 @@ export function inUnits(name, value, bytes) {
 
 // A bare "m" is left out, since it could mean minutes or months, and the shorter reading would delete records.
 const typedUnits = [
-  { names: /\.ms$/, example: "3 days", factors: new Map(Object.entries({
+  { names: /\.ms$/, example: "3 days", listed: "ms, s, min, h and d", factors: new Map(Object.entries({
     ms: 1, s: 1e3, second: 1e3, seconds: 1e3, min: 6e4, minute: 6e4, minutes: 6e4,
     h: 36e5, hour: 36e5, hours: 36e5, d: 864e5, day: 864e5, days: 864e5,
   })) },
-  { names: /\.bytes$|_byte_rate$/, example: "10 MB", factors: new Map(Object.entries({
+  { names: /\.bytes$|_byte_rate$/, example: "10 MB", listed: "kB, MB, GB, TB, KiB, MiB, GiB and TiB", factors: new Map(Object.entries({
     b: 1, kb: 1e3, mb: 1e6, gb: 1e9, tb: 1e12, kib: 2 ** 10, mib: 2 ** 20, gib: 2 ** 30, tib: 2 ** 40,
   })) },
 ];
@@ -54,4 +54,13 @@ export function fromUnits(name, text) {
   const [, number, unit = ""] = text.trim().match(/^(\d+(?:\.\d+)?) *([a-z]+)$/i) ?? [];
   const factor = unitsOf(name)?.factors.get(unit.toLowerCase());
   return factor ? String(Math.round(Number(number) * factor)) : text.trim();
+}
+
+/** @type {(message: string) => string} adds the range and the units to the broker's refusal of a number */
+export function withNumberHint(message) {
+  const [, type] = message.match(/not a number of type (int|long)/) ?? [];
+  if (!type) return message;
+  const range = type === "int" ? " up to 2,147,483,647" : "";
+  const units = unitsOf(message.match(/\.(ms|bytes)\b/)?.[0] ?? "");
+  return `${message}. Give a whole number${range}.` + (units ? ` The units are ${units.listed}.` : "");
 }

@@ -119,3 +119,35 @@ func TestAdminWrites(t *testing.T) {
 		t.Error("the page is not told that it may write")
 	}
 }
+
+func TestAdminDeletesNoRecordsWhenItRefuses(t *testing.T) {
+	b := writableBroker(t)
+	topic, c := b.CreateTopic(t, "t", 2, nil), bt.Dial(t, b.Addr)
+	b.CreateTopic(t, "table", 1, map[string]string{"cleanup.policy": "compact"})
+	c.MustProduce(topic, 0, bt.BatchOf("a", "b", "c"))
+	c.MustProduce(topic, 1, bt.BatchOf("a"))
+	const path = "/api/records/delete"
+
+	wantPost(t, b, path, `{"name":"t","before":2}`, 400, "OFFSET_OUT_OF_RANGE: partition 1 ends at offset 1")
+	wantPost(t, b, path, `{"name":"t","partition":8,"before":1}`, 400, "has partitions 0 to 1, not 8")
+	wantPost(t, b, path, `{"name":"table","before":-1}`, 400, "POLICY_VIOLATION: the topic is compacted")
+	bt.Want(t, "the log start offset after the refusals", c.LogStart(topic, 0), 0)
+
+	wantPost(t, b, path, `{"name":"t","before":1}`, 200, "")
+	for p := range int32(2) {
+		bt.Want(t, "the log start offset", c.LogStart(topic, p), 1)
+	}
+}
+
+func TestAdminDeletesAtNoLeaderWhenItRefuses(t *testing.T) {
+	c := bt.StartCluster(t, 3, "millrace.admin.write=true")
+	topic := c.NewTopic(t, nil, []int32{1}, []int32{2})
+	first := bt.Dial(t, c.Node(1).Addr)
+	first.MustProduce(topic, 0, bt.BatchOf("a", "b", "c"))
+	bt.Dial(t, c.Node(2).Addr).MustProduce(topic, 1, bt.BatchOf("a"))
+
+	wantPost(t, c.Node(1).Broker, "/api/records/delete", `{"name":"`+topic.Name+`","before":2}`, 400, "partition 1 ends at offset 1")
+	bt.Want(t, "the log start offset after the refusal", first.LogStart(topic, 0), 0)
+	wantPost(t, c.Node(1).Broker, "/api/records/delete", `{"name":"`+topic.Name+`","before":1}`, 200, "")
+	bt.Want(t, "the log start offset", first.LogStart(topic, 0), 1)
+}

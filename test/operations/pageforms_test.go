@@ -1,6 +1,7 @@
 package operations
 
 import (
+	"strings"
 	"testing"
 
 	bt "millrace/test/brokertest"
@@ -29,7 +30,7 @@ func TestPageCreatesAndDeletesATopic(t *testing.T) {
 	create("made", "2", "", "INVALID_REPLICATION_FACTOR")
 	create("made", "1", "<b>compact</b>", "not NAME=VALUE: <b>compact</b>")
 	create("made", "1", "a=1\na=2", "given twice: a")
-	create("made", "1", "retention.ms=3m", "INVALID_CONFIG.*3m")
+	create("made", "1", "retention.ms=3m", "INVALID_CONFIG.*3m.*The units are ms, s")
 	create("made", "1", "retention.ms = 1.5 days\n\nsegment.bytes=16MiB", `Topic made.*Created .*, id \S{22}`)
 	bt.Want(t, "retention.ms", *c.TopicConfig(t, "made", "retention.ms").Value, "129600000")
 	bt.Want(t, "segment.bytes", *c.TopicConfig(t, "made", "segment.bytes").Value, "16777216")
@@ -94,6 +95,41 @@ func TestPageEditsConfigsInPlace(t *testing.T) {
 	browser.wantNoFaults(400)
 }
 
+// decline presses a button, and answers no to the question that it must ask.
+func (c *chromium) decline(t *testing.T, button, question string) {
+	t.Helper()
+	c.eval(`window.asked = "", window.confirm = (text) => { window.asked = text; return false; }`)
+	c.activate(button)
+	bt.Eventually(t, "the question "+question, func() bool { return strings.Contains(c.eval("window.asked"), question) })
+	c.sees("Nothing was changed")
+}
+
+func TestPageAsksBeforeAConfigDropsRecords(t *testing.T) {
+	browser, b := startChromium(t), writableBroker(t)
+	configs := map[string]string{"retention.ms": "-1", "retention.bytes": "900", "cleanup.policy": "compact"}
+	b.CreateTopic(t, "t", 1, configs)
+	c := bt.Dial(t, b.Addr)
+	browser.show("http://"+b.AdminAddr+"/#/topic?name=t&tab=configs", 1280, 900, "light")
+	f := func(name, value, button, question string) {
+		t.Helper()
+		browser.activate("Edit " + name)
+		browser.fill(name, value)
+		browser.decline(t, button, question)
+		browser.activate("Cancel")
+		bt.Want(t, name, *c.TopicConfig(t, "t", name).Value, configs[name])
+	}
+	f("retention.ms", "30", "Save", "from no limit to 30 milliseconds")
+	f("retention.ms", "-1", "Reset to 7 days", "from no limit to 7 days")
+	f("retention.bytes", "0", "Save", "from 900 bytes to 0 bytes")
+	f("cleanup.policy", "compact, delete", "Save", `to "compact, delete"`)
+
+	browser.eval("window.confirm = () => true")
+	browser.activate("Edit cleanup.policy")
+	browser.activate("Reset to delete")
+	browser.sees(`cleanup.policy\s+delete\s+Edit\s+default`)
+	browser.wantNoFaults()
+}
+
 func TestPageShowsWhichPartitionIsWritten(t *testing.T) {
 	browser, b := startChromium(t), startWithPage(t, nil)
 	topic, c := b.CreateTopic(t, "t", 2, nil), bt.Dial(t, b.Addr)
@@ -121,12 +157,21 @@ func TestPageChangesQuotas(t *testing.T) {
 	save("Produce", "fast", `"fast" is not a number above 0`)
 	save("Produce", "0", `"0" is not a number above 0`)
 	save("Produce", "10 MB/s", "must be for a user")
-	save("Address", "nowhere", "is not an address")
+	save("Address", "127.0.0.1", "Only New connections applies")
 	browser.fill("Address", "")
 	browser.fill("User", "*")
-	save("Client id", "<b>etl</b>", `\(default\)\s+<b>etl</b>\s+–\s+10 MB/s`)
+	save("Client id", "<b>etl</b>", `\*\s+<b>etl</b>\s+10 MB/s`)
 
-	browser.activate("Edit user (default)")
+	browser.activate("New quota")
+	browser.fill("Produce", "1 MB")
+	browser.fill("Client id", "<b>etl</b>")
+	browser.fill("User", "(default)")
+	browser.decline(t, "Save", "The user is unknown")
+	browser.fill("User", "*")
+	browser.decline(t, "Save", "Produce is already limited to 10 MB/s")
+	save("New connections", "5", "applies only to an address")
+
+	browser.activate("Edit user *")
 	browser.fill("Produce", "")
 	wantPost(t, b, "/api/quotas", `{"entity":{"user":null,"client-id":"<b>etl</b>"},"set":{"request_percentage":25}}`, 200, "")
 	browser.sees("25%")
@@ -134,7 +179,7 @@ func TestPageChangesQuotas(t *testing.T) {
 	wantGet(t, b, "/api/quotas", `200 {"total":1,.*"quotas":{"consumer_byte_rate":2000,"request_percentage":25}`)
 
 	browser.eval("window.confirm = () => true")
-	browser.activate("Remove user (default)")
+	browser.activate("Remove user *")
 	browser.sees("There are no quotas")
 	browser.wantNoFaults(400)
 }
