@@ -18,7 +18,8 @@ func TestRoomOfADisk(t *testing.T) {
 		bt.Want(t, what, pl.roomOf(&d, []*dataDir{&d}), want)
 	}
 	f("its own", 0, dataDir{totalBytes: 1000, heldBytes: 800}, 200, 0, 100)
-	f("with --keep-free", 5, dataDir{totalBytes: 1000, heldBytes: 800}, 200, 0, 150)
+	f("with --keep-free", 5, dataDir{totalBytes: 1000e6, heldBytes: 800e6}, 200e6, 0, 150e6)
+	f("tiny, with --keep-free", 1, dataDir{totalBytes: 30 << 20}, 30<<20, 0, 28<<20)
 	f("filled by other programs", 0, dataDir{totalBytes: 1000, heldBytes: 10}, 40, 0, 35)
 	f("after a deletion", 0, dataDir{totalBytes: 1000, heldBytes: 500}, 200, 300, 200)
 	f("full of uploaded records", 0, dataDir{totalBytes: 1000, heldBytes: 950, evictableBytes: 900}, 50, 0, 850)
