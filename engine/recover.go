@@ -327,6 +327,8 @@ func (p *recoveryProgress) end() {
 		"took_ms", time.Since(p.start).Milliseconds())
 }
 
+// indexOptions configures the index store. Producer states may not fit into memory, so loading only shows them to VisitBulk, which
+// finds the most recent ones that fit. Watch receives a probe that says why the index store's writes wait.
 func (s *Store) indexOptions() *indexstore.Options {
 	o := &s.opts
 	return &indexstore.Options{

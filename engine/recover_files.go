@@ -156,7 +156,7 @@ func (r *shardRecovery) handleOtherFile(name, path string) {
 }
 
 // adopt builds a segment for a file, from its entry in the index store or else from its header. It returns nil if the file is
-// not part of the log.
+// not part of the log. It deletes a file that is unfinished, left over from compaction, or has reappeared below the log start.
 func (r *shardRecovery) adopt(f segmentFile) (*segment, error) {
 	sh := r.shard
 	store := sh.store

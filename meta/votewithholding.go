@@ -109,6 +109,8 @@ func (l *loop) skipTerms(m *raftpb.Message) bool {
 	if l.doubt == nil || l.doubt.skipped || m.GetReject() || status.RaftState != raft.StatePreCandidate {
 		return false
 	}
+
+	// Any unheard voter and any learner counts, even without a sign of a restore.
 	absent := len(l.unheard()) + len(l.conf.Learners)
 	if absent == 0 {
 		return false

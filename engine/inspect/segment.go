@@ -111,7 +111,8 @@ func (w *segmentWalk) compare() error {
 	return w.broken(fmt.Errorf("%w: appends are missing", ondisk.ErrCorrupt))
 }
 
-// step verifies and visits the next append. It sets done at the end of the segment and at damage.
+// step verifies and visits the next append. It sets done at the end of the segment and at damage. At bytes that may be a write in
+// progress, it may pause and return without advancing, so that the next step reads them again.
 func (w *segmentWalk) step() error {
 	s := w.info
 	if s.EndOffset >= s.Limit || s.Bytes >= s.FileBytes {

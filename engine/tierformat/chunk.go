@@ -65,7 +65,8 @@ type Part struct {
 }
 
 // Seek finds the part of a decoded chunk that begins with the block that holds offset, or the next block. The part has at most
-// maxBytes, but at least one block. offset must be below the chunk's end. It does not allocate.
+// maxBytes, but at least one block, and also the append's next block if compaction has left gaps in the append.
+// offset must be below the chunk's end. It does not allocate.
 func Seek(appends []byte, identity uint32, offset int64, maxBytes int) (p Part) {
 	at := 0
 	length, last := model.PeekAppend(appends)

@@ -111,7 +111,8 @@ func (l *Index) archived(after archive) bool {
 }
 
 // unarchive prepares a truncation at end. If that reaches into the archive, as a truncation far below the high watermark may,
-// the whole archive is loaded back into memory until the next checkpoint. It reads without the shard's lock.
+// the whole archive is loaded back into memory until the next checkpoint. The caller holds the shard's lock, which unlocked
+// releases for the read, and has set l.cutting, so that the archive does not grow meanwhile.
 func (l *Index) unarchive(end int64, unlocked func(read func())) (err error) {
 	l.mu.Lock()
 	l.archive.cuts++

@@ -171,8 +171,8 @@ func (c *Coordinator) Close() {
 	}
 }
 
-// apply makes a change in memory. It takes the id out of the indexes and the byte count, changes it, and puts it back as the most
-// recently used.
+// apply makes a change in memory, and makes the id the most recently used. A stored id must be loaded first, and a deleted one
+// must exist. A finished id stays in c.active: checkDeadlines removes it once its completion is recorded.
 func (c *Coordinator) apply(change *Change) *entry {
 	e := c.ids[change.ID]
 	if e == nil {
