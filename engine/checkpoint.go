@@ -72,7 +72,8 @@ type capturedCheckpoint struct {
 	retries     []func() // run by giveBack
 }
 
-// capture snapshots the published log end and the state derived up to it. ok is false if the shard has no segment.
+// capture snapshots the published log end and the state derived up to it. The states then count their changes as saved, so a capture
+// that is not committed needs giveBack. ok is false if the shard is deleted or has no segment.
 func (sh *Shard) capture() (c capturedCheckpoint, ok bool) {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
@@ -232,7 +233,7 @@ func (k *checkpointer) sync(taken []capturedCheckpoint) error {
 }
 
 // commit writes the captured checkpoints, skipping shards that were deleted or whose segment list has changed since the
-// capture.
+// capture. The latter are queued for another checkpoint. A committed shard also gets its shard.json rewritten if that is stale.
 func (k *checkpointer) commit(taken []capturedCheckpoint) error {
 	s := k.store
 	s.catalogue.Lock()

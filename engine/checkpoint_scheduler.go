@@ -70,7 +70,8 @@ func (k *checkpointer) tick() time.Duration {
 	return min(max(k.store.opts.CheckpointInterval/8, 10*time.Millisecond), time.Second)
 }
 
-// round checkpoints one batch of shards, and returns the time until the next round.
+// round checkpoints a batch of full shards and a batch of due ones, and returns the time until the next round. During the pause after a
+// failure it only calls syncEarly.
 func (k *checkpointer) round(now time.Time) time.Duration {
 	k.syncEarly()
 	if now.Before(k.retryAt) {
@@ -84,6 +85,7 @@ func (k *checkpointer) round(now time.Time) time.Duration {
 
 	due, wait := k.takeDue(now)
 	if len(due) > 0 {
+		// Step runs the work at once and does not sleep. It returns the rest that should follow, which takeDue enforces.
 		rest := k.store.io.Step(len(due), func() { k.checkpoint(due) })
 		k.restUntil = time.Now().Add(k.hurry(rest, len(due)))
 	}

@@ -61,6 +61,7 @@ func newCompactionScheduler(s *Store) *compactionScheduler {
 	return c
 }
 
+// run compacts the due shards every CleanInterval and when wantCompacted asks. A CleanInterval of math.MaxInt64 turns compaction off.
 func (c *compactionScheduler) run() {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -83,7 +84,7 @@ func (c *compactionScheduler) run() {
 }
 
 // compactDue compacts the shards that are due. After a jump of the wall clock it does nothing until the clock is trusted
-// again, because the clock decides when tombstones are removed.
+// again, because the clock decides when tombstones are removed. Nor does it run while a retention.hold file exists.
 func (c *compactionScheduler) compactDue(wall, mono time.Time) {
 	trusted := c.clock.Trusted(wall, mono)
 	if !trusted || c.store.retentionHeld() {
@@ -164,7 +165,8 @@ func (c *compactionScheduler) reportFailure(sh *Shard, err error) {
 		!sh.compaction.damaged.Load(), "err", err)
 }
 
-// clean compacts a shard as planned.
+// clean compacts a shard as planned. If the worker meets corrupt or unreadable bytes, the offsets are queued for the damageLocator, and
+// corruption also suspends the shard's compaction.
 func (c *compactionScheduler) clean(p *compactionPlan) error {
 	start := time.Now()
 	metrics := c.store.metrics
@@ -274,11 +276,12 @@ func (c *compactionScheduler) sweep(job *compact.Job) {
 }
 
 // checkpointInput checkpoints the shard, if necessary, so that the index store lists all segments of the plan as sealed and holds the
-// offset up to which tombstones may be removed.
+// offset up to which tombstones may be removed. It first raises that offset, Purged, as far as the plan allows.
 func (c *compactionScheduler) checkpointInput(p *compactionPlan) error {
 	p.shard.RaisePurged(min(p.bound, p.segments[len(p.segments)-1].next.Load()))
 	purged := p.shard.Purged()
 
+	// A checkpoint can be discarded without an error, so the second pass checks what the first has stored.
 	for range 2 {
 		unrecorded := slices.ContainsFunc(p.segments, func(s *segment) bool { return !s.recorded.Load() })
 		if !unrecorded && p.shard.purged.saved.Load() >= purged {

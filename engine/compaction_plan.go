@@ -35,6 +35,7 @@ func (sh *Shard) planCompaction(now int64) (p compactionPlan, due bool) {
 
 	truncations := sh.compaction.truncations.Load() // This is read first, so that any later truncation voids the plan.
 	start := sh.logStart.Load()
+	// Compaction must know the outcome of each transaction, so it also stops where damage may hide a marker.
 	stableEnd := sh.outcomesKnownUntil(start, sh.State().LastStable)
 	p = compactionPlan{
 		shard:       sh,
@@ -59,6 +60,7 @@ func (sh *Shard) planCompaction(now int64) (p compactionPlan, due bool) {
 		}
 		dirty := end > p.from
 		tooYoung := dirty && config.MinCompactionLag > 0 && now-s.retentionTime() < config.MinCompactionLag.Milliseconds()
+		// A rewrite would drop the segment's cut tail: bytes beyond its end that may be the only copy of some records.
 		if tooYoung || sh.needsCutTailOf(s) {
 			break
 		}
@@ -86,7 +88,8 @@ func (sh *Shard) planCompaction(now int64) (p compactionPlan, due bool) {
 	return p, dirtyEnough || tombstoneExpired
 }
 
-// job builds the description of the plan that is sent to the worker.
+// job builds the description of the plan that is sent to the worker. It also makes the shard forget the aborted transactions that
+// earlier compactions have removed.
 func (p *compactionPlan) job() (*compact.Job, error) {
 	sh := p.shard
 	store := sh.store
@@ -114,6 +117,7 @@ func (p *compactionPlan) job() (*compact.Job, error) {
 	// Earlier compactions removed these aborted records. Their ranges stayed until now for readers that still held them.
 	sh.transactions.Trim(min(p.from, sh.Cleaned()))
 	job.TombstoneBound = min(p.bound, sh.tombstonesDroppable())
+	// A replica that copies the log derives epochs and producers from it, so the job must keep the headers that show them.
 	replicated := job.TombstoneBound != Unreplicated || sh.replicatedEnd != Unreplicated
 	if replicated {
 		for _, e := range sh.epochsLocked().List {
@@ -191,7 +195,8 @@ func (sh *Shard) recentAppends() map[int64]compact.RecentAppends {
 	return recent
 }
 
-// noteCleaned stores the progress of compaction. It does not fsync: if a power cut loses the update, the work is repeated.
+// noteCleaned stores the progress of compaction. It does not fsync: if a power cut loses the update, the work is repeated. held is the
+// lowest tombstone bound that would release another expired tombstone, or 0.
 func (p *compactionPlan) noteCleaned(v ondisk.CleanedValue, held int64) error {
 	sh := p.shard
 	store := sh.store

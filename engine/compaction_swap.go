@@ -68,6 +68,7 @@ func (sh *Shard) commitReplaced(old []*segment, s *segment) error {
 	meta := s.meta()
 	b.SetSegment(sh.id, &meta)
 	b.DeleteIndex(s.id(), 0) // entries left by a failed earlier attempt
+	// The new version discards the checkpoints in progress, which may still name the old segments.
 	sh.checkpoint.version.Add(1)
 	if err := store.index.Commit(b, true /* sync */); err != nil {
 		return fmt.Errorf("%w: %w", ErrStorage, err)

@@ -95,7 +95,8 @@ type damageList struct {
 	listed bool     // the shard is in damageLocator.damaged
 }
 
-// Damage returns the known damage of the log, by offset. It does not block.
+// Damage returns the known damage of the log, by offset. Entries whose bytes have left the log are dropped, and their offsets are
+// queued for another verification. It does not block.
 func (sh *Shard) Damage() []Damage {
 	sh = sh.Current()
 	l := &sh.damage
@@ -132,7 +133,8 @@ func (sh *Shard) DamageAt(offset int64) (Damage, bool) {
 	return d, found && d.After <= offset
 }
 
-// addDamage records a range that failed verification, unless the log has changed since it was read.
+// addDamage records a range that failed verification, unless the log has changed since it was read. New damage replaces the entries
+// that it overlaps, and signals DamageFound.
 func (sh *Shard) addDamage(s *segment, e ondisk.Extent) {
 	d := Damage{Extent: e, Found: time.Now(), segment: s}
 	l := &sh.damage
@@ -140,6 +142,7 @@ func (sh *Shard) addDamage(s *segment, e ondisk.Extent) {
 	defer l.mu.Unlock()
 
 	if i := slices.IndexFunc(l.list, func(known Damage) bool { return known.Same(&d) }); i >= 0 {
+		// After is the first offset whose read runs into the damage. It is below Base where compaction has left a gap.
 		l.list[i].After = min(l.list[i].After, d.After)
 		return
 	}
@@ -239,7 +242,8 @@ func (s *Store) Damaged() (shards []*Shard) {
 	return shards
 }
 
-// unlistDamage takes the shard off the store's list of damaged shards, unless new damage was found meanwhile.
+// unlistDamage takes the shard off the store's list of damaged shards, unless new damage was found meanwhile. It also resumes a
+// compaction that the damage had suspended.
 func (sh *Shard) unlistDamage() {
 	l := &sh.damage
 	l.mu.Lock()

@@ -17,7 +17,8 @@ func (a *Append) sequenced() bool { return a.Header.ProducerID >= 0 && a.Header.
 
 // checkIntact returns an error if an append lies in known damage. The high watermark does not prove that a replica has it, since a
 // leader that nobody can replace sends its followers placeholders. The later batches of a producer that was refused are refused too,
-// because librdkafka counts all earlier batches as delivered once a later one is acknowledged.
+// because librdkafka counts all earlier batches as delivered once a later one is acknowledged. The refused producer is remembered with
+// the damage for that purpose.
 func (sh *Shard) checkIntact(a *Append) error {
 	if a.Header.Kind == model.KindControl { // Markers are rebuilt.
 		return nil

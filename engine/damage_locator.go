@@ -87,6 +87,7 @@ func (v *damageLocator) noteFound(sh *Shard, first bool) {
 	signal(v.changed)
 }
 
+// run scans the suspected ranges, which adds what is really damaged to each shard's list.
 func (v *damageLocator) run() {
 	for {
 		select {

@@ -32,6 +32,7 @@ func (sh *Shard) checkOffsets() error {
 	return nil
 }
 
+// checkSegments reports segments that are out of order, or whose flags contradict each other or the shard's queue for fsyncs.
 func (sh *Shard) checkSegments() error {
 	list := sh.list.Load().segments
 	for i, s := range list {
@@ -57,6 +58,7 @@ func (sh *Shard) checkSegments() error {
 	return nil
 }
 
+// checkEpochs reports a history of leader epochs that is out of order, or contradicts the log start or the shard's own epoch.
 func (sh *Shard) checkEpochs() error {
 	epochs := sh.epochsLocked().List
 	for i := 1; i < len(epochs); i++ {

@@ -60,6 +60,8 @@ func (sh *Shard) checkMarks() error {
 	return nil
 }
 
+// checkActive reports an active segment whose write state is wrong for an idle shard. It may be missing from the list of segments only
+// while it is empty and directly follows the last one there.
 func (sh *Shard) checkActive() error {
 	s := sh.active
 	last := sh.list.Load().active()

@@ -38,7 +38,8 @@ func (r *Reader) Read(sp *Span, offset, upTo int64, maxBytes int) error {
 }
 
 // ReadBlocking is like Read, but opens files and loads index entries and headers as needed. Call sp.Load afterwards to load the
-// record bytes. It reports damage as ErrCorrupt.
+// record bytes. It reports damage as ErrCorrupt. On the way it rebuilds a wrong index, and adds the damage that it meets to the shard's
+// list.
 func (r *Reader) ReadBlocking(sp *Span, offset, upTo int64, maxBytes int) error {
 	list := r.list.Load()
 	err := r.read(sp, offset, upTo, maxBytes, true /* blocking */)
@@ -46,7 +47,7 @@ func (r *Reader) ReadBlocking(sp *Span, offset, upTo int64, maxBytes int) error 
 		err = r.repairAndRead(sp, offset, upTo, maxBytes, err)
 	}
 	if suggestsDamage(err) && !r.changedSince(list) {
-		r.verify(offset, 1)
+		r.verify(offset, 1 /* bytes */)
 		err = r.readBehindDamage(sp, offset, upTo, maxBytes, err)
 	}
 	if err != nil && !errors.Is(err, ErrShardDeleted) && r.changedSince(list) {
@@ -56,7 +57,7 @@ func (r *Reader) ReadBlocking(sp *Span, offset, upTo int64, maxBytes int) error 
 }
 
 // ReadLoaded is ReadBlocking followed by sp.Load. After an I/O error it retries with the smallest possible read, so that the
-// records before an unreadable sector can still be served.
+// records before an unreadable sector can still be served. If that fails too, it scans the place, so that Shard.Damage lists it.
 func (r *Reader) ReadLoaded(sp *Span, offset, upTo int64, maxBytes int) error {
 	err := r.ReadBlocking(sp, offset, upTo, maxBytes)
 	if err == nil {
@@ -68,10 +69,10 @@ func (r *Reader) ReadLoaded(sp *Span, offset, upTo int64, maxBytes int) error {
 
 	sp.Release()
 	if maxBytes > 1 && errors.Is(err, ErrStorage) {
-		return r.ReadLoaded(sp, offset, upTo, 1)
+		return r.ReadLoaded(sp, offset, upTo, 1 /* maxBytes */)
 	}
 	if errors.Is(err, ErrStorage) {
-		r.verify(offset, 1)
+		r.verify(offset, 1 /* bytes */)
 	}
 	return err
 }
@@ -100,6 +101,7 @@ func (r *Reader) read(sp *Span, offset, upTo int64, maxBytes int, blocking bool)
 		return nil
 	}
 
+	// A gap segment stands for a lost segment that an operator has given up, and has no records.
 	// Skip gap segments. A gap at the end of the log is served as an empty batch, which moves consumers to the log end.
 	for list.segments[i].gap && i+1 < len(list.segments) && list.segments[i+1].base < end {
 		i++
@@ -123,7 +125,8 @@ func (r *Reader) read(sp *Span, offset, upTo int64, maxBytes int, blocking bool)
 	return err
 }
 
-// readSegment leases to sp the bytes of one segment from sp.Offset on.
+// readSegment leases to sp the bytes of one segment from sp.Offset on. If compaction has removed the append at that offset, it raises
+// sp.Offset to the next one.
 func (r *Reader) readSegment(sp *Span, s *segment, maxBytes int, blocking bool) error {
 	h := s.acquire()
 	if h == nil {
@@ -156,7 +159,7 @@ func (r *Reader) readSegment(sp *Span, s *segment, maxBytes int, blocking bool) 
 }
 
 // planRead runs sp.walk, which finds the range of bytes to serve. The walk starts at the span's resume point, else at a cursor, else
-// at an index entry.
+// at an index entry. Only readBehindDamage sets a resume point, for an append that damage cuts off from its index entry.
 func (r *Reader) planRead(sp *Span, s *segment, h *handle, maxBytes int, blocking bool) error {
 	w := &sp.walk
 	// Load next before published. A cursor made from the two can then only have too low an offset, which its user detects.
@@ -259,7 +262,7 @@ func (r *Reader) repairAndRead(sp *Span, offset, upTo int64, maxBytes int, cause
 func (r *Reader) findAppend(sp *Span, s *segment, offset int64) (base, position int64, err error) {
 	for range 2 {
 		sp.Offset = offset
-		err = r.readSegment(sp, s, 1, true /* blocking */)
+		err = r.readSegment(sp, s, 1 /* maxBytes */, true /* blocking */)
 		if err == nil {
 			sp.Release()
 			return sp.Header.BaseOffset, sp.walk.headerPosition, nil

@@ -37,7 +37,8 @@ type aheadState struct {
 	running  bool
 }
 
-// follow starts or extends the read-ahead past the end of a leased span. It does not block.
+// follow starts or extends the read-ahead past the end of a leased span. It acts only for a fast reader whose span crosses a multiple
+// of readAheadStep, and only if the bytes ahead are not cached. It does not block.
 func (r *readAhead) follow(sp *Span) {
 	step := sp.end / readAheadStep
 	to := min(sp.end+readAheadBytes, sp.walk.limit)

@@ -19,7 +19,8 @@ func (sh *Shard) invalidateCaches() {
 	sh.followerCache.Invalidate()
 }
 
-// cacheForFollowers shares the buffers of a written chunk with the cache, without a copy.
+// cacheForFollowers shares the buffers of a written chunk with the cache, without a copy. It also evicts what is below the high
+// watermark. It does nothing unless a follower is keeping up with the log end.
 func (sh *Shard) cacheForFollowers(c *chunk) {
 	if !sh.followerCache.Wanted() {
 		return

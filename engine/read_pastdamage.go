@@ -19,7 +19,7 @@ type resumePoint struct {
 func (r *Reader) NextGoodOffset(offset int64) (int64, error) {
 	at, err := r.resumeFrom(offset)
 	if err == nil && at.offset > offset {
-		r.verify(offset, 1)
+		r.verify(offset, 1 /* bytes */)
 	}
 	return at.offset, err
 }

@@ -70,7 +70,8 @@ func (r *Reader) ReadStored(s *Stored, offset, upTo int64, maxBytes int) error {
 		if !r.changedSince(list) {
 			s.Release()
 			if suggestsDamage(err) {
-				r.verify(offset, 1)
+				// This scan adds the damage to the shard's list, so that it gets repaired.
+				r.verify(offset, 1 /* bytes */)
 			}
 			return err
 		}
@@ -107,7 +108,8 @@ func (r *Reader) changedSince(list *segmentList) bool {
 	return r.list.Load() != list || r.shard.deleted.Load()
 }
 
-// lease does the work of ReadStored in one segment. The caller must release s also after an error.
+// lease does the work of ReadStored in one segment. The caller must release s also after an error. A cursor is left at the end of the
+// lease, which saves the next read its index lookup.
 func (s *Stored) lease(in segmentView, offset, upTo, maxBytes int64) error {
 	sh := in.segment.shard
 	sp := &s.span
@@ -188,7 +190,7 @@ type tailWalk struct {
 	next int64 // the offset after the lease
 }
 
-// RunGuarded implements diskio.Guarded.
+// RunGuarded sets walk.end and t.next to the end of the lease. It fails only for the first append's header.
 func (t *tailWalk) RunGuarded() error {
 	w := t.walk
 	h := &w.header

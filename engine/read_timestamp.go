@@ -29,6 +29,7 @@ func (r *Reader) OffsetForTimestamp(from, ts int64) (offset, timestamp int64, ep
 
 		search := timeSearch{from: start, below: end, ts: ts}
 		err := s.search(&search)
+		// If the segment has left the log meanwhile, as in a compaction, the search starts over.
 		replaced := r.list.replaced(&list, err)
 		if replaced {
 			return r.OffsetForTimestamp(from, ts)
@@ -71,6 +72,7 @@ func (r *Reader) MaxTimestamp(from int64) (offset, timestamp int64, epoch int32,
 			err = s.search(&search)
 		}
 
+		// If the segment has left the log meanwhile, as in a compaction, the search starts over.
 		replaced := r.list.replaced(&list, err)
 		if replaced {
 			return r.MaxTimestamp(from)
@@ -108,7 +110,8 @@ type timeSearch struct {
 	epoch             int32
 }
 
-// search runs t on the segment, starting at the last index entry before which all records are too old.
+// search runs t on the segment, starting at the last index entry before which all records are too old. A search for the largest
+// timestamp starts at the entry for t.from instead. An error that suggests damage queues the segment for the damageLocator.
 func (s *segment) search(t *timeSearch) error {
 	h, err := s.shard.store.handles.openSegment(s)
 	if err != nil {
@@ -215,7 +218,8 @@ func (t *timeSearch) RunGuarded() error {
 	return nil
 }
 
-// scanAppend verifies an append's blocks and searches its records for a timestamp of at least least.
+// scanAppend verifies an append's blocks and searches its records for a timestamp of at least least. It stores the first match in t or,
+// with t.largest, the first record with the largest timestamp.
 func (t *timeSearch) scanAppend(h *model.AppendHeader, least int64) error {
 	end := t.position + int64(h.Length)
 	if err := t.load(t.position, end); err != nil {

@@ -58,6 +58,7 @@ func (w *walk) RunGuarded() error {
 		return err
 	}
 
+	// The limit counts bytes as the reader will send them, so it is converted to stored bytes by this append's ratio.
 	if w.maxBytes < w.limit-w.start {
 		w.maxBytes = int64(w.form.Stored(&w.header, int(w.maxBytes)))
 	}

@@ -33,7 +33,8 @@ import (
 //     a truncation supersedes them (recover_cuttails.go).
 //   - A problem with one shard's files quarantines that shard, and lets the others start.
 
-// recover opens the index store and recovers every shard of the data directory.
+// recover opens the index store and recovers every shard of the data directory. The shards are orphans until EnsureShard claims them.
+// endCensus waits until all stores have counted their stored producer states, and returns the rank above which those fit into memory.
 func (s *Store) recover(ctx context.Context, endCensus func() producers.Rank) error {
 	_, err := s.opts.IndexFS.Stat(filepath.Join(s.opts.Dir, indexstore.DirName))
 	indexMissing := errors.Is(err, fs.ErrNotExist)
@@ -90,6 +91,7 @@ func (s *Store) recover(ctx context.Context, endCensus func() producers.Rank) er
 		return err
 	}
 
+	// Try repeats the replay for as long as it fails for a shortage of resources, such as disk space.
 	if err := s.index.Fence.Try(s.replayJournal); err != nil {
 		return err
 	}
@@ -136,7 +138,8 @@ func (s *Store) checkClock(catalogue map[model.ShardID]*indexstore.ShardRecord) 
 	return nil
 }
 
-// replaceIndexStore sets an index store aside that opened but cannot be read.
+// replaceIndexStore sets an index store aside that opened but cannot be read. It opens an empty one in its place, and returns that
+// one's catalogue.
 func (s *Store) replaceIndexStore(ctx context.Context, cause error) (map[model.ShardID]*indexstore.ShardRecord, error) {
 	s.index.Close()
 	dir := s.index.Dir
@@ -157,7 +160,8 @@ func (s *Store) replaceIndexStore(ctx context.Context, cause error) (map[model.S
 	return s.index.Load()
 }
 
-// listShards returns the shards' directories, and schedules the removal of those left by drops and interrupted moves.
+// listShards returns the shards' directories, and schedules the removal of those left by drops and interrupted moves. Logs that an
+// earlier run has set aside are registered with s.setAside.
 func (s *Store) listShards() (map[model.ShardID]string, error) {
 	names, err := s.fs.List(s.opts.Dir)
 	if err != nil {
@@ -181,14 +185,14 @@ func (s *Store) listShards() (map[model.ShardID]string, error) {
 		case setaside.DamagedSuffix, setaside.MovedSuffix, setaside.DivergedSuffix, setaside.OrphanSuffix:
 			s.setAside.Add(setaside.Log{ID: id, Dir: path})
 		case deletedSuffix:
-			s.fileReaper.remove(path, true /* tree */, 0)
+			s.fileReaper.remove(path, true /* tree */, 0 /* delay */)
 		case futureSuffix:
 			// Rename it first, or its removal could race with the shard's next move.
 			renamed := s.asideName(path, deletedSuffix)
 			if err := s.fs.Rename(path, renamed); err != nil {
 				return nil, fmt.Errorf("set aside %s, left by an interrupted move: %w", path, err)
 			}
-			s.fileReaper.remove(renamed, true /* tree */, 0)
+			s.fileReaper.remove(renamed, true /* tree */, 0 /* delay */)
 		}
 	}
 	return dirs, nil
@@ -204,6 +208,7 @@ func (s *Store) missingShard(id model.ShardID, k *indexstore.ShardRecord) {
 
 	sh := newEmptyShard(s, id, k.LogStart)
 	sh.movedTo = k.MovedTo
+	// Restart stores the producers of an empty log, which has no directory yet.
 	if onlyInherited(k) {
 		if err := sh.loadStates(k); err != nil {
 			sh.setQuarantine(err)
@@ -242,7 +247,8 @@ func newEmptyShard(s *Store, id model.ShardID, start int64) *Shard {
 // reads, which miss the page cache when there are many shards, so recovery waits for the disk rather than the CPU.
 const recoveryDepth = 32
 
-// recoverShards recovers all shards, in the order of their ids, which keeps a topic's inodes and index keys together.
+// recoverShards recovers all shards, in the order of their ids, which keeps a topic's inodes and index keys together. It adds them to
+// s.orphans, also those that end up quarantined, and fails only if ctx is cancelled.
 func (s *Store) recoverShards(
 	ctx context.Context, dirs map[model.ShardID]string, catalogue map[model.ShardID]*indexstore.ShardRecord,
 ) error {
@@ -295,6 +301,7 @@ type recoveryProgress struct {
 
 const progressInterval = 2 * time.Second
 
+// begin starts a goroutine that logs the progress every progressInterval, until end is called.
 func (p *recoveryProgress) begin(s *Store, shards int) {
 	p.store = s
 	p.total = shards

@@ -82,6 +82,7 @@ func (s *appendScan) step() {
 		b := s.mapping.Slice(s.position, min(end, s.size))
 		h, n, err = ondisk.ScanAppend(b, s.segment.generation, s.shard.identity, s.next, s.epoch)
 		if err == nil {
+			// A placeholder without a producer may stand for any appends and markers, so the derived state is incomplete here.
 			if h.ProducerID < 0 && ondisk.IsPlaceholder(b, s.shard.identity) {
 				s.shard.noteUnreadLocked(h.BaseOffset, h.LastOffset+1)
 				s.shard.suspectRange(h.BaseOffset, h.LastOffset+1)
@@ -91,6 +92,7 @@ func (s *appendScan) step() {
 	}
 
 	if err != nil {
+		// A write that was interrupted inside the file's zero padding is incomplete rather than corrupt.
 		if !s.unreadable && ondisk.EndsInPadding(s.file, s.position, end, s.size) {
 			err = model.ErrShort
 		}
@@ -108,7 +110,8 @@ func isNewer(err error) bool {
 		errors.Is(err, model.ErrBodyCodec)
 }
 
-// take applies a verified append to the shard's derived state.
+// take applies a verified append, whose bytes are b, to the shard's derived state and to the segment's index. It may evict other
+// producers to make room. The caller advances s.position.
 func (s *appendScan) take(h model.AppendHeader, b []byte) {
 	s.header = h
 	s.entry = entry{base: h.BaseOffset, last: h.LastOffset, maxTimestamp: h.MaxTimestamp}
@@ -144,7 +147,9 @@ func (s *appendScan) load(end int64) error {
 }
 
 // scanSegment verifies a segment from the given position on, and publishes its valid appends. The caller must check
-// whether the scan has stopped at unreadable bytes.
+// whether the scan has stopped at unreadable bytes. next is the offset expected at the position from, limit the offset at which the
+// segment ends, and epoch the lowest valid leader epoch. An invalid append is not an error: it ends the scan, and is reported in
+// appendScan.bad.
 func (sh *Shard) scanSegment(ctx context.Context, s *segment, from, next, limit int64, epoch int32) (*appendScan, error) {
 	h, err := sh.store.handles.openSegment(s)
 	if err != nil {

@@ -38,13 +38,15 @@ type cutTail struct {
 	position, offset int64
 }
 
-// noteCutTails remembers where a replica has bytes beyond its log end. They may stem from an earlier start.
+// noteCutTails remembers where a replica has bytes beyond its log end. They may stem from an earlier start. On any broker, it also
+// counts the files that were set aside toward the store's total, and a garbled log toward RecoveryFindings.
 func (r *shardRecovery) noteCutTails() {
 	r.shard.store.setAside.AddCutFiles(r.aside...)
 	evidence := r.shard.store.evidence
 	if r.garbled || len(r.headless) > 0 {
 		r.shard.store.findings.garbled.Add(1)
 	}
+	// Only a cluster member keeps track of tails, and only at its start. A move between directories runs a recovery too.
 	if !evidence.Member() || !evidence.Recovering() {
 		return
 	}
@@ -141,7 +143,7 @@ func (sh *Shard) spareCutTail(s *segment) bool {
 	return true
 }
 
-// cutTailMayGo reports whether a tail was read, and has no record from the log start on.
+// cutTailMayGo reports whether a tail was read, and has no record from the log start on. A tail whose file is gone may go too.
 func (sh *Shard) cutTailMayGo(f *cutTail) bool {
 	deleted := copies.Verified{LogStart: sh.logStart.Load()}
 	err := sh.scanCutTail(f, func(scan *ondisk.Scanner) error {
@@ -240,7 +242,8 @@ type salvageSearch struct {
 	run       Salvaged
 }
 
-// in searches one cut tail, and puts the appends that it finds into s.run.
+// in searches one cut tail, and puts the appends that it finds into s.run. It notes its place in f, so that a later search for a higher
+// offset resumes there.
 func (s *salvageSearch) in(f *cutTail, scan *ondisk.Scanner) error {
 	if f.offset < s.end {
 		scan.Position = f.position
@@ -285,7 +288,8 @@ func (s *Store) WithCutTails() (ids []model.ShardID) {
 }
 
 // DiscardCutTails removes the files that recovery set aside and whose records the log has again. It returns ErrOnlyCopy if others
-// have to stay. The replica must be in sync with others. It blocks, and gives way to clients.
+// have to stay. The replica must be in sync with others. It blocks, and gives way to clients. It returns ErrNotVerified while a pending
+// repair may need a tail.
 func (sh *Shard) DiscardCutTails(ctx context.Context) (kept error) {
 	tails := sh.cutTails()
 	if tails == nil {

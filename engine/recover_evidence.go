@@ -8,7 +8,8 @@ import (
 	"millrace/engine/setaside"
 )
 
-// assessEvidence lowers the shard's evidence to Lost if recovery found less data than had been published.
+// assessEvidence lowers the shard's evidence to Lost if recovery found less data than had been published. Elections use the evidence to
+// keep such a replica from leading. It also schedules clearTraces for the end of the store's recovery.
 func (r *shardRecovery) assessEvidence() {
 	sh := r.shard
 	evidence := sh.store.evidence
@@ -16,6 +17,8 @@ func (r *shardRecovery) assessEvidence() {
 		return
 	}
 
+	// The signs of loss are invalid bytes, a recent file without a valid header, or no segments in a shard that is known to have had
+	// some.
 	traces := r.garbled || len(r.headless) > 0 || (len(r.segments) == 0 && evidence.Marked(sh.id))
 	if traces && evidence.Recovering() {
 		evidence.AfterRecovery(r.clearTraces)
@@ -27,6 +30,7 @@ func (r *shardRecovery) assessEvidence() {
 	// A kill can only leave a short last append, which was never published.
 	lost := evidence.Killed() && traces
 	if c := r.known.Checkpoint; c != nil && sh.next < c.Next {
+		// A newer segment that begins below the checkpoint shows a deliberate truncation, which is no loss.
 		truncated := sh.active != nil && sh.active.number > c.Segment && sh.active.base < c.Next
 		lost = lost || !truncated
 	}
@@ -47,7 +51,8 @@ func (r *shardRecovery) emptyAfter(i int) bool {
 }
 
 // clearTraces removes the signs of loss that assessEvidence relied on, once its verdict is saved. Otherwise the torn tail of one power
-// cut would count as damage after every later kill. A failure can only lower the evidence, which is safe.
+// cut would count as damage after every later kill. A failure can only lower the evidence, which is safe. It renames the files without
+// a valid header, and rolls a new segment after a torn tail.
 func (r *shardRecovery) clearTraces() {
 	sh := r.shard
 	store := sh.store
@@ -71,7 +76,8 @@ func (r *shardRecovery) clearTraces() {
 }
 
 // cutAtLeadingGap empties a replica that lost its first segment before any checkpoint. A standalone broker raises the log
-// start instead, but a follower that did so would never fetch those records again.
+// start instead, but a follower that did so would never fetch those records again. The segments are set aside. If the loss is in doubt,
+// they stay, and the shard asks for a new copy of the log instead.
 func (r *shardRecovery) cutAtLeadingGap() error {
 	sh := r.shard
 	evidence := sh.store.evidence

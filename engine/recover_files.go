@@ -16,7 +16,9 @@ import (
 	"millrace/engine/setaside"
 )
 
-// collectSegments lists the shard's segment files, and returns an error if a segment is missing that recovery has to scan.
+// collectSegments fills r.segments from the shard's directory, oldest first, and deletes leftover files on the way. It returns
+// errRecordLost if the index store is out of date. A recorded segment without a file is an error too, unless listMissing leaves it to a
+// repair from other replicas.
 func (r *shardRecovery) collectSegments() error {
 	sh := r.shard
 	store := sh.store
@@ -136,14 +138,15 @@ func (r *shardRecovery) compacted(number uint64, base int64) bool {
 	return false
 }
 
-// handleOtherFile handles a file that is not a segment. The engine's own leftovers are removed, and unknown files are kept.
+// handleOtherFile handles a file that is not a segment. The engine's own leftovers are removed, and unknown files are kept. Segments
+// that an earlier run has set aside are listed in r.aside. A segment number in the name is not reused.
 func (r *shardRecovery) handleOtherFile(name, path string) {
 	sh := r.shard
 	first, suffix, _ := strings.Cut(name, ".")
 	if number, _, ok := ondisk.ParseSegmentName(first + ondisk.SegmentSuffix); ok {
 		sh.nextNumber = max(sh.nextNumber, number+1)
 		if "."+suffix == ondisk.SegmentSuffix+deletedSuffix || strings.HasSuffix(suffix, ondisk.UnfinishedSuffix) {
-			sh.store.fileReaper.remove(path, false /* tree */, 0)
+			sh.store.fileReaper.remove(path, false /* tree */, 0 /* delay */)
 		} else if strings.HasSuffix(name, ondisk.SegmentSuffix+setaside.CutSuffix) {
 			r.aside = append(r.aside, path)
 		}
@@ -219,7 +222,8 @@ func (r *shardRecovery) adopt(f segmentFile) (*segment, error) {
 }
 
 // omitHeadless reports an unrecorded file whose header is of no use. If that is garbled, rather than foreign or newer, the file is set
-// aside, so that only one start reports it.
+// aside, so that only one start reports it. The rename happens later: r.torn lists the files for the end of this shard's recovery, and
+// r.headless the recent ones, which are a sign of loss.
 func (r *shardRecovery) omitHeadless(f segmentFile, garbled bool, cause error) {
 	store := r.shard.store
 	checkpoint := r.known.Checkpoint
@@ -267,7 +271,7 @@ func (r *shardRecovery) neverWritten(f segmentFile, size int64) bool {
 }
 
 // dropSuperseded removes the segments that begin at or above the base offset of a later one. Either the log was truncated
-// before them, or compaction merged them into the later segment.
+// before them, or compaction merged them into the later segment. Truncated segments are set aside, and merged ones are deleted.
 func (r *shardRecovery) dropSuperseded() error {
 	// limit and generation describe the nearest later segment that stays.
 	limit := int64(math.MaxInt64)

@@ -17,7 +17,8 @@ import (
 // it with the markers of the transactions that ended there (recover_gapoutcomes.go), and records it like any segment. So every rebuild,
 // replica and upload finds the same outcomes in the log.
 
-// adoptGaps examines the sealed segments that are not as the index store describes them, or that it describes as gaps.
+// adoptGaps examines the sealed segments that are not as the index store describes them, or that it describes as gaps. It logs any
+// segment that is shorter than recorded, and queues a sealed one for the damageLocator.
 func (r *shardRecovery) adoptGaps() error {
 	for i, s := range r.segments {
 		sealed := i+1 < len(r.segments)
@@ -39,7 +40,8 @@ func (r *shardRecovery) adoptGaps() error {
 	return nil
 }
 
-// adoptGap brings a segment in line with its file, if that is a gap, or a backup that has replaced a gap.
+// adoptGap brings a segment in line with its file, if that is a gap, or a backup that has replaced a gap. end is the base offset of the
+// next segment. A draft is first rewritten as a complete gap.
 func (r *shardRecovery) adoptGap(s *segment, end int64) error {
 	sh := r.shard
 	size, recorded := r.sizes[s.number], s.published.Load()
@@ -93,7 +95,7 @@ func (r *shardRecovery) isUnmarkedGap(s *segment, head []byte, end int64) bool {
 	return whole && single && s.generation == 1 && r.known.Checkpoint == nil
 }
 
-// completeGap replaces the draft of a gap segment.
+// completeGap durably replaces the draft of a gap segment by a file of transaction markers and empty appends, up to the offset end.
 func (r *shardRecovery) completeGap(s *segment, end int64) error {
 	sh := r.shard
 	outcomes, err := r.outcomesIn(s, end)
@@ -101,6 +103,7 @@ func (r *shardRecovery) completeGap(s *segment, end int64) error {
 		return err
 	}
 
+	// The derived state lacks some offsets, so the replayer must compare it with the log that now has these markers.
 	if sh.replayMark.spans() != nil {
 		sh.replayMark.doubt()
 	}
@@ -112,7 +115,8 @@ func (r *shardRecovery) completeGap(s *segment, end int64) error {
 	return ondisk.ReplaceFile(sh.store.fs, s.path, content, true /* durable */)
 }
 
-// describeFile takes the size and timestamps of a gap, or of what was one, from its file.
+// describeFile takes the size and timestamps of a gap, or of what was one, from its file. It updates the segment in the index store and
+// deletes its index entries. It changes nothing for a damaged gap, or for a segment that neither is nor was a gap.
 func (r *shardRecovery) describeFile(s *segment, end int64, wasGap bool) error {
 	sh := r.shard
 	m := s.meta()
@@ -147,7 +151,7 @@ func (r *shardRecovery) describeFile(s *segment, end int64, wasGap bool) error {
 	r.replaced = append(r.replaced, s)
 
 	b := sh.store.index.NewBatch()
-	b.DeleteIndex(s.id(), 0)
+	b.DeleteIndex(s.id(), 0 /* from */)
 	if m.Sealed {
 		b.SetSegment(sh.id, &m)
 	}

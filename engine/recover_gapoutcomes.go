@@ -13,7 +13,7 @@ import (
 // checkpoint how they ended. One whose outcome the checkpoint does not know is aborted.
 func (r *shardRecovery) outcomesIn(s *segment, end int64) ([]ondisk.Outcome, error) {
 	sh := r.shard
-	aborted, _, err := sh.transactions.Aborted(nil, s.base, end, math.MaxInt32, true /* block */)
+	aborted, _, err := sh.transactions.Aborted(nil, s.base, end, math.MaxInt32 /* most */, true /* block */)
 	if err != nil {
 		return nil, err
 	}
@@ -32,6 +32,7 @@ func (r *shardRecovery) outcomesIn(s *segment, end int64) ([]ondisk.Outcome, err
 
 	var doubtful, commits []ondisk.Outcome
 	for _, x := range open {
+		// With an offset of -1, the marker takes any free offset of the gap.
 		o := ondisk.Outcome{ProducerID: x.ProducerID, ProducerEpoch: x.ProducerEpoch, Offset: -1}
 		first, stillOpen := sh.transactions.FirstOf(x.ProducerID)
 		stillOpen = stillOpen && first < s.base
@@ -69,10 +70,12 @@ func (r *shardRecovery) checkpointKnows(offset int64) bool {
 	return c != nil && offset < c.Next && r.shard.outcomesKnownUntil(offset, offset+1) > offset
 }
 
-// openAt returns the transactions that are open at the base offset of a segment. The offset must not decrease from call to call.
+// openAt returns the transactions that are open at the base offset of a segment. The offset must not decrease from call to call. Each
+// call continues the replay of the log that r.beforeGap holds.
 func (r *shardRecovery) openAt(base int64) ([]txnindex.Open, error) {
 	known := &r.shard.transactions
 	before := &r.beforeGap
+	// A checkpoint that reaches base and knows of no transaction at all saves the replay.
 	if c := r.known.Checkpoint; !known.Used() && c != nil && c.Next >= base {
 		return nil, nil
 	}
@@ -112,7 +115,8 @@ func (r *shardRecovery) withoutRepeated(outcomes []ondisk.Outcome, from int64) (
 	}), err
 }
 
-// visitAppends visits what can be replayed of the segments that overlap the offsets [from, end).
+// visitAppends visits what can be replayed of the segments that overlap the offsets [from, end). A damaged data append whose header is
+// intact is visited as a placeholder, and other damage is skipped.
 func (r *shardRecovery) visitAppends(from, end int64, visit func(h *model.AppendHeader, stored []byte)) error {
 	for i, s := range r.segments {
 		limit := int64(math.MaxInt64)

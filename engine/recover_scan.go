@@ -11,7 +11,8 @@ import (
 )
 
 // scan verifies what was written after the checkpoint, or the whole log if there is none, and cuts the log at the first
-// incomplete append.
+// incomplete append. After a clean stop it verifies nothing if the last file's size matches the checkpoint. Damage in a sealed segment
+// that is known to have been durable does not cut the log, and is left to a repair.
 func (r *shardRecovery) scan() error {
 	sh := r.shard
 	first, position, next, resumed := r.begin()
@@ -159,8 +160,9 @@ func (r *shardRecovery) scanOne(s *segment, position, next, limit int64, durable
 		return nil, err
 	}
 
+	// The unsynced bytes are from the previous run, so the file need not stay open until their fsync.
 	s.inherited.Store(true)
-	scan, err := sh.scanSegment(r.ctx, s, position, next, limit, math.MinInt32)
+	scan, err := sh.scanSegment(r.ctx, s, position, next, limit, math.MinInt32 /* epoch */)
 	if err == nil && scan.unreadable && (!durable || isNewer(scan.bad)) {
 		// Do not end the log here: a later start, another disk or a newer version may be able to read the rest.
 		err = fmt.Errorf("read segment %s at %d: %w: %w", s.path, scan.position, ErrStorage, scan.bad)
@@ -169,6 +171,7 @@ func (r *shardRecovery) scanOne(s *segment, position, next, limit int64, durable
 		return nil, err
 	}
 
+	// After a failed fsync, cached pages may count as clean without being on the disk. Writing them again makes them dirty.
 	if sh.store.syncFailedBefore {
 		if position == ondisk.SegmentHeaderSize {
 			position = 0 // the segment header must be rewritten too
@@ -235,7 +238,7 @@ func (r *shardRecovery) cutInSealed(i int, scan *appendScan) error {
 }
 
 // rewindStates rewinds the loaded state to the point where recovery begins its scan. resumed says that the checkpoint covers
-// the log below that point.
+// the log below that point. If it does not, the state is discarded, also in the index store.
 func (r *shardRecovery) rewindStates(first int, position, next int64, resumed bool) error {
 	if onlyInherited(r.known) {
 		return nil // Inherited states describe offsets below the log start, so the scan continues them.

@@ -33,7 +33,8 @@ func (s *Store) recoverShard(ctx context.Context, id model.ShardID, k *indexstor
 	return sh, nil
 }
 
-// findLog builds a shard from its files. It may be retried after an error for which diskio.Short is true.
+// findLog builds a shard from its files. It may be retried after an error for which diskio.Short is true. It returns the shard even
+// with an error, so that the caller can quarantine it.
 func (s *Store) findLog(ctx context.Context, id model.ShardID, k *indexstore.ShardRecord) (*Shard, error) {
 	sh := newShard(s, id)
 	sh.dirMade.Store(true)
@@ -177,7 +178,8 @@ func (r *shardRecovery) distrust() error {
 	return index.Commit(b, true /* sync */)
 }
 
-// readFile reads the topic's name and the backup copy of the log start from the shard file.
+// readFile reads the topic's name and the backup copy of the log start from the shard file. It fails only for a shortage of resources.
+// A file that is empty or unreadable is marked as stale, so that it is written again.
 func (r *shardRecovery) readFile() error {
 	sh := r.shard
 	content, err := ondisk.ReadShardFile(sh.store.fs, sh.dir, sh.id)
@@ -199,7 +201,7 @@ func (r *shardRecovery) readFile() error {
 }
 
 // findLogStart sets the log start to the highest of the index store's value, the shard file's, and the first segment's base
-// offset.
+// offset. A shard file with a lower value is marked as stale, so that it is written again.
 func (r *shardRecovery) findLogStart() {
 	sh := r.shard
 	start := max(r.known.LogStart, r.fileStart, 0)
@@ -237,7 +239,8 @@ func (r *shardRecovery) settleCleaned() error {
 	return sh.store.index.Commit(b, true /* sync */)
 }
 
-// settle initializes the shard from the recovered segments.
+// settle initializes the shard from the recovered segments. It also expires idle producers, and schedules a checkpoint unless the last
+// one still describes the log.
 func (r *shardRecovery) settle() {
 	sh := r.shard
 	next := sh.logStart.Load()
@@ -259,6 +262,7 @@ func (r *shardRecovery) settle() {
 	if c := r.known.Checkpoint; c != nil {
 		high = c.HighWatermark
 		if next < c.Next {
+			// Durable records are gone, so Store.Clean reports false and the leader epochs get raised.
 			sh.store.tailLost.Store(true)
 		}
 	}
@@ -266,7 +270,7 @@ func (r *shardRecovery) settle() {
 	sh.list.reset(r.segments)
 	sh.next = next
 	sh.logEnd.Store(next)
-	sh.resumeReplication(high, 0) // until EnsureShard says whether there are followers
+	sh.resumeReplication(high, 0 /* replicatedEnd */) // until EnsureShard says whether there are followers
 
 	sh.states.Trim(sh.logStart.Load())
 	sh.leaderEpoch.Store(sh.epochsLocked().Latest())
@@ -277,7 +281,8 @@ func (r *shardRecovery) settle() {
 }
 
 // settleHighWatermark lowers a checkpointed high watermark that lies above the log end, as after a crash during a truncation.
-// Otherwise, after another crash, it would cover uncommitted records that reuse those offsets.
+// Otherwise, after another crash, it would cover uncommitted records that reuse those offsets. If the scan could not use the
+// checkpoint, that is deleted instead, and the replica is marked as having lost records.
 func (r *shardRecovery) settleHighWatermark() error {
 	sh := r.shard
 	checkpoint := r.known.Checkpoint

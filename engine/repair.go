@@ -159,13 +159,15 @@ func (sh *Shard) overwriteAt(s *segment, b []byte, position int64) error {
 
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
+	// The counters tell whoever holds a copy of the segment, such as a move between directories, that it is out of date.
 	s.edits.Add(1)
 	sh.compaction.rewrites.Add(1)
 	sh.invalidateCaches()
 	return nil
 }
 
-// rewriteDamaged replaces the damaged segment by one with all that the donors have of its damage.
+// rewriteDamaged replaces the damaged segment by one with all that the donors have of its damage. Placeholders stand for the rest. It
+// fails unless some of target is repaired, and with errLogChanged if it meets damage that was not known.
 func (sh *Shard) rewriteDamaged(target Damage, donors []Donor) error {
 	s := target.segment
 	known := sh.Damage()

@@ -86,7 +86,8 @@ func (c *patchCollector) objection(isTarget bool) error {
 	return fmt.Errorf("offset %d is unreadable, and has no other copy: %w", missing, ErrUnfitCopy) // A new copy sets this one aside.
 }
 
-// piece returns the next appends that a donor has, or else placeholders up to the next offset that one may have.
+// piece returns the next appends that a donor has, or else placeholders up to the next offset that one may have. In the second case it
+// also asks the donors whose logs are not compacted far enough to compact them. Either way it advances c.next.
 func (c *patchCollector) piece() ([]byte, error) {
 	sh := c.shard
 	d := &c.damage
@@ -167,6 +168,7 @@ func (sh *Shard) keepsNoMoreThan(donor Donor, end int64) bool {
 		if e.Base >= theirs.Next {
 			theirs, _ = donor(patch.Request{From: max(e.Base, start), End: end}) // A donor that fails offers nothing.
 		}
+		// Take consumes the offer up to this append, and reports whether the donor's version has at least as many records.
 		kept = theirs.Take(sh.identity, &e.Header)
 		return kept
 	})
@@ -195,6 +197,7 @@ func (sh *Shard) keepsAllOf(donor Donor, from, end int64) bool {
 			if h.BaseOffset >= own.Next {
 				own, err = sh.Offer(patch.Request{From: h.BaseOffset, End: end})
 			}
+			// Take consumes the offer up to this append, and reports whether this log's version has at least as many records.
 			if err != nil || !own.Take(sh.identity, &h) {
 				return false
 			}

@@ -10,7 +10,8 @@ import (
 )
 
 // Offer returns the intact appends that the log has at the requested offsets, for another replica to repair its own. A quarantined
-// shard offers what its files still hold. It blocks.
+// shard offers what its files still hold. The offer ends at the first damage or gap segment, and Resume then says where to ask again. A
+// request with Compact also makes compaction due up to that offset. It blocks.
 func (sh *Shard) Offer(r patch.Request) (patch.Offer, error) {
 	if sh.quarantine.Load() != nil {
 		return sh.store.setAside.Offer(sh.id, sh.dir, r)
@@ -77,6 +78,7 @@ func (sh *Shard) Placeholders(d Damage, from, end int64) (appends []byte, err er
 	for _, a := range aborted {
 		aborts[a.Last] = a.ProducerID
 	}
+	// A marker that is not listed as an abort is a commit only if the shard's state was derived from these offsets too.
 	replayed := !slices.ContainsFunc(sh.replayMark.spans(), func(u unreadSpan) bool { return u.base < end && from < u.end })
 
 	// An intact header says what the damaged append was.

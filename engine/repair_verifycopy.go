@@ -66,6 +66,7 @@ func (sh *Shard) verifyInto(v *copies.Verification, end int64) error {
 		return more
 	})
 
+	// The scan has run out of segments or failed, so there is no place to continue from.
 	if more {
 		v.Next = end
 	}

@@ -12,7 +12,8 @@ import "fmt"
 // retain deletes the shard's oldest sealed segments while they exceed retention.ms or retention.bytes, or lie below the log
 // start. It first seals the active segment if its newest record has expired, if it lies below the log start, or if
 // retention.bytes is 0, so that retention also applies to idle topics. Followers and tiered topics delete only by the log
-// start. now is in milliseconds. If byAge is false, retention.ms is not applied.
+// start. now is in milliseconds. If byAge is false, retention.ms is not applied. The log start never passes the high watermark, so it
+// may end up inside a segment that stays.
 func (sh *Shard) retain(now int64, byAge bool) error {
 	list := sh.list.Load()
 	active := list.active()
@@ -141,6 +142,7 @@ func (s *Store) commitStarts(starts []newStart) error {
 		for _, seg := range start.gone {
 			b.DeleteSegment(seg.id())
 		}
+		// The new version discards the checkpoints in progress, which may still name the removed segments.
 		start.shard.checkpoint.version.Add(1)
 	}
 

@@ -40,10 +40,11 @@ func (sh *Shard) FollowLogStart(offset int64) (err error) {
 
 	// The pause that Step returns is not taken, because a client may be waiting and the leader has already paced the deletion.
 	// The step still counts toward the pauses of this store's other background jobs.
-	sh.store.io.Step(0, func() {
+	sh.store.io.Step(0 /* files */, func() {
 		_, err = sh.DeleteRecords(offset)
 		if err == nil {
-			err = sh.retain(0, false /* byAge */)
+			// DeleteRecords spares the active segment. retain seals and deletes it if it lies below the log start.
+			err = sh.retain(0 /* now */, false /* byAge */)
 		}
 	})
 	return err

@@ -45,7 +45,8 @@ func (e *expirer) run() {
 	}
 }
 
-// retain applies retention to all shards.
+// retain applies retention to all shards. It does nothing while retention is held, and deletes nothing by age after a jump of the
+// clock.
 func (e *expirer) retain() {
 	if e.store.retentionHeld() {
 		e.store.metrics.RetentionHeld.Add(1)
@@ -108,7 +109,7 @@ func (e *expirer) retainPaced(shards []*Shard, retain func(*Shard)) (remaining [
 	for i, sh := range shards {
 		segmentsBefore := sh.list.Load().segments
 		startBefore := sh.logStart.Load()
-		pause := e.store.io.Step(0, func() { retain(sh) })
+		pause := e.store.io.Step(0 /* files */, func() { retain(sh) })
 		if sh.following.Load() {
 			continue
 		}

@@ -15,7 +15,7 @@ func (sh *Shard) reclaim() error {
 	if sh.partlyDeleted() == nil {
 		return nil
 	}
-	if err := sh.retain(0, false /* byAge */); err != nil {
+	if err := sh.retain(0 /* now */, false /* byAge */); err != nil {
 		return err
 	}
 
@@ -39,7 +39,9 @@ func (sh *Shard) reclaim() error {
 	return sh.dropHead(s, start, position)
 }
 
-// dropHead replaces the first segment by one that begins with the append at the log start, which is at the given position.
+// dropHead replaces the first segment by one that begins with the append at the log start, which is at the given position. It fails if
+// the records to keep are damaged, or if there is no room for their copy. If the log changes or the store closes meanwhile, it returns
+// nil without having freed anything.
 func (sh *Shard) dropHead(s *segment, start, position int64) error {
 	store := sh.store
 	w := rewrite{old: s, from: start, bytesMax: s.published.Load() - position}

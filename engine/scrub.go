@@ -102,6 +102,7 @@ func (c *scrubber) change(f func(*scrubState)) {
 	c.unsaved = true
 }
 
+// run resumes from the saved state, and runs each pass when it is due. An interrupted pass continues where it ended.
 func (c *scrubber) run() {
 	c.load()
 	defer c.save()
@@ -152,7 +153,8 @@ func (c *scrubber) sleep(d time.Duration) {
 	}
 }
 
-// pass verifies the shards in the order of their ids, from where the last call ended.
+// pass verifies the shards in the order of their ids, from where the last call ended. It then verifies the Pebble tables, and saves the
+// state. Damage is recorded, and is not an error.
 func (c *scrubber) pass() error {
 	defer c.io.Close()
 	if !c.state.Running {
@@ -207,6 +209,8 @@ func (c *scrubber) offsetIn(sh *Shard) int64 {
 	return 0
 }
 
+// scrubShard verifies a shard's segments, from where the pass stands to the one that reaches the offset end. If a segment leaves the
+// log meanwhile, it sleeps briefly and goes on with the new list. A deleted or quarantined shard is skipped.
 func (c *scrubber) scrubShard(sh *Shard, end int64) error {
 	offset := c.offsetIn(sh)
 	c.change(func(s *scrubState) { s.At = scrubPlace{Shard: sh.id.String(), Offset: offset} })
@@ -229,7 +233,8 @@ func (c *scrubber) scrubShard(sh *Shard, end int64) error {
 	return nil
 }
 
-// scrubSegment verifies a segment from the current offset of the pass on. Each step of the scan records the damage that it meets.
+// scrubSegment verifies a segment from the current offset of the pass on. Each step of the scan records the damage that it meets. It
+// sleeps between steps to pace the pass, and rewrites a damaged segment header.
 func (c *scrubber) scrubSegment(s *segment, file io.ReaderAt) error {
 	offset := c.state.At.Offset
 	if offset <= s.base {
@@ -285,7 +290,8 @@ func (c *scrubber) timeFor(bytes int64) time.Duration {
 	return time.Duration(float64(bytes) * min(nanosPerByte, float64(time.Second)/scrubRateMin))
 }
 
-// rest paces the pass, and holds it while clients wait for the disk.
+// rest paces the pass, and holds it while clients wait for the disk. It also saves the progress every scrubSaveEvery, and returns
+// errScrubStopped once the scrubber is stopped or turned off.
 func (c *scrubber) rest() error {
 	if bytes, took := c.io.spent(); bytes > 0 {
 		c.store.metrics.ScrubbedBytes.Add(bytes)

@@ -81,7 +81,8 @@ func (c *scrubber) load() {
 	}
 }
 
-// save writes the state if it has changed.
+// save copies the store's known damage into the state, and writes that without an fsync if it has changed. After a failure the next
+// call tries again.
 func (c *scrubber) save() {
 	var damage []savedDamage
 	for _, sh := range c.store.Damaged() {

@@ -62,7 +62,8 @@ func (c *scrubber) recheckTables() {
 	c.change(func(s *scrubState) { s.Tables = damaged })
 }
 
-// tableDamaged verifies a table. New damage counts, and is logged, only if it is still there after tableSettleTime.
+// tableDamaged verifies a table. New damage counts, and is logged, only if it is still there after tableSettleTime. It sleeps for that
+// time.
 func (c *scrubber) tableDamaged(name string) bool {
 	size, err := c.verifyTable(name)
 	if err == nil {
@@ -88,6 +89,7 @@ func (c *scrubber) tableDamaged(name string) bool {
 }
 
 // verifyTable returns a table's size, and an error if it is damaged. One that cannot be opened, as when Pebble has removed it, is not.
+// Nor is one whose verification meets a shortage of resources or a stop.
 func (c *scrubber) verifyTable(name string) (size int64, err error) {
 	path := filepath.Join(c.store.opts.Dir, name)
 	size, err = c.store.fs.Size(path)

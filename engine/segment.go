@@ -131,7 +131,8 @@ func (s *segment) retentionTime() int64 {
 }
 
 // noteAppend adds the stored append b to the in-memory index and the largest timestamp. It is called just before readers can
-// see the append, so there is never an entry to undo.
+// see the append, so there is never an entry to undo. A segment whose index has changed is queued at the indexer, which saves the
+// entries.
 func (s *segment) noteAppend(e *entry, b []byte, position int64) {
 	queue := false
 	const firstEntry = ondisk.SegmentHeaderSize + ondisk.IndexStride // No entry points below it.

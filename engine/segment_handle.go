@@ -120,6 +120,7 @@ func (h *handle) close() error {
 	}
 
 	metrics.SegmentsOpen.Add(-1)
+	// Writeback serves only open files, so the segment's bytes no longer count toward Metrics.DirtyBytes.
 	h.segment.cleanUpTo(math.MaxInt64)
 	if err := h.file.Close(); err != nil && first == nil {
 		first = err

@@ -35,7 +35,8 @@ type handleCache struct {
 	crowded atomic.Bool  // most open files are dirty, so the checkpointer should fsync early
 }
 
-// openSegment returns a reference to the segment's file, opening it if necessary. It may block.
+// openSegment returns a reference to the segment's file, opening it if necessary. It returns ErrOffsetOutOfRange if the segment has
+// left the log and its file is not open. It may block.
 func (c *handleCache) openSegment(s *segment) (*handle, error) {
 	if h := s.acquire(); h != nil {
 		return h, nil
@@ -144,7 +145,8 @@ func (c *handleCache) trim() bool {
 	return room
 }
 
-// syncOldest fsyncs the n open files that have been dirty longest.
+// syncOldest picks the n open files that have been dirty longest and are not being written, and fsyncs all dirty segments of their
+// shards.
 func (c *handleCache) syncOldest(n int) error {
 	type waiting struct {
 		shard *Shard
@@ -204,7 +206,7 @@ func (c *handleCache) evictLocked(limit int, keep *handle) (out []*handle) {
 }
 
 // releaseEvicted drops the cache's references to evicted handles. If the fileReaper is behind, or is not running yet, as
-// during recovery, it closes the files itself.
+// during recovery, it closes the files itself. The index entries of the evicted segments are unloaded too, if the index store has them.
 func (c *handleCache) releaseEvicted(out []*handle) {
 	for _, victim := range out {
 		c.store.metrics.SegmentEvictions.Add(1)

@@ -60,6 +60,7 @@ func (s *headerScan) step() error {
 	if end > s.limit {
 		return fmt.Errorf("%w: %w", ErrCorrupt, model.ErrShort)
 	}
+	// The blocks of a large append get index entries too, so their headers have to be read.
 	if h.Length > ondisk.IndexStride {
 		if err := s.load(end); err != nil {
 			return err

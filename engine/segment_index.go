@@ -46,7 +46,7 @@ func (x *indexer) run() {
 	}
 }
 
-// flush writes all entries that are not in the index store yet.
+// flush writes all entries that are not in the index store yet. A failed commit is only logged, and its entries are not queued again.
 func (x *indexer) flush() {
 	x.round.Lock()
 	defer x.round.Unlock()
@@ -74,8 +74,9 @@ func (x *indexer) flush() {
 			continue
 		}
 
+		// The stored entries are obsolete: the index was rebuilt, or they may belong to an earlier segment with this number.
 		if purges {
-			b.DeleteIndex(s.id(), 0)
+			b.DeleteIndex(s.id(), 0 /* from */)
 		}
 		for i := range x.entries {
 			b.SetIndexEntry(s.id(), &x.entries[i])
@@ -91,8 +92,8 @@ func (x *indexer) flush() {
 	x.store.metrics.IndexEntries.Add(int64(count))
 }
 
-// loadIndex loads a segment's index from the index store, or rebuilds it by a scan if the store has no entries. The caller
-// has pinned the index. It blocks.
+// loadIndex loads a segment's index from the index store. It rebuilds it by a scan if the entries cannot be read, or if there are none
+// and the segment is too long for a reader to walk from its start. The caller has pinned the index. It blocks.
 func (s *segment) loadIndex() error {
 	if s.index.Complete() {
 		return nil
@@ -112,7 +113,7 @@ func (s *segment) loadIndex() error {
 
 // rebuildIndex rebuilds a segment's index from its append headers, and blocks while it reads the segment. After a corrupt
 // append header, the scan resumes at the next append that the index store knows. After an I/O error, the scan stops and the
-// known entries beyond that point are kept.
+// known entries beyond that point are kept. Neither is returned as an error: the place is logged and queued for the damageLocator.
 func (s *segment) rebuildIndex() error {
 	h, err := s.shard.store.handles.openSegment(s)
 	if err != nil {

@@ -111,7 +111,8 @@ func (f *fileReaper) dueLocked(at time.Time) int {
 
 func (f *fileReaper) run() { runTimedRounds(f.wake, f.stop, f.round) }
 
-// round does the work that is due and returns the time until the next removal.
+// round does the work that is due and returns the time until the next removal. It sleeps between removals to leave the disk to
+// producers, unless space is scarce, or the removals are late and appends outrun them.
 func (f *fileReaper) round(now time.Time) time.Duration {
 	f.mu.Lock()
 	due := f.removals[:min(f.dueLocked(now), removalsPerRound)]
@@ -132,7 +133,7 @@ func (f *fileReaper) round(now time.Time) time.Duration {
 	for i := 0; i < len(due) && !stopped(f.stop); i++ {
 		size, _ := f.store.fs.Size(due[i].path) // The removal reports a failure.
 		race.freed += size
-		pause := f.store.io.Step(0, func() { f.carryOut(&due[i]) })
+		pause := f.store.io.Step(0 /* files */, func() { f.carryOut(&due[i]) })
 
 		behind := time.Since(due[i].at) > removalLate && race.losing()
 		if pause > 0 && !behind && !f.store.space.scarce() {
@@ -202,7 +203,7 @@ func (sh *Shard) deleteSegment(s *segment) {
 }
 
 // retireSegment releases a segment that is no longer part of the log. Its file is renamed at once, and deleted after a delay
-// so that readers can finish.
+// so that readers can finish. The file is kept instead if the bytes beyond the segment's end may be the only copy of some records.
 func (sh *Shard) retireSegment(s *segment) {
 	store := sh.store
 	s.removed.Store(true)

@@ -27,7 +27,8 @@ type rewrite struct {
 	epoch  int32 // of the last append
 }
 
-// run seals the segment, copies it and swaps in the copy. It blocks, and yields the disk to clients.
+// run seals the segment, copies it and swaps in the copy. It blocks, and yields the disk to clients. After an error the unfinished copy
+// is deleted.
 func (w *rewrite) run() error {
 	s := w.old
 	sh := s.shard
@@ -105,7 +106,7 @@ func (sh *Shard) sealAndRecord(s *segment) error {
 }
 
 // copy writes the old segment, which m describes, to a new file with the given suffix. That file is created at the first extent that
-// is kept, which decides its base offset.
+// is kept, which decides its base offset. If nothing is left to keep, it returns errLogChanged.
 func (w *rewrite) copy(file io.ReaderAt, m ondisk.SegmentMeta, suffix string) error {
 	s := w.old
 	sh := s.shard

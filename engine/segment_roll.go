@@ -69,6 +69,7 @@ func (sh *Shard) roll(base, now int64) error {
 	}
 
 	if sh.active == nil {
+		// Higher numbers keep the journal entries of a dropped shard with the same id from fitting the new segments.
 		sh.nextNumber = max(sh.nextNumber, sh.store.firstNumber.Load())
 	}
 	header := ondisk.SegmentHeader{
@@ -112,6 +113,7 @@ func (sh *Shard) roll(base, now int64) error {
 
 		h := &handle{segment: s, file: file}
 		if sh.active == nil {
+			// The marker lets the next start notice if the shard's files vanish before any checkpoint has recorded them.
 			store.evidence.Mark(sh.id)
 		}
 		s.previous = sh.active
@@ -161,7 +163,7 @@ func (sh *Shard) makeDir() error {
 	return nil
 }
 
-// rollIdle makes the log end in an empty segment, without an append.
+// rollIdle makes the log end in an empty segment, without an append. A failure is only logged.
 func (sh *Shard) rollIdle(now int64) {
 	if s := sh.active; s == nil || s.tail != ondisk.SegmentHeaderSize {
 		base := sh.logStart.Load() // The segment may end below the log start.

@@ -84,7 +84,8 @@ type unopened struct{ err error }
 // ReadAt implements io.ReaderAt.
 func (u unopened) ReadAt([]byte, int64) (int, error) { return 0, u.err }
 
-// scanFrom returns a scanner of the segment that begins at the last indexed append before offset whose header is intact.
+// scanFrom returns a scanner of the segment that begins at the last indexed append before offset whose header is intact. Without one,
+// the scanner begins at the start of the segment. The search may load or rebuild the index.
 func (s *segment) scanFrom(file io.ReaderAt, offset int64) *ondisk.Scanner {
 	sh := s.shard
 	sh.mu.Lock() // The end as a position and as an offset must agree.

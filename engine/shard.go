@@ -213,7 +213,8 @@ func (sh *Shard) topic() string {
 	return sh.topicName
 }
 
-// beginExclusive begins the shard's exclusive section: it refuses new appends and waits for those in progress. endExclusive ends it.
+// beginExclusive begins the shard's exclusive section: it refuses new appends and waits for those in progress. endExclusive ends it. It
+// first waits for any other holder, and fails only if the shard is already deleted.
 func (sh *Shard) beginExclusive() error {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()

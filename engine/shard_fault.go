@@ -96,7 +96,8 @@ func (sh *Shard) unusable() error {
 	return nil
 }
 
-// setQuarantine takes the shard out of service. From then on it returns ErrStorage, whatever the cause was.
+// setQuarantine takes the shard out of service. From then on it returns ErrStorage, whatever the cause was. A replica is also marked as
+// having lost records, which elections take into account.
 func (sh *Shard) setQuarantine(err error) {
 	if errors.Is(err, fs.ErrPermission) {
 		err = fmt.Errorf("%w; then restart the broker", diskio.ExplainPermission(err))

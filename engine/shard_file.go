@@ -30,7 +30,7 @@ func (sh *Shard) fileContent() []byte {
 	return append(b, '\n')
 }
 
-// makeShardFile writes the shard file into a new directory.
+// makeShardFile writes the shard file into a new directory. It leaves an existing file as it is, and does not fsync.
 func (sh *Shard) makeShardFile() error {
 	path := filepath.Join(sh.dir, ondisk.ShardFileName)
 	f, err := sh.store.fs.Create(path)
@@ -71,7 +71,7 @@ func (sh *Shard) refreshFileLocked() {
 }
 
 // writeShardFile replaces the shard file, with an fsync if durable is set. Otherwise it replaces only a stale file, since a
-// power cut can leave the new one empty.
+// power cut can leave the new one empty. A failed fsync of the directory stops all writes of the store.
 func (sh *Shard) writeShardFile(durable bool) error {
 	sh.fileWriting.Lock()
 	defer sh.fileWriting.Unlock()

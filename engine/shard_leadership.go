@@ -57,7 +57,7 @@ func (sh *Shard) changeRole(change func(*Shard, *deliverer)) {
 
 // Lead makes the shard a leader that accepts appends under epoch, sets the replicated end, and returns EpochStart. A call with
 // an epoch below State().LeaderEpoch changes nothing. If the shard is already the leader, waiting appends keep waiting, since
-// their records stay in the log. Lead does not block, and must not overlap AppendStored, Truncate or Reset.
+// their records stay in the log. Lead does not block, and must not overlap AppendStored, Truncate or Reset. It also ends HoldAcks.
 func (sh *Shard) Lead(epoch int32, replicatedEnd int64) (epochStart int64) {
 	sh.changeRole(func(sh *Shard, d *deliverer) {
 		known := sh.leaderEpoch.Load()
@@ -156,7 +156,8 @@ func (sh *Shard) assumeRole(spec ShardSpec) {
 	sh.Lead(spec.LeaderEpoch, Unreplicated)
 }
 
-// handOver retires a moved shard in one step. Its copy, which is not shared yet, takes over the role and the waiting appends.
+// handOver retires a moved shard in one step. Its copy, which is not shared yet, takes over the role and the waiting appends. Known
+// damage is not copied, but queued to be located again in the copy.
 func (sh *Shard) handOver(to *Shard) {
 	for _, d := range sh.Damage() {
 		to.suspectRange(d.Base, d.End)

@@ -22,7 +22,8 @@ func (sh *Shard) ResetDiverged(start int64) error {
 }
 
 // reset implements Reset and its variants. The old directory is renamed with suffix, which decides whether it is deleted or set aside.
-// A damaged log is set aside whatever the suffix. The new log begins with the inherited producers.
+// A damaged log is set aside whatever the suffix. The new log begins with the inherited producers. Waiting appends fail with
+// ErrNotLeader. If the files cannot be replaced, the shard is quarantined.
 func (sh *Shard) reset(start int64, suffix string, inherited producers.Inherited) error {
 	if start < 0 {
 		return fmt.Errorf("reset shard %s to %d: %w", sh.id, start, ErrOffsetOutOfRange)
@@ -116,7 +117,9 @@ func (sh *Shard) clearLog(start int64, inherited producers.Inherited) []byte {
 	return sh.producers.Inherit(inherited)
 }
 
-// resetFiles renames the shard's directory, and then replaces the shard's entries in the index store.
+// resetFiles renames the shard's directory, and then replaces the shard's entries in the index store. damage is the reason why the log
+// needs a new copy, or nil. The old directory is deleted after a delay if suffix is deletedSuffix and there is no damage, and is
+// otherwise kept. moved is saved in a directory that gets MovedSuffix.
 func (sh *Shard) resetFiles(start int64, damage error, suffix string, moved setaside.MovedLog, packedProducers []byte) error {
 	store := sh.store
 	if sh.dirMade.Load() {
@@ -124,6 +127,7 @@ func (sh *Shard) resetFiles(start int64, damage error, suffix string, moved seta
 			suffix = setaside.DamagedSuffix
 		} else {
 			b := store.index.NewBatch()
+			// After a crash, this mark keeps the next start from taking the missing directory for damage.
 			b.SetResetting(sh.id)
 			if err := store.index.Commit(b, true /* sync */); err != nil {
 				return err

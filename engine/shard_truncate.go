@@ -46,7 +46,9 @@ func (sh *Shard) Truncate(offset int64) error {
 	return sh.truncateTo(offset)
 }
 
-// findCut returns the base offset and the position of the append that holds offset, also if its header is damaged.
+// findCut returns the base offset and the position of the append that holds offset, also if its header is damaged. It fails if offset
+// lies inside damage whose appends cannot be told apart. If no repair is to be expected there, it also marks the shard as needing a new
+// copy of the log.
 func (sh *Shard) findCut(s *segment, offset int64) (cut, position int64, err error) {
 	cut, position, err = sh.reader.findAppend(new(Span), s, offset)
 	if !suggestsDamage(err) {
@@ -178,7 +180,8 @@ func (sh *Shard) truncateTo(offset int64) error {
 	return err
 }
 
-// commitCut records the cut as a checkpoint at the start of the new segment: recovery begins there.
+// commitCut records the cut as a checkpoint at the start of the new segment: recovery begins there. The same commit removes the
+// segments in gone, and lowers the progress of compaction to the cut. Compactions and checkpoints in progress become void.
 func (sh *Shard) commitCut(b *indexstore.Batch, cut int64, gone []*segment) error {
 	store := sh.store
 	store.catalogue.Lock()

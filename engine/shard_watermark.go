@@ -43,7 +43,8 @@ func (sh *Shard) failWaitingLocked(d *deliverer, err error, match func(*Append) 
 	})
 }
 
-// raiseHighWatermarkLocked moves the high watermark as far as allowed and acknowledges the waiting appends below it.
+// raiseHighWatermarkLocked moves the high watermark as far as allowed and acknowledges the waiting appends below it. If it passes known
+// damage, the waiting appends of idempotent producers fail first, so that they are retried.
 func (sh *Shard) raiseHighWatermarkLocked(d *deliverer) (moved bool) {
 	high := min(sh.replicatedEnd, sh.logEnd.Load())
 	if high <= sh.highWatermark.Load() {
@@ -65,7 +66,8 @@ func (sh *Shard) raiseHighWatermarkLocked(d *deliverer) (moved bool) {
 	return true
 }
 
-// holdLocked moves the appends of a published chunk that still need replication to sh.waiting, in offset order.
+// holdLocked moves the appends of a published chunk that still need replication to sh.waiting, in offset order. It clears them in the
+// chunk, so that the caller acknowledges only the others. During a handover of leadership, holdAcks makes every append wait.
 func (sh *Shard) holdLocked(c *chunk) {
 	high := sh.highWatermark.Load()
 	if high == sh.logEnd.Load() {

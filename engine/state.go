@@ -83,7 +83,8 @@ func onlyInherited(k *indexstore.ShardRecord) bool {
 	return stored && len(k.States) == 1 && k.Checkpoint == nil && !k.Damaged
 }
 
-// loadStates restores every kind of state from what the index store has of the shard.
+// loadStates restores every kind of state from what the index store has of the shard. Without a checkpoint it loads only inherited
+// producers. Stored producers that do not fit the memory budget are deleted.
 func (sh *Shard) loadStates(k *indexstore.ShardRecord) error {
 	if onlyInherited(k) {
 		return sh.producers.LoadBelow(k.LogStart)

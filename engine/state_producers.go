@@ -22,7 +22,8 @@ func openProducers(sh *Shard) logstate.State {
 	return &sh.producers
 }
 
-// checkProducerLocked returns the earlier batch of which a is a duplicate, if any, or the reason to refuse a.
+// checkProducerLocked returns the earlier batch of which a is a duplicate, if any, or the reason to refuse a. A Refusable append of an
+// unknown producer must also fit the memory budget, and a.Crowds reports whether that is filling up.
 func (sh *Shard) checkProducerLocked(a *Append, e Encoder) (*producers.Batch, error) {
 	if m, ok := e.(*Marker); ok {
 		return sh.producers.CheckMarker(m, sh.leadershipLocked())

@@ -116,7 +116,8 @@ func (r *replay) take(s *segment, e *ondisk.Extent, stored []byte) {
 	}
 }
 
-// apply adds an append of the segment s to each kind of replayed state.
+// apply adds an append of the segment s to each kind of replayed state. It first compares a marker with the snapshot, if that covers
+// its offset.
 func (r *replay) apply(s *segment, h *model.AppendHeader, stored []byte) {
 	if h.Kind == model.KindControl && r.cleaned <= h.BaseOffset && h.BaseOffset < r.end {
 		r.compareOutcome(h, stored)
@@ -138,7 +139,7 @@ func (r *replay) apply(s *segment, h *model.AppendHeader, stored []byte) {
 	}
 }
 
-// compareOutcome checks what the state in use says of the transaction that a marker ends.
+// compareOutcome checks what the state in use says of the transaction that a marker ends. A mismatch is noted in r.wrong.
 func (r *replay) compareOutcome(h *model.AppendHeader, stored []byte) {
 	m, err := model.ParseMarker(stored)
 	if err != nil {
@@ -199,6 +200,7 @@ func (r *replay) correctLocked() {
 	sh.undated.add(r.undated.from.Load(), r.undated.end.Load())
 	for s, at := range r.timestamps {
 		s.noteTimestamp(at.timestamp, at.base)
+		// This makes the next checkpoint store the segment's entry again.
 		s.recorded.Store(false)
 	}
 }
@@ -224,6 +226,7 @@ func (r *replay) install() error {
 	sh.transactions.Trim(sh.Cleaned())
 	sh.replayMark.set(r.unread)
 	sh.replayMark.Trim(sh.logStart.Load())
+	// The last checkpoint has the old state, so a deletion of records must not rely on it.
 	sh.checkpoint.last.Store(nil)
 	sh.mu.Unlock()
 

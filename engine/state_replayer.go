@@ -50,6 +50,7 @@ func (sh *Shard) mayNeedReplay() bool {
 	return !sh.replayMark.checked || sh.replayMark.spans() != nil
 }
 
+// run starts a round at each request, and repeats one that has left work, with exponential backoff.
 func (p *replayer) run() {
 	var retry <-chan time.Time
 	backoff := replayRetryMin
@@ -73,7 +74,7 @@ func (p *replayer) run() {
 }
 
 // round replays the logs that are due, and reports whether none is left. An urgent request ends it early, so that the next round
-// takes that shard first.
+// takes that shard first. A shard whose replay fails stays due.
 func (p *replayer) round() (done bool) {
 	defer p.io.Close()
 	p.urgent.Store(false)
@@ -126,7 +127,8 @@ func (p *replayer) due() []*Shard {
 	return slices.Concat(unread, transactional, others)
 }
 
-// replay derives a shard's state from its log again, and corrects the state in use where that is incomplete or wrong.
+// replay derives a shard's state from its log again, and corrects the state in use where that is incomplete or wrong. It does nothing
+// if the state was checked before and none of the unread offsets has become readable.
 func (p *replayer) replay(sh *Shard) error {
 	sh.mu.Lock()
 	checked := sh.replayMark.checked

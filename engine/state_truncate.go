@@ -49,7 +49,8 @@ func (c *logCut) replay(s *segment, visit func(h model.AppendHeader, stored []by
 	return false
 }
 
-// prepareCut prepares every kind of state for a truncation. applyLocked cannot fail. It blocks.
+// prepareCut prepares every kind of state for a truncation. applyLocked cannot fail. applyLocked also cuts the last segment's index,
+// and requests a replay if damage kept a segment from being read. It must not be called after an error. It blocks.
 func (sh *Shard) prepareCut(c *logCut) (applyLocked func(), err error) {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()

@@ -85,6 +85,8 @@ func (m *replayMark) Cut(c *logstate.Cut) func() {
 	return func() { m.keep(func(u unreadSpan) bool { return u.base < c.End }) }
 }
 
+// Checkpoint adds the mark to c if it has changed. The returned function marks it as changed again, for a checkpoint that is not
+// committed.
 func (m *replayMark) Checkpoint(c *logstate.Checkpoint) func() {
 	if !m.changed {
 		return nil
@@ -102,6 +104,7 @@ func (m *replayMark) Checkpoint(c *logstate.Checkpoint) func() {
 	return func() { m.changed = true }
 }
 
+// Load restores the mark. A checkpoint without one, as from an earlier release, leaves the state unchecked.
 func (m *replayMark) Load(c *logstate.Checkpoint) error {
 	const (
 		headSize = 2 // version, checked

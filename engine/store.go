@@ -134,7 +134,7 @@ type loopEntry struct {
 const cpusPerHelper = 4
 
 // Open opens the data directory, which no other process may have open, and recovers every shard found in
-// it. It logs progress of long work.
+// it. It logs progress of long work. Stores that share a producers.Budget wait for each other, so they must be opened concurrently.
 func Open(ctx context.Context, o Options) (*Store, error) {
 	o.EnsureDefaults()
 	endCensus := sync.OnceValue(o.Producers.EndCensus)
@@ -190,6 +190,8 @@ func OpenOffline(o Options, cause error) *Store {
 	return s
 }
 
+// newStore builds a store in memory. It touches no file and starts no goroutine. lock is the directory's lock, or nil for a store
+// without files.
 func newStore(o Options, lock io.Closer) *Store {
 	s := &Store{
 		opts:      o,
@@ -311,7 +313,8 @@ func (s *Store) Metrics() *Metrics { return s.metrics }
 func (s *Store) SetAside() *setaside.Set { return s.setAside }
 
 // SetSinks sets the sinks that receive completed appends, one per event loop. The results for a loop without a sink are
-// discarded. Calls must not overlap.
+// discarded. Calls must not overlap. The io_uring of a sink that is replaced or removed is closed, which waits for its writes in
+// flight.
 func (s *Store) SetSinks(sinks []Sink) {
 	var before []loopEntry
 	if p := s.loops.Load(); p != nil {
@@ -352,7 +355,7 @@ func (s *Store) nowMillis() int64 { return s.clock.Millis(s.opts.Now()) }
 // a clock that is set back, because if that clock were wrong, retention would treat those records as old.
 func (s *Store) AppendTime(now time.Time) int64 { return s.clock.Latest(now) }
 
-// markUnclean removes the clean-stop mark before the first change.
+// markUnclean removes the clean-stop mark before the first change. It waits for an fsync, and an error stops all writes of the store.
 func (s *Store) markUnclean() error {
 	if !s.cleanMark.Load() {
 		return nil
@@ -381,7 +384,7 @@ func (s *Store) GiveUp() {
 }
 
 // Close writes and fsyncs all accepted appends, checkpoints every shard, and sets the clean-stop mark. From then on Submit
-// returns ErrClosed. It blocks.
+// returns ErrClosed. Appends that still wait for the high watermark fail with ErrClosed. It blocks.
 func (s *Store) Close() error {
 	if s.closing.Swap(true) {
 		return ErrClosed
@@ -423,7 +426,8 @@ func (s *Store) stopWriting() {
 	s.tasks.Wait()
 }
 
-// closeClean sets the clean-stop mark, which lets the next start skip the recovery scan.
+// closeClean checkpoints all shards and sets the clean-stop mark, which lets the next start skip the recovery scan. It returns an error
+// instead if the store has failed or the index store is stalled.
 func (s *Store) closeClean() error {
 	if err := s.Failed(); err != nil {
 		return err

@@ -140,6 +140,7 @@ func (t *ioThrottle) wait(bytes int64) error {
 		}
 
 		now := time.Now()
+		// Reserving no bytes only asks when the earlier ones are paid for.
 		free, _ := t.bucket.Reserve(now, 0, rate)
 		if !free.After(now) {
 			t.bucket.Reserve(now, bytes, rate)

@@ -59,7 +59,8 @@ func (m *DelayMeter) Measure(now time.Time) Delay {
 	return Delay{Write: write, Read: read, Fast: writesFast}
 }
 
-// measureWrites returns the age of the oldest unpublished append, counted from the sample that first saw it.
+// measureWrites returns the age of the oldest unpublished append, counted from the sample that first saw it. fast says whether the
+// store has appended more than fastBytesPerSecond since then.
 func (m *DelayMeter) measureWrites(now time.Time) (delay time.Duration, fast bool) {
 	metrics := m.store.metrics
 	if metrics.GatheredBytes.Load() == 0 {

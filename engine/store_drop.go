@@ -89,7 +89,8 @@ func (s *Store) cancelResets(dirs map[model.ShardID]string, catalogue map[model.
 }
 
 // finishDrops completes deferDrops and interrupted resets at a start, and takes those shards out of dirs and catalogue, so they are
-// not recovered. Directories are only renamed here; they are removed in the background.
+// not recovered. Directories are only renamed here; they are removed in the background. A reset that had not renamed its directory yet
+// is cancelled instead, and its log stays.
 func (s *Store) finishDrops(dirs map[model.ShardID]string, catalogue map[model.ShardID]*indexstore.ShardRecord) error {
 	if err := s.cancelResets(dirs, catalogue); err != nil {
 		return err
@@ -110,7 +111,7 @@ func (s *Store) finishDrops(dirs map[model.ShardID]string, catalogue map[model.S
 		if dir, ok := dirs[id]; ok {
 			aside := s.asideName(dir, deletedSuffix)
 			if s.fs.Rename(dir, aside) == nil {
-				s.fileReaper.remove(aside, true /* tree */, 0)
+				s.fileReaper.remove(aside, true /* tree */, 0 /* delay */)
 			} else if err := s.fs.RemoveAll(dir); err != nil { // a full disk may have no room for the longer name
 				return fmt.Errorf("remove deleted shard %s: %w", dir, err)
 			}
@@ -229,7 +230,8 @@ func (s *Store) dropDetached(all []*Shard, suffix func(*Shard) string) error {
 	return errors.Join(errs...)
 }
 
-// markDeleted marks the shard as deleted and fails its waiting appends. It returns false if the shard was already dropped.
+// markDeleted marks the shard as deleted and fails its waiting appends. It returns false if the shard was already dropped. It first
+// waits for the writes in progress. The directory stays, and counts as left over until it is renamed.
 func (sh *Shard) markDeleted() bool {
 	if err := sh.beginExclusive(); err != nil {
 		return false
@@ -290,7 +292,8 @@ func (s *Store) setLeftoverDir(id model.ShardID, there bool) {
 	}
 }
 
-// remove schedules the deletion of the renamed directory, unless it is to be kept. The rename must already be durable.
+// remove schedules the deletion of the renamed directory, unless it is to be kept. The rename must already be durable. A directory that
+// is kept is registered as set aside.
 func (l *droppedShard) remove() {
 	if l.aside == "" {
 		return
@@ -318,6 +321,7 @@ func (s *Store) dropFromIndexStore(shards ...*Shard) error {
 	for i, sh := range shards {
 		ids[i] = sh.id
 		sh.checkpoint.version.Add(1)
+		// A later shard with the same id must not reuse segment numbers that journal entries still name.
 		if sh.journaled.Load() {
 			s.firstNumber.Store(max(s.firstNumber.Load(), sh.nextNumber))
 		}
@@ -332,6 +336,7 @@ func (s *Store) dropFromIndexStore(shards ...*Shard) error {
 		sh.mu.Lock()
 		sh.closeSegmentsLocked()
 		sh.mu.Unlock()
+		// The next start must not take the missing directory for lost records.
 		s.evidence.Unmark(sh.id)
 		s.evidence.Healed(sh.id)
 	}

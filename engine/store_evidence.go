@@ -41,7 +41,7 @@ func (s *Store) AdoptRegistration(brokerEpoch int64, incarnation [16]byte) {
 }
 
 // Registered records that the cluster has acted on the evidence, and resets the evidence to Intact under brokerEpoch. A failed
-// directory is skipped and stays Lost. It blocks.
+// directory is skipped and stays Lost. So does each shard that needs a new copy of its log. It blocks.
 func (s *Store) Registered(brokerEpoch int64) error {
 	if s.Failed() != nil {
 		return nil

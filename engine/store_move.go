@@ -87,6 +87,7 @@ type shardMove struct {
 // segmentCopy says how much of a segment has been copied, and as of which of its edits.
 type segmentCopy struct{ bytes, edits int64 }
 
+// run copies the shard into an empty directory, pass by pass, and swaps once a pass has copied no more than moveRestBytes.
 func (m *shardMove) run() error {
 	if err := errors.Join(m.from.unusable(), m.to.refusal()); err != nil {
 		return err
@@ -123,7 +124,8 @@ func (m *shardMove) checkRoom(bytes int64) error {
 	return err
 }
 
-// catchUp copies the bytes published since its last call, and fsyncs them.
+// catchUp copies the bytes published since its last call, and fsyncs them. A segment that was truncated or repaired meanwhile is copied
+// again from its start.
 func (m *shardMove) catchUp() (bytes int64, err error) {
 	for _, s := range m.from.list.Load().segments {
 		edits := s.edits.Load()
@@ -160,7 +162,8 @@ func (m *shardMove) catchUp() (bytes int64, err error) {
 	return bytes, nil
 }
 
-// copySegment copies the positions [at, upTo) of a segment to the file at path, and fsyncs it. begun says that the file exists.
+// copySegment copies the positions [at, upTo) of a segment to the file at path, and fsyncs it. begun says that the file exists. It
+// sleeps to keep to the rate. A missing source file is copied as zeros, like unreadable bytes.
 func (m *shardMove) copySegment(s *segment, path string, at, upTo int64, begun bool) error {
 	var from io.ReaderAt
 	h, err := m.from.store.handles.openSegment(s)
@@ -256,7 +259,8 @@ func (m *shardMove) pace(most int64) (bytes int64, err error) {
 	return bytes, nil
 }
 
-// swap blocks appends, copies the remaining bytes, and hands the shard over to the other store.
+// swap blocks appends, copies the remaining bytes, and hands the shard over to the other store. Once m.done is set the move has taken
+// effect, and an error concerns only the removal of the old copy.
 func (m *shardMove) swap() error {
 	sh := m.from
 	store := sh.store
@@ -356,7 +360,8 @@ func (m *shardMove) removeStaleCopies() error {
 	return nil
 }
 
-// adopt renames the copy to its final name and opens it as a shard of the target store. It may return a shard with an error.
+// adopt renames the copy to its final name and opens it as a shard of the target store. It may return a shard with an error. If the
+// shard had no directory, the copy's is removed, and the new shard is built from k alone.
 func (m *shardMove) adopt(k *indexstore.ShardRecord, hasDir bool) (*Shard, error) {
 	sh := m.from
 	moved := newEmptyShard(m.to, sh.id, k.LogStart)

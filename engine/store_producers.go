@@ -7,6 +7,8 @@ import (
 	"millrace/internal/logs"
 )
 
+// newProducerDirectory returns what the producer tables of a store share: its limits, its clock, and the list of shards through which
+// eviction and expiry reach them.
 func newProducerDirectory(s *Store) *producers.Directory {
 	return producers.NewDirectory(producers.Options{
 		Budget:          s.opts.Producers,
@@ -59,6 +61,8 @@ type producerEvictor struct {
 
 func (e *producerEvictor) run() { runTimedRounds(e.store.opts.Producers.Wake(), e.stop, e.round) }
 
+// round evicts producer states if the budget is filling up, and returns the time until the next round. It warns, at most once a minute,
+// if states that were in use have been evicted.
 func (e *producerEvictor) round(now time.Time) time.Duration {
 	b := e.store.opts.Producers
 	b.MakeRoom(e.store.nowMillis())

@@ -17,7 +17,7 @@ func (s *Store) Shard(id model.ShardID) *Shard {
 
 // EnsureShard returns the shard, creating it if it was not found on disk. Creation is cheap, because the directory is made by
 // the first append. Only the first call sets the role and epoch. It must not run concurrently with DropShards for the same
-// shard.
+// shard. Every call sets the config and the topic's name. A quarantined shard is returned without an error.
 func (s *Store) EnsureShard(id model.ShardID, spec ShardSpec) (*Shard, error) {
 	if s.closing.Load() {
 		return nil, ErrClosed
@@ -65,6 +65,7 @@ func (s *Store) EnsureShard(id model.ShardID, spec ShardSpec) (*Shard, error) {
 			"err", q.err)
 	}
 
+	// The entry lets the next start find the shard in this store even if nothing was appended.
 	if created && spec.Record && !s.offline {
 		b := s.index.NewBatch()
 		b.SetLogStart(id, 0)

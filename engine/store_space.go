@@ -132,7 +132,9 @@ func (p *spaceMonitor) step(free int64) int64 {
 	return max(spaceCheckBytesMin, min(wanted, free-reserve, spaceCheckBytesMax))
 }
 
-// check compares the free space with the reserve, provided that the directory is still in place.
+// check compares the free space with the reserve, provided that the directory is still in place. It sets or clears SpaceLow, which
+// refuses appends, and updates the limits that depend on the free space. When space runs short, it wakes the goroutines that can free
+// some. A directory that has vanished or was replaced fails the store.
 func (p *spaceMonitor) check() {
 	if p.store.checkPlace() != nil {
 		return
@@ -203,6 +205,8 @@ func (p *spaceMonitor) measureUsable() {
 	p.setNearlyFull()
 }
 
+// run checks the free space at each wake and on a timer, which is faster the fuller the disk is. While space is scarce, it asks the
+// expirer about once a second to free that of deleted records.
 func (p *spaceMonitor) run() {
 	p.measureSize()
 	timer := time.NewTimer(spaceCheckIdle)

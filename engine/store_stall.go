@@ -52,6 +52,8 @@ func (sh *Shard) Abandon(err error, match func(*Append) bool) {
 	})
 }
 
+// abandonUnwrittenLocked completes with err the unpublished appends that match, or all if match is nil. Their records stay in their
+// chunks and are still written, but are not acknowledged again.
 func (sh *Shard) abandonUnwrittenLocked(d *deliverer, err error, match func(*Append) bool) {
 	abandon := func(c *chunk) {
 		for i := range c.entries {

@@ -69,7 +69,7 @@ func (s *Store) TakeRefusal() error {
 func (s *Store) Full() bool { return s.metrics.SpaceLow.Load() != 0 }
 
 // CheckWritable does what the first append to a new shard does, without an fsync, and removes the files again. It blocks, and calls
-// must not overlap.
+// must not overlap. Success clears the refused write that Waiting reports.
 func (s *Store) CheckWritable() error {
 	s.space.check()
 	if err := s.Failed(); err != nil {
@@ -91,6 +91,7 @@ func (s *Store) CheckWritable() error {
 	return err
 }
 
+// writeCheckFiles creates dir and writes checkFiles files into it. The caller removes them.
 func (s *Store) writeCheckFiles(dir string) error {
 	if err := s.fs.MkdirAll(dir); err != nil {
 		return err

@@ -76,7 +76,7 @@ func (g *syncGroup) sync(s *Store) error {
 	return nil
 }
 
-// syncSome fsyncs the collected segments [from, to), holding their files open at the same time.
+// syncSome fsyncs the collected segments [from, to), holding their files open at the same time. An error stops all writes of the store.
 func (g *syncGroup) syncSome(s *Store, from, to int) error {
 	g.handles = g.handles[:0]
 	g.ops = g.ops[:0]
@@ -114,7 +114,8 @@ func (g *syncGroup) collect(sh *Shard) {
 	}
 }
 
-// syncFiles opens and fsyncs the segments, and the directories of new ones. The caller releases g.handles, which may contain nil.
+// syncFiles opens and fsyncs the segments, and the directories of new ones. The caller releases g.handles, which may contain nil. It
+// skips a removed segment that cannot be opened, and sleeps and retries while the process is short of file descriptors or memory.
 func (g *syncGroup) syncFiles(s *Store, segments []*segment) error {
 	for _, seg := range segments {
 		h, err := s.handles.openSegment(seg)
@@ -138,8 +139,10 @@ func (g *syncGroup) syncFiles(s *Store, segments []*segment) error {
 }
 
 // syncTogether submits the group's fsyncs. The kernel reports a writeback error to only one fsync per open file, so
-// success counts only after concurrent fsyncs and writeback of the same files have succeeded too.
+// success counts only after concurrent fsyncs and writeback of the same files have succeeded too. A failure stops all writes of the
+// store, and leaves a marker file for the next start.
 func (g *syncGroup) syncTogether(s *Store, segments []*segment) error {
+	// syncs counts the operations whose result is outstanding. syncers keeps new writeback from starting until the wait is over.
 	s.syncEnded.L.Lock()
 	for _, seg := range segments {
 		seg.syncs++
@@ -278,7 +281,8 @@ func syncShardDir(s *Store, seg *segment) error {
 	return fmt.Errorf("sync directory %s: %w", dir, err)
 }
 
-// noteSynced records that a segment is durable up to a position.
+// noteSynced records that a segment is durable up to a position. A segment that is now wholly durable leaves sh.unsynced and, if it is
+// sealed, is queued for the release of its preallocated tail.
 func (sh *Shard) noteSynced(s *segment, upTo int64) {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()

@@ -47,7 +47,7 @@ func (y *groupCommitter) enqueue(c *chunk) {
 
 func (y *groupCommitter) run() { runRounds(y.wake, y.stop, y.round) }
 
-// round commits the queued chunks. It returns false if there were none.
+// round makes the queued chunks durable and publishes them, or fails them all. It returns false if there were none.
 func (y *groupCommitter) round() bool {
 	y.mu.Lock()
 	chunks := y.queue
@@ -63,7 +63,7 @@ func (y *groupCommitter) round() bool {
 	synced := time.Now()
 	for i, c := range chunks {
 		if err != nil {
-			y.deliver.fail(c, 0, err)
+			y.deliver.fail(c, 0 /* from */, err)
 		} else {
 			c.timing.noteSynced(synced)
 			y.deliver.publish(c)

@@ -84,7 +84,8 @@ func (j *journalSet) run() {
 	runTimedRounds(j.wake, j.stop, func(time.Time) time.Duration { return j.round(false /* all */) })
 }
 
-// round removes the files that are due, or all, and returns the time until the next one is.
+// round removes the files that are due, or all, and returns the time until the next one is. It first seals the open files that are old
+// enough. Each removal waits for the fsyncs of the file's segments, and one that fails is tried again in the next round.
 func (j *journalSet) round(all bool) time.Duration {
 	interval := j.store.opts.CheckpointInterval
 	sealAge := interval
@@ -125,10 +126,12 @@ func (j *journalSet) oldest() *journalFile {
 	return j.sealed[0]
 }
 
-// syncSegments fsyncs the segments that still depend on a file, a few at a time.
+// syncSegments fsyncs the segments that still depend on a file, a few at a time. It sleeps between batches. When hurried, it fsyncs all
+// the remaining ones together.
 func (j *journalSet) syncSegments(f *journalFile) (err error) {
 	s := j.store
 	var group syncGroup
+	// reach holds the position at which each segment's entries in this file end.
 	for seg, end := range f.reach {
 		if seg.synced.Load() < end {
 			group.add(seg.shard) //rule: the journal outlives unsynced segments
@@ -145,7 +148,8 @@ func (j *journalSet) syncSegments(f *journalFile) (err error) {
 	return group.sync(s)
 }
 
-// retire removes a file once its segments are fsynced. A failed store keeps it for the next start.
+// retire fsyncs the segments that depend on a file, and then removes the file and its marker. A failed store keeps both for the next
+// start.
 func (j *journalSet) retire(f *journalFile) error {
 	s := j.store
 	if err := j.syncSegments(f); err != nil {
@@ -171,7 +175,8 @@ func (j *journalSet) retire(f *journalFile) error {
 	return nil
 }
 
-// replayJournal completes the segments before recovery reads them.
+// replayJournal writes the journal's entries into their segments before recovery reads those, and then deletes the journal. Damaged
+// entries and missing files are only reported, but a file that cannot be read is an error.
 func (s *Store) replayJournal() error {
 	contents, err := journal.Read(s.fs, s.opts.Dir)
 	switch {

@@ -39,7 +39,8 @@ type journalFile struct {
 	reach   map[*segment]int64 // where each segment's entries end
 }
 
-// commit makes chunks of one part each durable, with one write. After an error their segments must be fsynced.
+// commit makes chunks of one part each durable, with one write. After an error their segments must be fsynced. It creates a file if
+// there is none, and seals one that is full or whose write has failed.
 func (j *journalStream) commit(chunks []*chunk) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -54,12 +55,14 @@ func (j *journalStream) commit(chunks []*chunk) error {
 	if err != nil || j.file.end >= j.set.store.opts.JournalFileBytes { // A failed write may leave a torn entry, which none may follow.
 		j.sealLocked()
 	} else if j.set.pressed() {
+		// The journal is large or the disk is short of space, so files must be removed early.
 		signal(j.set.wake)
 	}
 	return err
 }
 
-// appendLocked writes the chunks' entries in whole blocks, which begin with the file's last partial block.
+// appendLocked writes the chunks' entries in whole blocks, which begin with the file's last partial block. The entries are durable when
+// it returns nil.
 func (j *journalStream) appendLocked(chunks []*chunk) error {
 	s := j.set.store
 	f := j.file
@@ -113,7 +116,8 @@ func (j *journalStream) appendEntries(b []byte, chunks []*chunk) []byte {
 	return b
 }
 
-// writeDurablyLocked writes through io_uring if it can, and otherwise with an ordinary write and fsync.
+// writeDurablyLocked writes through io_uring if it can, and otherwise with an ordinary write and fsync. An error stops all writes of
+// the store, unless the ordinary write has met a temporary shortage.
 func (j *journalStream) writeDurablyLocked(b []byte, position int64) error {
 	s := j.set.store
 	f := j.file.File
@@ -140,7 +144,8 @@ func (j *journalStream) writeDurablyLocked(b []byte, position int64) error {
 	return nil
 }
 
-// createLocked creates the stream's next file and then its marker, and makes their directory entries durable.
+// createLocked creates the stream's next file and then its marker, and makes their directory entries durable. The marker is an empty
+// file in the data directory, which tells a start that the journal file must exist.
 func (j *journalStream) createLocked() error {
 	s := j.set.store
 	if err := s.checkPlace(); err != nil {

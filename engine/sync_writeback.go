@@ -139,7 +139,8 @@ type writebackPiece struct {
 }
 
 // begin waits for the turn of a segment's next piece below end, if there is one. finish must then follow. The last folio stays,
-// since the next append dirties it again.
+// since the next append dirties it again. It also returns false if the file is closed, an fsync of it is in progress, or the store has
+// failed. In the last two cases the piece still counts as written back.
 func (w *writeback) begin(s *segment, end int64) (p writebackPiece, ok bool) {
 	io := w.store.io
 	folio := min(ondisk.PaddingBytes, w.store.opts.Thresholds.DiskPieceMin/4)

@@ -72,7 +72,8 @@ func (t *dirtyThrottle) busy(sh *Shard) bool {
 	return active != nil && active.writingBack.Load() && active.dirtyBytes.Load()*sharers > t.backlog()*2/3
 }
 
-// holdLocked takes over a shard that is to wait, and reports whether it has. Each write waits once at most.
+// holdLocked takes over a shard that is to wait, and reports whether it has. Each write waits once at most. The caller holds the
+// shard's mu, and after true must leave the write alone until poll queues the shard again.
 func (t *dirtyThrottle) holdLocked(sh *Shard) bool {
 	limited := t.limited.Load() || t.burstSpent()
 	if sh.throttled || !limited || !t.busy(sh) {
@@ -86,6 +87,7 @@ func (t *dirtyThrottle) holdLocked(sh *Shard) bool {
 		return false
 	}
 	if c := sh.gather; c != nil {
+		// Small appends, such as offset commits and markers, may use a share of the limit without waiting.
 		exempt := t.rule.Exempts(c.bytes, len(c.entries))
 		if exempt {
 			return false

@@ -78,8 +78,9 @@ func (sh *Shard) releaseWaiting() {
 // opener or the throttle, and returns nil. It does not block.
 func (sh *Shard) takeReady(now int64) *chunk {
 	s := sh.store
+	// A SubmitLong may hold the shard's lock for long, and the opener can afford to wait for it.
 	if sh.Occupied() {
-		s.opener.enqueue(nil, sh)
+		s.opener.enqueue(nil /* request */, sh)
 		return nil
 	}
 
@@ -98,6 +99,7 @@ func (sh *Shard) takeReady(now int64) *chunk {
 		h = sh.active.pinOpen()
 	}
 	if h == nil {
+		// The opener serves requests in turn, so it is told which one this shard belongs to.
 		var request Owner
 		if c != nil && c.entries[0].append != nil {
 			request = c.entries[0].append.Owner

@@ -32,7 +32,8 @@ func (sh *Shard) AppendStored(stored []byte, done Completion) error {
 	return sh.appendStored(stored, done, nil)
 }
 
-// appendStored implements AppendStored. With a round, the write may wait until Round.End.
+// appendStored implements AppendStored. With a round, the write may wait until Round.End. If the first append straddles the start of an
+// empty log that still has segments, the log is reset first.
 func (sh *Shard) appendStored(stored []byte, done Completion, round *Round) error {
 	if err := sh.store.refusal(); err != nil {
 		return err
@@ -166,7 +167,8 @@ func (sh *Shard) admitStoredLocked(run *storedRun) error {
 	return nil
 }
 
-// gatherStoredLocked adds verified appends to the gathered chunk, and fills the offset gaps before them with empty appends.
+// gatherStoredLocked adds verified appends to the gathered chunk, and fills the offset gaps before them with empty appends. It raises
+// the shard's leader epoch to the newest among them.
 func (sh *Shard) gatherStoredLocked(stored []byte, done Completion) {
 	c := sh.chunkLocked()
 	history := sh.epochsLocked()
@@ -188,11 +190,13 @@ func (sh *Shard) gatherStoredLocked(stored []byte, done Completion) {
 		// Compaction keeps the last append of each epoch, so a gap belongs to the epoch of what follows it.
 		sh.coverLocked(c, h.BaseOffset, epoch, false /* lost */)
 		straddles := h.BaseOffset < sh.next
+		// A placeholder without a producer may stand for any appends and markers, so the derived state is incomplete here.
 		if hasPlaceholders && h.ProducerID < 0 && ondisk.IsPlaceholder(stored[position:], sh.identity) {
 			sh.noteUnreadLocked(h.BaseOffset, h.LastOffset+1)
 		}
 		c.header = h
 		sh.addLocked(c, nil, &c.header, buffer, position, now)
+		// The append begins below the log start, and the state derived from it must not.
 		if straddles {
 			sh.states.Trim(sh.logStart.Load())
 		}
@@ -213,7 +217,7 @@ func (sh *Shard) coverLocked(c *chunk, end int64, epoch int32, lost bool) {
 		position := len(buffer.B)
 		buffer.B = buffer.B[:position+model.HeaderSize]
 		c.header.Put(buffer.B[position:])
-		sh.addLocked(c, nil, &c.header, index, position, 0)
+		sh.addLocked(c, nil, &c.header, index, position, 0 /* now */)
 	}
 }
 

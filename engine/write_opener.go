@@ -76,7 +76,9 @@ func (o *opener) run() {
 	}
 }
 
-// write rolls the segment if that was requested or is due, and writes the shard's gathered chunk.
+// write rolls the segment if that was requested or is due, and writes the shard's gathered chunk. If the store has failed, the chunk's
+// appends fail instead. Those who asked for a roll are woken even if there was none. The shard always joins round, whose end delivers
+// the results and releases it.
 func (o *opener) write(sh *Shard, round *writeRound) {
 	s := o.store
 	refusal := s.Failed()
@@ -106,7 +108,7 @@ func (o *opener) write(sh *Shard, round *writeRound) {
 	}
 
 	if c != nil {
-		round.fail(c, 0, refusal)
+		round.fail(c, 0 /* from */, refusal)
 	}
 	round.shards = append(round.shards, sh)
 }

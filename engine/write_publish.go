@@ -135,7 +135,8 @@ func (d *deliverer) batchOf(loop int) *loopBatch {
 	return b
 }
 
-// publish adds a chunk's written appends to the log, acknowledges those that need no replication, and recycles the chunk.
+// publish adds a chunk's written appends to the log, acknowledges those that need no replication, and recycles the chunk. The
+// acknowledgements go out with the next flush.
 func (d *deliverer) publish(c *chunk) {
 	sh := c.shard
 	metrics := d.store.metrics
@@ -183,7 +184,9 @@ func (d *deliverer) publish(c *chunk) {
 	d.recycle(c, c.err)
 }
 
-// publishParts moves the log end over a chunk's written entries, and reports whether the high watermark moved too.
+// publishParts moves the log end over a chunk's written entries, and reports whether the high watermark moved too. A new segment enters
+// the list here, which seals the one before. Appends that must wait for replication move to sh.waiting, and the chunk is no longer
+// pending.
 func (sh *Shard) publishParts(d *deliverer, c *chunk) (advanced bool) {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()

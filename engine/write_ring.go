@@ -183,7 +183,8 @@ func (r *ringWriter) submit(ring diskio.Ring) (started bool) {
 	return true
 }
 
-// reap settles the writes that have completed. If wait is true, it waits for all of them.
+// reap settles the writes that have completed. If wait is true, it waits for all of them. A write that has failed or is incomplete, or
+// whose shard is locked by a SubmitLong, is settled on another goroutine, because the loop must not block.
 func (r *ringWriter) reap(ring diskio.Ring, wait bool) {
 	s := r.store
 	for {
@@ -212,7 +213,8 @@ func (r *ringWriter) reap(ring diskio.Ring, wait bool) {
 	r.round.end()
 }
 
-// rescue cancels the writes that began before a time, and reports whether there are any. It runs off the loop.
+// rescue asks the kernel to cancel the writes that began before a time, and reports whether there are any. It runs off the loop, and
+// returns false without looking if run or close is in progress.
 func (r *ringWriter) rescue(before time.Time) (found bool) {
 	if r == nil || !r.running.TryLock() {
 		return false

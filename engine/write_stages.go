@@ -46,7 +46,8 @@ func (c *chunk) planInto(h *handle) {
 }
 
 // plan assigns the chunk's entries to segments, rolling new ones as needed, and builds its list of writes. Entries that cannot
-// be placed are left out, as recorded in c.good and c.err.
+// be placed are left out, as recorded in c.good and c.err. A part whose file cannot be opened gets no write, and keeps the error for
+// settle.
 func (c *chunk) plan(now int64) {
 	sh := c.shard
 	c.good = len(c.entries)
@@ -98,7 +99,8 @@ func (c *chunk) plan(now int64) {
 	}
 }
 
-// addOp adds the write of a part: entries that are adjacent in a buffer are coalesced.
+// addOp adds the write of a part: entries that are adjacent in a buffer are coalesced. Zeros may follow them, as padding or to mask
+// what a failed write has left.
 func (c *chunk) addOp(p *part) {
 	first := len(c.bufs)
 	buffer := int32(math.MaxInt32) // No buffer has this index.
@@ -131,7 +133,8 @@ func (c *chunk) addOp(p *part) {
 }
 
 // settle checks the results of a chunk's writes and then publishes the chunk, hands it to the groupCommitter, or fails it.
-// Parts after a failed one are undone too, because no data may follow a gap.
+// Parts after a failed one are undone too, because no data may follow a gap. A write error also fails the store, unless it is a
+// temporary shortage such as a full disk.
 func (c *chunk) settle(d *deliverer, now int64) {
 	sh := c.shard
 	written := len(c.parts) // the number of parts before the first that failed
@@ -142,6 +145,7 @@ func (c *chunk) settle(d *deliverer, now int64) {
 			p.err = c.ops[p.op].Err
 			if p.err != nil {
 				sh.store.metrics.WriteErrors.Add(1)
+				// The write may have left bytes up to here, which later writes must hide from recovery.
 				p.segment.staleEnd = max(p.segment.staleEnd, p.end)
 				sh.store.writeFailed(p.err)
 			} else {
@@ -192,7 +196,8 @@ func (sh *Shard) undoPart(p *part, remove bool) {
 	sh.unroll(p.segment)
 }
 
-// finish publishes a written chunk, or hands it to the groupCommitter if it or an earlier chunk of the shard needs an fsync.
+// finish publishes a written chunk, or hands it to the groupCommitter if it or an earlier chunk of the shard needs an fsync. Records
+// that need no fsync yet start the shard's flush.ms timer.
 func (c *chunk) finish(d *deliverer) {
 	sh := c.shard
 	config := sh.config.Load()
@@ -220,7 +225,8 @@ func (c *chunk) finish(d *deliverer) {
 	d.publish(c)
 }
 
-// noteWritten records that a segment is written up to position end and offset next.
+// noteWritten records that a segment is written up to position end and offset next. It lists the segment for the next fsync, and queues
+// it for preallocation and writeback if those are due.
 func (sh *Shard) noteWritten(s *segment, end, next, now int64) {
 	s.inherited.Store(false)
 	grown := end - s.written.Swap(end)
@@ -229,11 +235,13 @@ func (sh *Shard) noteWritten(s *segment, end, next, now int64) {
 	if s.firstWritten.Load() == 0 {
 		s.firstWritten.Store(now)
 	}
+	// What a failed write may have left ends at staleEnd, and needs no masking once it is overwritten.
 	if end >= s.staleEnd {
 		s.staleEnd = 0
 	}
 
 	sh.noteUnsynced(s)
+	// The backlog that a new replica copies causes no preallocation, which could double the space planned for it.
 	if next <= sh.backlogEnd.Load() {
 		s.backlog.Store(end)
 	} else if s.preallocationDue(end) {

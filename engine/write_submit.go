@@ -57,7 +57,9 @@ func (sh *Shard) refusalLocked() error {
 	return nil
 }
 
-// gatherLocked checks the shard's role, the leader epoch and the producer's sequence, and adds the append to the gathered chunk.
+// gatherLocked checks the shard's role, the leader epoch and the producer's sequence, and adds the append to the gathered chunk. A
+// duplicate joins the chunk without bytes. A Mirrored append, which is a copy from another cluster, skips the producer checks but must
+// begin at the shard's next offset.
 func (sh *Shard) gatherLocked(a *Append, e Encoder) error {
 	if sh.following.Load() {
 		return ErrNotLeader
@@ -96,7 +98,8 @@ func (sh *Shard) gatherLocked(a *Append, e Encoder) error {
 	return sh.encodeLocked(a, e, epoch)
 }
 
-// encodeLocked encodes the append straight into the gathered chunk.
+// encodeLocked encodes the append straight into the gathered chunk. It assigns the offsets, and stores them in a. An error of the
+// encoder leaves the log unchanged.
 func (sh *Shard) encodeLocked(a *Append, e Encoder, epoch int32) error {
 	c := sh.chunkLocked()
 	buffer, index := c.room(sh.store.pool, e.SizeBound())
@@ -187,7 +190,7 @@ func (sh *Shard) dropEmptyLocked(c *chunk) {
 	}
 }
 
-// finishLocked removes a chunk from the pending ones.
+// finishLocked removes a chunk from the pending ones. It wakes those who wait for the shard to become idle.
 func (sh *Shard) finishLocked(c *chunk) {
 	for i, p := range sh.pending {
 		if p == c {

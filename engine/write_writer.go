@@ -123,7 +123,8 @@ func (w *writer) run(shift int64) {
 }
 
 // writeNextLocked writes the first shard of the queue, with mu released meanwhile. It returns false if another goroutine
-// has taken over.
+// has taken over. In that case it has delivered the result itself, which otherwise waits in w.round. A shard that is not ready goes to
+// the opener or the throttle unwritten.
 func (w *writer) writeNextLocked(shift int64, own *writeRound) bool {
 	sh := w.queue[w.head]
 	w.head++

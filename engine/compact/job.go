@@ -154,7 +154,7 @@ type compactor struct {
 }
 
 // Serve reads jobs from in and writes reports to out, both in gob, until in ends. Before each job it calls begins with the job's
-// MemoryBytes.
+// MemoryBytes. A job that fails is reported as a Failure, and does not end Serve.
 func Serve(fs diskio.FS, in io.Reader, out io.Writer, begins func(memoryBytes int64)) error {
 	c := &compactor{fs: fs, orders: gob.NewDecoder(in), out: gob.NewEncoder(out)}
 	c.reader.compactor = c
@@ -185,7 +185,8 @@ func Serve(fs diskio.FS, in io.Reader, out io.Writer, begins func(memoryBytes in
 	}
 }
 
-// compact does one job.
+// compact does one job. If the key map fills up, it compacts only below that offset, and the Result says so. Each new segment is handed
+// to the store as soon as it is written, so an error does not undo the earlier ones.
 func (c *compactor) compact(job *Job) (*Result, error) {
 	c.job = job
 	c.keys = newKeyMap(job.MemoryBytes)

@@ -14,7 +14,8 @@ type repacker struct {
 	body    []byte
 }
 
-// parsePacked decompresses a packed append into c.records, and hashes the keys at offsets [from, to).
+// parsePacked decompresses a packed append into c.records, and hashes the keys at offsets [from, to). A record that is known to be
+// superseded gets only its offset. The raw records stay in the repacker for addKept.
 func (c *compactor) parsePacked(h *model.AppendHeader, b []byte, from, to int64) error {
 	p := &c.repacker
 	p.records = p.records[:0]

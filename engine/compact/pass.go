@@ -19,7 +19,8 @@ type cleanPass struct {
 }
 
 // cleanGroup writes the retained records of a group of segments to a new file and hands it to the store. A single segment
-// without changes is not rewritten. It returns the earliest delete horizon among the kept appends, or 0.
+// without changes is not rewritten. It returns the earliest delete horizon among the kept appends, or 0. It waits until the store has
+// swapped the file in, and deletes the unfinished file after an error.
 func (c *compactor) cleanGroup(first, count int) (earliest int64, err error) {
 	pass := &cleanPass{compactor: c, group: c.job.Segments[first : first+count]}
 	defer c.output.Abandon()
@@ -107,6 +108,7 @@ func (p *cleanPass) append(h *model.AppendHeader, b []byte, position int64, last
 		if last || h.Lost() || p.job.keepsHeader(h) {
 			return p.copy(h, b)
 		}
+		// The append is dropped by opening the output without copying it.
 		return p.change(position)
 	}
 
@@ -166,7 +168,8 @@ func (p *cleanPass) copy(h *model.AppendHeader, b []byte) error {
 }
 
 // judge decides which records of an append to keep, and stores the result in p.kept. A record is kept if it is the last of its
-// key and not an expired tombstone (KIP-58, KIP-534).
+// key and not an expired tombstone (KIP-58, KIP-534). Records from p.end on, which the key map does not cover, are kept, and those
+// below it without a key are not. A marker, an aborted append or a placeholder is judged as a whole, without p.kept.
 func (p *cleanPass) judge(h *model.AppendHeader, b []byte) (v verdict, err error) {
 	if h.Kind == model.KindControl {
 		return p.judgeMarker(h), nil
@@ -218,6 +221,7 @@ func (p *cleanPass) judge(h *model.AppendHeader, b []byte) (v verdict, err error
 		}
 	}
 
+	// judgeMarker keeps the marker of a transaction that still has records.
 	if v.kept > 0 && h.Flags&model.FlagTransactional != 0 {
 		p.transactions.retained[h.ProducerID] = true
 	}

@@ -71,7 +71,8 @@ func (r *appendReader) close() {
 // so that the missing records are not mistaken for compacted ones.
 func (r *appendReader) more() bool { return r.position < r.limit || r.next < r.segment.Meta.End }
 
-// read returns the next append with its checksums verified; its bytes are valid until the next call.
+// read returns the next append with its checksums verified; its bytes are valid until the next call. At damage that the job lists as
+// lost, it returns the placeholders instead.
 func (r *appendReader) read(h *model.AppendHeader) ([]byte, error) {
 	identity := r.compactor.job.Shard.Identity()
 	r.placeholder = false
@@ -124,7 +125,7 @@ func (r *appendReader) readLost(h *model.AppendHeader, identity uint32) ([]byte,
 	return b[:h.Length], nil
 }
 
-// fill reads until the window holds at least n bytes.
+// fill reads until the window holds at least n bytes. Before a read it may wait for the store, which can throttle or cancel the job.
 func (r *appendReader) fill(n int) error {
 	have := len(r.window)
 	if have >= n {
@@ -143,7 +144,7 @@ func (r *appendReader) fill(n int) error {
 	}
 
 	end := int(min(int64(len(r.buffer)), r.limit-r.position))
-	if err := r.compactor.pace(end-have, 0); err != nil {
+	if err := r.compactor.pace(end-have, 0 /* written */); err != nil {
 		return err
 	}
 	got, err := r.file.ReadAt(r.buffer[have:end], r.position+int64(have))

@@ -19,7 +19,7 @@ type segmentOutput struct {
 }
 
 // open creates the file. It takes the number of the group's last segment and the base offset of the first, so recovery
-// treats the whole group as superseded.
+// treats the whole group as superseded. It returns errCleanSpace if a copy of the whole group would reach into the disk's reserve.
 func (o *segmentOutput) open(group []Segment) error {
 	job := o.compactor.job
 	fs := o.compactor.fs
@@ -33,7 +33,7 @@ func (o *segmentOutput) open(group []Segment) error {
 	}
 
 	first, last := &group[0].Meta, &group[len(group)-1].Meta
-	o.Pace = func(n int) error { return o.compactor.pace(0, n) }
+	o.Pace = func(n int) error { return o.compactor.pace(0 /* read */, n) }
 	o.WindowBytes = job.stride()
 	o.end = last.End
 
@@ -86,6 +86,7 @@ func (o *segmentOutput) addKept(h *model.AppendHeader, b []byte, kept []bool, la
 	}
 	o.Buffer = o.builder.Finish(h)
 
+	// Finish raises LastOffset if a record lies beyond it.
 	if h.LastOffset != last {
 		return fmt.Errorf("%w: append at offset %d has a record at %d, past its last offset", ondisk.ErrCorrupt, h.BaseOffset, h.LastOffset)
 	}

@@ -106,7 +106,7 @@ func (all Receipts) Append(dst []byte) []byte {
 	return dst
 }
 
-// ReadReceipts decodes what Append has written.
+// ReadReceipts decodes what Append has written. Invalid input makes src fail, which the caller must check.
 func ReadReceipts(src *fields.Reader) Receipts {
 	const receiptBytesMin = 11
 	all := make(Receipts, src.Count(receiptBytesMin))

@@ -130,7 +130,8 @@ func (k *Keeper) path(names ...string) string {
 }
 
 // Load reads the evidence file and lowers its level according to how the last run ended. It runs before the shards are
-// recovered.
+// recovered. A file that is unreadable or invalid makes the directory Lost, and only a shortage of resources is an error. Without a
+// file, the keeper stays inactive. Otherwise the result is saved before Load returns.
 func (k *Keeper) Load(start Start) error {
 	k.place = start.Place
 	f := &k.file
@@ -178,7 +179,7 @@ func (k *Keeper) Load(start Start) error {
 }
 
 // findRemoved removes the marker files in writtenName of shards that have no directory. After a kill, those shards are Lost. After a
-// power cut, a missing directory proves nothing.
+// power cut, a missing directory proves nothing. It saves the evidence before it removes a marker.
 func (k *Keeper) findRemoved(dirs map[model.ShardID]string) error {
 	names, err := k.opts.FS.List(k.path(writtenName))
 	if diskio.Short(err) {
@@ -306,6 +307,8 @@ func (k *Keeper) Save() {
 	}
 }
 
+// saveLocked durably replaces the evidence file if it has changed. If that fails, or the directory has failed, it deletes the file, so
+// that the next start finds the directory Lost.
 func (k *Keeper) saveLocked() error {
 	if !k.changed {
 		return nil

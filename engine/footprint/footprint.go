@@ -90,7 +90,7 @@ func (l *Log) list() {
 	}
 }
 
-// estimate averages the ratios found at evenly spaced positions.
+// estimate sets l.Size from the average of the ratios found at evenly spaced positions. It leaves it unset if no probe finds an append.
 func (l *Log) estimate(s *sampler, probes int64) {
 	s.identity = l.ID.Identity()
 	s.config = cmp.Or(l.Config, new(topicconfig.Topic))
@@ -124,6 +124,7 @@ func (l *Log) estimate(s *sampler, probes int64) {
 		Content: int64(content / found * float64(bytes)),
 		Packed:  int64(packed / found * float64(bytes)),
 	}
+	// The newest compressed batch is stored compressed already, so the setting has nothing more to save.
 	if s.lastPacked {
 		l.Size.Packed = bytes
 	}

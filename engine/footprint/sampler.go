@@ -76,7 +76,8 @@ func (s *sampler) findHeader(position int64) int64 {
 	return max(position, ondisk.SegmentHeaderSize)
 }
 
-// measure returns the sizes of an append. For one stored uncompressed, it extrapolates from the first records.
+// measure returns the sizes of an append. For one stored uncompressed, it extrapolates from the first records. It compresses those to
+// estimate Packed, if millrace.keep.compressed=auto would change how they are stored. It returns zero if no record can be read.
 func (s *sampler) measure(h *model.AppendHeader, position int64) Size {
 	size := Size{Bytes: int64(h.Length), Content: int64(h.ContentLength), Packed: int64(h.Length)}
 	if h.Packed() || h.Codec != model.CodecNone {

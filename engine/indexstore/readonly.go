@@ -34,6 +34,7 @@ func ReadRecords(dir string) (records map[model.ShardID]*ShardRecord, err error)
 	return nil, err
 }
 
+// tryReadRecords is one attempt of ReadRecords. It opens the store read-only, and closes it again.
 func tryReadRecords(dir string) (records map[model.ShardID]*ShardRecord, err error) {
 	silent := slog.New(slog.DiscardHandler)
 	defer func() {

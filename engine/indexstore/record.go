@@ -28,7 +28,8 @@ func (x *Store) Load() (map[model.ShardID]*ShardRecord, error) {
 	return x.catalogue(slices.DeleteFunc(slices.Clone(x.kinds), loadedOnDemand)...)
 }
 
-// catalogue reads all keys of the given kinds and groups them by shard.
+// catalogue reads all keys of the given kinds and groups them by shard. Entries of the bulk kind may not fit into memory, so they are
+// only shown to visitBulk, and the record notes that there are some.
 func (x *Store) catalogue(kinds ...byte) (map[model.ShardID]*ShardRecord, error) {
 	shards := make(map[model.ShardID]*ShardRecord)
 	recordOf := func(id model.ShardID) *ShardRecord {
@@ -135,7 +136,8 @@ func (x *Store) ScanKind(kind byte, id model.ShardID, visit func(key, value []by
 		func(key, value []byte) error { return visit(key[ondisk.ShardKeySize:], value) })
 }
 
-// CopyShard durably copies a shard's entries to another store, with the given log start, and returns its record.
+// CopyShard durably copies a shard's entries to another store, with the given log start, and returns its record. The copy takes several
+// commits if it is large, so the caller must drop the shard from the other store after an error.
 func (x *Store) CopyShard(to *Store, id model.ShardID, logStart int64) (*ShardRecord, error) {
 	const batchBytes = 1 << 20
 	k := &ShardRecord{LogStart: -1}
@@ -153,6 +155,7 @@ func (x *Store) CopyShard(to *Store, id model.ShardID, logStart int64) (*ShardRe
 				return err
 			}
 
+			// Entries of the bulk kind may not fit into memory, so the record only notes that there are some.
 			if kind == x.bulkKey {
 				k.setStates(kind, nil)
 				return nil

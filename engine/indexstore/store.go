@@ -122,6 +122,8 @@ func checkAccess(fsys vfs.FS, dir string) error {
 	return nil
 }
 
+// tryOpen opens or creates the database in dir, without replacing a damaged one. It waits out a shortage of resources, such as disk
+// space, until ctx ends.
 func tryOpen(ctx context.Context, o *Options, dir string) (x *Store, err error) {
 	x = &Store{Dir: dir, log: o.Logger, kinds: ondisk.ShardKinds(o.StateKeys), bulkKey: o.BulkKey, visitBulk: o.VisitBulk}
 	x.Fence = lsm.NewFence(o.FS, o.Logger, "data directory", func(err error) {

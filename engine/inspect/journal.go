@@ -11,7 +11,8 @@ import (
 	"millrace/engine/ondisk"
 )
 
-// readJournal loads the appends that the segments may lack after a power failure.
+// readJournal loads the appends that the segments may lack after a power failure. An unreadable journal and each lasting fault go to
+// the visitor as damage, and only the visitor's error is returned.
 func (in *inspection) readJournal() (err error) {
 	in.journal, err = journal.Read(in.fs, in.dir)
 	if err != nil {

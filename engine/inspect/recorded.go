@@ -27,7 +27,8 @@ type inspection struct {
 	unwritten int
 }
 
-// readRecords loads the shards' entries from the index store.
+// readRecords loads the shards' entries from the index store. names lists the data directory. A missing or unreadable store is reported
+// to the visitor, and the inspection goes on without it.
 func (in *inspection) readRecords(names []string) (err error) {
 	if !slices.Contains(names, indexstore.DirName) {
 		if slices.ContainsFunc(names, isShardName) {
@@ -102,7 +103,8 @@ func (in *inspection) missingShards(seen map[model.ShardID]bool) error {
 	return nil
 }
 
-// findMissing finds the segments that are in the index store but have no file.
+// findMissing finds the segments that are in the index store but have no file. It queues each as damage, and ends the earlier segments
+// at its base offset.
 func (d *shardInspection) findMissing() {
 	if d.record == nil {
 		return

@@ -38,7 +38,9 @@ func Repair(dir string, fsys diskio.FS, apply bool, report func(string)) error {
 	return nil
 }
 
-// repairShard does the work of Repair for the shard in dir, whose record in the index store is k.
+// repairShard does the work of Repair for the shard in dir, whose record in the index store is k. Before it writes a gap, it deletes
+// the data directory's evidence file, and replays and deletes its journal. If the newest segment is the missing one, it also writes an
+// empty segment after it.
 func repairShard(dir string, fsys diskio.FS, id model.ShardID, k *indexstore.ShardRecord, apply bool, report func(string)) error {
 	names, err := fsys.List(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

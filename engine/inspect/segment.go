@@ -13,7 +13,8 @@ import (
 	"millrace/packed"
 )
 
-// walk verifies one segment, using ordinary reads rather than a mapping.
+// walk verifies one segment, using ordinary reads rather than a mapping. It sees the file as it would be after a replay of the journal.
+// last says that no later segment has records. Damage goes to the visitor.
 func (d *shardInspection) walk(s *SegmentInfo, last bool) error {
 	v := d.visitor
 	f, err := d.fs.OpenReadOnly(s.Path)

@@ -14,7 +14,7 @@ import (
 	"millrace/engine/ondisk"
 )
 
-// shard inspects one shard's directory.
+// shard inspects one shard's directory. Damage goes to the visitor, and the visitor's ErrSkipShard ends the shard without an error.
 func (in *inspection) shard(dir string, id model.ShardID) error {
 	names, err := in.fs.List(dir)
 	if err != nil {
@@ -76,7 +76,8 @@ func (d *shardInspection) found(path string, offset int64, err error) {
 	d.damages = append(d.damages, Corruption{Path: path, Offset: offset, Err: err})
 }
 
-// readSegments reads the headers of the segments' files.
+// readSegments fills d.segments from the headers of the segments' files, without the unfinished and superseded ones. A bad header is
+// queued as damage, and its segment is still walked if the index store describes it.
 func (d *shardInspection) readSegments(names []string) {
 	id := d.info.ID
 	d.files = make(map[uint64]bool)
@@ -141,7 +142,8 @@ func (d *shardInspection) currentFiles(names []string) map[uint64]string {
 	return out
 }
 
-// readShardFile reads the shard file. It is created before the first segment, so it must exist if any segment does.
+// readShardFile reads the shard file. It is created before the first segment, so it must exist if any segment does. An empty file,
+// which a power failure can leave, is only counted. The log start is the higher of the file's and the index store's.
 func (d *shardInspection) readShardFile() {
 	content, err := ondisk.ReadShardFile(d.fs, d.info.Dir, d.info.ID)
 	switch {
@@ -159,7 +161,8 @@ func (d *shardInspection) readShardFile() {
 	}
 }
 
-// visible sorts segments and omits those superseded by a truncation or compaction.
+// visible sorts segments and omits those superseded by a truncation or compaction. It sets the Limit of each to the base offset of the
+// next.
 func visible(segments []*SegmentInfo) []*SegmentInfo {
 	slices.SortFunc(segments, func(a, b *SegmentInfo) int {
 		if a.Number < b.Number {

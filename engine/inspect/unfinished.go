@@ -45,7 +45,8 @@ func (d *shardInspection) durable(number uint64) bool {
 	return d.recordedBytes(number) > 0 || (c != nil && number <= c.Segment)
 }
 
-// blank reports whether a segment has nothing but zeros after its header.
+// blank reports whether a segment has nothing but zeros after its header. The journal's entries for id count as part of the file. A
+// file that cannot be read is not blank.
 func (d *shardInspection) blank(path string, id journal.Segment) bool {
 	f, err := d.fs.OpenReadOnly(path)
 	if err != nil {

@@ -60,7 +60,8 @@ func Read(fsys diskio.FS, dataDir string) (*Contents, error) {
 	return c, nil
 }
 
-// findMissing compares the markers with the names of the journal's files.
+// findMissing compares the markers with the names of the journal's files. A marker is an empty file in the data directory which says
+// that a journal file must exist, so one without its file becomes a Fault. All markers are listed for Replay to remove.
 func (c *Contents) findMissing(files []string) error {
 	names, err := c.fs.List(c.dataDir)
 	if err != nil {
@@ -84,7 +85,8 @@ func (c *Contents) findMissing(files []string) error {
 
 func (c *Contents) dir() string { return filepath.Join(c.dataDir, DirName) }
 
-// readFile indexes the entries of one file. It ignores a name that is not that of a journal file.
+// readFile indexes the entries of one file. It ignores a name that is not that of a journal file. Invalid entries become Faults, and
+// the file stays open until Close.
 func (c *Contents) readFile(name string) error {
 	id, fileVersion, ok := parseName(name)
 	if !ok {
@@ -150,7 +152,7 @@ func (o *overlay) Size() (int64, error) {
 	return size, err
 }
 
-// ReadAt implements diskio.File.
+// ReadAt reads from the segment's file and lays the journal's entries over the result, which may extend it beyond the file's end.
 func (o *overlay) ReadAt(b []byte, position int64) (int, error) {
 	n, err := o.File.ReadAt(b, position)
 	if err != nil && !errors.Is(err, io.EOF) {

@@ -139,7 +139,7 @@ func (b *Builder) Added(bytes, records int, last int64) {
 }
 
 // Finish closes the last block, completes the header and copies it to h, unless h is nil. It returns the dst passed to Begin,
-// extended by the append. The Builder keeps no reference to the buffer.
+// extended by the append. The Builder keeps no reference to the buffer. It raises LastOffset if the last record lies beyond it.
 func (b *Builder) Finish(h *AppendHeader) []byte {
 	if b.block != 0 {
 		b.closeBlock(blockLast)

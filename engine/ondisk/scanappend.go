@@ -8,7 +8,8 @@ import (
 )
 
 // ScanAppend is model.ScanAppend for an append in a segment of the given generation. It allows a gap before the append only in
-// a compacted segment. It accepts a placeholder, since that belongs to the log.
+// a compacted segment. It accepts a placeholder, since that belongs to the log. next is the offset after the previous append, and epoch
+// the lowest valid leader epoch.
 func ScanAppend(b []byte, generation, identity uint32, next int64, epoch int32) (h model.AppendHeader, n int, err error) {
 	expect := next
 	if generation > 1 {
@@ -16,6 +17,7 @@ func ScanAppend(b []byte, generation, identity uint32, next int64, epoch int32) 
 	}
 
 	h, n, err = model.ScanAppend(b, identity, expect, epoch)
+	// A placeholder stands for damaged records, and has a wrong checksum on purpose.
 	if errors.Is(err, model.ErrChecksum) && IsPlaceholder(b, identity) {
 		n, err = int(h.Length), nil
 	}

@@ -194,7 +194,8 @@ func (s *Scanner) findHeader(position int64) (_, base int64, err error) {
 	return s.Size, s.End, nil
 }
 
-// read returns n bytes, or as many as the segment has left. Positions must not decrease.
+// read returns n bytes, or as many as the segment has left. Positions must not decrease. Unreadable bytes come back as zeros, and are
+// noted in s.failed.
 func (s *Scanner) read(position, n int64) ([]byte, error) {
 	n = min(n, s.Size-position)
 	have := s.start + int64(len(s.window)) - position

@@ -37,7 +37,8 @@ type SegmentWriter struct {
 	waited   int64 // writeback has completed below this position, though without an fsync
 }
 
-// Create begins the file of a segment, with a suffix to its name. m gives its header and the time of its last append.
+// Create begins the file of a segment, with a suffix to its name. m gives its header and the time of its last append. bytesMax is the
+// space to preallocate, and is no limit.
 func (w *SegmentWriter) Create(fsys diskio.FS, dir, suffix string, id model.ShardID, m SegmentMeta, bytesMax int64) (err error) {
 	m.Sealed = true
 	m.End = m.Base
@@ -128,7 +129,8 @@ func (w *SegmentWriter) flush() error {
 	return nil
 }
 
-// Finish completes and fsyncs the file, whose appends must end at the given offset.
+// Finish completes and fsyncs the file, whose appends must end at the given offset. The file keeps its temporary name, and Abandon
+// still deletes it until HandedOver is called.
 func (w *SegmentWriter) Finish(end int64) (WrittenSegment, error) {
 	if w.Next() != end {
 		return WrittenSegment{}, fmt.Errorf("%w: appends of %s end at offset %d instead of %d", ErrCorrupt, w.out.Path, w.Next(), end)

@@ -5,7 +5,8 @@ import (
 	"millrace/engine/ondisk"
 )
 
-// Add adds an append that overlaps the requested offsets, and reports whether more may follow.
+// Add adds an append that overlaps the requested offsets, and reports whether more may follow. An empty append is cut to the request.
+// Any other that reaches beyond the request's end is left out, and ends the offer.
 func (o *Offer) Add(r Request, h *model.AppendHeader, stored []byte) bool {
 	from, end := max(h.BaseOffset, r.From), min(h.LastOffset+1, r.End)
 	switch {
@@ -24,7 +25,8 @@ func (o *Offer) Add(r Request, h *model.AppendHeader, stored []byte) bool {
 	return end < r.End && len(o.Appends) < OfferBytes
 }
 
-// OfferArchived makes an offer of verified appends that come from outside a log, such as the object store.
+// OfferArchived makes an offer of verified appends that come from outside a log, such as the object store. Archived tells the receiver
+// that their progress of compaction is unknown.
 func OfferArchived(appends []byte, identity uint32, r Request) Offer {
 	o := Offer{Archived: true, EpochAtEnd: -1}
 	var h model.AppendHeader

@@ -145,7 +145,7 @@ func examine(identity uint32, target Target, from int64, o Offer) (c content, va
 	next := target.Base // The log start may lie inside the first append.
 	for b := o.Appends; len(b) > 0; b = b[last.Length:] {
 		var err error
-		last, _, err = model.ScanAppend(b, identity, -1, math.MinInt32)
+		last, _, err = model.ScanAppend(b, identity, -1 /* expectOffset */, math.MinInt32 /* minEpoch */)
 		if err != nil || last.BaseOffset < next || last.LastOffset < from || last.LastOffset >= o.Next {
 			return c, false
 		}

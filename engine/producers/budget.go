@@ -93,7 +93,8 @@ func (b *Budget) passDue() bool { return b.Metrics.Bytes.Load() >= b.passAt.Load
 // share is each table's part of the reserve, which keeps a flood of producers in one partition from locking others out.
 func (b *Budget) share() int64 { return b.percent(producersReserve) / max(b.tables.Load(), 1) }
 
-// charge adds bytes and states, which may be negative, to a table and its budget.
+// charge adds bytes and states, which may be negative, to a table and its budget. It wakes the evictor if the growth makes a pass of
+// eviction due.
 func (t *stateSet) charge(bytes, states int64) {
 	before := t.bytes
 	t.bytes += bytes

@@ -43,6 +43,7 @@ func (l *Table) Describe() []Description {
 		if first, open := l.transactions.FirstOf(p.id); open {
 			d.TransactionStart = first
 		}
+		// The batches are of p.epoch, and no longer count once a marker has raised the epoch.
 		if n := len(p.batches); n > 0 && d.Epoch == p.epoch {
 			last := p.batches[n-1]
 			d.LastSequence = last.lastSequence

@@ -55,7 +55,7 @@ func (l *Table) MakeRoomForReplay(now int64) {
 
 	for range 2 { // The append adds one state at most, so two evictions shrink the table.
 		if t.budget != nil && b.reached(producersTrimmed) && t.bytes > max(b.largest.Load(), evenShare()) {
-			if p := t.nextIdle(t.head, now, 0); p != nil {
+			if p := t.nextIdle(t.head, now, 0 /* idleMin */); p != nil {
 				t.evict(p, now)
 			}
 		}
@@ -196,7 +196,8 @@ func (t *stateSet) nextIdle(p *state, now, idleMin int64) *state {
 }
 
 // makeWay precedes the addition of a state. It evicts an idle one if the table is at its own limit, and any if the budget is
-// exceeded by an append for which nobody has made room.
+// exceeded by an append for which nobody has made room. It evicts one state at most, and none with an open transaction, so the table
+// may still grow beyond either limit.
 func (t *stateSet) makeWay(now int64, hasRoom bool) {
 	b := t.budget
 	overBudget := b != nil && !hasRoom && b.reached(producersExceeded) && t.bytes > b.share()

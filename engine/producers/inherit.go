@@ -10,7 +10,8 @@ import (
 // exportedProducersMax limits the result of EncodeBelow to 2 MB, and with it the time for which appends are blocked.
 const exportedProducersMax = 10_000
 
-// EncodeBelow encodes what the most recently active producers have written below an offset, for ParseInherited.
+// EncodeBelow encodes what the most recently active producers have written below an offset, for ParseInherited. It leaves out a
+// producer whose remembered batches all reach that offset.
 func (l *Table) EncodeBelow(offset int64) (encoded []byte) {
 	visited := 0
 	for p := l.tail; p != nil && visited < exportedProducersMax; p = p.prev {

@@ -120,7 +120,8 @@ func (l *Table) Load(c *logstate.Checkpoint) error {
 	return l.LoadBelow(math.MaxInt64)
 }
 
-// LoadBelow loads the states that fit and lie wholly below an offset, and deletes the others.
+// LoadBelow loads the states that fit and lie wholly below an offset, and deletes the others. A producer with an open transaction
+// always counts as fitting.
 func (l *Table) LoadBelow(end int64) error {
 	var kept []*state
 	var p state
@@ -207,7 +208,8 @@ func (d *stateDeleter) endRun() {
 	d.run = d.run[:0]
 }
 
-// commit writes the deletions to the index store. It does not fsync: the commit of a later truncation does, and covers this one.
+// commit writes the deletions to the index store. It does not fsync: the commit of a later truncation does, and covers this one. It
+// also counts the states as evicted.
 func (d *stateDeleter) commit() error {
 	d.dir.opts.Evicted.Add(d.states)
 	d.dir.opts.Budget.Metrics.Evicted.Add(d.states)

@@ -64,6 +64,7 @@ func (m *Marker) EncodeAppend(b *model.Builder, offset int64) error {
 // CheckMarker returns the earlier append of which m is a duplicate, if any, or the reason to refuse m.
 func (l *Table) CheckMarker(m *Marker, lead Leadership) (*Batch, error) {
 	p := l.byID[m.ProducerID]
+	// A transaction is not known to hang if records after its start could not be replayed, since its marker may be among them.
 	if h := m.Hanging; h != nil {
 		first, open := l.transactions.FirstOf(m.ProducerID)
 		if !open || first != h.First || p.wroteFrom(h.IdleFrom) || lead.unreadAfter(first) {

@@ -15,7 +15,8 @@ func (r *Replay) Apply(h *model.AppendHeader) {
 	r.producers.apply(logstate.Append{Header: h}, nil)
 }
 
-// CatchUp corrects the producers of which a replay has found later batches, and reports each.
+// CatchUp corrects the producers of which a replay has found later batches, and reports each. It adds no producer, and leaves those
+// without batches alone.
 func (l *Table) CatchUp(r *Replay, corrected func(producerID, lastOffset int64)) {
 	for found := r.producers.head; found != nil; found = found.next {
 		p := l.byID[found.id]

@@ -24,6 +24,7 @@ func (p *state) check(h *model.AppendHeader) (*Batch, error) {
 	if h.ProducerEpoch < p.newestEpoch() {
 		return nil, fencedProducer(h.ProducerID, h.ProducerEpoch, p.newestEpoch())
 	}
+	// p.epoch is that of the producer's batches, or -1 if only a marker is known. newestEpoch counts the marker too.
 	if h.ProducerEpoch > p.epoch && p.epoch >= 0 {
 		if h.BaseSequence != 0 {
 			return nil, fmt.Errorf("%w: producer %d begins epoch %d with sequence %d", ErrOutOfOrderSequence,

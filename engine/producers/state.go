@@ -134,7 +134,7 @@ func (t *stateSet) pinned(p *state) bool {
 }
 
 // apply updates the producer's state for an append. If undo is not nil, it receives the previous state. It reports whether the
-// state is new.
+// state is new. A new state may evict another producer's.
 func (t *stateSet) apply(a logstate.Append, undo *producerUndo) (added bool) {
 	h := a.Header
 	now := a.Now
@@ -152,6 +152,7 @@ func (t *stateSet) apply(a logstate.Append, undo *producerUndo) (added bool) {
 
 	added = p == nil
 	if added {
+		// The leader's admission and recovery have seen to the budget already. For a copied append nobody has.
 		t.makeWay(now, a.Submitted || a.Replayed)
 		p = t.add(h.ProducerID)
 	} else {

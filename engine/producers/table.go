@@ -48,7 +48,8 @@ func (l *Table) Reset(dir *Directory, home Home) {
 	l.transactions = home.Transactions
 }
 
-// Note implements logstate.State.
+// Note applies an append to its producer's state. For one that is not written yet, it saves the previous state for Undo. A new state
+// brings the shard's next checkpoint nearer.
 func (l *Table) Note(a logstate.Append) {
 	if a.Header.ProducerID < 0 {
 		return
@@ -79,7 +80,8 @@ func (l *Table) borrowJournal() {
 	l.journal = append((*l.borrowed)[:0], l.journal...)
 }
 
-// Confirm implements logstate.State.
+// Confirm drops the undo entries of the appends below end, which are published. A borrowed journal goes back to the pool once it is
+// empty.
 func (l *Table) Confirm(end int64) {
 	n := 0
 	for n < len(l.journal) && l.journal[n].offset < end {
@@ -196,7 +198,8 @@ func refillProducers(s logstate.Segment, incomplete map[int64]*state) bool {
 	return true
 }
 
-// Checkpoint implements logstate.State. A producer with pending appends is saved as it was before them.
+// Checkpoint packs the producers that have changed or were removed since the last one into c. A producer with pending appends is saved
+// as it was before them. The returned function marks them as unsaved again, for a checkpoint that is not committed.
 func (l *Table) Checkpoint(c *logstate.Checkpoint) func() {
 	if len(l.journal) == 0 && cap(l.journal) > journalKept {
 		l.journal = nil

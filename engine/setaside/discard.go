@@ -44,9 +44,11 @@ func (s *Set) NewDiscarder(ctx context.Context, id model.ShardID, replicas []cop
 // Close releases the reader.
 func (d *Discarder) Close() { d.io.Close() }
 
-// file removes a segment, of which only the offsets below end were part of a log. It returns ErrOnlyCopy for a file that has to stay,
-// and other errors where it cannot tell yet. It blocks, and gives way to clients.
+// file removes a segment if the replicas verify its records. Only its offsets from base, which may be unknownBase, up to end were part
+// of a log. It returns ErrOnlyCopy for a file that has to stay, and other errors where it cannot tell yet. It blocks, and gives way to
+// clients.
 func (d *Discarder) file(path string, base, end int64) error {
+	// A part of UnknownEpoch may go only if users have deleted its offsets. With AnyEpoch, any intact copy of them will do.
 	whole := copies.Part{Range: copies.Range{From: max(base, 0), End: end, Epoch: copies.UnknownEpoch}}
 	if d.moved != nil && base != unknownBase && end != math.MaxInt64 {
 		whole.Epoch = copies.AnyEpoch
@@ -73,7 +75,7 @@ func (d *Discarder) file(path string, base, end int64) error {
 	return nil
 }
 
-// read returns the parts of a file that hold records, or may.
+// read returns the parts of a file that hold records, or may. A missing file has none, and one that cannot be opened is ErrOnlyCopy.
 func (d *Discarder) read(path string, end int64) (parts []copies.Part, err error) {
 	size, err := d.opts.FS.Size(path)
 	scan := ondisk.Scanner{Identity: d.id.Identity(), Position: ondisk.SegmentHeaderSize, Size: size, End: end}
@@ -100,6 +102,7 @@ func (d *Discarder) read(path string, end int64) (parts []copies.Part, err error
 		if p.Useless {
 			continue
 		}
+		// With AnyEpoch any intact copy of the offsets stands in for the part, and with UnknownEpoch none does.
 		if d.moved != nil {
 			p.Epoch = copies.AnyEpoch
 		} else if e.Unreadable {
@@ -169,6 +172,7 @@ func (d *Discarder) check(path string, parts ...copies.Part) error {
 func (d *Discarder) verify(replica copies.Verifier, parts []copies.Part) (all copies.Verification, err error) {
 	from, end := parts[0].From, int64(0)
 	for _, p := range parts {
+		// No copy stands in for a part of UnknownEpoch, so it is no reason to read further.
 		if p.Epoch != copies.UnknownEpoch {
 			end = p.End
 		}

@@ -13,7 +13,8 @@ import (
 	"millrace/engine/patch"
 )
 
-// Offer answers the request of a repair from the segments in a directory that is out of service. It blocks.
+// Offer answers the request of a repair from the segments in a directory that is out of service. The offer comes from one file, the
+// newest that begins at or below r.From. Resume names the next offset that is worth asking for. It blocks.
 func (s *Set) Offer(id model.ShardID, dir string, r patch.Request) (best patch.Offer, err error) {
 	files, unreadable, err := s.segmentFiles(id, dir)
 	best.Unreadable = unreadable
@@ -25,6 +26,7 @@ func (s *Set) Offer(id model.ShardID, dir string, r patch.Request) (best patch.O
 			if o.Resume == 0 {
 				o.Resume = best.Resume
 			}
+			// A moved log has saved its progress of compaction, which is unknown for other archived appends.
 			if p := s.readMoved(dir).Progress; p.Compacted {
 				o.Archived = false
 				o.Progress = p
@@ -38,7 +40,8 @@ func (s *Set) Offer(id model.ShardID, dir string, r patch.Request) (best patch.O
 	return best, err
 }
 
-// offerFile answers a request from one segment file, of which only the offsets below end were part of the log.
+// offerFile answers a request from one segment file, of which only the offsets below end were part of the log. The offer ends at the
+// first damage, and Resume is then the offset after that.
 func (s *Set) offerFile(path string, h *ondisk.SegmentHeader, end int64, r patch.Request) (o patch.Offer, err error) {
 	file, err := s.opts.FS.OpenReadOnly(path)
 	if err != nil {

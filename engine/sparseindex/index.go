@@ -197,7 +197,7 @@ func (x *Index) TakeUnflushed(dst []ondisk.IndexEntry) (_ []ondisk.IndexEntry, p
 }
 
 // Replace installs the entries of a scan that covered the segment up to the position scanned. Entries that were added in the
-// meantime, between scanned and written, are kept.
+// meantime, between scanned and written, are kept. The caller must then queue the segment at the indexer.
 func (x *Index) Replace(found []ondisk.IndexEntry, scanned, written int64) {
 	x.mu.Lock()
 	defer x.mu.Unlock()

@@ -81,7 +81,8 @@ func (c *Cache) Sweep() {
 	}
 }
 
-// evictOldest evicts one batch, and returns false if there is none. The caller holds no stripe's lock.
+// evictOldest evicts one batch, and returns false if there is none. The caller holds no stripe's lock. It picks the log that has the
+// oldest batch, and evicts that log's lowest offset.
 func (c *Cache) evictOldest() bool {
 	var s *stripe
 	oldest := int64(never)

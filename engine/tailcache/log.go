@@ -120,7 +120,7 @@ func (l *Log) dropPassedLocked() {
 	}
 }
 
-// evictLocked drops the batch with the lowest offset.
+// evictLocked drops the batch with the lowest offset. If no reader has reached it, the log is no longer Wanted.
 func (l *Log) evictLocked() {
 	e := l.entries[l.head]
 	if e.Offset >= l.readTo {
@@ -167,7 +167,8 @@ func (v *View) Admits(size int) bool {
 	return v.log != nil && size <= bufferBytesMax && int64(size)+entryBytes <= v.log.cache.limit
 }
 
-// Put offers a batch to the cache, which takes its own reference to the buffer if it keeps the batch.
+// Put offers a batch to the cache, which takes its own reference to the buffer if it keeps the batch. It evicts the oldest batches of
+// any log to make room.
 func (v *View) Put(b Batch) {
 	if !v.Admits(cap(b.Buffer.B)) {
 		return
@@ -186,7 +187,7 @@ func (v *View) Put(b Batch) {
 }
 
 // tryPut stores a batch, or declines it if the view is invalid, or if it overlaps a cached batch or is too far out of order. It returns
-// false only if the cache has to make room first.
+// false only if the cache has to make room first. A view of another Form first empties the log.
 func (v *View) tryPut(b Batch) bool {
 	l := v.log
 	l.stripe.mu.Lock()
@@ -230,7 +231,8 @@ type Run struct {
 }
 
 // Read appends to dst the consecutive whole batches in [offset, upTo) that fit in maxBytes. There are none unless one begins
-// exactly at offset. The caller must Release them.
+// exactly at offset. The caller must Release them. The reader's place is recorded, which decides how long passed batches are kept, and
+// a hit makes the log Wanted.
 func (v *View) Read(dst []Batch, offset, upTo int64, maxBytes int) ([]Batch, Run) {
 	l := v.log
 	run := Run{Next: offset}

@@ -205,7 +205,7 @@ func ParseFooter(b []byte, shard model.ShardID, ref Ref) (*Footer, error) {
 	f.Uploaded = r.Varint()
 	f.Partial = r.Bool()
 	f.readChunks(&r)
-	f.Aborted = make([]model.Aborted, r.Count(3))
+	f.Aborted = make([]model.Aborted, r.Count(3 /* elementBytes */))
 	for i := range f.Aborted {
 		f.Aborted[i].ProducerID = r.Varint()
 		f.Aborted[i].First = r.Varint()
@@ -222,9 +222,10 @@ func ParseFooter(b []byte, shard model.ShardID, ref Ref) (*Footer, error) {
 	return f, nil
 }
 
-// readChunks reads the chunk index and computes the positions of the chunks and the producer section, which are contiguous.
+// readChunks reads the chunk index and computes the positions of the chunks and the producer section, which are contiguous. It also
+// sets f.End. Invalid input makes r fail.
 func (f *Footer) readChunks(r *fields.Reader) {
-	f.Chunks = make([]Chunk, r.Count(5))
+	f.Chunks = make([]Chunk, r.Count(5 /* elementBytes */))
 	f.End = f.Base
 	var position int64
 	for i := range f.Chunks {
@@ -253,9 +254,10 @@ func (f *Footer) readChunks(r *fields.Reader) {
 	}
 }
 
-// readManifest reads the entries of earlier objects and adds the object's own. They must be adjacent, with the runs first.
+// readManifest reads the entries of earlier objects and adds the object's own. They must be adjacent, with the runs first. A run is one
+// entry that stands for many objects.
 func (f *Footer) readManifest(r *fields.Reader) {
-	f.Manifest = make(Manifest, r.Count(13)+1)
+	f.Manifest = make(Manifest, r.Count(13 /* elementBytes */)+1)
 	for i := range f.Manifest {
 		e := &f.Manifest[i]
 		if i == len(f.Manifest)-1 {

@@ -123,7 +123,9 @@ func (w *Writer) addFrame(appends []byte) {
 	w.object = out.Bytes()
 }
 
-// Finish completes an object, which must have at least one chunk. The returned bytes are valid until the next Begin.
+// Finish completes an object, which must have at least one chunk. The returned bytes are valid until the next Begin. producers is the
+// encoded producer state, and lastEpoch the leader epoch of the last offset. partial marks an object of a new chain that has not caught
+// up with the one that it will replace.
 func (w *Writer) Finish(producers []byte, lastEpoch int32, partial bool) ([]byte, *Footer) {
 	f := w.footer
 	f.LastEpoch = lastEpoch

@@ -87,13 +87,15 @@ func (l *Index) Aborted(dst []model.Aborted, from, upTo int64, most int, block b
 			return dst, upTo, err
 		}
 
+		// These transactions have a marker that the high watermark has not passed yet.
 		q.take(l.ending)
 		return q.found, q.upTo, nil
 	}
 }
 
 // searchEndedLocked feeds the completed transactions to q, block by block. It releases mu while reading the archive, and stops
-// if the archive changed in the meantime.
+// if the archive changed in the meantime. It skips the blocks whose summaries rule out a match, and records a summary for a whole block
+// in which it finds nothing.
 func (l *Index) searchEndedLocked(q *abortedQuery) (err error) {
 	archive := l.archive
 	from := q.next
@@ -111,7 +113,7 @@ func (l *Index) searchEndedLocked(q *abortedQuery) (err error) {
 		foundBefore := len(q.found)
 		if archive.holdsFrom(start) { // archived blocks come first, so block never aliases l.ended here
 			l.mu.Unlock()
-			block, err = l.readArchive(block[:0], archive, start, 1)
+			block, err = l.readArchive(block[:0], archive, start, 1 /* blocks */)
 			l.mu.Lock()
 			if err != nil || l.archive != archive {
 				return err

@@ -64,7 +64,8 @@ func (l *Index) readArchive(list []transaction, a archive, offset int64, blocks 
 }
 
 // archiveOldest adds the blocks that are due for archiving to a checkpoint. It returns the resulting archive and the number of
-// transactions moved into it.
+// transactions moved into it. They stay in memory until archived is called after the commit. It also deletes the stored blocks that lie
+// outside the archive, and moves nothing while a truncation is prepared.
 func (l *Index) archiveOldest(c *logstate.Checkpoint) (after archive, moved int) {
 	after = l.archive
 	if l.staleBlocks {
@@ -139,7 +140,7 @@ func (l *Index) unarchive(end int64, unlocked func(read func())) (err error) {
 	return nil
 }
 
-// trimArchive forgets the archived transactions that ended below start.
+// trimArchive forgets the archived transactions that ended below start. The next checkpoint deletes their blocks from the index store.
 func (l *Index) trimArchive(start int64) {
 	if start <= l.archive.start {
 		return
@@ -148,6 +149,7 @@ func (l *Index) trimArchive(start int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.archive.holdsFrom(0) {
+		// A truncation below forgottenEnd has to replay the log to find the transactions that it reopens.
 		l.forgottenEnd = max(l.forgottenEnd, min(start, l.archive.end))
 		l.changed = true
 		l.staleBlocks = true

@@ -14,7 +14,9 @@ import (
 // the marker's offset (u64). The key without an offset holds the open and ending transactions and the bounds of the archive.
 const Key = 't'
 
-// Checkpoint implements logstate.State.
+// Checkpoint adds the changes since the last one to c: deletions, newly completed transactions, and a head entry with the open and
+// ending ones. The oldest completed ones go into archive blocks, and leave memory once c is committed. The returned function marks
+// everything as unsaved again, for a checkpoint that is not committed.
 func (l *Index) Checkpoint(c *logstate.Checkpoint) func() {
 	if !l.changed {
 		return nil
@@ -61,7 +63,8 @@ func (l *Index) Checkpoint(c *logstate.Checkpoint) func() {
 	return retry
 }
 
-// Load implements logstate.State. It relies on the order of the keys, which is that of the markers.
+// Load restores the transactions from a checkpoint's entries, apart from the archived ones, which stay in the index store. It relies on
+// the order of the keys, which is that of the markers.
 func (l *Index) Load(c *logstate.Checkpoint) (err error) {
 	if len(c.Entries) == 0 {
 		return nil
@@ -98,6 +101,7 @@ func (l *Index) loadEntry(e indexstore.StateEntry) error {
 	l.forgottenEnd = int64(binary.BigEndian.Uint64(e.Value[1:]))
 	l.archive.start = int64(binary.BigEndian.Uint64(e.Value[9:]))
 	l.archive.end = int64(binary.BigEndian.Uint64(e.Value[17:]))
+	// A transaction without a marker is open. The others were waiting for the high watermark to pass theirs.
 	for b := range slices.Chunk(e.Value[headSize:], transactionSize) {
 		if x := parseTransaction(b); x.marker == 0 {
 			l.reopen(x)

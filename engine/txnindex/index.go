@@ -137,8 +137,9 @@ func (l *Index) Replace(r *Replay) {
 	})
 }
 
-// Cut implements logstate.State. It replays the log only if the truncation removes markers below the high watermark, as after an
-// unclean election.
+// Cut prepares a truncation, and returns the function that applies it and reopens the transactions whose markers it removes. It replays
+// the log only if the table has forgotten some of those, which needs markers below the high watermark, as after an unclean election. If
+// the archive cannot be read, it sets c.Err and returns nil.
 func (l *Index) Cut(c *logstate.Cut) func() {
 	l.cutting = true
 	if err := l.unarchive(c.End, c.Unlocked); err != nil {

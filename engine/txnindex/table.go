@@ -95,7 +95,8 @@ func (t *transactionTable) reopen(x transaction) {
 	t.firstOf[x.producer] = x.first
 }
 
-// end moves the transaction t.open[i] to t.ending, for its marker at the given offset.
+// end moves the transaction t.open[i] to t.ending, for its marker at the given offset. Beyond endingMax, the older half of t.ending is
+// completed without waiting for the high watermark.
 func (t *transactionTable) end(i int, marker int64, aborted bool) {
 	x := t.open[i]
 	t.open = slices.Delete(t.open, i, i+1)
