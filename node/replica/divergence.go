@@ -1,6 +1,7 @@
 package replica
 
-// match compares the follower's log with the leader's, and decides whether it is continued, truncated or begun again.
+// match compares the follower's log with the leader's, and decides whether it is continued, truncated or begun again. It changes
+// nothing. f.LogEnd is negative until a pull of the follower's session has matched in this leader epoch.
 func (l *Leader) match(f *Progress, p Pull) Answer {
 	start, _, end := l.log.Offsets()
 	empty := p.LastEpoch < 0

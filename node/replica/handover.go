@@ -45,9 +45,11 @@ func (l *Leader) ReadLimit() int64 {
 	return end
 }
 
-// reviewHandover starts or ends a handover as needed, and returns the broker that should lead now.
+// reviewHandover starts or ends a handover as needed, and returns the broker that should lead now. That is this leader until a
+// successor is wanted and Drained is true.
 func (l *Leader) reviewHandover(now time.Duration) int32 {
 	h := &l.handover
+	// The cluster state names a successor for a preferred leader election, a reassignment or maintenance.
 	successor := l.successor
 	if heir := l.heir(); heir != cluster.NoLeader {
 		successor = heir

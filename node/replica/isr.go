@@ -47,6 +47,7 @@ func (l *Leader) Review(image *cluster.Image, now time.Duration) *cluster.ISRCha
 		case now-f.CaughtUp > l.lagMax && slices.Contains(l.state.ISR, f.NodeID):
 			change.Remove = append(change.Remove, f.NodeID)
 			change.Leader = l.state.Leader
+		// A follower that stalls while the others keep up is ejected before lagMax, unless this leader is sick and about to leave.
 		case l.heir() == cluster.NoLeader &&
 			l.oddOneOut(f, now): //rule: a stalled follower leaves early; off: false
 			change.Remove = append(change.Remove, f.NodeID)
@@ -54,6 +55,7 @@ func (l *Leader) Review(image *cluster.Image, now time.Duration) *cluster.ISRCha
 			f.Ejected = true
 		}
 	}
+	// Only a sick leader has an heir.
 	if change.Leader == l.heir() { //rule: a sick leader leaves the ISR; off: false
 		change.Remove = append(change.Remove, l.state.Leader)
 	}

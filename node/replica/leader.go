@@ -56,7 +56,8 @@ func NewLeader(id model.ShardID, log Log, epochStart int64, lagMax time.Duration
 	return &Leader{id: id, log: log, epochStart: epochStart, lagMax: lagMax, stall: stall}
 }
 
-// Update reads the partition's state from an image in which the leader epoch is still current.
+// Update reads the partition's state from an image in which the leader epoch is still current. It adds the new followers, and sets
+// how far the log's high watermark may advance.
 func (l *Leader) Update(image *cluster.Image, now time.Duration) {
 	topic, state := image.Partition(l.id)
 	if state.PartitionEpoch != l.state.PartitionEpoch { //rule: proposal stands until the epoch rises; off: true
@@ -103,7 +104,8 @@ func (l *Leader) Follower(nodeID int32) *Progress {
 func (l *Leader) CatchesUp(f *Progress) bool { return !f.near && !l.Awaits(f) }
 
 // Pull handles a follower's pull; ok is false if it is stale or comes from a state that the image does not show yet. An answer
-// of kind Records is to be sent once the log has records between the pull's Next and ReadLimit; any other kind immediately.
+// of kind Records is to be sent once the log has records between the pull's Next and ReadLimit; any other kind immediately. A pull
+// whose log matches confirms its records, which may advance the high watermark.
 func (l *Leader) Pull(image *cluster.Image, from cluster.Session, p Pull, now time.Duration) (a Answer, ok bool) {
 	f := l.Follower(from.NodeID)
 	if f == nil ||

@@ -43,7 +43,8 @@ func (l *Leader) stalled(f *Progress, now time.Duration) bool {
 	return l.stall > 0 && f.delay(now) > time.Duration(l.stall) && slices.Contains(l.state.ISR, f.NodeID)
 }
 
-// oddOneOut reports whether an in-sync follower has stalled while enough others keep up.
+// oddOneOut reports whether an in-sync follower has stalled while enough others keep up. A follower keeps up if it has not been
+// slow for a whole Stall.Probation.
 func (l *Leader) oddOneOut(f *Progress, now time.Duration) bool {
 	if !l.stalled(f, now) {
 		return false

@@ -36,6 +36,7 @@ func SuccessionOf(image *cluster.Image, leased bool, asker int32, heard uint64) 
 		for i := range topic.Partitions {
 			p := &topic.Partitions[i]
 			hasLeader := p.Leader >= 0 //rule: successors lead; off: true
+			// A partition in epoch 0 has never changed its leader.
 			if hasLeader && p.LeaderEpoch > 0 && slices.Contains(p.Replicas, asker) {
 				id := model.ShardID{Topic: topic.ID, Partition: int32(i)}
 				s.Successors = append(s.Successors, Successor{ID: id, Leader: p.Leader, Epoch: p.LeaderEpoch})

@@ -6,7 +6,8 @@ import (
 )
 
 // addPlaceholders answers a pull that has reached damage. Once that cannot be repaired, the follower gets placeholders and goes on,
-// so that a few lost records cannot keep a partition below min.insync.replicas.
+// so that a few lost records cannot keep a partition below min.insync.replicas. While an intact copy is being looked for, it adds
+// nothing and leaves the pull to the next sweep.
 func (s *sender) addPlaceholders(at *pendingPull, job *read, d engine.Damage) {
 	if d.State == engine.DamageRepairing {
 		at.postpone()

@@ -38,6 +38,8 @@ func (p *partition) takeLogStart(a replica.Answer) bool {
 		return false
 	}
 
+	// trim deletes the records below the leader's log start in the background, but none above the high watermark. Those need a real
+	// pull first, which shows whether the logs match.
 	p.logStart = a.LogStart
 	p.trim()
 	if p.probing && replica.MustMatch(p.log, p.logStart) {

@@ -8,6 +8,7 @@ import (
 )
 
 // Drain prepares a clean stop: it returns when the in-sync followers have every record that this broker acknowledged, or ctx ends.
+// It polls, and waits for a partition at most replica.HandoverWait. Its leaders hold back acknowledgements from then on.
 func (r *Replicator) Drain(ctx context.Context) {
 	r.stopping.Store(true)
 	for {

@@ -10,7 +10,8 @@ import (
 )
 
 // Extend appends stored appends to the replica of a partition without a leader, provided that its log still ends at the offset end
-// with a record of lastEpoch. The replica takes no role meanwhile. Extend blocks, and keeps stored until the write has ended.
+// with a record of lastEpoch. The replica takes no role meanwhile. Extend blocks, and keeps stored until the write has ended. If
+// ctx ends first, Extend returns and the write goes on.
 func (r *Replicator) Extend(ctx context.Context, id model.ShardID, end int64, lastEpoch int32, stored []byte) error {
 	p := r.partition(id)
 	if p == nil {

@@ -31,7 +31,8 @@ func isDamage(err error) bool {
 	return errors.Is(err, engine.ErrCorrupt) || errors.Is(err, engine.ErrDiverged)
 }
 
-// checkFault looks for a fault, and takes a faulty replica's next step. It clears a fault that has passed.
+// checkFault looks for a fault, and takes a faulty replica's next step. It clears a fault that has passed. It does nothing while
+// the log is being changed, or if there is no other replica to resign to or to copy.
 func (p *partition) checkFault(image *cluster.Image) {
 	r := p.r
 	self := r.o.Session.NodeID
@@ -39,6 +40,7 @@ func (p *partition) checkFault(image *cluster.Image) {
 		return
 	}
 
+	// p.failure is the error with which the leader's last answer was applied.
 	err := p.shard().Fault()
 	if err == nil && errors.Is(p.failure, engine.ErrDiverged) {
 		err = p.failure
@@ -73,6 +75,7 @@ func (p *partition) checkFault(image *cluster.Image) {
 	case p.fault.resigned && damaged && p.state.Leader != cluster.NoLeader:
 		p.heal()
 	case !p.fault.resigned && (damaged || eligible) && image.CanResign(&p.state, self):
+		// proposeResignations sends the request, and sets p.fault.resigned once it is committed.
 		r.locked(func() {
 			r.resigning[p] = true
 			r.anyResigning.Store(true)

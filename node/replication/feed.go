@@ -54,7 +54,7 @@ type versionedPull struct {
 	version uint64
 }
 
-// serve runs a feed on a link that a follower has dialed, until the link ends.
+// serve runs a feed on a link that a follower has dialed, until the link ends. The calling goroutine schedules the keepalives.
 func (r *Replicator) serve(conn *peer.Conn) {
 	f := &feed{r: r, conn: conn, wake: newSignal(), early: map[model.ShardID]versionedPull{}}
 	f.sender.feed = f
@@ -94,7 +94,8 @@ func (f *feed) runPulls() {
 	r.eachPartition(func(p *partition) { p.disconnect(f) })
 }
 
-// takeFrame handles the pulls of one frame as one round, so that their acknowledgements wake each event loop once.
+// takeFrame handles the pulls of one frame as one round, so that their acknowledgements wake each event loop once. It returns an
+// error for a malformed frame, whose earlier pulls have taken effect.
 func (f *feed) takeFrame(frame []byte, first bool) error {
 	in := fields.New(frame)
 	h := readPullHeader(&in)
@@ -133,7 +134,7 @@ func (f *feed) retryEarly() {
 	f.countConfirmations()
 }
 
-// takePull handles one pull. The caller must hold f.intake.
+// takePull handles one pull, or a grant of the link's window. It keeps an early pull for retryEarly. The caller must hold f.intake.
 func (f *feed) takePull(pulled versionedPull) {
 	if pulled.isGrant() {
 		f.granted.Store(pulled.Next)
@@ -148,7 +149,8 @@ func (f *feed) takePull(pulled versionedPull) {
 	}
 }
 
-// place accepts a pull or drops it. It returns true if the pull is ahead of this broker's state and must be retried.
+// place accepts a pull or drops it. It returns true if the pull is ahead of this broker's state and must be retried. A withdrawn
+// pull means that the follower has stopped following, and disconnects it from the partition.
 func (f *feed) place(pulled *versionedPull) (early bool) {
 	p := f.r.partition(pulled.id)
 	if p == nil {
@@ -179,13 +181,15 @@ func (f *feed) place(pulled *versionedPull) (early bool) {
 	return pulled.version > image.Version || p.busy || p.gone
 }
 
-// accept offers a pull to the partition's leader, and reports whether it was accepted.
+// accept offers a pull to the partition's leader, and reports whether it was accepted. An accepted pull is kept until the sender
+// answers it. The caller must hold f.intake and p.mu.
 func (f *feed) accept(p *partition, image *cluster.Image, pulled pull) bool {
 	shard := p.shard()
 	if shard.State().Quarantined { // its offsets mean nothing, and would make followers truncate
 		return false
 	}
 
+	// The acknowledgements that this pull releases are collected until the round ends.
 	p.log.round = &f.round
 	defer func() { p.log.round = nil }()
 	a, ok := p.leader.Pull(image, f.from, pulled.Pull, f.r.now())
@@ -295,10 +299,11 @@ func (f *feed) wakeLocked() {
 }
 
 // sendFrame builds and sends one frame, and reports whether another is due. The sender and the feed swap their slices, so that
-// neither allocates.
+// neither allocates. It blocks while the link is full, and closes the link if the send fails.
 func (f *feed) sendFrame() (more bool) {
 	s := &f.sender
 	f.mu.Lock()
+	// A batch of pulls may take several frames. The next is taken only once it is finished.
 	if s.answered == len(s.batch) {
 		emptied := slices.Delete(s.batch, 0, len(s.batch))
 		s.batch = f.due
@@ -311,6 +316,7 @@ func (f *feed) sendFrame() (more bool) {
 			f.timer.Stop()
 		}
 	}
+	// A frame that is begun is sent even if it gets no answers.
 	if f.keepalive {
 		s.begin()
 	}

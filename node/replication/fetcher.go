@@ -88,7 +88,7 @@ func (f *frame) release() {
 }
 
 // assign gives a partition the fetcher for its leader and lane, or none if leader is NoLeader. The caller must hold the
-// partition's lock.
+// partition's lock. It starts the fetcher if there is none. One that loses its last partition retires by itself.
 func (r *Replicator) assign(p *partition, leader int32) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -103,6 +103,7 @@ func (r *Replicator) assign(p *partition, leader int32) {
 	}
 
 	s := r.stripingLocked(leader)
+	// The ordinal selects the partition's stripe, and is kept when it changes lanes.
 	if previous == nil {
 		p.ordinal = s.next
 		s.next++
@@ -202,6 +203,7 @@ func (f *fetcher) serve(conn *peer.Conn) error {
 	}
 	conn.SetSilenceTimeout(silence)
 	window := &linkWindow{fetcher: f, conn: conn, granted: r.o.Thresholds.AnswerBytes}
+	// The link gives up its share of the memory for wide frames when it ends.
 	defer window.count(false)
 
 	for {
@@ -230,7 +232,8 @@ func (f *fetcher) use(conn *peer.Conn) {
 	f.timed = false
 }
 
-// awaitFrame waits until a frame begins to arrive and there is room for it, and returns the frame to receive it in.
+// awaitFrame waits until a frame begins to arrive and there is room for it, and returns the frame to receive it in. The frame holds
+// its tokens of f.room until it is released. A wide frame is one that the link's window has let exceed the usual size.
 func (f *fetcher) awaitFrame(ctx context.Context, w *linkWindow) (*frame, error) {
 	announced, err := w.conn.Await()
 	if err != nil {
@@ -267,7 +270,8 @@ func (f *fetcher) takeRoom(ctx context.Context) bool {
 	}
 }
 
-// receive stores the records of one frame. It returns their size if they are all for replicas that catch up outside the ISR.
+// receive reads one frame, handles its answers and starts the writes of its records, which end in partition.Stored. It returns
+// their size if they are all for replicas that catch up outside the ISR, and otherwise 0.
 func (f *fetcher) receive(received *frame, window *linkWindow) (backlog int64, err error) {
 	r := f.r
 	received.hold()
@@ -311,6 +315,7 @@ func (f *fetcher) receive(received *frame, window *linkWindow) (backlog int64, e
 	f.round.End()
 
 	r.Metrics.ReceivedBytes.Add(bytes)
+	// restripe chooses the number of live links by this load.
 	if f.lane == liveLane {
 		f.striping.work.Add(bytes + stored*answerWork)
 	}
@@ -339,7 +344,7 @@ func (f *fetcher) sendSoon() {
 	}
 }
 
-// sendNow sends the queued pulls, as far as that is possible without waiting.
+// sendNow sends the queued pulls, as far as that is possible without waiting. It leaves the rest to sendPulls.
 func (f *fetcher) sendNow() {
 	if !f.sending.TryLock() {
 		f.sendSoon()
@@ -360,7 +365,8 @@ func (f *fetcher) sendNow() {
 	}
 }
 
-// sendPulls sends what sendNow has not, and keeps the link alive while it is in use.
+// sendPulls sends what sendNow has not, and keeps the link alive while it is in use. It closes a link that has carried no partition
+// for unusedTimeout.
 func (f *fetcher) sendPulls(ctx context.Context, conn *peer.Conn) {
 	keepalive := time.NewTicker(f.r.o.Config.HeartbeatInterval)
 	defer keepalive.Stop()
@@ -389,7 +395,8 @@ func (f *fetcher) sendPulls(ctx context.Context, conn *peer.Conn) {
 	}
 }
 
-// fillFrame moves the queued pulls to f.out, and reports whether there were any.
+// fillFrame moves the queued pulls to f.out, and reports whether there were any. f.out gets a header in any case, so that it can
+// serve as a keepalive. The caller must hold f.sending.
 func (f *fetcher) fillFrame() (conn *peer.Conn, pulls bool) {
 	r := f.r
 	rate := f.rate() // It may take the replicator's lock, so it comes before f.mu.

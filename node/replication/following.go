@@ -33,7 +33,9 @@ type following struct {
 	probedAt time.Duration // when the last probe was sent
 }
 
-// pull queues a pull that reports the log end offset to the leader, unless the replica cannot follow now.
+// pull queues a pull that reports the log end offset to the leader, unless the replica cannot follow now. It assigns the partition
+// a fetcher if necessary. A faulty replica asks only for the leader's log start, by which it can free space (diskfull.go), and an
+// evacuated one, whose directory is sick, sends nothing.
 func (p *partition) pull() {
 	if p.gone || p.busy || p.leader != nil || p.state.Leader == cluster.NoLeader || p.evacuated {
 		return
@@ -82,7 +84,8 @@ func (p *partition) stopFollowing() {
 	p.logStart = 0
 }
 
-// takeAnswer handles an answer. If it returns true, the caller must append the records in payload, which completes with Stored.
+// takeAnswer handles an answer. If it returns true, the caller must append the records in payload, which completes with Stored. It
+// ignores an answer to any pull but the outstanding one. Where it pauses, it drops the answer, and the partition pulls again later.
 func (p *partition) takeAnswer(a answer, payload []byte, in *frame) bool {
 	current := p.follower.Accept(a.Answer)
 	if !current {
@@ -105,6 +108,7 @@ func (p *partition) takeAnswer(a answer, payload []byte, in *frame) bool {
 	case a.Kind != replica.Records && p.trimming: // the old log start must not be applied to the new records
 		p.pause(retryPause)
 	case a.Kind != replica.Records:
+		// The log is truncated or emptied in the background. payload holds producer state here, and must outlive the frame.
 		p.cut(a.Answer, slices.Clone(payload))
 	case a.bytes == 0:
 		p.adopt(a.Marks)
@@ -112,6 +116,7 @@ func (p *partition) takeAnswer(a answer, payload []byte, in *frame) bool {
 	case p.lacksRoom(): // Other copies have taken the space since this one pulled.
 		p.pause(retryPause)
 	default:
+		// The backlog of a reassignment is written without preallocation, which would take more space than was planned.
 		if p.isNewCopy() {
 			p.shard().ExpectBacklog(a.Marks.HighWatermark)
 		}
@@ -122,7 +127,7 @@ func (p *partition) takeAnswer(a answer, payload []byte, in *frame) bool {
 	return false
 }
 
-// Stored implements engine.Completion.
+// Stored implements engine.Completion. It ends the write that takeAnswer asked for, and lets the partition pull again.
 func (p *partition) Stored(err error) {
 	p.mu.Lock()
 	if err == nil {

@@ -43,6 +43,7 @@ func (p *partition) awaitsAnswer() bool {
 	return !p.follower.Accept(replica.Answer{Kind: replica.Watermarks})
 }
 
+// checkLeading reports an idle leader that has kept a follower's state, or lacks exactly one waiting pull per connected follower.
 func (p *partition) checkLeading() error {
 	if p.fetcher != nil || p.lane != liveLane || p.logStart != 0 || p.awaitsAnswer() {
 		return errors.New("it acts as a follower")

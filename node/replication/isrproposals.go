@@ -13,7 +13,8 @@ import (
 // proposalPause lets the changes of many partitions be batched into one command.
 const proposalPause = 10 * time.Millisecond
 
-// runProposals proposes the partitions' changes to Raft, one command at a time.
+// runProposals proposes the partitions' changes to Raft, one command at a time. It retries after a failure, and returns when the
+// replicator closes.
 func (r *Replicator) runProposals() {
 	var pause time.Duration
 	for sleep.For(r.ctx, pause) {
@@ -51,6 +52,7 @@ func (r *Replicator) proposeISRChanges() error {
 }
 
 // proposeResignations asks to take the faulty replicas out of their ISRs and ELRs, and notes each outcome in the replica's fault.
+// If the command has no outcomes, the replicas stay in r.resigning for the next attempt. After a refusal, checkFault may ask again.
 func (r *Replicator) proposeResignations() error {
 	var partitions []*partition
 	r.locked(func() { partitions = slices.Collect(maps.Keys(r.resigning)) })

@@ -31,7 +31,8 @@ type pendingPull struct {
 	updateQueued bool // in feed.updates
 }
 
-// lead begins a leader epoch, or brings the current one up to date with image. previous is the partition's state before image.
+// lead begins a leader epoch, or brings the current one up to date with image. previous is the partition's state before image. If
+// the log may lack records that are in the object store, it only starts prepare, and the partition does not lead yet.
 func (p *partition) lead(image *cluster.Image, previous cluster.Partition) {
 	r := p.r
 	begins := p.leader == nil
@@ -45,6 +46,7 @@ func (p *partition) lead(image *cluster.Image, previous cluster.Partition) {
 		if stopping { // Lead would acknowledge the appends that Drain holds
 			p.shard().Follow(p.state.LeaderEpoch)
 		}
+		// A replicated end of 0 holds the high watermark where it is, until Update has set its limit.
 		epochStart := p.shard().Lead(p.state.LeaderEpoch, 0)
 		p.leader = replica.NewLeader(p.id, p.log, epochStart, r.o.Config.ReplicaLagMax, r.stall())
 	} else if grown := int64(len(p.state.ISR) - len(previous.ISR)); grown != 0 {
@@ -67,7 +69,8 @@ func (p *partition) lead(image *cluster.Image, previous cluster.Partition) {
 	}
 }
 
-// prepare catches the log up with the object store in the background, and then retries becoming the leader.
+// prepare catches the log up with the object store in the background, and then retries becoming the leader. The shard refuses
+// appends meanwhile. After a failure it sleeps for prepareRetry first, and lead then calls it again.
 func (p *partition) prepare() {
 	r := p.r
 	shard := p.shard()
@@ -137,7 +140,7 @@ func (p *partition) LogMoved() {
 	}
 }
 
-// offer queues the outstanding pulls for which there are records or newer marks.
+// offer queues the outstanding pulls for which there are records or newer marks. A pull whose log does not match is queued at once.
 func (p *partition) offer() {
 	limit := p.leader.ReadLimit()
 	marks := p.leader.Marks()

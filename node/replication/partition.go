@@ -116,7 +116,8 @@ func (p *partition) currentImage() *cluster.Image {
 func (p *partition) update() { p.takeRole(p.r.image.Load()) }
 
 // takeRole makes the partition a leader or a follower according to image. While the log is being changed for the previous
-// leader, that is left to resume.
+// leader, that is left to resume. If the replica is no longer assigned here, or this broker's session was superseded, it
+// unregisters the partition for good. It deletes no log.
 func (p *partition) takeRole(image *cluster.Image) {
 	if p.gone {
 		return
@@ -175,6 +176,7 @@ func (p *partition) sweep() {
 	if p.leader != nil {
 		p.review(image)
 	} else if p.fetcher == nil || p.log.Cleaned() != p.cleaned {
+		// The follower has stopped pulling and may be able to resume, or its leader has yet to learn how far it has compacted.
 		p.pull()
 	}
 }

@@ -31,7 +31,7 @@ func (m *moveThrottles) of(p *cluster.Partition, follower int32) (throttles [2]*
 	return throttles, ok
 }
 
-// apply follows a change of the cluster state. Calls must not overlap.
+// apply follows a change of the cluster state, and rebuilds the throttles if the throttled copies have changed. Calls must not overlap.
 func (m *moveThrottles) apply(d cluster.Delta, self int32) {
 	if m.byTopic == nil {
 		m.byTopic = map[model.TopicID]map[copying]bool{}
@@ -77,7 +77,8 @@ func throttledCopies(topic *cluster.Topic) (copies map[copying]bool) {
 	return copies
 }
 
-// divide shares each follower's rate equally among its leaders. Throttles that stay in use keep their debt.
+// divide shares each follower's rate equally among its leaders. Throttles that stay in use keep their debt. It publishes in m.led
+// the throttles of the copies that self leads.
 func (m *moveThrottles) divide(self int32) {
 	all := map[copying]bool{}
 	for _, copies := range m.byTopic {

@@ -108,7 +108,8 @@ type Replicator struct {
 	resigning map[*partition]bool
 }
 
-// New returns a replicator for a registered broker. The first Apply must name every topic.
+// New returns a replicator for a registered broker. The first Apply must name every topic. It starts the goroutines that Close
+// ends, and accepts the followers' links from then on.
 func New(o Options) *Replicator {
 	o.Thresholds.EnsureDefaults()
 	r := &Replicator{
@@ -143,7 +144,8 @@ func (r *Replicator) Close() {
 	r.workers.Wait()
 }
 
-// Apply applies a change to the cluster state, after its shards have been created. Calls must not overlap.
+// Apply applies a change to the cluster state, after its shards have been created. Calls must not overlap. It sets the throttles,
+// registers the new replicas and gives each affected one its role.
 func (r *Replicator) Apply(d cluster.Delta, settings *config.Resolver) {
 	leaderRate, followerRate := settings.ReplicationRates()
 	r.sendLimit.rate.Store(leaderRate)
@@ -165,6 +167,7 @@ func (r *Replicator) Apply(d cluster.Delta, settings *config.Resolver) {
 		}
 	}
 
+	// The brokers' sessions and the default of min.insync.replicas concern every partition.
 	if d.Brokers || d.BrokerConfigs {
 		r.eachPartition((*partition).update)
 	}
@@ -186,7 +189,8 @@ func (r *Replicator) eachPartition(f func(*partition)) {
 	}
 }
 
-// runSweeps polls for conditions that raise no event: lagging followers, disk faults and progress of compaction.
+// runSweeps polls for conditions that raise no event: lagging followers, disk faults and progress of compaction. Each sweep also
+// renews the result of Stalls, and adapts the number of links to the load.
 func (r *Replicator) runSweeps() {
 	timer := time.NewTimer(sweepEvery)
 	for {

@@ -82,8 +82,10 @@ func (s *sender) addUpdates() {
 	s.updating = slices.Delete(s.updating, 0, len(s.updating))
 }
 
-// addAnswers fills a frame from the queued pulls in their order, which shares the link evenly between partitions.
+// addAnswers fills a frame from the queued pulls in their order, which shares the link evenly between partitions. The pulls that do
+// not fit stay in s.batch for the next frame.
 func (s *sender) addAnswers() {
+	// A new batch begins, so s.answerBytes is set anew.
 	if s.answered == 0 {
 		s.shareWindow()
 	}
@@ -119,7 +121,8 @@ func (s *sender) addBare(at *pendingPull, job *read) {
 	s.buf = append(s.buf, producers...)
 }
 
-// plan decides the answer to a pull; ok is false if there is none yet.
+// plan decides the answer to a pull and marks the pull as answered, so a caller that cannot read its records must postpone it. ok
+// is false if the pull no longer waits, or if a throttle holds it back, in which case the feed's timer queues it again.
 func (s *sender) plan(at *pendingPull) (job read, ok bool) {
 	p := at.p
 	p.mu.Lock()
@@ -161,6 +164,7 @@ func (s *sender) plan(at *pendingPull) (job read, ok bool) {
 		job.most = t.step(job.most)
 	}
 
+	// sentAt serves only the metric of how long in-sync followers take to confirm.
 	if job.shard != nil && slices.Contains(p.state.ISR, s.from.NodeID) {
 		s.begin()
 		at.sentAt = s.began
@@ -194,7 +198,7 @@ func (s *sender) throttlesOf(p *partition) (throttles [2]*throttle) {
 	return throttles
 }
 
-// addCached answers from memory, and reports whether it could.
+// addCached answers from memory, and reports whether it could. The batches stay leased until endFrame.
 func (s *sender) addCached(job *read) bool {
 	cache := job.shard.FollowerCache()
 	view := cache.View()
@@ -221,8 +225,10 @@ func (s *sender) addCached(job *read) bool {
 	return true
 }
 
-// addRecords answers from the log's segments. The answer ends before any known damage.
+// addRecords answers from the log's segments. The answer ends before any known damage. It may wait for the disk. It adds no answer
+// if the leader epoch has changed, or if it postpones the pull after a failed read.
 func (s *sender) addRecords(at *pendingPull, job *read) {
+	// d.After is the end of the last append before the damage.
 	if d, found := job.shard.DamageFrom(job.from); found {
 		if d.After <= job.from {
 			s.addPlaceholders(at, job, d)
@@ -252,6 +258,7 @@ func (s *sender) addRecords(at *pendingPull, job *read) {
 
 	cache := job.shard.FollowerCache()
 	cache.Cache().Followers.MissBytes.Add(int64(l.Len()))
+	// This follower is near the log end, so later appends are worth caching.
 	if job.lane == liveLane {
 		cache.Want(l.Next())
 	}
@@ -328,7 +335,8 @@ func (s *sender) flush() error {
 	return err
 }
 
-// endFrame releases what a frame has held, and looks for damage if err suggests it.
+// endFrame releases what a frame has held, and looks for damage if err suggests it. err is the result of sending the frame. Looking
+// for damage blocks on the disk.
 func (s *sender) endFrame(err error) {
 	clear(s.parts)
 	s.cached = tailcache.Release(s.cached)

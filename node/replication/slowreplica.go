@@ -72,7 +72,8 @@ func (p *partition) countStalls(s *Stalls) {
 	}
 }
 
-// evacuate takes a sick replica out of its ISR, and keeps it from pulling for as long as it can be spared. It needs no disk.
+// evacuate takes a sick replica out of its ISR, and keeps it from pulling for as long as it can be spared. It needs no disk. A follower
+// proposes that itself, and withdraws the proposal once it is healthy. A leader is only told to yield, and its review then hands over.
 func (p *partition) evacuate(image *cluster.Image) {
 	var healthy []int32
 	sick := false

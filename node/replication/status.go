@@ -63,6 +63,7 @@ func (r *Replicator) Undisputed(id model.ShardID) bool {
 	recent := r.o.Config.SessionTimeout - r.o.Config.HeartbeatInterval*3/2
 	for _, f := range p.leader.Followers() {
 		s := p.pendingOf(f.NodeID)
+		// heard is the last of this broker's own clock readings that the follower has echoed, so a delayed frame cannot seem recent.
 		pulls := s != nil && r.now()-time.Duration(s.feed.heard.Load()) < recent
 		if !pulls && (p.state.Eligible(f.NodeID) || p.leader.Awaits(f)) {
 			return false

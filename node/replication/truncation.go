@@ -6,7 +6,8 @@ import (
 	"millrace/node/replica"
 )
 
-// cut truncates or empties the log. producers is the encoded producer state below the leader's log start.
+// cut truncates or empties the log. producers is the encoded producer state below the leader's log start. It works in the
+// background, and finish then ends the partition's busy period.
 func (p *partition) cut(a replica.Answer, producers []byte) {
 	offset, reset := replica.Cut(p.log, a)
 	_, high, end := p.log.Offsets()
@@ -29,7 +30,8 @@ func (p *partition) cut(a replica.Answer, producers []byte) {
 	p.diskJob(func() error { return job(offset) }, p.finish)
 }
 
-// trim advances the log start offset to the leader's, concurrently with appends.
+// trim advances the log start offset to the leader's, but not past the high watermark, and deletes the segments below it. It works
+// in the background, concurrently with appends, and does nothing while an earlier trim runs.
 func (p *partition) trim() {
 	start, high, _ := p.log.Offsets()
 	shard := p.shard()

@@ -51,6 +51,7 @@ func (w *linkWindow) observe(bytes int, began time.Duration) {
 	if wanted > 0 { // An idle link takes no share of the memory.
 		wanted = max(wanted, r.o.Config.ReplicaFetchBytes)
 	}
+	// The links that want more than the usual size get equal shares of the memory.
 	w.count(wanted > usual)
 
 	share := r.windowMax() / int(max(r.wideLinks.Load(), 1))
