@@ -111,7 +111,8 @@ type produceSlot struct {
 	lastOffset int64         // The last offset of that append.
 }
 
-// produce starts a Produce request.
+// produce starts a Produce request. A malformed one closes its connection. With invalid acks or a forbidden transactional ID it is
+// still walked, so that each partition gets the error.
 func (l *loop) produce(e *exchange) {
 	entriesMax := l.server.node.Config.QueuedRequestBytesMax / 2 / producedPartitionBytes // More could never fit in memory.
 	size, valid := checkProduce(wire.NewReader(e.body, e.flexible()), e.version, int(entriesMax))
@@ -200,6 +201,7 @@ func checkProduce(r wire.Reader, version int16, entriesMax int) (size produceSiz
 			size.nameBytes += len(name)
 		}
 
+		// Array takes the least size of an element, by which it refuses an impossible count.
 		partitions := r.Array(6)
 		size.topics++
 		size.partitions += partitions
@@ -232,7 +234,7 @@ func (p *produceRequest) Appended(a *engine.Append) {
 	}
 }
 
-// finished records the result of an append in its slot.
+// finished records the result of an append in its slot. It returns a to the loop's pool, and leaves the response to the caller.
 func (p *produceRequest) finished(a *engine.Append) {
 	s := &p.slots[a.Slot]
 	if a.Err != nil {
@@ -259,7 +261,8 @@ func (p *produceRequest) finished(a *engine.Append) {
 	p.e.conn.loop.freeAppend(a)
 }
 
-// produced answers a request once all its appends are done.
+// produced answers a request once all its appends are done. In a cluster, a sequence error first waits for a quorum to confirm that
+// this broker leads (producesequencegap.go).
 func (l *loop) produced(p *produceRequest) {
 	l.polls.Remove(&p.wait)
 	deferred := l.startGapCheck(p)
@@ -268,7 +271,8 @@ func (l *loop) produced(p *produceRequest) {
 	}
 }
 
-// answerProduce ends a request. With acks=0, the only way to signal an error is to close the connection.
+// answerProduce ends a request. With acks=0, the only way to signal an error is to close the connection. It counts the request in
+// the metrics and returns p to the pool.
 func (l *loop) answerProduce(p *produceRequest) {
 	e := p.e
 	took := l.server.answered(e)
@@ -284,6 +288,7 @@ func (l *loop) answerProduce(p *produceRequest) {
 	}
 
 	if p.failed {
+		// The request was rewritten from a version that Kafka 4 has removed, and that conversion knows why records were left out.
 		if e.old != nil {
 			e.old.explain(p)
 		}
@@ -317,6 +322,7 @@ func (l *loop) replyProduce(p *produceRequest) {
 	b := wire.BeginReply(reply.B, e.correlation, flexible)
 	b = wire.AppendArrayLength(b, len(p.topics), flexible)
 	slots := p.slots
+	// Hints name the current leader of a partition that was sent to the wrong broker (KIP-951).
 	hints := l.server.leaderHints(e, produceHintVersion)
 	for i := range p.topics {
 		t := &p.topics[i]

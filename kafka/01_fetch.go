@@ -118,7 +118,7 @@ type fetchSlot struct {
 	hole                   hole
 }
 
-// fetch starts a Fetch request.
+// fetch starts a Fetch request. A client that is over its quota, or whose session is in error, gets a response without topics.
 func (l *loop) fetch(e *exchange) {
 	f := l.newFetch(e)
 	r := wire.NewReader(e.body, e.flexible())
@@ -127,6 +127,7 @@ func (l *loop) fetch(e *exchange) {
 		l.freeFetch(f)
 		l.closeConn(e, "Fetch request is malformed or has too many partitions")
 		return
+	// The request does not fit in memory. It starts over once it does, or its connection was closed.
 	case fetchNotNow:
 		l.freeFetch(f)
 		return
@@ -160,6 +161,7 @@ func (f *fetchRequest) withoutTopics() bool { return f.code != errcode.None || f
 
 // attempt answers f with the available records, hands it to a worker, or makes it wait.
 func (l *loop) attempt(f *fetchRequest) {
+	// A fetch is queued while the peer has not read enough of the connection's earlier responses.
 	stalled := l.stall(f)
 	if stalled {
 		return
@@ -176,6 +178,7 @@ func (l *loop) attempt(f *fetchRequest) {
 		return
 	}
 
+	// failed means that some partition has an answer that must not wait, such as an error.
 	failed := l.reader.resolve(f)
 	if failed {
 		deferred := l.startCatchUp(f)
@@ -190,6 +193,7 @@ func (l *loop) attempt(f *fetchRequest) {
 		l.fetchOnWorker(f, work.Ordinary) //path: encode: on a worker, for the disk
 
 	case hurried || f.due(failed):
+		// Any class but work.Ordinary means that the response needs compression, or is too large to encode on the loop.
 		if class := f.encoderClass(); class != work.Ordinary {
 			l.fetchOnWorker(f, class)
 			return
@@ -220,7 +224,7 @@ func (f *fetchRequest) sameTopic(a, b *fetchSlot) bool {
 
 // chargeReply charges the response to the memory budget. It shrinks the response if it does not fit, if much output is already
 // waiting for slow readers, or if it exceeds credit. A response of up to leastReply is not charged, so that every fetch makes
-// progress.
+// progress. total is the expected size of the records. Shrinking lowers f.maxBytes, which the encoder obeys.
 func (l *loop) chargeReply(f *fetchRequest, total, credit int) {
 	if total > credit {
 		f.heldTo = credit
@@ -249,7 +253,8 @@ func (l *loop) chargeReply(f *fetchRequest, total, credit int) {
 // leastReply is the response size that is always allowed, without being charged to the memory budget.
 const leastReply = 64 << 10
 
-// sendFetch sends reply, or a response without topics if reply is nil, and finishes the request.
+// sendFetch sends reply, or a response without topics if reply is nil, and finishes the request. It charges the client's quota,
+// which may mute the connection, and parks the session's idle partitions. f must not be used afterwards.
 func (l *loop) sendFetch(f *fetchRequest, reply *perf.Buffer) {
 	e := f.e
 	m := &l.server.metrics
@@ -301,6 +306,7 @@ func (l *loop) newFetch(e *exchange) *fetchRequest {
 	return &fetchRequest{e: e, loop: l}
 }
 
+// freeFetch ends the leases of f, and pools it if the pool has room. It does not finish the exchange.
 func (l *loop) freeFetch(f *fetchRequest) {
 	f.releaseSpans()
 	for i := range f.slots {

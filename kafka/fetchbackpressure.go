@@ -5,13 +5,14 @@ import "slices"
 // A client may pipeline many fetches without reading any response. Its fetches are therefore answered one at a time: the next
 // starts when no worker is building a response for the connection and the peer has read enough of the earlier ones.
 
-// stall queues f if it has to wait for the peer to read, and reports whether it waits.
+// stall queues f if it has to wait for the peer to read, and reports whether it waits. The loop's timer retries it; see retryStalled.
 func (l *loop) stall(f *fetchRequest) bool {
 	c := f.e.conn
 	if c.mayAnswer(f) {
 		return false
 	}
 
+	// forget releases the frame. charged is the memory that the request was granted beyond that.
 	if f.e.charged == 0 {
 		f.e.forget() // The wait may be long. A wide request stays charged, because of its slots.
 	}

@@ -32,6 +32,7 @@ func (c *producer) cacheProduced(view tailcache.View, to node.Partition, records
 
 	h := &a.Header
 	view.Form = cacheForm(to.Config, h.LeaderEpoch)
+	// The size is 0 if consumers cannot be sent these records as they were produced.
 	size := c.decoder.RelayedSize(h, model.Codec(view.Form.Codec))
 	if size == 0 || !view.Admits(size) {
 		return
@@ -49,7 +50,7 @@ func (c *producer) cacheProduced(view tailcache.View, to node.Partition, records
 }
 
 // cacheEncoded offers the cache the batches in b, which a fetch encoded for the offsets [from, to). If cut is set, the last
-// batch may have been truncated to this consumer's limit and is left out.
+// batch may have been truncated to this consumer's limit and is left out. It caches nothing for a consumer that is far behind.
 func (f *fetchRequest) cacheEncoded(s *fetchSlot, b *perf.Buffer, from, to int64, cut bool) {
 	if !s.cache.Admits(cap(b.B)) {
 		return
@@ -77,7 +78,7 @@ func (f *fetchRequest) cacheEncoded(s *fetchSlot, b *perf.Buffer, from, to int64
 
 // planCached leases the cached batches for s, up to limit bytes. full means that the next batch is left for the next fetch,
 // because splitting it would leave the consumer in the middle of a batch, which is a cache miss. first is whether the response
-// has no records yet.
+// has no records yet. It sets s.spanOffset to the offset from which the log has to be read.
 func (f *fetchRequest) planCached(s *fetchSlot, limit int, first bool) (bytes int, full bool) {
 	var run tailcache.Run
 	s.cachedFrom = len(f.cached)

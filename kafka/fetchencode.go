@@ -16,7 +16,7 @@ const (
 	partitionOverhead = 96
 )
 
-// encode makes f.reply and releases the spans.
+// encode makes f.reply from the planned records, and ends their leases. It runs on the loop or on a worker, and sends nothing.
 func (f *fetchRequest) encode(c *fetchEncoder) {
 	size := replyOverhead + len(f.names) + len(f.slots)*partitionOverhead + len(f.aborted)*abortedBytes
 	spare := f.smallBytes()
@@ -85,7 +85,8 @@ func (f *fetchRequest) replyWithoutTopics() *perf.Buffer {
 	return reply
 }
 
-// encodeTopic writes the consecutive partitions of one topic, starting at slot first, and returns the slot after them.
+// encodeTopic writes the consecutive partitions of one topic, starting at slot first, and returns the slot after them. It counts
+// the topic in topics, or leaves it out if none of its partitions has to be listed.
 func (f *fetchRequest) encodeTopic(c *fetchEncoder, w *replyWriter, topics *count, first int) (next int) {
 	start := len(w.b)
 	s := &f.slots[first]
@@ -108,6 +109,7 @@ func (f *fetchRequest) encodeTopic(c *fetchEncoder, w *replyWriter, topics *coun
 		f.giveWayAt(i)
 		f.encodePartition(c, w, s)
 		changed := f.updateSession(s)
+		// A partition that does not serve has an error, a diverging epoch or a preferred read replica to report.
 		if changed || f.full || !s.serves() {
 			partitions.n++
 		} else {
@@ -140,6 +142,7 @@ func (f *fetchRequest) updateSession(s *fetchSlot) (changed bool) {
 func (f *fetchRequest) encodePartition(c *fetchEncoder, w *replyWriter, s *fetchSlot) {
 	f.collectRecords(c, s)
 	f.encodePartitionHead(w, s)
+	// An outline is an oversize batch without its payloads, which are streamed from the log (oversize.go).
 	if f.e.outline != nil && s.recordBytes > 0 {
 		f.e.outline.writeTo(w)
 	} else {
@@ -147,6 +150,7 @@ func (f *fetchRequest) encodePartition(c *fetchEncoder, w *replyWriter, s *fetch
 	}
 	c.pieces = c.pieces[:0]
 
+	// The tagged fields name the current leader (KIP-951), or the place where the client's log diverges.
 	switch {
 	case f.hints.wanted(s.code):
 		w.b = f.hints.appendLeader(w.b, fetchHintTag, f.topicOf(s), s.partition)
@@ -160,7 +164,8 @@ func (f *fetchRequest) encodePartition(c *fetchEncoder, w *replyWriter, s *fetch
 	}
 }
 
-// encodePartitionHead writes the fields before a partition's records. It also counts the partition's error, if any.
+// encodePartitionHead writes the fields before a partition's records. It also counts the partition's error, if any. After an error
+// it overwrites the offsets of s.state with -1.
 func (f *fetchRequest) encodePartitionHead(w *replyWriter, s *fetchSlot) {
 	version := f.e.version
 	if s.code != errcode.None {

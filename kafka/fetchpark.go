@@ -31,6 +31,7 @@ type fetchTerms struct {
 	waits         bool // A request that does not wait must see a change whose notification is still on its way.
 }
 
+// currentTerms returns the terms that apply to f now. Partitions stay parked only while these do not change.
 func (f *fetchRequest) currentTerms() fetchTerms {
 	n := f.loop.server.node
 	t := fetchTerms{
@@ -65,7 +66,8 @@ type parkedPartition struct {
 	wait      purgatory.Wait[*engine.Shard]
 }
 
-// park parks the partitions in which f has found nothing to read. The response to f is complete.
+// park parks the partitions in which f has found nothing to read. The response to f is complete. Only a response with records parks
+// any, since only that shows a busy session. A connection parks for one session and one set of terms at a time.
 func (l *loop) park(f *fetchRequest) {
 	c := f.e.conn
 	if f.session == nil || f.wide || f.bytes == 0 || !f.terms.waits || !f.thresholds().Parks {
@@ -110,7 +112,7 @@ func (l *loop) park(f *fetchRequest) {
 }
 
 // addWoken gives f a slot for each partition that has woken since it began. It returns false if a later request has taken over
-// the session, in which case f must not wait.
+// the session, in which case f must not wait. If the terms have changed, it first wakes all partitions.
 func (l *loop) addWoken(f *fetchRequest) bool {
 	if p := f.e.conn.parking; p != nil && p.session == f.session && p.terms != f.currentTerms() {
 		p.end()
@@ -186,12 +188,13 @@ func (w *parkedPartition) free() {
 	w.index = p.live
 }
 
-// end wakes all partitions, and retries the connection's long polls so that they watch those themselves.
+// end wakes all partitions, and retries the connection's long polls so that they watch those themselves. p returns to the loop's pool.
 func (p *parking) end() {
 	c := p.conn
 	l := c.loop
 
 	p.session.Lock()
+	// Another connection may have taken over the session.
 	if p.session.WatchedBy(p) {
 		p.session.WakeAll()
 	}

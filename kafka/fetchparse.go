@@ -38,7 +38,8 @@ type fetchReader struct {
 	seen   map[fetchsession.Key]int // The slot index of each partition in the current request.
 }
 
-// parseFetch parses a Fetch request into f, except for its partitions.
+// parseFetch parses a Fetch request into f, except for its partitions. It validates and counts those, and charges a request with
+// many of them to the memory budget.
 func (l *loop) parseFetch(f *fetchRequest, r *wire.Reader) fetchParsed {
 	version := f.e.version
 	f.usesIDs = version >= 13
@@ -63,6 +64,7 @@ func (l *loop) parseFetch(f *fetchRequest, r *wire.Reader) fetchParsed {
 		sessionID = r.Int32()
 		sessionEpoch = r.Int32()
 	}
+	// This session is the client's login. It limits the wait, and hides the fetch sessions of other users.
 	if f.e.conn.session != nil {
 		sessionID = f.confine(sessionID)
 	}
@@ -92,7 +94,7 @@ func (l *loop) parseFetch(f *fetchRequest, r *wire.Reader) fetchParsed {
 }
 
 // checkFetch validates the request from its topics on, and counts its partitions. valid is false if it is malformed or has more
-// than partitionsMax.
+// than partitionsMax. Forgotten partitions count too.
 func checkFetch(r *wire.Reader, version int16, partitionsMax int) (partitions int, rack []byte, valid bool) {
 	ok := true
 	count := func() {

@@ -10,7 +10,9 @@ import (
 )
 
 // plan leases the bytes that each partition can serve, within the limits of the request. Unless block is set, it touches
-// neither the disk nor non-resident pages, and returns needsDisk if it would have to. total is the room that the records need.
+// neither the disk nor non-resident pages, and returns needsDisk if it would have to. total is the room that the records need. With
+// needsDisk it holds no lease. A failed read becomes the error of its partition. plan also sets f.offered and f.capped, by which
+// due decides whether to wait for more.
 func (f *fetchRequest) plan(block bool) (total int, needsDisk bool) {
 	f.aborted = f.aborted[:0]
 	f.capped = false
@@ -76,6 +78,7 @@ const fewBatchesBytes = 256 << 10
 
 // planSpan leases the stored bytes for limit bytes of the response, and estimates how many they will be there.
 func (f *fetchRequest) planSpan(s *fetchSlot, limit int, block bool) (sent int, err error) {
+	// The form converts between stored bytes and bytes in a response.
 	form := engine.Form(recordbatch.ServedSize)
 	s.span.Form = form
 	if limit <= fewBatchesBytes {
@@ -93,6 +96,7 @@ func (f *fetchRequest) planSpan(s *fetchSlot, limit int, block bool) (sent int, 
 	}
 	s.spanBytes = s.span.Len()
 	s.behind = block || s.span.Limited()
+	// A span ends with its remote chunk or its segment, so waiting would not make it longer.
 	f.capped = f.capped || s.span.Borrowed() || s.span.SegmentEndsBelow(s.upTo)
 
 	sent = form.Sent(&s.span.Header, s.spanBytes)
@@ -108,7 +112,7 @@ func (f *fetchRequest) planSpan(s *fetchSlot, limit int, block bool) (sent int, 
 
 // offers returns how much a planned partition counts towards minBytes. A span counts by its stored size: an estimate of its size
 // in the response may be too low, and would then hold up a consumer. first is whether the span begins the response, whose first
-// batch may exceed the limits.
+// batch may exceed the limits. cached and full are the results of planCached.
 func (s *fetchSlot) offers(cached int, full, first bool) int {
 	bytes := max(s.maxBytes, 1)
 	if !full && !s.span.Limited() {

@@ -68,7 +68,8 @@ func (c *fetchEncoder) add(p perf.Piece) {
 }
 
 // collectRecords puts the records of a partition into c.pieces: first the cached ones, then those of the span. Only the first
-// records of the whole response may exceed the limits (KIP-74). Damage is reported only if no records precede it.
+// records of the whole response may exceed the limits (KIP-74). Damage is reported only if no records precede it. It sets
+// s.recordBytes, or else s.code to report the damage.
 func (f *fetchRequest) collectRecords(c *fetchEncoder, s *fetchSlot) {
 	hit, all := f.takeCached(c, s)
 	s.recordBytes = hit
@@ -95,8 +96,10 @@ func (f *fetchRequest) collectRecords(c *fetchEncoder, s *fetchSlot) {
 	}
 }
 
-// encodeSpan encodes the span of s piece by piece, and returns the position in it at which it stopped.
+// encodeSpan encodes the span of s piece by piece, and returns the position in it at which it stopped. For a consumer that is far
+// behind it encodes only the beginning, and leaves a hole that is filled while the response is sent (fetchstream.go).
 func (f *fetchRequest) encodeSpan(c *fetchEncoder, s *fetchSlot) (at int, err error) {
+	// The response will be converted to a version that Kafka 4 has removed, which needs the producer's codec and the log.
 	if old := f.e.old; old != nil {
 		old.fetch.NoteCodec(string(f.name(s)), s.partition, s.span.Header.Codec)
 		old.logs[topicPartition{string(f.name(s)), s.partition}] = s.found.Log()
@@ -156,6 +159,7 @@ func (f *fetchRequest) encodePiece(c *fetchEncoder, s *fetchSlot, stored []byte)
 	defer b.Release()
 	in.Span = stored
 	c.dst = b.B
+	// Guard calls c.RunGuarded, and turns a fault in the mapped bytes into an error.
 	err := engine.Guard(c)
 	b.B = c.dst
 	in.Span = nil

@@ -35,7 +35,8 @@ func (s *fetchSlot) locate(lookup *node.Lookup, f *fetchRequest) (err error) {
 }
 
 // selectReplica sets the preferred read replica for a client that sent its rack. A broker that cannot serve the client names the
-// leader, and a leader in another rack names an in-sync replica in the client's.
+// leader, and a leader in another rack names an in-sync replica in the client's. A partition with a preferred read replica gets no
+// records in this response.
 func (s *fetchSlot) selectReplica(f *fetchRequest) {
 	n := f.loop.server.node
 	if s.code == errcode.NotLeaderOrFollower && !s.atLeader {

@@ -28,6 +28,7 @@ func (d *fetchReader) resolve(f *fetchRequest) (failed bool) {
 		if f.rack != "" {
 			s.selectReplica(f)
 		}
+		// An early offset is past this follower's log end. The follower may still reach it, so that error waits.
 		if !s.serves() && !s.early {
 			failed = true
 		}
@@ -52,6 +53,7 @@ func (s *fetchSlot) check(lookup *node.Lookup, f *fetchRequest) {
 		s.code = errcode.Of(err)
 		return
 	}
+	// The request came in a version whose records need conversion, which message.downconversion.enable forbids.
 	if f.e.old != nil && s.found.Config.NoDownconversion {
 		s.code = errcode.UnsupportedVersion
 		return
@@ -60,6 +62,7 @@ func (s *fetchSlot) check(lookup *node.Lookup, f *fetchRequest) {
 		f.loop.server.explainEmptyOffsetsTopic()
 	}
 
+	// The view is taken before the state, so that a truncation in between invalidates it. The zero view bypasses the cache.
 	s.cache = tailcache.View{}
 	if !f.uncached && f.e.version >= cachedFetchVersion && !s.found.Log().Remote(s.offset) {
 		s.cache = s.found.Shard.ConsumerCache().View()

@@ -18,7 +18,7 @@ const (
 )
 
 // openSession finds or creates the request's session (KIP-227) and fills f.slots with the partitions to serve. A session error
-// is stored in f.code.
+// is stored in f.code. An incremental fetch that leaves its session without partitions closes it.
 func (d *fetchReader) openSession(f *fetchRequest) {
 	sessions := d.server.sessions
 	now := d.server.now() / int64(time.Millisecond)
@@ -34,6 +34,7 @@ func (d *fetchReader) openSession(f *fetchRequest) {
 			sessions.Close(id)
 		}
 		d.fillSlots(f, &topics)
+		// The slots have all that is needed, so the frame's bytes are discarded.
 		f.e.keepLast(0)
 		if epoch == newSessionEpoch && len(f.slots) > 0 {
 			d.createSession(f, now)
@@ -47,6 +48,7 @@ func (d *fetchReader) openSession(f *fetchRequest) {
 		return
 	}
 	defer s.Unlock() // Continue has locked it.
+	// Parked partitions get no slots (fetchpark.go). That works only on the loop, and only for the connection that watches them.
 	if f.wide || !s.WatchedBy(f.e.conn.parking) {
 		s.WakeAll()
 	}
@@ -97,6 +99,7 @@ func (f *fetchRequest) takeActive(woken bool) {
 		i := len(f.slots) - 1
 		slot := &f.slots[i]
 		slot.known = p
+		// A woken partition continues the long poll, which fails if it began on the leader and this broker is now a follower.
 		slot.atLeader = woken && p.AtLeader
 		if f.usesIDs {
 			continue
@@ -112,7 +115,7 @@ func (f *fetchRequest) takeActive(woken bool) {
 	}
 }
 
-// createSession creates a session for f's partitions, if the cache has room.
+// createSession creates a session for f's partitions, if the cache has room. Otherwise f stays sessionless, which is no error.
 func (d *fetchReader) createSession(f *fetchRequest, now int64) {
 	s := d.server.sessions.Create(now, f.usesIDs, len(f.slots), f.e.conn.session.User())
 	if s == nil {
@@ -137,7 +140,8 @@ func (d *fetchReader) createSession(f *fetchRequest, now int64) {
 	f.sessionID = s.ID
 }
 
-// fillSlots creates a slot for each partition in the request. If a partition is listed twice, the last entry wins.
+// fillSlots creates a slot for each partition in the request. If a partition is listed twice, the last entry wins. Duplicates that
+// name an unknown or forbidden topic keep a slot each.
 func (d *fetchReader) fillSlots(f *fetchRequest, topics *wire.Reader) {
 	clear(d.seen)
 	if len(topics.Rest()) > loopEstimateMax { // Growing by append would leave several times as much garbage.
@@ -209,6 +213,7 @@ func (d *fetchReader) replaceSlot(f *fetchRequest, key fetchsession.Key, p fetch
 	return true
 }
 
+// addSlot appends a slot for a partition. If topics go by name, the caller must set the name's range.
 func (f *fetchRequest) addSlot(id model.TopicID, p fetchedPartition) {
 	if len(f.slots) < cap(f.slots) {
 		f.slots = f.slots[:len(f.slots)+1]

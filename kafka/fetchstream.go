@@ -44,6 +44,7 @@ type fetchStream struct {
 // that cannot tell, no piece would count as resident later, and all of the hole would be padding.
 func (f *fetchRequest) streams(s *fetchSlot) bool {
 	t := f.thresholds()
+	// A borrowed span is from the object store, and the response to an old version is converted as a whole.
 	if f.planned <= t.LoopReplyMax || f.wide || s.spanBytes < t.StreamSpanMin || s.span.Borrowed() || f.e.old != nil {
 		return false
 	}
@@ -79,7 +80,7 @@ func (f *fetchRequest) streamedBytes() (bytes int) {
 }
 
 // leaveHole reserves room in the response for the rest of the span of s. It estimates the size from the first consumed bytes of
-// the span, which took encoded bytes in the response.
+// the span, which took encoded bytes in the response. Large packed appends are measured instead. If nothing more fits, it leaves no hole.
 func (f *fetchRequest) leaveHole(c *fetchEncoder, s *fetchSlot, consumed, encoded int) {
 	room := min(s.maxBytes-s.recordBytes, f.maxBytes-f.bytes)
 	remaining := s.spanBytes - consumed
@@ -180,7 +181,8 @@ func (s *fetchSlot) lease(t *hotpath.Thresholds) bool {
 	return resident
 }
 
-// encode returns the next batches of s, or nil if they cannot be read without blocking.
+// encode returns the next batches of s and advances the hole's offset. It returns nil if they cannot be read or encoded on the
+// loop, or if the log may have changed. Next then pads the rest of the hole.
 func (t *fetchStream) encode(s *fetchSlot) *perf.Buffer {
 	l := t.request.loop
 	h := &s.hole

@@ -25,7 +25,8 @@ func (l *loop) mayPoll(f *fetchRequest) bool {
 	return len(f.slots) <= pollSlotsFree || l.pollSlots.Fits(f.e.conn.session.User(), len(f.slots))
 }
 
-// poll makes f wait until one of its partitions changes or it times out.
+// poll makes f wait until one of its partitions changes or it times out. It does not block: retryPoll continues f. The deadline is
+// set by the first call, and later ones keep it.
 func (l *loop) poll(f *fetchRequest) {
 	if f.deadline == 0 {
 		f.deadline = l.now() + int64(f.maxWait)
@@ -76,7 +77,7 @@ func (l *loop) poll(f *fetchRequest) {
 	l.armTimer()
 }
 
-// unpoll ends the wait of f.
+// unpoll ends the wait of f. The caller must attempt or free it next.
 func (l *loop) unpoll(f *fetchRequest) {
 	l.polls.Remove(&f.wait)
 	f.woken = false

@@ -111,7 +111,8 @@ func (l *loop) fetchWide(f *fetchRequest, hurried bool) {
 	})
 }
 
-// runWide builds the response on a worker, unless there is too little to send.
+// runWide builds the response on a worker, unless there is too little to send. It always posts f back to the loop, where a request
+// that has too little becomes a long poll. With hurried, any amount is enough. credit is the connection's limit for the response.
 func (f *fetchRequest) runWide(hurried bool, credit int) {
 	d := fetchReader{server: f.loop.server, lookup: new(f.loop.server.node.Lookup())}
 	if !f.opened {
@@ -136,11 +137,13 @@ func (f *fetchRequest) runWide(hurried bool, credit int) {
 	f.runOnWorker(work.Large) //path: encode: on a worker, for its width
 }
 
-// RunOnLoop sends the response that a worker built, or makes f wait.
+// RunOnLoop sends the response that a worker built, or makes f wait. It then resumes the requests and stalled fetches that have
+// waited for the worker.
 func (f *fetchRequest) RunOnLoop(*netio.Loop) {
 	l := f.loop
 	c := f.e.conn
 	c.fetching = false
+	// This cancels the timeout of watchWorker.
 	l.polls.Remove(&f.wait)
 	if f.wide {
 		c.alone--

@@ -70,7 +70,8 @@ func uvarintSize(v uint64) int {
 	return n
 }
 
-// appendRecords writes a records field of the given size, and takes ownership of the pieces.
+// appendRecords writes a records field of the given size, and takes ownership of the pieces. A piece without a buffer is a hole,
+// which is filled while the reply is sent (fetchstream.go).
 func (w *replyWriter) appendRecords(pool *perf.Pool, pieces []perf.Piece, bytes int) {
 	w.b = wire.AppendArrayLength(w.b, bytes, w.flexible)
 	for _, p := range pieces {
@@ -93,7 +94,8 @@ func (w *replyWriter) appendRecords(pool *perf.Pool, pieces []perf.Piece, bytes 
 	clear(pieces)
 }
 
-// spliceCopy copies records for which the reply's own buffer has no room.
+// spliceCopy copies records for which the reply's own buffer has no room. They go to w.copies, which is spliced in at the
+// reply's current end.
 func (w *replyWriter) spliceCopy(pool *perf.Pool, records []byte) {
 	last := len(w.splices) - 1
 	switch b := w.copies; {

@@ -20,7 +20,8 @@ const (
 var errNotReplicated = fmt.Errorf("the leader has the records, but an in-sync replica did not confirm them in time: %w",
 	context.DeadlineExceeded)
 
-// submitted answers a request whose appends were all handed to their shards, or lets it wait for them.
+// submitted answers a request whose appends were all handed to their shards, or lets it wait for them. In a cluster it schedules
+// review, which enforces the request's timeout.
 func (l *loop) submitted(p *produceRequest) {
 	if p.pending == 0 {
 		l.produced(p)
@@ -47,7 +48,8 @@ func (l *loop) scheduleReview(p *produceRequest, now int64) {
 }
 
 // review fails the appends that should stop waiting for replication; their results arrive through Appended. The timeout of
-// appends that wait for the disk is enforced by node/health, also on a single broker.
+// appends that wait for the disk is enforced by node/health, also on a single broker. review always schedules itself again, until
+// produced removes the wait.
 func (l *loop) review(p *produceRequest, now int64) {
 	c := p.e.conn
 	givesUp := now >= p.deadline || c.net.Closed() || c.draining
@@ -56,6 +58,7 @@ func (l *loop) review(p *produceRequest, now int64) {
 	written := true
 	for i := range p.slots {
 		s := &p.slots[i]
+		// A slot has a shard only while its append is in progress.
 		if s.shard == nil {
 			continue
 		}
@@ -71,6 +74,7 @@ func (l *loop) review(p *produceRequest, now int64) {
 		// The records are in the log now, so release their memory. Otherwise one unresponsive follower could stop all reading
 		// of requests.
 		p.released = true
+		// This frees the frame. Only the slots and names are charged from here on.
 		p.e.forget()
 		p.e.Charge(int64(len(p.slots)*producedPartitionBytes + len(p.names)))
 	}

@@ -60,7 +60,8 @@ func newProducer(s *Server, l *loop) *producer {
 	return c
 }
 
-// walk appends the rest of p. It returns false if p has to leave the loop.
+// walk appends the rest of p, and discards the frame as far as it has got. It returns false if it stops at a partition that needs a
+// worker of some class, the transaction coordinator or a newer cluster state. The next walk continues there.
 func (c *producer) walk(p *produceRequest) bool {
 	for {
 		for ; p.partitionsLeft > 0; p.partitionsLeft-- {
@@ -101,7 +102,7 @@ func (c *producer) topic(p *produceRequest) {
 }
 
 // partition appends the batch of one partition. It returns false without appending if the batch is too much work for a loop, or
-// needs a newer cluster state or the transaction coordinator.
+// needs a newer cluster state or the transaction coordinator. Otherwise it adds the partition's slot to p, also for a refused batch.
 func (c *producer) partition(p *produceRequest) bool {
 	s := produceSlot{partition: p.rest.Int32(), code: p.refusal, baseOffset: -1, appendTime: -1, logStart: -1}
 	records, _ := p.rest.NullableBytes()
@@ -113,6 +114,7 @@ func (c *producer) partition(p *produceRequest) bool {
 	}
 
 	t := &p.topics[len(p.topics)-1]
+	// If an idempotent producer's first batch was refused, those behind it are refused too, or its retry would be out of order.
 	firstBatches := &p.e.conn.first
 	if firstBatches.refused != nil && s.code == errcode.None {
 		s.code = firstBatches.refusal(p.ref(t), s.partition, records, p.e.Received)
@@ -146,7 +148,7 @@ func (c *producer) partition(p *produceRequest) bool {
 }
 
 // append checks one batch and hands it to its shard, or records its refusal in s. It returns false if the batch must be tried again
-// on a worker, or after the transaction coordinator has answered.
+// on a worker, or after the transaction coordinator has answered. The result of an accepted batch arrives later, through p.Appended.
 func (c *producer) append(p *produceRequest, s *produceSlot, to node.Partition, records []byte) bool {
 	a := c.newAppend(p)
 	a.Owner = p
@@ -158,6 +160,7 @@ func (c *producer) append(p *produceRequest, s *produceSlot, to node.Partition, 
 	a.RequireHighWatermark = p.acks == acksAll || (p.acks == acksLeader && c.server.node.CutOff())
 
 	err := c.submit(p, s, to, records, a)
+	// The batch needs a new producer state while there are very many. noteCrowding reports the client.
 	if a.Crowds {
 		p.crowding++
 	}
@@ -175,6 +178,7 @@ func (c *producer) append(p *produceRequest, s *produceSlot, to node.Partition, 
 	if c.loop != nil {
 		c.loop.freeAppend(a)
 	}
+	// The batch would open a transaction in the shard, so the coordinator must be asked first (producetxn.go).
 	p.enrols = err == engine.ErrNotEnrolled
 	if p.enrols || err == errNotOnLoop {
 		return false
@@ -200,7 +204,8 @@ func (c *producer) newAppend(p *produceRequest) *engine.Append {
 	return &engine.Append{Loop: p.e.conn.loop.inbox.Index, ExpectedEpoch: -1}
 }
 
-// submit decodes a batch into its shard. The decoder is open only within the call.
+// submit validates a batch and decodes it into its shard, without waiting for the write. It returns errNotOnLoop or engine.ErrNotEnrolled
+// if the batch is to be tried again, and any other error to refuse it. The decoder is open only within the call.
 func (c *producer) submit(p *produceRequest, s *produceSlot, to node.Partition, records []byte, a *engine.Append) error {
 	shard := to.Shard
 	config := to.Config
@@ -210,6 +215,7 @@ func (c *producer) submit(p *produceRequest, s *produceSlot, to node.Partition, 
 	if to.UnderMinISR && a.RequireHighWatermark {
 		return node.ErrUnderMinISR
 	}
+	// A shard is occupied while a worker submits to it, and a loop must not wait for that.
 	if c.loop != nil && (p.work+int64(len(records)) > c.server.thresholds.LoopWorkMax || shard.Occupied()) {
 		return errNotOnLoop
 	}
@@ -244,6 +250,7 @@ func (c *producer) submit(p *produceRequest, s *produceSlot, to node.Partition, 
 	if decoded.Bytes > c.server.node.Config.ProduceDecodedBytesMax {
 		c.limits.PlainBytesMax = decoded.Bytes
 	}
+	// The topic may store batches compressed, and the feature level says that all nodes can read those.
 	if config.Keep > topicconfig.KeepNever && c.server.node.Image().Level >= cluster.LevelPacked {
 		c.limits.Pack = packed.Stored(config, to.Topic.Name, batch.Codec())
 		c.limits.BatchBytesMax = config.MessageBytesMax
@@ -282,7 +289,8 @@ func (c *producer) submit(p *produceRequest, s *produceSlot, to node.Partition, 
 }
 
 // open opens and prepares the decoder on c.batch and counts the work. It returns errNotOnLoop if the batch is too much work for a
-// loop, or expands too much for a worker of class work.Busy.
+// loop, or expands too much for a worker of class work.Busy. In the latter case it sets p.demoted, which moves the request to
+// work.Expanding.
 func (c *producer) open(p *produceRequest, s *produceSlot) error {
 	batch := &c.batch
 	limits := &c.limits
@@ -368,7 +376,8 @@ func (c *producer) charge(bytes int64) bool {
 }
 
 // claimOverdraft lets a batch exceed the memory budget if it is within the topic's limits but, together with its frame, would
-// barely fit even an empty budget, so that a retry would fail again. Only one batch of one request may do so at a time.
+// barely fit even an empty budget, so that a retry would fail again. Only one batch of one request may do so at a time. Only a
+// worker gets the overdraft.
 func (c *producer) claimOverdraft(bytes int64) bool {
 	e := c.charging
 	budget := c.server.node.Config.QueuedRequestBytesMax

@@ -65,6 +65,7 @@ func producerOf(topic node.TopicRef, partition int32, batch []byte) (key produce
 func (f *firstBatches) note(topic node.TopicRef, s *produceSlot, batch []byte) {
 	key, sequence := producerOf(topic, s.partition, batch)
 	transient := mayBeStale(s.code) || s.code == errcode.NotEnoughReplicas
+	// A producer that was refused for lack of memory is unknown to the shard, so any batch of it counts as its first.
 	first := s.crowdedOut || (sequence == 0 && transient)
 	if !first || len(f.refused) >= firstBatchesMax {
 		return
@@ -77,7 +78,8 @@ func (f *firstBatches) note(topic node.TopicRef, s *produceSlot, batch []byte) {
 	f.refused[key] = refusedBatch{code: s.code, sequence: sequence, until: f.until}
 }
 
-// refusal returns the code for a batch that would overtake a refused first one, or None.
+// refusal returns the code for a batch that would overtake a refused first one, or None. It forgets the refusal when that has
+// expired or the producer sends its first batch again.
 func (f *firstBatches) refusal(topic node.TopicRef, partition int32, batch []byte, received time.Time) int16 {
 	if received.After(f.until) {
 		f.refused = nil

@@ -64,7 +64,7 @@ func (c *producer) listBadRecords(p *produceRequest, s *produceSlot, err error) 
 }
 
 // admitRecordErrors returns how many of count bad records may be listed and how many may have a message, and charges
-// their memory to the request.
+// their memory to the request. It allows just one, uncharged, if memory is short or the version, below 8, has no such list.
 func (p *produceRequest) admitRecordErrors(count int) (listed, explained int) {
 	listed = max(min(count, recordErrorsMax-p.recordErrors), 1)
 	explained = max(min(listed, recordMessagesMax-p.recordErrors), 1)
@@ -93,6 +93,7 @@ func (r *recordErrors) wireBytes() int {
 	return bytes
 }
 
+// append encodes the record errors of one partition of a response. r may be nil.
 func (r *recordErrors) append(b []byte, flexible bool) []byte {
 	if r == nil {
 		return wire.AppendArrayLength(b, 0, flexible)

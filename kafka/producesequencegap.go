@@ -23,6 +23,7 @@ func (l *loop) startGapCheck(p *produceRequest) bool {
 		return false
 	}
 
+	// The catch-up is a Raft read barrier. The check returns to the loop whether or not it passes.
 	for range p.doubtfulGaps { // One check covers all gaps.
 		check := &gapCheck{p: p, began: time.Now()}
 		l.server.metadataCatchUp.then(func() { l.net.Post(check) })

@@ -67,7 +67,8 @@ func (c *producer) prepareTransactional(p *produceRequest, to node.Partition, a 
 	return nil
 }
 
-// enrol asks the coordinator about p's remaining partitions. It runs on its own goroutine while p is away from the loop.
+// enrol asks the coordinator about p's remaining partitions. It runs on its own goroutine while p is away from the loop. It leaves
+// a ticket and a code for each in p.enrolments, and always posts p back to the loop, which appends or refuses the batches.
 func (p *produceRequest) enrol() {
 	s := p.e.conn.loop.server
 	defer p.e.conn.loop.net.Post(p)
@@ -124,7 +125,8 @@ func (s *Server) awaitDeposed(ctx context.Context, ids []model.ShardID) {
 	}
 }
 
-// drawTickets adds the partitions of the remaining transactional batches to q, and reports whether all are of one producer.
+// drawTickets adds the partitions of the remaining transactional batches to q, and reports whether all are of one producer. It
+// stores their tickets in p.enrolments. It skips partitions that cannot be written, which get their errors when they are appended.
 func (p *produceRequest) drawTickets(q *txn.Enrolment) (oneProducer bool) {
 	n := p.e.conn.loop.server.node
 	rest := p.rest // A copy, since the batches are still to be appended.
@@ -156,6 +158,7 @@ func (p *produceRequest) drawTickets(q *txn.Enrolment) (oneProducer bool) {
 			q.Partitions = append(q.Partitions, to.Shard.ID())
 
 			e := &enrolment{ticket: to.Shard.Ticket()}
+			// A KIP-890 producer that the shard does not know must begin with sequence 0.
 			e.ticket.FromZero = !q.VerifyOnly
 			p.enrolments[to.Shard.ID()] = e
 

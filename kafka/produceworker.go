@@ -8,7 +8,9 @@ import (
 	"millrace/node/work"
 )
 
-// leave hands the rest of p to a worker, or makes p wait for the cluster state or the transaction coordinator.
+// leave hands the rest of p to a worker, or makes p wait for the cluster state or the transaction coordinator. Each way ends in
+// RunOnLoop. p.catchesUp asks for the cluster state, p.enrols for the coordinator, and p.expands for the workers that take batches
+// with a very high compression ratio.
 func (l *loop) leave(p *produceRequest) {
 	e := p.e
 	parsed := len(e.body) - len(p.rest.Rest())
@@ -48,7 +50,8 @@ func (p *produceRequest) runOnWorker() {
 	l.net.Post(p)
 }
 
-// RunOnLoop takes p back after leave.
+// RunOnLoop takes p back after leave. It records the appends that have finished meanwhile, continues p, and starts the connection's
+// requests that may now run.
 func (p *produceRequest) RunOnLoop(*netio.Loop) {
 	c := p.e.conn
 	p.away = false
@@ -65,6 +68,7 @@ func (p *produceRequest) RunOnLoop(*netio.Loop) {
 
 	switch {
 	case p.demoted:
+		// A batch decompresses to more than a worker of class work.Busy allows.
 		p.demoted = false
 		p.expands = true
 		c.loop.leave(p)

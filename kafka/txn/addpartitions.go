@@ -24,7 +24,8 @@ type Enrolment struct {
 }
 
 // Enrol answers once the enrolment is applied. accepted, if not nil, is called as soon as the enrolment is accepted. Changes
-// that it emits are applied before the answer, and before any commit or abort.
+// that it emits are applied before the answer, and before any commit or abort. If the markers of the last transaction are still
+// being written, a request that adds participants waits for them and is then repeated.
 func (c *Coordinator) Enrol(now Now, q Enrolment, accepted func(), done func(Result)) {
 	c.now = now
 	e := c.find(q.ID)
@@ -32,6 +33,7 @@ func (c *Coordinator) Enrol(now Now, q Enrolment, accepted func(), done func(Res
 		c.reply(done, Result{Code: code})
 		return
 	}
+	// The epoch above EpochMax is reserved for the marker that fences a producer.
 	if q.Producer != e.Producer || e.Producer.Epoch > EpochMax {
 		c.reply(done, Result{Code: kerr.ProducerFenced.Code})
 		return
@@ -57,6 +59,7 @@ func (c *Coordinator) Enrol(now Now, q Enrolment, accepted func(), done func(Res
 	case len(e.partitions)+len(change.Partitions) > partitionsMax || len(e.groups)+len(change.Groups) > groupsMax:
 		r.Code = kerr.TransactionAbortable.Code
 	default:
+		// The request adds no id. admit may evict idle ids other than e to make room.
 		admitted := c.admit(0, change.participantBytes(), wholeBudgetPercent, e)
 		if admitted {
 			c.addParticipants(e, change)

@@ -85,7 +85,8 @@ func (c *Coordinator) admit(ids int, bytes, percent int64, keep *entry) bool {
 }
 
 // makeRoom evicts the longest idle ids until the given ids and bytes fit into a percentage of the budget, and reports whether they do.
-// Ids that never ran a transaction go first. Ids that are in use, unfinished transactions and keep are never evicted.
+// Ids that never ran a transaction go first. Ids that are in use, unfinished transactions and keep are never evicted. One call
+// evicts at most deletionsMax, and they stay deleted even if it returns false.
 func (c *Coordinator) makeRoom(ids int, bytes, percent int64, keep *entry) bool {
 	full := func() bool { return c.exceeds(ids, bytes, percent) }
 	if !full() {
@@ -109,7 +110,7 @@ func (c *Coordinator) makeRoom(ids int, bytes, percent int64, keep *entry) bool 
 }
 
 // forget deletes ids from each list of byUse, the longest idle first, until due returns false. It skips keep and unfinished
-// transactions, and calls deleted for the others.
+// transactions, and calls deleted for the others. It stops after deletionsMax ids.
 func (c *Coordinator) forget(keep *entry, due func(*entry) bool, deleted func(*entry)) {
 	deletions := 0
 	for i := range c.byUse {

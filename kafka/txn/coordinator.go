@@ -192,6 +192,7 @@ func (c *Coordinator) apply(change *Change) *entry {
 
 	e.Apply(change)
 	e.unsaved = false
+	// Judge compares this start time with that of a hanging transaction.
 	if e.Phase != Empty && e.Phase != Ongoing {
 		e.decidedStarted = e.Started
 	}

@@ -13,7 +13,8 @@ type End struct {
 	SpareID  int64 // A producer ID that is not in use; needed once the epoch reaches EpochMax.
 }
 
-// End commits or aborts an open transaction, or recognises a retry of such a request.
+// End commits or aborts an open transaction, or recognises a retry of such a request. If an earlier decision still lacks markers,
+// the request waits for them and is then repeated.
 func (c *Coordinator) End(now Now, q End, done func(Result)) {
 	c.now = now
 	e := c.find(q.ID)
@@ -26,6 +27,7 @@ func (c *Coordinator) End(now Now, q End, done func(Result)) {
 		return
 	}
 
+	// The epoch above EpochMax is reserved for the marker that fences a producer.
 	current := q.Producer == e.Producer && e.Producer.Epoch <= EpochMax
 	if current && e.Phase == Ongoing {
 		c.decideAndReply(e, q, done)
@@ -60,6 +62,7 @@ func (c *Coordinator) End(now Now, q End, done func(Result)) {
 		r = Result{Producer: next.Producer, Logged: true}
 
 	case current || (mayBeRetry && !e.Forced):
+		// There is nothing to end, or the producer itself has ended the transaction the other way.
 		r.Code = kerr.InvalidTxnState.Code
 
 	default:
@@ -91,6 +94,7 @@ func (c *Coordinator) decideAndReply(e *entry, q End, done func(Result)) {
 		next.Phase = PrepareAbort
 		c.ends.Abort++
 	}
+	// Previous lets End recognise a retry, which still carries the old epoch.
 	if q.Raises {
 		next.Marker.Epoch++
 		next.Producer = bump(e.Producer, q.SpareID)
@@ -134,7 +138,7 @@ func (c *Coordinator) decide(next Record, applied, lost func()) {
 	c.log.Settle(proceed, lost) //rule: markers follow the decision; off: { proceed() }
 }
 
-// writeMarkers starts writing the markers of a decided transaction, and completes it once all are written.
+// writeMarkers starts writing the markers of a decided transaction, and completes it once all are written. It does not block.
 func (c *Coordinator) writeMarkers(e *entry) {
 	m := Markers{
 		Producer:   e.Marker,
@@ -152,7 +156,8 @@ func (c *Coordinator) writeMarkers(e *entry) {
 }
 
 // complete ends a transaction in memory, and resumes the requests that have waited for its markers. The store need not know at once:
-// a new coordinator would only write the markers again.
+// a new coordinator would only write the markers again. checkDeadlines records the completion after completionDelay, unless another
+// change of the id comes first.
 func (c *Coordinator) complete(e *entry, commit bool) {
 	next := e.Record
 	next.Phase = completion(commit)

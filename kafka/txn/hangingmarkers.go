@@ -23,7 +23,7 @@ func (c *Coordinator) Judge(suspects []Suspect, done func([]*Markers, Result)) {
 	c.reply(func(r Result) { done(verdicts, r) }, Result{})
 }
 
-// judge returns the verdict for one suspect. e may be nil.
+// judge returns the marker that ends a suspect, or nil to leave it open. e is nil if no transactional id has the suspect's producer ID.
 func (e *entry) judge(s Suspect) *Markers {
 	fence := &Markers{Producer: Producer{ID: s.Producer.ID, Epoch: s.Producer.Epoch + 1}, Raises: true}
 	if e == nil {

@@ -18,7 +18,8 @@ type Init struct {
 	SpareID  int64    // A producer ID that is not in use.
 }
 
-// Init aborts an open transaction, waits for its markers, and bumps the epoch. A retry does not bump it again.
+// Init aborts an open transaction, waits for its markers, and bumps the epoch. A retry does not bump it again. It creates an
+// unknown id, and answers PRODUCER_FENCED if the request names an outdated producer.
 func (c *Coordinator) Init(now Now, q Init, done func(Result)) {
 	c.now = now
 	e := c.find(q.ID)
@@ -69,7 +70,8 @@ func (c *Coordinator) Init(now Now, q Init, done func(Result)) {
 	c.reply(done, Result{Producer: next.Producer, Logged: true})
 }
 
-// initNewID creates a transactional id, if the budget has room for it.
+// initNewID creates a transactional id, if the budget has room for it. It may evict idle ids for that. Without room the answer is
+// COORDINATOR_NOT_AVAILABLE, which clients retry.
 func (c *Coordinator) initNewID(q Init, done func(Result)) {
 	record := Record{
 		ID:       q.ID,

@@ -68,7 +68,8 @@ func (c *Coordinator) load(s *State) *entry {
 	return c.apply(new(s.Whole()))
 }
 
-// loadSlice loads the most recently used of the remaining ids, and puts them in front of all that were used later.
+// loadSlice loads the most recently used of the remaining ids, and puts them in front of all that were used later. The front of a
+// list of Coordinator.byUse is evicted first.
 func (c *Coordinator) loadSlice() {
 	b := &c.backlog
 	rest := max(len(b.states)-sliceIDsMax, 0)

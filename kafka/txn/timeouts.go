@@ -39,7 +39,8 @@ func (c *Coordinator) Deadline() (at time.Duration, ok bool) {
 	return c.ticked + 10*tickInterval, len(c.ids) > 0
 }
 
-// Tick aborts transactions that have timed out, ends waits, records completions and forgets ids that have expired or do not fit.
+// Tick aborts transactions that have timed out, ends waits, records completions and forgets ids that have expired or do not fit. A
+// new coordinator also loads its stored ids here, a slice at a time. All else happens at most once per tickInterval.
 func (c *Coordinator) Tick(now Now) {
 	c.now = now
 	if c.loading() && now.Monotonic >= c.backlog.due {
@@ -67,6 +68,7 @@ func (c *Coordinator) checkDeadlines(e *entry) {
 	now := c.now.Monotonic
 	switch {
 	case e.Phase.Decided():
+		// The markers are retried without a deadline. Only the requests that wait for them time out.
 		e.waiting = slices.DeleteFunc(e.waiting, func(w waiter) bool {
 			late := now >= w.until
 			if late {
@@ -83,6 +85,7 @@ func (c *Coordinator) checkDeadlines(e *entry) {
 	case e.Phase == Ongoing:
 		if now >= e.deadline {
 			c.ends.Timeout++
+			// The producer is fenced, but may continue after an Init or an abort.
 			c.forceAbort(e, e.Producer, "it exceeded the producer's transaction.timeout.ms")
 		}
 
