@@ -8,7 +8,8 @@ import (
 )
 
 // Check returns the damage that the directory has, an fs.ErrPermission if it may not be read, or nil. It neither locks nor changes the
-// directory, and leaves o.Machines unfit for further use. While a broker writes there, it may report damage that a second call does not.
+// directory, and leaves o.Machines unfit for further use. While a broker writes there, it may report damage that a second call does
+// not. It opens an in-memory clone. A missing directory, and any other failure to open it, count as no damage.
 func Check(ctx context.Context, o Options) error {
 	o.prepareOffline()
 	if _, err := o.FS.Stat(o.Dir); errors.Is(err, fs.ErrNotExist) {

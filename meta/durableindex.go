@@ -33,7 +33,8 @@ type durable struct {
 	failing bool // whether the last write has failed
 }
 
-// openDurable opens a directory's durableName file and returns the index recorded in it, or 0 if there is none.
+// openDurable opens a directory's durableName file and returns the index recorded in it, or 0 if there is none. It creates a
+// missing file. One that is damaged or of another cluster counts as 0 too.
 func openDurable(o *Options, clusterID string) (*durable, uint64, error) {
 	path := o.FS.PathJoin(o.Dir, durableName)
 	f, err := o.FS.OpenReadWrite(path, vfs.WriteCategoryUnspecified)
@@ -87,7 +88,8 @@ func (d *durable) set(index uint64) error {
 	return nil
 }
 
-// lower durably reduces the recorded index. It must be called before the entries after index are removed.
+// lower durably reduces the recorded index. It must be called before the entries after index are removed. After a failed write that
+// set has only logged, it returns nil and the index is not lowered.
 func (d *durable) lower(index uint64) error {
 	if err := d.set(index); err != nil {
 		return err
@@ -107,7 +109,8 @@ func (d *durable) close() error {
 	return f.Close()
 }
 
-// checkEnd refuses a log that ends before an entry that was durable.
+// checkEnd refuses a log that ends before an entry that was durable. last is the log's last index, and promised the durable one.
+// The files are read only to name the place of the damage.
 func checkEnd(o *Options, last, promised uint64) error {
 	if last >= promised {
 		return nil
@@ -129,7 +132,8 @@ func checkEnd(o *Options, last, promised uint64) error {
 	return fmt.Errorf("%w: changes %d to %d were acknowledged and are gone from %s: %s", ErrDamaged, last+1, promised, o.Dir, place)
 }
 
-// checkNew refuses to initialize an empty directory if there is evidence that it was in use before.
+// checkNew refuses to initialize an empty directory if there is evidence that it was in use before. The evidence is a durable
+// index, or the state copy beside the directory.
 func checkNew(o *Options) error {
 	witness := o.FS.PathJoin(o.Dir, durableName)
 	if info, err := o.FS.Stat(witness); err != nil || info.Size() == 0 {
@@ -139,6 +143,7 @@ func checkNew(o *Options) error {
 			return nil
 		}
 
+		// anyNode is set by offline tools, which open a member's directory without its cluster.
 		wasMember := saved.id.member != 0
 		if o.Cluster != nil || (wasMember && o.anyNode) {
 			return nil // A member gets the state back from its cluster.

@@ -35,7 +35,8 @@ type election struct {
 }
 
 // MemberDown reports that a member's process is gone, for example because its port refuses connections. If it was the leader, an
-// election begins at once. A wrong report is harmless: voters that still hear the leader ignore the campaign.
+// election begins at once. A wrong report is harmless: voters that still hear the leader ignore the campaign. It only queues the
+// report for the loop.
 func (n *Node) MemberDown(ctx context.Context, id uint64) {
 	_ = n.post(ctx, func(l *loop) {
 		l.election.down[id] = time.Now()
@@ -97,6 +98,7 @@ func (l *loop) challengeSlowLeader(status raft.BasicStatus) {
 		return
 	}
 
+	// Waiting returns an error while this node's log cannot be written.
 	canLead := slices.Contains(l.conf.Voters, l.self()) && l.node.Waiting() == nil
 	if canLead {
 		e.nextChallenge = l.ticks + electionTicks/2 + rand.Int64N(electionTicks/2)
@@ -106,7 +108,7 @@ func (l *loop) challengeSlowLeader(status raft.BasicStatus) {
 }
 
 // applyCommitted prepares this node for taking over, and reports whether it could. Raft does not campaign while a change of the
-// voters waits to be applied, and the leader would then take no proposal for an election timeout.
+// voters waits to be applied, and the leader would then take no proposal for an election timeout. An error while applying fails the node.
 func (l *loop) applyCommitted() bool {
 	if l.applied >= l.raft.BasicStatus().GetCommit() {
 		return true

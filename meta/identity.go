@@ -50,6 +50,7 @@ func (id identity) append(dst []byte) []byte {
 	return append(dst, id.clusterID...)
 }
 
+// parseIdentity decodes what identity.append wrote.
 func parseIdentity(src []byte) (identity, error) {
 	// The bytes that precede the cluster ID, which is never empty.
 	const (
@@ -73,7 +74,8 @@ func parseIdentity(src []byte) (identity, error) {
 	return id, nil
 }
 
-// check returns ErrIdentity if the stored identity does not match the options.
+// check returns ErrIdentity if the stored identity does not match the options. Offline tools set o.anyNode, which lets them open a
+// member's directory without its cluster.
 func (id identity) check(o *Options) error {
 	if id.member != 0 && o.Cluster == nil && !o.anyNode {
 		return fmt.Errorf("%w: %s belongs to node %d of cluster %s, which cannot run alone; "+

@@ -55,7 +55,8 @@ func (n *Node) IsLeader() bool { return n.view.Load().leadingIn != 0 }
 // that no change is missed.
 func (n *Node) LeadershipChanged() <-chan struct{} { return n.view.Load().changed }
 
-// publish sets what Leader and Leading return. A node that has failed or resigned names no leader. Any goroutine may call it.
+// publish sets what Leader and Leading return. A node that has failed or resigned names no leader. Any goroutine may call it. A
+// change wakes those who wait on LeadershipChanged.
 func (n *Node) publish(now leadership) {
 	n.viewMu.Lock()
 	defer n.viewMu.Unlock()
@@ -139,7 +140,8 @@ func (l *loop) govern() {
 	o.mark = l.applied
 }
 
-// maintainGroup hands the leadership over if this node should not keep it, and otherwise looks after the voters and the audits.
+// maintainGroup hands the leadership over if this node should not keep it, and otherwise looks after the voters and the audits. It
+// should not if it is being removed, or if its log cannot be written.
 func (l *loop) maintainGroup() {
 	if self := l.roster.find(l.self()); self != nil && self.Leaving {
 		transferring := l.handOver()
@@ -169,7 +171,7 @@ func (l *loop) enterTerm(term uint64) {
 }
 
 // watchDisk makes a leader resign if a write hangs long enough for the others to have elected a new leader. The caller must
-// call the returned function when the write completes.
+// call the returned function when the write completes. It does nothing for a follower or an only voter.
 func (l *loop) watchDisk() (end func() bool) {
 	n := l.node
 	term, leads := n.Leading()

@@ -10,7 +10,7 @@ import (
 )
 
 // TransferLeadership hands the leadership to another voter and waits until one leads. It does nothing on a follower, or if no other
-// voter is alive.
+// voter is alive. It polls, and starts a failed transfer again, until ctx ends.
 func (n *Node) TransferLeadership(ctx context.Context) error {
 	for begun := false; ; begun = true {
 		waits := make(chan bool, 1)
@@ -37,7 +37,8 @@ func (l *loop) awaitsHeir() bool {
 	return l.raft.BasicStatus().Lead == raft.None && l.alive(l.office.heir)
 }
 
-// handOver starts a leadership transfer and reports whether one is in progress.
+// handOver starts a leadership transfer and reports whether one is in progress. It returns false on a follower, and if no other
+// voter is alive and staying.
 func (l *loop) handOver() bool {
 	status := l.raft.BasicStatus()
 	if status.LeadTransferee != raft.None {

@@ -7,7 +7,8 @@ import (
 	"go.etcd.io/raft/v3"
 )
 
-// compact begins a snapshot when the log is long enough.
+// compact begins a snapshot when the log is long enough. That is at SnapshotEntries or SnapshotBytes, and at half the size of the last
+// snapshot, so that a large state is not rewritten too often. The snapshot is written in the background, and dropEntries follows it.
 func (l *loop) compact() error {
 	o := &l.node.options
 	m := &l.node.metrics
@@ -22,6 +23,7 @@ func (l *loop) compact() error {
 	}
 
 	// The stored commit index must not be before the snapshot.
+	// A write without entries stores the hard state.
 	if err := l.write(nil); err != nil {
 		return err
 	}
@@ -29,7 +31,8 @@ func (l *loop) compact() error {
 	return nil
 }
 
-// dropEntries frees the entries that a save has replaced.
+// dropEntries frees the entries in memory that a save has replaced. It does nothing unless the save has stored a snapshot. In a
+// cluster it keeps up to entriesKept, so that a follower that is slightly behind needs no snapshot.
 func (l *loop) dropEntries(s *save) error {
 	if s.stored == 0 {
 		return nil

@@ -65,7 +65,8 @@ type loop struct {
 	serving       bool  // Startup has finished.
 }
 
-// run opens the store, serves proposals and closes the store.
+// run opens the store, serves proposals and closes the store. It sends the result of opening to opened, and returns only after
+// Close, even if the node fails.
 func (n *Node) run(opened chan<- error) {
 	defer close(n.done)
 	l := &loop{
@@ -175,7 +176,8 @@ func (l *loop) serve() error {
 	}
 }
 
-// round handles all pending events and proposals together, so that they share one write and one fsync.
+// round handles all pending events and proposals together, so that they share one write and one fsync. It ends after about
+// stepBytes of applied entries, and may begin a snapshot.
 func (l *loop) round() error {
 	for range len(l.node.events) {
 		event := <-l.node.events
@@ -227,7 +229,7 @@ func (l *loop) tick() {
 }
 
 // drive processes Raft's Ready until there is none left or the step is full: it writes the log, sends messages and applies
-// committed entries.
+// committed entries. A step has no limit during startup.
 func (l *loop) drive() error {
 	for l.raft.HasReady() && (!l.serving || l.stepApplied < stepBytes) {
 		ready := l.raft.Ready()
@@ -250,6 +252,7 @@ func (l *loop) drive() error {
 		for _, e := range ready.CommittedEntries {
 			l.stepApplied += len(e.Data) + payloadHeaderBytes
 			if err := l.apply(e); err != nil {
+				// The error names the entry, which an operator may skip if no other member can have applied it.
 				return &entryError{index: e.GetIndex(), soleVoter: l.soleVoter() && len(l.conf.Learners) == 0, err: err}
 			}
 		}
@@ -281,7 +284,8 @@ func (l *loop) persist(ready *raft.Ready) error {
 	return l.write(ready.Entries)
 }
 
-// write appends entries to the log, together with the latest hard state.
+// write appends entries to the log, together with the latest hard state. It blocks, and a leader resigns if it hangs. It fails if
+// the directory has been deleted.
 func (l *loop) write(entries []*raftpb.Entry) error {
 	done := l.watchDisk()
 	defer done()
@@ -323,7 +327,8 @@ func (l *loop) setApplied(index, term uint64) {
 	l.node.metrics.Applied.Store(int64(index))
 }
 
-// apply carries out one committed entry, and answers its proposal if that was made on this node.
+// apply carries out one committed entry, and answers its proposal if that was made on this node. An error means that the entry
+// cannot be applied, and fails the node. A refused command is an ordinary result.
 func (l *loop) apply(e *raftpb.Entry) error {
 	l.setApplied(e.GetIndex(), e.GetTerm())
 	if changesMembers(e) {

@@ -36,7 +36,8 @@ const (
 )
 
 // Deliver takes ownership of a message from another member. It blocks while the node is busy. An error means that the message
-// is malformed, the node has stopped, or ctx is done.
+// is malformed, the node has stopped, or ctx is done. It returns once the message is queued or, for a snapshot that is ahead of
+// this node, installed or ignored.
 func (n *Node) Deliver(ctx context.Context, from uint64, message []byte) error {
 	var event func(*loop)
 	var err error
@@ -100,11 +101,13 @@ func parseMessage(from uint64, message []byte) (func(*loop), error) {
 	return func(*loop) {}, nil // Ignore kinds added by a newer version.
 }
 
-// step passes a message to Raft, unless it is one that must be dropped.
+// step passes a message to Raft, unless it is one that must be dropped. It fails the node if the message shows that this node's
+// log, or that of the others, has gone back in time.
 func (l *loop) step(from uint64, m *raftpb.Message) {
 	if m.GetTo() != l.self() {
 		return
 	}
+	// A starting member may have lost entries, so it first helps to elect only a log that is as long as every voter's.
 	drop := l.withholds(from, m) //rule: a damaged Raft log elects no shorter one; off: false
 	if drop {
 		return
@@ -117,6 +120,7 @@ func (l *loop) step(from uint64, m *raftpb.Message) {
 		if len(m.Entries) != 1 || l.unsureOfCommit() {
 			return
 		}
+		// A deferred request is answered by the next shared barrier.
 		drop = l.deferRead(m)
 	case raftpb.MsgTimeoutNow:
 		if l.node.Waiting() != nil {
@@ -124,6 +128,7 @@ func (l *loop) step(from uint64, m *raftpb.Message) {
 		}
 		drop = !l.applyCommitted()
 	case raftpb.MsgPreVote:
+		// Of two early candidates with equal logs, the one with the lower id ignores the other.
 		drop = l.outranks(from, m)
 		if l.leaderSlow() {
 			_ = l.raft.ForgetLeader() // Raft ignores a pre-vote while it hears from a leader.
@@ -150,6 +155,8 @@ func (l *loop) step(from uint64, m *raftpb.Message) {
 	}
 }
 
+// sendRaft hands Raft's messages to the transport, without blocking. Learners get heartbeats only in a round with a tick. It then
+// drops the states that were frozen for the snapshots among the messages.
 func (l *loop) sendRaft(messages []*raftpb.Message) {
 	if !l.clustered() {
 		return

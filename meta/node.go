@@ -145,6 +145,7 @@ func (n *Node) ProposeIn(ctx context.Context, term uint64, machine uint8, comman
 // reads it before loading its state.
 func (n *Node) Term() uint64 { return n.term.Load() }
 
+// propose queues p for the loop and waits for its answer. It blocks while the queue is full.
 func (n *Node) propose(ctx context.Context, p *proposal) ([]byte, error) {
 	if len(p.command) > CommandBytesMax {
 		return nil, fmt.Errorf("propose %d bytes: %w (%d at most)", len(p.command), ErrTooLarge, CommandBytesMax)
@@ -172,7 +173,8 @@ func (n *Node) propose(ctx context.Context, p *proposal) ([]byte, error) {
 	return n.await(ctx, p)
 }
 
-// await waits for a proposal's answer. It watches the leadership itself, since the loop may hang in a write.
+// await waits for a proposal's answer. It watches the leadership itself, since the loop may hang in a write. Only a proposal of
+// ProposeIn fails when the leadership is lost. Giving up does not withdraw a command that is in the log.
 func (n *Node) await(ctx context.Context, p *proposal) (result []byte, err error) {
 	for err == nil {
 		var changed <-chan struct{}

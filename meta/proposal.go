@@ -22,7 +22,7 @@ type origin struct {
 	appended map[uint64]struct{}
 }
 
-// take accepts p and the proposals queued behind it, up to the limits of one round.
+// take accepts p and the proposals queued behind it, up to the limits of one round. It only numbers and queues them; submit sends them.
 func (l *loop) take(p *proposal) {
 	bytes := 0
 	for count := 1; ; count++ {
@@ -59,6 +59,7 @@ func (l *loop) submit() {
 	leading := l.leading()
 
 	for _, p := range l.unsent {
+		// A fenced proposal comes from ProposeIn. It is never forwarded, and fails unless this node leads in its term.
 		outdated := p.fenced && (!leading || p.term != status.GetTerm())
 		if outdated && l.waiting[p.id] != nil {
 			l.answer(p, answer{err: errNotLeaderIn(p.term)})
@@ -106,7 +107,8 @@ func (l *loop) forward(proposals []*proposal) {
 	l.node.metrics.Forwarded.Add(int64(len(proposals)))
 }
 
-// retryProposals drops proposals whose caller has given up, and forwards again those that may have been lost.
+// retryProposals drops proposals whose caller has given up, and forwards again those that may have been lost. Those of an earlier
+// term are left to resubmitBefore.
 func (l *loop) retryProposals() {
 	status := l.raft.BasicStatus()
 	var due []*proposal
@@ -134,7 +136,8 @@ func (l *loop) resubmitBefore(term uint64) {
 	slices.SortFunc(l.unsent, func(a, b *proposal) int { return cmp.Compare(a.id, b.id) })
 }
 
-// parseForward returns the event that appends a forwarded proposal.
+// parseForward returns the event that appends a forwarded proposal. The event silently drops a duplicate, and a proposal that this
+// node cannot append in its term. The sender gets no reply: it retries until it applies the entry.
 func parseForward(from uint64, body []byte) (func(*loop), error) {
 	var term, session, floor uint64
 	payload, _ := cutWords(body, &term, &session, &floor) // parsePayload reports a short message.

@@ -40,7 +40,7 @@ func (n *Node) pass(ctx context.Context, shared bool) error {
 }
 
 // advanceBarriers releases the barriers whose index has been applied, and sends a ReadIndex request for those that have no
-// index yet.
+// index yet. It repeats the request in a new term or after retryTicks, and drops the barriers whose callers have given up.
 func (l *loop) advanceBarriers() {
 	if len(l.barriers) == 0 {
 		return
@@ -77,6 +77,7 @@ func (b *barrier) requestContext(id uint64) []byte {
 }
 
 // deferRead keeps a learner's ReadIndex request for the next shared barrier if the request allows that, and reports whether it did.
+// The first such request schedules that barrier, a tick later.
 func (l *loop) deferRead(m *raftpb.Message) bool {
 	var id uint64
 	sharedMark, _ := cutWords(m.Entries[0].GetData(), &id)
@@ -115,6 +116,7 @@ func (l *loop) barrierOverdue(term uint64) bool {
 func (l *loop) unsureOfCommit() bool { return l.soleVoter() && !l.leading() }
 
 // confirmBarriers gives barriers the indexes that a quorum has confirmed, and passes those on to the learners that share them.
+// advanceBarriers releases a barrier once its index is applied.
 func (l *loop) confirmBarriers(states []raft.ReadState) {
 	for _, s := range states {
 		var id uint64

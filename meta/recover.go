@@ -19,7 +19,8 @@ type Survivor struct {
 	left *stateCopy // The state that is left, if FromCopy is set.
 }
 
-// ReadSurvivor reads a directory that is not in use, and changes nothing. Options are used as by RepairDir.
+// ReadSurvivor reads a directory that is not in use, and changes nothing. Options are used as by RepairDir. For a member's damaged
+// directory it describes the newer of the state copy and what can still be read.
 func ReadSurvivor(ctx context.Context, o Options) (*Survivor, error) {
 	o.prepareOffline()
 	saved := readCopy(&o)
@@ -70,7 +71,8 @@ func survivorOf(o *Options, left *stateCopy, damage error) (*Survivor, error) {
 
 // Recover makes the survivor the only voter of its cluster and commits everything in its log. A standalone broker stays
 // standalone. amend may change the machines before they are saved. The new recovery epoch is taken from the clock, so that two
-// recoveries of one cluster never accept each other's nodes.
+// recoveries of one cluster never accept each other's nodes. With s.FromCopy it first rebuilds the directory, after
+// renaming a damaged one.
 func Recover(ctx context.Context, o Options, s *Survivor, amend func()) error {
 	o.onRecovery = amend
 	o.prepareOffline()

@@ -33,7 +33,7 @@ type Repair struct {
 // RepairDir checks whether Open would refuse the directory as damaged. If so and apply is set, it rebuilds the directory from
 // the newest state available: either what Pebble can still read, or the state copy. It ignores o.NodeID and o.ClusterID, and
 // leaves o.Machines unfit for further use. It fails with ErrInUse, with any error of Open other than damage, or if no state can
-// be recovered.
+// be recovered. A member's directory is only set aside, since its cluster has the state.
 func RepairDir(ctx context.Context, o Options, apply bool) (*Repair, error) {
 	o.prepareOffline()
 	if _, err := o.FS.Stat(o.Dir); err == nil {
@@ -98,7 +98,8 @@ func RepairDir(ctx context.Context, o Options, apply bool) (*Repair, error) {
 }
 
 // setAside is the repair of a member. One that has lost entries or a vote must not return under the same member ID. The state copy
-// stays, with the newest state that is left, in case the other nodes are lost too; see Recover.
+// stays, with the newest state that is left, in case the other nodes are lost too; see Recover. It renames the directory to
+// r.Aside. saved is the state copy and read the result of salvage; either may be nil.
 func (r *Repair) setAside(ctx context.Context, o *Options, saved, read *stateCopy) error {
 	if read.newerThan(saved) {
 		err := keepUnreadableCopy(o)
@@ -178,7 +179,8 @@ func openClone(ctx context.Context, o Options, saved *stateCopy, without func(na
 	return n, n.Close()
 }
 
-// cloneFiles copies the files of the directory to another file system.
+// cloneFiles copies the files of the directory to another file system. It omits those that without matches. With o.cutUnreadable, a
+// file ends at its first unreadable sector instead of failing the copy.
 func cloneFiles(o *Options, to vfs.FS, without func(name string) bool) error {
 	names, err := o.FS.List(o.Dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -211,7 +213,8 @@ func cloneFiles(o *Options, to vfs.FS, without func(name string) bool) error {
 }
 
 // apply lets build fill a new directory next to the old one, and then swaps it in. Unless the new one is built from the state copy,
-// the copy is set aside too, since it may not match the new log.
+// the copy is set aside too, since it may not match the new log. The old directory is renamed to r.Aside, which is cleared if there
+// was none. The remains of an interrupted repair are deleted first.
 func (r *Repair) apply(o *Options, build func(old string, made *Options) error, fromCopy bool) error {
 	made := *o
 	made.Dir = o.Dir + ".new"

@@ -41,7 +41,7 @@ const (
 	callPause   = 10 * time.Millisecond
 )
 
-// ask retries a request until the leader has carried it out or refused it.
+// ask retries a request until the leader has carried it out or refused it. It gives up when ctx ends, or this node stops or is removed.
 func (n *Node) ask(ctx context.Context, r request) (reply, error) {
 	for {
 		got := n.attempt(ctx, r)
@@ -121,6 +121,7 @@ func (l *loop) handle(r *request) (got reply) {
 	return got
 }
 
+// quorum returns this node's view of the group. Only a leader knows how far the other members' logs match.
 func (l *loop) quorum() Quorum {
 	status := l.raft.Status()
 	q := Quorum{Leader: -1, Term: status.GetTerm(), Commit: status.GetCommit()}
@@ -140,7 +141,8 @@ func (l *loop) quorum() Quorum {
 	return q
 }
 
-// admit proposes a new member as a learner. Its node id must be free, or that of the member which it replaces.
+// admit proposes a new member as a learner. Its node id must be free, or that of the member which it replaces. The reply is not
+// Done until a retry finds the member in the roster.
 func (l *loop) admit(a *Admission) reply {
 	m := a.Member
 	next := l.roster.clone()
@@ -157,6 +159,7 @@ func (l *loop) admit(a *Admission) reply {
 		if old.ID != a.Replaces || old.ID == l.self() {
 			return reply{Refusal: fmt.Sprintf("node.id %d belongs to the node at %s; set another node.id, or none", m.NodeID, old.Address)}
 		}
+		// adjustMembers removes the replaced member later.
 		old.Leaving = true
 		old.Replaced = true
 	}
@@ -166,7 +169,7 @@ func (l *loop) admit(a *Admission) reply {
 	return reply{}
 }
 
-// update proposes a member's new address, rack and wanted voters.
+// update proposes a member's new address, rack and wanted voters. The reply is not Done until a retry finds them in the roster.
 func (l *loop) update(m Member) reply {
 	next := l.roster.clone()
 	s := next.find(m.ID)
@@ -183,7 +186,7 @@ func (l *loop) update(m Member) reply {
 	return reply{}
 }
 
-// remove marks a member as leaving; adjustMembers does the rest.
+// remove marks a member as leaving; adjustMembers does the rest. The reply is Done once the node has left the roster.
 func (l *loop) remove(nodeID int32) reply {
 	next := l.roster.clone()
 	s := next.findNode(nodeID)

@@ -138,6 +138,7 @@ func (l *loop) applyMembers(e *raftpb.Entry) error {
 	l.conf = nil // Raft may ask for a snapshot before it returns the new configuration
 	l.conf = l.raft.ApplyConfChange(c)
 	l.office.changing = false
+	// A cluster that was founded for three voters is complete once the founder is no longer the only one.
 	if len(l.conf.Voters) > 1 && !l.joint() {
 		l.roster.Founding = false
 	}

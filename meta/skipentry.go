@@ -34,7 +34,7 @@ func (e *entryError) advice(dataDir string) string {
 
 // SkipEntry drops the entry at which Open fails; without apply it only checks that it could. The caller must name the entry,
 // because one that a newer version wrote holds an acknowledged change. It refuses any other entry, and a node that is not the
-// only voter. Options are used as by RepairDir.
+// only voter. Options are used as by RepairDir. It edits a clone of the directory, and keeps the original under Repair.Aside.
 func SkipEntry(ctx context.Context, o Options, index uint64, apply bool) (*Repair, error) {
 	o.prepareOffline()
 	if _, err := o.FS.Stat(o.Dir); err != nil {

@@ -84,7 +84,8 @@ func (l *loop) saved() <-chan struct{} {
 	return l.saving.done
 }
 
-// endSave stops the running save, if there is one, and takes its result. Its failure fails the node.
+// endSave stops the running save, if there is one, and takes its result. Its failure fails the node. It waits for the save's
+// goroutine. A cancellation is no failure.
 func (l *loop) endSave() {
 	s := l.saving
 	if s == nil {
@@ -129,7 +130,7 @@ func (s *save) run(ctx context.Context) error {
 }
 
 // writeSnapshot encodes the state for the store: inline or, if it turns out too large and files are allowed, into a snapshot file.
-// The state copy is made from the stored bytes.
+// The state copy is made from the stored bytes. It deletes the stored entries that the snapshot covers, and the previous snapshot's file.
 func (s *save) writeSnapshot(ctx context.Context) error {
 	inline := buffer{bytesMax: s.node.options.SnapshotInlineBytes}
 	if !s.toFile {

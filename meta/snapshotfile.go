@@ -34,7 +34,8 @@ func (s storedState) value() []byte {
 	return append([]byte{stateInFile}, s.file...)
 }
 
-// writeSnapshotFile durably writes a new file, which no snapshot refers to yet. It is safe beside the store's other methods.
+// writeSnapshotFile durably writes a new file, which no snapshot refers to yet. It is safe beside the store's other methods. It
+// removes the file if it fails.
 func (s *store) writeSnapshotFile(ctx context.Context, header *stateCopy, state encoding) (storedState, digest, error) {
 	// The index is not enough for a name: a recovery replaces a snapshot with another at the same index.
 	name := fmt.Sprintf("%d-%016x%s", header.index, rand.Uint64(), lsm.SnapshotSuffix)
@@ -73,7 +74,8 @@ func (s *store) snapshotFileState(name string, header *stateCopy, want digest) e
 	}
 }
 
-// readSnapshotFile returns the state in the file of the snapshot at index.
+// readSnapshotFile returns the state in the file of the snapshot at index. A file that is missing, corrupt or of another
+// index is ErrDamaged.
 func (s *store) readSnapshotFile(name string, index uint64) ([]byte, error) {
 	b, err := readFile(s.fs, s.fs.PathJoin(s.dir, name))
 	if errors.Is(err, fs.ErrNotExist) {

@@ -139,7 +139,9 @@ type incoming struct {
 	unused  chan string // Gets the name of the snapshot file that is left over, or "".
 }
 
-// receiveSnapshot prepares a snapshot, and waits until the loop has installed or ignored it. So there is at most one in memory.
+// receiveSnapshot prepares a snapshot, and waits until the loop has installed or ignored it. So there is at most one in memory. It
+// writes a large state to a snapshot file, and afterwards deletes the file that is left over: the previous snapshot's, or the new
+// one if it was ignored.
 func (n *Node) receiveSnapshot(ctx context.Context, from uint64, m *raftpb.Message, state []byte) error {
 	select {
 	case n.receiving <- struct{}{}:
@@ -190,7 +192,8 @@ func (l *loop) dropIncoming() {
 	}
 }
 
-// install replaces the log and the state by the leader's snapshot.
+// install replaces the log and the state by the leader's snapshot. It cancels a running save, and starts one that writes the state
+// copy. receiveSnapshot deletes the replaced snapshot file.
 func (l *loop) install(metadata *raftpb.SnapshotMetadata) error {
 	index := metadata.GetIndex()
 	in := l.incoming

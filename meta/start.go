@@ -14,7 +14,8 @@ import (
 const replayTarget = 100 * time.Millisecond
 
 // open replays the log into the machines up to the last entry known to be committed. A single voter needs no other votes, so it
-// campaigns immediately and applies its whole log.
+// campaigns immediately and applies its whole log. It first opens or creates the store, and refuses one that has lost entries. It
+// also carries out a recovery, and the founding of a cluster.
 func (l *loop) open() error {
 	n := l.node
 	invalid := invalidRecord(n.options.FS, n.options.Dir) // before Pebble replaces its logs
@@ -40,6 +41,7 @@ func (l *loop) open() error {
 	if err := l.drive(); err != nil {
 		return err
 	}
+	// A member withholds its vote for a while, in case it has lost entries. Torn logs stay as evidence until that ends.
 	keepLogs := l.beginDoubt(invalid)
 	if !keepLogs {
 		l.releaseLogs()
@@ -87,7 +89,8 @@ func (l *loop) leadAlone() error {
 	return nil
 }
 
-// identify writes this node's identity to a new directory, and refuses a directory that belongs to another node.
+// identify writes this node's identity to a new directory, and refuses a directory that belongs to another node. In a cluster it
+// enrolls the node first, which may block.
 func (l *loop) identify() error {
 	o := &l.node.options
 	id, err := l.store.identity()
@@ -121,13 +124,15 @@ func (l *loop) identify() error {
 	}
 
 	l.node.id = *id
+	// An offline tool takes the node ID from the directory.
 	if o.anyNode {
 		o.NodeID = id.nodeID
 	}
 	return id.check(o)
 }
 
-// enroll obtains this node's identity from the cluster. It returns the member ID, which is 0 for a founder.
+// enroll obtains this node's identity from the cluster. It returns the member ID, which is 0 for a founder. id is nil for an empty
+// directory, in which case the state copy may still name the cluster and the node. It overwrites NodeID and ClusterID in the options.
 func (l *loop) enroll(id *identity) (member uint64, err error) {
 	o := &l.node.options
 	var stored Identity
@@ -146,7 +151,8 @@ func (l *loop) enroll(id *identity) (member uint64, err error) {
 	return l.enrolled.Member.ID, nil
 }
 
-// bootstrap writes the identity and the first snapshot of a new directory.
+// bootstrap writes the identity and the first snapshot of a new directory. A state copy that cannot be read is renamed, so that the
+// empty state does not overwrite it.
 func (l *loop) bootstrap(id identity) error {
 	o := &l.node.options
 	state, err := encodeState(o.Machines)
@@ -167,7 +173,8 @@ func (l *loop) bootstrap(id identity) error {
 }
 
 // foundCluster makes this node the only voter of a cluster that starts from its state. That happens for a new cluster, when a
-// standalone broker becomes a cluster, and on recovery. No other node shares the log yet, so a single local write suffices.
+// standalone broker becomes a cluster, and on recovery. No other node shares the log yet, so a single local write suffices. After a
+// recovery the other members remain as learners.
 func (l *loop) foundCluster() error {
 	n := l.node
 	n.id.member = n.id.raftID()
@@ -202,7 +209,8 @@ func firstSnapshot(nodeID int32) *raftpb.SnapshotMetadata {
 }
 
 // verify refuses a directory that has lost acknowledged changes. Without Options.Sync the check is skipped, since a power
-// failure is then expected to lose some.
+// failure is then expected to lose some. It also opens the store's durable index, and notes where the log ends and whether the
+// state copy is that recent.
 func (l *loop) verify() error {
 	o := &l.node.options
 	last, err := l.memory.LastIndex()
@@ -262,6 +270,7 @@ func (l *loop) load() error {
 	if err := l.memory.ApplySnapshot(&raftpb.Snapshot{Metadata: stored.metadata}); err != nil {
 		return fmt.Errorf("%s: %w", o.Dir, err)
 	}
+	// A recovery and the offline readers also want the entries beyond the stored commit index.
 	commitAll := o.recovery != 0 || o.wholeLog
 	if n := len(stored.entries); commitAll && n > 0 {
 		stored.hard.Commit = stored.entries[n-1].Index // A majority may have acknowledged any of the entries.

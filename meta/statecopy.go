@@ -121,7 +121,7 @@ func warnOfUnreadableCopy(o *Options, err error) {
 	}
 }
 
-// scanCopy verifies a whole file, and decodes its beginning.
+// scanCopy verifies a whole file, and decodes its beginning. The state in the result is therefore incomplete.
 func scanCopy(fsys vfs.FS, path string) (*stateCopy, error) {
 	f, err := fsys.Open(path)
 	if err != nil {
@@ -155,7 +155,7 @@ func loadCopy(o *Options) (c *stateCopy, err error) {
 }
 
 // check returns an error if the directory cannot be rebuilt from this copy. Otherwise it returns the highest index that the
-// directory had recorded as durable.
+// directory had recorded as durable. It loads the copy into o.Machines to test it.
 func (c *stateCopy) check(o *Options) (promised uint64, err error) {
 	path := o.FS.PathJoin(o.Dir, durableName)
 	b, err := readFile(o.FS, path)
@@ -219,7 +219,8 @@ func (c *stateCopy) writeAndClose(ctx context.Context, f vfs.File, state encodin
 	return d, errors.Join(err, f.Close())
 }
 
-// writeCopy writes the state copy. A failure is logged and does not fail the node.
+// writeCopy writes the state copy. A failure is logged and does not fail the node. It skips a copy that is up to date, and replaces
+// that of another cluster only during startup.
 func (s *save) writeCopy(ctx context.Context, state encoding) {
 	if s.header.index == 0 {
 		return // a new member has nothing yet

@@ -39,7 +39,8 @@ func (l *loop) startAudit() {
 	}
 }
 
-// beginHash hashes the state as of this entry, beside the loop. A node that is still busy with an earlier audit skips this one.
+// beginHash hashes the state as of this entry, beside the loop. A node that is still busy with an earlier audit skips this one. The
+// loop passes the result to endHash.
 func (l *loop) beginHash() {
 	if !l.serving || l.applied+entriesKept < l.hard.GetCommit() {
 		return // The other nodes are long past this entry.
@@ -63,7 +64,7 @@ func (l *loop) beginHash() {
 	}()
 }
 
-// endHash announces this node's hash, and compares it with those that came first.
+// endHash compares this node's hash with those that came first. A voter also sends it to all members.
 func (l *loop) endHash(own stateHash) {
 	l.audit.own = own
 	l.audit.hashing = nil
@@ -80,7 +81,7 @@ func (l *loop) endHash(own stateHash) {
 }
 
 // noteHash records another voter's hash. It fails this node if a majority of the voters, and at least two, agree on a different
-// state.
+// state. A hash of an entry that this node has yet to hash is compared later, by endHash.
 func (l *loop) noteHash(from uint64, h stateHash) {
 	n := l.node
 	sender := l.roster.find(from)

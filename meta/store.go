@@ -56,7 +56,8 @@ type store struct {
 	snapshotFile string // The name of the stored snapshot's file, if it has one.
 }
 
-// openStore opens or creates the store. Damage and failed compactions freeze the fence, as failed writes do.
+// openStore opens or creates the store. Damage and failed compactions freeze the fence, as failed writes do. It locks the directory
+// until close. A frozen fence stops all changes to the files, and fails the node.
 func openStore(o *Options, fence *lsm.Fence, metrics *Metrics) (*store, error) {
 	if err := diskio.MakeDir(dirs{o.FS}, o.Dir); err != nil {
 		return nil, fmt.Errorf("make %s: %w", o.Dir, err)
@@ -207,7 +208,8 @@ func (s *store) bootstrap(id identity, metadata *raftpb.SnapshotMetadata, state 
 }
 
 // append stores entries and, if it is not nil, the hard state, in one write. Older entries that follow them, up to last, are
-// removed: a new leader has overwritten that suffix.
+// removed: a new leader has overwritten that suffix. With Options.Sync it then records the new end as the durable index, by which a
+// later start detects lost entries.
 func (s *store) append(hard *raftpb.HardState, entries []*raftpb.Entry, last uint64) error {
 	b := s.db.NewBatch()
 	if n := len(entries); n > 0 {
@@ -319,6 +321,7 @@ type loaded struct {
 	bytes    int64 // total size of entries
 }
 
+// load reads the hard state, the snapshot and the entries after it. It sets s.snapshotFile if the snapshot's state is in a file.
 func (s *store) load() (*loaded, error) {
 	l := &loaded{hard: &raftpb.HardState{}, metadata: &raftpb.SnapshotMetadata{}}
 	b, err := s.get(keyHardState)

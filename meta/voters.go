@@ -39,6 +39,7 @@ func (l *loop) candidates() []candidate {
 
 		c := candidate{seat: *s, leader: id == l.self(), alive: l.alive(id), stopped: l.node.stopped(s.NodeID)}
 		c.Voter = !p.IsLearner
+		// o.mark is the index that this leader had applied at its last tick.
 		c.fit = c.alive && p.Match >= max(o.mark, 1)
 		c.lost = l.awaited(id) > l.node.options.Cluster.SilenceMax
 		list = append(list, c)
@@ -84,7 +85,8 @@ func (n *Node) PassVote(ctx context.Context) error {
 }
 
 // passVote takes the next step towards replacing a voter that stops, and is done once the quorum has nothing to gain from its
-// staying. Nobody is let go in the middle of a change, which needs a majority of the old voters too.
+// staying. Nobody is let go in the middle of a change, which needs a majority of the old voters too. The empty reply makes the
+// caller ask again.
 func (l *loop) passVote(id uint64) reply {
 	candidates := l.candidates()
 	l.adjustMembers()
@@ -109,7 +111,8 @@ func (l *loop) passVote(id uint64) reply {
 }
 
 // adjustMembers takes the next step towards the desired set of voters. A leaving member is demoted first and removed
-// afterwards, so that it can still vote for nodes that have not seen the end of the joint configuration.
+// afterwards, so that it can still vote for nodes that have not seen the end of the joint configuration. It only proposes the step,
+// and does nothing while another change is in progress.
 func (l *loop) adjustMembers() {
 	candidates := l.candidates()
 	voters := chooseVoters(candidates, l.roster.votersWanted())

@@ -44,7 +44,7 @@ func invalidRecord(fsys vfs.FS, dir string) error {
 }
 
 // invalidChunk finds the first chunk of a log that does not verify. Pebble reuses its files, so a chunk with another log number is
-// left from an earlier use, and ends the log.
+// left from an earlier use, and ends the log. number is the log's own, from its file name. found is false if the log ends cleanly.
 func invalidChunk(file []byte, number uint32) (position int, found bool) {
 	le := binary.LittleEndian
 	for position+chunkHeaderBytes <= len(file) {
@@ -75,7 +75,8 @@ func invalidChunk(file []byte, number uint32) (position int, found bool) {
 	return 0, false
 }
 
-// logFault returns the position and error at which a write-ahead log becomes unreadable. err is nil if the log ends cleanly.
+// logFault returns the position and error at which a write-ahead log becomes unreadable. err is nil if the log ends cleanly. It is
+// also nil for a file that is missing or is no log.
 func logFault(fsys vfs.FS, path string) (position int64, err error) {
 	digits, ok := strings.CutSuffix(fsys.PathBase(path), ".log")
 	number, err := strconv.ParseUint(digits, 10, 64)

@@ -32,6 +32,7 @@ func (c *Client) AlterACLs(ctx context.Context, command AlterACLs) ([]Outcome, e
 	return c.outcomes(ctx, command)
 }
 
+// apply checks each rule, and then adds or removes the accepted ones together. It returns an encoded outcome per rule.
 func (c AlterACLs) apply(t *transaction) []byte {
 	changed := map[acl.Rule]bool{}
 	result := each(c.Rules, func(rule acl.Rule) Outcome {

@@ -72,6 +72,7 @@ func (c RegisterBroker) register(t *transaction) (*Broker, Outcome) {
 	}
 
 	t.next.ClusterID = c.ClusterID
+	// The image's version rises with every command, so each registration gets a higher epoch.
 	b := &Broker{
 		NodeID:      c.NodeID,
 		Rack:        c.Rack,
@@ -94,6 +95,7 @@ func (t *transaction) putBroker(b *Broker) {
 	t.delta.Brokers = true
 }
 
+// apply raises the leader epoch and the partition epoch wherever the node leads. Its result counts those partitions.
 func (c RaiseLeaderEpochs) apply(t *transaction) []byte {
 	var raised int64
 	t.before.Topics(func(topic *Topic) bool {

@@ -6,6 +6,7 @@ import (
 	"maps"
 )
 
+// apply replaces the configs of each resource on its own, so a refusal does not undo the others.
 func (c AlterConfigs) apply(t *transaction) []byte {
 	outcomes := make([]Outcome, len(c.Resources))
 	for i := range c.Resources {
@@ -35,6 +36,9 @@ func (t *transaction) versionAfter(version uint64) uint64 {
 	return max(version+1, t.next.Version)
 }
 
+// alterTopic replaces all configs of a topic, unless they have changed since the version that the proposer read. It refuses to
+// change what a mirror copies, to claim another topic's MQTT filter, or to lose tiered records unconfirmed. Switching tiering off
+// resets the topic's tiers.
 func (t *transaction) alterTopic(r *ResourceConfigs) Outcome {
 	topic := t.topicByName(r.Name)
 	switch {
@@ -56,11 +60,14 @@ func (t *transaction) alterTopic(r *ResourceConfigs) Outcome {
 	changed := *topic
 	changed.Configs = r.Configs
 	changed.ConfigVersion = t.versionAfter(topic.ConfigVersion)
+	// A promoted mirror topic no longer needs to know which configs came from its source (inherited.go).
 	t.forgetCopied(&changed)
 	t.put(&changed)
 	return Outcome{}
 }
 
+// alterBroker replaces all dynamic configs of a broker, or the cluster-wide ones, unless they have changed since the version that
+// the proposer read.
 func (t *transaction) alterBroker(r *ResourceConfigs) Outcome {
 	current := t.next.BrokerConfigs(r.Broker)
 	switch {
@@ -86,6 +93,8 @@ func (t *transaction) alterBroker(r *ResourceConfigs) Outcome {
 // groupConfigsMax limits the number of groups with configs, since a client can set configs for any group name.
 const groupConfigsMax = 100_000
 
+// alterGroup replaces all configs of a group, which need not exist, unless they have changed since the version that the proposer
+// read. A group without configs has no entry, and so version 0.
 func (t *transaction) alterGroup(r *ResourceConfigs) Outcome {
 	current := t.next.GroupConfigs(r.Name)
 	switch {

@@ -28,7 +28,8 @@ func (c CreatePartitions) run(t *transaction) []Outcome {
 	return outcomes
 }
 
-// addPartitions adds partitions to one topic. added counts the partitions that the command has added so far.
+// addPartitions adds partitions to one topic. added counts the partitions that the command has added so far. n.Count is the new
+// total. The new partitions get as many replicas as partition 0 has once its reassignment, if any, is complete.
 func (t *transaction) addPartitions(n *NewPartitions, added *int64) Outcome {
 	topic := t.topicByName(n.Topic)
 	if topic == nil {
@@ -63,6 +64,7 @@ func (t *transaction) addPartitions(n *NewPartitions, added *int64) Outcome {
 	}
 
 	*added += count
+	// If the topic is or was mirrored, its leader epochs begin above the source's. Otherwise Mirror is nil, and this does nothing.
 	topic.Mirror.beginEpochs(more)
 	changed := *topic
 	changed.Partitions = append(slices.Clip(topic.Partitions), more...)

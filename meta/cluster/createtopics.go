@@ -42,6 +42,8 @@ func (c CreateTopics) run(t *transaction) []CreateTopicResult {
 	return results
 }
 
+// createTopic checks a topic's name and its claims of MQTT filters, places its partitions and stores it. A dry run stores nothing,
+// but counts the partitions, so that PartitionsMax applies to the command's later topics.
 func (t *transaction) createTopic(n *NewTopic, c CreateTopics) CreateTopicResult {
 	if o := t.checkNewName(n); o.Failed() {
 		return CreateTopicResult{Outcome: o}
@@ -97,6 +99,7 @@ func (t *transaction) newPartitions(n *NewTopic) ([]Partition, Outcome) {
 		case n.Partitions != -1:
 			return nil, Outcome{ErrInvalidRequest, "a manual partition assignment was given, but the number of partitions is not -1"}
 		}
+		// With a factor of 0, the first partition's replicas set the replication factor.
 		return t.assigned(n.Assignments, 0, n.Planned)
 	}
 

@@ -2,6 +2,7 @@ package cluster
 
 import "fmt"
 
+// apply removes each topic from the state, which leaves its files to the brokers. Deleting the last mirror topic ends the mirror.
 func (c DeleteTopics) apply(t *transaction) []byte {
 	outcomes := make([]Outcome, len(c.IDs))
 	deletedMirrorTopic := false

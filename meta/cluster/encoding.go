@@ -164,6 +164,7 @@ func appendPlanned[T any](dst []byte, topics []T, planned func(T) bool) []byte {
 	return dst
 }
 
+// assignments reads what appendAssignments wrote.
 func (r *reader) assignments() [][]int32 {
 	n := r.Uvarint()
 	if n == 0 {
@@ -201,6 +202,7 @@ func (c CreateTopics) AppendCommand(dst []byte) []byte {
 
 func parseCreateTopics(r *reader) CreateTopics {
 	c := CreateTopics{Time: r.time()}
+	// Count takes the least encoded size of a topic, by which it refuses a corrupt count.
 	c.Topics = make([]NewTopic, r.Count(len(model.TopicID{})+5))
 	for i := range c.Topics {
 		t := &c.Topics[i]
@@ -252,6 +254,7 @@ func (c CreatePartitions) AppendCommand(dst []byte) []byte {
 }
 
 func parseCreatePartitions(r *reader) CreatePartitions {
+	// Count takes the least encoded size of a topic, by which it refuses a corrupt count.
 	c := CreatePartitions{Topics: make([]NewPartitions, r.Count(3))}
 	for i := range c.Topics {
 		c.Topics[i] = NewPartitions{

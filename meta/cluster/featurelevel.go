@@ -65,6 +65,8 @@ func parseRaiseLevel(r *reader) RaiseLevel { return RaiseLevel{Level: Level(r.By
 
 func (c RaiseLevel) apply(t *transaction) []byte { return appendOutcomes(nil, []Outcome{c.run(t)}) }
 
+// run raises the level if every registered member supports it, including those that are down. A standalone broker registers no
+// LevelMax, so it is not checked.
 func (c RaiseLevel) run(t *transaction) Outcome {
 	switch {
 	case c.Level == t.next.Level:

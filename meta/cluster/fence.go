@@ -79,6 +79,7 @@ func parseFenceBrokers(r *reader) FenceBrokers {
 	}
 }
 
+// apply fences the brokers whose sessions are current, and refuses the others.
 func (c FenceBrokers) apply(t *transaction) []byte {
 	var fenced []int32
 	result := each(c.Brokers, func(s Session) Outcome {
@@ -92,6 +93,7 @@ func (c FenceBrokers) apply(t *transaction) []byte {
 	hasFencedInISR := func(p *Partition) bool {
 		return slices.ContainsFunc(fenced, func(id int32) bool { return slices.Contains(p.ISR, id) })
 	}
+	// setISR moves the fenced replicas to the ELR, and editAll elects a leader where one has left the ISR.
 	t.editAll(hasFencedInISR, func(d *draft) { d.setISR(without(d.ISR, fenced...)) })
 	return result
 }

@@ -29,7 +29,8 @@ func (f *Footprint) Demand(nodeID int32) Demand {
 	return Demand{Bytes: f.On(nodeID) - restored, HeadroomBytes: restored}
 }
 
-// AddMove adds the new replicas of one reassignment. Those that leave take their memory until it completes.
+// AddMove adds the new replicas of one reassignment. Those that leave take their memory until it completes. replicas and isr are the
+// partition's before the move, and to is its target. One new replica counts as restored for each that leaves from outside the ISR.
 func (f *Footprint) AddMove(replicas, isr, to []int32) {
 	if f.replicas == nil {
 		f.replicas = map[int32]int64{}
@@ -79,7 +80,8 @@ func (i *Image) FootprintMax() int64 {
 	return int64(i.TopicCount())*topicBytes + int64(i.PartitionCount())*(partitionBytes+ReplicaBytes)
 }
 
-// Growth returns by how much a command would change the Footprint.
+// Growth returns by how much a command would change the Footprint. It tries the command on a transaction that it discards. Deleted
+// topics, and replicas that a move will remove, are not subtracted.
 func (i *Image) Growth(command Command) *Footprint {
 	t := newTransaction(i)
 	f := new(Footprint)

@@ -36,6 +36,7 @@ func (c Heal) AppendCommand(dst []byte) []byte {
 	return binary.AppendVarint(dst, c.Rate)
 }
 
+// parseHeal reads what Heal.AppendCommand wrote. The numbers given to readList are the least encoded sizes of its elements.
 func parseHeal(r *reader) Heal {
 	move := func() HealingMove {
 		return HealingMove{
@@ -128,6 +129,7 @@ func appendHealing(dst []byte, i *Image) []byte {
 	return dst
 }
 
+// healing reads what appendHealing wrote into an image that has its brokers and topics and is not yet published.
 func (r *reader) healing(i *Image) {
 	for _, b := range i.brokers {
 		b.Maintenance = r.Bool()

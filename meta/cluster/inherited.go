@@ -33,7 +33,8 @@ func (t *Topic) Pinned(settings *config.Resolver) (names []string) {
 }
 
 // Reconfigure returns the configs that a topic has after a client's change. change must not modify its argument, and must
-// return a new map.
+// return a new map. It stores nothing. Pinned configs become inherited values first, so that they survive their removal. Below
+// LevelInherited such a removal is refused.
 func (i *Image) Reconfigure(
 	t *Topic, settings *config.Resolver, change func(current map[string]string) (map[string]string, error),
 ) (map[string]string, error) {

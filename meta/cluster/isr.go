@@ -52,6 +52,7 @@ func (c AlterISR) apply(t *transaction) []byte {
 	return each(c.Changes, func(change ISRChange) Outcome { return t.edit(change.ID, change.apply) })
 }
 
+// apply sets the draft's ISR and leader, or refuses the whole change. transaction.edit raises the epochs afterwards.
 func (c ISRChange) apply(d *draft) Outcome {
 	stale := c.PartitionEpoch != d.PartitionEpoch //rule: partition epoch in ISR changes; off: false
 	if stale || d.Leader == NoLeader {
@@ -77,6 +78,7 @@ func (c ISRChange) apply(d *draft) Outcome {
 
 	d.setISR(isr)
 	d.Leader = c.Leader
+	// Records can be committed again, so no later election needs to wait for the replicas that were eligible before.
 	if !d.UnderMinISR(d.minISR) {
 		d.transition.lastKnown = nil
 	}

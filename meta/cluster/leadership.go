@@ -47,7 +47,8 @@ func (d *draft) disqualify(id int32) {
 }
 
 // elect picks the first in-sync replica, or else the first live eligible one. If there is neither, the controller must compare
-// logs (see ElectLeaders), unless the partition has only one replica. A broker in maintenance is the last choice.
+// logs (see ElectLeaders), unless the partition has only one replica. A broker in maintenance is the last choice. Without a
+// candidate the partition has NoLeader.
 func (d *draft) elect() {
 	candidates := within(d.Replicas, d.ISR)
 	if len(candidates) == 0 {
@@ -101,7 +102,8 @@ func (d *draft) equal(p *Partition) bool {
 		slices.Equal(next.to, old.to)
 }
 
-// edit applies change to a draft of one partition and stores the result. change must leave the draft unmodified if it refuses.
+// edit applies change to a draft of one partition and stores the result. change must leave the draft unmodified if it refuses. The draft
+// is settled even then, which may elect a leader. edit raises the leader epoch for a new leader, and the partition epoch for any change.
 func (t *transaction) edit(id model.ShardID, change func(*draft) Outcome) Outcome {
 	topic, old := t.next.Partition(id)
 	if old == nil {

@@ -107,6 +107,8 @@ func parseRegisterMember(r *reader) RegisterMember {
 
 func (c RegisterMember) apply(t *transaction) []byte { return c.run(t).append(nil) }
 
+// run gives the broker a new epoch, and elects leaders where its restart calls for that. The first member of a new cluster also
+// sets the feature level.
 func (c RegisterMember) run(t *transaction) RegisterBrokerResult {
 	previous := t.next.Broker(c.NodeID)
 	if previous != nil {
@@ -138,6 +140,7 @@ func (c RegisterMember) run(t *transaction) RegisterBrokerResult {
 	b.Traits = c.Traits
 	b.LevelMax = c.LevelMax
 	if previous == nil {
+		// A new broker is fenced until the controller has its heartbeat. Unfilled asks self-healing to move replicas to it.
 		b.Fenced = true
 		b.Unfilled = t.next.Level >= LevelHealing && t.next.partitionCount > 0
 	} else {
@@ -233,6 +236,7 @@ func (c UnregisterBroker) apply(t *transaction) []byte {
 	return appendOutcomes(nil, []Outcome{c.run(t)})
 }
 
+// run removes a fenced broker, and takes it out of every ELR and last known ELR. It stays in the partitions' lists of replicas.
 func (c UnregisterBroker) run(t *transaction) Outcome {
 	switch b := t.next.Broker(c.NodeID); {
 	case b == nil:
@@ -254,6 +258,7 @@ func (c UnregisterBroker) run(t *transaction) Outcome {
 
 	t.next.brokers = slices.DeleteFunc(slices.Clone(t.next.brokers), func(b *Broker) bool { return b.NodeID == c.NodeID })
 	t.delta.Brokers = true
+	// The required protections depend on a majority of the registered brokers.
 	t.settleProtection()
 
 	t.editAll(func(p *Partition) bool { return p.transition != nil }, func(d *draft) {

@@ -126,6 +126,8 @@ type StartMirror struct {
 
 func (c StartMirror) apply(t *transaction) []byte { return appendOutcomes(nil, []Outcome{c.run(t)}) }
 
+// run replaces only the settings of an active mirror of the same source. Otherwise it begins a new mirror, and skips the producer
+// IDs that the source may have used.
 func (c StartMirror) run(t *transaction) Outcome {
 	old := t.next.Mirror
 	switch err := t.next.Require(LevelMirror, "a mirror"); {

@@ -29,6 +29,7 @@ func (c SyncMirrorAccess) apply(t *transaction) []byte {
 	return appendOutcomes(nil, []Outcome{c.run(t)})
 }
 
+// run returns the first refusal of a rule or quota. The others take effect all the same.
 func (c SyncMirrorAccess) run(t *transaction) Outcome {
 	if o := t.checkSource(c.ClusterID); o.Failed() {
 		return o
@@ -48,7 +49,8 @@ func (c SyncMirrorAccess) run(t *transaction) Outcome {
 	return Outcome{}
 }
 
-// syncACLs adds the source's rules, which must be sorted, and removes the copied rules that the source no longer has.
+// syncACLs adds the source's rules, which must be sorted, and removes the copied rules that the source no longer has. It modifies
+// source, and may keep it as the mirror's list of copied rules.
 func (t *transaction) syncACLs(source []acl.Rule) []Outcome {
 	copied := t.next.Mirror.acls
 	before := t.next.acls
@@ -69,7 +71,8 @@ func (t *transaction) syncACLs(source []acl.Rule) []Outcome {
 	return outcomes
 }
 
-// syncQuotas gives the source's value to each quota that is unset here or still has the value that was last copied.
+// syncQuotas gives the source's value to each quota that is unset here or still has the value that was last copied. That removes a
+// copied quota which the source no longer has. It returns an outcome per entity.
 func (t *transaction) syncQuotas(source map[QuotaEntity]Quotas) (outcomes []Outcome) {
 	copied := t.next.Mirror.quotas
 	nowCopied := map[QuotaEntity]Quotas{}

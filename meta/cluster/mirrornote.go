@@ -26,6 +26,8 @@ type NoteMirror struct {
 	Unfenced []string
 }
 
+// apply merges the notes into their topics, and skips topics that are gone or were never mirrored. It also records on which of the
+// source's topics a promotion has blocked or unblocked writes.
 func (c NoteMirror) apply(t *transaction) []byte {
 	for _, note := range c.Topics {
 		if topic := t.topicByID(note.ID); topic != nil && topic.Mirror != nil {
@@ -48,6 +50,7 @@ func (c NoteMirror) apply(t *transaction) []byte {
 }
 
 // merge applies a note to m, which must be a private copy. Its slices are still shared with earlier images, so they are replaced.
+// Missed ranges that touch are joined, and the oldest beyond missedRangesMax are dropped.
 func (m *TopicMirror) merge(note MirrorNote) {
 	if note.Current.After(m.Current) {
 		m.Current = note.Current

@@ -42,6 +42,7 @@ type SetMirrorState struct {
 
 func (c SetMirrorState) apply(t *transaction) []byte { return appendOutcomes(nil, []Outcome{c.run(t)}) }
 
+// run checks all topics before it changes any, since a transaction has no rollback.
 func (c SetMirrorState) run(t *transaction) Outcome {
 	promotes := c.State == MirrorPromoted
 	named := map[model.TopicID]bool{}
@@ -70,6 +71,7 @@ func (c SetMirrorState) run(t *transaction) Outcome {
 
 	for _, ref := range c.Topics {
 		changed, m := t.editMirrorTopic(t.topicByID(ref.ID))
+		// EndEpoch is the first leader epoch in which nothing is copied, or 0 while the topic follows.
 		if m.State == MirrorFollowing {
 			m.EndEpoch = changed.raiseEpochs()
 		} else if c.State == MirrorFollowing {

@@ -39,6 +39,7 @@ func (c SyncMirrorTopics) apply(t *transaction) []byte {
 	return result
 }
 
+// createMirrorTopic creates a topic that follows s, with all its configs marked as copied. It refuses a name that exists here.
 func (t *transaction) createMirrorTopic(s SourceTopic, now time.Time) Outcome {
 	// Keep the source's ID, because running clients know a topic by it. But do not reuse an ID that this cluster has had: files
 	// left on disk under it belong to a different log.
@@ -79,7 +80,7 @@ func (m *TopicMirror) beginEpochs(partitions []Partition) {
 }
 
 // updateMirrorTopic replaces the configs that were copied from the source, keeps the topic's other configs, and adds the
-// partitions that the source has gained.
+// partitions that the source has gained. The new configs stay even if the partitions are refused.
 func (t *transaction) updateMirrorTopic(topic *Topic, s SourceTopic) Outcome {
 	if !topic.HasCopied(s.Configs) {
 		configs := map[string]string{}

@@ -11,7 +11,8 @@ import (
 const LevelEvenPlacement = LevelLargeState
 
 // placed assigns the partitions that follow a topic's existing ones to brokers: leaders round-robin, and followers preferably in
-// other racks. Fenced brokers get replicas only if there are too few live ones, or for the sake of their rack.
+// other racks. Fenced brokers get replicas only if there are too few live ones, or for the sake of their rack. It returns count
+// partitions with factor replicas each, and stores nothing. Cordoned brokers and those in t.avoided get none.
 func (t *transaction) placed(topic *Topic, count, factor int) ([]Partition, Outcome) {
 	existing := topic.Partitions
 	var live, fenced []*Broker

@@ -87,8 +87,8 @@ func (p *ProducerIDs) take() (int64, bool) {
 	return id, true
 }
 
-// takeFromNewBlock must be called with the refill token held. Another goroutine may have refilled while the caller waited for
-// it.
+// takeFromNewBlock reserves a block through Raft, after the IDs to skip, and returns its first ID. It must be called with the
+// refill token held. If another goroutine has refilled while the caller waited for that, it takes from that block instead.
 func (p *ProducerIDs) takeFromNewBlock(ctx context.Context) (int64, error) {
 	if id, ok := p.take(); ok {
 		return id, nil

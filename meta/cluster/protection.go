@@ -80,7 +80,7 @@ func (i *Image) Missing(nodeID int32, enforces config.Protection) config.Protect
 }
 
 // Gaps returns, for each node, the protections that another node enforces and it does not. While any node is in the state
-// config.BeingClosed, an open listener also counts as a gap.
+// config.BeingClosed, an open listener also counts as a gap. Nodes without a gap are left out.
 func Gaps(nodes map[int32]config.Protection) map[int32]config.Protection {
 	var wanted config.Protection
 	for _, p := range nodes {

@@ -126,6 +126,7 @@ func (c AlterQuotas) run(t *transaction) []Outcome {
 	return outcomes
 }
 
+// alterQuotas applies a change that has passed QuotaChange.fault. It removes an entity that is left without quotas.
 func (t *transaction) alterQuotas(c *QuotaChange) Outcome {
 	before, known := t.next.quotas[c.Entity]
 	after := before

@@ -94,7 +94,7 @@ func (q Quotas) settings() (list []QuotaSetting) {
 	return list
 }
 
-// quotas reads what appendQuotaTable wrote.
+// quotas reads what appendQuotaTable wrote into the transaction's image. An entry that AlterQuotas would refuse fails the reader.
 func (r *reader) quotas(t *transaction) {
 	for range r.Count(int(quotaParts) + 1) {
 		c := r.quotaChange()
@@ -113,6 +113,7 @@ func (r *reader) quotas(t *transaction) {
 	}
 }
 
+// quotaTable reads what appendQuotaTable wrote, for the mirror's commands and state. Unlike quotas, it validates only the keys.
 func (r *reader) quotaTable() map[QuotaEntity]Quotas {
 	table := map[QuotaEntity]Quotas{}
 	for range r.Count(int(quotaParts) + 1) {

@@ -82,6 +82,8 @@ func parseReassignThrottled(r *reader) ReassignPartitions {
 	return c
 }
 
+// apply reassigns each partition on its own, and takes over a move that self-healing has begun. Unless c.Planned is set it pins the
+// partition, so that self-healing does not undo the operator's choice.
 func (c ReassignPartitions) apply(t *transaction) []byte {
 	return each(c.Reassignments, func(r Reassignment) Outcome {
 		return t.edit(r.ID, func(d *draft) Outcome {
@@ -102,7 +104,8 @@ func (c ReassignPartitions) apply(t *transaction) []byte {
 	})
 }
 
-// reassign starts a reassignment to the given replicas, or redirects the one in progress. An empty list cancels it.
+// reassign starts a reassignment to the given replicas, or redirects the one in progress. An empty list cancels it. It removes no
+// replica; finishReassignment does. A rate of 0 keeps the current throttle.
 func (d *draft) reassign(to []int32, keepFactor bool, rate int64) Outcome {
 	if o := d.image.checkReplicas(to, d.Replicas); o.Failed() {
 		return o

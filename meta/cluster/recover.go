@@ -31,6 +31,7 @@ func (m *Machine) Recover(survivor int32) {
 		d.setISR(within(d.ISR, []int32{survivor}))
 	})
 
+	// The object store may have uploads that this state lacks, so leaders must look there before they serve.
 	t.markTiersBehind()
 	m.publish(t.commit())
 }
@@ -65,6 +66,7 @@ func (m *Machine) Rehome(nodeID int32, claim StoreClaim) {
 		}
 	}
 
+	// A cluster that is restored for a drill must not resume copying from the mirror's source.
 	if claim.Drill && t.next.Mirror.Active() {
 		t.haltMirror()
 	}

@@ -72,6 +72,7 @@ func (c CreateTopics) Avoiding(i *Image, full []int32) CreateTopics {
 		}
 		topic.Assignments = i.placedAvoiding(result.Topic, 0, full)
 		if topic.Assignments != nil {
+			// Assignments require both counts to be -1. Planned keeps the partitions from being pinned as an operator's choice.
 			topic.Partitions = -1
 			topic.ReplicationFactor = -1
 			topic.Planned = i.Level >= LevelHealing
@@ -98,6 +99,7 @@ func (c CreatePartitions) Avoiding(i *Image, full []int32) CreatePartitions {
 // racks or live replicas: a lack of memory must not cost redundancy unnoticed.
 func (i *Image) placedAvoiding(topic *Topic, first int, full []int32) (assignments [][]int32) {
 	t := newTransaction(i)
+	// The result becomes an explicit assignment, so it may use racks that are down at any feature level.
 	t.racksFirst = true
 	before := &Topic{ID: topic.ID, Partitions: topic.Partitions[:first], Configs: topic.Configs}
 	count := len(topic.Partitions) - first

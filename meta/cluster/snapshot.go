@@ -25,6 +25,7 @@ const (
 	aloneSnapshotVersion    = 4
 )
 
+// appendImage writes a snapshot in the format of the image's feature level.
 func appendImage(dst []byte, i *Image) []byte {
 	if i.Level == LevelAlone {
 		dst = append(dst, aloneSnapshotVersion)
@@ -108,6 +109,7 @@ func appendState(dst []byte, i *Image) []byte {
 	return appendQuotaTable(dst, i.quotas)
 }
 
+// parseImage decodes a snapshot of any known version into a new image. The reader keeps its first error, which End returns.
 func parseImage(src []byte) (*Image, error) {
 	r := &reader{fields.New(src)}
 	version := r.Byte()
@@ -251,6 +253,7 @@ func appendReplication(dst []byte, i *Image) []byte {
 	})
 }
 
+// replication reads what appendReplication wrote into an image that has its brokers and topics and is not yet published.
 func (r *reader) replication(i *Image) {
 	i.Level = Level(r.Byte())
 	if i.Level < LevelCluster {

@@ -104,7 +104,8 @@ func (t *transaction) editTiers(topic *Topic, edit func(*Tier)) {
 	}
 }
 
-// alterTiering refuses config changes that would lose records in the store, and resets the tiers if tiering is turned off.
+// alterTiering refuses config changes that would lose records in the store, and resets the tiers if tiering is turned off. configs
+// are the topic's new configs, which the caller stores.
 func (t *transaction) alterTiering(topic *Topic, configs map[string]string) Outcome {
 	if t.next.Level < LevelTiering || !config.Tiered(topic.Configs) {
 		return Outcome{}
@@ -186,6 +187,7 @@ func parseCommitTier(r *reader) CommitTier {
 
 func (c CommitTier) apply(t *transaction) []byte { return appendOutcomes(nil, []Outcome{c.run(t)}) }
 
+// run stores c.Tier under the next revision, unless that would break one of the invariants above.
 func (c CommitTier) run(t *transaction) Outcome {
 	topic, p := t.next.Partition(c.ID)
 	old, next := t.next.Tier(c.ID), c.Tier

@@ -13,6 +13,7 @@ const (
 	tierCatchingUp
 )
 
+// appendTier encodes a partition's state in the object store, for CommitTier and for snapshots.
 func appendTier(dst []byte, t Tier) []byte {
 	for _, v := range [...]int64{
 		t.Revision,
@@ -47,6 +48,7 @@ func appendTier(dst []byte, t Tier) []byte {
 	return append(dst, flags)
 }
 
+// tier reads what appendTier wrote.
 func (r *reader) tier() Tier {
 	t := Tier{
 		Revision: r.Varint(),

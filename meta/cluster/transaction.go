@@ -39,7 +39,7 @@ func (t *transaction) commit() Delta {
 	return t.delta
 }
 
-// put stores a topic, new or changed.
+// put stores a topic, new or changed. It indexes a new name for the check of names that differ only in dots and underscores.
 func (t *transaction) put(topic *Topic) {
 	old := t.topicByName(topic.Name)
 	n := &t.next
@@ -57,7 +57,8 @@ func (t *transaction) put(topic *Topic) {
 	t.delta.Topics = append(t.delta.Topics, TopicChange{Old: old, New: topic})
 }
 
-// remove deletes a topic, and remembers its ID among the last deletedTopicsMax; see Image.Deleted.
+// remove deletes a topic, and remembers its ID among the last deletedTopicsMax; see Image.Deleted. A tiered topic leaves a
+// tombstone until its objects are removed.
 func (t *transaction) remove(topic *Topic) {
 	n := &t.next
 	n.byName = n.byName.without(maphash.String(n.seed, topic.Name), topic.Name)

@@ -45,6 +45,8 @@ func (c ElectLeaders) apply(t *transaction) []byte {
 	return each(c.Elections, func(e Election) Outcome { return t.edit(e.ID, e.apply) })
 }
 
+// apply makes the chosen replica the leader and the whole ISR, unless it has restarted or the partition has changed since the logs
+// were compared. transaction.edit raises the epochs afterwards.
 func (e Election) apply(d *draft) Outcome {
 	switch id := e.Leader.NodeID; {
 	case d.Leader != NoLeader:

@@ -69,6 +69,7 @@ func (c *Client) AlterUsers(ctx context.Context, command AlterUsers) ([]Outcome,
 	return c.outcomes(ctx, command)
 }
 
+// apply changes each user on its own. A bootstrap that finds users from before the command succeeds without changing anything.
 func (c AlterUsers) apply(t *transaction) []byte {
 	t.next.users = slices.Clone(t.next.users)
 	return each(c.Changes, func(change UserChange) Outcome {

@@ -57,7 +57,8 @@ type OAuth struct {
 	ClockSkew    time.Duration
 }
 
-// BootstrapUsers yields the names and credentials of millrace.bootstrap.users and millrace.bootstrap.admin.password.
+// BootstrapUsers yields the names and credentials of millrace.bootstrap.users and millrace.bootstrap.admin.password. The password
+// gives the user admin a credential for each SCRAM mechanism, in place of those in the list.
 func (b *Broker) BootstrapUsers() iter.Seq2[string, scram.Credential] {
 	return func(yield func(string, scram.Credential) bool) {
 		const admin = "admin"
@@ -86,6 +87,7 @@ func (p *brokerParser) hasBootstrapUsers() bool {
 	return p.value(bootstrapUsers).Text != "" || p.value(bootstrapAdmin).Text != ""
 }
 
+// access parses the security settings, with a Login for each listener. admin may still set Enabled afterwards.
 func (p *brokerParser) access(listeners []Listener) Access {
 	a := Access{
 		Authorizer:    p.value("authorizer.class.name").Text != "",
@@ -136,6 +138,8 @@ func (p *brokerParser) loginSetting(l Listener, mechanism, name string) string {
 	return name
 }
 
+// login parses a listener's principal mapping rules and, if it uses SASL, its mechanisms. It records problems in p.faults, and
+// leaves Open and Required to the caller.
 func (p *brokerParser) login(l Listener) (login Login) {
 	login.MappingRules, _ = principal.ParseRules(p.value(p.loginSetting(l, "", mappingRules)).Text) // checked by its definition
 	if !strings.HasPrefix(l.Protocol, "SASL_") {
@@ -170,6 +174,7 @@ func (p *brokerParser) login(l Listener) (login Login) {
 	return login
 }
 
+// oauth parses a listener's OAUTHBEARER settings. It records the missing ones in p.faults, and never returns nil.
 func (p *brokerParser) oauth(l Listener) *OAuth {
 	value := func(name string) Parsed { return p.value(p.loginSetting(l, sasl.OAuthBearer, oauth+name)) }
 	o := &OAuth{

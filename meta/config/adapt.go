@@ -7,7 +7,8 @@ import (
 	"strings"
 )
 
-// adapt rewrites a static setting that Kafka would accept into the form that the table accepts, or removes it with a notice.
+// adapt rewrites a static setting that Kafka would accept into the form that the table accepts, or removes it with a notice. An
+// unknown name that must prevent startup stays, for check to report.
 func (p *brokerParser) adapt(name string) {
 	s := p.settings[name]
 	d := BrokerDefinition(name)
@@ -105,6 +106,7 @@ func (p *brokerParser) fitRequestQueue() {
 	needed := p.value(largest).Number
 	roomy := max(needed, p.value(request).Number*5/4) // one request may take only seven eighths of the queue
 
+	// isGiven is false for the default, and for a value that fitMemory has derived from the memory limit.
 	switch {
 	case !p.isGiven(name) && given < roomy:
 		needed = roomy

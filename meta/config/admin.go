@@ -39,7 +39,8 @@ func checkAdminAddress(v Parsed) error {
 }
 
 // admin parses the settings of the admin endpoint and must run after access. The endpoint shows records, so it requires a login
-// as soon as any listener does.
+// as soon as any listener does. It records a fault if other hosts can reach the endpoint, and it has neither a token nor
+// logins over HTTPS.
 func (p *brokerParser) admin(b *Broker) {
 	b.AdminListen, b.AdminTLS = splitAdminAddress(p.value(adminListen).Text)
 	p.schemaRegistry(b)
@@ -63,6 +64,7 @@ func (p *brokerParser) admin(b *Broker) {
 	b.Access.Enabled = b.Access.Enabled || b.AdminLogin
 
 	host, _, err := splitHostPort(b.AdminListen)
+	// An invalid token has been reported already.
 	hasToken := b.AdminToken != "" || p.bad["millrace.admin.token"]
 	switch {
 	case err != nil, IsLoopback(host), b.AdminLogin && b.AdminTLS:

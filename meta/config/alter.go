@@ -112,6 +112,7 @@ func Alter(scope Scope, current map[string]string, ops []Op) (map[string]string,
 	if len(faults) > 0 {
 		return nil, join(faults)
 	}
+	// The values that a topic inherits from a mirror's source are kept, but their stored names would not pass the check.
 	return next, CheckConfigs(scope, OwnConfigs(next))
 }
 
@@ -126,6 +127,7 @@ func CheckConfigs(scope Scope, configs map[string]string) error {
 	return CheckBrokerConfigs(configs)
 }
 
+// alterOne applies op to next in place. It leaves the validation of the value to Alter.
 func alterOne(scope Scope, next map[string]string, op Op) error {
 	d := definition(scope, op.Name)
 	switch {

@@ -94,7 +94,8 @@ func rangeText(low, high int64) string {
 	return fmt.Sprintf("in the range %d to %d inclusive", max(low, 0), high)
 }
 
-// compareGroupBounds reports the defaults of group configs that are out of their bounds.
+// compareGroupBounds reports the defaults of group configs that are out of their bounds. It also reports bounds in the wrong order, and a
+// heartbeat interval that is not below its session timeout. A config's first synonym is the broker setting that holds its default.
 func (p *brokerParser) compareGroupBounds() {
 	for _, d := range GroupDefinitions() {
 		if len(d.Synonyms) == 0 {

@@ -155,6 +155,7 @@ func (b *Broker) Reread(again *Broker) (now *Broker, waiting []string, err error
 	for _, d := range brokerDefinitions(maps.Keys(b.settings), maps.Keys(again.settings)) {
 		setting, ok := again.settings[d.Name]
 		switch {
+		// The cluster has assigned this value, so its absence from again is no change.
 		case !ok && merged[d.Name].Origin == originCluster:
 		case !d.Dynamic && merged[d.Name].Value != setting.Value:
 			waiting = append(waiting, d.Name)
@@ -167,6 +168,7 @@ func (b *Broker) Reread(again *Broker) (now *Broker, waiting []string, err error
 
 	now, err = parseBroker(merged, b.Cluster.Enabled)
 	if err == nil {
+		// Parsing would undo WithMetadataDir.
 		now.DataDir = b.DataDir
 		now.DataDirs = b.DataDirs
 		now.MetadataOnly = b.MetadataOnly

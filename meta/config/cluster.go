@@ -22,7 +22,6 @@ const peerListenerName = "PEER"
 // Cluster holds the static settings of a node of a cluster.
 type Cluster struct {
 	// Enabled is set if there are Addresses, and by Broker.AsMember. The other fields are checked only then.
-	// Addresses are the peers to contact, as HOST:PORT in lower case, in the order given and without duplicates.
 	Enabled bool
 	// Addresses are the peers to ask, as HOST:PORT in lower case, in the order given and without duplicates.
 	Addresses []string
@@ -103,6 +102,8 @@ func (b *Broker) AsNode(id int32, host string) *Broker {
 // originCluster is the Origin of a setting that the cluster assigned.
 const originCluster = "the cluster"
 
+// cluster parses the settings of a cluster's node, and records contradictions in p.faults. listener is the peer listener or nil.
+// Durations that are not set get the cluster's defaults, also on a standalone broker.
 func (p *brokerParser) cluster(listener *Listener) Cluster {
 	duration := func(name string, unit time.Duration) time.Duration {
 		n := p.value(name).Number
@@ -207,7 +208,8 @@ func parsePeerAddress(element string) (string, error) {
 }
 
 // takePeerListener removes the peer listener from the bound and the advertised endpoints. A standalone broker keeps a listener
-// with a peer listener's name as a client listener, provided that it is configured like one.
+// with a peer listener's name as a client listener, provided that it is configured like one. It returns the clients' endpoints, and
+// the peer listener or nil. Problems go to p.faults.
 func (p *brokerParser) takePeerListener(
 	bound []endpoint, advertised map[string]endpoint, protocols map[string]string,
 ) ([]endpoint, *Listener) {

@@ -20,7 +20,8 @@ func onceInactive(name string) string {
 }
 
 // waive adds formerly ignored settings (see onceInactive) that caused faults to waived, with the reason, and reports whether it
-// added any. If the fault is in a default that contradicts the given settings, all given settings of that family are waived.
+// added any. If the fault is in a default that contradicts the given settings, all given settings of that family are waived. Only
+// well-formed integers are waived, and only for one fault per call. The caller then parses again without them.
 func waive(waived map[string]string, settings Settings, faults []error) bool {
 	had := len(waived)
 	for _, fault := range faults {

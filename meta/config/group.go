@@ -40,6 +40,7 @@ func groupTable() []*Definition {
 	return list
 }
 
+// brokerConsumerGroups lists the broker settings of the consumer protocol (KIP-848). numbered takes the default and then the minimum.
 func brokerConsumerGroups() []*Definition {
 	policy, policyValid := oneOf("bidirectional", "upgrade", "downgrade", "disabled")
 	return []*Definition{

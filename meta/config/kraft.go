@@ -52,6 +52,7 @@ func (p *brokerParser) fitQuorum() {
 		return
 	}
 	if p.isSet(heartbeatInterval) && !p.isSet(sessionTimeout) { // The interval was chosen for Kafka's longer default timeout.
+		// p.value returns Kafka's default here, which thus replaces the cluster's shorter one.
 		p.derive(sessionTimeout, p.value(sessionTimeout).Number, heartbeatInterval)
 	}
 	if !slices.Contains(p.value(processRoles).List, "controller") {
@@ -59,7 +60,8 @@ func (p *brokerParser) fitQuorum() {
 	}
 }
 
-// fitControllerListeners keeps at most one of Kafka's controller listeners, to become the peer listener of a cluster's node.
+// fitControllerListeners keeps at most one of Kafka's controller listeners, to become the peer listener of a cluster's node. It
+// removes the others from bound and advertised. A single broker keeps one only if it has no other listener.
 func (p *brokerParser) fitControllerListeners(bound []endpoint, advertised map[string]endpoint) []endpoint {
 	wanted := p.clustered
 	for _, name := range p.controllerListenerNames() {

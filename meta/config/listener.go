@@ -129,7 +129,8 @@ func (e endpoint) conflicts(other endpoint) bool {
 	return e.port != 0 && e.port == other.port && (e.host == other.host || isWildcard(e.host) || isWildcard(other.host))
 }
 
-// listeners combines the settings listeners, advertised.listeners and listener.security.protocol.map.
+// listeners combines the settings listeners, advertised.listeners and listener.security.protocol.map. It returns the clients'
+// listeners, and the peer listener or nil. Problems go to p.faults.
 func (p *brokerParser) listeners() (listeners []Listener, peer *Listener) {
 	bound := p.endpoints("listeners")
 	protocols, err := parseProtocols(p.value("listener.security.protocol.map").Text)

@@ -68,6 +68,7 @@ func budgets() []budget {
 	}
 }
 
+// brokerMemory lists the memory limit and the budgets that no other table has. limited takes the default, the minimum and the maximum.
 func brokerMemory() []*Definition {
 	const follows = " If not set, it is lowered to fit " + MemoryLimit + "."
 	return []*Definition{

@@ -79,6 +79,7 @@ func (p *brokerParser) secureMQTT(b *Broker) {
 // MQTTClaims yields the filters that a topic with these configs claims.
 func MQTTClaims(configs map[string]string) iter.Seq[string] { return splitList(configs[MQTTTopics]) }
 
+// parseMQTTListeners reads elements of the form [SCHEME://]HOST:PORT.
 func parseMQTTListeners(list []string) (listeners []MQTTListener, err error) {
 	for _, text := range list {
 		l := MQTTListener{Scheme: "mqtt"}
@@ -101,6 +102,7 @@ func parseMQTTListeners(list []string) (listeners []MQTTListener, err error) {
 	return listeners, nil
 }
 
+// mqtt collects the MQTT settings, which have been validated. secureMQTT sets Login and AllowAnonymous later.
 func (p *brokerParser) mqtt() MQTT {
 	number := func(name string) int64 { return p.value("millrace.mqtt." + name).Number }
 	listeners, _ := parseMQTTListeners(p.value("millrace.mqtt.listeners").List) // checked by its definition
@@ -123,6 +125,7 @@ func (p *brokerParser) mqtt() MQTT {
 	}
 }
 
+// brokerMQTT lists the broker settings of MQTT. limited takes the default, the minimum and the maximum.
 func brokerMQTT() []*Definition {
 	listeners := func(v Parsed) error {
 		_, err := parseMQTTListeners(v.List)
@@ -171,6 +174,7 @@ func brokerMQTT() []*Definition {
 	}
 }
 
+// topicMQTT defines MQTTTopics. It checks only the filters' syntax; the cluster state refuses one that another topic claims.
 func topicMQTT() *Definition {
 	check := func(v Parsed) error {
 		for _, filter := range v.List {

@@ -48,6 +48,7 @@ func whyIgnored(name string, s Setting) string {
 		return "ignored: no ZooKeeper is needed; brokers that shared one form a cluster through " + bootstrapServers + " (--cluster)"
 	case strings.HasPrefix(name, "zookeeper."):
 		return "ignored: no ZooKeeper is needed"
+	// A setting is lenient if other programs also write to its source.
 	case !s.Lenient || protects(name):
 		return ""
 	}

@@ -15,6 +15,8 @@ import (
 // name.
 func ParseBroker(settings Settings) (*Broker, error) { return parseBroker(settings, false /* member */) }
 
+// parseBroker parses again for as long as waive can drop a faulty setting that earlier releases ignored. member makes the broker a
+// cluster's node even without peer addresses.
 func parseBroker(settings Settings, member bool) (*Broker, error) {
 	waived := map[string]string{}
 	for {
@@ -28,7 +30,8 @@ func parseBroker(settings Settings, member bool) (*Broker, error) {
 	}
 }
 
-// parseWithout parses the settings except the waived ones, for each of which it adds a notice with the reason.
+// parseWithout parses the settings except the waived ones, for each of which it adds a notice with the reason. The Broker is valid
+// only if there are no faults.
 func parseWithout(settings Settings, waived map[string]string, member bool) (*Broker, []error) {
 	p := &brokerParser{settings: Settings{}, values: map[string]Parsed{}, bad: map[string]bool{}}
 	maps.Copy(p.settings, settings)
@@ -116,6 +119,7 @@ func (p *brokerParser) fault(name, reason string) {
 	p.faults = append(p.faults, &Error{Kind: KindConflict, Name: name, Reason: reason, Origin: p.settings[name].Origin})
 }
 
+// broker builds the typed settings. It goes on after a problem, so that p.faults gets them all.
 func (p *brokerParser) broker() *Broker {
 	dirs := p.dataDirs()
 	listeners, peerListener := p.listeners()
@@ -202,6 +206,7 @@ func (p *brokerParser) quotas(b *Broker) {
 	b.MutationWindows = windows("controller.quota.window.")
 }
 
+// process fills in millrace's own settings for the broker's process: I/O, memory, the admin token and logging.
 func (p *brokerParser) process(b *Broker) {
 	b.IOBackend = p.value("millrace.io.backend").Text
 	b.RingBytesMin = p.number("millrace.io.ring.bytes.min")
@@ -221,7 +226,7 @@ func (p *brokerParser) process(b *Broker) {
 	b.LogFormat = p.value("millrace.log.format").Text
 }
 
-// compare reports settings that contradict each other.
+// compare reports settings that contradict each other. Harmless cases get a notice instead of a fault.
 func (p *brokerParser) compare(b *Broker) {
 	p.compareGroupBounds()
 	for _, name := range slices.Sorted(maps.Keys(p.values)) {
@@ -230,6 +235,8 @@ func (p *brokerParser) compare(b *Broker) {
 		reason := b.unfit(name, p.values[name].Text)
 		switch {
 		case reason == "":
+		// A file may configure listeners that are not opened here. For a security setting that could be a dangerous typo, unless
+		// the listener is one of Kafka's controller listeners.
 		case listener != "" && p.settings[name].Lenient && (!protects(name) || ofController):
 			p.notice(name, "ignored: "+reason)
 		default:
@@ -260,6 +267,7 @@ func (p *brokerParser) compare(b *Broker) {
 	}
 }
 
+// nodeID returns node.id, or its older name broker.id if only that is set.
 func (p *brokerParser) nodeID() int32 {
 	id := p.value("node.id").Number
 	if p.isSet("broker.id") {
@@ -280,6 +288,7 @@ func (p *brokerParser) nodeID() int32 {
 // dataDirsMax limits the number of data directories, since each costs memory and goroutines.
 const dataDirsMax = 64
 
+// dataDirs returns log.dirs, or else log.dir. The result has at least one element even after a fault, since the caller takes the first.
 func (p *brokerParser) dataDirs() []string {
 	name := "log.dirs"
 	dirs := p.value(name).List

@@ -30,6 +30,7 @@ func (b *Broker) Protection() Protection {
 	open := has(func(l Login) bool { return l.Open })
 	anonymousIsSuper := slices.Contains(a.SuperUsers, "User:ANONYMOUS")
 	switch {
+	// An authorizer, or a login on any listener, sets AdminLogin too.
 	case !b.AdminLogin:
 		return 0
 	case open && anonymousIsSuper && a.Authorizer:

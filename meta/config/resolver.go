@@ -44,7 +44,8 @@ type found struct {
 }
 
 // search returns the values set for a topic or group config, in order of precedence and without the default. It skips values
-// that do not parse, such as ones that an older version accepted.
+// that do not parse, such as ones that an older version accepted. d.Synonyms are the broker settings that supply its default.
+// Inherited values come from the source of a mirror.
 func (r *Resolver) search(d *Definition, overrides map[string]string) []found {
 	var all []found
 	add := func(definition *Definition, factor int64, values map[string]string, source Source) {
@@ -199,6 +200,7 @@ func (r *Resolver) DescribeTopic(overrides map[string]string) []Entry {
 	return r.describe(TopicDefinitions(), overrides)
 }
 
+// describe returns the DescribeConfigs entries of a topic or group: each effective value, with the values of all sources as synonyms.
 func (r *Resolver) describe(definitions []*Definition, overrides map[string]string) []Entry {
 	entries := make([]Entry, 0, len(definitions))
 	for _, d := range definitions {
@@ -213,6 +215,7 @@ func (r *Resolver) describe(definitions []*Definition, overrides map[string]stri
 				synonyms = append(synonyms, SynonymValue{Name: s.Name, Value: s.Default, Source: SourceDefault})
 			}
 		}
+		// The limit to which a mirror's promotion has raised retention.bytes shows only as a synonym.
 		if least, set := overrides[RetentionBytesMin]; set && d.Name == RetentionBytes {
 			synonyms = append(synonyms, SynonymValue{Name: RetentionBytesMin, Value: least, Source: SourceInherited})
 		}

@@ -105,6 +105,7 @@ func OfShareGroups(configs map[string]string) string {
 
 // shareNumbers returns the numeric share group configs, and the broker settings that hold their defaults and bounds.
 func shareNumbers() (group, broker []*Definition) {
+	// value is the default and floor the least valid value. low and high are the defaults of the broker's bounds.
 	add := func(name, value string, floor int64, low, high, doc string) {
 		d := withSynonym("group."+name, numbered(name, Int, value, floor, doc))
 		group = append(group, d)
@@ -130,6 +131,7 @@ func shareNumbers() (group, broker []*Definition) {
 	return group, broker
 }
 
+// shareGroupConfigs lists the configs that a share group may set. groupTable fills in their scope.
 func shareGroupConfigs() []*Definition {
 	numbers, _ := shareNumbers()
 	isolation, isolationValid := oneOf("read_uncommitted", "read_committed")

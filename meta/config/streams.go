@@ -64,6 +64,8 @@ func OfLaterStreamsGroups(configs map[string]string) string {
 
 // streamsConfigs lists the configs of streams groups, and the broker's settings for them.
 func streamsConfigs() (group, broker []*Definition) {
+	// value is the default and floor the least valid value. low and high are the defaults of the broker's bounds, or empty if there
+	// is no such bound. fallback is the broker setting that holds the default.
 	add := func(name, value string, floor int64, low, high, doc string) (fallback *Definition) {
 		d := withSynonym("group."+name, numbered(name, Int, value, floor, doc))
 		settings := bounded(d, floor, low, high)

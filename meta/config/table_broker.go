@@ -52,11 +52,13 @@ func dynamic(d *Definition) *Definition {
 	return d
 }
 
+// limited defines a numeric setting with the default value and the inclusive range low to high. numbered takes only a minimum.
 func limited(name string, t Type, value string, low, high int64, doc string) *Definition {
 	check, valid := between(low, high)
 	return &Definition{Name: name, Type: t, Default: value, Check: check, Valid: valid, Doc: doc}
 }
 
+// brokerIdentity lists the settings of a broker's id, rack, directories and listeners.
 func brokerIdentity() []*Definition {
 	return []*Definition{
 		ranked(High, numbered("node.id", Int, "1", 0, "The id of this broker, which must be unique in the cluster. "+
@@ -94,6 +96,7 @@ func brokerIdentity() []*Definition {
 	}
 }
 
+// brokerTopics lists the settings for creating and deleting topics, and for the background maintenance of their logs.
 func brokerTopics() []*Definition {
 	rate := func(v Parsed) error {
 		if v.Double < 1024 {
@@ -194,6 +197,7 @@ func brokerQuotas() []*Definition {
 	return list
 }
 
+// brokerGroups lists the settings of classic groups, committed offsets and transactions.
 func brokerGroups() []*Definition {
 	positive, positiveValid := atLeast(1)
 	list := []*Definition{
@@ -223,6 +227,7 @@ func brokerGroups() []*Definition {
 	return list
 }
 
+// brokerOwn lists the millrace.* settings that belong to no other table.
 func brokerOwn() []*Definition {
 	backend, backendValid := oneOf("auto", "ring", "posix")
 	token := func(v Parsed) error {

@@ -77,6 +77,7 @@ func (r *Resolver) parseTopic(overrides map[string]string) *Topic {
 		FollowerThrottled:           replicaSetOf(value("follower.replication.throttled.replicas").List),
 	}
 
+	// search leaves out the table's default, so Keep stays KeepUnset unless some source sets it.
 	if set := r.search(TopicDefinition(KeepCompressed), overrides); len(set) > 0 {
 		t.Keep = KeepOf(set[0].parsed.Text)
 	}

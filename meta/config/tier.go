@@ -53,6 +53,7 @@ type Tiering struct {
 	ListOffsetsTimeout time.Duration // remote.list.offsets.request.timeout.ms
 }
 
+// brokerTier lists the broker settings of tiered storage. numbered takes the default and then the minimum.
 func brokerTier() []*Definition {
 	codec, codecValid := oneOf("zstd", "none")
 	addressing, addressingValid := oneOf("auto", "path", "virtual")
@@ -163,6 +164,7 @@ func (p *brokerParser) tier() Tier {
 	return t
 }
 
+// parseURL sets Dir, or Bucket and Prefix, from t.URL. Its errors are worded to follow the setting's name.
 func (t *Tier) parseURL() error {
 	u, err := url.Parse(t.URL)
 	lower := strings.ToLower(t.URL)

@@ -72,6 +72,7 @@ func (r *Resolver) TLS(l Listener) TLS {
 		return cmp.Or(own, r.broker(name).Text)
 	})
 
+	// Only a static value can come from a file, so a dynamic config that overrides it leaves none to read again.
 	file := func(name string) string {
 		if r.broker(prefix+name).Text != "" {
 			name = prefix + name

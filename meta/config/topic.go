@@ -57,6 +57,7 @@ const (
 	CompressionZstd         = topicconfig.CompressionZstd
 )
 
+// compressionOf converts a validated value of compression.type.
 func compressionOf(text string) Compression {
 	switch text {
 	case "uncompressed":

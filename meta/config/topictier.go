@@ -15,6 +15,7 @@ const (
 // asTotal is the local retention value that means "the same as the total retention".
 const asTotal = -2
 
+// topicTiering lists the topic configs of tiered storage. numbered takes the default and then the minimum.
 func topicTiering() []*Definition {
 	return []*Definition{
 		{Name: RemoteStorage, Type: Bool, Default: "false",
@@ -60,7 +61,8 @@ func Compacts(configs map[string]string) bool {
 	return slices.Contains(own(configs, "cleanup.policy").List, "compact")
 }
 
-// parseTiering fills the tiering fields of t, whose retention and cleanup fields must already be set.
+// parseTiering fills the tiering fields of t, whose retention and cleanup fields must already be set. Local retention follows the
+// total retention by default, and is unlimited for a topic without the delete policy.
 func parseTiering(t *Topic, value func(name string) Parsed) {
 	t.RemoteStorage = value(RemoteStorage).Bool
 	t.RemoteCopyDisabled = value(RemoteCopyDisable).Bool

@@ -75,7 +75,8 @@ type review struct {
 }
 
 // Review returns what to do now. Call it about every second, also while self-healing is off. It calls survey only if there is work.
-// A decision that is not carried out is made again.
+// A decision that is not carried out is made again. While self-healing is off, the decision cancels the automatic moves that are
+// still copying.
 func (h *Healer) Review(image *cluster.Image, settings config.Healing, now time.Duration, survey func() Survey) Decision {
 	r := &review{Healer: h, image: image, settings: settings, now: now}
 	r.Status = HealingStatus{Enabled: settings.Enabled, Notes: []string{}}
@@ -162,6 +163,7 @@ func (r *review) hopeless(p *cluster.Partition) string {
 }
 
 // revise cancels the running moves against which there is a reason or whose disk fills, and gives the others the current throttle.
+// It only adds to r.Moves. r.plan may be nil if there is a reason against every move.
 func (r *review) revise(reasonAgainst func(*cluster.Partition) string) {
 	for _, id := range r.census.running {
 		_, p := r.image.Partition(id)
@@ -182,7 +184,8 @@ func (r *review) revise(reasonAgainst func(*cluster.Partition) string) {
 	}
 }
 
-// startMoves takes moves from the plan while there are free slots.
+// startMoves takes moves from the plan while there are free slots. It adds them to r.Moves and leaves them queued, so that a move
+// which is not carried out is offered again.
 func (r *review) startMoves() {
 	total := 0
 	incoming := map[int32]int{} // the moves that copy to each broker
@@ -206,6 +209,7 @@ func (r *review) startMoves() {
 	r.Status.Queued = len(r.plan.queue)
 
 	for _, q := range r.plan.queue {
+		// The queue is sorted by rank, and no move begins while a more urgent one is queued.
 		if total >= MovesMax || q.rank > r.plan.queue[0].rank {
 			break
 		}

@@ -96,7 +96,8 @@ func (r *review) makePlan(t task, survey Survey) *plan {
 	return p
 }
 
-// replace queues the moves off a lost broker. Like `cluster remove` it makes none unless all fit, since full disks would stop writes.
+// replace queues the moves off a lost broker. Like `cluster remove` it makes none unless all fit, since full disks would stop
+// writes. What cannot move is explained in the plan's notes.
 func (p *plan) replace(r *review, l *layout) {
 	lost := p.task.lost
 	planned := placement.New(l.Cluster)
@@ -132,7 +133,8 @@ func (p *plan) replace(r *review, l *layout) {
 	}
 }
 
-// improve queues the moves that repair racks and fill new brokers.
+// improve queues the moves that repair racks and fill new brokers. Once none is queued or running, it marks the new brokers as
+// filled in the review's decision.
 func (p *plan) improve(r *review, l *layout) {
 	unfilled := r.unfilled()
 	planned := placement.New(l.Cluster)

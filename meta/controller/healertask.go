@@ -21,6 +21,7 @@ type census struct {
 	kept      int             // the partitions that could be in more racks, but are pinned
 }
 
+// takeCensus visits every partition. One that is being reassigned counts as neither misplaced nor kept.
 func takeCensus(image *cluster.Image) *census {
 	c := &census{image: image, replicas: map[int32]int{}, offline: map[int32]int{}}
 	racks := placement.RacksOf(image)
@@ -109,6 +110,7 @@ func (r *review) chooseReplacement(b *cluster.Broker) task {
 		r.say("It waits, because node %d is down for maintenance.", b.NodeID)
 	case b.Rack != "" && !slices.ContainsFunc(r.image.Brokers(), runsInRack):
 		r.say("It waits, because all of rack %s is down. Start or add a node there.", b.Rack)
+	// patience is what is left of millrace.self.healing.delay.ms.
 	case r.patience(b) > 0: //rule: self-healing waits for a node's return; off: false
 		r.say("It will replace the replicas of node %d in %v, unless the node returns.", b.NodeID, roundUp(r.patience(b)))
 	case !b.Lost:
@@ -143,7 +145,8 @@ func (r *review) chooseImprovement() task {
 	return task{}
 }
 
-// settled reports whether the chosen live brokers are past their probation, so that no rolling restart seems to be in progress.
+// settled reports whether the chosen live brokers are past their probation, so that no rolling restart seems to be in progress. If
+// they are not, it notes the remaining wait in the status.
 func (r *review) settled(chosen func(*cluster.Broker) bool) bool {
 	var wait time.Duration
 	for _, b := range r.image.Brokers() {

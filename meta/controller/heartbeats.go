@@ -37,7 +37,8 @@ func (s *Sessions) ExpireAt(id cluster.Session, at time.Duration) {
 // Forgive restarts all timeouts. It is called after the controller itself has stalled.
 func (s *Sessions) Forgive() { clear(s.sessions) }
 
-// Review returns the commands that make the image agree with the heartbeats.
+// Review returns the commands that make the image agree with the heartbeats. It starts the timeout of a session that it sees for
+// the first time. A broker that has stopped cleanly is never unfenced.
 func (s *Sessions) Review(image *cluster.Image, now time.Duration) (commands []cluster.Command) {
 	maps.DeleteFunc(s.sessions, func(id cluster.Session, _ session) bool { return !image.Current(id) })
 

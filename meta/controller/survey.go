@@ -106,6 +106,8 @@ func newLayout(image *cluster.Image, survey Survey, closed []int32, keepFree flo
 	return l
 }
 
+// addDisk adds a directory as a disk, and counts its replicas towards the usage of its file system. It skips the replicas of
+// unknown topics. closed means that the broker accepts no new replicas.
 func (l *layout) addDisk(image *cluster.Image, broker int32, dir *Directory, closed bool) {
 	usage := l.usage[dir.FileSystem]
 	for name, replicas := range dir.Replicas {
@@ -128,7 +130,7 @@ func (l *layout) addDisk(image *cluster.Image, broker int32, dir *Directory, clo
 }
 
 // addPartition adds a partition with the size that its leader reports. What its out-of-sync replicas have yet to copy counts as
-// pending on their disks.
+// pending on their disks. A partition whose size is unknown, or that has a damaged replica, is not moved.
 func (l *layout) addPartition(topic *cluster.Topic, index int32, movable bool) {
 	id := model.ShardID{Topic: topic.ID, Partition: index}
 	p := topic.Partition(index)

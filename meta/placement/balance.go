@@ -19,7 +19,8 @@ func (p *Plan) Balance() (rest Shortage) {
 	return rest
 }
 
-// shortageOf lets a step move replicas without limits, takes the moves back, and returns what they would have lacked.
+// shortageOf lets a step move replicas without limits, takes the moves back, and returns what they would have lacked. The limits
+// are the disks' room and the brokers' memory.
 func (p *Plan) shortageOf(step func()) Shortage {
 	all := p.all()
 	before := make([]*disk, len(all))
@@ -52,7 +53,8 @@ func (p *Plan) smallFirst() []*partition {
 	return slices.Concat(byMagnitude[:]...)
 }
 
-// balanceReplicas spreads partitions over the racks, and then evens out the counts by moves to the receivers.
+// balanceReplicas spreads partitions over the racks, and then evens out the counts by moves to the receivers. A move that gains a
+// rack may go to any open broker.
 func (p *Plan) balanceReplicas(order []*partition, receivers []*broker) {
 	sharesRack := func(r *replica) bool { return r.rackMates(r.disk.broker) > 0 }
 	onlyForRacks := func(_, _ *broker) bool { return false }
@@ -122,7 +124,7 @@ type target struct {
 	roomMax int64 // of any of their disks, when they were listed
 }
 
-// targets lists the brokers that have fewer replicas than below, and memory for another.
+// targets lists the brokers that have fewer replicas than below, and memory for another. They are grouped by rack.
 func (p *Plan) targets(brokers []*broker, below int) (targets []target) {
 	for _, b := range brokers {
 		if b.replicas >= below || (!p.unlimited && !b.affords(new(replica))) {

@@ -39,7 +39,8 @@ func (g *gauge) add(load int64) {
 	g.penaltyNow = g.penalty(0)
 }
 
-// setShares divides the total load among peers.
+// setShares divides the total load among peers. Bytes go by capacity and traffic in equal parts. It moves no load, and only sets
+// what each gauge is measured against.
 func setShares(peers []*bin, goal Goal) {
 	var capacity, bytes, traffic float64
 	for _, b := range peers {

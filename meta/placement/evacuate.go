@@ -12,7 +12,8 @@ type vacancy struct {
 	choices     int // the number of brokers that it may go to
 }
 
-// Evacuate closes brokers and moves every replica off them. A partition for which no other broker is left loses that replica.
+// Evacuate closes brokers and moves every replica off them. A partition for which no other broker is left loses that replica. Fixed
+// partitions stay. Replicas are placed even where they do not fit, so the plan is usable only if the Shortage is empty.
 func (p *Plan) Evacuate(ids ...int32) Shortage {
 	for _, b := range p.open {
 		if slices.Contains(ids, b.id) {
@@ -93,7 +94,8 @@ func (p *Plan) spareBrokers(part *partition) int {
 	return spare
 }
 
-// fill places the vacancies so that the brokers' counts are even. If they do not fit that way, it packs them by size instead.
+// fill places the vacancies so that the brokers' counts are even. If they do not fit that way, it packs them by size instead. If
+// that fails too, they stay where they do not fit, and it returns what is missing.
 func (p *Plan) fill(vacancies []vacancy) Shortage {
 	for i := range vacancies {
 		v := &vacancies[i]

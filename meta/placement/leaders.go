@@ -48,7 +48,8 @@ func (c leaderCounts) prefer(r *replica) {
 	c.add(r, 1)
 }
 
-// handOverInChains evens out the leaders of brokers that share no partition: A hands one partition to B, and B another to C.
+// handOverInChains evens out the leaders of brokers that share no partition: A hands one partition to B, and B another to C. It
+// repeats until no chain leads to a broker with at least two leaderships fewer.
 func (p *Plan) handOverInChains(leads leaderCounts) {
 	h := make(heirs, len(p.brokers))
 	for i := range h {

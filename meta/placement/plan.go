@@ -130,7 +130,8 @@ func New(c Cluster) *Plan {
 	return p
 }
 
-// addBrokers adds all brokers that c mentions, and returns them by id.
+// addBrokers adds all brokers that c mentions, and returns them by id. It also adds a pseudo-broker without disks, to which
+// p.nowhere belongs.
 func (p *Plan) addBrokers(c Cluster) map[int32]*broker {
 	byID := map[int32]*broker{}
 	add := func(id int32) *broker {
@@ -283,7 +284,8 @@ func (r *replica) lead() {
 	r.partition.count(1)
 }
 
-// count adds the replica to the totals of its disk, broker and topic, or with a sign of -1 subtracts it.
+// count adds the replica to the totals of its disk, broker and topic, or with a sign of -1 subtracts it. Only a replica that has
+// left its original disk or broker uses up room or memory.
 func (r *replica) count(sign int64) {
 	d := r.disk
 	load := r.load()

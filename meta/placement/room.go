@@ -70,8 +70,8 @@ func (p *Plan) fits(r *replica, d *disk) bool {
 	return p.unlimited || (r.hasRoom(d) && r.hasMemory(d.broker))
 }
 
-// diskAmong returns the disk that the replica is already on, or else the one with the most room, whether or not the replica fits
-// there. disks must not be empty.
+// diskAmong returns the disk that the replica was on before the plan, if that is among disks, or else the one with the most room,
+// whether or not the replica fits there. disks must not be empty.
 func (r *replica) diskAmong(disks []*disk) *disk {
 	best := disks[0]
 	for _, d := range disks {

@@ -27,6 +27,7 @@ func (p *Plan) BalanceLoad(goal Goal) (even bool) {
 				continue
 			}
 			brokers.bins[d.index] = peer
+			// A closed disk adds no bytes or capacity to its broker's bin, but the broker bears its traffic.
 			if !d.Open {
 				peer.traffic.load += d.load.Traffic
 			}
@@ -49,6 +50,7 @@ func (p *Plan) BalanceLoad(goal Goal) (even bool) {
 		even = even && disksEven
 	}
 
+	// Traffic has not chosen the leaders, so their numbers are evened out.
 	if !goal.Traffic {
 		p.balanceLeaders()
 	}
@@ -75,7 +77,7 @@ type search struct {
 	overhead     float64 // What a move costs besides its bytes. Without it, a thousand small moves would be preferred to one.
 }
 
-// run reports whether all peers end up within the tolerance.
+// run changes leaders and moves replicas in the plan until no step helps. It reports whether all peers end up within the tolerance.
 func (s *search) run(goal Goal) (even bool) {
 	setShares(s.peers, goal)
 	s.overhead = 1
@@ -123,7 +125,8 @@ func (s *search) handover(r *replica) (from, to *bin, load Load) {
 	return from, to, Load{Traffic: r.partition.leaderTraffic()}
 }
 
-// moveReplicas makes the moves that gain most for their cost, and reports whether there were any.
+// moveReplicas makes the moves that gain most for their cost, and reports whether there were any. The gain is the fall in the
+// penalties that both bins have for being off their shares.
 func (s *search) moveReplicas() bool {
 	return greedily(s.candidates, func(r *replica) (float64, func()) {
 		if !r.disk.Open {
