@@ -154,7 +154,7 @@ func (c *producer) append(p *produceRequest, s *produceSlot, to node.Partition, 
 	a.Owner = p
 	a.Slot = int32(len(p.slots))
 	a.Deadline = p.diskDeadline
-	a.Refusable = true
+	a.Refusable = true // An unknown producer gets ErrTooManyProducers if the budget for producer states is full.
 	a.ReceivedBytes = uint32(len(records))
 	// Without a lease another broker may be about to lead, so acks=1 is treated as acks=all.
 	a.RequireHighWatermark = p.acks == acksAll || (p.acks == acksLeader && c.server.node.CutOff())

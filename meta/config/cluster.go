@@ -62,7 +62,8 @@ const stallMin = 3 * time.Second
 func (c Cluster) HasSecret() bool { return c.SecretFile != "" || c.Secret != "" }
 
 // AsMember returns the settings for a node whose data directory belongs to a cluster, with or without a list of addresses:
-// the cluster's defaults and checks apply, and the peer listener is not among Listeners.
+// the cluster's defaults and checks apply, and the peer listener is not among Listeners. Of the parsed fields it replaces only Cluster,
+// Listeners and Notices.
 func (b *Broker) AsMember() (*Broker, error) {
 	if b.Cluster.Enabled {
 		return b, nil

@@ -31,7 +31,7 @@ func (p *partition) cut(a replica.Answer, producers []byte) {
 }
 
 // trim advances the log start offset to the leader's, but not past the high watermark, and deletes the segments below it. It works
-// in the background, concurrently with appends, and does nothing while an earlier trim runs.
+// in the background, concurrently with appends, and does nothing while an earlier trim runs. The caller holds p.mu.
 func (p *partition) trim() {
 	start, high, _ := p.log.Offsets()
 	shard := p.shard()
