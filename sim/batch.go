@@ -123,7 +123,7 @@ func unmatched(pattern string, names []string) (alternatives []string) {
 func checkReached(counts map[string]int) error {
 	var missed []string
 	for _, rule := range rules {
-		if counts[rule.name] == 0 && rule.aim.workload != scriptOnly && !slices.Contains(rare, rule.name) {
+		if counts[rule.name] == 0 && !slices.Contains(rare, rule.name) {
 			missed = append(missed, rule.name)
 		}
 	}

@@ -18,7 +18,7 @@ type rule struct {
 // aim is the workload that notices when a rule is off, and the faults that lead there soonest.
 type aim struct{ workload, faults string }
 
-// scriptOnly stands for the workload of a rule that no seed is sure to reach.
+// scriptOnly stands for the workload of a rule that a scripted test shows sooner than the seeds.
 const scriptOnly = "script"
 
 // script aims at a scripted test.

@@ -5,10 +5,6 @@ var (
 	logCuts           = aim{"log", "^cut|pause|resets|^kill after"}
 	logLoss           = aim{"log", "wipe|^power cut|^kill$|cut off"}
 	logPower          = aim{"log", "^power cut"}
-	logTornRot        = aim{"log", "rot in the journal|lost journal|rot in fsynced"}
-	logTornRotOnAll   = aim{"log", "rot in every replica"}
-	logRaftRot        = aim{"log", "rot in the Raft log of a bare majority"}
-	logOldCopy        = aim{"log", "old copy|pause"}
 	unnoticedRestore  = aim{"compaction", "unnoticed restore"}
 	logSnapshots      = aim{"log", "old snapshots of all"}
 	logLostSegment    = aim{"log", "lost first segment"}
@@ -19,9 +15,7 @@ var (
 	logMoves          = aim{"log", "reassignment"}
 	logLastReplica    = aim{"log", "last in-sync"}
 	logOnlyReplica    = aim{"log", "only replica"}
-	logSickLinks      = aim{"log", "sick: lost link"}
 	logSickDisks      = aim{"log", "sick: hung data"}
-	logRefusals       = aim{"log", "sick: read-only|sick: disk quota"}
 	logAllSlow        = aim{"log", "all disks"}
 	mqttSickLinks     = aim{"mqtt", "sick: lost link"}
 	logPauses         = aim{"log", "^pause"}
@@ -52,16 +46,16 @@ var rules = append([]rule{
 	{"a replica that lost data is not eligible", logLoss},
 	{"a restart begins a new leader epoch", logOnlyReplica},
 	{"a reboot lowers the evidence", logLoss},
-	{"a restored node is not trusted", logOldCopy},
-	{"an old state volume holds retention", logOldCopy},
-	{"a member outlives its state volume", aim{"log", "lost meta volume"}},
-	{"a node without a disk for records is fenced", aim{"log", "failed"}},
+	{"a restored node is not trusted", script("TestV82RefusedOldCopyIsNotTrustedAfterItsStateIsMovedAway")},
+	{"an old state volume holds retention", script("TestStateVolumeThatIsOldDeletesNoRecord")},
+	{"a member outlives its state volume", script("TestStateVolumeThatIsLostIsRebuilt")},
+	{"a node without a disk for records is fenced", script("TestStateVolumeAloneLeadsNoNewPartition")},
 	{"only an own registration is adopted", aim{"log", "cold backup"}},
-	{"a refused start is no clean stop", aim{"log", "old snapshot|hasty"}},
+	{"a refused start is no clean stop", script("TestV82RefusedOldCopyIsNotTrustedAfterItsStateIsMovedAway")},
 	{"a node that returns unfenced leaves its ISRs", unnoticedRestore},
 	{"a lost first segment is damage", logLostSegment},
-	{"a recovered tail is fsynced", aim{"mqtt", "^kill$|^power cut of all|slow disk"}},
-	{"the log is durable up to its start", aim{"tiering", "power cut"}},
+	{"a recovered tail is fsynced", script("TestRecordWhoseFsyncAKillPreventedIsDurableOnceItIsServed")},
+	{"the log is durable up to its start", script("TestT59StoreKnowsTheSequencesOfDeletedRecordsAfterAPowerCut")},
 	{"a snapshot file is fsynced", logPower},
 	{"the Raft log is fsynced", logPower},
 	{"a full follower follows the log start", logFilled},
@@ -74,33 +68,33 @@ var rules = append([]rule{
 	{"self-healing waits for a node's return", script("TestN147HealingComesToRest")},
 
 	// Damage that passes for a torn write.
-	{"logs are compared after a power cut", logTornRot},
-	{"the longest log is completed from cut tails", logTornRotOnAll},
+	{"logs are compared after a power cut", script("TestV30BitInTheLeadersJournalLosesNoRecord")},
+	{"the longest log is completed from cut tails", script("TestV32BitsInDifferentRecordsOfAllReplicasLoseNone")},
 	{"a cut tail outlives its segment", script("TestV37CutTailOutlivesAnEvictionAndAPowerCut")},
-	{"a damaged Raft log elects no shorter one", logRaftRot},
-	{"a corrupt manifest leaves no gap", aim{"ledger", "rot in the index store"}},
+	{"a damaged Raft log elects no shorter one", script("TestV35BitInTheRaftLogLosesNoChange")},
+	{"a corrupt manifest leaves no gap", script("TestK05CorruptManifestForgetsNoAbortAndNoProducer")},
 
 	// Snapshots of all nodes.
-	{"the first election waits for a newer snapshot", logSnapshots},
+	{"the first election waits for a newer snapshot", script("TestV110SnapshotsOfDifferentAgesEndWithTheNewestRecords")},
 	{"an election without a member skips terms", logSnapshots},
-	{"a node notices that the others went back", logSnapshots},
+	{"a node notices that the others went back", script("TestV110SnapshotThatStartsTooLateNamesTheRecipeThatKeepsItsRecords")},
 	{"a rollback without a reboot is found", logSnapshots},
 	{"logs are compared once starting brokers are back", logSnapshots},
 
 	// The journal.
-	{"a withdrawn segment is superseded", aim{"log", "failed disk|full disk"}},
+	{"a withdrawn segment is superseded", script("TestV83FailedWriteThatRollsLosesNothing")},
 	{"a directory that exists is made durable", aim{"log", "wipe|^kill"}},
 	{"the journal is replayed", logPower},
 	{"a failed writeback counts as a failed fsync", aim{"log", "failed writeback"}},
 	{"the journal is fsynced", logPower},
 	{"the journal continues a durable log", logPower},
-	{"the journal outlives unsynced segments", logPower},
+	{"the journal outlives unsynced segments", script("TestJournalIsRetiredWithoutRestsWhenSpaceIsShort")},
 
 	// Sick nodes.
-	{"a stalled follower leaves early", logSickLinks},
+	{"a stalled follower leaves early", script("TestN92FencedFollowerIsNotCalledHealthy")},
 	{"a stalled directory frees the budget of requests", script("TestN148HungDirectoryDoesNotKeepTheBudgetOfRequests")},
 	{"a stalled directory is evacuated", logSickDisks},
-	{"a directory that refuses writes gives way", logRefusals},
+	{"a directory that refuses writes gives way", script("TestV51DirectoryThatRefusesWritesTakesNoOtherWithIt")},
 	{"a stall that all share moves nothing", logAllSlow},
 	{"calls go around a lost link", mqttSickLinks},
 
@@ -108,7 +102,7 @@ var rules = append([]rule{
 	{"a repeated batch is not stored", logAny},
 	{"a repeated batch waits for the watermark", logCuts},
 	{"sequences have no gaps", logCuts},
-	{"groups with offsets are never evicted", logAny},
+	{"groups with offsets are never evicted", script("TestG28GroupsFillTheirBudgetAndTheCoordinatorDies")},
 	{"OffsetFetch asks a quorum", logPauses},
 
 	// Transactions.
@@ -116,7 +110,7 @@ var rules = append([]rule{
 	{"a zombie cannot commit offsets", chainDelays},
 	{"a new coordinator resumes markers", ledgerCrashes},
 	{"markers follow the decision", ledgerDisks},
-	{"a later marker makes a verification ask the quorum", ledgerDelays},
+	{"a later marker makes a verification ask the quorum", script("TestT60CoordinatorWithoutAQuorumVerifiesUnlessThePartitionKnowsALaterOne")},
 	{"markers void tickets", ledgerDelays},
 	{"a verdict commits only what the decision covers", lostMarkers},
 	{"a marker ends only its own transaction", lostMarkers},
@@ -126,7 +120,7 @@ var rules = append([]rule{
 
 	// Compaction, and old copies of compacted logs.
 	{"compaction keeps the markers of kept records", ledgerCopies},
-	{"an old copy that missed tombstones is copied again", compactionOldCopy},
+	{"an old copy that missed tombstones is copied again", script("TestO69OldCopiesFollowADownloadWithoutDeletedKeys")},
 	{"a follower below the log start begins again", compactionOldCopy},
 
 	// Repairing.
@@ -134,12 +128,12 @@ var rules = append([]rule{
 	{"a patch is as compacted as its log", compactionRot},
 	{"no placeholder is stored above the high watermark", logFreshRot},
 	{"a streamed record is verified before its end", script("TestE35StreamedRecordSurvivesColdPagesButNoWrongBit")},
-	{"damage that is not committed is not copied", logFreshRot},
+	{"damage that is not committed is not copied", script("TestV75DamagedRecordIsNotAcknowledged")},
 	{"the only copy stays set aside", logUnclean},
 	{"a moved log waits to be verified", aim{"log", "change of replicas"}},
-	{"unreadable is not lost", aim{"compaction", "cannot be opened"}},
+	{"unreadable is not lost", script("TestV102WrongOwnerOnEveryReplicaIsNamedAndHeals")},
 	{"the log is replayed behind damage", aim{"ledger", "index rebuild"}},
-	{"a gap has the markers of its transactions", aim{"ledger", ""}},
+	{"a gap has the markers of its transactions", script("TestV130NewReplicaHidesAbortedRecordsBeforeAGap")},
 
 	// Retention.
 	{"recovery dates a segment late", aim{"compaction", "^kill"}},
@@ -147,7 +141,7 @@ var rules = append([]rule{
 
 	// Queues.
 	{"an acknowledgement waits until it is stored", queueCrashes},
-	{"only the holder of a record may acknowledge it", queueCrashes},
+	{"only the holder of a record may acknowledge it", script("TestW22W24W25LocksRunOut")},
 	{"a record waits for its dead letter", queueRefusals},
 	{"an added partition begins at its first record", growth},
 
@@ -158,7 +152,7 @@ var rules = append([]rule{
 
 	// Tiering and the object store.
 	{"only verified records are evicted", storeRot},
-	{"a moved log outlasts the eviction of its records", storeRot},
+	{"a moved log outlasts the eviction of its records", script("TestO74FollowerThatStartsOverSetsTheOnlyCopyAside")},
 	{"a downloaded log may lack tombstones", aim{"disaster", ""}},
 	{"an upload needs the store's receipt", storeFaults},
 
@@ -180,4 +174,8 @@ var rare = []string{
 	"unreadable is not lost", "the log is replayed behind damage", "a gap has the markers of its transactions",
 	"the first election waits for a newer snapshot", "a node notices that the others went back", "a rollback without a reboot is found",
 	"logs are compared once starting brokers are back",
+	"a move stops before its disk is full", "self-healing moves only what fits",
+	"self-healing waits while several nodes are down", "self-healing waits for a node's return",
+	"a cut tail outlives its segment", "a stalled directory frees the budget of requests",
+	"a streamed record is verified before its end",
 }
