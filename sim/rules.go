@@ -5,19 +5,14 @@ var (
 	logCuts           = aim{"log", "^cut|pause|resets|^kill after"}
 	logLoss           = aim{"log", "wipe|^power cut|^kill$|cut off"}
 	logPower          = aim{"log", "^power cut"}
-	unnoticedRestore  = aim{"compaction", "unnoticed restore"}
 	logSnapshots      = aim{"log", "old snapshots of all"}
 	logLostSegment    = aim{"log", "lost first segment"}
 	logRot            = aim{"log", "rot on several"}
-	logFreshRot       = aim{"log", "fresh rot"}
 	logUnclean        = aim{"log", "past a damaged log"}
 	compactionRot     = aim{"compaction", "beside an uncompacted"}
-	logMoves          = aim{"log", "reassignment"}
 	logLastReplica    = aim{"log", "last in-sync"}
-	logOnlyReplica    = aim{"log", "only replica"}
 	logSickDisks      = aim{"log", "sick: hung data"}
 	logAllSlow        = aim{"log", "all disks"}
-	mqttSickLinks     = aim{"mqtt", "sick: lost link"}
 	logPauses         = aim{"log", "^pause"}
 	ledgerDisks       = aim{"ledger", "hung disk|slow disk|^kill$"}
 	chainDelays       = aim{"chain", "slow|late frames"}
@@ -31,7 +26,6 @@ var (
 	growth            = aim{"growth", ""}
 	mqttDamage        = aim{"mqtt", "damaged fresh"}
 	mqttCrashes       = aim{"mqtt", "^kill|slow disk"}
-	storeFaults       = aim{"tiering", "store"}
 	storeRot          = aim{"tiering", "corrupts an object"}
 	logFilled         = aim{"log", "records fill all"}
 	sourceFaults      = aim{"mirror", "source|slow link"}
@@ -44,7 +38,7 @@ var rules = append([]rule{
 	{"followers truncate", logAny},
 	{"the ELR keeps complete replicas", logLastReplica},
 	{"a replica that lost data is not eligible", logLoss},
-	{"a restart begins a new leader epoch", logOnlyReplica},
+	{"a restart begins a new leader epoch", script("TestOnlyReplicaThatReturnsUnfencedReusesOffsetsInANewEpoch")},
 	{"a reboot lowers the evidence", logLoss},
 	{"a restored node is not trusted", script("TestV82RefusedOldCopyIsNotTrustedAfterItsStateIsMovedAway")},
 	{"an old state volume holds retention", script("TestStateVolumeThatIsOldDeletesNoRecord")},
@@ -52,14 +46,14 @@ var rules = append([]rule{
 	{"a node without a disk for records is fenced", script("TestStateVolumeAloneLeadsNoNewPartition")},
 	{"only an own registration is adopted", aim{"log", "cold backup"}},
 	{"a refused start is no clean stop", script("TestV82RefusedOldCopyIsNotTrustedAfterItsStateIsMovedAway")},
-	{"a node that returns unfenced leaves its ISRs", unnoticedRestore},
+	{"a node that returns unfenced leaves its ISRs", script("TestFollowerRestoredUnnoticedDoesNotSucceedItsLeader")},
 	{"a lost first segment is damage", logLostSegment},
 	{"a recovered tail is fsynced", script("TestRecordWhoseFsyncAKillPreventedIsDurableOnceItIsServed")},
 	{"the log is durable up to its start", script("TestT59StoreKnowsTheSequencesOfDeletedRecordsAfterAPowerCut")},
 	{"a snapshot file is fsynced", logPower},
 	{"the Raft log is fsynced", logPower},
 	{"a full follower follows the log start", logFilled},
-	{"reassignment waits for new replicas", logMoves},
+	{"reassignment waits for new replicas", script("TestReassignmentKeepsTheOldReplicaUntilTheNewOneIsInSync")},
 
 	// Moves.
 	{"a move stops before its disk is full", script("TestN144CopyStopsBeforeItsDiskIsFull")},
@@ -76,16 +70,16 @@ var rules = append([]rule{
 
 	// Snapshots of all nodes.
 	{"the first election waits for a newer snapshot", script("TestV110SnapshotsOfDifferentAgesEndWithTheNewestRecords")},
-	{"an election without a member skips terms", logSnapshots},
+	{"an election without a member skips terms", script("TestV110SnapshotThatIsOneElectionAheadNoticesThatItStartsTooLate")},
 	{"a node notices that the others went back", script("TestV110SnapshotThatStartsTooLateNamesTheRecipeThatKeepsItsRecords")},
 	{"a rollback without a reboot is found", logSnapshots},
-	{"logs are compared once starting brokers are back", logSnapshots},
+	{"logs are compared once starting brokers are back", script("TestV110NewestSnapshotKeepsItsRecordsOutsideTheISRAndAfterASlowStart")},
 
 	// The journal.
 	{"a withdrawn segment is superseded", script("TestV83FailedWriteThatRollsLosesNothing")},
-	{"a directory that exists is made durable", aim{"log", "wipe|^kill"}},
+	{"a directory that exists is made durable", script("TestStoreMakesADirectoryDurableThatAnOperatorHasJustMade")},
 	{"the journal is replayed", logPower},
-	{"a failed writeback counts as a failed fsync", aim{"log", "failed writeback"}},
+	{"a failed writeback counts as a failed fsync", script("TestStoreAcknowledgesNothingBehindAFailedWriteback")},
 	{"the journal is fsynced", logPower},
 	{"the journal continues a durable log", logPower},
 	{"the journal outlives unsynced segments", script("TestJournalIsRetiredWithoutRestsWhenSpaceIsShort")},
@@ -96,7 +90,7 @@ var rules = append([]rule{
 	{"a stalled directory is evacuated", logSickDisks},
 	{"a directory that refuses writes gives way", script("TestV51DirectoryThatRefusesWritesTakesNoOtherWithIt")},
 	{"a stall that all share moves nothing", logAllSlow},
-	{"calls go around a lost link", mqttSickLinks},
+	{"calls go around a lost link", script("TestMQTTSubscriberIsServedAroundALostLink")},
 
 	// Idempotent producers and groups.
 	{"a repeated batch is not stored", logAny},
@@ -115,7 +109,7 @@ var rules = append([]rule{
 	{"a verdict commits only what the decision covers", lostMarkers},
 	{"a marker ends only its own transaction", lostMarkers},
 	{"a new leader verifies open transactions", lostMarkers},
-	{"truncation reopens transactions", ledgerCrashes},
+	{"truncation reopens transactions", script("TestStoreStoresAMarkerAgainThatWasTruncated")},
 	{"read_committed ends at the stable offset", ledgerCrashes},
 
 	// Compaction, and old copies of compacted logs.
@@ -126,13 +120,13 @@ var rules = append([]rule{
 	// Repairing.
 	{"damage is repaired", logRot},
 	{"a patch is as compacted as its log", compactionRot},
-	{"no placeholder is stored above the high watermark", logFreshRot},
+	{"no placeholder is stored above the high watermark", script("TestStoreRepairsWithNoPlaceholderAboveTheHighWatermark")},
 	{"a streamed record is verified before its end", script("TestE35StreamedRecordSurvivesColdPagesButNoWrongBit")},
 	{"damage that is not committed is not copied", script("TestV75DamagedRecordIsNotAcknowledged")},
 	{"the only copy stays set aside", logUnclean},
 	{"a moved log waits to be verified", aim{"log", "change of replicas"}},
 	{"unreadable is not lost", script("TestV102WrongOwnerOnEveryReplicaIsNamedAndHeals")},
-	{"the log is replayed behind damage", aim{"ledger", "index rebuild"}},
+	{"the log is replayed behind damage", script("TestStoreFindsAnOpenTransactionBehindDamageWhenItRebuildsItsIndex")},
 	{"a gap has the markers of its transactions", script("TestV130NewReplicaHidesAbortedRecordsBeforeAGap")},
 
 	// Retention.
@@ -154,7 +148,7 @@ var rules = append([]rule{
 	{"only verified records are evicted", storeRot},
 	{"a moved log outlasts the eviction of its records", script("TestO74FollowerThatStartsOverSetsTheOnlyCopyAside")},
 	{"a downloaded log may lack tombstones", aim{"disaster", ""}},
-	{"an upload needs the store's receipt", storeFaults},
+	{"an upload needs the store's receipt", script("TestUploadThatAGatewayAnswersIsNotCountedAsTiered")},
 
 	// The mirror.
 	{"a promotion waits for the copy", sourceFaults},

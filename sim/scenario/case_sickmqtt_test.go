@@ -68,3 +68,18 @@ func TestN94MQTTSubscriberOutlastsAHungRead(t *testing.T) {
 		}
 	})
 }
+
+func TestMQTTSubscriberIsServedAroundALostLink(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		s.startWithRetained()
+		others := s.Others(s.Controller(s.T, s.Nodes[0]))
+		near, far := others[0], others[1]
+		retained := bt.Topic{Name: "mqtt.retained"}
+		s.moveTo(retained, far)
+		near.AwaitPartition(s.T, retained, 0, func(p bt.Partition) bool { return len(p.Replicas) == 1 })
+
+		isolate(near, far)
+		time.Sleep(lab.PauseMax) // The nodes give up their connections.
+		s.wantWithin(lab.PauseMax, "the retained message", func() { s.connectMQTT(near).Subscribe("a", 0).Expect("a kept q0 retain") })
+	})
+}

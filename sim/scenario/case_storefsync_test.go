@@ -189,3 +189,38 @@ func TestStoreNamesAJournalFileThatIsDamaged(t *testing.T) {
 		b.sees("whether it has announced the replay", "true", strings.Contains(b.log.String(), "replaying the journal"))
 	}, journalsEachRound)
 }
+
+func TestStoreMakesADirectoryDurableThatAnOperatorHasJustMade(t *testing.T) {
+	onStore(t, func(b *bare) {
+		b.close()
+		b.options.Dir += "-new"
+		b.Check(b.node.Disk().MkdirAll(b.options.Dir))
+		b.open()
+		sh := b.newShard()
+		sh.append(batchOf(1).durable())
+
+		b.crash(disktest.CrashDrop)
+		sh.reopen()
+		b.sees("the durable records after a power cut", "1", sh.State().LogEnd)
+	})
+}
+
+// The kernel reports lost pages only once, so the fsync after a failed writeback succeeds.
+func TestStoreAcknowledgesNothingBehindAFailedWriteback(t *testing.T) {
+	onStore(t, func(b *bare) {
+		sh := b.newShard(oneSegment)
+		b.node.Disk().Inject(disktest.Fault{Kind: disktest.KindWriteBack})
+		for b.node.Disk().Count(disktest.KindWriteBack) == 0 {
+			large := batchOf(1)
+			large.bytes = 500_000
+			sh.append(large)
+			time.Sleep(atOnce) // A writeback that is due ends.
+		}
+		end := sh.State().LogEnd
+		err := sh.submit(batchOf(1).durable())()
+
+		b.crash(disktest.CrashDrop)
+		sh.reopen()
+		b.sees("whether a durable append was acknowledged, and survives a power cut", "false false", err == nil, sh.State().LogEnd > end)
+	})
+}

@@ -235,6 +235,7 @@ func TestStoreStoresAMarkerAgainThatWasTruncated(t *testing.T) {
 				b.crash(disktest.CrashKeep)
 				sh.reopen()
 			}
+			b.sees("the stable offset without the marker", "0", sh.State().LastStable)
 			b.sees("whether the marker counts as a repetition, and the stable offset", "false 2", sh.commit(7).Duplicate, sh.State().LastStable)
 		}
 	})

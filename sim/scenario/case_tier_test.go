@@ -3,11 +3,13 @@
 package scenario
 
 import (
+	"net/http"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/objstore"
 	"millrace/objstore/objstoretest"
 	bt "millrace/test/brokertest"
 	"millrace/test/checker"
@@ -89,5 +91,29 @@ func TestLookupByTimeInTheObjectStoreOutlastsDeleteRecords(t *testing.T) {
 			e.sees("the code and the offset", "0 2", part.ErrorCode, part.Offset)
 			e.bucket.SetFault()
 		}
+	})
+}
+
+func TestUploadThatAGatewayAnswersIsNotCountedAsTiered(t *testing.T) {
+	const latestTiered = -5
+	simulate(t, nodes(1), func(s *simulation) {
+		s.addBucket()
+		s.StartAlone()
+		n := s.Nodes[0]
+		topic := n.NewTopic(s.T, 1, checker.Tiered(nil))
+		conn := bt.Dial(s.T, n.Addr)
+		tiered := func() int64 { return conn.ListOffsetV(11, topic, 0, latestTiered).Offset }
+		conn.MustProduce(topic, 0, bt.Numbered(0, 10))
+		s.Await("the first records are uploaded", func() bool { return tiered() == 9 })
+
+		s.bucket.SetFault(objstoretest.Only(objstoretest.Answer(http.StatusOK, "<html>maintenance</html>"), objstore.OpPut))
+		conn.MustProduce(topic, 0, bt.Numbered(10, 10))
+		for range 200 {
+			time.Sleep(100 * time.Millisecond)
+			lab.Sees(s.T, "the latest tiered offset while no upload reaches the store", "9", tiered())
+		}
+
+		s.bucket.SetFault()
+		s.Await("uploads resume", func() bool { return tiered() == 19 })
 	})
 }

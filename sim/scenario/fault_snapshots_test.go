@@ -138,6 +138,27 @@ func (b *snapshots) start(rebooted bool) {
 	}
 }
 
+// startTooLate starts the newest node once the others have elected a controller. It must exit, and name the recipe that keeps its state.
+func (b *snapshots) startTooLate(newest *bt.Node) {
+	for _, n := range b.Others(newest) {
+		n.Spawn(b.T)
+	}
+	for _, n := range b.Others(newest) {
+		n.AwaitReady(b.T)
+	}
+
+	for range 2 { // A service manager starts it again.
+		newest.Spawn(b.T)
+		time.Sleep(lab.BeyondSession)
+		if newest.Alive() {
+			b.T.Fatal("the newest node follows a controller that lacks its changes")
+		}
+		if recipe := "millrace cluster recover --data-dir " + newest.DataDir; !strings.Contains(lastLine(newest), recipe) {
+			b.T.Fatalf("the newest node has exited with %s", lastLine(newest))
+		}
+	}
+}
+
 func (b *snapshots) verify() {
 	b.awaitInSync()
 	for _, topic := range b.topics {
@@ -203,19 +224,7 @@ func TestV110SnapshotThatStartsTooLateNamesTheRecipeThatKeepsItsRecords(t *testi
 	simulate(t, nodes(3), func(s *simulation) {
 		b, order := s.restoreUnderLoad(rand.IntN(2) == 0)
 		older, newest := order[:2], order[2]
-		for _, n := range older {
-			n.Spawn(s.T)
-		}
-		for _, n := range older {
-			n.AwaitReady(s.T)
-		}
-		for range 2 { // A service manager starts it again.
-			newest.Spawn(s.T)
-			newest.AwaitExit(s.T)
-			if recipe := "millrace cluster recover --data-dir " + newest.DataDir; !strings.Contains(lastLine(newest), recipe) {
-				s.T.Fatalf("the newest node has exited with %s", lastLine(newest))
-			}
-		}
+		b.startTooLate(newest)
 		for _, n := range older {
 			n.Stop(s.T)
 			s.removeState(n)
@@ -223,6 +232,56 @@ func TestV110SnapshotThatStartsTooLateNamesTheRecipeThatKeepsItsRecords(t *testi
 		s.commandAt(newest, "cluster", "recover")
 		b.start(true)
 		b.verify()
+	})
+}
+
+// The next term of the older nodes is the one in which the newest has its changes.
+func TestV110SnapshotThatIsOneElectionAheadNoticesThatItStartsTooLate(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		s.StartAll()
+		s.openAdmin()
+		b := s.beginSnapshots()
+		controller := s.Controller(s.T, s.Nodes[0])
+		newest := s.Others(controller)[0]
+		for _, n := range s.Others(newest) {
+			b.take(n)
+		}
+
+		controller.Stop(s.T)
+		s.StartAll()
+		b.change()
+		b.take(newest)
+
+		b.restore(false)
+		b.startTooLate(newest)
+	})
+}
+
+func TestV110NewestSnapshotKeepsItsRecordsOutsideTheISRAndAfterASlowStart(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		s.Set(sessionTimeout, "20000")
+		s.StartAll()
+		s.openAdmin()
+		b := s.beginSnapshots()
+		leader, newest := s.Nodes[0], s.Nodes[2]
+		p := s.NewPartition(leader)
+		for _, n := range s.Others(newest) {
+			b.take(n)
+		}
+		p.Write(leader, "second")
+		newest.Stop(s.T)
+		b.take(newest)
+
+		b.restore(true)
+		release := s.holdRegistration(newest, func() { b.start(false) })
+		newest.Pause(s.T)
+		release()
+		time.Sleep(3 * lab.BeyondSession) // The others register, and one of them becomes the controller.
+		newest.Resume(s.T)
+
+		s.awaitInSync()
+		p.Write(p.CurrentLeader(), "third")
+		p.AwaitEverywhere("first second third")
 	})
 }
 

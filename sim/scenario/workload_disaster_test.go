@@ -136,25 +136,16 @@ func TestN76LeaderRestoredWithItsStateLosesNoRecord(t *testing.T) {
 
 func restoreLeaderUnnoticed(t *testing.T, restore func(*simulation, *bt.Node)) {
 	simulate(t, nodes(3), func(s *simulation) {
-		s.Set("broker.session.timeout.ms", "60000")
+		s.Set(sessionTimeout, "60000")
 		s.StartAll()
 		leader := s.Others(s.Controller(s.T, s.Nodes[0]))[0]
 		p := s.NewPartition(leader)
 		s.takeBackups()
 		p.Write(leader, "second")
-		for _, n := range s.Others(leader) {
-			n.Pause(s.T)
-		}
-		s.kill(leader)
-		restore(s, leader)
-		leader.Spawn(s.T)
-		s.Await("the peer port is open", func() bool {
-			c, err := bt.DialTCP(leader.PeerAddr)
-			return err == nil && c.Close() == nil
+		s.restartUnnoticed(leader, s.Others(leader), func() {
+			s.kill(leader)
+			restore(s, leader)
 		})
-		for _, n := range s.Others(leader) {
-			n.Resume(s.T)
-		}
 		s.StartAll()
 		p.AwaitEverywhere("first second")
 	})
