@@ -76,7 +76,7 @@ func (c *patchCollector) objection(isTarget bool) error {
 	switch {
 	case isTarget && c.failure() != nil:
 		return c.failure()
-	case c.uncommitted:
+	case c.uncommitted: //rule: no placeholder is stored above the high watermark; off: false
 		return ErrUncommittedDamage
 	case ok:
 		return nil

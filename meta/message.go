@@ -134,7 +134,7 @@ func (l *loop) step(from uint64, m *raftpb.Message) {
 			_ = l.raft.ForgetLeader() // Raft ignores a pre-vote while it hears from a leader.
 		}
 	case raftpb.MsgPreVoteResp:
-		drop = l.skipTerms(m) //rule: an election without a member skips terms; off: false
+		drop = l.skipTerms(m) //rule: an election without a member skips terms
 	case raftpb.MsgApp, raftpb.MsgSnap:
 		drop = l.lacksApplied(m) //rule: a node notices that the others went back; off: false
 		if drop {
