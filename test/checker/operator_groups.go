@@ -78,6 +78,15 @@ func (v *visit) listed(group string) string {
 	return ""
 }
 
+// listedExisting is listed for a group that must be there. A node that has just ceased to coordinate lists none, without an error.
+func (v *visit) listedExisting(group string) string {
+	state := v.listed(group)
+	if state == "" {
+		v.committed(group) // NOT_COORDINATOR abandons the visit.
+	}
+	return state
+}
+
 // retire deletes the visit's group, which is empty, or else leaves it with its offsets.
 func (v *visit) retire(offsets string) {
 	group, gone := v.name, oneIn(2)
@@ -87,7 +96,11 @@ func (v *visit) retire(offsets string) {
 	}
 	check := func(v *visit) {
 		v.want("the offsets of "+group, offsets, v.committed(group))
-		v.want(group+" is deleted", gone, v.listed(group) == "")
+		list := v.listedExisting
+		if gone {
+			list = v.listed
+		}
+		v.want(group+" is deleted", gone, list(group) == "")
 	}
 	check(v)
 	v.lasting = append(v.lasting, func(v *visit) { v.toCoordinator(); check(v) })
@@ -114,7 +127,7 @@ func (v *visit) runClassicGroup() {
 	g := ask[*kmsg.DescribeGroupsResponse](v, describe, 0).Groups[0]
 	v.want("the group", "Stable range ["+successor.ID+"]", g.State, g.Protocol,
 		each(g.Members, func(m kmsg.DescribeGroupsResponseGroupMember) string { return m.MemberID }))
-	v.want("the list", "classic Stable", v.listed(v.name))
+	v.want("the list", "classic Stable", v.listedExisting(v.name))
 
 	forget := &kmsg.OffsetDeleteRequest{Group: v.name, Topics: []kmsg.OffsetDeleteRequestTopic{
 		{Topic: v.Topic.Name, Partitions: make([]kmsg.OffsetDeleteRequestTopicPartition, 1)},
@@ -253,7 +266,7 @@ func (v *visit) migrateGroup() {
 	if oneIn(2) {
 		v.leaveConsumer(o, young, -1)
 		v.expect(kerr.RebalanceInProgress, heartbeatOf(old), 0)
-		v.want("the downgraded group", "classic PreparingRebalance", v.listed(v.name))
+		v.want("the downgraded group", "classic PreparingRebalance", v.listedExisting(v.name))
 		v.do(leaveOf(old))
 	} else {
 		v.do(leaveOf(old))
