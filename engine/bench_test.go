@@ -76,7 +76,11 @@ func BenchmarkRead(b *testing.B) {
 			b.ReportAllocs()
 			offset := int64(0)
 			for range b.N {
-				if err := sh.Reader().Read(&sp, offset, 1<<62, 1<<20); err != nil {
+				err := sh.Reader().Read(&sp, offset, 1<<62, 1<<20)
+				if err == ErrNeedsLoad { // The kernel has evicted a header.
+					err = sh.Reader().ReadBlocking(&sp, offset, 1<<62, 1<<20)
+				}
+				if err != nil {
 					b.Fatal(err)
 				}
 				if !sp.Resident() {
