@@ -104,6 +104,9 @@ func (r *shardRecovery) run() error {
 			return err
 		}
 		r.segments = nil
+		r.aside = nil
+		r.headless = nil
+		r.torn = nil
 		err = r.collectSegments()
 	}
 	if err != nil {

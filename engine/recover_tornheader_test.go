@@ -4,10 +4,12 @@ import (
 	"bytes"
 	"log/slog"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
+	"millrace/engine/ondisk"
 	"millrace/engine/setaside"
 )
 
@@ -43,5 +45,35 @@ func TestV133TornFirstPageIsReportedOnce(t *testing.T) {
 	}
 	if kept, err := os.ReadFile(path + setaside.CutSuffix); !bytes.Equal(kept, torn) {
 		t.Errorf("the file is not kept: %v", err)
+	}
+}
+
+func TestCutFilesCountOnceAfterTheIndexStoreLostASegment(t *testing.T) {
+	o := testOptions(t, t.TempDir())
+	o.CheckpointInterval = time.Hour
+	s := openTest(t, o)
+	sh := s.shard(1, ShardConfig{})
+	put(t, s, sh, -1, 0, "a=1")
+	roll(sh)
+	put(t, s, sh, -1, 0, "b=2")
+	if err := s.checkpointer.checkpointAll(s.all()); err != nil {
+		t.Fatal(err)
+	}
+
+	b := s.index.NewBatch()
+	b.DeleteSegment(sh.list.Load().segments[0].id())
+	if err := s.index.Commit(b, true /* sync */); err != nil {
+		t.Fatal(err)
+	}
+	kill(s)
+	cut := filepath.Join(sh.dir, ondisk.SegmentName(9)+setaside.CutSuffix)
+	if err := os.WriteFile(cut, make([]byte, 1000), 0o644); err != nil {
+		t.Fatal(err)
+	}
+
+	s = openTest(t, o)
+	defer s.Close()
+	if got := s.setAside.Bytes(); got != 1000 {
+		t.Errorf("%d bytes are set aside, want 1000", got)
 	}
 }
