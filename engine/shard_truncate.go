@@ -124,11 +124,13 @@ func (sh *Shard) truncateTo(offset int64) error {
 	c := &logCut{Cut: logstate.Cut{End: cut}, segments: list.segments[:i+1], position: position, batch: sh.store.index.NewBatch()}
 	cutStatesLocked, err := sh.prepareCut(c)
 	if err != nil {
+		sh.abandonCut()
 		return fmt.Errorf("truncate to %d: %w", offset, err)
 	}
 
 	// Once the new segment is durable, it supersedes the tail, also after a crash.
 	if err := sh.roll(cut, sh.store.nowMillis()); err != nil {
+		sh.abandonCut()
 		return fmt.Errorf("truncate to %d: %w", offset, err)
 	}
 	var group syncGroup

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"syscall"
 	"testing"
 
 	"millrace/diskio/disktest"
@@ -61,5 +62,30 @@ func TestOldAbortedTransactionsLeaveMemory(t *testing.T) {
 	r.must(r.s.DropShards(r.id))
 	if _, _, err := r.AppendAborted(nil, 202, 400, true); !errors.Is(err, ErrShardDeleted) {
 		t.Errorf("after the deletion: %v", err)
+	}
+}
+
+func TestAbortedTransactionsLeaveMemoryAfterAFailedTruncation(t *testing.T) {
+	r := newLeader(t, ShardConfig{})
+	for i := range int32(300) {
+		expect(t, nil)(r.send(sent{producer: 1, sequence: i, ticket: new(r.Ticket())}))
+		expect(t, nil)(r.end(markerOf(1, 0, false, false)))
+	}
+
+	r.Follow(1)
+	remove := r.disk.Inject(disktest.Fault{Kind: disktest.KindCreate, Path: ondisk.SegmentSuffix, Err: syscall.ENOSPC})
+	if err := r.Truncate(598); !errors.Is(err, syscall.ENOSPC) {
+		t.Fatalf("truncation on a full disk: %v", err)
+	}
+	remove()
+
+	r.Lead(2, 600)
+	r.must(r.s.checkpointer.checkpointAll(r.s.all()))
+	if _, _, err := r.AppendAborted(nil, 0, 10, false); err != ErrNeedsLoad {
+		t.Errorf("the oldest transactions are not archived: %v", err)
+	}
+	all, err := r.transactions.AllAborted(600)
+	if err != nil || len(all) != 300 {
+		t.Errorf("%d aborted transactions, want 300: %v", len(all), err)
 	}
 }

@@ -86,3 +86,10 @@ func (sh *Shard) prepareCut(c *logCut) (applyLocked func(), err error) {
 	}
 	return applyLocked, c.Err
 }
+
+// abandonCut ends what prepareCut has begun, for a truncation that has failed. There may be no retry, as when the replica is elected.
+func (sh *Shard) abandonCut() {
+	sh.mu.Lock()
+	defer sh.mu.Unlock()
+	sh.transactions.AbandonCut()
+}

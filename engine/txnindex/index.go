@@ -166,6 +166,9 @@ func (l *Index) Cut(c *logstate.Cut) func() {
 	}
 }
 
+// AbandonCut lets archiving resume after a truncation that Cut has prepared, but that will not be applied.
+func (l *Index) AbandonCut() { l.cutting = false }
+
 // Trim forgets the transactions that ended below start, because their records were deleted or compacted away.
 func (l *Index) Trim(start int64) {
 	l.trimArchive(start)
