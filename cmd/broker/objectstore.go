@@ -98,6 +98,7 @@ type objectStore struct {
 
 // openObjectStore must run after the Raft group is open, because it needs the cluster ID.
 func (b *Broker) openObjectStore() error {
+	b.ignoreLocalStore()
 	t := b.config.Tier
 	if !t.Enabled {
 		if backup.HoldsRecords(b.machine.Image()) {
@@ -115,6 +116,17 @@ func (b *Broker) openObjectStore() error {
 		Protection: sharedProtection(b.config), Decode: offline.BackedUpImage,
 		StaleFile: filepath.Join(filepath.Dir(b.dirs.StateDir()), staleName), Logger: b.log})}
 	return nil
+}
+
+// ignoreLocalStore turns off the store in the data directory of a member that was started without --cluster, since the other nodes
+// cannot reach it. A store that already has records stays in use, because the node could not start without it.
+func (b *Broker) ignoreLocalStore() {
+	local := b.config.Tier.Enabled && b.config.Tier.URL == ""
+	if local && b.config.Cluster.Enabled && !backup.HoldsRecords(b.machine.Image()) {
+		member := *b.config
+		member.Tier.Enabled = false
+		b.config = &member
+	}
 }
 
 // openOwnStore is OpenStore, with TierDirName as the default.

@@ -2,8 +2,12 @@ package broker
 
 import (
 	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
 
 	"millrace/meta/config"
+	"millrace/node/backup"
 	"millrace/objstore"
 )
 
@@ -22,5 +26,53 @@ func TestS3OptionsOfSettingsAndEnvironment(t *testing.T) {
 		if o := s3Options(config.Tier{Credentials: credentials}, nil); o.Instance != want {
 			t.Errorf("credentials %q: Instance is %v", credentials, o.Instance)
 		}
+	}
+}
+
+func TestMemberUsesALocalStoreOnlyIfItHasRecords(t *testing.T) {
+	alone := parse(t, t.TempDir(), "remote.log.storage.system.enable", "true", "millrace.tier.upload.interval.ms", "50")
+	member, err := alone.AsMember()
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	for _, hasRecords := range []bool{false, true} {
+		b, _ := start(t, alone)
+		if hasRecords {
+			uploadRecords(t, b)
+		}
+		stop(t, b)
+
+		b.config = member
+		b.objects = objectStore{}
+		if err := b.openObjectStore(); err != nil {
+			t.Fatal(err)
+		}
+		opened := b.objects.bucket != nil
+		if opened {
+			b.objects.close()
+		}
+		if opened != hasRecords || b.config.Tier.Enabled != hasRecords {
+			t.Errorf("store has records: %v, is opened: %v, is enabled: %v", hasRecords, opened, b.config.Tier.Enabled)
+		}
+	}
+}
+
+func uploadRecords(t *testing.T, b *Broker) {
+	t.Helper()
+	c := client(t, b)
+	defer c.Close()
+	tiered := map[string]*string{config.RemoteStorage: new("true")}
+	if _, err := kadm.NewClient(c).CreateTopic(t.Context(), 1, 1, tiered, "tiered"); err != nil {
+		t.Fatal(err)
+	}
+	produce(t, b, "tiered", 0, 10)
+
+	deadline := time.Now().Add(time.Minute)
+	for !backup.HoldsRecords(b.machine.Image()) {
+		if time.Now().After(deadline) {
+			t.Fatal("no records were uploaded")
+		}
+		time.Sleep(10 * time.Millisecond)
 	}
 }

@@ -63,7 +63,7 @@ func (c Cluster) HasSecret() bool { return c.SecretFile != "" || c.Secret != "" 
 
 // AsMember returns the settings for a node whose data directory belongs to a cluster, with or without a list of addresses:
 // the cluster's defaults and checks apply, and the peer listener is not among Listeners. Of the parsed fields it replaces only Cluster,
-// Listeners and Notices.
+// Listeners and Notices. Tier stays, since only the cluster state tells whether a store in the data directory is still needed.
 func (b *Broker) AsMember() (*Broker, error) {
 	if b.Cluster.Enabled {
 		return b, nil
