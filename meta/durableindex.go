@@ -30,7 +30,7 @@ type durable struct {
 	seed uint32
 	log  *slog.Logger
 
-	failing bool // whether the last write has failed
+	failing bool // whether the last write of set has failed
 }
 
 // openDurable opens a directory's durableName file and returns the index recorded in it, or 0 if there is none. It creates a
@@ -73,11 +73,7 @@ func (d *durable) set(index uint64) error {
 		return nil
 	}
 
-	var b [durableBytes]byte
-	binary.BigEndian.PutUint64(b[4:], index)
-	binary.BigEndian.PutUint32(b[:], perf.UpdateCRC32C(d.seed, b[4:]))
-
-	_, err := d.file.WriteAt(b[:], 0)
+	err := d.write(index)
 	if errors.Is(err, syscall.EIO) {
 		return err
 	}
@@ -88,16 +84,25 @@ func (d *durable) set(index uint64) error {
 	return nil
 }
 
-// lower durably reduces the recorded index. It must be called before the entries after index are removed. After a failed write that
-// set has only logged, it returns nil and the index is not lowered.
-func (d *durable) lower(index uint64) error {
-	if err := d.set(index); err != nil {
-		return err
-	}
-	if d == nil || d.file == nil || d.failing {
+// lower durably reduces the recorded index. It must be called before the entries after index are removed. An index that stayed too high
+// would make the log look damaged, so the write waits out a resource shortage, as the log's own writes do.
+func (d *durable) lower(index uint64, wait *lsm.WaitFS) error {
+	if d == nil || d.file == nil {
 		return nil
 	}
+	if err := wait.Try(func() error { return d.write(index) }); err != nil {
+		return err
+	}
 	return d.file.Sync()
+}
+
+func (d *durable) write(index uint64) error {
+	var b [durableBytes]byte
+	binary.BigEndian.PutUint64(b[4:], index)
+	binary.BigEndian.PutUint32(b[:], perf.UpdateCRC32C(d.seed, b[4:]))
+
+	_, err := d.file.WriteAt(b[:], 0)
+	return err
 }
 
 func (d *durable) close() error {

@@ -248,7 +248,7 @@ func (s *store) cut(b lsm.Batch, end, last uint64) error {
 	if last <= end {
 		return nil
 	}
-	if err := s.durable.lower(end); err != nil {
+	if err := s.durable.lower(end, s.fence.WaitFS); err != nil {
 		return err
 	}
 	return b.DeleteRange(entryKey(end+1), entryKey(last+1), nil)
