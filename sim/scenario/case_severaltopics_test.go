@@ -5,6 +5,7 @@ package scenario
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 
@@ -32,7 +33,7 @@ func TestRequestsForSeveralTopics(t *testing.T) {
 		for offset := range int64(fetchVersions[1] - fetchVersions[0] + 1) {
 			produce, fetch := kmsg.NewPtrProduceRequest(), bt.FetchRequest(0, 0, bt.Topic{})
 			produce.Acks, fetch.Topics = -1, nil
-			var want, got []string
+			var want []string
 			for _, topic := range topics {
 				var parts []bt.Part
 				var from []bt.FetchFrom
@@ -45,23 +46,47 @@ func TestRequestsForSeveralTopics(t *testing.T) {
 				fetch.Topics = append(fetch.Topics, bt.FetchTopic(topic, from...))
 			}
 			conn.Request(produce, 3+int16(offset)%(produceVersions[1]-2))
-			for i, topic := range conn.Request(fetch, fetchVersions[0]+int16(offset)).(*kmsg.FetchResponse).Topics {
-				for _, p := range topic.Partitions {
-					records, _, err := bt.Delivered(p, offset)
-					if fetch.Version < 4 {
-						var messages []bt.Message
-						messages, _, err = bt.DecodeMessages(p.RecordBatches)
-						for _, m := range messages {
-							records = append(records, bt.Record{Offset: m.Offset, Value: m.Value})
-						}
-					}
-					s.Check(err)
-					for _, r := range records {
-						got = append(got, fmt.Sprintf("%s %d %d: %s", fetch.Topics[i].Topic, p.Partition, r.Offset, r.Value))
-					}
+
+			// A broker that is short of file descriptors leaves some partitions to the next fetch.
+			var got []string
+			for len(got) < len(want) {
+				records := s.fetchAndAdvance(conn, fetch, fetchVersions[0]+int16(offset))
+				if len(records) == 0 {
+					break
 				}
+				got = append(got, records...)
 			}
+			slices.Sort(got)
+			slices.Sort(want)
 			bt.Want(s.T, fmt.Sprint("the records of Fetch v", fetch.Version), fmt.Sprint(got), fmt.Sprint(want))
 		}
 	})
+}
+
+// fetchAndAdvance describes the records of one response, and moves the request's offsets past them. The response must keep the
+// order of the request.
+func (s *simulation) fetchAndAdvance(conn *bt.Conn, fetch *kmsg.FetchRequest, version int16) (got []string) {
+	for i, topic := range conn.Request(fetch, version).(*kmsg.FetchResponse).Topics {
+		for j, p := range topic.Partitions {
+			asked := &fetch.Topics[i].Partitions[j]
+			bt.Want(s.T, "the partition", p.Partition, asked.Partition)
+			bt.Want(s.T, "the error code", p.ErrorCode, 0)
+
+			records, _, err := bt.Delivered(p, asked.FetchOffset)
+			if version < 4 {
+				var messages []bt.Message
+				messages, _, err = bt.DecodeMessages(p.RecordBatches)
+				for _, m := range messages {
+					records = append(records, bt.Record{Offset: m.Offset, Value: m.Value})
+				}
+			}
+			s.Check(err)
+
+			for _, r := range records {
+				got = append(got, fmt.Sprintf("%s %d %d: %s", fetch.Topics[i].Topic, p.Partition, r.Offset, r.Value))
+				asked.FetchOffset = r.Offset + 1
+			}
+		}
+	}
+	return got
 }
