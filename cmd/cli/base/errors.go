@@ -18,7 +18,10 @@ var ErrQuiet = errors.New("failed")
 // UsageError is an error in the command line. It causes exit code 2.
 type UsageError struct{ err error }
 
+// Error returns the message of the wrapped error.
 func (e *UsageError) Error() string { return e.err.Error() }
+
+// Unwrap returns the wrapped error.
 func (e *UsageError) Unwrap() error { return e.err }
 
 // Usagef returns a UsageError.

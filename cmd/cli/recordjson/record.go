@@ -56,8 +56,10 @@ type Optional struct {
 	text        string
 }
 
+// IsZero reports whether the field is absent, so that omitzero leaves it out.
 func (o Optional) IsZero() bool { return !o.there }
 
+// MarshalJSON implements json.Marshaler.
 func (o Optional) MarshalJSON() ([]byte, error) {
 	if o.null {
 		return []byte("null"), nil
@@ -70,6 +72,7 @@ func (o Optional) MarshalJSON() ([]byte, error) {
 	return bytes.TrimSuffix(b.Bytes(), []byte("\n")), err
 }
 
+// UnmarshalJSON implements json.Unmarshaler. A null counts as present.
 func (o *Optional) UnmarshalJSON(b []byte) error {
 	o.there = true
 	if string(b) == "null" {

@@ -102,7 +102,8 @@ func (f *Flags) FindMisdirection(ctx context.Context, s *Session, thorough bool)
 		return nil
 	}
 	slices.SortFunc(m.strays, func(a, b stray) int { return cmp.Compare(a.id, b.id) })
-	if m.All = len(m.strays) == len(cluster.Brokers); !m.All {
+	m.All = len(m.strays) == len(cluster.Brokers)
+	if !m.All {
 		if q, err := s.Quorum(ctx); err == nil && q.LeaderID < 0 { // Without a controller, nodes that are down stay listed.
 			return nil
 		}
