@@ -9,11 +9,27 @@ const kafka = require('kafka-node')
 const [kafkaHost, name, ...topics] = process.argv.slice(2)
 const codecs = ['none', 'gzip']
 
+/**
+ * Rejects unless the work ends within ten seconds.
+ * @param {Promise<unknown>} work
+ */
+function bounded(work) {
+  return Promise.race([work, new Promise((_, reject) => setTimeout(reject, 10000, new Error('no answer within ten seconds')))])
+}
+
+// kafka-node asks only the first node that it has connected to for metadata. If that node is just stopping, it may never get ready.
 async function newProducer() {
-  const producer = new kafka.Producer(new kafka.KafkaClient({ kafkaHost, clientId: name }), { requireAcks: -1, ackTimeoutMs: 30000 })
-  producer.on('error', console.error)
-  await new Promise(resolve => producer.once('ready', resolve))
-  return producer
+  for (;;) {
+    const producer = new kafka.Producer(new kafka.KafkaClient({ kafkaHost, clientId: name }), { requireAcks: -1, ackTimeoutMs: 30000 })
+    producer.on('error', console.error)
+    try {
+      await bounded(new Promise(resolve => producer.once('ready', resolve)))
+      return producer
+    } catch (error) {
+      console.error(`the producer is not ready: ${error}`)
+      producer.close()
+    }
+  }
 }
 
 async function main() {
@@ -35,8 +51,9 @@ async function main() {
     const [topic, partition, codec, ...words] = line.split(' ')
     const messages = []
     for (let i = 0; i < words.length; i += 2) messages.push(new kafka.KeyedMessage(words[i], words[i + 1]))
+    const batch = { topic, partition: Number(partition), attributes: codecs.indexOf(codec), messages }
     try {
-      await promisify(producer.send).call(producer, [{ topic, partition: Number(partition), attributes: codecs.indexOf(codec), messages }])
+      await bounded(promisify(producer.send).call(producer, [batch]))
       console.log('ok')
     } catch (error) {
       console.log(`failed ${JSON.stringify(String(error))}`)
