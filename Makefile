@@ -89,6 +89,7 @@ Other software
   test-clients-secure    clients with TLS and SASL
   test-mirror            the mirror from Apache Kafka
   test-upgrade-older     rolling upgrades from older releases
+  test-links             the settings of replication links under an upgrade and kills
   test-chart             the Helm chart on a real control plane
   test-containers        Testcontainers on the image
   test-large             the admin page with 10,000 partitions

@@ -15,6 +15,7 @@ COMMIT_0.2.0 := dde39af
 COMMIT_0.3.0 := c50f4b9
 COMMIT_0.4.0 := 1fb137a
 COMMIT_0.5.0 := 489ef90
+COMMIT_0.7.0 := 7e499eb
 
 .PHONY: fuzz test-clients test-clients-cluster test-clients-secure torture crash hostile soak test-large test-models test-containers
 
@@ -105,6 +106,12 @@ test-upgrade-older: bin/at-$(COMMIT_0.2.0)/bin/millrace bin/at-$(COMMIT_0.3.0)/b
 	MILLRACE_TEST_RELEASED=$(CURDIR)/$(word 2,$^) CGO_ENABLED=0 $(GO) test -count=1 -vet=off -run '^TestN98MixedVersions' $(CLUSTERTEST)
 	$(MAKE) test-upgrade RELEASED=$(COMMIT_0.4.0)
 	$(MAKE) test-upgrade RELEASED=$(COMMIT_0.5.0)
+
+# Five nodes go from 0.7.0 to each setting of the replication links, one by one, and are then killed under load.
+.PHONY: test-links
+test-links: bin/at-$(COMMIT_0.7.0)/bin/millrace
+	MILLRACE_TEST_BEFORE_LINKS=$(CURDIR)/$< CGO_ENABLED=0 $(GO) test -count=1 -vet=off -timeout 30m -v \
+		-run '^TestLinkSettingsUnderAnUpgradeAndKills' $(CLUSTERTEST)
 
 # The Helm chart under Kubernetes' real control plane, with podman in place of a kubelet. Needs root; test/chart/run.sh lists the rest.
 .PHONY: test-chart

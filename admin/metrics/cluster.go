@@ -75,6 +75,7 @@ func (c *collector) replication(n *node.Node) {
 		m = &n.Replication.Metrics
 	}
 	c.counter("replication_sent_bytes_total", "Bytes sent to followers.", &m.SentBytes)
+	c.counter("replication_unencrypted_bytes_total", "Bytes sent to followers without TLS.", &m.UnencryptedBytes)
 	c.counter("replication_received_bytes_total", "Bytes received from leaders.", &m.ReceivedBytes)
 	c.counter("replication_isr_shrinks_total", "ISR shrinks in partitions that this node leads.", &m.ISRShrinks)
 	c.counter("replication_isr_expands_total", "ISR expansions in partitions that this node leads.", &m.ISRExpands)

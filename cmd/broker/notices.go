@@ -18,6 +18,9 @@ func (b *Broker) logNotices(settings *config.Broker) {
 		b.log.Warn("the previous cluster secret is still accepted",
 			"remedy", "once all nodes have the new one, restart each without millrace.cluster.previous.secret.file")
 	}
+	if settings.Cluster.Enabled && settings.Cluster.PlainReplication {
+		b.log.Info("replication is not encrypted to nodes that allow that too", "setting", config.ReplicationEncryption)
+	}
 	if names := settings.Inactive(); len(names) > 0 {
 		b.log.Info("settings have no meaning here; docs/reference/inactive-settings.md says why", "settings", strings.Join(names, ","))
 	}

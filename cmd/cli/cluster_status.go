@@ -65,6 +65,8 @@ type nodeStatus struct {
 	Lacks    string   `json:"lacks,omitempty"`    // The logins or ACLs that other nodes enforce and this one does not.
 	Findings []string `json:"findings,omitempty"` // The stalls and the clock skew that the node reports.
 
+	PlainReplication bool `json:"plain_replication,omitempty"` // The node allows replication without TLS.
+
 	Maintenance *node.Maintenance `json:"maintenance,omitempty"`
 
 	Directories []repair.Report `json:"directories,omitempty"` // The scrubber and the damage of each data directory.
@@ -210,6 +212,7 @@ func readStatus(ctx context.Context, s *remote.Session) (*clusterStatus, error) 
 	c.adviseOnDamage()
 	c.adviseOnPlacement(v)
 	adviseOnThrottles(ctx, s, c, v)
+	adviseOnEncryption(ctx, s, c)
 	if c.Store != nil { // still healthy: a rolling restart must not wait for the store
 		c.Advice = append(c.Advice, c.Store.advice()...)
 	}

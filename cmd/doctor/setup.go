@@ -25,12 +25,14 @@ type setup struct {
 	WeakTopic                 string // One of those topics.
 	LacksSecret               bool   // The node is secured but has no cluster secret.
 	HasPreviousSecret         bool
+	PlainReplication          bool
 	Unprotected               map[int32]string // See node.Node.Unprotected.
 }
 
 func setupOf(b *config.Broker, settings *config.Resolver, nodes int) setup {
 	s := setup{ReplicationFactor: min(3, nodes), MinISR: int(settings.Topic(nil).MinInsyncReplicas), LacksSecret: membership.LacksSecret(b)}
 	s.HasPreviousSecret = b.Cluster.PreviousSecretFile != ""
+	s.PlainReplication = b.Cluster.PlainReplication
 	if b.ReplicationFactorSet {
 		s.ReplicationFactor = int(b.DefaultReplicationFactor)
 	}
@@ -101,6 +103,11 @@ func security(nodes []*setup) (found []Finding) {
 		found = append(found, Finding{Check: "previous cluster secret", Level: Warning, Found: "still accepted",
 			Says:   "whoever has it can act as a node",
 			Repair: "once all nodes have the new secret, restart each without millrace.cluster.previous.secret.file"})
+	}
+	if slices.ContainsFunc(nodes, func(s *setup) bool { return s.PlainReplication }) {
+		found = append(found, Finding{Check: "encryption of replication", Level: Warning, Found: "off between the nodes that allow it",
+			Says:   "whoever is on the network between them can read and forge records, regardless of ACLs",
+			Repair: "unless that network is trusted or encrypted, restart each node without " + config.ReplicationEncryption + "=false"})
 	}
 	gaps := map[int32]string{}
 	for _, s := range nodes {

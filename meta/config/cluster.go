@@ -41,6 +41,8 @@ type Cluster struct {
 
 	ReplicaFetchBytes int // replica.fetch.max.bytes if it is set, and otherwise 0
 
+	PlainReplication bool // ReplicationEncryption is false.
+
 	AutoLeaderRebalance bool
 	RackAwareSelector   bool
 	ControlledShutdown  bool
@@ -134,6 +136,7 @@ func (p *brokerParser) cluster(listener *Listener) Cluster {
 		RackAwareSelector:    p.isSet("replica.selector.class"),
 		ControlledShutdown:   p.value("controlled.shutdown.enable").Bool,
 		StallFailover:        p.value("millrace.stall.failover.enable").Bool,
+		PlainReplication:     !p.value(ReplicationEncryption).Bool,
 	}
 	if p.isSet("replica.fetch.max.bytes") {
 		c.ReplicaFetchBytes = int(p.number("replica.fetch.max.bytes"))

@@ -15,6 +15,9 @@ const (
 	sessionTimeout     = "broker.session.timeout.ms"
 )
 
+// ReplicationEncryption is the setting that lets records travel between nodes without TLS.
+const ReplicationEncryption = "millrace.replication.encryption"
+
 const rackAwareSelector = "org.apache.kafka.common.replica.RackAwareReplicaSelector"
 
 // brokerCluster lists the settings of cluster nodes. The durations have no Check because a standalone broker accepts any number
@@ -81,6 +84,9 @@ func brokerCluster() []*Definition {
 		{Name: "replica.fetch.max.bytes", Type: Int, Default: "1048576",
 			Doc: "Raises the bytes that this broker, as a follower, gets over one link per round trip, as far as " + MemoryLimit +
 				" allows. It never lowers them: they follow the link, from 1 MiB for each partition to 32 MiB."},
+		{Name: ReplicationEncryption, Type: Bool, Default: "true",
+			Doc: "Whether replication uses TLS. Between two nodes that both have false, it does not: whoever is on their network " +
+				"can then read and forge records. The nodes still prove the cluster secret, and their other links stay encrypted."},
 		{Name: "millrace.stall.failover.enable", Type: Bool, Default: "true",
 			Doc: "Whether a replica whose disk or link stalls for broker.session.timeout.ms leaves the ISR and hands over its " +
 				"leadership, if enough other replicas are healthy. With false, stalls are only reported. Set it alike on all nodes."},

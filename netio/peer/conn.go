@@ -81,6 +81,9 @@ func (c *Conn) Remote() Identity { return c.remote }
 // Self reports whether both ends belong to the same Network.
 func (c *Conn) Self() bool { return c.self }
 
+// Encrypted reports whether the link uses TLS.
+func (c *Conn) Encrypted() bool { return c.encrypter != nil }
+
 // RemoteAddr returns the address of the other end.
 func (c *Conn) RemoteAddr() net.Addr { return c.socket.RemoteAddr() }
 

@@ -17,19 +17,24 @@ import (
 // with an empty frame if the MAC is wrong. Numbers are big-endian.
 //
 //	greeting      magic 8, oldest version 1, newest version 1, has a secret 1, challenge 32
-//	introduction  a frame: service 1, instance 16, recovery 8, node id 4, member 8, cluster id, MAC 32
+//	introduction  a frame: service 1, instance 16, recovery 8, node id 4, member 8, cluster id, options 1 (from versionOptions), MAC 32
 //
 // The MAC is HMAC-SHA256 of everything before it in the handshake, beginning with the dialer's greeting. The acceptor
 // repeats the service if it serves the link, and sends notServed otherwise. If both have a secret and speak versionTLS,
-// a TLS handshake follows. The MACs cover the versions, so an attacker on the path cannot force a downgrade.
+// a TLS handshake follows, unless both introductions have optionPlain. The MACs cover the versions and the options, so an
+// attacker on the path cannot force a downgrade.
 const (
 	// magic looks like a negative length to a Kafka port and a malformed request line to an HTTP port, so both reject it
 	// immediately.
 	magic = "\x89MRPEER\n"
 
-	versionOldest = 1
-	versionTLS    = 2
-	versionNewest = versionTLS
+	versionOldest  = 1
+	versionTLS     = 2
+	versionOptions = 3
+	versionNewest  = versionOptions
+
+	// optionPlain offers to leave this link unencrypted. Unknown options are ignored.
+	optionPlain = 1 << 0
 
 	challengeBytes       = 32
 	introductionBytesMin = 1 + 16 + 8 + 4 + 8 + sha256.Size
@@ -48,7 +53,9 @@ type handshake struct {
 	secrets    []*secret // the candidates; after an introduction, only the one in use
 	transcript []byte
 	oldest     byte // the oldest version that this side accepts
-	encrypt    bool
+	version    byte // the newest version that both sides speak
+
+	ownOptions, remoteOptions byte
 }
 
 // dial runs the dialer's side.
@@ -147,7 +154,7 @@ func (h *handshake) readGreeting() ([]byte, error) {
 	case !ownSecret && !isLoopback(h.conn.RemoteAddr()):
 		return nil, fmt.Errorf("%w: links beyond loopback need a secret; %s", ErrSecret, secretRemedy)
 	}
-	h.encrypt = ownSecret && min(newest, h.network.versionNewest) >= versionTLS
+	h.version = min(newest, h.network.versionNewest)
 	return greeting, nil
 }
 
@@ -157,6 +164,13 @@ func (h *handshake) introduce(service Service, own Identity) error {
 	body = binary.BigEndian.AppendUint32(body, uint32(own.NodeID))
 	body = binary.BigEndian.AppendUint64(body, own.Member)
 	body = append(body, own.ClusterID...)
+	if h.version >= versionOptions {
+		// Every other service carries credentials, or can change the cluster state.
+		if service == Replication && h.network.plainReplication {
+			h.ownOptions |= optionPlain
+		}
+		body = append(body, h.ownOptions)
+	}
 	h.record(body)
 	return h.conn.Send(body, h.secrets[0].mac(h.transcript))
 }
@@ -167,9 +181,18 @@ func (h *handshake) readIntroduction() (Service, error) {
 		return 0, err
 	}
 	end := len(frame) - sha256.Size
-	if len(frame) < introductionBytesMin || !h.verify(frame[:end], frame[end:]) {
+	optionBytes := 0
+	if h.version >= versionOptions {
+		optionBytes = 1
+	}
+	if len(frame) < introductionBytesMin+optionBytes || !h.verify(frame[:end], frame[end:]) {
 		return 0, fmt.Errorf("%w: its secret differs from this node's; give every node a copy of the same --cluster-secret file, "+
 			"and while you change it, the old one as millrace.cluster.previous.secret.file", ErrSecret)
+	}
+
+	if optionBytes > 0 {
+		end -= optionBytes
+		h.remoteOptions = frame[end]
 	}
 	h.conn.self = [16]byte(frame[1:]) == h.network.instance
 	h.conn.remote = Identity{
@@ -179,6 +202,13 @@ func (h *handshake) readIntroduction() (Service, error) {
 		ClusterID: string(frame[37:end]),
 	}
 	return Service(frame[0]), nil
+}
+
+// encrypts reports whether TLS follows the introductions.
+func (h *handshake) encrypts() bool {
+	hasSecret := len(h.secrets[0].bytes) > 0
+	waived := h.ownOptions&h.remoteOptions&optionPlain != 0
+	return hasSecret && h.version >= versionTLS && !waived
 }
 
 // record adds an introduction to the transcript. The length keeps the two introductions apart.

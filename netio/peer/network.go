@@ -40,6 +40,9 @@ type Options struct {
 	// RequireTLS reports whether a node with a secret refuses older releases, which cannot encrypt. If it is nil, they are
 	// accepted.
 	RequireTLS func() bool
+	// PlainReplication leaves a link of the Replication service unencrypted if the other node allows that too. Its handshake
+	// still proves the secret, but nothing protects its frames from being read or forged.
+	PlainReplication bool
 }
 
 // Network is one node's end of all its links. It is safe for concurrent use.
@@ -52,8 +55,9 @@ type Network struct {
 	cancel   context.CancelFunc
 	running  sync.WaitGroup
 
-	versionNewest byte
-	requireTLS    func() bool
+	versionNewest    byte
+	requireTLS       func() bool
+	plainReplication bool
 
 	mu         sync.Mutex
 	identity   Identity
@@ -69,7 +73,7 @@ func New(o Options) *Network {
 	}
 	n := &Network{
 		listener: o.Listener, secrets: []*secret{newSecret(o.Secret)}, warnings: warnings{log: o.Logger},
-		versionNewest: versionNewest, requireTLS: o.RequireTLS,
+		versionNewest: versionNewest, requireTLS: o.RequireTLS, plainReplication: o.PlainReplication,
 		handlers: map[Service]func(*Conn){}, conns: map[*Conn]struct{}{},
 	}
 	if len(o.PreviousSecret) > 0 {

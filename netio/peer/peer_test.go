@@ -51,15 +51,16 @@ func startOn(t *testing.T, l net.Listener, secret string, identity Identity) *te
 	n.Network = New(Options{Listener: l, Secret: []byte(secret), Logger: slog.New(slog.NewTextHandler(&n.log, nil))})
 	t.Cleanup(func() { n.Close() })
 	n.SetIdentity(identity)
-	echo := func(c *Conn) {
-		buf, err := c.Receive(nil)
-		for err == nil && c.Send(buf) == nil {
-			buf, err = c.Receive(buf)
-		}
-	}
 	n.Handle(Discovery, echo)
 	n.Handle(Raft, echo)
 	return n
+}
+
+func echo(c *Conn) {
+	buf, err := c.Receive(nil)
+	for err == nil && c.Send(buf) == nil {
+		buf, err = c.Receive(buf)
+	}
 }
 
 func selfLink(t *testing.T, service Service) *Conn {

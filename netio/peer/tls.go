@@ -77,9 +77,9 @@ func (a *authority) config(own, remote Identity, transcript []byte) (*tls.Config
 	}, err
 }
 
-// startTLS encrypts the link, if the greetings agreed on that. side is tls.Client or tls.Server.
+// startTLS encrypts the link, if the handshake agreed on that. side is tls.Client or tls.Server.
 func (h *handshake) startTLS(side func(net.Conn, *tls.Config) *tls.Conn, own Identity) error {
-	if !h.encrypt {
+	if !h.encrypts() {
 		return nil
 	}
 	authority, err := h.secrets[0].authority()

@@ -2,6 +2,7 @@ package peer
 
 import (
 	"bytes"
+	"crypto/sha256"
 	"crypto/tls"
 	"errors"
 	"io"
@@ -135,5 +136,63 @@ func TestTrySendKeepsFramesWholeAndInOrderOnAFullSocket(t *testing.T) {
 		if c.TrySend(nil) || c.Send() == nil {
 			t.Error("a closed link takes frames")
 		}
+	}
+}
+
+// startPlain starts a node that echoes the frames of every service, and may allow replication without TLS.
+func startPlain(t *testing.T, l net.Listener, secret string, plain bool) *testNode {
+	n := &testNode{address: l.Addr().String(), Network: New(Options{Listener: l, Secret: []byte(secret), PlainReplication: plain})}
+	t.Cleanup(func() { n.Close() })
+	for service := Discovery; service <= Relay; service++ {
+		n.Handle(service, echo)
+	}
+	return n
+}
+
+func TestOnlyReplicationThatBothNodesAllowIsPlain(t *testing.T) {
+	text := []byte("a record on the wire")
+	f := func(dialerPlain, acceptorPlain bool, dialerVersion byte, service Service, want bool) {
+		t.Helper()
+		var seen atomic.Bool
+		acceptor := startPlain(t, tappedListener{listen(t), func(b []byte) {
+			if bytes.Contains(b, text) {
+				seen.Store(true)
+			}
+		}}, "a", acceptorPlain)
+		dialer := startPlain(t, listen(t), "a", dialerPlain)
+		dialer.versionNewest = dialerVersion
+
+		c := must(dialer.Dial(t.Context(), acceptor.address, service))
+		must(0, c.Send(text))
+		if !bytes.Equal(must(c.Receive(nil)), text) || seen.Load() != want || c.Encrypted() == want {
+			t.Errorf("%s: readable %v, encrypted %v", service, seen.Load(), c.Encrypted())
+		}
+	}
+	for service := Discovery; service <= Relay; service++ {
+		f(true, true, versionNewest, service, service == Replication)
+	}
+	f(true, false, versionNewest, Replication, false)
+	f(false, true, versionNewest, Replication, false)
+	f(true, true, versionTLS, Replication, false)
+}
+
+func TestPlainReplicationStillNeedsTheSecret(t *testing.T) {
+	acceptor := startPlain(t, listen(t), "a", true)
+	if _, err := startPlain(t, listen(t), "b", true).Dial(t.Context(), acceptor.address, Replication); !errors.Is(err, ErrSecret) {
+		t.Fatal(err)
+	}
+}
+
+func TestAlteredIntroductionCannotTurnTLSOff(t *testing.T) {
+	const options = len(magic) + 3 + challengeBytes + prefixBytes + introductionBytesMin - sha256.Size // its position in the stream
+	position := 0
+	acceptor := startPlain(t, tappedListener{listen(t), func(b []byte) {
+		if at := options - position; at >= 0 && at < len(b) {
+			b[at] |= optionPlain
+		}
+		position += len(b)
+	}}, "a", true)
+	if _, err := startPlain(t, listen(t), "a", false).Dial(t.Context(), acceptor.address, Replication); !errors.Is(err, ErrSecret) {
+		t.Fatal(err)
 	}
 }

@@ -109,6 +109,7 @@ func Start(ctx context.Context, o Options) (*Agent, error) {
 	}
 	a.Network = peer.New(peer.Options{
 		Listener: a.guard(listener), Secret: secret, PreviousSecret: previous, RequireTLS: o.RequireTLS, Logger: o.Logger,
+		PlainReplication: o.Settings.Cluster.PlainReplication,
 	})
 	a.lifetime, a.cancel = context.WithCancel(context.Background())
 	a.transport = newTransport(a)

@@ -63,6 +63,7 @@ type Tier interface {
 // Metrics holds the counters of replication.
 type Metrics struct {
 	SentBytes, ReceivedBytes atomic.Int64
+	UnencryptedBytes         atomic.Int64 // the part of SentBytes on links without TLS
 	ISRExpands, ISRShrinks   atomic.Int64 // of the partitions led here
 	Truncations, Resets      atomic.Int64
 	Exits                    Exits

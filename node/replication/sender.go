@@ -348,6 +348,9 @@ func (s *sender) endFrame(err error) {
 	}
 
 	s.r.Metrics.SentBytes.Add(int64(s.size))
+	if !s.conn.Encrypted() {
+		s.r.Metrics.UnencryptedBytes.Add(int64(s.size))
+	}
 	s.buf = s.buf[:0]
 	s.parts = s.parts[:0]
 	s.cut = 0

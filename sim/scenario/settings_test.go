@@ -20,6 +20,9 @@ func (s *simulation) drawSettings() {
 	if rand.IntN(8) == 0 && len(s.Nodes) > 1 { // The nodes then use TLS, whose handshakes take much CPU.
 		s.Set("millrace.cluster.secret", "the-secret-of-the-simulated-cluster")
 		s.useNames()
+		for _, n := range s.Nodes { // Nodes that differ are those of a rolling restart.
+			n.Settings["millrace.replication.encryption"] = bt.Pick("true", "false", "false")
+		}
 	}
 	s.Set(scrubPeriod, bt.Pick("4000", "10000", "20000"))
 	s.Set("min.insync.replicas", fmt.Sprint(min(2, len(s.Nodes))))
