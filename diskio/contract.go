@@ -9,7 +9,8 @@ import "io"
 type FS interface {
 	// MkdirAll creates path and any missing parents. The directory entry is durable after SyncDir of the parent.
 	MkdirAll(path string) error
-	// Create creates a file for reading and writing. It fails with fs.ErrExist if the file exists.
+	// Create creates a file for reading and writing. It fails with fs.ErrExist if the file exists. A network file system may
+	// create the file and still fail, even with that error.
 	Create(path string) (File, error)
 	// Open opens an existing file for reading and writing.
 	Open(path string) (File, error)

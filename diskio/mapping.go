@@ -146,16 +146,10 @@ func (m *mapping) mincore(pos, end int64) bool {
 	step := int64(len(seen)) * m.host.pageBytes
 	for ; pos < end; pos += step {
 		span := min(step, end-pos)
-		for {
-			_, _, errno := unix.Syscall(unix.SYS_MINCORE, uintptr(unsafe.Pointer(unsafe.SliceData(m.b)))+uintptr(pos),
-				uintptr(span), uintptr(unsafe.Pointer(&seen[0])))
-			if errno == unix.EAGAIN || errno == unix.EINTR {
-				continue
-			}
-			if errno != 0 {
-				return false
-			}
-			break
+		_, _, errno := unix.Syscall(unix.SYS_MINCORE, uintptr(unsafe.Pointer(unsafe.SliceData(m.b)))+uintptr(pos),
+			uintptr(span), uintptr(unsafe.Pointer(&seen[0])))
+		if errno != 0 {
+			return false // EAGAIN is not retried, because an event loop would spin for as long as the kernel lacks memory.
 		}
 		for _, page := range seen[:span/m.host.pageBytes] {
 			if page&1 == 0 {

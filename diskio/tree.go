@@ -95,14 +95,14 @@ func (tree) Place(path string) (Place, error) {
 
 // openFile opens a file without handing it to the runtime's poller, which could not wait for it anyway.
 func (t tree) openFile(path string, flags int) (File, error) {
-	// mmap updates the access time under the address-space lock, so a hung journal would stop the whole process.
-	fd, err := openRetry(path, flags|unix.O_NOATIME)
-	if err == unix.EPERM { // Only the owner may use the flag.
-		fd, err = openRetry(path, flags)
-	}
+	fd, err := openRetry(path, flags)
 	if err != nil {
 		return nil, &fs.PathError{Op: "open", Path: path, Err: err}
 	}
+
+	// mmap updates the access time under the address-space lock, so a hung journal would stop the whole process. Only the file's
+	// owner may turn that off, and some mounts give new files to another user. There open would create the file and then fail.
+	_, _ = unix.FcntlInt(uintptr(fd), unix.F_SETFL, flags|unix.O_NOATIME)
 	return &file{fd: newDescriptor(fd), name: path, host: t.host}, nil
 }
 

@@ -8,8 +8,12 @@ import (
 	"path/filepath"
 	"time"
 
+	"millrace/diskio"
 	"millrace/engine/ondisk"
 )
+
+// rollAttemptsMax is how many segment numbers one roll tries before it fails. The next roll goes on after them.
+const rollAttemptsMax = 8
 
 // rollDue reports whether an append of the given size needs a new segment: there is no active one, the append would make it too
 // large, or it is too old. A segment thus exceeds segment.bytes only if a single append does. Checking only every 10,000
@@ -88,15 +92,17 @@ func (sh *Shard) roll(base, now int64) error {
 		return fmt.Errorf("make segment in %s: %w", sh.dir, err)
 	}
 
-	for {
+	for attempt := 1; ; attempt++ {
 		header.Number = sh.nextNumber
 		s := newSegment(sh, &header, filepath.Join(sh.dir, ondisk.SegmentName(header.Number)))
 		s.index.Reset(true /* complete */)
-		file, err := store.fs.Create(s.path)
+		file, err := diskio.CreateOrRemove(store.fs, s.path)
 		if errors.Is(err, fs.ErrExist) {
 			// An unknown or set-aside file already has this number.
 			sh.nextNumber++
-			continue
+			if attempt < rollAttemptsMax {
+				continue
+			}
 		}
 		if err != nil {
 			return fmt.Errorf("make segment %s: %w: %w", s.path, ErrStorage, err)

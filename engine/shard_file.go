@@ -35,6 +35,9 @@ func (sh *Shard) makeShardFile() error {
 	path := filepath.Join(sh.dir, ondisk.ShardFileName)
 	f, err := sh.store.fs.Create(path)
 	if errors.Is(err, fs.ErrExist) {
+		if size, err := sh.store.fs.Size(path); err != nil || size == 0 { // A Create that failed may have left it.
+			sh.fileStale.Store(true)
+		}
 		return nil
 	}
 

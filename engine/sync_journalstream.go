@@ -157,7 +157,7 @@ func (j *journalStream) createLocked() error {
 	if err := s.fs.MkdirAll(dir); err != nil {
 		return err
 	}
-	file, err := s.fs.Create(filepath.Join(dir, id.Name()))
+	file, err := diskio.CreateOrRemove(s.fs, filepath.Join(dir, id.Name()))
 	if err != nil {
 		return err
 	}

@@ -46,7 +46,7 @@ func (w *SegmentWriter) Create(fsys diskio.FS, dir, suffix string, id model.Shar
 	m.MaxTimestampBase = -1
 	w.out = WrittenSegment{Path: filepath.Join(dir, SegmentFileName(m.Number, m.Generation)), Meta: m}
 
-	file, err := fsys.Create(w.out.Path + suffix)
+	file, err := diskio.CreateOrRemove(fsys, w.out.Path+suffix)
 	if err != nil {
 		return fmt.Errorf("create segment %s: %w: %w", w.out.Path, ErrStorage, err)
 	}

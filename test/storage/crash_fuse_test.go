@@ -22,10 +22,16 @@ func mountFUSE(t *testing.T, d *device, at string) (unmount func()) {
 		}
 	}
 	layers := fmt.Sprintf("lowerdir=%[1]s/lower,upperdir=%[1]s/upper,workdir=%[1]s/work", d.path)
-	cmd := exec.Command("fuse-overlayfs", "-f", "-o", layers, at)
+	return serveFUSE(t, at, "fuse-overlayfs", "-f", "-o", layers, at)
+}
+
+// serveFUSE runs a program that mounts a file system and stays in the foreground. It skips the test if the program cannot.
+func serveFUSE(t *testing.T, at, program string, args ...string) (unmount func()) {
+	t.Helper()
+	cmd := exec.Command(program, args...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if err := cmd.Start(); err != nil {
-		t.Skipf("needs fuse-overlayfs: %v", err)
+		t.Skipf("needs %s: %v", program, err)
 	}
 	exited := make(chan struct{})
 	go func() { cmd.Wait(); close(exited) }()
@@ -38,7 +44,7 @@ func mountFUSE(t *testing.T, d *device, at string) (unmount func()) {
 	bt.Eventually(t, "FUSE is mounted", func() bool {
 		select {
 		case <-exited:
-			t.Skip("fuse-overlayfs cannot mount: ", cmd.ProcessState)
+			t.Skip(program, "cannot mount:", cmd.ProcessState)
 		default:
 		}
 		var stat unix.Statfs_t
