@@ -36,6 +36,29 @@ func Repair(ctx context.Context, dir string, fsys diskio.FS, apply bool, report 
 	return errors.Join(err, lock.Close())
 }
 
+// CheckOtherDirectories returns what is wrong with the other data directories of the broker that dir belongs to, or nil. A repair
+// of dir cannot help with that. It changes nothing.
+func CheckOtherDirectories(ctx context.Context, dir string) error {
+	role, _ := datadir.RoleOf(dir)
+	first := role.First
+	if first == "" {
+		return datadir.CheckFurther(dir)
+	}
+
+	image := storedImage(ctx, first)
+	if image == nil {
+		if damage := CheckState(ctx, first); damage != nil {
+			return fmt.Errorf("the cluster state cannot be read: run `millrace inspect --repair --data-dir %s`: %w", first, damage)
+		}
+	}
+	// A start on an empty volume leaves a new state behind. A member gets a lost one from the other nodes.
+	if (image == nil || IsNew(image)) && !IsMember(dir) {
+		return fmt.Errorf("the cluster state is no longer in %s: mount it, name its new place in the settings, or restore it from a backup",
+			first)
+	}
+	return datadir.CheckFurther(first)
+}
+
 // IsMember reports whether a data directory belongs to a node of a cluster.
 func IsMember(dir string) bool { return datadir.OfMember(dir) }
 

@@ -105,13 +105,15 @@ func errStateElsewhere(path string, id identityFile) error {
 		path, id.NodeID, id.First, path)
 }
 
-// CheckNoShards is CheckEmpty for a directory that is not open, and whose cluster state is missing or new.
-func CheckNoShards(dir string) error {
-	if further, _ := readIdentity(dir); further.First != "" {
-		return nil // the state is in the first directory
+// CheckNoShards is CheckEmpty for a first directory that is not open, and whose cluster state is missing or new.
+func CheckNoShards(first string) error {
+	if further, _ := readIdentity(first); further.First != "" {
+		return nil // The state is in another directory.
 	}
-	if shards := countShards(dir); shards > 0 {
-		return stateLost(dir, shards, filepath.Join(dir, StateName))
+	for _, dir := range Siblings(first) {
+		if shards := countShards(dir); shards > 0 {
+			return stateLost(dir, shards, filepath.Join(first, StateName))
+		}
 	}
 	return nil
 }
@@ -123,6 +125,20 @@ func MissingState(dir string) string {
 		return ""
 	}
 	return further.First
+}
+
+// CheckFurther returns an error if a directory that first lists is not in its place.
+func CheckFurther(first string) error {
+	list, _ := readFurther(first)
+	for _, e := range list.Further {
+		id, _, further, err := whose(e.Path)
+		unnamed := id.ID == "" && further // A start writes the identity file again.
+		if err != nil || (id.ID != e.ID && !unnamed) {
+			return fmt.Errorf("data directory %s is missing or unreadable: mount it, or name its new place in the settings. %s",
+				e.Path, lostDiskAdvice(first))
+		}
+	}
+	return nil
 }
 
 // countShards counts the logs in a directory, which need not be open.

@@ -303,3 +303,41 @@ func TestHoldAndLostMetadataDirAreNamed(t *testing.T) {
 	bt.Want(t, "remove", os.RemoveAll(state), nil)
 	f("the cluster state is no longer in "+state, "inspect", "--repair", "--data-dir", b.DataDir)
 }
+
+func TestRepairPromisesNoStartThatAnotherDirectoryPrevents(t *testing.T) {
+	t.Parallel()
+	b, records := stateApart(t, nil)
+	state := b.DataDir
+	bt.Dial(t, b.Addr).MustProduce(b.NewTopic(t, 1, nil), 0, bt.BatchOf("a"))
+	b.Stop(t)
+	f := func(dir string, code int, want string) {
+		t.Helper()
+		cmd := millraceCommand(t, "inspect", "--repair", "--data-dir", dir)
+		if out, _ := cmd.CombinedOutput(); cmd.ProcessState.ExitCode() != code || !strings.Contains(string(out), want) {
+			t.Errorf("%s: %v, want exit code %d and %q:\n%s", dir, cmd.ProcessState, code, want, out)
+		}
+	}
+
+	bt.Want(t, "unmount the records", os.Rename(records, records+"-away"), nil)
+	f(state, 1, records+" is missing")
+	bt.Want(t, "mount the records", os.Rename(records+"-away", records), nil)
+
+	bt.Want(t, "unmount the state", os.Rename(state, state+"-away"), nil)
+	f(records, 1, "the cluster state is no longer in "+state)
+	if log, started := tryServe(t, "--data-dir", records, "--set=metadata.log.dir="+state); started {
+		t.Fatalf("want a refusal:\n%s", log)
+	}
+	f(records, 1, "the cluster state is no longer in "+state)
+	f(state, 1, records+" holds 1 shards")
+
+	bt.Want(t, "remove the new state", os.RemoveAll(state), nil)
+	bt.Want(t, "mount the state", os.Rename(state+"-away", state), nil)
+	f(records, 0, "a broker starts")
+	f(state, 0, "a broker starts")
+
+	manifests, _ := filepath.Glob(state + "/meta/MANIFEST-*")
+	for _, path := range manifests {
+		bt.Want(t, "damage the state", os.Truncate(path, 10), nil)
+	}
+	f(records, 1, "inspect --repair --data-dir "+state)
+}

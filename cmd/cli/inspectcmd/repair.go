@@ -35,9 +35,16 @@ func repair(a *base.App, f *inspectFlags, fs diskio.FS) error {
 	if err == nil && (!found || !f.dryRun) { // a dry run would list repairable damage as beyond repair
 		damaged, err = reportDamage(a, f.dir, fs)
 	}
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
+	}
+
+	elsewhere := offline.CheckOtherDirectories(a.Context, f.dir)
+	switch {
+	case !found && !damaged && elsewhere != nil:
+		return fmt.Errorf("nothing to repair here, but %w", elsewhere)
+	case found && !f.dryRun && elsewhere != nil:
+		return fmt.Errorf("this directory is repaired, but %w", elsewhere)
 	case !found && damaged:
 		return base.ErrQuiet
 	case !found && datadir.MissingState(f.dir) != "":
