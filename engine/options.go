@@ -259,7 +259,7 @@ type ShardSpec struct {
 	// Config is passed to Shard.SetConfig.
 	Config *ShardConfig
 	// Record registers a new shard in the index store, so that the next start finds it in this store even if nothing was
-	// appended. The entry is durable after SyncRecords.
+	// appended. SyncRecords writes the entry.
 	Record bool
 	// Replicated starts the shard as after Follow, with the high watermark of its last checkpoint and a tombstone bound of 0.
 	Replicated bool

@@ -121,6 +121,7 @@ type Store struct {
 	shards       map[model.ShardID]*Shard
 	orphans      map[model.ShardID]*Shard // found on disk, not ensured
 	leftoverDirs map[model.ShardID]bool   // dropped, but the directory is still in place
+	unrecorded   []*Shard                 // created with ShardSpec.Record since the last SyncRecords
 }
 
 // loopEntry holds the sink and the ring writer of one event loop.

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"errors"
 	"slices"
 	"strings"
 	"syscall"
@@ -110,10 +111,32 @@ func TestDroppedPartitionsSpareTheOnesBetween(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := s.DropShards(id(4), id(0), id(3), id(1)); err != nil {
+	if err := errors.Join(s.SyncRecords(), s.DropShards(id(4), id(0), id(3), id(1))); err != nil {
 		t.Fatal(err)
 	}
 	if left, err := s.index.Load(); err != nil || len(left) != 2 || left[id(2)] == nil || left[id(5)] == nil {
+		t.Fatalf("on record: %v, %v", left, err)
+	}
+}
+
+func TestLateRecordOfAPlacementUndoesNeitherADropNorADeletion(t *testing.T) {
+	s := simStore(t, disktest.New(1), nil)
+	for n := range 3 {
+		if _, err := s.EnsureShard(testID(n), ShardSpec{Record: true}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if early, err := s.index.Load(); err != nil || len(early) != 0 {
+		t.Fatalf("EnsureShard has used the index store, which may stall: %v, %v", early, err)
+	}
+
+	trimmed := s.shard(1, ShardConfig{})
+	s.append(trimmed, batchOf(4, 20, 0))
+	_, err := trimmed.DeleteRecords(2)
+	if err := errors.Join(err, s.DropShards(testID(2)), s.SyncRecords()); err != nil {
+		t.Fatal(err)
+	}
+	if left, err := s.index.Load(); err != nil || len(left) != 2 || left[testID(0)] == nil || left[testID(1)].LogStart != 2 {
 		t.Fatalf("on record: %v, %v", left, err)
 	}
 }

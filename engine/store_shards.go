@@ -15,7 +15,7 @@ func (s *Store) Shard(id model.ShardID) *Shard {
 	return sh
 }
 
-// EnsureShard returns the shard, creating it if it was not found on disk. Creation is cheap, because the directory is made by
+// EnsureShard returns the shard, creating it if it was not found on disk. Creation does not touch the disk: the directory is made by
 // the first append. Only the first call sets the role and epoch. It must not run concurrently with DropShards for the same
 // shard. Every call sets the config and the topic's name. A quarantined shard is returned without an error.
 func (s *Store) EnsureShard(id model.ShardID, spec ShardSpec) (*Shard, error) {
@@ -24,7 +24,7 @@ func (s *Store) EnsureShard(id model.ShardID, spec ShardSpec) (*Shard, error) {
 	}
 
 	s.mu.Lock()
-	var created, found bool
+	var found bool
 	sh := s.shards[id]
 	if sh == nil {
 		sh = s.orphans[id]
@@ -32,8 +32,10 @@ func (s *Store) EnsureShard(id model.ShardID, spec ShardSpec) (*Shard, error) {
 			found = true
 			delete(s.orphans, id)
 		} else {
-			created = true
 			sh = s.createShardLocked(id)
+			if spec.Record && !s.offline {
+				s.unrecorded = append(s.unrecorded, sh)
+			}
 		}
 		sh.assumeRole(spec)
 		s.shards[id] = sh
@@ -63,13 +65,6 @@ func (s *Store) EnsureShard(id model.ShardID, spec ShardSpec) (*Shard, error) {
 	if q := sh.quarantine.Load(); q != nil && !named && !s.offline { // an offline store would log this for each of its shards
 		s.log.Error("shard of this topic is quarantined", "shard", id.String(), "topic", spec.TopicName, "partition", id.Partition,
 			"err", q.err)
-	}
-
-	// The entry lets the next start find the shard in this store even if nothing was appended.
-	if created && spec.Record && !s.offline {
-		b := s.index.NewBatch()
-		b.SetLogStart(id, 0)
-		return sh, s.index.Commit(b, false /* sync */)
 	}
 	return sh, nil
 }
@@ -147,10 +142,34 @@ func (s *Store) Count() (shards, unwritten int) {
 	return len(s.shards), unwritten
 }
 
-// SyncRecords fsyncs the index store entries written for ShardSpec.Record. It blocks.
+// SyncRecords durably writes the index store entries that ShardSpec.Record has asked for. It blocks.
 func (s *Store) SyncRecords() error {
 	if s.offline {
 		return nil
 	}
+
+	s.mu.Lock()
+	shards := s.unrecorded
+	s.unrecorded = nil
+	s.mu.Unlock()
+
+	for _, sh := range shards {
+		if err := sh.recordPlacement(); err != nil {
+			return err
+		}
+	}
 	return s.index.Sync()
+}
+
+// recordPlacement writes the entry by which the next start finds the shard in this store, even if nothing was appended.
+func (sh *Shard) recordPlacement() error {
+	sh.maintain.Lock()
+	defer sh.maintain.Unlock()
+	if sh.deleted.Load() || sh.logStart.Load() > 0 { // Whatever raised the log start has written the entry.
+		return nil
+	}
+
+	b := sh.store.index.NewBatch()
+	b.SetLogStart(sh.id, 0)
+	return sh.store.index.Commit(b, false /* sync */)
 }

@@ -256,6 +256,10 @@ func (s *Store) Spare() (int64, error) {
 	return free - s.opts.ReserveBytes, err
 }
 
+// LastSpace returns what Spare and the size of the file system were at the last check, or 0 for a size that is not known. It does
+// not block.
+func (s *Store) LastSpace() (spare, total int64) { return s.space.spare.Load(), s.space.size.Load() }
+
 // Device identifies the directory's file system among those of the host.
 func (s *Store) Device() uint64 { return s.place.Device }
 

@@ -40,9 +40,7 @@ func (b *Broker) watchConfigs(ctx context.Context) error {
 		if d.Image.Version == started || !d.BrokerConfigs && !slices.ContainsFunc(d.Topics, changesConfigs) {
 			return
 		}
-		if err := b.dirs.NoteConfigChange(d.Image.Version); err != nil {
-			b.log.Warn("a repair of the cluster state would not notice the loss of this change of configs", "err", err)
-		}
+		b.dirs.NoteConfigChange(d.Image.Version)
 	})
 	return nil
 }

@@ -19,6 +19,9 @@ func TestStartThatWaitsForRoomCanBeEnded(t *testing.T) {
 	if err == nil {
 		_, err = b.dirs.Stores()[0].EnsureShard(model.ShardID{Topic: model.TopicID{1}}, engine.ShardSpec{TopicName: "a", Record: true})
 	}
+	if err == nil {
+		err = b.dirs.Stores()[0].SyncRecords()
+	}
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -115,6 +115,7 @@ func (s *Service) applyAlterations(ctx context.Context, list []*alteration, vali
 			return
 		}
 		outcomes, err := s.node.Controller.AlterConfigs(ctx, command)
+		s.node.Dirs.SyncConfigChanges() // The client may next write records that the old configs would delete.
 		due = nil
 		for i, a := range proposed {
 			switch {

@@ -60,7 +60,7 @@ func (m *Machine) Image() *Image { return m.image.Load() }
 
 // OnChange registers a listener. f is called once before OnChange returns, with a Delta that reports all existing state as new.
 // It is then called for each change, on the applying goroutine, after the image is published and before the proposer is
-// answered. f must not block for long and must not call OnChange.
+// answered. All other commands wait meanwhile, so f must not wait for a disk or the network. It must not call OnChange.
 func (m *Machine) OnChange(f func(Delta)) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -7,6 +7,8 @@ import (
 	"math"
 	"path/filepath"
 	"slices"
+	"sync"
+	"sync/atomic"
 
 	"millrace/internal/sys"
 )
@@ -16,6 +18,15 @@ const HoldName = "retention.hold"
 
 type configsFile struct {
 	StateVersion uint64 `json:"state_version"`
+}
+
+// configChanges tracks how far the configsFile lags behind the cluster state.
+type configChanges struct {
+	changed atomic.Uint64 // the version of the state in which configs last changed
+	chore   chore
+
+	writing sync.Mutex
+	written uint64 // the value of changed at the last write
 }
 
 // Holds returns the paths of the files that stop retention and compaction. For a further directory that does not answer, its last
@@ -59,8 +70,30 @@ func RemoveHolds(dir string) error {
 	return nil
 }
 
-// NoteConfigChange durably records that configs changed in a version of the cluster state.
-func (d *Set) NoteConfigChange(stateVersion uint64) error {
+// NoteConfigChange records in the background that configs changed in a version of the cluster state. It does not block, because
+// all offset commits wait while Raft applies the change.
+func (d *Set) NoteConfigChange(stateVersion uint64) {
+	d.configs.changed.Store(stateVersion)
+	d.configs.chore.start(&d.chores, d.SyncConfigChanges)
+}
+
+// SyncConfigChanges returns once the changes given to NoteConfigChange are durably recorded, or the failure is logged. Call it
+// before a change is acknowledged to a client. It waits for the copies as long as UpdateCopies does.
+func (d *Set) SyncConfigChanges() {
+	d.configs.writing.Lock()
+	defer d.configs.writing.Unlock()
+
+	version := d.configs.changed.Load()
+	if version == d.configs.written {
+		return
+	}
+	if err := d.writeConfigsFile(version); err != nil {
+		d.log.Warn("a repair of the cluster state would not notice the loss of this change of configs", "err", err)
+	}
+	d.configs.written = version
+}
+
+func (d *Set) writeConfigsFile(stateVersion uint64) error {
 	if err := writeJSON(filepath.Join(d.list[0].path, configsName), configsFile{stateVersion}); err != nil {
 		return err
 	}
@@ -92,7 +125,7 @@ func (d *Set) HoldIfConfigsWereLost(stateVersion uint64) error {
 	}
 	d.list[0].held.Store(true)
 	// The broker's registration makes the next version. Noting that one exposes the same old state if it is put back again.
-	return d.NoteConfigChange(stateVersion + 1)
+	return d.writeConfigsFile(stateVersion + 1)
 }
 
 // notedVersion returns the version in a configsFile, or the highest possible one if it is damaged.

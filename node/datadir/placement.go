@@ -106,21 +106,18 @@ func roomiest(list []*directory) *directory {
 	return best
 }
 
-// look measures the directory, at most once per roomInterval. One that has failed or stalls counts as fuller than any other.
+// look takes the store's last measurement, at most once per roomInterval. It runs while Raft applies a change, so it must not ask the
+// disk. A directory that has failed or stalls counts as fuller than any other.
 func (at *directory) look(segmentBytes int64) {
 	if now := time.Now(); at.looked.IsZero() || now.Sub(at.looked) > roomInterval {
 		at.looked = now
 		shards, unwritten := at.store.Count()
 		at.shards = shards
-		err := at.store.Stalled()
-		if err == nil {
-			at.spare, err = at.store.Spare()
-		}
-		if err != nil {
+		if at.store.Stalled() != nil || at.store.Failed() != nil {
 			at.spare, at.room = math.MinInt64/2, math.MinInt64/2
 			return
 		}
-		at.total, _ = at.sizes()
+		at.spare, at.total = at.store.LastSpace()
 		at.room = at.spare - int64(unwritten)*segmentBytes
 	}
 }

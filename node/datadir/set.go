@@ -35,6 +35,7 @@ type Set struct {
 	stateApart bool // see StateApart
 	log        *slog.Logger
 	chores     sync.WaitGroup
+	configs    configChanges
 
 	mu sync.Mutex // Guards preferred, and the fields of each directory from looked on.
 
@@ -61,7 +62,7 @@ type directory struct {
 
 	looked time.Time // when the following four were last measured
 	spare  int64     // what can be written before the directory is full
-	total  int64     // the size of its file system, or -1 if that is not known
+	total  int64     // the size of its file system, or 0 if that is not known
 	room   int64     // spare, less one segment for each shard that has none yet
 	shards int
 
@@ -172,7 +173,7 @@ func (d *Set) Drop(ids []model.ShardID, moved map[model.ShardID]bool) error {
 	return errors.Join(errs...)
 }
 
-// SyncRecords fsyncs the records of which directory each new shard is in. If a record is lost in a crash, the next start
+// SyncRecords durably records which directory each new shard is in. If a record is lost in a crash, the next start
 // assumes that the shard is in an offline directory, if there is one.
 func (d *Set) SyncRecords(log *slog.Logger) {
 	if len(d.forRecords()) == 1 {

@@ -4,7 +4,9 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"millrace/diskio/disktest"
@@ -57,6 +59,45 @@ func TestDirectoryFailsWhileServing(t *testing.T) {
 			t.Errorf("partition %d is in the failed directory", 10+p)
 		}
 	}
+}
+
+// watchedDisk counts the calls of Free.
+type watchedDisk struct {
+	*disktest.Disk
+	asked atomic.Int64
+}
+
+func (d *watchedDisk) Free(path string) (int64, error) {
+	d.asked.Add(1)
+	return d.Disk.Free(path)
+}
+
+// On a network file system even statfs may hang, and shards are placed while Raft applies a change.
+func TestPlacementAsksNoDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := &Set{list: []*directory{{path: "/small"}, {path: "/large"}}}
+		disks := []*watchedDisk{{Disk: disktest.New(1)}, {Disk: disktest.New(2)}}
+		for i, at := range d.list {
+			disks[i].SetCapacity(int64(i+1) << 32)
+			var err error
+			at.store, err = engine.Open(t.Context(), engine.Options{
+				Dir: at.path, FS: disks[i], IndexFS: disks[i].PebbleFS(), Logger: slog.New(slog.DiscardHandler),
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		defer d.Close()
+		synctest.Wait()
+
+		before := disks[0].asked.Load() + disks[1].asked.Load()
+		if at := d.pick(model.ShardID{}, 1<<20); at.path != "/large" {
+			t.Errorf("the shard goes to %s", at.path)
+		}
+		if asked := disks[0].asked.Load() + disks[1].asked.Load() - before; asked != 0 {
+			t.Errorf("the disks were asked %d times", asked)
+		}
+	})
 }
 
 // TestPick checks that placement prefers clearly more free space, then fewer shards, and uses a cordoned directory only if all

@@ -159,6 +159,43 @@ func TestMetadataDirThatIsOlderHoldsRetention(t *testing.T) {
 	wantPath(t, b.DataDir+"/retention.hold", false)
 }
 
+// A named pipe in place of the copy stands for a disk that hangs. A change is waited for a second at most, so the test repeats until
+// a commit was much faster than that.
+func TestMetadataDirLetsCommitsPassAConfigChangeThatWaitsForTheRecordsDisk(t *testing.T) {
+	t.Parallel()
+	b, records := stateApart(t, nil)
+	topic := b.NewTopic(t, 1, nil)
+	member := b.NewMember(t, "group")
+	member.Generation = -1
+	copied := records + "/configs.json.copy"
+
+	round := 0
+	bt.Eventually(t, "a commit does not wait", func() bool {
+		round++
+		bt.Want(t, "make the pipe", syscall.Mkfifo(records+"/pipe", 0o600), nil)
+		bt.Want(t, "put it in place", os.Rename(records+"/pipe", copied), nil)
+		alter := millraceCommand(t, "topic", "alter", topic.Name, "--config", fmt.Sprint("retention.ms=", round), "--broker", b.Addr)
+		bt.Want(t, "alter", alter.Start(), nil)
+		var pipe *os.File
+		bt.Eventually(t, "the broker reads the copy", func() bool {
+			pipe, _ = os.OpenFile(copied, os.O_WRONLY|syscall.O_NONBLOCK, 0)
+			return pipe != nil
+		})
+
+		began := time.Now()
+		bt.Want(t, "commit", member.Commit(8, topic, int64(round), nil), 0)
+		took := time.Since(began)
+
+		pipe.Close()
+		bt.Want(t, "altered", alter.Wait(), nil)
+		bt.Eventually(t, "the copy is written", func() bool {
+			info, err := os.Stat(copied)
+			return err == nil && info.Mode().IsRegular()
+		})
+		return took < 200*time.Millisecond
+	})
+}
+
 func TestMetadataDirHeedsAHoldBesideTheRecords(t *testing.T) {
 	t.Parallel()
 	b, records := stateApart(t, nil)
