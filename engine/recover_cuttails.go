@@ -17,8 +17,13 @@ import (
 	"millrace/engine/setaside"
 )
 
-// salvageBytes is the size from which Salvage adds no further append to its result.
-const salvageBytes = 1 << 20
+const (
+	// salvageBytes is the size from which Salvage adds no further append to its result.
+	salvageBytes = 1 << 20
+	// staleBytesMax is how many bytes of later appends Salvage passes, in case they are stale copies that lie before the one it seeks.
+	// Without a limit, a search for a record that is lost would read all tails to their ends.
+	staleBytesMax = 16 << 20
+)
 
 // cutTails are the bytes beyond the place where recovery has cut a replica's log. Recovery cannot tell a torn write from a wrong
 // bit, and a log cannot go on after a gap. But if the replicas are damaged in different appends, the records that follow the
@@ -230,7 +235,10 @@ func (sh *Shard) scanCutTail(f *cutTail, visit func(*ondisk.Scanner) error) erro
 	if err != nil {
 		return err
 	}
-	return visit(&ondisk.Scanner{File: file, Identity: sh.identity, Size: size, End: math.MaxInt64, Position: f.from})
+
+	scan := &ondisk.Scanner{File: file, Identity: sh.identity, Size: size, End: math.MaxInt64, Position: f.from}
+	scan.Stale = true //rule: stale sectors hide no append of a cut tail
+	return visit(scan)
 }
 
 // salvageSearch is one call of Salvage.
@@ -238,7 +246,8 @@ type salvageSearch struct {
 	end       int64
 	limit     int64 // no append of the run reaches this offset
 	lastEpoch int32
-	follows   bool // this replica's record before end is known to be of lastEpoch
+	follows   bool  // this replica's record before end is known to be of lastEpoch
+	passed    int64 // the bytes of the appends beyond end that were of no use
 	run       Salvaged
 }
 
@@ -249,31 +258,52 @@ func (s *salvageSearch) in(f *cutTail, scan *ondisk.Scanner) error {
 		scan.Position = f.position
 	}
 
-	// The record before end shows whether this tail is of the same history as the log to be continued.
-	e, stored, err := scan.Find(s.end - 1)
-	if stored != nil {
-		f.position, f.offset = e.From, s.end-1
-	}
-	if stored != nil && e.End == s.end {
-		s.follows = s.follows || e.Header.LeaderEpoch == s.lastEpoch
-		e, stored, err = scan.Find(s.end)
-	}
-	if stored == nil || (e.Header.LeaderEpoch != s.lastEpoch && !s.follows) {
-		return err
-	}
+	below := true // no intact append has reached the record before end yet
+	for scan.More() {
+		e, stored, err := scan.Step()
+		if err != nil {
+			return err
+		}
+		if stored == nil {
+			continue
+		}
 
-	run := &s.run
-	run.End, run.LastEpoch = s.end, s.lastEpoch
-	for stored != nil && len(run.Stored) < salvageBytes {
-		continues := e.Base == run.End && e.Header.LeaderEpoch >= run.LastEpoch
-		if !continues || e.End > s.limit {
+		below = below && e.End < s.end
+		if below {
+			f.position, f.offset = e.To, s.end-1
+		} else if !s.take(&e, stored) {
 			break
 		}
-		run.Stored = append(run.Stored, stored...)
-		run.End, run.LastEpoch = e.End, e.Header.LeaderEpoch
-		e, stored, err = scan.Find(run.End)
 	}
-	return err
+	return nil
+}
+
+// take adds an intact append to the run if it continues that, and reports whether the search of this tail goes on.
+func (s *salvageSearch) take(e *ondisk.Extent, stored []byte) (more bool) {
+	run := &s.run
+	epoch := e.Header.LeaderEpoch
+	if len(run.Stored) == 0 {
+		// The record before end shows whether this tail is of the same history as the log to be continued.
+		if e.End <= s.end {
+			s.follows = s.follows || (e.End == s.end && epoch == s.lastEpoch)
+			return true
+		}
+
+		sameHistory := epoch == s.lastEpoch || (s.follows && epoch > s.lastEpoch)
+		if e.Base != s.end || !sameHistory {
+			s.passed += int64(len(stored))
+			return s.passed < staleBytesMax
+		}
+	} else if e.Base != run.End || epoch < run.LastEpoch {
+		return false
+	}
+	if e.End > s.limit {
+		return false
+	}
+
+	run.Stored = append(run.Stored, stored...)
+	run.End, run.LastEpoch = e.End, epoch
+	return len(run.Stored) < salvageBytes
 }
 
 // WithCutTails lists the shards for which HasCutTails holds. It does not block.

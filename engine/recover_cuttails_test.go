@@ -9,6 +9,7 @@ import (
 
 	"millrace/diskio/disktest"
 	"millrace/engine/inspect"
+	"millrace/engine/model"
 	"millrace/engine/ondisk"
 	"millrace/engine/patch"
 	"millrace/engine/setaside"
@@ -50,6 +51,44 @@ func TestV32SalvageContinuesOnlyAMatchingLog(t *testing.T) {
 		f(4, 1, 0)
 		r.restart(disktest.CrashDrop)
 	}
+}
+
+func TestV42StaleBytesHideNoAppend(t *testing.T) {
+	// f puts a copy of the append at offset 6, from its start, at a place in the bytes of offsets 1 and 2. The copy ends with those bytes.
+	f := func(name string, place func(appendBytes int64) int64) {
+		t.Run(name, func(t *testing.T) {
+			r := newReplica(t, 1, ShardConfig{FlushMessages: 1})
+			r.must(r.s.Registered(5))
+			r.Lead(1, Unreplicated)
+			for range 8 {
+				r.put("a=1")
+			}
+
+			s, first := r.place(1)
+			_, later := r.place(6)
+			size := later.To - later.From
+			stale := make([]byte, 2*size)
+			file, err := r.disk.Open(s.path)
+			r.must(err)
+			_, err = file.ReadAt(stale[place(size):min(place(size)+size, 2*size)], later.From)
+			r.must(err)
+			_, err = file.WriteAt(stale, first.From)
+			r.must(errors.Join(err, file.Sync(), file.Close()))
+			r.restart(disktest.CrashDrop)
+
+			for _, end := range []int64{3, 5, 4, 7, 3} {
+				if run := r.Salvage(end, 1); run.End != 8 || int64(len(run.Stored)) != (8-end)*size {
+					t.Errorf("after offset %d: %d bytes up to %d", end, len(run.Stored), run.End)
+				}
+			}
+			if run := r.Salvage(2, 1); len(run.Stored) > 0 {
+				t.Errorf("a lost record is continued up to %d", run.End)
+			}
+		})
+	}
+	f("a whole append at the cut", func(int64) int64 { return 0 })
+	f("a whole append behind zeros", func(int64) int64 { return 16 })
+	f("a header that reaches into the next append", func(appendBytes int64) int64 { return 2*appendBytes - model.HeaderSize })
 }
 
 func TestV37OnlyCopiesAreKeptUntilTheLogStartPassesThem(t *testing.T) {

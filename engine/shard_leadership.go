@@ -9,6 +9,7 @@ import (
 // role is a shard's part in replication. It changes under Shard.mu. A shard that was moved to another directory forwards
 // changes to its successor, so none is lost to a race with the move.
 type role struct {
+	assumed        atomic.Bool // the shard has a role; a start runs background work on shards that have none yet
 	following      atomic.Bool
 	epochStart     atomic.Int64 // see EpochStart
 	tombstoneBound atomic.Int64
@@ -94,8 +95,13 @@ func (sh *Shard) Follow(epoch int32) {
 	})
 }
 
-// Leads reports whether the shard accepts appends from producers. It does not block.
-func (sh *Shard) Leads() bool { return !sh.Current().following.Load() }
+// Leads reports whether the shard accepts appends from producers. One that EnsureShard has not claimed yet does not, since it may
+// turn out to be a follower. It does not block.
+func (sh *Shard) Leads() bool {
+	sh = sh.Current()
+	hasRole := sh.assumed.Load() //rule: a shard without a role does not lead; off: true
+	return hasRole && !sh.following.Load()
+}
 
 // EpochStart returns the log end at which leadership last began. That is above the epoch's first record if the shard
 // resumed an epoch after a restart: any record before may have been committed. It does not block.
@@ -146,6 +152,7 @@ func (sh *Shard) Tail() (end int64, lastEpoch int32, settled bool) {
 
 // assumeRole gives a shard its first role, before it is shared.
 func (sh *Shard) assumeRole(spec ShardSpec) {
+	defer sh.assumed.Store(true) // Background work must not see a follower as a leader meanwhile.
 	if spec.Replicated {
 		sh.tombstoneBound.Store(0)
 		sh.Follow(spec.LeaderEpoch)
@@ -172,6 +179,7 @@ func (sh *Shard) handOver(to *Shard) {
 	to.leaderEpoch.Store(sh.leaderEpoch.Load())
 	to.epochsLocked().List = append(epochs.List(nil), sh.epochsLocked().List...)
 	to.following.Store(sh.following.Load())
+	to.assumed.Store(sh.assumed.Load())
 	to.epochStart.Store(sh.epochStart.Load())
 	to.tombstoneBound.Store(sh.tombstoneBound.Load())
 	to.purged.raise(sh.purged.offset.Load())

@@ -29,6 +29,9 @@ func newProducerDirectory(s *Store) *producers.Directory {
 // evictableShard keeps Shrink out of the exported methods of Shard.
 type evictableShard struct{ *Shard }
 
+// Leads implements producers.Shard. A shard that has no role yet may come to lead, so it keeps its states as a leader does.
+func (sh evictableShard) Leads() bool { return !sh.Current().following.Load() }
+
 // Shrink implements producers.Shard.
 func (sh evictableShard) Shrink(remove func(*producers.Table) int) {
 	sh.mu.Lock()

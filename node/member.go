@@ -48,6 +48,7 @@ func (n *Node) Join(ctx context.Context, client *cluster.Client, broker cluster.
 	}
 
 	n.session = cluster.Session{NodeID: n.ID, Epoch: registered.Epoch}
+	n.registered.Store(true)
 	n.RPC.Join(registered.Epoch)
 	n.Control = control.New(control.Options{
 		Session:  n.session,

@@ -68,7 +68,8 @@ type Node struct {
 	session     cluster.Session
 	newcomer    bool // this is its first run in a cluster
 
-	intent atomic.Int32 // see AwaitTurn
+	registered atomic.Bool  // Join has registered this run
+	intent     atomic.Int32 // see AwaitTurn
 
 	settings   atomic.Pointer[config.Resolver]
 	surveyed   atomic.Pointer[map[int32]config.Protection]
@@ -107,8 +108,8 @@ func New(o Options) *Node {
 	n.Health = health.New(health.Options{NodeID: n.ID, Config: o.Config.Cluster, Stores: o.Dirs.Stores(), Raft: o.Raft, Image: n.Image,
 		RPC: n.RPC, Work: n.Work, Logger: o.Logger, StateApart: o.Dirs.StateApart()})
 	n.Repair = repair.New(repair.Options{NodeID: n.ID, Stores: o.Dirs.Stores(), Shard: n.reconciler.shard, Image: n.Image,
-		Retiring: n.reconciler.retiring,
-		CatchUp:  n.catchUp, RPC: n.RPC, Archive: n.Tier.Offer, WithEvicted: n.Tier.WithEvicted, Logger: o.Logger})
+		Retiring: n.reconciler.retiring, Registered: func() bool { return !n.Clustered() || n.registered.Load() },
+		CatchUp: n.catchUp, RPC: n.RPC, Archive: n.Tier.Offer, WithEvicted: n.Tier.WithEvicted, Logger: o.Logger})
 	n.Healing = healing.New(healing.Options{NodeID: n.ID, Version: o.Release, Dirs: o.Dirs, RPC: n.RPC, Image: n.Image,
 		Settings: n.Settings, PartitionLimit: n.PartitionLimit, Audit: cmp.Or(o.Audit, o.Logger)})
 	intentQuery.Answer(n.RPC, n.answerIntent)

@@ -65,6 +65,9 @@ var rules = append([]rule{
 	{"logs are compared after a power cut", script("TestV30BitInTheLeadersJournalLosesNoRecord")},
 	{"the longest log is completed from cut tails", script("TestV32BitsInDifferentRecordsOfAllReplicasLoseNone")},
 	{"a cut tail outlives its segment", script("TestV37CutTailOutlivesAnEvictionAndAPowerCut")},
+	{"a shard without a role does not lead", script("TestV42CutTailOutlivesRetentionWhileItsNodeWaitsForOthers")},
+	{"stale sectors hide no append of a cut tail", script("TestV42StaleSectorHidesNoRecordOfACutTail")},
+	{"the ISR of a previous run lets no copy go", script("TestV42CutTailOutlivesASlowRegistration")},
 	{"a damaged Raft log elects no shorter one", script("TestV35BitInTheRaftLogLosesNoChange")},
 	{"a corrupt manifest leaves no gap", script("TestK05CorruptManifestForgetsNoAbortAndNoProducer")},
 

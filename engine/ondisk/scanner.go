@@ -51,6 +51,9 @@ type Scanner struct {
 	Size     int64 // the position of the segment's end
 	Next     int64 // the lowest offset that the next extent may have
 	End      int64 // the offset after the segment, or math.MaxInt64 if it is not known
+	// Stale makes Step expect the bytes beyond a log's end. A power cut can leave sectors there that hold a copy of another part of
+	// the file. So appends may come in any order, and a header says nothing about the bytes that follow unless they verify.
+	Stale bool
 
 	window []byte
 	start  int64     // the position of window
@@ -86,19 +89,28 @@ func (s *Scanner) Step() (st Extent, stored []byte, err error) {
 		return st, nil, err
 	}
 	st.Err = s.parse(&st.Header, stored, st.From)
-	if st.Err != nil {
+	trusted := st.Err == nil
+	if trusted {
+		st.To = st.From + int64(st.Header.Length)
+		stored, err = s.read(st.From, int64(st.Header.Length))
+		if err != nil {
+			return st, nil, err
+		}
+		st.Err = new(model.AppendHeader).Verify(stored, s.Identity)
+		trusted = st.Err == nil || !s.Stale || s.failedBefore(st.To)
+	}
+
+	if trusted {
+		st.Base, st.End = st.Header.BaseOffset, st.Header.LastOffset+1
+	} else {
 		st.Header = model.AppendHeader{}
 		st.To, st.End, err = s.findHeader(st.From + 1)
-	} else {
-		st.To = st.From + int64(st.Header.Length)
-		st.Base, st.End = st.Header.BaseOffset, st.Header.LastOffset+1
-		stored, err = s.read(st.From, int64(st.Header.Length))
-		if err == nil {
-			st.Err = new(model.AppendHeader).Verify(stored, s.Identity)
+		if err != nil {
+			return st, nil, err
 		}
-	}
-	if err != nil {
-		return st, nil, err
+		if st.End < st.Base { // The append before the damage was a stale copy, so any lower offset may lie here.
+			st.Base = 0
+		}
 	}
 
 	if st.Err != nil && IsPlaceholder(stored, s.Identity) {
@@ -107,7 +119,7 @@ func (s *Scanner) Step() (st Extent, stored []byte, err error) {
 	}
 
 	// Unreadable bytes were replaced by zeros, so the read error overrides the result of the verification.
-	if len(s.failed) > 0 && s.failed[0].from < st.To {
+	if s.failedBefore(st.To) {
 		st.Err = s.failed[0].err
 		st.Unreadable = !st.Missing()
 		s.failed = slices.DeleteFunc(s.failed, func(f failure) bool { return f.to <= st.To })
@@ -119,6 +131,11 @@ func (s *Scanner) Step() (st Extent, stored []byte, err error) {
 		stored = nil
 	}
 	return st, stored, nil
+}
+
+// failedBefore reports whether some bytes from Position up to another position could not be read.
+func (s *Scanner) failedBefore(position int64) bool {
+	return len(s.failed) > 0 && s.failed[0].from < position
 }
 
 // Skip passes the appends that end below an offset, as far as their headers are intact. It does not verify their records.
@@ -161,7 +178,8 @@ func (s *Scanner) parse(h *model.AppendHeader, b []byte, position int64) error {
 	if err := h.Parse(b, s.Identity); err != nil {
 		return err
 	}
-	if h.BaseOffset < s.Next || h.LastOffset >= s.End || position+int64(h.Length) > s.Size {
+	goesBack := h.BaseOffset < s.Next && !s.Stale
+	if goesBack || h.LastOffset >= s.End || position+int64(h.Length) > s.Size {
 		return fmt.Errorf("%w: offsets %d to %d do not belong here", model.ErrOrder, h.BaseOffset, h.LastOffset)
 	}
 	return nil

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"io/fs"
 	"math"
+	"slices"
+	"strings"
 	"time"
 
 	"millrace/diskio"
@@ -75,10 +77,12 @@ func (d *Discarder) file(path string, base, end int64) error {
 	return nil
 }
 
-// read returns the parts of a file that hold records, or may. A missing file has none, and one that cannot be opened is ErrOnlyCopy.
+// read returns the parts of a file that hold records, or may, ordered by offset. A missing file has none, and one that cannot be opened
+// is ErrOnlyCopy.
 func (d *Discarder) read(path string, end int64) (parts []copies.Part, err error) {
 	size, err := d.opts.FS.Size(path)
 	scan := ondisk.Scanner{Identity: d.id.Identity(), Position: ondisk.SegmentHeaderSize, Size: size, End: end}
+	scan.Stale = strings.HasSuffix(path, CutSuffix)
 	if err == nil {
 		scan.File, err = d.io.Open(path)
 	}
@@ -116,6 +120,7 @@ func (d *Discarder) read(path string, end int64) (parts []copies.Part, err error
 			parts = append(parts, p)
 		}
 	}
+	slices.SortStableFunc(parts, func(a, b copies.Part) int { return cmp.Compare(a.From, b.From) })
 	return parts, nil
 }
 
@@ -174,7 +179,7 @@ func (d *Discarder) verify(replica copies.Verifier, parts []copies.Part) (all co
 	for _, p := range parts {
 		// No copy stands in for a part of UnknownEpoch, so it is no reason to read further.
 		if p.Epoch != copies.UnknownEpoch {
-			end = p.End
+			end = max(end, p.End)
 		}
 	}
 

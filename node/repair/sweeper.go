@@ -40,10 +40,17 @@ type verifyRequest struct {
 func (m *Service) verify(_ context.Context, r verifyRequest) (copies.Verification, error) {
 	id := model.ShardID{Topic: r.Topic, Partition: r.Partition}
 	shard := m.o.Shard(id)
-	if _, p := m.o.Image().Partition(id); p == nil || shard == nil || !slices.Contains(p.ISR, m.o.NodeID) {
+	if _, p := m.o.Image().Partition(id); shard == nil || !m.inSync(p) {
 		return copies.Verification{}, fmt.Errorf("broker %d has no in-sync replica of %s", m.o.NodeID, id)
 	}
 	return shard.VerifyCopy(r.From, r.End)
+}
+
+// inSync reports whether this broker is in the ISR of a partition, which may be nil. Until the broker has registered, the ISR speaks of
+// its previous run, whose records recovery may have cut off.
+func (m *Service) inSync(p *cluster.Partition) bool {
+	registered := m.o.Registered() //rule: the ISR of a previous run lets no copy go; off: true
+	return registered && p != nil && slices.Contains(p.ISR, m.o.NodeID)
 }
 
 // sweeper removes what one data directory has set aside: moved and damaged logs, and the segments that recovery has cut off.
@@ -183,7 +190,7 @@ func (s *sweeper) discardReplaced(l setaside.Log) error {
 func (s *sweeper) replacementOf(id model.ShardID) *engine.Shard {
 	image := s.o.Image()
 	topic, p := image.Partition(id)
-	if p == nil || len(p.ISR) < 2 || !slices.Contains(p.ISR, s.o.NodeID) || p.UnderMinISR(image.MinISR(topic)) {
+	if !s.inSync(p) || len(p.ISR) < 2 || p.UnderMinISR(image.MinISR(topic)) {
 		return nil
 	}
 	return s.o.Shard(id)

@@ -34,6 +34,8 @@ type Options struct {
 	Image  func() *cluster.Image
 	// Retiring counts the replicas that were reassigned, and are not set aside yet.
 	Retiring func() int
+	// Registered reports whether the cluster state knows of this run of the broker.
+	Registered func() bool
 	// CatchUp makes the image current.
 	CatchUp func(context.Context) error
 	RPC     *rpc.Endpoint
