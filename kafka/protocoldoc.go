@@ -78,7 +78,7 @@ func privateTags() []privateTag {
 		{"DescribeCluster", "request", adminapi.TagFindings, "empty", "asks for the nodes' faults; needs DESCRIBE on the cluster"},
 		{"DescribeCluster", "response", adminapi.TagFindings, "JSON",
 			"by node id, the stalled disks, followers and links and the clock skew that it reports"},
-		{"DescribeCluster", likewise, adminapi.TagUnserved, "JSON", "by node id, the partitions that it leads and cannot open"},
+		{"DescribeCluster", likewise, adminapi.TagUnserved, "JSON", "by node id, the offline partitions whose logs it cannot open"},
 		{"DescribeCluster", likewise, adminapi.TagRooms, "JSON", "by node id, its partition budget"},
 		{"DescribeCluster", likewise, adminapi.TagMaintenance, "JSON", "the nodes in maintenance, and whether they may stop"},
 		{"DescribeCluster", likewise, adminapi.TagHealing, "JSON", "the state of self-healing, under the controller's id"},

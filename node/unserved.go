@@ -14,7 +14,7 @@ import (
 )
 
 // A leader whose log cannot be opened stays the leader in the cluster state if no other replica can take over. Its partition is
-// offline all the same, and only that node knows it.
+// offline all the same, and only that node knows it. Likewise, only the node knows why a partition without a leader waits for its log.
 
 const (
 	unservedQuery rpc.Query[struct{}, []UnservedPartition] = "node.unserved"
@@ -24,7 +24,7 @@ const (
 	unservedCausesMax = 5
 )
 
-// UnservedPartition is a partition whose leader cannot open its log.
+// UnservedPartition is a partition whose leader, or a last in-sync replica if it has none, cannot open its log.
 type UnservedPartition struct {
 	ID        model.ShardID `json:"-"`
 	Topic     string        `json:"topic"`
@@ -38,7 +38,7 @@ func (n *Node) Quarantined(id model.ShardID) bool {
 	return shard != nil && shard.State().Quarantined
 }
 
-// Unserved lists the partitions that this node leads and cannot serve. It does not block, and visits none on a healthy node.
+// Unserved lists the partitions that depend on a log that this node cannot open. It does not block, and visits none on a healthy node.
 func (n *Node) Unserved() (all []UnservedPartition) {
 	if !slices.ContainsFunc(n.Dirs.Stores(), func(s *engine.Store) bool { return s.Offline() || s.Metrics().QuarantinedShards.Load() > 0 }) {
 		return nil
@@ -47,13 +47,20 @@ func (n *Node) Unserved() (all []UnservedPartition) {
 	for topic := range n.Image().Topics {
 		for i := range topic.Partitions {
 			id := model.ShardID{Topic: topic.ID, Partition: int32(i)}
+			state := &topic.Partitions[i]
+			awaited := state.Leader == cluster.NoLeader && slices.Contains(state.LastKnownELR(), n.ID)
 			shard := n.Dirs.Shard(id)
-			if topic.Partitions[i].Leader != n.ID || shard == nil || !shard.State().Quarantined {
+			if (state.Leader != n.ID && !awaited) || shard == nil || !shard.State().Quarantined {
 				continue
 			}
+
 			p := UnservedPartition{ID: id, Topic: topic.Name, Partition: id.Partition}
 			if len(all) < unservedCausesMax {
 				p.Cause = fmt.Sprint(shard.Fault())
+			}
+			if p.Cause != "" && awaited {
+				p.Cause += fmt.Sprintf("; this replica was in sync last, so restart the node once its files can be read, or give up "+
+					"what only it has with `millrace topic elect %s --unclean`", topic.Name)
 			}
 			all = append(all, p)
 		}

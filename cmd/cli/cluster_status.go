@@ -193,7 +193,7 @@ func readStatus(ctx context.Context, s *remote.Session) (*clusterStatus, error) 
 	addDirectories(ctx, s, c.Nodes)
 	racks := c.racks(v)
 	for _, p := range v.partitions {
-		if unserved[p.topicPartition] {
+		if unserved[p.topicPartition] && p.Leader >= 0 {
 			p.Leader = -1
 			c.unserved++
 		}
@@ -219,7 +219,7 @@ func readStatus(ctx context.Context, s *remote.Session) (*clusterStatus, error) 
 	return c, nil
 }
 
-// addFindings adds what the nodes report of themselves, and returns the partitions whose leaders cannot open their logs.
+// addFindings adds what the nodes report of themselves, and returns the partitions that depend on a log that cannot be opened.
 func addFindings(ctx context.Context, s *remote.Session, c *clusterStatus) map[topicPartition]bool {
 	var unserved map[int32][]node.UnservedPartition
 	findings, err := clusterReport[[]string](ctx, s, adminapi.TagFindings)

@@ -3,6 +3,7 @@ package controller
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -106,12 +107,41 @@ func TestN36LogsAreComparedWhenAllAreBack(t *testing.T) {
 	f("false true")
 }
 
+func TestV43OfflinePartitionSaysWhatItWaitsFor(t *testing.T) {
+	s := newState(t)
+	f := func(err error, want string) {
+		t.Helper()
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+	compare := func(ends ...int64) error {
+		var tails []Tail
+		for i, end := range ends {
+			tails = append(tails, Tail{Session: s.sessions(int32(i + 1))[0], LastEpoch: -1, LogEnd: end})
+		}
+		_, err := Longest(s.Image(), s.partition(), tails, false)
+		return err
+	}
+
+	s.fence(1)
+	s.fence(2, 3)
+	s.reboot(1)
+	f(Awaited(s.Image(), s.partition()), "start one of the brokers [2 3]")
+	s.reboot(2, 3)
+	f(compare(5, 5), "broker 3 has not said")
+	f(compare(5, -1, -1), "cannot read their logs: restart the brokers [2 3]")
+	s.fence(3)
+	f(Awaited(s.Image(), s.partition()), "are back: start the brokers [3]")
+	f(compare(0, 0), "are empty: start the brokers [3]")
+}
+
 func TestLongest(t *testing.T) {
 	s := newState(t)
 	f := func(want int32, unclean bool, tails ...Tail) {
 		t.Helper()
-		if got, ok := Longest(s.Image(), s.partition(), tails, unclean); got.NodeID != want || ok != (want != 0) {
-			t.Errorf("%v: %v, %t, want broker %d", tails, got, ok, want)
+		if got, err := Longest(s.Image(), s.partition(), tails, unclean); got.NodeID != want || (err == nil) != (want != 0) {
+			t.Errorf("%v: %v, %v, want broker %d", tails, got, err, want)
 		}
 	}
 	tail := func(id, epoch int32, end int64) Tail {
@@ -137,8 +167,8 @@ func TestV34LongestWeighsWhatReplicasKnowOfTheirPast(t *testing.T) {
 	s.reboot(1, 2, 3)
 	f := func(want int32, unclean bool, tails ...Tail) {
 		t.Helper()
-		if got, ok := Longest(s.Image(), s.partition(), tails, unclean); got.NodeID != want || ok != (want != 0) {
-			t.Errorf("%v: %v, %t, want broker %d", tails, got, ok, want)
+		if got, err := Longest(s.Image(), s.partition(), tails, unclean); got.NodeID != want || (err == nil) != (want != 0) {
+			t.Errorf("%v: %v, %v, want broker %d", tails, got, err, want)
 		}
 	}
 	tail := func(id int32, past Past, epoch int32, from, end int64) Tail {

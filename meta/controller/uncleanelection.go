@@ -2,6 +2,8 @@ package controller
 
 import (
 	"cmp"
+	"errors"
+	"fmt"
 	"slices"
 
 	"millrace/meta/cluster"
@@ -59,24 +61,44 @@ func Comparable(image *cluster.Image, p *cluster.Partition, unclean bool) bool {
 	return noneEligible && len(p.LastKnownELR()) > 0 && !slices.ContainsFunc(p.LastKnownELR(), down)
 }
 
-// Longest picks the leader of a Comparable partition from the tails of all its live replicas. ok is false if the election must wait.
-func Longest(image *cluster.Image, p *cluster.Partition, tails []Tail, unclean bool) (leader cluster.Session, ok bool) {
+// Awaited says what an offline partition that is not Comparable waits for.
+func Awaited(image *cluster.Image, p *cluster.Partition) error {
+	if elr := p.ELR(); len(elr) > 0 {
+		return fmt.Errorf("the replicas that have all records are down: start one of the brokers %v", elr)
+	}
+	if down := absent(image, p.LastKnownELR()); len(down) > 0 {
+		return fmt.Errorf("the logs are compared once the last in-sync replicas are back: start the brokers %v", down)
+	}
+	return errors.New("the last in-sync replicas have none of their logs: start them on their data directories")
+}
+
+// absent returns the brokers among ids that are not live.
+func absent(image *cluster.Image, ids []int32) []int32 {
+	return slices.DeleteFunc(slices.Clone(ids), image.Live)
+}
+
+// Longest picks the leader of a Comparable partition from the tails of all its live replicas. An error says what the election must
+// wait for.
+func Longest(image *cluster.Image, p *cluster.Partition, tails []Tail, unclean bool) (leader cluster.Session, err error) {
 	for _, id := range p.Replicas {
 		ofCurrentSession := func(t Tail) bool {
 			return t.Session == image.Broker(id).Session() //rule: comparison waits for every tail; off: true
 		}
 		if image.Live(id) && !slices.ContainsFunc(tails, ofCurrentSession) {
-			return leader, false
+			return leader, fmt.Errorf("broker %d has not said where its log ends: see its log", id)
 		}
 	}
 
 	canAwaitAbsent := len(tails) < len(p.Replicas) && !unclean
 	if canAwaitAbsent && allSuspect(p, tails) { // The replica that is down may have what the others have lost.
-		return leader, false
+		return leader, fmt.Errorf("the last in-sync replicas may have lost records that others have: start the brokers %v",
+			absent(image, p.Replicas))
 	}
 	readable := func(t Tail) bool { return t.LogEnd >= 0 && slices.Contains(p.LastKnownELR(), t.NodeID) }
 	if !unclean && len(p.LastKnownELR()) > 0 && !slices.ContainsFunc(tails, readable) {
-		return leader, false // Files that cannot be opened still hold records, which the stale logs lack.
+		// Files that cannot be opened still hold records, which the stale logs lack.
+		return leader, fmt.Errorf("the last in-sync replicas cannot read their logs: restart the brokers %v once the files that "+
+			"`millrace cluster status` names can be read", p.LastKnownELR())
 	}
 
 	reference := lastEligible(p, tails)
@@ -95,16 +117,16 @@ func Longest(image *cluster.Image, p *cluster.Partition, tails []Tail, unclean b
 		}
 	}
 	if best.LogEnd < 0 {
-		return leader, false
+		return leader, errors.New("no running replica can read its log: see the logs of their brokers")
 	}
 
 	// Do not elect a wiped replica, which would make one that is merely down truncate its log.
 	trusted := reference.Confirmed && !reference.Suspect
 	maybeWiped := best.LogEnd == 0 && !trusted
 	if maybeWiped && canAwaitAbsent {
-		return leader, false
+		return leader, fmt.Errorf("the running replicas are empty: start the brokers %v", absent(image, p.Replicas))
 	}
-	return best.Session, true
+	return best.Session, nil
 }
 
 // compareTails orders logs by their ends. Of equal logs, a suspect one may have lost its beginning, and one that has missed a

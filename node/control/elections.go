@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"time"
 
 	"millrace/engine"
 	"millrace/engine/model"
@@ -25,14 +26,18 @@ func (t *term) runElections() {
 	a := t.a
 	rebalancer := controller.NewRebalancer(a.o.Config.LeaderImbalanceCheck, a.now())
 	var settled *cluster.Image // the last image in which no partition needed an election
+	var waiting standstills
+	log := standstillLog{logger: a.o.Logger, due: map[string]time.Duration{}}
 	for sleep.For(t.ctx, 2*reviewEvery) {
 		image := t.client.Image()
 		if image != settled {
-			pending := t.electOffline(image)
+			waiting = standstills{}
+			pending := t.electOffline(image, waiting)
 			if !pending {
 				settled = image
 			}
 		}
+		log.report(waiting, a.now())
 
 		if !a.o.Config.AutoLeaderRebalance {
 			continue
@@ -44,8 +49,8 @@ func (t *term) runElections() {
 }
 
 // electOffline tries to elect leaders for offline partitions by comparing logs. It reports whether any partition was a
-// candidate.
-func (t *term) electOffline(image *cluster.Image) bool {
+// candidate, and adds those that have to wait to waiting.
+func (t *term) electOffline(image *cluster.Image, waiting standstills) bool {
 	var ids []model.ShardID
 	unclean := map[model.TopicID]bool{}
 	starting := t.startingBrokers(image)
@@ -53,20 +58,23 @@ func (t *term) electOffline(image *cluster.Image) bool {
 	for topic := range image.Topics {
 		for i := range topic.Partitions {
 			p := &topic.Partitions[i]
-			if p.Leader != cluster.NoLeader {
+			if p.Leader != cluster.NoLeader || !slices.ContainsFunc(p.Replicas, image.Live) {
 				continue
 			}
+
+			id := model.ShardID{Topic: topic.ID, Partition: int32(i)}
 			if _, known := unclean[topic.ID]; !known {
 				unclean[topic.ID] = t.a.o.Settings().Topic(topic.Configs).UncleanLeaderElection
 			}
 			if !controller.Comparable(image, p, unclean[topic.ID]) {
+				waiting.add(image, id, controller.Awaited(image, p))
 				continue
 			}
 
 			if slices.ContainsFunc(p.Replicas, starting) { //rule: logs are compared once starting brokers are back; off: false
 				waits = true
 			} else {
-				ids = append(ids, model.ShardID{Topic: topic.ID, Partition: int32(i)})
+				ids = append(ids, id)
 			}
 		}
 	}
@@ -74,7 +82,7 @@ func (t *term) electOffline(image *cluster.Image) bool {
 		return waits
 	}
 
-	elections := t.a.compareLogs(t.ctx, image, ids, func(id model.TopicID) bool { return unclean[id] })
+	elections := t.a.compareLogs(t.ctx, image, ids, func(id model.TopicID) bool { return unclean[id] }, waiting)
 	elections = slices.DeleteFunc(elections, func(e cluster.Election) bool { return e.Leader.NodeID == cluster.NoLeader })
 	if len(elections) > 0 {
 		_, _ = t.a.elect(t.ctx, t.client, image, elections) // the next round retries
@@ -104,7 +112,7 @@ func (a *Agent) ElectUnclean(ctx context.Context, ids []model.ShardID) ([]cluste
 	}
 
 	image := a.o.Client.Image()
-	elections := a.compareLogs(ctx, image, ids, func(model.TopicID) bool { return true })
+	elections := a.compareLogs(ctx, image, ids, func(model.TopicID) bool { return true }, standstills{})
 	return a.elect(ctx, a.o.Client, image, elections)
 }
 
@@ -124,9 +132,9 @@ func (a *Agent) elect(
 	return outcomes, err
 }
 
-// compareLogs returns an election for each partition, with NoLeader where none can be chosen.
+// compareLogs returns an election for each partition, with NoLeader where none can be chosen. It adds the reasons to waiting.
 func (a *Agent) compareLogs(
-	ctx context.Context, image *cluster.Image, ids []model.ShardID, unclean func(model.TopicID) bool,
+	ctx context.Context, image *cluster.Image, ids []model.ShardID, unclean func(model.TopicID) bool, waiting standstills,
 ) []cluster.Election {
 	tails := a.collectTails(ctx, image, ids)
 	elections := make([]cluster.Election, len(ids))
@@ -141,8 +149,9 @@ func (a *Agent) compareLogs(
 		slices.SortFunc(tails[i], func(a, b controller.Tail) int {
 			return slices.Index(p.Replicas, a.NodeID) - slices.Index(p.Replicas, b.NodeID)
 		})
-		leader, ok := controller.Longest(image, p, tails[i], unclean(id.Topic))
-		if !ok {
+		leader, err := controller.Longest(image, p, tails[i], unclean(id.Topic))
+		if err != nil {
+			waiting.add(image, id, err)
 			continue
 		}
 

@@ -225,7 +225,7 @@ func (w *world) control() {
 			tails = append(tails, controller.Tail{Session: n.session, LastEpoch: n.log.lastEpoch(), LogEnd: n.log.end})
 		}
 	}
-	if leader, ok := controller.Longest(image, p, tails, w.unclean); ok {
+	if leader, err := controller.Longest(image, p, tails, w.unclean); err == nil {
 		w.checkLongest(w.node(leader.NodeID))
 		election := cluster.Election{ID: shard, PartitionEpoch: p.PartitionEpoch, Leader: leader}
 		w.propose(w.controller, cluster.ElectLeaders{Elections: []cluster.Election{election}}, nil)

@@ -62,6 +62,7 @@ var kinds = []kind{
 	{message: "shard of a topic that does not exist is set aside", here: lostFiles | rottenState},
 	{message: "the longest log is completed from beyond the damage", anywhere: lostLog},
 	{message: "the longest log cannot be completed yet", anywhere: lostLog | tornFiles},
+	{message: "partitions stay offline", anywhere: outage},
 
 	// What a start finds.
 	{message: "shard recovered", here: tornAtStart | rottenRecords | rottenJournal},

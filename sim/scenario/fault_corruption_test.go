@@ -4,6 +4,7 @@ package scenario
 
 import (
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"path/filepath"
 	"slices"
@@ -113,6 +114,7 @@ func (s *simulation) repairFaults() []fault {
 			meet(p)
 			return func() {
 				s.start()
+				s.electIfUnreadable(p.Topic)
 				s.awaitInSync()
 				stopReading()
 				p.verify()
@@ -127,6 +129,22 @@ func (s *simulation) repairFaults() []fault {
 		meeting("segments that cannot be opened", bt.Pick(1, 2, 3, 3), (*specimen).denyAccess),
 		meeting("segments that cannot be opened hold a damaged marker's copies", bt.Pick(2, 3), (*specimen).strandMarker),
 	}
+}
+
+// electIfUnreadable waits until a topic's only partition is in sync. A bad sector can quarantine the replica that was in sync last, and
+// the controller cannot know that the others have all its records. The operator elects one, but only once the log asks for that.
+func (s *simulation) electIfUnreadable(topic bt.Topic) {
+	advice := fmt.Sprintf(`topic=%s partition=0 reason="the last in-sync replicas cannot read their logs`, topic.Name)
+	advises := func(n *bt.Node) bool { return strings.Contains(n.Log(), advice) }
+	s.Await(topic.Name+" is in sync", func() bool {
+		state := s.describe(topic.Name).Partitions[0]
+		if state.Leader < 0 && slices.ContainsFunc(s.Nodes, advises) {
+			s.ask(bt.Pick(s.Nodes...), &kmsg.ElectLeadersRequest{ElectionType: 1, TimeoutMillis: 5000,
+				Topics: []kmsg.ElectLeadersRequestTopic{{Topic: topic.Name, Partitions: []int32{0}}}})
+			s.run.Counts["unclean elections past an unreadable log"]++
+		}
+		return bt.InSync(state)
+	})
 }
 
 // injectCorruption gives half of the seeds one of the repairFaults. The workloads have ended, so its waits cost little.
