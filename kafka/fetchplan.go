@@ -5,6 +5,7 @@ import (
 
 	"millrace/engine"
 	"millrace/engine/tailcache"
+	"millrace/kafka/errcode"
 	"millrace/kafka/recordbatch"
 	"millrace/node/tier"
 )
@@ -139,11 +140,23 @@ func (f *fetchRequest) listAborted(s *fetchSlot, block bool) (err error) {
 	return err
 }
 
-// readFailed records why a partition returns no records. Waiting for the object store is not an error.
+// readFailed records why a partition returns no records. Waiting for the object store is not an error. A follower that gets nothing
+// from the store refers the client to the leader, which may have the records on its disk.
 func (f *fetchRequest) readFailed(s *fetchSlot, err error) {
+	log := s.found.Log()
 	s.loading = err == tier.ErrLoading
 	if !s.loading {
 		s.code = f.loop.server.readFailed(f.place(s), err)
+	}
+
+	if s.atLeader || !log.Remote(s.offset) {
+		return
+	}
+	if !s.loading || log.StoreFails() {
+		s.code = errcode.NotLeaderOrFollower
+		if f.rack != "" {
+			s.sendToLeader(f)
+		}
 	}
 }
 

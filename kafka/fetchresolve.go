@@ -87,8 +87,7 @@ func (s *fetchSlot) check(lookup *node.Lookup, f *fetchRequest) {
 		s.early = true
 	case !s.atLeader && s.offset > s.state.HighWatermark:
 	// This part of a follower's log may yet be truncated, so the client's epoch is not compared with it.
-	case !s.atLeader && s.found.Log().Remote(s.offset):
-		// Only the leader reads the object store.
+	case s.followerLacks():
 		s.code = errcode.NotLeaderOrFollower
 	case s.offset < s.state.LogStart:
 		s.code = errcode.OffsetOutOfRange
@@ -107,6 +106,9 @@ func (s *fetchSlot) check(lookup *node.Lookup, f *fetchRequest) {
 func (s *fetchSlot) checkDivergence() {
 	epoch, end := s.found.EndOffsetForEpoch(s.lastFetchedEpoch)
 	switch {
+	case epoch < 0 && !s.atLeader:
+		// A follower that has started over at its leader's local log start knows no epoch before its first record arrives.
+		s.code = errcode.NotLeaderOrFollower
 	case epoch < 0 || end < 0:
 		s.code = errcode.OffsetOutOfRange
 	case epoch < s.lastFetchedEpoch || end < s.offset:

@@ -16,6 +16,7 @@ import (
 	"millrace/kafka/fetchsession"
 	"millrace/kafka/groupapi"
 	"millrace/kafka/legacy"
+	"millrace/kafka/redirect"
 	"millrace/kafka/txnapi"
 	"millrace/kafka/wire"
 	"millrace/meta/config"
@@ -38,6 +39,7 @@ type Server struct {
 	table        [keyMax]*api
 	loops        []*loop
 	sessions     *fetchsession.Cache
+	redirects    redirect.History
 	coordinator  *coordinator.Service
 	groups       *groupapi.Service
 	transactions *txnapi.Service

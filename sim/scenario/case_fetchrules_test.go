@@ -20,11 +20,7 @@ import (
 
 func TestFetchIsSteeredToTheRackOfItsClient(t *testing.T) {
 	simulate(t, nodes(3), func(s *simulation) {
-		s.Set("replica.selector.class", "org.apache.kafka.common.replica.RackAwareReplicaSelector")
-		for _, n := range s.Nodes {
-			n.Settings["broker.rack"] = fmt.Sprint("rack-", n.ID)
-		}
-		s.StartAll()
+		s.startInRacks()
 		p := s.NewPartition(s.Nodes[0])
 		p.AwaitEverywhere("first")
 		ask := func(n *bt.Node, rack string) string {
