@@ -64,6 +64,7 @@ var effects = []struct {
 	{regexp.MustCompile(`^flood of producers`), 0, flood | outage},
 	{regexp.MustCompile(`source`), 0, sourceDown},
 	{regexp.MustCompile(`^(full|failed|refusing) disk|^failed writeback|read-only|disk quota|^records fill one|^lost first segment`), refusal | tornFiles, 0},
+	{regexp.MustCompile(`^small disk`), refusal | tornFiles, 0},
 	{regexp.MustCompile(`^records fill all`), 0, refusal | tornFiles},
 	{regexp.MustCompile(`^(wipe|lost (meta|first|journal)|repaired state|old |unnoticed restore|removal)`), lostFiles, 0},
 	{regexp.MustCompile(`^(rot on several|rot in the Raft log)`), lostFiles, 0}, // A new disk or a repair may follow.

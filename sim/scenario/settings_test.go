@@ -62,7 +62,7 @@ func (s *simulation) drawTuning() {
 	if rand.IntN(6) == 0 && s.run.Workload != "mirror" { // The commands of a mirror would need a login too.
 		s.drawLogins()
 	}
-	if rand.IntN(3) == 0 {
+	if rand.IntN(3) == 0 || (s.run.Workload == "tiering" && rand.IntN(2) == 0) {
 		s.Set("replica.selector.class", "org.apache.kafka.common.replica.RackAwareReplicaSelector")
 		for _, n := range s.Nodes {
 			n.Settings["broker.rack"] = fmt.Sprint("rack-", n.ID%3)

@@ -155,7 +155,20 @@ func (s *simulation) startRemoving(with func(map[string]string) map[string]strin
 	s.addRecords(checker.StartTrimmed(s.Lab, with))
 }
 
+// startRackLoad adds consumers with racks, and disks that become so small that their nodes evict more than the others.
+func (s *simulation) startRackLoad() {
+	w := checker.StartRackLoad(s.Lab)
+	s.loads = append(s.loads, load{[]*checker.Workload{w.Workload}, w.AwaitProgress, w.Verify})
+	s.special = append(s.special, fault{"small disk", needsNode, func(n *bt.Node) func() {
+		leaveRoom(floorBytes/2, n)
+		return func() { n.Disk().SetCapacity(0) }
+	}})
+}
+
 func (s *simulation) startTiering() {
+	if len(s.Nodes) > 1 && s.Nodes[0].Settings["replica.selector.class"] != "" {
+		s.startRackLoad()
+	}
 	if bt.Pick(true, false) {
 		s.startRemoving(checker.Tiered)
 		return

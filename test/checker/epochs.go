@@ -34,7 +34,7 @@ func (w *Workload) checkDivergence(by string, c *caller, partition int32) {
 	lastEpoch, lastKnown := w.epochs[last]
 	named, known := w.epochs[earlier]
 	w.mu.Unlock()
-	if !known || !lastKnown || w.leaders != nil { // A tiered log forgets the epochs of evicted records.
+	if !known || !lastKnown || w.tiered { // A tiered log forgets the epochs of evicted records.
 		return
 	}
 	req := bt.FetchRequest(0, 0, w.Topic, bt.FetchFrom{Partition: partition, Offset: last.Offset + 1, BytesMax: 1})

@@ -29,8 +29,8 @@ type Workload struct {
 	shape      *shape // nil unless the lab is varied
 	appendTime bool   // the brokers set the timestamps
 
-	leaders map[int32]*brokertest.Conn // by partition, for fetchReplica; nil unless the topic is tiered
-	commits bool                       // there is a committer
+	tiered  bool
+	commits bool // there is a committer
 	// finishSparse checks a replica of a topic that removes records. It is nil for one that keeps them all.
 	finishSparse func(by string, partition int32, log sparseLog)
 	removal      string // how it removes them
@@ -67,9 +67,7 @@ func NewWorkload(l *lab.Lab, led int, configs map[string]string) *Workload {
 	}
 	maps.Copy(all, configs)
 	w.appendTime = all["message.timestamp.type"] == "LogAppendTime"
-	if all["remote.storage.enable"] == "true" {
-		w.leaders = map[int32]*brokertest.Conn{}
-	}
+	w.tiered = all["remote.storage.enable"] == "true"
 	w.Topic = l.NewTopic(l.T, all, w.Replicas...)
 	ctx, cancel := context.WithCancel(l.T.Context())
 	w.WhileOpen = ctx

@@ -72,27 +72,10 @@ func (t *TieredLoad) Verify() {
 	t.Records.Verify()
 }
 
-// fetchReplica fetches one partition from a replica. Records that the replica has evicted are fetched from the leader.
+// fetchReplica fetches one partition from a replica, which reads what it has evicted from the store.
 func (w *Workload) fetchReplica(c *brokertest.Conn, req *kmsg.FetchRequest) kmsg.FetchResponseTopicPartition {
-	if w.leaders == nil {
-		return c.FetchParts(req)[0]
+	if w.tiered {
+		req.MaxWaitMillis = 5000 // for a load from the store
 	}
-	req.MaxWaitMillis = 5000 // for a load from the store
-	// Asked first, because a node waits for the cluster state before it refuses a fetch.
-	asked := req.Topics[0].Partitions[0]
-	local := brokertest.ListOffsetsRequest(w.Topic, asked.Partition, EarliestLocal)
-	local.ReplicaID = -2 // so that a follower answers too
-	if asked.FetchOffset >= c.Request(local, 9).(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0].Offset {
-		return c.FetchParts(req)[0]
-	}
-	if w.leaders[asked.Partition] == nil {
-		leader := w.Lab.Nodes[0].AwaitPartition(w.Lab.T, w.Topic, asked.Partition, brokertest.InSync).Leader
-		w.leaders[asked.Partition] = brokertest.Dial(w.Lab.T, w.Lab.Node(leader).Addr)
-	}
-	p := w.leaders[asked.Partition].FetchParts(req)[0]
-	if p.ErrorCode != 0 {
-		delete(w.leaders, asked.Partition)
-	}
-	w.Count("fetches of evicted records", 1)
-	return p
+	return c.FetchParts(req)[0]
 }
