@@ -12,6 +12,7 @@ import (
 
 	"millrace/engine/model"
 	"millrace/kafka/group"
+	"millrace/kafka/group/consumer"
 	"millrace/meta/cluster"
 )
 
@@ -128,9 +129,8 @@ func describeClassic(ctx context.Context, src *source, request *kmsg.DescribeGro
 	}
 	for _, g := range response.Groups {
 		for _, m := range g.Members {
-			var subscription kmsg.ConsumerMemberMetadata
-			if subscription.ReadFrom(m.ProtocolMetadata) == nil {
-				topics[g.Group] = append(topics[g.Group], subscription.Topics...)
+			if subscribed, ok := consumer.SubscribedTopics(m.ProtocolMetadata); ok {
+				topics[g.Group] = append(topics[g.Group], subscribed...)
 			}
 		}
 	}

@@ -7,6 +7,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/kafka/group/consumer"
 )
 
 // state is the phase of a classic group's rebalance cycle.
@@ -327,11 +329,11 @@ func (g *classic) subscriptions() map[string]bool {
 	}
 	topics := make(map[string]bool)
 	for _, m := range g.members {
-		var meta kmsg.ConsumerMemberMetadata
-		if err := meta.ReadFrom(m.metadata(g.protocol)); err != nil {
+		subscribed, ok := consumer.SubscribedTopics(m.metadata(g.protocol))
+		if !ok {
 			return nil
 		}
-		for _, t := range meta.Topics {
+		for _, t := range subscribed {
 			topics[t] = true
 		}
 	}

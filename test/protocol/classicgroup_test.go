@@ -479,6 +479,19 @@ func TestG23OffsetDelete(t *testing.T) {
 	bt.Want(t, "another protocol type", deleteOffset(m.Conn, "g23-connect", topic).ErrorCode, bt.ErrNonEmptyGroup)
 }
 
+// kafka-go declares version 1 of its subscription, but leaves out the owned partitions.
+func TestG23OffsetDeleteWithASubscriptionThatLacksItsLaterFields(t *testing.T) {
+	b := bt.StartForGroups(t)
+	topic, other := b.NewTopic(t, 1, nil), b.NewTopic(t, 1, nil)
+	m := b.NewMember(t, "g23-short", topic.Name)
+	m.Metadata[1] = 1
+	m.JoinAlone(t)
+	bt.Want(t, "commit", m.Commit(8, other, 4, nil), bt.ErrNone)
+	bt.Want(t, "subscribed", deleteOffset(m.Conn, m.Group, topic).Topics[0].Partitions[0].ErrorCode, bt.ErrSubscribed)
+	bt.Want(t, "not subscribed", deleteOffset(m.Conn, m.Group, other).Topics[0].Partitions[0].ErrorCode, bt.ErrNone)
+	bt.Want(t, "gone", m.Committed(m.Group, other).Offset, -1)
+}
+
 func TestG24TopicThatIsDeleted(t *testing.T) {
 	b := bt.StartForGroups(t)
 	topic := b.NewTopic(t, 1, nil)

@@ -337,3 +337,26 @@ func TestFromClassicKeepsOneOwner(t *testing.T) {
 		t.Errorf("owner %s", g.state.Owner(id, 0))
 	}
 }
+
+func TestMetadataWithoutTheFieldsOfItsVersion(t *testing.T) {
+	short := metadataOf(0)
+	short[1] = 1
+	if e, err := parseMetadata(short); err != nil || e.version != 0 || !slices.Equal(e.topics, []string{"t"}) {
+		t.Errorf("the metadata of kafka-go: %+v, %v", e, err)
+	}
+
+	// A member that owns partitions must not pass for one that owns none.
+	whole := metadataOf(1, 0, 1)
+	cut := whole[:len(whole)-1]
+	if _, err := parseMetadata(cut); err == nil {
+		t.Error("a list of owned partitions that is cut short was parsed")
+	}
+	if topics, ok := SubscribedTopics(cut); !ok || !slices.Equal(topics, []string{"t"}) {
+		t.Errorf("the topics before that list: %v, %v", topics, ok)
+	}
+	for n := range len(short) {
+		if _, ok := SubscribedTopics(short[:n]); ok {
+			t.Errorf("%d of %d bytes were parsed", n, len(short))
+		}
+	}
+}

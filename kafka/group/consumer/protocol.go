@@ -42,12 +42,36 @@ type embedded struct {
 	userData []byte
 }
 
+// SubscribedTopics returns the topics in a classic member's metadata, and whether it could be parsed. Like Kafka, it ignores the
+// version and the fields that later versions add.
+func SubscribedTopics(metadata []byte) (topics []string, ok bool) {
+	m, ok := parseAsVersion0(metadata)
+	return m.Topics, ok
+}
+
+// parseAsVersion0 parses the fields that all versions of the metadata begin with.
+func parseAsVersion0(src []byte) (m kmsg.ConsumerMemberMetadata, ok bool) {
+	const versionBytes = 2
+	if len(src) < versionBytes {
+		return m, false
+	}
+
+	relabelled := bytes.Clone(src)
+	clear(relabelled[:versionBytes])
+	err := m.ReadFrom(relabelled)
+	return m, err == nil
+}
+
 // parseMetadata parses a classic member's metadata for one protocol. Versions above 3 are read as version 3, since they may
-// only add fields.
+// only add fields. Metadata that ends where version 0 does is of that version, although kafka-go declares it as version 1.
 func parseMetadata(src []byte) (embedded, error) {
 	var m kmsg.ConsumerMemberMetadata
 	if err := m.ReadFrom(src); err != nil {
-		return embedded{}, fmt.Errorf("parse consumer metadata: %w", err)
+		oldest, ok := parseAsVersion0(src)
+		if !ok || len(oldest.AppendTo(nil)) != len(src) {
+			return embedded{}, fmt.Errorf("parse consumer metadata: %w", err)
+		}
+		m = oldest
 	}
 	if m.Version < 0 || len(m.Topics) > topicNamesMax {
 		return embedded{}, fmt.Errorf("parse consumer metadata: %w", errMalformed)
