@@ -257,6 +257,7 @@ func (c *producer) submit(p *produceRequest, s *produceSlot, to node.Partition, 
 	}
 
 	c.charging = p.e
+	wasOverdrawn := p.e.overdrawn
 	err := c.open(p, s)
 	if err == nil {
 		c.decoder.Header(&a.Header)
@@ -282,6 +283,10 @@ func (c *producer) submit(p *produceRequest, s *produceSlot, to node.Partition, 
 	}
 	c.decoder.Close()
 	c.charging = nil
+	if err != nil && !wasOverdrawn {
+		// Nothing of the batch stays in memory. It claims the overdraft anew if it is tried again, and others may have it meanwhile.
+		p.e.endOverdraft()
+	}
 
 	// The decompressed records now wait to be written, so charge them. If they do not fit, no more requests are read anyway.
 	p.e.Charge(stored)
