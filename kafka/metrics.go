@@ -60,6 +60,9 @@ func (s *Server) Metrics() *Metrics { return &s.metrics }
 // SessionCount returns the number of incremental fetch sessions.
 func (s *Server) SessionCount() int { return s.sessions.Len() }
 
+// SessionCapacity returns how many incremental fetch sessions of the present mean size the server can keep.
+func (s *Server) SessionCapacity() int { return s.sessions.Capacity() }
+
 // APIName returns the name of the API with this key, and whether it is supported.
 func (s *Server) APIName(key int) (string, bool) {
 	a := s.apiOf(int16(key))

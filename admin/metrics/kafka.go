@@ -30,6 +30,8 @@ func Kafka(s *kafka.Server, host *node.Node) prometheus.Collector {
 		"Requests that exceeded millrace.log.slow.request.ms only because the client was slow to send or receive.", &m.SlowClients)
 	c.counter("kafka_corrupt_reads_total", "Reads that found damaged or unreadable data.", &m.CorruptReads)
 	c.gauge("kafka_fetch_sessions", "Incremental fetch sessions.", function(func() int64 { return int64(s.SessionCount()) }))
+	c.gauge("kafka_fetch_sessions_limit", "Limit of incremental fetch sessions, at their present mean size.",
+		function(func() int64 { return int64(s.SessionCapacity()) }))
 	running := c.describe("kafka_workers", "Requests running on workers, by kind of worker.", "kind")
 	most := c.describe("kafka_workers_limit", "Limit of concurrent requests on workers, by kind of worker.", "kind")
 	waiting := c.describe("kafka_workers_waiting", "Requests waiting for a worker.", "kind")

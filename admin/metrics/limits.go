@@ -13,8 +13,6 @@ func Limits(settings *config.Broker, disks func() []datadir.Disk) prometheus.Col
 	c := &collector{}
 	c.gauge("net_inflight_limit_bytes", "Limit of bytes of requests being received or answered.",
 		function(func() int64 { return settings.QueuedRequestBytesMax }))
-	c.gauge("kafka_fetch_sessions_limit", "Limit of incremental fetch sessions.",
-		function(func() int64 { return int64(settings.FetchSessionSlots) }))
 	size := c.describe("disk_size_bytes", "Size of the file system of a data directory.", "directory")
 	free := c.describe("disk_free_bytes", "Space available to the broker on the file system of a data directory.", "directory")
 	cordoned := c.describe("disk_cordoned", "1 when a data directory gets no new partitions (cordoned.log.dirs).", "directory")

@@ -17,40 +17,54 @@ var (
 	ErrTopicID = errors.New("fetch session cannot switch between topic names and topic ids")
 )
 
-// idleMillis is how long a session must be unused before a new one may take its slot (Kafka's constant).
-const idleMillis = 120_000
-
 const (
+	// sessionBytes is the approximate memory of a session without its partitions.
+	sessionBytes = 1024
 	// partitionBytes is the approximate memory of a partition in a session.
 	partitionBytes = 256
 	// nameBytesMax is the length of the longest valid topic name. Longer names are not added to a session.
 	nameBytesMax = 249
 )
 
-// Cache holds a limited number of sessions, with a limited total of partitions. It is safe for concurrent use.
+// Cache holds sessions within a budget in bytes and a number of slots. It is safe for concurrent use.
 type Cache struct {
-	slots         int
-	partitionsMax int64
-	follows       atomic.Int64 // The number of partitions in all sessions.
+	slots    int
+	bytesMax int64
+	bytes    atomic.Int64 // What all sessions are charged.
 
-	byID sync.Map // a copy of sessions that every Fetch reads without a lock
+	byID sync.Map // Every Fetch reads it without a lock. It changes only under mu.
 
-	mu       sync.Mutex
-	sessions map[int32]*Session
-	evicted  int64
+	mu          sync.Mutex
+	sessions    ring[*Session]
+	users       ring[*user]
+	usersByName map[string]*user
+	greediest   *user // The user with the largest share as far as is known, or nil.
+	evicted     int64
 }
 
-// NewCache returns a cache of slots sessions, whose partitions take up to the given bytes.
+// NewCache returns a cache of up to slots sessions, which take up to the given bytes.
 func NewCache(slots int, bytes int64) *Cache {
-	return &Cache{slots: slots, partitionsMax: bytes / partitionBytes, sessions: make(map[int32]*Session)}
+	return &Cache{slots: slots, bytesMax: bytes, usersByName: make(map[string]*user)}
 }
 
 // Len returns the number of sessions.
 func (c *Cache) Len() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return len(c.sessions)
+	return len(c.sessions.items)
 }
+
+// Capacity returns how many sessions of the present mean size fit into both the budget and the slots.
+func (c *Cache) Capacity() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+
+	mean := c.bytes.Load() / int64(max(len(c.sessions.items), 1))
+	return min(c.slots, int(c.bytesMax/max(mean, bytesOf(1))))
+}
+
+// bytesOf returns what a session with room for the given partitions is charged.
+func bytesOf(partitions int) int64 { return sessionBytes + int64(partitions)*partitionBytes }
 
 // Evicted returns how many sessions made way for a new one.
 func (c *Cache) Evicted() int64 {
@@ -59,28 +73,24 @@ func (c *Cache) Evicted() int64 {
 	return c.evicted
 }
 
-// Create creates a session sized for the given number of partitions, whose next request must carry epoch 1. It returns nil if
-// there is no slot or no room for the partitions, even after evicting the sessions that have been idle long enough, and those of a
-// user who has far more than the owner. The client then continues without a session.
+// Create creates a session with room for the given number of partitions, whose next request must carry epoch 1. It returns nil if
+// there is no slot or no room, even after evicting sessions that have been idle long enough, and those of a user who has far more
+// than the owner. The client then continues without a session. A refusal takes constant time.
 func (c *Cache) Create(nowMillis int64, usesIDs bool, partitions int, owner string) *Session {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-
-	if int64(partitions) > c.partitionsMax {
+	bytes := bytesOf(partitions)
+	if c.slots == 0 || bytes > c.bytesMax {
 		return nil
 	}
-	for len(c.sessions) >= c.slots || c.follows.Load()+int64(partitions) > c.partitionsMax {
-		evicted := c.evictLocked(nowMillis)
-		if !evicted {
-			evicted = c.displaceLocked(owner, partitions)
-		}
-		if !evicted {
-			return nil
-		}
+
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	fits := c.makeRoomLocked(nowMillis, bytes, owner)
+	if !fits {
+		return nil
 	}
 
 	id := rand.Int32N(math.MaxInt32) + 1 // The ID 0 means no session.
-	for c.sessions[id] != nil {
+	for c.find(id) != nil {
 		id = rand.Int32N(math.MaxInt32) + 1
 	}
 
@@ -88,67 +98,53 @@ func (c *Cache) Create(nowMillis int64, usesIDs bool, partitions int, owner stri
 		ID:      id,
 		UsesIDs: usesIDs,
 		cache:   c,
-		owner:   owner,
+		owner:   c.userLocked(owner),
 		epoch:   1,
+		room:    partitions,
 		byKey:   make(map[Key]*Partition, partitions),
 		order:   make([]*Partition, 0, partitions),
 	}
 	s.usedMillis.Store(nowMillis)
-	c.sessions[id] = s
+	s.charge(bytes)
+
+	s.index = c.sessions.add(s)
+	s.ownerIndex = s.owner.sessions.add(s)
+	c.noteShareLocked(s.owner)
 	c.byID.Store(id, s)
 	return s
 }
 
-// evictLocked evicts the least recently used session if it has been idle for over idleMillis, and reports whether it did.
-func (c *Cache) evictLocked(nowMillis int64) bool {
-	var oldest *Session
-	for _, s := range c.sessions {
-		if oldest == nil || s.usedMillis.Load() < oldest.usedMillis.Load() {
-			oldest = s
-		}
+// userLocked finds or adds a user.
+func (c *Cache) userLocked(name string) *user {
+	u := c.usersByName[name]
+	if u == nil {
+		u = &user{name: name}
+		u.index = c.users.add(u)
+		c.usersByName[name] = u
 	}
-	if oldest == nil || nowMillis-oldest.usedMillis.Load() <= idleMillis {
-		return false
-	}
-
-	c.removeLocked(oldest)
-	c.evicted++
-	return true
+	return u
 }
 
-// displaceLocked evicts the largest session of the user who has the largest share of the slots or partitions, if that is over twice
-// what the owner of a new session would have.
-func (c *Cache) displaceLocked(owner string, partitions int) bool {
-	share := func(partitions int64) float64 {
-		return 1/float64(c.slots) + float64(partitions)/float64(c.partitionsMax)
-	}
-	shares := map[string]float64{owner: share(int64(partitions))}
-	greediest := owner
-	for _, s := range c.sessions {
-		shares[s.owner] += share(s.follows.Load())
-		if shares[s.owner] > shares[greediest] {
-			greediest = s.owner
-		}
-	}
-	if shares[greediest] <= 2*shares[owner] {
-		return false
-	}
-
-	var largest *Session
-	for _, s := range c.sessions {
-		if s.owner == greediest && (largest == nil || s.follows.Load() > largest.follows.Load()) {
-			largest = s
-		}
-	}
-	c.removeLocked(largest)
-	c.evicted++
-	return true
-}
-
+// removeLocked removes a session, and its owner if that has no other.
 func (c *Cache) removeLocked(s *Session) {
-	delete(c.sessions, s.ID)
 	c.byID.Delete(s.ID)
 	s.leave()
+	moved := c.sessions.remove(s.index)
+	moved.index = s.index
+
+	u := s.owner
+	moved = u.sessions.remove(s.ownerIndex)
+	moved.ownerIndex = s.ownerIndex
+	if len(u.sessions.items) > 0 {
+		return
+	}
+
+	movedUser := c.users.remove(u.index)
+	movedUser.index = u.index
+	delete(c.usersByName, u.name)
+	if c.greediest == u {
+		c.greediest = nil
+	}
 }
 
 func (c *Cache) find(id int32) *Session {
@@ -183,7 +179,7 @@ func (c *Cache) Continue(nowMillis int64, id, epoch int32, usesIDs bool) (*Sessi
 func (c *Cache) Close(id int32) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if s := c.sessions[id]; s != nil {
+	if s := c.find(id); s != nil {
 		c.removeLocked(s)
 	}
 }
@@ -194,13 +190,13 @@ func (c *Cache) Follows(id int32) int {
 		return 0
 	}
 	if s := c.find(id); s != nil {
-		return int(max(s.follows.Load(), 0))
+		return int(s.follows.Load())
 	}
 	return 0
 }
 
-// OwnedBy reports whether a session exists and was created by the user.
-func (c *Cache) OwnedBy(id int32, user string) bool {
+// OwnedBy reports whether a session exists and was created by the user of that name.
+func (c *Cache) OwnedBy(id int32, name string) bool {
 	s := c.find(id)
-	return s != nil && s.owner == user
+	return s != nil && s.owner.name == name
 }

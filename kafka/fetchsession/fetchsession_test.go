@@ -4,6 +4,7 @@ import (
 	"errors"
 	"math"
 	"math/rand/v2"
+	"strconv"
 	"testing"
 
 	"millrace/engine/model"
@@ -54,13 +55,13 @@ func TestSlotsAreBoundedAndIdleOnesGiveWay(t *testing.T) {
 }
 
 func TestAbandonedSessionsMakeRoomForPartitions(t *testing.T) {
-	c := NewCache(10, 4*partitionBytes)
+	c := NewCache(10, 2*bytesOf(2))
 	for range 2 {
 		s := c.Create(0, true, 2, "")
 		s.Put(nil, model.TopicID{}, 0, 0, 1, -1, -1)
 		s.Put(nil, model.TopicID{}, 1, 0, 1, -1, -1)
 	}
-	if c.Create(idleMillis, true, 1, "") != nil || c.Create(idleMillis+1, true, 5, "") != nil || c.Evicted() != 0 {
+	if c.Create(idleMillis, true, 1, "") != nil || c.Create(idleMillis+1, true, 9, "") != nil || c.Evicted() != 0 {
 		t.Fatal("a session has displaced one that is in use, or although it can never fit")
 	}
 	if c.Create(idleMillis+1, true, 3, "") == nil || c.Evicted() != 2 {
@@ -164,5 +165,102 @@ func TestOneUserCannotKeepAllSessions(t *testing.T) {
 	}
 	if got != 3 || c.Len() != 10 || c.Create(0, true, 1, "greedy") != nil {
 		t.Errorf("another user gets %d of %d sessions", got, c.Len())
+	}
+}
+
+func TestAbandonedSessionsLeaveRoomToGrow(t *testing.T) {
+	c := NewCache(1_000_000, 1000*bytesOf(1))
+	var s *Session
+	for i := range int64(5000) {
+		s = c.Create(i*1000, true, 1, "")
+	}
+	for i := range int32(1000) {
+		if s.Put(nil, model.TopicID{}, i, 0, 1, -1, -1) == nil {
+			t.Fatalf("no room for partition %d beside %d sessions", i, c.Len())
+		}
+	}
+}
+
+func TestForgottenPartitionsStayChargedUntilTheSessionEnds(t *testing.T) {
+	c := NewCache(10, bytesOf(100))
+	s := c.Create(0, true, 1, "")
+	for round := range int32(3) {
+		for i := range int32(100) {
+			if s.Put(nil, model.TopicID{}, 100*round+i, 0, 1, -1, -1) == nil {
+				t.Fatalf("round %d: no room for partition %d", round, i)
+			}
+		}
+		for i := range int32(100) {
+			s.Forget(nil, model.TopicID{}, 100*round+i)
+		}
+	}
+	if c.Follows(s.ID) != 0 || c.Capacity() != 1 || c.Create(0, true, 1, "") != nil {
+		t.Errorf("%d partitions, and room for %d sessions", c.Follows(s.ID), c.Capacity())
+	}
+
+	c.Close(s.ID)
+	if c.bytes.Load() != 0 || len(c.usersByName) != 0 || c.Capacity() != 10 {
+		t.Errorf("%d bytes and %d users are left, and room for %d sessions", c.bytes.Load(), len(c.usersByName), c.Capacity())
+	}
+}
+
+// fullCache returns a cache whose budget is taken by sessions of a user each.
+func fullCache(sessions int) (*Cache, []*Session) {
+	c := NewCache(1_000_000, int64(sessions)*bytesOf(1))
+	all := make([]*Session, sessions)
+	for i := range all {
+		all[i] = c.Create(0, true, 1, strconv.Itoa(i))
+	}
+	return c, all
+}
+
+func TestRefusalLooksAtOneSampleAndLaterOnesFindTheRest(t *testing.T) {
+	const sessions = 100 * sampleSize
+	c, all := fullCache(sessions)
+	for _, s := range all[:sessions-1] {
+		s.usedMillis.Store(idleMillis)
+	}
+	c.sessions.next = 0
+
+	refusals := 0
+	for refusals < sessions && c.Create(idleMillis+1, true, 1, "new") == nil {
+		refusals++
+	}
+	if refusals != 99 || c.Evicted() != 1 || c.find(all[sessions-1].ID) != nil {
+		t.Errorf("%d sessions are evicted after %d refusals", c.Evicted(), refusals)
+	}
+	if allocations := testing.AllocsPerRun(100, func() { c.Create(0, true, 1, "new") }); allocations > 0 {
+		t.Errorf("a refusal allocates %v times", allocations)
+	}
+}
+
+func TestUserWhoseSessionHasGrownIsFoundAmongMany(t *testing.T) {
+	c, all := fullCache(10 * sampleSize)
+	for _, s := range all[:10] {
+		c.Close(s.ID)
+	}
+	grown := all[100]
+	for i := int32(0); grown.Put(nil, model.TopicID{}, i, 0, 1, -1, -1) != nil; {
+		i++
+	}
+
+	for range 10 {
+		c.Create(0, true, 1, "new")
+	}
+	if c.Evicted() != 1 || c.find(grown.ID) != nil {
+		t.Errorf("%d sessions are evicted", c.Evicted())
+	}
+}
+
+func BenchmarkRefusal(b *testing.B) {
+	for _, sessions := range []int{1000, 50_000} {
+		b.Run(strconv.Itoa(sessions), func(b *testing.B) {
+			c, _ := fullCache(sessions)
+			for b.Loop() {
+				if c.Create(0, true, 1, "new") != nil {
+					b.Fatal("a session was created")
+				}
+			}
+		})
 	}
 }

@@ -61,10 +61,15 @@ type Session struct {
 	ID         int32
 	UsesIDs    bool // topics are named by id (Fetch v13 and later)
 	cache      *Cache
-	owner      string       // the user who created it
-	follows    atomic.Int64 // Its partitions as counted in the cache, or leftSession once it is removed.
-	sync.Mutex              // guards what follows
+	owner      *user        // the user who created it
+	follows    atomic.Int64 // Its number of partitions.
+	bytes      atomic.Int64 // What it is charged, or leftSession once it is removed.
+	index      int          // in cache.sessions, under the cache's lock
+	ownerIndex int          // in owner.sessions, under the cache's lock
+
+	sync.Mutex // guards what follows
 	epoch      int32
+	room       int          // The partitions that it is charged for. It never falls, since byKey and order give no memory back.
 	order      []*Partition // the active partitions, in the order in which they are served
 	parked     []*Partition
 	watcher    any // Whoever has promised to wake the parked partitions.
@@ -103,33 +108,43 @@ func (s *Session) active() []*Partition {
 	return s.order
 }
 
-// leftSession is the value of Session.follows once the session has been removed from its cache.
+// leftSession is the value of Session.bytes once the session has been removed from its cache.
 const leftSession = math.MinInt64
 
-// grow adds n, which may be negative, to the partition counts of the session and its cache. It returns false, and adds nothing, if
-// the cache has no room.
-func (s *Session) grow(n int64) bool {
-	if n > 0 && s.cache.follows.Load()+n > s.cache.partitionsMax {
+// makeRoom makes sure that the session is charged for one more partition than it has. It returns false if the cache has no room.
+func (s *Session) makeRoom() bool {
+	if len(s.byKey) < s.room {
+		return true
+	}
+	if s.cache.bytes.Load()+partitionBytes > s.cache.bytesMax {
 		return false
 	}
 
+	s.charge(partitionBytes)
+	s.room++
+	return true
+}
+
+// charge adds bytes to the session, its owner and its cache.
+func (s *Session) charge(bytes int64) {
 	for {
-		had := s.follows.Load()
+		had := s.bytes.Load()
 		if had == leftSession {
-			return true // The session was removed, and is freed after this request.
+			return // The session was removed, and is freed after this request.
 		}
-		if s.follows.CompareAndSwap(had, had+n) {
-			s.cache.follows.Add(n)
-			return true
+		if s.bytes.CompareAndSwap(had, had+bytes) {
+			s.owner.bytes.Add(bytes)
+			s.cache.bytes.Add(bytes)
+			return
 		}
 	}
 }
 
-// leave takes the session's partitions out of the cache's count.
+// leave gives back what the session is charged.
 func (s *Session) leave() {
-	if had := s.follows.Swap(leftSession); had != leftSession {
-		s.cache.follows.Add(-had)
-	}
+	had := s.bytes.Swap(leftSession)
+	s.owner.bytes.Add(-had)
+	s.cache.bytes.Add(-had)
 }
 
 // Put adds a partition or updates its fetch parameters. name may alias a frame; it is copied if the partition is new. Put
@@ -143,7 +158,7 @@ func (s *Session) Put(
 		if len(name) > nameBytesMax {
 			return nil
 		}
-		fits := s.grow(1)
+		fits := s.makeRoom()
 		if !fits {
 			return nil
 		}
@@ -153,6 +168,7 @@ func (s *Session) Put(
 		}
 		p = &Partition{Key: Key{Name: s.name, Topic: topic, Index: index}, sentHighWatermark: -1, sentLogStart: -1}
 		s.byKey[p.Key] = p
+		s.follows.Add(1)
 		s.order = append(s.order, p)
 	}
 
@@ -175,7 +191,7 @@ func (s *Session) Forget(name []byte, topic model.TopicID, index int32) {
 	delete(s.byKey, p.Key)
 	p.forgotten = true
 	s.forgot = true
-	s.grow(-1)
+	s.follows.Add(-1)
 }
 
 // Rotate moves the partitions that got records in the last response to the end, so that none is starved by a small response

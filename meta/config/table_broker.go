@@ -157,8 +157,8 @@ func brokerNetwork() []*Definition {
 		{Name: ServeOldClients, Type: Bool, Default: "true", Dynamic: true,
 			Doc: "Whether the request versions that Kafka 3.9 served and Kafka 4 has removed (KIP-896) are served. If not, such a " +
 				"request closes its connection, with a warning that names the client. `millrace top` lists these clients either way."},
-		limited("max.incremental.fetch.session.cache.slots", Int, "1000", 0, 1_000_000,
-			"The maximum number of incremental fetch sessions kept for clients."),
+		limited("max.incremental.fetch.session.cache.slots", Int, "1000000", 0, 1_000_000,
+			"The maximum number of incremental fetch sessions kept for clients. By default only their memory budget limits them."),
 		numbered("connections.max.idle.ms", Long, "600000", -1,
 			"How long a connection may be idle before it is closed; -1 keeps it forever."),
 		dynamic(limited("max.connections", Int, "2147483647", 0, math.MaxInt32,

@@ -74,6 +74,8 @@ func TestBrokerSettingsAreThoseOfKafka(t *testing.T) {
 		"listeners":                `binds loopback here, and is fixed at the start`,
 		"log.dir":                  `one directory, of another name`,
 		"queued.max.request.bytes": `is bounded here`,
+		// A budget in bytes bounds them here.
+		"max.incremental.fetch.session.cache.slots": `has a higher default`,
 		// Kafka's authorizer reads them, not its broker.
 		"super.users":                    `not listed`,
 		"allow.everyone.if.no.acl.found": `not listed`,

@@ -109,6 +109,26 @@ func TestE07SessionOfAnotherKindOfTopicName(t *testing.T) {
 	bt.Want(t, "v12 in a session of v13", s.fetch(0).ErrorCode, bt.ErrFetchSessionTopicID)
 }
 
+func TestE07SlotsLimitSessionsOnlyIfTheyAreSet(t *testing.T) {
+	f := func(settings map[string]string, want int) {
+		b := bt.Start(t, settings)
+		b.SkipOnKafka(t, "it has 1,000 slots, in shards")
+		c := bt.Dial(t, b.Addr)
+		req := bt.FetchRequest(12, 0, b.NewTopic(t, 1, nil), bt.FetchFrom{})
+		req.SessionEpoch = 0
+		sessions := 0
+		for range 1100 {
+			if c.Request(req, 12).(*kmsg.FetchResponse).SessionID != 0 {
+				sessions++
+			}
+		}
+		bt.Want(t, "sessions", sessions, want)
+		bt.Want(t, "whether the metrics show a full cache", b.Metric(t, "millrace_kafka_fetch_sessions_limit") == float64(want), want < 1100)
+	}
+	f(nil, 1100)
+	f(map[string]string{"max.incremental.fetch.session.cache.slots": "1000"}, 1000)
+}
+
 func TestE08IdleSessionLongPolls(t *testing.T) {
 	b, c := start(t)
 	s := openSession(t, c, 13, b.NewTopic(t, 5, nil), 5)
