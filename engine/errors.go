@@ -27,8 +27,9 @@ var (
 	ErrOutOfOrderSequence = producers.ErrOutOfOrderSequence
 	// ErrInvalidProducerEpoch means that the producer has already written with a newer epoch.
 	ErrInvalidProducerEpoch = producers.ErrInvalidProducerEpoch
-	// ErrUnknownProducer means that the append needs producer state that the shard does not have.
-	ErrUnknownProducer = errors.New("producer is not known")
+	// ErrUnknownProducer means that the batch of a producer without a state may have overtaken a refused one. The caller should retry
+	// from its oldest batch.
+	ErrUnknownProducer = producers.ErrUnknownProducer
 	// ErrTooManyProducers means that the producers.Budget has no room for another producer. The caller should retry later.
 	ErrTooManyProducers = producers.ErrTooManyProducers
 	// ErrNotEnrolled means that the append would open a transaction but has no valid Ticket.

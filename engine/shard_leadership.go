@@ -12,6 +12,7 @@ type role struct {
 	assumed        atomic.Bool // the shard has a role; a start runs background work on shards that have none yet
 	following      atomic.Bool
 	epochStart     atomic.Int64 // see EpochStart
+	unsettledAt    atomic.Int64 // in milliseconds; see unsettle
 	tombstoneBound atomic.Int64
 	backedUp       atomic.Int64
 	observer       atomic.Pointer[Observer]
@@ -68,6 +69,9 @@ func (sh *Shard) Lead(epoch int32, replicatedEnd int64) (epochStart int64) {
 				sh.leaderEpoch.Store(epoch)
 				sh.epochsLocked().begin(epoch, sh.next)
 				sh.following.Store(false)
+				if replicatedEnd != Unreplicated {
+					sh.unsettle() //rule: an election unsettles a partition
+				}
 				d.advanced(sh)
 			}
 			sh.setReplicatedEndLocked(d, replicatedEnd)
@@ -181,6 +185,7 @@ func (sh *Shard) handOver(to *Shard) {
 	to.following.Store(sh.following.Load())
 	to.assumed.Store(sh.assumed.Load())
 	to.epochStart.Store(sh.epochStart.Load())
+	to.unsettle() // The move has refused appends.
 	to.tombstoneBound.Store(sh.tombstoneBound.Load())
 	to.purged.raise(sh.purged.offset.Load())
 	to.observer.Store(sh.observer.Load())

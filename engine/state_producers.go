@@ -23,7 +23,8 @@ func openProducers(sh *Shard) logstate.State {
 }
 
 // checkProducerLocked returns the earlier batch of which a is a duplicate, if any, or the reason to refuse a. A Refusable append of an
-// unknown producer must also fit the memory budget, and a.Crowds reports whether that is filling up.
+// unknown producer must not overtake its earlier batches. It must also fit the memory budget, and a.Crowds reports whether that is
+// filling up.
 func (sh *Shard) checkProducerLocked(a *Append, e Encoder) (*producers.Batch, error) {
 	if m, ok := e.(*Marker); ok {
 		return sh.producers.CheckMarker(m, sh.leadershipLocked())
@@ -40,11 +41,31 @@ func (sh *Shard) checkProducerLocked(a *Append, e Encoder) (*producers.Batch, er
 	}
 
 	repeated, known, err := sh.producers.CheckSequence(h)
-	if !known && a.Refusable {
+	if err != nil || !a.Refusable {
+		return repeated, err
+	}
+	if !known {
 		a.Crowds, err = sh.producers.Admit(h)
+	}
+
+	// A producer that is known only by a marker begins a transaction, so it has a ticket.
+	first := !known || (a.Ticket != nil && !sh.producers.HasBatches(h.ProducerID))
+	if first && err == nil { //rule: no batch overtakes the first; off: false
+		err = sh.store.producers.FirstBatches.Check(sh.id, h, sh.unsettledAt.Load(), sh.store.nowMillis())
 	}
 	return repeated, err
 }
+
+// NoteRefusal tells the shard that a producer will send a batch again, so that the batches behind it do not become that producer's
+// first. It is for every refusal but ErrUnknownProducer, whether or not it came from Submit. It does not block.
+func (sh *Shard) NoteRefusal(producerID int64, sequence int32) {
+	sh = sh.Current()
+	sh.unsettle() //rule: a refusal unsettles a partition
+	sh.store.producers.FirstBatches.NoteRefusal(sh.id, producerID, sequence)
+}
+
+// unsettle records that producers may have refused batches to send again; see producers.FirstBatches.
+func (sh *Shard) unsettle() { sh.unsettledAt.Store(sh.store.nowMillis()) }
 
 // leadershipLocked returns what the checks of transactional batches and markers need to know of the log.
 func (sh *Shard) leadershipLocked() producers.Leadership {

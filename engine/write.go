@@ -37,7 +37,7 @@ type Append struct {
 	// Mirrored marks a copy from another cluster. Its producer state is recorded but not validated, and it is refused with
 	// ErrDiverged unless Header.BaseOffset is the shard's next offset.
 	Mirrored bool
-	// Refusable lets the producers.Budget refuse the append if its producer is not known. The broker's own producers are few, so
+	// Refusable lets the shard refuse the append if its producer is not known. The broker's own producers are few, so
 	// they leave it unset.
 	Refusable bool
 	// Header holds the kind, flags, codec, producer fields and offset range. LastOffset-BaseOffset must be the number of

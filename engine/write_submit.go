@@ -13,8 +13,8 @@ import (
 // waits for the disk. If it returns nil, the shard owns the append until it is passed to its Sink. A retry of one of the
 // producer's last five batches completes the same way, with the original offsets. An error means that nothing was added:
 // ErrNotLeader, ErrFencedEpoch, ErrUnknownEpoch, ErrStorage, ErrShardDeleted, ErrClosed, ErrBackpressure, ErrStalled,
-// ErrOutOfOrderSequence, ErrInvalidProducerEpoch, ErrNotEnrolled, ErrOpenTransaction, ErrDiverged, ErrTooManyProducers, or the
-// encoder's error.
+// ErrOutOfOrderSequence, ErrInvalidProducerEpoch, ErrNotEnrolled, ErrOpenTransaction, ErrDiverged, ErrTooManyProducers,
+// ErrUnknownProducer, or the encoder's error.
 func (sh *Shard) Submit(a *Append, e Encoder) error {
 	if err := sh.store.refusal(); err != nil {
 		return err

@@ -101,7 +101,6 @@ type produceTopic struct {
 type produceSlot struct {
 	partition  int32
 	code       int16
-	crowdedOut bool // Whether its producer was refused for lack of memory.
 	baseOffset int64
 	appendTime int64
 	logStart   int64

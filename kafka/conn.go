@@ -40,7 +40,6 @@ type conn struct {
 	client          node.Tally
 	quota           *quota.Client // nil while there are no quotas
 	transactionalID string        // From the last Produce that had one.
-	first           firstBatches  // a worker that appends for the connection borrows it
 
 	share         *shareRequest       // The open share request, or nil.
 	shareSessions []*delivery.Session // Sessions opened on this connection; they end with it.

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"millrace/engine"
 	"millrace/engine/model"
 	"millrace/engine/topicconfig"
@@ -114,12 +116,6 @@ func (c *producer) partition(p *produceRequest) bool {
 	}
 
 	t := &p.topics[len(p.topics)-1]
-	// If an idempotent producer's first batch was refused, those behind it are refused too, or its retry would be out of order.
-	firstBatches := &p.e.conn.first
-	if firstBatches.refused != nil && s.code == errcode.None {
-		s.code = firstBatches.refusal(p.ref(t), s.partition, records, p.e.Received)
-	}
-
 	if s.code == errcode.None {
 		to, err := c.lookup.Partition(p.ref(t), s.partition)
 		s.code = errcode.Of(err)
@@ -131,10 +127,8 @@ func (c *producer) partition(p *produceRequest) bool {
 		} else if c.loop != nil && c.server.partitionCatchUp.needed(p.e) {
 			p.catchesUp = true // The client may know a newer cluster state than this broker.
 			return false
-		}
-
-		if s.code != errcode.None && (c.server.node.Clustered() || p.transactional || s.crowdedOut) {
-			firstBatches.note(p.ref(t), &s, records)
+		} else if err == node.ErrNotLeader { // A leader that has lost its lease may get it back without an election.
+			noteRefusal(c.server.node.Replica(to.Topic.ID, s.partition), records, s.code)
 		}
 	}
 
@@ -154,7 +148,7 @@ func (c *producer) append(p *produceRequest, s *produceSlot, to node.Partition, 
 	a.Owner = p
 	a.Slot = int32(len(p.slots))
 	a.Deadline = p.diskDeadline
-	a.Refusable = true // An unknown producer gets ErrTooManyProducers if the budget for producer states is full.
+	a.Refusable = true // An unknown producer may get ErrTooManyProducers or ErrUnknownProducer.
 	a.ReceivedBytes = uint32(len(records))
 	// Without a lease another broker may be about to lead, so acks=1 is treated as acks=all.
 	a.RequireHighWatermark = p.acks == acksAll || (p.acks == acksLeader && c.server.node.CutOff())
@@ -187,14 +181,26 @@ func (c *producer) append(p *produceRequest, s *produceSlot, to node.Partition, 
 	s.code = c.server.codeOfAppend(to.Shard, err)
 	s.message = err.Error()
 	countRefusedAppend(to.Shard, s.code)
+	if err != engine.ErrUnknownProducer {
+		noteRefusal(to.Shard, records, s.code)
+	}
 	if err == engine.ErrTooManyProducers {
-		s.crowdedOut = true
 		p.crowdedOut++
 	}
 	if s.code == errcode.MessageTooLarge && c.server.largeBatches.Due(time.Minute) {
 		c.server.o.Logger.Warn("batch refused", "topic", to.Topic.Name, "err", s.message) // Few clients show the message.
 	}
 	return true
+}
+
+// noteRefusal tells a shard, which may be nil, of a refused batch that an idempotent producer will send again. Java does so in
+// smaller batches after MESSAGE_TOO_LARGE.
+func noteRefusal(shard *engine.Shard, records []byte, code int16) {
+	producerID, sequence, idempotent := recordbatch.PeekSequence(records)
+	retried := kerr.IsRetriable(errcode.AsError(code)) || code == errcode.MessageTooLarge
+	if shard != nil && idempotent && retried {
+		shard.NoteRefusal(producerID, sequence)
+	}
 }
 
 func (c *producer) newAppend(p *produceRequest) *engine.Append {

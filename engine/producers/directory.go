@@ -29,6 +29,8 @@ type Shard interface {
 
 // Directory is shared by the tables of one data directory.
 type Directory struct {
+	FirstBatches FirstBatches
+
 	opts         Options
 	floor        Rank      // the highest rank of a state that is not loaded
 	undoJournals sync.Pool // see journalOwned
@@ -47,6 +49,8 @@ func (d *Directory) LoadAll() { d.floor = lowestRank() }
 
 // Expire removes the states of the producers that have been idle for too long.
 func (d *Directory) Expire() {
+	d.FirstBatches.expire(d.opts.Now())
+
 	before := d.opts.Cutoff()
 	for _, sh := range d.opts.Shards() {
 		// The shard's lock is released between steps. A step that removes less than its limit was the last.

@@ -1,6 +1,6 @@
 // Package producers holds what a shard knows of its idempotent and transactional producers, and decides on their appends: sequences
-// and epochs in sequence.go, transactional batches in txnverification.go, markers in marker.go. Each shard has a Table, each data
-// directory a Directory, and the broker one Budget.
+// and epochs in sequence.go, unknown producers in firstbatch.go, transactional batches in txnverification.go, markers in marker.go.
+// Each shard has a Table, each data directory a Directory, and the broker one Budget.
 //
 // # Invariants
 //

@@ -6,7 +6,9 @@ import "errors"
 var (
 	ErrOutOfOrderSequence   = errors.New("producer sequence is out of order")
 	ErrInvalidProducerEpoch = errors.New("producer epoch is fenced")
-	ErrTooManyProducers     = errors.New("the broker has no memory for more producers until others are idle: reuse producers, " +
+	ErrUnknownProducer      = errors.New("the partition does not know the producer, whose earlier batches may have been refused: " +
+		"retry from the oldest batch")
+	ErrTooManyProducers = errors.New("the broker has no memory for more producers until others are idle: reuse producers, " +
 		"or raise millrace.producers.bytes.max and restart the broker")
 	ErrNotEnrolled       = errors.New("partition is not known to be part of the transaction")
 	ErrOpenTransaction   = errors.New("another transaction of the producer is open")

@@ -19,7 +19,7 @@ func (t *stateSet) CheckSequence(h *model.AppendHeader) (repeated *Batch, known 
 // which the append is a duplicate, if any. p may be nil. Errors: ErrInvalidProducerEpoch, ErrOutOfOrderSequence.
 func (p *state) check(h *model.AppendHeader) (*Batch, error) {
 	if p == nil {
-		return nil, nil // an unknown, expired or evicted producer may begin with any sequence
+		return nil, nil // An unknown, expired or evicted producer may begin with any sequence; FirstBatches says when.
 	}
 	if h.ProducerEpoch < p.newestEpoch() {
 		return nil, fencedProducer(h.ProducerID, h.ProducerEpoch, p.newestEpoch())

@@ -197,13 +197,9 @@ func (p *state) applyBatch(h *model.AppendHeader) {
 		return
 	}
 
-	if n := len(p.batches); n > 0 {
-		// Sequences wrap around, so one has gone back if it is less than half of their range behind the last.
-		behind := NextSequence(p.batches[n-1].lastSequence, -h.BaseSequence)
-		if behind < math.MaxInt32/2 {
-			// The leader had expired the producer. Its new batches must not be mistaken for retries.
-			p.batches = p.batches[:0]
-		}
+	if n := len(p.batches); n > 0 && notAfter(h.BaseSequence, p.batches[n-1].lastSequence) {
+		// The leader had expired the producer. Its new batches must not be mistaken for retries.
+		p.batches = p.batches[:0]
 	}
 
 	p.push(Batch{

@@ -67,7 +67,6 @@ const (
 	KafkaStorageError                  int16 = 56
 	LogDirNotFound                     int16 = 57
 	SASLAuthenticationFailed           int16 = 58
-	UnknownProducerID                  int16 = 59
 	FetchSessionIDNotFound             int16 = 70
 	InvalidFetchSessionEpoch           int16 = 71
 	TopicDeletionDisabled              int16 = 73
@@ -146,8 +145,6 @@ func ofWrapped(err error) int16 {
 		return InvalidTxnState
 	case is(engine.ErrCoordinatorFenced):
 		return TransactionCoordinatorFenced
-	case is(engine.ErrUnknownProducer):
-		return UnknownProducerID
 	case is(engine.ErrOffsetOutOfRange):
 		return OffsetOutOfRange
 	case is(engine.ErrShardDeleted):
@@ -156,8 +153,8 @@ func ofWrapped(err error) int16 {
 		return RequestTimedOut // retriable
 	case is(engine.ErrClosed, engine.ErrNotLeader, engine.ErrStalled, node.ErrNotLeader):
 		return NotLeaderOrFollower
-	case is(node.ErrUnderMinISR, engine.ErrTooManyProducers): // Every client retries it, and knows that nothing was stored.
-		return NotEnoughReplicas
+	case is(node.ErrUnderMinISR, engine.ErrTooManyProducers, engine.ErrUnknownProducer):
+		return NotEnoughReplicas // Every client retries it, and knows that nothing was stored.
 	case is(replication.ErrISRShrank, engine.ErrDamagedAppend):
 		return NotEnoughReplicasAfterAppend
 	case is(engine.ErrCorrupt, model.ErrChecksum, model.ErrNotAppend, model.ErrForeign, model.ErrMalformed, model.ErrShort):

@@ -53,9 +53,24 @@ func (b *Batch) Codec() model.Codec { return model.Codec(b.Attributes & attribut
 // LogAppendTime reports whether the batch claims that a broker set its timestamps.
 func (b *Batch) LogAppendTime() bool { return b.Attributes&attributeLogAppendTime != 0 }
 
+// The positions of a batch's producer ID and base sequence.
+const (
+	producerAt = 43
+	sequenceAt = 53
+)
+
+// PeekSequence returns the producer and base sequence of a batch that has not been validated, if it claims to be idempotent.
+func PeekSequence(src []byte) (producerID int64, sequence int32, ok bool) {
+	if len(src) < HeaderSize {
+		return -1, -1, false
+	}
+	producerID = int64(binary.BigEndian.Uint64(src[producerAt:]))
+	sequence = int32(binary.BigEndian.Uint32(src[sequenceAt:]))
+	return producerID, sequence, producerID >= 0 && sequence >= 0
+}
+
 // PeekTransactional returns the producer of a batch that has not been validated, if it claims to be transactional.
 func PeekTransactional(src []byte) (producerID int64, epoch int16, ok bool) {
-	const producerAt = 43
 	if len(src) < HeaderSize || src[crcStart+1]&attributeTransactional == 0 {
 		return -1, -1, false
 	}

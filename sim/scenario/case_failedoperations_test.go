@@ -243,6 +243,8 @@ func TestFailedWriteTakesBackItsSegmentsAndItsProducers(t *testing.T) {
 		codes := e.failGathered(topic, 0, of(7, 0, 1, 1), of(7, 0, 2, 2), of(7, 1, 0, 3), of(8, 0, 0, 4), of(8, 0, 1, 5), of(7, 1, 1, 6))
 		e.sees("the codes, the segments and the producers", fmt.Sprintf("[%[1]d %[1]d %[1]d %[1]d %[1]d %[1]d] 1 [7/0/1/-1]", bt.ErrKafkaStorage),
 			codes, len(segmentsOf(e.node)), e.producersOf(topic))
+		e.sees("a later batch of the producer that is unknown again", fmt.Sprint(bt.ErrNotEnoughReplicas),
+			e.conn.Produce(topic, 0, of(8, 0, 5, 3).Encode()).ErrorCode)
 		e.sees("the offsets of a retry and of the next batches", "1 2 3",
 			e.conn.MustProduce(topic, 0, of(7, 0, 1, 1)), e.conn.MustProduce(topic, 0, of(7, 0, 2, 2)), e.conn.MustProduce(topic, 0, of(8, 0, 5, 3)))
 		time.Sleep(time.Minute) // A checkpoint is made.

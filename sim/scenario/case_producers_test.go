@@ -45,7 +45,7 @@ func TestD18FloodOfProducersLeavesASteadyOneExact(t *testing.T) {
 
 		// Room is made between the two batches of some attempt. If the second were accepted, the first could never be.
 		for codeOf(send(next, 0)) == refused {
-			time.Sleep(900 * time.Millisecond) // A refusal is remembered for a second.
+			time.Sleep(900 * time.Millisecond)
 			lab.Sees(s.T, "a batch behind a refused one", fmt.Sprint(bt.ErrNotEnoughReplicas), codeOf(send(next, 1)))
 		}
 		steady := next

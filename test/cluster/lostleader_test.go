@@ -114,6 +114,22 @@ func TestN18N20N21N28LeaderMoves(t *testing.T) {
 	checkCleanStopUnderLoad(t, c, w, 2)
 }
 
+func TestD26SecondBatchDoesNotOvertakeOneThatAnotherNodeHasRefused(t *testing.T) {
+	t.Parallel()
+	c := newPatientCluster(t)
+	c.Start(t)
+	topic := c.NewTopic(t, nil, []int32{1, 2})
+	leader := lab.WireClient{T: t, Node: c.Node(1), Topic: topic}
+	follower := lab.WireClient{T: t, Node: c.Node(2), Topic: topic}
+	bt.Eventually(t, "the leader accepts records", func() bool { return leader.Produce(1, lab.OneRecord()).ErrorCode == 0 })
+
+	send := func(w lab.WireClient, sequence int32) int16 {
+		return w.Produce(-1, lab.OneRecord().Idempotent(7, 0, sequence)).ErrorCode
+	}
+	lab.Sees(t, "two batches at two nodes", fmt.Sprint(bt.ErrNotLeader, bt.ErrNotEnoughReplicas), send(follower, 0), send(leader, 1))
+	lab.Sees(t, "their retries", "0 0", send(leader, 0), send(leader, 1))
+}
+
 // checkCleanStopUnderLoad follows the leader by leader hints alone, and checks that each batch is stored once, in order.
 func checkCleanStopUnderLoad(t *testing.T, c *bt.Cluster, w lab.WireClient, sequence int32) {
 	stopping, conn := w.Node, w.Dial()

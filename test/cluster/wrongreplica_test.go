@@ -168,13 +168,10 @@ func checkPausedFollower(t *testing.T, c *bt.Cluster) {
 	numbered := func(sequence int32) int16 {
 		return conn.Produce(topic, 0, lab.OneRecord().Idempotent(7, 0, sequence).Encode()).ErrorCode
 	}
-	began = time.Now()
 	lab.Sees(t, "first batch", "19", numbered(0))
 	nodes[1].Restart(t)
 	leader.Node.AwaitPartition(t, topic, 0, bt.InSync)
-	if second := numbered(1); time.Since(began) < time.Second {
-		lab.Sees(t, "second batch, then both again", "19 0 0", second, numbered(0), numbered(1))
-	}
+	lab.Sees(t, "second batch, then both again", "19 0 0", numbered(1), numbered(0), numbered(1))
 }
 
 func TestCutOffNodeSendsClientsAway(t *testing.T) {

@@ -1,0 +1,104 @@
+//go:build sim
+
+package scenario
+
+import (
+	"fmt"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"millrace/diskio/disktest"
+	bt "millrace/test/brokertest"
+	"millrace/test/lab"
+)
+
+// franz-go sends no second batch before its first is acknowledged, so the seeds do not meet these races. Java and librdkafka do.
+
+// beyondUnsettled is longer than a partition stays unsettled.
+const beyondUnsettled = 11 * time.Minute
+
+// sendSequence sends a batch of one record on a connection of its own, and returns the code.
+func sendSequence(s *simulation, n *bt.Node, topic bt.Topic, producer int64, sequence int32) int16 {
+	return lab.WireClient{T: s.T, Node: n, Topic: topic}.Produce(-1, lab.OneRecord().Idempotent(producer, 0, sequence)).ErrorCode
+}
+
+func TestD26SecondBatchReachesTheNewLeaderBeforeTheFirst(t *testing.T) {
+	const fresh, expired, idle = 7, 8, 9
+	simulate(t, nodes(3), func(s *simulation) {
+		s.runFor(30 * time.Minute)
+		s.Set("producer.id.expiration.ms", "60000")
+		s.Set("log.retention.check.interval.ms", "10000")
+		s.StartAll()
+		old := s.Nodes[0]
+		p := s.NewPartition(old)
+		send := func(n *bt.Node, producer int64, sequence int32) int16 {
+			return sendSequence(s, n, p.Topic, producer, sequence)
+		}
+		lab.Sees(s.T, "the batches that will be forgotten", "0 0", send(old, expired, 0), send(old, idle, 0))
+		p.DeleteCommitted()
+		time.Sleep(beyondUnsettled)
+		lab.Sees(s.T, "an expired producer at a settled partition", "0", send(old, idle, 1))
+
+		old.Stop(s.T)
+		heir := p.AwaitSuccessor(old)
+		s.Await("the heir leads", func() bool { return p.Produce(heir, -1, "v") == nil })
+		bystander := s.Others(heir)[1]
+
+		race := func(what string, producer int64, first int32) {
+			lab.Sees(s.T, what+": the first batch at a follower, and two more at the leader",
+				fmt.Sprint(bt.ErrNotLeader, bt.ErrNotEnoughReplicas, bt.ErrNotEnoughReplicas),
+				send(bystander, producer, first), send(heir, producer, first+1), send(heir, producer, first+2))
+			lab.Sees(s.T, what+": the retries", "0 0 0",
+				send(heir, producer, first), send(heir, producer, first+1), send(heir, producer, first+2))
+		}
+		race("a new producer", fresh, 0)
+		race("an expired producer", expired, 1)
+		lab.Sees(s.T, "an unknown producer without an earlier batch, and its retry", fmt.Sprint(bt.ErrNotEnoughReplicas, 0),
+			send(heir, 10, 57), send(heir, 10, 57))
+	})
+}
+
+func TestD27SecondBatchFollowsOneThatTheLeaderHasRefused(t *testing.T) {
+	exactly(t, 1, func(e *exact) {
+		e.troubled = true
+		e.begin()
+		f := func(what string, refuseFirst func(bt.Topic)) {
+			topic := e.newTopic(1, "max.message.bytes=1000")
+			send := func(producer int64, sequence int32) int16 {
+				return sendSequence(e.simulation, e.node, topic, producer, sequence)
+			}
+			e.sees("an unknown producer before any refusal", "0", send(8, 57))
+			refuseFirst(topic)
+			e.sees("the second batch after "+what, fmt.Sprint(bt.ErrNotEnoughReplicas), send(7, 1))
+			e.Await("the first batch is stored", func() bool { return send(7, 0) == 0 })
+			e.sees("the second batch again, and the log end", "0 3", send(7, 1), e.conn.LogEnd(topic, 0))
+		}
+		f("one that is too large", func(topic bt.Topic) {
+			large := bt.BatchOf(strings.Repeat("v", 2000)).Idempotent(7, 0, 0)
+			e.sees("the first batch", fmt.Sprint(bt.ErrMessageTooLarge), produce(e.conn, toAll(topic, 1, -1, large))[0].ErrorCode)
+		})
+		f("a failed write", func(topic bt.Topic) {
+			e.node.Disk().Inject(disktest.Fault{Kind: disktest.KindWrite, Path: folderOf(topic, 0), Err: syscall.ENOSPC})
+			e.sees("the first batch", fmt.Sprint(bt.ErrKafkaStorage), sendSequence(e.simulation, e.node, topic, 7, 0))
+		})
+	})
+}
+
+func TestD27SecondBatchOfAProducerThatIsKnownOnlyByAMarker(t *testing.T) {
+	exactly(t, 1, func(e *exact) {
+		e.troubled = true
+		e.begin()
+		x := e.conn.NewTransactor(e.newTopic(1, "max.message.bytes=1000"))
+		e.sees("an empty transaction", "0 0", x.Add(0), x.End(3, false))
+		x.AwaitState("CompleteAbort")
+		e.sees("the next one and its first batch", fmt.Sprint(0, bt.ErrMessageTooLarge), x.Add(0), x.Produce(9, strings.Repeat("v", 2000)))
+
+		x.Sequences[0] = 1
+		second := x.ProduceRequest("b")
+		e.sees("the second batch", fmt.Sprint(bt.ErrNotEnoughReplicas), lab.ProducedPart(e.conn.Request(second, 9)).ErrorCode)
+		x.Sequences[0] = 0
+		e.sees("both batches and the commit", "0 0 0", x.Produce(9, "a"), x.Produce(9, "b"), x.End(3, true))
+	})
+}
