@@ -16,7 +16,7 @@ OUT        ?= bench-results/full
 # for a verdict), and all of it, which takes many hours. P9 is last, since Kafka is long busy deleting its partitions.
 WORKLOADS ?= P1,P2,P3,P4,L1,L3,F1,F5,F6,F7,F8,T1,T3,X1,Q1,Q2,Q3,Q4,P9
 bench: build bench-scrub
-	./bin/millrace bench compare --workloads $(WORKLOADS) --rounds 3 --bytes 500MB --warm 20s
+	./bin/millrace bench compare --workloads $(WORKLOADS) --rounds 3 --bytes 500MB --warm 40s
 
 # The p99 of a producer while the scrubber is at work, against none.
 .PHONY: bench-scrub
@@ -48,10 +48,10 @@ bench-contention:
 bench-forks:
 	CGO_ENABLED=0 $(GO) run ./bench/forks $(ARGS)
 
-# The CPU of three replicas against one node's, with and without peer TLS.
+# The CPU of three replicas against one node's, with and without encryption between them.
 .PHONY: bench-replication
 bench-replication: build
-	CGO_ENABLED=0 $(GO) run ./bench/cluster -rows cpu -systems single,millrace,tls -dirs /var/tmp -rounds 3 $(ARGS)
+	CGO_ENABLED=0 $(GO) run ./bench/cluster -rows cpu -systems single,plain,millrace -dirs /var/tmp -rounds 3 $(ARGS)
 
 # Fails if a load that tune estimates is off by more than a quarter on a modelled volume. It needs root; ARGS=-help lists the options.
 .PHONY: bench-estimate

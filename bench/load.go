@@ -64,7 +64,10 @@ func (r *runner) prepare(ctx context.Context, s Settings) (*loadOf, error) {
 func (r *runner) connect(ctx context.Context, l *loadOf, g *gate) (err error) {
 	s := l.settings
 	lanes := l.topic.lanes(s.producers())
-	if len(lanes) > s.producers() && s.Role != roleIdle {
+	if n := r.options.Producers; n > 0 {
+		lanes = l.topic.sharedLanes(n)
+		l.settings.Connections = len(lanes)
+	} else if len(lanes) > s.producers() && s.Role != roleIdle {
 		l.settings.Connections = len(lanes)
 		r.note("the load has %d connections, one for each leader", len(lanes))
 	}
@@ -393,11 +396,24 @@ func (r *runner) tail(ctx context.Context, l *loadOf) (*Figures, error) {
 		return nil, err
 	}
 	m.producers = workers(l.producers)
-	var known atomic.Pointer[[]int64]
-	for range s.Readers {
-		readers, err := r.readers(ctx, l, nil, &known)
+	shared := r.options.Producers > 0
+	if shared {
+		primers, err := r.prime(ctx, l)
 		if err != nil {
 			return nil, err
+		}
+		l.producers = append(l.producers, primers...) // Their records count toward the end offsets, but are not measured.
+	}
+
+	var known atomic.Pointer[[]int64]
+	var all []*reader
+	for range s.Readers {
+		readers, err := r.readers(ctx, l, l.acknowledged(), &known)
+		if err != nil {
+			return nil, err
+		}
+		for _, reader := range readers {
+			reader.sessions = shared
 		}
 		if s.Role == roleEndToEnd {
 			m.fetchName = DueToReceived
@@ -405,8 +421,9 @@ func (r *runner) tail(ctx context.Context, l *loadOf) (*Figures, error) {
 				reader.gate, reader.schedule, reader.producers = m.gate, l.schedule, l.lanesByPartition()
 			}
 		}
-		m.readers = append(m.readers, workers(readers)...)
+		all = append(all, readers...)
 	}
+	m.readers = workers(all)
 	m.produced = func(ctx context.Context) error {
 		ends, err := r.settle(ctx, l)
 		known.Store(&ends)
@@ -416,6 +433,7 @@ func (r *runner) tail(ctx context.Context, l *loadOf) (*Figures, error) {
 	if err != nil {
 		return nil, err
 	}
+	r.noteMissingSessions(all)
 	f.describe(r.part, l.settings)
 	f.Verified, err = r.verify(ctx, l)
 	return f, err

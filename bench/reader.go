@@ -33,6 +33,8 @@ type reader struct {
 	ends *atomic.Pointer[[]int64]
 	// again restarts from offset 0 at the end, until the gate closes.
 	again bool
+	// sessions makes each fetcher keep a fetch session.
+	sessions bool
 	// With roundTrips, the latency is that of each fetch. With a schedule, it is measured for each batch from its scheduled
 	// send time, and everything produced is read, because late batches matter most.
 	roundTrips bool
@@ -49,6 +51,7 @@ type fetcher struct {
 	conn       *wire.Conn
 	partitions []int32
 	leads      []bool // by partition of the topic
+	session    wire.Session
 	pending    []wire.Position
 	parts      []wire.Fetched
 	out        []byte
@@ -117,12 +120,17 @@ func (r *reader) read(ctx context.Context) error {
 
 func (r *fetcher) fetch(ctx context.Context) error {
 	gated := r.gate != nil && r.schedule == nil
+	appendFetch := wire.AppendFetch
+	if r.sessions {
+		appendFetch = r.session.AppendFetch
+	}
+
 	for correlation := int32(0); ctx.Err() == nil; correlation++ {
 		if gated && r.gate.stopped.Load() || !r.wants() {
 			return nil
 		}
 		began := r.clock.now()
-		r.out = wire.AppendFetch(r.out[:0], correlation, r.route.topic.name, r.pending, r.limits)
+		r.out = appendFetch(r.out[:0], correlation, r.route.topic.name, r.pending, r.limits)
 		if err := r.conn.Write(r.out); err != nil {
 			return err
 		}
@@ -182,6 +190,7 @@ func (r *fetcher) take(frame []byte, correlation int32, now int64) (int, error) 
 	if err != nil {
 		return 0, fmt.Errorf("parse a fetch response: %w", err)
 	}
+	r.session.Answered(frame)
 	r.throttledMs.Add(wire.FetchThrottleMs(frame))
 	if err := kerr.ErrorForCode(code); err != nil {
 		return 0, fmt.Errorf("fetch: %w", err)

@@ -250,14 +250,18 @@ func (a *admin) coordinated(ctx context.Context, err error) error {
 func (a *admin) producerID(ctx context.Context) (id int64, epoch int16, err error) {
 	req := kmsg.NewPtrInitProducerIDRequest()
 	req.ProducerID, req.ProducerEpoch = -1, -1
-	res, err := req.RequestWith(ctx, a.client)
-	if err == nil {
-		err = kerr.ErrorForCode(res.ErrorCode)
-	}
+	err = a.persist(ctx, func(ctx context.Context) error { // A new broker first has to get a block of IDs from the controller.
+		res, err := req.RequestWith(ctx, a.client)
+		if err != nil {
+			return err
+		}
+		id, epoch = res.ProducerID, res.ProducerEpoch
+		return kerr.ErrorForCode(res.ErrorCode)
+	})
 	if err != nil {
 		return 0, 0, fmt.Errorf("ask for a producer id: %w", err)
 	}
-	return res.ProducerID, res.ProducerEpoch, nil
+	return id, epoch, nil
 }
 
 // clean deletes all topics that were created, even if ctx is done. Its error names those that remain.

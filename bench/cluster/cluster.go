@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"time"
 
@@ -42,12 +43,29 @@ func next(id int32) int32 { return id%3 + 1 }
 
 func (c *cluster) report(figure string, value float64) { c.table.add(figure, c.system, value) }
 
+// reportPaired reports a figure that the other systems get in the turns next to this one, so that the table can give their ratios.
+func (c *cluster) reportPaired(figure string, value float64) {
+	c.report(figure, value)
+	if !slices.Contains(c.table.paired, figure) {
+		c.table.paired = append(c.table.paired, figure)
+	}
+}
+
+func (c *cluster) say(line string) { fmt.Fprintf(c.table.progress, "%s: %s\n", c.system, line) }
+
+func (c *cluster) pids() (pids []int) {
+	for _, n := range c.nodes {
+		pids = append(pids, n.PID)
+	}
+	return pids
+}
+
 // measure runs the selected rows. Each gets fresh nodes, except that Kafka's are reused because they take long to start and
 // warm up.
 func (c *cluster) measure(ctx context.Context) (failures error) {
 	defer c.stop()
 	for _, r := range c.rowsOf(c.system, c.parent) {
-		ctx, cancel := context.WithTimeout(ctx, rowTimeout)
+		ctx, cancel := context.WithTimeout(ctx, rowTimeout+c.warmMax)
 		defer cancel()
 		rig := r.rig()
 		special := rig.confined || rig.delayed || rig.settings != nil
@@ -61,7 +79,7 @@ func (c *cluster) measure(ctx context.Context) (failures error) {
 		if err != nil {
 			failures = errors.Join(failures, c.blame(r.name, err))
 		}
-		if err != nil || c.system != kafka || special {
+		if err != nil || !isKafka(c.system) || special {
 			c.stop()
 		}
 	}

@@ -5,25 +5,27 @@ import (
 	"fmt"
 
 	"millrace/bench"
-	"millrace/bench/compare"
 )
 
-// warmed runs a workload. For Kafka it repeats it until the JIT compiler has stopped lowering the cost of the first part.
+// untilWarm repeats a pass of load on Kafka until its JIT compilers are quiet, and notes in the report if they are not.
+func (c *cluster) untilWarm(pass func() (bench.JVMTime, error)) error {
+	last, err := bench.UntilWarm(c.warmMax, c.say, pass)
+	if err == nil && !last.Quiet() {
+		c.table.note(fmt.Sprintf("%s was not warm after -warm-max %v: its JIT compilers still took %.0f %% of its CPU time",
+			c.system, c.warmMax, 100*last.Share()))
+	}
+	return err
+}
+
+// warmed runs a workload. For Kafka it repeats it until that is warm, and returns the last run.
 func (c *cluster) warmed(ctx context.Context, o bench.Options) (parts []*bench.Figures, err error) {
-	if c.system != kafka {
+	if !isKafka(c.system) {
 		return c.runWorkload(ctx, o)
 	}
-	err = bench.UntilWarm(func() (float64, error) {
+	err = c.untilWarm(func() (bench.JVMTime, error) {
+		before := bench.ReadJVMTime(c.pids()...)
 		parts, err = c.runWorkload(ctx, o)
-		if err != nil {
-			return 0, err
-		}
-		// Nodes that fill all CPUs at a fixed rate cost the same per record however cold they are, since clients then send fewer and
-		// larger requests.
-		cost := parts[0].Broker.CPUSeconds * 1e6 / float64(max(parts[0].Produced.Requests, 1))
-		fmt.Fprintf(c.table.progress, "%s: warming up: %s us of CPU per request, %s cores\n",
-			c.system, compare.Number(cost), compare.Number(coresOf(parts[0])))
-		return cost, nil
+		return bench.ReadJVMTime(c.pids()...).Minus(before), err
 	})
 	return parts, err
 }
@@ -33,7 +35,7 @@ func (c *cluster) production(ctx context.Context) error {
 	switch c.system {
 	case defaults:
 		o.TopicConfigs = map[string]string{"millrace.keep.compressed": "false"}
-	case kafka:
+	case kafka, kafkaTLS:
 		if _, err := c.warmed(ctx, bench.Options{Workload: "R1", Parts: []int{1}}); err != nil {
 			return err
 		}
@@ -69,6 +71,11 @@ func (c *cluster) reportProduction(parts []*bench.Figures) {
 }
 
 func (c *cluster) highestRate(ctx context.Context) error {
+	if isKafka(c.system) {
+		if _, err := c.warmed(ctx, bench.Options{Workload: "R1", Parts: []int{1}}); err != nil {
+			return err
+		}
+	}
 	parts, err := c.runWorkload(ctx, bench.Options{Workload: "R2"})
 	for _, f := range parts {
 		c.report("highest rate with a p99 of "+bench.P99Bound.String()+", records/s", f.Extras[len(f.Extras)-1].Value)

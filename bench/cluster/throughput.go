@@ -2,85 +2,183 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
 	"time"
 
 	"millrace/bench"
 )
 
-// The load of this file's row is that of Java producers at their defaults: batches of 16 KB, requests of about half their limit of
-// 1 MiB, and five of them in flight to each leader. The raw client sends it, which leaves most of the CPUs to the nodes.
+// The load of this file's row is that of Java producers at their defaults: idempotent, batches of 16 KB, requests of about half their
+// limit of 1 MiB, and five of them in flight to each leader. The raw client sends it, which leaves most of the CPUs to the nodes.
 const (
 	defaultBatchRecords = 16
 	batchesPerRequest   = 32
 	requestsInFlight    = 5
 
-	warmUpBytes       = 90e6
+	// Small records take the same paths through the JIT compiler, several times as often.
 	warmUpRecordBytes = 64
+	warmUpTime        = 8 * time.Second // of each shape in a pass
+
+	profileTime = 5 * time.Second
 )
 
-// throughput measures the highest rate at which records are acknowledged by three replicas and reach one reader.
-func (c *cluster) throughput(ctx context.Context) error {
-	bytes, err := c.payload()
-	if err != nil {
-		return err
-	}
+// shape is one variant of the row throughput.
+type shape struct{ partitions, producers int }
 
-	if c.system == kafka {
-		// Small records take the same paths through the JIT compiler, and need no time to warm memory.
-		warmUp := c.throughputLoad(100, warmUpBytes)
-		warmUp.Settings.Size = warmUpRecordBytes
-		if _, err := c.warmed(ctx, warmUp); err != nil {
-			return err
+func (s shape) String() string {
+	if s.producers == 1 {
+		return fmt.Sprintf("%d partitions, 1 producer", s.partitions)
+	}
+	return fmt.Sprintf("%d partitions, %d producers", s.partitions, s.producers)
+}
+
+// load returns the options of a run that ends after some bytes or some time, whichever is not 0.
+func (s shape) load(bytes int64, lasts time.Duration) bench.Options {
+	const leaders = 3
+	return bench.Options{
+		Workload: "F3",
+		Given: []string{"partitions", "connections", "per-request", "window", "batch", "size", "idempotent", "readers",
+			"bytes", "duration", "warmup"},
+		Producers: s.producers,
+		Settings: bench.Settings{
+			Partitions:  s.partitions,
+			Connections: leaders,
+			PerRequest:  min(batchesPerRequest, s.partitions/leaders),
+			Window:      requestsInFlight,
+			Batch:       defaultBatchRecords,
+			Size:        recordBytes,
+			Idempotent:  true,
+			Readers:     1,
+			Bytes:       bytes,
+			Duration:    lasts,
+		},
+	}
+}
+
+func (o *options) shapes() (all []shape) {
+	for _, partitions := range o.widths {
+		for _, producers := range o.producers {
+			all = append(all, shape{partitions, producers})
 		}
 	}
+	return all
+}
 
-	for _, partitions := range []int{100, 1000} {
-		for range c.repeats {
-			parts, err := c.runWorkload(ctx, c.throughputLoad(partitions, bytes))
-			if err != nil {
-				return err
-			}
+// throughput measures the highest rate at which records are acknowledged by three replicas and reach one reader.
+func (k *contest) throughput(ctx context.Context) error {
+	k.warm(ctx, k.warmForThroughput)
 
-			name := fmt.Sprintf("3 replicas and a reader, 16 KB batches, %d partitions", partitions)
-			c.report(name+": MB/s", sustainedRate(parts[0].Intervals))
-			c.report(name+": CPU of all nodes, cores", coresOf(parts[0]))
-			c.report(name+": CPU of the load, cores", parts[0].LoadCPU/parts[0].Seconds)
+	// Records of the full size make buffers and heaps grow, and show a JIT compiler what the small ones have not.
+	k.each(ctx, "rehearsing", rowTimeout, func(c *cluster, ctx context.Context) error {
+		bytes, err := c.payload()
+		if err != nil {
+			return err
+		}
+		c.say("rehearsing")
+		o := k.shapes()[len(k.producers)-1].load(bytes/2, 0)
+		o.ColdMemory = true
+		_, err = c.runWorkload(ctx, o)
+		return err
+	})
+
+	var phases []phase
+	for _, s := range k.shapes() {
+		phases = append(phases, func(c *cluster, ctx context.Context) error { return k.measureThroughput(ctx, c, s) })
+	}
+	k.alternate(ctx, "throughput", phases)
+
+	if k.profiles != "" {
+		for _, s := range k.shapes() {
+			k.each(ctx, "profiling", rowTimeout, func(c *cluster, ctx context.Context) error { return c.profile(ctx, s) })
 		}
 	}
 	return nil
 }
 
-func (c *cluster) throughputLoad(partitions int, bytes int64) bench.Options {
-	return bench.Options{
-		Workload: "F3",
-		Given:    []string{"partitions", "connections", "per-request", "window", "batch", "size", "readers", "bytes", "warmup"},
-		Interval: time.Second,
-		Settings: bench.Settings{
-			Partitions:  partitions,
-			Connections: len(c.nodes),
-			PerRequest:  batchesPerRequest,
-			Window:      requestsInFlight,
-			Batch:       defaultBatchRecords,
-			Size:        recordBytes,
-			Readers:     1,
-			Bytes:       bytes,
-		},
-	}
+// warmForThroughput runs each number of producers on the first number of partitions. More partitions take the same paths, and long to
+// create. The compilers are judged only while the load runs, as they are in a measured phase.
+func (k *contest) warmForThroughput(c *cluster, ctx context.Context) error {
+	return c.untilWarm(func() (used bench.JVMTime, err error) {
+		for _, s := range k.shapes()[:len(k.producers)] {
+			var begin, end bench.JVMTime
+			o := s.load(0, max(min(warmUpTime, k.warmMax), time.Second))
+			o.Settings.Size = warmUpRecordBytes
+			o.ColdMemory = true
+			o.Mark = func() { begin, end = end, bench.ReadJVMTime(c.pids()...) }
+			if _, err := c.runWorkload(ctx, o); err != nil {
+				return used, err
+			}
+			used = used.Plus(end.Minus(begin))
+		}
+		return used, nil
+	})
 }
 
-// sustainedRate returns the MB/s that were both acknowledged and read. It leaves out the first third of the run, in which the
-// replicas open their files, and the tail, in which nothing is sent any more.
-func sustainedRate(intervals []bench.Interval) float64 {
-	var produced, fetched int64
-	var seconds float64
-	for i, interval := range intervals[len(intervals)/3:] {
-		if interval.Tail && i > 0 {
-			break
-		}
-		produced += interval.Produced.PayloadBytes
-		fetched += interval.Fetched.PayloadBytes
-		seconds += interval.Seconds
+func (k *contest) measureThroughput(ctx context.Context, c *cluster, s shape) error {
+	bytes, err := c.payload()
+	if err != nil {
+		return err
 	}
-	return float64(min(produced, fetched)) / 1e6 / seconds
+	m := &meter{contest: k, cluster: c}
+	o := s.load(bytes, 0)
+	o.Mark = m.mark
+	o.Admin = c.node(1).Admin
+	parts, err := c.runWorkload(ctx, o)
+	if err = errors.Join(err, m.err); err != nil {
+		return err
+	}
+	if err := c.checkEncryption(ctx); err != nil {
+		return err
+	}
+
+	// The time of a part ends when the reader has the last record.
+	f, name := parts[0], s.String()
+	c.reportPaired(name+": MB/s", f.Produced.PayloadMBPerSec)
+	m.report(name, f.Produced.PayloadBytes)
+	c.report(name+": fetches per GB", float64(f.Fetched.Requests)*1e9/float64(f.Fetched.PayloadBytes))
+	if f.RingShare != nil {
+		c.report(name+": bytes written through io_uring, %", 100**f.RingShare)
+	}
+	for _, note := range f.Notes {
+		c.say(name + ": " + note)
+	}
+	return nil
+}
+
+// profile writes a CPU profile of each millrace node under a load that is not reported, since profiling costs CPU time.
+func (c *cluster) profile(ctx context.Context, s shape) error {
+	if isKafka(c.system) {
+		return nil
+	}
+	if err := os.MkdirAll(c.profiles, 0o755); err != nil {
+		return err
+	}
+
+	var recording sync.WaitGroup
+	failures := make([]error, len(c.nodes))
+	prefix := filepath.Join(c.profiles, c.system+"-"+strings.NewReplacer(", ", "-", " ", "-").Replace(s.String()))
+	o := s.load(0, profileTime)
+	o.Mark = sync.OnceFunc(func() {
+		for i, n := range c.nodes {
+			recording.Go(func() {
+				profile, err := get(ctx, n, fmt.Sprintf("/debug/pprof/profile?seconds=%.0f", profileTime.Seconds()))
+				if err == nil {
+					err = os.WriteFile(fmt.Sprintf("%s-node%d.pprof", prefix, i+1), profile, 0o644)
+				}
+				failures[i] = err
+			})
+		}
+	})
+	_, err := c.runWorkload(ctx, o)
+	recording.Wait()
+	if err := errors.Join(append(failures, err)...); err != nil {
+		return err
+	}
+	c.say("go tool pprof -top " + prefix + "-node*.pprof")
+	return nil
 }

@@ -153,6 +153,9 @@ func (r *Report) differences() []string {
 	for _, c := range conditions() {
 		add(c.name, r.seen(0, c.of), r.seen(1, c.of))
 	}
+	if a, b := r.Brokers[0].Replication, r.Brokers[1].Replication; a != "" && b != "" {
+		add("replication", a, b)
+	}
 	keys := map[string]string{}
 	for _, f := range r.parts(0) {
 		maps.Copy(keys, f.TopicConfigs)
@@ -168,7 +171,11 @@ func (r *Report) differences() []string {
 	}
 	for side, b := range r.Brokers {
 		if how := r.gettingCheaper(side); how != "" {
-			lines = append(lines, b.Name+" was still warming up, so its figures are too high: "+how+"; give it a longer --warmup")
+			flag := "--warmup"
+			if b.Java != "" {
+				flag = "--warm"
+			}
+			lines = append(lines, b.Name+" was still warming up, so its figures are too high: "+how+"; give it a longer "+flag)
 		}
 	}
 	return lines
@@ -221,8 +228,11 @@ func (r *Report) gettingCheaper(side int) string {
 	if shares != nil && median(shares) < 1-noiseCPU {
 		return fmt.Sprintf("a record took %.0f %% less CPU at the end of a run than at its start", 100*(1-median(shares)))
 	}
-	if slices.ContainsFunc(r.Starts, func(s Start) bool { return s.Side == side && s.Warming }) {
-		return "its CPU cost was still falling when the warm-up ended"
+	for _, s := range r.Starts {
+		if s.Side == side && s.Warming {
+			return fmt.Sprintf("its JIT compilers took %.0f %% of its CPU time when the warm-up of round %d reached its limit",
+				100*s.CompilerShare, s.Round)
+		}
 	}
 	return ""
 }

@@ -35,6 +35,14 @@ func (r *Report) notes() []string {
 	if a, b := r.layouts(); a != "" && a == b {
 		notes = append(notes, "each side has "+a)
 	}
+	for _, b := range r.Brokers {
+		if b.Replication != "" {
+			notes = append(notes, "replication between the brokers of "+b.Name+": "+b.Replication)
+		}
+		if b.Java != "" {
+			notes = append(notes, b.Name+" ran on Java "+b.Java)
+		}
+	}
 	if r.Plan.Scale < 1 {
 		notes = append(notes, fmt.Sprintf("each part ran %.3g %% of the bytes or the time of the full workload", r.Plan.Scale*100))
 	}

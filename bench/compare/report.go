@@ -81,6 +81,8 @@ type Broker struct {
 	Command       string `json:"command"`
 	Configuration string `json:"configuration"`
 	Owned         bool   `json:"started_here"`
+	Java          string `json:"java,omitempty"`        // The release of the JVM, for a Kafka that was started here.
+	Replication   string `json:"replication,omitempty"` // See bench.Replication.
 }
 
 // Title returns the name, with the version or the address.
@@ -105,8 +107,10 @@ type Start struct {
 	Results      []*bench.Result `json:"results"`
 	// WarmSeconds is how long the broker was loaded before the first workload, beside each part's own warm-up.
 	WarmSeconds float64 `json:"warm_seconds"`
-	Warming     bool    `json:"still_warming,omitempty"` // The last pass of that load was still the cheapest by far.
-	Failure     string  `json:"failure,omitempty"`
+	Warming     bool    `json:"still_warming,omitempty"` // The JIT compilers were still at work in the last pass of that load.
+	// CompilerShare is their fraction of the broker's CPU time in that pass.
+	CompilerShare float64 `json:"compiler_share,omitempty"`
+	Failure       string  `json:"failure,omitempty"`
 }
 
 // Curve is a latency of one part, pooled over the rounds.

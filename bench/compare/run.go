@@ -185,8 +185,12 @@ func (c *comparison) plan(ctx context.Context) error {
 	}
 	names := c.names(ctx)
 	for side, s := range []*peer.Spec{c.A, c.B} {
-		c.report.Brokers = append(c.report.Brokers,
-			Broker{ID: s.Name, Name: names[side], Version: s.Version, Command: s.Command, Configuration: s.Configuration, Owned: s.Owned()})
+		b := Broker{ID: s.Name, Name: names[side], Version: s.Version, Command: s.Command, Configuration: s.Configuration, Owned: s.Owned(),
+			Java: s.Java}
+		if !s.Owned() {
+			b.Replication = bench.Replication(ctx, bench.Options{Broker: s.Name, Seeds: s.Seeds, Dialer: s.Dialer})
+		}
+		c.report.Brokers = append(c.report.Brokers, b)
 	}
 	before, err := earlier(c.Out, c.Resume)
 	if err != nil || before == nil {

@@ -2,15 +2,12 @@ package compare
 
 import (
 	"context"
-	"errors"
-	"math"
 	"slices"
 	"time"
 
 	"millrace/bench"
 	"millrace/bench/peer"
 	"millrace/bench/wire"
-	"millrace/perf/proc"
 )
 
 const (
@@ -18,6 +15,10 @@ const (
 	warmFillRate = 50e6
 	// After the first pass, which lasts Plan.Warm, each pass for a JVM is this many times shorter.
 	furtherPassDivisor = 4
+	// The further passes end once they have taken this many times Plan.Warm.
+	furtherTimeFactor = 4
+	// A rehearsal has at most this many partitions, because Kafka would still be deleting more of them when it is measured.
+	rehearsalPartitionsMax = 100
 )
 
 // warms reports whether the broker of a step is warmed up. millrace needs no warm-up, but one changes its heap and the page
@@ -32,18 +33,33 @@ func (c *comparison) warms(s step) bool {
 func (c *comparison) warmUp(ctx context.Context, p *peer.Process, start *Start) error {
 	name := c.name(c.current)
 	c.say("warming up %s for %v", name, c.Plan.Warm)
-	if _, err := c.warmPass(ctx, p, c.Plan.Warm); err != nil || c.spec(c.current).Program != peer.ProgramKafka {
+	loads := c.fileLoads(p, c.Plan.Warm)
+	if slices.ContainsFunc(c.Plan.Workloads, builtInOverKafka) {
+		loads = append(loads, c.builtInWarmLoads(p, c.Plan.Warm)...)
+	}
+	if err := runAll(ctx, loads); err != nil || c.spec(c.current).Program != peer.ProgramKafka {
 		return err
 	}
-	lowest := math.Inf(1)
-	return bench.UntilWarm(func() (float64, error) {
-		cost, err := c.warmPass(ctx, p, c.Plan.Warm/furtherPassDivisor)
-		if err == nil {
-			start.Warming, lowest = cost < (1-noiseCPU)*lowest, min(lowest, cost)
-			c.say("warming up %s until its CPU cost is steady: %s ns of CPU per record", name, Number(cost))
-		}
-		return cost, err
+
+	loads = c.rehearsals(p, c.Plan.Warm/furtherPassDivisor)
+	say := func(line string) { c.say("%s: %s", name, line) }
+	last, err := bench.UntilWarm(furtherTimeFactor*c.Plan.Warm, say, func() (bench.JVMTime, error) {
+		before := bench.ReadJVMTime(p.PID)
+		err := runAll(ctx, loads)
+		return bench.ReadJVMTime(p.PID).Minus(before), err
 	})
+	start.Warming = !last.Quiet()
+	start.CompilerShare = last.Share()
+	return err
+}
+
+func runAll(ctx context.Context, loads []bench.Options) error {
+	for _, o := range loads {
+		if _, err := bench.Run(ctx, o); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // builtInOverKafka reports whether an ID is that of a built-in workload of the Kafka protocol.
@@ -52,10 +68,8 @@ func builtInOverKafka(id string) bool {
 	return w != nil && w.Protocol != wire.MQTT
 }
 
-// warmPass runs each kind of request that the plan will send. For a broker that was started here, it returns the geometric mean of
-// their CPU nanoseconds per record.
-func (c *comparison) warmPass(ctx context.Context, p *peer.Process, lasts time.Duration) (cost float64, err error) {
-	var loads []bench.Options
+// fileLoads returns the workload files, each cut to the given time. A running broker gets none.
+func (c *comparison) fileLoads(p *peer.Process, lasts time.Duration) (loads []bench.Options) {
 	for _, w := range c.Files {
 		if c.spec(c.current).Owned() {
 			o := c.options(w.ID, p)
@@ -64,23 +78,39 @@ func (c *comparison) warmPass(ctx context.Context, p *peer.Process, lasts time.D
 			loads = append(loads, o)
 		}
 	}
-	if slices.ContainsFunc(c.Plan.Workloads, builtInOverKafka) {
-		loads = append(loads, c.builtInWarmLoads(p, lasts)...)
-	}
-	cost = 1
-	for _, o := range loads {
-		before, errBefore := proc.CPUTime(p.PID)
-		result, err := bench.Run(ctx, o)
-		if err != nil {
-			return 0, err
-		}
-		if after, err := proc.CPUTime(p.PID); errors.Join(errBefore, err) == nil {
-			cost *= math.Pow(float64(after-before)/float64(max(recordsOf(result), 1)), 1/float64(len(loads)))
-		}
-	}
-	return cost, nil
+	return loads
 }
 
+// rehearsals returns short runs of the workloads that will be measured, since a JIT compiler compiles only the paths that it has seen.
+// The built-in ones together take about the given time.
+func (c *comparison) rehearsals(p *peer.Process, lasts time.Duration) []bench.Options {
+	// These change the broker or the host for what follows, or take long however short their parts are.
+	unfit := []string{"F2", "G1", "L3", "M1", "R2", "S1", "S2", "S3"}
+	var ids []string
+	parts := 0
+	for _, id := range c.Plan.Workloads {
+		if builtInOverKafka(id) && !slices.Contains(unfit, id) {
+			ids = append(ids, id)
+			parts += len(bench.Find(id).Parts(1))
+		}
+	}
+
+	loads := c.fileLoads(p, lasts)
+	for _, id := range ids {
+		o := c.shortened(id, p, max(lasts/time.Duration(parts), bench.DurationMin))
+		if slices.ContainsFunc(bench.Find(id).Parts(1), func(s bench.Settings) bool { return s.Partitions > rehearsalPartitionsMax }) {
+			o.Given = append(o.Given, "partitions")
+			o.Settings.Partitions = rehearsalPartitionsMax
+		}
+		loads = append(loads, o)
+	}
+	if loads == nil {
+		return c.builtInWarmLoads(p, lasts)
+	}
+	return loads
+}
+
+// builtInWarmLoads returns a saturating load for each kind of request that the plan will send.
 func (c *comparison) builtInWarmLoads(p *peer.Process, lasts time.Duration) (loads []bench.Options) {
 	ids := []string{"P1", "P3", "F1"}
 	if p.Roots != nil {
@@ -99,32 +129,25 @@ func (c *comparison) builtInWarmLoads(p *peer.Process, lasts time.Duration) (loa
 	return loads
 }
 
-func (c *comparison) warmOptions(id string, p *peer.Process, lasts time.Duration) bench.Options {
+// shortened returns a workload whose parts each last the given time.
+func (c *comparison) shortened(id string, p *peer.Process, lasts time.Duration) bench.Options {
 	o := c.options(id, p)
 	o.Scale, o.Histograms = 0, false
 	o.BrokerPID = 0 // The figures are not reported, so no warm memory is needed.
 	o.Given = []string{"duration", "warmup"}
 	o.Settings = bench.Settings{Duration: lasts}
+	o.FillBytes = int64(lasts.Seconds() * warmFillRate)
+	return o
+}
+
+func (c *comparison) warmOptions(id string, p *peer.Process, lasts time.Duration) bench.Options {
+	o := c.shortened(id, p, lasts)
 	switch id {
 	case "P3": // one part of two
 		o.Given, o.Settings.Rate = append(o.Given, "rate"), 0
 	case "F1", "T2": // one part
 		o.Given = append(o.Given, "size", "batch", "readers")
 		o.Settings.Size, o.Settings.Batch, o.Settings.Readers = 1024, 100, 1
-		fallthrough
-	case "Q2", "Q4":
-		o.FillBytes = int64(lasts.Seconds() * warmFillRate)
 	}
 	return o
-}
-
-func recordsOf(result *bench.Result) (records int64) {
-	for _, f := range result.Parts {
-		for _, flow := range []*bench.Flow{f.Produced, f.Fetched} {
-			if flow != nil {
-				records += flow.Records
-			}
-		}
-	}
-	return records
 }

@@ -18,6 +18,7 @@ type seat struct {
 	// The peer addresses and directory IDs of all nodes, ordered by node ID; nil for a single broker.
 	peers, directoryIDs []string
 	detour              *Detour
+	peerProtocol        string
 }
 
 // Detour names the IP address on which nodes listen for each other, and another that leads there.
@@ -34,7 +35,13 @@ func (s *Spec) Cluster(ctx context.Context, dir string, count int) ([]*Process, 
 	if err != nil {
 		return nil, err
 	}
-	at := seat{clusterID: clusterID(), detour: s.Detour}
+	if s.PeerProtocol == SSL {
+		if _, err := writeKeystore(dir); err != nil {
+			return nil, err
+		}
+	}
+
+	at := seat{clusterID: clusterID(), detour: s.Detour, peerProtocol: s.PeerProtocol}
 	peerIP := "127.0.0.1"
 	if s.Detour != nil {
 		peerIP = s.Detour.Dial

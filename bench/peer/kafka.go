@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/base64"
@@ -8,7 +9,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -20,15 +20,16 @@ const (
 	// KafkaVersion is the release that is downloaded unless an installed one is named.
 	KafkaVersion = "4.4.0"
 	scalaVersion = "2.13"
-	javaMin      = 17
 	kafkaHeap    = "1g"
 )
 
-// kafkaJVM returns the JVM options that Kafka's own start script gives to a broker.
+// kafkaJVM returns the JVM options that Kafka's own start script gives to a broker. The last one is not among them: it keeps idle
+// compiler threads, whose CPU time would otherwise vanish from /proc.
 func kafkaJVM() []string {
 	return []string{"-Xms" + kafkaHeap, "-Xmx" + kafkaHeap, "-server", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20",
 		"-XX:InitiatingHeapOccupancyPercent=35",
-		"-XX:+ExplicitGCInvokesConcurrent", "-XX:MaxInlineLevel=15", "-Djava.awt.headless=true"}
+		"-XX:+ExplicitGCInvokesConcurrent", "-XX:MaxInlineLevel=15", "-Djava.awt.headless=true",
+		"-XX:-UseDynamicNumberOfCompilerThreads"}
 }
 
 // kafkaLogging sends warnings to the standard output.
@@ -81,20 +82,47 @@ func kafkaQuorum(at seat) (properties, format []string) {
 	}, []string{"--initial-controllers", strings.Join(voters, ",")}
 }
 
-// kafkaDetour returns the properties that lead replication and the quorum over a detour. Replication gets the unused admin port.
-func kafkaDetour(at seat) []string {
-	if at.detour == nil {
+// kafkaPeerListener returns the properties that give replication a listener of its own, on the unused admin port. That and the quorum's
+// listener have the seat's security protocol, and take its detour.
+func kafkaPeerListener(at seat, dir string) []string {
+	if at.peerProtocol == "" && at.detour == nil {
 		return nil
 	}
+	way := cmp.Or(at.detour, &Detour{Listen: "127.0.0.1", Dial: "127.0.0.1"})
+	protocol := cmp.Or(at.peerProtocol, Plaintext)
 	listeners := func(ip string) string {
 		return "PLAINTEXT://" + loopback(at.port) + ",CONTROLLER://" + address(ip, at.peerPort) + ",PEER://" + address(ip, at.adminPort)
 	}
-	return []string{
-		"listeners=" + listeners(at.detour.Listen),
-		"advertised.listeners=" + listeners(at.detour.Dial),
+	properties := []string{
+		"listeners=" + listeners(way.Listen),
+		"advertised.listeners=" + listeners(way.Dial),
 		"inter.broker.listener.name=PEER",
-		"listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,PEER:PLAINTEXT",
+		"listener.security.protocol.map=CONTROLLER:" + protocol + ",PLAINTEXT:PLAINTEXT,PEER:" + protocol,
 	}
+	if protocol != SSL {
+		return properties
+	}
+
+	keystore := filepath.Join(filepath.Dir(dir), keystoreFile) // All nodes of the cluster share it.
+	return append(properties,
+		"ssl.keystore.type=PEM",
+		"ssl.keystore.location="+keystore,
+		"ssl.truststore.type=PEM",
+		"ssl.truststore.location="+keystore,
+		"ssl.client.auth=required",
+		"ssl.cipher.suites=TLS_AES_128_GCM_SHA256", // Go prefers this one, and Java the costlier AES-256.
+	)
+}
+
+// TunedKafka is Kafka as it is run for a measurement: on the newest Java with long-term support that is installed, unless JAVA_HOME names
+// one, and with socket buffers that the kernel sizes. The settings override the latter.
+func TunedKafka(ctx context.Context, home string, settings []string, say func(string)) (*Spec, error) {
+	java, err := newestJava(ctx, javaHomes())
+	if err != nil {
+		return nil, err
+	}
+	buffers := []string{"socket.send.buffer.bytes=-1", "socket.receive.buffer.bytes=-1", "replica.socket.receive.buffer.bytes=-1"}
+	return kafkaOn(ctx, java, home, append(buffers, settings...), say)
 }
 
 // Kafka returns the spec of an Apache Kafka whose jars are in home, home/libs or home/lib. If home is empty, it uses the jars
@@ -105,6 +133,10 @@ func Kafka(ctx context.Context, home string, settings []string, say func(string)
 	if err != nil {
 		return nil, err
 	}
+	return kafkaOn(ctx, java, home, settings, say)
+}
+
+func kafkaOn(ctx context.Context, java java, home string, settings []string, say func(string)) (_ *Spec, err error) {
 	jars := ""
 	if home != "" {
 		jars, err = jarsOf(home)
@@ -116,15 +148,16 @@ func Kafka(ctx context.Context, home string, settings []string, say func(string)
 	}
 	jvm := strings.Join(kafkaJVM(), " ")
 	s := &Spec{
-		Name: "kafka", Program: ProgramKafka, lacks: []wire.Protocol{wire.MQTT}, Version: kafkaVersionOf(jars),
-		Configuration: "# JVM: " + java.version + "\n# " + jvm + "\n" + kafkaProperties("DIR", "PORT", "PORT", settings),
+		Name: "kafka", Program: ProgramKafka, lacks: []wire.Protocol{wire.MQTT}, Version: kafkaVersionOf(jars), Java: java.release,
+		Configuration: "# JVM: " + java.banner + "\n# " + jvm + "\n" + kafkaProperties("DIR", "PORT", "PORT", settings),
 		Command:       java.path + " " + jvm + " -cp '" + filepath.Join(jars, "*") + "' kafka.Kafka DIR/server.properties",
 	}
 	s.prepare = func(ctx context.Context, dir string, at seat) ([]string, error) {
 		properties, logging := filepath.Join(dir, "server.properties"), filepath.Join(dir, "log4j2.properties")
 		overrides, quorum := kafkaQuorum(at)
 		tls := at.tlsSettings(dir, ",CONTROLLER://"+loopback(at.peerPort))
-		text := kafkaProperties(dir, strconv.Itoa(at.port), strconv.Itoa(at.peerPort), slices.Concat(overrides, tls, kafkaDetour(at), settings))
+		overrides = slices.Concat(overrides, tls, kafkaPeerListener(at, dir), settings)
+		text := kafkaProperties(dir, strconv.Itoa(at.port), strconv.Itoa(at.peerPort), overrides)
 		if err := os.WriteFile(properties, []byte(text), 0o644); err != nil {
 			return nil, err
 		}
@@ -155,41 +188,11 @@ func endOf(out []byte) string {
 	return strings.TrimSpace(string(out[max(0, len(out)-logEndMax):]))
 }
 
-// java is a JVM that is recent enough for Kafka.
-type java struct{ path, version string }
-
 // These are the alternatives that errors suggest if Kafka cannot be run.
 const (
 	useRunning = "compare with a running broker: --against HOST:PORT --against-pid PID"
 	waysOut    = "name an installed Kafka with --against-home DIR, or " + useRunning
 )
-
-var javaVersion = regexp.MustCompile(`version "(\d+)[^"]*"`)
-
-func findJava(ctx context.Context) (java, error) {
-	path := "java"
-	if home := os.Getenv("JAVA_HOME"); home != "" {
-		path = filepath.Join(home, "bin", "java")
-	}
-	found, err := exec.LookPath(path)
-	if err != nil {
-		return java{}, fmt.Errorf("running Apache Kafka needs Java %d or newer, and there is no %s: "+
-			"install it (on Debian: apt install default-jre-headless), or %s", javaMin, path, useRunning)
-	}
-	out, err := exec.CommandContext(ctx, found, "-version").CombinedOutput()
-	if err != nil {
-		return java{}, fmt.Errorf("%s -version: %w\n%s", found, err, endOf(out))
-	}
-	match := javaVersion.FindSubmatch(out)
-	if match == nil {
-		return java{}, fmt.Errorf("%s -version printed no version:\n%s", found, endOf(out))
-	}
-	if major, _ := strconv.Atoi(string(match[1])); major < javaMin {
-		return java{}, fmt.Errorf("running Apache Kafka needs Java %d or newer; %s is %s: set JAVA_HOME, or %s",
-			javaMin, found, match[0], useRunning)
-	}
-	return java{found, strings.ReplaceAll(strings.TrimSpace(string(out)), "\n", "; ")}, nil
-}
 
 // jarsOf finds the directory with the jars of an installed Kafka.
 func jarsOf(home string) (string, error) {

@@ -121,6 +121,21 @@ func MirrorMaker(ctx context.Context, say func(string)) (*JavaTools, error) {
 	return &JavaTools{Java: java.path, ClassPath: filepath.Join(jars, "*"), Version: b.version}, nil
 }
 
+// KafkaTools returns the command-line tools of KafkaVersion, on the Java of TunedKafka. They are downloaded like the broker's jars.
+func KafkaTools(ctx context.Context, say func(string)) (*JavaTools, error) {
+	const artifact = "kafka-tools"
+	b := brought{"apache-kafka-tools-" + KafkaVersion, artifact, artifact + "-" + KafkaVersion + ".jar", KafkaVersion}
+	java, err := newestJava(ctx, javaHomes())
+	if err != nil {
+		return nil, err
+	}
+	jars, err := b.fetch(ctx, say)
+	if err != nil {
+		return nil, err
+	}
+	return &JavaTools{Java: java.path, ClassPath: filepath.Join(jars, "*"), Version: b.version + " on Java " + java.release}, nil
+}
+
 // ParseSettings checks that each setting is KEY=VALUE. It rejects directories and listeners, which each start chooses afresh,
 // so that a broker never runs on an existing directory.
 func ParseSettings(settings []string) error {

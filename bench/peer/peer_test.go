@@ -95,6 +95,43 @@ func TestKafkaIsFormattedFirst(t *testing.T) {
 	}
 }
 
+func TestTunedKafkaReplicatesOverTLS(t *testing.T) {
+	home, dir := t.TempDir(), t.TempDir()
+	t.Setenv("JAVA_HOME", javaHome(t, "25.0.3"))
+	if err := os.WriteFile(filepath.Join(home, "kafka_2.13-4.4.0.jar"), nil, 0o644); err != nil {
+		t.Fatal(err)
+	}
+	s, err := TunedKafka(t.Context(), home, []string{"socket.send.buffer.bytes=7"}, func(string) {})
+	if err != nil || s.Java != "25.0.3" {
+		t.Fatalf("%+v, %v", s, err)
+	}
+	s.PeerProtocol = SSL
+	if _, err := s.Cluster(t.Context(), dir, 3); err != nil {
+		t.Fatal(err)
+	}
+
+	text, _ := os.ReadFile(filepath.Join(dir, "2", "server.properties"))
+	effective := map[string]string{}
+	for line := range strings.Lines(string(text)) {
+		key, value, _ := strings.Cut(strings.TrimSpace(line), "=")
+		effective[key] = value
+	}
+	for key, want := range map[string]string{
+		"socket.send.buffer.bytes":            "7",
+		"socket.receive.buffer.bytes":         "-1",
+		"replica.socket.receive.buffer.bytes": "-1",
+		"inter.broker.listener.name":          "PEER",
+		"listener.security.protocol.map":      "CONTROLLER:SSL,PLAINTEXT:PLAINTEXT,PEER:SSL",
+	} {
+		if effective[key] != want {
+			t.Errorf("%s is %q, want %q", key, effective[key], want)
+		}
+	}
+	if _, err := os.Stat(effective["ssl.keystore.location"]); err != nil {
+		t.Error(err)
+	}
+}
+
 func TestStartFails(t *testing.T) {
 	s := Millrace("m", "/no/such/binary", "", nil)
 	if _, err := s.Start(t.Context(), t.TempDir(), nil); !errors.Is(err, os.ErrNotExist) {

@@ -23,11 +23,18 @@ const (
 	ProgramMosquitto
 )
 
+// These are the values of Spec.PeerProtocol.
+const (
+	Plaintext = "PLAINTEXT"
+	SSL       = "SSL"
+)
+
 // Spec is a broker that can be started as often as needed.
 type Spec struct {
 	Name    string // for tables: "millrace", "kafka"
 	Program Program
 	Version string
+	Java    string // The release of the JVM that runs it, if any.
 	// Configuration lists the settings that the broker was given. All others have their defaults.
 	Configuration string
 	// Command is the command line, with DIR and PORT as placeholders.
@@ -39,6 +46,9 @@ type Spec struct {
 	PeerPIDs []int
 	// Detour, if set, is the way by which the nodes of a cluster reach each other. Clients do not take it.
 	Detour *Detour
+
+	// PeerProtocol, if set, gives the nodes of a Cluster of Kafka a listener for each other: Plaintext or SSL.
+	PeerProtocol string `json:"-"`
 
 	// These shape a Cluster of millrace.
 	Racks     string `json:"-"` // a letter for each node, or empty

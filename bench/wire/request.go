@@ -85,18 +85,25 @@ type FetchLimits struct {
 
 // AppendFetch appends a fetch request outside of any session.
 func AppendFetch(dst []byte, correlation int32, topic string, from []Position, l FetchLimits) []byte {
+	const noSession = -1 // As an epoch, it tells the broker not to create one.
+	return appendFetch(dst, correlation, topic, from, l, 0, noSession)
+}
+
+func appendFetch(dst []byte, correlation int32, topic string, from []Position, l FetchLimits, session, epoch int32) []byte {
 	start := len(dst)
 	f := appendHeader(dst, keyFetch, versionFetch)
 	f = binary.BigEndian.AppendUint32(f, 0xffffffff) // replica ID: a consumer
 	f = binary.BigEndian.AppendUint32(f, uint32(l.WaitMs))
 	f = binary.BigEndian.AppendUint32(f, uint32(l.MinBytes))
 	f = binary.BigEndian.AppendUint32(f, uint32(l.MaxBytes))
-	f = append(f, 0)                                 // read uncommitted
-	f = binary.BigEndian.AppendUint32(f, 0)          // session ID
-	f = binary.BigEndian.AppendUint32(f, 0xffffffff) // session epoch: do not create a session
-	f = binary.BigEndian.AppendUint32(f, 1)
-	f = appendString(f, topic)
-	f = binary.BigEndian.AppendUint32(f, uint32(len(from)))
+	f = append(f, 0) // read uncommitted
+	f = binary.BigEndian.AppendUint32(f, uint32(session))
+	f = binary.BigEndian.AppendUint32(f, uint32(epoch))
+	f = binary.BigEndian.AppendUint32(f, uint32(min(len(from), 1))) // topics
+	if len(from) > 0 {
+		f = appendString(f, topic)
+		f = binary.BigEndian.AppendUint32(f, uint32(len(from)))
+	}
 	for _, p := range from {
 		f = binary.BigEndian.AppendUint32(f, uint32(p.Partition))
 		f = binary.BigEndian.AppendUint32(f, 0xffffffff) // leader epoch not known

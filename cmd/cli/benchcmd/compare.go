@@ -96,7 +96,7 @@ command with --resume.`,
 		"pinned (the broker on the first CPU, the load on the others), unpinned, or both; the default is pinned where possible")
 	flags.StringVar(&f.bytes, "bytes", "", "payload of P1, 4GB if not given; the bytes and times of all workloads shrink in proportion")
 	flags.DurationVar(&f.warm, "warm", time.Minute,
-		"how long to warm up the other broker after each start; Kafka goes on until its CPU cost is steady")
+		"how long to warm up the other broker after each start; Kafka goes on until its JIT compilers are quiet, for up to four times as long again")
 	flags.StringVarP(&f.out, "out", "o", "", "output directory; bench-results/TIME if not given")
 	flags.StringVar(&f.dir, "dir", "", "parent directory of the data directories; the output directory if not given")
 	flags.BoolVar(&f.resume, "resume", false, "continue the comparison in --out, if there is one")
@@ -334,7 +334,7 @@ func sides(ctx context.Context, a *base.App, cmd *cobra.Command, f *compareFlags
 	case running && len(f.others) > 0:
 		return base.Usagef("--against-set %s: the broker at %s is already running", f.others[0], f.against)
 	case f.against == "kafka":
-		o.B, err = peer.Kafka(ctx, f.home, f.others, a.Say)
+		o.B, err = peer.TunedKafka(ctx, f.home, f.others, a.Say)
 	case f.against == "mosquitto":
 		o.B, err = peer.Mosquitto(ctx, f.others)
 	case f.against == "millrace":

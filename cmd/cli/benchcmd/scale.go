@@ -104,7 +104,7 @@ func scaleBrokers(ctx context.Context, a *base.App, cmd *cobra.Command, f *compa
 	case f.against == "none":
 		return nil
 	case f.against == "kafka":
-		other, err = peer.Kafka(ctx, f.home, f.others, a.Say)
+		other, err = peer.TunedKafka(ctx, f.home, f.others, a.Say)
 		if asked := cmd.Flags().Changed("against") || f.home != "" || len(f.others) > 0; err != nil && !asked && ctx.Err() == nil {
 			o.Notes = []string{"Apache Kafka cannot run on this host and was left out; --against kafka says what is missing"}
 			a.Say(o.Notes[0])

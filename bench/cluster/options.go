@@ -1,0 +1,181 @@
+package main
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"millrace/bench"
+	"millrace/bench/peer"
+)
+
+const (
+	// A request that writes to each partition of a leader has to stay below the brokers' limit.
+	widthMax     = 10_000
+	producersMax = 64
+)
+
+type options struct {
+	binary, otherBinary, kafkaHome, secret string
+	parts                                  []int
+	rows, systems, dirs                    []string
+	settings, kafkaSettings                []string
+	rounds, repeats, megabytes, partitions int
+	long, warmMax                          time.Duration
+
+	// These apply to the rows of contestRows.
+	widths, producers []int
+	profiles, goFile  string
+	sync              bool
+	linkTime, limit   time.Duration
+	began             time.Time
+}
+
+func parse(args []string) (*options, error) {
+	o := &options{
+		systems:   []string{single, millrace, defaults, plain, compressed, kafka, kafkaTLS},
+		dirs:      []string{"/var/tmp", "/dev/shm"},
+		widths:    []int{100, 1000},
+		producers: []int{1, 8},
+		began:     time.Now(),
+	}
+	for _, r := range rows() {
+		o.rows = append(o.rows, r.name)
+	}
+	for _, r := range contestRows() {
+		o.rows = append(o.rows, r.name)
+	}
+	known := o.rows
+	if os.Geteuid() != 0 {
+		o.rows = slices.DeleteFunc(slices.Clone(known), func(name string) bool { return row{name: name}.rig().confined })
+	}
+	o.rows = slices.DeleteFunc(slices.Clone(o.rows), needsDelayLine)
+
+	flags := o.flags(known)
+	if err := flags.Parse(args); err != nil {
+		return nil, err
+	}
+	if flags.NArg() > 0 {
+		return nil, fmt.Errorf("unexpected argument %q; -help lists the flags", flags.Arg(0))
+	}
+	if o.otherBinary != "" {
+		o.systems = append(o.systems, other)
+	}
+	return o, o.settle()
+}
+
+func (o *options) flags(knownRows []string) *flag.FlagSet {
+	flags := flag.NewFlagSet("bench-cluster", flag.ContinueOnError)
+	list := func(into *[]string, name, usage string, known []string) {
+		flags.Func(name, usage+" (default "+strings.Join(*into, ",")+")", func(text string) error {
+			*into = strings.Split(text, ",")
+			for i, word := range *into {
+				if known != nil && !slices.Contains(known, word) {
+					return fmt.Errorf("%q is not one of %s", word, strings.Join(known, ", "))
+				}
+				if slices.Contains((*into)[:i], word) {
+					return fmt.Errorf("%q is named twice", word)
+				}
+			}
+			return nil
+		})
+	}
+	numbers := func(into *[]int, name, usage string, low, high int) {
+		preset := strings.ReplaceAll(strings.Trim(fmt.Sprint(*into), "[]"), " ", ",")
+		flags.Func(name, usage+" (default "+preset+")", func(text string) error {
+			*into = nil
+			for word := range strings.SplitSeq(text, ",") {
+				n, err := strconv.Atoi(word)
+				if err != nil || n < low || n > high {
+					return fmt.Errorf("%q is not a number between %d and %d", word, low, high)
+				}
+				*into = append(*into, n)
+			}
+			return nil
+		})
+	}
+	settings := func(into *[]string, name, usage string) {
+		flags.Func(name, "`KEY=VALUE` for "+usage+"; may be repeated", func(text string) error {
+			*into = append(*into, text)
+			return peer.ParseSettings(*into)
+		})
+	}
+
+	list(&o.rows, "rows", "what to measure; self-healing, the cold and the saturated rows need root, as do the further rows distant and near",
+		knownRows)
+	list(&o.systems, "systems", "one millrace node; three, also with default storage, with plain and with compressed replication; "+
+		"three of Apache Kafka, also with TLS between them", o.systems)
+	list(&o.dirs, "dirs", "directories below which data is written and removed; "+onVolumes+" models a cloud volume", nil)
+	settings(&o.settings, "set", "the millrace nodes")
+	settings(&o.kafkaSettings, "against-set", "the nodes of Apache Kafka")
+	flags.StringVar(&o.binary, "binary", "bin/millrace", "the broker")
+	flags.StringVar(&o.otherBinary, "other", "", "another build of millrace, which adds a column")
+	flags.StringVar(&o.kafkaHome, "against-home", "", "an installed Apache Kafka; by default Maven fetches "+peer.KafkaVersion)
+	flags.DurationVar(&o.warmMax, "warm-max", 5*time.Minute, "how long a row may warm up Kafka if its JIT compilers do not become quiet")
+
+	flags.IntVar(&o.rounds, "rounds", 1, "repetitions; the table shows median and range")
+	flags.IntVar(&o.repeats, "repeats", 1,
+		"repetitions of production, throughput, kafka-tools and links on the same nodes, which saves warming Kafka again")
+	flags.DurationVar(&o.limit, "limit", 0,
+		"throughput, kafka-tools and links begin no further repeat that would end this long after the start or -await (default no limit)")
+	flags.StringVar(&o.goFile, "await", "", "after their warm-up, throughput, kafka-tools and links wait until this `FILE` exists")
+	flags.IntVar(&o.megabytes, "mb", 1000,
+		"megabytes produced for the rows cpu, throughput, kafka-tools, catchup, self-healing, distant and near")
+
+	flags.Func("part", "the `NUMBER` of a part of the row production, 1 to 4; may be repeated (default all)", func(text string) error {
+		n, err := strconv.Atoi(text)
+		if o.parts = append(o.parts, n); err != nil || n < 1 || n > len(bench.Find("R1").Parts(1)) {
+			return errors.New("there is no such part")
+		}
+		return nil
+	})
+	flags.IntVar(&o.partitions, "partitions", 9000, "partitions for the row of that name")
+	flags.DurationVar(&o.long, "long", 130*time.Second, "how long the rows checkpoints, fsync and saturated measure")
+	flags.DurationVar(&o.linkTime, "links-time", 15*time.Second, "how long the row links measures each load")
+	numbers(&o.widths, "throughput-partitions", "the `NUMBERS` of partitions in the row throughput", 3, widthMax)
+	numbers(&o.producers, "producers", "the `NUMBERS` of producers in the row throughput", 1, producersMax)
+	flags.StringVar(&o.profiles, "profile", "", "a `DIRECTORY` for CPU profiles of the millrace nodes, from further runs of throughput")
+	flags.BoolVar(&o.sync, "sync", true, "write back the files after each run of throughput and kafka-tools, so that the host's CPU includes it")
+	return flags
+}
+
+// settle checks the flags together, and drops the systems that are in none of the rows.
+func (o *options) settle() error {
+	switch {
+	case min(o.rounds, o.repeats, o.megabytes, o.partitions) < 1 || max(o.megabytes, o.partitions) > 1e6:
+		return errors.New("-rounds, -repeats, -mb and -partitions must be between 1 and 1000000")
+	case o.long < retentionTime || o.long > rowTimeout/2:
+		return fmt.Errorf("-long must be between %v and %v", retentionTime, rowTimeout/2)
+	case o.linkTime < time.Second || o.linkTime > rowTimeout/2:
+		return fmt.Errorf("-links-time must be between 1s and %v", rowTimeout/2)
+	case o.warmMax < 0 || o.limit < 0:
+		return errors.New("-warm-max and -limit must not be negative")
+	case o.profiles != "" && !slices.Contains(o.rows, "throughput"):
+		return errors.New("-profile needs the row throughput")
+	case !slices.ContainsFunc(o.systems, o.measures):
+		return fmt.Errorf("none of the rows %v applies to the systems %v", o.rows, o.systems)
+	}
+	o.systems = slices.DeleteFunc(slices.Clone(o.systems), func(system string) bool { return !o.measures(system) })
+	return nil
+}
+
+// measures reports whether a selected row applies to a system.
+func (o *options) measures(system string) bool {
+	contests := func(r contestRow) bool { return slices.Contains(o.rows, r.name) && slices.Contains(r.systems, system) }
+	return o.rowsOf(system, o.dirs[0]) != nil || slices.ContainsFunc(contestRows(), contests)
+}
+
+func (o *options) rowsOf(system, dir string) (selected []row) {
+	for _, r := range rows() {
+		repeats := dir != o.dirs[0] && (r.rig().confined || system == kafka && (r.name == "kill" || r.name == "freeze"))
+		if slices.Contains(o.rows, r.name) && slices.Contains(r.systems, system) && !repeats {
+			selected = append(selected, r)
+		}
+	}
+	return selected
+}
