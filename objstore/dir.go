@@ -1,6 +1,7 @@
 package objstore
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,10 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"golang.org/x/sys/unix"
+
+	"millrace/perf"
 )
 
 const (
@@ -27,35 +32,33 @@ const (
 // missing mount.
 type Dir string
 
-// Put implements Store.
-func (d Dir) Put(ctx context.Context, name string, body io.ReaderAt, size int64) error {
-	return d.do(ctx, OpPut, name, func(file string) error {
-		staged, err := d.stage(body, size)
+// Put implements Store. Its proof is a comparison with what the device holds.
+func (d Dir) Put(ctx context.Context, name string, body io.ReaderAt, size int64) (o Object, err error) {
+	err = d.do(ctx, OpPut, name, func(string) error {
+		d.removeAbandoned()
+		// The file is staged in the top directory. A subdirectory would be owned by whoever created it first, which could be root
+		// running `millrace doctor`.
+		staged, err := os.CreateTemp(string(d), incoming)
 		if err != nil {
 			return err
 		}
-		defer os.Remove(staged)
-		for attempt := 0; ; attempt++ {
-			err = os.MkdirAll(filepath.Dir(file), 0o750)
-			if err == nil {
-				err = os.Rename(staged, file)
-			}
-			// Retry if a concurrent Delete removed the directory, which it does when it leaves one empty.
-			if raced := errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrExist); !raced || attempt == 100 {
-				break
-			}
+		defer os.Remove(staged.Name())
+
+		if err := errors.Join(writeVerified(staged, body, size), staged.Close()); err != nil {
+			return err
 		}
-		for dir := name; err == nil && dir != "."; {
-			dir = path.Dir(dir)
-			err = d.unlessGone(syncDir(d.file(dir))) // the object may be deleted already
+		info, err := os.Stat(staged.Name())
+		if err != nil {
+			return err
 		}
-		return err
+		o = Object{Name: name, Size: info.Size(), Modified: info.ModTime()}
+		return d.publish(staged.Name(), name)
 	})
+	return o, err
 }
 
-// stage writes body to an fsynced temporary file in the top directory. A subdirectory would be owned by whoever created it
-// first, which could be root running `millrace doctor`.
-func (d Dir) stage(body io.ReaderAt, size int64) (string, error) {
+// removeAbandoned removes the staged files that crashes have left.
+func (d Dir) removeAbandoned() {
 	entries, _ := os.ReadDir(string(d))
 	for _, e := range entries {
 		if !strings.HasPrefix(e.Name(), incoming) {
@@ -65,18 +68,62 @@ func (d Dir) stage(body io.ReaderAt, size int64) (string, error) {
 			_ = os.Remove(d.file(e.Name())) // the next Put tries again
 		}
 	}
-	f, err := os.CreateTemp(string(d), incoming)
-	if err != nil {
-		return "", err
+}
+
+// publish durably renames a staged file to an object's name.
+func (d Dir) publish(staged, name string) (err error) {
+	for attempt := 0; ; attempt++ {
+		err = os.MkdirAll(filepath.Dir(d.file(name)), 0o750)
+		if err == nil {
+			err = os.Rename(staged, d.file(name))
+		}
+		// Retry if a concurrent Delete removed the directory, which it does when it leaves one empty.
+		if raced := errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrExist); !raced || attempt == 100 {
+			break
+		}
 	}
-	_, err = io.CopyN(f, io.NewSectionReader(body, 0, size), size)
-	if err == nil {
-		err = f.Sync()
+
+	for dir := name; err == nil && dir != "."; {
+		dir = path.Dir(dir)
+		err = d.unlessGone(syncDir(d.file(dir))) // the object may be deleted already
 	}
-	if err = errors.Join(err, f.Close()); err != nil {
-		_ = os.Remove(f.Name())
+	return err
+}
+
+// writeVerified writes body to an empty file, fsyncs it, and compares the device's copy with body.
+func writeVerified(f *os.File, body io.ReaderAt, size int64) error {
+	if _, err := io.CopyN(f, io.NewSectionReader(body, 0, size), size); err != nil {
+		return err
 	}
-	return f.Name(), err
+	if err := f.Sync(); err != nil {
+		return err
+	}
+
+	// The pages are clean now, so they can be dropped. Unlike O_DIRECT, that works on every file system and keeps the read-ahead, which
+	// a network file system needs.
+	_ = unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED) // It fails only where there is no page cache.
+	return compare(f, body, size)
+}
+
+// compare returns an error unless a file has exactly the first size bytes of body.
+func compare(file, body io.ReaderAt, size int64) error {
+	const blockBytes = 256 << 10
+	want, got := make([]byte, min(size, blockBytes)), make([]byte, min(size, blockBytes))
+	for at := int64(0); at < size; at += blockBytes {
+		n := min(size-at, blockBytes)
+		if read, err := body.ReadAt(want[:n], at); int64(read) < n {
+			return err
+		}
+		read, err := file.ReadAt(got[:n], at)
+		if err != nil && err != io.EOF {
+			return err
+		}
+		if !bytes.Equal(got[:read], want[:n]) {
+			return fmt.Errorf("the bytes %d to %d were read back differently than they were written; check the device", at, at+n-1)
+		}
+		perf.GiveWay()
+	}
+	return nil
 }
 
 func syncDir(dir string) error {
@@ -197,11 +244,14 @@ func (d Dir) do(ctx context.Context, op Op, name string, request func(file strin
 	case err == nil:
 		return nil
 	case errors.Is(err, fs.ErrPermission):
-		err = fmt.Errorf("%w: %v", ErrDenied, err)
+		err = MaybeEmptied(fmt.Errorf("%w: %v", ErrDenied, err))
 	case errors.Is(err, fs.ErrNotExist) && !d.exists():
-		err = fmt.Errorf("%w: the directory %s does not exist; create or mount it", ErrUnavailable, d)
+		err = MaybeEmptied(fmt.Errorf("%w: the directory %s does not exist; create or mount it", ErrUnavailable, d))
 	case errors.Is(err, fs.ErrNotExist) && op == OpGet:
 		err = ErrMissing
+	case errors.Is(err, unix.ESTALE) || errors.Is(err, unix.ENOTDIR) || errors.Is(err, unix.EIO):
+		// The export or the directory was replaced, or the device has failed.
+		err = MaybeEmptied(fmt.Errorf("%w: %v", ErrUnavailable, err))
 	default:
 		err = fmt.Errorf("%w: %v", ErrUnavailable, err)
 	}

@@ -18,6 +18,17 @@ var (
 	ErrFenced = errors.New("this node does not write to the store")
 )
 
+// ErrMaybeEmptied marks an ErrUnavailable or ErrDenied that a store which has lost its contents could also answer, such as an unknown
+// bucket or key. A failure without this mark says nothing about the objects.
+var ErrMaybeEmptied = errors.New("the store may have lost its objects")
+
+// MaybeEmptied adds ErrMaybeEmptied to an error, and keeps its text.
+func MaybeEmptied(err error) error { return maybeEmptied{err} }
+
+type maybeEmptied struct{ error }
+
+func (e maybeEmptied) Unwrap() []error { return []error{e.error, ErrMaybeEmptied} }
+
 // Op is a kind of request.
 type Op string
 

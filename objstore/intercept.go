@@ -25,8 +25,12 @@ type intercepted struct {
 	around Interceptor
 }
 
-func (s intercepted) Put(ctx context.Context, name string, body io.ReaderAt, size int64) error {
-	return s.around(ctx, Request{Op: OpPut, Name: name, Bytes: size}, func() error { return s.store.Put(ctx, name, body, size) })
+func (s intercepted) Put(ctx context.Context, name string, body io.ReaderAt, size int64) (o Object, err error) {
+	err = s.around(ctx, Request{Op: OpPut, Name: name, Bytes: size}, func() (err error) {
+		o, err = s.store.Put(ctx, name, body, size)
+		return err
+	})
+	return o, err
 }
 
 func (s intercepted) GetRange(ctx context.Context, name string, position int64, dst []byte) (n int, err error) {

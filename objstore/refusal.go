@@ -75,13 +75,33 @@ func (s *S3) classify(op Op, err error) error {
 		if r.Code != "" {
 			answer += fmt.Sprintf(" %.60q", r.Code)
 		}
-		return fmt.Errorf("%w: %s (%s answered %s)", class, why, s.options.Endpoint, answer)
+		err = fmt.Errorf("%w: %s (%s answered %s)", class, why, s.options.Endpoint, answer)
+		if class != ErrThrottled && r.fitsEmptiedStore() { //rule: an emptied store is no outage; off: false
+			return MaybeEmptied(err)
+		}
+		return err
 	}
 	if certificate, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
 		return fmt.Errorf("%w: the certificate of %s is not accepted (%v); for a private authority, set millrace.tier.ca",
 			ErrDenied, s.options.Endpoint, certificate.Err)
 	}
 	return fmt.Errorf("%w: %s: %v", ErrUnavailable, s.options.Endpoint, err)
+}
+
+// fitsEmptiedStore reports whether a store that has lost its buckets and keys could answer so. Servers word that in many ways, and a
+// proxy may replace the body, so every redirect and client error counts unless it is known to concern only the request.
+func (r *refusal) fitsEmptiedStore() bool {
+	switch r.Code {
+	case "NoSuchBucket":
+		return true
+	case "RequestTimeTooSkewed", "RequestTimeout", "ExpiredToken", "TokenRefreshRequired":
+		return false
+	}
+	switch r.status {
+	case http.StatusNotModified, http.StatusProxyAuthRequired, http.StatusRequestTimeout:
+		return false
+	}
+	return r.status >= 300 && r.status < 500
 }
 
 // Several stores answer AccessDenied in these cases, so only the message identifies them.

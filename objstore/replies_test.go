@@ -273,6 +273,49 @@ func TestO57RefusalsAreNotBlamedOnTheKey(t *testing.T) {
 	wantAll(t, []error{s.Delete(t.Context(), "a")}, objstore.ErrDenied, "object is locked")
 }
 
+func TestO80AnswersOfAnEmptiedStoreAreNoOutage(t *testing.T) {
+	f := func(status int, code string, want bool) {
+		t.Run(fmt.Sprint(status, code), func(t *testing.T) {
+			t.Parallel()
+			body := maintenance
+			if code != "" {
+				body = s3Error(code, "")
+			}
+			for _, err := range requests(t.Context(), open(t, options(serve(t, reply(status, body))))) {
+				if err == nil || errors.Is(err, objstore.ErrMaybeEmptied) != want {
+					t.Errorf("%v: want ErrMaybeEmptied to be %t", err, want)
+				}
+			}
+		})
+	}
+	f(404, "NoSuchBucket", true)
+	f(403, "InvalidAccessKeyId", true)
+	f(403, "InvalidTokenId", true)
+	f(403, "SignatureDoesNotMatch", true)
+	f(403, "AccessDenied", true)
+	f(301, "PermanentRedirect", true)
+	f(404, "", true)
+
+	f(200, "", false)
+	f(407, "", false)
+	f(429, "", false)
+	f(502, "", false)
+	f(500, "InternalError", false)
+	f(503, "SlowDown", false)
+	f(400, "KMS.ThrottlingException", false)
+	f(403, "RequestTimeTooSkewed", false)
+	f(400, "ExpiredToken", false)
+}
+
+func TestPutReturnsAnETagThatIsNoMD5(t *testing.T) {
+	s := open(t, options(serve(t, reply(200, "", `ETag: "Opaque"`, "X-Amz-Checksum-Crc64nvme: rosUhgp5mIg="))))
+	put, err := s.Put(t.Context(), "a", strings.NewReader("123456789"), 9)
+	must(t, err)
+	if listed := (objstore.Object{Size: 9, ETag: `W/"opaque"`}); put.Version() != listed.Version() {
+		t.Errorf("the version is %q, want %q", put.Version(), listed.Version())
+	}
+}
+
 // The mock is the client's proxy, so no name is looked up.
 func TestO56Addressing(t *testing.T) {
 	var asked atomic.Value

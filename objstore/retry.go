@@ -26,8 +26,12 @@ func Retrying(s Store) Store { return retrying{s} }
 
 type retrying struct{ store Store }
 
-func (s retrying) Put(ctx context.Context, name string, body io.ReaderAt, size int64) error {
-	return Retry(ctx, func() error { return s.store.Put(ctx, name, body, size) })
+func (s retrying) Put(ctx context.Context, name string, body io.ReaderAt, size int64) (o Object, err error) {
+	err = Retry(ctx, func() (err error) {
+		o, err = s.store.Put(ctx, name, body, size)
+		return err
+	})
+	return o, err
 }
 
 func (s retrying) GetRange(ctx context.Context, name string, position int64, dst []byte) (n int, err error) {

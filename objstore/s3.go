@@ -2,6 +2,7 @@ package objstore
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/md5"
 	"encoding/base64"
@@ -114,38 +115,41 @@ func NewS3(o S3Options) (*S3, error) {
 func (s *S3) Close() { s.transport.connections.CloseIdleConnections() }
 
 // Put implements Store. The store checks Content-MD5, so the payload need not be signed.
-func (s *S3) Put(ctx context.Context, name string, body io.ReaderAt, size int64) error {
-	return s.explain(ctx, OpPut, name, s.put(ctx, name, body, size))
+func (s *S3) Put(ctx context.Context, name string, body io.ReaderAt, size int64) (Object, error) {
+	etag, err := s.put(ctx, name, body, size)
+	if err != nil {
+		return Object{}, s.explain(ctx, OpPut, name, err)
+	}
+	return Object{Name: name, Size: size, ETag: etag}, nil
 }
 
-func (s *S3) put(ctx context.Context, name string, body io.ReaderAt, size int64) error {
+func (s *S3) put(ctx context.Context, name string, body io.ReaderAt, size int64) (etag string, _ error) {
 	content := func() io.Reader { return io.NewSectionReader(body, 0, size) }
 	hash := md5.New()
 	if _, err := io.CopyN(perf.YieldingWriter{Writer: hash}, content(), size); err != nil {
-		return err
+		return "", err
 	}
 	sum := hash.Sum(nil)
+	plainETag := hex.EncodeToString(sum)
+
 	receipt, err := s.client.PutObject(ctx, s.options.Bucket, name, content(), size, base64.StdEncoding.EncodeToString(sum), "",
 		minio.PutObjectOptions{DisableContentSha256: true, ServerSideEncryption: s.encryption})
 	if err != nil {
-		return err
+		return "", err
 	}
 	s.versioned.Store(receipt.VersionID != "" && receipt.VersionID != "null")
-	if etagIs(receipt.ETag, sum) || //rule: an upload needs the store's receipt; off: true
+	if bareETag(receipt.ETag) == plainETag || //rule: an upload needs the store's receipt; off: true
 		checksumMatches(receipt, content()) {
-		return nil
+		return cmp.Or(receipt.ETag, plainETag), nil
 	}
+
 	// Read the object back. Under SSE-KMS the ETag is not an MD5, a proxy may have removed it, or the reply may not be from the
 	// store at all.
-	if err := s.readBack(ctx, name, size, sum); err != nil {
-		return fmt.Errorf("the reply has no ETag or checksum of the upload, and reading it back failed: %w", s.classify(OpGet, err))
+	etag, err = s.readBack(ctx, name, size, sum)
+	if err != nil {
+		return "", fmt.Errorf("the reply has no ETag or checksum of the upload, and reading it back failed: %w", s.classify(OpGet, err))
 	}
-	return nil
-}
-
-// etagIs reports whether etag is this MD5. It accepts a weak ETag, since a compressing proxy turns strong ones into weak ones.
-func etagIs(etag string, md5 []byte) bool {
-	return strings.EqualFold(strings.Trim(strings.TrimPrefix(etag, "W/"), `"`), hex.EncodeToString(md5))
+	return cmp.Or(etag, plainETag), nil
 }
 
 // checksumMatches compares the content with a checksum that the store computed on its own initiative, as Amazon S3 does.
@@ -166,23 +170,24 @@ func checksumMatches(receipt minio.UploadInfo, content io.Reader) bool {
 	return false
 }
 
-// readBack downloads an object and checks that it has the given size and MD5.
-func (s *S3) readBack(ctx context.Context, name string, size int64, sum []byte) error {
-	body, _, _, err := s.client.GetObject(ctx, s.options.Bucket, name, minio.GetObjectOptions{})
+// readBack downloads an object, checks that it has the given size and MD5, and returns its ETag.
+func (s *S3) readBack(ctx context.Context, name string, size int64, sum []byte) (etag string, _ error) {
+	body, info, _, err := s.client.GetObject(ctx, s.options.Bucket, name, minio.GetObjectOptions{})
 	if isNoSuchKey(err, name) {
-		return errors.New("the store does not have the object")
+		return "", errors.New("the store does not have the object")
 	} else if err != nil {
-		return err
+		return "", err
 	}
 	defer body.Close()
+
 	hash := md5.New()
 	if _, err := io.Copy(perf.YieldingWriter{Writer: hash}, io.LimitReader(body, size+1)); err != nil {
-		return err
+		return "", err
 	}
 	if !bytes.Equal(hash.Sum(nil), sum) {
-		return errors.New("the bytes read back differ from those that were sent")
+		return "", errors.New("the bytes read back differ from those that were sent")
 	}
-	return nil
+	return info.ETag, nil
 }
 
 // GetRange implements Store.

@@ -3,6 +3,7 @@ package objstore
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"io"
 	"iter"
 	"strings"
@@ -13,8 +14,9 @@ import (
 // one of this package's sentinels or the context's error, and holds no secret.
 type Store interface {
 	// Put stores the first size bytes of body, durably and atomically. It succeeds only with proof that the store has those
-	// bytes. After an error, the object may still exist.
-	Put(ctx context.Context, name string, body io.ReaderAt, size int64) error
+	// bytes, and returns the object as a listing will show it. A store with ETags leaves out the time. After an error, the object
+	// may still exist.
+	Put(ctx context.Context, name string, body io.ReaderAt, size int64) (Object, error)
 	// GetRange fills dst from the given position of the object or, if position is Tail, with the object's last bytes. It
 	// returns fewer than len(dst) bytes only if the object has no more.
 	GetRange(ctx context.Context, name string, position int64, dst []byte) (n int, err error)
@@ -36,9 +38,23 @@ type Object struct {
 	ETag     string    // empty if the store has none
 }
 
+// Version returns a text that changes when the object is replaced. It is the same in the result of Put and in a listing.
+func (o Object) Version() string {
+	if o.ETag == "" {
+		return fmt.Sprintf("%d bytes at %d", o.Size, o.Modified.UnixNano())
+	}
+	return fmt.Sprintf("%d bytes with %s", o.Size, bareETag(o.ETag))
+}
+
+// bareETag removes what proxies and servers vary in an ETag. A compressing proxy turns strong ones into weak ones.
+func bareETag(etag string) string {
+	return strings.ToLower(strings.Trim(strings.TrimPrefix(etag, "W/"), `"`))
+}
+
 // PutBytes stores data as an object.
 func PutBytes(ctx context.Context, s Store, name string, data []byte) error {
-	return s.Put(ctx, name, bytes.NewReader(data), int64(len(data)))
+	_, err := s.Put(ctx, name, bytes.NewReader(data), int64(len(data)))
+	return err
 }
 
 // Get reads a listed object.
@@ -104,8 +120,10 @@ type sub struct {
 	prefix string
 }
 
-func (s sub) Put(ctx context.Context, name string, body io.ReaderAt, size int64) error {
-	return s.store.Put(ctx, s.prefix+name, body, size)
+func (s sub) Put(ctx context.Context, name string, body io.ReaderAt, size int64) (Object, error) {
+	o, err := s.store.Put(ctx, s.prefix+name, body, size)
+	o.Name = strings.TrimPrefix(o.Name, s.prefix)
+	return o, err
 }
 
 func (s sub) GetRange(ctx context.Context, name string, position int64, dst []byte) (int, error) {

@@ -34,7 +34,8 @@ func must(t *testing.T, err error) {
 
 func TestRanges(t *testing.T) {
 	eachStore(t, func(t *testing.T, s objstore.Store) {
-		must(t, s.Put(t.Context(), "a/b", strings.NewReader("0123456789 and more"), 10))
+		_, err := s.Put(t.Context(), "a/b", strings.NewReader("0123456789 and more"), 10)
+		must(t, err)
 		f := func(position int64, length int, want string) {
 			t.Helper()
 			dst := make([]byte, length)
@@ -56,11 +57,30 @@ func TestRanges(t *testing.T) {
 		if _, err := s.GetRange(t.Context(), "a/b", 0, make([]byte, 1)); !errors.Is(err, objstore.ErrMissing) {
 			t.Errorf("a deleted object: %v", err)
 		}
-		if err := s.Put(t.Context(), "short", strings.NewReader("012"), 10); err == nil {
+		if _, err := s.Put(t.Context(), "short", strings.NewReader("012"), 10); err == nil {
 			t.Error("a body that is shorter than its size was stored")
 		}
 		if left, err := objstore.ListAll(t.Context(), s, ""); err != nil || len(left) > 0 {
 			t.Errorf("left: %v, %v", left, err)
+		}
+	})
+}
+
+func TestPutReturnsTheVersionThatIsListed(t *testing.T) {
+	eachStore(t, func(t *testing.T, s objstore.Store) {
+		var versions []string
+		for _, content := range []string{"first", "the second"} {
+			put, err := s.Put(t.Context(), "a/b", strings.NewReader(content), int64(len(content)))
+			must(t, err)
+			listed, err := objstore.ListAll(t.Context(), s, "a/")
+			must(t, err)
+			if len(listed) != 1 || put.Name != listed[0].Name || put.Version() != listed[0].Version() {
+				t.Errorf("put %+v, listed %+v", put, listed)
+			}
+			versions = append(versions, put.Version())
+		}
+		if versions[0] == versions[1] {
+			t.Errorf("the replaced object keeps the version %q", versions[0])
 		}
 	})
 }
@@ -148,8 +168,9 @@ func TestCanceledRequestsFail(t *testing.T) {
 }
 
 func TestMissingDirectoryIsNotAnEmptyStore(t *testing.T) {
-	wantAll(t, requests(t.Context(), objstore.Dir(filepath.Join(t.TempDir(), "unmounted"))),
-		objstore.ErrUnavailable, "unmounted does not exist")
+	errs := requests(t.Context(), objstore.Dir(filepath.Join(t.TempDir(), "unmounted")))
+	wantAll(t, errs, objstore.ErrUnavailable, "unmounted does not exist")
+	wantAll(t, errs, objstore.ErrMaybeEmptied, "")
 }
 
 func TestDirRemovesWhatACrashLeft(t *testing.T) {

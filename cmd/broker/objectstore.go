@@ -55,8 +55,8 @@ func requireMount(dir string) objstore.Interceptor {
 					return nil
 				}
 			}
-			return fmt.Errorf("%s file://%s: %w: the cluster's owner object is not there, nor a backup of its state; "+
-				"mount %s, or correct %s", r.Op, filepath.Join(dir, r.Name), objstore.ErrUnavailable, dir, config.TierURL)
+			return objstore.MaybeEmptied(fmt.Errorf("%s file://%s: %w: the cluster's owner object is not there, nor a backup of its state; "+
+				"mount %s, or correct %s", r.Op, filepath.Join(dir, r.Name), objstore.ErrUnavailable, dir, config.TierURL))
 		}
 		if err := mounted(); err != nil {
 			return err
@@ -138,7 +138,7 @@ func (b *Broker) openOwnStore(t config.Tier) (store objstore.Store, closeStore f
 	dir, cause := b.dirs.Subdirectory(TierDirName)
 	if cause != nil { // A new store elsewhere would hide this one once its disk is back.
 		refuse := func(context.Context, objstore.Request, func() error) error {
-			return fmt.Errorf("file://%s: %w: %v", dir, objstore.ErrUnavailable, cause)
+			return objstore.MaybeEmptied(fmt.Errorf("file://%s: %w: %v", dir, objstore.ErrUnavailable, cause))
 		}
 		return objstore.Intercept(objstore.Dir(dir), refuse), func() {}, nil
 	}

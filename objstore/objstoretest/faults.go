@@ -6,6 +6,7 @@ package objstoretest
 import (
 	"context"
 	"math/rand/v2"
+	"net/http"
 	"slices"
 	"time"
 
@@ -31,6 +32,11 @@ func (a *answer) Unwrap() error { return objstore.ErrUnavailable }
 
 // Down simulates an outage.
 func Down() objstore.Interceptor { return Fail(objstore.ErrUnavailable) }
+
+// NoBucket answers as a store does that has lost its bucket.
+func NoBucket() objstore.Interceptor {
+	return Answer(http.StatusNotFound, "<Error><Code>NoSuchBucket</Code></Error>")
+}
 
 // Delay delays each request by d.
 func Delay(d time.Duration) objstore.Interceptor {

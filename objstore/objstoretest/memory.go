@@ -21,19 +21,21 @@ type memory struct {
 }
 
 type storedObject struct {
-	data     []byte
-	modified time.Time
+	objstore.Object
+	data []byte
 }
 
-func (m *memory) Put(_ context.Context, name string, body io.ReaderAt, size int64) error {
+func (m *memory) Put(_ context.Context, name string, body io.ReaderAt, size int64) (objstore.Object, error) {
 	data := make([]byte, size)
 	if _, err := io.ReadFull(io.NewSectionReader(body, 0, size), data); err != nil {
-		return err
+		return objstore.Object{}, err
 	}
+	o := objstore.Object{Name: name, Size: size, Modified: time.Now(), ETag: etagOf(data)}
+
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.objects[name] = storedObject{data, time.Now()}
-	return nil
+	m.objects[name] = storedObject{o, data}
+	return o, nil
 }
 
 func (m *memory) read(name string) ([]byte, error) {
@@ -60,8 +62,7 @@ func (m *memory) List(_ context.Context, prefix, after string) iter.Seq2[objstor
 		objects := maps.Clone(m.objects)
 		m.mu.Unlock()
 		for _, name := range slices.Sorted(maps.Keys(objects)) {
-			o := objstore.Object{Name: name, Size: int64(len(objects[name].data)), Modified: objects[name].modified}
-			if strings.HasPrefix(name, prefix) && name > after && !yield(o, nil) {
+			if strings.HasPrefix(name, prefix) && name > after && !yield(objects[name].Object, nil) {
 				return
 			}
 		}

@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -24,16 +25,34 @@ const pageObjects = 100
 type server struct {
 	store objstore.Store
 	read  func(name string) ([]byte, error)
+	etags *sync.Map // by objstore.Object, for a store that has none
 }
 
 // newServer returns a server for an empty store.
 func newServer(t testing.TB) server {
 	if sys.Simulated {
 		m := &memory{objects: map[string]storedObject{}}
-		return server{m, m.read}
+		return server{store: m, read: m.read}
 	}
 	dir := t.TempDir()
-	return server{objstore.Dir(dir), func(name string) ([]byte, error) { return os.ReadFile(filepath.Join(dir, name)) }}
+	read := func(name string) ([]byte, error) { return os.ReadFile(filepath.Join(dir, name)) }
+	return server{store: objstore.Dir(dir), read: read, etags: new(sync.Map)}
+}
+
+func etagOf(data []byte) string { return fmt.Sprintf(`"%x"`, md5.Sum(data)) }
+
+// etag returns the ETag of a listed object.
+func (s server) etag(o objstore.Object) string {
+	if o.ETag != "" {
+		return o.ETag
+	}
+	etag, known := s.etags.Load(o)
+	if !known {
+		data, _ := s.read(o.Name) // An object that was deleted meanwhile may have any ETag.
+		etag = etagOf(data)
+		s.etags.Store(o, etag)
+	}
+	return etag.(string)
 }
 
 func (s server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -48,7 +67,7 @@ func (s server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body) // it is in memory
 		err = objstore.PutBytes(r.Context(), s.store, name, body)
 		if err == nil {
-			w.Header().Set("ETag", fmt.Sprintf(`"%x"`, md5.Sum(body)))
+			w.Header().Set("ETag", etagOf(body))
 		}
 	case r.Method == http.MethodDelete:
 		err = s.store.Delete(r.Context(), name)
@@ -75,6 +94,7 @@ func (s server) list(w http.ResponseWriter, r *http.Request) error {
 		Key          string
 		Size         int64
 		LastModified time.Time
+		ETag         string
 	}
 	var page struct {
 		XMLName               xml.Name `xml:"ListBucketResult"`
@@ -91,7 +111,7 @@ func (s server) list(w http.ResponseWriter, r *http.Request) error {
 		if page.IsTruncated {
 			break
 		}
-		page.Contents, page.NextContinuationToken = append(page.Contents, entry{o.Name, o.Size, o.Modified}), o.Name
+		page.Contents, page.NextContinuationToken = append(page.Contents, entry{o.Name, o.Size, o.Modified, s.etag(o)}), o.Name
 	}
 	return xml.NewEncoder(w).Encode(page)
 }

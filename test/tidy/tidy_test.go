@@ -49,7 +49,7 @@ var rooms = []room{
 	{dir: "diskio", may: []string{"perf"}, packages: []string{"golang.org/x/sys"}},
 	{dir: "diskio/disktest", may: []string{"diskio", "perf"}, packages: []string{pebble + "/vfs", "golang.org/x/sys"}},
 	{dir: "diskio/lsm", may: []string{"diskio/."}, packages: []string{pebble}},
-	{dir: "objstore", may: []string{"perf"}, packages: []string{"github.com/minio/minio-go/v7"}},
+	{dir: "objstore", may: []string{"perf"}, packages: []string{"github.com/minio/minio-go/v7", "golang.org/x/sys"}},
 	{dir: "objstore/objstoretest", may: []string{"objstore"}},
 	{dir: "netio", may: []string{"perf"}, packages: []string{"github.com/panjf2000/gnet/v2", "golang.org/x/sys", "golang.org/x/time/rate"}},
 	{dir: "netio/balance", pure: true},
