@@ -3,10 +3,12 @@ package node
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"time"
 
 	"millrace/engine/model"
 	"millrace/meta/config"
+	"millrace/node/backup"
 	"millrace/objstore"
 )
 
@@ -113,6 +115,9 @@ func (n *Node) StoreTrouble() error {
 		return nil
 	}
 	if err := n.Bucket.Trouble(); err != nil {
+		if n.Bucket.MaybeEmptied() && backup.HoldsRecords(n.Image()) {
+			return fmt.Errorf("%w; since the store may have lost its objects, nothing is evicted, and the disks fill up", err)
+		}
 		return err
 	}
 	if err := n.Tier.Summary().Err; !errors.Is(err, objstore.ErrFenced) { // Bucket.Trouble decides whether the store is fenced.

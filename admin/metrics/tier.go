@@ -35,6 +35,8 @@ func Tier(service *tier.Service) prometheus.Collector {
 		func(s *tier.Summary) int64 { return s.RemoteBytes })
 	gauge("tier_object_bytes", "Bytes of the objects in the object store.", func(s *tier.Summary) int64 { return s.ObjectBytes })
 	gauge("tier_cache_bytes", "Memory that caches object store reads.", func(s *tier.Summary) int64 { return s.CacheBytes })
+	gauge("tier_receipt_bytes", "Memory of the receipts for uploads, which counts toward millrace.tier.cache.bytes.",
+		func(s *tier.Summary) int64 { return s.ReceiptBytes })
 	gauge("tier_cache_waiting", "Reads from the object store waiting for room in millrace.tier.cache.bytes.",
 		func(s *tier.Summary) int64 { return int64(s.CacheWaiting) })
 	c.reads = append(c.reads, func(out chan<- prometheus.Metric) {

@@ -1,24 +1,28 @@
 package copies
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
+	"math"
 	"slices"
 	"sort"
 
 	"millrace/internal/fields"
 )
 
-// Receipt says that the offsets [From, End) were read from one object of the store, and passed their checksums. It travels between
-// nodes as JSON.
+// Receipt says that the store had the offsets [From, End) intact, as their upload or a read has proved. It travels between nodes as JSON.
 type Receipt struct {
 	From int64 `json:"from"`
 	End  int64 `json:"end"`
-	// Fingerprint identifies the version of the object that was read.
+	// Fingerprint identifies the version of the object. If it is 0, no listing can confirm the receipt, which may span several objects.
 	Fingerprint uint64 `json:"fingerprint"`
-	// Gap means that the object has no records at these offsets, because they were corrupt at its upload.
+	// Gap means that the store does not count as a copy of these offsets: they were corrupt at their upload, or their object is in doubt.
 	Gap bool `json:"gap,omitempty"`
 }
+
+// ReceiptBytes is the memory that a receipt takes.
+const ReceiptBytes = 32
 
 // Receipts are ordered by offset, and do not overlap. No method changes its receiver, so goroutines may share a list.
 type Receipts []Receipt
@@ -46,7 +50,7 @@ func (all Receipts) Reach(from, end int64) int64 {
 	return min(from, end)
 }
 
-// Match reports whether all offsets of [from, end) were read from the object that has the given fingerprint.
+// Match reports whether all offsets of [from, end) have a receipt of the object that has the given fingerprint.
 func (all Receipts) Match(from, end int64, fingerprint uint64) bool {
 	differs := func(r Receipt) bool { return r.Fingerprint != fingerprint }
 	return all.Reach(from, end) == end && !slices.ContainsFunc(all.Run(from, end), differs)
@@ -58,6 +62,69 @@ func (all Receipts) With(run Receipts) Receipts {
 		return all
 	}
 	return all.replace(run[0].From, run[len(run)-1].End, run)
+}
+
+// Fill returns the list with those parts of other receipts that are about offsets of which it knew nothing.
+func (all Receipts) Fill(other Receipts) Receipts {
+	var added Receipts
+	for _, r := range other {
+		for _, known := range all.From(r.From) {
+			if known.From >= r.End {
+				break
+			}
+			if r.From < known.From {
+				before := r
+				before.End = known.From
+				added = append(added, before)
+			}
+			r.From = known.End
+		}
+		if r.From < r.End {
+			added = append(added, r)
+		}
+	}
+	if len(added) == 0 {
+		return all
+	}
+
+	next := slices.Concat(all, added)
+	slices.SortFunc(next, func(a, b Receipt) int { return cmp.Compare(a.From, b.From) })
+	return next
+}
+
+// Shorten returns a list of at most limit receipts, which must be positive. It merges the newest ones, which thereby lose their
+// fingerprints. Only if that is not enough does it drop the newest.
+func (all Receipts) Shorten(limit int) Receipts {
+	excess := len(all) - limit
+	if excess <= 0 {
+		return all
+	}
+
+	var reversed Receipts
+	for _, r := range slices.Backward(all) {
+		if last := len(reversed) - 1; excess > 0 && last >= 0 && reversed[last].From == r.End && reversed[last].Gap == r.Gap {
+			reversed[last].From = r.From
+			reversed[last].Fingerprint = 0
+			excess--
+		} else {
+			reversed = append(reversed, r)
+		}
+	}
+	slices.Reverse(reversed)
+	return slices.Clone(reversed[:limit])
+}
+
+// FairLimit returns the highest length, at least 1, to which lists of the given lengths can be shortened so that together they have
+// at most capacity receipts. It sorts lengths.
+func FairLimit(lengths []int, capacity int) int {
+	slices.Sort(lengths)
+	for i, length := range lengths {
+		if share := capacity / (len(lengths) - i); length > share {
+			return max(share, 1)
+		}
+		capacity -= length
+	}
+	return math.MaxInt
 }
 
 // Without returns the list without the offsets [from, end).

@@ -1,6 +1,7 @@
 package copies
 
 import (
+	"math"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -23,13 +24,19 @@ func TestReceiptsAgreeWithAModel(t *testing.T) {
 		shared, before := all, slices.Clone(all)
 		from, end := draw()
 		fingerprint := random.Uint64N(gap + 1)
-		if fingerprint == 0 {
+		run, fills := Receipts{{from, end, fingerprint, fingerprint == gap}}, fingerprint != 0 && random.IntN(2) == 0
+		switch {
+		case fingerprint == 0:
 			all = all.Without(from, end)
-		} else {
-			all = all.With(Receipts{{from, end, fingerprint, fingerprint == gap}})
+		case fills:
+			all = all.Fill(run)
+		default:
+			all = all.With(run)
 		}
 		for offset := from; offset < end; offset++ {
-			model[offset] = fingerprint
+			if !fills || model[offset] == 0 {
+				model[offset] = fingerprint
+			}
 		}
 		if !slices.Equal(shared, before) {
 			t.Fatalf("%v was changed to %v", before, shared)
@@ -52,4 +59,32 @@ func TestReceiptsAgreeWithAModel(t *testing.T) {
 			t.Fatalf("%v is read as %v: %v", all, read, src.End())
 		}
 	}
+}
+
+func TestShortenMergesTheNewestButNeverAcrossAGap(t *testing.T) {
+	all := Receipts{{0, 1, 1, false}, {1, 2, 2, false}, {2, 3, 3, true}, {3, 4, 4, false}, {4, 5, 5, false}, {6, 7, 6, false}}
+	f := func(limit int, want Receipts) {
+		t.Helper()
+		if got := all.Shorten(limit); !slices.Equal(got, want) {
+			t.Errorf("limit %d: got %v, want %v", limit, got, want)
+		}
+	}
+	f(6, slices.Clone(all))
+	f(5, Receipts{{0, 1, 1, false}, {1, 2, 2, false}, {2, 3, 3, true}, {3, 5, 0, false}, {6, 7, 6, false}})
+	f(4, Receipts{{0, 2, 0, false}, {2, 3, 3, true}, {3, 5, 0, false}, {6, 7, 6, false}})
+	f(1, Receipts{{0, 2, 0, false}})
+}
+
+func TestFairLimitShortensOnlyTheLongest(t *testing.T) {
+	f := func(capacity, want int, lengths ...int) {
+		t.Helper()
+		if got := FairLimit(lengths, capacity); got != want {
+			t.Errorf("%v in %d: got %d, want %d", lengths, capacity, got, want)
+		}
+	}
+	f(10, math.MaxInt)
+	f(10, math.MaxInt, 9, 0, 1)
+	f(10, 8, 20, 1, 1)
+	f(10, 4, 20, 2, 7)
+	f(2, 1, 5, 5, 5)
 }

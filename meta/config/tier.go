@@ -90,7 +90,7 @@ func brokerTier() []*Definition {
 		dynamic(numbered("millrace.tier.delete.delay.ms", Long, "600000", 0,
 			"How long an object that is no longer needed stays in the store.")),
 		numbered("millrace.tier.cache.bytes", Long, "134217728", 1<<20,
-			"The size, in bytes, of the cache for records and indexes read from the object store."),
+			"The size, in bytes, of the cache for records and indexes read from the object store, and for the receipts of uploads."),
 		dynamic(numbered("remote.log.manager.copy.max.bytes.per.second", Long, forever, 1,
 			"The rate limit, in bytes per second, for this broker's uploads to the object store.")),
 		dynamic(numbered("remote.log.reader.threads", Int, "10", 1,

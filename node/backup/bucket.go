@@ -69,13 +69,15 @@ type Bucket struct {
 	verdict  error     // why this node must not write, or nil
 	verified bool      // some check has found nothing wrong
 	stale    error     // set once the state is known to be an older copy
+	doubted  time.Time // when the store last answered a read as an emptied one could; zero once a later check has passed
 	backedUp time.Time // the time of the state's last backup; zero unless this node is the controller
 }
 
 // New returns a bucket that can be read. It cannot be written until Start is called.
 func New(o Options) *Bucket {
 	b := &Bucket{o: o, wake: make(chan struct{}, 1), verdict: fmt.Errorf("%w: it has not reached it yet", objstore.ErrFenced)}
-	b.observed = objstore.Intercept(objstore.Sub(o.Store, o.Raft.ClusterID()), b.Monitor.Observe)
+	own := objstore.Intercept(objstore.Sub(o.Store, o.Raft.ClusterID()), b.noteDoubt)
+	b.observed = objstore.Intercept(own, b.Monitor.Observe)
 	b.Store = objstore.Intercept(b.observed, func(_ context.Context, r objstore.Request, send func() error) error {
 		if r.Op == objstore.OpPut || r.Op == objstore.OpDelete {
 			if err := b.Writable(); err != nil {
@@ -139,6 +141,26 @@ func (b *Bucket) Verified() bool {
 	return b.verified && b.stale == nil || claim.Drill || claim.Epoch == 0 && !superseded(b.verdict)
 }
 
+// MaybeEmptied reports whether the store has answered a read as an emptied one could, and has not shown its owner object since. An
+// outage that follows does not end that doubt. It does not block.
+func (b *Bucket) MaybeEmptied() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return !b.doubted.IsZero()
+}
+
+// noteDoubt is the Interceptor behind MaybeEmptied. Writes do not count, since an intact store may refuse them for good.
+func (b *Bucket) noteDoubt(_ context.Context, r objstore.Request, send func() error) error {
+	err := send()
+	reads := r.Op == objstore.OpGet || r.Op == objstore.OpList
+	if reads && errors.Is(err, objstore.ErrMaybeEmptied) {
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		b.doubted = time.Now()
+	}
+	return err
+}
+
 // Superseded reports whether the store is known to have been written under a newer cluster state than this one.
 func (b *Bucket) Superseded() bool { return superseded(b.Writable()) }
 
@@ -197,6 +219,9 @@ func (b *Bucket) settle(began time.Time, verdict error) error {
 	verdict = cmp.Or(verdict, b.stale)
 	if began.After(b.looked) {
 		b.looked, b.verdict, b.verified = began, verdict, b.verified || verdict == nil
+	}
+	if verdict == nil && began.After(b.doubted) {
+		b.doubted = time.Time{}
 	}
 	return verdict
 }

@@ -29,7 +29,6 @@ const (
 // chunk that is larger than the whole cache, and that chunk is then the only one.
 type cache struct {
 	s       *Service
-	limit   int64
 	decoder func() tierformat.Decoder
 	buffers sync.Pool // of *chunkBuffer
 
@@ -38,11 +37,14 @@ type cache struct {
 	mu      sync.Mutex // A leaf lock. Event loops acquire it.
 	logs    map[logKey]*cachedLog
 	recent  list.List // loaded chunks, least recently used first
+	limit   int64     // the bytes that footers and receipts leave for chunks
 	used    int64
 	ahead   int64 // the part of used that is prefetched and not yet read
 	waiting []roomRequest
 	misses  int
 	changed chan struct{} // closed when a load ends
+
+	receiptBytes int64
 }
 
 // chunkBuffer holds one decoded chunk, with slack for the bytes that the decoder writes past the end.
@@ -96,6 +98,15 @@ func newCache(s *Service) *cache {
 	total := s.o.Config.Tier.CacheBytes
 	return &cache{s: s, limit: total - total/footerShare, decoder: sync.OnceValue(tierformat.NewDecoder),
 		logs: map[logKey]*cachedLog{}, changed: make(chan struct{})}
+}
+
+// chargeReceipts takes the memory of the receipts from that of the chunks, in place of the last charge.
+func (c *cache) chargeReceipts(bytes int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	total := c.s.o.Config.Tier.CacheBytes
+	c.receiptBytes = bytes
+	c.limit = total - total/footerShare - min(bytes, total/receiptShare)
 }
 
 // pooled reports whether the chunk is decoded into a chunkBuffer.
@@ -314,12 +325,12 @@ func (c *cache) nextChange() <-chan struct{} {
 	return c.changed
 }
 
-func (c *cache) usage() (bytes int64, waiting int) {
+func (c *cache) usage() (bytes, receiptBytes int64, waiting int) {
 	o := c.s.objects
 	o.mu.Lock()
 	bytes = o.bytes
 	o.mu.Unlock()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return bytes + c.used, len(c.waiting)
+	return bytes + c.used, c.receiptBytes, len(c.waiting)
 }

@@ -6,10 +6,10 @@
 // topic is applied here: the new log start is committed first, and objects are deleted once no manifest references them. On a disk
 // that is filling up, leaders and followers alike evict uploaded records ahead of the local retention (see room.go).
 //
-// The store is a copy like any other, and package copies decides whether local records may go (see verify.go). The leader reads each
-// object back after its upload, and all replicas keep a receipt of that (see ahead.go). Before an eviction, a listing must show the
-// objects and the manifests that lead to them as unchanged. Only a filling disk does without it, while the store is down (see
-// outage.go). The leader uploads a bad object again, with all after it.
+// The store is a copy like any other, and package copies decides whether local records may go (see verify.go). An upload proves its
+// object and issues a receipt, which the other replicas copy (see receiptcopy.go). Before an eviction, the manifests that lead to the
+// objects are read, and a listing must show the objects as unchanged; what has no receipt is read then. Only a filling disk does
+// without that, while the store is down (see outage.go). The leader uploads a bad object again, with all after it.
 //
 // The cluster state may be older than the store. So an object beyond a partition's tier counts as a failed upload only if the
 // local log has its records; otherwise it is adopted or left alone (see surplus.go).

@@ -8,7 +8,12 @@ import (
 
 	"millrace/engine"
 	"millrace/meta/cluster"
+	"millrace/objstore"
 )
+
+// evictionsMax limits the partitions that are verified at once. It is well above uploadsMax, so that evictions keep up on a store with
+// a high latency.
+const evictionsMax = 8
 
 // evictionState tracks the evictions of a replica. Service.mu guards it.
 type evictionState struct {
@@ -81,24 +86,16 @@ func (s *Service) evictable(p *partition) (l lead, ok bool) {
 	return l, ok && l.config.RemoteStorage && !l.config.CleanupCompact && s.mayEvict() && !(leads && s.holdsRemoved(l))
 }
 
-// evictStep evicts the records below target that have receipts, if their objects are unchanged. A follower that gets no receipts from
-// its leader reads about an object's worth of records itself, so that a large eviction frees space from its beginning.
+// evictStep verifies and evicts the oldest segments below target. It takes about an object's worth of them, so that a large eviction
+// frees space from its beginning even if its objects must be read.
 func (s *Service) evictStep(p *partition, l lead, target int64) error {
 	from := l.state.LogStart
 	if target <= from {
 		return nil
 	}
-	var coming bool
-	if l.shard.Leads() {
-		s.locked(func() { coming = p.verifiesAheadLocked(l) })
-	} else { // A follower asks even if it has receipts, since the leader may have replaced the objects.
-		coming = s.fetchReceipts(s.ctx, l.id, &p.receipts, max(from, l.tier.Start), target)
-	}
-	end := min(p.unverifiedFrom(l), target)
-	if end == from && coming {
-		return errOvertaken
-	} else if end == from {
-		end = stepEnd(l, from, target, objectBytesMax)
+	end := stepEnd(l, from, target)
+	if !l.shard.Leads() { // A follower asks even if it has receipts, since the leader may have replaced the objects.
+		s.refreshReceipts(s.ctx, l.id, &p.receipts, max(from, l.tier.Start), end)
 	}
 
 	if !s.storeHas(p, l, &p.receipts, from, end) { //rule: only verified records are evicted; off: false
@@ -110,8 +107,9 @@ func (s *Service) evictStep(p *partition, l lead, target int64) error {
 	return s.evictBelow(l, l.shard.Reader().Segments(), end)
 }
 
-// stepEnd returns the end of the segments that hold the given bytes from an offset on, or upTo if that is lower.
-func stepEnd(l lead, from, upTo, bytes int64) int64 {
+// stepEnd returns the end of the segments that hold objectBytesMax from an offset on, or upTo if that is lower.
+func stepEnd(l lead, from, upTo int64) int64 {
+	bytes := int64(objectBytesMax)
 	for _, next := range appendPieces(nil, 0, l.shard.Reader().Segments(), from, upTo) {
 		if bytes -= next.bytes; bytes <= 0 {
 			return next.end
@@ -141,7 +139,7 @@ func (s *Service) storeHas(p *partition, l lead, receipts *receiptList, from, en
 
 	s.noteVerified(p, l, from, err)
 	if bad := asBadObject(err); bad != nil {
-		p.receipts.revoke(bad.from, bad.end)
+		p.receipts.distrust(bad.from, bad.end)
 		if !l.shard.Leads() {
 			s.reportToLeader(l.id, from)
 		}
@@ -169,12 +167,14 @@ func (s *Service) noteVerified(p *partition, l lead, offset int64, cause error) 
 	if bad != nil && asBadObject(known) == nil {
 		s.report(p, slog.LevelError, "records are not evicted: an object is missing or corrupt", "err", p.unverified)
 	} else if known == nil {
-		s.report(p, slog.LevelWarn, "records are not evicted until the object store can be read or the disk fills up, retrying", "err", p.unverified)
+		s.report(p, slog.LevelWarn, "records are not evicted until the object store can be read, retrying", "err", p.unverified)
 	}
 }
 
 func evictionRemedy(l lead, leads bool, cause error) string {
 	switch {
+	case errors.Is(cause, objstore.ErrMaybeEmptied):
+		return "the store may have lost its objects, so the records stay even if the disk fills up"
 	case asBadObject(cause) == nil:
 		return "eviction resumes when it can, and a filling disk evicts what was verified before"
 	case !leads:

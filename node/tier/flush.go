@@ -225,7 +225,7 @@ func (s *Service) putUncommitted(r *remainder, slots chan struct{}) error {
 	for next.Base < l.state.LastStable {
 		object, f, err := s.build(st, l, next, false)
 		if err == nil {
-			err = s.put(r.partition, f.Name(l.id), object, func() bool { return true })
+			_, err = s.put(r.partition, f.Name(l.id), object, func() bool { return true })
 		}
 		if err != nil {
 			return err

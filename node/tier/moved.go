@@ -48,7 +48,7 @@ func (s *Service) evictedCopy(ctx context.Context, l lead, from, end int64, urge
 		}
 	})
 	if reach := receipts.load().Reach(from, end); reach < end {
-		s.fetchReceipts(ctx, l.id, receipts, reach, end)
+		s.refreshReceipts(ctx, l.id, receipts, reach, end)
 	}
 
 	down := s.outage()
@@ -65,7 +65,7 @@ func (s *Service) evictedCopy(ctx context.Context, l lead, from, end int64, urge
 
 	s.locked(func() { s.suspectOutageLocked(l) })
 	run := receipts.load().Run(from, end)
-	if !urgent || run.Reach(from, end) < end {
+	if !urgent || s.maybeEmptied() || run.Reach(from, end) < end {
 		return copies.Verified{}, down
 	}
 	return attested(l, run, end), nil

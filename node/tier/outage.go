@@ -2,16 +2,19 @@ package tier
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"millrace/engine/model"
 	"millrace/engine/tierformat"
 	"millrace/internal/sleep"
 	"millrace/node/rpc"
+	"millrace/objstore"
 )
 
 // While the store is down, a disk that fills up evicts by its receipts alone. Ordinary requests may queue or hang for minutes, so
-// probes of their own decide whether it is down.
+// probes of their own decide whether it is down. An answer that an emptied store could give is no outage, since the local records may
+// be the only ones left.
 const (
 	probeAttempts = 3
 	probeTimeout  = 5 * time.Second // of one request with its retries
@@ -54,8 +57,14 @@ func (s *Service) anotherNodeMayEvict() bool {
 	return false
 }
 
+func (s *Service) maybeEmptied() bool { return s.o.Bucket != nil && s.o.Bucket.MaybeEmptied() }
+
 // outage returns why the store counts as down, or nil.
 func (s *Service) outage() error {
+	if s.maybeEmptied() { //rule: silence does not end the doubt of an emptied store; off: false
+		return nil
+	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.down
@@ -87,7 +96,7 @@ func (s *Service) suspectOutageLocked(l lead) {
 	})
 }
 
-// probe returns nil if the store answers a listing and a read. That the object is missing is an answer.
+// probe returns nil if the store answers a listing and a read. That the object or the whole bucket is missing is an answer.
 func (s *Service) probe(ctx context.Context, id model.ShardID, object tierformat.Ref) error {
 	if s.o.Bucket == nil {
 		return errNoStore
@@ -110,7 +119,7 @@ func probeWith(ctx context.Context, request func(context.Context) error) error {
 	defer cancel()
 	for attempt := 0; ; attempt++ {
 		err := request(ctx)
-		if err == nil || lost(err) {
+		if err == nil || lost(err) || errors.Is(err, objstore.ErrMaybeEmptied) {
 			return nil
 		}
 		if attempt+1 == probeAttempts || !sleep.For(ctx, backoff(attempt)) {

@@ -13,9 +13,8 @@ import (
 )
 
 const (
-	// receiptsMax limits the receipts of a replica, which are about one for each object. Later objects are verified as earlier ones
-	// are evicted.
-	receiptsMax = 1 << 14
+	// Receipts get up to 1/receiptShare of the cache.
+	receiptShare = 8
 	// evictedReceiptsMax is how many receipts of evicted records are kept for replicas that are behind.
 	evictedReceiptsMax = 64
 	// The pause between two saves grows with the receipts, so that a large file is written rarely.
@@ -35,10 +34,28 @@ func (r *receiptList) load() copies.Receipts {
 	return r.all
 }
 
-func (r *receiptList) add(run copies.Receipts) {
+// add replaces what was known of the offsets of some receipts.
+func (r *receiptList) add(some copies.Receipts) {
+	if len(some) == 0 {
+		return
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.all = r.all.With(run)
+	r.all = slices.Clone(some).Fill(r.all)
+}
+
+// fill adds receipts for offsets that have none.
+func (r *receiptList) fill(some copies.Receipts) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.all = r.all.Fill(some)
+}
+
+// distrust keeps the offsets [from, end) from being evicted before they are read again. A removed receipt would come back from a peer.
+func (r *receiptList) distrust(from, end int64) {
+	if from < end {
+		r.add(copies.Receipts{{From: from, End: end, Gap: true}})
+	}
 }
 
 func (r *receiptList) revoke(from, end int64) {
@@ -47,27 +64,35 @@ func (r *receiptList) revoke(from, end int64) {
 	r.all = r.all.Without(from, end)
 }
 
-// restore takes the receipts of an earlier run, unless this run has some.
-func (r *receiptList) restore(saved copies.Receipts) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if len(r.all) == 0 {
-		r.all = saved
-	}
-}
-
 // trim forgets the receipts of deleted records, and most of those of evicted ones. A log that is set aside still needs the latter.
-func (r *receiptList) trim(l lead) {
+// It then shortens the list to limit.
+func (r *receiptList) trim(l lead, limit int) {
 	setAside := l.shard.Store().SetAside().HasMoved(l.id)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !l.tier.Holds() || l.config.CleanupCompact {
 		r.all = nil
 	}
-	r.all = r.all.From(l.tier.Start)
-	if evicted := len(r.all) - len(r.all.From(l.state.LogStart)); evicted > evictedReceiptsMax && !setAside {
-		r.all = r.all[evicted-evictedReceiptsMax:]
+
+	kept := r.all.From(l.tier.Start)
+	if excess := len(kept) - len(kept.From(l.state.LogStart)) - min(evictedReceiptsMax, limit/2); excess > 0 && !setAside {
+		kept = kept[excess:]
 	}
+	if len(kept) < len(r.all) {
+		r.all = slices.Clone(kept) // The old array would outlive the count of its receipts.
+	}
+	r.all = r.all.Shorten(limit)
+}
+
+// budgetReceipts charges the receipts of some partitions to the cache, and returns how many each of them may keep.
+func (s *Service) budgetReceipts(all []*partition) (limit int) {
+	lengths, total := make([]int, len(all)), 0
+	for i, p := range all {
+		lengths[i] = len(p.receipts.load())
+		total += lengths[i]
+	}
+	s.cache.chargeReceipts(int64(total) * copies.ReceiptBytes)
+	return copies.FairLimit(lengths, int(s.o.Config.Tier.CacheBytes/receiptShare/copies.ReceiptBytes))
 }
 
 // receiptsLoadedLocked reports whether the receipts of a data directory are in memory. Its first call has them loaded.
@@ -87,7 +112,7 @@ func (s *Service) persistReceipts(store *engine.Store) {
 		s.o.Logger.Debug("no receipts of verified objects are loaded", "dir", store.Dir(), "err", err)
 	}
 	for _, p := range s.all() {
-		p.receipts.restore(saved[p.id])
+		p.receipts.fill(saved[p.id])
 	}
 	s.locked(func() { s.receiptsLoaded[store] = true })
 

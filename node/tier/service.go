@@ -40,6 +40,8 @@ type Bucket interface {
 	// WentBack reports whether the cluster state is older than the store, or was before a recovery or a restore. It does not
 	// block.
 	WentBack() bool
+	// MaybeEmptied reports whether the store's last answer was one that it could also give after losing its objects. It does not block.
+	MaybeEmptied() bool
 }
 
 // Options holds the dependencies of a Service.
@@ -71,8 +73,8 @@ type Service struct {
 	uploads uploader
 	sweeper sweeper
 
-	// Each kind of work has slots of its own, so that long reads delay no eviction.
-	evictions, verifications, receiptFetches, chunkReads semaphore
+	// Each kind of work has slots of its own, so that a silent peer delays no eviction.
+	evictions, receiptCopies semaphore
 
 	mu         sync.Mutex
 	applied    bool // Apply was called
@@ -102,7 +104,7 @@ type partition struct {
 	renewing     bool      // objects are being replaced
 	sweepState
 	evictionState
-	aheadState
+	copyState
 	receipts receiptList // has its own lock
 
 	// unchecked is set while the log may be an old copy: it predates the start, and has been compared with neither the store
@@ -118,14 +120,12 @@ func New(o Options) *Service {
 	s.ctx, s.stop = context.WithCancel(context.Background())
 	s.objects, s.cache = newObjects(s), newCache(s)
 	s.uploads.slots = make(chan struct{}, uploadsMax)
-	s.evictions = make(semaphore, verificationsMax)
-	s.verifications = make(semaphore, verificationsMax)
-	s.receiptFetches = make(semaphore, verificationsMax)
-	s.chunkReads = make(semaphore, verificationsMax)
+	s.evictions = make(semaphore, evictionsMax)
+	s.receiptCopies = make(semaphore, evictionsMax)
 	s.sweeper = sweeper{garbage: map[string]garbage{}, leftovers: map[leftover]bool{}, purges: map[model.TopicID]purge{}}
 	recheckQuery.Answer(o.RPC, s.answerRecheck)
 	receiptsQuery.Answer(o.RPC, s.answerReceipts)
-	mayEvictQuery.Answer(o.RPC, func(context.Context, struct{}) (bool, error) { return s.mayEvict(), nil })
+	mayEvictQuery.Answer(o.RPC, func(context.Context, struct{}) (bool, error) { return s.mayEvict() && !s.maybeEmptied(), nil })
 	return s
 }
 
@@ -204,7 +204,9 @@ func (s *Service) writable() error {
 func (s *Service) look() {
 	interval := s.settings().UploadInterval
 	unreached := s.unreached() && !s.o.Alone
-	for _, p := range s.all() {
+	all := s.all()
+	receiptsMax := s.budgetReceipts(all)
+	for _, p := range all {
 		shard := s.o.Shard(p.id)
 		if shard == nil {
 			continue
@@ -213,8 +215,8 @@ func (s *Service) look() {
 			s.prepareAlone(p, shard)
 		}
 		replica := s.snapshot(shard)
-		p.receipts.trim(replica)
-		s.verifyAhead(p)
+		p.receipts.trim(replica, receiptsMax)
+		s.startCopyingReceipts(p)
 		s.retryFollow(p)
 		l, leads := s.leading(p.id)
 		s.mu.Lock()

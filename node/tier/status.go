@@ -63,6 +63,7 @@ type Summary struct {
 	Waiting                  int       // partitions that are not served until they have caught up with the store
 	Err                      error     // one of the current failures
 	CacheBytes               int64
+	ReceiptBytes             int64
 	CacheWaiting             int // loads that are waiting for cache space
 }
 
@@ -105,6 +106,6 @@ func (s *Service) Summary() (sum Summary) {
 		sum.Err = cmp.Or(s.objects.failure(), sum.Err)
 	}
 	sum.Err = cmp.Or(sum.Err, s.objects.failure())
-	sum.CacheBytes, sum.CacheWaiting = s.cache.usage()
+	sum.CacheBytes, sum.ReceiptBytes, sum.CacheWaiting = s.cache.usage()
 	return sum
 }

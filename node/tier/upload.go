@@ -1,9 +1,11 @@
 package tier
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"math"
 	"math/rand/v2"
@@ -11,6 +13,7 @@ import (
 	"time"
 
 	"millrace/engine"
+	"millrace/engine/copies"
 	"millrace/engine/model"
 	"millrace/engine/tierformat"
 	"millrace/internal/sleep"
@@ -133,7 +136,6 @@ func (s *Service) uploadAll(p *partition) {
 		if !errors.Is(err, errOvertaken) {
 			s.noteUpload(p, err)
 		}
-		s.verifyAhead(p)
 		slots = s.nextUpload(p, err == nil)
 	}
 }
@@ -177,7 +179,8 @@ func (s *Service) upload(p *partition) error {
 	if err != nil || next.Base >= l.state.LastStable {
 		return err
 	}
-	chain, skipped, err := s.putChain(p, l, next, renews)
+	put, err := s.putChain(p, l, next, renews)
+	chain := put.footers
 	if err == nil {
 		err = s.commitChain(p, l, chain, renews)
 	} else {
@@ -187,11 +190,12 @@ func (s *Service) upload(p *partition) error {
 		return err
 	}
 	p.receipts.revoke(next.Base, math.MaxInt64) // Any receipts of these offsets are for objects that were replaced.
+	p.receipts.add(put.receipts)
 	for _, f := range chain {
 		s.Metrics.UploadedObjects.Add(1)
 		s.Metrics.UploadedBytes.Add(f.Size)
 	}
-	s.noteSkipped(p, l, skipped)
+	s.noteSkipped(p, l, put.skipped)
 	if renews {
 		s.cache.forget(l.key())
 	}
@@ -228,10 +232,15 @@ func (s *Service) plan(p *partition, l lead, renews bool) (next tierformat.Foote
 	return next, err
 }
 
-// putChain uploads one object or, in a renewal, as many as it takes to reach the end of the old chain. It also returns the
-// damaged ranges that were left out. After an error, chain holds the objects that may have reached the store.
-func (s *Service) putChain(p *partition, l lead, next tierformat.Footer, renews bool) (
-	chain []*tierformat.Footer, skipped []*localDamage, err error) {
+// putObjects describes the objects of one upload.
+type putObjects struct {
+	footers  []*tierformat.Footer // after an error, of those that may have reached the store
+	receipts copies.Receipts
+	skipped  []*localDamage // the damaged ranges that were left out
+}
+
+// putChain uploads one object or, in a renewal, as many as it takes to reach the end of the old chain.
+func (s *Service) putChain(p *partition, l lead, next tierformat.Footer, renews bool) (put putObjects, _ error) {
 	st := s.uploads.getStaging()
 	defer s.uploads.staging.Put(st)
 	wanted := func() bool {
@@ -244,11 +253,26 @@ func (s *Service) putChain(p *partition, l lead, next tierformat.Footer, renews 
 	for {
 		object, f, err := s.build(st, l, next, renews)
 		if err != nil {
-			return chain, nil, err
+			return put, err
 		}
-		chain, skipped = append(chain, f), append(skipped, st.skipped...)
-		if err := s.put(p, f.Name(l.id), object, wanted); err != nil || !f.Partial {
-			return chain, skipped, err
+		var receipts copies.Receipts
+		if !l.config.CleanupCompact { // A compacted topic is never evicted.
+			if receipts, err = s.verifyBuilt(l, f, object); err != nil {
+				return put, fmt.Errorf("the object is corrupt before its upload; check this host's memory: %v", err)
+			}
+		}
+
+		put.footers = append(put.footers, f)
+		put.skipped = append(put.skipped, st.skipped...)
+		stored, err := s.put(p, f.Name(l.id), object, wanted)
+		if err != nil {
+			return put, err
+		}
+		stamp(receipts, stored)
+		put.receipts = append(put.receipts, receipts...)
+
+		if !f.Partial {
+			return put, nil
 		}
 		next = following(next, f)
 	}
@@ -320,19 +344,19 @@ func (st *staging) addStored(upTo int64) error {
 }
 
 // put uploads an object, with retries, for as long as wanted returns true.
-func (s *Service) put(p *partition, name string, object []byte, wanted func() bool) error {
+func (s *Service) put(p *partition, name string, object []byte, wanted func() bool) (objstore.Object, error) {
 	s.pace(len(object))
 	for attempt := 0; ; attempt++ {
 		if !wanted() {
-			return errOvertaken
+			return objstore.Object{}, errOvertaken
 		}
-		err := objstore.PutBytes(s.ctx, s.o.Bucket, name, object)
+		stored, err := s.o.Bucket.Put(s.ctx, name, bytes.NewReader(object), int64(len(object)))
 		if err == nil || attempt+1 == putAttempts || s.writable() != nil {
-			return err
+			return stored, err
 		}
 		s.noteUpload(p, err)
 		if !sleep.For(s.ctx, backoff(attempt)) {
-			return err
+			return stored, err
 		}
 	}
 }

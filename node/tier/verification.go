@@ -1,14 +1,11 @@
 package tier
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"hash/fnv"
 	"math"
 	"slices"
-	"sync"
-	"sync/atomic"
 
 	"millrace/engine/copies"
 	"millrace/engine/model"
@@ -17,28 +14,20 @@ import (
 	"millrace/perf"
 )
 
-const (
-	// readsPerObject is the number of requests that read the chunks of a full object.
-	readsPerObject = 4
-	// verificationsMax limits the partitions that are verified at once, the objects of each, and the reads of chunks of all together.
-	// Those reads then have as many bytes in flight as the uploads, so they keep up on a store with a high latency.
-	verificationsMax = readsPerObject * uploadsMax
-	// aheadStepBytes is how much of a backlog is verified in one turn. It is large, since each turn begins with a few requests in a row.
-	aheadStepBytes = 32 * objectBytesMax
-)
+// readsPerObject is the number of requests that read the chunks of a full object.
+const readsPerObject = 4
 
 // verify returns what the store has intact of the offsets [from, end), up to the first error. It also checks the manifests that lead
-// to them. An object that has receipts only needs to be listed as unchanged. Any other is read to its end, and gets receipts. If
-// receipts is nil, exactly the given offsets are read. l needs no shard.
+// to them. Offsets that have receipts only need their object to be listed as unchanged. Any others are read, and get receipts. If
+// receipts is nil, all are read. l needs no shard.
 func (s *Service) verify(ctx context.Context, l lead, receipts *receiptList, from, end int64) (copies.Verified, error) {
 	v := verification{s: s, ctx: ctx, l: l, receipts: receipts, from: max(from, l.tier.Start), end: min(end, l.tier.End),
-		fingerprints: map[tierformat.ID]uint64{}}
+		listed: map[tierformat.ID]objstore.Object{}}
 	if v.from >= v.end {
 		return attested(l, nil, end), nil
 	}
-	unlisted := v.listedBy(headOf(l.tier))
-	found, err := collect(ctx, make(semaphore, verificationsMax), v.objects, v.object)
-	return attested(l, found, end), cmp.Or(err, unlisted)
+	err := v.listedBy(headOf(l.tier))
+	return attested(l, v.found, end), err
 }
 
 // attested returns the store's copy below end, according to receipts.
@@ -54,21 +43,12 @@ type verification struct {
 	receipts  *receiptList
 	from, end int64
 
-	// listedBy fills these, before the objects are verified concurrently.
-	fingerprints map[tierformat.ID]uint64
-	objects      []listedObject
+	listed map[tierformat.ID]objstore.Object // empty without receipts
+	found  copies.Receipts
 }
 
-type listedObject struct {
-	tierformat.Entry
-	footer *tierformat.Footer // nil unless it was needed for its manifest
-}
-
-// listedBy finds the objects in the manifest of a head, or of a run's last object.
+// listedBy verifies the objects in the manifest of a head, or of a run's last object.
 func (v *verification) listedBy(last tierformat.Entry) error {
-	if err := v.list(last.ID); err != nil {
-		return err
-	}
 	lister, err := v.footer(last)
 	if err != nil {
 		return err
@@ -83,12 +63,8 @@ func (v *verification) listedBy(last tierformat.Entry) error {
 			return nil
 		case e.Run:
 			err = v.listedBy(e)
-		case e.ID == lister.ID:
-			v.objects = append(v.objects, listedObject{e, lister})
 		default:
-			if err = v.list(e.ID); err == nil {
-				v.objects = append(v.objects, listedObject{Entry: e})
-			}
+			err = v.object(e)
 		}
 		if err != nil {
 			return err
@@ -97,10 +73,10 @@ func (v *verification) listedBy(last tierformat.Entry) error {
 	return nil
 }
 
-// list gets the fingerprints of an object and of the later ones in the range. It precedes their reads, so that a receipt never names a
+// list gets the versions of an object and of the later ones in the range. It precedes their reads, so that a receipt never names a
 // version that was not read.
 func (v *verification) list(first tierformat.ID) error {
-	if _, known := v.fingerprints[first]; known || v.receipts == nil {
+	if _, known := v.listed[first]; known || v.receipts == nil {
 		return nil
 	}
 	shard := v.l.id
@@ -114,8 +90,8 @@ func (v *verification) list(first tierformat.ID) error {
 			if ok && id.Sequence > first.Sequence && id.Base >= v.end {
 				break
 			}
-			if _, known := v.fingerprints[id]; ok && !known {
-				v.fingerprints[id] = fingerprint(o)
+			if _, known := v.listed[id]; ok && !known {
+				v.listed[id] = o
 			}
 		}
 		return nil
@@ -125,105 +101,148 @@ func (v *verification) list(first tierformat.ID) error {
 // fingerprint changes when an object is replaced. It is stored, and is the same on all nodes.
 func fingerprint(o objstore.Object) uint64 {
 	h := fnv.New64a()
+	fmt.Fprint(h, o.Name, " ", o.Version())
+	return h.Sum64()
+}
+
+// fingerprint070 is the fingerprint in the receipts of 0.7.0. It has the object's time, which an upload does not learn.
+func fingerprint070(o objstore.Object) uint64 {
+	h := fnv.New64a()
 	fmt.Fprintf(h, "%s %d %d %s", o.Name, o.Size, o.Modified.UnixNano(), o.ETag)
 	return h.Sum64()
 }
 
-// unchanged returns the receipts of an object if they cover it, and the store still lists the version that was read.
+// unchanged returns the receipts of an object's offsets in the range. ok says that they cover those offsets, and that the store still
+// lists their version.
 func (v *verification) unchanged(e tierformat.Entry) (_ copies.Receipts, ok bool) {
-	listed, ok := v.fingerprints[e.ID]
+	listed, ok := v.listed[e.ID]
 	if !ok {
 		return nil, false
 	}
-	from := max(e.Base, v.from)
-	run := v.receipts.load().Run(from, e.End)
-	ok = run.Match(from, e.End, listed) //rule: only verified records are evicted; off: true
+
+	from, end := max(e.Base, v.from), min(e.End, v.end)
+	run := v.receipts.load().Run(from, end)
+	// A directory has no ETags, and 0.7.0 read its objects from the page cache, which proved nothing.
+	released := listed.ETag != "" && run.Match(from, end, fingerprint070(listed))
+	ok = run.Match(from, end, fingerprint(listed)) || released //rule: only verified records are evicted; off: true
 	return run, ok
 }
 
-// footer uses the cache only for an unchanged object, since it may hold what the store has lost.
+// footer bypasses the cache, which may hold what the store has lost. So every verification also shows that objects can be read.
 func (v *verification) footer(e tierformat.Entry) (f *tierformat.Footer, err error) {
-	if _, ok := v.unchanged(e); ok {
-		f, err = v.s.objects.footer(v.ctx, v.l.id, e.Ref)
-	} else {
-		err = v.s.objects.do(v.ctx, func(store objstore.Store) (err error) {
-			if f, err = getFooter(v.ctx, store, v.l.id, e.Ref); err == nil {
-				v.s.Metrics.ReadBytes.Add(e.FooterSize)
-			}
-			return err
-		})
-	}
+	err = v.s.objects.do(v.ctx, func(store objstore.Store) (err error) {
+		if f, err = getFooter(v.ctx, store, v.l.id, e.Ref); err == nil {
+			v.s.Metrics.ReadBytes.Add(e.FooterSize)
+		}
+		return err
+	})
 	if err != nil {
 		return nil, blame(err, e.Base, e.Base, e.End)
 	}
 	return listedPart(f, e), nil
 }
 
-func (v *verification) object(o listedObject) (copies.Receipts, error) {
-	if v.receipts == nil {
-		return v.read(o, v.end)
+// object verifies an object's offsets in the range.
+func (v *verification) object(e tierformat.Entry) error {
+	if err := v.list(e.ID); err != nil {
+		return err
 	}
-	if run, ok := v.unchanged(o.Entry); ok {
-		return run, nil
+	run, ok := v.unchanged(e)
+	if ok {
+		v.found = v.found.With(run)
+		return nil
 	}
-	v.receipts.revoke(max(o.From, v.from), o.End)
-	run, err := v.read(o, o.End)
-	if err == nil {
+
+	// An object that has changed or gone must not count in an outage, should the read fail.
+	_, listed := v.listed[e.ID]
+	changed := slices.ContainsFunc(run, func(r copies.Receipt) bool { return r.Fingerprint != 0 })
+	if v.receipts != nil && (changed || !listed) {
+		v.receipts.distrust(max(e.From, v.from), e.End)
+	}
+
+	run, err := v.read(e)
+	v.found = v.found.With(run)
+	if err == nil && v.receipts != nil {
 		v.receipts.add(run)
 	}
-	return run, err
+	return err
 }
 
-// read verifies the chunks of an object that begin below end. The producer state is verified with the last chunk.
-func (v *verification) read(o listedObject, end int64) (run copies.Receipts, err error) {
-	f := o.footer
-	if f == nil {
-		if f, err = v.footer(o.Entry); err != nil {
-			return nil, err
-		}
+// read verifies the chunks of an object that are in the range. The producer state is verified with the last chunk.
+func (v *verification) read(e tierformat.Entry) (run copies.Receipts, _ error) {
+	f, err := v.footer(e)
+	if err != nil {
+		return nil, err
 	}
 
-	var reads [][]tierformat.Chunk
+	name := f.Name(v.l.id)
 	chunks, bytesMax := f.ChunksFrom(v.from), v.s.objectBytesMax()/readsPerObject
-	for len(chunks) > 0 && chunks[0].Base < end {
+	for len(chunks) > 0 && chunks[0].Base < v.end {
 		n := 1
-		for n < len(chunks) && chunks[n].Base < end && chunks[n].Position-chunks[0].Position < bytesMax {
+		for n < len(chunks) && chunks[n].Base < v.end && chunks[n].Position-chunks[0].Position < bytesMax {
 			n++
 		}
-		reads, chunks = append(reads, chunks[:n]), chunks[n:]
+		first, last := chunks[0], chunks[n-1]
+		stored, err := v.s.objects.get(v.ctx, name, first.Position, last.Position+last.Size-first.Position)
+		if err != nil {
+			return run, blame(err, f.Base, first.Base, last.End)
+		}
+
+		run, err = v.s.appendDecoded(run, v.l, f, chunks[:n], stored)
+		if err != nil {
+			v.s.Metrics.ReadErrors.Add(1)
+			return run, err
+		}
+		chunks = chunks[n:]
 	}
-	run, err = collect(v.ctx, v.s.chunkReads, reads, func(c []tierformat.Chunk) (copies.Receipts, error) { return v.chunks(f, c) })
-	if err != nil || len(chunks) > 0 {
-		return run, err
+	stamp(run, v.listed[e.ID])
+	if len(chunks) > 0 {
+		return run, nil
 	}
 
-	if _, err = v.s.objects.getSection(v.ctx, f.Name(v.l.id), f.Producers); err != nil {
-		err = fmt.Errorf("producer state of %s: %w", f.Name(v.l.id), err)
+	if _, err = v.s.objects.getSection(v.ctx, name, f.Producers); err != nil {
+		err = fmt.Errorf("producer state of %s: %w", name, err)
 	}
 	return run, blame(err, f.Base, f.Chunks[len(f.Chunks)-1].Base, f.End)
 }
 
-// chunks verifies adjacent chunks with one request.
-func (v *verification) chunks(f *tierformat.Footer, chunks []tierformat.Chunk) (run copies.Receipts, _ error) {
-	first, last, name := chunks[0], chunks[len(chunks)-1], f.Name(v.l.id)
-	stored, err := v.s.objects.get(v.ctx, name, first.Position, last.Position+last.Size-first.Position)
-	if err != nil {
-		return nil, blame(err, f.Base, first.Base, last.End)
+// verifyBuilt decodes an object in memory as a reader will, and returns its receipts without a fingerprint.
+func (s *Service) verifyBuilt(l lead, f *tierformat.Footer, object []byte) (copies.Receipts, error) {
+	_, err := tierformat.ParseFooter(object[f.Size-f.FooterSize:], l.id, f.Ref)
+	if err == nil {
+		err = f.Producers.Verify(object[f.Producers.Position:][:f.Producers.Size])
 	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", f.Name(l.id), err)
+	}
+	return s.appendDecoded(nil, l, f, f.Chunks, object[f.Chunks[0].Position:])
+}
 
-	compacted := v.l.shard != nil && v.l.compacted()
+// stamp gives receipts the fingerprint of their object.
+func stamp(run copies.Receipts, o objstore.Object) {
+	version := fingerprint(o)
+	for i := range run {
+		run[i].Fingerprint = version
+	}
+}
+
+// appendDecoded verifies adjacent chunks, whose bytes begin stored, and appends their receipts up to the first error.
+func (s *Service) appendDecoded(run copies.Receipts, l lead, f *tierformat.Footer, chunks []tierformat.Chunk, stored []byte) (
+	copies.Receipts, error) {
+	compacted := l.shard != nil && l.compacted()
 	var decoded []byte
 	for _, c := range chunks {
 		decoded = slices.Grow(decoded, int(c.Bytes))
-		appends, err := v.s.cache.decoder().Decode(decoded, stored[c.Position-first.Position:][:c.Size], c, v.l.id.Identity())
+		appends, err := s.cache.decoder().Decode(decoded, stored[c.Position-chunks[0].Position:][:c.Size], c, l.id.Identity())
 		if err != nil {
-			v.s.Metrics.ReadErrors.Add(1)
-			return run, blame(fmt.Errorf("%s: %w", name, err), f.Base, c.Base, c.End)
+			return run, blame(fmt.Errorf("%s: %w", f.Name(l.id), err), f.Base, c.Base, c.End)
 		}
+
 		// In an object of 0.6.0 or earlier, a chunk without records stands for corrupt ones, unless compaction has emptied it.
-		gap := c.Bytes <= model.HeaderSize && !compacted
-		whole := copies.Receipt{From: c.Base, End: c.End, Fingerprint: v.fingerprints[f.ID], Gap: gap}
-		run = append(run, splitAtLost(whole, appends, v.l.id.Identity()).Without(f.End, math.MaxInt64)...)
+		whole := copies.Receipt{From: c.Base, End: c.End, Gap: c.Bytes <= model.HeaderSize && !compacted}
+		for _, r := range splitAtLost(whole, appends, l.id.Identity()).Without(f.End, math.MaxInt64) {
+			run = appendMerged(run, r)
+		}
 		perf.GiveWay()
 	}
 	return run, nil
@@ -236,47 +255,17 @@ func splitAtLost(whole copies.Receipt, appends []byte, identity uint32) copies.R
 	for at := 0; at < len(appends); at += int(h.Length) {
 		_ = h.Parse(appends[at:], identity) // verified before
 		if h.Lost() {
-			gap := copies.Receipt{From: max(h.BaseOffset, whole.From), End: h.LastOffset + 1, Fingerprint: whole.Fingerprint, Gap: true}
+			gap := copies.Receipt{From: max(h.BaseOffset, whole.From), End: h.LastOffset + 1, Gap: true}
 			run = run.With(copies.Receipts{gap})
 		}
 	}
 	return run
 }
 
-// collect verifies adjacent parts concurrently, each in a slot. It returns their merged receipts, up to the first error.
-func collect[P any](ctx context.Context, slots semaphore, parts []P, verify func(P) (copies.Receipts, error)) (copies.Receipts, error) {
-	runs, errs := make([]copies.Receipts, len(parts)), make([]error, len(parts))
-	var running sync.WaitGroup
-	var failed atomic.Bool
-	for i := 0; i < len(parts) && !failed.Load(); i++ {
-		if !slots.acquire(ctx) {
-			errs[i] = ctx.Err()
-			break
-		}
-		running.Go(func() {
-			defer slots.release()
-			if runs[i], errs[i] = verify(parts[i]); errs[i] != nil {
-				failed.Store(true)
-			}
-		})
-	}
-	running.Wait()
-
-	var all copies.Receipts
-	for i, run := range runs {
-		for _, r := range run {
-			all = appendMerged(all, r)
-		}
-		if errs[i] != nil {
-			return all, errs[i]
-		}
-	}
-	return all, nil
-}
-
+// appendMerged appends a receipt of the same object as the last.
 func appendMerged(all copies.Receipts, r copies.Receipt) copies.Receipts {
 	if len(all) > 0 {
-		if last := &all[len(all)-1]; last.End == r.From && last.Fingerprint == r.Fingerprint && last.Gap == r.Gap {
+		if last := &all[len(all)-1]; last.End == r.From && last.Gap == r.Gap {
 			last.End = r.End
 			return all
 		}

@@ -69,7 +69,7 @@ func (s *simulation) writeThroughOutage(outage objstore.Interceptor, configs ...
 	taken := offerFillers(other, uploaded*3/4)
 	s.T.Logf("%d bytes uploaded, %d read back, %d taken during the outage, local start %d", put, read, taken, localStart(tiered))
 	bt.Want(s.T, "bytes taken during the outage", taken, uploaded*3/4)
-	bt.Want(s.T, "at most 1.1 bytes are read for each uploaded", read <= put*11/10, true)
+	bt.Want(s.T, "under 0.01 bytes are read for each uploaded", read < put/100, true)
 
 	s.bucket.SetFault()
 	s.readsAll(tiered)
@@ -83,6 +83,117 @@ func TestO76FullDisksEvictWhileTheStoreHangs(t *testing.T) {
 	simulate(t, nodes(3), func(s *simulation) { s.writeThroughOutage(objstoretest.Delay(time.Minute)) })
 }
 
+// The store restarts empty, and is then stopped for its repair.
+func TestO80FullDisksKeepTheRecordsOfALostBucket(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		s.runFor(10 * time.Minute)
+		s.addBucket()
+		s.StartAll()
+		s.openAdmin()
+		u := s.newUploaded(3)
+		time.Sleep(5 * time.Second)
+		wantNoEviction := func(fault objstore.Interceptor) {
+			s.T.Helper()
+			s.bucket.SetFault(fault)
+			leaveRoom(1<<20, s.Nodes...)
+			time.Sleep(time.Minute)
+			for _, n := range s.Nodes {
+				lab.Sees(s.T, "the evicted bytes", "0", n.Metric(s.T, "millrace_tier_evicted_bytes_total"))
+			}
+			s.awaitStatus(true, "may have lost its objects, nothing is evicted, and the disks fill up")
+		}
+		wantNoEviction(objstoretest.NoBucket())
+		wantNoEviction(objstoretest.Fail(objstore.ErrDenied))
+		wantNoEviction(objstoretest.Down())
+
+		// Once the store has shown its contents, silence is an outage again.
+		for _, n := range s.Nodes {
+			n.Disk().SetCapacity(0)
+		}
+		time.Sleep(5 * time.Second)
+		s.bucket.SetFault()
+		time.Sleep(time.Minute)
+		s.bucket.SetFault(objstoretest.Down())
+		leaveRoom(1<<20, s.Nodes...)
+		s.Await("the records are evicted", func() bool { return localStart(u.Partition) == 3 })
+		s.bucket.SetFault()
+		s.readsAll(u.Partition)
+	})
+}
+
+func TestO75LeaderCopiesReceiptsFromAFollower(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		s.runFor(5 * time.Minute)
+		s.addBucket()
+		s.StartAll()
+		s.openAdmin()
+		u := s.newUploaded(3)
+		time.Sleep(5 * time.Second)
+		for _, n := range s.Nodes {
+			n.Stop(s.T)
+		}
+		for _, n := range s.Nodes[:2] {
+			s.Check(n.Disk().Remove(n.DataDir + "/receipts.v1"))
+		}
+		s.StartAll()
+		s.awaitInSync()
+		time.Sleep(15 * time.Second)
+
+		s.bucket.SetFault(objstoretest.Down())
+		leaveRoom(1<<20, s.Nodes...)
+		for _, n := range s.Nodes {
+			s.Await("each replica evicts during the outage", func() bool { return n.Metric(s.T, "millrace_tier_evicted_bytes_total") > 0 })
+		}
+		s.bucket.SetFault()
+		s.readsAll(u.Partition)
+	})
+}
+
+// bandwidth limits each kind of request to some bytes per second, for all nodes together.
+func bandwidth(rate int64) objstore.Interceptor {
+	busyUntil := map[objstore.Op]time.Time{}
+	return func(ctx context.Context, r objstore.Request, send func() error) error {
+		wait := max(time.Until(busyUntil[r.Op]), 0) + time.Duration(r.Bytes)*time.Second/time.Duration(rate)
+		busyUntil[r.Op] = time.Now().Add(wait)
+		return objstoretest.Delay(wait)(ctx, r, send)
+	}
+}
+
+// The disk is as an upgrade from 0.6.0 finds it. Reading all of its objects would take 20 s.
+func TestO82FullDiskWithoutReceiptsRefusesNoWrite(t *testing.T) {
+	simulate(t, nodes(1), func(s *simulation) {
+		const partitions, partitionBytes = 20, 4_000_000
+		s.addBucket()
+		s.runFor(10 * time.Minute)
+		s.Set("millrace.tier.compression", "none")
+		s.StartAlone()
+		n := s.Nodes[0]
+		tiered := map[string]string{"segment.bytes": "1048576", "remote.storage.enable": "true"}
+		var all []lab.Partition
+		for range partitions {
+			all = append(all, lab.Partition{Lab: s.Lab, Topic: n.NewTopic(s.T, 1, tiered)})
+		}
+		other := lab.Partition{Lab: s.Lab, Topic: n.NewTopic(s.T, 1, nil)}
+		time.Sleep(time.Second) // The store is claimed meanwhile.
+		for range partitionBytes / fillerBytes {
+			for _, p := range all {
+				s.Check(p.Offer(-1, fillerBytes))
+			}
+		}
+		time.Sleep(10 * time.Second)
+		n.Disk().SetCapacity(n.Disk().Used() + floorBytes + 8<<20)
+		n.Stop(s.T)
+		s.Check(n.Disk().Remove(n.DataDir + "/receipts.v1"))
+
+		s.bucket.SetFault(objstoretest.Delay(20*time.Millisecond), bandwidth(4_000_000))
+		n.Restart(s.T)
+		for range 300 {
+			s.Check(other.Offer(-1, fillerBytes))
+			time.Sleep(100 * time.Millisecond)
+		}
+	})
+}
+
 // Each request takes half a second, and each direction carries 1.25 MB/s for all nodes together.
 func TestO77EvictionKeepsUpWithUploadsToASlowStore(t *testing.T) {
 	simulate(t, nodes(3), func(s *simulation) {
@@ -90,12 +201,7 @@ func TestO77EvictionKeepsUpWithUploadsToASlowStore(t *testing.T) {
 		s.Set("millrace.tier.upload.interval.ms", "100")
 		s.Set("log.retention.check.interval.ms", "500")
 		p := s.startTiered("segment.bytes", "1048576", "local.retention.bytes", "0")
-		busyUntil := map[objstore.Op]time.Time{}
-		s.bucket.SetFault(objstoretest.Delay(500*time.Millisecond), func(ctx context.Context, r objstore.Request, send func() error) error {
-			wait := max(time.Until(busyUntil[r.Op]), 0) + time.Duration(r.Bytes)*time.Second/1_250_000
-			busyUntil[r.Op] = time.Now().Add(wait)
-			return objstoretest.Delay(wait)(ctx, r, send)
-		})
+		s.bucket.SetFault(objstoretest.Delay(500*time.Millisecond), bandwidth(1_250_000))
 
 		for range 3 {
 			offerFillers(p, 20_000_000)

@@ -29,6 +29,7 @@ func (s *simulation) addBucket() {
 	}
 	s.special = append(s.special, s.objectFaults()...)
 	fault("store is down", objstoretest.Down)
+	fault("store has no bucket", objstoretest.NoBucket)
 	fault("store loses replies", objstoretest.LoseReply)
 	fault("store is slow", func() objstore.Interceptor { return objstoretest.Delay(rand.N(3 * time.Second)) })
 	fault("store refuses", func() objstore.Interceptor {

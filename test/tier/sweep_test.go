@@ -48,17 +48,15 @@ func TestO43ExpiryListsNothing(t *testing.T) {
 	}
 	const expiries = 12
 	f.fillObjects(expiries+2, 10)
-	f.awaitVerified()
 	lists, gets := count(objstore.OpList), count(objstore.OpGet)
 	for _, oldest := range f.objects()[:expiries] {
 		f.fillObjects(1, 10)
-		f.awaitVerified()
 		f.deleteRecords(oldest.End)
 		f.awaitDeleted(oldest.name)
 	}
-	// The three sweeps that begin a leader's epoch may come late. An upload is verified with one listing and two reads.
+	// The three sweeps that begin a leader's epoch may come late.
 	lists, gets = count(objstore.OpList)-lists, count(objstore.OpGet)-gets
-	if lists > 3+expiries || gets > 2*expiries {
+	if lists > 3 || gets > 0 {
 		t.Errorf("%d uploads and expiries took %d listings and %d reads", expiries, lists, gets)
 	}
 }

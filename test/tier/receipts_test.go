@@ -1,21 +1,18 @@
 package tier
 
 import (
+	"encoding/binary"
 	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 	"testing"
 
+	"millrace/engine/copies"
 	"millrace/objstore/objstoretest"
+	"millrace/perf"
 	bt "millrace/test/brokertest"
 )
-
-// awaitVerified waits until the broker has read as much as it has uploaded.
-func (f *fixture) awaitVerified() {
-	f.Helper()
-	f.awaitMetric("read_bytes_total", f.metric("uploaded_bytes_total"))
-}
 
 func (r replicated) awaitEvictedOn(nodes []*bt.Node) {
 	r.Helper()
@@ -24,7 +21,7 @@ func (r replicated) awaitEvictedOn(nodes []*bt.Node) {
 	}
 }
 
-func TestO75ReplicasReadAnUploadBackOnce(t *testing.T) {
+func TestO75NoReplicaReadsAnUploadBack(t *testing.T) {
 	r := startReplicated(t, objstoretest.NewS3, []int32{1, 2, 3}, evictAll)
 	r.bucket.Calm()
 	r.fillObjects(4, 1000)
@@ -38,12 +35,12 @@ func TestO75ReplicasReadAnUploadBackOnce(t *testing.T) {
 		uploaded += o.Size
 	}
 	t.Logf("%d bytes read for %d uploaded", read, uploaded)
-	bt.Want(t, "1 to 1.1 bytes are read for each", uploaded <= read && read <= uploaded*11/10, true)
+	bt.Want(t, "under 0.01 bytes are read for each", read < uploaded/100, true)
 }
 
-func TestO75DamagedReceiptsAreMadeAgain(t *testing.T) {
+func TestO75ObjectWithoutAReceiptIsReadAtItsEviction(t *testing.T) {
 	f := start(t, objstoretest.NewBucket).with(1)
-	f.fillObjects(1, 100)
+	end := f.fillObjects(1, 100)
 	path := filepath.Join(f.broker.DataDir, "receipts.v1")
 	var saved []byte
 	f.await("the receipts are saved", func() bool { saved, _ = os.ReadFile(path); return saved != nil })
@@ -54,7 +51,24 @@ func TestO75DamagedReceiptsAreMadeAgain(t *testing.T) {
 		damaged[len(damaged)-2] ^= 1
 		bt.Want(f.T, "write", os.WriteFile(path, damaged, 0o600), nil)
 	})
-	f.await("they are saved again", func() bool { again, _ := os.ReadFile(path); return slices.Equal(again, saved) })
+	f.mustAlter(evictAll)
+	f.awaitEvicted()
+	f.awaitMetric("read_bytes_total", float64(f.objects()[0].Size))
+	f.wantLog(0, end)
+}
+
+func TestO75ReceiptsOutlastARestart(t *testing.T) {
+	f := start(t, objstoretest.NewBucket).with(1)
+	f.fillObjects(1, 1000)
+	var uploaded float64
+	for _, o := range f.names() {
+		uploaded += float64(o.Size)
+	}
+	f.await("the receipts are counted", func() bool { return f.metric("receipt_bytes") > 0 })
+	f.restart(f.broker.Stop)
+	f.mustAlter(evictAll)
+	f.awaitEvicted()
+	bt.Want(t, "under 0.01 bytes are read for each", f.metric("read_bytes_total") < uploaded/100, true)
 }
 
 func TestO78NodeThatReturnsDuringAnOutageKeepsNothingAfterIt(t *testing.T) {
@@ -95,4 +109,26 @@ func TestO79ForeignLogsAreShownAndGoWithTheirTopic(t *testing.T) {
 
 	f.conn.Request(bt.DeleteTopicsRequest(f.topic.Name), 5)
 	f.await("both are removed", func() bool { return len(f.segments(".*")) == 0 })
+}
+
+// The file has a receipt for each of 10,000 records, as if each were an object.
+func TestO81ReceiptsStayWithinTheirShareOfTheCache(t *testing.T) {
+	const cacheBytes, records = 1 << 20, 10_000
+	f := start(t, objstoretest.NewBucket, fmt.Sprint("millrace.tier.cache.bytes=", cacheBytes)).with(1)
+	end := f.fillObjects(1, records)
+	var receipts copies.Receipts
+	for offset := range end {
+		receipts = append(receipts, copies.Receipt{From: offset, End: offset + 1, Fingerprint: 1})
+	}
+	file := receipts.Append(append(f.topic.ID[:], 0)) // for partition 0
+	file = append(binary.BigEndian.AppendUint32(nil, perf.CRC32C(file)), file...)
+
+	f.restart(func(t testing.TB) {
+		f.broker.Stop(t)
+		bt.Want(f.T, "write", os.WriteFile(filepath.Join(f.broker.DataDir, "receipts.v1"), file, 0o600), nil)
+	})
+	f.await("the receipts take an eighth of the cache", func() bool { return f.metric("receipt_bytes") == cacheBytes/8 })
+	f.mustAlter(evictAll)
+	f.awaitEvicted()
+	f.wantLog(0, end)
 }

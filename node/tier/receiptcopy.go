@@ -1,0 +1,163 @@
+package tier
+
+import (
+	"context"
+	"time"
+
+	"millrace/engine/copies"
+	"millrace/engine/model"
+	"millrace/node/rpc"
+)
+
+// Only the replica that uploads an object gets its receipt. The others copy it, so that none of them has to read the object, and each
+// can make room while the store is down. A new leader does so too, since its predecessor may have uploaded just before it left.
+
+// fruitlessCopiesMax is how often a replica asks in vain before it gives a receipt up. One attempt can fall between the commit of an
+// object and its receipt, or before a peer has loaded its receipts.
+const fruitlessCopiesMax = 7
+
+// copyState tracks which receipts a replica has asked its peers for. Service.mu guards it.
+type copyState struct {
+	copying      bool
+	copyFailures int // consecutive attempts that left receipts missing
+	copyRetryAt  time.Time
+	askingEnd    int64 // the end of the uploaded records at the first of those attempts
+
+	// No member of the ISR in the partition epoch askedEpoch has any of the missing receipts below askedEnd.
+	askedEpoch int32
+	askedEnd   int64
+}
+
+// receiptsQuery asks a replica for its receipts. A node of 0.6.0 or earlier refuses it, and one of 0.7.0 leaves out those after
+// a missing one.
+const receiptsQuery rpc.Query[receiptsRequest, receiptsResponse] = "tier.receipts"
+
+// answeredReceiptsMax limits the receipts in one response.
+const answeredReceiptsMax = 1024
+
+type receiptsRequest struct {
+	ID        model.ShardID
+	From, End int64
+}
+
+type receiptsResponse struct {
+	Run copies.Receipts
+}
+
+// unverifiedFrom returns the first local offset that has no receipt, or the end of the uploaded records.
+func (p *partition) unverifiedFrom(l lead) int64 {
+	return p.receipts.load().Reach(max(l.state.LogStart, l.tier.Start), l.tier.End)
+}
+
+// startCopyingReceipts asks the ISR in the background for the receipts that a replica lacks.
+func (s *Service) startCopyingReceipts(p *partition) {
+	l, ok := s.evictable(p)
+	_, assigned := s.image().Partition(p.id)
+	if !ok || assigned == nil || assigned.Leader < 0 || s.o.Alone {
+		return
+	}
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if p.copying || p.foundBad || time.Now().Before(p.copyRetryAt) {
+		return
+	}
+	if p.askedEpoch != assigned.PartitionEpoch {
+		p.askedEpoch = assigned.PartitionEpoch
+		p.askedEnd = 0
+		p.copyFailures = 0
+	}
+	from := p.receipts.load().Reach(max(l.state.LogStart, l.tier.Start, p.askedEnd), l.tier.End)
+	if from >= l.tier.End {
+		return
+	}
+
+	p.copying = true
+	s.goLocked(func() {
+		if !s.receiptCopies.acquire(s.ctx) {
+			return
+		}
+		defer s.receiptCopies.release()
+		answered := s.copyReceipts(p, assigned.Leader, assigned.ISR, from, l.tier.End)
+		s.locked(func() { p.noteCopyLocked(from, l.tier.End, answered) })
+	})
+}
+
+// copyReceipts fills in the receipts of the offsets [from, end), and reports whether all that were asked have answered. The leader is
+// asked first, since it knows of replaced objects.
+func (s *Service) copyReceipts(p *partition, leader int32, isr []int32, from, end int64) (answered bool) {
+	answered = s.copyReceiptsOf(leader, p, from, end)
+	for _, peer := range isr {
+		if peer != leader && !s.copyReceiptsOf(peer, p, from, end) {
+			answered = false
+		}
+	}
+	return answered
+}
+
+func (s *Service) copyReceiptsOf(peer int32, p *partition, from, end int64) (answered bool) {
+	for peer != s.o.Config.NodeID {
+		from = p.receipts.load().Reach(from, end)
+		if from == end {
+			break
+		}
+		answer, err := receiptsQuery.Ask(s.ctx, s.o.RPC, peer, receiptsRequest{p.id, from, end})
+		if err != nil {
+			return false
+		}
+
+		run := answer.Run.From(from)
+		p.receipts.fill(run)
+		if len(run) < answeredReceiptsMax {
+			break
+		}
+		from = run[len(run)-1].End
+	}
+	return true
+}
+
+// noteCopyLocked schedules the next attempt after one for the offsets [from, end).
+func (p *partition) noteCopyLocked(from, end int64, answered bool) {
+	p.copying = false
+	if p.receipts.load().Reach(from, end) == end {
+		p.copyFailures = 0
+		return
+	}
+
+	p.copyFailures++
+	if p.copyFailures == 1 {
+		p.askingEnd = end
+	}
+	p.copyRetryAt = time.Now().Add(backoff(p.copyFailures))
+	if answered && p.copyFailures >= fruitlessCopiesMax {
+		p.askedEnd = p.askingEnd // Objects that were uploaded during these attempts get attempts of their own.
+		p.copyFailures = 0
+	}
+}
+
+// refreshReceipts replaces the receipts of the offsets [from, end) by the leader's, where it has some.
+func (s *Service) refreshReceipts(ctx context.Context, id model.ShardID, receipts *receiptList, from, end int64) {
+	_, assigned := s.image().Partition(id)
+	if assigned == nil || assigned.Leader < 0 {
+		return
+	}
+	if answer, err := receiptsQuery.Ask(ctx, s.o.RPC, assigned.Leader, receiptsRequest{id, from, end}); err == nil {
+		receipts.add(answer.Run)
+	}
+}
+
+func (s *Service) answerReceipts(_ context.Context, r receiptsRequest) (answer receiptsResponse, _ error) {
+	var p *partition
+	s.locked(func() { p = s.partitions[r.ID] })
+	if p == nil {
+		return answer, nil
+	}
+
+	for _, receipt := range p.receipts.load().From(r.From) {
+		if receipt.From >= r.End || len(answer.Run) == answeredReceiptsMax {
+			break
+		}
+		answer.Run = append(answer.Run, receipt)
+	}
+	return answer, nil
+}
