@@ -6,10 +6,10 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
-	"unsafe"
 
 	"golang.org/x/sys/unix"
 
+	"millrace/diskio"
 	"millrace/objstore"
 )
 
@@ -29,18 +29,21 @@ func (b *rereadBody) ReadAt(dst []byte, position int64) (int, error) {
 	return b.ReaderAt.ReadAt(dst, position)
 }
 
-// cachedPages counts the pages of a file that are in the page cache.
-func cachedPages(t *testing.T, f *os.File, size int) int {
-	mapped, err := unix.Mmap(int(f.Fd()), 0, size, unix.PROT_READ, unix.MAP_SHARED)
+// hasCachedPage reports whether any page of a file is in the page cache.
+func hasCachedPage(t *testing.T, disk diskio.FS, path string, size int64) bool {
+	f, err := disk.OpenReadOnly(path)
 	must(t, err)
-	defer unix.Munmap(mapped)
+	defer f.Close()
+	mapping, err := f.Map(size)
+	must(t, err)
+	defer mapping.Unmap()
 
-	pages := make([]byte, size/os.Getpagesize())
-	_, _, errno := unix.Syscall(unix.SYS_MINCORE, uintptr(unsafe.Pointer(&mapped[0])), uintptr(size), uintptr(unsafe.Pointer(&pages[0])))
-	if errno != 0 {
-		t.Fatal(errno)
+	for at := int64(0); at < size; at += int64(os.Getpagesize()) {
+		if mapping.Cached(at, at+1) {
+			return true
+		}
 	}
-	return len(pages) - bytes.Count(pages, []byte{0})
+	return false
 }
 
 func TestO50DirectoryComparesWhatItsDeviceHolds(t *testing.T) {
@@ -48,19 +51,21 @@ func TestO50DirectoryComparesWhatItsDeviceHolds(t *testing.T) {
 	dir := t.TempDir()
 	var system unix.Statfs_t
 	must(t, unix.Statfs(dir, &system))
+	disk, err := diskio.Open(dir, diskio.Options{})
+	must(t, err)
 
 	body := &rereadBody{ReaderAt: bytes.NewReader(make([]byte, size)), again: func() {
 		staged, _ := filepath.Glob(filepath.Join(dir, ".incoming-*"))
-		f, err := os.OpenFile(staged[0], os.O_RDWR, 0)
+		if system.Type != unix.TMPFS_MAGIC && hasCachedPage(t, disk, staged[0], size) {
+			t.Error("the comparison would read the page cache")
+		}
+		f, err := os.OpenFile(staged[0], os.O_WRONLY, 0)
 		must(t, err)
 		defer f.Close()
-		if cached := cachedPages(t, f, size); cached > 0 && system.Type != unix.TMPFS_MAGIC {
-			t.Errorf("%d pages would be compared in the page cache", cached)
-		}
 		_, err = f.WriteAt([]byte{1}, size-1)
 		must(t, err)
 	}}
-	_, err := objstore.Dir(dir).Put(t.Context(), "a", body, size)
+	_, err = objstore.Dir(dir).Put(t.Context(), "a", body, size)
 
 	wantAll(t, []error{err}, objstore.ErrUnavailable, "check the device")
 	if left, _ := os.ReadDir(dir); len(left) > 0 {
