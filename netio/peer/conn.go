@@ -48,15 +48,13 @@ type Conn struct {
 	eager   *eagerWriter // likewise
 	backlog []byte       // bytes that TrySend could not write; they precede the next frame
 
-	encrypter *encrypter // nil on a plain link
-}
+	encrypter  *encrypter  // nil on a plain link
+	compressor *compressor // made on first use
 
-// Part is a piece of a frame: a range of an open file if Length is above 0, and Bytes otherwise.
-type Part struct {
-	Bytes    []byte
-	FD       int
-	Position int64
-	Length   int64
+	// These belong to the caller of Receive.
+	decompressor    *decompressor // made on first use
+	decodedBytesMax int64         // of a compressed frame; 0 while none is accepted
+	wireBytes       int           // of the last frame
 }
 
 func newConn(n *Network, socket net.Conn) *Conn {
@@ -148,17 +146,9 @@ func (c *Conn) TrySend(frame []byte) bool {
 // may be closed once it returns, but the kernel reads their pages later: if a range is overwritten or truncated in the
 // meantime, the receiver may get different bytes.
 func (c *Conn) SendParts(parts []Part) error {
-	var inMemory, inFiles int64
-	for _, part := range parts {
-		if part.Length > 0 {
-			inFiles += part.Length
-		} else {
-			inMemory += int64(len(part.Bytes))
-		}
-	}
 	c.sending.Lock()
 	defer c.sending.Unlock()
-	err := c.beginLocked(inMemory + inFiles)
+	err := c.beginLocked(Size(parts))
 	if err != nil {
 		return err
 	}
@@ -169,7 +159,7 @@ func (c *Conn) SendParts(parts []Part) error {
 		}
 		return c.closeOn(c.encrypter.flush())
 	}
-	if inFiles > 0 {
+	if slices.ContainsFunc(parts, func(part Part) bool { return part.Length > 0 }) {
 		if c.files == nil {
 			c.files, err = newFileSender(c.socket)
 			if err != nil {
@@ -219,25 +209,49 @@ func (c *Conn) flushLocked() (err error) {
 	return err
 }
 
-// Await waits for the next frame to begin, and returns the size that it announces. It counts as a call of Receive, and takes nothing.
+// Await waits for the next frame to begin, and returns the decoded size that it announces. It counts as a call of Receive, and takes
+// nothing.
 func (c *Conn) Await() (size int64, err error) {
+	size, _, err = c.peekPrefix()
+	return size, err
+}
+
+func (c *Conn) peekPrefix() (size int64, compressed bool, err error) {
 	prefix, err := c.reader.Peek(prefixBytes)
 	if err != nil {
-		return 0, err
+		return 0, false, err
 	}
-	return int64(binary.BigEndian.Uint32(prefix)), nil
+	size = int64(binary.BigEndian.Uint32(prefix))
+	if c.decodedBytesMax > 0 && size >= compressedMark {
+		return size - compressedMark, true, nil
+	}
+	return size, false, nil
 }
 
 // Receive returns the next frame, in buf if its capacity suffices. It returns io.EOF if the other side closed between
 // frames. A deadline that passes between frames leaves the link usable; an error within a frame closes it.
 func (c *Conn) Receive(buf []byte) ([]byte, error) {
-	buf = buf[:0]
-	size, err := c.Await()
+	size, compressed, err := c.peekPrefix()
 	if err != nil {
-		return buf, err
+		return buf[:0], err
 	}
 	_, _ = c.reader.Discard(prefixBytes) // they are buffered
-	err = c.checkSize(size)
+
+	if compressed {
+		buf, err = c.decompress(buf, size)
+	} else {
+		buf, err = c.read(buf[:0], size)
+	}
+	if err != nil {
+		c.reader.Reset(c.socket) // The buffered bytes no longer start at a frame boundary.
+		return buf[:0], c.closeOn(err)
+	}
+	return buf, nil
+}
+
+// read fills an empty buffer with an uncompressed frame whose prefix has been read.
+func (c *Conn) read(buf []byte, size int64) ([]byte, error) {
+	err := c.checkSize(size)
 	for have := 0; err == nil && have < int(size); have = len(buf) {
 		buf = slices.Grow(buf, min(int(size)-have, max(have, growBytes)))
 		buf = buf[:min(int(size), cap(buf))]
@@ -246,11 +260,8 @@ func (c *Conn) Receive(buf []byte) ([]byte, error) {
 			err = io.ErrUnexpectedEOF
 		}
 	}
-	if err != nil {
-		c.reader.Reset(c.socket) // The buffered bytes no longer start at a frame boundary.
-		return buf[:0], c.closeOn(err)
-	}
-	return buf, nil
+	c.wireBytes = len(buf)
+	return buf, err
 }
 
 func (c *Conn) checkSize(size int64) error {

@@ -15,10 +15,6 @@ import (
 	"slices"
 	"sync"
 	"time"
-
-	"golang.org/x/sys/unix"
-
-	"millrace/internal/sys"
 )
 
 // authority is the cluster's certificate authority. Its key is derived from the cluster secret, so every node has it
@@ -135,21 +131,7 @@ func (e *encrypter) add(part Part) {
 
 func (e *encrypter) addFile(part Part) {
 	for part.Length > 0 && e.err == nil {
-		have := len(e.pending)
-		want := int(min(part.Length, int64(batchBytes-have)))
-		e.pending = slices.Grow(e.pending, want)
-		n, err := sys.Pread(part.FD, e.pending[have:have+want], part.Position)
-		if err == unix.EINTR {
-			continue
-		} else if n == 0 {
-			err = io.ErrUnexpectedEOF
-		}
-		if err != nil {
-			e.err = fmt.Errorf("read at position %d: %w", part.Position, err)
-			return
-		}
-		part.Position, part.Length = part.Position+int64(n), part.Length-int64(n)
-		e.pending = e.pending[:have+n]
+		e.pending, e.err = part.appendFromFile(e.pending, batchBytes-len(e.pending))
 		if len(e.pending) == batchBytes {
 			e.sendPending()
 		}

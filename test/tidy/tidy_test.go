@@ -52,6 +52,7 @@ var rooms = []room{
 	{dir: "objstore", may: []string{"perf"}, packages: []string{"github.com/minio/minio-go/v7", "golang.org/x/sys"}},
 	{dir: "objstore/objstoretest", may: []string{"objstore"}},
 	{dir: "netio", may: []string{"perf"}, packages: []string{"github.com/panjf2000/gnet/v2", "golang.org/x/sys", "golang.org/x/time/rate"}},
+	{dir: "netio/peer", packages: []string{"github.com/klauspost/compress/zstd", "golang.org/x/sys"}},
 	{dir: "netio/balance", pure: true},
 	{dir: "access/certs", may: []string{"meta/config"}, packages: []string{"software.sslmate.com/src/go-pkcs12", "github.com/youmark/pkcs8",
 		"github.com/pavlo-v-chernykh/keystore-go", "golang.org/x/text"}},
