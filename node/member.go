@@ -70,16 +70,17 @@ func (n *Node) Join(ctx context.Context, client *cluster.Client, broker cluster.
 	// Replication starts between two changes of the cluster state, so that it misses none.
 	n.Cluster.Between(func(image *cluster.Image) {
 		n.Replication = replication.New(replication.Options{
-			Session:     n.session,
-			Config:      n.Config.Cluster,
-			Peers:       n.Peers,
-			Address:     n.peerAddress,
-			Shard:       n.reconciler.shard,
-			Tier:        n.Tier,
-			Controller:  n.Controller,
-			Logger:      n.Logger,
-			Thresholds:  n.Thresholds,
-			WindowBytes: int(n.Config.Memory.Fit(replication.WindowBytesMax, 16)),
+			Session:          n.session,
+			Config:           n.Config.Cluster,
+			Peers:            n.Peers,
+			Address:          n.peerAddress,
+			Shard:            n.reconciler.shard,
+			Tier:             n.Tier,
+			Controller:       n.Controller,
+			Logger:           n.Logger,
+			Thresholds:       n.Thresholds,
+			WindowBytes:      int(n.Config.Memory.Fit(replication.WindowBytesMax, 16)),
+			CompressionBytes: n.Config.Memory.Compression,
 		})
 		n.Replication.Apply(everyTopic(image), n.Settings())
 	})

@@ -52,6 +52,7 @@ var paths = []string{
 	"replicate: bulk lane",
 	"replicate: a range copied",
 	"replicate: sendfile",
+	"replicate: compressed",
 
 	"read: from the index",
 	"read: from a cursor",

@@ -7,6 +7,7 @@ import (
 
 	"millrace/admin/census"
 	"millrace/node"
+	"millrace/node/replica"
 	"millrace/node/replication"
 )
 
@@ -80,6 +81,7 @@ func (c *collector) replication(n *node.Node) {
 	c.counter("replication_isr_shrinks_total", "ISR shrinks in partitions that this node leads.", &m.ISRShrinks)
 	c.counter("replication_isr_expands_total", "ISR expansions in partitions that this node leads.", &m.ISRExpands)
 	c.exits(n, &m.Exits)
+	c.compression(&m.Compression)
 	c.counter("replication_truncations_total", "Truncations of a local replica to match its leader.", &m.Truncations)
 	c.counter("replication_resets_total", "Times a local replica was emptied to be copied again from its leader.", &m.Resets)
 	records := c.describe("replication_lag_records",
@@ -90,6 +92,18 @@ func (c *collector) replication(n *node.Node) {
 		for id, lag := range census.LedLags(n) {
 			out <- prometheus.MustNewConstMetric(records, prometheus.GaugeValue, float64(lag.Records), strconv.Itoa(int(id)))
 			out <- prometheus.MustNewConstMetric(seconds, prometheus.GaugeValue, lag.Seconds, strconv.Itoa(int(id)))
+		}
+	})
+}
+
+func (c *collector) compression(m *replication.CompressionMetrics) {
+	c.counter("replication_cross_rack_bytes_total", "Bytes sent to followers in other racks, before compression.", &m.CrossRackBytes)
+	c.counter("replication_cross_rack_wire_bytes_total", "Bytes sent to followers in other racks, after compression and without TLS.",
+		&m.CrossRackWireBytes)
+	skipped := c.describe("replication_compression_skipped_bytes_total", "Bytes sent uncompressed on links that may compress.", "reason")
+	c.reads = append(c.reads, func(out chan<- prometheus.Metric) {
+		for reason := replica.NoSkip + 1; reason < replica.Skips; reason++ {
+			out <- prometheus.MustNewConstMetric(skipped, prometheus.CounterValue, float64(m.SkippedBytes[reason].Load()), reason.String())
 		}
 	})
 }

@@ -16,7 +16,16 @@ func (b *Broker) budgets() []metrics.Budget {
 			Refusals: transactions.Refused.Load},
 		{Name: "partitions", Limit: b.node.PartitionLimit, Refusals: b.node.PartitionBudget.Refusals.Load,
 			Used: func() int64 { return b.node.Image().Footprint().On(b.node.ID) }},
-	}, b.mqttBudgets()...)
+	}, append(b.compressionBudget(), b.mqttBudgets()...)...)
+}
+
+func (b *Broker) compressionBudget() []metrics.Budget {
+	if !b.node.Clustered() || !b.config.Cluster.CompressReplication {
+		return nil
+	}
+	m := &b.node.Replication.Metrics.Compression
+	return []metrics.Budget{{Name: "compression", Limit: fixed(b.config.Memory.Compression), Used: m.MemoryBytes.Load,
+		Refusals: m.Refusals.Load}}
 }
 
 func fixed(limit int64) func() int64 { return func() int64 { return limit } }

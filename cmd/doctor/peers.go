@@ -140,6 +140,7 @@ func judgePeers(visits []*visit, clusterID string, own *setup) (found []Finding)
 		nodes = append(nodes, own)
 	}
 	found = append(found, security(nodes)...)
+	found = append(found, compression(nodes)...)
 	if s := cmp.Or(weakest, own); s != nil {
 		found = append(found, s.durability())
 	}

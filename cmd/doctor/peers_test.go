@@ -34,3 +34,21 @@ func TestFaultyPeersAreNamed(t *testing.T) {
 	f(Serious, "loopback", func(v *visit) { v.setup.Advertised = []string{"localhost"} })
 	f(Warning, "min.insync.replicas=2", func(v *visit) { v.setup.MinISR = 1 })
 }
+
+func TestCompressionWithoutEffectIsNoted(t *testing.T) {
+	f := func(want string, nodes ...*setup) {
+		t.Helper()
+		got := ""
+		for _, finding := range compression(nodes) {
+			got += string(finding.Level) + ": " + finding.Found
+		}
+		if got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+	ready := &setup{CompressReplication: true, HasRack: true}
+	f("", &setup{HasRack: true}, &setup{})
+	f("ok: zstd between racks", ready, ready)
+	f("note: set on only some nodes", ready, &setup{HasRack: true})
+	f("note: set on a node without a rack", ready, &setup{CompressReplication: true})
+}

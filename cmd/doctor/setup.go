@@ -26,6 +26,8 @@ type setup struct {
 	LacksSecret               bool   // The node is secured but has no cluster secret.
 	HasPreviousSecret         bool
 	PlainReplication          bool
+	CompressReplication       bool
+	HasRack                   bool
 	Unprotected               map[int32]string // See node.Node.Unprotected.
 }
 
@@ -33,6 +35,8 @@ func setupOf(b *config.Broker, settings *config.Resolver, nodes int) setup {
 	s := setup{ReplicationFactor: min(3, nodes), MinISR: int(settings.Topic(nil).MinInsyncReplicas), LacksSecret: membership.LacksSecret(b)}
 	s.HasPreviousSecret = b.Cluster.PreviousSecretFile != ""
 	s.PlainReplication = b.Cluster.PlainReplication
+	s.CompressReplication = b.Cluster.CompressReplication
+	s.HasRack = b.Rack != ""
 	if b.ReplicationFactorSet {
 		s.ReplicationFactor = int(b.DefaultReplicationFactor)
 	}
@@ -89,6 +93,29 @@ func (s *setup) durability() Finding {
 	}
 	f.Level, f.Says = Warning, "when the followers fall out of sync, acks=all is acknowledged with one copy, which is lost with its disk"
 	return f
+}
+
+// compression reports what keeps compressed replication from working, if any node asks for it.
+func compression(nodes []*setup) []Finding {
+	if !slices.ContainsFunc(nodes, func(s *setup) bool { return s.CompressReplication }) {
+		return nil
+	}
+
+	f := Finding{Check: "compression of replication", Level: Note}
+	switch {
+	case slices.ContainsFunc(nodes, func(s *setup) bool { return !s.CompressReplication }):
+		f.Found = "set on only some nodes"
+		f.Says = "a link is compressed only if both of its nodes have the setting"
+		f.Repair = "restart the others with " + config.ReplicationCompression + "=zstd"
+	case slices.ContainsFunc(nodes, func(s *setup) bool { return !s.HasRack }):
+		f.Found = "set on a node without a rack"
+		f.Says = "only links between two racks are compressed"
+		f.Repair = "set broker.rack to the zone of each node"
+	default:
+		f.Level = OK
+		f.Found = "zstd between racks"
+	}
+	return []Finding{f}
 }
 
 // security reports the known ways to bypass the cluster's authentication and ACLs.

@@ -41,7 +41,8 @@ type Cluster struct {
 
 	ReplicaFetchBytes int // replica.fetch.max.bytes if it is set, and otherwise 0
 
-	PlainReplication bool // ReplicationEncryption is false.
+	PlainReplication    bool // ReplicationEncryption is false.
+	CompressReplication bool // ReplicationCompression is zstd.
 
 	AutoLeaderRebalance bool
 	RackAwareSelector   bool
@@ -137,6 +138,7 @@ func (p *brokerParser) cluster(listener *Listener) Cluster {
 		ControlledShutdown:   p.value("controlled.shutdown.enable").Bool,
 		StallFailover:        p.value("millrace.stall.failover.enable").Bool,
 		PlainReplication:     !p.value(ReplicationEncryption).Bool,
+		CompressReplication:  p.compressesReplication(),
 	}
 	if p.isSet("replica.fetch.max.bytes") {
 		c.ReplicaFetchBytes = int(p.number("replica.fetch.max.bytes"))
@@ -159,6 +161,10 @@ func (p *brokerParser) cluster(listener *Listener) Cluster {
 		p.fault("millrace.meta.fsync", "must be true in a cluster: a node that forgets its vote can elect two leaders")
 	}
 	return c
+}
+
+func (p *brokerParser) compressesReplication() bool {
+	return p.value(ReplicationCompression).Text == "zstd"
 }
 
 func (p *brokerParser) peerAddresses() []string {

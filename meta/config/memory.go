@@ -19,6 +19,7 @@ const (
 	BudgetGroups       = "millrace.groups.bytes.max"
 	BudgetTransactions = "millrace.transactions.bytes.max"
 	BudgetPartitions   = "millrace.partitions.bytes.max"
+	BudgetCompression  = "millrace.replication.compression.bytes.max"
 	BudgetTierCache    = "millrace.tier.cache.bytes"
 	BudgetRetained     = "millrace.mqtt.retained.index.bytes.max"
 	BudgetSessions     = "millrace.mqtt.sessions.bytes.max"
@@ -40,6 +41,7 @@ type Memory struct {
 	Producers    int64
 	Groups       int64
 	Transactions int64
+	Compression  int64
 	Partitions   int64 // The static value, which a dynamic config may override.
 
 	ProducerIdleMin time.Duration
@@ -61,6 +63,7 @@ func budgets() []budget {
 		{name: BudgetProducers, weight: 12, percent: 100},
 		{name: BudgetGroups, weight: 28, percent: 100},
 		{name: BudgetTransactions, weight: 4, percent: 100},
+		{name: BudgetCompression, weight: 8, percent: 100, needs: ReplicationCompression},
 		{name: BudgetTierCache, weight: 10, percent: 100, needs: TierURL},
 		{name: BudgetRetained, weight: 8, percent: 200, needs: mqtt}, // The keys of compacted topics have a second index of this size.
 		{name: BudgetSessions, weight: 8, percent: 100, needs: mqtt},
@@ -90,6 +93,9 @@ func brokerMemory() []*Definition {
 			"The memory limit, in bytes, for the cluster's topics and partitions and this broker's replicas. "+
 				"New partitions avoid a full broker or are refused. Replicas that replace lost ones may use twice as much. "+
 				"What exists is always loaded."+follows)),
+		limited(BudgetCompression, Long, "1073741824", 1<<16, math.MaxInt64,
+			"The memory limit, in bytes, for "+ReplicationCompression+". A link takes 4 MiB at its leader and 2 MiB at its follower, "+
+				"and is not compressed while either lacks them."+follows),
 		limited(BudgetSessions, Long, "1073741824", 1<<16, math.MaxInt64,
 			"The memory limit, in bytes, for the MQTT sessions that this broker coordinates. "+
 				"From seven eighths of it on, new persistent sessions are refused."+follows),
@@ -109,7 +115,7 @@ func (p *brokerParser) fitMemory() {
 
 	var claimed int64
 	for _, b := range budgets() {
-		if b.needs == "" || p.settings[b.needs].Value != "" {
+		if p.claims(b) {
 			claimed += b.weight * b.percent
 		}
 	}
@@ -122,6 +128,14 @@ func (p *brokerParser) fitMemory() {
 	// Compaction runs in a child process, in the part of a cgroup that the heap leaves free.
 	p.lower("log.cleaner.dedupe.buffer.size", limit/10)
 	p.fitRequests()
+}
+
+// claims reports whether the feature of a budget is in use.
+func (p *brokerParser) claims(b budget) bool {
+	if b.needs == ReplicationCompression {
+		return p.compressesReplication()
+	}
+	return b.needs == "" || p.settings[b.needs].Value != ""
 }
 
 // fitRequests lowers the size of one request to fit a request queue that fitMemory has lowered, though never below the largest
@@ -156,6 +170,7 @@ func (p *brokerParser) memory() Memory {
 		Producers:       p.number(BudgetProducers),
 		Groups:          p.number(BudgetGroups),
 		Transactions:    p.number(BudgetTransactions),
+		Compression:     p.number(BudgetCompression),
 		Partitions:      p.number(BudgetPartitions),
 		ProducerIdleMin: milliseconds(p.number(ProducerIdleMin)),
 	}

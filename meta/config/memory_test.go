@@ -23,9 +23,9 @@ func parseWithLimit(t *testing.T, limit int64, pairs ...string) *Broker {
 
 func TestBudgetsFitTheMemoryLimitTogether(t *testing.T) {
 	for limit := int64(32 << 20); limit < 1<<40; limit += limit / 3 {
-		b := parseWithLimit(t, limit, "millrace.mqtt.listeners", ":1883", TierURL, "file:///tier")
+		b := parseWithLimit(t, limit, "millrace.mqtt.listeners", ":1883", TierURL, "file:///tier", ReplicationCompression, "zstd")
 		sum := b.QueuedRequestBytesMax*5/4 + b.CacheBytes + b.Memory.Producers + b.Memory.Groups + b.Memory.Transactions +
-			b.Tier.CacheBytes + 2*b.MQTT.RetainedBytesMax + b.MQTT.SessionsBytesMax + b.MQTT.MailboxesBytesMax
+			b.Tier.CacheBytes + 2*b.MQTT.RetainedBytesMax + b.MQTT.SessionsBytesMax + b.MQTT.MailboxesBytesMax + b.Memory.Compression
 		if sum > limit/100*(budgetsPercent+1) {
 			t.Errorf("the budgets have %d of %d bytes", sum, limit)
 		}

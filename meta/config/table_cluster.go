@@ -18,6 +18,9 @@ const (
 // ReplicationEncryption is the setting that lets records travel between nodes without TLS.
 const ReplicationEncryption = "millrace.replication.encryption"
 
+// ReplicationCompression is the setting that compresses replication between racks.
+const ReplicationCompression = "millrace.replication.compression"
+
 const rackAwareSelector = "org.apache.kafka.common.replica.RackAwareReplicaSelector"
 
 // brokerCluster lists the settings of cluster nodes. The durations have no Check because a standalone broker accepts any number
@@ -38,6 +41,7 @@ func brokerCluster() []*Definition {
 		return nil
 	}
 	selector, selectorValid := oneOf(rackAwareSelector)
+	codec, codecValid := oneOf("none", "zstd")
 	return []*Definition{
 		{Name: bootstrapServers, Type: List, Importance: High, Check: addresses, Valid: "HOST:PORT,...",
 			Doc: "The peer addresses of the cluster to create or join (--cluster). The port defaults to 9093. " +
@@ -87,6 +91,9 @@ func brokerCluster() []*Definition {
 		{Name: ReplicationEncryption, Type: Bool, Default: "true",
 			Doc: "Whether replication uses TLS. Between two nodes that both have false, it does not: whoever is on their network " +
 				"can then read and forge records. The nodes still prove the cluster secret, and their other links stay encrypted."},
+		{Name: ReplicationCompression, Type: String, Default: "none", Check: codec, Valid: codecValid,
+			Doc: "The codec for replication between two nodes that both have it and differ in broker.rack. It spends CPU to save " +
+				"traffic between zones. A link stops compressing while its data does not shrink, or it has no CPU to spare."},
 		{Name: "millrace.stall.failover.enable", Type: Bool, Default: "true",
 			Doc: "Whether a replica whose disk or link stalls for broker.session.timeout.ms leaves the ISR and hands over its " +
 				"leadership, if enough other replicas are healthy. With false, stalls are only reported. Set it alike on all nodes."},

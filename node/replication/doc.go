@@ -8,7 +8,7 @@
 //
 // Work moves in rounds. A frame carries the appends of all partitions that are due on its link. The follower gives it to one
 // writer, which then sends the next pulls. The goroutine that receives those wakes each event loop once. The size of an answer
-// follows the link (window.go).
+// follows the link (window.go). Frames to another rack may be compressed (compression.go).
 //
 // Records and pulls acquire only the locks of their partition and their link. The order is feed.intake, partition.mu, and then
 // one of Replicator.mu, feed.mu, fetcher.mu and the shard's. None is held while waiting for I/O.

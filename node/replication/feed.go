@@ -34,6 +34,8 @@ type feed struct {
 	limit   throttle     // the follower's replication throttle
 	granted atomic.Int64 // the follower's window, or 0 if it has granted none
 
+	compresses atomic.Bool // the follower has offered to take compressed frames, and this broker has the setting too
+
 	intake    sync.Mutex // keeps the link's pulls in order
 	round     engine.Round
 	confirmed confirmationBatch
@@ -58,6 +60,7 @@ type versionedPull struct {
 func (r *Replicator) serve(conn *peer.Conn) {
 	f := &feed{r: r, conn: conn, wake: newSignal(), early: map[model.ShardID]versionedPull{}}
 	f.sender.feed = f
+	f.sender.compression.rule.SampleBytes = r.o.Thresholds.AnswerBytes / 4
 	f.timer = time.AfterFunc(watermarkDelay, f.onTimer)
 
 	ctx, cancel := context.WithCancel(r.ctx)
@@ -134,10 +137,15 @@ func (f *feed) retryEarly() {
 	f.countConfirmations()
 }
 
-// takePull handles one pull, or a grant of the link's window. It keeps an early pull for retryEarly. The caller must hold f.intake.
+// takePull handles one pull, a grant of the link's window or an offer of compression. It keeps an early pull for retryEarly. The caller
+// must hold f.intake.
 func (f *feed) takePull(pulled versionedPull) {
 	if pulled.isGrant() {
 		f.granted.Store(pulled.Next)
+		return
+	}
+	if pulled.isCompressionOffer() {
+		f.compresses.Store(f.r.o.Config.CompressReplication)
 		return
 	}
 
@@ -278,6 +286,7 @@ func (f *feed) runKeepalives(ctx context.Context) {
 }
 
 func (f *feed) runSender(ctx context.Context) {
+	defer f.sender.compression.compressor.release(f.r)
 	for {
 		select {
 		case <-f.wake:

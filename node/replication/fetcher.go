@@ -190,6 +190,11 @@ func (f *fetcher) serve(conn *peer.Conn) error {
 	f.echo.Store(-int64(r.o.Config.SessionTimeout))
 	f.use(conn)
 	defer f.use(nil)
+
+	window := &linkWindow{fetcher: f, conn: conn, granted: r.o.Thresholds.AnswerBytes}
+	defer window.close()
+	window.offerCompression() // It precedes the pulls, so that their answers are compressed.
+
 	r.eachPartition(func(p *partition) {
 		if p.fetcher == f {
 			p.pull()
@@ -202,9 +207,6 @@ func (f *fetcher) serve(conn *peer.Conn) error {
 		silence = max(silence, r.o.Config.ReplicaLagMax)
 	}
 	conn.SetSilenceTimeout(silence)
-	window := &linkWindow{fetcher: f, conn: conn, granted: r.o.Thresholds.AnswerBytes}
-	// The link gives up its share of the memory for wide frames when it ends.
-	defer window.count(false)
 
 	for {
 		next, err := f.awaitFrame(ctx, window)
@@ -283,7 +285,8 @@ func (f *fetcher) receive(received *frame, window *linkWindow) (backlog int64, e
 	if err != nil {
 		return 0, err
 	}
-	window.observe(len(received.bytes), began)
+	window.observe(len(received.bytes), window.conn.WireBytes(), began)
+	window.offerCompression()
 
 	in := fields.New(received.bytes)
 	f.echo.Store(in.Varint())

@@ -50,6 +50,7 @@ type pair struct {
 	// Tests may replace these before start.
 	config  config.Cluster
 	address func(nodeID int32) string
+	adjust  func(*Options)
 
 	mu       sync.Mutex
 	machine  *cluster.Machine
@@ -78,7 +79,9 @@ func (p *pair) Propose(_ context.Context, _ uint8, command []byte) ([]byte, erro
 
 func newPair(t *testing.T) *pair { return newPairOf(t, 1) }
 
-func newPairOf(t *testing.T, partitions int) *pair {
+func newPairOf(t *testing.T, partitions int) *pair { return newPairIn(t, partitions, [2]string{}) }
+
+func newPairIn(t *testing.T, partitions int, racks [2]string) *pair {
 	p := &pair{id: model.ShardID{Topic: model.TopicID{1}}, machine: cluster.NewMachine()}
 	p.config = config.Cluster{HeartbeatInterval: time.Second, SessionTimeout: time.Hour, ReplicaLagMax: time.Hour}
 	p.address = func(id int32) string { return p.brokers[id].address }
@@ -89,7 +92,7 @@ func newPairOf(t *testing.T, partitions int) *pair {
 		options := engine.Options{Dir: dir, FS: fs, Pool: perf.NewPool(16 << 20), Cache: tailcache.New(4 << 20)}
 		store := must(engine.Open(t.Context(), options))
 		registered := must(p.client.RegisterMember(t.Context(), cluster.RegisterMember{
-			RegisterBroker: cluster.RegisterBroker{ClusterID: "c", NodeID: id}, LevelMax: cluster.LevelMax}))
+			RegisterBroker: cluster.RegisterBroker{ClusterID: "c", NodeID: id, Rack: racks[id]}, LevelMax: cluster.LevelMax}))
 		b := &testBroker{session: cluster.Session{NodeID: id, Epoch: registered.Epoch}, address: listener.Addr().String(),
 			done:  make(chan error, partitions),
 			peers: peer.New(peer.Options{Listener: listener})}
@@ -113,9 +116,13 @@ func (p *pair) start(t *testing.T, id int) *testBroker {
 	b := p.brokers[id]
 	thresholds := hotpath.Defaults()
 	thresholds.LinkBusy = 1 // Any traffic needs all links.
-	b.replicator = New(Options{Session: b.session, Peers: b.peers, Controller: p.client, Logger: slog.New(slog.DiscardHandler),
+	options := Options{Session: b.session, Peers: b.peers, Controller: p.client, Logger: slog.New(slog.DiscardHandler),
 		Thresholds: thresholds,
-		Config:     p.config, Address: p.address, Shard: func(id model.ShardID) *engine.Shard { return b.shards[id.Partition] }})
+		Config:     p.config, Address: p.address, Shard: func(id model.ShardID) *engine.Shard { return b.shards[id.Partition] }}
+	if p.adjust != nil {
+		p.adjust(&options)
+	}
+	b.replicator = New(options)
 	b.replicator.locked(func() { b.replicator.stripesMax = testStripes })
 	t.Cleanup(b.replicator.Close)
 	p.machine.OnChange(func(d cluster.Delta) { b.replicator.Apply(d, config.NewResolver(&config.Broker{}, nil, nil)) })

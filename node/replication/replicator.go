@@ -36,7 +36,7 @@ const (
 // WindowBytesMax is Options.WindowBytes for a broker with ample memory.
 const WindowBytesMax = 256 << 20
 
-// Options holds the dependencies of a Replicator. All but Tier, Thresholds and WindowBytes are required.
+// Options holds the dependencies of a Replicator. All but Tier, Thresholds and the sizes are required.
 type Options struct {
 	Session    cluster.Session
 	Config     config.Cluster
@@ -50,6 +50,8 @@ type Options struct {
 
 	// WindowBytes is the memory that all links share for frames above the usual size; see window.go.
 	WindowBytes int
+	// CompressionBytes is the memory that all links share for compression. A link that finds no room is not compressed.
+	CompressionBytes int64
 }
 
 // Tier keeps a replica from leading while its log lacks records that are in the object store, and a follower from dropping records
@@ -68,6 +70,7 @@ type Metrics struct {
 	Truncations, Resets      atomic.Int64
 	Exits                    Exits
 	Confirmations            Confirmations
+	Compression              CompressionMetrics
 }
 
 // Replicator makes a broker's shards leaders or followers, and keeps them in sync with the other replicas.

@@ -36,6 +36,7 @@ type sender struct {
 
 	answerBytes int            // the limit of each answer to batch
 	readable    replica.Window // how much of its logs the sender can read in good time
+	compression linkCompression
 }
 
 // lease holds records of a segment until they are sent. shard and offset say where to look for damage if that fails.
@@ -168,6 +169,9 @@ func (s *sender) plan(at *pendingPull) (job read, ok bool) {
 	if job.shard != nil && slices.Contains(p.state.ISR, s.from.NodeID) {
 		s.begin()
 		at.sentAt = s.began
+		if s.compresses.Load() {
+			s.noteLate(p)
+		}
 	}
 	at.unanswered = false
 	return job, true
@@ -330,7 +334,7 @@ func (s *sender) flush() error {
 	if s.cut < len(s.buf) {
 		s.parts = append(s.parts, peer.Part{Bytes: s.buf[s.cut:]})
 	}
-	err := s.conn.SendParts(s.parts)
+	err := s.send()
 	s.endFrame(err)
 	return err
 }

@@ -9,6 +9,7 @@ import (
 
 // A partition gets one answer per round trip, so a distant follower needs answers above Thresholds.AnswerBytes. The follower measures
 // each link, and grants its leader a window: the bytes that the link's partitions with a backlog may get together in one round.
+// It measures the bytes on the wire, and grants as many decoded bytes as they have lately carried.
 const (
 	// A window takes so many round trips to send. More would leave the link idle for less of the time, but the other partitions of
 	// the link wait behind it, and on the live lane their producers do too.
@@ -23,11 +24,15 @@ const (
 
 // linkWindow is the follower's side of a window. It belongs to the goroutine that receives from the link.
 type linkWindow struct {
-	fetcher  *fetcher
-	conn     *peer.Conn
-	measured replica.Window
-	granted  int  // what the leader was last told
-	counted  bool // in Replicator.wideLinks
+	fetcher   *fetcher
+	conn      *peer.Conn
+	measured  replica.Window // in bytes on the wire
+	expansion float64        // the ratio of the last measured frame's size to its size on the wire
+	granted   int            // what the leader was last told
+	counted   bool           // in Replicator.wideLinks
+
+	decompressor reservation // held once the link has offered compression
+	widest       int         // the largest grant so far
 
 	// gaveWay is how long the link has waited for the disk since the last measurement. It counts as time of the link, or a frame
 	// that has arrived meanwhile would widen the window of a replica that already outruns its disk.
@@ -38,16 +43,17 @@ type linkWindow struct {
 }
 
 // observe notes a frame whose first bytes came at began and whose last have just come, and queues a new grant if that is due.
-func (w *linkWindow) observe(bytes int, began time.Duration) {
+func (w *linkWindow) observe(bytes, wireBytes int, began time.Duration) {
 	r := w.fetcher.r
 	now := r.now()
 	usual := r.o.Thresholds.AnswerBytes
-	if bytes >= usual/2 { // A smaller frame says little about the link's rate.
-		w.measured.Observe(now, bytes, now-began+w.gaveWay, w.aim(now))
+	if r.measurable(bytes) {
+		w.measured.Observe(now, wireBytes, now-began+w.gaveWay, w.aim(now))
+		w.expansion = float64(bytes) / float64(wireBytes)
 		w.gaveWay = 0
 	}
 
-	wanted := min(w.measured.Bytes(now), replica.WindowMax)
+	wanted := int(min(float64(w.measured.Bytes(now))*w.expansion, replica.WindowMax))
 	if wanted > 0 { // An idle link takes no share of the memory.
 		wanted = max(wanted, r.o.Config.ReplicaFetchBytes)
 	}
@@ -58,8 +64,20 @@ func (w *linkWindow) observe(bytes int, began time.Duration) {
 	grant := max(min(wanted, share), usual)
 	if grant != w.granted {
 		w.granted = grant
+		w.acceptCompressed()
 		w.fetcher.queue(new(grantOf(grant)))
 	}
+}
+
+// measurable reports whether a frame is large enough to say something about a rate.
+func (r *Replicator) measurable(frameBytes int) bool {
+	return frameBytes >= r.o.Thresholds.AnswerBytes/2
+}
+
+// close gives up the link's shares of the memory.
+func (w *linkWindow) close() {
+	w.count(false)
+	w.decompressor.release(w.fetcher.r)
 }
 
 // aim returns how long a window should take to send.
@@ -95,12 +113,15 @@ func (w *linkWindow) isWide(frameBytes int) bool {
 // windowMax returns the window of a link that shares the memory with no other.
 func (r *Replicator) windowMax() int { return r.o.WindowBytes / wideFramesMax }
 
+// grant returns the follower's window, as far as this broker's memory allows.
+func (s *sender) grant() int { return int(min(s.granted.Load(), int64(s.r.windowMax()))) }
+
 // shareWindow sets the size of the answers to a new batch of pulls. Partitions with a backlog get equal parts of the window, so
 // that a round takes no longer if there are more of them. A slow disk lowers it, since the link is silent while an answer is read.
 func (s *sender) shareWindow() {
 	usual := s.r.o.Thresholds.AnswerBytes
 	s.answerBytes = usual
-	window := int(min(s.granted.Load(), int64(s.r.windowMax())))
+	window := s.withoutCompression(s.grant())
 	if window <= usual {
 		return
 	}
@@ -120,7 +141,7 @@ func (s *sender) shareWindow() {
 
 // observeReads notes how long the records of the current frame have taken to read.
 func (s *sender) observeReads(began time.Duration) {
-	if s.size >= s.r.o.Thresholds.AnswerBytes/2 {
+	if s.r.measurable(s.size) {
 		now := s.r.now()
 		s.readable.Observe(now, s.size, now-began, replica.AnswerTimeMax)
 	}

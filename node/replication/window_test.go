@@ -13,12 +13,13 @@ func TestGrantFollowsTheLinkWithinTheMemory(t *testing.T) {
 	const mib, ms = 1 << 20, time.Millisecond
 	synctest.Test(t, func(t *testing.T) {
 		r := &Replicator{o: Options{Thresholds: hotpath.Defaults(), WindowBytes: 80 * mib}, began: time.Now()}
-		// f receives full frames over a new link, at a rate in MiB/s.
+		expansion := 1
+		// f receives full frames over a new link, at a rate in MiB/s on the wire.
 		f := func(what string, l lane, roundTrip time.Duration, rate, wantMiB int) *linkWindow {
 			t.Helper()
 			w := &linkWindow{fetcher: &fetcher{r: r, route: route{lane: l}}, granted: mib, roundTrip: roundTrip, roundTripUntil: math.MaxInt64}
 			for range 8 {
-				w.observe(w.granted, r.now()-time.Duration(w.granted)*time.Second/time.Duration(rate*mib))
+				w.observe(w.granted, w.granted/expansion, r.now()-time.Duration(w.granted)*time.Second/time.Duration(expansion*rate*mib))
 			}
 			if w.granted != wantMiB*mib {
 				t.Errorf("%s: %d bytes, want %d MiB", what, w.granted, wantMiB)
@@ -30,10 +31,18 @@ func TestGrantFollowsTheLinkWithinTheMemory(t *testing.T) {
 		f("distant and live", liveLane, 20*ms, 100, 4).count(false)
 		f("distant", bulkLane, 20*ms, 100, 8).count(false)
 
+		expansion = 4
+		compressed := f("compressed", bulkLane, 20*ms, 50, 16)
+		if compressed.observe(5*mib, 5*mib, r.now()-100*ms); compressed.granted != 4*mib {
+			t.Errorf("after a frame that was not compressed, the window has %d bytes", compressed.granted)
+		}
+		compressed.close()
+		expansion = 1
+
 		first := f("fast", bulkLane, 20*ms, 1000, 32)
 		f("beside another", bulkLane, 20*ms, 1000, 20).count(false)
 		r.began = r.began.Add(-time.Minute)
-		if first.observe(1, r.now()); first.granted != mib || r.wideLinks.Load() != 0 {
+		if first.observe(1, 1, r.now()); first.granted != mib || r.wideLinks.Load() != 0 {
 			t.Errorf("an idle link keeps %d bytes, and %d links share the memory", first.granted, r.wideLinks.Load())
 		}
 

@@ -27,6 +27,7 @@ func TestWireBytes(t *testing.T) {
 		shard+"0a0c0e01100406080001")
 	f((&answer{id, replica.Answer{Number: 5, Kind: replica.Diverged, Marks: marks, Epoch: 6, EpochEnd: 7}, bulkLane, 9}).append(nil),
 		shard+"0a0406080c0e020109")
+	f(new(compressionOffer()).append(nil), strings.Repeat("00", 16)+"02"+strings.Repeat("00", 8)+"0100")
 	marks.Purged = 8
 	f((&answer{id, replica.Answer{Number: 5, Kind: replica.Records, Marks: marks}, bulkLane, 9}).append(nil), shard+"0a0406080010000109")
 }

@@ -66,6 +66,8 @@ func (s *simulation) drawTuning() {
 		s.Set("replica.selector.class", "org.apache.kafka.common.replica.RackAwareReplicaSelector")
 		for _, n := range s.Nodes {
 			n.Settings["broker.rack"] = fmt.Sprint("rack-", n.ID%3)
+			n.Settings["millrace.replication.compression"] = bt.Pick("none", "zstd", "zstd", "zstd")
+			n.Settings["millrace.replication.compression.bytes.max"] = bt.Pick("1073741824", "1073741824", "8388608")
 		}
 	}
 }
