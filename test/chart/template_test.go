@@ -158,6 +158,24 @@ settings:
 	r.has("StatefulSet/millrace", `"1001MiB"`)
 }
 
+func TestRacksOfferLocalConsumersAndCompression(t *testing.T) {
+	t.Parallel()
+	f := func(values string, local, compressed bool) {
+		t.Helper()
+		b, _ := render(t, values).broker("millrace-0")
+		bt.Want(t, values+": local consumers", b.Cluster.RackAwareSelector, local)
+		bt.Want(t, values+": compression", b.Cluster.CompressReplication, compressed)
+	}
+	f("racks: {enabled: false}", false, false)
+	f("racks: {enabled: true}", true, false)
+	f("racks: {enabled: true, localConsumers: false, compression: true}", false, true)
+	f(`{racks: {enabled: true, compression: true}, settings: {millrace.replication.compression: none,
+  replica.selector.class: org.apache.kafka.common.replica.RackAwareReplicaSelector}}`, true, false)
+
+	out, err := template(t, "racks: {compression: true}")
+	bt.Want(t, "compression without racks is refused", err != nil && strings.Contains(out, "needs racks.enabled"), true)
+}
+
 func TestValuesAsPeopleWriteThem(t *testing.T) {
 	t.Parallel()
 	_, set := render(t, `

@@ -74,6 +74,8 @@ external:
 racks:
   enabled: false # each node takes its rack from a label of its host, which needs a ClusterRole to read Nodes
   label: topology.kubernetes.io/zone
+  localConsumers: true # a consumer that sets client.rack reads from a replica in that rack
+  compression: false # compress replication between racks, which spends CPU to save traffic
 
 tiering:
   url: "" # such as s3://logs/prod

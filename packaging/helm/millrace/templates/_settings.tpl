@@ -98,6 +98,13 @@ so the keys of a tree are joined. Trees come last, since --set is meant to overr
 {{/* Takes the root and a Pod's number. */}}
 {{- define "millrace.brokerProperties" -}}
 {{- $own := include "millrace.ownSettings" . | fromYaml }}{{ $settings := dict -}}
+{{- /* These are only defaults, so that the same names remain free under settings. */}}
+{{- with (first .).Values.racks }}
+  {{- if and .enabled .localConsumers }}
+    {{- $_ := set $settings "replica.selector.class" "org.apache.kafka.common.replica.RackAwareReplicaSelector" }}
+  {{- end }}
+  {{- if .compression }}{{ $_ := set $settings "millrace.replication.compression" "zstd" }}{{ end }}
+{{- end }}
 {{- include "millrace.addSetting" (list $settings "" (first .).Values.settings) }}
 {{- range $name, $_ := $settings }}
   {{- if and (eq $name "config.providers") (hasKey $own $name) }}

@@ -39,6 +39,9 @@ turn off min.insync.replicas or the ACLs.
 {{- if and $values.auth.clientCASecret (not (and $values.auth.enabled (include "millrace.tlsSecret" .))) }}
   {{- fail "auth.clientCASecret needs auth.enabled=true, and tls.secretName or tls.certManager.issuerRef" }}
 {{- end }}
+{{- if and $values.racks.compression (not $values.racks.enabled) }}
+  {{- fail "racks.compression needs racks.enabled=true" }}
+{{- end }}
 {{- range $values.maintenance }}
   {{- if ge (int .) (int $values.replicas) }}
     {{- fail (printf "maintenance: there is no Pod %d; list the Pods' numbers, which begin at 0, and not the node ids" (int .)) }}
