@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// receiptsName is the file that says which records were verified in the object store. It is not fsynced, since without it they are
-	// only verified again.
+	// receiptsName is the file that says which records were verified in the object store. Without it they cannot be evicted during
+	// an outage of that store, so it is fsynced.
 	receiptsName     = "receipts.v1"
 	receiptsBytesMax = 1 << 30
 )
@@ -36,7 +36,7 @@ func (s *Store) SaveReceipts(all map[model.ShardID]copies.Receipts) error {
 	}
 
 	binary.BigEndian.PutUint32(b, perf.CRC32C(b[crc32.Size:]))
-	return ondisk.ReplaceFile(s.fs, filepath.Join(s.opts.Dir, receiptsName), b, false /* durable */)
+	return ondisk.ReplaceFile(s.fs, filepath.Join(s.opts.Dir, receiptsName), b, true /* durable */)
 }
 
 // LoadReceipts returns what SaveReceipts has written, or nothing and an error. It blocks.

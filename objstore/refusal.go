@@ -94,7 +94,10 @@ func (r *refusal) fitsEmptiedStore() bool {
 	switch r.Code {
 	case "NoSuchBucket":
 		return true
-	case "RequestTimeTooSkewed", "RequestTimeout", "ExpiredToken", "TokenRefreshRequired":
+	case "RequestTimeTooSkewed", "RequestTimeout", "ExpiredToken", "TokenRefreshRequired", "InvalidObjectState":
+		return false
+	}
+	if r.exceedsQuota() {
 		return false
 	}
 	switch r.status {
@@ -110,6 +113,10 @@ var (
 	kmsMessage   = regexp.MustCompile(`\bkms:[A-Z]|\bKMS\b`)
 	lockMessage  = regexp.MustCompile(`(?i)object lock|\bWORM\b`)
 )
+
+func (r *refusal) exceedsQuota() bool {
+	return strings.Contains(r.Code, "QuotaExceeded") || r.status == http.StatusInsufficientStorage || quotaMessage.MatchString(r.Message)
+}
 
 // cause returns what a refusal means, and its class.
 func (r *refusal) cause(op Op, o S3Options) (why string, class error) {
@@ -147,7 +154,7 @@ func (r *refusal) cause(op Op, o S3Options) (why string, class error) {
 			"that archives it", ErrDenied
 	case code == "SlowDown" || strings.Contains(code, "Throttling") || r.status == http.StatusTooManyRequests:
 		return "too many requests", ErrThrottled
-	case strings.Contains(code, "QuotaExceeded") || r.status == http.StatusInsufficientStorage || quotaMessage.MatchString(r.Message):
+	case r.exceedsQuota():
 		return "the store is full, or a quota is used up; raise the quota, or lower the topics' retention", ErrDenied
 	case strings.HasPrefix(strings.ToUpper(code), "KMS") || kmsMessage.MatchString(r.Message):
 		return "the store cannot use the KMS key; check millrace.tier.kms.key.id, that this KMS key is enabled, " +

@@ -305,6 +305,8 @@ func TestO80AnswersOfAnEmptiedStoreAreNoOutage(t *testing.T) {
 	f(400, "KMS.ThrottlingException", false)
 	f(403, "RequestTimeTooSkewed", false)
 	f(400, "ExpiredToken", false)
+	f(403, "InvalidObjectState", false)
+	f(403, "QuotaExceeded", false)
 }
 
 func TestPutReturnsAnETagThatIsNoMD5(t *testing.T) {

@@ -15,7 +15,7 @@ import (
 type Receipt struct {
 	From int64 `json:"from"`
 	End  int64 `json:"end"`
-	// Fingerprint identifies the version of the object. If it is 0, no listing can confirm the receipt, which may span several objects.
+	// Fingerprint identifies the version of the object. It is 0 if the receipt may span several objects.
 	Fingerprint uint64 `json:"fingerprint"`
 	// Gap means that the store does not count as a copy of these offsets: they were corrupt at their upload, or their object is in doubt.
 	Gap bool `json:"gap,omitempty"`
@@ -48,12 +48,6 @@ func (all Receipts) Reach(from, end int64) int64 {
 		from = run[len(run)-1].End
 	}
 	return min(from, end)
-}
-
-// Match reports whether all offsets of [from, end) have a receipt of the object that has the given fingerprint.
-func (all Receipts) Match(from, end int64, fingerprint uint64) bool {
-	differs := func(r Receipt) bool { return r.Fingerprint != fingerprint }
-	return all.Reach(from, end) == end && !slices.ContainsFunc(all.Run(from, end), differs)
 }
 
 // With returns the list in which a run of adjacent receipts has replaced what was known of its offsets.

@@ -47,11 +47,10 @@ func TestReceiptsAgreeWithAModel(t *testing.T) {
 		if i := slices.Index(part, 0); i >= 0 {
 			reach = from + int64(i)
 		}
-		match := slices.Min(part) == 1 && slices.Max(part) == 1
 		intact := reach == end && !slices.Contains(part, gap)
 		mayGo, _ := MayGo(Part{Range: Range{from, end, AnyEpoch}}, all.Verified(0))
-		if all.Reach(from, end) != reach || all.Match(from, end, 1) != match || mayGo != intact {
-			t.Fatalf("offsets %d to %d of %v: want reach %d, match %t, intact %t", from, end, all, reach, match, intact)
+		if all.Reach(from, end) != reach || mayGo != intact {
+			t.Fatalf("offsets %d to %d of %v: want reach %d, intact %t", from, end, all, reach, intact)
 		}
 
 		src := fields.New(all.Append(nil))

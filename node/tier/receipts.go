@@ -19,6 +19,7 @@ const (
 	evictedReceiptsMax = 64
 	// The pause between two saves grows with the receipts, so that a large file is written rarely.
 	savePause           = time.Second
+	savePauseMax        = 10 * time.Second
 	savePausePerReceipt = 100 * time.Microsecond
 )
 
@@ -121,7 +122,7 @@ func (s *Service) persistReceipts(store *engine.Store) {
 		for _, receipts := range saved {
 			pause += time.Duration(len(receipts)) * savePausePerReceipt
 		}
-		running = sleep.For(s.ctx, pause)
+		running = sleep.For(s.ctx, min(pause, savePauseMax))
 
 		current := s.receiptsIn(store)
 		if maps.EqualFunc(current, saved, slices.Equal) {

@@ -40,7 +40,7 @@ type Bucket interface {
 	// WentBack reports whether the cluster state is older than the store, or was before a recovery or a restore. It does not
 	// block.
 	WentBack() bool
-	// MaybeEmptied reports whether the store's last answer was one that it could also give after losing its objects. It does not block.
+	// MaybeEmptied reports whether the store has answered as an emptied one could, and has not shown its contents since. It does not block.
 	MaybeEmptied() bool
 }
 

@@ -122,10 +122,20 @@ func (v *verification) unchanged(e tierformat.Entry) (_ copies.Receipts, ok bool
 
 	from, end := max(e.Base, v.from), min(e.End, v.end)
 	run := v.receipts.load().Run(from, end)
-	// A directory has no ETags, and 0.7.0 read its objects from the page cache, which proved nothing.
-	released := listed.ETag != "" && run.Match(from, end, fingerprint070(listed))
-	ok = run.Match(from, end, fingerprint(listed)) || released //rule: only verified records are evicted; off: true
+	differs := func(r copies.Receipt) bool { return !confirms(listed, e, r) }
+	ok = run.Reach(from, end) == end && !slices.ContainsFunc(run, differs) //rule: only verified records are evicted; off: true
 	return run, ok
+}
+
+// confirms reports whether a listed object is the one that a receipt was issued for.
+func confirms(listed objstore.Object, e tierformat.Entry, r copies.Receipt) bool {
+	switch r.Fingerprint {
+	case 0: // The receipt was merged with others. Reading its objects would make a large node download all that it uploads.
+		return !r.Gap && listed.Size == e.Size
+	case fingerprint070(listed): // A directory has no ETags, and 0.7.0 read its objects from the page cache, which proved nothing.
+		return listed.ETag != ""
+	}
+	return r.Fingerprint == fingerprint(listed)
 }
 
 // footer bypasses the cache, which may hold what the store has lost. So every verification also shows that objects can be read.
@@ -154,10 +164,8 @@ func (v *verification) object(e tierformat.Entry) error {
 	}
 
 	// An object that has changed or gone must not count in an outage, should the read fail.
-	_, listed := v.listed[e.ID]
-	changed := slices.ContainsFunc(run, func(r copies.Receipt) bool { return r.Fingerprint != 0 })
-	if v.receipts != nil && (changed || !listed) {
-		v.receipts.distrust(max(e.From, v.from), e.End)
+	if _, listed := v.listed[e.ID]; v.receipts != nil && (len(run) > 0 || !listed) {
+		v.receipts.distrust(max(e.From, v.from), min(e.End, v.end))
 	}
 
 	run, err := v.read(e)

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"millrace/engine/copies"
+	"millrace/objstore"
 	"millrace/objstore/objstoretest"
 	"millrace/perf"
 	bt "millrace/test/brokertest"
@@ -111,22 +112,47 @@ func TestO79ForeignLogsAreShownAndGoWithTheirTopic(t *testing.T) {
 	f.await("both are removed", func() bool { return len(f.segments(".*")) == 0 })
 }
 
+// restartWithReceipts replaces the receipts of partition 0.
+func (f *fixture) restartWithReceipts(receipts copies.Receipts) {
+	f.Helper()
+	file := receipts.Append(append(f.topic.ID[:], 0))
+	file = append(binary.BigEndian.AppendUint32(nil, perf.CRC32C(file)), file...)
+	f.restart(func(t testing.TB) {
+		f.broker.Stop(t)
+		bt.Want(f.T, "write", os.WriteFile(filepath.Join(f.broker.DataDir, "receipts.v1"), file, 0o600), nil)
+	})
+}
+
+func TestO81MergedReceiptIsConfirmedByTheSizesOfItsObjects(t *testing.T) {
+	f := start(t, objstoretest.NewS3).with(1)
+	end := f.fillObjects(2, 1000)
+	f.mustAlter(copyOff)
+	first := f.objects()[0]
+	bt.Want(t, "cut", objstore.PutBytes(t.Context(), f.bucket.Store, first.name, first.data[:first.Size/2]), nil)
+	f.restartWithReceipts(copies.Receipts{{From: 0, End: end}})
+
+	f.mustAlter(evictAll)
+	f.awaitOutput([]string{"cluster", "status"}, "is not evicted", first.Name(first.Shard))
+	bt.Want(t, "the object is put back", objstore.PutBytes(t.Context(), f.bucket.Store, first.name, first.data), nil)
+	f.awaitEvicted()
+	for _, get := range f.gets() {
+		if get.Name != first.name && get.Position == 0 && get.Bytes > 1 {
+			t.Errorf("the records of %s were read", get.Name)
+		}
+	}
+	f.wantLog(0, end)
+}
+
 // The file has a receipt for each of 10,000 records, as if each were an object.
 func TestO81ReceiptsStayWithinTheirShareOfTheCache(t *testing.T) {
 	const cacheBytes, records = 1 << 20, 10_000
 	f := start(t, objstoretest.NewBucket, fmt.Sprint("millrace.tier.cache.bytes=", cacheBytes)).with(1)
 	end := f.fillObjects(1, records)
-	var receipts copies.Receipts
+	var receipts copies.Receipts // Their fingerprints match no object.
 	for offset := range end {
 		receipts = append(receipts, copies.Receipt{From: offset, End: offset + 1, Fingerprint: 1})
 	}
-	file := receipts.Append(append(f.topic.ID[:], 0)) // for partition 0
-	file = append(binary.BigEndian.AppendUint32(nil, perf.CRC32C(file)), file...)
-
-	f.restart(func(t testing.TB) {
-		f.broker.Stop(t)
-		bt.Want(f.T, "write", os.WriteFile(filepath.Join(f.broker.DataDir, "receipts.v1"), file, 0o600), nil)
-	})
+	f.restartWithReceipts(receipts)
 	f.await("the receipts take an eighth of the cache", func() bool { return f.metric("receipt_bytes") == cacheBytes/8 })
 	f.mustAlter(evictAll)
 	f.awaitEvicted()
