@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"millrace/meta/cluster"
 	bt "millrace/test/brokertest"
 )
 
@@ -14,6 +15,14 @@ func TestN62LastReleaseDoesNotReplayAHigherLevel(t *testing.T) {
 	if released == "" {
 		t.Skip("MILLRACE_TEST_RELEASED does not name the last release: make test-upgrade")
 	}
+	old := operated{t, bt.NewCluster(t, 1)}
+	old.Node(1).Binary = released
+	old.Node(1).Restart(t)
+	if old.featureLevel() == cluster.LevelMax {
+		t.Skip("this release adds no feature level")
+	}
+	old.Node(1).Stop(t)
+
 	for name, founder := range map[string]string{"upgraded": released, "new": ""} {
 		t.Run(name, func(t *testing.T) {
 			o := operated{t, bt.NewCluster(t, 1)}
