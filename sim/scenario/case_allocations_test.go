@@ -75,7 +75,8 @@ func (e *exact) wantNoAllocations(round func()) {
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		objects, kept := all[name].objects, all[name].bytesInUse
 		// The pool's buffers have a gauge. The map of the waits grows here alone, where all its keys have one hash.
-		mayKeep := strings.HasPrefix(name, "perf.") || strings.HasPrefix(name, "kafka/purgatory.")
+		// A link's buffer grows to the largest frame, which any round may bring.
+		mayKeep := strings.HasPrefix(name, "perf.") || strings.HasPrefix(name, "kafka/purgatory.") || name == "netio/peer.(*Conn).read"
 		if objects > rounds/5 || kept > 8*rounds && !mayKeep {
 			e.T.Errorf("in %d rounds, %s has allocated %d objects and kept %d bytes", rounds, name, objects, kept)
 		}

@@ -3,7 +3,6 @@
 package scenario
 
 import (
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"path/filepath"
@@ -259,10 +258,9 @@ func TestRollPassesOverAFileThatHasItsName(t *testing.T) {
 		topic := e.newTopic(1, smallSegments)
 		e.fill(topic, 0, 3, 300)
 		path := filepath.Join(filepath.Dir(segmentsOf(e.node)[0]), ondisk.SegmentName(2))
-		file, err := e.node.Disk().Create(path)
-		e.Check(errors.Join(err, file.Close()))
+		e.Check(ondisk.ReplaceFile(e.node.Disk(), path, []byte("foreign"), true /* durable */))
 		e.fill(topic, 0, 1, 300)
-		e.sees("the size of that file, and the records", "0 4", e.sizeOf(path), len(e.conn.Records(topic, 0, 0)))
+		e.sees("the size of that file, and the records", "7 4", e.sizeOf(path), len(e.conn.Records(topic, 0, 0)))
 	})
 }
 

@@ -263,7 +263,7 @@ func TestFetchFromTheObjectStoreEndsAsSoonAsItIsLoaded(t *testing.T) {
 		req := bt.FetchRequest(12, 5000, topic, bt.FetchFrom{})
 		req.MinBytes = 1 << 20
 		e.takes("a Fetch of evicted records", 0, 100*time.Millisecond, func() { e.sees("its records", "5", e.numberedIn(e.conn.FetchParts(req)[0], 0)) })
-		e.sees("the answer of a follower", fmt.Sprint(bt.ErrNotLeader), e.dial(e.Nodes[1]).FetchParts(req)[0].ErrorCode)
+		e.sees("the records from a follower", "5", e.numberedIn(e.dial(e.Nodes[1]).FetchParts(req)[0], 0))
 	})
 }
 
