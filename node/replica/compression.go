@@ -17,8 +17,10 @@ const (
 	lateShare = 0.1
 	restTime  = 5 * time.Second
 	// A rest that moves less than slowerShare of the bytes per second has not helped. It ends, and the next waits for insistTime.
-	slowerShare = 2.0 / 3
-	insistTime  = 2 * time.Second
+	// While the follower is late, the producers do not limit the rate, so a smaller drop counts.
+	slowerShare     = 2.0 / 3
+	lateSlowerShare = 0.95
+	insistTime      = 2 * time.Second
 )
 
 // Skip is the reason why a frame is not compressed.
@@ -124,7 +126,11 @@ func (c *Compression) judgeLoad(now time.Duration) {
 	elapsed := (now - c.interval.since).Seconds()
 	rate := float64(c.interval.bytes) / elapsed
 	if now < c.restUntil {
-		if rate < slowerShare*c.rateAtRest {
+		slower := slowerShare
+		if c.interval.late {
+			slower = lateSlowerShare
+		}
+		if rate < slower*c.rateAtRest {
 			c.restUntil = now
 			c.insistUntil = now + insistTime
 			c.insistLate = c.interval.late // Otherwise the producers may only have slowed down.

@@ -64,6 +64,13 @@ func TestLateFollowerOnAThinLinkKeepsCompression(t *testing.T) {
 	}
 }
 
+func TestLateFollowerKeepsEvenAModestGain(t *testing.T) {
+	compressed, _ := modelLink{produced: 200, encoder: 1000, wire: 100, shrinksTo: 0.7}.run(&Compression{SampleBytes: 256 << 10}, 0)
+	if compressed < 0.85 {
+		t.Errorf("%.3f of the bytes were compressed", compressed)
+	}
+}
+
 func TestLinkCompressesAgainOnceItCan(t *testing.T) {
 	text := modelLink{produced: 100, encoder: 300, wire: 1000, shrinksTo: 0.15}
 	for _, before := range []modelLink{

@@ -101,7 +101,7 @@ type linkCompression struct {
 	rule       replica.Compression
 	compressor reservation
 	late       bool    // see replica.SentFrame
-	expansion  float64 // the ratio of the last large frame's size to its size on the wire, which the follower's grant presumes
+	expansion  float64 // of the last large frame, which the follower's grant presumes
 }
 
 // send sends the frame in s.parts, compressed if that is agreed and worth it.
@@ -146,7 +146,7 @@ func (s *sender) sendAgreed(size int) (wire int, err error) {
 
 	c.rule.Observe(s.r.now(), frame)
 	if s.r.measurable(size) {
-		c.expansion = float64(size) / float64(frame.WireBytes)
+		c.expansion = expansionOf(size, frame.WireBytes)
 	}
 	return frame.WireBytes, nil
 }

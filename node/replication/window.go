@@ -27,7 +27,7 @@ type linkWindow struct {
 	fetcher   *fetcher
 	conn      *peer.Conn
 	measured  replica.Window // in bytes on the wire
-	expansion float64        // the ratio of the last measured frame's size to its size on the wire
+	expansion float64        // of the last measured frame; see expansionOf
 	granted   int            // what the leader was last told
 	counted   bool           // in Replicator.wideLinks
 
@@ -49,7 +49,7 @@ func (w *linkWindow) observe(bytes, wireBytes int, began time.Duration) {
 	usual := r.o.Thresholds.AnswerBytes
 	if r.measurable(bytes) {
 		w.measured.Observe(now, wireBytes, now-began+w.gaveWay, w.aim(now))
-		w.expansion = float64(bytes) / float64(wireBytes)
+		w.expansion = expansionOf(bytes, wireBytes)
 		w.gaveWay = 0
 	}
 
@@ -67,6 +67,13 @@ func (w *linkWindow) observe(bytes, wireBytes int, began time.Duration) {
 		w.acceptCompressed()
 		w.fetcher.queue(new(grantOf(grant)))
 	}
+}
+
+// expansionOf returns the factor by which compression widens a window. It is capped, since the next frame may not shrink at all, and must
+// not hold up the link's other partitions until they leave the ISR.
+func expansionOf(bytes, wireBytes int) float64 {
+	const expansionMax = 4
+	return min(float64(bytes)/float64(wireBytes), expansionMax)
 }
 
 // measurable reports whether a frame is large enough to say something about a rate.

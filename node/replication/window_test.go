@@ -53,3 +53,9 @@ func TestGrantFollowsTheLinkWithinTheMemory(t *testing.T) {
 		f("raised beyond the memory", bulkLane, ms/10, 1000, 40)
 	})
 }
+
+func TestCompressionWidensAWindowFourfoldAtMost(t *testing.T) {
+	if modest, great := expansionOf(300, 100), expansionOf(2000, 100); modest != 3 || great != 4 {
+		t.Errorf("frames that shrink 3 and 20 times widen it %v and %v times", modest, great)
+	}
+}
