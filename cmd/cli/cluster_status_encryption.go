@@ -27,7 +27,8 @@ func adviseOnEncryption(ctx context.Context, s *remote.Session, c *clusterStatus
 
 	switch {
 	case len(ids) == 1:
-		c.Advice = append(c.Advice, fmt.Sprintf("Node %d has %s=false, which takes effect only toward nodes that have it too.",
+		c.Advice = append(c.Advice, fmt.Sprintf("Node %d has %s=false, which takes effect only toward nodes that have it too. "+
+			"No other node that answered has it.",
 			ids[0], config.ReplicationEncryption))
 	case len(ids) > 1:
 		c.Advice = append(c.Advice, fmt.Sprintf("Replication between the nodes %v is not encrypted (%s=false): "+

@@ -93,7 +93,7 @@ func brokerCluster() []*Definition {
 				"can then read and forge records. The nodes still prove the cluster secret, and their other links stay encrypted."},
 		{Name: ReplicationCompression, Type: String, Default: "none", Check: codec, Valid: codecValid,
 			Doc: "The codec for replication between two nodes that both have it and differ in broker.rack. It spends CPU to save " +
-				"traffic between zones. A link stops compressing while its data does not shrink, or it has no CPU to spare."},
+				"traffic between zones. A link stops compressing while its data does not shrink, or its leader has no CPU to spare."},
 		{Name: "millrace.stall.failover.enable", Type: Bool, Default: "true",
 			Doc: "Whether a replica whose disk or link stalls for broker.session.timeout.ms leaves the ISR and hands over its " +
 				"leadership, if enough other replicas are healthy. With false, stalls are only reported. Set it alike on all nodes."},

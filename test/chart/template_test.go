@@ -168,6 +168,7 @@ func TestRacksOfferLocalConsumersAndCompression(t *testing.T) {
 	}
 	f("racks: {enabled: false}", false, false)
 	f("racks: {enabled: true}", true, false)
+	f("racks: {enabled: true, localConsumers: null, compression: null}", true, false) // as under --reuse-values
 	f("racks: {enabled: true, localConsumers: false, compression: true}", false, true)
 	f(`{racks: {enabled: true, compression: true}, settings: {millrace.replication.compression: none,
   replica.selector.class: org.apache.kafka.common.replica.RackAwareReplicaSelector}}`, true, false)

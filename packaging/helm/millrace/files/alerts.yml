@@ -259,7 +259,7 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }} has used three quarters of its memory for {{ $labels.budget }}"}
       - alert: MillraceMemoryBudgetRefusing
-        expr: increase(millrace_budget_refusals_total[5m]) > 0
+        expr: increase(millrace_budget_refusals_total{budget!="compression"}[5m]) > 0
         labels: {severity: critical}
         annotations: {summary: "{{ $labels.instance }} refuses requests because its memory for {{ $labels.budget }} is full"}
       - alert: MillraceMQTTLimit

@@ -100,7 +100,7 @@ so the keys of a tree are joined. Trees come last, since --set is meant to overr
 {{- $own := include "millrace.ownSettings" . | fromYaml }}{{ $settings := dict -}}
 {{- /* These are only defaults, so that the same names remain free under settings. */}}
 {{- with (first .).Values.racks }}
-  {{- if and .enabled .localConsumers }}
+  {{- if and .enabled (ne (toString .localConsumers) "false") }}
     {{- $_ := set $settings "replica.selector.class" "org.apache.kafka.common.replica.RackAwareReplicaSelector" }}
   {{- end }}
   {{- if .compression }}{{ $_ := set $settings "millrace.replication.compression" "zstd" }}{{ end }}
