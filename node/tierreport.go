@@ -115,15 +115,24 @@ func (n *Node) StoreTrouble() error {
 		return nil
 	}
 	if err := n.Bucket.Trouble(); err != nil {
-		if n.Bucket.MaybeEmptied() && backup.HoldsRecords(n.Image()) {
-			return fmt.Errorf("%w; since the store may have lost its objects, nothing is evicted, and the disks fill up", err)
-		}
-		return err
+		return n.withDoubt(err)
 	}
 	if err := n.Tier.Summary().Err; !errors.Is(err, objstore.ErrFenced) { // Bucket.Trouble decides whether the store is fenced.
 		return err
 	}
 	return nil
+}
+
+// withDoubt adds to a failure of the store why the disks fill up, if that store may have been emptied.
+func (n *Node) withDoubt(failure error) error {
+	doubt := n.Bucket.Doubt()
+	if doubt == nil || !backup.HoldsRecords(n.Image()) {
+		return failure
+	}
+	if !errors.Is(failure, objstore.ErrMaybeEmptied) {
+		failure = fmt.Errorf("%w (earlier: %v)", failure, doubt)
+	}
+	return fmt.Errorf("%w; since the store may have lost its objects, nothing is evicted, and the disks fill up", failure)
 }
 
 func oneIf(b bool) int {

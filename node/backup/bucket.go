@@ -69,7 +69,8 @@ type Bucket struct {
 	verdict  error     // why this node must not write, or nil
 	verified bool      // some check has found nothing wrong
 	stale    error     // set once the state is known to be an older copy
-	doubted  time.Time // when the store last answered a read as an emptied one could; zero once a later check has passed
+	doubt    error     // the last answer to a read that an emptied store could give; nil once a later check has passed
+	doubted  time.Time // when it came
 	backedUp time.Time // the time of the state's last backup; zero unless this node is the controller
 }
 
@@ -141,21 +142,22 @@ func (b *Bucket) Verified() bool {
 	return b.verified && b.stale == nil || claim.Drill || claim.Epoch == 0 && !superseded(b.verdict)
 }
 
-// MaybeEmptied reports whether the store has answered a read as an emptied one could, and has not shown its owner object since. An
-// outage that follows does not end that doubt. It does not block.
-func (b *Bucket) MaybeEmptied() bool {
+// Doubt returns the last answer to a read that an emptied store could give, or nil if the store has shown its owner object since. An
+// outage that follows does not end the doubt. It does not block.
+func (b *Bucket) Doubt() error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return !b.doubted.IsZero()
+	return b.doubt
 }
 
-// noteDoubt is the Interceptor behind MaybeEmptied. Writes do not count, since an intact store may refuse them for good.
+// noteDoubt is the Interceptor behind Doubt. Writes do not count, since an intact store may refuse them for good.
 func (b *Bucket) noteDoubt(_ context.Context, r objstore.Request, send func() error) error {
 	err := send()
 	reads := r.Op == objstore.OpGet || r.Op == objstore.OpList
 	if reads && errors.Is(err, objstore.ErrMaybeEmptied) {
 		b.mu.Lock()
 		defer b.mu.Unlock()
+		b.doubt = err
 		b.doubted = time.Now()
 	}
 	return err
@@ -221,7 +223,7 @@ func (b *Bucket) settle(began time.Time, verdict error) error {
 		b.looked, b.verdict, b.verified = began, verdict, b.verified || verdict == nil
 	}
 	if verdict == nil && began.After(b.doubted) {
-		b.doubted = time.Time{}
+		b.doubt = nil
 	}
 	return verdict
 }

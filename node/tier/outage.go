@@ -57,7 +57,7 @@ func (s *Service) anotherNodeMayEvict() bool {
 	return false
 }
 
-func (s *Service) maybeEmptied() bool { return s.o.Bucket != nil && s.o.Bucket.MaybeEmptied() }
+func (s *Service) maybeEmptied() bool { return s.o.Bucket != nil && s.o.Bucket.Doubt() != nil }
 
 // outage returns why the store counts as down, or nil.
 func (s *Service) outage() error {

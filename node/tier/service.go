@@ -40,8 +40,8 @@ type Bucket interface {
 	// WentBack reports whether the cluster state is older than the store, or was before a recovery or a restore. It does not
 	// block.
 	WentBack() bool
-	// MaybeEmptied reports whether the store has answered as an emptied one could, and has not shown its contents since. It does not block.
-	MaybeEmptied() bool
+	// Doubt returns an answer that an emptied store could give, or nil if the store has shown its contents since. It does not block.
+	Doubt() error
 }
 
 // Options holds the dependencies of a Service.

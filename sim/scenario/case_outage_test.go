@@ -105,6 +105,7 @@ func TestO80FullDisksKeepTheRecordsOfALostBucket(t *testing.T) {
 		wantNoEviction(objstoretest.NoBucket())
 		wantNoEviction(objstoretest.Fail(objstore.ErrDenied))
 		wantNoEviction(objstoretest.Down())
+		s.awaitStatus(true, "earlier: ", "AccessDenied")
 
 		// Once the store has shown its contents, silence is an outage again.
 		for _, n := range s.Nodes {
