@@ -223,7 +223,9 @@ func TestV06FullDisksKeepWhatIsNotUploadedAndAreFreedByUploads(t *testing.T) {
 		time.Sleep(time.Minute)
 		lab.Sees(s.T, "the local start", "0", localStart(p))
 		s.bucket.SetFault()
-		s.Await("records are evicted", func() bool { return localStart(p) > 0 })
+		for _, n := range s.Nodes { // Each learns by itself that the store is back, up to ten seconds later.
+			s.Await("records are evicted", func() bool { return n.Metric(s.T, "millrace_tier_evicted_bytes_total") > 0 })
+		}
 		s.resumes(p)
 		p.AwaitISR(3)
 		s.readsAll(p)
