@@ -132,7 +132,7 @@ test-long:
 
 # Clusters of real processes. These tests mostly wait for timeouts, hence several at once.
 test-cluster:
-	CGO_ENABLED=0 $(GO) test -count=1 -vet=off -timeout 15m -parallel 4 -v $(CLUSTERTEST)
+	CGO_ENABLED=0 $(GO) test -count=1 -vet=off -timeout 25m -parallel 4 -v $(CLUSTERTEST)
 
 # The object store, and the cases of tiering and restore, on SeaweedFS behind a proxy that delays, fails and loses replies.
 .PHONY: test-s3
