@@ -23,9 +23,12 @@ func (r replicated) awaitEvictedOn(nodes []*bt.Node) {
 }
 
 func TestO75NoReplicaReadsAnUploadBack(t *testing.T) {
-	r := startReplicated(t, objstoretest.NewS3, []int32{1, 2, 3}, evictAll)
+	r := startReplicated(t, objstoretest.NewS3, []int32{1, 2, 3}, copyOff)
 	r.bucket.Calm()
-	r.fillObjects(4, 1000)
+	r.fill(4000) // One object and one eviction keep the size of the manifests independent of the host's speed.
+	r.mustAlter("remote.log.copy.disable=false")
+	r.awaitUploaded()
+	r.mustAlter(evictAll)
 	r.awaitEvictedOn(r.cluster.Nodes)
 
 	var read, uploaded int64
