@@ -129,9 +129,10 @@ func (o *options) flags(knownRows []string) *flag.FlagSet {
 
 	flags.Func("part", "the `NUMBER` of a part of the row production, 1 to 4; may be repeated (default all)", func(text string) error {
 		n, err := strconv.Atoi(text)
-		if o.parts = append(o.parts, n); err != nil || n < 1 || n > len(bench.Find("R1").Parts(1)) {
+		if err != nil || n < 1 || n > len(bench.Find("R1").Parts(1)) {
 			return errors.New("there is no such part")
 		}
+		o.parts = append(o.parts, n)
 		return nil
 	})
 	flags.IntVar(&o.partitions, "partitions", 9000, "partitions for the row of that name")
