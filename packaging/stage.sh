@@ -16,6 +16,7 @@ install -D -m 644 -t "$dir/share/doc/millrace" "$src/LICENSE" "$src"/*.md
 for pages in docs docs/reference docs/contributing docs/images; do
   install -D -m 644 -t "$dir/share/doc/millrace/$pages" "$src/$pages"/*.*
 done
+install -D -m 644 -t "$dir/share/doc/millrace/test" "$src/test/behaviour.md" # The manual links to it.
 for part in . files templates; do
   find "$src/packaging/helm/millrace/$part" -maxdepth 1 -type f -exec install -D -m 644 -t "$dir/share/millrace/chart/$part" {} +
 done

@@ -1,2 +1,2 @@
-// Package mqtt tests MQTT against broker processes. The cases are listed by id in docs/contributing/behaviour.md.
+// Package mqtt tests MQTT against broker processes. The cases are listed by id in test/behaviour.md.
 package mqtt

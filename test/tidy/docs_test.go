@@ -248,9 +248,14 @@ func TestTidyFormatPageShowsGoldenBytes(t *testing.T) {
 	}
 }
 
-// TestTidyBehaviourPage checks that every row of docs/contributing/behaviour.md has a test, and every id in a test's name a row.
+// TestTidyBehaviourPage checks that every row of test/behaviour.md has a test, and every id in a test's name a row.
 func TestTidyBehaviourPage(t *testing.T) {
-	page := readPage(t, "contributing/behaviour.md")
+	text, err := fs.ReadFile(repository, "test/behaviour.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	page := string(text)
+
 	prefix, oneID := regexp.MustCompile(`^Test([A-Z]\d{2,3})+`), regexp.MustCompile(`[A-Z]\d{2,3}`)
 	tested := map[string]bool{}
 	_, all := sources(t)
@@ -263,14 +268,14 @@ func TestTidyBehaviourPage(t *testing.T) {
 			for _, id := range oneID.FindAllString(prefix.FindString(f.Name.Name), -1) {
 				tested[id] = true
 				if !strings.Contains(page, "\n| "+id+" |") {
-					t.Errorf("%s: docs/contributing/behaviour.md has no row %s for %s", s.name, id, f.Name.Name)
+					t.Errorf("%s: test/behaviour.md has no row %s for %s", s.name, id, f.Name.Name)
 				}
 			}
 		}
 	}
 	for _, row := range regexp.MustCompile(`(?m)^\| ([A-Z]\d{2,3}) \|`).FindAllStringSubmatch(page, -1) {
 		if !tested[row[1]] {
-			t.Errorf("docs/contributing/behaviour.md: no test is named Test%s...", row[1])
+			t.Errorf("test/behaviour.md: no test is named Test%s...", row[1])
 		}
 	}
 }

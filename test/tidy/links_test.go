@@ -14,8 +14,9 @@ func TestTidyLinks(t *testing.T) {
 	top, _ := fs.Glob(repository, "*.md")
 	guides, _ := fs.Glob(repository, "docs/*.md")
 	others, _ := fs.Glob(repository, "docs/*/*.md")
+	ofTests, _ := fs.Glob(repository, "test/*.md")
 	link := regexp.MustCompile(`\]\(([^):#]*)(?:#([^)]+))?\)`)
-	for _, page := range slices.Concat(top, guides, others) {
+	for _, page := range slices.Concat(top, guides, others, ofTests) {
 		text, err := fs.ReadFile(repository, page)
 		if err != nil {
 			t.Fatal(err)

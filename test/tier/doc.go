@@ -1,3 +1,3 @@
-// Package tier tests tiered storage against broker processes. The cases are listed by id in docs/contributing/behaviour.md. The store
+// Package tier tests tiered storage against broker processes. The cases are listed by id in test/behaviour.md. The store
 // is a directory, for faults behind an S3 proxy; under `make test-s3` it is a real server.
 package tier
