@@ -235,10 +235,12 @@ test-arm64:
 	GOARCH=arm64 CGO_ENABLED=0 $(GO) test -short -vet=off -exec qemu-aarch64-static -skip 'FileThatWasCut|RelaxTimers' \
 		./perf ./packed ./engine/model ./kafka/recordbatch
 
-# These pages are written from the tables that the broker itself runs on. The Helm chart can read no file outside itself.
+# These pages are written from the tables that the broker itself runs on; of inactive-settings.md, only the last section is.
+# The Helm chart can read no file outside itself.
 docs: build
 	./bin/millrace docs configuration > docs/reference/configuration.md
-	./bin/millrace docs inactive-settings > docs/reference/inactive-settings.md
+	sed -i '/^## Kafka settings that do nothing here$$/,$$d' docs/reference/inactive-settings.md
+	./bin/millrace docs inactive-settings | sed 's/^#/##/' >> docs/reference/inactive-settings.md
 	./bin/millrace docs protocol > docs/reference/protocol.md
 	cp docs/alerts.yml docs/grafana.json docs/jmx-rules.yml packaging/helm/millrace/files
 	sed -i -E 's/^(version|appVersion): .*/\1: $(NUMBER)/' packaging/helm/millrace/Chart.yaml

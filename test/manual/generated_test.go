@@ -3,14 +3,20 @@ package manual
 import (
 	"os"
 	"os/exec"
+	"strings"
 	"testing"
 
 	"millrace/test/brokertest"
 )
 
-func TestConfigurationPagesAreCurrent(t *testing.T) {
-	wantCurrent(t, "configuration")
-	wantCurrent(t, "inactive-settings")
+func TestConfigurationPageIsCurrent(t *testing.T) { wantCurrent(t, "configuration") }
+
+// The generated list is the last section of its page, so its headings are one level lower there.
+func TestInactiveSettingsAreCurrent(t *testing.T) {
+	want := strings.ReplaceAll("\n"+millrace(t, "docs", "inactive-settings"), "\n#", "\n##")
+	if !strings.HasSuffix(readPage(t, "reference/inactive-settings.md"), want) {
+		t.Error("docs/reference/inactive-settings.md does not end with what the program generates: run make docs")
+	}
 }
 
 func TestProtocolDocumentIsCurrent(t *testing.T) { wantCurrent(t, "protocol") }
