@@ -14,7 +14,7 @@ const protocolHead = `# The Kafka protocol
 Generated from the broker's table of APIs; do not edit.
 
 An API is listed, here and in ApiVersions, only if the broker answers every version in its range as Apache Kafka 4.4
-does. "Old" are the further versions that it answers as Kafka 3.9 does, for [old clients](clients.md#old-clients). Any other request
+does. "Old" are the further versions that it answers as Kafka 3.9 does, for [old clients](compatibility.md#old-clients). Any other request
 closes the connection, with a warning in the log. A request that runs on a worker starts once its estimated memory fits into
 queued.max.request.bytes. "Flexible" is the first version with compact types and tagged fields.
 [Compatibility](compatibility.md) lists where answers differ from Kafka's.

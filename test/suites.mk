@@ -140,11 +140,11 @@ test-diagnose:
 	MILLRACE_TEST_SAMPLES=$(CURDIR)/tmp/diagnose CGO_ENABLED=0 $(GO) test -count=1 -vet=off -v -timeout 30m -parallel 1 \
 		$(if $(value RUN),-run='$(value RUN)',-skip=KeptSamples) ./test/bottlenecks
 
-# The longer matrix of clients; its result table is docs/reference/clients.md.
+# The longer matrix of clients; its result table is in docs/reference/tested.md.
 test-clients: build
 	MILLRACE=$(CURDIR)/bin/millrace bench/clients/run.sh
 
-# The clients' own suites on three and five nodes; the results are the last section of docs/reference/clients.md.
+# The clients' own suites on three and five nodes; the results are the last section of docs/reference/tested.md.
 test-clients-cluster: build
 	MILLRACE=$(CURDIR)/bin/millrace bench/clients/cluster.sh
 

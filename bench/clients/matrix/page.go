@@ -1,14 +1,12 @@
 package main
 
-// The fixed text of docs/reference/clients.md. The sections from "MQTT clients" up to "On a cluster" are written by hand in the
+// The fixed text of the last sections of docs/reference/tested.md. Those before "Clients on one broker" are written by hand in the
 // page itself, and run.sh and cluster.sh preserve them.
 
-const pageIntro = `# Client compatibility
+const pageIntro = `## Clients on one broker
 
 Unmodified clients and their own test suites run against millrace and, for comparison, against one Apache Kafka node without SASL or an
-authorizer. [Tested builds](#tested-builds) says which release each result is from.
-
-## On one broker
+authorizer.
 
 | Suite | Contents |
 |---|---|
@@ -53,7 +51,7 @@ Over each kind of connection, every client must produce, consume each record onc
 It also creates, lists and deletes a SCRAM user, its quotas and its ACLs with Apache Kafka's ConfigCommand and AclCommand.
 `
 
-const clusterIntro = `## On a cluster
+const clusterIntro = `## Clients on a cluster
 
     make test-clients-cluster    # over 10 minutes on two cores; needs curl; rewrites this section
     MILLRACE=$PWD/bin/millrace MATCH=0101 VERBOSE=1 bench/clients/cluster.sh librdkafka
