@@ -31,7 +31,7 @@ type budget struct {
 
 	mu          sync.Mutex
 	begun       line  // waiting connections that have a partial frame
-	shown       line  // those of them whose senders have shown their bytes; see shown.go
+	shown       line  // those of them whose senders have shown their bytes; see priority.go
 	fresh       line  // other waiting connections
 	parked      line  // slow senders that wait for a permit
 	parkedBytes int64 // bytes buffered by parked connections; not counted in InflightBytes
