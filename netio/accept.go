@@ -53,6 +53,7 @@ func (s *Server) listen(n Listener) (*acceptor, error) {
 	if err != nil {
 		return nil, fmt.Errorf("listener %s on %s: %w%s", n.Name, n.Address, err, remedy(err))
 	}
+
 	a := &acceptor{server: s, listener: &n, address: ln.Addr().String()}
 	a.fd, err = sys.Detach(ln)
 	if err != nil {
@@ -96,13 +97,14 @@ func (a *acceptor) watch() error {
 func (a *acceptor) accept() {
 	s := a.server
 	for range acceptBatchMax {
-		if a.held() {
+		if a.pauseForRate() {
 			return
 		}
 		if a.listener.Proxies != nil && !s.loops[0].hasRoomForProxied() {
 			a.pause(proxiedPause)
 			return
 		}
+
 		fd, sa, err := sys.Accept(a.fd)
 		switch err {
 		case nil:
@@ -117,11 +119,13 @@ func (a *acceptor) accept() {
 		default: // EAGAIN, or a network error that affects only one connection
 			return
 		}
+
 		now := time.Now()
 		a.rate.take(now)
 		s.rate.take(now)
+
 		c := &Conn{socket: socket{fd: fd}, listener: a.listener, address: addressOf(sa)}
-		c.asm = assembler{framing: a.listener.Framing, frugal: s.options.ShedSlowFrames}
+		c.asm = assembler{framing: a.listener.Framing, growsSlowly: s.options.ShedSlowFrames}
 		if a.listener.expectsHeaderFrom(c.address.Addr()) {
 			s.loops[0].awaitHeader(c)
 		} else {
@@ -132,7 +136,7 @@ func (a *acceptor) accept() {
 
 // admit assigns c to a loop, or closes it if a limit is exceeded. It runs on loop 0.
 func (s *Server) admit(c *Conn) {
-	if !s.entered(c) {
+	if !s.countOpened(c) {
 		_ = sys.Close(c.socket.fd)
 		return
 	}

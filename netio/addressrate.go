@@ -40,6 +40,7 @@ func (r *addressRates) take(a netip.Addr) (hold time.Duration, ok bool) {
 	if rate == 0 {
 		return 0, true
 	}
+
 	now := time.Now()
 	b := r.buckets[a]
 	if b == nil {
@@ -48,6 +49,7 @@ func (r *addressRates) take(a netip.Addr) (hold time.Duration, ok bool) {
 		b.set(now, rate)
 		r.buckets[a] = b
 	}
+
 	hold = b.wait(now)
 	if hold > holdMax {
 		return 0, false

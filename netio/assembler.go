@@ -15,12 +15,12 @@ const (
 type assembler struct {
 	framing Framing
 
-	body   *perf.Buffer // the part of the frame received so far; nil until bytes must be kept
-	room   int          // bytes of body that may be filled; at most size
-	size   int          // announced length, valid while sized
-	sized  bool         // the head is complete
-	frugal bool         // the room at most doubles; see Options.ShedSlowFrames
-	head   [HeadBytesMax]byte
+	body        *perf.Buffer // the part of the frame received so far; nil until bytes must be kept
+	room        int          // bytes of body that may be filled; at most size
+	size        int          // announced length, valid while sized
+	sized       bool         // the head is complete
+	growsSlowly bool         // the room at most doubles; see Options.ShedSlowFrames
+	head        [HeadBytesMax]byte
 	// headLength is the number of bytes in head. It is reset after each frame.
 	headLength uint8
 	last       int32 // size of the previous frame, if that was gathered
@@ -39,17 +39,21 @@ func (a *assembler) next(
 			return nil, nil, chunk, fault
 		}
 	}
+
 	if a.body == nil {
 		if len(chunk) >= a.size {
-			a.sized, a.headLength, a.last = false, 0, 0
+			a.sized = false
+			a.headLength = 0
+			a.last = 0
 			return chunk[:a.size:a.size], nil, chunk[a.size:], 0
 		}
 		if len(chunk) == 0 {
 			return nil, nil, chunk, 0
 		}
 	}
+
 	n := min(a.size-a.received(), len(chunk))
-	a.widen(pool, a.received()+n)
+	a.grow(pool, a.received()+n)
 	a.body.B = append(a.body.B, chunk[:n]...)
 	frame, owned = a.complete()
 	return frame, owned, chunk[n:], 0
@@ -66,8 +70,10 @@ func (a *assembler) takeHead(chunk []byte, check func(size int) Cause) (rest []b
 	case headBytes == 0:
 		return nil, 0
 	}
+
 	fault = check(size)
-	a.size, a.sized = size, fault == 0
+	a.size = size
+	a.sized = fault == 0
 	return chunk[headBytes-before:], fault
 }
 
@@ -86,7 +92,7 @@ func (a *assembler) gathering() bool { return a.body != nil }
 func (a *assembler) missing() int { return a.size - a.received() }
 
 // tail returns the free room of the frame being gathered, for reading into directly. The caller then passes the number of bytes
-// read to filled. tail is empty if the room is used up; see step and widen.
+// read to filled. tail is empty if the room is used up; see nextRoom and grow.
 func (a *assembler) tail() []byte { return a.body.B[len(a.body.B):a.room] }
 
 func (a *assembler) filled(n int) (frame []byte, owned *perf.Buffer) {
@@ -94,14 +100,14 @@ func (a *assembler) filled(n int) (frame []byte, owned *perf.Buffer) {
 	return a.complete()
 }
 
-// step returns the room that the frame should have next, given what has arrived.
-func (a *assembler) step() int {
+// nextRoom returns the room that the frame should have next, given what has arrived.
+func (a *assembler) nextRoom() int {
 	received := a.received()
 	room := received + bodyBytesStep
 	switch {
 	case received < bodyBytesSmall:
 		room = max(bodyBytesMin, 4*received)
-	case a.frugal && received < bodyBytesMiddle:
+	case a.growsSlowly && received < bodyBytesMiddle:
 		room = 2 * received
 	case received < bodyBytesMiddle:
 		room = bodyBytesMiddle
@@ -111,12 +117,13 @@ func (a *assembler) step() int {
 	return min(room, a.size)
 }
 
-// widen gives the frame room for at least n bytes, in the steps of step.
-func (a *assembler) widen(pool *perf.Pool, n int) {
+// grow gives the frame room for at least n bytes, in the steps of nextRoom.
+func (a *assembler) grow(pool *perf.Pool, n int) {
 	if a.body != nil && a.room >= n {
 		return
 	}
-	n = max(n, a.step())
+
+	n = max(n, a.nextRoom())
 	if a.body == nil || cap(a.body.B) < n {
 		capacity := n
 		if n > bodyBytesMiddle {
@@ -147,13 +154,18 @@ func (a *assembler) complete() (frame []byte, owned *perf.Buffer) {
 	if len(a.body.B) < a.size {
 		return nil, nil
 	}
+
 	owned = a.body
-	a.body, a.room, a.sized, a.headLength, a.last = nil, 0, false, 0, int32(a.size)
+	a.body = nil
+	a.room = 0
+	a.sized = false
+	a.headLength = 0
+	a.last = int32(a.size)
 	return owned.B, owned
 }
 
 // reset drops what was gathered.
 func (a *assembler) reset() {
 	a.body.Release()
-	*a = assembler{framing: a.framing, frugal: a.frugal}
+	*a = assembler{framing: a.framing, growsSlowly: a.growsSlowly}
 }

@@ -27,31 +27,31 @@ type budget struct {
 	postedMax     int          // see postedPerLoop
 	metrics       *Metrics     // InflightBytes is the amount in use, ConnectionsWaiting the length of all queues
 
-	queued atomic.Int64 // the combined length of begun, shown and fresh
+	queued atomic.Int64 // the combined length of begun, priority and fresh
 
 	mu          sync.Mutex
-	begun       line  // waiting connections that have a partial frame
-	shown       line  // those of them whose senders have shown their bytes; see priority.go
-	fresh       line  // other waiting connections
-	parked      line  // slow senders that wait for a permit
-	parkedBytes int64 // bytes buffered by parked connections; not counted in InflightBytes
-	permitBytes int64 // the sizes of the frames that have a permit
-	heldBytes   int64 // what the frames in begun and shown are charged already
-	neededBytes int64 // what they ask for
-	neededPeak  int64 // the most that they have asked for since both were empty
-	grants      uint  // counts the partial frames that were admitted
-	posted      int   // grants that their loops have not run yet
+	begun       waitQueue // waiting connections that have a partial frame
+	priority    waitQueue // waiting connections with a partial frame whose senders are evidently fast; see priority.go
+	fresh       waitQueue // other waiting connections
+	parked      waitQueue // slow senders that wait for a permit
+	parkedBytes int64     // bytes buffered by parked connections; not counted in InflightBytes
+	permitBytes int64     // the sizes of the frames that have a permit
+	heldBytes   int64     // what the frames in begun and priority are charged already
+	neededBytes int64     // what they ask for
+	neededPeak  int64     // the most that they have asked for since both were empty
+	grants      uint      // counts the partial frames that were admitted
+	posted      int       // grants that their loops have not run yet
 }
 
-// line is a queue of connections, linked through Conn.wait. The budget's mutex guards it.
-type line struct{ first, last *Conn }
+// waitQueue is a list of connections, linked through Conn.wait. The budget's mutex guards it.
+type waitQueue struct{ first, last *Conn }
 
-// waitNode links a connection into a line. It is guarded by the budget's mutex. Its counts fit int32 because none exceeds the
+// waitNode links a connection into a queue. It is guarded by the budget's mutex. Its counts fit int32 because none exceeds the
 // size of a frame or chunk.
 type waitNode struct {
 	next, previous *Conn
-	line           *line
-	need           int32 // bytes asked for; outside a line, those granted but not yet collected by the loop
+	queue          *waitQueue
+	need           int32 // bytes asked for; outside a queue, those granted but not yet collected by the loop
 	held           int32 // its share of budget.heldBytes
 	parkedBytes    int32 // this connection's share of budget.parkedBytes
 	permitBytes    int32 // its share of budget.permitBytes; the loop may read it while it is not queued
@@ -146,23 +146,27 @@ func (b *budget) admit() {
 	// Queued connections release their overdraft only after they are admitted, so it must not count against them.
 	hard := b.hard.Load() + b.overdraft*b.queued.Load()
 	for c := b.next(); c != nil; c = b.next() {
-		if b.amidSlowFrames() && b.posted >= b.postedMax || !b.metrics.InflightBytes.TryAdd(int64(c.wait.need), hard) {
+		if b.amidSlowFrames() && b.posted >= b.postedMax {
+			return
+		}
+		if !b.metrics.InflightBytes.TryAdd(int64(c.wait.need), hard) {
 			return
 		}
 		b.grant(c)
 		b.grants++
 	}
+
 	for c := b.fresh.first; c != nil && b.metrics.InflightBytes.TryAdd(int64(c.wait.need), b.soft); c = b.fresh.first {
 		b.grant(c)
 	}
 }
 
-// next returns the partial frame whose turn it is, or nil. The two lines take turns, so that neither starves. Among slow senders
+// next returns the partial frame whose turn it is, or nil. The two queues take turns, so that neither starves. Among slow senders
 // so do their ends: the front lets a newcomer pass a crowd, and the back keeps a crowd that is still arriving from burying anybody.
 func (b *budget) next() *Conn {
 	q := &b.begun
-	if b.shown.first != nil && (b.grants%2 == 0 || q.first == nil) {
-		q = &b.shown
+	if b.priority.first != nil && (b.grants%2 == 0 || q.first == nil) {
+		q = &b.priority
 	}
 	if b.amidSlowFrames() && b.grants/2%2 == 1 {
 		return q.last
@@ -172,8 +176,8 @@ func (b *budget) next() *Conn {
 
 func (b *budget) amidSlowFrames() bool { return b.shedsSlow && b.permitBytes > 0 }
 
-// partial reports whether q is a line of partial frames that wait for nothing but bytes.
-func (b *budget) partial(q *line) bool { return q == &b.begun || q == &b.shown }
+// partial reports whether q is a queue of partial frames that wait for nothing but bytes.
+func (b *budget) partial(q *waitQueue) bool { return q == &b.begun || q == &b.priority }
 
 func (b *budget) grant(c *Conn) {
 	b.remove(c)
@@ -193,7 +197,7 @@ func (b *budget) grantRuns() {
 	}
 }
 
-func (b *budget) push(c *Conn, q *line) {
+func (b *budget) push(c *Conn, q *waitQueue) {
 	after := q.last
 	for q == &b.begun && after != nil && after.wait.need > c.wait.need {
 		after = after.wait.previous
@@ -201,12 +205,14 @@ func (b *budget) push(c *Conn, q *line) {
 	if b.partial(q) && b.amidSlowFrames() && c.wait.permitBytes == 0 {
 		after = nil // Those before it may all be slow, and each takes slowFrameAge to find out.
 	}
+
 	if b.partial(q) {
 		b.heldBytes += int64(c.wait.held)
 		b.neededBytes += int64(c.wait.need)
 		b.neededPeak = max(b.neededPeak, b.neededBytes)
 	}
-	c.wait.line = q
+
+	c.wait.queue = q
 	q.insert(c, after)
 	b.metrics.ConnectionsWaiting.Add(1)
 	if q != &b.parked {
@@ -215,18 +221,21 @@ func (b *budget) push(c *Conn, q *line) {
 }
 
 func (b *budget) remove(c *Conn) {
-	if c.wait.line != &b.parked {
+	if c.wait.queue != &b.parked {
 		b.queued.Add(-1)
 	}
-	c.wait.line.remove(c)
-	if b.partial(c.wait.line) {
+	c.wait.queue.remove(c)
+
+	if b.partial(c.wait.queue) {
 		b.heldBytes -= int64(c.wait.held)
 		b.neededBytes -= int64(c.wait.need)
 	}
 	if b.next() == nil {
 		b.neededPeak = 0
 	}
-	c.wait.line, c.wait.held = nil, 0
+
+	c.wait.queue = nil
+	c.wait.held = 0
 	b.metrics.ConnectionsWaiting.Add(-1)
 }
 
@@ -234,7 +243,7 @@ func (b *budget) remove(c *Conn) {
 func (b *budget) collect(c *Conn) int64 {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if c.wait.line != nil {
+	if c.wait.queue != nil {
 		return 0
 	}
 	n := int64(c.wait.need)
@@ -245,14 +254,16 @@ func (b *budget) collect(c *Conn) int64 {
 // leave dequeues c and releases its uncollected grant and its permit.
 func (b *budget) leave(c *Conn) {
 	b.mu.Lock()
-	if c.wait.line != nil {
+	if c.wait.queue != nil {
 		b.remove(c)
 		c.wait.need = 0
 	}
+
 	b.parkedBytes -= int64(c.wait.parkedBytes)
 	b.permitBytes -= int64(c.wait.permitBytes)
 	n := int64(c.wait.need)
 	c.wait = waitNode{}
+
 	b.unpark()
 	b.admit() // c may have been blocking the head of the queue.
 	b.mu.Unlock()
@@ -260,13 +271,15 @@ func (b *budget) leave(c *Conn) {
 }
 
 // insert links c in behind after, or at the front if after is nil.
-func (q *line) insert(c, after *Conn) {
+func (q *waitQueue) insert(c, after *Conn) {
 	w := &c.wait
 	w.previous = after
 	if after == nil {
-		w.next, q.first = q.first, c
+		w.next = q.first
+		q.first = c
 	} else {
-		w.next, after.wait.next = after.wait.next, c
+		w.next = after.wait.next
+		after.wait.next = c
 	}
 	if w.next == nil {
 		q.last = c
@@ -275,7 +288,7 @@ func (q *line) insert(c, after *Conn) {
 	}
 }
 
-func (q *line) remove(c *Conn) {
+func (q *waitQueue) remove(c *Conn) {
 	w := &c.wait
 	if w.previous == nil {
 		q.first = w.next
@@ -300,16 +313,18 @@ func (g *grantTask) RunOnLoop(l *Loop) {
 	if c.released() {
 		return // Closing has already released the grant.
 	}
+
 	n := l.server.budget.collect(c)
 	c.admission = admissionNone
 	switch {
 	case c.asm.gathering():
 		c.bodyCharge += n
 		now := l.now()
-		c.admission, c.admittedAt = admissionGranted, InstantOf(now)
+		c.admission = admissionGranted
+		c.admittedAt = InstantOf(now)
 		l.receiving.touch(&c.receiving, c, now)
 		l.watchSlowFrames(now)
-	case c.phase != phaseServing || c.stopped():
+	case c.phase != phaseServing || c.checkPause():
 		l.server.budget.release(n) // It will not read now, so let the next one in.
 	default:
 		c.readCharge += int32(n)

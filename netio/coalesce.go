@@ -18,7 +18,8 @@ func (c *Conn) Coalesce(bytes int) {
 		return
 	}
 	l := c.loop
-	c.coalescing, l.coalescing = true, append(l.coalescing, c)
+	c.coalescing = true
+	l.coalescing = append(l.coalescing, c)
 	c.socket.setLowWater(bytes)
 	if l.timer.coalesced.IsZero() {
 		l.timer.coalesced = l.now().Add(coalesceDelayMax)
@@ -31,12 +32,15 @@ func (l *Loop) EndCoalescing() {
 	for _, c := range l.coalescing {
 		if c.phase != phaseClosed {
 			c.socket.setLowWater(1)
-			c.coalescing, c.socket.readable = false, true
+			c.coalescing = false
+			c.socket.readable = true
 			l.markDirty(c)
 		}
 	}
+
 	clear(l.coalescing)
-	l.coalescing, l.timer.coalesced = l.coalescing[:0], time.Time{}
+	l.coalescing = l.coalescing[:0]
+	l.timer.coalesced = time.Time{}
 }
 
 func (s *socket) setLowWater(bytes int) {

@@ -7,6 +7,13 @@ import (
 	"millrace/perf"
 )
 
+// Invariants of a connection:
+//
+//   - Only its loop's goroutine changes it. The exception is wait, which the budget's mutex guards.
+//   - Replies leave in the order of their requests: an exchange passes from open to sending only at the front of open.
+//   - phase only moves forward. From phaseLingering on, the connection holds no frame, no reply and no part of the budget.
+//   - It changes loops only while it has no exchange.
+
 // Conn is one connection. Its methods and State may only be used on its loop. It remains usable after OnClose, so that
 // outstanding exchanges can still be finished.
 //
@@ -52,23 +59,23 @@ type Conn struct {
 	phase         phase
 	closeCause    Cause
 	admission     admission
-	record        record
+	history       senderHistory
 	paused        pause
-	held          bool // paused by Pause
+	handlerPaused bool // see Pause
 	halfCloseTold bool // OnHalfClose was called
 
 	dirty      bool // in loop.dirty
 	ready      bool // in loop.ready
 	coalescing bool // in loop.coalescing
 	pumping    bool // in Loop.pump
-	draining   bool // in loop.leaving
+	draining   bool // in loop.leaving: not read until it has no exchange, so that it can move
 	departing  bool // in loop.deferred
 
 	destination uint16  // one more than the index of the loop to which it is to move, or 0
 	work        float32 // the bytes that it has moved in the loop's current period, plus frameWork for each request
 
-	holdMillis int32   // how long to mute the connection once it is open
-	mutedUntil Instant // zero if it is not in loop.muted
+	holdMillis     int32   // how long to throttle the connection once it is open
+	throttledUntil Instant // zero if it is not in loop.throttled
 }
 
 // phase is the local end's progress towards being closed. It only moves forward, and may skip steps.
@@ -92,7 +99,7 @@ type admission uint8
 
 const (
 	admissionNone    admission = iota
-	admissionWaiting           // in one of the budget's lines
+	admissionWaiting           // in one of the budget's queues
 	admissionGranted           // the frame in asm was admitted above the soft limit and needs no more
 )
 
@@ -179,6 +186,7 @@ func (c *Conn) advance() {
 		if x.fresh && x.status != exchangeReplied {
 			return // OnFrame is still using x, so it must not be freed yet.
 		}
+
 		c.open.pop()
 		switch x.status {
 		case exchangeReplied:
@@ -192,13 +200,13 @@ func (c *Conn) advance() {
 	}
 }
 
-// owed reports whether the peer is waiting for the server, in which case the connection does not count as idle.
-func (c *Conn) owed() bool {
-	return c.exchanges > 0 || c.admission == admissionWaiting || c.readCharge > 0 || c.muted()
+// awaitsServer reports whether the peer is waiting for the server, in which case the connection does not count as idle.
+func (c *Conn) awaitsServer() bool {
+	return c.exchanges > 0 || c.admission == admissionWaiting || c.readCharge > 0 || c.throttled()
 }
 
-// stopped reports whether the connection must not accept another request now. It updates c.paused and counts each new pause.
-func (c *Conn) stopped() bool {
+// checkPause reports whether the connection must not accept another request now. It updates c.paused and counts each new pause.
+func (c *Conn) checkPause() bool {
 	o := &c.loop.server.options
 	now := pauseNone
 	if c.outboundBytes > o.OutboundBytesMax {
@@ -206,6 +214,7 @@ func (c *Conn) stopped() bool {
 	} else if c.exchanges >= exchangesMax {
 		now = pauseExchanges
 	}
+
 	if now != c.paused {
 		c.paused = now
 		switch now {
@@ -215,5 +224,6 @@ func (c *Conn) stopped() bool {
 			c.loop.server.metrics.PausesExchanges.Add(1)
 		}
 	}
-	return now != pauseNone || c.held || c.draining && !c.asm.gathering()
+
+	return now != pauseNone || c.handlerPaused || (c.draining && !c.asm.gathering())
 }

@@ -8,18 +8,20 @@ const (
 	lingerPoll    = 10 * time.Millisecond // how often the acknowledgement is checked for
 )
 
-// part closes c gracefully, without losing replies that are still in transit. If a socket is closed with unread input, or input
-// arrives later, the kernel sends a reset and discards undelivered output. So until the peer has acknowledged everything, part
-// only shuts down the write side, and input is discarded until the peer closes too.
-func (l *Loop) part(c *Conn, cause Cause) {
+// closeGracefully closes c without losing replies that are still in transit. If a socket is closed with unread input, or input
+// arrives later, the kernel sends a reset and discards undelivered output. So until the peer has acknowledged everything, only
+// the write side is shut down, and input is discarded until the peer closes too.
+func (l *Loop) closeGracefully(c *Conn, cause Cause) {
 	if c.socket.peer.broken() || c.socket.peer.eof() || c.socket.delivered() {
 		l.close(c, cause)
 		return
 	}
+
 	c.socket.closeWrite()
 	c.enter(phaseLingering)
 	c.closeCause = cause
-	c.letGo()
+	c.releaseResources()
+
 	l.lingering.touch(&c.slow, c, l.now())
 	l.timer.sweepBy(lingerPoll)
 	l.discard(c)
@@ -55,6 +57,7 @@ func (l *Loop) close(c *Conn, cause Cause) {
 	if c.phase == phaseClosed {
 		return
 	}
+
 	lingered := c.phase == phaseLingering
 	c.enter(phaseClosed)
 	l.conns[c.socket.fd] = nil
@@ -62,11 +65,13 @@ func (l *Loop) close(c *Conn, cause Cause) {
 	if lingered {
 		l.lingering.remove(&c.slow)
 	} else {
-		c.letGo()
+		c.releaseResources()
 	}
-	l.server.left(c, cause)
+
+	l.server.countClosed(c, cause)
 	c.closeCause = cause
 	c.socket.close()
+
 	if c.handshake != nil {
 		c.handshake.release()
 		return
@@ -80,12 +85,13 @@ func (l *Loop) reset(c *Conn, cause Cause) {
 	l.close(c, cause)
 }
 
-// letGo releases all resources of c. From here on, open exchanges belong solely to the handler.
-func (c *Conn) letGo() {
+// releaseResources frees the buffers, replies and budget of c. From here on, open exchanges belong solely to the handler.
+func (c *Conn) releaseResources() {
 	l := c.loop
 	l.idle.remove(&c.idle)
 	l.slow.remove(&c.slow)
 	c.dropInbound()
+
 	for c.sending.first != nil {
 		x := c.sending.pop()
 		x.Tell = true
@@ -97,8 +103,10 @@ func (c *Conn) letGo() {
 			l.freeExchange(x)
 		}
 	}
+
 	c.loop.server.metrics.OutboundBytes.Add(-c.outboundBytes)
-	c.exchanges, c.outboundBytes = 0, 0
+	c.exchanges = 0
+	c.outboundBytes = 0
 }
 
 // dropInbound frees what was read and not yet delivered as a frame.
@@ -107,7 +115,9 @@ func (c *Conn) dropInbound() {
 	l.receiving.remove(&c.receiving)
 	l.server.budget.leave(c)
 	l.server.budget.release(c.bodyCharge + int64(c.readCharge))
-	c.bodyCharge, c.readCharge, c.admission = 0, 0, admissionNone
+	c.bodyCharge = 0
+	c.readCharge = 0
+	c.admission = admissionNone
 	c.asm.reset()
 	if c.stash != nil {
 		c.dropStash()

@@ -46,36 +46,38 @@ func (l *Loop) pump(c *Conn) {
 		c.handshake.pump()
 		return
 	}
+
 	t := turn{bytes: turnBytesMax, frames: turnFramesMax, send: turnSendMax}
 	c.pumping = true
 	for more := true; more && c.phase != phaseClosed; {
 		c.advance()
 		c.flush(&t)
-		more = c.phase != phaseClosed && c.intake(&t)
+		more = c.phase != phaseClosed && c.readRequests(&t)
 	}
 	c.pumping = false
+
 	if c.admission == admissionWaiting && c.phase == phaseServing {
-		c.showBytes()
+		c.prioritizeIfFast()
 	}
-	c.settle()
+	c.closeIfDone()
 	if c.destination != 0 && !c.departing && c.movable() {
 		c.departing = true
 		l.Defer((*departure)(c))
 	}
 }
 
-// settle closes c if it has nothing left to do, or notifies the handler of a half-close.
-func (c *Conn) settle() {
+// closeIfDone closes c if it has nothing left to do, or notifies the handler of a half-close.
+func (c *Conn) closeIfDone() {
 	switch {
 	case c.released():
 	case c.phase == phaseFlushing:
 		if c.sending.first == nil {
-			c.loop.part(c, c.closeCause)
+			c.loop.closeGracefully(c, c.closeCause)
 		}
 	case c.ready: // It gets another turn first.
 	case c.phase == phaseFinishing && c.exchanges == 0:
-		c.loop.part(c, CauseStop)
-	case c.socket.peer.eof() && c.exchanges == 0 && c.stash == nil && !c.held:
+		c.loop.closeGracefully(c, CauseStop)
+	case c.socket.peer.eof() && c.exchanges == 0 && c.stash == nil && !c.handlerPaused:
 		c.loop.close(c, CausePeer)
 	case c.socket.peer.broken() && !c.socket.readToEnd:
 		c.loop.close(c, CauseIO)
@@ -85,12 +87,12 @@ func (c *Conn) settle() {
 	}
 }
 
-// intake processes requests from the stash or from one read. It reports whether pump should continue.
-func (c *Conn) intake(t *turn) bool {
-	if c.phase != phaseServing || c.stopped() {
+// readRequests processes requests from the stash or from one read. It reports whether pump should continue.
+func (c *Conn) readRequests(t *turn) bool {
+	if c.phase != phaseServing || c.checkPause() {
 		return false
 	}
-	canRead := c.socket.readable && !c.socket.peer.eof() && c.admission != admissionWaiting && !c.deafened()
+	canRead := c.socket.readable && !c.socket.peer.eof() && c.admission != admissionWaiting && !c.throttleBlocksRead()
 	if c.stash == nil && !canRead {
 		return false
 	}
@@ -98,13 +100,14 @@ func (c *Conn) intake(t *turn) bool {
 		c.loop.markReady(c)
 		return false
 	}
+
 	if c.stash != nil {
 		c.feedStash(t)
 		return true
 	}
 	directMin := c.loop.server.options.Thresholds.DirectReadMin
-	if c.asm.gathering() && (c.admission == admissionGranted || c.muted() || c.asm.missing() >= directMin) {
-		return c.widen() && c.readDirect(t)
+	if c.asm.gathering() && (c.admission == admissionGranted || c.throttled() || c.asm.missing() >= directMin) {
+		return c.growFrameBuffer() && c.readDirect(t)
 	}
 	return c.admitted() && c.readChunk(t)
 }
@@ -122,6 +125,7 @@ func (c *Conn) admitted() bool {
 	if small := c.loop.server.options.SmallFrameBytes; small > 0 && (!c.asm.gathering() || c.asm.size <= small) {
 		return true
 	}
+
 	if c.asm.gathering() {
 		c.waitForRest()
 	} else {
@@ -142,15 +146,17 @@ func (c *Conn) waitFor(n int64, begun bool) {
 	c.loop.server.budget.queue(c, n, begun)
 }
 
-// widen makes room for more of the frame in asm. If the budget does not allow that now, it queues c and returns false.
-func (c *Conn) widen() bool {
+// growFrameBuffer makes room for more of the frame in asm. If the budget does not allow that now, it queues c and returns false.
+func (c *Conn) growFrameBuffer() bool {
 	if len(c.asm.tail()) > 0 {
 		return true
 	}
-	room := c.asm.step()
-	if !c.asm.frugal { // Expect this frame to fill as much room as the previous one.
+
+	room := c.asm.nextRoom()
+	if !c.asm.growsSlowly { // Expect this frame to fill as much room as the previous one.
 		room = max(room, min(int(c.asm.last), c.asm.size, bodyBytesMiddle))
 	}
+
 	if more := int64(room) - c.bodyCharge; more > 0 {
 		if c.asm.size <= c.loop.server.options.SmallFrameBytes {
 			c.loop.server.budget.add(more)
@@ -160,7 +166,8 @@ func (c *Conn) widen() bool {
 		}
 		c.bodyCharge += more
 	}
-	c.asm.widen(c.loop.server.options.Pool, room)
+
+	c.asm.grow(c.loop.server.options.Pool, room)
 	return true
 }
 
@@ -171,6 +178,7 @@ func (c *Conn) readDirect(t *turn) bool {
 	if !ok {
 		return false
 	}
+
 	t.bytes -= n
 	now := c.loop.stamp()
 	if frame, owned := c.asm.filled(n); owned != nil {
@@ -201,6 +209,7 @@ func (c *Conn) readChunk(t *turn) bool {
 	} else if !c.asm.gathering() && int(c.asm.last) > l.server.options.Thresholds.HeadReadFrom {
 		chunk = chunk[:headReadBytes] //path: socket: short first read
 	}
+
 	n, ok := c.read(chunk) //path: socket: read into the loop's chunk
 	if ok {
 		t.bytes -= n
@@ -213,6 +222,7 @@ func (c *Conn) readChunk(t *turn) bool {
 			c.charge(int64(len(rest)))
 		}
 	}
+
 	l.server.budget.release(int64(c.readCharge))
 	c.readCharge = 0
 	return ok
@@ -247,6 +257,7 @@ func (c *Conn) feedStash(t *turn) {
 	if c.stash == nil {
 		return // closed meanwhile
 	}
+
 	c.stashOffset += int32(len(chunk) - len(rest))
 	if len(rest) == 0 || c.phase != phaseServing {
 		c.dropStash()
@@ -262,7 +273,8 @@ func (c *Conn) dropStash() {
 // feed delivers frames from chunk until the chunk is used up, the connection must pause, or its turn is over. It returns the
 // unconsumed bytes.
 func (c *Conn) feed(chunk []byte, t *turn) []byte {
-	l, fed := c.loop, len(chunk)
+	l := c.loop
+	fed := len(chunk)
 	for len(chunk) > 0 && t.frames > 0 {
 		frame, owned, rest, fault := c.asm.next(l.server.options.Pool, chunk, c.checkSize)
 		if fault != 0 {
@@ -274,10 +286,11 @@ func (c *Conn) feed(chunk []byte, t *turn) []byte {
 			break
 		}
 		c.deliver(frame, owned, t)
-		if c.phase != phaseServing || c.stopped() {
+		if c.phase != phaseServing || c.checkPause() {
 			return chunk
 		}
 	}
+
 	if c.asm.headLength > 0 && c.frameBegan == 0 {
 		c.frameBegan = InstantOf(l.time)
 	}
@@ -302,18 +315,26 @@ func (c *Conn) fault(cause Cause) {
 
 // deliver hands one frame to the handler.
 func (c *Conn) deliver(frame []byte, owned *perf.Buffer, t *turn) {
-	l, began := c.loop, c.frameBegan
+	l := c.loop
+	began := c.frameBegan
 	t.frames--
+
 	x := l.newExchange(c)
-	x.Kind, x.Frame, x.owned, x.Received = c.asm.head[0], frame, owned, l.stamped()
-	x.Began, c.frameBegan = x.Received, 0
+	x.Kind = c.asm.head[0]
+	x.Frame = frame
+	x.owned = owned
+	x.Received = l.stamped()
+	x.Began = x.Received
+	c.frameBegan = 0
 	if began != 0 {
 		x.Began = began.Time(x.Received)
 	}
+
 	x.charge = int64(len(frame))
 	if owned != nil {
 		c.charge(x.charge - c.bodyCharge)
-		c.bodyCharge, c.admission = 0, admissionNone
+		c.bodyCharge = 0
+		c.admission = admissionNone
 		c.noteComplete(len(frame), max(began, c.admittedAt))
 		l.receiving.remove(&c.receiving)
 		if c.wait.permitBytes > 0 {
@@ -322,11 +343,13 @@ func (c *Conn) deliver(frame []byte, owned *perf.Buffer, t *turn) {
 	} else {
 		c.charge(x.charge)
 	}
+
 	l.server.metrics.FramesIn.Add(1)
 	c.open.push(x)
 	c.exchanges++
 	c.work += float32(len(frame) + frameWork)
 	l.idle.touch(&c.idle, c, x.Received)
+
 	x.fresh = true
 	c.listener.Handler.OnFrame(x)
 	x.fresh = false

@@ -8,6 +8,7 @@ func (c *Conn) flush(t *turn) {
 	if c.sending.first == nil {
 		return
 	}
+
 	l := c.loop
 	progress := false
 	for c.socket.writable && c.sending.first != nil {
@@ -15,6 +16,7 @@ func (c *Conn) flush(t *turn) {
 			l.markReady(c)
 			break
 		}
+
 		n, err := c.writeNext()
 		if err == errStreamWaits {
 			break
@@ -26,11 +28,13 @@ func (c *Conn) flush(t *turn) {
 		if !c.socket.writable {
 			break
 		}
+
 		progress = true
 		t.send -= n
 		l.server.metrics.BytesOut.Add(int64(n))
 		c.sent(n)
 	}
+
 	switch {
 	case c.sending.first == nil:
 		l.slow.remove(&c.slow)
@@ -47,10 +51,12 @@ func (c *Conn) lagging() bool { return c.slow.conn != nil }
 
 // writeNext writes once from the front of sending.
 func (c *Conn) writeNext() (int, error) {
-	reply, v := c.sending.first.reply, &c.loop.vector
+	reply := c.sending.first.reply
+	v := &c.loop.vector
 	if len(reply.Splices) == 0 {
 		return c.socket.write(c.gather())
 	}
+
 	v.Fill(reply, c.sentBytes, writeBytesMax)
 	defer v.Reset()
 	if len(v.Slices) == 0 { // The next bytes are a hole, which the Stream fills.
@@ -77,11 +83,13 @@ func (l *Loop) join(slices [][]byte) []byte {
 // gather returns the next bytes to send: part of one long reply, or several short ones copied together, which is cheaper than
 // writev.
 func (c *Conn) gather() []byte {
-	x, short := c.sending.first, c.loop.server.options.Thresholds.GatheredReplyMax
+	x := c.sending.first
+	short := c.loop.server.options.Thresholds.GatheredReplyMax
 	head := x.reply.B[c.sentBytes:]
 	if x.next == nil || len(head) >= short {
 		return head[:min(len(head), writeBytesMax)] //path: socket: one reply
 	}
+
 	out := append(c.loop.outChunk[:0], head...)
 	for x = x.next; x != nil; x = x.next {
 		if len(x.reply.Splices) > 0 || len(x.reply.B) >= short || len(out)+len(x.reply.B) > cap(out) {

@@ -58,7 +58,7 @@ type Options struct {
 	// ShedSlowFrames is for many untrusted peers. A frame is then charged at most twice what has arrived, at the price of more
 	// copying. A slow one that cannot be parked is closed as soon as memory is short, and while there are slow frames the newest
 	// and the oldest waiting frames are admitted in turn. The more frames wait behind slow ones, the sooner a frame counts as slow.
-	// Every other turn goes to the senders that have shown their bytes; see priority.go.
+	// Every other turn goes to the senders that are evidently fast; see priority.go.
 	ShedSlowFrames bool
 	// OutboundBytesMax is the number of unsent reply bytes above which no more requests are read from a connection. A single
 	// reply may exceed it. The default is 4 MiB.

@@ -141,6 +141,7 @@ func (x *Exchange) finish(s exchangeStatus) {
 	if !x.fresh {
 		x.dropFrame()
 	}
+
 	if c.released() {
 		// The connection has abandoned its exchanges, so this is the last reference to x, unless OnFrame is still running.
 		if !x.fresh {

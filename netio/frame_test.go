@@ -149,7 +149,7 @@ func TestAssemblerRoomFollowsBytes(t *testing.T) {
 	_, _, _, _ = a.next(pool, []byte{1}, check)
 	for a.gathering() {
 		if len(a.tail()) == 0 {
-			a.widen(pool, a.step())
+			a.grow(pool, a.nextRoom())
 		}
 		if beyond := a.room - a.received(); beyond > bodyBytesStep {
 			t.Fatalf("%d bytes of room beyond the %d received", beyond, a.received())

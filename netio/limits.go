@@ -40,6 +40,7 @@ func (n *limits) set(most, perAddress int, overrides map[string]int) error {
 	} else if files-kept < uint64(most) {
 		most = int(files - kept)
 	}
+
 	byAddress := make(map[netip.Addr]int, len(overrides))
 	for name, limit := range overrides {
 		if a, err := netip.ParseAddr(name); err == nil {
@@ -54,9 +55,12 @@ func (n *limits) set(most, perAddress int, overrides map[string]int) error {
 			byAddress[a.Unmap()] = limit
 		}
 	}
+
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.max, n.perAddress, n.overrides = most, perAddress, byAddress
+	n.max = most
+	n.perAddress = perAddress
+	n.overrides = byAddress
 	return nil
 }
 
@@ -75,6 +79,7 @@ func (n *limits) enter(a netip.Addr) (full, addressFull bool) {
 	if n.by[a] >= limit && a.IsValid() {
 		return false, true
 	}
+
 	n.open++
 	n.by[a]++
 	return false, false

@@ -74,7 +74,8 @@ type Named interface {
 
 // account counts an event that began at a time. At the end of a period it publishes the load, and rebalances.
 func (l *Loop) account(began time.Duration) {
-	m, now := &l.meter, l.server.uptime()
+	m := &l.meter
+	now := l.server.uptime()
 	m.add(now - began)
 	elapsed := now - m.since
 	if elapsed < balance.Period {
@@ -86,7 +87,7 @@ func (l *Loop) account(began time.Duration) {
 		l.rebalance(now, elapsed, total)
 	}
 	*m = m.next(now, l.server.balancer == nil)
-	l.settle()
+	l.pumpDirty()
 	l.runDeferred()
 }
 
@@ -99,7 +100,8 @@ func (l *Loop) publishLoad(elapsed time.Duration) (total float64) {
 		load.Connections++
 		total += float64(c.work)
 		if c.work > most {
-			busiest, most = c, c.work
+			busiest = c
+			most = c.work
 		}
 		if l.server.balancer == nil { // Otherwise rebalance needs the work, and resets it.
 			c.work = 0
@@ -129,6 +131,7 @@ func (l *Loop) rebalance(now, elapsed time.Duration, total float64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	move := b.rules.Report(l.index, now, min(float64(l.meter.worked)/float64(elapsed), 1))
+
 	moved := 0.0
 	l.idle.eachYounger(l.now(), elapsed, func(c *Conn) {
 		// A connection goes if that brings the moved work nearer to the share, but the last one would only move the load.
@@ -139,6 +142,7 @@ func (l *Loop) rebalance(now, elapsed time.Duration, total float64) {
 		}
 		c.work = 0
 	})
+
 	if moved > 0 {
 		b.rules.Moved(l.index, now, balance.Move{To: move.To, Share: moved / total})
 	}

@@ -38,10 +38,10 @@ type Loop struct {
 	outChunk []byte
 	time     time.Time // when chunk was read
 
-	dirty []*Conn // connections that changed since their last pump
-	ready []*Conn // connections that used up their turn and have more to do
-	turn  []*Conn // the batch of ready connections being served
-	muted []*Conn // unordered
+	dirty     []*Conn // connections that changed since their last pump
+	ready     []*Conn // connections that used up their turn and have more to do
+	turn      []*Conn // the batch of ready connections being served
+	throttled []*Conn // see Conn.Mute; unordered
 
 	coalescing []*Conn
 	leaving    []*Conn // connections that drain in order to move
@@ -87,10 +87,13 @@ func newLoop(s *Server, index int) (*Loop, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	l := &Loop{server: s, index: index, poller: p, wakeFD: -1}
 	l.timer.fd = -1
 	binary.NativeEndian.PutUint64(l.wake[:], 1)
-	l.chunk, l.outChunk = make([]byte, chunkBytes), make([]byte, 0, chunkBytes)
+	l.chunk = make([]byte, chunkBytes)
+	l.outChunk = make([]byte, 0, chunkBytes)
+
 	l.wakeFD, err = sys.Eventfd()
 	if err == nil {
 		err = p.AddRead(&netpoll.PollAttachment{FD: l.wakeFD}, true)
@@ -218,7 +221,8 @@ func (l *Loop) onEvent(fd int, event netpoll.IOEvent, _ netpoll.IOFlags) error {
 		}
 		l.onSource(fd)
 	}
-	l.settle()
+
+	l.pumpDirty()
 	l.runDeferred()
 	if l.stopping {
 		return gneterrors.ErrEngineShutdown
@@ -230,32 +234,37 @@ func (l *Loop) onWake() {
 	if l.yielding {
 		l.yield()
 	}
+
 	l.mu.Lock()
 	tasks := l.posted
-	l.posted, l.spare = l.spare[:0], nil
+	l.posted = l.spare[:0]
+	l.spare = nil
 	l.woken = false
 	l.mu.Unlock()
+
 	for i, t := range tasks {
 		tasks[i] = nil
 		t.RunOnLoop(l)
 	}
+
 	l.mu.Lock()
 	if cap(tasks) <= postedKeptMax {
 		l.spare = tasks[:0]
 	}
 	l.mu.Unlock()
-	l.settle()
+	l.pumpDirty()
+
 	l.turn, l.ready = l.ready, l.turn[:0]
 	for i, c := range l.turn {
 		l.turn[i] = nil
 		c.ready = false
 		l.pump(c)
-		l.settle()
+		l.pumpDirty()
 	}
 }
 
-// settle pumps the connections that handlers, tasks and timers have touched.
-func (l *Loop) settle() {
+// pumpDirty pumps the connections that handlers, tasks and timers have touched.
+func (l *Loop) pumpDirty() {
 	for i := 0; i < len(l.dirty); i++ {
 		c := l.dirty[i]
 		l.dirty[i] = nil
@@ -287,16 +296,17 @@ func (l *Loop) markReady(c *Conn) {
 func (l *Loop) openConn(c *Conn) {
 	if l.draining {
 		c.socket.close()
-		l.server.left(c, CauseStop)
+		l.server.countClosed(c, CauseStop)
 		return
 	}
 	if err := l.poller.AddReadWrite(&netpoll.PollAttachment{FD: c.socket.fd}, true); err != nil {
 		l.server.options.Logger.Warn("connection not registered", slog.Any("error", err))
 		c.socket.close()
-		l.server.left(c, CauseIO)
+		l.server.countClosed(c, CauseIO)
 		return
 	}
-	l.enlist(c)
+
+	l.addConn(c)
 	c.Mute(time.Duration(c.holdMillis) * time.Millisecond)
 	if c.listener.TLS != nil {
 		l.beginHandshake(c)
@@ -305,7 +315,7 @@ func (l *Loop) openConn(c *Conn) {
 	}
 }
 
-func (l *Loop) enlist(c *Conn) {
+func (l *Loop) addConn(c *Conn) {
 	for c.socket.fd >= len(l.conns) {
 		l.conns = append(l.conns, nil)
 	}
@@ -347,12 +357,14 @@ func (l *Loop) freeExchange(x *Exchange) {
 	if x.status == exchangeFree {
 		panic("netio: exchange freed twice")
 	}
+
 	x.reply.Release()
 	x.stream.end()
 	x.owned.Release()
 	if x.Tell {
 		x.Conn.listener.Handler.OnSent(x)
 	}
+
 	*x = Exchange{}
 	if l.freeCount < freeExchangesMax {
 		x.next = l.freeExchanges

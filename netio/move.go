@@ -25,6 +25,7 @@ func (c *Conn) sendTo(to *Loop, drains bool) bool {
 	if _, moves := c.listener.Handler.(Mover); !moves || c.listener.WebSocket != nil || c.phase != phaseServing {
 		return false
 	}
+
 	l := c.loop
 	c.destination = uint16(to.index + 1)
 	if drains && !c.draining {
@@ -32,7 +33,8 @@ func (c *Conn) sendTo(to *Loop, drains bool) bool {
 			l.timer.drained = l.now().Add(drainMax)
 			l.timer.arm()
 		}
-		c.draining, l.leaving = true, append(l.leaving, c) //path: loops: a connection is drained to move
+		c.draining = true
+		l.leaving = append(l.leaving, c) //path: loops: a connection is drained to move
 	}
 	l.markDirty(c)
 	return true
@@ -45,14 +47,15 @@ func (l *Loop) endDraining() {
 		l.markDirty(c)
 	}
 	clear(l.leaving)
-	l.leaving, l.timer.drained = l.leaving[:0], time.Time{}
+	l.leaving = l.leaving[:0]
+	l.timer.drained = time.Time{}
 }
 
 // movable reports whether only the loop's table of connections and its idle list refer to c.
 func (c *Conn) movable() bool {
 	return c.phase == phaseServing && c.handshake == nil && c.socket.peer == peerSending && c.exchanges == 0 &&
 		!c.asm.gathering() && c.admission == admissionNone && c.readCharge == 0 &&
-		!c.dirty && !c.ready && !c.coalescing && !c.muted() && !c.loop.draining
+		!c.dirty && !c.ready && !c.coalescing && !c.throttled() && !c.loop.draining
 }
 
 // departure moves a connection at the end of an event, when no caller uses it any more.
@@ -65,15 +68,18 @@ func (d *departure) RunOnLoop(l *Loop) {
 	if !c.movable() {
 		return
 	}
+
 	to := l.server.loops[c.destination-1]
 	c.destination = 0
 	if c.draining {
-		c.draining, l.leaving = false, removeConn(l.leaving, c)
+		c.draining = false
+		l.leaving = removeConn(l.leaving, c)
 	}
 	if !c.listener.Handler.(Mover).OnLeave(c) {
 		l.markDirty(c)
 		return
 	}
+
 	_ = l.poller.Delete(c.socket.fd) // It fails only for a descriptor that is not registered.
 	l.conns[c.socket.fd] = nil
 	l.count--
@@ -106,7 +112,8 @@ func (a *arrival) RunOnLoop(l *Loop) {
 		l.ensureCipherBuffers()
 		secured.loop = l
 	}
-	l.enlist(c)
+
+	l.addConn(c)
 	c.listener.Handler.(Mover).OnArrive(c)
 	if err := l.poller.AddReadWrite(&netpoll.PollAttachment{FD: c.socket.fd}, true); err != nil {
 		l.server.options.Logger.Warn("connection not registered", slog.Any("error", err))

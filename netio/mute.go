@@ -5,60 +5,61 @@ import (
 	"time"
 )
 
-// The shortest and longest interval between checks of the muted connections.
+// The shortest and longest interval between checks of the throttled connections.
 const (
-	unmuteMin = 5 * time.Millisecond
-	unmuteMax = time.Second
+	throttlePollMin = 5 * time.Millisecond
+	throttlePollMax = time.Second
 )
 
-// Mute stops reading requests from the connection for d, or longer if it is already muted for longer. Requests that were
-// already read are still delivered, and a partial frame is read to its end, so a muted connection holds no memory. Replies are
-// sent as usual. If the peer has stopped sending, the connection is read anyway, so that its close is not delayed.
-// It returns by how much the mute has become longer.
+// Mute throttles the connection: no requests are read from it for d, or until an earlier throttle ends if that is later. Requests
+// that were already read are still delivered, and a partial frame is read to its end, so a throttled connection holds no memory.
+// Replies are sent as usual. If the peer has stopped sending, the connection is read anyway, so that its close is not delayed.
+// It returns by how much the throttle has become longer.
 func (c *Conn) Mute(d time.Duration) (added time.Duration) {
 	if d <= 0 || c.phase == phaseClosed {
 		return 0
 	}
 	l := c.loop
-	if !c.muted() {
-		l.muted = append(l.muted, c)
+	if !c.throttled() {
+		l.throttled = append(l.throttled, c)
 		l.server.metrics.ConnectionsMuted.Add(1)
 	}
 
 	now := InstantOf(l.now())
-	from := max(c.mutedUntil, now)
-	c.mutedUntil = max(from, now+Instant(d))
-	l.timer.unmuteIn(d)
-	return time.Duration(c.mutedUntil - from)
+	from := max(c.throttledUntil, now)
+	c.throttledUntil = max(from, now+Instant(d))
+	l.timer.pollThrottlesIn(d)
+	return time.Duration(c.throttledUntil - from)
 }
 
-func (c *Conn) muted() bool { return c.mutedUntil != 0 }
+func (c *Conn) throttled() bool { return c.throttledUntil != 0 }
 
-// deafened reports whether muting currently prevents reading from the connection.
-func (c *Conn) deafened() bool {
-	return c.muted() && c.socket.peer == peerSending && !c.asm.gathering()
+// throttleBlocksRead reports whether a throttle currently prevents reading from the connection; see Mute for the exceptions.
+func (c *Conn) throttleBlocksRead() bool {
+	return c.throttled() && c.socket.peer == peerSending && !c.asm.gathering()
 }
 
-func (t *timer) unmuteIn(d time.Duration) {
-	t.unmute = earlier(t.unmute, time.Now().Add(min(max(d, unmuteMin), unmuteMax)))
+func (t *timer) pollThrottlesIn(d time.Duration) {
+	t.throttles = earlier(t.throttles, time.Now().Add(min(max(d, throttlePollMin), throttlePollMax)))
 	t.arm()
 }
 
-// unmute resumes reading from the connections whose mute has expired.
-func (l *Loop) unmute(now time.Time) {
-	next := unmuteMax
-	l.muted = slices.DeleteFunc(l.muted, func(c *Conn) bool {
-		if left := -c.mutedUntil.Age(now); left > 0 && c.phase != phaseClosed {
+// endThrottles resumes reading from the connections whose throttle has expired.
+func (l *Loop) endThrottles(now time.Time) {
+	next := throttlePollMax
+	l.throttled = slices.DeleteFunc(l.throttled, func(c *Conn) bool {
+		if left := -c.throttledUntil.Age(now); left > 0 && c.phase != phaseClosed {
 			next = min(next, left)
 			return false
 		}
-		c.mutedUntil = 0
+		c.throttledUntil = 0
 		l.server.metrics.ConnectionsMuted.Add(-1)
 		l.markDirty(c)
 		return true
 	})
-	l.timer.unmute = time.Time{}
-	if len(l.muted) > 0 {
-		l.timer.unmuteIn(next)
+
+	l.timer.throttles = time.Time{}
+	if len(l.throttled) > 0 {
+		l.timer.pollThrottlesIn(next)
 	}
 }

@@ -50,15 +50,15 @@ func TestMute(t *testing.T) {
 	}
 	balanced(t, s)
 	onLoop(s, func() {
-		muted.mutedUntil = 0 // the hour is over
-		s.loops[0].unmute(time.Now())
+		muted.throttledUntil = 0 // the hour is over
+		s.loops[0].endThrottles(time.Now())
 	})
 	if b := receive(t, c); string(b) != "later" {
 		t.Errorf("%q came", b)
 	}
 	send(t, c, appendFrame(nil, []byte("mute"))) // and its time is over by the clock
 	eventually(t, "the frame that mutes again", func() bool { return k.n.Load() == 1+1 })
-	onLoop(s, func() { muted.mutedUntil = InstantOf(time.Now().Add(50 * time.Millisecond)) })
+	onLoop(s, func() { muted.throttledUntil = InstantOf(time.Now().Add(50 * time.Millisecond)) })
 	k.finish(echo)
 	receive(t, c)
 	send(t, c, appendFrame(nil, []byte("last")))

@@ -35,6 +35,7 @@ func (o *Options) EnsureDefaults() {
 	setDefault(&o.HandshakeTimeout, 10*time.Second)
 	setDefault(&o.HandshakesMax, 1000)
 	o.Thresholds.EnsureDefaults()
+
 	o.Listeners = slices.Clone(o.Listeners)
 	for i := range o.Listeners {
 		n := &o.Listeners[i]
@@ -43,6 +44,7 @@ func (o *Options) EnsureDefaults() {
 			n.Framing = LengthPrefixed
 		}
 	}
+
 	if o.Pool == nil {
 		o.Pool = perf.NewPool(poolRetainBytes)
 	}
@@ -72,6 +74,7 @@ func (o *Options) Validate() error {
 			faults = append(faults, fmt.Errorf(format, args...))
 		}
 	}
+
 	check(len(o.Listeners) > 0 || o.Beside != nil, "no listener")
 	names := make(map[string]bool)
 	for _, n := range o.Listeners {
@@ -79,18 +82,21 @@ func (o *Options) Validate() error {
 		names[n.Name] = true
 		check(n.Handler != nil, "listener %s: no handler", n.Name)
 		_, _, err := net.SplitHostPort(n.Address)
-		check(err == nil || n.Unix && n.Address != "", "listener %s: address %q is not host:port", n.Name, n.Address)
+		check(err == nil || (n.Unix && n.Address != ""), "listener %s: address %q is not host:port", n.Name, n.Address)
 	}
+
 	check(o.Loops > 0 && o.Loops <= loopsMax, "loops is %d, not in 1..%d", o.Loops, loopsMax)
 	check(o.FrameBytesMax > 0 && o.FrameBytesMax <= math.MaxInt32, "frame bytes max is %d, not in 1..2^31-1", o.FrameBytesMax)
 	check(o.InflightBytesMax >= inflightBytesFloor, "inflight bytes max is %d, below %d", o.InflightBytesMax, inflightBytesFloor)
 	check(o.SmallFrameBytes >= 0 && o.SmallFrameBytes <= chunkBytes, "small frame bytes is %d, not in 0..%d", o.SmallFrameBytes, chunkBytes)
 	check(o.OutboundBytesMax > 0, "outbound bytes max is %d", o.OutboundBytesMax)
+
 	check(o.ConnectionsMax > 0, "connections max is %d", o.ConnectionsMax)
 	check(o.ConnectionsMaxPerAddress >= -1, "connections max per address is %d", o.ConnectionsMaxPerAddress)
 	for address, limit := range o.ConnectionsMaxOverrides {
 		check(address != "" && limit >= 0, "connections override %q is %d", address, limit)
 	}
+
 	check(o.IdleTimeout > 0, "idle timeout is %v", o.IdleTimeout)
 	check(o.SlowTimeout > 0, "slow timeout is %v", o.SlowTimeout)
 	check(o.HandshakeTimeout > 0, "handshake timeout is %v", o.HandshakeTimeout)

@@ -9,28 +9,28 @@ import (
 )
 
 func TestWhatShowsASendersBytes(t *testing.T) {
-	f := func(r record, missing, unread int, sinceParked time.Duration, want bool) {
+	f := func(r senderHistory, missing, unread int, sinceParked time.Duration, want bool) {
 		t.Helper()
-		if got := r.shows(missing, unread, sinceParked); got != want {
-			t.Errorf("record %d with %d of %d bytes, %v after parking: %t", r, unread, missing, sinceParked, got)
+		if got := r.earnsPriority(missing, unread, sinceParked); got != want {
+			t.Errorf("history %d with %d of %d bytes, %v after parking: %t", r, unread, missing, sinceParked, got)
 		}
 	}
-	f(recordNone, 900_000, 120_000, 0, false)
-	f(recordNone, 90_000, 90_000, 0, true)
-	f(recordPrompt, 900_000, 0, time.Hour, true)
-	f(recordParked, 900_000, 60_000, 20*time.Millisecond, true)
-	f(recordParked, 900_000, 5000, 20*time.Millisecond, false)
-	f(recordParked, 900_000, 60_000, 6*time.Second, false)
-	f(recordParked, 60_000, 60_000, 6*time.Second, true)
-	f(recordResumed, 900_000, 60_000, 20*time.Millisecond, false)
+	f(historyNone, 900_000, 120_000, 0, false)
+	f(historyNone, 90_000, 90_000, 0, true)
+	f(historyPrompt, 900_000, 0, time.Hour, true)
+	f(historyParked, 900_000, 60_000, 20*time.Millisecond, true)
+	f(historyParked, 900_000, 5000, 20*time.Millisecond, false)
+	f(historyParked, 900_000, 60_000, 6*time.Second, false)
+	f(historyParked, 60_000, 60_000, 6*time.Second, true)
+	f(historyResumed, 900_000, 60_000, 20*time.Millisecond, false)
 }
 
-// A new slow sender arrives for each one that is admitted, so the line never gets shorter.
+// A new slow sender arrives for each one that is admitted, so the queue never gets shorter.
 func TestTurnsDoNotDependOnTheSizeOfTheCrowd(t *testing.T) {
 	for _, crowd := range []int{10, 9000} {
 		b := newBudget(1<<20, 1<<16, 1, new(Metrics))
 		b.shedsSlow, b.permitBytes = true, 1
-		arrive := func(q *line, count int) (last *Conn) {
+		arrive := func(q *waitQueue, count int) (last *Conn) {
 			for range count {
 				last = &Conn{wait: waitNode{need: 1000}}
 				b.push(last, q)
@@ -39,7 +39,7 @@ func TestTurnsDoNotDependOnTheSizeOfTheCrowd(t *testing.T) {
 		}
 		oldest := arrive(&b.begun, 1)
 		arrive(&b.begun, crowd)
-		shown := arrive(&b.shown, 1)
+		prioritized := arrive(&b.priority, 1)
 		arrive(&b.begun, crowd)
 		var order []*Conn
 		for range 4 {
@@ -48,13 +48,13 @@ func TestTurnsDoNotDependOnTheSizeOfTheCrowd(t *testing.T) {
 			b.grants++
 			arrive(&b.begun, 1)
 		}
-		if s, o := slices.Index(order, shown), slices.Index(order, oldest); s != 0 || o != 2 {
-			t.Errorf("among %d, the shown frame has turn %d and the oldest turn %d", 2*crowd, s, o)
+		if s, o := slices.Index(order, prioritized), slices.Index(order, oldest); s != 0 || o != 2 {
+			t.Errorf("among %d, the prioritized frame has turn %d and the oldest turn %d", 2*crowd, s, o)
 		}
-		arrive(&b.shown, crowd)
+		arrive(&b.priority, crowd)
 		newest := arrive(&b.begun, 1)
 		if b.grants++; b.next() != newest {
-			t.Errorf("%d shown frames leave no turn to the others", crowd)
+			t.Errorf("%d prioritized frames leave no turn to the others", crowd)
 		}
 	}
 }
@@ -79,11 +79,11 @@ func TestSenderThatHasShownItsBytesPassesTheCrowd(t *testing.T) {
 			t.Parallel()
 			const crowd, held = 200, 1 << 30
 			s := start(t, Options{Loops: 1, FrameBytesMax: 1 << 20, InflightBytesMax: 8 << 20, SmallFrameBytes: 1 << 10,
-				StallTimeout: time.Hour, SlowTimeout: time.Hour, ShedSlowFrames: true, Handler: &handler{onFrame: tellRecord}})
+				StallTimeout: time.Hour, SlowTimeout: time.Hour, ShedSlowFrames: true, Handler: &handler{onFrame: tellHistory}})
 			b, sender, frame := s.budget, dial(t, s), appendFrame(nil, make([]byte, size))
 			for prompt := false; size > resumedBytesMin && !prompt; { // On a busy host, a frame can be slow by accident.
 				send(t, sender, frame)
-				prompt = string(receive(t, sender)) == fmt.Sprint(recordPrompt)
+				prompt = string(receive(t, sender)) == fmt.Sprint(historyPrompt)
 			}
 			b.add(held)
 			var slow []*net.TCPConn
@@ -123,4 +123,4 @@ func TestSenderThatHasShownItsBytesPassesTheCrowd(t *testing.T) {
 	}
 }
 
-func tellRecord(x *Exchange) { x.Reply(reply(x, fmt.Append(nil, x.Conn.record))) }
+func tellHistory(x *Exchange) { x.Reply(reply(x, fmt.Append(nil, x.Conn.history))) }

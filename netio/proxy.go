@@ -33,7 +33,8 @@ func (n *Listener) expectsHeaderFrom(a netip.Addr) bool {
 // hasRoomForProxied reports whether another connection may wait for its header. Beyond proxiedMin, those that wait count as open
 // connections, and take at most about half of the free ones. Like the functions below, it runs on loop 0.
 func (l *Loop) hasRoomForProxied() bool {
-	waiting, limits := len(l.proxied.byFD), l.server.limits
+	waiting := len(l.proxied.byFD)
+	limits := l.server.limits
 	return waiting < proxiedMin || waiting < limits.most()-limits.count()
 }
 
@@ -44,6 +45,7 @@ func (l *Loop) awaitHeader(c *Conn) {
 		c.socket.close()
 		return
 	}
+
 	if l.proxied.byFD == nil {
 		l.proxied.byFD = map[int]*Conn{}
 	}
@@ -51,6 +53,7 @@ func (l *Loop) awaitHeader(c *Conn) {
 	if len(l.proxied.byFD) > proxiedMin {
 		l.server.limits.enter(netip.Addr{})
 	}
+
 	l.proxied.ages.touch(&c.idle, c, l.now())
 	l.timer.sweepBy(l.timer.period)
 	l.readHeader(c)
@@ -67,7 +70,7 @@ func (l *Loop) readHeader(c *Conn) {
 	case err != nil, n == 0 && shut:
 		l.dropProxied(c, nil) // health checks end like this
 	case n > 0:
-		c.socket.heard = true // this header is expected
+		c.socket.sniffed = true // this header is expected
 		if taken, _ := c.socket.readKernel(l.chunk[:n]); taken != n {
 			l.dropProxied(c, nil)
 			return

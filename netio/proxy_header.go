@@ -59,14 +59,16 @@ func parseProxyV1(b []byte) (client netip.AddrPort, n int, err error) {
 		}
 		return client, 0, err
 	}
+
 	line, ended := strings.CutSuffix(string(b[len(proxyV1Prefix):n]), "\r\n")
 	words := strings.Split(line, " ")
 	if ended && words[0] == "UNKNOWN" {
 		return client, n, nil
 	}
-	if !ended || len(words) != 5 || words[0] != "TCP4" && words[0] != "TCP6" {
+	if !ended || len(words) != 5 || (words[0] != "TCP4" && words[0] != "TCP6") {
 		return client, 0, errProxyMalformed
 	}
+
 	endpoint := func(host, port string) (netip.AddrPort, bool) {
 		if words[0] == "TCP6" {
 			host = "[" + host + "]"
@@ -85,6 +87,7 @@ func parseProxyV2(b []byte) (client netip.AddrPort, n int, err error) {
 	if len(b) < proxyV2HeadBytes {
 		return client, 0, nil
 	}
+
 	command, family := b[12], b[13]
 	n = proxyV2HeadBytes + int(binary.BigEndian.Uint16(b[14:]))
 	addressBytes := 0
@@ -102,6 +105,7 @@ func parseProxyV2(b []byte) (client netip.AddrPort, n int, err error) {
 	case family == proxyV2TCP6:
 		addressBytes = 16
 	}
+
 	body := b[proxyV2HeadBytes:n] // source, destination, and their ports
 	if addressBytes == 0 || len(body) < 2*addressBytes+4 {
 		return client, 0, errProxyMalformed

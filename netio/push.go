@@ -15,8 +15,11 @@ func (c *Conn) Push(b *perf.Buffer) {
 		b.Release()
 		return
 	}
+
 	x := c.loop.newExchange(c)
-	x.status, x.reply, x.Tell = exchangeReplied, b, true
+	x.status = exchangeReplied
+	x.reply = b
+	x.Tell = true
 	c.sending.push(x)
 	c.exchanges++
 	c.outboundBytes += int64(b.Len())
@@ -26,14 +29,14 @@ func (c *Conn) Push(b *perf.Buffer) {
 
 // Pause stops or resumes the delivery of frames, including those already read. A paused connection survives a half-close.
 func (c *Conn) Pause(on bool) {
-	if c.held && !on {
+	if c.handlerPaused && !on {
 		c.loop.markDirty(c)
 	}
-	c.held = on
+	c.handlerPaused = on
 }
 
 // HasInput reports whether bytes may have arrived that the handler has not seen yet.
-func (c *Conn) HasInput() bool { return c.stash != nil || c.socket.readable && !c.socket.peer.eof() }
+func (c *Conn) HasInput() bool { return c.stash != nil || (c.socket.readable && !c.socket.peer.eof()) }
 
 // WaitsForMemory reports whether reading from c is blocked by Options.InflightBytesMax.
 func (c *Conn) WaitsForMemory() bool { return c.admission == admissionWaiting }
@@ -44,7 +47,7 @@ func (l *Loop) Defer(t Task) { l.deferred = append(l.deferred, t) }
 func (l *Loop) runDeferred() {
 	for i := 0; i < len(l.deferred); i++ {
 		l.deferred[i].RunOnLoop(l)
-		l.settle()
+		l.pumpDirty()
 	}
 	clear(l.deferred)
 	l.deferred = l.deferred[:0]

@@ -61,6 +61,7 @@ func (s *Server) Limit(to Limits) error {
 	}
 	s.metrics.ConnectionsMax.Store(int64(s.limits.most()))
 	s.metrics.ConnectionRateMax.Store(int64(to.Rate))
+
 	listeners := maps.Clone(to.ListenerRate)
 	s.loops[0].Post(taskFunc(func(l *Loop) {
 		now := time.Now()
@@ -72,8 +73,8 @@ func (s *Server) Limit(to Limits) error {
 	return nil
 }
 
-// held pauses accepting until the rate limits allow another connection, and reports whether it paused.
-func (a *acceptor) held() bool {
+// pauseForRate pauses accepting until the rate limits allow another connection, and reports whether it paused.
+func (a *acceptor) pauseForRate() bool {
 	if a.rate.limiter == nil && a.server.rate.limiter == nil {
 		return false
 	}
@@ -82,6 +83,7 @@ func (a *acceptor) held() bool {
 	if wait == 0 {
 		return false
 	}
+
 	a.server.metrics.AcceptHolds.Add(1)
 	a.pause(max(wait, rateDelayMin))
 	return true

@@ -49,14 +49,17 @@ func Start(o Options) (*Server, error) {
 	if err := o.Validate(); err != nil {
 		return nil, err
 	}
+
 	s := &Server{options: o, began: time.Now(), drained: make(chan struct{}, 1), balancer: newBalancer(&o)}
 	s.handshakeCPU = make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2))
 	s.budget = newBudget(o.InflightBytesMax, o.FrameBytesMax, o.Loops, &s.metrics)
 	s.budget.overdraft = 2 * int64(min(o.SmallFrameBytes, smallReadBytes)) // the start of a frame, and a stash
 	s.budget.shedsSlow = o.ShedSlowFrames
+
 	var err error
 	if o.Beside != nil {
-		s.limits, s.handshakeCPU = o.Beside.limits, o.Beside.handshakeCPU
+		s.limits = o.Beside.limits
+		s.handshakeCPU = o.Beside.handshakeCPU
 	} else {
 		s.limits, err = newLimits(&s.options)
 		if err != nil {
@@ -64,6 +67,7 @@ func Start(o Options) (*Server, error) {
 		}
 	}
 	s.metrics.ConnectionsMax.Store(int64(s.limits.most()))
+
 	if err = s.open(); err != nil {
 		s.release()
 		return nil, err
@@ -75,7 +79,8 @@ func Start(o Options) (*Server, error) {
 }
 
 func (s *Server) open() error {
-	period := min(max(min(s.options.IdleTimeout, s.options.SlowTimeout, s.options.HandshakeTimeout)/8, 5*time.Millisecond), time.Second)
+	timeoutMin := min(s.options.IdleTimeout, s.options.SlowTimeout, s.options.HandshakeTimeout)
+	period := min(max(timeoutMin/8, 5*time.Millisecond), time.Second)
 	s.metrics.Loops = make([]LoopMetrics, s.options.Loops)
 	for i := range s.options.Loops {
 		l, err := newLoop(s, i)
@@ -85,6 +90,7 @@ func (s *Server) open() error {
 		l.timer.period = period
 		s.loops = append(s.loops, l)
 	}
+
 	first := s.loops[0]
 	s.metrics.ByListener = map[string]*atomic.Int64{}
 	for _, n := range s.options.Listeners {
@@ -121,8 +127,8 @@ func (s *Server) Loops() []*Loop { return s.loops }
 // Metrics returns the counters and gauges of the server.
 func (s *Server) Metrics() *Metrics { return &s.metrics }
 
-// entered counts an accepted connection, or returns false if it exceeds a limit. It runs on loop 0.
-func (s *Server) entered(c *Conn) bool {
+// countOpened counts an accepted connection, or returns false if it exceeds a limit. It runs on loop 0.
+func (s *Server) countOpened(c *Conn) bool {
 	ok := c.listener.Unix
 	if !ok {
 		var hold time.Duration
@@ -132,6 +138,7 @@ func (s *Server) entered(c *Conn) bool {
 	if !ok {
 		return s.refuse(c, &s.metrics.RefusedRate, "connection_creation_rate")
 	}
+
 	if most := s.limits.most(); s.options.Beside != nil && s.limits.count() >= most-most/10 {
 		return s.refuse(c, &s.metrics.RefusedTotal, "nine tenths of max.connections, or of the limit of open files")
 	}
@@ -141,6 +148,7 @@ func (s *Server) entered(c *Conn) bool {
 	case addressFull:
 		return s.refuse(c, &s.metrics.RefusedPerAddress, "max.connections.per.ip and its overrides")
 	}
+
 	if c.holdMillis > 0 {
 		s.metrics.ConnectionsHeld.Add(1)
 	}
@@ -162,8 +170,8 @@ func (s *Server) refuse(c *Conn, count *atomic.Int64, limit string) bool {
 	return false
 }
 
-// left updates the counts for a closed connection.
-func (s *Server) left(c *Conn, cause Cause) {
+// countClosed updates the counts for a closed connection.
+func (s *Server) countClosed(c *Conn, cause Cause) {
 	s.metrics.closed[cause].Add(1)
 	s.metrics.ByListener[c.listener.Name].Add(-1)
 	s.limits.leave(c.address.Addr())
@@ -224,6 +232,7 @@ func (s *Server) stop(ctx context.Context) error {
 		closed.Done()
 	}))
 	closed.Wait() // from here on no connection is added
+
 	s.draining.Store(true)
 	for _, l := range s.loops {
 		closed.Add(1)
@@ -233,6 +242,7 @@ func (s *Server) stop(ctx context.Context) error {
 		}))
 	}
 	closed.Wait() // from here on none changes loops
+
 	var err error
 	if s.metrics.ConnectionsOpen.Load() > 0 {
 		timeout := time.NewTimer(s.options.DrainTimeout)
@@ -246,6 +256,7 @@ func (s *Server) stop(ctx context.Context) error {
 	if n := s.metrics.ConnectionsOpen.Load() + s.cutOff.Load(); n > 0 {
 		err = fmt.Errorf("stop: %d connections closed with replies still pending", n)
 	}
+
 	for _, l := range s.loops {
 		l.Post(taskFunc((*Loop).halt))
 	}

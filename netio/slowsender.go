@@ -45,11 +45,13 @@ func (b *budget) patience() time.Duration {
 	if !b.shedsSlow || b.queued.Load() == 0 {
 		return slowFrameAge
 	}
+
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.neededPeak == 0 {
 		return slowFrameAge
 	}
+
 	least := patienceMin
 	if b.parkedBytes == 0 { // The crowd may all be fast, so allow for a retransmission.
 		least = slowFrameAge / 2
@@ -88,10 +90,12 @@ func (l *Loop) sweepStalledFrames(now time.Time) {
 // sweepSlowFrames parks or closes slow frames while other connections wait for the budget. The oldest frames get the permits
 // and are closed last.
 func (l *Loop) sweepSlowFrames(now time.Time) {
-	b, o := l.server.budget, &l.server.options
+	b := l.server.budget
+	o := &l.server.options
 	if b.queued.Load() == 0 {
 		return
 	}
+
 	var slow []*Conn
 	patience := b.patience()
 	for n := l.receiving.first; n != nil; n = n.next {
@@ -99,6 +103,7 @@ func (l *Loop) sweepSlowFrames(now time.Time) {
 			slow = append(slow, c)
 		}
 	}
+
 	slices.SortFunc(slow, func(x, y *Conn) int { return cmp.Compare(x.receivingSince(), y.receivingSince()) })
 	slow = slices.DeleteFunc(slow, func(c *Conn) bool {
 		if b.permit(c) {
@@ -106,6 +111,7 @@ func (l *Loop) sweepSlowFrames(now time.Time) {
 		}
 		return c.park()
 	})
+
 	for _, c := range slices.Backward(slow) {
 		if b.queued.Load() > 0 && (o.ShedSlowFrames || c.receivingSince().Age(now) >= o.SlowTimeout) {
 			l.logClose(c, "slow frame while memory is short")
@@ -134,9 +140,11 @@ func (c *Conn) park() bool {
 	if !s.budget.park(c, int64(c.asm.size), int64(c.asm.received())) {
 		return false
 	}
+
 	c.asm.shrink(s.options.Pool)
 	s.budget.release(c.bodyCharge)
-	c.bodyCharge, c.admission = 0, admissionWaiting
+	c.bodyCharge = 0
+	c.admission = admissionWaiting
 	c.noteParked()
 	return true
 }
@@ -157,9 +165,13 @@ func (b *budget) permit(c *Conn) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if own := int64(c.wait.permitBytes); b.permitBytes > max(own, b.permitRoom()) { // The room has shrunk since it was given.
-		b.permitBytes, c.wait.permitBytes = b.permitBytes-own, 0
+		b.permitBytes -= own
+		c.wait.permitBytes = 0
 	}
-	return c.wait.permitBytes > 0 || b.parked.first == nil && b.takePermit(c, int64(c.asm.size))
+	if c.wait.permitBytes > 0 {
+		return true
+	}
+	return b.parked.first == nil && b.takePermit(c, int64(c.asm.size))
 }
 
 // takePermit acquires a permit if it fits. If no permit is outstanding, a frame of any size gets one, so that none starves.
@@ -178,8 +190,10 @@ func (b *budget) park(c *Conn, size, received int64) bool {
 	if b.parkedBytes+received > b.hard.Load()/4 {
 		return false
 	}
+
 	b.parkedBytes += received
-	c.wait.need, c.wait.parkedBytes = int32(size), int32(received)
+	c.wait.need = int32(size)
+	c.wait.parkedBytes = int32(received)
 	b.push(c, &b.parked)
 	b.metrics.PausesInflight.Add(1)
 	b.unpark() // Permits may have been returned since the caller checked. The caller's release runs admit.

@@ -17,7 +17,7 @@ type socket struct {
 	peer      peerState
 	readable  bool // the poller reported input, and no read has drained it yet
 	writable  bool
-	heard     bool // the first bytes were read
+	sniffed   bool // the first bytes need no more checking for an unexpected TLS or PROXY header
 	readToEnd bool // see Listener.ReadToEnd
 	// The outermost layer (TLS, WebSocket), or nil.
 	layer layer
@@ -79,14 +79,15 @@ func (s *socket) readKernel(p []byte) (int, error) {
 		n, err := sys.RawRead(s.fd, p)
 		switch {
 		case n > 0:
-			if !s.heard {
-				s.heard = true
+			if !s.sniffed {
+				s.sniffed = true
 				if isClientHello(p[:n]) {
 					return 0, errTLSClient
 				} else if isProxyHeader(p[:n]) {
 					return 0, errProxyUnexpected
 				}
 			}
+
 			// A short read has drained the socket, and later input triggers a new event. A FIN that was already reported
 			// triggers none, so it still has to be read.
 			if n < len(p) && s.peer == peerSending {
@@ -94,7 +95,8 @@ func (s *socket) readKernel(p []byte) (int, error) {
 			}
 			return n, nil
 		case err == nil:
-			s.readable, s.peer = false, s.peer.afterEOF()
+			s.readable = false
+			s.peer = s.peer.afterEOF()
 			return 0, nil
 		case err == unix.EAGAIN:
 			s.readable = false

@@ -27,6 +27,7 @@ func (l *Loop) Attach(fd int, run, ended func()) (wake, detach func(), err error
 	if l.ended {
 		return nil, nil, errLoopEnded
 	}
+
 	s := &source{fd: fd, run: run, ended: ended}
 	if err := l.poller.AddRead(&netpoll.PollAttachment{FD: fd}, true); err != nil {
 		return nil, nil, err
@@ -55,6 +56,7 @@ func (l *Loop) onSource(fd int) {
 	s := l.sources[i]
 	l.woken = true
 	l.mu.Unlock()
+
 	s.run()
 	l.onWake()
 }
@@ -63,7 +65,8 @@ func (l *Loop) onSource(fd int) {
 func (l *Loop) endSources() {
 	l.mu.Lock()
 	sources := l.sources
-	l.ended, l.sources = true, nil
+	l.ended = true
+	l.sources = nil
 	l.mu.Unlock()
 	for _, s := range sources {
 		s.ended()

@@ -48,16 +48,19 @@ func (s *streaming) write(to *socket, v *perf.Vector) (n int, err error) {
 	if s.piece == nil {
 		return 0, errStreamWaits
 	}
+
 	v.Fill(s.piece, s.sent, writeBytesMax)
 	if to.layer != nil {
 		n, err = to.write(v.Slices[0])
 	} else {
 		n, err = to.writeVector(v)
 	}
+
 	s.sent += n
 	if s.sent == len(s.piece.B) {
 		s.piece.Release()
-		s.piece, s.sent = nil, 0
+		s.piece = nil
+		s.sent = 0
 	}
 	return n, err
 }

@@ -17,7 +17,7 @@ type timer struct {
 	sweep     time.Time
 	accept    time.Time // when accepting is tried again
 	shed      time.Time // when slow frames are next looked for, with Options.ShedSlowFrames
-	unmute    time.Time // when muted connections are next checked
+	throttles time.Time // when throttled connections are next checked
 	coalesced time.Time // when coalescing ends
 	drained   time.Time // when connections that drain in order to move are read again
 	armed     time.Time // when the timerfd fires; zero if it is not armed
@@ -63,13 +63,14 @@ func (t *timer) sweepBy(in time.Duration) {
 // arm sets the timerfd, unless it is already set to fire early enough. Firing early is harmless, and a handler that keeps
 // postponing its timer thus costs no system calls.
 func (t *timer) arm() {
-	at := earlier(earlier(earlier(t.sweep, t.shed), earlier(t.coalesced, t.drained)), earlier(t.accept, t.unmute))
+	at := earlier(earlier(earlier(t.sweep, t.shed), earlier(t.coalesced, t.drained)), earlier(t.accept, t.throttles))
 	for _, h := range t.handlers {
 		at = earlier(at, h.at)
 	}
-	if at.IsZero() || !t.armed.IsZero() && !at.Before(t.armed) {
+	if at.IsZero() || (!t.armed.IsZero() && !at.Before(t.armed)) {
 		return
 	}
+
 	t.armed = at
 	in := max(time.Until(at), 1) // zero would disarm
 	if err := sys.SetTimerfd(t.fd, in); err != nil {
@@ -81,6 +82,7 @@ func (l *Loop) onTimer() {
 	now := time.Now()
 	t := &l.timer
 	t.armed = time.Time{}
+
 	if !t.sweep.IsZero() && !now.Before(t.sweep) {
 		t.sweep = time.Time{}
 		l.sweep(now)
@@ -94,19 +96,22 @@ func (l *Loop) onTimer() {
 			t.sweep = now.Add(t.period)
 		}
 	}
+
 	if !t.shed.IsZero() && !now.Before(t.shed) {
 		t.shed = time.Time{}
 		l.sweepSlowFrames(now)
 		l.watchSlowFrames(now)
 	}
+
 	for i := range t.handlers {
 		if h := &t.handlers[i]; !h.at.IsZero() && !now.Before(h.at) {
 			h.at = time.Time{}
 			h.handler.OnTimer(l)
 		}
 	}
-	if !t.unmute.IsZero() && !now.Before(t.unmute) {
-		l.unmute(now)
+
+	if !t.throttles.IsZero() && !now.Before(t.throttles) {
+		l.endThrottles(now)
 	}
 	if !now.Before(t.coalesced) {
 		l.EndCoalescing()
@@ -114,6 +119,7 @@ func (l *Loop) onTimer() {
 	if !now.Before(t.drained) {
 		l.endDraining()
 	}
+
 	t.accept = time.Time{}
 	for _, a := range l.acceptors {
 		a.retry(now)
@@ -129,7 +135,7 @@ func (t *timer) armAccept(at time.Time) {
 
 // earlier returns the earlier of two times, where zero means never.
 func earlier(a, b time.Time) time.Time {
-	if a.IsZero() || !b.IsZero() && b.Before(a) {
+	if a.IsZero() || (!b.IsZero() && b.Before(a)) {
 		return b
 	}
 	return a
@@ -139,18 +145,21 @@ func earlier(a, b time.Time) time.Time {
 func (l *Loop) sweep(now time.Time) {
 	o := &l.server.options
 	l.busy.Store(l.idle.countYounger(now, l.timer.period))
+
 	for c := l.idle.expired(now, o.IdleTimeout); c != nil; c = l.idle.expired(now, o.IdleTimeout) {
-		if c.owed() {
+		if c.awaitsServer() {
 			l.idle.touch(&c.idle, c, now)
 			continue
 		}
 		l.logClose(c, "idle")
 		l.close(c, CauseIdle)
 	}
+
 	for c := l.slow.expired(now, o.SlowTimeout); c != nil; c = l.slow.expired(now, o.SlowTimeout) {
 		l.logClose(c, "slow reader")
 		l.reset(c, CauseSlow)
 	}
+
 	l.sweepLingering(now)
 	l.sweepHandshakes(now)
 	l.sweepProxied(now)

@@ -29,7 +29,8 @@ func (c *Conn) PeerCertificate() *x509.Certificate { return c.certificate }
 
 func (l *Loop) ensureCipherBuffers() {
 	if l.cipherIn == nil {
-		l.cipherIn, l.cipherOut = make([]byte, cipherChunkBytes), make([]byte, cipherChunkBytes+1024)
+		l.cipherIn = make([]byte, cipherChunkBytes)
+		l.cipherOut = make([]byte, cipherChunkBytes+1024)
 	}
 }
 
@@ -57,12 +58,16 @@ func (t *tlsLayer) read(p []byte) (int, error) {
 			err = errControlFlood
 		}
 	}
+
 	switch {
 	case n > 0 && (err == io.EOF || t.socket.peer.eof()):
 		// Report EOF in a separate read, as the kernel does, because a layer above may still be holding these bytes.
-		t.socket.peer, t.socket.readable, t.decrypted = peer, true, true
+		t.socket.peer = peer
+		t.socket.readable = true
+		t.decrypted = true
 	case err == io.EOF:
-		t.socket.readable, t.socket.peer = false, t.socket.peer.afterEOF()
+		t.socket.readable = false
+		t.socket.peer = t.socket.peer.afterEOF()
 	case err != nil:
 		return 0, err
 	case t.decrypted:
@@ -81,6 +86,7 @@ func (t *tlsLayer) decrypt(p []byte) (total int, _ error) {
 			if !t.socket.readable {
 				break
 			}
+
 			// The buffer is shared, so read only what crypto/tls will consume before p is full: the rest of the
 			// current record, and as much as p holds besides that record.
 			want := m.missing + max(0, len(p)-total-m.size)
@@ -93,6 +99,7 @@ func (t *tlsLayer) decrypt(p []byte) (total int, _ error) {
 			}
 			m.in = t.loop.cipherIn[:n]
 		}
+
 		before := len(m.in)
 		n, err := t.conn.Read(p[total:])
 		total += n
@@ -117,10 +124,12 @@ func (t *tlsLayer) write(p []byte) (int, error) {
 			return 0, err
 		}
 	}
+
 	err = t.send()
 	if err != nil || !t.socket.writable {
 		return 0, err
 	}
+
 	n := min(max(0, t.uncounted-t.unsentBytes()), len(p))
 	t.uncounted -= n
 	return n, nil
@@ -139,6 +148,7 @@ func (t *tlsLayer) send() error {
 	if len(out) == 0 {
 		return nil
 	}
+
 	n, err := t.socket.writeKernel(out)
 	if n > 0 || t.unsent == nil {
 		t.keep(out[n:], nil)
@@ -188,20 +198,24 @@ func (m *memoryConn) Read(p []byte) (n int, _ error) {
 	if len(m.in) == 0 && (m.wait == nil || !m.wait()) {
 		return 0, wouldBlock{}
 	}
+
 	available := m.in[:min(len(m.in), len(p))]
 	if m.missing == 0 {
 		n = copy(m.head[m.headLength:], available)
 		m.headLength += n
 		if m.headLength == recordHeadBytes {
-			m.headLength, m.size = 0, recordSize(m.head[:])
+			m.headLength = 0
+			m.size = recordSize(m.head[:])
 			m.missing = m.size
 		}
 	}
+
 	body := min(m.missing, len(available)-n)
 	m.missing -= body
 	if m.missing == 0 {
 		m.size = 0
 	}
+
 	n = copy(p, available[:n+body])
 	m.in = m.in[n:]
 	if len(m.in) == 0 {

@@ -37,6 +37,7 @@ func (c *Conn) failTLS(err error) {
 		l.close(c, CausePeer) // health checks end like this
 		return
 	}
+
 	switch err {
 	case errTLSClient:
 		_, _ = c.socket.writeKernel([]byte(alertProtocolVersion))
@@ -44,6 +45,7 @@ func (c *Conn) failTLS(err error) {
 		_, _ = c.socket.writeKernel([]byte(alertInternalError))
 	}
 	_, _ = c.socket.readKernel(l.chunk) // unread input would turn the close into a reset
+
 	reason := err.Error()
 	reason = reason[:min(len(reason), 300)] // it may quote the client
 	if IsAlert(err, AlertBadRecordMAC) {    // OpenSSL sends its alert unencrypted, where TLS 1.3 expects encryption
@@ -66,7 +68,8 @@ func (f *failureLog) isNew(key string, now time.Time) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if now.Sub(f.since) >= time.Minute {
-		f.since, f.seen = now, map[string]bool{}
+		f.since = now
+		f.seen = map[string]bool{}
 	}
 	if f.seen[key] || len(f.seen) == failuresLoggedMax {
 		return false

@@ -22,10 +22,10 @@ var (
 type handshake struct {
 	conn        *Conn
 	age, queued ageNode
-	line        *ageList      // that queued is in; nil unless it waits for a slot
+	queue       *ageList      // that queued is in; nil unless it waits for a slot
 	layer       *tlsLayer     // nil until it has a slot
 	resume      chan struct{} // closed to cancel
-	lent        bool
+	offLoop     bool          // the goroutine owns layer.memory
 	received    int
 
 	// Written by the goroutine.
@@ -36,7 +36,7 @@ type handshake struct {
 
 func (l *Loop) beginHandshake(c *Conn) {
 	l.ensureCipherBuffers()
-	c.socket.heard = true
+	c.socket.sniffed = true
 	c.handshake = &handshake{conn: c}
 	l.handshakes.due.touch(&c.handshake.age, c, l.now())
 	l.server.metrics.HandshakesOpen.Add(1)
@@ -46,7 +46,7 @@ func (l *Loop) beginHandshake(c *Conn) {
 func (h *handshake) pump() {
 	var err error
 	switch {
-	case h.lent, h.conn.deafened():
+	case h.offLoop, h.conn.throttleBlocksRead():
 	case h.layer == nil:
 		err = h.awaitHello()
 	default:
@@ -72,7 +72,7 @@ func (h *handshake) awaitHello() error {
 	case c.socket.peer != peerSending && c.socket.shut():
 		return io.EOF
 	case len(start) >= recordHeadBytes && len(start) >= min(recordHeadBytes+recordSize(start), recordBytesMax):
-		if h.line == nil {
+		if h.queue == nil {
 			h.awaitSlot()
 		}
 	}
@@ -97,6 +97,7 @@ func (h *handshake) step() error {
 	for err == nil && t.unsent != nil && c.socket.writable {
 		err = t.send()
 	}
+
 	switch {
 	case h.err != nil:
 		return h.err
@@ -110,10 +111,12 @@ func (h *handshake) step() error {
 	case h.received >= handshakeBytesMax:
 		return errHandshakeSize
 	}
+
 	n, err := c.socket.readKernel(c.loop.chunk[:min(recordBytesMax, handshakeBytesMax-h.received)])
 	if n > 0 {
 		h.received += n
-		t.memory.in, h.lent = bytes.Clone(c.loop.chunk[:n]), true
+		t.memory.in = bytes.Clone(c.loop.chunk[:n])
+		h.offLoop = true
 		h.resume <- struct{}{}
 	} else if c.socket.peer.eof() {
 		return io.EOF
@@ -126,9 +129,11 @@ func (h *handshake) establish() {
 	if chains := h.layer.conn.ConnectionState().VerifiedChains; len(chains) > 0 {
 		c.certificate = chains[0][0]
 	}
+
 	h.release()
 	h.layer.memory.wait = nil
-	c.handshake, c.socket.layer = nil, h.layer
+	c.handshake = nil
+	c.socket.layer = h.layer
 	c.socket.readable = true // a request may have come with the last message
 	c.loop.server.metrics.Handshakes.Add(1)
 	c.loop.serve(c)
@@ -141,7 +146,7 @@ func (h *handshake) release() {
 		close(h.resume)
 		h.layer.keep(nil, nil)
 	}
-	h.leaveLines()
+	h.leaveQueues()
 }
 
 // RunOnLoop implements Task: the goroutine has finished a step.
@@ -149,7 +154,7 @@ func (h *handshake) RunOnLoop(l *Loop) {
 	if h.conn.phase == phaseClosed {
 		return
 	}
-	h.lent = false
+	h.offLoop = false
 	if len(h.layer.memory.out) > 0 { // The client has the whole timeout to answer. A handshake has at most three such flights.
 		l.handshakes.due.touch(&h.age, h.conn, l.now())
 	}

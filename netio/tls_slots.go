@@ -42,14 +42,14 @@ func (h *handshake) network() netip.Prefix {
 	return network
 }
 
-// lineUp moves h to the end of a line, or out of any if line is nil.
-func (h *handshake) lineUp(line *ageList) {
-	if h.line != nil {
-		h.line.remove(&h.queued)
+// moveToQueue moves h to the end of a queue, or out of any if queue is nil.
+func (h *handshake) moveToQueue(queue *ageList) {
+	if h.queue != nil {
+		h.queue.remove(&h.queued)
 	}
-	h.line = line
-	if line != nil {
-		line.touch(&h.queued, h.conn, h.conn.loop.now())
+	h.queue = queue
+	if queue != nil {
+		queue.touch(&h.queued, h.conn, h.conn.loop.now())
 	}
 }
 
@@ -58,23 +58,26 @@ func (h *handshake) awaitSlot() {
 	l := h.conn.loop
 	l.handshakes.due.remove(&h.age)
 	l.handshakes.waiting.touch(&h.age, h.conn, l.now())
-	h.lineUp(&l.handshakes.queued)
+	h.moveToQueue(&l.handshakes.queued)
 	l.startHandshakes()
 }
 
 // startHandshakes fills the free slots, newest connection first: in a flood the oldest are about to give up, and a new client does
 // not wait behind them.
 func (l *Loop) startHandshakes() {
-	all, taken := &l.handshakes, &l.server.handshakeSlots
+	all := &l.handshakes
+	taken := &l.server.handshakeSlots
 	for all.queued.last != nil && !l.draining {
 		before := taken.Load()
-		h, free := all.queued.last.conn.handshake, l.server.options.HandshakesMax-int(before)
+		h := all.queued.last.conn.handshake
+		free := l.server.options.HandshakesMax - int(before)
 		if free <= all.running/loopReserve {
 			l.timer.sweepBy(handshakePoll)
 			return
 		}
+
 		if holder := all.holders[h.network()]; holder != nil && free <= holder.slots/addressReserve {
-			h.lineUp(&holder.deferred)
+			h.moveToQueue(&holder.deferred)
 		} else if taken.CompareAndSwap(before, before+1) {
 			h.takeSlot()
 		}
@@ -82,11 +85,13 @@ func (l *Loop) startHandshakes() {
 }
 
 func (h *handshake) takeSlot() {
-	l, network := h.conn.loop, h.network()
+	l := h.conn.loop
+	network := h.network()
 	all := &l.handshakes
-	h.lineUp(nil)
+	h.moveToQueue(nil)
 	all.waiting.remove(&h.age)
 	all.due.touch(&h.age, h.conn, l.now())
+
 	if all.holders == nil {
 		all.holders = map[netip.Prefix]*slotHolder{}
 	}
@@ -98,26 +103,29 @@ func (h *handshake) takeSlot() {
 	h.start()
 }
 
-// leaveLines takes a handshake that has ended out of all lists, and passes on its slot if it has one.
-func (h *handshake) leaveLines() {
+// leaveQueues takes a handshake that has ended out of all lists, and passes on its slot if it has one.
+func (h *handshake) leaveQueues() {
 	l := h.conn.loop
 	all := &l.handshakes
-	if h.line != nil {
+	if h.queue != nil {
 		all.waiting.remove(&h.age)
-		h.lineUp(nil)
+		h.moveToQueue(nil)
 		return
 	}
+
 	all.due.remove(&h.age)
 	if h.layer == nil {
 		return
 	}
+
 	holder := all.holders[h.network()]
 	holder.slots--
 	all.running--
 	l.server.handshakeSlots.Add(-1)
+
 	// Two deferred ones try again, so that the address's share grows back when others have left. With its last slot, all do.
 	for i := 0; holder.deferred.last != nil && (i < 2 || holder.slots == 0); i++ {
-		holder.deferred.last.conn.handshake.lineUp(&all.queued)
+		holder.deferred.last.conn.handshake.moveToQueue(&all.queued)
 	}
 	if holder.slots == 0 {
 		delete(all.holders, h.network())
@@ -126,18 +134,21 @@ func (h *handshake) leaveLines() {
 }
 
 func (l *Loop) sweepHandshakes(now time.Time) {
-	all, timeout := &l.handshakes, l.server.options.HandshakeTimeout
+	all := &l.handshakes
+	timeout := l.server.options.HandshakeTimeout
 	for c := all.waiting.expired(now, slotWaitTimeouts*timeout); c != nil; c = all.waiting.expired(now, slotWaitTimeouts*timeout) {
 		c.failTLS(errHandshakeNoSlot)
 	}
+
 	var late []*Conn
 	for n := all.due.first; n != nil && n.at.Age(now) >= timeout; n = n.next {
-		if h := n.conn.handshake; !h.lent && (h.layer == nil || h.layer.unsent != nil || !n.conn.socket.hasInput()) {
+		if h := n.conn.handshake; !h.offLoop && (h.layer == nil || h.layer.unsent != nil || !n.conn.socket.hasInput()) {
 			late = append(late, n.conn) // With the others, it is the server that is late.
 		}
 	}
 	for _, c := range late {
 		c.failTLS(errHandshakeTimeout)
 	}
+
 	l.startHandshakes()
 }

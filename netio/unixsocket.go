@@ -15,6 +15,7 @@ func (s *Server) listenUnix(n Listener) (*acceptor, error) {
 	if info, err := os.Lstat(n.Address); err == nil && info.Mode().Type() == os.ModeSocket {
 		_ = os.Remove(n.Address) // If this fails, bind reports the error.
 	}
+
 	fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0)
 	if err == nil {
 		err = unix.Fchmod(fd, 0o600) // bind creates the file with this mode

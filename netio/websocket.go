@@ -48,14 +48,18 @@ func (w *webSocket) read(p []byte) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	in, s := p[:n], &w.conn.socket
+
+	in := p[:n]
+	s := &w.conn.socket
 	if !w.open {
 		in = w.upgrade(in)
 	}
 	n = len(w.unframe(p[:0], in))
 	_ = w.send() // the poller reports a broken socket
+
 	if w.status != 0 {
-		s.readable, s.peer = false, s.peer.afterEOF()
+		s.readable = false
+		s.peer = s.peer.afterEOF()
 	} else if n == 0 && s.readable {
 		w.conn.loop.markReady(w.conn)
 	}
@@ -66,7 +70,8 @@ func (w *webSocket) read(p []byte) (int, error) {
 func (w *webSocket) unframe(out, in []byte) []byte {
 	for len(in) > 0 && w.status == 0 {
 		if w.headLength < w.headBytes() {
-			w.head[w.headLength], in = in[0], in[1:]
+			w.head[w.headLength] = in[0]
+			in = in[1:]
 			w.headLength++
 			if w.headLength == 2 {
 				w.status = w.checkHead()
@@ -74,13 +79,18 @@ func (w *webSocket) unframe(out, in []byte) []byte {
 			if w.headLength < w.headBytes() {
 				continue
 			}
-			w.size, w.taken = w.payloadBytes(), 0
+			w.size = w.payloadBytes()
+			w.taken = 0
 		}
-		payload, mask := in[:min(uint64(len(in)), w.size-w.taken)], w.head[w.headLength-4:]
+
+		payload := in[:min(uint64(len(in)), w.size-w.taken)]
+		mask := w.head[w.headLength-4:]
 		for i := range payload {
 			payload[i] ^= mask[(w.taken+uint64(i))%4]
 		}
-		w.taken, in = w.taken+uint64(len(payload)), in[len(payload):]
+		w.taken += uint64(len(payload))
+		in = in[len(payload):]
+
 		if w.opcode() < opClose {
 			out = append(out, payload...)
 		} else {
@@ -117,7 +127,8 @@ func (w *webSocket) payloadBytes() uint64 {
 
 // checkHead returns the close code for a frame's first two bytes, 0 if they are valid.
 func (w *webSocket) checkHead() uint16 {
-	final, masked := w.head[0]&finalFrame != 0, w.head[1]&0x80 != 0
+	final := w.head[0]&finalFrame != 0
+	masked := w.head[1]&0x80 != 0
 	switch op := w.opcode(); {
 	case !masked:
 	case op == opText:
@@ -139,13 +150,15 @@ func (w *webSocket) endFrame() {
 		// The size check limits the pongs queued for a peer that does not read.
 		w.frame(opPong, w.pending)
 	}
-	w.headLength, w.pending = 0, nil
+	w.headLength = 0
+	w.pending = nil
 }
 
 func (w *webSocket) write(p []byte) (int, error) {
 	if !w.open {
 		return len(p), nil // Drop the handler's last message to a client that never completed the upgrade.
 	}
+
 	if w.uncounted == 0 {
 		w.uncounted = min(len(p), math.MaxUint16-3) // with its head, a frame fills 64 KiB
 		w.frame(opBinary, p[:w.uncounted])
@@ -153,6 +166,7 @@ func (w *webSocket) write(p []byte) (int, error) {
 	if err := w.send(); err != nil || w.unsent != nil {
 		return 0, err
 	}
+
 	n := min(w.uncounted, len(p))
 	w.uncounted -= n
 	return n, nil
@@ -171,10 +185,15 @@ func (w *webSocket) queue(head, body []byte) {
 	if w.unsent != nil {
 		rest = w.unsent.B[w.sent:]
 	}
+
 	b := w.conn.loop.server.options.Pool.Get(len(rest) + len(head) + len(body))
-	b.B = append(append(append(b.B, rest...), head...), body...)
+	b.B = append(b.B, rest...)
+	b.B = append(b.B, head...)
+	b.B = append(b.B, body...)
+
 	w.unsent.Release()
-	w.unsent, w.sent = b, 0
+	w.unsent = b
+	w.sent = 0
 }
 
 // send writes until all is sent or the kernel has no room.

@@ -24,6 +24,7 @@ func (w *webSocket) upgrade(in []byte) []byte {
 	if !complete && len(w.pending) <= upgradeBytesMax && strings.HasPrefix("GET ", string(w.pending[:min(len(w.pending), 4)])) {
 		return nil
 	}
+
 	var response string
 	response, w.open = answerUpgrade(w.pending, w.conn.listener.WebSocket)
 	if !w.open {
@@ -44,6 +45,7 @@ func answerUpgrade(request []byte, subprotocols []string) (response string, acce
 			return strings.EqualFold(strings.TrimSpace(v), token)
 		})
 	}
+
 	chosen := slices.IndexFunc(subprotocols, func(name string) bool { return err == nil && has("Sec-WebSocket-Protocol", name) })
 	if chosen < 0 || r.Method != http.MethodGet || !has("Connection", "upgrade") || !has("Upgrade", "websocket") ||
 		!has("Sec-WebSocket-Version", "13") || r.Header.Get("Sec-WebSocket-Key") == "" {
@@ -51,6 +53,7 @@ func answerUpgrade(request []byte, subprotocols []string) (response string, acce
 		return fmt.Sprintf("HTTP/1.1 426 Upgrade Required\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\nConnection: close\r\n"+
 			"Content-Type: text/plain\r\nContent-Length: %d\r\n\r\n%s", len(body), body), false
 	}
+
 	accept := sha1.Sum([]byte(r.Header.Get("Sec-WebSocket-Key") + acceptSuffix))
 	return fmt.Sprintf("HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Accept: %s\r\n"+
 		"Sec-WebSocket-Protocol: %s\r\n\r\n", base64.StdEncoding.EncodeToString(accept[:]), subprotocols[chosen]), true
