@@ -175,21 +175,26 @@ func (c *cache) run(job func()) { c.s.locked(func() { c.s.goLocked(job) }) }
 func (c *cache) leaseOrPlan(key logKey, offset, local int64) (_ *chunk, start func(), _ error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	l := c.logs[key]
 	if l == nil {
 		l = &cachedLog{logKey: key, misses: map[int64]miss{}}
 		c.logs[key] = l
 	}
+
 	i, found := l.find(offset)
 	if found != nil && found.appends != nil {
 		if !found.served {
 			start = c.planPrefetchLocked(l, i, local)
 		}
-		c.settleLocked(found)
-		found.leases, found.served, found.used = found.leases+1, true, time.Now()
+		c.unmarkPrefetchedLocked(found)
+		found.leases++
+		found.served = true
+		found.used = time.Now()
 		c.recent.MoveToBack(found.element)
 		return found, start, nil
 	}
+
 	m, known := l.misses[offset]
 	if known && m.err != nil {
 		return nil, nil, m.err
@@ -202,10 +207,11 @@ func (c *cache) leaseOrPlan(key logKey, offset, local int64) (_ *chunk, start fu
 	return nil, start, ErrLoading
 }
 
-// settleLocked stops counting a chunk as prefetched.
-func (c *cache) settleLocked(found *chunk) {
+// unmarkPrefetchedLocked stops counting a chunk as prefetched.
+func (c *cache) unmarkPrefetchedLocked(found *chunk) {
 	if found.ahead {
-		found.ahead, c.ahead = false, c.ahead-found.room()
+		found.ahead = false
+		c.ahead -= found.room()
 	}
 }
 
@@ -218,6 +224,7 @@ func (c *cache) reserve(bytes int64) bool {
 		c.admitLocked()
 	}
 	c.mu.Unlock()
+
 	select {
 	case <-r.granted:
 		return true
@@ -248,10 +255,11 @@ func (c *cache) takeLocked(bytes int64) bool {
 	for e := c.recent.Front(); e != nil && c.used+bytes > c.limit; {
 		old := e.Value.(*chunk)
 		e = e.Next()
-		if old.leases == 0 && (now.Sub(old.loaded) > keepLoaded || old.served && now.Sub(old.used) > keepServed) {
+		if old.leases == 0 && (now.Sub(old.loaded) > keepLoaded || (old.served && now.Sub(old.used) > keepServed)) {
 			c.dropLocked(old)
 		}
 	}
+
 	if c.used > 0 && c.used+bytes > c.limit {
 		return false
 	}
@@ -261,7 +269,7 @@ func (c *cache) takeLocked(bytes int64) bool {
 
 // dropLocked removes a chunk, loaded or not, and frees its reservation. The chunk must have no leases.
 func (c *cache) dropLocked(old *chunk) {
-	c.settleLocked(old)
+	c.unmarkPrefetchedLocked(old)
 	old.log.remove(old)
 	c.used -= old.room()
 	if old.element != nil {
@@ -270,7 +278,8 @@ func (c *cache) dropLocked(old *chunk) {
 	if old.buffer != nil {
 		c.buffers.Put(old.buffer)
 	}
-	old.appends, old.buffer = nil, nil
+	old.appends = nil
+	old.buffer = nil
 }
 
 // expire drops idle chunks and expired errors.
@@ -278,15 +287,17 @@ func (c *cache) expire() {
 	now := time.Now()
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	for e := c.recent.Front(); e != nil; {
 		old := e.Value.(*chunk)
 		e = e.Next()
 		if old.leases == 0 && now.Sub(old.used) > keepIdle {
 			c.dropLocked(old)
 		} else if now.Sub(old.loaded) > keepLoaded {
-			c.settleLocked(old)
+			c.unmarkPrefetchedLocked(old)
 		}
 	}
+
 	for key, l := range c.logs {
 		for offset, m := range l.misses {
 			if m.err != nil && now.After(m.until) {
@@ -330,6 +341,7 @@ func (c *cache) usage() (bytes, receiptBytes int64, waiting int) {
 	o.mu.Lock()
 	bytes = o.bytes
 	o.mu.Unlock()
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return bytes + c.used, c.receiptBytes, len(c.waiting)

@@ -26,7 +26,7 @@ func (d *localDamage) Error() string {
 }
 
 // within reports whether there is damage, and the log start has not passed it.
-func (d *localDamage) within(l lead) bool {
+func (d *localDamage) within(l logView) bool {
 	return d != nil && max(d.end, d.from+1) > l.tier.LogStart(l.state.LogStart)
 }
 
@@ -35,33 +35,36 @@ func asLocalDamage(err error) *localDamage {
 	return d
 }
 
-// passDamage lets an upload continue past records that fail verification, by writing an empty chunk in their place. It refuses
+// skipDamage lets an upload continue past records that fail verification, by writing an empty chunk in their place. It refuses
 // while a good copy of them may exist, since the empty chunk would be final: replicas evict the records that the store is known
 // to hold.
-func (s *Service) passDamage(st *staging, l lead, from int64, cause error) error {
+func (s *Service) skipDamage(st *staging, l logView, from int64, cause error) error {
 	// This reads the bytes once more, and has them repaired if they are damaged.
 	next, err := l.shard.Reader().NextGoodOffset(from)
 	if l.shard.State().LogStart > from || l.shard.Gone() {
 		return errOvertaken
 	}
+
 	d := &localDamage{from: from, end: from, cause: cause}
 	if err != nil || next <= from {
 		l.shard.Reader().Verify(from)
 		d.remedy = "check the disk; if they stay unreadable, `millrace topic delete-records` gives them up with all before them"
 		return d
 	}
+
 	d.end = min(next, l.state.LastStable, from+math.MaxInt32)
 	switch {
 	case from < l.tier.End && !l.foreign() && !s.mayReplace(l, from, d.end):
 		d.remedy = "the store keeps its copy of the partition, with the records that compaction has removed since, " +
 			"until the segment is put back from a backup or the records up to there are deleted"
-		s.locked(func() { s.ledgerLocked(l).preserved = d })
+		s.locked(func() { s.chainStateLocked(l).preserved = d })
 		return d
 	case s.awaitsReplica(l, from):
 		d.remedy = "uploads wait for another replica to supply them; if none can, go on without these records by the topic config " +
 			"unclean.leader.election.enable=true"
 		return d
 	}
+
 	d.remedy = "no other replica has them, so the uploads go on without them; once they are evicted or restored, consumers skip them"
 	st.skipped = append(st.skipped, d)
 	return st.writer.AddChunk(lostAppends(l.shard.Identity(), max(l.shard.EpochAt(from), 0), from, d.end), d.end)
@@ -74,7 +77,7 @@ func lostAppends(identity uint32, epoch int32, from, end int64, outcomes ...engi
 }
 
 // awaitsReplica reports whether another replica may yet supply what is damaged here. One that is down or out of sync may have it too.
-func (s *Service) awaitsReplica(l lead, offset int64) bool {
+func (s *Service) awaitsReplica(l logView, offset int64) bool {
 	if d, known := l.shard.DamageAt(offset); known && d.State == engine.DamageLost {
 		return false
 	}
@@ -84,11 +87,11 @@ func (s *Service) awaitsReplica(l lead, offset int64) bool {
 }
 
 // noteSkipped logs and records the damaged ranges that were left out of an uploaded object.
-func (s *Service) noteSkipped(p *partition, l lead, skipped []*localDamage) {
+func (s *Service) noteSkipped(p *partition, l logView, skipped []*localDamage) {
 	for _, d := range skipped {
 		s.o.Logger.Error("damaged local records are lost: the uploads go on without them", "topic", p.topic, "partition", p.id.Partition,
 			"offset", d.from, "next_good_offset", d.end, "err", d.cause)
-		s.locked(func() { s.ledgerLocked(l).skipped = d })
+		s.locked(func() { s.chainStateLocked(l).skipped = d })
 	}
 }
 
@@ -98,7 +101,7 @@ func (s *Service) noteUpload(p *partition, err error) {
 		if err != nil {
 			s.Metrics.UploadErrors.Add(1)
 		}
-		s.note(p, "upload failed: records stay on the local disk, retrying", err)
+		s.noteAttempt(p, "upload failed: records stay on the local disk, retrying", err)
 		return
 	}
 	s.locked(func() {
@@ -106,7 +109,7 @@ func (s *Service) noteUpload(p *partition, err error) {
 			p.err = nil
 		}
 	})
-	s.note(p, "records on the local disk cannot be read for their upload", err)
+	s.noteAttempt(p, "records on the local disk cannot be read for their upload", err)
 }
 
 // LocalCorruption describes local records of a tiered partition that cannot be read.
@@ -126,14 +129,16 @@ func (s *Service) LocalCorruption() (all []LocalCorruption) {
 			continue
 		}
 		s.locked(func() {
-			k, blocking := s.ledgerLocked(l), asLocalDamage(p.err)
-			for _, d := range slices.Compact([]*localDamage{blocking, k.preserved, k.skipped, s.cache.substitutes.first(l)}) {
+			chain := s.chainStateLocked(l)
+			blocking := asLocalDamage(p.err)
+			for _, d := range slices.Compact([]*localDamage{blocking, chain.preserved, chain.skipped, s.cache.substitutes.first(l)}) {
 				if d.within(l) {
-					all = append(all, LocalCorruption{p.topic, p.id.Partition, d.Error(), d == blocking && d != k.preserved})
+					all = append(all, LocalCorruption{p.topic, p.id.Partition, d.Error(), d == blocking && d != chain.preserved})
 				}
 			}
 		})
 	}
+
 	slices.SortStableFunc(all, func(a, b LocalCorruption) int {
 		return cmp.Or(strings.Compare(a.Topic, b.Topic), int(a.Partition-b.Partition))
 	})

@@ -23,6 +23,7 @@ func (s *Service) download(ctx context.Context, p *partition, shard *engine.Shar
 	if err != nil {
 		return err
 	}
+
 	// A store that is down is waited for, since nothing can be downloaded without it.
 	if err = s.mayEmpty(ctx, shard, t); asBadObject(err) != nil {
 		err = s.setAside(p, shard, t.Start, err)
@@ -32,6 +33,7 @@ func (s *Service) download(ctx context.Context, p *partition, shard *engine.Shar
 	if err != nil {
 		return err
 	}
+
 	d := &replay{shard: shard, next: t.Start, open: map[int64]int16{}, done: make(chan error, 1)}
 	for _, e := range entries {
 		switch err := s.downloadObject(ctx, p, d, epoch, t, e); {
@@ -56,6 +58,7 @@ func (s *Service) download(ctx context.Context, p *partition, shard *engine.Shar
 	if d.next >= t.End {
 		return nil
 	}
+
 	// The head is lost, and with it the outcome of the open transactions.
 	head := &tierformat.Footer{End: t.End, Uploaded: time.Now().UnixMilli()}
 	for producer := range d.open {
@@ -80,12 +83,14 @@ func (s *Service) extend(ctx context.Context, p *partition, shard *engine.Shard,
 	if same, err := s.sameAt(ctx, shard, t, state.LogEnd-1); err != nil || !same {
 		return false
 	}
+
 	d := &replay{shard: shard, next: state.LogEnd, open: map[int64]int16{}, done: make(chan error, 1)}
 	for _, producer := range shard.Producers() {
 		if producer.TransactionStart >= 0 {
 			d.open[producer.ID] = producer.Epoch
 		}
 	}
+
 	t.Start = state.LogEnd
 	for _, e := range entries {
 		if s.downloadObject(ctx, p, d, epoch, t, e) != nil {
@@ -169,7 +174,8 @@ func (r *replay) giveUp(ctx context.Context, end int64, epoch int32) error {
 		o := engine.Outcome{ProducerID: producer, ProducerEpoch: r.open[producer], Commit: true, Offset: -1}
 		for _, a := range r.aborted {
 			if a.ProducerID == producer && a.First < r.next && r.next <= a.Last {
-				o.Commit, o.Offset = false, a.Last
+				o.Commit = false
+				o.Offset = a.Last
 			}
 		}
 		if o.Offset < end {

@@ -33,18 +33,20 @@ type evictionState struct {
 // startEviction evicts the records below target in the background, unless the replica is being verified or has failed that. A slow
 // store thus delays neither the retention of other partitions nor the search for room. done is called when the records are gone,
 // or with the error that kept verified records on the disk.
-func (s *Service) startEviction(p *partition, l lead, target int64, done func(error)) {
+func (s *Service) startEviction(p *partition, l logView, target int64, done func(error)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if p.unverified != nil {
 		return
 	}
+
 	s.startVerifyingLocked(p, func() {
 		for from := int64(-1); from < target; {
 			now, ok := s.evictable(p)
 			if !ok || now.key() != l.key() || now.tier.End < target || now.state.LogStart == from {
 				return
 			}
+
 			from = now.state.LogStart
 			err := s.evictStep(p, now, target)
 			if errors.Is(err, errOvertaken) || s.ctx.Err() != nil {
@@ -73,22 +75,23 @@ func (s *Service) startVerifyingLocked(p *partition, job func()) {
 }
 
 // evictable returns a snapshot of a replica if its uploaded records may be evicted once they are verified.
-func (s *Service) evictable(p *partition) (l lead, ok bool) {
+func (s *Service) evictable(p *partition) (l logView, ok bool) {
 	l, leads := s.leading(p.id)
 	if !leads {
 		l, ok = s.followed(p.id)
 		// Only the leader knows whether the store still has records that compaction has removed; see holdsRemoved.
-		if !ok || !l.tier.HasEvicted() && l.compacted() {
+		if !ok || (!l.tier.HasEvicted() && l.compacted()) {
 			return l, false
 		}
 	}
+
 	s.locked(func() { ok = s.receiptsLoadedLocked(l.shard.Store()) })
 	return l, ok && l.config.RemoteStorage && !l.config.CleanupCompact && s.mayEvict() && !(leads && s.holdsRemoved(l))
 }
 
 // evictStep verifies and evicts the oldest segments below target. It takes about an object's worth of them, so that a large eviction
 // frees space from its beginning even if its objects must be read.
-func (s *Service) evictStep(p *partition, l lead, target int64) error {
+func (s *Service) evictStep(p *partition, l logView, target int64) error {
 	from := l.state.LogStart
 	if target <= from {
 		return nil
@@ -108,7 +111,7 @@ func (s *Service) evictStep(p *partition, l lead, target int64) error {
 }
 
 // stepEnd returns the end of the segments that hold objectBytesMax from an offset on, or upTo if that is lower.
-func stepEnd(l lead, from, upTo int64) int64 {
+func stepEnd(l logView, from, upTo int64) int64 {
 	bytes := int64(objectBytesMax)
 	for _, next := range appendPieces(nil, 0, l.shard.Reader().Segments(), from, upTo) {
 		if bytes -= next.bytes; bytes <= 0 {
@@ -119,7 +122,7 @@ func stepEnd(l lead, from, upTo int64) int64 {
 }
 
 // storeHas reports whether the local records [from, end) may go. If not, it records why, and a leader uploads a bad object again.
-func (s *Service) storeHas(p *partition, l lead, receipts *receiptList, from, end int64) bool {
+func (s *Service) storeHas(p *partition, l logView, receipts *receiptList, from, end int64) bool {
 	err := s.mayDrop(s.ctx, l, receipts, from, end)
 	if err == nil {
 		return true
@@ -148,22 +151,28 @@ func (s *Service) storeHas(p *partition, l lead, receipts *receiptList, from, en
 }
 
 // noteVerified records the outcome of a verification that began at an offset, and logs the first of a series of failures.
-func (s *Service) noteVerified(p *partition, l lead, offset int64, cause error) {
-	bad, leads := asBadObject(cause), l.shard.Leads()
+func (s *Service) noteVerified(p *partition, l logView, offset int64, cause error) {
+	bad := asBadObject(cause)
+	leads := l.shard.Leads()
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if leads {
-		s.ledgerLocked(l).bad = bad
+		s.chainStateLocked(l).bad = bad
 	}
 	if cause == nil {
 		p.clearUnverifiedLocked()
 		return
 	}
+
 	known := p.unverified
 	p.foundBad = p.foundBad || bad != nil
 	p.unverified = fmt.Errorf("%s-%d is not evicted, since its copy in the object store cannot be verified (%w): %s",
 		p.topic, p.id.Partition, cause, evictionRemedy(l, leads, cause))
-	p.suspect, p.verifyFailures, p.recheckAt = offset, p.verifyFailures+1, time.Now().Add(backoff(p.verifyFailures))
+	p.suspect = offset
+	p.recheckAt = time.Now().Add(backoff(p.verifyFailures))
+	p.verifyFailures++
+
 	if bad != nil && asBadObject(known) == nil {
 		s.report(p, slog.LevelError, "records are not evicted: an object is missing or corrupt", "err", p.unverified)
 	} else if known == nil {
@@ -171,7 +180,7 @@ func (s *Service) noteVerified(p *partition, l lead, offset int64, cause error) 
 	}
 }
 
-func evictionRemedy(l lead, leads bool, cause error) string {
+func evictionRemedy(l logView, leads bool, cause error) string {
 	switch {
 	case errors.Is(cause, objstore.ErrMaybeEmptied):
 		return "the store may have lost its objects, so the records stay even if the disk fills up"
@@ -190,7 +199,8 @@ func (s *Service) recheckLocked(p *partition) {
 	if p.unverified == nil || p.renewing || time.Now().Before(p.recheckAt) {
 		return
 	}
-	offset, receipts := p.suspect, &p.receipts
+	offset := p.suspect
+	receipts := &p.receipts
 	if p.foundBad { // An object can rot without a change in the listing.
 		receipts = nil
 	}
@@ -213,8 +223,9 @@ func (p *partition) clearUnverifiedLocked() {
 }
 
 // evictBelow raises the local log start to target, below which the store's copy must have been verified.
-func (s *Service) evictBelow(l lead, segments []engine.SegmentInfo, target int64) error {
-	t, local := l.tier, l.state.LogStart
+func (s *Service) evictBelow(l logView, segments []engine.SegmentInfo, target int64) error {
+	t := l.tier
+	local := l.state.LogStart
 	largest := t.EvictedTimestamp
 	if local > max(t.Evicted, t.Start) { // a restore or an election has emptied the local log
 		largest = max(largest, t.MaxTimestamp)
@@ -224,17 +235,20 @@ func (s *Service) evictBelow(l lead, segments []engine.SegmentInfo, target int64
 			largest = max(largest, segment.MaxTimestamp)
 		}
 	}
-	if !t.Holds() || target <= t.Start || target == local && local <= t.Evicted {
+	if !t.Holds() || target <= t.Start || (target == local && local <= t.Evicted) {
 		return nil
 	}
+
 	// After this commit the topic cannot become compacted. The commit also proves that the leader epoch is current and that the
 	// objects are part of the tier.
 	if err := s.commit(s.ctx, l.id, l.state.LeaderEpoch, func(now *cluster.Tier) bool {
-		now.Evicted, now.EvictedTimestamp = max(now.Evicted, target), max(now.EvictedTimestamp, largest)
+		now.Evicted = max(now.Evicted, target)
+		now.EvictedTimestamp = max(now.EvictedTimestamp, largest)
 		return now.Holds() && now.End >= t.End
 	}); err != nil {
 		return err
 	}
+
 	if c := l.shard.Config(); !c.RemoteStorage || c.CleanupCompact {
 		return nil
 	}

@@ -17,8 +17,8 @@ const (
 	// concurrently. Their duration is dominated by the round trip.
 	smallUploadsMax = 16
 	smallBytesMax   = 1 << 20
-	// hurryLasts is how long after a request for an upload someone is assumed to be waiting for it.
-	hurryLasts = 2 * time.Second
+	// urgencyLasts is how long after a request for an upload someone is assumed to be waiting for it.
+	urgencyLasts = 2 * time.Second
 
 	stopPoll = 10 * time.Millisecond
 	// stopPatience is how long a shutdown keeps trying without progress once all remaining uploads have failed.
@@ -28,42 +28,42 @@ const (
 )
 
 var (
-	errHeld     = errors.New("the records come after the start of an open transaction")
-	errNoSequel = errors.New("the local log does not continue what the object store has")
-	errNoTime   = errors.New("the shutdown timed out")
+	errHeld          = errors.New("the records come after the start of an open transaction")
+	errDiscontinuous = errors.New("the local log does not continue what the object store has")
+	errNoTime        = errors.New("the shutdown timed out")
 )
 
 // UploadNow triggers the upload of the pending records of those of the given partitions that this node leads. It does not
 // block.
 func (s *Service) UploadNow(ids []model.ShardID) {
 	s.locked(func() {
-		s.hurryLocked()
+		s.markUrgentLocked()
 		for _, id := range ids {
 			if p := s.partitions[id]; p != nil {
 				p.wanted = true
 			}
 		}
 	})
-	s.look()
+	s.poll()
 }
 
-func (s *Service) hurryLocked() {
+func (s *Service) markUrgentLocked() {
 	u := &s.uploads
-	u.hurryUntil = time.Now().Add(hurryLasts)
+	u.urgentUntil = time.Now().Add(urgencyLasts)
 	if u.smallSlots == nil {
 		u.smallSlots = make(chan struct{}, smallUploadsMax)
 	}
 }
 
 // slotsLocked returns the semaphore that the partition's next upload must acquire.
-func (s *Service) slotsLocked(l lead) chan struct{} {
-	if time.Now().Before(s.uploads.hurryUntil) && l.small() && !s.renewsLocked(l) {
+func (s *Service) slotsLocked(l logView) chan struct{} {
+	if time.Now().Before(s.uploads.urgentUntil) && l.small() && !s.renewsLocked(l) {
 		return s.uploads.smallSlots
 	}
 	return s.uploads.slots
 }
 
-func (l lead) small() bool { return l.shard.Reader().Behind(l.uploadFrom()) <= smallBytesMax }
+func (l logView) small() bool { return l.shard.Reader().Behind(l.uploadFrom()) <= smallBytesMax }
 
 // OnCheckpoint sets the function that Checkpoint calls.
 func (s *Service) OnCheckpoint(checkpoint func(context.Context) error) {
@@ -81,10 +81,10 @@ func (s *Service) Checkpoint(ctx context.Context) error {
 	return checkpoint(ctx)
 }
 
-// remainder is a partition whose pending records this node must upload before it stops. Service.mu guards end and failed.
-type remainder struct {
+// finalUpload is a partition whose pending records this node must upload before it stops. Service.mu guards end and failed.
+type finalUpload struct {
 	*partition
-	lead   lead
+	view   logView
 	end    int64 // the store has all offsets below this
 	failed bool  // the upload has failed permanently
 }
@@ -96,72 +96,86 @@ func (s *Service) UploadAtStop(ctx context.Context) {
 	if s.image().Store.Drill {
 		return
 	}
+
 	s.locked(func() {
 		s.uploads.stopping = true
-		s.hurryLocked()
+		s.markUrgentLocked()
 	})
-	all, began := s.remainders(), time.Now()
+	all := s.finalUploads()
+	began := time.Now()
 	if len(all) == 0 {
 		return
 	}
+
 	s.o.Logger.Info("uploading pending records before the stop", "partitions", len(all))
 	if !s.o.Alone {
 		s.startUncommitted(all)
 	}
-	progressed, uploaded := began, int64(0)
+
+	progressed := began
+	uploaded := int64(0)
 	for {
-		open, failing, sum := s.pollRemainders(all)
+		open, failing, sum := s.pollFinalUploads(all)
 		if sum > uploaded {
-			progressed, uploaded = time.Now(), sum
+			progressed = time.Now()
+			uploaded = sum
 		}
-		if open == 0 || failing == open && time.Since(progressed) > stopPatience || !sleep.For(ctx, stopPoll) {
+		if open == 0 || (failing == open && time.Since(progressed) > stopPatience) || !sleep.For(ctx, stopPoll) {
 			break
 		}
 	}
 	s.reportLeft(all, began)
 }
 
-// remainders returns the partitions with pending records that this node leads, or that have no leader and could be led by it.
-func (s *Service) remainders() (all []*remainder) {
-	image, self := s.image(), s.o.Config.NodeID
+// finalUploads returns the partitions with pending records that this node leads, or that have no leader and could be led by it.
+func (s *Service) finalUploads() (all []*finalUpload) {
+	image := s.image()
+	self := s.o.Config.NodeID
 	for _, p := range s.all() {
 		_, assigned := image.Partition(p.id)
 		shard := s.o.Shard(p.id)
-		if assigned == nil || shard == nil || assigned.Leader != self && (assigned.Leader != cluster.NoLeader || !assigned.Eligible(self)) {
+		if assigned == nil || shard == nil {
 			continue
 		}
-		l := lead{id: p.id, shard: shard, state: shard.State(), config: shard.Config(), tier: image.Tier(p.id)}
+		if assigned.Leader != self && (assigned.Leader != cluster.NoLeader || !assigned.Eligible(self)) {
+			continue
+		}
+
+		l := logView{id: p.id, shard: shard, state: shard.State(), config: shard.Config(), tier: image.Tier(p.id)}
 		l.state.LeaderEpoch = assigned.LeaderEpoch
 		if !l.uploads() || l.uploadFrom() >= l.state.HighWatermark {
 			continue
 		}
-		r := &remainder{partition: p, lead: l, end: l.uploadFrom()}
-		r.failed = l.state.Quarantined || l.state.LogStart > l.tier.End && l.tier.Holds() || !s.Ready(shard) || !s.o.Alone && l.foreign()
+
+		r := &finalUpload{partition: p, view: l, end: l.uploadFrom()}
+		hasGap := l.tier.Holds() && l.state.LogStart > l.tier.End
+		r.failed = l.state.Quarantined || hasGap || !s.Ready(shard) || (!s.o.Alone && l.foreign())
 		s.locked(func() {
 			p.retryAt = time.Time{}
 			if r.failed {
-				p.err = cmp.Or(p.err, errNoSequel)
+				p.err = cmp.Or(p.err, errDiscontinuous)
 			}
 		})
 		all = append(all, r)
 	}
-	slices.SortFunc(all, func(a, b *remainder) int {
+
+	slices.SortFunc(all, func(a, b *finalUpload) int {
 		return cmp.Or(cmp.Compare(a.topic, b.topic), cmp.Compare(a.id.Partition, b.id.Partition))
 	})
 	return all
 }
 
-// pollRemainders keeps the uploads going. It returns the number of unfinished partitions, how many of those failed their last
+// pollFinalUploads keeps the uploads going. It returns the number of unfinished partitions, how many of those failed their last
 // attempt, and the number of offsets uploaded so far.
-func (s *Service) pollRemainders(all []*remainder) (open, failing int, uploaded int64) {
+func (s *Service) pollFinalUploads(all []*finalUpload) (open, failing int, uploaded int64) {
 	var ids []model.ShardID
 	s.locked(func() {
 		for _, r := range all {
 			if s.o.Alone {
 				r.end = max(r.end, s.image().Tier(r.id).End)
 			}
-			uploaded += r.end - r.lead.uploadFrom()
-			if r.failed || r.end >= r.lead.state.LastStable {
+			uploaded += r.end - r.view.uploadFrom()
+			if r.failed || r.end >= r.view.state.LastStable {
 				continue
 			}
 			ids = append(ids, r.id)
@@ -178,48 +192,55 @@ func (s *Service) pollRemainders(all []*remainder) (open, failing int, uploaded 
 
 // startUncommitted starts the final uploads of a cluster member that is stopping. It cannot commit them, since it has handed
 // over its leadership or has no quorum left. A restore finds the objects by listing the store.
-func (s *Service) startUncommitted(all []*remainder) {
+func (s *Service) startUncommitted(all []*finalUpload) {
 	large := make(chan struct{}, uploadsMax) // uploads that are waiting for a commit never release the regular slots
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	for _, r := range all {
-		if r.failed || r.end >= r.lead.state.LastStable {
+		if r.failed || r.end >= r.view.state.LastStable {
 			continue
 		}
 		slots := large
-		if r.lead.small() {
+		if r.view.small() {
 			slots = s.uploads.smallSlots
 		}
 		s.goLocked(func() {
 			if err := s.putUncommitted(r, slots); err != nil {
-				s.locked(func() { r.failed, r.err = true, err })
+				s.locked(func() {
+					r.failed = true
+					r.err = err
+				})
 			}
 		})
 	}
 }
 
-func (s *Service) putUncommitted(r *remainder, slots chan struct{}) error {
+func (s *Service) putUncommitted(r *finalUpload, slots chan struct{}) error {
 	select {
 	case slots <- struct{}{}:
 		defer func() { <-slots }()
 	case <-s.ctx.Done():
 		return s.ctx.Err()
 	}
+
 	if err := s.writable(); err != nil {
 		return err
 	}
-	l := r.lead
+	l := r.view
 	// A restore would prefer these objects to earlier ones, so the log must have every record that those hold.
 	if found, err := s.findSurplus(s.ctx, l.shard, l.tier); err != nil {
 		return err
 	} else if found.relation != covered {
-		return errNoSequel
+		return errDiscontinuous
 	}
+
 	next, err := s.plan(r.partition, l, false)
 	if err != nil {
 		return err
 	}
 	next.Sequence++ // Skip one: an earlier upload may still complete with it, and must not count as newer.
+
 	st := s.uploads.getStaging()
 	defer s.uploads.staging.Put(st)
 	for next.Base < l.state.LastStable {
@@ -231,19 +252,23 @@ func (s *Service) putUncommitted(r *remainder, slots chan struct{}) error {
 			return err
 		}
 		s.noteSkipped(r.partition, l, st.skipped)
-		s.locked(func() { r.end, r.err = f.End, nil })
+		s.locked(func() {
+			r.end = f.End
+			r.err = nil
+		})
 		next = following(next, f)
 	}
 	return nil
 }
 
 // reportLeft logs the outcome of the uploads at shutdown.
-func (s *Service) reportLeft(all []*remainder, began time.Time) {
+func (s *Service) reportLeft(all []*finalUpload, began time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	var partitions, records int64
 	for _, r := range all {
-		state := r.lead.state
+		state := r.view.state
 		if r.end >= state.HighWatermark {
 			continue
 		}
@@ -258,6 +283,7 @@ func (s *Service) reportLeft(all []*remainder, began time.Time) {
 				"offset", r.end, "end_offset", state.HighWatermark, "err", reason)
 		}
 	}
+
 	if partitions == 0 {
 		s.o.Logger.Info("the pending records are uploaded", "partitions", len(all), "took_ms", time.Since(began).Milliseconds())
 		return

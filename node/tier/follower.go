@@ -43,12 +43,14 @@ func (s *Service) Follow(shard *engine.Shard, leaderStart int64, retry func()) i
 	if !shard.Config().RemoteStorage {
 		return leaderStart
 	}
+
 	l := s.snapshot(shard)
 	// What lies above Evicted was deleted by users, or evicted so lately that the cluster state here does not show it yet.
 	end := min(leaderStart, l.tier.Evicted)
 	if end <= max(l.state.LogStart, l.tier.Start) {
 		return leaderStart
 	}
+
 	var p *partition
 	s.locked(func() {
 		if p = s.partitions[l.id]; p != nil {
@@ -64,7 +66,10 @@ func (s *Service) Follow(shard *engine.Shard, leaderStart int64, retry func()) i
 // retryFollow calls the function that Follow was last given, once.
 func (s *Service) retryFollow(p *partition) {
 	var retry func()
-	s.locked(func() { retry, p.retryFollow = p.retryFollow, nil })
+	s.locked(func() {
+		retry = p.retryFollow
+		p.retryFollow = nil
+	})
 	if retry != nil {
 		retry()
 	}

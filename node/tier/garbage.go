@@ -56,14 +56,16 @@ func (s *Service) discard(id model.ShardID, chain []*tierformat.Footer) {
 func (s *Service) judgeLeftovers() error {
 	var all []leftover
 	s.locked(func() { all = slices.Collect(maps.Keys(s.sweeper.leftovers)) })
+
 	for _, l := range all {
 		image := s.image()
 		t := image.Tier(l.shard)
 		if image.TopicByID(l.shard.Topic) != nil && l.object.Sequence > t.Sequence {
 			continue
 		}
+
 		live, err := s.objects.live(s.ctx, l.shard, t, l.object.Base)
-		if err != nil && !lasting(err) {
+		if err != nil && !permanent(err) {
 			return err
 		}
 		if err == nil && !live[l.object] {
@@ -98,17 +100,20 @@ func (s *Service) deleteGarbage(delay time.Duration) (first error) {
 			}
 		}
 	})
+
 	for round := range slices.Chunk(due, deletesPerRound) {
 		if err := s.o.Bucket.Confirm(s.ctx); err != nil {
 			return err
 		}
+
 		var workers sync.WaitGroup
 		errs := make([]error, deletesAtOnce)
 		for w := range errs {
 			workers.Go(func() {
 				for i, inRow := w, 0; i < len(round) && inRow < failuresInRowMax; i += deletesAtOnce {
 					if err := s.deleteObject(round[i]); err != nil {
-						errs[w], inRow = err, inRow+1
+						errs[w] = err
+						inRow++
 					} else {
 						inRow = 0
 					}
@@ -123,6 +128,7 @@ func (s *Service) deleteGarbage(delay time.Duration) (first error) {
 
 func (s *Service) deleteObject(name string) error {
 	err := s.o.Bucket.Delete(s.ctx, name)
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err == nil {
@@ -130,12 +136,14 @@ func (s *Service) deleteObject(name string) error {
 		delete(s.sweeper.garbage, name)
 		return nil
 	}
+
 	g := s.sweeper.garbage[name]
 	pause := backoff(g.failures)
 	if errors.Is(err, objstore.ErrDenied) { // probably long-lived, such as a legal hold
 		pause = min(backoffMin<<min(g.failures, 20), deleteRetryMax)
 	}
-	g.failures, g.retryAt = g.failures+1, time.Now().Add(pause)
+	g.failures++
+	g.retryAt = time.Now().Add(pause)
 	s.sweeper.garbage[name] = g
 	return err
 }

@@ -23,17 +23,20 @@ func Newest(ctx context.Context, store objstore.Store, id model.ShardID, known c
 	if err != nil {
 		return known, err
 	}
+
 	t := known
 	t.Behind = false
 	if len(refs) == 0 {
 		return t, nil
 	}
+
 	found := false
 	for _, ref := range refs {
 		t.Sequence = max(t.Sequence, ref.Sequence)
 		if found || ref.Sequence <= known.Sequence || ref.LeaderEpoch < known.Head.LeaderEpoch {
 			continue
 		}
+
 		f, err := getListedFooter(ctx, store, id, ref)
 		if errors.Is(err, tierformat.ErrDamaged) { // retry before giving up the object: the damage may have happened in transit
 			f, err = getListedFooter(ctx, store, id, ref)
@@ -41,12 +44,17 @@ func Newest(ctx context.Context, store objstore.Store, id model.ShardID, known c
 		if err != nil && !lost(err) {
 			return known, err
 		}
+
 		found = err == nil && !f.Partial && f.End >= known.End && f.End > known.Start
 		if found {
-			t.Start, t.End, t.Head, t.LastEpoch = max(known.Start, f.Start), f.End, f.Ref, f.LastEpoch
+			t.Start = max(known.Start, f.Start)
+			t.End = f.End
+			t.Head = f.Ref
+			t.LastEpoch = f.LastEpoch
 			summarize(&t, f.Manifest.From(t.Start))
 		}
 	}
+
 	oldest := slices.MinFunc(refs, func(a, b tierformat.Ref) int { return cmp.Compare(a.Base, b.Base) })
 	if t.Start < oldest.Base && oldest.Base < t.End { // retention has deleted the earlier objects
 		if err := confirmOldest(ctx, store, id, oldest); err != nil {
@@ -91,6 +99,7 @@ func Verify(ctx context.Context, store objstore.Store, id model.ShardID, known, 
 	if err != nil {
 		return nil, err
 	}
+
 	v := &verifier{ctx: ctx, store: store, id: id, start: newest.Start, sizes: map[tierformat.ID]int64{}}
 	for _, ref := range refs {
 		v.sizes[ref.ID] = ref.Size
@@ -102,6 +111,7 @@ func Verify(ctx context.Context, store objstore.Store, id model.ShardID, known, 
 			}
 		}
 	}
+
 	if !newest.Holds() {
 		return v.damage, nil
 	}
@@ -132,6 +142,7 @@ func (v *verifier) check(e tierformat.Entry, lists bool) (f *tierformat.Footer, 
 	case lists:
 		f, err = getFooter(v.ctx, v.store, v.id, e.Ref)
 	}
+
 	if lost(err) {
 		if lists && e.Base > max(e.From, v.start) {
 			err = fmt.Errorf("%w; the objects from offset %d up to it were not checked", err, max(e.From, v.start))
@@ -142,6 +153,7 @@ func (v *verifier) check(e tierformat.Entry, lists bool) (f *tierformat.Footer, 
 	if f == nil {
 		return nil, err
 	}
+
 	entries := f.Manifest.From(v.start)
 	if e.Run {
 		entries = entries.Objects()

@@ -18,16 +18,19 @@ type limiter struct {
 }
 
 func (l *limiter) acquire(ctx context.Context) error {
-	turn, most := make(chan struct{}), l.max()
+	turn := make(chan struct{})
+	most := l.max()
 	l.mu.Lock()
 	l.waiting = append(l.waiting, turn)
 	l.admitLocked(most)
 	l.mu.Unlock()
+
 	select {
 	case <-turn:
 		return nil
 	case <-ctx.Done():
 	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if i := slices.Index(l.waiting, turn); i >= 0 {

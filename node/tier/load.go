@@ -27,12 +27,13 @@ func (c *cache) loadMiss(l *cachedLog, offset, local int64) {
 			err = c.load(l, []*chunk{wanted})
 		}
 	}
-	if err != nil && !lasting(err) {
+
+	if err != nil && !permanent(err) {
 		sleep.For(c.s.ctx, backoff(getAttempts-1)) // back off here, since the reader retries at once
 	}
 	c.update(l, func() {
 		c.misses--
-		if lasting(err) {
+		if permanent(err) {
 			l.misses[offset] = miss{fmt.Errorf("%w: %w", engine.ErrStorage, err), time.Now().Add(keepFailure)}
 		} else {
 			delete(l.misses, offset)
@@ -50,6 +51,7 @@ func (c *cache) load(l *cachedLog, chunks []*chunk) error {
 	first, last := chunks[0], chunks[len(chunks)-1]
 	size := last.Position + last.Size - first.Position
 	stored, err := c.s.objects.get(c.s.ctx, first.object, first.Position, size)
+
 	for _, next := range chunks {
 		var appends []byte
 		if err == nil {
@@ -64,7 +66,10 @@ func (c *cache) load(l *cachedLog, chunks []*chunk) error {
 				return
 			}
 			now := time.Now()
-			next.appends, next.loaded, next.used, next.element = appends, now, now, c.recent.PushBack(next)
+			next.appends = appends
+			next.loaded = now
+			next.used = now
+			next.element = c.recent.PushBack(next)
 		})
 		perf.GiveWay()
 	}
@@ -81,6 +86,7 @@ func (c *cache) decode(next *chunk, stored []byte) (appends []byte, err error) {
 	} else {
 		appends = make([]byte, 0, next.Bytes)
 	}
+
 	appends, err = c.decoder().Decode(appends, stored, next.Chunk, next.log.shard.Identity())
 	if err != nil {
 		err = fmt.Errorf("%s: %w", next.object, err)

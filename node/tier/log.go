@@ -34,8 +34,10 @@ func (l Log) State() engine.State {
 		// A committed start was below the high watermark at the time, but a new leader's high watermark may not have reached it
 		// yet.
 		start := l.Tier().LogStart(state.LogStart)
-		state.LogStart, state.LastStable = start, max(state.LastStable, start)
-		state.HighWatermark, state.LogEnd = max(state.HighWatermark, start), max(state.LogEnd, start)
+		state.LogStart = start
+		state.LastStable = max(state.LastStable, start)
+		state.HighWatermark = max(state.HighWatermark, start)
+		state.LogEnd = max(state.LogEnd, start)
 	}
 	return state
 }
@@ -67,10 +69,12 @@ func (l Log) Read(sp *engine.Span, offset, upTo int64, maxBytes int, block bool)
 			return err
 		}
 	}
+
 	sp.Release()
 	if offset >= upTo {
 		return nil
 	}
+
 	c, err := l.lease(offset)
 	if err != nil {
 		return err
@@ -80,12 +84,15 @@ func (l Log) Read(sp *engine.Span, offset, upTo int64, maxBytes int, block bool)
 		l.giveUpSubstitute(*e)
 		return l.Read(sp, offset, upTo, maxBytes, block)
 	}
+
 	part := tierformat.Seek(c.appends, l.Shard.Identity(), offset, maxBytes)
 	sp.Header = part.Header
 	if sp.Form != nil && part.End < len(c.appends) {
 		part = tierformat.Seek(c.appends, l.Shard.Identity(), offset, sp.Form.Stored(&sp.Header, maxBytes))
 	}
-	sp.AtBlock, sp.Offset, sp.LogEnd = part.AtBlock, max(offset, part.Header.BaseOffset), l.Shard.State().LogEnd
+	sp.AtBlock = part.AtBlock
+	sp.Offset = max(offset, part.Header.BaseOffset)
+	sp.LogEnd = l.Shard.State().LogEnd
 	sp.Borrow(c, c.appends, part.Start, part.End)
 	return nil
 }
@@ -120,6 +127,7 @@ func (l Log) AppendAborted(dst []model.Aborted, from, upTo int64, block bool) (_
 			return all, end, err
 		}
 	}
+
 	c, err := l.lease(from)
 	if err != nil {
 		return dst, upTo, err
@@ -160,7 +168,8 @@ func (l Log) Await(ctx context.Context, read func() error) error {
 	if !errors.Is(err, ErrLoading) {
 		return err
 	}
-	ctx, cancel := l.tiers.limit(ctx)
+
+	ctx, cancel := l.tiers.withReadTimeout(ctx)
 	defer cancel()
 	for {
 		changed := l.tiers.cache.nextChange()
@@ -175,7 +184,7 @@ func (l Log) Await(ctx context.Context, read func() error) error {
 	}
 }
 
-func (s *Service) limit(ctx context.Context) (context.Context, context.CancelFunc) {
+func (s *Service) withReadTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(ctx, s.settings().ListOffsetsTimeout)
 }
 
@@ -191,6 +200,7 @@ func (l Log) DeleteRecords(ctx context.Context, before int64) (logStart int64, e
 			return -1, err
 		}
 	}
+
 	logStart, err = l.Shard.DeleteRecords(before)
 	if err != nil {
 		return -1, err

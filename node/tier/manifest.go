@@ -26,12 +26,14 @@ func (o *objects) manifest(ctx context.Context, id model.ShardID, e tierformat.E
 	} else if !lost(cause) {
 		return nil, cause
 	}
+
 	cause = o.noteOffsets(cause, max(e.Base, e.From), e.End)
 	// The lost object's Bytes stay 0 and its times are upper bounds, so retention never deletes early.
 	own := tierformat.Manifest{{Ref: e.Ref, From: e.Base, End: e.End, ObjectBytes: e.Size, MaxTimestamp: e.MaxTimestamp, Time: e.Time}}
 	if e.Base <= e.From {
 		return own, nil
 	}
+
 	err := o.do(ctx, func(store objstore.Store) error {
 		refs, err := listObjects(ctx, store, id)
 		for _, ref := range refs {
@@ -64,7 +66,8 @@ func (o *objects) manifestBelow(ctx context.Context, id model.ShardID, t cluster
 			kept = append(kept, e)
 			return !e.Run
 		case !e.Run:
-			e.End, e.Bytes = base, 0 // Too few bytes never make retention delete early.
+			e.End = base
+			e.Bytes = 0 // Too few bytes never make retention delete early.
 			kept = append(kept, e)
 		}
 		return e.Run
@@ -78,7 +81,8 @@ func listedPart(f *tierformat.Footer, e tierformat.Entry) *tierformat.Footer {
 		return f
 	}
 	part := *f
-	part.End, part.Chunks = e.End, f.Chunks[:len(f.Chunks)-len(f.ChunksFrom(e.End-1))+1]
+	part.End = e.End
+	part.Chunks = f.Chunks[:len(f.Chunks)-len(f.ChunksFrom(e.End-1))+1]
 	return &part
 }
 
@@ -89,6 +93,7 @@ func (o *objects) walk(ctx context.Context, id model.ShardID, t cluster.Tier, of
 	if offset >= t.End {
 		return nil
 	}
+
 	manifest, err := o.manifest(ctx, id, headOf(t))
 	for _, e := range manifest.From(offset) {
 		objects := tierformat.Manifest{e}
@@ -152,6 +157,7 @@ func (o *objects) locate(ctx context.Context, id model.ShardID, t cluster.Tier, 
 	if found == nil || offset < t.Start {
 		return nil, err
 	}
+
 	f, err := o.footer(ctx, id, found.Ref)
 	if err != nil {
 		return nil, o.noteOffsets(err, found.From, found.End)

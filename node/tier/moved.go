@@ -21,7 +21,7 @@ func (s *Service) WithEvicted(ctx context.Context, id model.ShardID, replica cop
 		if err := s.o.CatchUp(ctx); err != nil {
 			return v, fmt.Errorf("no majority of the voters confirms the cluster state: %w", err)
 		}
-		l := lead{id: id, tier: s.image().Tier(id)}
+		l := logView{id: id, tier: s.image().Tier(id)}
 		stored, err := s.evictedCopy(ctx, l, max(from, l.tier.Start), min(end, v.LogStart, l.tier.End), urgent)
 		if err != nil {
 			return v, fmt.Errorf("the object store cannot be read: %w", err)
@@ -37,7 +37,7 @@ func (s *Service) WithEvicted(ctx context.Context, id model.ShardID, replica cop
 }
 
 // evictedCopy returns what the store has intact of the offsets [from, end), up to the first bad object.
-func (s *Service) evictedCopy(ctx context.Context, l lead, from, end int64, urgent bool) (copies.Verified, error) {
+func (s *Service) evictedCopy(ctx context.Context, l logView, from, end int64, urgent bool) (copies.Verified, error) {
 	if from >= end {
 		return copies.Verified{}, nil
 	}

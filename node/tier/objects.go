@@ -69,8 +69,8 @@ func lost(err error) bool {
 	return errors.Is(err, objstore.ErrMissing) || errors.Is(err, tierformat.ErrDamaged)
 }
 
-// lasting reports whether an error is permanent, so that retrying would not help.
-func lasting(err error) bool {
+// permanent reports whether an error would recur, so that retrying would not help.
+func permanent(err error) bool {
 	return lost(err) || errors.Is(err, tierformat.ErrVersion) || errors.Is(err, errNoStore)
 }
 
@@ -79,6 +79,7 @@ func (o *objects) do(ctx context.Context, request func(objstore.Store) error) (e
 	if o.s.o.Bucket == nil {
 		return errNoStore
 	}
+
 	for attempt := 0; ; attempt++ {
 		if err := o.requests.acquire(ctx); err != nil {
 			return err
@@ -88,7 +89,7 @@ func (o *objects) do(ctx context.Context, request func(objstore.Store) error) (e
 		if !errors.Is(ctx.Err(), context.Canceled) {
 			o.note(err)
 		}
-		if err == nil || lasting(err) || attempt+1 == getAttempts || !sleep.For(ctx, backoff(attempt)) {
+		if err == nil || permanent(err) || attempt+1 == getAttempts || !sleep.For(ctx, backoff(attempt)) {
 			return err
 		}
 	}
@@ -116,7 +117,8 @@ func (o *objects) setFailure(err error) {
 	defer o.mu.Unlock()
 	o.outage = failedRead{err, time.Now()}
 	if lost(err) {
-		o.loss, o.outage = o.outage, failedRead{}
+		o.loss = o.outage
+		o.outage = failedRead{}
 	}
 }
 
@@ -228,6 +230,7 @@ func (o *objects) footer(ctx context.Context, id model.ShardID, ref tierformat.R
 	name := ref.Name(id)
 	o.mu.Lock()
 	c, known := o.footers[name]
+
 	if !known {
 		c = &cachedFooter{name: name, loaded: make(chan struct{})}
 		o.footers[name] = c
@@ -238,6 +241,7 @@ func (o *objects) footer(ctx context.Context, id model.ShardID, ref tierformat.R
 	if !known {
 		o.s.locked(func() { o.s.goLocked(func() { o.loadFooter(c, id, ref) }) })
 	}
+
 	select {
 	case <-c.loaded:
 		return c.footer, c.err
@@ -251,6 +255,7 @@ func (o *objects) loadFooter(c *cachedFooter, id model.ShardID, ref tierformat.R
 		c.footer, err = getFooter(o.s.ctx, store, id, ref)
 		return err
 	})
+
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	close(c.loaded)
@@ -276,7 +281,9 @@ func (o *objects) keepLocked(c *cachedFooter) {
 	size := func(f *tierformat.Footer) int64 {
 		return int64(512 + 56*len(f.Chunks) + 24*len(f.Aborted) + 104*len(f.Manifest))
 	}
-	c.element, o.bytes = o.recent.PushBack(c), o.bytes+size(c.footer)
+
+	c.element = o.recent.PushBack(c)
+	o.bytes += size(c.footer)
 	for o.bytes > o.s.o.Config.Tier.CacheBytes/footerShare {
 		old := o.recent.Remove(o.recent.Front()).(*cachedFooter)
 		o.bytes -= size(old.footer)

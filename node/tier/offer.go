@@ -15,7 +15,7 @@ func (s *Service) Offer(ctx context.Context, shard *engine.Shard, r patch.Reques
 	} else if r.From < t.Start {
 		return patch.Offer{Resume: t.Start}, nil
 	}
-	ctx, cancel := s.limit(ctx)
+	ctx, cancel := s.withReadTimeout(ctx)
 	defer cancel()
 	appends, err := s.remoteAppend(ctx, shard, t, r.From)
 	if lost(err) {

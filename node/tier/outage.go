@@ -71,7 +71,7 @@ func (s *Service) outage() error {
 }
 
 // suspectOutageLocked has the store probed until it answers.
-func (s *Service) suspectOutageLocked(l lead) {
+func (s *Service) suspectOutageLocked(l logView) {
 	if s.probing || !l.tier.Holds() || s.o.Bucket == nil {
 		return
 	}

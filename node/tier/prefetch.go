@@ -23,13 +23,17 @@ func (c *cache) planPrefetchLocked(l *cachedLog, i int, local int64) func() {
 	if i == 0 || !l.chunks[i-1].served || l.chunks[i-1].End != l.chunks[i].Base || l.prefetching || len(c.waiting) > 0 {
 		return nil
 	}
-	from, own := l.chunks[i].End, l.chunks[i].prefetchCost()
+
+	from := l.chunks[i].End
+	own := l.chunks[i].prefetchCost()
 	for _, next := range l.chunks[i+1:] {
 		if next.Base != from || own >= prefetchBytes {
 			break
 		}
-		from, own = next.End, own+next.prefetchCost()
+		from = next.End
+		own += next.prefetchCost()
 	}
+
 	// A reader's window is the prefetch budget that other readers leave unused, but at least a quarter of the cache.
 	others := max(c.ahead-own, 0)
 	window := min(prefetchBytes, max(c.limit/2-others, c.limit/4))
@@ -37,6 +41,7 @@ func (c *cache) planPrefetchLocked(l *cachedLog, i int, local int64) func() {
 	if window-own < most || from >= local {
 		return nil
 	}
+
 	l.prefetching = true
 	return func() { c.prefetch(l, from, local, window-own, most) }
 }
@@ -68,13 +73,15 @@ func (c *cache) prefetch(l *cachedLog, from, local, bytes, most int64) {
 		if len(chunks) == 0 {
 			break
 		}
-		from, bytes = chunks[len(chunks)-1].End, bytes-cost
+		from = chunks[len(chunks)-1].End
+		bytes -= cost
 		loads.Go(func() { _ = c.load(l, chunks) })
 		if f != entered && f.End < local { // fetch the next footer early, to avoid a stall at each object boundary
 			entered = f
 			loads.Go(func() { _, _ = c.s.objects.locate(c.s.ctx, id, c.s.image().Tier(id), f.End) })
 		}
 	}
+
 	c.mu.Lock()
 	l.prefetching = false
 	c.mu.Unlock()
@@ -88,13 +95,19 @@ func (c *cache) claimRange(l *cachedLog, f *tierformat.Footer, from, local, most
 	for _, of := range f.ChunksFrom(from) {
 		next := c.newChunk(l, f, of)
 		_, found := l.find(next.Base)
-		if len(c.waiting) > 0 || found != nil || next.Base >= local || cost > 0 && cost+next.prefetchCost() > most ||
-			c.ahead+next.room() > c.limit/2 || !c.takeLocked(next.room()+next.Size) {
+		if len(c.waiting) > 0 || found != nil || next.Base >= local {
 			break
 		}
-		next.ahead, c.ahead = true, c.ahead+next.room()
+		requestFull := cost > 0 && cost+next.prefetchCost() > most
+		if requestFull || c.ahead+next.room() > c.limit/2 || !c.takeLocked(next.room()+next.Size) {
+			break
+		}
+
+		next.ahead = true
+		c.ahead += next.room()
 		l.insert(next)
-		chunks, cost = append(chunks, next), cost+next.prefetchCost()
+		chunks = append(chunks, next)
+		cost += next.prefetchCost()
 	}
 	return chunks, cost
 }

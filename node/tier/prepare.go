@@ -27,12 +27,15 @@ const (
 // Ready reports whether a shard may lead in its current state. If not, it must remain a follower until Prepare has succeeded.
 // It does not block.
 func (s *Service) Ready(shard *engine.Shard) bool {
-	t, waits := s.image().Tier(shard.ID()), false
+	t := s.image().Tier(shard.ID())
 	if t.Revision == 0 && !shard.Config().RemoteStorage {
 		return true
 	}
+
+	var waits bool
 	s.locked(func() {
-		waits = s.partitions[shard.ID()] != nil && s.partitions[shard.ID()].preparing || s.mustCheckLocked(shard)
+		p := s.partitions[shard.ID()]
+		waits = (p != nil && p.preparing) || s.mustCheckLocked(shard)
 	})
 	return !waits && !t.Behind && !t.CatchingUp && (t.Revision == 0 || !s.lacks(shard, t))
 }
@@ -44,8 +47,9 @@ func (s *Service) lacks(shard *engine.Shard, t cluster.Tier) bool {
 	if state.Quarantined || state.LogEnd < t.End {
 		return !state.Quarantined
 	}
+
 	// A standalone broker cannot diverge. Compaction blurs where epochs end, so a compacted log wins over the store; see
-	// lead.foreign.
+	// logView.foreign.
 	if s.o.Alone || shard.Config().CleanupCompact || !t.Holds() || state.LogStart >= t.End {
 		return false
 	}
@@ -58,16 +62,21 @@ func (s *Service) lacks(shard *engine.Shard, t cluster.Tier) bool {
 // blocks, and nothing else may change the log meanwhile.
 func (s *Service) Prepare(ctx context.Context, shard *engine.Shard, epoch int32) (err error) {
 	var p *partition
-	mustCheck, idsAreSafe := false, true
-	s.locked(func() { p, mustCheck = s.partitions[shard.ID()], s.mustCheckLocked(shard) })
+	var mustCheck bool
+	s.locked(func() {
+		p = s.partitions[shard.ID()]
+		mustCheck = s.mustCheckLocked(shard)
+	})
 	if p == nil {
 		return errOvertaken
 	}
 	defer func() {
 		if !errors.Is(err, errOvertaken) {
-			s.note(p, "partition is not served until it has caught up with the object store, retrying", err)
+			s.noteAttempt(p, "partition is not served until it has caught up with the object store, retrying", err)
 		}
 	}()
+
+	idsAreSafe := true
 	if mustCheck || s.image().Tier(p.id).Behind {
 		idsAreSafe, err = s.rollForward(ctx, p, shard, epoch)
 		if err != nil {
@@ -75,6 +84,7 @@ func (s *Service) Prepare(ctx context.Context, shard *engine.Shard, epoch int32)
 		}
 	}
 	s.locked(func() { p.unchecked = false })
+
 	t, err := s.tierIn(p.id, epoch)
 	if err == nil && s.lacks(shard, t) {
 		err = s.catchUp(ctx, p, shard, epoch, t, idsAreSafe)
@@ -99,7 +109,9 @@ func (s *Service) catchUp(ctx context.Context, p *partition, shard *engine.Shard
 	if err := s.setCatchingUp(ctx, p.id, epoch, true); err != nil {
 		return err
 	}
-	level, end := slog.LevelInfo, shard.State().LogEnd
+
+	level := slog.LevelInfo
+	end := shard.State().LogEnd
 	if end > 0 {
 		level = slog.LevelWarn
 	}
@@ -108,11 +120,13 @@ func (s *Service) catchUp(ctx context.Context, p *partition, shard *engine.Shard
 			s.report(p, level, "the local log lacks records of the object store, and catches up", "log_end", end, "tiered_end", t.End)
 		}
 	})
+
 	if shard.Config().CleanupCompact && t.Holds() {
 		// The backup does not say which tombstones were purged, so a follower with a shorter log has to start over.
 		defer shard.RaisePurged(t.End) //rule: a downloaded log may lack tombstones
 		return s.download(ctx, p, shard, epoch, t)
 	}
+
 	limited, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
 	limited, stop := whileGrowing(limited, producersTimeout, s.Metrics.ReadBytes.Load)
@@ -120,6 +134,7 @@ func (s *Service) catchUp(ctx context.Context, p *partition, shard *engine.Shard
 	if idsAreSafe && s.extend(limited, p, shard, epoch, t) {
 		return nil
 	}
+
 	var producers []byte
 	if idsAreSafe {
 		producers = s.producers(ctx, p, t)
@@ -132,7 +147,7 @@ func (s *Service) catchUp(ctx context.Context, p *partition, shard *engine.Shard
 
 // mayEmpty returns nil if the store has an intact copy of a log. What the log has beyond the store's records is of another history.
 func (s *Service) mayEmpty(ctx context.Context, shard *engine.Shard, t cluster.Tier) error {
-	l := lead{shard.ID(), shard, shard.State(), shard.Config(), t}
+	l := logView{id: shard.ID(), shard: shard, state: shard.State(), config: shard.Config(), tier: t}
 	from, end := l.state.LogStart, min(l.state.LogEnd, t.End)
 	err := s.mayDrop(ctx, l, nil, from, end)
 	if asBadObject(err) != nil { // The bytes may have been corrupted in transit.
@@ -175,6 +190,7 @@ func (s *Service) prepareAlone(p *partition, shard *engine.Shard) {
 	if assigned == nil || p.preparing || time.Now().Before(p.retryAt) {
 		return
 	}
+
 	p.preparing = true
 	s.goLocked(func() {
 		if s.Prepare(s.ctx, shard, assigned.LeaderEpoch) == nil {
@@ -190,6 +206,7 @@ func (s *Service) producers(ctx context.Context, p *partition, t cluster.Tier) (
 	if !t.Holds() {
 		return nil
 	}
+
 	ctx, cancel := whileGrowing(ctx, producersTimeout, s.Metrics.ReadBytes.Load)
 	defer cancel()
 	f, err := s.objects.footer(ctx, p.id, t.Head)
@@ -209,18 +226,21 @@ func (s *Service) rollForward(ctx context.Context, p *partition, shard *engine.S
 	if err := s.recentConflict(p); err != nil {
 		return false, err
 	}
-	known, look := s.image().Tier(p.id), ctx
+
+	known := s.image().Tier(p.id)
+	searchCtx := ctx
 	if !known.Behind {
 		var cancel context.CancelFunc
-		look, cancel = context.WithTimeout(ctx, checkTimeout)
+		searchCtx, cancel = context.WithTimeout(ctx, checkTimeout)
 		defer cancel()
 	}
-	found, err := s.findSurplus(look, shard, known)
+
+	found, err := s.findSurplus(searchCtx, shard, known)
 	switch {
 	case err != nil && (known.Behind || s.o.Bucket.Superseded() || ctx.Err() != nil):
 		return false, err
 	case err != nil, !known.Behind && (found.relation == covered || found.relation == diverged):
-		return true, nil // the leader resolves it before its first upload; see settle
+		return true, nil // the leader resolves it before its first upload; see resolveSurplus
 	case found.relation != evicted && found.newest.Head.LeaderEpoch > epoch && !s.image().Store.Drill:
 		return false, s.noteConflict(p, fmt.Errorf("the object store has records of %s-%d up to offset %d from leader epoch %d, "+
 			"and this older cluster state is at %d: stop all nodes and run `millrace cluster recover`",
@@ -232,6 +252,7 @@ func (s *Service) rollForward(ctx context.Context, p *partition, shard *engine.S
 			return false, err
 		}
 	}
+
 	// Only a restore or a recovery advances the producer ids past those in the lost changes, and it advances the epochs too.
 	return known.Behind && found.newest.Head.LeaderEpoch < epoch, s.adopt(ctx, p, epoch, found)
 }

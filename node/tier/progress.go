@@ -16,7 +16,8 @@ const pieceBytes = 256 << 10
 // long.
 func whileGrowing(parent context.Context, idle time.Duration, counter func() int64) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(parent)
-	done, last := make(chan struct{}), counter()
+	done := make(chan struct{})
+	last := counter()
 	go func() {
 		defer close(done)
 		defer cancel()

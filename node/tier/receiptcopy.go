@@ -45,7 +45,7 @@ type receiptsResponse struct {
 }
 
 // unverifiedFrom returns the first local offset that has no receipt, or the end of the uploaded records.
-func (p *partition) unverifiedFrom(l lead) int64 {
+func (p *partition) unverifiedFrom(l logView) int64 {
 	return p.receipts.load().Reach(max(l.state.LogStart, l.tier.Start), l.tier.End)
 }
 

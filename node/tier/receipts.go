@@ -67,7 +67,7 @@ func (r *receiptList) revoke(from, end int64) {
 
 // trim forgets the receipts of deleted records, and most of those of evicted ones. A log that is set aside still needs the latter.
 // It then shortens the list to limit.
-func (r *receiptList) trim(l lead, limit int) {
+func (r *receiptList) trim(l logView, limit int) {
 	setAside := l.shard.Store().SetAside().HasMoved(l.id)
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -87,7 +87,8 @@ func (r *receiptList) trim(l lead, limit int) {
 
 // budgetReceipts charges the receipts of some partitions to the cache, and returns how many each of them may keep.
 func (s *Service) budgetReceipts(all []*partition) (limit int) {
-	lengths, total := make([]int, len(all)), 0
+	lengths := make([]int, len(all))
+	total := 0
 	for i, p := range all {
 		lengths[i] = len(p.receipts.load())
 		total += lengths[i]

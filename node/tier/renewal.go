@@ -17,8 +17,8 @@ import (
 // renewBytesMin is the size below which a renewal is not worth the space that it frees.
 const renewBytesMin = 1 << 20
 
-// ledger is what a leader has learned about a partition's chain in one leader epoch. Service.mu guards it.
-type ledger struct {
+// chainState is what a leader has learned about a partition's chain in one leader epoch. Service.mu guards it.
+type chainState struct {
 	logKey
 	compared int64 // the shard's rewrite count when the chain was last compared with the log, or -1
 	differs  bool  // whether that comparison found a difference
@@ -31,32 +31,33 @@ type ledger struct {
 	bad       *badObject   // an object that has failed its verification, until the next attempt to replace it has ended
 }
 
-func (l lead) key() logKey { return logKey{l.shard, l.state.LeaderEpoch} }
+func (l logView) key() logKey { return logKey{l.shard, l.state.LeaderEpoch} }
 
-// ledgerLocked returns the partition's ledger for the current leader epoch, creating it if necessary.
-func (s *Service) ledgerLocked(l lead) *ledger {
+// chainStateLocked returns the partition's chainState for the current leader epoch, creating it if necessary.
+func (s *Service) chainStateLocked(l logView) *chainState {
 	u := &s.uploads
-	if k := u.ledgers[l.id]; k != nil && k.logKey == l.key() {
-		return k
+	if chain := u.chains[l.id]; chain != nil && chain.logKey == l.key() {
+		return chain
 	}
-	if u.ledgers == nil {
-		u.ledgers = map[model.ShardID]*ledger{}
+
+	if u.chains == nil {
+		u.chains = map[model.ShardID]*chainState{}
 	}
-	if len(u.ledgers) > 2*len(s.partitions) {
-		maps.DeleteFunc(u.ledgers, func(id model.ShardID, _ *ledger) bool { return s.partitions[id] == nil })
+	if len(u.chains) > 2*len(s.partitions) {
+		maps.DeleteFunc(u.chains, func(id model.ShardID, _ *chainState) bool { return s.partitions[id] == nil })
 	}
-	u.ledgers[l.id] = &ledger{logKey: l.key(), compared: -1}
-	return u.ledgers[l.id]
+	u.chains[l.id] = &chainState{logKey: l.key(), compared: -1}
+	return u.chains[l.id]
 }
 
 // whollyLocal reports whether nothing is evicted, so that nobody reads the objects.
-func (l lead) whollyLocal() bool { return l.state.LogStart <= l.tier.LogStart(l.state.LogStart) }
+func (l logView) whollyLocal() bool { return l.state.LogStart <= l.tier.LogStart(l.state.LogStart) }
 
 // backup reports whether the partition is compacted and wholly local.
-func (l lead) backup() bool { return l.config.CleanupCompact && l.whollyLocal() }
+func (l logView) backup() bool { return l.config.CleanupCompact && l.whollyLocal() }
 
 // foreign reports whether the backup comes from a different history than the log, as after an unclean election.
-func (l lead) foreign() bool {
+func (l logView) foreign() bool {
 	if !l.backup() || !l.tier.Holds() {
 		return false
 	}
@@ -65,37 +66,38 @@ func (l lead) foreign() bool {
 }
 
 // compacted reports whether the log may lack records that it once had, whatever cleanup.policy is now.
-func (l lead) compacted() bool {
+func (l logView) compacted() bool {
 	return l.config.CleanupCompact || l.shard.CompactionProgress().End > l.state.LogStart
 }
 
-// comparisonDue reports whether compaction may have changed the log since k.differs was computed.
-func (k *ledger) comparisonDue(l lead) bool {
-	return k.compared != l.shard.Rewrites() && l.whollyLocal() && l.compacted()
+// comparisonDue reports whether compaction may have changed the log since c.differs was computed.
+func (c *chainState) comparisonDue(l logView) bool {
+	return c.compared != l.shard.Rewrites() && l.whollyLocal() && l.compacted()
 }
 
 // renewalDue reports whether the chain must be replaced: because it comes from a different history, consists mostly of
 // superseded records, or holds compacted-away records that violate max.compaction.lag.ms or that an eviction would expose to
 // consumers again.
-func (k *ledger) renewalDue(l lead, now time.Time) bool {
+func (c *chainState) renewalDue(l logView, now time.Time) bool {
 	t := l.tier
 	switch {
 	case !l.whollyLocal() || !t.Holds() || l.state.LastStable < t.End:
 		return false
 	case l.foreign():
 		return true
-	case k.preserved.within(l):
+	case c.preserved.within(l):
 		return false
 	case !l.config.CleanupCompact:
-		return k.differs
+		return c.differs
 	}
-	late := now.UnixMilli()-k.dirtySince >= l.config.MaxCompactionLag.Milliseconds()
-	return k.differs && late || t.Bytes > max(2*l.shard.Reader().Size(), renewBytesMin)
+
+	late := now.UnixMilli()-c.dirtySince >= l.config.MaxCompactionLag.Milliseconds()
+	return (c.differs && late) || t.Bytes > max(2*l.shard.Reader().Size(), renewBytesMin)
 }
 
 // repairDueLocked reports whether a bad object is to be replaced now. Local corruption would only make the upload fail.
-func (s *Service) repairDueLocked(l lead) bool {
-	bad := s.ledgerLocked(l).bad
+func (s *Service) repairDueLocked(l logView) bool {
+	bad := s.chainStateLocked(l).bad
 	if bad == nil || l.state.LogStart >= l.tier.End || !l.tier.Holds() || l.state.LastStable < l.tier.End {
 		return false
 	}
@@ -104,20 +106,21 @@ func (s *Service) repairDueLocked(l lead) bool {
 }
 
 // planRenewal returns the offset at which a renewal begins, and the manifest of the objects that it keeps.
-func (s *Service) planRenewal(p *partition, l lead) (base int64, kept tierformat.Manifest, err error) {
+func (s *Service) planRenewal(p *partition, l logView) (base int64, kept tierformat.Manifest, err error) {
 	start := l.tier.LogStart(l.state.LogStart)
 	base = max(start, l.state.LogStart)
 	s.locked(func() {
 		// Keep tombstones meanwhile: if one were purged, its key's old value would remain in the new chain.
 		p.renewing = true
 		l.shard.SetBackedUp(0)
-		if bad := s.ledgerLocked(l).bad; bad != nil && !(l.whollyLocal() && l.compacted()) {
+		if bad := s.chainStateLocked(l).bad; bad != nil && !(l.whollyLocal() && l.compacted()) {
 			base = max(base, bad.base)
 		}
 	})
 	if base == start {
 		return start, nil, nil
 	}
+
 	kept, err = s.objects.manifestBelow(s.ctx, l.id, l.tier, base)
 	switch {
 	case lost(err) && l.whollyLocal():
@@ -130,34 +133,37 @@ func (s *Service) planRenewal(p *partition, l lead) (base int64, kept tierformat
 }
 
 // noteComparison records the result of comparing the chain with the log at the given compaction progress.
-func (k *ledger) noteComparison(progress engine.CompactionProgress, differs bool) {
-	k.compared, k.differs = progress.Rewrites, differs
+func (c *chainState) noteComparison(progress engine.CompactionProgress, differs bool) {
+	c.compared = progress.Rewrites
+	c.differs = differs
 	if !differs {
-		k.dirtySince = progress.DirtySince
+		c.dirtySince = progress.DirtySince
 	}
 }
 
 // compare checks, if a comparison is due, whether the chain still has the same appends as the log. It compares sizes, which
 // needs no request to the store and also works after a restart. It blocks, and no upload of the partition may be in progress.
-func (s *Service) compare(l lead) {
+func (s *Service) compare(l logView) {
 	var due bool
-	s.locked(func() { due = s.ledgerLocked(l).comparisonDue(l) })
+	s.locked(func() { due = s.chainStateLocked(l).comparisonDue(l) })
 	if !due {
 		return
 	}
-	progress, differs := l.shard.CompactionProgress(), false
+
+	progress := l.shard.CompactionProgress()
+	differs := false
 	if l.tier.Holds() {
 		bytes, err := l.shard.Reader().BytesBetween(l.tier.Start, l.tier.End)
 		differs = err != nil || bytes != l.tier.Bytes
 	}
-	s.locked(func() { s.ledgerLocked(l).noteComparison(progress, differs) })
+	s.locked(func() { s.chainStateLocked(l).noteComparison(progress, differs) })
 }
 
 // holdsRemoved reports whether the chain may have records that compaction has removed from the log. Nothing may be evicted
 // then, or consumers would read them again.
-func (s *Service) holdsRemoved(l lead) bool {
+func (s *Service) holdsRemoved(l logView) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	k := s.ledgerLocked(l)
-	return l.whollyLocal() && (k.differs || k.comparisonDue(l))
+	chain := s.chainStateLocked(l)
+	return l.whollyLocal() && (chain.differs || chain.comparisonDue(l))
 }

@@ -33,6 +33,7 @@ func (m limits) exceeded(rest int64) bool { return m.bytes >= 0 && rest >= m.byt
 // time by which a segment's age is measured.
 func (m limits) cut(segments []engine.SegmentInfo, from, highWatermark int64, timeOf func(engine.SegmentInfo) int64) int64 {
 	var rest int64
+
 	for _, s := range segments {
 		rest += s.Bytes
 	}
@@ -41,7 +42,7 @@ func (m limits) cut(segments []engine.SegmentInfo, from, highWatermark int64, ti
 		if s.End <= from {
 			continue
 		}
-		if s.Bytes == 0 || !m.expired(timeOf(s)) && !m.exceeded(rest) {
+		if s.Bytes == 0 || (!m.expired(timeOf(s)) && !m.exceeded(rest)) {
 			break
 		}
 		if s.End > highWatermark { // The followers that would commit the rest may be waiting for the space of the committed part.
@@ -55,26 +56,31 @@ func (m limits) cut(segments []engine.SegmentInfo, from, highWatermark int64, ti
 // retain applies the total and the local retention to the tiered partitions that this node leads.
 func (s *Service) retain(clock *engine.ClockWatch) {
 	now := time.Now()
-	byAge, storeUp, held := clock.Trusted(now, now), true, s.o.Held()
+	byAge := clock.Trusted(now, now)
+	storeUp := true
+	held := s.o.Held()
 	at := func(age time.Duration, bytes int64) limits {
 		if !byAge {
 			age = engine.Forever
 		}
 		return limits{now.UnixMilli(), age, bytes}
 	}
+
 	for _, p := range s.all() {
 		l, leads := s.leading(p.id)
 		if !leads || !l.config.RemoteStorage || s.ctx.Err() != nil {
 			continue
 		}
+
 		total := at(engine.Forever, -1)
 		if l.config.CleanupDelete {
 			total = at(l.config.RetentionAge, l.config.RetentionBytes)
 		}
 		var err error
-		if !held && s.trusts(p, retentionOf(&l.config)) {
+		if !held && s.mayApplyRetention(p, retentionOf(&l.config)) {
 			err = s.expire(l, total, &storeUp)
 		}
+
 		l, leads = s.leading(p.id)
 		if leads && l.config.RemoteStorage {
 			err = errors.Join(err, s.evict(p, l, at(l.config.LocalRetentionAge, l.config.LocalRetentionBytes)))
@@ -93,26 +99,31 @@ type retention struct {
 
 func retentionOf(c *config.Topic) retention { return retention{c.RetentionAge, c.RetentionBytes} }
 
-// trusts reports whether retention settings may be applied. An old copy of the cluster state may have a shorter retention than
-// the original had in the end, so settings from before the start are not applied until the state is verified.
-func (s *Service) trusts(p *partition, r retention) bool {
+// mayApplyRetention reports whether retention settings may be applied. An old copy of the cluster state may have a shorter
+// retention than the original had in the end, so settings from before the start are not applied until the state is verified.
+func (s *Service) mayApplyRetention(p *partition, r retention) bool {
 	return s.o.Bucket == nil || p.retentionAtStart == nil || *p.retentionAtStart != r || s.o.Bucket.Verified()
 }
 
 // expire commits the log start that follows from the total retention. It reads manifests only if some objects expire and others
 // do not, and stops reading them once *storeUp is false.
-func (s *Service) expire(l lead, m limits, storeUp *bool) error {
-	t, r := l.tier, l.shard.Reader()
+func (s *Service) expire(l logView, m limits, storeUp *bool) error {
+	t := l.tier
+	r := l.shard.Reader()
 	localFrom := func(offset int64) int64 {
 		return m.cut(r.Segments(), offset, l.state.HighWatermark, func(s engine.SegmentInfo) int64 { return s.Time })
 	}
-	start, pending, err := t.LogStart(l.state.LogStart), int64(0), error(nil)
+
+	start := t.LogStart(l.state.LogStart)
+	var pending int64
+	var err error
 	if m.bytes >= 0 {
 		pending, err = r.BytesFrom(l.uploadFrom())
 		if err != nil {
 			return err
 		}
 	}
+
 	switch {
 	case !t.Holds() || l.backup(): // the objects of a backup also have superseded records, which must not count
 		if cut := localFrom(start); cut > start {
@@ -122,14 +133,17 @@ func (s *Service) expire(l lead, m limits, storeUp *bool) error {
 	case m.expired(t.NewestTime) || m.exceeded(pending):
 		return s.raiseStart(s.ctx, l.id, l.state.LeaderEpoch, localFrom(t.End))
 	}
-	if !t.Holds() || !*storeUp || t.OldestTime != 0 && !m.expired(t.OldestTime) && !m.exceeded(t.Bytes+pending) {
+
+	keepsAll := t.OldestTime != 0 && !m.expired(t.OldestTime) && !m.exceeded(t.Bytes+pending)
+	if !t.Holds() || !*storeUp || keepsAll {
 		return nil
 	}
+
 	ctx, cancel := context.WithTimeout(s.ctx, manifestTimeout)
 	defer cancel()
 	kept, err := s.keptObjects(ctx, l, m, pending)
 	if err != nil {
-		*storeUp = lasting(err)
+		*storeUp = permanent(err)
 		return err
 	}
 	return s.trim(l, kept)
@@ -137,13 +151,14 @@ func (s *Service) expire(l lead, m limits, storeUp *bool) error {
 
 // keptObjects returns the manifest of the objects that retention keeps, with the first run expanded. pending is the number of
 // bytes that exist only locally.
-func (s *Service) keptObjects(ctx context.Context, l lead, m limits, pending int64) (tierformat.Manifest, error) {
+func (s *Service) keptObjects(ctx context.Context, l logView, m limits, pending int64) (tierformat.Manifest, error) {
 	kept, err := s.objects.manifest(ctx, l.id, headOf(l.tier))
 	kept = kept.From(l.tier.Start)
 	rest := pending + kept.Sum().Bytes
 	for err == nil && len(kept) > 0 {
 		if first := kept[0]; m.expired(first.Time) || m.exceeded(rest-first.Bytes) {
-			kept, rest = kept[1:], rest-first.Bytes
+			kept = kept[1:]
+			rest -= first.Bytes
 		} else if !first.Run {
 			break
 		} else {
@@ -157,7 +172,7 @@ func (s *Service) keptObjects(ctx context.Context, l lead, m limits, pending int
 }
 
 // trim commits a tier that holds only the kept objects, with updated totals.
-func (s *Service) trim(l lead, kept tierformat.Manifest) error {
+func (s *Service) trim(l logView, kept tierformat.Manifest) error {
 	start := l.tier.End
 	if len(kept) > 0 {
 		start = kept[0].From
@@ -187,7 +202,8 @@ func raise(t *cluster.Tier, start int64) {
 	switch {
 	case start <= t.Start:
 	case start < t.End:
-		t.Start, t.OldestTime = start, 0
+		t.Start = start
+		t.OldestTime = 0
 	default:
 		*t = cluster.Tier{Revision: t.Revision, Sequence: t.Sequence, Start: start, End: start, Behind: t.Behind}
 	}
@@ -195,22 +211,26 @@ func raise(t *cluster.Tier, start int64) {
 
 // evict deletes the local segments that are below the log start, and has those evicted that are uploaded and beyond the local
 // retention.
-func (s *Service) evict(p *partition, l lead, m limits) error {
-	t, local := l.tier, l.state.LogStart
+func (s *Service) evict(p *partition, l logView, m limits) error {
+	t := l.tier
+	local := l.state.LogStart
 	if t.Start > local {
 		return l.shard.FollowLogStart(t.Start)
 	}
-	segments, wish := l.shard.Reader().Segments(), local
+
+	segments := l.shard.Reader().Segments()
+	desired := local
 	if !l.config.CleanupCompact && !s.holdsRemoved(l) && s.writable() == nil {
 		// A timestamp in the future must not pin a segment to the disk.
-		wish = m.cut(segments, local, l.state.HighWatermark, func(s engine.SegmentInfo) int64 { return min(s.Time, s.Written) })
+		desired = m.cut(segments, local, l.state.HighWatermark, func(s engine.SegmentInfo) int64 { return min(s.Time, s.Written) })
 	}
-	if wish > t.End {
+	if desired > t.End {
 		s.locked(func() { p.wanted = true })
 	}
+
 	target := local
 	for _, segment := range segments {
-		if segment.End <= min(wish, t.End) {
+		if segment.End <= min(desired, t.End) {
 			target = max(target, segment.End)
 		}
 	}

@@ -14,14 +14,14 @@ import (
 
 const (
 	roomCheckInterval = 200 * time.Millisecond
-	// hurriedBytesMin is how much must be pending before a filling disk causes an upload. Less would only make small objects.
-	hurriedBytesMin = 1 << 20
+	// urgentBytesMin is how much must be pending before a filling disk causes an upload. Less would only make small objects.
+	urgentBytesMin = 1 << 20
 )
 
-// spare is a replica with records that are both on a filling disk and in the store.
-type spare struct {
+// candidate is a replica with records that are both on a filling disk and in the store.
+type candidate struct {
 	p *partition
-	lead
+	logView
 	segments []engine.SegmentInfo
 }
 
@@ -29,7 +29,7 @@ type spare struct {
 // too, since their disks may be smaller than the leader's.
 func (s *Service) makeRoom() {
 	down := s.outage() != nil
-	var spares map[*engine.Store][]spare
+	var candidates map[*engine.Store][]candidate
 	for _, p := range s.all() {
 		shard := s.o.Shard(p.id)
 		if shard == nil || shard.Store().Shortfall() == 0 {
@@ -39,56 +39,62 @@ func (s *Service) makeRoom() {
 		if !ok {
 			continue
 		}
+
 		r := shard.Reader()
-		hurries := shard.Leads() && r.Behind(l.uploadFrom())-r.Behind(l.state.LastStable) >= hurriedBytesMin
+		urgent := shard.Leads() && r.Behind(l.uploadFrom())-r.Behind(l.state.LastStable) >= urgentBytesMin
 		s.locked(func() {
-			p.wanted = p.wanted || hurries
+			p.wanted = p.wanted || urgent
 			// A replica that has failed its verification is left out, so that the others make room in its place.
 			ok = p.unverified == nil || (down && !p.foundBad)
 			if p.verifying || p.unverifiedFrom(l) < l.tier.End {
 				s.suspectOutageLocked(l)
 			}
 		})
+
 		if ok && l.tier.Holds() {
-			if spares == nil {
-				spares = map[*engine.Store][]spare{}
+			if candidates == nil {
+				candidates = map[*engine.Store][]candidate{}
 			}
-			spares[shard.Store()] = append(spares[shard.Store()], spare{p, l, r.Segments()})
+			candidates[shard.Store()] = append(candidates[shard.Store()], candidate{p, l, r.Segments()})
 		}
 	}
-	for store, list := range spares {
+
+	for store, list := range candidates {
 		s.evictOldest(list, store.Shortfall(), down)
 	}
 }
 
 // followed is like leading, for a partition that another node leads.
-func (s *Service) followed(id model.ShardID) (l lead, ok bool) {
+func (s *Service) followed(id model.ShardID) (l logView, ok bool) {
 	shard := s.o.Shard(id)
 	if shard == nil {
 		return l, false
 	}
-	state, image := shard.State(), s.image()
+	state := shard.State()
+	image := s.image()
 	_, p := image.Partition(id)
-	l = lead{id, shard, state, shard.Config(), image.Tier(id)}
+	l = logView{id: id, shard: shard, state: state, config: shard.Config(), tier: image.Tier(id)}
 	follows := p != nil && p.Leader != s.o.Config.NodeID && p.Leader != cluster.NoLeader && p.LeaderEpoch == state.LeaderEpoch
 	return l, follows && !state.Deleted && !state.Quarantined && !l.tier.Behind && !l.tier.CatchingUp
 }
 
 // evictOldest frees about the given bytes in one directory. While the store is down, it takes only records with receipts.
-func (s *Service) evictOldest(spares []spare, bytes int64, down bool) {
+func (s *Service) evictOldest(candidates []candidate, bytes int64, down bool) {
 	var pieces []piece
-	for i, at := range spares {
+	for i, at := range candidates {
 		uploaded := min(at.tier.End, at.state.HighWatermark)
 		if down {
 			uploaded = at.verifiedEnd(uploaded) //rule: only verified records are evicted; off: uploaded
 		}
 		pieces = appendPieces(pieces, i, at.segments, at.state.LogStart, uploaded)
 	}
-	for i, target := range oldestFirst(pieces, len(spares), bytes) {
-		at := spares[i]
+
+	for i, target := range oldestFirst(pieces, len(candidates), bytes) {
+		at := candidates[i]
 		if target == 0 {
 			continue
 		}
+
 		done := func(err error) {
 			if err == nil {
 				s.report(at.p, slog.LevelInfo, "uploaded records are evicted early, because the disk is filling up", "offset", target)
@@ -100,17 +106,17 @@ func (s *Service) evictOldest(spares []spare, bytes int64, down bool) {
 		case target <= at.tier.Start: // these records are deleted altogether
 			done(at.shard.FollowLogStart(target))
 		case down:
-			done(s.evictBelow(at.lead, at.segments, target))
+			done(s.evictBelow(at.logView, at.segments, target))
 		default:
-			s.startEviction(at.p, at.lead, target, done)
+			s.startEviction(at.p, at.logView, target, done)
 		}
 	}
 }
 
 // verifiedEnd returns the offset, upTo at most, below which the receipts allow the local records to go.
-func (at spare) verifiedEnd(upTo int64) int64 {
+func (at candidate) verifiedEnd(upTo int64) int64 {
 	stored := at.p.receipts.load().Verified(at.tier.Start)
-	only, _ := onlyLocal(at.shard, stored, at.state.LogStart, min(upTo, at.p.unverifiedFrom(at.lead))) // What cannot be read stays.
+	only, _ := onlyLocal(at.shard, stored, at.state.LogStart, min(upTo, at.p.unverifiedFrom(at.logView))) // What cannot be read stays.
 	return only.From
 }
 
@@ -141,7 +147,8 @@ func oldestFirst(pieces []piece, logs int, bytes int64) []int64 {
 	slices.SortStableFunc(pieces, func(a, b piece) int { return cmp.Compare(a.time, b.time) })
 	targets := make([]int64, logs)
 	for i := 0; i < len(pieces) && bytes > 0; i++ {
-		targets[pieces[i].log], bytes = pieces[i].end, bytes-pieces[i].bytes
+		targets[pieces[i].log] = pieces[i].end
+		bytes -= pieces[i].bytes
 	}
 	return targets
 }

@@ -29,13 +29,15 @@ func (l Log) OffsetForTimestamp(ctx context.Context, timestamp int64) (*Found, e
 	// A rebuilt index omits damaged appends, so the local search may have skipped them without an error.
 	if l.tiers != nil && (unreadable(err) || len(l.Shard.Damage()) > 0) {
 		if at, leads := l.tiers.leading(l.Shard.ID()); leads && l.tiers.hasCopy(at, at.tier.Start) {
-			q, remote = search{l, at.tier, at.tier.End}, true
+			q = search{l, at.tier, at.tier.End}
+			remote = true
 		}
 	}
 	if !remote {
 		return local, err
 	}
-	ctx, cancel := l.tiers.limit(ctx)
+
+	ctx, cancel := l.tiers.withReadTimeout(ctx)
 	defer cancel()
 	if found, err := q.first(ctx, timestamp); q.overtaken(err) {
 		return l.OffsetForTimestamp(ctx, timestamp)
@@ -59,7 +61,8 @@ func (l Log) MaxTimestamp(ctx context.Context) (*Found, error) {
 	if !remote || err != nil {
 		return local, err
 	}
-	ctx, cancel := l.tiers.limit(ctx)
+
+	ctx, cancel := l.tiers.withReadTimeout(ctx)
 	defer cancel()
 	var found *Found
 	largest, err := q.largest(ctx)
@@ -115,13 +118,15 @@ func (q search) overtaken(err error) bool { return err != nil && q.Tier().Start 
 
 // first returns the first record at or after timestamp.
 func (q search) first(ctx context.Context, timestamp int64) (found *Found, err error) {
-	objects, id := q.tiers.objects, q.Shard.ID()
+	objects := q.tiers.objects
+	id := q.Shard.ID()
 	walked := objects.walk(ctx, id, q.tier, q.tier.Start, func(e tierformat.Entry) bool {
 		if candidate := e.From < q.upTo && e.MaxTimestamp >= timestamp; e.Run {
 			return candidate
 		} else if !candidate {
 			return e.From < q.upTo
 		}
+
 		var f *tierformat.Footer
 		f, err = objects.footer(ctx, id, e.Ref)
 		if err != nil {
@@ -144,7 +149,9 @@ func (q search) first(ctx context.Context, timestamp int64) (found *Found, err e
 
 // largest returns the largest timestamp. It reads only the run and the object that straddle the log start.
 func (q search) largest(ctx context.Context) (largest int64, err error) {
-	objects, id, start := q.tiers.objects, q.Shard.ID(), q.tier.Start
+	objects := q.tiers.objects
+	id := q.Shard.ID()
+	start := q.tier.Start
 	var cut *tierformat.Entry
 	largest = math.MinInt64
 	err = objects.walk(ctx, id, q.tier, start, func(e tierformat.Entry) bool {
@@ -158,6 +165,7 @@ func (q search) largest(ctx context.Context) (largest int64, err error) {
 	if err != nil || cut == nil || cut.MaxTimestamp <= largest {
 		return largest, err
 	}
+
 	f, err := objects.footer(ctx, id, cut.Ref)
 	if err != nil {
 		return largest, err
@@ -181,6 +189,7 @@ func (q search) scan(ctx context.Context, of tierformat.Chunk, visit func(Found)
 	if from >= q.upTo {
 		return nil
 	}
+
 	var c *chunk
 	if err := q.Await(ctx, func() (err error) {
 		c, err = q.lease(from)
@@ -189,6 +198,7 @@ func (q search) scan(ctx context.Context, of tierformat.Chunk, visit func(Found)
 		return err
 	}
 	defer c.Release()
+
 	var r packed.Reader
 	defer r.Close()
 	r.Reset(packed.Source{Bytes: c.appends, Identity: q.Shard.Identity(), From: from, UpTo: min(of.End, q.upTo)})

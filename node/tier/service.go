@@ -20,6 +20,14 @@ import (
 	"millrace/objstore"
 )
 
+// Invariants of a tiered partition:
+//
+//   - The service changes its tier only by a commit through Raft, in a leader epoch that is still current.
+//   - Only records below the last stable offset are uploaded. An object is put before it is committed, and committed before its
+//     records are evicted. So a reader takes the shard's state first and the tier second.
+//   - An object never changes. It becomes garbage once the tier's sequence has passed it and no manifest leads to it.
+//   - Service.mu is never held over a request to the store or a commit.
+
 const (
 	commitTimeout = 10 * time.Second
 	backoffMin    = 50 * time.Millisecond
@@ -109,20 +117,23 @@ type partition struct {
 
 	// unchecked is set while the log may be an old copy: it predates the start, and has been compared with neither the store
 	// nor another leader.
-	unchecked    bool
-	settledEpoch int32      // the epoch in which the store was found to have nothing that the log lacks
-	conflict     failedRead // see noteConflict
+	unchecked     bool
+	resolvedEpoch int32      // the epoch in which the store was found to have nothing that the log lacks
+	conflict      failedRead // see noteConflict
 }
 
 // New returns a service. The first Apply must name every topic.
 func New(o Options) *Service {
 	s := &Service{o: o, began: time.Now(), partitions: map[model.ShardID]*partition{}, receiptsLoaded: map[*engine.Store]bool{}}
 	s.ctx, s.stop = context.WithCancel(context.Background())
-	s.objects, s.cache = newObjects(s), newCache(s)
+	s.objects = newObjects(s)
+	s.cache = newCache(s)
+
 	s.uploads.slots = make(chan struct{}, uploadsMax)
 	s.evictions = make(semaphore, evictionsMax)
 	s.receiptCopies = make(semaphore, evictionsMax)
 	s.sweeper = sweeper{garbage: map[string]garbage{}, leftovers: map[leftover]bool{}, purges: map[model.TopicID]purge{}}
+
 	recheckQuery.Answer(o.RPC, s.answerRecheck)
 	receiptsQuery.Answer(o.RPC, s.answerReceipts)
 	mayEvictQuery.Answer(o.RPC, func(context.Context, struct{}) (bool, error) { return s.mayEvict() && !s.maybeEmptied(), nil })
@@ -139,20 +150,23 @@ func (s *Service) Close() {
 func (s *Service) Apply(d cluster.Delta) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	for _, change := range d.Topics {
 		if change.New == nil {
 			for i := range change.Old.Partitions {
 				delete(s.partitions, model.ShardID{Topic: change.Old.ID, Partition: int32(i)})
 			}
 		} else if d.Image.WasTiered(change.New) {
-			s.followLocked(change.New, change.Old != nil && config.Tiered(change.Old.Configs) && !config.Tiered(change.New.Configs))
+			disabled := change.Old != nil && config.Tiered(change.Old.Configs) && !config.Tiered(change.New.Configs)
+			s.trackLocked(change.New, disabled)
 		}
 	}
 	s.applied = true
+
 	if !s.started && len(s.partitions)+len(d.Image.DeletedTiers()) > 0 {
 		s.started = true
 		s.goLocked(s.prepareAllAlone)
-		s.everyLocked(s.tick, s.look)
+		s.everyLocked(s.tick, s.poll)
 		s.everyLocked(s.tick, s.sweep)
 		s.everyLocked(func() time.Duration { return roomCheckInterval }, s.makeRoom)
 		var clock engine.ClockWatch
@@ -160,8 +174,8 @@ func (s *Service) Apply(d cluster.Delta) {
 	}
 }
 
-// followLocked tracks the replicas of a topic on this node. disabled says that the change has made all its objects garbage.
-func (s *Service) followLocked(t *cluster.Topic, disabled bool) {
+// trackLocked registers the replicas of a topic on this node. disabled says that the change has made all its objects garbage.
+func (s *Service) trackLocked(t *cluster.Topic, disabled bool) {
 	for i := range t.Partitions {
 		id := model.ShardID{Topic: t.ID, Partition: int32(i)}
 		if !slices.Contains(t.Partitions[i].Replicas, s.o.Config.NodeID) {
@@ -176,7 +190,7 @@ func (s *Service) followLocked(t *cluster.Topic, disabled bool) {
 }
 
 func (s *Service) newPartitionLocked(id model.ShardID, t *cluster.Topic) *partition {
-	p := &partition{id: id, topic: t.Name, epoch: -1, settledEpoch: -1, sweepState: sweepState{sweptEpoch: -1}}
+	p := &partition{id: id, topic: t.Name, epoch: -1, resolvedEpoch: -1, sweepState: sweepState{sweptEpoch: -1}}
 	p.unchecked = s.mayBeOldLocked(id)
 	if !s.applied {
 		p.retentionAtStart = new(retentionOf(s.o.Settings().Topic(t.Configs)))
@@ -200,12 +214,13 @@ func (s *Service) writable() error {
 	return s.o.Bucket.Writable()
 }
 
-// look polls all partitions and starts any work that is due. It does not wait for that work.
-func (s *Service) look() {
+// poll visits all partitions and starts any work that is due. It does not wait for that work.
+func (s *Service) poll() {
 	interval := s.settings().UploadInterval
 	unreached := s.unreached() && !s.o.Alone
 	all := s.all()
 	receiptsMax := s.budgetReceipts(all)
+
 	for _, p := range all {
 		shard := s.o.Shard(p.id)
 		if shard == nil {
@@ -214,10 +229,12 @@ func (s *Service) look() {
 		if s.o.Alone && !shard.Leads() {
 			s.prepareAlone(p, shard)
 		}
+
 		replica := s.snapshot(shard)
 		p.receipts.trim(replica, receiptsMax)
 		s.startCopyingReceipts(p)
 		s.retryFollow(p)
+
 		l, leads := s.leading(p.id)
 		s.mu.Lock()
 		if p.unchecked && s.hasFollowed(p.id) {
@@ -238,11 +255,12 @@ func (s *Service) look() {
 		}
 		s.mu.Unlock()
 	}
+
 	s.cache.expire()
 }
 
-// lead is a snapshot of a partition that this node leads. Eviction and Prepare also take one of a follower.
-type lead struct {
+// logView is a snapshot of one replica's log, leader or follower: its local state, its settings and its committed tier.
+type logView struct {
 	id     model.ShardID
 	shard  *engine.Shard
 	state  engine.State // local
@@ -250,19 +268,23 @@ type lead struct {
 	tier   cluster.Tier
 }
 
-func (s *Service) snapshot(shard *engine.Shard) lead {
-	return lead{shard.ID(), shard, shard.State(), shard.Config(), s.image().Tier(shard.ID())}
+// snapshot returns a view of a replica, whatever its role.
+func (s *Service) snapshot(shard *engine.Shard) logView {
+	return logView{id: shard.ID(), shard: shard, state: shard.State(), config: shard.Config(), tier: s.image().Tier(shard.ID())}
 }
 
-func (s *Service) leading(id model.ShardID) (l lead, ok bool) {
+// leading returns a view of a replica, and reports whether this node leads it according to both the shard and the cluster state.
+func (s *Service) leading(id model.ShardID) (l logView, ok bool) {
 	shard := s.o.Shard(id)
 	if shard == nil || !shard.Leads() {
 		return l, false
 	}
+
 	// Read the shard's state before the image, since segments are evicted after their upload is committed.
-	state, image := shard.State(), s.image()
+	state := shard.State()
+	image := s.image()
 	_, p := image.Partition(id)
-	l = lead{id, shard, state, shard.Config(), image.Tier(id)}
+	l = logView{id: id, shard: shard, state: state, config: shard.Config(), tier: image.Tier(id)}
 	leads := p != nil && p.Leader == s.o.Config.NodeID && p.LeaderEpoch == state.LeaderEpoch
 	return l, leads && !state.Deleted && !state.Quarantined && !l.tier.Behind
 }
@@ -272,6 +294,7 @@ func (s *Service) leading(id model.ShardID) (l lead, ok bool) {
 func (s *Service) commit(ctx context.Context, id model.ShardID, epoch int32, change func(*cluster.Tier) bool) error {
 	ctx, cancel := context.WithTimeout(ctx, commitTimeout)
 	defer cancel()
+
 	for {
 		old := s.image().Tier(id)
 		next := old
@@ -281,6 +304,7 @@ func (s *Service) commit(ctx context.Context, id model.ShardID, epoch int32, cha
 		if next == old {
 			return nil
 		}
+
 		switch o, err := s.o.Controller.CommitTier(ctx, cluster.CommitTier{ID: id, LeaderEpoch: epoch, Tier: next}); {
 		case err != nil || !o.Failed():
 			return err
@@ -290,18 +314,23 @@ func (s *Service) commit(ctx context.Context, id model.ShardID, epoch int32, cha
 	}
 }
 
-// note records the outcome of an attempt to upload or prepare, and logs the first of a series of failures.
-func (s *Service) note(p *partition, failure string, err error) {
+// noteAttempt records the outcome of an attempt to upload or prepare, and logs the first of a series of failures.
+func (s *Service) noteAttempt(p *partition, failure string, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err == nil {
-		p.err, p.failures, p.retryAt = nil, 0, time.Time{}
+		p.err = nil
+		p.failures = 0
+		p.retryAt = time.Time{}
 		return
 	}
+
 	if p.err == nil && s.ctx.Err() == nil {
 		s.report(p, slog.LevelWarn, failure, "err", err)
 	}
-	p.err, p.failures, p.retryAt = err, p.failures+1, time.Now().Add(backoff(p.failures))
+	p.err = err
+	p.retryAt = time.Now().Add(backoff(p.failures))
+	p.failures++
 }
 
 // report logs an event. The store fails for all partitions at once, so events up to warnings are logged at their level only for

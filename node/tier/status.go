@@ -35,16 +35,23 @@ func (s *Service) Status(id model.ShardID) (status Status) {
 	return status
 }
 
-func (s *Service) statusOf(l lead) Status {
+func (s *Service) statusOf(l logView) Status {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	p := s.partitions[l.id]
 	if p == nil || !l.config.RemoteStorage {
 		return Status{}
 	}
+
 	from := l.uploadFrom()
 	held := l.uploads() && l.state.LastStable <= from && from < l.state.HighWatermark
-	status := Status{l.shard.Reader().Behind(from), p.pendingSince, held, !l.uploads(), p.err}
+	status := Status{
+		PendingBytes: l.shard.Reader().Behind(from),
+		PendingSince: p.pendingSince,
+		Held:         held,
+		Disabled:     !l.uploads(),
+		Err:          p.err,
+	}
 	if asLocalDamage(p.err) != nil {
 		status.Err = nil
 	}
@@ -80,15 +87,18 @@ func (s *Service) Summary() (sum Summary) {
 		if !leads || !l.config.RemoteStorage {
 			s.locked(func() {
 				if p.unverified != nil {
-					sum.Failing, sum.Err = sum.Failing+1, p.unverified
+					sum.Failing++
+					sum.Err = p.unverified
 				}
 			})
 			continue
 		}
+
 		status := s.statusOf(l)
 		sum.Partitions++
 		sum.PendingBytes += status.PendingBytes
-		sum.RemoteBytes, sum.ObjectBytes = sum.RemoteBytes+l.tier.Bytes, sum.ObjectBytes+l.tier.ObjectBytes
+		sum.RemoteBytes += l.tier.Bytes
+		sum.ObjectBytes += l.tier.ObjectBytes
 		if since := status.PendingSince; !since.IsZero() && (sum.PendingSince.IsZero() || since.Before(sum.PendingSince)) {
 			sum.PendingSince = since
 		}
@@ -99,9 +109,11 @@ func (s *Service) Summary() (sum Summary) {
 			sum.Disabled++
 		}
 		if status.Err != nil {
-			sum.Failing, sum.Err = sum.Failing+1, status.Err
+			sum.Failing++
+			sum.Err = status.Err
 		}
 	}
+
 	if _, ok := errors.AsType[*conflictError](sum.Err); ok { // a conflict persists, and must not hide why reads of other partitions fail
 		sum.Err = cmp.Or(s.objects.failure(), sum.Err)
 	}

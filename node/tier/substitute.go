@@ -53,7 +53,7 @@ func (s *substitutes) addLocked(next substitute) {
 }
 
 // first describes the first local offset of a partition that is served from the store, or returns nil.
-func (s *substitutes) first(l lead) *localDamage {
+func (s *substitutes) first(l logView) *localDamage {
 	for _, e := range s.all() {
 		if newest := s.find(l.shard, e.offset); newest != nil && !newest.absent && e.offset >= l.state.LogStart {
 			return &localDamage{e.offset, e.offset, newest.cause, "they are served from the object store; check the disk"}
@@ -75,6 +75,7 @@ func (l Log) FallBack(sp *engine.Span, offset int64, cause error) bool {
 		return false
 	}
 	l.Shard.Suspect(offset) // This has the records repaired.
+
 	s := l.tiers
 	if s == nil {
 		return false
@@ -82,11 +83,13 @@ func (l Log) FallBack(sp *engine.Span, offset int64, cause error) bool {
 	if e := s.cache.substitutes.find(l.Shard, offset); e != nil {
 		return !e.absent
 	}
+
 	rewrites := l.Shard.Rewrites()
 	at, leads := s.leading(l.Shard.ID())
 	if !leads || !s.hasCopy(at, offset) {
 		return false
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	known := slices.ContainsFunc(s.cache.substitutes.all(), func(e substitute) bool { return e.appliesTo(l.Shard) })
@@ -112,7 +115,7 @@ func unreadable(err error) bool {
 
 // hasCopy reports whether the store has exactly the records that the log should have at an offset. In a compacted range it may
 // have more, and would bring deleted keys back.
-func (s *Service) hasCopy(l lead, offset int64) bool {
+func (s *Service) hasCopy(l logView, offset int64) bool {
 	if offset < l.tier.Start || offset >= l.tier.End || l.foreign() {
 		return false
 	}

@@ -34,7 +34,8 @@ const (
 
 // findSurplus compares the store with a tier and a log. It costs one short listing unless there is a surplus.
 func (s *Service) findSurplus(ctx context.Context, shard *engine.Shard, known cluster.Tier) (surplus, error) {
-	found, id := surplus{known: known, newest: known}, shard.ID()
+	found := surplus{known: known, newest: known}
+	id := shard.ID()
 	err := s.objects.do(ctx, func(store objstore.Store) error {
 		if !known.Behind {
 			if later, err := listObjectsAfter(ctx, store, id, known.Sequence); err != nil || len(later) == 0 {
@@ -50,11 +51,15 @@ func (s *Service) findSurplus(ctx context.Context, shard *engine.Shard, known cl
 	if err != nil || found.newest.End <= known.End {
 		return found, err
 	}
-	state, from := shard.State(), max(known.End, found.newest.Start)
-	last, same := min(state.LogEnd, found.newest.End)-1, true
+
+	state := shard.State()
+	from := max(known.End, found.newest.Start)
+	last := min(state.LogEnd, found.newest.End) - 1
+	same := true
 	if last >= max(from, state.LogStart) && !state.Quarantined {
 		same, err = s.sameAt(ctx, shard, found.newest, last)
 	}
+
 	switch damaged := errors.Is(err, engine.ErrCorrupt); {
 	case err != nil && !damaged:
 		return found, err
@@ -76,6 +81,7 @@ func (s *Service) sameAt(ctx context.Context, shard *engine.Shard, t cluster.Tie
 	} else if err != nil {
 		return false, err
 	}
+
 	var local staging
 	defer local.stored.Release()
 	if err := shard.Reader().ReadStored(&local.stored, offset, offset+1, 1); err != nil {
@@ -84,6 +90,7 @@ func (s *Service) sameAt(ctx context.Context, shard *engine.Shard, t cluster.Tie
 	if err := engine.Guard(&local); err != nil || len(local.appends) == 0 || len(remote) == 0 {
 		return true, err
 	}
+
 	var ours, theirs model.AppendHeader
 	if err := errors.Join(ours.Verify(local.appends, shard.Identity()), theirs.Parse(remote, shard.Identity())); err != nil {
 		return false, fmt.Errorf("%w: %w", engine.ErrCorrupt, err)
@@ -91,12 +98,16 @@ func (s *Service) sameAt(ctx context.Context, shard *engine.Shard, t cluster.Tie
 	if !shard.Config().CleanupCompact {
 		return bytes.Equal(local.appends[:ours.Length], remote[:theirs.Length]), nil
 	}
+
 	// Compaction rewrites and removes appends, so only two that have lost no record can be compared.
 	whole := func(h *model.AppendHeader) bool {
 		return h.BaseOffset <= offset && int64(h.RecordCount) == h.LastOffset-h.BaseOffset+1
 	}
-	return !whole(&ours) || !whole(&theirs) || ours.BaseOffset == theirs.BaseOffset && ours.LastOffset == theirs.LastOffset &&
-		ours.LeaderEpoch == theirs.LeaderEpoch && ours.MaxTimestamp == theirs.MaxTimestamp && ours.ProducerID == theirs.ProducerID, nil
+	if !whole(&ours) || !whole(&theirs) {
+		return true, nil
+	}
+	return ours.BaseOffset == theirs.BaseOffset && ours.LastOffset == theirs.LastOffset && ours.LeaderEpoch == theirs.LeaderEpoch &&
+		ours.MaxTimestamp == theirs.MaxTimestamp && ours.ProducerID == theirs.ProducerID, nil
 }
 
 // remoteAppend returns a tier's appends, starting with the one that holds offset or the next one. It bypasses the cache, which
@@ -106,11 +117,13 @@ func (s *Service) remoteAppend(ctx context.Context, shard *engine.Shard, t clust
 	if f == nil {
 		return nil, err
 	}
+
 	c := f.ChunksFrom(offset)[0]
 	stored, err := s.objects.get(ctx, f.Name(shard.ID()), c.Position, c.Size)
 	if err != nil {
 		return nil, err
 	}
+
 	appends, err := s.cache.decoder().Decode(make([]byte, 0, c.Bytes), stored, c, shard.Identity())
 	for len(appends) > 0 {
 		length, last := model.PeekAppend(appends)
@@ -136,23 +149,25 @@ func (s *Service) adopt(ctx context.Context, p *partition, epoch int32, found su
 	})
 }
 
-// settleOnce calls settle, unless that has already succeeded in this leader epoch. It must precede a leader's first upload.
-func (s *Service) settleOnce(p *partition, l lead) error {
-	settled := false
-	s.locked(func() { settled = p.settledEpoch == l.state.LeaderEpoch })
-	if settled {
+// resolveSurplusOnce calls resolveSurplus, unless that has already succeeded in this leader epoch.
+// It must precede a leader's first upload.
+func (s *Service) resolveSurplusOnce(p *partition, l logView) error {
+	resolved := false
+	s.locked(func() { resolved = p.resolvedEpoch == l.state.LeaderEpoch })
+	if resolved {
 		return nil
 	}
-	return s.settle(p, l)
+	return s.resolveSurplus(p, l)
 }
 
-// settle resolves a leader's surplus. It returns nil if the leader may advance its sequence past every object beyond its tier,
-// which makes those objects garbage. If the log needs them, it adopts them and returns errOvertaken. A leader's log cannot be
-// replaced, so if the store has records that the log lacks, both stay as they are until the operator chooses.
-func (s *Service) settle(p *partition, l lead) error {
+// resolveSurplus returns nil if a leader may advance its sequence past every object beyond its tier, which makes those objects
+// garbage. If the log needs them, it adopts them and returns errOvertaken. A leader's log cannot be replaced, so if the store has
+// records that the log lacks, both stay as they are until the operator chooses.
+func (s *Service) resolveSurplus(p *partition, l logView) error {
 	if err := s.recentConflict(p); err != nil && !l.config.UncleanLeaderElection {
 		return err
 	}
+
 	found, err := s.findSurplus(s.ctx, l.shard, l.tier)
 	switch {
 	case err != nil:
@@ -171,7 +186,11 @@ func (s *Service) settle(p *partition, l lead) error {
 		s.report(p, slog.LevelError, "records that only the object store has are given up, as unclean.leader.election.enable allows",
 			"from", found.known.End, "to", found.newest.End)
 	}
-	s.locked(func() { p.settledEpoch, p.conflict = l.state.LeaderEpoch, failedRead{} })
+
+	s.locked(func() {
+		p.resolvedEpoch = l.state.LeaderEpoch
+		p.conflict = failedRead{}
+	})
 	return nil
 }
 

@@ -59,17 +59,20 @@ type purge struct {
 // written by requests that completed late.
 func (p *partition) sweepSoonLocked(times int) {
 	if p.sweepsDue == 0 {
-		p.sweepAt, p.sweepAbove = time.Time{}, p.swept.Sequence-1
+		p.sweepAt = time.Time{}
+		p.sweepAbove = p.swept.Sequence - 1
 	}
 	p.sweepsDue = max(p.sweepsDue, times)
 }
 
 // sweep finds garbage, and deletes the garbage that is older than millrace.tier.delete.delay.ms.
 func (s *Service) sweep() {
-	w, delay := &s.sweeper, s.settings().DeleteDelay
+	w := &s.sweeper
+	delay := s.settings().DeleteDelay
 	if s.writable() != nil || time.Now().Before(w.retryAt) {
 		return
 	}
+
 	failed := errors.Join(s.judgeLeftovers(), s.purgeTopics(delay), s.deleteGarbage(delay))
 	failures := 0
 	for _, p := range s.all() { // The order is random, so partitions that keep failing do not starve the others.
@@ -77,17 +80,20 @@ func (s *Service) sweep() {
 			break
 		}
 		if err := s.sweepPartition(p, delay); err != nil {
-			failed, failures = cmp.Or(failed, err), failures+1
+			failed = cmp.Or(failed, err)
+			failures++
 		}
 	}
 	if failed == nil {
 		w.failures = 0
 		return
 	}
+
 	if s.ctx.Err() == nil && w.warnings.Due(sweepWarnInterval) {
 		s.o.Logger.Warn("objects that are no longer needed stay in the store, retrying", "err", failed)
 	}
-	w.retryAt, w.failures = time.Now().Add(backoff(w.failures)), w.failures+1
+	w.retryAt = time.Now().Add(backoff(w.failures))
+	w.failures++
 }
 
 // sweepPartition notes the objects that retention has freed, and lists the partition if that is due.
@@ -96,22 +102,32 @@ func (s *Service) sweepPartition(p *partition, delay time.Duration) error {
 	if !leads {
 		return nil
 	}
+
 	var before cluster.Tier
 	s.locked(func() {
 		if p.sweptEpoch != l.state.LeaderEpoch { // the previous leader may have left unknown garbage
-			p.sweptEpoch, p.swept, p.sweepAbove, p.fullSweepAt = l.state.LeaderEpoch, l.tier, l.tier.Sequence-1, time.Time{}
+			p.sweptEpoch = l.state.LeaderEpoch
+			p.swept = l.tier
+			p.sweepAbove = l.tier.Sequence - 1
+			p.fullSweepAt = time.Time{}
 		}
-		before, p.swept = p.swept, l.tier
+		before = p.swept
+		p.swept = l.tier
 	})
 	listed := s.noteExpired(p.id, before, l.tier)
-	now, due, above := time.Now(), false, int64(-1)
+
+	now := time.Now()
+	due := false
+	above := int64(-1)
 	s.locked(func() {
 		if !listed {
 			p.fullSweepAt = time.Time{}
 		}
-		soon, full := p.sweepsDue > 0 && !now.Before(p.sweepAt), !now.Before(p.fullSweepAt)
+		soon := p.sweepsDue > 0 && !now.Before(p.sweepAt)
+		full := !now.Before(p.fullSweepAt)
 		if soon {
-			p.sweepsDue, p.sweepAt = p.sweepsDue-1, now.Add(delay)
+			p.sweepsDue--
+			p.sweepAt = now.Add(delay)
 		}
 		// A new chain and the end of tiering free objects of any sequence.
 		due = soon || full
@@ -122,10 +138,12 @@ func (s *Service) sweepPartition(p *partition, delay time.Duration) error {
 	if !due {
 		return nil
 	}
+
 	objects, done, err := s.findGarbage(p, l, above)
-	if lasting(err) { // the other partitions are not affected
+	if permanent(err) { // the other partitions are not affected
 		s.report(p, slog.LevelWarn, "objects are not swept, since a manifest cannot be read", "err", err)
-		done, err = true, nil
+		done = true
+		err = nil
 	}
 	s.locked(func() {
 		switch {
@@ -134,7 +152,8 @@ func (s *Service) sweepPartition(p *partition, delay time.Duration) error {
 		case above < 0:
 			p.fullSweepAt = now.Add(delay)
 		case !done:
-			p.sweepsDue, p.sweepAt = max(p.sweepsDue, 1), now.Add(delay)
+			p.sweepsDue = max(p.sweepsDue, 1)
+			p.sweepAt = now.Add(delay)
 		}
 	})
 	if errors.Is(err, errOvertaken) {
@@ -153,6 +172,7 @@ func (s *Service) noteExpired(id model.ShardID, before, now cluster.Tier) (compl
 	if now.Start <= before.Start {
 		return true
 	}
+
 	complete = now.Start <= before.End || now.Sequence == before.Sequence
 	err := s.objects.walk(s.ctx, id, before, before.Start, func(e tierformat.Entry) bool {
 		if e.Run {
@@ -170,7 +190,7 @@ func (s *Service) noteExpired(id model.ShardID, before, now cluster.Tier) (compl
 // findGarbage lists the objects above a sequence, and marks as garbage those that the tier has passed and does not reference.
 // They stay garbage however stale the tier is, since later manifests only add later objects. It returns how many objects it
 // listed; done is false if another listing is needed.
-func (s *Service) findGarbage(p *partition, l lead, above int64) (objects int, done bool, err error) {
+func (s *Service) findGarbage(p *partition, l logView, above int64) (objects int, done bool, err error) {
 	var refs []tierformat.Ref
 	if err := s.objects.do(s.ctx, func(store objstore.Store) (err error) {
 		refs, err = listObjectsAfter(s.ctx, store, l.id, max(above, 0))
@@ -178,18 +198,23 @@ func (s *Service) findGarbage(p *partition, l lead, above int64) (objects int, d
 	}); err != nil {
 		return 0, false, err
 	}
+
 	// A higher epoch is that of a later leader, or of a cluster restored from this one.
 	refs = slices.DeleteFunc(refs, func(r tierformat.Ref) bool { return r.LeaderEpoch > l.state.LeaderEpoch })
 	if len(refs) == 0 {
 		return 0, true, nil
 	}
-	highest, lowestBase := int64(0), refs[0].Base
+
+	highest := int64(0)
+	lowestBase := refs[0].Base
 	for _, ref := range refs {
-		highest, lowestBase = max(highest, ref.Sequence), min(lowestBase, ref.Base)
+		highest = max(highest, ref.Sequence)
+		lowestBase = min(lowestBase, ref.Base)
 	}
 	if err := s.passUncommitted(p, highest); err != nil {
 		return 0, false, err
 	}
+
 	t := s.image().Tier(l.id)
 	live, err := s.objects.live(s.ctx, l.id, t, lowestBase)
 	if err != nil {
@@ -212,7 +237,8 @@ func (s *Service) passUncommitted(p *partition, sequence int64) error {
 	if !leads || uploading || sequence <= l.tier.Sequence || !l.config.RemoteStorage {
 		return nil
 	}
-	if err := s.settle(p, l); err != nil {
+
+	if err := s.resolveSurplus(p, l); err != nil {
 		if errors.Is(err, s.recentConflict(p)) {
 			return nil // reported by the partition's status
 		}
@@ -227,11 +253,13 @@ func (s *Service) passUncommitted(p *partition, sequence int64) error {
 // purgeTopics runs on the controller, and removes the objects of deleted topics after the delay. A topic's tombstone is dropped
 // once its prefix has been found empty twice, one delay apart.
 func (s *Service) purgeTopics(delay time.Duration) (first error) {
-	w, deleted := &s.sweeper, s.image().DeletedTiers()
+	w := &s.sweeper
+	deleted := s.image().DeletedTiers()
 	if !s.o.Controls() {
 		deleted = nil
 	}
 	maps.DeleteFunc(w.purges, func(id model.TopicID, _ purge) bool { return !slices.Contains(deleted, id) })
+
 	failures := 0
 	for _, id := range deleted {
 		last, known := w.purges[id]
@@ -241,6 +269,7 @@ func (s *Service) purgeTopics(delay time.Duration) (first error) {
 		if !known || time.Since(last.looked) < delay || failures == failuresInRowMax {
 			continue
 		}
+
 		listed, err := objstore.ListAll(s.ctx, s.o.Bucket, tierformat.TopicPrefix(id))
 		for _, object := range listed {
 			s.addGarbage(object.Name, time.Time{}) // the delay is over
@@ -249,7 +278,8 @@ func (s *Service) purgeTopics(delay time.Duration) (first error) {
 			err = s.forget(id)
 		}
 		if err != nil {
-			first, failures = cmp.Or(first, err), failures+1
+			first = cmp.Or(first, err)
+			failures++
 			continue
 		}
 		w.purges[id] = purge{time.Now(), len(listed) == 0}

@@ -39,11 +39,11 @@ type uploader struct {
 	staging sync.Pool // of *staging
 
 	// Service.mu guards these.
-	ledgers    map[model.ShardID]*ledger
-	hurryUntil time.Time     // until then, someone is waiting for the uploads
-	smallSlots chan struct{} // extra slots for small uploads until hurryUntil
-	stopping   bool
-	checkpoint func(context.Context) error
+	chains      map[model.ShardID]*chainState
+	urgentUntil time.Time     // until then, someone is waiting for the uploads
+	smallSlots  chan struct{} // extra slots for small uploads until urgentUntil
+	stopping    bool
+	checkpoint  func(context.Context) error
 
 	bucket throttle.Bucket // Limits the bytes per second of all uploads.
 }
@@ -73,31 +73,37 @@ func (st *staging) RunGuarded() error {
 	return nil
 }
 
-func (l lead) uploads() bool { return l.config.RemoteStorage && !l.config.RemoteCopyDisabled }
+func (l logView) uploads() bool { return l.config.RemoteStorage && !l.config.RemoteCopyDisabled }
 
 // uploadFrom returns the first offset that is not uploaded.
-func (l lead) uploadFrom() int64 { return max(l.tier.End, l.state.LogStart) }
+func (l logView) uploadFrom() int64 { return max(l.tier.End, l.state.LogStart) }
 
 // renewsLocked reports whether the next upload is a renewal. A shutdown has time only for a renewal that the pending records
 // depend on.
-func (s *Service) renewsLocked(l lead) bool {
-	return (s.ledgerLocked(l).renewalDue(l, time.Now()) || s.repairDueLocked(l)) && (!s.uploads.stopping || l.foreign())
+func (s *Service) renewsLocked(l logView) bool {
+	return (s.chainStateLocked(l).renewalDue(l, time.Now()) || s.repairDueLocked(l)) && (!s.uploads.stopping || l.foreign())
 }
 
 // uploadDueLocked reports whether the partition should be uploaded now. It also tracks the leader epoch, and how long records
 // have been pending.
-func (s *Service) uploadDueLocked(p *partition, l lead, interval time.Duration) bool {
+func (s *Service) uploadDueLocked(p *partition, l logView, interval time.Duration) bool {
 	if s.uploads.stopping && !s.o.Alone {
 		// A stopping cluster member cannot commit uploads. startUncommitted makes its last ones.
 		return false
 	}
-	now, from := time.Now(), l.uploadFrom()
+
+	now := time.Now()
+	from := l.uploadFrom()
 	if p.epoch != l.state.LeaderEpoch {
 		// It is unknown how long records were pending at the previous leader, and what it left in the store.
-		p.epoch, p.wanted, p.pendingSince, p.err = l.state.LeaderEpoch, true, time.Time{}, nil
+		p.epoch = l.state.LeaderEpoch
+		p.wanted = true
+		p.pendingSince = time.Time{}
+		p.err = nil
 		p.sweepSoonLocked(2)
 	}
-	upkeep := l.uploads() && (s.renewsLocked(l) || s.ledgerLocked(l).comparisonDue(l))
+
+	upkeep := l.uploads() && (s.renewsLocked(l) || s.chainStateLocked(l).comparisonDue(l))
 	if !l.uploads() || from >= l.state.LastStable {
 		p.wanted = false
 		if !l.uploads() || from >= l.state.HighWatermark {
@@ -111,6 +117,7 @@ func (s *Service) uploadDueLocked(p *partition, l lead, interval time.Duration) 
 		}
 		return now.After(p.retryAt)
 	}
+
 	if p.pendingSince.IsZero() {
 		p.pendingSince = now
 	}
@@ -130,6 +137,7 @@ func (s *Service) uploadAll(p *partition) {
 		}
 		err := s.upload(p)
 		<-slots
+
 		if err != nil {
 			s.locked(func() { p.sweepSoonLocked(2) })
 		}
@@ -146,10 +154,12 @@ func (s *Service) nextUpload(p *partition, goOn bool) chan struct{} {
 	if leads && goOn {
 		s.compare(l)
 	}
+
 	interval := s.settings().UploadInterval
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	p.uploading, p.renewing = goOn && leads && s.uploadDueLocked(p, l, interval), false
+	p.uploading = goOn && leads && s.uploadDueLocked(p, l, interval)
+	p.renewing = false
 	if !p.uploading {
 		return nil
 	}
@@ -166,19 +176,22 @@ func (s *Service) upload(p *partition) error {
 	if err := s.writable(); err != nil {
 		return err
 	}
-	if err := s.settleOnce(p, l); err != nil {
+	if err := s.resolveSurplusOnce(p, l); err != nil {
 		return err
 	}
+
 	var renews bool
 	s.locked(func() { renews = s.renewsLocked(l) })
 	if renews { // After a failure new records get their turn, until the next verification asks for the repair again.
-		defer s.locked(func() { s.ledgerLocked(l).bad = nil })
+		defer s.locked(func() { s.chainStateLocked(l).bad = nil })
 	}
+
 	progress := l.shard.CompactionProgress()
 	next, err := s.plan(p, l, renews)
 	if err != nil || next.Base >= l.state.LastStable {
 		return err
 	}
+
 	put, err := s.putChain(p, l, next, renews)
 	chain := put.footers
 	if err == nil {
@@ -189,6 +202,7 @@ func (s *Service) upload(p *partition) error {
 	if err != nil {
 		return err
 	}
+
 	p.receipts.revoke(next.Base, math.MaxInt64) // Any receipts of these offsets are for objects that were replaced.
 	p.receipts.add(put.receipts)
 	for _, f := range chain {
@@ -199,23 +213,27 @@ func (s *Service) upload(p *partition) error {
 	if renews {
 		s.cache.forget(l.key())
 	}
+
 	s.locked(func() {
 		if chain[len(chain)-1].End == l.state.LastStable {
-			p.wanted, p.pendingSince = false, began
+			p.wanted = false
+			p.pendingSince = began
 		}
 		if renews {
-			s.ledgerLocked(l).noteComparison(progress, false)
-			p.fullSweepAt, p.recheckAt = time.Time{}, time.Time{}
+			s.chainStateLocked(l).noteComparison(progress, false)
+			p.fullSweepAt = time.Time{}
+			p.recheckAt = time.Time{}
 		}
 	})
 	return nil
 }
 
 // plan returns the initial fields of the next object's footer.
-func (s *Service) plan(p *partition, l lead, renews bool) (next tierformat.Footer, err error) {
+func (s *Service) plan(p *partition, l logView, renews bool) (next tierformat.Footer, err error) {
 	t := l.tier
 	next = tierformat.Footer{Shard: l.id, Start: t.LogStart(l.state.LogStart)}
 	next.ID = tierformat.ID{Sequence: t.Sequence + 1, LeaderEpoch: l.state.LeaderEpoch, Base: next.Start}
+
 	if renews {
 		next.Base, next.Manifest, err = s.planRenewal(p, l)
 		return next, err
@@ -228,7 +246,8 @@ func (s *Service) plan(p *partition, l lead, renews bool) (next tierformat.Foote
 			"offset", t.End, "next_good_offset", l.state.LogStart)
 	}
 	manifest, err := s.objects.manifest(s.ctx, l.id, headOf(t))
-	next.Base, next.Manifest = t.End, manifest.Next(t.Start)
+	next.Base = t.End
+	next.Manifest = manifest.Next(t.Start)
 	return next, err
 }
 
@@ -240,9 +259,10 @@ type putObjects struct {
 }
 
 // putChain uploads one object or, in a renewal, as many as it takes to reach the end of the old chain.
-func (s *Service) putChain(p *partition, l lead, next tierformat.Footer, renews bool) (put putObjects, _ error) {
+func (s *Service) putChain(p *partition, l logView, next tierformat.Footer, renews bool) (put putObjects, _ error) {
 	st := s.uploads.getStaging()
 	defer s.uploads.staging.Put(st)
+
 	wanted := func() bool {
 		// After the end of the epoch the log may also have been truncated while it was read.
 		now, leads := s.leading(l.id)
@@ -250,6 +270,7 @@ func (s *Service) putChain(p *partition, l lead, next tierformat.Footer, renews 
 		s.locked(func() { postponed = renews && s.uploads.stopping && !l.foreign() })
 		return leads && now.uploads() && now.state.LeaderEpoch == l.state.LeaderEpoch && continues(now.tier, l.tier) && !postponed
 	}
+
 	for {
 		object, f, err := s.build(st, l, next, renews)
 		if err != nil {
@@ -280,26 +301,31 @@ func (s *Service) putChain(p *partition, l lead, next tierformat.Footer, renews 
 
 // following returns the initial fields of the footer after f. last holds the initial fields of f itself.
 func following(last tierformat.Footer, f *tierformat.Footer) tierformat.Footer {
-	last.Sequence, last.Base, last.Manifest = f.Sequence+1, f.End, f.Manifest.Next(last.Start)
+	last.Sequence = f.Sequence + 1
+	last.Base = f.End
+	last.Manifest = f.Manifest.Next(last.Start)
 	return last
 }
 
 // build builds an object. The returned bytes belong to st.
-func (s *Service) build(st *staging, l lead, next tierformat.Footer, renews bool) ([]byte, *tierformat.Footer, error) {
-	next.Random, next.Uploaded = rand.Uint64(), time.Now().UnixMilli()
+func (s *Service) build(st *staging, l logView, next tierformat.Footer, renews bool) ([]byte, *tierformat.Footer, error) {
+	next.Random = rand.Uint64()
+	next.Uploaded = time.Now().UnixMilli()
 	st.skipped = nil
 	st.writer.Begin(next, s.settings().Compress)
 	if err := s.fill(st, l); err != nil {
 		return nil, nil, err
 	}
+
 	end := st.writer.End()
 	object, f := st.writer.Finish(l.shard.ProducersBelow(end), l.shard.EpochAt(end-1), renews && end < l.tier.End)
 	return object, f, nil
 }
 
 // fill adds chunks until the object is full or has reached the last stable offset.
-func (s *Service) fill(st *staging, l lead) (err error) {
+func (s *Service) fill(st *staging, l logView) (err error) {
 	defer st.stored.Release()
+
 	w := &st.writer
 	for w.End() < l.state.LastStable && s.ctx.Err() == nil {
 		from, upTo := max(w.End(), l.state.LogStart), l.state.LastStable
@@ -309,6 +335,7 @@ func (s *Service) fill(st *staging, l lead) (err error) {
 		if listed {
 			err = l.shard.Reader().ReadStored(&st.stored, from, upTo, tierformat.ChunkBytes)
 		}
+
 		switch {
 		case errors.Is(err, engine.ErrOffsetOutOfRange) || errors.Is(err, engine.ErrShardDeleted):
 			return errOvertaken
@@ -319,8 +346,9 @@ func (s *Service) fill(st *staging, l lead) (err error) {
 		case err == nil:
 			err = st.addStored(l.state.LastStable)
 		}
+
 		if err != nil && w.End() <= from {
-			err = s.passDamage(st, l, from, err)
+			err = s.skipDamage(st, l, from, err)
 		}
 		switch {
 		case w.End() > from:
@@ -363,7 +391,8 @@ func (s *Service) put(p *partition, name string, object []byte, wanted func() bo
 
 // pace waits until the upload rate limit allows sending the given number of bytes.
 func (s *Service) pace(bytes int) {
-	rate, u := s.settings().CopyBytesPerSecond, &s.uploads
+	rate := s.settings().CopyBytesPerSecond
+	u := &s.uploads
 	if rate == 0 {
 		return
 	}
@@ -382,24 +411,31 @@ func continues(now, then cluster.Tier) bool {
 	return now.Sequence == then.Sequence && now.End == then.End
 }
 
-func (s *Service) commitChain(p *partition, l lead, chain []*tierformat.Footer, renews bool) error {
+func (s *Service) commitChain(p *partition, l logView, chain []*tierformat.Footer, renews bool) error {
 	head := chain[len(chain)-1]
 	s.objects.remember(head)
+
 	add := func(t *cluster.Tier) bool {
 		if !continues(*t, l.tier) {
 			return t.Head == head.Ref // an earlier attempt has committed it
 		}
 		if t.Holds() && !renews {
 			own := head.Manifest[len(head.Manifest)-1]
-			t.Bytes, t.ObjectBytes = t.Bytes+own.Bytes, t.ObjectBytes+own.ObjectBytes
-			t.NewestTime, t.MaxTimestamp = max(t.NewestTime, own.Time), max(t.MaxTimestamp, own.MaxTimestamp)
+			t.Bytes += own.Bytes
+			t.ObjectBytes += own.ObjectBytes
+			t.NewestTime = max(t.NewestTime, own.Time)
+			t.MaxTimestamp = max(t.MaxTimestamp, own.MaxTimestamp)
 		} else {
 			t.Start = max(t.Start, head.Start)
 			summarize(t, head.Manifest.From(t.Start))
 		}
-		t.End, t.Sequence, t.Head, t.LastEpoch = head.End, head.Sequence, head.Ref, head.LastEpoch
+		t.End = head.End
+		t.Sequence = head.Sequence
+		t.Head = head.Ref
+		t.LastEpoch = head.LastEpoch
 		return true
 	}
+
 	// Retry until the outcome is known; otherwise nobody would know whether the objects are garbage.
 	err := s.commit(s.ctx, l.id, l.state.LeaderEpoch, add)
 	for attempt := 0; err != nil && !errors.Is(err, errOvertaken) && sleep.For(s.ctx, backoff(attempt)); attempt++ {
@@ -415,7 +451,11 @@ func (s *Service) commitChain(p *partition, l lead, chain []*tierformat.Footer, 
 // summarize sets a tier's totals from the manifest of its range, which must not be empty.
 func summarize(t *cluster.Tier, m tierformat.Manifest) {
 	sum := m.Sum()
-	t.Bytes, t.ObjectBytes, t.OldestTime, t.NewestTime, t.MaxTimestamp = sum.Bytes, sum.ObjectBytes, m[0].Time, sum.Time, sum.MaxTimestamp
+	t.Bytes = sum.Bytes
+	t.ObjectBytes = sum.ObjectBytes
+	t.OldestTime = m[0].Time
+	t.NewestTime = sum.Time
+	t.MaxTimestamp = sum.MaxTimestamp
 	if m[0].Run {
 		t.OldestTime = 0
 	}

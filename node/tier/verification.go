@@ -20,7 +20,7 @@ const readsPerObject = 4
 // verify returns what the store has intact of the offsets [from, end), up to the first error. It also checks the manifests that lead
 // to them. Offsets that have receipts only need their object to be listed as unchanged. Any others are read, and get receipts. If
 // receipts is nil, all are read. l needs no shard.
-func (s *Service) verify(ctx context.Context, l lead, receipts *receiptList, from, end int64) (copies.Verified, error) {
+func (s *Service) verify(ctx context.Context, l logView, receipts *receiptList, from, end int64) (copies.Verified, error) {
 	v := verification{s: s, ctx: ctx, l: l, receipts: receipts, from: max(from, l.tier.Start), end: min(end, l.tier.End),
 		listed: map[tierformat.ID]objstore.Object{}}
 	if v.from >= v.end {
@@ -31,7 +31,7 @@ func (s *Service) verify(ctx context.Context, l lead, receipts *receiptList, fro
 }
 
 // attested returns the store's copy below end, according to receipts.
-func attested(l lead, receipts copies.Receipts, end int64) copies.Verified {
+func attested(l logView, receipts copies.Receipts, end int64) copies.Verified {
 	return receipts.Without(end, math.MaxInt64).Verified(l.tier.Start)
 }
 
@@ -39,7 +39,7 @@ func attested(l lead, receipts copies.Receipts, end int64) copies.Verified {
 type verification struct {
 	s         *Service
 	ctx       context.Context
-	l         lead
+	l         logView
 	receipts  *receiptList
 	from, end int64
 
@@ -53,6 +53,7 @@ func (v *verification) listedBy(last tierformat.Entry) error {
 	if err != nil {
 		return err
 	}
+
 	entries := lister.Manifest.From(v.from)
 	if last.Run {
 		entries = entries.Objects()
@@ -79,6 +80,7 @@ func (v *verification) list(first tierformat.ID) error {
 	if _, known := v.listed[first]; known || v.receipts == nil {
 		return nil
 	}
+
 	shard := v.l.id
 	after := tierformat.ID{Sequence: first.Sequence - 1, LeaderEpoch: math.MaxInt32}.Name(shard)
 	return v.s.objects.do(v.ctx, func(store objstore.Store) error {
@@ -147,7 +149,7 @@ func (v *verification) footer(e tierformat.Entry) (f *tierformat.Footer, err err
 		return err
 	})
 	if err != nil {
-		return nil, blame(err, e.Base, e.Base, e.End)
+		return nil, wrapBadObject(err, e.Base, e.Base, e.End)
 	}
 	return listedPart(f, e), nil
 }
@@ -184,7 +186,8 @@ func (v *verification) read(e tierformat.Entry) (run copies.Receipts, _ error) {
 	}
 
 	name := f.Name(v.l.id)
-	chunks, bytesMax := f.ChunksFrom(v.from), v.s.objectBytesMax()/readsPerObject
+	chunks := f.ChunksFrom(v.from)
+	bytesMax := v.s.objectBytesMax() / readsPerObject
 	for len(chunks) > 0 && chunks[0].Base < v.end {
 		n := 1
 		for n < len(chunks) && chunks[n].Base < v.end && chunks[n].Position-chunks[0].Position < bytesMax {
@@ -193,7 +196,7 @@ func (v *verification) read(e tierformat.Entry) (run copies.Receipts, _ error) {
 		first, last := chunks[0], chunks[n-1]
 		stored, err := v.s.objects.get(v.ctx, name, first.Position, last.Position+last.Size-first.Position)
 		if err != nil {
-			return run, blame(err, f.Base, first.Base, last.End)
+			return run, wrapBadObject(err, f.Base, first.Base, last.End)
 		}
 
 		run, err = v.s.appendDecoded(run, v.l, f, chunks[:n], stored)
@@ -211,11 +214,11 @@ func (v *verification) read(e tierformat.Entry) (run copies.Receipts, _ error) {
 	if _, err = v.s.objects.getSection(v.ctx, name, f.Producers); err != nil {
 		err = fmt.Errorf("producer state of %s: %w", name, err)
 	}
-	return run, blame(err, f.Base, f.Chunks[len(f.Chunks)-1].Base, f.End)
+	return run, wrapBadObject(err, f.Base, f.Chunks[len(f.Chunks)-1].Base, f.End)
 }
 
 // verifyBuilt decodes an object in memory as a reader will, and returns its receipts without a fingerprint.
-func (s *Service) verifyBuilt(l lead, f *tierformat.Footer, object []byte) (copies.Receipts, error) {
+func (s *Service) verifyBuilt(l logView, f *tierformat.Footer, object []byte) (copies.Receipts, error) {
 	_, err := tierformat.ParseFooter(object[f.Size-f.FooterSize:], l.id, f.Ref)
 	if err == nil {
 		err = f.Producers.Verify(object[f.Producers.Position:][:f.Producers.Size])
@@ -235,7 +238,7 @@ func stamp(run copies.Receipts, o objstore.Object) {
 }
 
 // appendDecoded verifies adjacent chunks, whose bytes begin stored, and appends their receipts up to the first error.
-func (s *Service) appendDecoded(run copies.Receipts, l lead, f *tierformat.Footer, chunks []tierformat.Chunk, stored []byte) (
+func (s *Service) appendDecoded(run copies.Receipts, l logView, f *tierformat.Footer, chunks []tierformat.Chunk, stored []byte) (
 	copies.Receipts, error) {
 	compacted := l.shard != nil && l.compacted()
 	var decoded []byte
@@ -243,7 +246,7 @@ func (s *Service) appendDecoded(run copies.Receipts, l lead, f *tierformat.Foote
 		decoded = slices.Grow(decoded, int(c.Bytes))
 		appends, err := s.cache.decoder().Decode(decoded, stored[c.Position-chunks[0].Position:][:c.Size], c, l.id.Identity())
 		if err != nil {
-			return run, blame(fmt.Errorf("%s: %w", f.Name(l.id), err), f.Base, c.Base, c.End)
+			return run, wrapBadObject(fmt.Errorf("%s: %w", f.Name(l.id), err), f.Base, c.Base, c.End)
 		}
 
 		// In an object of 0.6.0 or earlier, a chunk without records stands for corrupt ones, unless compaction has emptied it.

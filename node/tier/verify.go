@@ -35,15 +35,17 @@ func asBadObject(err error) *badObject {
 // mayDrop returns nil if the local records [from, end) may be deleted, because the store has an intact copy of them or users have
 // deleted them. It returns a *badObject if the store's copy is at fault, and any other error if that could not be determined.
 // It reads the records that have no receipts; see verify.
-func (s *Service) mayDrop(ctx context.Context, l lead, receipts *receiptList, from, end int64) error {
+func (s *Service) mayDrop(ctx context.Context, l logView, receipts *receiptList, from, end int64) error {
 	stored, err := s.verify(ctx, l, receipts, from, end)
 	if err != nil {
 		return err
 	}
+
 	only, err := onlyLocal(l.shard, stored, from, end)
 	if err != nil || only.From >= end {
 		return err
 	}
+
 	f, err := s.objects.locate(ctx, l.id, l.tier, only.From)
 	if f == nil {
 		return cmp.Or(err, errOvertaken)
@@ -74,13 +76,13 @@ func onlyLocal(shard *engine.Shard, stored copies.Verified, from, end int64) (co
 
 // mayReplace reports whether the store's copy of the offsets [from, end) may be replaced by one without records. The local
 // log cannot supply them, so no other copy remains.
-func (s *Service) mayReplace(l lead, from, end int64) bool {
+func (s *Service) mayReplace(l logView, from, end int64) bool {
 	part := copies.Part{Range: offsets(from, min(end, l.tier.End)), Useless: true}
 	for part.Useless && from < part.End {
 		stored, err := s.verify(s.ctx, l, nil, from, part.End)
 		bad := asBadObject(err)
 		// A bad manifest of a later object says nothing about the records that it leads to.
-		part.Useless = len(stored.Intact) == 0 && (err == nil || bad != nil && bad.from <= from)
+		part.Useless = len(stored.Intact) == 0 && (err == nil || (bad != nil && bad.from <= from))
 		if bad == nil {
 			break
 		}
@@ -99,6 +101,7 @@ func offsets(from, end int64) copies.Range {
 func localPart(shard *engine.Shard, offset, end int64) (copies.Part, error) {
 	var local staging
 	defer local.stored.Release()
+
 	var h model.AppendHeader
 	err := shard.Reader().ReadStored(&local.stored, offset, end, 1)
 	if err == nil {
@@ -109,6 +112,7 @@ func localPart(shard *engine.Shard, offset, end int64) (copies.Part, error) {
 	} else if err == nil {
 		err = h.Verify(local.appends, shard.Identity())
 	}
+
 	switch {
 	case errors.Is(err, engine.ErrOffsetOutOfRange) || errors.Is(err, engine.ErrShardDeleted):
 		return copies.Part{}, errOvertaken
@@ -117,6 +121,7 @@ func localPart(shard *engine.Shard, offset, end int64) (copies.Part, error) {
 	case err == nil:
 		return copies.Part{Range: offsets(offset, min(h.LastOffset+1, end)), Useless: h.Kind == model.KindEmpty || h.Lost()}, nil
 	}
+
 	next, failure := shard.Reader().NextGoodOffset(offset)
 	if failure != nil || next <= offset {
 		return copies.Part{}, &localDamage{offset, offset, err, "check the disk"}
@@ -124,8 +129,8 @@ func localPart(shard *engine.Shard, offset, end int64) (copies.Part, error) {
 	return copies.Part{Range: offsets(offset, min(next, end)), Useless: true}, nil
 }
 
-// blame turns an error that says that an object is missing or corrupt into a *badObject, and returns any other as it is.
-func blame(err error, base, from, end int64) error {
+// wrapBadObject turns an error that says that an object is missing or corrupt into a *badObject, and returns any other as it is.
+func wrapBadObject(err error, base, from, end int64) error {
 	if lost(err) {
 		return &badObject{base, from, end, err}
 	}
