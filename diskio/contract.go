@@ -2,6 +2,14 @@ package diskio
 
 import "io"
 
+// Invariants of file I/O:
+//
+//   - A failed fsync is never repeated, because Linux reports a writeback error only once (synconce.go).
+//   - Within one Write, nothing is written to a file after an op on it has failed, so no bytes land beyond a hole.
+//   - The kernel may read a buffer until its op completes, so the buffer stays reachable and unchanged until then.
+//   - Mapped bytes are touched only under Guard. A page that a flush may keep locked is faulted in by a system call, never by Go
+//     code, which the runtime could not preempt (pagelocks.go).
+
 // FS is a directory tree on one file system, together with the backend that batches I/O on it. All methods may block and are
 // safe for concurrent use; only those that say so may be called from an event loop. Paths are absolute or relative to the
 // process's working directory. Errors are a *fs.PathError or *os.LinkError that wraps the system's error, so errors.Is finds

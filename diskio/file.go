@@ -38,7 +38,8 @@ type file struct {
 	probe           sync.Once
 	uninterruptible bool // see syncOnce
 
-	direct, directRefused bool // O_DIRECT is set; it does not work for this file. See WriteThrough.
+	direct        bool // O_DIRECT is set
+	directRefused bool // O_DIRECT does not work for this file; see WriteThrough
 }
 
 // Descriptor implements File.
@@ -112,6 +113,7 @@ func (f *file) WriteBack(pos, size int64, wait bool) error {
 	if wait {
 		flags |= unix.SYNC_FILE_RANGE_WAIT_BEFORE | unix.SYNC_FILE_RANGE_WAIT_AFTER
 	}
+
 	fd := f.fd.get()
 	err := f.flush(fileRange{pos, pos + size}.folios(), func() error { return unix.SyncFileRange(fd, pos, size, flags) })
 	if (err == unix.ENOSYS || err == unix.EPERM) && unix.SyncFileRange(fd, 0, 0, 0) == err {

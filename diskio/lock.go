@@ -43,11 +43,13 @@ func (tree) Lock(path string) (io.Closer, error) {
 		shared.Close()
 		return nil, &fs.PathError{Op: "lock", Path: path, Err: err}
 	}
+
 	owner, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
 		shared.Close()
 		return nil, err
 	}
+
 	_ = unix.FcntlFlock(owner.Fd(), unix.F_OFD_SETLK, byteRange(ownerByte))
 	_ = unix.FcntlFlock(shared.Fd(), unix.F_OFD_SETLK, byteRange(sharedByte))
 	return &fileLock{shared: shared, owner: owner}, nil

@@ -29,6 +29,7 @@ func MakeDir(fsys Maker, dir string) error {
 		}
 		return fsys.MkdirAll(dir)
 	}
+
 	if err := MakeDir(fsys, parent); err != nil {
 		return err
 	}

@@ -62,6 +62,7 @@ func (f *file) Map(size int64) (Mapping, error) {
 	if size == 0 {
 		return m, nil
 	}
+
 	b, err := unix.Mmap(f.fd.get(), 0, int(size), unix.PROT_READ, unix.MAP_SHARED)
 	if err != nil {
 		return nil, f.fail("map", err)
@@ -128,6 +129,7 @@ func (m *mapping) query(pos, end int64) (cached, clean bool) {
 	if pos >= end {
 		return true, true
 	}
+
 	fd := m.f.fd.get()
 	if m.host.cachestat && fd != closedDescriptor && m.f.loads.Load() == 0 {
 		span := unix.CachestatRange{Off: uint64(pos), Len: uint64(end - pos)}
@@ -167,9 +169,11 @@ func (m *mapping) Load(pos, end int64) error {
 	if pos < 0 || end > int64(len(m.b)) || pos > end {
 		return m.f.fail("load", fmt.Errorf("range %d to %d of a mapping of %d: %w", pos, end, len(m.b), fs.ErrInvalid))
 	}
+
 	short := false
 	if size, err := m.f.fd.size(); err == nil && end > size {
-		end, short = size, true
+		end = size
+		short = true
 	}
 	if pos < end {
 		if err := m.loadPages(m.pages(pos, end)); err != nil {

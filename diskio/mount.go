@@ -28,11 +28,13 @@ func findMount(dir string) Mount {
 			path = real
 		}
 	}
+
 	if table, err := os.ReadFile("/proc/self/mountinfo"); err == nil {
 		if m, ok := parseMountInfo(string(table), path); ok {
 			return m
 		}
 	}
+
 	var stat unix.Statfs_t
 	if err := retry(func() error { return unix.Statfs(dir, &stat) }); err != nil {
 		return Mount{FileSystem: "unknown"}
@@ -45,19 +47,23 @@ func findMount(dir string) Mount {
 func parseMountInfo(table, path string) (best Mount, found bool) {
 	for line := range strings.Lines(table) {
 		front, back, ok := strings.Cut(strings.TrimSuffix(line, "\n"), " - ")
-		fields, rest := strings.Fields(front), strings.Fields(back)
+		fields := strings.Fields(front)
+		rest := strings.Fields(back)
 		if !ok || len(fields) < 6 || len(rest) < 2 {
 			continue
 		}
+
 		point := unescapeMount(fields[4])
-		if !leadsTo(point, path) || found && len(point) < len(best.Point) {
+		if !leadsTo(point, path) || (found && len(point) < len(best.Point)) {
 			continue
 		}
+
 		options := fields[5]
 		if len(rest) > 2 {
 			options += "," + rest[2]
 		}
-		best, found = Mount{FileSystem: rest[0], Point: point, Source: unescapeMount(rest[1]), Options: options}, true
+		best = Mount{FileSystem: rest[0], Point: point, Source: unescapeMount(rest[1]), Options: options}
+		found = true
 	}
 	return best, found
 }
@@ -65,16 +71,19 @@ func parseMountInfo(table, path string) (best Mount, found bool) {
 // fileSystem returns the type of a file's file system, or "" unless statfs and mountinfo agree on it. 9p, for one, reports the
 // magic number of its host.
 func (f *file) fileSystem() string {
-	fd, mountTypes := f.fd.get(), &f.host.mountTypes
+	fd := f.fd.get()
+	mountTypes := &f.host.mountTypes
 	var stat unix.Stat_t
 	var fs unix.Statfs_t
 	if unix.Fstat(fd, &stat) != nil || retry(func() error { return unix.Fstatfs(fd, &fs) }) != nil {
 		return ""
 	}
+
 	key := [2]uint64{stat.Dev, uint64(fs.Type)}
 	if kind, ok := mountTypes.Load(key); ok {
 		return kind.(string)
 	}
+
 	table, err := os.ReadFile("/proc/self/mountinfo")
 	if err != nil {
 		return ""

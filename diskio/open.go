@@ -17,17 +17,20 @@ func Open(dir string, o Options) (FS, error) {
 	if err := o.Validate(); err != nil {
 		return nil, fmt.Errorf("options of disk access: %w", err)
 	}
+
 	report, first := probe(dir, o.RingEntries)
 	chosen, err := choose(&report, first, &o)
 	if err != nil {
 		return nil, err
 	}
 	chosen.setMount(report.Mount)
+
 	name, reason := chosen.Backend()
 	o.Logger.Info("disk backend chosen", "backend", name, "reason", reason, "dir", dir,
 		"file_system", report.FileSystem, "mount_options", report.Options,
 		"io_uring", report.Uring, "appends", DescribeAppends(chosen.RingBytesMin()),
 		"nowait_writes", report.NowaitWrites, "large_folios", chosen.LargeFolios())
+
 	if calls, effect := report.ResidencyFault(); calls != "" {
 		log := o.Logger.Info
 		if report.MincoreRefused {

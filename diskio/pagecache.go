@@ -36,6 +36,7 @@ func mountInstance(dir string) string {
 	if fs.Type == unix.TMPFS_MAGIC && findMount(dir).FileSystem == "tmpfs" {
 		return "tmpfs" // its files cannot outlive its page cache
 	}
+
 	if device, err := os.Readlink(fmt.Sprintf("/sys/dev/block/%d:%d", stat.Dev_major, stat.Dev_minor)); err == nil {
 		for _, kind := range []string{"ext4", "xfs"} {
 			var entry unix.Stat_t

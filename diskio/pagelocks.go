@@ -46,7 +46,7 @@ type pageLocks struct {
 	next     int
 }
 
-// promise is pages that Resident has reported, although they may be dirty and not in the page table.
+// promise is a range that Resident has reported as resident, although its pages may be dirty and not in the page table.
 type promise struct {
 	mapping *mapping
 	fileRange
@@ -79,13 +79,13 @@ func (l *pageLocks) begin(r fileRange) {
 
 	for _, p := range promises {
 		if p.overlaps(r) && !p.mapping.loaded.covers(p.fileRange) {
-			l.keep(p)
+			l.populatePromised(p)
 		}
 	}
 }
 
-// keep puts promised pages into the page table. If they have been evicted, their reader is long done.
-func (l *pageLocks) keep(p promise) {
+// populatePromised puts promised pages into the page table. If they have been evicted, their reader is long done.
+func (l *pageLocks) populatePromised(p promise) {
 	l.populating.RLock()
 	defer l.populating.RUnlock()
 	if m := p.mapping; m.b != nil && m.Cached(p.pos, p.end) {

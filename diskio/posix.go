@@ -52,6 +52,7 @@ func (p *posixFS) Close() error { return nil }
 func (p *posixFS) Write(ops []WriteOp) {
 	v := p.vectors.get()
 	failed := false
+
 	for i := range ops {
 		op := &ops[i]
 		if failed {
@@ -95,6 +96,7 @@ func (p *posixFS) Sync(ops []SyncOp) {
 		ops[0].Err = syncOne(ops[0].File)
 		return
 	}
+
 	var (
 		next atomic.Int64
 		wait sync.WaitGroup
@@ -108,6 +110,7 @@ func (p *posixFS) Sync(ops []SyncOp) {
 			ops[i].Err = syncOne(ops[i].File)
 		}
 	}
+
 	for range len(ops) - 1 {
 		select {
 		case p.helpers <- struct{}{}:
@@ -120,6 +123,7 @@ func (p *posixFS) Sync(ops []SyncOp) {
 		}
 		break
 	}
+
 	work()
 	wait.Wait() //path: fsync: a batch on threads
 }

@@ -54,20 +54,26 @@ func Probe(dir string) Report {
 func probe(dir string, entries int) (Report, *ring) {
 	report := Report{Dir: dir, Mount: findMount(dir), StableWrites: needsStableWrites(dir)}
 	pages := probePages()
-	report.Cachestat, report.PopulateRead = pages.cachestat, pages.populate
+	report.Cachestat = pages.cachestat
+	report.PopulateRead = pages.populate
 	report.probeResidency()
+
 	report.NowaitReason, report.Err = probeNowait(dir)
 	if Short(report.Err) {
-		report.NowaitReason, report.Err = report.Err.Error(), nil // the directory is readable, and may become writable later
+		// The directory is readable, and may become writable later.
+		report.NowaitReason = report.Err.Error()
+		report.Err = nil
 	}
 	if report.Err == nil {
 		report.NowaitWrites = report.NowaitReason == ""
 	}
+
 	first, ringErr := openRing(entries)
 	report.Uring = ringErr == nil
 	if ringErr != nil {
 		report.UringReason, report.UringRemedy = explainRefusal(ringErr, uringSysctl())
 	}
+
 	report.recommend()
 	return report, first
 }
@@ -117,10 +123,12 @@ func (r *Report) recommend() {
 		r.Backend = BackendRing
 		r.Reason = r.FileSystem + " is not known as a local file system: writes by plain calls, batches of syncs through the ring"
 	case r.writesInline():
-		r.Backend, r.RingWrites = BackendRing, true
+		r.Backend = BackendRing
+		r.RingWrites = true
 		r.Reason = r.FileSystem + " takes buffered writes without blocking: large writes and batches of syncs go through the ring"
 	default:
-		r.Backend, r.RingWrites = BackendRing, true
+		r.Backend = BackendRing
+		r.RingWrites = true
 		r.Reason = "large writes and batches of syncs go through the ring; on " + r.FileSystem + " the kernel's workers carry them out"
 	}
 }
@@ -139,6 +147,7 @@ func probeNowait(dir string) (reason string, err error) {
 		return "", fmt.Errorf("probe %s: %w", dir, err)
 	}
 	defer func() { _ = unix.Close(fd) }()
+
 	// Not every file system preallocates; the write below is what counts.
 	_ = unix.Fallocate(fd, 0, 0, probeWriteBytes)
 	content := [][]byte{make([]byte, probeWriteBytes)}
@@ -161,6 +170,7 @@ func openProbe(dir string) (int, error) {
 	if err != unix.EOPNOTSUPP && err != unix.EISDIR && err != unix.EINVAL {
 		return fd, err
 	}
+
 	f, err := os.CreateTemp(dir, ".probe-*")
 	if err != nil {
 		return -1, err

@@ -26,7 +26,8 @@ func newRingFS(first *ring, report *Report, o *Options) *ringFS {
 		syncOpsMin: 2, besideOthers: o.BesideOthers, syncers: newLanePool(o.RingEntries),
 	}
 	if o.Backend == BackendRing {
-		r.reason, r.syncOpsMin = "forced by the settings", 1
+		r.reason = "forced by the settings"
+		r.syncOpsMin = 1
 	}
 	if report.writesInline() {
 		r.inlineMax = inlineBytesMax
@@ -35,6 +36,7 @@ func newRingFS(first *ring, report *Report, o *Options) *ringFS {
 		r.syncers.workers += hashedWorkersMax
 		first.limitWorkers(r.syncers.workers)
 	}
+
 	r.syncers.idle = append(r.syncers.idle, newLane(first))
 	return r
 }
@@ -46,10 +48,12 @@ func WriteAndWait(disk FS, ring Ring, ops []WriteOp) {
 		disk.Write(ops)
 		return
 	}
+
 	for i := range ops {
 		ring.Start(i, &ops[i])
 	}
 	ring.Submit()
+
 	for range ops {
 		if i, _ := ring.Reap(true); ops[i].Err == ErrUnfinished {
 			disk.Write(ops[i : i+1])
@@ -79,7 +83,7 @@ func (r *ringFS) Sync(ops []SyncOp) {
 	eachFile(ops, func(f *file) { f.locks.begin(wholeFile()) })
 	l.sync(ops) //path: fsync: a batch in io_uring
 	eachFile(ops, func(f *file) { f.locks.end(wholeFile()) })
-	r.syncers.giveBack(l)
+	r.syncers.release(l)
 }
 
 func eachFile(ops []SyncOp, visit func(*file)) {
@@ -100,34 +104,34 @@ func (r *ringFS) Close() error {
 type lanePool struct {
 	entries int
 	workers uint32        // see ring.limitWorkers
-	turns   chan struct{} // semaphore with one token per lane in use
+	tokens  chan struct{} // semaphore with one token per lane in use
 	mu      sync.Mutex
 	closed  bool
 	idle    []*lane // a stack, since the lane used last is the most likely to be in the CPU cache
 }
 
 func newLanePool(entries int) *lanePool {
-	return &lanePool{entries: entries, workers: ringWorkersMax, turns: make(chan struct{}, max(lanesMin, runtime.GOMAXPROCS(0)/2))}
+	return &lanePool{entries: entries, workers: ringWorkersMax, tokens: make(chan struct{}, max(lanesMin, runtime.GOMAXPROCS(0)/2))}
 }
 
 // take waits for a lane. It returns nil if no ring can be opened now, because descriptors or memory are short or the backend is
-// closed. The caller then uses ordinary calls and must not call giveBack.
+// closed. The caller then uses ordinary calls and must not call release.
 func (p *lanePool) take() *lane {
-	p.turns <- struct{}{}
-	return p.useTurn()
+	p.tokens <- struct{}{}
+	return p.useToken()
 }
 
 // tryTake is like take, but also returns nil if all lanes are in use.
 func (p *lanePool) tryTake() *lane {
 	select {
-	case p.turns <- struct{}{}:
-		return p.useTurn()
+	case p.tokens <- struct{}{}:
+		return p.useToken()
 	default:
 		return nil
 	}
 }
 
-func (p *lanePool) useTurn() *lane {
+func (p *lanePool) useToken() *lane {
 	l, closed := p.takeIdle()
 	if l != nil {
 		return l
@@ -138,7 +142,7 @@ func (p *lanePool) useTurn() *lane {
 			return newLane(fresh)
 		}
 	}
-	<-p.turns
+	<-p.tokens
 	return nil
 }
 
@@ -154,7 +158,7 @@ func (p *lanePool) takeIdle() (l *lane, closed bool) {
 	return l, p.closed
 }
 
-func (p *lanePool) giveBack(l *lane) {
+func (p *lanePool) release(l *lane) {
 	if l.broken {
 		l.ring.close()
 	} else {
@@ -162,22 +166,25 @@ func (p *lanePool) giveBack(l *lane) {
 		p.idle = append(p.idle, l)
 		p.mu.Unlock()
 	}
-	<-p.turns
+	<-p.tokens
 }
 
 // close waits for the lanes in use and closes all lanes. From then on take returns nil.
 func (p *lanePool) close() {
-	for range cap(p.turns) {
-		p.turns <- struct{}{}
+	for range cap(p.tokens) {
+		p.tokens <- struct{}{}
 	}
+
 	p.mu.Lock()
 	idle := p.idle
-	p.idle, p.closed = nil, true
+	p.idle = nil
+	p.closed = true
 	p.mu.Unlock()
+
 	for _, l := range idle {
 		l.ring.close()
 	}
-	for range cap(p.turns) {
-		<-p.turns
+	for range cap(p.tokens) {
+		<-p.tokens
 	}
 }

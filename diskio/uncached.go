@@ -56,12 +56,14 @@ func (u *Uncached) ReadAt(b []byte, pos int64) (int, error) {
 		}
 		return u.file.ReadAt(b, pos)
 	}
+
 	if host.direct {
 		n, err := u.readDirect(host, b, pos)
 		if !errors.Is(err, unix.EINVAL) || host.setDirect(false) != nil { // The device's blocks may be larger than BlockBytes.
 			return n, err
 		}
 	}
+
 	end := pos + int64(len(b))
 	if mapping, err := host.Map(end); err == nil {
 		if !mapping.Cached(pos, end) {
@@ -80,6 +82,7 @@ func (u *Uncached) readDirect(f *file, b []byte, pos int64) (done int, err error
 		raw := make([]byte, bufferBytes+BlockBytes)
 		u.buffer = raw[-uintptr(unsafe.Pointer(&raw[0]))%BlockBytes:][:bufferBytes]
 	}
+
 	for done < len(b) {
 		skip := int((pos + int64(done)) % BlockBytes)
 		size := min((skip+len(b)-done+BlockBytes-1)&^(BlockBytes-1), len(u.buffer))

@@ -31,11 +31,14 @@ func newLane(r *ring) *lane { return &lane{ring: r} }
 func (l *lane) sync(ops []SyncOp) {
 	l.ops = ops
 	l.batch++
-	started, refused := 0, 0
+
+	started := 0
+	refused := 0
 	for !l.broken && (started < len(ops) || l.inFlight > 0) {
 		for ; started < len(ops) && l.inFlight < len(l.ring.sqes); started++ {
 			l.start(started)
 		}
+
 		wait := l.inFlight
 		if started < len(ops) { // more ops are waiting for a free entry
 			wait = (wait + 1) / 2
@@ -54,6 +57,7 @@ func (l *lane) sync(ops []SyncOp) {
 		}
 		l.reap()
 	}
+
 	if l.broken {
 		l.finishBroken(ops[started:])
 	}
@@ -66,8 +70,11 @@ func (l *lane) start(op int) {
 		l.ops[op].Err = ErrForeignFile
 		return
 	}
+
 	entry := l.ring.push()
-	entry.opcode, entry.opFlags, entry.fd = opFsync, fsyncDatasync, int32(f.fd.get())
+	entry.opcode = opFsync
+	entry.opFlags = fsyncDatasync
+	entry.fd = int32(f.fd.get())
 	entry.userData = uint64(l.batch)<<32 | uint64(op)
 	l.inFlight++
 }

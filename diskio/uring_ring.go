@@ -83,6 +83,7 @@ func (r *ring) attach(params *ringParams) error {
 	if need := uint32(featSingleMmap | featNoDrop); params.features&need != need || !r.supports(opWritev, opFsync) {
 		return errRingTooOld
 	}
+
 	queueBytes := max(params.sq.array+params.sqEntries*4, params.cq.cqes+params.cqEntries*uint32(unsafe.Sizeof(cqe{})))
 	var err error
 	const prot, flags = unix.PROT_READ | unix.PROT_WRITE, unix.MAP_SHARED | unix.MAP_POPULATE
@@ -95,13 +96,19 @@ func (r *ring) attach(params *ringParams) error {
 	if err != nil {
 		return fmt.Errorf("map the entries of io_uring: %w", err)
 	}
+
 	// This use of unsafe is sound: the mappings are page-aligned and outlive every use (close is the last call), and the
 	// offsets and counts come from the kernel that created them.
 	word := func(offset uint32) *uint32 { return (*uint32)(unsafe.Pointer(&r.queues[offset])) }
-	r.sqHead, r.sqTail, r.sqMask = word(params.sq.head), word(params.sq.tail), *word(params.sq.mask)
-	r.cqHead, r.cqTail, r.cqMask = word(params.cq.head), word(params.cq.tail), *word(params.cq.mask)
+	r.sqHead = word(params.sq.head)
+	r.sqTail = word(params.sq.tail)
+	r.sqMask = *word(params.sq.mask)
+	r.cqHead = word(params.cq.head)
+	r.cqTail = word(params.cq.tail)
+	r.cqMask = *word(params.cq.mask)
 	r.sqes = unsafe.Slice((*sqe)(unsafe.Pointer(&r.entries[0])), params.sqEntries)
 	r.cqes = unsafe.Slice((*cqe)(unsafe.Pointer(&r.queues[params.cq.cqes])), params.cqEntries)
+
 	// Fill the kernel's indirection array with the identity, so that queue entry i is always sqes[i].
 	array := unsafe.Slice(word(params.sq.array), params.sqEntries)
 	for i := range array {

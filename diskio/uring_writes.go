@@ -39,6 +39,7 @@ func (w *writeRing) Start(slot int, op *WriteOp) {
 	if s.op != nil {
 		panic("diskio: slot of a write in flight used again")
 	}
+
 	s.op = op
 	s.vec.begin(op) //path: write: io_uring
 	f, ok := op.File.(*file)
@@ -46,9 +47,15 @@ func (w *writeRing) Start(slot int, op *WriteOp) {
 		w.refused = append(w.refused, slot)
 		return
 	}
-	iov, entry := s.vec.fill(), w.ring.push()
-	entry.opcode, entry.fd, entry.off, entry.userData = opWritev, int32(f.fd.get()), uint64(op.Pos), uint64(slot)
-	entry.addr, entry.len = uint64(uintptr(unsafe.Pointer(unsafe.SliceData(iov)))), uint32(len(iov))
+
+	iov := s.vec.fill()
+	entry := w.ring.push()
+	entry.opcode = opWritev
+	entry.fd = int32(f.fd.get())
+	entry.off = uint64(op.Pos)
+	entry.userData = uint64(slot)
+	entry.addr = uint64(uintptr(unsafe.Pointer(unsafe.SliceData(iov))))
+	entry.len = uint32(len(iov))
 	if s.vec.left > w.inlineMax {
 		// Without the flag the kernel starts a second worker only when the first one sleeps.
 		entry.flags = sqeAsync
@@ -61,7 +68,10 @@ const cancellation = RingSlots
 // Cancel implements Ring.
 func (w *writeRing) Cancel(slot int) {
 	entry := w.ring.push()
-	entry.opcode, entry.fd, entry.addr, entry.userData = opCancel, -1, uint64(slot), cancellation
+	entry.opcode = opCancel
+	entry.fd = -1
+	entry.addr = uint64(slot)
+	entry.userData = cancellation
 }
 
 // Submit implements Ring.
@@ -80,12 +90,14 @@ func (w *writeRing) Submit() {
 // Reap implements Ring.
 func (w *writeRing) Reap(wait bool) (slot int, ok bool) {
 	if last := len(w.refused) - 1; last >= 0 {
-		slot, w.refused = w.refused[last], w.refused[:last]
+		slot = w.refused[last]
+		w.refused = w.refused[:last]
 		w.finish(slot, -int32(unix.ECANCELED))
 		return slot, true
 	}
+
 	done, ok := w.ring.reap()
-	for ; !ok && wait || ok && done.userData == cancellation; done, ok = w.ring.reap() {
+	for ; (!ok && wait) || (ok && done.userData == cancellation); done, ok = w.ring.reap() {
 		if !ok {
 			w.ring.await()
 		}

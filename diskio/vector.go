@@ -27,7 +27,11 @@ type vector struct {
 
 // begin sets the vector to the whole of op.
 func (v *vector) begin(op *WriteOp) {
-	v.bufs, v.next, v.skip, v.pos, v.left = op.Bufs, 0, 0, op.Pos, 0
+	v.bufs = op.Bufs
+	v.next = 0
+	v.skip = 0
+	v.pos = op.Pos
+	v.left = 0
 	for _, buf := range op.Bufs {
 		v.left += int64(len(buf))
 	}
@@ -36,7 +40,7 @@ func (v *vector) begin(op *WriteOp) {
 // end drops the references to the buffers.
 func (v *vector) end() {
 	clear(v.iov[:cap(v.iov)])
-	v.iov, v.bufs = v.iov[:0], nil
+	v.iov, v.bufs = v.iov[:0], nil // As two statements, these would keep vectorPool.put from being inlined.
 }
 
 // fill returns the next unwritten buffers, at most vectorEntriesMax of them.
@@ -44,7 +48,8 @@ func (v *vector) fill() []unix.Iovec {
 	v.iov = v.iov[:0]
 	skip := v.skip
 	for _, buf := range v.bufs[v.next:] {
-		buf, skip = buf[skip:], 0
+		buf = buf[skip:]
+		skip = 0
 		if len(buf) == 0 {
 			continue
 		}
@@ -63,6 +68,7 @@ func (v *vector) advance(n int64) {
 	if n < 0 || n > v.left {
 		panic("diskio: more bytes written than given")
 	}
+
 	v.left -= n
 	v.pos += n
 	for n > 0 {
@@ -72,7 +78,8 @@ func (v *vector) advance(n int64) {
 			return
 		}
 		n -= rest
-		v.next, v.skip = v.next+1, 0
+		v.next++
+		v.skip = 0
 	}
 }
 

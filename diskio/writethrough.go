@@ -23,10 +23,11 @@ func (r *ringFS) WriteThrough(to File, b []byte, pos int64) error {
 	if r.besideOthers || f.directRefused { // A write that does need a worker could wait for another directory's hung disk.
 		return ErrUnfinished
 	}
+
 	err := ErrUnfinished
 	if l := r.syncers.tryTake(); l != nil {
 		err = l.writeThrough(f, b, pos)
-		r.syncers.giveBack(l)
+		r.syncers.release(l)
 	}
 	if errors.Is(err, ErrUnfinished) {
 		if err := f.setDirect(false); err != nil {
@@ -37,16 +38,21 @@ func (r *ringFS) WriteThrough(to File, b []byte, pos int64) error {
 }
 
 func (l *lane) writeThrough(f *file, b []byte, pos int64) error {
-	if !f.direct && !f.honoursDSync() || f.setDirect(true) != nil {
+	if (!f.direct && !f.honoursDSync()) || f.setDirect(true) != nil {
 		f.directRefused = true
 		return ErrUnfinished
 	}
+
 	// The kernel reads l.iovec and b until the write completes. Both are on the heap, where they do not move.
 	l.iovec.Base = unsafe.SliceData(b)
 	l.iovec.SetLen(len(b))
 	entry := l.ring.push()
-	entry.opcode, entry.opFlags, entry.fd, entry.off = opWritev, unix.RWF_DSYNC, int32(f.fd.get()), uint64(pos)
-	entry.addr, entry.len = uint64(uintptr(unsafe.Pointer(&l.iovec))), 1
+	entry.opcode = opWritev
+	entry.opFlags = unix.RWF_DSYNC
+	entry.fd = int32(f.fd.get())
+	entry.off = uint64(pos)
+	entry.addr = uint64(uintptr(unsafe.Pointer(&l.iovec)))
+	entry.len = 1
 	result := l.runOne() //path: fsync: O_DIRECT in io_uring
 	l.iovec.Base = nil
 
@@ -87,6 +93,7 @@ func (f *file) setDirect(on bool) error {
 	if f.direct == on {
 		return nil
 	}
+
 	flags, err := unix.FcntlInt(uintptr(f.fd.get()), unix.F_GETFL, 0) // O_NOATIME must stay.
 	if err != nil {
 		return err

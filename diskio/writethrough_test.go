@@ -73,7 +73,7 @@ func TestWriteThroughNeverWaitsForOthers(t *testing.T) {
 	during := disk.WriteThrough(f, blocks(1, 2), 0)
 	_, unaligned := f.WriteAt([]byte("x"), 1)
 	for _, l := range taken {
-		lanes.giveBack(l)
+		lanes.release(l)
 	}
 	if after := disk.WriteThrough(f, blocks(1, 3), 0); before != nil || during != ErrUnfinished || unaligned != nil || after != nil {
 		t.Errorf("before %v, without a lane %v, an ordinary write %v, after %v", before, during, unaligned, after)
