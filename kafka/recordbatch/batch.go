@@ -108,12 +108,14 @@ func (b *Batch) ParseProduced(src []byte, bytesMax int) error {
 	if err := checkTail(src[n:]); err != nil {
 		return err
 	}
+
 	if base := binary.BigEndian.Uint64(src); base != 0 {
 		return refuse(ErrInvalidRecord, "the base offset is %d instead of 0", int64(base))
 	}
 	if n > bytesMax {
 		return refuse(ErrTooLarge, "the batch has %d bytes, %d are allowed by max.message.bytes", n, bytesMax)
 	}
+
 	if err := b.parse(src[:n]); err != nil {
 		return err
 	}
@@ -129,6 +131,7 @@ func frame(src []byte) (int, error) {
 	if length < legacyOverhead {
 		return 0, refuse(ErrCorrupt, "batch length %d is too small", length)
 	}
+
 	if len(src) < magicEnd {
 		return 0, refuse(ErrInvalidRecord, "%d bytes are too few for a batch", len(src))
 	}
@@ -138,6 +141,7 @@ func frame(src []byte) (int, error) {
 	case magic < 2:
 		return 0, refuse(ErrInvalidRecord, "magic %d is no longer supported", magic)
 	}
+
 	if length+logOverhead > int64(len(src)) {
 		return 0, refuse(ErrInvalidRecord, "batch length is %d, but only %d bytes follow", length, len(src)-logOverhead)
 	}
@@ -156,12 +160,14 @@ func checkTail(tail []byte) error {
 	if length < legacyOverhead {
 		return refuse(ErrCorrupt, "batch length %d after the first batch is too small", length)
 	}
+
 	if len(tail) < magicEnd {
 		return nil
 	}
 	if magic := int8(tail[16]); magic < 0 || magic > 2 {
 		return refuse(ErrCorrupt, "unknown magic %d after the first batch", magic)
 	}
+
 	if length+logOverhead > int64(len(tail)) {
 		return nil
 	}
@@ -175,6 +181,7 @@ func (b *Batch) parse(src []byte) error {
 	if be.Uint32(d[17:]) != perf.CRC32C(src[crcStart:]) {
 		return refuse(ErrCorrupt, "the checksum does not match")
 	}
+
 	b.BaseOffset = int64(be.Uint64(d))
 	b.LeaderEpoch = int32(be.Uint32(d[12:]))
 	b.Attributes = int16(be.Uint16(d[21:]))

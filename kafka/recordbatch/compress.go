@@ -43,6 +43,7 @@ func (c *Compressor) block(e *encoding, dst, records []byte, last bool, from int
 	if err != nil || e.records == 0 {
 		return dst, err
 	}
+
 	e.batch = len(dst)
 	if e.in.Header.Flags&model.FlagControl == 0 {
 		out, err := c.packer.Pack(append(dst, c.plain[:HeaderSize]...), c.Method, c.plain[HeaderSize:])
@@ -54,6 +55,7 @@ func (c *Compressor) block(e *encoding, dst, records []byte, last bool, from int
 			return out, nil
 		}
 	}
+
 	dst = append(dst, c.plain...)
 	e.seal(dst, model.CodecNone)
 	return dst, nil

@@ -49,8 +49,10 @@ func (b *Batch) CheckFetched() error {
 // CheckFetched. pack applies only if no record is missing or cut off. It returns the errors of Decoder.Open and
 // Decoder.Prepare.
 func (c *Copier) Open(b *Batch, from int64, pack packed.Method) error {
-	c.batch, c.from = *b, max(from, b.BaseOffset)
+	c.batch = *b
+	c.from = max(from, b.BaseOffset)
 	c.whole = from <= b.BaseOffset && !b.Sparse() && !b.Control()
+
 	limits := Limits{DecodedBytesMax: copiedBytesMax, DecodedSetting: "the limit of a stored batch", BatchBytesMax: math.MaxInt32,
 		TimestampBeforeMax: math.MaxInt64, TimestampAfterMax: math.MaxInt64, LogAppendTime: b.LogAppendTime()}
 	if b.LogAppendTime() {
@@ -59,10 +61,12 @@ func (c *Copier) Open(b *Batch, from int64, pack packed.Method) error {
 	if c.whole {
 		limits.Pack = pack
 	}
+
 	produced := *b
 	produced.Attributes &= attributeCodec
 	if b.Count == 0 {
-		produced.Attributes, produced.Records = 0, nil
+		produced.Attributes = 0
+		produced.Records = nil
 	}
 	if err := c.decoder.Open(&produced, &limits); err != nil {
 		return err
@@ -84,12 +88,14 @@ func (c *Copier) Header(h *model.AppendHeader) {
 	b := &c.batch
 	c.decoder.Header(h)
 	h.BaseOffset, h.LastOffset = c.from, b.End()-1
-	h.BaseSequence, h.LastSequence = addSequence(b.BaseSequence, c.from-b.BaseOffset), addSequence(b.BaseSequence, int64(b.LastOffsetDelta))
+	h.BaseSequence = addSequence(b.BaseSequence, c.from-b.BaseOffset)
+	h.LastSequence = addSequence(b.BaseSequence, int64(b.LastOffsetDelta))
 	if b.Transactional() {
 		h.Flags |= model.FlagTransactional
 	}
 	if b.Control() && b.Count > 0 {
-		h.Kind, h.Flags = model.KindControl, h.Flags|model.FlagControl
+		h.Kind = model.KindControl
+		h.Flags |= model.FlagControl
 	}
 }
 
@@ -102,36 +108,48 @@ func (c *Copier) EncodeAppend(b *model.Builder, baseOffset int64) error {
 	if c.whole {
 		return c.decoder.EncodeAppend(b, baseOffset)
 	}
-	count, latest := 0, int64(-1)
+
+	count := 0
+	latest := int64(-1)
 	err := c.Records(func(r *model.Record, timestamp int64) {
 		b.Add(r)
-		count, latest = count+1, max(latest, timestamp)
+		count++
+		latest = max(latest, timestamp)
 	})
+
 	b.Header.MaxTimestamp = latest
 	if count == 0 {
-		b.Header.Kind, b.Header.Flags = model.KindEmpty, b.Header.Flags&^model.FlagControl
+		b.Header.Kind = model.KindEmpty
+		b.Header.Flags &^= model.FlagControl
 	}
 	return err
 }
 
 // Records visits the records of the open part, each with its offset. Errors wrap ErrInvalidRecord.
 func (c *Copier) Records(visit func(r *model.Record, timestamp int64)) error {
-	b, r, src := &c.batch, &c.decoder.record, c.decoder.records
+	b := &c.batch
+	r := &c.decoder.record
+	src := c.decoder.records
 	least := int64(0)
 	for i := range b.Count {
 		delta, size := packed.ParseRecord(src, r)
 		if size == 0 || delta == packed.BadRecord || delta < least || delta > int64(b.LastOffsetDelta) {
 			return refuse(ErrInvalidRecord, "record %d has wrong lengths or a wrong offset", i)
 		}
-		src, least, r.Offset = src[size:], delta+1, b.BaseOffset+delta
+		src = src[size:]
+		least = delta + 1
+		r.Offset = b.BaseOffset + delta
+
 		timestamp := b.BaseTimestamp + r.TimestampDelta // also where the base is a delete horizon (KIP-534)
 		if b.LogAppendTime() {
-			timestamp, r.TimestampDelta = b.MaxTimestamp, 0
+			timestamp = b.MaxTimestamp
+			r.TimestampDelta = 0
 		}
 		if r.Offset >= c.from {
 			visit(r, timestamp)
 		}
 	}
+
 	if len(src) != 0 {
 		return refuse(ErrInvalidRecord, "%d bytes after the last record", len(src))
 	}

@@ -10,6 +10,12 @@ import (
 	"millrace/perf"
 )
 
+// Invariants of decoding:
+//
+//   - Nothing is allocated by a count or a length that a batch merely claims, and decompression stops at the limits.
+//   - Every record is checked before its append is stored, also if the batch is stored packed. One bad record refuses the batch.
+//   - The fast paths take only valid records. The general path, Decoder.next, alone decides what is wrong with a record.
+
 // Limits describes which batches a topic accepts and how it stores them.
 type Limits struct {
 	// DecodedBytesMax limits the size of a batch's records, both decompressed and in stored form. RecordBytesMax limits each
@@ -83,11 +89,14 @@ func (d *Decoder) Open(b *Batch, limits *Limits) error {
 	if limits.LogAppendTime && b.LogAppendTime() {
 		return refuse(ErrTimestamp, "clients may not set the timestamp type to log append time")
 	}
-	d.batch, d.limits = *b, *limits
+
+	d.batch = *b
+	d.limits = *limits
 	d.records = b.Records
 	if b.Codec() == model.CodecNone {
 		return nil
 	}
+
 	if int64(b.Count)*recordSizeMin > limits.DecodedBytesMax {
 		d.Close()
 		return refuse(ErrTooLarge, "%d records do not fit %d decompressed bytes (%s)",
@@ -97,6 +106,7 @@ func (d *Decoder) Open(b *Batch, limits *Limits) error {
 		d.Close()
 		return err
 	}
+
 	// Small records grow when they are stored, so check the limit against that form too.
 	storedMax := limits.DecodedBytesMax + model.HeaderSize + model.BlockHeaderSize
 	if int64(len(d.records)) > limits.PlainBytesMax && int64(d.decodedSizeBound()) > storedMax {
@@ -113,12 +123,15 @@ func (d *Decoder) Open(b *Batch, limits *Limits) error {
 
 // decompress fills d.records from the compressed records of d.batch.
 func (d *Decoder) decompress() (err error) {
-	codec, most := d.batch.Codec(), cmp.Or(d.limits.UnpackBytesMax, d.limits.DecodedBytesMax)
-	d.unpacker.Yields, d.unpacker.ContentOnly = d.limits.Yields, !d.packs()
+	codec := d.batch.Codec()
+	most := cmp.Or(d.limits.UnpackBytesMax, d.limits.DecodedBytesMax)
+	d.unpacker.Yields = d.limits.Yields
+	d.unpacker.ContentOnly = !d.packs()
 	d.records, d.form, err = d.unpacker.Unpack(codec, d.batch.Records, most)
 	if d.limits.Pack.IfWorthwhile && (d.Compresses() || !packed.Worthwhile(len(d.batch.Records), len(d.records))) {
 		d.limits.Pack = packed.Method{}
 	}
+
 	switch {
 	case errors.Is(err, packed.ErrTooLarge):
 		return refuse(ErrTooLarge, "more than %d decompressed bytes (%s)", most, d.limits.DecodedSetting)
@@ -150,15 +163,19 @@ func (d *Decoder) DecodedBytes() int { return len(d.records) }
 // sets it in the builder's header.
 func (d *Decoder) Header(h *model.AppendHeader) {
 	b := &d.batch
-	h.Kind, h.Flags, h.Codec = model.KindData, 0, b.Codec()
+	h.Kind = model.KindData
+	h.Flags = 0
+	h.Codec = b.Codec()
 	if b.Transactional() {
 		h.Flags |= model.FlagTransactional
 	}
+
 	h.BaseTimestamp, h.MaxTimestamp = b.BaseTimestamp, b.MaxTimestamp
 	if d.limits.LogAppendTime {
 		h.Flags |= model.FlagLogAppendTime
 		h.BaseTimestamp, h.MaxTimestamp = d.limits.Now, d.limits.Now
 	}
+
 	h.RecordCount = uint32(b.Count)
 	h.BaseOffset, h.LastOffset = 0, int64(b.Count-1)
 	h.ProducerID, h.ProducerEpoch = b.ProducerID, b.ProducerEpoch

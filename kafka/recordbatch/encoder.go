@@ -11,6 +11,13 @@ import (
 	"millrace/perf"
 )
 
+// Invariants of encoding:
+//
+//   - A block is never served before its checksum is verified, though it may be encoded before.
+//   - A batch holds records of one append only, and ends between two records.
+//   - The output stays within Input.MaxBytes. Only Input.AtLeastOne lets the first batch exceed it.
+//   - The fast paths write the same bytes as the general path, encoding.record.
+
 // Input is what AppendBatches encodes. It is reused from call to call.
 type Input struct {
 	// Span holds stored bytes. They start with an append header or, if AtBlock is set, with a block header. They may end
@@ -91,6 +98,7 @@ func (e *encoding) run(dst []byte, res *Result) ([]byte, error) {
 	appendStart := int64(math.MinInt64)
 	yielded := 0
 	var yielder perf.Yielder
+
 	for res.Consumed < len(in.Span) && res.NextOffset < in.UpTo {
 		rest := in.Span[res.Consumed:]
 		var err error
@@ -101,6 +109,7 @@ func (e *encoding) run(dst []byte, res *Result) ([]byte, error) {
 			appendStart = int64(res.Consumed)
 			dst, more, err = e.header(dst, rest, res)
 		}
+
 		if in.Yields && res.Consumed-yielded >= yieldBytes {
 			yielded = res.Consumed
 			yielder.GiveWay()
@@ -122,6 +131,7 @@ func (e *encoding) header(dst, rest []byte, res *Result) (out []byte, more bool,
 	if err := h.Parse(rest, e.in.Identity); err != nil {
 		return dst, false, err
 	}
+
 	switch {
 	case h.BaseOffset >= e.in.UpTo:
 		return dst, false, nil
@@ -160,6 +170,7 @@ func (e *encoding) block(dst, rest []byte, appendStart int64, res *Result) (out 
 	} else if err := b.Verify(rest, e.in.Identity); err != nil {
 		return dst, false, err
 	}
+
 	records := rest[model.BlockHeaderSize:b.Size()]
 	switch {
 	case appendStart != math.MinInt64 && appendStart+int64(b.Back) != int64(res.Consumed):
@@ -174,13 +185,15 @@ func (e *encoding) block(dst, rest []byte, appendStart int64, res *Result) (out 
 	if err != nil {
 		return dst, false, err
 	}
+
 	res.Records += e.records
 	if e.cut {
 		res.NextOffset = e.next
 		return dst, false, nil
 	}
+
 	from := max(e.in.Header.BaseOffset, res.NextOffset)
-	if e.records == 0 && (e.bounded || b.Last && from <= e.in.Header.LastOffset) {
+	if e.records == 0 && (e.bounded || (b.Last && from <= e.in.Header.LastOffset)) {
 		// Compaction removed the rest of this append. An empty batch moves readers past it.
 		var ok bool
 		dst, ok = e.emptyBatch(dst, from)
@@ -189,6 +202,7 @@ func (e *encoding) block(dst, rest []byte, appendStart int64, res *Result) (out 
 		}
 		e.next = e.in.Header.LastOffset + 1
 	}
+
 	res.NextOffset = min(max(res.NextOffset, e.next), e.in.UpTo)
 	if e.bounded {
 		return dst, false, nil
@@ -207,9 +221,11 @@ func (e *encoding) fuses(b *model.BlockHeader, rest []byte) bool {
 
 // plain appends the uncompressed batch of one block.
 func (e *encoding) plain(dst []byte, b *model.BlockHeader, records []byte, from int64) ([]byte, error) {
-	used, body := len(dst)-e.start, len(dst)+HeaderSize
+	used := len(dst) - e.start
+	body := len(dst) + HeaderSize
 	e.copier.Reset(0, body, e.in.Identity, model.BlockSumStart)
 	out, err := e.encode(dst, records, b.Last, e.in.MaxBytes-used, e.in.AtLeastOne && used == 0, from)
+
 	if e.fused != nil {
 		if len(out) < body {
 			return dst, cmp.Or(b.Verify(e.fused, e.in.Identity), err)
@@ -218,6 +234,7 @@ func (e *encoding) plain(dst []byte, b *model.BlockHeader, records []byte, from 
 		e.bodySum, stored = e.copier.Sums(out, e.fused)
 		err = b.CheckSum(e.fused, stored)
 	}
+
 	if err != nil || e.records == 0 {
 		return dst, err
 	}
@@ -240,15 +257,23 @@ func (e *encoding) copyValue(out []byte, at int, value []byte, behind int) {
 // first offset after those served.
 func (e *encoding) encode(dst, records []byte, last bool, limit int, atLeastOne bool, from int64) ([]byte, error) {
 	h := &e.in.Header
-	e.batch, e.records, e.next = len(dst), 0, from
-	e.cut, e.bounded = false, false
-	e.maxDelta, e.lastDelta, e.keepTime = math.MinInt64, 0, -1
+	e.batch = len(dst)
+	e.records = 0
+	e.next = from
+	e.cut = false
+	e.bounded = false
+	e.maxDelta = math.MinInt64
+	e.lastDelta = 0
+	e.keepTime = -1
 	if h.Flags&model.FlagLogAppendTime != 0 {
 		e.keepTime = 0
 	}
+
 	out := reserve(dst, HeaderSize)
-	at, most := e.batch+HeaderSize, e.batch+max(limit, 0)
+	at := e.batch + HeaderSize
+	most := e.batch + max(limit, 0)
 	end := min(len(out), most)
+
 	// The general path handles records up to the first one served. After that, the fast paths take runs of ordinary records.
 	for len(records) > 0 && !e.cut && !e.bounded {
 		switch {
@@ -262,6 +287,7 @@ func (e *encoding) encode(dst, records []byte, last bool, limit int, atLeastOne 
 		if len(records) == 0 {
 			break
 		}
+
 		var r model.Record
 		n, err := model.ParseRecord(records, &r)
 		if err != nil {
@@ -274,6 +300,7 @@ func (e *encoding) encode(dst, records []byte, last bool, limit int, atLeastOne 
 		case r.Offset >= e.in.UpTo:
 			e.bounded = true
 		default:
+
 			if e.records == 0 {
 				e.base = r.Offset
 			}
@@ -297,7 +324,7 @@ func (e *encoding) encode(dst, records []byte, last bool, limit int, atLeastOne 
 		return dst, nil
 	}
 	e.next = e.base + e.lastDelta + 1
-	if e.bounded || last && !e.cut {
+	if e.bounded || (last && !e.cut) {
 		e.next = min(h.LastOffset+1, e.in.UpTo)
 		e.lastDelta = e.next - 1 - e.base
 	}
@@ -319,7 +346,9 @@ func (e *encoding) bodySize(r *model.Record) int {
 // record writes r over d[at:], which has exactly r's size on the wire. behind is the number of bytes that follow r in its
 // block.
 func (e *encoding) record(d []byte, at, body int, r *model.Record, behind int) {
-	timestampDelta, delta := r.TimestampDelta&e.keepTime, r.Offset-e.base
+	timestampDelta := r.TimestampDelta & e.keepTime
+	delta := r.Offset - e.base
+
 	i := putVarint(d, at, int64(body))
 	d[i] = 0 // attributes
 	i = putVarint(d, i+1, timestampDelta)
@@ -337,6 +366,7 @@ func (e *encoding) record(d []byte, at, body int, r *model.Record, behind int) {
 	} else {
 		copy(d[i:], r.Headers)
 	}
+
 	e.maxDelta = max(e.maxDelta, timestampDelta)
 	e.lastDelta = delta
 	e.records++
@@ -376,6 +406,7 @@ func (e *encoding) seal(dst []byte, codec model.Codec) {
 			maxTimestamp = max(maxTimestamp, h.BaseTimestamp+e.maxDelta)
 		}
 	}
+
 	putHeader(dst[e.batch:], h, codec, e.base, e.lastDelta, maxTimestamp, e.records)
 	if e.fused != nil {
 		joinSum(dst[e.batch:], e.bodySum)
@@ -411,6 +442,7 @@ func putHeader(b []byte, h *model.AppendHeader, codec model.Codec, base, lastDel
 	if h.Flags&model.FlagControl != 0 {
 		attributes |= attributeControl
 	}
+
 	d := b[:HeaderSize:HeaderSize]
 	be.PutUint64(d, uint64(base))
 	be.PutUint32(d[8:], uint32(len(b)-logOverhead))

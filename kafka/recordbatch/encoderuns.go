@@ -13,14 +13,22 @@ import (
 // and written in two stores, of at most seven and three bytes.
 func (e *encoding) values(out []byte, at int, records []byte) (end int, rest []byte) {
 	le := binary.LittleEndian
-	base, span := e.base, e.shortSpan()
-	maxDelta, lastDelta, count, keepTime := e.maxDelta, e.lastDelta, e.records, e.keepTime
+	base := e.base
+	span := e.shortSpan()
+
+	// The loop works on local copies, which stay in registers.
+	maxDelta := e.maxDelta
+	lastDelta := e.lastDelta
+	count := e.records
+	keepTime := e.keepTime
+
 	for len(records) > 0 {
 		offset, timestampDelta, value, n := model.ParseValue(records)
 		delta := uint64(offset - base)
 		if n == 0 || delta >= span || uint(len(value)-1) >= shortMax/2-32 {
 			break
 		}
+
 		timestampDelta &= keepTime
 		t, timeBits := short(zigzag(timestampDelta))
 		o, offsetBits := short(delta << 1)
@@ -31,6 +39,7 @@ func (e *encoding) values(out []byte, at int, records []byte) (end int, rest []b
 		if at+size > len(out) {
 			break
 		}
+
 		d := out[at : at+size]
 		bits += 8 // attributes
 		w |= t << (bits & 63)
@@ -44,26 +53,37 @@ func (e *encoding) values(out []byte, at int, records []byte) (end int, rest []b
 			e.copier.Copy(out, at+size-1-len(value), e.fused, len(e.fused)-len(records)+n-len(value), len(value))
 		}
 		d[size-1] = 0 // headers
+
 		maxDelta = max(maxDelta, timestampDelta)
 		lastDelta = int64(delta)
 		at += size
 		count++
 		records = records[n:]
 	}
-	e.maxDelta, e.lastDelta, e.records = maxDelta, lastDelta, count
+
+	e.maxDelta = maxDelta
+	e.lastDelta = lastDelta
+	e.records = count
 	return at, records
 }
 
 // keyed is like values for records with a short key.
 func (e *encoding) keyed(out []byte, at int, records []byte) (end int, rest []byte) {
-	base, span := e.base, e.shortSpan()
-	maxDelta, lastDelta, count, keepTime := e.maxDelta, e.lastDelta, e.records, e.keepTime
+	base := e.base
+	span := e.shortSpan()
+
+	maxDelta := e.maxDelta
+	lastDelta := e.lastDelta
+	count := e.records
+	keepTime := e.keepTime
+
 	for len(records) > 0 {
 		offset, timestampDelta, key, value, n := model.ParseKeyed(records)
 		delta := uint64(offset - base)
 		if n == 0 || delta >= span || uint(len(value)-1) >= shortMax/2-96 {
 			break
 		}
+
 		timestampDelta &= keepTime
 		t, timeBits := short(zigzag(timestampDelta))
 		o, offsetBits := short(delta << 1)
@@ -74,6 +94,7 @@ func (e *encoding) keyed(out []byte, at int, records []byte) (end int, rest []by
 		if at+size > len(out) {
 			break
 		}
+
 		d := out[at : at+size]
 		bits += 8 // attributes
 		w |= t << (bits & 63)
@@ -86,13 +107,17 @@ func (e *encoding) keyed(out []byte, at int, records []byte) (end int, rest []by
 		binary.LittleEndian.PutUint16(d[i:], uint16(v))
 		e.copyValue(out, at+size-1-len(value), value, len(records)-n)
 		d[size-1] = 0 // headers
+
 		maxDelta = max(maxDelta, timestampDelta)
 		lastDelta = int64(delta)
 		at += size
 		count++
 		records = records[n:]
 	}
-	e.maxDelta, e.lastDelta, e.records = maxDelta, lastDelta, count
+
+	e.maxDelta = maxDelta
+	e.lastDelta = lastDelta
+	e.records = count
 	return at, records
 }
 

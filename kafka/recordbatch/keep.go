@@ -6,7 +6,7 @@ import (
 	"millrace/perf"
 )
 
-// keptBody is the body of the packed append that the open batch becomes.
+// keptBody is the compressed body of the packed append that the open batch becomes.
 type keptBody struct {
 	framing, stream []byte
 	maxTimestamp    int64
@@ -28,11 +28,13 @@ func (d *Decoder) Prepare() (err error) {
 	if !d.packs() {
 		return nil
 	}
+
 	k := &d.kept
 	k.maxTimestamp, err = d.walkRecords(nil, 0)
 	if err != nil {
 		return err
 	}
+
 	if d.Compresses() {
 		return d.compress()
 	}
@@ -44,18 +46,22 @@ func (d *Decoder) Prepare() (err error) {
 }
 
 func (d *Decoder) compress() (err error) {
-	k, method, size := &d.kept, d.limits.Pack, len(d.records)
+	k := &d.kept
+	method := d.limits.Pack
+	size := len(d.records)
 	if d.charge != nil {
 		if !d.charge(int64(size)) {
 			return refuse(ErrMemory, "cannot reserve %d bytes for compression (queued.max.request.bytes)", size)
 		}
 		k.charged = int64(size)
 	}
+
 	k.buffer = d.pool.Get(size)
 	k.stream, err = d.packer.Pack(k.buffer.B, method, d.records)
 	if err != nil {
 		return err
 	}
+
 	// As in Kafka, max.message.bytes applies again after a change of codec.
 	if n := HeaderSize + len(k.stream); method.Codec != d.batch.Codec() && n > d.limits.BatchBytesMax {
 		return refuse(ErrTooLarge, "the batch has %d bytes with the topic's compression.type %s, max.message.bytes is %d",

@@ -40,13 +40,17 @@ func (e *encoding) kernel(out []byte, at int, records []byte) (end int, rest []b
 	if len(records) <= kernelSlack || len(out)-at <= kernelSlack {
 		return at, records
 	}
+
 	r := encodeRun{varints: &varints, base: e.base, span: e.shortSpan(), records: e.records, lastDelta: e.lastDelta, maxDelta: e.maxDelta}
 	r.refusedMarks = ^(model.MetaKey | model.MetaHeaders | model.MetaTimestamp&byte(e.keepTime))
 	written, read := encodeVector(&r, out[at:], records[:min(len(records), perf.KernelBytesMax)])
+
 	if r.untimed {
 		r.maxDelta = max(r.maxDelta, 0)
 	}
-	e.records, e.lastDelta, e.maxDelta = r.records, r.lastDelta, r.maxDelta
+	e.records = r.records
+	e.lastDelta = r.lastDelta
+	e.maxDelta = r.maxDelta
 	return at + written, records[read:] //path: encode: kernel; if read > 0
 }
 
@@ -72,6 +76,7 @@ func (w *walk) kernel(b *model.Builder, count int, keyRequired bool) bool {
 	if len(w.src) <= kernelSlack || len(room) <= 2*kernelSlack || w.index >= 1<<27 || w.base > 1<<62 || w.base < -1<<62 {
 		return false
 	}
+
 	within := func(timestamp int64) int64 { return min(max(timestamp, w.base-reach-1), w.base+reach) - w.base }
 	n := varintLen(int64(w.index))
 	r := decodeRun{index: w.index, count: min(count, 1<<(7*n-1)), baseOffset: w.baseOffset,
@@ -80,13 +85,17 @@ func (w *walk) kernel(b *model.Builder, count int, keyRequired bool) bool {
 	if r.index >= r.count {
 		return false
 	}
+
 	u := uint32(w.index) << 1
 	r.delta = u&0x7f | u<<1&0x7f00 | u<<2&0x7f0000 | u<<3&0x7f000000
 	written, read := decodeVector(&r, room, w.src)
 	if read == 0 {
 		return false
 	}
+
 	b.Added(written, r.index-w.index, w.baseOffset+int64(r.index-1)) //path: decode: kernel
-	w.src, w.index, w.maxTimestamp = w.src[read:], r.index, max(w.maxTimestamp, w.base+r.maxDelta)
+	w.src = w.src[read:]
+	w.index = r.index
+	w.maxTimestamp = max(w.maxTimestamp, w.base+r.maxDelta)
 	return true
 }

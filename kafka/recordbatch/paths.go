@@ -18,8 +18,12 @@ func pathsOf(t *hotpath.Thresholds) paths {
 	if t == nil {
 		t = new(hotpath.Defaults())
 	}
-	return paths{t.VectorKernels && perf.HasRecordKernels(), t.VectorKernels && perf.HasWideCRC(), t.ValueRuns,
-		uint64(t.FusedRecordMin)}
+	return paths{
+		vector:         t.VectorKernels && perf.HasRecordKernels(),
+		fusing:         t.VectorKernels && perf.HasWideCRC(),
+		valueRuns:      t.ValueRuns,
+		fusedRecordMin: uint64(t.FusedRecordMin),
+	}
 }
 
 // SetThresholds replaces the default thresholds.

@@ -24,6 +24,7 @@ func (d *Decoder) EncodeAppend(b *model.Builder, baseOffset int64) (err error) {
 			return err
 		}
 	}
+
 	b.Header.BaseTimestamp, b.Header.MaxTimestamp = d.batch.BaseTimestamp, maxTimestamp
 	if d.limits.LogAppendTime {
 		b.Header.BaseTimestamp, b.Header.MaxTimestamp = d.limits.Now, d.limits.Now
@@ -48,6 +49,7 @@ func (d *Decoder) walkRecords(b *model.Builder, baseOffset int64) (maxTimestamp 
 			return 0, BadRecord{fault, w}.Refusal()
 		}
 	}
+
 	if len(w.src) != 0 {
 		return 0, refuse(ErrInvalidRecord, "%d bytes after the last record", len(w.src))
 	}
@@ -87,7 +89,9 @@ func (d *Decoder) newWalk(baseOffset int64) walk {
 // values is the fast path that handles most records on a busy broker, with all its state in registers. It consumes leading
 // records as long as they are valid and have only a value and a timestamp near the base; next handles all others.
 func (w *walk) values(b *model.Builder, count int) {
-	src, base, maxTimestamp := w.src, w.base, w.maxTimestamp
+	src := w.src
+	base := w.base
+	maxTimestamp := w.maxTimestamp
 	i := w.index
 	for ; i < count && len(src) >= headSize; i++ {
 		p := (*[headSize]byte)(src)
@@ -102,24 +106,30 @@ func (w *walk) values(b *model.Builder, count int) {
 			end > len(src) || at+int(length>>1)+1 != end || src[end-1] != 0 || int64(end) > w.sizeMax {
 			break
 		}
+
 		delta := unzigzag(timeDelta)
 		timestamp := base + delta
 		if timestamp < w.least || timestamp > w.most || (base^timestamp)&(delta^timestamp) < 0 {
 			break
 		}
+
 		maxTimestamp = max(maxTimestamp, timestamp)
 		if b != nil {
 			b.AddValue(w.baseOffset+int64(i), delta&w.keepTime, src[at:end-1])
 		}
 		src = src[end:] //path: decode: value runs
 	}
-	w.src, w.index, w.maxTimestamp = src, i, maxTimestamp
+
+	w.src = src
+	w.index = i
+	w.maxTimestamp = maxTimestamp
 }
 
 // next is the general path: it checks one record of any shape and adds it to b, unless b is nil. On a fault, w stays at the
 // record.
 func (d *Decoder) next(w *walk, b *model.Builder) recordFault {
-	i, r := w.index, &d.record
+	i := w.index
+	r := &d.record
 	offsetDelta, end := packed.ParseRecord(w.src, r)
 	timestamp := w.base + r.TimestampDelta
 	switch {
@@ -138,6 +148,7 @@ func (d *Decoder) next(w *walk, b *model.Builder) recordFault {
 	case (timestamp < w.least || timestamp > w.most) && timestamp != -1:
 		return w.refuse(faultTimestampRange, end, timestamp)
 	}
+
 	w.maxTimestamp = max(w.maxTimestamp, timestamp)
 	r.TimestampDelta &= w.keepTime
 	r.Offset = w.baseOffset + int64(i)

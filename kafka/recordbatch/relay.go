@@ -33,7 +33,9 @@ func (d *Decoder) AppendRelayed(dst, src []byte, h *model.AppendHeader) []byte {
 		binary.BigEndian.PutUint32(dst[at+logOverhead:], uint32(h.LeaderEpoch))
 		return dst
 	}
-	dst = append(append(dst, src[:HeaderSize]...), d.records...)
+
+	dst = append(dst, src[:HeaderSize]...)
+	dst = append(dst, d.records...)
 	putHeader(dst[at:], h, model.CodecNone, h.BaseOffset, h.LastOffset-h.BaseOffset, h.MaxTimestamp, int(d.batch.Count))
 	putSum(dst[at:])
 	return dst

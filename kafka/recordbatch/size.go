@@ -9,6 +9,7 @@ func ServedSize(h *model.AppendHeader) int64 {
 	if h.Packed() || h.RecordCount == 0 || h.BlockCount == 0 {
 		return HeaderSize + size
 	}
+
 	records, blocks := int64(h.RecordCount), int64(h.BlockCount)
 	size -= blocks*model.BlockHeaderSize + records*model.RecordOverhead
 	// A record has a byte each for attributes, timestamp, key and headers, an offset delta, and its own and its value's length.

@@ -12,9 +12,13 @@ import (
 // header, and content is its decompressed body. It returns the offset at which to continue. The batch keeps the append's base
 // offset, so the records can be copied unchanged.
 func AppendSlice(dst []byte, in *Input, content []byte) (_ []byte, next int64, err error) {
-	h, next := &in.Header, min(in.Header.LastOffset+1, in.UpTo)
+	h := &in.Header
+	next = min(h.LastOffset+1, in.UpTo)
+
 	var r model.Record
-	from, count, maxTimestamp := 0, 0, int64(-1)
+	from := 0
+	count := 0
+	maxTimestamp := int64(-1)
 	at := 0
 	for at < len(content) {
 		delta, size := packed.ParseRecord(content[at:], &r)
@@ -22,21 +26,25 @@ func AppendSlice(dst []byte, in *Input, content []byte) (_ []byte, next int64, e
 			return dst, in.From, fmt.Errorf("append at offset %d: %w: a record's length does not match its content",
 				h.BaseOffset, model.ErrMalformed)
 		}
+
 		offset := h.BaseOffset + delta
 		if offset < in.From {
 			at += size
 			from = at
 			continue
 		}
-		if offset >= next || HeaderSize+at+size-from > in.MaxBytes && (count > 0 || !in.AtLeastOne) {
+		if offset >= next || (HeaderSize+at+size-from > in.MaxBytes && (count > 0 || !in.AtLeastOne)) {
 			next = min(next, offset)
 			break
 		}
-		at, count, maxTimestamp = at+size, count+1, max(maxTimestamp, h.BaseTimestamp+r.TimestampDelta)
+		at += size
+		count++
+		maxTimestamp = max(maxTimestamp, h.BaseTimestamp+r.TimestampDelta)
 	}
 	if count == 0 {
 		return dst, next, nil
 	}
+
 	if h.Flags&model.FlagLogAppendTime != 0 {
 		maxTimestamp = h.MaxTimestamp
 	}

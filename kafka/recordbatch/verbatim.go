@@ -15,25 +15,28 @@ func (in *Input) NeedsCompressor(h *model.AppendHeader) bool {
 	if !h.Packed() {
 		return in.PackedOnly
 	}
-	return in.NoZstd && h.BodyCodec == model.CodecZstd || h.BaseOffset < in.UpTo && h.LastOffset >= in.UpTo
+	return (in.NoZstd && h.BodyCodec == model.CodecZstd) || (h.BaseOffset < in.UpTo && h.LastOffset >= in.UpTo)
 }
 
 // verbatim serves the packed append at the start of rest as one batch, or not at all.
 func (e *encoding) verbatim(dst, rest []byte, res *Result) (out []byte, more bool, err error) {
 	h := &e.in.Header
-	at, size := len(dst), HeaderSize+int(h.Length)-model.HeaderSize
+	at := len(dst)
+	size := HeaderSize + int(h.Length) - model.HeaderSize
 	if !e.fits(dst, size) {
 		return dst, false, nil
 	}
 	if uint64(h.Length) > uint64(len(rest)) {
 		return dst, false, model.ErrShort
 	}
+
 	out = reserve(dst, size)[:at+size]
 	if err := h.CopyBody(out[at+HeaderSize:], rest); err != nil {
 		return dst, false, err
 	}
 	putHeader(out[at:], h, h.BodyCodec, h.BaseOffset, h.LastOffset-h.BaseOffset, h.MaxTimestamp, int(h.RecordCount))
 	joinSum(out[at:], h.BodyCRC)
+
 	res.Consumed += int(h.Length)
 	res.Records += int(min(int64(h.RecordCount), h.LastOffset+1-res.NextOffset))
 	res.NextOffset = h.LastOffset + 1
@@ -43,14 +46,18 @@ func (e *encoding) verbatim(dst, rest []byte, res *Result) (out []byte, more boo
 // unpacked serves the wanted records of the packed append at the start of rest as an uncompressed batch. The batch keeps
 // the append's base offset, so the records need no encoding.
 func (e *encoding) unpacked(dst, rest []byte, res *Result) (out []byte, more bool, err error) {
-	in, h, r := e.in, &e.in.Header, &e.compressor.reader
+	in := e.in
+	h := &e.in.Header
+	r := &e.compressor.reader
 	if !e.fits(dst, HeaderSize) {
 		return dst, false, nil
 	}
+
 	next := min(h.LastOffset+1, in.UpTo)
 	r.Reset(packed.Source{Bytes: rest, Identity: in.Identity, From: res.NextOffset, UpTo: next})
 	out = append(dst, make([]byte, HeaderSize)...)
-	count, maxTimestamp := 0, int64(-1)
+	count := 0
+	maxTimestamp := int64(-1)
 	for ; r.Next(); count++ {
 		if count == 0 && !e.fits(dst, HeaderSize+len(r.Raw())) {
 			return dst, false, nil
@@ -59,13 +66,16 @@ func (e *encoding) unpacked(dst, rest []byte, res *Result) (out []byte, more boo
 			next = r.Record.Offset
 			break
 		}
-		out, maxTimestamp = append(out, r.Raw()...), max(maxTimestamp, r.Timestamp())
+		out = append(out, r.Raw()...)
+		maxTimestamp = max(maxTimestamp, r.Timestamp())
 	}
 	if r.Err() != nil {
 		return dst, false, r.Err()
 	}
+
 	putHeader(out[len(dst):], h, model.CodecNone, h.BaseOffset, next-1-h.BaseOffset, maxTimestamp, count)
 	putSum(out[len(dst):])
+
 	res.Records += count
 	res.NextOffset = next
 	if next <= h.LastOffset {
@@ -78,5 +88,5 @@ func (e *encoding) unpacked(dst, rest []byte, res *Result) (out []byte, more boo
 // fits reports whether size more bytes may be appended to dst.
 func (e *encoding) fits(dst []byte, size int) bool {
 	used := len(dst) - e.start
-	return used+size <= e.in.MaxBytes || used == 0 && e.in.AtLeastOne
+	return used+size <= e.in.MaxBytes || (used == 0 && e.in.AtLeastOne)
 }
