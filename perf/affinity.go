@@ -39,6 +39,7 @@ func SetProcessAffinity(cpus []int) error {
 		if err != nil {
 			return err
 		}
+
 		fresh := false
 		for _, e := range entries {
 			thread, err := strconv.Atoi(e.Name())
@@ -48,8 +49,10 @@ func SetProcessAffinity(cpus []int) error {
 			if err := setAffinity(thread, cpus); err != nil && err != unix.ESRCH {
 				return fmt.Errorf("pin thread %d to CPUs %v: %w", thread, cpus, err)
 			}
-			fresh, done = true, append(done, thread)
+			fresh = true
+			done = append(done, thread)
 		}
+
 		// Repeat until no new thread appears: a thread inherits its affinity from its creator, which may not have been updated
 		// yet.
 		if !fresh {

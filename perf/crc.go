@@ -17,6 +17,7 @@ func UpdateCRC32C(crc uint32, b []byte) uint32 {
 		crc = UpdateCRC32C(crc, b[:longBytes/4])
 		GiveWay()
 	}
+
 	if !wideCRC {
 		return crc32.Update(crc, castagnoli, b)
 	}

@@ -17,10 +17,16 @@ func newCRCFactors() (f crcFactors) {
 	fold := func(bytes int) [2]uint64 {
 		return [2]uint64{uint64(crcPower(8*bytes + 64 - 33)), uint64(crcPower(8*bytes - 33))}
 	}
-	f.fold128, f.fold96, f.fold64, f.fold32 = fold(128), fold(96), fold(64), fold(32)
-	shift, step := crcPower(8*vectorBytes-33), crcPower(8*vectorBytes)
+	f.fold128 = fold(128)
+	f.fold96 = fold(96)
+	f.fold64 = fold(64)
+	f.fold32 = fold(32)
+
+	shift := crcPower(8*vectorBytes - 33)
+	step := crcPower(8 * vectorBytes)
 	for i := 1; i < len(f.shifts); i++ {
-		f.shifts[i], shift = shift, crcMultiply(shift, step)
+		f.shifts[i] = shift
+		shift = crcMultiply(shift, step)
 	}
 	return f
 }

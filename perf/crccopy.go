@@ -32,6 +32,7 @@ func (c *Copier) Copy(dst []byte, to int, src []byte, from, n int) {
 		copy(dst[to:to+n], src[from:from+n])
 		return
 	}
+
 	if to-c.dstAt >= CopyBytesMin || from-c.srcAt >= CopyBytesMin {
 		c.Sums(dst[:to], src[:from])
 	}
@@ -42,7 +43,8 @@ func (c *Copier) Copy(dst []byte, to int, src []byte, from, n int) {
 
 // Sums returns the checksums up to the ends of dst and src.
 func (c *Copier) Sums(dst, src []byte) (dstSum, srcSum uint32) {
-	dstSum, srcSum = UpdateCRC32C(^c.dst, dst[c.dstAt:]), UpdateFarCRC32C(^c.src, src[c.srcAt:])
+	dstSum = UpdateCRC32C(^c.dst, dst[c.dstAt:])
+	srcSum = UpdateFarCRC32C(^c.src, src[c.srcAt:])
 	c.Reset(dstSum, len(dst), srcSum, len(src))
 	return dstSum, srcSum
 }
@@ -63,7 +65,8 @@ func copyInPieces(crc uint32, dst, src []byte) uint32 {
 	for len(src) > 0 {
 		piece := src[:min(len(src), copyBytesMax)]
 		crc = UpdateFarCRC32C(crc, piece)
-		dst, src = dst[copy(dst, piece):], src[len(piece):]
+		dst = dst[copy(dst, piece):]
+		src = src[len(piece):]
 	}
 	return crc
 }

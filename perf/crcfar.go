@@ -26,7 +26,8 @@ func updateNarrow(crc uint32, b []byte) uint32 {
 		crc = updateNarrow(crc, b[:KernelBytesMax]) // a Go call, so a preemption point
 	}
 	if n := len(b) &^ (narrowBytes - 1); n > 0 {
-		crc, b = ^crcNarrow(^crc, b[:n]), b[n:]
+		crc = ^crcNarrow(^crc, b[:n])
+		b = b[n:]
 	}
 	return UpdateCRC32C(crc, b)
 }
@@ -41,7 +42,8 @@ func updateTouching(crc uint32, b []byte) uint32 {
 			seen ^= piece[i]
 		}
 		runtime.KeepAlive(seen) // keeps the compiler from removing the loads
-		crc, b = UpdateCRC32C(crc, piece), b[len(piece):]
+		crc = UpdateCRC32C(crc, piece)
+		b = b[len(piece):]
 	}
 	return crc
 }

@@ -10,11 +10,13 @@ const crcOne = 1 << 31
 
 // crcShifts holds x^(8 * n * 256^i) at [i][n].
 var crcShifts = sync.OnceValue(func() *[4][256]uint32 {
-	table, step := new([4][256]uint32), crcPower(8)
+	table := new([4][256]uint32)
+	step := crcPower(8)
 	for i := range table {
 		power := uint32(crcOne)
 		for n := range table[i] {
-			table[i][n], power = power, crcMultiply(power, step)
+			table[i][n] = power
+			power = crcMultiply(power, step)
 		}
 		step = power
 	}

@@ -35,15 +35,15 @@ type Yielder struct{ skipped int }
 // GiveWay is like the function of that name.
 func (y *Yielder) GiveWay() {
 	runtime.Gosched()
-	y.ration(func() time.Duration {
+	y.yieldUnlessSkipped(func() time.Duration {
 		began := time.Now()
 		yieldThread()
 		return time.Since(began)
 	})
 }
 
-// ration calls yield, which returns how long it took, unless this one is to be skipped.
-func (y *Yielder) ration(yield func() time.Duration) {
+// yieldUnlessSkipped calls yield, which returns how long it took, unless this one is to be skipped.
+func (y *Yielder) yieldUnlessSkipped(yield func() time.Duration) {
 	if y.skipped > 0 {
 		y.skipped--
 	} else if took := yield(); took >= yieldCostly {

@@ -52,6 +52,7 @@ func memoryHigh(root fs.FS) (lowest uint64) {
 	own, _ := fs.ReadFile(root, "proc/self/cgroup") // Without it there is no limit.
 	_, dir, _ := strings.Cut("\n"+string(own), "\n0::")
 	dir, _, _ = strings.Cut(dir, "\n")
+
 	for ; strings.HasPrefix(dir, "/"); dir = path.Dir(dir) {
 		text, _ := fs.ReadFile(root, path.Join("sys/fs/cgroup", dir, "memory.high"))
 		if high, err := strconv.ParseUint(strings.TrimSpace(string(text)), 10, 64); err == nil && (lowest == 0 || high < lowest) {
@@ -70,12 +71,15 @@ const heapPercent = 70
 // HeapLimit returns the memory that the heap may use, and what limits it: GOMEMLIMIT or the cgroup. It returns 0 if neither does.
 func HeapLimit() (bytes int64, origin string) {
 	if given := debug.SetMemoryLimit(-1); given < math.MaxInt64 {
-		bytes, origin = given, "GOMEMLIMIT"
+		bytes = given
+		origin = "GOMEMLIMIT"
 	}
+
 	host, hostErr := memlimit.FromSystem()
 	if limit, err := cgroupLimit(); err == nil && limit > 0 && (hostErr != nil || limit < host) {
 		if part := int64(limit / 100 * heapPercent); bytes == 0 || part < bytes {
-			bytes, origin = part, "the cgroup's memory limit"
+			bytes = part
+			origin = "the cgroup's memory limit"
 		}
 	}
 	return bytes, origin

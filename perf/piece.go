@@ -55,6 +55,7 @@ func (v *Vector) Fill(b *Buffer, skip, limit int) {
 			limit -= len(p)
 		}
 	}
+
 	at := 0
 	for _, s := range b.Splices {
 		if limit == 0 {
@@ -87,7 +88,9 @@ func (v *Vector) Write(fd int) (int, error) { return sys.Writev(fd, v.Slices, &v
 func (b *Buffer) AppendTo(dst []byte) []byte {
 	at := 0
 	for _, s := range b.Splices {
-		dst, at = append(append(dst, b.B[at:s.At]...), s.Bytes()...), s.At
+		dst = append(dst, b.B[at:s.At]...)
+		dst = append(dst, s.Bytes()...)
+		at = s.At
 	}
 	return append(dst, b.B[at:]...)
 }

@@ -7,6 +7,12 @@ import (
 	"sync/atomic"
 )
 
+// Invariants of a pool:
+//
+//   - A buffer is either leased or in one free list. It goes back when its last reference is released, and not before.
+//   - The bytes of a buffer with more than one reference do not change.
+//   - The free lists hold at most retainBytes. A buffer that does not fit is left to the garbage collector.
+
 const (
 	minClassBits = 9  // 512 B
 	maxClassBits = 27 // 128 MiB
@@ -42,6 +48,7 @@ func (b *Buffer) Release() {
 	if b == nil || b.pool == nil || b.shares.Add(-1) >= 0 {
 		return
 	}
+
 	b.shares.Store(0)
 	for _, s := range b.Splices {
 		s.Buffer.Release()
@@ -87,6 +94,7 @@ func (p *Pool) Get(size int) *Buffer {
 		full := make([]byte, 0, size)
 		return &Buffer{B: full, full: full, pool: p}
 	}
+
 	p.leased.Add(int64(classBytes(class)))
 	own := stripeOf(len(p.stripes))
 	home := &p.stripes[own].class[class]
@@ -97,6 +105,7 @@ func (p *Pool) Get(size int) *Buffer {
 			return b
 		}
 	}
+
 	full := make([]byte, 0, classBytes(class))
 	return &Buffer{B: full, full: full, pool: p, home: home}
 }
@@ -105,14 +114,18 @@ func (l *freeList) pop() *Buffer {
 	if !l.stocked.Load() {
 		return nil
 	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	last := len(l.free) - 1
 	if last < 0 {
 		return nil
 	}
+
 	b := l.free[last]
-	l.free[last], l.free, l.least = nil, l.free[:last], min(l.least, last)
+	l.free[last] = nil
+	l.free = l.free[:last]
+	l.least = min(l.least, last)
 	if last == 0 {
 		l.stocked.Store(false)
 	}
@@ -140,6 +153,7 @@ func (p *Pool) put(b *Buffer) {
 	if b.mapped {
 		b.unmap()
 	}
+
 	if b.home == nil || !p.idle.TryAdd(size, p.retainBytes) {
 		*b = Buffer{}
 		return

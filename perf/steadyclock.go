@@ -28,17 +28,17 @@ func ClockSteps(now time.Time) time.Duration {
 // nor later through a timestamp recorded in between. The zero value trusts the clock as it was at the start of the process. It
 // is safe for concurrent use.
 type SteadyClock struct {
-	believed atomic.Int64 // the accepted ClockSteps, as a time.Duration
-	doubting atomic.Bool
+	accepted    atomic.Int64 // the accepted ClockSteps, as a time.Duration
+	onProbation atomic.Bool
 
 	mu      sync.Mutex
-	doubted time.Duration // the ClockSteps on probation
+	pending time.Duration // the ClockSteps on probation
 	since   time.Duration // when the probation began, relative to the start of the process
 }
 
 // Millis converts a result of time.Now to steady Unix milliseconds. It does not allocate.
 func (c *SteadyClock) Millis(now time.Time) int64 {
-	return now.Add(-c.unbelieved(ClockSteps(now), now.Sub(sys.ProcessStart()))).UnixMilli()
+	return now.Add(-c.unaccepted(ClockSteps(now), now.Sub(sys.ProcessStart()))).UnixMilli()
 }
 
 // Earliest returns the lesser of Millis and the wall clock. Anything that has expired by this time has expired by both.
@@ -47,23 +47,25 @@ func (c *SteadyClock) Earliest(now time.Time) int64 { return min(c.Millis(now), 
 // Latest returns the greater of Millis and the wall clock. Anything stamped with this time does not expire early by either.
 func (c *SteadyClock) Latest(now time.Time) int64 { return max(c.Millis(now), now.UnixMilli()) }
 
-// unbelieved returns the part of steps that has not been accepted yet.
-func (c *SteadyClock) unbelieved(steps, elapsed time.Duration) time.Duration {
-	excess := steps - time.Duration(c.believed.Load())
+// unaccepted returns the part of steps that has not been accepted yet.
+func (c *SteadyClock) unaccepted(steps, elapsed time.Duration) time.Duration {
+	excess := steps - time.Duration(c.accepted.Load())
 	if excess.Abs() < stepMin {
-		if c.doubting.Load() {
-			c.doubting.Store(false)
+		if c.onProbation.Load() {
+			c.onProbation.Store(false)
 		}
 		return 0
 	}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !c.doubting.Swap(true) || (steps-c.doubted).Abs() >= stepMin {
-		c.doubted, c.since = steps, elapsed
+	if !c.onProbation.Swap(true) || (steps-c.pending).Abs() >= stepMin {
+		c.pending = steps
+		c.since = elapsed
 	}
 	if elapsed-c.since < stepProbation {
 		return excess
 	}
-	c.believed.Store(int64(steps))
+	c.accepted.Store(int64(steps))
 	return 0
 }

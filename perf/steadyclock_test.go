@@ -12,8 +12,8 @@ func TestSteadyClockBelievesAStepOnceItHasHeld(t *testing.T) {
 	f := func(pass, steps, want time.Duration) {
 		t.Helper()
 		elapsed += pass
-		if got := c.unbelieved(steps, elapsed); got != want {
-			t.Errorf("after %v with steps of %v: %v are not believed, want %v", elapsed, steps, got, want)
+		if got := c.unaccepted(steps, elapsed); got != want {
+			t.Errorf("after %v with steps of %v: %v are not accepted, want %v", elapsed, steps, got, want)
 		}
 	}
 	f(time.Hour, nineDays, nineDays) // even at the first reading

@@ -11,7 +11,7 @@ func TestL13YieldsCostNoMoreThanTheWorkOnAStarvedHost(t *testing.T) {
 	f := func(cost time.Duration) (yields int) {
 		var y Yielder
 		for range steps {
-			y.ration(func() time.Duration { yields++; return cost })
+			y.yieldUnlessSkipped(func() time.Duration { yields++; return cost })
 		}
 		return yields
 	}
