@@ -19,10 +19,16 @@ func TestW55RecordsThatWaitDoNotEndDelivery(t *testing.T) {
 			q.produce(5000)
 		}
 		q.a.Take(bt.Limit(batch))
-		for first := 0; first < records; first += batch {
-			q.see(fmt.Sprint(batch, " records from ", first), fmt.Sprint(len(q.a.Records), " records from ", first))
-			acks := fmt.Sprintf("%d-%d%s", first, first+batch-1, strings.Repeat(verdict+"aaaaaaaaa", batch/10))
-			q.a.Poll(bt.Limit(batch), bt.Acking(acks))
+		for first := 0; first < records; {
+			// A response ends early where the next records are not in the page cache.
+			taken := len(q.a.Records)
+			if taken == 0 || q.a.Records[0].Offset != int64(first) {
+				t.Fatalf("the %d records of the response do not begin at offset %d", taken, first)
+			}
+
+			verdicts := strings.Repeat(verdict+"aaaaaaaaa", batch/10+1)[first%10:][:taken]
+			q.a.Poll(bt.Limit(batch), bt.Acking(fmt.Sprintf("%d-%d%s", first, first+taken-1, verdicts)))
+			first += taken
 		}
 		q.see("start 0 lag 5000", q.a.Offset())
 		q.conn.Request(bt.DeleteTopicsRequest(q.topic.Name), 5)
