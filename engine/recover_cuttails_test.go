@@ -32,6 +32,26 @@ func damagedReplica(t *testing.T, epochs ...int32) *testReplica {
 	return r
 }
 
+func TestMoveSetsNoEmptySegmentAside(t *testing.T) {
+	r := newReplica(t, 1, ShardConfig{FlushMessages: 1})
+	r.must(r.s.Registered(5))
+	r.put("a=1")
+	r.overwrite(ondisk.SegmentHeaderSize + 8)
+	r.restart(disktest.CrashDrop)
+	r.Lead(2, Unreplicated)
+	r.put("a=2")
+	if segments := len(r.list.Load().segments); segments != 2 {
+		t.Fatalf("the log has %d segments, want the one that was cut and a new one", segments)
+	}
+
+	disk := disktest.New(3)
+	r.must(r.Move(t.Context(), openSimulated(t, disk).Store, nil, new(MoveProgress)))
+	moved := r.Current()
+	if names := strings.Join(disk.Names(moved.dir), " "); strings.Contains(names, setaside.CutSuffix) || moved.State().LogEnd != 1 {
+		t.Errorf("the moved log ends at %d, and has the files %s", moved.State().LogEnd, names)
+	}
+}
+
 func TestV32SalvageContinuesOnlyAMatchingLog(t *testing.T) {
 	r := damagedReplica(t, 1, 1, 1, 3, 3)
 	f := func(end int64, lastEpoch int32, wantEnd int64) {

@@ -271,7 +271,7 @@ func (r *shardRecovery) neverWritten(f segmentFile, size int64) bool {
 }
 
 // dropSuperseded removes the segments that begin at or above the base offset of a later one. Either the log was truncated
-// before them, or compaction merged them into the later segment. Truncated segments are set aside, and merged ones are deleted.
+// before them, or compaction merged them into the later segment. Truncated segments are set aside, and merged or empty ones are deleted.
 func (r *shardRecovery) dropSuperseded() error {
 	// limit and generation describe the nearest later segment that stays.
 	limit := int64(math.MaxInt64)
@@ -287,6 +287,8 @@ func (r *shardRecovery) dropSuperseded() error {
 		drop := r.setAside
 		if generation > 1 {
 			drop = r.removeCompacted
+		} else if r.sizes[s.number] == ondisk.SegmentHeaderSize {
+			drop = r.removeEmpty
 		}
 		if err := drop(s); err != nil {
 			return err
@@ -309,6 +311,14 @@ func (r *shardRecovery) setAside(s *segment) error {
 	}
 	r.aside = append(r.aside, s.path+setaside.CutSuffix)
 	return nil
+}
+
+// removeEmpty deletes a segment whose file ends after its header. A move copies no more of a segment that was cut at its first append.
+func (r *shardRecovery) removeEmpty(s *segment) error {
+	if err := r.forgetSegment(s); err != nil {
+		return err
+	}
+	return r.shard.store.fs.Remove(s.path)
 }
 
 // removeCompacted deletes a segment whose records compaction has merged into a later one.
