@@ -53,3 +53,7 @@ type Aborted struct {
 	ProducerID  int64
 	First, Last int64
 }
+
+// StartedOfAborted stands for the TransactionStarted of an aborted transaction, which a checkpoint does not store. It matches no
+// decision of a coordinator, so the transaction is aborted again if a truncation removes its marker.
+const StartedOfAborted = -2

@@ -7,6 +7,7 @@ import (
 
 	"millrace/engine/indexstore"
 	"millrace/engine/logstate"
+	"millrace/engine/model"
 	"millrace/engine/ondisk"
 )
 
@@ -114,10 +115,6 @@ func (l *Index) loadEntry(e indexstore.StateEntry) error {
 
 const transactionSize = 4*8 + 2 + 1
 
-// startedOfAborted stands for the start time of an aborted transaction, which is not stored. It matches no decision, so the
-// transaction is aborted again if a truncation removes its marker.
-const startedOfAborted = -2
-
 // append encodes a transaction. An open one has its start time in the place of stableAfter.
 func (x transaction) append(dst []byte) []byte {
 	stableOrStarted := x.stableAfter
@@ -148,7 +145,7 @@ func parseTransaction(b []byte) transaction {
 		x.started = x.stableAfter
 		x.stableAfter = 0
 	} else if x.aborted {
-		x.started = startedOfAborted
+		x.started = model.StartedOfAborted
 	}
 	return x
 }

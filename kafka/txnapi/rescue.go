@@ -119,7 +119,10 @@ func (w *MarkerWriter) rescueSome(ctx context.Context, old []sighting, logEnds m
 		}
 		m.Partitions = []model.ShardID{x.Partition}
 		call := markerCall{Markers: m, Overrides: true, hanging: &engine.Hanging{First: x.first, IdleFrom: logEnds[x]}}
-		if w.append(ctx, call)[0] == errcode.None {
+		ended := w.append(ctx, call)[0] == errcode.None
+
+		// An ordinary election may truncate an abort marker that was never replicated. Writing it again is no sign of a loss.
+		if ended && x.Started != model.StartedOfAborted {
 			w.node.Logger.Warn("a hanging transaction was ended in one partition: its marker or its enrolment had been lost",
 				"topic", topic.Name, "partition", x.Partition.Partition, "producer_id", x.Producer.ID,
 				"first_offset", x.first, "commit", m.Commit)

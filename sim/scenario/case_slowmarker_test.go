@@ -4,6 +4,7 @@ package scenario
 
 import (
 	"context"
+	"strings"
 	"testing"
 	"time"
 
@@ -60,5 +61,51 @@ func TestT44MarkerWaitsForASlowFollower(t *testing.T) {
 		if markers := write() - last - 1; markers > 2 {
 			t.Errorf("the marker was written %d times", markers)
 		}
+	})
+}
+
+// The checkpoint of a clean stop has the transaction as aborted, without its start time. The replica then truncates the marker, and
+// leads again before the coordinator can repeat it.
+func TestT62TruncatedAbortMarkerIsNoHangingTransaction(t *testing.T) {
+	simulate(t, nodes(4), func(s *simulation) {
+		s.StartAll()
+		coordinator := s.Controller(s.T, s.Nodes[0])
+		others := s.Others(coordinator)
+		first, second, third := others[0], others[1], others[2]
+		topic := s.NewTopic(s.T, map[string]string{"min.insync.replicas": "3"}, idsOf(others), idsOf(others))
+		awaitISR := func(leader *brokertest.Node, size int) {
+			for partition := range int32(2) {
+				coordinator.AwaitPartition(s.T, topic, partition, func(p brokertest.Partition) bool {
+					return p.Leader == leader.ID && len(p.ISR) == size
+				})
+			}
+		}
+
+		x := brokertest.Dial(s.T, coordinator.Addr).NewTransactor(topic)
+		toCoordinator := x.Conn
+		brokertest.Want(s.T, "the code of the enrolment", x.Add(0, 1), brokertest.ErrNone)
+		x.Conn = brokertest.Dial(s.T, first.Addr)
+		brokertest.Want(s.T, "the code of the batch", x.Produce(11, "aborted", 0, 1), brokertest.ErrNone)
+
+		heal := isolate(first, second, third)
+		x.Conn = toCoordinator
+		brokertest.Want(s.T, "the code of the abort", x.End(3, false), brokertest.ErrNone)
+		time.Sleep(100 * time.Millisecond)
+		first.Stop(s.T)
+		heal()
+		awaitISR(second, 2)
+
+		// Below min.insync.replicas no marker is written.
+		s.kill(third)
+		awaitISR(second, 1)
+		first.Restart(s.T)
+		awaitISR(second, 2)
+		second.Stop(s.T)
+		awaitISR(first, 1)
+
+		s.StartAll()
+		s.wantNothingCommitted(first, topic)
+		brokertest.Want(s.T, "the marker was truncated", strings.Contains(first.Log(), "replica truncates to match the leader"), true)
+		brokertest.Want(s.T, "a hanging transaction is reported", strings.Contains(first.Log(), "a hanging transaction"), false)
 	})
 }
