@@ -97,7 +97,8 @@ func (s *Service) evictOldest(candidates []candidate, bytes int64, down bool) {
 
 		done := func(err error) {
 			if err == nil {
-				s.report(at.p, slog.LevelInfo, "uploaded records are evicted early, because the disk is filling up", "offset", target)
+				s.report(at.p, slog.LevelInfo, "uploaded records are evicted early, because the disk is filling up",
+					"offset", target, "store_down", down)
 			} else {
 				s.report(at.p, slog.LevelDebug, "uploaded records cannot be evicted yet", "err", err)
 			}

@@ -62,7 +62,7 @@ func (s *simulation) corruptInEveryWay() (all []*uploaded) {
 func TestO70LocalRetentionLosesNothingToACorruptObject(t *testing.T) {
 	simulate(t, nodes(3), func(s *simulation) {
 		for _, u := range s.corruptInEveryWay() {
-			s.evictAndRead(u.Topic, u.values)
+			s.evictAndRead(u.Topic, u.values, nil /* putBack */)
 			s.Await("the replaced objects are deleted", func() bool { return len(u.objects()) <= 3 })
 		}
 	})
@@ -94,7 +94,7 @@ func TestO70EvictionVerifiesTheManifestOfARun(t *testing.T) {
 		s.Nodes[0].Stop(s.T)
 		s.StartAll()
 		s.awaitInSync()
-		s.evictAndRead(u.Topic, u.values)
+		s.evictAndRead(u.Topic, u.values, nil /* putBack */)
 	})
 }
 
@@ -122,7 +122,7 @@ func TestO71NothingUnverifiedIsEvictedWhileTheStoreCannotBeRead(t *testing.T) {
 		bt.Want(s.T, described, strings.Contains(described, u.Topic.Name+"-0 is not evicted"), true)
 
 		s.bucket.SetFault()
-		s.evictAndRead(u.Topic, u.values)
+		s.evictAndRead(u.Topic, u.values, nil /* putBack */)
 		lab.Sees(s.T, "the failing partitions", "0", leader.Metric(s.T, "millrace_tier_failing_partitions"))
 	})
 }
@@ -137,7 +137,7 @@ func TestO74SmallFollowerHasItsLeaderReplaceACorruptObject(t *testing.T) {
 		leaveRoom(1<<20, small)
 		s.Await("the follower evicts", func() bool { return small.Metric(s.T, "millrace_tier_evicted_bytes_total") > 0 })
 		lab.Sees(s.T, "the leader's local start", "0", localStart(u.Partition))
-		s.evictAndRead(u.Topic, u.values)
+		s.evictAndRead(u.Topic, u.values, nil /* putBack */)
 	})
 }
 
@@ -178,7 +178,7 @@ func TestO74FollowerKeepsWhatItsLeaderHasEvictedToACorruptObject(t *testing.T) {
 		u.SetConfig("remote.log.copy.disable", "false")
 		s.Nodes[0].Stop(s.T)
 		lab.Sees(s.T, "the successor", "2", u.AwaitSuccessor(s.Nodes[0]).ID)
-		s.evictAndRead(u.Topic, u.values)
+		s.evictAndRead(u.Topic, u.values, nil /* putBack */)
 		lab.Sees(s.T, "the failing partitions", "0", follower.Metric(s.T, "millrace_tier_failing_partitions"))
 	})
 }

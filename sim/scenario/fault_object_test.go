@@ -6,10 +6,12 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/engine/tierformat"
@@ -85,13 +87,18 @@ func (s *simulation) corruptNewObject(n *bt.Node, fill bool) (end func()) {
 		return func() {}
 	}
 	spared, how := rand.IntN(2), corruptions()[bt.Pick("records", "footer", "cut", "missing")]
+	putBack := func() {}
 	s.bucket.OnPut(func(name string) {
 		if !strings.Contains(name, tierformat.TopicPrefix(topic.ID)) {
 			return
 		}
 		if spared--; spared == -1 {
 			s.run.Counts["objects corrupted"]++
-			s.corrupt(name, how)
+			s.corrupt(name, func(object []byte) []byte {
+				intact := slices.Clone(object)
+				putBack = func() { s.Check(objstore.PutBytes(context.Background(), s.bucket.Store, name, intact)) }
+				return how(object)
+			})
 		}
 	})
 	s.configure(topic, "remote.storage.enable=true")
@@ -109,7 +116,7 @@ func (s *simulation) corruptNewObject(n *bt.Node, fill bool) (end func()) {
 		}
 		time.Sleep(time.Second)
 	}
-	s.repairs = slices.Insert(s.repairs, 0, func() { s.evictAndRead(topic, acknowledged) })
+	s.repairs = slices.Insert(s.repairs, 0, func() { s.evictAndRead(topic, acknowledged, putBack) })
 	if !fill {
 		return func() {}
 	}
@@ -131,8 +138,15 @@ func (s *simulation) configure(topic bt.Topic, configs ...string) (ok bool) {
 	return resp != nil && resp.Resources[0].ErrorCode == 0
 }
 
-// evictAndRead checks that a topic can be evicted in full, and that the store then serves the given values.
-func (s *simulation) evictAndRead(topic bt.Topic, values []string) {
+// evictedInOutage reports whether a node has evicted records of a topic by their receipts alone.
+func (s *simulation) evictedInOutage(topic bt.Topic) bool {
+	line := regexp.MustCompile(`evicted early.* topic=` + topic.Name + ` .*store_down=true`)
+	return slices.ContainsFunc(s.Nodes, func(n *bt.Node) bool { return line.MatchString(n.Log()) })
+}
+
+// evictAndRead checks that a topic can be evicted in full, and that the store then serves the given values. An eviction in an outage
+// cannot notice a bad object. Only after one may a read fail, and the operator then calls putBack, unless that is nil.
+func (s *simulation) evictAndRead(topic bt.Topic, values []string, putBack func()) {
 	s.Await("the topic is configured", func() bool { return s.configure(topic, evictSoon...) })
 	var leader *bt.Node
 	offset := func(which int64) int64 {
@@ -160,6 +174,10 @@ func (s *simulation) evictAndRead(topic bt.Topic, values []string) {
 		}
 		resp, _ := s.ask(leader, bt.FetchRequest(16, 100, topic, bt.FetchFrom{Offset: next})).(*kmsg.FetchResponse)
 		if resp != nil && len(resp.Topics) > 0 {
+			failed := resp.Topics[0].Partitions[0].ErrorCode == kerr.KafkaStorageError.Code
+			if failed && putBack != nil && s.evictedInOutage(topic) {
+				putBack()
+			}
 			var records []bt.Record
 			records, next, _ = bt.Delivered(resp.Topics[0].Partitions[0], next)
 			for _, r := range records {
