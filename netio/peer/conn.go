@@ -253,7 +253,11 @@ func (c *Conn) Receive(buf []byte) ([]byte, error) {
 func (c *Conn) read(buf []byte, size int64) ([]byte, error) {
 	err := c.checkSize(size)
 	for have := 0; err == nil && have < int(size); have = len(buf) {
-		buf = slices.Grow(buf, min(int(size)-have, max(have, growBytes)))
+		more := min(int(size)-have, max(have, growBytes))
+		if have == 0 && cap(buf) > 0 && more > cap(buf) { // Grow would copy the previous frame.
+			buf = make([]byte, 0, min(more+more/4, growBytes))
+		}
+		buf = slices.Grow(buf, more)
 		buf = buf[:min(int(size), cap(buf))]
 		_, err = io.ReadFull(c.reader, buf[have:])
 		if err == io.EOF {

@@ -100,6 +100,8 @@ func (h *handshake) startTLS(side func(net.Conn, *tls.Config) *tls.Conn, own Ide
 const (
 	recordBytes = 16 << 10
 	batchBytes  = 8 * recordBytes // for one system call
+	// Copying fewer than shortRecordBytes costs less than a record of their own does on both sides.
+	shortRecordBytes = 2 << 10
 )
 
 // encrypter sends the parts of frames in TLS records. Conn.sending guards it.
@@ -123,10 +125,17 @@ func (e *encrypter) add(part Part) {
 		}
 		return
 	}
-	e.sendPending() // a short record costs less than a copy of the part
-	for piece := range slices.Chunk(part.Bytes, batchBytes) {
+
+	// A short record for what is pending costs less than a copy of the part. The part's own short tail joins what follows it.
+	e.sendPending()
+	end := len(part.Bytes)
+	if tail := end % recordBytes; tail < shortRecordBytes {
+		end -= tail
+	}
+	for piece := range slices.Chunk(part.Bytes[:end], batchBytes) {
 		e.send(piece)
 	}
+	e.pending = append(e.pending, part.Bytes[end:]...)
 }
 
 func (e *encrypter) addFile(part Part) {

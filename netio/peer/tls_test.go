@@ -139,6 +139,22 @@ func TestTrySendKeepsFramesWholeAndInOrderOnAFullSocket(t *testing.T) {
 	}
 }
 
+func TestPartsAroundTheRecordSizeKeepTheirOrder(t *testing.T) {
+	n := start(t, "a", Identity{})
+	c := must(n.Dial(t.Context(), n.address, Raft))
+	defer c.Close()
+
+	var buf []byte
+	for _, size := range []int{recordBytes, recordBytes + 1, recordBytes + shortRecordBytes, batchBytes + 1} {
+		parts := [][]byte{{1}, bytes.Repeat([]byte{2}, size), bytes.Repeat([]byte{3}, size), {4}, bytes.Repeat([]byte{5}, size)}
+		must(0, c.Send(parts...))
+		buf = must(c.Receive(buf))
+		if !bytes.Equal(buf, bytes.Join(parts, nil)) {
+			t.Errorf("a frame with parts of %d bytes has changed", size)
+		}
+	}
+}
+
 // startPlain starts a node that echoes the frames of every service, and may allow replication without TLS.
 func startPlain(t *testing.T, l net.Listener, secret string, plain bool) *testNode {
 	n := &testNode{address: l.Addr().String(), Network: New(Options{Listener: l, Secret: []byte(secret), PlainReplication: plain})}
