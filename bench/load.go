@@ -420,6 +420,11 @@ func (r *runner) tail(ctx context.Context, l *loadOf) (*Figures, error) {
 			for _, reader := range readers {
 				reader.gate, reader.schedule, reader.producers = m.gate, l.schedule, l.lanesByPartition()
 			}
+		} else if shared && s.Idempotent && l.schedule != nil {
+			m.fetchName = DueToReceived
+			for _, reader := range readers {
+				reader.gate, reader.schedule, reader.senders = m.gate, l.schedule, l.producersByID()
+			}
 		}
 		all = append(all, readers...)
 	}

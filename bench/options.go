@@ -44,6 +44,7 @@ func (o *Options) Settled() ([]Settings, error) {
 		s := &parts[i]
 		s.scale(o.Scale)
 		s.WholePool = o.WholePool
+		s.RandomBytes = o.Settings.RandomBytes
 		switch {
 		case o.interval() < max(IntervalMin, s.Duration/intervalsMax):
 			err = fmt.Errorf("--interval %v must be at least %v", o.interval(), max(IntervalMin, s.Duration/intervalsMax))

@@ -2,6 +2,7 @@ package bench
 
 import (
 	"context"
+	"crypto/rand"
 	"fmt"
 	"math"
 	"slices"
@@ -64,6 +65,11 @@ func (a *admin) keepAuto(ctx context.Context, configs map[string]string) {
 func (s *Settings) productionValues() [][]byte {
 	if s.LogLines {
 		return logLines(distinctValues)
+	}
+	if s.RandomBytes { // The pool is far larger than the history of a compressor.
+		pool := make([]byte, max(64*mb/s.Size, 1)*s.Size)
+		rand.Read(pool)
+		return slices.Collect(slices.Chunk(pool, s.Size))
 	}
 	bytes := min(8*mb/s.Size, distinctValues) * s.Size
 	return slices.Collect(slices.Chunk(text(bytes)[:bytes], s.Size))

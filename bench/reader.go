@@ -40,6 +40,8 @@ type reader struct {
 	roundTrips bool
 	schedule   *schedule
 	producers  []laneOf // by partition, with a schedule
+	// senders takes the place of producers where several write to one partition. Its keys are their producer IDs.
+	senders map[int64]*producer
 
 	next     []int64 // The next offset, by partition of the topic.
 	fetchers []*fetcher
@@ -238,7 +240,9 @@ func (r *fetcher) takePartition(part wire.Fetched, now int64) (plain int, record
 			break // Truncated by the fetch's size limit.
 		}
 		r.batches.Add(1)
-		if r.schedule != nil {
+		if r.senders != nil {
+			r.arrivedShared(part.Partition, left, fresh, now)
+		} else if r.schedule != nil {
 			r.arrived(part.Partition, *next, fresh, now)
 		}
 		*next += fresh
@@ -265,7 +269,7 @@ func (r *reader) arrived(partition int32, from, records, now int64) {
 
 // missed records a latency for the batches that were scheduled but never produced.
 func (r *reader) missed() {
-	if r.schedule == nil {
+	if r.producers == nil {
 		return
 	}
 	per := int64(len(r.check.content.values))

@@ -36,8 +36,9 @@ type Settings struct {
 	Many        int            `json:"partitions_beside,omitempty"` // S2
 	Topics      int            `json:"topics,omitempty"`            // of a file
 	Members     int            `json:"consumers_per_group,omitempty"`
-	Keys        string         `json:"keys,omitempty"`       // A constant of package omb, or empty to number the records.
-	WholePool   bool           `json:"whole_pool,omitempty"` // Each value is drawn at random.
+	Keys        string         `json:"keys,omitempty"`         // A constant of package omb, or empty to number the records.
+	WholePool   bool           `json:"whole_pool,omitempty"`   // Each value is drawn at random.
+	RandomBytes bool           `json:"random_bytes,omitempty"` // The values of the production load cannot be compressed.
 	Backlog     int64          `json:"backlog_bytes,omitempty"`
 	DrainRatio  float64        `json:"backlog_drain_ratio,omitempty"`
 	Client      ClientSettings `json:"client,omitzero"`

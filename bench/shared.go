@@ -3,6 +3,8 @@ package bench
 import (
 	"context"
 	"slices"
+
+	"millrace/bench/wire"
 )
 
 // This file has the variant of the raw load that Options.Producers selects.
@@ -47,4 +49,34 @@ func (r *runner) noteMissingSessions(readers []*reader) {
 			r.note("a broker gave the reader no fetch session")
 		}
 	}
+}
+
+func (l *loadOf) producersByID() map[int64]*producer {
+	all := map[int64]*producer{}
+	for _, p := range l.producers {
+		all[p.producerID] = p
+	}
+	return all
+}
+
+// arrivedShared records the latency of a batch's records from the time at which its request was due. In a partition of several
+// producers the offset does not tell which request that was, but the producer ID and the sequence do.
+func (r *reader) arrivedShared(partition int32, batch []byte, records, now int64) {
+	producerID, sequence := wire.StampOf(batch)
+	p := r.senders[producerID]
+	if p == nil {
+		return
+	}
+
+	due := r.schedule.at(p.index, p.requestOf(partition, sequence))
+	if r.gate.measures(due) {
+		r.latency.record(now-due, records)
+	}
+}
+
+// requestOf returns the number of the request that has carried a partition's record with a sequence.
+func (p *producer) requestOf(partition, sequence int32) int64 {
+	partitions := p.lane.partitions
+	batch := int(sequence)/p.settings.Batch*len(partitions) + slices.Index(partitions, partition)
+	return int64(batch / min(p.settings.PerRequest, len(partitions)))
 }

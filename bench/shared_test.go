@@ -12,3 +12,17 @@ func TestEachProducerReachesAllPartitions(t *testing.T) {
 		t.Errorf("%+v", got)
 	}
 }
+
+func TestSequenceNamesItsRequest(t *testing.T) {
+	const batch = 16
+	p := newProducer(&topic{partitions: 9}, lane{partitions: []int32{1, 4, 7}}, nil, Settings{PerRequest: 2, Batch: batch})
+	sequences := map[int32]int32{}
+	for n := range int64(10) {
+		for _, partition := range p.request(n).partitions {
+			if got := p.requestOf(partition, sequences[partition]); got != n {
+				t.Errorf("sequence %d of partition %d is of request %d, want %d", sequences[partition], partition, got, n)
+			}
+			sequences[partition] += batch
+		}
+	}
+}

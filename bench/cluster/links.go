@@ -13,14 +13,15 @@ const metricOnTheWire = "millrace_replication_cross_rack_wire_bytes_total"
 
 // linkLoad is a part of the production load, with the topics' millrace.keep.compressed.
 type linkLoad struct {
-	part int
-	keep string
+	part   int
+	keep   string
+	random bool // Its values are random bytes, which the producers do not compress.
 }
 
 // links measures what replication between three racks sends and costs, without and with compression.
 func (k *contest) links(ctx context.Context) error {
 	var phases []phase
-	for _, l := range []linkLoad{{1, "false"}, {2, "false"}, {2, "auto"}} {
+	for _, l := range []linkLoad{{1, "false", false}, {2, "false", false}, {2, "auto", false}, {2, "false", true}} {
 		phases = append(phases, l.measure)
 	}
 	k.alternate(ctx, "links", phases)
@@ -30,7 +31,7 @@ func (k *contest) links(ctx context.Context) error {
 func (l linkLoad) measure(c *cluster, ctx context.Context) error {
 	var begin, end float64
 	var scraped error
-	parts, err := c.runWorkload(ctx, bench.Options{
+	o := bench.Options{
 		Workload:     "R1",
 		Parts:        []int{l.part},
 		Given:        []string{"duration"},
@@ -41,7 +42,16 @@ func (l linkLoad) measure(c *cluster, ctx context.Context) error {
 			begin, end = end, sent
 			scraped = errors.Join(scraped, err)
 		},
-	})
+	}
+	if l.random {
+		o.Given = append(o.Given, "size", "codec")
+		o.Settings.Size = recordBytes
+		o.Settings.Codec = "none"
+		o.Settings.RandomBytes = true
+		o.WholePool = true
+	}
+
+	parts, err := c.runWorkload(ctx, o)
 	if err = errors.Join(err, scraped); err != nil {
 		return err
 	}
@@ -51,6 +61,9 @@ func (l linkLoad) measure(c *cluster, ctx context.Context) error {
 
 	f := parts[0]
 	name := f.Part + ", keep.compressed=" + l.keep
+	if l.random {
+		name = f.Part + ", random bytes"
+	}
 	records := float64(f.Produced.Records)
 	followers := float64(len(c.nodes) - 1)
 	c.reportPaired(name+": bytes to a follower per record", (end-begin)/followers/records)

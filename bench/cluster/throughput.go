@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -25,6 +26,10 @@ const (
 	warmUpTime        = 8 * time.Second // of each shape in a pass
 
 	profileTime = 5 * time.Second
+
+	// The reader's latency is measured for about tailTime, at tailShare of the peak rate.
+	tailShare = 0.8
+	tailTime  = 4 * time.Second
 )
 
 // shape is one variant of the row throughput.
@@ -147,6 +152,34 @@ func (k *contest) measureThroughput(ctx context.Context, c *cluster, s shape) er
 	for _, note := range f.Notes {
 		c.say(name + ": " + note)
 	}
+
+	if s != (shape{k.widths[0], slices.Max(k.producers)}) {
+		return nil
+	}
+	c.settle(ctx)
+	return c.measureTail(ctx, s, f)
+}
+
+// measureTail repeats a run below its peak rate, and reports how long a batch takes from the time at which it is due to the reader.
+func (c *cluster) measureTail(ctx context.Context, s shape, peak *bench.Figures) error {
+	bytes := tailShare * peak.Produced.PayloadMBPerSec * 1e6 * tailTime.Seconds()
+	requestBytes := float64(peak.Produced.PayloadBytes) / float64(peak.Produced.Requests)
+	o := s.load(int64(bytes), 0)
+	o.Given = append(o.Given, "rate")
+	o.Settings.Rate = bytes / requestBytes / tailTime.Seconds()
+	parts, err := c.runWorkload(ctx, o)
+	if err != nil {
+		return err
+	}
+
+	f, name := parts[0], fmt.Sprintf("%s at %.0f %%", s, 100*tailShare)
+	i := slices.IndexFunc(f.Latencies, func(l bench.Latency) bool { return l.Of == bench.DueToReceived })
+	if i < 0 {
+		return errors.New("the reader has measured no latency")
+	}
+	c.report(name+": MB/s", f.Produced.PayloadMBPerSec)
+	c.report(name+": to the reader p50, ms", f.Latencies[i].P50)
+	c.reportPaired(name+": to the reader p99, ms", f.Latencies[i].P99)
 	return nil
 }
 

@@ -133,6 +133,11 @@ func ParseBatch(src []byte) (h Header, body []byte, size int, err error) {
 	return h, b[HeaderBytes:], size, nil
 }
 
+// StampOf returns the producer ID and the base sequence of a whole batch.
+func StampOf(batch []byte) (producerID int64, sequence int32) {
+	return int64(binary.BigEndian.Uint64(batch[atProducerID:])), int32(binary.BigEndian.Uint32(batch[atBaseSequence:]))
+}
+
 // Records walks the records of a batch.
 type Records struct{ left []byte }
 
