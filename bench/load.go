@@ -434,6 +434,9 @@ func (r *runner) tail(ctx context.Context, l *loadOf) (*Figures, error) {
 		known.Store(&ends)
 		return err
 	}
+	if l.schedule != nil { // The requests that became due while the topic was primed would queue before the measured ones.
+		l.schedule.start = r.clock.now() + scheduleLead
+	}
 	f, err := m.run(ctx)
 	if err != nil {
 		return nil, err

@@ -180,6 +180,9 @@ func (c *cluster) measureTail(ctx context.Context, s shape, peak *bench.Figures)
 	c.report(name+": MB/s", f.Produced.PayloadMBPerSec)
 	c.report(name+": to the reader p50, ms", f.Latencies[i].P50)
 	c.reportPaired(name+": to the reader p99, ms", f.Latencies[i].P99)
+	for _, note := range f.Notes {
+		c.say(name + ": " + note)
+	}
 	return nil
 }
 
