@@ -318,7 +318,13 @@ func (r *shardRecovery) removeEmpty(s *segment) error {
 	if err := r.forgetSegment(s); err != nil {
 		return err
 	}
-	return r.shard.store.fs.Remove(s.path)
+
+	store := r.shard.store
+	store.log.Info("empty segment removed", "segment", s.path)
+	if err := store.fs.Remove(s.path); err != nil {
+		return fmt.Errorf("remove segment %s: %w", s.path, err)
+	}
+	return nil
 }
 
 // removeCompacted deletes a segment whose records compaction has merged into a later one.
