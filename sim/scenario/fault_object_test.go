@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -138,10 +139,21 @@ func (s *simulation) configure(topic bt.Topic, configs ...string) (ok bool) {
 	return resp != nil && resp.Resources[0].ErrorCode == 0
 }
 
-// evictedInOutage reports whether a node has evicted records of a topic by their receipts alone.
-func (s *simulation) evictedInOutage(topic bt.Topic) bool {
-	line := regexp.MustCompile(`evicted early.* topic=` + topic.Name + ` .*store_down=true`)
-	return slices.ContainsFunc(s.Nodes, func(n *bt.Node) bool { return line.MatchString(n.Log()) })
+// evictedInOutage reports whether a node has evicted an offset of a topic by its receipt alone.
+func (s *simulation) evictedInOutage(topic bt.Topic, offset int64) bool {
+	line := regexp.MustCompile(`evicted early.* topic=` + topic.Name + ` .*offset=(\d+) store_down=(\w+)`)
+	for _, n := range s.Nodes {
+		// The first eviction beyond the offset has taken it.
+		for _, found := range line.FindAllStringSubmatch(n.Log(), -1) {
+			if end, _ := strconv.ParseInt(found[1], 10, 64); end > offset {
+				if found[2] == "true" {
+					return true
+				}
+				break
+			}
+		}
+	}
+	return false
 }
 
 // evictAndRead checks that a topic can be evicted in full, and that the store then serves the given values. An eviction in an outage
@@ -175,7 +187,7 @@ func (s *simulation) evictAndRead(topic bt.Topic, values []string, putBack func(
 		resp, _ := s.ask(leader, bt.FetchRequest(16, 100, topic, bt.FetchFrom{Offset: next})).(*kmsg.FetchResponse)
 		if resp != nil && len(resp.Topics) > 0 {
 			failed := resp.Topics[0].Partitions[0].ErrorCode == kerr.KafkaStorageError.Code
-			if failed && putBack != nil && s.evictedInOutage(topic) {
+			if failed && putBack != nil && s.evictedInOutage(topic, next) {
 				putBack()
 			}
 			var records []bt.Record
