@@ -46,9 +46,11 @@ func TestCompressionWithoutEffectIsNoted(t *testing.T) {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}
-	ready := &setup{CompressReplication: true, HasRack: true}
-	f("", &setup{HasRack: true}, &setup{})
-	f("ok: zstd between racks", ready, ready)
-	f("note: set on only some nodes", ready, &setup{HasRack: true})
+	ready := &setup{CompressReplication: true, Rack: "a"}
+	f("", &setup{Rack: "a"}, &setup{})
+	f("ok: zstd between racks", ready)
+	f("ok: zstd between racks", ready, ready, &setup{CompressReplication: true, Rack: "b"})
+	f("note: set on nodes of one rack", ready, ready)
+	f("note: set on only some nodes", ready, &setup{Rack: "b"})
 	f("note: set on a node without a rack", ready, &setup{CompressReplication: true})
 }

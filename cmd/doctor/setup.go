@@ -27,7 +27,7 @@ type setup struct {
 	HasPreviousSecret         bool
 	PlainReplication          bool
 	CompressReplication       bool
-	HasRack                   bool
+	Rack                      string
 	Unprotected               map[int32]string // See node.Node.Unprotected.
 }
 
@@ -36,7 +36,7 @@ func setupOf(b *config.Broker, settings *config.Resolver, nodes int) setup {
 	s.HasPreviousSecret = b.Cluster.PreviousSecretFile != ""
 	s.PlainReplication = b.Cluster.PlainReplication
 	s.CompressReplication = b.Cluster.CompressReplication
-	s.HasRack = b.Rack != ""
+	s.Rack = b.Rack
 	if b.ReplicationFactorSet {
 		s.ReplicationFactor = int(b.DefaultReplicationFactor)
 	}
@@ -107,8 +107,12 @@ func compression(nodes []*setup) []Finding {
 		f.Found = "set on only some nodes"
 		f.Says = "a link is compressed only if both of its nodes have the setting"
 		f.Repair = "restart the others with " + config.ReplicationCompression + "=zstd"
-	case slices.ContainsFunc(nodes, func(s *setup) bool { return !s.HasRack }):
+	case slices.ContainsFunc(nodes, func(s *setup) bool { return s.Rack == "" }):
 		f.Found = "set on a node without a rack"
+		f.Says = "only links between two racks are compressed"
+		f.Repair = "set broker.rack to the zone of each node"
+	case len(nodes) > 1 && !slices.ContainsFunc(nodes, func(s *setup) bool { return s.Rack != nodes[0].Rack }):
+		f.Found = "set on nodes of one rack"
 		f.Says = "only links between two racks are compressed"
 		f.Repair = "set broker.rack to the zone of each node"
 	default:
