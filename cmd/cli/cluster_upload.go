@@ -57,7 +57,8 @@ func clusterUploadCommand(a *base.App) *cobra.Command {
 		Use:   "upload [TOPIC...]",
 		Short: "Upload pending records to the object store, and back up the cluster state",
 		Long: `Upload the current records of the named topics, or of all tiered topics, without waiting for the interval. Then back up
-the cluster state, with the offsets of consumer and share groups. The exit code is 0 only if a restore would bring all of that back.`,
+the cluster state, with the offsets of consumer and share groups. The exit code is 0 only if all of that is uploaded.
+It does not look for objects that the store has lost since their upload; a dry run of ` + "`millrace cluster restore`" + ` does.`,
 		Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, names []string) error {
 			if wait <= 0 {
