@@ -101,6 +101,7 @@ var kinds = []kind{
 	// Wrong bits.
 	{message: "records are not evicted: an object is missing or corrupt", anywhere: rottenObject},
 	{details: regexp.MustCompile(`object is damaged`), anywhere: rottenObject},
+	{message: "stored records cannot be read", details: regexp.MustCompile(`no such object`), anywhere: rottenObject},
 	{message: "stored records are damaged", details: saysCopied, anywhere: rottenRecords},
 	{message: "stored records are damaged", here: rottenRecords},
 	{message: "stored records cannot be read", here: rottenRecords},
