@@ -50,7 +50,7 @@ const scarceShare = 20
 
 // nearlyFullShare says when a directory is nearly full: once less than 1/nearlyFullShare of its usable space is left. It exceeds
 // scarceShare, since eviction keeps a directory of tiered topics right at the bound of scarcity.
-const nearlyFullShare = 25
+const nearlyFullShare = 100
 
 // nearlyFullBytesMin leaves a tiny disk room for one more answer of replication.
 const nearlyFullBytesMin = 2 << 20
