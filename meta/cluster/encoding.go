@@ -57,6 +57,9 @@ const (
 	kindHeal           byte = 37
 	// From LevelRequired on.
 	kindRequireLevel byte = 38
+	// From LevelOutages on.
+	kindOutages byte = 39
+	kindUnpin   byte = 40
 )
 
 // commandVersion is the version of every command so far.
@@ -110,6 +113,8 @@ var commandKinds = map[byte]commandKind{
 	kindSetMaintenance:      parsedBy(parseSetMaintenance),
 	kindHeal:                parsedBy(parseHeal),
 	kindRequireLevel:        parsedBy(parseRequireLevel),
+	kindOutages:             parsedBy(parseOutages),
+	kindUnpin:               parsedBy(parseUnpin),
 }
 
 // AppendCommand implements Command.

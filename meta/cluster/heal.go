@@ -3,7 +3,6 @@ package cluster
 import (
 	"encoding/binary"
 	"fmt"
-	"slices"
 
 	"millrace/internal/fields"
 )
@@ -81,7 +80,7 @@ func (t *transaction) markLost(s Session) Outcome {
 }
 
 func (m HealingMove) apply(d *draft, rate int64) Outcome {
-	if m.PartitionEpoch != d.PartitionEpoch {
+	if m.PartitionEpoch != d.PartitionEpoch { //rule: self-healing never overrides an operator; off: false
 		return Outcome{ErrConflict, "the partition changed meanwhile"}
 	}
 	if o := d.reassign(m.Replicas, true /* keepFactor */, rate); o.Failed() {
@@ -91,21 +90,6 @@ func (m HealingMove) apply(d *draft, rate int64) Outcome {
 	d.transition.automatic = true
 	d.transition.rate = rate
 	return Outcome{}
-}
-
-// pin records that an operator has chosen a partition's replicas. It also ends the filling of the brokers that gain or lose a
-// replica, since filling would undo a balance by load, or refill a broker that is being removed.
-func (t *transaction) pin(d *draft) {
-	if t.next.Level < LevelHealing {
-		return
-	}
-
-	d.Pinned = true
-	for _, id := range slices.Concat(d.Adding(), d.Removing()) {
-		if b := t.next.Broker(id); b != nil && b.Unfilled {
-			t.editBroker(b.Session(), func(b *Broker) { b.Unfilled = false })
-		}
-	}
 }
 
 // appendHealing writes the part of a snapshot that LevelHealing adds.

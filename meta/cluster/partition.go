@@ -14,7 +14,7 @@ type Partition struct {
 	Leader         int32
 	LeaderEpoch    int32
 	PartitionEpoch int32 // rises with every change
-	Pinned         bool  // An operator has chosen the replicas, so self-healing moves them only off a lost broker.
+	Pinned         bool  // An operator has chosen the replicas, so self-healing replaces only one that cannot follow.
 	Replicas       []int32
 	ISR            []int32 // Never contains a fenced broker.
 
@@ -113,7 +113,7 @@ func (p *Partition) Successor(image *Image, minISR int) int32 {
 	if p.pending().prefer {
 		return p.Replicas[0]
 	}
-	if p.Leader != NoLeader && p.targetReady(minISR) { // Only the leader's own removal is left to do.
+	if p.Leader != NoLeader && p.targetReady(image.Level, minISR) { // Only the leader's own removal is left to do.
 		return image.leaderAmong(within(p.Target(), p.ISR))
 	}
 	if image.InMaintenance(p.Leader) {

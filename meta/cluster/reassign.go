@@ -14,6 +14,7 @@ import (
 //
 //   - While it runs, Replicas only grows: it lists the target first, and then every replica that is to be removed.
 //   - No replica is removed before all added ones are in sync, so a move never lowers the redundancy on its way.
+//   - In-sync replicas are not given up for a part of the target that is out of sync.
 //   - The leader is not removed before it has handed over, because only it can ensure that no acks=1 record is lost.
 //   - A cancellation is a reassignment back to the original replicas, and obeys these rules too.
 
@@ -132,7 +133,7 @@ func (d *draft) reassign(to []int32, keepFactor bool, rate int64) Outcome {
 }
 
 // targetReady reports whether the added replicas are in sync and enough in-sync replicas remain without the removed ones.
-func (p *Partition) targetReady(minISR int) bool {
+func (p *Partition) targetReady(level Level, minISR int) bool {
 	if !p.Reassigning() {
 		return false
 	}
@@ -144,8 +145,13 @@ func (p *Partition) targetReady(minISR int) bool {
 	if !slices.ContainsFunc(p.Removing(), p.reliesOn) {
 		return true
 	}
+	wanted := minISR
+	if level >= LevelKeepRedundancy { //rule: reassignment keeps the redundancy; off: false
+		inSyncBefore := len(within(p.ISR, p.transition.from))
+		wanted = max(wanted, inSyncBefore)
+	}
 	inSyncAfterwards := len(within(p.ISR, p.Target()))
-	return inSyncAfterwards >= min(minISR, len(p.Target()))
+	return inSyncAfterwards >= min(wanted, len(p.Target()))
 }
 
 // reliesOn reports whether removing a replica could cost the partition a copy of its committed records.
@@ -164,7 +170,7 @@ func (p *Partition) reliesOn(id int32) bool {
 
 // finishReassignment drops the replicas outside the target, if the target is ready and the leader is not among them.
 func (d *draft) finishReassignment() {
-	if !d.targetReady(d.minISR) {
+	if !d.targetReady(d.image.Level, d.minISR) {
 		return
 	}
 	removing := d.Removing()

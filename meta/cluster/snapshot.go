@@ -17,9 +17,11 @@ import (
 
 // snapshotVersion is the format of appendImage. Version 1 had no configs of groups, version 2 no deleted topics, version 3 no
 // quotas. Version 4, which LevelAlone writes, ends before appendReplication; version 5, of a cluster at LevelCluster, after it. From
-// version 6 on, the level selects the sections. Version 7 differs only in that releases below LevelRequired call it unknown, not damaged.
+// version 6 on, the level selects the sections. Versions 7 and 8 differ only in that the releases below their levels call them
+// unknown, not damaged.
 const (
-	snapshotVersion         = 7
+	snapshotVersion         = 8
+	healingSnapshotVersion  = 7
 	sectionsSnapshotVersion = 6
 	clusterSnapshotVersion  = 5
 	aloneSnapshotVersion    = 4
@@ -39,9 +41,12 @@ func appendImage(dst []byte, i *Image) []byte {
 		return appendReplication(dst, i)
 	}
 
-	if i.Level < LevelRequired {
+	switch {
+	case i.Level < LevelHealing:
 		dst = append(dst, sectionsSnapshotVersion)
-	} else {
+	case i.Level < LevelOutages:
+		dst = append(dst, healingSnapshotVersion)
+	default:
 		dst = append(dst, snapshotVersion)
 	}
 	dst = appendState(dst, i)
@@ -64,6 +69,9 @@ func appendImage(dst []byte, i *Image) []byte {
 	}
 	if i.Level >= LevelHealing {
 		dst = appendHealing(dst, i)
+	}
+	if i.Level >= LevelOutages {
+		dst = appendOutages(dst, i.Outages)
 	}
 	return dst
 }
@@ -177,6 +185,9 @@ func parseImage(src []byte) (*Image, error) {
 	image := t.commit().Image // Only a committed image lists its topics.
 	if image.Level >= LevelHealing {
 		r.healing(image)
+	}
+	if image.Level >= LevelOutages {
+		image.Outages = r.outages()
 	}
 	if err := r.End(); err != nil {
 		return nil, fmt.Errorf("snapshot is damaged: %w", err)
