@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -153,4 +154,13 @@ func (s *Store) shortage() error {
 		return *p
 	}
 	return nil
+}
+
+// Unwritable returns why the directory should get no further logs, or nil: it has failed, stalls, or refuses writes. A lack of space
+// does not count. It does not block.
+func (s *Store) Unwritable() error {
+	if p := s.refusals.unwritable.Load(); p != nil {
+		return *p
+	}
+	return cmp.Or(s.Failed(), s.Stalled())
 }

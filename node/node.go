@@ -111,7 +111,7 @@ func New(o Options) *Node {
 		Retiring: n.reconciler.retiring, Registered: func() bool { return !n.Clustered() || n.registered.Load() },
 		CatchUp: n.catchUp, RPC: n.RPC, Archive: n.Tier.Offer, WithEvicted: n.Tier.WithEvicted, Logger: o.Logger})
 	n.Healing = healing.New(healing.Options{NodeID: n.ID, Version: o.Release, Dirs: o.Dirs, RPC: n.RPC, Image: n.Image,
-		Settings: n.Settings, PartitionLimit: n.PartitionLimit, Audit: cmp.Or(o.Audit, o.Logger)})
+		Settings: n.Settings, PartitionLimit: n.PartitionLimit, Evictable: n.Tier.Evictable, Audit: cmp.Or(o.Audit, o.Logger)})
 	intentQuery.Answer(n.RPC, n.answerIntent)
 	reserveQuery.Answer(n.RPC, n.answerReservation)
 	limitQuery.Answer(n.RPC, n.answerLimit)

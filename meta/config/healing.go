@@ -28,10 +28,10 @@ func brokerHealing() []*Definition {
 	rate, rateValid := atLeast(0)
 	return []*Definition{
 		{Name: SelfHealing, Type: Bool, Default: "false", Dynamic: true,
-			Doc: "Whether the controller replaces the replicas of a lost node, spreads partitions over racks and fills new nodes. " +
+			Doc: "Whether the controller replaces failed replicas, spreads partitions over racks and fills new nodes. " +
 				"Set it alike on all nodes."},
 		{Name: SelfHealingDelay, Type: Long, Default: "1800000", Dynamic: true, Check: delay, Valid: delayValid,
-			Doc: "How long a node must be down before self-healing replaces its replicas."},
+			Doc: "How long a replica must be unable to follow its leader before self-healing replaces it."},
 		{Name: SelfHealingRate, Type: Long, Default: "0", Dynamic: true, Check: rate, Valid: rateValid,
 			Doc: "The bytes per second that each node may send and receive for the moves of self-healing. 0 means unlimited."},
 	}

@@ -5,34 +5,53 @@ import (
 	"slices"
 	"time"
 
+	"millrace/engine/model"
 	"millrace/meta/cluster"
 	"millrace/meta/config"
 )
 
-// The limits of concurrent moves. Few moves finish soon, so the least redundant partitions do not share the disks with all others.
+// The limits of the bytes in flight. Few of them arrive soon, so the least redundant partitions do not share the disks with all others.
+// A move counts as at least moveBytesMin, for the work that an empty replica causes, and as at most moveBytesMax, so that some large
+// ones run at once.
 const (
-	MovesMax          = 10
-	MovesPerBrokerMax = 2 // that copy to one broker
+	moveBytesMin = 1 << 20
+	moveBytesMax = 64 << 20
+
+	inFlightBytesMax = 10 * moveBytesMax
+	incomingBytesMax = 2 * moveBytesMax // to one broker
 )
 
-// planLife is how long a plan, and the survey behind it, are used while no broker changes.
-const planLife = 15 * time.Second
+// surveyEveryMax is how long a survey, and the plan made from it, are used while no broker changes.
+const surveyEveryMax = 15 * time.Second
 
 // Healer decides the moves of self-healing during one Raft term. Its rules are:
 //
+//   - It judges by the outcome. It replaces a replica that has been unable to follow for the delay, and cancels a copy likewise
+//     (outages.go). One that advances is left alone, since further copies would only add to an overload.
 //   - It makes nothing worse. A move keeps the partition's replication factor and racks, and takes an in-sync replica away only from a
 //     full ISR. A move to a disk that fills is cancelled.
-//   - It starts nothing while it cannot tell what has happened: with several brokers or a whole rack down, with mixed releases, or for
-//     a partition that is offline or damaged.
-//   - It comes to rest. It replaces a broker only after an unbroken absence, and fills one only once. A pinned partition moves only
-//     off a lost broker.
+//   - It starts nothing while it cannot tell what has happened: with several brokers down, with mixed releases, or for a partition
+//     that is offline or damaged.
+//   - It comes to rest. It fills a broker only once, and moves a pinned partition only to replace a replica.
 //
-// All that the next controller needs is in the cluster state, except for the time since a broker went down. That begins again, which
-// errs towards waiting.
+// The next controller finds the outages in the cluster state. It does not know which disks this one avoids.
 type Healer struct {
 	sightings map[int32]sighting
 	census    *census
 	plan      *plan // nil unless there is work
+
+	outages       map[replicaID]*outage // nil before the first review
+	clockOffset   time.Duration         // from the caller's clock to that of cluster.Outages
+	resumedAt     time.Duration         // on the latter, as is recordChecked
+	recordChecked time.Duration
+
+	avoided map[diskName]time.Duration // when a copy to each was given up
+}
+
+// diskName names a data directory. An empty path stands for all of the broker's.
+type diskName struct {
+	broker int32
+	path   string
 }
 
 // sighting is the state of a broker, and since when the healer has seen it unchanged.
@@ -55,6 +74,7 @@ type Decision struct {
 	Status       HealingStatus
 	Lost, Filled []cluster.Session
 	Moves        []Move
+	Outages      *cluster.Outages // nil unless the cluster state is out of date
 }
 
 // Move starts a reassignment or, without replicas, cancels one.
@@ -72,44 +92,57 @@ type review struct {
 	image    *cluster.Image
 	settings config.Healing
 	now      time.Duration
+	clock    time.Duration // now, on the clock of cluster.Outages
 }
 
-// Review returns what to do now. Call it about every second, also while self-healing is off. It calls survey only if there is work.
-// A decision that is not carried out is made again. While self-healing is off, the decision cancels the automatic moves that are
-// still copying.
+// Review returns what to do now. Call it about every second, also while self-healing is off. It calls survey only if there is work,
+// or a replica of a running broker stays behind. A decision that is not carried out is made again. While self-healing is off, the
+// decision cancels the automatic moves that are still copying.
 func (h *Healer) Review(image *cluster.Image, settings config.Healing, now time.Duration, survey func() Survey) Decision {
-	r := &review{Healer: h, image: image, settings: settings, now: now}
-	r.Status = HealingStatus{Enabled: settings.Enabled, Notes: []string{}}
+	if h.outages == nil {
+		h.resume(image.Outages, now)
+	}
 	h.observe(image, now)
 	if h.census == nil || h.census.image != image {
 		h.census = takeCensus(image)
 	}
-	r.Status.Running = len(h.census.running)
 
-	if !settings.Enabled {
+	r := &review{Healer: h, image: image, settings: settings, now: now, clock: now + h.clockOffset}
+	r.Status = HealingStatus{Enabled: settings.Enabled, Running: len(h.census.running), Notes: []string{}}
+	r.trackOutages()
+
+	switch err := image.Require(cluster.LevelHealing, "it"); {
+	case !settings.Enabled:
 		h.plan = nil
-		r.revise(func(*cluster.Partition) string { return "self-healing is off" })
-		return r.Decision
-	}
-	if err := image.Require(cluster.LevelHealing, "it"); err != nil {
+		r.revise(func(model.ShardID) string { return "self-healing is off" })
+	case err != nil:
 		r.say("It waits, because %v.", err)
-		return r.Decision
+	default:
+		r.heal(survey)
 	}
 
-	task := r.chooseTask()
-	if task.idle() && len(h.census.running) == 0 {
-		h.plan = nil
-		return r.Decision
-	}
-	if h.plan == nil || !h.plan.holds(r, task) {
-		h.plan = r.makePlan(task, survey())
-	}
-
-	r.Status.Notes = append(r.Status.Notes, h.plan.notes...)
-	r.revise(r.hopeless)
-	r.startMoves()
+	r.recordOutages()
 	return r.Decision
 }
+
+// heal renews the plan if that is due, and follows it.
+func (r *review) heal(survey func() Survey) {
+	task := r.chooseTask()
+	if task == noTask && len(r.census.running) == 0 && !r.needsSurvey() {
+		r.plan = nil
+		return
+	}
+	if r.plan == nil || !r.plan.holds(r, task) {
+		r.plan = r.makePlan(task, survey())
+	}
+
+	r.Status.Notes = append(r.Status.Notes, r.plan.notes...)
+	r.revise(r.hopeless)
+	r.startMoves()
+}
+
+// surveyEvery leaves time for some surveys within the delay.
+func (r *review) surveyEvery() time.Duration { return min(r.settings.Delay/4, surveyEveryMax) }
 
 // observe updates the sightings. A broker's time starts anew whenever its epoch, fencing or maintenance changes.
 func (h *Healer) observe(image *cluster.Image, now time.Duration) {
@@ -130,50 +163,42 @@ func (r *review) say(format string, args ...any) {
 	r.Status.Notes = append(r.Status.Notes, fmt.Sprintf(format, args...))
 }
 
-// patience returns for how much longer a fenced broker is waited for.
-func (r *review) patience(b *cluster.Broker) time.Duration {
-	if b.Lost {
-		return 0
-	}
-	downFor := r.now - r.sightings[b.NodeID].since
-	return max(r.settings.Delay-downFor, 0)
-}
-
-// probation returns how much longer a live broker must stay up before it gets replicas.
+// probation returns how much longer a live broker must stay up before racks are repaired or brokers are filled.
 func (r *review) probation(b *cluster.Broker) time.Duration {
 	upFor := r.now - r.sightings[b.NodeID].since
 	return max(min(stableFor, r.settings.Delay)-upFor, 0)
 }
 
 // hopeless returns why a running move should be cancelled, or "".
-func (r *review) hopeless(p *cluster.Partition) string {
-	// A move that takes a live replica away must not complete beside a lost one, which it would keep instead.
+func (r *review) hopeless(id model.ShardID) string {
+	// A move that takes an in-sync replica away must not complete beside a failed one, which it would keep instead.
+	_, p := r.image.Partition(id)
 	needed := copying(p)
-	if slices.ContainsFunc(p.Removing(), r.image.Live) {
+	if len(except(p.Removing(), p.ISR)) < len(p.Removing()) {
 		needed = p.Target()
 	}
 
-	for _, id := range needed {
-		b := r.image.Broker(id)
-		if b == nil || (b.Fenced && r.patience(b) == 0) {
-			return fmt.Sprintf("node %d is gone", id)
+	for _, broker := range needed {
+		overdue := r.overdue(id, broker)
+		switch {
+		case r.image.Broker(broker) == nil, overdue && !r.image.Live(broker):
+			return fmt.Sprintf("node %d is gone", broker)
+		case overdue:
+			return fmt.Sprintf("the replica on node %d does not advance", broker)
 		}
 	}
-	return ""
+	return r.plan.cancelled[id]
 }
 
-// revise cancels the running moves against which there is a reason or whose disk fills, and gives the others the current throttle.
-// It only adds to r.Moves. r.plan may be nil if there is a reason against every move.
-func (r *review) revise(reasonAgainst func(*cluster.Partition) string) {
+// revise cancels the running moves against which there is a reason, and gives the others the current throttle. It only adds to
+// r.Moves.
+func (r *review) revise(reasonAgainst func(model.ShardID) string) {
 	for _, id := range r.census.running {
 		_, p := r.image.Partition(id)
-		m := Move{From: p.Replicas, Reason: reasonAgainst(p)}
+		m := Move{From: p.Replicas, Reason: reasonAgainst(id)}
 		m.ID = id
 		m.PartitionEpoch = p.PartitionEpoch
 
-		if m.Reason == "" {
-			m.Reason = r.plan.cramped[id]
-		}
 		if m.Reason == "" && p.MoveRate() != r.settings.Rate {
 			m.Replicas = p.Target()
 			m.Reason = "the throttle has changed"
@@ -184,43 +209,59 @@ func (r *review) revise(reasonAgainst func(*cluster.Partition) string) {
 	}
 }
 
-// startMoves takes moves from the plan while there are free slots. It adds them to r.Moves and leaves them queued, so that a move
-// which is not carried out is offered again.
+// startMoves takes moves from the plan while the bytes in flight allow. It adds them to r.Moves and leaves them queued, so that a
+// move which is not carried out is offered again.
 func (r *review) startMoves() {
-	total := 0
-	incoming := map[int32]int{} // the moves that copy to each broker
-	occupy := func(brokers []int32) {
-		total++
-		for _, id := range brokers {
-			incoming[id]++
+	var inFlight int64
+	incoming := map[int32]int64{}
+	occupy := func(id model.ShardID, brokers []int32) {
+		inFlight += r.weight(id)
+		for _, broker := range brokers {
+			incoming[broker] += r.weight(id)
 		}
 	}
 	for _, id := range r.census.running {
 		if _, p := r.image.Partition(id); p.Leader != cluster.NoLeader {
-			occupy(copying(p))
+			occupy(id, copying(p))
 		}
 	}
 
 	// A move leaves the queue once it has begun, or once its partition is no longer as it was planned.
 	r.plan.queue = slices.DeleteFunc(r.plan.queue, func(q queued) bool {
 		_, p := r.image.Partition(q.ID)
-		return p == nil || !r.plan.task.allows(p) || !slices.Equal(p.Replicas, q.From)
+		return p == nil || !r.allows(r.plan.task, q.ID, p) || !slices.Equal(p.Replicas, q.From) || r.hasRecovered(q)
 	})
 	r.Status.Queued = len(r.plan.queue)
 
 	for _, q := range r.plan.queue {
 		// The queue is sorted by rank, and no move begins while a more urgent one is queued.
-		if total >= MovesMax || q.rank > r.plan.queue[0].rank {
+		if inFlight >= inFlightBytesMax || q.rank > r.plan.queue[0].rank {
 			break
 		}
-		if slices.ContainsFunc(q.adding, func(id int32) bool { return incoming[id] >= MovesPerBrokerMax }) {
+		if slices.ContainsFunc(q.adding, func(id int32) bool { return incoming[id] >= incomingBytesMax }) {
 			continue
 		}
 		_, p := r.image.Partition(q.ID)
 		q.PartitionEpoch = p.PartitionEpoch
 		r.Moves = append(r.Moves, q.Move)
-		occupy(q.adding)
+		occupy(q.ID, q.adding)
 	}
+}
+
+// hasRecovered reports whether a move would replace a replica that follows again.
+func (r *review) hasRecovered(q queued) bool {
+	follows := func(broker int32) bool { return !r.overdue(q.ID, broker) }
+	return r.plan.task == replacing && slices.ContainsFunc(except(q.From, q.Replicas), follows)
+}
+
+// weight returns what a move adds to the bytes in flight. Under a throttle every move counts as large, since the writes to many small
+// partitions could use up the rate, and none would catch up.
+func (r *review) weight(id model.ShardID) int64 {
+	bytes, known := r.plan.sizes[id]
+	if !known || r.settings.Rate > 0 {
+		return moveBytesMax
+	}
+	return min(max(bytes, moveBytesMin), moveBytesMax)
 }
 
 // copying returns the new replicas of a reassignment that are not in sync yet.

@@ -14,7 +14,7 @@ import (
 	"millrace/meta/config"
 )
 
-const replicaBytes = 1e6
+const replicaBytes = 1e8
 
 // ward is a cluster under a healer. Its copies take one step.
 type ward struct {
@@ -24,7 +24,10 @@ type ward struct {
 	settings config.Healing
 	now      time.Duration
 	adjust   func(id int32, r *Report)
-	frozen   bool // No copy finishes.
+	frozen   bool           // No copy finishes, although all advance.
+	behind   map[int32]bool // These brokers join no ISR.
+	stuck    bool           // Their replicas do not advance either.
+	records  int            // the commands that have recorded outages
 
 	moves []Move
 	notes string
@@ -75,7 +78,7 @@ func (w *ward) survey() Survey {
 			if slices.Contains(p.ISR, b.NodeID) {
 				dir.Replicas["t"] = append(dir.Replicas["t"], Replica{Partition: int32(i), Bytes: replicaBytes})
 			} else if slices.Contains(p.Replicas, b.NodeID) {
-				dir.Replicas["t"] = append(dir.Replicas["t"], Replica{Partition: int32(i)})
+				dir.Replicas["t"] = append(dir.Replicas["t"], Replica{Partition: int32(i), End: w.end(b.NodeID)})
 			}
 		}
 		report := Report{Dirs: []Directory{dir}}
@@ -87,6 +90,20 @@ func (w *ward) survey() Survey {
 		}
 	}
 	return survey
+}
+
+func (w *ward) end(id int32) int64 {
+	if w.behind[id] && w.stuck {
+		return 1
+	}
+	return 1 + int64(w.now)
+}
+
+// fallBehind takes a running broker out of all ISRs for good.
+func (w *ward) fallBehind(id int32) {
+	w.behind = map[int32]bool{id: true}
+	w.fence(id)
+	w.apply(cluster.UnfenceBrokers{Brokers: w.session(id)})
 }
 
 // run lets some time pass, and keeps the moves of that time and the last notes.
@@ -102,6 +119,10 @@ func (w *ward) run(span time.Duration) {
 			}
 		}
 		w.apply(command)
+		if d.Outages != nil {
+			w.apply(*d.Outages)
+			w.records++
+		}
 		w.moves = append(w.moves, d.Moves...)
 		w.notes = strings.Join(d.Status.Notes, " ")
 		if !w.frozen {
@@ -114,7 +135,7 @@ func (w *ward) catchUp() {
 	for i, p := range w.partitions() {
 		change := cluster.ISRChange{ID: shard(i), PartitionEpoch: p.PartitionEpoch, Leader: p.Leader}
 		for _, id := range except(p.Replicas, p.ISR) {
-			if w.Image().Live(id) {
+			if w.Image().Live(id) && !w.behind[id] {
 				change.Add = append(change.Add, w.session(id)...)
 			}
 		}
@@ -157,6 +178,126 @@ func TestHealerReplacesAfterTheDelayAndRefillsAfterAReturn(t *testing.T) {
 	w.want(time.Hour, 6, "")
 }
 
+func TestHealerReplacesWhatCannotFollowAndNotWhatIsSlow(t *testing.T) {
+	w := newWard(t, "abcab", 12)
+	w.fallBehind(4)
+	w.want(time.Hour, 0, "")
+	if w.records > 0 {
+		t.Errorf("a slow broker has caused %d commands", w.records)
+	}
+
+	w.stuck = true
+	w.want(4*time.Minute, 0, "Replicas of node 4 that do not advance: 6")
+	w.want(2*time.Minute, 6, "")
+	if held := takeCensus(w.Image()).replicas[4]; held > 0 {
+		t.Errorf("node 4 still has %d replicas", held)
+	}
+}
+
+func TestHealerWaitsForAThrottle(t *testing.T) {
+	w := newWard(t, "abcab", 12)
+	w.apply(cluster.AlterConfigs{Resources: []cluster.ResourceConfigs{{Kind: cluster.TopicResource, Name: "t",
+		Version: w.Image().TopicByID(topicID).ConfigVersion, Configs: map[string]string{"follower.replication.throttled.replicas": "*"}}}})
+	w.fallBehind(4)
+	w.stuck = true
+	w.want(time.Hour, 0, "")
+
+	w.adjust = func(id int32, r *Report) { r.Dirs[0].Failed = id == 4 }
+	w.want(time.Hour, 6, "")
+}
+
+func TestHealerDelayOutlastsControllersAndACrashLoop(t *testing.T) {
+	f := func(name string, minutes int, everyMinute func(*ward)) {
+		t.Helper()
+		w := newWard(t, "abcab", 12)
+		w.behind = map[int32]bool{4: true}
+		w.fence(4)
+		for minute := 1; minute <= minutes; minute++ {
+			w.run(time.Minute)
+			held := takeCensus(w.Image()).replicas[4]
+			if (minute <= 5 && held < 6) || (minute == minutes && held > 0) {
+				t.Errorf("%s: node 4 has %d replicas after %d minutes", name, held, minute)
+			}
+			everyMinute(w)
+		}
+		if w.records > 6*minutes {
+			t.Errorf("%s: %d commands have recorded the outage", name, w.records)
+		}
+	}
+	crash := func(w *ward) {
+		w.start(4, "a")
+		w.run(20 * time.Second)
+		w.fence(4)
+	}
+	f("new controllers", 7, (*ward).failOver)
+	f("a crash loop", 8, crash)
+	f("both", 10, func(w *ward) {
+		w.failOver()
+		w.run(5 * time.Second)
+		crash(w)
+	})
+}
+
+func TestHealerAvoidsADiskThatTakesNoCopy(t *testing.T) {
+	f := func(reason string, adjust func(id int32, r *Report)) {
+		t.Helper()
+		w := newWard(t, "     ", 12)
+		w.stuck = true
+		for i := range 12 {
+			w.assign(i, 2, 3, 4)
+			w.catchUp()
+			w.catchUp()
+		}
+		w.behind = map[int32]bool{1: true}
+		w.fence(4)
+		w.run(5*time.Minute + 10*time.Second)
+		w.adjust = adjust
+		w.run(10 * time.Minute)
+
+		cancelled := slices.ContainsFunc(w.moves, func(m Move) bool { return m.Replicas == nil && strings.Contains(m.Reason, reason) })
+		if held := takeCensus(w.Image()).replicas; !cancelled || held[5] != 12 {
+			t.Errorf("got %v after %+v, want a cancellation because of %q", held, w.moves, reason)
+		}
+	}
+	f("node 1 does not advance", nil)
+	f("/data of node 1 takes no writes", func(id int32, r *Report) { r.Dirs[0].Failed = id == 1 })
+}
+
+func TestHealerReplacesTheOnlyNodeOfARackWhereAnotherRackIsFree(t *testing.T) {
+	w := newWard(t, "abcde", 10)
+	w.fence(4)
+	w.want(time.Hour, 6, "node 4 have been replaced")
+}
+
+func TestHealerGivesNothingToANodeWithoutARack(t *testing.T) {
+	w := newWard(t, "aabb", 24)
+	w.start(5, "")
+	w.want(time.Hour, 0, "once node 5 has a broker.rack")
+
+	w.fence(4)
+	w.run(time.Hour)
+	if held := takeCensus(w.Image()).replicas; held[4]+held[5] > 0 {
+		t.Errorf("the replicas by node are %v", held)
+	}
+}
+
+func TestHealerMovesManySmallPartitionsAtOnce(t *testing.T) {
+	f := func(rate int64, moves int) {
+		t.Helper()
+		w := newWard(t, "abcab", 1000)
+		w.settings.Rate = rate
+		w.adjust = func(_ int32, r *Report) {
+			for i := range r.Dirs[0].Replicas["t"] {
+				r.Dirs[0].Replicas["t"][i].Bytes = 0
+			}
+		}
+		w.fence(4)
+		w.want(5*time.Minute+5*time.Second, moves, "")
+	}
+	f(0, incomingBytesMax/moveBytesMin)
+	f(1e6, incomingBytesMax/moveBytesMax)
+}
+
 func TestHealerWaits(t *testing.T) {
 	f := func(note string, adjust func(id int32, r *Report)) {
 		t.Helper()
@@ -166,7 +307,7 @@ func TestHealerWaits(t *testing.T) {
 		w.want(time.Hour, 0, note)
 	}
 	f("nodes 1 and 2 run different releases", func(id int32, r *Report) { r.Version = fmt.Sprint(id) })
-	f("/data of node 1 lacks 2 MB", func(_ int32, r *Report) { r.Dirs[0].SpareBytes = 6 * replicaBytes })
+	f("/data of node 1 lacks 121 MB", func(_ int32, r *Report) { r.Dirs[0].SpareBytes = 6 * replicaBytes })
 	f("node 1 has memory for", func(_ int32, r *Report) { r.PartitionLimit = 1 })
 	f("only in fewer racks: 6", func(id int32, r *Report) { r.Dirs[0].Cordoned = id == 1 })
 	f("damaged or being reassigned: 6", func(_ int32, r *Report) {
@@ -197,10 +338,10 @@ func TestHealerCancels(t *testing.T) {
 		w := newWard(t, "abcab", 12)
 		w.frozen = true
 		w.start(6, "c")
-		w.want(time.Hour, MovesPerBrokerMax, "filling node 6")
+		w.want(time.Hour, incomingBytesMax/moveBytesMax, "filling node 6")
 		w.failOver()
 		change(w)
-		w.want(time.Hour, MovesPerBrokerMax, "")
+		w.want(time.Hour, incomingBytesMax/moveBytesMax, "")
 		if m := w.moves[0]; m.Replicas != nil || !strings.Contains(m.Reason, reason) || takeCensus(w.Image()).replicas[6] > 0 {
 			t.Errorf("got %+v, want a cancellation because of %q", m, reason)
 		}
@@ -251,6 +392,9 @@ func TestHealerSpreadsWhatAPlannerHasAssigned(t *testing.T) {
 	}
 	w.start(4, "c")
 	w.want(time.Hour, 4, "an operator has assigned them: 1")
+
+	w.apply(cluster.Unpin{Topic: topicID})
+	w.want(time.Hour, 1, "")
 }
 
 func TestHealerComesToRestAfterAnyHistory(t *testing.T) {

@@ -3,7 +3,9 @@ package controller
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"millrace/engine/model"
@@ -24,12 +26,12 @@ type plan struct {
 	task    task
 	made    time.Duration
 	brokers []*cluster.Broker
-	closed  []int32
 
-	queue   []queued                 // the least redundant first
-	cramped map[model.ShardID]string // why running moves no longer fit
-	notes   []string
-	busy    bool // Moves were queued or running when it was made.
+	queue     []queued                 // the least redundant first
+	sizes     map[model.ShardID]int64  // of the queued and the running moves
+	cancelled map[model.ShardID]string // why the disks of running moves cannot take them
+	notes     []string
+	busy      bool // Moves were queued or running when it was made.
 }
 
 type queued struct {
@@ -45,91 +47,183 @@ func (p *plan) holds(r *review, t task) bool {
 	if finished {
 		return false
 	}
-	return t == p.task &&
-		r.now-p.made < planLife &&
-		slices.Equal(p.brokers, r.image.Brokers()) &&
-		slices.Equal(p.closed, r.closed())
+	return t == p.task && r.now-p.made < r.surveyEvery() && slices.Equal(p.brokers, r.image.Brokers())
 }
 
 func (p *plan) say(format string, args ...any) {
 	p.notes = append(p.notes, fmt.Sprintf(format, args...))
 }
 
-// closed returns the brokers that get no replicas now, whatever room they have.
-func (r *review) closed() (ids []int32) {
-	for _, b := range r.image.Brokers() {
-		if b.Fenced || b.Cordoned || b.Maintenance || r.probation(b) > 0 {
-			ids = append(ids, b.NodeID)
-		}
-	}
-	return ids
+// closed reports whether a directory gets no replicas now, whatever room it has.
+func (r *review) closed(disk diskName) bool {
+	b := r.image.Broker(disk.broker)
+	_, avoided := r.avoided[disk]
+	_, allAvoided := r.avoided[diskName{broker: disk.broker}]
+	return b.Fenced || b.Cordoned || b.Maintenance || avoided || allAvoided || slices.Contains(r.unracked(), disk.broker)
 }
 
-// makePlan finds the running moves that no longer fit on their disks, and queues the task's moves unless the survey is in doubt.
+// makePlan judges the outages and the running moves by a survey, and queues the task's moves unless the survey is in doubt.
 func (r *review) makePlan(t task, survey Survey) *plan {
-	p := &plan{task: t, made: r.now, brokers: r.image.Brokers(), closed: r.closed(), cramped: map[model.ShardID]string{}}
+	p := &plan{task: t, made: r.now, brokers: r.image.Brokers(), sizes: map[model.ShardID]int64{}, cancelled: map[model.ShardID]string{}}
+	l := newLayout(r.image, survey)
+	r.judgeProgress(l)
+	p.reviewCopies(r, l)
+
 	keepFree := keepFreeToImprove
-	if t.replaces {
+	if t == replacing {
 		keepFree = keepFreeToReplace
 	}
-	l := newLayout(r.image, survey, p.closed, keepFree, t.allows)
+	l.restrict(r, t, keepFree)
 
-	for _, id := range r.census.running {
-		_, state := r.image.Partition(id)
-		for _, broker := range copying(state) {
-			if l.cramped(id, broker) {
-				p.cramped[id] = fmt.Sprintf("the disk of node %d is filling up or has failed", broker)
-			}
-		}
-	}
-
-	switch doubt := survey.doubt(r.image); {
-	case t.idle():
+	switch doubt := r.doubt(survey); {
+	case t == noTask:
 	case doubt != "":
 		p.say("It waits, because %s.", doubt)
-	case t.replaces:
+	case t == replacing:
 		p.replace(r, l)
 	default:
 		p.improve(r, l)
 	}
+	if t != noTask {
+		p.explainClosedDisks(r, l)
+	}
+
 	p.busy = len(p.queue)+len(r.census.running) > 0
 	return p
 }
 
-// replace queues the moves off a lost broker. Like `cluster remove` it makes none unless all fit, since full disks would stop
+// reviewCopies finds the running moves that their disks cannot take. The disk of a copy that does not advance for an unknown reason is
+// avoided for some delays, which gives the next copy the time to succeed or fail elsewhere.
+func (p *plan) reviewCopies(r *review, l *layout) {
+	const avoidedDelays = 4
+	maps.DeleteFunc(r.avoided, func(_ diskName, since time.Duration) bool { return (r.now-since)/avoidedDelays > r.settings.Delay })
+
+	for _, id := range r.census.running {
+		_, state := r.image.Partition(id)
+		if leader, found := l.logs[replicaID{ShardID: id, broker: state.Leader}]; found {
+			p.sizes[id] = leader.Bytes - leader.EvictableBytes
+		}
+
+		for _, broker := range copying(state) {
+			replica := replicaID{ShardID: id, broker: broker}
+			o := r.outages[replica]
+			idle := o != nil && o.length() >= 2*r.surveyEvery()
+			if reason := l.refusal(replica, idle); reason != "" { //rule: a copy to a disk that refuses it is cancelled; off: false
+				p.cancelled[id] = reason
+			}
+			if r.overdue(id, broker) && r.image.Live(broker) {
+				r.avoided[l.diskOf(replica)] = r.now
+			}
+		}
+	}
+}
+
+// explainClosedDisks names the disks that get no replicas for a reason that the operator has not chosen.
+func (p *plan) explainClosedDisks(r *review, l *layout) {
+	for i, dir := range l.dirs {
+		broker := l.Disks[i].Broker
+		_, avoided := r.avoided[diskName{broker: broker, path: dir.Path}]
+		_, allAvoided := r.avoided[diskName{broker: broker}]
+		switch {
+		case dir.Failed:
+			p.say("It avoids %s of node %d, which takes no writes.", dir.Path, broker)
+		case avoided || allAvoided:
+			p.say("It avoids %s of node %d for a while, because a copy to it did not advance.", dir.Path, broker)
+		}
+	}
+	for _, id := range r.unracked() {
+		p.say("It avoids node %d, which lacks a broker.rack.", id)
+	}
+}
+
+// doubt returns why a survey is no basis for new moves, or "". The silence of a broker whose replicas are to be replaced is no reason.
+func (r *review) doubt(survey Survey) string {
+	troubles := r.troubles()
+	var first *cluster.Broker
+	for _, b := range r.image.Brokers() {
+		report, answered := survey[b.NodeID]
+		failing := troubles[b.NodeID] != nil && troubles[b.NodeID].overdue > 0
+		switch {
+		case b.Fenced, failing && !answered:
+		case !answered:
+			return fmt.Sprintf("node %d does not report on its disks", b.NodeID)
+		case first == nil:
+			first = b
+		case report.Version != survey[first.NodeID].Version || b.LevelMax != first.LevelMax:
+			return fmt.Sprintf("nodes %d and %d run different releases", first.NodeID, b.NodeID)
+		}
+	}
+	return ""
+}
+
+// replace queues the moves of the overdue replicas. Like `cluster remove` it makes none unless all fit, since full disks would stop
 // writes. What cannot move is explained in the plan's notes.
 func (p *plan) replace(r *review, l *layout) {
-	lost := p.task.lost
 	planned := placement.New(l.Cluster)
-	short := planned.Evacuate(lost)
+	short := planned.Replace(func(i int, broker int32) bool { return r.overdue(l.ids[i], broker) })
 	if !short.Empty() { //rule: self-healing moves only what fits; off: false
-		for _, space := range short.Space {
-			disk := space.Disks[0]
-			p.say("The replicas of node %d do not fit: %s of node %d lacks %d MB. Add a node or a disk, or delete records.",
-				lost, l.dirs[disk].Path, l.Disks[disk].Broker, space.MissingBytes/1e6+1)
-		}
-		for _, refusal := range short.Budgets {
-			p.say("The replicas of node %d do not fit: %s.", lost, refusal)
-		}
+		p.explainShortage(r, l, short)
 		return
 	}
+	p.enqueue(r, l, planned)
 
-	homeless := p.enqueue(r, l, planned)
-	if len(p.queue)+len(r.census.running) > 0 {
-		p.say("It is replacing the replicas of node %d.", lost)
+	moving := map[model.ShardID][]int32{} // the target of each
+	for _, q := range p.queue {
+		moving[q.ID] = q.Replicas
 	}
-	if homeless > 0 {
-		p.say("Replicas of node %d that no other node can take, or only in fewer racks: %d. Add a node.", lost, homeless)
-	}
-
-	stuck := 0
+	// These count the overdue replicas by broker.
+	replaced := map[int32]int{}
+	homeless := map[int32]int{}
+	stuck := map[int32]int{}
 	for i, part := range l.Partitions {
-		if _, state := r.image.Partition(l.ids[i]); part.Fixed && slices.Contains(state.Target(), lost) {
-			stuck++
+		id := l.ids[i]
+		_, state := r.image.Partition(id)
+		for _, broker := range state.Replicas {
+			switch {
+			case !r.overdue(id, broker) || state.Incoming(broker):
+			case !slices.Contains(part.Replicas, broker), moving[id] != nil && !slices.Contains(moving[id], broker):
+				replaced[broker]++
+			case part.Fixed:
+				stuck[broker]++
+			default:
+				homeless[broker]++
+			}
 		}
 	}
-	if stuck > 0 {
-		p.say("Partitions that stay on node %d while they are offline, damaged or being reassigned: %d.", lost, stuck)
+
+	for _, b := range r.image.Brokers() {
+		id := b.NodeID
+		if replaced[id] > 0 && b.Fenced {
+			p.say("It is replacing the replicas of node %d.", id)
+		} else if replaced[id] > 0 {
+			p.say("It is replacing the replicas of node %d that cannot follow.", id)
+		}
+		if homeless[id] > 0 {
+			p.say("Replicas of node %d that no other node can take, or only in fewer racks: %d. Add a node.", id, homeless[id])
+		}
+		if stuck[id] > 0 {
+			p.say("Partitions that stay on node %d while they are offline, damaged or being reassigned: %d.", id, stuck[id])
+		}
+	}
+}
+
+func (p *plan) explainShortage(r *review, l *layout, short placement.Shortage) {
+	var failing []string
+	troubles := r.troubles()
+	for _, id := range slices.Sorted(maps.Keys(troubles)) {
+		if troubles[id].overdue > 0 {
+			failing = append(failing, fmt.Sprint("node ", id))
+		}
+	}
+
+	subject := "The replicas of " + strings.Join(failing, " and ")
+	for _, space := range short.Space {
+		disk := space.Disks[0]
+		p.say("%s do not fit: %s of node %d lacks %d MB. Add a node or a disk, or delete records.",
+			subject, l.dirs[disk].Path, l.Disks[disk].Broker, space.MissingBytes/1e6+1)
+	}
+	for _, refusal := range short.Budgets {
+		p.say("%s do not fit: %s.", subject, refusal)
 	}
 }
 
@@ -159,8 +253,8 @@ func (p *plan) improve(r *review, l *layout) {
 	}
 }
 
-// enqueue queues the planned moves, and counts those that it leaves out because they would cost a replica or a rack.
-func (p *plan) enqueue(r *review, l *layout, planned *placement.Plan) (worse int) {
+// enqueue queues the planned moves, except those that would cost a rack.
+func (p *plan) enqueue(r *review, l *layout, planned *placement.Plan) {
 	for i, part := range l.Partitions {
 		if part.Fixed {
 			continue
@@ -170,8 +264,7 @@ func (p *plan) enqueue(r *review, l *layout, planned *placement.Plan) (worse int
 			continue
 		}
 		racksGained := r.image.RackCount(to) - r.image.RackCount(part.Replicas)
-		if len(to) < len(part.Replicas) || racksGained < 0 {
-			worse++
+		if racksGained < 0 {
 			continue
 		}
 
@@ -181,9 +274,9 @@ func (p *plan) enqueue(r *review, l *layout, planned *placement.Plan) (worse int
 		switch {
 		case len(q.adding) == 0:
 			continue
-		case p.task.replaces:
+		case p.task == replacing:
 			q.rank = len(part.ISR)
-			q.Reason = fmt.Sprintf("node %d is lost", p.task.lost)
+			q.Reason = r.whyReplaced(except(part.Replicas, to)[0])
 		case racksGained > 0:
 			q.Reason = "it gains a rack"
 		default:
@@ -191,8 +284,15 @@ func (p *plan) enqueue(r *review, l *layout, planned *placement.Plan) (worse int
 			q.Reason = fmt.Sprintf("node %d is new", q.adding[0])
 		}
 		p.queue = append(p.queue, q)
+		p.sizes[q.ID] = part.Bytes
 	}
 
 	slices.SortStableFunc(p.queue, func(a, b queued) int { return cmp.Or(a.rank-b.rank, cmp.Compare(a.bytes, b.bytes)) })
-	return worse
+}
+
+func (r *review) whyReplaced(broker int32) string {
+	if r.image.Live(broker) {
+		return fmt.Sprintf("the replica on node %d cannot follow", broker)
+	}
+	return fmt.Sprintf("node %d is lost", broker)
 }

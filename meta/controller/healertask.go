@@ -14,6 +14,7 @@ type census struct {
 	image     *cluster.Image
 	replicas  map[int32]int   // by broker
 	offline   map[int32]int   // those of the replicas whose partitions are offline
+	behind    []replicaID     // the replicas that ought to follow a leader, and are outside the ISR
 	running   []model.ShardID // the automatic moves that are still copying
 	manual    int             // the reassignments of operators
 	degraded  int             // the online partitions that lack an in-sync replica
@@ -28,10 +29,14 @@ func takeCensus(image *cluster.Image) *census {
 	for topic := range image.Topics {
 		for i := range topic.Partitions {
 			p := &topic.Partitions[i]
+			shard := model.ShardID{Topic: topic.ID, Partition: int32(i)}
 			for _, id := range p.Replicas {
 				c.replicas[id]++
 				if p.Leader == cluster.NoLeader {
 					c.offline[id]++
+				}
+				if !slices.Contains(p.ISR, id) && oughtToFollow(image.Broker(id), p) {
+					c.behind = append(c.behind, replicaID{ShardID: shard, broker: id})
 				}
 			}
 			if p.Leader != cluster.NoLeader && len(p.ISR) < p.ReplicationFactor() {
@@ -41,7 +46,7 @@ func takeCensus(image *cluster.Image) *census {
 			switch {
 			case p.Automatic():
 				if len(copying(p)) > 0 {
-					c.running = append(c.running, model.ShardID{Topic: topic.ID, Partition: int32(i)})
+					c.running = append(c.running, shard)
 				}
 			case p.Reassigning():
 				c.manual++
@@ -56,27 +61,35 @@ func takeCensus(image *cluster.Image) *census {
 	return c
 }
 
-// task is what new moves are for. The zero task allows none.
-type task struct {
-	replaces bool  // The replicas of a lost broker are replaced.
-	lost     int32 // The broker to replace.
-	improves bool  // Racks are repaired, and new brokers are filled.
+// oughtToFollow reports whether it counts against a broker, which may be nil, if its replica is outside the ISR.
+func oughtToFollow(b *cluster.Broker, p *cluster.Partition) bool {
+	if b == nil || (b.Maintenance && !p.Incoming(b.NodeID)) {
+		return false
+	}
+	return b.Fenced || p.Leader != cluster.NoLeader
 }
 
-func (t task) idle() bool { return t == task{} }
+// task is what new moves are for.
+type task uint8
 
-// allows reports whether the task may move a partition.
-func (t task) allows(p *cluster.Partition) bool {
+const (
+	noTask    task = iota
+	replacing      // Overdue replicas are replaced.
+	improving      // Racks are repaired, and new brokers are filled.
+)
+
+// allows reports whether a task may move a partition.
+func (r *review) allows(t task, id model.ShardID, p *cluster.Partition) bool {
 	if p.Leader == cluster.NoLeader || p.Reassigning() {
 		return false
 	}
-	if t.replaces {
-		return slices.Contains(p.Replicas, t.lost)
+	if t == replacing {
+		return slices.ContainsFunc(p.Replicas, func(broker int32) bool { return r.overdue(id, broker) })
 	}
-	return t.improves && !p.Pinned && len(p.ISR) == len(p.Replicas)
+	return t == improving && !p.Pinned && len(p.ISR) == len(p.Replicas)
 }
 
-// chooseTask decides by the cluster state alone, and says why it waits.
+// chooseTask decides by the cluster state and the outages, and says why it waits.
 func (r *review) chooseTask() task {
 	// A broker that has been replaced stays registered until an operator removes it, and must not hold up the next task.
 	var away []int32
@@ -90,67 +103,130 @@ func (r *review) chooseTask() task {
 			away = append(away, b.NodeID)
 		}
 	}
+	if len(away) > 1 { //rule: self-healing waits while several nodes are down; off: false
+		r.say("It waits, because several nodes are down: %v.", away)
+		return noTask
+	}
+
+	troubles := r.troubles()
+	overdue := false
+	for _, b := range r.image.Brokers() {
+		if b.Maintenance && slices.Contains(away, b.NodeID) {
+			r.say("It waits, because node %d is down for maintenance.", b.NodeID)
+		}
+		if t := troubles[b.NodeID]; t != nil && !b.Maintenance {
+			r.reviewTrouble(b, t)
+			overdue = overdue || t.overdue > 0
+		}
+	}
 
 	switch {
-	case len(away) > 1: //rule: self-healing waits while several nodes are down; off: false
-		r.say("It waits, because several nodes are down: %v.", away)
-		return task{}
-	case len(away) == 0:
-		return r.chooseImprovement()
+	case overdue:
+		return replacing
+	case len(away) > 0:
+		return noTask
 	}
-	return r.chooseReplacement(r.image.Broker(away[0]))
+	return r.chooseImprovement()
 }
 
-// chooseReplacement decides whether to replace b, the one fenced broker whose replicas are missed. The broker is first marked as
-// lost in the cluster state, so that a new controller does not wait for it again; a later review returns the task.
-func (r *review) chooseReplacement(b *cluster.Broker) task {
-	runsInRack := func(other *cluster.Broker) bool { return other.Rack == b.Rack && !other.Fenced }
+// trouble sums up the outages of one broker.
+type trouble struct {
+	overdue int // the replicas of online partitions that are to be replaced
+	waiting int
+	soonest time.Duration // when the first of the waiting ones will be overdue
+	looping bool
+}
+
+// troubles returns the trouble of each broker that has any. A running broker has none while its replicas may be catching up.
+func (r *review) troubles() map[int32]*trouble {
+	troubles := map[int32]*trouble{}
+	for id, o := range r.outages {
+		_, p := r.image.Partition(id.ShardID)
+		if r.image.Live(id.broker) && (o.length() == 0 || p.Incoming(id.broker)) {
+			continue
+		}
+		if troubles[id.broker] == nil {
+			troubles[id.broker] = &trouble{soonest: r.settings.Delay}
+		}
+
+		t := troubles[id.broker]
+		t.looping = t.looping || o.looping()
+		if patience := r.patience(id.broker, o); patience > 0 {
+			t.waiting++
+			t.soonest = min(t.soonest, patience)
+		} else if p.Leader != cluster.NoLeader && !p.Incoming(id.broker) {
+			t.overdue++
+		}
+	}
+	return troubles
+}
+
+// reviewTrouble says what will become of a broker's replicas. It marks a fenced broker as lost once none of them is waited for, so
+// that it is filled again if it returns.
+func (r *review) reviewTrouble(b *cluster.Broker, t *trouble) {
 	switch {
-	case b.Maintenance:
-		r.say("It waits, because node %d is down for maintenance.", b.NodeID)
-	case b.Rack != "" && !slices.ContainsFunc(r.image.Brokers(), runsInRack):
-		r.say("It waits, because all of rack %s is down. Start or add a node there.", b.Rack)
-	// patience is what is left of millrace.self.healing.delay.ms.
-	case r.patience(b) > 0: //rule: self-healing waits for a node's return; off: false
-		r.say("It will replace the replicas of node %d in %v, unless the node returns.", b.NodeID, roundUp(r.patience(b)))
-	case !b.Lost:
+	case t.waiting == 0 && b.Fenced && !b.Lost:
 		r.say("Node %d counts as lost.", b.NodeID)
 		r.Lost = append(r.Lost, b.Session())
-	case r.settled(func(live *cluster.Broker) bool { return r.census.replicas[live.NodeID] > 0 }):
-		return task{replaces: true, lost: b.NodeID}
+	case t.waiting == 0:
+	case t.looping:
+		r.say("Node %d keeps restarting. It will replace %d of its replicas in %v, unless they catch up.",
+			b.NodeID, t.waiting, roundUp(t.soonest))
+	case b.Fenced:
+		r.say("It will replace the replicas of node %d in %v, unless the node returns.", b.NodeID, roundUp(t.soonest))
+	default:
+		r.say("Replicas of node %d that do not advance: %d. It will replace them in %v.", b.NodeID, t.waiting, roundUp(t.soonest))
 	}
-	return task{}
+}
+
+// unracked returns the brokers that lack a rack although others have one. Each would count as a rack of its own, and so get a replica
+// of every partition.
+func (r *review) unracked() (ids []int32) {
+	racked := false
+	for _, b := range r.image.Brokers() {
+		racked = racked || b.Rack != ""
+		if b.Rack == "" && !b.Fenced {
+			ids = append(ids, b.NodeID)
+		}
+	}
+	if !racked {
+		return nil
+	}
+	return ids
 }
 
 // chooseImprovement decides whether to repair racks and fill new brokers. Neither is urgent, so both wait for a quiet cluster.
 func (r *review) chooseImprovement() task {
 	if r.census.kept > 0 {
-		r.say("Partitions that stay in too few racks, because an operator has assigned them: %d.", r.census.kept)
+		r.say("Partitions that stay in too few racks, because an operator has assigned them: %d. `millrace cluster pins` lists all pins.",
+			r.census.kept)
 	}
 	if r.census.misplaced == 0 && len(r.unfilled()) == 0 {
-		return task{}
+		return noTask
 	}
 
 	const waits = "It will repair racks and fill new nodes once "
 	switch {
+	case len(r.unracked()) > 0:
+		r.say(waits+"node %d has a broker.rack like the others.", r.unracked()[0])
 	case slices.ContainsFunc(r.image.Brokers(), func(b *cluster.Broker) bool { return b.Maintenance && !b.Fenced }):
 		r.say(waits + "no node is in maintenance.")
 	case r.census.manual > 0:
 		r.say(waits + "the operator's reassignments have ended.")
 	case r.census.degraded > 0:
 		r.say(waits + "all replicas are in sync.")
-	case r.settled(func(*cluster.Broker) bool { return true }):
-		return task{improves: true}
+	case r.settled():
+		return improving
 	}
-	return task{}
+	return noTask
 }
 
-// settled reports whether the chosen live brokers are past their probation, so that no rolling restart seems to be in progress. If
-// they are not, it notes the remaining wait in the status.
-func (r *review) settled(chosen func(*cluster.Broker) bool) bool {
+// settled reports whether the live brokers are past their probation, so that no rolling restart seems to be in progress. If they are
+// not, it notes the remaining wait in the status.
+func (r *review) settled() bool {
 	var wait time.Duration
 	for _, b := range r.image.Brokers() {
-		if !b.Fenced && chosen(b) {
+		if !b.Fenced {
 			wait = max(wait, r.probation(b))
 		}
 	}

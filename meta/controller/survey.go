@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -24,7 +25,7 @@ type Directory struct {
 	Path       string               `json:"path"`
 	FileSystem string               `json:"file_system"` // Equal for directories that share their space, also on different brokers.
 	Cordoned   bool                 `json:"cordoned"`
-	Failed     bool                 `json:"failed"`
+	Failed     bool                 `json:"failed"` // It takes no writes now, for another reason than a lack of space.
 	SpareBytes int64                `json:"spare_bytes"`
 	Replicas   map[string][]Replica `json:"replicas"` // by topic
 }
@@ -34,26 +35,12 @@ type Replica struct {
 	Partition      int32 `json:"p"`
 	Bytes          int64 `json:"b,omitempty"`
 	EvictableBytes int64 `json:"e,omitempty"`
+	End            int64 `json:"o,omitempty"` // its log end offset
 	Damaged        bool  `json:"d,omitempty"`
 }
 
-// doubt returns why the survey is no basis for new moves, or "".
-func (s Survey) doubt(image *cluster.Image) string {
-	var first *cluster.Broker
-	for _, b := range image.Brokers() {
-		report, answered := s[b.NodeID]
-		switch {
-		case b.Fenced:
-		case !answered:
-			return fmt.Sprintf("node %d does not report on its disks", b.NodeID)
-		case first == nil:
-			first = b
-		case report.Version != s[first.NodeID].Version || b.LevelMax != first.LevelMax:
-			return fmt.Sprintf("nodes %d and %d run different releases", first.NodeID, b.NodeID)
-		}
-	}
-	return ""
-}
+// progress rises while the replica follows its leader. A node of 0.7.0 reports no offsets.
+func (r *Replica) progress() int64 { return cmp.Or(r.End, r.Bytes) }
 
 // layout is the planner's input, made from an image and a survey.
 type layout struct {
@@ -75,9 +62,8 @@ type storedLog struct {
 	disk int // an index into layout.Disks
 }
 
-// newLayout describes the cluster to the planner. The closed brokers accept no replicas, each disk keeps the fraction keepFree of
-// its space free, and only the partitions that movable accepts may move.
-func newLayout(image *cluster.Image, survey Survey, closed []int32, keepFree float64, movable func(*cluster.Partition) bool) *layout {
+// newLayout describes the cluster to the planner. A plan needs restrict first.
+func newLayout(image *cluster.Image, survey Survey) *layout {
 	l := &layout{survey: survey, usage: map[string]placement.Usage{}, logs: make(map[replicaID]storedLog, 3*image.PartitionCount())}
 	l.Budgets = placement.Budgets{}
 
@@ -89,26 +75,21 @@ func newLayout(image *cluster.Image, survey Survey, closed []int32, keepFree flo
 			l.Budgets[b.NodeID] = cluster.Room{Limit: report.PartitionLimit, Used: footprint.On(b.NodeID)}
 		}
 		for i := range report.Dirs {
-			l.addDisk(image, b.NodeID, &report.Dirs[i], slices.Contains(closed, b.NodeID))
+			l.addDisk(image, b.NodeID, &report.Dirs[i])
 		}
-	}
-
-	// Disks may share a file system, so their room is known only once all have been added.
-	for i := range l.Disks {
-		l.Disks[i].Room = l.room(i, keepFree)
 	}
 
 	for topic := range image.Topics {
 		for i := range topic.Partitions {
-			l.addPartition(topic, int32(i), movable(&topic.Partitions[i]))
+			l.addPartition(topic, int32(i))
 		}
 	}
 	return l
 }
 
 // addDisk adds a directory as a disk, and counts its replicas towards the usage of its file system. It skips the replicas of
-// unknown topics. closed means that the broker accepts no new replicas.
-func (l *layout) addDisk(image *cluster.Image, broker int32, dir *Directory, closed bool) {
+// unknown topics.
+func (l *layout) addDisk(image *cluster.Image, broker int32, dir *Directory) {
 	usage := l.usage[dir.FileSystem]
 	for name, replicas := range dir.Replicas {
 		topic := image.TopicByName([]byte(name))
@@ -124,14 +105,14 @@ func (l *layout) addDisk(image *cluster.Image, broker int32, dir *Directory, clo
 	}
 	l.usage[dir.FileSystem] = usage
 
-	open := !closed && !dir.Cordoned && !dir.Failed
+	open := !dir.Cordoned && !dir.Failed
 	l.dirs = append(l.dirs, dir)
 	l.Disks = append(l.Disks, placement.Disk{Broker: broker, Open: open, Failed: dir.Failed, FileSystem: dir.FileSystem})
 }
 
 // addPartition adds a partition with the size that its leader reports. What its out-of-sync replicas have yet to copy counts as
-// pending on their disks. A partition whose size is unknown, or that has a damaged replica, is not moved.
-func (l *layout) addPartition(topic *cluster.Topic, index int32, movable bool) {
+// pending on their disks. A partition whose size is unknown is not moved.
+func (l *layout) addPartition(topic *cluster.Topic, index int32) {
 	id := model.ShardID{Topic: topic.ID, Partition: index}
 	p := topic.Partition(index)
 	part := placement.Partition{Topic: topic.Name, Replicas: p.Target(), Removing: p.Removing(), ISR: p.ISR, ELR: p.ELR()}
@@ -139,7 +120,7 @@ func (l *layout) addPartition(topic *cluster.Topic, index int32, movable bool) {
 	if sized {
 		part.Bytes = leader.Bytes - leader.EvictableBytes
 	}
-	part.Fixed = !movable || !sized
+	part.Fixed = !sized
 
 	for _, broker := range part.Replicas {
 		log, found := l.logs[replicaID{ShardID: id, broker: broker}]
@@ -151,13 +132,32 @@ func (l *layout) addPartition(topic *cluster.Topic, index int32, movable bool) {
 		if !slices.Contains(p.ISR, broker) {
 			l.Disks[log.disk].Pending += max(part.Bytes-log.Bytes, 0)
 		}
-		if log.Damaged { // The replica that would leave may have the only intact copy.
-			part.Fixed = true
-		}
 	}
 
 	l.ids = append(l.ids, id)
 	l.Partitions = append(l.Partitions, part)
+}
+
+// restrict closes the disks and fixes the partitions that a task must leave alone. Each disk keeps the fraction keepFree of its space
+// free.
+func (l *layout) restrict(r *review, t task, keepFree float64) {
+	for i := range l.Disks {
+		disk := &l.Disks[i]
+		disk.Open = disk.Open && !r.closed(diskName{broker: disk.Broker, path: l.dirs[i].Path})
+		disk.Room = l.room(i, keepFree)
+	}
+
+	for i, id := range l.ids {
+		_, p := r.image.Partition(id)
+		// If a replica that stays is damaged, the one that would leave may have the only intact copy.
+		staysDamaged := func(broker int32) bool {
+			log, found := l.logs[replicaID{ShardID: id, broker: broker}]
+			return found && log.Damaged && !r.overdue(id, broker)
+		}
+		if !r.allows(t, id, p) || slices.ContainsFunc(p.Replicas, staysDamaged) {
+			l.Partitions[i].Fixed = true
+		}
+	}
 }
 
 // room returns the bytes that may be added to a disk if the fraction keepFree of its file system's usable space must stay free.
@@ -167,14 +167,28 @@ func (l *layout) room(disk int, keepFree float64) int64 {
 	return usage.Room(usage.Share(keepFree))
 }
 
-// cramped reports whether the disk of a new replica has failed, or lacks room for the copies in progress.
-func (l *layout) cramped(id model.ShardID, broker int32) bool {
-	log, found := l.logs[replicaID{ShardID: id, broker: broker}]
-	if !found {
-		return false
+// refusal returns why the disk of a new replica cannot take the copies in progress, or "". That it takes no writes counts only if
+// the copy has been idle for long, since a cancellation throws away all that was copied.
+func (l *layout) refusal(id replicaID, idle bool) string {
+	log, found := l.logs[id]
+	switch {
+	case !found, l.Disks[log.disk].Failed && !idle:
+		return ""
+	case l.Disks[log.disk].Failed:
+		return fmt.Sprintf("%s of node %d takes no writes", l.dirs[log.disk].Path, id.broker)
+	case l.room(log.disk, keepFreeToGoOn) < l.Disks[log.disk].Pending:
+		return fmt.Sprintf("%s of node %d is filling up", l.dirs[log.disk].Path, id.broker)
 	}
-	disk := &l.Disks[log.disk]
-	return disk.Failed || l.room(log.disk, keepFreeToGoOn) < disk.Pending
+	return ""
+}
+
+// diskOf returns the directory of a replica, or all of its broker's if that does not report it.
+func (l *layout) diskOf(id replicaID) diskName {
+	name := diskName{broker: id.broker}
+	if log, found := l.logs[id]; found {
+		name.path = l.dirs[log.disk].Path
+	}
+	return name
 }
 
 // dirsFor returns the planned directories on those brokers that have several.

@@ -7,6 +7,6 @@
 //   - New replicas go only to open disks, within their room and within the partition budget of their broker.
 //   - What leaves a disk adds nothing to its room, since moves run in any order and their old copies are removed late.
 //
-// Balancing makes only the moves that fit. Evacuate, Resize and Drain return a Shortage, and unless that is empty, the plan must
-// not be carried out. They pack greedily, so they can miss a fit that leaves less than a partition's size to spare.
+// Balancing makes only the moves that fit. Evacuate, Replace, Resize and Drain return a Shortage, and unless that is empty, the plan
+// must not be carried out. They pack greedily, so they can miss a fit that leaves less than a partition's size to spare.
 package placement

@@ -49,6 +49,39 @@ func (p *Plan) Evacuate(ids ...int32) Shortage {
 	return p.fill(vacancies)
 }
 
+// Replace moves single replicas, which failed selects by partition and broker, to other brokers. One stays if no other broker is left
+// for it, or none that keeps its partition in as many racks. Fixed partitions stay. The plan is usable only if the Shortage is empty.
+func (p *Plan) Replace(failed func(i int, broker int32) bool) Shortage {
+	var vacancies []vacancy
+	for i := range p.partitions {
+		part := &p.partitions[i]
+		if part.Fixed {
+			continue
+		}
+
+		var leaving []*replica
+		for _, r := range part.replicas {
+			if failed(i, r.disk.broker.id) && len(leaving) < p.spareBrokers(part) && p.keepsRacksWithout(r) {
+				leaving = append(leaving, r)
+			}
+		}
+
+		racks := p.rackCount(part)
+		for _, r := range leaving {
+			part.barred = append(part.barred, r.disk.broker)
+			r.put(p.nowhere)
+			vacancies = append(vacancies, vacancy{replica: r, racksWanted: racks})
+		}
+	}
+	return p.fill(vacancies)
+}
+
+// keepsRacksWithout reports whether the replica's rack is used twice, or an open broker can make up for it.
+func (p *Plan) keepsRacksWithout(r *replica) bool {
+	inFreeRack := func(b *broker) bool { return b != r.disk.broker && r.rackMates(b) == 0 }
+	return r.rackMates(r.disk.broker) > 0 || slices.ContainsFunc(p.open, inFreeRack)
+}
+
 // Resize gives each partition i the number of replicas that factor returns, which must be at least 1, or as many as there are
 // brokers for. It removes out-of-sync replicas first and the preferred leader last.
 func (p *Plan) Resize(factor func(i int) int) Shortage {
@@ -145,7 +178,7 @@ func (p *Plan) destination(r *replica, brokers []*broker, needsRack, byRoom bool
 	var bestRank rank
 	for _, b := range brokers {
 		mates := r.rackMates(b)
-		if b == r.disk.broker || (mates > 0 && r.partition.on(b)) {
+		if b == r.disk.broker || (mates > 0 && r.partition.on(b)) || slices.Contains(r.partition.barred, b) {
 			continue
 		}
 

@@ -43,7 +43,7 @@ type Partition struct {
 	ISR, ELR []int32
 	Bytes    int64 // what a new replica needs on its disk
 	Traffic  Traffic
-	Fixed    bool // Evacuate, Balance and Fill move none of its replicas.
+	Fixed    bool // Evacuate, Replace, Balance and Fill move none of its replicas.
 }
 
 // Traffic is the bytes per second that a partition gets from producers and sends to consumers.
@@ -92,6 +92,7 @@ type partition struct {
 	replicas []*replica // in the original order
 	leader   *replica   // the preferred one
 	topic    *topic
+	barred   []*broker // Its replicas there are being replaced.
 }
 
 // topic counts a topic's replicas and preferred leaders by the index of their broker. leaders is valid only within balanceLeaders.

@@ -34,7 +34,7 @@ func (d *Set) Cordoned(store *engine.Store) (it, all bool) {
 }
 
 // Prefer names the store for a shard that this broker does not have yet, so that it need not be copied twice. The wish is
-// ignored if the store is cordoned, failed or full when the shard arrives, and does not outlast a restart.
+// ignored if the store is cordoned, unwritable or full when the shard arrives, and does not outlast a restart.
 func (d *Set) Prefer(id model.ShardID, store *engine.Store) {
 	if len(d.forRecords()) == 1 {
 		return
@@ -107,13 +107,13 @@ func roomiest(list []*directory) *directory {
 }
 
 // look takes the store's last measurement, at most once per roomInterval. It runs while Raft applies a change, so it must not ask the
-// disk. A directory that has failed or stalls counts as fuller than any other.
+// disk. A directory that takes no writes counts as fuller than any other.
 func (at *directory) look(segmentBytes int64) {
 	if now := time.Now(); at.looked.IsZero() || now.Sub(at.looked) > roomInterval {
 		at.looked = now
 		shards, unwritten := at.store.Count()
 		at.shards = shards
-		if at.store.Stalled() != nil || at.store.Failed() != nil {
+		if at.store.Unwritable() != nil {
 			at.spare, at.room = math.MinInt64/2, math.MinInt64/2
 			return
 		}

@@ -1,6 +1,7 @@
 package healing
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -46,30 +47,25 @@ func (s *Service) survey(ctx context.Context, image *cluster.Image) controller.S
 	return survey
 }
 
-func (s *Service) report(context.Context, struct{}) (controller.Report, error) {
+// report asks no disk, since one that hangs is what it may have to report.
+func (s *Service) report(ctx context.Context, _ struct{}) (controller.Report, error) {
 	r := controller.Report{Version: s.o.Version, PartitionLimit: s.o.PartitionLimit()}
 	stores := s.o.Dirs.Stores()
 	for _, store := range stores {
-		if err := store.Stalled(); err != nil && store.Failed() == nil { // Measuring its space might hang.
-			return r, err
-		}
-	}
-	for i, disk := range s.o.Dirs.Disks() {
-		dir := controller.Directory{Path: stores[i].Dir(), Cordoned: disk.Cordoned, Failed: disk.Error != "",
-			Replicas: map[string][]controller.Replica{}}
-		if !dir.Failed {
-			spare, err := stores[i].Spare()
-			dir.SpareBytes = spare
-			dir.Failed = err != nil
-		}
-		dir.FileSystem = stores[i].FileSystem()
-		if dir.FileSystem == "" {
-			dir.FileSystem = fmt.Sprint(s.o.NodeID, stores[i].Device())
-		}
-		dir.FileSystem += fmt.Sprint("/", disk.TotalBytes) // Quotas can divide a file system.
-		r.Dirs = append(r.Dirs, dir)
+		spare, total := store.LastSpace()
+		cordoned, _ := s.o.Dirs.Cordoned(store)
+		fileSystem := cmp.Or(store.FileSystem(), fmt.Sprint(s.o.NodeID, store.Device()))
+		r.Dirs = append(r.Dirs, controller.Directory{
+			Path:       store.Dir(),
+			FileSystem: fmt.Sprint(fileSystem, "/", total), // Quotas can divide a file system.
+			Cordoned:   cordoned,
+			Failed:     store.Unwritable() != nil,
+			SpareBytes: spare,
+			Replicas:   map[string][]controller.Replica{},
+		})
 	}
 
+	evictable := s.o.Evictable(ctx)
 	image := s.o.Image()
 	for topic := range image.Topics {
 		for i, p := range topic.Partitions {
@@ -82,23 +78,21 @@ func (s *Service) report(context.Context, struct{}) (controller.Report, error) {
 			}
 			if at := slices.Index(stores, shard.Store()); at >= 0 {
 				replicas := r.Dirs[at].Replicas
-				replicas[topic.Name] = append(replicas[topic.Name], describe(image, shard))
+				replicas[topic.Name] = append(replicas[topic.Name], describe(shard, evictable[shard.ID()]))
 			}
 		}
 	}
 	return r, nil
 }
 
-func describe(image *cluster.Image, shard *engine.Shard) controller.Replica {
-	r := controller.Replica{
-		Partition: shard.ID().Partition,
-		Bytes:     shard.Reader().Size(),
-		Damaged:   len(shard.Damage()) > 0,
+func describe(shard *engine.Shard, evictableBytes int64) controller.Replica {
+	return controller.Replica{
+		Partition:      shard.ID().Partition,
+		Bytes:          shard.Reader().Size(),
+		EvictableBytes: evictableBytes,
+		End:            shard.State().LogEnd,
+		Damaged:        len(shard.Damage()) > 0,
 	}
-	if config := shard.Config(); config.RemoteStorage && !config.CleanupCompact {
-		r.EvictableBytes = max(r.Bytes-shard.Reader().Behind(image.Tier(shard.ID()).End), 0)
-	}
-	return r
 }
 
 // announceDirs tells nodes with several directories where the plan has room for their new replicas. One that does not hear it

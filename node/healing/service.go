@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"millrace/access/audit"
+	"millrace/engine/model"
 	"millrace/internal/sleep"
 	"millrace/meta"
 	"millrace/meta/cluster"
@@ -36,6 +37,7 @@ type Options struct {
 	Image          func() *cluster.Image
 	Settings       func() *config.Resolver
 	PartitionLimit func() int64
+	Evictable      func(context.Context) map[model.ShardID]int64 // see tier.Service.Evictable
 	Audit          *slog.Logger
 }
 
@@ -101,6 +103,9 @@ func (s *Service) Run(ctx context.Context, client *cluster.Client) {
 		// Asking the other nodes takes time, in which a further one may have failed.
 		if slices.Equal(image.Brokers(), client.Image().Brokers()) && settings == s.o.Settings().Healing() {
 			s.carryOut(ctx, client, image, decision, settings.Rate)
+		}
+		if decision.Outages != nil { //rule: the delay outlasts a controller; off: false
+			_, _ = client.Operate(ctx, *decision.Outages) // A later review offers them again.
 		}
 
 		pause = reviewEvery
