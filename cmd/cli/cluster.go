@@ -24,6 +24,6 @@ func clusterCommand(a *base.App) *cobra.Command {
 	cmd.AddCommand(clusterSecretCommand(a))
 	cmd.AddCommand(clusterRecoverCommand(a), clusterRestoreCommand(a), clusterUploadCommand(a))
 	cmd.AddCommand(clusterStatusCommand(a), clusterBalanceCommand(a), clusterRemoveCommand(a), clusterShrinkCommand(a))
-	cmd.AddCommand(clusterDrainCommand(a), clusterMaintenanceCommand(a), clusterUpgradeCommand(a))
+	cmd.AddCommand(clusterDrainCommand(a), clusterMaintenanceCommand(a), clusterPinsCommand(a), clusterUpgradeCommand(a))
 	return cmd
 }

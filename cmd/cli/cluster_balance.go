@@ -14,6 +14,7 @@ import (
 	"millrace/cmd/cli/remote"
 	"millrace/internal/escape"
 	"millrace/internal/textfile"
+	"millrace/meta/config"
 )
 
 const (
@@ -148,7 +149,7 @@ func balance(ctx context.Context, a *base.App, s *remote.Session, f balanceFlags
 	r, err := describeBalance(pl)
 	r.Missing = pl.missing(rest)
 	if err == nil {
-		err = f.plan.keep(savedPlan{pl.id, balanceCommand, r.Moves, arrivals, r.Elections})
+		err = f.plan.keep(savedPlan{pl.id, balanceCommand, r.Moves, arrivals, r.Elections, !pl.pins()})
 	}
 	if err == nil && !f.asJSON {
 		err = a.Table(r.write)
@@ -240,6 +241,10 @@ func cancelMoves(ctx context.Context, a *base.App, s *remote.Session, asJSON boo
 	dirMoves := 0
 	if err == nil {
 		dirMoves, err = cancelDirMoves(ctx, s, v)
+	}
+	if err == nil && healingStatus(ctx, s) != nil {
+		fmt.Fprintf(a.Err, "self-healing is on, and will start its own moves again: `millrace config set brokers %s=false` stops them\n",
+			config.SelfHealing)
 	}
 	switch {
 	case err != nil:

@@ -93,7 +93,7 @@ type diskRow struct {
 func balanceLoad(ctx context.Context, a *base.App, s *remote.Session, f balanceFlags) error {
 	pl, r, err := planLoad(ctx, a, s, f.load)
 	if err == nil {
-		err = f.plan.keep(savedPlan{pl.id, balanceCommand, r.Moves, r.DirMoves, r.Elections})
+		err = f.plan.keep(savedPlan{pl.id, balanceCommand, r.Moves, r.DirMoves, r.Elections, !pl.pins()})
 	}
 	if err == nil && !f.asJSON {
 		err = a.Table(r.write)

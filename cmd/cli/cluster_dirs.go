@@ -13,7 +13,6 @@ import (
 
 	"millrace/cmd/cli/remote"
 	"millrace/kafka/adminapi"
-	"millrace/node"
 )
 
 // readDirView holds the data directories of brokers, and the replicas in them.
@@ -22,8 +21,6 @@ type dirView struct {
 	replicas map[replicaName]storedReplica
 	silent   map[int32]error // why a broker that was asked has reported nothing
 	taken    time.Time
-
-	unuploaded map[topicPartition]int64 // The bytes that the object store lacks, of the tiered partitions whose uploads work.
 }
 
 type dataDir struct {
@@ -33,11 +30,12 @@ type dataDir struct {
 	failed, cordoned bool
 	totalBytes       int64
 	heldBytes        int64  // of its replicas, and of the copies that are being made there
-	evictableBytes   int64  // see discountTiered
+	evictableBytes   int64  // the part of heldBytes that a filling disk could evict now
+	unwritable       string // why it takes no writes now
 	fileSystem       string // see adminapi.FileSystem
 }
 
-func (d *dataDir) open() bool { return !d.failed && !d.cordoned }
+func (d *dataDir) open() bool { return !d.failed && !d.cordoned && d.unwritable == "" }
 
 // space returns a name that is equal for directories that share their free space. Quotas can divide a file system.
 func (d *dataDir) space() string {
@@ -51,7 +49,7 @@ func (d *dataDir) space() string {
 type storedReplica struct {
 	dir, future        *dataDir
 	bytes, futureBytes int64
-	evictableBytes     int64 // see discountTiered
+	evictableBytes     int64
 	traffic            adminapi.ReplicaLoad
 	metered            bool // The broker reports traffic.
 }
@@ -72,8 +70,7 @@ func readDirView(ctx context.Context, s *remote.Session, brokers ...int32) *dirV
 
 // describeDirs asks brokers for their directories, and for the further reports that tags name.
 func describeDirs(ctx context.Context, s *remote.Session, brokers []int32, tags ...uint32) *dirView {
-	v := &dirView{replicas: map[replicaName]storedReplica{}, silent: map[int32]error{}, taken: time.Now(),
-		unuploaded: map[topicPartition]int64{}}
+	v := &dirView{replicas: map[replicaName]storedReplica{}, silent: map[int32]error{}, taken: time.Now()}
 	requests := map[int32]*kmsg.DescribeLogDirsRequest{}
 	for _, id := range brokers {
 		requests[id] = kmsg.NewPtrDescribeLogDirsRequest()
@@ -103,7 +100,7 @@ func (v *dirView) add(broker int32, in *kmsg.DescribeLogDirsResponseDir) {
 		load = adminapi.DirectoryLoad{Device: uint64(in.TotalBytes), SpareBytes: in.UsableBytes}
 	}
 	dir := &dataDir{DirectoryLoad: load, broker: broker, path: in.Dir, failed: in.ErrorCode != 0, cordoned: in.IsCordoned,
-		totalBytes: in.TotalBytes, fileSystem: adminapi.FileSystem(&in.UnknownTags)}
+		totalBytes: in.TotalBytes, fileSystem: adminapi.FileSystem(&in.UnknownTags), unwritable: adminapi.Unwritable(&in.UnknownTags)}
 	v.dirs = append(v.dirs, dir)
 	for _, t := range in.Topics {
 		for _, p := range t.Partitions {
@@ -113,13 +110,12 @@ func (v *dirView) add(broker int32, in *kmsg.DescribeLogDirsResponseDir) {
 				r.future, r.futureBytes = dir, p.Size
 			} else {
 				r.dir, r.bytes = dir, p.Size
+				r.evictableBytes = adminapi.EvictableBytes(&p.UnknownTags)
+				dir.evictableBytes += r.evictableBytes
 				r.traffic, r.metered = adminapi.Load[adminapi.ReplicaLoad](&p.UnknownTags)
 			}
 			v.replicas[name] = r
 			dir.heldBytes += p.Size
-			if tier := adminapi.TierReport[node.TierReport](&p.UnknownTags); tier != nil && tier.Error == "" && tier.Disabled == 0 {
-				v.unuploaded[name.topicPartition] = max(tier.PendingBytes, tier.LocalBytes-tier.RemoteBytes)
-			}
 		}
 	}
 }

@@ -145,7 +145,7 @@ func (d *drain) nextPlan(pl *planner, dir *dataDir, first bool) ([]move, []dirMo
 	}
 	moves, dirMoves, err := d.plan(pl, dir)
 	if err == nil {
-		err = d.files.keep(savedPlan{pl.id, command, moves, dirMoves, nil})
+		err = d.files.keep(savedPlan{pl.id, command, moves, dirMoves, nil, !pl.pins()})
 	}
 	return moves, dirMoves, err
 }

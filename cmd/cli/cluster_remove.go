@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -15,6 +16,7 @@ import (
 
 	"millrace/cmd/cli/base"
 	"millrace/cmd/cli/remote"
+	"millrace/internal/escape"
 )
 
 // removal is one run of cluster remove.
@@ -77,6 +79,7 @@ If the other brokers lack disk space or memory for the replicas, it says how muc
 // on the node as long as it runs.
 func remove(ctx context.Context, a *base.App, s *remote.Session, r *removal) error {
 	verified := false // The node has stopped after all its logs were verified elsewhere.
+	replans := 0
 	for first := true; ; first = false {
 		pl, err := newPlanner(ctx, s, planOptions{roomFlags: r.room})
 		if err != nil {
@@ -102,6 +105,11 @@ func remove(ctx context.Context, a *base.App, s *remote.Session, r *removal) err
 			return err
 		case first || len(moves) > 0: // even without moves an earlier run may have left its throttle
 			err = relocate(ctx, a, s, pl.clusterView, moves, pl.arrivals(), r.throttle)
+			if errors.Is(err, errCopiesCancelled) && replans < len(pl.dirs.dirs) {
+				replans++
+				escape.Fprintf(a.Err, "%v; planning again\n", errors.Unwrap(err))
+				err = nil
+			}
 		case r.moveOnly:
 			return awaitVerified(ctx, a, s, r.Node, "")
 		case pl.up(r.Node):

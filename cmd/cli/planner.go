@@ -34,6 +34,9 @@ type planOptions struct {
 	drain   *drain
 }
 
+// pins reports whether self-healing must leave the result alone. It goes by counts, and would undo a balance by load.
+func (o planOptions) pins() bool { return o.byLoad && o.drain == nil }
+
 func newPlanner(ctx context.Context, s *remote.Session, o planOptions) (*planner, error) {
 	v, err := currentView(ctx, s)
 	if err != nil {
@@ -43,12 +46,11 @@ func newPlanner(ctx context.Context, s *remote.Session, o planOptions) (*planner
 	if err != nil {
 		return nil, err
 	}
-	dirs := describeDirs(ctx, s, v.liveBrokers(), adminapi.LoadTag, adminapi.TierTag)
+	tags := []uint32{adminapi.LoadTag}
 	if !o.byLoad {
-		if err := discountTiered(ctx, s, dirs); err != nil {
-			return nil, err
-		}
+		tags = append(tags, adminapi.EvictableTag)
 	}
+	dirs := describeDirs(ctx, s, v.liveBrokers(), tags...)
 
 	pl := &planner{clusterView: v, planOptions: o, dirs: dirs, budgets: budgets}
 	if o.drain != nil {
@@ -150,7 +152,8 @@ func (pl *planner) moves(chosen func(partitionView) bool) ([]move, error) {
 			return nil, fmt.Errorf("%s is offline, and its last clean replica would be lost or cannot be copied: start its brokers %v, "+
 				"accept a loss with `millrace topic elect %s --unclean`, or delete the topic", p.label(), p.Replicas, p.Topic)
 		default:
-			moves = append(moves, move{topicPartition: p.topicPartition, From: p.origin(), To: to, Bytes: pl.dirs.toCopy(p, to)})
+			moves = append(moves, move{topicPartition: p.topicPartition, From: p.origin(), To: to, Bytes: pl.dirs.toCopy(p, to),
+				pins: pl.pins()})
 		}
 	}
 	return moves, nil

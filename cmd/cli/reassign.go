@@ -25,7 +25,7 @@ type move struct {
 	To    []int32 `json:"to"`
 	Bytes int64   `json:"bytes"` // to be copied
 
-	planned bool // Self-healing may move the replicas again. The moves of one command agree on it.
+	pins bool // Self-healing must not move the replicas again. The moves of one command agree on it.
 }
 
 func writeMoves(w *tabwriter.Writer, moves []move) {
@@ -61,7 +61,7 @@ func startMoves(ctx context.Context, s *remote.Session, moves []move, rate rateF
 	for chunk := range slices.Chunk(moves, resourcesMax) {
 		req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
 		adminapi.SetMoveRate(&req.UnknownTags, int64(rate))
-		if chunk[0].planned {
+		if !chunk[0].pins {
 			req.UnknownTags.Set(adminapi.PlannedTag, nil)
 		}
 		for _, m := range chunk {
@@ -95,12 +95,17 @@ func awaitMoves(ctx context.Context, a *base.App, s *remote.Session, moves []mov
 	for _, m := range moves {
 		targets[m.topicPartition] = m.To
 	}
+	refused := refusedCopies{}
 	return await(ctx, a, func() (string, bool, error) {
 		v, err := readView(ctx, s)
 		if err != nil {
 			return "", false, err
 		}
 		dirs := readDirView(ctx, s, v.liveBrokers()...)
+		if err := refused.cancelLasting(ctx, s, v, dirs, targets); err != nil {
+			return "", false, err
+		}
+
 		left, bytes, obstacle := 0, int64(0), ""
 		for _, p := range v.partitions {
 			switch to := targets[p.topicPartition]; {

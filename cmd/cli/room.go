@@ -1,18 +1,14 @@
 package cli
 
 import (
-	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/cmd/cli/base"
-	"millrace/cmd/cli/remote"
 	"millrace/engine"
 	"millrace/meta/placement"
 )
@@ -85,29 +81,6 @@ func (pl *planner) roomOf(dir *dataDir, neighbours []*dataDir) int64 {
 		return usage.Room(usage.Share(placement.KeepFree))
 	}
 	return usage.Room(dir.margin(pl.keepFree))
-}
-
-// discountTiered leaves the uploaded records of tiered partitions out of the sizes, since a filling disk evicts those.
-func discountTiered(ctx context.Context, s *remote.Session, view *dirView) error {
-	var topics []string
-	for tp := range view.unuploaded {
-		topics = append(topics, tp.Topic)
-	}
-	slices.Sort(topics)
-	evicts := map[string]bool{}
-	err := eachConfig(ctx, s, kmsg.ConfigResourceTypeTopic, slices.Compact(topics), []string{"cleanup.policy"},
-		func(topic string, c kmsg.DescribeConfigsResponseResourceConfig) {
-			evicts[topic] = !strings.Contains(base.Deref(c.Value), "compact")
-		})
-
-	for name, r := range view.replicas {
-		if kept, tiered := view.unuploaded[name.topicPartition]; tiered && evicts[name.Topic] && r.dir != nil {
-			r.evictableBytes = max(r.bytes-kept, 0)
-			r.dir.evictableBytes += r.evictableBytes
-			view.replicas[name] = r
-		}
-	}
-	return err
 }
 
 // missing returns a sentence for each thing that a plan lacks.

@@ -28,6 +28,7 @@ type savedPlan struct {
 	Moves     []move           `json:"moves"`
 	DirMoves  []dirMove        `json:"directory_moves"`
 	Elections []topicPartition `json:"elections"`
+	Unpinned  bool             `json:"unpinned,omitempty"` // Its moves pin nothing.
 }
 
 // planFlags are --save and --plan.
@@ -111,7 +112,7 @@ func (f *planFlags) remaining(command string, pl *planner) (savedPlan, error) {
 
 func (p *savedPlan) remaining(pl *planner) (savedPlan, error) {
 	view := pl.dirs
-	rest := savedPlan{p.ClusterID, p.Command, []move{}, []dirMove{}, []topicPartition{}}
+	rest := savedPlan{p.ClusterID, p.Command, []move{}, []dirMove{}, []topicPartition{}, p.Unpinned}
 	partitions, room := map[topicPartition]partitionView{}, roomTaken{}
 	for _, now := range pl.partitions {
 		partitions[now.topicPartition] = now
@@ -123,6 +124,7 @@ func (p *savedPlan) remaining(pl *planner) (savedPlan, error) {
 		}
 		if now.moving() || !slices.Equal(now.Replicas, m.To) {
 			m.Bytes = view.toCopy(now, m.To)
+			m.pins = !p.Unpinned
 			rest.Moves = append(rest.Moves, m)
 		}
 		for _, id := range except(m.To, now.Replicas...) {
@@ -204,7 +206,7 @@ func (m dirMove) fits(view *dirView) (*dataDir, error) {
 	case to == r.dir, to == r.future: // The first cancels a move.
 	case r.future != nil:
 		return nil, fmt.Errorf("%s is being moved to %s on broker %d", m.label(), r.future.path, m.Broker)
-	case to.failed || to.cordoned:
+	case !to.open():
 		return nil, fmt.Errorf("%s on broker %d has failed or is cordoned", m.To, m.Broker)
 	}
 	return to, nil

@@ -50,9 +50,6 @@ func setReplicationFactor(ctx context.Context, a *base.App, s *remote.Session, n
 		}
 	}
 	moves, err := pl.moves(chosen)
-	for i := range moves {
-		moves[i].planned = true
-	}
 	switch err = cmp.Or(err, pl.refusal(short)); {
 	case err != nil:
 		return nil, err

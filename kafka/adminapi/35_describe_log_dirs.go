@@ -1,9 +1,13 @@
 package adminapi
 
 import (
+	"context"
+	"encoding/binary"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/engine"
+	"millrace/engine/model"
 	"millrace/kafka/call"
 	"millrace/kafka/errcode"
 	"millrace/meta/cluster"
@@ -19,6 +23,9 @@ func (s *Service) DescribeLogDirs(r *call.Request) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.DescribeLogDirsResponse)
 	d := logDirs{service: s, at: make(map[*engine.Store]int)}
 	_, d.loads = call.Tagged(&req.UnknownTags, LoadTag)
+	if _, asked := call.Tagged(&req.UnknownTags, EvictableTag); asked {
+		d.evictable = s.node.Tier.Evictable(context.Background())
+	}
 	disks := s.node.Dirs.Disks()
 	for i, store := range s.node.Dirs.Stores() {
 		dir := kmsg.NewDescribeLogDirsResponseDir()
@@ -73,6 +80,8 @@ type logDirs struct {
 	list    []kmsg.DescribeLogDirsResponseDir
 	at      map[*engine.Store]int // The index in list of each healthy directory.
 	loads   bool                  // The request has LoadTag.
+
+	evictable map[model.ShardID]int64 // nil unless the request has EvictableTag
 }
 
 func (d *logDirs) add(t *cluster.Topic, partition int32) {
@@ -86,6 +95,9 @@ func (d *logDirs) add(t *cluster.Topic, partition int32) {
 	current := kmsg.DescribeLogDirsResponseDirTopicPartition{Partition: partition, Size: sh.Reader().Size()}
 	if d.loads {
 		setReplicaLoad(&current.UnknownTags, sh)
+	}
+	if bytes := d.evictable[sh.ID()]; bytes > 0 {
+		current.UnknownTags.Set(EvictableTag, binary.BigEndian.AppendUint64(nil, uint64(bytes)))
 	}
 	d.put(sh.Store(), t, current)
 	if to != nil && to != sh.Store() {

@@ -25,6 +25,10 @@ func (s *Service) ElectLeaders(r *call.Request) kmsg.Response {
 		s.changeMaintenance(r, field, resp)
 		return resp
 	}
+	if topic, ok := call.Tagged(&req.UnknownTags, UnpinTag); ok {
+		s.unpin(r, topic, resp)
+		return resp
+	}
 
 	image := s.node.Image()
 	elect := s.node.ElectPreferred

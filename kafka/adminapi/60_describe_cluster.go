@@ -34,6 +34,7 @@ const (
 	TagRooms       = 10_003 // node.Node.Rooms
 	TagMaintenance = 10_004 // node.Node.AllMaintenance
 	TagHealing     = 10_005 // healing.Service.Status, under the id of the controller
+	TagPins        = 10_006 // the pinned partitions by topic, under the id of the node that answers
 )
 
 // DescribeCluster lists the brokers with their addresses for the listener that the client connected to.
@@ -92,6 +93,8 @@ func (s *Service) clusterReport(tag uint32) func() any {
 	case TagHealing:
 		id := s.node.ControllerID()
 		return func() any { return map[int32]any{id: s.node.Healing.Status(context.Background(), id)} }
+	case TagPins:
+		return func() any { return map[int32]any{s.node.ID: pins(s.node.Image())} }
 	}
 	return nil
 }

@@ -17,6 +17,26 @@ const LoadTag = 0x4D4C
 // FileSystemTag accompanies LoadTag in a directory. It holds a hash of engine.Store.FileSystem.
 const FileSystemTag = 0x4D46
 
+// UnwritableTag accompanies LoadTag in a directory that takes no writes now. It holds the reason; see engine.Store.Unwritable.
+const UnwritableTag = 0x4D57
+
+// EvictableTag is a private tagged field of DescribeLogDirs. In the request it is empty and asks for tier.Service.Evictable. In the
+// response it holds those bytes as an INT64 in each partition that has any.
+const EvictableTag = 0x4D45
+
+// Unwritable returns why a directory takes no writes, or "".
+func Unwritable(tags *kmsg.Tags) string {
+	field, _ := call.Tagged(tags, UnwritableTag)
+	return string(field)
+}
+
+// EvictableBytes returns what a filling disk could evict of a replica now.
+func EvictableBytes(tags *kmsg.Tags) (bytes int64) {
+	field, _ := call.Tagged(tags, EvictableTag)
+	_, _ = binary.Decode(field, binary.BigEndian, &bytes) // Without the field there are none.
+	return bytes
+}
+
 // FileSystem returns a name that is equal for directories that share their space, even on different brokers, or "" if unknown.
 func FileSystem(tags *kmsg.Tags) string {
 	field, _ := call.Tagged(tags, FileSystemTag)
@@ -36,6 +56,9 @@ type ReplicaLoad struct{ WrittenBytes, FetchedBytes int64 }
 func setDirectoryLoad(tags *kmsg.Tags, store *engine.Store) {
 	if spare, err := store.Spare(); err == nil {
 		setLoad(tags, DirectoryLoad{store.Device(), spare, store.Reclaimable()})
+	}
+	if err := store.Unwritable(); err != nil {
+		tags.Set(UnwritableTag, []byte(err.Error()))
 	}
 	if name := store.FileSystem(); name != "" {
 		hash := sha256.Sum256([]byte(name))
