@@ -140,16 +140,16 @@ test-s3:
 	CGO_ENABLED=0 .ci/with-s3 $(GO) test -count=1 -vet=off -timeout 15m -parallel 4 ./objstore ./test/backup ./test/tier
 
 test-e2e: build
-	@if [ -x bench/clients/e2e/run.sh ]; then MILLRACE=$(CURDIR)/bin/millrace bench/clients/e2e/run.sh; fi
+	@if [ -x test/clients/e2e/run.sh ]; then MILLRACE=$(CURDIR)/bin/millrace test/clients/e2e/run.sh; fi
 
 # Clients that Kafka 4 no longer serves, through a rolling restart of three nodes.
 .PHONY: test-old-clients
 test-old-clients: build
-	cd bench/clients && MILLRACE=$(CURDIR)/bin/millrace CGO_ENABLED=0 $(GO) test -count=1 -vet=off -timeout 30m -v ./old
+	cd test/clients && MILLRACE=$(CURDIR)/bin/millrace CGO_ENABLED=0 $(GO) test -count=1 -vet=off -timeout 30m -v ./old
 
 # The functional tests of the MQTT client paho.mqtt.golang, in a network namespace.
 test-paho: build
-	GO='$(GO)' MILLRACE=$(CURDIR)/bin/millrace bench/clients/paho.sh
+	GO='$(GO)' MILLRACE=$(CURDIR)/bin/millrace test/clients/paho.sh
 
 # Both disk backends, on this host's file system and on XFS; needs root for the loop device. ARGS=short runs half of the pairs.
 test-backends:

@@ -22,7 +22,7 @@ COMMIT_0.7.0 := 7e499eb
 
 # Every fuzz target of every package, for FUZZTIME each.
 fuzz:
-	@set -e; for dir in $$(git ls-files '*_test.go' | grep -v '^bench/clients/' | xargs grep -l '^func Fuzz' | xargs -n1 dirname | sort -u); do \
+	@set -e; for dir in $$(git ls-files '*_test.go' | grep -v '^test/clients/' | xargs grep -l '^func Fuzz' | xargs -n1 dirname | sort -u); do \
 		for target in $$(grep -h '^func Fuzz' $$dir/*_test.go | sed 's/^func \(Fuzz[A-Za-z0-9_]*\).*/\1/'); do \
 			echo "fuzz $$dir $$target"; \
 			$(GO) test ./$$dir -run '^$$' -fuzz "^$$target\$$" -fuzztime $(FUZZTIME); \
@@ -35,7 +35,7 @@ fuzz:
 # With CLUSTER=3 or more: that many real nodes under random faults for TORTURE_SECONDS. A failure leaves logs in tmp/torture.
 torture:
 ifdef CLUSTER
-	-bench/clients/setup/setup.sh java python
+	-test/clients/setup/setup.sh java python
 	MILLRACE_TEST_NODES=$(CLUSTER) MILLRACE_TEST_TIME=$(TORTURE_SECONDS)s MILLRACE_TEST_LOGS=$(CURDIR)/tmp/torture CGO_ENABLED=0 \
 		$(GO) test -count=1 -vet=off -v -timeout 0 -run '^TestNemesis$$' $(CLUSTERTEST)
 else
@@ -51,7 +51,7 @@ endif
 # One node at a time has a sick disk, CPU or link, for TORTURE_SECONDS. No client of Java or librdkafka may wait over 10 s. Needs root.
 .PHONY: torture-sick
 torture-sick:
-	bench/clients/setup/setup.sh java python
+	test/clients/setup/setup.sh java python
 	MILLRACE_TEST_TIME=$(TORTURE_SECONDS)s MILLRACE_TEST_LOGS=$(CURDIR)/tmp/torture CGO_ENABLED=0 \
 		$(GO) test -count=1 -vet=off -v -timeout 0 -run '^TestSickNemesis$$' $(CLUSTERTEST)
 
@@ -142,11 +142,11 @@ test-diagnose:
 
 # The longer matrix of clients; its result table is in docs/reference/tested.md.
 test-clients: build
-	MILLRACE=$(CURDIR)/bin/millrace bench/clients/run.sh
+	MILLRACE=$(CURDIR)/bin/millrace test/clients/run.sh
 
 # The clients' own suites on three and five nodes; the results are the last section of docs/reference/tested.md.
 test-clients-cluster: build
-	MILLRACE=$(CURDIR)/bin/millrace bench/clients/cluster.sh
+	MILLRACE=$(CURDIR)/bin/millrace test/clients/cluster.sh
 
 # The cases of the mirror from an Apache Kafka of each size in KAFKA_NODES, with Java, librdkafka and Kafka Streams too.
 # MirrorMaker 2 takes the way back, and one case begins on 0.4.0, whose mirror topics inherit no defaults.
@@ -155,7 +155,7 @@ MIRROR_KILLS ?= 100
 MIRROR_OUTAGE_SECONDS ?= 300
 .PHONY: test-mirror
 test-mirror: bin/at-$(COMMIT_0.4.0)/bin/millrace
-	bench/clients/setup/setup.sh java python
+	test/clients/setup/setup.sh java python
 	for nodes in $(KAFKA_NODES); do \
 		MILLRACE_TEST_KAFKA_NODES=$$nodes MILLRACE_TEST_KILLS=$(MIRROR_KILLS) MILLRACE_TEST_OUTAGE_SECONDS=$(MIRROR_OUTAGE_SECONDS) CGO_ENABLED=0 \
 			MILLRACE_TEST_RELEASED=$(CURDIR)/$< $(GO) test -count=1 -vet=off -timeout 2h -parallel 4 -v ./test/mirror $(ARGS) || exit; \
@@ -163,7 +163,7 @@ test-mirror: bin/at-$(COMMIT_0.4.0)/bin/millrace
 
 # Six clients by TLS, mutual TLS and each SASL mechanism, on one node and on three, and Apache Kafka's tools for users and ACLs.
 test-clients-secure: build
-	cd bench/clients && MILLRACE=$(CURDIR)/bin/millrace $(GO) test -count=1 -vet=off -timeout 30m -parallel 5 -v ./secure
+	cd test/clients && MILLRACE=$(CURDIR)/bin/millrace $(GO) test -count=1 -vet=off -timeout 30m -parallel 5 -v ./secure
 
 # The Kafka modules of Testcontainers for Java, Go and Python on that image. Needs root, podman, runc, Java, Maven and Python.
 test-containers:

@@ -31,7 +31,7 @@ PATH=$PATH:$tools/bin
 for program in helm kubectl etcd kube-apiserver kube-controller-manager kube-scheduler podman runc ip openssl; do
   command -v "$program" >/dev/null || { echo "$program is missing; see the top of $0" >&2; exit 1; }
 done
-bench/clients/setup/setup.sh java
+test/clients/setup/setup.sh java
 
 work=$(mktemp -d /var/tmp/millrace-chart.XXXXXX)
 cgroup=$(basename "$work")

@@ -1,4 +1,4 @@
-module millrace/bench/clients
+module millrace/test/clients
 
 go 1.26.0
 

@@ -37,7 +37,7 @@ func startRealClients(l *lab.Lab, p *pauses) *realClients {
 	cache := cmp.Or(os.Getenv("MILLRACE_CLIENTS_CACHE"), os.Getenv("HOME")+"/.cache/millrace-clients")
 	for _, part := range []string{"java", "python"} {
 		if _, err := os.Stat(filepath.Join(cache, part+".stamp")); err != nil {
-			l.T.Logf("NOT RUN: Java's and librdkafka's clients, which need `bench/clients/setup/setup.sh java python`: %v", err)
+			l.T.Logf("NOT RUN: Java's and librdkafka's clients, which need `test/clients/setup/setup.sh java python`: %v", err)
 			return nil
 		}
 	}

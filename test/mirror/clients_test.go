@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// clients returns the directory that bench/clients/setup/setup.sh fills. Tests with those clients run beside Apache Kafka only.
+// clients returns the directory that test/clients/setup/setup.sh fills. Tests with those clients run beside Apache Kafka only.
 func clients(t *testing.T) string {
 	if kafka == nil {
 		t.Skip("runs in make test-mirror")

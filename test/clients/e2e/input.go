@@ -12,7 +12,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"millrace/bench/clients/recfile"
+	"millrace/test/clients/recfile"
 )
 
 // Input is a file of records and what its consumer must report.

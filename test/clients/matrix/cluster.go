@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"millrace/bench/clients/e2e"
+	"millrace/test/clients/e2e"
 )
 
 func clusterSuites(addr string) []suite {

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"millrace/bench/clients/e2e"
+	"millrace/test/clients/e2e"
 )
 
 // librdkafka is one configuration of librdkafka's test runner.

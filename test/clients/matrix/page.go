@@ -24,15 +24,15 @@ const pageOutro = `
 ### Running the suites
 
     make test-clients    # about 20 minutes on two cores; rewrites this section
-    MILLRACE=$PWD/bin/millrace SUITES=kgo bench/clients/run.sh -match TestPooling
-    BROKER="Apache Kafka 4.4" ADDR=localhost:9092 OUT=results/apache-kafka.json bench/clients/run.sh
+    MILLRACE=$PWD/bin/millrace SUITES=kgo test/clients/run.sh -match TestPooling
+    BROKER="Apache Kafka 4.4" ADDR=localhost:9092 OUT=results/apache-kafka.json test/clients/run.sh
 
 - You need Go, make, gcc, g++, Python, Node, Java and Maven. The rest is downloaded once into ~/.cache/millrace-clients.
 - kafka-go and confluent-go need ports 9092 and 9093. If one is in use, the run moves to its own network namespace where permitted.
-- bench/clients/run.sh has each suite's broker settings. kgo needs ` + "`millrace.keep.compressed=true`" + `, because two of its tests
+- test/clients/run.sh has each suite's broker settings. kgo needs ` + "`millrace.keep.compressed=true`" + `, because two of its tests
   expect to fetch compressed batches.
-- A test runs only if the broker advertises the APIs that it needs. A failure not listed in bench/clients/reasons.txt fails a full run.
-- bench/clients/results/millrace.json gets the result of every test.
+- A test runs only if the broker advertises the APIs that it needs. A failure not listed in test/clients/reasons.txt fails a full run.
+- test/clients/results/millrace.json gets the result of every test.
 
 ## TLS and SASL
 
@@ -54,7 +54,7 @@ It also creates, lists and deletes a SCRAM user, its quotas and its ACLs with Ap
 const clusterIntro = `## Clients on a cluster
 
     make test-clients-cluster    # over 10 minutes on two cores; needs curl; rewrites this section
-    MILLRACE=$PWD/bin/millrace MATCH=0101 VERBOSE=1 bench/clients/cluster.sh librdkafka
+    MILLRACE=$PWD/bin/millrace MATCH=0101 VERBOSE=1 test/clients/cluster.sh librdkafka
 
 | Suite | Nodes | Contents |
 |---|--:|---|

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"millrace/bench/clients/e2e"
+	"millrace/test/clients/e2e"
 )
 
 // createUsers creates the users that the tests of kafka-go and confluent-kafka-go log in as.

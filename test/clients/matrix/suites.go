@@ -14,7 +14,7 @@ import (
 	"strings"
 	"time"
 
-	"millrace/bench/clients/e2e"
+	"millrace/test/clients/e2e"
 )
 
 // suite is a set of tests that one program runs.

@@ -14,8 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"millrace/bench/clients/broker"
 	"millrace/internal/launch"
+	"millrace/test/clients/broker"
 )
 
 // patience is reached only if something is broken, even on a busy machine.

@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
-	"millrace/bench/clients/e2e"
 	"millrace/internal/launch"
+	"millrace/test/clients/e2e"
 )
 
 const setUpWithin = 15 * time.Minute

@@ -14,7 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"millrace/bench/clients/e2e"
+	"millrace/test/clients/e2e"
 )
 
 const (

@@ -15,7 +15,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"millrace/bench/clients/recfile"
+	"millrace/test/clients/recfile"
 )
 
 func main() {
