@@ -53,6 +53,7 @@ func privateTags() []privateTag {
 		{logDirs, "response, each directory", adminapi.LoadTag, "three INT64",
 			"the device of its file system, the bytes that can be written until it is full, and the bytes that await removal"},
 		{logDirs, "response, each directory", adminapi.FileSystemTag, "32 bytes", "equal for directories that share a file system"},
+		{logDirs, "request", adminapi.UnwritableTag, "empty", "has each disk tried with a write"},
 		{logDirs, "response, each directory", adminapi.UnwritableTag, "text", "why it takes no writes now, if so"},
 		{logDirs, "request", adminapi.EvictableTag, "empty", "asks what a filling disk could evict now"},
 		{logDirs, partition, adminapi.EvictableTag, "INT64", "those bytes, if there are any"},

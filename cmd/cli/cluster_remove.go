@@ -78,8 +78,8 @@ If the other brokers lack disk space or memory for the replicas, it says how muc
 // remove moves the node's replicas away and unregisters it. It plans again after each step, because new topics may get replicas
 // on the node as long as it runs.
 func remove(ctx context.Context, a *base.App, s *remote.Session, r *removal) error {
-	verified := false // The node has stopped after all its logs were verified elsewhere.
-	replans := 0
+	verified := false             // The node has stopped after all its logs were verified elsewhere.
+	refusing := map[string]bool{} // the directories that have caused a new plan
 	for first := true; ; first = false {
 		pl, err := newPlanner(ctx, s, planOptions{roomFlags: r.room})
 		if err != nil {
@@ -105,9 +105,9 @@ func remove(ctx context.Context, a *base.App, s *remote.Session, r *removal) err
 			return err
 		case first || len(moves) > 0: // even without moves an earlier run may have left its throttle
 			err = relocate(ctx, a, s, pl.clusterView, moves, pl.arrivals(), r.throttle)
-			if errors.Is(err, errCopiesCancelled) && replans < len(pl.dirs.dirs) {
-				replans++
-				escape.Fprintf(a.Err, "%v; planning again\n", errors.Unwrap(err))
+			if cancelled, ok := errors.AsType[*copiesCancelledError](err); ok && !refusing[cancelled.dir.name()] {
+				refusing[cancelled.dir.name()] = true
+				escape.Fprintf(a.Err, "%v\nplanning again\n", cancelled)
 				err = nil
 			}
 		case r.moveOnly:

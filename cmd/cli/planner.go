@@ -46,7 +46,7 @@ func newPlanner(ctx context.Context, s *remote.Session, o planOptions) (*planner
 	if err != nil {
 		return nil, err
 	}
-	tags := []uint32{adminapi.LoadTag}
+	tags := []uint32{adminapi.LoadTag, adminapi.UnwritableTag}
 	if !o.byLoad {
 		tags = append(tags, adminapi.EvictableTag)
 	}
@@ -168,6 +168,12 @@ func (pl *planner) arrivals() (arrivals []dirMove) {
 			disks[d.Broker]++
 		}
 	}
+	for _, d := range pl.dirs.dirs {
+		if d.unwritable != "" { // The broker may not know yet, and would choose it.
+			disks[d.broker]++
+		}
+	}
+
 	moves := pl.dirMoves(func(p partitionView) bool { return pl.dirs.size(p) > 0 })
 	for _, m := range moves {
 		if m.From == "" && disks[m.Broker] > 1 {

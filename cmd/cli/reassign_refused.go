@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -14,18 +13,29 @@ import (
 // refusalPatience is how long a directory may take no writes before the copies to it are cancelled, which throws their bytes away.
 const refusalPatience = 15 * time.Second
 
-// errCopiesCancelled means that a new plan will avoid the directory that has refused some copies.
-var errCopiesCancelled = errors.New("the copies to it were cancelled")
+// copiesCancelledError means that a directory has refused some copies. A new plan avoids it.
+type copiesCancelledError struct {
+	dir   *dataDir
+	moves int
+}
+
+// Error implements error.
+func (e *copiesCancelledError) Error() string {
+	return fmt.Sprintf("%s cancelled, because %s takes no writes (%s); if new copies go there again, repair the disk, or keep them off the "+
+		"node with `millrace cluster maintenance begin %d`", base.Count(int64(e.moves), "move"), e.dir.name(), e.dir.unwritable, e.dir.broker)
+}
+
+func (d *dataDir) name() string { return fmt.Sprintf("%s of node %d", d.path, d.broker) }
 
 // refusedCopies holds since when each directory, named by its broker and path, has taken no writes.
 type refusedCopies map[string]time.Time
 
 // cancelLasting cancels the moves to targets that copy to a directory which has refused writes for refusalPatience, and then returns
-// errCopiesCancelled.
+// a copiesCancelledError.
 func (since refusedCopies) cancelLasting(ctx context.Context, s *remote.Session, v *clusterView, dirs *dirView,
 	targets map[topicPartition][]int32) error {
 	for _, d := range dirs.dirs {
-		name := fmt.Sprintf("%s of node %d", d.path, d.broker)
+		name := d.name()
 		if d.unwritable == "" {
 			delete(since, name)
 			continue
@@ -44,7 +54,7 @@ func (since refusedCopies) cancelLasting(ctx context.Context, s *remote.Session,
 		if err := startMoves(ctx, s, moves, 0); err != nil {
 			return err
 		}
-		return fmt.Errorf("%s takes no writes (%s), so %w: %s", name, d.unwritable, errCopiesCancelled, base.Count(int64(len(moves)), "move"))
+		return &copiesCancelledError{dir: d, moves: len(moves)}
 	}
 	return nil
 }
@@ -53,7 +63,7 @@ func (since refusedCopies) cancelLasting(ctx context.Context, s *remote.Session,
 func copiesTo(d *dataDir, v *clusterView, dirs *dirView, targets map[topicPartition][]int32) (moves []move) {
 	for _, p := range v.partitions {
 		at := dirs.replicas[replicaName{p.topicPartition, d.broker}].dir
-		there := at == d || (at == nil && d.failed) // A failed directory lists nothing.
+		there := at == d || at == nil // A failed directory lists nothing, and a refusing one can hold up the creation of a replica.
 		copying := slices.Contains(p.Adding, d.broker) && !slices.Contains(p.ISR, d.broker)
 		if there && copying && slices.Equal(targets[p.topicPartition], p.target()) {
 			moves = append(moves, move{topicPartition: p.topicPartition})

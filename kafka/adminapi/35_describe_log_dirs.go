@@ -1,6 +1,7 @@
 package adminapi
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 
@@ -26,6 +27,10 @@ func (s *Service) DescribeLogDirs(r *call.Request) kmsg.Response {
 	if _, asked := call.Tagged(&req.UnknownTags, EvictableTag); asked {
 		d.evictable = s.node.Tier.Evictable(context.Background())
 	}
+	unwritable := make([]error, len(s.node.Dirs.Stores()))
+	if _, asked := call.Tagged(&req.UnknownTags, UnwritableTag); asked {
+		unwritable = s.node.Dirs.Unwritable(context.Background())
+	}
 	disks := s.node.Dirs.Disks()
 	for i, store := range s.node.Dirs.Stores() {
 		dir := kmsg.NewDescribeLogDirsResponseDir()
@@ -37,7 +42,7 @@ func (s *Service) DescribeLogDirs(r *call.Request) kmsg.Response {
 			d.at[store] = i
 		}
 		if d.loads {
-			setDirectoryLoad(&dir.UnknownTags, store)
+			setDirectoryLoad(&dir.UnknownTags, store, cmp.Or(store.Unwritable(), unwritable[i]))
 		}
 		d.list = append(d.list, dir)
 	}

@@ -17,7 +17,8 @@ const LoadTag = 0x4D4C
 // FileSystemTag accompanies LoadTag in a directory. It holds a hash of engine.Store.FileSystem.
 const FileSystemTag = 0x4D46
 
-// UnwritableTag accompanies LoadTag in a directory that takes no writes now. It holds the reason; see engine.Store.Unwritable.
+// UnwritableTag accompanies LoadTag in a directory that takes no writes now. It holds the reason. A request that has this tag,
+// empty, has each disk tried with a write; see datadir.Set.Unwritable.
 const UnwritableTag = 0x4D57
 
 // EvictableTag is a private tagged field of DescribeLogDirs. In the request it is empty and asks for tier.Service.Evictable. In the
@@ -53,12 +54,12 @@ type DirectoryLoad struct {
 // ReplicaLoad holds the running totals of engine.Shard.Traffic.
 type ReplicaLoad struct{ WrittenBytes, FetchedBytes int64 }
 
-func setDirectoryLoad(tags *kmsg.Tags, store *engine.Store) {
+func setDirectoryLoad(tags *kmsg.Tags, store *engine.Store, unwritable error) {
 	if spare, err := store.Spare(); err == nil {
 		setLoad(tags, DirectoryLoad{store.Device(), spare, store.Reclaimable()})
 	}
-	if err := store.Unwritable(); err != nil {
-		tags.Set(UnwritableTag, []byte(err.Error()))
+	if unwritable != nil {
+		tags.Set(UnwritableTag, []byte(unwritable.Error()))
 	}
 	if name := store.FileSystem(); name != "" {
 		hash := sha256.Sum256([]byte(name))

@@ -79,3 +79,15 @@ func TestRateLastsAsLongAsItsReassignment(t *testing.T) {
 		t.Errorf("the command is stored as %s", got)
 	}
 }
+
+func TestReassignmentGivesUpNoInSyncReplicaForOneThatIsDown(t *testing.T) {
+	m := evenMembers(t, []string{"", "", "", ""})
+	mustCreate(t, m.Client, NewTopic{Name: "t", ID: testShard.Topic, Partitions: -1, ReplicationFactor: -1, Assignments: [][]int32{{1, 2, 3}}})
+	m.fence(2)
+	m.do(reassignment(1, 2), OK)
+	m.expect("leader 1 epoch 0 of [1 2 3] ISR [1 3] ELR []")
+
+	m.do(reassignment(1, 2, 4), OK) // This keeps two in sync, so it need not wait for node 2.
+	m.do(m.alterISR(1, 4), OK)
+	m.expect("leader 1 epoch 1 of [1 2 4] ISR [1 4] ELR []")
+}

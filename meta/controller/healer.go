@@ -46,6 +46,9 @@ type Healer struct {
 	recordChecked time.Duration
 
 	avoided map[diskName]time.Duration // when a copy to each was given up
+	// stranded holds the directories of cancelled copies while they take no writes. The broker cannot delete such a copy, and so
+	// cannot begin another of that partition.
+	stranded map[replicaID]string
 }
 
 // diskName names a data directory. An empty path stands for all of the broker's.
@@ -138,7 +141,9 @@ func (r *review) heal(survey func() Survey) {
 
 	r.Status.Notes = append(r.Status.Notes, r.plan.notes...)
 	r.revise(r.hopeless)
-	r.startMoves()
+	if !r.plan.outdated {
+		r.startMoves()
+	}
 }
 
 // surveyEvery leaves time for some surveys within the delay.
@@ -180,6 +185,9 @@ func (r *review) hopeless(id model.ShardID) string {
 
 	for _, broker := range needed {
 		overdue := r.overdue(id, broker)
+		if overdue && p.Incoming(broker) {
+			r.avoidTarget(replicaID{ShardID: id, broker: broker}, p)
+		}
 		switch {
 		case r.image.Broker(broker) == nil, overdue && !r.image.Live(broker):
 			return fmt.Sprintf("node %d is gone", broker)
@@ -188,6 +196,24 @@ func (r *review) hopeless(id model.ShardID) string {
 		}
 	}
 	return r.plan.cancelled[id]
+}
+
+// avoidTarget keeps the next plans from the disk of a copy that has failed, or from all of a broker in a crash loop. If no follower keeps
+// up with the leader, the fault may be the leader's.
+func (r *review) avoidTarget(id replicaID, p *cluster.Partition) {
+	o := r.outages[id]
+	stuckToo := func(other int32) bool {
+		return !p.Incoming(other) && r.image.Live(other) && r.overdue(id.ShardID, other)
+	}
+	switch {
+	case o.looping():
+		r.avoided[diskName{broker: id.broker}] = r.now
+	case !r.image.Live(id.broker), len(p.ISR) == 1 && slices.ContainsFunc(p.Replicas, stuckToo):
+		return
+	default:
+		r.avoided[diskName{broker: id.broker, path: o.dir}] = r.now
+	}
+	r.plan.outdated = true
 }
 
 // revise cancels the running moves against which there is a reason, and gives the others the current throttle. It only adds to

@@ -196,14 +196,45 @@ func TestHealerReplacesWhatCannotFollowAndNotWhatIsSlow(t *testing.T) {
 
 func TestHealerWaitsForAThrottle(t *testing.T) {
 	w := newWard(t, "abcab", 12)
-	w.apply(cluster.AlterConfigs{Resources: []cluster.ResourceConfigs{{Kind: cluster.TopicResource, Name: "t",
-		Version: w.Image().TopicByID(topicID).ConfigVersion, Configs: map[string]string{"follower.replication.throttled.replicas": "*"}}}})
+	throttle := func(r *Report) {
+		for i := range r.Dirs[0].Replicas["t"] {
+			r.Dirs[0].Replicas["t"][i].Throttled = true
+		}
+	}
+	w.adjust = func(_ int32, r *Report) { throttle(r) }
 	w.fallBehind(4)
 	w.stuck = true
 	w.want(time.Hour, 0, "")
 
-	w.adjust = func(id int32, r *Report) { r.Dirs[0].Failed = id == 4 }
+	w.adjust = func(id int32, r *Report) {
+		throttle(r)
+		if id == 4 {
+			r.Dirs[0].SpareBytes = -1
+		}
+	}
 	w.want(time.Hour, 6, "")
+}
+
+func TestHealerHoldsNoUnobservedTimeAgainstARunningBroker(t *testing.T) {
+	w := newWard(t, "abcab", 12)
+	w.settings.Enabled = false
+	w.fallBehind(4)
+	w.run(time.Hour)
+
+	w.settings.Enabled = true
+	w.stuck = true
+	w.want(4*time.Minute, 0, "do not advance")
+}
+
+func TestHealerReplacesOneOfTwoFailedReplicasIfOnlyOneRackIsFree(t *testing.T) {
+	w := newWard(t, "abcda", 1)
+	w.assign(0, 1, 2, 3)
+	w.run(time.Minute)
+	w.fallBehind(2)
+	w.fallBehind(3)
+	w.behind[2] = true
+	w.adjust = func(id int32, r *Report) { r.Dirs[0].Failed = w.behind[id] }
+	w.want(time.Hour, 1, "or only in fewer racks: 1")
 }
 
 func TestHealerDelayOutlastsControllersAndACrashLoop(t *testing.T) {

@@ -21,6 +21,9 @@ const (
 	keepFreeToGoOn    = placement.KeepFree / 2
 )
 
+// avoidedDelays is for how many delays the disk of a failed copy is avoided. The next copy can succeed or fail elsewhere meanwhile.
+const avoidedDelays = 4
+
 // plan is the queue of moves for one task.
 type plan struct {
 	task    task
@@ -32,6 +35,7 @@ type plan struct {
 	cancelled map[model.ShardID]string // why the disks of running moves cannot take them
 	notes     []string
 	busy      bool // Moves were queued or running when it was made.
+	outdated  bool // It uses a disk that is now avoided.
 }
 
 type queued struct {
@@ -44,7 +48,7 @@ type queued struct {
 // holds reports whether the plan can still be used.
 func (p *plan) holds(r *review, t task) bool {
 	finished := p.busy && len(p.queue)+len(r.census.running) == 0
-	if finished {
+	if finished || p.outdated {
 		return false
 	}
 	return t == p.task && r.now-p.made < r.surveyEvery() && slices.Equal(p.brokers, r.image.Brokers())
@@ -57,9 +61,15 @@ func (p *plan) say(format string, args ...any) {
 // closed reports whether a directory gets no replicas now, whatever room it has.
 func (r *review) closed(disk diskName) bool {
 	b := r.image.Broker(disk.broker)
-	_, avoided := r.avoided[disk]
-	_, allAvoided := r.avoided[diskName{broker: disk.broker}]
-	return b.Fenced || b.Cordoned || b.Maintenance || avoided || allAvoided || slices.Contains(r.unracked(), disk.broker)
+	return b.Fenced || b.Cordoned || b.Maintenance || r.avoids(disk) || slices.Contains(r.unracked(), disk.broker)
+}
+
+func (r *review) avoids(disk diskName) bool {
+	recent := func(name diskName) bool {
+		since, found := r.avoided[name]
+		return found && (r.now-since)/avoidedDelays < r.settings.Delay
+	}
+	return recent(disk) || recent(diskName{broker: disk.broker})
 }
 
 // makePlan judges the outages and the running moves by a survey, and queues the task's moves unless the survey is in doubt.
@@ -92,11 +102,12 @@ func (r *review) makePlan(t task, survey Survey) *plan {
 	return p
 }
 
-// reviewCopies finds the running moves that their disks cannot take. The disk of a copy that does not advance for an unknown reason is
-// avoided for some delays, which gives the next copy the time to succeed or fail elsewhere.
+// reviewCopies finds the running moves that their disks cannot take.
 func (p *plan) reviewCopies(r *review, l *layout) {
-	const avoidedDelays = 4
-	maps.DeleteFunc(r.avoided, func(_ diskName, since time.Duration) bool { return (r.now-since)/avoidedDelays > r.settings.Delay })
+	maps.DeleteFunc(r.stranded, func(id replicaID, path string) bool {
+		report, answered := l.survey[id.broker]
+		return answered && !slices.ContainsFunc(report.Dirs, func(d Directory) bool { return d.Path == path && d.Failed })
+	})
 
 	for _, id := range r.census.running {
 		_, state := r.image.Partition(id)
@@ -110,9 +121,7 @@ func (p *plan) reviewCopies(r *review, l *layout) {
 			idle := o != nil && o.length() >= 2*r.surveyEvery()
 			if reason := l.refusal(replica, idle); reason != "" { //rule: a copy to a disk that refuses it is cancelled; off: false
 				p.cancelled[id] = reason
-			}
-			if r.overdue(id, broker) && r.image.Live(broker) {
-				r.avoided[l.diskOf(replica)] = r.now
+				r.stranded[replica] = l.dirs[l.logs[replica].disk].Path
 			}
 		}
 	}
@@ -122,13 +131,11 @@ func (p *plan) reviewCopies(r *review, l *layout) {
 func (p *plan) explainClosedDisks(r *review, l *layout) {
 	for i, dir := range l.dirs {
 		broker := l.Disks[i].Broker
-		_, avoided := r.avoided[diskName{broker: broker, path: dir.Path}]
-		_, allAvoided := r.avoided[diskName{broker: broker}]
 		switch {
 		case dir.Failed:
 			p.say("It avoids %s of node %d, which takes no writes.", dir.Path, broker)
-		case avoided || allAvoided:
-			p.say("It avoids %s of node %d for a while, because a copy to it did not advance.", dir.Path, broker)
+		case r.avoids(diskName{broker: broker, path: dir.Path}):
+			p.say("It avoids %s of node %d for a while, because replicas there did not catch up.", dir.Path, broker)
 		}
 	}
 	for _, id := range r.unracked() {

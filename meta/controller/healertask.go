@@ -164,6 +164,10 @@ func (r *review) troubles() map[int32]*trouble {
 // reviewTrouble says what will become of a broker's replicas. It marks a fenced broker as lost once none of them is waited for, so
 // that it is filled again if it returns.
 func (r *review) reviewTrouble(b *cluster.Broker, t *trouble) {
+	if t.looping && t.overdue > 0 { // It will soon have the fewest replicas, which would make it the best target.
+		r.avoided[diskName{broker: b.NodeID}] = r.now
+	}
+
 	switch {
 	case t.waiting == 0 && b.Fenced && !b.Lost:
 		r.say("Node %d counts as lost.", b.NodeID)
@@ -239,7 +243,7 @@ func (r *review) settled() bool {
 // unfilled returns the new brokers that can be filled now.
 func (r *review) unfilled() (ids []int32) {
 	for _, b := range r.image.Brokers() {
-		if b.Unfilled && !b.Fenced && !b.Cordoned {
+		if b.Unfilled && !b.Fenced && !b.Cordoned && !r.avoids(diskName{broker: b.NodeID}) {
 			ids = append(ids, b.NodeID)
 		}
 	}

@@ -29,6 +29,7 @@ type outage struct {
 
 	progress int64 // see Replica.progress; from the last survey
 	sampled  bool
+	dir      string // empty until a survey has found it
 }
 
 func (o *outage) looping() bool { return o.starts >= crashLoopStarts }
@@ -45,6 +46,7 @@ func (o *outage) restart(now time.Duration) {
 func (h *Healer) resume(recorded cluster.Outages, now time.Duration) {
 	h.clockOffset = recorded.Clock - now
 	h.resumedAt = recorded.Clock
+	h.stranded = map[replicaID]string{}
 	h.avoided = map[diskName]time.Duration{}
 	h.outages = map[replicaID]*outage{}
 	for _, o := range recorded.List {
@@ -78,6 +80,10 @@ func (r *review) trackOutages() {
 				o.restart(r.clock)
 			}
 		}
+		if !r.settings.Enabled && !b.Fenced { // Without surveys, nothing is known against it.
+			*o = outage{epoch: b.Epoch}
+			o.restart(r.clock)
+		}
 		if b.Fenced || o.looping() {
 			o.checked = r.clock
 		}
@@ -106,7 +112,7 @@ func (r *review) judgeProgress(l *layout) {
 	}
 
 	for id, o := range r.outages {
-		if !r.image.Live(id.broker) {
+		if _, answered := l.survey[id.broker]; !answered { // A broker that is too busy to answer may well advance.
 			continue
 		}
 
@@ -114,7 +120,7 @@ func (r *review) judgeProgress(l *layout) {
 		switch {
 		case !found || l.Disks[log.disk].Failed:
 			o.checked = r.clock
-		case advancing[log.disk] || r.throttled(id): //rule: a replica that advances is not replaced; off: false
+		case advancing[log.disk] || r.throttled(id, l): //rule: a replica that advances is not replaced; off: false
 			r.excuse(id, o)
 		case o.sampled:
 			o.checked = r.clock
@@ -123,6 +129,7 @@ func (r *review) judgeProgress(l *layout) {
 		if found {
 			o.progress = log.progress()
 			o.sampled = true
+			o.dir = l.dirs[log.disk].Path
 		}
 	}
 }
@@ -137,13 +144,14 @@ func (r *review) excuse(id replicaID, o *outage) {
 	}
 }
 
-// throttled reports whether a throttle may hold a replica back. An append is sent whole, so the pause after it has no bound.
-func (r *review) throttled(id replicaID) bool {
-	topic, p := r.image.Partition(id.ShardID)
-	if p.MoveRate() > 0 && p.Incoming(id.broker) {
-		return true
-	}
-	return topic.Configs["leader.replication.throttled.replicas"] != "" || topic.Configs["follower.replication.throttled.replicas"] != ""
+// throttled reports whether a throttle may be what holds a replica back. An append is sent whole, so the pause after it has no bound.
+func (r *review) throttled(id replicaID, l *layout) bool {
+	_, p := r.image.Partition(id.ShardID)
+	follower := l.logs[id]
+	leader, found := l.logs[replicaID{ShardID: id.ShardID, broker: p.Leader}]
+	byMove := p.MoveRate() > 0 && p.Incoming(id.broker)
+	byConfigs := follower.Throttled || (found && leader.Throttled)
+	return (byMove || byConfigs) && l.dirs[follower.disk].SpareBytes > 0
 }
 
 // overdue reports whether a replica has been unable to follow for the delay.

@@ -37,6 +37,7 @@ type Replica struct {
 	EvictableBytes int64 `json:"e,omitempty"`
 	End            int64 `json:"o,omitempty"` // its log end offset
 	Damaged        bool  `json:"d,omitempty"`
+	Throttled      bool  `json:"t,omitempty"` // by the configs of Kafka, as a leader or a follower
 }
 
 // progress rises while the replica follows its leader. A node of 0.7.0 reports no offsets.
@@ -147,7 +148,12 @@ func (l *layout) restrict(r *review, t task, keepFree float64) {
 		disk.Room = l.room(i, keepFree)
 	}
 
+	barred := map[model.ShardID][]int32{}
+	for id := range r.stranded {
+		barred[id.ShardID] = append(barred[id.ShardID], id.broker)
+	}
 	for i, id := range l.ids {
+		l.Partitions[i].Barred = barred[id]
 		_, p := r.image.Partition(id)
 		// If a replica that stays is damaged, the one that would leave may have the only intact copy.
 		staysDamaged := func(broker int32) bool {
@@ -180,15 +186,6 @@ func (l *layout) refusal(id replicaID, idle bool) string {
 		return fmt.Sprintf("%s of node %d is filling up", l.dirs[log.disk].Path, id.broker)
 	}
 	return ""
-}
-
-// diskOf returns the directory of a replica, or all of its broker's if that does not report it.
-func (l *layout) diskOf(id replicaID) diskName {
-	name := diskName{broker: id.broker}
-	if log, found := l.logs[id]; found {
-		name.path = l.dirs[log.disk].Path
-	}
-	return name
 }
 
 // dirsFor returns the planned directories on those brokers that have several.

@@ -59,11 +59,28 @@ func (p *Plan) Replace(failed func(i int, broker int32) bool) Shortage {
 			continue
 		}
 
-		var leaving []*replica
-		for _, r := range part.replicas {
-			if failed(i, r.disk.broker.id) && len(leaving) < p.spareBrokers(part) && p.keepsRacksWithout(r) {
-				leaving = append(leaving, r)
+		spare := p.spareBrokers(part)
+		for _, b := range p.open {
+			if slices.Contains(part.Barred, b.id) && !part.on(b) {
+				part.barred = append(part.barred, b)
+				spare--
 			}
+		}
+
+		var leaving []*replica
+		var claimed []int // the racks that those need
+		for _, r := range part.replicas {
+			if !failed(i, r.disk.broker.id) || len(leaving) == spare {
+				continue
+			}
+			if r.rackMates(r.disk.broker) == 0 {
+				rack, found := p.freeRack(r, claimed)
+				if !found {
+					continue
+				}
+				claimed = append(claimed, rack)
+			}
+			leaving = append(leaving, r)
 		}
 
 		racks := p.rackCount(part)
@@ -76,10 +93,16 @@ func (p *Plan) Replace(failed func(i int, broker int32) bool) Shortage {
 	return p.fill(vacancies)
 }
 
-// keepsRacksWithout reports whether the replica's rack is used twice, or an open broker can make up for it.
-func (p *Plan) keepsRacksWithout(r *replica) bool {
-	inFreeRack := func(b *broker) bool { return b != r.disk.broker && r.rackMates(b) == 0 }
-	return r.rackMates(r.disk.broker) > 0 || slices.ContainsFunc(p.open, inFreeRack)
+// freeRack returns a rack that is not claimed, has none of the partition's other replicas, and has an open broker for r. It prefers r's
+// own, which is of no use to the others.
+func (p *Plan) freeRack(r *replica, claimed []int) (rack int, found bool) {
+	for _, b := range p.open {
+		free := b != r.disk.broker && r.rackMates(b) == 0 && !slices.Contains(claimed, b.rack) && !slices.Contains(r.partition.barred, b)
+		if free && (!found || b.rack == r.disk.broker.rack) {
+			rack, found = b.rack, true
+		}
+	}
+	return rack, found
 }
 
 // Resize gives each partition i the number of replicas that factor returns, which must be at least 1, or as many as there are

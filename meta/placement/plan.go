@@ -41,7 +41,8 @@ type Partition struct {
 	Disks    []int   // The disk of each replica. If nil, all are unknown.
 	Removing []int32 // the further replicas that a reassignment in progress removes
 	ISR, ELR []int32
-	Bytes    int64 // what a new replica needs on its disk
+	Barred   []int32 // Replace gives these brokers no replica of it.
+	Bytes    int64   // what a new replica needs on its disk
 	Traffic  Traffic
 	Fixed    bool // Evacuate, Replace, Balance and Fill move none of its replicas.
 }
@@ -92,7 +93,7 @@ type partition struct {
 	replicas []*replica // in the original order
 	leader   *replica   // the preferred one
 	topic    *topic
-	barred   []*broker // Its replicas there are being replaced.
+	barred   []*broker // those of Barred, and those whose replicas are being replaced
 }
 
 // topic counts a topic's replicas and preferred leaders by the index of their broker. leaders is valid only within balanceLeaders.

@@ -113,7 +113,7 @@ func (at *directory) look(segmentBytes int64) {
 		at.looked = now
 		shards, unwritten := at.store.Count()
 		at.shards = shards
-		if at.store.Unwritable() != nil {
+		if at.store.Unwritable() != nil || at.store.AwaitsVerdict() {
 			at.spare, at.room = math.MinInt64/2, math.MinInt64/2
 			return
 		}

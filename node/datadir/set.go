@@ -67,6 +67,8 @@ type directory struct {
 	shards int
 
 	cordoned bool // it gets no new partitions
+
+	probing atomic.Bool // see Set.Unwritable
 }
 
 // StateApart reports whether the first directory is for the cluster state alone. Its store has no shards, and serves only to watch

@@ -47,11 +47,12 @@ func (s *Service) survey(ctx context.Context, image *cluster.Image) controller.S
 	return survey
 }
 
-// report asks no disk, since one that hangs is what it may have to report.
+// report waits for no disk, since one that hangs is what it may have to report.
 func (s *Service) report(ctx context.Context, _ struct{}) (controller.Report, error) {
 	r := controller.Report{Version: s.o.Version, PartitionLimit: s.o.PartitionLimit()}
 	stores := s.o.Dirs.Stores()
-	for _, store := range stores {
+	unwritable := s.o.Dirs.Unwritable(ctx)
+	for i, store := range stores {
 		spare, total := store.LastSpace()
 		cordoned, _ := s.o.Dirs.Cordoned(store)
 		fileSystem := cmp.Or(store.FileSystem(), fmt.Sprint(s.o.NodeID, store.Device()))
@@ -59,7 +60,7 @@ func (s *Service) report(ctx context.Context, _ struct{}) (controller.Report, er
 			Path:       store.Dir(),
 			FileSystem: fmt.Sprint(fileSystem, "/", total), // Quotas can divide a file system.
 			Cordoned:   cordoned,
-			Failed:     store.Unwritable() != nil,
+			Failed:     unwritable[i] != nil,
 			SpareBytes: spare,
 			Replicas:   map[string][]controller.Replica{},
 		})
@@ -78,21 +79,32 @@ func (s *Service) report(ctx context.Context, _ struct{}) (controller.Report, er
 			}
 			if at := slices.Index(stores, shard.Store()); at >= 0 {
 				replicas := r.Dirs[at].Replicas
-				replicas[topic.Name] = append(replicas[topic.Name], describe(shard, evictable[shard.ID()]))
+				replicas[topic.Name] = append(replicas[topic.Name], controller.Replica{
+					Partition:      int32(i),
+					Bytes:          shard.Reader().Size(),
+					EvictableBytes: evictable[shard.ID()],
+					End:            shard.State().LogEnd,
+					Damaged:        len(shard.Damage()) > 0,
+					Throttled:      s.throttles(shard, p.Leader),
+				})
 			}
 		}
 	}
 	return r, nil
 }
 
-func describe(shard *engine.Shard, evictableBytes int64) controller.Replica {
-	return controller.Replica{
-		Partition:      shard.ID().Partition,
-		Bytes:          shard.Reader().Size(),
-		EvictableBytes: evictableBytes,
-		End:            shard.State().LogEnd,
-		Damaged:        len(shard.Damage()) > 0,
+// throttles reports whether one of Kafka's replication throttles applies to this node's side of a partition.
+func (s *Service) throttles(shard *engine.Shard, leader int32) bool {
+	config, partition := shard.Config(), shard.ID().Partition
+	if config.LeaderThrottled == nil && config.FollowerThrottled == nil {
+		return false
 	}
+
+	leaderRate, followerRate := s.o.Settings().ReplicationRates()
+	if leader == s.o.NodeID {
+		return leaderRate > 0 && config.LeaderThrottled.Has(partition, s.o.NodeID)
+	}
+	return followerRate > 0 && config.FollowerThrottled.Has(partition, s.o.NodeID)
 }
 
 // announceDirs tells nodes with several directories where the plan has room for their new replicas. One that does not hear it

@@ -7,8 +7,11 @@ import (
 	"millrace/engine/model"
 )
 
-// evictableTimeout bounds the read by which Evictable checks the store.
-const evictableTimeout = 2 * time.Second
+// These bound the reads by which Evictable checks the store.
+const (
+	evictableTimeout = 2 * time.Second
+	storeChecksMax   = 2
+)
 
 // Evictable returns the bytes of each local replica that a filling disk could evict now. Plans of moves count them as room, so it
 // returns none unless an object can be read: an idle node would not notice that its store is gone.
@@ -26,18 +29,37 @@ func (s *Service) Evictable(ctx context.Context) map[model.ShardID]int64 {
 		bytes[p.id] = max(reader.Size()-reader.Behind(l.tier.End), 0)
 		sample = l
 	}
-	if len(bytes) == 0 || s.o.Bucket == nil {
+	if len(bytes) == 0 || s.o.Bucket == nil || !s.canRead(ctx, sample.tier.Head.Name(sample.id)) {
 		return nil
 	}
+	return bytes
+}
 
+// canRead reports whether the store returns the first byte of an object in time. A read of a hung mount ignores its context, so it runs
+// on another goroutine, and few such reads run at once.
+func (s *Service) canRead(ctx context.Context, name string) bool {
 	timeout := evictableTimeout
 	if deadline, ok := ctx.Deadline(); ok { // The caller's report must arrive even if the store hangs.
 		timeout = min(timeout, time.Until(deadline)/2)
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	if _, err := getRange(ctx, s.o.Bucket, sample.tier.Head.Name(sample.id), 0, 1); err != nil {
-		return nil
+	if !s.storeChecks.acquire(ctx) {
+		return false
 	}
-	return bytes
+
+	done := make(chan error, 1)
+	s.locked(func() {
+		s.goLocked(func() {
+			defer s.storeChecks.release()
+			_, err := getRange(ctx, s.o.Bucket, name, 0, 1)
+			done <- err
+		})
+	})
+	select {
+	case err := <-done:
+		return err == nil
+	case <-ctx.Done():
+		return false
+	}
 }

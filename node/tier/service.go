@@ -82,7 +82,7 @@ type Service struct {
 	sweeper sweeper
 
 	// Each kind of work has slots of its own, so that a silent peer delays no eviction.
-	evictions, receiptCopies semaphore
+	evictions, receiptCopies, storeChecks semaphore
 
 	mu         sync.Mutex
 	applied    bool // Apply was called
@@ -132,6 +132,7 @@ func New(o Options) *Service {
 	s.uploads.slots = make(chan struct{}, uploadsMax)
 	s.evictions = make(semaphore, evictionsMax)
 	s.receiptCopies = make(semaphore, evictionsMax)
+	s.storeChecks = make(semaphore, storeChecksMax)
 	s.sweeper = sweeper{garbage: map[string]garbage{}, leftovers: map[leftover]bool{}, purges: map[model.TopicID]purge{}}
 
 	recheckQuery.Answer(o.RPC, s.answerRecheck)
