@@ -60,6 +60,12 @@ var rules = append([]rule{
 	{"self-healing moves only what fits", script("TestN146HealingWithoutRoomSaysSo")},
 	{"self-healing waits while several nodes are down", script("TestN146HealingWaitsWhileItCannotTell")},
 	{"self-healing waits for a node's return", script("TestN147HealingComesToRest")},
+	{"a replica that advances is not replaced", script("TestN173SlowReplicaIsNotReplaced")},
+	{"a copy to a disk that refuses it is cancelled", script("TestN174HealingLeavesADiskThatBeginsToRefuseItsCopies")},
+	{"a crash loop does not restart the delay", script("TestN175CrashLoopIsReplaced")},
+	{"the delay outlasts a controller", script("TestN175DelayOutlastsChangingControllers")},
+	{"self-healing never overrides an operator", script("TestN176HealingNeverOverridesAnOperator")},
+	{"reassignment keeps the redundancy", script("TestN178ReassignmentKeepsACopyWhileItsTargetIsDown")},
 
 	// Damage that passes for a torn write.
 	{"logs are compared after a power cut", script("TestV30BitInTheLeadersJournalLosesNoRecord")},

@@ -7,11 +7,13 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/diskio/disktest"
 	"millrace/meta/config"
 	bt "millrace/test/brokertest"
 	"millrace/test/checker"
@@ -183,7 +185,7 @@ func TestN146HealingWaitsWhileItCannotTell(t *testing.T) {
 	simulate(t, nodes(5), func(s *simulation) {
 		m := s.startHealing(100)
 		s.wantRest(m, func() { s.Node(3).Stop(s.T) })
-		s.awaitInStatus("all of rack c is down")
+		s.awaitInStatus("Replicas of node 3 that no other node can take, or only in fewer racks: 12.")
 		s.StartAll()
 		m.AwaitRedundancy()
 
@@ -278,5 +280,168 @@ func TestN147HealingSparesANodeThatIsBeingRemoved(t *testing.T) {
 		added := s.addNodeIn("c")
 		s.wantRest(m, func() { go s.try("cluster remove %d", added.ID) })
 		lab.Sees(s.T, "that a move was begun", "false", s.audited("is new"))
+	})
+}
+
+func TestN173ReplicasOfAFailedDiskAreReplaced(t *testing.T) {
+	simulate(t, nodes(5), func(s *simulation) {
+		sick := s.Node(4)
+		second := sick.DataDir + "-second"
+		sick.Settings["log.dirs"] = sick.DataDir + "," + second
+		m := s.startHealing(100)
+		before := m.On(sick)
+
+		sick.Disk().Inject(disktest.Fault{Kind: disktest.KindWrite, Path: second, Times: -1})
+		s.awaitInStatus("Replicas of node 4 that do not advance")
+		s.Await("node 4 loses replicas", func() bool { time.Sleep(time.Second); return m.On(sick) < before })
+		m.AwaitRedundancy()
+		lab.Sees(s.T, "that the other disk has kept its replicas", "true", m.On(sick) > 0)
+		m.Verify()
+	})
+}
+
+func TestN173SlowReplicaIsNotReplaced(t *testing.T) {
+	simulate(t, nodes(5), func(s *simulation) {
+		m := s.startHealing(5000)
+		s.operate("config set brokers follower.replication.throttled.rate=10000") // The producer sends it more.
+		s.operate("config set topic %s follower.replication.throttled.replicas=*", m.Topic)
+		slow := s.Node(4)
+		lags := func(p bt.Partition) bool { return slices.Contains(p.Replicas, slow.ID) && !slices.Contains(p.ISR, slow.ID) }
+
+		s.wantRest(m, func() {
+			slow.Stop(s.T)
+			time.Sleep(healingDelay * 2 / 3)
+			slow.Restart(s.T)
+		})
+		lab.Sees(s.T, "that it is still behind", "true", m.Count(lags) > 0)
+
+		s.operate("config delete brokers follower.replication.throttled.rate")
+		m.AwaitRedundancy()
+		m.Verify()
+	})
+}
+
+func TestN174HealingLeavesADiskThatBeginsToRefuseItsCopies(t *testing.T) {
+	simulate(t, nodes(5), func(s *simulation) {
+		target := s.Node(1)
+		second := target.DataDir + "-second"
+		target.Settings["log.dirs"] = target.DataDir + "," + second
+		target.Settings["cordoned.log.dirs"] = second
+		m := s.startHealing(5000)
+		lab.Sees(s.T, "the other cordon", "0", bt.Dial(s.T, target.Addr).AlterBroker("1", "cordoned.log.dirs", &target.DataDir))
+		s.operate("config set brokers %s=1", config.SelfHealingRate) // It would excuse a copy that merely does not advance.
+		s.Node(4).Stop(s.T)
+		s.awaitInStatus("2 moves running")
+
+		readOnly.below(target, second)
+		s.Await("a copy is cancelled", func() bool { time.Sleep(time.Second); return s.audited(second + " of node 1 takes no writes") })
+		s.awaitInStatus("It avoids %s of node 1", second)
+
+		s.addNodeIn("a")
+		s.operate("config delete brokers %s", config.SelfHealingRate)
+		m.AwaitRedundancy(s.Node(4))
+		m.Verify()
+	})
+}
+
+func TestN174RemovalLeavesADiskThatBeginsToRefuseItsCopies(t *testing.T) {
+	simulate(t, nodes(5), func(s *simulation) {
+		m := s.startHealing(1000)
+		s.operate("config delete brokers %s", config.SelfHealing)
+		s.Node(4).Stop(s.T)
+		spare := s.addNodeIn("a")
+		s.awaitInStatus("Node 4 is fenced")
+
+		removed := make(chan string)
+		go func() { removed <- fmt.Sprintln(s.try("cluster remove 4 --throttle 10kB")) }()
+		s.Await("a copy runs", func() bool { return m.On(spare) > 0 })
+		readOnly.sparingState(spare)
+		out := <-removed
+		if !strings.Contains(out, "planning again") || !strings.Contains(out, "removed node 4") {
+			s.T.Fatalf("cluster remove: %s", out)
+		}
+		m.AwaitRedundancy(s.Node(4), spare)
+		m.Verify()
+	})
+}
+
+func TestN175CrashLoopIsReplaced(t *testing.T) {
+	simulate(t, nodes(5), func(s *simulation) {
+		m := s.startHealing(100)
+		m.CrashUntilReplaced(s.Node(4), healingDelay/3)
+		m.AwaitRedundancy(s.Node(4))
+		m.Verify()
+	})
+}
+
+func TestN175DelayOutlastsChangingControllers(t *testing.T) {
+	simulate(t, nodes(5), func(s *simulation) {
+		m := s.startHealing(100)
+		m.RollUntilReplaced(s.Node(4), healingDelay/4)
+		m.AwaitRedundancy(s.Node(4))
+		m.Verify()
+	})
+}
+
+func TestN176HealingNeverOverridesAnOperator(t *testing.T) {
+	simulate(t, nodes(5), func(s *simulation) {
+		m := s.startHealing(100)
+		partitions := m.Partitions()
+		s.operate("config set brokers %s=86400000", config.SelfHealingDelay)
+		s.Node(4).Stop(s.T)
+		time.Sleep(healingDelay)
+		for _, n := range s.running() { // The healer's decision is then old when it takes effect.
+			n.Host().Delay = 40 * time.Millisecond
+		}
+
+		// The operator moves one partition after another, within the second in which the healer begins.
+		req := bt.AlterTopicRequest("", bt.Change(config.SelfHealingDelay, int8(kmsg.IncrementalAlterConfigOpSet), new("5000")))
+		req.Resources[0].ResourceType = kmsg.ConfigResourceTypeBroker
+		controller := s.Controller(s.T, s.Node(1))
+		go controller.Request(s.T, req, 1)
+		chosen := map[int][]int32{}
+		var asking sync.WaitGroup
+		for i, p := range partitions {
+			if !slices.Contains(p.Replicas, 4) {
+				continue
+			}
+			chosen[i] = []int32{3, 1, 2} // The healer would keep the replica in rack b, so the operator takes the other node there.
+			if slices.Contains(p.Replicas, 2) {
+				chosen[i] = []int32{3, 1, 5}
+			}
+
+			req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
+			req.Topics = []kmsg.AlterPartitionAssignmentsRequestTopic{{Topic: m.Topic,
+				Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Partition: int32(i), Replicas: chosen[i]}}}}
+			asking.Go(func() { controller.Request(s.T, req, 0) })
+			time.Sleep(200 * time.Millisecond)
+		}
+		asking.Wait()
+
+		m.AwaitRedundancy(s.Node(4))
+		for i, replicas := range chosen {
+			lab.Sees(s.T, "the replicas that the operator has chosen", fmt.Sprint(replicas), m.Partitions()[i].Replicas)
+		}
+		m.Verify()
+	})
+}
+
+func TestN178ReassignmentKeepsACopyWhileItsTargetIsDown(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		s.StartAll()
+		leader, down := s.Node(1), s.Node(2)
+		p := lab.Partition{Lab: s.Lab, Topic: s.NewTopic(s.T, lab.WithMinISR(1), []int32{1, 2, 3})}
+		down.Stop(s.T)
+		p.Write(leader, "first")
+
+		req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
+		req.Topics = []kmsg.AlterPartitionAssignmentsRequestTopic{{Topic: p.Topic.Name,
+			Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Replicas: []int32{1, 2}}}}}
+		leader.Request(s.T, req, 0)
+		time.Sleep(5 * time.Second)
+		lab.Sees(s.T, "the ISR", "[1 3]", leader.Metadata(s.T, p.Topic.Name).Topics[0].Partitions[0].ISR)
+
+		down.Restart(s.T)
+		leader.AwaitPartition(s.T, p.Topic, 0, func(state bt.Partition) bool { return slices.Equal(state.Replicas, []int32{1, 2}) })
 	})
 }

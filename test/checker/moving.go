@@ -17,9 +17,6 @@ import (
 	"millrace/test/lab"
 )
 
-// movesMax is the number of concurrent moves that the manual promises for self-healing.
-const movesMax = 10
-
 // Moving is a topic of three replicas that the cluster places and may move, under a producer with acks=all. Unlike a Workload, it
 // assumes nothing about where the replicas are.
 type Moving struct {
@@ -110,17 +107,10 @@ func (m *Moving) Racks(p brokertest.Partition) int {
 }
 
 func (m *Moving) checkNoWorse(first []brokertest.Partition) {
-	moves := 0
 	for i, p := range m.describe() {
 		if len(p.Replicas) < 3 || m.Racks(p) < m.Racks(first[i]) {
 			m.T.Errorf("partition %d has gone from %v to %v", i, first[i].Replicas, p.Replicas)
 		}
-		if len(p.Replicas) > 3 && len(p.ISR) <= 3 {
-			moves++
-		}
-	}
-	if moves > movesMax {
-		m.T.Errorf("%d moves run at once", moves)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/kafka/adminapi"
 	"millrace/objstore/objstoretest"
 	bt "millrace/test/brokertest"
 )
@@ -66,6 +67,46 @@ func TestN141UploadedRecordsNeedNoRoom(t *testing.T) {
 	j.cli(0, "topic alter -r 3 "+topic.Name)
 	j.write(topic, 1, 1)
 	j.checkRecords(topic, 121)
+}
+
+func TestN141StoreThatIsGoneMakesNoRoom(t *testing.T) {
+	store := filepath.Join(t.TempDir(), "store")
+	if err := os.Mkdir(store, 0o755); err != nil {
+		t.Fatal(err)
+	}
+	j := startOnOneDisk(t, "120m", "millrace.tier.url=file://"+store)
+	topic := j.NewTopic(t, map[string]string{"remote.storage.enable": "true", "segment.bytes": "1048576"}, []int32{1})
+	j.write(topic, 1, 160)
+	j.cli(0, "cluster upload")
+	j.cli(0, "topic alter -r 3 --dry-run "+topic.Name, "would alter")
+
+	j.is("unmount", os.Rename(store, store+".away"), nil)
+	j.cli(1, "topic alter -r 3 --dry-run "+topic.Name, "to take 80.")
+	j.is("mount", os.Rename(store+".away", store), nil)
+}
+
+func TestN141SmallMoveFitsOnANearlyFullDisk(t *testing.T) {
+	j := startJBOD(t, "400m", "400m", "400m")
+	small := j.NewTopic(t, nil, []int32{1, 3})
+	j.fill(small, 66, 1000)
+	large := j.NewTopic(t, map[string]string{"segment.bytes": "1048576"}, []int32{2})
+	for spareShare(j, 2) > 0.035 {
+		j.write(large, 1, 4)
+	}
+
+	j.Node(3).Stop(t)
+	j.awaitOutput("cluster status", "1 under-replicated")
+	j.cli(1, "cluster remove 3", "lower --keep-free")
+	j.cli(0, "cluster remove 3 --keep-free 1", "removed node 3")
+}
+
+// spareShare returns the part of a node's only disk that it may still write.
+func spareShare(j jbod, id int32) float64 {
+	req := kmsg.NewPtrDescribeLogDirsRequest()
+	req.UnknownTags.Set(adminapi.LoadTag, nil)
+	dir := j.Node(id).Request(j, req, 5).(*kmsg.DescribeLogDirsResponse).Dirs[0]
+	load, _ := adminapi.Load[adminapi.DirectoryLoad](&dir.UnknownTags)
+	return float64(load.SpareBytes) / float64(dir.TotalBytes)
 }
 
 // The remedy of this alert is followed here:
