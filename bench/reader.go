@@ -161,21 +161,26 @@ func (r *fetcher) wants() bool {
 	if known := r.ends.Load(); known != nil {
 		ends = *known
 	}
+
+	unread := false
 	for range 2 {
 		r.pending = r.pending[:0]
 		for _, p := range r.partitions {
-			if ends == nil || r.next[p] < ends[p] {
+			read := ends != nil && r.next[p] >= ends[p]
+			unread = unread || !read
+			// A session must learn a partition's final offset, or the broker would send its last records with every response.
+			if !read || r.sessions {
 				r.pending = append(r.pending, wire.Position{Partition: p, Offset: r.next[p]})
 			}
 		}
-		if len(r.pending) > 0 || !r.again {
+		if unread || !r.again {
 			break
 		}
 		for _, p := range r.partitions {
 			r.next[p] = 0
 		}
 	}
-	return len(r.pending) > 0
+	return unread
 }
 
 // take verifies and counts one response, and returns the uncompressed size of its batches.
