@@ -69,7 +69,7 @@ func putPacked(t testing.TB, s *testStore, sh *Shard, codec model.Codec, produce
 		a.Header.BaseSequence, a.Header.LastSequence = sequence, sequence+int32(len(records))-1
 	}
 	a.Header.LastOffset = int64(len(records) - 1)
-	if err := submitPastBackpressure(sh, a, b); err != nil {
+	if err := submitPastMaintenance(sh, a, b); err != nil {
 		t.Fatal(err)
 	}
 	a = s.sink.wait(t, 1)[0]

@@ -203,7 +203,7 @@ func (s *testStore) shard(n int, c ShardConfig) *Shard {
 func (s *testStore) append(sh *Shard, b *testBatch) *Append {
 	s.t.Helper()
 	a := appendOf(b)
-	if err := submitPastBackpressure(sh, a, b); err != nil {
+	if err := submitPastMaintenance(sh, a, b); err != nil {
 		s.t.Fatal(err)
 	}
 	return s.sink.wait(s.t, 1)[0]

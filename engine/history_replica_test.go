@@ -26,23 +26,24 @@ type storedWaiter chan error
 
 func (w storedWaiter) Stored(err error) { w <- err }
 
-// pastBackpressure retries as replication and producers do. Damage starts a replay in the background, whose end refuses appends
-// for a moment.
-func pastBackpressure(try func() error) error {
-	err := try()
-	for began := time.Now(); err == ErrBackpressure && time.Since(began) < 10*time.Second; err = try() {
-		time.Sleep(time.Millisecond)
+// pastMaintenance tries once more after a refusal, while no maintenance can run. Damage starts a replay in the background, whose end
+// refuses appends for a moment. Backpressure of any other cause remains an error.
+func pastMaintenance(sh *Shard, try func() error) error {
+	if err := try(); err != ErrBackpressure {
+		return err
 	}
-	return err
+	sh.maintain.Lock()
+	defer sh.maintain.Unlock()
+	return try()
 }
 
-func submitPastBackpressure(sh *Shard, a *Append, e Encoder) error {
-	return pastBackpressure(func() error { return sh.Submit(a, e) })
+func submitPastMaintenance(sh *Shard, a *Append, e Encoder) error {
+	return pastMaintenance(sh, func() error { return sh.Submit(a, e) })
 }
 
 func appendStored(sh *Shard, b []byte) error {
 	done := make(storedWaiter, 1)
-	if err := pastBackpressure(func() error { return sh.AppendStored(b, done) }); err != nil {
+	if err := pastMaintenance(sh, func() error { return sh.AppendStored(b, done) }); err != nil {
 		return err
 	}
 	return <-done

@@ -16,7 +16,7 @@ func (s *testStore) submitAll(sh *Shard, sequence int32) *Append {
 	a := appendOf(b)
 	a.RequireHighWatermark = true
 	a.Header.ProducerID, a.Header.ProducerEpoch, a.Header.BaseSequence, a.Header.LastSequence = 7, 0, sequence, sequence
-	if err := submitPastBackpressure(sh, a, b); err != nil {
+	if err := submitPastMaintenance(sh, a, b); err != nil {
 		s.t.Fatal(err)
 	}
 	if first := s.append(sh, batchOf(1, 16, 60)); first.RequireHighWatermark || first.Err != nil {

@@ -27,7 +27,7 @@ func (r *testReplica) send(s sent) (*Append, error) {
 	if !s.plain {
 		a.Header.Flags = model.FlagTransactional
 	}
-	if err := submitPastBackpressure(r.Shard, a, &keyed{records: []keyedRecord{{[]byte(s.key), []byte("v")}}}); err != nil {
+	if err := submitPastMaintenance(r.Shard, a, &keyed{records: []keyedRecord{{[]byte(s.key), []byte("v")}}}); err != nil {
 		return nil, err
 	}
 	return a, r.s.sink.wait(r.t, 1)[0].Err

@@ -21,7 +21,7 @@ func (s *testStore) sendSequence(sh *Shard, epoch int16, sequence int32) *Append
 	b := batchOf(1, 1000, int64(sequence))
 	a := appendOf(b)
 	a.Header.ProducerID, a.Header.ProducerEpoch, a.Header.BaseSequence, a.Header.LastSequence = 7, epoch, sequence, sequence
-	if err := submitPastBackpressure(sh, a, b); err != nil {
+	if err := submitPastMaintenance(sh, a, b); err != nil {
 		s.t.Fatal(err)
 	}
 	return s.sink.wait(s.t, 1)[0]

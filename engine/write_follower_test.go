@@ -28,7 +28,7 @@ func newPair(t *testing.T, settings ShardConfig) (leader, follower *testReplica)
 func (r *testReplica) submit() *Append {
 	b := batchOf(1, 16, 1)
 	a := appendOf(b)
-	r.must(submitPastBackpressure(r.Shard, a, b))
+	r.must(submitPastMaintenance(r.Shard, a, b))
 	return a
 }
 

@@ -90,14 +90,13 @@ func TestO04LookUpsByTimeAgreeWithAnUntieredTwin(t *testing.T) {
 		}
 	}
 	f.bucket.Calm()
-	// The verification of the last upload may still read from the store. Each restart empties the caches for another try.
-	f.await("a cold look-up takes four requests at most", func() bool {
-		f.restart(f.broker.Stop)
-		twin.conn = f.conn
-		before := len(f.gets())
-		compare(12_000)
-		return len(f.gets())-before <= 4
-	})
+	f.restart(f.broker.Stop)
+	twin.conn = f.conn
+	before := len(f.gets())
+	compare(12_000)
+	if n := len(f.gets()) - before; n > 4 {
+		t.Errorf("%d requests for one look-up", n)
+	}
 	for _, logStart := range []int64{0, 1230, 1251, 2223} {
 		if logStart > 0 {
 			f.deleteRecords(logStart)
