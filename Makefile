@@ -48,24 +48,27 @@ Build
   clean                  removes bin and dist
 
 Every change
+  check                  lint, and the tests, suites and scripts for what differs from BASE; ARGS=-n lists them
   test                   all packages, without the long tests; or PKG=./engine RUN=Pattern ARGS=-v
   lint                   gofmt, vet, staticcheck, import rules and scripts
 
-Also in CI
+Also in CI (.ci/run)
   test-long              the long tests but the clusters', and the stores with invariants
   test-cluster           clusters of real processes
   sim                    whole clusters on virtual time; ARGS=-help
-  test-model-rules       the model of replication, which must fail without each rule
   race                   the race detector
   test-e2e               five Kafka clients
+  test-s3                tiering and restore on an S3 server
+  test-upgrade           rolling upgrades from a release
+
+Before a release (.ci/release)
+  test-model-rules       the model of replication, which must fail without each rule
   test-old-clients       clients that Kafka 4 refuses, through a rolling restart
   test-paho              the tests of an MQTT client
-  test-s3                tiering and restore on an S3 server
   test-backends          both disk backends on two file systems
   test-arm64             checksums and record codecs under emulation
   test-differential      the same requests to Apache Kafka
-  test-kafka             Apache Kafka's own integration tests; CI runs ARGS=short
-  test-upgrade           rolling upgrades from a release
+  test-kafka             Apache Kafka's own integration tests; a release runs ARGS=short
   test-templates         what the Helm chart renders
   test-dist              installs and removes each package
 
@@ -121,6 +124,11 @@ help:
 # which then run at full length, and ARGS further flags of go test.
 test:
 	CGO_ENABLED=0 $(GO) test $(if $(value RUN),-run='$(value RUN)',-short) -vet=off -p 4 -timeout 30m $(or $(PKG),./...) $(ARGS)
+
+# What a change calls for, by the table in test/check. BASE is HEAD where the tree has changes, and otherwise the commit before.
+.PHONY: check
+check:
+	@CGO_ENABLED=0 $(GO) run ./test/check -base '$(BASE)' $(ARGS)
 
 # The tests that `make test` skips or shortens, at full length. Then the stores, with the costly checks of the engine and of Pebble that
 # the tag turns on. Whole brokers have those checks in `make sim`.

@@ -1,0 +1,135 @@
+package main
+
+import (
+	"fmt"
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+)
+
+// repeats is how often a new or changed test runs, and on how many seeds a script does. One run shows only one legal schedule.
+const repeats = 5
+
+// scriptsDir has the simulation's scripted tests, which only `make sim` can run.
+const scriptsDir = "sim/scenario"
+
+// change is a file that differs from the base. A text is nil where the file does not exist.
+type change struct {
+	path          string
+	before, after []byte
+}
+
+// plan is what a change calls for. Its sets hold folders, patterns and targets.
+type plan struct {
+	short, long, scripts map[string]bool
+	ci, release          map[string]bool
+	changedTests         map[string][]string // by folder
+}
+
+// newPlan looks the changes up in the table. isPackage reports whether a folder is a package of this module.
+func newPlan(changes []change, isPackage func(dir string) bool) plan {
+	p := plan{short: map[string]bool{}, long: map[string]bool{}, scripts: map[string]bool{}, ci: map[string]bool{},
+		release: map[string]bool{}, changedTests: map[string][]string{}}
+	for _, c := range changes {
+		dir, _, _ := strings.Cut(path.Dir(c.path), "/testdata")
+		if isPackage(dir) {
+			p.short[dir] = true
+		}
+
+		if !strings.HasSuffix(c.path, "_test.go") {
+			p.addSubjectsOf(c.path)
+		} else if isPackage(dir) || dir == scriptsDir {
+			p.changedTests[dir] = append(p.changedTests[dir], changedTests(c)...)
+		}
+	}
+
+	maps.DeleteFunc(p.short, func(dir string, _ bool) bool { return p.long[dir] })
+	return p
+}
+
+func (p plan) addSubjectsOf(file string) {
+	add := func(set map[string]bool, names ...string) {
+		for _, name := range names {
+			set[name] = true
+		}
+	}
+	for _, s := range subjects {
+		if !s.covers(file) {
+			continue
+		}
+		add(p.short, s.suites...)
+		add(p.long, s.long...)
+		add(p.ci, s.ci...)
+		add(p.release, s.release...)
+		if s.scripts != "" {
+			add(p.scripts, s.scripts)
+		}
+	}
+}
+
+func (s subject) covers(file string) bool {
+	return slices.ContainsFunc(s.paths, func(prefix string) bool { return strings.HasPrefix(file+"/", prefix+"/") })
+}
+
+// steps returns the arguments of each call of make, the fastest first.
+func (p plan) steps() [][]string {
+	var steps [][]string
+	if len(p.short) > 0 {
+		steps = append(steps, []string{"test", "PKG=" + packages(p.short)})
+	}
+	if len(p.long) > 0 {
+		steps = append(steps, []string{"test", "PKG=" + packages(p.long), "RUN=."})
+	}
+
+	for _, dir := range slices.Sorted(maps.Keys(p.changedTests)) {
+		names := strings.Join(p.changedTests[dir], "|")
+		switch {
+		case names == "":
+		case dir == scriptsDir:
+			steps = append(steps, []string{"sim", fmt.Sprintf("ARGS=-test '^(%s)$$' -seeds %d", names, repeats)})
+		default:
+			steps = append(steps, []string{"test", "PKG=./" + dir, "RUN=^(" + names + `)\z`, fmt.Sprint("ARGS=-count=", repeats)})
+		}
+	}
+
+	if len(p.scripts) > 0 {
+		steps = append(steps, []string{"sim", fmt.Sprintf("ARGS=-test '%s' -seeds 1", strings.Join(sorted(p.scripts), "|"))})
+	}
+	return append(steps, []string{"lint"})
+}
+
+func sorted(set map[string]bool) []string { return slices.Sorted(maps.Keys(set)) }
+
+func packages(dirs map[string]bool) string { return "./" + strings.Join(sorted(dirs), " ./") }
+
+// changedTests returns the tests of a file that are new, or whose text has changed.
+func changedTests(c change) (names []string) {
+	before, after := tests(c.before), tests(c.after)
+	for _, name := range slices.Sorted(maps.Keys(after)) {
+		if before[name] != after[name] {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// tests returns the text of each test in a file. It returns none if that does not parse, which the compiler will report.
+func tests(source []byte) map[string]string {
+	positions := token.NewFileSet()
+	file, err := parser.ParseFile(positions, "", string(source), parser.SkipObjectResolution)
+	if err != nil {
+		return nil
+	}
+
+	texts := map[string]string{}
+	for _, decl := range file.Decls {
+		if f, ok := decl.(*ast.FuncDecl); ok && f.Recv == nil && strings.HasPrefix(f.Name.Name, "Test") && f.Name.Name != "TestMain" {
+			texts[f.Name.Name] = string(source[positions.Position(f.Pos()).Offset:positions.Position(f.End()).Offset])
+		}
+	}
+	return texts
+}
