@@ -202,7 +202,7 @@ func (c caller) redact(n *diagnosis.Node) {
 		}
 		for i, t := range client.Throttles {
 			if !seesQuotas {
-				client.Throttles[i] = diagnosis.Throttle{Quota: t.Quota, Seconds: t.Seconds}
+				client.Throttles[i] = diagnosis.Throttle{Quota: t.Quota, Seconds: t.Seconds, Changed: t.Changed}
 			}
 		}
 	}

@@ -374,7 +374,7 @@ function packingNotes(name) {
   let asked = 0;
   const show = (l) => notes.replaceChildren(...l.rows.filter((t) => t.content_bytes > 0 && (name ? t.name === name : t.advice)).map((t) =>
     h("p", { class: "soft" }, `${visible(t.name)} takes about ${bytes(t.bytes)} of disk on each replica, for ${bytes(t.content_bytes)} of uncompressed records. `,
-      ...(t.advice ? [`If kept compressed, new records would take about ${percent(t.packed_bytes, t.bytes)} of the space, and save ${bytes(t.bytes - t.packed_bytes)} on each replica: `, h("code", {}, visible(t.advice))] : []))));
+      ...(t.advice ? [`If kept compressed, new records would take about ${percent(t.packed_bytes, t.bytes)} of the space, and save ${bytes(t.bytes - t.packed_bytes)} on each replica. Every consumer would need the codec: `, h("code", {}, visible(t.advice))] : []))));
   return {
     element: notes,
     async update() {

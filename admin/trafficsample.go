@@ -134,7 +134,7 @@ func throttleSamples(r *node.ClientReading, seconds float64) (throttles []diagno
 		key := cluster.QuotaKey(i)
 		rule, limit := r.Quotas.Rule(key)
 		throttles = append(throttles, diagnosis.Throttle{
-			Quota: key.String(), Seconds: min(held.Seconds(), seconds),
+			Quota: key.String(), Seconds: min(held.Seconds(), seconds), Changed: r.Quotas.Changed(key),
 			Limit: limit, User: quotaFlag(rule[cluster.QuotaUser]), Client: quotaFlag(rule[cluster.QuotaClientID]),
 		})
 	}

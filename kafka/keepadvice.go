@@ -77,5 +77,5 @@ func (k *keepAdvice) note(log *slog.Logger, to node.Partition, batch *recordbatc
 		return
 	}
 	log.Log(context.Background(), level, text, "topic", name, "compressed_percent", 100*len(batch.Records)/contentBytes,
-		"remedy", "millrace config set topic "+name+" millrace.keep.compressed=auto")
+		"remedy", "millrace config set topic "+name+" millrace.keep.compressed=auto", "caution", "every consumer then needs the codec")
 }

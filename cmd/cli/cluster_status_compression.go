@@ -49,7 +49,7 @@ func compressionAdvice(sizes map[string]footprint.Size) (lines []string) {
 	for i, topic := range topics {
 		if s := sizes[topic]; i < savingsShownMax {
 			lines = append(lines, fmt.Sprintf("Topic %s is stored decompressed. If its producers' compression were kept, such records would "+
-				"take about %s instead of %s on all replicas: %s", topic, base.Size(s.Packed), base.Size(s.Bytes), s.Advice(topic)))
+				"take about %s instead of %s on all replicas, and every consumer would need the codec: %s", topic, base.Size(s.Packed), base.Size(s.Bytes), s.Advice(topic)))
 		} else {
 			rest += saving(topic)
 		}

@@ -99,10 +99,10 @@ func printTopicSize(a *base.App, t *topicDescription) error {
 	if s.Content <= 0 || s.Content <= s.Bytes && t.Advice == "" {
 		return nil
 	}
-	_, err := escape.Fprintf(a.Out, "  %d bytes on disk, about %d%% of the content\n", s.Bytes, 100*s.Bytes/s.Content)
+	_, err := escape.Fprintf(a.Out, "  %d bytes on disk, for about %d bytes of uncompressed records\n", s.Bytes, s.Content)
 	if err == nil && t.Advice != "" {
 		_, err = escape.Fprintf(a.Out,
-			"  kept compressed, new records would take about %d%% of the space: %s\n", 100*s.Packed/s.Bytes, t.Advice)
+			"  kept compressed, new records would take about %d%% of the space, and every consumer would need the codec: %s\n", 100*s.Packed/s.Bytes, t.Advice)
 	}
 	return err
 }

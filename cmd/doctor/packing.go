@@ -41,7 +41,8 @@ func Packing(dataDirs []string, configOf func(topic string) *topicconfig.Topic) 
 		if s := sizes[topic]; s.Advice(topic) != "" {
 			found = append(found, Finding{Check: "size of topic " + topic, Level: Note, Repair: s.Advice(topic),
 				Found: fmt.Sprintf("%d bytes, stored decompressed although its producers compress", s.Bytes),
-				Says:  fmt.Sprintf("kept compressed, new records would take about %d%% of the disk and network", 100*s.Packed/s.Bytes)})
+				Says: fmt.Sprintf("kept compressed, new records would take about %d%% of the disk and network, and every consumer would need the codec",
+					100*s.Packed/s.Bytes)})
 		}
 	}
 	return found

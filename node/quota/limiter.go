@@ -94,6 +94,7 @@ func (k *Limiter) Any() bool { return k.rules.Load() != nil }
 // Client holds the meters that apply to one pair of user and client id. It is safe for concurrent use. A nil Client has no
 // quotas.
 type Client struct {
+	limiter  *Limiter
 	user, id string
 	rules    *rules
 	meters   [cluster.ConnectionCreationRate]*meter // indexed by quota; nil if that quota does not apply
@@ -117,7 +118,7 @@ func (k *Limiter) client(user, id string) *Client {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.sweep()
-	c := &Client{user: user, id: id, rules: k.rules.Load()}
+	c := &Client{limiter: k, user: user, id: id, rules: k.rules.Load()}
 	if c.rules == nil {
 		return nil
 	}
@@ -243,6 +244,21 @@ func (c *Client) Rule(quota cluster.QuotaKey) (rule cluster.QuotaEntity, limit f
 		return rule, 0
 	}
 	return c.rules.find(quota, c.user, c.id)
+}
+
+// Changed reports whether another limit, or none, now applies than the one that Rule returns.
+func (c *Client) Changed(quota cluster.QuotaKey) bool {
+	if c == nil {
+		return false
+	}
+	now := c.limiter.rules.Load()
+	if now == nil {
+		return true
+	}
+
+	_, before := c.Rule(quota)
+	_, limit := now.find(quota, c.user, c.id)
+	return limit != before
 }
 
 // Has reports whether a quota applies.

@@ -67,32 +67,39 @@ func (r ranking) blame(of string) string {
 	return fmt.Sprintf(" The largest share of %s, %s, is that of %s.", of, percent(ratio(r[first], r.sum())), first)
 }
 
-// topicFlows is the sum of some flows into one topic, in rates.
-type topicFlows struct {
+// flowSum is the sum of some flows, in rates.
+type flowSum struct {
 	nodes                      []int32
 	clients                    ranking
+	topics                     map[string]bool
 	batches, records, produced float64
 	decoded, decodedStored     float64
 }
 
-// flowsByTopic sums the flows whose weight is positive, and ranks their clients by it. An application often has many client ids,
-// none of which matters alone.
-func (a *analysis) flowsByTopic(weight func(Flow) int64) map[string]*topicFlows {
-	topics := map[string]*topicFlows{}
-	for _, n := range a.measured {
-		for _, c := range n.Clients {
+// flowsByTopic is sumFlows by topic. An application often has many client ids, none of which matters alone.
+func (a *analysis) flowsByTopic(weight func(Flow) int64) map[string]*flowSum {
+	return sumFlows(a.measured, weight, func(_ *Client, f Flow) string { return f.Topic })
+}
+
+// sumFlows sums the flows whose weight is positive by some key, and ranks their clients by that weight.
+func sumFlows[K comparable](nodes []*Node, weight func(Flow) int64, key func(*Client, Flow) K) map[K]*flowSum {
+	sums := map[K]*flowSum{}
+	for _, n := range nodes {
+		for i := range n.Clients {
+			c := &n.Clients[i]
 			for _, f := range c.Flows {
 				if weight(f) <= 0 {
 					continue
 				}
-				t := topics[f.Topic]
+				t := sums[key(c, f)]
 				if t == nil {
-					t = &topicFlows{clients: ranking{}}
-					topics[f.Topic] = t
+					t = &flowSum{clients: ranking{}, topics: map[string]bool{}}
+					sums[key(c, f)] = t
 				}
 
 				t.nodes = including(t.nodes, n.ID)
 				t.clients[c.identity()] += n.rate(weight(f))
+				t.topics[f.Topic] = true
 				t.batches += n.rate(f.Batches)
 				t.records += n.rate(f.Records)
 				t.produced += n.rate(f.ProducedBytes)
@@ -101,7 +108,7 @@ func (a *analysis) flowsByTopic(weight func(Flow) int64) map[string]*topicFlows 
 			}
 		}
 	}
-	return topics
+	return sums
 }
 
 func including(ids []int32, id int32) []int32 {

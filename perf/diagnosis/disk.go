@@ -2,6 +2,8 @@ package diagnosis
 
 import (
 	"fmt"
+	"maps"
+	"regexp"
 	"slices"
 )
 
@@ -68,8 +70,7 @@ func (n *Node) syncsSlowly(d Disk) bool {
 func (a *analysis) coldReads(n *Node, d Disk, readers ranking) Finding {
 	reader := readers.first()
 	busy := n.share(d.BusySeconds)
-	quota := fmt.Sprintf("consumer_byte_rate=%.0fKB", max(readers[reader]/3e3, 1))
-	return Finding{
+	f := Finding{
 		Cause: ColdReads, Nodes: []int32{n.ID}, severity: busy,
 		Subject: fmt.Sprintf("the cold reads of %s on %s", reader, a.name(n.ID)),
 		Text: sentence("the disk of %s (%s) is %s busy: consumers that are behind read %s from it, beside %s of appends.",
@@ -77,8 +78,33 @@ func (a *analysis) coldReads(n *Node, d Disk, readers ranking) Finding {
 			readers.blame("the reads"),
 		Advice: "It ends when the consumer has caught up. To free the disk now, give it a quota, which must exceed what its topics " +
 			"take in. More memory keeps more of the log in the page cache.",
-		Commands: command("quota", "set", "--user", reader.user, "--client-id", reader.id, quota),
 	}
+
+	if a.mayBeShared(reader) {
+		f.Advice += " A quota on this client id may stall other consumers too, so give that one a client.id of its own first."
+		return f
+	}
+	quota := fmt.Sprintf("consumer_byte_rate=%.0fKB", max(readers[reader]/3e3, 1))
+	f.Commands = command("quota", "set", "--user", reader.user, "--client-id", reader.id, quota)
+	return f
+}
+
+// defaultClientIDs are those that client libraries give to every application.
+var defaultClientIDs = regexp.MustCompile(`^(|rdkafka|sarama|kgo|kafkajs|ruby-kafka|console-consumer|(kafka-python|aiokafka)-[0-9.]+)$`)
+
+// mayBeShared reports whether an identity that reads from disk has a library's default id, or also reads a topic at its end.
+func (a *analysis) mayBeShared(reader identity) bool {
+	coldBytes := map[string]int64{} // by topic
+	for _, n := range a.measured {
+		for _, c := range n.Clients {
+			for _, f := range c.Flows {
+				if c.identity() == reader && f.FetchedBytes > 0 {
+					coldBytes[f.Topic] += f.ColdBytes
+				}
+			}
+		}
+	}
+	return defaultClientIDs.MatchString(reader.id) || slices.Contains(slices.Collect(maps.Values(coldBytes)), 0)
 }
 
 func (a *analysis) slowFsync(n *Node, d Disk) Finding {
@@ -115,7 +141,7 @@ func (a *analysis) saturatedDisk(n *Node, d Disk, readers ranking) Finding {
 			a.name(n.ID), d.Directory, percent(busy), byteRate(n.rate(d.DeviceWrittenBytes)), byteRate(n.rate(d.DeviceReadBytes)),
 			byteRate(n.rate(d.AppendedBytes))),
 		Advice: "Use a disk with more throughput, or add a disk or a node and run `millrace cluster balance --by traffic --execute`. " +
-			"Compressed batches with millrace.keep.compressed=auto need less.",
+			"Compressed batches with millrace.keep.compressed=auto need less. " + CodecWarning,
 	}
 
 	// The journal and the file system multiply the bytes of small appends, but hardly tenfold.

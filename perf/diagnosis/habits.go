@@ -3,6 +3,8 @@ package diagnosis
 import (
 	"fmt"
 	"math"
+	"slices"
+	"strings"
 )
 
 // A habit is reported only from a rate per second at which it costs something.
@@ -73,36 +75,76 @@ func (a *analysis) topics() map[string]Topic {
 	return topics
 }
 
+// tinyBatchesOf returns the batches of a flow if they are tiny.
+func tinyBatchesOf(f Flow) int64 {
+	if f.Records >= tinyRecords*f.Batches || f.ProducedBytes >= tinyBytes*f.Batches {
+		return 0
+	}
+	return f.Batches
+}
+
+// tinyBatches judges each topic, and then each producer by the other topics, since one may spread its batches over many.
 func (a *analysis) tinyBatches() (found []Finding) {
 	topics := a.topics()
-	tiny := func(f Flow) int64 {
-		if f.Records >= tinyRecords*f.Batches || f.ProducedBytes >= tinyBytes*f.Batches {
-			return 0
-		}
-		return f.Batches
-	}
-	for name, t := range a.flowsByTopic(tiny) {
+	named := map[string]bool{}
+	for name, t := range a.flowsByTopic(tinyBatchesOf) {
 		if ratio(t.batches, len(t.nodes)) < tinyBatchesMin {
 			continue
 		}
-
-		// Each producer fills a batch for each partition.
-		partitions := topics[name].Partitions
-		linger := 1e3 * ratio(lingerRecords*partitions*len(t.clients), t.records)
-		advice := fmt.Sprintf("Set linger.ms=%.0f and batch.size=131072 in the producers, and do not flush or wait after each record. "+
-			"Records then wait up to that long.", min(max(5*math.Ceil(linger/5), lingerMin), lingerMax))
-		if linger > lingerMax {
-			advice += fmt.Sprintf(" Fewer producers, or fewer partitions than %d, would fill batches sooner.", partitions)
-		}
+		named[name] = true
 		found = append(found, Finding{
 			Cause: TinyBatches, Nodes: t.nodes, severity: t.batches,
 			Subject: "tiny batches in topic " + name,
-			Text: sentence("topic %s gets %.0f batches a second with only %.1f records and %.0f bytes each, and every batch costs CPU.",
-				name, t.batches, t.records/t.batches, t.produced/t.batches) + t.clients.blame("them"),
-			Advice: advice,
+			Text:    sentence("topic %s gets %s.", name, t.tinyText()) + t.clients.blame("them"),
+			Advice:  lingerAdvice(t, topics[name].Partitions),
+		})
+	}
+
+	elsewhere := func(f Flow) int64 {
+		if named[f.Topic] {
+			return 0
+		}
+		return tinyBatchesOf(f)
+	}
+	for who, t := range sumFlows(a.measured, elsewhere, func(c *Client, _ Flow) identity { return c.identity() }) {
+		if who.id == Others || ratio(t.batches, len(t.nodes)) < tinyBatchesMin {
+			continue
+		}
+		partitions := 0
+		for name := range t.topics {
+			partitions += topics[name].Partitions
+		}
+		found = append(found, Finding{
+			Cause: TinyBatches, Nodes: t.nodes, severity: t.batches,
+			Subject: "the tiny batches of " + who.String(),
+			Text:    sentence("over several topics, %s sends %s.", who, t.tinyText()),
+			Advice:  lingerAdvice(t, partitions),
 		})
 	}
 	return found
+}
+
+func (t *flowSum) tinyText() string {
+	return fmt.Sprintf("%.0f batches a second with only %.1f records and %.0f bytes each, and every batch costs CPU",
+		t.batches, t.records/t.batches, t.produced/t.batches)
+}
+
+// lingerAdvice aims at lingerRecords in a batch. Each producer fills one for each partition.
+func lingerAdvice(t *flowSum, partitions int) string {
+	const batchBytes = 128 << 10
+	wanted := 1e3 * ratio(lingerRecords*partitions*len(t.clients), t.records)
+	linger := min(max(5*math.Ceil(wanted/5), lingerMin), lingerMax)
+
+	advice := fmt.Sprintf("Set linger.ms=%.0f and batch.size=%d in the producers", linger, batchBytes)
+	if buffer := JavaBufferBytes(partitions, batchBytes, 0); buffer > 0 {
+		advice += fmt.Sprintf(", and in Java also buffer.memory=%d", buffer)
+	}
+	advice += fmt.Sprintf(". Records then wait up to that long, so first stop waiting for each: a thread that does would send only "+
+		"%.0f a second.", 1e3/linger)
+	if wanted > lingerMax {
+		advice += fmt.Sprintf(" Fewer producers, or fewer partitions than %d, would fill batches sooner.", partitions)
+	}
+	return advice
 }
 
 func (a *analysis) discardedCompression() (found []Finding) {
@@ -118,9 +160,33 @@ func (a *analysis) discardedCompression() (found []Finding) {
 			Subject: "discarded compression in topic " + name,
 			Text: sentence("topic %s gets %s of compressed batches, which it stores and replicates decompressed, as %s.",
 				name, byteRate(t.decoded), byteRate(t.decodedStored)) + t.clients.blame("them"),
-			Advice:   "Set millrace.keep.compressed=auto, which keeps the producers' compression.",
+			Advice:   "Set millrace.keep.compressed=auto, which keeps the producers' compression. " + CodecWarning + a.consumersOf(name),
 			Commands: command("topic", "alter", "--topic", name, "--config", "millrace.keep.compressed=auto"),
 		})
 	}
 	return found
+}
+
+// consumersOf returns a sentence, after a space, that names the clients which have read a topic. It is empty if none has.
+func (a *analysis) consumersOf(topic string) string {
+	const namedMax = 5
+	fetched := func(f Flow) int64 {
+		if f.Topic != topic {
+			return 0
+		}
+		return f.FetchedBytes
+	}
+	var names []string
+	for who := range rank(a.measured, fetched) {
+		names = append(names, who.String())
+	}
+	if len(names) == 0 {
+		return ""
+	}
+
+	slices.Sort(names)
+	if more := len(names) - namedMax; more > 0 {
+		names = append(names[:namedMax], fmt.Sprint(more, " more"))
+	}
+	return " It is being read by " + strings.Join(names, ", ") + "."
 }

@@ -33,7 +33,13 @@ func (a *analysis) quotas() (major, minor []Finding) {
 
 	traffic := rank(a.measured, Flow.wireBytes)
 	total := traffic.sum()
+	outdated := ranking{}
 	for k, e := range effects {
+		if e.rule.Changed {
+			outdated[k.identity] = e.share
+			continue
+		}
+
 		quota := k.quota
 		if e.rule.Limit > 0 {
 			quota = e.rule.setting(1)
@@ -51,6 +57,11 @@ func (a *analysis) quotas() (major, minor []Finding) {
 		} else {
 			minor = append(minor, f)
 		}
+	}
+
+	if len(outdated) > 0 {
+		a.note("A quota that has changed since has throttled %s. A connection waits that throttle out, unless the client reconnects.",
+			outdated.first())
 	}
 	return major, minor
 }

@@ -100,6 +100,14 @@ func TestDisk(t *testing.T) {
 		n[0].Disks[0] = Disk{BusySeconds: 1, AppendedBytes: 30e6, ColdReadBytes: 300e6, DeviceReadBytes: 90e6}
 		n[0].Clients = append(n[0].Clients, Client{User: "bob", ID: "replay", Flows: []Flow{{ColdBytes: 90e6}}})
 	})
+	shared := func(id string, flows ...Flow) func([]Node) {
+		return func(n []Node) {
+			n[0].Disks[0] = Disk{BusySeconds: 1, AppendedBytes: 30e6, ColdReadBytes: 300e6, DeviceReadBytes: 90e6}
+			n[0].Clients = append(n[0].Clients, Client{ID: id, Flows: append(flows, Flow{Topic: "old", FetchedBytes: 90e6, ColdBytes: 90e6})})
+		}
+	}
+	check(t, "cold_reads", "of its own first. []", shared("rdkafka"))
+	check(t, "cold_reads", "of its own first. []", shared("app", Flow{Topic: "live", FetchedBytes: 1e3}))
 	syncs := func(count, bytes int64) func([]Node) {
 		return func(n []Node) {
 			n[0].Disks[0] = Disk{BusySeconds: 1, AppendedBytes: bytes, Syncs: count, SyncSeconds: 1}
@@ -141,6 +149,9 @@ func TestQuota(t *testing.T) {
 		n[0].Clients[0].Throttles = throttles
 		n[1].Clients[0].Throttles = throttles
 	})
+	check(t, "", "has changed since", func(n []Node) {
+		n[0].Clients[0].Throttles = []Throttle{{Quota: "producer_byte_rate", Seconds: 1, Limit: 50, User: new("*"), Changed: true}}
+	})
 	check(t, "disk quota quota quota quota quota", `client "2999"`, func(n []Node) {
 		n[0].Disks[0].BusySeconds = 1
 		for i := range 3000 {
@@ -176,8 +187,20 @@ func TestHabits(t *testing.T) {
 	check(t, "", "", flow(Flow{Topic: "orders", Batches: 50, Records: 50, ProducedBytes: 1e4}))
 	check(t, "", "", flow(Flow{Topic: "orders", Batches: 1000, Records: 1000, ProducedBytes: 1e8}))
 	check(t, "discarded_compression", "--topic orders", flow(Flow{Topic: "orders", DecodedBytes: 2e6, DecodedStoredBytes: 9e6}))
-	check(t, "discarded_compression", "compression. []", flow(Flow{Topic: Others, DecodedBytes: 2e6, DecodedStoredBytes: 9e6}))
+	check(t, "discarded_compression", "stored records. []", flow(Flow{Topic: Others, DecodedBytes: 2e6, DecodedStoredBytes: 9e6}))
 	check(t, "", "", flow(Flow{Topic: "orders", DecodedBytes: 90e6, DecodedStoredBytes: 99e6}))
+	check(t, "discarded_compression", `read by client "py" of user bob.`, func(n []Node) {
+		n[0].Clients[0].Flows[0] = Flow{Topic: "orders", DecodedBytes: 2e6, DecodedStoredBytes: 9e6}
+		n[1].Clients = append(n[1].Clients, Client{User: "bob", ID: "py", Flows: []Flow{{Topic: "orders", FetchedBytes: 1}}})
+	})
+	check(t, "tiny_batches", "buffer.memory=104857600", func(n []Node) {
+		n[0].Clients[0].Flows, n[0].Topics = nil, n[0].Topics[:1]
+		for i := range 40 {
+			name := fmt.Sprint("t", i)
+			n[0].Clients[0].Flows = append(n[0].Clients[0].Flows, Flow{Topic: name, Batches: 140, Records: 140, ProducedBytes: 1e4})
+			n[0].Topics = append(n[0].Topics, Topic{Name: name, Partitions: 10})
+		}
+	})
 	check(t, "connection_churn", "60 connections a second", func(n []Node) {
 		for i := range 30 {
 			n[0].Clients = append(n[0].Clients, Client{User: "bob", ID: fmt.Sprint("producer-", i), Connections: 2, Requests: 5})

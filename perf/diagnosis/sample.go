@@ -134,8 +134,9 @@ type Client struct {
 
 // Throttle is the effect of one quota on a client.
 type Throttle struct {
-	Quota   string  `json:"quota"`   // Such as "producer_byte_rate".
-	Seconds float64 `json:"seconds"` // The part of the window in which any of the client's connections was held back.
+	Quota   string  `json:"quota"`             // Such as "producer_byte_rate".
+	Seconds float64 `json:"seconds"`           // The part of the window in which any of the client's connections was held back.
+	Changed bool    `json:"changed,omitempty"` // The limit has changed since it caused the throttle.
 
 	// These describe the rule. They are empty if it is gone, or if the asker may not describe quotas.
 	Limit  float64 `json:"limit"`

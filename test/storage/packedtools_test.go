@@ -56,7 +56,7 @@ func TestPackedSizesAndAdvice(t *testing.T) {
 	commandPrints(t, "topic describe decoded"+at, advice)
 	c.MustProduce(b.CreateTopic(t, "compacted", 1, map[string]string{"cleanup.policy": "compact"}), 0, bt.LogBatch(bt.LZ4, 0))
 	commandPrints(t, "topic describe compacted"+at, "compacted  id", "!config set") // The advice would change nothing.
-	commandPrints(t, "topic describe plain "+kept.Name+at, "% of the content", "!config set")
+	commandPrints(t, "topic describe plain "+kept.Name+at, "bytes of uncompressed records", "!config set")
 	commandPrints(t, "shard list --json "+kept.Name+at, `"content_bytes": 2`)
 	commandPrints(t, "doctor --data-dir "+b.DataDir, advice, "!topic plain", "!topic compacted", "!"+kept.Name)
 	commandPrints(t, advice+at)

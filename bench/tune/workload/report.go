@@ -9,6 +9,7 @@ import (
 	"millrace/bench"
 	"millrace/bench/compare"
 	"millrace/bench/tune/search"
+	"millrace/perf/diagnosis"
 )
 
 // Report is the result of Run.
@@ -54,7 +55,16 @@ func (r *Report) explain() {
 	r.Notes = append(r.Notes, r.notes()...)
 	if r.Outcome == search.Confirmed {
 		r.Paste = r.snippets()
+		if r.needsAnotherCodec() {
+			r.Summary = append(r.Summary, diagnosis.CodecWarning)
+		}
 	}
+}
+
+// needsAnotherCodec reports whether consumers may get batches of a codec that they did not get before.
+func (r *Report) needsAnotherCodec() bool {
+	changed := r.Best.Codec != r.Start.Codec || r.Best.KeepCompressed != r.Start.KeepCompressed
+	return changed && r.Best.Codec != "none" && r.Best.KeepCompressed != "false"
 }
 
 func (r *Report) summary() []string {

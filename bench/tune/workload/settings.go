@@ -10,13 +10,10 @@ import (
 
 	"millrace/bench"
 	"millrace/bench/tune/search"
+	"millrace/perf/diagnosis"
 )
 
-const (
-	keepConfig = "millrace.keep.compressed"
-	// javaBufferBytes is the default of buffer.memory.
-	javaBufferBytes = 32 << 20
-)
+const keepConfig = "millrace.keep.compressed"
 
 // setting has the name of the Java client or of a topic config.
 type setting struct{ key, value string }
@@ -86,9 +83,8 @@ func (r *Report) snippets() []Snippet {
 	}
 	producer := append(producerSettings(c), setting{"acks", acks}, setting{"enable.idempotence", strconv.FormatBool(s.Idempotent)})
 
-	// Java's producer allocates whole batches, and blocks unless each partition can have one filling and one in flight.
 	java := lines(producer)
-	if needed := max(2*c.Partitions*c.BatchBytes, s.Client.BufferBytes); needed > javaBufferBytes {
+	if needed := diagnosis.JavaBufferBytes(c.Partitions, c.BatchBytes, s.Client.BufferBytes); needed > 0 {
 		java = append(java, fmt.Sprint("buffer.memory=", needed))
 	}
 	all := []Snippet{{"Java producer", java}, {"librdkafka producer", lines(producer)}}
