@@ -193,6 +193,10 @@ func Nearest(scope Scope, name string) string {
 
 	definitions := definitions(scope)
 	name = strings.ToLower(name)
+	if synonym := bySynonym(definitions, name); synonym != "" && scope != ScopeBroker {
+		return synonym
+	}
+
 	best, bestDistance := "", max(2, len(name)/3)+1
 	for _, d := range definitions {
 		if distance := editDistance(name, d.Name, bestDistance); distance < bestDistance {
@@ -213,6 +217,16 @@ func Nearest(scope Scope, name string) string {
 	// It also misses a valid name with extra text after it. Going backward finds the longest match first.
 	for _, d := range slices.Backward(definitions) {
 		if strings.HasPrefix(name, d.Name) {
+			return d.Name
+		}
+	}
+	return ""
+}
+
+// bySynonym returns the config whose default a broker setting supplies, or "". The setting's name may lack its "log.".
+func bySynonym(definitions []*Definition, name string) string {
+	for _, d := range definitions {
+		if slices.ContainsFunc(d.Synonyms, func(s Synonym) bool { return s.Name == name || s.Name == "log."+name }) {
 			return d.Name
 		}
 	}
