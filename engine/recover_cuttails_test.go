@@ -35,6 +35,7 @@ func damagedReplica(t *testing.T, epochs ...int32) *testReplica {
 func TestMoveSetsNoEmptySegmentAside(t *testing.T) {
 	r := newReplica(t, 1, ShardConfig{FlushMessages: 1})
 	r.must(r.s.Registered(5))
+	r.Lead(1, Unreplicated)
 	r.put("a=1")
 	r.overwrite(ondisk.SegmentHeaderSize + 8)
 	r.restart(disktest.CrashDrop)

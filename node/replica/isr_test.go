@@ -9,7 +9,12 @@ import (
 
 // calmWorld has three nodes and no faults.
 func calmWorld(compacted bool, minISR int, replicas ...int32) *world {
+	return calmWorldAt(cluster.LevelMax, compacted, minISR, replicas...)
+}
+
+func calmWorldAt(level cluster.Level, compacted bool, minISR int, replicas ...int32) *world {
 	w := newWorld(0)
+	w.level = level
 	w.profile = profile{compacted: compacted, outage: 1}
 	w.heal()
 	w.addNodes(3)

@@ -149,7 +149,7 @@ func TestScriptedReplicaThatWasAwayKeepsItsLog(t *testing.T) {
 }
 
 func TestScriptedMinISRRisesDuringAHandover(t *testing.T) {
-	w := calmWorld(false, 1, 1, 2, 3)
+	w := calmWorldAt(cluster.LevelKeepRedundancy-1, false, 1, 1, 2, 3) // Later levels would not begin this handover.
 	n, r := w.node(1), &record{}
 	w.commit(cluster.FenceBrokers{Brokers: []cluster.Session{w.node(3).session}})
 	w.reassignTo(2, 3)

@@ -24,6 +24,8 @@ var shard = model.ShardID{Topic: model.TopicID{1}}
 
 // world is a cluster with one partition. Raft is one ordered log, reached through the controller's node.
 type world struct {
+	level cluster.Level // at which the cluster is founded
+
 	profile
 	ledger
 	rng    *rand.Rand
@@ -54,7 +56,7 @@ func registration(id int32, run byte) cluster.RegisterMember {
 }
 
 func newWorld(seed uint64) *world {
-	w := &world{rng: rand.New(rand.NewPCG(seed, 0)), machine: cluster.NewMachine()}
+	w := &world{rng: rand.New(rand.NewPCG(seed, 0)), machine: cluster.NewMachine(), level: cluster.LevelMax}
 	w.images = append(w.images, w.image())
 	return w
 }
@@ -62,7 +64,9 @@ func newWorld(seed uint64) *world {
 func (w *world) addNodes(count int32) {
 	var all []cluster.Session
 	for id := int32(1); id <= count; id++ {
-		w.apply(registration(id, 1))
+		member := registration(id, 1)
+		member.LevelMax = w.level
+		w.apply(member)
 		all = append(all, w.image().Broker(id).Session())
 		w.nodes = append(w.nodes, &node{w: w, id: id, log: &listLog{compacted: w.compacted}, starts: 1})
 	}
