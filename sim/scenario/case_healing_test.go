@@ -306,7 +306,9 @@ func TestN173SlowReplicaIsNotReplaced(t *testing.T) {
 		s.operate("config set brokers follower.replication.throttled.rate=10000") // The producer sends it more.
 		s.operate("config set topic %s follower.replication.throttled.replicas=*", m.Topic)
 		slow := s.Node(4)
-		lags := func(p bt.Partition) bool { return slices.Contains(p.Replicas, slow.ID) && !slices.Contains(p.ISR, slow.ID) }
+		lags := func(p bt.Partition) bool {
+			return slices.Contains(p.Replicas, slow.ID) && !slices.Contains(p.ISR, slow.ID)
+		}
 
 		s.wantRest(m, func() {
 			slow.Stop(s.T)
