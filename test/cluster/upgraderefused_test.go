@@ -2,12 +2,15 @@ package cluster
 
 import (
 	"os"
-	"strings"
+	"regexp"
 	"testing"
 
 	"millrace/meta/cluster"
 	bt "millrace/test/brokertest"
 )
+
+// stopsAtTheLevel matches the refusal of the command that requires a level, or of a snapshot.
+var stopsAtTheLevel = regexp.MustCompile(`the data is at feature level \d+ and this|(kind 38|snapshot version \d+) is unknown`)
 
 // A release that got to the end of the Raft log could write a snapshot that no release can read.
 func TestN62LastReleaseDoesNotReplayAHigherLevel(t *testing.T) {
@@ -40,7 +43,7 @@ func TestN62LastReleaseDoesNotReplayAHigherLevel(t *testing.T) {
 			n.Binary = released
 			n.Spawn(t)
 			o.is("the exit status of the last release", n.AwaitExit(t), 1)
-			if log := n.Log(); !strings.Contains(log, "kind 38 is unknown") && !strings.Contains(log, "version 7 is unknown") {
+			if log := n.Log(); !stopsAtTheLevel.MatchString(log) {
 				t.Errorf("it has not stopped at the level:\n%s", log)
 			}
 
