@@ -23,14 +23,6 @@ func run(t *testing.T, in string, args ...string) (code int, out, errOut string)
 	return Run(a), o.String(), e.String()
 }
 
-func TestHelpBeginsWithRunningABroker(t *testing.T) {
-	_, out, _ := run(t, "", "--help")
-	serve, topic := strings.Index(out, "\n  serve "), strings.Index(out, "\n  topic ")
-	if serve < 0 || serve > topic || !strings.Contains(out[serve:topic], "Work with topics and records:") {
-		t.Errorf("the commands are not grouped by task:\n%s", out)
-	}
-}
-
 func TestUsage(t *testing.T) {
 	f := func(wantCode int, wantErr string, args ...string) {
 		t.Helper()

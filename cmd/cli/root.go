@@ -83,31 +83,23 @@ func rootCommand(a *base.App) *cobra.Command {
 		Args:          base.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return base.Usagef("name a command: serve, secure, cluster, topic, shard, group, transaction, mirror, config, user, acl, " +
-				"quota, apply, export, produce, consume, top, diagnose, inspect, bench, tune, doctor, health or version")
+				"quota, apply, export, produce, consume, top, inspect, bench, tune, doctor, health or version")
 		},
 	}
 	root.CompletionOptions.HiddenDefaultCmd = true
 	root.SuggestionsMinimumDistance = 2
 	root.SetFlagErrorFunc(flagError)
-	addGroup(root, "Run a broker or a cluster:", serveCommand(a), clusterCommand(a), configCommand(a), shardCommand(a), mirrorCommand(a))
-	addGroup(root, "Work with topics and records:", topicCommand(a), producecmd.Produce(a), consumeCommand(a), groupCommand(a),
-		transactionCommand(a), applycmd.Apply(a), applycmd.Export(a))
-	addGroup(root, "Control access:", secureCommand(a), userCommand(a), aclCommand(a), quotaCommand(a))
-	addGroup(root, "Find a problem:", healthCommand(a), doctorCommand(a), topCommand(a), diagnosecmd.Diagnose(a), inspectcmd.Inspect(a))
-	addGroup(root, "Measure and tune:", benchcmd.Bench(a), benchcmd.Tune(a))
-	root.AddCommand(versionCommand(a), docsCommand(a), compactCommand(a), kubernetesCommand(a))
+	root.AddCommand(
+		serveCommand(a), clusterCommand(a), topicCommand(a), shardCommand(a), groupCommand(a), configCommand(a),
+		producecmd.Produce(a), consumeCommand(a), topCommand(a), diagnosecmd.Diagnose(a),
+		inspectcmd.Inspect(a), benchcmd.Bench(a), benchcmd.Tune(a),
+		doctorCommand(a), versionCommand(a), docsCommand(a), compactCommand(a), secureCommand(a), userCommand(a),
+		aclCommand(a), quotaCommand(a), transactionCommand(a), mirrorCommand(a), healthCommand(a), applycmd.Apply(a), applycmd.Export(a),
+		kubernetesCommand(a),
+	)
 	addAliases(root)
 	markStarts(root)
 	return root
-}
-
-// addGroup adds commands that --help lists under a title.
-func addGroup(root *cobra.Command, title string, commands ...*cobra.Command) {
-	root.AddGroup(&cobra.Group{ID: title, Title: title})
-	for _, cmd := range commands {
-		cmd.GroupID = title
-	}
-	root.AddCommand(commands...)
 }
 
 // markStarts wraps every RunE so that Run can distinguish a usage error from a command that ran and failed.
