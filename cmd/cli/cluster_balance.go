@@ -144,6 +144,9 @@ func balance(ctx context.Context, a *base.App, s *remote.Session, f balanceFlags
 	if err := pl.raiseFactors(factors); err != nil {
 		return err
 	}
+	if warning := pl.rackWarning(); warning != "" {
+		fmt.Fprintln(a.Err, warning)
+	}
 	rest := pl.Balance()
 	arrivals := pl.arrivals()
 	r, err := describeBalance(pl)

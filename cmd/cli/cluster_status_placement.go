@@ -24,6 +24,10 @@ func (c *clusterStatus) racks(v *clusterView) *placement.Racks {
 
 // adviseOnPlacement leaves the cluster healthy: a rolling restart waits for --check, and no waiting would move a replica.
 func (c *clusterStatus) adviseOnPlacement(v *clusterView) {
+	if warning := v.rackWarning(); warning != "" { // The advice below would make it come true.
+		c.Advice = append(c.Advice, warning)
+		return
+	}
 	if c.TooFewRacks > 0 {
 		c.Advice = append(c.Advice, fmt.Sprintf("%s could be in more racks, so that the loss of one takes fewer replicas: "+
 			"run `millrace cluster balance`.", base.Count(int64(c.TooFewRacks), "partition")))
@@ -47,6 +51,18 @@ func (c *clusterStatus) adviseOnPlacement(v *clusterView) {
 				n.ID, base.Count(int64(n.Replicas), "replica"), shares[n.ID]))
 		}
 	}
+}
+
+// rackWarning names a node that lacks a rack although others have one, or returns "".
+func (v *clusterView) rackWarning() string {
+	racked := slices.ContainsFunc(v.placementBrokers(), func(b placement.Broker) bool { return b.Rack != "" })
+	for _, id := range v.liveBrokers() {
+		if racked && v.rack(id) == "" {
+			return fmt.Sprintf("Node %d has no broker.rack, so it counts as a rack of its own, and a balance may give it a replica of "+
+				"every partition: set its rack and restart it.", id)
+		}
+	}
+	return ""
 }
 
 func (n nodeStatus) takesReplicas() bool { return !n.cordoned && n.Maintenance == nil }

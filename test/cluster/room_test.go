@@ -214,3 +214,13 @@ func TestChangeOfTheReplicationFactorPinsNothing(t *testing.T) {
 	o.awaitOutput("cluster status", "3 partitions could be in more racks")
 	o.awaitOutput("cluster status", "an operator has assigned them: 1.")
 }
+
+func TestN140NodeWithoutARackIsNamed(t *testing.T) {
+	t.Parallel()
+	o := operated{t, bt.NewCluster(t, 3)}
+	o.Node(1).Settings["broker.rack"] = "a"
+	o.Node(2).Settings["broker.rack"] = "a"
+	o.Start(t)
+	o.awaitOutput("cluster status", "Node 3 has no broker.rack")
+	o.cli(0, "cluster balance", "Node 3 has no broker.rack")
+}
