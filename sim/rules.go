@@ -185,6 +185,9 @@ var rare = []string{
 	"logs are compared once starting brokers are back",
 	"a move stops before its disk is full", "self-healing moves only what fits",
 	"self-healing waits while several nodes are down", "self-healing waits for a node's return",
+	"a replica that advances is not replaced", "a copy to a disk that refuses it is cancelled",
+	"a crash loop does not restart the delay", "the delay outlasts a controller", "self-healing never overrides an operator",
+	"reassignment keeps the redundancy",
 	"a cut tail outlives its segment", "a stalled directory frees the budget of requests",
 	"a streamed record is verified before its end",
 }
