@@ -2,6 +2,7 @@ package producecmd
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -213,7 +214,8 @@ func (l *topicLimits) sizeBatches(ctx context.Context, given bool) int32 {
 		return int32(l.batchBytes + lengthPrefix)
 	}
 	if !l.compressed && l.messageBytes > 0 { // small records must not add up to a batch that the topic refuses
-		return int32(min(l.batchBytes, max(l.messageBytes+lengthPrefix, batchBytesMin)))
+		compactPrefix := len(binary.AppendUvarint(nil, uint64(l.messageBytes))) // Flexible versions of Produce have this shorter one.
+		return int32(min(l.batchBytes, max(l.messageBytes+compactPrefix, batchBytesMin)))
 	}
 	return int32(l.batchBytes)
 }
