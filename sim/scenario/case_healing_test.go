@@ -316,6 +316,7 @@ func TestN173SlowReplicaIsNotReplaced(t *testing.T) {
 			slow.Restart(s.T)
 		})
 		lab.Sees(s.T, "that it is still behind", "true", m.Count(lags) > 0)
+		lab.Sees(s.T, "that a move was begun", "false", s.audited("on node 4 cannot follow"))
 
 		s.operate("config delete brokers follower.replication.throttled.rate")
 		m.AwaitRedundancy()
