@@ -29,7 +29,7 @@ import (
 	"millrace/node/work"
 )
 
-// Options holds the dependencies of a Node. All but Peers, Bucket, Audit and Release are required.
+// Options holds the dependencies of a Node. All but Peers, Bucket, Audit, Release and AdminURL are required.
 type Options struct {
 	Config     *config.Broker     // As read at startup. Node.Settings has the dynamic settings.
 	Advertised []cluster.Endpoint // one per listener
@@ -43,6 +43,7 @@ type Options struct {
 	Audit      *slog.Logger       // default: Logger
 	Thresholds hotpath.Thresholds // for replication and the protocols
 	Release    string             // the version of the program
+	AdminURL   string             // Where the admin endpoint listens, possibly on a wildcard host; empty if it is off.
 }
 
 // Node is the runtime state of one broker. It is safe for concurrent use.

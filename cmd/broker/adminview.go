@@ -49,6 +49,19 @@ func (b *Broker) openAdmin() error {
 	return err
 }
 
+// adminURL returns where the admin endpoint listens, or "" if it is off.
+func (b *Broker) adminURL() string {
+	if b.admin == nil {
+		return ""
+	}
+	host, _, _ := net.SplitHostPort(b.config.AdminListen) // A certificate may be valid only for the configured name.
+	_, port, _ := net.SplitHostPort(b.admin.Address())
+	if b.config.AdminTLS {
+		return "https://" + net.JoinHostPort(host, port)
+	}
+	return "http://" + net.JoinHostPort(host, port)
+}
+
 // showAdmin connects the admin page and the metrics to the running broker, and starts serving the admin queries of other nodes.
 func (b *Broker) showAdmin() error {
 	source := admin.Source{

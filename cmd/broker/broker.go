@@ -275,7 +275,8 @@ func (b *Broker) join(ctx context.Context, endpoints []cluster.Endpoint) error {
 	}
 	b.node = node.New(node.Options{Bucket: b.objects.bucket, Config: b.config, Advertised: endpoints, Dirs: &b.dirs, Cluster: b.machine,
 		Controller: cluster.NewClient(b.meta, offline.ClusterMachine, b.machine),
-		Raft:       b.meta, Peers: b.peers, Logger: b.log, Audit: b.access.audit, Thresholds: b.thresholds, Release: b.program.Version})
+		Raft:       b.meta, Peers: b.peers, Logger: b.log, Audit: b.access.audit, Thresholds: b.thresholds, Release: b.program.Version,
+		AdminURL: b.adminURL()})
 	b.node.OnSettings(b.setLogLevels)
 	if err := b.node.RemoveOrphans(); err != nil {
 		return err

@@ -216,6 +216,9 @@ changes the source.`,
 			ctx, stop := base.Interruptible(cmd.Context())
 			defer stop()
 			cmd.SetContext(ctx)
+			if err := admin.Prepare(cmd, a.Environ); err != nil { // A failure here leaves no doubt about the outcome.
+				return err
+			}
 			promotion, err := promote(a, cmd, &admin, request)
 			if err != nil {
 				return err

@@ -29,7 +29,6 @@ type mirrorStatusFlags struct {
 	admin                 remote.AdminClient
 	verify, check, asJSON bool
 	sourceConfig          string
-	brokers               []string
 }
 
 // mirrorReport is the output of `mirror status --json`.
@@ -47,12 +46,14 @@ func mirrorStatusCommand(a *base.App) *cobra.Command {
 		Long: `Show the progress, the lag, the time left and any faults. Counts are in offsets.
 
 --verify reads both clusters as a client and compares every record that both have by now (of a compacted topic, the last
-value of each key), the configs and the committed offsets. It names the first difference and then exits with 1.`,
+value of each key), the configs and the committed offsets. It names the first difference and then exits with 1. It
+reads this cluster at --broker, or else at the client config's bootstrap.servers or the node's first listener.`,
 		Args: base.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if !f.verify && (f.sourceConfig != "" || len(f.brokers) > 0) {
-				return base.Usagef("--source-config and --broker are for --verify")
+			if !f.verify && f.sourceConfig != "" {
+				return base.Usagef("--source-config is for --verify")
 			}
+			f.admin.FallsBack = f.verify // With --verify, --broker may name only the listener at which the records are read.
 			ctx, stop := base.Interruptible(cmd.Context())
 			defer stop()
 			if err := f.admin.Prepare(cmd, a.Environ); err != nil {
@@ -68,8 +69,6 @@ value of each key), the configs and the committed offsets. It names the first di
 	flags.BoolVar(&f.check, "check", false,
 		"exit with 1 if there is no mirror, or a fault such as a stopped or skipped topic or a stray write")
 	flags.StringVar(&f.sourceConfig, "source-config", "", "`FILE` of Kafka client properties with which --verify reads the source")
-	flags.StringSliceVarP(&f.brokers, "broker", "b", nil,
-		"HOST:PORT at which --verify reads this cluster (default: from the client config, or the node's first listener)")
 	flags.BoolVar(&f.asJSON, "json", false, "print JSON")
 	return cmd
 }
@@ -206,8 +205,8 @@ func (f *mirrorStatusFlags) compare(ctx context.Context, s admin.MirrorStatus) (
 	}
 	defer source.Close()
 	local := &remote.Flags{Brokers: []string{s.LocalBroker}, ConfigFile: f.admin.ConfigFile, Timeout: f.admin.Timeout}
-	if len(f.brokers) > 0 {
-		local.Brokers, local.Cmd = f.brokers, f.cmd
+	if len(f.admin.Brokers) > 0 {
+		local.Brokers, local.Cmd = f.admin.Brokers, f.cmd
 	}
 	copied, err := clientOfCluster(ctx, local, s.LocalClusterID)
 	if err != nil {

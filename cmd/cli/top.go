@@ -39,9 +39,8 @@ func topCommand(a *base.App) *cobra.Command {
 		Long: `Show who writes and reads the most, and the busiest topics and groups, for the whole cluster; and the clients of one
 node. STORED is what a producer adds to each replica's disk. The view is refreshed every --interval until Ctrl-C. If the
 output is not a terminal, it is shown once, after one interval. It comes from the broker's admin endpoint
-(millrace.admin.listen); the environment's ` + remote.TokenVariable + ` is sent as its token.
-On a secured broker, --client-config gives the login. If that file uses TLS, so does top, and the default host is that of
-its bootstrap.servers.`,
+(millrace.admin.listen), which is found through --broker or --client-config unless --admin names it. The environment's
+` + remote.TokenVariable + ` is sent as its token. On a secured broker, --client-config gives the login.`,
 		Example: "  millrace top\n  millrace top --by user --sort stored\n  millrace top --json --rows 3 | jq .topics",
 		Args:    base.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

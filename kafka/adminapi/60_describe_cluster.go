@@ -37,6 +37,10 @@ const (
 	TagPins        = 10_006 // the pinned partitions by topic, under the id of the node that answers
 )
 
+// TagAdminEndpoint is a private tag of a request that asks for node.Options.AdminURL. The response holds it as JSON under the same
+// tag, by the id of the node that answers. It needs no permission, since the endpoint serves every user and checks the ACLs itself.
+const TagAdminEndpoint = 10_020
+
 // DescribeCluster lists the brokers with their addresses for the listener that the client connected to.
 func (s *Service) DescribeCluster(r *call.Request) kmsg.Response {
 	req := r.Body.(*kmsg.DescribeClusterRequest)
@@ -70,6 +74,10 @@ func (s *Service) DescribeCluster(r *call.Request) kmsg.Response {
 	req.UnknownTags.Each(func(tag uint32, _ []byte) {
 		if report := s.clusterReport(tag); report != nil && r.Session.Rights().Allows(acl.Describe, acl.Cluster, acl.ClusterName) {
 			text, _ := json.Marshal(report())
+			resp.UnknownTags.Set(tag, text)
+		}
+		if tag == TagAdminEndpoint {
+			text, _ := json.Marshal(map[int32]string{s.node.ID: s.node.AdminURL})
 			resp.UnknownTags.Set(tag, text)
 		}
 	})

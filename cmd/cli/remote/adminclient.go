@@ -30,45 +30,68 @@ const (
 // AdminClient is a client of a broker's admin HTTP API.
 type AdminClient struct {
 	Address, ConfigFile string // Set by flags.
+	Brokers             []string
 	Timeout             time.Duration
+	FallsBack           bool // The default address is tried even with --broker, if that leads to no endpoint.
 
 	Token  string
 	Config clientconfig.Config
 	HTTP   http.Client
+
+	prepared bool
 }
 
-// AddFlags gives cmd the flags --admin, --client-config and --timeout.
+// AddFlags gives cmd the flags --broker, --admin, --client-config and --timeout.
 func (c *AdminClient) AddFlags(cmd *cobra.Command, timeout time.Duration) {
 	f := cmd.Flags()
-	f.StringVar(&c.Address, "admin", "127.0.0.1:"+DefaultAdminPort, "HOST:PORT or URL of the broker's admin endpoint")
-	f.StringVar(&c.ConfigFile, "client-config", "",
-		"`FILE` of Kafka client properties with TLS and login (default $MILLRACE_CLIENT_CONFIG)")
+	f.StringSliceVarP(&c.Brokers, "broker", "b", nil, "HOST:PORT of any broker, which tells where its admin endpoint is; repeatable")
+	f.StringVar(&c.Address, "admin", "127.0.0.1:"+DefaultAdminPort, "HOST:PORT or URL of the admin endpoint, in place of asking a broker")
+	f.StringVar(&c.ConfigFile, "client-config", "", ClientConfigUsage)
 	f.DurationVar(&c.Timeout, "timeout", timeout, "how long the broker may take to answer")
 }
 
-// Prepare loads the credentials. With TLS, the default host is that of the first bootstrap server, because the certificate is
-// valid for that name.
-func (c *AdminClient) Prepare(cmd *cobra.Command, environ []string) (err error) {
+// Prepare loads the credentials and, unless --admin is given, asks a broker where its admin endpoint is. It does nothing once it has
+// succeeded.
+func (c *AdminClient) Prepare(cmd *cobra.Command, environ []string) error {
+	if c.prepared {
+		return nil
+	}
+	kafka := &Flags{Cmd: cmd, ConfigFile: c.ConfigFile, Brokers: []string{defaultBroker}, Timeout: c.Timeout}
+	if kafka.Given("broker") {
+		kafka.Brokers = c.Brokers
+	}
+	if _, err := kafka.seeds(); err != nil {
+		return err
+	}
+	access, err := kafka.Access(cmd.Context())
+	if err != nil {
+		return err
+	}
+	c.useCredentials(access, environ)
+
+	if !kafka.Given("admin") {
+		if access.TLS != nil && len(access.Brokers) > 0 { // The certificate is valid for the name of a bootstrap server.
+			c.Address = net.JoinHostPort(hostIn(access.Brokers[0]), DefaultAdminPort)
+		}
+		err = c.locate(cmd.Context(), kafka)
+	}
+	c.prepared = err == nil
+	return err
+}
+
+func (c *AdminClient) useCredentials(access clientconfig.Config, environ []string) {
 	for _, e := range environ {
 		if token, ok := strings.CutPrefix(e, TokenVariable+"="); ok {
 			c.Token = token
 		}
 	}
-	c.Config, err = (&Flags{Cmd: cmd, ConfigFile: c.ConfigFile}).Access(cmd.Context())
-	if err != nil {
-		return err
-	}
-	if c.Config.User != "" { // a redirect could carry the password to plain HTTP
+	c.Config = access
+	if access.User != "" { // a redirect could carry the password to plain HTTP
 		c.HTTP.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	}
-	if c.Config.TLS == nil {
-		return nil
+	if access.TLS != nil {
+		c.HTTP.Transport = &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: access.TLS}
 	}
-	c.HTTP.Transport = &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: c.Config.TLS}
-	if len(c.Config.Brokers) > 0 && !cmd.Flags().Changed("admin") {
-		c.Address = net.JoinHostPort(hostIn(c.Config.Brokers[0]), DefaultAdminPort)
-	}
-	return nil
 }
 
 func hostIn(address string) string {
@@ -97,8 +120,7 @@ func (c *AdminClient) Ask(ctx context.Context, path string, into any) error {
 	return c.exchange(ctx, http.MethodGet, path, nil, into)
 }
 
-// Post loads the credentials, sends change as JSON and decodes the response into into. It serves commands that make a single
-// request.
+// Post calls Prepare, sends change as JSON and decodes the response into into.
 func (c *AdminClient) Post(cmd *cobra.Command, environ []string, path string, change, into any) error {
 	body, err := json.Marshal(change)
 	if err = cmp.Or(err, c.Prepare(cmd, environ)); err != nil {
@@ -150,7 +172,8 @@ func (c *AdminClient) unreachable(err error) error {
 			"set https:// in millrace.admin.listen, or accept an unencrypted login with --admin %s",
 			c.Address, strings.Replace(c.BaseURL(), "https", "http", 1))
 	}
-	hint := cmp.Or(SecurityHint(err), "is the broker running there, and is --admin its millrace.admin.listen?")
+	hint := cmp.Or(SecurityHint(err), "is the broker running there, and is this its millrace.admin.listen? "+
+		"--broker HOST:PORT, without --admin, asks a broker for the address")
 	return fmt.Errorf("no admin endpoint answers at %s: %w; %s", c.Address, err, hint)
 }
 
@@ -178,8 +201,9 @@ func (c *AdminClient) refusal(resp *http.Response, body []byte) error {
 		return errors.New(told.Error)
 	case resp.StatusCode == http.StatusTooEarly && told.Error != "":
 		return TooEarlyError{errors.New(told.Error)}
-	case strings.Contains(string(body), "HTTP request to an HTTPS server"):
-		return fmt.Errorf("admin endpoint %s uses TLS: pass --client-config FILE, or --admin https://HOST:PORT", c.Address)
+	case resp.StatusCode == http.StatusBadRequest && told.Error == "" && bytes.Contains(body, []byte("HTTPS")):
+		return fmt.Errorf("admin endpoint %s uses TLS: pass --client-config FILE with the CA and a login, "+
+			"such as the admin.properties of `millrace secure`, or --admin https://HOST:PORT", c.Address)
 	}
 
 	err := fmt.Errorf("admin endpoint %s: %s: %s", c.Address, resp.Status, cmp.Or(told.Error,

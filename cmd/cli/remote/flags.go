@@ -24,6 +24,8 @@ import (
 // ClientID is the client id in the requests of the commands.
 const ClientID = "millrace-cli"
 
+const defaultBroker = "127.0.0.1:9092"
+
 // Flags holds the flags shared by all commands that connect to a broker.
 type Flags struct {
 	Brokers    []string
@@ -44,7 +46,7 @@ func (f *Flags) Add(cmd *cobra.Command) {
 	f.Cmd = cmd
 	flags := cmd.Flags()
 	flags.StringVar(&f.ConfigFile, "client-config", "", ClientConfigUsage)
-	flags.StringSliceVarP(&f.Brokers, "broker", "b", []string{"127.0.0.1:9092"},
+	flags.StringSliceVarP(&f.Brokers, "broker", "b", []string{defaultBroker},
 		"HOST:PORT of any broker that speaks the Kafka protocol; repeatable")
 	flags.DurationVar(&f.Timeout, "timeout", 10*time.Second, "how long to wait for a broker to connect or answer")
 	if strings.Contains(cmd.Use, "TOPIC") || strings.Contains(cmd.Use, "GROUP") {
@@ -110,16 +112,9 @@ func (f *Flags) Connect(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, erro
 		versions.SetMaxKeyVersion(kmsg.ApiVersions.Int16(), 4)
 		opts = append(slices.Clip(opts), kgo.MaxVersions(versions))
 	}
-	seeds := make([]string, len(f.Brokers))
-	for i, b := range f.Brokers {
-		host, port, err := net.SplitHostPort(b)
-		if err != nil {
-			host, port = strings.Trim(b, "[]"), "9092"
-		}
-		if host == "" || port == "" {
-			return nil, base.Usagef("--broker %q is not HOST:PORT", b)
-		}
-		seeds[i] = net.JoinHostPort(host, port)
+	seeds, err := f.seeds()
+	if err != nil {
+		return nil, err
 	}
 	if f.Timeout <= 0 {
 		return nil, base.Usagef("--timeout %v must be above zero", f.Timeout)
@@ -151,6 +146,21 @@ func (f *Flags) Connect(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, erro
 		}
 	}
 	return client, nil
+}
+
+// seeds returns Brokers, each with a port.
+func (f *Flags) seeds() ([]string, error) {
+	if len(f.Brokers) == 0 {
+		return nil, base.Usagef("--broker is empty: give HOST:PORT, or leave it out")
+	}
+	seeds := make([]string, len(f.Brokers))
+	for i, b := range f.Brokers {
+		seeds[i] = withDefaultPort(b)
+		if host, port, _ := net.SplitHostPort(seeds[i]); host == "" || port == "" {
+			return nil, base.Usagef("--broker %q is not HOST:PORT", b)
+		}
+	}
+	return seeds, nil
 }
 
 // Consumer is like Client, but accepts responses of any size. Such a client mistakes a TLS alert for the length of a long
