@@ -168,7 +168,7 @@ func (l *clientLoad) newClients() (err error) {
 			p.latency, p.lag = newRecorder(), newRecorder()
 		}
 		p.latency, p.lag = l.producers[i%stripes].latency, l.producers[i%stripes].lag
-		p.client, err = l.newClient(l.settings.producerOptions(), kgo.DefaultProduceTopic(p.topic.name),
+		p.client, err = l.newClient(l.settings.producerOptions(), kgo.DefaultProduceTopic(p.topic.name), l.partitioner(),
 			kgo.MaxBufferedRecords(min(bufferedMax, bufferedAllMax/len(l.producers))), kgo.WithHooks(traffic{&p.tally, kmsg.Produce}))
 		if err != nil {
 			return err

@@ -41,7 +41,7 @@ type clientWorker struct {
 func (w *clientWorker) count(l *clientLoad, r *kgo.Record, now int64) time.Duration {
 	due := r.Timestamp.UnixNano() - l.runner.clock.began.UnixNano()
 	w.records.Add(1)
-	w.payloadBytes.Add(int64(len(r.Key) + len(r.Value)))
+	w.payloadBytes.Add(int64(payloadBytes(r)))
 	w.waited.Add((now - due) / 1000)
 	w.last.Store(now)
 	if l.gate.measures(due) {
@@ -142,7 +142,7 @@ func (p *clientProducer) feed(ctx context.Context, acknowledged func(*kgo.Record
 		}
 		gap, n := math.Float64frombits(l.gap.Load()), int64(0)
 		for ; int64(next) < due && n < burstMax && !l.gate.stopped.Load(); n, next, turn = n+1, next+gap, turn+producers {
-			p.client.Produce(ctx, &kgo.Record{Key: l.key(turn), Value: l.value(turn), Timestamp: stamp}, acknowledged)
+			p.client.Produce(ctx, l.record(turn, stamp), acknowledged)
 		}
 		if l.gate.measures(due) {
 			p.lag.record(late, n)

@@ -14,6 +14,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"millrace/bench/omb"
 	"millrace/internal/textfile"
 )
@@ -35,8 +37,10 @@ const (
 type workloadFile struct {
 	omb.Workload
 	payload []byte   // The content of PayloadFile, or nil if that was not found.
-	sample  [][]byte // The values from UseSample, or nil.
 	ignored []string // Its unknown keys.
+
+	sample        []*kgo.Record // From UseSample, or nil.
+	sampleHasKeys bool
 }
 
 // ReadFile reads a workload file of the OpenMessaging Benchmark. The clients' settings are those of that project's Kafka driver.
@@ -97,7 +101,11 @@ func (f *workloadFile) readPayload(dir string) error {
 // values returns the records' values, which are the same in every process.
 func (f *workloadFile) values(size int) [][]byte {
 	if f.sample != nil {
-		return f.sample
+		values := make([][]byte, len(f.sample))
+		for i, r := range f.sample {
+			values[i] = r.Value
+		}
+		return values
 	}
 	if f.payload != nil {
 		return [][]byte{f.payload}
@@ -157,8 +165,9 @@ func (o *Options) Fingerprint() string {
 	f := o.File.file
 	described, _ := json.Marshal([]any{parts, f.payload, f.Pool, f.RandomRatio, o.Replicas, o.TopicConfigs, o.Processes, o.interval()})
 	sum := crc32.ChecksumIEEE(described)
-	for _, value := range f.sample {
-		sum = crc32.Update(sum, crc32.IEEETable, value)
+	for _, r := range f.sample {
+		sum = crc32.Update(sum, crc32.IEEETable, r.Key)
+		sum = crc32.Update(sum, crc32.IEEETable, r.Value)
 	}
 	return fmt.Sprintf("%08x", sum)
 }

@@ -1,54 +1,78 @@
 package bench
 
 import (
-	"bytes"
 	"fmt"
+	"hash/crc32"
+	"math/rand/v2"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"millrace/bench/omb"
-	"millrace/internal/textfile"
 )
 
-const sampleBytesMax = 256 << 20
+// headerOverheadBytes is the most that the two lengths of a header take.
+const headerOverheadBytes = 10
 
-// UseSample makes a workload from ReadFile draw its values from the lines of a text file. Blank lines are no records.
-func (w *Workload) UseSample(path string) error {
-	text, err := textfile.Read(path, sampleBytesMax)
-	if err != nil {
-		return err
-	}
-	if bytes.IndexByte(text, 0) >= 0 {
-		return fmt.Errorf("%s is binary or compressed: give a text file with one record's value on each line", path)
-	}
-
-	var values [][]byte
+// UseSample makes a workload from ReadFile draw the values and headers of its records from a sample, which must not be empty. The
+// keys come from the sample too, unless it has none.
+func (w *Workload) UseSample(sample []*kgo.Record) error {
 	total, largest := 0, 0
-	for line := range bytes.SplitSeq(text, []byte("\n")) {
-		line = bytes.TrimPrefix(line, []byte("\ufeff")) // Files that were joined have a byte order mark each.
-		if len(bytes.TrimSpace(line)) == 0 {
-			continue
-		}
-		values = append(values, line)
-		total += len(line)
-		largest = max(largest, len(line))
-	}
-	if len(values) == 0 {
-		return fmt.Errorf("%s has no records: write one record's value on each line", path)
-	}
-	if first := string(bytes.TrimSpace(values[0])); first == "{" || first == "[" {
-		return fmt.Errorf("%s is indented JSON, whose lines are no records: put each record on one line, as `jq -c` does", path)
+	for _, r := range sample {
+		total += len(r.Value)
+		largest = max(largest, payloadBytes(r)+len(r.Headers)*headerOverheadBytes)
+		w.file.sampleHasKeys = w.file.sampleHasKeys || r.Key != nil
 	}
 	if largest > omb.SizeBytesMax {
-		return fmt.Errorf("%s has a line of %d bytes, but a record has at most %d", path, largest, omb.SizeBytesMax)
+		return fmt.Errorf("it has a record of %d bytes, but the limit is %d", largest, omb.SizeBytesMax)
 	}
 
-	w.file.sample = values
+	w.file.sample = sample
 	w.file.PayloadFile, w.file.payload = "", nil
-	w.parts[0].Size = (total + len(values)/2) / len(values)
+	w.parts[0].Size = max((total+len(sample)/2)/len(sample), 1)
 	w.parts[0].SizeMax = largest
 	return nil
 }
 
-// SampleRecords returns the number of values that UseSample has read for a workload from ReadFile.
+func payloadBytes(r *kgo.Record) int {
+	n := len(r.Key) + len(r.Value)
+	for _, h := range r.Headers {
+		n += len(h.Key) + len(h.Value)
+	}
+	return n
+}
+
+// record returns the record with a given number.
+func (l *clientLoad) record(turn int, stamp time.Time) *kgo.Record {
+	file := l.runner.workload.file
+	if file == nil || file.sample == nil {
+		return &kgo.Record{Key: l.key(turn), Value: l.value(turn), Timestamp: stamp}
+	}
+
+	drawn := file.sample[rand.IntN(len(file.sample))]
+	r := &kgo.Record{Key: drawn.Key, Value: drawn.Value, Headers: drawn.Headers, Timestamp: stamp}
+	if !file.sampleHasKeys {
+		r.Key = l.key(turn)
+	}
+	return r
+}
+
+// partitioner is franz-go's default, apart from keyHasher.
+func (l *clientLoad) partitioner() kgo.Opt {
+	return kgo.RecordPartitioner(kgo.UniformBytesPartitioner(64<<10, true, true, l.keyHasher()))
+}
+
+// keyHasher places the keys of a sample by a hash that no client uses. A sample often comes from a few partitions, to which the usual
+// hash would send the whole load. For other keys it returns nil, which stands for that hash.
+func (l *clientLoad) keyHasher() kgo.PartitionerHasher {
+	if file := l.runner.workload.file; file == nil || !file.sampleHasKeys {
+		return nil
+	}
+	table := crc32.MakeTable(crc32.Castagnoli)
+	return kgo.KafkaHasher(func(key []byte) uint32 { return crc32.Checksum(key, table) })
+}
+
+// SampleRecords returns the number of records that UseSample has given to a workload from ReadFile.
 func (w *Workload) SampleRecords() int { return len(w.file.sample) }
 
 // ModelsCompression reports whether the values of a workload from ReadFile are meant to compress like real ones. Random bytes do

@@ -2,53 +2,55 @@ package bench
 
 import (
 	"fmt"
-	"os"
-	"path/filepath"
-	"strings"
 	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-func sampled(t *testing.T, text string) (*Workload, error) {
+func sampled(t *testing.T, sample ...*kgo.Record) *Workload {
 	t.Helper()
-	path := filepath.Join(t.TempDir(), "sample")
-	if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
+	w := &Workload{file: &workloadFile{payload: []byte("x")}, parts: []Settings{{Size: 1}}}
+	if err := w.UseSample(sample); err != nil {
 		t.Fatal(err)
 	}
-	w := &Workload{file: &workloadFile{payload: []byte("x")}, parts: []Settings{{Size: 1}}}
-	return w, w.UseSample(path)
-}
-
-func TestSampleAsPeopleSaveIt(t *testing.T) {
-	for _, text := range []string{
-		"a b\nc\n",
-		"a b\nc",
-		"a b\rc\r",
-		"\ufeffa b\r\nc\r\n",
-		"\ufeff\r\n\r\na b\r\n \t\r\n\nc\r\n\r\n",
-		"\ufeffa b\n\ufeffc\n",
-		"\xff\xfea\x00 \x00b\x00\r\x00\n\x00c\x00",
-	} {
-		w, err := sampled(t, text)
-		s := w.parts[0]
-		if got := fmt.Sprintf("%q", w.file.values(s.Size)); err != nil || got != `["a b" "c"]` || s.Size != 2 || s.SizeMax != 3 {
-			t.Errorf("%q: %s of %d bytes, %v", text, got, s.Size, err)
-		}
-	}
-}
-
-func TestSampleIsRefused(t *testing.T) {
-	for text, want := range map[string]string{"": "no records", "\ufeff\r\n \r\n": "no records", "\x1f\x8b\x08\x00": "binary"} {
-		if _, err := sampled(t, text); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%q: %v, want %q", text, err, want)
-		}
-	}
+	return w
 }
 
 func TestSampleRecordLargerThanABatch(t *testing.T) {
-	w, err := sampled(t, strings.Repeat("a\n", 100)+strings.Repeat("b", 50_000))
-	s := w.parts[0]
-	s.Client.BatchBytes = 16 << 10
-	if err != nil || s.batchBytes() < 50_000 {
-		t.Errorf("batches of %d bytes, %v", s.batchBytes(), err)
+	large := make([]byte, 50_000)
+	for _, r := range []*kgo.Record{{Value: large}, {Key: large}, {Headers: []kgo.RecordHeader{{Key: "h", Value: large}}}} {
+		s := sampled(t, &kgo.Record{}, r).parts[0]
+		s.Client.BatchBytes = 16 << 10
+		if s.batchBytes() < len(large) || s.Size < 1 {
+			t.Errorf("batches of %d bytes, values of %d", s.batchBytes(), s.Size)
+		}
+	}
+}
+
+func TestSampleWithoutKeysGetsThoseOfTheFile(t *testing.T) {
+	l := &clientLoad{runner: &runner{workload: sampled(t, &kgo.Record{Value: []byte("v")})}}
+	if r := l.record(7, time.Time{}); string(r.Key) != string(l.key(7)) || string(r.Value) != "v" {
+		t.Errorf("key %q, value %q", r.Key, r.Value)
+	}
+}
+
+func TestKeysFromOnePartitionLoadAll(t *testing.T) {
+	const partitions = 6
+	usual := kgo.StickyKeyPartitioner(nil).ForTopic("t")
+	var sample []*kgo.Record
+	for i := range 1000 {
+		if r := (&kgo.Record{Key: fmt.Append(nil, "customer-", i)}); usual.Partition(r, partitions) == 0 {
+			sample = append(sample, r)
+		}
+	}
+
+	l := &clientLoad{runner: &runner{workload: sampled(t, sample...)}}
+	loaded := map[int]bool{}
+	for _, r := range sample {
+		loaded[l.keyHasher()(r.Key, partitions)] = true
+	}
+	if len(loaded) != partitions {
+		t.Errorf("only the partitions %v get records", loaded)
 	}
 }

@@ -17,7 +17,7 @@ type Settings struct {
 	Window      int            `json:"window"`                    // requests in flight on a connection
 	Batch       int            `json:"batch_records"`             // records
 	Size        int            `json:"record_bytes"`              // of a record's value
-	SizeMax     int            `json:"largest_bytes,omitempty"`   // of a sample's values, whose mean is Size
+	SizeMax     int            `json:"largest_bytes,omitempty"`   // of a sample's records; Size is the mean of their values
 	Rate        float64        `json:"rate_per_second,omitempty"` // Total requests per second, or 0 to saturate.
 	Bytes       int64          `json:"bytes,omitempty"`           // Payload that ends the measurement, or 0 for no limit.
 	Duration    time.Duration  `json:"duration_ns,omitempty"`     // Time that ends the measurement, or 0 for no limit.

@@ -30,6 +30,8 @@ type workloadFlags struct {
 	replicas              int
 	topicConfigs, clients []string
 	driver, sample        string
+	sampleFormat          string
+	sampleRead            string // How the sample was understood; set by read.
 	wholePool, lenient    bool
 	servers               []string       // Those of the driver file; set by apply.
 	overrides             *pflag.FlagSet // The flags that stand for a field of settings.
@@ -51,7 +53,8 @@ func (f *workloadFlags) add(flags *pflag.FlagSet) {
 	flags.IntVar(&f.replicas, "replication-factor", 0, "replicas of each partition; the cluster's default if not given")
 	flags.StringArrayVar(&f.topicConfigs, "topic-config", nil, "KEY=VALUE of a config of the topics; repeatable")
 	flags.StringArrayVar(&f.clients, "client-set", nil, "KEY=VALUE of a producer or consumer setting, such as linger.ms=5; repeatable")
-	flags.StringVar(&f.sample, "sample", "", "text `FILE` of real records, one on each line, from which a file's values are drawn")
+	flags.StringVar(&f.sample, "sample", "", "`FILE` of real records for a file's load: what consume --format json writes, or a value on each line")
+	flags.StringVar(&f.sampleFormat, "sample-format", "", "json or lines; by default the sample's first record decides")
 	flags.BoolVar(&f.wholePool, "whole-pool", false, "draw each value at random from a file's whole payload pool")
 	flags.BoolVar(&f.lenient, "ignore-unknown-keys", false, "skip the keys of a workload file that mean nothing here")
 	flags.StringVar(&f.driver, "driver", "",
@@ -60,7 +63,7 @@ func (f *workloadFlags) add(flags *pflag.FlagSet) {
 
 // fileFlag returns a flag that was given although it needs a workload file, or "".
 func fileFlag(flags *pflag.FlagSet) string {
-	for _, name := range []string{"driver", "sample", "whole-pool", "ignore-unknown-keys"} {
+	for _, name := range []string{"driver", "sample", "sample-format", "whole-pool", "ignore-unknown-keys"} {
 		if flags.Changed(name) {
 			return name
 		}
@@ -98,6 +101,9 @@ func (f *workloadFlags) apply(flags *pflag.FlagSet, o *bench.Options) (err error
 			return base.Usagef("--size does not apply with --sample, whose records have their own sizes")
 		}
 		o.WholePool = true
+	}
+	if flags.Changed("sample-format") && f.sample == "" {
+		return base.Usagef("--sample-format needs --sample FILE")
 	}
 	if slices.Contains(o.Given, "bytes") {
 		o.Settings.Bytes, err = base.ParseSize(f.bytes)
@@ -145,11 +151,21 @@ func (f *workloadFlags) read(path string) (*bench.Workload, error) {
 	case err != nil:
 		return nil, base.Usagef("%w", err)
 	}
-	if f.sample != "" {
-		if err := w.UseSample(f.sample); err != nil {
-			return nil, base.Usagef("--sample: %w", err)
-		}
+	if f.sample == "" {
+		return w, nil
 	}
+
+	if !slices.Contains([]string{"", "json", "lines"}, f.sampleFormat) {
+		return nil, base.Usagef("--sample-format %q must be json or lines", f.sampleFormat)
+	}
+	s, err := readSample(f.sample, f.sampleFormat)
+	if err == nil {
+		err = w.UseSample(s.records)
+	}
+	if err != nil {
+		return nil, base.Usagef("--sample: %w", err)
+	}
+	f.sampleRead = s.describe()
 	return w, nil
 }
 

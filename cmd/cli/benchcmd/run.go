@@ -108,6 +108,9 @@ func benchRun(a *base.App, cmd *cobra.Command, workload string, f *runFlags) err
 	if f.load.sample != "" {
 		changed.WriteString(" --sample " + f.load.sample)
 	}
+	if f.load.sampleFormat != "" {
+		changed.WriteString(" --sample-format " + f.load.sampleFormat)
+	}
 	if f.load.wholePool {
 		changed.WriteString(" --whole-pool")
 	}

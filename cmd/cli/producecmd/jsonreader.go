@@ -31,6 +31,20 @@ func newJSONReader(in io.Reader) *jsonReader {
 	return &jsonReader{decoder: d, input: input}
 }
 
+// ReadJSON returns all records of a text as produce --format json reads them. An error names the record and the line.
+func ReadJSON(text io.Reader) (records []*kgo.Record, _ error) {
+	for reader := newJSONReader(text); ; {
+		r, err := reader.read()
+		if err == io.EOF {
+			return records, nil
+		}
+		if err != nil {
+			return nil, err
+		}
+		records = append(records, r)
+	}
+}
+
 func (r *jsonReader) read() (*kgo.Record, error) {
 	var j recordjson.Record
 	err := r.decode(&j)

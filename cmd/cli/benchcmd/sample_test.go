@@ -1,0 +1,131 @@
+package benchcmd
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"reflect"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"millrace/cmd/cli/recordjson"
+)
+
+func sampleOf(t *testing.T, text, format string) (sample, error) {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "sample")
+	if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	return readSample(path, format)
+}
+
+func wantValues(t *testing.T, text, format string, want ...string) {
+	t.Helper()
+	s, err := sampleOf(t, text, format)
+	var got []string
+	for _, r := range s.records {
+		got = append(got, string(r.Value))
+	}
+	if err != nil || !reflect.DeepEqual(got, want) {
+		t.Errorf("%q: got %q, %v; want %q", text, got, err, want)
+	}
+}
+
+// protobuf has a string, a number and a nested message, and no zero byte. Its first byte is a line feed.
+const protobuf = "\x0a\x08order-17\x10\x2a\x1a\x07\x0a\x05Paris"
+
+func TestSampleAsPeopleSaveIt(t *testing.T) {
+	for _, text := range []string{
+		"a b\nc\n",
+		"a b\nc",
+		"a b\rc\r",
+		"\ufeffa b\r\nc\r\n",
+		"\ufeff\r\n\r\na b\r\n \t\r\n\nc\r\n\r\n",
+		"\ufeffa b\n\ufeffc\n",
+		"\xff\xfea\x00 \x00b\x00\r\x00\n\x00c\x00",
+	} {
+		wantValues(t, text, "", "a b", "c")
+	}
+}
+
+func TestSampleKeepsWhatConsumeWrote(t *testing.T) {
+	want := []*kgo.Record{
+		{Key: []byte("k"), Value: []byte(protobuf), Headers: []kgo.RecordHeader{{Key: "trace", Value: []byte{0xff, 0}}}},
+		{Value: []byte("\x00\x00\x00\x00\x07Avro\r\n\x80")},
+		{Key: []byte{0x80}},
+	}
+	var lines []string
+	for _, r := range want {
+		line, err := json.Marshal(recordjson.New(r))
+		if err != nil {
+			t.Fatal(err)
+		}
+		lines = append(lines, string(line))
+	}
+	array := "[" + strings.Join(lines, ",") + "]"
+	var indented bytes.Buffer
+	if err := json.Indent(&indented, []byte(array), "", "  "); err != nil {
+		t.Fatal(err)
+	}
+
+	for _, text := range []string{strings.Join(lines, "\n") + "\n", "\ufeff\r\n" + strings.Join(lines, "\r\n\r\n\ufeff"), array, indented.String()} {
+		s, err := sampleOf(t, text, "")
+		if err != nil || len(s.records) != len(want) {
+			t.Fatalf("%q: %d records, %v", text, len(s.records), err)
+		}
+		for i, r := range s.records {
+			if !reflect.DeepEqual([]any{r.Key, r.Value, r.Headers}, []any{want[i].Key, want[i].Value, want[i].Headers}) {
+				t.Errorf("%q: record %d has key %q, value %q and headers %q", text, i, r.Key, r.Value, r.Headers)
+			}
+		}
+		if got := s.describe(); !strings.Contains(got, "3 records as JSON, 2 with a key and 1 with headers") {
+			t.Error(got)
+		}
+	}
+}
+
+func TestSampleOfLinesStaysLines(t *testing.T) {
+	for _, line := range []string{`{"sensor":3,"value":21.5}`, `{"key":"a","value":"b"}`, `{"offset":3,"value":7}`, `[1,2]`,
+		"caf\xe9 cr\xe8me", "8=FIX.4.2\x019=65\x0135=A\x01", "\x1b[31merror\x1b[0m\tdisk"} {
+		wantValues(t, line+"\n"+line, "", line, line)
+	}
+	if s, err := sampleOf(t, strings.Repeat("text\n", 50)+"a bell\a\n", ""); err != nil || len(s.records) != 51 {
+		t.Errorf("with one odd line: %d records, %v", len(s.records), err)
+	}
+}
+
+func TestSampleFormatDecides(t *testing.T) {
+	wantValues(t, `{"key":"a","value":"b"}`, "json", "b")
+	wantValues(t, `{"offset":1,"value":"b"}`, "lines", `{"offset":1,"value":"b"}`)
+	wantValues(t, "a\x02b", "lines", "a\x02b")
+	if s, _ := sampleOf(t, `{"key":"a","value":"b"}`, ""); !strings.Contains(s.describe(), "--sample-format json") {
+		t.Error(s.describe())
+	}
+}
+
+func TestSampleIsRefused(t *testing.T) {
+	f := func(text, format, want string) {
+		t.Helper()
+		if _, err := sampleOf(t, text, format); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%q: %v, want %q", text, err, want)
+		}
+	}
+	const consumed = `{"offset":1,"timestamp_type":"create","value":"a"}` + "\n"
+	f("", "", "no records")
+	f("\ufeff\r\n \r\n", "", "no records")
+	f("[]", "json", "no records")
+	f("\x1f\x8b\x08\x00", "", "binary")
+	f(strings.Repeat(protobuf+"\n", 20), "", "--format json")
+	f(strings.Repeat("\x0a\xd2\x01"+strings.Repeat("a", 210)+"\n", 20), "", "--format json")
+	f("\x00\x00\x00\x00\x07Avro\n", "", "--format json")
+	f("{\n \"a\": 1\n}\n", "", "jq -c")
+	f(consumed+consumed[:20], "", "record 2, line 2: the input ends within the record")
+	f(consumed+`{"value_base64":"?"}`, "", "record 2, line 2: value_base64")
+	f(`{"offset":1,"timestamp_type":"create","valu":"a"}`, "", `unknown field "valu"`)
+	f("text", "json", "not JSON")
+}
