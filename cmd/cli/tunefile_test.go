@@ -44,6 +44,9 @@ func TestTuneFileUsage(t *testing.T) {
 	f("ends in .html or .json", "FILE -d DIR --out DIR.txt")
 	f("--sample: open", "FILE -d DIR --sample FILE.missing")
 	f("--sample is empty", "FILE -d DIR --sample=")
+	f("--sample-format needs --sample", "FILE -d DIR --sample-format json")
+	f("must be json or lines", "FILE -d DIR --sample FILE --sample-format avro")
+	f("--for cpu needs a fixed rate", "FILE -d DIR --for cpu --rate 0")
 	f("--size does not apply", "FILE -d DIR --sample FILE --size 5")
 	if left := names(t, dir); len(left) != 0 {
 		t.Errorf("files %v are left", left)
@@ -108,10 +111,8 @@ func TestTuneFileTouchesOnlyItsOwnTopics(t *testing.T) {
 	if code, _, errOut := run(t, "", "topic", "create", foreign, "--broker", b.address); code != 0 {
 		t.Fatal(errOut)
 	}
-	if code, _, errOut := run(t, "", "tune", workloadFile(t, ""), "--broker", b.address); code != 2 || !strings.Contains(errOut, "--admin") {
-		t.Errorf("without the broker's CPU time: code %d, %s", code, errOut)
-	}
 
+	tuneTwoTrials(t, "--broker", b.address)
 	tuneTwoTrials(t, "--broker", b.address, "--broker-pid", strconv.Itoa(b.cmd.Process.Pid))
 	if topics, groups := topicsOf(t, b.address), groupsOf(t, b.address); len(topics) != 1 || topics[0] != foreign || len(groups) != 0 {
 		t.Errorf("topics %v and groups %v are left", topics, groups)

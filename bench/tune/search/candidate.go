@@ -112,7 +112,7 @@ func (p *Problem) lingers() []int {
 
 // setLinger takes the time from the consumers if both waits do not fit into the bound.
 func (s *search) setLinger(c *Candidate, ms int) {
-	if s.Goal == Cost && ms < c.LingerMs && s.usuallyHolds(*c) {
+	if s.Goal != Throughput && ms < c.LingerMs && s.usuallyHolds(*c) {
 		return // Smaller batches cost no less.
 	}
 	c.LingerMs = ms
@@ -180,7 +180,7 @@ func (p *Problem) setCodec(c *Candidate, codec string) {
 
 // setBatch spares the trial if the batches stay far below both the old limit and the new one.
 func (s *search) setBatch(c *Candidate, bytes int) {
-	if s.Goal == Cost && bytes < c.BatchBytes && s.usuallyHolds(*c) {
+	if s.Goal != Throughput && bytes < c.BatchBytes && s.usuallyHolds(*c) {
 		return // Smaller batches cost no less.
 	}
 	trials := s.trialsOf(*c)

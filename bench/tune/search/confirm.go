@@ -121,7 +121,7 @@ func (s *search) wonAgain() bool {
 
 	var gains []float64
 	for _, p := range s.Pairs {
-		gains = append(gains, p.Start.cost()/p.Best.cost())
+		gains = append(gains, s.gain(p.Start.Figures, p.Best.Figures))
 	}
 	return slices.Min(gains) > 1 && median(gains) >= gainWorthwhile
 }

@@ -8,6 +8,20 @@ const (
 	gainObvious   = 1.35
 )
 
+// gain returns how many times cheaper after is than before. For the goal Cost a share of the bytes counts as much as that share of
+// the CPU time, and there is no gain in more bytes: where storage and traffic are billed, they cost far more than the brokers' CPUs.
+func (p *Problem) gain(before, after Figures) float64 {
+	switch {
+	case after.CPUMicros == 0: // No record arrived.
+		return 0
+	case p.Goal == CPU:
+		return before.CPUMicros / after.CPUMicros
+	case after.TakesMoreBytes(before):
+		return 0
+	}
+	return before.CPUMicros / after.CPUMicros / after.BytesGrowth(before)
+}
+
 // beginCost measures the start, and again if it misses the bound: one stall of the host decides the p99 of a short trial.
 func (s *search) beginCost() error {
 	t, err := s.try(s.Start, s.Rate)
@@ -38,10 +52,10 @@ func (s *search) challengeCost(c Candidate) error {
 		return nil
 	}
 
-	if first.cost() == 0 {
-		return nil // No record arrived.
+	if s.Goal == Cost && s.usuallyHolds(s.Start) && first.TakesMoreBytes(Typical(s.trialsOf(s.Start))) {
+		return nil // Steps that are each within chance must not add up.
 	}
-	gain := best.cost() / first.cost()
+	gain := s.gain(best, first.Figures)
 	if gain < gainPromising {
 		return nil
 	}
@@ -55,7 +69,7 @@ func (s *search) challengeCost(c Candidate) error {
 // rematch measures a promising candidate next to the best one, since the host's speed drifts.
 func (s *search) rematch(c Candidate, firstGain float64) error {
 	second, err := s.try(c, s.Rate)
-	if err != nil || !s.usuallyHolds(c) || second.cost() == 0 {
+	if err != nil || !s.usuallyHolds(c) || second.CPUMicros == 0 {
 		return err
 	}
 	best, err := s.try(s.Best, s.Rate)
@@ -63,7 +77,7 @@ func (s *search) rematch(c Candidate, firstGain float64) error {
 		return err
 	}
 
-	gain := best.cost() / second.cost()
+	gain := s.gain(best.Figures, second.Figures)
 	if gain >= gainPromising && (firstGain+gain)/2 >= gainStep {
 		s.Best = c
 	}

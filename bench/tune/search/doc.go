@@ -7,4 +7,7 @@
 //
 // The winner was picked for its good figures and may have been lucky. It is recommended only if it beats the start again in
 // fresh alternating pairs, for which the search sets time aside. A Candidate has no field for acks, replicas or idempotence.
+//
+// Another partition count moves keys, and a lower one takes a new topic. So the search first reaches a verdict with the start's
+// count. Only then does it try others, which have to beat that result in pairs of their own.
 package search

@@ -1,13 +1,17 @@
 package search
 
-import "errors"
+import (
+	"errors"
+	"slices"
+)
 
 // Goal is what the search optimises within the bound.
 type Goal string
 
 // The goals.
 const (
-	Cost       Goal = "cost"       // The lowest cost at the problem's rate.
+	Cost       Goal = "cost"       // The least CPU time and bytes at the problem's rate, without trading bytes for CPU time.
+	CPU        Goal = "cpu"        // The least CPU time at the problem's rate, whatever the bytes.
 	Throughput Goal = "throughput" // The highest rate.
 )
 
@@ -42,7 +46,7 @@ const (
 	Unfinished   Outcome = "unfinished"
 )
 
-// Result is what a search has found.
+// Result is what a search has found. Best has the partitions of the start.
 type Result struct {
 	Outcome Outcome   `json:"outcome"`
 	Best    Candidate `json:"best"`
@@ -52,6 +56,17 @@ type Result struct {
 	CutShort  bool    `json:"cut_short"` // Time ran out before all candidates were tried.
 	Trials    []Trial `json:"trials"`
 	Pairs     []Pair  `json:"pairs"` // Those that confirmed Best, or failed to.
+	// Repartitioned is nil unless another partition count seemed better still.
+	Repartitioned *Alternative `json:"repartitioned,omitempty"`
+}
+
+// Alternative is the best candidate with another partition count.
+type Alternative struct {
+	Outcome  Outcome   `json:"outcome"`
+	Best     Candidate `json:"best"`
+	BestRate float64   `json:"best_records_per_second,omitempty"`
+	// Pairs have Result.Best as their start if that was confirmed, and the problem's start otherwise.
+	Pairs []Pair `json:"pairs"`
 }
 
 const (
@@ -73,42 +88,97 @@ type search struct {
 // Run searches. With the lab's error it returns what it has found until then.
 func Run(p Problem, lab Lab) (Result, error) {
 	s := &search{Problem: p, lab: lab, Result: Result{Outcome: Unfinished, Best: p.Start}}
-	err := s.descend()
-	s.CutShort = errors.Is(err, errTimeToConfirm)
-	if err == nil || s.CutShort {
+	s.Held = append(slices.Clone(p.Held), Partitions)
+	err := s.begin()
+	if err == nil {
+		err = s.descend()
+	}
+	if err = s.endDescent(err); err == nil {
 		err = s.conclude()
 	}
-	return s.Result, err
+	if err != nil || s.Outcome == Unfinished || !p.searches(Partitions) {
+		return s.Result, err
+	}
+
+	result := s.Result
+	s.Held = p.Held
+	result.Repartitioned, err = s.repartition()
+	result.Trials = s.Trials
+	result.CutShort = s.CutShort
+	return result, err
+}
+
+// repartition goes on from a concluded search, with other partition counts. It returns nil if none takes the lead.
+func (s *search) repartition() (*Alternative, error) {
+	if s.Outcome == Confirmed {
+		s.Start, s.StartRate = s.Best, s.BestRate
+	}
+	s.Outcome = Unfinished
+	s.Pairs = nil
+	leads := func() bool { return s.Best.Partitions != s.Start.Partitions }
+
+	err := s.challengeIn(Partitions)
+	if err == nil && leads() {
+		err = s.descend()
+	}
+	if err = s.endDescent(err); !leads() {
+		return nil, err
+	}
+	if err == nil {
+		err = s.conclude()
+	}
+	return &Alternative{Outcome: s.Outcome, Best: s.Best, BestRate: s.BestRate, Pairs: s.Pairs}, err
+}
+
+// endDescent takes the error of a descent, and returns nil if its best candidate can be confirmed.
+func (s *search) endDescent(err error) error {
+	if errors.Is(err, errTimeToConfirm) {
+		s.CutShort = true
+		return nil
+	}
+	return err
+}
+
+func (s *search) begin() error {
+	if s.Goal == Throughput {
+		return s.beginRate()
+	}
+	return s.beginCost()
 }
 
 // descend challenges the best candidate with its neighbours, until a pass over all dimensions changes nothing.
 func (s *search) descend() error {
-	begin, challenge := s.beginCost, s.challengeCost
-	if s.Goal == Throughput {
-		begin, challenge = s.beginRate, s.challengeRate
-	}
-	if err := begin(); err != nil {
-		return err
-	}
-
 	for {
 		before := s.Best
 		for _, d := range Dimensions() {
-			for _, change := range s.moves(d) {
-				c := s.Best
-				change(&c)
-				if len(s.trialsOf(c)) > 0 {
-					continue
-				}
-				if err := challenge(c); err != nil {
-					return err
-				}
+			if err := s.challengeIn(d); err != nil {
+				return err
 			}
 		}
 		if s.Best == before {
 			return nil
 		}
 	}
+}
+
+// challengeIn challenges the best candidate with its neighbours in one dimension that have not been tried.
+func (s *search) challengeIn(d Dimension) error {
+	challenge := s.challengeCost
+	if s.Goal == Throughput {
+		challenge = s.challengeRate
+	}
+
+	for _, change := range s.moves(d) {
+		c := s.Best
+		change(&c)
+		if len(s.trialsOf(c)) > 0 {
+			continue
+		}
+		if err := challenge(c); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // try measures a candidate, unless the time is needed for the confirmation.

@@ -92,18 +92,80 @@ func expect(t *testing.T, percent int, p Problem, trials int, truth func(Candida
 	}
 }
 
+// furthest returns the result with another partition count if that is confirmed, and otherwise the one without.
+func furthest(r Result) Alternative {
+	if r.Repartitioned != nil && r.Repartitioned.Outcome == Confirmed {
+		return *r.Repartitioned
+	}
+	return Alternative{Outcome: r.Outcome, Best: r.Best, Pairs: r.Pairs}
+}
+
 func TestFindsTheGainInFewTrials(t *testing.T) {
 	p := problem(Cost)
 	f := func(trials int, gain float64) {
 		t.Helper()
 		expect(t, 95, p, trials, cluster, func(r Result) bool {
-			best := cluster(r.Best, p.Rate)
+			best := cluster(furthest(r).Best, p.Rate)
 			return r.Outcome == Confirmed && best.Holds(p.BoundMs) && cluster(p.Start, p.Rate).CPUMicros >= gain*best.CPUMicros
 		})
 	}
 	f(TrialsMin, 1.8)
-	f(22, 4)
-	f(50, 5)
+	f(22, 2.5)
+	f(60, 5)
+}
+
+func TestTheBestWithTodaysPartitionsComesFirst(t *testing.T) {
+	p := problem(Cost)
+	expect(t, 95, p, 60, cluster, func(r Result) bool {
+		other := r.Repartitioned
+		return r.Outcome == Confirmed && other != nil && other.Outcome == Confirmed && other.Best.Partitions < p.Start.Partitions &&
+			other.Pairs[0].Start.Candidate == r.Best
+	})
+	for _, goal := range []Goal{Cost, CPU, Throughput} {
+		expect(t, 100, problem(goal), 60, cluster, func(r Result) bool { return r.Best.Partitions == p.Start.Partitions })
+	}
+}
+
+func TestOnlyFewerPartitionsHoldTheBound(t *testing.T) {
+	p := problem(Cost)
+	truth := func(c Candidate, rate float64) Figures {
+		f := cluster(c, rate)
+		f.P99Ms += 200 * float64(c.Partitions/p.Start.Partitions)
+		return f
+	}
+	expect(t, 95, p, 70, truth, func(r Result) bool {
+		return r.Outcome == NoneHolds && furthest(r).Outcome == Confirmed && furthest(r).Pairs[0].Start.Candidate == p.Start
+	})
+}
+
+func TestBytesAreTradedForCPUOnlyOnRequest(t *testing.T) {
+	f := func(goal Goal, cpuShare, bytesTimes float64, traded bool) {
+		t.Helper()
+		p := problem(goal)
+		p.Held = []Dimension{Linger, Partitions, KeepCompressed, Batch, Fetch}
+		truth := func(c Candidate, rate float64) Figures {
+			figures := cluster(p.Start, rate)
+			if c.Codec == "none" {
+				figures.CPUMicros *= cpuShare
+				figures.StoredBytes *= bytesTimes
+			}
+			return figures
+		}
+		expect(t, 98, p, 50, truth, func(r Result) bool { return (r.Outcome == Confirmed && r.Best.Codec == "none") == traded })
+	}
+	f(Cost, 0.6, 2, false)
+	f(Cost, 0.2, 1.2, false)
+	f(Cost, 0.6, 1, true)
+	f(CPU, 0.6, 2, true)
+}
+
+func TestUnknownBytesAreNoGain(t *testing.T) {
+	known := Figures{CPUMicros: 10, ProducedBytes: 100, StoredBytes: 100, ReplicatedBytes: 200}
+	unknown := Figures{CPUMicros: 10, ProducedBytes: 100}
+	p := problem(Cost)
+	if forth, back := p.gain(known, unknown), p.gain(unknown, known); forth != 1 || back != 1 {
+		t.Errorf("gains of %v and %v, want 1", forth, back)
+	}
 }
 
 func TestFewerPartitionsGetLargerBatches(t *testing.T) {
@@ -117,17 +179,17 @@ func TestFewerPartitionsGetLargerBatches(t *testing.T) {
 	}
 	p := problem(Cost)
 	p.Start.LingerMs, p.Start.BatchBytes = 70, 1500
-	expect(t, 95, p, 50, truth, func(r Result) bool { return r.Best.Partitions < p.Start.Partitions })
+	expect(t, 95, p, 70, truth, func(r Result) bool { return furthest(r).Best.Partitions < p.Start.Partitions })
 }
 
 func TestItsOwnResultGetsNoRecommendation(t *testing.T) {
 	seed := uint64(1000)
-	expect(t, 95, problem(Cost), 50, cluster, func(r Result) bool {
+	expect(t, 95, problem(Cost), 70, cluster, func(r Result) bool {
 		p := problem(Cost)
-		p.Start = r.Best
+		p.Start = furthest(r).Best
 		seed++
-		again, err := Run(p, newModel(seed, 50, cluster))
-		return err == nil && again.Outcome != Confirmed
+		again, err := Run(p, newModel(seed, 70, cluster))
+		return err == nil && furthest(again).Outcome != Confirmed
 	})
 }
 
@@ -135,13 +197,14 @@ func TestNoiseIsNotRecommended(t *testing.T) {
 	for _, goal := range []Goal{Cost, Throughput} {
 		p := problem(goal)
 		flat := func(_ Candidate, rate float64) Figures { return cluster(p.Start, rate) }
-		expect(t, 99, p, 80, flat, func(r Result) bool { return r.Outcome != Confirmed })
+		expect(t, 99, p, 80, flat, func(r Result) bool { return furthest(r).Outcome != Confirmed })
 	}
 }
 
 func TestFindsAHigherRate(t *testing.T) {
 	p := problem(Throughput)
-	expect(t, 95, p, 50, cluster, func(r Result) bool {
+	expect(t, 95, p, 70, cluster, func(result Result) bool {
+		r := furthest(result)
 		if r.Outcome != Confirmed {
 			return false
 		}
@@ -227,6 +290,7 @@ func (interrupted) TrialsLeft() int { return 100 }
 
 func TestOnlyAllPairsConfirm(t *testing.T) {
 	p := problem(Cost)
+	p.Held = []Dimension{Partitions}
 	whole, _ := Run(p, newModel(1, 100, cluster))
 	var order []bool
 	for _, trial := range whole.Trials[len(whole.Trials)-2*PairCount:] {
@@ -241,5 +305,14 @@ func TestOnlyAllPairsConfirm(t *testing.T) {
 		if !errors.Is(err, errOver) || r.Outcome != Unfinished || len(r.Trials) != n {
 			t.Errorf("after %d trials: %s with %d, %v", n, r.Outcome, len(r.Trials), err)
 		}
+	}
+}
+
+func TestAnInterruptionKeepsWhatIsConfirmed(t *testing.T) {
+	p := problem(Cost)
+	whole, _ := Run(p, interrupted{newModel(1, 100, cluster)})
+	r, err := Run(p, interrupted{newModel(1, len(whole.Trials)-1, cluster)})
+	if !errors.Is(err, errOver) || r.Outcome != Confirmed || r.Best != whole.Best || r.Repartitioned.Outcome != Unfinished {
+		t.Errorf("%s with %+v, then %+v, %v", r.Outcome, r.Best, r.Repartitioned, err)
 	}
 }

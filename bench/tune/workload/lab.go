@@ -47,7 +47,7 @@ func (l *lab) survey() error {
 	r.Brokers = max(result.Brokers, 1)
 	r.Replicas = result.Replicas
 	r.Start.KeepCompressed = f.TopicConfigs[keepConfig]
-	if _, measured := f.CPU(); r.Goal == search.Cost && measured < r.Brokers {
+	if _, measured := f.CPU(); r.Goal != search.Throughput && measured < r.Brokers {
 		return &bench.UsageError{Err: fmt.Errorf("the CPU time of only %d of the %d brokers is known: "+
 			"name them all with --admin or --broker-pid", measured, r.Brokers)}
 	}
@@ -72,7 +72,7 @@ func (l *lab) tooShort() error {
 	if l.trials == 0 {
 		return fmt.Errorf("%w before one trial had ended: raise --time, or try the file with millrace bench run", errTimeLimit)
 	}
-	return fmt.Errorf("%w before a verdict: a trial takes %v here and a search about 40 of them, so raise --time",
+	return fmt.Errorf("%w before a verdict: a trial takes %v here and a search about 60 of them, so raise --time",
 		errTimeLimit, l.trialTime().Round(time.Second/10))
 }
 
@@ -200,6 +200,8 @@ func figuresOf(t search.Trial, f *bench.Figures) search.Figures {
 		switch e.Name {
 		case bench.ExtraOnDisk:
 			got.StoredBytes = e.Value
+		case bench.ExtraBetweenNodes:
+			got.ReplicatedBytes = e.Value
 		case bench.ExtraToConsumer:
 			got.FetchedBytes = e.Value
 		}

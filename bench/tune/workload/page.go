@@ -87,10 +87,12 @@ func (r *Report) chart(title, name string, value func(row) float64) chart {
 }
 
 func (r *Report) class(c search.Candidate) string {
-	switch c {
-	case r.Start:
+	switch other := r.repartitioned(); {
+	case c == r.Start:
 		return "start"
-	case r.Best:
+	case other != nil && c == other.Best:
+		return "best"
+	case c == r.Best && (other == nil || r.Outcome == search.Confirmed):
 		return "best"
 	}
 	return "other"

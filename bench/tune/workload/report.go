@@ -16,7 +16,7 @@ import (
 type Report struct {
 	Warnings []string  `json:"warnings"` // What puts the result in doubt.
 	Summary  []string  `json:"summary"`
-	Paste    []Snippet `json:"paste"` // Empty unless the outcome is search.Confirmed.
+	Paste    []Snippet `json:"paste"` // For Best and then for Repartitioned, each if it is confirmed.
 	Notes    []string  `json:"notes"`
 
 	Command       string            `json:"command"`
@@ -35,8 +35,11 @@ type Report struct {
 // Aim says what was searched for.
 func (r *Report) Aim() string {
 	aim := "the highest rate"
-	if r.Goal == search.Cost {
+	switch r.Goal {
+	case search.Cost:
 		aim = fmt.Sprintf("the lowest cost at %.0f records/s", r.Rate)
+	case search.CPU:
+		aim = fmt.Sprintf("the least CPU at %.0f records/s", r.Rate)
 	}
 	return fmt.Sprintf("%s, with the %s within %s ms", aim, r.latencyName(), compare.Number(r.BoundMs))
 }
@@ -48,40 +51,85 @@ func (r *Report) latencyName() string {
 	return "produce p99"
 }
 
+// repartitioned returns the recommendation with another partition count, or nil if there is none.
+func (r *Report) repartitioned() *search.Alternative {
+	if r.Repartitioned == nil || r.Repartitioned.Outcome != search.Confirmed {
+		return nil
+	}
+	return r.Repartitioned
+}
+
+func partitionsOf(c search.Candidate) string {
+	if c.Partitions == 1 {
+		return "1 partition"
+	}
+	return fmt.Sprint(c.Partitions, " partitions")
+}
+
 // explain puts the result into words.
 func (r *Report) explain() {
 	r.Warnings = r.warnings()
 	r.Summary = r.summary()
 	r.Notes = append(r.Notes, r.notes()...)
+
+	var recommended []search.Candidate
 	if r.Outcome == search.Confirmed {
-		r.Paste = r.snippets()
-		if r.needsAnotherCodec() {
-			r.Summary = append(r.Summary, diagnosis.CodecWarning)
+		recommended = append(recommended, r.Best)
+		r.Paste = r.snippets(r.Best)
+	}
+	if other := r.repartitioned(); other != nil {
+		recommended = append(recommended, other.Best)
+		r.Summary = append(r.Summary, r.repartitionSentences(other)...)
+		for _, s := range r.snippets(other.Best) {
+			s.For += ", with " + partitionsOf(other.Best)
+			r.Paste = append(r.Paste, s)
 		}
 	}
+	r.Summary = append(r.Summary, r.sideEffects(recommended)...)
+}
+
+// sideEffects says whom the recommended candidates could harm.
+func (r *Report) sideEffects(recommended []search.Candidate) (all []string) {
+	lingerMs := 0
+	for _, c := range recommended {
+		lingerMs = max(lingerMs, c.LingerMs)
+	}
+	if lingerMs > r.Start.LingerMs {
+		all = append(all, fmt.Sprintf("With linger.ms=%d, a thread that waits for each record, as with send().get(), "+
+			"sends at most %s records/s: leave such producers as they are.", lingerMs, compare.Number(1000/float64(lingerMs))))
+	}
+	if slices.ContainsFunc(recommended, r.needsAnotherCodec) {
+		all = append(all, "Consumers will get compressed batches as the producers send them. "+diagnosis.CodecWarning)
+	}
+	return all
 }
 
 // needsAnotherCodec reports whether consumers may get batches of a codec that they did not get before.
-func (r *Report) needsAnotherCodec() bool {
-	changed := r.Best.Codec != r.Start.Codec || r.Best.KeepCompressed != r.Start.KeepCompressed
-	return changed && r.Best.Codec != "none" && r.Best.KeepCompressed != "false"
+func (r *Report) needsAnotherCodec(c search.Candidate) bool {
+	changed := c.Codec != r.Start.Codec || c.KeepCompressed != r.Start.KeepCompressed
+	return changed && c.Codec != "none" && c.KeepCompressed != "false"
 }
 
 func (r *Report) summary() []string {
+	nothing := "Nothing to recommend"
+	if r.repartitioned() != nil {
+		nothing += " with your " + partitionsOf(r.Start)
+	}
+
 	var all []string
 	switch r.Outcome {
 	case search.Confirmed:
 		all = append(all, "Recommended: "+r.name(r.Best)+".")
 	case search.NoneBetter:
-		all = append(all, "Nothing to recommend: no candidate did better than your settings.")
+		all = append(all, nothing+": no candidate did better than your settings.")
 	case search.NotConfirmed:
-		all = append(all, "Nothing to recommend: "+r.name(r.Best)+" led the search, but did not win clearly when it was measured again.")
+		all = append(all, nothing+": "+r.name(r.Best)+" led the search, but did not win clearly when it was measured again.")
 	case search.NoneHolds:
-		all = append(all, "Nothing to recommend: no candidate carried the load within the p99 target. Raise --p99, or lower --rate.")
+		all = append(all, nothing+": no candidate carried the load within the p99 target. Raise --p99, or lower --rate.")
 	case search.Unfinished:
 		all = append(all, "Nothing to recommend yet: the search did not finish.")
 		if r.Best != r.Start {
-			all = append(all, "The best so far, which is not confirmed: "+r.flags())
+			all = append(all, "The best so far, which is not confirmed: "+r.flags(r.Best))
 		}
 	}
 
@@ -92,36 +140,72 @@ func (r *Report) summary() []string {
 		all = append(all, fmt.Sprintf("The change met the p99 target up to %.0f records/s, in one trial.", r.BestRate))
 	}
 	if len(r.Pairs) > 0 {
-		all = append(all, r.pairSentences()...)
+		all = append(all, r.pairSentences(r.Pairs, "your settings")...)
 	}
 	return all
 }
 
-// pairSentences take their figures from the pairs alone, because those of the search favour its winner.
-func (r *Report) pairSentences() []string {
-	var starts, bests []search.Trial
+func (r *Report) repartitionSentences(other *search.Alternative) []string {
+	price := "This takes a new topic, moves keys to other partitions, and limits a group's consumers to " + fmt.Sprint(other.Best.Partitions)
+	if other.Best.Partitions > r.Start.Partitions {
+		price = "This moves keys to other partitions, so their order is lost across the change"
+	}
+	rival := "your settings"
+	if r.Outcome == search.Confirmed {
+		rival = "the recommended settings"
+	}
+
+	all := []string{fmt.Sprintf("Better with %s: %s. %s.", partitionsOf(other.Best), r.name(other.Best), price)}
+	return append(all, r.pairSentences(other.Pairs, rival)...)
+}
+
+// pairSentences take their figures from the pairs alone, because those of the search favour its winner. rival names their start.
+func (r *Report) pairSentences(pairs []search.Pair, rival string) []string {
 	var gains []float64
-	for _, p := range r.Pairs {
-		starts = append(starts, p.Start)
-		bests = append(bests, p.Best)
+	for _, p := range pairs {
 		if p.Best.CPUMicros > 0 {
 			gains = append(gains, p.Start.CPUMicros/p.Best.CPUMicros)
 		}
 	}
+	starts, bests := sides(pairs)
 	start, best := search.Typical(starts), search.Typical(bests)
 
-	all := []string{fmt.Sprintf("At %.0f records/s the change met the p99 target in %d of %d new pairs, and your settings in %d. "+
+	all := []string{fmt.Sprintf("At %.0f records/s the change met the p99 target in %d of %d new pairs, and %s in %d. "+
 		"The %s went from %s to %s ms.",
-		bests[0].Rate, r.held(bests), len(r.Pairs), r.held(starts), r.latencyName(), figure(start.P99Ms), figure(best.P99Ms))}
+		bests[0].Rate, r.held(bests), len(pairs), rival, r.held(starts), r.latencyName(), figure(start.P99Ms), figure(best.P99Ms))}
 	if len(gains) > 0 {
 		gain, between := compare.Spread(gains)
-		all = append(all, fmt.Sprintf("The brokers' CPU went from %s to %s µs per record: your settings take %s times as much (%s).",
-			figure(start.CPUMicros), figure(best.CPUMicros), figure(gain), between))
+		all = append(all, fmt.Sprintf("The brokers' CPU went from %s to %s µs per record: %s take %s times as much (%s).",
+			figure(start.CPUMicros), figure(best.CPUMicros), rival, figure(gain), between))
 	}
-	if start.FetchedBytes > 0 && best.FetchedBytes > 0 {
-		all = append(all, fmt.Sprintf("A consumer's bytes went from %s to %s per record.", figure(start.FetchedBytes), figure(best.FetchedBytes)))
+	if best.TakesMoreBytes(start) {
+		all = append(all, fmt.Sprintf("The change takes more bytes: %s instead of %s per record on each disk, and %s times as many "+
+			"with the network's. Where those are billed, it may raise the bill.",
+			figure(best.StoredBytes), figure(start.StoredBytes), figure(best.BytesGrowth(start))))
 	}
 	return all
+}
+
+// declinedTrade names the candidate that saved most CPU time but was passed over for its bytes. It returns "" if there is none.
+func (r *Report) declinedTrade() string {
+	const savingMin = 0.1 // Less than this may be noise.
+	rows := r.rows()
+	i := slices.IndexFunc(rows, func(w row) bool { return w.Candidate == r.Best })
+	if r.Goal != search.Cost || i < 0 {
+		return ""
+	}
+
+	best, cheapest := rows[i], rows[i]
+	for _, w := range rows {
+		if w.Holds(r.BoundMs) && w.TakesMoreBytes(best.Figures) && w.CPUMicros > 0 && w.CPUMicros < cheapest.CPUMicros {
+			cheapest = w
+		}
+	}
+	if cheapest.CPUMicros >= (1-savingMin)*best.CPUMicros {
+		return ""
+	}
+	return fmt.Sprintf("%s took %.0f %% less CPU than the best candidate, but %s times the bytes: --for cpu accepts such a trade.",
+		r.name(cheapest.Candidate), 100*(1-cheapest.CPUMicros/best.CPUMicros), figure(cheapest.BytesGrowth(best.Figures)))
 }
 
 // held counts the trials that held the bound.
@@ -144,7 +228,7 @@ func (r *Report) warnings() []string {
 		if t.GeneratorLimit != "" && !t.Holds(r.BoundMs) {
 			limits = append(limits, t.GeneratorLimit)
 		}
-		if t.Candidate == r.Best && r.Best.Codec != "none" {
+		if r.class(t.Candidate) != "other" && t.Candidate.Codec != "none" {
 			batchBytes = max(batchBytes, t.MeanBatchBytes)
 		}
 	}
@@ -171,20 +255,23 @@ func (r *Report) warnings() []string {
 
 func (r *Report) notes() []string {
 	var all []string
-	if r.Outcome == search.Confirmed && r.Best.Partitions != r.Start.Partitions {
-		all = append(all, fmt.Sprintf("Another partition count moves keys, a lower one takes a new topic, and it limits a group's "+
-			"consumers to %d. --hold partitions searches without changing it.", r.Best.Partitions))
+	if other := r.Repartitioned; other != nil && other.Outcome != search.Confirmed {
+		all = append(all, r.name(other.Best)+" led among other partition counts, but was not confirmed.")
 	}
-	if r.Outcome == search.Confirmed {
+	if trade := r.declinedTrade(); trade != "" {
+		all = append(all, trade)
+	}
+	if r.Outcome == search.Confirmed || r.repartitioned() != nil {
 		all = append(all, "The trials were short and used franz-go: check the p99 with a long bench run, and the gain with your own clients.")
 	}
 	if i := slices.IndexFunc(r.Trials, func(t search.Trial) bool { return t.Refusal != "" }); i >= 0 {
 		all = append(all, fmt.Sprintf("The cluster refused %s: %s", r.name(r.Trials[i].Candidate), r.Trials[i].Refusal))
 	}
-	all = append(all, "Your settings were taken to be "+strings.Join(lines(clientSettings(r.Start)), " ")+": --client-set gives others.")
+	all = append(all, "Your settings were taken to be "+strings.Join(lines(clientSettings(r.Start)), " ")+
+		", and only changes to them are printed: --client-set gives others.")
 	if r.OwnBrokers {
 		all = append(all, "The brokers shared this host with the load, so no network was measured.")
-	} else if r.Goal == search.Cost {
+	} else if r.Goal != search.Throughput {
 		all = append(all, "The brokers' CPU time includes their other work, which makes a gain look smaller.")
 	}
 	return all
@@ -196,7 +283,7 @@ func (r *Report) brief(t search.Trial) string {
 		return r.verdict(t.Figures)
 	}
 	text := fmt.Sprintf("%.0f records/s", t.Rate)
-	if r.Goal == search.Cost {
+	if r.Goal != search.Throughput {
 		text = figure(t.CPUMicros) + " µs of CPU per record"
 	}
 	return fmt.Sprintf("%s, p99 %s ms, %s", text, figure(t.P99Ms), r.verdict(t.Figures))

@@ -34,6 +34,9 @@ type Options struct {
 	Held    []search.Dimension
 	Command string
 	Say     func(line string) // Gets a line for each trial.
+	// FindNodes returns the admin endpoints of a running cluster. It is called if the goal needs the brokers' CPU time, and Load
+	// names neither their endpoints nor their processes.
+	FindNodes func(context.Context) ([]bench.Endpoint, error)
 }
 
 var (
@@ -62,6 +65,12 @@ func Run(parent context.Context, o Options) (_ *Report, err error) {
 	}
 
 	r := l.report
+	if r.Goal != search.Throughput && l.load.BrokerPID == 0 && len(l.load.Nodes) == 0 {
+		if l.load.Nodes, err = o.FindNodes(ctx); err != nil {
+			return nil, l.explain(err)
+		}
+	}
+
 	o.Say(fmt.Sprintf("searching for %s, for at most %v", r.Aim(), o.Limit))
 	if err := l.survey(); err != nil {
 		return nil, err
@@ -69,6 +78,10 @@ func Run(parent context.Context, o Options) (_ *Report, err error) {
 	r.Result, err = search.Run(r.Problem, l)
 	if err == nil && r.Outcome == search.Unfinished {
 		err = l.tooShort()
+	}
+	if errors.Is(err, errTimeLimit) && r.Outcome != search.Unfinished { // Only the search for a partition count is unfinished.
+		r.CutShort = true
+		err = nil
 	}
 	r.Ended = time.Now().UTC()
 	r.explain()
@@ -123,8 +136,8 @@ func (o *Options) validate(s bench.Settings) error {
 
 	least := (search.TrialsMin+1)*(s.Warmup+s.Duration) + cleanupTime
 	switch {
-	case o.Goal != search.Cost && o.Goal != search.Throughput:
-		return fmt.Errorf("--for %q must be cost or throughput with a workload file; --p99 bounds the latency", o.Goal)
+	case !slices.Contains([]search.Goal{search.CPU, search.Cost, search.Throughput}, o.Goal):
+		return fmt.Errorf("--for %q must be cpu, cost or throughput with a workload file; --p99 bounds the latency", o.Goal)
 	case o.Bound < time.Millisecond:
 		return fmt.Errorf("--p99 %v must be at least 1ms", o.Bound)
 	case o.Limit < least:
@@ -134,11 +147,9 @@ func (o *Options) validate(s bench.Settings) error {
 	case o.Goal == search.Throughput:
 		return nil
 	case s.Rate == 0:
-		return errors.New("--for cost needs a fixed rate: set producerRate or --rate")
+		return fmt.Errorf("--for %s needs a fixed rate: set producerRate or --rate", o.Goal)
 	case s.Rate*s.Duration.Seconds() < recordsMin:
 		return fmt.Errorf("a trial of %v has fewer than %d records, and so no p99: raise --duration or --rate", s.Duration, recordsMin)
-	case o.Brokers == nil && o.Load.BrokerPID == 0 && len(o.Load.Nodes) == 0:
-		return errors.New("the cost is the brokers' CPU time: name all nodes with --admin or --broker-pid, or search --for throughput")
 	}
 	return nil
 }

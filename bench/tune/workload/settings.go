@@ -58,14 +58,14 @@ func lines(settings []setting) []string {
 	return all
 }
 
-// changes returns the settings in which a candidate differs from the start.
-func (r *Report) changes(c search.Candidate) []setting {
+// changed deletes the settings that the start has too.
+func (r *Report) changed(settings []setting) []setting {
 	start := allSettings(r.Start)
-	return slices.DeleteFunc(allSettings(c), func(s setting) bool { return slices.Contains(start, s) })
+	return slices.DeleteFunc(settings, func(s setting) bool { return slices.Contains(start, s) })
 }
 
 func (r *Report) name(c search.Candidate) string {
-	return cmp.Or(strings.Join(lines(r.changes(c)), " "), "your settings")
+	return cmp.Or(strings.Join(lines(r.changed(allSettings(c))), " "), "your settings")
 }
 
 // Snippet is lines to paste.
@@ -74,58 +74,66 @@ type Snippet struct {
 	Lines []string `json:"lines"`
 }
 
-// snippets have the unchanged settings too, since each client library has other defaults than those that were measured.
-func (r *Report) snippets() []Snippet {
-	c, s := r.Best, r.Settings
-	acks := "all"
-	if s.Acks >= 0 {
-		acks = strconv.Itoa(s.Acks)
-	}
-	producer := append(producerSettings(c), setting{"acks", acks}, setting{"enable.idempotence", strconv.FormatBool(s.Idempotent)})
-
-	java := lines(producer)
-	if needed := diagnosis.JavaBufferBytes(c.Partitions, c.BatchBytes, s.Client.BufferBytes); needed > 0 {
-		java = append(java, fmt.Sprint("buffer.memory=", needed))
-	}
-	all := []Snippet{{"Java producer", java}, {"librdkafka producer", lines(producer)}}
-
-	if r.Consumers > 0 {
-		librdkafka := lines(consumerSettings(c))
-		for i, line := range librdkafka {
-			librdkafka[i] = strings.Replace(line, "fetch.max.wait.ms", "fetch.wait.max.ms", 1)
+// snippets have only what the search has changed. The rest of the start is partly assumed, and pasting it could overwrite a setting
+// that the application depends on, such as acks.
+func (r *Report) snippets(c search.Candidate) []Snippet {
+	var all []Snippet
+	add := func(name string, lines ...string) {
+		if len(lines) > 0 {
+			all = append(all, Snippet{name, lines})
 		}
-		all = append(all, Snippet{"Java consumer", lines(consumerSettings(c))}, Snippet{"librdkafka consumer", librdkafka})
 	}
-	if command := r.topicCommand(); command != "" {
-		all = append(all, Snippet{"Topic", []string{command}})
+
+	producer := lines(r.changed(producerSettings(c)))
+	java := slices.Clone(producer)
+	buffer := func(c search.Candidate) int {
+		return diagnosis.JavaBufferBytes(c.Partitions, c.BatchBytes, r.Settings.Client.BufferBytes)
 	}
-	return append(all, Snippet{"Flags to add to millrace bench run or tune", []string{r.flags()}})
+	if buffer(c) > buffer(r.Start) {
+		java = append(java, fmt.Sprint("buffer.memory=", buffer(c)))
+	}
+	add("Java producer", java...)
+	add("librdkafka producer", producer...)
+
+	consumer := lines(r.changed(consumerSettings(c)))
+	librdkafka := slices.Clone(consumer)
+	for i, line := range librdkafka {
+		librdkafka[i] = strings.Replace(line, "fetch.max.wait.ms", "fetch.wait.max.ms", 1)
+	}
+	add("Java consumer", consumer...)
+	add("librdkafka consumer", librdkafka...)
+
+	if command := r.topicCommand(c); command != "" {
+		add("Topic", command)
+	}
+	add("Flags to add to millrace bench run or tune", r.flags(c))
+	return all
 }
 
-// topicCommand returns the command that gives a topic the best candidate's settings, or "" if it has them. A new topic also gets
-// the replicas and configs with which it was measured.
-func (r *Report) topicCommand() string {
+// topicCommand returns the command that gives a topic a candidate's settings, or "" if it has them. A new topic also gets the
+// replicas and configs with which it was measured.
+func (r *Report) topicCommand(c search.Candidate) string {
 	configs := maps.Collect(maps.All(r.TopicConfigs))
 	command := ""
-	if r.Best.KeepCompressed != r.Start.KeepCompressed {
-		configs[keepConfig] = r.Best.KeepCompressed
-		command = "millrace topic alter TOPIC --config " + keepConfig + "=" + r.Best.KeepCompressed
+	if c.KeepCompressed != r.Start.KeepCompressed {
+		configs[keepConfig] = c.KeepCompressed
+		command = "millrace topic alter TOPIC --config " + keepConfig + "=" + c.KeepCompressed
 	}
-	if r.Best.Partitions == r.Start.Partitions {
+	if c.Partitions == r.Start.Partitions {
 		return command
 	}
 
-	command = fmt.Sprintf("millrace topic create TOPIC --partitions %d --replication-factor %d", r.Best.Partitions, r.Replicas)
+	command = fmt.Sprintf("millrace topic create TOPIC --partitions %d --replication-factor %d", c.Partitions, r.Replicas)
 	for _, key := range slices.Sorted(maps.Keys(configs)) {
 		command += " --config " + key + "=" + configs[key]
 	}
 	return command
 }
 
-// flags turn the user's load into that of the best candidate, if they follow the user's own.
-func (r *Report) flags() string {
+// flags turn the user's load into that of a candidate, if they follow the user's own.
+func (r *Report) flags(c search.Candidate) string {
 	var flags []string
-	for _, s := range r.changes(r.Best) {
+	for _, s := range r.changed(allSettings(c)) {
 		switch s.key {
 		case "partitions":
 			flags = append(flags, "--partitions", s.value)

@@ -102,11 +102,85 @@ func TestReport(t *testing.T) {
 			}
 		}
 	}
-	f(search.Confirmed, "{Java producer [linger.ms=50 batch.size=1000000 compression.type=zstd acks=all enable.idempotence=true "+
-		"buffer.memory=48000000]}", "&lt;Orders&gt;", "The load generator was the limit in 2 of the 2", "at least 90 instead of 5",
+	f(search.Confirmed, "{Java producer [linger.ms=50 batch.size=1000000 compression.type=zstd]}",
+		"&lt;Orders&gt;", "The load generator was the limit in 2 of the 2", "at least 90 instead of 5",
 		"Recommended: linger.ms=50", "3 times as much", `class="start missed" cx="540"`, "Lines to paste", "Codecs were not compared")
 	f(search.Confirmed, "{librdkafka consumer [fetch.min.bytes=4096 fetch.wait.max.ms=20 ")
 	f(search.Confirmed, "--partitions 24 --replication-factor 3 --config millrace.keep.compressed=auto --config min.insync.replicas=2")
 	f(search.NotConfirmed, "[]", "Nothing to recommend", "not confirmed")
 	f(search.Unfinished, "[]", "not confirmed: --client-set linger.ms=50")
+}
+
+// confirmedPairs returns a pair in which the second candidate takes half the CPU time, and stores the given bytes in place of 100.
+func confirmedPairs(start, best search.Candidate, storedBytes float64) []search.Pair {
+	trial := func(c search.Candidate, cpuMicros, bytes float64) search.Trial {
+		return search.Trial{Candidate: c, Rate: 1000, Figures: search.Figures{Carried: true, P99Ms: 80, CPUMicros: cpuMicros,
+			StoredBytes: bytes, ReplicatedBytes: 2 * bytes, FetchedBytes: bytes + 1}}
+	}
+	return []search.Pair{{Start: trial(start, 60, 100), Best: trial(best, 30, storedBytes)}}
+}
+
+func TestOnlyChangedSettingsArePrinted(t *testing.T) {
+	f := func(change func(*search.Candidate), want string) {
+		t.Helper()
+		r := testLab(t, map[string]string{"batch.size": "16384"}).report
+		c := r.Start
+		change(&c)
+		snippets := r.snippets(c)
+		if got := fmt.Sprint(snippets[:len(snippets)-1]); got != want { // The last has the flags.
+			t.Errorf("got  %s\nwant %s", got, want)
+		}
+	}
+	f(func(c *search.Candidate) { c.LingerMs = 25 }, "[{Java producer [linger.ms=25]} {librdkafka producer [linger.ms=25]}]")
+	f(func(c *search.Candidate) { c.BatchBytes = 1_000_000 },
+		"[{Java producer [batch.size=1000000 buffer.memory=192000000]} {librdkafka producer [batch.size=1000000]}]")
+	f(func(c *search.Candidate) { c.FetchWaitMs = 20 }, "[{Java consumer [fetch.max.wait.ms=20]} {librdkafka consumer [fetch.wait.max.ms=20]}]")
+	f(func(c *search.Candidate) { c.KeepCompressed = "auto" }, "[{Topic [millrace topic alter TOPIC --config millrace.keep.compressed=auto]}]")
+}
+
+func TestReportGivesTodaysPartitionsFirst(t *testing.T) {
+	r := testLab(t, nil).report
+	best := r.Start
+	best.LingerMs = 50
+	fewer := best
+	fewer.Partitions = 12
+	fewer.Codec, fewer.KeepCompressed = "zstd", "auto"
+	r.Result = search.Result{Outcome: search.Confirmed, Best: best, Pairs: confirmedPairs(r.Start, best, 90),
+		Repartitioned: &search.Alternative{Outcome: search.Confirmed, Best: fewer, Pairs: confirmedPairs(best, fewer, 40)}}
+	r.explain()
+
+	rest, found := fmt.Sprint(r.Comparison(), r.Summary, r.Paste), false
+	for _, next := range []string{"Broker CPU (us) Stored B Between nodes B", "[your settings 1000 80 60 100 200 101]",
+		"[recommended 1000 80 30 90 180 91]", "[with 12 partitions 1000 80 30 40 80 41]",
+		"Recommended: linger.ms=50.", "Better with 12 partitions", "takes a new topic", "at most 20 records/s", "needs the codec",
+		"{Java producer [linger.ms=50]}", "{Topic, with 12 partitions [millrace topic create"} {
+		before := rest
+		if _, rest, found = strings.Cut(rest, next); !found {
+			t.Fatalf("%q is missing in %s", next, before)
+		}
+	}
+	if page, err := r.Page(); err != nil || !strings.Contains(string(page), `<td data-label="Between nodes B">180</td>`) {
+		t.Errorf("%v\n%s", err, page)
+	}
+}
+
+func TestReportNamesATradeOfBytesForCPU(t *testing.T) {
+	f := func(goal search.Goal, outcome search.Outcome, want string) {
+		t.Helper()
+		r := testLab(t, nil).report
+		plain := r.Start
+		plain.Codec = "snappy"
+		pairs := confirmedPairs(r.Start, plain, 200)
+		r.Goal = goal
+		r.Result = search.Result{Outcome: outcome, Best: r.Start, Trials: []search.Trial{pairs[0].Start, pairs[0].Best}}
+		if outcome == search.Confirmed {
+			r.Best, r.Pairs = plain, pairs
+		}
+		r.explain()
+		if got := fmt.Sprint(r.Summary, r.Notes); !strings.Contains(got, want) {
+			t.Errorf("%s lacks %q", got, want)
+		}
+	}
+	f(search.Cost, search.NoneBetter, "compression.type=snappy took 50 % less CPU than the best candidate, but 2 times the bytes: --for cpu")
+	f(search.CPU, search.Confirmed, "takes more bytes: 200 instead of 100")
 }

@@ -45,6 +45,7 @@ func Tune(a *base.App) *cobra.Command {
 lowest cost at the file's rate, or for the highest rate, within --p99. Give the settings that you have today as flags.
 The trials run on a running cluster, in topics of their own, or on brokers that are started in --data-dir. Acks,
 replicas and idempotence stay as they are. A change is recommended only if it wins again in fresh alternating pairs.
+The best settings for today's partitions come first. More bytes for less CPU are recommended only with --for cpu.
 The search ends within --time, and Ctrl-C reports what it has. docs/tuning.md is the guide.
 
 Without a file, estimate the load that this host will carry, and find its best settings. The estimate follows from the
@@ -58,8 +59,8 @@ again in a second measurement. With several directories, each is measured and th
 All files go into a temporary directory in each --data-dir, which is removed at the end, even after Ctrl-C or a
 failure. No broker may run in --data-dir meanwhile. --out FILE writes the settings as a file for serve --config.
 docs/benchmarking.md explains the estimate, and docs/contributing/benchmarking.md the search.`,
-		Example: `  millrace tune orders.yaml --data-dir /var/tmp --p99 100ms --sample orders.jsonl --codec lz4 --out tune.html
-  millrace tune orders.yaml --broker a:9092 --admin a:9644,b:9644,c:9644 --client-set linger.ms=5 --hold partitions
+		Example: `  millrace tune orders.yaml --data-dir /var/tmp --p99 100ms --sample orders.json --codec lz4 --out tune.html
+  millrace tune orders.yaml --broker a:9092 --client-set linger.ms=5 --hold partitions
   millrace tune --data-dir /var/lib/millrace --estimate
   millrace tune --data-dir /var/lib/millrace --out tuned.properties
   millrace tune --data-dir /var/lib/millrace --for durability --json > tune.json`,
@@ -80,7 +81,7 @@ docs/benchmarking.md explains the estimate, and docs/contributing/benchmarking.m
 	flags.StringVarP(&f.dataDir, "data-dir", "d", "",
 		"directory on the disk that the broker will use, or several separated by commas; created temporarily if missing")
 	flags.StringVar(&f.goal, "for", string(tune.Throughput),
-		"with a file, cost (the default at a fixed rate) or throughput; without one, throughput, latency or durability")
+		"with a file, cost (the default at a fixed rate), cpu or throughput; without one, throughput, latency or durability")
 	flags.IntVar(&f.rounds, "rounds", 5, "broker starts with each setting, and as many with the defaults; a verdict needs at least 4")
 	flags.Float64Var(&f.seconds, "seconds", 2, "how long each workload is measured on each start")
 	flags.StringVarP(&f.out, "out", "o", "", "with a workload file, FILE.html for a page or FILE.json; without one, a new file for the settings")

@@ -1,6 +1,7 @@
 package benchcmd
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -44,7 +45,7 @@ func (f *tuneFileFlags) add(flags *pflag.FlagSet) {
 	own.StringSliceVar(&f.held, "hold", nil, fmt.Sprint("what the search must not change, separated by commas: ", search.Dimensions()))
 	own.StringVarP(&f.cluster.broker, "broker", "b", "", "HOST:PORT of a broker of a running cluster")
 	own.StringVar(&f.cluster.configFile, "client-config", "", remote.ClientConfigUsage)
-	own.StringSliceVar(&f.cluster.admins, "admin", nil, adminsUsage)
+	own.StringSliceVar(&f.cluster.admins, "admin", nil, "HOST:PORT of each node's admin endpoint, separated by commas; by default the brokers are asked")
 	own.IntSliceVar(&f.pids, "broker-pid", nil, "process ids of all running brokers, if they are on this host; in place of --admin")
 	own.IntVar(&f.nodes, "nodes", 3, "brokers to start in --data-dir for a file")
 	own.StringArrayVar(&f.settings, "set", nil, "KEY=VALUE of a setting of the brokers that are started for a file; repeatable")
@@ -86,6 +87,9 @@ func tuneFile(a *base.App, cmd *cobra.Command, path string, f *tuneFlags) error 
 		defer remove()
 	}
 
+	if f.file.load.sampleRead != "" {
+		o.Say(f.file.load.sampleRead)
+	}
 	report, err := workload.Run(ctx, o)
 	err = endBenchRun(a, err)
 	if report != nil {
@@ -124,6 +128,7 @@ func tuneFileOptions(a *base.App, cmd *cobra.Command, path string, f *tuneFlags)
 		o.Brokers, err = f.file.brokers(cmd, f.dataDir)
 	} else {
 		o.Load, err = f.file.running(cmd, a.Environ)
+		o.FindNodes = func(ctx context.Context) ([]bench.Endpoint, error) { return f.file.findNodes(ctx, cmd, a.Environ) }
 	}
 	if err != nil {
 		return o, err
@@ -185,6 +190,22 @@ func (f *tuneFileFlags) running(cmd *cobra.Command, environ []string) (o bench.O
 	return o, err
 }
 
+// findNodes asks the brokers of a running cluster for their admin endpoints. It follows running.
+func (f *tuneFileFlags) findNodes(ctx context.Context, cmd *cobra.Command, environ []string) (_ []bench.Endpoint, err error) {
+	kafka := f.cluster.client
+	kafka.Connected = false
+	f.cluster.admins, err = kafka.AdminAddresses(ctx, environ)
+	if err != nil && kafka.Connected {
+		err = fmt.Errorf("the brokers' CPU time is unknown: %w\nor name all nodes with --admin or --broker-pid, or search --for throughput", err)
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	o, err := f.running(cmd, environ)
+	return o.Nodes, err
+}
+
 // showTunedFile prints the report, and writes it to --out.
 func showTunedFile(a *base.App, r *workload.Report, f *tuneFlags) error {
 	var err error
@@ -211,13 +232,11 @@ func writeTunedFile(r *workload.Report, file string) error {
 // printTunedFile ends with the answer, which is what stays on a terminal.
 func printTunedFile(a *base.App, r *workload.Report) error {
 	escape.Fprintf(a.Out, "\n%s: %s\n\n", r.Workload, r.Conditions())
-	err := a.Table(func(w *tabwriter.Writer) {
-		table := r.Table()
-		fmt.Fprintln(w, strings.ToUpper(strings.Join(table[0], "\t")))
-		for _, row := range table[1:] {
-			fmt.Fprintln(w, strings.Join(row, "\t"))
-		}
-	})
+	err := printRows(a, r.Table())
+	if comparison := r.Comparison(); err == nil && comparison != nil {
+		fmt.Fprintln(a.Out)
+		err = printRows(a, comparison)
+	}
 	if err != nil {
 		return err
 	}
@@ -237,4 +256,14 @@ func printTunedFile(a *base.App, r *workload.Report) error {
 	}
 	_, err = fmt.Fprintln(a.Out, "\n"+escape.Text(strings.Join(lines, "\n")))
 	return err
+}
+
+// printRows prints a table whose first row has the headings.
+func printRows(a *base.App, table [][]string) error {
+	return a.Table(func(w *tabwriter.Writer) {
+		fmt.Fprintln(w, strings.ToUpper(strings.Join(table[0], "\t")))
+		for _, row := range table[1:] {
+			fmt.Fprintln(w, strings.Join(row, "\t"))
+		}
+	})
 }
