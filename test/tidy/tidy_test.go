@@ -222,7 +222,7 @@ var rooms = []room{
 	{dir: "cmd/cli/base", may: []string{"cmd/owner", "meta/config"},
 		packages: append([]string{"github.com/spf13/cobra", "golang.org/x/sys", "golang.org/x/term"}, kmsg...)},
 	{dir: "cmd/cli/remote", may: []string{
-		"access/scram", "cmd/cli/base", "cmd/clientconfig", "cmd/doctor", "meta/config", "netio/.", "node/.", "node/datadir",
+		"access/scram", "cmd/cli/base", "cmd/clientconfig", "cmd/doctor", "kafka/adminapi", "meta/config", "netio/.", "node/.", "node/datadir",
 	}, packages: append([]string{"github.com/spf13/cobra"}, clients...)},
 	{dir: "cmd/cli/recordjson", packages: clients, pure: true},
 	{dir: "cmd/cli/strimzi", may: []string{"access/acl", "access/scram", "meta/cluster"}, packages: []string{"go.yaml.in/yaml/v3"},
