@@ -26,9 +26,10 @@ func TestLoadOfASampleHasItsKeysAndHeaders(t *testing.T) {
 	defer client.Close()
 
 	const keyBytes, headerBytes, valueBytes = 10, 105, 213
+	value := []byte(strings.Repeat("\x0a\x12\xd2", valueBytes/3))
 	var records []*kgo.Record
 	for i := range 600 {
-		records = append(records, &kgo.Record{Key: fmt.Appendf(nil, "key-%06d", i), Value: []byte(strings.Repeat("\x0a\x12\xd2", valueBytes/3)),
+		records = append(records, &kgo.Record{Key: fmt.Appendf(nil, "key-%06d", i), Value: value,
 			Headers: []kgo.RecordHeader{{Key: "trace", Value: make([]byte, 100)}}})
 	}
 	if err := client.ProduceSync(t.Context(), records...).FirstErr(); err != nil {

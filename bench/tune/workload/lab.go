@@ -72,7 +72,7 @@ func (l *lab) tooShort() error {
 	if l.trials == 0 {
 		return fmt.Errorf("%w before one trial had ended: raise --time, or try the file with millrace bench run", errTimeLimit)
 	}
-	return fmt.Errorf("%w before a verdict: a trial takes %v here and a search about 60 of them, so raise --time",
+	return fmt.Errorf("%w before a verdict: a trial takes %v here and a search about 40 of them, so raise --time",
 		errTimeLimit, l.trialTime().Round(time.Second/10))
 }
 

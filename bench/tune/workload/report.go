@@ -197,7 +197,8 @@ func (r *Report) declinedTrade() string {
 
 	best, cheapest := rows[i], rows[i]
 	for _, w := range rows {
-		if w.Holds(r.BoundMs) && w.TakesMoreBytes(best.Figures) && w.CPUMicros > 0 && w.CPUMicros < cheapest.CPUMicros {
+		isTrade := w.Candidate.Partitions == r.Best.Partitions && w.Holds(r.BoundMs) && w.TakesMoreBytes(best.Figures)
+		if isTrade && w.CPUMicros > 0 && w.CPUMicros < cheapest.CPUMicros {
 			cheapest = w
 		}
 	}

@@ -67,7 +67,8 @@ func (r *Report) Comparison() [][]string {
 	if table == nil {
 		return nil
 	}
-	return slices.Insert(table, 0, []string{"Per record", "Records/s", "p99 ms", "Broker CPU (us)", "Stored B", "Between nodes B", "Fetched B"})
+	headings := []string{"Per record", "Records/s", "p99 ms", "Broker CPU (us)", "Stored B", "Between nodes B", "Fetched B"}
+	return slices.Insert(table, 0, headings)
 }
 
 func sides(pairs []search.Pair) (starts, bests []search.Trial) {

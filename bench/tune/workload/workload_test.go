@@ -134,8 +134,10 @@ func TestOnlyChangedSettingsArePrinted(t *testing.T) {
 	f(func(c *search.Candidate) { c.LingerMs = 25 }, "[{Java producer [linger.ms=25]} {librdkafka producer [linger.ms=25]}]")
 	f(func(c *search.Candidate) { c.BatchBytes = 1_000_000 },
 		"[{Java producer [batch.size=1000000 buffer.memory=192000000]} {librdkafka producer [batch.size=1000000]}]")
-	f(func(c *search.Candidate) { c.FetchWaitMs = 20 }, "[{Java consumer [fetch.max.wait.ms=20]} {librdkafka consumer [fetch.wait.max.ms=20]}]")
-	f(func(c *search.Candidate) { c.KeepCompressed = "auto" }, "[{Topic [millrace topic alter TOPIC --config millrace.keep.compressed=auto]}]")
+	f(func(c *search.Candidate) { c.FetchWaitMs = 20 },
+		"[{Java consumer [fetch.max.wait.ms=20]} {librdkafka consumer [fetch.wait.max.ms=20]}]")
+	f(func(c *search.Candidate) { c.KeepCompressed = "auto" },
+		"[{Topic [millrace topic alter TOPIC --config millrace.keep.compressed=auto]}]")
 }
 
 func TestReportGivesTodaysPartitionsFirst(t *testing.T) {
@@ -173,6 +175,10 @@ func TestReportNamesATradeOfBytesForCPU(t *testing.T) {
 		pairs := confirmedPairs(r.Start, plain, 200)
 		r.Goal = goal
 		r.Result = search.Result{Outcome: outcome, Best: r.Start, Trials: []search.Trial{pairs[0].Start, pairs[0].Best}}
+		fewer := pairs[0].Best // Its gain is that of its partitions.
+		fewer.Candidate.Partitions = 3
+		fewer.CPUMicros = 6
+		r.Trials = append(r.Trials, fewer)
 		if outcome == search.Confirmed {
 			r.Best, r.Pairs = plain, pairs
 		}

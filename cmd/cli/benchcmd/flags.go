@@ -53,7 +53,8 @@ func (f *workloadFlags) add(flags *pflag.FlagSet) {
 	flags.IntVar(&f.replicas, "replication-factor", 0, "replicas of each partition; the cluster's default if not given")
 	flags.StringArrayVar(&f.topicConfigs, "topic-config", nil, "KEY=VALUE of a config of the topics; repeatable")
 	flags.StringArrayVar(&f.clients, "client-set", nil, "KEY=VALUE of a producer or consumer setting, such as linger.ms=5; repeatable")
-	flags.StringVar(&f.sample, "sample", "", "`FILE` of real records for a file's load: what consume --format json writes, or a value on each line")
+	flags.StringVar(&f.sample, "sample", "",
+		"`FILE` of real records for a file's load: what consume --format json writes, or a value on each line")
 	flags.StringVar(&f.sampleFormat, "sample-format", "", "json or lines; by default the sample's first record decides")
 	flags.BoolVar(&f.wholePool, "whole-pool", false, "draw each value at random from a file's whole payload pool")
 	flags.BoolVar(&f.lenient, "ignore-unknown-keys", false, "skip the keys of a workload file that mean nothing here")

@@ -73,7 +73,8 @@ func TestSampleKeepsWhatConsumeWrote(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	for _, text := range []string{strings.Join(lines, "\n") + "\n", "\ufeff\r\n" + strings.Join(lines, "\r\n\r\n\ufeff"), array, indented.String()} {
+	fromWindows := "\ufeff\r\n" + strings.Join(lines, "\r\n\r\n\ufeff")
+	for _, text := range []string{strings.Join(lines, "\n") + "\n", fromWindows, array, indented.String()} {
 		s, err := sampleOf(t, text, "")
 		if err != nil || len(s.records) != len(want) {
 			t.Fatalf("%q: %d records, %v", text, len(s.records), err)

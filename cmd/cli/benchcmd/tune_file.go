@@ -45,7 +45,8 @@ func (f *tuneFileFlags) add(flags *pflag.FlagSet) {
 	own.StringSliceVar(&f.held, "hold", nil, fmt.Sprint("what the search must not change, separated by commas: ", search.Dimensions()))
 	own.StringVarP(&f.cluster.broker, "broker", "b", "", "HOST:PORT of a broker of a running cluster")
 	own.StringVar(&f.cluster.configFile, "client-config", "", remote.ClientConfigUsage)
-	own.StringSliceVar(&f.cluster.admins, "admin", nil, "HOST:PORT of each node's admin endpoint, separated by commas; by default the brokers are asked")
+	own.StringSliceVar(&f.cluster.admins, "admin", nil,
+		"HOST:PORT of each node's admin endpoint, separated by commas; by default the brokers are asked")
 	own.IntSliceVar(&f.pids, "broker-pid", nil, "process ids of all running brokers, if they are on this host; in place of --admin")
 	own.IntVar(&f.nodes, "nodes", 3, "brokers to start in --data-dir for a file")
 	own.StringArrayVar(&f.settings, "set", nil, "KEY=VALUE of a setting of the brokers that are started for a file; repeatable")
@@ -196,7 +197,8 @@ func (f *tuneFileFlags) findNodes(ctx context.Context, cmd *cobra.Command, envir
 	kafka.Connected = false
 	f.cluster.admins, err = kafka.AdminAddresses(ctx, environ)
 	if err != nil && kafka.Connected {
-		err = fmt.Errorf("the brokers' CPU time is unknown: %w\nor name all nodes with --admin or --broker-pid, or search --for throughput", err)
+		err = fmt.Errorf("the brokers' CPU time is unknown: %w\n"+
+			"or name all nodes with --admin or --broker-pid, or search --for throughput", err)
 	}
 	if err != nil {
 		return nil, err
