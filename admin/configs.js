@@ -1,7 +1,7 @@
 // The admin page's tables of a topic's configs, which are edited in place, and of a broker's settings. Values become text nodes only.
 
 import { input, selectFirstField } from "./records.js";
-import { fromUnits, inUnits, unitExample } from "./units.js";
+import { ambiguity, fromUnits, inUnits, inWords, unitExample } from "./units.js";
 
 /**
  * @typedef {{name: string, value: ?string, source: string, setting: string, sensitive: boolean, read_only: boolean,
@@ -85,13 +85,12 @@ function configForm(kit, topic, config, close) {
   const value = input(kit, { value: config.value ?? "", "aria-label": name, autocapitalize: "none", spellcheck: false, oninput: explain });
   const meaning = h("p", { class: "soft" });
   /** @param {string} plain */
-  const inWords = (plain) => inUnits(name, plain, kit.bytes) ||
-    (unitExample(name) ? `${plain} ${name.endsWith(".ms") ? "milliseconds" : "bytes"}` : `"${plain}"`);
+  const words = (plain) => inWords(name, plain, kit.bytes);
   function explain() {
     const plain = fromUnits(name, value.value);
-    const reading = /^-?\d+$/.test(plain) ? `That is ${inWords(plain)}. ` : "";
+    const reading = /^-?\d+$/.test(plain) ? `That is ${words(plain)}. ` : "";
     meaning.hidden = !unitExample(name);
-    kit.setText(meaning, `${reading}Units work too, as in ${unitExample(name)}.`);
+    kit.setText(meaning, ambiguity(name, value.value) || `${reading}Units work too, as in ${unitExample(name)}.`);
   }
   explain();
 
@@ -101,6 +100,9 @@ function configForm(kit, topic, config, close) {
 
   /** @type {(pressed: ?HTMLElement) => Promise<[string, object]>} */
   async function change(pressed) {
+    const refusal = pressed === reset ? "" : ambiguity(name, value.value);
+    if (refusal) throw new kit.Refused(refusal);
+
     const typed = fromUnits(name, value.value);
     /** @type {{rows: Config[]}} The config may have changed since the form was opened. */
     const { rows } = await kit.ask("topic/configs", { name: topic });
@@ -108,7 +110,7 @@ function configForm(kit, topic, config, close) {
     const from = current.value ?? "";
     const to = pressed === reset ? current.fallback ?? from : typed;
 
-    const question = `Change ${name} from ${inWords(from)} to ${inWords(to)}? This can delete records for good.`;
+    const question = `Change ${name} from ${words(from)} to ${words(to)}? This can delete records for good.`;
     if (dropsRecords(name, from, to) && !confirm(question)) throw new kit.Refused("Nothing was changed.");
     return ["topic/configs", { name: topic, ...(pressed === reset ? { delete: [name] } : { set: { [name]: typed } }) }];
   }

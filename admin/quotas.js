@@ -2,7 +2,7 @@
 
 import { filterForm, limit, list } from "./access.js";
 import { input, selectFirstField } from "./records.js";
-import { fromUnits } from "./units.js";
+import { ambiguity, fromUnits, numberAmbiguity } from "./units.js";
 
 /**
  * @typedef {Record<string, ?string>} Entity names by type, where null is the default
@@ -21,10 +21,20 @@ const kinds = [
   { key: "connection_creation_rate", title: "New connections", unit: "per second", example: "10" },
 ];
 
+// A lower byte rate all but stops a client, so its unit was probably forgotten.
+const plausibleRateMin = 1000;
+
 /** @type {(kit: Kit, n: number, unit: string) => string} */
 function limitText(kit, n, unit) {
   if (unit === "%") return n + "%";
   return (unit === "bytes/s" ? kit.bytes(n) : n) + "/s";
+}
+
+/** @type {(kit: Kit, n: number, unit: string) => string} spells out what a short form such as 50 B/s lets a reader overlook */
+function limitInWords(kit, n, unit) {
+  if (unit === "%") return `${n}% of one thread's time`;
+  if (unit !== "bytes/s") return `${n} per second`;
+  return (n < plausibleRateMin ? `${n} ${n === 1 ? "byte" : "bytes"}` : kit.bytes(n)) + " per second";
 }
 
 /** @type {(name: ?string) => string} spells the default as it is typed, and quotes a name that looks like it */
@@ -36,6 +46,9 @@ const entityText = (kit, entity) => kit.visible(parts.filter(({ type }) => type 
 
 /** @type {(kit: Kit, kind: typeof kinds[0], text: string) => number} */
 function parseLimit(kit, { key, title, example }, text) {
+  const refusal = ambiguity(key, text) || numberAmbiguity(text);
+  if (refusal) throw new kit.Refused(`${title}: ${refusal}`);
+
   const n = Number(fromUnits(key, text.replace(key === "request_percentage" ? /%$/ : /\/s$/, "")));
   if (!Number.isFinite(n) || n <= 0) throw new kit.Refused(`${title}: "${text}" is not a number above 0, such as ${example}.`);
   return n;
@@ -50,10 +63,16 @@ async function isUnknownUser(kit, name) {
 }
 
 /**
- * Refuses limits that do not suit the entity, and asks before a new quota replaces a limit or names an unknown user.
- * @type {(kit: Kit, entity: Entity, set: Record<string, number>) => Promise<void>}
+ * Refuses patterns, and limits that do not suit the entity. Returns warnings if the quota replaces a limit or names an unknown user.
+ * @type {(kit: Kit, entity: Entity, set: Record<string, number>) => Promise<string[]>}
  */
 async function checkNewQuota(kit, entity, set) {
+  for (const [type, name] of Object.entries(entity)) {
+    const isSubject = type === "user" && name?.includes("="); // A certificate's subject can have a *, as in CN=*.example.org.
+    if (name?.includes("*") && !isSubject) {
+      throw new kit.Refused(`A quota matches a whole name, not a pattern such as "${name}". Give one name, or * alone for the default.`);
+    }
+  }
   if ("connection_creation_rate" in set && !("ip" in entity)) throw new kit.Refused("New connections applies only to an address.");
   if ("ip" in entity && Object.keys(set).some((key) => key !== "connection_creation_rate")) {
     throw new kit.Refused("Only New connections applies to an address.");
@@ -67,9 +86,14 @@ async function checkNewQuota(kit, entity, set) {
   if (await isUnknownUser(kit, entity.user)) {
     warnings.push("The user is unknown: check the name, unless it logs in by certificate or token.");
   }
-  if (warnings.length && !confirm(`${warnings.join(" ")} Save the quota of ${entityText(kit, entity)}?`)) {
-    throw new kit.Refused("Nothing was changed.");
-  }
+  return warnings;
+}
+
+/** @type {(kit: Kit, entity: Entity, set: Record<string, number>) => string[]} */
+function lowRateWarnings(kit, entity, set) {
+  const whom = Object.values(entity).includes(null) ? " for all that have no quota of their own" : "";
+  return kinds.filter(({ key, unit }) => unit === "bytes/s" && set[key] < plausibleRateMin)
+    .map(({ key, title, unit }) => `${title} would be only ${limitInWords(kit, set[key], unit)}${whom}.`);
 }
 
 /**
@@ -81,7 +105,21 @@ function quotaForm(kit, old, close) {
   const names = parts.map((part) => ({ ...part, box: input(kit, { autocapitalize: "none" }) }));
   const limits = kinds
     .filter(({ key }) => !old || ("ip" in old.entity) === (key === "connection_creation_rate"))
-    .map((kind) => ({ ...kind, box: input(kit, { value: old?.quotas[kind.key] ?? "", placeholder: "not set", size: "14" }) }));
+    .map((kind) => ({
+      ...kind, box: input(kit, { value: old?.quotas[kind.key] ?? "", placeholder: "not set", size: "14", oninput: explain }),
+    }));
+  const meaning = h("p", { class: "soft" });
+  function explain() {
+    const readings = limits.map((l) => {
+      try {
+        return `${l.title} is ${limitInWords(kit, parseLimit(kit, l, l.box.value.trim()), l.unit)}.`;
+      } catch {
+        return ""; // The field is empty or half typed. Submitting the form reports a fault.
+      }
+    });
+    kit.setText(meaning, readings.filter(Boolean).join(" "));
+  }
+  explain();
 
   /** @returns {Promise<[string, object]>} */
   async function change() {
@@ -94,7 +132,11 @@ function quotaForm(kit, old, close) {
       set: Object.fromEntries(touched.filter((l) => l.text).map((l) => [l.key, parseLimit(kit, l, l.text)])),
       delete: touched.filter((l) => !l.text).map((l) => l.key),
     };
-    if (!old) await checkNewQuota(kit, body.entity, body.set);
+
+    const warnings = [...lowRateWarnings(kit, body.entity, body.set), ...old ? [] : await checkNewQuota(kit, body.entity, body.set)];
+    if (warnings.length && !confirm(`${warnings.join(" ")} Save the quota of ${entityText(kit, body.entity)}?`)) {
+      throw new kit.Refused("Nothing was changed.");
+    }
     return ["quotas", body];
   }
 
@@ -105,6 +147,7 @@ function quotaForm(kit, old, close) {
   return kit.changeForm("Save", [
     ...who,
     ...limits.map(({ title, unit, box }) => field(`${title}, ${unit}`, box)),
+    meaning,
     h("p", { class: "soft" }, "Bytes count as sent, before decompression, and take units, as in 10 MB." +
       (old ? " Empty a field to remove its limit." : "")),
   ], change, () => { close(); kit.refresh(); }, [h("button", { type: "button", onclick: close }, "Cancel")]);

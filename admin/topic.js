@@ -5,7 +5,7 @@ import { partitionColumns } from "./cluster.js";
 import { topicConfigs } from "./configs.js";
 import { input, recordsTab } from "./records.js";
 import { tierSection } from "./tier.js";
-import { fromUnits } from "./units.js";
+import { ambiguity, fromUnits, inWords, numberAmbiguity, unitExample } from "./units.js";
 
 /**
  * @typedef {import("./cluster.js").Partition} Partition
@@ -104,6 +104,7 @@ function partitionsTab(kit, name) {
   ], (p) => p.partition);
   const created = h("p", { class: "soft" });
   const totals = kit.table("Totals", kit.topicColumns.slice(1), () => 1);
+  const age = h("p", { class: "soft" }, "These totals can be a few seconds older than the partitions below.");
   const packing = kit.packingNotes(name);
   const tier = tierSection(kit);
   const changes = topicChanges(kit, name);
@@ -115,7 +116,7 @@ function partitionsTab(kit, name) {
   const pages = h("form", { hidden: true }, previous, next);
 
   return {
-    elements: [created, totals.element, packing.element, h("h2", {}, "Partitions"), pages, partitions.element, tier.element,
+    elements: [created, totals.element, age, packing.element, h("h2", {}, "Partitions"), pages, partitions.element, tier.element,
       changes.element],
     page: () => ({ from, limit: pageSize }),
     async update(topic) {
@@ -151,8 +152,12 @@ function groupsTab(kit, name) {
   };
 }
 
-/** @type {(field: HTMLInputElement) => number | undefined} JSON leaves out the undefined of an empty field. */
-const numberIn = (field) => field.value ? Number(field.value) : undefined;
+/** @type {(kit: Kit, field: HTMLInputElement) => number | undefined} JSON leaves out the undefined of an empty field. */
+function numberIn(kit, field) {
+  const refusal = numberAmbiguity(field.value);
+  if (refusal) throw new kit.Refused(refusal);
+  return field.value ? Number(field.value) : undefined;
+}
 
 const deletionWarnings = new Map([
   ["__share_group_state", "Share groups keep their acknowledgements in this topic. Without it they get finished records again."],
@@ -170,14 +175,15 @@ function topicChanges(kit, name) {
 
   const count = input(kit, { type: "number", min: "2", max: 2 ** 31 - 1, required: true });
   const addPartitions = changeForm("Add partitions", [field("New partition count", count)],
-    () => ["topic/partitions", { name, count: numberIn(count) }]);
+    () => ["topic/partitions", { name, count: numberIn(kit, count) }]);
 
   const partition = input(kit, { type: "number", min: "0", max: 2 ** 31 - 1, placeholder: "all" });
   const before = input(kit, { type: "number", min: "0", max: Number.MAX_SAFE_INTEGER, placeholder: "the end" });
   const deleteRecords = changeForm("Delete records", [field("Partition", partition), field("Before offset", before)], () => {
+    const body = { name, partition: numberIn(kit, partition), before: numberIn(kit, before) ?? -1 };
     const where = partition.value ? "partition " + partition.value : "all partitions";
     confirmDeletion(`Delete the records of ${where} before ${before.value ? "offset " + before.value : "the end"}?`);
-    return ["records/delete", { name, partition: numberIn(partition), before: numberIn(before) ?? -1 }];
+    return ["records/delete", body];
   });
 
   const [again, checkName] = kit.named("topic", name);
@@ -190,7 +196,9 @@ function topicChanges(kit, name) {
   return kit.changesOf(["ALTER", addPartitions], ["DELETE", deleteRecords], ["DELETE", deleteTopic]);
 }
 
-/** @type {(kit: Kit, text: string) => Record<string, string>} reads lines of NAME=VALUE */
+/** @typedef {{name: string, typed: string, value: string}} NewConfig value is in the config's own unit */
+
+/** @type {(kit: Kit, text: string) => NewConfig[]} reads lines of NAME=VALUE */
 function parseConfigs(kit, text) {
   const configs = new Map();
   for (const line of text.split("\n").map((line) => line.trim()).filter(Boolean)) {
@@ -198,9 +206,23 @@ function parseConfigs(kit, text) {
     if (at < 1) throw new kit.Refused("This config is not NAME=VALUE: " + line);
     const name = line.slice(0, at).trim();
     if (configs.has(name)) throw new kit.Refused("This config is given twice: " + name);
-    configs.set(name, fromUnits(name, line.slice(at + 1)));
+
+    const typed = line.slice(at + 1).trim();
+    const refusal = ambiguity(name, typed);
+    if (refusal) throw new kit.Refused(`${name}: ${refusal}`);
+    configs.set(name, { name, typed, value: fromUnits(name, typed) });
   }
-  return Object.fromEntries(configs);
+  return [...configs.values()];
+}
+
+/** @type {(kit: Kit, configs: NewConfig[]) => string} says how the times and sizes are read */
+const readings = (kit, configs) => configs.filter(({ name, value }) => unitExample(name) && /^-?\d+$/.test(value))
+  .map(({ name, value }) => `${name} is ${inWords(name, value, kit.bytes)}.`).join(" ");
+
+/** @type {(config: NewConfig) => boolean} whether a retention is below an hour or a MiB, so that its unit was probably forgotten */
+function lacksUnit({ name, typed }) {
+  if (!/retention\.(ms|bytes)$/.test(name) || !/^\d+$/.test(typed)) return false;
+  return Number(typed) < (name.endsWith(".ms") ? 3600000 : 2 ** 20);
 }
 
 /** @type {(kit: Kit) => {element: HTMLElement, update: () => void}} */
@@ -213,9 +235,28 @@ export function newTopicForm(kit) {
   const fields = [
     field("Name", name), field("Partitions", partitions), field("Replicas", replicas), field("Configs, one NAME=VALUE per line", configs),
   ];
-  const form = kit.changeForm("Create topic", fields, () => ["topic/create", {
-    name: name.value, partitions: numberIn(partitions), replication_factor: numberIn(replicas), configs: parseConfigs(kit, configs.value),
-  }], () => { location.hash = kit.go("topic", { name: name.value }); });
+  const meaning = h("p", { class: "soft" });
+  configs.oninput = () => {
+    try {
+      kit.setText(meaning, kit.visible(readings(kit, parseConfigs(kit, configs.value))));
+    } catch {
+      kit.setText(meaning, ""); // The line may be half typed. Submitting the form reports the fault.
+    }
+  };
+
+  /** @returns {[string, object]} */
+  function create() {
+    const given = parseConfigs(kit, configs.value);
+    const body = {
+      name: name.value, partitions: numberIn(kit, partitions), replication_factor: numberIn(kit, replicas),
+      configs: Object.fromEntries(given.map((c) => [c.name, c.value])),
+    };
+    const doubt = readings(kit, given.filter(lacksUnit));
+    if (doubt && !confirm(`${doubt} Records beyond that are deleted. Create the topic?`)) throw new kit.Refused("Nothing was changed.");
+    return ["topic/create", body];
+  }
+  const form = kit.changeForm("Create topic", [...fields, meaning], create,
+    () => { location.hash = kit.go("topic", { name: name.value }); });
 
   const panel = h("details", { class: "panel", hidden: true }, h("summary", {}, "New topic"), form);
   const why = h("p", { class: "soft" });

@@ -56,6 +56,30 @@ export function fromUnits(name, text) {
   return factor ? String(Math.round(Number(number) * factor)) : text.trim();
 }
 
+/**
+ * Returns a value in words, and always with its unit.
+ * @type {(name: string, plain: string, bytes: (n: number) => string) => string}
+ */
+export function inWords(name, plain, bytes) {
+  if (!unitsOf(name)) return `"${plain}"`;
+  const unit = name.endsWith(".ms") ? "millisecond" : "byte";
+  return inUnits(name, plain, bytes) || `${plain} ${unit}${plain === "1" ? "" : "s"}`;
+}
+
+/** @type {(text: string) => string} says why a number has two readings, or returns "" */
+export function numberAmbiguity(text) {
+  if (!/^[1-9]\d{0,2}([.,]\d{3})+(?!\d)/.test(text.trim())) return "";
+  return `"${text.trim()}" is ambiguous: write thousands without a separator, and a fraction as in 1.5.`;
+}
+
+/** @type {(name: string, text: string) => string} says why the value of a config or a byte rate has two readings, or returns "" */
+export function ambiguity(name, text) {
+  if (name.endsWith("_byte_rate") && /\d *([kKmMgGtT][iI]?)?b(its?|ps)?(\/s)?$/.test(text.trim())) {
+    return `"${text.trim()}" could mean bits: give bytes, with a capital B. 100 Mbit/s are 12.5 MB/s.`;
+  }
+  return unitsOf(name) ? numberAmbiguity(text) : "";
+}
+
 /** @type {(message: string) => string} adds the range and the units to the broker's refusal of a number */
 export function withNumberHint(message) {
   const [, type] = message.match(/not a number of type (int|long)/) ?? [];

@@ -212,3 +212,67 @@ func TestReadOnlyPageOffersNoChanges(t *testing.T) {
 		bt.Want(t, view+" offers a change", browser.eval("/Edit|Remove|New (topic|quota)/.test(document.body.innerText)"), "false")
 	}
 }
+
+func TestQuotaFormSaysHowItReadsALimit(t *testing.T) {
+	browser, b := startChromium(t), writableBroker(t)
+	refuses := func(field, text, reason string) {
+		t.Helper()
+		browser.fill(field, text)
+		browser.activate("Save")
+		browser.sees(reason)
+	}
+	browser.show("http://"+b.AdminAddr+"/#/quotas", 390, 900, "light")
+	browser.activate("New quota")
+	browser.fill("Client id", "*")
+	browser.fill("Produce", "50")
+	browser.sees("Produce is 50 bytes per second")
+	browser.decline(t, "Save", "Produce would be only 50 bytes per second for all that have no quota of their own")
+
+	refuses("Produce", "500.000", `"500.000" is ambiguous`)
+	refuses("Produce", "1,500 kB", `"1,500 kB" is ambiguous`)
+	refuses("Produce", "100 Mb/s", `"100 Mb/s" could mean bits`)
+	refuses("Produce", "100mbit", `"100mbit" could mean bits`)
+	browser.fill("Produce", "0.125 MB/s")
+	browser.sees("Produce is 125 kB per second")
+	refuses("Client id", "<b>app-*", `not a pattern such as "<b>app-\*"`)
+	browser.wantFit("the form")
+	wantGet(t, b, "/api/quotas", `200 {"total":0,`)
+
+	browser.fill("Client id", "app")
+	browser.activate("Save")
+	browser.activate("Edit client id app")
+	browser.fill("Produce", "125")
+	browser.decline(t, "Save", "only 125 bytes per second. Save the quota of client id app?")
+	wantGet(t, b, "/api/quotas", `200 {"total":1,.*"producer_byte_rate":125000}`)
+	browser.wantNoFaults()
+}
+
+func TestTopicFormsSayHowTheyReadANumber(t *testing.T) {
+	browser, b := startChromium(t), writableBroker(t)
+	c := bt.Dial(t, b.Addr)
+	browser.show("http://"+b.AdminAddr+"/#/topics", 390, 900, "light")
+	browser.activate("New topic")
+	browser.fill("Name", "t")
+	browser.fill("Configs", "retention.ms=7\nsegment.bytes=16 MiB")
+	browser.sees("retention.ms is 7 milliseconds. segment.bytes is 16 MiB.")
+	browser.decline(t, "Create topic", "retention.ms is 7 milliseconds. Records beyond that are deleted.")
+
+	browser.fill("Configs", "retention.bytes=1.500 GB")
+	browser.activate("Create topic")
+	browser.sees(`retention.bytes: "1.500 GB" is ambiguous`)
+	browser.fill("Configs", "retention.ms=7 min")
+	browser.fill("Partitions", "1.000")
+	browser.activate("Create topic")
+	browser.sees(`"1.000" is ambiguous`)
+	bt.Want(t, "the topic exists", c.TopicExists("t"), false)
+
+	browser.fill("Partitions", "1")
+	browser.activate("Create topic") // A value with a unit needs no question, to which the answer would still be no.
+	browser.activate("Configs")
+	browser.activate("Edit retention.ms")
+	browser.fill("retention.ms", "1.000 h")
+	browser.activate("Save")
+	browser.await("the refusal", `document.querySelector("td [role=alert]").textContent.includes("is ambiguous")`)
+	bt.Want(t, "retention.ms", *c.TopicConfig(t, "t", "retention.ms").Value, "420000")
+	browser.wantNoFaults()
+}
