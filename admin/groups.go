@@ -275,26 +275,45 @@ func (v *view) group(p *parameters) (any, error) {
 		member.Assigned = visible(p.caller, acl.Topic, member.Assigned, func(a *groupAssigned) string { return a.Topic })
 		out.MemberList = append(out.MemberList, member)
 	}
-	out.QueueList = out.queues[:min(len(out.queues), listMax)]
-	out.OffsetsLeft = len(out.queues) - len(out.QueueList)
-	out.UncommittedList = out.uncommitted[:min(len(out.uncommitted), listMax)]
-	out.OffsetsLeft += len(out.uncommitted) - len(out.UncommittedList)
-	for _, l := range v.visibleLags(p.caller, id) {
-		// The row may be older than a first commit, and a partition must not be listed twice.
-		same := func(u groupOffset) bool { return u.Partition == l.Partition && u.Topic == l.Topic }
-		if i := slices.IndexFunc(out.UncommittedList, same); i >= 0 {
-			out.UncommittedList = slices.Concat(out.UncommittedList[:i], out.UncommittedList[i+1:])
-		}
-		if len(out.OffsetList) == listMax {
-			out.OffsetsLeft++
-			continue
-		}
-		out.OffsetList = append(out.OffsetList, groupOffset{
-			Topic: l.Topic, Partition: l.Partition, Offset: l.Offset, Lag: l.Records, End: l.End,
-		})
+
+	if out.queues != nil {
+		out.QueueList = out.queues[:min(len(out.queues), listMax)]
+		out.OffsetsLeft = len(out.queues) - len(out.QueueList)
+	} else {
+		v.listOffsets(&out, v.visibleLags(p.caller, id))
 	}
-	v.refreshEnds(out.OffsetList)
 	return out, nil
+}
+
+// listOffsets fills a group's lists of partitions. It takes the totals from them, because the cached row is older than lags.
+func (v *view) listOffsets(g *groupDetail, lags []coordinator.GroupLag) {
+	type topicPartition struct {
+		topic     string
+		partition int32
+	}
+	offsets := make([]groupOffset, 0, len(lags))
+	hasCommit := make(map[topicPartition]bool, len(lags))
+	for _, l := range lags {
+		offsets = append(offsets, groupOffset{Topic: l.Topic, Partition: l.Partition, Offset: l.Offset, Lag: l.Records, End: l.End})
+		hasCommit[topicPartition{l.Topic, l.Partition}] = true
+	}
+	// The row may be older than a first commit, and a partition must not be counted twice.
+	uncommitted := slices.DeleteFunc(slices.Clone(g.uncommitted), func(u groupOffset) bool {
+		return hasCommit[topicPartition{u.Topic, u.Partition}]
+	})
+
+	g.OffsetList = offsets[:min(len(offsets), listMax)]
+	g.UncommittedList = uncommitted[:min(len(uncommitted), listMax)]
+	g.OffsetsLeft = len(offsets) + len(uncommitted) - len(g.OffsetList) - len(g.UncommittedList)
+	v.refreshEnds(g.OffsetList)
+
+	g.Offsets = len(offsets)
+	g.Uncommitted = len(uncommitted)
+	g.lag = 0
+	for _, o := range slices.Concat(offsets, uncommitted) {
+		g.lag += o.Lag
+	}
+	g.Lag = g.knownLag()
 }
 
 // refreshEnds takes the end offsets from the leaders. This node's own can be older than a commit, and a consumer that keeps up would

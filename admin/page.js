@@ -399,6 +399,20 @@ function topicsView(given) {
   };
 }
 
+function clientsView(given) {
+  const list = listView("clients", "Clients", clientColumns, (c) => c.id, ["id", "rate", "requests"])(given), node = h("span");
+  const scope = h("p", { class: "soft" }, "These figures cover only the connections to ", node, ". ",
+    h("a", { href: go("traffic", { by: "client" }) }, "Traffic"), " covers the whole cluster.");
+  return {
+    title: list.title,
+    elements: [scope, ...list.elements],
+    update() {
+      setText(node, session.node_id === undefined ? "this node" : "node " + session.node_id);
+      return list.update();
+    },
+  };
+}
+
 // offsetRows lists a group's partitions, with or without a committed offset, each with the member that reads it.
 function offsetRows(g) {
   const members = new Map(g.member_list.flatMap((m) => m.assigned.flatMap((a) => (a.partitions ?? []).map((p) => [a.topic + " " + p, m]))));
@@ -449,13 +463,14 @@ function groupView(given) {
   ], (q) => q.topic + " " + q.partition);
   const section = (title, t) => h("div", { hidden: true }, h("h2", {}, title), t.element);
   const topicPart = section("Lag by topic", topics), taskPart = section("Tasks", tasks), offsetPart = section("Offsets", offsets), queuePart = section("Queues", queues);
+  const averaged = h("p", { class: "soft" }, "State and member count can be a few seconds old. Trend and commit rate are averages over about 30 s.");
   const fromStart = h("p", { class: "soft", hidden: true }, "Where nothing is committed, the lag counts all records of the partition.");
   const left = h("p", { class: "soft" }), away = h("p", { class: "soft" }), [again, check] = named("group", id);
   const reset = resetForm(kit, id), status = h("p", { class: "bad", id: "group-status", hidden: true });
   const changes = changesOf(["READ", reset.element], ["DELETE", changeForm("Delete group", [again], () => { check(); return ["group/delete", { id }]; }, () => { location.hash = "#/groups"; })]);
   return {
     title: "Group " + visible(id),
-    elements: [sum.element, status, topicPart, h("h2", {}, "Members"), members.element, away, taskPart, offsetPart, fromStart, queuePart, left, changes.element],
+    elements: [sum.element, averaged, status, topicPart, h("h2", {}, "Members"), members.element, away, taskPart, offsetPart, fromStart, queuePart, left, changes.element],
     async update() {
       const g = await ask("group", { id }), rows = offsetRows(g);
       fromStart.hidden = !g.uncommitted_list;
@@ -480,7 +495,7 @@ const views = {
   "": () => overviewView(kit), node: () => nodeView(kit), access: (given) => accessView(kit, given), quotas: (given) => quotasView(kit, given),
   topics: topicsView, settings: (given) => settingsView(kit, given),
   groups: listView("groups", "Groups", groupColumns, (g) => g.id, ["id", "lag", "rate"]),
-  clients: listView("clients", "Clients", clientColumns, (c) => c.id, ["id", "rate", "requests"]),
+  clients: clientsView,
   topic: (given) => topicView(kit, given.get("name") ?? "", given.get("tab"), given),
   records: (given) => topicView(kit, given.get("topic") ?? "", "records", given),
   group: groupView, cluster: () => clusterView(kit), mqtt: () => mqttView(kit),

@@ -120,3 +120,25 @@ func TestPageShowsTheACLsOfATopic(t *testing.T) {
 	browser.await("the three ACLs", `[...document.querySelectorAll('[data-label=Principal]')]
 		.map((cell) => cell.textContent).sort().join() === 'User:by-name,User:by-prefix,User:by-wildcard'`)
 }
+
+func TestGroupsLagIsTheSumOfItsPartitions(t *testing.T) {
+	b := startWithPage(t, nil)
+	topic, c := b.NewTopic(t, 1, nil), bt.Dial(t, b.Addr)
+	m := b.NewMember(t, "g")
+	m.Generation = -1
+	bt.Want(t, "commit", m.Commit(8, topic, 0, nil), bt.ErrNone)
+	awaitText(t, b, "/api/group?id=g", `"offset_list":\[{`)
+
+	// The requests follow each other sooner than the cached list of groups expires.
+	for produced := range int64(5) {
+		var got struct {
+			Lag  int64
+			Rows []struct{ Lag int64 } `json:"offset_list"`
+		}
+		b.AdminJSON(t, "group", &got, "id", "g")
+		if len(got.Rows) != 1 || got.Lag != got.Rows[0].Lag {
+			t.Errorf("after %d records, the group's lag is %d and that of its partitions %v", produced, got.Lag, got.Rows)
+		}
+		c.MustProduce(topic, 0, bt.BatchOf("a"))
+	}
+}
