@@ -22,10 +22,14 @@ const (
 	answerTimeout  = time.Minute // Does not apply to profiles, which take as long as requested.
 )
 
+// inlineScriptHash allows the one script within page.html. It cannot be a file, because it runs where the files are not found.
+const inlineScriptHash = "'sha256-b2mapfSqYt22ABhWwB8vD9hYTiJGeVFxd4RoIhsqbUM='"
+
 // setHeaders sets the security headers that prevent content sniffing, framing and use by other sites. The page loads only its
 // own files, and inserts data only as text, never as HTML.
 func setHeaders(h http.Header) {
-	h.Set("Content-Security-Policy", "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; "+
+	h.Set("Content-Security-Policy", "default-src 'none'; script-src 'self' "+inlineScriptHash+"; "+
+		"style-src 'self'; img-src 'self'; connect-src 'self'; "+
 		"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'")
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("Referrer-Policy", "no-referrer")

@@ -2,6 +2,10 @@ package operations
 
 import (
 	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -156,6 +160,7 @@ func TestPageInBrowser(t *testing.T) {
 		{"records", "#/records?topic=" + topic.Name + "&partition=0", "order-59"},
 		{"groups", "#/groups", "Empty"},
 		{"clients", "#/clients", "127.0.0.1"},
+		{"scope", "#/clients", "only the connections to node 1."},
 		{"traffic", "#/traffic", "ANONYMOUS"},
 		{"node", "#/node", "fetch sessions"},
 		{"access", "#/access", "no authorizer"},
@@ -187,4 +192,19 @@ func TestPageWrapsNeitherMenuNorState(t *testing.T) {
 	bt.Want(t, "lines of the menu", browser.eval("new Set([...document.querySelectorAll('header a')].map((a) => a.offsetTop)).size"), "1")
 	bt.Want(t, "lines of the state", browser.eval("document.querySelector('[data-label=State] span').getClientRects().length"), "1")
 	browser.wantFit("a long name")
+}
+
+func TestPageBehindAProxyNeedsNoFinalSlash(t *testing.T) {
+	browser, b := startChromium(t), startWithPage(t, nil)
+	b.CreateTopic(t, "orders", 1, nil)
+	forward := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: b.AdminAddr})
+	proxy := httptest.NewServer(http.StripPrefix("/tools/kafka", forward))
+	defer proxy.Close()
+
+	browser.show(proxy.URL+"/tools/kafka?from=portal#/topics", 1280, 800, "light")
+	// The browser refuses to evaluate an expression while it replaces the page, so the wait asks for the address instead.
+	bt.Eventually(t, "the final slash", func() bool {
+		return strings.Contains(string(browser.call("Page.getFrameTree", nil)), "/tools/kafka/?from=portal")
+	})
+	browser.sees(`orders\s+healthy`)
 }
