@@ -7,6 +7,7 @@ import (
 	"encoding/base64"
 	"encoding/binary"
 	"encoding/json"
+	"errors"
 	"maps"
 	"math"
 	"net/http"
@@ -42,6 +43,9 @@ type browseQuery struct {
 	// Time or Offset, or else at its first record in the query's order.
 	Positions    map[int32]int64
 	Time, Offset *int64
+
+	IgnoreCase bool `json:",omitempty"`
+	Tombstones bool `json:",omitempty"` // Only records whose value is null match.
 }
 
 // before reports whether timestamp a comes strictly before b in the query's order.
@@ -63,6 +67,7 @@ type run struct {
 	Scanned, Undecoded int64
 	Remaining          int64
 	Failed             map[int32]string
+	KnowsFilters       bool // False from a node of a release that ignores IgnoreCase and Tombstones.
 }
 
 type unreadPartition struct {
@@ -116,6 +121,8 @@ func (v *view) browse(p *parameters) (any, error) {
 	order := p.choice("order", "newest", "oldest", "tail")
 	q := browseQuery{Topic: t.ID, Newest: order == "newest", Search: p.text("search"), Limit: int(p.number("limit", 50, 1, recordsMax))}
 	q.Formats = formatsOf(p)
+	q.IgnoreCase = p.choice("ignore_case", "false", "true") == "true" && q.Search != ""
+	q.Tombstones = p.choice("tombstones", "false", "true") == "true"
 	switch {
 	case p.has("time") && p.has("offset"), order == "tail" && (p.has("time") || p.has("offset")):
 		return nil, refusef(http.StatusBadRequest, "offset, time and order=tail each set the starting point: give one")
@@ -217,7 +224,18 @@ func (v *view) askSource(ctx context.Context, source int32, q browseQuery, into 
 	if err != nil {
 		return err
 	}
-	return json.Unmarshal(body, into)
+	return q.parseRun(body, into)
+}
+
+// parseRun reads another node's answer. It refuses one that has ignored a filter, since that lacks records or has wrong ones.
+func (q *browseQuery) parseRun(body []byte, into *run) error {
+	if err := json.Unmarshal(body, into); err != nil {
+		return err
+	}
+	if (q.IgnoreCase || q.Tombstones) && !into.KnowsFilters {
+		return errors.New("its node runs an older release, which can neither ignore letter case nor select tombstones")
+	}
+	return nil
 }
 
 // join merges the runs up to the point where one of them might still have an earlier record, and advances the positions to that

@@ -49,9 +49,10 @@ func (t *track) head() (timestamp int64, isRecord, more bool) {
 func (v *view) ownRun(ctx context.Context, q browseQuery) run {
 	decoding, cancel := withDecodeTimeout(ctx)
 	defer cancel()
-	m := &merge{sieve: v.newSieve(decoding, q.Search, q.Formats, shownBytesMax), request: ctx, q: &q}
+	m := &merge{sieve: v.newSieve(decoding, newSearch(q.Search, q.IgnoreCase), q.Formats, shownBytesMax), request: ctx, q: &q}
+	m.tombstones = q.Tombstones
 	m.reader.Pool = v.Pool
-	out := run{Positions: map[int32]int64{}, Failed: map[int32]string{}}
+	out := run{Positions: map[int32]int64{}, Failed: map[int32]string{}, KnowsFilters: true}
 	var tracks []*track
 	for _, i := range slices.Sorted(maps.Keys(q.Positions)) {
 		t := &track{partition: i, step: 1}

@@ -93,15 +93,17 @@ type sieve struct {
 	ctx     context.Context
 	schemas *schemas.Registry
 	formats [2]serdes.Format // of keys and of values
-	search  []byte
+	search  *search
 	most    int // The most bytes of a key or value to show.
+
+	tombstones bool // Only records whose value is null match.
 
 	read               int // Bytes processed, both stored and decoded.
 	scanned, undecoded int64
 }
 
-func (v *view) newSieve(ctx context.Context, search string, names formatNames, most int) *sieve {
-	s := &sieve{ctx: ctx, schemas: v.Schemas, search: []byte(search), most: most}
+func (v *view) newSieve(ctx context.Context, wanted *search, names formatNames, most int) *sieve {
+	s := &sieve{ctx: ctx, schemas: v.Schemas, search: wanted, most: most}
 	for i, name := range names {
 		s.formats[i], _ = serdes.Parse(cmp.Or(name, serdes.Auto), i == 0) // formatsOf has checked it.
 	}
@@ -112,7 +114,11 @@ func (v *view) newSieve(ctx context.Context, search string, names formatNames, m
 func (s *sieve) sift(number int32, r *partition.Record) (record, bool) {
 	s.scanned++
 	s.read += r.StoredBytes
-	found := len(s.search) == 0 || holds(&r.Record, s.search)
+	if s.tombstones && (r.Value != nil || r.Append.Kind == model.KindControl) {
+		return record{}, false
+	}
+
+	found := s.search.inRecord(&r.Record)
 	var parts [2]*schemas.Decoded
 	var types [2]*typed
 	failed := false
@@ -125,12 +131,13 @@ func (s *sieve) sift(number int32, r *partition.Record) (record, bool) {
 		}
 		d := parts[i]
 		if d != nil && d.Err == nil {
-			found = found || bytes.Contains(d.JSON, s.search)
+			found = found || s.search.in(d.JSON)
 			continue
 		}
 		t := typedOf(s.formats[i], raw, s.bySchema)
 		if types[i] = t; t != nil {
-			found, s.read = found || strings.Contains(t.Text, string(s.search)), s.read+len(t.Text)
+			found = found || s.search.in([]byte(t.Text))
+			s.read += len(t.Text)
 		}
 		failed = failed || t == nil && d != nil || t != nil && t.Error != ""
 	}

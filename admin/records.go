@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"bytes"
 	"context"
 	"encoding/base64"
 	"errors"
@@ -30,6 +29,9 @@ const (
 	wholeBytesMax   = 4 << 20 // Bytes shown of a record requested on its own.
 	headersShownMax = 50
 	answerBytesMax  = 2 << 20 // Bytes of records per response.
+
+	shownHeaderBytesMax = 256      // Bytes of a header's name or value shown in a list.
+	wholeHeaderBytesMax = 32 << 10 // Bytes of a header's name or value shown of a record requested on its own.
 )
 
 // content is a key or a value. Text is set if it is UTF-8, Base64 if it is not, and neither if it is null.
@@ -172,7 +174,8 @@ func (v *view) ownRecords(p *parameters) (any, error) {
 	ctx, cancel := withDecodeTimeout(p.ctx)
 	defer cancel()
 	scan := &recordScan{
-		sieve: v.newSieve(ctx, p.text("search"), formats, most), answer: out, limit: int(limit), reader: partition.Reader{Pool: v.Pool},
+		sieve: v.newSieve(ctx, newSearch(p.text("search"), false), formats, most), answer: out, limit: int(limit),
+		reader: partition.Reader{Pool: v.Pool},
 	}
 	err = scan.fill(p.ctx, log)
 	if err == nil {
@@ -254,20 +257,6 @@ func scanOnce(ctx context.Context, r *partition.Reader, log tier.Log, from, to i
 	return next, err
 }
 
-// holds reports whether a record contains search in its key, value or headers.
-func holds(r *model.Record, search []byte) bool {
-	if bytes.Contains(r.Key, search) || bytes.Contains(r.Value, search) {
-		return true
-	}
-	var h model.Header
-	for headers := model.ReadHeaders(r.Headers); headers.Next(&h); {
-		if bytes.Contains(h.Name, search) || bytes.Contains(h.Value, search) {
-			return true
-		}
-	}
-	return false
-}
-
 func recordOf(r *partition.Record, most int) record {
 	out := record{Offset: r.Offset, Timestamp: r.TimestampDelta, Key: contentOf(r.Key, most), Value: contentOf(r.Value, most),
 		Headers: []recordHeader{}, LeaderEpoch: r.Append.LeaderEpoch, ProducerID: r.Append.ProducerID,
@@ -281,10 +270,15 @@ func recordOf(r *partition.Record, most int) record {
 	default:
 		out.Transaction = "abort"
 	}
+
+	headerBytes := shownHeaderBytesMax
+	if most == wholeBytesMax {
+		headerBytes = wholeHeaderBytesMax
+	}
 	var h model.Header
 	headers := model.ReadHeaders(r.Headers)
 	for len(out.Headers) < headersShownMax && headers.Next(&h) {
-		header := recordHeader{contentOf(h.Name, 256), contentOf(h.Value, 256)}
+		header := recordHeader{contentOf(h.Name, headerBytes), contentOf(h.Value, headerBytes)}
 		header.Value.Typed = typedOf(serdes.Guess(false), h.Value, nil)
 		out.Headers = append(out.Headers, header)
 	}

@@ -1,5 +1,7 @@
 // The admin page's view of a topic's records, and its form for producing one. Values become text nodes only.
 
+import { contentsOf, exportButtons, isCut } from "./export.js";
+
 /**
  * @typedef {{schema_id: number, format?: string, json?: string, cut?: boolean, error?: string}} Decoded
  * @typedef {{format?: string, text?: string, guessed?: boolean, cut?: boolean, error?: string}} Typed
@@ -138,7 +140,7 @@ function shortRecord(kit, r) {
   return [shortContent(kit, r.key), value];
 }
 
-/** @type {(kit: Kit, source: object, r: Stored) => HTMLElement} source has the topic and its formats */
+/** @type {(kit: Kit, source: {topic: string}, r: Stored) => HTMLElement} source has the topic and its formats */
 function recordElement(kit, source, r) {
   const { h } = kit, body = h("div");
   /** @param {Stored} r */
@@ -148,16 +150,20 @@ function recordElement(kit, source, r) {
     h("p", { class: "soft" }, `Leader epoch ${r.leader_epoch}` + (r.producer_id >= 0 ? `, producer ${r.producer_id}` : "") +
       (r.control ? ", control record" : r.transaction ? ", transaction " + r.transaction : "") +
         (r.headers_left ? `, ${r.headers_left} more headers` : "")));
-  async function all() {
-    try {
-      const [found] = (await kit.ask("records", { ...source, partition: r.partition, offset: r.offset, whole: true })).records;
-      if (found?.offset === r.offset) fill({ ...found, partition: r.partition }); else kit.say("The record was deleted meanwhile.");
-    } catch (e) { kit.say(/** @type {Error} */ (e).message); }
+  let complete = contentsOf(r).some(isCut) ? null : r;
+  async function load() {
+    if (complete) return complete;
+    /** @type {{records: Stored[]}} */
+    const { records: [found] } = await kit.ask("records", { ...source, partition: r.partition, offset: r.offset, whole: true });
+    if (found?.offset !== r.offset) throw new kit.Refused("The record was deleted meanwhile.");
+    return complete = found;
   }
+  const all = () => load().then(fill, (e) => kit.say(e.message));
   function opened() {
     if (body.firstChild) return;
+    body.before(exportButtons(kit, source.topic, r, load));
     fill(r);
-    if (![r.key, r.value].some((c) => c.cut || c.decoded?.cut || c.typed?.cut)) return;
+    if (complete) return;
     if (r.key.bytes + r.value.bytes <= 256 << 10) all(); else body.append(h("button", { type: "button", onclick: all }, "Show all"));
   }
   return h("details", { ontoggle: opened },
@@ -174,7 +180,8 @@ function recordList(kit, topic) {
   const element = kit.h("div", { class: "records" });
   /** @type {{record: Stored, row: HTMLElement}[]} */
   let rows = [];
-  let source = {};
+  /** @type {{topic: string, key_format?: string, value_format?: string}} */
+  let source = { topic };
   /** @param {Stored} marker */
   function settle(marker) {
     for (const shown of rows) {
@@ -207,10 +214,13 @@ function recordList(kit, topic) {
  *   busy: boolean, stopped: boolean}} Walk
  */
 
+/** @type {(query: Record<string, string>) => boolean} whether a query passes over some records */
+const isSearch = (query) => Boolean(query.search || query.tombstones);
+
 /** @type {(kit: Kit, walk: Walk, look: Look) => string} */
 function describe({ whole }, { query, found, scanned, undecoded, busy }, look) {
   const left = `${whole(look.remaining)} offsets`;
-  return `${whole(found)} ${found === 1 ? "record" : "records"}` + (query.search ? ` found, ${whole(scanned)} searched` : "") +
+  return `${whole(found)} ${found === 1 ? "record" : "records"}` + (isSearch(query) ? ` found, ${whole(scanned)} searched` : "") +
     (query.order === "tail" ? (look.end ? "; waiting for more." : `; ${left} behind.`) :
       look.end ? "; no more records." : busy ? `; ${left} to go…` : `; ${left} are left.`) +
     (query.search && undecoded ? ` ${whole(undecoded)} could not be decoded: the search saw only the stored bytes.` : "") +
@@ -221,13 +231,17 @@ function describe({ whole }, { query, found, scanned, undecoded, busy }, look) {
 function queryFields(kit, given) {
   const order = select(kit, "order", { newest: "newest first", oldest: "oldest first", tail: "live tail" });
   const from = select(kit, "from", { "": "the first", time: "a time", offset: "an offset" }), at = input(kit, { id: "at", min: "0" });
-  const partitions = input(kit, { id: "partition", placeholder: "all", size: "8",
+  const partitions = input(kit, { id: "partition", placeholder: "all", size: "6",
     pattern: "\\d+(-\\d+)?", title: "N or FIRST-LAST", value: given.get("partitions") ?? given.get("partition") ?? "" });
   const search = input(kit, { type: "search", id: "search", value: given.get("search") ?? "" });
+  const ignoreCase = select(kit, "ignore-case", { true: "ignore", "": "match" });
+  ignoreCase.value = given.has("search") && given.get("ignore_case") !== "true" ? "" : "true";
+  const tombstones = select(kit, "tombstones", { "": "all", true: "tombstones" });
+  tombstones.value = given.get("tombstones") === "true" ? "true" : "";
   const keys = select(kit, "key-format", keyFormats), values = select(kit, "value-format", valueFormats);
   const fields = [kit.field("Order", order), kit.field("From", from), kit.field("At", at),
     kit.field("Partitions", partitions), kit.field("Search in keys, values, headers", search),
-    kit.field("Key as", keys), kit.field("Value as", values)];
+    kit.field("Letter case", ignoreCase), kit.field("Records", tombstones), kit.field("Key as", keys), kit.field("Value as", values)];
   for (const [e, name] of /** @type {const} */ ([[keys, "key_format"], [values, "value_format"]])) {
     const format = given.get(name) ?? "";
     if (![...e.options].some((o) => o.value === format)) e.append(kit.h("option", {}, format)); // as time-window:long
@@ -248,7 +262,7 @@ function queryFields(kit, given) {
     fields,
     query: () => ({
       order: order.value, partitions: partitions.value, search: search.value, ...(from.value ? { [from.value]: fit()() } : {}),
-      key_format: keys.value, value_format: values.value,
+      ignore_case: search.value && ignoreCase.value, tombstones: tombstones.value, key_format: keys.value, value_format: values.value,
     }),
   };
 }
@@ -266,10 +280,10 @@ export function recordsTab(kit, topic, given) {
   /** @param {Walk} w */
   function show(w) {
     const tail = w.query.order === "tail", look = w.look;
-    progress.hidden = tail || !w.query.search;
+    progress.hidden = tail || !isSearch(w.query);
     stop.hidden = tail || !w.busy;
     more.hidden = tail || w.busy || !look || look.end && !look.unavailable.length;
-    kit.setText(more, w.query.search ? "Continue search" : "More");
+    kit.setText(more, isSearch(w.query) ? "Continue search" : "More");
     progress.setAttribute("value", String(!look ? 0 : look.end ? 1 : w.passed / (w.passed + look.remaining)));
     kit.setText(told, look ? describe(kit, w, look) : w.busy ? "Loading…" : "");
     faults.hidden = !look?.unavailable.length;

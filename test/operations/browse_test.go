@@ -81,6 +81,9 @@ func checkBrowsing(t *testing.T, asked *bt.Broker, topic bt.Topic, leader func(p
 	wantBrowsed(t, asked, topic, sevens, "order", "oldest", "limit", "2", "search", "7.")
 	wantBrowsed(t, asked, topic, reversed(sevens), "limit", "2", "search", "7.")
 	wantBrowsed(t, asked, topic, nil, "search", "absent")
+	wantBrowsed(t, asked, topic, nil, "search", "V29")
+	wantBrowsed(t, asked, topic, append([]string{"v29."}, all[290:300]...), "order", "oldest", "search", "V29", "ignore_case", "true")
+	wantBrowsed(t, asked, topic, nil, "tombstones", "true")
 
 	old, tail, _ := browse(t, asked, topic, "", "order", "tail")
 	for p := range int32(3) {
@@ -220,6 +223,7 @@ func TestRecordsAreDecoded(t *testing.T) {
 			`"base64":"AAAAAGP/","decoded":{"schema_id":99,"error":"[^"]*404.*"undecoded":1,`)
 	// The symbol is in the schema alone.
 	wantGet(t, b, "/api/topic/records?topic=orders&search=PAID", `200 {"records":\[{"partition":1,"offset":1,[^\]]*Oslo`)
+	wantGet(t, b, "/api/topic/records?topic=orders&search=paid&ignore_case=true", `200 {"records":\[{"partition":1,"offset":1,`)
 	wantGet(t, b, "/api/records?topic=orders&partition=1&search=PAID", `200 .*"records":\[{"partition":1,"offset":1,[^\]]*Oslo`)
 	for _, c := range bt.Dial(t, b.Addr).DescribeConfigs(kmsg.ConfigResourceTypeBroker, "1", nil).Configs {
 		if c.Value != nil && strings.Contains(*c.Value, schemastest.UserInfo) {
@@ -229,4 +233,28 @@ func TestRecordsAreDecoded(t *testing.T) {
 	if strings.Contains(b.Log(), schemastest.UserInfo) {
 		t.Error("the log shows the registry's login")
 	}
+}
+
+func TestBrowseFindsTombstones(t *testing.T) {
+	b := startWithPage(t, nil)
+	topic, c := b.NewTopic(t, 1, nil), bt.Dial(t, b.Addr)
+	records := []bt.Record{{Key: []byte("gone")}, {Key: []byte("empty"), Value: []byte{}}, {Key: []byte("left")}, {Value: []byte("v")}}
+	for _, r := range records {
+		r.Timestamp = bt.Now()
+		c.MustProduce(topic, 0, bt.NewBatch(r))
+	}
+	f := func(want string, parameters ...string) {
+		t.Helper()
+		var got look
+		b.AdminJSON(t, "topic/records", &got, append([]string{"topic", topic.Name, "tombstones", "true"}, parameters...)...)
+		var offsets []int64
+		for _, r := range got.Records {
+			offsets = append(offsets, r.Offset)
+		}
+		bt.Want(t, fmt.Sprint("the tombstones of ", parameters), fmt.Sprint(offsets), want)
+	}
+	f("[2 0]")
+	f("[0 2]", "order", "oldest")
+	f("[0]", "search", "gone")
+	f("[]", "search", "empty")
 }

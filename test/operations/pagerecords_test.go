@@ -1,9 +1,11 @@
 package operations
 
 import (
+	"encoding/json"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	bt "millrace/test/brokertest"
@@ -42,7 +44,7 @@ func TestPageWorksWithRecords(t *testing.T) {
 	sees(`50 records; 15 offsets are left`, "")
 	click("#more")
 	sees(`65 records; no more records`, "")
-	set("search", "PAID")
+	set("search", "Paid")
 	click("#browse > button")
 	sees(`1 record found, 65 searched; no more records. 1 could not be decoded.*Oslo`, "search")
 
@@ -88,4 +90,83 @@ func TestPageWorksWithRecords(t *testing.T) {
 	sees(`The offsets are reset`, "")
 	bt.Want(t, "the offset after the reset", c.Committed("billing", topic).Offset, 0)
 	browser.wantNoFaults(400)
+}
+
+func TestPageSelectsTombstonesAndMatchesCase(t *testing.T) {
+	browser, b := startChromium(t), startWithPage(t, nil)
+	batch := bt.BatchOf("Oslo", "OSLO", "")
+	batch.Records[2].Key = []byte("gone")
+	batch.Records[2].Value = nil
+	bt.Dial(t, b.Addr).MustProduce(b.CreateTopic(t, "t", 1, nil), 0, batch)
+	f := func(search, ignoreCase, tombstones, want string) {
+		t.Helper()
+		browser.fill("Search", search)
+		browser.eval("document.getElementById('ignore-case').value = '" + ignoreCase + "'")
+		browser.eval("document.getElementById('tombstones').value = '" + tombstones + "'")
+		browser.activate("Show")
+		browser.sees(want)
+	}
+
+	browser.show("http://"+b.AdminAddr+"/#/records?topic=t", 390, 900, "light")
+	f("oslo", "true", "", "2 records found")
+	f("Oslo", "", "", `1 record found.*Oslo`)
+	f("", "", "true", `1 record found.*gone\s+null`)
+	browser.wantFit("the search")
+	browser.wantNoFaults()
+}
+
+func TestPageCopiesAndSavesAWholeRecord(t *testing.T) {
+	browser, b := startChromium(t), startWithPage(t, nil)
+	// The list shows only the start of this value and header, and opening a record of this size does not load the rest.
+	long, header, binary := strings.Repeat("é", 150_000)+hostile, strings.Repeat("h", 1000), "\xff\x00\x80binary"
+	batch := bt.BatchOf(long, binary)
+	batch.Records[0].Key = []byte("<b>key</b>")
+	batch.Records[0].Headers = []bt.Header{{Key: "trace", Value: []byte(header)}}
+	bt.Dial(t, b.Addr).MustProduce(b.CreateTopic(t, "t", 1, nil), 0, batch)
+
+	dir := t.TempDir()
+	browser.call("Browser.setDownloadBehavior", map[string]any{"behavior": "allow", "downloadPath": dir})
+	browser.call("Browser.grantPermissions", map[string]any{"permissions": []string{"clipboardReadWrite", "clipboardSanitizedWrite"}})
+	saved := func(button, name string) (content []byte) {
+		t.Helper()
+		browser.activate(button)
+		bt.Eventually(t, "the file "+name, func() bool {
+			content, _ = os.ReadFile(filepath.Join(dir, name)) // The browser gives a file its name when it is complete.
+			return len(content) > 0
+		})
+		return content
+	}
+	copied := func(button string) string {
+		t.Helper()
+		browser.activate(button)
+		browser.sees("Copied")
+		browser.eval("window.pasted = undefined, clipboardOfTest.readText().then((text) => { window.pasted = text; })")
+		browser.await("the clipboard", "window.pasted !== undefined")
+		return browser.eval("window.pasted")
+	}
+
+	browser.show("http://"+b.AdminAddr+"/#/records?topic=t&order=oldest", 390, 900, "light")
+	browser.activate("00") // The row begins with its partition and its offset.
+	browser.eval("window.clipboardOfTest = navigator.clipboard")
+	bt.Want(t, "the copied key", copied("Copy key"), "<b>key</b>")
+	bt.Want(t, "the whole value is copied", copied("Copy value") == long, true)
+	bt.Want(t, "the whole value is saved", string(saved("Save value", "t-0-0.bin")) == long, true)
+	var record struct {
+		Topic   string
+		Value   struct{ Text string }
+		Headers []struct{ Value struct{ Text string } }
+	}
+	if err := json.Unmarshal(saved("Save record", "t-0-0.json"), &record); err != nil || len(record.Headers) != 1 {
+		t.Fatalf("the saved record has %d headers: %v", len(record.Headers), err)
+	}
+	bt.Want(t, "the whole record is saved", record.Topic == "t" && record.Value.Text == long && record.Headers[0].Value.Text == header, true)
+	browser.wantFit("the record")
+
+	// Over plain HTTP beyond loopback, a page has no navigator.clipboard.
+	browser.activate("00")
+	browser.activate("01")
+	browser.eval("Object.defineProperty(navigator, 'clipboard', {value: undefined})")
+	bt.Want(t, "the copied bytes", copied("Copy value"), "/wCAYmluYXJ5")
+	bt.Want(t, "the saved bytes", string(saved("Save value", "t-0-1.bin")), binary)
+	browser.wantNoFaults()
 }
