@@ -83,7 +83,7 @@ func rootCommand(a *base.App) *cobra.Command {
 		Args:          base.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return base.Usagef("name a command: serve, secure, cluster, topic, shard, group, transaction, mirror, config, user, acl, " +
-				"quota, apply, export, produce, consume, top, inspect, bench, tune, doctor, health or version")
+				"quota, apply, export, produce, consume, top, diagnose, inspect, bench, tune, doctor, health or version")
 		},
 	}
 	root.CompletionOptions.HiddenDefaultCmd = true
@@ -97,6 +97,7 @@ func rootCommand(a *base.App) *cobra.Command {
 		aclCommand(a), quotaCommand(a), transactionCommand(a), mirrorCommand(a), healthCommand(a), applycmd.Apply(a), applycmd.Export(a),
 		kubernetesCommand(a),
 	)
+	groupHelpByTask(root)
 	addAliases(root)
 	markStarts(root)
 	return root
