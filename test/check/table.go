@@ -21,6 +21,7 @@ var subjects = []subject{
 	{paths: []string{"docs", "README.md", "CHANGELOG.md"}, suites: []string{"test/manual", "test/tidy"}},
 	{paths: []string{"engine", "node/datadir", "node/repair"}, suites: []string{"engine", "cmd/broker", "test/storage"},
 		scripts: "^Test(K|V|Store|Journal)", ci: []string{"sim", "test-long"}, release: []string{"test-backends"}},
+	{paths: []string{"examples"}, suites: []string{"test/manual"}, ci: []string{"test-e2e"}},
 	{paths: []string{"internal", "node", "meta/config"}, suites: []string{"cmd/broker", "test/protocol"}},
 	{paths: []string{"kafka"}, suites: []string{"kafka", "test/protocol", "test/access"}, ci: []string{"test-e2e"},
 		release: []string{"test-differential", "test-kafka"}},
