@@ -64,7 +64,8 @@ func (s *segment) noteDirty(bytes int64) {
 	}
 }
 
-// cleanUpTo counts only the bytes from a position on as dirty, and returns how many those are. A concurrent write may go uncounted.
+// cleanUpTo counts only the bytes from a position on as dirty, and returns how many those are. A concurrent write may go uncounted,
+// or count twice, until the next call.
 func (s *segment) cleanUpTo(position int64) (dirty int64) {
 	dirty = max(s.written.Load()-position, 0)
 	s.shard.store.metrics.DirtyBytes.Add(dirty - s.dirtyBytes.Swap(dirty))

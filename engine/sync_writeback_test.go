@@ -166,7 +166,10 @@ func TestBurstEndsAtItsLimitWithoutAPauseOfTheKernel(t *testing.T) {
 		for range 10 {
 			s.append(busy, batchOf(20, batchBytes/20, 1))
 			synctest.Wait()
-			if dirty := s.metrics.DirtyBytes.Load(); dirty > burstBytes+batchBytes*3/2 {
+
+			// The metric may count a write twice until the next piece is written back, so the segment itself is asked.
+			active := busy.list.Load().active()
+			if dirty := active.written.Load() - active.writtenBack.Load(); dirty > burstBytes+batchBytes*3/2 {
 				t.Fatalf("%d bytes are dirty", dirty)
 			}
 
