@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"millrace/internal/escape"
 	"millrace/node"
@@ -43,6 +44,8 @@ type ClientRow struct {
 	RequestRate  *float64 `json:"requests_per_second"`
 	ProducedRate *float64 `json:"produced_bytes_per_second"`
 	FetchedRate  *float64 `json:"fetched_bytes_per_second"`
+	// Processing is the processing time of its requests per second. Requests overlap, so it can exceed the number of CPUs.
+	Processing *float64 `json:"processing_seconds_per_second"`
 }
 
 // rows sums Kafka's clients by id, in that order.
@@ -54,13 +57,18 @@ func (t clientTraffic) rows() []ClientRow {
 		}
 		row, known := byID[c.ID]
 		if !known {
-			row = ClientRow{ID: escape.ID(c.ID), RequestRate: t.rate(0), ProducedRate: t.rate(0), FetchedRate: t.rate(0)}
+			row = ClientRow{ID: escape.ID(c.ID), RequestRate: t.rate(0), ProducedRate: t.rate(0), FetchedRate: t.rate(0), Processing: t.rate(0)}
 		}
 
 		row.Address = c.Address
 		row.Connections += c.Connections
 		row.Requests += c.Total.Requests
 		row.RequestRate = sum(row.RequestRate, t.rate(c.Recent.Requests))
+		for _, calls := range c.APIs.Calls {
+			if row.Processing != nil {
+				*row.Processing += time.Duration(calls.Nanos).Seconds() / t.seconds
+			}
+		}
 		for _, f := range c.Flows {
 			row.Produced += f.Total.Produced
 			row.Fetched += f.Total.Fetched
@@ -74,11 +82,13 @@ func (t clientTraffic) rows() []ClientRow {
 
 func (v *view) clients(p *parameters) (any, error) {
 	rows := v.clientTraffic().rows()
-	order := p.choice("sort", "id", "rate", "requests")
+	order := p.choice("sort", "id", "rate", "requests", "processing")
 	return listed(p, rows, func(c *ClientRow) string { return c.ID }, func(a, b *ClientRow) int {
 		switch order {
 		case "rate":
 			return byRate(sum(a.ProducedRate, a.FetchedRate), sum(b.ProducedRate, b.FetchedRate))
+		case "processing":
+			return byRate(a.Processing, b.Processing)
 		case "requests":
 			return byRate(a.RequestRate, b.RequestRate)
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"millrace/access/acl"
@@ -12,6 +13,7 @@ import (
 	"millrace/internal/escape"
 	"millrace/meta/cluster"
 	"millrace/meta/controller"
+	"millrace/perf/diagnosis"
 )
 
 // clusterState is the response of /api/cluster.
@@ -22,6 +24,7 @@ type clusterState struct {
 	Partitions   census.ConditionCounts `json:"partitions"`
 	Topics       []census.TroubledTopic `json:"troubled_topics"`
 	Nodes        []*nodeRow             `json:"nodes"`
+	Findings     diagnosis.Conditions   `json:"findings"`
 
 	Healing *controller.HealingStatus `json:"self_healing,omitempty"`
 }
@@ -62,6 +65,7 @@ type nodeReport struct {
 	Damaged    int64    `json:"damaged_shards"`
 	Unrepaired int      `json:"damaged_ranges"`
 	Filling    []string `json:"filling,omitempty"` // The data directories with less than a tenth of their disk free.
+	Full       []string `json:"full,omitempty"`    // Those that refuse writes for lack of space.
 }
 
 func (v *view) ownReport(struct{}) *nodeReport {
@@ -73,6 +77,9 @@ func (v *view) ownReport(struct{}) *nodeReport {
 	}
 	r.Damaged = v.engine(func(m *engine.Metrics) int64 { return m.QuarantinedShards.Load() })
 	for _, dir := range v.Repair.Reports() {
+		if dir.Full {
+			r.Full = append(r.Full, escape.ID(dir.Dir))
+		}
 		for _, n := range dir.Counts {
 			r.Unrepaired += n
 		}
@@ -89,8 +96,15 @@ func (v *view) ownReport(struct{}) *nodeReport {
 }
 
 func (v *view) cluster(p *parameters) (any, error) {
+	state := v.clusterState()
+	state.Topics = visible(p.caller, acl.Topic, state.Topics, func(t *census.TroubledTopic) string { return t.Name })
+	return state, nil
+}
+
+// clusterState returns a state that is shared, and includes topics that a caller may not see.
+func (v *view) clusterState() clusterState {
 	corruption := v.corruption()
-	state := v.clusterBoard.look(func([]clusterState, float64) []clusterState {
+	return v.clusterBoard.look(func([]clusterState, float64) []clusterState {
 		reports := survey(v, queryNode, v.ownReport, struct{}{})
 		image := v.Image()
 		c := census.Take(image, corruption)
@@ -109,10 +123,35 @@ func (v *view) cluster(p *parameters) (any, error) {
 		if err := v.Disconnected(); err != nil {
 			out.Disconnected = err.Error()
 		}
+		out.Findings = out.health().Conditions()
 		return []clusterState{out}
 	})[0]
-	state.Topics = visible(p.caller, acl.Topic, state.Topics, func(t *census.TroubledTopic) string { return t.Name })
-	return state, nil
+}
+
+func (c *clusterState) health() *diagnosis.Health {
+	p := c.Partitions
+	h := &diagnosis.Health{
+		HasController: c.RaftLeader >= 0,
+		Offline:       p.Offline, UnderMinISR: p.UnderMinISR, UnderReplicated: p.UnderReplicated, TooFewRacks: p.TooFewRacks,
+		Corrupt: p.Corrupt, LostRecords: p.LostRecords,
+	}
+	for _, row := range c.Nodes {
+		n := diagnosis.NodeHealth{ID: row.NodeID, State: row.State, Maintenance: row.Maintenance != nil, Faults: row.Findings}
+		if row.Down {
+			n.State = "down"
+		}
+		if r := row.Report; r != nil {
+			n.Faults = strings.FieldsFunc(r.Health, func(c rune) bool { return c == '\n' })
+			n.Full = r.Full
+			n.Filling = r.Filling
+		}
+
+		h.Nodes = append(h.Nodes, n)
+		if row.Voter {
+			h.Voters = append(h.Voters, row.NodeID)
+		}
+	}
+	return h
 }
 
 // nodeRows lists Raft members and brokers: a node that is joining or being removed is only one of the two.

@@ -12,7 +12,7 @@
  *   maintenance?: {ready_to_stop: boolean, dependents: number}}} ClusterNode
  * @typedef {Counts & {name: string}} TroubledTopic
  * @typedef {{disconnected: string, raft_leader: number, raft_term: number, partitions: Counts,
- *   troubled_topics: TroubledTopic[], nodes: ClusterNode[],
+ *   troubled_topics: TroubledTopic[], nodes: ClusterNode[], findings: {text: string}[],
  *   self_healing?: {running_moves: number, queued_moves: number, notes: string[]}}} Cluster
  * @typedef {{partition: number, leader: number, leader_epoch: number, replicas: number[], isr: number[], elr?: number[],
  *   adding?: number[], removing?: number[], condition: string, source: number, damaged: boolean, followers?: Lag[],
@@ -86,28 +86,8 @@ const activities = ({ nodes, self_healing: healing }) => [
   ...healing ? [`Self-healing: moves running: ${healing.running_moves}, queued: ${healing.queued_moves}. ${healing.notes.join(" ")}`] : [],
 ];
 
-/** @type {Record<string, string>} */
-const stateMeanings = {
-  down: ": no other node gets an answer from it",
-  fenced: ": it is running, but leads no partition until the controller accepts its heartbeats",
-};
-
-/**
- * Returns a line for each problem that needs attention.
- * @param {Cluster} cluster
- */
-export function clusterFaults({ nodes, partitions }) {
-  return [
-    ...nodes.filter((n) => n.state !== "up").map((n) => `Node ${n.node_id} is ${nodeState(n)}${stateMeanings[nodeState(n)] ?? ""}.`),
-    ...nodes.flatMap((n) => complaints(n).map((text) => `Node ${n.node_id}: ${text}`)),
-    ...partitions.offline ? [`Offline partitions: ${partitions.offline}`] : [],
-    ...partitions.lost_records ? [`Partitions with lost records: ${partitions.lost_records}`] : [],
-    ...partitions.corrupt ? [`Partitions with corruption that is not repaired yet: ${partitions.corrupt}`] : [],
-    ...partitions.under_min_isr ? [`Partitions that refuse acks=all: ${partitions.under_min_isr}`] : [],
-    ...partitions.under_replicated ? [`Under-replicated partitions: ${partitions.under_replicated}`] : [],
-    ...partitions.too_few_racks ? [`Partitions that "millrace cluster balance" would put in more racks: ${partitions.too_few_racks}`] : [],
-  ];
-}
+/** @type {(cluster: Cluster) => string[]} A line for each problem that needs attention. */
+export const clusterFaults = ({ findings }) => findings.map((f) => f.text.replaceAll("`", '"'));
 
 /** @type {(condition: string) => boolean} A reassignment is planned work, so it raises no alarm. */
 export const isFault = (condition) => Boolean(condition) && condition !== "reassigning";

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"millrace/access/acl"
+	"millrace/internal/escape"
 	"millrace/internal/sleep"
 	"millrace/meta/cluster"
 	"millrace/perf/diagnosis"
@@ -57,7 +58,7 @@ func (s *Server) diagnose(r *request) ([]byte, error) {
 		return nil, refusef(http.StatusTooManyRequests, "%d diagnoses are already in progress: try again", diagnosesMax)
 	}
 
-	sample, err := s.watch(r, window)
+	sample, err := s.watch(r, p.caller, window)
 	if err != nil {
 		return nil, err
 	}
@@ -66,6 +67,7 @@ func (s *Server) diagnose(r *request) ([]byte, error) {
 	}
 	report := diagnosis.Diagnose(sample)
 	if detail == "nodes" {
+		sample.Groups = nil
 		for i := range sample.Nodes {
 			sample.Nodes[i].Clients, sample.Nodes[i].Topics = nil, nil
 		}
@@ -74,13 +76,14 @@ func (s *Server) diagnose(r *request) ([]byte, error) {
 }
 
 // watch samples the cluster. While it waits it holds no request slot, and so delays neither the page nor a shutdown.
-func (s *Server) watch(r *request, window windowQuery) (sample diagnosis.Sample, err error) {
+func (s *Server) watch(r *request, c caller, window windowQuery) (sample diagnosis.Sample, err error) {
 	v, free, err := s.place(r)
 	if err != nil {
 		return sample, err
 	}
 	began, before := time.Now(), v.Image()
 	opened := surveyWithin(sampleTimeout, v, queryOpenWindow, v.openWindow, window)
+	groups := v.readGroups()
 	free()
 
 	var refusal error
@@ -99,7 +102,12 @@ func (s *Server) watch(r *request, window windowQuery) (sample diagnosis.Sample,
 	if _, err := s.shown(); err != nil {
 		return sample, err
 	}
-	return v.gatherSample(window, before, opened), refusal
+
+	sample = v.gatherSample(window, before, opened)
+	sample.Groups = v.readGroups().since(groups, c)
+	sample.Transactions = v.transactionSamples(c)
+	sample.Health = v.clusterState().Findings
+	return sample, refusal
 }
 
 // gatherSample closes a window on all nodes. before is the cluster state at its beginning, and opened has the nodes that answered then.
@@ -193,6 +201,12 @@ func (c caller) redact(n *diagnosis.Node) {
 			t.KeepsCompressed = false
 		}
 		hide(&t.Name)
+	}
+
+	for i := range n.Rejoins {
+		if r := &n.Rejoins[i]; !c.sees(acl.Group, escape.ParseID(r.Group)) {
+			r.Group = diagnosis.Others
+		}
 	}
 
 	seesQuotas := rights.Allows(acl.DescribeConfigs, acl.Cluster, acl.ClusterName)

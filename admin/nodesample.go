@@ -23,6 +23,7 @@ type baseline struct {
 	disks       []diagnosis.Disk
 	produce     diagnosis.ProduceTime
 	connections int64
+	admission   diagnosis.Admission
 	followers   map[int32]*diagnosis.Follower
 	clients     []node.ClientReading
 	shards      map[*engine.Throughput]shardCounts
@@ -37,6 +38,7 @@ func (v *view) readBaseline() *baseline {
 		disks:       v.diskTotals(),
 		produce:     v.produceSince(diagnosis.ProduceTime{}),
 		connections: v.Net.ConnectionsTotal.Load(),
+		admission:   v.admissionSince(diagnosis.Admission{}),
 		followers:   v.followerTotals(),
 		clients:     v.Clients.Read(nil),
 		shards:      v.shardTotals(),
@@ -55,6 +57,8 @@ func (v *view) sampleSince(before *baseline) diagnosis.Node {
 		Disks:       v.diskTotals(),
 		Produce:     v.produceSince(before.produce),
 		Connections: v.Net.ConnectionsTotal.Load() - before.connections,
+		Admission:   v.admissionSince(before.admission),
+		Rejoins:     v.rejoinSamples(),
 		Followers:   v.followersSince(before.followers),
 	}
 	for i := range min(len(n.Loops), len(before.loops)) { // MQTT's loops come last, and may start at any time.
@@ -63,12 +67,22 @@ func (v *view) sampleSince(before *baseline) diagnosis.Node {
 
 	topics, cold := v.topicsSince(before.shards)
 	n.Topics = topics
-	n.Clients = clientSamples(v.Image(), v.Clients.Read(before.clients), cold.byTopic, n.Seconds)
+	n.Clients = v.clientSamples(v.Clients.Read(before.clients), cold.byTopic, &n)
 	for i, store := range v.Dirs.Stores() {
 		subtractDisk(&n.Disks[i], &before.disks[i])
 		n.Disks[i].ColdReadBytes = cold.byStore[store]
 	}
 	return n
+}
+
+func (v *view) admissionSince(before diagnosis.Admission) diagnosis.Admission {
+	return diagnosis.Admission{
+		Open:              v.Net.ConnectionsOpen.Load(),
+		Limit:             v.Net.ConnectionsMax.Load(),
+		RefusedTotal:      v.Net.RefusedTotal.Load() - before.RefusedTotal,
+		RefusedPerAddress: v.Net.RefusedPerAddress.Load() - before.RefusedPerAddress,
+		RefusedRate:       v.Net.RefusedRate.Load() - before.RefusedRate,
+	}
 }
 
 func (v *view) diskTotals() (disks []diagnosis.Disk) {

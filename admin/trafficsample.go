@@ -1,13 +1,16 @@
 package admin
 
 import (
+	"maps"
 	"math"
 	"slices"
 	"strings"
+	"time"
 
 	"millrace/engine"
 	"millrace/engine/model"
 	"millrace/internal/escape"
+	"millrace/kafka/errcode"
 	"millrace/meta/cluster"
 	"millrace/node"
 	"millrace/perf/diagnosis"
@@ -86,10 +89,12 @@ func (c shardCounts) addTo(t *diagnosis.Topic, partition int32) {
 	}
 }
 
-// clientSamples returns the clients that were active in a window of so many seconds.
+// clientSamples returns the clients that were active in a node's window, or that hold connections while others are refused.
 //
 // Read-ahead loads most cold bytes before anybody fetches them. So a topic's are divided among the clients that were behind in it.
-func clientSamples(image *cluster.Image, all []node.ClientReading, cold map[model.TopicID]int64, seconds float64) []diagnosis.Client {
+func (v *view) clientSamples(all []node.ClientReading, cold map[model.TopicID]int64, n *diagnosis.Node) []diagnosis.Client {
+	image := v.Image()
+	crowded := n.Admission.RefusedTotal+n.Admission.RefusedPerAddress > 0
 	backlog := map[model.TopicID]int64{}
 	for _, r := range all {
 		for _, f := range r.Flows {
@@ -101,20 +106,39 @@ func clientSamples(image *cluster.Image, all []node.ClientReading, cold map[mode
 	for _, r := range all {
 		c := diagnosis.Client{
 			User: escape.ID(r.User), ID: escape.ID(r.ID),
-			Requests: r.Recent.Requests, Connections: r.Recent.Opened, Throttles: throttleSamples(&r, seconds),
+			Requests: r.Recent.Requests, Connections: r.Recent.Opened, Open: r.Connections, Throttles: throttleSamples(&r, n.Seconds),
 		}
+		c.Calls, c.Refusals = v.apiSamples(r.APIs)
 		for _, f := range r.Flows {
 			if f.Recent.Produced+f.Recent.Fetched > 0 {
 				coldShare := min(float64(cold[f.Topic])/float64(max(backlog[f.Topic], 1)), 1)
 				c.Flows = append(c.Flows, flowSample(flowTopic(image, f.Topic), f.Recent, coldShare))
 			}
 		}
-		if c.Requests > 0 || len(c.Throttles) > 0 || len(c.Flows) > 0 {
+		if c.Requests > 0 || len(c.Calls)+len(c.Throttles)+len(c.Flows) > 0 || crowded && c.Open > 0 {
 			slices.SortFunc(c.Flows, func(a, b diagnosis.Flow) int { return strings.Compare(a.Topic, b.Topic) })
 			clients = append(clients, c)
 		}
 	}
 	return clients
+}
+
+func (v *view) apiSamples(r node.APIReading) (calls []diagnosis.Call, refusals []diagnosis.Refusal) {
+	for _, key := range slices.Sorted(maps.Keys(r.Calls)) {
+		c := r.Calls[key]
+		api, _ := v.Kafka.APIName(int(key))
+		calls = append(calls, diagnosis.Call{
+			API: api, Requests: c.Requests, Seconds: time.Duration(c.Nanos).Seconds(),
+			Empty: c.Empty, Committed: c.Committed, Pipelined: c.Pipelined, Prompt: c.Prompt,
+		})
+	}
+
+	for refusal, count := range r.Refusals {
+		api, _ := v.Kafka.APIName(int(refusal.API))
+		refusals = append(refusals, diagnosis.Refusal{API: api, Error: errcode.Name(refusal.Code), Requests: count})
+	}
+	slices.SortFunc(refusals, func(a, b diagnosis.Refusal) int { return strings.Compare(a.API+a.Error, b.API+b.Error) })
+	return calls, refusals
 }
 
 func flowSample(topic string, f node.FlowCounts, coldShare float64) diagnosis.Flow {

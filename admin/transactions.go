@@ -106,21 +106,32 @@ func (v *view) surveyTransactions([]transactionState, float64) []transactionStat
 // transactions lists the hanging transactions first, then the others, oldest first.
 func (v *view) transactions(p *parameters) (any, error) {
 	state := v.transactionBoard.look(v.surveyTransactions)[0]
-	var rows []transactionRow
-	for _, row := range state.Rows {
-		row.Held = append([]heldPartition{}, visible(p.caller, acl.Topic, row.Held, func(h *heldPartition) string { return h.Topic })...)
-		if hangs := row.State == stateHanging; hangs && len(row.Held) > 0 || !hangs && p.sees(acl.TransactionalID, escape.ParseID(row.ID)) {
-			slices.SortFunc(row.Held, func(a, b heldPartition) int {
-				return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
-			})
-			shown := min(len(row.Held), heldShownMax)
-			row.Held, row.HeldLeft = row.Held[:shown], len(row.Held)-shown
-			rows, state.Hanging = append(rows, row), state.Hanging+oneIf(hangs)
-		}
-	}
+	rows, hanging := visibleTransactions(p.caller, state.Rows)
+	state.Hanging = hanging
 	state.List = listed(p, rows, func(t *transactionRow) string { return t.ID }, func(a, b *transactionRow) int {
 		hangingFirst := oneIf(b.State == stateHanging) - oneIf(a.State == stateHanging)
 		return cmp.Or(hangingFirst, cmp.Compare(b.AgeSeconds, a.AgeSeconds), strings.Compare(a.ID, b.ID))
 	})
 	return state, nil
+}
+
+// visibleTransactions returns the rows as a caller may see them, and how many of those hang.
+func visibleTransactions(c caller, all []transactionRow) (rows []transactionRow, hanging int) {
+	for _, row := range all {
+		row.Held = append([]heldPartition{}, visible(c, acl.Topic, row.Held, func(h *heldPartition) string { return h.Topic })...)
+		hangs := row.State == stateHanging
+		if hangs && len(row.Held) == 0 || !hangs && !c.sees(acl.TransactionalID, escape.ParseID(row.ID)) {
+			continue
+		}
+
+		slices.SortFunc(row.Held, func(a, b heldPartition) int {
+			return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+		})
+		shown := min(len(row.Held), heldShownMax)
+		row.HeldLeft = len(row.Held) - shown
+		row.Held = row.Held[:shown]
+		rows = append(rows, row)
+		hanging += oneIf(hangs)
+	}
+	return rows, hanging
 }

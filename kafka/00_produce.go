@@ -274,8 +274,10 @@ func (l *loop) produced(p *produceRequest) {
 // the metrics and returns p to the pool.
 func (l *loop) answerProduce(p *produceRequest) {
 	e := p.e
+	e.replicated = p.timing.Sync + p.timing.Replication
 	took := l.server.answered(e)
 	l.produceTime.add(p, took)
+	p.countProduce(took)
 	l.server.metrics.ProducedBytes.Add(p.accepted)
 	for i := range p.topics {
 		if t := &p.topics[i]; t.accepted.batches > 0 {

@@ -259,6 +259,7 @@ func (l *loop) sendFetch(f *fetchRequest, reply *perf.Buffer) {
 	e := f.e
 	m := &l.server.metrics
 	l.server.answered(e)
+	f.countFetch()
 	m.FetchedBytes.Add(int64(f.bytes))
 	for i := 0; f.bytes > 0 && i < len(f.slots); i++ {
 		if s := &f.slots[i]; s.recordBytes > 0 && s.found.Topic != nil {

@@ -45,7 +45,7 @@ func (s *Server) metadata(r *call.Request) kmsg.Response {
 	r.ReplyBytes = metadataOnWire + topics*topicOnWire + names + partitions*widePartitionOnWire
 	resp := &metadataResponse{
 		node: s.node, asked: asked, image: image, brokers: s.node.Endpoints(image, r.Listener),
-		topics: topics, creates: creates, created: created, errors: &s.metrics.Requests[keyMetadata].Errors,
+		topics: topics, creates: creates, created: created, errors: responseErrors{counts: &s.metrics.Requests[keyMetadata].Errors},
 	}
 	resp.ControllerID = s.node.ControllerAt(image, r.Listener)
 	return resp

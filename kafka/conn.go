@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"millrace/kafka/delivery"
+	"millrace/kafka/errcode"
 	"millrace/kafka/wire"
 	"millrace/netio"
 	"millrace/node"
@@ -40,6 +41,8 @@ type conn struct {
 	client          node.Tally
 	quota           *quota.Client // nil while there are no quotas
 	transactionalID string        // From the last Produce that had one.
+	produceAnswered time.Time     // When the last Produce was answered.
+	membership      membership
 
 	share         *shareRequest       // The open share request, or nil.
 	shareSessions []*delivery.Session // Sessions opened on this connection; they end with it.
@@ -64,6 +67,8 @@ type exchange struct {
 	started     time.Time     // When it left the connection's queue.
 	waitsSince  time.Time     // When it began to wait for records, or for the peer to read.
 	waited      time.Duration // The total of its earlier waits.
+	replicated  time.Duration // The time for which a Produce has waited for its fsync and its followers.
+	code        int16         // The first error in its response.
 	old         *oldRequest   // Set while it runs in place of an older version.
 	outline     *outline      // Set if the records of its response are an oversize batch without its payloads.
 	charged     int64         // Its estimated memory, beyond the frame.
@@ -171,6 +176,9 @@ func (c *conn) start(e *exchange) {
 // finished records that e is answered, and starts the requests that waited for it.
 func (c *conn) finished(e *exchange) {
 	c.open--
+	if e.code != errcode.None {
+		c.client.Refused(node.Refusal{API: e.api.key, Code: e.code})
+	}
 	e.endOverdraft()
 	if e.overlapping {
 		c.overlapEnded()
@@ -228,6 +236,7 @@ func (c *conn) closed() {
 		c.login.closed()
 	}
 	c.client.Leave()
+	c.forgetRejoins()
 	for _, e := range c.queue {
 		e.Drop()
 		c.loop.freeExchange(e)

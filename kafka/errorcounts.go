@@ -41,11 +41,30 @@ func (c *ErrorCounts) add(code int16) {
 	c.counts[code+1].Add(1)
 }
 
-// errorCounts returns the counts for the API of a request.
-func (s *Server) errorCounts(e *exchange) *ErrorCounts { return &s.metrics.Requests[e.api.key].Errors }
+// responseErrors counts the errors of one response.
+type responseErrors struct {
+	counts *ErrorCounts
+	first  *int16 // Receives the first error, by which the request counts for its client. It may be nil.
+}
 
-// countErrors counts the error codes of a response that kmsg encodes.
+func (r responseErrors) add(code int16) {
+	r.counts.add(code)
+	if code != errcode.None && r.first != nil && *r.first == errcode.None {
+		*r.first = code
+	}
+}
+
+// errorCounts returns the counts for the response to a request.
+func (s *Server) errorCounts(e *exchange) responseErrors {
+	return responseErrors{&s.metrics.Requests[e.api.key].Errors, &e.code}
+}
+
+// countErrors counts the error codes of a response that a worker encodes.
 func (s *Server) countErrors(e *exchange, response kmsg.Response) {
+	if m, ok := response.(*metadataResponse); ok { // It finds its errors while it is encoded.
+		m.errors = s.errorCounts(e)
+		return
+	}
 	v := reflect.ValueOf(response)
 	s.metrics.errorFields.of(v.Type()).count(v, s.errorCounts(e))
 }
@@ -105,7 +124,7 @@ func findErrorFields(t reflect.Type) (fields errorFields) {
 	return fields
 }
 
-func (fields errorFields) count(v reflect.Value, counts *ErrorCounts) {
+func (fields errorFields) count(v reflect.Value, counts responseErrors) {
 	switch v.Kind() {
 	case reflect.Int16:
 		counts.add(int16(v.Int()))

@@ -22,7 +22,7 @@ func TestErrorsAreFoundInEveryResponse(t *testing.T) {
 		Topics: []kmsg.OffsetFetchResponseGroupTopic{{Partitions: []kmsg.OffsetFetchResponseGroupTopicPartition{{}, {ErrorCode: notLeader}}}},
 	}}}
 	var counts ErrorCounts
-	findErrorFields(reflect.TypeOf(response)).count(reflect.ValueOf(response), &counts)
+	findErrorFields(reflect.TypeOf(response)).count(reflect.ValueOf(response), responseErrors{counts: &counts})
 	got := map[string]int64{}
 	for code, n := range counts.All {
 		got[errcode.Name(code)] = n

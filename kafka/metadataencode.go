@@ -24,7 +24,7 @@ type metadataResponse struct {
 	topics                int
 	creates               bool
 	created               map[string]int16
-	errors                *ErrorCounts
+	errors                responseErrors
 	encoded               []byte // Set by AppendTo.
 }
 
@@ -89,7 +89,7 @@ type metadataWriter struct {
 	version  int16
 	flexible bool
 	rights   acl.Rights
-	errors   *ErrorCounts
+	errors   responseErrors
 	ofTopics bool // authorized operations of topics were asked for
 }
 

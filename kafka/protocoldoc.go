@@ -89,6 +89,8 @@ func privateTags() []privateTag {
 		{"DescribeCluster", likewise, adminapi.TagMaintenance, "JSON", "the nodes in maintenance, and whether they may stop"},
 		{"DescribeCluster", likewise, adminapi.TagHealing, "JSON", "the state of self-healing, under the controller's id"},
 		{"DescribeCluster", likewise, adminapi.TagPins, "JSON", "the pinned partitions by topic, under the id of the node that answers"},
+		{"DescribeCluster", likewise, adminapi.TagAdminEndpoint, "JSON",
+			"the URL at which the answering node's admin endpoint listens, under its id; needs no permission"},
 		{streams, "request", groupapi.StreamsStatusTag, "empty", "asks for the status of each group"},
 		{streams, "response, each group", groupapi.StreamsStatusTag, "text", "why the group is NotReady; empty in other states"},
 		{shares, "request, each group", QueueStatusTag, "empty", "asks for the delivery status"},

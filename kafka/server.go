@@ -70,6 +70,7 @@ type Server struct {
 
 	damage     damageLog
 	slow       slowLog
+	rejoins    rejoins
 	keepAdvice keepAdvice
 	flood      node.Flood
 

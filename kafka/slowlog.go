@@ -29,6 +29,7 @@ func (s *Server) answered(e *exchange) (took time.Duration) {
 	now := s.o.Now()
 	took = now.Sub(e.Received)
 	s.metrics.request(e.api.key, took)
+	e.countCall(took)
 	least := time.Duration(s.slow.least.Load())
 	if least <= 0 || e.api.waits {
 		return took

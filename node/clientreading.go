@@ -17,8 +17,10 @@ type ClientReading struct {
 	Quotas        *quota.Client // Those that last throttled it, or nil.
 	Total, Recent Activity      // Since the start, and since the earlier reading.
 	Flows         []FlowReading
+	APIs          APIReading // Since the earlier reading.
 
-	source *clientCounts
+	source    *clientCounts
+	apiTotals APIReading
 }
 
 // Activity is what a client has done, apart from its flows.
@@ -71,6 +73,8 @@ func (c *clientCounts) readLocked(now time.Time) ClientReading {
 	r.Total = Activity{Requests: c.requests.Load(), Opened: c.opened}
 	r.Total.Throttled, r.Quotas = c.throttles.read(now)
 	r.Recent = r.Total
+	r.apiTotals = c.apis.read()
+	r.APIs = r.apiTotals
 
 	r.Flows = make([]FlowReading, 0, 1+len(c.flows))
 	r.Flows = append(r.Flows, c.rest.read(model.TopicID{}))
@@ -92,10 +96,12 @@ func (f *Flow) read(topic model.TopicID) FlowReading {
 
 func (c *Clients) subtractLocked(all, earlier []ClientReading) {
 	activities := make(map[*clientCounts]*Activity, len(all))
+	apis := make(map[*clientCounts]*APIReading, len(all))
 	flows := make(map[*Flow]*FlowCounts, len(all)+c.flows.Total())
 	for i := range all {
 		r := &all[i]
 		activities[r.source] = &r.Recent
+		apis[r.source] = &r.APIs
 		for j := range r.Flows {
 			flows[r.Flows[j].source] = &r.Flows[j].Recent
 		}
@@ -105,6 +111,9 @@ func (c *Clients) subtractLocked(all, earlier []ClientReading) {
 		// The entry of Others that inherits is never evicted.
 		if recent := activities[cmp.Or(old.source.heir, old.source)]; recent != nil {
 			recent.subtract(old.Total)
+		}
+		if recent := apis[old.source]; recent != nil {
+			*recent = recent.since(old.apiTotals)
 		}
 		for _, flow := range old.Flows {
 			if recent := flows[flow.source.lastHeirLocked()]; recent != nil {

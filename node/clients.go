@@ -52,6 +52,7 @@ type clientCounts struct {
 	clientKey
 	requests  perf.Counter
 	throttles throttles
+	apis      apiCounts
 
 	// Guarded by Clients.mu.
 	connections int

@@ -210,8 +210,8 @@ func (v *clusterView) inMaintenance(id int32) bool {
 func (c *clusterStatus) adviseOnMaintenance() {
 	for _, n := range c.Nodes {
 		if n.Maintenance != nil && n.State != "fenced" {
-			c.Advice = append(c.Advice, fmt.Sprintf("Node %d %s. `millrace cluster maintenance end %d` brings it back.",
-				n.ID, escape.Text(maintenanceState(*n.Maintenance, true)), n.ID))
+			c.notice("Node %d %s. `millrace cluster maintenance end %d` brings it back.",
+				n.ID, escape.Text(maintenanceState(*n.Maintenance, true)), n.ID)
 		}
 	}
 }

@@ -23,26 +23,28 @@ import (
 	"millrace/meta/controller"
 	"millrace/node"
 	"millrace/node/repair"
+	"millrace/perf/diagnosis"
 )
 
 type clusterStatus struct {
-	ClusterID       string            `json:"cluster_id"`
-	Controller      int32             `json:"controller"` // -1: none
-	Term            int32             `json:"term"`
-	Voters          []int32           `json:"voters"`
-	Level           int16             `json:"level"`
-	Healthy         bool              `json:"healthy"`
-	Nodes           []nodeStatus      `json:"nodes"`
-	Partitions      int               `json:"partitions"`
-	Offline         int               `json:"offline"`
-	UnderMinISR     int               `json:"under_min_isr"`
-	AtMinISR        int               `json:"at_min_isr"`
-	UnderReplicated int               `json:"under_replicated"`
-	Reassigning     int               `json:"reassigning"`
-	TooFewRacks     int               `json:"too_few_racks"`
-	Affected        []partitionStatus `json:"affected_partitions"`
-	Store           *storeStatus      `json:"store,omitempty"`
-	Advice          []string          `json:"advice"`
+	ClusterID       string               `json:"cluster_id"`
+	Controller      int32                `json:"controller"` // -1: none
+	Term            int32                `json:"term"`
+	Voters          []int32              `json:"voters"`
+	Level           int16                `json:"level"`
+	Healthy         bool                 `json:"healthy"`
+	Nodes           []nodeStatus         `json:"nodes"`
+	Partitions      int                  `json:"partitions"`
+	Offline         int                  `json:"offline"`
+	UnderMinISR     int                  `json:"under_min_isr"`
+	AtMinISR        int                  `json:"at_min_isr"`
+	UnderReplicated int                  `json:"under_replicated"`
+	Reassigning     int                  `json:"reassigning"`
+	TooFewRacks     int                  `json:"too_few_racks"`
+	Affected        []partitionStatus    `json:"affected_partitions"`
+	Store           *storeStatus         `json:"store,omitempty"`
+	Advice          []string             `json:"advice"` // The texts of the findings.
+	Findings        diagnosis.Conditions `json:"findings"`
 
 	Healing *controller.HealingStatus `json:"self_healing,omitempty"`
 
@@ -122,7 +124,7 @@ unlisted (it has no listener of the name that this command reached) or unregiste
 	}
 	flags.Add(cmd)
 	cmd.Flags().BoolVar(&check, "check", false,
-		"exit with 1 unless there is a controller, all nodes are up and report no stall or clock skew, and all replicas are in sync")
+		"exit with 1 if a finding blocks a rolling restart: no controller, a node that is down or stalls, a replica out of sync, or damage")
 	cmd.Flags().DurationVar(&wait, "wait", 0, "like --check, but first wait this long for it to pass, also while no broker answers")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
@@ -156,10 +158,33 @@ func awaitHealthy(parent context.Context, a *base.App, flags *remote.Flags, wait
 
 // trouble sums up why the cluster is not healthy.
 func (c *clusterStatus) trouble() string {
-	if c.unserved > 0 {
-		return "the logs of " + base.Count(int64(c.unserved), "partition") + " cannot be opened"
+	const namedMax = 3
+	var subjects []string
+	for _, f := range c.Findings.Blocking() {
+		if !slices.Contains(subjects, f.Subject) && len(subjects) < namedMax {
+			subjects = append(subjects, f.Subject)
+		}
 	}
-	return "a node is down or catching up"
+	return strings.Join(subjects, "; ")
+}
+
+// report adds findings. Healthy and Advice follow from them alone.
+func (c *clusterStatus) report(found ...diagnosis.Condition) {
+	c.Findings = append(c.Findings, found...)
+	c.Healthy = c.Findings.Healthy()
+	for _, f := range found {
+		c.Advice = append(c.Advice, f.Text)
+	}
+}
+
+// notice adds advice for which a rolling restart need not wait.
+func (c *clusterStatus) notice(format string, args ...any) {
+	c.report(diagnosis.Condition{Kind: diagnosis.Notice, Nodes: []int32{}, Text: fmt.Sprintf(format, args...)})
+}
+
+// doubt adds a finding that blocks a rolling restart because the status may be incomplete.
+func (c *clusterStatus) doubt(subject, text string) {
+	c.report(diagnosis.Condition{Kind: diagnosis.Unverified, Nodes: []int32{}, Subject: subject, Text: text, BlocksRestart: true})
 }
 
 func readStatus(ctx context.Context, s *remote.Session) (*clusterStatus, error) {
@@ -167,11 +192,11 @@ func readStatus(ctx context.Context, s *remote.Session) (*clusterStatus, error) 
 	if err != nil {
 		return nil, err
 	}
-	advice := []string{}
+	var secondView string
 	if q.LeaderID < 0 {
 		if id, second := s.SecondOpinion(ctx, q); second != nil {
 			q, s.Home = second, []*kgo.Broker{s.Raw.Broker(int(id))}
-			advice = append(advice, fmt.Sprintf("The node that was asked is out of touch with the controller, so this is node %d's view.", id))
+			secondView = fmt.Sprintf("The node that was asked is out of touch with the controller, so this is node %d's view.", id)
 		}
 	}
 	v, err := readView(ctx, s)
@@ -187,8 +212,11 @@ func readStatus(ctx context.Context, s *remote.Session) (*clusterStatus, error) 
 	}
 	level, supported := readLevels(ctx, s, v)
 	c := &clusterStatus{ClusterID: v.id, Controller: q.LeaderID, Term: q.LeaderEpoch, Voters: remote.MemberIDs(q.CurrentVoters), Level: level,
-		Nodes: nodeStatuses(v, q, supported), Partitions: len(v.partitions), Affected: []partitionStatus{}, Advice: advice,
-		partitions: v.partitions}
+		Nodes: nodeStatuses(v, q, supported), Partitions: len(v.partitions), Affected: []partitionStatus{},
+		Advice: []string{}, Findings: diagnosis.Conditions{}, partitions: v.partitions}
+	if secondView != "" {
+		c.doubt("the node that was asked is out of touch with the controller", secondView)
+	}
 	unserved := addFindings(ctx, s, c)
 	addDirectories(ctx, s, c.Nodes)
 	racks := c.racks(v)
@@ -207,14 +235,17 @@ func readStatus(ctx context.Context, s *remote.Session) (*clusterStatus, error) 
 	})
 	c.Store = sumStores(storeReports(ctx, s, slices.Collect(maps.Keys(supported))))
 	c.Healing = healingStatus(ctx, s)
-	c.advise()
+	c.report(c.health(v).Conditions()...)
+	c.adviseOnNodes()
 	c.adviseOnMaintenance()
-	c.adviseOnDamage()
+	c.adviseOnDirectories()
 	c.adviseOnPlacement(v)
 	adviseOnThrottles(ctx, s, c, v)
 	adviseOnEncryption(ctx, s, c)
 	if c.Store != nil { // still healthy: a rolling restart must not wait for the store
-		c.Advice = append(c.Advice, c.Store.advice()...)
+		for _, text := range c.Store.advice() {
+			c.notice("%s", text)
+		}
 	}
 	return c, nil
 }
@@ -227,7 +258,8 @@ func addFindings(ctx context.Context, s *remote.Session, c *clusterStatus) map[t
 		unserved, err = clusterReport[[]node.UnservedPartition](ctx, s, adminapi.TagUnserved)
 	}
 	if err != nil {
-		c.Advice = append(c.Advice, fmt.Sprintf("The nodes could not be asked for their faults: %s.", escape.Text(err.Error())))
+		c.doubt("the nodes could not be asked for their faults",
+			fmt.Sprintf("The nodes could not be asked for their faults: %s.", escape.Text(err.Error())))
 	}
 
 	offline := map[topicPartition]bool{}
@@ -318,60 +350,47 @@ func (c *clusterStatus) add(p partitionView, minISR int, tooFewRacks bool) {
 	}
 }
 
-func (c *clusterStatus) advise() {
-	say := func(format string, args ...any) { c.Advice = append(c.Advice, fmt.Sprintf(format, args...)) }
-	for _, n := range c.Nodes {
-		for _, finding := range n.Findings {
-			say("Node %d: %s.", n.ID, escape.Text(finding))
-		}
+// health returns what the rules for the findings need.
+func (c *clusterStatus) health(v *clusterView) *diagnosis.Health {
+	h := &diagnosis.Health{
+		HasController: c.Controller >= 0, Voters: c.Voters,
+		Upgrading: slices.ContainsFunc(c.Nodes, func(n nodeStatus) bool { return n.earlierRelease }),
+		Offline:   c.Offline, Unserved: c.unserved, UnderMinISR: c.UnderMinISR, UnderReplicated: c.UnderReplicated,
 	}
+	if v.rackWarning() == "" { // A balance would make that warning come true.
+		h.TooFewRacks = c.TooFewRacks
+	}
+
+	for _, n := range c.Nodes {
+		node := diagnosis.NodeHealth{
+			ID: n.ID, State: n.State, Address: n.Address, Maintenance: n.Maintenance != nil, Faults: n.Findings, SilentOnDirs: n.silentOnDirs,
+		}
+		for _, r := range n.Directories {
+			if r.Full {
+				node.Full = append(node.Full, r.Dir)
+			}
+			node.Damage = append(node.Damage, damageOf(r, h.Upgrading)...)
+		}
+		h.Nodes = append(h.Nodes, node)
+	}
+	return h
+}
+
+// adviseOnNodes names what a rolling restart or its end is to change.
+func (c *clusterStatus) adviseOnNodes() {
 	if c.Controller < 0 {
-		say("No controller, so this may be out of date. %d of the voters %v must run and reach each other; "+
-			"if they are lost for good, see `millrace cluster recover --help`.", len(c.Voters)/2+1, c.Voters)
 		return
 	}
+
 	upgradable := true
 	for _, n := range c.Nodes {
-		switch n.State {
-		case "up":
-			if n.silentOnDirs {
-				say("Node %d does not describe its data directories, so it may have damage. If this lasts, check its disks and its log.", n.ID)
-			}
-		case "unlisted":
-			say("Node %d has no listener of this name: for its state, run this command against a listener that all nodes have.", n.ID)
-		case "unregistered":
-			say("Node %d is unregistered, or has no listener of this name. If it is gone for good, run `millrace cluster remove %d`.",
-				n.ID, n.ID)
-		case "unreachable":
-			if n.Findings == nil {
-				say("Node %d is unreachable: the cluster lists it as running, but it does not answer at %s, which it advertises. "+
-					"If this lasts, connect to a listener whose addresses this host reaches, or correct the node's advertised.listeners.",
-					n.ID, escape.Text(n.Address))
-			}
-		default:
-			if n.Findings != nil {
-				break
-			}
-			if n.Maintenance != nil {
-				say("Node %d is down for maintenance. Start it, then run `millrace cluster maintenance end %d`.", n.ID, n.ID)
-				break
-			}
-			say("Node %d is %s: start or reconnect it, or run `millrace cluster remove %d` if it is gone for good.", n.ID, n.State, n.ID)
+		if n.Lacks != "" {
+			c.notice("The cluster is only partly secured: node %d lacks %s. Restart it with the secured settings.", n.ID, n.Lacks)
 		}
 		upgradable = upgradable && n.LevelMax != nil && *n.LevelMax > int32(c.Level)
 	}
-	if c.Offline > c.unserved {
-		say("Offline partitions wait for a replica that has all records, or after a power failure for all that were in sync. " +
-			"`millrace topic elect --all --unclean` shows what the others have.")
-	}
-	c.Healthy = len(c.Advice) == 0 && c.UnderReplicated == 0
-	for _, n := range c.Nodes { // still healthy: the rolling restart that fixes this waits for --check
-		if n.Lacks != "" {
-			say("The cluster is only partly secured: node %d lacks %s. Restart it with the secured settings.", n.ID, n.Lacks)
-		}
-	}
 	if upgradable {
-		say("All nodes support a higher feature level: `millrace cluster upgrade` raises it.")
+		c.notice("All nodes support a higher feature level: `millrace cluster upgrade` raises it.")
 	}
 }
 

@@ -36,7 +36,9 @@ func adviseOnCompression(ctx context.Context, s *remote.Session, c *clusterStatu
 	for tp, one := range askFootprints(ctx, s, askLeaders(topics, adminapi.FootprintTag, func(partitionDescription) bool { return true })) {
 		sizes[tp.Topic] = sizes[tp.Topic].Plus(footprint.Size{Bytes: one.Bytes * replicas[tp], Packed: one.Packed * replicas[tp]})
 	}
-	c.Advice = append(c.Advice, compressionAdvice(sizes)...)
+	for _, text := range compressionAdvice(sizes) {
+		c.notice("%s", text)
+	}
 }
 
 func compressionAdvice(sizes map[string]footprint.Size) (lines []string) {

@@ -16,6 +16,7 @@ import (
 	"millrace/kafka/adminapi"
 	"millrace/node/datadir"
 	"millrace/node/repair"
+	"millrace/perf/diagnosis"
 )
 
 // damageShownMax limits the lines of advice about the damage of one directory.
@@ -52,54 +53,53 @@ func addDirectories(ctx context.Context, s *remote.Session, nodes []nodeStatus) 
 	}
 }
 
-// adviseOnDamage names the damage. The cluster is not healthy while some may yet be repaired, since a node that is stopped now may
-// have the only copy. Lost records do not count, or they would block every rolling restart. Nor does damage beside nodes
-// of an earlier release: they supply copies only once they are upgraded.
-func (c *clusterStatus) adviseOnDamage() {
-	say := func(format string, args ...any) { c.Advice = append(c.Advice, fmt.Sprintf(format, args...)) }
-	upgrading := slices.ContainsFunc(c.Nodes, func(n nodeStatus) bool { return n.earlierRelease })
+// damageOf describes the first damage of a directory, and sums up the rest.
+func damageOf(r repair.Report, upgrading bool) (all []diagnosis.Damage) {
+	shown := min(len(r.Damage), damageShownMax)
+	for _, d := range r.Damage[:shown] {
+		if upgrading && !d.Lost() {
+			d.Remedy = "go on with the upgrade, since nodes of an earlier release supply no copies"
+		}
+		all = append(all, diagnosis.Damage{Text: d.Advice(), Lost: d.Lost()})
+	}
+
+	if rest := r.Damage[shown:]; len(rest) > 0 {
+		repairable := slices.ContainsFunc(rest, func(d repair.Finding) bool { return !d.Lost() })
+		all = append(all, diagnosis.Damage{Text: "there is more damage in " + r.Dir + ", which --json lists", Lost: !repairable})
+	}
+	return all
+}
+
+// adviseOnDirectories names what the data directories need from the operator.
+func (c *clusterStatus) adviseOnDirectories() {
 	for _, n := range c.Nodes {
 		for _, r := range n.Directories {
 			if r.Held {
-				say("Node %d: retention and compaction are stopped. Check the topics' configs, then remove %s.",
+				c.notice("Node %d: retention and compaction are stopped. Check the topics' configs, then remove %s.",
 					n.ID, escape.Text(filepath.Join(r.Dir, datadir.HoldName)))
 			}
-			if r.Full { // The cluster stays healthy, since adding a disk takes a rolling restart.
-				say("Node %d: %s is full. Add space, lower retention.ms or run `millrace topic delete-records`.", n.ID, escape.Text(r.Dir))
-			} else if r.NearlyFull && c.Reassigning > 0 {
-				say("Node %d: %s.", n.ID, nearlyFullAdvice(r.Dir))
-			}
-			for i, d := range r.Damage {
-				c.Healthy = c.Healthy && (d.Lost() || upgrading)
-				if upgrading && !d.Lost() {
-					d.Remedy = "go on with the upgrade, since nodes of an earlier release supply no copies"
-				}
-				if i < damageShownMax {
-					say("Node %d: %s.", n.ID, escape.Text(d.Advice()))
-				}
-			}
-			if len(r.Damage) > damageShownMax {
-				say("Node %d has more damage in %s, which --json lists.", n.ID, escape.Text(r.Dir))
+			if r.NearlyFull && !r.Full && c.Reassigning > 0 {
+				c.notice("Node %d: %s.", n.ID, nearlyFullAdvice(r.Dir))
 			}
 			if r.SetAsideBytes > 0 {
-				say("Node %d has %s set aside in %s.", n.ID, base.Size(r.SetAsideBytes), escape.Text(r.Dir))
+				c.notice("Node %d has %s set aside in %s.", n.ID, base.Size(r.SetAsideBytes), escape.Text(r.Dir))
 			}
 			for _, dir := range r.Foreign[:min(len(r.Foreign), damageShownMax)] {
-				say("Node %d: %s may have records that no topic serves. Save what you need and delete it.", n.ID, escape.Text(dir))
+				c.notice("Node %d: %s may have records that no topic serves. Save what you need and delete it.", n.ID, escape.Text(dir))
 			}
 			for _, k := range r.Kept[:min(len(r.Kept), damageShownMax)] {
-				say("Node %d: %s.", n.ID, escape.Text(k.Advice()))
+				c.notice("Node %d: %s.", n.ID, escape.Text(k.Advice()))
 			}
 			for _, table := range r.Scrub.DamagedTables {
-				say("Node %d: %s.", n.ID, escape.Text(tableAdvice(r.Dir, table)))
+				c.notice("Node %d: %s.", n.ID, escape.Text(tableAdvice(r.Dir, table)))
 			}
 			// The cluster stays healthy: only a restart ends these, and a replica that lacks records is not in sync.
 			for _, finding := range r.AtStart {
-				say("Node %d: when %s was opened, %s. Unless a power failure explains that, check the disk. "+
+				c.notice("Node %d: when %s was opened, %s. Unless a power failure explains that, check the disk. "+
 					"Partitions with one replica may have lost their newest records.", n.ID, escape.Text(r.Dir), escape.Text(finding))
 			}
 			if r.Scrub.PeriodSeconds > 0 && r.Scrub.AgeSeconds > r.Scrub.PeriodSeconds {
-				say("Node %d: the scrubber of %s is behind. If the disk stays this busy, raise millrace.scrub.period.ms.", n.ID, escape.Text(r.Dir))
+				c.notice("Node %d: the scrubber of %s is behind. If the disk stays this busy, raise millrace.scrub.period.ms.", n.ID, escape.Text(r.Dir))
 			}
 		}
 	}

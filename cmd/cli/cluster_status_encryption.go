@@ -27,12 +27,12 @@ func adviseOnEncryption(ctx context.Context, s *remote.Session, c *clusterStatus
 
 	switch {
 	case len(ids) == 1:
-		c.Advice = append(c.Advice, fmt.Sprintf("Node %d has %s=false, which takes effect only toward nodes that have it too. "+
+		c.notice("Node %d has %s=false, which takes effect only toward nodes that have it too. "+
 			"No other node that answered has it.",
-			ids[0], config.ReplicationEncryption))
+			ids[0], config.ReplicationEncryption)
 	case len(ids) > 1:
-		c.Advice = append(c.Advice, fmt.Sprintf("Replication between the nodes %v is not encrypted (%s=false): "+
-			"whoever is on their network can read and forge records.", ids, config.ReplicationEncryption))
+		c.notice("Replication between the nodes %v is not encrypted (%s=false): "+
+			"whoever is on their network can read and forge records.", ids, config.ReplicationEncryption)
 	}
 }
 

@@ -25,12 +25,8 @@ func (c *clusterStatus) racks(v *clusterView) *placement.Racks {
 // adviseOnPlacement leaves the cluster healthy: a rolling restart waits for --check, and no waiting would move a replica.
 func (c *clusterStatus) adviseOnPlacement(v *clusterView) {
 	if warning := v.rackWarning(); warning != "" { // The advice below would make it come true.
-		c.Advice = append(c.Advice, warning)
+		c.notice("%s", warning)
 		return
-	}
-	if c.TooFewRacks > 0 {
-		c.Advice = append(c.Advice, fmt.Sprintf("%s could be in more racks, so that the loss of one takes fewer replicas: "+
-			"run `millrace cluster balance`.", base.Count(int64(c.TooFewRacks), "partition")))
 	}
 
 	farBelow := func(n nodeStatus, share int) bool {
@@ -47,8 +43,8 @@ func (c *clusterStatus) adviseOnPlacement(v *clusterView) {
 	shares := c.shares(v)
 	for _, n := range c.Nodes {
 		if farBelow(n, shares[n.ID]) {
-			c.Advice = append(c.Advice, fmt.Sprintf("Node %d holds %s, and its share by count is %d: `millrace cluster balance` plans the moves.",
-				n.ID, base.Count(int64(n.Replicas), "replica"), shares[n.ID]))
+			c.notice("Node %d holds %s, and its share by count is %d: `millrace cluster balance` plans the moves.",
+				n.ID, base.Count(int64(n.Replicas), "replica"), shares[n.ID])
 		}
 	}
 }

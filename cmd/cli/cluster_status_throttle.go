@@ -46,10 +46,12 @@ func adviseOnThrottles(ctx context.Context, s *remote.Session, c *clusterStatus,
 	} {
 		advice, err := throttleAdvice(ctx, s, side, laggards)
 		if err != nil {
-			c.Advice = append(c.Advice, fmt.Sprintf("The replication throttles could not be read: %s.", escape.Text(err.Error())))
+			c.notice("The replication throttles could not be read: %s.", escape.Text(err.Error()))
 			return
 		}
-		c.Advice = append(c.Advice, advice...)
+		for _, text := range advice {
+			c.notice("%s", text)
+		}
 	}
 }
 

@@ -178,7 +178,9 @@ func (f *topFlags) look(ctx context.Context) (*busiest, error) {
 		if len(out.Overview.Brokers) > 1 && f.Ask(ctx, recent+"&scope=cluster", &history) == nil {
 			out.ClusterFigures = latest(&history)
 		}
-		asks["clients?sort=rate&"+rows] = &clients
+		if f.Ask(ctx, "clients?sort=processing&"+rows, &clients) != nil {
+			asks["clients?sort=rate&"+rows] = &clients
+		}
 		if len(out.Overview.Brokers) > 1 {
 			asks["cluster"] = &out.Cluster
 		} else {
@@ -233,7 +235,6 @@ func (b *busiest) writeSummary(out io.Writer) {
 			base.Size(int64(all["fetched_bytes_per_second"])))
 	}
 	fixed := func(v float64) string { return strconv.FormatFloat(v, 'f', 2, 64) }
-	milliseconds := func(v float64) string { return strconv.FormatFloat(v*1000, 'f', 1, 64) + " ms" }
 	escape.Fprintf(out, "in %s/s, out %s/s, %s requests/s, produce p99 %s, %s CPUs, %s memory\n",
 		sizeOf(figure("produced_bytes_per_second")), sizeOf(figure("fetched_bytes_per_second")), rateOf(figure("requests_per_second")),
 		knownAs(figure("produce_p99_seconds"), milliseconds), knownAs(figure("cpus"), fixed), sizeOf(figure("memory_bytes")))
@@ -273,11 +274,11 @@ func (b *busiest) write(out io.Writer) error {
 			t.Name, partitions, atLeast, t.Offsets, atLeast, base.Size(t.Bytes), rateOf(t.InRate), sizeOf(t.GrowthRate))
 	}
 	if !b.Overview.Limited {
-		fmt.Fprintln(w, "\nCLIENT\tADDRESS\tCONNECTIONS\tREQUESTS/S\tPRODUCED/S\tFETCHED/S")
+		fmt.Fprintln(w, "\nCLIENT\tADDRESS\tCONNECTIONS\tREQUESTS/S\tPRODUCED/S\tFETCHED/S\tPROCESSING/S")
 	}
 	for _, c := range b.Clients {
-		escape.Fprintf(w, "%s\t%s\t%d\t%s\t%s\t%s\n",
-			base.Dash(c.ID), c.Address, c.Connections, rateOf(c.RequestRate), sizeOf(c.ProducedRate), sizeOf(c.FetchedRate))
+		escape.Fprintf(w, "%s\t%s\t%d\t%s\t%s\t%s\t%s\n", base.Dash(c.ID), c.Address, c.Connections,
+			rateOf(c.RequestRate), sizeOf(c.ProducedRate), sizeOf(c.FetchedRate), knownAs(c.Processing, milliseconds))
 	}
 	if b.OldClients != nil && len(b.OldClients.Rows) > 0 {
 		writeOldClients(w, b.OldClients, b.Overview.Now)
@@ -339,6 +340,10 @@ func knownAs(v *float64, format func(float64) string) string {
 		return "-"
 	}
 	return format(*v)
+}
+
+func milliseconds(seconds float64) string {
+	return strconv.FormatFloat(seconds*1000, 'f', 1, 64) + " ms"
 }
 
 func rateOf(r *float64) string {

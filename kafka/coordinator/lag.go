@@ -7,6 +7,7 @@ type GroupLag struct {
 	Group, Topic string
 	Partition    int32
 	Offset       int64 // The committed offset.
+	CommittedAt  int64 // In Unix milliseconds.
 	End          int64 // The high watermark.
 	Records      int64 // The records between Offset and the high watermark; never negative.
 }
@@ -37,7 +38,7 @@ func (l Lags) Of(id string) (list []GroupLag) {
 		}
 		if high, known := l.s.highWatermark(model.ShardID{Topic: o.Topic, Partition: o.Partition}); known {
 			list = append(list, GroupLag{Group: id, Topic: topic.Name, Partition: o.Partition, Offset: o.Offset.Offset,
-				End: high, Records: max(high-o.Offset.Offset, 0)})
+				CommittedAt: o.Committed, End: high, Records: max(high-o.Offset.Offset, 0)})
 		}
 	}
 	return list

@@ -79,7 +79,7 @@ func (a *analysis) saturatedCPU(nodes []*Node, used, cpus float64) Finding {
 		Cause: SaturatedCPU, Nodes: ids(nodes), severity: used,
 		Subject: Resource{"the CPU of " + name, used}.String(),
 		Text: sentence("the CPUs of %s are saturated: %.2f of %.3g are in use.", name, used*cpus, cpus) +
-			rank(nodes, Flow.wireBytes).blame("the traffic"),
+			blameWork(nodes),
 		Advice: "Give " + name + " more CPUs, or add a node and run `millrace cluster balance --execute`. Larger batches need less CPU.",
 	}
 	if cpu := nodes[0].CPU; cpu.Limit == 0 && cpus < float64(len(cpu.Allowed)) {

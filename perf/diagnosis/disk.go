@@ -85,7 +85,7 @@ func (a *analysis) coldReads(n *Node, d Disk, readers ranking) Finding {
 		return f
 	}
 	quota := fmt.Sprintf("consumer_byte_rate=%.0fKB", max(readers[reader]/3e3, 1))
-	f.Commands = command("quota", "set", "--user", reader.user, "--client-id", reader.id, quota)
+	f.Commands = quotaCommand(reader, quota)
 	return f
 }
 

@@ -35,7 +35,14 @@ func byteRate(perSecond float64) string {
 	return fmt.Sprintf("%.1f MB/s", perSecond/1e6)
 }
 
-// sentence formats a text that begins with an ASCII letter, and capitalizes it.
+func plural(count int, noun string) string {
+	if count == 1 {
+		return "1 " + noun
+	}
+	return fmt.Sprintf("%d %ss", count, noun)
+}
+
+// sentence formats a text that begins with an ASCII character, and capitalizes it.
 func sentence(format string, args ...any) string {
 	text := fmt.Sprintf(format, args...)
 	return strings.ToUpper(text[:1]) + text[1:]

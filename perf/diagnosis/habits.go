@@ -21,7 +21,14 @@ const (
 	tinyRecords, tinyBytes = 4, 4096
 	// The advised linger aims at lingerRecords in a batch, within bounds in milliseconds.
 	lingerRecords, lingerMin, lingerMax = 16, 20, 100
+	// lingerRequestsMin is the rate of Produce requests on a connection below which a linger would gather little.
+	lingerRequestsMin = 1e3 / lingerMax
 )
+
+// churns reports whether a client's connections last for a few requests only.
+func (c *Client) churns() bool {
+	return c.Connections > 0 && c.Requests <= churnRequestsMax*c.Connections
+}
 
 // connectionChurn judges by user, because a client that is made for each record often has a new id each time.
 func (a *analysis) connectionChurn() (found []Finding) {
@@ -36,7 +43,7 @@ func (a *analysis) connectionChurn() (found []Finding) {
 	users := map[string]*churn{}
 	for _, n := range a.measured {
 		for _, c := range n.Clients {
-			if c.Connections == 0 || c.Requests > churnRequestsMax*c.Connections {
+			if !c.churns() {
 				continue
 			}
 			u := users[c.User]
@@ -87,7 +94,8 @@ func tinyBatchesOf(f Flow) int64 {
 func (a *analysis) tinyBatches() (found []Finding) {
 	topics := a.topics()
 	named := map[string]bool{}
-	for name, t := range a.flowsByTopic(tinyBatchesOf) {
+	nodes := a.withoutPatientProducers()
+	for name, t := range sumFlows(nodes, tinyBatchesOf, func(_ *Client, f Flow) string { return f.Topic }) {
 		if ratio(t.batches, len(t.nodes)) < tinyBatchesMin {
 			continue
 		}
@@ -106,7 +114,7 @@ func (a *analysis) tinyBatches() (found []Finding) {
 		}
 		return tinyBatchesOf(f)
 	}
-	for who, t := range sumFlows(a.measured, elsewhere, func(c *Client, _ Flow) identity { return c.identity() }) {
+	for who, t := range sumFlows(nodes, elsewhere, func(c *Client, _ Flow) identity { return c.identity() }) {
 		if who.id == Others || ratio(t.batches, len(t.nodes)) < tinyBatchesMin {
 			continue
 		}
@@ -122,6 +130,22 @@ func (a *analysis) tinyBatches() (found []Finding) {
 		})
 	}
 	return found
+}
+
+// withoutPatientProducers returns the nodes without the clients that a linger would not help: those whose connections send
+// seldom, and those that wait for each record or transaction.
+func (a *analysis) withoutPatientProducers() (nodes []*Node) {
+	for _, n := range a.measured {
+		patient := func(c Client) bool {
+			produce := c.call("Produce")
+			seldom := produce.Requests > 0 && n.rate(produce.Requests) < lingerRequestsMin*float64(c.Open)
+			return seldom || a.explained[c.identity().String()]
+		}
+		without := *n
+		without.Clients = slices.DeleteFunc(slices.Clone(n.Clients), patient)
+		nodes = append(nodes, &without)
+	}
+	return nodes
 }
 
 func (t *flowSum) tinyText() string {

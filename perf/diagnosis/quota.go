@@ -50,7 +50,7 @@ func (a *analysis) quotas() (major, minor []Finding) {
 			Text: sentence("the quota %s throttled %s for %s of the time on %s.",
 				quota, k.identity, percent(e.share), a.name(e.nodes...)),
 			Advice:   "Unless that is intended, raise the quota. A throttled client does not show how much it wants, so look again afterwards.",
-			Commands: e.rule.raise(),
+			Commands: e.rule.raise(k.identity),
 		}
 		if traffic[k.identity] >= total/2 {
 			major = append(major, f)
@@ -70,17 +70,18 @@ func (t Throttle) setting(factor float64) string {
 	return fmt.Sprintf("%s=%s", t.Quota, strconv.FormatFloat(factor*t.Limit, 'f', -1, 64))
 }
 
-// raise returns the command that quadruples the rule's limit, if the rule is known.
-func (t Throttle) raise() []string {
+// raise returns the command that gives a client four times the rule's limit, if the rule is known. The rule itself may cover others.
+func (t Throttle) raise(who identity) []string {
 	if t.User == nil && t.Client == nil {
 		return nil
 	}
-	args := []string{"quota", "set"}
-	if t.User != nil {
-		args = append(args, "--user", *t.User)
+	return quotaCommand(who, t.setting(4))
+}
+
+// quotaCommand returns the command that sets a quota for one client alone, or none if its name would stand for all.
+func quotaCommand(who identity, setting string) []string {
+	if who.user == "*" || who.id == "*" {
+		return nil
 	}
-	if t.Client != nil {
-		args = append(args, "--client-id", *t.Client)
-	}
-	return command(append(args, t.setting(4))...)
+	return command("quota", "set", "--user", who.user, "--client-id", who.id, setting)
 }

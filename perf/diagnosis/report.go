@@ -19,8 +19,13 @@ type Report struct {
 // Cause is a kind of finding.
 type Cause string
 
-// The causes. Those from HotPartition on waste capacity, but are not bottlenecks by themselves.
+// The causes. The first three make requests fail. Those from RequestFlood on waste capacity, but need not be bottlenecks.
 const (
+	Refused              Cause = "refused"
+	ConnectionLimit      Cause = "connection_limit"
+	Unavailable          Cause = "unavailable"
+	OpenTransaction      Cause = "open_transaction"
+	Rebalancing          Cause = "rebalancing"
 	Quota                Cause = "quota"
 	CPUThrottled         Cause = "cpu_throttled"
 	OtherProcesses       Cause = "other_processes"
@@ -31,22 +36,26 @@ const (
 	SlowFsync            Cause = "slow_fsync"
 	SaturatedDisk        Cause = "disk"
 	SlowFollower         Cause = "slow_follower"
+	GrowingLag           Cause = "growing_lag"
+	RequestFlood         Cause = "request_flood"
 	HotPartition         Cause = "hot_partition"
 	UnevenLeaders        Cause = "uneven_leaders"
 	ConnectionChurn      Cause = "connection_churn"
 	TinyBatches          Cause = "tiny_batches"
 	DiscardedCompression Cause = "discarded_compression"
+	RoundTrips           Cause = "round_trips"
 )
 
 // Finding is one thing that limits the load or makes it costly.
 type Finding struct {
-	Cause      Cause    `json:"cause"`
-	Bottleneck bool     `json:"bottleneck"` // Clients wait for it now.
-	Nodes      []int32  `json:"nodes"`
-	Subject    string   `json:"subject"` // A phrase, such as "the disk of node 2 (97 %)".
-	Text       string   `json:"text"`
-	Advice     string   `json:"advice"`
-	Commands   []string `json:"commands"` // For a shell. They lack the cluster's address and credentials.
+	Cause         Cause    `json:"cause"`
+	Bottleneck    bool     `json:"bottleneck"`     // Clients wait for it now.
+	BlocksRestart bool     `json:"blocks_restart"` // A rolling restart must wait for it.
+	Nodes         []int32  `json:"nodes"`
+	Subject       string   `json:"subject"` // A phrase, such as "the disk of node 2 (97 %)".
+	Text          string   `json:"text"`
+	Advice        string   `json:"advice"`
+	Commands      []string `json:"commands"` // For a shell. They lack the cluster's address and credentials.
 
 	severity float64 // Orders the findings of one rule.
 }
@@ -76,6 +85,8 @@ type analysis struct {
 	names    map[int32]string
 	measured []*Node
 	found    []Finding // Including those that the report leaves out.
+	// explained has the texts of conditions, and the clients, groups and topics, that a finding covers already.
+	explained map[string]bool
 }
 
 // Diagnose applies all rules to a sample, which it does not change.
@@ -83,35 +94,53 @@ func Diagnose(s Sample) Report { return DiagnoseNamed(s, nil) }
 
 // DiagnoseNamed is Diagnose with other names for the nodes than their ids.
 func DiagnoseNamed(s Sample, names map[int32]string) Report {
-	a := &analysis{sample: s, names: names}
+	a := &analysis{sample: s, names: names, explained: map[string]bool{}}
 	a.Report = Report{Seconds: s.Seconds, Findings: []Finding{}, Notes: []string{}, Produce: []Part{}}
 	for i := range s.Nodes {
 		if n := &s.Nodes[i]; n.State == Measured && n.Seconds > 0 {
 			a.measured = append(a.measured, n)
 		}
 	}
+	for _, n := range a.measured {
+		if r := a.busiestOf(n); a.Busiest.Name == "" || r.Utilization > a.Busiest.Utilization {
+			a.Busiest = r
+		}
+	}
 	a.noteNodes()
 
-	// The order is the ranking, and a rule may leave out what an earlier one explains. No hardware lifts a quota, but one that
-	// holds back a small part of the traffic matters less than what all clients wait for.
+	// The order is the ranking, and a rule may leave out what an earlier one explains.
+	a.add(true, a.refusals())
+	a.add(true, a.refusedConnections())
+	a.add(true, a.outages())
+	a.add(true, a.openTransactions())
+	a.add(true, a.rebalancingGroups())
+	a.noteHealth()
+
+	// No hardware lifts a quota, but one that holds back a small part of the traffic matters less than what all clients wait for.
 	majorQuotas, minorQuotas := a.quotas()
+	dominantFloods, floods := a.floods()
 	a.add(true, majorQuotas)
+	if len(a.cpus())+len(a.loops()) > 0 {
+		a.add(true, dominantFloods)
+	} else {
+		floods = append(floods, dominantFloods...)
+	}
 	a.add(true, a.cpus())
 	a.add(true, a.loops())
 	a.add(true, a.disks())
 	a.add(true, a.slowFollowers())
 	a.add(true, minorQuotas)
+	a.add(true, a.laggingGroups())
+
+	// A producer that waits for each record also sends tiny batches, and a linger would only slow it down.
+	a.add(false, floods)
+	a.add(false, a.roundTrips())
 	a.add(false, a.hotPartitions())
 	a.add(false, a.unevenLeaders())
 	a.add(false, a.connectionChurn())
 	a.add(false, a.tinyBatches())
 	a.add(false, a.discardedCompression())
 
-	for _, n := range a.measured {
-		if r := a.busiestOf(n); a.Busiest.Name == "" || r.Utilization > a.Busiest.Utilization {
-			a.Busiest = r
-		}
-	}
 	a.divideProduce()
 	a.Summary = a.summary()
 	return a.Report
@@ -199,6 +228,8 @@ func (a *analysis) summary() string {
 	switch restarting := a.restarting(); {
 	case len(a.sample.Nodes) > 1 && 2*len(unreachable) > len(a.sample.Nodes):
 		return "There is no answer from " + a.name(unreachable...) + ", so the cluster may have no quorum: see `millrace cluster status`."
+	case limited && slices.Contains([]Cause{Refused, ConnectionLimit, Unavailable}, a.Findings[0].Cause):
+		return "Clients are failing. " + sentence("%s.", a.Findings[0].Subject)
 	case limited && idle:
 		return "No records were written or read, but a load would be limited by " + a.Findings[0].Subject + "."
 	case limited:
@@ -210,6 +241,8 @@ func (a *analysis) summary() string {
 	case len(a.measured) < len(a.sample.Nodes):
 		return fmt.Sprintf("Only %d of %d nodes were measured, and nothing on them limits this load. %s",
 			len(a.measured), len(a.sample.Nodes), headroom)
+	case len(a.Findings) > 0 && a.Findings[0].Cause == RoundTrips:
+		return "The cluster is idle while " + a.Findings[0].Subject + " waits for round trips. " + headroom
 	case len(a.Findings) > 0:
 		return "Nothing is saturated, but capacity is wasted by " + a.Findings[0].Subject + ". " + headroom
 	}

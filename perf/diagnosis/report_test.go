@@ -32,8 +32,13 @@ func healthy() Sample {
 // check changes a healthy sample, and expects exactly these causes and a phrase in the report.
 func check(t *testing.T, causes, phrase string, change func(n []Node)) {
 	t.Helper()
+	checkSample(t, causes, phrase, func(s *Sample) { change(s.Nodes) })
+}
+
+func checkSample(t *testing.T, causes, phrase string, change func(*Sample)) {
+	t.Helper()
 	s := healthy()
-	change(s.Nodes)
+	change(&s)
 	report := Diagnose(s)
 
 	var got []string
@@ -143,8 +148,11 @@ func TestFollowers(t *testing.T) {
 }
 
 func TestQuota(t *testing.T) {
-	throttles := []Throttle{{Quota: "producer_byte_rate", Seconds: 0.8, Limit: 1e7, User: new("*"), Client: new("it's; x")}}
-	check(t, "quota disk", `--user '*' --client-id 'it'\''s; x' producer_byte_rate=40000000`, func(n []Node) {
+	throttles := []Throttle{{Quota: "producer_byte_rate", Seconds: 0.8, Limit: 1e7, User: new("*")}}
+	check(t, "quota disk", `--user anna --client-id 'it'\''s; x' producer_byte_rate=40000000`, func(n []Node) {
+		for i := range n {
+			n[i].Clients[0].ID = "it's; x"
+		}
 		n[0].Disks[0].BusySeconds = 1
 		n[0].Clients[0].Throttles = throttles
 		n[1].Clients[0].Throttles = throttles

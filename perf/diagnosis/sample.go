@@ -7,6 +7,11 @@ const Others = "(others)"
 type Sample struct {
 	Seconds float64 `json:"seconds"` // The length of the window that was asked for.
 	Nodes   []Node  `json:"nodes"`   // Every registered broker, by id.
+
+	// These describe the end of the window.
+	Health       Conditions    `json:"health,omitempty"`
+	Groups       []Group       `json:"groups,omitempty"`       // Those with a lag of LagMin or more.
+	Transactions []Transaction `json:"transactions,omitempty"` // Those that have been open for a second or more.
 }
 
 // State says whether a node was measured, or else why not.
@@ -44,9 +49,21 @@ type Node struct {
 	Disks       []Disk      `json:"disks,omitempty"`
 	Produce     ProduceTime `json:"produce"`
 	Connections int64       `json:"connections_opened"` // By Kafka clients.
+	Admission   Admission   `json:"admission"`
+	Rejoins     []Rejoin    `json:"rejoins,omitempty"`
 	Followers   []Follower  `json:"followers,omitempty"`
 	Clients     []Client    `json:"clients,omitempty"` // All that were active or throttled.
 	Topics      []Topic     `json:"topics,omitempty"`  // All that clients wrote or read here.
+}
+
+// Admission describes the limits on the connections of Kafka clients.
+type Admission struct {
+	Open  int64 `json:"open"` // At the end of the window, as is the limit.
+	Limit int64 `json:"limit"`
+
+	RefusedTotal      int64 `json:"refused_total"` // Because of the limit.
+	RefusedPerAddress int64 `json:"refused_per_address"`
+	RefusedRate       int64 `json:"refused_rate"`
 }
 
 // CPU is the use of the CPUs on which a node may run. Its times are summed over those CPUs.
@@ -128,8 +145,32 @@ type Client struct {
 	ID          string     `json:"id"`
 	Requests    int64      `json:"requests"` // Of all APIs.
 	Connections int64      `json:"connections_opened"`
+	Open        int        `json:"connections"` // At the end of the window.
+	Calls       []Call     `json:"calls,omitempty"`
+	Refusals    []Refusal  `json:"refusals,omitempty"`
 	Throttles   []Throttle `json:"throttles,omitempty"`
 	Flows       []Flow     `json:"flows,omitempty"`
+}
+
+// Call is a client's answered requests of one API.
+type Call struct {
+	API      string `json:"api"`
+	Requests int64  `json:"requests"`
+	// Seconds is their processing time, which leaves out the waits for records, for fsyncs of the log, for followers and for other
+	// members of a group. Requests may overlap.
+	Seconds float64 `json:"seconds"`
+
+	Empty     int64 `json:"empty,omitempty"`     // Fetches that got no records.
+	Committed int64 `json:"committed,omitempty"` // Fetches with read_committed.
+	Pipelined int64 `json:"pipelined,omitempty"` // Produce requests that did not wait for the response before.
+	Prompt    int64 `json:"prompt,omitempty"`    // Those that followed it within 2 ms.
+}
+
+// Refusal counts a client's requests of one API by the first error in their responses.
+type Refusal struct {
+	API      string `json:"api"`
+	Error    string `json:"error"`
+	Requests int64  `json:"requests"`
 }
 
 // Throttle is the effect of one quota on a client.
@@ -175,4 +216,48 @@ type Topic struct {
 	// These are empty if the asker may not describe the topic's configs.
 	FlushMessages   int64 `json:"flush_messages"`   // 0 if no number of records forces an fsync.
 	KeepsCompressed bool  `json:"keeps_compressed"` // millrace.keep.compressed is true or auto.
+}
+
+// Group is the progress of a consumer group.
+type Group struct {
+	ID        string     `json:"id"`
+	Members   int        `json:"members"`
+	Seconds   float64    `json:"seconds"` // Between the two readings.
+	Positions []Position `json:"positions"`
+}
+
+// Position is a group's progress in one partition, in records.
+type Position struct {
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+	Lag       int64  `json:"lag"`
+	Produced  int64  `json:"produced"`
+	// Committed is the progress from the last commit before the window to the last one in it, which are CommitInterval apart. Both are
+	// 0 without a commit in the window.
+	Committed      int64   `json:"committed"`
+	CommitInterval float64 `json:"commit_interval_seconds"`
+	CommitAge      float64 `json:"commit_age_seconds"`
+}
+
+// Rejoin is a running consumer that has lost its membership in a group and has joined anew. It also covers the time before the window.
+type Rejoin struct {
+	Group       string  `json:"group"`
+	User        string  `json:"user"`
+	Client      string  `json:"client"`
+	Count       int     `json:"count"`
+	Left        bool    `json:"left"`         // The last time it left by itself, and was not removed.
+	PollSeconds float64 `json:"poll_seconds"` // Its max.poll.interval.ms.
+	AgeSeconds  float64 `json:"age_seconds"`  // Since the last time.
+}
+
+// Transaction is an open transaction with records.
+type Transaction struct {
+	ID             string   `json:"transactional_id"`
+	ProducerID     int64    `json:"producer_id"`
+	Hanging        bool     `json:"hanging"`
+	AgeSeconds     float64  `json:"age_seconds"`
+	TimeoutSeconds float64  `json:"timeout_seconds"`
+	Topics         []string `json:"topics"`
+	Records        int64    `json:"records"` // From its first record to the high watermarks.
+	Abort          string   `json:"abort"`   // The command that aborts it. It is empty once the transaction is decided.
 }

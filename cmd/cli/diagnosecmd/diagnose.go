@@ -26,13 +26,13 @@ func Diagnose(a *base.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "diagnose",
 		Short: "Say what limits the cluster, and how to fix it",
-		Long: `Watch all nodes for some seconds, and say what limits the present load or makes it costly: CPUs, disks, followers,
-quotas, uneven traffic or the clients' habits. The worst comes first, with its figures and its cure. Nothing is changed,
-and findings do not affect the exit status.
+		Long: `Watch all nodes for some seconds, and say what fails, what limits the present load and what makes it costly: refused
+requests, consumer groups, transactions, CPUs, disks, followers, quotas, uneven traffic or the clients' habits.
+The worst comes first, with its figures and its cure. Nothing is changed, and findings do not affect the exit status.
 
 It asks one node's admin endpoint, with the same token or login as top. Add your --broker and --client-config to the
 commands that it suggests.`,
-		Example: "  millrace diagnose\n  millrace diagnose --admin node1:9644 --seconds 30\n  millrace diagnose --json | jq .findings",
+		Example: "  millrace diagnose\n  millrace diagnose --broker node1:9092 --seconds 30\n  millrace diagnose --json | jq .findings",
 		Args:    base.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			switch {

@@ -1,0 +1,186 @@
+package diagnosis
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// refusalsMin keeps a single attempt from counting. Clients retry at least once a second.
+const refusalsMin = 2
+
+// refusalCause is what lies behind an error code.
+type refusalCause struct {
+	advice     string
+	conditions []ConditionKind // Those that explain it, if they hold.
+}
+
+// refusalCauses has the errors that are no part of a client's routine, unlike those of an election or a rebalance.
+var refusalCauses = map[string]refusalCause{
+	"KAFKA_STORAGE_ERROR": {"A disk is full, failed or damaged: see `millrace cluster status`.",
+		[]ConditionKind{DiskFull, NodeFault, Damaged, RecordsLost}},
+	"NOT_ENOUGH_REPLICAS":              tooFewReplicas,
+	"NOT_ENOUGH_REPLICAS_AFTER_APPEND": tooFewReplicas,
+	"REQUEST_TIMED_OUT": {"A follower, a disk or the controller did not answer in time.",
+		[]ConditionKind{NoController, NodeFault, DiskFull}},
+	"CORRUPT_MESSAGE": {"Records have a wrong checksum, or a compacted topic got some without a key.",
+		[]ConditionKind{Damaged, RecordsLost}},
+	"MESSAGE_TOO_LARGE":          tooLarge,
+	"RECORD_LIST_TOO_LARGE":      tooLarge,
+	"INVALID_RECORD":             {advice: "The topic does not accept these records. The producer's error says why."},
+	"INVALID_TIMESTAMP":          {advice: "Correct the producer's clock, or the topic's message.timestamp.after.max.ms and before.max.ms."},
+	"INVALID_TOPIC_EXCEPTION":    {advice: "Correct the name of the topic in the client."},
+	"UNKNOWN_TOPIC_OR_PARTITION": {advice: "Create the topic that the client's log names, or correct its name in the client."},
+	"POLICY_VIOLATION":           {advice: "A limit or a mirror of the cluster forbids it. The client's error says which."},
+	"UNKNOWN_SERVER_ERROR":       {advice: "See the broker's log."},
+
+	"TOPIC_AUTHORIZATION_FAILED":            notAuthorized,
+	"GROUP_AUTHORIZATION_FAILED":            notAuthorized,
+	"CLUSTER_AUTHORIZATION_FAILED":          notAuthorized,
+	"TRANSACTIONAL_ID_AUTHORIZATION_FAILED": notAuthorized,
+
+	"PRODUCER_FENCED":             sharedID,
+	"FENCED_INSTANCE_ID":          sharedID,
+	"GROUP_MAX_SIZE_REACHED":      {advice: "Run fewer members, or raise group.max.size or group.consumer.max.size."},
+	"INCONSISTENT_GROUP_PROTOCOL": {advice: "Give all members of the group a partition.assignment.strategy in common."},
+	"INVALID_SESSION_TIMEOUT":     {advice: "Keep session.timeout.ms between group.min.session.timeout.ms and group.max.session.timeout.ms."},
+	"INVALID_TRANSACTION_TIMEOUT": {advice: "Keep transaction.timeout.ms within the broker's transaction.max.timeout.ms."},
+}
+
+var (
+	tooFewReplicas = refusalCause{"Fewer replicas are in sync than the topic's min.insync.replicas: see `millrace cluster status`.",
+		[]ConditionKind{NodeDown, NodeFault, DiskFull, UnderMinISR}}
+	tooLarge      = refusalCause{advice: "Send smaller records or batches, or raise the topic's max.message.bytes."}
+	notAuthorized = refusalCause{advice: "If the client should have that right, grant it with `millrace acl allow`."}
+	sharedID      = refusalCause{advice: "Give each instance of the application a transactional.id or group.instance.id of its own."}
+)
+
+// refusals finds the clients whose requests fail, by error.
+func (a *analysis) refusals() (found []Finding) {
+	type key struct{ api, code string }
+	type refused struct {
+		nodes   []int32
+		clients ranking
+		count   int64
+	}
+	byError := map[key]*refused{}
+	for _, n := range a.measured {
+		for _, c := range n.Clients {
+			for _, r := range c.Refusals {
+				if _, serious := refusalCauses[r.Error]; !serious {
+					continue
+				}
+				k := key{r.API, r.Error}
+				if byError[k] == nil {
+					byError[k] = &refused{clients: ranking{}}
+				}
+				sum := byError[k]
+				sum.nodes = including(sum.nodes, n.ID)
+				sum.clients[c.identity()] += n.rate(r.Requests)
+				sum.count += r.Requests
+			}
+		}
+	}
+
+	for k, sum := range byError {
+		if sum.count < refusalsMin {
+			continue
+		}
+		f := Finding{
+			Cause: Refused, Nodes: sum.nodes, severity: sum.clients.sum(),
+			Subject: fmt.Sprintf("%s requests of %s get %s", k.api, sum.clients.first(), k.code),
+			Text: sentence("%.1f %s requests a second fail with %s on %s.", sum.clients.sum(), k.api, k.code, a.name(sum.nodes...)) +
+				sum.clients.blame("them"),
+			Advice: refusalCauses[k.code].advice,
+		}
+		if k.api == "Produce" {
+			f.severity += 1e9 // Writes matter more than any number of other requests.
+		}
+		a.explain(&f, refusalCauses[k.code].conditions...)
+		found = append(found, f)
+	}
+	return found
+}
+
+// explain replaces a finding's advice by the conditions of some kinds, if there are any.
+func (a *analysis) explain(f *Finding, kinds ...ConditionKind) {
+	const namedMax = 3
+	var texts []string
+	for _, c := range a.sample.Health {
+		if slices.Contains(kinds, c.Kind) && len(texts) < namedMax {
+			texts = append(texts, c.Text)
+			f.BlocksRestart = f.BlocksRestart || c.BlocksRestart
+			a.explained[c.Text] = true
+		}
+	}
+	if texts != nil {
+		f.Advice = strings.Join(texts, " ")
+	}
+}
+
+// outages finds what keeps clients from writing, even if they send nothing. A producer does not try a partition without a leader.
+func (a *analysis) outages() (found []Finding) {
+	ranks := []ConditionKind{DiskFull, UnderMinISR, Offline}
+	for _, c := range a.sample.Health {
+		rank := slices.Index(ranks, c.Kind)
+		if rank < 0 || a.explained[c.Text] {
+			continue
+		}
+
+		a.explained[c.Text] = true
+		f := Finding{
+			Cause: Unavailable, Nodes: c.Nodes, severity: float64(rank), BlocksRestart: c.BlocksRestart,
+			Subject: c.Subject, Text: c.Text, Advice: "See `millrace cluster status`.",
+		}
+		if c.Kind != DiskFull {
+			a.explain(&f, NodeDown, NodeFault)
+		}
+		found = append(found, f)
+	}
+	return found
+}
+
+// noteHealth mentions the faults that no finding has. Notes about the nodes cover those that are down or catching up.
+func (a *analysis) noteHealth() {
+	for _, c := range a.sample.Health {
+		covered := slices.Contains([]ConditionKind{NodeDown, UnderReplicated, DiskFilling, TooFewRacks}, c.Kind)
+		if !covered && !a.explained[c.Text] {
+			a.note("%s", c.Text)
+		}
+	}
+}
+
+// refusedConnections finds the nodes that close new connections at once.
+func (a *analysis) refusedConnections() (found []Finding) {
+	for _, n := range a.measured {
+		add := func(count int64, setting, advice string) {
+			if count >= refusalsMin {
+				found = append(found, Finding{
+					Cause: ConnectionLimit, Nodes: []int32{n.ID}, severity: n.rate(count),
+					Subject: fmt.Sprintf("%s refuses connections because of %s", a.name(n.ID), setting),
+					Text: sentence("%s refuses %.1f connections a second because of %s, and has %d open.",
+						a.name(n.ID), n.rate(count), setting, n.Admission.Open) + n.connectionHolders().blame("those that have sent a request"),
+					Advice: advice,
+				})
+			}
+		}
+
+		const leak = "An application that makes clients and does not close them must keep one instead. "
+		add(n.Admission.RefusedTotal, "max.connections", fmt.Sprintf(leak+
+			"If the connections are needed, set max.connections=%d on the brokers, within their limit of open files.", 2*n.Admission.Limit))
+		add(n.Admission.RefusedPerAddress, "max.connections.per.ip", leak+
+			"If the connections are needed, name that address in max.connections.per.ip.overrides.")
+		add(n.Admission.RefusedRate, "a connection_creation_rate quota", "Let clients keep their connections, or raise that quota.")
+	}
+	return found
+}
+
+func (n *Node) connectionHolders() ranking {
+	holders := ranking{}
+	for _, c := range n.Clients {
+		if c.Open > 0 {
+			holders[c.identity()] = float64(c.Open)
+		}
+	}
+	return holders
+}

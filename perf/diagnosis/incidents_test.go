@@ -1,0 +1,144 @@
+package diagnosis
+
+import (
+	"slices"
+	"testing"
+)
+
+func TestWhatBlocksARestart(t *testing.T) {
+	f := func(h Health, n NodeHealth, want ...ConditionKind) {
+		t.Helper()
+		h.HasController = h.Voters == nil
+		h.Nodes = []NodeHealth{n}
+		all := h.Conditions()
+		var got []ConditionKind
+		for _, c := range all.Blocking() {
+			got = append(got, c.Kind)
+		}
+		if len(all) == 0 || !slices.Equal(got, want) || all.Healthy() != (len(want) == 0) {
+			t.Errorf("want %v to block, got %+v", want, all)
+		}
+	}
+	up := NodeHealth{State: "up"}
+	f(Health{Voters: []int32{1, 2, 3}}, up, NoController)
+	f(Health{UnderReplicated: 1}, NodeHealth{State: "fenced"}, NodeDown, UnderReplicated)
+	f(Health{Offline: 1}, up, Offline)
+	f(Health{}, NodeHealth{State: "fenced", Faults: []string{"its disk hangs"}}, NodeFault)
+	f(Health{}, NodeHealth{State: "up", Damage: []Damage{{}}}, Damaged)
+	f(Health{Corrupt: 1}, up, Damaged)
+	f(Health{Upgrading: true}, NodeHealth{State: "up", Damage: []Damage{{}}})
+	f(Health{TooFewRacks: 1, LostRecords: 1}, NodeHealth{State: "up", Full: []string{"/data"}, Damage: []Damage{{Lost: true}}})
+}
+
+func withHealth(s *Sample, h Health) {
+	h.HasController = true
+	s.Health = h.Conditions()
+}
+
+func TestFailuresComeFirst(t *testing.T) {
+	refuse := func(code string) func(*Sample) {
+		return func(s *Sample) { s.Nodes[0].Clients[0].Refusals = []Refusal{{"Produce", code, 5}} }
+	}
+	checkSample(t, "", "Nothing in the cluster", refuse("NOT_LEADER_OR_FOLLOWER"))
+	checkSample(t, "refused", `failing. Produce requests of client "shop" of user anna get MESSAGE_TOO_LARGE`, refuse("MESSAGE_TOO_LARGE"))
+	checkSample(t, "refused disk", "Node 1: /data is full. Add space", func(s *Sample) {
+		refuse("KAFKA_STORAGE_ERROR")(s)
+		s.Nodes[1].Disks[0].BusySeconds = 1
+		withHealth(s, Health{Nodes: []NodeHealth{{ID: 1, State: "up", Full: []string{"/data"}}}})
+	})
+	checkSample(t, "connection_limit", `98 %, is that of client "leak"`, func(s *Sample) {
+		s.Nodes[0].Admission = Admission{Open: 100, Limit: 100, RefusedTotal: 7}
+		s.Nodes[0].Clients = append(s.Nodes[0].Clients, Client{ID: "leak", Open: 98}, Client{ID: "other", Open: 2})
+	})
+
+	stop := func(offline int) func(*Sample) {
+		return func(s *Sample) {
+			s.Nodes[1] = Node{ID: 2, State: Stopped}
+			withHealth(s, Health{Offline: offline, UnderReplicated: 4, Nodes: []NodeHealth{{ID: 2, State: "stopped"}}})
+		}
+	}
+	checkSample(t, "", "as in a rolling restart", stop(0))
+	checkSample(t, "unavailable", "Node 2 is stopped: start", stop(2))
+}
+
+// group returns a group whose partitions each get 100 records a second, and have a commit every 5 s.
+func group(members, partitions int, lag, read int64) Group {
+	g := Group{ID: "billing", Members: members, Seconds: 5}
+	for range partitions {
+		g.Positions = append(g.Positions, Position{Topic: "orders", Lag: lag, Produced: 500, Committed: 5 * read, CommitInterval: 5, CommitAge: 4})
+	}
+	return g
+}
+
+func TestLag(t *testing.T) {
+	f := func(causes, phrase string, g Group) {
+		t.Helper()
+		checkSample(t, causes, phrase, func(s *Sample) { s.Groups = []Group{g} })
+	}
+	f("growing_lag", "commits 300 records a second while producers write 600", group(1, 6, 5000, 50))
+	f("growing_lag", "run 3 instead of 1", group(1, 6, 5000, 50))
+	f("growing_lag", "may not be enough", group(1, 6, 5000, 10))
+	f("growing_lag", "cannot help: it has 8 for 6", group(8, 6, 5000, 50))
+	f("", "", group(1, 6, 1e6, 150)) // It catches up.
+	f("", "", group(1, 6, 400, 80))  // It had no lag when it committed.
+
+	silent := func(members int, age float64) Group {
+		return Group{Members: members, Seconds: 5, Positions: []Position{{Lag: int64(100 * age), Produced: 500, CommitAge: age}}}
+	}
+	f("", "", silent(1, 29))
+	f("", "", silent(0, 1000))
+	f("growing_lag", "stopped committing", silent(1, 60))
+}
+
+func TestRebalancesAndTransactions(t *testing.T) {
+	rejoins := func(count int, left bool) func(*Sample) {
+		return func(s *Sample) {
+			s.Nodes[0].Rejoins = slices.Repeat([]Rejoin{{Group: "billing", Count: count, Left: left, PollSeconds: 300}}, 10)
+		}
+	}
+	checkSample(t, "", "", rejoins(1, true))
+	checkSample(t, "rebalancing", "exceed max.poll.interval.ms (300000)", rejoins(2, true))
+	checkSample(t, "rebalancing", "session.timeout.ms", rejoins(2, false))
+
+	open := func(age float64, readers int64) func(*Sample) {
+		return func(s *Sample) {
+			s.Transactions = []Transaction{{ID: "a; b", AgeSeconds: age, Topics: []string{"orders"}, Abort: "abort"}}
+			s.Nodes[0].Clients[0].Calls = []Call{{API: "Fetch", Requests: 2, Committed: readers}}
+		}
+	}
+	checkSample(t, "", "", open(2, 2))
+	checkSample(t, "", "", open(30, 0))
+	checkSample(t, "open_transaction", "abort --transactional-id 'a; b'", func(s *Sample) {
+		open(30, 2)(s)
+		s.Groups = []Group{group(1, 6, 5000, 0)}
+	})
+}
+
+func TestRequests(t *testing.T) {
+	client := func(open int, call Call, flows ...Flow) func([]Node) {
+		return func(n []Node) {
+			n[0].Clients = append(n[0].Clients, Client{ID: "app", Open: open, Calls: []Call{call}, Flows: flows})
+		}
+	}
+	check(t, "request_flood", "10000 Metadata requests", client(1, Call{API: "Metadata", Requests: 10_000, Seconds: 0.5}))
+	check(t, "", "", client(5000, Call{API: "Heartbeat", Requests: 2000}))
+	check(t, "request_flood", "fetch.max.wait.ms=500", client(1, Call{API: "Fetch", Requests: 900, Empty: 800}))
+	check(t, "", "", client(1, Call{API: "Fetch", Requests: 900, Empty: 2}))
+	check(t, "request_flood", "Commit once a second", client(2, Call{API: "OffsetCommit", Requests: 300}))
+	check(t, "request_flood", "of 1.0 records", client(2, Call{API: "EndTxn", Requests: 600}, Flow{Batches: 600, Records: 600}))
+	check(t, "request_flood cpu", `processing time, 100 %, is that of client "app"`, func(n []Node) {
+		client(1, Call{API: "Metadata", Requests: 10_000, Seconds: 3})(n)
+		n[0].CPU.ProcessSeconds = 4
+	})
+
+	produce := func(open int, call Call, records int64) func([]Node) {
+		call.API = "Produce"
+		return client(open, call, Flow{Topic: "orders", Batches: call.Requests, Records: records, ProducedBytes: 100 * records})
+	}
+	check(t, "round_trips", "do not wait for each record", produce(2, Call{Requests: 172}, 172))
+	check(t, "round_trips", "would only slow it down", produce(2, Call{Requests: 900, Prompt: 900}, 900))
+	check(t, "round_trips", "max.in.flight", produce(2, Call{Requests: 80, Prompt: 78}, 8000))
+	check(t, "", "", produce(2, Call{Requests: 100}, 100))
+	check(t, "", "", produce(2, Call{Requests: 900, Pipelined: 300, Prompt: 600}, 90_000))
+	check(t, "", "", produce(600, Call{Requests: 600}, 600))
+}

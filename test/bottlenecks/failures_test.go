@@ -1,0 +1,84 @@
+package bottlenecks
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"millrace/perf/diagnosis"
+)
+
+func TestFullDisk(t *testing.T) {
+	run(t, func(s stage) {
+		disk := s.NewDisk()
+		s.Need(disk != nil)
+		s.Nodes[0].DataDir = disk.DataDir
+		s.StartAll()
+		s.createOn("orders", 1, nil, 1)
+		others := s.startInnocents()
+		s.produce(light)
+
+		free := disk.Fill()
+		f := s.named(diagnosis.Refused, `KAFKA_STORAGE_ERROR on node 1`)
+		if !strings.Contains(f.Advice, "is full. Add space") {
+			t.Errorf("the advice does not name the full disk: %s", f.Advice)
+		}
+		free()
+		s.paste("millrace cluster status --wait 1m")
+		others.curedHarmlessly(f)
+	})
+}
+
+func TestConnectionLimit(t *testing.T) {
+	run(t, func(s stage) {
+		s.start("--partitions 6")
+		others := s.startInnocents()
+		s.paste("millrace config set brokers max.connections=60")
+
+		var leaked []*kgo.Client
+		stop := s.repeat(20*time.Millisecond, func(ctx context.Context) {
+			client := s.client("culprit")
+			leaked = append(leaked, client)
+			client.Ping(ctx)
+		})
+		f := s.named(diagnosis.ConnectionLimit, `"culprit"`)
+		stop()
+		for _, client := range leaked {
+			client.Close()
+		}
+		others.curedHarmlessly(f)
+	})
+}
+
+func TestStoppedNodeWithOnlyReplicas(t *testing.T) {
+	run(t, func(s stage) {
+		s.StartAll()
+		s.createOn("orders", 2, nil, 3)
+		others := s.startInnocents()
+		s.produce(light)
+
+		s.Nodes[2].Stop(t)
+		f := s.named(diagnosis.Unavailable, "Offline partitions: 2")
+		if !strings.Contains(f.Advice, "Node 3 is stopped: start") || !f.BlocksRestart {
+			t.Errorf("want the stopped node, and no rolling restart: %+v", f)
+		}
+		s.Nodes[2].Restart(t)
+		s.paste("millrace cluster status --wait 1m", "millrace topic elect --all")
+		others.curedHarmlessly(f)
+	})
+}
+
+func TestRecordsTooLarge(t *testing.T) {
+	run(t, func(s stage) {
+		s.start("--partitions 6 --config max.message.bytes=5000")
+		others := s.startInnocents()
+		s.produce(load{rate: 20, bytes: 10_000})
+		f := s.named(diagnosis.Refused, `"shop"`)
+		s.paste(fmt.Sprint("millrace config set topic orders max.message.bytes=", 1<<20))
+		others.curedHarmlessly(f)
+	})
+}
