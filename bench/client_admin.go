@@ -357,3 +357,14 @@ func (t *topic) lanes(connections int) []lane {
 	}
 	return all
 }
+
+// effectiveConfigs returns all configs of a new topic, defaults included.
+func effectiveConfigs(created kadm.CreateTopicResponse) map[string]string {
+	all := map[string]string{}
+	for name, c := range created.Configs {
+		if c.Value != nil {
+			all[name] = *c.Value
+		}
+	}
+	return all
+}

@@ -435,3 +435,19 @@ func (c *crew) wait() { c.group.Wait() }
 
 // errInterrupted is the error of a run whose caller cancelled the context.
 var errInterrupted = errors.New("interrupted")
+
+// workers converts a slice of producers or readers to the worker interface.
+func workers[W worker](of []W) []worker {
+	all := make([]worker, len(of))
+	for i, w := range of {
+		all[i] = w
+	}
+	return all
+}
+
+// measurement returns a measurement with the warm-up, duration and byte limit of the settings.
+func (r *runner) measurement(s Settings) *measurement {
+	r.phase = "measuring"
+	return &measurement{runner: r, gate: &gate{limit: s.Bytes}, warmup: s.Warmup, duration: s.Duration, onMark: r.options.Mark,
+		timeline: timeline{every: r.options.interval()}}
+}

@@ -5,8 +5,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"millrace/perf/diagnosis"
 )
 
 func TestRingShare(t *testing.T) {
@@ -52,23 +50,5 @@ func TestGapInMetricsIsNoted(t *testing.T) {
 	f := &Figures{Nodes: []Node{{Admin: "a", Seconds: 59.5}, {Admin: "b", Seconds: 20}}}
 	if f.noteGaps(time.Minute); len(f.Notes) != 1 || !strings.Contains(f.Notes[0], "b cover only 20 of 60 s") {
 		t.Errorf("%q", f.Notes)
-	}
-}
-
-func TestQuotaIsNamedFirst(t *testing.T) {
-	busy := Node{Admin: "a", Utilization: Utilization{CPU: 1, CPUs: 1}, DiskBusy: 1}
-	f := &Figures{Nodes: []Node{busy, busy}, Generators: []Generator{{ThrottledRate: 1}}}
-	if got := f.limit(false); !strings.HasPrefix(got, "limited by a quota on") {
-		t.Error(got)
-	}
-}
-
-func TestLimitComesFromTheClustersSample(t *testing.T) {
-	n := Utilization{CPU: 1, CPUs: 4}.second(2)
-	n.Loops = []diagnosis.Loop{{BusySeconds: 1}}
-	n.Clients = []diagnosis.Client{{User: "another", ID: clientID, Throttles: []diagnosis.Throttle{{Seconds: 1}}}}
-	f := &Figures{Nodes: []Node{{Admin: "a"}}, Diagnosis: diagnoseWithoutQuotas(diagnosis.Sample{Nodes: []diagnosis.Node{n}})}
-	if got := f.limit(false); got != "limited by an event loop of node 2 (100 %)" {
-		t.Error(got)
 	}
 }

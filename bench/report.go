@@ -211,3 +211,22 @@ func (u *Usage) per(c counts) {
 	u.CPUNanosPerRec = ratio(u.CPUSeconds*1e9, float64(c.records))
 	u.CPUMicrosPerReq = ratio(u.CPUSeconds*1e6, float64(c.requests))
 }
+
+// CPU returns the CPU time of the brokers, from their processes or else from their metrics, and how many brokers that covers. It
+// is nil if neither was read.
+func (f *Figures) CPU() (u *Usage, brokers int) {
+	if f.Broker != nil {
+		return f.Broker, max(f.Broker.Processes, 1)
+	}
+	if len(f.Nodes) == 0 {
+		return nil, 0
+	}
+	u = new(Usage)
+	for _, n := range f.Nodes {
+		u.CPUSeconds += n.CPU * f.Seconds
+	}
+	if all := sumFlows([]*Flow{f.Produced, f.Fetched, f.Neighbour}, f.Seconds); all != nil {
+		u.per(counts{requests: all.Requests, records: all.Records, payloadBytes: all.PayloadBytes})
+	}
+	return u, len(f.Nodes)
+}

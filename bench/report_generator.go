@@ -35,3 +35,11 @@ func (f *Figures) GeneratorLimit() string {
 	}
 	return ""
 }
+
+// Generator is the CPU use of a load process.
+type Generator struct {
+	Process int `json:"process,omitempty"` // 0 if it is the only one
+	Utilization
+	// ThrottledRate sums the throttle times in the responses that the process got.
+	ThrottledRate float64 `json:"throttled_seconds_per_second,omitempty"`
+}

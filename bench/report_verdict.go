@@ -5,14 +5,6 @@ import "fmt"
 // rateReached is the fraction of a fixed rate that counts as reaching it.
 const rateReached = 0.98
 
-// Generator is the CPU use of a load process.
-type Generator struct {
-	Process int `json:"process,omitempty"` // 0 if it is the only one
-	Utilization
-	// ThrottledRate sums the throttle times in the responses that the process got.
-	ThrottledRate float64 `json:"throttled_seconds_per_second,omitempty"`
-}
-
 // Count accounts for all records of a load of real clients, warm-up included.
 type Count struct {
 	Acknowledged int64 `json:"acknowledged"`
@@ -95,4 +87,34 @@ func (f *Figures) judgeFile() (carried bool) {
 	}
 	f.Carried = &carried
 	return carried
+}
+
+// describe labels the figures with their part and settings, and adds notes if they may be misleading.
+func (f *Figures) describe(part string, s Settings) {
+	f.Part, f.Settings = part, s
+	if u := f.Broker; u != nil {
+		if u.CPUSeconds < cpuSecondsMin {
+			f.Notes = append(f.Notes, fmt.Sprintf("the part is too short: %.2f s of broker CPU time is too little to be reliable",
+				u.CPUSeconds))
+		} else if s.Rate == 0 && f.LoadCPU > u.CPUSeconds {
+			f.Notes = append(f.Notes, "the load generator used more CPU time than the broker, and may have limited the throughput")
+		}
+	}
+	if f.Produced == nil {
+		return
+	}
+	f.Durability = s.durability()
+	unit, held := "requests", "the window is too small"
+	if s.hasClients() {
+		unit, held = "records", "the producers' buffers were full"
+	}
+	if s.Rate > 0 && !f.reachedRate() {
+		f.Notes = append(f.Notes, fmt.Sprintf("the rate of %.0f %s/s was not reached: the latencies reflect a growing queue", s.Rate, unit))
+	}
+	for _, l := range f.Latencies {
+		if l.Of == SendAfterDue && s.Rate > 0 && l.P99 > 1+float64(s.Linger.Milliseconds())/2 {
+			f.Notes = append(f.Notes, fmt.Sprintf("1 %% of the %s were sent %.1f ms or more behind schedule: "+
+				"this host is too busy to measure lower latencies, or %s", unit, l.P99, held))
+		}
+	}
 }

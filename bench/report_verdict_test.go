@@ -1,6 +1,9 @@
 package bench
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 func TestLoadIsNotCarriedIfItsLastRecordsAreLate(t *testing.T) {
 	for p99, want := range map[float64]bool{1900: true, 2100: false} {
@@ -10,4 +13,26 @@ func TestLoadIsNotCarriedIfItsLastRecordsAreLate(t *testing.T) {
 			t.Errorf("with a p99 of %v ms: %s", p99, f.Verdict)
 		}
 	}
+}
+
+func TestVerdict(t *testing.T) {
+	const advice = "; --rate 0 finds the highest sustained rate. "
+	f := func(rate float64, backlog int64, n Node, load Utilization, want string) {
+		t.Helper()
+		n.Admin, n.CPUs = "a", 4
+		figures := &Figures{Settings: Settings{Role: RoleFile, Rate: rate, Readers: 1, Size: 1}, Produced: &Flow{RecordsPerSecond: 1000},
+			Intervals: []Interval{{Backlog: &backlog}, {Backlog: new(int64), Tail: true}}, Nodes: []Node{n}, Generators: []Generator{{Process: 2, Utilization: load}}}
+		figures.judge()
+		if got := figures.Verdict + ". " + figures.Limit; !strings.Contains(got, want) {
+			t.Errorf("%s; want %q", got, want)
+		}
+	}
+	calm := Utilization{CPU: 1, CPUs: 4}
+	f(1000, 10, Node{DiskBusy: 0.3}, calm, "ms. the busiest resource is the disk of a (30 %)")
+	f(1000, 9000, Node{DiskBusy: 0.95}, calm, "9000 records behind producers of 1000 records/s (0.0 MB/s)"+advice+"limited by the disk of a (95 %)")
+	f(2000, 0, Node{Utilization: Utilization{CPU: 3.8, HostBusy: 1}}, calm, "of 2000 were reached"+advice+"limited by the CPU of a (95 %)")
+	f(2000, 0, Node{Utilization: Utilization{CPU: 1, HostBusy: 1}}, calm, "limited by the host of a, with other processes")
+	f(2000, 0, Node{ThrottledRate: 0.5}, calm, "no CPU or disk is saturated") // The quota is another client's.
+	f(0, 0, Node{}, Utilization{CPU: 2, CPUs: 2}, "higher. limited by the CPU of load process 2 (100 %)")
+	f(0, 0, Node{}, calm, "no CPU or disk is saturated")
 }

@@ -285,3 +285,13 @@ func (s *Settings) durability() string {
 	}
 	return "written by all in-sync replicas, fsync as the broker is set (acks=-1)"
 }
+
+// Load describes the load of a workload file.
+func (s *Settings) Load() string {
+	line := fmt.Sprintf("%s of %s, each with %s and %s", plural(s.Topics, "topic"), plural(s.Partitions, "partition"),
+		plural(s.Connections, "producer"), plural(s.Readers, "group"))
+	if s.Readers > 0 {
+		line += " of " + plural(s.Members, "consumer")
+	}
+	return line + fmt.Sprintf("; values of %d B, compression %s, linger %v", s.Size, s.Codec, s.Linger)
+}

@@ -1,0 +1,26 @@
+package bench
+
+import (
+	"strings"
+	"testing"
+
+	"millrace/perf/diagnosis"
+)
+
+func TestQuotaIsNamedFirst(t *testing.T) {
+	busy := Node{Admin: "a", Utilization: Utilization{CPU: 1, CPUs: 1}, DiskBusy: 1}
+	f := &Figures{Nodes: []Node{busy, busy}, Generators: []Generator{{ThrottledRate: 1}}}
+	if got := f.limit(false); !strings.HasPrefix(got, "limited by a quota on") {
+		t.Error(got)
+	}
+}
+
+func TestLimitComesFromTheClustersSample(t *testing.T) {
+	n := Utilization{CPU: 1, CPUs: 4}.second(2)
+	n.Loops = []diagnosis.Loop{{BusySeconds: 1}}
+	n.Clients = []diagnosis.Client{{User: "another", ID: clientID, Throttles: []diagnosis.Throttle{{Seconds: 1}}}}
+	f := &Figures{Nodes: []Node{{Admin: "a"}}, Diagnosis: diagnoseWithoutQuotas(diagnosis.Sample{Nodes: []diagnosis.Node{n}})}
+	if got := f.limit(false); got != "limited by an event loop of node 2 (100 %)" {
+		t.Error(got)
+	}
+}

@@ -1,0 +1,51 @@
+package bench
+
+import (
+	"cmp"
+	"context"
+	"sync/atomic"
+)
+
+// runFetch fills a topic and reads it repeatedly.
+func runFetch(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
+	if s.Role == roleAtEnd {
+		return runAtEnd(ctx, r, s)
+	}
+	l, err := r.prepare(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	ends, err := r.fill(ctx, l, r.fillBytes(s))
+	if err != nil {
+		return nil, err
+	}
+	m := r.measurement(s)
+	m.fetchName = "fetch"
+	var known atomic.Pointer[[]int64]
+	known.Store(&ends)
+	limits := catchUp(1)
+	if s.Role == roleWide {
+		limits = catchUp(min(s.Partitions, widePartitions))
+	}
+	for range s.Readers {
+		readers, err := r.readers(ctx, l, nil, &known)
+		if err != nil {
+			return nil, err
+		}
+		for _, reader := range readers {
+			reader.gate, reader.again, reader.roundTrips, reader.limits = m.gate, true, true, limits
+		}
+		m.readers = append(m.readers, workers(readers)...)
+	}
+	f, err := m.run(ctx)
+	if err != nil {
+		return nil, err
+	}
+	f.describe(r.part, s)
+	return []*Figures{f}, nil
+}
+
+// fillBytes returns the size of the backlog to produce before reading.
+func (r *runner) fillBytes(s Settings) int64 {
+	return min(fillBytesMax, cmp.Or(s.Bytes, fillBytesMax), cmp.Or(r.options.FillBytes, fillBytesMax))
+}

@@ -1,0 +1,36 @@
+package bench
+
+import "context"
+
+// runProduce runs the workloads that only produce.
+func runProduce(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
+	l, err := r.prepare(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	f, err := r.produce(ctx, l)
+	if err != nil {
+		return nil, err
+	}
+	return []*Figures{f}, nil
+}
+
+// produce measures producers without readers, and then verifies the topic.
+func (r *runner) produce(ctx context.Context, l *loadOf) (*Figures, error) {
+	m := r.measurement(l.settings)
+	if err := r.connect(ctx, l, m.gate); err != nil {
+		return nil, err
+	}
+	m.producers = workers(l.producers)
+	m.produced = func(ctx context.Context) error {
+		_, err := r.settle(ctx, l)
+		return err
+	}
+	f, err := m.run(ctx)
+	if err != nil {
+		return nil, err
+	}
+	f.describe(r.part, l.settings)
+	f.Verified, err = r.verify(ctx, l)
+	return f, err
+}

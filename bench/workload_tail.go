@@ -1,0 +1,88 @@
+package bench
+
+import (
+	"context"
+	"sync/atomic"
+)
+
+// runTail runs the workloads in which readers follow the producers.
+func runTail(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
+	l, err := r.prepare(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	f, err := r.tail(ctx, l)
+	if err != nil {
+		return nil, err
+	}
+	return []*Figures{f}, nil
+}
+
+// tail measures producers with readers that follow them. Each reader reads everything that is produced.
+func (r *runner) tail(ctx context.Context, l *loadOf) (*Figures, error) {
+	s := l.settings
+	m := r.measurement(s)
+	if err := r.connect(ctx, l, m.gate); err != nil {
+		return nil, err
+	}
+	m.producers = workers(l.producers)
+	shared := r.options.Producers > 0
+	if shared {
+		primers, err := r.prime(ctx, l)
+		if err != nil {
+			return nil, err
+		}
+		l.producers = append(l.producers, primers...) // Their records count toward the end offsets, but are not measured.
+	}
+
+	var known atomic.Pointer[[]int64]
+	var all []*reader
+	for range s.Readers {
+		readers, err := r.readers(ctx, l, l.acknowledged(), &known)
+		if err != nil {
+			return nil, err
+		}
+		for _, reader := range readers {
+			reader.sessions = shared
+		}
+		if s.Role == roleEndToEnd {
+			m.fetchName = DueToReceived
+			for _, reader := range readers {
+				reader.gate, reader.schedule, reader.producers = m.gate, l.schedule, l.lanesByPartition()
+			}
+		} else if shared && s.Idempotent && l.schedule != nil {
+			m.fetchName = DueToReceived
+			for _, reader := range readers {
+				reader.gate, reader.schedule, reader.senders = m.gate, l.schedule, l.producersByID()
+			}
+		}
+		all = append(all, readers...)
+	}
+	m.readers = workers(all)
+	m.produced = func(ctx context.Context) error {
+		ends, err := r.settle(ctx, l)
+		known.Store(&ends)
+		return err
+	}
+	if l.schedule != nil { // The requests that became due while the topic was primed would queue before the measured ones.
+		l.schedule.start = r.clock.now() + scheduleLead
+	}
+	f, err := m.run(ctx)
+	if err != nil {
+		return nil, err
+	}
+	r.noteMissingSessions(all)
+	f.describe(r.part, l.settings)
+	f.Verified, err = r.verify(ctx, l)
+	return f, err
+}
+
+func (l *loadOf) lanesByPartition() []laneOf {
+	all := make([]laneOf, l.topic.partitions)
+	for c, p := range l.producers {
+		for i, partition := range p.lane.partitions {
+			all[partition] = laneOf{connection: c, place: i, partitions: len(p.lane.partitions), surplus: &p.surplus[partition]}
+		}
+	}
+	return all
+}
