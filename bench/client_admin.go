@@ -65,6 +65,7 @@ func connect(ctx context.Context, broker, prefix string, options ...kgo.Opt) (*a
 	if err != nil {
 		return nil, err
 	}
+
 	ping, cancel := context.WithTimeout(ctx, reachTimeout)
 	defer cancel()
 	var cluster *kmsg.MetadataResponse
@@ -78,6 +79,7 @@ func connect(ctx context.Context, broker, prefix string, options ...kgo.Opt) (*a
 		}
 		return nil, fmt.Errorf("no broker answers at %s: %w", broker, err)
 	}
+
 	adm := kadm.NewClient(client)
 	adm.SetTimeoutMillis(int32(adminTimeout.Milliseconds()))
 	return &admin{client: client, adm: adm, prefix: prefix, brokers: slices.Sorted(maps.Values(addresses(cluster)))}, nil
@@ -103,8 +105,8 @@ func (a *admin) make(ctx context.Context, partitions int, configs map[string]str
 	return topics[0], nil
 }
 
-// makeAll is make for several topics. They may exist already, since the processes of a load all create them, and since a request
-// is repeated if the controller changes.
+// createTopics is createTopic for several topics. They may exist already, since the processes of a load all create them, and since a
+// request is repeated if the controller changes.
 func (a *admin) makeAll(ctx context.Context, count, partitions int, configs map[string]string) ([]*topic, error) {
 	values := map[string]*string{}
 	for _, each := range []map[string]string{configs, a.configs} {
@@ -112,11 +114,13 @@ func (a *admin) makeAll(ctx context.Context, count, partitions int, configs map[
 			values[k] = &v
 		}
 	}
+
 	topics := make([]*topic, count)
 	for i := range topics {
 		a.count++
 		topics[i] = &topic{name: a.prefix + strconv.Itoa(a.count), partitions: partitions}
 	}
+
 	for some := range slices.Chunk(topics, max(topicPartitionsMax/partitions, 1)) {
 		// Record the names first, so that the topics are deleted even if the response is lost.
 		a.made = append(a.made, namesOf(some)...)
@@ -124,6 +128,7 @@ func (a *admin) makeAll(ctx context.Context, count, partitions int, configs map[
 			return nil, err
 		}
 	}
+
 	for _, t := range topics {
 		if err := a.awaitLeaders(ctx, t); err != nil {
 			return nil, err
@@ -140,6 +145,7 @@ func namesOf(topics []*topic) []string {
 	return names
 }
 
+// create sends one CreateTopics request for topics that have the same number of partitions.
 func (a *admin) create(ctx context.Context, topics []*topic, configs map[string]*string) error {
 	created, err := a.adm.CreateTopics(ctx, int32(topics[0].partitions), int16(cmp.Or(a.replicas, -1)), configs, namesOf(topics)...)
 	for _, t := range topics {
@@ -150,6 +156,7 @@ func (a *admin) create(ctx context.Context, topics []*topic, configs map[string]
 		if failed == nil || errors.Is(failed, kerr.TopicAlreadyExists) {
 			continue
 		}
+
 		if message := created[t.name].ErrMessage; message != "" {
 			failed = fmt.Errorf("%w (%s)", failed, message)
 		}
@@ -189,7 +196,9 @@ func (a *admin) leadersOf(ctx context.Context, t *topic) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	brokers, leaders := addresses(m), make([]string, t.partitions)
+
+	brokers := addresses(m)
+	leaders := make([]string, t.partitions)
 	for _, d := range m.Topics {
 		if err := kerr.ErrorForCode(d.ErrorCode); err != nil {
 			return nil, err
@@ -211,6 +220,7 @@ func (a *admin) ends(ctx context.Context, topics ...*topic) (ends []int64, err e
 		if err != nil {
 			return fmt.Errorf("end offsets of %s: %w", topics[0].name, firstShardError(err))
 		}
+
 		ends = ends[:0]
 		for _, t := range topics {
 			for i := range t.partitions {
@@ -268,14 +278,16 @@ func (a *admin) producerID(ctx context.Context) (id int64, epoch int16, err erro
 func (a *admin) clean(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), deleteTimeout)
 	defer cancel()
-	var left []string
-	var errs []error
+
 	if len(a.made) == 0 {
 		return nil
 	}
 	if !a.answers(ctx) {
 		return fmt.Errorf("topics %v %w: the broker does not answer", a.made, ErrNotDeleted)
 	}
+
+	var left []string
+	var errs []error
 	deleted, err := a.adm.DeleteTopics(ctx, a.made...)
 	for _, name := range a.made {
 		d, ok := deleted[name]
@@ -289,6 +301,7 @@ func (a *admin) clean(ctx context.Context) error {
 			errs = append(errs, failed)
 		}
 	}
+
 	a.made = left
 	if len(left) > 0 {
 		return fmt.Errorf("topics %v %w: %w", left, ErrNotDeleted, errs[0])
@@ -321,7 +334,7 @@ func (a *admin) close() {
 	}
 }
 
-// lane is one connection's share of a topic: some partitions that have the same leader.
+// assignment is one connection's share of a topic: some partitions that have the same leader.
 type lane struct {
 	partitions []int32
 	sole       bool // No other connection produces to these partitions.
@@ -338,7 +351,9 @@ func (t *topic) lanes(connections int) []lane {
 		}
 		led[address] = append(led[address], int32(p))
 	}
-	all, own := make([]lane, max(connections, len(addresses))), map[string][]*lane{}
+
+	all := make([]lane, max(connections, len(addresses)))
+	own := map[string][]*lane{}
 	for i := range all {
 		// Further connections go where they get the most partitions.
 		address := slices.MaxFunc(addresses, func(a, b string) int { return len(led[a])*(len(own[b])+1) - len(led[b])*(len(own[a])+1) })
@@ -347,6 +362,7 @@ func (t *topic) lanes(connections int) []lane {
 		}
 		own[address] = append(own[address], &all[i])
 	}
+
 	for address, partitions := range led {
 		lanes := own[address]
 		for i := range max(len(partitions), len(lanes)) {

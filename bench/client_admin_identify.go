@@ -15,6 +15,7 @@ func Identify(ctx context.Context, o Options) string {
 		return "" // The first run reports it.
 	}
 	defer a.close()
+
 	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
 	defer cancel()
 	probe := a.prefix + "probe"
@@ -25,6 +26,7 @@ func Identify(ctx context.Context, o Options) string {
 			return "millrace"
 		}
 	}
+
 	// Other brokers of this protocol have no KRaft quorum to describe.
 	versions, _ := a.adm.ApiVersions(ctx)
 	for _, v := range versions {

@@ -13,6 +13,12 @@ import (
 	"millrace/internal/sleep"
 )
 
+// Invariants of a raw load:
+//
+//   - All its batches have the same records, so a reader knows the value of a record from its offset.
+//   - A producer has only one leader at the start, and its requests are encoded before the measurement begins.
+//   - Unless leaders have changed, each partition's end offset must equal its acknowledged records. Anything else fails the run.
+
 const (
 	fillBytesMax     = 1 * gb   // Largest backlog for a topic that is read repeatedly.
 	fillRequestBytes = 8 << 20  // Size of the requests that fill a topic.
@@ -40,6 +46,7 @@ func (r *runner) prepare(ctx context.Context, s Settings) (*loadOf, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	configs := map[string]string{}
 	if s.Flush {
 		configs["flush.messages"] = "1"
@@ -52,6 +59,7 @@ func (r *runner) prepare(ctx context.Context, s Settings) (*loadOf, error) {
 			return nil, err
 		}
 	}
+
 	l.topic, err = r.make(ctx, s.Partitions, configs)
 	if err != nil {
 		return nil, err
@@ -73,9 +81,13 @@ func (r *runner) connect(ctx context.Context, l *loadOf, g *gate) (err error) {
 	if s.Rate > 0 {
 		l.schedule = &schedule{rate: s.Rate, connections: len(lanes)}
 	}
+
 	for i, lane := range lanes {
 		p := newProducer(l.topic, lane, l.content, s)
-		p.clock, p.gate, p.schedule, p.index = r.clock, g, l.schedule, i
+		p.clock = r.clock
+		p.gate = g
+		p.schedule = l.schedule
+		p.index = i
 		if l.schedule != nil {
 			p.lag = newRecorder()
 		}
@@ -85,12 +97,14 @@ func (r *runner) connect(ctx context.Context, l *loadOf, g *gate) (err error) {
 				return err
 			}
 		}
+
 		p.route.runner = r
 		if err := p.route.connect(ctx); err != nil {
 			return err
 		}
 		l.producers = append(l.producers, p)
 	}
+
 	if l.schedule != nil {
 		l.schedule.start = r.clock.now() + scheduleLead
 	}
@@ -105,10 +119,13 @@ func (r *runner) readers(ctx context.Context, l *loadOf, from []int64, ends *ato
 			return nil, err
 		}
 	}
+
 	var all []*reader
 	for _, lane := range l.topic.lanes(1) {
 		reader := newReader(l.topic, lane.partitions, from)
-		reader.clock, reader.ends, reader.limits = r.clock, ends, follow()
+		reader.clock = r.clock
+		reader.ends = ends
+		reader.limits = follow()
 		reader.check = checker{content: l.content, unpack: kgo.DefaultDecompressor()}
 		reader.route.runner = r
 		if err := reader.route.connect(ctx); err != nil {
@@ -138,12 +155,14 @@ func (l *loadOf) acknowledged() []int64 {
 	return all
 }
 
-// settle returns the end offsets once everything that was produced can be read. With acks=all and the same leaders, it need not ask.
+// awaitEndOffsets returns the end offsets once everything that was produced can be read. With acks=all and the same leaders, it need
+// not ask.
 func (r *runner) settle(ctx context.Context, l *loadOf) ([]int64, error) {
 	want := l.acknowledged()
 	if acks := l.settings.Acks; !l.topic.moved.Load() && (acks == -1 || acks == 1 && !r.clustered()) {
 		return want, nil
 	}
+
 	var before []int64
 	for grown := time.Now(); ; {
 		ends, err := r.ends(ctx, l.topic)
@@ -151,11 +170,14 @@ func (r *runner) settle(ctx context.Context, l *loadOf) ([]int64, error) {
 			return nil, err
 		}
 		if !slices.Equal(ends, before) {
-			before, grown = ends, time.Now()
+			before = ends
+			grown = time.Now()
 			if l.settings.Acks == 0 {
+				// Without acknowledgements, only the growth of the log shows how long the broker has worked.
 				l.producers[0].last.Store(r.clock.now())
 			}
 		}
+
 		arrived := true
 		for i := range ends {
 			arrived = arrived && ends[i] >= want[i]
@@ -169,6 +191,7 @@ func (r *runner) settle(ctx context.Context, l *loadOf) ([]int64, error) {
 	}
 }
 
+// compareEndOffsets returns an error that names the first partition whose end offset is not the wanted one.
 func missing(t *topic, ends, want []int64) error {
 	for i := range ends {
 		if ends[i] != want[i] {
@@ -185,17 +208,23 @@ func (r *runner) account(l *loadOf, ends []int64) error {
 	if !l.topic.moved.Load() {
 		return missing(l.topic, ends, want)
 	}
+
 	var twice, lost int64
 	for i, end := range ends {
 		most := want[i]
 		for _, p := range l.producers {
 			most += p.repeated[i]
 		}
-		twice, lost = twice+max(end-want[i], 0), lost+max(want[i]-end, 0)
-		if end <= most && (end > want[i] || l.settings.Acks != -1) {
+		twice += max(end-want[i], 0)
+		lost += max(want[i]-end, 0)
+
+		duplicated := end > want[i]
+		mayLose := l.settings.Acks != -1
+		if end <= most && (duplicated || mayLose) {
 			want[i] = end
 		}
 	}
+
 	r.note("the load followed a change of leaders: the latencies include the pause; %d records were stored twice, and %d lost", twice, lost)
 	return missing(l.topic, ends, want)
 }
@@ -209,11 +238,13 @@ func (r *runner) verify(ctx context.Context, l *loadOf) (int64, error) {
 	if err := r.account(l, ends); err != nil {
 		return 0, err
 	}
+
 	from := slices.Clone(ends)
 	records := int64(max(verifyBytes/l.topic.partitions/(l.settings.Size+1), 1))
 	for i := range from {
 		from[i] = max(from[i]-records, 0)
 	}
+
 	var known atomic.Pointer[[]int64]
 	known.Store(&ends)
 	readers, err := r.readers(ctx, l, from, &known)
@@ -223,6 +254,7 @@ func (r *runner) verify(ctx context.Context, l *loadOf) (int64, error) {
 	for _, reader := range readers {
 		reader.check.whole = true
 	}
+
 	r.phase = "reading back"
 	m := &measurement{runner: r, gate: new(gate), readers: workers(readers)}
 	f, err := m.run(ctx)
@@ -237,8 +269,13 @@ func (r *runner) verify(ctx context.Context, l *loadOf) (int64, error) {
 func (r *runner) fill(ctx context.Context, l *loadOf, bytes int64) ([]int64, error) {
 	f := &loadOf{topic: l.topic, content: l.content, settings: l.settings}
 	s := &f.settings
-	s.Connections, s.Window, s.Rate, s.Acks, s.Role = l.topic.leaderCount(), 4, 0, -1, ""
+	s.Connections = l.topic.leaderCount()
+	s.Window = 4
+	s.Rate = 0
+	s.Acks = -1
+	s.Role = ""
 	s.PerRequest = max(min(s.Partitions/s.Connections, fillRequestBytes/l.content.plain), 1)
+
 	m := &measurement{runner: r, gate: &gate{limit: bytes}}
 	if err := r.connect(ctx, f, m.gate); err != nil {
 		return nil, err

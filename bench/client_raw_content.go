@@ -24,10 +24,10 @@ type content struct {
 // newContent builds a batch of text records, which compress about as well as logs do.
 func newContent(records, size int, codec string) (*content, error) {
 	values := make([][]byte, records)
-	sea := text(64<<10 + size)
+	words := text(64<<10 + size)
 	for i := range values {
 		// Each value starts with its index, so that a misplaced record differs in its first bytes.
-		value := append(fmt.Appendf(nil, "%07x ", i), sea[(i*97)%(64<<10):]...)
+		value := append(fmt.Appendf(nil, "%07x ", i), words[(i*97)%(64<<10):]...)
 		values[i] = value[:size]
 	}
 	return contentOf(values, codec)
@@ -64,6 +64,7 @@ func text(size int) []byte {
 		}
 		words[i] = string(w)
 	}
+
 	var b bytes.Buffer
 	for b.Len() < size {
 		b.WriteString(words[random.IntN(len(words))])
@@ -130,6 +131,7 @@ func (c *checker) batch(src []byte, next int64) (size int, fresh int64, plain in
 			return 0, 0, 0, fmt.Errorf("batch at offset %d: %w", h.BaseOffset, err)
 		}
 	}
+
 	records := wire.NewRecords(body)
 	last := int64(-1)
 	for range h.Count {
@@ -140,7 +142,7 @@ func (c *checker) batch(src []byte, next int64) (size int, fresh int64, plain in
 		last = delta
 		offset := h.BaseOffset + delta
 		if offset < next {
-			continue // a batch may begin before the offset that was asked for
+			continue // A batch may begin before the offset that was asked for.
 		}
 		if offset > next {
 			return 0, 0, 0, fmt.Errorf("got offset %d, expected %d: records are missing", offset, next)
@@ -151,6 +153,7 @@ func (c *checker) batch(src []byte, next int64) (size int, fresh int64, plain in
 		next++
 		fresh++
 	}
+
 	if records.Rest() != 0 || last != int64(h.LastDelta) {
 		return 0, 0, 0, fmt.Errorf("batch at offset %d: %d records end at delta %d with %d bytes left, its header says delta %d",
 			h.BaseOffset, h.Count, last, records.Rest(), h.LastDelta)
@@ -158,6 +161,7 @@ func (c *checker) batch(src []byte, next int64) (size int, fresh int64, plain in
 	return size, fresh, wire.HeaderBytes + len(body), nil
 }
 
+// value verifies the value of the record at an offset.
 func (c *checker) value(offset int64, got []byte) error {
 	want := c.content.values[offset%int64(len(c.content.values))]
 	same := len(got) == len(want)
@@ -167,6 +171,7 @@ func (c *checker) value(offset int64, got []byte) error {
 		n := min(prefixBytes, len(want))
 		same = string(got[:n]) == string(want[:n])
 	}
+
 	if !same {
 		return fmt.Errorf("the record at offset %d is not what was produced: %d bytes %.40q, want %d bytes %.40q",
 			offset, len(got), got, len(want), want)

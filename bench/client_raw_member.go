@@ -48,25 +48,35 @@ func (m *member) join(round int) error {
 	subscription := kmsg.NewConsumerMemberMetadata()
 	subscription.Topics = []string{m.topic}
 	subscription.UserData = binary.BigEndian.AppendUint32(nil, uint32(round))
+
 	for range joinTries {
 		req := kmsg.NewPtrJoinGroupRequest()
 		req.SetVersion(versionJoin)
-		req.Group, req.MemberID, req.ProtocolType = m.group, m.id, "consumer"
-		req.SessionTimeoutMillis, req.RebalanceTimeoutMillis = m.sessionMs, groupRebalance
+		req.Group = m.group
+		req.MemberID = m.id
+		req.ProtocolType = "consumer"
+		req.SessionTimeoutMillis = m.sessionMs
+		req.RebalanceTimeoutMillis = groupRebalance
 		protocol := kmsg.NewJoinGroupRequestProtocol()
-		protocol.Name, protocol.Metadata = groupProtocol, subscription.AppendTo(nil)
+		protocol.Name = groupProtocol
+		protocol.Metadata = subscription.AppendTo(nil)
 		req.Protocols = append(req.Protocols, protocol)
+
 		res, err := wire.Call[*kmsg.JoinGroupResponse](m.conn, req)
 		if err != nil {
 			return err
 		}
 		m.id = res.MemberID
-		if err := kerr.ErrorForCode(res.ErrorCode); errors.Is(err, kerr.MemberIDRequired) {
+		err = kerr.ErrorForCode(res.ErrorCode)
+		if errors.Is(err, kerr.MemberIDRequired) {
 			continue
-		} else if err != nil {
+		}
+		if err != nil {
 			return fmt.Errorf("join group %s: %w", m.group, err)
 		}
-		m.generation, m.leads = res.Generation, nil
+
+		m.generation = res.Generation
+		m.leads = nil
 		if res.LeaderID == m.id {
 			for _, other := range res.Members {
 				m.leads = append(m.leads, other.MemberID)
@@ -81,16 +91,21 @@ func (m *member) join(round int) error {
 func (m *member) sync() error {
 	req := kmsg.NewPtrSyncGroupRequest()
 	req.SetVersion(versionSync)
-	req.Group, req.MemberID, req.Generation = m.group, m.id, m.generation
+	req.Group = m.group
+	req.MemberID = m.id
+	req.Generation = m.generation
 	for i, id := range m.leads {
 		assigned := kmsg.NewConsumerMemberAssignment()
 		topic := kmsg.NewConsumerMemberAssignmentTopic()
-		topic.Topic, topic.Partitions = m.topic, []int32{int32(i)}
+		topic.Topic = m.topic
+		topic.Partitions = []int32{int32(i)}
 		assigned.Topics = append(assigned.Topics, topic)
 		one := kmsg.NewSyncGroupRequestGroupAssignment()
-		one.MemberID, one.MemberAssignment = id, assigned.AppendTo(nil)
+		one.MemberID = id
+		one.MemberAssignment = assigned.AppendTo(nil)
 		req.GroupAssignment = append(req.GroupAssignment, one)
 	}
+
 	res, err := wire.Call[*kmsg.SyncGroupResponse](m.conn, req)
 	if err != nil {
 		return err
@@ -98,6 +113,7 @@ func (m *member) sync() error {
 	if err := kerr.ErrorForCode(res.ErrorCode); err != nil {
 		return fmt.Errorf("sync group %s: %w", m.group, err)
 	}
+
 	own := kmsg.NewConsumerMemberAssignment()
 	err = own.ReadFrom(res.MemberAssignment)
 	if err != nil || len(own.Topics) != 1 || own.Topics[0].Topic != m.topic || len(own.Topics[0].Partitions) != 1 {
@@ -110,7 +126,10 @@ func (m *member) sync() error {
 func (m *member) beat() error {
 	req := kmsg.NewPtrHeartbeatRequest()
 	req.SetVersion(versionBeat)
-	req.Group, req.MemberID, req.Generation = m.group, m.id, m.generation
+	req.Group = m.group
+	req.MemberID = m.id
+	req.Generation = m.generation
+
 	res, err := wire.Call[*kmsg.HeartbeatResponse](m.conn, req)
 	if err != nil {
 		return err
@@ -125,13 +144,19 @@ func (m *member) beat() error {
 func (m *member) commit(partition int32, offset int64) error {
 	req := kmsg.NewPtrOffsetCommitRequest()
 	req.SetVersion(versionCommit)
-	req.Group, req.MemberID, req.Generation = m.group, m.id, m.generation
+	req.Group = m.group
+	req.MemberID = m.id
+	req.Generation = m.generation
+
 	topic := kmsg.NewOffsetCommitRequestTopic()
 	topic.Topic = m.topic
 	one := kmsg.NewOffsetCommitRequestTopicPartition()
-	one.Partition, one.Offset, one.LeaderEpoch = partition, offset, -1
+	one.Partition = partition
+	one.Offset = offset
+	one.LeaderEpoch = -1
 	topic.Partitions = append(topic.Partitions, one)
 	req.Topics = append(req.Topics, topic)
+
 	res, err := wire.Call[*kmsg.OffsetCommitResponse](m.conn, req)
 	if err != nil {
 		return err
@@ -149,7 +174,8 @@ func (m *member) commit(partition int32, offset int64) error {
 func (m *member) leave() {
 	req := kmsg.NewPtrLeaveGroupRequest()
 	req.SetVersion(versionLeave)
-	req.Group, req.MemberID = m.group, m.id
+	req.Group = m.group
+	req.MemberID = m.id
 	_, _ = wire.Call[*kmsg.LeaveGroupResponse](m.conn, req)
 }
 
@@ -174,6 +200,7 @@ func (c *committer) run(ctx context.Context) error {
 			return err
 		}
 		c.offset++
+
 		now := c.clock.now()
 		c.requests.Add(1)
 		c.last.Store(now)

@@ -12,6 +12,14 @@ import (
 	"millrace/bench/wire"
 )
 
+// Invariants of a producer:
+//
+//   - Requests are numbered from 0, and the number is the correlation ID. Those in [head, admitted) have passed the gate and are
+//     not answered yet.
+//   - A request passes the gate once. If it is sent again after a change of leaders, it keeps its sequence numbers, and its
+//     latency still counts from the first attempt.
+//   - At a fixed rate, latency counts from when a request was due, not from when it was sent.
+
 const (
 	// gatherBytes is the size up to which requests are buffered, so that responses that arrive together are followed by a
 	// single write of the next requests.
@@ -44,7 +52,7 @@ type producer struct {
 	expected      []int64        // The next expected base offset.
 	acked         []int64        // Acknowledged records.
 	repeated      []int64        // Records that were sent again, without sequence numbers.
-	surplus       []atomic.Int64 // How far the offsets of a sole producer are ahead of acked.
+	surplus       []atomic.Int64 // How far the offsets of an exclusive producer are ahead of acked.
 	acks          []wire.Ack
 }
 
@@ -62,12 +70,24 @@ type piece struct {
 
 // newProducer lays out the requests of a lane.
 func newProducer(t *topic, l lane, c *content, s Settings) *producer {
-	p := &producer{settings: s, lane: l, content: c, producerID: -1, producerEpoch: -1, sentAt: make([]int64, s.Window),
-		sequence: make([]int32, t.partitions), expected: make([]int64, t.partitions), acked: make([]int64, t.partitions),
-		repeated: make([]int64, t.partitions), surplus: make([]atomic.Int64, t.partitions)}
+	p := &producer{
+		settings:      s,
+		lane:          l,
+		content:       c,
+		sentAt:        make([]int64, s.Window),
+		producerID:    -1,
+		producerEpoch: -1,
+		sequence:      make([]int32, t.partitions),
+		expected:      make([]int64, t.partitions),
+		acked:         make([]int64, t.partitions),
+		repeated:      make([]int64, t.partitions),
+		surplus:       make([]atomic.Int64, t.partitions),
+	}
 	p.latency = newRecorder()
 	p.route = &route{topic: t, partitions: l.partitions, opened: p.encode}
-	n, per := len(l.partitions), min(s.PerRequest, len(l.partitions))
+
+	n := len(l.partitions)
+	per := min(s.PerRequest, len(l.partitions))
 	// Request k carries batches k*per to (k+1)*per of an endless cycle over the partitions, so the requests repeat after
 	// n/gcd(n, per).
 	for k := range n / gcd(n, per) {
@@ -97,9 +117,11 @@ func (p *producer) encode() {
 			r.pieces[i] = piece{wire.NewProduce(p.route.topic.name, led[i], p.content.batch, int16(p.settings.Acks), produceTimeoutMs), l}
 		}
 	}
-	if p.granted == 0 {
+
+	if p.granted == 0 { // Nothing has been sent, so nothing is to be repeated.
 		return
 	}
+
 	p.last.Store(p.clock.now()) // The requests that became due meanwhile have waited until now.
 	p.resent = !p.settings.Idempotent
 	for partition, records := range p.acked {
@@ -153,6 +175,8 @@ func (p *producer) runSaturated() error {
 		if p.head == tail {
 			return nil
 		}
+
+		// Buffered requests may wait only while the next response is known to be readable without blocking.
 		if pieces := p.request(p.head).pieces; len(pieces) > 1 || !pieces[0].link.conn.Ready() {
 			if err := p.flush(); err != nil {
 				return err
@@ -178,15 +202,18 @@ type flights struct {
 
 // runPaced sends on the schedule, and measures latency from each request's scheduled time.
 func (p *producer) runPaced(parent context.Context) error {
-	f, first := &flights{queue: make(chan int64, p.settings.Window)}, p.head
+	f := &flights{queue: make(chan int64, p.settings.Window)}
+	first := p.head
 	f.total.Store(-1)
 	f.answered.Store(first)
+
 	ctx, cancel := context.WithCancelCause(parent)
 	defer cancel(nil)
 	abandon := func(err error) { // The sender may be blocked on the full queue, and either side on a socket.
 		cancel(err)
 		p.route.hangUp()
 	}
+
 	received := make(chan struct{})
 	go func() {
 		defer close(received)
@@ -194,11 +221,13 @@ func (p *producer) runPaced(parent context.Context) error {
 			abandon(err)
 		}
 	}()
+
 	n, err := p.send(ctx, f, first)
 	f.total.Store(n)
 	if err != nil {
 		abandon(err)
 	} else if f.answered.Load() == n {
+		// The receiver may be waiting for a response that is never going to come.
 		for _, l := range p.route.links {
 			l.conn.Interrupt()
 		}
@@ -214,6 +243,7 @@ func (p *producer) send(ctx context.Context, f *flights, n int64) (int64, error)
 		return n, err
 	}
 	defer pace.release()
+
 	for ; ; n++ {
 		due := p.schedule.at(p.index, n)
 		if n == p.granted {
@@ -224,6 +254,7 @@ func (p *producer) send(ctx context.Context, f *flights, n int64) (int64, error)
 				p.lag.record(p.clock.now()-due, 1)
 			}
 		}
+
 		select {
 		case f.queue <- due:
 		case <-ctx.Done():
@@ -237,6 +268,7 @@ func (p *producer) send(ctx context.Context, f *flights, n int64) (int64, error)
 	}
 }
 
+// receive handles responses until the sender has finished and all its requests are answered.
 func (p *producer) receive(f *flights) error {
 	for f.total.Load() != p.head {
 		received, err := p.read()
@@ -246,6 +278,7 @@ func (p *producer) receive(f *flights) error {
 			}
 			return err
 		}
+
 		select {
 		case due := <-f.queue:
 			if err := p.answered(due, received); err != nil {
@@ -315,6 +348,7 @@ func (p *producer) flush() error {
 	return nil
 }
 
+// coalesce buffers a small frame. A large one is written at once, after the buffered ones, since it is not worth a copy.
 func (l *link) gather(frame []byte) error {
 	if len(frame) <= gatherBytes {
 		l.out = append(l.out, frame...)
@@ -323,6 +357,7 @@ func (l *link) gather(frame []byte) error {
 		}
 		return l.flush()
 	}
+
 	if err := l.flush(); err != nil {
 		return err
 	}
@@ -353,6 +388,7 @@ func (p *producer) read() (bytes int, err error) {
 		if got != int32(p.head) {
 			return 0, fmt.Errorf("got correlation id %d, expected %d", got, int32(p.head))
 		}
+
 		p.acks, err = wire.ParseProduce(p.acks, frame)
 		if err != nil {
 			return 0, fmt.Errorf("parse a produce response: %w", err)
@@ -360,6 +396,7 @@ func (p *producer) read() (bytes int, err error) {
 		p.throttledMs.Add(wire.ProduceThrottleMs(frame))
 		bytes += len(frame) + 4
 	}
+
 	for _, a := range p.acks {
 		if err := kerr.ErrorForCode(a.Code); err != nil {
 			return 0, fmt.Errorf("produce to partition %d: %w", a.Partition, err)
@@ -379,6 +416,7 @@ func (p *producer) answered(at int64, receivedBytes int) error {
 			return err
 		}
 	}
+
 	if p.gate.measures(at) {
 		p.latency.record(now-at, 1)
 	}
@@ -386,15 +424,20 @@ func (p *producer) answered(at int64, receivedBytes int) error {
 	return nil
 }
 
+// acknowledged checks a batch's base offset, and counts its records as acknowledged.
 func (p *producer) acknowledged(a wire.Ack) error {
 	if a.Partition < 0 || int(a.Partition) >= len(p.expected) {
 		return fmt.Errorf("the response names partition %d, which the topic does not have", a.Partition)
 	}
+
 	due := p.expected[a.Partition]
 	mayLose := p.resent && p.settings.Acks != -1 // A new leader may lack what only the old one has acknowledged.
-	if a.BaseOffset < due && !mayLose || a.BaseOffset > due && p.lane.sole && !p.resent {
+	tooLow := a.BaseOffset < due && !mayLose
+	tooHigh := a.BaseOffset > due && p.lane.sole && !p.resent
+	if tooLow || tooHigh {
 		return fmt.Errorf("partition %d: a batch got base offset %d, expected %d", a.Partition, a.BaseOffset, due)
 	}
+
 	if p.resent {
 		p.surplus[a.Partition].Store(a.BaseOffset - p.acked[a.Partition])
 	}

@@ -31,7 +31,7 @@ type reader struct {
 	check  checker
 	// ends holds, for each partition of the topic, the offset at which reading stops. It holds nil until those are known.
 	ends *atomic.Pointer[[]int64]
-	// again restarts from offset 0 at the end, until the gate closes.
+	// repeat restarts from offset 0 at the end, until the gate closes.
 	again bool
 	// sessions makes each fetcher keep a fetch session.
 	sessions bool
@@ -62,7 +62,7 @@ type fetcher struct {
 // laneOf locates a partition in the schedule: its producer's connection, and its index among that producer's partitions.
 type laneOf struct {
 	connection, place, partitions int
-	surplus                       *atomic.Int64 // see producer
+	surplus                       *atomic.Int64 // That producer's surplus for the partition.
 }
 
 // turn returns the number of the producer's request that carried an offset, if batches have per records.
@@ -73,7 +73,8 @@ func (l laneOf) turn(offset, per int64) int64 {
 // newReader returns a reader that starts at the given offsets by partition, or at 0 if from is nil.
 func newReader(t *topic, partitions []int32, from []int64) *reader {
 	r := &reader{next: make([]int64, t.partitions)}
-	r.fetched, r.latency = true, newRecorder()
+	r.fetched = true
+	r.latency = newRecorder()
 	r.route = &route{topic: t, partitions: partitions, opened: r.split}
 	copy(r.next, from)
 	return r
@@ -120,6 +121,7 @@ func (r *reader) read(ctx context.Context) error {
 	})
 }
 
+// fetch fetches from one leader until all is read or the gate closes.
 func (r *fetcher) fetch(ctx context.Context) error {
 	gated := r.gate != nil && r.schedule == nil
 	appendFetch := wire.AppendFetch
@@ -128,9 +130,10 @@ func (r *fetcher) fetch(ctx context.Context) error {
 	}
 
 	for correlation := int32(0); ctx.Err() == nil; correlation++ {
-		if gated && r.gate.stopped.Load() || !r.wants() {
+		if (gated && r.gate.stopped.Load()) || !r.wants() {
 			return nil
 		}
+
 		began := r.clock.now()
 		r.out = appendFetch(r.out[:0], correlation, r.route.topic.name, r.pending, r.limits)
 		if err := r.conn.Write(r.out); err != nil {
@@ -140,6 +143,7 @@ func (r *fetcher) fetch(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+
 		now := r.clock.now()
 		plain, err := r.take(frame, correlation, now)
 		if err != nil {
@@ -163,6 +167,7 @@ func (r *fetcher) wants() bool {
 	}
 
 	unread := false
+	// The second pass is that of a repeating reader, which has reached the end and begins again.
 	for range 2 {
 		r.pending = r.pending[:0]
 		for _, p := range r.partitions {
@@ -192,6 +197,7 @@ func (r *fetcher) take(frame []byte, correlation int32, now int64) (int, error) 
 	if got != correlation {
 		return 0, fmt.Errorf("got correlation id %d, expected %d", got, correlation)
 	}
+
 	var code int16
 	r.parts, code, err = wire.ParseFetch(r.parts[:0], frame)
 	if err != nil {
@@ -207,7 +213,9 @@ func (r *fetcher) take(frame []byte, correlation int32, now int64) (int, error) 
 			return 0, fmt.Errorf("fetch of partition %d: %w", part.Partition, err)
 		}
 	}
-	plain, bytes, fresh := 0, 0, int64(0)
+
+	var plain, bytes int
+	var fresh int64
 	for _, part := range r.parts {
 		n, records, err := r.takePartition(part, now)
 		if err != nil {
@@ -220,6 +228,7 @@ func (r *fetcher) take(frame []byte, correlation int32, now int64) (int, error) 
 	if bytes > 0 && fresh == 0 {
 		return 0, fmt.Errorf("a fetch returned %d bytes but no record", bytes)
 	}
+
 	r.requests.Add(1)
 	r.records.Add(fresh)
 	r.payloadBytes.Add(int64(plain))
@@ -231,10 +240,12 @@ func (r *fetcher) take(frame []byte, correlation int32, now int64) (int, error) 
 	return plain, nil
 }
 
+// handlePartition verifies a partition's batches, and returns their uncompressed size and the number of new records.
 func (r *fetcher) takePartition(part wire.Fetched, now int64) (plain int, records int64, err error) {
 	if part.Partition < 0 || int(part.Partition) >= len(r.leads) || !r.leads[part.Partition] {
 		return 0, 0, fmt.Errorf("the partition was not requested")
 	}
+
 	next := &r.next[part.Partition]
 	for left := part.Records; len(left) > 0; {
 		size, fresh, bytes, err := r.check.batch(left, *next)
@@ -244,6 +255,7 @@ func (r *fetcher) takePartition(part wire.Fetched, now int64) (plain int, record
 		if size == 0 {
 			break // Truncated by the fetch's size limit.
 		}
+
 		r.batches.Add(1)
 		if r.senders != nil {
 			r.arrivedShared(part.Partition, left, fresh, now)

@@ -44,7 +44,7 @@ type link struct {
 	out  []byte
 }
 
-// connect opens the route ahead of the measurement. If a leader has just changed, it leaves that to follow.
+// connect opens the route ahead of the measurement. If a leader has just changed, it leaves that to followLeaders.
 func (r *route) connect(ctx context.Context) error {
 	r.leaders = r.topic.leaders
 	r.connected, r.hangUp = context.WithCancel(ctx)
@@ -54,6 +54,7 @@ func (r *route) connect(ctx context.Context) error {
 	return nil
 }
 
+// open connects to the leader of each partition.
 func (r *route) open() error {
 	links := map[string]*link{}
 	for _, partition := range r.partitions {
@@ -80,7 +81,9 @@ func (r *route) byLeader(partitions []int32) (links []*link, led [][]int32) {
 		l := r.links[r.leaders[partition]]
 		i := slices.Index(links, l)
 		if i < 0 {
-			i, links, led = len(links), append(links, l), append(led, nil)
+			i = len(links)
+			links = append(links, l)
+			led = append(led, nil)
 		}
 		led[i] = append(led[i], partition)
 	}
@@ -89,23 +92,29 @@ func (r *route) byLeader(partitions []int32) (links []*link, led [][]int32) {
 
 // follow runs work, and again on new connections whenever it fails as it does when a leader changes. t counts its responses.
 func (r *route) follow(ctx context.Context, t *tally, work func() error) error {
-	answered, since := int64(-1), time.Time{}
+	answered := int64(-1)
+	var since time.Time
 	for {
 		err := r.try(ctx, t, work)
 		switch {
 		case err != nil && ctx.Err() != nil:
 			return context.Cause(ctx)
-		case err == nil || !r.runner.clustered() || !passing(err) && !errors.Is(err, context.Canceled):
+		case err == nil || !r.runner.clustered():
+			return err
+		case !passing(err) && !errors.Is(err, context.Canceled): // A cancellation here means that watch has disconnected.
 			return err
 		case t.requests.Load() != answered:
-			answered, since = t.requests.Load(), time.Now()
+			answered = t.requests.Load()
+			since = time.Now()
 		case time.Since(since) > followMax:
 			return fmt.Errorf("no leader has served the request for %v: %v", followMax, err)
 		}
+
 		r.topic.moved.Store(true)
 		r.hangUp()
 		r.links = nil
 		r.connected, r.hangUp = context.WithCancel(ctx)
+
 		sleep.For(ctx, retryBackoff)
 		if leaders, err := r.currentLeaders(ctx); err == nil {
 			r.leaders = leaders
@@ -113,6 +122,7 @@ func (r *route) follow(ctx context.Context, t *tally, work func() error) error {
 	}
 }
 
+// try opens the route if it is closed, and runs work once. In a cluster it watches the leaders meanwhile.
 func (r *route) try(ctx context.Context, t *tally, work func() error) error {
 	defer context.AfterFunc(ctx, r.hangUp)()
 	if r.runner.clustered() {
@@ -122,6 +132,7 @@ func (r *route) try(ctx context.Context, t *tally, work func() error) error {
 		defer stop()
 		watching.Go(func() { r.watch(ctx, t) })
 	}
+
 	if r.links == nil {
 		if err := r.open(); err != nil {
 			return err
@@ -130,7 +141,7 @@ func (r *route) try(ctx context.Context, t *tally, work func() error) error {
 	return work()
 }
 
-// watch hangs up on a leader that is silent and has been replaced, since a frozen or unreachable node closes no connection.
+// watch disconnects from a leader that is silent and has been replaced, since a frozen or unreachable node closes no connection.
 func (r *route) watch(ctx context.Context, t *tally) {
 	for before := t.requests.Load(); sleep.For(ctx, silenceMax); before = t.requests.Load() {
 		if t.requests.Load() != before {
@@ -153,7 +164,7 @@ func (r *route) currentLeaders(ctx context.Context) ([]string, error) {
 
 // passing reports whether err is of the kind that a change of a leader or coordinator causes.
 func passing(err error) bool {
-	return kerr.IsRetriable(err) && !errors.Is(err, kerr.CorruptMessage) ||
+	return (kerr.IsRetriable(err) && !errors.Is(err, kerr.CorruptMessage)) ||
 		errors.As(err, new(*net.OpError)) || errors.Is(err, net.ErrClosed) || errors.Is(err, context.DeadlineExceeded) ||
 		errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
 }

@@ -22,6 +22,13 @@ import (
 	"millrace/internal/sleep"
 )
 
+// Invariants of a load of real clients:
+//
+//   - Producers and consumers are numbered alike in all processes, and each number belongs to exactly one process.
+//   - A record's timestamp is the time at which it was due, so any process can compute its latency.
+//   - Unless the run is interrupted, the acknowledged, stored and received records are compared; see Figures.checkCount.
+//   - A process leaves the topics and groups alone while another still has a member in the groups.
+
 const (
 	// A producer buffers at most bufferedMax records, and all of a process together about bufferedAllMax.
 	bufferedMax, bufferedAllMax = 100_000, 2_000_000
@@ -77,20 +84,28 @@ func (r *runner) runClients(ctx context.Context, s Settings, configs map[string]
 	for _, v := range values {
 		l.hashes[maphash.Bytes(l.seed, v)] = true
 	}
+
 	l.reading, l.stopReading = context.WithCancel(ctx)
 	defer func() {
-		if l.close(ctx); err != nil && l.topics != nil && r.made == nil {
+		l.close(ctx)
+		if err != nil && l.topics != nil && r.made == nil {
 			err = fmt.Errorf("%w\nthe topics %s* are left to the other processes: delete them if none is running", err, r.prefix)
 		}
 	}()
+
 	if err := l.connect(ctx, configs); err != nil {
 		return nil, err
 	}
 	if err := l.awaitStart(ctx, m); err != nil {
 		return nil, err
 	}
-	m.producers, m.readers, m.produced = workers(l.producers), workers(l.consumers), l.finish
-	m.fetchName, m.clients, m.timeline.groups = DueToReceived, true, int64(s.Readers)
+
+	m.producers = workers(l.producers)
+	m.readers = workers(l.consumers)
+	m.produced = l.finish
+	m.fetchName = DueToReceived
+	m.clients = true
+	m.timeline.groups = int64(s.Readers)
 	if s.Backlog > 0 {
 		m.prelude = l.backlog
 	}
@@ -103,13 +118,18 @@ func (r *runner) runClients(ctx context.Context, s Settings, configs map[string]
 	if l.appendTime.Load() {
 		r.note("the topics have LogAppendTime, so %q counts from the append", Label(DueToReceived))
 	}
-	f.Part, f.Settings, f.Durability, f.Extras = r.part, s, s.durability(), l.extras
+
+	f.Part = r.part
+	f.Settings = s
+	f.Durability = s.durability()
+	f.Extras = l.extras
 	if s.Role == RoleFile {
 		f.sumIntervals()
 	}
 	if f.Interrupted {
 		return f, nil // Records were under way, so they cannot add up.
 	}
+
 	f.Count = &Count{Acknowledged: sum(m.producers).records, Stored: l.stored, Received: sum(m.readers).records, Commits: l.commits.Load()}
 	l.addSizes(ctx, f)
 	if len(l.consumers) > 0 && f.Count.Received == 0 && r.options.Processes > 1 {
@@ -125,12 +145,15 @@ func (r *runner) runClients(ctx context.Context, s Settings, configs map[string]
 
 // connect creates the topics, and this process's share of the clients.
 func (l *clientLoad) connect(ctx context.Context, configs map[string]string) (err error) {
-	r, s := l.runner, l.settings
-	topics, processes := max(s.Topics, 1), max(r.options.Processes, 1)
+	r := l.runner
+	s := l.settings
+	topics := max(s.Topics, 1)
+	processes := max(r.options.Processes, 1)
 	// A client has a connection to each broker, one for the metadata, and a timer or one to its coordinator.
 	if err := enoughFiles(topics*(s.Connections+s.Readers*s.Members)/processes*(len(r.brokers)+2) + spareFiles); err != nil {
 		return &UsageError{err}
 	}
+
 	if s.batchBytes() > batchBytesMax {
 		configs = maps.Collect(maps.All(configs))
 		configs["max.message.bytes"] = strconv.Itoa(s.batchBytes())
@@ -140,8 +163,14 @@ func (l *clientLoad) connect(ctx context.Context, configs map[string]string) (er
 	if err != nil {
 		return err
 	}
+
+	// The clients are dealt to the processes in turn.
 	dealt := 0
-	mine := func() bool { dealt++; return (dealt-1)%processes == max(r.options.Process-1, 0) }
+	mine := func() bool {
+		process := dealt % processes
+		dealt++
+		return process == max(r.options.Process-1, 0)
+	}
 	for i := range topics * s.Connections {
 		if mine() {
 			l.producers = append(l.producers, &clientProducer{load: l, index: i, topic: l.topics[i/s.Connections]})
@@ -153,7 +182,8 @@ func (l *clientLoad) connect(ctx context.Context, configs map[string]string) (er
 		l.groups = append(l.groups, g)
 		for range s.Members {
 			if mine() {
-				g.local, l.consumers = true, append(l.consumers, &clientConsumer{load: l, group: g})
+				g.local = true
+				l.consumers = append(l.consumers, &clientConsumer{load: l, group: g})
 			}
 		}
 	}
@@ -165,20 +195,24 @@ func (l *clientLoad) newClients() (err error) {
 	stripes := runtime.GOMAXPROCS(0)
 	for i, p := range l.producers {
 		if i < stripes {
-			p.latency, p.lag = newRecorder(), newRecorder()
+			p.latency = newRecorder()
+			p.lag = newRecorder()
 		}
-		p.latency, p.lag = l.producers[i%stripes].latency, l.producers[i%stripes].lag
+		p.latency = l.producers[i%stripes].latency
+		p.lag = l.producers[i%stripes].lag
 		p.client, err = l.newClient(l.settings.producerOptions(), kgo.DefaultProduceTopic(p.topic.name),
 			kgo.MaxBufferedRecords(min(bufferedMax, bufferedAllMax/len(l.producers))), kgo.WithHooks(traffic{&p.tally, kmsg.Produce}))
 		if err != nil {
 			return err
 		}
 	}
+
 	for i, c := range l.consumers {
 		if i < stripes {
 			c.latency = newRecorder()
 		}
-		c.fetched, c.latency = true, l.consumers[i%stripes].latency
+		c.fetched = true
+		c.latency = l.consumers[i%stripes].latency
 		c.client, err = l.newClient(l.settings.consumerOptions(), kgo.ConsumerGroup(c.group.name), kgo.ConsumeTopics(c.group.topic.name),
 			kgo.WithHooks(traffic{&c.tally, kmsg.Fetch}))
 		if err != nil {
@@ -199,18 +233,24 @@ func (l *clientLoad) newClient(settings []kgo.Opt, options ...kgo.Opt) (*kgo.Cli
 
 // awaitStart waits until every group has all its members, and then for the common start.
 func (l *clientLoad) awaitStart(ctx context.Context, m *measurement) error {
-	r, start := l.runner, l.runner.options.Start
-	deadline, advice := time.Now().Add(adminTimeout), ""
+	r := l.runner
+	start := l.runner.options.Start
+	deadline := time.Now().Add(adminTimeout)
+	advice := ""
 	if !start.IsZero() {
 		deadline = start.Add(m.warmup)
 		advice = ": start all processes with the same file and flags, and leave them more time before --start"
 	}
-	// The first records then wait for no login. They report whatever fails here.
+
+	// Connecting now keeps the login out of the first records' latency. Those records report whatever fails here.
 	_ = r.openIdle(ctx, len(l.producers), func(ctx context.Context, i int) error {
 		return l.producers[i].client.EnsureProduceConnectionIsOpen(ctx)
 	})
+
 	r.phase = "waiting for the consumers"
-	for said, answered := time.Now(), time.Now(); ; {
+	said := time.Now()
+	answered := time.Now()
+	for {
 		err := l.formed(ctx)
 		if _, down := errors.AsType[*net.OpError](err); !down {
 			answered = time.Now()
@@ -218,6 +258,7 @@ func (l *clientLoad) awaitStart(ctx context.Context, m *measurement) error {
 			r.partial = new(Figures)
 			return fmt.Errorf("the broker has not answered for %v: %w", stallMax, err)
 		}
+
 		late := time.Now().After(deadline)
 		if err == nil && !late {
 			break
@@ -228,6 +269,7 @@ func (l *clientLoad) awaitStart(ctx context.Context, m *measurement) error {
 		if late || errors.Is(err, kerr.GroupAuthorizationFailed) {
 			return fmt.Errorf("%v%s", err, advice)
 		}
+
 		if r.options.Say != nil && time.Since(said) >= sayEvery {
 			r.options.Say(fmt.Sprintf("%s, for at most %v more: %v", r.phase, time.Until(deadline).Round(time.Second), err))
 			said = time.Now()
@@ -236,6 +278,7 @@ func (l *clientLoad) awaitStart(ctx context.Context, m *measurement) error {
 			return context.Cause(ctx)
 		}
 	}
+
 	if !start.IsZero() {
 		r.phase = "waiting for " + start.UTC().Format(time.RFC3339)
 		if !r.idle(ctx, time.Until(start)) {
@@ -243,7 +286,9 @@ func (l *clientLoad) awaitStart(ctx context.Context, m *measurement) error {
 		}
 		m.warmup = min(max(time.Until(deadline), 0), m.warmup)
 	}
-	r.phase, l.start = "measuring", r.clock.now()
+
+	r.phase = "measuring"
+	l.start = r.clock.now()
 	if s := l.settings; s.Rate > 0 {
 		l.setGap(s.Rate, len(l.topics)*s.Connections)
 	}
@@ -264,6 +309,7 @@ func (l *clientLoad) formed(ctx context.Context) error {
 	if err := l.runner.coordinated(ctx, err); err != nil {
 		return fmt.Errorf("describe the groups: %w", err)
 	}
+
 	for _, g := range l.groups {
 		d := described[g.name]
 		if errors.Is(d.Err, kerr.GroupAuthorizationFailed) {
@@ -303,6 +349,7 @@ func (l *clientLoad) lag(ctx context.Context, groups []*clientGroup) (records in
 	for i, end := range ends {
 		stored[l.topics[i/l.settings.Partitions]] += end
 	}
+
 	committed := l.runner.adm.FetchManyOffsets(ctx, groupNames(groups)...)
 	_ = l.runner.coordinated(ctx, committed.Error()) // A group that fails to answer lags until it does.
 	for _, g := range groups {
@@ -321,6 +368,7 @@ func (l *clientLoad) finish(ctx context.Context) (err error) {
 	if several && len(l.consumers) == 0 && !l.cleansAlone() {
 		return nil
 	}
+
 	acknowledged := sum(workers(l.producers)).records
 	for grown := time.Now(); several || l.stored < acknowledged; sleep.For(ctx, retryBackoff) {
 		stored, err := l.storedRecords(ctx)
@@ -328,12 +376,14 @@ func (l *clientLoad) finish(ctx context.Context) (err error) {
 			return err
 		}
 		if stored != l.stored {
-			l.stored, grown = stored, time.Now()
+			l.stored = stored
+			grown = time.Now()
 		}
-		if time.Since(grown) > quietTime || !several && stored >= acknowledged {
+		if time.Since(grown) > quietTime || (!several && stored >= acknowledged) {
 			break
 		}
 	}
+
 	local := slices.DeleteFunc(slices.Clone(l.groups), func(g *clientGroup) bool { return !g.local })
 	for len(local) > 0 {
 		lag := l.stored*int64(l.settings.Readers) - sum(workers(l.consumers)).records
@@ -361,6 +411,7 @@ func (l *clientLoad) close(ctx context.Context) {
 	l.stopReading()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*deleteTimeout)
 	defer cancel()
+
 	leaving, left := context.WithTimeout(ctx, reachTimeout)
 	defer left()
 	var closing sync.WaitGroup
@@ -371,6 +422,7 @@ func (l *clientLoad) close(ctx context.Context) {
 		})
 	}
 	closing.Wait()
+
 	if !l.runner.answers(ctx) {
 		return
 	}
@@ -385,6 +437,7 @@ func (l *clientLoad) close(ctx context.Context) {
 		}
 	}
 	if !last && l.topics != nil {
+		// Forgetting the topics keeps Run from deleting them under the other processes.
 		l.runner.made = nil
 	}
 }

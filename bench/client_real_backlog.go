@@ -31,7 +31,8 @@ func polled(d time.Duration) float64 { return d.Round(backlogEvery).Seconds() }
 // backlog pauses the consumers until the backlog has its size, and returns when they have drained it. It goes by what the cluster
 // reports, so that all processes agree.
 func (l *clientLoad) backlog(ctx context.Context) error {
-	s, began := l.settings, time.Now()
+	s := l.settings
+	began := time.Now()
 	l.gate.paused.Store(true)
 	first, err := l.storedRecords(ctx)
 	for stored, grown := first, began; err == nil && (stored-first)*int64(s.Readers) < s.backlogRecords(); {
@@ -47,12 +48,15 @@ func (l *clientLoad) backlog(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	l.gate.paused.Store(false)
 	built := time.Now()
 	l.extras = append(l.extras, Extra{"backlog built in", polled(built.Sub(began)), "s"})
+
 	// A rate that was not reached must not pass a real backlog off as the usual delay.
 	rate := float64(s.backlogRecords()) / float64(s.Readers) / built.Sub(began).Seconds()
-	for lowest, shrunk := int64(math.MaxInt64), built; time.Since(shrunk) < drainStallMax; {
+	lowest := int64(math.MaxInt64)
+	for shrunk := built; time.Since(shrunk) < drainStallMax; {
 		sleep.For(ctx, backlogEvery)
 		lag, err := l.lag(ctx, l.groups)
 		if err != nil {
@@ -63,7 +67,8 @@ func (l *clientLoad) backlog(ctx context.Context) error {
 			return nil
 		}
 		if lag < lowest {
-			lowest, shrunk = lag, time.Now()
+			lowest = lag
+			shrunk = time.Now()
 		}
 	}
 	l.runner.note("the backlog was not drained: it did not shrink for %v", drainStallMax)

@@ -47,17 +47,24 @@ func (s *rateSearch) step(reached float64, latency time.Duration) (tooHigh bool)
 	for _, each := range s.reached {
 		mean += each / float64(len(s.reached))
 	}
-	carried, queue := pauseRoom*mean, time.Duration(0)
+
+	carried := pauseRoom * mean
+	var queue time.Duration
 	if reached > 0 {
 		s.lowest = min(s.lowest, latency)
-		carried, queue = max(reached, mean), latency-s.lowest
+		carried = max(reached, mean)
+		queue = latency - s.lowest
 	}
+
 	if reached > 0 && queue <= queueMax {
-		s.level, s.ramp = min(s.level*(1+s.ramp), omb.RateMax), min(s.ramp*rampGrowth, 1)
+		s.level = min(s.level*(1+s.ramp), omb.RateMax)
+		s.ramp = min(s.ramp*rampGrowth, 1)
 		s.rate = s.level
 		return false
 	}
-	s.level, s.ramp = max(min(s.level, carried), searchFrom/100), rampMin
+
+	s.level = max(min(s.level, carried), searchFrom/100)
+	s.ramp = rampMin
 	s.rate = s.level * max(1-queue.Seconds()/drainTime.Seconds(), 0.5)
 	return true
 }
@@ -67,8 +74,11 @@ func (l *clientLoad) searchIfAsked(ctx context.Context) (stop func()) {
 	if l.settings.Rate > 0 {
 		return func() {}
 	}
-	search, found := newRateSearch(), false
+
+	search := newRateSearch()
+	found := false
 	l.setGap(search.rate, len(l.producers))
+
 	ctx, cancel := context.WithCancel(ctx)
 	var searching sync.WaitGroup
 	searching.Go(func() {
@@ -82,6 +92,7 @@ func (l *clientLoad) searchIfAsked(ctx context.Context) (stop func()) {
 					records = min(records, received/int64(l.settings.Readers))
 				}
 			}
+
 			if search.step(float64(records)/time.Since(at).Seconds(), latency) {
 				found = found || l.gate.marked.Load() == 0
 				l.notBefore.Store(l.runner.clock.now())
@@ -89,6 +100,7 @@ func (l *clientLoad) searchIfAsked(ctx context.Context) (stop func()) {
 			l.setGap(search.rate, len(l.producers))
 		}
 	})
+
 	return func() {
 		cancel()
 		searching.Wait()
@@ -109,8 +121,10 @@ func advance[W interface{ progress() progress }](p *progress, clients []W) (reco
 	*p = progress{}
 	for _, c := range clients {
 		now := c.progress()
-		p.records, p.waitedMicros = p.records+now.records, p.waitedMicros+now.waitedMicros
+		p.records += now.records
+		p.waitedMicros += now.waitedMicros
 	}
+
 	records = p.records - before.records
 	return records, time.Duration((p.waitedMicros-before.waitedMicros)/max(records, 1)) * time.Microsecond
 }

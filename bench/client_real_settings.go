@@ -64,6 +64,7 @@ func (s *Settings) clientSetters() map[string]func(value string) error {
 		}
 	}
 	into := func(field *int) func(int) { return func(n int) { *field = n } }
+
 	c := &s.Client
 	return map[string]func(string) error{
 		"acks":               choice(func(i int) { s.Acks = max(i-2, -1) }, "all", "-1", "0", "1"),
@@ -88,7 +89,8 @@ func (s *Settings) clientSetters() map[string]func(value string) error {
 
 // setClients applies settings that have the names of the Java client's. They must agree with the flags that were given.
 func (s *Settings) setClients(settings map[string]string, given []string) error {
-	setters, flagged := s.clientSetters(), *s
+	setters := s.clientSetters()
+	flagged := *s
 	var errs []error
 	for _, key := range slices.Sorted(maps.Keys(settings)) {
 		if set := setters[strings.ToLower(key)]; set == nil {
@@ -97,12 +99,14 @@ func (s *Settings) setClients(settings map[string]string, given []string) error 
 			errs = append(errs, fmt.Errorf("--client-set %s=%s %w", key, settings[key], err))
 		}
 	}
+
 	if slices.Contains(given, "codec") && s.Codec != flagged.Codec {
 		errs = append(errs, errors.New("--codec and --client-set compression.type contradict each other: give only one"))
 	}
 	if slices.Contains(given, "acks") && s.Acks != flagged.Acks {
 		errs = append(errs, errors.New("--acks and --client-set acks contradict each other: give only one"))
 	}
+
 	if s.Acks != -1 && s.Idempotent && strings.EqualFold(settings["enable.idempotence"], "true") {
 		errs = append(errs, errors.New("enable.idempotence=true needs acks=all"))
 	}
@@ -130,9 +134,13 @@ func (s *Settings) timeoutOptions() []kgo.Opt {
 
 func (s *Settings) producerOptions() []kgo.Opt {
 	acks := map[int]kgo.Acks{-1: kgo.AllISRAcks(), 0: kgo.NoAck(), 1: kgo.LeaderAck()}
-	options := []kgo.Opt{kgo.ProducerLinger(s.Linger), kgo.ProducerBatchCompression(clientCodec(s.Codec)), kgo.RequiredAcks(acks[s.Acks]),
+	options := []kgo.Opt{
+		kgo.ProducerLinger(s.Linger),
+		kgo.ProducerBatchCompression(clientCodec(s.Codec)),
+		kgo.RequiredAcks(acks[s.Acks]),
 		kgo.ProducerBatchMaxBytes(int32(s.batchBytes())),
-		kgo.MaxBufferedBytes(max(cmp.Or(s.Client.BufferBytes, 32<<20), max(s.Size, s.SizeMax)+batchOverheadBytes))}
+		kgo.MaxBufferedBytes(max(cmp.Or(s.Client.BufferBytes, 32<<20), max(s.Size, s.SizeMax)+batchOverheadBytes)),
+	}
 	if !s.Idempotent {
 		options = append(options, kgo.DisableIdempotentWrite(), kgo.MaxProduceRequestsInflightPerBroker(s.Window))
 	}
@@ -145,10 +153,17 @@ func (s *Settings) consumerOptions() []kgo.Opt {
 	if s.Backlog > 0 {
 		commit = min(commit, backlogEvery) // The committed offsets tell when it is drained.
 	}
-	options := []kgo.Opt{kgo.Balancers(kgo.RangeBalancer()), kgo.AutoCommitInterval(commit), kgo.Rack(c.Rack),
-		kgo.FetchMaxWait(time.Duration(cmp.Or(c.FetchWaitMs, FetchWaitMsDefault)) * time.Millisecond), kgo.FetchMinBytes(int32(max(c.FetchMinBytes, 1))),
-		kgo.FetchMaxBytes(int32(cmp.Or(c.FetchMaxBytes, 50<<20))), kgo.FetchMaxPartitionBytes(int32(cmp.Or(c.PartitionFetchBytes, 1<<20))),
-		kgo.BrokerMaxReadBytes(256 << 20)}
+
+	options := []kgo.Opt{
+		kgo.Balancers(kgo.RangeBalancer()),
+		kgo.AutoCommitInterval(commit),
+		kgo.Rack(c.Rack),
+		kgo.FetchMaxWait(time.Duration(cmp.Or(c.FetchWaitMs, FetchWaitMsDefault)) * time.Millisecond),
+		kgo.FetchMinBytes(int32(max(c.FetchMinBytes, 1))),
+		kgo.FetchMaxBytes(int32(cmp.Or(c.FetchMaxBytes, 50<<20))),
+		kgo.FetchMaxPartitionBytes(int32(cmp.Or(c.PartitionFetchBytes, 1<<20))),
+		kgo.BrokerMaxReadBytes(256 << 20),
+	}
 	if c.ReadCommitted {
 		options = append(options, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	}

@@ -97,6 +97,7 @@ type clientProducer struct {
 func (p *clientProducer) run(parent context.Context) error {
 	ctx, fail := context.WithCancelCause(parent)
 	defer fail(nil)
+
 	l := p.load
 	acknowledged := func(r *kgo.Record, err error) {
 		if errors.Is(err, kerr.InvalidRecord) && r.Key == nil {
@@ -106,10 +107,12 @@ func (p *clientProducer) run(parent context.Context) error {
 			fail(fmt.Errorf("produce to %s partition %d: %w", r.Topic, r.Partition, err))
 			return
 		}
-		if latency, observe := p.count(l, r, l.runner.clock.now()), l.runner.options.Acknowledged; observe != nil {
+		latency := p.count(l, r, l.runner.clock.now())
+		if observe := l.runner.options.Acknowledged; observe != nil {
 			observe(latency)
 		}
 	}
+
 	if err := p.feed(ctx, acknowledged); err != nil {
 		return err
 	}
@@ -127,7 +130,10 @@ func (p *clientProducer) feed(ctx context.Context, acknowledged func(*kgo.Record
 		return err
 	}
 	defer pace.release()
-	began, producers := l.runner.clock.began.UnixNano(), len(l.topics)*l.settings.Connections
+
+	began := l.runner.clock.began.UnixNano()
+	producers := len(l.topics) * l.settings.Connections
+	// The producers start evenly spread over one gap, so that they do not all send at once.
 	next := float64(l.start) + math.Float64frombits(l.gap.Load())*float64(p.index)/float64(producers)
 	for turn := p.index; ctx.Err() == nil && !l.gate.stopped.Load(); {
 		next = max(next, float64(max(l.notBefore.Load(), l.gate.marked.Load())))
@@ -140,9 +146,13 @@ func (p *clientProducer) feed(ctx context.Context, acknowledged func(*kgo.Record
 			}
 			continue
 		}
-		gap, n := math.Float64frombits(l.gap.Load()), int64(0)
-		for ; int64(next) < due && n < burstMax && !l.gate.stopped.Load(); n, next, turn = n+1, next+gap, turn+producers {
+
+		gap := math.Float64frombits(l.gap.Load())
+		var n int64
+		for ; int64(next) < due && n < burstMax && !l.gate.stopped.Load(); n++ {
 			p.client.Produce(ctx, &kgo.Record{Key: l.key(turn), Value: l.value(turn), Timestamp: stamp}, acknowledged)
+			next += gap
+			turn += producers
 		}
 		if l.gate.measures(due) {
 			p.lag.record(late, n)
@@ -189,12 +199,14 @@ func (c *clientConsumer) run(ctx context.Context) error {
 			sleep.For(l.reading, sampleEvery)
 			continue
 		}
+
 		fetches := c.poll()
 		for _, e := range fetches.Errors() { // The client rejoins its group and finds new leaders by itself.
 			if l.reading.Err() == nil && !passing(e.Err) && !errors.As(e.Err, new(*kgo.ErrGroupSession)) {
 				return fmt.Errorf("fetch from %s: %w", c.group.topic.name, e.Err)
 			}
 		}
+
 		now := l.runner.clock.now()
 		for r := range fetches.RecordsAll() {
 			if err := c.take(r, now); err != nil {
@@ -213,6 +225,7 @@ func (c *clientConsumer) poll() kgo.Fetches {
 	if !l.settings.Client.CommitEachPoll {
 		return c.client.PollFetches(l.reading)
 	}
+
 	if c.committing.CompareAndSwap(false, true) {
 		c.client.CommitOffsets(l.reading, c.client.UncommittedOffsets(),
 			func(_ *kgo.Client, _ *kmsg.OffsetCommitRequest, answer *kmsg.OffsetCommitResponse, err error) {
@@ -225,11 +238,13 @@ func (c *clientConsumer) poll() kgo.Fetches {
 	return c.client.PollRecords(l.reading, pollRecordsMax)
 }
 
+// handleRecord verifies a record's offset and value, and counts it unless it was received before.
 func (c *clientConsumer) take(r *kgo.Record, now int64) error {
 	l := c.load
 	if int(r.Partition) >= len(c.group.next) {
 		return errors.New("the partition was added during the run")
 	}
+
 	next := &c.group.next[r.Partition]
 	switch want := next.Load(); {
 	case r.Offset < want:
@@ -241,6 +256,7 @@ func (c *clientConsumer) take(r *kgo.Record, now int64) error {
 	case r.Attrs.TimestampType() == 1:
 		l.appendTime.Store(true)
 	}
+
 	if codec := uint32(1) << r.Attrs.CompressionType(); l.codecs.Load()&codec == 0 {
 		l.codecs.Or(codec)
 	}

@@ -41,6 +41,7 @@ func newPacer(c clock) (pacer, error) {
 	if err != nil {
 		return pacer{}, os.NewSyscallError("timerfd_create", err)
 	}
+
 	p := pacer{clock: c, file: os.NewFile(uintptr(fd), "timer of a schedule")}
 	p.raw, err = p.file.SyscallConn()
 	if err != nil {

@@ -9,4 +9,16 @@
 // uncompressed v2 batches.
 //
 // The package knows a broker only by its address, its process ID and its metrics.
+//
+// # Files
+//
+// A file's prefix is its subject. The main files, which open with their invariants, are run.go, workload.go, client_raw.go,
+// client_real.go, measure.go and report.go.
+//
+//   - run: the options, and the loop over the parts of a workload.
+//   - workload: the list of workloads and their settings, and a file for each kind of load.
+//   - client: what talks to the broker. client_raw sends pre-encoded requests, client_real drives franz-go, and client_admin
+//     creates and deletes topics.
+//   - measure: starting and stopping the clients, and reading counters, latencies and resource usage meanwhile.
+//   - report: the result, its verdict and bottleneck, and merging the results of several processes.
 package bench

@@ -18,6 +18,13 @@ import (
 	"millrace/perf/proc"
 )
 
+// Invariants of a measurement:
+//
+//   - Counts and CPU times are differences between two snapshots, the first of which is taken after the warm-up.
+//   - A latency counts only if its request was sent or due after the first snapshot; see gate.measures.
+//   - The first error of a worker cancels all others, and run returns only after every worker has.
+//   - Only the goroutine of run touches the timeline. Workers report through their tallies.
+
 const (
 	sampleEvery   = 100 * time.Millisecond
 	progressEvery = 500 * time.Millisecond
@@ -43,25 +50,25 @@ type measurement struct {
 	readers   []worker
 	// neighbours produce alongside the producers. Their bytes are counted, but their latency is not.
 	neighbours []worker
-	// produced, if not nil, is called once all producers have returned with everything acknowledged, before waiting for the
+	// afterProducing, if not nil, is called once all producers have returned with everything acknowledged, before waiting for the
 	// readers and before reading the broker's usage.
 	produced func(ctx context.Context) error
-	// lead makes the readers, not the producers, determine when the part ends. They then start after the warm-up.
+	// readersEndPart makes the part end with its readers, not with its producers. The readers then start after the warm-up.
 	lead bool
 	// prelude, if not nil, runs from the end of the warm-up. The duration counts from the end of the interval in which it returns.
 	prelude func(ctx context.Context) error
-	// clients is set for real clients, whose progress shows only in records because they repeat refused requests forever.
+	// realClients is set for real clients, whose progress shows only in records because they repeat refused requests forever.
 	clients   bool
 	timeline  timeline
 	stop      mark         // The counters when the load stopped.
 	fetchName string       // Label of the readers' latency, or empty to omit it.
-	onMark    func()       // Called at each mark; may be nil.
-	base      atomic.Int64 // Payload bytes at the first mark, for the progress display.
+	onMark    func()       // Called before each full snapshot; may be nil.
+	base      atomic.Int64 // Payload bytes at the first snapshot, for the progress display.
 
 	diagnosis *diagnosis.Report
 }
 
-// mark is a snapshot of the counters.
+// snapshot holds the counters at one time.
 type mark struct {
 	at                int64
 	produced, fetched counts
@@ -76,6 +83,7 @@ type mark struct {
 func (m *measurement) run(parent context.Context) (*Figures, error) {
 	ctx, cancel := context.WithCancelCause(parent)
 	defer cancel(nil)
+
 	side := new(sync.WaitGroup)
 	peak := new(memoryPeak)
 	sideCtx, stopSide := context.WithCancel(ctx)
@@ -90,19 +98,23 @@ func (m *measurement) run(parent context.Context) (*Figures, error) {
 	if err == nil {
 		nodes, err = m.finish(ctx, begin, producers, readers)
 	}
+
 	m.gate.stopped.Store(true)
 	if err != nil {
 		cancel(err)
 	}
 	producers.wait()
 	readers.wait()
+
 	// A file's run is long, so its complete intervals are worth a report even if the caller cancels it.
 	cause := context.Cause(ctx)
-	interrupted := parent.Err() != nil && errors.Is(cause, context.Canceled) && m.runner.workload.file != nil && len(m.timeline.intervals) > 0
+	cancelled := parent.Err() != nil && errors.Is(cause, context.Canceled)
+	interrupted := cancelled && m.runner.workload.file != nil && len(m.timeline.intervals) > 0
 	if cause != nil && !interrupted {
 		m.abandon(begin, nodes)
 		return nil, cause
 	}
+
 	end, err := m.mark()
 	if err != nil {
 		m.abandon(begin, nodes)
@@ -110,15 +122,17 @@ func (m *measurement) run(parent context.Context) (*Figures, error) {
 	}
 	stopSide()
 	side.Wait()
+
 	f := m.figures(begin, end, peak)
-	f.Nodes, f.Interrupted = nodes, interrupted
+	f.Nodes = nodes
+	f.Interrupted = interrupted
 	f.Diagnosis = m.diagnosis
 	f.noteGaps(time.Duration(m.stop.at - begin.at))
 	return f, nil
 }
 
-// begin starts the workers, waits for the warm-up and takes the first mark. Without a warm-up the mark is
-// before the first request, so that the gate's bytes are those of the whole part.
+// begin starts the workers, waits for the warm-up and takes the first snapshot. Without a warm-up the snapshot precedes the first
+// request, so that the gate's bytes are those of the whole part.
 func (m *measurement) begin(ctx context.Context, producers, readers *crew) (mark, error) {
 	start := func() {
 		producers.start(slices.Concat(m.producers, m.neighbours))
@@ -126,6 +140,7 @@ func (m *measurement) begin(ctx context.Context, producers, readers *crew) (mark
 			readers.start(m.readers)
 		}
 	}
+
 	if m.warmup > 0 {
 		start()
 		timer := time.NewTimer(m.warmup)
@@ -141,12 +156,14 @@ func (m *measurement) begin(ctx context.Context, producers, readers *crew) (mark
 			return mark{}, context.Cause(ctx)
 		}
 	}
+
 	begin, err := m.mark()
 	if err != nil {
 		return begin, err
 	}
 	m.base.Store(begin.produced.payloadBytes + begin.fetched.payloadBytes + begin.neighbour.payloadBytes)
-	m.gate.marked.Store(max(begin.at, 1))
+	m.gate.marked.Store(max(begin.at, 1)) // The value 0 would mean that the warm-up goes on.
+
 	if m.warmup == 0 {
 		start()
 	}
@@ -158,16 +175,20 @@ func (m *measurement) begin(ctx context.Context, producers, readers *crew) (mark
 
 // finish waits for the end of the measured part, and returns what the nodes' metrics say about it.
 func (m *measurement) finish(ctx context.Context, begin mark, producers, readers *crew) ([]Node, error) {
-	m.timeline.begin, m.timeline.last, m.timeline.totals = begin.at, begin, map[string]*hdrhistogram.Histogram{}
-	lead := producers
+	m.timeline.begin = begin.at
+	m.timeline.last = begin
+	m.timeline.totals = map[string]*hdrhistogram.Histogram{}
+
+	awaited := producers
 	if m.lead || len(m.producers) == 0 {
-		lead = readers
+		awaited = readers
 	}
 	over := make(chan struct{})
 	nodes := m.watchNodes(ctx, over)
-	err := m.await(ctx, lead)
+	err := m.await(ctx, awaited)
 	m.gate.stopped.Store(true)
 	close(over)
+
 	if err == nil {
 		m.cut(m.counters(), false)
 	}
@@ -175,6 +196,7 @@ func (m *measurement) finish(ctx context.Context, begin mark, producers, readers
 	if err != nil {
 		return nodes(), err
 	}
+
 	producers.wait()
 	if m.produced != nil && ctx.Err() == nil {
 		if err := m.produced(ctx); err != nil {
@@ -185,17 +207,20 @@ func (m *measurement) finish(ctx context.Context, begin mark, producers, readers
 	return nodes(), context.Cause(ctx)
 }
 
-// await cuts intervals until the duration is over or the leading workers have returned.
-func (m *measurement) await(ctx context.Context, lead *crew) error {
+// await ends one interval after the other, until the duration is over or the awaited workers have returned.
+func (m *measurement) await(ctx context.Context, awaited *crew) error {
 	t := &m.timeline
-	end, next := int64(math.MaxInt64), int64(math.MaxInt64)
+	end := int64(math.MaxInt64)
+	next := int64(math.MaxInt64)
 	if t.every > 0 {
 		next = t.begin + int64(t.every)
 	}
+
 	var done <-chan struct{}
 	if !m.clients { // A process may have no producers.
-		done = lead.done()
+		done = awaited.done()
 	}
+
 	prelude := make(chan error, 1)
 	if m.prelude != nil {
 		var running sync.WaitGroup
@@ -204,6 +229,7 @@ func (m *measurement) await(ctx context.Context, lead *crew) error {
 	} else if m.duration > 0 {
 		end = t.begin + int64(m.duration)
 	}
+
 	for {
 		select {
 		case <-done:
@@ -226,10 +252,18 @@ func (m *measurement) await(ctx context.Context, lead *crew) error {
 	}
 }
 
-// counters returns a mark without the broker's usage, which may fail to be read.
+// snapshotCounters returns a snapshot without the broker's usage, which may fail to be read.
 func (m *measurement) counters() mark {
-	return mark{at: m.runner.clock.now(), produced: sum(m.producers), fetched: sum(m.readers), neighbour: sum(m.neighbours),
-		self: ownCPU(), idle: proc.IdleTime(m.runner.cpus), brokerCPU: m.runner.brokerCPU(), throttled: m.throttled()}
+	return mark{
+		at:        m.runner.clock.now(),
+		produced:  sum(m.producers),
+		fetched:   sum(m.readers),
+		neighbour: sum(m.neighbours),
+		self:      ownCPU(),
+		idle:      proc.IdleTime(m.runner.cpus),
+		brokerCPU: m.runner.brokerCPU(),
+		throttled: m.throttled(),
+	}
 }
 
 func (m *measurement) throttled() (all time.Duration) {
@@ -254,6 +288,7 @@ func (r *runner) brokerCPU() (all time.Duration) {
 	return all
 }
 
+// snapshot returns the counters with the brokers' usage, if their processes are known.
 func (m *measurement) mark() (mark, error) {
 	if m.onMark != nil {
 		m.onMark()
@@ -262,6 +297,7 @@ func (m *measurement) mark() (mark, error) {
 	if m.runner.process == nil {
 		return k, nil
 	}
+
 	var err error
 	k.broker, err = m.runner.process.Usage()
 	for _, p := range m.runner.peers {
@@ -290,13 +326,18 @@ func ownCPU() time.Duration {
 	return time.Duration(r.Utime.Nano() + r.Stime.Nano())
 }
 
+// figures computes the figures between two snapshots.
 func (m *measurement) figures(begin, end mark, peak *memoryPeak) *Figures {
+	// The part lasts until its last response, so that waiting for the workers to end does not lower the rates.
 	last := begin.at
 	for _, w := range slices.Concat(m.producers, m.readers) {
 		last = max(last, w.own().last.Load())
 	}
 	f := &Figures{Seconds: float64(last-begin.at) / 1e9, LoadCPU: (end.self - begin.self).Seconds()}
-	produced, fetched := end.produced.minus(begin.produced), end.fetched.minus(begin.fetched)
+
+	produced := end.produced.minus(begin.produced)
+	fetched := end.fetched.minus(begin.fetched)
+
 	all := produced.plus(fetched)
 	if len(m.producers) > 0 {
 		f.Produced = newFlow(produced, f.Seconds)
@@ -304,20 +345,27 @@ func (m *measurement) figures(begin, end mark, peak *memoryPeak) *Figures {
 	if len(m.readers) > 0 {
 		f.Fetched = newFlow(fetched, f.Seconds)
 	}
+
 	m.addLatencies(f, end)
 	f.Generators = []Generator{m.generator(begin)}
 	if len(m.neighbours) > 0 {
 		beside := end.neighbour.minus(begin.neighbour)
-		f.Neighbour, all = newFlow(beside, f.Seconds), all.plus(beside)
+		f.Neighbour = newFlow(beside, f.Seconds)
+		all = all.plus(beside)
 	}
 	f.LoadPerGB = ratio(f.LoadCPU, float64(all.payloadBytes)/gb)
+
 	if m.runner.process != nil {
-		u := &Usage{CPUSeconds: (end.broker.CPU - begin.broker.CPU).Seconds(), HasIO: end.broker.HasIO && begin.broker.HasIO,
-			ReadWriteCalls:   end.broker.ReadWriteCalls - begin.broker.ReadWriteCalls,
+		u := &Usage{
+			Processes:        1 + len(m.runner.peers),
+			CPUSeconds:       (end.broker.CPU - begin.broker.CPU).Seconds(),
+			MemoryPeakBytes:  peak.own.Load(),
+			MappedPeakBytes:  peak.mapped.Load(),
+			HasIO:            end.broker.HasIO && begin.broker.HasIO,
 			DiskReadBytes:    end.broker.ReadBytes - begin.broker.ReadBytes,
-			DiskWrittenBytes: end.broker.WrittenBytes - begin.broker.WrittenBytes}
-		u.MemoryPeakBytes, u.MappedPeakBytes = peak.own.Load(), peak.mapped.Load()
-		u.Processes = 1 + len(m.runner.peers)
+			DiskWrittenBytes: end.broker.WrittenBytes - begin.broker.WrittenBytes,
+			ReadWriteCalls:   end.broker.ReadWriteCalls - begin.broker.ReadWriteCalls,
+		}
 		u.per(all)
 		f.Broker = u
 	}
@@ -328,10 +376,12 @@ func (m *measurement) figures(begin, end mark, peak *memoryPeak) *Figures {
 func (m *measurement) addLatencies(f *Figures, end mark) {
 	m.cut(end, true)
 	f.Intervals = m.timeline.intervals
+
 	o := m.runner.options
 	for _, source := range m.latencySources() {
 		if h := m.timeline.totals[source.of]; h != nil {
-			f.Latencies = append(f.Latencies, newLatency(source.of, h).with(h, o.Processes > 1 || o.Histograms && source.of != SendAfterDue))
+			keepHistogram := o.Processes > 1 || (o.Histograms && source.of != SendAfterDue)
+			f.Latencies = append(f.Latencies, newLatency(source.of, h).with(h, keepHistogram))
 		}
 	}
 }
@@ -350,8 +400,9 @@ func (m *measurement) generator(begin mark) Generator {
 func (m *measurement) watch(ctx context.Context, cancel context.CancelCauseFunc) {
 	tick := time.NewTicker(progressEvery)
 	defer tick.Stop()
+
 	var before counts
-	moved := time.Now()
+	progressedAt := time.Now()
 	for {
 		select {
 		case <-ctx.Done():
@@ -360,10 +411,13 @@ func (m *measurement) watch(ctx context.Context, cancel context.CancelCauseFunc)
 			all := sum(m.producers).plus(sum(m.readers)).plus(sum(m.neighbours))
 			marked := m.gate.marked.Load()
 			m.runner.status(m, all.payloadBytes-m.base.Load(), marked)
+
+			progressed := all.records != before.records || (all.requests != before.requests && !m.clients)
 			switch {
-			case all.records != before.records || all.requests != before.requests && !m.clients || m.gate.paused.Load():
-				before, moved = all, now
-			case now.Sub(moved) <= stallMax:
+			case progressed || m.gate.paused.Load():
+				before = all
+				progressedAt = now
+			case now.Sub(progressedAt) <= stallMax:
 			case m.clients:
 				cancel(fmt.Errorf("no record was acknowledged or received for %v: are the brokers up and enough replicas in sync, "+
 					"and do all load processes run with the same file and flags?", stallMax))
@@ -382,6 +436,7 @@ func (p *memoryPeak) sample(ctx context.Context, process *proc.Process, peers ..
 	if process == nil {
 		return
 	}
+
 	tick := time.NewTicker(sampleEvery)
 	defer tick.Stop()
 	for {

@@ -17,7 +17,7 @@ func (c clock) now() int64 { return int64(time.Since(c.began)) }
 type gate struct {
 	marked  atomic.Int64 // Start of the measured interval, or 0 during the warm-up.
 	stopped atomic.Bool
-	paused  atomic.Bool  // Consumers let a backlog build up.
+	paused  atomic.Bool  // Set while consumers let a backlog build up.
 	over    atomic.Int64 // When the duration elapsed, or 0 if it has not or the byte limit came first.
 	limit   int64        // In bytes, or 0 for no limit.
 	taken   atomic.Int64
@@ -31,6 +31,8 @@ func (g *gate) take(n int64) bool {
 	if g.limit == 0 || g.marked.Load() == 0 {
 		return true
 	}
+
+	// The request that crosses the limit is still allowed, so that at least the limit is transferred.
 	if g.taken.Add(n)-n >= g.limit {
 		g.stopped.Store(true)
 		return false

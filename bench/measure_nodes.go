@@ -74,7 +74,8 @@ func parseSeries(text []byte) series {
 func (s series) of(metric, labels string) (sum, most float64) {
 	for key, value := range s {
 		if name, rest, _ := strings.Cut(key, "{"); name == metric && strings.Contains(rest, labels) {
-			sum, most = sum+value, max(most, value)
+			sum += value
+			most = max(most, value)
 		}
 	}
 	return sum, most
@@ -102,6 +103,7 @@ func (s series) ringShare() *float64 {
 	return nil
 }
 
+// scrape reads the node's metrics, and fails if they are not those of millrace.
 func (e Endpoint) scrape(ctx context.Context) (series, error) {
 	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
 	defer cancel()
@@ -109,6 +111,7 @@ func (e Endpoint) scrape(ctx context.Context) (series, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	all := parseSeries(text)
 	if _, ok := all[metricCPU]; !ok {
 		return nil, fmt.Errorf("the metrics at %s lack %s: is it the admin endpoint of millrace?", e.Address, metricCPU)
@@ -121,7 +124,8 @@ func (r *runner) localSeries(ctx context.Context) series {
 	if r.options.Admin == "" {
 		return nil
 	}
-	all, _ := Endpoint{Metrics: func(ctx context.Context) ([]byte, error) {
+
+	get := func(ctx context.Context) ([]byte, error) {
 		request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+r.options.Admin+"/metrics", nil)
 		if err != nil {
 			return nil, err
@@ -132,7 +136,8 @@ func (r *runner) localSeries(ctx context.Context) series {
 		}
 		defer response.Body.Close()
 		return io.ReadAll(io.LimitReader(response.Body, MetricsBytesMax))
-	}}.scrape(ctx)
+	}
+	all, _ := Endpoint{Metrics: get}.scrape(ctx)
 	return all
 }
 
@@ -143,20 +148,27 @@ type nodeWatch struct {
 	seconds     float64
 }
 
+// add takes a scrape. The growth since the previous one counts only if both are of the same process.
 func (w *nodeWatch) add(now series, at time.Time) {
 	if w.last != nil && w.last[metricStart] == now[metricStart] {
 		w.grown.addGrowth(w.last, now)
 		w.seconds += at.Sub(w.at).Seconds()
 	}
-	w.last, w.at = now, at
+	w.last = now
+	w.at = at
 }
 
 func (w *nodeWatch) node(admin string) Node {
 	rate := func(value float64) float64 { return ratio(value, w.seconds) }
 	_, disk := w.grown.of(metricDiskBusy, "")
-	n := Node{Admin: admin, Seconds: w.seconds, DiskBusy: min(rate(disk), 1), ThrottledRate: rate(w.grown.sum(metricThrottled)),
-		WrittenMB: rate(w.grown.sum(metricWritten)+w.grown.sum(metricJournal)) / mb}
-	n.CPU, n.CPUs = rate(w.grown[metricCPU]), w.last[metricCPUs]
+	n := Node{
+		Admin:         admin,
+		Seconds:       w.seconds,
+		Utilization:   Utilization{CPU: rate(w.grown[metricCPU]), CPUs: w.last[metricCPUs]},
+		DiskBusy:      min(rate(disk), 1),
+		WrittenMB:     rate(w.grown.sum(metricWritten)+w.grown.sum(metricJournal)) / mb,
+		ThrottledRate: rate(w.grown.sum(metricThrottled)),
+	}
 	if cpus := w.last[metricHostCPUs]; cpus > 0 && w.seconds > 0 {
 		n.HostBusy = max(1-rate(w.grown[metricHostIdle])/cpus, 0)
 	}
@@ -180,6 +192,7 @@ func (m *measurement) watchNodes(ctx context.Context, over <-chan struct{}) (wai
 	if m.timeline.every == 0 {
 		endpoints = nil
 	}
+
 	nodes := make([]Node, len(endpoints))
 	var watching sync.WaitGroup
 	for i, e := range endpoints {
@@ -190,6 +203,7 @@ func (m *measurement) watchNodes(ctx context.Context, over <-chan struct{}) (wai
 					w.add(now, time.Now())
 				}
 			}
+
 			for going := true; going; {
 				scrape()
 				select {

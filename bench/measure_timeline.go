@@ -63,15 +63,18 @@ func (m *measurement) latencySources() []latencySource {
 	return all
 }
 
-// cut ends an interval at a mark, and moves its latencies to the totals.
+// endInterval ends an interval at a snapshot, and moves its latencies to the totals.
 func (m *measurement) cut(k mark, tail bool) {
-	t, o := &m.timeline, m.runner.options
-	produced, fetched := k.produced.minus(t.last.produced), k.fetched.minus(t.last.fetched)
+	t := &m.timeline
+	o := m.runner.options
+	produced := k.produced.minus(t.last.produced)
+	fetched := k.fetched.minus(t.last.fetched)
 	i := Interval{End: float64(k.at-t.begin) / 1e9, Seconds: float64(k.at-t.last.at) / 1e9, Tail: tail}
 	if t.last.brokerCPU > 0 {
 		i.BrokerCPU = max(k.brokerCPU-t.last.brokerCPU, 0).Seconds()
 	}
 	t.last = k
+
 	if len(m.producers) > 0 {
 		i.Produced = newFlow(produced, i.Seconds)
 	}
@@ -81,6 +84,7 @@ func (m *measurement) cut(k mark, tail bool) {
 	if t.groups > 0 {
 		i.Backlog = new(t.groups*k.produced.records - k.fetched.records)
 	}
+
 	for _, source := range m.latencySources() {
 		h := newHistogram()
 		for _, w := range source.workers {
@@ -97,10 +101,13 @@ func (m *measurement) cut(k mark, tail bool) {
 		t.totals[source.of].Merge(h)
 		i.Latencies = append(i.Latencies, newLatency(source.of, h).with(h, o.Processes > 1))
 	}
-	if t.every == 0 || tail && produced.records+fetched.records == 0 && i.Latencies == nil {
+
+	empty := produced.records+fetched.records == 0 && i.Latencies == nil
+	if t.every == 0 || (tail && empty) {
 		return
 	}
 	t.intervals = append(t.intervals, i)
+
 	// A built-in part that is shorter than an interval has only its summary.
 	brief := m.runner.workload.file == nil && len(t.intervals) == 1 && i.Seconds < 0.9*t.every.Seconds()
 	if o.OnInterval != nil && !brief && !tail {
@@ -114,10 +121,13 @@ func (f *Figures) sumIntervals() {
 	f.Seconds = 0
 	for _, i := range f.Intervals {
 		if !i.Tail {
-			produced, fetched, f.Seconds = append(produced, i.Produced), append(fetched, i.Fetched), f.Seconds+i.Seconds
+			produced = append(produced, i.Produced)
+			fetched = append(fetched, i.Fetched)
+			f.Seconds += i.Seconds
 		}
 	}
-	f.Produced, f.Fetched = sumFlows(produced, f.Seconds), sumFlows(fetched, f.Seconds)
+	f.Produced = sumFlows(produced, f.Seconds)
+	f.Fetched = sumFlows(fetched, f.Seconds)
 }
 
 // sumFlows returns nil if all flows are nil.

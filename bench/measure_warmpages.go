@@ -78,6 +78,7 @@ func warmBytes(s Settings) int64 {
 	if heavy, ok := s.neighbour(); ok {
 		s = heavy
 	}
+
 	batch := float64(s.Batch * s.Size)
 	fast := min(fastRate, fastRequests*float64(s.PerRequest)*batch, fastBatches*batch)
 	slow := min(slowRate, fast)
@@ -85,6 +86,7 @@ func warmBytes(s Settings) int64 {
 		fast = s.Rate * batch
 		slow = fast
 	}
+
 	lasts := s.Duration.Seconds()
 	bytes := lasts * fast
 	if s.Bytes > 0 && (lasts == 0 || float64(s.Bytes) < bytes) {
@@ -93,7 +95,9 @@ func warmBytes(s Settings) int64 {
 			lasts = most
 		}
 	}
-	bytes, lasts = bytes+s.Warmup.Seconds()*fast, lasts+s.Warmup.Seconds()
+
+	bytes += s.Warmup.Seconds() * fast
+	lasts += s.Warmup.Seconds()
 	if lasts < shortPart.Seconds() {
 		return 0
 	}
@@ -107,6 +111,7 @@ func (w *WarmPages) Hold(ctx context.Context, bytes int64) error {
 	if len(w.area) == 0 || bytes == 0 {
 		return nil
 	}
+
 	end := time.Now().Add(holdTime)
 	if err := w.warmPieces(ctx, piecesShare*bytes, end); err != nil {
 		return err
@@ -114,6 +119,7 @@ func (w *WarmPages) Hold(ctx context.Context, bytes int64) error {
 	if !w.give(w.held) { // Reacquire everything, so that the stack is in the right order for release.
 		return nil
 	}
+
 	bytes = min(bytes, int64(warmShare*float64(freeMemory())), int64(len(w.area)))
 	for ; w.held <= bytes-warmChunk && time.Now().Before(end); w.held += warmChunk {
 		if ctx.Err() != nil {
@@ -121,6 +127,7 @@ func (w *WarmPages) Hold(ctx context.Context, bytes int64) error {
 		}
 		use(w.area[w.held:][:warmChunk])
 	}
+
 	giving, cancel := context.WithCancel(ctx)
 	w.cancel = cancel
 	w.giving.Go(func() { w.keepAhead(giving) })
@@ -153,19 +160,24 @@ func (w *WarmPages) give(bytes int64) bool {
 func (w *WarmPages) keepAhead(ctx context.Context) {
 	tick := time.NewTicker(aheadEvery)
 	defer tick.Stop()
+
 	_, free := freeBlocks()
 	for ahead := int64(0); ctx.Err() == nil && w.held > 0; {
 		more := min((aheadBytes-ahead)/warmChunk*warmChunk, w.held)
 		if !w.give(more) {
 			return
 		}
-		ahead, free = ahead+more, free+more
+		ahead += more
+		free += more
+
 		select {
 		case <-ctx.Done():
 		case <-tick.C:
 		}
+
 		_, now := freeBlocks()
-		ahead = min(max(ahead+now-free-int64(aheadBytes*aheadEvery/aheadLife), 0), aheadBytes)
+		reclaimed := int64(aheadBytes * aheadEvery / aheadLife) // The hypervisor may have taken this much since the last tick.
+		ahead = min(max(ahead+now-free-reclaimed, 0), aheadBytes)
 		free = now
 	}
 }
@@ -176,12 +188,14 @@ func (w *WarmPages) warmPieces(ctx context.Context, most int64, end time.Time) e
 	if !w.pieces.IsZero() && time.Since(w.pieces) < piecesLife {
 		return nil
 	}
+
 	pieces, _ := freeBlocks()
 	area := reserve(min(most, pieces, int64(warmShare*float64(freeMemory()))), unix.MADV_NOHUGEPAGE)
 	if len(area) == 0 {
 		return nil
 	}
 	defer unix.Munmap(area)
+
 	for chunk := range slices.Chunk(area, warmChunk) {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)

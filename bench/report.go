@@ -10,6 +10,12 @@ import (
 	"millrace/perf/diagnosis"
 )
 
+// Invariants of a result:
+//
+//   - Its JSON names and the names of its latencies and extras are released, and scripts match them. Label renames for display only.
+//   - No figure is infinite or NaN, because JSON has neither; ratio guards a divisor that may be 0.
+//   - Percentiles are never averaged. Those of several processes or runs are computed from merged histograms.
+
 // Result is the outcome of one run of a workload.
 type Result struct {
 	Workload string     `json:"workload"`
@@ -157,8 +163,12 @@ type Extra struct {
 
 func newFlow(c counts, seconds float64) *Flow {
 	return &Flow{
-		Requests: c.requests, Batches: c.batches, Records: c.records,
-		PayloadBytes: c.payloadBytes, SentBytes: c.sentBytes, ReceivedBytes: c.recvBytes,
+		Requests:          c.requests,
+		Batches:           c.batches,
+		Records:           c.records,
+		PayloadBytes:      c.payloadBytes,
+		SentBytes:         c.sentBytes,
+		ReceivedBytes:     c.recvBytes,
 		PayloadMBPerSec:   ratio(float64(c.payloadBytes)/1e6, seconds),
 		RecordsPerSecond:  ratio(float64(c.records), seconds),
 		RequestsPerSecond: ratio(float64(c.requests), seconds),
@@ -221,6 +231,7 @@ func (f *Figures) CPU() (u *Usage, brokers int) {
 	if len(f.Nodes) == 0 {
 		return nil, 0
 	}
+
 	u = new(Usage)
 	for _, n := range f.Nodes {
 		u.CPUSeconds += n.CPU * f.Seconds

@@ -22,6 +22,7 @@ func (m *measurement) diagnoseCluster(ctx context.Context) *diagnosis.Report {
 	if len(nodes) == 0 || nodes[0].Sample == nil || window == 0 || m.prelude != nil {
 		return nil
 	}
+
 	sleep.For(ctx, m.duration*9/10-window)
 	sample, err := nodes[0].Sample(ctx, int(window.Seconds()))
 	if err != nil {
@@ -94,7 +95,7 @@ func (f *Figures) limit(held bool) string {
 	var saturated []string
 	for _, found := range findings {
 		if found.Cause == diagnosis.Quota {
-			saturated = slices.Insert(saturated, 0, found.Subject) // No hardware lifts it.
+			saturated = slices.Insert(saturated, 0, found.Subject) // A quota comes first, since no hardware lifts it.
 		} else if found.Bottleneck {
 			saturated = append(saturated, found.Subject)
 		}

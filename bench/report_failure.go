@@ -8,8 +8,13 @@ import (
 // failed returns the figures of a part that ended with err under load: what was measured until then, and why it ended.
 func (r *runner) failed(s Settings, err error) *Figures {
 	f := r.partial
-	f.Part, f.Settings, f.Notes, f.TopicConfigs = r.part, s, r.notes, r.effective
-	f.Interrupted, f.Failure = true, err.Error()
+	f.Part = r.part
+	f.Settings = s
+	f.Notes = r.notes
+	f.TopicConfigs = r.effective
+	f.Interrupted = true
+	f.Failure = err.Error()
+
 	reason, _, _ := strings.Cut(f.Failure, "\n")
 	f.Verdict = "failed before anything was measured: " + reason
 	if n := len(f.Intervals); n > 0 {
@@ -31,7 +36,8 @@ func (m *measurement) abandon(begin mark, nodes []Node) {
 		}
 		m.stop = m.timeline.last
 		m.addLatencies(f, m.counters())
-		f.Nodes, f.Generators = nodes, []Generator{m.generator(begin)}
+		f.Nodes = nodes
+		f.Generators = []Generator{m.generator(begin)}
 	}
 	m.runner.partial = f
 }

@@ -27,15 +27,28 @@ func ReadResult(path string) (*Result, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	r := new(Result)
 	if err := json.Unmarshal(raw, r); err != nil {
 		return nil, fmt.Errorf("%s is not the JSON of `bench run`, or the run has failed: %w", path, err)
 	}
-	if len(r.Parts) == 0 || slices.Contains(r.Parts, nil) ||
-		r.Share != nil && (len(r.Parts) != 1 || r.Parts[0].Count == nil && !r.Parts[0].Interrupted || r.Share.Processes > ProcessesMax) {
+	if !r.wellFormed() {
 		return nil, fmt.Errorf("%s is not the JSON of `bench run`", path)
 	}
 	return r, nil
+}
+
+// wellFormed reports whether a result from a file has what Merge relies on.
+func (r *Result) wellFormed() bool {
+	if len(r.Parts) == 0 || slices.Contains(r.Parts, nil) {
+		return false
+	}
+	if r.Share == nil {
+		return true
+	}
+
+	part := r.Parts[0]
+	return len(r.Parts) == 1 && (part.Count != nil || part.Interrupted) && r.Share.Processes <= ProcessesMax
 }
 
 // Merge returns the result of a load from those of all its processes. Counts and histograms are added, so the percentiles are
@@ -47,19 +60,26 @@ func Merge(results []*Result) (*Result, error) {
 	if err := checkShares(results); err != nil {
 		return nil, err
 	}
+
 	results = slices.SortedFunc(slices.Values(results), func(a, b *Result) int { return a.Share.Process - b.Share.Process })
-	merged, first := *results[0], results[0].Parts[0]
+	merged := *results[0]
+	first := results[0].Parts[0]
 	f := &Figures{Settings: first.Settings, Durability: first.Durability, Extras: first.Extras, Count: new(Count),
 		TopicConfigs: first.TopicConfigs}
-	merged.Share, merged.Processes, merged.Parts = nil, len(results), []*Figures{f}
+	merged.Share = nil
+	merged.Processes = len(results)
+	merged.Parts = []*Figures{f}
+
 	var latencies []Latency
 	var timelines [][]Interval
 	for _, r := range results {
 		part := r.Parts[0]
 		merged.Ended = slices.MaxFunc([]time.Time{merged.Ended, r.Ended}, time.Time.Compare)
-		latencies, timelines = append(latencies, part.Latencies...), append(timelines, part.Intervals)
+		latencies = append(latencies, part.Latencies...)
+		timelines = append(timelines, part.Intervals)
 		f.add(part, r.Share.Process)
 	}
+
 	var err error
 	f.Latencies, err = poolAll(latencies)
 	if err == nil {
@@ -68,19 +88,23 @@ func Merge(results []*Result) (*Result, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	f.sumIntervals()
 	if f.Produced == nil {
 		return nil, errors.New("no process has produced anything")
 	}
 	f.LoadPerGB = ratio(f.LoadCPU, float64(sumFlows([]*Flow{f.Produced, f.Fetched}, 0).PayloadBytes)/gb)
 	f.Verified = f.Count.Received
+
 	f.describe("", f.Settings)
 	f.judge()
 	return &merged, f.checkCount()
 }
 
+// checkShares returns an error unless the results are those of one run, with one from each of its processes.
 func checkShares(results []*Result) error {
-	first, seen := results[0].Share, map[int]bool{}
+	first := results[0].Share
+	seen := map[int]bool{}
 	for _, r := range results {
 		switch s := r.Share; {
 		case s == nil:
@@ -97,6 +121,7 @@ func checkShares(results []*Result) error {
 		}
 		seen[r.Share.Process] = true
 	}
+
 	for process := 1; process <= first.Processes; process++ {
 		if !seen[process] {
 			return fmt.Errorf("the result of process %d of %d is missing", process, first.Processes)
@@ -117,6 +142,7 @@ func (f *Figures) add(part *Figures, process int) {
 	if f.FetchedCodecs == nil {
 		f.FetchedCodecs = part.FetchedCodecs
 	}
+
 	for _, g := range part.Generators {
 		g.Process = process
 		f.Generators = append(f.Generators, g)
@@ -145,16 +171,19 @@ func mergeTimelines(timelines [][]Interval) (merged []Interval, err error) {
 				at = len(t) - 1
 			}
 			if at >= 0 && at < len(t) && t[at].Tail == tail {
-				same, backlogs[process] = append(same, t[at]), *cmp.Or(t[at].Backlog, new(int64))
+				same = append(same, t[at])
+				backlogs[process] = *cmp.Or(t[at].Backlog, new(int64))
 			}
 		}
 		if len(same) == 0 {
 			break
 		}
+
 		i, err := mergeIntervals(same)
 		if err != nil {
 			return nil, err
 		}
+		// A process that has no such interval still counts with its last backlog.
 		for process := 0; i.Backlog != nil && process < len(backlogs); process++ {
 			*i.Backlog += backlogs[process]
 		}
@@ -163,15 +192,21 @@ func mergeTimelines(timelines [][]Interval) (merged []Interval, err error) {
 	return merged, nil
 }
 
+// mergeIntervals adds the intervals that several processes have for the same time. It leaves the backlog at 0 for the caller.
 func mergeIntervals(same []Interval) (merged Interval, err error) {
 	var produced, fetched []*Flow
 	var latencies []Latency
 	for _, i := range same {
 		merged.End += i.End / float64(len(same))
 		merged.Seconds += i.Seconds / float64(len(same))
-		produced, fetched, latencies = append(produced, i.Produced), append(fetched, i.Fetched), append(latencies, i.Latencies...)
+		produced = append(produced, i.Produced)
+		fetched = append(fetched, i.Fetched)
+		latencies = append(latencies, i.Latencies...)
 	}
-	merged.Tail, merged.Produced, merged.Fetched = same[0].Tail, sumFlows(produced, merged.Seconds), sumFlows(fetched, merged.Seconds)
+
+	merged.Tail = same[0].Tail
+	merged.Produced = sumFlows(produced, merged.Seconds)
+	merged.Fetched = sumFlows(fetched, merged.Seconds)
 	if same[0].Backlog != nil {
 		merged.Backlog = new(int64)
 	}

@@ -51,8 +51,10 @@ func (f *Figures) reachedRate() bool {
 	return f.Produced.RequestsPerSecond >= rateReached*f.Settings.Rate
 }
 
+// judgeFile sets the verdict on a file's load, and reports whether its fixed rate was carried.
 func (f *Figures) judgeFile() (carried bool) {
-	s, rate := f.Settings, f.Produced.RecordsPerSecond
+	s := f.Settings
+	rate := f.Produced.RecordsPerSecond
 	var backlog int64
 	var late float64 // The p99 in seconds of the records that were under way at the end.
 	for _, i := range f.Intervals {
@@ -62,6 +64,7 @@ func (f *Figures) judgeFile() (carried bool) {
 			backlog = *i.Backlog
 		}
 	}
+
 	reached := fmt.Sprintf("%.0f records/s (%.1f MB/s)", rate, f.Produced.PayloadMBPerSec)
 	advice := ""
 	if s.Backlog > 0 {
@@ -69,6 +72,7 @@ func (f *Figures) judgeFile() (carried bool) {
 	} else if s.Rate > 0 {
 		advice = "; --rate 0 finds the highest sustained rate"
 	}
+
 	switch {
 	case f.Interrupted:
 		f.Verdict = fmt.Sprintf("interrupted: %s in the first %.0f s, and the records were not counted", reached, f.Seconds)
@@ -83,7 +87,8 @@ func (f *Figures) judgeFile() (carried bool) {
 	case s.Backlog == 0 && late > (keepingUp+s.Linger).Seconds():
 		f.Verdict = fmt.Sprintf("not carried: the last records of %s were received %.1f s behind schedule%s", reached, late, advice)
 	default:
-		f.Verdict, carried = fmt.Sprintf("carried: %s, with a produce p99 of %.1f ms", reached, latencyOf(f.Latencies, Produce).P99), true
+		f.Verdict = fmt.Sprintf("carried: %s, with a produce p99 of %.1f ms", reached, latencyOf(f.Latencies, Produce).P99)
+		carried = true
 	}
 	f.Carried = &carried
 	return carried
@@ -91,7 +96,8 @@ func (f *Figures) judgeFile() (carried bool) {
 
 // describe labels the figures with their part and settings, and adds notes if they may be misleading.
 func (f *Figures) describe(part string, s Settings) {
-	f.Part, f.Settings = part, s
+	f.Part = part
+	f.Settings = s
 	if u := f.Broker; u != nil {
 		if u.CPUSeconds < cpuSecondsMin {
 			f.Notes = append(f.Notes, fmt.Sprintf("the part is too short: %.2f s of broker CPU time is too little to be reliable",
@@ -100,13 +106,16 @@ func (f *Figures) describe(part string, s Settings) {
 			f.Notes = append(f.Notes, "the load generator used more CPU time than the broker, and may have limited the throughput")
 		}
 	}
+
 	if f.Produced == nil {
 		return
 	}
 	f.Durability = s.durability()
-	unit, held := "requests", "the window is too small"
+	unit := "requests"
+	cause := "the window is too small"
 	if s.hasClients() {
-		unit, held = "records", "the producers' buffers were full"
+		unit = "records"
+		cause = "the producers' buffers were full"
 	}
 	if s.Rate > 0 && !f.reachedRate() {
 		f.Notes = append(f.Notes, fmt.Sprintf("the rate of %.0f %s/s was not reached: the latencies reflect a growing queue", s.Rate, unit))
@@ -114,7 +123,7 @@ func (f *Figures) describe(part string, s Settings) {
 	for _, l := range f.Latencies {
 		if l.Of == SendAfterDue && s.Rate > 0 && l.P99 > 1+float64(s.Linger.Milliseconds())/2 {
 			f.Notes = append(f.Notes, fmt.Sprintf("1 %% of the %s were sent %.1f ms or more behind schedule: "+
-				"this host is too busy to measure lower latencies, or %s", unit, l.P99, held))
+				"this host is too busy to measure lower latencies, or %s", unit, l.P99, cause))
 		}
 	}
 }

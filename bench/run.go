@@ -21,6 +21,13 @@ import (
 	"millrace/perf/proc"
 )
 
+// Invariants of a run:
+//
+//   - Invalid options are rejected before the broker is touched.
+//   - Parts run one after the other. A part's topics are deleted before the next begins, even after a failure or a cancellation,
+//     unless other processes of the same load still use them.
+//   - The names of all topics and groups begin with namePrefix, and only those of this run are deleted.
+
 const (
 	// mournEvery is the interval at which to check that the broker's process is alive.
 	mournEvery = 250 * time.Millisecond
@@ -122,7 +129,7 @@ type runner struct {
 	phase    string
 	notes    []string     // for the figures of the current part
 	partial  *Figures     // What the current part had measured when its load failed.
-	files    func() error // drops the page cache
+	files    func() error // Empties the page cache of the broker's host.
 }
 
 // Run runs a workload and returns its figures. It rejects invalid options with a *UsageError before it touches the broker. It
@@ -137,6 +144,7 @@ func Run(parent context.Context, o Options) (*Result, error) {
 	if w.ID == "S3" && o.Restart == nil {
 		return nil, &UsageError{errors.New("S3 kills and restarts the broker, so it needs `bench compare`, which starts the broker itself")}
 	}
+
 	r := &runner{options: o, workload: w, clock: clock{time.Now()}, of: len(parts), files: o.DropCaches}
 	r.cpus, _ = perf.AllowedCPUs() // Without them, the host's utilization is unknown.
 	if r.files == nil {
@@ -150,6 +158,7 @@ func Run(parent context.Context, o Options) (*Result, error) {
 	if err := r.open(o); err != nil {
 		return nil, &UsageError{err}
 	}
+
 	ctx, cancel := context.WithCancelCause(parent)
 	defer cancel(nil)
 	go r.mourn(ctx, cancel)
@@ -160,8 +169,10 @@ func Run(parent context.Context, o Options) (*Result, error) {
 		return nil, err
 	}
 	defer r.close()
+
 	pages := NewWarmPages()
 	defer pages.Close()
+
 	result := &Result{Workload: w.ID, Summary: w.Summary, Broker: o.Broker, Began: time.Now().UTC(), Host: r.host(),
 		TLS: o.Dialer.TLS != nil}
 	if o.Dialer.SASL != nil {
@@ -170,14 +181,17 @@ func Run(parent context.Context, o Options) (*Result, error) {
 	if o.Processes > 1 {
 		result.Share = &Share{Process: o.Process, Processes: o.Processes, Start: o.Start.UTC(), Load: o.Fingerprint()}
 	}
+
 	for i, s := range parts {
 		if o.Parts != nil && !slices.Contains(o.Parts, i+1) {
 			continue
 		}
-		r.part, r.number = w.partName(s), i+1
+		r.part = w.partName(s)
+		r.number = i + 1
+
 		var figures []*Figures
 		if r.process != nil && !w.reads && !o.ColdMemory {
-			if o.Progress != nil { // it may take a minute
+			if o.Progress != nil { // Warming may take a minute.
 				o.Progress(Status{Workload: w.ID, Part: r.part, Number: r.number, Of: r.of, Phase: "warming memory", Left: -1})
 			}
 			err = pages.Hold(ctx, warmBytes(s)*int64(1+len(r.peers)))
@@ -185,21 +199,27 @@ func Run(parent context.Context, o Options) (*Result, error) {
 		if err == nil {
 			figures, err = r.runPart(ctx, s)
 		}
+
 		interrupted := err == nil && len(figures) == 1 && figures[0].Interrupted
 		if interrupted {
 			err = errInterrupted
 		}
 		failed := err != nil && r.partial != nil && parent.Err() == nil
-		if err = errors.Join(r.explain(parent, ctx, err), r.explain(parent, ctx, r.clean(ctx))); failed {
+		err = errors.Join(r.explain(parent, ctx, err), r.explain(parent, ctx, r.clean(ctx)))
+		if failed {
 			result.Parts = append(result.Parts, r.failed(s, err))
 			break
 		}
 		if err != nil && !interrupted {
 			return nil, err
 		}
-		result.Parts, r.partial = append(result.Parts, figures...), nil
+		result.Parts = append(result.Parts, figures...)
+		r.partial = nil
 	}
-	result.Ended, result.Brokers, result.Replicas = time.Now().UTC(), len(r.brokers), int(r.placed.Load())
+
+	result.Ended = time.Now().UTC()
+	result.Brokers = len(r.brokers)
+	result.Replicas = int(r.placed.Load())
 	return result, err
 }
 
@@ -209,23 +229,34 @@ func (r *runner) runPart(ctx context.Context, s Settings) ([]*Figures, error) {
 	if n := len(r.options.Nodes); n > 0 && n < len(r.brokers) {
 		r.note("--admin names %d of the %d nodes; one of the others may be busier", n, len(r.brokers))
 	}
+
 	before := r.localSeries(ctx)
 	figures, err := r.workload.run(ctx, r, s)
-	for try := 1; err != nil && try < partTries && !s.hasClients() && r.clustered() && passing(err) && sleep.For(ctx, repeatAfter); try++ {
-		r.notes, r.partial = nil, nil
+	for try := 1; err != nil && try < partTries; try++ {
+		repeatable := !s.hasClients() && r.clustered() && passing(err)
+		if !repeatable || !sleep.For(ctx, repeatAfter) {
+			break
+		}
+		r.notes = nil
+		r.partial = nil
 		r.note("the part was measured again after a change in the cluster: %v", err)
 		figures, err = r.workload.run(ctx, r, s)
 	}
-	if err == nil && len(figures) == 1 && figures[0].Produced != nil && !r.workload.reads {
+	if err != nil {
+		return figures, err
+	}
+
+	if len(figures) == 1 && figures[0].Produced != nil && !r.workload.reads {
 		figures[0].RingShare = series{}.addGrowth(before, r.localSeries(ctx)).ringShare()
 	}
-	for i := 0; err == nil && i < len(figures); i++ {
-		figures[i].Notes, figures[i].TopicConfigs = append(figures[i].Notes, r.notes...), r.effective
+	for _, f := range figures {
+		f.Notes = append(f.Notes, r.notes...)
+		f.TopicConfigs = r.effective
 		if r.options.Processes <= 1 {
-			figures[i].judge()
+			f.judge()
 		}
 	}
-	return figures, err
+	return figures, nil
 }
 
 // note adds a note to the figures of the current part, unless they have it.
@@ -242,6 +273,7 @@ func (r *runner) reach(ctx context.Context) (err error) {
 			return err
 		}
 	}
+
 	prefix := r.newPrefix()
 	switch {
 	case r.workload.Protocol == wire.MQTT:
@@ -250,9 +282,11 @@ func (r *runner) reach(ctx context.Context) (err error) {
 	case r.workload.Protocol == wire.KafkaTLS && r.options.Dialer.TLS == nil:
 		return &UsageError{fmt.Errorf("%s needs --client-config with security.protocol=SSL or SASL_SSL", r.workload.ID)}
 	}
+
 	r.admin, err = connect(ctx, r.options.Broker, prefix, r.clientOptions()...)
 	if err == nil {
-		r.replicas, r.configs = r.options.Replicas, r.options.TopicConfigs
+		r.replicas = r.options.Replicas
+		r.configs = r.options.TopicConfigs
 	}
 	return err
 }
@@ -276,6 +310,7 @@ func (r *runner) clientOptions() []kgo.Opt {
 	if r.admin != nil && r.clustered() {
 		seeds = r.brokers
 	}
+
 	options := []kgo.Opt{kgo.SeedBrokers(seeds...), kgo.DialTLSConfig(r.options.Dialer.TLS), kgo.MetadataMinAge(retryBackoff),
 		kgo.RetryBackoffFn(func(fails int) time.Duration { return min(time.Duration(fails)*retryBackoff, time.Second) })}
 	if mechanism := r.options.Dialer.SASL; mechanism != nil {
@@ -301,6 +336,7 @@ func (r *runner) mourn(ctx context.Context, cancel context.CancelCauseFunc) {
 	if r.process == nil {
 		return
 	}
+
 	tick := time.NewTicker(mournEvery)
 	defer tick.Stop()
 	for {
@@ -317,7 +353,7 @@ func (r *runner) mourn(ctx context.Context, cancel context.CancelCauseFunc) {
 }
 
 // explain adds the failed part's name to err. If err is only a cancellation or a closed connection, it substitutes the reason
-// why the run was cancelled. If the broker's process is known, it first gives mourn time to notice that it has died.
+// why the run was cancelled. If the broker's process is known, it first gives watchBrokerProcess time to notice that it has died.
 func (r *runner) explain(parent, ctx context.Context, err error) error {
 	if err == nil {
 		return nil
@@ -325,6 +361,7 @@ func (r *runner) explain(parent, ctx context.Context, err error) error {
 	if ctx.Err() == nil && r.process != nil {
 		sleep.For(ctx, 2*mournEvery)
 	}
+
 	switch ended := errors.Is(err, context.Canceled) || errors.Is(err, net.ErrClosed); {
 	case ended && parent.Err() != nil:
 		err = errInterrupted
@@ -333,6 +370,7 @@ func (r *runner) explain(parent, ctx context.Context, err error) error {
 	case ctx.Err() != nil && parent.Err() == nil && !errors.Is(err, context.Cause(ctx)):
 		err = fmt.Errorf("%w: %w", context.Cause(ctx), err)
 	}
+
 	if r.part != "" {
 		return fmt.Errorf("%s, %s: %w", r.workload.ID, r.part, err)
 	}
@@ -350,6 +388,7 @@ func (r *runner) open(o Options) error {
 	if err := isLocal(o.Broker); err != nil {
 		return fmt.Errorf("%w: %w", ErrBrokerPID, err)
 	}
+
 	var err error
 	r.process, err = proc.Open(o.BrokerPID)
 	if err != nil {
@@ -362,7 +401,8 @@ func (r *runner) open(o Options) error {
 		}
 		r.peers = append(r.peers, p)
 	}
-	_, port, _ := net.SplitHostPort(o.Broker) // isLocal has split it
+
+	_, port, _ := net.SplitHostPort(o.Broker) // This cannot fail, since isLocal has split the address.
 	n, err := strconv.Atoi(port)
 	if err == nil && !r.process.Listens(n) && !slices.ContainsFunc(r.peers, func(p *proc.Process) bool { return p.Listens(n) }) {
 		if err := r.process.Alive(); err != nil {
@@ -387,6 +427,7 @@ func isLocal(address string) error {
 	if err != nil {
 		return err
 	}
+
 	for _, ip := range ips {
 		if ip.IsLoopback() {
 			return nil
@@ -400,6 +441,7 @@ func isLocal(address string) error {
 	return fmt.Errorf("the broker at %s does not run on this host, so its process cannot be measured from here", address)
 }
 
+// host describes this machine. What cannot be read is left empty.
 func (r *runner) host() Host {
 	h := Host{Millrace: r.options.Version, CPUs: runtime.NumCPU(), BrokerPID: r.options.BrokerPID}
 	if raw, err := os.ReadFile("/proc/sys/kernel/osrelease"); err == nil {
@@ -413,6 +455,7 @@ func (r *runner) host() Host {
 			}
 		}
 	}
+
 	if self, err := proc.Open(os.Getpid()); err == nil {
 		h.LoadCPUs = self.CPUs()
 	}
@@ -435,14 +478,18 @@ func (r *runner) status(m *measurement, bytes, marked int64) {
 	if r.options.Progress == nil {
 		return
 	}
+
 	s := Status{Workload: r.workload.ID, Part: r.part, Number: r.number, Of: r.of, Phase: r.phase, Total: m.gate.limit, Left: -1}
 	if marked == 0 {
 		s.Phase = "warming up"
 		r.options.Progress(s)
 		return
 	}
-	s.Bytes, s.Elapsed = bytes, time.Duration(r.clock.now()-marked)
+
+	s.Bytes = bytes
+	s.Elapsed = time.Duration(r.clock.now() - marked)
 	s.BytesPerSecond = ratio(float64(bytes), s.Elapsed.Seconds())
+
 	if m.duration > 0 && m.prelude == nil {
 		s.Left = max(m.duration-s.Elapsed, 0)
 	}
@@ -452,5 +499,6 @@ func (r *runner) status(m *measurement, bytes, marked int64) {
 			s.Left = byBytes
 		}
 	}
+
 	r.options.Progress(s)
 }

@@ -39,12 +39,14 @@ func (o *Options) Settled() ([]Settings, error) {
 	if w == nil {
 		return nil, fmt.Errorf("there is no workload %q", o.Workload)
 	}
+
 	parts, err := w.partsWith(o.Given, o.Settings)
 	for i := 0; err == nil && i < len(parts); i++ {
 		s := &parts[i]
 		s.scale(o.Scale)
 		s.WholePool = o.WholePool
 		s.RandomBytes = o.Settings.RandomBytes
+
 		switch {
 		case o.interval() < max(IntervalMin, s.Duration/intervalsMax):
 			err = fmt.Errorf("--interval %v must be at least %v", o.interval(), max(IntervalMin, s.Duration/intervalsMax))
@@ -53,6 +55,7 @@ func (o *Options) Settled() ([]Settings, error) {
 		case len(o.Clients) > 0:
 			err = fmt.Errorf("--client-set does not apply to %s, which uses no client library; it does to files, R1 and R2", w.ID)
 		}
+
 		if err == nil && w.file != nil {
 			if err = w.file.validate(*s, max(o.Processes, 1)); err != nil {
 				err = fmt.Errorf("%s: %w", w.ID, err)

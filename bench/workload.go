@@ -10,6 +10,12 @@ import (
 	"millrace/bench/wire"
 )
 
+// Invariants of a workload:
+//
+//   - Its parts are valid as they are listed here, and have different names. Parts that flags make alike are merged.
+//   - A flag that is not in accepts is refused, never ignored.
+//   - Workloads builds the list anew for each caller, who may therefore change it.
+
 // A role selects special handling for a part.
 const (
 	roleLatency  = "latency"  // L1: at a fixed rate only
@@ -59,6 +65,7 @@ func (w *Workload) partsWith(names []string, given Settings) ([]Settings, error)
 			return nil, fmt.Errorf("--readers %d: %s needs at least one reader", given.Readers, w.ID)
 		}
 	}
+
 	var parts []Settings
 	for _, p := range w.parts {
 		p.override(names, given)
@@ -123,13 +130,23 @@ func paced() Settings {
 
 // many is the load of P4.
 func many() Settings {
-	return with(saturated(), func(s *Settings) { s.Partitions, s.Connections, s.PerRequest, s.Batch = 100, 2, 50, 16 })
+	return with(saturated(), func(s *Settings) {
+		s.Partitions = 100
+		s.Connections = 2
+		s.PerRequest = 50
+		s.Batch = 16
+	})
 }
 
 // logs is the load of P8.
 func logs(codec string, packed bool) Settings {
 	return with(saturated(), func(s *Settings) {
-		s.LogLines, s.Size, s.Batch, s.Bytes, s.Codec, s.Packed = true, logLineBytes, 500, 2*gb, codec, packed
+		s.LogLines = true
+		s.Size = logLineBytes
+		s.Batch = 500
+		s.Bytes = 2 * gb
+		s.Codec = codec
+		s.Packed = packed
 	})
 }
 
@@ -167,7 +184,10 @@ func produceWorkloads() []Workload {
 	}
 	partitions := func(s Settings) string { return plural(s.Partitions, "partition") }
 	durable := with(saturated(), func(s *Settings) {
-		s.Batch, s.Bytes, s.Duration, s.Flush = 10, 100*mb, time.Minute, true
+		s.Batch = 10
+		s.Bytes = 100 * mb
+		s.Duration = time.Minute
+		s.Flush = true
 	})
 	return []Workload{
 		{ID: "P1", Summary: "produce, saturated, 1 KB x 100 a batch, 1 partition, window 4",
@@ -175,12 +195,21 @@ func produceWorkloads() []Workload {
 		{ID: "P2", Summary: "produce, saturated, 100 B x 1000 a batch, 16 partitions, 2 connections",
 			accepts: producing(), run: runProduce, parts: []Settings{
 				with(saturated(), func(s *Settings) {
-					s.Partitions, s.Connections, s.PerRequest, s.Batch, s.Size = 16, 2, 8, 1000, 100
+					s.Partitions = 16
+					s.Connections = 2
+					s.PerRequest = 8
+					s.Batch = 1000
+					s.Size = 100
 				})}},
 		{ID: "P3", Summary: "produce one record of 100 B a request, 8 connections, saturated and at 20,000/s",
 			name: ways, accepts: producing(), run: runProduce, parts: []Settings{
 				small(),
-				with(small(), func(s *Settings) { s.Rate, s.Bytes, s.Duration, s.Window = 20_000, 0, 30*time.Second, 1000 })}},
+				with(small(), func(s *Settings) {
+					s.Rate = 20_000
+					s.Bytes = 0
+					s.Duration = 30 * time.Second
+					s.Window = 1000
+				})}},
 		{ID: "P4", Summary: "produce, saturated, 1 KB, 16 KB a batch, 100 partitions", parts: []Settings{many()},
 			accepts: producing(), run: runProduce},
 		{ID: "P5", Summary: "produce lz4 and zstd batches of 1 KB x 100, 1 partition", name: codec,
@@ -193,7 +222,11 @@ func produceWorkloads() []Workload {
 		{ID: "P7", Summary: "durable: fsync before each acknowledgement, 1 KB x 10, 1 and 100 partitions",
 			name: partitions, accepts: producing(), run: runProduce, parts: []Settings{
 				durable,
-				with(durable, func(s *Settings) { s.Partitions, s.Connections, s.Bytes = 100, 10, 200*mb })}},
+				with(durable, func(s *Settings) {
+					s.Partitions = 100
+					s.Connections = 10
+					s.Bytes = 200 * mb
+				})}},
 		{ID: "P8", Summary: "produce JSON log lines with lz4 and zstd, kept compressed and by default: " +
 			"bytes on disk and to a consumer", name: storage,
 			accepts: without(producing(), "size", "partitions"), run: runSizes,
@@ -201,7 +234,11 @@ func produceWorkloads() []Workload {
 		{ID: "P9", Summary: "produce, saturated, appends of 1 KB to 1,000 partitions, 8 connections",
 			accepts: producing(), run: runProduce, parts: []Settings{
 				with(saturated(), func(s *Settings) {
-					s.Partitions, s.Connections, s.PerRequest, s.Batch, s.Window = 1000, 8, 125, 1, 2
+					s.Partitions = 1000
+					s.Connections = 8
+					s.PerRequest = 125
+					s.Batch = 1
+					s.Window = 2
 				})}},
 	}
 }
@@ -222,7 +259,12 @@ func latencyWorkloads() []Workload {
 }
 
 func endToEnd(readers int) Settings {
-	return with(paced(), func(s *Settings) { s.Connections, s.Rate, s.Readers, s.Role = 2, 1953, readers, roleEndToEnd })
+	return with(paced(), func(s *Settings) {
+		s.Connections = 2
+		s.Rate = 1953
+		s.Readers = readers
+		s.Role = roleEndToEnd
+	})
 }
 
 // F6 reads 1 MiB from each of widePartitions in one reply.
@@ -234,23 +276,39 @@ const (
 // packedCatchUp is the load of F7, whose batches have about 12 KB.
 func packedCatchUp() Settings {
 	return with(logs("lz4", true), func(s *Settings) {
-		s.Role, s.Partitions, s.PerRequest, s.Batch, s.Readers, s.Bytes = roleWide, 4, 4, 200, 1, 32*gb
+		s.Role = roleWide
+		s.Partitions = 4
+		s.PerRequest = 4
+		s.Batch = 200
+		s.Readers = 1
+		s.Bytes = 32 * gb
 	})
 }
 
 func fetchWorkloads() []Workload {
 	reads := func(size, batch, readers int) Settings {
-		return with(saturated(), func(s *Settings) { s.Size, s.Batch, s.Readers = size, batch, readers })
+		return with(saturated(), func(s *Settings) {
+			s.Size = size
+			s.Batch = batch
+			s.Readers = readers
+		})
 	}
 	f1 := func(s Settings) string { return fmt.Sprintf("%s, %s", byteCount(s.Size), plural(s.Readers, "reader")) }
 	f4 := func(s Settings) string { return cmp.Or(s.Role, "from beginning") + ", " + plural(s.Readers, "reader") }
 	f5 := func(s Settings) string { return f1(s) + ", " + plural(s.Partitions, "partition") }
 	packed := func(role string, readers int) Settings {
-		return with(logs("lz4", true), func(s *Settings) { s.Role, s.Readers, s.Bytes = role, readers, 4*gb })
+		return with(logs("lz4", true), func(s *Settings) {
+			s.Role = role
+			s.Readers = readers
+			s.Bytes = 4 * gb
+		})
 	}
 	atEnd := func(size, batch, partitions int) []Settings {
 		one := with(reads(size, batch, 1), func(s *Settings) {
-			s.Role, s.Partitions, s.PerRequest, s.Bytes = roleAtEnd, partitions, partitions, 2*gb
+			s.Role = roleAtEnd
+			s.Partitions = partitions
+			s.PerRequest = partitions
+			s.Bytes = 2 * gb
 		})
 		return []Settings{one, with(one, func(s *Settings) { s.Readers = 5 })}
 	}
@@ -264,12 +322,28 @@ func fetchWorkloads() []Workload {
 				reads(100, 1000, 1), reads(100, 1000, 8), reads(kilobyte, 100, 1), reads(kilobyte, 100, 8)}},
 		{ID: "F2", Summary: "cold fetch, page cache dropped (root, on the broker's host), alone and beside L1",
 			name: cold, accepts: []string{"bytes", "duration", "warmup", "rate", "connections"}, run: runCold, parts: []Settings{
-				with(paced(), func(s *Settings) { s.Role, s.Readers, s.Bytes, s.Duration = roleCold, 1, 4*gb, 0 }),
-				with(paced(), func(s *Settings) { s.Role, s.Bytes = roleAlone, 4*gb }),
-				with(paced(), func(s *Settings) { s.Role, s.Readers, s.Bytes, s.Duration = roleBeside, 1, 4*gb, 0 })}},
+				with(paced(), func(s *Settings) {
+					s.Role = roleCold
+					s.Readers = 1
+					s.Bytes = 4 * gb
+					s.Duration = 0
+				}),
+				with(paced(), func(s *Settings) {
+					s.Role = roleAlone
+					s.Bytes = 4 * gb
+				}),
+				with(paced(), func(s *Settings) {
+					s.Role = roleBeside
+					s.Readers = 1
+					s.Bytes = 4 * gb
+					s.Duration = 0
+				})}},
 		{ID: "F3", Summary: "tail fan-out: 4 readers behind one saturated producer of 1 KB x 100",
 			accepts: append(producing(), "readers"), run: runTail, parts: []Settings{
-				with(saturated(), func(s *Settings) { s.Readers, s.Bytes = 4, 2*gb })}},
+				with(saturated(), func(s *Settings) {
+					s.Readers = 4
+					s.Bytes = 2 * gb
+				})}},
 		{ID: "F4", Summary: "fetch lz4 log lines that were kept compressed, from the beginning and at the end, 1 and 5 readers", name: f4,
 			accepts: without(fetching(), "size"), run: runFetch, reads: true,
 			parts: []Settings{packed("", 1), packed("", 5), packed(roleAtEnd, 1), packed(roleAtEnd, 5)}},
@@ -279,17 +353,31 @@ func fetchWorkloads() []Workload {
 		{ID: "F6", Summary: "catch-up fetch from page cache, 100 B in replies of 16 MiB from 16 partitions, 4 readers",
 			accepts: fetching(), run: runFetch, reads: true,
 			parts: []Settings{with(reads(100, 1000, 4),
-				func(s *Settings) { s.Role, s.Partitions, s.PerRequest = roleWide, widePartitions, widePartitions })}},
+				func(s *Settings) {
+					s.Role = roleWide
+					s.Partitions = widePartitions
+					s.PerRequest = widePartitions
+				})}},
 		{ID: "F7", Summary: "catch-up fetch of lz4 log lines that were kept compressed, 1 MiB from each of 4 partitions",
 			accepts: without(fetching(), "size"), run: runFetch, reads: true, parts: []Settings{packedCatchUp()}},
 		{ID: "F8", Summary: "10 readers at the end of 2,000 batches/s of lz4 log lines that are kept compressed",
 			accepts: append(without(producing(), "size"), "readers"), run: runTail, parts: []Settings{
 				with(endToEnd(10), func(s *Settings) {
-					s.LogLines, s.Size, s.Batch, s.Codec, s.Packed, s.Rate = true, logLineBytes, 200, "lz4", true, 2000
+					s.LogLines = true
+					s.Size = logLineBytes
+					s.Batch = 200
+					s.Codec = "lz4"
+					s.Packed = true
+					s.Rate = 2000
 				})}},
 		{ID: "M1", Summary: "half produce, half fetch, together at 70 % of the bytes/s that P1 reaches first",
 			accepts: append(producing(), "readers"), run: runMixed, parts: []Settings{
-				with(saturated(), func(s *Settings) { s.Window, s.Readers, s.Bytes, s.Duration = 4, 1, 4*gb, 30*time.Second })}},
+				with(saturated(), func(s *Settings) {
+					s.Window = 4
+					s.Readers = 1
+					s.Bytes = 4 * gb
+					s.Duration = 30 * time.Second
+				})}},
 	}
 }
 
@@ -303,14 +391,29 @@ func scaleWorkloads() []Workload {
 	return []Workload{
 		{ID: "S1", Summary: "1,000 connections of which 100 produce as P3 does; then 10,000 idle ones: bytes each",
 			accepts: append(producing(), "idle"), run: runIdle, parts: []Settings{
-				with(small(), func(s *Settings) { s.Role, s.Connections, s.Partitions, s.Idle = roleIdle, 1000, 100, 10_000 })}},
+				with(small(), func(s *Settings) {
+					s.Role = roleIdle
+					s.Connections = 1000
+					s.Partitions = 100
+					s.Idle = 10_000
+				})}},
 		{ID: "S2", Summary: "10,000 partitions: time to make and touch them, memory, P1 and P4 beside them",
 			accepts: []string{"partitions", "bytes", "duration", "warmup"}, run: runMany, parts: []Settings{
-				with(saturated(), func(s *Settings) { s.Partitions, s.Bytes = 10_000, 2*gb })}},
+				with(saturated(), func(s *Settings) {
+					s.Partitions = 10_000
+					s.Bytes = 2 * gb
+				})}},
 		{ID: "S3", Summary: "ready after SIGKILL, with 5 GB and with 10,000 partitions (bench compare only)",
 			name: recovery, accepts: []string{"bytes", "partitions"}, run: runRecovery, parts: []Settings{
-				with(saturated(), func(s *Settings) { s.Role, s.Bytes = roleFew, 5*gb }),
-				with(saturated(), func(s *Settings) { s.Role, s.Partitions, s.Bytes = roleMany, 10_000, 1*gb })}},
+				with(saturated(), func(s *Settings) {
+					s.Role = roleFew
+					s.Bytes = 5 * gb
+				}),
+				with(saturated(), func(s *Settings) {
+					s.Role = roleMany
+					s.Partitions = 10_000
+					s.Bytes = 1 * gb
+				})}},
 	}
 }
 
@@ -319,7 +422,11 @@ func groupWorkloads() []Workload {
 		{ID: "G1", Summary: "group of 100 members: last join to last assignment, 20 times; then offset commits",
 			accepts: []string{"partitions", "connections", "duration", "warmup"}, run: runGroup, parts: []Settings{
 				with(small(), func(s *Settings) {
-					s.Role, s.Connections, s.Partitions, s.Bytes, s.Duration = roleGroup, 100, 100, 0, 15*time.Second
+					s.Role = roleGroup
+					s.Connections = 100
+					s.Partitions = 100
+					s.Bytes = 0
+					s.Duration = 15 * time.Second
 				})}},
 	}
 }

@@ -27,6 +27,7 @@ func runAtEnd(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	m := r.measurement(s)
 	m.warmup = 0 // The first round is the warm-up.
 	b := &bursts{measurement: m, load: l}
@@ -41,6 +42,7 @@ func runAtEnd(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 		}
 		b.readers = append(b.readers, readers...)
 	}
+
 	if err := b.turn(ctx); err != nil {
 		return nil, err
 	}
@@ -49,6 +51,7 @@ func runAtEnd(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	if u := f.Broker; u != nil {
 		u.CPUSeconds = b.fetchCPU.Seconds()
 		u.per(b.counts())
@@ -63,15 +66,20 @@ func (b *bursts) run(ctx context.Context) error {
 		if err := b.turn(ctx); err != nil {
 			return err
 		}
-		if gate.stopped.Load() || gate.limit > 0 && b.payloadBytes.Load() >= gate.limit {
+		if gate.stopped.Load() || (gate.limit > 0 && b.payloadBytes.Load() >= gate.limit) {
 			return nil
 		}
 	}
 }
 
+// round produces one burst and then fetches it, with a snapshot before, between and after.
 func (b *bursts) turn(ctx context.Context) error {
-	m, producers, readers := b.measurement, workers(b.load.producers), workers(b.readers)
-	produced, fetched := sum(producers), sum(readers)
+	m := b.measurement
+	producers := workers(b.load.producers)
+	readers := workers(b.readers)
+	produced := sum(producers)
+	fetched := sum(readers)
+
 	begin, err := m.mark()
 	for _, p := range b.load.producers {
 		p.gate = &gate{limit: burstBytes / int64(len(producers))}
@@ -79,15 +87,18 @@ func (b *bursts) turn(ctx context.Context) error {
 		err = errors.Join(err, p.produce(ctx))
 	}
 	middle, failed := m.mark()
-	if err = errors.Join(err, failed); err != nil {
+	err = errors.Join(err, failed)
+	if err != nil {
 		return err
 	}
+
 	b.ends.Store(new(b.load.acknowledged()))
 	for _, reader := range b.readers {
 		if err := reader.read(ctx); err != nil {
 			return err
 		}
 	}
+
 	end, err := m.mark()
 	if m.gate.measures(begin.at) {
 		b.produced += sum(producers).minus(produced).payloadBytes

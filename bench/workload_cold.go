@@ -74,10 +74,12 @@ func (r *runner) cold(ctx context.Context, s Settings, beside *loadOf) (*Figures
 	if err != nil {
 		return nil, err
 	}
+
 	r.phase = "dropping the page cache"
 	if err := r.files(); err != nil {
 		return nil, err
 	}
+
 	m := &measurement{runner: r, gate: new(gate), duration: s.Duration, lead: true, fetchName: "fetch",
 		timeline: timeline{every: r.options.interval()}}
 	r.phase = "measuring"
@@ -88,9 +90,12 @@ func (r *runner) cold(ctx context.Context, s Settings, beside *loadOf) (*Figures
 		return nil, err
 	}
 	for _, reader := range readers {
-		reader.gate, reader.roundTrips, reader.limits = m.gate, true, catchUp(1)
+		reader.gate = m.gate
+		reader.roundTrips = true
+		reader.limits = catchUp(1)
 	}
 	m.readers = workers(readers)
+
 	if beside != nil {
 		m.warmup = s.Warmup
 		if err := r.connect(ctx, beside, m.gate); err != nil {
@@ -98,6 +103,7 @@ func (r *runner) cold(ctx context.Context, s Settings, beside *loadOf) (*Figures
 		}
 		m.producers = workers(beside.producers)
 	}
+
 	f, err := m.run(ctx)
 	if err != nil {
 		return nil, err

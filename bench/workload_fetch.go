@@ -19,6 +19,7 @@ func runFetch(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	m := r.measurement(s)
 	m.fetchName = "fetch"
 	var known atomic.Pointer[[]int64]
@@ -27,16 +28,21 @@ func runFetch(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	if s.Role == roleWide {
 		limits = catchUp(min(s.Partitions, widePartitions))
 	}
+
 	for range s.Readers {
 		readers, err := r.readers(ctx, l, nil, &known)
 		if err != nil {
 			return nil, err
 		}
 		for _, reader := range readers {
-			reader.gate, reader.again, reader.roundTrips, reader.limits = m.gate, true, true, limits
+			reader.gate = m.gate
+			reader.again = true
+			reader.roundTrips = true
+			reader.limits = limits
 		}
 		m.readers = append(m.readers, workers(readers)...)
 	}
+
 	f, err := m.run(ctx)
 	if err != nil {
 		return nil, err

@@ -46,6 +46,7 @@ func ReadFile(path string, lenient bool) (*Workload, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	f := new(workloadFile)
 	f.Workload, f.ignored, err = omb.Parse(text, lenient)
 	if err == nil && f.PayloadFile != "" {
@@ -54,10 +55,31 @@ func ReadFile(path string, lenient bool) (*Workload, error) {
 	if err != nil {
 		return nil, inFile(path, err)
 	}
-	s := Settings{Role: RoleFile, Topics: f.Topics, Partitions: f.Partitions, Connections: f.Producers, Readers: f.Subscriptions,
-		Members: f.Consumers, Keys: f.Keys, Size: f.SizeBytes, Rate: f.Rate, Backlog: f.BacklogBytes, DrainRatio: f.DrainRatio,
-		Duration: f.Duration, Warmup: f.Warmup, PerRequest: 1, Batch: 1, Window: idempotentWindow, Linger: time.Millisecond,
-		Acks: -1, Codec: "none", Idempotent: true, Client: ClientSettings{BatchBytes: 1 << 20, PartitionFetchBytes: 10 << 20}}
+
+	s := Settings{
+		Role:        RoleFile,
+		Topics:      f.Topics,
+		Partitions:  f.Partitions,
+		Connections: f.Producers,
+		Readers:     f.Subscriptions,
+		Members:     f.Consumers,
+		Keys:        f.Keys,
+		Size:        f.SizeBytes,
+		Rate:        f.Rate,
+		Backlog:     f.BacklogBytes,
+		DrainRatio:  f.DrainRatio,
+		Duration:    f.Duration,
+		Warmup:      f.Warmup,
+		PerRequest:  1,
+		Batch:       1,
+		Window:      idempotentWindow,
+		Linger:      time.Millisecond,
+		Acks:        -1,
+		Codec:       "none",
+		Idempotent:  true,
+		Client:      ClientSettings{BatchBytes: 1 << 20, PartitionFetchBytes: 10 << 20},
+	}
+
 	id := strings.TrimSuffix(filepath.Base(path), filepath.Ext(path))
 	if Find(id) != nil || id == "" {
 		id = "./" + filepath.Base(path)
@@ -102,6 +124,7 @@ func (f *workloadFile) values(size int) [][]byte {
 	if f.payload != nil {
 		return [][]byte{f.payload}
 	}
+
 	random := rand.NewChaCha8([32]byte{})
 	values := make([][]byte, min(cmp.Or(f.Pool, poolDefault), encodedBytesMax/size))
 	for i := range values {
@@ -116,17 +139,15 @@ func (s *Settings) valuesSeen(pool int) int {
 	if s.WholePool {
 		return pool
 	}
-	divisor := pool
-	for rest := s.Topics * s.Connections; rest != 0; {
-		divisor, rest = rest, divisor%rest
-	}
-	return pool / divisor
+	return pool / gcd(pool, s.Topics*s.Connections)
 }
 
 // validate checks the settings of the file's load, after the flags have changed them.
 func (f *workloadFile) validate(s Settings, processes int) error {
-	producers, consumers := s.Topics*s.Connections, s.Topics*s.Readers*s.Members
+	producers := s.Topics * s.Connections
+	consumers := s.Topics * s.Readers * s.Members
 	clients := producers + consumers
+
 	switch {
 	case f.payload != nil && s.Size != len(f.payload):
 		return fmt.Errorf("--size %d: the payloadFile has %d bytes", s.Size, len(f.payload))
@@ -144,7 +165,7 @@ func (f *workloadFile) validate(s Settings, processes int) error {
 		return errors.New("a backlog needs subscriptions with consumers")
 	case s.Backlog > 0 && s.Rate == 0:
 		return errors.New("a backlog needs a fixed rate: set producerRate or --rate")
-	case s.Rate == 0 && (producers < processes || s.Readers > 0 && consumers < processes):
+	case s.Rate == 0 && (producers < processes || (s.Readers > 0 && consumers < processes)):
 		return fmt.Errorf("to search for the highest rate, each of the %d processes needs a producer and a consumer: "+
 			"use fewer processes, or a fixed --rate", processes)
 	}
@@ -174,11 +195,13 @@ func runFile(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	if keys := r.options.unapplied; len(keys) > 0 {
 		r.note("these settings of the driver file were not applied: %.200s", strings.Join(keys, ", "))
 	}
+
 	values := file.values(s.Size)
 	if seen := s.valuesSeen(len(values)); seen < len(values) && s.Codec != "none" {
 		r.note("each producer sent only %d of the pool's %d values, which compress better: --whole-pool draws from all, "+
 			"as the OpenMessaging Benchmark does", seen, len(values))
 	}
+
 	f, err := r.runClients(ctx, s, nil, values)
 	if err != nil {
 		return nil, err

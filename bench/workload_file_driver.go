@@ -28,10 +28,12 @@ func (o *Options) UseDriver(path string) (servers []string, err error) {
 	return strings.Fields(strings.ReplaceAll(d.Clients["bootstrap.servers"], ",", " ")), nil
 }
 
+// applyDriver merges a driver file into the options, and records the keys that have no effect.
 func (o *Options) takeDriver(d omb.Driver) error {
 	// These are the defaults of that driver and its Java client, where they differ from those of a workload file.
 	clients := map[string]string{"linger.ms": "0", "batch.size": "16384", "max.partition.fetch.bytes": "1048576",
 		"enable.auto.commit": "false"}
+
 	setters := new(Settings).clientSetters()
 	var errs []error
 	o.unapplied = append(o.unapplied, d.Ignored...)
@@ -39,6 +41,7 @@ func (o *Options) takeDriver(d omb.Driver) error {
 		value := d.Clients[key]
 		switch set := setters[key]; {
 		case key == "bootstrap.servers", key == "auto.offset.reset" && value == "earliest":
+			// The caller gets the servers, and consumers always begin at the log start.
 		case set == nil, key == settingInFlight && d.Clients["enable.idempotence"] != "false": // Idempotence fixes it at five.
 			o.unapplied = append(o.unapplied, key)
 		default:
@@ -48,6 +51,8 @@ func (o *Options) takeDriver(d omb.Driver) error {
 			clients[key] = value
 		}
 	}
+
+	// Flags take precedence over the driver file.
 	for flag, key := range map[string]string{"acks": "acks", "codec": "compression.type"} {
 		if slices.Contains(o.Given, flag) {
 			delete(clients, key)
@@ -56,8 +61,11 @@ func (o *Options) takeDriver(d omb.Driver) error {
 	for key, value := range o.Clients {
 		clients[strings.ToLower(key)] = value
 	}
+
 	maps.Copy(d.Topic, o.TopicConfigs)
-	o.Clients, o.TopicConfigs, o.WholePool = clients, d.Topic, true
+	o.Clients = clients
+	o.TopicConfigs = d.Topic
+	o.WholePool = true
 	if o.Replicas == 0 {
 		o.Replicas = d.Replicas
 	}

@@ -42,7 +42,8 @@ func (w *Workload) UseSample(path string) error {
 	}
 
 	w.file.sample = values
-	w.file.PayloadFile, w.file.payload = "", nil
+	w.file.PayloadFile = ""
+	w.file.payload = nil
 	w.parts[0].Size = (total + len(values)/2) / len(values)
 	w.parts[0].SizeMax = largest
 	return nil

@@ -42,6 +42,7 @@ func runGroup(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	r.phase = "forming the group"
 	members, err := r.members(ctx, t, address, s)
 	defer r.dissolve(ctx, name, members)
@@ -52,11 +53,13 @@ func runGroup(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	r.phase = "joining again"
 	again, err := r.rebalances(ctx, members, groupRounds)
 	if err != nil {
 		return nil, err
 	}
+
 	f, err := r.commits(ctx, members, s)
 	if err != nil {
 		return nil, err
@@ -64,6 +67,7 @@ func runGroup(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	rate := f.Fetched.RequestsPerSecond
 	f.Fetched = nil // The requests were commits, not fetches.
 	f.describe(r.part, s)
+
 	slices.Sort(again)
 	f.Extras = []Extra{
 		{"group formed in, delay of the broker included", formed.Seconds(), "s"},
@@ -85,7 +89,9 @@ func (r *runner) coordinator(ctx context.Context, kind int8, key string, probe f
 		if err == nil {
 			return address, nil
 		}
-		if try == coordinatorTries || !kerr.IsRetriable(err) && !(r.clustered() && passing(err)) {
+
+		retriable := kerr.IsRetriable(err) || (r.clustered() && passing(err))
+		if try == coordinatorTries || !retriable {
 			return "", fmt.Errorf("find the coordinator of %s: %w", key, err)
 		}
 		if !sleep.For(ctx, settleEvery) {
@@ -96,14 +102,20 @@ func (r *runner) coordinator(ctx context.Context, kind int8, key string, probe f
 
 func (r *runner) findCoordinator(ctx context.Context, kind int8, key string) (string, error) {
 	req := kmsg.NewPtrFindCoordinatorRequest()
-	req.CoordinatorType, req.CoordinatorKey, req.CoordinatorKeys = kind, key, []string{key}
+	req.CoordinatorType = kind
+	req.CoordinatorKey = key
+	req.CoordinatorKeys = []string{key}
 	res, err := req.RequestWith(ctx, r.client)
 	if err != nil {
 		return "", err
 	}
-	host, port, code := res.Host, res.Port, res.ErrorCode
-	if len(res.Coordinators) > 0 {
-		host, port, code = res.Coordinators[0].Host, res.Coordinators[0].Port, res.Coordinators[0].ErrorCode
+
+	host, port := res.Host, res.Port
+	code := res.ErrorCode
+	if len(res.Coordinators) > 0 { // From version 4 on, the answer is a list.
+		first := res.Coordinators[0]
+		host, port = first.Host, first.Port
+		code = first.ErrorCode
 	}
 	return net.JoinHostPort(host, strconv.Itoa(int(port))), kerr.ErrorForCode(code)
 }
@@ -117,8 +129,9 @@ func (r *runner) coordinates(ctx context.Context, address, group string) error {
 	if err != nil {
 		return err
 	}
-	stranger := newMember(conn, group, "")
-	err = stranger.beat()
+
+	unknown := newMember(conn, group, "")
+	err = unknown.beat()
 	for _, early := range []error{kerr.NotCoordinator, kerr.CoordinatorLoadInProgress, kerr.CoordinatorNotAvailable} {
 		if errors.Is(err, early) {
 			return err
@@ -183,6 +196,7 @@ func (m *member) awaitOthers(ctx context.Context, generations []atomic.Int32) er
 		if others == len(generations) {
 			return nil
 		}
+
 		if err := m.beat(); err != nil {
 			return err
 		}
@@ -208,6 +222,7 @@ func (r *runner) together(ctx context.Context, members []*member, f func(i int, 
 		})
 	}
 	group.Wait()
+
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
@@ -224,7 +239,8 @@ func (r *runner) together(ctx context.Context, members []*member, f func(i int, 
 func (r *runner) rebalances(ctx context.Context, members []*member, rounds int) ([]time.Duration, error) {
 	var all []time.Duration
 	for round := range rounds {
-		joined, assigned := make([]int64, len(members)), make([]int64, len(members))
+		joined := make([]int64, len(members))
+		assigned := make([]int64, len(members))
 		err := r.together(ctx, members, func(i int, m *member) error {
 			joined[i] = r.clock.now()
 			if err := m.join(round + 1); err != nil {
@@ -237,6 +253,7 @@ func (r *runner) rebalances(ctx context.Context, members []*member, rounds int) 
 		if err != nil {
 			return nil, err
 		}
+
 		for _, m := range members {
 			if m.generation != members[0].generation {
 				return nil, fmt.Errorf("group %s: members are in generations %d and %d after all joined",
@@ -251,7 +268,8 @@ func (r *runner) rebalances(ctx context.Context, members []*member, rounds int) 
 // commits measures the rate of offset commits, and checks that the broker stored the last one of each partition.
 func (r *runner) commits(ctx context.Context, members []*member, s Settings) (*Figures, error) {
 	m := r.measurement(s)
-	m.fetchName, m.timeline.every = "commit", 0 // Intervals count records.
+	m.fetchName = "commit"
+	m.timeline.every = 0 // Intervals count records, and commits have none.
 	var committers []*committer
 	for i, of := range members {
 		c := &committer{member: of, clock: r.clock, gate: m.gate, partition: int32(i)}
@@ -259,10 +277,12 @@ func (r *runner) commits(ctx context.Context, members []*member, s Settings) (*F
 		committers = append(committers, c)
 	}
 	m.readers = workers(committers)
+
 	f, err := m.run(ctx)
 	if err != nil {
 		return nil, err
 	}
+
 	kept, err := r.adm.FetchOffsets(ctx, members[0].group)
 	if err != nil {
 		return nil, err
@@ -290,6 +310,7 @@ func (r *runner) dissolve(ctx context.Context, group string, members []*member) 
 		})
 	}
 	left.Wait()
+
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), pingTimeout)
 	defer cancel()
 	_, _ = r.adm.DeleteGroups(ctx, group)

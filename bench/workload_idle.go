@@ -29,16 +29,19 @@ func runIdle(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	greet := func(ctx context.Context, i int) error { return r.greet(ctx, l.topic.leaders[i%len(l.topic.leaders)]) }
 	extras, err := r.idleCost(ctx, s.Idle, greet)
 	if err != nil {
 		return nil, err
 	}
+
 	idleCtx, hangUp := context.WithCancel(ctx)
 	defer hangUp()
 	if err := r.openIdle(idleCtx, s.Connections-s.producers(), greet); err != nil {
 		return nil, err
 	}
+
 	f, err := r.produce(ctx, l)
 	if err != nil {
 		return nil, err
@@ -48,6 +51,7 @@ func runIdle(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	return []*Figures{f}, nil
 }
 
+// enoughFiles returns an error if this process may not open that many files.
 func enoughFiles(need int) error {
 	var limit syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {
@@ -68,6 +72,7 @@ func (r *runner) idleCost(ctx context.Context, n int, open func(context.Context,
 	if err != nil {
 		return nil, err
 	}
+
 	began := time.Now()
 	idleCtx, hangUp := context.WithCancel(ctx)
 	defer hangUp()
@@ -75,10 +80,12 @@ func (r *runner) idleCost(ctx context.Context, n int, open func(context.Context,
 		return nil, err
 	}
 	took := time.Since(began)
+
 	after, err := r.restingMemory(ctx)
 	if err != nil {
 		return nil, err
 	}
+
 	extras := []Extra{{"idle connections", float64(n), ""}, {"opened in", took.Seconds(), "s"}}
 	if r.process != nil {
 		extras = append(extras, Extra{"memory of an idle connection", float64(after-before) / float64(n), "B"})
@@ -91,6 +98,7 @@ func (r *runner) restingMemory(ctx context.Context) (int64, error) {
 	if r.process == nil {
 		return 0, nil
 	}
+
 	var before int64
 	for range settleMax {
 		m, err := r.process.Memory()
@@ -124,6 +132,7 @@ func (r *runner) openIdle(ctx context.Context, n int, open func(context.Context,
 		})
 	}
 	group.Wait()
+
 	select {
 	case err := <-errs:
 		return err
@@ -141,6 +150,7 @@ func (r *runner) greet(ctx context.Context, address string) error {
 	if err := c.Write(wire.AppendApiVersions(nil)); err != nil {
 		return err
 	}
+
 	_, err = c.Read()
 	if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) {
 		err = fmt.Errorf("%w: the broker may have reached its limit of connections or open files: raise it, "+

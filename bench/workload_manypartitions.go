@@ -27,13 +27,16 @@ func runMany(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 		extras = append(extras, Extra{"memory with them", float64(after) / mb, "MB"},
 			Extra{"memory of a partition", float64(after-before) / float64(s.Partitions), "B"})
 	}
+
 	var all []*Figures
 	for _, beside := range []struct {
 		name string
 		load Settings
 	}{{"P1", saturated()}, {"P4", many()}} {
 		load := beside.load
-		load.Bytes, load.Duration, load.Warmup = s.Bytes, s.Duration, s.Warmup
+		load.Bytes = s.Bytes
+		load.Duration = s.Duration
+		load.Warmup = s.Warmup
 		load.Many = s.Partitions
 		r.part = fmt.Sprintf("%s beside %d partitions", beside.name, s.Partitions)
 		f, err := runProduce(ctx, r, load)
@@ -54,6 +57,7 @@ func (r *runner) makeMany(ctx context.Context, partitions int) ([]Extra, []*topi
 	if err != nil {
 		return nil, nil, err
 	}
+
 	r.phase = "making partitions"
 	var topics []*topic
 	began := time.Now()
@@ -65,6 +69,7 @@ func (r *runner) makeMany(ctx context.Context, partitions int) ([]Extra, []*topi
 		topics = append(topics, t)
 	}
 	made := time.Since(began)
+
 	for _, t := range topics {
 		load.Partitions = t.partitions
 		if _, err := r.fill(ctx, &loadOf{topic: t, content: c, settings: load}, int64(c.plain*t.partitions)); err != nil {

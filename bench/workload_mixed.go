@@ -10,6 +10,7 @@ const (
 // runMixed measures the throughput of P1, unless a rate is given. It then produces and fetches concurrently, each at half of
 // mixedShare of that throughput.
 func runMixed(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
+	// The fixed-rate settings are validated first, so that a bad flag does not fail the run only after P1.
 	probe := s
 	probe.Rate = max(s.Rate, rateMin)
 	if s.Window < mixedWindow && !s.Idempotent {
@@ -18,6 +19,7 @@ func runMixed(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	if err := probe.validate(); err != nil {
 		return nil, &UsageError{err}
 	}
+
 	var all []*Figures
 	if s.Rate == 0 {
 		alone := s
@@ -37,10 +39,12 @@ func runMixed(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 		}
 		s.Rate = min(max(f.Produced.RequestsPerSecond*mixedShare/2, rateMin), rateMax)
 	}
+
 	s.Window = probe.Window
 	if s.Duration > 0 {
 		s.Bytes = 0
 	}
+
 	r.part = "produce and fetch"
 	l, err := r.prepare(ctx, s)
 	if err != nil {

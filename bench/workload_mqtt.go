@@ -21,8 +21,16 @@ func mqttWorkloads() []Workload {
 	qos := func(s Settings) string { return fmt.Sprintf("QoS %d", s.QoS) }
 	part := func(qos, subscribers, window int, rate float64) Settings {
 		return with(small(), func(s *Settings) {
-			s.Role, s.Partitions, s.Connections, s.Size, s.Bytes, s.Duration = RoleMQTT, 1, 1, 64, 0, 12*time.Second
-			s.QoS, s.Readers, s.Window, s.Rate = qos, subscribers, window, rate
+			s.Role = RoleMQTT
+			s.Partitions = 1
+			s.Connections = 1
+			s.Size = 64
+			s.Bytes = 0
+			s.Duration = 12 * time.Second
+			s.QoS = qos
+			s.Readers = subscribers
+			s.Window = window
+			s.Rate = rate
 		})
 	}
 	return []Workload{
@@ -71,6 +79,7 @@ func (r *runner) subscribe(ctx context.Context, id, filter string, qos int) (*wi
 func runMQTT(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	ctx, hangUp := context.WithCancel(ctx)
 	defer hangUp()
+
 	m := r.measurement(s)
 	p := &publisher{clock: r.clock, gate: m.gate, settings: s, name: r.prefix + strconv.Itoa(r.number), progress: make(chan struct{}, 1)}
 	var err error
@@ -78,6 +87,7 @@ func runMQTT(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	for i := range s.Readers {
 		sub := &subscriber{from: p}
 		sub.conn, err = r.subscribe(ctx, fmt.Sprint(r.number, "-", i), p.name, s.QoS)
@@ -86,10 +96,14 @@ func runMQTT(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 		}
 		p.subscribers = append(p.subscribers, sub)
 	}
+
 	if s.Rate > 0 {
-		p.schedule, m.fetchName = &schedule{start: r.clock.now() + scheduleLead, rate: s.Rate, connections: 1}, "due to received"
+		p.schedule = &schedule{start: r.clock.now() + scheduleLead, rate: s.Rate, connections: 1}
+		m.fetchName = DueToReceived
 	}
-	m.producers, m.readers = []worker{p}, workers(p.subscribers)
+	m.producers = []worker{p}
+	m.readers = workers(p.subscribers)
+
 	f, err := m.run(ctx)
 	if err != nil {
 		return nil, err
@@ -116,16 +130,20 @@ func (p *publisher) run(ctx context.Context) error {
 		return err
 	}
 	defer pacer.release()
-	window, payload := int64(p.settings.Window), make([]byte, p.settings.Size)
+
+	window := int64(p.settings.Window)
+	payload := make([]byte, p.settings.Size)
 	var out []byte
 	var sent, acked int64
 	for ctx.Err() == nil && !p.gate.stopped.Load() {
+		// Waiting until half the window is free lets one write carry many messages.
 		delivered := p.await(ctx, sent-window/2)
 		for ; p.settings.QoS > 0 && acked < delivered; acked++ {
 			if kind, _, err := p.conn.ReadPacket(); err != nil || kind != wire.MQTTPuback {
 				return cmp.Or(err, fmt.Errorf("packet %02x instead of PUBACK", kind))
 			}
 		}
+
 		count := delivered + window - sent
 		if p.schedule != nil {
 			count = 1
@@ -133,6 +151,7 @@ func (p *publisher) run(ctx context.Context) error {
 				return err
 			}
 		}
+
 		out = out[:0]
 		for range count {
 			out = wire.AppendPublish(out, p.name, byte(p.settings.QoS), uint16(sent%0xffff+1), stamp(payload, sent))
@@ -143,6 +162,7 @@ func (p *publisher) run(ctx context.Context) error {
 		}
 		p.add(counts{requests: count, records: count, payloadBytes: count * int64(len(payload)), sentBytes: int64(len(out))}, p.clock.now())
 	}
+
 	p.await(ctx, sent)
 	p.done.Store(true)
 	for _, s := range p.subscribers {
@@ -175,9 +195,11 @@ func (s *subscriber) run(ctx context.Context) error {
 	if p.schedule != nil {
 		s.latency = newRecorder()
 	}
-	want, qos := make([]byte, p.settings.Size), byte(p.settings.QoS)
+	want := make([]byte, p.settings.Size)
+	qos := byte(p.settings.QoS)
 	var acks []byte
 	var got counts
+
 	for n := int64(0); ; n++ {
 		kind, body, err := s.conn.ReadPacket()
 		switch {
@@ -188,8 +210,11 @@ func (s *subscriber) run(ctx context.Context) error {
 		case kind != wire.MQTTPublish|qos<<1 || len(body) != 2+len(p.name)+2*int(qos)+len(want) || !bytes.HasSuffix(body, stamp(want, n)):
 			return fmt.Errorf("got packet %02x %.60q, expected message %d", kind, body, n)
 		case qos > 0:
-			acks = append(append(acks, wire.MQTTPuback, 2), body[2+len(p.name):][:2]...)
+			packetID := body[2+len(p.name):][:2]
+			acks = append(acks, wire.MQTTPuback, 2)
+			acks = append(acks, packetID...)
 		}
+
 		if p.schedule != nil && p.gate.measures(p.schedule.at(0, n)) {
 			s.latency.record(p.clock.now()-p.schedule.at(0, n), 1)
 		}
@@ -197,13 +222,16 @@ func (s *subscriber) run(ctx context.Context) error {
 		if !s.conn.Drained() {
 			continue
 		}
+
 		if len(acks) > 0 {
 			if err := s.conn.Write(acks); err != nil {
 				return err
 			}
 		}
 		s.add(got, p.clock.now())
-		acks, got = acks[:0], counts{}
+		acks = acks[:0]
+		got = counts{}
+		// One pending signal is enough, since the publisher then reads all counts.
 		select {
 		case p.progress <- struct{}{}:
 		default:

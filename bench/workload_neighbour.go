@@ -11,16 +11,29 @@ const largeRecordBytes = 100 * mb
 // light returns the settings of the measured producer of L3. Bytes includes its neighbour's writes, and so limits disk use.
 func light(role string) Settings {
 	return with(paced(), func(s *Settings) {
-		s.Role, s.Partitions, s.Connections, s.Batch, s.Rate = role, 1, 1, 1, 500
-		s.Bytes, s.Duration, s.Warmup = 24*gb, 32*time.Second, time.Second
+		s.Role = role
+		s.Partitions = 1
+		s.Connections = 1
+		s.Batch = 1
+		s.Rate = 500
+		s.Bytes = 24 * gb
+		s.Duration = 32 * time.Second
+		s.Warmup = time.Second
 	})
 }
 
 // neighbour returns the heavy load that runs beside a part of L3.
 func (s Settings) neighbour() (heavy Settings, ok bool) {
-	heavy = with(saturated(), func(h *Settings) { h.Bytes, h.Duration, h.Warmup = s.Bytes, s.Duration, s.Warmup })
+	heavy = with(saturated(), func(h *Settings) {
+		h.Bytes = s.Bytes
+		h.Duration = s.Duration
+		h.Warmup = s.Warmup
+	})
 	if s.Role == roleBesideLarge {
-		heavy.Batch, heavy.Size, heavy.Rate, heavy.Window = 1, largeRecordBytes, 1, 1
+		heavy.Batch = 1
+		heavy.Size = largeRecordBytes
+		heavy.Rate = 1
+		heavy.Window = 1
 	}
 	return heavy, s.Role == roleBesideSaturation || s.Role == roleBesideLarge
 }
@@ -36,18 +49,22 @@ func runNeighbour(ctx context.Context, r *runner, s Settings) ([]*Figures, error
 	if err != nil {
 		return nil, err
 	}
+
 	m := r.measurement(s)
 	for _, each := range []*loadOf{heavy, l} {
 		if err := r.connect(ctx, each, m.gate); err != nil {
 			return nil, err
 		}
 	}
-	m.producers, m.neighbours = workers(l.producers), workers(heavy.producers)
+	m.producers = workers(l.producers)
+	m.neighbours = workers(heavy.producers)
+
 	f, err := m.run(ctx)
 	if err != nil {
 		return nil, err
 	}
 	f.describe(r.part, s)
+
 	for _, each := range []*loadOf{heavy, l} {
 		records, err := r.verify(ctx, each)
 		if err != nil {

@@ -26,6 +26,7 @@ func (r *runner) produce(ctx context.Context, l *loadOf) (*Figures, error) {
 		_, err := r.settle(ctx, l)
 		return err
 	}
+
 	f, err := m.run(ctx)
 	if err != nil {
 		return nil, err

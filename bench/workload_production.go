@@ -40,16 +40,25 @@ func productionWorkloads() []Workload {
 		return fmt.Sprintf("%s, %.0f records/s%s", plural(s.Partitions, "partition"), s.Rate, map[bool]string{true: ", fsync"}[s.Flush])
 	}
 	accepts := []string{"partitions", "connections", "rate", "duration", "warmup", "readers", "size", "codec", "acks"}
+
 	return []Workload{
 		{ID: "R1", Summary: "production: 4 idempotent lz4 producers of keyed log lines and 2 groups, small batches, with and without fsync",
 			name: name, accepts: accepts, run: runProduction, parts: []Settings{
 				small,
-				with(small, func(s *Settings) { s.Partitions, s.Rate, s.Linger = 24, 40_000, 50*time.Millisecond }),
+				with(small, func(s *Settings) {
+					s.Partitions = 24
+					s.Rate = 40_000
+					s.Linger = 50 * time.Millisecond
+				}),
 				wide,
 				with(wide, func(s *Settings) { s.Flush = true })}},
 		{ID: "R2", Summary: "production on 48 partitions: the highest rate with an acknowledgement p99 of " + P99Bound.String(),
 			accepts: accepts, run: runHighestRate, parts: []Settings{
-				with(small, func(s *Settings) { s.Rate, s.Duration, s.Warmup = 20_000, 4*time.Second, time.Second })}},
+				with(small, func(s *Settings) {
+					s.Rate = 20_000
+					s.Duration = 4 * time.Second
+					s.Warmup = time.Second
+				})}},
 	}
 }
 
@@ -75,6 +84,7 @@ func (s *Settings) productionValues() [][]byte {
 	return slices.Collect(slices.Chunk(text(bytes)[:bytes], s.Size))
 }
 
+// runProduction runs a part of R1, and adds the figures per produced record.
 func runProduction(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	r.phase = "preparing"
 	configs := map[string]string{}
@@ -82,11 +92,13 @@ func runProduction(ctx context.Context, r *runner, s Settings) ([]*Figures, erro
 		configs["flush.messages"] = "1"
 	}
 	r.keepAuto(ctx, configs)
+
 	f, err := r.runClients(ctx, s, configs, s.productionValues())
 	if err != nil {
 		return nil, err
 	}
 	f.Verified = f.Count.Acknowledged
+
 	records := float64(f.Produced.Records)
 	sizes := f.Extras // They come last, so that the others keep their released places.
 	f.Extras = nil
@@ -129,7 +141,7 @@ func runHighestRate(ctx context.Context, r *runner, s Settings) ([]*Figures, err
 // searchRate returns the highest rate that it found to hold, or 0.
 func searchRate(rate float64, holds func(rate float64) (bool, error)) (float64, error) {
 	low, high := 0.0, math.Inf(1)
-	for left := bisections; left >= 0 && low < rateMax && rate >= rateMin; rate = min(math.Floor((low+high)/2), 2*rate, rateMax) {
+	for left := bisections; left >= 0 && low < rateMax && rate >= rateMin; {
 		held, err := holds(rate)
 		if err != nil {
 			return 0, err
@@ -139,9 +151,12 @@ func searchRate(rate float64, holds func(rate float64) (bool, error)) (float64, 
 		} else {
 			high = rate
 		}
+
+		// While no rate has failed, high is infinite, so the rate doubles and no bisection is used up.
 		if !math.IsInf(high, 1) {
 			left--
 		}
+		rate = min(math.Floor((low+high)/2), 2*rate, rateMax)
 	}
 	return low, nil
 }

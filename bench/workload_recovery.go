@@ -23,11 +23,13 @@ func runRecovery(ctx context.Context, r *runner, s Settings) ([]*Figures, error)
 	if err != nil {
 		return nil, err
 	}
+
 	r.phase = "killing and starting the broker"
 	began, err := r.options.Restart(ctx)
 	if err != nil {
 		return nil, err
 	}
+
 	ctx, cancel := context.WithTimeoutCause(ctx, recoveryMax, fmt.Errorf("the broker is not ready %v after it was killed", recoveryMax))
 	defer cancel()
 	for _, h := range held {
@@ -36,6 +38,7 @@ func runRecovery(ctx context.Context, r *runner, s Settings) ([]*Figures, error)
 		}
 	}
 	took := time.Since(began)
+
 	if err := r.revive(ctx); err != nil {
 		return nil, err
 	}
@@ -59,6 +62,7 @@ func (r *runner) load(ctx context.Context, s Settings) ([]holding, error) {
 		ends, err := r.fill(ctx, l, s.Bytes)
 		return []holding{{l.topic, ends}}, err
 	}
+
 	_, topics, err := r.makeMany(ctx, s.Partitions)
 	if err != nil {
 		return nil, err
@@ -103,6 +107,7 @@ func (r *runner) revive(ctx context.Context) error {
 	}
 }
 
+// askEndOffsets asks through a new client, which has no connection to the killed broker and no backoff from it.
 func (r *runner) askEnds(ctx context.Context, t *topic) ([]int64, error) {
 	retry := func(int) time.Duration { return recoveryPoll }
 	a, err := connect(ctx, r.options.Broker, "", kgo.RetryBackoffFn(retry))

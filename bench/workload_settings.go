@@ -110,11 +110,14 @@ func (s *Settings) override(names []string, given Settings) {
 	for _, n := range names {
 		s.set(n, given)
 	}
+
 	has := func(name string) bool { return slices.Contains(names, name) }
 	if s.hasClients() {
-		s.LogLines, s.Idempotent = s.LogLines && !has("size"), s.Acks == -1
+		s.LogLines = s.LogLines && !has("size")
+		s.Idempotent = s.Acks == -1
 		return
 	}
+
 	if has("duration") && !has("bytes") && was.Bytes > 0 {
 		s.Bytes = 0
 	}
@@ -127,6 +130,7 @@ func (s *Settings) override(names []string, given Settings) {
 	if has("idempotent") && s.Idempotent && !has("window") {
 		s.Window = min(s.Window, idempotentWindow)
 	}
+
 	if !has("connections") && has("partitions") && s.Role != roleIdle {
 		s.Connections = max(min(s.Connections, s.Partitions), 1)
 	}
@@ -146,6 +150,7 @@ func (s *Settings) changePace(has func(name string) bool) {
 	if s.Rate > 0 {
 		like = paced()
 	}
+
 	if !has("window") {
 		s.Window = like.Window
 		if s.Idempotent {
@@ -153,7 +158,8 @@ func (s *Settings) changePace(has func(name string) bool) {
 		}
 	}
 	if !limited {
-		s.Bytes, s.Duration = like.Bytes, like.Duration
+		s.Bytes = like.Bytes
+		s.Duration = like.Duration
 	}
 }
 
@@ -199,6 +205,7 @@ func (s *Settings) validate() error {
 	between := func(name string, value, low, high int) {
 		refuse(value < low || value > high, "--%s %d must be between %d and %d", name, value, low, high)
 	}
+
 	between("partitions", s.Partitions, 1, partitionsMax)
 	between("connections", s.Connections, 1, connectionsMax)
 	between("window", s.Window, 1, windowMax)
@@ -212,17 +219,19 @@ func (s *Settings) validate() error {
 	if s.Readers != 0 && s.Role != RoleFile {
 		between("readers", s.Readers, 1, 1000)
 	}
+
 	refuse(s.Idle < 0 || s.Idle > connectionsMax, "--idle %d must be between 0 and %d", s.Idle, connectionsMax)
 	refuse(s.Rate != 0 && !(s.Rate >= rateMin && s.Rate <= float64(rateMax)),
 		"--rate %v must be 0 (as fast as possible) or between %d and %d per second", s.Rate, rateMin, rateMax)
 	refuse(s.Bytes < 0, "--bytes %d is below 0", s.Bytes)
-	refuse(s.Duration < 0 || s.Duration > 0 && s.Duration < DurationMin, "--duration %v is below the minimum of %v",
+	refuse(s.Duration < 0 || (s.Duration > 0 && s.Duration < DurationMin), "--duration %v is below the minimum of %v",
 		s.Duration, DurationMin)
 	refuse(s.Warmup < 0, "--warmup %v is below 0", s.Warmup)
 	refuse(s.Bytes == 0 && s.Duration == 0, "with neither --bytes nor --duration the run would not end")
 	refuse(s.Acks < -1 || s.Acks > 1, "--acks %d must be all (-1), 1 or 0", s.Acks)
 	refuse(!slices.Contains(Codecs(), s.Codec), "--codec %q must be one of %v", s.Codec, Codecs())
 	refuse(s.Role == RoleProduction && s.Rate == 0, "--rate 0: latency is measured at a fixed rate; R2 searches for the highest")
+
 	if errs == nil && !s.hasClients() {
 		s.validateTogether(refuse)
 	}
@@ -239,6 +248,7 @@ func (s *Settings) validateTogether(refuse func(bad bool, format string, args ..
 	refuse(s.Acks == 0 && s.Rate > 0, "--acks 0 has no responses, so a fixed rate has no latency to measure; use --acks 1 or all")
 	refuse(s.Acks == 0 && s.Flush, "--acks 0 does not wait for the fsync that this workload is about")
 	refuse(s.Rate > 0 && producers > pacedMax, "at a fixed rate each connection has a thread to itself: --connections %d at most", pacedMax)
+
 	perConnection := max(s.Partitions/producers, 1)
 	refuse(s.PerRequest > perConnection && s.Role != RoleTransactions,
 		"--per-request %d is more than the %d partitions that each of %d connections has", s.PerRequest, perConnection, producers)
@@ -247,12 +257,14 @@ func (s *Settings) validateTogether(refuse func(bad bool, format string, args ..
 		s.Batch, s.Size, plain, batchBytesMax)
 	refuse(plain*s.PerRequest > requestBytesMax, "--per-request %d makes requests of %d bytes; the limit is %d",
 		s.PerRequest, plain*s.PerRequest, requestBytesMax)
+
 	encoded := producers * plain * max(s.Partitions/producers, s.PerRequest)
 	if s.PerRequest == perConnection {
 		encoded = producers * plain * s.PerRequest
 	}
 	refuse(encoded > encodedBytesMax, "encoding all requests beforehand needs %d MB, above the limit of %d: "+
 		"use fewer partitions or smaller batches", encoded/1e6, encodedBytesMax/1_000_000)
+
 	refuse(s.Role == roleIdle && s.Connections < 10,
 		"--connections %d: every tenth connection is active, so at least 10 are needed", s.Connections)
 	refuse(s.Role == roleEndToEnd && producers > s.Partitions,

@@ -32,7 +32,11 @@ const (
 func shareWorkloads() []Workload {
 	drain := func(consumers, perFetch int) Settings {
 		return with(saturated(), func(s *Settings) {
-			s.Role, s.Size, s.Readers, s.PerFetch, s.Duration = RoleShare, 100, consumers, perFetch, 40*time.Second
+			s.Role = RoleShare
+			s.Size = 100
+			s.Readers = consumers
+			s.PerFetch = perFetch
+			s.Duration = 40 * time.Second
 			if perFetch == 1 {
 				s.Bytes = 1 * gb
 			}
@@ -48,6 +52,7 @@ func shareWorkloads() []Workload {
 		return Workload{ID: id, Summary: summary, parts: parts, run: runShare, reads: true,
 			accepts: without(fetching(), "partitions"), name: func(s Settings) string { return s.Role }}
 	}
+
 	plain := with(drain(1, 0), func(s *Settings) { s.Role = RolePlainFetch })
 	return []Workload{workload("Q1", drain(1, 500), plain), workload("Q2", drain(20, 500)),
 		workload("Q3", drain(1, 1)), workload("Q4", drain(20, 1))}
@@ -67,6 +72,7 @@ func runShare(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	if s.Warmup > 0 {
 		if _, err := r.drain(ctx, l, ends[0], "warm", s.Warmup); err != nil {
 			return nil, err
@@ -84,6 +90,7 @@ func runShare(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 func (r *runner) drain(ctx context.Context, l *loadOf, records int64, suffix string, duration time.Duration) (*Figures, error) {
 	connected, hangUp := context.WithCancel(ctx)
 	defer hangUp()
+
 	r.phase = "forming the group"
 	g := &shareGroup{name: l.topic.name + "-" + suffix, delivered: make([]atomic.Uint64, records/64+1), records: records}
 	g.left.Store(records)
@@ -91,6 +98,7 @@ func (r *runner) drain(ctx context.Context, l *loadOf, records int64, suffix str
 	if err := g.form(connected, r, l); err != nil {
 		return nil, fmt.Errorf("share group %s, which needs a broker like Kafka 4.2: %w", g.name, err)
 	}
+
 	m := r.measurement(Settings{Duration: duration})
 	for _, member := range g.members {
 		conn, err := r.options.Dialer.Dial(connected, l.topic.leaders[0])
@@ -106,6 +114,7 @@ func (r *runner) drain(ctx context.Context, l *loadOf, records int64, suffix str
 	if err != nil {
 		return nil, err
 	}
+
 	each := func(bytes int64) float64 { return ratio(float64(bytes), float64(f.Fetched.Records)) }
 	f.Extras = []Extra{
 		{"record batches, per record", each(g.batchBytes.Load()), "bytes"},
@@ -146,10 +155,12 @@ func (g *shareGroup) form(ctx context.Context, r *runner, l *loadOf) error {
 	if err != nil {
 		return err
 	}
+
 	epochs := map[string]int32{} // Members that have no assignment yet.
 	for i := range l.settings.Readers {
 		id := fmt.Sprintf("bench%016dA", i) // As long as a real client's member ID.
-		g.members, epochs[id] = append(g.members, id), 0
+		g.members = append(g.members, id)
+		epochs[id] = 0
 	}
 	for deadline := time.Now().Add(adminTimeout); len(epochs) > 0; time.Sleep(pollEvery) {
 		for id, epoch := range epochs {
@@ -205,6 +216,7 @@ func (g *shareGroup) dissolve(ctx context.Context, r *runner) {
 	_ = g.configure(ctx, r, kmsg.IncrementalAlterConfigOpDelete)
 }
 
+// awaitLag returns once the broker reports the wanted lag, or fails after stallMax.
 func (g *shareGroup) awaitLag(ctx context.Context, t *topic, want int64) error {
 	req := &kmsg.DescribeShareGroupOffsetsRequest{Version: 1, Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: g.name,
 		Topics: []kmsg.DescribeShareGroupOffsetsRequestGroupTopic{{Topic: t.name, Partitions: []int32{0}}}}}}
@@ -213,6 +225,7 @@ func (g *shareGroup) awaitLag(ctx context.Context, t *topic, want int64) error {
 		if err != nil {
 			return err
 		}
+
 		lag := int64(-1)
 		if len(res.Groups) == 1 && len(res.Groups[0].Topics) == 1 && len(res.Groups[0].Topics[0].Partitions) == 1 {
 			lag = res.Groups[0].Topics[0].Partitions[0].Lag
@@ -251,22 +264,25 @@ func (c *shareConsumer) prepare(member string, perFetch int) {
 }
 
 func (c *shareConsumer) run(ctx context.Context) error {
-	accepts, accept := &c.request.Topics[0].Partitions[0].AcknowledgementBatches, []int8{acknowledgeAccept}
+	accepts := &c.request.Topics[0].Partitions[0].AcknowledgementBatches
+	accept := []int8{acknowledgeAccept}
 	var counted counts
 	for c.group.left.Load() > 0 && c.gate.take(0) {
 		got, err := c.fetch()
 		*accepts = (*accepts)[:0]
-		if errors.Is(err, errShareSession) || err != nil && !backedOff(ctx, err) {
+		if errors.Is(err, errShareSession) || (err != nil && !backedOff(ctx, err)) {
 			return err
 		}
 		records, err := c.verify(got)
 		if err != nil {
 			return err
 		}
+
 		for _, a := range got.AcquiredRecords {
 			*accepts = append(*accepts, kmsg.ShareFetchRequestTopicPartitionAcknowledgementBatch{FirstOffset: a.FirstOffset,
 				LastOffset: a.LastOffset, AcknowledgeTypes: accept})
 		}
+
 		if records > 0 {
 			now := counts{requests: int64(c.request.ShareSessionEpoch), records: counted.records + records,
 				sentBytes: c.conn.Sent, recvBytes: c.conn.Received}
@@ -277,10 +293,11 @@ func (c *shareConsumer) run(ctx context.Context) error {
 			counted = now
 		}
 	}
+
 	if c.request.ShareSessionEpoch == 0 {
 		return nil
 	}
-	c.request.ShareSessionEpoch = -1 // closes the session, after the last accepts
+	c.request.ShareSessionEpoch = -1 // This epoch closes the session, after the last records are accepted.
 	_, err := c.fetch()
 	return err
 }
@@ -305,25 +322,29 @@ func (c *shareConsumer) fetch() (got kmsg.ShareFetchResponseTopicPartition, err 
 
 // verify checks that the acquired records are in the response, are what was produced, and were never delivered before.
 func (c *shareConsumer) verify(got kmsg.ShareFetchResponseTopicPartition) (records int64, err error) {
-	rest, from, next := got.Records, int64(0), int64(0) // the last batch that was checked
+	rest := got.Records
+	var from, next int64 // The offsets of the batch that was checked last are [from, next).
 	for _, a := range got.AcquiredRecords {
-		for offset := a.FirstOffset; offset <= a.LastOffset; offset, records = offset+1, records+1 {
+		for offset := a.FirstOffset; offset <= a.LastOffset; offset++ {
 			for offset >= next {
 				h, _, size, err := wire.ParseBatch(rest)
 				if err != nil || size == 0 {
 					return 0, errors.Join(err, fmt.Errorf("offset %d is acquired, but not in the response", offset))
 				}
-				_, next, _, err = c.check.batch(rest, h.BaseOffset)
+				_, count, _, err := c.check.batch(rest, h.BaseOffset)
 				if err != nil {
 					return 0, err
 				}
-				rest, from, next = rest[size:], h.BaseOffset, h.BaseOffset+next
+				rest = rest[size:]
+				from, next = h.BaseOffset, h.BaseOffset+count
 			}
+
 			bit := uint64(1) << (offset & 63)
 			if offset < from || offset >= c.group.records || a.DeliveryCount != 1 || c.group.delivered[offset/64].Or(bit)&bit != 0 {
 				return 0, fmt.Errorf("offset %d, with delivery count %d, is delivered twice or is not in the response",
 					offset, a.DeliveryCount)
 			}
+			records++
 		}
 	}
 	return records, nil

@@ -40,6 +40,7 @@ func runSizes(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	dirs, err := r.adm.DescribeAllLogDirs(ctx, nil)
 	if err != nil {
 		return nil, fmt.Errorf("size of %s: %w", l.topic.name, err)
@@ -67,6 +68,7 @@ func (l *clientLoad) addSizes(ctx context.Context, f *Figures) {
 	default:
 		f.Extras = append(f.Extras, Extra{ExtraOnDisk, perRecord, UnitBytes})
 	}
+
 	if got := sum(workers(l.consumers)); got.records > 0 {
 		f.Extras = append(f.Extras, Extra{ExtraToConsumer, float64(got.recvBytes) / float64(got.records), UnitBytes})
 	}
@@ -83,6 +85,7 @@ func (l *clientLoad) storedBytesPerRecord(ctx context.Context) (float64, error) 
 	if strings.Contains(r.effective["cleanup.policy"], "compact") || r.effective["remote.storage.enable"] == "true" {
 		return 0, errors.New("a compacted or tiered log does not hold all its records")
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
 	defer cancel()
 	records, err := l.storedRecords(ctx)
@@ -90,7 +93,8 @@ func (l *clientLoad) storedBytesPerRecord(ctx context.Context) (float64, error) 
 		return 0, err
 	}
 	starts, err := r.adm.ListStartOffsets(ctx, namesOf(l.topics)...)
-	if err = cmp.Or(err, starts.Error()); err != nil {
+	err = cmp.Or(err, starts.Error())
+	if err != nil {
 		return 0, firstShardError(err)
 	}
 	var ours kadm.TopicsSet
@@ -98,6 +102,7 @@ func (l *clientLoad) storedBytesPerRecord(ctx context.Context) (float64, error) 
 		ours.Add(o.Topic, o.Partition)
 		records -= o.Offset
 	})
+
 	dirs, err := r.adm.DescribeAllLogDirs(ctx, ours)
 	var bytes int64
 	ours.Each(func(topic string, partition int32) {
@@ -108,6 +113,7 @@ func (l *clientLoad) storedBytesPerRecord(ctx context.Context) (float64, error) 
 		}
 		bytes += largest
 	})
+
 	if bytes == 0 || records <= 0 {
 		return 0, cmp.Or(firstShardError(err), errors.New("the brokers report no sizes, which takes Describe on the cluster"))
 	}

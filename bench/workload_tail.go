@@ -48,16 +48,21 @@ func (r *runner) tail(ctx context.Context, l *loadOf) (*Figures, error) {
 		if s.Role == roleEndToEnd {
 			m.fetchName = DueToReceived
 			for _, reader := range readers {
-				reader.gate, reader.schedule, reader.producers = m.gate, l.schedule, l.lanesByPartition()
+				reader.gate = m.gate
+				reader.schedule = l.schedule
+				reader.producers = l.lanesByPartition()
 			}
 		} else if shared && s.Idempotent && l.schedule != nil {
 			m.fetchName = DueToReceived
 			for _, reader := range readers {
-				reader.gate, reader.schedule, reader.senders = m.gate, l.schedule, l.producersByID()
+				reader.gate = m.gate
+				reader.schedule = l.schedule
+				reader.senders = l.producersByID()
 			}
 		}
 		all = append(all, readers...)
 	}
+
 	m.readers = workers(all)
 	m.produced = func(ctx context.Context) error {
 		ends, err := r.settle(ctx, l)
@@ -67,6 +72,7 @@ func (r *runner) tail(ctx context.Context, l *loadOf) (*Figures, error) {
 	if l.schedule != nil { // The requests that became due while the topic was primed would queue before the measured ones.
 		l.schedule.start = r.clock.now() + scheduleLead
 	}
+
 	f, err := m.run(ctx)
 	if err != nil {
 		return nil, err

@@ -37,8 +37,13 @@ const (
 func transactionWorkloads() []Workload {
 	load := func(producers, partitions int) Settings {
 		return with(small(), func(s *Settings) {
-			s.Role, s.Partitions, s.Bytes, s.Duration = RoleTransactions, 10, 0, 40*time.Second
-			s.Connections, s.PerRequest, s.Batch = producers, partitions, 10/partitions
+			s.Role = RoleTransactions
+			s.Partitions = 10
+			s.Bytes = 0
+			s.Duration = 40 * time.Second
+			s.Connections = producers
+			s.PerRequest = partitions
+			s.Batch = 10 / partitions
 		})
 	}
 	name := func(s Settings) string {
@@ -63,6 +68,7 @@ func runTransactions(ctx context.Context, r *runner, s Settings) ([]*Figures, er
 	if err != nil {
 		return nil, err
 	}
+
 	connected, hangUp := context.WithCancel(ctx)
 	defer hangUp()
 	producers := make([]*transactor, s.Connections)
@@ -72,9 +78,11 @@ func runTransactions(ctx context.Context, r *runner, s Settings) ([]*Figures, er
 			return nil, err
 		}
 	}
+
 	m := r.measurement(s)
 	for _, p := range producers {
-		p.gate, p.latency = m.gate, newRecorder()
+		p.gate = m.gate
+		p.latency = newRecorder()
 	}
 	m.producers = workers(producers)
 	f, err := m.run(ctx)
@@ -82,6 +90,7 @@ func runTransactions(ctx context.Context, r *runner, s Settings) ([]*Figures, er
 		return nil, err
 	}
 	f.describe(r.part, s)
+
 	err = r.awaitCommitted(ctx, t, producers)
 	if err == nil {
 		f.Verified, err = r.readCommitted(connected, t, batch)
@@ -96,6 +105,7 @@ func (r *runner) readCommitted(ctx context.Context, t *topic, want *content) (re
 		if err != nil {
 			return 0, err
 		}
+
 		wanted := kmsg.FetchRequestTopicPartition{Partition: int32(partition), CurrentLeaderEpoch: -1, PartitionMaxBytes: mb}
 		res, err := wire.Call[*kmsg.FetchResponse](conn, &kmsg.FetchRequest{
 			Version: versionFetch, ReplicaID: -1, MaxBytes: mb, IsolationLevel: 1, SessionEpoch: -1,
@@ -110,6 +120,7 @@ func (r *runner) readCommitted(ctx context.Context, t *topic, want *content) (re
 			return 0, fmt.Errorf("read partition %d back: error %d, %d aborted transactions",
 				partition, got.ErrorCode, len(got.AbortedTransactions))
 		}
+
 		next := 0
 		for rest, size := got.RecordBatches, 1; size > 0; rest = rest[size:] {
 			var h wire.Header
@@ -118,6 +129,7 @@ func (r *runner) readCommitted(ctx context.Context, t *topic, want *content) (re
 			if err != nil {
 				return 0, err
 			}
+
 			// A broker may split a batch, but the records of each stay together.
 			for list := wire.NewRecords(body); size > 0 && !h.Control && list.Rest() > 0; records++ {
 				if _, value, err := list.Next(); err != nil || !bytes.Equal(value, want.values[next%len(want.values)]) {
@@ -141,6 +153,7 @@ func (r *runner) awaitCommitted(ctx context.Context, t *topic, producers []*tran
 			}
 		}
 	}
+
 	for deadline := time.Now().Add(stallMax); ; time.Sleep(pollEvery) {
 		ends, err := r.ends(ctx, t)
 		if err != nil || slices.Equal(ends, want) {
@@ -186,11 +199,13 @@ func (p *transactor) connect(ctx context.Context, r *runner, t *topic, n, partit
 			if err != nil {
 				return err
 			}
-			byAddress[t.leaders[partition]], p.leaders = to, append(p.leaders, to)
+			byAddress[t.leaders[partition]] = to
+			p.leaders = append(p.leaders, to)
 		}
 		list := &to.request.Topics[0].Partitions
 		*list = append(*list, kmsg.ProduceRequestTopicPartition{Partition: int32(partition), Records: p.batch})
 	}
+
 	address, err := r.coordinator(ctx, coordinatorOfTransaction, p.id, func(address string) error { return p.initialize(ctx, r, address) })
 	if err == nil {
 		p.coordinator, err = r.options.Dialer.Dial(ctx, address)
@@ -198,12 +213,14 @@ func (p *transactor) connect(ctx context.Context, r *runner, t *topic, n, partit
 	return err
 }
 
+// initialize obtains the producer's ID and epoch from the coordinator at address.
 func (p *transactor) initialize(ctx context.Context, r *runner, address string) error {
 	conn, err := r.options.Dialer.Dial(ctx, address)
 	if err != nil {
 		return err
 	}
 	defer conn.Close()
+
 	res, err := wire.Call[*kmsg.InitProducerIDResponse](conn,
 		&kmsg.InitProducerIDRequest{Version: versionInitProducerID, TransactionalID: &p.id,
 			TransactionTimeoutMillis: transactionTimeoutMs, ProducerID: -1, ProducerEpoch: -1})
@@ -222,6 +239,7 @@ func (p *transactor) run(ctx context.Context) error {
 	}
 	each := counts{requests: 1, batches: batches, records: batches * int64(len(p.content.values)),
 		payloadBytes: batches * int64(p.content.plain)}
+
 	for p.gate.take(each.payloadBytes) {
 		at := p.clock.now()
 		err := p.produce(ctx)
@@ -231,6 +249,7 @@ func (p *transactor) run(ctx context.Context) error {
 		if err != nil {
 			return fmt.Errorf("transaction of %s, which needs a broker with KIP-890: %w", p.id, err)
 		}
+
 		now := p.clock.now()
 		p.add(each, now)
 		if p.gate.measures(at) {
@@ -243,6 +262,7 @@ func (p *transactor) run(ctx context.Context) error {
 // produce sends to all leaders concurrently. On a retry, partitions that already stored their batch treat it as a duplicate.
 func (p *transactor) produce(ctx context.Context) error {
 	wire.StampTransactional(p.batch, p.producerID, p.epoch)
+
 	for _, to := range p.leaders {
 		if err := to.conn.Send(to.request); err != nil {
 			return err
@@ -262,6 +282,7 @@ func (p *transactor) produce(ctx context.Context) error {
 	return nil
 }
 
+// receive reads a produce response, and returns the first error of its partitions.
 func (to *produceTo) receive() error {
 	res, err := wire.Receive[*kmsg.ProduceResponse](to.conn, to.request)
 	for _, topic := range res.Topics {
@@ -274,6 +295,7 @@ func (to *produceTo) receive() error {
 	return err
 }
 
+// commit ends the transaction, and takes the new epoch that KIP-890 gives the producer each time.
 func (p *transactor) commit(ctx context.Context) error {
 	for {
 		res, err := wire.Call[*kmsg.EndTxnResponse](p.coordinator,
@@ -293,10 +315,12 @@ func (p *transactor) commit(ctx context.Context) error {
 // backedOff reports whether a request should be retried after err, and if so sleeps first. That is of no use if the request
 // belongs on another node.
 func backedOff(ctx context.Context, err error) bool {
-	if err != kerr.ConcurrentTransactions && !kerr.IsRetriable(err) ||
-		errors.Is(err, kerr.NotLeaderForPartition) || errors.Is(err, kerr.NotCoordinator) {
+	retriable := err == kerr.ConcurrentTransactions || kerr.IsRetriable(err)
+	wrongNode := errors.Is(err, kerr.NotLeaderForPartition) || errors.Is(err, kerr.NotCoordinator)
+	if !retriable || wrongNode {
 		return false
 	}
+
 	time.Sleep(transactionBackoff)
 	return ctx.Err() == nil
 }
