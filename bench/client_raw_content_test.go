@@ -19,8 +19,9 @@ func TestChecker(t *testing.T) {
 			t.Fatal(err)
 		}
 		if codec != "none" && len(c.batch) >= c.plain {
-			t.Errorf("%s: %d bytes of %d", codec, len(c.batch), c.plain)
+			t.Errorf("%s: the batch has %d bytes, want fewer than the uncompressed %d", codec, len(c.batch), c.plain)
 		}
+
 		k := checker{content: c, unpack: kgo.DefaultDecompressor(), whole: true}
 		at := func(base int64) []byte {
 			b := slices.Clone(c.batch)
@@ -32,14 +33,16 @@ func TestChecker(t *testing.T) {
 			size, fresh, plain, err := k.batch(src, next)
 			if wantErr != "" {
 				if err == nil || !strings.Contains(err.Error(), wantErr) {
-					t.Errorf("%s: %v, want %q", codec, err, wantErr)
+					t.Errorf("%s: got the error %v, want %q", codec, err, wantErr)
 				}
 				return
 			}
 			if err != nil || fresh != want || size != len(src) || plain != c.plain {
-				t.Errorf("%s: size %d of %d, %d new, %d plain, %v", codec, size, len(src), fresh, plain, err)
+				t.Errorf("%s: got %d bytes, %d new records, %d bytes uncompressed and %v; want %d, %d, %d and no error",
+					codec, size, fresh, plain, err, len(src), want, c.plain)
 			}
 		}
+
 		f(at(20), 20, 10, "")
 		f(at(20), 25, 5, "")
 		f(at(20), 30, 0, "")
@@ -49,6 +52,7 @@ func TestChecker(t *testing.T) {
 		broken[len(broken)-1] ^= 1
 		f(broken, 20, 0, "checksum")
 	}
+
 	c, _ := newContent(3, 50, "none")
 	k := checker{content: c, unpack: kgo.DefaultDecompressor(), whole: true}
 	changed := slices.Clone(c.values[2])
@@ -57,12 +61,14 @@ func TestChecker(t *testing.T) {
 	if _, _, _, err := k.batch(b, 0); err == nil {
 		t.Error("the last byte of the last value is not looked at")
 	}
+
 	b, _ = wire.AppendBatch(nil, [][]byte{c.values[0], c.values[1][:49]}, 1, nil)
 	if _, _, _, err := k.batch(b, 0); err == nil {
 		t.Error("a short value is not noticed")
 	}
+
 	lies := slices.Clone(c.batch)
-	binary.BigEndian.PutUint32(lies[57:], 2) // a count of one less
+	binary.BigEndian.PutUint32(lies[57:], 2) // The header now counts one record too few.
 	wire.Stamp(lies, -1, -1, -1)
 	if _, _, _, err := k.batch(lies, 0); err == nil {
 		t.Error("a record beyond the count is not noticed")

@@ -3,7 +3,6 @@ package bench
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"testing"
 
 	"millrace/bench/wire"
@@ -20,10 +19,11 @@ func TestAcknowledged(t *testing.T) {
 	f := func(a wire.Ack, want string) {
 		t.Helper()
 		err := p.acknowledged(a)
-		if want == "" && err != nil || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
-			t.Errorf("%+v: %v, want %q", a, err, want)
+		if !errorMatches(err, want) {
+			t.Errorf("the acknowledgement %+v: got the error %v, want %q", a, err, want)
 		}
 	}
+
 	f(wire.Ack{Partition: 1, BaseOffset: 0}, "")
 	f(wire.Ack{Partition: 1, BaseOffset: 10}, "")
 	f(wire.Ack{Partition: 1, BaseOffset: 30}, "base offset 30, expected 20")
@@ -32,13 +32,16 @@ func TestAcknowledged(t *testing.T) {
 	p.lane.sole = false
 	f(wire.Ack{Partition: 1, BaseOffset: 30}, "")
 	if !slices.Equal(p.acked, []int64{0, 30}) {
-		t.Errorf("acknowledged %v", p.acked)
+		t.Errorf("the acknowledged records by partition are %v, want [0 30]", p.acked)
 	}
+
 	// A batch that was sent again may be stored twice, but only a leader's own acknowledgement may be lost.
-	p.lane.sole, p.resent, p.settings.Acks = true, true, -1
+	p.lane.sole = true
+	p.resent = true
+	p.settings.Acks = -1
 	f(wire.Ack{Partition: 1, BaseOffset: 50}, "")
 	if turn := (laneOf{partitions: 2, place: 1, surplus: &p.surplus[1]}).turn(50, 10); turn != 7 {
-		t.Errorf("the fourth batch of the second partition is taken for request %d", turn)
+		t.Errorf("the fourth batch of the second partition is taken for request %d, want 7", turn)
 	}
 	f(wire.Ack{Partition: 1, BaseOffset: 50}, "base offset 50, expected 60")
 	p.settings.Acks = 1
@@ -59,7 +62,7 @@ func TestRequestsGoRoundThePartitions(t *testing.T) {
 			got = append(got, e.partitions)
 		}
 		if fmt.Sprint(got) != want {
-			t.Errorf("%d by %d: %v, want %s", partitions, per, got, want)
+			t.Errorf("%d partitions, %d in a request: the requests are %v, want %s", partitions, per, got, want)
 		}
 	}
 	f(1, 1, "[[0]]")

@@ -18,6 +18,6 @@ func TestSessionLearnsTheFinalOffsetOfAPartition(t *testing.T) {
 
 	f.next[1] = 5
 	if f.wants() {
-		t.Error("it fetches after all is read")
+		t.Error("the fetcher goes on although all partitions are read to their ends")
 	}
 }

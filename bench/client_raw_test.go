@@ -12,7 +12,7 @@ func TestAccount(t *testing.T) {
 			producers: []*producer{{acked: []int64{100}, repeated: []int64{20}}}}
 		l.topic.moved.Store(moved)
 		if err := new(runner).account(l, []int64{end}); (err == nil) != ok {
-			t.Errorf("moved %v, acks %d, end offset %d: %v", moved, acks, end, err)
+			t.Errorf("moved %v, acks %d, end offset %d for 100 records: got %v, want accepted = %v", moved, acks, end, err, ok)
 		}
 	}
 	f(false, -1, 100, true)
@@ -28,7 +28,7 @@ func TestLanes(t *testing.T) {
 	f := func(connections int, want string, leaders ...string) {
 		t.Helper()
 		if text := fmt.Sprint((&topic{partitions: len(leaders), leaders: leaders}).lanes(connections)); text != want {
-			t.Errorf("%v over %d: %s, want %s", leaders, connections, text, want)
+			t.Errorf("the leaders %v over %d connections: got %s, want %s", leaders, connections, text, want)
 		}
 	}
 	f(1, "[{[0 1 2] true}]", "a", "a", "a")

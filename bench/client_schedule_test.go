@@ -19,6 +19,7 @@ func TestSchedule(t *testing.T) {
 	f(3, 0, 1_501_000)
 	f(0, 1, 2_001_000)
 	f(0, 500, 1_000_001_000)
+
 	// A week at a high rate neither overflows nor drifts.
 	s.rate = 1_000_000
 	f(0, 7*86400*250_000, 7*86400*1_000_000_000+1000)
@@ -44,21 +45,24 @@ func TestPacer(t *testing.T) {
 		}()
 		return <-done
 	}
+
 	at := c.now() + int64(2*time.Millisecond)
 	if !wait(t.Context(), new(gate), at) || c.now() < at {
-		t.Error("it does not wait")
+		t.Error("until returned false, or before the time that was due")
 	}
 	if !wait(t.Context(), new(gate), 0) {
-		t.Error("what is late is not sent")
+		t.Error("until returned false for a request that is overdue")
 	}
+
 	stopped := new(gate)
 	stopped.stopped.Store(true)
 	if wait(t.Context(), stopped, c.now()+int64(time.Hour)) {
-		t.Error("it goes on when the gate is closed")
+		t.Error("until returned true although the gate is closed")
 	}
+
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if wait(ctx, new(gate), 0) {
-		t.Error("it goes on when the context has ended")
+		t.Error("until returned true although the context has ended")
 	}
 }

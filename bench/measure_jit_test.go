@@ -24,13 +24,13 @@ func TestUntilWarm(t *testing.T) {
 				return JVMTime{All: 100, Compilers: percents[len(lines)]}, nil
 			})
 			if len(lines) != len(percents) || !errors.Is(err, wantErr) {
-				t.Fatalf("%v: ended with %v after %q", percents, err, lines)
+				t.Fatalf("%v: ended with %v after %q, want %v after a line for each pass", percents, err, lines, wantErr)
 			}
 			if last := lines[len(lines)-1]; !strings.HasPrefix(last, wantLast) {
-				t.Errorf("%v: the last line is %q", percents, last)
+				t.Errorf("%v: the last line is %q, want it to begin with %q", percents, last, wantLast)
 			}
 			if err == nil && used.Quiet() != strings.HasPrefix(wantLast, "warm:") {
-				t.Errorf("%v: returned %+v", percents, used)
+				t.Errorf("%v: returned %+v, which must be quiet exactly if the last line says warm", percents, used)
 			}
 		})
 	}

@@ -15,10 +15,10 @@ millrace_engine_written_bytes_total{dir="/a b",path="ring"} 2.5e+06
 millrace_engine_written_bytes_total{dir="/c",path="ring"} 1500000
 other_total{path="ring"} 7`))
 	if share := (series{}).addGrowth(before, after).ringShare(); share == nil || *share != 0.75 {
-		t.Errorf("%v of %+v", share, after)
+		t.Errorf("the ring's share of %+v is %v, want 0.75", after, share)
 	}
 	if share := (series{}).addGrowth(before, before).ringShare(); share != nil {
-		t.Errorf("%v of nothing", *share)
+		t.Errorf("the ring's share without any writes is %v, want nil", *share)
 	}
 }
 
@@ -42,13 +42,14 @@ millrace_engine_journal_written_bytes_total{path="ring"} %de6
 	scrape(210, 195, 15)
 	want := Node{Admin: "a", Seconds: 20, Utilization: Utilization{CPU: 3, CPUs: 4, HostBusy: 0.75}, DiskBusy: 0.5, WrittenMB: 8}
 	if got := w.node("a"); got != want {
-		t.Errorf("%+v", got)
+		t.Errorf("got %+v, want %+v", got, want)
 	}
 }
 
 func TestGapInMetricsIsNoted(t *testing.T) {
 	f := &Figures{Nodes: []Node{{Admin: "a", Seconds: 59.5}, {Admin: "b", Seconds: 20}}}
-	if f.noteGaps(time.Minute); len(f.Notes) != 1 || !strings.Contains(f.Notes[0], "b cover only 20 of 60 s") {
-		t.Errorf("%q", f.Notes)
+	f.noteGaps(time.Minute)
+	if len(f.Notes) != 1 || !strings.Contains(f.Notes[0], "b cover only 20 of 60 s") {
+		t.Errorf("the notes are %q, want one that says that b covers 20 of 60 s", f.Notes)
 	}
 }

@@ -11,7 +11,7 @@ func TestQuotaIsNamedFirst(t *testing.T) {
 	busy := Node{Admin: "a", Utilization: Utilization{CPU: 1, CPUs: 1}, DiskBusy: 1}
 	f := &Figures{Nodes: []Node{busy, busy}, Generators: []Generator{{ThrottledRate: 1}}}
 	if got := f.limit(false); !strings.HasPrefix(got, "limited by a quota on") {
-		t.Error(got)
+		t.Errorf("the limit is %q, want it to name the quota first", got)
 	}
 }
 
@@ -20,7 +20,7 @@ func TestLimitComesFromTheClustersSample(t *testing.T) {
 	n.Loops = []diagnosis.Loop{{BusySeconds: 1}}
 	n.Clients = []diagnosis.Client{{User: "another", ID: clientID, Throttles: []diagnosis.Throttle{{Seconds: 1}}}}
 	f := &Figures{Nodes: []Node{{Admin: "a"}}, Diagnosis: diagnoseWithoutQuotas(diagnosis.Sample{Nodes: []diagnosis.Node{n}})}
-	if got := f.limit(false); got != "limited by an event loop of node 2 (100 %)" {
-		t.Error(got)
+	if got, want := f.limit(false), "limited by an event loop of node 2 (100 %)"; got != want {
+		t.Errorf("the limit is %q, want %q", got, want)
 	}
 }

@@ -35,10 +35,11 @@ func TestMergeIsExact(t *testing.T) {
 	}
 	f := r.Parts[0]
 	if f.Latencies[0] != newLatency(Produce, all) || f.Produced.Records != 3000 || f.Produced.RecordsPerSecond != 1000 || !*f.Carried {
-		t.Errorf("%+v, %+v, %s", f.Latencies, f.Produced, f.Verdict)
+		t.Errorf("got %+v, %+v and %q; want %+v, and 3000 records carried at 1000/s",
+			f.Latencies, f.Produced, f.Verdict, newLatency(Produce, all))
 	}
 	if i := f.Intervals[2]; len(f.Intervals) != 3 || *i.Backlog != 0 || i.Fetched.Records != 1000 || i.Latency(Produce).Count != 1000 {
-		t.Errorf("%+v", i)
+		t.Errorf("the third of %d intervals is %+v, want the last, with no backlog, 1000 fetched and 1000 latencies", len(f.Intervals), i)
 	}
 }
 
@@ -48,7 +49,7 @@ func TestMergeRefuses(t *testing.T) {
 		first, second := shareOf(1, 500, 500, 1, newHistogram()), shareOf(2, 500, 500, 1, newHistogram())
 		change(second)
 		if _, err := Merge([]*Result{first, second}); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%v, want %q", err, want)
+			t.Errorf("got the error %v, want %q", err, want)
 		}
 	}
 	f("given twice", func(r *Result) { r.Share.Process = 1 })

@@ -10,7 +10,7 @@ func TestLoadIsNotCarriedIfItsLastRecordsAreLate(t *testing.T) {
 		f := Figures{Settings: Settings{Role: RoleFile, Rate: 800, Readers: 1, Size: 100}, Produced: &Flow{RecordsPerSecond: 800},
 			Intervals: []Interval{{Backlog: new(int64(1200))}, {Tail: true, Latencies: []Latency{{Of: DueToReceived, P99: p99}}}}}
 		if f.judgeFile() != want {
-			t.Errorf("with a p99 of %v ms: %s", p99, f.Verdict)
+			t.Errorf("with a p99 of %v ms the verdict is %q, want carried = %v", p99, f.Verdict, want)
 		}
 	}
 }
@@ -19,14 +19,16 @@ func TestVerdict(t *testing.T) {
 	const advice = "; --rate 0 finds the highest sustained rate. "
 	f := func(rate float64, backlog int64, n Node, load Utilization, want string) {
 		t.Helper()
-		n.Admin, n.CPUs = "a", 4
+		n.Admin = "a"
+		n.CPUs = 4
 		figures := &Figures{Settings: Settings{Role: RoleFile, Rate: rate, Readers: 1, Size: 1}, Produced: &Flow{RecordsPerSecond: 1000},
 			Intervals: []Interval{{Backlog: &backlog}, {Backlog: new(int64), Tail: true}}, Nodes: []Node{n}, Generators: []Generator{{Process: 2, Utilization: load}}}
 		figures.judge()
 		if got := figures.Verdict + ". " + figures.Limit; !strings.Contains(got, want) {
-			t.Errorf("%s; want %q", got, want)
+			t.Errorf("the verdict and limit are %q, want them to contain %q", got, want)
 		}
 	}
+
 	calm := Utilization{CPU: 1, CPUs: 4}
 	f(1000, 10, Node{DiskBusy: 0.3}, calm, "ms. the busiest resource is the disk of a (30 %)")
 	f(1000, 9000, Node{DiskBusy: 0.95}, calm, "9000 records behind producers of 1000 records/s (0.0 MB/s)"+advice+"limited by the disk of a (95 %)")

@@ -31,7 +31,8 @@ func TestSampleAsPeopleSaveIt(t *testing.T) {
 		w, err := sampled(t, text)
 		s := w.parts[0]
 		if got := fmt.Sprintf("%q", w.file.values(s.Size)); err != nil || got != `["a b" "c"]` || s.Size != 2 || s.SizeMax != 3 {
-			t.Errorf("%q: %s of %d bytes, %v", text, got, s.Size, err)
+			t.Errorf(`%q: got %s with a mean of %d bytes and a maximum of %d, and %v; want ["a b" "c"], 2 and 3`,
+				text, got, s.Size, s.SizeMax, err)
 		}
 	}
 }
@@ -49,6 +50,6 @@ func TestSampleRecordLargerThanABatch(t *testing.T) {
 	s := w.parts[0]
 	s.Client.BatchBytes = 16 << 10
 	if err != nil || s.batchBytes() < 50_000 {
-		t.Errorf("batches of %d bytes, %v", s.batchBytes(), err)
+		t.Errorf("got batches of %d bytes and %v, want room for a record of 50000", s.batchBytes(), err)
 	}
 }

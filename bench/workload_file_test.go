@@ -31,15 +31,15 @@ func readSample(t *testing.T, text, payload string) (*Workload, error) {
 func TestFileValues(t *testing.T) {
 	w, err := readSample(t, sampleFile, "a\r\nb")
 	if err != nil || w.ID != "w" || !slices.EqualFunc(w.file.values(4), [][]byte{[]byte("a\r\nb")}, bytes.Equal) {
-		t.Fatalf("%+v, %v", w, err)
+		t.Fatalf("got %+v and %v, want the workload w with the payload file as its only value", w, err)
 	}
 	if _, err := readSample(t, sampleFile, "abcd\n"); err == nil || !strings.Contains(err.Error(), "has 5 bytes") {
-		t.Errorf("a payload of another size: %v", err)
+		t.Errorf("a payload of another size: got %v, want an error that names its 5 bytes", err)
 	}
 	w, _ = readSample(t, sampleFile+"useRandomizedPayloads: true\nrandomBytesRatio: 0.25\nrandomizedPayloadPoolSize: 3\n", "")
 	values := w.file.values(100)
 	if len(values) != 3 || bytes.Equal(values[0], values[1]) || len(bytes.TrimRight(values[2], "\x00")) != 25 {
-		t.Errorf("%x", values)
+		t.Errorf("got the values %x, want 3 different ones with 25 random bytes each", values)
 	}
 }
 
@@ -51,8 +51,8 @@ func TestFileOptions(t *testing.T) {
 		if err == nil {
 			err = o.Validate()
 		}
-		if want == "" && err != nil || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
-			t.Errorf("%q, %+v: %v, want %q", replacement, o, err, want)
+		if !errorMatches(err, want) {
+			t.Errorf("a file with %q and the options %+v: got the error %v, want %q", replacement, o, err, want)
 		}
 	}
 	of := func(processes int) Options {
@@ -91,7 +91,7 @@ func TestProductionTakesSizeCodecAndAcks(t *testing.T) {
 			t.Fatal(err)
 		}
 		if s := parts[0]; s.Idempotent || s.Acks != acks || s.Codec != "zstd" || len(s.productionValues()[7]) != 3000 {
-			t.Errorf("%+v", s)
+			t.Errorf("got %+v, want acks=%d without idempotence, zstd and values of 3000 bytes", s, acks)
 		}
 	}
 }
@@ -123,13 +123,14 @@ func TestFlagsPrecedeTheDriver(t *testing.T) {
 	if err != nil || invalid != nil {
 		t.Fatal(err, invalid)
 	}
+
 	if s := parts[0]; s.Codec != "zstd" || s.Linger != 7*time.Millisecond || !s.WholePool || !s.Client.CommitEachPoll ||
 		s.Client.BatchBytes != 16384 || s.Client.RequestTimeoutMs != 1_200_000 {
-		t.Errorf("%+v", s)
+		t.Errorf("got %+v, want the codec and linger of the flags, and the driver's timeout and defaults", s)
 	}
 	if o.Replicas != 3 || o.TopicConfigs["a"] != "flag" || o.TopicConfigs["b"] != "file" ||
 		!slices.Equal(o.unapplied, []string{settingInFlight, "retries"}) {
-		t.Errorf("%+v", o)
+		t.Errorf("got %+v, want 3 replicas, config a from the flag and b from the file, and two unapplied settings", o)
 	}
 	if err := o.takeDriver(omb.Driver{Topic: o.TopicConfigs, Clients: map[string]string{"acks": "2"}}); err == nil {
 		t.Error("acks=2 was accepted")

@@ -6,16 +6,25 @@ import (
 	"time"
 )
 
+// errorMatches reports whether the text of err contains want. An empty want matches only nil.
+func errorMatches(err error, want string) bool {
+	if want == "" {
+		return err == nil
+	}
+	return err != nil && strings.Contains(err.Error(), want)
+}
+
 func TestWorkloadsAreSound(t *testing.T) {
 	seen := map[string]bool{}
 	for _, w := range Workloads() {
 		if seen[w.ID] || w.Summary == "" || w.run == nil || len(w.parts) == 0 {
-			t.Errorf("%s is listed twice or not whole", w.ID)
+			t.Errorf("%s is listed twice, or lacks a summary, a run function or parts", w.ID)
 		}
 		seen[w.ID] = true
+
 		parts, err := w.partsWith(nil, Settings{})
 		if err != nil || len(parts) != len(w.parts) {
-			t.Errorf("%s: %d parts of %d, %v", w.ID, len(parts), len(w.parts), err)
+			t.Errorf("%s without flags has %d parts, want %d and no error: %v", w.ID, len(parts), len(w.parts), err)
 		}
 		names := map[string]bool{}
 		for _, p := range parts {
@@ -26,8 +35,9 @@ func TestWorkloadsAreSound(t *testing.T) {
 			}
 		}
 	}
+
 	if Find("P1") == nil || Find("P99") != nil {
-		t.Error("Find does not find")
+		t.Error("Find must return P1, and nil for P99")
 	}
 }
 
@@ -35,10 +45,11 @@ func TestSettingsRefused(t *testing.T) {
 	f := func(workload, want string, given Settings, names ...string) {
 		t.Helper()
 		parts, err := Find(workload).partsWith(names, given)
-		if want == "" && err != nil || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
-			t.Errorf("%s %v: %v, want %q (%+v)", workload, names, err, want, parts)
+		if !errorMatches(err, want) {
+			t.Errorf("%s with the flags %v: got the error %v, want %q; the parts are %+v", workload, names, err, want, parts)
 		}
 	}
+
 	f("P1", "", Settings{Acks: 1}, "acks")
 	f("P1", "needs --acks all", Settings{Acks: 1, Idempotent: true}, "acks", "idempotent")
 	f("P1", "--window 5 at most", Settings{Window: 6, Idempotent: true}, "window", "idempotent")
@@ -72,23 +83,24 @@ func TestOverride(t *testing.T) {
 		t.Helper()
 		parts, err := Find(workload).partsWith(names, given)
 		if err != nil || len(parts) != 1 {
-			t.Fatalf("%s %v: %d parts, %v", workload, names, len(parts), err)
+			t.Fatalf("%s with the flags %v: got %d parts and %v, want one part", workload, names, len(parts), err)
 		}
 		return parts[0]
 	}
+
 	if s := only("P1", Settings{Duration: time.Second}, "duration"); s.Bytes != 0 || s.Duration != time.Second {
-		t.Errorf("a given duration keeps the default of bytes: %+v", s)
+		t.Errorf("P1 with --duration 1s: got %+v, want that duration and no limit on bytes", s)
 	}
 	if s := only("P3", Settings{Rate: 5}, "rate"); s.Rate != 5 || s.Window != 1000 || s.Bytes != 0 || s.Duration == 0 {
-		t.Errorf("at a rate: %+v", s)
+		t.Errorf("P3 with --rate 5: got %+v, want that rate, a window of 1000, and a duration in place of bytes", s)
 	}
-	if s := only("P3", Settings{}, "rate"); s.Rate != 0 || s.Window != 4 && s.Window != 1 || s.Bytes == 0 {
-		t.Errorf("saturated: %+v", s)
+	if s := only("P3", Settings{}, "rate"); s.Rate != 0 || (s.Window != 4 && s.Window != 1) || s.Bytes == 0 {
+		t.Errorf("P3 with --rate 0: got %+v, want no rate, a window of 1 or 4, and a limit on bytes", s)
 	}
 	if s := only("P5", Settings{Codec: "gzip"}, "codec"); s.Codec != "gzip" {
-		t.Errorf("%+v", s)
+		t.Errorf("P5 with --codec gzip has the codec %s", s.Codec)
 	}
 	if s := only("P4", Settings{Partitions: 10}, "partitions"); s.PerRequest != 5 || s.Connections != 2 {
-		t.Errorf("%+v", s)
+		t.Errorf("P4 with --partitions 10: got %d partitions per request and %d connections, want 5 and 2", s.PerRequest, s.Connections)
 	}
 }
