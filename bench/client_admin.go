@@ -37,16 +37,16 @@ var ErrNotDeleted = errors.New("were not deleted")
 
 // admin creates and deletes topics, from one goroutine. Any goroutine may ask it about them.
 type admin struct {
-	client    *kgo.Client
-	adm       *kadm.Client
-	brokers   []string          // The addresses of all brokers that were up at the start.
-	prefix    string            // Prefix of this run's topic names.
-	replicas  int               // of each topic; 0 leaves it to the cluster
-	configs   map[string]string // of each topic, over those of the workload
-	effective map[string]string // All configs of the topic that was last created, as the cluster reported them.
-	made      []string
-	count     int
-	placed    atomic.Int64 // The replicas that the cluster has given to the partition that was last looked up.
+	client            *kgo.Client
+	adm               *kadm.Client
+	brokers           []string          // The addresses of all brokers that were up at the start.
+	prefix            string            // Prefix of this run's topic names.
+	replicas          int               // of each topic; 0 leaves it to the cluster
+	configs           map[string]string // of each topic, over those of the workload
+	effective         map[string]string // All configs of the topic that was last created, as the cluster reported them.
+	created           []string
+	topicCount        int
+	replicationFactor atomic.Int64 // The replicas that the cluster has given to the partition that was last looked up.
 }
 
 // topic is a topic that this run created.
@@ -96,9 +96,9 @@ func addresses(m *kmsg.MetadataResponse) map[int32]string {
 // clustered reports whether a partition has somewhere else to go.
 func (a *admin) clustered() bool { return len(a.brokers) > 1 }
 
-// make creates a topic and waits until all its partitions serve requests.
-func (a *admin) make(ctx context.Context, partitions int, configs map[string]string) (*topic, error) {
-	topics, err := a.makeAll(ctx, 1, partitions, configs)
+// createTopic creates a topic and waits until all its partitions serve requests.
+func (a *admin) createTopic(ctx context.Context, partitions int, configs map[string]string) (*topic, error) {
+	topics, err := a.createTopics(ctx, 1, partitions, configs)
 	if err != nil {
 		return nil, err
 	}
@@ -107,7 +107,7 @@ func (a *admin) make(ctx context.Context, partitions int, configs map[string]str
 
 // createTopics is createTopic for several topics. They may exist already, since the processes of a load all create them, and since a
 // request is repeated if the controller changes.
-func (a *admin) makeAll(ctx context.Context, count, partitions int, configs map[string]string) ([]*topic, error) {
+func (a *admin) createTopics(ctx context.Context, count, partitions int, configs map[string]string) ([]*topic, error) {
 	values := map[string]*string{}
 	for _, each := range []map[string]string{configs, a.configs} {
 		for k, v := range each {
@@ -117,14 +117,14 @@ func (a *admin) makeAll(ctx context.Context, count, partitions int, configs map[
 
 	topics := make([]*topic, count)
 	for i := range topics {
-		a.count++
-		topics[i] = &topic{name: a.prefix + strconv.Itoa(a.count), partitions: partitions}
+		a.topicCount++
+		topics[i] = &topic{name: a.prefix + strconv.Itoa(a.topicCount), partitions: partitions}
 	}
 
 	for some := range slices.Chunk(topics, max(topicPartitionsMax/partitions, 1)) {
 		// Record the names first, so that the topics are deleted even if the response is lost.
-		a.made = append(a.made, namesOf(some)...)
-		if err := a.persist(ctx, func(ctx context.Context) error { return a.create(ctx, some, values) }); err != nil {
+		a.created = append(a.created, namesOf(some)...)
+		if err := a.retry(ctx, func(ctx context.Context) error { return a.create(ctx, some, values) }); err != nil {
 			return nil, err
 		}
 	}
@@ -161,7 +161,7 @@ func (a *admin) create(ctx context.Context, topics []*topic, configs map[string]
 			failed = fmt.Errorf("%w (%s)", failed, message)
 		}
 		if errors.Is(failed, kerr.TopicAuthorizationFailed) {
-			a.made = slices.DeleteFunc(a.made, func(name string) bool { return created[name].Err != nil })
+			a.created = slices.DeleteFunc(a.created, func(name string) bool { return created[name].Err != nil })
 			failed = fmt.Errorf("%w; the user needs all operations on the topics and groups %s*", failed, namePrefix)
 		}
 		return fmt.Errorf("create topic %s with %d partitions: %w", t.name, t.partitions, failed)
@@ -179,7 +179,7 @@ func (a *admin) awaitLeaders(ctx context.Context, t *topic) (err error) {
 			err = fmt.Errorf("partition %d has none", i)
 		}
 		if err == nil {
-			_, err = a.ends(ctx, t)
+			_, err = a.endOffsets(ctx, t)
 		}
 		if err == nil {
 			return nil
@@ -206,16 +206,16 @@ func (a *admin) leadersOf(ctx context.Context, t *topic) ([]string, error) {
 		for _, p := range d.Partitions {
 			if p.Partition >= 0 && int(p.Partition) < len(leaders) {
 				leaders[p.Partition] = brokers[p.Leader]
-				a.placed.Store(int64(len(p.Replicas)))
+				a.replicationFactor.Store(int64(len(p.Replicas)))
 			}
 		}
 	}
 	return leaders, nil
 }
 
-// ends returns the end offset of each partition, topic after topic.
-func (a *admin) ends(ctx context.Context, topics ...*topic) (ends []int64, err error) {
-	err = a.persist(ctx, func(ctx context.Context) error {
+// endOffsets returns the end offset of each partition, topic after topic.
+func (a *admin) endOffsets(ctx context.Context, topics ...*topic) (ends []int64, err error) {
+	err = a.retry(ctx, func(ctx context.Context) error {
 		listed, err := a.adm.ListEndOffsets(ctx, namesOf(topics)...)
 		if err != nil {
 			return fmt.Errorf("end offsets of %s: %w", topics[0].name, firstShardError(err))
@@ -247,11 +247,11 @@ func firstShardError(err error) error {
 	return err
 }
 
-// coordinated takes the outcome of a request about groups and returns its cause. After a failure it has the client list the brokers
+// refreshOnFailure takes the outcome of a request about groups and returns its cause. After a failure it has the client list the brokers
 // again, because franz-go sends such requests to a dead coordinator for as long as that is in its list.
-func (a *admin) coordinated(ctx context.Context, err error) error {
+func (a *admin) refreshOnFailure(ctx context.Context, err error) error {
 	if err != nil && a.clustered() {
-		a.answers(ctx)
+		a.reachable(ctx)
 	}
 	return firstShardError(err)
 }
@@ -260,7 +260,7 @@ func (a *admin) coordinated(ctx context.Context, err error) error {
 func (a *admin) producerID(ctx context.Context) (id int64, epoch int16, err error) {
 	req := kmsg.NewPtrInitProducerIDRequest()
 	req.ProducerID, req.ProducerEpoch = -1, -1
-	err = a.persist(ctx, func(ctx context.Context) error { // A new broker first has to get a block of IDs from the controller.
+	err = a.retry(ctx, func(ctx context.Context) error { // A new broker first has to get a block of IDs from the controller.
 		res, err := req.RequestWith(ctx, a.client)
 		if err != nil {
 			return err
@@ -274,22 +274,22 @@ func (a *admin) producerID(ctx context.Context) (id int64, epoch int16, err erro
 	return id, epoch, nil
 }
 
-// clean deletes all topics that were created, even if ctx is done. Its error names those that remain.
-func (a *admin) clean(ctx context.Context) error {
+// deleteTopics deletes all topics that were created, even if ctx is done. Its error names those that remain.
+func (a *admin) deleteTopics(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), deleteTimeout)
 	defer cancel()
 
-	if len(a.made) == 0 {
+	if len(a.created) == 0 {
 		return nil
 	}
-	if !a.answers(ctx) {
-		return fmt.Errorf("topics %v %w: the broker does not answer", a.made, ErrNotDeleted)
+	if !a.reachable(ctx) {
+		return fmt.Errorf("topics %v %w: the broker does not answer", a.created, ErrNotDeleted)
 	}
 
 	var left []string
 	var errs []error
-	deleted, err := a.adm.DeleteTopics(ctx, a.made...)
-	for _, name := range a.made {
+	deleted, err := a.adm.DeleteTopics(ctx, a.created...)
+	for _, name := range a.created {
 		d, ok := deleted[name]
 		failed := err
 		if failed == nil && ok {
@@ -302,15 +302,15 @@ func (a *admin) clean(ctx context.Context) error {
 		}
 	}
 
-	a.made = left
+	a.created = left
 	if len(left) > 0 {
 		return fmt.Errorf("topics %v %w: %w", left, ErrNotDeleted, errs[0])
 	}
 	return nil
 }
 
-// answers reports whether a broker answers, and lets the client learn the controller. Each try goes to another broker.
-func (a *admin) answers(ctx context.Context) bool {
+// reachable reports whether a broker answers, and lets the client learn the controller. Each try goes to another broker.
+func (a *admin) reachable(ctx context.Context) bool {
 	if !a.clustered() { // Ping does not retry a refused connection.
 		ping, stop := context.WithTimeout(ctx, pingTimeout)
 		defer stop()
@@ -335,14 +335,14 @@ func (a *admin) close() {
 }
 
 // assignment is one connection's share of a topic: some partitions that have the same leader.
-type lane struct {
+type assignment struct {
 	partitions []int32
-	sole       bool // No other connection produces to these partitions.
+	exclusive  bool // No other connection produces to these partitions.
 }
 
-// lanes distributes the partitions over connections, of which it makes at least one for each leader. If there are more
+// assignments distributes the partitions over connections, of which it makes at least one for each leader. If there are more
 // connections than partitions, several share a partition.
-func (t *topic) lanes(connections int) []lane {
+func (t *topic) assignments(connections int) []assignment {
 	var addresses []string
 	led := map[string][]int32{}
 	for p, address := range t.leaders {
@@ -352,8 +352,8 @@ func (t *topic) lanes(connections int) []lane {
 		led[address] = append(led[address], int32(p))
 	}
 
-	all := make([]lane, max(connections, len(addresses)))
-	own := map[string][]*lane{}
+	all := make([]assignment, max(connections, len(addresses)))
+	own := map[string][]*assignment{}
 	for i := range all {
 		// Further connections go where they get the most partitions.
 		address := slices.MaxFunc(addresses, func(a, b string) int { return len(led[a])*(len(own[b])+1) - len(led[b])*(len(own[a])+1) })
@@ -364,11 +364,11 @@ func (t *topic) lanes(connections int) []lane {
 	}
 
 	for address, partitions := range led {
-		lanes := own[address]
-		for i := range max(len(partitions), len(lanes)) {
-			l := lanes[i%len(lanes)]
+		assignments := own[address]
+		for i := range max(len(partitions), len(assignments)) {
+			l := assignments[i%len(assignments)]
 			l.partitions = append(l.partitions, partitions[i%len(partitions)])
-			l.sole = len(partitions) >= len(lanes)
+			l.exclusive = len(partitions) >= len(assignments)
 		}
 	}
 	return all

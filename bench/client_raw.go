@@ -20,15 +20,15 @@ import (
 //   - Unless leaders have changed, each partition's end offset must equal its acknowledged records. Anything else fails the run.
 
 const (
-	fillBytesMax     = 1 * gb   // Largest backlog for a topic that is read repeatedly.
-	fillRequestBytes = 8 << 20  // Size of the requests that fill a topic.
-	verifyBytes      = 32 << 20 // How much is read back after producing.
-	cpuSecondsMin    = 0.1      // Below this much broker CPU time, background work distorts the figures.
-	scheduleLead     = 5 * int64(time.Millisecond)
+	fillBytesMax       = 1 * gb   // Largest backlog for a topic that is read repeatedly.
+	fillRequestBytes   = 8 << 20  // Size of the requests that fill a topic.
+	verifyBytes        = 32 << 20 // How much is read back after producing.
+	cpuSecondsMin      = 0.1      // Below this much broker CPU time, background work distorts the figures.
+	scheduleStartDelay = 5 * int64(time.Millisecond)
 )
 
-// loadOf is a topic together with the load that is produced to it.
-type loadOf struct {
+// rawLoad is a topic together with the load that is produced to it.
+type rawLoad struct {
 	topic     *topic
 	content   *content
 	settings  Settings
@@ -38,9 +38,9 @@ type loadOf struct {
 }
 
 // prepare creates a topic and encodes the batch to be produced to it.
-func (r *runner) prepare(ctx context.Context, s Settings) (*loadOf, error) {
+func (r *runner) prepare(ctx context.Context, s Settings) (*rawLoad, error) {
 	r.phase = "preparing"
-	l := &loadOf{settings: s}
+	l := &rawLoad{settings: s}
 	var err error
 	l.content, err = s.content()
 	if err != nil {
@@ -60,36 +60,36 @@ func (r *runner) prepare(ctx context.Context, s Settings) (*loadOf, error) {
 		}
 	}
 
-	l.topic, err = r.make(ctx, s.Partitions, configs)
+	l.topic, err = r.createTopic(ctx, s.Partitions, configs)
 	if err != nil {
 		return nil, err
 	}
 	return l, nil
 }
 
-// connect opens the producers' connections. The producers are controlled by g.
-func (r *runner) connect(ctx context.Context, l *loadOf, g *gate) (err error) {
+// connectProducers opens the producers' connections. The producers are controlled by g.
+func (r *runner) connectProducers(ctx context.Context, l *rawLoad, g *gate) (err error) {
 	s := l.settings
-	lanes := l.topic.lanes(s.producers())
+	assignments := l.topic.assignments(s.producers())
 	if n := r.options.Producers; n > 0 {
-		lanes = l.topic.sharedLanes(n)
-		l.settings.Connections = len(lanes)
-	} else if len(lanes) > s.producers() && s.Role != roleIdle {
-		l.settings.Connections = len(lanes)
-		r.note("the load has %d connections, one for each leader", len(lanes))
+		assignments = l.topic.sharedAssignments(n)
+		l.settings.Connections = len(assignments)
+	} else if len(assignments) > s.producers() && s.Role != roleIdle {
+		l.settings.Connections = len(assignments)
+		r.note("the load has %d connections, one for each leader", len(assignments))
 	}
 	if s.Rate > 0 {
-		l.schedule = &schedule{rate: s.Rate, connections: len(lanes)}
+		l.schedule = &schedule{rate: s.Rate, connections: len(assignments)}
 	}
 
-	for i, lane := range lanes {
-		p := newProducer(l.topic, lane, l.content, s)
+	for i, a := range assignments {
+		p := newProducer(l.topic, a, l.content, s)
 		p.clock = r.clock
 		p.gate = g
 		p.schedule = l.schedule
 		p.index = i
 		if l.schedule != nil {
-			p.lag = newRecorder()
+			p.sendDelay = newRecorder()
 		}
 		if s.Idempotent {
 			p.producerID, p.producerEpoch, err = r.producerID(ctx)
@@ -106,14 +106,14 @@ func (r *runner) connect(ctx context.Context, l *loadOf, g *gate) (err error) {
 	}
 
 	if l.schedule != nil {
-		l.schedule.start = r.clock.now() + scheduleLead
+		l.schedule.start = r.clock.now() + scheduleStartDelay
 	}
 	return nil
 }
 
-// readers opens one reader per leader, which together cover the topic. from holds each partition's start offset, or is nil to
+// openReaders opens one reader per leader, which together cover the topic. from holds each partition's start offset, or is nil to
 // start at 0.
-func (r *runner) readers(ctx context.Context, l *loadOf, from []int64, ends *atomic.Pointer[[]int64]) ([]*reader, error) {
+func (r *runner) openReaders(ctx context.Context, l *rawLoad, from []int64, ends *atomic.Pointer[[]int64]) ([]*reader, error) {
 	if l.topic.moved.Load() {
 		if err := r.awaitLeaders(ctx, l.topic); err != nil {
 			return nil, err
@@ -121,11 +121,11 @@ func (r *runner) readers(ctx context.Context, l *loadOf, from []int64, ends *ato
 	}
 
 	var all []*reader
-	for _, lane := range l.topic.lanes(1) {
-		reader := newReader(l.topic, lane.partitions, from)
+	for _, a := range l.topic.assignments(1) {
+		reader := newReader(l.topic, a.partitions, from)
 		reader.clock = r.clock
 		reader.ends = ends
-		reader.limits = follow()
+		reader.limits = tailLimits()
 		reader.check = checker{content: l.content, unpack: kgo.DefaultDecompressor()}
 		reader.route.runner = r
 		if err := reader.route.connect(ctx); err != nil {
@@ -145,7 +145,7 @@ func (t *topic) leaderCount() int {
 }
 
 // acknowledged returns the number of acknowledged records in each partition.
-func (l *loadOf) acknowledged() []int64 {
+func (l *rawLoad) acknowledged() []int64 {
 	all := make([]int64, l.topic.partitions)
 	for _, p := range l.producers {
 		for i, n := range p.acked {
@@ -157,7 +157,7 @@ func (l *loadOf) acknowledged() []int64 {
 
 // awaitEndOffsets returns the end offsets once everything that was produced can be read. With acks=all and the same leaders, it need
 // not ask.
-func (r *runner) settle(ctx context.Context, l *loadOf) ([]int64, error) {
+func (r *runner) awaitEndOffsets(ctx context.Context, l *rawLoad) ([]int64, error) {
 	want := l.acknowledged()
 	if acks := l.settings.Acks; !l.topic.moved.Load() && (acks == -1 || acks == 1 && !r.clustered()) {
 		return want, nil
@@ -165,7 +165,7 @@ func (r *runner) settle(ctx context.Context, l *loadOf) ([]int64, error) {
 
 	var before []int64
 	for grown := time.Now(); ; {
-		ends, err := r.ends(ctx, l.topic)
+		ends, err := r.endOffsets(ctx, l.topic)
 		if err != nil {
 			return nil, err
 		}
@@ -174,7 +174,7 @@ func (r *runner) settle(ctx context.Context, l *loadOf) ([]int64, error) {
 			grown = time.Now()
 			if l.settings.Acks == 0 {
 				// Without acknowledgements, only the growth of the log shows how long the broker has worked.
-				l.producers[0].last.Store(r.clock.now())
+				l.producers[0].lastAt.Store(r.clock.now())
 			}
 		}
 
@@ -183,7 +183,7 @@ func (r *runner) settle(ctx context.Context, l *loadOf) ([]int64, error) {
 			arrived = arrived && ends[i] >= want[i]
 		}
 		if arrived || time.Since(grown) > reachTimeout {
-			return ends, r.account(l, ends)
+			return ends, r.checkEndOffsets(l, ends)
 		}
 		if !sleep.For(ctx, pollEvery) {
 			return nil, context.Cause(ctx)
@@ -192,7 +192,7 @@ func (r *runner) settle(ctx context.Context, l *loadOf) ([]int64, error) {
 }
 
 // compareEndOffsets returns an error that names the first partition whose end offset is not the wanted one.
-func missing(t *topic, ends, want []int64) error {
+func compareEndOffsets(t *topic, ends, want []int64) error {
 	for i := range ends {
 		if ends[i] != want[i] {
 			return fmt.Errorf("%s partition %d ends at offset %d; %d records were produced", t.name, i, ends[i], want[i])
@@ -201,12 +201,12 @@ func missing(t *topic, ends, want []int64) error {
 	return nil
 }
 
-// account compares the end offsets with the acknowledged records. After a change of leaders, a batch that was sent again may be
+// checkEndOffsets compares the end offsets with the acknowledged records. After a change of leaders, a batch that was sent again may be
 // stored twice, and one that not all replicas had to acknowledge may be lost.
-func (r *runner) account(l *loadOf, ends []int64) error {
+func (r *runner) checkEndOffsets(l *rawLoad, ends []int64) error {
 	want := l.acknowledged()
 	if !l.topic.moved.Load() {
-		return missing(l.topic, ends, want)
+		return compareEndOffsets(l.topic, ends, want)
 	}
 
 	var twice, lost int64
@@ -226,16 +226,16 @@ func (r *runner) account(l *loadOf, ends []int64) error {
 	}
 
 	r.note("the load followed a change of leaders: the latencies include the pause; %d records were stored twice, and %d lost", twice, lost)
-	return missing(l.topic, ends, want)
+	return compareEndOffsets(l.topic, ends, want)
 }
 
 // verify checks that the topic's end offsets match the acknowledged records, and reads its tail back.
-func (r *runner) verify(ctx context.Context, l *loadOf) (int64, error) {
-	ends, err := r.ends(ctx, l.topic)
+func (r *runner) verify(ctx context.Context, l *rawLoad) (int64, error) {
+	ends, err := r.endOffsets(ctx, l.topic)
 	if err != nil {
 		return 0, err
 	}
-	if err := r.account(l, ends); err != nil {
+	if err := r.checkEndOffsets(l, ends); err != nil {
 		return 0, err
 	}
 
@@ -247,7 +247,7 @@ func (r *runner) verify(ctx context.Context, l *loadOf) (int64, error) {
 
 	var known atomic.Pointer[[]int64]
 	known.Store(&ends)
-	readers, err := r.readers(ctx, l, from, &known)
+	readers, err := r.openReaders(ctx, l, from, &known)
 	if err != nil {
 		return 0, err
 	}
@@ -266,8 +266,8 @@ func (r *runner) verify(ctx context.Context, l *loadOf) (int64, error) {
 }
 
 // fill produces the given number of bytes without measuring, and returns the end offsets.
-func (r *runner) fill(ctx context.Context, l *loadOf, bytes int64) ([]int64, error) {
-	f := &loadOf{topic: l.topic, content: l.content, settings: l.settings}
+func (r *runner) fill(ctx context.Context, l *rawLoad, bytes int64) ([]int64, error) {
+	f := &rawLoad{topic: l.topic, content: l.content, settings: l.settings}
 	s := &f.settings
 	s.Connections = l.topic.leaderCount()
 	s.Window = 4
@@ -276,8 +276,8 @@ func (r *runner) fill(ctx context.Context, l *loadOf, bytes int64) ([]int64, err
 	s.Role = ""
 	s.PerRequest = max(min(s.Partitions/s.Connections, fillRequestBytes/l.content.plain), 1)
 
-	m := &measurement{runner: r, gate: &gate{limit: bytes}}
-	if err := r.connect(ctx, f, m.gate); err != nil {
+	m := &measurement{runner: r, gate: &gate{bytesMax: bytes}}
+	if err := r.connectProducers(ctx, f, m.gate); err != nil {
 		return nil, err
 	}
 	m.producers = workers(f.producers)
@@ -285,5 +285,5 @@ func (r *runner) fill(ctx context.Context, l *loadOf, bytes int64) ([]int64, err
 	if _, err := m.run(ctx); err != nil {
 		return nil, fmt.Errorf("filling the topic: %w", err)
 	}
-	return r.settle(ctx, f)
+	return r.awaitEndOffsets(ctx, f)
 }

@@ -14,17 +14,17 @@ import (
 
 // These versions of the group requests have no tagged fields, and every broker since Apache Kafka 2.3 accepts them.
 const (
-	versionJoin   = 5
-	versionSync   = 3
-	versionCommit = 7
-	versionLeave  = 2
-	versionBeat   = 3
+	versionJoin      = 5
+	versionSync      = 3
+	versionCommit    = 7
+	versionLeave     = 2
+	versionHeartbeat = 3
 )
 
 const (
-	groupProtocol  = "range"
-	groupRebalance = 60_000 // Rebalance timeout in milliseconds.
-	joinTries      = 3      // One attempt to get a member ID, one to join with it, and one spare.
+	groupProtocol      = "range"
+	rebalanceTimeoutMs = 60_000 // Rebalance timeout in milliseconds.
+	joinTries          = 3      // One attempt to get a member ID, one to join with it, and one spare.
 )
 
 // member is one connection that is a member of a group. It is used by one goroutine at a time.
@@ -35,7 +35,7 @@ type member struct {
 	sessionMs    int32
 	id           string
 	generation   int32
-	leads        []string // The IDs of all members, if this one is the group's leader.
+	memberIDs    []string // The IDs of all members, if this one is the group's leader.
 }
 
 func newMember(conn *wire.Conn, group, topic string) *member {
@@ -56,7 +56,7 @@ func (m *member) join(round int) error {
 		req.MemberID = m.id
 		req.ProtocolType = "consumer"
 		req.SessionTimeoutMillis = m.sessionMs
-		req.RebalanceTimeoutMillis = groupRebalance
+		req.RebalanceTimeoutMillis = rebalanceTimeoutMs
 		protocol := kmsg.NewJoinGroupRequestProtocol()
 		protocol.Name = groupProtocol
 		protocol.Metadata = subscription.AppendTo(nil)
@@ -76,10 +76,10 @@ func (m *member) join(round int) error {
 		}
 
 		m.generation = res.Generation
-		m.leads = nil
+		m.memberIDs = nil
 		if res.LeaderID == m.id {
 			for _, other := range res.Members {
-				m.leads = append(m.leads, other.MemberID)
+				m.memberIDs = append(m.memberIDs, other.MemberID)
 			}
 		}
 		return nil
@@ -94,7 +94,7 @@ func (m *member) sync() error {
 	req.Group = m.group
 	req.MemberID = m.id
 	req.Generation = m.generation
-	for i, id := range m.leads {
+	for i, id := range m.memberIDs {
 		assigned := kmsg.NewConsumerMemberAssignment()
 		topic := kmsg.NewConsumerMemberAssignmentTopic()
 		topic.Topic = m.topic
@@ -122,10 +122,10 @@ func (m *member) sync() error {
 	return nil
 }
 
-// beat sends a heartbeat. It returns nil if the group has not changed since the member joined.
-func (m *member) beat() error {
+// heartbeat sends a heartbeat. It returns nil if the group has not changed since the member joined.
+func (m *member) heartbeat() error {
 	req := kmsg.NewPtrHeartbeatRequest()
-	req.SetVersion(versionBeat)
+	req.SetVersion(versionHeartbeat)
 	req.Group = m.group
 	req.MemberID = m.id
 	req.Generation = m.generation
@@ -203,7 +203,7 @@ func (c *committer) run(ctx context.Context) error {
 
 		now := c.clock.now()
 		c.requests.Add(1)
-		c.last.Store(now)
+		c.lastAt.Store(now)
 		if c.gate.measures(at) {
 			c.latency.record(now-at, 1)
 		}

@@ -21,30 +21,30 @@ import (
 //   - At a fixed rate, latency counts from when a request was due, not from when it was sent.
 
 const (
-	// gatherBytes is the size up to which requests are buffered, so that responses that arrive together are followed by a
+	// coalesceBytes is the size up to which requests are buffered, so that responses that arrive together are followed by a
 	// single write of the next requests.
-	gatherBytes = 16 << 10
+	coalesceBytes = 16 << 10
 	// produceTimeoutMs is how long a broker may take to replicate.
 	produceTimeoutMs = 30_000
 )
 
-// producer produces to the partitions of one lane. After a change of leaders it sends the unanswered requests again.
+// producer produces to the partitions of one assignment. After a change of leaders it sends the unanswered requests again.
 type producer struct {
 	tally
-	clock    clock
-	gate     *gate
-	settings Settings
-	route    *route
-	lane     lane
-	cycle    []request // Pre-encoded requests, used round-robin.
-	content  *content
-	schedule *schedule // Nil to send as fast as responses arrive.
-	index    int       // This connection's index in the schedule.
+	clock      clock
+	gate       *gate
+	settings   Settings
+	route      *route
+	assignment assignment
+	cycle      []request // Pre-encoded requests, used round-robin.
+	content    *content
+	schedule   *schedule // Nil to send as fast as responses arrive.
+	index      int       // This connection's index in the schedule.
 
-	head    int64   // The number of the oldest request that is not answered.
-	granted int64   // The requests below this number have passed the gate.
-	sentAt  []int64 // Without a schedule, when each request of the window was first sent.
-	resent  bool    // The log may hold a batch twice.
+	head     int64   // The number of the oldest request that is not answered.
+	admitted int64   // The requests below this number have passed the gate.
+	sentAt   []int64 // Without a schedule, when each request of the window was first sent.
+	resent   bool    // The log may hold a batch twice.
 
 	producerID    int64
 	producerEpoch int16
@@ -68,11 +68,11 @@ type piece struct {
 	link *link
 }
 
-// newProducer lays out the requests of a lane.
-func newProducer(t *topic, l lane, c *content, s Settings) *producer {
+// newProducer lays out the requests of an assignment.
+func newProducer(t *topic, l assignment, c *content, s Settings) *producer {
 	p := &producer{
 		settings:      s,
-		lane:          l,
+		assignment:    l,
 		content:       c,
 		sentAt:        make([]int64, s.Window),
 		producerID:    -1,
@@ -118,16 +118,16 @@ func (p *producer) encode() {
 		}
 	}
 
-	if p.granted == 0 { // Nothing has been sent, so nothing is to be repeated.
+	if p.admitted == 0 { // Nothing has been sent, so nothing is to be repeated.
 		return
 	}
 
-	p.last.Store(p.clock.now()) // The requests that became due meanwhile have waited until now.
+	p.lastAt.Store(p.clock.now()) // The requests that became due meanwhile have waited until now.
 	p.resent = !p.settings.Idempotent
 	for partition, records := range p.acked {
 		p.sequence[partition] = int32(records & math.MaxInt32)
 	}
-	for n := p.head; n < p.granted && p.resent; n++ {
+	for n := p.head; n < p.admitted && p.resent; n++ {
 		for _, partition := range p.request(n).partitions {
 			p.repeated[partition] += int64(p.settings.Batch)
 		}
@@ -136,23 +136,23 @@ func (p *producer) encode() {
 
 // run produces until the gate closes and everything is answered.
 func (p *producer) run(ctx context.Context) error {
-	defer func() { p.route.hangUp() }()
+	defer func() { p.route.disconnect() }()
 	return p.produce(ctx)
 }
 
 // produce is run, but keeps the connections.
 func (p *producer) produce(ctx context.Context) error {
-	err := p.route.follow(ctx, &p.tally, func() error {
+	err := p.route.followLeaders(ctx, &p.tally, func() error {
 		switch {
 		case p.settings.Acks == 0:
-			return p.runBlind(ctx)
+			return p.runUnacknowledged(ctx)
 		case p.schedule != nil:
 			return p.runPaced(ctx)
 		}
 		return p.runSaturated()
 	})
 	if err == nil && p.schedule != nil {
-		p.unsent(p.gate, p.schedule, p.index, p.granted, 1, 1)
+		p.recordUnsent(p.gate, p.schedule, p.index, p.admitted, 1, 1)
 	}
 	return err
 }
@@ -162,13 +162,13 @@ func (p *producer) runSaturated() error {
 	window := int64(len(p.sentAt))
 	for tail := p.head; ; {
 		for ; tail-p.head < window; tail++ {
-			if tail == p.granted {
-				if !p.leave() {
+			if tail == p.admitted {
+				if !p.admitNext() {
 					break
 				}
 				p.sentAt[tail%window] = p.clock.now()
 			}
-			if err := p.gather(tail); err != nil {
+			if err := p.coalesce(tail); err != nil {
 				return err
 			}
 		}
@@ -192,9 +192,9 @@ func (p *producer) runSaturated() error {
 	}
 }
 
-// flights tracks the unanswered requests of an open loop. The receiver blocks only on the socket and never on the sender,
+// inFlight tracks the unanswered requests of an open loop. The receiver blocks only on the socket and never on the sender,
 // because every wake-up costs the load generator CPU time.
-type flights struct {
+type inFlight struct {
 	queue    chan int64 // When each was due. Its capacity is the window.
 	answered atomic.Int64
 	total    atomic.Int64 // Requests sent, or -1 until the sender has finished.
@@ -202,7 +202,7 @@ type flights struct {
 
 // runPaced sends on the schedule, and measures latency from each request's scheduled time.
 func (p *producer) runPaced(parent context.Context) error {
-	f := &flights{queue: make(chan int64, p.settings.Window)}
+	f := &inFlight{queue: make(chan int64, p.settings.Window)}
 	first := p.head
 	f.total.Store(-1)
 	f.answered.Store(first)
@@ -211,7 +211,7 @@ func (p *producer) runPaced(parent context.Context) error {
 	defer cancel(nil)
 	abandon := func(err error) { // The sender may be blocked on the full queue, and either side on a socket.
 		cancel(err)
-		p.route.hangUp()
+		p.route.disconnect()
 	}
 
 	received := make(chan struct{})
@@ -237,7 +237,7 @@ func (p *producer) runPaced(parent context.Context) error {
 }
 
 // send begins with request n, and returns the number after its last one.
-func (p *producer) send(ctx context.Context, f *flights, n int64) (int64, error) {
+func (p *producer) send(ctx context.Context, f *inFlight, n int64) (int64, error) {
 	pace, err := newPacer(p.clock)
 	if err != nil {
 		return n, err
@@ -246,12 +246,12 @@ func (p *producer) send(ctx context.Context, f *flights, n int64) (int64, error)
 
 	for ; ; n++ {
 		due := p.schedule.at(p.index, n)
-		if n == p.granted {
-			if goOn, err := pace.until(ctx, p.gate, due); !goOn || !p.leave() {
+		if n == p.admitted {
+			if goOn, err := pace.until(ctx, p.gate, due); !goOn || !p.admitNext() {
 				return n, err
 			}
 			if p.gate.measures(due) {
-				p.lag.record(p.clock.now()-due, 1)
+				p.sendDelay.record(p.clock.now()-due, 1)
 			}
 		}
 
@@ -269,7 +269,7 @@ func (p *producer) send(ctx context.Context, f *flights, n int64) (int64, error)
 }
 
 // receive handles responses until the sender has finished and all its requests are answered.
-func (p *producer) receive(f *flights) error {
+func (p *producer) receive(f *inFlight) error {
 	for f.total.Load() != p.head {
 		received, err := p.read()
 		if err != nil {
@@ -292,10 +292,10 @@ func (p *producer) receive(f *flights) error {
 	return nil
 }
 
-// runBlind produces with acks=0: a request counts once the kernel has accepted it.
-func (p *producer) runBlind(ctx context.Context) error {
-	for ctx.Err() == nil && (p.head < p.granted || p.leave()) {
-		if err := p.gather(p.head); err != nil {
+// runUnacknowledged produces with acks=0: a request counts once the kernel has accepted it.
+func (p *producer) runUnacknowledged(ctx context.Context) error {
+	for ctx.Err() == nil && (p.head < p.admitted || p.admitNext()) {
+		if err := p.coalesce(p.head); err != nil {
 			return err
 		}
 		for _, partition := range p.request(p.head).partitions {
@@ -308,12 +308,12 @@ func (p *producer) runBlind(ctx context.Context) error {
 
 func (p *producer) request(n int64) *request { return &p.cycle[n%int64(len(p.cycle))] }
 
-// leave reports whether the gate allows another request.
-func (p *producer) leave() bool {
-	if !p.gate.take(int64(p.content.plain * len(p.request(p.granted).partitions))) {
+// admitNext reports whether the gate allows another request.
+func (p *producer) admitNext() bool {
+	if !p.gate.take(int64(p.content.plain * len(p.request(p.admitted).partitions))) {
 		return false
 	}
-	p.granted++
+	p.admitted++
 	return true
 }
 
@@ -329,10 +329,10 @@ func (p *producer) prepared(r piece, n int64) []byte {
 	return r.Frame
 }
 
-// gather sends the n-th request, or buffers it until flush if it is small.
-func (p *producer) gather(n int64) error {
+// coalesce sends the n-th request, or buffers it until flush if it is small.
+func (p *producer) coalesce(n int64) error {
 	for _, piece := range p.request(n).pieces {
-		if err := piece.link.gather(p.prepared(piece, n)); err != nil {
+		if err := piece.link.coalesce(p.prepared(piece, n)); err != nil {
 			return err
 		}
 	}
@@ -349,10 +349,10 @@ func (p *producer) flush() error {
 }
 
 // coalesce buffers a small frame. A large one is written at once, after the buffered ones, since it is not worth a copy.
-func (l *link) gather(frame []byte) error {
-	if len(frame) <= gatherBytes {
+func (l *link) coalesce(frame []byte) error {
+	if len(frame) <= coalesceBytes {
 		l.out = append(l.out, frame...)
-		if len(l.out) < 4*gatherBytes {
+		if len(l.out) < 4*coalesceBytes {
 			return nil
 		}
 		return l.flush()
@@ -433,7 +433,7 @@ func (p *producer) acknowledged(a wire.Ack) error {
 	due := p.expected[a.Partition]
 	mayLose := p.resent && p.settings.Acks != -1 // A new leader may lack what only the old one has acknowledged.
 	tooLow := a.BaseOffset < due && !mayLose
-	tooHigh := a.BaseOffset > due && p.lane.sole && !p.resent
+	tooHigh := a.BaseOffset > due && p.assignment.exclusive && !p.resent
 	if tooLow || tooHigh {
 		return fmt.Errorf("partition %d: a batch got base offset %d, expected %d", a.Partition, a.BaseOffset, due)
 	}

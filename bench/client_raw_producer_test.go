@@ -15,7 +15,7 @@ func TestAcknowledged(t *testing.T) {
 		t.Fatal(err)
 	}
 	topic := &topic{name: "t", partitions: 2, leaders: []string{"a:1", "a:1"}}
-	p := newProducer(topic, lane{partitions: []int32{0, 1}, sole: true}, c, Settings{Batch: 10, PerRequest: 1, Window: 1})
+	p := newProducer(topic, assignment{partitions: []int32{0, 1}, exclusive: true}, c, Settings{Batch: 10, PerRequest: 1, Window: 1})
 	f := func(a wire.Ack, want string) {
 		t.Helper()
 		err := p.acknowledged(a)
@@ -29,19 +29,19 @@ func TestAcknowledged(t *testing.T) {
 	f(wire.Ack{Partition: 1, BaseOffset: 30}, "base offset 30, expected 20")
 	f(wire.Ack{Partition: 1, BaseOffset: 10}, "base offset 10, expected 20")
 	f(wire.Ack{Partition: 2}, "does not have")
-	p.lane.sole = false
+	p.assignment.exclusive = false
 	f(wire.Ack{Partition: 1, BaseOffset: 30}, "")
 	if !slices.Equal(p.acked, []int64{0, 30}) {
 		t.Errorf("the acknowledged records by partition are %v, want [0 30]", p.acked)
 	}
 
 	// A batch that was sent again may be stored twice, but only a leader's own acknowledgement may be lost.
-	p.lane.sole = true
+	p.assignment.exclusive = true
 	p.resent = true
 	p.settings.Acks = -1
 	f(wire.Ack{Partition: 1, BaseOffset: 50}, "")
-	if turn := (laneOf{partitions: 2, place: 1, surplus: &p.surplus[1]}).turn(50, 10); turn != 7 {
-		t.Errorf("the fourth batch of the second partition is taken for request %d, want 7", turn)
+	if number := (schedulePlace{partitions: 2, place: 1, surplus: &p.surplus[1]}).requestOf(50, 10); number != 7 {
+		t.Errorf("the fourth batch of the second partition is taken for request %d, want 7", number)
 	}
 	f(wire.Ack{Partition: 1, BaseOffset: 50}, "base offset 50, expected 60")
 	p.settings.Acks = 1
@@ -52,7 +52,7 @@ func TestRequestsGoRoundThePartitions(t *testing.T) {
 	f := func(partitions, per int, want string) {
 		t.Helper()
 		c, _ := newContent(1, 10, "none")
-		l := lane{}
+		l := assignment{}
 		for i := range partitions {
 			l.partitions = append(l.partitions, int32(i))
 		}

@@ -11,13 +11,13 @@ import (
 	"millrace/bench/wire"
 )
 
-// catchUp returns the limits of a catch-up fetch: 1 MiB from each of the given number of partitions.
-func catchUp(partitions int) wire.FetchLimits {
+// catchUpLimits returns the limits of a catch-up fetch: 1 MiB from each of the given number of partitions.
+func catchUpLimits(partitions int) wire.FetchLimits {
 	return wire.FetchLimits{WaitMs: 500, MinBytes: 1, MaxBytes: int32(partitions) << 20, MaxPartitionBytes: 1 << 20}
 }
 
-// follow returns the limits of a fetch that follows the log end.
-func follow() wire.FetchLimits {
+// tailLimits returns the limits of a fetch that follows the log end.
+func tailLimits() wire.FetchLimits {
 	return wire.FetchLimits{WaitMs: 500, MinBytes: 1, MaxBytes: 50 << 20, MaxPartitionBytes: 1 << 20}
 }
 
@@ -32,14 +32,14 @@ type reader struct {
 	// ends holds, for each partition of the topic, the offset at which reading stops. It holds nil until those are known.
 	ends *atomic.Pointer[[]int64]
 	// repeat restarts from offset 0 at the end, until the gate closes.
-	again bool
+	repeat bool
 	// sessions makes each fetcher keep a fetch session.
 	sessions bool
 	// With roundTrips, the latency is that of each fetch. With a schedule, it is measured for each batch from its scheduled
 	// send time, and everything produced is read, because late batches matter most.
 	roundTrips bool
 	schedule   *schedule
-	producers  []laneOf // by partition, with a schedule
+	producers  []schedulePlace // by partition, with a schedule
 	// senders takes the place of producers where several write to one partition. Its keys are their producer IDs.
 	senders map[int64]*producer
 
@@ -52,21 +52,21 @@ type fetcher struct {
 	*reader
 	conn       *wire.Conn
 	partitions []int32
-	leads      []bool // by partition of the topic
+	assigned   []bool // by partition of the topic
 	session    wire.Session
 	pending    []wire.Position
 	parts      []wire.Fetched
 	out        []byte
 }
 
-// laneOf locates a partition in the schedule: its producer's connection, and its index among that producer's partitions.
-type laneOf struct {
+// schedulePlace locates a partition in the schedule: its producer's connection, and its index among that producer's partitions.
+type schedulePlace struct {
 	connection, place, partitions int
 	surplus                       *atomic.Int64 // That producer's surplus for the partition.
 }
 
-// turn returns the number of the producer's request that carried an offset, if batches have per records.
-func (l laneOf) turn(offset, per int64) int64 {
+// requestOf returns the number of the producer's request that carried an offset, if batches have per records.
+func (l schedulePlace) requestOf(offset, per int64) int64 {
 	return max(offset-l.surplus.Load(), 0)/per*int64(l.partitions) + int64(l.place)
 }
 
@@ -85,9 +85,9 @@ func (r *reader) split() {
 	links, led := r.route.byLeader(r.route.partitions)
 	r.fetchers = nil
 	for i, l := range links {
-		f := &fetcher{reader: r, conn: l.conn, partitions: led[i], leads: make([]bool, len(r.next))}
+		f := &fetcher{reader: r, conn: l.conn, partitions: led[i], assigned: make([]bool, len(r.next))}
 		for _, partition := range led[i] {
-			f.leads[partition] = true
+			f.assigned[partition] = true
 		}
 		r.fetchers = append(r.fetchers, f)
 	}
@@ -95,24 +95,24 @@ func (r *reader) split() {
 
 // run reads until all is read or the gate closes.
 func (r *reader) run(ctx context.Context) error {
-	defer func() { r.route.hangUp() }()
+	defer func() { r.route.disconnect() }()
 	err := r.read(ctx)
 	if err == nil {
-		r.missed()
+		r.recordUnproduced()
 	}
 	return err
 }
 
 // read is run, but keeps the connections. The fetchers run side by side, so that a long poll delays no other leader's records.
 func (r *reader) read(ctx context.Context) error {
-	return r.route.follow(ctx, &r.tally, func() (first error) {
+	return r.route.followLeaders(ctx, &r.tally, func() (first error) {
 		var running sync.WaitGroup
 		var failed sync.Once
 		for _, f := range r.fetchers {
 			running.Go(func() {
 				if err := f.fetch(ctx); err != nil {
 					failed.Do(func() { first = err })
-					r.route.hangUp()
+					r.route.disconnect()
 				}
 			})
 		}
@@ -130,7 +130,7 @@ func (r *fetcher) fetch(ctx context.Context) error {
 	}
 
 	for correlation := int32(0); ctx.Err() == nil; correlation++ {
-		if (gated && r.gate.stopped.Load()) || !r.wants() {
+		if (gated && r.gate.stopped.Load()) || !r.selectPartitions() {
 			return nil
 		}
 
@@ -145,7 +145,7 @@ func (r *fetcher) fetch(ctx context.Context) error {
 		}
 
 		now := r.clock.now()
-		plain, err := r.take(frame, correlation, now)
+		plain, err := r.handleResponse(frame, correlation, now)
 		if err != nil {
 			return err
 		}
@@ -159,8 +159,8 @@ func (r *fetcher) fetch(ctx context.Context) error {
 	return nil
 }
 
-// wants fills pending with the partitions that are to be fetched, and returns false when all is read.
-func (r *fetcher) wants() bool {
+// selectPartitions fills pending with the partitions that are to be fetched, and returns false when all is read.
+func (r *fetcher) selectPartitions() bool {
 	var ends []int64
 	if known := r.ends.Load(); known != nil {
 		ends = *known
@@ -178,7 +178,7 @@ func (r *fetcher) wants() bool {
 				r.pending = append(r.pending, wire.Position{Partition: p, Offset: r.next[p]})
 			}
 		}
-		if unread || !r.again {
+		if unread || !r.repeat {
 			break
 		}
 		for _, p := range r.partitions {
@@ -188,8 +188,8 @@ func (r *fetcher) wants() bool {
 	return unread
 }
 
-// take verifies and counts one response, and returns the uncompressed size of its batches.
-func (r *fetcher) take(frame []byte, correlation int32, now int64) (int, error) {
+// handleResponse verifies and counts one response, and returns the uncompressed size of its batches.
+func (r *fetcher) handleResponse(frame []byte, correlation int32, now int64) (int, error) {
 	got, err := wire.Correlation(frame)
 	if err != nil {
 		return 0, err
@@ -217,7 +217,7 @@ func (r *fetcher) take(frame []byte, correlation int32, now int64) (int, error) 
 	var plain, bytes int
 	var fresh int64
 	for _, part := range r.parts {
-		n, records, err := r.takePartition(part, now)
+		n, records, err := r.handlePartition(part, now)
 		if err != nil {
 			return 0, fmt.Errorf("fetch of partition %d: %w", part.Partition, err)
 		}
@@ -235,14 +235,14 @@ func (r *fetcher) take(frame []byte, correlation int32, now int64) (int, error) 
 	r.sentBytes.Add(int64(len(r.out)))
 	r.recvBytes.Add(int64(len(frame) + 4))
 	if fresh > 0 {
-		r.last.Store(now)
+		r.lastAt.Store(now)
 	}
 	return plain, nil
 }
 
 // handlePartition verifies a partition's batches, and returns their uncompressed size and the number of new records.
-func (r *fetcher) takePartition(part wire.Fetched, now int64) (plain int, records int64, err error) {
-	if part.Partition < 0 || int(part.Partition) >= len(r.leads) || !r.leads[part.Partition] {
+func (r *fetcher) handlePartition(part wire.Fetched, now int64) (plain int, records int64, err error) {
+	if part.Partition < 0 || int(part.Partition) >= len(r.assigned) || !r.assigned[part.Partition] {
 		return 0, 0, fmt.Errorf("the partition was not requested")
 	}
 
@@ -258,9 +258,9 @@ func (r *fetcher) takePartition(part wire.Fetched, now int64) (plain int, record
 
 		r.batches.Add(1)
 		if r.senders != nil {
-			r.arrivedShared(part.Partition, left, fresh, now)
+			r.recordSharedLatency(part.Partition, left, fresh, now)
 		} else if r.schedule != nil {
-			r.arrived(part.Partition, *next, fresh, now)
+			r.recordLatency(part.Partition, *next, fresh, now)
 		}
 		*next += fresh
 		records += fresh
@@ -270,13 +270,13 @@ func (r *fetcher) takePartition(part wire.Fetched, now int64) (plain int, record
 	return plain, records, nil
 }
 
-// arrived records the latency of received records, each measured from the scheduled send time of its batch.
-func (r *reader) arrived(partition int32, from, records, now int64) {
+// recordLatency records the latency of received records, each measured from the scheduled send time of its batch.
+func (r *reader) recordLatency(partition int32, from, records, now int64) {
 	per := int64(len(r.check.content.values))
 	l := r.producers[partition]
 	for offset := from; offset < from+records; {
 		n := min((offset/per+1)*per, from+records) - offset
-		due := r.schedule.at(l.connection, l.turn(offset, per))
+		due := r.schedule.at(l.connection, l.requestOf(offset, per))
 		if r.gate.measures(due) {
 			r.latency.record(now-due, n)
 		}
@@ -284,14 +284,14 @@ func (r *reader) arrived(partition int32, from, records, now int64) {
 	}
 }
 
-// missed records a latency for the batches that were scheduled but never produced.
-func (r *reader) missed() {
+// recordUnproduced records a latency for the batches that were scheduled but never produced.
+func (r *reader) recordUnproduced() {
 	if r.producers == nil {
 		return
 	}
 	per := int64(len(r.check.content.values))
 	for _, partition := range r.route.partitions {
 		l := r.producers[partition]
-		r.unsent(r.gate, r.schedule, l.connection, l.turn(r.next[partition], per), int64(l.partitions), per)
+		r.recordUnsent(r.gate, r.schedule, l.connection, l.requestOf(r.next[partition], per), int64(l.partitions), per)
 	}
 }

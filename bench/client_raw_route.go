@@ -18,8 +18,8 @@ import (
 
 const (
 	retryBackoff = 100 * time.Millisecond // This is the Java client's retry.backoff.ms.
-	// followMax is how long a partition may be without a leader. It is below stallMax, whose error says less.
-	followMax = stallMax - 5*time.Second
+	// leaderlessMax is how long a partition may be without a leader. It is below stallMax, whose error says less.
+	leaderlessMax = stallMax - 5*time.Second
 	// silenceMax is how long a worker waits for a response before it asks whether its leaders are still the same.
 	silenceMax = time.Second
 )
@@ -33,9 +33,9 @@ type route struct {
 	leaders    []string // by partition of the topic
 	opened     func()   // Called whenever links has been replaced.
 
-	links     map[string]*link // By address; nil while closed.
-	connected context.Context  // Its end closes the links.
-	hangUp    context.CancelFunc
+	links      map[string]*link // By address; nil while closed.
+	connected  context.Context  // Its end closes the links.
+	disconnect context.CancelFunc
 }
 
 // link is a connection, with the requests that wait for its next write.
@@ -47,8 +47,8 @@ type link struct {
 // connect opens the route ahead of the measurement. If a leader has just changed, it leaves that to followLeaders.
 func (r *route) connect(ctx context.Context) error {
 	r.leaders = r.topic.leaders
-	r.connected, r.hangUp = context.WithCancel(ctx)
-	if err := r.open(); err != nil && !(r.runner.clustered() && passing(err)) {
+	r.connected, r.disconnect = context.WithCancel(ctx)
+	if err := r.open(); err != nil && !(r.runner.clustered() && isTransient(err)) {
 		return err
 	}
 	return nil
@@ -90,8 +90,8 @@ func (r *route) byLeader(partitions []int32) (links []*link, led [][]int32) {
 	return links, led
 }
 
-// follow runs work, and again on new connections whenever it fails as it does when a leader changes. t counts its responses.
-func (r *route) follow(ctx context.Context, t *tally, work func() error) error {
+// followLeaders runs work, and again on new connections whenever it fails as it does when a leader changes. t counts its responses.
+func (r *route) followLeaders(ctx context.Context, t *tally, work func() error) error {
 	answered := int64(-1)
 	var since time.Time
 	for {
@@ -101,19 +101,19 @@ func (r *route) follow(ctx context.Context, t *tally, work func() error) error {
 			return context.Cause(ctx)
 		case err == nil || !r.runner.clustered():
 			return err
-		case !passing(err) && !errors.Is(err, context.Canceled): // A cancellation here means that watch has disconnected.
+		case !isTransient(err) && !errors.Is(err, context.Canceled): // A cancellation here means that watch has disconnected.
 			return err
 		case t.requests.Load() != answered:
 			answered = t.requests.Load()
 			since = time.Now()
-		case time.Since(since) > followMax:
-			return fmt.Errorf("no leader has served the request for %v: %v", followMax, err)
+		case time.Since(since) > leaderlessMax:
+			return fmt.Errorf("no leader has served the request for %v: %v", leaderlessMax, err)
 		}
 
 		r.topic.moved.Store(true)
-		r.hangUp()
+		r.disconnect()
 		r.links = nil
-		r.connected, r.hangUp = context.WithCancel(ctx)
+		r.connected, r.disconnect = context.WithCancel(ctx)
 
 		sleep.For(ctx, retryBackoff)
 		if leaders, err := r.currentLeaders(ctx); err == nil {
@@ -124,7 +124,7 @@ func (r *route) follow(ctx context.Context, t *tally, work func() error) error {
 
 // try opens the route if it is closed, and runs work once. In a cluster it watches the leaders meanwhile.
 func (r *route) try(ctx context.Context, t *tally, work func() error) error {
-	defer context.AfterFunc(ctx, r.hangUp)()
+	defer context.AfterFunc(ctx, r.disconnect)()
 	if r.runner.clustered() {
 		var watching sync.WaitGroup
 		defer watching.Wait()
@@ -149,7 +149,7 @@ func (r *route) watch(ctx context.Context, t *tally) {
 		}
 		leaders, err := r.currentLeaders(ctx)
 		if err == nil && slices.ContainsFunc(r.partitions, func(p int32) bool { return leaders[p] != r.leaders[p] }) {
-			r.hangUp()
+			r.disconnect()
 			return
 		}
 	}
@@ -162,18 +162,18 @@ func (r *route) currentLeaders(ctx context.Context) ([]string, error) {
 	return r.runner.leadersOf(ctx, r.topic)
 }
 
-// passing reports whether err is of the kind that a change of a leader or coordinator causes.
-func passing(err error) bool {
+// isTransient reports whether err is of the kind that a change of a leader or coordinator causes.
+func isTransient(err error) bool {
 	return (kerr.IsRetriable(err) && !errors.Is(err, kerr.CorruptMessage)) ||
 		errors.As(err, new(*net.OpError)) || errors.Is(err, net.ErrClosed) || errors.Is(err, context.DeadlineExceeded) ||
 		errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
 }
 
-// persist repeats a request for up to followMax while it fails as it does when a leader changes.
-func (a *admin) persist(ctx context.Context, ask func(ctx context.Context) error) error {
+// retry repeats a request for up to leaderlessMax while it fails as it does when a leader changes.
+func (a *admin) retry(ctx context.Context, ask func(ctx context.Context) error) error {
 	for began := time.Now(); ; {
 		err := ask(ctx)
-		if err == nil || !a.clustered() || !passing(err) || time.Since(began) > followMax || !sleep.For(ctx, retryBackoff) {
+		if err == nil || !a.clustered() || !isTransient(err) || time.Since(began) > leaderlessMax || !sleep.For(ctx, retryBackoff) {
 			return err
 		}
 	}

@@ -9,27 +9,27 @@ import (
 
 // This file has the variant of the raw load that Options.Producers selects.
 
-// sharedLanes gives each of some producers a connection to every leader, for all of that leader's partitions.
-func (t *topic) sharedLanes(producers int) []lane {
-	lanes := t.lanes(1)
-	for i := range lanes {
-		lanes[i].sole = false
+// sharedAssignments gives each of some producers a connection to every leader, for all of that leader's partitions.
+func (t *topic) sharedAssignments(producers int) []assignment {
+	assignments := t.assignments(1)
+	for i := range assignments {
+		assignments[i].exclusive = false
 	}
-	return slices.Repeat(lanes, producers)
+	return slices.Repeat(assignments, producers)
 }
 
 // prime writes one batch to each partition, and returns the producers that did. A new follower may wait for a second before it fetches,
 // and a new replica has files to open, which would both weigh on a short run.
-func (r *runner) prime(ctx context.Context, l *loadOf) (primers []*producer, err error) {
-	for _, lane := range l.topic.lanes(1) {
+func (r *runner) prime(ctx context.Context, l *rawLoad) (primers []*producer, err error) {
+	for _, a := range l.topic.assignments(1) {
 		s := l.settings
-		s.PerRequest = len(lane.partitions)
+		s.PerRequest = len(a.partitions)
 		s.Idempotent = false
 
-		p := newProducer(l.topic, lane, l.content, s)
+		p := newProducer(l.topic, a, l.content, s)
 		p.clock = r.clock
-		p.gate = &gate{limit: 1} // The first request exhausts it.
-		p.gate.marked.Store(1)
+		p.gate = &gate{bytesMax: 1} // The first request exhausts it.
+		p.gate.measuredFrom.Store(1)
 		p.route.runner = r
 		if err := p.route.connect(ctx); err != nil {
 			return nil, err
@@ -51,7 +51,7 @@ func (r *runner) noteMissingSessions(readers []*reader) {
 	}
 }
 
-func (l *loadOf) producersByID() map[int64]*producer {
+func (l *rawLoad) producersByID() map[int64]*producer {
 	all := map[int64]*producer{}
 	for _, p := range l.producers {
 		all[p.producerID] = p
@@ -59,9 +59,9 @@ func (l *loadOf) producersByID() map[int64]*producer {
 	return all
 }
 
-// arrivedShared records the latency of a batch's records from the time at which its request was due. In a partition of several
+// recordSharedLatency records the latency of a batch's records from the time at which its request was due. In a partition of several
 // producers the offset does not tell which request that was, but the producer ID and the sequence do.
-func (r *reader) arrivedShared(partition int32, batch []byte, records, now int64) {
+func (r *reader) recordSharedLatency(partition int32, batch []byte, records, now int64) {
 	producerID, sequence := wire.StampOf(batch)
 	p := r.senders[producerID]
 	if p == nil {
@@ -76,7 +76,7 @@ func (r *reader) arrivedShared(partition int32, batch []byte, records, now int64
 
 // requestOf returns the number of the request that has carried a partition's record with a sequence.
 func (p *producer) requestOf(partition, sequence int32) int64 {
-	partitions := p.lane.partitions
+	partitions := p.assignment.partitions
 	batch := int(sequence)/p.settings.Batch*len(partitions) + slices.Index(partitions, partition)
 	return int64(batch / min(p.settings.PerRequest, len(partitions)))
 }

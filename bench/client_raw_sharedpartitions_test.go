@@ -7,15 +7,15 @@ import (
 
 func TestEachProducerReachesAllPartitions(t *testing.T) {
 	spread := &topic{partitions: 3, leaders: []string{"a", "b", "a"}}
-	one := []lane{{partitions: []int32{0, 2}}, {partitions: []int32{1}}}
-	if got := spread.sharedLanes(2); !reflect.DeepEqual(got, append(one, one...)) {
+	one := []assignment{{partitions: []int32{0, 2}}, {partitions: []int32{1}}}
+	if got := spread.sharedAssignments(2); !reflect.DeepEqual(got, append(one, one...)) {
 		t.Errorf("two producers got %+v, want %+v for each", got, one)
 	}
 }
 
 func TestSequenceNamesItsRequest(t *testing.T) {
 	const batch = 16
-	p := newProducer(&topic{partitions: 9}, lane{partitions: []int32{1, 4, 7}}, nil, Settings{PerRequest: 2, Batch: batch})
+	p := newProducer(&topic{partitions: 9}, assignment{partitions: []int32{1, 4, 7}}, nil, Settings{PerRequest: 2, Batch: batch})
 	sequences := map[int32]int32{}
 	for n := range int64(10) {
 		for _, partition := range p.request(n).partitions {

@@ -5,13 +5,13 @@ import (
 	"testing"
 )
 
-func TestAccount(t *testing.T) {
+func TestEndOffsetsMustMatchAcknowledgements(t *testing.T) {
 	f := func(moved bool, acks int, end int64, ok bool) {
 		t.Helper()
-		l := &loadOf{topic: &topic{partitions: 1}, settings: Settings{Acks: acks},
+		l := &rawLoad{topic: &topic{partitions: 1}, settings: Settings{Acks: acks},
 			producers: []*producer{{acked: []int64{100}, repeated: []int64{20}}}}
 		l.topic.moved.Store(moved)
-		if err := new(runner).account(l, []int64{end}); (err == nil) != ok {
+		if err := new(runner).checkEndOffsets(l, []int64{end}); (err == nil) != ok {
 			t.Errorf("moved %v, acks %d, end offset %d for 100 records: got %v, want accepted = %v", moved, acks, end, err, ok)
 		}
 	}
@@ -24,10 +24,10 @@ func TestAccount(t *testing.T) {
 	f(true, 1, 90, true)
 }
 
-func TestLanes(t *testing.T) {
+func TestAssignmentsCoverThePartitionsOfEachLeader(t *testing.T) {
 	f := func(connections int, want string, leaders ...string) {
 		t.Helper()
-		if text := fmt.Sprint((&topic{partitions: len(leaders), leaders: leaders}).lanes(connections)); text != want {
+		if text := fmt.Sprint((&topic{partitions: len(leaders), leaders: leaders}).assignments(connections)); text != want {
 			t.Errorf("the leaders %v over %d connections: got %s, want %s", leaders, connections, text, want)
 		}
 	}

@@ -79,7 +79,7 @@ type clientGroup struct {
 // runClients creates the topics and measures real clients on them.
 func (r *runner) runClients(ctx context.Context, s Settings, configs map[string]string, values [][]byte) (f *Figures, err error) {
 	r.phase = "preparing"
-	m := r.measurement(s)
+	m := r.newMeasurement(s)
 	l := &clientLoad{runner: r, settings: s, gate: m.gate, values: values, seed: maphash.MakeSeed(), hashes: map[uint64]bool{}}
 	for _, v := range values {
 		l.hashes[maphash.Bytes(l.seed, v)] = true
@@ -88,7 +88,7 @@ func (r *runner) runClients(ctx context.Context, s Settings, configs map[string]
 	l.reading, l.stopReading = context.WithCancel(ctx)
 	defer func() {
 		l.close(ctx)
-		if err != nil && l.topics != nil && r.made == nil {
+		if err != nil && l.topics != nil && r.created == nil {
 			err = fmt.Errorf("%w\nthe topics %s* are left to the other processes: delete them if none is running", err, r.prefix)
 		}
 	}()
@@ -102,12 +102,12 @@ func (r *runner) runClients(ctx context.Context, s Settings, configs map[string]
 
 	m.producers = workers(l.producers)
 	m.readers = workers(l.consumers)
-	m.produced = l.finish
-	m.fetchName = DueToReceived
-	m.clients = true
+	m.afterProducing = l.finish
+	m.readLatencyName = DueToReceived
+	m.realClients = true
 	m.timeline.groups = int64(s.Readers)
 	if s.Backlog > 0 {
-		m.prelude = l.backlog
+		m.prelude = l.buildAndDrainBacklog
 	}
 	stopSearch := l.searchIfAsked(ctx)
 	f, err = m.run(ctx)
@@ -159,7 +159,7 @@ func (l *clientLoad) connect(ctx context.Context, configs map[string]string) (er
 		configs["max.message.bytes"] = strconv.Itoa(s.batchBytes())
 	}
 	r.phase = "creating topics"
-	l.topics, err = r.makeAll(ctx, topics, s.Partitions, configs)
+	l.topics, err = r.createTopics(ctx, topics, s.Partitions, configs)
 	if err != nil {
 		return err
 	}
@@ -196,10 +196,10 @@ func (l *clientLoad) newClients() (err error) {
 	for i, p := range l.producers {
 		if i < stripes {
 			p.latency = newRecorder()
-			p.lag = newRecorder()
+			p.sendDelay = newRecorder()
 		}
 		p.latency = l.producers[i%stripes].latency
-		p.lag = l.producers[i%stripes].lag
+		p.sendDelay = l.producers[i%stripes].sendDelay
 		p.client, err = l.newClient(l.settings.producerOptions(), kgo.DefaultProduceTopic(p.topic.name),
 			kgo.MaxBufferedRecords(min(bufferedMax, bufferedAllMax/len(l.producers))), kgo.WithHooks(traffic{&p.tally, kmsg.Produce}))
 		if err != nil {
@@ -251,7 +251,7 @@ func (l *clientLoad) awaitStart(ctx context.Context, m *measurement) error {
 	said := time.Now()
 	answered := time.Now()
 	for {
-		err := l.formed(ctx)
+		err := l.checkFormed(ctx)
 		if _, down := errors.AsType[*net.OpError](err); !down {
 			answered = time.Now()
 		} else if time.Since(answered) > stallMax {
@@ -274,14 +274,14 @@ func (l *clientLoad) awaitStart(ctx context.Context, m *measurement) error {
 			r.options.Say(fmt.Sprintf("%s, for at most %v more: %v", r.phase, time.Until(deadline).Round(time.Second), err))
 			said = time.Now()
 		}
-		if !r.idle(ctx, retryBackoff) {
+		if !r.showPhaseAndSleep(ctx, retryBackoff) {
 			return context.Cause(ctx)
 		}
 	}
 
 	if !start.IsZero() {
 		r.phase = "waiting for " + start.UTC().Format(time.RFC3339)
-		if !r.idle(ctx, time.Until(start)) {
+		if !r.showPhaseAndSleep(ctx, time.Until(start)) {
 			return context.Cause(ctx)
 		}
 		m.warmup = min(max(time.Until(deadline), 0), m.warmup)
@@ -300,13 +300,13 @@ func (l *clientLoad) setGap(rate float64, producers int) {
 	l.gap.Store(math.Float64bits(1e9 * float64(producers) / rate))
 }
 
-// formed returns nil if all groups are stable and complete.
-func (l *clientLoad) formed(ctx context.Context) error {
+// checkFormed returns nil if all groups are stable and complete.
+func (l *clientLoad) checkFormed(ctx context.Context) error {
 	if len(l.groups) == 0 {
 		return nil
 	}
 	described, err := l.runner.adm.DescribeGroups(ctx, groupNames(l.groups)...)
-	if err := l.runner.coordinated(ctx, err); err != nil {
+	if err := l.runner.refreshOnFailure(ctx, err); err != nil {
 		return fmt.Errorf("describe the groups: %w", err)
 	}
 
@@ -332,7 +332,7 @@ func groupNames(groups []*clientGroup) []string {
 
 // storedRecords returns the sum of all end offsets.
 func (l *clientLoad) storedRecords(ctx context.Context) (records int64, err error) {
-	ends, err := l.runner.ends(ctx, l.topics...)
+	ends, err := l.runner.endOffsets(ctx, l.topics...)
 	for _, end := range ends {
 		records += end
 	}
@@ -341,7 +341,7 @@ func (l *clientLoad) storedRecords(ctx context.Context) (records int64, err erro
 
 // lag returns how many records the groups have not committed.
 func (l *clientLoad) lag(ctx context.Context, groups []*clientGroup) (records int64, err error) {
-	ends, err := l.runner.ends(ctx, l.topics...)
+	ends, err := l.runner.endOffsets(ctx, l.topics...)
 	if err != nil {
 		return 0, err
 	}
@@ -351,7 +351,7 @@ func (l *clientLoad) lag(ctx context.Context, groups []*clientGroup) (records in
 	}
 
 	committed := l.runner.adm.FetchManyOffsets(ctx, groupNames(groups)...)
-	_ = l.runner.coordinated(ctx, committed.Error()) // A group that fails to answer lags until it does.
+	_ = l.runner.refreshOnFailure(ctx, committed.Error()) // A group that fails to answer lags until it does.
 	for _, g := range groups {
 		records += stored[g.topic]
 		for _, o := range committed[g.name].Fetched[g.topic.name] {
@@ -423,31 +423,31 @@ func (l *clientLoad) close(ctx context.Context) {
 	}
 	closing.Wait()
 
-	if !l.runner.answers(ctx) {
+	if !l.runner.reachable(ctx) {
 		return
 	}
 	last := l.cleansAlone()
 	if names := groupNames(l.groups); len(names) > 0 {
-		last = l.runner.options.Processes <= 1 || l.deserted(ctx, names)
+		last = l.runner.options.Processes <= 1 || l.groupsEmpty(ctx, names)
 		if last {
-			_ = l.runner.persist(ctx, func(ctx context.Context) error {
+			_ = l.runner.retry(ctx, func(ctx context.Context) error {
 				_, err := l.runner.adm.DeleteGroups(ctx, names...)
-				return l.runner.coordinated(ctx, err)
+				return l.runner.refreshOnFailure(ctx, err)
 			})
 		}
 	}
 	if !last && l.topics != nil {
 		// Forgetting the topics keeps Run from deleting them under the other processes.
-		l.runner.made = nil
+		l.runner.created = nil
 	}
 }
 
-// deserted reports whether the groups have no members. While their coordinator does not answer, they may have some.
-func (l *clientLoad) deserted(ctx context.Context, names []string) (empty bool) {
-	err := l.runner.persist(ctx, func(ctx context.Context) error {
+// groupsEmpty reports whether the groups have no members. While their coordinator does not answer, they may have some.
+func (l *clientLoad) groupsEmpty(ctx context.Context, names []string) (empty bool) {
+	err := l.runner.retry(ctx, func(ctx context.Context) error {
 		described, err := l.runner.adm.DescribeGroups(ctx, names...)
 		empty = !slices.ContainsFunc(names, func(g string) bool { return len(described[g].Members) > 0 })
-		return l.runner.coordinated(ctx, err)
+		return l.runner.refreshOnFailure(ctx, err)
 	})
-	return empty && !passing(err)
+	return empty && !isTransient(err)
 }

@@ -13,8 +13,8 @@ const (
 	backlogEvery = 500 * time.Millisecond // The cluster is asked for the backlog this often.
 	// drainStallMax is how long a backlog may fail to shrink before the run goes on without draining it.
 	drainStallMax = time.Minute
-	// keepingUp is how far, in time, consumers may be behind without that being a backlog.
-	keepingUp = 2 * time.Second
+	// lagTolerated is how far, in time, consumers may be behind without that being a backlog.
+	lagTolerated = 2 * time.Second
 )
 
 // backlogRecords returns the backlog to build, summed over the groups.
@@ -22,15 +22,15 @@ func (s *Settings) backlogRecords() int64 { return s.Backlog / int64(s.Size) }
 
 // backlogAllowed returns the backlog that may remain at a rate, summed over the groups.
 func (s *Settings) backlogAllowed(rate float64) int64 {
-	return int64((1-s.DrainRatio)*float64(s.backlogRecords()) + (keepingUp+s.Linger).Seconds()*rate*float64(s.Readers))
+	return int64((1-s.DrainRatio)*float64(s.backlogRecords()) + (lagTolerated+s.Linger).Seconds()*rate*float64(s.Readers))
 }
 
-// polled returns the seconds of a time that was found by asking every backlogEvery, and so is no more exact than that.
-func polled(d time.Duration) float64 { return d.Round(backlogEvery).Seconds() }
+// roundToPolls returns the seconds of a time that was found by asking every backlogEvery, and so is no more exact than that.
+func roundToPolls(d time.Duration) float64 { return d.Round(backlogEvery).Seconds() }
 
-// backlog pauses the consumers until the backlog has its size, and returns when they have drained it. It goes by what the cluster
+// buildAndDrainBacklog pauses the consumers until the backlog has its size, and returns when they have drained it. It goes by what the cluster
 // reports, so that all processes agree.
-func (l *clientLoad) backlog(ctx context.Context) error {
+func (l *clientLoad) buildAndDrainBacklog(ctx context.Context) error {
 	s := l.settings
 	began := time.Now()
 	l.gate.paused.Store(true)
@@ -51,7 +51,7 @@ func (l *clientLoad) backlog(ctx context.Context) error {
 
 	l.gate.paused.Store(false)
 	built := time.Now()
-	l.extras = append(l.extras, Extra{"backlog built in", polled(built.Sub(began)), "s"})
+	l.extras = append(l.extras, Extra{"backlog built in", roundToPolls(built.Sub(began)), "s"})
 
 	// A rate that was not reached must not pass a real backlog off as the usual delay.
 	rate := float64(s.backlogRecords()) / float64(s.Readers) / built.Sub(began).Seconds()
@@ -63,7 +63,7 @@ func (l *clientLoad) backlog(ctx context.Context) error {
 			return err
 		}
 		if lag <= s.backlogAllowed(rate) {
-			l.extras = append(l.extras, Extra{"backlog drained in", polled(time.Since(built)), "s"})
+			l.extras = append(l.extras, Extra{"backlog drained in", roundToPolls(time.Since(built)), "s"})
 			return nil
 		}
 		if lag < lowest {

@@ -94,7 +94,7 @@ func (l *clientLoad) searchIfAsked(ctx context.Context) (stop func()) {
 			}
 
 			if search.step(float64(records)/time.Since(at).Seconds(), latency) {
-				found = found || l.gate.marked.Load() == 0
+				found = found || l.gate.measuredFrom.Load() == 0
 				l.notBefore.Store(l.runner.clock.now())
 			}
 			l.setGap(search.rate, len(l.producers))

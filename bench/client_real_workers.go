@@ -27,7 +27,7 @@ const (
 	distinctKeys = 10_000
 	// A consumer that commits after each poll takes pollRecordsMax at a time, as Java's does.
 	pollRecordsMax = 500
-	feedNapMax     = 200 * time.Millisecond
+	feedSleepMax   = 200 * time.Millisecond
 )
 
 // clientWorker is what a producer and a consumer have in common.
@@ -43,7 +43,7 @@ func (w *clientWorker) count(l *clientLoad, r *kgo.Record, now int64) time.Durat
 	w.records.Add(1)
 	w.payloadBytes.Add(int64(len(r.Key) + len(r.Value)))
 	w.waited.Add((now - due) / 1000)
-	w.last.Store(now)
+	w.lastAt.Store(now)
 	if l.gate.measures(due) {
 		w.latency.record(now-due, 1)
 	}
@@ -135,13 +135,13 @@ func (p *clientProducer) feed(ctx context.Context, acknowledged func(*kgo.Record
 	producers := len(l.topics) * l.settings.Connections
 	// The producers start evenly spread over one gap, so that they do not all send at once.
 	next := float64(l.start) + math.Float64frombits(l.gap.Load())*float64(p.index)/float64(producers)
-	for turn := p.index; ctx.Err() == nil && !l.gate.stopped.Load(); {
-		next = max(next, float64(max(l.notBefore.Load(), l.gate.marked.Load())))
+	for number := p.index; ctx.Err() == nil && !l.gate.stopped.Load(); {
+		next = max(next, float64(max(l.notBefore.Load(), l.gate.measuredFrom.Load())))
 		stamp := time.Unix(0, began+int64(next)).Truncate(time.Millisecond).Add(time.Millisecond)
 		due := stamp.UnixNano() - began
 		late := l.runner.clock.now() - due
 		if late < 0 {
-			if err := pace.sleep(min(time.Duration(-late), feedNapMax)); err != nil {
+			if err := pace.sleep(min(time.Duration(-late), feedSleepMax)); err != nil {
 				return err
 			}
 			continue
@@ -150,37 +150,37 @@ func (p *clientProducer) feed(ctx context.Context, acknowledged func(*kgo.Record
 		gap := math.Float64frombits(l.gap.Load())
 		var n int64
 		for ; int64(next) < due && n < burstMax && !l.gate.stopped.Load(); n++ {
-			p.client.Produce(ctx, &kgo.Record{Key: l.key(turn), Value: l.value(turn), Timestamp: stamp}, acknowledged)
+			p.client.Produce(ctx, &kgo.Record{Key: l.key(number), Value: l.value(number), Timestamp: stamp}, acknowledged)
 			next += gap
-			turn += producers
+			number += producers
 		}
 		if l.gate.measures(due) {
-			p.lag.record(late, n)
+			p.sendDelay.record(late, n)
 		}
 	}
 	return nil
 }
 
 // value returns the value of the record with a given number.
-func (l *clientLoad) value(turn int) []byte {
+func (l *clientLoad) value(number int) []byte {
 	if l.settings.WholePool {
-		turn = rand.IntN(len(l.values))
+		number = rand.IntN(len(l.values))
 	}
-	return l.values[turn%len(l.values)]
+	return l.values[number%len(l.values)]
 }
 
 // key returns the key of the record with a given number.
-func (l *clientLoad) key(turn int) []byte {
+func (l *clientLoad) key(number int) []byte {
 	const tenDigits = 1_000_000_000
 	switch l.settings.Keys {
 	case omb.NoKey:
 		return nil
 	case omb.RoundRobin:
-		return strconv.AppendInt(nil, int64(tenDigits+turn/(len(l.topics)*l.settings.Connections)%distinctKeys), 10)
+		return strconv.AppendInt(nil, int64(tenDigits+number/(len(l.topics)*l.settings.Connections)%distinctKeys), 10)
 	case omb.RandomKey:
 		return strconv.AppendInt(nil, tenDigits+rand.Int64N(distinctKeys), 10)
 	}
-	return binary.BigEndian.AppendUint64(nil, uint64(turn))
+	return binary.BigEndian.AppendUint64(nil, uint64(number))
 }
 
 // clientConsumer is a member of a group, which must get every record.
@@ -202,14 +202,14 @@ func (c *clientConsumer) run(ctx context.Context) error {
 
 		fetches := c.poll()
 		for _, e := range fetches.Errors() { // The client rejoins its group and finds new leaders by itself.
-			if l.reading.Err() == nil && !passing(e.Err) && !errors.As(e.Err, new(*kgo.ErrGroupSession)) {
+			if l.reading.Err() == nil && !isTransient(e.Err) && !errors.As(e.Err, new(*kgo.ErrGroupSession)) {
 				return fmt.Errorf("fetch from %s: %w", c.group.topic.name, e.Err)
 			}
 		}
 
 		now := l.runner.clock.now()
 		for r := range fetches.RecordsAll() {
-			if err := c.take(r, now); err != nil {
+			if err := c.handleRecord(r, now); err != nil {
 				return fmt.Errorf("%s partition %d: %w", r.Topic, r.Partition, err)
 			}
 		}
@@ -239,7 +239,7 @@ func (c *clientConsumer) poll() kgo.Fetches {
 }
 
 // handleRecord verifies a record's offset and value, and counts it unless it was received before.
-func (c *clientConsumer) take(r *kgo.Record, now int64) error {
+func (c *clientConsumer) handleRecord(r *kgo.Record, now int64) error {
 	l := c.load
 	if int(r.Partition) >= len(c.group.next) {
 		return errors.New("the partition was added during the run")

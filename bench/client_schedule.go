@@ -20,12 +20,12 @@ type schedule struct {
 
 // at returns when the n-th request of a connection is due, in nanoseconds on the run's clock.
 func (s schedule) at(connection int, n int64) int64 {
-	turn := n*int64(s.connections) + int64(connection)
-	return s.start + int64(float64(turn)*1e9/s.rate)
+	number := n*int64(s.connections) + int64(connection)
+	return s.start + int64(float64(number)*1e9/s.rate)
 }
 
-// napMax limits a single sleep, so that the end of the run is noticed.
-const napMax = 20 * time.Millisecond
+// sleepMax limits a single sleep, so that the end of the run is noticed.
+const sleepMax = 20 * time.Millisecond
 
 // pacer sleeps on a timerfd, whose expiry is a poller event just like a response. Go's timers fire up to a millisecond late in
 // an idle process, and a thread in nanosleep keeps its P from the goroutines that read responses until sysmon retakes it.
@@ -63,7 +63,7 @@ func (p pacer) until(ctx context.Context, g *gate, at int64) (bool, error) {
 		if ctx.Err() != nil || g.stopped.Load() {
 			return false, nil
 		}
-		if err := p.sleep(min(left, napMax)); err != nil {
+		if err := p.sleep(min(left, sleepMax)); err != nil {
 			return false, fmt.Errorf("wait until a request is due: %w", err)
 		}
 	}

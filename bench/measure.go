@@ -35,10 +35,10 @@ const (
 // worker drives one connection. run returns when the gate closes, the work is finished or ctx is done.
 type worker interface {
 	run(ctx context.Context) error
-	own() *tally
+	counters() *tally
 }
 
-func (t *tally) own() *tally { return t }
+func (t *tally) counters() *tally { return t }
 
 // measurement runs the workers of one part and computes its figures.
 type measurement struct {
@@ -52,30 +52,30 @@ type measurement struct {
 	neighbours []worker
 	// afterProducing, if not nil, is called once all producers have returned with everything acknowledged, before waiting for the
 	// readers and before reading the broker's usage.
-	produced func(ctx context.Context) error
+	afterProducing func(ctx context.Context) error
 	// readersEndPart makes the part end with its readers, not with its producers. The readers then start after the warm-up.
-	lead bool
+	readersEndPart bool
 	// prelude, if not nil, runs from the end of the warm-up. The duration counts from the end of the interval in which it returns.
 	prelude func(ctx context.Context) error
 	// realClients is set for real clients, whose progress shows only in records because they repeat refused requests forever.
-	clients   bool
-	timeline  timeline
-	stop      mark         // The counters when the load stopped.
-	fetchName string       // Label of the readers' latency, or empty to omit it.
-	onMark    func()       // Called before each full snapshot; may be nil.
-	base      atomic.Int64 // Payload bytes at the first snapshot, for the progress display.
+	realClients     bool
+	timeline        timeline
+	stop            snapshot     // The counters when the load stopped.
+	readLatencyName string       // Label of the readers' latency, or empty to omit it.
+	onMark          func()       // Called before each full snapshot; may be nil.
+	startBytes      atomic.Int64 // Payload bytes at the first snapshot, for the progress display.
 
 	diagnosis *diagnosis.Report
 }
 
 // snapshot holds the counters at one time.
-type mark struct {
+type snapshot struct {
 	at                int64
 	produced, fetched counts
 	neighbour         counts
 	broker            proc.Usage
 	brokerCPU         time.Duration // 0 if a process is unknown or gone.
-	self, idle        time.Duration // CPU time of this process, and idle time of its CPUs.
+	ownCPU, idle      time.Duration // CPU time of this process, and idle time of its CPUs.
 	throttled         time.Duration
 }
 
@@ -84,15 +84,16 @@ func (m *measurement) run(parent context.Context) (*Figures, error) {
 	ctx, cancel := context.WithCancelCause(parent)
 	defer cancel(nil)
 
-	side := new(sync.WaitGroup)
+	watchers := new(sync.WaitGroup)
 	peak := new(memoryPeak)
-	sideCtx, stopSide := context.WithCancel(ctx)
-	side.Go(func() { m.watch(sideCtx, cancel) })
-	side.Go(func() { peak.sample(sideCtx, m.runner.process, m.runner.peers...) })
-	defer side.Wait()
-	defer stopSide()
+	watchCtx, stopWatchers := context.WithCancel(ctx)
+	watchers.Go(func() { m.watch(watchCtx, cancel) })
+	watchers.Go(func() { peak.sample(watchCtx, m.runner.process, m.runner.peers...) })
+	defer watchers.Wait()
+	defer stopWatchers()
 
-	producers, readers := newCrew(ctx, cancel), newCrew(ctx, cancel)
+	producers := newWorkerGroup(ctx, cancel)
+	readers := newWorkerGroup(ctx, cancel)
 	begin, err := m.begin(ctx, producers, readers)
 	var nodes []Node
 	if err == nil {
@@ -111,17 +112,17 @@ func (m *measurement) run(parent context.Context) (*Figures, error) {
 	cancelled := parent.Err() != nil && errors.Is(cause, context.Canceled)
 	interrupted := cancelled && m.runner.workload.file != nil && len(m.timeline.intervals) > 0
 	if cause != nil && !interrupted {
-		m.abandon(begin, nodes)
+		m.keepPartialFigures(begin, nodes)
 		return nil, cause
 	}
 
-	end, err := m.mark()
+	end, err := m.snapshot()
 	if err != nil {
-		m.abandon(begin, nodes)
+		m.keepPartialFigures(begin, nodes)
 		return nil, err
 	}
-	stopSide()
-	side.Wait()
+	stopWatchers()
+	watchers.Wait()
 
 	f := m.figures(begin, end, peak)
 	f.Nodes = nodes
@@ -133,10 +134,10 @@ func (m *measurement) run(parent context.Context) (*Figures, error) {
 
 // begin starts the workers, waits for the warm-up and takes the first snapshot. Without a warm-up the snapshot precedes the first
 // request, so that the gate's bytes are those of the whole part.
-func (m *measurement) begin(ctx context.Context, producers, readers *crew) (mark, error) {
+func (m *measurement) begin(ctx context.Context, producers, readers *workerGroup) (snapshot, error) {
 	start := func() {
 		producers.start(slices.Concat(m.producers, m.neighbours))
-		if !m.lead {
+		if !m.readersEndPart {
 			readers.start(m.readers)
 		}
 	}
@@ -147,40 +148,40 @@ func (m *measurement) begin(ctx context.Context, producers, readers *crew) (mark
 		defer timer.Stop()
 		if probe := m.runner.options.Probe; probe != nil {
 			if err := probe(ctx); err != nil {
-				return mark{}, err
+				return snapshot{}, err
 			}
 		}
 		select {
 		case <-timer.C:
 		case <-ctx.Done():
-			return mark{}, context.Cause(ctx)
+			return snapshot{}, context.Cause(ctx)
 		}
 	}
 
-	begin, err := m.mark()
+	begin, err := m.snapshot()
 	if err != nil {
 		return begin, err
 	}
-	m.base.Store(begin.produced.payloadBytes + begin.fetched.payloadBytes + begin.neighbour.payloadBytes)
-	m.gate.marked.Store(max(begin.at, 1)) // The value 0 would mean that the warm-up goes on.
+	m.startBytes.Store(begin.produced.payloadBytes + begin.fetched.payloadBytes + begin.neighbour.payloadBytes)
+	m.gate.measuredFrom.Store(max(begin.at, 1)) // The value 0 would mean that the warm-up goes on.
 
 	if m.warmup == 0 {
 		start()
 	}
-	if m.lead {
+	if m.readersEndPart {
 		readers.start(m.readers)
 	}
 	return begin, nil
 }
 
 // finish waits for the end of the measured part, and returns what the nodes' metrics say about it.
-func (m *measurement) finish(ctx context.Context, begin mark, producers, readers *crew) ([]Node, error) {
+func (m *measurement) finish(ctx context.Context, begin snapshot, producers, readers *workerGroup) ([]Node, error) {
 	m.timeline.begin = begin.at
 	m.timeline.last = begin
 	m.timeline.totals = map[string]*hdrhistogram.Histogram{}
 
 	awaited := producers
-	if m.lead || len(m.producers) == 0 {
+	if m.readersEndPart || len(m.producers) == 0 {
 		awaited = readers
 	}
 	over := make(chan struct{})
@@ -190,7 +191,7 @@ func (m *measurement) finish(ctx context.Context, begin mark, producers, readers
 	close(over)
 
 	if err == nil {
-		m.cut(m.counters(), false)
+		m.endInterval(m.snapshotCounters(), false)
 	}
 	m.stop = m.timeline.last
 	if err != nil {
@@ -198,8 +199,8 @@ func (m *measurement) finish(ctx context.Context, begin mark, producers, readers
 	}
 
 	producers.wait()
-	if m.produced != nil && ctx.Err() == nil {
-		if err := m.produced(ctx); err != nil {
+	if m.afterProducing != nil && ctx.Err() == nil {
+		if err := m.afterProducing(ctx); err != nil {
 			return nodes(), err
 		}
 	}
@@ -208,7 +209,7 @@ func (m *measurement) finish(ctx context.Context, begin mark, producers, readers
 }
 
 // await ends one interval after the other, until the duration is over or the awaited workers have returned.
-func (m *measurement) await(ctx context.Context, awaited *crew) error {
+func (m *measurement) await(ctx context.Context, awaited *workerGroup) error {
 	t := &m.timeline
 	end := int64(math.MaxInt64)
 	next := int64(math.MaxInt64)
@@ -217,7 +218,7 @@ func (m *measurement) await(ctx context.Context, awaited *crew) error {
 	}
 
 	var done <-chan struct{}
-	if !m.clients { // A process may have no producers.
+	if !m.realClients { // A process may have no producers.
 		done = awaited.done()
 	}
 
@@ -243,23 +244,23 @@ func (m *measurement) await(ctx context.Context, awaited *crew) error {
 			end = next + int64(m.duration)
 		case <-time.After(time.Duration(min(next, end) - m.runner.clock.now())):
 			if end <= next {
-				m.gate.over.Store(m.runner.clock.now())
+				m.gate.expiredAt.Store(m.runner.clock.now())
 				return nil
 			}
-			m.cut(m.counters(), false)
+			m.endInterval(m.snapshotCounters(), false)
 			next += int64(t.every)
 		}
 	}
 }
 
 // snapshotCounters returns a snapshot without the broker's usage, which may fail to be read.
-func (m *measurement) counters() mark {
-	return mark{
+func (m *measurement) snapshotCounters() snapshot {
+	return snapshot{
 		at:        m.runner.clock.now(),
 		produced:  sum(m.producers),
 		fetched:   sum(m.readers),
 		neighbour: sum(m.neighbours),
-		self:      ownCPU(),
+		ownCPU:    ownCPU(),
 		idle:      proc.IdleTime(m.runner.cpus),
 		brokerCPU: m.runner.brokerCPU(),
 		throttled: m.throttled(),
@@ -268,7 +269,7 @@ func (m *measurement) counters() mark {
 
 func (m *measurement) throttled() (all time.Duration) {
 	for _, w := range slices.Concat(m.producers, m.readers) {
-		all += time.Duration(w.own().throttledMs.Load()) * time.Millisecond
+		all += time.Duration(w.counters().throttledMs.Load()) * time.Millisecond
 	}
 	return all
 }
@@ -289,11 +290,11 @@ func (r *runner) brokerCPU() (all time.Duration) {
 }
 
 // snapshot returns the counters with the brokers' usage, if their processes are known.
-func (m *measurement) mark() (mark, error) {
+func (m *measurement) snapshot() (snapshot, error) {
 	if m.onMark != nil {
 		m.onMark()
 	}
-	k := m.counters()
+	k := m.snapshotCounters()
 	if m.runner.process == nil {
 		return k, nil
 	}
@@ -312,7 +313,7 @@ func (m *measurement) mark() (mark, error) {
 func sum(workers []worker) counts {
 	var all counts
 	for _, w := range workers {
-		all = all.plus(w.own().counts())
+		all = all.plus(w.counters().counts())
 	}
 	return all
 }
@@ -327,13 +328,13 @@ func ownCPU() time.Duration {
 }
 
 // figures computes the figures between two snapshots.
-func (m *measurement) figures(begin, end mark, peak *memoryPeak) *Figures {
+func (m *measurement) figures(begin, end snapshot, peak *memoryPeak) *Figures {
 	// The part lasts until its last response, so that waiting for the workers to end does not lower the rates.
 	last := begin.at
 	for _, w := range slices.Concat(m.producers, m.readers) {
-		last = max(last, w.own().last.Load())
+		last = max(last, w.counters().lastAt.Load())
 	}
-	f := &Figures{Seconds: float64(last-begin.at) / 1e9, LoadCPU: (end.self - begin.self).Seconds()}
+	f := &Figures{Seconds: float64(last-begin.at) / 1e9, LoadCPU: (end.ownCPU - begin.ownCPU).Seconds()}
 
 	produced := end.produced.minus(begin.produced)
 	fetched := end.fetched.minus(begin.fetched)
@@ -366,30 +367,30 @@ func (m *measurement) figures(begin, end mark, peak *memoryPeak) *Figures {
 			DiskWrittenBytes: end.broker.WrittenBytes - begin.broker.WrittenBytes,
 			ReadWriteCalls:   end.broker.ReadWriteCalls - begin.broker.ReadWriteCalls,
 		}
-		u.per(all)
+		u.setRatios(all)
 		f.Broker = u
 	}
 	return f
 }
 
 // addLatencies closes the timeline, and adds its intervals and the percentiles of all of them to f.
-func (m *measurement) addLatencies(f *Figures, end mark) {
-	m.cut(end, true)
+func (m *measurement) addLatencies(f *Figures, end snapshot) {
+	m.endInterval(end, true)
 	f.Intervals = m.timeline.intervals
 
 	o := m.runner.options
 	for _, source := range m.latencySources() {
 		if h := m.timeline.totals[source.of]; h != nil {
 			keepHistogram := o.Processes > 1 || (o.Histograms && source.of != SendAfterDue)
-			f.Latencies = append(f.Latencies, newLatency(source.of, h).with(h, keepHistogram))
+			f.Latencies = append(f.Latencies, newLatency(source.of, h).withHistogram(h, keepHistogram))
 		}
 	}
 }
 
 // generator returns this process's use of its CPUs until the load stopped.
-func (m *measurement) generator(begin mark) Generator {
+func (m *measurement) generator(begin snapshot) Generator {
 	cores := func(d time.Duration) float64 { return ratio(float64(d), float64(m.stop.at-begin.at)) }
-	u := Utilization{CPU: cores(m.stop.self - begin.self), CPUs: float64(runtime.GOMAXPROCS(0))}
+	u := Utilization{CPU: cores(m.stop.ownCPU - begin.ownCPU), CPUs: float64(runtime.GOMAXPROCS(0))}
 	if m.stop.idle > 0 {
 		u.HostBusy = max(1-cores(m.stop.idle-begin.idle)/float64(len(m.runner.cpus)), 0)
 	}
@@ -409,16 +410,16 @@ func (m *measurement) watch(ctx context.Context, cancel context.CancelCauseFunc)
 			return
 		case now := <-tick.C:
 			all := sum(m.producers).plus(sum(m.readers)).plus(sum(m.neighbours))
-			marked := m.gate.marked.Load()
-			m.runner.status(m, all.payloadBytes-m.base.Load(), marked)
+			measuredFrom := m.gate.measuredFrom.Load()
+			m.runner.status(m, all.payloadBytes-m.startBytes.Load(), measuredFrom)
 
-			progressed := all.records != before.records || (all.requests != before.requests && !m.clients)
+			progressed := all.records != before.records || (all.requests != before.requests && !m.realClients)
 			switch {
 			case progressed || m.gate.paused.Load():
 				before = all
 				progressedAt = now
 			case now.Sub(progressedAt) <= stallMax:
-			case m.clients:
+			case m.realClients:
 				cancel(fmt.Errorf("no record was acknowledged or received for %v: are the brokers up and enough replicas in sync, "+
 					"and do all load processes run with the same file and flags?", stallMax))
 			default:
@@ -454,19 +455,19 @@ func (p *memoryPeak) sample(ctx context.Context, process *proc.Process, peers ..
 	}
 }
 
-// crew is a group of running workers. The first error cancels their context.
-type crew struct {
+// workerGroup is a group of running workers. The first error cancels their context.
+type workerGroup struct {
 	ctx    context.Context
 	cancel context.CancelCauseFunc
 	group  sync.WaitGroup
 	ended  chan struct{}
 }
 
-func newCrew(ctx context.Context, cancel context.CancelCauseFunc) *crew {
-	return &crew{ctx: ctx, cancel: cancel}
+func newWorkerGroup(ctx context.Context, cancel context.CancelCauseFunc) *workerGroup {
+	return &workerGroup{ctx: ctx, cancel: cancel}
 }
 
-func (c *crew) start(workers []worker) {
+func (c *workerGroup) start(workers []worker) {
 	for _, w := range workers {
 		c.group.Go(func() {
 			if err := w.run(c.ctx); err != nil {
@@ -477,7 +478,7 @@ func (c *crew) start(workers []worker) {
 }
 
 // done returns a channel that is closed when all started workers have returned.
-func (c *crew) done() <-chan struct{} {
+func (c *workerGroup) done() <-chan struct{} {
 	c.ended = make(chan struct{})
 	go func() {
 		c.group.Wait()
@@ -486,7 +487,7 @@ func (c *crew) done() <-chan struct{} {
 	return c.ended
 }
 
-func (c *crew) wait() { c.group.Wait() }
+func (c *workerGroup) wait() { c.group.Wait() }
 
 // errInterrupted is the error of a run whose caller cancelled the context.
 var errInterrupted = errors.New("interrupted")
@@ -500,9 +501,9 @@ func workers[W worker](of []W) []worker {
 	return all
 }
 
-// measurement returns a measurement with the warm-up, duration and byte limit of the settings.
-func (r *runner) measurement(s Settings) *measurement {
+// newMeasurement returns a measurement with the warm-up, duration and byte limit of the settings.
+func (r *runner) newMeasurement(s Settings) *measurement {
 	r.phase = "measuring"
-	return &measurement{runner: r, gate: &gate{limit: s.Bytes}, warmup: s.Warmup, duration: s.Duration, onMark: r.options.Mark,
+	return &measurement{runner: r, gate: &gate{bytesMax: s.Bytes}, warmup: s.Warmup, duration: s.Duration, onMark: r.options.Mark,
 		timeline: timeline{every: r.options.interval()}}
 }

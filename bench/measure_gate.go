@@ -15,12 +15,12 @@ func (c clock) now() int64 { return int64(time.Since(c.began)) }
 
 // gate tells a part's workers when measurement starts and when to stop. It is safe for concurrent use.
 type gate struct {
-	marked  atomic.Int64 // Start of the measured interval, or 0 during the warm-up.
-	stopped atomic.Bool
-	paused  atomic.Bool  // Set while consumers let a backlog build up.
-	over    atomic.Int64 // When the duration elapsed, or 0 if it has not or the byte limit came first.
-	limit   int64        // In bytes, or 0 for no limit.
-	taken   atomic.Int64
+	measuredFrom atomic.Int64 // Start of the measured interval, or 0 during the warm-up.
+	stopped      atomic.Bool
+	paused       atomic.Bool  // Set while consumers let a backlog build up.
+	expiredAt    atomic.Int64 // When the duration elapsed, or 0 if it has not or the byte limit came first.
+	bytesMax     int64        // In bytes, or 0 for no limit.
+	takenBytes   atomic.Int64
 }
 
 // take reports whether a worker may transfer n more bytes. Bytes transferred during the warm-up do not count toward the limit.
@@ -28,12 +28,12 @@ func (g *gate) take(n int64) bool {
 	if g.stopped.Load() {
 		return false
 	}
-	if g.limit == 0 || g.marked.Load() == 0 {
+	if g.bytesMax == 0 || g.measuredFrom.Load() == 0 {
 		return true
 	}
 
 	// The request that crosses the limit is still allowed, so that at least the limit is transferred.
-	if g.taken.Add(n)-n >= g.limit {
+	if g.takenBytes.Add(n)-n >= g.bytesMax {
 		g.stopped.Store(true)
 		return false
 	}
@@ -42,7 +42,7 @@ func (g *gate) take(n int64) bool {
 
 // measures reports whether an operation that started at the given time is in the measured interval.
 func (g *gate) measures(at int64) bool {
-	m := g.marked.Load()
+	m := g.measuredFrom.Load()
 	return m != 0 && at >= m
 }
 
@@ -52,16 +52,16 @@ type tally struct {
 	requests, batches, records         atomic.Int64
 	payloadBytes, sentBytes, recvBytes atomic.Int64
 	throttledMs                        atomic.Int64 // The sum of the throttle times in its responses.
-	last                               atomic.Int64 // Time of the latest update.
+	lastAt                             atomic.Int64 // Time of the latest update.
 	latency                            *recorder
-	lag                                *recorder // Delay from scheduled to actual send; nil without a schedule.
+	sendDelay                          *recorder // Delay from scheduled to actual send; nil without a schedule.
 	_                                  [64]byte  // Keeps workers from sharing a cache line.
 }
 
-// latencyMax is the largest value in a histogram, in microseconds. Larger samples are clamped to it.
-const latencyMax = int64(24 * time.Hour / time.Microsecond)
+// latencyMicrosMax is the largest value in a histogram, in microseconds. Larger samples are clamped to it.
+const latencyMicrosMax = int64(24 * time.Hour / time.Microsecond)
 
-func newHistogram() *hdrhistogram.Histogram { return hdrhistogram.New(1, latencyMax, 3) }
+func newHistogram() *hdrhistogram.Histogram { return hdrhistogram.New(1, latencyMicrosMax, 3) }
 
 // recorder collects latencies until they are taken. Several workers may share one.
 type recorder struct {
@@ -73,7 +73,7 @@ func newRecorder() *recorder { return &recorder{samples: newHistogram()} }
 
 // record adds n samples of a latency given in nanoseconds.
 func (r *recorder) record(nanos, n int64) {
-	micros := min(max((nanos+500)/1000, 1), latencyMax)
+	micros := min(max((nanos+500)/1000, 1), latencyMicrosMax)
 	r.mu.Lock()
 	_ = r.samples.RecordValues(micros, n) // Within the bounds of the histogram this cannot fail.
 	r.mu.Unlock()
@@ -89,11 +89,11 @@ func (r *recorder) moveTo(h *hdrhistogram.Histogram) {
 	}
 }
 
-// unsent corrects for coordinated omission. It records the connection's requests n, n+step, ... that were scheduled before the
+// recordUnsent corrects for coordinated omission. It records the connection's requests n, n+step, ... that were scheduled before the
 // end of the run but never sent because the broker was slow. Each counts as having waited until the last response.
-func (t *tally) unsent(g *gate, s *schedule, connection int, n, step, values int64) {
-	last := t.last.Load()
-	for end := min(g.over.Load(), last); s.at(connection, n) < end; n += step {
+func (t *tally) recordUnsent(g *gate, s *schedule, connection int, n, step, values int64) {
+	last := t.lastAt.Load()
+	for end := min(g.expiredAt.Load(), last); s.at(connection, n) < end; n += step {
 		if due := s.at(connection, n); g.measures(due) {
 			t.latency.record(last-due, values)
 		}
@@ -114,7 +114,7 @@ func (t *tally) add(c counts, now int64) {
 	t.payloadBytes.Add(c.payloadBytes)
 	t.sentBytes.Add(c.sentBytes)
 	t.recvBytes.Add(c.recvBytes)
-	t.last.Store(now)
+	t.lastAt.Store(now)
 }
 
 func (c counts) plus(o counts) counts {

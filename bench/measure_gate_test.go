@@ -7,14 +7,14 @@ import (
 )
 
 func TestGate(t *testing.T) {
-	g := &gate{limit: 250}
+	g := &gate{bytesMax: 250}
 	for range 10 {
 		if !g.take(100) {
 			t.Fatal("the gate refused bytes during the warm-up, which has no limit")
 		}
 	}
 
-	g.marked.Store(50)
+	g.measuredFrom.Store(50)
 	var got []bool
 	for range 5 {
 		got = append(got, g.take(100))

@@ -42,7 +42,7 @@ type timeline struct {
 	every     time.Duration // 0 for a measurement that only prepares or verifies
 	groups    int64         // The consumer groups of each topic, if the backlog is of interest.
 	begin     int64
-	last      mark
+	last      snapshot
 	intervals []Interval
 	totals    map[string]*hdrhistogram.Histogram // by Latency.Of
 }
@@ -56,15 +56,15 @@ type latencySource struct {
 
 func (m *measurement) latencySources() []latencySource {
 	latency := func(t *tally) *recorder { return t.latency }
-	all := []latencySource{{Produce, m.producers, latency}, {SendAfterDue, m.producers, func(t *tally) *recorder { return t.lag }}}
-	if m.fetchName != "" {
-		all = append(all, latencySource{m.fetchName, m.readers, latency})
+	all := []latencySource{{Produce, m.producers, latency}, {SendAfterDue, m.producers, func(t *tally) *recorder { return t.sendDelay }}}
+	if m.readLatencyName != "" {
+		all = append(all, latencySource{m.readLatencyName, m.readers, latency})
 	}
 	return all
 }
 
 // endInterval ends an interval at a snapshot, and moves its latencies to the totals.
-func (m *measurement) cut(k mark, tail bool) {
+func (m *measurement) endInterval(k snapshot, tail bool) {
 	t := &m.timeline
 	o := m.runner.options
 	produced := k.produced.minus(t.last.produced)
@@ -88,7 +88,7 @@ func (m *measurement) cut(k mark, tail bool) {
 	for _, source := range m.latencySources() {
 		h := newHistogram()
 		for _, w := range source.workers {
-			if r := source.which(w.own()); r != nil {
+			if r := source.which(w.counters()); r != nil {
 				r.moveTo(h)
 			}
 		}
@@ -99,7 +99,7 @@ func (m *measurement) cut(k mark, tail bool) {
 			t.totals[source.of] = newHistogram()
 		}
 		t.totals[source.of].Merge(h)
-		i.Latencies = append(i.Latencies, newLatency(source.of, h).with(h, o.Processes > 1))
+		i.Latencies = append(i.Latencies, newLatency(source.of, h).withHistogram(h, o.Processes > 1))
 	}
 
 	empty := produced.records+fetched.records == 0 && i.Latencies == nil

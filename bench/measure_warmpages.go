@@ -24,13 +24,13 @@ const (
 	// besideLog scales the produced bytes to allow for the broker's buffers, indexes and growing heap.
 	besideLog = 1.25
 
-	aheadBytes  = 64 << 20
-	aheadLife   = 2 * time.Second // After this long, the hypervisor may have reclaimed released memory.
-	aheadEvery  = 10 * time.Millisecond
-	piecesLife  = time.Minute // After this long, reclaimed large blocks may have been split into small ones.
-	piecesShare = 8           // Small blocks are warmed up to this multiple of the held bytes, since the kernel allocates them first.
-	shortPart   = time.Second // Shorter parts measure CPU time too coarsely for warm memory to matter.
-	holdTime    = time.Minute // The longest time to spend faulting memory in.
+	aheadBytes        = 64 << 20
+	aheadLife         = 2 * time.Second // After this long, the hypervisor may have reclaimed released memory.
+	aheadEvery        = 10 * time.Millisecond
+	smallBlocksLife   = time.Minute // After this long, reclaimed large blocks may have been split into small ones.
+	smallBlocksFactor = 8           // Small blocks are warmed up to this multiple of the held bytes, since the kernel allocates them first.
+	shortPart         = time.Second // Shorter parts measure CPU time too coarsely for warm memory to matter.
+	holdTime          = time.Minute // The longest time to spend faulting memory in.
 )
 
 // WarmPages keeps memory warm for the broker's page cache. A hypervisor reclaims guest memory that stays free for a few
@@ -43,16 +43,16 @@ const (
 // ones are acquired first and therefore released last; otherwise released pages would merge into larger blocks, and the kernel
 // would prefer other, cold pages to them.
 type WarmPages struct {
-	area   []byte // Used as a stack; the first held bytes are resident.
-	held   int64
-	pieces time.Time // When the small free blocks were last touched.
-	cancel context.CancelFunc
-	giving sync.WaitGroup
+	area          []byte // Used as a stack; the first held bytes are resident.
+	held          int64
+	smallBlocksAt time.Time // When the small free blocks were last touched.
+	cancel        context.CancelFunc
+	releasing     sync.WaitGroup
 }
 
 // NewWarmPages returns a WarmPages that holds nothing yet. It does nothing at all if the address space cannot be reserved.
 func NewWarmPages() *WarmPages {
-	return &WarmPages{area: reserve(memory("MemTotal"), unix.MADV_HUGEPAGE), cancel: func() {}}
+	return &WarmPages{area: reserve(meminfoBytes("MemTotal"), unix.MADV_HUGEPAGE), cancel: func() {}}
 }
 
 // reserve maps address space, rounded up to whole chunks, without faulting it in. It returns nil on failure.
@@ -66,8 +66,8 @@ func reserve(bytes int64, advice int) []byte {
 	return area
 }
 
-// use faults memory in by writing to each page.
-func use(memory []byte) {
+// touch faults memory in by writing to each page.
+func touch(memory []byte) {
 	for i := 0; i < len(memory); i += os.Getpagesize() {
 		memory[i] = 1
 	}
@@ -113,10 +113,10 @@ func (w *WarmPages) Hold(ctx context.Context, bytes int64) error {
 	}
 
 	end := time.Now().Add(holdTime)
-	if err := w.warmPieces(ctx, piecesShare*bytes, end); err != nil {
+	if err := w.warmSmallBlocks(ctx, smallBlocksFactor*bytes, end); err != nil {
 		return err
 	}
-	if !w.give(w.held) { // Reacquire everything, so that the stack is in the right order for release.
+	if !w.release(w.held) { // Reacquire everything, so that the stack is in the right order for release.
 		return nil
 	}
 
@@ -125,12 +125,12 @@ func (w *WarmPages) Hold(ctx context.Context, bytes int64) error {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		use(w.area[w.held:][:warmChunk])
+		touch(w.area[w.held:][:warmChunk])
 	}
 
-	giving, cancel := context.WithCancel(ctx)
+	releasing, cancel := context.WithCancel(ctx)
 	w.cancel = cancel
-	w.giving.Go(func() { w.keepAhead(giving) })
+	w.releasing.Go(func() { w.keepAhead(releasing) })
 	return nil
 }
 
@@ -144,11 +144,11 @@ func (w *WarmPages) Close() {
 
 func (w *WarmPages) stop() {
 	w.cancel()
-	w.giving.Wait()
+	w.releasing.Wait()
 }
 
-// give releases bytes from the top of the stack, and reports whether that succeeded.
-func (w *WarmPages) give(bytes int64) bool {
+// release releases bytes from the top of the stack, and reports whether that succeeded.
+func (w *WarmPages) release(bytes int64) bool {
 	if bytes > 0 && unix.Madvise(w.area[w.held-bytes:w.held], unix.MADV_DONTNEED) != nil {
 		return false // Close releases the rest.
 	}
@@ -164,7 +164,7 @@ func (w *WarmPages) keepAhead(ctx context.Context) {
 	_, free := freeBlocks()
 	for ahead := int64(0); ctx.Err() == nil && w.held > 0; {
 		more := min((aheadBytes-ahead)/warmChunk*warmChunk, w.held)
-		if !w.give(more) {
+		if !w.release(more) {
 			return
 		}
 		ahead += more
@@ -182,15 +182,15 @@ func (w *WarmPages) keepAhead(ctx context.Context) {
 	}
 }
 
-// warmPieces touches up to most bytes of the free blocks that are smaller than a huge page, unless it did so within piecesLife.
+// warmSmallBlocks touches up to most bytes of the free blocks that are smaller than a huge page, unless it did so within smallBlocksLife.
 // It stops at the time end.
-func (w *WarmPages) warmPieces(ctx context.Context, most int64, end time.Time) error {
-	if !w.pieces.IsZero() && time.Since(w.pieces) < piecesLife {
+func (w *WarmPages) warmSmallBlocks(ctx context.Context, most int64, end time.Time) error {
+	if !w.smallBlocksAt.IsZero() && time.Since(w.smallBlocksAt) < smallBlocksLife {
 		return nil
 	}
 
-	pieces, _ := freeBlocks()
-	area := reserve(min(most, pieces, int64(warmShare*float64(freeMemory()))), unix.MADV_NOHUGEPAGE)
+	small, _ := freeBlocks()
+	area := reserve(min(most, small, int64(warmShare*float64(freeMemory()))), unix.MADV_NOHUGEPAGE)
 	if len(area) == 0 {
 		return nil
 	}
@@ -203,15 +203,15 @@ func (w *WarmPages) warmPieces(ctx context.Context, most int64, end time.Time) e
 		if time.Now().After(end) {
 			break
 		}
-		use(chunk)
+		touch(chunk)
 	}
-	w.pieces = time.Now()
+	w.smallBlocksAt = time.Now()
 	return nil
 }
 
 // freeBlocks returns the free bytes in blocks smaller than a huge page and in larger ones, or zeros if the kernel does not
 // report them.
-func freeBlocks() (pieces, huge int64) {
+func freeBlocks() (small, huge int64) {
 	raw, _ := os.ReadFile("/proc/buddyinfo")
 	for line := range strings.Lines(string(raw)) {
 		_, counts, _ := strings.Cut(line, "zone")
@@ -219,18 +219,18 @@ func freeBlocks() (pieces, huge int64) {
 		for order, field := range fields[min(1, len(fields)):] {
 			n, _ := strconv.ParseInt(field, 10, 64)
 			if block := int64(os.Getpagesize()) << order; block < hugePage {
-				pieces += n * block
+				small += n * block
 			} else {
 				huge += n * block
 			}
 		}
 	}
-	return pieces, huge
+	return small, huge
 }
 
 // freeMemory returns the host's available memory in bytes, or what is left of the cgroup's limit if that is less.
 func freeMemory() int64 {
-	free := memory("MemAvailable")
+	free := meminfoBytes("MemAvailable")
 	of := func(name string) (int64, error) {
 		raw, err := os.ReadFile("/sys/fs/cgroup/memory." + name)
 		if err != nil {
@@ -245,8 +245,8 @@ func freeMemory() int64 {
 	return free
 }
 
-// memory returns a field of /proc/meminfo in bytes, or 0 if it is missing.
-func memory(name string) int64 {
+// meminfoBytes returns a field of /proc/meminfo in bytes, or 0 if it is missing.
+func meminfoBytes(name string) int64 {
 	raw, _ := os.ReadFile("/proc/meminfo")
 	for line := range strings.Lines(string(raw)) {
 		if key, value, ok := strings.Cut(line, ":"); ok && key == name {

@@ -30,7 +30,7 @@ func TestWarmPages(t *testing.T) {
 	if err := w.Hold(t.Context(), aheadBytes+2*warmChunk); err != nil {
 		t.Fatal(err)
 	}
-	w.giving.Wait() // It returns once everything is released.
+	w.releasing.Wait() // It returns once everything is released.
 	if w.held != 0 {
 		t.Fatalf("%d bytes are held after the release has ended, want 0", w.held)
 	}

@@ -189,8 +189,8 @@ func newLatency(of string, h *hdrhistogram.Histogram) Latency {
 		P9999: at(99.99), Max: float64(h.Max()) / 1000}
 }
 
-// with adds the histogram if it is wanted.
-func (l Latency) with(h *hdrhistogram.Histogram, wanted bool) Latency {
+// withHistogram adds the histogram if it is wanted.
+func (l Latency) withHistogram(h *hdrhistogram.Histogram, wanted bool) Latency {
 	if wanted {
 		encoded, _ := h.Encode(hdrhistogram.V2CompressedEncodingCookieBase) // It writes only to memory, so it cannot fail.
 		l.Histogram = string(encoded)
@@ -215,8 +215,8 @@ func PoolLatencies(of string, latencies []Latency) (pooled Latency, ok bool, err
 	return newLatency(of, all), ok, nil
 }
 
-// per fills in the CPU time per GB, per record and per request for the work in c.
-func (u *Usage) per(c counts) {
+// setRatios fills in the CPU time per GB, per record and per request for the work in c.
+func (u *Usage) setRatios(c counts) {
 	u.CPUSecondsPerGB = ratio(u.CPUSeconds, float64(c.payloadBytes)/gb)
 	u.CPUNanosPerRec = ratio(u.CPUSeconds*1e9, float64(c.records))
 	u.CPUMicrosPerReq = ratio(u.CPUSeconds*1e6, float64(c.requests))
@@ -237,7 +237,7 @@ func (f *Figures) CPU() (u *Usage, brokers int) {
 		u.CPUSeconds += n.CPU * f.Seconds
 	}
 	if all := sumFlows([]*Flow{f.Produced, f.Fetched, f.Neighbour}, f.Seconds); all != nil {
-		u.per(counts{requests: all.Requests, records: all.Records, payloadBytes: all.PayloadBytes})
+		u.setRatios(counts{requests: all.Requests, records: all.Records, payloadBytes: all.PayloadBytes})
 	}
 	return u, len(f.Nodes)
 }

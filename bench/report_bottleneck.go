@@ -11,14 +11,14 @@ import (
 	"millrace/perf/diagnosis"
 )
 
-// sampleMax bounds the window for which a cluster is diagnosed.
-const sampleMax = time.Minute
+// diagnosisWindowMax bounds the window for which a cluster is diagnosed.
+const diagnosisWindowMax = time.Minute
 
 // diagnoseCluster has the cluster sample itself until shortly before the duration ends. It returns nil if some node cannot, or if
 // the part is too short or has no duration.
 func (m *measurement) diagnoseCluster(ctx context.Context) *diagnosis.Report {
 	nodes := m.runner.options.Nodes
-	window := min(m.duration*8/10, sampleMax).Truncate(time.Second)
+	window := min(m.duration*8/10, diagnosisWindowMax).Truncate(time.Second)
 	if len(nodes) == 0 || nodes[0].Sample == nil || window == 0 || m.prelude != nil {
 		return nil
 	}
@@ -44,9 +44,9 @@ func diagnoseWithoutQuotas(sample diagnosis.Sample) *diagnosis.Report {
 	return new(diagnosis.Diagnose(sample))
 }
 
-// second returns an average second of a process. Only the busy fraction of its host is known, so the host gets as many CPUs as the
+// averageSecond returns an average second of a process. Only the busy fraction of its host is known, so the host gets as many CPUs as the
 // process may use.
-func (u Utilization) second(id int32) diagnosis.Node {
+func (u Utilization) averageSecond(id int32) diagnosis.Node {
 	cpu := diagnosis.CPU{Procs: int(u.CPUs), ProcessSeconds: u.CPU, BusySeconds: u.HostBusy * u.CPUs}
 	for i := range cpu.Procs {
 		cpu.Allowed = append(cpu.Allowed, i)
@@ -61,7 +61,7 @@ func (f *Figures) diagnoseProcesses() diagnosis.Report {
 	add := func(name string, u Utilization) *diagnosis.Node {
 		id := int32(len(sample.Nodes))
 		names[id] = name
-		sample.Nodes = append(sample.Nodes, u.second(id))
+		sample.Nodes = append(sample.Nodes, u.averageSecond(id))
 		return &sample.Nodes[id]
 	}
 
@@ -80,8 +80,8 @@ func (f *Figures) diagnoseProcesses() diagnosis.Report {
 	return diagnosis.DiagnoseNamed(sample, names)
 }
 
-// limit names the bottlenecks, or the busiest resource of a load that was held.
-func (f *Figures) limit(held bool) string {
+// describeBottleneck names the bottlenecks, or the busiest resource of a load that was held.
+func (f *Figures) describeBottleneck(held bool) string {
 	processes := f.diagnoseProcesses()
 	findings := processes.Findings
 	busiest := processes.Busiest

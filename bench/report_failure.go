@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// failed returns the figures of a part that ended with err under load: what was measured until then, and why it ended.
-func (r *runner) failed(s Settings, err error) *Figures {
+// failedFigures returns the figures of a part that ended with err under load: what was measured until then, and why it ended.
+func (r *runner) failedFigures(s Settings, err error) *Figures {
 	f := r.partial
 	f.Part = r.part
 	f.Settings = s
@@ -27,15 +27,15 @@ func (r *runner) failed(s Settings, err error) *Figures {
 	return f
 }
 
-// abandon keeps what a measurement has seen for the report of its failure. The broker's process may be gone, so it is not asked.
-func (m *measurement) abandon(begin mark, nodes []Node) {
+// keepPartialFigures keeps what a measurement has seen for the report of its failure. The broker's process may be gone, so it is not asked.
+func (m *measurement) keepPartialFigures(begin snapshot, nodes []Node) {
 	f := new(Figures)
-	if m.gate.marked.Load() != 0 && m.timeline.every > 0 {
-		if m.gate.over.Load() == 0 {
-			m.cut(m.counters(), false)
+	if m.gate.measuredFrom.Load() != 0 && m.timeline.every > 0 {
+		if m.gate.expiredAt.Load() == 0 {
+			m.endInterval(m.snapshotCounters(), false)
 		}
 		m.stop = m.timeline.last
-		m.addLatencies(f, m.counters())
+		m.addLatencies(f, m.snapshotCounters())
 		f.Nodes = nodes
 		f.Generators = []Generator{m.generator(begin)}
 	}

@@ -20,10 +20,10 @@ func shareOf(process int, produced, fetched int64, intervals int, all *hdrhistog
 		total.Merge(h)
 		f.Intervals = append(f.Intervals, Interval{End: float64(n + 1), Seconds: 1, Backlog: new((n + 1) * (produced - fetched)),
 			Produced: newFlow(counts{records: produced}, 1), Fetched: newFlow(counts{records: fetched}, 1),
-			Latencies: []Latency{newLatency(Produce, h).with(h, true)}})
+			Latencies: []Latency{newLatency(Produce, h).withHistogram(h, true)}})
 	}
 	all.Merge(total)
-	f.Latencies = []Latency{newLatency(Produce, total).with(total, true)}
+	f.Latencies = []Latency{newLatency(Produce, total).withHistogram(total, true)}
 	return &Result{Share: &Share{Process: process, Processes: 2}, Parts: []*Figures{f}}
 }
 

@@ -15,7 +15,8 @@ type Count struct {
 
 // checkCount returns an error if records are lost, or stored twice in spite of their sequence numbers.
 func (f *Figures) checkCount() error {
-	c, s := f.Count, f.Settings
+	c := f.Count
+	s := f.Settings
 	switch {
 	case c.Stored < c.Acknowledged && s.Acks == -1, c.Stored > c.Acknowledged && s.Idempotent:
 		return fmt.Errorf("%d records were acknowledged, but the topics hold %d", c.Acknowledged, c.Stored)
@@ -37,7 +38,7 @@ func (f *Figures) judge() {
 	} else if len(f.Nodes) == 0 {
 		return
 	}
-	f.Limit = f.limit(held)
+	f.Limit = f.describeBottleneck(held)
 }
 
 // reachedRate reports whether the fixed rate was reached. Only the loads that produce have one.
@@ -84,7 +85,7 @@ func (f *Figures) judgeFile() (carried bool) {
 		return false
 	case !f.reachedRate():
 		f.Verdict = fmt.Sprintf("not carried: %s of %.0f were reached%s", reached, s.Rate, advice)
-	case s.Backlog == 0 && late > (keepingUp+s.Linger).Seconds():
+	case s.Backlog == 0 && late > (lagTolerated+s.Linger).Seconds():
 		f.Verdict = fmt.Sprintf("not carried: the last records of %s were received %.1f s behind schedule%s", reached, late, advice)
 	default:
 		f.Verdict = fmt.Sprintf("carried: %s, with a produce p99 of %.1f ms", reached, latencyOf(f.Latencies, Produce).P99)

@@ -22,7 +22,8 @@ func TestVerdict(t *testing.T) {
 		n.Admin = "a"
 		n.CPUs = 4
 		figures := &Figures{Settings: Settings{Role: RoleFile, Rate: rate, Readers: 1, Size: 1}, Produced: &Flow{RecordsPerSecond: 1000},
-			Intervals: []Interval{{Backlog: &backlog}, {Backlog: new(int64), Tail: true}}, Nodes: []Node{n}, Generators: []Generator{{Process: 2, Utilization: load}}}
+			Intervals: []Interval{{Backlog: &backlog}, {Backlog: new(int64), Tail: true}}, Nodes: []Node{n},
+			Generators: []Generator{{Process: 2, Utilization: load}}}
 		figures.judge()
 		if got := figures.Verdict + ". " + figures.Limit; !strings.Contains(got, want) {
 			t.Errorf("the verdict and limit are %q, want them to contain %q", got, want)

@@ -29,8 +29,8 @@ import (
 //   - The names of all topics and groups begin with namePrefix, and only those of this run are deleted.
 
 const (
-	// mournEvery is the interval at which to check that the broker's process is alive.
-	mournEvery = 250 * time.Millisecond
+	// livenessEvery is the interval at which to check that the broker's process is alive.
+	livenessEvery = 250 * time.Millisecond
 	// A part that fails with a change in the cluster is tried partTries times, repeatAfter apart.
 	partTries   = 3
 	repeatAfter = 3 * time.Second
@@ -117,19 +117,19 @@ var ErrBrokerPID = errors.New("--broker-pid")
 // runner holds the state of one run.
 type runner struct {
 	*admin
-	options  Options
-	workload *Workload
-	clock    clock
-	process  *proc.Process // Nil if the broker's PID was not given.
-	peers    []*proc.Process
-	cpus     []int // of this process
-	part     string
-	number   int
-	of       int
-	phase    string
-	notes    []string     // for the figures of the current part
-	partial  *Figures     // What the current part had measured when its load failed.
-	files    func() error // Empties the page cache of the broker's host.
+	options    Options
+	workload   *Workload
+	clock      clock
+	process    *proc.Process // Nil if the broker's PID was not given.
+	peers      []*proc.Process
+	cpus       []int // of this process
+	part       string
+	partNumber int
+	partCount  int
+	phase      string
+	notes      []string     // for the figures of the current part
+	partial    *Figures     // What the current part had measured when its load failed.
+	dropCaches func() error // Empties the page cache of the broker's host.
 }
 
 // Run runs a workload and returns its figures. It rejects invalid options with a *UsageError before it touches the broker. It
@@ -145,24 +145,24 @@ func Run(parent context.Context, o Options) (*Result, error) {
 		return nil, &UsageError{errors.New("S3 kills and restarts the broker, so it needs `bench compare`, which starts the broker itself")}
 	}
 
-	r := &runner{options: o, workload: w, clock: clock{time.Now()}, of: len(parts), files: o.DropCaches}
+	r := &runner{options: o, workload: w, clock: clock{time.Now()}, partCount: len(parts), dropCaches: o.DropCaches}
 	r.cpus, _ = perf.AllowedCPUs() // Without them, the host's utilization is unknown.
-	if r.files == nil {
-		r.files = dropCaches
+	if r.dropCaches == nil {
+		r.dropCaches = dropCaches
 		if w.ID == "F2" {
 			if err := canDropCaches(o.Broker); err != nil {
 				return nil, &UsageError{err}
 			}
 		}
 	}
-	if err := r.open(o); err != nil {
+	if err := r.openProcesses(o); err != nil {
 		return nil, &UsageError{err}
 	}
 
 	ctx, cancel := context.WithCancelCause(parent)
 	defer cancel(nil)
-	go r.mourn(ctx, cancel)
-	if err := r.reach(ctx); err != nil {
+	go r.watchBrokerProcess(ctx, cancel)
+	if err := r.connectAdmin(ctx); err != nil {
 		if parent.Err() != nil {
 			err = errInterrupted
 		}
@@ -187,12 +187,12 @@ func Run(parent context.Context, o Options) (*Result, error) {
 			continue
 		}
 		r.part = w.partName(s)
-		r.number = i + 1
+		r.partNumber = i + 1
 
 		var figures []*Figures
 		if r.process != nil && !w.reads && !o.ColdMemory {
 			if o.Progress != nil { // Warming may take a minute.
-				o.Progress(Status{Workload: w.ID, Part: r.part, Number: r.number, Of: r.of, Phase: "warming memory", Left: -1})
+				o.Progress(Status{Workload: w.ID, Part: r.part, Number: r.partNumber, Of: r.partCount, Phase: "warming memory", Left: -1})
 			}
 			err = pages.Hold(ctx, warmBytes(s)*int64(1+len(r.peers)))
 		}
@@ -205,9 +205,9 @@ func Run(parent context.Context, o Options) (*Result, error) {
 			err = errInterrupted
 		}
 		failed := err != nil && r.partial != nil && parent.Err() == nil
-		err = errors.Join(r.explain(parent, ctx, err), r.explain(parent, ctx, r.clean(ctx)))
+		err = errors.Join(r.explain(parent, ctx, err), r.explain(parent, ctx, r.deleteTopics(ctx)))
 		if failed {
-			result.Parts = append(result.Parts, r.failed(s, err))
+			result.Parts = append(result.Parts, r.failedFigures(s, err))
 			break
 		}
 		if err != nil && !interrupted {
@@ -219,7 +219,7 @@ func Run(parent context.Context, o Options) (*Result, error) {
 
 	result.Ended = time.Now().UTC()
 	result.Brokers = len(r.brokers)
-	result.Replicas = int(r.placed.Load())
+	result.Replicas = int(r.replicationFactor.Load())
 	return result, err
 }
 
@@ -233,7 +233,7 @@ func (r *runner) runPart(ctx context.Context, s Settings) ([]*Figures, error) {
 	before := r.localSeries(ctx)
 	figures, err := r.workload.run(ctx, r, s)
 	for try := 1; err != nil && try < partTries; try++ {
-		repeatable := !s.hasClients() && r.clustered() && passing(err)
+		repeatable := !s.hasClients() && r.clustered() && isTransient(err)
 		if !repeatable || !sleep.For(ctx, repeatAfter) {
 			break
 		}
@@ -266,8 +266,8 @@ func (r *runner) note(format string, args ...any) {
 	}
 }
 
-// reach connects the admin client that creates topics. MQTT workloads need none.
-func (r *runner) reach(ctx context.Context) (err error) {
+// connectAdmin connects the admin client that creates topics. MQTT workloads need none.
+func (r *runner) connectAdmin(ctx context.Context) (err error) {
 	for _, e := range r.options.Nodes {
 		if _, err := e.scrape(ctx); err != nil {
 			return err
@@ -331,13 +331,13 @@ func Feasible(w *Workload) error {
 	return nil
 }
 
-// mourn cancels the run when the broker's process exits, since a client might keep retrying for a long time.
-func (r *runner) mourn(ctx context.Context, cancel context.CancelCauseFunc) {
+// watchBrokerProcess cancels the run when the broker's process exits, since a client might keep retrying for a long time.
+func (r *runner) watchBrokerProcess(ctx context.Context, cancel context.CancelCauseFunc) {
 	if r.process == nil {
 		return
 	}
 
-	tick := time.NewTicker(mournEvery)
+	tick := time.NewTicker(livenessEvery)
 	defer tick.Stop()
 	for {
 		select {
@@ -359,7 +359,7 @@ func (r *runner) explain(parent, ctx context.Context, err error) error {
 		return nil
 	}
 	if ctx.Err() == nil && r.process != nil {
-		sleep.For(ctx, 2*mournEvery)
+		sleep.For(ctx, 2*livenessEvery)
 	}
 
 	switch ended := errors.Is(err, context.Canceled) || errors.Is(err, net.ErrClosed); {
@@ -377,8 +377,8 @@ func (r *runner) explain(parent, ctx context.Context, err error) error {
 	return fmt.Errorf("%s: %w", r.workload.ID, err)
 }
 
-// open finds the broker's process.
-func (r *runner) open(o Options) error {
+// openProcesses finds the broker's process.
+func (r *runner) openProcesses(o Options) error {
 	if o.BrokerPID == 0 || r.workload.ID == "S3" {
 		return nil // The restart workload, S3, replaces the process, so there is no fixed pid to watch.
 	}
@@ -465,29 +465,29 @@ func (r *runner) host() Host {
 	return h
 }
 
-// idle shows the current phase and sleeps. It returns false if ctx is done.
-func (r *runner) idle(ctx context.Context, d time.Duration) bool {
+// showPhaseAndSleep shows the current phase and sleeps. It returns false if ctx is done.
+func (r *runner) showPhaseAndSleep(ctx context.Context, d time.Duration) bool {
 	if r.options.Progress != nil {
-		r.options.Progress(Status{Workload: r.workload.ID, Part: r.part, Number: r.number, Of: r.of, Phase: r.phase, Left: -1})
+		r.options.Progress(Status{Workload: r.workload.ID, Part: r.part, Number: r.partNumber, Of: r.partCount, Phase: r.phase, Left: -1})
 	}
 	return sleep.For(ctx, d)
 }
 
 // status reports progress of a measurement.
-func (r *runner) status(m *measurement, bytes, marked int64) {
+func (r *runner) status(m *measurement, bytes, measuredFrom int64) {
 	if r.options.Progress == nil {
 		return
 	}
 
-	s := Status{Workload: r.workload.ID, Part: r.part, Number: r.number, Of: r.of, Phase: r.phase, Total: m.gate.limit, Left: -1}
-	if marked == 0 {
+	s := Status{Workload: r.workload.ID, Part: r.part, Number: r.partNumber, Of: r.partCount, Phase: r.phase, Total: m.gate.bytesMax, Left: -1}
+	if measuredFrom == 0 {
 		s.Phase = "warming up"
 		r.options.Progress(s)
 		return
 	}
 
 	s.Bytes = bytes
-	s.Elapsed = time.Duration(r.clock.now() - marked)
+	s.Elapsed = time.Duration(r.clock.now() - measuredFrom)
 	s.BytesPerSecond = ratio(float64(bytes), s.Elapsed.Seconds())
 
 	if m.duration > 0 && m.prelude == nil {

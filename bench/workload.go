@@ -189,6 +189,7 @@ func produceWorkloads() []Workload {
 		s.Duration = time.Minute
 		s.Flush = true
 	})
+
 	return []Workload{
 		{ID: "P1", Summary: "produce, saturated, 1 KB x 100 a batch, 1 partition, window 4",
 			parts: []Settings{saturated()}, accepts: producing(), run: runProduce},
@@ -316,6 +317,7 @@ func fetchWorkloads() []Workload {
 		names := map[string]string{roleCold: "cold reader alone", roleAlone: "producer alone", roleBeside: "producer beside cold reader"}
 		return names[s.Role]
 	}
+
 	return []Workload{
 		{ID: "F1", Summary: "catch-up fetch from page cache, 1 MiB a fetch, 1 and 8 readers, 100 B and 1 KB",
 			name: f1, accepts: fetching(), run: runFetch, reads: true, parts: []Settings{
@@ -388,6 +390,7 @@ func scaleWorkloads() []Workload {
 		}
 		return fmt.Sprintf("%.3g GB", float64(s.Bytes)/gb)
 	}
+
 	return []Workload{
 		{ID: "S1", Summary: "1,000 connections of which 100 produce as P3 does; then 10,000 idle ones: bytes each",
 			accepts: append(producing(), "idle"), run: runIdle, parts: []Settings{

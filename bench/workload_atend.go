@@ -14,7 +14,7 @@ const burstBytes = 16 * mb
 type bursts struct {
 	tally
 	measurement          *measurement
-	load                 *loadOf
+	load                 *rawLoad
 	readers              []*reader
 	ends                 atomic.Pointer[[]int64]
 	produced             int64 // Payload bytes.
@@ -28,22 +28,22 @@ func runAtEnd(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 		return nil, err
 	}
 
-	m := r.measurement(s)
+	m := r.newMeasurement(s)
 	m.warmup = 0 // The first round is the warm-up.
 	b := &bursts{measurement: m, load: l}
 	l.settings.Connections = l.topic.leaderCount()
-	if err := r.connect(ctx, l, nil); err != nil {
+	if err := r.connectProducers(ctx, l, nil); err != nil {
 		return nil, err
 	}
 	for range s.Readers {
-		readers, err := r.readers(ctx, l, nil, &b.ends)
+		readers, err := r.openReaders(ctx, l, nil, &b.ends)
 		if err != nil {
 			return nil, err
 		}
 		b.readers = append(b.readers, readers...)
 	}
 
-	if err := b.turn(ctx); err != nil {
+	if err := b.round(ctx); err != nil {
 		return nil, err
 	}
 	m.readers = []worker{b}
@@ -54,7 +54,7 @@ func runAtEnd(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 
 	if u := f.Broker; u != nil {
 		u.CPUSeconds = b.fetchCPU.Seconds()
-		u.per(b.counts())
+		u.setRatios(b.counts())
 		f.Extras = append(f.Extras, Extra{"broker CPU to produce it", ratio(b.produceCPU.Seconds(), float64(b.produced)/gb), "s/GB"})
 	}
 	f.describe(r.part, s)
@@ -63,30 +63,30 @@ func runAtEnd(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 
 func (b *bursts) run(ctx context.Context) error {
 	for gate := b.measurement.gate; ; {
-		if err := b.turn(ctx); err != nil {
+		if err := b.round(ctx); err != nil {
 			return err
 		}
-		if gate.stopped.Load() || (gate.limit > 0 && b.payloadBytes.Load() >= gate.limit) {
+		if gate.stopped.Load() || (gate.bytesMax > 0 && b.payloadBytes.Load() >= gate.bytesMax) {
 			return nil
 		}
 	}
 }
 
 // round produces one burst and then fetches it, with a snapshot before, between and after.
-func (b *bursts) turn(ctx context.Context) error {
+func (b *bursts) round(ctx context.Context) error {
 	m := b.measurement
 	producers := workers(b.load.producers)
 	readers := workers(b.readers)
 	produced := sum(producers)
 	fetched := sum(readers)
 
-	begin, err := m.mark()
+	begin, err := m.snapshot()
 	for _, p := range b.load.producers {
-		p.gate = &gate{limit: burstBytes / int64(len(producers))}
-		p.gate.marked.Store(1)
+		p.gate = &gate{bytesMax: burstBytes / int64(len(producers))}
+		p.gate.measuredFrom.Store(1)
 		err = errors.Join(err, p.produce(ctx))
 	}
-	middle, failed := m.mark()
+	middle, failed := m.snapshot()
 	err = errors.Join(err, failed)
 	if err != nil {
 		return err
@@ -99,7 +99,7 @@ func (b *bursts) turn(ctx context.Context) error {
 		}
 	}
 
-	end, err := m.mark()
+	end, err := m.snapshot()
 	if m.gate.measures(begin.at) {
 		b.produced += sum(producers).minus(produced).payloadBytes
 		b.produceCPU += middle.broker.CPU - begin.broker.CPU

@@ -42,7 +42,7 @@ func runCold(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	case roleCold:
 		f, err = r.cold(ctx, s, nil)
 	case roleBeside:
-		var beside *loadOf
+		var beside *rawLoad
 		beside, err = r.prepare(ctx, s)
 		if err != nil {
 			return nil, err
@@ -60,7 +60,7 @@ func runCold(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 }
 
 // cold fills a topic, drops the page cache and reads the topic once. If beside is not nil, that load is produced concurrently.
-func (r *runner) cold(ctx context.Context, s Settings, beside *loadOf) (*Figures, error) {
+func (r *runner) cold(ctx context.Context, s Settings, beside *rawLoad) (*Figures, error) {
 	file := with(saturated(), func(f *Settings) { f.Bytes = s.Bytes })
 	l, err := r.prepare(ctx, file)
 	if err != nil {
@@ -76,29 +76,29 @@ func (r *runner) cold(ctx context.Context, s Settings, beside *loadOf) (*Figures
 	}
 
 	r.phase = "dropping the page cache"
-	if err := r.files(); err != nil {
+	if err := r.dropCaches(); err != nil {
 		return nil, err
 	}
 
-	m := &measurement{runner: r, gate: new(gate), duration: s.Duration, lead: true, fetchName: "fetch",
+	m := &measurement{runner: r, gate: new(gate), duration: s.Duration, readersEndPart: true, readLatencyName: "fetch",
 		timeline: timeline{every: r.options.interval()}}
 	r.phase = "measuring"
 	var known atomic.Pointer[[]int64]
 	known.Store(&ends)
-	readers, err := r.readers(ctx, l, nil, &known)
+	readers, err := r.openReaders(ctx, l, nil, &known)
 	if err != nil {
 		return nil, err
 	}
 	for _, reader := range readers {
 		reader.gate = m.gate
 		reader.roundTrips = true
-		reader.limits = catchUp(1)
+		reader.limits = catchUpLimits(1)
 	}
 	m.readers = workers(readers)
 
 	if beside != nil {
 		m.warmup = s.Warmup
-		if err := r.connect(ctx, beside, m.gate); err != nil {
+		if err := r.connectProducers(ctx, beside, m.gate); err != nil {
 			return nil, err
 		}
 		m.producers = workers(beside.producers)

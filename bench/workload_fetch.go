@@ -20,23 +20,23 @@ func runFetch(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 		return nil, err
 	}
 
-	m := r.measurement(s)
-	m.fetchName = "fetch"
+	m := r.newMeasurement(s)
+	m.readLatencyName = "fetch"
 	var known atomic.Pointer[[]int64]
 	known.Store(&ends)
-	limits := catchUp(1)
+	limits := catchUpLimits(1)
 	if s.Role == roleWide {
-		limits = catchUp(min(s.Partitions, widePartitions))
+		limits = catchUpLimits(min(s.Partitions, widePartitions))
 	}
 
 	for range s.Readers {
-		readers, err := r.readers(ctx, l, nil, &known)
+		readers, err := r.openReaders(ctx, l, nil, &known)
 		if err != nil {
 			return nil, err
 		}
 		for _, reader := range readers {
 			reader.gate = m.gate
-			reader.again = true
+			reader.repeat = true
 			reader.roundTrips = true
 			reader.limits = limits
 		}

@@ -20,7 +20,7 @@ func (o *Options) UseDriver(path string) (servers []string, err error) {
 	}
 	d, err := omb.ParseDriver(text)
 	if err == nil {
-		err = o.takeDriver(d)
+		err = o.applyDriver(d)
 	}
 	if err != nil {
 		return nil, inFile(path, err)
@@ -29,7 +29,7 @@ func (o *Options) UseDriver(path string) (servers []string, err error) {
 }
 
 // applyDriver merges a driver file into the options, and records the keys that have no effect.
-func (o *Options) takeDriver(d omb.Driver) error {
+func (o *Options) applyDriver(d omb.Driver) error {
 	// These are the defaults of that driver and its Java client, where they differ from those of a workload file.
 	clients := map[string]string{"linger.ms": "0", "batch.size": "16384", "max.partition.fetch.bytes": "1048576",
 		"enable.auto.commit": "false"}

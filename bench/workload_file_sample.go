@@ -21,7 +21,7 @@ func (w *Workload) UseSample(path string) error {
 	}
 
 	var values [][]byte
-	total, largest := 0, 0
+	var total, largest int
 	for line := range bytes.SplitSeq(text, []byte("\n")) {
 		line = bytes.TrimPrefix(line, []byte("\ufeff")) // Files that were joined have a byte order mark each.
 		if len(bytes.TrimSpace(line)) == 0 {

@@ -101,8 +101,8 @@ func TestWholePool(t *testing.T) {
 		t.Helper()
 		l := &clientLoad{settings: Settings{Topics: 1, Connections: producers, WholePool: whole}, values: new(workloadFile).values(1)}
 		seen := map[*byte]bool{}
-		for turn := 0; turn < 100_000*producers; turn += producers {
-			seen[&l.value(turn)[0]] = true
+		for number := 0; number < 100_000*producers; number += producers {
+			seen[&l.value(number)[0]] = true
 		}
 		if said := l.settings.valuesSeen(len(l.values)); len(seen) != want || said != want {
 			t.Errorf("one of %d producers sent %d values, and the note says %d; want %d", producers, len(seen), said, want)
@@ -117,7 +117,7 @@ func TestFlagsPrecedeTheDriver(t *testing.T) {
 	w, _ := readSample(t, sampleFile, "abcd")
 	o := Options{File: w, Given: []string{"codec"}, Settings: Settings{Codec: "zstd"}, Clients: map[string]string{"Linger.ms": "7"},
 		TopicConfigs: map[string]string{"a": "flag"}}
-	err := o.takeDriver(omb.Driver{Replicas: 3, Topic: map[string]string{"a": "file", "b": "file"}, Clients: map[string]string{
+	err := o.applyDriver(omb.Driver{Replicas: 3, Topic: map[string]string{"a": "file", "b": "file"}, Clients: map[string]string{
 		"compression.type": "lz4", "linger.ms": "1", "request.timeout.ms": "1200000", "retries": "9", settingInFlight: "1"}})
 	parts, invalid := o.Settled()
 	if err != nil || invalid != nil {
@@ -132,7 +132,7 @@ func TestFlagsPrecedeTheDriver(t *testing.T) {
 		!slices.Equal(o.unapplied, []string{settingInFlight, "retries"}) {
 		t.Errorf("got %+v, want 3 replicas, config a from the flag and b from the file, and two unapplied settings", o)
 	}
-	if err := o.takeDriver(omb.Driver{Topic: o.TopicConfigs, Clients: map[string]string{"acks": "2"}}); err == nil {
+	if err := o.applyDriver(omb.Driver{Topic: o.TopicConfigs, Clients: map[string]string{"acks": "2"}}); err == nil {
 		t.Error("acks=2 was accepted")
 	}
 }

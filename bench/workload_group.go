@@ -24,7 +24,7 @@ const (
 	// no heartbeats during it.
 	groupSession     = time.Minute
 	groupDurationMax = 10 * time.Minute
-	coordinatorTries = 300 // Attempts to find a coordinator, settleEvery apart.
+	coordinatorTries = 300 // Attempts to find a coordinator, slowPollEvery apart.
 )
 
 // UnitPerSecond is the only unit of an Extra for which higher is better.
@@ -33,34 +33,34 @@ const UnitPerSecond = "1/s"
 // runGroup runs G1: members form a group, rebalance repeatedly, and commit offsets.
 func runGroup(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	r.phase = "preparing"
-	t, err := r.make(ctx, s.Partitions, nil)
+	t, err := r.createTopic(ctx, s.Partitions, nil)
 	if err != nil {
 		return nil, err
 	}
 	name := t.name // The topic's name is unique to this run.
-	address, err := r.coordinator(ctx, coordinatorOfGroup, name, func(address string) error { return r.coordinates(ctx, address, name) })
+	address, err := r.awaitCoordinator(ctx, coordinatorOfGroup, name, func(address string) error { return r.probeCoordinator(ctx, address, name) })
 	if err != nil {
 		return nil, err
 	}
 
 	r.phase = "forming the group"
-	members, err := r.members(ctx, t, address, s)
-	defer r.dissolve(ctx, name, members)
+	members, err := r.connectMembers(ctx, t, address, s)
+	defer r.deleteGroup(ctx, name, members)
 	if err != nil {
 		return nil, err
 	}
-	formed, err := r.form(ctx, members)
+	formed, err := r.formGroup(ctx, members)
 	if err != nil {
 		return nil, err
 	}
 
 	r.phase = "joining again"
-	again, err := r.rebalances(ctx, members, groupRounds)
+	again, err := r.measureRebalances(ctx, members, groupRounds)
 	if err != nil {
 		return nil, err
 	}
 
-	f, err := r.commits(ctx, members, s)
+	f, err := r.measureCommits(ctx, members, s)
 	if err != nil {
 		return nil, err
 	}
@@ -78,9 +78,9 @@ func runGroup(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	return []*Figures{f}, nil
 }
 
-// coordinator returns the address of the coordinator of a group or transactional ID, once probe succeeds there. It retries
+// awaitCoordinator returns the address of the coordinator of a group or transactional ID, once probe succeeds there. It retries
 // because some brokers must first create and load an internal topic.
-func (r *runner) coordinator(ctx context.Context, kind int8, key string, probe func(address string) error) (string, error) {
+func (r *runner) awaitCoordinator(ctx context.Context, kind int8, key string, probe func(address string) error) (string, error) {
 	for try := 1; ; try++ {
 		address, err := r.findCoordinator(ctx, kind, key)
 		if err == nil {
@@ -90,11 +90,11 @@ func (r *runner) coordinator(ctx context.Context, kind int8, key string, probe f
 			return address, nil
 		}
 
-		retriable := kerr.IsRetriable(err) || (r.clustered() && passing(err))
+		retriable := kerr.IsRetriable(err) || (r.clustered() && isTransient(err))
 		if try == coordinatorTries || !retriable {
 			return "", fmt.Errorf("find the coordinator of %s: %w", key, err)
 		}
-		if !sleep.For(ctx, settleEvery) {
+		if !sleep.For(ctx, slowPollEvery) {
 			return "", context.Cause(ctx)
 		}
 	}
@@ -120,18 +120,18 @@ func (r *runner) findCoordinator(ctx context.Context, kind int8, key string) (st
 	return net.JoinHostPort(host, strconv.Itoa(int(port))), kerr.ErrorForCode(code)
 }
 
-// coordinates returns a retriable error if the broker does not coordinate the group yet. It sends a heartbeat from an unknown
+// probeCoordinator returns a retriable error if the broker does not coordinate the group yet. It sends a heartbeat from an unknown
 // member, which a working coordinator rejects with another error.
-func (r *runner) coordinates(ctx context.Context, address, group string) error {
-	ctx, hangUp := context.WithCancel(ctx)
-	defer hangUp()
+func (r *runner) probeCoordinator(ctx context.Context, address, group string) error {
+	ctx, disconnect := context.WithCancel(ctx)
+	defer disconnect()
 	conn, err := r.options.Dialer.Dial(ctx, address)
 	if err != nil {
 		return err
 	}
 
 	unknown := newMember(conn, group, "")
-	err = unknown.beat()
+	err = unknown.heartbeat()
 	for _, early := range []error{kerr.NotCoordinator, kerr.CoordinatorLoadInProgress, kerr.CoordinatorNotAvailable} {
 		if errors.Is(err, early) {
 			return err
@@ -144,8 +144,8 @@ func (r *runner) coordinates(ctx context.Context, address, group string) error {
 	return err
 }
 
-// members connects s.Connections members. On failure it still returns those that are connected.
-func (r *runner) members(ctx context.Context, t *topic, address string, s Settings) ([]*member, error) {
+// connectMembers connects s.Connections members. On failure it still returns those that are connected.
+func (r *runner) connectMembers(ctx context.Context, t *topic, address string, s Settings) ([]*member, error) {
 	var all []*member
 	for range s.Connections {
 		conn, err := r.options.Dialer.Dial(ctx, address)
@@ -159,13 +159,13 @@ func (r *runner) members(ctx context.Context, t *topic, address string, s Settin
 	return all, nil
 }
 
-// form joins all members for the first time and returns the time until the last one had its assignment. A broker without an
+// formGroup joins all members for the first time and returns the time until the last one had its assignment. A broker without an
 // initial rebalance delay starts with the members that have arrived, which then have to rejoin.
-func (r *runner) form(ctx context.Context, members []*member) (time.Duration, error) {
+func (r *runner) formGroup(ctx context.Context, members []*member) (time.Duration, error) {
 	began := r.clock.now()
 	assigned := make([]int64, len(members))
 	generations := make([]atomic.Int32, len(members))
-	err := r.together(ctx, members, func(i int, m *member) error {
+	err := r.forAllMembers(ctx, members, func(i int, m *member) error {
 		for {
 			err := m.join(0)
 			if err == nil {
@@ -197,7 +197,7 @@ func (m *member) awaitOthers(ctx context.Context, generations []atomic.Int32) er
 			return nil
 		}
 
-		if err := m.beat(); err != nil {
+		if err := m.heartbeat(); err != nil {
 			return err
 		}
 		if !sleep.For(ctx, pollEvery) {
@@ -206,9 +206,9 @@ func (m *member) awaitOthers(ctx context.Context, generations []atomic.Int32) er
 	}
 }
 
-// together runs f concurrently for all members and waits for it. If one fails, all connections are closed, since the other
+// forAllMembers runs f concurrently for all members and waits for it. If one fails, all connections are closed, since the other
 // members would wait for that one.
-func (r *runner) together(ctx context.Context, members []*member, f func(i int, m *member) error) error {
+func (r *runner) forAllMembers(ctx context.Context, members []*member, f func(i int, m *member) error) error {
 	errs := make(chan error, len(members))
 	var group sync.WaitGroup
 	for i, m := range members {
@@ -234,14 +234,14 @@ func (r *runner) together(ctx context.Context, members []*member, f func(i int, 
 	}
 }
 
-// rebalances makes all members rejoin the given number of times. For each round it returns the time from the last JoinGroup
+// measureRebalances makes all members rejoin the given number of times. For each round it returns the time from the last JoinGroup
 // request to the last assignment.
-func (r *runner) rebalances(ctx context.Context, members []*member, rounds int) ([]time.Duration, error) {
+func (r *runner) measureRebalances(ctx context.Context, members []*member, rounds int) ([]time.Duration, error) {
 	var all []time.Duration
 	for round := range rounds {
 		joined := make([]int64, len(members))
 		assigned := make([]int64, len(members))
-		err := r.together(ctx, members, func(i int, m *member) error {
+		err := r.forAllMembers(ctx, members, func(i int, m *member) error {
 			joined[i] = r.clock.now()
 			if err := m.join(round + 1); err != nil {
 				return err
@@ -265,10 +265,10 @@ func (r *runner) rebalances(ctx context.Context, members []*member, rounds int) 
 	return all, nil
 }
 
-// commits measures the rate of offset commits, and checks that the broker stored the last one of each partition.
-func (r *runner) commits(ctx context.Context, members []*member, s Settings) (*Figures, error) {
-	m := r.measurement(s)
-	m.fetchName = "commit"
+// measureCommits measures the rate of offset commits, and checks that the broker stored the last one of each partition.
+func (r *runner) measureCommits(ctx context.Context, members []*member, s Settings) (*Figures, error) {
+	m := r.newMeasurement(s)
+	m.readLatencyName = "commit"
 	m.timeline.every = 0 // Intervals count records, and commits have none.
 	var committers []*committer
 	for i, of := range members {
@@ -297,9 +297,9 @@ func (r *runner) commits(ctx context.Context, members []*member, s Settings) (*F
 	return f, nil
 }
 
-// dissolve makes the members leave and deletes the group, even if ctx is done. Errors are ignored: the broker expires whatever
+// deleteGroup makes the members leave and deletes the group, even if ctx is done. Errors are ignored: the broker expires whatever
 // remains, and the topic is deleted separately.
-func (r *runner) dissolve(ctx context.Context, group string, members []*member) {
+func (r *runner) deleteGroup(ctx context.Context, group string, members []*member) {
 	var left sync.WaitGroup
 	for _, m := range members {
 		left.Go(func() {

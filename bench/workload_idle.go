@@ -14,10 +14,10 @@ import (
 )
 
 const (
-	dialers     = 32 // Connections that are opened concurrently.
-	spareFiles  = 100
-	settleEvery = 100 * time.Millisecond
-	settleMax   = 20 // Most samples to take while waiting for memory use to stabilize.
+	dialers          = 32 // Connections that are opened concurrently.
+	spareFiles       = 100
+	slowPollEvery    = 100 * time.Millisecond
+	memorySamplesMax = 20 // Most samples to take while waiting for memory use to stabilize.
 )
 
 // runIdle runs S1: it measures the cost of an idle connection, and then a load on a few of many connections.
@@ -30,15 +30,17 @@ func runIdle(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 		return nil, err
 	}
 
-	greet := func(ctx context.Context, i int) error { return r.greet(ctx, l.topic.leaders[i%len(l.topic.leaders)]) }
-	extras, err := r.idleCost(ctx, s.Idle, greet)
+	open := func(ctx context.Context, i int) error {
+		return r.sendAPIVersions(ctx, l.topic.leaders[i%len(l.topic.leaders)])
+	}
+	extras, err := r.idleCost(ctx, s.Idle, open)
 	if err != nil {
 		return nil, err
 	}
 
-	idleCtx, hangUp := context.WithCancel(ctx)
-	defer hangUp()
-	if err := r.openIdle(idleCtx, s.Connections-s.producers(), greet); err != nil {
+	idleCtx, disconnect := context.WithCancel(ctx)
+	defer disconnect()
+	if err := r.openIdle(idleCtx, s.Connections-s.producers(), open); err != nil {
 		return nil, err
 	}
 
@@ -68,20 +70,20 @@ func (r *runner) idleCost(ctx context.Context, n int, open func(context.Context,
 	if n == 0 {
 		return nil, nil
 	}
-	before, err := r.restingMemory(ctx)
+	before, err := r.stableMemory(ctx)
 	if err != nil {
 		return nil, err
 	}
 
 	began := time.Now()
-	idleCtx, hangUp := context.WithCancel(ctx)
-	defer hangUp()
+	idleCtx, disconnect := context.WithCancel(ctx)
+	defer disconnect()
 	if err := r.openIdle(idleCtx, n, open); err != nil {
 		return nil, err
 	}
 	took := time.Since(began)
 
-	after, err := r.restingMemory(ctx)
+	after, err := r.stableMemory(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -93,14 +95,14 @@ func (r *runner) idleCost(ctx context.Context, n int, open func(context.Context,
 	return extras, nil
 }
 
-// restingMemory returns the broker's own memory once it has stabilized, or 0 if its process is unknown.
-func (r *runner) restingMemory(ctx context.Context) (int64, error) {
+// stableMemory returns the broker's own memory once it has stabilized, or 0 if its process is unknown.
+func (r *runner) stableMemory(ctx context.Context) (int64, error) {
 	if r.process == nil {
 		return 0, nil
 	}
 
 	var before int64
-	for range settleMax {
+	for range memorySamplesMax {
 		m, err := r.process.Memory()
 		if err != nil {
 			return 0, err
@@ -109,7 +111,7 @@ func (r *runner) restingMemory(ctx context.Context) (int64, error) {
 			return m.Own, nil
 		}
 		before = m.Own
-		if !sleep.For(ctx, settleEvery) {
+		if !sleep.For(ctx, slowPollEvery) {
 			return 0, context.Cause(ctx)
 		}
 	}
@@ -141,8 +143,8 @@ func (r *runner) openIdle(ctx context.Context, n int, open func(context.Context,
 	}
 }
 
-// greet connects and sends ApiVersions, as every client does first.
-func (r *runner) greet(ctx context.Context, address string) error {
+// sendAPIVersions connects and sends ApiVersions, as every client does first.
+func (r *runner) sendAPIVersions(ctx context.Context, address string) error {
 	c, err := r.options.Dialer.Dial(ctx, address)
 	if err != nil {
 		return err

@@ -11,15 +11,15 @@ const topicPartitionsMax = 1000
 
 // runMany runs S2: it creates many partitions and writes to each, then runs P1 and P4 on separate topics.
 func runMany(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
-	before, err := r.restingMemory(ctx)
+	before, err := r.stableMemory(ctx)
 	if err != nil {
 		return nil, err
 	}
-	extras, _, err := r.makeMany(ctx, s.Partitions)
+	extras, _, err := r.createManyPartitions(ctx, s.Partitions)
 	if err != nil {
 		return nil, err
 	}
-	after, err := r.restingMemory(ctx)
+	after, err := r.stableMemory(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -50,8 +50,8 @@ func runMany(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	return all, nil
 }
 
-// makeMany creates topics with the given total number of partitions, and produces a record to each partition.
-func (r *runner) makeMany(ctx context.Context, partitions int) ([]Extra, []*topic, error) {
+// createManyPartitions creates topics with the given total number of partitions, and produces a record to each partition.
+func (r *runner) createManyPartitions(ctx context.Context, partitions int) ([]Extra, []*topic, error) {
 	load := with(small(), func(s *Settings) { s.Connections = 1 })
 	c, err := newContent(load.Batch, load.Size, load.Codec)
 	if err != nil {
@@ -62,7 +62,7 @@ func (r *runner) makeMany(ctx context.Context, partitions int) ([]Extra, []*topi
 	var topics []*topic
 	began := time.Now()
 	for left := partitions; left > 0; left -= topicPartitionsMax {
-		t, err := r.make(ctx, min(left, topicPartitionsMax), nil)
+		t, err := r.createTopic(ctx, min(left, topicPartitionsMax), nil)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -72,7 +72,7 @@ func (r *runner) makeMany(ctx context.Context, partitions int) ([]Extra, []*topi
 
 	for _, t := range topics {
 		load.Partitions = t.partitions
-		if _, err := r.fill(ctx, &loadOf{topic: t, content: c, settings: load}, int64(c.plain*t.partitions)); err != nil {
+		if _, err := r.fill(ctx, &rawLoad{topic: t, content: c, settings: load}, int64(c.plain*t.partitions)); err != nil {
 			return nil, nil, err
 		}
 	}

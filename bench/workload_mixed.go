@@ -34,7 +34,7 @@ func runMixed(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 			return nil, err
 		}
 		all = append(all, f)
-		if err := r.clean(ctx); err != nil {
+		if err := r.deleteTopics(ctx); err != nil {
 			return nil, err
 		}
 		s.Rate = min(max(f.Produced.RequestsPerSecond*mixedShare/2, rateMin), rateMax)

@@ -33,6 +33,7 @@ func mqttWorkloads() []Workload {
 			s.Rate = rate
 		})
 	}
+
 	return []Workload{
 		{ID: "MQ1", Summary: "MQTT: 64 B messages to one subscriber, saturated, QoS 0 and 1",
 			Protocol: wire.MQTT, name: qos, accepts: flags, run: runMQTT,
@@ -77,11 +78,11 @@ func (r *runner) subscribe(ctx context.Context, id, filter string, qos int) (*wi
 }
 
 func runMQTT(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
-	ctx, hangUp := context.WithCancel(ctx)
-	defer hangUp()
+	ctx, disconnect := context.WithCancel(ctx)
+	defer disconnect()
 
-	m := r.measurement(s)
-	p := &publisher{clock: r.clock, gate: m.gate, settings: s, name: r.prefix + strconv.Itoa(r.number), progress: make(chan struct{}, 1)}
+	m := r.newMeasurement(s)
+	p := &publisher{clock: r.clock, gate: m.gate, settings: s, name: r.prefix + strconv.Itoa(r.partNumber), progress: make(chan struct{}, 1)}
 	var err error
 	p.conn, err = wire.DialMQTT(ctx, r.options.Broker, p.name)
 	if err != nil {
@@ -90,7 +91,7 @@ func runMQTT(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 
 	for i := range s.Readers {
 		sub := &subscriber{from: p}
-		sub.conn, err = r.subscribe(ctx, fmt.Sprint(r.number, "-", i), p.name, s.QoS)
+		sub.conn, err = r.subscribe(ctx, fmt.Sprint(r.partNumber, "-", i), p.name, s.QoS)
 		if err != nil {
 			return nil, err
 		}
@@ -98,8 +99,8 @@ func runMQTT(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	}
 
 	if s.Rate > 0 {
-		p.schedule = &schedule{start: r.clock.now() + scheduleLead, rate: s.Rate, connections: 1}
-		m.fetchName = DueToReceived
+		p.schedule = &schedule{start: r.clock.now() + scheduleStartDelay, rate: s.Rate, connections: 1}
+		m.readLatencyName = DueToReceived
 	}
 	m.producers = []worker{p}
 	m.readers = workers(p.subscribers)
@@ -109,7 +110,7 @@ func runMQTT(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 		return nil, err
 	}
 	if f.Broker != nil {
-		f.Broker.per(counts{requests: f.Fetched.Records, records: f.Fetched.Records, payloadBytes: f.Fetched.PayloadBytes})
+		f.Broker.setRatios(counts{requests: f.Fetched.Records, records: f.Fetched.Records, payloadBytes: f.Fetched.PayloadBytes})
 	}
 	f.describe(r.part, s)
 	return []*Figures{f}, nil

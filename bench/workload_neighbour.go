@@ -50,9 +50,9 @@ func runNeighbour(ctx context.Context, r *runner, s Settings) ([]*Figures, error
 		return nil, err
 	}
 
-	m := r.measurement(s)
-	for _, each := range []*loadOf{heavy, l} {
-		if err := r.connect(ctx, each, m.gate); err != nil {
+	m := r.newMeasurement(s)
+	for _, each := range []*rawLoad{heavy, l} {
+		if err := r.connectProducers(ctx, each, m.gate); err != nil {
 			return nil, err
 		}
 	}
@@ -65,7 +65,7 @@ func runNeighbour(ctx context.Context, r *runner, s Settings) ([]*Figures, error
 	}
 	f.describe(r.part, s)
 
-	for _, each := range []*loadOf{heavy, l} {
+	for _, each := range []*rawLoad{heavy, l} {
 		records, err := r.verify(ctx, each)
 		if err != nil {
 			return nil, err

@@ -16,14 +16,14 @@ func runProduce(ctx context.Context, r *runner, s Settings) ([]*Figures, error) 
 }
 
 // produce measures producers without readers, and then verifies the topic.
-func (r *runner) produce(ctx context.Context, l *loadOf) (*Figures, error) {
-	m := r.measurement(l.settings)
-	if err := r.connect(ctx, l, m.gate); err != nil {
+func (r *runner) produce(ctx context.Context, l *rawLoad) (*Figures, error) {
+	m := r.newMeasurement(l.settings)
+	if err := r.connectProducers(ctx, l, m.gate); err != nil {
 		return nil, err
 	}
 	m.producers = workers(l.producers)
-	m.produced = func(ctx context.Context) error {
-		_, err := r.settle(ctx, l)
+	m.afterProducing = func(ctx context.Context) error {
+		_, err := r.awaitEndOffsets(ctx, l)
 		return err
 	}
 

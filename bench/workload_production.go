@@ -129,7 +129,7 @@ func runHighestRate(ctx context.Context, r *runner, s Settings) ([]*Figures, err
 		if held || best == nil || rate < best.Settings.Rate {
 			best = f
 		}
-		return held, r.clean(ctx)
+		return held, r.deleteTopics(ctx)
 	})
 	if err != nil {
 		return nil, err

@@ -19,7 +19,7 @@ const (
 // runRecovery runs S3: a broker with much data or many partitions is killed and restarted. It counts as ready once it reports
 // every partition's end offset, which must match what was acknowledged.
 func runRecovery(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
-	held, err := r.load(ctx, s)
+	filled, err := r.fillForRecovery(ctx, s)
 	if err != nil {
 		return nil, err
 	}
@@ -32,61 +32,61 @@ func runRecovery(ctx context.Context, r *runner, s Settings) ([]*Figures, error)
 
 	ctx, cancel := context.WithTimeoutCause(ctx, recoveryMax, fmt.Errorf("the broker is not ready %v after it was killed", recoveryMax))
 	defer cancel()
-	for _, h := range held {
-		if err := r.await(ctx, h); err != nil {
+	for _, h := range filled {
+		if err := r.awaitRecovered(ctx, h); err != nil {
 			return nil, err
 		}
 	}
 	took := time.Since(began)
 
-	if err := r.revive(ctx); err != nil {
+	if err := r.reconnect(ctx); err != nil {
 		return nil, err
 	}
 	f := &Figures{Part: r.part, Settings: s, Seconds: took.Seconds(), Extras: []Extra{{"ready after SIGKILL", took.Seconds(), "s"}}}
 	return []*Figures{f}, nil
 }
 
-// holding is a topic with the end offsets of its partitions.
-type holding struct {
+// filledTopic is a topic with the end offsets of its partitions.
+type filledTopic struct {
 	topic *topic
 	ends  []int64
 }
 
-// load fills the broker with the data that it has to recover.
-func (r *runner) load(ctx context.Context, s Settings) ([]holding, error) {
+// fillForRecovery fills the broker with the data that it has to recover.
+func (r *runner) fillForRecovery(ctx context.Context, s Settings) ([]filledTopic, error) {
 	if s.Role != roleMany {
 		l, err := r.prepare(ctx, s)
 		if err != nil {
 			return nil, err
 		}
 		ends, err := r.fill(ctx, l, s.Bytes)
-		return []holding{{l.topic, ends}}, err
+		return []filledTopic{{l.topic, ends}}, err
 	}
 
-	_, topics, err := r.makeMany(ctx, s.Partitions)
+	_, topics, err := r.createManyPartitions(ctx, s.Partitions)
 	if err != nil {
 		return nil, err
 	}
-	var held []holding
+	var filled []filledTopic
 	for _, t := range topics {
-		ends, err := r.ends(ctx, t)
+		ends, err := r.endOffsets(ctx, t)
 		if err != nil {
 			return nil, err
 		}
-		held = append(held, holding{t, ends})
+		filled = append(filled, filledTopic{t, ends})
 	}
-	return held, nil
+	return filled, nil
 }
 
-// await polls over fresh connections until the broker reports end offsets, and checks that they are unchanged.
-func (r *runner) await(ctx context.Context, h holding) error {
+// awaitRecovered polls over fresh connections until the broker reports end offsets, and checks that they are unchanged.
+func (r *runner) awaitRecovered(ctx context.Context, h filledTopic) error {
 	for {
-		ends, err := r.askEnds(ctx, h.topic)
+		ends, err := r.askEndOffsets(ctx, h.topic)
 		if err == nil && slices.Equal(ends, h.ends) {
 			return nil
 		}
 		if err == nil {
-			return fmt.Errorf("after SIGKILL: %w", missing(h.topic, ends, h.ends))
+			return fmt.Errorf("after SIGKILL: %w", compareEndOffsets(h.topic, ends, h.ends))
 		}
 		if !sleep.For(ctx, recoveryPoll) {
 			return fmt.Errorf("%w (%v)", context.Cause(ctx), err)
@@ -94,8 +94,8 @@ func (r *runner) await(ctx context.Context, h holding) error {
 	}
 }
 
-// revive pings until the client has replaced its connections to the killed broker.
-func (r *runner) revive(ctx context.Context) error {
+// reconnect pings until the client has replaced its connections to the killed broker.
+func (r *runner) reconnect(ctx context.Context) error {
 	for {
 		err := r.client.Ping(ctx)
 		if err == nil {
@@ -108,12 +108,12 @@ func (r *runner) revive(ctx context.Context) error {
 }
 
 // askEndOffsets asks through a new client, which has no connection to the killed broker and no backoff from it.
-func (r *runner) askEnds(ctx context.Context, t *topic) ([]int64, error) {
+func (r *runner) askEndOffsets(ctx context.Context, t *topic) ([]int64, error) {
 	retry := func(int) time.Duration { return recoveryPoll }
 	a, err := connect(ctx, r.options.Broker, "", kgo.RetryBackoffFn(retry))
 	if err != nil {
 		return nil, err
 	}
 	defer a.close()
-	return a.ends(ctx, t)
+	return a.endOffsets(ctx, t)
 }

@@ -209,6 +209,7 @@ func (s *Settings) validate() error {
 	between("partitions", s.Partitions, 1, partitionsMax)
 	between("connections", s.Connections, 1, connectionsMax)
 	between("window", s.Window, 1, windowMax)
+
 	sizeMax, rateMax := sizeMax, rateMax
 	if s.Role == RoleFile {
 		sizeMax, rateMax = omb.SizeBytesMax, omb.RateMax

@@ -87,19 +87,19 @@ func runShare(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 }
 
 // drain measures a new group, and checks that the lag reported by the broker matches what the members accepted.
-func (r *runner) drain(ctx context.Context, l *loadOf, records int64, suffix string, duration time.Duration) (*Figures, error) {
-	connected, hangUp := context.WithCancel(ctx)
-	defer hangUp()
+func (r *runner) drain(ctx context.Context, l *rawLoad, records int64, suffix string, duration time.Duration) (*Figures, error) {
+	connected, disconnect := context.WithCancel(ctx)
+	defer disconnect()
 
 	r.phase = "forming the group"
 	g := &shareGroup{name: l.topic.name + "-" + suffix, delivered: make([]atomic.Uint64, records/64+1), records: records}
 	g.left.Store(records)
-	defer g.dissolve(ctx, r)
+	defer g.delete(ctx, r)
 	if err := g.form(connected, r, l); err != nil {
 		return nil, fmt.Errorf("share group %s, which needs a broker like Kafka 4.2: %w", g.name, err)
 	}
 
-	m := r.measurement(Settings{Duration: duration})
+	m := r.newMeasurement(Settings{Duration: duration})
 	for _, member := range g.members {
 		conn, err := r.options.Dialer.Dial(connected, l.topic.leaders[0])
 		if err != nil {
@@ -142,12 +142,12 @@ type shareGroup struct {
 }
 
 // form returns when every member is assigned the partition. Members send no heartbeats after that: fetching needs none.
-func (g *shareGroup) form(ctx context.Context, r *runner, l *loadOf) error {
+func (g *shareGroup) form(ctx context.Context, r *runner, l *rawLoad) error {
 	if err := g.configure(ctx, r, kmsg.IncrementalAlterConfigOpSet); err != nil {
 		return err
 	}
-	address, err := r.coordinator(ctx, coordinatorOfGroup, g.name,
-		func(address string) error { return r.coordinates(ctx, address, g.name) })
+	address, err := r.awaitCoordinator(ctx, coordinatorOfGroup, g.name,
+		func(address string) error { return r.probeCoordinator(ctx, address, g.name) })
 	if err != nil {
 		return err
 	}
@@ -164,7 +164,7 @@ func (g *shareGroup) form(ctx context.Context, r *runner, l *loadOf) error {
 	}
 	for deadline := time.Now().Add(adminTimeout); len(epochs) > 0; time.Sleep(pollEvery) {
 		for id, epoch := range epochs {
-			res, err := g.beat(id, epoch, l.topic.name)
+			res, err := g.heartbeat(id, epoch, l.topic.name)
 			switch {
 			case err != nil && !kerr.IsRetriable(err):
 				return err
@@ -196,7 +196,7 @@ func (g *shareGroup) configure(ctx context.Context, r *runner, op kmsg.Increment
 	return err
 }
 
-func (g *shareGroup) beat(member string, epoch int32, topics ...string) (*kmsg.ShareGroupHeartbeatResponse, error) {
+func (g *shareGroup) heartbeat(member string, epoch int32, topics ...string) (*kmsg.ShareGroupHeartbeatResponse, error) {
 	res, err := wire.Call[*kmsg.ShareGroupHeartbeatResponse](g.coordinator,
 		&kmsg.ShareGroupHeartbeatRequest{Version: 1, GroupID: g.name, MemberID: member, MemberEpoch: epoch, SubscribedTopicNames: topics})
 	if err != nil {
@@ -205,10 +205,10 @@ func (g *shareGroup) beat(member string, epoch int32, topics ...string) (*kmsg.S
 	return res, kerr.ErrorForCode(res.ErrorCode)
 }
 
-// dissolve removes the group and its configs. Errors are ignored, since they do not affect the figures.
-func (g *shareGroup) dissolve(ctx context.Context, r *runner) {
+// delete removes the group and its configs. Errors are ignored, since they do not affect the figures.
+func (g *shareGroup) delete(ctx context.Context, r *runner) {
 	for _, member := range g.members {
-		_, _ = g.beat(member, -1)
+		_, _ = g.heartbeat(member, -1)
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), deleteTimeout)
 	defer cancel()

@@ -62,9 +62,9 @@ func (l *clientLoad) addSizes(ctx context.Context, f *Figures) {
 	switch perRecord, err := l.storedBytesPerRecord(ctx); {
 	case err != nil:
 		r.note("the bytes on disk and between nodes are unknown: %v", err)
-	case r.placed.Load() > 1:
+	case r.replicationFactor.Load() > 1:
 		f.Extras = append(f.Extras, Extra{ExtraOnDisk, perRecord, UnitBytes},
-			Extra{ExtraBetweenNodes, perRecord * float64(r.placed.Load()-1), UnitBytes})
+			Extra{ExtraBetweenNodes, perRecord * float64(r.replicationFactor.Load()-1), UnitBytes})
 	default:
 		f.Extras = append(f.Extras, Extra{ExtraOnDisk, perRecord, UnitBytes})
 	}

@@ -19,10 +19,10 @@ func runTail(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 }
 
 // tail measures producers with readers that follow them. Each reader reads everything that is produced.
-func (r *runner) tail(ctx context.Context, l *loadOf) (*Figures, error) {
+func (r *runner) tail(ctx context.Context, l *rawLoad) (*Figures, error) {
 	s := l.settings
-	m := r.measurement(s)
-	if err := r.connect(ctx, l, m.gate); err != nil {
+	m := r.newMeasurement(s)
+	if err := r.connectProducers(ctx, l, m.gate); err != nil {
 		return nil, err
 	}
 	m.producers = workers(l.producers)
@@ -38,7 +38,7 @@ func (r *runner) tail(ctx context.Context, l *loadOf) (*Figures, error) {
 	var known atomic.Pointer[[]int64]
 	var all []*reader
 	for range s.Readers {
-		readers, err := r.readers(ctx, l, l.acknowledged(), &known)
+		readers, err := r.openReaders(ctx, l, l.acknowledged(), &known)
 		if err != nil {
 			return nil, err
 		}
@@ -46,14 +46,14 @@ func (r *runner) tail(ctx context.Context, l *loadOf) (*Figures, error) {
 			reader.sessions = shared
 		}
 		if s.Role == roleEndToEnd {
-			m.fetchName = DueToReceived
+			m.readLatencyName = DueToReceived
 			for _, reader := range readers {
 				reader.gate = m.gate
 				reader.schedule = l.schedule
-				reader.producers = l.lanesByPartition()
+				reader.producers = l.schedulePlaces()
 			}
 		} else if shared && s.Idempotent && l.schedule != nil {
-			m.fetchName = DueToReceived
+			m.readLatencyName = DueToReceived
 			for _, reader := range readers {
 				reader.gate = m.gate
 				reader.schedule = l.schedule
@@ -64,13 +64,13 @@ func (r *runner) tail(ctx context.Context, l *loadOf) (*Figures, error) {
 	}
 
 	m.readers = workers(all)
-	m.produced = func(ctx context.Context) error {
-		ends, err := r.settle(ctx, l)
+	m.afterProducing = func(ctx context.Context) error {
+		ends, err := r.awaitEndOffsets(ctx, l)
 		known.Store(&ends)
 		return err
 	}
 	if l.schedule != nil { // The requests that became due while the topic was primed would queue before the measured ones.
-		l.schedule.start = r.clock.now() + scheduleLead
+		l.schedule.start = r.clock.now() + scheduleStartDelay
 	}
 
 	f, err := m.run(ctx)
@@ -83,11 +83,11 @@ func (r *runner) tail(ctx context.Context, l *loadOf) (*Figures, error) {
 	return f, err
 }
 
-func (l *loadOf) lanesByPartition() []laneOf {
-	all := make([]laneOf, l.topic.partitions)
+func (l *rawLoad) schedulePlaces() []schedulePlace {
+	all := make([]schedulePlace, l.topic.partitions)
 	for c, p := range l.producers {
-		for i, partition := range p.lane.partitions {
-			all[partition] = laneOf{connection: c, place: i, partitions: len(p.lane.partitions), surplus: &p.surplus[partition]}
+		for i, partition := range p.assignment.partitions {
+			all[partition] = schedulePlace{connection: c, place: i, partitions: len(p.assignment.partitions), surplus: &p.surplus[partition]}
 		}
 	}
 	return all

@@ -60,7 +60,7 @@ func transactionWorkloads() []Workload {
 // runTransactions runs X1. It checks that each partition's end offset accounts for the committed records and their markers.
 func runTransactions(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	r.phase = "preparing"
-	t, err := r.make(ctx, s.Partitions, nil)
+	t, err := r.createTopic(ctx, s.Partitions, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -69,17 +69,17 @@ func runTransactions(ctx context.Context, r *runner, s Settings) ([]*Figures, er
 		return nil, err
 	}
 
-	connected, hangUp := context.WithCancel(ctx)
-	defer hangUp()
-	producers := make([]*transactor, s.Connections)
+	connected, disconnect := context.WithCancel(ctx)
+	defer disconnect()
+	producers := make([]*transactionalProducer, s.Connections)
 	for i := range producers {
-		producers[i] = &transactor{id: fmt.Sprintf("%s-%d", t.name, i), content: batch, batch: slices.Clone(batch.batch), clock: r.clock}
+		producers[i] = &transactionalProducer{id: fmt.Sprintf("%s-%d", t.name, i), content: batch, batch: slices.Clone(batch.batch), clock: r.clock}
 		if err := producers[i].connect(connected, r, t, i, s.PerRequest); err != nil {
 			return nil, err
 		}
 	}
 
-	m := r.measurement(s)
+	m := r.newMeasurement(s)
 	for _, p := range producers {
 		p.gate = m.gate
 		p.latency = newRecorder()
@@ -144,7 +144,7 @@ func (r *runner) readCommitted(ctx context.Context, t *topic, want *content) (re
 }
 
 // awaitCommitted waits for the last markers, which a broker may write after it has answered.
-func (r *runner) awaitCommitted(ctx context.Context, t *topic, producers []*transactor) error {
+func (r *runner) awaitCommitted(ctx context.Context, t *topic, producers []*transactionalProducer) error {
 	want := make([]int64, t.partitions)
 	for _, p := range producers {
 		for _, to := range p.leaders {
@@ -155,7 +155,7 @@ func (r *runner) awaitCommitted(ctx context.Context, t *topic, producers []*tran
 	}
 
 	for deadline := time.Now().Add(stallMax); ; time.Sleep(pollEvery) {
-		ends, err := r.ends(ctx, t)
+		ends, err := r.endOffsets(ctx, t)
 		if err != nil || slices.Equal(ends, want) {
 			return err
 		}
@@ -165,8 +165,8 @@ func (r *runner) awaitCommitted(ctx context.Context, t *topic, producers []*tran
 	}
 }
 
-// transactor is a producer that commits one transaction after the other.
-type transactor struct {
+// transactionalProducer is a producer that commits one transaction after the other.
+type transactionalProducer struct {
 	tally
 	id      string
 	content *content
@@ -187,7 +187,7 @@ type produceTo struct {
 }
 
 // connect gives the n-th producer its partitions, connections and identity.
-func (p *transactor) connect(ctx context.Context, r *runner, t *topic, n, partitions int) (err error) {
+func (p *transactionalProducer) connect(ctx context.Context, r *runner, t *topic, n, partitions int) (err error) {
 	byAddress := map[string]*produceTo{}
 	for i := range partitions {
 		partition := (n + i) % t.partitions
@@ -206,7 +206,7 @@ func (p *transactor) connect(ctx context.Context, r *runner, t *topic, n, partit
 		*list = append(*list, kmsg.ProduceRequestTopicPartition{Partition: int32(partition), Records: p.batch})
 	}
 
-	address, err := r.coordinator(ctx, coordinatorOfTransaction, p.id, func(address string) error { return p.initialize(ctx, r, address) })
+	address, err := r.awaitCoordinator(ctx, coordinatorOfTransaction, p.id, func(address string) error { return p.initialize(ctx, r, address) })
 	if err == nil {
 		p.coordinator, err = r.options.Dialer.Dial(ctx, address)
 	}
@@ -214,7 +214,7 @@ func (p *transactor) connect(ctx context.Context, r *runner, t *topic, n, partit
 }
 
 // initialize obtains the producer's ID and epoch from the coordinator at address.
-func (p *transactor) initialize(ctx context.Context, r *runner, address string) error {
+func (p *transactionalProducer) initialize(ctx context.Context, r *runner, address string) error {
 	conn, err := r.options.Dialer.Dial(ctx, address)
 	if err != nil {
 		return err
@@ -232,7 +232,7 @@ func (p *transactor) initialize(ctx context.Context, r *runner, address string) 
 }
 
 // run commits until the gate closes.
-func (p *transactor) run(ctx context.Context) error {
+func (p *transactionalProducer) run(ctx context.Context) error {
 	var batches int64
 	for _, to := range p.leaders {
 		batches += int64(len(to.request.Topics[0].Partitions))
@@ -260,7 +260,7 @@ func (p *transactor) run(ctx context.Context) error {
 }
 
 // produce sends to all leaders concurrently. On a retry, partitions that already stored their batch treat it as a duplicate.
-func (p *transactor) produce(ctx context.Context) error {
+func (p *transactionalProducer) produce(ctx context.Context) error {
 	wire.StampTransactional(p.batch, p.producerID, p.epoch)
 
 	for _, to := range p.leaders {
@@ -296,7 +296,7 @@ func (to *produceTo) receive() error {
 }
 
 // commit ends the transaction, and takes the new epoch that KIP-890 gives the producer each time.
-func (p *transactor) commit(ctx context.Context) error {
+func (p *transactionalProducer) commit(ctx context.Context) error {
 	for {
 		res, err := wire.Call[*kmsg.EndTxnResponse](p.coordinator,
 			&kmsg.EndTxnRequest{Version: versionEndTxn, TransactionalID: p.id, ProducerID: p.producerID,
