@@ -64,7 +64,7 @@ func (c *Conn) SendCompressed(parts []Part) (Compressed, error) {
 	if c.compressor == nil {
 		z, err := newCompressor()
 		if err != nil {
-			return Compressed{}, c.closeOn(err)
+			return Compressed{}, c.closeOnError(err)
 		}
 		c.compressor = z
 	}
@@ -74,7 +74,7 @@ func (c *Conn) SendCompressed(parts []Part) (Compressed, error) {
 
 	began := time.Now()
 	err := z.send(c, parts)
-	return Compressed{WireBytes: z.wireBytes, Took: time.Since(began) - z.writing}, c.closeOn(err)
+	return Compressed{WireBytes: z.wireBytes, Took: time.Since(began) - z.writing}, c.closeOnError(err)
 }
 
 // newCompressor leaves zstd's checksum out, since the stream never ends and records have their own.
@@ -85,6 +85,7 @@ func newCompressor() (z *compressor, err error) {
 	return z, err
 }
 
+// send compresses the parts and writes the result in pieces, so that a large frame needs no large buffer.
 func (z *compressor) send(c *Conn, parts []Part) error {
 	for _, part := range parts {
 		for part.Length > 0 || len(part.Bytes) > 0 {
@@ -118,11 +119,13 @@ func (z *compressor) nextPiece(part *Part) (piece []byte, err error) {
 		z.piece, err = part.appendFromFile(z.piece[:0], pieceBytes)
 		return z.piece, err
 	}
+
 	piece = part.Bytes[:min(len(part.Bytes), pieceBytes)]
 	part.Bytes = part.Bytes[len(piece):]
 	return piece, nil
 }
 
+// write sends the encoder's output so far, after the frame's prefix if that is still queued.
 func (z *compressor) write(c *Conn) error {
 	began := time.Now()
 	c.queued = append(c.queued, z.out.Bytes())
@@ -152,6 +155,7 @@ func (c *Conn) decompress(buf []byte, size int64) ([]byte, error) {
 	if size > c.decodedBytesMax {
 		return buf, fmt.Errorf("%w: it would expand to %d bytes, the limit is %d", ErrFrameSize, size, c.decodedBytesMax)
 	}
+
 	if c.decompressor == nil {
 		z := &decompressor{source: io.LimitedReader{R: c.reader}}
 		var err error

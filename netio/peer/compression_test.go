@@ -68,14 +68,14 @@ func TestCompressedAndOtherFramesShareALink(t *testing.T) {
 			f(text[:size], Part{Bytes: text[:size]})
 		}
 		if wire := f(text, Part{Bytes: text[:9]}, Part{}, Part{Bytes: text[9:]}); wire > len(text)/5 {
-			t.Errorf("%d bytes of text took %d", len(text), wire)
+			t.Errorf("%d bytes of text took %d on the wire, want a fifth at most", len(text), wire)
 		}
 		f(slices.Concat(text[:9], random[1:]), Part{Bytes: text[:9]}, Part{FD: fd, Position: 1, Length: int64(len(random) - 1)})
 
 		_, fresh := randomFile(t, 1000)
 		f(fresh, Part{Bytes: fresh})
 		if wire := f(fresh, Part{Bytes: fresh}); wire > 100 {
-			t.Errorf("a repeated frame took %d bytes", wire)
+			t.Errorf("a repeated frame took %d bytes on the wire, want 100 at most", wire)
 		}
 
 		_, err := sender.SendCompressed([]Part{{FD: fd, Position: int64(len(random)), Length: 1}})
@@ -104,7 +104,7 @@ func TestBadCompressedFrameEndsTheLinkWithinItsLimit(t *testing.T) {
 		}
 		buf, err := receiver.Receive(nil)
 		if !errors.Is(err, want) || cap(buf) > 2*limit || receiver.Send() == nil {
-			t.Errorf("%s: %v, with a buffer of %d bytes", what, err, cap(buf))
+			t.Errorf("%s: got %v and a buffer of %d bytes, want %v, at most %d bytes and a closed link", what, err, cap(buf), want, 2*limit)
 		}
 	}
 
@@ -148,14 +148,15 @@ func TestCompressionKeepsWithinItsMemoryAndDoesNotAllocate(t *testing.T) {
 		must(sender.SendCompressed(parts))
 		must(receiver.Receive(buf))
 	}); n != 0 {
-		t.Errorf("%v allocations", n)
+		t.Errorf("%v allocations for a compressed frame, want 0", n)
 	}
 
 	both := heap()
 	sender.compressor = nil
 	one := heap()
 	if both-one > CompressorBytes || one-before > DecompressorBytes {
-		t.Errorf("the compressor has %d bytes and the decompressor %d", both-one, one-before)
+		t.Errorf("the compressor has %d bytes and the decompressor %d, want at most %d and %d",
+			both-one, one-before, CompressorBytes, DecompressorBytes)
 	}
 	runtime.KeepAlive([]any{text, random, buf, receiver})
 }

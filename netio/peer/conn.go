@@ -12,6 +12,14 @@ import (
 	"time"
 )
 
+// Invariants of a link:
+//
+//   - Frames are written whole and in order: sending is held for all of a frame, and the bytes that TrySend has left unsent
+//     precede the next one.
+//   - An error within a frame closes the link, in either direction, because the stream has no other mark of a frame's start.
+//   - The size that an uncompressed frame announces is not trusted. Memory beyond growBytes is allocated only as bytes arrive.
+//   - Until the handshake has succeeded, no frame is larger than introductionBytesMax.
+
 // FrameBytesMax is the largest frame of every service but Discovery. Settings allow appends of 2 GiB, and an append
 // travels in one frame.
 const FrameBytesMax = min(math.MaxUint32, math.MaxInt)
@@ -35,18 +43,18 @@ type Conn struct {
 	network       *Network
 	socket        net.Conn
 	reader        *bufio.Reader
-	source        watchedReader // below reader and TLS
+	source        timeoutReader // below reader and TLS
 	remote        Identity
 	self          bool
 	frameBytesMax int64
 
-	sending sync.Mutex // held while a frame is written, so that frames do not interleave
-	prefix  [prefixBytes]byte
-	queued  [][]byte
-	vector  net.Buffers  // a field because WriteTo would move a local variable to the heap
-	files   *fileSender  // made on first use
-	eager   *eagerWriter // likewise
-	backlog []byte       // bytes that TrySend could not write; they precede the next frame
+	sending     sync.Mutex // held while a frame is written, so that frames do not interleave
+	prefix      [prefixBytes]byte
+	queued      [][]byte
+	vector      net.Buffers        // a field because WriteTo would move a local variable to the heap
+	files       *fileSender        // made on first use
+	nonblocking *nonblockingWriter // made on first use
+	unsent      []byte             // bytes that TrySend could not write; they precede the next frame
 
 	encrypter  *encrypter  // nil on a plain link
 	compressor *compressor // made on first use
@@ -58,7 +66,7 @@ type Conn struct {
 }
 
 func newConn(n *Network, socket net.Conn) *Conn {
-	c := &Conn{network: n, socket: socket, source: watchedReader{socket: socket}, frameBytesMax: introductionBytesMax}
+	c := &Conn{network: n, socket: socket, source: timeoutReader{socket: socket}, frameBytesMax: introductionBytesMax}
 	c.reader = bufio.NewReaderSize(&c.source, readAheadBytes)
 	return c
 }
@@ -69,7 +77,8 @@ func (c *Conn) establish(service Service) error {
 	if service == Discovery {
 		c.frameBytesMax = discoveryFrameBytesMax
 	}
-	probePeer(c.socket)
+
+	enableKeepAlive(c.socket)
 	return c.socket.SetDeadline(time.Time{})
 }
 
@@ -97,11 +106,11 @@ func (c *Conn) SetSilenceTimeout(d time.Duration) { c.source.silence = d }
 
 // OnBytes makes Receive call f whenever bytes arrive, even within a frame. It must not be called concurrently with Receive, and
 // f must not block.
-func (c *Conn) OnBytes(f func()) { c.source.arrived = f }
+func (c *Conn) OnBytes(f func()) { c.source.onBytes = f }
 
 // Close closes the link and interrupts blocked calls. It may be called more than once.
 func (c *Conn) Close() error {
-	c.network.forget(c)
+	c.network.untrack(c)
 	return c.socket.Close()
 }
 
@@ -112,13 +121,15 @@ func (c *Conn) Send(parts ...[]byte) error {
 	for _, part := range parts {
 		size += int64(len(part))
 	}
+
 	c.sending.Lock()
 	defer c.sending.Unlock()
 	if err := c.beginLocked(size); err != nil {
 		return err
 	}
+
 	c.queued = append(c.queued, parts...)
-	return c.closeOn(c.flushLocked())
+	return c.closeOnError(c.flushLocked())
 }
 
 // TrySend is a non-blocking Send for a small frame. It must not be called concurrently with other sends. If it returns false,
@@ -126,20 +137,24 @@ func (c *Conn) Send(parts ...[]byte) error {
 func (c *Conn) TrySend(frame []byte) bool {
 	c.sending.Lock()
 	defer c.sending.Unlock()
-	start := len(c.backlog)
-	c.backlog = append(binary.BigEndian.AppendUint32(c.backlog, uint32(len(frame))), frame...)
+
+	start := len(c.unsent)
+	c.unsent = binary.BigEndian.AppendUint32(c.unsent, uint32(len(frame)))
+	c.unsent = append(c.unsent, frame...)
 	if c.encrypter != nil {
 		var ok bool
-		c.backlog, ok = c.encrypter.seal(c.backlog[:start], c.backlog[start:])
+		c.unsent, ok = c.encrypter.seal(c.unsent[:start], c.unsent[start:])
 		if !ok {
 			return false
 		}
 	}
-	if c.eager == nil {
-		c.eager = newEagerWriter(c.socket)
+
+	if c.nonblocking == nil {
+		c.nonblocking = newNonblockingWriter(c.socket)
 	}
-	c.backlog = slices.Delete(c.backlog, 0, c.eager.write(c.backlog))
-	return len(c.backlog) == 0
+	written := c.nonblocking.write(c.unsent)
+	c.unsent = slices.Delete(c.unsent, 0, written)
+	return len(c.unsent) == 0
 }
 
 // SendParts is like Send for frames that include file ranges, which are sent with sendfile on an unencrypted link. The files
@@ -152,48 +167,59 @@ func (c *Conn) SendParts(parts []Part) error {
 	if err != nil {
 		return err
 	}
+
 	if c.encrypter != nil {
 		c.encrypter.add(Part{Bytes: c.prefix[:]})
 		for _, part := range parts {
 			c.encrypter.add(part)
 		}
-		return c.closeOn(c.encrypter.flush())
+		return c.closeOnError(c.encrypter.flush())
 	}
+
 	if slices.ContainsFunc(parts, func(part Part) bool { return part.Length > 0 }) {
 		if c.files == nil {
 			c.files, err = newFileSender(c.socket)
 			if err != nil {
-				return c.closeOn(err)
+				return c.closeOnError(err)
 			}
 		}
 		c.files.cork()
 		defer c.files.uncork()
 	}
+
 	for _, part := range parts {
 		if part.Length <= 0 {
 			c.queued = append(c.queued, part.Bytes)
-		} else if err := c.flushLocked(); err != nil {
-			return c.closeOn(err)
-		} else if err := c.files.send(part); err != nil {
-			return c.closeOn(err)
+			continue
+		}
+
+		// The queued bytes precede the file range in the frame, and sendfile cannot take them along.
+		if err := c.flushLocked(); err != nil {
+			return c.closeOnError(err)
+		}
+		if err := c.files.send(part); err != nil {
+			return c.closeOnError(err)
 		}
 	}
-	return c.closeOn(c.flushLocked())
+	return c.closeOnError(c.flushLocked())
 }
 
+// beginLocked writes what TrySend has left unsent, and queues the prefix of a frame of size bytes.
 func (c *Conn) beginLocked(size int64) error {
-	if len(c.backlog) > 0 {
-		_, err := c.socket.Write(c.backlog)
-		c.backlog = nil
+	if len(c.unsent) > 0 {
+		_, err := c.socket.Write(c.unsent)
+		c.unsent = nil
 		if err != nil {
-			return c.closeOn(err)
+			return c.closeOnError(err)
 		}
 	}
+
 	binary.BigEndian.PutUint32(c.prefix[:], uint32(size))
 	c.queued = append(c.queued[:0], c.prefix[:])
 	return c.checkSize(size)
 }
 
+// flushLocked writes the queued parts, and blocks until the kernel has accepted them.
 func (c *Conn) flushLocked() (err error) {
 	if c.encrypter != nil {
 		for _, b := range c.queued {
@@ -204,6 +230,8 @@ func (c *Conn) flushLocked() (err error) {
 		c.vector = c.queued
 		_, err = c.vector.WriteTo(c.socket)
 	}
+
+	// The parts belong to the caller, so no reference to them may remain.
 	clear(c.queued)
 	c.queued = c.queued[:0]
 	return err
@@ -216,11 +244,13 @@ func (c *Conn) Await() (size int64, err error) {
 	return size, err
 }
 
+// peekPrefix waits for the next frame's prefix and decodes it, but leaves it in the reader.
 func (c *Conn) peekPrefix() (size int64, compressed bool, err error) {
 	prefix, err := c.reader.Peek(prefixBytes)
 	if err != nil {
 		return 0, false, err
 	}
+
 	size = int64(binary.BigEndian.Uint32(prefix))
 	if c.decodedBytesMax > 0 && size >= compressedMark {
 		return size - compressedMark, true, nil
@@ -235,7 +265,7 @@ func (c *Conn) Receive(buf []byte) ([]byte, error) {
 	if err != nil {
 		return buf[:0], err
 	}
-	_, _ = c.reader.Discard(prefixBytes) // they are buffered
+	_, _ = c.reader.Discard(prefixBytes) // This cannot fail, since Peek has buffered the bytes.
 
 	if compressed {
 		buf, err = c.decompress(buf, size)
@@ -244,7 +274,7 @@ func (c *Conn) Receive(buf []byte) ([]byte, error) {
 	}
 	if err != nil {
 		c.reader.Reset(c.socket) // The buffered bytes no longer start at a frame boundary.
-		return buf[:0], c.closeOn(err)
+		return buf[:0], c.closeOnError(err)
 	}
 	return buf, nil
 }
@@ -258,12 +288,14 @@ func (c *Conn) read(buf []byte, size int64) ([]byte, error) {
 			buf = make([]byte, 0, min(more+more/4, growBytes))
 		}
 		buf = slices.Grow(buf, more)
+
 		buf = buf[:min(int(size), cap(buf))]
 		_, err = io.ReadFull(c.reader, buf[have:])
 		if err == io.EOF {
 			err = io.ErrUnexpectedEOF
 		}
 	}
+
 	c.wireBytes = len(buf)
 	return buf, err
 }
@@ -275,7 +307,8 @@ func (c *Conn) checkSize(size int64) error {
 	return nil
 }
 
-func (c *Conn) closeOn(err error) error {
+// closeOnError closes the link if err is not nil, and returns err.
+func (c *Conn) closeOnError(err error) error {
 	if err != nil {
 		c.Close()
 	}

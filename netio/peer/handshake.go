@@ -13,6 +13,12 @@ import (
 	"os"
 )
 
+// Invariants of a handshake:
+//
+//   - The secret is never sent. Each MAC covers fresh challenges of both sides, so a recorded handshake cannot be replayed.
+//   - The acceptor reveals its identity only after it has verified the dialer's MAC.
+//   - No handler sees a link before the handshake has ended, with TLS if that was agreed.
+
 // Both sides send a greeting at once. The dialer then sends its introduction, and the acceptor answers with its own, or
 // with an empty frame if the MAC is wrong. Numbers are big-endian.
 //
@@ -65,13 +71,14 @@ func (h *handshake) dial(service Service, own Identity) error {
 	if err == nil {
 		received, err = h.readGreeting()
 	}
-	if hungUp(err) {
+	if closedByPeer(err) {
 		return fmt.Errorf("%w: it closed the connection without a greeting; unless it was stopping, %s", ErrNotPeer, portRemedy)
 	}
 	if err != nil {
 		return err
 	}
 	h.transcript = append(sent, received...)
+
 	if err := h.introduce(service, own); err != nil {
 		return err
 	}
@@ -82,6 +89,8 @@ func (h *handshake) dial(service Service, own Identity) error {
 	if served == service {
 		return h.startTLS(tls.Client, own)
 	}
+
+	// The acceptor gives no reason for a refusal, so the reason is derived from its identity.
 	if err := own.mismatch(h.conn.remote); err != nil && service != Discovery && h.conn.remote.ClusterID != "" {
 		return err
 	}
@@ -99,16 +108,19 @@ func (h *handshake) accept() (func(*Conn), error) {
 		return nil, err
 	}
 	h.transcript = append(received, sent...)
+
 	service, err := h.readIntroduction()
 	if err != nil {
-		_ = h.conn.Send() // the link ends either way
+		_ = h.conn.Send() // An empty frame tells the dialer of the failure. The link ends either way.
 		return nil, err
 	}
+
 	own, handler, err := h.network.admit(h.conn, service)
 	if err != nil {
 		_ = h.introduce(notServed, own)
 		return nil, err
 	}
+
 	if err := h.introduce(service, own); err != nil {
 		return nil, err
 	}
@@ -118,31 +130,45 @@ func (h *handshake) accept() (func(*Conn), error) {
 	return handler, h.conn.establish(service)
 }
 
+// greet sends this side's greeting, and returns it for the transcript.
 func (h *handshake) greet() ([]byte, error) {
 	var challenge [challengeBytes]byte
 	rand.Read(challenge[:])
+
 	h.oldest = versionOldest
-	if n := h.network; len(h.secrets[0].bytes) > 0 && n.requireTLS != nil && n.requireTLS() {
+	if n := h.network; h.hasSecret() && n.requireTLS != nil && n.requireTLS() {
 		h.oldest = versionTLS
 	}
-	greeting := append([]byte(magic), h.oldest, h.network.versionNewest, byte(min(len(h.secrets[0].bytes), 1)))
+
+	var secretFlag byte
+	if h.hasSecret() {
+		secretFlag = 1
+	}
+	greeting := append([]byte(magic), h.oldest, h.network.versionNewest, secretFlag)
 	greeting = append(greeting, challenge[:]...)
 	_, err := h.conn.socket.Write(greeting)
 	return greeting, err
 }
 
+// readGreeting returns the other side's greeting and selects the version. It fails if the two sides cannot be linked.
 func (h *handshake) readGreeting() ([]byte, error) {
-	if start, err := h.conn.reader.Peek(len(magic)); string(start) != magic[:len(start)] {
+	// The magic is compared first, even if it is incomplete, because another protocol may send less than a greeting.
+	start, err := h.conn.reader.Peek(len(magic))
+	if string(start) != magic[:len(start)] {
 		return nil, fmt.Errorf("%w: it sent %q; %s", ErrNotPeer, start, portRemedy)
-	} else if err != nil {
+	}
+	if err != nil {
 		return nil, err
 	}
+
 	greeting := make([]byte, len(magic)+3+challengeBytes)
 	if _, err := io.ReadFull(h.conn.reader, greeting); err != nil {
 		return nil, err
 	}
+
 	oldest, newest := greeting[len(magic)], greeting[len(magic)+1]
-	remoteSecret, ownSecret := greeting[len(magic)+2] != 0, len(h.secrets[0].bytes) > 0
+	remoteSecret := greeting[len(magic)+2] != 0
+	ownSecret := h.hasSecret()
 	switch {
 	case oldest > h.network.versionNewest || newest < h.oldest:
 		return nil, fmt.Errorf("%w: it speaks versions %d to %d and this node %d to %d; upgrade the older program",
@@ -154,10 +180,12 @@ func (h *handshake) readGreeting() ([]byte, error) {
 	case !ownSecret && !isLoopback(h.conn.RemoteAddr()):
 		return nil, fmt.Errorf("%w: links beyond loopback need a secret; %s", ErrSecret, secretRemedy)
 	}
+
 	h.version = min(newest, h.network.versionNewest)
 	return greeting, nil
 }
 
+// introduce sends this side's introduction with its MAC.
 func (h *handshake) introduce(service Service, own Identity) error {
 	body := append([]byte{byte(service)}, h.network.instance[:]...)
 	body = binary.BigEndian.AppendUint64(body, own.Recovery)
@@ -171,15 +199,18 @@ func (h *handshake) introduce(service Service, own Identity) error {
 		}
 		body = append(body, h.ownOptions)
 	}
+
 	h.record(body)
 	return h.conn.Send(body, h.secrets[0].mac(h.transcript))
 }
 
+// readIntroduction verifies the other side's introduction, stores its identity in the link, and returns the service that it names.
 func (h *handshake) readIntroduction() (Service, error) {
 	frame, err := h.conn.Receive(nil)
 	if err != nil {
 		return 0, err
 	}
+
 	end := len(frame) - sha256.Size
 	optionBytes := 0
 	if h.version >= versionOptions {
@@ -206,14 +237,18 @@ func (h *handshake) readIntroduction() (Service, error) {
 
 // encrypts reports whether TLS follows the introductions.
 func (h *handshake) encrypts() bool {
-	hasSecret := len(h.secrets[0].bytes) > 0
 	waived := h.ownOptions&h.remoteOptions&optionPlain != 0
-	return hasSecret && h.version >= versionTLS && !waived
+	return h.hasSecret() && h.version >= versionTLS && !waived
+}
+
+func (h *handshake) hasSecret() bool {
+	return len(h.secrets[0].bytes) > 0
 }
 
 // record adds an introduction to the transcript. The length keeps the two introductions apart.
 func (h *handshake) record(body []byte) {
-	h.transcript = append(binary.BigEndian.AppendUint32(h.transcript, uint32(len(body))), body...)
+	h.transcript = binary.BigEndian.AppendUint32(h.transcript, uint32(len(body)))
+	h.transcript = append(h.transcript, body...)
 }
 
 // verify adds the other side's introduction to the transcript, and selects the secret that its MAC was made with.
@@ -228,10 +263,10 @@ func (h *handshake) verify(body, mac []byte) bool {
 	return false
 }
 
-// hungUp reports whether the other side ended the connection.
-func hungUp(err error) bool {
+// closedByPeer reports whether the other side ended the connection.
+func closedByPeer(err error) bool {
 	_, fromKernel := errors.AsType[*os.SyscallError](err)
-	return errors.Is(err, io.EOF) || fromKernel && !os.IsTimeout(err)
+	return errors.Is(err, io.EOF) || (fromKernel && !os.IsTimeout(err))
 }
 
 func isLoopback(address net.Addr) bool {

@@ -15,9 +15,9 @@ import (
 const (
 	// deadHostTimeout closes a link whose remote host does not respond at all. The kernel's default is a quarter of an hour.
 	deadHostTimeout = 5 * time.Second
-	// fullPeerTimeout closes a link whose remote host responds but whose process reads nothing, for example while its disk
+	// stalledPeerTimeout closes a link whose remote host responds but whose process reads nothing, for example while its disk
 	// stalls. TCP_USER_TIMEOUT cannot distinguish this from a dead host, so it cannot enforce deadHostTimeout.
-	fullPeerTimeout = 2 * time.Minute
+	stalledPeerTimeout = 2 * time.Minute
 	// tcpRTOMaxMS is TCP_RTO_MAX_MS of Linux 6.15. Capping the retransmission backoff revives a link soon after an outage.
 	tcpRTOMaxMS = 44
 )
@@ -29,26 +29,29 @@ type tcpConn interface {
 	SetLinger(seconds int) error
 }
 
-// probePeer sets keepalive and timeouts, as far as the kernel supports them. The link works without them.
-func probePeer(socket net.Conn) {
+// enableKeepAlive sets keepalive and timeouts, as far as the kernel supports them. The link works without them.
+func enableKeepAlive(socket net.Conn) {
 	if tcp, ok := socket.(tcpConn); ok {
 		_ = tcp.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: 2 * time.Second, Interval: time.Second})
 		control(tcp, func(fd uintptr) {
-			setTCPOption(fd, unix.TCP_USER_TIMEOUT, int(fullPeerTimeout.Milliseconds()))
+			setTCPOption(fd, unix.TCP_USER_TIMEOUT, int(stalledPeerTimeout.Milliseconds()))
 			setTCPOption(fd, tcpRTOMaxMS, 1000)
 		})
 	}
 }
 
+// closeDeadLinks enforces deadHostTimeout on all links, until the Network is closed.
 func (n *Network) closeDeadLinks() {
 	ticker := time.NewTicker(deadHostTimeout / 10)
 	defer ticker.Stop()
+
 	for {
 		select {
 		case <-ticker.C:
 		case <-n.lifetime.Done():
 			return
 		}
+
 		for _, c := range n.links() {
 			if tcp, ok := c.socket.(tcpConn); ok && hostIsDead(tcpInfo(tcp)) {
 				_ = tcp.SetLinger(0) // Otherwise the kernel would deliver stale data when the host returns.
@@ -58,7 +61,7 @@ func (n *Network) closeDeadLinks() {
 	}
 }
 
-// hostIsDead requires unanswered packets as well as silence, because zero-window probes of a full peer can be minutes apart,
+// hostIsDead requires unanswered packets as well as silence, because zero-window probes of a stalled peer can be minutes apart,
 // and one may be in flight.
 func hostIsDead(info unix.TCPInfo) bool {
 	silence := time.Duration(min(info.Last_ack_recv, info.Last_data_recv)) * time.Millisecond
@@ -85,6 +88,7 @@ func tcpInfo(tcp tcpConn) (info unix.TCPInfo) {
 	return info
 }
 
+// control calls f with the socket's descriptor, unless the socket is closed.
 func control(tcp tcpConn, f func(fd uintptr)) {
 	if raw, err := tcp.SyscallConn(); err == nil {
 		_ = raw.Control(f)
@@ -95,20 +99,21 @@ func setTCPOption(fd uintptr, option, value int) {
 	_ = sys.SetOption(int(fd), unix.IPPROTO_TCP, option, value)
 }
 
-// watchedReader reads from a socket and fails if nothing arrives for the duration silence.
-type watchedReader struct {
+// timeoutReader reads from a socket and fails if nothing arrives for the duration silence.
+type timeoutReader struct {
 	socket  net.Conn
 	silence time.Duration // 0 means no timeout
-	arrived func()        // may be nil
+	onBytes func()        // may be nil
 }
 
-func (r *watchedReader) Read(p []byte) (int, error) {
+func (r *timeoutReader) Read(p []byte) (int, error) {
 	if r.silence > 0 {
-		_ = r.socket.SetReadDeadline(time.Now().Add(r.silence)) // Read reports a closed socket
+		_ = r.socket.SetReadDeadline(time.Now().Add(r.silence)) // This fails only on a closed socket, which Read reports.
 	}
+
 	n, err := r.socket.Read(p)
-	if n > 0 && r.arrived != nil {
-		r.arrived()
+	if n > 0 && r.onBytes != nil {
+		r.onBytes()
 	}
 	return n, err
 }

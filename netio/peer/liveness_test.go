@@ -15,7 +15,7 @@ func TestDialNodeRefusesAnotherNode(t *testing.T) {
 	n := start(t, "", Identity{NodeID: 2})
 	if _, err := n.DialNode(t.Context(), 3, n.address, Raft); !errors.Is(err, ErrOtherNode) ||
 		!strings.Contains(err.Error(), "node 2 answers") {
-		t.Error(err)
+		t.Errorf("got %v, want %v that names node 2", err, ErrOtherNode)
 	}
 	must(n.DialNode(t.Context(), 2, n.address, Raft))
 }
@@ -24,7 +24,7 @@ func TestSilenceEndsAReceive(t *testing.T) {
 	c := selfLink(t, Raft)
 	c.SetSilenceTimeout(10 * time.Millisecond)
 	if _, err := c.Receive(nil); !os.IsTimeout(err) {
-		t.Error(err)
+		t.Errorf("got %v, want a timeout", err)
 	}
 }
 
@@ -34,7 +34,9 @@ func linkEnds(t *testing.T) (near, far *Conn) {
 		t.Skip("waits for timeouts of TCP")
 	}
 	t.Parallel()
-	n, accepted := start(t, "", Identity{}), make(chan *Conn)
+
+	n := start(t, "", Identity{})
+	accepted := make(chan *Conn)
 	n.Handle(Raft, func(c *Conn) {
 		accepted <- c
 		<-t.Context().Done()
@@ -61,7 +63,7 @@ func TestLinkToADeadHostEnds(t *testing.T) {
 			near, far := linkEnds(t)
 			must(0, near.Send()) // acknowledges all, so far has nothing to retransmit
 			must(far.Receive(nil))
-			far.network.forget(far) // or its own side would reset the link
+			far.network.untrack(far) // or its own side would reset the link
 			defer far.Close()
 			control(far.socket.(*net.TCPConn), func(fd uintptr) {
 				dropAll := unix.SockFprog{Len: 1, Filter: &unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K}}

@@ -14,6 +14,13 @@ import (
 	"time"
 )
 
+// Invariants of a network:
+//
+//   - Every open link, dialed or accepted, is in conns, so that Close reaches it. A link that is tracked after Close is closed at once.
+//   - An accepted connection counts against the limits on handshakes until it has authenticated or is closed.
+//   - Only Discovery is served to a node with another cluster id or recovery epoch.
+//   - mu is never held over I/O or while a handler runs. Conn.Close takes it.
+
 const (
 	// handshakeTimeout limits a whole Dial, and the handshake of an accepted connection.
 	handshakeTimeout = 10 * time.Second
@@ -71,15 +78,22 @@ func New(o Options) *Network {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
+
 	n := &Network{
-		listener: o.Listener, secrets: []*secret{newSecret(o.Secret)}, warnings: warnings{log: o.Logger},
-		versionNewest: versionNewest, requireTLS: o.RequireTLS, plainReplication: o.PlainReplication,
-		handlers: map[Service]func(*Conn){}, conns: map[*Conn]struct{}{},
+		listener:         o.Listener,
+		secrets:          []*secret{newSecret(o.Secret)},
+		warnings:         warnings{log: o.Logger},
+		versionNewest:    versionNewest,
+		requireTLS:       o.RequireTLS,
+		plainReplication: o.PlainReplication,
+		handlers:         map[Service]func(*Conn){},
+		conns:            map[*Conn]struct{}{},
 	}
 	if len(o.PreviousSecret) > 0 {
 		n.secrets = append(n.secrets, newSecret(o.PreviousSecret))
 	}
 	rand.Read(n.instance[:])
+
 	n.lifetime, n.cancel = context.WithCancel(context.Background())
 	n.running.Go(n.closeDeadLinks)
 	if n.listener != nil {
@@ -107,10 +121,12 @@ func (n *Network) Handle(service Service, handler func(*Conn)) {
 func (n *Network) Dial(ctx context.Context, address string, service Service) (*Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
+
 	c, err := n.dial(ctx, address, service, n.secrets[0])
 	if errors.Is(err, ErrSecret) && len(n.secrets) > 1 {
 		c, err = n.dial(ctx, address, service, n.secrets[1])
 	}
+
 	switch {
 	case err == nil:
 		return c, nil
@@ -137,20 +153,25 @@ func (n *Network) DialNode(ctx context.Context, nodeID int32, address string, se
 	return c, err
 }
 
+// dial makes one attempt to open a link, with one secret.
 func (n *Network) dial(ctx context.Context, address string, service Service, s *secret) (*Conn, error) {
 	socket, err := n.connect(ctx, address)
 	if err != nil {
 		return nil, err
 	}
+
 	c := n.track(socket)
 	n.mu.Lock()
 	own := n.identity
 	n.mu.Unlock()
+
+	// The handshake knows no context, so it is interrupted by closing the link.
 	stop := context.AfterFunc(ctx, func() { c.Close() })
 	err = (&handshake{network: n, conn: c, secrets: []*secret{s}}).dial(service, own)
 	if !stop() {
 		err = ctx.Err()
 	}
+
 	if err == nil {
 		err = c.establish(service)
 	}
@@ -180,6 +201,7 @@ func (n *Network) connect(ctx context.Context, address string) (net.Conn, error)
 // Close closes the listener and every link, dialed ones too, and waits for the handlers. It may be called again.
 func (n *Network) Close() error {
 	n.cancel()
+
 	var err error
 	// Close the listener first, so that a peer that sees its link close then finds the port refusing connections.
 	if n.listener != nil {
@@ -188,6 +210,7 @@ func (n *Network) Close() error {
 			err = nil
 		}
 	}
+
 	for _, c := range n.links() {
 		c.Close()
 	}
@@ -213,6 +236,7 @@ func (n *Network) acceptLoop() {
 			n.running.Go(func() { n.serve(c) })
 			continue
 		}
+
 		if errors.Is(err, net.ErrClosed) || n.lifetime.Err() != nil {
 			return
 		}
@@ -221,10 +245,12 @@ func (n *Network) acceptLoop() {
 	}
 }
 
+// serve runs the handshake of an accepted connection and then its handler, and closes it.
 func (n *Network) serve(c *Conn) {
 	defer c.Close()
-	_ = c.socket.SetDeadline(time.Now().Add(handshakeTimeout)) // fails only on a closed socket, as the handshake then does
+	_ = c.socket.SetDeadline(time.Now().Add(handshakeTimeout)) // This fails only on a closed socket, as the handshake then does.
 	handler, err := (&handshake{network: n, conn: c, secrets: n.secrets}).accept()
+
 	// Health checks, Refuses and dialers that gave up are not worth a log line.
 	switch {
 	case err == nil:
@@ -242,10 +268,12 @@ func (n *Network) admit(c *Conn, service Service) (Identity, func(*Conn), error)
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.endHandshakeLocked(c)
-	own, handler := n.identity, n.handlers[service]
+
+	own := n.identity
+	handler := n.handlers[service]
 	if err := own.mismatch(c.remote); err != nil && service != Discovery {
 		if own.ClusterID == "" {
-			err = ErrNotServed // members dial a node that is still joining
+			err = ErrNotServed // Members dial a node that is still joining, which is no reason for a warning.
 		}
 		return own, nil, err
 	}
@@ -264,35 +292,40 @@ func (n *Network) track(socket net.Conn) *Conn {
 	n.mu.Lock()
 	n.conns[c] = struct{}{}
 	n.mu.Unlock()
+
 	if n.lifetime.Err() != nil {
 		c.Close()
 	}
 	return c
 }
 
-func (n *Network) forget(c *Conn) {
+func (n *Network) untrack(c *Conn) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	delete(n.conns, c)
 	n.endHandshakeLocked(c)
 }
 
-// beginHandshake counts c against handshakesMax and returns the connection that must make room, if any.
+// beginHandshake counts c against the limits on handshakes, and returns the connection that must make room, if any.
 func (n *Network) beginHandshake(c *Conn) *Conn {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.handshakes = append(n.handshakes, c)
-	own, oldest := 0, 0
-	for i, other := range slices.Backward(n.handshakes) {
+
+	var ofHost int
+	var oldestOfHost *Conn
+	for _, other := range slices.Backward(n.handshakes) {
 		if other.host == c.host {
-			own, oldest = own+1, i
+			ofHost++
+			oldestOfHost = other
 		}
 	}
-	if own <= handshakesMax {
-		oldest = 0
-	}
-	if own > handshakesMax || len(n.handshakes) > handshakesTotalMax {
-		return n.handshakes[oldest]
+
+	switch {
+	case ofHost > handshakesMax:
+		return oldestOfHost
+	case len(n.handshakes) > handshakesTotalMax:
+		return n.handshakes[0]
 	}
 	return nil
 }

@@ -76,9 +76,10 @@ func TestHandshake(t *testing.T) {
 		if !errors.Is(err, want) {
 			t.Errorf("got %v, want %v", err, want)
 		} else if err == nil && (c.Remote() != remote || c.Self()) {
-			t.Errorf("remote %+v, self %v", c.Remote(), c.Self())
+			t.Errorf("the remote is %+v and Self is %v, want %+v and false", c.Remote(), c.Self(), remote)
 		}
 	}
+
 	f("", "", x, Raft, nil)
 	f("a", "a", x, Raft, nil)
 	f("a", "b", x, Discovery, ErrSecret)
@@ -102,7 +103,7 @@ func TestWrongPort(t *testing.T) {
 			t.Errorf("got %v, want %v with the address", err, want)
 		}
 		if got := n.Refuses(t.Context(), address); got != (want == ErrRefused) {
-			t.Errorf("Refuses is %v", got)
+			t.Errorf("Refuses is %v for an address whose dial fails with %v", got, want)
 		}
 	}
 	answering := func(answer string) string {
@@ -115,6 +116,7 @@ func TestWrongPort(t *testing.T) {
 		}()
 		return l.Addr().String()
 	}
+
 	web := httptest.NewServer(nil)
 	defer web.Close()
 	f(t.Context(), web.Listener.Addr().String(), ErrNotPeer)
@@ -143,12 +145,12 @@ func TestOtherHostsNeedASecretAndAreLoggedOnce(t *testing.T) {
 	n := startOn(t, distantListener{listen(t)}, "", Identity{})
 	for range 20 {
 		if _, err := n.Dial(t.Context(), n.address, Discovery); err == nil {
-			t.Fatal("accepted")
+			t.Fatal("a link from another host was accepted without a secret")
 		}
 	}
 	n.Close()
 	if log := n.log.String(); strings.Count(log, "millrace cluster secret") != 1 {
-		t.Errorf("log: %s", log)
+		t.Errorf("want the remedy once in the log, got: %s", log)
 	}
 }
 
@@ -173,14 +175,16 @@ func TestIdleConnectionsNeitherLockOutNorLog(t *testing.T) {
 		defer must(net.Dial("tcp", n.address)).Close()
 	}
 	must(n.Dial(t.Context(), n.address, Raft))
+
 	before.Send()
 	must(before.Receive(nil))
+
 	n.mu.Lock()
 	open := len(n.conns)
 	n.mu.Unlock()
 	n.Close()
 	if open > handshakesMax+4 || n.log.Len() > 0 {
-		t.Errorf("%d connections, log: %s", open, &n.log)
+		t.Errorf("got %d connections and the log %q, want at most %d and no log", open, &n.log, handshakesMax+4)
 	}
 	if _, err := before.Receive(nil); err == nil {
 		t.Error("a dialed link outlives Close")
@@ -200,6 +204,7 @@ func TestConcurrentFramesArriveWhole(t *testing.T) {
 	c := selfLink(t, Raft)
 	fd, content := randomFile(t, growBytes+99_999)
 	sizes := []int{0, 3, readAheadBytes, 100_000, len(content)}
+
 	var senders sync.WaitGroup
 	defer senders.Wait()
 	for _, size := range sizes {
@@ -209,6 +214,7 @@ func TestConcurrentFramesArriveWhole(t *testing.T) {
 			c.SendParts([]Part{{Bytes: content[:a]}, {FD: fd, Position: int64(a), Length: int64(b - a)}, {Bytes: content[b:size]}})
 		})
 	}
+
 	seen := map[int]int{}
 	for range 2 * len(sizes) {
 		if frame := must(c.Receive(nil)); bytes.HasPrefix(content, frame) {
@@ -220,6 +226,7 @@ func TestConcurrentFramesArriveWhole(t *testing.T) {
 			t.Errorf("%d good frames of %d bytes, want 2", seen[size], size)
 		}
 	}
+
 	if err := c.SendParts([]Part{{FD: fd, Position: int64(len(content)), Length: 1}}); !errors.Is(err, io.ErrUnexpectedEOF) ||
 		c.Send() == nil {
 		t.Errorf("a range beyond the file must end the link: %v", err)
@@ -235,15 +242,16 @@ func TestFramesDoNotAllocate(t *testing.T) {
 		c.SendParts([]Part{{Bytes: buf[:10]}, {FD: fd, Length: 5000}})
 		must(c.Receive(buf))
 	}); n != 0 {
-		t.Errorf("%v allocations", n)
+		t.Errorf("%v allocations for two frames, want 0", n)
 	}
 }
 
 func TestFrameLimits(t *testing.T) {
 	c := selfLink(t, Discovery)
 	if err := c.Send(make([]byte, discoveryFrameBytesMax+1)); !errors.Is(err, ErrFrameSize) {
-		t.Errorf("got %v", err)
+		t.Errorf("a frame above the limit: got %v, want %v", err, ErrFrameSize)
 	}
+
 	n := start(t, "", Identity{})
 	n.Handle(Query, func(c *Conn) { c.socket.Write([]byte("\x7f\xff\xff\xffshort")) })
 	buf, err := must(n.Dial(t.Context(), n.address, Query)).Receive(nil)
@@ -255,17 +263,19 @@ func TestFrameLimits(t *testing.T) {
 func TestSecretFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "secret")
 	if err := WriteSecret(path); err != nil || must(os.Stat(path)).Mode() != 0o600 {
-		t.Fatal(err, must(os.Stat(path)).Mode())
+		t.Fatalf("got %v and the mode %v, want no error and 0600", err, must(os.Stat(path)).Mode())
 	}
+
 	secret := string(must(ReadSecret(path)))
 	if err := WriteSecret(path); !errors.Is(err, fs.ErrExist) || string(must(ReadSecret(path))) != secret {
 		t.Fatalf("overwritten: %v", err)
 	}
+
 	f := func(text, want string) {
 		t.Helper()
 		os.WriteFile(path, []byte(text), 0o600)
 		if got, err := ReadSecret(path); string(got) != want || (err != nil) != (want == "") {
-			t.Errorf("got %q, %v", got, err)
+			t.Errorf("the file %.40q gave %q and %v, want %q", text, got, err, want)
 		}
 	}
 	f(secret, secret)

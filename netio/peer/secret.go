@@ -41,6 +41,7 @@ func ReadSecret(path string) ([]byte, error) {
 	if path == "" {
 		return nil, nil
 	}
+
 	secret, err := readSecret(path)
 	if errors.Is(err, fs.ErrPermission) {
 		return nil, fmt.Errorf("cluster secret: %w; make the user that runs millrace the file's owner", err)
@@ -76,10 +77,12 @@ func WriteSecret(path string) error {
 	if err != nil {
 		return err
 	}
+
 	var secret [32]byte
 	rand.Read(secret[:])
 	_, err = fmt.Fprintf(file, "%x\n", secret)
-	if err = errors.Join(err, file.Sync(), file.Close()); err != nil {
+	err = errors.Join(err, file.Sync(), file.Close())
+	if err != nil {
 		os.Remove(path)
 	}
 	return err

@@ -11,33 +11,34 @@ import (
 	"millrace/internal/sys"
 )
 
-// eagerWriter writes as much as a socket accepts without blocking.
-type eagerWriter struct {
+// nonblockingWriter writes as much as a socket accepts without blocking.
+type nonblockingWriter struct {
 	raw     syscall.RawConn // if nil, nothing is written
 	attempt func(fd uintptr) bool
 	bytes   []byte
-	taken   int
+	written int
 }
 
-func newEagerWriter(socket net.Conn) *eagerWriter {
-	w := new(eagerWriter)
+func newNonblockingWriter(socket net.Conn) *nonblockingWriter {
+	w := new(nonblockingWriter)
 	if conn, ok := socket.(syscall.Conn); ok {
 		w.raw, _ = conn.SyscallConn()
 	}
 	w.attempt = func(fd uintptr) bool {
-		w.taken, _ = sys.Write(int(fd), w.bytes)
+		w.written, _ = sys.Write(int(fd), w.bytes)
 		return true
 	}
 	return w
 }
 
 // write returns the number of bytes written. It ignores errors, which the later blocking write of the rest reports.
-func (w *eagerWriter) write(b []byte) (taken int) {
-	w.bytes, w.taken = b, 0
+func (w *nonblockingWriter) write(b []byte) (written int) {
+	w.bytes = b
+	w.written = 0
 	if w.raw != nil {
 		_ = w.raw.Write(w.attempt)
 	}
-	return max(w.taken, 0)
+	return max(w.written, 0)
 }
 
 // fileSender sends file ranges to one socket. io.Copy would move the file's shared position, and allocate.
@@ -57,6 +58,7 @@ func newFileSender(socket net.Conn) (*fileSender, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	s := &fileSender{raw: raw}
 	s.write = s.writeSome
 	return s, nil
@@ -71,8 +73,10 @@ func (s *fileSender) uncork() {
 	_ = s.raw.Control(func(fd uintptr) { setTCPOption(fd, unix.TCP_CORK, 0) })
 }
 
+// send blocks until the kernel has accepted all of a file range.
 func (s *fileSender) send(part Part) error {
-	s.rest, s.err = part, nil
+	s.rest = part
+	s.err = nil
 	if err := s.raw.Write(s.write); err != nil {
 		return err
 	}

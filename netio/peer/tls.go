@@ -17,6 +17,12 @@ import (
 	"time"
 )
 
+// Invariants of an encrypted link:
+//
+//   - A certificate is valid for one node on one link, because its name holds the node id and a hash of the handshake.
+//   - TLS records reach the socket in the order in which they were encrypted, since their sequence numbers are implicit.
+//   - After the TLS handshake, crypto/tls writes only to a buffer. The socket is written under Conn.sending.
+
 // authority is the cluster's certificate authority. Its key is derived from the cluster secret, so every node has it
 // before it joins, and there is nothing to store, distribute or renew. Each certificate is issued for a single link, so
 // certificates never expire and nodes do not need a correct clock.
@@ -32,12 +38,15 @@ func newAuthority(secret []byte) (*authority, error) {
 		return nil, err
 	}
 	a := &authority{key: ed25519.NewKeyFromSeed(seed), pool: x509.NewCertPool()}
-	template := undated("millrace cluster authority")
-	template.IsCA, template.KeyUsage = true, x509.KeyUsageCertSign
+
+	template := neverExpiring("millrace cluster authority")
+	template.IsCA = true
+	template.KeyUsage = x509.KeyUsageCertSign
 	der, err := x509.CreateCertificate(rand.Reader, template, template, a.key.Public(), a.key)
 	if err != nil {
 		return nil, err
 	}
+
 	a.certificate, err = x509.ParseCertificate(der)
 	if err != nil {
 		return nil, err
@@ -46,7 +55,8 @@ func newAuthority(secret []byte) (*authority, error) {
 	return a, nil
 }
 
-func undated(name string) *x509.Certificate {
+// neverExpiring returns the template of a certificate that is valid at any time.
+func neverExpiring(name string) *x509.Certificate {
 	return &x509.Certificate{Subject: pkix.Name{CommonName: name}, BasicConstraintsValid: true,
 		NotBefore: time.Unix(0, 0), NotAfter: time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC)}
 }
@@ -57,19 +67,25 @@ func (a *authority) config(own, remote Identity, transcript []byte) (*tls.Config
 	name := func(of Identity) string {
 		return fmt.Sprintf("node%d.%.24x.invalid", of.NodeID, sha256.Sum256(transcript))
 	}
+
 	public, private, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
 		return nil, err
 	}
-	template := undated(fmt.Sprint("node ", own.NodeID))
+	template := neverExpiring(fmt.Sprint("node ", own.NodeID))
 	template.DNSNames = []string{name(own)}
 	der, err := x509.CreateCertificate(rand.Reader, template, a.certificate, public, a.key)
+
 	return &tls.Config{
-		Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: private}},
-		RootCAs:      a.pool, ServerName: name(remote),
-		ClientCAs: a.pool, ClientAuth: tls.RequireAndVerifyClientCert,
-		VerifyConnection: func(s tls.ConnectionState) error { return s.PeerCertificates[0].VerifyHostname(name(remote)) },
-		MinVersion:       tls.VersionTLS13, SessionTicketsDisabled: true, DynamicRecordSizingDisabled: true,
+		Certificates:                []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: private}},
+		RootCAs:                     a.pool,
+		ServerName:                  name(remote),
+		ClientCAs:                   a.pool,
+		ClientAuth:                  tls.RequireAndVerifyClientCert,
+		VerifyConnection:            func(s tls.ConnectionState) error { return s.PeerCertificates[0].VerifyHostname(name(remote)) },
+		MinVersion:                  tls.VersionTLS13,
+		SessionTicketsDisabled:      true,
+		DynamicRecordSizingDisabled: true,
 	}, err
 }
 
@@ -78,6 +94,7 @@ func (h *handshake) startTLS(side func(net.Conn, *tls.Config) *tls.Conn, own Ide
 	if !h.encrypts() {
 		return nil
 	}
+
 	authority, err := h.secrets[0].authority()
 	if err != nil {
 		return err
@@ -87,13 +104,16 @@ func (h *handshake) startTLS(side func(net.Conn, *tls.Config) *tls.Conn, own Ide
 	if err != nil {
 		return err
 	}
-	below := &batchingConn{Conn: c.socket, reader: bufio.NewReaderSize(c.reader, batchBytes)}
-	session := side(below, config)
+
+	transport := &batchingConn{Conn: c.socket, reader: bufio.NewReaderSize(c.reader, batchBytes)}
+	session := side(transport, config)
 	if err := session.Handshake(); err != nil {
 		return fmt.Errorf("TLS handshake: %w", err)
 	}
-	below.batching = true
-	c.reader, c.encrypter = bufio.NewReaderSize(session, readAheadBytes), &encrypter{session: session, below: below}
+
+	transport.batching = true
+	c.reader = bufio.NewReaderSize(session, readAheadBytes)
+	c.encrypter = &encrypter{session: session, transport: transport}
 	return nil
 }
 
@@ -106,13 +126,14 @@ const (
 
 // encrypter sends the parts of frames in TLS records. Conn.sending guards it.
 type encrypter struct {
-	session *tls.Conn
-	below   *batchingConn
-	pending []byte // small parts and file ranges, gathered into full records
-	sealed  int    // plaintext bytes whose records are buffered in below
-	err     error  // sticky
+	session       *tls.Conn
+	transport     *batchingConn
+	pending       []byte // small parts and file ranges, gathered into full records
+	bufferedBytes int    // plaintext bytes whose records are buffered in transport
+	err           error  // the first error, after which nothing is sent
 }
 
+// add appends a part to the current frame. It may write to the socket, and flush reports any error.
 func (e *encrypter) add(part Part) {
 	if part.Length > 0 {
 		e.addFile(part)
@@ -164,17 +185,18 @@ func (e *encrypter) send(b []byte) {
 	if len(b) > 0 && e.err == nil {
 		_, e.err = e.session.Write(b)
 	}
-	e.sealed += len(b)
-	if e.sealed >= batchBytes {
+	e.bufferedBytes += len(b)
+	if e.bufferedBytes >= batchBytes {
 		e.write()
 	}
 }
 
+// write sends the buffered records in one system call.
 func (e *encrypter) write() {
-	if e.sealed > 0 && e.err == nil {
-		_, e.err = e.below.Conn.Write(e.below.take())
+	if e.bufferedBytes > 0 && e.err == nil {
+		_, e.err = e.transport.Conn.Write(e.transport.take())
 	}
-	e.sealed = 0
+	e.bufferedBytes = 0
 }
 
 // seal encrypts b and appends the TLS records to dst instead of sending them. b may lie in dst's spare capacity.
@@ -182,7 +204,7 @@ func (e *encrypter) seal(dst, b []byte) (_ []byte, ok bool) {
 	if e.err == nil {
 		_, e.err = e.session.Write(b)
 	}
-	return append(dst, e.below.take()...), e.err == nil
+	return append(dst, e.transport.take()...), e.err == nil
 }
 
 // batchingConn is the socket below crypto/tls, which would otherwise make a system call for each record, in both directions.

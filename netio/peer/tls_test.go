@@ -43,11 +43,13 @@ func TestLinkWithSecretIsEncrypted(t *testing.T) {
 		}
 	}}, "a", Identity{NodeID: -1})
 	c := must(n.Dial(t.Context(), n.address, Raft))
+
 	c.SetReadDeadline(time.Now())
 	if _, err := c.Receive(nil); !os.IsTimeout(err) {
-		t.Fatal(err)
+		t.Fatalf("got %v, want a timeout", err)
 	}
 	c.SetReadDeadline(time.Time{})
+
 	for _, size := range []int{0, 100, batchBytes - prefixBytes, len(content)} {
 		a, b := size/9, size-size/9
 		c.Send(content[:a], nil, content[a:size])
@@ -57,6 +59,7 @@ func TestLinkWithSecretIsEncrypted(t *testing.T) {
 			t.Errorf("a frame of %d bytes changed", size)
 		}
 	}
+
 	if err := c.SendParts([]Part{{FD: fd, Position: int64(len(content)), Length: 1}}); !errors.Is(err, io.ErrUnexpectedEOF) ||
 		c.Send() == nil {
 		t.Errorf("a range beyond the file must end the link: %v", err)
@@ -70,22 +73,24 @@ func TestAlteredGreetingCannotTurnTLSOff(t *testing.T) {
 		}
 	}}, "a", Identity{})
 	if _, err := n.Dial(t.Context(), n.address, Raft); !errors.Is(err, ErrSecret) {
-		t.Fatal(err)
+		t.Fatalf("got %v, want %v", err, ErrSecret)
 	}
 }
 
 func TestPlainLinksEndWithTheUpgrade(t *testing.T) {
 	var upgraded atomic.Bool
 	l := listen(t)
-	current, older := New(Options{Listener: l, Secret: []byte("a"), RequireTLS: upgraded.Load}), New(Options{Secret: []byte("a")})
+	current := New(Options{Listener: l, Secret: []byte("a"), RequireTLS: upgraded.Load})
+	older := New(Options{Secret: []byte("a")})
 	defer current.Close()
 	defer older.Close()
 	current.Handle(Raft, func(c *Conn) { c.Send() })
 	older.versionNewest = versionOldest
 	must(must(older.Dial(t.Context(), l.Addr().String(), Raft)).Receive(nil))
+
 	upgraded.Store(true)
 	if _, err := older.Dial(t.Context(), l.Addr().String(), Raft); !errors.Is(err, ErrVersion) {
-		t.Fatal(err)
+		t.Fatalf("got %v, want %v", err, ErrVersion)
 	}
 }
 
@@ -103,7 +108,7 @@ func TestCertificateMustFitClusterNodeAndLink(t *testing.T) {
 		accepted := must(l.Accept())
 		defer accepted.Close()
 		if err := tls.Server(accepted, config("a", 1, 2, "link")).Handshake(); (err == nil) != want {
-			t.Errorf("got %v", err)
+			t.Errorf("the handshake ended with %v, want accepted = %v", err, want)
 		}
 	}
 	f(config("a", 2, 1, "link"), true)
@@ -118,12 +123,14 @@ func TestTrySendKeepsFramesWholeAndInOrderOnAFullSocket(t *testing.T) {
 		n := start(t, secret, Identity{})
 		c := must(n.Dial(t.Context(), n.address, Raft))
 		frame := func(i int) []byte { return bytes.Repeat([]byte{byte(i)}, 30_000+i%7) }
+
 		sent := 0
 		for refused := 0; refused < 3; sent++ { // nobody reads the echoes, so the link fills up
 			if !c.TrySend(frame(sent)) {
 				refused++
 			}
 		}
+
 		finished := make(chan error)
 		go func() { finished <- c.Send(frame(sent)) }()
 		for i := range sent + 1 {
@@ -132,6 +139,7 @@ func TestTrySendKeepsFramesWholeAndInOrderOnAFullSocket(t *testing.T) {
 			}
 		}
 		must(0, <-finished)
+
 		c.Close()
 		if c.TrySend(nil) || c.Send() == nil {
 			t.Error("a closed link takes frames")
@@ -181,7 +189,7 @@ func TestOnlyReplicationThatBothNodesAllowIsPlain(t *testing.T) {
 		c := must(dialer.Dial(t.Context(), acceptor.address, service))
 		must(0, c.Send(text))
 		if !bytes.Equal(must(c.Receive(nil)), text) || seen.Load() != want || c.Encrypted() == want {
-			t.Errorf("%s: readable %v, encrypted %v", service, seen.Load(), c.Encrypted())
+			t.Errorf("%s: readable %v and encrypted %v, want an intact echo and readable %v", service, seen.Load(), c.Encrypted(), want)
 		}
 	}
 	for service := Discovery; service <= Relay; service++ {
@@ -195,7 +203,7 @@ func TestOnlyReplicationThatBothNodesAllowIsPlain(t *testing.T) {
 func TestPlainReplicationStillNeedsTheSecret(t *testing.T) {
 	acceptor := startPlain(t, listen(t), "a", true)
 	if _, err := startPlain(t, listen(t), "b", true).Dial(t.Context(), acceptor.address, Replication); !errors.Is(err, ErrSecret) {
-		t.Fatal(err)
+		t.Fatalf("got %v, want %v", err, ErrSecret)
 	}
 }
 
@@ -209,6 +217,6 @@ func TestAlteredIntroductionCannotTurnTLSOff(t *testing.T) {
 		position += len(b)
 	}}, "a", true)
 	if _, err := startPlain(t, listen(t), "a", false).Dial(t.Context(), acceptor.address, Replication); !errors.Is(err, ErrSecret) {
-		t.Fatal(err)
+		t.Fatalf("got %v, want %v", err, ErrSecret)
 	}
 }

@@ -23,18 +23,23 @@ type warnings struct {
 	suppressed int // warnings dropped since the last one was logged
 }
 
+// warn logs a warning about the host at address, unless it repeats one of this window or the window is full.
 func (w *warnings) warn(message string, address net.Addr, err error) {
 	host, _, _ := net.SplitHostPort(address.String())
 	key := host + " " + err.Error()
+
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if time.Since(w.since) > warningsWindow {
-		w.since, w.seen = time.Now(), map[string]bool{}
+		w.since = time.Now()
+		w.seen = map[string]bool{}
 	}
 	if w.seen[key] || len(w.seen) == warningsMax {
 		w.suppressed++
 		return
 	}
+
 	w.log.Warn(message, "address", address.String(), "err", err, "suppressed", w.suppressed)
-	w.seen[key], w.suppressed = true, 0
+	w.seen[key] = true
+	w.suppressed = 0
 }
