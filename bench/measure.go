@@ -18,6 +18,13 @@ import (
 	"millrace/perf/proc"
 )
 
+// Invariants of a measurement:
+//
+//   - Counts and CPU times are differences between two snapshots, the first of which is taken after the warm-up.
+//   - A latency counts only if its request was sent or due after the first snapshot; see gate.measures.
+//   - The first error of a worker cancels all others, and run returns only after every worker has.
+//   - Only the goroutine of run touches the timeline. Workers report through their tallies.
+
 const (
 	sampleEvery   = 100 * time.Millisecond
 	progressEvery = 500 * time.Millisecond
@@ -28,10 +35,10 @@ const (
 // worker drives one connection. run returns when the gate closes, the work is finished or ctx is done.
 type worker interface {
 	run(ctx context.Context) error
-	own() *tally
+	counters() *tally
 }
 
-func (t *tally) own() *tally { return t }
+func (t *tally) counters() *tally { return t }
 
 // measurement runs the workers of one part and computes its figures.
 type measurement struct {
@@ -43,32 +50,32 @@ type measurement struct {
 	readers   []worker
 	// neighbours produce alongside the producers. Their bytes are counted, but their latency is not.
 	neighbours []worker
-	// produced, if not nil, is called once all producers have returned with everything acknowledged, before waiting for the
+	// afterProducing, if not nil, is called once all producers have returned with everything acknowledged, before waiting for the
 	// readers and before reading the broker's usage.
-	produced func(ctx context.Context) error
-	// lead makes the readers, not the producers, determine when the part ends. They then start after the warm-up.
-	lead bool
+	afterProducing func(ctx context.Context) error
+	// readersEndPart makes the part end with its readers, not with its producers. The readers then start after the warm-up.
+	readersEndPart bool
 	// prelude, if not nil, runs from the end of the warm-up. The duration counts from the end of the interval in which it returns.
 	prelude func(ctx context.Context) error
-	// clients is set for real clients, whose progress shows only in records because they repeat refused requests forever.
-	clients   bool
-	timeline  timeline
-	stop      mark         // The counters when the load stopped.
-	fetchName string       // Label of the readers' latency, or empty to omit it.
-	onMark    func()       // Called at each mark; may be nil.
-	base      atomic.Int64 // Payload bytes at the first mark, for the progress display.
+	// realClients is set for real clients, whose progress shows only in records because they repeat refused requests forever.
+	realClients     bool
+	timeline        timeline
+	stop            snapshot     // The counters when the load stopped.
+	readLatencyName string       // Label of the readers' latency, or empty to omit it.
+	onMark          func()       // Called before each full snapshot; may be nil.
+	startBytes      atomic.Int64 // Payload bytes at the first snapshot, for the progress display.
 
 	diagnosis *diagnosis.Report
 }
 
-// mark is a snapshot of the counters.
-type mark struct {
+// snapshot holds the counters at one time.
+type snapshot struct {
 	at                int64
 	produced, fetched counts
 	neighbour         counts
 	broker            proc.Usage
 	brokerCPU         time.Duration // 0 if a process is unknown or gone.
-	self, idle        time.Duration // CPU time of this process, and idle time of its CPUs.
+	ownCPU, idle      time.Duration // CPU time of this process, and idle time of its CPUs.
 	throttled         time.Duration
 }
 
@@ -76,108 +83,124 @@ type mark struct {
 func (m *measurement) run(parent context.Context) (*Figures, error) {
 	ctx, cancel := context.WithCancelCause(parent)
 	defer cancel(nil)
-	side := new(sync.WaitGroup)
-	peak := new(memoryPeak)
-	sideCtx, stopSide := context.WithCancel(ctx)
-	side.Go(func() { m.watch(sideCtx, cancel) })
-	side.Go(func() { peak.sample(sideCtx, m.runner.process, m.runner.peers...) })
-	defer side.Wait()
-	defer stopSide()
 
-	producers, readers := newCrew(ctx, cancel), newCrew(ctx, cancel)
+	watchers := new(sync.WaitGroup)
+	peak := new(memoryPeak)
+	watchCtx, stopWatchers := context.WithCancel(ctx)
+	watchers.Go(func() { m.watch(watchCtx, cancel) })
+	watchers.Go(func() { peak.sample(watchCtx, m.runner.process, m.runner.peers...) })
+	defer watchers.Wait()
+	defer stopWatchers()
+
+	producers := newWorkerGroup(ctx, cancel)
+	readers := newWorkerGroup(ctx, cancel)
 	begin, err := m.begin(ctx, producers, readers)
 	var nodes []Node
 	if err == nil {
 		nodes, err = m.finish(ctx, begin, producers, readers)
 	}
+
 	m.gate.stopped.Store(true)
 	if err != nil {
 		cancel(err)
 	}
 	producers.wait()
 	readers.wait()
+
 	// A file's run is long, so its complete intervals are worth a report even if the caller cancels it.
 	cause := context.Cause(ctx)
-	interrupted := parent.Err() != nil && errors.Is(cause, context.Canceled) && m.runner.workload.file != nil && len(m.timeline.intervals) > 0
+	cancelled := parent.Err() != nil && errors.Is(cause, context.Canceled)
+	interrupted := cancelled && m.runner.workload.file != nil && len(m.timeline.intervals) > 0
 	if cause != nil && !interrupted {
-		m.abandon(begin, nodes)
+		m.keepPartialFigures(begin, nodes)
 		return nil, cause
 	}
-	end, err := m.mark()
+
+	end, err := m.snapshot()
 	if err != nil {
-		m.abandon(begin, nodes)
+		m.keepPartialFigures(begin, nodes)
 		return nil, err
 	}
-	stopSide()
-	side.Wait()
+	stopWatchers()
+	watchers.Wait()
+
 	f := m.figures(begin, end, peak)
-	f.Nodes, f.Interrupted = nodes, interrupted
+	f.Nodes = nodes
+	f.Interrupted = interrupted
 	f.Diagnosis = m.diagnosis
 	f.noteGaps(time.Duration(m.stop.at - begin.at))
 	return f, nil
 }
 
-// begin starts the workers, waits for the warm-up and takes the first mark. Without a warm-up the mark is
-// before the first request, so that the gate's bytes are those of the whole part.
-func (m *measurement) begin(ctx context.Context, producers, readers *crew) (mark, error) {
+// begin starts the workers, waits for the warm-up and takes the first snapshot. Without a warm-up the snapshot precedes the first
+// request, so that the gate's bytes are those of the whole part.
+func (m *measurement) begin(ctx context.Context, producers, readers *workerGroup) (snapshot, error) {
 	start := func() {
 		producers.start(slices.Concat(m.producers, m.neighbours))
-		if !m.lead {
+		if !m.readersEndPart {
 			readers.start(m.readers)
 		}
 	}
+
 	if m.warmup > 0 {
 		start()
 		timer := time.NewTimer(m.warmup)
 		defer timer.Stop()
 		if probe := m.runner.options.Probe; probe != nil {
 			if err := probe(ctx); err != nil {
-				return mark{}, err
+				return snapshot{}, err
 			}
 		}
 		select {
 		case <-timer.C:
 		case <-ctx.Done():
-			return mark{}, context.Cause(ctx)
+			return snapshot{}, context.Cause(ctx)
 		}
 	}
-	begin, err := m.mark()
+
+	begin, err := m.snapshot()
 	if err != nil {
 		return begin, err
 	}
-	m.base.Store(begin.produced.payloadBytes + begin.fetched.payloadBytes + begin.neighbour.payloadBytes)
-	m.gate.marked.Store(max(begin.at, 1))
+	m.startBytes.Store(begin.produced.payloadBytes + begin.fetched.payloadBytes + begin.neighbour.payloadBytes)
+	m.gate.measuredFrom.Store(max(begin.at, 1)) // The value 0 would mean that the warm-up goes on.
+
 	if m.warmup == 0 {
 		start()
 	}
-	if m.lead {
+	if m.readersEndPart {
 		readers.start(m.readers)
 	}
 	return begin, nil
 }
 
 // finish waits for the end of the measured part, and returns what the nodes' metrics say about it.
-func (m *measurement) finish(ctx context.Context, begin mark, producers, readers *crew) ([]Node, error) {
-	m.timeline.begin, m.timeline.last, m.timeline.totals = begin.at, begin, map[string]*hdrhistogram.Histogram{}
-	lead := producers
-	if m.lead || len(m.producers) == 0 {
-		lead = readers
+func (m *measurement) finish(ctx context.Context, begin snapshot, producers, readers *workerGroup) ([]Node, error) {
+	m.timeline.begin = begin.at
+	m.timeline.last = begin
+	m.timeline.totals = map[string]*hdrhistogram.Histogram{}
+
+	awaited := producers
+	if m.readersEndPart || len(m.producers) == 0 {
+		awaited = readers
 	}
 	over := make(chan struct{})
 	nodes := m.watchNodes(ctx, over)
-	err := m.await(ctx, lead)
+	err := m.await(ctx, awaited)
 	m.gate.stopped.Store(true)
 	close(over)
+
 	if err == nil {
-		m.cut(m.counters(), false)
+		m.endInterval(m.snapshotCounters(), false)
 	}
 	m.stop = m.timeline.last
 	if err != nil {
 		return nodes(), err
 	}
+
 	producers.wait()
-	if m.produced != nil && ctx.Err() == nil {
-		if err := m.produced(ctx); err != nil {
+	if m.afterProducing != nil && ctx.Err() == nil {
+		if err := m.afterProducing(ctx); err != nil {
 			return nodes(), err
 		}
 	}
@@ -185,17 +208,20 @@ func (m *measurement) finish(ctx context.Context, begin mark, producers, readers
 	return nodes(), context.Cause(ctx)
 }
 
-// await cuts intervals until the duration is over or the leading workers have returned.
-func (m *measurement) await(ctx context.Context, lead *crew) error {
+// await ends one interval after the other, until the duration is over or the awaited workers have returned.
+func (m *measurement) await(ctx context.Context, awaited *workerGroup) error {
 	t := &m.timeline
-	end, next := int64(math.MaxInt64), int64(math.MaxInt64)
+	end := int64(math.MaxInt64)
+	next := int64(math.MaxInt64)
 	if t.every > 0 {
 		next = t.begin + int64(t.every)
 	}
+
 	var done <-chan struct{}
-	if !m.clients { // A process may have no producers.
-		done = lead.done()
+	if !m.realClients { // A process may have no producers.
+		done = awaited.done()
 	}
+
 	prelude := make(chan error, 1)
 	if m.prelude != nil {
 		var running sync.WaitGroup
@@ -204,6 +230,7 @@ func (m *measurement) await(ctx context.Context, lead *crew) error {
 	} else if m.duration > 0 {
 		end = t.begin + int64(m.duration)
 	}
+
 	for {
 		select {
 		case <-done:
@@ -217,24 +244,32 @@ func (m *measurement) await(ctx context.Context, lead *crew) error {
 			end = next + int64(m.duration)
 		case <-time.After(time.Duration(min(next, end) - m.runner.clock.now())):
 			if end <= next {
-				m.gate.over.Store(m.runner.clock.now())
+				m.gate.expiredAt.Store(m.runner.clock.now())
 				return nil
 			}
-			m.cut(m.counters(), false)
+			m.endInterval(m.snapshotCounters(), false)
 			next += int64(t.every)
 		}
 	}
 }
 
-// counters returns a mark without the broker's usage, which may fail to be read.
-func (m *measurement) counters() mark {
-	return mark{at: m.runner.clock.now(), produced: sum(m.producers), fetched: sum(m.readers), neighbour: sum(m.neighbours),
-		self: ownCPU(), idle: proc.IdleTime(m.runner.cpus), brokerCPU: m.runner.brokerCPU(), throttled: m.throttled()}
+// snapshotCounters returns a snapshot without the broker's usage, which may fail to be read.
+func (m *measurement) snapshotCounters() snapshot {
+	return snapshot{
+		at:        m.runner.clock.now(),
+		produced:  sum(m.producers),
+		fetched:   sum(m.readers),
+		neighbour: sum(m.neighbours),
+		ownCPU:    ownCPU(),
+		idle:      proc.IdleTime(m.runner.cpus),
+		brokerCPU: m.runner.brokerCPU(),
+		throttled: m.throttled(),
+	}
 }
 
 func (m *measurement) throttled() (all time.Duration) {
 	for _, w := range slices.Concat(m.producers, m.readers) {
-		all += time.Duration(w.own().throttledMs.Load()) * time.Millisecond
+		all += time.Duration(w.counters().throttledMs.Load()) * time.Millisecond
 	}
 	return all
 }
@@ -254,14 +289,16 @@ func (r *runner) brokerCPU() (all time.Duration) {
 	return all
 }
 
-func (m *measurement) mark() (mark, error) {
+// snapshot returns the counters with the brokers' usage, if their processes are known.
+func (m *measurement) snapshot() (snapshot, error) {
 	if m.onMark != nil {
 		m.onMark()
 	}
-	k := m.counters()
+	k := m.snapshotCounters()
 	if m.runner.process == nil {
 		return k, nil
 	}
+
 	var err error
 	k.broker, err = m.runner.process.Usage()
 	for _, p := range m.runner.peers {
@@ -276,7 +313,7 @@ func (m *measurement) mark() (mark, error) {
 func sum(workers []worker) counts {
 	var all counts
 	for _, w := range workers {
-		all = all.plus(w.own().counts())
+		all = all.plus(w.counters().counts())
 	}
 	return all
 }
@@ -290,13 +327,18 @@ func ownCPU() time.Duration {
 	return time.Duration(r.Utime.Nano() + r.Stime.Nano())
 }
 
-func (m *measurement) figures(begin, end mark, peak *memoryPeak) *Figures {
+// figures computes the figures between two snapshots.
+func (m *measurement) figures(begin, end snapshot, peak *memoryPeak) *Figures {
+	// The part lasts until its last response, so that waiting for the workers to end does not lower the rates.
 	last := begin.at
 	for _, w := range slices.Concat(m.producers, m.readers) {
-		last = max(last, w.own().last.Load())
+		last = max(last, w.counters().lastAt.Load())
 	}
-	f := &Figures{Seconds: float64(last-begin.at) / 1e9, LoadCPU: (end.self - begin.self).Seconds()}
-	produced, fetched := end.produced.minus(begin.produced), end.fetched.minus(begin.fetched)
+	f := &Figures{Seconds: float64(last-begin.at) / 1e9, LoadCPU: (end.ownCPU - begin.ownCPU).Seconds()}
+
+	produced := end.produced.minus(begin.produced)
+	fetched := end.fetched.minus(begin.fetched)
+
 	all := produced.plus(fetched)
 	if len(m.producers) > 0 {
 		f.Produced = newFlow(produced, f.Seconds)
@@ -304,42 +346,51 @@ func (m *measurement) figures(begin, end mark, peak *memoryPeak) *Figures {
 	if len(m.readers) > 0 {
 		f.Fetched = newFlow(fetched, f.Seconds)
 	}
+
 	m.addLatencies(f, end)
 	f.Generators = []Generator{m.generator(begin)}
 	if len(m.neighbours) > 0 {
 		beside := end.neighbour.minus(begin.neighbour)
-		f.Neighbour, all = newFlow(beside, f.Seconds), all.plus(beside)
+		f.Neighbour = newFlow(beside, f.Seconds)
+		all = all.plus(beside)
 	}
 	f.LoadPerGB = ratio(f.LoadCPU, float64(all.payloadBytes)/gb)
+
 	if m.runner.process != nil {
-		u := &Usage{CPUSeconds: (end.broker.CPU - begin.broker.CPU).Seconds(), HasIO: end.broker.HasIO && begin.broker.HasIO,
-			ReadWriteCalls:   end.broker.ReadWriteCalls - begin.broker.ReadWriteCalls,
+		u := &Usage{
+			Processes:        1 + len(m.runner.peers),
+			CPUSeconds:       (end.broker.CPU - begin.broker.CPU).Seconds(),
+			MemoryPeakBytes:  peak.own.Load(),
+			MappedPeakBytes:  peak.mapped.Load(),
+			HasIO:            end.broker.HasIO && begin.broker.HasIO,
 			DiskReadBytes:    end.broker.ReadBytes - begin.broker.ReadBytes,
-			DiskWrittenBytes: end.broker.WrittenBytes - begin.broker.WrittenBytes}
-		u.MemoryPeakBytes, u.MappedPeakBytes = peak.own.Load(), peak.mapped.Load()
-		u.Processes = 1 + len(m.runner.peers)
-		u.per(all)
+			DiskWrittenBytes: end.broker.WrittenBytes - begin.broker.WrittenBytes,
+			ReadWriteCalls:   end.broker.ReadWriteCalls - begin.broker.ReadWriteCalls,
+		}
+		u.setRatios(all)
 		f.Broker = u
 	}
 	return f
 }
 
 // addLatencies closes the timeline, and adds its intervals and the percentiles of all of them to f.
-func (m *measurement) addLatencies(f *Figures, end mark) {
-	m.cut(end, true)
+func (m *measurement) addLatencies(f *Figures, end snapshot) {
+	m.endInterval(end, true)
 	f.Intervals = m.timeline.intervals
+
 	o := m.runner.options
 	for _, source := range m.latencySources() {
 		if h := m.timeline.totals[source.of]; h != nil {
-			f.Latencies = append(f.Latencies, newLatency(source.of, h).with(h, o.Processes > 1 || o.Histograms && source.of != SendAfterDue))
+			keepHistogram := o.Processes > 1 || (o.Histograms && source.of != SendAfterDue)
+			f.Latencies = append(f.Latencies, newLatency(source.of, h).withHistogram(h, keepHistogram))
 		}
 	}
 }
 
 // generator returns this process's use of its CPUs until the load stopped.
-func (m *measurement) generator(begin mark) Generator {
+func (m *measurement) generator(begin snapshot) Generator {
 	cores := func(d time.Duration) float64 { return ratio(float64(d), float64(m.stop.at-begin.at)) }
-	u := Utilization{CPU: cores(m.stop.self - begin.self), CPUs: float64(runtime.GOMAXPROCS(0))}
+	u := Utilization{CPU: cores(m.stop.ownCPU - begin.ownCPU), CPUs: float64(runtime.GOMAXPROCS(0))}
 	if m.stop.idle > 0 {
 		u.HostBusy = max(1-cores(m.stop.idle-begin.idle)/float64(len(m.runner.cpus)), 0)
 	}
@@ -350,21 +401,25 @@ func (m *measurement) generator(begin mark) Generator {
 func (m *measurement) watch(ctx context.Context, cancel context.CancelCauseFunc) {
 	tick := time.NewTicker(progressEvery)
 	defer tick.Stop()
+
 	var before counts
-	moved := time.Now()
+	progressedAt := time.Now()
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case now := <-tick.C:
 			all := sum(m.producers).plus(sum(m.readers)).plus(sum(m.neighbours))
-			marked := m.gate.marked.Load()
-			m.runner.status(m, all.payloadBytes-m.base.Load(), marked)
+			measuredFrom := m.gate.measuredFrom.Load()
+			m.runner.status(m, all.payloadBytes-m.startBytes.Load(), measuredFrom)
+
+			progressed := all.records != before.records || (all.requests != before.requests && !m.realClients)
 			switch {
-			case all.records != before.records || all.requests != before.requests && !m.clients || m.gate.paused.Load():
-				before, moved = all, now
-			case now.Sub(moved) <= stallMax:
-			case m.clients:
+			case progressed || m.gate.paused.Load():
+				before = all
+				progressedAt = now
+			case now.Sub(progressedAt) <= stallMax:
+			case m.realClients:
 				cancel(fmt.Errorf("no record was acknowledged or received for %v: are the brokers up and enough replicas in sync, "+
 					"and do all load processes run with the same file and flags?", stallMax))
 			default:
@@ -382,6 +437,7 @@ func (p *memoryPeak) sample(ctx context.Context, process *proc.Process, peers ..
 	if process == nil {
 		return
 	}
+
 	tick := time.NewTicker(sampleEvery)
 	defer tick.Stop()
 	for {
@@ -399,19 +455,19 @@ func (p *memoryPeak) sample(ctx context.Context, process *proc.Process, peers ..
 	}
 }
 
-// crew is a group of running workers. The first error cancels their context.
-type crew struct {
+// workerGroup is a group of running workers. The first error cancels their context.
+type workerGroup struct {
 	ctx    context.Context
 	cancel context.CancelCauseFunc
 	group  sync.WaitGroup
 	ended  chan struct{}
 }
 
-func newCrew(ctx context.Context, cancel context.CancelCauseFunc) *crew {
-	return &crew{ctx: ctx, cancel: cancel}
+func newWorkerGroup(ctx context.Context, cancel context.CancelCauseFunc) *workerGroup {
+	return &workerGroup{ctx: ctx, cancel: cancel}
 }
 
-func (c *crew) start(workers []worker) {
+func (c *workerGroup) start(workers []worker) {
 	for _, w := range workers {
 		c.group.Go(func() {
 			if err := w.run(c.ctx); err != nil {
@@ -422,7 +478,7 @@ func (c *crew) start(workers []worker) {
 }
 
 // done returns a channel that is closed when all started workers have returned.
-func (c *crew) done() <-chan struct{} {
+func (c *workerGroup) done() <-chan struct{} {
 	c.ended = make(chan struct{})
 	go func() {
 		c.group.Wait()
@@ -431,7 +487,23 @@ func (c *crew) done() <-chan struct{} {
 	return c.ended
 }
 
-func (c *crew) wait() { c.group.Wait() }
+func (c *workerGroup) wait() { c.group.Wait() }
 
 // errInterrupted is the error of a run whose caller cancelled the context.
 var errInterrupted = errors.New("interrupted")
+
+// workers converts a slice of producers or readers to the worker interface.
+func workers[W worker](of []W) []worker {
+	all := make([]worker, len(of))
+	for i, w := range of {
+		all[i] = w
+	}
+	return all
+}
+
+// newMeasurement returns a measurement with the warm-up, duration and byte limit of the settings.
+func (r *runner) newMeasurement(s Settings) *measurement {
+	r.phase = "measuring"
+	return &measurement{runner: r, gate: &gate{bytesMax: s.Bytes}, warmup: s.Warmup, duration: s.Duration, onMark: r.options.Mark,
+		timeline: timeline{every: r.options.interval()}}
+}

@@ -1,0 +1,43 @@
+package bench
+
+import (
+	"fmt"
+	"strings"
+)
+
+// failedFigures returns the figures of a part that ended with err under load: what was measured until then, and why it ended.
+func (r *runner) failedFigures(s Settings, err error) *Figures {
+	f := r.partial
+	f.Part = r.part
+	f.Settings = s
+	f.Notes = r.notes
+	f.TopicConfigs = r.effective
+	f.Interrupted = true
+	f.Failure = err.Error()
+
+	reason, _, _ := strings.Cut(f.Failure, "\n")
+	f.Verdict = "failed before anything was measured: " + reason
+	if n := len(f.Intervals); n > 0 {
+		f.sumIntervals()
+		f.Verdict = fmt.Sprintf("failed after %.0f s: %s", f.Intervals[n-1].End, reason)
+	}
+	if s.Role == RoleFile {
+		f.Carried = new(false)
+	}
+	return f
+}
+
+// keepPartialFigures keeps what a measurement has seen for the report of its failure. The broker's process may be gone, so it is not asked.
+func (m *measurement) keepPartialFigures(begin snapshot, nodes []Node) {
+	f := new(Figures)
+	if m.gate.measuredFrom.Load() != 0 && m.timeline.every > 0 {
+		if m.gate.expiredAt.Load() == 0 {
+			m.endInterval(m.snapshotCounters(), false)
+		}
+		m.stop = m.timeline.last
+		m.addLatencies(f, m.snapshotCounters())
+		f.Nodes = nodes
+		f.Generators = []Generator{m.generator(begin)}
+	}
+	m.runner.partial = f
+}

@@ -1,0 +1,80 @@
+package bench
+
+import (
+	"context"
+	"fmt"
+	"time"
+)
+
+// topicPartitionsMax limits the partitions per topic in S2, because some brokers accept no more in one request.
+const topicPartitionsMax = 1000
+
+// runMany runs S2: it creates many partitions and writes to each, then runs P1 and P4 on separate topics.
+func runMany(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
+	before, err := r.stableMemory(ctx)
+	if err != nil {
+		return nil, err
+	}
+	extras, _, err := r.createManyPartitions(ctx, s.Partitions)
+	if err != nil {
+		return nil, err
+	}
+	after, err := r.stableMemory(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if r.process != nil {
+		extras = append(extras, Extra{"memory with them", float64(after) / mb, "MB"},
+			Extra{"memory of a partition", float64(after-before) / float64(s.Partitions), "B"})
+	}
+
+	var all []*Figures
+	for _, beside := range []struct {
+		name string
+		load Settings
+	}{{"P1", saturated()}, {"P4", many()}} {
+		load := beside.load
+		load.Bytes = s.Bytes
+		load.Duration = s.Duration
+		load.Warmup = s.Warmup
+		load.Many = s.Partitions
+		r.part = fmt.Sprintf("%s beside %d partitions", beside.name, s.Partitions)
+		f, err := runProduce(ctx, r, load)
+		if err != nil {
+			return nil, err
+		}
+		f[0].Extras = append(f[0].Extras, extras...)
+		extras = nil
+		all = append(all, f...)
+	}
+	return all, nil
+}
+
+// createManyPartitions creates topics with the given total number of partitions, and produces a record to each partition.
+func (r *runner) createManyPartitions(ctx context.Context, partitions int) ([]Extra, []*topic, error) {
+	load := with(small(), func(s *Settings) { s.Connections = 1 })
+	c, err := newContent(load.Batch, load.Size, load.Codec)
+	if err != nil {
+		return nil, nil, err
+	}
+
+	r.phase = "making partitions"
+	var topics []*topic
+	began := time.Now()
+	for left := partitions; left > 0; left -= topicPartitionsMax {
+		t, err := r.createTopic(ctx, min(left, topicPartitionsMax), nil)
+		if err != nil {
+			return nil, nil, err
+		}
+		topics = append(topics, t)
+	}
+	made := time.Since(began)
+
+	for _, t := range topics {
+		load.Partitions = t.partitions
+		if _, err := r.fill(ctx, &rawLoad{topic: t, content: c, settings: load}, int64(c.plain*t.partitions)); err != nil {
+			return nil, nil, err
+		}
+	}
+	return []Extra{{"partitions made in", made.Seconds(), "s"}, {"made and touched in", time.Since(began).Seconds(), "s"}}, topics, nil
+}

@@ -1,0 +1,58 @@
+package bench
+
+import "context"
+
+const (
+	mixedShare  = 0.7  // Fraction of P1's throughput.
+	mixedWindow = 1000 // Large enough that a scheduled send never waits for a response.
+)
+
+// runMixed measures the throughput of P1, unless a rate is given. It then produces and fetches concurrently, each at half of
+// mixedShare of that throughput.
+func runMixed(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
+	// The fixed-rate settings are validated first, so that a bad flag does not fail the run only after P1.
+	probe := s
+	probe.Rate = max(s.Rate, rateMin)
+	if s.Window < mixedWindow && !s.Idempotent {
+		probe.Window = mixedWindow
+	}
+	if err := probe.validate(); err != nil {
+		return nil, &UsageError{err}
+	}
+
+	var all []*Figures
+	if s.Rate == 0 {
+		alone := s
+		alone.Readers = 0
+		r.part = "P1 alone"
+		l, err := r.prepare(ctx, alone)
+		if err != nil {
+			return nil, err
+		}
+		f, err := r.produce(ctx, l)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, f)
+		if err := r.deleteTopics(ctx); err != nil {
+			return nil, err
+		}
+		s.Rate = min(max(f.Produced.RequestsPerSecond*mixedShare/2, rateMin), rateMax)
+	}
+
+	s.Window = probe.Window
+	if s.Duration > 0 {
+		s.Bytes = 0
+	}
+
+	r.part = "produce and fetch"
+	l, err := r.prepare(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	f, err := r.tail(ctx, l)
+	if err != nil {
+		return nil, err
+	}
+	return append(all, f), nil
+}
