@@ -324,6 +324,37 @@ func TestN173SlowReplicaIsNotReplaced(t *testing.T) {
 	})
 }
 
+// No throttle excuses this replica: its disk is slower than its share of the load, so it falls further and further behind.
+func TestN173SaturatedReplicaIsNotReplaced(t *testing.T) {
+	simulate(t, nodes(5), func(s *simulation) {
+		const partitions, load, speed = 10, 2_000_000, 600_000
+		m := s.startHealing(100)
+		s.operate("topic create busy --partitions %d --replication-factor 3 --config flush.messages=1", partitions)
+		stop := s.produceSteadily(bt.Topic{Name: "busy"}, partitions, load)
+		slow := s.Node(4)
+		held := s.inSyncAt(slow, "busy")
+
+		var saturated *volume
+		s.wantRest(m, func() {
+			slow.Stop(s.T)
+			time.Sleep(healingDelay * 2 / 3)
+			saturated = s.newVolume(slow, speed)
+			slow.Restart(s.T)
+		})
+		if inSync := s.inSyncAt(slow, "busy"); inSync >= held {
+			s.T.Fatalf("the slow node is in sync in %d of its %d partitions, so it is not saturated", inSync, held)
+		}
+		if s.audited("on node 4 cannot follow") {
+			s.T.Error("a move was begun for a replica that advances")
+		}
+
+		stop()
+		saturated.end()
+		m.AwaitRedundancy()
+		m.Verify()
+	})
+}
+
 func TestN174HealingLeavesADiskThatBeginsToRefuseItsCopies(t *testing.T) {
 	simulate(t, nodes(5), func(s *simulation) {
 		target := s.Node(1)
