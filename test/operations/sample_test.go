@@ -204,3 +204,49 @@ func TestTrafficSumsManySmallFlows(t *testing.T) {
 	b.AdminJSON(t, "traffic", &traffic, "by", "user")
 	bt.Want(t, "users", traffic.Total, 1)
 }
+
+func TestSampleCountsRequestsByAPIAndError(t *testing.T) {
+	b := bt.Start(t, nil)
+	topic := b.NewTopic(t, 1, map[string]string{"max.message.bytes": "1000"})
+	writer := dialAs(t, b, "writer")
+	large := bt.BatchOf(strings.Repeat("x", 5000)).Encode()
+
+	awaitSample(t, b, func() { writer.Produce(topic, 0, large) }, func(nodes []diagnosis.Node) string {
+		c := sampledClient(nodes[0], "writer")
+		switch {
+		case len(c.Calls) != 1 || c.Calls[0].API != "Produce" || c.Calls[0].Seconds <= 0 || c.Calls[0].Prompt == 0:
+			return "Produce requests that follow each other"
+		case len(c.Refusals) != 1 || c.Refusals[0].Error != "MESSAGE_TOO_LARGE":
+			return "their error"
+		}
+		return ""
+	})
+}
+
+func TestSampleTellsARejoinFromADeployment(t *testing.T) {
+	b := bt.StartForGroups(t)
+	visit := func(m *bt.Member) {
+		m.ID = ""
+		m.JoinAlone(t)
+		bt.Want(t, "the error of LeaveGroup", m.Leave(), bt.ErrNone)
+	}
+	slow := b.NewMember(t, "slow")
+	for range 3 {
+		visit(slow)
+		visit(b.NewMember(t, "deployed"))
+	}
+
+	awaitSample(t, b, nil, func(nodes []diagnosis.Node) string {
+		if r := nodes[0].Rejoins; len(r) != 1 || r[0].Group != "slow" || r[0].Count != 2 || !r[0].Left || r[0].PollSeconds != 30 {
+			return "just two rejoins of the group slow"
+		}
+		return ""
+	})
+	slow.NetConn.Close()
+	awaitSample(t, b, nil, func(nodes []diagnosis.Node) string {
+		if len(nodes[0].Rejoins) > 0 {
+			return "the end of the consumer"
+		}
+		return ""
+	})
+}
