@@ -59,14 +59,6 @@ const aside = (label, ids) => ids ? ` (${label} ${ids.join(", ")})` : "";
 /** @type {(health: string) => string[]} */
 export const linesOf = (health) => health.split("\n").filter(Boolean);
 
-/** @type {(n: ClusterNode) => string[]} what a node says about itself and its peers */
-const complaints = ({ report, findings }) => !report ? findings ?? [] : [
-  ...linesOf(report.health),
-  ...report.damaged_shards ? [`damaged replicas that are not served: ${report.damaged_shards}`] : [],
-  ...report.damaged_ranges ? [`runs of damaged records, which "millrace cluster status" names: ${report.damaged_ranges}`] : [],
-  ...(report.filling ?? []).map((directory) => `data directory ${directory} has less than 10% of its disk available`),
-];
-
 /** @type {(n: ClusterNode) => string} */
 const nodeState = (n) => n.down ? "down" : n.state;
 
