@@ -102,9 +102,7 @@ func (s *simulation) rotEverywhere(n *bt.Node) (end func()) {
 			n.Spawn(s.T)
 		}
 		s.awaitInSync()
-		for _, n := range s.Nodes {
-			s.awaitRepaired(n)
-		}
+		s.awaitRepaired(s.Nodes...)
 	}
 }
 
@@ -248,15 +246,22 @@ func (s *simulation) electPastDamagedLog(broken *bt.Node) (end func()) {
 	}
 }
 
-// awaitRepaired waits until a node reports no damage, and its disk agrees.
-func (s *simulation) awaitRepaired(n *bt.Node) {
-	done := false
-	go func() {
+// awaitRepaired waits until some nodes report no damage, and their disks agree. It watches all directories at once, since each takes
+// two periods of its scrubber.
+func (s *simulation) awaitRepaired(nodes ...*bt.Node) {
+	pending := map[*bt.Node]int{}
+	for _, n := range nodes {
 		for _, dir := range dirsOf(n) {
-			awaitScrubbedDir(n, dir)
+			pending[n]++
+			go func() {
+				awaitScrubbedDir(n, dir)
+				pending[n]--
+			}()
 		}
-		done = true
-	}()
-	s.Await(fmt.Sprintf("node %d is repaired", n.ID), func() bool { return done })
-	s.awaitIntact(n)
+	}
+
+	for _, n := range nodes {
+		s.Await(fmt.Sprintf("node %d is repaired", n.ID), func() bool { return pending[n] == 0 })
+		s.awaitIntact(n)
+	}
 }
