@@ -123,18 +123,24 @@ func (v *view) clusterState() clusterState {
 		if err := v.Disconnected(); err != nil {
 			out.Disconnected = err.Error()
 		}
-		out.Findings = out.health().Conditions()
+		out.Findings = out.health(corruption).Conditions()
 		return []clusterState{out}
 	})[0]
 }
 
-func (c *clusterState) health() *diagnosis.Health {
+func (c *clusterState) health(corruption census.Corruption) *diagnosis.Health {
 	p := c.Partitions
 	h := &diagnosis.Health{
 		HasController: c.RaftLeader >= 0,
 		Offline:       p.Offline, UnderMinISR: p.UnderMinISR, UnderReplicated: p.UnderReplicated, TooFewRacks: p.TooFewRacks,
 		Corrupt: p.Corrupt, LostRecords: p.LostRecords,
 	}
+	for _, condition := range corruption {
+		if condition == census.Offline && h.Unserved < h.Offline {
+			h.Unserved++
+		}
+	}
+
 	for _, row := range c.Nodes {
 		n := diagnosis.NodeHealth{ID: row.NodeID, State: row.State, Maintenance: row.Maintenance != nil, Faults: row.Findings}
 		if row.Down {

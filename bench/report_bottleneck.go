@@ -28,17 +28,24 @@ func (m *measurement) diagnoseCluster(ctx context.Context) *diagnosis.Report {
 	if err != nil {
 		return nil
 	}
-	return diagnoseWithoutQuotas(sample)
+	return diagnoseResources(sample)
 }
 
-// diagnoseWithoutQuotas leaves the quotas out, because they may be anybody's. The load knows its own from its responses.
-func diagnoseWithoutQuotas(sample diagnosis.Sample) *diagnosis.Report {
-	for _, n := range sample.Nodes {
+// diagnoseResources leaves out quotas, refusals, groups and transactions, because they may be anybody's. The load knows its own from
+// its responses.
+func diagnoseResources(sample diagnosis.Sample) *diagnosis.Report {
+	sample.Health, sample.Groups, sample.Transactions = nil, nil, nil
+	for at := range sample.Nodes {
+		n := &sample.Nodes[at]
 		if n.State != diagnosis.Measured {
 			return nil
 		}
+
+		n.Rejoins = nil
+		n.Admission = diagnosis.Admission{}
 		for i := range n.Clients {
 			n.Clients[i].Throttles = nil
+			n.Clients[i].Refusals = nil
 		}
 	}
 	return new(diagnosis.Diagnose(sample))

@@ -172,7 +172,7 @@ func (j *job) RunOnLoop(*netio.Loop) {
 	if heartbeat, ok := j.request.Body.(*kmsg.ShareGroupHeartbeatRequest); ok {
 		c.noteShareHeartbeat(heartbeat.GroupID)
 	}
-	c.followMembership(j.request.Body)
+	c.followMembership(j.request.Body, j.e.code)
 	c.mute(j.request.Throttle)
 	if c.turnsAway(j.e.api) {
 		j.e.Reply(j.reply)

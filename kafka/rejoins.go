@@ -6,7 +6,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/kafka/errcode"
 )
 
 // A consumer that exceeds max.poll.interval.ms leaves its group, and joins again as a new member. Few clients tell the coordinator
@@ -46,6 +49,14 @@ type membership struct {
 	rejoined bool // It may have an entry in rejoins.
 }
 
+// confirm notes that the connection's consumer is a member of a group.
+func (m *membership) confirm(group string) {
+	if len(group) <= notedGroupBytesMax {
+		m.group = group
+		m.left = false
+	}
+}
+
 // Rejoins lists the open connections whose consumers have recently joined anew.
 func (s *Server) Rejoins() []Rejoin {
 	s.rejoins.mu.Lock()
@@ -54,15 +65,19 @@ func (s *Server) Rejoins() []Rejoin {
 	return slices.DeleteFunc(slices.Collect(maps.Values(s.rejoins.byConn)), func(r Rejoin) bool { return r.forgotten(now) })
 }
 
-// followMembership is called with each request that a worker has answered.
-func (c *conn) followMembership(body kmsg.Request) {
+// followMembership is called with each request that a worker has answered, and the first error of its response.
+func (c *conn) followMembership(body kmsg.Request, code int16) {
+	if code != errcode.None && code != kerr.MemberIDRequired.Code {
+		return
+	}
+
 	switch req := body.(type) {
 	case *kmsg.JoinGroupRequest:
 		if req.MemberID == "" {
 			c.joinsAnew(req.Group, req.RebalanceTimeoutMillis)
 		}
 	case *kmsg.SyncGroupRequest:
-		c.membership.group, c.membership.left = req.Group, false
+		c.membership.confirm(req.Group)
 	case *kmsg.LeaveGroupRequest:
 		c.membership.left = true
 	case *kmsg.ConsumerGroupHeartbeatRequest:
@@ -70,7 +85,7 @@ func (c *conn) followMembership(body kmsg.Request) {
 		case req.MemberEpoch == 0:
 			c.joinsAnew(req.Group, req.RebalanceTimeoutMillis)
 		case req.MemberEpoch > 0:
-			c.membership.group, c.membership.left = req.Group, false
+			c.membership.confirm(req.Group)
 		default:
 			c.membership.left = true
 		}

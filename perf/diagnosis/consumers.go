@@ -14,8 +14,8 @@ const (
 	backlogSecondsMin = 2
 	// keepingUpShare is the share of the producers' rate from which a group counts as keeping up.
 	keepingUpShare = 0.9
-	// commitPatienceSeconds is the time without a commit after which a group has stopped. Kafka Streams commits every 30 s.
-	commitPatienceSeconds = 35
+	// commitPatienceSeconds is the time without a commit after which a group has stopped. Kafka Connect commits every 60 s.
+	commitPatienceSeconds = 90
 	// rejoinsMin is how often one member must have joined anew. A network fault or a restarted coordinator may cause it once.
 	rejoinsMin = 2
 	// heldSecondsMin is the age from which a transaction counts as holding up its readers.
@@ -48,7 +48,13 @@ func (g *Group) pace() (p pace) {
 		produced := ratio(at.Produced, g.Seconds)
 		p.produced += produced
 		p.read += ratio(at.Committed, at.CommitInterval)
-		p.backlog += max(float64(at.Lag)-produced*min(at.CommitAge, at.CommitInterval), 0)
+
+		// What has arrived since the commit is no backlog. Without a commit, that is known only for the window.
+		sinceCommit := g.Seconds
+		if at.CommitInterval > 0 {
+			sinceCommit = at.CommitAge
+		}
+		p.backlog += max(float64(at.Lag)-produced*sinceCommit, 0)
 	}
 	return p
 }
@@ -58,7 +64,7 @@ func (a *analysis) laggingGroups() (found []Finding) {
 	for _, g := range a.sample.Groups {
 		p := g.pace()
 		behind := p.produced > 0 && p.read < keepingUpShare*p.produced && p.backlog >= max(backlogSecondsMin*p.produced, LagMin)
-		if !behind || a.explained[groupSubject(g.ID)] || slices.ContainsFunc(g.Positions, a.isHeld) {
+		if !behind || a.explained[groupSubject(g.ID)] || a.isHeld(&g) {
 			continue
 		}
 
@@ -155,22 +161,45 @@ func (a *analysis) rebalancingGroups() (found []Finding) {
 	return found
 }
 
-// holdsReaders reports whether a transaction is old, and whether a read_committed consumer fetches from the cluster.
-func (a *analysis) holdsReaders(t Transaction) bool {
-	reads := func(c Client) bool { return c.call("Fetch").Committed > 0 }
-	return t.AgeSeconds >= heldSecondsMin && slices.ContainsFunc(a.measured, func(n *Node) bool { return slices.ContainsFunc(n.Clients, reads) })
+// hasReaders reports whether a read_committed consumer seems to read the topics of a transaction. One that is held up fetches no
+// records, so it may show only by its group's offsets.
+func (a *analysis) hasReaders(t Transaction) bool {
+	inTopics := func(at Position) bool { return slices.Contains(t.Topics, at.Topic) }
+	hasGroup := slices.ContainsFunc(a.sample.Groups, func(g Group) bool { return g.Members > 0 && slices.ContainsFunc(g.Positions, inTopics) })
+
+	fetches := func(f Flow) bool { return f.FetchedBytes > 0 && slices.Contains(t.Topics, f.Topic) }
+	reads := func(c Client) bool {
+		return c.call("Fetch").Committed > 0 && (hasGroup || slices.ContainsFunc(c.Flows, fetches))
+	}
+	return slices.ContainsFunc(a.measured, func(n *Node) bool { return slices.ContainsFunc(n.Clients, reads) })
 }
 
-// isHeld reports whether a finding about a transaction explains the lag in a partition.
-func (a *analysis) isHeld(at Position) bool { return a.explained["held "+at.Topic] }
+// isHeld reports whether the findings about transactions explain half of a group's lag.
+func (a *analysis) isHeld(g *Group) bool {
+	var lag, held int64
+	for _, at := range g.Positions {
+		lag += at.Lag
+		held = max(held, a.held[at.Topic])
+	}
+	return 2*held >= lag
+}
 
 func (a *analysis) openTransactions() (found []Finding) {
+	noted := false
 	for _, t := range a.sample.Transactions {
-		if !a.holdsReaders(t) {
+		if t.AgeSeconds < heldSecondsMin {
+			continue
+		}
+		if !a.hasReaders(t) {
+			if !noted {
+				a.note("A transaction has been open for %.0f s, and would hold up read_committed consumers of %s: see `millrace transaction list`.",
+					t.AgeSeconds, strings.Join(t.Topics, ", "))
+			}
+			noted = true
 			continue
 		}
 		for _, topic := range t.Topics {
-			a.explained["held "+topic] = true
+			a.held[topic] = max(a.held[topic], t.Records)
 		}
 
 		what := fmt.Sprintf("transaction %q", t.ID)

@@ -55,8 +55,8 @@ var (
 	sharedID      = refusalCause{advice: "Give each instance of the application a transactional.id or group.instance.id of its own."}
 )
 
-// refusals finds the clients whose requests fail, by error.
-func (a *analysis) refusals() (found []Finding) {
+// refusals finds the clients whose requests fail, by error. Those that only ask for a missing topic may be waiting for it on purpose.
+func (a *analysis) refusals() (found, missingTopics []Finding) {
 	type key struct{ api, code string }
 	type refused struct {
 		nodes   []int32
@@ -97,9 +97,13 @@ func (a *analysis) refusals() (found []Finding) {
 			f.severity += 1e9 // Writes matter more than any number of other requests.
 		}
 		a.explain(&f, refusalCauses[k.code].conditions...)
-		found = append(found, f)
+		if k == (key{"Metadata", "UNKNOWN_TOPIC_OR_PARTITION"}) {
+			missingTopics = append(missingTopics, f)
+		} else {
+			found = append(found, f)
+		}
 	}
-	return found
+	return found, missingTopics
 }
 
 // explain replaces a finding's advice by the conditions of some kinds, if there are any.

@@ -93,11 +93,7 @@ func (h *Health) Conditions() Conditions {
 		h.addNodes(&all)
 		h.addPartitions(&all)
 	} else {
-		all = append(all, Condition{
-			Kind: NoController, Nodes: []int32{}, Subject: "there is no controller", BlocksRestart: true,
-			Text: fmt.Sprintf("No controller, so this may be out of date. %d of the voters %v must run and reach each other; "+
-				"if they are lost for good, see `millrace cluster recover --help`.", len(h.Voters)/2+1, h.Voters),
-		})
+		all = append(all, h.noController())
 	}
 
 	for _, n := range h.Nodes {
@@ -123,6 +119,24 @@ func (all *Conditions) addCount(kind ConditionKind, blocks bool, count int, coun
 	if count > 0 {
 		all.add(kind, blocks, []int32{}, fmt.Sprintf("%s: %d", counted, count), ". "+advice)
 	}
+}
+
+// noController names the silent nodes too. Their own conditions would advise commands that need a controller.
+func (h *Health) noController() Condition {
+	c := Condition{
+		Kind: NoController, Nodes: []int32{}, Subject: "there is no controller", BlocksRestart: true,
+		Text: fmt.Sprintf("No controller, so this may be out of date. %d of the voters %v must run and reach each other; "+
+			"if they are lost for good, see `millrace cluster recover --help`.", len(h.Voters)/2+1, h.Voters),
+	}
+	for _, n := range h.Nodes {
+		if n.State != "up" {
+			c.Nodes = append(c.Nodes, n.ID)
+		}
+	}
+	if len(c.Nodes) > 0 {
+		c.Text += fmt.Sprintf(" Nodes that are not up: %v.", c.Nodes)
+	}
+	return c
 }
 
 func (h *Health) addNodes(all *Conditions) {

@@ -46,6 +46,10 @@ func TestFailuresComeFirst(t *testing.T) {
 		s.Nodes[1].Disks[0].BusySeconds = 1
 		withHealth(s, Health{Nodes: []NodeHealth{{ID: 1, State: "up", Full: []string{"/data"}}}})
 	})
+	checkSample(t, "disk refused", "Create the topic", func(s *Sample) {
+		s.Nodes[0].Clients[0].Refusals = []Refusal{{"Metadata", "UNKNOWN_TOPIC_OR_PARTITION", 5}}
+		s.Nodes[1].Disks[0].BusySeconds = 1
+	})
 	checkSample(t, "connection_limit", `98 %, is that of client "leak"`, func(s *Sample) {
 		s.Nodes[0].Admission = Admission{Open: 100, Limit: 100, RefusedTotal: 7}
 		s.Nodes[0].Clients = append(s.Nodes[0].Clients, Client{ID: "leak", Open: 98}, Client{ID: "other", Open: 2})
@@ -85,9 +89,10 @@ func TestLag(t *testing.T) {
 	silent := func(members int, age float64) Group {
 		return Group{Members: members, Seconds: 5, Positions: []Position{{Lag: int64(100 * age), Produced: 500, CommitAge: age}}}
 	}
-	f("", "", silent(1, 29))
+	f("", "", silent(1, 59))
 	f("", "", silent(0, 1000))
-	f("growing_lag", "stopped committing", silent(1, 60))
+	f("growing_lag", "stopped committing", silent(1, 120))
+	f("", "", Group{Members: 1, Seconds: 5, Positions: []Position{{Lag: 500, Produced: 500, CommitAge: 1000}}}) // A burst begins.
 }
 
 func TestRebalancesAndTransactions(t *testing.T) {
@@ -102,12 +107,13 @@ func TestRebalancesAndTransactions(t *testing.T) {
 
 	open := func(age float64, readers int64) func(*Sample) {
 		return func(s *Sample) {
-			s.Transactions = []Transaction{{ID: "a; b", AgeSeconds: age, Topics: []string{"orders"}, Abort: "abort"}}
+			s.Transactions = []Transaction{{ID: "a; b", AgeSeconds: age, Topics: []string{"orders"}, Records: 20_000, Abort: "abort"}}
 			s.Nodes[0].Clients[0].Calls = []Call{{API: "Fetch", Requests: 2, Committed: readers}}
 		}
 	}
 	checkSample(t, "", "", open(2, 2))
-	checkSample(t, "", "", open(30, 0))
+	checkSample(t, "", "would hold up", open(30, 0))
+	checkSample(t, "", "would hold up", open(30, 2)) // They read other topics.
 	checkSample(t, "open_transaction", "abort --transactional-id 'a; b'", func(s *Sample) {
 		open(30, 2)(s)
 		s.Groups = []Group{group(1, 6, 5000, 0)}
@@ -136,7 +142,7 @@ func TestRequests(t *testing.T) {
 		return client(open, call, Flow{Topic: "orders", Batches: call.Requests, Records: records, ProducedBytes: 100 * records})
 	}
 	check(t, "round_trips", "do not wait for each record", produce(2, Call{Requests: 172}, 172))
-	check(t, "round_trips", "would only slow it down", produce(2, Call{Requests: 900, Prompt: 900}, 900))
+	check(t, "round_trips", "only slows it down", produce(2, Call{Requests: 900, Prompt: 900}, 900))
 	check(t, "round_trips", "max.in.flight", produce(2, Call{Requests: 80, Prompt: 78}, 8000))
 	check(t, "", "", produce(2, Call{Requests: 100}, 100))
 	check(t, "", "", produce(2, Call{Requests: 900, Pipelined: 300, Prompt: 600}, 90_000))

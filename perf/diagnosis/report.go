@@ -85,8 +85,9 @@ type analysis struct {
 	names    map[int32]string
 	measured []*Node
 	found    []Finding // Including those that the report leaves out.
-	// explained has the texts of conditions, and the clients, groups and topics, that a finding covers already.
+	// explained has the texts of conditions, and the clients and groups, that a finding covers already.
 	explained map[string]bool
+	held      map[string]int64 // The records behind the transactions that have a finding, by topic.
 }
 
 // Diagnose applies all rules to a sample, which it does not change.
@@ -94,7 +95,7 @@ func Diagnose(s Sample) Report { return DiagnoseNamed(s, nil) }
 
 // DiagnoseNamed is Diagnose with other names for the nodes than their ids.
 func DiagnoseNamed(s Sample, names map[int32]string) Report {
-	a := &analysis{sample: s, names: names, explained: map[string]bool{}}
+	a := &analysis{sample: s, names: names, explained: map[string]bool{}, held: map[string]int64{}}
 	a.Report = Report{Seconds: s.Seconds, Findings: []Finding{}, Notes: []string{}, Produce: []Part{}}
 	for i := range s.Nodes {
 		if n := &s.Nodes[i]; n.State == Measured && n.Seconds > 0 {
@@ -109,7 +110,8 @@ func DiagnoseNamed(s Sample, names map[int32]string) Report {
 	a.noteNodes()
 
 	// The order is the ranking, and a rule may leave out what an earlier one explains.
-	a.add(true, a.refusals())
+	refusals, missingTopics := a.refusals()
+	a.add(true, refusals)
 	a.add(true, a.refusedConnections())
 	a.add(true, a.outages())
 	a.add(true, a.openTransactions())
@@ -131,6 +133,7 @@ func DiagnoseNamed(s Sample, names map[int32]string) Report {
 	a.add(true, a.slowFollowers())
 	a.add(true, minorQuotas)
 	a.add(true, a.laggingGroups())
+	a.add(true, missingTopics)
 
 	// A producer that waits for each record also sends tiny batches, and a linger would only slow it down.
 	a.add(false, floods)

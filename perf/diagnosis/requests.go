@@ -200,9 +200,9 @@ func (a *analysis) roundTrips() (found []Finding) {
 		}
 		if single {
 			f.Advice = "If it is to send more, do not wait for each record, as send().get() or a flush does: send all, and check the results " +
-				"in a callback. A higher linger.ms would only slow it down."
+				"in a callback. While it waits, a higher linger.ms only slows it down."
 		}
-		a.explained[who.String()] = true
+		a.explained[who.String()] = prompt || s.requests < tinyBatchesMin // At a higher rate, a linger may be what it lacks.
 		found = append(found, f)
 	}
 	return found

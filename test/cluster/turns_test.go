@@ -25,7 +25,7 @@ func TestStopWaitsForANodeThatCatchesUp(t *testing.T) {
 	o.Node(3).Restart(t)
 	code, body := o.Node(3).AskAdmin(t, "GET", "/readyz/caught-up")
 	o.is(body, code == http.StatusServiceUnavailable && strings.Contains(body, topic.Name+"-0"), true)
-	o.cli(1, "cluster status --wait 5s", "waiting: under-replicated partitions: 1", "1 under-replicated")
+	o.cli(1, "cluster status --wait 5s", "waiting: ", "under-replicated partitions: 1", "1 under-replicated")
 
 	o.Node(2).Terminate(t)
 	o.awaitWaitingStop(o.Node(2), topic.Name+"-0")

@@ -21,7 +21,7 @@ func TestX36NamesThatBeginWithUnderscores(t *testing.T) {
 	p.want(0, "topic __canary: it is left out.*promoted __connect-offsets", "promote", "--all")
 }
 
-// The README has `mirror start` follow `make run`.
+// A new user lets `mirror start` follow `make run`.
 func TestX36StartAfterMakeRun(t *testing.T) {
 	ownSource(t)
 	makefile, err := os.ReadFile("../../Makefile")

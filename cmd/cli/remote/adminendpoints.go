@@ -171,6 +171,9 @@ func (c *AdminClient) locate(ctx context.Context, f *Flags) error {
 	case err != nil && !fallsBack:
 		return err
 	case err != nil && c.listens(ctx):
+		if len(c.Config.Brokers) > 0 && !errors.Is(err, errEndpointUntold) {
+			escape.Fprintf(f.Cmd.ErrOrStderr(), "millrace: warning: no broker of the client config answers, so %s is asked\n", fallback)
+		}
 		return nil
 	case err != nil:
 		return fmt.Errorf("no admin endpoint answers at %s, and %w", fallback, err)
