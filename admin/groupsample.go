@@ -17,14 +17,14 @@ import (
 type groupReading struct {
 	at        time.Time
 	members   map[string]int
-	positions map[string][]coordinator.GroupLag
+	positions map[string][]coordinator.GroupLag // CommittedAt is 0 in an assigned partition without a commit.
 }
 
 // readGroups reads up to census.LagsMax positions, those of groups with members first.
 func (v *view) readGroups() groupReading {
 	groups := v.Kafka.Groups().WatchedGroups()
 	slices.SortStableFunc(groups, func(a, b group.Summary) int { return cmp.Compare(min(b.Members, 1), min(a.Members, 1)) })
-	lags := v.Kafka.Groups().Lags()
+	lags, uncommitted := v.Kafka.Groups().Lags(), v.uncommitted()
 
 	r := groupReading{time.Now(), map[string]int{}, map[string][]coordinator.GroupLag{}}
 	room := census.LagsMax
@@ -33,8 +33,14 @@ func (v *view) readGroups() groupReading {
 			break
 		}
 		r.members[g.ID] = g.Members
-		r.positions[g.ID] = lags.Of(g.ID)
-		room -= len(r.positions[g.ID])
+		positions := lags.Of(g.ID)
+		for _, u := range uncommitted[g.ID] {
+			if !u.unknown {
+				positions = append(positions, coordinator.GroupLag{Topic: u.Topic, Partition: u.Partition, End: u.End})
+			}
+		}
+		r.positions[g.ID] = positions
+		room -= len(positions)
 	}
 	return r
 }
@@ -74,6 +80,9 @@ func (r groupReading) since(before groupReading, c caller) (groups []diagnosis.G
 }
 
 func positionSince(old, l coordinator.GroupLag, now time.Time) diagnosis.Position {
+	if old.CommittedAt == 0 {
+		return diagnosis.Position{Topic: l.Topic, Partition: l.Partition, Produced: max(l.End-old.End, 0), Uncommitted: true}
+	}
 	return diagnosis.Position{
 		Topic: l.Topic, Partition: l.Partition, Lag: l.Records,
 		Produced:       max(l.End-old.End, 0),

@@ -31,8 +31,9 @@ type pace struct {
 
 // pace measures from commit to commit, because lag rises between commits in any group.
 func (g *Group) pace() (p pace) {
+	committed := slices.DeleteFunc(slices.Clone(g.Positions), func(at Position) bool { return at.Uncommitted })
 	interval, newest := math.Inf(1), math.Inf(1)
-	for _, at := range g.Positions {
+	for _, at := range committed {
 		newest = min(newest, at.CommitAge)
 		if at.CommitInterval > 0 {
 			interval = min(interval, at.CommitInterval)
@@ -40,7 +41,7 @@ func (g *Group) pace() (p pace) {
 	}
 	p.stopped = g.Members > 0 && newest > commitPatienceSeconds
 
-	for _, at := range g.Positions {
+	for _, at := range committed {
 		overdue := p.stopped || at.CommitAge > 1.5*max(interval, g.Seconds)
 		if at.CommitInterval == 0 && !overdue {
 			continue // Its next commit is not due yet.
@@ -101,13 +102,14 @@ func groupSubject(id string) string { return fmt.Sprintf("the consumers of group
 func lagAdvice(g *Group, shortfall, largestShare float64) string {
 	const faster = "Make the processing of a record faster, or process a partition's records in parallel."
 	partitions := len(g.Positions)
+	allKnown := !slices.ContainsFunc(g.Positions, func(at Position) bool { return at.Uncommitted })
 	needed := int(math.Ceil(1.2 * shortfall * float64(max(g.Members, 1))))
 
 	switch {
 	case g.Members >= partitions:
 		return fmt.Sprintf("More members cannot help: it has %d for %d partitions, and each partition has one reader. %s "+
 			"More partitions would let more members work, but move keys.", g.Members, partitions, faster)
-	case largestShare >= 0.8 && partitions > 1:
+	case largestShare >= 0.8 && partitions > 1 && allKnown:
 		return "More members can hardly help, since one partition has most of the lag. " + faster
 	case needed > partitions || needed == 0:
 		return fmt.Sprintf("More members help, up to one for each of its %d partitions, but that may not be enough. %s", partitions, faster)

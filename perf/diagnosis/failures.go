@@ -106,15 +106,17 @@ func (a *analysis) refusals() (found, missingTopics []Finding) {
 	return found, missingTopics
 }
 
-// explain replaces a finding's advice by the conditions of some kinds, if there are any.
+// explain replaces a finding's advice by the conditions of some kinds, in that order, if there are any.
 func (a *analysis) explain(f *Finding, kinds ...ConditionKind) {
 	const namedMax = 3
 	var texts []string
-	for _, c := range a.sample.Health {
-		if slices.Contains(kinds, c.Kind) && len(texts) < namedMax {
-			texts = append(texts, c.Text)
-			f.BlocksRestart = f.BlocksRestart || c.BlocksRestart
-			a.explained[c.Text] = true
+	for _, kind := range kinds {
+		for _, c := range a.sample.Health {
+			if c.Kind == kind && len(texts) < namedMax {
+				texts = append(texts, c.Text)
+				f.BlocksRestart = f.BlocksRestart || c.BlocksRestart
+				a.explained[c.Text] = true
+			}
 		}
 	}
 	if texts != nil {
@@ -132,9 +134,10 @@ func (a *analysis) outages() (found []Finding) {
 		}
 
 		a.explained[c.Text] = true
+		text := sentence("%s.", c.Subject)
 		f := Finding{
 			Cause: Unavailable, Nodes: c.Nodes, severity: float64(rank), BlocksRestart: c.BlocksRestart,
-			Subject: c.Subject, Text: c.Text, Advice: "See `millrace cluster status`.",
+			Subject: c.Subject, Text: text, Advice: strings.TrimPrefix(c.Text, text+" "),
 		}
 		if c.Kind != DiskFull {
 			a.explain(&f, NodeDown, NodeFault)

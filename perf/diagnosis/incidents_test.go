@@ -86,6 +86,10 @@ func TestLag(t *testing.T) {
 	f("", "", group(1, 6, 1e6, 150)) // It catches up.
 	f("", "", group(1, 6, 400, 80))  // It had no lag when it committed.
 
+	young := group(1, 1, 5000, 50)
+	young.Positions = append(young.Positions, slices.Repeat([]Position{{Produced: 500, Uncommitted: true}}, 5)...)
+	f("growing_lag", "run 3 instead of 1", young)
+
 	silent := func(members int, age float64) Group {
 		return Group{Members: members, Seconds: 5, Positions: []Position{{Lag: int64(100 * age), Produced: 500, CommitAge: age}}}
 	}

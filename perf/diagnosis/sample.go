@@ -237,6 +237,9 @@ type Position struct {
 	Committed      int64   `json:"committed"`
 	CommitInterval float64 `json:"commit_interval_seconds"`
 	CommitAge      float64 `json:"commit_age_seconds"`
+
+	// Uncommitted marks a partition that is assigned, and had no committed offset before the window. Only Produced is known of it.
+	Uncommitted bool `json:"uncommitted,omitempty"`
 }
 
 // Rejoin is a running consumer that has lost its membership in a group and has joined anew. It also covers the time before the window.

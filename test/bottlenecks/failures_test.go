@@ -28,7 +28,7 @@ func TestFullDisk(t *testing.T) {
 			t.Errorf("the advice does not name the full disk: %s", f.Advice)
 		}
 		free()
-		s.paste("millrace cluster status --wait 1m")
+		s.paste("millrace cluster status --wait 1m", "millrace topic elect --all")
 		others.curedHarmlessly(f)
 	})
 }

@@ -92,7 +92,7 @@ func (s stage) diagnose(asked *brokertest.Node, step string) (a answer) {
 	text := []byte(s.Exec("env", "MILLRACE_ADMIN_TOKEN="+asked.Settings["millrace.admin.token"],
 		"millrace", "diagnose", "--json", "--seconds", "3", "--admin", asked.AdminAddr))
 	s.Check(json.Unmarshal(text, &a))
-	s.Check(os.WriteFile(filepath.Join(samplesDir(s.T), s.T.Name()+"-"+step+".json"), text, 0o644))
+	s.Check(os.WriteFile(filepath.Join(samplesDir(s.T), strings.ReplaceAll(s.T.Name(), "/", "-")+"-"+step+".json"), text, 0o644))
 	s.T.Logf("%s: %s", step, a)
 	return a
 }
