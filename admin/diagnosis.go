@@ -40,7 +40,7 @@ func (s *Server) diagnose(r *request) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	window := windowQuery{Token: rand.Text(), Seconds: p.number("seconds", 5, 1, 60)}
+	window := windowQuery{Token: rand.Text(), Seconds: p.number("seconds", 5, 1, diagnosis.WindowSecondsMax)}
 	detail := p.choice("sample", "all", "nodes")
 	if p.fault != nil {
 		return nil, p.fault

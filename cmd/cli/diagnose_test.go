@@ -31,3 +31,16 @@ func TestDiagnose(t *testing.T) {
 	f("--seconds 6", exitFailed, "newer than 0.6.0")
 	f("--seconds 61", exitUsage, "1 to 60")
 }
+
+func TestDiagnoseWaitsForAGroupToCommit(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Write([]byte(`{"summary":"After ` + r.FormValue("seconds") + ` s.","watch_seconds":30}`))
+	}))
+	defer server.Close()
+
+	for flags, want := range map[string]string{"": "After 30 s.\n", "--seconds 5": "After 5 s.\n"} {
+		if _, out, _ := run(t, "", strings.Fields("diagnose --admin "+server.URL+" "+flags)...); out != want {
+			t.Errorf("%q: got %q, want %q", flags, out, want)
+		}
+	}
+}

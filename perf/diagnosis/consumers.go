@@ -10,6 +10,8 @@ import (
 const (
 	// LagMin is the lag, in records, below which a group gets no finding.
 	LagMin = 100
+	// WindowSecondsMax is the length of the longest window. longWindowSeconds covers a poll of 500 records that take 60 ms each.
+	WindowSecondsMax, longWindowSeconds = 60, 30
 	// backlogSecondsMin is how far behind its producers a group must have been when it committed.
 	backlogSecondsMin = 2
 	// keepingUpShare is the share of the producers' rate from which a group counts as keeping up.
@@ -93,6 +95,37 @@ func (a *analysis) laggingGroups() (found []Finding) {
 		found = append(found, f)
 	}
 	return found
+}
+
+// noteSilentGroups names a group that was far behind at its last commit, and has not committed in the window. A slow consumer commits
+// only between its polls, so it may be falling behind or catching up.
+func (a *analysis) noteSilentGroups() {
+	for _, g := range a.sample.Groups {
+		var lag, produced, backlog float64
+		committed := false
+		for _, at := range g.Positions {
+			rate := ratio(at.Produced, g.Seconds)
+			lag += float64(at.Lag)
+			produced += rate
+			backlog += max(float64(at.Lag)-rate*at.CommitAge, 0)
+			committed = committed || at.CommitInterval > 0
+		}
+
+		behind := produced > 0 && backlog >= max(backlogSecondsMin*produced, LagMin)
+		if !behind || committed || g.Members == 0 || g.pace().stopped || a.explained[groupSubject(g.ID)] || a.isHeld(&g) {
+			continue
+		}
+
+		a.note("Group %q is %.0f records behind, and did not commit in this window, so its rate is unknown.", g.ID, lag)
+		for _, seconds := range []int{longWindowSeconds, WindowSecondsMax} {
+			if float64(seconds) > a.Seconds {
+				a.WatchSeconds = seconds
+				a.note("Watch for %d seconds to see whether its lag grows.", seconds)
+				break
+			}
+		}
+		return
+	}
 }
 
 func groupSubject(id string) string { return fmt.Sprintf("the consumers of group %q", id) }

@@ -34,6 +34,8 @@ var refusalCauses = map[string]refusalCause{
 	"POLICY_VIOLATION":           {advice: "A limit or a mirror of the cluster forbids it. The client's error says which."},
 	"UNKNOWN_SERVER_ERROR":       {advice: "See the broker's log."},
 
+	"SASL_AUTHENTICATION_FAILED":            {advice: "Correct the client's user or password. The audit log has the user and the address."},
+	"UNSUPPORTED_SASL_MECHANISM":            {advice: "Set the client's sasl.mechanism to one of the listener's sasl.enabled.mechanisms."},
 	"TOPIC_AUTHORIZATION_FAILED":            notAuthorized,
 	"GROUP_AUTHORIZATION_FAILED":            notAuthorized,
 	"CLUSTER_AUTHORIZATION_FAILED":          notAuthorized,
@@ -51,8 +53,9 @@ var (
 	tooFewReplicas = refusalCause{"Fewer replicas are in sync than the topic's min.insync.replicas: see `millrace cluster status`.",
 		[]ConditionKind{NodeDown, NodeFault, DiskFull, UnderMinISR}}
 	tooLarge      = refusalCause{advice: "Send smaller records or batches, or raise the topic's max.message.bytes."}
-	notAuthorized = refusalCause{advice: "If the client should have that right, grant it with `millrace acl allow`."}
-	sharedID      = refusalCause{advice: "Give each instance of the application a transactional.id or group.instance.id of its own."}
+	notAuthorized = refusalCause{advice: "The audit log names the resource and the operation. " +
+		"If the client should have that right, grant it with `millrace acl allow`."}
+	sharedID = refusalCause{advice: "Give each instance of the application a transactional.id or group.instance.id of its own."}
 )
 
 // refusals finds the clients whose requests fail, by error. Those that only ask for a missing topic may be waiting for it on purpose.
@@ -126,7 +129,7 @@ func (a *analysis) explain(f *Finding, kinds ...ConditionKind) {
 
 // outages finds what keeps clients from writing, even if they send nothing. A producer does not try a partition without a leader.
 func (a *analysis) outages() (found []Finding) {
-	ranks := []ConditionKind{DiskFull, UnderMinISR, Offline}
+	ranks := []ConditionKind{DiskFull, UnderMinISR, Offline, NoController}
 	for _, c := range a.sample.Health {
 		rank := slices.Index(ranks, c.Kind)
 		if rank < 0 || a.explained[c.Text] {
@@ -139,7 +142,7 @@ func (a *analysis) outages() (found []Finding) {
 			Cause: Unavailable, Nodes: c.Nodes, severity: float64(rank), BlocksRestart: c.BlocksRestart,
 			Subject: c.Subject, Text: text, Advice: strings.TrimPrefix(c.Text, text+" "),
 		}
-		if c.Kind != DiskFull {
+		if c.Kind == UnderMinISR || c.Kind == Offline {
 			a.explain(&f, NodeDown, NodeFault)
 		}
 		found = append(found, f)

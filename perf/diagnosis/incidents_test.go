@@ -61,6 +61,8 @@ func TestFailuresComeFirst(t *testing.T) {
 			withHealth(s, Health{Offline: offline, UnderReplicated: 4, Nodes: []NodeHealth{{ID: 2, State: "stopped"}}})
 		}
 	}
+	checkSample(t, "unavailable", "There is no controller", func(s *Sample) { s.Health = new(Health).Conditions() })
+	checkSample(t, "refused", "user or password", refuse("SASL_AUTHENTICATION_FAILED"))
 	checkSample(t, "", "as in a rolling restart", stop(0))
 	checkSample(t, "unavailable", "Node 2 is stopped: start", stop(2))
 }
@@ -94,6 +96,7 @@ func TestLag(t *testing.T) {
 		return Group{Members: members, Seconds: 5, Positions: []Position{{Lag: int64(100 * age), Produced: 500, CommitAge: age}}}
 	}
 	f("", "", silent(1, 59))
+	f("", "Watch for 30 seconds", Group{Members: 1, Seconds: 5, Positions: []Position{{Lag: 8700, Produced: 500, CommitAge: 20}}})
 	f("", "", silent(0, 1000))
 	f("growing_lag", "stopped committing", silent(1, 120))
 	f("", "", Group{Members: 1, Seconds: 5, Positions: []Position{{Lag: 500, Produced: 500, CommitAge: 1000}}}) // A burst begins.

@@ -14,6 +14,10 @@ type Report struct {
 	Notes    []string  `json:"notes"`    // About nodes that restart, catch up or were not measured.
 	Busiest  Resource  `json:"busiest"`  // What a higher load will exhaust first.
 	Produce  []Part    `json:"produce_time"`
+
+	// WatchSeconds is the length of a window that would say more, because a group that is behind did not commit in this one. It is 0
+	// if there is no such group.
+	WatchSeconds int `json:"watch_seconds,omitempty"`
 }
 
 // Cause is a kind of finding.
@@ -134,6 +138,7 @@ func DiagnoseNamed(s Sample, names map[int32]string) Report {
 	a.add(true, minorQuotas)
 	a.add(true, a.laggingGroups())
 	a.add(true, missingTopics)
+	a.noteSilentGroups()
 
 	// A producer that waits for each record also sends tiny batches, and a linger would only slow it down.
 	a.add(false, floods)

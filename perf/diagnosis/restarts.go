@@ -34,7 +34,7 @@ func (a *analysis) noteNodes() {
 	for _, n := range a.sample.Nodes {
 		switch name := a.name(n.ID); {
 		case n.State == Stopped:
-			a.note("%s was stopped cleanly. The others carry its load until it is started.", name)
+			a.note("%s was stopped cleanly, and was not measured.", name)
 		case n.State == Restarted:
 			a.note("%s has just started, and was not measured.", name)
 		case n.State == Down:

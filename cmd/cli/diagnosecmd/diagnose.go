@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -52,6 +53,10 @@ commands that it suggests.`,
 				fmt.Fprintf(a.Out, "Watching the cluster for %d s.\n\n", seconds)
 			}
 			answer, err := Watch(ctx, &client, seconds)
+			if err == nil && needsMoreTime(answer.Report) && !cmd.Flags().Changed("seconds") {
+				fmt.Fprintf(a.Err, "millrace: a group that is behind has not committed yet: watching for another %d s\n", answer.WatchSeconds)
+				answer, err = Watch(ctx, &client, answer.WatchSeconds)
+			}
 			if err != nil {
 				return err
 			}
@@ -65,6 +70,11 @@ commands that it suggests.`,
 	cmd.Flags().IntVar(&seconds, "seconds", 5, "how long to watch, from 1 to 60")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON, with the sample of every node")
 	return cmd
+}
+
+// needsMoreTime reports whether a longer window would say more. Whoever has a bottleneck to mend is not kept waiting.
+func needsMoreTime(r diagnosis.Report) bool {
+	return r.WatchSeconds > 0 && !slices.ContainsFunc(r.Findings, func(f diagnosis.Finding) bool { return f.Bottleneck })
 }
 
 // Watch asks a node to watch the cluster for some seconds. The timeout counts from their end.
