@@ -159,9 +159,10 @@ func lingerAdvice(t *flowSum, partitions int) string {
 	wanted := 1e3 * ratio(lingerRecords*partitions*len(t.clients), t.records)
 	linger := min(max(5*math.Ceil(wanted/5), lingerMin), lingerMax)
 
-	advice := fmt.Sprintf("Set linger.ms=%.0f and batch.size=%d in the producers", linger, batchBytes)
-	if buffer := JavaBufferBytes(partitions, batchBytes, 0); buffer > 0 {
-		advice += fmt.Sprintf(", and in Java also buffer.memory=%d", buffer)
+	common, java := Batching{LingerMs: int(linger), BatchBytes: batchBytes, Partitions: partitions}.Changes(Batching{})
+	advice := "Set " + strings.Join(common, " and ") + " in the producers"
+	if java != nil {
+		advice += ", and in Java also " + strings.Join(java, " and ")
 	}
 	advice += fmt.Sprintf(". Records then wait up to that long, so first stop waiting for each: a thread that does would send only "+
 		"%.0f a second.", 1e3/linger)

@@ -69,11 +69,27 @@ func TestRollingRestart(t *testing.T) {
 func TestQuota(t *testing.T) {
 	run(t, func(s stage) {
 		s.start("--partitions 6")
-		s.paste("millrace quota set --client-id shop producer_byte_rate=200KB")
+		others := s.startInnocents()
+		s.paste("millrace quota set --client-id '*' producer_byte_rate=200KB")
 		s.produce(light)
 		f := s.named(diagnosis.Quota, `client "shop" of user`)
+		if !strings.Contains(strings.Join(f.Commands, ""), "--client-id shop") {
+			t.Errorf("want a command for that client alone, got %q", f.Commands)
+		}
 		s.paste(f.Commands...)
-		s.cured(f)
+		others.curedHarmlessly(f)
+	})
+}
+
+func TestQuotaThatWasRaised(t *testing.T) {
+	run(t, func(s stage) {
+		s.start("--partitions 6")
+		s.startInnocents()
+		s.paste("millrace quota set --client-id shop producer_byte_rate=50")
+		s.produce(light)
+		s.named(diagnosis.Quota, "producer_byte_rate=50 ")
+		s.paste("millrace quota set --client-id shop producer_byte_rate=50MB")
+		s.nothing(s.Nodes[1], "raised", "Nothing in the cluster limits")
 	})
 }
 
@@ -252,6 +268,22 @@ func TestColdReads(t *testing.T) {
 	})
 }
 
+func TestColdReadsUnderADefaultClientID(t *testing.T) {
+	run(t, func(s stage) {
+		v := s.mountVolume()
+		s.start("--partitions 6")
+		s.fillArchive(nil, 4000, kgo.Record{Value: make([]byte, 100_000)})
+		s.Check(v.Chill())
+		s.Check(v.Limit(volume.Speed{BytesPerSecond: 20e6, IOPS: 3000}))
+		s.produce(light)
+		s.consume("rdkafka", "orders")
+		s.consume("rdkafka", "archive")
+		if f := s.named(diagnosis.ColdReads, `"rdkafka"`); len(f.Commands) > 0 {
+			t.Errorf("%q would stall the live consumer too", f.Commands)
+		}
+	})
+}
+
 func TestSlowLink(t *testing.T) {
 	run(t, func(s stage) {
 		s.start("--partitions 6")
@@ -319,8 +351,13 @@ func TestDiscardedCompression(t *testing.T) {
 	run(t, func(s stage) {
 		s.start("--partitions 6")
 		s.produce(medium, kgo.ProducerBatchCompression(kgo.Lz4Compression()))
+		s.consume("billing", "orders")
+		others := s.startInnocents()
 		f := s.named(diagnosis.DiscardedCompression, `"shop"`)
+		if !strings.Contains(f.Advice, diagnosis.CodecWarning) || !strings.Contains(f.Advice, `"billing"`) {
+			t.Errorf("want a warning that names the consumer, got %q", f.Advice)
+		}
 		s.paste(f.Commands...)
-		s.cured(f)
+		others.curedHarmlessly(f)
 	})
 }

@@ -84,15 +84,11 @@ func (r *Report) snippets(c search.Candidate) []Snippet {
 		}
 	}
 
-	producer := lines(r.changed(producerSettings(c)))
-	java := slices.Clone(producer)
-	buffer := func(c search.Candidate) int {
-		return diagnosis.JavaBufferBytes(c.Partitions, c.BatchBytes, r.Settings.Client.BufferBytes)
+	producer, javaOnly := r.batching(c).Changes(r.batching(r.Start))
+	if c.Codec != r.Start.Codec {
+		producer = append(producer, "compression.type="+c.Codec)
 	}
-	if buffer(c) > buffer(r.Start) {
-		java = append(java, fmt.Sprint("buffer.memory=", buffer(c)))
-	}
-	add("Java producer", java...)
+	add("Java producer", slices.Concat(producer, javaOnly)...)
 	add("librdkafka producer", producer...)
 
 	consumer := lines(r.changed(consumerSettings(c)))
@@ -108,6 +104,12 @@ func (r *Report) snippets(c search.Candidate) []Snippet {
 	}
 	add("Flags to add to millrace bench run or tune", r.flags(c))
 	return all
+}
+
+func (r *Report) batching(c search.Candidate) diagnosis.Batching {
+	return diagnosis.Batching{
+		LingerMs: c.LingerMs, BatchBytes: c.BatchBytes, Partitions: c.Partitions, BufferBytes: r.Settings.Client.BufferBytes,
+	}
 }
 
 // topicCommand returns the command that gives a topic a candidate's settings, or "" if it has them. A new topic also gets the
