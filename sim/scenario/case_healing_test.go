@@ -337,7 +337,7 @@ func TestN173SaturatedReplicaIsNotReplaced(t *testing.T) {
 		var saturated *volume
 		s.wantRest(m, func() {
 			slow.Stop(s.T)
-			time.Sleep(healingDelay * 2 / 3)
+			time.Sleep(healingDelay * 2 / 3) // A backlog builds up, on virtual time, and the delay does not end.
 			saturated = s.newVolume(slow, speed)
 			slow.Restart(s.T)
 		})

@@ -69,7 +69,7 @@ func TestCatchingUpAndDeploying(t *testing.T) {
 		s.start("--partitions 6")
 		s.startInnocents()
 		stop := s.produce(load{rate: 10_000, bytes: 100})
-		time.Sleep(3 * time.Second)
+		time.Sleep(3 * time.Second) // This builds a backlog of 30,000 records.
 		stop()
 		s.produceOrders()
 
@@ -100,12 +100,12 @@ func TestPollInterval(t *testing.T) {
 					settings = append(settings, "session.timeout.ms=6000")
 				}
 				stop := s.app("process", 7, append(settings, "max.poll.interval.ms=6000")...)
-				time.Sleep(20 * time.Second)
+				time.Sleep(20 * time.Second) // The member exceeds its poll interval twice.
 				f := s.named(diagnosis.Rebalancing, "max.poll.interval.ms (6000)")
 
 				stop()
 				s.app("process", 7, append(settings, fmt.Sprint("max.poll.interval.ms=", s.advised(f, "max.poll.interval.ms")))...)
-				time.Sleep(25 * time.Second)
+				time.Sleep(25 * time.Second) // Without the advice it would do so again.
 				others.curedHarmlessly(f)
 			})
 		})
@@ -122,7 +122,7 @@ func TestOpenTransaction(t *testing.T) {
 		defer stuck.Close()
 		s.Check(stuck.BeginTransaction())
 		s.Check(stuck.ProduceSync(t.Context(), kgo.StringRecord("x")).FirstErr())
-		time.Sleep(8 * time.Second)
+		time.Sleep(8 * time.Second) // The transaction is 10 s old at the end of the first window.
 
 		f := s.named(diagnosis.OpenTransaction, `consumers of orders are held up by transaction "ledger"`)
 		s.paste(f.Commands...)

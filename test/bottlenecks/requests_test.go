@@ -23,7 +23,7 @@ func habit(t *testing.T, cause diagnosis.Cause, phrase string, bad func(stage) (
 
 		stop()
 		good(s, f)
-		time.Sleep(3 * time.Second)
+		time.Sleep(3 * time.Second) // The new application must be at work before its cure is judged.
 		others.curedHarmlessly(f)
 	})
 }
