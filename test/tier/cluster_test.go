@@ -125,10 +125,10 @@ func TestO10NewReplicaCopiesOnlyTheLocalTail(t *testing.T) {
 	if copied := follower.Metric(t, "millrace_replication_received_bytes_total"); copied > 5_000_000 {
 		t.Errorf("the new replica has copied %.0f bytes of 10 MB", copied)
 	}
-	atFollower := *r.fixture
-	atFollower.use(follower.Broker)
-	r.await("the follower serves an evicted offset", func() bool { return len(atFollower.fetch(0, 0).RecordBatches) > 0 })
-	r.wantFilled(atFollower.read(0, 0)[:8000], 0)
+	reader := *r.fixture
+	reader.use(follower.Broker)
+	reader.atFollower = true
+	r.wantFilled(reader.read(0, 0)[:8000], 0)
 	r.reassign(2)
 	retry()
 	r.wantLog(0, end)

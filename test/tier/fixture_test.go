@@ -15,6 +15,7 @@ import (
 
 	"millrace/engine/model"
 	"millrace/engine/tierformat"
+	"millrace/kafka/errcode"
 	"millrace/objstore"
 	"millrace/objstore/objstoretest"
 	bt "millrace/test/brokertest"
@@ -53,6 +54,8 @@ type fixture struct {
 	broker *bt.Broker
 	conn   *bt.Conn
 	topic  bt.Topic
+	// atFollower makes read retry NOT_LEADER_OR_FOLLOWER, which is a follower's answer for a while after any failure of the store.
+	atFollower bool
 }
 
 // start runs a single broker. Call with to create a topic.
@@ -190,12 +193,16 @@ func (f *fixture) fetch(offset int64, isolation int8) kmsg.FetchResponseTopicPar
 	return f.conn.FetchParts(req)[0]
 }
 
-// read returns the records that a consumer gets from an offset to the end. Any error fails the test.
+// read returns the records that a consumer gets from an offset to the end. An error fails the test.
 func (f *fixture) read(from int64, isolation int8) (all []bt.Record) {
 	f.Helper()
 	for atEnd := false; !atEnd; {
 		bt.Eventually(f, fmt.Sprint("records at ", from), func() bool {
 			p := f.fetch(from, isolation)
+			if f.atFollower && p.ErrorCode == errcode.NotLeaderOrFollower {
+				return false
+			}
+
 			records, next, err := bt.Delivered(p, from)
 			if p.ErrorCode != 0 || err != nil {
 				f.Fatalf("fetch at %d: error %d, %v", from, p.ErrorCode, err)
