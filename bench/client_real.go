@@ -312,8 +312,8 @@ func (l *clientLoad) checkFormed(ctx context.Context) error {
 
 	for _, g := range l.groups {
 		d := described[g.name]
-		if errors.Is(d.Err, kerr.GroupAuthorizationFailed) {
-			return fmt.Errorf("group %s: %w", g.name, d.Err)
+		if d.Err != nil {
+			return fmt.Errorf("group %s has not formed: %w", g.name, d.Err)
 		}
 		if d.State != "Stable" || len(d.Members) != l.settings.Members {
 			return fmt.Errorf("group %s has not formed, with %d of %d consumers", g.name, len(d.Members), l.settings.Members)
