@@ -163,7 +163,7 @@ func (m *mapping) mincore(pos, end int64) bool {
 }
 
 // Load implements Mapping. MADV_WILLNEED starts reading the whole range at once. MADV_POPULATE_READ then waits for each page
-// and adds it to the page table, which saves the reader its page faults. Both return an error where an access would have raised
+// and adds it to the page table, which saves the reader its page faults. It returns an error where an access would have raised
 // SIGBUS.
 func (m *mapping) Load(pos, end int64) error {
 	if pos < 0 || end > int64(len(m.b)) || pos > end {

@@ -61,7 +61,7 @@ func (b *Buffer) Release() {
 // Pool hands out buffers in power-of-two size classes and keeps at most retainBytes of idle ones, so that the memory of a
 // burst goes back to the runtime. It is safe for concurrent use; Get and Release of a kept buffer do not allocate.
 //
-// Each P has its own free lists. A buffer returns to the list that it came from, whoever releases it.
+// Each P has its own free lists. A buffer returns to the list of the P that leased it, whoever releases it.
 type Pool struct {
 	retainBytes int64
 	stripes     []poolStripe
@@ -98,7 +98,8 @@ func (p *Pool) Get(size int) *Buffer {
 	p.leased.Add(int64(classBytes(class)))
 	own := stripeOf(len(p.stripes))
 	home := &p.stripes[own].class[class]
-	for i := range p.stripes { // its own list first
+	// The number of stripes is a power of two, so own^i visits each once, beginning with the caller's.
+	for i := range p.stripes {
 		if b := p.stripes[own^i].class[class].pop(); b != nil {
 			p.idle.Add(-int64(cap(b.full)))
 			b.home = home

@@ -6,6 +6,9 @@
 // topic is applied here: the new log start is committed first, and objects are deleted once no manifest references them. On a disk
 // that is filling up, leaders and followers alike evict uploaded records ahead of the local retention (see room.go).
 //
+// Each object has a sequence number, and a manifest that references earlier objects. The newest object is the "head", and all that it
+// leads to is the "chain". A "run" is an entry of a manifest that stands for 256 objects.
+//
 // The store is a copy like any other, and package copies decides whether local records may go (see verify.go). An upload proves its
 // object and issues a receipt, which the other replicas copy (see receiptcopy.go). Before an eviction, the manifests that lead to the
 // objects are read, and a listing must show the objects as unchanged; what has no receipt is read then. Only a filling disk does

@@ -16,6 +16,9 @@ import (
 	"millrace/meta/cluster"
 )
 
+// A replica that is to lead must first continue the records in the store (see Prepare). A compacted log that is too short is replaced
+// whole, by download. Any other log may only get its missing end, by extend.
+
 // download replaces a compacted log with its backup in the store. An interrupted download leaves the log short, so it starts
 // over. A lost object is skipped only if the topic allows unclean elections, since older values and deleted keys then reappear.
 func (s *Service) download(ctx context.Context, p *partition, shard *engine.Shard, epoch int32, t cluster.Tier) error {
@@ -24,7 +27,7 @@ func (s *Service) download(ctx context.Context, p *partition, shard *engine.Shar
 		return err
 	}
 
-	// A store that is down is waited for, since nothing can be downloaded without it.
+	// The local log is deleted only if the store has an intact copy, and kept aside otherwise. An outage fails this attempt.
 	if err = s.mayEmpty(ctx, shard, t); asBadObject(err) != nil {
 		err = s.setAside(p, shard, t.Start, err)
 	} else if err == nil {
@@ -47,7 +50,7 @@ func (s *Service) download(ctx context.Context, p *partition, shard *engine.Shar
 			s.report(p, slog.LevelError, "records are lost: consumers skip their offsets",
 				"offset", d.next, "next_good_offset", e.End, "err", err)
 			if e.End == t.End {
-				break
+				break // The last object is replaced after the loop.
 			}
 			_, lastEpoch, _ := shard.Tail()
 			if err := d.giveUp(ctx, e.End, max(lastEpoch, 0)); err != nil {
@@ -59,7 +62,7 @@ func (s *Service) download(ctx context.Context, p *partition, shard *engine.Shar
 		return nil
 	}
 
-	// The head is lost, and with it the outcome of the open transactions.
+	// The last object is lost, and with it the outcome of the open transactions.
 	head := &tierformat.Footer{End: t.End, Uploaded: time.Now().UnixMilli()}
 	for producer := range d.open {
 		head.Aborted = append(head.Aborted, model.Aborted{ProducerID: producer, Last: t.End})

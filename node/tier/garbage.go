@@ -61,9 +61,10 @@ func (s *Service) judgeLeftovers() error {
 		image := s.image()
 		t := image.Tier(l.shard)
 		if image.TopicByID(l.shard.Topic) != nil && l.object.Sequence > t.Sequence {
-			continue
+			continue // A leader may still adopt it.
 		}
 
+		// If a manifest is lost, nobody can tell whether it references the object, which then stays in the store.
 		live, err := s.objects.live(s.ctx, l.shard, t, l.object.Base)
 		if err != nil && !permanent(err) {
 			return err

@@ -114,13 +114,13 @@ func (s *Service) sweepPartition(p *partition, delay time.Duration) error {
 		before = p.swept
 		p.swept = l.tier
 	})
-	listed := s.noteExpired(p.id, before, l.tier)
+	allNoted := s.noteExpired(p.id, before, l.tier)
 
 	now := time.Now()
 	due := false
 	above := int64(-1)
 	s.locked(func() {
-		if !listed {
+		if !allNoted {
 			p.fullSweepAt = time.Time{}
 		}
 		soon := p.sweepsDue > 0 && !now.Before(p.sweepAt)
@@ -129,8 +129,8 @@ func (s *Service) sweepPartition(p *partition, delay time.Duration) error {
 			p.sweepsDue--
 			p.sweepAt = now.Add(delay)
 		}
-		// A new chain and the end of tiering free objects of any sequence.
 		due = soon || full
+		// A new backup of a compacted log and the end of tiering free objects of any sequence.
 		if !full && l.config.RemoteStorage && !l.config.CleanupCompact {
 			above = p.sweepAbove
 		}
