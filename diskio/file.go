@@ -99,7 +99,8 @@ func (f *file) ReadAt(b []byte, pos int64) (int, error) {
 	return done, nil
 }
 
-// Sync implements File.
+// Sync implements File. flush (pagelocks.go) keeps readers from faulting on the pages that are being written, and makes the call
+// exactly once, even after EINTR.
 func (f *file) Sync() error {
 	if err := f.flush(wholeFile(), func() error { return unix.Fdatasync(f.fd.get()) }); err != nil {
 		return f.fail("sync", err)
@@ -149,7 +150,7 @@ func (f *file) ReleasePreallocated() error {
 	if err := retry(func() error { return unix.Fstat(fd, &stat) }); err != nil {
 		return f.fail("stat", err)
 	}
-	if stat.Blocks*512-stat.Size < releaseBytesMin {
+	if stat.Blocks*512-stat.Size < releaseBytesMin { // Stat counts blocks of 512 bytes on every file system.
 		return nil
 	}
 

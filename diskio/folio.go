@@ -22,7 +22,7 @@ func hasLargeFolios(m Mount, release string) bool {
 	if _, err := fmt.Sscanf(release, "%d.%d", &major, &minor); err != nil {
 		return false
 	}
-	version := major*1000 + minor
+	version := major*1000 + minor // Linux 6.16 is 6_016.
 	switch m.FileSystem {
 	case "ext4":
 		return version >= 6_016 && !strings.Contains(m.Options, "data=journal")

@@ -76,7 +76,8 @@ func LockOwned(path string) bool {
 	return byteLocked(f, ownerByte)
 }
 
-// acquire takes the flock. It fails at once if the owner is alive.
+// acquire takes the flock. It fails at once if the owner is alive. It waits up to orphanWait while only a child of a dead owner
+// holds the lock, and up to unmarkedWait from the last sign of such a child for a holder that has locked neither byte.
 func acquire(f *os.File) error {
 	began := time.Now()
 	for orphanSeen := began; ; time.Sleep(lockPoll) {

@@ -23,7 +23,9 @@ func MakeDir(fsys Maker, dir string) error {
 	dir = filepath.Clean(dir)
 	parent := filepath.Dir(dir)
 	if _, err := fsys.Size(dir); !errors.Is(err, fs.ErrNotExist) || parent == dir {
-		// An operator may have just made it, or a process that was killed before its fsync. The parent may be closed to this user.
+		// An existing directory may not be durable yet: an operator may have just made it, or a process that was killed before
+		// its fsync. Only EIO counts, since this user may not be allowed to open the parent. MkdirAll then reports a path that is
+		// no directory.
 		if err := fsys.SyncDir(parent); errors.Is(err, syscall.EIO) { //rule: a directory that exists is made durable
 			return err
 		}

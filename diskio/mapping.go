@@ -94,7 +94,9 @@ func (m *mapping) Unmap() error {
 	return nil
 }
 
-// Resident implements Mapping. pagelocks.go explains why a cached page may not count.
+// Resident implements Mapping. Writeback can keep a dirty page locked, and a fault on it would wait (pagelocks.go). So cached
+// pages that may be dirty count only if they are in the page table already, or if no flush covers them and none in the directory
+// is slow. tryPromise then has a later flush map them before it locks them.
 func (m *mapping) Resident(pos, end int64) bool {
 	cached, clean := m.query(pos, end)
 	if !cached || clean {
@@ -186,6 +188,7 @@ func (m *mapping) Load(pos, end int64) error {
 	return nil
 }
 
+// loadPages is Load for a range of whole pages.
 func (m *mapping) loadPages(pos, end int64) error {
 	m.f.loads.Add(1)
 	defer m.f.loads.Add(-1)
@@ -220,7 +223,8 @@ func (h *pageHost) faultIn(span []byte) error {
 		}
 	}
 
-	// A requeue of no waiters does nothing but read one word. Unlike a write to a pipe, it needs no descriptor.
+	// Without MADV_POPULATE_READ, a futex call reads one word of each page: a requeue of no waiters does nothing else. Unlike a
+	// write to a pipe, it needs no descriptor.
 	const futexCmpRequeuePrivate = 4 | 128
 	for page := range slices.Chunk(span, int(h.pageBytes)) {
 		word := unsafe.Pointer(unsafe.SliceData(page))

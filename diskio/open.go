@@ -62,7 +62,7 @@ type backend interface {
 	setMount(Mount)
 }
 
-// choose picks the backend. It takes ownership of the ring first, and closes it if it is not used.
+// choose picks the backend. first is the ring that the probe opened, or nil. It passes to the ring backend, or is closed.
 func choose(report *Report, first *ring, o *Options) (backend, error) {
 	if first != nil && (report.Err != nil || o.Backend == BackendPosix) {
 		first.close()

@@ -11,8 +11,8 @@ import (
 	"millrace/internal/sys"
 )
 
-// PageCacheID returns a value that changes whenever unsynced writes below dir may have been dropped: by a reboot, or by a
-// remount of the file system, as after a device failure. It is "" if that cannot be determined.
+// PageCacheID returns a value that changes whenever unsynced writes below dir may have been dropped: by a reboot, or by a remount
+// of the file system, as after a device failure. It is "" if that cannot be determined. The engine gets it as its boot id.
 func PageCacheID(dir string) string {
 	if _, boot := sys.SimulatedDisk(); sys.Simulated {
 		return boot

@@ -70,7 +70,8 @@ func (l *pageLocks) tryPromise(m *mapping, pages fileRange) bool {
 	return true
 }
 
-// begin returns once the pages of a range may be locked. end must follow.
+// begin prepares a flush of r. It makes tryPromise refuse the range, and puts the pages already promised in it into the page
+// table, which may block. Once it returns, the flush may lock the pages. end must follow with the same range.
 func (l *pageLocks) begin(r fileRange) {
 	l.mu.Lock()
 	l.flushing = append(l.flushing, r)
@@ -100,7 +101,8 @@ func (l *pageLocks) end(r fileRange) {
 	l.flushing = slices.Delete(l.flushing, at, at+1)
 }
 
-// flush makes a call that writes a range of the file back.
+// flush makes a call that writes a range of the file back, once only (see syncOnce). Meanwhile the range gets no promises, and
+// the call counts in the directory's flushWatch.
 func (f *file) flush(r fileRange, call func() error) error {
 	defer f.host.flushes.end(f.host.flushes.begin())
 	f.locks.begin(r)
@@ -127,7 +129,7 @@ type flushWatch struct {
 	oldest atomic.Int64 // The first of began, or 0.
 
 	mu    sync.Mutex
-	began []int64 // In ascending order.
+	began []int64 // When each running call began, in nanoseconds since epoch and in ascending order.
 	epoch time.Time
 }
 
@@ -167,6 +169,8 @@ type loadedRanges struct {
 	next   int
 }
 
+// add extends a range that pos lies in or at the end of, so that a sequential reader uses one entry. Otherwise it replaces the
+// oldest.
 func (l *loadedRanges) add(pos, end int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

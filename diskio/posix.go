@@ -39,7 +39,7 @@ func (p *posixFS) setMount(m Mount) { p.largeFolios = probeLargeFolios(m) }
 // Backend implements FS.
 func (p *posixFS) Backend() (name, reason string) { return BackendPosix, p.reason }
 
-// OpenRing implements FS.
+// OpenRing implements FS. This backend has no ring, as its RingBytesMin tells the caller.
 func (p *posixFS) OpenRing() (Ring, error) { return nil, errors.ErrUnsupported }
 
 // RingBytesMin implements FS.
@@ -119,7 +119,7 @@ func (p *posixFS) Sync(ops []SyncOp) {
 				work()
 			})
 			continue
-		default: // no helper is free, so continue with those already started
+		default: // No helper is free, so leave the loop and make do with those already started.
 		}
 		break
 	}

@@ -12,7 +12,8 @@ type Prefetcher interface {
 	Prefetch(pos, end int64)
 }
 
-// Prefetch implements Prefetcher.
+// Prefetch implements Prefetcher, for the engine's read-ahead. While one runs, every Load of the mapping, its own included, reads
+// through stream.
 func (m *mapping) Prefetch(pos, end int64) {
 	m.prefetches.Add(1)
 	defer m.prefetches.Add(-1)

@@ -27,8 +27,8 @@ type Report struct {
 	StableWrites bool
 	// RingWrites reports whether large writes go through io_uring unless the settings say otherwise.
 	RingWrites bool
-	// Cachestat and PopulateRead report whether the kernel has these calls (Linux 6.5 and 5.14). Without them, mincore and
-	// ordinary reads are used.
+	// Cachestat and PopulateRead report whether the kernel has these calls (Linux 6.5 and 5.14). Without them, mincore and a
+	// system call for each page are used.
 	Cachestat    bool
 	PopulateRead bool
 	// MincoreRefused and CachestatRefused say that the call is forbidden, as by a seccomp filter.
@@ -78,7 +78,8 @@ func probe(dir string, entries int) (Report, *ring) {
 	return report, first
 }
 
-// RingBytesMin returns FS.RingBytesMin of the directory when it is opened with o.
+// RingBytesMin returns FS.RingBytesMin of the directory when it is opened with o: 1 if every write uses the ring, and
+// math.MaxInt64 if none does.
 func (r *Report) RingBytesMin(o Options) int64 {
 	o.EnsureDefaults()
 	switch {
@@ -114,6 +115,7 @@ func needsStableWrites(dir string) bool {
 	return strings.TrimSpace(string(flag)) != "0"
 }
 
+// recommend sets Backend, Reason and RingWrites from the facts that the probe has gathered.
 func (r *Report) recommend() {
 	switch {
 	case !r.Uring:
@@ -164,7 +166,8 @@ func probeNowait(dir string) (reason string, err error) {
 	return "", nil
 }
 
-// openProbe opens a temporary file in dir that is deleted when its descriptor is closed.
+// openProbe opens a temporary file in dir that is deleted when its descriptor is closed. Where O_TMPFILE is not supported, it
+// creates a named file and unlinks it.
 func openProbe(dir string) (int, error) {
 	fd, err := openRetry(dir, unix.O_TMPFILE|unix.O_RDWR)
 	if err != unix.EOPNOTSUPP && err != unix.EISDIR && err != unix.EINVAL {

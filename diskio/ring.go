@@ -5,8 +5,11 @@ import (
 	"sync"
 )
 
-// lanesMin is the lowest limit on the number of lanes, the rings used for fsyncs. Further concurrent batches wait. A lane of
-// 256 ops uses 36 KiB in the kernel.
+// The ring backend is the posix backend with two uses of io_uring. A batch of fsyncs, or a WriteThrough, borrows a lane: a ring
+// that serves one caller at a time (uring_lane.go). An event loop opens a ring of its own for writes (uring_writes.go).
+
+// lanesMin is the lowest limit on the number of lanes. Further concurrent batches wait. A lane of 256 ops uses 36 KiB in the
+// kernel.
 const lanesMin = 4
 
 // ringFS batches syncs through io_uring, and opens rings for writes.
@@ -67,7 +70,8 @@ func (r *ringFS) RingBytesMin() int64 { return r.ringBytesMin }
 // Backend implements FS.
 func (r *ringFS) Backend() (name, reason string) { return BackendRing, r.reason }
 
-// Sync implements FS.
+// Sync implements FS. It uses ordinary calls for a small batch, and if no lane can be opened. A batch in the ring bypasses
+// file.flush, so Sync itself announces the flushes to the readers of the files (pagelocks.go).
 func (r *ringFS) Sync(ops []SyncOp) {
 	if len(ops) < r.syncOpsMin {
 		r.posixFS.Sync(ops)
@@ -131,6 +135,7 @@ func (p *lanePool) tryTake() *lane {
 	}
 }
 
+// useToken returns an idle lane or opens one, for a caller that holds a token. If it returns nil, it has given the token back.
 func (p *lanePool) useToken() *lane {
 	l, closed := p.takeIdle()
 	if l != nil {
@@ -158,6 +163,7 @@ func (p *lanePool) takeIdle() (l *lane, closed bool) {
 	return l, p.closed
 }
 
+// release takes back a lane from take or tryTake. A broken lane is closed, and a later take opens another.
 func (p *lanePool) release(l *lane) {
 	if l.broken {
 		l.ring.close()

@@ -126,7 +126,8 @@ func retry(f func() error) error {
 	}
 }
 
-// NoAtimeRefused reports whether this user may not open a file without updating its access time.
+// NoAtimeRefused reports whether this user may not open a file without updating its access time. The doctor command asks, since
+// openFile ignores that refusal.
 func NoAtimeRefused(path string) bool {
 	fd, err := openRetry(path, unix.O_RDONLY|unix.O_NOATIME)
 	if err == nil {

@@ -47,7 +47,8 @@ func (u *Uncached) Close() {
 	}
 }
 
-// ReadAt implements io.ReaderAt.
+// ReadAt implements io.ReaderAt. If a direct read fails with EINVAL, this and later reads of the file go through the page cache.
+// Such a read drops its range from the cache afterwards, unless all of it was cached before.
 func (u *Uncached) ReadAt(b []byte, pos int64) (int, error) {
 	host, ok := u.file.(*file)
 	if !ok {
@@ -75,6 +76,8 @@ func (u *Uncached) ReadAt(b []byte, pos int64) (int, error) {
 	return host.ReadAt(b, pos)
 }
 
+// readDirect fills b from any position. O_DIRECT needs aligned addresses, positions and lengths, so it reads whole blocks into
+// u.buffer and copies from there.
 func (u *Uncached) readDirect(f *file, b []byte, pos int64) (done int, err error) {
 	const bufferBytes = 64<<10 + BlockBytes // A producer's fsync waits at the device for the read that is under way.
 	if u.buffer == nil {

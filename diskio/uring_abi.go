@@ -78,7 +78,7 @@ type completionOffsets struct {
 	_                                                   uint64
 }
 
-// probedOps is how many opcodes the probe asks about: up to the highest in use.
+// probedOps is how many opcodes the probe asks about. opCancel is not among them: it is older than the probe.
 const probedOps = opFsync + 1
 
 // opProbe is the answer to registerProbe.

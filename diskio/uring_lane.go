@@ -27,7 +27,8 @@ type lane struct {
 
 func newLane(r *ring) *lane { return &lane{ring: r} }
 
-// sync makes the files of ops durable and sets their errors.
+// sync makes the files of ops durable and sets their errors. It blocks. If there are more ops than the ring has entries, it
+// refills the ring whenever half of those in flight have completed.
 func (l *lane) sync(ops []SyncOp) {
 	l.ops = ops
 	l.batch++
@@ -64,6 +65,7 @@ func (l *lane) sync(ops []SyncOp) {
 	l.ops = nil
 }
 
+// start queues the fsync of l.ops[op] for the next submit.
 func (l *lane) start(op int) {
 	f, ok := l.ops[op].File.(*file)
 	if !ok {
@@ -86,8 +88,9 @@ func (l *lane) reap() {
 	}
 }
 
-// complete sets an op's error. A failed fsync is not retried: the kernel reports a failed writeback only once, and block
-// devices also use EAGAIN, EINVAL and EOPNOTSUPP for it. Only ECANCELED means that the fsync never ran.
+// complete sets an op's error. A failed fsync is not retried: the kernel reports a failed writeback only once, and block devices
+// also use EAGAIN, EINVAL and EOPNOTSUPP for it. Only ECANCELED means that the fsync never ran, so that one is made with an
+// ordinary call.
 func (l *lane) complete(userData uint64, errno unix.Errno) {
 	if uint32(userData>>32) != l.batch || int(uint32(userData)) >= len(l.ops) {
 		panic("diskio: completion of an op that is not in flight")

@@ -72,13 +72,15 @@ func openRing(size int) (*ring, error) {
 	return r, nil
 }
 
-// limitWorkers sets the limit of every thread that submits to the ring. Older kernels reject the call, which only costs speed.
+// limitWorkers allows each thread that submits to the ring n kernel workers for file I/O. Kernels before 5.15 reject the call,
+// which only costs speed.
 func (r *ring) limitWorkers(n uint32) {
 	workers := [2]uint32{n, 0}
 	_, _, _ = unix.Syscall6(unix.SYS_IO_URING_REGISTER, uintptr(r.fd), registerWorkers,
 		uintptr(unsafe.Pointer(&workers)), 2, 0, 0)
 }
 
+// attach checks the kernel's features and maps the queues of a new ring. After an error, the caller closes the ring.
 func (r *ring) attach(params *ringParams) error {
 	if need := uint32(featSingleMmap | featNoDrop); params.features&need != need || !r.supports(opWritev, opFsync) {
 		return errRingTooOld

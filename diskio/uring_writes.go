@@ -30,7 +30,8 @@ type writeSlot struct {
 // FD implements Ring.
 func (w *writeRing) FD() int { return w.ring.fd }
 
-// Start implements Ring.
+// Start implements Ring. An op that is empty or has a foreign file is not submitted, and Reap returns it like one that the kernel
+// refused.
 func (w *writeRing) Start(slot int, op *WriteOp) {
 	if w.slots[slot] == nil {
 		w.slots[slot] = new(writeSlot)
@@ -65,7 +66,7 @@ func (w *writeRing) Start(slot int, op *WriteOp) {
 // cancellation is the user data of a cancel request.
 const cancellation = RingSlots
 
-// Cancel implements Ring.
+// Cancel implements Ring. The engine calls it for writes that have been in flight for too long.
 func (w *writeRing) Cancel(slot int) {
 	entry := w.ring.push()
 	entry.opcode = opCancel
@@ -87,7 +88,7 @@ func (w *writeRing) Submit() {
 	}
 }
 
-// Reap implements Ring.
+// Reap implements Ring. It returns refused writes first, and skips the completions of cancel requests.
 func (w *writeRing) Reap(wait bool) (slot int, ok bool) {
 	if last := len(w.refused) - 1; last >= 0 {
 		slot = w.refused[last]
@@ -108,6 +109,7 @@ func (w *writeRing) Reap(wait bool) (slot int, ok bool) {
 	return int(done.userData), ok
 }
 
+// finish sets the error of a slot's op and frees the slot. result is the number of bytes written, or a negated errno.
 func (w *writeRing) finish(slot int, result int32) {
 	s := w.slots[slot]
 	switch errno := unix.Errno(-result); {

@@ -7,14 +7,18 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// The engine writes its journal with WriteThrough. Here ErrUnfinished is no failure: it sends the caller to WriteAt and Sync, and
+// the file is left without O_DIRECT for that.
+
 // BlockBytes is the alignment that FS.WriteThrough requires. It is a multiple of the logical block size of common devices.
 const BlockBytes = 4 << 10
 
-// WriteThrough implements FS.
+// WriteThrough implements FS. Without io_uring it always declines.
 func (p *posixFS) WriteThrough(File, []byte, int64) error { return ErrUnfinished }
 
-// WriteThrough implements FS with O_DIRECT and RWF_DSYNC. Over blocks that the file already has, that needs neither writeback nor a
-// kernel worker, and a device with FUA needs no cache flush. It declines on file systems other than ext4 and XFS.
+// WriteThrough implements FS with O_DIRECT and RWF_DSYNC. Over blocks that the file already has, that needs neither writeback nor
+// a kernel worker, and a device with FUA needs no cache flush. It declines on file systems other than ext4 and XFS, and if all
+// lanes are in use.
 func (r *ringFS) WriteThrough(to File, b []byte, pos int64) error {
 	f, ok := to.(*file)
 	if !ok {
@@ -37,6 +41,8 @@ func (r *ringFS) WriteThrough(to File, b []byte, pos int64) error {
 	return err
 }
 
+// writeThrough makes the write on the lane's ring and waits for it. Every ErrUnfinished also rules out later attempts on this
+// file, except after ECANCELED, which says nothing about the file.
 func (l *lane) writeThrough(f *file, b []byte, pos int64) error {
 	if (!f.direct && !f.honoursDSync()) || f.setDirect(true) != nil {
 		f.directRefused = true
@@ -89,6 +95,7 @@ func (l *lane) runOne() int32 {
 	}
 }
 
+// setDirect sets or clears O_DIRECT on the open file. Nothing else may use the file meanwhile.
 func (f *file) setDirect(on bool) error {
 	if f.direct == on {
 		return nil

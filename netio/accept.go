@@ -73,6 +73,7 @@ func setSocketOptions(fd int) error {
 	)
 }
 
+// remedy returns advice to append to an error of listening, or "".
 func remedy(err error) string {
 	var noName *net.DNSError
 	switch {
@@ -93,7 +94,9 @@ func (a *acceptor) watch() error {
 	return a.server.loops[0].poller.AddRead(&netpoll.PollAttachment{FD: a.fd}, false)
 }
 
-// accept accepts pending connections and assigns each to a loop.
+// accept accepts pending connections and assigns each to a loop. One from a proxy first waits on loop 0 for its PROXY header
+// (proxy.go). Accepting pauses at a connection rate limit, while too many wait for a header, and when descriptors or memory run
+// out.
 func (a *acceptor) accept() {
 	s := a.server
 	for range acceptBatchMax {
@@ -157,7 +160,8 @@ func (a *acceptor) pause(wait time.Duration) {
 	l.timer.armAccept(a.resume)
 }
 
-// retry resumes accepting once the pause is over.
+// retry resumes accepting once the pause is over. onTimer clears the accept timer and calls retry whenever the loop's timer
+// fires, so an acceptor that is still paused sets it again.
 func (a *acceptor) retry(now time.Time) {
 	if a.resume.IsZero() {
 		return
@@ -189,6 +193,7 @@ type openTask Conn
 // RunOnLoop implements Task.
 func (t *openTask) RunOnLoop(l *Loop) { l.openConn((*Conn)(t)) }
 
+// addressOf returns the zero address for the peer of a Unix socket.
 func addressOf(sa unix.Sockaddr) netip.AddrPort {
 	switch a := sa.(type) {
 	case *unix.SockaddrInet4:

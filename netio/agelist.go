@@ -55,7 +55,8 @@ func (l *ageList) unlink(n *ageNode) {
 	n.next, n.previous = nil, nil
 }
 
-// expired returns the oldest connection if it is at least timeout old.
+// expired returns the oldest connection if it is at least timeout old. It leaves it in the list, so a sweep must close or touch
+// it before asking again.
 func (l *ageList) expired(now time.Time, timeout time.Duration) *Conn {
 	if l.first == nil || l.first.at.Age(now) < timeout {
 		return nil

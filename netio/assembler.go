@@ -95,6 +95,7 @@ func (a *assembler) missing() int { return a.size - a.received() }
 // read to filled. tail is empty if the room is used up; see nextRoom and grow.
 func (a *assembler) tail() []byte { return a.body.B[len(a.body.B):a.room] }
 
+// filled adds n bytes that were read into tail. It returns the frame as next does, or nil while that is incomplete.
 func (a *assembler) filled(n int) (frame []byte, owned *perf.Buffer) {
 	a.body.B = a.body.B[:len(a.body.B)+n]
 	return a.complete()
@@ -134,7 +135,8 @@ func (a *assembler) grow(pool *perf.Pool, n int) {
 	a.room = n
 }
 
-// shrink releases the unfilled room. A memory-mapped buffer is kept, since its untouched pages cost nothing.
+// shrink gives up the unfilled room of a frame that is being parked (slowsender.go). It copies to a smaller buffer if at least
+// half is unused. A memory-mapped buffer is kept, since its untouched pages cost nothing.
 func (a *assembler) shrink(pool *perf.Pool) {
 	a.room = a.received()
 	if capacity := cap(a.body.B); capacity <= perf.PooledBytesMax && a.room <= capacity/2 {
@@ -150,6 +152,7 @@ func (a *assembler) move(to *perf.Buffer) {
 	a.body = to
 }
 
+// complete hands over body and begins the next frame, or returns nil if bytes are missing.
 func (a *assembler) complete() (frame []byte, owned *perf.Buffer) {
 	if len(a.body.B) < a.size {
 		return nil, nil

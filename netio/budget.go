@@ -7,6 +7,10 @@ import (
 	"millrace/internal/hotpath"
 )
 
+// The budget enforces Options.InflightBytesMax for a whole server. A connection charges what it reads (conn_read.go), and an
+// exchange releases it. A grant is the bytes that a queued connection asked for. While others wait, a frame that arrives slowly
+// needs a permit to stay in the budget, and is otherwise parked outside it (slowsender.go).
+
 // budget limits the bytes in flight across all connections. It never refuses permanently: a connection that does not fit is
 // queued and later resumed on its loop.
 //
@@ -65,6 +69,8 @@ const unaskedBytesMax = 2 * hotpath.DirectReadDefault
 // client's request takes a round, which would otherwise grow with the crowd.
 const postedPerLoop = 8
 
+// newBudget keeps the gap between soft and hard wide enough for the largest frame and for what the loops can charge unasked, but
+// leaves at least an eighth of bytesMax below soft. A frame that is allowed may therefore still never fit.
 func newBudget(bytesMax int64, frameBytesMax, loops int, metrics *Metrics) *budget {
 	slack := int64(loops) * unaskedBytesMax
 	kept := min(int64(frameBytesMax)+slack, bytesMax-bytesMax/8)
@@ -118,6 +124,7 @@ func (b *budget) release(n int64) {
 	b.resume()
 }
 
+// resume runs admit if a connection is queued. b.mu must not be held.
 func (b *budget) resume() {
 	if b.queued.Load() > 0 {
 		b.mu.Lock()
@@ -126,7 +133,8 @@ func (b *budget) resume() {
 	}
 }
 
-// queue enqueues c for need bytes. A grantTask is posted to its loop when they are granted.
+// queue enqueues c for need bytes. begun says that it has a partial frame. A grantTask is posted to its loop when they are
+// granted.
 func (b *budget) queue(c *Conn, need int64, begun bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -141,7 +149,8 @@ func (b *budget) queue(c *Conn, need int64, begun bool) {
 	b.admit() // Bytes may have been released since the caller checked.
 }
 
-// admit grants bytes to queued connections, in order, as long as they fit. b.mu must be held.
+// admit grants bytes to queued connections, in order, as long as they fit: to partial frames up to the hard limit, and once none
+// of those waits, to the others up to the soft limit. b.mu must be held.
 func (b *budget) admit() {
 	// Queued connections release their overdraft only after they are admitted, so it must not count against them.
 	hard := b.hard.Load() + b.overdraft*b.queued.Load()
@@ -174,11 +183,13 @@ func (b *budget) next() *Conn {
 	return q.first
 }
 
+// amidSlowFrames reports whether the server sheds slow frames and has one with a permit now. b.mu must be held.
 func (b *budget) amidSlowFrames() bool { return b.shedsSlow && b.permitBytes > 0 }
 
 // partial reports whether q is a queue of partial frames that wait for nothing but bytes.
 func (b *budget) partial(q *waitQueue) bool { return q == &b.begun || q == &b.priority }
 
+// grant dequeues c, whose bytes admit has just charged, and tells its loop. They stay in c.wait.need until collect.
 func (b *budget) grant(c *Conn) {
 	b.remove(c)
 	b.parkedBytes -= int64(c.wait.parkedBytes)
@@ -187,7 +198,7 @@ func (b *budget) grant(c *Conn) {
 	c.loop.Post((*grantTask)(c))
 }
 
-// grantRuns makes room for another grant, which its loop runs in the next round.
+// grantRuns notes that a loop is running a posted grant. admit may have stopped at postedMax, so it gets another try.
 func (b *budget) grantRuns() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -197,6 +208,8 @@ func (b *budget) grantRuns() {
 	}
 }
 
+// push adds c to q and updates the counts. It goes to the end, except that begun is ordered by need, smallest first, and that
+// amid slow frames a partial frame without a permit goes to the front. b.mu must be held.
 func (b *budget) push(c *Conn, q *waitQueue) {
 	after := q.last
 	for q == &b.begun && after != nil && after.wait.need > c.wait.need {
@@ -220,6 +233,7 @@ func (b *budget) push(c *Conn, q *waitQueue) {
 	}
 }
 
+// remove takes c out of its queue and undoes the counts of push. It leaves c.wait.need. b.mu must be held.
 func (b *budget) remove(c *Conn) {
 	if c.wait.queue != &b.parked {
 		b.queued.Add(-1)
@@ -251,7 +265,8 @@ func (b *budget) collect(c *Conn) int64 {
 	return n
 }
 
-// leave dequeues c and releases its uncollected grant and its permit.
+// leave dequeues c and releases its uncollected grant and its permit. The loop calls it when c drops its input, and when a frame
+// with a permit is complete.
 func (b *budget) leave(c *Conn) {
 	b.mu.Lock()
 	if c.wait.queue != nil {
@@ -306,7 +321,8 @@ func (q *waitQueue) remove(c *Conn) {
 // grantTask resumes a connection on its loop once the budget has admitted it.
 type grantTask Conn
 
-// RunOnLoop implements Task.
+// RunOnLoop collects the granted bytes and has the connection read again. A partial frame gets them as the charge for all its
+// rest, and its timers restart, so that the wait is not held against the sender. Otherwise they pay for the next read.
 func (g *grantTask) RunOnLoop(l *Loop) {
 	c := (*Conn)(g)
 	l.server.budget.grantRuns()

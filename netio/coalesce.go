@@ -10,9 +10,9 @@ import (
 
 const coalesceDelayMax = 10 * time.Millisecond
 
-// Coalesce lets the kernel accumulate input for up to 10 ms. The loop is woken earlier only if the given number of bytes
-// arrives or the peer closes. It is meant for small packets that are not latency sensitive, for which the wake-up costs more
-// than the packet.
+// Coalesce lets the kernel accumulate input for up to 10 ms. The loop is woken earlier only if the given number of bytes arrives
+// or the peer closes. It is meant for small packets that are not latency sensitive, for which the wake-up costs more than the
+// packet. MQTT uses it for acknowledgements. It lasts until EndCoalescing, which the loop's timer calls at the latest.
 func (c *Conn) Coalesce(bytes int) {
 	if c.coalescing || c.Closed() {
 		return

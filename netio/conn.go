@@ -89,6 +89,7 @@ const (
 	phaseClosed
 )
 
+// enter moves to phase p, unless the connection is past it.
 func (c *Conn) enter(p phase) { c.phase = max(c.phase, p) }
 
 // released reports whether the connection has freed its resources. Its open exchanges then belong solely to the handler.
@@ -180,7 +181,8 @@ func (c *Conn) end(cause Cause, reason string) {
 	}
 }
 
-// advance moves finished exchanges from the front of open to sending.
+// advance takes the finished exchanges from the front of open. One with a reply moves to sending, a dropped one is freed, and one
+// that was finished with Close ends the connection.
 func (c *Conn) advance() {
 	for x := c.open.first; x != nil && x.status != exchangeOpen && !c.Closed(); x = c.open.first {
 		if x.fresh && x.status != exchangeReplied {
@@ -205,7 +207,8 @@ func (c *Conn) awaitsServer() bool {
 	return c.exchanges > 0 || c.admission == admissionWaiting || c.readCharge > 0 || c.throttled()
 }
 
-// checkPause reports whether the connection must not accept another request now. It updates c.paused and counts each new pause.
+// checkPause reports whether the connection must not accept another request now: it has too many unsent bytes or exchanges, the
+// handler has paused it, or it is draining in order to change loops (move.go). It updates c.paused and counts each new pause.
 func (c *Conn) checkPause() bool {
 	o := &c.loop.server.options
 	now := pauseNone

@@ -2,6 +2,9 @@ package netio
 
 import "time"
 
+// A connection that closes gracefully lingers: it has sent a FIN and released its resources, but keeps its socket until the peer
+// has acknowledged the last replies. It is then in Loop.lingering, through the node c.slow.
+
 const (
 	// lingerTimeout is how long a closing connection waits for the peer to acknowledge its last replies.
 	lingerTimeout = 2 * time.Second
@@ -27,6 +30,8 @@ func (l *Loop) closeGracefully(c *Conn, cause Cause) {
 	l.discard(c)
 }
 
+// sweepLingering closes the lingering connections whose replies are acknowledged or whose time is up. The poller reports no
+// acknowledgement, so the sweep asks the kernel.
 func (l *Loop) sweepLingering(now time.Time) {
 	for n := l.lingering.first; n != nil; {
 		c := n.conn
@@ -52,7 +57,8 @@ func (l *Loop) discard(c *Conn) {
 	}
 }
 
-// close closes c immediately. Unsent replies are lost and open exchanges are abandoned.
+// close closes c immediately. Unsent replies are lost and open exchanges are abandoned. It calls OnClose, unless the TLS
+// handshake is unfinished and the handler has never seen c.
 func (l *Loop) close(c *Conn, cause Cause) {
 	if c.phase == phaseClosed {
 		return
@@ -85,7 +91,8 @@ func (l *Loop) reset(c *Conn, cause Cause) {
 	l.close(c, cause)
 }
 
-// releaseResources frees the buffers, replies and budget of c. From here on, open exchanges belong solely to the handler.
+// releaseResources frees the buffers, replies and budget of c. From here on, open exchanges belong solely to the handler. Setting
+// Tell makes freeExchange call OnSent for each reply that will never be sent.
 func (c *Conn) releaseResources() {
 	l := c.loop
 	l.idle.remove(&c.idle)

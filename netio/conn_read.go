@@ -6,6 +6,11 @@ import (
 	"millrace/perf"
 )
 
+// Input takes one of two ways. readChunk reads into the loop's shared chunk and delivers whole frames in place; bytes that cannot
+// be parsed yet are copied to the connection's stash. readDirect reads the rest of a frame straight into its own buffer, in the
+// assembler c.asm. Both charge the server's budget of bytes in flight (budget.go): readCharge is reserved for the next chunk, and
+// bodyCharge is held for the frame in asm. An exchange is one request with the slot for its reply.
+
 const (
 	// chunkBytes is the size of a loop's read buffer, and so the most input that is stashed for a paused connection. Larger
 	// reads gain nothing: 128, 256 and 512 KiB saved no CPU under saturated produce load.
@@ -25,7 +30,8 @@ const (
 	turnSendMax   = 4 << 20
 )
 
-// turn is the work that a connection may still do before the loop serves other connections.
+// turn is the work that a connection may still do before the loop serves other connections: bytes to read, frames to deliver and
+// bytes to send.
 type turn struct{ bytes, frames, send int }
 
 // pump makes all possible progress on c: it sends replies, reads requests, sends again, and closes. It is the only place where
@@ -66,7 +72,8 @@ func (l *Loop) pump(c *Conn) {
 	}
 }
 
-// closeIfDone closes c if it has nothing left to do, or notifies the handler of a half-close.
+// closeIfDone closes c if it has nothing left to do, or notifies the handler of a half-close. pump calls it last. A broken
+// connection is closed at once, unless its listener wants the remaining input (Listener.ReadToEnd).
 func (c *Conn) closeIfDone() {
 	switch {
 	case c.released():
@@ -106,6 +113,8 @@ func (c *Conn) readRequests(t *turn) bool {
 		return true
 	}
 	directMin := c.loop.server.options.Thresholds.DirectReadMin
+	// A granted frame is paid for and a throttled connection may only finish its frame, so neither reads beyond it. For a large
+	// rest, the direct read saves a copy.
 	if c.asm.gathering() && (c.admission == admissionGranted || c.throttled() || c.asm.missing() >= directMin) {
 		return c.growFrameBuffer() && c.readDirect(t)
 	}
@@ -134,7 +143,7 @@ func (c *Conn) admitted() bool {
 	return false
 }
 
-// waitForRest queues c for all that its frame still lacks.
+// waitForRest queues c for all that its frame still lacks, unless the frame is parked or closed as slow instead.
 func (c *Conn) waitForRest() {
 	if !c.shedIfSlow() {
 		c.waitFor(int64(c.asm.size)-c.bodyCharge, true)
@@ -147,6 +156,7 @@ func (c *Conn) waitFor(n int64, begun bool) {
 }
 
 // growFrameBuffer makes room for more of the frame in asm. If the budget does not allow that now, it queues c and returns false.
+// A frame within Options.SmallFrameBytes never waits.
 func (c *Conn) growFrameBuffer() bool {
 	if len(c.asm.tail()) > 0 {
 		return true
@@ -200,7 +210,9 @@ func (c *Conn) noteProgress(n int, now time.Time) {
 	}
 }
 
-// readChunk reads into the loop's chunk and delivers the frames in it.
+// readChunk reads into the loop's chunk, delivers the frames in it, stashes what is left, and returns the unused reservation. It
+// reports whether it read any bytes. The read is short without a reservation, and also after a large frame: the next one is
+// probably large too, and is better read by readDirect.
 func (c *Conn) readChunk(t *turn) bool {
 	l := c.loop
 	chunk := l.chunk
@@ -237,7 +249,8 @@ func (c *Conn) charge(n int64) {
 	}
 }
 
-// read fills p from the socket and reports whether it read any bytes. An error closes the connection.
+// read fills p from the socket and reports whether it read any bytes. An error closes the connection. So does a TLS or PROXY
+// header that the listener does not expect, which is logged.
 func (c *Conn) read(p []byte) (int, bool) {
 	n, err := c.socket.read(p)
 	if err == errTLSClient {
@@ -251,6 +264,7 @@ func (c *Conn) read(p []byte) (int, bool) {
 	return n, n > 0
 }
 
+// feedStash delivers frames from the stash. The whole stash stays charged until it is used up.
 func (c *Conn) feedStash(t *turn) {
 	chunk := c.stash.B[c.stashOffset:]
 	rest := c.feed(chunk, t)
@@ -271,7 +285,7 @@ func (c *Conn) dropStash() {
 }
 
 // feed delivers frames from chunk until the chunk is used up, the connection must pause, or its turn is over. It returns the
-// unconsumed bytes.
+// unconsumed bytes. A frame that is incomplete at the end of chunk is kept in asm, and its room is charged.
 func (c *Conn) feed(chunk []byte, t *turn) []byte {
 	l := c.loop
 	fed := len(chunk)
@@ -313,7 +327,8 @@ func (c *Conn) fault(cause Cause) {
 	c.end(cause, cause.String())
 }
 
-// deliver hands one frame to the handler.
+// deliver hands one frame to the handler, as a new exchange that is charged for it. owned is the buffer of a frame that was
+// gathered, whose bodyCharge passes to the exchange. It is nil for a frame that lies in the chunk or the stash.
 func (c *Conn) deliver(frame []byte, owned *perf.Buffer, t *turn) {
 	l := c.loop
 	began := c.frameBegan

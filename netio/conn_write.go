@@ -1,9 +1,13 @@
 package netio
 
+// Replies that are ready wait in c.sending, in order. A reply is a perf.Buffer, which may have splices: ranges of other buffers,
+// or holes that a Stream fills (stream.go). A layer is TLS or WebSocket, and takes one slice at a time.
+
 const writeBytesMax = 1 << 20
 
 // flush writes as much of the replies in sending as the socket accepts. The rest stays in its buffers, limited by
-// OutboundBytesMax, until the poller reports that the socket is writable.
+// OutboundBytesMax, until the poller reports that the socket is writable. A connection with unsent replies is in the loop's slow
+// list, where only progress restarts its SlowTimeout.
 func (c *Conn) flush(t *turn) {
 	if c.sending.first == nil {
 		return
@@ -100,7 +104,8 @@ func (c *Conn) gather() []byte {
 	return out
 }
 
-// sent removes n written bytes from the front of sending, and frees the exchanges that are complete.
+// sent removes n written bytes from the front of sending, and frees the exchanges that are complete. If the connection is
+// lagging, the handler gets OnSent for them.
 func (c *Conn) sent(n int) {
 	c.outboundBytes -= int64(n)
 	c.takenBytes += int64(n)

@@ -133,6 +133,8 @@ func (x *Exchange) mustBeOpen() {
 	}
 }
 
+// finish releases the request's charge and frame, and leaves x in the connection's order for the next pump. While OnFrame runs,
+// the frame stays, and deliver drops it afterwards.
 func (x *Exchange) finish(s exchangeStatus) {
 	c := x.Conn
 	x.status = s

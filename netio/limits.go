@@ -20,8 +20,8 @@ type limits struct {
 	by         map[netip.Addr]int
 }
 
-// descriptorsKept returns how many of the process's file descriptors are reserved for files: a quarter for segments and a
-// quarter for everything else, each capped at what it can need.
+// descriptorsKept returns how many of the process's file descriptors are reserved for files: a quarter for segments and a quarter
+// for everything else, each capped at what it can need, and at least 64 in all.
 func descriptorsKept(limit uint64) uint64 { return max(64, min(limit/4, 16384)+min(limit/4, 1024)) }
 
 func newLimits(o *Options) (*limits, error) {
@@ -29,7 +29,8 @@ func newLimits(o *Options) (*limits, error) {
 	return n, n.set(o.ConnectionsMax, o.ConnectionsMaxPerAddress, o.ConnectionsMaxOverrides)
 }
 
-// set changes the limits. They apply only to new connections.
+// set changes the limits. They apply only to new connections. most is lowered to what the limit of open files leaves. An override
+// may name a host, so set can block on DNS.
 func (n *limits) set(most, perAddress int, overrides map[string]int) error {
 	files, err := sys.OpenFilesMax()
 	if err != nil {
@@ -65,7 +66,8 @@ func (n *limits) set(most, perAddress int, overrides map[string]int) error {
 }
 
 // enter counts a new connection from a, or reports which limit it would exceed. Unix sockets have no address and are exempt, so
-// that the operator can reach a broker that is at its limit.
+// that the operator can reach a broker that is at its limit. proxy.go also passes the zero address, to count a connection that
+// waits for its header.
 func (n *limits) enter(a netip.Addr) (full, addressFull bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

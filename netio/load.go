@@ -7,6 +7,9 @@ import (
 	"millrace/netio/balance"
 )
 
+// Each loop measures the time that it works, in periods of balance.Period. That feeds its metrics and, with Options.ByLoad, the
+// balancer, which tells it what share of its work to move elsewhere (move.go). A connection's work is counted in bytes.
+
 const (
 	// eventCost is about what the poller spends on an event, which the loop cannot time.
 	eventCost = time.Microsecond
@@ -58,7 +61,8 @@ func (m *meter) add(took time.Duration) {
 	m.untimed = m.skips
 }
 
-// next returns the meter of the period that begins now.
+// next returns the meter of the period that begins now. After a period of many short events, it times only a sample of them, if
+// maySample allows that.
 func (m *meter) next(now time.Duration, maySample bool) meter {
 	if maySample && m.events >= manyEvents && m.worked < time.Duration(m.events)*shortEvent {
 		return meter{since: now, skips: eventStride - 1}
@@ -72,7 +76,8 @@ type Named interface {
 	Name() (user, client string)
 }
 
-// account counts an event that began at a time. At the end of a period it publishes the load, and rebalances.
+// account counts an event that began at the given uptime. At the end of a period it publishes the load and rebalances, and then
+// serves the connections that are to move, since the event's own round is over.
 func (l *Loop) account(began time.Duration) {
 	m := &l.meter
 	now := l.server.uptime()
@@ -126,6 +131,7 @@ func (l *Loop) publishLoad(elapsed time.Duration) (total float64) {
 }
 
 // rebalance reports the loop's load, and sends away as many of the connections that were active in the period as it is asked to.
+// total is their work. A move that gathers empties a lightly loaded loop, so every connection goes, but none is made to drain.
 func (l *Loop) rebalance(now, elapsed time.Duration, total float64) {
 	b := l.server.balancer
 	b.mu.Lock()

@@ -63,9 +63,9 @@ type Loop struct {
 
 	freeExchanges *Exchange
 	freeCount     int
-	yielding      bool // the pending wake-up must first yield to other goroutines
-	draining      bool
-	stopping      bool
+	yielding      bool        // the pending wake-up must first yield to other goroutines
+	draining      bool        // the server is stopping; unrelated to Conn.draining
+	stopping      bool        // the loop exits after this event
 	acceptors     []*acceptor // on loop 0 only
 	proxied       proxied     // on loop 0 only
 
@@ -201,7 +201,8 @@ func (l *Loop) onTimedEvent(fd int, event netpoll.IOEvent, flags netpoll.IOFlags
 	return err
 }
 
-// onEvent serves one event of the poller.
+// onEvent serves one event of the poller, and then the connections and deferred tasks that it has given work. Its only error
+// tells the poller to exit, once the loop has halted.
 func (l *Loop) onEvent(fd int, event netpoll.IOEvent, _ netpoll.IOFlags) error {
 	switch {
 	case fd < len(l.conns) && l.conns[fd] != nil:
@@ -230,6 +231,8 @@ func (l *Loop) onEvent(fd int, event netpoll.IOEvent, _ netpoll.IOFlags) error {
 	return nil
 }
 
+// onWake runs the posted tasks, and then gives each ready connection another turn. Tasks and connections that are added meanwhile
+// cause a new wake-up, so that other events are served in between.
 func (l *Loop) onWake() {
 	if l.yielding {
 		l.yield()
@@ -274,6 +277,7 @@ func (l *Loop) pumpDirty() {
 	l.dirty = l.dirty[:0]
 }
 
+// markDirty has c pumped before the current event ends. It does nothing while c is being pumped.
 func (l *Loop) markDirty(c *Conn) {
 	if !c.dirty && !c.pumping {
 		c.dirty = true
@@ -281,6 +285,8 @@ func (l *Loop) markDirty(c *Conn) {
 	}
 }
 
+// markReady gives c another turn at the next wake-up, after the pending events. The poller is edge-triggered, and would not
+// report again what c has left undone.
 func (l *Loop) markReady(c *Conn) {
 	if c.ready {
 		return
@@ -292,7 +298,8 @@ func (l *Loop) markReady(c *Conn) {
 	l.mu.Unlock()
 }
 
-// openConn registers an accepted connection with this loop.
+// openConn registers an accepted connection with this loop, or closes it if the server is stopping. A connection that has
+// exceeded the rate of its address begins throttled, for holdMillis.
 func (l *Loop) openConn(c *Conn) {
 	if l.draining {
 		c.socket.close()
@@ -315,6 +322,7 @@ func (l *Loop) openConn(c *Conn) {
 	}
 }
 
+// addConn enters a new or moved connection in the loop's table and idle list.
 func (l *Loop) addConn(c *Conn) {
 	for c.socket.fd >= len(l.conns) {
 		l.conns = append(l.conns, nil)

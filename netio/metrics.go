@@ -15,7 +15,7 @@ type Cause uint8
 const (
 	CausePeer          Cause = iota + 1 // the peer closed and no replies were pending
 	CauseIO                             // a reset or another socket error
-	CauseFrameInvalid                   // length of zero or less
+	CauseFrameInvalid                   // a head that the Framing rejects
 	CauseFrameTooLarge                  // length above FrameBytesMax
 	CauseFrameNeverFit                  // length above what InflightBytesMax can ever admit
 	CauseIdle                           // no complete request for IdleTimeout

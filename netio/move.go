@@ -20,7 +20,8 @@ type Mover interface {
 	OnArrive(c *Conn)
 }
 
-// sendTo makes c move to another loop as soon as it can, and reports whether it ever could.
+// sendTo makes c move to another loop as soon as it can, and reports whether it ever could. rebalance calls it. With drains, c is
+// not read meanwhile, so that it runs out of exchanges. pump then defers its departure.
 func (c *Conn) sendTo(to *Loop, drains bool) bool {
 	if _, moves := c.listener.Handler.(Mover); !moves || c.listener.WebSocket != nil || c.phase != phaseServing {
 		return false
@@ -61,7 +62,8 @@ func (c *Conn) movable() bool {
 // departure moves a connection at the end of an event, when no caller uses it any more.
 type departure Conn
 
-// RunOnLoop implements Task.
+// RunOnLoop takes the connection off its old loop and posts it to the new one. If it is no longer movable, it keeps its
+// destination and a later pump tries again. If the handler refuses, the move is off.
 func (d *departure) RunOnLoop(l *Loop) {
 	c := (*Conn)(d)
 	c.departing = false
@@ -102,7 +104,8 @@ func removeConn(list []*Conn, c *Conn) []*Conn {
 // arrival takes a connection that has left another loop.
 type arrival Conn
 
-// RunOnLoop implements Task.
+// RunOnLoop registers the connection with its new loop, whose buffers a TLS session uses from now on. If the server has begun to
+// stop in the meantime, the connection has missed that, and is drained here.
 func (a *arrival) RunOnLoop(l *Loop) {
 	c := (*Conn)(a)
 	c.loop = l

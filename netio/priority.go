@@ -21,15 +21,16 @@ const (
 	historyResumed               // this one has had its second chance
 )
 
-// earnsPriority reports whether a waiting frame goes ahead of those that have yet to be tried. The frame lacks missing bytes, the
-// kernel holds unread ones, and sinceParked counts only for historyParked.
+// earnsPriority reports whether a waiting frame goes ahead of those that have yet to be tried. It does if the sender's last frame
+// was prompt, if all its missing bytes are among the unread ones in the kernel, or if its sender went on soon after it was
+// parked. Parking takes a slow frame out of the budget; see slowsender.go.
 func (h senderHistory) earnsPriority(missing, unread int, sinceParked time.Duration) bool {
 	resumed := h == historyParked && unread >= resumedBytesMin && sinceParked < slowFrameAge
 	return h == historyPrompt || unread >= missing || resumed
 }
 
-// prioritizeIfFast moves a waiting frame ahead if its sender is evidently fast.
-// The poller reports new input also for a waiting frame.
+// prioritizeIfFast moves a waiting frame ahead if its sender is evidently fast. pump calls it whenever c waits for the budget,
+// and so again each time that the poller reports new input.
 func (c *Conn) prioritizeIfFast() {
 	b := c.loop.server.budget
 	if !b.shedsSlow || !c.asm.gathering() {

@@ -59,7 +59,8 @@ func (l *Loop) awaitHeader(c *Conn) {
 	l.readHeader(c)
 }
 
-// readHeader admits c if its header is complete. It leaves the bytes after the header unread.
+// readHeader admits c if its header is complete, and closes it if the header is invalid or the peer has left. It leaves the bytes
+// after the header unread. If the header names no client, c keeps the proxy's address.
 func (l *Loop) readHeader(c *Conn) {
 	shut := c.socket.shut() // Check before peeking, so that the peek sees all input of a closed peer.
 	start, err := c.socket.peek(l.chunk[:proxyV2BytesMax])
@@ -76,8 +77,8 @@ func (l *Loop) readHeader(c *Conn) {
 			return
 		}
 		l.forgetProxied(c)
-		_ = l.poller.Delete(c.socket.fd) // it cannot fail for a descriptor that is registered
-		c.socket = (socket{fd: c.socket.fd})
+		_ = l.poller.Delete(c.socket.fd)     // it cannot fail for a descriptor that is registered
+		c.socket = (socket{fd: c.socket.fd}) // The client's own first bytes are checked like any others.
 		if client.IsValid() {
 			c.address = client
 		}
@@ -85,6 +86,7 @@ func (l *Loop) readHeader(c *Conn) {
 	}
 }
 
+// forgetProxied undoes the bookkeeping of awaitHeader. The limits count how many wait beyond proxiedMin, not which ones.
 func (l *Loop) forgetProxied(c *Conn) {
 	if len(l.proxied.byFD) > proxiedMin {
 		l.server.limits.leave(netip.Addr{})

@@ -44,6 +44,7 @@ func (c *Conn) WaitsForMemory() bool { return c.admission == admissionWaiting }
 // Defer runs t once the current event is served. Unlike Post it costs no system call, and may only be called on the loop.
 func (l *Loop) Defer(t Task) { l.deferred = append(l.deferred, t) }
 
+// runDeferred runs the tasks given to Defer, including those that they defer themselves.
 func (l *Loop) runDeferred() {
 	for i := 0; i < len(l.deferred); i++ {
 		l.deferred[i].RunOnLoop(l)

@@ -78,6 +78,8 @@ func Start(o Options) (*Server, error) {
 	return s, nil
 }
 
+// open makes the loops and the listening sockets. The loops sweep for timeouts eight times within the shortest one, but at least
+// once a second and at most every 5 ms.
 func (s *Server) open() error {
 	timeoutMin := min(s.options.IdleTimeout, s.options.SlowTimeout, s.options.HandshakeTimeout)
 	period := min(max(timeoutMin/8, 5*time.Millisecond), time.Second)
@@ -127,7 +129,8 @@ func (s *Server) Loops() []*Loop { return s.loops }
 // Metrics returns the counters and gauges of the server.
 func (s *Server) Metrics() *Metrics { return &s.metrics }
 
-// countOpened counts an accepted connection, or returns false if it exceeds a limit. It runs on loop 0.
+// countOpened counts an accepted connection and gives it its ID, or returns false if it exceeds a limit. If its address is a
+// little over its rate, it sets c.holdMillis instead of refusing. It runs on loop 0.
 func (s *Server) countOpened(c *Conn) bool {
 	ok := c.listener.Unix
 	if !ok {
@@ -198,8 +201,8 @@ func (s *Server) place() *Loop {
 	return l
 }
 
-// leastLoaded spreads new connections evenly. Most connections of Kafka clients are idle, so it compares the number of
-// active connections first.
+// leastLoaded picks the loop for a new connection and counts it there. Most connections of Kafka clients are idle, so it compares
+// the number of active connections first.
 func (s *Server) leastLoaded() *Loop {
 	least := slices.MinFunc(s.loops, func(a, b *Loop) int {
 		return cmp.Or(cmp.Compare(a.busy.Load(), b.busy.Load()), cmp.Compare(a.load.Load(), b.load.Load()))
@@ -271,6 +274,8 @@ type taskFunc func(l *Loop)
 // RunOnLoop implements Task.
 func (f taskFunc) RunOnLoop(l *Loop) { f(l) }
 
+// drain begins the loop's part of Stop: its connections finish the requests already delivered, and then close. Sweeps become
+// frequent, for closeStalled.
 func (l *Loop) drain() {
 	l.draining = true
 	for _, c := range l.conns {
@@ -282,6 +287,7 @@ func (l *Loop) drain() {
 	l.timer.sweepBy(l.timer.period)
 }
 
+// drainConn stops reading from c and tells its handler. A connection in its TLS handshake has no requests, and is closed at once.
 func (l *Loop) drainConn(c *Conn) {
 	if c.handshake != nil {
 		l.close(c, CauseStop)
@@ -293,7 +299,8 @@ func (l *Loop) drainConn(c *Conn) {
 	l.markDirty(c)
 }
 
-// closeStalled keeps peers that do not read from delaying a shutdown. The kernel still delivers what was already written.
+// closeStalled keeps peers that do not read from delaying a shutdown. The kernel still delivers what was already written. Each
+// gets one more write, and is closed if that takes nothing. The sweep calls it while the loop drains.
 func (l *Loop) closeStalled(now time.Time) {
 	timeout := l.server.options.DrainStallTimeout
 	for c := l.slow.expired(now, timeout); c != nil; c = l.slow.expired(now, timeout) {
@@ -310,6 +317,7 @@ func (l *Loop) closeStalled(now time.Time) {
 	}
 }
 
+// halt ends the loop's part of Stop: it closes the remaining connections, and makes the loop exit after this event.
 func (l *Loop) halt() {
 	for _, c := range l.conns {
 		if c != nil {

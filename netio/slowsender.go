@@ -10,7 +10,7 @@ import (
 // connection is waiting for the budget, each slow frame therefore needs a permit, and permits are limited to half of the soft
 // limit. A frame without a permit is parked: it keeps only the bytes received so far, outside the budget, and is not read until
 // it gets a permit. A sender that is still making progress is closed, after SlowTimeout, only if there is no room left to park
-// it either. Options.ShedSlowFrames closes it at once.
+// it either, or if its frame alone exceeds the limit of permits. Options.ShedSlowFrames closes it at once.
 //
 // A waiting frame shows whether it is slow only once it is admitted. At slowFrameAge for each, the last of a crowd would wait for
 // many seconds. So with Options.ShedSlowFrames, once the permits have run out, a short pause already makes a frame slow.
@@ -29,9 +29,11 @@ func (c *Conn) awaitsPeer() bool {
 	return c.admission != admissionWaiting && !c.socket.readable && c.paused == pauseNone
 }
 
+// receivingSince returns when the frame in asm began, or when the budget last parked or resumed it if that is later.
 func (c *Conn) receivingSince() Instant { return max(c.frameBegan, c.admittedAt) }
 
-// sendsSlowly reports whether the frame in asm has taken too long, or has paused for longer than patience and its distance explain.
+// sendsSlowly reports whether the frame in asm has taken too long, or has paused for patience plus two round trips with no input
+// waiting in the kernel. The pause is compared twice so that a short one costs no system call.
 func (c *Conn) sendsSlowly(now time.Time, patience time.Duration) bool {
 	if c.receivingSince().Age(now) >= slowFrameAge {
 		return true
@@ -40,7 +42,8 @@ func (c *Conn) sendsSlowly(now time.Time, patience time.Duration) bool {
 	return pause >= patience && pause >= patience+2*c.socket.roundTrip() && !c.socket.hasInput()
 }
 
-// patience returns for how long a frame may pause, so that all waiting frames get their turn within queueTime.
+// patience returns for how long a frame may pause, so that all waiting frames get their turn within queueTime. It is
+// slowFrameAge, the most, unless the server sheds slow frames and partial frames are waiting.
 func (b *budget) patience() time.Duration {
 	if !b.shedsSlow || b.queued.Load() == 0 {
 		return slowFrameAge
@@ -73,7 +76,8 @@ func (c *Conn) restartStallTimer(now time.Time) {
 	c.loop.receiving.touch(&c.receiving, c, now)
 }
 
-// sweepStalledFrames closes connections whose peer has stalled in the middle of a frame, but only while memory is short.
+// sweepStalledFrames closes connections whose peer has stalled in the middle of a frame, but only while memory is short. A frame
+// has stalled if it has grown by less than progressBytes per SlowTimeout, measured over StallTimeout.
 func (l *Loop) sweepStalledFrames(now time.Time) {
 	stall := l.server.options.StallTimeout
 	least := max(1, int(progressBytes*stall.Seconds()/l.server.options.SlowTimeout.Seconds())) // A short timeout asks for no higher rate.
@@ -105,6 +109,7 @@ func (l *Loop) sweepSlowFrames(now time.Time) {
 	}
 
 	slices.SortFunc(slow, func(x, y *Conn) int { return cmp.Compare(x.receivingSince(), y.receivingSince()) })
+	// Give each frame a permit or park it. Those that remain in slow are the ones to close.
 	slow = slices.DeleteFunc(slow, func(c *Conn) bool {
 		if b.permit(c) {
 			return int64(c.asm.size) <= b.permitBytesMax() // A larger frame blocks others even with a permit.
@@ -120,8 +125,8 @@ func (l *Loop) sweepSlowFrames(now time.Time) {
 	}
 }
 
-// shedIfSlow parks or closes a slow frame that has run out of room, and reports whether it did. In the budget's queue it would
-// keep its bytes, and no sweep could take them.
+// shedIfSlow parks or closes a slow frame that has filled its buffer and gets no permit, and reports whether it did. It does so
+// only with Options.ShedSlowFrames. In the budget's queue the frame would keep its bytes, and no sweep could take them.
 func (c *Conn) shedIfSlow() bool {
 	l := c.loop
 	if !l.server.options.ShedSlowFrames || c.receivingSince().Age(l.now()) < slowFrameAge || l.server.budget.permit(c) {
@@ -160,7 +165,8 @@ func (b *budget) permitRoom() int64 {
 	return b.permitBytesMax()
 }
 
-// permit reports whether the frame of c has a permit, and acquires one if possible. c must not be queued.
+// permit reports whether the frame of c has a permit, and acquires one if possible. Parked frames come first. While the permits
+// exceed their room, c loses its own, unless that is the only one. c must not be queued.
 func (b *budget) permit(c *Conn) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -184,6 +190,8 @@ func (b *budget) takePermit(c *Conn, size int64) bool {
 	return true
 }
 
+// park is the budget's part of Conn.park. It queues c for its whole frame of size bytes, or returns false if the received bytes
+// would take the parked frames above a quarter of the hard limit.
 func (b *budget) park(c *Conn, size, received int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()

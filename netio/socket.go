@@ -73,7 +73,9 @@ func (s *socket) note(event netpoll.IOEvent) {
 	}
 }
 
-// readKernel reads directly from the kernel, bypassing all layers.
+// readKernel reads directly from the kernel, bypassing all layers. It returns 0 and no error both if nothing has arrived and at
+// the end of the stream, which s.peer then shows. Unless sniffed is set, it fails if the bytes begin a TLS handshake or a PROXY
+// header.
 func (s *socket) readKernel(p []byte) (int, error) {
 	for {
 		n, err := sys.RawRead(s.fd, p)
@@ -140,7 +142,8 @@ func (s *socket) roundTrip() time.Duration {
 	return time.Duration(info.Min_rtt) * time.Microsecond
 }
 
-// writeKernel writes directly to the kernel, bypassing all layers.
+// writeKernel writes directly to the kernel, bypassing all layers. If the kernel has no room, it clears s.writable and returns 0.
+// With readToEnd it discards what a peer that has gone cannot take, so that its remaining input is still read.
 func (s *socket) writeKernel(p []byte) (int, error) {
 	for {
 		n, err := sys.RawWrite(s.fd, p)
@@ -168,7 +171,8 @@ func (s *socket) writeVector(v *perf.Vector) (int, error) {
 	return n, err
 }
 
-// delivered reports whether the peer has acknowledged everything that was written.
+// delivered reports whether the peer has acknowledged everything that was written. If the kernel does not tell, it returns true,
+// so that a close does not wait.
 func (s *socket) delivered() bool {
 	n, err := sys.Unacknowledged(s.fd)
 	return err != nil || n == 0

@@ -9,7 +9,7 @@ import (
 
 var errLoopEnded = errors.New("the event loop has ended")
 
-// source is a descriptor other than a socket that a loop polls.
+// source is a descriptor other than a socket that a loop polls, such as the io_uring of the engine's writes.
 type source struct {
 	fd         int
 	run, ended func()
@@ -54,7 +54,7 @@ func (l *Loop) onSource(fd int) {
 		return
 	}
 	s := l.sources[i]
-	l.woken = true
+	l.woken = true // Post then writes no wake-up, and the onWake below takes its place.
 	l.mu.Unlock()
 
 	s.run()

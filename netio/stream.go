@@ -41,6 +41,8 @@ func (c *Conn) Abort(reason string) {
 	c.loop.close(c, CauseHandler)
 }
 
+// write makes one write of the Stream's current piece, and asks for the next piece if there is none. It returns errStreamWaits if
+// that is not ready. v is scratch space.
 func (s *streaming) write(to *socket, v *perf.Vector) (n int, err error) {
 	if s.piece == nil {
 		s.piece = s.source.Next()

@@ -78,6 +78,8 @@ func (t *timer) arm() {
 	}
 }
 
+// onTimer runs whatever is due, which may be nothing, and sets the timer again. The next sweep comes sooner while connections
+// linger, wait for a handshake slot or have a partial frame. A loop without connections does not sweep.
 func (l *Loop) onTimer() {
 	now := time.Now()
 	t := &l.timer
@@ -141,7 +143,8 @@ func earlier(a, b time.Time) time.Time {
 	return a
 }
 
-// sweep closes the connections that have exceeded a timeout.
+// sweep closes the connections that have exceeded a timeout. It also counts the active ones, by which new connections are placed,
+// starts TLS handshakes that wait for a slot, and parks slow frames.
 func (l *Loop) sweep(now time.Time) {
 	o := &l.server.options
 	l.busy.Store(l.idle.countYounger(now, l.timer.period))

@@ -11,6 +11,10 @@ import (
 	"millrace/perf"
 )
 
+// After the handshake (tls_handshake.go), crypto/tls runs on the event loop over a memoryConn, and never touches the socket.
+// tlsLayer moves the ciphertext between the two, through buffers that all connections of the loop share. See layer for its
+// contract.
+
 const (
 	recordHeadBytes = 5
 	recordBytesMax  = recordHeadBytes + 16<<10 + 2048 // RFC 5246, 6.2.3
@@ -48,6 +52,7 @@ type tlsLayer struct {
 	uncounted int          // plaintext bytes that are encrypted but that write has not reported yet
 }
 
+// read decrypts into p, and sends what crypto/tls writes in return. A close_notify alert counts as the peer's FIN.
 func (t *tlsLayer) read(p []byte) (int, error) {
 	t.memory.out = t.loop.cipherOut[:0]
 	peer := t.socket.peer
@@ -76,6 +81,8 @@ func (t *tlsLayer) read(p []byte) (int, error) {
 	return n, nil
 }
 
+// decrypt fills p with plaintext until it is full or the kernel has no more input. It leaves no ciphertext in the shared buffer.
+// It fails with errControlFlood if too much input yields no plaintext.
 func (t *tlsLayer) decrypt(p []byte) (total int, _ error) {
 	m := &t.memory
 	for total < len(p) {
@@ -115,6 +122,8 @@ func (t *tlsLayer) decrypt(p []byte) (total int, _ error) {
 	return total, nil
 }
 
+// write encrypts one chunk of p, and no more until all of that is reported as written. It holds back one byte of the count for
+// each byte of unsent ciphertext, so that the caller keeps calling until all is sent.
 func (t *tlsLayer) write(p []byte) (int, error) {
 	t.memory.out = t.loop.cipherOut[:0]
 	var err error
@@ -174,6 +183,7 @@ func (t *tlsLayer) unsentBytes() int {
 	return len(t.unsent.B)
 }
 
+// end sends close_notify, unless it would have to wait behind unsent ciphertext or the connection is broken.
 func (t *tlsLayer) end() {
 	t.memory.out = t.loop.cipherOut[:0]
 	if t.unsent == nil && !t.socket.peer.broken() && t.conn.CloseWrite() == nil {
@@ -193,7 +203,8 @@ type memoryConn struct {
 	size, missing int // of the current record's body; 0 until its head is complete
 }
 
-// Read implements net.Conn.
+// Read implements net.Conn. It copies from in, but not beyond the end of the current record, whose head it parses on the way.
+// Without input it blocks in wait during the handshake, and returns wouldBlock afterwards.
 func (m *memoryConn) Read(p []byte) (n int, _ error) {
 	if len(m.in) == 0 && (m.wait == nil || !m.wait()) {
 		return 0, wouldBlock{}

@@ -29,8 +29,8 @@ func isClientHello(b []byte) bool {
 	return len(b) > recordHeadBytes && b[0] == recordHandshake && b[1] == 3 && b[2] <= 4 && b[recordHeadBytes] == 1
 }
 
-// failTLS closes a connection on which TLS could not be set up. It sends the client an alert if one applies, and logs the
-// reason.
+// failTLS closes a connection on which TLS could not be set up. It sends the client an alert if one applies, and logs the reason.
+// A peer that merely left or reset the connection is not logged.
 func (c *Conn) failTLS(err error) {
 	l := c.loop
 	if _, fromKernel := err.(syscall.Errno); fromKernel || err == io.EOF {
@@ -64,6 +64,8 @@ type failureLog struct {
 	seen  map[string]bool
 }
 
+// isNew reports whether to log a failure, and notes it. After failuresLoggedMax distinct ones it is false for the rest of the
+// minute.
 func (f *failureLog) isNew(key string, now time.Time) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -7,6 +7,9 @@ import (
 	"io"
 )
 
+// A handshake waits for the client's first record (awaitHello), and then for one of the server's slots, which limit the
+// handshakes in progress (tls_slots.go). After start, the loop (step) and the goroutine (run, wait) take turns until establish.
+
 const handshakeBytesMax = 64 << 10 // the most input that a handshake may consume
 
 var (
@@ -34,6 +37,8 @@ type handshake struct {
 	err       error
 }
 
+// beginHandshake starts the timeout of a new connection on a TLS listener. It sets sniffed because a ClientHello is expected
+// here, and awaitHello checks the first bytes instead.
 func (l *Loop) beginHandshake(c *Conn) {
 	l.ensureCipherBuffers()
 	c.socket.sniffed = true
@@ -59,6 +64,8 @@ func (h *handshake) pump() {
 	}
 }
 
+// awaitHello queues h for a slot once the client's first record is complete. It only peeks, so a waiting client holds no buffer.
+// It returns an error if the client speaks another protocol or has left.
 func (h *handshake) awaitHello() error {
 	c, l := h.conn, h.conn.loop
 	start, err := c.socket.peek(l.chunk[:recordBytesMax])
@@ -90,7 +97,8 @@ func (h *handshake) start() {
 	l.markDirty(c)
 }
 
-// step sends the goroutine's output and hands it the next input.
+// step sends the goroutine's output and hands it the next input, or establishes the session if it is done. The output goes first
+// even after an error, since it holds the alert. A nil result may just mean that the socket is not ready.
 func (h *handshake) step() error {
 	c, t := h.conn, h.layer
 	err := t.send()
@@ -124,6 +132,7 @@ func (h *handshake) step() error {
 	return err
 }
 
+// establish frees the slot, installs the session as the socket's layer, and hands the connection to its handler.
 func (h *handshake) establish() {
 	c := h.conn
 	if chains := h.layer.conn.ConnectionState().VerifiedChains; len(chains) > 0 {
@@ -139,7 +148,7 @@ func (h *handshake) establish() {
 	c.loop.serve(c)
 }
 
-// release frees the slot and cancels the goroutine.
+// release frees the slot and cancels the goroutine. It is called once, when the handshake succeeds or its connection closes.
 func (h *handshake) release() {
 	h.conn.loop.server.metrics.HandshakesOpen.Add(-1)
 	if h.layer != nil {
@@ -149,7 +158,7 @@ func (h *handshake) release() {
 	h.leaveQueues()
 }
 
-// RunOnLoop implements Task: the goroutine has finished a step.
+// RunOnLoop takes the handshake back from the goroutine, which needs more input or is done. The next pump sends its output.
 func (h *handshake) RunOnLoop(l *Loop) {
 	if h.conn.phase == phaseClosed {
 		return
@@ -161,6 +170,7 @@ func (h *handshake) RunOnLoop(l *Loop) {
 	l.markDirty(h.conn)
 }
 
+// run is the goroutine of the handshake.
 func (h *handshake) run() {
 	if h.awaitTurn() {
 		h.err = h.layer.conn.Handshake()
@@ -169,6 +179,8 @@ func (h *handshake) run() {
 	}
 }
 
+// wait is called on the goroutine, from within crypto/tls, when the input is used up. It blocks until the loop has supplied more,
+// and returns false if the handshake was cancelled.
 func (h *handshake) wait() bool {
 	h.endTurn()
 	return h.awaitTurn()
@@ -186,6 +198,7 @@ func (h *handshake) awaitTurn() bool {
 	return h.computing
 }
 
+// endTurn gives up the CPU token and posts the handshake back to the loop. A handshake that was cancelled in wait holds none.
 func (h *handshake) endTurn() {
 	if h.computing {
 		h.computing = false

@@ -36,6 +36,7 @@ type slotHolder struct {
 	deferred ageList // Its handshakes that wait because it holds its share. Linked through handshake.queued.
 }
 
+// network returns what counts as the client's address when slots are shared out.
 func (h *handshake) network() netip.Prefix {
 	host := h.conn.address.Addr()
 	network, _ := host.Prefix(min(host.BitLen(), 64)) // one IPv6 host has a whole /64
@@ -62,8 +63,9 @@ func (h *handshake) awaitSlot() {
 	l.startHandshakes()
 }
 
-// startHandshakes fills the free slots, newest connection first: in a flood the oldest are about to give up, and a new client does
-// not wait behind them.
+// startHandshakes fills the free slots, newest connection first: in a flood the oldest are about to give up, and a new client
+// does not wait behind them. One whose address has its share is deferred until that address frees a slot. If the loop has its
+// share, a sweep tries again.
 func (l *Loop) startHandshakes() {
 	all := &l.handshakes
 	taken := &l.server.handshakeSlots
@@ -133,6 +135,8 @@ func (h *handshake) leaveQueues() {
 	l.startHandshakes()
 }
 
+// sweepHandshakes closes the connections that have waited too long for a slot, or whose client is late. It then uses the slots
+// that other loops have freed.
 func (l *Loop) sweepHandshakes(now time.Time) {
 	all := &l.handshakes
 	timeout := l.server.options.HandshakeTimeout
@@ -142,8 +146,9 @@ func (l *Loop) sweepHandshakes(now time.Time) {
 
 	var late []*Conn
 	for n := all.due.first; n != nil && n.at.Age(now) >= timeout; n = n.next {
+		// The client is not to blame while the goroutine computes, or while its answer lies unread in the kernel.
 		if h := n.conn.handshake; !h.offLoop && (h.layer == nil || h.layer.unsent != nil || !n.conn.socket.hasInput()) {
-			late = append(late, n.conn) // With the others, it is the server that is late.
+			late = append(late, n.conn)
 		}
 	}
 	for _, c := range late {

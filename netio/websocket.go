@@ -7,6 +7,9 @@ import (
 	"millrace/perf"
 )
 
+// A frame in this file is a WebSocket frame, not one of the protocol that it carries. See layer for the contract of read, write
+// and end.
+
 // Opcodes and close codes of RFC 6455.
 const (
 	opContinuation = 0
@@ -43,6 +46,9 @@ type webSocket struct {
 	uncounted int // payload bytes that are framed but that write has not reported yet
 }
 
+// read returns the payload of the bytes that have arrived, and answers the upgrade request and pings on the way. A close frame or
+// a protocol error looks like the end of the stream. If it has read only headers or control frames, it asks for another turn,
+// because the caller stops at a result of 0.
 func (w *webSocket) read(p []byte) (int, error) {
 	n, err := w.below.read(p)
 	if err != nil {
@@ -105,6 +111,8 @@ func (w *webSocket) unframe(out, in []byte) []byte {
 
 func (w *webSocket) opcode() byte { return w.head[0] &^ finalFrame } // with the reserved bits, which must be 0
 
+// headBytes returns the size of the current frame's head with its mask. Before the second byte has arrived the result is stale,
+// but still more than has arrived.
 func (w *webSocket) headBytes() int {
 	switch w.head[1] & 0x7f {
 	case shortPayloadMax + 1:
@@ -125,7 +133,8 @@ func (w *webSocket) payloadBytes() uint64 {
 	return uint64(w.head[1] & 0x7f)
 }
 
-// checkHead returns the close code for a frame's first two bytes, 0 if they are valid.
+// checkHead returns the close code for a frame's first two bytes, 0 if they are valid. For a valid data frame it also notes
+// whether the message goes on.
 func (w *webSocket) checkHead() uint16 {
 	final := w.head[0]&finalFrame != 0
 	masked := w.head[1]&0x80 != 0
@@ -142,6 +151,7 @@ func (w *webSocket) checkHead() uint16 {
 	return closeProtocolError
 }
 
+// endFrame acts on a complete close or ping frame, and prepares for the next head.
 func (w *webSocket) endFrame() {
 	switch {
 	case w.opcode() == opClose:
@@ -154,6 +164,7 @@ func (w *webSocket) endFrame() {
 	w.pending = nil
 }
 
+// write sends a prefix of p as one binary message. It returns 0 until the layer below has taken all of that message.
 func (w *webSocket) write(p []byte) (int, error) {
 	if !w.open {
 		return len(p), nil // Drop the handler's last message to a client that never completed the upgrade.
@@ -172,6 +183,7 @@ func (w *webSocket) write(p []byte) (int, error) {
 	return n, nil
 }
 
+// frame queues one unmasked frame, whose payload must be shorter than 64 KiB.
 func (w *webSocket) frame(opcode byte, payload []byte) {
 	if n := len(payload); n <= shortPayloadMax {
 		w.queue([]byte{finalFrame | opcode, byte(n)}, payload)
@@ -212,6 +224,7 @@ func (w *webSocket) send() error {
 	return nil
 }
 
+// end sends a close frame, unless other output is still waiting or the connection is broken.
 func (w *webSocket) end() {
 	if w.open && w.unsent == nil && !w.conn.socket.peer.broken() {
 		w.frame(opClose, binary.BigEndian.AppendUint16(nil, max(w.status, closeNormal)))

@@ -16,7 +16,9 @@ const (
 	acceptSuffix    = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11" // RFC 6455, 1.3
 )
 
-// upgrade collects the HTTP request and answers it. It returns the bytes that follow the request.
+// upgrade collects the HTTP request and answers it. It returns the bytes that follow the request. It stops waiting for the end of
+// a request that is too long or does not begin with GET. The answer is only queued; after a refusal, w.status ends the
+// connection.
 func (w *webSocket) upgrade(in []byte) []byte {
 	searched := max(len(w.pending)-3, 0)
 	w.pending = append(w.pending, in...)

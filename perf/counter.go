@@ -35,6 +35,7 @@ func (c *Counter) add(n int64) *stripe {
 	return s
 }
 
+// split makes the stripes, or returns those that a concurrent call has made. base keeps its part of the sum.
 func (c *Counter) split() *[]stripe {
 	c.stripes.CompareAndSwap(nil, new(make([]stripe, Stripes())))
 	return c.stripes.Load()
@@ -62,7 +63,7 @@ type Gauge struct {
 	near     sync.Mutex // serialises TryAdd near its limit
 }
 
-// Add adds n, which may be negative.
+// Add adds n, which may be negative. A stripe that has moved by more than gaugeDrift adds its change to the shared estimate.
 func (g *Gauge) Add(n int64) {
 	s := g.sum.add(n)
 	if s == nil {
@@ -92,8 +93,9 @@ func (g *Gauge) FarBelow(limit int64) bool {
 // Exceeds reports whether the sum is above limit.
 func (g *Gauge) Exceeds(limit int64) bool { return !g.FarBelow(limit) && g.Load() > limit }
 
-// TryAdd adds n unless the sum would exceed limit, and reports whether it did. Concurrent callers that each add many MiB may
-// all be refused.
+// TryAdd adds n unless the sum would exceed limit, and reports whether it did. Concurrent callers that each add many MiB may all
+// be refused. It checks again after adding and takes n back if another addition came between, so the sum can briefly be above
+// limit.
 func (g *Gauge) TryAdd(n, limit int64) bool {
 	if !g.FarBelow(limit - n - stripesMax*gaugeDrift) {
 		g.near.Lock()

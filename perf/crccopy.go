@@ -23,7 +23,7 @@ func (c *Copier) Reset(dstSeed uint32, dstAt int, srcSeed uint32, srcAt int) {
 }
 
 // Copy copies src[from:from+n] to dst[to:], which must not overlap. Runs must be copied in order, and dst[:to] must not change
-// afterwards.
+// afterwards. The checksums may lag: a short run and the tail of a long one are only copied, and count as bytes between runs.
 func (c *Copier) Copy(dst []byte, to int, src []byte, from, n int) {
 	for ; n > copyBytesMax; to, from, n = to+copyBytesMax, from+copyBytesMax, n-copyBytesMax {
 		c.Copy(dst, to, src, from, copyBytesMax) // a Go call, so a preemption point
@@ -41,7 +41,7 @@ func (c *Copier) Copy(dst []byte, to int, src []byte, from, n int) {
 	c.dstAt, c.srcAt = to+folded, from+folded
 }
 
-// Sums returns the checksums up to the ends of dst and src.
+// Sums returns the checksums up to the ends of dst and src. Later runs continue from there.
 func (c *Copier) Sums(dst, src []byte) (dstSum, srcSum uint32) {
 	dstSum = UpdateCRC32C(^c.dst, dst[c.dstAt:])
 	srcSum = UpdateFarCRC32C(^c.src, src[c.srcAt:])

@@ -12,7 +12,7 @@ const (
 // UpdateFarCRC32C is UpdateCRC32C for bytes that are probably not in any CPU cache.
 func UpdateFarCRC32C(crc uint32, b []byte) uint32 {
 	switch { // Both kernels prefetch.
-	case wideCRC:
+	case wideCRC: // The 256-bit kernel; narrowCRC is the 128-bit one.
 		return UpdateCRC32C(crc, b)
 	case narrowCRC:
 		return updateNarrow(crc, b)

@@ -23,7 +23,8 @@ var crcShifts = sync.OnceValue(func() *[4][256]uint32 {
 	return table
 })
 
-// JoinCRC32C returns the checksum of two concatenated byte strings from their checksums, without reading them.
+// JoinCRC32C returns the checksum of two concatenated byte strings from their checksums, without reading them. It multiplies
+// first by x^(8*secondLength), with one factor from crcShifts for each byte of that length.
 func JoinCRC32C(first, second, secondLength uint32) uint32 {
 	table := crcShifts()
 	for i := 0; secondLength != 0; i, secondLength = i+1, secondLength>>8 {
@@ -36,6 +37,7 @@ func JoinCRC32C(first, second, secondLength uint32) uint32 {
 	return first ^ second
 }
 
+// crcMultiply returns the product of two polynomials.
 func crcMultiply(a, b uint32) (product uint32) {
 	for range 32 {
 		product ^= b & -(a >> 31)

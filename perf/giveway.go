@@ -30,7 +30,7 @@ const (
 // the work takes tens of times as long, and all that time its thread holds a P and has the lowest priority, also for the goroutines
 // that it runs in between. So after a costly yield, a Yielder works for about as long before it yields to the kernel again. The
 // zero value is ready.
-type Yielder struct{ skipped int }
+type Yielder struct{ skipped int } // skipped counts the yields to the kernel that are still to be left out.
 
 // GiveWay is like the function of that name.
 func (y *Yielder) GiveWay() {

@@ -148,6 +148,8 @@ func (p *Pool) Leased() int64 { return p.leased.Load() }
 // Idle returns the bytes kept for reuse.
 func (p *Pool) Idle() int64 { return p.idle.Load() }
 
+// put takes back a buffer whose last reference was released. One that is mapped, too large to pool or beyond retainBytes is not
+// kept.
 func (p *Pool) put(b *Buffer) {
 	size := int64(cap(b.full))
 	p.leased.Add(-size)

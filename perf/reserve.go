@@ -42,6 +42,7 @@ func (b *Buffer) Discard(n int) {
 	}
 }
 
+// unmap frees a mapped buffer. If that fails, it frees the pages and leaks only the address range.
 func (b *Buffer) unmap() {
 	if unix.Munmap(b.full) != nil { // splitting merged mappings fails at vm.max_map_count
 		b.Discard(len(b.full))

@@ -47,7 +47,9 @@ func (c *SteadyClock) Earliest(now time.Time) int64 { return min(c.Millis(now), 
 // Latest returns the greater of Millis and the wall clock. Anything stamped with this time does not expire early by either.
 func (c *SteadyClock) Latest(now time.Time) int64 { return max(c.Millis(now), now.UnixMilli()) }
 
-// unaccepted returns the part of steps that has not been accepted yet.
+// unaccepted returns the part of steps, a result of ClockSteps, that has not been accepted yet. elapsed is the time since the
+// process began. It also runs the probation, which begins when a step is first seen, begins again at another step, and ends when
+// the clock steps back or the step is accepted.
 func (c *SteadyClock) unaccepted(steps, elapsed time.Duration) time.Duration {
 	excess := steps - time.Duration(c.accepted.Load())
 	if excess.Abs() < stepMin {

@@ -6,6 +6,9 @@ import (
 	_ "unsafe" // for go:linkname
 )
 
+// A P is one of the Go scheduler's GOMAXPROCS processors. A striped value has a copy, or stripe, for each, so that CPUs rarely
+// write to the same cache line.
+
 // stripesMax bounds the memory of a striped value and the time to sum it. Beyond it a few Ps share a stripe.
 const stripesMax = 32
 

@@ -15,7 +15,8 @@ import (
 // The compressed frames of a link form one zstd stream, so each can refer to those before it. Other frames may lie between them. A
 // compressed frame is a prefix with compressedMark and its decoded size, and then the zstd blocks that decode to that size.
 const (
-	// compressedMark takes the sizes from 3 GiB on from a link that accepts compressed frames. An append has 2 GiB at most.
+	// compressedMark is the top two bits of a prefix. A link that accepts compressed frames thus has no plain frame of 3 GiB or
+	// more, and needs none: an append has 2 GiB at most.
 	compressedMark = 3 << 30
 	// compressedBytesMax is the largest decoded size that the prefix has room for.
 	compressedBytesMax = 1<<30 - 1
@@ -159,7 +160,7 @@ func (c *Conn) decompress(buf []byte, size int64) ([]byte, error) {
 	if c.decompressor == nil {
 		z := &decompressor{source: io.LimitedReader{R: c.reader}}
 		var err error
-		// A single decoder reads no further than the block that it is asked for.
+		// With a concurrency of 1, the decoder reads no further than the block that it is asked for.
 		z.decoder, err = zstd.NewReader(&z.source, zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(false),
 			zstd.WithDecoderMaxWindow(historyBytes))
 		if err != nil {

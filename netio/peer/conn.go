@@ -71,7 +71,7 @@ func newConn(n *Network, socket net.Conn) *Conn {
 	return c
 }
 
-// establish removes the frame size limit and the deadline that applied during the handshake.
+// establish replaces the handshake's frame size limit with that of the service, removes its deadline, and turns keepalive on.
 func (c *Conn) establish(service Service) error {
 	c.frameBytesMax = FrameBytesMax
 	if service == Discovery {
@@ -204,7 +204,8 @@ func (c *Conn) SendParts(parts []Part) error {
 	return c.closeOnError(c.flushLocked())
 }
 
-// beginLocked writes what TrySend has left unsent, and queues the prefix of a frame of size bytes.
+// beginLocked writes what TrySend has left unsent, and queues the prefix of a frame of size bytes. It returns ErrFrameSize, and
+// leaves the link open, if that is too large.
 func (c *Conn) beginLocked(size int64) error {
 	if len(c.unsent) > 0 {
 		_, err := c.socket.Write(c.unsent)
@@ -237,8 +238,8 @@ func (c *Conn) flushLocked() (err error) {
 	return err
 }
 
-// Await waits for the next frame to begin, and returns the decoded size that it announces. It counts as a call of Receive, and takes
-// nothing.
+// Await waits for the next frame to begin, and returns the decoded size that it announces. It counts as a call of Receive, and
+// takes nothing. A follower uses it to find room for a frame before it receives it.
 func (c *Conn) Await() (size int64, err error) {
 	size, _, err = c.peekPrefix()
 	return size, err
@@ -279,7 +280,8 @@ func (c *Conn) Receive(buf []byte) ([]byte, error) {
 	return buf, nil
 }
 
-// read fills an empty buffer with an uncompressed frame whose prefix has been read.
+// read fills an empty buffer with an uncompressed frame whose prefix has been read. The size is not trusted, so the buffer grows
+// by at most growBytes, or by as much as has arrived, at a time.
 func (c *Conn) read(buf []byte, size int64) ([]byte, error) {
 	err := c.checkSize(size)
 	for have := 0; err == nil && have < int(size); have = len(buf) {

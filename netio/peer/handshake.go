@@ -64,7 +64,8 @@ type handshake struct {
 	ownOptions, remoteOptions byte
 }
 
-// dial runs the dialer's side.
+// dial runs the dialer's side, with the one secret that Network.dial has given it. A refusal is ErrOtherCluster if the identities
+// explain it, and otherwise ErrNotServed.
 func (h *handshake) dial(service Service, own Identity) error {
 	sent, err := h.greet()
 	var received []byte

@@ -32,12 +32,13 @@ func (s Service) String() string {
 // Identity identifies a node in the handshake.
 type Identity struct {
 	ClusterID string // empty for a node that has not joined a cluster
-	Recovery  uint64 // raised by each forced recovery of the cluster
+	Recovery  uint64 // the recovery epoch, which each `millrace cluster recover` raises
 	NodeID    int32
 	Member    uint64 // the Raft member id
 }
 
-// mismatch explains why remote does not belong to the same cluster, or returns nil.
+// mismatch explains why remote does not belong to the same cluster, or returns nil. The acceptor refuses a link by it, and the
+// dialer uses it to explain a refusal.
 func (own Identity) mismatch(remote Identity) error {
 	switch {
 	case own.ClusterID != remote.ClusterID:

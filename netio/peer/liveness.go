@@ -61,8 +61,8 @@ func (n *Network) closeDeadLinks() {
 	}
 }
 
-// hostIsDead requires unanswered packets as well as silence, because zero-window probes of a stalled peer can be minutes apart,
-// and one may be in flight.
+// hostIsDead reports whether a link's remote host has been silent for deadHostTimeout. It requires unanswered packets as well,
+// because zero-window probes of a stalled peer can be minutes apart, and one may be in flight.
 func hostIsDead(info unix.TCPInfo) bool {
 	silence := time.Duration(min(info.Last_ack_recv, info.Last_data_recv)) * time.Millisecond
 	return silence >= deadHostTimeout && (info.Retransmits > 0 || info.Probes > 1)

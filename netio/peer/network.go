@@ -182,7 +182,8 @@ func (n *Network) dial(ctx context.Context, address string, service Service, s *
 	return c, nil
 }
 
-// Refuses reports whether the host at address actively refuses connections. A timeout does not count.
+// Refuses reports whether the host at address actively refuses connections. A timeout does not count. A refusal suggests that the
+// node's process is gone. It makes no handshake.
 func (n *Network) Refuses(ctx context.Context, address string) bool {
 	socket, err := n.connect(ctx, address)
 	if err == nil {
@@ -263,7 +264,9 @@ func (n *Network) serve(c *Conn) {
 	}
 }
 
-// admit decides whether an authenticated dialer is served.
+// admit decides whether an authenticated dialer is served, and returns the handler. It returns this node's identity even with an
+// error, because the dialer is told no reason and derives one from that. Discovery is how a node learns about a cluster, so it is
+// served whatever cluster id and recovery epoch the dialer has.
 func (n *Network) admit(c *Conn, service Service) (Identity, func(*Conn), error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -86,7 +86,8 @@ func (s *fileSender) send(part Part) error {
 	return nil
 }
 
-// writeSome returns false when the socket is full.
+// writeSome is the callback of RawConn.Write. It returns false when the socket is full, and is then called again once there is
+// room. It returns true when the range is sent or s.err is set.
 func (s *fileSender) writeSome(fd uintptr) bool {
 	for s.rest.Length > 0 && s.err == nil {
 		n, err := sys.Sendfile(int(fd), s.rest.FD, &s.rest.Position, int(min(s.rest.Length, 1<<30)))

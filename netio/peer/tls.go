@@ -159,6 +159,7 @@ func (e *encrypter) add(part Part) {
 	e.pending = append(e.pending, part.Bytes[end:]...)
 }
 
+// addFile reads a file range into pending, a batch at a time. sendfile cannot be used, since the bytes must be encrypted.
 func (e *encrypter) addFile(part Part) {
 	for part.Length > 0 && e.err == nil {
 		e.pending, e.err = part.appendFromFile(e.pending, batchBytes-len(e.pending))
@@ -199,7 +200,8 @@ func (e *encrypter) write() {
 	e.bufferedBytes = 0
 }
 
-// seal encrypts b and appends the TLS records to dst instead of sending them. b may lie in dst's spare capacity.
+// seal encrypts b and appends the TLS records to dst instead of sending them. b may lie in dst's spare capacity. TrySend uses it,
+// since it must not block on the socket.
 func (e *encrypter) seal(dst, b []byte) (_ []byte, ok bool) {
 	if e.err == nil {
 		_, e.err = e.session.Write(b)
