@@ -18,6 +18,7 @@ func TestGeneratorLimit(t *testing.T) {
 	f("", 200, 1, 1, 0.5, 1)
 	f("", 200, 1, 1, 0.5, 200) // The broker holds the producers up.
 	f("490 ms late", 200, 1, 1, 0.5, 490)
+	f("an overloaded broker can also cause", 200, 1, 1, 0.5, 460) // The queue before a full window has grown far longer than the window.
 	f("95 % of its CPUs", 200, 3.8, 0, 1, 1)
 	f("host was 100 % busy", 200, 0.1, 0.1, 1, 1)
 	f("", 0, 2, 1.5, 1, 0)
