@@ -91,12 +91,15 @@ func (s *Settings) clientSetters() map[string]func(value string) error {
 func (s *Settings) setClients(settings map[string]string, given []string) error {
 	setters := s.clientSetters()
 	flagged := *s
+	idempotenceGiven := false
 	var errs []error
 	for _, key := range slices.Sorted(maps.Keys(settings)) {
 		if set := setters[strings.ToLower(key)]; set == nil {
 			errs = append(errs, fmt.Errorf("--client-set %s is not one of %s", key, strings.Join(slices.Sorted(maps.Keys(setters)), ", ")))
 		} else if err := set(settings[key]); err != nil {
 			errs = append(errs, fmt.Errorf("--client-set %s=%s %w", key, settings[key], err))
+		} else if strings.EqualFold(key, "enable.idempotence") {
+			idempotenceGiven = true
 		}
 	}
 
@@ -107,7 +110,7 @@ func (s *Settings) setClients(settings map[string]string, given []string) error 
 		errs = append(errs, errors.New("--acks and --client-set acks contradict each other: give only one"))
 	}
 
-	if s.Acks != -1 && s.Idempotent && strings.EqualFold(settings["enable.idempotence"], "true") {
+	if s.Acks != -1 && s.Idempotent && idempotenceGiven {
 		errs = append(errs, errors.New("enable.idempotence=true needs acks=all"))
 	}
 	s.Idempotent = s.Idempotent && s.Acks == -1

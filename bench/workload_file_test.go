@@ -77,6 +77,10 @@ func TestFileOptions(t *testing.T) {
 	f("", "", flagged("acks", "all"), "")
 	f("", "", flagged("acks", "1"), "--acks and --client-set acks contradict")
 	f("", "", flagged("compression.type", "zstd"), "--codec and --client-set compression.type contradict")
+	for _, key := range []string{"enable.idempotence", "Enable.Idempotence"} {
+		f("", "", Options{Clients: map[string]string{"acks": "1", key: "true"}}, "enable.idempotence=true needs acks=all")
+		f("", "", Options{Clients: map[string]string{"acks": "1", key: "false"}}, "")
+	}
 	f("", "", set("linger", "1"), "not one of acks")
 	f("", "", set("linger.ms", "-1"), "between 0 and")
 	f("", "", set("max.in.flight.requests.per.connection", "1"), "unless enable.idempotence=false")
