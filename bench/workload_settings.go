@@ -118,7 +118,9 @@ func (s *Settings) override(names []string, given Settings) {
 		return
 	}
 
-	if has("duration") && !has("bytes") && was.Bytes > 0 {
+	// Beside the heavy producer of L3, the limit on bytes is what keeps the disk from filling, so only --bytes changes it.
+	_, hasNeighbour := s.neighbour()
+	if has("duration") && !has("bytes") && !hasNeighbour {
 		s.Bytes = 0
 	}
 	if has("bytes") && !has("duration") {

@@ -104,3 +104,21 @@ func TestOverride(t *testing.T) {
 		t.Errorf("P4 with --partitions 10: got %d partitions per request and %d connections, want 5 and 2", s.PerRequest, s.Connections)
 	}
 }
+
+func TestDurationKeepsTheDiskLimitOfL3(t *testing.T) {
+	f := func(wantBytes int64, names ...string) {
+		t.Helper()
+		parts, err := Find("L3").partsWith(names, Settings{Duration: time.Hour})
+		if err != nil || len(parts) != 2 {
+			t.Fatalf("L3 with the flags %v: got %d parts and %v, want two parts", names, len(parts), err)
+		}
+		for _, s := range parts {
+			if s.Bytes != wantBytes || s.Duration != time.Hour {
+				t.Errorf("L3 %s with the flags %v: got %d bytes and %v, want %d and an hour", s.Role, names, s.Bytes, s.Duration, wantBytes)
+			}
+		}
+	}
+
+	f(24*gb, "duration")
+	f(0, "duration", "bytes")
+}
