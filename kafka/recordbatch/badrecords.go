@@ -22,8 +22,9 @@ type BadRecord struct {
 	at    walk
 }
 
-// BadRecords yields the bad records of the open batch in order, without allocating. It stops after a record whose
-// lengths are wrong, because the start of the next record is then unknown.
+// BadRecords yields the bad records of the open batch in order, without allocating. It stops after a record whose lengths are wrong,
+// because the start of the next record is then unknown. Produce calls it after a batch was refused, to list the records in its
+// response (KIP-467).
 func (d *Decoder) BadRecords(yield func(BadRecord) bool) {
 	for w := d.newWalk(0); w.index < int(d.batch.Count); {
 		fault := d.next(&w, nil)

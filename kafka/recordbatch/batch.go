@@ -71,7 +71,7 @@ func PeekSequence(src []byte) (producerID int64, sequence int32, ok bool) {
 
 // PeekTransactional returns the producer of a batch that has not been validated, if it claims to be transactional.
 func PeekTransactional(src []byte) (producerID int64, epoch int16, ok bool) {
-	if len(src) < HeaderSize || src[crcStart+1]&attributeTransactional == 0 {
+	if len(src) < HeaderSize || src[crcStart+1]&attributeTransactional == 0 { // the low byte of the attributes
 		return -1, -1, false
 	}
 	return int64(binary.BigEndian.Uint64(src[producerAt:])), int16(binary.BigEndian.Uint16(src[producerAt+8:])), true
@@ -174,7 +174,7 @@ func checkTail(tail []byte) error {
 	return refuse(ErrInvalidRecord, "more than one batch")
 }
 
-// parse reads a batch whose framing is valid.
+// parse verifies the checksum of a batch whose framing is valid, and reads its header.
 func (b *Batch) parse(src []byte) error {
 	be := binary.BigEndian
 	d := src[:HeaderSize:HeaderSize]
@@ -216,7 +216,8 @@ func (b *Batch) checkCounts() error {
 	return nil
 }
 
-// addSequence advances a sequence number by n records. Sequence numbers wrap from 2^31-1 to 0.
+// addSequence advances a sequence number by n records. Sequence numbers wrap from 2^31-1 to 0. A negative base means that the batch
+// has no sequence, and is returned as it is.
 func addSequence(base int32, n int64) int32 {
 	if base < 0 {
 		return base

@@ -6,6 +6,9 @@ import (
 	"millrace/perf"
 )
 
+// An append is the stored form of a batch. It is "decoded" if it holds its records in blocks, and "packed" if it keeps them as one
+// compressed body in Kafka's format.
+
 // compressorKeepMax is the largest buffer that a Compressor keeps for its next call.
 const compressorKeepMax = 1 << 20
 
@@ -20,8 +23,9 @@ type Compressor struct {
 	reader packed.Reader
 }
 
-// AppendBatches is like the function AppendBatches, but compresses the batches. Control batches, empty batches and batches
-// whose compressed form would exceed MaxBytes are appended uncompressed. MaxBytes also limits each batch before compression.
+// AppendBatches is like the function AppendBatches, but compresses the batches. Control batches and empty batches stay uncompressed,
+// and so does a batch that compression would both enlarge and take beyond MaxBytes. MaxBytes also limits each batch before
+// compression.
 func (c *Compressor) AppendBatches(dst []byte, in *Input, res *Result) ([]byte, error) {
 	e := encoding{in: in, start: len(dst), compressor: c, paths: pathsOf(in.Thresholds)}
 	e.compresses = c.Method.Codec != model.CodecNone && !(in.NoZstd && c.Method.Codec == model.CodecZstd)
@@ -34,7 +38,7 @@ func (c *Compressor) AppendBatches(dst []byte, in *Input, res *Result) ([]byte, 
 	return dst, err
 }
 
-// block appends the batch of one block.
+// block appends the compressed batch of a stored block's records from the offset from on. last says that the block ends its append.
 func (c *Compressor) block(e *encoding, dst, records []byte, last bool, from int64) ([]byte, error) {
 	used := len(dst) - e.start
 	limit := e.in.MaxBytes - used

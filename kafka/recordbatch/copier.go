@@ -12,9 +12,9 @@ import (
 // copiedBytesMax bounds the decompressed records of a fetched batch, so that their stored form fits an append.
 const copiedBytesMax = 1 << 30
 
-// Copier turns a batch that was fetched from another broker into an append with the same offsets, timestamps and producer. Unlike
-// a produced batch, it may hold markers, lack records that compaction removed, and be beyond any limit of the topic. A Copier
-// belongs to one goroutine, and is an engine encoder between Open and Close.
+// Copier turns a batch that a mirror has fetched from another cluster into an append with the same offsets, timestamps and producer.
+// Unlike a produced batch, a fetched one may hold markers, lack records that compaction removed, and be beyond any limit of the topic.
+// A Copier belongs to one goroutine, and is an engine encoder between Open and Close.
 type Copier struct {
 	decoder *Decoder
 	batch   Batch
@@ -25,7 +25,8 @@ type Copier struct {
 // NewCopier returns a copier that decompresses into buffers of pool.
 func NewCopier(pool *perf.Pool) *Copier { return &Copier{decoder: NewDecoder(pool, nil)} }
 
-// Whole reports whether src begins with all bytes of a batch. A Fetch response may end inside one.
+// Whole reports whether src begins with all bytes of a batch, or of a message of magic 0 or 1, going by its length field alone. A
+// Fetch response may end inside one.
 func Whole(src []byte) bool {
 	return len(src) >= logOverhead && int64(int32(binary.BigEndian.Uint32(src[8:]))) <= int64(len(src)-logOverhead)
 }
@@ -62,6 +63,7 @@ func (c *Copier) Open(b *Batch, from int64, pack packed.Method) error {
 		limits.Pack = pack
 	}
 
+	// The decoder checks the attributes as those of a producer, so it gets only the codec. Header restores the others.
 	produced := *b
 	produced.Attributes &= attributeCodec
 	if b.Count == 0 {

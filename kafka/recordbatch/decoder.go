@@ -10,6 +10,9 @@ import (
 	"millrace/perf"
 )
 
+// An append is the stored form of a batch. It is "decoded" if it holds its records in blocks, and "packed" if it keeps them as one
+// compressed body in Kafka's format. Decoder.packs says which of the two the open batch becomes.
+//
 // Invariants of decoding:
 //
 //   - Nothing is allocated by a count or a length that a batch merely claims, and decompression stops at the limits.
@@ -121,7 +124,8 @@ func (d *Decoder) Open(b *Batch, limits *Limits) error {
 	return nil
 }
 
-// decompress fills d.records from the compressed records of d.batch.
+// decompress fills d.records from the compressed records of d.batch. If packing is optional, it also decides against it for a batch
+// that would have to be compressed again, or that compresses poorly.
 func (d *Decoder) decompress() (err error) {
 	codec := d.batch.Codec()
 	most := cmp.Or(d.limits.UnpackBytesMax, d.limits.DecodedBytesMax)
@@ -199,7 +203,7 @@ func (d *Decoder) decodedSizeBound() int {
 	return model.SizeBound(n, len(d.records)-4*n)
 }
 
-// timestampRange returns the inclusive range that the limits allow.
+// timestampRange returns the inclusive range of timestamps that the limits allow. A bound that would overflow is no bound.
 func (l *Limits) timestampRange() (least, most int64) {
 	least, most = math.MinInt64, math.MaxInt64
 	if v := l.Now - l.TimestampBeforeMax; l.TimestampBeforeMax != math.MaxInt64 && v <= l.Now {

@@ -11,6 +11,9 @@ import (
 	"millrace/perf"
 )
 
+// Encoding turns stored appends into the batches of a response. An append is the stored form of a batch. It is "decoded" if it holds
+// its records in blocks, and "packed" if it keeps them as one compressed body in Kafka's format.
+//
 // Invariants of encoding:
 //
 //   - A block is never served before its checksum is verified, though it may be encoded before.
@@ -63,7 +66,7 @@ type Result struct {
 // A batch holds records of one append only, starts at its first record's offset and is cut between records. If it reaches the
 // end of an append, its last offset delta extends to the append's last offset, so that readers skip offsets that compaction
 // removed. If no record is left, an empty batch does that. A packed append is the exception: it is sent as one whole batch,
-// which may start below From.
+// which may start below From. It stops before an append for which Input.NeedsCompressor is true, as it does at damage.
 func AppendBatches(dst []byte, in *Input, res *Result) ([]byte, error) {
 	e := encoding{in: in, start: len(dst), paths: pathsOf(in.Thresholds)}
 	return e.run(dst, res)
@@ -92,6 +95,8 @@ type encoding struct {
 	bounded   bool // the block has records beyond Input.UpTo
 }
 
+// run serves the span, one append header or block at a time. It returns an error only if nothing was served before it; the next call
+// meets it again.
 func (e *encoding) run(dst []byte, res *Result) ([]byte, error) {
 	in := e.in
 	*res = Result{NextOffset: in.From, AtBlock: in.AtBlock}
@@ -161,7 +166,8 @@ func (e *encoding) header(dst, rest []byte, res *Result) (out []byte, more bool,
 	return dst, true, nil
 }
 
-// block serves the block at the start of rest.
+// block serves the block at the start of rest. appendStart is the position of its append's header in the span, or math.MinInt64 if the
+// span began after that header. more is false if encoding must stop here.
 func (e *encoding) block(dst, rest []byte, appendStart int64, res *Result) (out []byte, more bool, err error) {
 	var b model.BlockHeader
 	e.fused = nil
@@ -219,7 +225,8 @@ func (e *encoding) fuses(b *model.BlockHeader, rest []byte) bool {
 		uint64(b.Length) >= uint64(b.Count)*e.fusedRecordMin
 }
 
-// plain appends the uncompressed batch of one block.
+// plain appends the uncompressed batch of one block. If e.fused is set, the block is not verified yet, and plain verifies it, whether
+// or not any of its records are served.
 func (e *encoding) plain(dst []byte, b *model.BlockHeader, records []byte, from int64) ([]byte, error) {
 	used := len(dst) - e.start
 	body := len(dst) + HeaderSize
@@ -254,7 +261,7 @@ func (e *encoding) copyValue(out []byte, at int, value []byte, behind int) {
 
 // encode appends the records of a block that lie in [from, UpTo) as an uncompressed batch of at most limit bytes. The caller
 // writes the header with seal. If there is nothing to serve, dst is returned unchanged and e.records is 0. e.next is set to the
-// first offset after those served.
+// first offset after those served. last says that the block ends its append.
 func (e *encoding) encode(dst, records []byte, last bool, limit int, atLeastOne bool, from int64) ([]byte, error) {
 	h := &e.in.Header
 	e.batch = len(dst)
@@ -300,7 +307,6 @@ func (e *encoding) encode(dst, records []byte, last bool, limit int, atLeastOne 
 		case r.Offset >= e.in.UpTo:
 			e.bounded = true
 		default:
-
 			if e.records == 0 {
 				e.base = r.Offset
 			}
@@ -309,7 +315,7 @@ func (e *encoding) encode(dst, records []byte, last bool, limit int, atLeastOne 
 			if at+size > end {
 				if at+size > most && (e.records > 0 || !atLeastOne) {
 					e.cut = true
-					break
+					break // This leaves the switch, and e.cut ends the loop.
 				}
 				// A record is never larger on the wire than it is stored.
 				out = reserve(out[:at], max(size, min(most-at, len(records))))
@@ -333,6 +339,7 @@ func (e *encoding) encode(dst, records []byte, last bool, limit int, atLeastOne 
 
 // bodySize returns the size of r on the wire, excluding its length field.
 func (e *encoding) bodySize(r *model.Record) int {
+	// The attributes take a byte, and so does the length of a null key and of a null value. No headers take a byte for their count.
 	size := 3 + varintLen(r.TimestampDelta&e.keepTime) + varintLen(r.Offset-e.base) + max(len(r.Headers), 1)
 	if r.Key != nil {
 		size += varintLen(int64(len(r.Key))) - 1 + len(r.Key)
@@ -389,7 +396,7 @@ func reserve(dst []byte, n int) []byte {
 // putBytes writes length and bytes, or -1 for nil.
 func putBytes(b []byte, i int, v []byte) int {
 	if v == nil {
-		b[i] = 1
+		b[i] = 1 // -1 in zigzag encoding
 		return i + 1
 	}
 	i = putVarint(b, i, int64(len(v)))

@@ -8,9 +8,9 @@ import (
 
 // The encoder's fast paths in Go, for CPUs without the kernels and for blocks that are verified while they are copied.
 
-// values is the fast path that handles most records on a busy broker. It encodes leading records as long as they have only a
-// value, fit, and are in the range to serve; record handles all others. The fields before a value are assembled in a register
-// and written in two stores, of at most seven and three bytes.
+// values encodes leading stored records to out[at:] as long as they have only a value, of 1 to about 8,000 bytes, fit, and are in the
+// range to serve; encoding.record handles all others. It returns the new position in out and the remaining records. The fields before
+// a value are assembled in a register and written in two stores, of at most seven and three bytes.
 func (e *encoding) values(out []byte, at int, records []byte) (end int, rest []byte) {
 	le := binary.LittleEndian
 	base := e.base
@@ -67,7 +67,7 @@ func (e *encoding) values(out []byte, at int, records []byte) (end int, rest []b
 	return at, records
 }
 
-// keyed is like values for records with a short key.
+// keyed is like values for records that also have a key of under 64 bytes.
 func (e *encoding) keyed(out []byte, at int, records []byte) (end int, rest []byte) {
 	base := e.base
 	span := e.shortSpan()

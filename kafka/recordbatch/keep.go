@@ -6,9 +6,13 @@ import (
 	"millrace/perf"
 )
 
+// A batch is stored "packed" if its append keeps the records as one compressed body in Kafka's format, which a fetch can send as it
+// is. The body is the producer's own if it has the topic's codec and every client can read it. Otherwise the records are compressed
+// here.
+
 // keptBody is the compressed body of the packed append that the open batch becomes.
 type keptBody struct {
-	framing, stream []byte
+	framing, stream []byte // The body is the two in this order. framing is empty except before a raw snappy block.
 	maxTimestamp    int64
 	buffer          *perf.Buffer // holds stream if it was compressed here
 	charged         int64

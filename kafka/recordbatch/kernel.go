@@ -35,7 +35,8 @@ var varints = func() (table [shortMax / 2]uint16) {
 	return table
 }()
 
-// kernel does the work of values with the assembly kernel encodeVector.
+// kernel encodes the leading ordinary records of a stored block to out[at:] with encodeVector. It returns the new position in out and
+// the remaining records.
 func (e *encoding) kernel(out []byte, at int, records []byte) (end int, rest []byte) {
 	if len(records) <= kernelSlack || len(out)-at <= kernelSlack {
 		return at, records
@@ -69,7 +70,9 @@ type decodeRun struct {
 	keyRequired           bool
 }
 
-// kernel does the work of values with the assembly kernel decodeVector. It reports whether it consumed any record.
+// kernel checks the walk's next ordinary records with decodeVector, and adds them to b. count is the number of records in the batch.
+// One call takes only records whose offset deltas have the same length, and only what fits in b.Room, so the caller repeats it. It
+// reports whether it consumed any record.
 func (w *walk) kernel(b *model.Builder, count int, keyRequired bool) bool {
 	const reach = shortMax / 2 // The range of a two-byte timestamp delta.
 	room := b.Room()
@@ -77,6 +80,7 @@ func (w *walk) kernel(b *model.Builder, count int, keyRequired bool) bool {
 		return false
 	}
 
+	// within turns a bound on timestamps into one on their deltas, clamped to just beyond what two bytes can hold.
 	within := func(timestamp int64) int64 { return min(max(timestamp, w.base-reach-1), w.base+reach) - w.base }
 	n := varintLen(int64(w.index))
 	r := decodeRun{index: w.index, count: min(count, 1<<(7*n-1)), baseOffset: w.baseOffset,

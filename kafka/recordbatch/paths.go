@@ -7,10 +7,10 @@ import (
 
 // paths says which fast paths convert records. The general path gives the same bytes.
 type paths struct {
-	vector         bool // Whether the assembly kernels are used.
-	fusing         bool // Whether a block may be verified while it is copied.
-	valueRuns      bool
-	fusedRecordMin uint64
+	vector         bool   // Whether the assembly kernels are used.
+	fusing         bool   // Whether a block may be verified while it is copied.
+	valueRuns      bool   // Whether the fast paths in Go are used.
+	fusedRecordMin uint64 // The mean record size in bytes from which fusing applies to a block.
 }
 
 // pathsOf returns the paths that t and the CPU allow. nil stands for the defaults.

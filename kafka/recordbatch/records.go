@@ -86,8 +86,9 @@ func (d *Decoder) newWalk(baseOffset int64) walk {
 	return w
 }
 
-// values is the fast path that handles most records on a busy broker, with all its state in registers. It consumes leading
-// records as long as they are valid and have only a value and a timestamp near the base; next handles all others.
+// values is the fast path in Go, with all its state in registers. It runs where the kernel does not: on other CPUs, for a batch of one
+// record, and to only validate, for which b is nil. It consumes leading records as long as they are valid and have only a value and a
+// timestamp near the base; next handles all others.
 func (w *walk) values(b *model.Builder, count int) {
 	src := w.src
 	base := w.base
@@ -109,6 +110,7 @@ func (w *walk) values(b *model.Builder, count int) {
 
 		delta := unzigzag(timeDelta)
 		timestamp := base + delta
+		// The last test detects an overflow of the sum.
 		if timestamp < w.least || timestamp > w.most || (base^timestamp)&(delta^timestamp) < 0 {
 			break
 		}

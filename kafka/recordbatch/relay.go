@@ -6,9 +6,12 @@ import (
 	"millrace/engine/model"
 )
 
-// RelayedSize returns the size of the batch that AppendRelayed would make of the open batch, stored with header h. It returns 0 if
-// consumers must get other records than the producer sent, or in another codec. codec is the compression that fetches apply to
-// decoded appends.
+// To relay a batch is to put it, as it is produced, into the cache that serves consumers at the end of the log, so that no fetch has
+// to encode it from its stored form. A batch is "kept", or packed, if it is stored with its records compressed.
+
+// RelayedSize returns the size of the batch that AppendRelayed would make of the open batch, stored with header h. It returns 0 if the
+// batch cannot be relayed: consumers must get other timestamps or attributes than the producer sent, or the records would have to be
+// compressed or framed anew. codec is the compression that fetches apply to appends that are not packed.
 func (d *Decoder) RelayedSize(h *model.AppendHeader, codec model.Codec) int {
 	b := &d.batch
 	special := b.Attributes&^(attributeCodec|attributeTransactional) != 0 || h.Flags&^model.FlagTransactional != 0

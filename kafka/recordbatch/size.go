@@ -2,6 +2,9 @@ package recordbatch
 
 import "millrace/engine/model"
 
+// A fetch uses these estimates to choose how many stored bytes to read, and to announce the size of records that it encodes only while
+// it sends them.
+
 // ServedSize estimates from its header how many bytes AppendBatches makes of an append. Tiny records shrink to a quarter of their
 // stored size. The estimate tends to be high, by a few bytes a record, and is at most the stored length.
 func ServedSize(h *model.AppendHeader) int64 {
@@ -20,7 +23,8 @@ func ServedSize(h *model.AppendHeader) int64 {
 	return min(size+blocks*HeaderSize+records*int64(overhead), int64(h.Length))
 }
 
-// LeastServedSize is a low estimate of the same. ServedSize counts some bytes twice if records have keys, headers or timestamps.
+// LeastServedSize is a low estimate of the bytes that AppendBatches makes of an append. ServedSize counts some bytes twice if records
+// have keys, headers or timestamps.
 func LeastServedSize(h *model.AppendHeader) int64 {
 	const countedTwiceMax = 4
 	if h.Packed() {

@@ -8,9 +8,12 @@ import (
 	"millrace/packed"
 )
 
-// AppendSlice appends an uncompressed batch of the records in [in.From, in.UpTo) of a packed append. in.Header is the append's
-// header, and content is its decompressed body. It returns the offset at which to continue. The batch keeps the append's base
-// offset, so the records can be copied unchanged.
+// Package delivery uses this file to send a share group's members only the records that they have acquired. A packed append is a
+// stored batch that keeps its records as one compressed body in Kafka's format.
+
+// AppendSlice appends an uncompressed batch of the records in [in.From, in.UpTo) of a packed append. in.Header is the append's header,
+// and content is its decompressed body. It returns the offset at which to continue. The batch keeps the append's base offset, so the
+// records can be copied unchanged. It stops at in.MaxBytes, and appends nothing if no record is served.
 func AppendSlice(dst []byte, in *Input, content []byte) (_ []byte, next int64, err error) {
 	h := &in.Header
 	next = min(h.LastOffset+1, in.UpTo)

@@ -19,7 +19,7 @@ func head(p *[headSize]byte, i int) (u uint64, next int) {
 	return 0, 2 * headSize
 }
 
-// shortMax is the first number that takes more than two bytes.
+// shortMax is the first number that takes more than two bytes as an unsigned varint. Zigzag encoding halves that range.
 const shortMax = 1 << 14
 
 // short returns the one- or two-byte varint encoding of a number below shortMax, little-endian, and its length in bits.
@@ -35,10 +35,10 @@ func unzigzag(u uint64) int64 { return int64(u>>1) ^ -int64(u&1) }
 // zigzag maps small magnitudes of either sign to small numbers.
 func zigzag(v int64) uint64 { return uint64(v<<1) ^ uint64(v>>63) }
 
-// varintLen returns the size of v as a varint.
+// varintLen returns the size in bytes of v as a zigzag varint.
 func varintLen(v int64) int { return (9*bits.Len64(zigzag(v)|1) + 64) / 64 }
 
-// putVarint writes v at b[i:] and returns the position after it. b has room.
+// putVarint writes v as a zigzag varint at b[i:] and returns the position after it. b has room.
 func putVarint(b []byte, i int, v int64) int {
 	u := zigzag(v)
 	for u >= 0x80 {

@@ -7,10 +7,14 @@ import (
 	"millrace/packed"
 )
 
+// A packed append is a stored batch that keeps its records as one compressed body in Kafka's format. It is served by putting a new
+// batch header before that body.
+
 var errNeedsCompressor = errors.New("the append must be encoded by a Compressor")
 
-// NeedsCompressor reports whether serving an append takes compression or decompression. The function AppendBatches stops
-// before such an append; Compressor.AppendBatches serves it.
+// NeedsCompressor reports whether serving an append takes compression or decompression. A packed append is decompressed if the
+// consumer cannot read its codec, or if it must be cut at UpTo. The function AppendBatches stops before such an append;
+// Compressor.AppendBatches serves it.
 func (in *Input) NeedsCompressor(h *model.AppendHeader) bool {
 	if !h.Packed() {
 		return in.PackedOnly

@@ -12,6 +12,9 @@ import (
 	"millrace/engine/tierformat"
 )
 
+// This cache serves the reads of records that are in the object store. A chunk is about 1 MiB of an object's appends, and the unit of
+// reading; load.go and prefetch.go fetch them. In this file, to evict is to drop a chunk from memory.
+
 const (
 	// A loaded chunk is protected from eviction for keepLoaded, so that its reader gets it however many loads are waiting for
 	// space. After a read it is protected for keepServed, since a small reply uses only part of it, but never beyond
@@ -100,7 +103,8 @@ func newCache(s *Service) *cache {
 		logs: map[logKey]*cachedLog{}, changed: make(chan struct{})}
 }
 
-// chargeReceipts takes the memory of the receipts from that of the chunks, in place of the last charge.
+// chargeReceipts lowers the limit for chunks by the bytes that the receipts of all partitions now take (see receipts.go). Each call
+// replaces the last one's charge.
 func (c *cache) chargeReceipts(bytes int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -114,7 +118,7 @@ func (c *chunk) pooled() bool {
 	return c.Bytes > tierformat.ChunkBytes/2 && c.Bytes <= tierformat.ChunkBytes
 }
 
-// empty reports whether the chunk is one append without records.
+// empty reports whether the chunk is one append without records, which stands for offsets that were compacted away or lost.
 func (c *chunk) empty() bool { return c.Bytes == model.HeaderSize }
 
 // room returns the memory that the chunk occupies once it is loaded.
@@ -135,7 +139,7 @@ func (c *chunk) Release() {
 	c.leases--
 }
 
-// find returns the position of the first chunk that ends above offset, and the chunk if it holds offset.
+// find returns the index of the first chunk that ends above offset, and the chunk if it holds offset.
 func (l *cachedLog) find(offset int64) (int, *chunk) {
 	i := sort.Search(len(l.chunks), func(i int) bool { return l.chunks[i].End > offset })
 	if i < len(l.chunks) && l.chunks[i].Base <= offset {
@@ -172,6 +176,8 @@ func (c *cache) lease(key logKey, offset, local int64) (*chunk, error) {
 
 func (c *cache) run(job func()) { c.s.locked(func() { c.s.goLocked(job) }) }
 
+// leaseOrPlan is the part of lease that runs under cache.mu. start, unless nil, is a load or a prefetch for the caller to run:
+// starting a goroutine takes Service.mu, and cache.mu is a leaf lock.
 func (c *cache) leaseOrPlan(key logKey, offset, local int64) (_ *chunk, start func(), _ error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -336,6 +342,7 @@ func (c *cache) nextChange() <-chan struct{} {
 	return c.changed
 }
 
+// usage returns the bytes of chunks and footers together, the bytes of receipts, and the number of loads that wait for space.
 func (c *cache) usage() (bytes, receiptBytes int64, waiting int) {
 	o := c.s.objects
 	o.mu.Lock()

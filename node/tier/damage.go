@@ -11,6 +11,9 @@ import (
 	"millrace/engine"
 )
 
+// Records that are damaged on the leader's disk cannot be uploaded. The code here decides whether an upload waits for their repair or
+// goes on without them, and reports them. Damage in the store is the subject of verify.go.
+
 // localDamage is the error for records that cannot be read from the local disk. It is not a failure of the object store.
 type localDamage struct {
 	from, end int64 // The damaged offsets. end equals from if the extent is unknown.
@@ -35,9 +38,9 @@ func asLocalDamage(err error) *localDamage {
 	return d
 }
 
-// skipDamage lets an upload continue past records that fail verification, by writing an empty chunk in their place. It refuses
-// while a good copy of them may exist, since the empty chunk would be final: replicas evict the records that the store is known
-// to hold.
+// skipDamage lets an upload continue past local records that cannot be read at the offset from, by writing a chunk without records in
+// their place. That would be final, since replicas evict the records that the store is known to hold. So it returns a *localDamage
+// instead while a good copy may exist, or if the end of the damage is unknown.
 func (s *Service) skipDamage(st *staging, l logView, from int64, cause error) error {
 	// This reads the bytes once more, and has them repaired if they are damaged.
 	next, err := l.shard.Reader().NextGoodOffset(from)
@@ -70,7 +73,8 @@ func (s *Service) skipDamage(st *staging, l logView, from int64, cause error) er
 	return st.writer.AddChunk(lostAppends(l.shard.Identity(), max(l.shard.EpochAt(from), 0), from, d.end), d.end)
 }
 
-// lostAppends returns what stands for the records at the offsets [from, end), which are given up.
+// lostAppends returns the stored appends that stand for the records at the offsets [from, end), which are given up. They include a
+// transaction marker for each outcome.
 func lostAppends(identity uint32, epoch int32, from, end int64, outcomes ...engine.Outcome) []byte {
 	loss := engine.Loss{Base: from, End: end, EpochAt: func(int64) int32 { return epoch }, Outcomes: outcomes}
 	return loss.Append(nil, identity)

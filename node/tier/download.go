@@ -17,7 +17,7 @@ import (
 )
 
 // A replica that is to lead must first continue the records in the store (see Prepare). A compacted log that is too short is replaced
-// whole, by download. Any other log may only get its missing end, by extend.
+// whole, by download. Any other log may only get its missing end, by extend. An object is "lost" if it is missing or damaged.
 
 // download replaces a compacted log with its backup in the store. An interrupted download leaves the log short, so it starts
 // over. A lost object is skipped only if the topic allows unclean elections, since older values and deleted keys then reappear.
@@ -41,7 +41,7 @@ func (s *Service) download(ctx context.Context, p *partition, shard *engine.Shar
 	for _, e := range entries {
 		switch err := s.downloadObject(ctx, p, d, epoch, t, e); {
 		case err == nil:
-		case !lost(err):
+		case !missingOrDamaged(err):
 			return err
 		case !shard.Config().UncleanLeaderElection:
 			return fmt.Errorf("offsets %d to %d are lost: put the object back, or go on without them by the topic config "+
@@ -72,8 +72,9 @@ func (s *Service) download(ctx context.Context, p *partition, shard *engine.Shar
 	return d.store(ctx, d.appendMarkers(last, head, epoch))
 }
 
-// extend downloads the end of a log that is merely short, and reports whether it has. It does not begin if that would take longer
-// than to verify the store's copy of the log, which can then be emptied instead.
+// extend downloads the end of a log that is merely short, and reports whether it has got all of it. If not, catchUp empties the log.
+// It does not begin if the missing part is larger than the log, since it is then cheaper to verify the store's copy of the log and
+// empty it.
 func (s *Service) extend(ctx context.Context, p *partition, shard *engine.Shard, epoch int32, t cluster.Tier) bool {
 	state := shard.State()
 	if state.LogEnd <= max(state.LogStart, t.Start) || state.LogEnd >= t.End {
@@ -103,6 +104,8 @@ func (s *Service) extend(ctx context.Context, p *partition, shard *engine.Shard,
 	return true
 }
 
+// downloadObject appends the records of the object e, from t.Start on, to the local log. After the tier's last record it ends the
+// transactions that are still open.
 func (s *Service) downloadObject(ctx context.Context, p *partition, d *replay, epoch int32, t cluster.Tier, e tierformat.Entry) error {
 	f, err := s.objects.footer(ctx, d.shard.ID(), e.Ref)
 	if err != nil {
@@ -124,7 +127,7 @@ func (s *Service) downloadObject(ctx context.Context, p *partition, d *replay, e
 
 // awaitChunk leases a chunk through the cache, to benefit from its memory limit and prefetching. It has no deadline, since a
 // download that times out starts from scratch, and would never finish on a slow link. The store's own deadlines detect a
-// stalled request.
+// stalled request. Offsets from end on are not prefetched.
 func (s *Service) awaitChunk(ctx context.Context, p *partition, key logKey, offset, end int64) (*chunk, error) {
 	for {
 		if _, err := s.tierIn(p.id, key.epoch); err != nil {
@@ -153,8 +156,8 @@ type replay struct {
 	aborted []model.Aborted // those that overlap the object of the last chunk
 }
 
-// storeChunk appends one downloaded chunk of object f to the local log. After the last chunk of a restore, it also appends markers
-// for the transactions that are still open.
+// storeChunk appends one downloaded chunk of object f to the local log. After the tier's last chunk, it also appends markers for
+// the transactions that are still open.
 func (r *replay) storeChunk(ctx context.Context, c *chunk, f *tierformat.Footer, epoch int32, last bool) error {
 	r.aborted = f.Aborted
 	if c.empty() {
@@ -209,7 +212,8 @@ func (r *replay) recreateMarkers(ctx context.Context, c *chunk) error {
 	return r.store(ctx, markers)
 }
 
-// take drops the leading batches that the local log already has, and returns the rest. It notes which transactions they open or end.
+// take drops the leading appends that the local log already has, and returns the rest, which the caller must store. It advances r.next
+// past them, and notes which transactions they open or end.
 func (r *replay) take(appends []byte) []byte {
 	var h model.AppendHeader
 	skipped := 0

@@ -11,6 +11,10 @@ import (
 	"millrace/objstore"
 )
 
+// To evict is to delete local records that the object store has too, by raising the local log start. The local retention, a filling
+// disk and a follower's leader ask for it. The store's copy is verified first. A receipt (see receipts.go) spares that verification a
+// read of the object, and a "bad" object is one that is missing, corrupt or lacks records.
+
 // evictionsMax limits the partitions that are verified at once. It is well above uploadsMax, so that evictions keep up on a store with
 // a high latency.
 const evictionsMax = 8
@@ -31,8 +35,9 @@ type evictionState struct {
 }
 
 // startEviction evicts the records below target in the background, unless the replica is being verified or has failed that. A slow
-// store thus delays neither the retention of other partitions nor the search for room. done is called when the records are gone,
-// or with the error that kept verified records on the disk.
+// store thus delays neither the retention of other partitions nor the search for room. done is called when the records are gone, or
+// with the error that kept verified records on the disk. It is not called if the eviction does not start, fails its verification or is
+// overtaken by a change of the replica or its tier.
 func (s *Service) startEviction(p *partition, l logView, target int64, done func(error)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -60,6 +65,8 @@ func (s *Service) startEviction(p *partition, l logView, target int64, done func
 	})
 }
 
+// startVerifyingLocked runs job in the background once one of the evictionsMax slots is free. It drops the job if the replica has one
+// already.
 func (s *Service) startVerifyingLocked(p *partition, job func()) {
 	if p.verifying {
 		return
@@ -90,7 +97,8 @@ func (s *Service) evictable(p *partition) (l logView, ok bool) {
 }
 
 // evictStep verifies and evicts the oldest segments below target. It takes about an object's worth of them, so that a large eviction
-// frees space from its beginning even if its objects must be read.
+// frees space from its beginning even if its objects must be read. A failed verification gives errOvertaken, since storeHas has
+// recorded its cause.
 func (s *Service) evictStep(p *partition, l logView, target int64) error {
 	from := l.state.LogStart
 	if target <= from {
@@ -110,7 +118,7 @@ func (s *Service) evictStep(p *partition, l logView, target int64) error {
 	return s.evictBelow(l, l.shard.Reader().Segments(), end)
 }
 
-// stepEnd returns the end of the segments that hold objectBytesMax from an offset on, or upTo if that is lower.
+// stepEnd returns the offset at which the segments from the offset from on add up to objectBytesMax, or upTo if that is lower.
 func stepEnd(l logView, from, upTo int64) int64 {
 	bytes := int64(objectBytesMax)
 	for _, next := range appendPieces(nil, 0, l.shard.Reader().Segments(), from, upTo) {
@@ -121,7 +129,9 @@ func stepEnd(l logView, from, upTo int64) int64 {
 	return upTo
 }
 
-// storeHas reports whether the local records [from, end) may go. If not, it records why, and a leader uploads a bad object again.
+// storeHas reports whether the local records [from, end) may go. If receipts is nil, it reads all their objects. It records why a
+// verification failed, which makes a leader upload a bad object again. If a bad object passes its second reading, it returns false and
+// records nothing, and a later call starts over.
 func (s *Service) storeHas(p *partition, l logView, receipts *receiptList, from, end int64) bool {
 	err := s.mayDrop(s.ctx, l, receipts, from, end)
 	if err == nil {
@@ -207,6 +217,8 @@ func (s *Service) recheckLocked(p *partition) {
 	s.startVerifyingLocked(p, func() { s.recheck(p, receipts, offset) })
 }
 
+// recheck verifies the store's copy of one offset, which has failed here or on a follower. It clears the failure if the copy is
+// intact, or if the offset is no longer one to evict.
 func (s *Service) recheck(p *partition, receipts *receiptList, offset int64) {
 	l, ok := s.evictable(p)
 	if !ok || offset < l.state.LogStart || offset >= l.tier.End {
@@ -222,7 +234,8 @@ func (p *partition) clearUnverifiedLocked() {
 	p.verifyFailures = 0
 }
 
-// evictBelow raises the local log start to target, below which the store's copy must have been verified.
+// evictBelow commits that the offsets below target are evicted, and then raises the local log start to target. The store's copy below
+// it must have been verified. If target is the local log start already, only the commit is made.
 func (s *Service) evictBelow(l logView, segments []engine.SegmentInfo, target int64) error {
 	t := l.tier
 	local := l.state.LogStart

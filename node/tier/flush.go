@@ -12,6 +12,9 @@ import (
 	"millrace/meta/cluster"
 )
 
+// These are the uploads that someone waits for: those that an operator requests, and the last ones before a node stops. Records are
+// "pending" until they are uploaded.
+
 const (
 	// While someone is waiting for the uploads, up to smallUploadsMax additional uploads of at most smallBytesMax run
 	// concurrently. Their duration is dominated by the round trip.
@@ -63,6 +66,7 @@ func (s *Service) slotsLocked(l logView) chan struct{} {
 	return s.uploads.slots
 }
 
+// small reports whether the pending records take at most smallBytesMax.
 func (l logView) small() bool { return l.shard.Reader().Behind(l.uploadFrom()) <= smallBytesMax }
 
 // OnCheckpoint sets the function that Checkpoint calls.
@@ -93,6 +97,7 @@ type finalUpload struct {
 // upload. It returns at the latest when ctx ends, and earlier if the store keeps failing. Appends must have stopped, and only
 // Close may be called afterwards.
 func (s *Service) UploadAtStop(ctx context.Context) {
+	// A cluster that was restored for a drill never writes to the store.
 	if s.image().Store.Drill {
 		return
 	}
@@ -127,7 +132,8 @@ func (s *Service) UploadAtStop(ctx context.Context) {
 	s.reportLeft(all, began)
 }
 
-// finalUploads returns the partitions with pending records that this node leads, or that have no leader and could be led by it.
+// finalUploads returns the partitions with pending records that this node leads, or that have no leader and could be led by it. It
+// ends their backoff, and marks as failed those whose log cannot continue the records in the store.
 func (s *Service) finalUploads() (all []*finalUpload) {
 	image := s.image()
 	self := s.o.Config.NodeID
@@ -216,6 +222,8 @@ func (s *Service) startUncommitted(all []*finalUpload) {
 	}
 }
 
+// putUncommitted uploads a partition's pending records up to the last stable offset, in as many objects as that takes, and commits
+// none of them.
 func (s *Service) putUncommitted(r *finalUpload, slots chan struct{}) error {
 	select {
 	case slots <- struct{}{}:

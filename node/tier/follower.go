@@ -37,8 +37,9 @@ func (s *Service) answerRecheck(_ context.Context, r recheckRequest) (struct{}, 
 	return struct{}{}, nil
 }
 
-// Follow returns how far a follower may at once raise its log start toward its leader's. If that is lower, the evicted records in
-// between are verified and evicted in the background, and retry is called within about a second. Follow does not block.
+// Follow returns the offset to which a follower may raise its log start at once, given its leader's. If the result is below
+// leaderStart, the records in between that the leader has evicted are verified and evicted in the background, and retry is called
+// within about a second. Follow does not block.
 func (s *Service) Follow(shard *engine.Shard, leaderStart int64, retry func()) int64 {
 	if !shard.Config().RemoteStorage {
 		return leaderStart

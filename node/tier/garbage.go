@@ -13,6 +13,10 @@ import (
 	"millrace/objstore"
 )
 
+// The sweeper (see sweep.go) judges the leftovers and deletes the garbage in each of its rounds. A partition's tier is the committed
+// record of its objects, and has "passed" an object once its sequence number is at least the object's. A deleted topic's tier is
+// empty.
+
 const (
 	// garbageMax limits the object names queued for deletion. Any others are found again by a later sweep.
 	garbageMax = 200_000
@@ -127,6 +131,7 @@ func (s *Service) deleteGarbage(delay time.Duration) (first error) {
 	return first
 }
 
+// deleteObject deletes one object of the garbage queue, and takes it off the queue or schedules its next attempt.
 func (s *Service) deleteObject(name string) error {
 	err := s.o.Bucket.Delete(s.ctx, name)
 

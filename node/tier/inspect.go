@@ -13,6 +13,10 @@ import (
 	"millrace/objstore"
 )
 
+// These functions read a partition's objects without a Service. An offline restore calls Newest and Verify, and findSurplus calls
+// Newest. A tier's "head" is its newest object, and a "run" is a manifest entry that stands for many objects, which the last of them
+// lists.
+
 // Newest returns a partition's tier according to the store, starting from known, which comes from a cluster state that may be
 // older. It only reads.
 func Newest(ctx context.Context, store objstore.Store, id model.ShardID, known cluster.Tier) (cluster.Tier, error) {
@@ -30,6 +34,8 @@ func Newest(ctx context.Context, store objstore.Store, id model.ShardID, known c
 		return t, nil
 	}
 
+	// The listing is newest first. The head is the first object beyond known that can be read, is not part of an unfinished renewal,
+	// and does not end below known.
 	found := false
 	for _, ref := range refs {
 		t.Sequence = max(t.Sequence, ref.Sequence)
@@ -41,7 +47,7 @@ func Newest(ctx context.Context, store objstore.Store, id model.ShardID, known c
 		if errors.Is(err, tierformat.ErrDamaged) { // retry before giving up the object: the damage may have happened in transit
 			f, err = getListedFooter(ctx, store, id, ref)
 		}
-		if err != nil && !lost(err) {
+		if err != nil && !missingOrDamaged(err) {
 			return known, err
 		}
 
@@ -65,11 +71,12 @@ func Newest(ctx context.Context, store objstore.Store, id model.ShardID, known c
 	return t, nil
 }
 
-// confirmOldest checks that the object before the oldest one of a listing is gone.
+// confirmOldest checks that the object before the oldest one of a listing is gone, so that a faulty listing does not raise the log
+// start.
 func confirmOldest(ctx context.Context, store objstore.Store, id model.ShardID, oldest tierformat.Ref) error {
 	f, err := getListedFooter(ctx, store, id, oldest)
 	switch {
-	case err != nil && !lost(err):
+	case err != nil && !missingOrDamaged(err):
 		return err
 	case err != nil || len(f.Manifest) < 2: // no manifest names the previous object
 		return nil
@@ -104,9 +111,9 @@ func Verify(ctx context.Context, store objstore.Store, id model.ShardID, known, 
 	for _, ref := range refs {
 		v.sizes[ref.ID] = ref.Size
 		if ref.Sequence > max(known.Sequence, newest.Head.Sequence) && ref.Base >= newest.End { // Newest has skipped it
-			if _, err := getListedFooter(ctx, store, id, ref); lost(err) && !errors.Is(err, objstore.ErrMissing) {
+			if _, err := getListedFooter(ctx, store, id, ref); missingOrDamaged(err) && !errors.Is(err, objstore.ErrMissing) {
 				v.damage = append(v.damage, fmt.Errorf("offsets from %d on: %w", ref.Base, err))
-			} else if err != nil && !lost(err) {
+			} else if err != nil && !missingOrDamaged(err) {
 				return nil, err
 			}
 		}
@@ -132,7 +139,8 @@ type verifier struct {
 	damage []error
 }
 
-// check verifies an entry's object and, if lists is set, the objects in its manifest. It returns the footer if it has read one.
+// check verifies an entry's object and, if lists is set, the objects in its manifest. It returns the footer if it has read one. A
+// missing or damaged object is added to v.damage; an error means that the check could not be made.
 func (v *verifier) check(e tierformat.Entry, lists bool) (f *tierformat.Footer, err error) {
 	switch size, listed := v.sizes[e.ID]; {
 	case !listed:
@@ -143,7 +151,7 @@ func (v *verifier) check(e tierformat.Entry, lists bool) (f *tierformat.Footer, 
 		f, err = getFooter(v.ctx, v.store, v.id, e.Ref)
 	}
 
-	if lost(err) {
+	if missingOrDamaged(err) {
 		if lists && e.Base > max(e.From, v.start) {
 			err = fmt.Errorf("%w; the objects from offset %d up to it were not checked", err, max(e.From, v.start))
 		}

@@ -36,6 +36,7 @@ func (l *limiter) acquire(ctx context.Context) error {
 	if i := slices.Index(l.waiting, turn); i >= 0 {
 		l.waiting = slices.Delete(l.waiting, i, i+1)
 	} else {
+		// The request was admitted just as ctx ended, so its turn passes on.
 		l.running--
 		l.admitLocked(most)
 	}

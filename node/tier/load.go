@@ -10,7 +10,8 @@ import (
 	"millrace/perf"
 )
 
-// loadMiss loads the chunk that holds offset. Offsets at or above local are not prefetched.
+// loadMiss loads the chunk that holds offset for a reader that has missed the cache, on a goroutine of its own, and then wakes the
+// log's readers. An error that a retry would not cure is kept for them for keepFailure. Offsets at or above local are not prefetched.
 func (c *cache) loadMiss(l *cachedLog, offset, local int64) {
 	id := l.shard.ID()
 	f, err := c.s.objects.locate(c.s.ctx, id, c.s.image().Tier(id), offset)
@@ -23,7 +24,7 @@ func (c *cache) loadMiss(l *cachedLog, offset, local int64) {
 		}
 		c.mu.Unlock()
 		if found == nil && c.reserve(wanted.room()+wanted.Size) {
-			c.prefetchBehind(wanted, local)
+			c.prefetchBeyond(wanted, local)
 			err = c.load(l, []*chunk{wanted})
 		}
 	}
@@ -45,8 +46,8 @@ func (c *cache) newChunk(l *cachedLog, f *tierformat.Footer, of tierformat.Chunk
 	return &chunk{Chunk: of, cache: c, log: l, object: f.Name(f.Shard), aborted: tierformat.AppendAborted(nil, f.Aborted, of.Base, of.End)}
 }
 
-// load fetches adjacent chunks of an object with one request. The caller has reserved space for both their stored and decoded
-// sizes.
+// load fetches adjacent chunks of an object with one request, and decodes them. The caller has reserved space for both their stored
+// and decoded sizes; load frees the former. After an error it drops the remaining chunks from the cache.
 func (c *cache) load(l *cachedLog, chunks []*chunk) error {
 	first, last := chunks[0], chunks[len(chunks)-1]
 	size := last.Position + last.Size - first.Position

@@ -79,6 +79,7 @@ func (l Log) Read(sp *engine.Span, offset, upTo int64, maxBytes int, block bool)
 	if err != nil {
 		return err
 	}
+	// The store was to stand in for damaged local records, but has no records here either. The reader gets the local error.
 	if e := l.tiers.cache.substitutes.find(l.Shard, offset); e != nil && c.empty() && offset >= l.Shard.State().LogStart {
 		c.Release()
 		l.giveUpSubstitute(*e)

@@ -12,6 +12,10 @@ import (
 	"millrace/objstore"
 )
 
+// Each object's footer has a manifest, which lists the partition's earlier objects and itself. The "head" is the newest object of a
+// tier. A "run" is an entry that stands for 256 objects, which the last of them lists. An entry covers the offsets [From, End), while
+// its Base is the first offset of the one object that it refers to. An object is "lost" if it is missing or damaged.
+
 // headOf returns a manifest entry that covers a whole tier.
 func headOf(t cluster.Tier) tierformat.Entry {
 	return tierformat.Entry{Ref: t.Head, From: t.Start, End: t.End, MaxTimestamp: t.MaxTimestamp, Time: t.NewestTime}
@@ -23,7 +27,7 @@ func (o *objects) manifest(ctx context.Context, id model.ShardID, e tierformat.E
 	f, cause := o.footer(ctx, id, e.Ref)
 	if cause == nil {
 		return f.Manifest, nil
-	} else if !lost(cause) {
+	} else if !missingOrDamaged(cause) {
 		return nil, cause
 	}
 
@@ -86,8 +90,8 @@ func listedPart(f *tierformat.Footer, e tierformat.Entry) *tierformat.Footer {
 	return &part
 }
 
-// walk calls visit, in order, for the objects of a tier that end above offset, until it returns false. For a run, it first
-// calls visit with the run's entry, and descends into the run only if that returns true.
+// walk calls visit, in order, for the objects of a tier that end above offset, until it returns false for an object. For a run, it
+// first calls visit with the run's entry: true descends into the run, and false goes on after it.
 func (o *objects) walk(ctx context.Context, id model.ShardID, t cluster.Tier, offset int64, visit func(tierformat.Entry) bool) error {
 	offset = max(offset, t.Start)
 	if offset >= t.End {

@@ -9,6 +9,10 @@ import (
 	"millrace/meta/config"
 )
 
+// The files of a log that was set aside are deleted only once other copies are shown to hold its records. Package repair asks a
+// copies.Verifier of each replica for that, and the code here adds the object store's copy. A receipt is the record of an earlier
+// verification of an object; see receipts.go.
+
 // WithEvicted extends a replica's verifier by the records that it has evicted, which it would report as deleted. They count only if
 // the store has them. If the space is needed urgently, receipts stand in for a store that is down.
 func (s *Service) WithEvicted(ctx context.Context, id model.ShardID, replica copies.Verifier, urgent bool) copies.Verifier {
@@ -36,7 +40,8 @@ func (s *Service) WithEvicted(ctx context.Context, id model.ShardID, replica cop
 	}
 }
 
-// evictedCopy returns what the store has intact of the offsets [from, end), up to the first bad object.
+// evictedCopy returns what the store has intact of the offsets [from, end), up to the first bad object. While the store is down it
+// fails, unless urgent is set, receipts cover the whole range, and nothing suggests that the store was emptied.
 func (s *Service) evictedCopy(ctx context.Context, l logView, from, end int64, urgent bool) (copies.Verified, error) {
 	if from >= end {
 		return copies.Verified{}, nil

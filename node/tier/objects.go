@@ -35,7 +35,7 @@ type objects struct {
 	footers map[string]*cachedFooter // by name
 	recent  list.List                // loaded footers, least recently used first
 	bytes   int64
-	outage  failedRead // the last failure of the store; cleared by the next successful read
+	outage  failedRead // the last failure of the store, for reports only; cleared by its next answer
 	loss    failedRead // the last missing or damaged object; not cleared by other reads
 }
 
@@ -64,14 +64,14 @@ func newObjects(s *Service) *objects {
 	return &objects{s: s, footers: map[string]*cachedFooter{}, requests: limiter{max: func() int { return s.settings().Readers }}}
 }
 
-// lost reports whether an error says that an object is missing or damaged.
-func lost(err error) bool {
+// missingOrDamaged reports whether an error says that an object is missing or damaged. Comments call such an object "lost".
+func missingOrDamaged(err error) bool {
 	return errors.Is(err, objstore.ErrMissing) || errors.Is(err, tierformat.ErrDamaged)
 }
 
 // permanent reports whether an error would recur, so that retrying would not help.
 func permanent(err error) bool {
-	return lost(err) || errors.Is(err, tierformat.ErrVersion) || errors.Is(err, errNoStore)
+	return missingOrDamaged(err) || errors.Is(err, tierformat.ErrVersion) || errors.Is(err, errNoStore)
 }
 
 // do sends a read-only request, with retries.
@@ -95,6 +95,7 @@ func (o *objects) do(ctx context.Context, request func(objstore.Store) error) (e
 	}
 }
 
+// note counts a failed read, and records the outcome of any read for failure to report.
 func (o *objects) note(err error) {
 	if err != nil {
 		o.s.Metrics.ReadErrors.Add(1)
@@ -106,17 +107,19 @@ func (o *objects) note(err error) {
 // to report.
 func (o *objects) noteOffsets(err error, from, end int64) error {
 	err = fmt.Errorf("offsets %d to %d: %w", from, end-1, err)
-	if lost(err) {
+	if missingOrDamaged(err) {
 		o.setFailure(err)
 	}
 	return err
 }
 
+// setFailure records the outcome of a read. Success clears o.outage, and so does a missing or damaged object, since the store has
+// answered.
 func (o *objects) setFailure(err error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.outage = failedRead{err, time.Now()}
-	if lost(err) {
+	if missingOrDamaged(err) {
 		o.loss = o.outage
 		o.outage = failedRead{}
 	}
@@ -137,14 +140,14 @@ func (o *objects) gaveUp(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// get returns a range of an object.
+// get returns size bytes of an object, from the byte position on.
 func (o *objects) get(ctx context.Context, name string, position, size int64) (b []byte, err error) {
 	err = o.do(ctx, func(store objstore.Store) error {
 		b, err = getRange(ctx, store, name, position, size)
 		return err
 	})
 	o.s.Metrics.ReadBytes.Add(int64(len(b)))
-	if lost(err) {
+	if missingOrDamaged(err) {
 		if f := o.cached(name); f != nil {
 			err = o.noteOffsets(err, f.Base, f.End)
 		}
@@ -162,6 +165,7 @@ func (o *objects) cached(name string) *tierformat.Footer {
 	return nil
 }
 
+// getRange is one attempt of get, outside the limit on requests. An object that is too short counts as damaged.
 func getRange(ctx context.Context, store objstore.Store, name string, position, size int64) ([]byte, error) {
 	b := make([]byte, size)
 	n, err := store.GetRange(ctx, name, position, b)
@@ -200,7 +204,8 @@ func getListedFooter(ctx context.Context, store objstore.Store, id model.ShardID
 	return getFooter(ctx, store, id, ref)
 }
 
-// listObjects returns a partition's objects, newest first, with FooterSize unset. Names that do not parse are skipped.
+// listObjects returns a partition's objects, newest first by leader epoch and then by sequence, with FooterSize unset. Names that do
+// not parse are skipped.
 func listObjects(ctx context.Context, store objstore.Store, id model.ShardID) ([]tierformat.Ref, error) {
 	return listFrom(ctx, store, id, "")
 }
@@ -277,6 +282,7 @@ func (o *objects) remember(f *tierformat.Footer) {
 	o.keepLocked(c)
 }
 
+// keepLocked adds a loaded footer to the cache by an estimate of its memory, and drops the least recently used ones beyond the limit.
 func (o *objects) keepLocked(c *cachedFooter) {
 	size := func(f *tierformat.Footer) int64 {
 		return int64(512 + 56*len(f.Chunks) + 24*len(f.Aborted) + 104*len(f.Manifest))

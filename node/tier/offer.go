@@ -7,7 +7,8 @@ import (
 	"millrace/engine/patch"
 )
 
-// Offer returns what the store has at the requested offsets, to repair a local log with. It blocks.
+// Offer returns what the store has at the requested offsets, to repair a local log with. It blocks. The offer reaches no further than
+// the chunk that holds r.From, and is empty if that object is missing or damaged.
 func (s *Service) Offer(ctx context.Context, shard *engine.Shard, r patch.Request) (patch.Offer, error) {
 	t := s.image().Tier(shard.ID())
 	if !t.Holds() || r.From >= t.End {
@@ -18,7 +19,7 @@ func (s *Service) Offer(ctx context.Context, shard *engine.Shard, r patch.Reques
 	ctx, cancel := s.withReadTimeout(ctx)
 	defer cancel()
 	appends, err := s.remoteAppend(ctx, shard, t, r.From)
-	if lost(err) {
+	if missingOrDamaged(err) {
 		return patch.Offer{}, nil
 	} else if err != nil {
 		return patch.Offer{}, err

@@ -12,9 +12,10 @@ import (
 	"millrace/objstore"
 )
 
-// While the store is down, a disk that fills up evicts by its receipts alone. Ordinary requests may queue or hang for minutes, so
-// probes of their own decide whether it is down. An answer that an emptied store could give is no outage, since the local records may
-// be the only ones left.
+// While the store is down, a disk that fills up evicts by its receipts alone, which record that an object was once verified. Ordinary
+// requests may queue or hang for minutes, so probes of their own decide whether it is down. An answer that an emptied store could give
+// is no outage, since the local records may be the only ones left. An "old copy" is a cluster state that was put back from an earlier
+// time, and so is older than the store.
 const (
 	probeAttempts = 3
 	probeTimeout  = 5 * time.Second // of one request with its retries
@@ -29,11 +30,11 @@ type outageState struct {
 	vouched bool
 }
 
-// mayEvictQuery asks a node for the result of its mayEvict.
+// mayEvictQuery asks a node whether its mayEvict is true and it has no sign that the store was emptied.
 const mayEvictQuery rpc.Query[struct{}, bool] = "tier.mayevict"
 
-// mayEvict reports whether the store was last seen to belong to this cluster state. The receipts of an old copy may name objects that
-// were deleted long ago.
+// mayEvict reports whether the store was last seen to belong to this cluster state, by this node or by one that has vouched for it.
+// The receipts of an old copy may name objects that were deleted long ago.
 func (s *Service) mayEvict() (ok bool) {
 	s.locked(func() { ok = s.vouched })
 	return ok || s.writable() == nil
@@ -57,6 +58,7 @@ func (s *Service) anotherNodeMayEvict() bool {
 	return false
 }
 
+// maybeEmptied reports whether the store has given an answer that an emptied one could give, and has not shown its contents since.
 func (s *Service) maybeEmptied() bool { return s.o.Bucket != nil && s.o.Bucket.Doubt() != nil }
 
 // outage returns why the store counts as down, or nil.
@@ -70,7 +72,8 @@ func (s *Service) outage() error {
 	return s.down
 }
 
-// suspectOutageLocked has the store probed until it answers.
+// suspectOutageLocked has the store probed in the background until it answers, and keeps s.down and s.vouched current meanwhile. The
+// probes read the newest object of l's partition.
 func (s *Service) suspectOutageLocked(l logView) {
 	if s.probing || !l.tier.Holds() || s.o.Bucket == nil {
 		return
@@ -96,30 +99,34 @@ func (s *Service) suspectOutageLocked(l logView) {
 	})
 }
 
-// probe returns nil if the store answers a listing and a read. That the object or the whole bucket is missing is an answer.
+// probe returns nil if the store answers a listing and a read of the object, and otherwise why it counts as down. That the object or
+// the whole bucket is missing is an answer.
 func (s *Service) probe(ctx context.Context, id model.ShardID, object tierformat.Ref) error {
 	if s.o.Bucket == nil {
 		return errNoStore
 	}
-	err := probeWith(ctx, func(ctx context.Context) error {
+	err := requireAnswer(ctx, func(ctx context.Context) error {
 		_, err := listObjectsAfter(ctx, s.o.Bucket, id, max(object.Sequence, s.image().Tier(id).Sequence))
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	return probeWith(ctx, func(ctx context.Context) error {
+	return requireAnswer(ctx, func(ctx context.Context) error {
 		_, err := getRange(ctx, s.o.Bucket, object.Name(id), 0, 1)
 		return err
 	})
 }
 
-func probeWith(ctx context.Context, request func(context.Context) error) error {
+// requireAnswer sends a request up to probeAttempts times, and returns nil if the store has answered, even with a refusal: a missing
+// or damaged object is an answer, and so is any error that an emptied store could give, which denied access usually is. Otherwise it
+// returns the last error.
+func requireAnswer(ctx context.Context, request func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	for attempt := 0; ; attempt++ {
 		err := request(ctx)
-		if err == nil || lost(err) || errors.Is(err, objstore.ErrMaybeEmptied) {
+		if err == nil || missingOrDamaged(err) || errors.Is(err, objstore.ErrMaybeEmptied) {
 			return nil
 		}
 		if attempt+1 == probeAttempts || !sleep.For(ctx, backoff(attempt)) {

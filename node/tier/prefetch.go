@@ -7,7 +7,8 @@ import (
 )
 
 // A sequential reader has up to prefetchBytes loaded ahead of it, in parallel requests of up to rangeBytes each. Both count
-// decoded bytes. Prefetching by all readers together may use half of the cache.
+// decoded bytes. Prefetching by all readers together may use half of the cache. The parameter local is the offset at which
+// prefetching stops, usually the local log start.
 const (
 	prefetchBytes = 128 << 20
 	rangeBytes    = 8 << 20
@@ -46,8 +47,8 @@ func (c *cache) planPrefetchLocked(l *cachedLog, i int, local int64) func() {
 	return func() { c.prefetch(l, from, local, window-own, most) }
 }
 
-// prefetchBehind starts prefetching beyond a chunk that is itself still loading.
-func (c *cache) prefetchBehind(wanted *chunk, local int64) {
+// prefetchBeyond starts prefetching beyond a chunk that is itself still loading.
+func (c *cache) prefetchBeyond(wanted *chunk, local int64) {
 	var job func()
 	c.mu.Lock()
 	if i, found := wanted.log.find(wanted.Base); found == wanted {
@@ -88,7 +89,8 @@ func (c *cache) prefetch(l *cachedLog, from, local, bytes, most int64) {
 	loads.Wait()
 }
 
-// claimRange reserves cache space for the chunks of one request.
+// claimRange reserves cache space for the chunks of one request of about most bytes, and enters them in the log as loading. It never
+// waits, and may return none. cost is the sum of their prefetchCost.
 func (c *cache) claimRange(l *cachedLog, f *tierformat.Footer, from, local, most int64) (chunks []*chunk, cost int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

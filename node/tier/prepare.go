@@ -12,6 +12,10 @@ import (
 	"millrace/meta/cluster"
 )
 
+// Before a replica leads, replication asks Ready and, if need be, calls Prepare, so that no offset in the object store is assigned
+// again. The tier is what the cluster state knows of the store: Tier.Behind says that the store may have more, and Tier.CatchingUp
+// that the leader's log may have less. An "old copy" is a log or a cluster state that was put back from an earlier time.
+
 const (
 	// producersTimeout limits how long a partition stays leaderless while it waits for its producer state and reads from the
 	// store make no progress. After a restore, the requests of all partitions queue up at once.
@@ -40,8 +44,8 @@ func (s *Service) Ready(shard *engine.Shard) bool {
 	return !waits && !t.Behind && !t.CatchingUp && (t.Revision == 0 || !s.lacks(shard, t))
 }
 
-// lacks reports whether a log fails to continue the records in the store, as can happen after an unclean election, a power cut
-// or a restore.
+// lacks reports whether a log fails to continue the records in the store, as can happen after an unclean election, a power cut or a
+// restore: it is too short, or has another leader epoch at the store's last offset. It is false for a quarantined log.
 func (s *Service) lacks(shard *engine.Shard, t cluster.Tier) bool {
 	state := shard.State()
 	if state.Quarantined || state.LogEnd < t.End {
@@ -142,10 +146,12 @@ func (s *Service) catchUp(ctx context.Context, p *partition, shard *engine.Shard
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
+	// This empties the log and sets its files aside. Package repair deletes them once other copies are verified.
 	return shard.Restart(t.End, producers)
 }
 
-// mayEmpty returns nil if the store has an intact copy of a log. What the log has beyond the store's records is of another history.
+// mayEmpty returns nil if the store has an intact copy of a log, and a *badObject if that copy is at fault. It ignores what the log
+// has beyond the store's records, which is of another history.
 func (s *Service) mayEmpty(ctx context.Context, shard *engine.Shard, t cluster.Tier) error {
 	l := logView{id: shard.ID(), shard: shard, state: shard.State(), config: shard.Config(), tier: t}
 	from, end := l.state.LogStart, min(l.state.LogEnd, t.End)
@@ -220,8 +226,9 @@ func (s *Service) producers(ctx context.Context, p *partition, t cluster.Tier) (
 	return encoded
 }
 
-// rollForward advances the tier of a shard that does not lead yet to match the store. It reports whether the producer ids in
-// the store are guaranteed not to be assigned again.
+// rollForward lists the store for objects beyond the tier of a shard that does not lead yet, and commits them to the tier if the log
+// needs them. Unless the tier is Behind, this is only the check for an old copy, and a store that fails does not keep the shard from
+// leading. It reports whether the producer ids in the store are guaranteed not to be assigned again. surplus.go defines the relations.
 func (s *Service) rollForward(ctx context.Context, p *partition, shard *engine.Shard, epoch int32) (idsAreSafe bool, err error) {
 	if err := s.recentConflict(p); err != nil {
 		return false, err

@@ -9,8 +9,9 @@ import (
 	"millrace/node/rpc"
 )
 
-// Only the replica that uploads an object gets its receipt. The others copy it, so that none of them has to read the object, and each
-// can make room while the store is down. A new leader does so too, since its predecessor may have uploaded just before it left.
+// A receipt records that the store was verified to hold a range of offsets. Only the replica that uploads an object gets its receipt.
+// The others copy it, so that none of them has to read the object, and each can make room while the store is down. A new leader does
+// so too, since its predecessor may have uploaded just before it left.
 
 // fruitlessCopiesMax is how often a replica asks in vain before it gives a receipt up. One attempt can fall between the commit of an
 // object and its receipt, or before a peer has loaded its receipts.
@@ -95,6 +96,8 @@ func (s *Service) copyReceipts(p *partition, leader int32, isr []int32, from, en
 	return answered
 }
 
+// copyReceiptsOf asks one peer for the missing receipts of the offsets [from, end), a response at a time. It returns false only if a
+// request fails, not if the peer has none or is this node.
 func (s *Service) copyReceiptsOf(peer int32, p *partition, from, end int64) (answered bool) {
 	for peer != s.o.Config.NodeID {
 		from = p.receipts.load().Reach(from, end)
@@ -116,7 +119,8 @@ func (s *Service) copyReceiptsOf(peer int32, p *partition, from, end int64) (ans
 	return true
 }
 
-// noteCopyLocked schedules the next attempt after one for the offsets [from, end).
+// noteCopyLocked schedules the next attempt after one for the offsets [from, end). After fruitlessCopiesMax attempts, if all peers
+// have answered the last, it gives the missing receipts up until the partition epoch changes.
 func (p *partition) noteCopyLocked(from, end int64, answered bool) {
 	p.copying = false
 	if p.receipts.load().Reach(from, end) == end {

@@ -12,6 +12,10 @@ import (
 	"millrace/internal/sleep"
 )
 
+// A receipt says that the store had a range of offsets intact, as their upload or a read has proved. An eviction then needs only a
+// listing instead of a read of the records, and a filling disk needs neither while the store is down. A receipt with Gap set says that
+// the store does not count as a copy of its offsets.
+
 const (
 	// Receipts get up to 1/receiptShare of the cache.
 	receiptShare = 8
@@ -59,6 +63,7 @@ func (r *receiptList) distrust(from, end int64) {
 	}
 }
 
+// revoke removes the receipts of the offsets [from, end). Unlike distrust, it lets those of a peer take their place.
 func (r *receiptList) revoke(from, end int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -10,9 +10,9 @@ import (
 	"millrace/engine/tierformat"
 )
 
-// Objects are immutable, so records that compaction has removed from the log leave the store only when the partition's whole
-// chain is uploaded again. This is called a renewal. It also replaces an object that is missing or corrupt, and then begins at that
-// object: all later ones name it in their manifests.
+// A partition's "chain" is its newest object and all that its manifest leads to. Objects are immutable, so records that compaction has
+// removed from the log leave the store only when the whole chain is uploaded again. This is called a renewal. It also replaces an
+// object that is missing or corrupt, and then begins at that object: all later ones name it in their manifests.
 
 // renewBytesMin is the size below which a renewal is not worth the space that it frees.
 const renewBytesMin = 1 << 20
@@ -53,7 +53,7 @@ func (s *Service) chainStateLocked(l logView) *chainState {
 // whollyLocal reports whether nothing is evicted, so that nobody reads the objects.
 func (l logView) whollyLocal() bool { return l.state.LogStart <= l.tier.LogStart(l.state.LogStart) }
 
-// backup reports whether the partition is compacted and wholly local.
+// backup reports whether the objects are only a backup of the log, because the partition is compacted and wholly local.
 func (l logView) backup() bool { return l.config.CleanupCompact && l.whollyLocal() }
 
 // foreign reports whether the backup comes from a different history than the log, as after an unclean election.
@@ -95,7 +95,8 @@ func (c *chainState) renewalDue(l logView, now time.Time) bool {
 	return (c.differs && late) || t.Bytes > max(2*l.shard.Reader().Size(), renewBytesMin)
 }
 
-// repairDueLocked reports whether a bad object is to be replaced now. Local corruption would only make the upload fail.
+// repairDueLocked reports whether a bad object is to be replaced now. It is not while local damage among the records to upload awaits
+// another replica, since the upload would only fail.
 func (s *Service) repairDueLocked(l logView) bool {
 	bad := s.chainStateLocked(l).bad
 	if bad == nil || l.state.LogStart >= l.tier.End || !l.tier.Holds() || l.state.LastStable < l.tier.End {
@@ -105,7 +106,8 @@ func (s *Service) repairDueLocked(l logView) bool {
 	return !corrupt || d.Base >= l.tier.End || !s.awaitsReplica(l, d.Base)
 }
 
-// planRenewal returns the offset at which a renewal begins, and the manifest of the objects that it keeps.
+// planRenewal returns the offset at which a renewal begins, and the manifest of the objects that it keeps. It also marks the partition
+// as renewing, which nextUpload ends.
 func (s *Service) planRenewal(p *partition, l logView) (base int64, kept tierformat.Manifest, err error) {
 	start := l.tier.LogStart(l.state.LogStart)
 	base = max(start, l.state.LogStart)
@@ -123,9 +125,10 @@ func (s *Service) planRenewal(p *partition, l logView) (base int64, kept tierfor
 
 	kept, err = s.objects.manifestBelow(s.ctx, l.id, l.tier, base)
 	switch {
-	case lost(err) && l.whollyLocal():
+	// A manifest is missing or damaged, but the log has every record, so the whole chain is replaced.
+	case missingOrDamaged(err) && l.whollyLocal():
 		return start, nil, nil
-	case lost(err):
+	case missingOrDamaged(err):
 		err = fmt.Errorf("no manifest leads to the evicted records: put the object back, or give them up with "+
 			"`millrace topic delete-records` below offset %d: %w", l.state.LogStart, err)
 	}

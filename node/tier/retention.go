@@ -14,10 +14,14 @@ import (
 	"millrace/meta/config"
 )
 
+// A tiered topic has two retentions. The total one deletes records altogether, by a commit of a higher Tier.Start; the sweeper deletes
+// their objects later. The local one evicts segments whose records the store has. A "run" is a manifest entry that stands for many
+// objects.
+
 // manifestTimeout limits how long a failing store can delay one round of retention.
 const manifestTimeout = 5 * time.Second
 
-// limits is a retention policy evaluated at one moment.
+// limits is a retention policy evaluated at one moment. A negative age or size is no limit.
 type limits struct {
 	now   int64 // milliseconds
 	age   time.Duration
@@ -105,8 +109,8 @@ func (s *Service) mayApplyRetention(p *partition, r retention) bool {
 	return s.o.Bucket == nil || p.retentionAtStart == nil || *p.retentionAtStart != r || s.o.Bucket.Verified()
 }
 
-// expire commits the log start that follows from the total retention. It reads manifests only if some objects expire and others
-// do not, and stops reading them once *storeUp is false.
+// expire commits the log start that follows from the total retention. It reads manifests only if the tier's totals do not settle which
+// objects expire. If the store fails, it clears *storeUp, which spares the other partitions of this round the wait.
 func (s *Service) expire(l logView, m limits, storeUp *bool) error {
 	t := l.tier
 	r := l.shard.Reader()
@@ -198,6 +202,8 @@ func (s *Service) raiseStart(ctx context.Context, id model.ShardID, epoch int32,
 	})
 }
 
+// raise moves a tier's start up to start. An OldestTime of 0 marks its totals as upper bounds until expire recomputes them. A start at
+// or beyond the end leaves a tier without objects.
 func raise(t *cluster.Tier, start int64) {
 	switch {
 	case start <= t.Start:
@@ -241,5 +247,6 @@ func (s *Service) evict(p *partition, l logView, m limits) error {
 			}
 		})
 	}
+	// This deletes nothing. It commits a local log start that the tier does not show as evicted yet, as after a restore.
 	return s.evictBelow(l, segments, local)
 }

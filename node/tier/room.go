@@ -12,6 +12,10 @@ import (
 	"millrace/meta/cluster"
 )
 
+// When a disk fills up, the oldest segments of all its replicas are evicted: they are deleted locally, and read from the object store
+// from then on. While the store is down, eviction is limited to records with receipts, which say that their objects were once
+// verified.
+
 const (
 	roomCheckInterval = 200 * time.Millisecond
 	// urgentBytesMin is how much must be pending before a filling disk causes an upload. Less would only make small objects.
@@ -123,8 +127,10 @@ func (at candidate) verifiedEnd(upTo int64) int64 {
 
 // piece is the uploaded part of one segment.
 type piece struct {
-	log              int
-	end, bytes, time int64
+	log   int   // the index of its candidate
+	end   int64 // offset
+	bytes int64 // an estimate, if the piece is not the whole segment
+	time  int64 // milliseconds
 }
 
 // appendPieces appends the parts of a log's segments that lie in [from, upTo). No piece counts as older than the one before it,

@@ -13,6 +13,9 @@ import (
 	"millrace/packed"
 )
 
+// These are the lookups by timestamp of ListOffsets. Each searches the local log, and then the object store if evicted records, which
+// only the store has, may hold the answer. A "run" is a manifest entry that stands for many objects.
+
 // Found is the result of a lookup by timestamp.
 type Found struct {
 	Offset, Timestamp int64
@@ -98,8 +101,8 @@ type search struct {
 	upTo int64 // the local log start or, if the local log is damaged, the end of the tier
 }
 
-// evicted reports whether an evicted record may be at or after timestamp. Call it after the local search, so that records
-// evicted meanwhile are not missed.
+// evicted returns the search of the evicted records, and reports whether one of them may be at or after timestamp. Call it after the
+// local search, so that records evicted meanwhile are not missed.
 func (l Log) evicted(timestamp int64) (search, bool) {
 	if l.tiers == nil {
 		return search{}, false
@@ -147,7 +150,8 @@ func (q search) first(ctx context.Context, timestamp int64) (found *Found, err e
 	return found, errors.Join(err, walked)
 }
 
-// largest returns the largest timestamp. It reads only the run and the object that straddle the log start.
+// largest returns the largest timestamp from the log start on in the objects that begin below q.upTo, or math.MinInt64. Besides the
+// newest manifest, it reads only the run and the object that straddle the log start.
 func (q search) largest(ctx context.Context) (largest int64, err error) {
 	objects := q.tiers.objects
 	id := q.Shard.ID()

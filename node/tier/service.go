@@ -20,6 +20,9 @@ import (
 	"millrace/objstore"
 )
 
+// A partition's "tier" (cluster.Tier) is the committed record of what the object store holds of it. To evict is to delete local
+// records that the store has too. An "old copy" is a data directory or a cluster state that was put back from an earlier time.
+//
 // Invariants of a tiered partition:
 //
 //   - The service changes its tier only by a commit through Raft, in a leader epoch that is still current.
@@ -175,7 +178,8 @@ func (s *Service) Apply(d cluster.Delta) {
 	}
 }
 
-// trackLocked registers the replicas of a topic on this node. disabled says that the change has made all its objects garbage.
+// trackLocked registers the replicas of a topic on this node, and forgets those that have moved away. disabled says that the change
+// has switched tiering off, which makes all objects of the topic garbage.
 func (s *Service) trackLocked(t *cluster.Topic, disabled bool) {
 	for i := range t.Partitions {
 		id := model.ShardID{Topic: t.ID, Partition: int32(i)}
@@ -241,6 +245,7 @@ func (s *Service) poll() {
 		if p.unchecked && s.hasFollowed(p.id) {
 			p.unchecked = false
 		}
+		// Compaction may drop tombstones only below the offset that is set here, so that the store does not miss them.
 		if t := s.image().Tier(p.id); t.HasEvicted() || p.renewing {
 			shard.SetBackedUp(0)
 		} else {
@@ -290,8 +295,9 @@ func (s *Service) leading(id model.ShardID) (l logView, ok bool) {
 	return l, leads && !state.Deleted && !state.Quarantined && !l.tier.Behind
 }
 
-// commit changes a partition's tier through Raft. change is called again after a conflict, and returns false to abort.
-// errOvertaken means that the change was not applied; after any other error it may still take effect.
+// commit changes a partition's tier through Raft, in the given leader epoch. change is called again after a conflict, and returns
+// false to abort. If it leaves the tier as it is, nothing is proposed and the epoch is not checked. errOvertaken means that the change
+// was not applied; after any other error it may still take effect.
 func (s *Service) commit(ctx context.Context, id model.ShardID, epoch int32, change func(*cluster.Tier) bool) error {
 	ctx, cancel := context.WithTimeout(ctx, commitTimeout)
 	defer cancel()
@@ -315,7 +321,8 @@ func (s *Service) commit(ctx context.Context, id model.ShardID, epoch int32, cha
 	}
 }
 
-// noteAttempt records the outcome of an attempt to upload or prepare, and logs the first of a series of failures.
+// noteAttempt records the outcome of an attempt to upload or prepare, and when to retry. It logs the first of a series of failures
+// with the message failure.
 func (s *Service) noteAttempt(p *partition, failure string, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -10,6 +10,9 @@ import (
 	"millrace/engine/model"
 )
 
+// If the leader cannot read local records that are also in the object store, it serves the store's copy in their place. A "rewrite" is
+// compaction's replacement of a segment.
+
 // substitutesMax limits the offsets that are remembered. Forgetting one costs its next reader another local attempt.
 const substitutesMax = 256
 
@@ -52,7 +55,7 @@ func (s *substitutes) addLocked(next substitute) {
 	s.list.Store(new(slices.Concat(all[max(len(all)+1-substitutesMax, 0):], []substitute{next})))
 }
 
-// first describes the first local offset of a partition that is served from the store, or returns nil.
+// first describes the earliest recorded of the local offsets of a partition that are served from the store, or returns nil.
 func (s *substitutes) first(l logView) *localDamage {
 	for _, e := range s.all() {
 		if newest := s.find(l.shard, e.offset); newest != nil && !newest.absent && e.offset >= l.state.LogStart {

@@ -27,7 +27,7 @@ type relation int
 
 const (
 	covered  relation = iota // the log has all of the surplus's records, or there is no surplus
-	evicted                  // the log reaches the end of the surplus, but no longer has all its records
+	evicted                  // the log reaches the end of the surplus, but some of those records are deleted or damaged
 	short                    // the log agrees with the surplus, but ends earlier
 	diverged                 // the log has different records at the surplus's offsets
 )
@@ -73,10 +73,11 @@ func (s *Service) findSurplus(ctx context.Context, shard *engine.Shard, known cl
 	return found, nil
 }
 
-// sameAt reports whether a log and a tier have the same append at an offset. Logs only grow, so they then agree below it too.
+// sameAt reports whether a log and a tier have the same append at an offset. Logs only grow, so they then agree below it too. It also
+// returns true if there is nothing to compare: either side lacks the append, or compaction has changed it.
 func (s *Service) sameAt(ctx context.Context, shard *engine.Shard, t cluster.Tier, offset int64) (bool, error) {
 	remote, err := s.remoteAppend(ctx, shard, t, offset)
-	if lost(err) {
+	if missingOrDamaged(err) {
 		return true, nil // the store has nothing at this offset that could be lost
 	} else if err != nil {
 		return false, err
@@ -110,8 +111,8 @@ func (s *Service) sameAt(ctx context.Context, shard *engine.Shard, t cluster.Tie
 		ours.MaxTimestamp == theirs.MaxTimestamp && ours.ProducerID == theirs.ProducerID, nil
 }
 
-// remoteAppend returns a tier's appends, starting with the one that holds offset or the next one. It bypasses the cache, which
-// holds only committed data.
+// remoteAppend returns a tier's appends from the one that holds offset, or the next one, to the end of their chunk. It returns nil if
+// the tier does not cover offset. It bypasses the cache of chunks, which holds only committed data.
 func (s *Service) remoteAppend(ctx context.Context, shard *engine.Shard, t cluster.Tier, offset int64) ([]byte, error) {
 	f, err := s.objects.locate(ctx, shard.ID(), t, offset)
 	if f == nil {
@@ -135,7 +136,8 @@ func (s *Service) remoteAppend(ctx context.Context, shard *engine.Shard, t clust
 	return appends, err
 }
 
-// adopt commits a surplus.
+// adopt commits a surplus, so that its objects become part of the tier. It returns errOvertaken if the tier has changed since the
+// surplus was found.
 func (s *Service) adopt(ctx context.Context, p *partition, epoch int32, found surplus) error {
 	known, newest := found.known, found.newest
 	newest.CatchingUp = known.CatchingUp || known.Behind // in one commit, so that tiering cannot end in between

@@ -16,6 +16,11 @@ import (
 	"millrace/objstore"
 )
 
+// The sweeper finds the objects that are no longer needed, and queues them for deletion (see garbage.go). A partition's tier is the
+// committed record of its objects: the "head" is the newest, and the "chain" is all that its manifest leads to. The tier has "passed"
+// an object once its sequence number is at least the object's. A full listing covers all objects of a partition, and a partial one
+// only the latest sequences.
+
 const (
 	// The interval between full listings of a partition is one sweepInterval for every objectsPerSweep objects that it has, so
 	// that the requests per day do not grow with its retention. Full listings find the garbage that a crash left behind; other
@@ -60,7 +65,7 @@ type purge struct {
 func (p *partition) sweepSoonLocked(times int) {
 	if p.sweepsDue == 0 {
 		p.sweepAt = time.Time{}
-		p.sweepAbove = p.swept.Sequence - 1
+		p.sweepAbove = p.swept.Sequence - 1 // A failed attempt has the same sequence as the one that was committed.
 	}
 	p.sweepsDue = max(p.sweepsDue, times)
 }
@@ -96,7 +101,8 @@ func (s *Service) sweep() {
 	w.failures++
 }
 
-// sweepPartition notes the objects that retention has freed, and lists the partition if that is due.
+// sweepPartition notes the objects that retention has freed, and lists the partition if that is due. A listing may lead to a commit;
+// see passUncommitted.
 func (s *Service) sweepPartition(p *partition, delay time.Duration) error {
 	l, leads := s.leading(p.id)
 	if !leads {
@@ -228,8 +234,9 @@ func (s *Service) findGarbage(p *partition, l logView, above int64) (objects int
 	return len(refs), highest <= t.Sequence, nil
 }
 
-// passUncommitted raises a tier's sequence to that of objects which no upload will commit, which makes them garbage. It does so
-// only if the local log has their records.
+// passUncommitted raises a tier's sequence to that of objects which no upload will commit, which makes them garbage. It does so only
+// if the local log has their records, or the topic allows unclean elections. If the log has had their records but has them no longer,
+// it commits the objects instead and returns errOvertaken.
 func (s *Service) passUncommitted(p *partition, sequence int64) error {
 	l, leads := s.leading(p.id)
 	uploading := false

@@ -23,6 +23,10 @@ import (
 	"millrace/perf"
 )
 
+// A leader uploads its records below the last stable offset as objects, and commits each to the partition's tier. An object's footer
+// has a manifest of the earlier ones. The newest object is the "head", and all that it leads to is the "chain". A "renewal" replaces
+// the chain, or its end, with new objects; see renewal.go. A receipt records that an object was verified.
+
 const (
 	// objectBytesMax limits the total size of an object's appends, unless it has only one. Objects are built in memory, because
 	// a full disk must not stop the uploads that would free it.
@@ -57,7 +61,7 @@ type staging struct {
 	skipped []*localDamage // damaged ranges left out of the object
 }
 
-// objectBytesMax lowers that constant in a small heap.
+// objectBytesMax returns the constant objectBytesMax, or a sixteenth of the memory limit if that is less.
 func (s *Service) objectBytesMax() int64 { return s.o.Config.Memory.Fit(objectBytesMax, 16) }
 
 func (u *uploader) getStaging() *staging {
@@ -67,7 +71,7 @@ func (u *uploader) getStaging() *staging {
 	return new(staging)
 }
 
-// RunGuarded copies the leased bytes, so that what is verified is what is sent.
+// RunGuarded implements engine.Guarded. It copies the leased bytes to st.appends, so that what is verified is what is sent.
 func (st *staging) RunGuarded() error {
 	st.appends = append(st.appends[:0], st.stored.Bytes()...)
 	return nil
@@ -78,8 +82,8 @@ func (l logView) uploads() bool { return l.config.RemoteStorage && !l.config.Rem
 // uploadFrom returns the first offset that is not uploaded.
 func (l logView) uploadFrom() int64 { return max(l.tier.End, l.state.LogStart) }
 
-// renewsLocked reports whether the next upload is a renewal. A shutdown has time only for a renewal that the pending records
-// depend on.
+// renewsLocked reports whether the next upload is a renewal. A shutdown has time only for a renewal that the pending records depend
+// on: that of a chain from another history than the log's.
 func (s *Service) renewsLocked(l logView) bool {
 	return (s.chainStateLocked(l).renewalDue(l, time.Now()) || s.repairDueLocked(l)) && (!s.uploads.stopping || l.foreign())
 }
@@ -103,6 +107,7 @@ func (s *Service) uploadDueLocked(p *partition, l logView, interval time.Duratio
 		p.sweepSoonLocked(2)
 	}
 
+	// A renewal, or a comparison of the chain with the log, is due even without pending records.
 	upkeep := l.uploads() && (s.renewsLocked(l) || s.chainStateLocked(l).comparisonDue(l))
 	if !l.uploads() || from >= l.state.LastStable {
 		p.wanted = false
@@ -148,7 +153,8 @@ func (s *Service) uploadAll(p *partition) {
 	}
 }
 
-// nextUpload returns the semaphore for the partition's next upload, or nil if no upload is due now.
+// nextUpload returns the semaphore for the partition's next upload. If none is due now, or goOn is false because the last one failed,
+// it returns nil and clears p.uploading, so that poll starts the next.
 func (s *Service) nextUpload(p *partition, goOn bool) chan struct{} {
 	l, leads := s.leading(p.id)
 	if leads && goOn {
@@ -228,7 +234,9 @@ func (s *Service) upload(p *partition) error {
 	return nil
 }
 
-// plan returns the initial fields of the next object's footer.
+// plan returns the initial fields of the next object's footer: Start is the log start offset, Base the object's first offset, and
+// Manifest the earlier objects. The object continues the tier at its end, even across records that the local log has lost, unless it
+// is a renewal or the tier is empty.
 func (s *Service) plan(p *partition, l logView, renews bool) (next tierformat.Footer, err error) {
 	t := l.tier
 	next = tierformat.Footer{Shard: l.id, Start: t.LogStart(l.state.LogStart)}
@@ -307,7 +315,8 @@ func following(last tierformat.Footer, f *tierformat.Footer) tierformat.Footer {
 	return last
 }
 
-// build builds an object. The returned bytes belong to st.
+// build builds an object in memory, from the initial fields of its footer. An object of a renewal is marked as Partial if it ends
+// below the old chain. The returned bytes belong to st.
 func (s *Service) build(st *staging, l logView, next tierformat.Footer, renews bool) ([]byte, *tierformat.Footer, error) {
 	next.Random = rand.Uint64()
 	next.Uploaded = time.Now().UnixMilli()
@@ -322,7 +331,8 @@ func (s *Service) build(st *staging, l logView, next tierformat.Footer, renews b
 	return object, f, nil
 }
 
-// fill adds chunks until the object is full or has reached the last stable offset.
+// fill adds chunks until the object is full or has reached the last stable offset. At records that it can neither read nor skip, it
+// ends the object, and fails only if that is still empty.
 func (s *Service) fill(st *staging, l logView) (err error) {
 	defer st.stored.Release()
 
@@ -331,15 +341,15 @@ func (s *Service) fill(st *staging, l logView) (err error) {
 		from, upTo := max(w.End(), l.state.LogStart), l.state.LastStable
 		// Get the aborted transactions first: the shard forgets a transaction once its records are deleted.
 		st.aborted, upTo, err = l.shard.AppendAborted(st.aborted[:0], from, upTo, true)
-		listed := err == nil
-		if listed {
+		gotAborted := err == nil
+		if gotAborted {
 			err = l.shard.Reader().ReadStored(&st.stored, from, upTo, tierformat.ChunkBytes)
 		}
 
 		switch {
 		case errors.Is(err, engine.ErrOffsetOutOfRange) || errors.Is(err, engine.ErrShardDeleted):
 			return errOvertaken
-		case !listed:
+		case !gotAborted:
 			return &localDamage{from, from, err, "the list of their aborted transactions cannot be read; check the disk"}
 		case w.Bytes() > 0 && w.Bytes()+int64(st.stored.Len()) > s.objectBytesMax():
 			return nil
@@ -371,7 +381,7 @@ func (st *staging) addStored(upTo int64) error {
 	return st.writer.AddChunk(st.appends, upTo)
 }
 
-// put uploads an object, with retries, for as long as wanted returns true.
+// put uploads an object within the rate limit, in up to putAttempts attempts. It returns errOvertaken once wanted returns false.
 func (s *Service) put(p *partition, name string, object []byte, wanted func() bool) (objstore.Object, error) {
 	s.pace(len(object))
 	for attempt := 0; ; attempt++ {
@@ -411,6 +421,8 @@ func continues(now, then cluster.Tier) bool {
 	return now.Sequence == then.Sequence && now.End == then.End
 }
 
+// commitChain commits the objects of one upload, whose last becomes the tier's head. If it returns errOvertaken, it has left them to
+// the sweeper.
 func (s *Service) commitChain(p *partition, l logView, chain []*tierformat.Footer, renews bool) error {
 	head := chain[len(chain)-1]
 	s.objects.remember(head)
@@ -448,7 +460,8 @@ func (s *Service) commitChain(p *partition, l logView, chain []*tierformat.Foote
 	return err
 }
 
-// summarize sets a tier's totals from the manifest of its range, which must not be empty.
+// summarize sets a tier's totals from the manifest of its range, which must not be empty. A run does not give the time of its first
+// object, so OldestTime is then 0, for unknown.
 func summarize(t *cluster.Tier, m tierformat.Manifest) {
 	sum := m.Sum()
 	t.Bytes = sum.Bytes

@@ -14,6 +14,10 @@ import (
 	"millrace/perf"
 )
 
+// This file reads the object store to prove that it has some offsets intact; verify.go decides from that whether local records may go.
+// A receipt records such a proof for one version of an object, which its fingerprint identifies. The "head" is a tier's newest object.
+// A manifest entry with Run set stands for many objects, whereas a variable run holds adjacent receipts.
+
 // readsPerObject is the number of requests that read the chunks of a full object.
 const readsPerObject = 4
 
@@ -129,7 +133,8 @@ func (v *verification) unchanged(e tierformat.Entry) (_ copies.Receipts, ok bool
 	return run, ok
 }
 
-// confirms reports whether a listed object is the one that a receipt was issued for.
+// confirms reports whether a listed object is the one that a receipt was issued for. If the receipt has no fingerprint, only the size
+// in the manifest entry e is compared.
 func confirms(listed objstore.Object, e tierformat.Entry, r copies.Receipt) bool {
 	switch r.Fingerprint {
 	case 0: // The receipt was merged with others. Reading its objects would make a large node download all that it uploads.
@@ -140,7 +145,8 @@ func confirms(listed objstore.Object, e tierformat.Entry, r copies.Receipt) bool
 	return r.Fingerprint == fingerprint(listed)
 }
 
-// footer bypasses the cache, which may hold what the store has lost. So every verification also shows that objects can be read.
+// footer reads an object's footer. It bypasses the cache, which may hold what the store has lost. So every verification also shows
+// that objects can be read.
 func (v *verification) footer(e tierformat.Entry) (f *tierformat.Footer, err error) {
 	err = v.s.objects.do(v.ctx, func(store objstore.Store) (err error) {
 		if f, err = getFooter(v.ctx, store, v.l.id, e.Ref); err == nil {
@@ -154,7 +160,7 @@ func (v *verification) footer(e tierformat.Entry) (f *tierformat.Footer, err err
 	return listedPart(f, e), nil
 }
 
-// object verifies an object's offsets in the range.
+// object verifies an object's offsets in the range, by their receipts or else by reading them, and adds what is intact to v.found.
 func (v *verification) object(e tierformat.Entry) error {
 	if err := v.list(e.ID); err != nil {
 		return err
@@ -273,7 +279,7 @@ func splitAtLost(whole copies.Receipt, appends []byte, identity uint32) copies.R
 	return run
 }
 
-// appendMerged appends a receipt of the same object as the last.
+// appendMerged appends a receipt of the same object as the last, or extends the last if the two are adjacent and agree in Gap.
 func appendMerged(all copies.Receipts, r copies.Receipt) copies.Receipts {
 	if len(all) > 0 {
 		if last := &all[len(all)-1]; last.End == r.From && last.Gap == r.Gap {

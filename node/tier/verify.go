@@ -11,6 +11,10 @@ import (
 	"millrace/engine/model"
 )
 
+// This file decides whether one copy of some records may go, by the rule of copies.MayGo: the local copy before an eviction or a
+// download, or the store's before an upload replaces it. A part of a copy is Useless if it holds no intact record. The store itself is
+// read in verification.go.
+
 // errLeftOut is the cause for records that were corrupt at their upload, and have been repaired since.
 var errLeftOut = errors.New("the object lacks records that the local log has")
 
@@ -74,8 +78,8 @@ func onlyLocal(shard *engine.Shard, stored copies.Verified, from, end int64) (co
 	return offsets(end, end), nil
 }
 
-// mayReplace reports whether the store's copy of the offsets [from, end) may be replaced by one without records. The local
-// log cannot supply them, so no other copy remains.
+// mayReplace reports whether the store's copy of the offsets [from, end), which are damaged in the local log, may be replaced by one
+// without records. It may only if users have deleted them, or a read shows that the store has none of them intact either.
 func (s *Service) mayReplace(l logView, from, end int64) bool {
 	part := copies.Part{Range: offsets(from, min(end, l.tier.End)), Useless: true}
 	for part.Useless && from < part.End {
@@ -131,7 +135,7 @@ func localPart(shard *engine.Shard, offset, end int64) (copies.Part, error) {
 
 // wrapBadObject turns an error that says that an object is missing or corrupt into a *badObject, and returns any other as it is.
 func wrapBadObject(err error, base, from, end int64) error {
-	if lost(err) {
+	if missingOrDamaged(err) {
 		return &badObject{base, from, end, err}
 	}
 	return err
