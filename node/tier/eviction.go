@@ -253,7 +253,7 @@ func (s *Service) evictBelow(l logView, segments []engine.SegmentInfo, target in
 	}
 
 	// After this commit the topic cannot become compacted. The commit also proves that the leader epoch is current and that the
-	// objects are part of the tier.
+	// objects are part of the tier. If the tier shows this eviction already, nothing is proposed, and only the local image is checked.
 	if err := s.commit(s.ctx, l.id, l.state.LeaderEpoch, func(now *cluster.Tier) bool {
 		now.Evicted = max(now.Evicted, target)
 		now.EvictedTimestamp = max(now.EvictedTimestamp, largest)
