@@ -20,6 +20,9 @@ import (
 	"millrace/internal/sleep"
 )
 
+// This file has the client that sets a benchmark up and cleans up after it; none of its requests is part of a load. The runner embeds
+// one admin. A load may be shared by several processes, which then use the same topics.
+
 const (
 	adminTimeout  = 2 * time.Minute // 10,000 partitions take some brokers a minute
 	reachTimeout  = 10 * time.Second
@@ -44,9 +47,9 @@ type admin struct {
 	replicas          int               // of each topic; 0 leaves it to the cluster
 	configs           map[string]string // of each topic, over those of the workload
 	effective         map[string]string // All configs of the topic that was last created, as the cluster reported them.
-	created           []string
-	topicCount        int
-	replicationFactor atomic.Int64 // The replicas that the cluster has given to the partition that was last looked up.
+	created           []string          // The topics that deleteTopics has yet to delete.
+	topicCount        int               // The topics named so far; their names end in this number.
+	replicationFactor atomic.Int64      // The replicas that the cluster has given to the partition that was last looked up.
 }
 
 // topic is a topic that this run created.
@@ -85,6 +88,7 @@ func connect(ctx context.Context, broker, prefix string, options ...kgo.Opt) (*a
 	return &admin{client: client, adm: adm, prefix: prefix, brokers: slices.Sorted(maps.Values(addresses(cluster)))}, nil
 }
 
+// addresses returns the HOST:PORT of each broker by its node ID.
 func addresses(m *kmsg.MetadataResponse) map[int32]string {
 	all := map[int32]string{}
 	for _, b := range m.Brokers {
@@ -93,7 +97,7 @@ func addresses(m *kmsg.MetadataResponse) map[int32]string {
 	return all
 }
 
-// clustered reports whether a partition has somewhere else to go.
+// clustered reports whether several brokers were up at the start, so that leaders and coordinators can move.
 func (a *admin) clustered() bool { return len(a.brokers) > 1 }
 
 // createTopic creates a topic and waits until all its partitions serve requests.
@@ -161,6 +165,7 @@ func (a *admin) create(ctx context.Context, topics []*topic, configs map[string]
 			failed = fmt.Errorf("%w (%s)", failed, message)
 		}
 		if errors.Is(failed, kerr.TopicAuthorizationFailed) {
+			// The refused topics do not exist, and an attempt to delete them would be refused too.
 			a.created = slices.DeleteFunc(a.created, func(name string) bool { return created[name].Err != nil })
 			failed = fmt.Errorf("%w; the user needs all operations on the topics and groups %s*", failed, namePrefix)
 		}
@@ -247,8 +252,9 @@ func firstShardError(err error) error {
 	return err
 }
 
-// refreshOnFailure takes the outcome of a request about groups and returns its cause. After a failure it has the client list the brokers
-// again, because franz-go sends such requests to a dead coordinator for as long as that is in its list.
+// refreshOnFailure takes the error of a request about groups, which may be nil, and returns its firstShardError. After a failure in a
+// cluster it has the client list the brokers again, because franz-go sends such requests to a dead coordinator for as long as that is
+// in its list.
 func (a *admin) refreshOnFailure(ctx context.Context, err error) error {
 	if err != nil && a.clustered() {
 		a.reachable(ctx)

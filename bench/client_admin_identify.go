@@ -7,7 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Identify returns "millrace" or "kafka" if the cluster of the options answers as one of them does, and "" otherwise.
+// Identify returns "millrace" or "kafka" if the cluster of the options answers as one of them does, and "" otherwise. `bench compare`
+// names running clusters by it. It only validates the creation of a topic, whose answer lists the topic configs that the broker has.
 func Identify(ctx context.Context, o Options) string {
 	r := &runner{options: o}
 	a, err := connect(ctx, o.Broker, namePrefix, r.clientOptions()...)

@@ -13,6 +13,9 @@ import (
 	"millrace/internal/sleep"
 )
 
+// A raw load sends pre-encoded requests over plain connections, without a client library. This file has the steps from which the
+// workload_*.go files build a measurement: prepare, then fill or connectProducers and openReaders, and verify at the end.
+
 // Invariants of a raw load:
 //
 //   - All its batches have the same records, so a reader knows the value of a record from its offset.
@@ -67,7 +70,8 @@ func (r *runner) prepare(ctx context.Context, s Settings) (*rawLoad, error) {
 	return l, nil
 }
 
-// connectProducers opens the producers' connections. The producers are controlled by g.
+// connectProducers opens a connection for each producer of the load and adds the producers to it, but does not start them. The gate g
+// tells them when to stop. At a fixed rate it also sets the schedule, whose first request is due scheduleStartDelay from now.
 func (r *runner) connectProducers(ctx context.Context, l *rawLoad, g *gate) (err error) {
 	s := l.settings
 	assignments := l.topic.assignments(s.producers())
@@ -112,7 +116,7 @@ func (r *runner) connectProducers(ctx context.Context, l *rawLoad, g *gate) (err
 }
 
 // openReaders opens one reader per leader, which together cover the topic. from holds each partition's start offset, or is nil to
-// start at 0.
+// start at 0. The readers stop at the offsets in ends, which may be stored later, once the producers have finished.
 func (r *runner) openReaders(ctx context.Context, l *rawLoad, from []int64, ends *atomic.Pointer[[]int64]) ([]*reader, error) {
 	if l.topic.moved.Load() {
 		if err := r.awaitLeaders(ctx, l.topic); err != nil {
@@ -155,11 +159,12 @@ func (l *rawLoad) acknowledged() []int64 {
 	return all
 }
 
-// awaitEndOffsets returns the end offsets once everything that was produced can be read. With acks=all and the same leaders, it need
-// not ask.
+// awaitEndOffsets returns the end offsets once everything that was produced can be read, or an error if they stop growing short of
+// that. It need not ask if no leader has changed and an acknowledgement means that the record is readable: with acks=all, or acks=1 on
+// a single broker.
 func (r *runner) awaitEndOffsets(ctx context.Context, l *rawLoad) ([]int64, error) {
 	want := l.acknowledged()
-	if acks := l.settings.Acks; !l.topic.moved.Load() && (acks == -1 || acks == 1 && !r.clustered()) {
+	if acks := l.settings.Acks; !l.topic.moved.Load() && (acks == -1 || (acks == 1 && !r.clustered())) {
 		return want, nil
 	}
 
@@ -221,7 +226,7 @@ func (r *runner) checkEndOffsets(l *rawLoad, ends []int64) error {
 		duplicated := end > want[i]
 		mayLose := l.settings.Acks != -1
 		if end <= most && (duplicated || mayLose) {
-			want[i] = end
+			want[i] = end // The change of leaders explains the difference.
 		}
 	}
 
@@ -229,7 +234,8 @@ func (r *runner) checkEndOffsets(l *rawLoad, ends []int64) error {
 	return compareEndOffsets(l.topic, ends, want)
 }
 
-// verify checks that the topic's end offsets match the acknowledged records, and reads its tail back.
+// verify checks that the topic's end offsets match the acknowledged records, and reads about the last verifyBytes back to compare them
+// byte for byte. It returns the number of records that it read.
 func (r *runner) verify(ctx context.Context, l *rawLoad) (int64, error) {
 	ends, err := r.endOffsets(ctx, l.topic)
 	if err != nil {
@@ -265,7 +271,8 @@ func (r *runner) verify(ctx context.Context, l *rawLoad) (int64, error) {
 	return f.Fetched.Records, nil
 }
 
-// fill produces the given number of bytes without measuring, and returns the end offsets.
+// fill writes at least the given payload bytes to the topic as fast as it can, whatever the load's rate and acks, and returns the end
+// offsets. It uses a measurement only to drive its producers, and discards the figures.
 func (r *runner) fill(ctx context.Context, l *rawLoad, bytes int64) ([]int64, error) {
 	f := &rawLoad{topic: l.topic, content: l.content, settings: l.settings}
 	s := &f.settings

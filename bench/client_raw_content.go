@@ -13,6 +13,9 @@ import (
 	"millrace/bench/wire"
 )
 
+// This file makes the records of a raw load, which sends one pre-encoded batch again and again, and checks what is fetched against
+// them.
+
 // content holds the records of a part's batches. All batches are identical, so a reader can derive a record's expected value
 // from its offset.
 type content struct {
@@ -21,7 +24,7 @@ type content struct {
 	plain  int    // Size of the batch before compression.
 }
 
-// newContent builds a batch of text records, which compress about as well as logs do.
+// newContent builds a batch of text records whose values have size bytes each. They compress about as well as logs do.
 func newContent(records, size int, codec string) (*content, error) {
 	values := make([][]byte, records)
 	words := text(64<<10 + size)
@@ -92,6 +95,7 @@ func compressor(codec string) (wire.Compress, error) {
 	}, nil
 }
 
+// packLZ4 returns the records as an LZ4 frame, and the codec's number for the batch's attributes.
 func packLZ4(records []byte) ([]byte, int8) {
 	var packed bytes.Buffer
 	w := lz4.NewWriter(&packed)

@@ -12,6 +12,9 @@ import (
 	"millrace/bench/wire"
 )
 
+// This file has the members of the classic consumer group that workload G1 measures; workload_group.go drives them. They send the
+// group requests over raw connections and never fetch.
+
 // These versions of the group requests have no tagged fields, and every broker since Apache Kafka 2.3 accepts them.
 const (
 	versionJoin      = 5
@@ -42,8 +45,8 @@ func newMember(conn *wire.Conn, group, topic string) *member {
 	return &member{conn: conn, group: group, topic: topic}
 }
 
-// join sends JoinGroup and returns when all members have joined. The subscription includes the round, so that every rejoin is a
-// change and triggers a rebalance.
+// join sends JoinGroup and returns when the coordinator has completed the join phase. round counts the rebalances that the caller has
+// asked for. It is part of the subscription, so that a rejoin with a new round is a change and triggers a rebalance.
 func (m *member) join(round int) error {
 	subscription := kmsg.NewConsumerMemberMetadata()
 	subscription.Topics = []string{m.topic}
@@ -189,7 +192,7 @@ type committer struct {
 	offset    int64 // The last committed offset.
 }
 
-// run commits until the gate closes.
+// run commits until the gate closes, which it does when the measurement's time is up. It counts each commit as a request.
 func (c *committer) run(ctx context.Context) error {
 	for c.gate.take(1) {
 		at := c.clock.now()

@@ -12,6 +12,11 @@ import (
 	"millrace/bench/wire"
 )
 
+// A producer is a worker of a raw load: it sends pre-encoded requests without a client library. Its gate says whether another request
+// may be sent, its window is the most requests in flight, and its route holds a link, which is a buffered connection, to each leader.
+// It runs saturated (the window is kept full), paced (by a schedule) or unacknowledged (acks=0). Times are nanoseconds on the run's
+// clock.
+
 // Invariants of a producer:
 //
 //   - Requests are numbered from 0, and the number is the correlation ID. Those in [head, admitted) have passed the gate and are
@@ -44,7 +49,7 @@ type producer struct {
 	head     int64   // The number of the oldest request that is not answered.
 	admitted int64   // The requests below this number have passed the gate.
 	sentAt   []int64 // Without a schedule, when each request of the window was first sent.
-	resent   bool    // The log may hold a batch twice.
+	resent   bool    // It has reconnected without idempotence, so the log may hold a batch twice.
 
 	producerID    int64
 	producerEpoch int16
@@ -53,7 +58,7 @@ type producer struct {
 	acked         []int64        // Acknowledged records.
 	repeated      []int64        // Records that were sent again, without sequence numbers.
 	surplus       []atomic.Int64 // How far the offsets of an exclusive producer are ahead of acked.
-	acks          []wire.Ack
+	acks          []wire.Ack     // What read has parsed for answered.
 }
 
 // request is a batch for each of some partitions. It has one piece, unless their leaders have moved apart.
@@ -107,7 +112,9 @@ func gcd(a, b int) int {
 	return a
 }
 
-// encode encodes the requests for the current leaders, and goes back to the oldest that is not answered.
+// encode encodes the requests for the current leaders. The route calls it whenever it has connected. After a reconnection it also
+// prepares to send the unanswered requests again: it rewinds the sequence numbers or, without idempotence, counts the records that may
+// be stored twice.
 func (p *producer) encode() {
 	for k := range p.cycle {
 		r := &p.cycle[k]
@@ -140,7 +147,7 @@ func (p *producer) run(ctx context.Context) error {
 	return p.produce(ctx)
 }
 
-// produce is run, but keeps the connections.
+// produce is run, but keeps the connections, so that it can be called again with another gate.
 func (p *producer) produce(ctx context.Context) error {
 	err := p.route.followLeaders(ctx, &p.tally, func() error {
 		switch {
@@ -157,7 +164,8 @@ func (p *producer) produce(ctx context.Context) error {
 	return err
 }
 
-// runSaturated keeps the window full.
+// runSaturated keeps the window full until the gate closes, and returns when everything is answered. tail is the next request to send;
+// after a reconnection it is below admitted, and those requests are repeated without asking the gate.
 func (p *producer) runSaturated() error {
 	window := int64(len(p.sentAt))
 	for tail := p.head; ; {
@@ -236,7 +244,8 @@ func (p *producer) runPaced(parent context.Context) error {
 	return context.Cause(ctx)
 }
 
-// send begins with request n, and returns the number after its last one.
+// send is the sending half of runPaced. It sends each request when it is due and the window has room, beginning with request n, and
+// returns the number after its last one. A request below admitted is a repetition after a reconnection, and goes out at once.
 func (p *producer) send(ctx context.Context, f *inFlight, n int64) (int64, error) {
 	pace, err := newPacer(p.clock)
 	if err != nil {
@@ -308,7 +317,7 @@ func (p *producer) runUnacknowledged(ctx context.Context) error {
 
 func (p *producer) request(n int64) *request { return &p.cycle[n%int64(len(p.cycle))] }
 
-// admitNext reports whether the gate allows another request.
+// admitNext asks the gate for one more request, and counts it as admitted if the gate allows it.
 func (p *producer) admitNext() bool {
 	if !p.gate.take(int64(p.content.plain * len(p.request(p.admitted).partitions))) {
 		return false
@@ -317,7 +326,8 @@ func (p *producer) admitNext() bool {
 	return true
 }
 
-// prepared returns a piece of the n-th request with its correlation ID and sequence numbers filled in.
+// prepared returns the frame of a piece of the n-th request, with its correlation ID and sequence numbers written into it. It
+// advances the sequence numbers, so it is called once for each time that the piece is sent.
 func (p *producer) prepared(r piece, n int64) []byte {
 	wire.SetCorrelation(r.Frame, int32(n))
 	if p.settings.Idempotent {
@@ -424,18 +434,19 @@ func (p *producer) answered(at int64, receivedBytes int) error {
 	return nil
 }
 
-// acknowledged checks a batch's base offset, and counts its records as acknowledged.
+// acknowledged checks a batch's base offset, and counts its records as acknowledged. An offset may be higher than expected if other
+// producers share the partition, or if a repeated batch was stored twice.
 func (p *producer) acknowledged(a wire.Ack) error {
 	if a.Partition < 0 || int(a.Partition) >= len(p.expected) {
 		return fmt.Errorf("the response names partition %d, which the topic does not have", a.Partition)
 	}
 
-	due := p.expected[a.Partition]
+	want := p.expected[a.Partition]
 	mayLose := p.resent && p.settings.Acks != -1 // A new leader may lack what only the old one has acknowledged.
-	tooLow := a.BaseOffset < due && !mayLose
-	tooHigh := a.BaseOffset > due && p.assignment.exclusive && !p.resent
+	tooLow := a.BaseOffset < want && !mayLose
+	tooHigh := a.BaseOffset > want && p.assignment.exclusive && !p.resent
 	if tooLow || tooHigh {
-		return fmt.Errorf("partition %d: a batch got base offset %d, expected %d", a.Partition, a.BaseOffset, due)
+		return fmt.Errorf("partition %d: a batch got base offset %d, expected %d", a.Partition, a.BaseOffset, want)
 	}
 
 	if p.resent {
@@ -446,7 +457,7 @@ func (p *producer) acknowledged(a wire.Ack) error {
 	return nil
 }
 
-// count counts the oldest request in flight as done.
+// count adds the oldest request in flight to the tally, and advances head past it.
 func (p *producer) count(receivedBytes int) {
 	r := p.request(p.head)
 	batches := int64(len(r.partitions))

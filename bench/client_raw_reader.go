@@ -11,6 +11,10 @@ import (
 	"millrace/bench/wire"
 )
 
+// A reader is a worker of a raw load: it fetches over plain connections, without a client library or a group. Its gate says when the
+// warm-up is over and when to stop. A schedule is that of producers at a fixed rate, and tells when each of their requests was due.
+// Times are nanoseconds on the run's clock.
+
 // catchUpLimits returns the limits of a catch-up fetch: 1 MiB from each of the given number of partitions.
 func catchUpLimits(partitions int) wire.FetchLimits {
 	return wire.FetchLimits{WaitMs: 500, MinBytes: 1, MaxBytes: int32(partitions) << 20, MaxPartitionBytes: 1 << 20}
@@ -62,7 +66,7 @@ type fetcher struct {
 // schedulePlace locates a partition in the schedule: its producer's connection, and its index among that producer's partitions.
 type schedulePlace struct {
 	connection, place, partitions int
-	surplus                       *atomic.Int64 // That producer's surplus for the partition.
+	surplus                       *atomic.Int64 // The records that were stored twice, less those lost, in changes of leaders.
 }
 
 // requestOf returns the number of the producer's request that carried an offset, if batches have per records.
@@ -73,14 +77,13 @@ func (l schedulePlace) requestOf(offset, per int64) int64 {
 // newReader returns a reader that starts at the given offsets by partition, or at 0 if from is nil.
 func newReader(t *topic, partitions []int32, from []int64) *reader {
 	r := &reader{next: make([]int64, t.partitions)}
-	r.fetched = true
 	r.latency = newRecorder()
 	r.route = &route{topic: t, partitions: partitions, opened: r.split}
 	copy(r.next, from)
 	return r
 }
 
-// split makes a fetcher for each leader.
+// split makes a fetcher for each leader. The route calls it whenever it has connected.
 func (r *reader) split() {
 	links, led := r.route.byLeader(r.route.partitions)
 	r.fetchers = nil
@@ -153,6 +156,7 @@ func (r *fetcher) fetch(ctx context.Context) error {
 			r.latency.record(now-began, 1)
 		}
 		if gated {
+			// The size is known only now. If it exhausts the byte limit, the gate closes for the next fetches.
 			r.gate.take(int64(plain))
 		}
 	}
@@ -284,7 +288,8 @@ func (r *reader) recordLatency(partition int32, from, records, now int64) {
 	}
 }
 
-// recordUnproduced records a latency for the batches that were scheduled but never produced.
+// recordUnproduced records a latency for the batches that were due but never produced because the broker was slow, so that a stall at
+// the end of the run is not left out. It does nothing unless the reader measures latency by the schedule and the offsets.
 func (r *reader) recordUnproduced() {
 	if r.producers == nil {
 		return

@@ -16,6 +16,9 @@ import (
 	"millrace/internal/sleep"
 )
 
+// A route connects a worker of a raw load, which is a producer or a reader without a client library, to the leaders of its partitions,
+// and follows them when they change. With a single broker nothing can move, so every error is final.
+
 const (
 	retryBackoff = 100 * time.Millisecond // This is the Java client's retry.backoff.ms.
 	// leaderlessMax is how long a partition may be without a leader. It is below stallMax, whose error says less.
@@ -44,7 +47,8 @@ type link struct {
 	out  []byte
 }
 
-// connect opens the route ahead of the measurement. If a leader has just changed, it leaves that to followLeaders.
+// connect opens the route ahead of the measurement. In a cluster it ignores a transient error and leaves the route closed, for
+// followLeaders to open.
 func (r *route) connect(ctx context.Context) error {
 	r.leaders = r.topic.leaders
 	r.connected, r.disconnect = context.WithCancel(ctx)
@@ -90,7 +94,8 @@ func (r *route) byLeader(partitions []int32) (links []*link, led [][]int32) {
 	return links, led
 }
 
-// followLeaders runs work, and again on new connections whenever it fails as it does when a leader changes. t counts its responses.
+// followLeaders runs work, and in a cluster runs it again on new connections whenever it fails with a transient error. It gives up
+// when the worker's tally t has counted no response for leaderlessMax.
 func (r *route) followLeaders(ctx context.Context, t *tally, work func() error) error {
 	answered := int64(-1)
 	var since time.Time
@@ -155,7 +160,8 @@ func (r *route) watch(ctx context.Context, t *tally) {
 	}
 }
 
-// currentLeaders gives up soon, because the question may have gone to the node that is silent.
+// currentLeaders returns the address of each partition's leader, or "" where there is none. It gives up soon, because the question may
+// have gone to the node that is silent.
 func (r *route) currentLeaders(ctx context.Context) ([]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, silenceMax)
 	defer cancel()
@@ -169,7 +175,7 @@ func isTransient(err error) bool {
 		errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
 }
 
-// retry repeats a request for up to leaderlessMax while it fails as it does when a leader changes.
+// retry calls ask, and in a cluster repeats it for up to leaderlessMax while it fails with a transient error.
 func (a *admin) retry(ctx context.Context, ask func(ctx context.Context) error) error {
 	for began := time.Now(); ; {
 		err := ask(ctx)

@@ -7,7 +7,8 @@ import (
 	"millrace/bench/wire"
 )
 
-// This file has the variant of the raw load that Options.Producers selects.
+// This file has the variant of the raw load that Options.Producers selects, for the benchmarks of a cluster: every producer writes to
+// all partitions, and the readers keep fetch sessions. runner.tail puts it together.
 
 // sharedAssignments gives each of some producers a connection to every leader, for all of that leader's partitions.
 func (t *topic) sharedAssignments(producers int) []assignment {
@@ -28,8 +29,8 @@ func (r *runner) prime(ctx context.Context, l *rawLoad) (primers []*producer, er
 
 		p := newProducer(l.topic, a, l.content, s)
 		p.clock = r.clock
-		p.gate = &gate{bytesMax: 1} // The first request exhausts it.
-		p.gate.measuredFrom.Store(1)
+		p.gate = &gate{bytesMax: 1}  // The first request exhausts it.
+		p.gate.measuredFrom.Store(1) // A gate counts bytes only after the warm-up.
 		p.route.runner = r
 		if err := p.route.connect(ctx); err != nil {
 			return nil, err
@@ -64,7 +65,7 @@ func (l *rawLoad) producersByID() map[int64]*producer {
 func (r *reader) recordSharedLatency(partition int32, batch []byte, records, now int64) {
 	producerID, sequence := wire.StampOf(batch)
 	p := r.senders[producerID]
-	if p == nil {
+	if p == nil { // The batch is not from a producer of the schedule.
 		return
 	}
 

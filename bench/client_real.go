@@ -22,6 +22,9 @@ import (
 	"millrace/internal/sleep"
 )
 
+// This file runs a load of real clients, as R1, R2 and workload files have it. In its Settings, Connections are the producers of each
+// topic, Readers are the groups of each topic, Members are the consumers of each group, and Rate counts records per second.
+
 // Invariants of a load of real clients:
 //
 //   - Producers and consumers are numbered alike in all processes, and each number belongs to exactly one process.
@@ -61,8 +64,8 @@ type clientLoad struct {
 	notBefore   atomic.Int64  // Records that were due earlier and are not sent yet are left out.
 	reading     context.Context
 	stopReading context.CancelFunc
-	stored      int64 // The sum of the end offsets.
-	appendTime  atomic.Bool
+	stored      int64         // The sum of the end offsets.
+	appendTime  atomic.Bool   // A consumer has got a record whose timestamp the broker has set.
 	codecs      atomic.Uint32 // A bit for each of Codecs in which a consumer has got a batch.
 	commits     atomic.Int64  // Those that followed a poll.
 	extras      []Extra
@@ -76,7 +79,8 @@ type clientGroup struct {
 	local bool           // This process has a member.
 }
 
-// runClients creates the topics and measures real clients on them.
+// runClients creates the topics with the given configs and measures real clients on them, whose records take their values from values.
+// If the records do not add up, it returns the figures together with the error.
 func (r *runner) runClients(ctx context.Context, s Settings, configs map[string]string, values [][]byte) (f *Figures, err error) {
 	r.phase = "preparing"
 	m := r.newMeasurement(s)
@@ -88,6 +92,7 @@ func (r *runner) runClients(ctx context.Context, s Settings, configs map[string]
 	l.reading, l.stopReading = context.WithCancel(ctx)
 	defer func() {
 		l.close(ctx)
+		// close empties r.created if it leaves the topics to other processes.
 		if err != nil && l.topics != nil && r.created == nil {
 			err = fmt.Errorf("%w\nthe topics %s* are left to the other processes: delete them if none is running", err, r.prefix)
 		}
@@ -190,7 +195,7 @@ func (l *clientLoad) connect(ctx context.Context, configs map[string]string) (er
 	return l.newClients()
 }
 
-// newClients gives each worker a client. Histograms are large, so there are only as many as can be used at once.
+// newClients gives each worker a client and latency recorders. Their histograms are large, so the workers share one for each CPU.
 func (l *clientLoad) newClients() (err error) {
 	stripes := runtime.GOMAXPROCS(0)
 	for i, p := range l.producers {
@@ -211,7 +216,6 @@ func (l *clientLoad) newClients() (err error) {
 		if i < stripes {
 			c.latency = newRecorder()
 		}
-		c.fetched = true
 		c.latency = l.consumers[i%stripes].latency
 		c.client, err = l.newClient(l.settings.consumerOptions(), kgo.ConsumerGroup(c.group.name), kgo.ConsumeTopics(c.group.topic.name),
 			kgo.WithHooks(traffic{&c.tally, kmsg.Fetch}))
@@ -231,7 +235,8 @@ func (l *clientLoad) newClient(settings []kgo.Opt, options ...kgo.Opt) (*kgo.Cli
 	return client, err
 }
 
-// awaitStart waits until every group has all its members, and then for the common start.
+// awaitStart waits until every group has all its members, and then for Options.Start, if that is set. A process that is ready only
+// after Start shortens its warm-up, so that all begin to measure together; one that misses the whole warm-up fails.
 func (l *clientLoad) awaitStart(ctx context.Context, m *measurement) error {
 	r := l.runner
 	start := l.runner.options.Start
@@ -255,7 +260,7 @@ func (l *clientLoad) awaitStart(ctx context.Context, m *measurement) error {
 		if _, down := errors.AsType[*net.OpError](err); !down {
 			answered = time.Now()
 		} else if time.Since(answered) > stallMax {
-			r.partial = new(Figures)
+			r.partial = new(Figures) // This makes Run report a failed part, and not only an error.
 			return fmt.Errorf("the broker has not answered for %v: %w", stallMax, err)
 		}
 
@@ -295,12 +300,12 @@ func (l *clientLoad) awaitStart(ctx context.Context, m *measurement) error {
 	return nil
 }
 
-// setGap makes each producer send its share of a rate.
+// setGap makes each of the producers send an equal share of a rate, in records per second.
 func (l *clientLoad) setGap(rate float64, producers int) {
 	l.gap.Store(math.Float64bits(1e9 * float64(producers) / rate))
 }
 
-// checkFormed returns nil if all groups are stable and complete.
+// checkFormed asks the cluster once, and returns nil if the groups of all processes are stable and have all their members.
 func (l *clientLoad) checkFormed(ctx context.Context) error {
 	if len(l.groups) == 0 {
 		return nil
@@ -361,12 +366,14 @@ func (l *clientLoad) lag(ctx context.Context, groups []*clientGroup) (records in
 	return records, nil
 }
 
-// finish stops the consumers once they have read everything. It is called when this process's producers are done.
+// finish stops the consumers once they have read everything, and sets l.stored. The measurement calls it when this process's producers
+// are done. A single process compares its own counts. One of several cannot see the others' counts, so it waits until the topics have
+// not grown for quietTime, and then until its groups have committed everything.
 func (l *clientLoad) finish(ctx context.Context) (err error) {
 	defer l.stopReading()
 	several := l.runner.options.Processes > 1
 	if several && len(l.consumers) == 0 && !l.cleansAlone() {
-		return nil
+		return nil // This process has nothing to read, and need not outlast the other producers.
 	}
 
 	acknowledged := sum(workers(l.producers)).records
@@ -442,7 +449,8 @@ func (l *clientLoad) close(ctx context.Context) {
 	}
 }
 
-// groupsEmpty reports whether the groups have no members. While their coordinator does not answer, they may have some.
+// groupsEmpty reports whether the groups have no members. While their coordinator does not answer, they may have some. Groups that
+// cannot be described for a lasting reason count as empty.
 func (l *clientLoad) groupsEmpty(ctx context.Context, names []string) (empty bool) {
 	err := l.runner.retry(ctx, func(ctx context.Context) error {
 		described, err := l.runner.adm.DescribeGroups(ctx, names...)

@@ -9,6 +9,9 @@ import (
 	"millrace/internal/sleep"
 )
 
+// A workload file may ask for a backlog of Settings.Backlog bytes: its real consumers pause until the producers have written that
+// much, and then have to catch up while the producers go on. Settings.Readers is the number of groups of each topic.
+
 const (
 	backlogEvery = 500 * time.Millisecond // The cluster is asked for the backlog this often.
 	// drainStallMax is how long a backlog may fail to shrink before the run goes on without draining it.
@@ -20,7 +23,8 @@ const (
 // backlogRecords returns the backlog to build, summed over the groups.
 func (s *Settings) backlogRecords() int64 { return s.Backlog / int64(s.Size) }
 
-// backlogAllowed returns the backlog that may remain at a rate, summed over the groups.
+// backlogAllowed returns how many records the groups together may be behind producers of rate records per second and still count as
+// caught up: the fraction of the backlog that need not be drained, plus what is produced in lagTolerated and the linger.
 func (s *Settings) backlogAllowed(rate float64) int64 {
 	return int64((1-s.DrainRatio)*float64(s.backlogRecords()) + (lagTolerated+s.Linger).Seconds()*rate*float64(s.Readers))
 }
@@ -28,8 +32,9 @@ func (s *Settings) backlogAllowed(rate float64) int64 {
 // roundToPolls returns the seconds of a time that was found by asking every backlogEvery, and so is no more exact than that.
 func roundToPolls(d time.Duration) float64 { return d.Round(backlogEvery).Seconds() }
 
-// buildAndDrainBacklog pauses the consumers until the backlog has its size, and returns when they have drained it. It goes by what the cluster
-// reports, so that all processes agree.
+// buildAndDrainBacklog pauses the consumers until the backlog has its size, and returns when they have drained it, or with a note when
+// it has stopped shrinking. It runs after the warm-up as the measurement's prelude, and goes by what the cluster reports, so that all
+// processes agree.
 func (l *clientLoad) buildAndDrainBacklog(ctx context.Context) error {
 	s := l.settings
 	began := time.Now()

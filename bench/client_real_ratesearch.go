@@ -10,6 +10,8 @@ import (
 	"millrace/internal/sleep"
 )
 
+// This file finds the highest sustained rate while a workload file with a rate of 0 runs. All rates are in records per second.
+
 const (
 	searchEvery = time.Second
 	searchFrom  = 1000 // records per second
@@ -31,16 +33,19 @@ const (
 // The run reports its mean, so the cluster must not stand idle after a queue. The search therefore keeps the level that the
 // cluster carries apart from the rate that drains a queue, and returns to that level at once.
 type rateSearch struct {
-	rate, level, ramp float64
-	lowest            time.Duration
-	reached           []float64
+	rate    float64       // What the producers are to send now.
+	level   float64       // What the cluster is thought to carry.
+	ramp    float64       // The fraction by which level rises in the next step without a queue.
+	lowest  time.Duration // The lowest mean latency so far. Anything above it is taken for time in a queue.
+	reached []float64     // The rates of the last rememberedSteps steps.
 }
 
 func newRateSearch() *rateSearch {
 	return &rateSearch{rate: searchFrom, level: searchFrom, ramp: 1, lowest: math.MaxInt64}
 }
 
-// step takes the rate that was reached and the mean latency since the last step. It reports whether the rate was too high.
+// step takes the rate that was reached and the mean latency since the last step, and sets s.rate for the next. It reports whether the
+// rate was too high, which means that a queue has formed or that nothing arrived.
 func (s *rateSearch) step(reached float64, latency time.Duration) (tooHigh bool) {
 	s.reached = append(s.reached[max(len(s.reached)+1-rememberedSteps, 0):], reached)
 	mean := 0.0
@@ -76,7 +81,7 @@ func (l *clientLoad) searchIfAsked(ctx context.Context) (stop func()) {
 	}
 
 	search := newRateSearch()
-	found := false
+	peakedInWarmup := false
 	l.setGap(search.rate, len(l.producers))
 
 	ctx, cancel := context.WithCancel(ctx)
@@ -94,8 +99,8 @@ func (l *clientLoad) searchIfAsked(ctx context.Context) (stop func()) {
 			}
 
 			if search.step(float64(records)/time.Since(at).Seconds(), latency) {
-				found = found || l.gate.measuredFrom.Load() == 0
-				l.notBefore.Store(l.runner.clock.now())
+				peakedInWarmup = peakedInWarmup || l.gate.measuredFrom.Load() == 0
+				l.notBefore.Store(l.runner.clock.now()) // The producers skip what is overdue, which would only prolong the queue.
 			}
 			l.setGap(search.rate, len(l.producers))
 		}
@@ -104,7 +109,7 @@ func (l *clientLoad) searchIfAsked(ctx context.Context) (stop func()) {
 	return func() {
 		cancel()
 		searching.Wait()
-		if !found {
+		if !peakedInWarmup {
 			l.runner.note("the search was still climbing at the end of the warm-up, so the rate is too low: give it a longer --warmup")
 		}
 	}

@@ -13,6 +13,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
+// This file turns the settings of real clients, which R1, R2 and workload files use, into options of franz-go. Users give them with
+// --client-set under the names of the Java client.
+
 // ClientSettings are the settings that only real clients have. Zero stands for a default.
 type ClientSettings struct {
 	BatchBytes          int    `json:"batch_bytes,omitempty"`
@@ -41,7 +44,8 @@ const (
 // hasClients reports whether real clients generate the load.
 func (s *Settings) hasClients() bool { return s.Role == RoleProduction || s.Role == RoleFile }
 
-// clientSetters returns a parser for each of the Java client's settings that is supported.
+// clientSetters returns a function for each supported setting of the Java client, by its name in lower case. The function parses a
+// value and stores it in s.
 func (s *Settings) clientSetters() map[string]func(value string) error {
 	number := func(low, high int, set func(int)) func(string) error {
 		return func(value string) error {
@@ -87,7 +91,9 @@ func (s *Settings) clientSetters() map[string]func(value string) error {
 	}
 }
 
-// setClients applies settings that have the names of the Java client's. They must agree with the flags that were given.
+// setClients applies the pairs of --client-set, whose keys may have any case, and returns all faults together. Options.Settled calls
+// it for each part after the flags, whose names are in given. Only --codec and --acks can set what a pair sets too, and the two must
+// then agree.
 func (s *Settings) setClients(settings map[string]string, given []string) error {
 	setters := s.clientSetters()
 	flagged := *s
@@ -110,6 +116,7 @@ func (s *Settings) setClients(settings map[string]string, given []string) error 
 		errs = append(errs, errors.New("--acks and --client-set acks contradict each other: give only one"))
 	}
 
+	// As in the Java client, other acks than all turn idempotence off, unless it was asked for.
 	if s.Acks != -1 && s.Idempotent && idempotenceGiven {
 		errs = append(errs, errors.New("enable.idempotence=true needs acks=all"))
 	}

@@ -20,6 +20,9 @@ import (
 	"millrace/internal/sleep"
 )
 
+// This file has the producers and consumers of a clientLoad, each a franz-go client that the measurement runs in a goroutine. The
+// load's gate says when the warm-up is over and when to stop. A time in an int64 is in nanoseconds on the run's clock.
+
 const (
 	// burstMax is how many records a producer is given before it looks at the clock again.
 	burstMax = 256
@@ -94,6 +97,7 @@ type clientProducer struct {
 	index int // among the producers of all topics and processes
 }
 
+// run produces until the gate closes, and then waits for all acknowledgements. The first record that fails ends it with that error.
 func (p *clientProducer) run(parent context.Context) error {
 	ctx, fail := context.WithCancelCause(parent)
 	defer fail(nil)
@@ -122,7 +126,9 @@ func (p *clientProducer) run(parent context.Context) error {
 	return context.Cause(ctx)
 }
 
-// feed gives the client each record when it is due. What the warm-up has left undone is not carried into the measurement.
+// feed gives the client each record when it is due, until the gate closes. It skips overdue records that were due in the warm-up, or
+// before the search for the highest rate last lowered the rate. Produce blocks while the client's buffer is full, which shows as send
+// delay.
 func (p *clientProducer) feed(ctx context.Context, acknowledged func(*kgo.Record, error)) error {
 	l := p.load
 	pace, err := newPacer(l.runner.clock)
@@ -169,7 +175,8 @@ func (l *clientLoad) value(number int) []byte {
 	return l.values[number%len(l.values)]
 }
 
-// key returns the key of the record with a given number.
+// key returns the key of the record with a given number. The producers take the numbers in turn, so for RoundRobin the number is
+// divided by their count to make each go through all keys. R1 and R2 name no distribution, and use the number itself.
 func (l *clientLoad) key(number int) []byte {
 	const tenDigits = 1_000_000_000
 	switch l.settings.Keys {
@@ -188,9 +195,11 @@ type clientConsumer struct {
 	clientWorker
 	load       *clientLoad
 	group      *clientGroup
-	committing atomic.Bool
+	committing atomic.Bool // A commit of poll is under way.
 }
 
+// run polls and verifies records until l.reading ends, which is after the gate has closed and everything is read, or with ctx. It does
+// not poll while a backlog is being built.
 func (c *clientConsumer) run(ctx context.Context) error {
 	l := c.load
 	defer context.AfterFunc(ctx, l.stopReading)()
@@ -253,7 +262,7 @@ func (c *clientConsumer) handleRecord(r *kgo.Record, now int64) error {
 		return fmt.Errorf("got offset %d, expected %d: records are missing, unless retention or compaction has deleted them", r.Offset, want)
 	case !l.hashes[maphash.Bytes(l.seed, r.Value)]:
 		return fmt.Errorf("the record at offset %d is not what was produced: %d bytes %.40q", r.Offset, len(r.Value), r.Value)
-	case r.Attrs.TimestampType() == 1:
+	case r.Attrs.TimestampType() == 1: // LogAppendTime
 		l.appendTime.Store(true)
 	}
 

@@ -11,10 +11,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// schedule fixes the send time of each request of an open loop, independently of the broker. Connections alternate.
+// schedule fixes the send time of each request of an open loop, which is a load at a fixed rate that does not wait for the broker. The
+// connections take turns.
 type schedule struct {
-	start       int64 // on the run's clock
-	rate        float64
+	start       int64   // on the run's clock
+	rate        float64 // Requests per second, of all connections together.
 	connections int
 }
 
@@ -53,7 +54,7 @@ func newPacer(c clock) (pacer, error) {
 // release closes the timer.
 func (p pacer) release() { p.file.Close() }
 
-// until waits until the time at. It returns false if the gate has stopped or ctx is done.
+// until waits until the time at, in nanoseconds on the run's clock. It returns false if the gate has stopped the load or ctx is done.
 func (p pacer) until(ctx context.Context, g *gate, at int64) (bool, error) {
 	for {
 		left := time.Duration(at - p.clock.now())

@@ -10,6 +10,13 @@
 //
 // The package knows a broker only by its address, its process ID and its metrics.
 //
+// # Terms
+//
+//   - A workload, such as P1, consists of parts. A part is one Settings, which is measured and reported by itself.
+//   - A worker is a producer or a reader in a goroutine of its own. A gate tells a part's workers when the warm-up is over and when
+//     to stop, and each counts its work in a tally.
+//   - A saturated load sends as fast as the broker answers. A paced load has a fixed rate, which makes each request due at some time.
+//
 // # Files
 //
 // A file's prefix is its subject. The main files, which open with their invariants, are run.go, workload.go, client_raw.go,

@@ -18,6 +18,10 @@ import (
 	"millrace/perf/proc"
 )
 
+// A measurement runs one part of a workload, which is one Settings: a warm-up, and then the measured time, which its timeline cuts
+// into intervals. Its gate tells the workers when the warm-up is over and when to stop, and each worker counts its work in a tally. A
+// time in an int64 is in nanoseconds on the run's clock.
+
 // Invariants of a measurement:
 //
 //   - Counts and CPU times are differences between two snapshots, the first of which is taken after the warm-up.
@@ -45,7 +49,7 @@ type measurement struct {
 	runner    *runner
 	gate      *gate
 	warmup    time.Duration
-	duration  time.Duration // Length of the measured interval, or 0 to run until the gate's byte limit.
+	duration  time.Duration // The measured time, or 0 to run until the workers end, as at the gate's byte limit.
 	producers []worker
 	readers   []worker
 	// neighbours produce alongside the producers. Their bytes are counted, but their latency is not.
@@ -62,7 +66,7 @@ type measurement struct {
 	timeline        timeline
 	stop            snapshot     // The counters when the load stopped.
 	readLatencyName string       // Label of the readers' latency, or empty to omit it.
-	onMark          func()       // Called before each full snapshot; may be nil.
+	onMark          func()       // Options.Mark, which snapshot calls; may be nil.
 	startBytes      atomic.Int64 // Payload bytes at the first snapshot, for the progress display.
 
 	diagnosis *diagnosis.Report
@@ -73,13 +77,14 @@ type snapshot struct {
 	at                int64
 	produced, fetched counts
 	neighbour         counts
-	broker            proc.Usage
-	brokerCPU         time.Duration // 0 if a process is unknown or gone.
+	broker            proc.Usage    // For the figures of the whole part; snapshotCounters leaves it empty.
+	brokerCPU         time.Duration // For the intervals; 0 if a process is unknown or gone.
 	ownCPU, idle      time.Duration // CPU time of this process, and idle time of its CPUs.
-	throttled         time.Duration
+	throttled         time.Duration // The sum of the throttle times in the responses.
 }
 
-// run performs the measurement and returns its figures, after all workers have returned.
+// run performs the measurement and returns its figures, after all workers have returned. If it fails, it leaves what was measured
+// until then in runner.partial.
 func (m *measurement) run(parent context.Context) (*Figures, error) {
 	ctx, cancel := context.WithCancelCause(parent)
 	defer cancel(nil)
@@ -174,7 +179,8 @@ func (m *measurement) begin(ctx context.Context, producers, readers *workerGroup
 	return begin, nil
 }
 
-// finish waits for the end of the measured part, and returns what the nodes' metrics say about it.
+// finish waits for the end of the measured time, stops the load and lets the workers complete what is under way. It returns what the
+// metrics of the nodes in Options.Nodes say about that time, even with an error.
 func (m *measurement) finish(ctx context.Context, begin snapshot, producers, readers *workerGroup) ([]Node, error) {
 	m.timeline.begin = begin.at
 	m.timeline.last = begin
@@ -218,7 +224,7 @@ func (m *measurement) await(ctx context.Context, awaited *workerGroup) error {
 	}
 
 	var done <-chan struct{}
-	if !m.realClients { // A process may have no producers.
+	if !m.realClients { // Real clients end only by time, since one of several processes may have no producers.
 		done = awaited.done()
 	}
 
@@ -253,7 +259,8 @@ func (m *measurement) await(ctx context.Context, awaited *workerGroup) error {
 	}
 }
 
-// snapshotCounters returns a snapshot without the broker's usage, which may fail to be read.
+// snapshotCounters returns a snapshot without its field broker, and so cannot fail. That makes it fit for the end of each interval and
+// for the figures of a failed part, whose broker may be gone.
 func (m *measurement) snapshotCounters() snapshot {
 	return snapshot{
 		at:        m.runner.clock.now(),
@@ -289,7 +296,8 @@ func (r *runner) brokerCPU() (all time.Duration) {
 	return all
 }
 
-// snapshot returns the counters with the brokers' usage, if their processes are known.
+// snapshot returns the counters with the broker's usage, if its process is known, and fails if that cannot be read. Of the other
+// brokers of a cluster only the CPU time and the system calls are added.
 func (m *measurement) snapshot() (snapshot, error) {
 	if m.onMark != nil {
 		m.onMark()
@@ -387,14 +395,14 @@ func (m *measurement) addLatencies(f *Figures, end snapshot) {
 	}
 }
 
-// generator returns this process's use of its CPUs until the load stopped.
+// generator returns this process's use of its CPUs from the snapshot begin until the load stopped.
 func (m *measurement) generator(begin snapshot) Generator {
-	cores := func(d time.Duration) float64 { return ratio(float64(d), float64(m.stop.at-begin.at)) }
-	u := Utilization{CPU: cores(m.stop.ownCPU - begin.ownCPU), CPUs: float64(runtime.GOMAXPROCS(0))}
+	perSecond := func(d time.Duration) float64 { return ratio(float64(d), float64(m.stop.at-begin.at)) }
+	u := Utilization{CPU: perSecond(m.stop.ownCPU - begin.ownCPU), CPUs: float64(runtime.GOMAXPROCS(0))}
 	if m.stop.idle > 0 {
-		u.HostBusy = max(1-cores(m.stop.idle-begin.idle)/float64(len(m.runner.cpus)), 0)
+		u.HostBusy = max(1-perSecond(m.stop.idle-begin.idle)/float64(len(m.runner.cpus)), 0)
 	}
-	return Generator{Utilization: u, ThrottledRate: cores(m.stop.throttled - begin.throttled)}
+	return Generator{Utilization: u, ThrottledRate: perSecond(m.stop.throttled - begin.throttled)}
 }
 
 // watch reports progress, and cancels the run if it stalls.
@@ -429,7 +437,7 @@ func (m *measurement) watch(ctx context.Context, cancel context.CancelCauseFunc)
 	}
 }
 
-// memoryPeak holds the highest memory use that was sampled.
+// memoryPeak holds the most bytes that any one broker was seen to use: of its own (anonymous and shared), and of mapped files.
 type memoryPeak struct{ own, mapped atomic.Int64 }
 
 // sample polls the processes' memory until ctx is done. It ignores errors, which reading the CPU usage reports anyway.

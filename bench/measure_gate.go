@@ -8,6 +8,9 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 )
 
+// This file has what a measurement shares with its workers, the goroutines that produce or read. A part is one Settings of a workload.
+// A time in an int64 is in nanoseconds on the run's clock.
+
 // clock counts nanoseconds since the run began.
 type clock struct{ began time.Time }
 
@@ -16,14 +19,15 @@ func (c clock) now() int64 { return int64(time.Since(c.began)) }
 // gate tells a part's workers when measurement starts and when to stop. It is safe for concurrent use.
 type gate struct {
 	measuredFrom atomic.Int64 // Start of the measured interval, or 0 during the warm-up.
-	stopped      atomic.Bool
+	stopped      atomic.Bool  // The gate is closed, which ends the load.
 	paused       atomic.Bool  // Set while consumers let a backlog build up.
 	expiredAt    atomic.Int64 // When the duration elapsed, or 0 if it has not or the byte limit came first.
-	bytesMax     int64        // In bytes, or 0 for no limit.
+	bytesMax     int64        // The payload of all workers at which the gate closes, or 0 for no limit.
 	takenBytes   atomic.Int64
 }
 
-// take reports whether a worker may transfer n more bytes. Bytes transferred during the warm-up do not count toward the limit.
+// take reports whether a worker may transfer n more bytes, and counts them. It closes the gate once the limit is used up. Bytes
+// transferred during the warm-up do not count toward the limit.
 func (g *gate) take(n int64) bool {
 	if g.stopped.Load() {
 		return false
@@ -48,7 +52,6 @@ func (g *gate) measures(at int64) bool {
 
 // tally counts one worker's work. It is safe for concurrent use.
 type tally struct {
-	fetched                            bool // False for a producer.
 	requests, batches, records         atomic.Int64
 	payloadBytes, sentBytes, recvBytes atomic.Int64
 	throttledMs                        atomic.Int64 // The sum of the throttle times in its responses.
@@ -90,12 +93,13 @@ func (r *recorder) moveTo(h *hdrhistogram.Histogram) {
 }
 
 // recordUnsent corrects for coordinated omission. It records the connection's requests n, n+step, ... that were scheduled before the
-// end of the run but never sent because the broker was slow. Each counts as having waited until the last response.
-func (t *tally) recordUnsent(g *gate, s *schedule, connection int, n, step, values int64) {
+// end of the run but never sent because the broker was slow. Each counts as the given number of samples that have waited until the
+// last response. It records nothing if the byte limit ended the run.
+func (t *tally) recordUnsent(g *gate, s *schedule, connection int, n, step, samples int64) {
 	last := t.lastAt.Load()
 	for end := min(g.expiredAt.Load(), last); s.at(connection, n) < end; n += step {
 		if due := s.at(connection, n); g.measures(due) {
-			t.latency.record(last-due, values)
+			t.latency.record(last-due, samples)
 		}
 	}
 }

@@ -8,6 +8,9 @@ import (
 	"millrace/perf/proc"
 )
 
+// This file tells when a Kafka broker's JVM is warm, so that `bench compare` and the benchmarks of a cluster do not measure its JIT
+// compilers.
+
 // CompilersQuiet is the share of a JVM's CPU time that its JIT compilers must stay below for it to count as warm. The cost of a
 // request is no such sign: it falls in steps, with long plateaus between them.
 const CompilersQuiet = 0.03

@@ -13,6 +13,9 @@ import (
 	"millrace/perf/diagnosis"
 )
 
+// This file reads the Prometheus metrics of millrace nodes during a part, which is one measurement of a workload. They give the use of
+// CPUs and disks even for nodes on other hosts, from which the report names the bottleneck.
+
 // MetricsBytesMax bounds what is read of a node's metrics.
 const MetricsBytesMax = 64 << 20
 
@@ -36,7 +39,7 @@ type Node struct {
 
 // Utilization is the CPU use of a process and of its host.
 type Utilization struct {
-	CPU      float64 `json:"cpu_cores"`
+	CPU      float64 `json:"cpu_cores"` // CPU seconds per second.
 	CPUs     float64 `json:"cpus"`      // How many it may use.
 	HostBusy float64 `json:"host_busy"` // Fraction of its host's CPUs that any process used.
 }
@@ -56,6 +59,7 @@ const (
 	metricThrottled = "millrace_kafka_throttled_seconds_total"
 )
 
+// parseSeries returns the series of the metrics above from Prometheus's text format, and skips all others.
 func parseSeries(text []byte) series {
 	all := series{}
 	for line := range strings.Lines(string(text)) {
@@ -86,7 +90,7 @@ func (s series) sum(metric string) float64 {
 	return sum
 }
 
-// addGrowth adds how much each series has grown.
+// addGrowth adds to s how much each series has grown, and returns s. A series that has fallen adds nothing.
 func (s series) addGrowth(before, after series) series {
 	for key, value := range after {
 		s[key] += max(value-before[key], 0)
@@ -119,7 +123,8 @@ func (e Endpoint) scrape(ctx context.Context) (series, error) {
 	return all, nil
 }
 
-// localSeries reads the metrics of a broker that was started for the run. It returns none if there is no such endpoint.
+// localSeries reads the metrics at Options.Admin, from which runPart takes Figures.RingShare. It returns nil if there is no such
+// endpoint or it cannot be read.
 func (r *runner) localSeries(ctx context.Context) series {
 	if r.options.Admin == "" {
 		return nil
@@ -158,6 +163,7 @@ func (w *nodeWatch) add(now series, at time.Time) {
 	w.at = at
 }
 
+// node turns the growth of the counters into rates per second. admin is the node's address.
 func (w *nodeWatch) node(admin string) Node {
 	rate := func(value float64) float64 { return ratio(value, w.seconds) }
 	_, disk := w.grown.of(metricDiskBusy, "")

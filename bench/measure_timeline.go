@@ -6,6 +6,9 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 )
 
+// This file cuts the measured time of a part, which is one Settings of a workload, into the intervals that are shown during a run and
+// kept in its result. A Flow is the traffic in one direction.
+
 // IntervalDefault is the length of an interval unless Options.Interval is set.
 const IntervalDefault = 10 * time.Second
 
@@ -39,10 +42,10 @@ func latencyOf(all []Latency, of string) Latency {
 
 // timeline cuts a measurement into intervals.
 type timeline struct {
-	every     time.Duration // 0 for a measurement that only prepares or verifies
+	every     time.Duration // The length of an interval, or 0 to keep none, as when filling or verifying a topic.
 	groups    int64         // The consumer groups of each topic, if the backlog is of interest.
-	begin     int64
-	last      snapshot
+	begin     int64         // The end of the warm-up, in nanoseconds on the run's clock.
+	last      snapshot      // The end of the previous interval.
 	intervals []Interval
 	totals    map[string]*hdrhistogram.Histogram // by Latency.Of
 }
@@ -63,7 +66,9 @@ func (m *measurement) latencySources() []latencySource {
 	return all
 }
 
-// endInterval ends an interval at a snapshot, and moves its latencies to the totals.
+// endInterval ends an interval at the snapshot k, moves the workers' latencies to the totals and reports the interval to
+// Options.OnInterval. With tail it is the one after the load has stopped, which is not reported, and is kept only if something
+// completed in it.
 func (m *measurement) endInterval(k snapshot, tail bool) {
 	t := &m.timeline
 	o := m.runner.options
@@ -115,7 +120,8 @@ func (m *measurement) endInterval(k snapshot, tail bool) {
 	}
 }
 
-// sumIntervals makes the flows those of the intervals without the tail, so that a slow end does not lower the rates.
+// sumIntervals replaces Seconds, Produced and Fetched with the sums of the intervals without the tail, so that a slow end does not
+// lower the rates. It serves workload files, merged results and failed parts.
 func (f *Figures) sumIntervals() {
 	var produced, fetched []*Flow
 	f.Seconds = 0
@@ -130,7 +136,7 @@ func (f *Figures) sumIntervals() {
 	f.Fetched = sumFlows(fetched, f.Seconds)
 }
 
-// sumFlows returns nil if all flows are nil.
+// sumFlows adds the flows that are not nil, and computes their rates over the given seconds. It returns nil if all are nil.
 func sumFlows(flows []*Flow, seconds float64) (sum *Flow) {
 	var all counts
 	for _, f := range flows {

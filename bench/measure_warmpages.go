@@ -73,35 +73,36 @@ func touch(memory []byte) {
 	}
 }
 
-// warmBytes returns how much to hold for a part: what the broker may use, plus what is released ahead of demand and goes cold.
+// warmBytes returns how much to hold for a part, which is one Settings of a workload: what one broker may use, plus what is released
+// ahead of demand and goes cold. It estimates the bytes by the fastest broker and the time by the slowest.
 func warmBytes(s Settings) int64 {
 	if heavy, ok := s.neighbour(); ok {
-		s = heavy
+		s = heavy // In L3, nearly all bytes are those of the heavy producer.
 	}
 
 	batch := float64(s.Batch * s.Size)
 	fast := min(fastRate, fastRequests*float64(s.PerRequest)*batch, fastBatches*batch)
-	slow := min(slowRate, fast)
+	slow := min(slowRate, fast) // Both are in bytes per second.
 	if s.Rate > 0 {
 		fast = s.Rate * batch
 		slow = fast
 	}
 
-	lasts := s.Duration.Seconds()
-	bytes := lasts * fast
-	if s.Bytes > 0 && (lasts == 0 || float64(s.Bytes) < bytes) {
+	seconds := s.Duration.Seconds()
+	bytes := seconds * fast
+	if s.Bytes > 0 && (seconds == 0 || float64(s.Bytes) < bytes) {
 		bytes = float64(s.Bytes)
-		if most := bytes / slow; lasts == 0 || most < lasts {
-			lasts = most
+		if most := bytes / slow; seconds == 0 || most < seconds {
+			seconds = most
 		}
 	}
 
 	bytes += s.Warmup.Seconds() * fast
-	lasts += s.Warmup.Seconds()
-	if lasts < shortPart.Seconds() {
+	seconds += s.Warmup.Seconds()
+	if seconds < shortPart.Seconds() {
 		return 0
 	}
-	return int64(bytes*besideLog + lasts*aheadBytes/aheadLife.Seconds())
+	return int64(bytes*besideLog + seconds*aheadBytes/aheadLife.Seconds())
 }
 
 // Hold faults in the given number of bytes, limited to warmShare of free memory and to holdTime. It then releases them
@@ -142,6 +143,7 @@ func (w *WarmPages) Close() {
 	}
 }
 
+// stop ends the releasing in the background. What is still held stays held.
 func (w *WarmPages) stop() {
 	w.cancel()
 	w.releasing.Wait()

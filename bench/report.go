@@ -88,10 +88,11 @@ type Figures struct {
 	// no Count.
 	Interrupted bool   `json:"interrupted,omitempty"`
 	Failure     string `json:"failure,omitempty"` // The error that ended the part.
-	// Carried says whether a file's load was carried. It is nil after a search for the highest rate or an interruption.
+	// Carried says whether a file's fixed rate was reached and its consumers kept up. It is nil after a search for the highest rate or
+	// a cancellation, and false after a failure.
 	Carried *bool  `json:"carried,omitempty"`
-	Verdict string `json:"verdict,omitempty"`
-	Limit   string `json:"limit,omitempty"`
+	Verdict string `json:"verdict,omitempty"` // A sentence on the outcome of a file's load or of a failed part.
+	Limit   string `json:"limit,omitempty"`   // A sentence on the bottleneck or the busiest resource.
 	// Diagnosis is that of the cluster late in the part, without quotas. It is nil if some node gave no sample.
 	Diagnosis *diagnosis.Report `json:"diagnosis,omitempty"`
 }
@@ -130,8 +131,9 @@ const (
 	DueToReceived = "due to received"
 )
 
-// SendAfterDue names the load generator's own latency: how long after its scheduled time an open-loop request was sent. Unless
-// it is far below the other latencies, those reflect this host rather than the broker.
+// SendAfterDue names the send delay: how long after its scheduled time a request of a fixed-rate load was sent. The other latencies
+// include it. It grows if the load generator's host is busy, and also if a slow broker has let the window or the client's buffer fill
+// up.
 const SendAfterDue = "sent after due"
 
 // Label returns the name under which reports show a latency or a figure. JSON keeps the released names, which scripts match.

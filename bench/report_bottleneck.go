@@ -11,11 +11,16 @@ import (
 	"millrace/perf/diagnosis"
 )
 
+// This file names what limited a part of a workload, for Figures.Limit. The rules are those of package diagnosis, which judges a
+// sample of nodes. The sample comes from the cluster itself if it can give one; the load processes are made to look like further
+// nodes.
+
 // diagnosisWindowMax bounds the window for which a cluster is diagnosed.
 const diagnosisWindowMax = time.Minute
 
-// diagnoseCluster has the cluster sample itself until shortly before the duration ends. It returns nil if some node cannot, or if
-// the part is too short or has no duration.
+// diagnoseCluster has the cluster sample itself for a window that ends at nine tenths of the duration, while the load still runs. It
+// is called at the end of the warm-up and blocks until then. It returns nil if some node gives no sample, if the part is too short or
+// has no duration, or if a prelude such as a backlog makes its end unknown.
 func (m *measurement) diagnoseCluster(ctx context.Context) *diagnosis.Report {
 	nodes := m.runner.options.Nodes
 	window := min(m.duration*8/10, diagnosisWindowMax).Truncate(time.Second)
@@ -31,8 +36,8 @@ func (m *measurement) diagnoseCluster(ctx context.Context) *diagnosis.Report {
 	return diagnoseResources(sample)
 }
 
-// diagnoseResources leaves out quotas, refusals, groups and transactions, because they may be anybody's. The load knows its own from
-// its responses.
+// diagnoseResources diagnoses a sample, or returns nil if some node was not measured. It leaves out quotas, refusals, groups and
+// transactions, because they may be anybody's. The load knows its own from its responses.
 func diagnoseResources(sample diagnosis.Sample) *diagnosis.Report {
 	sample.Health, sample.Groups, sample.Transactions = nil, nil, nil
 	for at := range sample.Nodes {
@@ -51,8 +56,8 @@ func diagnoseResources(sample diagnosis.Sample) *diagnosis.Report {
 	return new(diagnosis.Diagnose(sample))
 }
 
-// averageSecond returns an average second of a process. Only the busy fraction of its host is known, so the host gets as many CPUs as the
-// process may use.
+// averageSecond presents a process to the rules as a node that was sampled for one second. Only the busy fraction of its host is
+// known, so the host gets as many CPUs as the process may use.
 func (u Utilization) averageSecond(id int32) diagnosis.Node {
 	cpu := diagnosis.CPU{Procs: int(u.CPUs), ProcessSeconds: u.CPU, BusySeconds: u.HostBusy * u.CPUs}
 	for i := range cpu.Procs {
@@ -87,7 +92,8 @@ func (f *Figures) diagnoseProcesses() diagnosis.Report {
 	return diagnosis.DiagnoseNamed(sample, names)
 }
 
-// describeBottleneck names the bottlenecks, or the busiest resource of a load that was held.
+// describeBottleneck returns a sentence that names the bottlenecks. held says that the load kept up its fixed rate; nothing limited it
+// then, so the sentence names the busiest resource instead.
 func (f *Figures) describeBottleneck(held bool) string {
 	processes := f.diagnoseProcesses()
 	findings := processes.Findings

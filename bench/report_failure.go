@@ -5,6 +5,9 @@ import (
 	"strings"
 )
 
+// A part of a workload that fails under load is still reported. The measurement leaves what it has in runner.partial with
+// keepPartialFigures, and Run completes that with failedFigures.
+
 // failedFigures returns the figures of a part that ended with err under load: what was measured until then, and why it ended.
 func (r *runner) failedFigures(s Settings, err error) *Figures {
 	f := r.partial
@@ -31,7 +34,7 @@ func (r *runner) failedFigures(s Settings, err error) *Figures {
 func (m *measurement) keepPartialFigures(begin snapshot, nodes []Node) {
 	f := new(Figures)
 	if m.gate.measuredFrom.Load() != 0 && m.timeline.every > 0 {
-		if m.gate.expiredAt.Load() == 0 {
+		if m.gate.expiredAt.Load() == 0 { // Once the duration has elapsed, finish has ended the last interval.
 			m.endInterval(m.snapshotCounters(), false)
 		}
 		m.stop = m.timeline.last

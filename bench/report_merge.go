@@ -11,9 +11,12 @@ import (
 	"millrace/internal/textfile"
 )
 
+// Several processes can share the load of a workload file, and each writes a result with one part. This file adds those results up.
+// The tail of a timeline is a last interval with what was still under way when the load stopped.
+
 const resultBytesMax = 1 << 30
 
-// Share says which part of a load a result is.
+// Share says which process of which load a result is from.
 type Share struct {
 	Process   int       `json:"process"` // from 1
 	Processes int       `json:"processes"`
@@ -51,8 +54,8 @@ func (r *Result) wellFormed() bool {
 	return len(r.Parts) == 1 && (part.Count != nil || part.Interrupted) && r.Share.Processes <= ProcessesMax
 }
 
-// Merge returns the result of a load from those of all its processes. Counts and histograms are added, so the percentiles are
-// those of all records.
+// Merge returns the result of a load from those of all its processes. Counts and histograms are added, so the percentiles are those of
+// all records. If records are lost or duplicated, it returns the result together with an error.
 func Merge(results []*Result) (*Result, error) {
 	if len(results) == 1 && results[0].Share == nil {
 		return results[0], nil
@@ -130,7 +133,8 @@ func checkShares(results []*Result) error {
 	return nil
 }
 
-// add adds what a process has measured, apart from flows and latencies.
+// add adds what a process has measured, apart from flows and latencies. All processes see the same cluster, so its figures and the
+// stored records are taken once and not summed.
 func (f *Figures) add(part *Figures, process int) {
 	f.LoadCPU += part.LoadCPU
 	f.Broker = cmp.Or(f.Broker, part.Broker)

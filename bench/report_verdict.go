@@ -2,6 +2,9 @@ package bench
 
 import "fmt"
 
+// This file judges the figures of a part, which is one measurement of a workload. The load of a workload file is carried if the
+// producers reach its fixed rate and the consumers keep up. Settings.Readers is the number of its groups on each topic.
+
 // rateReached is the fraction of a fixed rate that counts as reaching it.
 const rateReached = 0.98
 
@@ -13,7 +16,8 @@ type Count struct {
 	Commits      int64 `json:"commits_after_polls,omitempty"`
 }
 
-// checkCount returns an error if records are lost, or stored twice in spite of their sequence numbers.
+// checkCount returns an error if records are lost in spite of acks=all, stored twice in spite of idempotence, or not received by every
+// group. A difference that the settings allow becomes a note.
 func (f *Figures) checkCount() error {
 	c := f.Count
 	s := f.Settings
@@ -29,7 +33,7 @@ func (f *Figures) checkCount() error {
 	return nil
 }
 
-// judge says whether a file's load was carried, and what limits a load whose nodes' metrics were read.
+// judge sets Verdict and Carried for a workload file. It sets Limit for a file, and for any other load whose nodes' metrics were read.
 func (f *Figures) judge() {
 	s := f.Settings
 	held := s.Rate > 0 && f.reachedRate()
@@ -41,7 +45,8 @@ func (f *Figures) judge() {
 	f.Limit = f.describeBottleneck(held)
 }
 
-// reachedRate reports whether the fixed rate was reached. Only the loads that produce have one.
+// reachedRate reports whether the producers reached the fixed rate, which counts records for real clients and requests otherwise. It
+// is false if nothing produces.
 func (f *Figures) reachedRate() bool {
 	if f.Produced == nil {
 		return false

@@ -21,6 +21,9 @@ import (
 	"millrace/perf/proc"
 )
 
+// This file runs a workload part by part; a part is one Settings, which is measured and reported by itself. P1, F2, S3 and the like
+// are the IDs of the workloads in workload.go.
+
 // Invariants of a run:
 //
 //   - Invalid options are rejected before the broker is touched.
@@ -223,7 +226,8 @@ func Run(parent context.Context, o Options) (*Result, error) {
 	return result, err
 }
 
-// runPart begins again if a leader or coordinator changes under a workload that cannot follow it, such as that of a group.
+// runPart runs the workload's function for one part, and adds notes and the verdict to its figures. It begins again if a leader or
+// coordinator changes under a workload that cannot follow it, such as that of a group.
 func (r *runner) runPart(ctx context.Context, s Settings) ([]*Figures, error) {
 	r.notes = nil
 	if n := len(r.options.Nodes); n > 0 && n < len(r.brokers) {
@@ -319,7 +323,8 @@ func (r *runner) clientOptions() []kgo.Opt {
 	return options
 }
 
-// Feasible returns an error if this host cannot run a workload against any local broker.
+// Feasible returns an error if this host cannot run a workload against any local broker, for lack of root or of open files. `bench
+// compare` asks before it starts brokers.
 func Feasible(w *Workload) error {
 	switch w.ID {
 	case "F2":
@@ -352,8 +357,9 @@ func (r *runner) watchBrokerProcess(ctx context.Context, cancel context.CancelCa
 	}
 }
 
-// explain adds the failed part's name to err. If err is only a cancellation or a closed connection, it substitutes the reason
-// why the run was cancelled. If the broker's process is known, it first gives watchBrokerProcess time to notice that it has died.
+// explain adds the failed part's name to err. If err is only a cancellation or a closed connection, it substitutes the reason why the
+// run was cancelled: parent is the context of Run's caller, and ctx is its child, which watchBrokerProcess cancels too. If the
+// broker's process is known, it first gives watchBrokerProcess time to notice that it has died.
 func (r *runner) explain(parent, ctx context.Context, err error) error {
 	if err == nil {
 		return nil
@@ -377,7 +383,8 @@ func (r *runner) explain(parent, ctx context.Context, err error) error {
 	return fmt.Errorf("%s: %w", r.workload.ID, err)
 }
 
-// openProcesses finds the broker's process.
+// openProcesses opens the processes of the broker and its peers for measuring. It fails unless one of them listens on the broker's
+// port on this host, so that a wrong PID gives no plausible figures.
 func (r *runner) openProcesses(o Options) error {
 	if o.BrokerPID == 0 || r.workload.ID == "S3" {
 		return nil // The restart workload, S3, replaces the process, so there is no fixed pid to watch.
@@ -473,7 +480,8 @@ func (r *runner) showPhaseAndSleep(ctx context.Context, d time.Duration) bool {
 	return sleep.For(ctx, d)
 }
 
-// status reports progress of a measurement.
+// status reports the progress of a measurement to Options.Progress. bytes is the payload since the warm-up, and measuredFrom is when
+// that ended, in nanoseconds on the run's clock, or 0 while it lasts.
 func (r *runner) status(m *measurement, bytes, measuredFrom int64) {
 	if r.options.Progress == nil {
 		return

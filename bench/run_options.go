@@ -33,7 +33,8 @@ func (o *Options) workload() *Workload {
 
 func (o *Options) interval() time.Duration { return cmp.Or(o.Interval, IntervalDefault) }
 
-// Settled returns the workload's parts as the options change them.
+// Settled returns the settings of each of the workload's parts as Run would use them: with the flags, the scale and the clients'
+// settings applied. It fails if they are invalid, and touches no broker.
 func (o *Options) Settled() ([]Settings, error) {
 	w := o.workload()
 	if w == nil {
@@ -65,6 +66,7 @@ func (o *Options) Settled() ([]Settings, error) {
 	return parts, err
 }
 
+// validateProcesses checks the options with which several processes share the load of a workload file.
 func (o *Options) validateProcesses() error {
 	switch {
 	case o.File == nil && (o.Processes > 0 || !o.Start.IsZero()):

@@ -10,6 +10,9 @@ import (
 	"millrace/bench/wire"
 )
 
+// This file lists the built-in workloads. Each has one or more parts; a part is one Settings, which the workload's run function
+// measures and reports by itself. docs/contributing/benchmarking.md says what each is for.
+
 // Invariants of a workload:
 //
 //   - Its parts are valid as they are listed here, and have different names. Parts that flags make alike are merged.
@@ -55,7 +58,8 @@ func Find(id string) *Workload {
 	return nil
 }
 
-// partsWith returns the parts with the named settings overridden. Parts that become identical are merged.
+// partsWith returns the parts with the settings of the named flags taken from given, or an error if a flag does not apply or makes a
+// part invalid. Parts that become identical are merged.
 func (w *Workload) partsWith(names []string, given Settings) ([]Settings, error) {
 	for _, n := range names {
 		if !slices.Contains(w.accepts, n) {
@@ -259,6 +263,7 @@ func latencyWorkloads() []Workload {
 	}
 }
 
+// endToEnd is the load of L2. Its 1,953 requests per second, each with 10 values of 1 KB, make 20 MB/s.
 func endToEnd(readers int) Settings {
 	return with(paced(), func(s *Settings) {
 		s.Connections = 2

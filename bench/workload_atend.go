@@ -7,10 +7,14 @@ import (
 	"time"
 )
 
+// This file has the parts of F4 and F5 that fetch at the log end. runFetch hands them over. A gate tells workers when to stop, by time
+// or after a number of bytes.
+
 // burstBytes is the payload that is produced in each round before the readers fetch it.
 const burstBytes = 16 * mb
 
-// bursts alternates between producing and fetching, so that the broker's CPU time can be attributed to one or the other.
+// bursts alternates between producing and fetching, so that the broker's CPU time can be attributed to one or the other. It is the
+// measurement's only worker, and its tally counts only what is fetched.
 type bursts struct {
 	tally
 	measurement          *measurement
@@ -21,7 +25,8 @@ type bursts struct {
 	produceCPU, fetchCPU time.Duration
 }
 
-// runAtEnd measures fetches at the log end, by readers that keep up with the producers.
+// runAtEnd measures fetches at the log end, by readers that keep up with the producers. The broker's CPU time in its figures is that
+// of the fetches alone; that of producing is an Extra.
 func runAtEnd(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	l, err := r.prepare(ctx, s)
 	if err != nil {
@@ -61,6 +66,7 @@ func runAtEnd(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	return []*Figures{f}, nil
 }
 
+// run repeats rounds until the time is up or the readers have fetched the measurement's bytes.
 func (b *bursts) run(ctx context.Context) error {
 	for gate := b.measurement.gate; ; {
 		if err := b.round(ctx); err != nil {
@@ -72,7 +78,8 @@ func (b *bursts) run(ctx context.Context) error {
 	}
 }
 
-// round produces one burst and then fetches it, with a snapshot before, between and after.
+// round produces one burst and then fetches it, with a snapshot before, between and after. Each producer gets a new gate that closes
+// after its share of the burst. A round before the measurement is not counted.
 func (b *bursts) round(ctx context.Context) error {
 	m := b.measurement
 	producers := workers(b.load.producers)
@@ -83,7 +90,7 @@ func (b *bursts) round(ctx context.Context) error {
 	begin, err := m.snapshot()
 	for _, p := range b.load.producers {
 		p.gate = &gate{bytesMax: burstBytes / int64(len(producers))}
-		p.gate.measuredFrom.Store(1)
+		p.gate.measuredFrom.Store(1) // A gate counts bytes only after the warm-up.
 		err = errors.Join(err, p.produce(ctx))
 	}
 	middle, failed := m.snapshot()

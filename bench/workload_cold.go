@@ -59,10 +59,11 @@ func runCold(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	return []*Figures{f}, nil
 }
 
-// cold fills a topic, drops the page cache and reads the topic once. If beside is not nil, that load is produced concurrently.
+// cold fills a topic with s.Bytes, drops the page cache and measures reading the topic once. If beside is not nil, that load is
+// produced to its own topic from a warm-up before the read until the read ends.
 func (r *runner) cold(ctx context.Context, s Settings, beside *rawLoad) (*Figures, error) {
-	file := with(saturated(), func(f *Settings) { f.Bytes = s.Bytes })
-	l, err := r.prepare(ctx, file)
+	backlog := with(saturated(), func(f *Settings) { f.Bytes = s.Bytes })
+	l, err := r.prepare(ctx, backlog)
 	if err != nil {
 		return nil, err
 	}

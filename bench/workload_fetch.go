@@ -6,7 +6,8 @@ import (
 	"sync/atomic"
 )
 
-// runFetch fills a topic and reads it repeatedly.
+// runFetch measures one part of a workload that only fetches. It fills a topic, which each reader then reads from the beginning again
+// and again until the part's bytes or time are used up. Parts that read at the log end go to runAtEnd.
 func runFetch(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	if s.Role == roleAtEnd {
 		return runAtEnd(ctx, r, s)
@@ -51,7 +52,8 @@ func runFetch(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	return []*Figures{f}, nil
 }
 
-// fillBytes returns the size of the backlog to produce before reading.
+// fillBytes returns the payload to produce before reading: the smallest of fillBytesMax, the part's bytes and Options.FillBytes, of
+// which 0 means no limit.
 func (r *runner) fillBytes(s Settings) int64 {
 	return min(fillBytesMax, cmp.Or(s.Bytes, fillBytesMax), cmp.Or(r.options.FillBytes, fillBytesMax))
 }

@@ -86,7 +86,7 @@ func ReadFile(path string, lenient bool) (*Workload, error) {
 
 	id := strings.TrimSuffix(filepath.Base(path), filepath.Ext(path))
 	if Find(id) != nil || id == "" {
-		id = "./" + filepath.Base(path)
+		id = "./" + filepath.Base(path) // A file must not be taken for a built-in workload.
 	}
 	return &Workload{ID: id, Summary: cmp.Or(f.Name, path), parts: []Settings{s}, run: runFile, file: f,
 		accepts: []string{"partitions", "size", "rate", "backlog", "duration", "warmup", "acks", "codec"}}, nil
@@ -97,7 +97,8 @@ func inFile(path string, err error) error {
 	return fmt.Errorf("%s: %s", path, strings.ReplaceAll(err.Error(), "\n", "\n"+path+": "))
 }
 
-// readPayload looks in the working directory as the OpenMessaging Benchmark does, then beside the workload file and above it.
+// readPayload reads PayloadFile. It looks in the working directory as the OpenMessaging Benchmark does, then in dir, which holds the
+// workload file, and above it. A missing file is no error here: validate refuses that only if compression depends on it.
 func (f *workloadFile) readPayload(dir string) error {
 	for _, path := range []string{f.PayloadFile, filepath.Join(dir, f.PayloadFile), filepath.Join(dir, "..", f.PayloadFile)} {
 		info, err := os.Stat(path)
@@ -120,7 +121,8 @@ func (f *workloadFile) readPayload(dir string) error {
 	return nil
 }
 
-// values returns the records' values, which are the same in every process.
+// values returns the pool of the records' values, which is the same in every process: those of the sample, or else the payload file,
+// or else values of size bytes whose first RandomRatio is random and whose rest is zeros.
 func (f *workloadFile) values(size int) [][]byte {
 	if f.sample != nil {
 		values := make([][]byte, len(f.sample))
@@ -180,7 +182,8 @@ func (f *workloadFile) validate(s Settings, processes int) error {
 	return nil
 }
 
-// Fingerprint returns a checksum of the load that a file and the options describe. The options must be valid.
+// Fingerprint returns a checksum of the load that a file and the options describe. The processes that share a load have it in their
+// topics' names, and Merge compares it. The options must be valid and have a File.
 func (o *Options) Fingerprint() string {
 	parts, _ := o.Settled()
 	f := o.File.file
@@ -193,6 +196,7 @@ func (o *Options) Fingerprint() string {
 	return fmt.Sprintf("%08x", sum)
 }
 
+// runFile measures the only part of a workload file with real clients, and notes where the run departs from what the files ask for.
 func runFile(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	file := r.workload.file
 	if file.payload == nil && file.PayloadFile != "" {

@@ -28,7 +28,8 @@ func (o *Options) UseDriver(path string) (servers []string, err error) {
 	return strings.Fields(strings.ReplaceAll(d.Clients["bootstrap.servers"], ",", " ")), nil
 }
 
-// applyDriver merges a driver file into the options, and records the keys that have no effect.
+// applyDriver merges a driver file into the options, and records the keys that have no effect. It only checks the values of the
+// clients' settings; Settled applies them.
 func (o *Options) applyDriver(d omb.Driver) error {
 	// These are the defaults of that driver and its Java client, where they differ from those of a workload file.
 	clients := map[string]string{"linger.ms": "0", "batch.size": "16384", "max.partition.fetch.bytes": "1048576",

@@ -11,6 +11,9 @@ import (
 	"millrace/bench/omb"
 )
 
+// A sample is a set of real records that the user supplies, from which the producers of a workload file draw in place of generated
+// values.
+
 // headerOverheadBytes is the most that the two lengths of a header take.
 const headerOverheadBytes = 10
 
@@ -34,6 +37,7 @@ func (w *Workload) UseSample(sample []*kgo.Record) error {
 	return nil
 }
 
+// payloadBytes returns the size of a record's key, value and headers, without their encoding.
 func payloadBytes(r *kgo.Record) int {
 	n := len(r.Key) + len(r.Value)
 	for _, h := range r.Headers {
@@ -42,17 +46,18 @@ func payloadBytes(r *kgo.Record) int {
 	return n
 }
 
-// record returns the record with a given number.
-func (l *clientLoad) record(turn int, stamp time.Time) *kgo.Record {
+// record returns the record that a real producer sends as the given number, with the time at which it is due as its timestamp. With a
+// sample it is drawn at random, and the number decides at most the key.
+func (l *clientLoad) record(number int, stamp time.Time) *kgo.Record {
 	file := l.runner.workload.file
 	if file == nil || file.sample == nil {
-		return &kgo.Record{Key: l.key(turn), Value: l.value(turn), Timestamp: stamp}
+		return &kgo.Record{Key: l.key(number), Value: l.value(number), Timestamp: stamp}
 	}
 
 	drawn := file.sample[rand.IntN(len(file.sample))]
 	r := &kgo.Record{Key: drawn.Key, Value: drawn.Value, Headers: drawn.Headers, Timestamp: stamp}
 	if !file.sampleHasKeys {
-		r.Key = l.key(turn)
+		r.Key = l.key(number)
 	}
 	return r
 }

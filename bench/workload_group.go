@@ -17,6 +17,9 @@ import (
 	"millrace/internal/sleep"
 )
 
+// This file has workload G1, which measures the coordinator of a classic consumer group; no record is produced or fetched. A member is
+// one raw connection. The workloads of transactions and share groups find their coordinators with awaitCoordinator too.
+
 const (
 	// groupRounds is the number of rebalances that are measured.
 	groupRounds = 20
@@ -184,16 +187,17 @@ func (r *runner) formGroup(ctx context.Context, members []*member) (time.Duratio
 	return time.Duration(slices.Max(assigned) - began), err
 }
 
-// awaitOthers returns nil once all members are in this member's generation, or kerr.RebalanceInProgress if it must rejoin.
+// awaitOthers returns nil once all members are in this member's generation, or kerr.RebalanceInProgress if it must rejoin. generations
+// holds the one in which each member last got an assignment.
 func (m *member) awaitOthers(ctx context.Context, generations []atomic.Int32) error {
 	for {
-		others := 0
+		same := 0
 		for i := range generations {
 			if generations[i].Load() == m.generation {
-				others++
+				same++
 			}
 		}
-		if others == len(generations) {
+		if same == len(generations) {
 			return nil
 		}
 
@@ -265,7 +269,8 @@ func (r *runner) measureRebalances(ctx context.Context, members []*member, round
 	return all, nil
 }
 
-// measureCommits measures the rate of offset commits, and checks that the broker stored the last one of each partition.
+// measureCommits measures the rate of offset commits, and checks that the broker stored the last one of each partition. The members
+// run as the measurement's readers, so the figures have the commits as the requests of Fetched.
 func (r *runner) measureCommits(ctx context.Context, members []*member, s Settings) (*Figures, error) {
 	m := r.newMeasurement(s)
 	m.readLatencyName = "commit"

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	dialers          = 32 // Connections that are opened concurrently.
-	spareFiles       = 100
+	dialers          = 32  // Connections that are opened concurrently.
+	spareFiles       = 100 // Open files that the process needs beside its connections.
 	slowPollEvery    = 100 * time.Millisecond
 	memorySamplesMax = 20 // Most samples to take while waiting for memory use to stabilize.
 )
@@ -65,7 +65,8 @@ func enoughFiles(need int) error {
 	return nil
 }
 
-// idleCost opens n idle connections, measures the broker's memory, and closes them.
+// idleCost opens n idle connections with open, and closes them before it returns. Its figures are their number, the time to open them
+// and, if the broker's process is known, its memory for each.
 func (r *runner) idleCost(ctx context.Context, n int, open func(context.Context, int) error) ([]Extra, error) {
 	if n == 0 {
 		return nil, nil
@@ -95,7 +96,8 @@ func (r *runner) idleCost(ctx context.Context, n int, open func(context.Context,
 	return extras, nil
 }
 
-// stableMemory returns the broker's own memory once it has stabilized, or 0 if its process is unknown.
+// stableMemory returns the bytes of the broker's own memory once two samples differ by less than 0.5 %, or the last of
+// memorySamplesMax. It returns 0 if the broker's process is unknown.
 func (r *runner) stableMemory(ctx context.Context) (int64, error) {
 	if r.process == nil {
 		return 0, nil
@@ -118,7 +120,8 @@ func (r *runner) stableMemory(ctx context.Context) (int64, error) {
 	return before, nil
 }
 
-// openIdle opens n connections, which stay idle after their handshake until ctx is done.
+// openIdle calls open for connections 0 to n-1, dialers at a time, and returns the first error. It keeps no connection: those that
+// open dials with ctx stay open until ctx is done.
 func (r *runner) openIdle(ctx context.Context, n int, open func(context.Context, int) error) error {
 	r.phase = "opening connections"
 	errs := make(chan error, dialers)
@@ -143,7 +146,7 @@ func (r *runner) openIdle(ctx context.Context, n int, open func(context.Context,
 	}
 }
 
-// sendAPIVersions connects and sends ApiVersions, as every client does first.
+// sendAPIVersions connects and sends ApiVersions, as every client does first. The connection stays open until ctx is done.
 func (r *runner) sendAPIVersions(ctx context.Context, address string) error {
 	c, err := r.options.Dialer.Dial(ctx, address)
 	if err != nil {

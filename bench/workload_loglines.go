@@ -12,6 +12,7 @@ const logLineBytes = 225
 // logLines returns JSON access log lines, the same in every run. In large batches they compress 4 to 6 times.
 func logLines(count int) [][]byte {
 	random := rand.New(rand.NewPCG(3, 4))
+	// The lower of two draws makes the first choices the most frequent.
 	pick := func(of ...string) string { return of[min(random.IntN(len(of)), random.IntN(len(of)))] }
 	at := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	lines := make([][]byte, count)

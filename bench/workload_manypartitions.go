@@ -6,10 +6,12 @@ import (
 	"time"
 )
 
-// topicPartitionsMax limits the partitions per topic in S2, because some brokers accept no more in one request.
+// topicPartitionsMax limits the partitions of a topic in createManyPartitions, and those of the topics that share a CreateTopics
+// request, because some brokers accept no more in one request.
 const topicPartitionsMax = 1000
 
-// runMany runs S2: it creates many partitions and writes to each, then runs P1 and P4 on separate topics.
+// runMany runs S2: it creates many partitions and writes to each, then measures the saturated producers of P1 and P4 on topics of
+// their own. It returns figures for each of the two; the first also has the time and memory that the partitions took.
 func runMany(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	before, err := r.stableMemory(ctx)
 	if err != nil {

@@ -7,16 +7,16 @@ const (
 	mixedWindow = 1000 // Large enough that a scheduled send never waits for a response.
 )
 
-// runMixed measures the throughput of P1, unless a rate is given. It then produces and fetches concurrently, each at half of
-// mixedShare of that throughput.
+// runMixed runs M1. Unless a rate is given, it first measures the saturated producer of P1 alone. It then produces and fetches
+// concurrently, each at half of mixedShare of that throughput, or at the given rate. It returns the figures of each step.
 func runMixed(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	// The fixed-rate settings are validated first, so that a bad flag does not fail the run only after P1.
-	probe := s
-	probe.Rate = max(s.Rate, rateMin)
+	fixedRate := s
+	fixedRate.Rate = max(s.Rate, rateMin)
 	if s.Window < mixedWindow && !s.Idempotent {
-		probe.Window = mixedWindow
+		fixedRate.Window = mixedWindow
 	}
-	if err := probe.validate(); err != nil {
+	if err := fixedRate.validate(); err != nil {
 		return nil, &UsageError{err}
 	}
 
@@ -40,7 +40,7 @@ func runMixed(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 		s.Rate = min(max(f.Produced.RequestsPerSecond*mixedShare/2, rateMin), rateMax)
 	}
 
-	s.Window = probe.Window
+	s.Window = fixedRate.Window
 	if s.Duration > 0 {
 		s.Bytes = 0
 	}

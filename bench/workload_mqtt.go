@@ -13,6 +13,10 @@ import (
 	"millrace/bench/wire"
 )
 
+// This file has the workloads MQ1 to MQ4. In MQ1 to MQ3, one publisher sends numbered messages to Settings.Readers subscribers, each a
+// worker with a connection of its own. The gate tells the publisher when to stop, and a schedule says when each message of a fixed
+// rate is due.
+
 // RoleMQTT marks the parts whose figures are per delivery.
 const RoleMQTT = "mqtt"
 
@@ -69,6 +73,7 @@ type subscriber struct {
 	conn *wire.Conn
 }
 
+// subscribe connects a client and subscribes it to a topic filter. The connection stays open until ctx is done.
 func (r *runner) subscribe(ctx context.Context, id, filter string, qos int) (*wire.Conn, error) {
 	c, err := wire.DialMQTT(ctx, r.options.Broker, r.prefix+id)
 	if err != nil {
@@ -77,6 +82,7 @@ func (r *runner) subscribe(ctx context.Context, id, filter string, qos int) (*wi
 	return c, c.Subscribe(filter, byte(qos))
 }
 
+// runMQTT measures one part of MQ1 to MQ3. The broker's CPU time is divided by the deliveries, and not by the published messages.
 func runMQTT(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	ctx, disconnect := context.WithCancel(ctx)
 	defer disconnect()
@@ -124,6 +130,8 @@ func stamp(payload []byte, n int64) []byte {
 	return payload
 }
 
+// run publishes until the gate closes, waits until every subscriber has everything, and then ends the subscribers by interrupting
+// their reads. It reads a PUBACK only once its message has been delivered, so that it rarely waits for one.
 func (p *publisher) run(ctx context.Context) error {
 	defer context.AfterFunc(ctx, p.conn.Close)()
 	pacer, err := newPacer(p.clock)
@@ -190,6 +198,8 @@ func (p *publisher) await(ctx context.Context, want int64) int64 {
 	}
 }
 
+// run receives until the publisher is done. It sends its acknowledgements and updates its tally only when its read buffer is empty, so
+// that one write answers many messages.
 func (s *subscriber) run(ctx context.Context) error {
 	defer context.AfterFunc(ctx, s.conn.Close)()
 	p := s.from
@@ -240,6 +250,7 @@ func (s *subscriber) run(ctx context.Context) error {
 	}
 }
 
+// runMQTTIdle runs MQ4: it measures the broker's memory for idle connections that have a subscription each.
 func runMQTTIdle(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	if err := enoughFiles(s.Idle + spareFiles); err != nil {
 		return nil, &UsageError{err}

@@ -5,10 +5,15 @@ import (
 	"time"
 )
 
+// Workload L3 measures the latency of a light producer while a heavy one, its neighbour, writes to another topic. It has two parts,
+// which are measured one after the other: beside a saturating producer, and beside one record of 100 MB a second. Neither is without a
+// neighbour.
+
 // largeRecordBytes is about the most that fits the 100 MiB which brokers accept in a request by default.
 const largeRecordBytes = 100 * mb
 
-// light returns the settings of the measured producer of L3. Bytes includes its neighbour's writes, and so limits disk use.
+// light returns the settings of the measured producer for the part that role names. It sends 500 requests a second, of one record
+// each. Bytes also counts the neighbour's writes after the warm-up, and ends the part early to limit disk use.
 func light(role string) Settings {
 	return with(paced(), func(s *Settings) {
 		s.Role = role
@@ -22,7 +27,7 @@ func light(role string) Settings {
 	})
 }
 
-// neighbour returns the heavy load that runs beside a part of L3.
+// neighbour returns the heavy load that runs beside a part of L3. ok is false if s is not such a part, and heavy then means nothing.
 func (s Settings) neighbour() (heavy Settings, ok bool) {
 	heavy = with(saturated(), func(h *Settings) {
 		h.Bytes = s.Bytes

@@ -2,7 +2,7 @@ package bench
 
 import "context"
 
-// runProduce runs the workloads that only produce.
+// runProduce measures one part of a workload that only produces, on a new topic.
 func runProduce(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	l, err := r.prepare(ctx, s)
 	if err != nil {
@@ -22,6 +22,7 @@ func (r *runner) produce(ctx context.Context, l *rawLoad) (*Figures, error) {
 		return nil, err
 	}
 	m.producers = workers(l.producers)
+	// With acks=0 or 1 the brokers may still be storing records, and that work belongs to the measurement.
 	m.afterProducing = func(ctx context.Context) error {
 		_, err := r.awaitEndOffsets(ctx, l)
 		return err

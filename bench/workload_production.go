@@ -11,6 +11,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 )
 
+// This file has the workloads R1, which runs real clients at fixed rates, and R2, which repeats such a run to find the highest rate
+// that holds P99Bound. In their Settings, Connections are producers and Readers are consumer groups.
+
 // RoleProduction marks the load that most deployments have, which real clients generate. Its rate counts records.
 const RoleProduction = "production"
 
@@ -70,7 +73,8 @@ func (a *admin) keepAuto(ctx context.Context, configs map[string]string) {
 	}
 }
 
-// productionValues returns so many values that no batch holds one twice.
+// productionValues returns the pool of the records' values: log lines, or else values of s.Size bytes that are random or text. The
+// pool is large, so that compression gains nothing from a value that is repeated in a batch.
 func (s *Settings) productionValues() [][]byte {
 	if s.LogLines {
 		return logLines(distinctValues)
@@ -116,7 +120,8 @@ func runProduction(ctx context.Context, r *runner, s Settings) ([]*Figures, erro
 	return []*Figures{f}, nil
 }
 
-// runHighestRate returns the figures of the fastest run that held the bound, or of the slowest run if none did.
+// runHighestRate runs R2. It returns the figures of the fastest run whose produce p99 held P99Bound, or of the slowest run if none
+// did.
 func runHighestRate(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	var best *Figures
 	highest, err := searchRate(s.Rate, func(rate float64) (bool, error) {
@@ -138,7 +143,8 @@ func runHighestRate(ctx context.Context, r *runner, s Settings) ([]*Figures, err
 	return []*Figures{best}, nil
 }
 
-// searchRate returns the highest rate that it found to hold, or 0.
+// searchRate tries rates from the given one on: it doubles the rate until one fails, and then bisects between the highest that held
+// and the lowest that failed. It returns the highest rate that held, or 0.
 func searchRate(rate float64, holds func(rate float64) (bool, error)) (float64, error) {
 	low, high := 0.0, math.Inf(1)
 	for left := bisections; left >= 0 && low < rateMax && rate >= rateMin; {

@@ -52,7 +52,8 @@ type filledTopic struct {
 	ends  []int64
 }
 
-// fillForRecovery fills the broker with the data that it has to recover.
+// fillForRecovery fills the broker with the data that it has to recover: s.Bytes in one topic or, with roleMany, a record in each of
+// s.Partitions partitions.
 func (r *runner) fillForRecovery(ctx context.Context, s Settings) ([]filledTopic, error) {
 	if s.Role != roleMany {
 		l, err := r.prepare(ctx, s)

@@ -9,7 +9,9 @@ import (
 	"millrace/bench/omb"
 )
 
-// Settings are the parameters of one part of a workload.
+// Settings are the parameters of one part of a workload, which is measured and reported by itself. The comments describe a load of raw
+// connections. With real clients (see hasClients), Rate counts records, and Connections and Readers are the producers and groups of
+// each topic.
 type Settings struct {
 	Partitions  int            `json:"partitions"`
 	Connections int            `json:"connections"`               // Producer connections; in S1, all connections.
@@ -55,7 +57,7 @@ const (
 	windowMax        = 10_000
 	sizeMax          = 1 << 20
 	rateMin, rateMax = 1, 1_000_000
-	pacedMax         = 64        // Connections at a fixed rate; each has a thread.
+	pacedMax         = 64        // Connections at a fixed rate; each has a timer of its own.
 	encodedBytesMax  = 1 << 30   // Total size of the pre-encoded requests.
 	requestBytesMax  = 64 << 20  // Brokers accept 100 MiB by default.
 	batchBytesMax    = 1_048_588 // The default of max.message.bytes.
@@ -65,7 +67,7 @@ const (
 // Codecs are the values of Settings.Codec.
 func Codecs() []string { return []string{"none", "gzip", "snappy", "lz4", "zstd"} }
 
-// set copies the named setting from given.
+// set copies the setting of the named flag from given.
 func (s *Settings) set(name string, given Settings) {
 	switch name {
 	case "partitions":
@@ -144,8 +146,9 @@ func (s *Settings) override(names []string, given Settings) {
 	}
 }
 
-// changePace switches the defaults between a saturated and a fixed-rate load. A fixed-rate load needs a large window so that it
-// never waits for responses, and is limited by time rather than by bytes.
+// changePace switches the defaults between a saturated and a fixed-rate load, after --rate has turned one into the other. has reports
+// whether a flag was given, whose setting then stays. A fixed-rate load needs a large window so that it never waits for responses, and
+// is limited by time rather than by bytes.
 func (s *Settings) changePace(has func(name string) bool) {
 	limited := has("bytes") || has("duration")
 	like := saturated()
@@ -241,7 +244,8 @@ func (s *Settings) validate() error {
 	return errors.Join(errs...)
 }
 
-// validateTogether checks the combination of settings that are valid individually.
+// validateTogether checks the combination of settings that are valid individually, for a load without real clients. refuse records a
+// fault if its first argument is true.
 func (s *Settings) validateTogether(refuse func(bad bool, format string, args ...any)) {
 	producers := s.producers()
 	refuse(s.Idempotent && s.Acks != -1, "--idempotent needs --acks all: brokers refuse idempotent batches otherwise")
@@ -281,7 +285,8 @@ func (s *Settings) validateTogether(refuse func(bad bool, format string, args ..
 	refuse(slices.Contains(fixedRateRoles, s.Role) && s.Rate == 0, "--rate 0: latency is measured at a fixed rate")
 }
 
-// plainBytes returns an upper bound for the uncompressed size of a batch.
+// plainBytes returns an upper bound for the uncompressed size of a batch whose values have size bytes: its header has 61 bytes, and a
+// record adds at most 14 to its value.
 func plainBytes(records, size int) int { return 61 + records*(size+14) }
 
 // durability names what an acknowledgement promises.

@@ -16,6 +16,10 @@ import (
 	"millrace/bench/wire"
 )
 
+// This file has the workloads Q1 to Q4, in which a share group (KIP-932) drains one filled partition over raw connections.
+// Settings.Readers is the number of its members. A shareConsumer is the worker that fetches for one member until the measurement's
+// gate closes.
+
 // The roles of the parts of Q1 to Q4.
 const (
 	RoleShare      = "share"       // readers are the members of a share group
@@ -86,7 +90,8 @@ func runShare(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	return []*Figures{f}, nil
 }
 
-// drain measures a new group, and checks that the lag reported by the broker matches what the members accepted.
+// drain measures a new group on a partition that holds the given number of records, for at most duration unless that is 0. It then
+// checks that the lag reported by the broker matches what the members accepted. suffix ends the group's name.
 func (r *runner) drain(ctx context.Context, l *rawLoad, records int64, suffix string, duration time.Duration) (*Figures, error) {
 	connected, disconnect := context.WithCancel(ctx)
 	defer disconnect()
@@ -170,7 +175,7 @@ func (g *shareGroup) form(ctx context.Context, r *runner, l *rawLoad) error {
 				return err
 			case time.Now().After(deadline):
 				return errors.New("its members are not assigned the partition")
-			case err != nil:
+			case err != nil: // The next pass tries again.
 			case res.Assignment != nil && len(res.Assignment.TopicPartitions) > 0:
 				g.topicID = res.Assignment.TopicPartitions[0].TopicID
 				delete(epochs, id)
@@ -208,7 +213,7 @@ func (g *shareGroup) heartbeat(member string, epoch int32, topics ...string) (*k
 // delete removes the group and its configs. Errors are ignored, since they do not affect the figures.
 func (g *shareGroup) delete(ctx context.Context, r *runner) {
 	for _, member := range g.members {
-		_, _ = g.heartbeat(member, -1)
+		_, _ = g.heartbeat(member, -1) // This epoch leaves the group.
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), deleteTimeout)
 	defer cancel()
@@ -250,7 +255,8 @@ type shareConsumer struct {
 	request *kmsg.ShareFetchRequest
 }
 
-// prepare asks for no more bytes than the records need, so that no broker reads further ahead than it must.
+// prepare builds the member's ShareFetch request for perFetch records, which run sends again and again. It asks for no more bytes than
+// the records need, so that no broker reads further ahead than it must.
 func (c *shareConsumer) prepare(member string, perFetch int) {
 	batch := c.check.content
 	batches := (perFetch + len(batch.values) - 1) / len(batch.values)
@@ -263,6 +269,8 @@ func (c *shareConsumer) prepare(member string, perFetch int) {
 	}
 }
 
+// run fetches until the group has received every record or the gate closes, and then closes its session. It updates its tally only
+// when it has received records, so that empty fetches at the end do not lengthen the measured time.
 func (c *shareConsumer) run(ctx context.Context) error {
 	accepts := &c.request.Topics[0].Partitions[0].AcknowledgementBatches
 	accept := []int8{acknowledgeAccept}
@@ -284,13 +292,14 @@ func (c *shareConsumer) run(ctx context.Context) error {
 		}
 
 		if records > 0 {
-			now := counts{requests: int64(c.request.ShareSessionEpoch), records: counted.records + records,
+			// These are totals so far. The session epoch rises by one with each request.
+			total := counts{requests: int64(c.request.ShareSessionEpoch), records: counted.records + records,
 				sentBytes: c.conn.Sent, recvBytes: c.conn.Received}
-			now.payloadBytes = now.records * int64(c.check.content.plain) / int64(len(c.check.content.values))
-			c.add(now.minus(counted), c.clock.now())
+			total.payloadBytes = total.records * int64(c.check.content.plain) / int64(len(c.check.content.values))
+			c.add(total.minus(counted), c.clock.now())
 			c.group.left.Add(-records)
 			c.group.batchBytes.Add(int64(len(got.Records)))
-			counted = now
+			counted = total
 		}
 	}
 
@@ -320,7 +329,8 @@ func (c *shareConsumer) fetch() (got kmsg.ShareFetchResponseTopicPartition, err 
 	return got, kerr.ErrorForCode(got.ErrorCode)
 }
 
-// verify checks that the acquired records are in the response, are what was produced, and were never delivered before.
+// verify checks that the acquired records are in the response, are what was produced, and were never delivered before. It returns
+// their number.
 func (c *shareConsumer) verify(got kmsg.ShareFetchResponseTopicPartition) (records int64, err error) {
 	rest := got.Records
 	var from, next int64 // The offsets of the batch that was checked last are [from, next).

@@ -11,6 +11,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 )
 
+// This file measures the bytes that a record takes on disk and on the network: runSizes for workload P8, and addSizes for any load of
+// real clients.
+
 const keepConfig = "millrace.keep.compressed"
 
 // The names and the unit of the figures that count bytes.
@@ -21,7 +24,8 @@ const (
 	UnitBytes         = "B/record"
 )
 
-// keepCompressed adds the topic config that makes millrace store batches as Kafka does. Other brokers do not have it.
+// keepCompressed adds to configs the topic config that makes millrace store compressed batches as they arrive, as Kafka does. It adds
+// nothing for a broker that lacks the config, which it finds out by validating the creation of a topic.
 func (a *admin) keepCompressed(ctx context.Context, configs map[string]string) error {
 	created, err := a.adm.ValidateCreateTopics(ctx, 1, -1, nil, a.prefix+"probe")
 	if _, has := created[a.prefix+"probe"].Configs[keepConfig]; has {
@@ -109,7 +113,7 @@ func (l *clientLoad) storedBytesPerRecord(ctx context.Context) (float64, error) 
 		var largest int64
 		dirs.Each(func(d kadm.DescribedLogDir) { largest = max(largest, d.Topics[topic][partition].Size) })
 		if largest == 0 && err != nil { // A broker that is down does not matter while another replica answers.
-			records = 0
+			records = 0 // This partition's size is unknown, which makes the check below fail.
 		}
 		bytes += largest
 	})

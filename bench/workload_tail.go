@@ -18,7 +18,8 @@ func runTail(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	return []*Figures{f}, nil
 }
 
-// tail measures producers with readers that follow them. Each reader reads everything that is produced.
+// tail measures producers with readers that follow them at the log end, and then verifies the topic. Each reader reads everything that
+// is produced, and learns where to stop once the producers are done.
 func (r *runner) tail(ctx context.Context, l *rawLoad) (*Figures, error) {
 	s := l.settings
 	m := r.newMeasurement(s)
@@ -45,6 +46,8 @@ func (r *runner) tail(ctx context.Context, l *rawLoad) (*Figures, error) {
 		for _, reader := range readers {
 			reader.sessions = shared
 		}
+		// For the end-to-end latency, a reader must know when a batch was due. The offset tells that if a partition has one producer,
+		// and the producer ID and sequence do if it has several.
 		if s.Role == roleEndToEnd {
 			m.readLatencyName = DueToReceived
 			for _, reader := range readers {
@@ -83,6 +86,8 @@ func (r *runner) tail(ctx context.Context, l *rawLoad) (*Figures, error) {
 	return f, err
 }
 
+// schedulePlaces returns, by partition, what a reader needs to tell from an offset when its batch was due. Each partition must have
+// only one producer.
 func (l *rawLoad) schedulePlaces() []schedulePlace {
 	all := make([]schedulePlace, l.topic.partitions)
 	for c, p := range l.producers {

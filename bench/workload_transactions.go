@@ -15,6 +15,9 @@ import (
 	"millrace/bench/wire"
 )
 
+// This file has workload X1, whose producers commit transactions over raw connections until the measurement's gate closes. In its
+// Settings, Connections are the producers, PerRequest the partitions of a transaction, and Batch the records that it writes to each.
+
 // RoleTransactions marks the parts of X1. Each of their requests is a whole transaction.
 const RoleTransactions = "transactions"
 
@@ -98,7 +101,8 @@ func runTransactions(ctx context.Context, r *runner, s Settings) ([]*Figures, er
 	return []*Figures{f}, err
 }
 
-// readCommitted checks the first megabyte of each partition, and returns the number of its records.
+// readCommitted fetches the first megabyte of each partition with read_committed, and fails if it has an aborted transaction or other
+// values than those of want. It returns the number of records that it checked.
 func (r *runner) readCommitted(ctx context.Context, t *topic, want *content) (records int64, err error) {
 	for partition, leader := range t.leaders {
 		conn, err := r.options.Dialer.Dial(ctx, leader)
@@ -143,7 +147,8 @@ func (r *runner) readCommitted(ctx context.Context, t *topic, want *content) (re
 	return records, nil
 }
 
-// awaitCommitted waits for the last markers, which a broker may write after it has answered.
+// awaitCommitted waits until each partition's end offset equals its committed records plus one marker for each transaction, and fails
+// after stallMax. It has to wait because a broker may write the last markers after it has answered.
 func (r *runner) awaitCommitted(ctx context.Context, t *topic, producers []*transactionalProducer) error {
 	want := make([]int64, t.partitions)
 	for _, p := range producers {
@@ -186,7 +191,8 @@ type produceTo struct {
 	request *kmsg.ProduceRequest
 }
 
-// connect gives the n-th producer its partitions, connections and identity.
+// connect gives the n-th producer the given number of consecutive partitions from partition n on, connections to their leaders and to
+// its coordinator, and its producer ID.
 func (p *transactionalProducer) connect(ctx context.Context, r *runner, t *topic, n, partitions int) (err error) {
 	byAddress := map[string]*produceTo{}
 	for i := range partitions {
@@ -259,7 +265,8 @@ func (p *transactionalProducer) run(ctx context.Context) error {
 	return nil
 }
 
-// produce sends to all leaders concurrently. On a retry, partitions that already stored their batch treat it as a duplicate.
+// produce sends the transaction's batches to all leaders before it reads their responses. With KIP-890 that also adds the partitions
+// to the transaction. On a retry, partitions that already stored their batch treat it as a duplicate.
 func (p *transactionalProducer) produce(ctx context.Context) error {
 	wire.StampTransactional(p.batch, p.producerID, p.epoch)
 
