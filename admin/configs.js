@@ -73,7 +73,7 @@ function configTable(kit, title, columns, pinned) {
 /** @type {(name: string, from: string, to: string) => boolean} whether a change lets the topic drop records that it keeps now */
 function dropsRecords(name, from, to) {
   if (name === "cleanup.policy") return ["delete", "compact"].some((policy) => to.includes(policy) && !from.includes(policy));
-  if (name !== "retention.ms" && name !== "retention.bytes") return false;
+  if (!["retention.ms", "retention.bytes", "delete.retention.ms"].includes(name)) return false;
   /** @param {string} text */
   const limit = (text) => text && Number(text) >= 0 ? Number(text) : Infinity;
   return limit(to) < limit(from);

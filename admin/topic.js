@@ -216,12 +216,12 @@ function parseConfigs(kit, text) {
 }
 
 /** @type {(kit: Kit, configs: NewConfig[]) => string} says how the times and sizes are read */
-const readings = (kit, configs) => configs.filter(({ name, value }) => unitExample(name) && /^-?\d+$/.test(value))
+const readings = (kit, configs) => configs.filter(({ name, value }) => unitExample(name) && /^[-+]?\d+$/.test(value))
   .map(({ name, value }) => `${name} is ${inWords(name, value, kit.bytes)}.`).join(" ");
 
 /** @type {(config: NewConfig) => boolean} whether a retention is below an hour or a MiB, so that its unit was probably forgotten */
 function lacksUnit({ name, typed }) {
-  if (!/retention\.(ms|bytes)$/.test(name) || !/^\d+$/.test(typed)) return false;
+  if (!/retention\.(ms|bytes)$/.test(name) || !/^\+?\d+$/.test(typed)) return false;
   return Number(typed) < (name.endsWith(".ms") ? 3600000 : 2 ** 20);
 }
 

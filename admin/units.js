@@ -17,7 +17,7 @@ const figure = (n, unit) => (n * 100 % unit ? "about " : "") + Number((n / unit)
  */
 export function inUnits(name, value, bytes) {
   const n = Number(value), isTime = name.endsWith(".ms"), isSize = /\.bytes$/.test(name);
-  if (!/^-?\d+$/.test(value ?? "")) return "";
+  if (!/^[-+]?\d+$/.test(value ?? "")) return "";
   if (n >= 2 ** 63 || n === -1 && name.includes("retention.")) return "no limit";
   if (n === -2 && name.startsWith("local.retention.")) return "as " + name.slice("local.".length);
   if (isTime && n >= 1000) {
@@ -74,7 +74,7 @@ export function numberAmbiguity(text) {
 
 /** @type {(name: string, text: string) => string} says why the value of a config or a byte rate has two readings, or returns "" */
 export function ambiguity(name, text) {
-  if (name.endsWith("_byte_rate") && /\d *([kKmMgGtT][iI]?)?b(its?|ps)?(\/s)?$/.test(text.trim())) {
+  if (name.endsWith("_byte_rate") && /\d *([kKmMgGtT][iI]?)?b(its?|ps)?( *\/ *s)?$/.test(text.trim())) {
     return `"${text.trim()}" could mean bits: give bytes, with a capital B. 100 Mbit/s are 12.5 MB/s.`;
   }
   return unitsOf(name) ? numberAmbiguity(text) : "";

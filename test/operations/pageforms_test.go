@@ -231,6 +231,7 @@ func TestQuotaFormSaysHowItReadsALimit(t *testing.T) {
 	refuses("Produce", "500.000", `"500.000" is ambiguous`)
 	refuses("Produce", "1,500 kB", `"1,500 kB" is ambiguous`)
 	refuses("Produce", "100 Mb/s", `"100 Mb/s" could mean bits`)
+	refuses("Produce", "100 Mb /s", `"100 Mb /s" could mean bits`)
 	refuses("Produce", "100mbit", `"100mbit" could mean bits`)
 	browser.fill("Produce", "0.125 MB/s")
 	browser.sees("Produce is 125 kB per second")
@@ -256,6 +257,9 @@ func TestTopicFormsSayHowTheyReadANumber(t *testing.T) {
 	browser.fill("Configs", "retention.ms=7\nsegment.bytes=16 MiB")
 	browser.sees("retention.ms is 7 milliseconds. segment.bytes is 16 MiB.")
 	browser.decline(t, "Create topic", "retention.ms is 7 milliseconds. Records beyond that are deleted.")
+
+	browser.fill("Configs", "retention.ms=+7")
+	browser.decline(t, "Create topic", "7 milliseconds. Records beyond that are deleted.")
 
 	browser.fill("Configs", "retention.bytes=1.500 GB")
 	browser.activate("Create topic")
