@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/access/acl"
 	"millrace/cmd/cli/base"
 	"millrace/cmd/cli/remote"
 	"millrace/meta/config"
@@ -15,6 +16,10 @@ import (
 // adviseOnEncryption names the running nodes that allow replication without TLS. That is the operator's choice, so the cluster
 // stays healthy.
 func adviseOnEncryption(ctx context.Context, s *remote.Session, c *clusterStatus) {
+	if !mayReadSettings(ctx, s) {
+		return
+	}
+
 	plain := plainNodes(ctx, s, c.Nodes)
 	var ids []int32
 	for i := range c.Nodes {
@@ -36,8 +41,16 @@ func adviseOnEncryption(ctx context.Context, s *remote.Session, c *clusterStatus
 	}
 }
 
-// plainNodes asks each node itself, since no other knows its static settings. The status is also for users who may not read those, so a
-// refusal counts as an answer without the setting, like that of an older release.
+// mayReadSettings reports whether the user may read the brokers' settings. Trying it would put a denial into the audit log each time
+// that a monitor asks for the status.
+func mayReadSettings(ctx context.Context, s *remote.Session) bool {
+	req := &kmsg.DescribeClusterRequest{EndpointType: 1, IncludeClusterAuthorizedOperations: true}
+	resp, err := req.RequestWith(ctx, s)
+	return err == nil && acl.Operations(resp.ClusterAuthorizedOperations).Has(acl.DescribeConfigs)
+}
+
+// plainNodes asks each node itself, since no other knows its static settings. A node that fails to answer counts as one without the
+// setting, like one of an older release.
 func plainNodes(ctx context.Context, s *remote.Session, nodes []nodeStatus) map[int32]bool {
 	requests := map[int32]*kmsg.DescribeConfigsRequest{}
 	for _, n := range nodes {

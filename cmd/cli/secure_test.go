@@ -236,3 +236,19 @@ func TestSecureKnowsTheNodesThatWereAdded(t *testing.T) {
 		t.Error("the new node has another secret")
 	}
 }
+
+func TestStatusCausesNoDenialForAMonitor(t *testing.T) {
+	s := newSecured(t)
+	c := s.serve()
+	s.want(0, "", "secret\n", "user create monitor @admin")
+	s.write("monitor.properties", s.read("client.properties"), "sasl.username=monitor", "sasl.password=secret")
+	s.want(0, "", "", "acl allow --user monitor --cluster --operation describe @admin")
+	s.want(0, "", "", "cluster status --check @monitor")
+
+	// A denial that the log must have shows that it is complete up to here.
+	s.want(1, "", "", "topic create forbidden @monitor")
+	c.logged("denied", "CREATE")
+	if strings.Contains(c.text(), "DESCRIBE_CONFIGS") {
+		t.Errorf("cluster status was denied something:\n%s", c.text())
+	}
+}
