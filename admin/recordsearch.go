@@ -46,25 +46,31 @@ func (s *search) inRecord(r *model.Record) bool {
 	return false
 }
 
+// lowerASCII maps the ASCII letters to lower case. In mixed text such as base64, a branch on the case would often be mispredicted.
+var lowerASCII = func() (table [utf8.RuneSelf]byte) {
+	for c := range table {
+		table[c] = byte(unicode.ToLower(rune(c)))
+	}
+	return table
+}()
+
 // appendFolded appends src with its letters in one case. Unlike bytes.ToLower, it keeps bytes that are not UTF-8 as they are.
 func appendFolded(dst, src []byte) []byte {
-	for len(src) > 0 {
-		c, size := src[0], 1
-		switch {
-		case 'A' <= c && c <= 'Z':
-			dst = append(dst, c+'a'-'A')
-		case c < utf8.RuneSelf:
-			dst = append(dst, c)
-		default:
-			var r rune
-			if r, size = utf8.DecodeRune(src); size == 1 {
-				dst = append(dst, c)
-			} else {
-				// The way through upper case joins letters that have two lower-case forms, as sigma does.
-				dst = utf8.AppendRune(dst, unicode.ToLower(unicode.ToUpper(r)))
-			}
+	for i := 0; i < len(src); {
+		if c := src[i]; c < utf8.RuneSelf {
+			dst = append(dst, lowerASCII[c])
+			i++
+			continue
 		}
-		src = src[size:]
+
+		r, size := utf8.DecodeRune(src[i:])
+		if size == 1 {
+			dst = append(dst, src[i])
+		} else {
+			// The way through upper case joins letters that have two lower-case forms, as sigma does.
+			dst = utf8.AppendRune(dst, unicode.ToLower(unicode.ToUpper(r)))
+		}
+		i += size
 	}
 	return dst
 }
