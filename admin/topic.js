@@ -221,7 +221,7 @@ const readings = (kit, configs) => configs.filter(({ name, value }) => unitExamp
 
 /** @type {(config: NewConfig) => boolean} whether a retention is below an hour or a MiB, so that its unit was probably forgotten */
 function lacksUnit({ name, typed }) {
-  if (!/retention\.(ms|bytes)$/.test(name) || !/^\+?\d+$/.test(typed)) return false;
+  if (!/^retention\.(ms|bytes)$/.test(name) || !/^\+?\d+$/.test(typed)) return false;
   return Number(typed) < (name.endsWith(".ms") ? 3600000 : 2 ** 20);
 }
 

@@ -69,7 +69,7 @@ export function inWords(name, plain, bytes) {
 /** @type {(text: string) => string} says why a number has two readings, or returns "" */
 export function numberAmbiguity(text) {
   if (!/^[1-9]\d{0,2}([.,]\d{3})+(?!\d)/.test(text.trim())) return "";
-  return `"${text.trim()}" is ambiguous: write thousands without a separator, and a fraction as in 1.5.`;
+  return `"${text.trim()}" is ambiguous: write thousands without a separator, and a fraction with one or two decimals, as in 1.5.`;
 }
 
 /** @type {(name: string, text: string) => string} says why the value of a config or a byte rate has two readings, or returns "" */
