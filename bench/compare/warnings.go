@@ -15,7 +15,7 @@ func (r *Report) warnings() []string {
 			}
 		}
 		if len(limits) > 0 {
-			all = append(all, fmt.Sprintf("this host was too busy in %d of %s of %s, whose rates and latencies may be the host's: %s; "+
+			all = append(all, fmt.Sprintf("this host may have been too busy in %d of %s of %s, whose rates and latencies may be the host's: %s; "+
 				"stop other work, or run the load on a host of its own", len(limits), counted(runs, "run"), b.Name, limits[0]))
 		}
 	}

@@ -13,7 +13,7 @@ func TestABusyHostComesBeforeTheVerdict(t *testing.T) {
 		f.Carried = new(false)
 		f.Generators = []bench.Generator{{Utilization: bench.Utilization{CPU: 0.1, CPUs: 2, HostBusy: 1}}}
 	})
-	const busy = "this host was too busy in 4 of 4 runs of kafka"
+	const busy = "this host may have been too busy in 4 of 4 runs of kafka"
 	if !strings.HasPrefix(r.Notes[0], busy) || strings.Count(page, busy) != 1 || !strings.Contains(string(r.Chart()), busy) {
 		t.Errorf("notes: %q", r.Notes)
 	}

@@ -236,7 +236,7 @@ func (r *Report) warnings() []string {
 
 	// The search repeats a trial that a single stall has spoilt.
 	if len(limits) > 1 {
-		all = append(all, fmt.Sprintf("The load generator was the limit in %d of the %d trials that missed the rate or the p99: %s. "+
+		all = append(all, fmt.Sprintf("The load generator may have been the limit in %d of the %d trials that missed the rate or the p99: %s. "+
 			"The cluster may do better: give tune a host without brokers or other work, or more CPUs.",
 			len(limits), len(r.Trials)-r.held(r.Trials), limits[len(limits)-1]))
 	} else if 2*len(distortions) > len(r.Trials) {

@@ -103,7 +103,7 @@ func TestReport(t *testing.T) {
 		}
 	}
 	f(search.Confirmed, "{Java producer [linger.ms=50 batch.size=1000000 compression.type=zstd]}",
-		"&lt;Orders&gt;", "The load generator was the limit in 2 of the 2", "at least 90 instead of 5",
+		"&lt;Orders&gt;", "The load generator may have been the limit in 2 of the 2", "at least 90 instead of 5",
 		"Recommended: linger.ms=50", "3 times as much", `class="start missed" cx="540"`, "Lines to paste", "Codecs were not compared")
 	f(search.Confirmed, "{librdkafka consumer [fetch.min.bytes=4096 fetch.wait.max.ms=20 ")
 	f(search.Confirmed, "--partitions 24 --replication-factor 3 --config millrace.keep.compressed=auto --config min.insync.replicas=2")
