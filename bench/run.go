@@ -250,7 +250,7 @@ func (r *runner) runPart(ctx context.Context, s Settings) ([]*Figures, error) {
 		return figures, err
 	}
 
-	if len(figures) == 1 && figures[0].Produced != nil && !r.workload.reads {
+	if before != nil && len(figures) == 1 && figures[0].Produced != nil && !r.workload.reads {
 		figures[0].RingShare = series{}.addGrowth(before, r.localSeries(ctx)).ringShare()
 	}
 	for _, f := range figures {
