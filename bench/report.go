@@ -71,7 +71,8 @@ type Figures struct {
 	Extras     []Extra   `json:"extras,omitempty"`
 	// RingShare is the fraction of millrace's appended bytes that went through io_uring, warm-up included, or nil if unknown.
 	RingShare *float64 `json:"ring_share,omitempty"`
-	// Verified is the number of records that were read back and checked afterwards, in addition to those in Fetched.
+	// Verified is the number of records that were read back and checked: after the run, or in a load of real clients by its consumers.
+	// Where several processes share a load, their counts are compared only when the reports are merged.
 	Verified int64    `json:"verified_records,omitempty"`
 	Notes    []string `json:"notes,omitempty"`
 

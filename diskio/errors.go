@@ -12,7 +12,7 @@ var ErrLocked = errors.New("locked by another process")
 // ErrFault means that mapped bytes could not be read: another process truncated the file, or the disk failed.
 var ErrFault = errors.New("mapped bytes cannot be read")
 
-// ErrForeignFile means that an op has no file, or one that another FS opened. It indicates a bug in the caller.
+// ErrForeignFile means that an op has no file, or one of another implementation of FS. It indicates a bug in the caller.
 var ErrForeignFile = errors.New("file was not opened by this file system")
 
 // ErrRingRefused means that the ring backend was requested but the host does not allow io_uring.

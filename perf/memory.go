@@ -14,8 +14,8 @@ import (
 	"millrace/internal/sys"
 )
 
-// MemoryBytes returns the memory that the process may use, with its page cache: the limit of its cgroup, or else the host's memory.
-// It returns math.MaxInt64 if neither is known.
+// MemoryBytes returns the memory that the process may use, with its page cache: the lower of its cgroup's limit and the host's
+// memory. It returns math.MaxInt64 if neither is known.
 func MemoryBytes() int64 {
 	least := uint64(math.MaxInt64)
 	if sys.Simulated {
