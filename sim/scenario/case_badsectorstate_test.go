@@ -50,7 +50,7 @@ func (s *simulation) repairRefusedState(n *bt.Node) {
 	}
 	kept := len(filesIn(n, "", "meta.damaged-"))
 	s.repairOffline(n)
-	lab.Sees(s.T, "the directories that this repair has kept", "1", len(filesIn(n, "", "meta.damaged-"))-kept)
+	bt.Require(s.T, "the directories that this repair has kept", len(filesIn(n, "", "meta.damaged-"))-kept, 1)
 }
 
 func TestV111UnreadableStateOfAMemberIsRepaired(t *testing.T) {
@@ -86,7 +86,7 @@ func TestV111UnreadableStateOfASingleBrokerIsRepaired(t *testing.T) {
 			s.breakFiles(n, "meta", kind)
 			s.repairRefusedState(n)
 			n.Restart(s.T)
-			lab.Sees(s.T, "the records after an unreadable "+kind, "first", p.Values(n))
+			bt.Require(s.T, "the records after an unreadable "+kind, p.Values(n), "first")
 		}
 	})
 }
@@ -107,7 +107,7 @@ func TestV111RecoverTakesWhatCanBeReadOfADamagedState(t *testing.T) {
 			s.repairOffline(n)
 		}
 		s.commandAt(n, "cluster", "recover")
-		lab.Sees(s.T, "the directories that are kept", "1", len(filesIn(n, "", "meta.damaged-")))
+		bt.Require(s.T, "the directories that are kept", len(filesIn(n, "", "meta.damaged-")), 1)
 		for _, other := range s.Others(n) {
 			s.removeState(other)
 		}

@@ -11,6 +11,7 @@ import (
 
 	"millrace/diskio/disktest"
 	"millrace/internal/hotpath"
+	"millrace/kafka/errcode"
 	bt "millrace/test/brokertest"
 	"millrace/test/lab"
 )
@@ -59,7 +60,7 @@ func TestProduceThatAwaitsFollowersIsChargedForItsPartitionsOnly(t *testing.T) {
 		time.Sleep(500 * time.Millisecond) // The leader has written the record now.
 		s.wantCharged(leader, "a Produce that awaits a follower", 100, 10_000)
 		thaw()
-		lab.Sees(s.T, "its error code", "0", lab.ProducedPart(receive()).ErrorCode)
+		bt.RequireCode(s.T, "the Produce that awaited a follower", lab.ProducedPart(receive()).ErrorCode, errcode.None)
 	})
 }
 
@@ -100,10 +101,10 @@ func TestReadersThatKeepUpAreServedFromTheCache(t *testing.T) {
 		missed := s.sumOf(leader, "cache_miss_bytes_total", "")
 		for offset := int64(1); offset < 10; offset++ {
 			w.Commit()
-			lab.Sees(s.T, "the error code of a Fetch", "0", lab.FetchedPart(w.Begin(w.LongPoll(offset, ""))()).ErrorCode)
+			bt.RequireCode(s.T, "a Fetch of the latest record", lab.FetchedPart(w.Begin(w.LongPoll(offset, ""))()).ErrorCode, errcode.None)
 		}
-		lab.Sees(s.T, "whether there were misses at first, and how many bytes since", "true 0",
-			missed > 0, s.sumOf(leader, "cache_miss_bytes_total", "")-missed)
+		bt.Require(s.T, "whether there were cache misses at first", missed > 0, true)
+		bt.Require(s.T, "the bytes missed since", s.sumOf(leader, "cache_miss_bytes_total", "")-missed, 0)
 	})
 }
 
@@ -201,7 +202,7 @@ func TestN148HungDirectoryDoesNotKeepTheBudgetOfRequests(t *testing.T) {
 		time.Sleep(time.Second)
 		began := time.Now()
 		healthy.Commit()
-		lab.Sees(s.T, "that the healthy directory waits only for the verdict", "true", time.Since(began) < lab.PauseMax)
+		bt.Require(s.T, "whether the healthy directory waits only for the verdict", time.Since(began) < lab.PauseMax, true)
 
 		thaw()
 		s.Await("the directory takes writes again", func() bool { return sick.Produce(1, lab.OneRecord()).ErrorCode == bt.ErrNone })

@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/kafka/errcode"
 	"millrace/mqtt/packet"
 	bt "millrace/test/brokertest"
 	"millrace/test/checker"
@@ -36,7 +37,7 @@ func newExpiring(t *testing.T, n *bt.Node, name string) *expiring {
 
 	member := n.NewMember(t, name)
 	member.Generation = -1
-	lab.Sees(t, "commit", "0", member.Commit(8, e.topic, 1, nil))
+	bt.RequireCode(t, "the offset commit", member.Commit(8, e.topic, 1, nil), errcode.None)
 
 	e.compacted = n.NewTopic(t, 1, map[string]string{"cleanup.policy": "compact", "max.compaction.lag.ms": "1",
 		"message.timestamp.type": "LogAppendTime"})
@@ -103,7 +104,8 @@ func jumpAndReturn(s *simulation) {
 	n.Host().SetClock(9 * checker.OneDay)
 	probe := n.NewTopic(t, 1, map[string]string{"message.timestamp.type": "LogAppendTime"})
 	stamped := n.Request(t, bt.ProduceRequest(9, -1, probe, bt.Part{Records: lab.OneRecord().Encode()}), 9).(*kmsg.ProduceResponse)
-	lab.Sees(t, "the jump", "216h0m0s", time.Until(time.UnixMilli(lab.ProducedPart(stamped).LogAppendTime)).Round(time.Hour))
+	bt.Require(t, "the jump of the append time",
+		time.Until(time.UnixMilli(lab.ProducedPart(stamped).LogAppendTime)).Round(time.Hour), 9*checker.OneDay)
 	time.Sleep(3 * producerCheck) // Virtual time passes for several checks, which must expire nothing.
 	n.Host().SetClock(0)
 	early.check()

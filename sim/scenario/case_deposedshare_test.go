@@ -26,12 +26,14 @@ func TestW60DeposedLeaderOfAQueueConfirmsNothingAndSoonDeliversNothing(t *testin
 			return got
 		}
 		early, late := old.NewShareConsumer(s.T, group, p.Topic), old.NewShareConsumer(s.T, group, p.Topic)
-		lab.Sees(s.T, "before the firewall", "0-0#1 ok", take(early, 1), early.Ack("0-0a"))
+		bt.Require(s.T, "the delivery before the firewall", take(early, 1), "0-0#1")
+		bt.Require(s.T, "the acknowledgement before the firewall", early.Ack("0-0a"), "ok")
 
 		_, in := routes(old, s.Others(old)...)
 		block(kernel.Reject, in...)
 		fresh := p.AwaitSuccessor(old).NewShareConsumer(s.T, group, p.Topic)
-		lab.Sees(s.T, "at the successor", "1-2#1 ok", take(fresh, 2), fresh.Ack("1-2a"))
+		bt.Require(s.T, "the delivery at the successor", take(fresh, 2), "1-2#1")
+		bt.Require(s.T, "the acknowledgement at the successor", fresh.Ack("1-2a"), "ok")
 
 		got := early.Poll(bt.Limit(1))
 		s.T.Logf("the deposed leader answers %q", got)

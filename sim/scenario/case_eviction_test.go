@@ -111,19 +111,19 @@ func TestO71NothingUnverifiedIsEvictedWhileTheStoreCannotBeRead(t *testing.T) {
 		s.Await("the topic is configured", func() bool { return s.configure(u.Topic, evictSoon...) })
 		leaveRoom(1<<20, s.Nodes...)
 		time.Sleep(2 * time.Minute)
-		lab.Sees(s.T, "the local start", "0", localStart(u.Partition))
+		bt.Require(s.T, "the local start", localStart(u.Partition), 0)
 		for _, n := range s.Nodes {
-			lab.Sees(s.T, "the evicted bytes", "0", n.Metric(s.T, "millrace_tier_evicted_bytes_total"))
+			bt.Require(s.T, "the evicted bytes", n.Metric(s.T, "millrace_tier_evicted_bytes_total"), 0)
 		}
-		lab.Sees(s.T, "the failing partitions", "1", leader.Metric(s.T, "millrace_tier_failing_partitions"))
-		lab.Sees(s.T, "warnings", "1", strings.Count(leader.Log(), "records are not evicted"))
+		bt.Require(s.T, "the failing partitions", leader.Metric(s.T, "millrace_tier_failing_partitions"), 1)
+		bt.Require(s.T, "the warnings that records are not evicted", strings.Count(leader.Log(), "records are not evicted"), 1)
 		s.awaitStatus(true, "object store fails on node 1", objstore.ErrDenied.Error())
 		described, _ := s.command("topic", "describe", u.Topic.Name, "--broker", leader.Addr)
 		bt.Want(s.T, described, strings.Contains(described, u.Topic.Name+"-0 is not evicted"), true)
 
 		s.bucket.SetFault()
 		s.evictAndRead(u.Topic, u.values, nil /* putBack */)
-		lab.Sees(s.T, "the failing partitions", "0", leader.Metric(s.T, "millrace_tier_failing_partitions"))
+		bt.Require(s.T, "the failing partitions", leader.Metric(s.T, "millrace_tier_failing_partitions"), 0)
 	})
 }
 
@@ -136,7 +136,7 @@ func TestO74SmallFollowerHasItsLeaderReplaceACorruptObject(t *testing.T) {
 		s.corrupt(u.objects()[1].Name, corruptions()["records"])
 		leaveRoom(1<<20, small)
 		s.Await("the follower evicts", func() bool { return small.Metric(s.T, "millrace_tier_evicted_bytes_total") > 0 })
-		lab.Sees(s.T, "the leader's local start", "0", localStart(u.Partition))
+		bt.Require(s.T, "the leader's local start", localStart(u.Partition), 0)
 		s.evictAndRead(u.Topic, u.values, nil /* putBack */)
 	})
 }
@@ -177,9 +177,9 @@ func TestO74FollowerKeepsWhatItsLeaderHasEvictedToACorruptObject(t *testing.T) {
 		s.awaitStatus(true, "is not evicted", "make this node the leader")
 		u.SetConfig("remote.log.copy.disable", "false")
 		s.Nodes[0].Stop(s.T)
-		lab.Sees(s.T, "the successor", "2", u.AwaitSuccessor(s.Nodes[0]).ID)
+		bt.Require(s.T, "the successor", u.AwaitSuccessor(s.Nodes[0]).ID, 2)
 		s.evictAndRead(u.Topic, u.values, nil /* putBack */)
-		lab.Sees(s.T, "the failing partitions", "0", follower.Metric(s.T, "millrace_tier_failing_partitions"))
+		bt.Require(s.T, "the failing partitions", follower.Metric(s.T, "millrace_tier_failing_partitions"), 0)
 	})
 }
 
@@ -192,7 +192,7 @@ func TestO74FollowerThatStartsOverSetsTheOnlyCopyAside(t *testing.T) {
 		s.awaitStatus(true, "the object store cannot be read")
 		s.bucket.SetFault()
 		s.awaitStatus(true, "set aside in", ".moved is kept: ")
-		lab.Sees(s.T, "the log is set aside", "true", u.setAsideOn(follower))
+		bt.Require(s.T, "whether the log is set aside", u.setAsideOn(follower), true)
 
 		bt.Dial(s.T, follower.Addr).Request(bt.DeleteTopicsRequest(u.Topic.Name), 5)
 		s.Await("the log goes with its topic", func() bool { return !u.setAsideOn(follower) })

@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/kafka/errcode"
 	bt "millrace/test/brokertest"
 	"millrace/test/lab"
 )
@@ -23,16 +23,18 @@ func TestFetchIsSteeredToTheRackOfItsClient(t *testing.T) {
 		s.startInRacks()
 		p := s.NewPartition(s.Nodes[0])
 		p.AwaitEverywhere("first")
-		ask := func(n *bt.Node, rack string) string {
-			part := lab.FetchedPart(n.Request(s.T, lab.WireClient{Topic: p.Topic}.LongPoll(0, rack), 16))
-			return fmt.Sprint(part.ErrorCode, "/", part.PreferredReadReplica, "/", len(part.RecordBatches) > 0)
+		ask := func(n *bt.Node, rack string) lab.FetchOutcome {
+			return lab.OutcomeOf(lab.FetchedPart(n.Request(s.T, lab.WireClient{Topic: p.Topic}.LongPoll(0, rack), 16)))
 		}
-		lab.Sees(s.T, "the leader's answers to each rack", "0/-1/true 0/2/false 0/3/false 0/-1/true",
-			ask(s.Nodes[0], "rack-1"), ask(s.Nodes[0], "rack-2"), ask(s.Nodes[0], "rack-3"), ask(s.Nodes[0], "elsewhere"))
-		lab.Sees(s.T, "a follower's answer", "0/-1/true", ask(s.Nodes[1], "rack-2"))
+		served := lab.FetchOutcome{PreferredReplica: -1, HasRecords: true}
+		lab.RequireOutcome(s.T, "the leader's answer to its own rack", ask(s.Nodes[0], "rack-1"), served)
+		lab.RequireOutcome(s.T, "the leader's answer to rack-2", ask(s.Nodes[0], "rack-2"), lab.FetchOutcome{PreferredReplica: 2})
+		lab.RequireOutcome(s.T, "the leader's answer to rack-3", ask(s.Nodes[0], "rack-3"), lab.FetchOutcome{PreferredReplica: 3})
+		lab.RequireOutcome(s.T, "the leader's answer to an unknown rack", ask(s.Nodes[0], "elsewhere"), served)
+		lab.RequireOutcome(s.T, "a follower's answer", ask(s.Nodes[1], "rack-2"), served)
 		s.kill(s.Nodes[1])
 		p.AwaitISR(2)
-		lab.Sees(s.T, "the leader's answer to the rack of a dead follower", "0/-1/true", ask(s.Nodes[0], "rack-2"))
+		lab.RequireOutcome(s.T, "the leader's answer to the rack of a dead follower", ask(s.Nodes[0], "rack-2"), served)
 	})
 }
 
@@ -45,14 +47,18 @@ func TestSessionThatCannotHoldAPartitionEnds(t *testing.T) {
 			req.SessionID, req.SessionEpoch = id, epoch
 			return conn.Request(req, 12).(*kmsg.FetchResponse)
 		}
-		id, gone := fetch(0, 0, topic).SessionID, kerr.FetchSessionIDNotFound.Code
-		lab.Sees(s.T, "the codes before, with and after a name that is too long", fmt.Sprint(0, gone, gone), fetch(id, 1, topic).ErrorCode,
-			fetch(id, 2, bt.Topic{Name: strings.Repeat("n", 5000)}).ErrorCode, fetch(id, 3, topic).ErrorCode)
+		id := fetch(0, 0, topic).SessionID
+		bt.RequireCode(s.T, "the Fetch before a name that is too long", fetch(id, 1, topic).ErrorCode, errcode.None)
+		bt.RequireCode(s.T, "the Fetch with that name",
+			fetch(id, 2, bt.Topic{Name: strings.Repeat("n", 5000)}).ErrorCode, errcode.FetchSessionIDNotFound)
+		bt.RequireCode(s.T, "the Fetch after that name", fetch(id, 3, topic).ErrorCode, errcode.FetchSessionIDNotFound)
+
 		req := inSession(bt.FetchRequest(12, 0, topic, bt.FetchFrom{}), 0, 0)
 		req.Topics = append(req.Topics, bt.FetchTopic(bt.Topic{Name: strings.Repeat("n", 5000)}, bt.FetchFrom{}))
 		resp := conn.Request(req, 12).(*kmsg.FetchResponse)
-		lab.Sees(s.T, "the id, the topics and the sessions if the first request has that name", "0 2 0",
-			resp.SessionID, len(resp.Topics), s.sumOf(s.Nodes[0], "kafka_fetch_sessions ", ""))
+		bt.Require(s.T, "the session id if the first request has that name", resp.SessionID, 0)
+		bt.Require(s.T, "the topics in its response", len(resp.Topics), 2)
+		bt.Require(s.T, "the open sessions", s.sumOf(s.Nodes[0], "kafka_fetch_sessions ", ""), 0)
 	})
 }
 

@@ -10,9 +10,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/engine/inspect"
+	"millrace/kafka/errcode"
 	bt "millrace/test/brokertest"
 	"millrace/test/checker"
-	"millrace/test/lab"
 )
 
 // The seeds repair only copies of disks. Here a broker serves the result.
@@ -50,9 +50,12 @@ func TestV130NewReplicaHidesAbortedRecordsBeforeAGap(t *testing.T) {
 		configs := pairs([]string{"segment.bytes=1048576", "min.insync.replicas=1", "unclean.leader.election.enable=true"})
 		topic := s.NewTopic(s.T, configs, []int32{n.ID})
 		x, large := bt.Dial(s.T, n.Addr).NewTransactor(topic), strings.Repeat("v", 300_000)
-		lab.Sees(s.T, "the abort", "0 0 0", x.Produce(12, large), x.Produce(12, large), x.End(5, false))
+		bt.RequireCode(s.T, "the first Produce to be aborted", x.Produce(12, large), errcode.None)
+		bt.RequireCode(s.T, "the second Produce to be aborted", x.Produce(12, large), errcode.None)
+		bt.RequireCode(s.T, "the abort", x.End(5, false), errcode.None)
 		x.AwaitState("CompleteAbort")
-		lab.Sees(s.T, "the commit", "0 0", x.Produce(12, large), x.End(5, true))
+		bt.RequireCode(s.T, "the Produce to be committed", x.Produce(12, large), errcode.None)
+		bt.RequireCode(s.T, "the commit", x.End(5, true), errcode.None)
 		x.AwaitState("CompleteCommit")
 
 		n.Stop(s.T)
@@ -76,7 +79,7 @@ func TestV130NewReplicaHidesAbortedRecordsBeforeAGap(t *testing.T) {
 			next = after
 			return next == 5
 		})
-		lab.Sees(s.T, "the committed offsets", "[3]", offsets)
+		bt.RequireSlice(s.T, "the committed offsets", offsets, []int64{3})
 		s.Await("the moved log goes", func() bool {
 			names, err := n.Disk().List(n.DataDir)
 			return err == nil && !slices.ContainsFunc(names, func(name string) bool { return strings.HasSuffix(name, ".moved") })

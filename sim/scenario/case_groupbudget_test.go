@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"millrace/kafka/errcode"
 	bt "millrace/test/brokertest"
-	"millrace/test/lab"
 )
 
 func TestG28GroupsFillTheirBudgetAndTheCoordinatorDies(t *testing.T) {
@@ -26,13 +26,14 @@ func TestG28GroupsFillTheirBudgetAndTheCoordinatorDies(t *testing.T) {
 			return m.Commit(8, topic, 1, nil)
 		}
 		m := outsider(first)
-		lab.Sees(s.T, "the first commit", "0", commit(m, "oldest"))
+		bt.RequireCode(s.T, "the first commit", commit(m, "oldest"), errcode.None)
 
 		passing := first.NewMember(s.T, "", topic.Name)
 		passing.JoinVersion = 3
 		for i := range 400 {
 			passing.Group, passing.ID = fmt.Sprint("unused-", i), ""
-			lab.Sees(s.T, "a group that comes and goes", "0 0", passing.Join().ErrorCode, passing.Leave())
+			bt.RequireCode(s.T, "joining a passing group", passing.Join().ErrorCode, errcode.None)
+			bt.RequireCode(s.T, "leaving a passing group", passing.Leave(), errcode.None)
 		}
 		static := first.NewMember(s.T, "steady", topic.Name)
 		static.Instance, static.Session = new("one"), 300_000
@@ -42,13 +43,15 @@ func TestG28GroupsFillTheirBudgetAndTheCoordinatorDies(t *testing.T) {
 			groups++
 		}
 		budget := func(name string) bool { return s.sumOf(first, "budget_"+name, `budget="groups"`) > 0 }
-		lab.Sees(s.T, "whether groups were evicted and refused, and the way out is logged", "true true true",
-			budget("evictions_total"), budget("refusals_total"), strings.Contains(first.Log(), "a higher millrace.groups.bytes.max"))
+		bt.Require(s.T, "whether groups were evicted", budget("evictions_total"), true)
+		bt.Require(s.T, "whether groups were refused", budget("refusals_total"), true)
+		bt.Require(s.T, "whether the way out is logged", strings.Contains(first.Log(), "a higher millrace.groups.bytes.max"), true)
 
 		restart := func() {
 			static.ID = ""
-			lab.Sees(s.T, "a static member's restart, its generation and its commit", "0 1 0",
-				static.Join().ErrorCode, static.Generation, static.Commit(8, topic, 1, nil))
+			bt.RequireCode(s.T, "the join of a restarted static member", static.Join().ErrorCode, errcode.None)
+			bt.Require(s.T, "the static member's generation", static.Generation, 1)
+			bt.RequireCode(s.T, "the static member's commit", static.Commit(8, topic, 1, nil), errcode.None)
 		}
 		restart()
 		first.Kill(s.T)
@@ -56,15 +59,16 @@ func TestG28GroupsFillTheirBudgetAndTheCoordinatorDies(t *testing.T) {
 		static.Conn, m = bt.Dial(s.T, next.Addr), outsider(next)
 		s.Await("the member is known", func() bool { return static.Heartbeat() == bt.ErrNone })
 		restart()
-		lab.Sees(s.T, "the oldest offset", "1", m.Committed("oldest", topic).Offset)
+		bt.Require(s.T, "the oldest offset", m.Committed("oldest", topic).Offset, 1)
 		for i := range groups {
 			group := fmt.Sprint("kept-", i)
-			lab.Sees(s.T, "an offset and its next commit", "1 0", m.Committed(group, topic).Offset, commit(m, group))
+			bt.Require(s.T, "the offset of "+group, m.Committed(group, topic).Offset, 1)
+			bt.RequireCode(s.T, "the next commit of "+group, commit(m, group), errcode.None)
 		}
-		lab.Sees(s.T, "a new group", fmt.Sprint(bt.ErrGroupMaxSize), commit(m, strings.Repeat("new", 1000)))
+		bt.RequireCode(s.T, "the commit of a new group", commit(m, strings.Repeat("new", 1000)), bt.ErrGroupMaxSize)
 		for i := range 50 {
-			lab.Sees(s.T, "a deletion", "0", m.DeleteGroup(fmt.Sprint("kept-", i)))
+			bt.RequireCode(s.T, "the deletion of a group", m.DeleteGroup(fmt.Sprint("kept-", i)), errcode.None)
 		}
-		lab.Sees(s.T, "a new group after the deletions", "0", commit(m, strings.Repeat("new", 1000)))
+		bt.RequireCode(s.T, "the commit of a new group after the deletions", commit(m, strings.Repeat("new", 1000)), errcode.None)
 	})
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/diskio/disktest"
+	"millrace/kafka/errcode"
 	"millrace/meta/config"
 	bt "millrace/test/brokertest"
 	"millrace/test/checker"
@@ -70,7 +71,7 @@ func (s *simulation) wantRest(m *checker.Moving, step func()) {
 	before := m.Placement()
 	step()
 	time.Sleep(2*healingDelay + 5*time.Second)
-	lab.Sees(s.T, "the replicas", before, m.Placement())
+	bt.Require(s.T, "the replicas", m.Placement(), before)
 }
 
 func (s *simulation) audited(text string) bool {
@@ -86,7 +87,8 @@ func TestN143MaintenanceLastsThroughRestarts(t *testing.T) {
 		n := s.Controller(s.T, s.Nodes[0])
 		leads := func() int { return m.Count(func(p bt.Partition) bool { return p.Leader == n.ID }) }
 
-		lab.Sees(s.T, "that it is safe", "true", strings.Contains(s.operate("cluster maintenance begin %d", n.ID), "it is safe to stop it"))
+		bt.Require(s.T, "whether stopping the node is called safe",
+			strings.Contains(s.operate("cluster maintenance begin %d", n.ID), "it is safe to stop it"), true)
 		s.wantRest(m, func() { s.kill(n) })
 		s.awaitInStatus("It waits, because node %d is down for maintenance.", n.ID)
 		for _, other := range s.running() {
@@ -97,7 +99,8 @@ func TestN143MaintenanceLastsThroughRestarts(t *testing.T) {
 		s.awaitInStatus("Node %d is in maintenance, and it is safe to stop it.", n.ID)
 		s.operate("topic elect --all")
 		time.Sleep(15 * time.Second)
-		lab.Sees(s.T, "its leaders, and whether it is the controller", "0 false", leads(), s.Controller(s.T, n) == n)
+		bt.Require(s.T, "the partitions that the node in maintenance leads", leads(), 0)
+		bt.Require(s.T, "whether the node in maintenance is the controller", s.Controller(s.T, n) == n, false)
 
 		s.operate("cluster maintenance end %d", n.ID)
 		s.Await("it leads again", func() bool { return leads() > 0 })
@@ -117,11 +120,13 @@ func TestN143NodeInMaintenanceLeadsWhereNoOtherCan(t *testing.T) {
 		other.Stop(s.T)
 		p.Write(n, "third")
 		out, err := s.try("cluster maintenance begin %d --wait 2s", n.ID)
-		lab.Sees(s.T, "the refusal", "true true", err != nil, strings.Contains(fmt.Sprint(out, err), "must keep running"))
+		bt.Require(s.T, "whether the command fails", err != nil, true)
+		bt.Require(s.T, "whether it says that the node must keep running",
+			strings.Contains(fmt.Sprint(out, err), "must keep running"), true)
 
 		other.Restart(s.T)
 		p.Write(other, "fourth")
-		lab.Sees(s.T, "the records", "first second third fourth", p.Values(other))
+		bt.Require(s.T, "the records", p.Values(other), "first second third fourth")
 	})
 }
 
@@ -145,7 +150,7 @@ func TestN144CopyStopsBeforeItsDiskIsFull(t *testing.T) {
 		time.Sleep(time.Minute)
 		s.awaitInStatus("is nearly full, so copies to it wait")
 		s.Check(resident.Offer(-1, fillerBytes))
-		lab.Sees(s.T, "MillraceSpaceLow", "false", s.SpaceLow(target))
+		bt.Require(s.T, "whether MillraceSpaceLow fires", s.SpaceLow(target), false)
 
 		target.Disk().SetCapacity(0)
 		moved.AwaitISR(3)
@@ -165,7 +170,7 @@ func TestN145HealingOutlastsItsController(t *testing.T) {
 		// The next controller must not wait for the delay again.
 		s.operate("config set brokers %s=86400000", config.SelfHealingDelay)
 		controller := s.Controller(s.T, added)
-		lab.Sees(s.T, "the audit log", "true", s.audited(fmt.Sprintf("node %d is lost", lost.ID)))
+		bt.Require(s.T, "whether the audit log has the loss", s.audited(fmt.Sprintf("node %d is lost", lost.ID)), true)
 		s.kill(controller)
 		time.Sleep(rand.N(5 * time.Second))
 		controller.Restart(s.T)
@@ -175,7 +180,7 @@ func TestN145HealingOutlastsItsController(t *testing.T) {
 		m.AwaitRedundancy(lost)
 		s.Await("the new node is filled", func() bool { time.Sleep(time.Second); return s.audited("node filled") })
 		m.AwaitRedundancy(lost)
-		lab.Sees(s.T, "that the new node has its share", "true", m.On(added) >= 6)
+		bt.Require(s.T, "whether the new node has its share", m.On(added) >= 6, true)
 		s.wantRest(m, func() {})
 		m.Verify()
 	})
@@ -269,7 +274,7 @@ func TestN144ManyCopiesAtOnceStopToo(t *testing.T) {
 		req.Topics = append(req.Topics, moved)
 		conn.Request(req, 0)
 		time.Sleep(20 * time.Second)
-		lab.Sees(s.T, "MillraceSpaceLow", "false", s.SpaceLow(target))
+		bt.Require(s.T, "whether MillraceSpaceLow fires", s.SpaceLow(target), false)
 		s.awaitInStatus("is nearly full, so copies to it wait")
 	})
 }
@@ -279,7 +284,7 @@ func TestN147HealingSparesANodeThatIsBeingRemoved(t *testing.T) {
 		m := s.startHealing(100)
 		added := s.addNodeIn("c")
 		s.wantRest(m, func() { go s.try("cluster remove %d", added.ID) })
-		lab.Sees(s.T, "that a move was begun", "false", s.audited("is new"))
+		bt.Require(s.T, "whether a move was begun", s.audited("is new"), false)
 	})
 }
 
@@ -295,7 +300,7 @@ func TestN173ReplicasOfAFailedDiskAreReplaced(t *testing.T) {
 		s.awaitInStatus("Replicas of node 4 that do not advance")
 		s.Await("node 4 loses replicas", func() bool { time.Sleep(time.Second); return m.On(sick) < before })
 		m.AwaitRedundancy()
-		lab.Sees(s.T, "that the other disk has kept its replicas", "true", m.On(sick) > 0)
+		bt.Require(s.T, "whether the other disk has kept its replicas", m.On(sick) > 0, true)
 		m.Verify()
 	})
 }
@@ -315,8 +320,8 @@ func TestN173SlowReplicaIsNotReplaced(t *testing.T) {
 			time.Sleep(healingDelay * 2 / 3)
 			slow.Restart(s.T)
 		})
-		lab.Sees(s.T, "that it is still behind", "true", m.Count(lags) > 0)
-		lab.Sees(s.T, "that a move was begun", "false", s.audited("on node 4 cannot follow"))
+		bt.Require(s.T, "whether the slow node is still behind", m.Count(lags) > 0, true)
+		bt.Require(s.T, "whether a move was begun", s.audited("on node 4 cannot follow"), false)
 
 		s.operate("config delete brokers follower.replication.throttled.rate")
 		m.AwaitRedundancy()
@@ -362,7 +367,8 @@ func TestN174HealingLeavesADiskThatBeginsToRefuseItsCopies(t *testing.T) {
 		target.Settings["log.dirs"] = target.DataDir + "," + second
 		target.Settings["cordoned.log.dirs"] = second
 		m := s.startHealing(5000)
-		lab.Sees(s.T, "the other cordon", "0", bt.Dial(s.T, target.Addr).AlterBroker("1", "cordoned.log.dirs", &target.DataDir))
+		bt.RequireCode(s.T, "cordoning the other directory",
+			bt.Dial(s.T, target.Addr).AlterBroker("1", "cordoned.log.dirs", &target.DataDir), errcode.None)
 		s.operate("config set brokers %s=1", config.SelfHealingRate) // It would excuse a copy that merely does not advance.
 		s.Node(4).Stop(s.T)
 		s.awaitInStatus("2 moves running")
@@ -454,7 +460,7 @@ func TestN176HealingNeverOverridesAnOperator(t *testing.T) {
 
 		m.AwaitRedundancy(s.Node(4))
 		for i, replicas := range chosen {
-			lab.Sees(s.T, "the replicas that the operator has chosen", fmt.Sprint(replicas), m.Partitions()[i].Replicas)
+			bt.RequireSlice(s.T, "the replicas that the operator has chosen", m.Partitions()[i].Replicas, replicas)
 		}
 		m.Verify()
 	})
@@ -473,7 +479,7 @@ func TestN178ReassignmentKeepsACopyWhileItsTargetIsDown(t *testing.T) {
 			Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Replicas: []int32{1, 2}}}}}
 		leader.Request(s.T, req, 0)
 		time.Sleep(5 * time.Second)
-		lab.Sees(s.T, "the ISR", "[1 3]", leader.Metadata(s.T, p.Topic.Name).Topics[0].Partitions[0].ISR)
+		bt.RequireSlice(s.T, "the ISR", leader.Metadata(s.T, p.Topic.Name).Topics[0].Partitions[0].ISR, []int32{1, 3})
 
 		down.Restart(s.T)
 		leader.AwaitPartition(s.T, p.Topic, 0, func(state bt.Partition) bool { return slices.Equal(state.Replicas, []int32{1, 2}) })

@@ -10,7 +10,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	bt "millrace/test/brokertest"
-	"millrace/test/lab"
 )
 
 func TestW64IdleQueueIsUnloadedAndContinuesWhereItWas(t *testing.T) {
@@ -32,16 +31,18 @@ func TestW64IdleQueueIsUnloadedAndContinuesWhereItWas(t *testing.T) {
 		left, _ := controller.NewQueue(s.T, topic)
 		c, got := take(left)
 		closing := func(q *kmsg.ShareAcknowledgeRequest) { q.ShareSessionEpoch = -1 }
-		lab.Sees(s.T, "a member that leaves", "0-3#1 ok", got, c.Ack("0-0a 1-1r 2-2a 3-3r", closing))
+		bt.Require(s.T, "the delivery to a member that leaves", got, "0-3#1")
+		bt.Require(s.T, "the acknowledgement of a member that leaves", c.Ack("0-0a 1-1r 2-2a 3-3r", closing), "ok")
 		kept, _ := controller.NewQueue(s.T, topic)
 		c, got = take(kept)
-		lab.Sees(s.T, "a member that stays", "0-3#1 ok", got, c.Ack("0-3a"))
+		bt.Require(s.T, "the delivery to a member that stays", got, "0-3#1")
+		bt.Require(s.T, "the acknowledgement of a member that stays", c.Ack("0-3a"), "ok")
 
 		loaded := func() float64 { return n.Metric(s.T, "millrace_share_partitions_loaded") }
-		lab.Sees(s.T, "loaded at first", "2", loaded())
+		bt.Require(s.T, "the share partitions loaded at first", loaded(), 2)
 		time.Sleep(7 * time.Minute) // One group becomes idle.
-		lab.Sees(s.T, "loaded later", "1", loaded())
+		bt.Require(s.T, "the share partitions loaded once a group is idle", loaded(), 1)
 		_, got = take(left)
-		lab.Sees(s.T, "what the idle group gets", "1-1#2 3-3#2", got)
+		bt.Require(s.T, "what the idle group gets", got, "1-1#2 3-3#2")
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"millrace/kafka/errcode"
 	bt "millrace/test/brokertest"
 	"millrace/test/lab"
 )
@@ -21,9 +22,10 @@ func TestT54TransactionBeginsWithABatchForAWorker(t *testing.T) {
 			batch.Attributes |= bt.TransactionalBit
 			req := x.ProduceRequest("")
 			req.Topics[0].Partitions[0].Records = batch.Encode()
-			lab.Sees(s.T, "Produce and EndTxn", "0 0", lab.ProducedPart(conn.Request(req, 12)).ErrorCode, x.End(5, true))
+			bt.RequireCode(s.T, "Produce", lab.ProducedPart(conn.Request(req, 12)).ErrorCode, errcode.None)
+			bt.RequireCode(s.T, "EndTxn", x.End(5, true), errcode.None)
 			x.AwaitState("CompleteCommit")
-			lab.Sees(s.T, "the end after the record and its marker", "2", conn.LogEnd(x.Topic, 0))
+			bt.Require(s.T, "the end after the record and its marker", conn.LogEnd(x.Topic, 0), 2)
 		}
 		f(bt.None, 100, map[string]string{"millrace.keep.compressed": "true", "compression.type": "lz4"})
 		f(bt.Snappy, 2<<20, nil)

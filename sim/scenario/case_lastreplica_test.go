@@ -23,7 +23,8 @@ func TestV41WinnerOfAComparisonLosesItsDisk(t *testing.T) {
 		s.crashAll(func(n *bt.Node) { n.CutPower(disktest.CrashKeep) })(nil)()
 		time.Sleep(2 * lab.BeyondSession) // The logs are compared, and the followers try to rejoin.
 		state := winner.Metadata(s.T, p.Topic.Name).Topics[0].Partitions[0]
-		lab.Sees(s.T, "leader and ISR after the comparison", "1 [1]", state.Leader, state.ISR)
+		bt.Require(s.T, "the leader after the comparison", state.Leader, 1)
+		bt.RequireSlice(s.T, "the ISR after the comparison", state.ISR, []int32{1})
 
 		winner.Wipe(s.T)
 		for _, n := range s.Others(winner) {

@@ -35,7 +35,7 @@ func TestPollTooWideToWatchIsRetried(t *testing.T) {
 			s.T.Errorf("after %v the session is at %v", time.Since(began), session.Offsets)
 		}
 		s.wantPath("wake: too wide to watch")
-		lab.Sees(s.T, "how often a shard has woken it", "0", probe.Paths()["wake: by a shard"])
+		bt.Require(s.T, "how often a shard has woken it", probe.Paths()["wake: by a shard"], 0)
 	})
 }
 
@@ -60,7 +60,7 @@ func TestPollForManyBatchesGivesUpTheCache(t *testing.T) {
 			s.T.Errorf("%d of %d batches after %v (%v)", len(batches), records, time.Since(began), err)
 		}
 		s.wantPath("wake: a poll gives up the cache")
-		lab.Sees(s.T, "the bytes from the cache", "0", s.sumOf(n, "cache_hit_bytes_total", ""))
+		bt.Require(s.T, "the bytes from the cache", s.sumOf(n, "cache_hit_bytes_total", ""), 0)
 	})
 }
 

@@ -92,6 +92,7 @@ func TestX13PauseBeyondDeleteRetention(t *testing.T) {
 			})
 		}
 		kept := bt.Dial(s.T, to.Addr).Records(bt.Topic{Name: topic.Name}, 0, 0)
-		lab.Sees(s.T, "the copy", "1 value", len(kept), string(kept[0].Value))
+		bt.Require(s.T, "the records in the copy", len(kept), 1)
+		bt.Require(s.T, "the value in the copy", string(kept[0].Value), "value")
 	})
 }

@@ -98,7 +98,7 @@ func TestO80FullDisksKeepTheRecordsOfALostBucket(t *testing.T) {
 			leaveRoom(1<<20, s.Nodes...)
 			time.Sleep(time.Minute)
 			for _, n := range s.Nodes {
-				lab.Sees(s.T, "the evicted bytes", "0", n.Metric(s.T, "millrace_tier_evicted_bytes_total"))
+				bt.Require(s.T, "the evicted bytes", n.Metric(s.T, "millrace_tier_evicted_bytes_total"), 0)
 			}
 			s.awaitStatus(true, "may have lost its objects, nothing is evicted, and the disks fill up")
 		}

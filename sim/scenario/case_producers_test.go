@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/kafka/errcode"
 	"millrace/meta/config"
 	bt "millrace/test/brokertest"
 	"millrace/test/lab"
@@ -31,12 +32,12 @@ func TestD18FloodOfProducersLeavesASteadyOneExact(t *testing.T) {
 		}
 		codeOf := func(code int16, _ int64) int16 { return code }
 		flood := func() {
-			for ; codeOf(send(next, 0)) == 0; next++ {
+			for ; codeOf(send(next, 0)) == errcode.None; next++ {
 				if next > firstID+2000 {
 					s.T.Fatal("no producer is refused")
 				}
 			}
-			lab.Sees(s.T, "the refusal", fmt.Sprint(bt.ErrNotEnoughReplicas), codeOf(send(next, 0)))
+			bt.RequireCode(s.T, "the batch of one producer too many", codeOf(send(next, 0)), errcode.NotEnoughReplicas)
 		}
 		flood()
 		if !strings.Contains(leader.Log(), "very many idempotent producers") {
@@ -46,11 +47,11 @@ func TestD18FloodOfProducersLeavesASteadyOneExact(t *testing.T) {
 		// Room is made between the two batches of some attempt. If the second were accepted, the first could never be.
 		for codeOf(send(next, 0)) == refused {
 			time.Sleep(900 * time.Millisecond)
-			lab.Sees(s.T, "a batch behind a refused one", fmt.Sprint(bt.ErrNotEnoughReplicas), codeOf(send(next, 1)))
+			bt.RequireCode(s.T, "a batch behind a refused one", codeOf(send(next, 1)), errcode.NotEnoughReplicas)
 		}
 		steady := next
 		code, offset := send(steady, 1)
-		lab.Sees(s.T, "the second batch of an accepted producer", "0", code)
+		bt.RequireCode(s.T, "the second batch of an accepted producer", code, errcode.None)
 		next++
 		flood()
 
@@ -83,7 +84,7 @@ func TestT55FloodOfTransactionalIDsLeavesAnOpenTransactionAlone(t *testing.T) {
 		n := s.Nodes[0]
 		c, topic := bt.Dial(s.T, n.Addr), n.NewTopic(s.T, 1, nil)
 		open := c.NewTransactor(topic)
-		lab.Sees(s.T, "a transaction begins", "0", open.Add(0))
+		bt.RequireCode(s.T, "the beginning of a transaction", open.Add(0), errcode.None)
 		initOf := func(id string) int16 {
 			req := kmsg.NewPtrInitProducerIDRequest()
 			req.TransactionalID, req.TransactionTimeoutMillis = &id, 1000
@@ -92,9 +93,10 @@ func TestT55FloodOfTransactionalIDsLeavesAnOpenTransactionAlone(t *testing.T) {
 		for i := range 200 {
 			initOf(fmt.Sprint("id-", i))
 		}
-		lab.Sees(s.T, "a new id while all are in use", "15", initOf("new"))
+		bt.RequireCode(s.T, "a new id while all are in use", initOf("new"), errcode.CoordinatorNotAvailable)
 		time.Sleep(10 * time.Second) // The ids become idle.
-		lab.Sees(s.T, "the new id, and the commit", "0 0", initOf("new"), open.End(3, true))
+		bt.RequireCode(s.T, "the new id once others are idle", initOf("new"), errcode.None)
+		bt.RequireCode(s.T, "the commit of the open transaction", open.End(3, true), errcode.None)
 		of := func(name string) float64 { return n.Metric(s.T, "millrace_budget_"+name+`{budget="transactions"}`) }
 		if used := of("bytes"); used < 50_000 || used > 65536 || of("evictions_total") == 0 || of("refusals_total") == 0 ||
 			!strings.Contains(n.Log(), "very many transactional ids") {

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/kafka/errcode"
 	"millrace/objstore/objstoretest"
 	bt "millrace/test/brokertest"
 	"millrace/test/checker"
@@ -65,7 +66,8 @@ func (c rackConsumer) gets(what, want string, from *bt.Node) {
 	for len(values) < len(strings.Fields(want)) && ctx.Err() == nil {
 		c.PollFetches(ctx).EachRecord(func(r *kgo.Record) { values = append(values, string(r.Value)) })
 	}
-	lab.Sees(c.s.T, what+": the values and their sources", fmt.Sprintf("%s [%d]", want, from.ID), strings.Join(values, " "), c.sources())
+	bt.Require(c.s.T, what+": the values", strings.Join(values, " "), want)
+	bt.RequireSlice(c.s.T, what+": the nodes that served them", c.sources(), []int32{from.ID})
 }
 
 // evictOnFollower returns a partition that node 1 leads and has on its disk, while node 2 has evicted all of it. Between its committed
@@ -88,7 +90,7 @@ func (s *simulation) evictOnFollower() lab.Partition {
 
 	leaveRoom(1<<20, small)
 	s.Await("the follower has evicted all", func() bool { return s.localStartOn(small, p.Topic) == 5 })
-	lab.Sees(s.T, "the leader's local start", "0", localStart(p))
+	bt.Require(s.T, "the leader's local start", localStart(p), 0)
 	return p
 }
 
@@ -128,23 +130,26 @@ func TestN170FollowerThatHasNotHeardOfAnUploadRefersToTheLeader(t *testing.T) {
 		controller := s.Controller(s.T, s.Nodes[0])
 		leader, follower := s.Others(controller)[0], s.Others(controller)[1]
 		p := lab.Partition{Lab: s.Lab, Topic: s.NewTopic(s.T, checker.Tiered(lab.WithMinISR(2)), []int32{leader.ID, follower.ID})}
-		ask := func(rack string, offset int64) string {
+		ask := func(rack string, offset int64) lab.FetchOutcome {
 			req := bt.FetchRequest(12, 500, p.Topic, bt.FetchFrom{Offset: offset})
 			req.Rack = rack
-			part := lab.FetchedPart(follower.Request(s.T, req, 12))
-			return fmt.Sprint(part.ErrorCode, "/", part.PreferredReadReplica, "/", len(part.RecordBatches) > 0)
+			return lab.OutcomeOf(lab.FetchedPart(follower.Request(s.T, req, 12)))
 		}
-		s.Await("the follower has the partition", func() bool { return ask("", 0) == "0/-1/false" })
+		empty := lab.FetchOutcome{PreferredReplica: -1}
+		served := lab.FetchOutcome{PreferredReplica: -1, HasRecords: true}
+		s.Await("the follower has the partition", func() bool { return ask("", 0) == empty })
 
 		heal := isolate(follower, controller)
 		p.Write(leader, "first")
 		s.Await("the follower has dropped the record", func() bool { return s.localStartOn(follower, p.Topic) == 1 })
 		rack := follower.Settings["broker.rack"]
-		lab.Sees(s.T, "the log end, and the evicted offset with and without a rack",
-			fmt.Sprintf("0/-1/false 0/%d/false %d/-1/false", leader.ID, bt.ErrNotLeader), ask(rack, 1), ask(rack, 0), ask("", 0))
+		lab.RequireOutcome(s.T, "the log end with a rack", ask(rack, 1), empty)
+		lab.RequireOutcome(s.T, "the evicted offset with a rack", ask(rack, 0), lab.FetchOutcome{PreferredReplica: leader.ID})
+		lab.RequireOutcome(s.T, "the evicted offset without a rack",
+			ask("", 0), lab.FetchOutcome{ErrorCode: errcode.NotLeaderOrFollower, PreferredReplica: -1})
 
 		heal()
-		s.Await("the follower serves the record", func() bool { return ask(rack, 0) == "0/-1/true" })
+		s.Await("the follower serves the record", func() bool { return ask(rack, 0) == served })
 	})
 }
 

@@ -32,10 +32,10 @@ func TestReassignmentKeepsTheOldReplicaUntilTheNewOneIsInSync(t *testing.T) {
 		added.Stop(s.T)
 		s.moveTo(p.Topic, leader, added)
 		time.Sleep(lab.BeyondSession)
-		lab.Sees(s.T, "the ISR while the new replica is down", "[1 2]", leader.AwaitPartition(s.T, p.Topic, 0, nil).ISR)
+		bt.RequireSlice(s.T, "the ISR while the new replica is down", leader.AwaitPartition(s.T, p.Topic, 0, nil).ISR, []int32{1, 2})
 
 		added.Restart(s.T)
 		moved := leader.AwaitPartition(s.T, p.Topic, 0, func(p bt.Partition) bool { return len(p.Replicas) == 2 })
-		lab.Sees(s.T, "the ISR after the move", "[1 3]", moved.ISR)
+		bt.RequireSlice(s.T, "the ISR after the move", moved.ISR, []int32{1, 3})
 	})
 }

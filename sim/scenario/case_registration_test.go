@@ -10,7 +10,6 @@ import (
 	"millrace/diskio/disktest"
 	"millrace/engine/ondisk"
 	bt "millrace/test/brokertest"
-	"millrace/test/lab"
 )
 
 // interruptRegistrations starts nodes, and kills them once the cluster has their registrations and their disks do not.
@@ -44,7 +43,7 @@ func TestNodeThatDiesWhileItRegistersLeadsItsEmptyPartitionAgain(t *testing.T) {
 		s.kill(n)
 		s.interruptRegistrations(n)
 		s.StartAll()
-		lab.Sees(s.T, "the leader", "1", n.Metadata(s.T, topic.Name).Topics[0].Partitions[0].Leader)
+		bt.Require(s.T, "the leader", n.Metadata(s.T, topic.Name).Topics[0].Partitions[0].Leader, 1)
 	})
 }
 

@@ -59,7 +59,7 @@ func TestOnlyReplicaThatReturnsUnfencedReusesOffsetsInANewEpoch(t *testing.T) {
 		p := lab.Partition{Lab: s.Lab, Topic: s.NewTopic(s.T, lab.WithMinISR(1), []int32{leader.ID})}
 		writeFirst := func(value string) (epoch int32) {
 			p.Write(leader, value)
-			lab.Sees(s.T, "the records", value, p.Values(leader))
+			bt.Require(s.T, "the records", p.Values(leader), value)
 			batches, err := bt.DecodeBatches(bt.Dial(s.T, leader.Addr).Fetch(p.Topic, 0, 0).RecordBatches)
 			s.Check(err)
 			return batches[0].LeaderEpoch
@@ -100,6 +100,6 @@ func TestFollowerRestoredUnnoticedDoesNotSucceedItsLeader(t *testing.T) {
 
 		successor := p.AwaitSuccessor(leader)
 		p.Write(successor, "third")
-		lab.Sees(s.T, "the acknowledged records", "first second third", p.Values(successor))
+		bt.Require(s.T, "the acknowledged records", p.Values(successor), "first second third")
 	})
 }

@@ -11,6 +11,7 @@ import (
 
 	"millrace/diskio/disktest"
 	"millrace/engine/ondisk"
+	"millrace/kafka/errcode"
 	bt "millrace/test/brokertest"
 	"millrace/test/lab"
 )
@@ -25,10 +26,13 @@ func TestSegmentRollsAtItsAgeAndNotBefore(t *testing.T) {
 			w.Commit()
 			return len(segmentsOf(n))
 		}
-		lab.Sees(s.T, "the segments over time", "1 1 2", segmentsAfter(30), segmentsAfter(18), segmentsAfter(3))
+		bt.Require(s.T, "the segments after the first record", segmentsAfter(30), 1)
+		bt.Require(s.T, "the segments 18 s after the first record", segmentsAfter(18), 1)
+		bt.Require(s.T, "the segments 21 s after the first record", segmentsAfter(3), 2)
 		n.Stop(s.T)
 		n.Restart(s.T)
-		lab.Sees(s.T, "the segments after a restart", "2 3", segmentsAfter(1), segmentsAfter(21))
+		bt.Require(s.T, "the segments 1 s after a restart", segmentsAfter(1), 2)
+		bt.Require(s.T, "the segments 22 s after a restart", segmentsAfter(21), 3)
 	})
 }
 
@@ -50,7 +54,8 @@ func TestReaderFindsABadSectorWithoutTheScrubber(t *testing.T) {
 			return part.ErrorCode, len(delivered)
 		}
 		code, records := fetch(0)
-		lab.Sees(s.T, "the answer before the bad sector", "0 1", code, records)
+		bt.RequireCode(s.T, "the Fetch before the bad sector", code, errcode.None)
+		bt.Require(s.T, "the records before the bad sector", records, 1)
 		s.Await("the record on the bad sector is served", func() bool { _, records := fetch(1); return records > 0 })
 		p.AwaitEverywhere("first " + large + " last")
 		s.wantLogged(leader, "damaged records are mended")

@@ -3,10 +3,10 @@
 package scenario
 
 import (
-	"fmt"
 	"testing"
 	"time"
 
+	"millrace/kafka/errcode"
 	"millrace/sim/kernel"
 	bt "millrace/test/brokertest"
 	"millrace/test/lab"
@@ -22,14 +22,16 @@ func TestN85ReplacedLeaderReportsNoGapInTheSequence(t *testing.T) {
 		send := func(n *bt.Node, sequence int32) int16 {
 			return lab.WireClient{T: s.T, Node: n, Topic: p.Topic}.Produce(-1, lab.OneRecord().Idempotent(id, epoch, sequence)).ErrorCode
 		}
-		lab.Sees(s.T, "the first batch and a real gap", fmt.Sprint(0, bt.ErrOutOfOrderSequence), send(old, 0), send(old, 2))
+		bt.RequireCode(s.T, "the first batch", send(old, 0), errcode.None)
+		bt.RequireCode(s.T, "a batch after a real gap", send(old, 2), errcode.OutOfOrderSequence)
 
 		// The controller fences a node at once whose port refuses it, while that node still trusts its lease.
 		block(kernel.Reject, route{controller.Host(), old.Host()})
 		old.Host().ResetConnections(1)
 		heir := p.AwaitSuccessor(old)
-		s.Await("the heir takes the second batch", func() bool { return send(heir, 1) == 0 })
-		lab.Sees(s.T, "the third batch at the old leader and at its heir", fmt.Sprint(bt.ErrNotLeader, 0), send(old, 2), send(heir, 2))
+		s.Await("the heir takes the second batch", func() bool { return send(heir, 1) == errcode.None })
+		bt.RequireCode(s.T, "the third batch at the old leader", send(old, 2), errcode.NotLeaderOrFollower)
+		bt.RequireCode(s.T, "the third batch at the heir", send(heir, 2), errcode.None)
 	})
 }
 
@@ -56,7 +58,7 @@ func TestN86CopyOfACompactedLogRecognizesRetries(t *testing.T) {
 		sendFive("batch")
 		for range 2 {
 			time.Sleep(2 * time.Second)
-			lab.Sees(s.T, "a batch that rolls the segment", "0", w.Produce(-1, keyed()).ErrorCode)
+			bt.RequireCode(s.T, "a batch that rolls the segment", w.Produce(-1, keyed()).ErrorCode, errcode.None)
 		}
 		time.Sleep(5 * time.Second)
 		s.StartAll()
@@ -80,11 +82,13 @@ func TestSequencesAndEpochsAreCheckedAlikeByEachLeader(t *testing.T) {
 			send := func(epoch int16, sequence int32) int16 {
 				return w.Produce(-1, lab.OneRecord().Idempotent(id, epoch, sequence)).ErrorCode
 			}
-			s.Await("a new epoch begins at sequence 0", func() bool { return send(epoch, 0) == 0 })
+			s.Await("a new epoch begins at sequence 0", func() bool { return send(epoch, 0) == errcode.None })
 			end := w.LogEnd()
-			lab.Sees(s.T, "the next batch, a retry, a gap, an old epoch, and a new one that does not begin at 0",
-				fmt.Sprint(0, 0, bt.ErrOutOfOrderSequence, bt.ErrInvalidProducerEpoch, bt.ErrOutOfOrderSequence),
-				send(epoch, 1), send(epoch, 0), send(epoch, 3), send(epoch-1, 2), send(epoch+1, 2))
+			bt.RequireCode(s.T, "the next batch", send(epoch, 1), errcode.None)
+			bt.RequireCode(s.T, "a retry", send(epoch, 0), errcode.None)
+			bt.RequireCode(s.T, "a batch after a gap", send(epoch, 3), errcode.OutOfOrderSequence)
+			bt.RequireCode(s.T, "a batch of an old epoch", send(epoch-1, 2), errcode.InvalidProducerEpoch)
+			bt.RequireCode(s.T, "a new epoch that does not begin at 0", send(epoch+1, 2), errcode.OutOfOrderSequence)
 			bt.Want(s.T, "records stored", w.LogEnd()-end, 1)
 			s.kill(leader)
 			heir := p.AwaitSuccessor(leader)

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"millrace/kafka/errcode"
 	bt "millrace/test/brokertest"
 	"millrace/test/lab"
 )
@@ -31,9 +32,9 @@ func TestN88FollowerThatMeetsASharedStallFirstStaysInSync(t *testing.T) {
 				thaw()
 				time.Sleep(100 * time.Millisecond)
 			}
-			lab.Sees(s.T, "the waiting Produce", "0", lab.ProducedPart(answer()).ErrorCode)
+			bt.RequireCode(s.T, "the waiting Produce", lab.ProducedPart(answer()).ErrorCode, errcode.None)
 			time.Sleep(lab.BeyondSession)
-			lab.Sees(s.T, "the partition", before, s.partitionStates())
+			bt.Require(s.T, "the partition's leader, epoch and ISR", fmt.Sprint(s.partitionStates()), before)
 		}
 	})
 }

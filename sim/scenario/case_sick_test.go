@@ -14,6 +14,7 @@ import (
 
 	"millrace/diskio/disktest"
 	"millrace/internal/hotpath"
+	"millrace/kafka/errcode"
 	bt "millrace/test/brokertest"
 	"millrace/test/checker"
 	"millrace/test/lab"
@@ -46,7 +47,8 @@ func TestN69LeaderWhoseOnlyDiskHangsAnswersAndHandsOver(t *testing.T) {
 		id, epoch := bt.Dial(s.T, leader.Addr).ProducerID()
 		batch := bt.BatchOf("second").Idempotent(id, epoch, 0)
 		thaw, began := hang(leader, ""), time.Now()
-		lab.Sees(s.T, "the waiting Produce", "6", lab.WireClient{T: s.T, Node: leader, Topic: p.Topic}.Produce(-1, batch).ErrorCode)
+		bt.RequireCode(s.T, "the waiting Produce",
+			lab.WireClient{T: s.T, Node: leader, Topic: p.Topic}.Produce(-1, batch).ErrorCode, errcode.NotLeaderOrFollower)
 		heir := s.Others(leader)[0]
 		s.Await("the retry is taken", func() bool {
 			return lab.WireClient{T: s.T, Node: heir, Topic: p.Topic}.Produce(-1, batch).ErrorCode == 0
@@ -74,7 +76,7 @@ func TestN78TransactionalProduceAtASickCoordinatorIsAnswered(t *testing.T) {
 		if took := time.Since(began); took > 7*time.Second {
 			s.T.Errorf("the answer took %v", took)
 		}
-		lab.Sees(s.T, "the waiting Produce", "6", answer.Topics[0].Partitions[0].ErrorCode)
+		bt.RequireCode(s.T, "the waiting Produce", answer.Topics[0].Partitions[0].ErrorCode, errcode.NotLeaderOrFollower)
 		thaw()
 		s.awaitHealthy()
 	})
@@ -164,17 +166,19 @@ func TestN72StallIsOnlyReportedWithoutFailover(t *testing.T) {
 		thaw, began := delayData(n, time.Hour), time.Now()
 		req := w.ProduceRequest(-1, batch)
 		req.TimeoutMillis = 15_000
-		lab.Sees(s.T, "the waiting Produce", "7", lab.ProducedPart(n.Request(s.T, req, 12)).ErrorCode)
+		bt.RequireCode(s.T, "the waiting Produce", lab.ProducedPart(n.Request(s.T, req, 12)).ErrorCode, errcode.RequestTimedOut)
 		if took := time.Since(began); took < 14*time.Second || took > 16*time.Second {
 			s.T.Errorf("it was answered after %v", took)
 		}
 		if code, body := n.AskAdmin(s.T, "GET", "/readyz"); code != http.StatusServiceUnavailable || !strings.Contains(body, "is stalled") {
 			s.T.Errorf("/readyz: %d %s", code, body)
 		}
-		lab.Sees(s.T, "the partition", fmt.Sprint(before), s.partitionStates())
+		bt.Require(s.T, "the partition's leader, epoch and ISR", fmt.Sprint(s.partitionStates()), fmt.Sprint(before))
 		thaw()
 		retried := w.Produce(-1, batch)
-		lab.Sees(s.T, "the retry and the log end", "0 1 2", retried.ErrorCode, retried.BaseOffset, w.LogEnd())
+		bt.RequireCode(s.T, "the retry", retried.ErrorCode, errcode.None)
+		bt.Require(s.T, "the offset of the retry", retried.BaseOffset, 1)
+		bt.Require(s.T, "the log end after the retry", w.LogEnd(), 2)
 	})
 }
 

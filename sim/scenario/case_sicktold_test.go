@@ -63,10 +63,10 @@ func TestN91LostLinkToTheControllerIsNamed(t *testing.T) {
 		text := fmt.Sprintf("the link to controller %d is lost or slow", controller.ID)
 		s.wantStatusEverywhere(fmt.Sprintf("Node %d: %s", far.ID, text))
 		s.wantTold(far, http.StatusServiceUnavailable, text)
-		lab.Sees(s.T, "the lost links in the metrics", fmt.Sprintf("[%d to %d]", far.ID, controller.ID), s.lostLinks())
+		bt.RequireSlice(s.T, "the lost links in the metrics", s.lostLinks(), []string{fmt.Sprintf("%d to %d", far.ID, controller.ID)})
 		heal()
 		s.awaitHealthy()
-		lab.Sees(s.T, "the lost links after the repair", "[]", s.lostLinks())
+		bt.RequireSlice(s.T, "the lost links after the repair", s.lostLinks(), nil)
 
 		s.kill(controller)
 		time.Sleep(lab.PauseMax)

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/diskio/disktest"
+	"millrace/kafka/errcode"
 	bt "millrace/test/brokertest"
 	"millrace/test/lab"
 )
@@ -21,7 +22,7 @@ func TestN96EndTxnIsAnsweredWhileADiskHangs(t *testing.T) {
 		leader, coordinator := bt.Pick(s.Nodes...), s.Controller(s.T, s.Nodes[0])
 		x := bt.Dial(s.T, coordinator.Addr).NewTransactor(s.NewPartition(leader).Topic)
 		x.Conn = bt.Dial(s.T, leader.Addr)
-		lab.Sees(s.T, "the Produce", "0", x.Produce(12, "v"))
+		bt.RequireCode(s.T, "the Produce", x.Produce(12, "v"), errcode.None)
 		end := &kmsg.EndTxnRequest{TransactionalID: x.ID, ProducerID: x.ProducerID, ProducerEpoch: x.Epoch, Commit: true}
 		defer hang(bt.Pick(leader, coordinator), "")()
 		s.wantWithin(lab.PauseMax, "EndTxn", func() { coordinator.Request(s.T, end, 5) })

@@ -3,7 +3,6 @@
 package scenario
 
 import (
-	"fmt"
 	"testing"
 	"time"
 
@@ -20,9 +19,9 @@ func TestN87NodeWhoseDiskHangsNamesItsSuccessor(t *testing.T) {
 		go c.watch(2 * lab.PauseMax)
 		state := p.AwaitSuccessor(sick).AwaitPartition(s.T, p.Topic, 0, func(p bt.Partition) bool { return p.Leader != sick.ID })
 		time.Sleep(lab.BeyondSession)
-		want := fmt.Sprint(state.Leader, state.LeaderEpoch)
 		named := sick.Metadata(s.T, p.Topic.Name).Topics[0].Partitions[0]
-		lab.Sees(s.T, "the leader and epoch in Metadata", want, named.Leader, named.LeaderEpoch)
+		bt.Require(s.T, "the leader in Metadata", named.Leader, state.Leader)
+		bt.Require(s.T, "the leader epoch in Metadata", named.LeaderEpoch, state.LeaderEpoch)
 		time.Sleep(lab.PauseMax)
 		thaw()
 		p.AwaitEverywhere("first")

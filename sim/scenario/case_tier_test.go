@@ -30,16 +30,18 @@ func TestO14HourOfOutageEvictsNothingAndUploadsResume(t *testing.T) {
 		localStart := func() int64 { return bt.Dial(s.T, n.Addr).ListOffsetV(11, topic, 0, checker.EarliestLocal).Offset }
 		bt.Dial(s.T, n.Addr).MustProduce(topic, 0, bt.Numbered(0, 10))
 		time.Sleep(15 * time.Minute)
-		lab.Sees(s.T, "the local start before the outage", "10", localStart())
+		bt.Require(s.T, "the local start before the outage", localStart(), 10)
 
 		s.bucket.SetFault(objstoretest.Down())
 		bt.Dial(s.T, n.Addr).MustProduce(topic, 0, bt.Numbered(10, 10))
 		time.Sleep(time.Hour)
-		lab.Sees(s.T, "the local start and the failing partitions", "10 1", localStart(), n.Metric(s.T, "millrace_tier_failing_partitions"))
+		bt.Require(s.T, "the local start during the outage", localStart(), 10)
+		bt.Require(s.T, "the failing partitions during the outage", n.Metric(s.T, "millrace_tier_failing_partitions"), 1)
 
 		s.bucket.SetFault()
 		time.Sleep(15 * time.Minute)
-		lab.Sees(s.T, "the same after it", "20 0", localStart(), n.Metric(s.T, "millrace_tier_failing_partitions"))
+		bt.Require(s.T, "the local start after the outage", localStart(), 20)
+		bt.Require(s.T, "the failing partitions after the outage", n.Metric(s.T, "millrace_tier_failing_partitions"), 0)
 		conn, next := bt.Dial(s.T, n.Addr), int64(0)
 		s.Await("all records come back", func() bool {
 			_, next, _ = bt.Delivered(conn.Fetch(topic, 0, next), next)
@@ -110,7 +112,7 @@ func TestUploadThatAGatewayAnswersIsNotCountedAsTiered(t *testing.T) {
 		conn.MustProduce(topic, 0, bt.Numbered(10, 10))
 		for range 200 {
 			time.Sleep(100 * time.Millisecond)
-			lab.Sees(s.T, "the latest tiered offset while no upload reaches the store", "9", tiered())
+			bt.Require(s.T, "the latest tiered offset while no upload reaches the store", tiered(), 9)
 		}
 
 		s.bucket.SetFault()

@@ -3,14 +3,15 @@
 package scenario
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/kafka/errcode"
 	bt "millrace/test/brokertest"
-	"millrace/test/lab"
 )
 
 // alone runs body with a single broker. Waiting costs nothing here, so the tests of timeouts can use the defaults, and check that
@@ -40,14 +41,17 @@ func TestW22W24W25LocksRunOut(t *testing.T) {
 		group, _ := n.NewQueue(t, topic, "share.record.lock.duration.ms=60000", "share.delivery.count.limit=2")
 		a, b := n.NewShareConsumer(t, group, topic), n.NewShareConsumer(t, group, topic)
 		conn.MustProduce(topic, 0, bt.Numbered(0, 2))
-		lab.Sees(t, "the first delivery", "0-1#1", a.Take())
+		bt.Require(t, "the first delivery", a.Take(), "0-1#1")
 		conn.SetGroupConfig(group, "share.record.lock.duration.ms", "15000")
 		renewed := time.Now()
-		lab.Sees(t, "the renewal and the next delivery", "ok 1-1#2", a.Ack("1n"), b.Take())
+		bt.Require(t, "the renewal", a.Ack("1n"), "ok")
+		bt.Require(t, "the next delivery", b.Take(), "1-1#2")
 		wantAbout(t, "the renewed lock expired", renewed, 15*time.Second)
-		lab.Sees(t, "the late and the timely acknowledgement", "ack!121 ok", a.Ack("1a"), a.Ack("0a"))
+		bt.Require(t, "the late acknowledgement", a.Ack("1a"), fmt.Sprint("ack!", errcode.InvalidRecordState))
+		bt.Require(t, "the timely acknowledgement", a.Ack("0a"), "ok")
 		time.Sleep(16 * time.Second)
-		lab.Sees(t, "after the last delivery", "start 2 lag 0 2", a.Offset(), n.Metric(t, "millrace_share_lock_timeouts_total"))
+		bt.Require(t, "the group's offset after the last delivery", a.Offset(), "start 2 lag 0")
+		bt.Require(t, "the locks that have timed out", n.Metric(t, "millrace_share_lock_timeouts_total"), 2)
 	})
 }
 
@@ -61,7 +65,8 @@ func TestG21InitialDelay(t *testing.T) {
 		}
 		for _, wait := range waits {
 			r := wait()
-			lab.Sees(t, "the code and the generation", "0 1", r.ErrorCode, r.Generation)
+			bt.RequireCode(t, "JoinGroup", r.ErrorCode, errcode.None)
+			bt.Require(t, "the generation", r.Generation, 1)
 		}
 		wantAbout(t, "the delay, which later members have lengthened, ended", began, 6*time.Second)
 	})
@@ -71,15 +76,21 @@ func TestT41IdleTransactionalIDExpires(t *testing.T) {
 	alone(t, func(t *testing.T, n *bt.Node) {
 		c, topic := bt.Dial(t, n.Addr), n.NewTopic(t, 1, nil)
 		open := c.NewTransactor(topic)
-		lab.Sees(t, "a transaction opens", "0 0", open.Init(600_000), open.Produce(12, "a"))
+		bt.RequireCode(t, "InitProducerId of the transaction that stays open", open.Init(600_000), errcode.None)
+		bt.RequireCode(t, "Produce in the transaction that stays open", open.Produce(12, "a"), errcode.None)
 		x := c.NewTransactor(topic)
 		time.Sleep(59 * time.Second)
-		lab.Sees(t, "before the expiry", "0", x.Describe().ErrorCode)
+		bt.RequireCode(t, "DescribeTransactions before the expiry", x.Describe().ErrorCode, errcode.None)
 		bt.Eventually(t, "the id expires", func() bool { return x.Describe().ErrorCode == bt.ErrTransactionalIDNotFound })
-		lab.Sees(t, "expired", "49 49 49 49", x.Produce(12, "a"), x.Add(), x.Stage(5, "g", 1), x.End(5, false))
+		bt.RequireCode(t, "Produce after the expiry", x.Produce(12, "a"), errcode.InvalidProducerIDMapping)
+		bt.RequireCode(t, "AddPartitionsToTxn after the expiry", x.Add(), errcode.InvalidProducerIDMapping)
+		bt.RequireCode(t, "TxnOffsetCommit after the expiry", x.Stage(5, "g", 1), errcode.InvalidProducerIDMapping)
+		bt.RequireCode(t, "EndTxn after the expiry", x.End(5, false), errcode.InvalidProducerIDMapping)
 		old := x.ProducerID
-		lab.Sees(t, "code, new id, epoch", "0 true 0", x.Bump(5), x.ProducerID != old, x.Epoch)
-		lab.Sees(t, "the open one stays", "0", open.End(5, true))
+		bt.RequireCode(t, "InitProducerId after the expiry", x.Bump(5), errcode.None)
+		bt.Require(t, "whether the producer id is new", x.ProducerID != old, true)
+		bt.Require(t, "the epoch of the new producer id", x.Epoch, 0)
+		bt.RequireCode(t, "the commit of the open transaction", open.End(5, true), errcode.None)
 	}, "transactional.id.expiration.ms=60000")
 }
 

@@ -136,7 +136,7 @@ func (e *exact) checkComplaints() {
 	}
 }
 
-// sees is lab.Sees, but lets the script go on.
+// sees compares values, joined by spaces, with the expected text, and lets the script go on.
 func (e *exact) sees(what, want string, got ...any) {
 	e.T.Helper()
 	bt.Want(e.T, what, strings.TrimSpace(fmt.Sprintln(got...)), want)

@@ -154,7 +154,7 @@ func TestV03WritesResumeAfterDeleteRecordsAndARestartOfAll(t *testing.T) {
 		p.DeleteCommitted()
 		s.resumes(p)
 		p.AwaitISR(3)
-		lab.Sees(s.T, "MillraceSpaceLow", "false", slices.ContainsFunc(s.Nodes, s.SpaceLow))
+		bt.Require(s.T, "whether MillraceSpaceLow fires on any node", slices.ContainsFunc(s.Nodes, s.SpaceLow), false)
 	})
 }
 
@@ -194,12 +194,12 @@ func TestV04SmallerNodeStaysOutWhileFullAndThenReturns(t *testing.T) {
 		epoch := func() int32 { return leader.AwaitPartition(s.T, p.Topic, 0, nil).LeaderEpoch }
 		before := epoch()
 		time.Sleep(time.Minute)
-		lab.Sees(s.T, "the leader epochs while it is full", "0", epoch()-before)
+		bt.Require(s.T, "the new leader epochs while the node is full", epoch()-before, 0)
 
 		began := time.Now()
 		p.DeleteCommitted()
 		p.AwaitISR(3)
-		lab.Sees(s.T, "it is back soon", "true", time.Since(began) < resumeWithin)
+		bt.Require(s.T, "whether the node is back in the ISR soon", time.Since(began) < resumeWithin, true)
 	})
 }
 
@@ -221,7 +221,7 @@ func TestV06FullDisksKeepWhatIsNotUploadedAndAreFreedByUploads(t *testing.T) {
 		s.bucket.SetFault(objstoretest.Down())
 		p := s.startFull("remote.storage.enable", "true")
 		time.Sleep(time.Minute)
-		lab.Sees(s.T, "the local start", "0", localStart(p))
+		bt.Require(s.T, "the local start", localStart(p), 0)
 		s.bucket.SetFault()
 		for _, n := range s.Nodes { // Each learns by itself that the store is back, up to ten seconds later.
 			s.Await("records are evicted", func() bool { return n.Metric(s.T, "millrace_tier_evicted_bytes_total") > 0 })
@@ -250,7 +250,7 @@ func (s *simulation) readsAll(p lab.Partition) {
 		count += len(records)
 		return next >= end
 	})
-	lab.Sees(s.T, "the records that are missing", "0", next-int64(count))
+	bt.Require(s.T, "the records that are missing", next-int64(count), 0)
 }
 
 func TestV07UploadedSegmentsMakeRoomOldestFirst(t *testing.T) {
@@ -271,17 +271,18 @@ func TestV07UploadedSegmentsMakeRoomOldestFirst(t *testing.T) {
 		compacted := s.NewPartition(n, "remote.storage.enable", "true")
 		compacted.SetConfig("cleanup.policy", "compact")
 		older, newer := write("remote.storage.enable", "true"), write("remote.storage.enable", "true")
-		starts := func() []any {
-			return []any{localStart(plain), localStart(compacted), localStart(older), localStart(newer)}
+		type localStarts struct{ plain, compacted, older, newer int64 }
+		starts := func() localStarts {
+			return localStarts{localStart(plain), localStart(compacted), localStart(older), localStart(newer)}
 		}
-		lab.Sees(s.T, "the local starts with ample space", "0 0 0 0", starts()...)
+		bt.Require(s.T, "the local starts with ample space", starts(), localStarts{})
 
 		leaveRoom(floorBytes-1500_000, n)
 		time.Sleep(resumeWithin)
-		lab.Sees(s.T, "the local starts once two segments must go", "0 0 21 0", starts()...)
+		bt.Require(s.T, "the local starts once two segments must go", starts(), localStarts{older: 21})
 		leaveRoom(1<<20, n)
 		time.Sleep(resumeWithin)
-		lab.Sees(s.T, "the local starts once all must go that can", "0 0 31 31", starts()...)
+		bt.Require(s.T, "the local starts once all must go that can", starts(), localStarts{older: 31, newer: 31})
 		s.readsAll(older)
 		s.readsAll(newer)
 	})
@@ -297,14 +298,15 @@ func TestV08SmallerFollowerOfATieredTopicNeverFills(t *testing.T) {
 		leaveRoom(3<<20, small)
 		for range 80 {
 			s.Check(p.Offer(-1, fillerBytes))
-			lab.Sees(s.T, "MillraceSpaceLow", "false", s.SpaceLow(small))
+			bt.Require(s.T, "whether MillraceSpaceLow fires", s.SpaceLow(small), false)
 			time.Sleep(250 * time.Millisecond)
 		}
-		lab.Sees(s.T, "the leader's local start", "0", localStart(p))
+		bt.Require(s.T, "the leader's local start", localStart(p), 0)
 		leader.Stop(s.T)
 		p.AwaitSuccessor(leader)
 		s.Nodes[0], s.Nodes[1] = small, leader
-		lab.Sees(s.T, "the small node leads with an evicted log", "true true", p.CurrentLeader() == small, localStart(p) > 0)
+		bt.Require(s.T, "whether the small node leads", p.CurrentLeader() == small, true)
+		bt.Require(s.T, "whether its log is evicted", localStart(p) > 0, true)
 		s.readsAll(p)
 	})
 }
@@ -320,7 +322,7 @@ func TestV09FloorOfFreeSpaceIsASetting(t *testing.T) {
 		p.FillWithRecords(fillerBytes, n)
 		free, err := n.Disk().Free(n.DataDir)
 		s.Check(err)
-		lab.Sees(s.T, "writes stop within 2 MiB of the floor", "true", free > 98<<20 && free < 100<<20)
+		bt.Require(s.T, "whether writes stop within 2 MiB of the floor", free > 98<<20 && free < 100<<20, true)
 	})
 }
 
@@ -344,10 +346,10 @@ func TestV15ManyPartitionsOnFullDisksAreFreed(t *testing.T) {
 		leaveRoom(6<<20, s.Nodes...)
 		s.Await("no partition takes records", func() bool { return accepted(20_000) == 0 })
 		time.Sleep(resumeWithin)
-		lab.Sees(s.T, "the partitions that take records", "0", accepted(1))
+		bt.Require(s.T, "the partitions that take records", accepted(1), 0)
 		lab.Partition{Lab: s.Lab, Topic: topic}.SetConfig("retention.ms", "5000")
 		time.Sleep(resumeWithin)
-		lab.Sees(s.T, "the same after retention", "90", accepted(1))
+		bt.Require(s.T, "the partitions that take records after retention", accepted(1), 90)
 	})
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/diskio/disktest"
+	"millrace/kafka/errcode"
 	bt "millrace/test/brokertest"
 	"millrace/test/lab"
 )
@@ -99,11 +100,11 @@ func TestV50LeaderWhoseDiskRefusesWritesHandsOver(t *testing.T) {
 			s.phase(fmt.Sprintf("%s at node %d", r.name, sick.ID))
 			end := r.begin(sick)
 			c.watch(lab.PauseMax + 2*time.Second)
-			lab.Sees(s.T, "the ISRs with the sick node", "0", s.inSyncAt(sick, c.Topic.Name))
+			bt.Require(s.T, "the ISRs with the sick node", s.inSyncAt(sick, c.Topic.Name), 0)
 			s.wantTold(sick, http.StatusServiceUnavailable, unwritableText(sick.DataDir, r))
 			before := s.partitionStates()
 			c.watch(time.Minute)
-			lab.Sees(s.T, "the partitions while the cause lasts", fmt.Sprint(before), s.partitionStates())
+			bt.Require(s.T, "the partitions while the cause lasts", fmt.Sprint(s.partitionStates()), fmt.Sprint(before))
 			end()
 			s.wantWithin(2*lab.PauseMax, "the return", s.awaitHealthy)
 			s.Await("the node is ready", sick.Ready)
@@ -169,7 +170,7 @@ func TestV53OnlyReplicaGoesOnWithTheFilesThatItHas(t *testing.T) {
 		fresh := lab.WireClient{T: s.T, Node: n, Topic: s.NewTopic(s.T, nil, []int32{n.ID})}
 		written.Commit()
 		end := noInodes.begin(n)
-		lab.Sees(s.T, "the Produce that needs a file", "56", fresh.Produce(-1, lab.OneRecord()).ErrorCode)
+		bt.RequireCode(s.T, "the Produce that needs a file", fresh.Produce(-1, lab.OneRecord()).ErrorCode, errcode.KafkaStorageError)
 		time.Sleep(time.Second)
 		code, body := n.AskAdmin(s.T, "GET", "/readyz")
 		if code != http.StatusServiceUnavailable || !strings.Contains(body, unwritableText(n.DataDir, noInodes)) {

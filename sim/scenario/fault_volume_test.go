@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"millrace/diskio/disktest"
+	"millrace/kafka/errcode"
 	"millrace/sim/kernel"
 	bt "millrace/test/brokertest"
 	"millrace/test/lab"
@@ -218,7 +219,7 @@ func TestV56CatchUpReadersOnEqualVolumesMoveNoLeader(t *testing.T) {
 		}
 		go c.watch(time.Minute)
 		s.wantNeverSick(time.Minute)
-		lab.Sees(s.T, "the partitions", fmt.Sprint(before), s.partitionStates())
+		bt.Require(s.T, "the partitions' leaders, epochs and ISRs", fmt.Sprint(s.partitionStates()), fmt.Sprint(before))
 	})
 }
 
@@ -257,7 +258,7 @@ func TestV58DiskThatHangsIsFailedOverAlthoughDisksAreBusy(t *testing.T) {
 		v.frozen = ".msg"
 		w := lab.WireClient{T: s.T, Node: sick, Topic: p.Topic}
 		s.wantWithin(lab.PauseMax, "the handover", func() {
-			lab.Sees(s.T, "the waiting Produce", "6", w.Produce(-1, lab.OneRecord()).ErrorCode)
+			bt.RequireCode(s.T, "the waiting Produce", w.Produce(-1, lab.OneRecord()).ErrorCode, errcode.NotLeaderOrFollower)
 			lab.WireClient{T: s.T, Node: s.Others(sick)[0], Topic: p.Topic}.AwaitLeader(s.Others(sick)[0].ID)
 		})
 	})

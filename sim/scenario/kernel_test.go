@@ -31,18 +31,22 @@ func TestSimulatedProcessesPauseDieAndDrift(t *testing.T) {
 		})
 		accepts := func() bool { _, err := bt.DialTCP("10.0.0.2:1"); return err == nil }
 		time.Sleep(10500 * time.Millisecond)
-		lab.Sees(t, "a clock that is a tenth fast", "12 11s", ticks, monotonic.Round(time.Millisecond))
+		bt.Require(t, "the ticks of a clock that is a tenth fast", ticks, 12)
+		bt.Require(t, "the time on that clock", monotonic.Round(time.Millisecond), 11*time.Second)
 
 		p.Pause()
 		h.SetClock(time.Hour)
 		time.Sleep(time.Minute)
-		lab.Sees(t, "a paused process", "12 true", ticks, accepts())
+		bt.Require(t, "the ticks of a paused process", ticks, 12)
+		bt.Require(t, "whether a paused process accepts connections", accepts(), true)
 		p.Resume()
 		time.Sleep(time.Millisecond)
-		lab.Sees(t, "a resumed process, and its wall clock", "13 1h0m0s", ticks, wall-monotonic)
+		bt.Require(t, "the ticks of a resumed process", ticks, 13)
+		bt.Require(t, "the lead of its wall clock", wall-monotonic, time.Hour)
 
 		p.Kill()
 		time.Sleep(time.Minute)
-		lab.Sees(t, "a killed process", "13 false", ticks, accepts())
+		bt.Require(t, "the ticks of a killed process", ticks, 13)
+		bt.Require(t, "whether a killed process accepts connections", accepts(), false)
 	})
 }

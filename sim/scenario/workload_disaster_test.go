@@ -159,7 +159,8 @@ func TestW59DamagedDeliveryStateGivesWayToAWholeReplica(t *testing.T) {
 		group, _ := n.NewQueue(s.T, topic)
 		bt.Dial(s.T, n.Addr).MustProduce(topic, 0, bt.Numbered(0, 2))
 		c := n.NewShareConsumer(s.T, group, topic)
-		lab.Sees(s.T, "the first record", "0-0#1 ok", c.Take(bt.Limit(1)), c.Ack("0a"))
+		bt.Require(s.T, "the delivery of the first record", c.Take(bt.Limit(1)), "0-0#1")
+		bt.Require(s.T, "the acknowledgement of the first record", c.Ack("0a"), "ok")
 		state := n.Metadata(s.T, checker.ShareStateTopic).Topics[0]
 		for _, stopped := range s.Nodes {
 			stopped.Stop(s.T)

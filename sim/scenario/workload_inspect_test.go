@@ -15,7 +15,6 @@ import (
 	"millrace/sim/scenario/intact"
 	bt "millrace/test/brokertest"
 	"millrace/test/checker"
-	"millrace/test/lab"
 )
 
 // spareOf returns a node that does not run, and has what a crash would leave of another's disk.
@@ -117,7 +116,8 @@ func (s *simulation) repairLostSegment(spare *bt.Node, path string, damaged func
 	before := damaged()
 	repair(true)
 	s.run.Counts["lost segments repaired"]++
-	lab.Sees(s.T, "damage before and after the repair of "+path, "true false", before, damaged())
+	bt.Require(s.T, "whether there is damage before the repair of "+path, before, true)
+	bt.Require(s.T, "whether there is damage after the repair of "+path, damaged(), false)
 	return true
 }
 

@@ -3,7 +3,10 @@ package brokertest
 import (
 	"bytes"
 	"fmt"
+	"slices"
 	"testing"
+
+	"millrace/kafka/errcode"
 )
 
 // WantRefused sends records to partition 0 and requires one of the error codes, base offset -1, an unchanged log end and a
@@ -77,6 +80,37 @@ func Want[T comparable](t *testing.T, what string, got, want T) {
 	if got != want {
 		t.Errorf("%s: got %v, want %v", what, got, want)
 	}
+}
+
+// Require is like Want, but stops the test.
+func Require[T comparable](t *testing.T, what string, got, want T) {
+	t.Helper()
+	if got != want {
+		t.Fatalf("%s: got %+v, want %+v", what, got, want)
+	}
+}
+
+// RequireSlice is like Require for the elements of slices. A nil slice equals an empty one.
+func RequireSlice[T comparable](t *testing.T, what string, got, want []T) {
+	t.Helper()
+	if !slices.Equal(got, want) {
+		t.Fatalf("%s: got %+v, want %+v", what, got, want)
+	}
+}
+
+// RequireCode is like Require for Kafka's error codes, which a failure prints by name.
+func RequireCode(t *testing.T, what string, got, want int16) {
+	t.Helper()
+	if got != want {
+		t.Fatalf("%s: got %s, want %s", what, codeName(got), codeName(want))
+	}
+}
+
+func codeName(code int16) string {
+	if code == ErrNone {
+		return "no error"
+	}
+	return errcode.Name(code)
 }
 
 // WantOneOf is like Want, but accepts any of several values.

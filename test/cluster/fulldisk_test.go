@@ -50,7 +50,7 @@ func TestV01RemediesForFullDisksWorkOnRealDisks(t *testing.T) {
 			p.FillWithRecords(500_000, l.Nodes...)
 			p.AwaitISR(1)
 			for _, n := range l.Nodes {
-				lab.Sees(t, "MillraceDiskFilling before: "+remedy.name, "true", diskFilling(l, n))
+				bt.Require(t, "whether MillraceDiskFilling fires before: "+remedy.name, diskFilling(l, n), true)
 			}
 			remedy.apply()
 			l.Await("writes resume after: "+remedy.name, func() bool { return p.Offer(-1, 1) == nil })

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"millrace/kafka/errcode"
 	"millrace/meta/cluster"
 	bt "millrace/test/brokertest"
 	"millrace/test/checker"
@@ -71,9 +72,9 @@ func (h healingLab) startLoad() *checker.Moving {
 func (h healingLab) spoilEmptyDisk() *checker.Moving {
 	h.StartAll()
 	conn := bt.Dial(h.T, h.Node(1).Addr)
-	lab.Sees(h.T, "the cordon", "0", conn.AlterBroker("1", "cordoned.log.dirs", &h.second[1].DataDir))
+	bt.RequireCode(h.T, "setting the cordon", conn.AlterBroker("1", "cordoned.log.dirs", &h.second[1].DataDir), errcode.None)
 	m := h.startLoad()
-	lab.Sees(h.T, "the end of the cordon", "0", conn.AlterBroker("1", "cordoned.log.dirs", nil))
+	bt.RequireCode(h.T, "ending the cordon", conn.AlterBroker("1", "cordoned.log.dirs", nil), errcode.None)
 	turnReadOnly(h.second[1])
 	return m
 }
@@ -93,7 +94,7 @@ func TestN173FailedDiskOfARunningNodeIsHealed(t *testing.T) {
 		h.second[4].Fail()
 		h.Await("node 4 loses replicas", func() bool { return m.On(h.Node(4)) < before })
 		wantHealed(m)
-		lab.Sees(t, "that the other disk has kept its replicas", "true", m.On(h.Node(4)) > 0)
+		bt.Require(t, "whether the other disk has kept its replicas", m.On(h.Node(4)) > 0, true)
 	})
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/kafka/errcode"
 	bt "millrace/test/brokertest"
 	"millrace/test/lab"
 )
@@ -47,7 +48,8 @@ func TestN70FrozenFileSystemHoldsUpNoAppendToAnother(t *testing.T) {
 		for range 3 {
 			produce(healthy)
 		}
-		lab.Sees(t, "the Produce to the frozen disk", "7", lab.ProducedPart(stuck.Receive(req, correlation)).ErrorCode)
+		bt.RequireCode(t, "the Produce to the frozen disk",
+			lab.ProducedPart(stuck.Receive(req, correlation)).ErrorCode, errcode.RequestTimedOut)
 		l.Await("/readyz names the directory", func() bool {
 			_, body := n.AskAdmin(t, "GET", "/readyz")
 			return strings.Contains(body, "data directory "+frozen.DataDir+" is stalled")

@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/kafka/errcode"
 	bt "millrace/test/brokertest"
 	"millrace/test/lab"
 )
@@ -22,7 +23,7 @@ func findGroupCoordinator(t *testing.T, asked *bt.Node) *kmsg.FindCoordinatorRes
 func awaitGroupCoordinator(t *testing.T, c *bt.Cluster, away ...*bt.Node) (coordinator *bt.Node) {
 	bt.Eventually(t, "a node coordinates", func() bool {
 		for _, coordinator = range c.Others(away...) {
-			if committed((lab.WireClient{T: t, Node: coordinator}), "g")[0] == int16(0) {
+			if committed(lab.WireClient{T: t, Node: coordinator}, "g").ErrorCode == errcode.None {
 				return true
 			}
 		}
@@ -32,11 +33,10 @@ func awaitGroupCoordinator(t *testing.T, c *bt.Cluster, away ...*bt.Node) (coord
 	return coordinator
 }
 
-// committed returns the code and the offset of an OffsetFetch.
-func committed(w lab.WireClient, group string) []any {
+// committed returns the answer of an OffsetFetch for partition 0.
+func committed(w lab.WireClient, group string) kmsg.OffsetFetchResponseTopicPartition {
 	req := &kmsg.OffsetFetchRequest{Group: group, Topics: []kmsg.OffsetFetchRequestTopic{{Topic: w.Topic.Name, Partitions: []int32{0}}}}
-	p := w.Node.Request(w.T, req, 1).(*kmsg.OffsetFetchResponse).Topics[0].Partitions[0]
-	return []any{p.ErrorCode, p.Offset}
+	return w.Node.Request(w.T, req, 1).(*kmsg.OffsetFetchResponse).Topics[0].Partitions[0]
 }
 
 func awaitAdminMatch(t *testing.T, n *bt.Node, path, pattern string) {
@@ -58,7 +58,7 @@ func TestN51N52N53CoordinatorMoves(t *testing.T) {
 	c := newPatientCluster(t)
 	c.Start(t)
 	found := findGroupCoordinator(t, c.Node(3))
-	lab.Sees(t, "N52", "0", found.ErrorCode)
+	bt.RequireCode(t, "N52 the first FindCoordinator", found.ErrorCode, errcode.None)
 	first := awaitGroupCoordinator(t, c)
 	others := c.Others(first)
 	topic, doomed := c.NewTopic(t, nil, []int32{others[0].ID}), c.NewTopic(t, nil, []int32{1})
@@ -71,26 +71,35 @@ func TestN51N52N53CoordinatorMoves(t *testing.T) {
 	modern.Join()
 	modern.Own()
 	worker := first.NewShareMember(t, "q", topic.Name).Join()
-	lab.Sees(t, "commits", "0 0", classic.Commit(8, topic, 1, nil), classic.Commit(8, doomed, 1, nil))
+	bt.RequireCode(t, "the commit for the topic that stays", classic.Commit(8, topic, 1, nil), errcode.None)
+	bt.RequireCode(t, "the commit for the topic that will be deleted", classic.Commit(8, doomed, 1, nil), errcode.None)
 	for _, n := range others {
 		listed := n.Request(t, kmsg.NewPtrListGroupsRequest(), 4).(*kmsg.ListGroupsResponse)
-		lab.Sees(t, "N51", fmt.Sprint(first.ID, 16, 16, 0, 0), findGroupCoordinator(t, n).NodeID,
-			n.NewMember(t, "g").Commit(8, topic, 9, nil), committed(lab.WireClient{T: t, Node: n, Topic: topic}, "g")[0],
-			listed.ErrorCode, len(listed.Groups))
+		bt.Require(t, "N51 the coordinator that another node names", findGroupCoordinator(t, n).NodeID, first.ID)
+		bt.RequireCode(t, "N51 OffsetCommit at another node", n.NewMember(t, "g").Commit(8, topic, 9, nil), errcode.NotCoordinator)
+		bt.RequireCode(t, "N51 OffsetFetch at another node",
+			committed(lab.WireClient{T: t, Node: n, Topic: topic}, "g").ErrorCode, errcode.NotCoordinator)
+		bt.RequireCode(t, "N51 ListGroups at another node", listed.ErrorCode, errcode.None)
+		bt.Require(t, "N51 the groups that another node lists", len(listed.Groups), 0)
 	}
 	awaitAdminMatch(t, others[1], "/api/groups", `"lag":\s*4\b`)
 	carryOn := func(at *bt.Node, offset int64) {
 		t.Helper()
 		epoch := modern.Epoch
 		classic.Conn, modern.Conn = bt.Dial(t, at.Addr), bt.Dial(t, at.Addr)
-		lab.Sees(t, "N53 offset", fmt.Sprint(0, offset), committed(lab.WireClient{T: t, Node: at, Topic: topic}, "g")...)
-		lab.Sees(t, "N53 classic", "0 mine 0", classic.Heartbeat(),
-			string(classic.Sync(nil).MemberAssignment), classic.Commit(8, topic, offset+1, nil))
-		code := modern.Beat().ErrorCode
-		lab.Sees(t, "N53 consumer", fmt.Sprint(0, epoch, 1), code, modern.Epoch, modern.Partitions())
+		fetched := committed(lab.WireClient{T: t, Node: at, Topic: topic}, "g")
+		bt.RequireCode(t, "N53 OffsetFetch", fetched.ErrorCode, errcode.None)
+		bt.Require(t, "N53 the committed offset", fetched.Offset, offset)
+		bt.RequireCode(t, "N53 the classic member's heartbeat", classic.Heartbeat(), errcode.None)
+		bt.Require(t, "N53 the classic member's assignment", string(classic.Sync(nil).MemberAssignment), "mine")
+		bt.RequireCode(t, "N53 the classic member's commit", classic.Commit(8, topic, offset+1, nil), errcode.None)
+		bt.RequireCode(t, "N53 the consumer's heartbeat", modern.Beat().ErrorCode, errcode.None)
+		bt.Require(t, "N53 the consumer's epoch", modern.Epoch, epoch)
+		bt.Require(t, "N53 the consumer's partitions", modern.Partitions(), 1)
 		worker.Conn, epoch = modern.Conn, worker.Epoch
-		code = worker.Beat().ErrorCode
-		lab.Sees(t, "N53 share", fmt.Sprint(0, epoch, 1), code, worker.Epoch, len(at.NewShareMember(t, "q").DescribeShareGroup("q").Members))
+		bt.RequireCode(t, "N53 the share member's heartbeat", worker.Beat().ErrorCode, errcode.None)
+		bt.Require(t, "N53 the share member's epoch", worker.Epoch, epoch)
+		bt.Require(t, "N53 the members of the share group", len(at.NewShareMember(t, "q").DescribeShareGroup("q").Members), 1)
 	}
 
 	first.Pause(t)
@@ -99,8 +108,9 @@ func TestN51N52N53CoordinatorMoves(t *testing.T) {
 	carryOn(second, 1)
 	stale := lab.WireClient{T: t, Node: first, Topic: topic}.Begin(&kmsg.OffsetFetchRequest{Version: 7, Group: "g"})
 	first.Resume(t)
-	if r := stale().(*kmsg.OffsetFetchResponse); r.ErrorCode != 16 {
-		lab.Sees(t, "offsets at the woken coordinator", "3", r.Topics[0].Partitions[0].Offset+r.Topics[1].Partitions[0].Offset)
+	if r := stale().(*kmsg.OffsetFetchResponse); r.ErrorCode != errcode.NotCoordinator {
+		bt.Require(t, "the sum of the offsets at the woken coordinator",
+			r.Topics[0].Partitions[0].Offset+r.Topics[1].Partitions[0].Offset, 3)
 	}
 
 	second.Request(t, bt.DeleteTopicsRequest(doomed.Name), 5)

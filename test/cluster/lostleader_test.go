@@ -1,12 +1,12 @@
 package cluster
 
 import (
-	"fmt"
 	"slices"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/kafka/errcode"
 	bt "millrace/test/brokertest"
 	"millrace/test/lab"
 )
@@ -26,42 +26,57 @@ func TestN10N15N30N31N32N33N34N36N37N49ReplicasLeaveAndReturn(t *testing.T) {
 	unclean := filled(map[string]string{"min.insync.replicas": "1", "unclean.leader.election.enable": "true"}, 1, 2)
 
 	b.Kill(t)
-	lab.Sees(t, "N34 Metadata", "5 2", at(a, sole).AwaitLeader(-1).ErrorCode, len(a.Metadata(t).Brokers))
-	lab.Sees(t, "N34", "-1 1 [] [2]", at(a, sole).State()...)
-	lab.Sees(t, "N32 min 2", "1 0 [1] [2]", at(a, strict).State()...)
-	lab.Sees(t, "N32 min 1", "1 0 [1] []", at(a, lax).State()...)
+	bt.RequireCode(t, "N34 the partition in Metadata", at(a, sole).AwaitLeader(-1).ErrorCode, errcode.LeaderNotAvailable)
+	bt.Require(t, "N34 the brokers in Metadata", len(a.Metadata(t).Brokers), 2)
+	requireState("N34 the only replica is fenced", at(a, sole), lab.PartitionState{Leader: -1, LeaderEpoch: 1, ELR: []int32{2}})
+	requireState("N32 below the minimum ISR", at(a, strict),
+		lab.PartitionState{Leader: 1, LeaderEpoch: 0, ISR: []int32{1}, ELR: []int32{2}})
+	requireState("N32 at the minimum ISR", at(a, lax), lab.PartitionState{Leader: 1, LeaderEpoch: 0, ISR: []int32{1}})
 	p := at(a, sole).Produce(-1, lab.OneRecord())
-	lab.Sees(t, "N11 without a leader", "6 -1 1", p.ErrorCode, p.CurrentLeader.LeaderID, p.CurrentLeader.LeaderEpoch)
+	bt.RequireCode(t, "N11 Produce without a leader", p.ErrorCode, errcode.NotLeaderOrFollower)
+	bt.Require(t, "N11 the leader that the refusal names", p.CurrentLeader.LeaderID, -1)
+	bt.Require(t, "N11 the leader epoch that the refusal names", p.CurrentLeader.LeaderEpoch, 1)
 	p = at(a, strict).Produce(-1, lab.OneRecord())
-	lab.Sees(t, "N15 acks=all", "19 -1 1", p.ErrorCode, p.BaseOffset, at(a, strict).LogEnd())
-	lab.Sees(t, "N15 acks=1", "0 1", at(a, strict).Produce(1, lab.OneRecord()).ErrorCode, at(a, strict).Dial().LogEnd(strict, 0))
+	bt.RequireCode(t, "N15 Produce with acks=all", p.ErrorCode, errcode.NotEnoughReplicas)
+	bt.Require(t, "N15 the base offset of the refused batch", p.BaseOffset, -1)
+	bt.Require(t, "N15 the log end after the refusal", at(a, strict).LogEnd(), 1)
+	bt.RequireCode(t, "N15 Produce with acks=1", at(a, strict).Produce(1, lab.OneRecord()).ErrorCode, errcode.None)
+	bt.Require(t, "N15 the latest offset after acks=1", at(a, strict).Dial().LogEnd(strict, 0), 1)
 	a.Request(t, bt.DeleteTopicsRequest(again.Name), 5)
 	spec := bt.NewTopicSpec(again.Name, 1, nil)
 	spec.ReplicationFactor = 3
-	lab.Sees(t, "N49 create", "0", a.Request(t, bt.CreateTopicsRequest(false, spec), 7).(*kmsg.CreateTopicsResponse).Topics[0].ErrorCode)
+	bt.RequireCode(t, "N49 creating the deleted topic again",
+		a.Request(t, bt.CreateTopicsRequest(false, spec), 7).(*kmsg.CreateTopicsResponse).Topics[0].ErrorCode, errcode.None)
 
 	a.Kill(t)
 	a.Restart(t)
 	at(a, strict).AwaitLeader(1)
 	conn := at(a, strict).Dial()
-	lab.Sees(t, "N31 latest, at v4, earliest", "78 5 0",
-		conn.ListOffset(strict, 0, -1).ErrorCode, conn.ListOffsetV(4, strict, 0, -1).ErrorCode,
-		conn.ListOffset(strict, 0, -2).ErrorCode)
+	bt.RequireCode(t, "N31 the latest offset", conn.ListOffset(strict, 0, -1).ErrorCode, errcode.OffsetNotAvailable)
+	bt.RequireCode(t, "N31 the latest offset at v4", conn.ListOffsetV(4, strict, 0, -1).ErrorCode, errcode.LeaderNotAvailable)
+	bt.RequireCode(t, "N31 the earliest offset", conn.ListOffset(strict, 0, -2).ErrorCode, errcode.None)
 
 	a.Kill(t)
 	b.Restart(t)
 	at(b, strict).AwaitLeader(2)
 	at(b, unclean).AwaitLeader(2)
-	lab.Sees(t, "N36", "-1", at(b, lax).State()[0])
-	lab.Sees(t, "N30 epoch without a leader", "0 0 1", at(b, sole).EndOfEpoch(1)...)
-	lab.Sees(t, "N30 epoch above all", "0 -1 -1", at(b, sole).EndOfEpoch(99)...)
+	bt.Require(t, "N36 the leader while no eligible replica runs", at(b, lax).State().Leader, -1)
+	end := at(b, sole).EndOfEpoch(1)
+	bt.RequireCode(t, "N30 OffsetForLeaderEpoch for an epoch without a leader", end.ErrorCode, errcode.None)
+	bt.Require(t, "N30 the epoch answered for one without a leader", end.LeaderEpoch, 0)
+	bt.Require(t, "N30 the end offset of an epoch without a leader", end.EndOffset, 1)
+	end = at(b, sole).EndOfEpoch(99)
+	bt.RequireCode(t, "N30 OffsetForLeaderEpoch for an epoch above all", end.ErrorCode, errcode.None)
+	bt.Require(t, "N30 the epoch answered for one above all", end.LeaderEpoch, -1)
+	bt.Require(t, "N30 the end offset of an epoch above all", end.EndOffset, -1)
 
 	a.Restart(t)
-	lab.Sees(t, "N36 when it is back", "1", b.AwaitPartition(t, lax, 0, bt.InSync).Leader)
+	bt.Require(t, "N36 the leader when the eligible replica is back", b.AwaitPartition(t, lax, 0, bt.InSync).Leader, 1)
 	b.AwaitPartition(t, strict, 0, bt.InSync)
-	lab.Sees(t, "N33 ELR, truncated log", "[] 1", at(b, strict).State()[3], at(a, strict).LogEnd())
+	bt.RequireSlice(t, "N33 the ELR after the return", at(b, strict).State().ELR, nil)
+	bt.Require(t, "N33 the end of the truncated log", at(a, strict).LogEnd(), 1)
 	b.AwaitPartition(t, again, 0, bt.InSync)
-	lab.Sees(t, "N49", "0", at(b, again).LogEnd())
+	bt.Require(t, "N49 the log end of the new topic at the replica that was down", at(b, again).LogEnd(), 0)
 
 	at(b, strict).Commit()
 	everywhere := filled(lab.WithMinISR(2), 2, 1, 3)
@@ -74,13 +89,23 @@ func TestN10N15N30N31N32N33N34N36N37N49ReplicasLeaveAndReturn(t *testing.T) {
 	c.Node(3).Spawn(t)
 	a.Restart(t)
 	at(a, strict).AwaitLeader(1)
-	lab.Sees(t, "N37", "2", at(a, strict).LogEnd())
+	bt.Require(t, "N37 the log end at the replica that returns", at(a, strict).LogEnd(), 2)
 	a.AwaitPartition(t, lax, 0, func(p bt.Partition) bool { return !slices.Contains(p.ISR, 2) })
-	lab.Sees(t, "N37 min 1", "1", at(a, lax).State()[0])
-	lab.Sees(t, "N10", "-1", at(a, sole).State()[0])
+	bt.Require(t, "N37 the leader with a minimum ISR of 1", at(a, lax).State().Leader, 1)
+	bt.Require(t, "N10 the leader of a partition whose only replica is down", at(a, sole).State().Leader, -1)
 	back := a.AwaitPartition(t, everywhere, 0, func(p bt.Partition) bool { return len(p.ISR) == 2 })
 	c.Node(3).AwaitReady(t)
-	lab.Sees(t, "N10 records", "1", at(c.Node(back.Leader), everywhere).LogEnd())
+	bt.Require(t, "N10 the log end at the new leader", at(c.Node(back.Leader), everywhere).LogEnd(), 1)
+}
+
+// requireState stops the test unless the node reports this state of the partition.
+func requireState(what string, w lab.WireClient, want lab.PartitionState) {
+	w.T.Helper()
+	got := w.State()
+	bt.Require(w.T, what+": the leader", got.Leader, want.Leader)
+	bt.Require(w.T, what+": the leader epoch", got.LeaderEpoch, want.LeaderEpoch)
+	bt.RequireSlice(w.T, what+": the ISR", got.ISR, want.ISR)
+	bt.RequireSlice(w.T, what+": the ELR", got.ELR, want.ELR)
 }
 
 func TestN18N20N21N28LeaderMoves(t *testing.T) {
@@ -91,23 +116,34 @@ func TestN18N20N21N28LeaderMoves(t *testing.T) {
 	rest := c.Others(first)
 	topic := c.NewTopic(t, lab.WithMinISR(2), []int32{first.ID, rest[0].ID, rest[1].ID})
 	w := lab.WireClient{T: t, Node: first, Topic: topic}
-	numbered := func(sequence int32) []any {
-		p := w.Produce(-1, lab.OneRecord().Idempotent(7, 0, sequence))
-		return []any{p.ErrorCode, p.BaseOffset}
+	numbered := func(sequence int32) kmsg.ProduceResponseTopicPartition {
+		return w.Produce(-1, lab.OneRecord().Idempotent(7, 0, sequence))
 	}
-	lab.Sees(t, "first batch", "0 0", numbered(0)...)
+	p := numbered(0)
+	bt.RequireCode(t, "the first batch", p.ErrorCode, errcode.None)
+	bt.Require(t, "the offset of the first batch", p.BaseOffset, 0)
 
 	first.Kill(t)
 	w.Node = rest[0]
 	w.AwaitLeader(w.Node.ID)
-	lab.Sees(t, "N21 repeated", "0 0", numbered(0)...)
-	lab.Sees(t, "N18, N21 next", "0 1", numbered(1)...)
-	lab.Sees(t, "N21 gap", "45 -1", numbered(3)...)
+	p = numbered(0)
+	bt.RequireCode(t, "N21 the repeated batch", p.ErrorCode, errcode.None)
+	bt.Require(t, "N21 the offset of the repeated batch", p.BaseOffset, 0)
+	p = numbered(1)
+	bt.RequireCode(t, "N18, N21 the next batch", p.ErrorCode, errcode.None)
+	bt.Require(t, "N18, N21 the offset of the next batch", p.BaseOffset, 1)
+	p = numbered(3)
+	bt.RequireCode(t, "N21 a batch after a gap", p.ErrorCode, errcode.OutOfOrderSequence)
+	bt.Require(t, "N21 the offset of a batch after a gap", p.BaseOffset, -1)
+
 	older := w.LongPoll(0, "")
 	older.Topics[0].Partitions[0].CurrentLeaderEpoch = 0
 	resp := w.Begin(older)().(*kmsg.FetchResponse)
-	p := lab.FetchedPart(resp)
-	lab.Sees(t, "N28", fmt.Sprint(74, w.Node.ID, 1, 1), p.ErrorCode, p.CurrentLeader.LeaderID, p.CurrentLeader.LeaderEpoch, len(resp.Brokers))
+	fenced := lab.FetchedPart(resp)
+	bt.RequireCode(t, "N28 Fetch with an older leader epoch", fenced.ErrorCode, errcode.FencedLeaderEpoch)
+	bt.Require(t, "N28 the leader that the refusal names", fenced.CurrentLeader.LeaderID, w.Node.ID)
+	bt.Require(t, "N28 the leader epoch that the refusal names", fenced.CurrentLeader.LeaderEpoch, 1)
+	bt.Require(t, "N28 the brokers that the refusal lists", len(resp.Brokers), 1)
 
 	first.Restart(t)
 	w.Node.AwaitPartition(t, topic, 0, bt.InSync)
@@ -121,13 +157,15 @@ func TestD26SecondBatchDoesNotOvertakeOneThatAnotherNodeHasRefused(t *testing.T)
 	topic := c.NewTopic(t, nil, []int32{1, 2})
 	leader := lab.WireClient{T: t, Node: c.Node(1), Topic: topic}
 	follower := lab.WireClient{T: t, Node: c.Node(2), Topic: topic}
-	bt.Eventually(t, "the leader accepts records", func() bool { return leader.Produce(1, lab.OneRecord()).ErrorCode == 0 })
+	bt.Eventually(t, "the leader accepts records", func() bool { return leader.Produce(1, lab.OneRecord()).ErrorCode == errcode.None })
 
 	send := func(w lab.WireClient, sequence int32) int16 {
 		return w.Produce(-1, lab.OneRecord().Idempotent(7, 0, sequence)).ErrorCode
 	}
-	lab.Sees(t, "two batches at two nodes", fmt.Sprint(bt.ErrNotLeader, bt.ErrNotEnoughReplicas), send(follower, 0), send(leader, 1))
-	lab.Sees(t, "their retries", "0 0", send(leader, 0), send(leader, 1))
+	bt.RequireCode(t, "the first batch at the follower", send(follower, 0), errcode.NotLeaderOrFollower)
+	bt.RequireCode(t, "the second batch at the leader", send(leader, 1), errcode.NotEnoughReplicas)
+	bt.RequireCode(t, "the retry of the first batch", send(leader, 0), errcode.None)
+	bt.RequireCode(t, "the retry of the second batch", send(leader, 1), errcode.None)
 }
 
 // checkCleanStopUnderLoad follows the leader by leader hints alone, and checks that each batch is stored once, in order.
@@ -144,20 +182,22 @@ func checkCleanStopUnderLoad(t *testing.T, c *bt.Cluster, w lab.WireClient, sequ
 	}()
 	for moved := 0; moved < 10; {
 		p := lab.ProducedPart(conn.Request(w.ProduceRequest(-1, lab.OneRecord().Idempotent(7, 0, sequence)), 12))
-		if next := c.Node(p.CurrentLeader.LeaderID); p.ErrorCode == 6 && next != nil {
+		if next := c.Node(p.CurrentLeader.LeaderID); p.ErrorCode == errcode.NotLeaderOrFollower && next != nil {
 			conn.NetConn.Close()
 			w.Node = next
 			conn = w.Dial()
 			continue
 		}
-		lab.Sees(t, "N20", fmt.Sprint(0, sequence), p.ErrorCode, p.BaseOffset)
+		bt.RequireCode(t, "N20 Produce during a clean stop", p.ErrorCode, errcode.None)
+		bt.Require(t, "N20 the offset of the batch", p.BaseOffset, int64(sequence))
 		sequence++
 		if w.Node != stopping {
 			moved++
 		}
 	}
 	p := lab.FetchedPart(poll())
-	lab.Sees(t, "long poll", fmt.Sprint(6, w.Node.ID), p.ErrorCode, p.CurrentLeader.LeaderID)
+	bt.RequireCode(t, "the long poll at the stopped leader", p.ErrorCode, errcode.NotLeaderOrFollower)
+	bt.Require(t, "the leader that the long poll names", p.CurrentLeader.LeaderID, w.Node.ID)
 }
 
 // newPatientCluster prepares three nodes that notice a killed node but never a paused or slow one.

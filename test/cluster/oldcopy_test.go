@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/kafka/errcode"
 	bt "millrace/test/brokertest"
 	"millrace/test/lab"
 )
@@ -54,7 +55,8 @@ func TestN67RestoredNodeServesNoAbortedRecordAndNoDeletedKey(t *testing.T) {
 		[]int32{1, 2, 3})
 	put := func(key string, value []byte) {
 		batch := bt.NewBatch(bt.Record{Key: []byte(key), Value: value, Timestamp: bt.Now()})
-		lab.Sees(t, "produce", "0", lab.WireClient{T: t, Node: first, Topic: topic}.Produce(-1, batch).ErrorCode)
+		bt.RequireCode(t, "the Produce of key "+key,
+			lab.WireClient{T: t, Node: first, Topic: topic}.Produce(-1, batch).ErrorCode, errcode.None)
 	}
 	x := &bt.Transactor{Topic: topic, ID: "before-kip-890"}
 	coordinator := func() *bt.Node { return c.Controller(t, first) }
@@ -84,7 +86,8 @@ func TestN67RestoredNodeServesNoAbortedRecordAndNoDeletedKey(t *testing.T) {
 	})
 
 	// The leader that the restored node follows has removed nothing itself, and has restarted since it copied its log.
-	lab.Sees(t, "end of compaction", "0", bt.Dial(t, first.Addr).AlterTopic(topic.Name, bt.Change("cleanup.policy", 0, new("delete"))))
+	bt.RequireCode(t, "turning compaction off",
+		bt.Dial(t, first.Addr).AlterTopic(topic.Name, bt.Change("cleanup.policy", 0, new("delete"))), errcode.None)
 	wiped.Stop(t)
 	wiped.Wipe(t)
 	l.StartAll()
@@ -121,7 +124,7 @@ func TestN67RestoredNodeServesNoAbortedRecordAndNoDeletedKey(t *testing.T) {
 		}
 		return next >= end
 	})
-	lab.Sees(t, "committed keys", "[committed last]", slices.Compact(keys))
+	bt.RequireSlice(t, "the committed keys", slices.Compact(keys), []string{"committed", "last"})
 }
 
 // storedKeys lists the keys and markers in a node's replica, without repetitions of the last key.

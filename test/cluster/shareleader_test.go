@@ -6,8 +6,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/kafka/errcode"
 	bt "millrace/test/brokertest"
-	"millrace/test/lab"
 )
 
 // takeAt fetches from a node until it is the leader and has loaded the share state.
@@ -41,7 +41,8 @@ func TestW48W49ShareStateFollowsTheLeader(t *testing.T) {
 	bt.Dial(t, late.Addr).MustProduce(topic, 0, bt.Numbered(0, 10))
 	old, got := takeAt(t, late, group, topic)
 	accept(t, old, "0-3a")
-	lab.Sees(t, "W49", "0-9#1 start 4 lag 6", got, bt.Dial(t, c.Node(1).Addr).ShareOffset(group, topic.Name, 0))
+	bt.Require(t, "W49 the delivered records", got, "0-9#1")
+	bt.Require(t, "W49 the group's offset", bt.Dial(t, c.Node(1).Addr).ShareOffset(group, topic.Name, 0), "start 4 lag 6")
 
 	successorOf := func(lost, asked *bt.Node) *bt.Node {
 		return c.Node(asked.AwaitPartition(t, topic, 0, func(p kmsg.MetadataResponseTopicPartition) bool {
@@ -55,11 +56,12 @@ func TestW48W49ShareStateFollowsTheLeader(t *testing.T) {
 	successor, got := takeAt(t, second, group, topic)
 	accept(t, successor, "4-5a")
 	late.Resume(t)
-	lab.Sees(t, "W48", "4-9#1 true", got,
-		old.Receive(stale, correlation).(*kmsg.ShareAcknowledgeResponse).Topics[0].Partitions[0].ErrorCode != bt.ErrNone)
+	bt.Require(t, "W48 the records that the successor delivers", got, "4-9#1")
+	refusal := old.Receive(stale, correlation).(*kmsg.ShareAcknowledgeResponse).Topics[0].Partitions[0]
+	bt.Require(t, "W48 whether the resumed leader refuses the acknowledgement", refusal.ErrorCode != errcode.None, true)
 
 	second.AwaitPartition(t, topic, 0, bt.InSync)
 	second.Kill(t)
 	_, got = takeAt(t, successorOf(second, c.Node(1)), group, topic)
-	lab.Sees(t, "W48 after another change", "6-9#1", got)
+	bt.Require(t, "W48 the records delivered after another change of leader", got, "6-9#1")
 }

@@ -7,8 +7,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/kafka/errcode"
 	bt "millrace/test/brokertest"
-	"millrace/test/lab"
 )
 
 func TestR21StreamsGroupSurvivesItsCoordinator(t *testing.T) {
@@ -23,14 +23,16 @@ func TestR21StreamsGroupSurvivesItsCoordinator(t *testing.T) {
 	conn := bt.Dial(t, first.Addr)
 	a, b := conn.NewThread("g", topic.Name, changelog), conn.NewThread("g", topic.Name, changelog)
 	bt.SettleThreads("1 active, 1 standby", a, b)
-	lab.Sees(t, "at another node", "error 16", bt.Dial(t, c.Others(first)[0].Addr).NewThread("g", topic.Name).Beat())
+	astray := bt.Dial(t, c.Others(first)[0].Addr).NewThread("g", topic.Name)
+	astray.Beat()
+	bt.RequireCode(t, "a heartbeat at another node", astray.Last.ErrorCode, errcode.NotCoordinator)
 	before := fmt.Sprint(a.Epoch, a.Active)
 
 	first.Kill(t)
 	conn = bt.Dial(t, awaitGroupCoordinator(t, c, first).Addr)
 	a.Conn, b.Conn = conn, conn
 	bt.SettleThreads("1 active, 1 standby", a, b)
-	lab.Sees(t, "epoch and tasks", before, fmt.Sprint(a.Epoch, a.Active))
+	bt.Require(t, "the epoch and the active tasks at the next coordinator", fmt.Sprint(a.Epoch, a.Active), before)
 	b.Leave()
 	bt.SettleThreads("2 active, 0 standby", a)
 }

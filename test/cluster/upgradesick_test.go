@@ -108,13 +108,13 @@ func (m *mixedCluster) shrinks() (counts []string) {
 }
 
 // wantElections checks how often the leader has changed in the partitions that each node led at first.
-func (m *mixedCluster) wantElections(want string) {
+func (m *mixedCluster) wantElections(want []int32) {
 	m.Lab.T.Helper()
 	counts := make([]int32, len(m.Lab.Nodes))
 	for _, p := range m.partitions() {
 		counts[p.Replicas[0]-1] += p.LeaderEpoch - m.epochs[p.Partition]
 	}
-	lab.Sees(m.Lab.T, "new leader epochs by first leader", want, counts)
+	bt.RequireSlice(m.Lab.T, "new leader epochs by first leader", counts, want)
 }
 
 func (m *mixedCluster) awaitFinding(n *bt.Node, text string) {
@@ -134,9 +134,9 @@ func TestN98MixedVersionsWithAHungDiskOnAnUpgradedNode(t *testing.T) {
 			m.awaitProgressWithout(m.upgraded, m.other)
 		}()
 		m.awaitRecovery()
-		m.wantElections("[0 0 0]")
-		lab.Sees(m.Lab.T, "ISR shrinks by node", "[0 0 2]", m.shrinks())
-		lab.Sees(m.Lab.T, "the directory was evacuated", "false", strings.Contains(m.upgraded.Log(), "its replicas hand over"))
+		m.wantElections([]int32{0, 0, 0})
+		bt.RequireSlice(m.Lab.T, "ISR shrinks by node", m.shrinks(), []string{"0", "0", "2"})
+		bt.Require(m.Lab.T, "whether the directory was evacuated", strings.Contains(m.upgraded.Log(), "its replicas hand over"), false)
 	})
 }
 
@@ -148,8 +148,8 @@ func TestN98MixedVersionsWithAHungDiskOnTheOldNode(t *testing.T) {
 			m.awaitFinding(m.upgraded, fmt.Sprintf("follower %d had stalled", m.old.ID))
 		}()
 		m.awaitRecovery()
-		m.wantElections("[0 0 0]")
-		lab.Sees(m.Lab.T, "ISR shrinks by node", "[0 2 2]", m.shrinks())
+		m.wantElections([]int32{0, 0, 0})
+		bt.RequireSlice(m.Lab.T, "ISR shrinks by node", m.shrinks(), []string{"0", "2", "2"})
 	})
 }
 
@@ -159,6 +159,6 @@ func TestN98MixedVersionsWithTheOldNodeCutOff(t *testing.T) {
 		m.awaitProgressWithout(m.old, m.Lab.Nodes...)
 		m.Lab.Heal()
 		m.awaitRecovery()
-		m.wantElections("[2 0 0]")
+		m.wantElections([]int32{2, 0, 0})
 	})
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/kafka/errcode"
 	bt "millrace/test/brokertest"
 	"millrace/test/lab"
 )
@@ -28,7 +29,7 @@ func TestF10N11N12N14N16N23N24N25N27N28N123N124LeaderAndFollower(t *testing.T) {
 	startInRacks(t, c)
 	topic := c.NewTopic(t, lab.WithMinISR(3), []int32{1, 2})
 	leader, follower := lab.WireClient{T: t, Node: c.Node(1), Topic: topic}, lab.WireClient{T: t, Node: c.Node(2), Topic: topic}
-	lab.Sees(t, "N16", "0", leader.Produce(-1, lab.OneRecord()).ErrorCode)
+	bt.RequireCode(t, "N16 Produce with a minimum ISR above the replica count", leader.Produce(-1, lab.OneRecord()).ErrorCode, errcode.None)
 	checkRefusalsOfFollower(t, leader, follower)
 	checkReadsFromFollower(t, leader, follower, lab.WireClient{T: t, Node: c.Node(3), Topic: topic})
 	checkNewTopicsAreUsableAtOnce(t, c)
@@ -42,72 +43,86 @@ func checkCordonHoldsAtOnce(t *testing.T, c *bt.Cluster, topic bt.Topic) {
 	more := &kmsg.CreatePartitionsRequest{TimeoutMillis: 10_000, ValidateOnly: true, Topics: []kmsg.CreatePartitionsRequestTopic{
 		{Topic: topic.Name, Count: 2, Assignment: []kmsg.CreatePartitionsRequestTopicAssignment{{Replicas: []int32{3, 1}}}},
 	}}
-	f := func(cordoned *string, want string) {
+	f := func(what string, cordoned *string, want int16) {
 		t.Helper()
-		altered := conn.AlterBroker("3", "cordoned.log.dirs", cordoned)
-		lab.Sees(t, "N123", want, altered, conn.Request(more, 3).(*kmsg.CreatePartitionsResponse).Topics[0].ErrorCode)
+		bt.RequireCode(t, "N123 AlterConfigs "+what, conn.AlterBroker("3", "cordoned.log.dirs", cordoned), errcode.None)
+		bt.RequireCode(t, "N123 CreatePartitions after AlterConfigs "+what,
+			conn.Request(more, 3).(*kmsg.CreatePartitionsResponse).Topics[0].ErrorCode, want)
 	}
-	f(new("*"), "0 39")
-	f(nil, "0 0")
+	f("that cordons all directories", new("*"), errcode.InvalidReplicaAssignment)
+	f("that ends the cordon", nil, errcode.None)
 }
 
 func checkEligibleLeadersAreAnnounced(t *testing.T, n *bt.Node) {
 	const feature = "eligible.leader.replicas.version"
 	conn := bt.Dial(t, n.Addr)
 	versions := conn.Request(bt.Minimal(18, 4, bt.Topic{}), 4).(*kmsg.ApiVersionsResponse)
-	lab.Sees(t, "N124 announced", "true", strings.Contains(fmt.Sprint(versions.FinalizedFeatures), "{"+feature+" 1 1 "))
+	bt.Require(t, "N124 whether the feature is announced at level 1",
+		strings.Contains(fmt.Sprint(versions.FinalizedFeatures), "{"+feature+" 1 1 "), true)
 	update := func(level int16, kind int8) int16 {
 		updates := []kmsg.UpdateFeaturesRequestFeatureUpdate{{Feature: feature, MaxVersionLevel: level, UpgradeType: kind}}
 		return conn.Request(&kmsg.UpdateFeaturesRequest{FeatureUpdates: updates}, 2).(*kmsg.UpdateFeaturesResponse).ErrorCode
 	}
-	lab.Sees(t, "N124 on and off", "0 95", update(1, 1), update(0, 2))
+	bt.RequireCode(t, "N124 raising the feature to 1", update(1, 1), errcode.None)
+	bt.RequireCode(t, "N124 lowering the feature to 0", update(0, 2), errcode.InvalidUpdateVersion)
 }
 
 func checkRefusalsOfFollower(t *testing.T, leader, follower lab.WireClient) {
 	resp := follower.Begin(follower.ProduceRequest(-1, lab.OneRecord()))().(*kmsg.ProduceResponse)
 	p := lab.ProducedPart(resp)
-	lab.Sees(t, "N11", "6 1 0 1", p.ErrorCode, p.CurrentLeader.LeaderID, p.CurrentLeader.LeaderEpoch, len(resp.Brokers))
-	lab.Sees(t, "N11 address", leader.Node.Addr, fmt.Sprint(resp.Brokers[0].Host, ":", resp.Brokers[0].Port))
+	bt.RequireCode(t, "N11 Produce at a follower", p.ErrorCode, errcode.NotLeaderOrFollower)
+	bt.Require(t, "N11 the leader that the refusal names", p.CurrentLeader.LeaderID, 1)
+	bt.Require(t, "N11 the leader epoch that the refusal names", p.CurrentLeader.LeaderEpoch, 0)
+	bt.Require(t, "N11 the brokers that the refusal lists", len(resp.Brokers), 1)
+	bt.Require(t, "N11 the leader's address", fmt.Sprint(resp.Brokers[0].Host, ":", resp.Brokers[0].Port), leader.Node.Addr)
 
 	conn, topic := follower.Dial(), follower.Topic
 	deleted := conn.Request(bt.DeleteRecordsRequest(topic, 0, 1), 2).(*kmsg.DeleteRecordsResponse).Topics[0].Partitions[0]
-	lab.Sees(t, "N27", "6 6 6", conn.ListOffset(topic, 0, -1).ErrorCode, follower.EndOfEpoch(0)[0], deleted.ErrorCode)
+	bt.RequireCode(t, "N27 ListOffsets at a follower", conn.ListOffset(topic, 0, -1).ErrorCode, errcode.NotLeaderOrFollower)
+	bt.RequireCode(t, "N27 OffsetForLeaderEpoch at a follower", follower.EndOfEpoch(0).ErrorCode, errcode.NotLeaderOrFollower)
+	bt.RequireCode(t, "N27 DeleteRecords at a follower", deleted.ErrorCode, errcode.NotLeaderOrFollower)
 	ahead := bt.ListOffsetsRequest(topic, 0, -1)
 	ahead.Topics[0].Partitions[0].CurrentLeaderEpoch = 1
 	endOfEpoch := func(current int32) int16 {
 		return conn.Request(bt.EpochRequest(topic, 0, current, 0), 4).(*kmsg.OffsetForLeaderEpochResponse).Topics[0].Partitions[0].ErrorCode
 	}
-	lab.Sees(t, "F10", "75 75 6", conn.Request(ahead, 5).(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0].ErrorCode,
-		endOfEpoch(1), endOfEpoch(0))
-	lab.Sees(t, "replica id -2", "1", follower.LogEnd())
-	lab.Sees(t, "N23 v10", "6", conn.FetchParts(bt.FetchRequest(10, 0, topic, bt.FetchFrom{}))[0].ErrorCode)
+	bt.RequireCode(t, "F10 ListOffsets with a newer leader epoch",
+		conn.Request(ahead, 5).(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0].ErrorCode, errcode.UnknownLeaderEpoch)
+	bt.RequireCode(t, "F10 OffsetForLeaderEpoch with a newer leader epoch", endOfEpoch(1), errcode.UnknownLeaderEpoch)
+	bt.RequireCode(t, "F10 OffsetForLeaderEpoch with the follower's leader epoch", endOfEpoch(0), errcode.NotLeaderOrFollower)
+	bt.Require(t, "the follower's log end for replica id -2", follower.LogEnd(), 1)
+	bt.RequireCode(t, "N23 Fetch v10 at a follower",
+		conn.FetchParts(bt.FetchRequest(10, 0, topic, bt.FetchFrom{}))[0].ErrorCode, errcode.NotLeaderOrFollower)
 
 	newer := leader.LongPoll(0, "")
 	newer.Topics[0].Partitions[0].CurrentLeaderEpoch = 1
-	lab.Sees(t, "N28", "75", lab.FetchedPart(leader.Begin(newer)()).ErrorCode)
+	bt.RequireCode(t, "N28 Fetch with a newer leader epoch", lab.FetchedPart(leader.Begin(newer)()).ErrorCode, errcode.UnknownLeaderEpoch)
 }
 
 func checkReadsFromFollower(t *testing.T, leader, follower, other lab.WireClient) {
-	f := func(what string, at lab.WireClient, rack, want string) {
+	f := func(what string, at lab.WireClient, rack string, want lab.FetchOutcome) {
 		t.Helper()
 		p := lab.FetchedPart(at.Begin(at.LongPoll(0, rack))())
-		lab.Sees(t, what, want, p.ErrorCode, p.PreferredReadReplica, len(p.RecordBatches) > 0)
+		lab.RequireOutcome(t, what, lab.OutcomeOf(p), want)
 	}
-	f("N23", follower, "", "0 -1 true")
-	f("N24 follower's rack", leader, "r2", "0 2 false")
-	f("N24 at the follower", follower, "r2", "0 -1 true")
-	f("N24 own rack", leader, "r1", "0 -1 true")
-	f("N24 rack without a replica", leader, "r3", "0 -1 true")
-	f("N24 unknown rack", leader, "elsewhere", "0 -1 true")
-	f("no replica", other, "", "6 -1 false")
-	f("no replica, with a rack", other, "r3", "0 1 false")
+	served := lab.FetchOutcome{PreferredReplica: -1, HasRecords: true}
+	f("N23 Fetch at a follower", follower, "", served)
+	f("N24 Fetch at the leader from the follower's rack", leader, "r2", lab.FetchOutcome{PreferredReplica: 2})
+	f("N24 Fetch at the follower from its rack", follower, "r2", served)
+	f("N24 Fetch at the leader from its rack", leader, "r1", served)
+	f("N24 Fetch from a rack without a replica", leader, "r3", served)
+	f("N24 Fetch from an unknown rack", leader, "elsewhere", served)
+	f("Fetch at a node without a replica", other, "", lab.FetchOutcome{ErrorCode: errcode.NotLeaderOrFollower, PreferredReplica: -1})
+	f("Fetch with a rack at a node without a replica", other, "r3", lab.FetchOutcome{PreferredReplica: 1})
 
 	ahead := follower.Begin(follower.LongPoll(2, ""))
-	lab.Sees(t, "N25 after the wait", "6", follower.Dial().Fetch(follower.Topic, 0, 2).ErrorCode)
+	bt.RequireCode(t, "N25 Fetch above the follower's log end, after the wait",
+		follower.Dial().Fetch(follower.Topic, 0, 2).ErrorCode, errcode.NotLeaderOrFollower)
 	leader.Commit()
 	leader.Commit()
 	p := lab.FetchedPart(ahead())
-	lab.Sees(t, "N25", "0 3", p.ErrorCode, p.HighWatermark)
+	bt.RequireCode(t, "N25 the Fetch that waited for records", p.ErrorCode, errcode.None)
+	bt.Require(t, "N25 the high watermark of that Fetch", p.HighWatermark, 3)
 }
 
 // checkNewTopicsAreUsableAtOnce accepts an error only if the broker timed out waiting for the cluster state.
@@ -119,7 +134,7 @@ func checkNewTopicsAreUsableAtOnce(t *testing.T, c *bt.Cluster) {
 		spec := bt.NewTopicSpec(bt.FreshName("new"), -1, nil)
 		spec.ReplicationFactor, spec.ReplicaAssignment = -1, []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: []int32{other.ID}}}
 		admin.Request(bt.CreateTopicsRequest(false, spec), 7)
-		topic, began, code := bt.Topic{Name: spec.Topic}, time.Now(), int16(0)
+		topic, began, code := bt.Topic{Name: spec.Topic}, time.Now(), errcode.None
 		switch i % 3 {
 		case 0:
 			code = conn.Produce(topic, 0, lab.OneRecord().Encode()).ErrorCode
@@ -128,8 +143,8 @@ func checkNewTopicsAreUsableAtOnce(t *testing.T, c *bt.Cluster) {
 		default:
 			code = conn.Request(bt.MetadataRequest(topic.Name), 12).(*kmsg.MetadataResponse).Topics[0].ErrorCode
 		}
-		if code != 0 && time.Since(began) < 100*time.Millisecond {
-			t.Fatalf("new topic %d: error %d without waiting", i, code)
+		if code != errcode.None && time.Since(began) < 100*time.Millisecond {
+			t.Fatalf("new topic %d: %s without waiting", i, errcode.Name(code))
 		}
 	}
 }
@@ -146,14 +161,21 @@ func checkPausedFollower(t *testing.T, c *bt.Cluster) {
 	req.TimeoutMillis = 150
 	began := time.Now()
 	p := lab.ProducedPart(leader.Begin(req)())
-	lab.Sees(t, "N12", "7 1 true", p.ErrorCode, p.BaseOffset, time.Since(began) >= 150*time.Millisecond)
+	bt.RequireCode(t, "N12 Produce with acks=all while a follower is paused", p.ErrorCode, errcode.RequestTimedOut)
+	bt.Require(t, "N12 the base offset", p.BaseOffset, 1)
+	bt.Require(t, "N12 whether the Produce waited for its timeout", time.Since(began) >= 150*time.Millisecond, true)
 
 	p = leader.Produce(1, lab.OneRecord())
 	conn := leader.Dial()
-	lab.Sees(t, "N14", "0 2 1", p.ErrorCode, p.BaseOffset, conn.LogEnd(topic, 0))
-	lab.Sees(t, "N14 by time, largest timestamp", "-1 0", conn.ListOffset(topic, 0, later).Offset, conn.ListOffset(topic, 0, -3).Offset)
+	bt.RequireCode(t, "N14 Produce with acks=1 while a follower is paused", p.ErrorCode, errcode.None)
+	bt.Require(t, "N14 the base offset", p.BaseOffset, 2)
+	bt.Require(t, "N14 the latest offset", conn.LogEnd(topic, 0), 1)
+	bt.Require(t, "N14 the offset for the time of an uncommitted record", conn.ListOffset(topic, 0, later).Offset, -1)
+	bt.Require(t, "N14 the offset of the largest timestamp", conn.ListOffset(topic, 0, -3).Offset, 0)
 	read := conn.Fetch(topic, 0, 2)
-	lab.Sees(t, "N14 above the high watermark", "0 1 0", read.ErrorCode, read.HighWatermark, len(read.RecordBatches))
+	bt.RequireCode(t, "N14 Fetch above the high watermark", read.ErrorCode, errcode.None)
+	bt.Require(t, "N14 the high watermark", read.HighWatermark, 1)
+	bt.Require(t, "N14 the bytes fetched above the high watermark", len(read.RecordBatches), 0)
 
 	var waiting []func() kmsg.Response
 	for range 20 { // more than queued.max.request.bytes
@@ -162,16 +184,19 @@ func checkPausedFollower(t *testing.T, c *bt.Cluster) {
 	leader.AwaitLogEnd(23)
 	nodes[1].Kill(t)
 	for _, response := range waiting {
-		lab.Sees(t, "the ISR shrank", "20", lab.ProducedPart(response()).ErrorCode)
+		bt.RequireCode(t, "a waiting Produce after the ISR has shrunk",
+			lab.ProducedPart(response()).ErrorCode, errcode.NotEnoughReplicasAfterAppend)
 	}
 
 	numbered := func(sequence int32) int16 {
 		return conn.Produce(topic, 0, lab.OneRecord().Idempotent(7, 0, sequence).Encode()).ErrorCode
 	}
-	lab.Sees(t, "first batch", "19", numbered(0))
+	bt.RequireCode(t, "the first batch while the ISR is too small", numbered(0), errcode.NotEnoughReplicas)
 	nodes[1].Restart(t)
 	leader.Node.AwaitPartition(t, topic, 0, bt.InSync)
-	lab.Sees(t, "second batch, then both again", "19 0 0", numbered(1), numbered(0), numbered(1))
+	bt.RequireCode(t, "the second batch, ahead of the refused first", numbered(1), errcode.NotEnoughReplicas)
+	bt.RequireCode(t, "the retry of the first batch", numbered(0), errcode.None)
+	bt.RequireCode(t, "the retry of the second batch", numbered(1), errcode.None)
 }
 
 func TestCutOffNodeSendsClientsAway(t *testing.T) {
@@ -191,16 +216,20 @@ func TestCutOffNodeSendsClientsAway(t *testing.T) {
 	atLeader, atFollower := leader.Begin(leader.LongPoll(0, "")), follower.Begin(follower.LongPoll(0, ""))
 	steered := follower.Begin(follower.LongPoll(0, alone.Settings["broker.rack"]))
 
-	lab.Sees(t, "OffsetFetch without a quorum", "16", committed(leader, "g")[0])
-	lab.Sees(t, "waiting join", "16", join().ErrorCode)
+	bt.RequireCode(t, "OffsetFetch without a quorum", committed(leader, "g").ErrorCode, errcode.NotCoordinator)
+	bt.RequireCode(t, "the waiting JoinGroup", join().ErrorCode, errcode.NotCoordinator)
 	p := lab.ProducedPart(produce())
-	lab.Sees(t, "waiting produce", "6 -1", p.ErrorCode, p.CurrentLeader.LeaderID)
-	lab.Sees(t, "long polls", "6 6", lab.FetchedPart(atLeader()).ErrorCode, lab.FetchedPart(atFollower()).ErrorCode)
-	lab.Sees(t, "reader with a rack", fmt.Sprint(others[0].ID), lab.FetchedPart(steered()).PreferredReadReplica)
-	lab.Sees(t, "Metadata", "5", leader.AwaitLeader(-1).ErrorCode)
-	lab.Sees(t, "FindCoordinator", "15", findGroupCoordinator(t, alone).ErrorCode)
-	lab.Sees(t, "InitProducerId", "14", alone.Request(t, kmsg.NewPtrInitProducerIDRequest(), 4).(*kmsg.InitProducerIDResponse).ErrorCode)
+	bt.RequireCode(t, "the waiting Produce", p.ErrorCode, errcode.NotLeaderOrFollower)
+	bt.Require(t, "the leader that the waiting Produce names", p.CurrentLeader.LeaderID, -1)
+	bt.RequireCode(t, "the long poll at the leader", lab.FetchedPart(atLeader()).ErrorCode, errcode.NotLeaderOrFollower)
+	bt.RequireCode(t, "the long poll at the follower", lab.FetchedPart(atFollower()).ErrorCode, errcode.NotLeaderOrFollower)
+	bt.Require(t, "the replica to which a reader with a rack is sent", lab.FetchedPart(steered()).PreferredReadReplica, others[0].ID)
+	bt.RequireCode(t, "the partition in Metadata", leader.AwaitLeader(-1).ErrorCode, errcode.LeaderNotAvailable)
+	bt.RequireCode(t, "FindCoordinator without a quorum", findGroupCoordinator(t, alone).ErrorCode, errcode.CoordinatorNotAvailable)
+	bt.RequireCode(t, "InitProducerId without a quorum",
+		alone.Request(t, kmsg.NewPtrInitProducerIDRequest(), 4).(*kmsg.InitProducerIDResponse).ErrorCode, errcode.CoordinatorLoadInProgress)
 	create := bt.MetadataRequest("missing")
 	create.AllowAutoTopicCreation = true
-	lab.Sees(t, "auto-creation", "5", alone.Request(t, create, 12).(*kmsg.MetadataResponse).Topics[0].ErrorCode)
+	bt.RequireCode(t, "auto-creation without a quorum",
+		alone.Request(t, create, 12).(*kmsg.MetadataResponse).Topics[0].ErrorCode, errcode.LeaderNotAvailable)
 }

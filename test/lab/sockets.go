@@ -27,7 +27,7 @@ func CheckSockets(t *testing.T) {
 	must(err)
 	addr := l.Addr().String()
 	_, err = net.Listen("tcp", addr)
-	Sees(t, "a second listener", "true", errors.Is(err, syscall.EADDRINUSE))
+	bt.Require(t, "whether a second listener gets EADDRINUSE", errors.Is(err, syscall.EADDRINUSE), true)
 	listener, err := sys.Detach(l)
 	must(err)
 	buffer := make([]byte, 1<<16)
@@ -44,10 +44,11 @@ func CheckSockets(t *testing.T) {
 
 	client, fd := connect()
 	_, err = sys.RawRead(fd, buffer)
-	Sees(t, "no input", "true 0", err == unix.EAGAIN, sys.Poll(fd, unix.POLLIN))
+	bt.Require(t, "whether a read without input gets EAGAIN", err == unix.EAGAIN, true)
+	bt.Require(t, "the poll events without input", sys.Poll(fd, unix.POLLIN), 0)
 	client.SetReadDeadline(time.Now().Add(time.Millisecond))
 	_, err = client.Read(buffer)
-	Sees(t, "a deadline", "true", errors.Is(err, os.ErrDeadlineExceeded))
+	bt.Require(t, "whether a read exceeds its deadline", errors.Is(err, os.ErrDeadlineExceeded), true)
 	client.SetReadDeadline(time.Time{})
 
 	client.Write([]byte("ab"))
@@ -56,23 +57,28 @@ func CheckSockets(t *testing.T) {
 	peeked, _ := sys.Peek(fd, buffer)
 	read, _ := sys.RawRead(fd, buffer)
 	end, err := sys.RawRead(fd, buffer)
-	Sees(t, "a half-close", "2 2 0 <nil> 0", peeked, read, end, err, sys.Poll(fd, 0))
+	bt.Require(t, "the bytes peeked after a half-close", peeked, 2)
+	bt.Require(t, "the bytes read after a half-close", read, 2)
+	bt.Require(t, "the bytes read at the end of input", end, 0)
+	bt.Require(t, "the error at the end of input", err, nil)
+	bt.Require(t, "the error and hang-up events after a half-close", sys.Poll(fd, 0), 0)
 
 	written := 0
 	for n := 0; err == nil; written += max(n, 0) {
 		n, err = sys.Writev(fd, [][]byte{buffer[:1], buffer[1:]}, new(sys.Iovecs))
 	}
-	Sees(t, "a full window", "true", err == unix.EAGAIN)
+	bt.Require(t, "whether a write to a full window gets EAGAIN", err == unix.EAGAIN, true)
 	must(sys.Close(fd))
 	received, err := io.Copy(io.Discard, client)
-	Sees(t, "output outlives the descriptor", "true <nil>", int(received) == written, err)
+	bt.Require(t, "the bytes received after the descriptor is closed", int(received), written)
+	bt.Require(t, "the error of reading them", err, nil)
 
 	client, fd = connect()
 	client.Write([]byte("a"))
 	await(fd, unix.POLLIN)
 	must(sys.Close(fd))
 	_, err = client.Read(buffer)
-	Sees(t, "a close with unread input", "true", errors.Is(err, syscall.ECONNRESET))
+	bt.Require(t, "whether a close with unread input resets the peer", errors.Is(err, syscall.ECONNRESET), true)
 
 	client, fd = connect()
 	must(client.Close())
@@ -80,7 +86,8 @@ func CheckSockets(t *testing.T) {
 	_, first := sys.RawWrite(fd, buffer[:1])
 	await(fd, unix.POLLHUP)
 	_, second := sys.RawWrite(fd, buffer[:1])
-	Sees(t, "writes to a closed peer", "<nil> true", first, second == unix.EPIPE)
+	bt.Require(t, "the error of the first write to a closed peer", first, nil)
+	bt.Require(t, "whether the second write gets EPIPE", second == unix.EPIPE, true)
 	must(sys.Close(fd))
 
 	must(sys.Close(listener))

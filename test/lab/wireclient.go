@@ -10,14 +10,6 @@ import (
 	bt "millrace/test/brokertest"
 )
 
-// Sees compares values, joined by spaces, with the expected text.
-func Sees(t *testing.T, what, want string, got ...any) {
-	t.Helper()
-	if text := fmt.Sprintln(got...); text != want+"\n" {
-		t.Fatalf("%s: want %s, got %s", what, want, text)
-	}
-}
-
 func WithMinISR(n int) map[string]string {
 	return map[string]string{"min.insync.replicas": fmt.Sprint(n)}
 }
@@ -48,7 +40,7 @@ func (w WireClient) Produce(acks int16, b *bt.Batch) kmsg.ProduceResponseTopicPa
 // Commit appends a record with acks=all.
 func (w WireClient) Commit() {
 	w.T.Helper()
-	Sees(w.T, "produce", "0", w.Produce(-1, OneRecord()).ErrorCode)
+	bt.RequireCode(w.T, "Produce with acks=all", w.Produce(-1, OneRecord()).ErrorCode, bt.ErrNone)
 }
 
 // LongPoll builds a Fetch that outlasts the test unless something ends it.
@@ -60,6 +52,26 @@ func (w WireClient) LongPoll(offset int64, rack string) *kmsg.FetchRequest {
 
 func FetchedPart(r kmsg.Response) kmsg.FetchResponseTopicPartition {
 	return r.(*kmsg.FetchResponse).Topics[0].Partitions[0]
+}
+
+// FetchOutcome says whether a node has served a Fetch, refused it, or sent the client to another replica.
+type FetchOutcome struct {
+	ErrorCode        int16
+	PreferredReplica int32 // -1 unless the client is sent elsewhere
+	HasRecords       bool
+}
+
+// OutcomeOf summarizes the answer for one partition.
+func OutcomeOf(p kmsg.FetchResponseTopicPartition) FetchOutcome {
+	return FetchOutcome{ErrorCode: p.ErrorCode, PreferredReplica: p.PreferredReadReplica, HasRecords: len(p.RecordBatches) > 0}
+}
+
+// RequireOutcome stops the test at the first field in which got differs from want.
+func RequireOutcome(t *testing.T, what string, got, want FetchOutcome) {
+	t.Helper()
+	bt.RequireCode(t, what, got.ErrorCode, want.ErrorCode)
+	bt.Require(t, what+": the preferred replica", got.PreferredReplica, want.PreferredReplica)
+	bt.Require(t, what+": whether it has records", got.HasRecords, want.HasRecords)
 }
 
 // Begin sends a request and returns a function that waits for the response.
@@ -88,15 +100,23 @@ func (w WireClient) AwaitLeader(id int32) bt.Partition {
 	return w.Node.AwaitPartition(w.T, w.Topic, 0, func(p bt.Partition) bool { return p.Leader == id })
 }
 
-// State returns leader, leader epoch, ISR and ELR.
-func (w WireClient) State() []any {
+// PartitionState is what a node reports of a partition's leadership.
+type PartitionState struct {
+	Leader      int32
+	LeaderEpoch int32
+	ISR         []int32
+	ELR         []int32
+}
+
+// State asks the node with DescribeTopicPartitions.
+func (w WireClient) State() PartitionState {
 	req := kmsg.NewPtrDescribeTopicPartitionsRequest()
 	req.Topics = []kmsg.DescribeTopicPartitionsRequestTopic{{Topic: w.Topic.Name}}
 	p := w.Node.Request(w.T, req, 0).(*kmsg.DescribeTopicPartitionsResponse).Topics[0].Partitions[0]
-	return []any{p.LeaderID, p.LeaderEpoch, p.ISR, p.EligibleLeaderReplicas}
+	return PartitionState{Leader: p.LeaderID, LeaderEpoch: p.LeaderEpoch, ISR: p.ISR, ELR: p.EligibleLeaderReplicas}
 }
 
-func (w WireClient) EndOfEpoch(epoch int32) []any {
-	p := w.Node.Request(w.T, bt.EpochRequest(w.Topic, 0, -1, epoch), 4).(*kmsg.OffsetForLeaderEpochResponse).Topics[0].Partitions[0]
-	return []any{p.ErrorCode, p.LeaderEpoch, p.EndOffset}
+// EndOfEpoch asks the node with OffsetForLeaderEpoch where a leader epoch ends.
+func (w WireClient) EndOfEpoch(epoch int32) kmsg.OffsetForLeaderEpochResponseTopicPartition {
+	return w.Node.Request(w.T, bt.EpochRequest(w.Topic, 0, -1, epoch), 4).(*kmsg.OffsetForLeaderEpochResponse).Topics[0].Partitions[0]
 }
