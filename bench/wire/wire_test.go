@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kbin"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -188,11 +189,11 @@ func checkHeader(t *testing.T, frame []byte, key, version int16, correlation int
 func TestAnswers(t *testing.T) {
 	produce := kmsg.NewPtrProduceResponse()
 	produce.SetVersion(7)
-	part := kmsg.ProduceResponseTopicPartition{Partition: 3, ErrorCode: 6, BaseOffset: 77}
+	part := kmsg.ProduceResponseTopicPartition{Partition: 3, ErrorCode: kerr.NotLeaderForPartition.Code, BaseOffset: 77}
 	produce.Topics = []kmsg.ProduceResponseTopic{{Topic: "a", Partitions: []kmsg.ProduceResponseTopicPartition{part, part}}}
 	frame := produce.AppendTo([]byte{0, 0, 0, 9})
 	acks, err := ParseProduce(nil, frame)
-	if err != nil || len(acks) != 2 || acks[1] != (Ack{3, 6, 77}) {
+	if err != nil || len(acks) != 2 || acks[1] != (Ack{3, kerr.NotLeaderForPartition.Code, 77}) {
 		t.Fatalf("%v, %v", acks, err)
 	}
 	for cut := range len(frame) {
@@ -203,14 +204,14 @@ func TestAnswers(t *testing.T) {
 
 	fetch := kmsg.NewPtrFetchResponse()
 	fetch.SetVersion(11)
-	fetch.ErrorCode = 2
-	got := kmsg.FetchResponseTopicPartition{Partition: 4, ErrorCode: 1, HighWatermark: 8,
+	fetch.ErrorCode = kerr.CorruptMessage.Code
+	got := kmsg.FetchResponseTopicPartition{Partition: 4, ErrorCode: kerr.OffsetOutOfRange.Code, HighWatermark: 8,
 		RecordBatches: []byte("records"), AbortedTransactions: []kmsg.FetchResponseTopicPartitionAbortedTransaction{{}, {}}}
 	fetch.Topics = []kmsg.FetchResponseTopic{{Topic: "a", Partitions: []kmsg.FetchResponseTopicPartition{got}}}
 	frame = fetch.AppendTo([]byte{0, 0, 0, 9})
 	parts, code, err := ParseFetch(nil, frame)
-	if err != nil || code != 2 || len(parts) != 1 || parts[0].Partition != 4 || parts[0].Code != 1 ||
-		parts[0].HighWatermark != 8 || string(parts[0].Records) != "records" {
+	if err != nil || code != kerr.CorruptMessage.Code || len(parts) != 1 || parts[0].Partition != 4 ||
+		parts[0].Code != kerr.OffsetOutOfRange.Code || parts[0].HighWatermark != 8 || string(parts[0].Records) != "records" {
 		t.Fatalf("%v, code %d, %v", parts, code, err)
 	}
 	for cut := range len(frame) {
