@@ -11,7 +11,6 @@ import (
 
 	"millrace/diskio/disktest"
 	"millrace/internal/hotpath"
-	"millrace/kafka/errcode"
 	bt "millrace/test/brokertest"
 	"millrace/test/lab"
 )
@@ -60,7 +59,7 @@ func TestProduceThatAwaitsFollowersIsChargedForItsPartitionsOnly(t *testing.T) {
 		time.Sleep(500 * time.Millisecond) // The leader has written the record now.
 		s.wantCharged(leader, "a Produce that awaits a follower", 100, 10_000)
 		thaw()
-		bt.RequireCode(s.T, "the Produce that awaited a follower", lab.ProducedPart(receive()).ErrorCode, errcode.None)
+		bt.RequireCode(s.T, "the Produce that awaited a follower", lab.ProducedPart(receive()).ErrorCode, bt.ErrNone)
 	})
 }
 
@@ -101,7 +100,7 @@ func TestReadersThatKeepUpAreServedFromTheCache(t *testing.T) {
 		missed := s.sumOf(leader, "cache_miss_bytes_total", "")
 		for offset := int64(1); offset < 10; offset++ {
 			w.Commit()
-			bt.RequireCode(s.T, "a Fetch of the latest record", lab.FetchedPart(w.Begin(w.LongPoll(offset, ""))()).ErrorCode, errcode.None)
+			bt.RequireCode(s.T, "a Fetch of the latest record", lab.FetchedPart(w.Begin(w.LongPoll(offset, ""))()).ErrorCode, bt.ErrNone)
 		}
 		bt.Require(s.T, "whether there were cache misses at first", missed > 0, true)
 		bt.Require(s.T, "the bytes missed since", s.sumOf(leader, "cache_miss_bytes_total", "")-missed, 0)

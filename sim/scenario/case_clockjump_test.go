@@ -9,7 +9,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"millrace/kafka/errcode"
 	"millrace/mqtt/packet"
 	bt "millrace/test/brokertest"
 	"millrace/test/checker"
@@ -37,7 +36,7 @@ func newExpiring(t *testing.T, n *bt.Node, name string) *expiring {
 
 	member := n.NewMember(t, name)
 	member.Generation = -1
-	bt.RequireCode(t, "the offset commit", member.Commit(8, e.topic, 1, nil), errcode.None)
+	bt.RequireCode(t, "the offset commit", member.Commit(8, e.topic, 1, nil), bt.ErrNone)
 
 	e.compacted = n.NewTopic(t, 1, map[string]string{"cleanup.policy": "compact", "max.compaction.lag.ms": "1",
 		"message.timestamp.type": "LogAppendTime"})

@@ -11,7 +11,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"millrace/kafka/errcode"
 	bt "millrace/test/brokertest"
 	"millrace/test/lab"
 )
@@ -48,10 +47,10 @@ func TestSessionThatCannotHoldAPartitionEnds(t *testing.T) {
 			return conn.Request(req, 12).(*kmsg.FetchResponse)
 		}
 		id := fetch(0, 0, topic).SessionID
-		bt.RequireCode(s.T, "the Fetch before a name that is too long", fetch(id, 1, topic).ErrorCode, errcode.None)
+		bt.RequireCode(s.T, "the Fetch before a name that is too long", fetch(id, 1, topic).ErrorCode, bt.ErrNone)
 		bt.RequireCode(s.T, "the Fetch with that name",
-			fetch(id, 2, bt.Topic{Name: strings.Repeat("n", 5000)}).ErrorCode, errcode.FetchSessionIDNotFound)
-		bt.RequireCode(s.T, "the Fetch after that name", fetch(id, 3, topic).ErrorCode, errcode.FetchSessionIDNotFound)
+			fetch(id, 2, bt.Topic{Name: strings.Repeat("n", 5000)}).ErrorCode, bt.ErrFetchSessionNotFound)
+		bt.RequireCode(s.T, "the Fetch after that name", fetch(id, 3, topic).ErrorCode, bt.ErrFetchSessionNotFound)
 
 		req := inSession(bt.FetchRequest(12, 0, topic, bt.FetchFrom{}), 0, 0)
 		req.Topics = append(req.Topics, bt.FetchTopic(bt.Topic{Name: strings.Repeat("n", 5000)}, bt.FetchFrom{}))

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"millrace/diskio/disktest"
-	"millrace/kafka/errcode"
 	bt "millrace/test/brokertest"
 	"millrace/test/lab"
 )
@@ -37,11 +36,11 @@ func TestD26SecondBatchReachesTheNewLeaderBeforeTheFirst(t *testing.T) {
 		send := func(n *bt.Node, producer int64, sequence int32) int16 {
 			return sendSequence(s, n, p.Topic, producer, sequence)
 		}
-		bt.RequireCode(s.T, "the batch of the producer that will expire", send(old, expired, 0), errcode.None)
-		bt.RequireCode(s.T, "the batch of the producer that will be idle", send(old, idle, 0), errcode.None)
+		bt.RequireCode(s.T, "the batch of the producer that will expire", send(old, expired, 0), bt.ErrNone)
+		bt.RequireCode(s.T, "the batch of the producer that will be idle", send(old, idle, 0), bt.ErrNone)
 		p.DeleteCommitted()
 		time.Sleep(beyondUnsettled)
-		bt.RequireCode(s.T, "an expired producer at a settled partition", send(old, idle, 1), errcode.None)
+		bt.RequireCode(s.T, "an expired producer at a settled partition", send(old, idle, 1), bt.ErrNone)
 
 		old.Stop(s.T)
 		heir := p.AwaitSuccessor(old)
@@ -49,17 +48,17 @@ func TestD26SecondBatchReachesTheNewLeaderBeforeTheFirst(t *testing.T) {
 		bystander := s.Others(heir)[1]
 
 		race := func(what string, producer int64, first int32) {
-			bt.RequireCode(s.T, what+": the first batch at a follower", send(bystander, producer, first), errcode.NotLeaderOrFollower)
-			bt.RequireCode(s.T, what+": the second batch at the leader", send(heir, producer, first+1), errcode.NotEnoughReplicas)
-			bt.RequireCode(s.T, what+": the third batch at the leader", send(heir, producer, first+2), errcode.NotEnoughReplicas)
-			bt.RequireCode(s.T, what+": the retry of the first batch", send(heir, producer, first), errcode.None)
-			bt.RequireCode(s.T, what+": the retry of the second batch", send(heir, producer, first+1), errcode.None)
-			bt.RequireCode(s.T, what+": the retry of the third batch", send(heir, producer, first+2), errcode.None)
+			bt.RequireCode(s.T, what+": the first batch at a follower", send(bystander, producer, first), bt.ErrNotLeader)
+			bt.RequireCode(s.T, what+": the second batch at the leader", send(heir, producer, first+1), bt.ErrNotEnoughReplicas)
+			bt.RequireCode(s.T, what+": the third batch at the leader", send(heir, producer, first+2), bt.ErrNotEnoughReplicas)
+			bt.RequireCode(s.T, what+": the retry of the first batch", send(heir, producer, first), bt.ErrNone)
+			bt.RequireCode(s.T, what+": the retry of the second batch", send(heir, producer, first+1), bt.ErrNone)
+			bt.RequireCode(s.T, what+": the retry of the third batch", send(heir, producer, first+2), bt.ErrNone)
 		}
 		race("a new producer", fresh, 0)
 		race("an expired producer", expired, 1)
-		bt.RequireCode(s.T, "an unknown producer without an earlier batch", send(heir, 10, 57), errcode.NotEnoughReplicas)
-		bt.RequireCode(s.T, "the retry of the unknown producer", send(heir, 10, 57), errcode.None)
+		bt.RequireCode(s.T, "an unknown producer without an earlier batch", send(heir, 10, 57), bt.ErrNotEnoughReplicas)
+		bt.RequireCode(s.T, "the retry of the unknown producer", send(heir, 10, 57), bt.ErrNone)
 	})
 }
 

@@ -10,7 +10,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/engine/inspect"
-	"millrace/kafka/errcode"
 	bt "millrace/test/brokertest"
 	"millrace/test/checker"
 )
@@ -50,12 +49,12 @@ func TestV130NewReplicaHidesAbortedRecordsBeforeAGap(t *testing.T) {
 		configs := pairs([]string{"segment.bytes=1048576", "min.insync.replicas=1", "unclean.leader.election.enable=true"})
 		topic := s.NewTopic(s.T, configs, []int32{n.ID})
 		x, large := bt.Dial(s.T, n.Addr).NewTransactor(topic), strings.Repeat("v", 300_000)
-		bt.RequireCode(s.T, "the first Produce to be aborted", x.Produce(12, large), errcode.None)
-		bt.RequireCode(s.T, "the second Produce to be aborted", x.Produce(12, large), errcode.None)
-		bt.RequireCode(s.T, "the abort", x.End(5, false), errcode.None)
+		bt.RequireCode(s.T, "the first Produce to be aborted", x.Produce(12, large), bt.ErrNone)
+		bt.RequireCode(s.T, "the second Produce to be aborted", x.Produce(12, large), bt.ErrNone)
+		bt.RequireCode(s.T, "the abort", x.End(5, false), bt.ErrNone)
 		x.AwaitState("CompleteAbort")
-		bt.RequireCode(s.T, "the Produce to be committed", x.Produce(12, large), errcode.None)
-		bt.RequireCode(s.T, "the commit", x.End(5, true), errcode.None)
+		bt.RequireCode(s.T, "the Produce to be committed", x.Produce(12, large), bt.ErrNone)
+		bt.RequireCode(s.T, "the commit", x.End(5, true), bt.ErrNone)
 		x.AwaitState("CompleteCommit")
 
 		n.Stop(s.T)

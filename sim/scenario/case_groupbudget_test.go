@@ -7,7 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"millrace/kafka/errcode"
 	bt "millrace/test/brokertest"
 )
 
@@ -26,14 +25,14 @@ func TestG28GroupsFillTheirBudgetAndTheCoordinatorDies(t *testing.T) {
 			return m.Commit(8, topic, 1, nil)
 		}
 		m := outsider(first)
-		bt.RequireCode(s.T, "the first commit", commit(m, "oldest"), errcode.None)
+		bt.RequireCode(s.T, "the first commit", commit(m, "oldest"), bt.ErrNone)
 
 		passing := first.NewMember(s.T, "", topic.Name)
 		passing.JoinVersion = 3
 		for i := range 400 {
 			passing.Group, passing.ID = fmt.Sprint("unused-", i), ""
-			bt.RequireCode(s.T, "joining a passing group", passing.Join().ErrorCode, errcode.None)
-			bt.RequireCode(s.T, "leaving a passing group", passing.Leave(), errcode.None)
+			bt.RequireCode(s.T, "joining a passing group", passing.Join().ErrorCode, bt.ErrNone)
+			bt.RequireCode(s.T, "leaving a passing group", passing.Leave(), bt.ErrNone)
 		}
 		static := first.NewMember(s.T, "steady", topic.Name)
 		static.Instance, static.Session = new("one"), 300_000
@@ -49,9 +48,9 @@ func TestG28GroupsFillTheirBudgetAndTheCoordinatorDies(t *testing.T) {
 
 		restart := func() {
 			static.ID = ""
-			bt.RequireCode(s.T, "the join of a restarted static member", static.Join().ErrorCode, errcode.None)
+			bt.RequireCode(s.T, "the join of a restarted static member", static.Join().ErrorCode, bt.ErrNone)
 			bt.Require(s.T, "the static member's generation", static.Generation, 1)
-			bt.RequireCode(s.T, "the static member's commit", static.Commit(8, topic, 1, nil), errcode.None)
+			bt.RequireCode(s.T, "the static member's commit", static.Commit(8, topic, 1, nil), bt.ErrNone)
 		}
 		restart()
 		first.Kill(s.T)
@@ -63,12 +62,12 @@ func TestG28GroupsFillTheirBudgetAndTheCoordinatorDies(t *testing.T) {
 		for i := range groups {
 			group := fmt.Sprint("kept-", i)
 			bt.Require(s.T, "the offset of "+group, m.Committed(group, topic).Offset, 1)
-			bt.RequireCode(s.T, "the next commit of "+group, commit(m, group), errcode.None)
+			bt.RequireCode(s.T, "the next commit of "+group, commit(m, group), bt.ErrNone)
 		}
 		bt.RequireCode(s.T, "the commit of a new group", commit(m, strings.Repeat("new", 1000)), bt.ErrGroupMaxSize)
 		for i := range 50 {
-			bt.RequireCode(s.T, "the deletion of a group", m.DeleteGroup(fmt.Sprint("kept-", i)), errcode.None)
+			bt.RequireCode(s.T, "the deletion of a group", m.DeleteGroup(fmt.Sprint("kept-", i)), bt.ErrNone)
 		}
-		bt.RequireCode(s.T, "the commit of a new group after the deletions", commit(m, strings.Repeat("new", 1000)), errcode.None)
+		bt.RequireCode(s.T, "the commit of a new group after the deletions", commit(m, strings.Repeat("new", 1000)), bt.ErrNone)
 	})
 }

@@ -14,7 +14,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/diskio/disktest"
-	"millrace/kafka/errcode"
 	"millrace/meta/config"
 	bt "millrace/test/brokertest"
 	"millrace/test/checker"
@@ -368,7 +367,7 @@ func TestN174HealingLeavesADiskThatBeginsToRefuseItsCopies(t *testing.T) {
 		target.Settings["cordoned.log.dirs"] = second
 		m := s.startHealing(5000)
 		bt.RequireCode(s.T, "cordoning the other directory",
-			bt.Dial(s.T, target.Addr).AlterBroker("1", "cordoned.log.dirs", &target.DataDir), errcode.None)
+			bt.Dial(s.T, target.Addr).AlterBroker("1", "cordoned.log.dirs", &target.DataDir), bt.ErrNone)
 		s.operate("config set brokers %s=1", config.SelfHealingRate) // It would excuse a copy that merely does not advance.
 		s.Node(4).Stop(s.T)
 		s.awaitInStatus("2 moves running")

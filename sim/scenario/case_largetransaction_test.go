@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"millrace/kafka/errcode"
 	bt "millrace/test/brokertest"
 	"millrace/test/lab"
 )
@@ -22,8 +21,8 @@ func TestT54TransactionBeginsWithABatchForAWorker(t *testing.T) {
 			batch.Attributes |= bt.TransactionalBit
 			req := x.ProduceRequest("")
 			req.Topics[0].Partitions[0].Records = batch.Encode()
-			bt.RequireCode(s.T, "Produce", lab.ProducedPart(conn.Request(req, 12)).ErrorCode, errcode.None)
-			bt.RequireCode(s.T, "EndTxn", x.End(5, true), errcode.None)
+			bt.RequireCode(s.T, "Produce", lab.ProducedPart(conn.Request(req, 12)).ErrorCode, bt.ErrNone)
+			bt.RequireCode(s.T, "EndTxn", x.End(5, true), bt.ErrNone)
 			x.AwaitState("CompleteCommit")
 			bt.Require(s.T, "the end after the record and its marker", conn.LogEnd(x.Topic, 0), 2)
 		}

@@ -10,7 +10,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"millrace/kafka/errcode"
 	"millrace/meta/config"
 	bt "millrace/test/brokertest"
 	"millrace/test/lab"
@@ -32,12 +31,12 @@ func TestD18FloodOfProducersLeavesASteadyOneExact(t *testing.T) {
 		}
 		codeOf := func(code int16, _ int64) int16 { return code }
 		flood := func() {
-			for ; codeOf(send(next, 0)) == errcode.None; next++ {
+			for ; codeOf(send(next, 0)) == bt.ErrNone; next++ {
 				if next > firstID+2000 {
 					s.T.Fatal("no producer is refused")
 				}
 			}
-			bt.RequireCode(s.T, "the batch of one producer too many", codeOf(send(next, 0)), errcode.NotEnoughReplicas)
+			bt.RequireCode(s.T, "the batch of one producer too many", codeOf(send(next, 0)), bt.ErrNotEnoughReplicas)
 		}
 		flood()
 		if !strings.Contains(leader.Log(), "very many idempotent producers") {
@@ -47,11 +46,11 @@ func TestD18FloodOfProducersLeavesASteadyOneExact(t *testing.T) {
 		// Room is made between the two batches of some attempt. If the second were accepted, the first could never be.
 		for codeOf(send(next, 0)) == refused {
 			time.Sleep(900 * time.Millisecond)
-			bt.RequireCode(s.T, "a batch behind a refused one", codeOf(send(next, 1)), errcode.NotEnoughReplicas)
+			bt.RequireCode(s.T, "a batch behind a refused one", codeOf(send(next, 1)), bt.ErrNotEnoughReplicas)
 		}
 		steady := next
 		code, offset := send(steady, 1)
-		bt.RequireCode(s.T, "the second batch of an accepted producer", code, errcode.None)
+		bt.RequireCode(s.T, "the second batch of an accepted producer", code, bt.ErrNone)
 		next++
 		flood()
 
@@ -84,7 +83,7 @@ func TestT55FloodOfTransactionalIDsLeavesAnOpenTransactionAlone(t *testing.T) {
 		n := s.Nodes[0]
 		c, topic := bt.Dial(s.T, n.Addr), n.NewTopic(s.T, 1, nil)
 		open := c.NewTransactor(topic)
-		bt.RequireCode(s.T, "the beginning of a transaction", open.Add(0), errcode.None)
+		bt.RequireCode(s.T, "the beginning of a transaction", open.Add(0), bt.ErrNone)
 		initOf := func(id string) int16 {
 			req := kmsg.NewPtrInitProducerIDRequest()
 			req.TransactionalID, req.TransactionTimeoutMillis = &id, 1000
@@ -93,10 +92,10 @@ func TestT55FloodOfTransactionalIDsLeavesAnOpenTransactionAlone(t *testing.T) {
 		for i := range 200 {
 			initOf(fmt.Sprint("id-", i))
 		}
-		bt.RequireCode(s.T, "a new id while all are in use", initOf("new"), errcode.CoordinatorNotAvailable)
+		bt.RequireCode(s.T, "a new id while all are in use", initOf("new"), bt.ErrCoordinatorNotAvailable)
 		time.Sleep(10 * time.Second) // The ids become idle.
-		bt.RequireCode(s.T, "the new id once others are idle", initOf("new"), errcode.None)
-		bt.RequireCode(s.T, "the commit of the open transaction", open.End(3, true), errcode.None)
+		bt.RequireCode(s.T, "the new id once others are idle", initOf("new"), bt.ErrNone)
+		bt.RequireCode(s.T, "the commit of the open transaction", open.End(3, true), bt.ErrNone)
 		of := func(name string) float64 { return n.Metric(s.T, "millrace_budget_"+name+`{budget="transactions"}`) }
 		if used := of("bytes"); used < 50_000 || used > 65536 || of("evictions_total") == 0 || of("refusals_total") == 0 ||
 			!strings.Contains(n.Log(), "very many transactional ids") {

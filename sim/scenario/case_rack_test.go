@@ -12,7 +12,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"millrace/kafka/errcode"
 	"millrace/objstore/objstoretest"
 	bt "millrace/test/brokertest"
 	"millrace/test/checker"
@@ -146,7 +145,7 @@ func TestN170FollowerThatHasNotHeardOfAnUploadRefersToTheLeader(t *testing.T) {
 		lab.RequireOutcome(s.T, "the log end with a rack", ask(rack, 1), empty)
 		lab.RequireOutcome(s.T, "the evicted offset with a rack", ask(rack, 0), lab.FetchOutcome{PreferredReplica: leader.ID})
 		lab.RequireOutcome(s.T, "the evicted offset without a rack",
-			ask("", 0), lab.FetchOutcome{ErrorCode: errcode.NotLeaderOrFollower, PreferredReplica: -1})
+			ask("", 0), lab.FetchOutcome{ErrorCode: bt.ErrNotLeader, PreferredReplica: -1})
 
 		heal()
 		s.Await("the follower serves the record", func() bool { return ask(rack, 0) == served })

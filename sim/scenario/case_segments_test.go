@@ -11,7 +11,6 @@ import (
 
 	"millrace/diskio/disktest"
 	"millrace/engine/ondisk"
-	"millrace/kafka/errcode"
 	bt "millrace/test/brokertest"
 	"millrace/test/lab"
 )
@@ -54,7 +53,7 @@ func TestReaderFindsABadSectorWithoutTheScrubber(t *testing.T) {
 			return part.ErrorCode, len(delivered)
 		}
 		code, records := fetch(0)
-		bt.RequireCode(s.T, "the Fetch before the bad sector", code, errcode.None)
+		bt.RequireCode(s.T, "the Fetch before the bad sector", code, bt.ErrNone)
 		bt.Require(s.T, "the records before the bad sector", records, 1)
 		s.Await("the record on the bad sector is served", func() bool { _, records := fetch(1); return records > 0 })
 		p.AwaitEverywhere("first " + large + " last")

@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"millrace/kafka/errcode"
 	"millrace/sim/kernel"
 	bt "millrace/test/brokertest"
 	"millrace/test/lab"
@@ -22,16 +21,16 @@ func TestN85ReplacedLeaderReportsNoGapInTheSequence(t *testing.T) {
 		send := func(n *bt.Node, sequence int32) int16 {
 			return lab.WireClient{T: s.T, Node: n, Topic: p.Topic}.Produce(-1, lab.OneRecord().Idempotent(id, epoch, sequence)).ErrorCode
 		}
-		bt.RequireCode(s.T, "the first batch", send(old, 0), errcode.None)
-		bt.RequireCode(s.T, "a batch after a real gap", send(old, 2), errcode.OutOfOrderSequence)
+		bt.RequireCode(s.T, "the first batch", send(old, 0), bt.ErrNone)
+		bt.RequireCode(s.T, "a batch after a real gap", send(old, 2), bt.ErrOutOfOrderSequence)
 
 		// The controller fences a node at once whose port refuses it, while that node still trusts its lease.
 		block(kernel.Reject, route{controller.Host(), old.Host()})
 		old.Host().ResetConnections(1)
 		heir := p.AwaitSuccessor(old)
-		s.Await("the heir takes the second batch", func() bool { return send(heir, 1) == errcode.None })
-		bt.RequireCode(s.T, "the third batch at the old leader", send(old, 2), errcode.NotLeaderOrFollower)
-		bt.RequireCode(s.T, "the third batch at the heir", send(heir, 2), errcode.None)
+		s.Await("the heir takes the second batch", func() bool { return send(heir, 1) == bt.ErrNone })
+		bt.RequireCode(s.T, "the third batch at the old leader", send(old, 2), bt.ErrNotLeader)
+		bt.RequireCode(s.T, "the third batch at the heir", send(heir, 2), bt.ErrNone)
 	})
 }
 
@@ -58,7 +57,7 @@ func TestN86CopyOfACompactedLogRecognizesRetries(t *testing.T) {
 		sendFive("batch")
 		for range 2 {
 			time.Sleep(2 * time.Second)
-			bt.RequireCode(s.T, "a batch that rolls the segment", w.Produce(-1, keyed()).ErrorCode, errcode.None)
+			bt.RequireCode(s.T, "a batch that rolls the segment", w.Produce(-1, keyed()).ErrorCode, bt.ErrNone)
 		}
 		time.Sleep(5 * time.Second)
 		s.StartAll()
@@ -82,13 +81,13 @@ func TestSequencesAndEpochsAreCheckedAlikeByEachLeader(t *testing.T) {
 			send := func(epoch int16, sequence int32) int16 {
 				return w.Produce(-1, lab.OneRecord().Idempotent(id, epoch, sequence)).ErrorCode
 			}
-			s.Await("a new epoch begins at sequence 0", func() bool { return send(epoch, 0) == errcode.None })
+			s.Await("a new epoch begins at sequence 0", func() bool { return send(epoch, 0) == bt.ErrNone })
 			end := w.LogEnd()
-			bt.RequireCode(s.T, "the next batch", send(epoch, 1), errcode.None)
-			bt.RequireCode(s.T, "a retry", send(epoch, 0), errcode.None)
-			bt.RequireCode(s.T, "a batch after a gap", send(epoch, 3), errcode.OutOfOrderSequence)
-			bt.RequireCode(s.T, "a batch of an old epoch", send(epoch-1, 2), errcode.InvalidProducerEpoch)
-			bt.RequireCode(s.T, "a new epoch that does not begin at 0", send(epoch+1, 2), errcode.OutOfOrderSequence)
+			bt.RequireCode(s.T, "the next batch", send(epoch, 1), bt.ErrNone)
+			bt.RequireCode(s.T, "a retry", send(epoch, 0), bt.ErrNone)
+			bt.RequireCode(s.T, "a batch after a gap", send(epoch, 3), bt.ErrOutOfOrderSequence)
+			bt.RequireCode(s.T, "a batch of an old epoch", send(epoch-1, 2), bt.ErrInvalidProducerEpoch)
+			bt.RequireCode(s.T, "a new epoch that does not begin at 0", send(epoch+1, 2), bt.ErrOutOfOrderSequence)
 			bt.Want(s.T, "records stored", w.LogEnd()-end, 1)
 			s.kill(leader)
 			heir := p.AwaitSuccessor(leader)

@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"millrace/kafka/errcode"
 	bt "millrace/test/brokertest"
 	"millrace/test/lab"
 )
@@ -32,7 +31,7 @@ func TestN88FollowerThatMeetsASharedStallFirstStaysInSync(t *testing.T) {
 				thaw()
 				time.Sleep(100 * time.Millisecond)
 			}
-			bt.RequireCode(s.T, "the waiting Produce", lab.ProducedPart(answer()).ErrorCode, errcode.None)
+			bt.RequireCode(s.T, "the waiting Produce", lab.ProducedPart(answer()).ErrorCode, bt.ErrNone)
 			time.Sleep(lab.BeyondSession)
 			bt.Require(s.T, "the partition's leader, epoch and ISR", fmt.Sprint(s.partitionStates()), before)
 		}

@@ -14,7 +14,6 @@ import (
 
 	"millrace/diskio/disktest"
 	"millrace/internal/hotpath"
-	"millrace/kafka/errcode"
 	bt "millrace/test/brokertest"
 	"millrace/test/checker"
 	"millrace/test/lab"
@@ -48,7 +47,7 @@ func TestN69LeaderWhoseOnlyDiskHangsAnswersAndHandsOver(t *testing.T) {
 		batch := bt.BatchOf("second").Idempotent(id, epoch, 0)
 		thaw, began := hang(leader, ""), time.Now()
 		bt.RequireCode(s.T, "the waiting Produce",
-			lab.WireClient{T: s.T, Node: leader, Topic: p.Topic}.Produce(-1, batch).ErrorCode, errcode.NotLeaderOrFollower)
+			lab.WireClient{T: s.T, Node: leader, Topic: p.Topic}.Produce(-1, batch).ErrorCode, bt.ErrNotLeader)
 		heir := s.Others(leader)[0]
 		s.Await("the retry is taken", func() bool {
 			return lab.WireClient{T: s.T, Node: heir, Topic: p.Topic}.Produce(-1, batch).ErrorCode == 0
@@ -76,7 +75,7 @@ func TestN78TransactionalProduceAtASickCoordinatorIsAnswered(t *testing.T) {
 		if took := time.Since(began); took > 7*time.Second {
 			s.T.Errorf("the answer took %v", took)
 		}
-		bt.RequireCode(s.T, "the waiting Produce", answer.Topics[0].Partitions[0].ErrorCode, errcode.NotLeaderOrFollower)
+		bt.RequireCode(s.T, "the waiting Produce", answer.Topics[0].Partitions[0].ErrorCode, bt.ErrNotLeader)
 		thaw()
 		s.awaitHealthy()
 	})
@@ -166,7 +165,7 @@ func TestN72StallIsOnlyReportedWithoutFailover(t *testing.T) {
 		thaw, began := delayData(n, time.Hour), time.Now()
 		req := w.ProduceRequest(-1, batch)
 		req.TimeoutMillis = 15_000
-		bt.RequireCode(s.T, "the waiting Produce", lab.ProducedPart(n.Request(s.T, req, 12)).ErrorCode, errcode.RequestTimedOut)
+		bt.RequireCode(s.T, "the waiting Produce", lab.ProducedPart(n.Request(s.T, req, 12)).ErrorCode, bt.ErrRequestTimedOut)
 		if took := time.Since(began); took < 14*time.Second || took > 16*time.Second {
 			s.T.Errorf("it was answered after %v", took)
 		}
@@ -176,7 +175,7 @@ func TestN72StallIsOnlyReportedWithoutFailover(t *testing.T) {
 		bt.Require(s.T, "the partition's leader, epoch and ISR", fmt.Sprint(s.partitionStates()), fmt.Sprint(before))
 		thaw()
 		retried := w.Produce(-1, batch)
-		bt.RequireCode(s.T, "the retry", retried.ErrorCode, errcode.None)
+		bt.RequireCode(s.T, "the retry", retried.ErrorCode, bt.ErrNone)
 		bt.Require(s.T, "the offset of the retry", retried.BaseOffset, 1)
 		bt.Require(s.T, "the log end after the retry", w.LogEnd(), 2)
 	})

@@ -11,7 +11,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/diskio/disktest"
-	"millrace/kafka/errcode"
 	bt "millrace/test/brokertest"
 	"millrace/test/lab"
 )
@@ -22,7 +21,7 @@ func TestN96EndTxnIsAnsweredWhileADiskHangs(t *testing.T) {
 		leader, coordinator := bt.Pick(s.Nodes...), s.Controller(s.T, s.Nodes[0])
 		x := bt.Dial(s.T, coordinator.Addr).NewTransactor(s.NewPartition(leader).Topic)
 		x.Conn = bt.Dial(s.T, leader.Addr)
-		bt.RequireCode(s.T, "the Produce", x.Produce(12, "v"), errcode.None)
+		bt.RequireCode(s.T, "the Produce", x.Produce(12, "v"), bt.ErrNone)
 		end := &kmsg.EndTxnRequest{TransactionalID: x.ID, ProducerID: x.ProducerID, ProducerEpoch: x.Epoch, Commit: true}
 		defer hang(bt.Pick(leader, coordinator), "")()
 		s.wantWithin(lab.PauseMax, "EndTxn", func() { coordinator.Request(s.T, end, 5) })

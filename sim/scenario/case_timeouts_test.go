@@ -10,7 +10,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"millrace/kafka/errcode"
 	bt "millrace/test/brokertest"
 )
 
@@ -47,7 +46,7 @@ func TestW22W24W25LocksRunOut(t *testing.T) {
 		bt.Require(t, "the renewal", a.Ack("1n"), "ok")
 		bt.Require(t, "the next delivery", b.Take(), "1-1#2")
 		wantAbout(t, "the renewed lock expired", renewed, 15*time.Second)
-		bt.Require(t, "the late acknowledgement", a.Ack("1a"), fmt.Sprint("ack!", errcode.InvalidRecordState))
+		bt.Require(t, "the late acknowledgement", a.Ack("1a"), fmt.Sprint("ack!", bt.ErrInvalidRecordState))
 		bt.Require(t, "the timely acknowledgement", a.Ack("0a"), "ok")
 		time.Sleep(16 * time.Second)
 		bt.Require(t, "the group's offset after the last delivery", a.Offset(), "start 2 lag 0")
@@ -65,7 +64,7 @@ func TestG21InitialDelay(t *testing.T) {
 		}
 		for _, wait := range waits {
 			r := wait()
-			bt.RequireCode(t, "JoinGroup", r.ErrorCode, errcode.None)
+			bt.RequireCode(t, "JoinGroup", r.ErrorCode, bt.ErrNone)
 			bt.Require(t, "the generation", r.Generation, 1)
 		}
 		wantAbout(t, "the delay, which later members have lengthened, ended", began, 6*time.Second)
@@ -76,21 +75,21 @@ func TestT41IdleTransactionalIDExpires(t *testing.T) {
 	alone(t, func(t *testing.T, n *bt.Node) {
 		c, topic := bt.Dial(t, n.Addr), n.NewTopic(t, 1, nil)
 		open := c.NewTransactor(topic)
-		bt.RequireCode(t, "InitProducerId of the transaction that stays open", open.Init(600_000), errcode.None)
-		bt.RequireCode(t, "Produce in the transaction that stays open", open.Produce(12, "a"), errcode.None)
+		bt.RequireCode(t, "InitProducerId of the transaction that stays open", open.Init(600_000), bt.ErrNone)
+		bt.RequireCode(t, "Produce in the transaction that stays open", open.Produce(12, "a"), bt.ErrNone)
 		x := c.NewTransactor(topic)
 		time.Sleep(59 * time.Second)
-		bt.RequireCode(t, "DescribeTransactions before the expiry", x.Describe().ErrorCode, errcode.None)
+		bt.RequireCode(t, "DescribeTransactions before the expiry", x.Describe().ErrorCode, bt.ErrNone)
 		bt.Eventually(t, "the id expires", func() bool { return x.Describe().ErrorCode == bt.ErrTransactionalIDNotFound })
-		bt.RequireCode(t, "Produce after the expiry", x.Produce(12, "a"), errcode.InvalidProducerIDMapping)
-		bt.RequireCode(t, "AddPartitionsToTxn after the expiry", x.Add(), errcode.InvalidProducerIDMapping)
-		bt.RequireCode(t, "TxnOffsetCommit after the expiry", x.Stage(5, "g", 1), errcode.InvalidProducerIDMapping)
-		bt.RequireCode(t, "EndTxn after the expiry", x.End(5, false), errcode.InvalidProducerIDMapping)
+		bt.RequireCode(t, "Produce after the expiry", x.Produce(12, "a"), bt.ErrInvalidProducerIDMapping)
+		bt.RequireCode(t, "AddPartitionsToTxn after the expiry", x.Add(), bt.ErrInvalidProducerIDMapping)
+		bt.RequireCode(t, "TxnOffsetCommit after the expiry", x.Stage(5, "g", 1), bt.ErrInvalidProducerIDMapping)
+		bt.RequireCode(t, "EndTxn after the expiry", x.End(5, false), bt.ErrInvalidProducerIDMapping)
 		old := x.ProducerID
-		bt.RequireCode(t, "InitProducerId after the expiry", x.Bump(5), errcode.None)
+		bt.RequireCode(t, "InitProducerId after the expiry", x.Bump(5), bt.ErrNone)
 		bt.Require(t, "whether the producer id is new", x.ProducerID != old, true)
 		bt.Require(t, "the epoch of the new producer id", x.Epoch, 0)
-		bt.RequireCode(t, "the commit of the open transaction", open.End(5, true), errcode.None)
+		bt.RequireCode(t, "the commit of the open transaction", open.End(5, true), bt.ErrNone)
 	}, "transactional.id.expiration.ms=60000")
 }
 

@@ -15,7 +15,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/diskio/disktest"
-	"millrace/kafka/errcode"
 	bt "millrace/test/brokertest"
 	"millrace/test/lab"
 )
@@ -170,7 +169,7 @@ func TestV53OnlyReplicaGoesOnWithTheFilesThatItHas(t *testing.T) {
 		fresh := lab.WireClient{T: s.T, Node: n, Topic: s.NewTopic(s.T, nil, []int32{n.ID})}
 		written.Commit()
 		end := noInodes.begin(n)
-		bt.RequireCode(s.T, "the Produce that needs a file", fresh.Produce(-1, lab.OneRecord()).ErrorCode, errcode.KafkaStorageError)
+		bt.RequireCode(s.T, "the Produce that needs a file", fresh.Produce(-1, lab.OneRecord()).ErrorCode, bt.ErrKafkaStorage)
 		time.Sleep(time.Second)
 		code, body := n.AskAdmin(s.T, "GET", "/readyz")
 		if code != http.StatusServiceUnavailable || !strings.Contains(body, unwritableText(n.DataDir, noInodes)) {

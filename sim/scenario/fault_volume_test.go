@@ -15,7 +15,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"millrace/diskio/disktest"
-	"millrace/kafka/errcode"
 	"millrace/sim/kernel"
 	bt "millrace/test/brokertest"
 	"millrace/test/lab"
@@ -258,7 +257,7 @@ func TestV58DiskThatHangsIsFailedOverAlthoughDisksAreBusy(t *testing.T) {
 		v.frozen = ".msg"
 		w := lab.WireClient{T: s.T, Node: sick, Topic: p.Topic}
 		s.wantWithin(lab.PauseMax, "the handover", func() {
-			bt.RequireCode(s.T, "the waiting Produce", w.Produce(-1, lab.OneRecord()).ErrorCode, errcode.NotLeaderOrFollower)
+			bt.RequireCode(s.T, "the waiting Produce", w.Produce(-1, lab.OneRecord()).ErrorCode, bt.ErrNotLeader)
 			lab.WireClient{T: s.T, Node: s.Others(sick)[0], Topic: p.Topic}.AwaitLeader(s.Others(sick)[0].ID)
 		})
 	})

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"millrace/kafka/errcode"
+	"github.com/twmb/franz-go/pkg/kerr"
 )
 
 // WantRefused sends records to partition 0 and requires one of the error codes, base offset -1, an unchanged log end and a
@@ -102,15 +102,16 @@ func RequireSlice[T comparable](t *testing.T, what string, got, want []T) {
 func RequireCode(t *testing.T, what string, got, want int16) {
 	t.Helper()
 	if got != want {
-		t.Fatalf("%s: got %s, want %s", what, codeName(got), codeName(want))
+		t.Fatalf("%s: got %s, want %s", what, CodeName(got), CodeName(want))
 	}
 }
 
-func codeName(code int16) string {
+// CodeName returns the name and the number of a Kafka error code.
+func CodeName(code int16) string {
 	if code == ErrNone {
 		return "no error"
 	}
-	return errcode.Name(code)
+	return fmt.Sprintf("%s (%d)", kerr.TypedErrorForCode(code).Message, code)
 }
 
 // WantOneOf is like Want, but accepts any of several values.

@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"millrace/kafka/errcode"
 	"millrace/meta/cluster"
 	bt "millrace/test/brokertest"
 	"millrace/test/checker"
@@ -72,9 +71,9 @@ func (h healingLab) startLoad() *checker.Moving {
 func (h healingLab) spoilEmptyDisk() *checker.Moving {
 	h.StartAll()
 	conn := bt.Dial(h.T, h.Node(1).Addr)
-	bt.RequireCode(h.T, "setting the cordon", conn.AlterBroker("1", "cordoned.log.dirs", &h.second[1].DataDir), errcode.None)
+	bt.RequireCode(h.T, "setting the cordon", conn.AlterBroker("1", "cordoned.log.dirs", &h.second[1].DataDir), bt.ErrNone)
 	m := h.startLoad()
-	bt.RequireCode(h.T, "ending the cordon", conn.AlterBroker("1", "cordoned.log.dirs", nil), errcode.None)
+	bt.RequireCode(h.T, "ending the cordon", conn.AlterBroker("1", "cordoned.log.dirs", nil), bt.ErrNone)
 	turnReadOnly(h.second[1])
 	return m
 }

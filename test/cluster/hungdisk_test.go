@@ -7,7 +7,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"millrace/kafka/errcode"
 	bt "millrace/test/brokertest"
 	"millrace/test/lab"
 )
@@ -49,7 +48,7 @@ func TestN70FrozenFileSystemHoldsUpNoAppendToAnother(t *testing.T) {
 			produce(healthy)
 		}
 		bt.RequireCode(t, "the Produce to the frozen disk",
-			lab.ProducedPart(stuck.Receive(req, correlation)).ErrorCode, errcode.RequestTimedOut)
+			lab.ProducedPart(stuck.Receive(req, correlation)).ErrorCode, bt.ErrRequestTimedOut)
 		l.Await("/readyz names the directory", func() bool {
 			_, body := n.AskAdmin(t, "GET", "/readyz")
 			return strings.Contains(body, "data directory "+frozen.DataDir+" is stalled")

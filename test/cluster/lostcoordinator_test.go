@@ -10,7 +10,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"millrace/kafka/errcode"
 	bt "millrace/test/brokertest"
 	"millrace/test/lab"
 )
@@ -23,7 +22,7 @@ func findGroupCoordinator(t *testing.T, asked *bt.Node) *kmsg.FindCoordinatorRes
 func awaitGroupCoordinator(t *testing.T, c *bt.Cluster, away ...*bt.Node) (coordinator *bt.Node) {
 	bt.Eventually(t, "a node coordinates", func() bool {
 		for _, coordinator = range c.Others(away...) {
-			if committed(lab.WireClient{T: t, Node: coordinator}, "g").ErrorCode == errcode.None {
+			if committed(lab.WireClient{T: t, Node: coordinator}, "g").ErrorCode == bt.ErrNone {
 				return true
 			}
 		}
@@ -58,7 +57,7 @@ func TestN51N52N53CoordinatorMoves(t *testing.T) {
 	c := newPatientCluster(t)
 	c.Start(t)
 	found := findGroupCoordinator(t, c.Node(3))
-	bt.RequireCode(t, "N52 the first FindCoordinator", found.ErrorCode, errcode.None)
+	bt.RequireCode(t, "N52 the first FindCoordinator", found.ErrorCode, bt.ErrNone)
 	first := awaitGroupCoordinator(t, c)
 	others := c.Others(first)
 	topic, doomed := c.NewTopic(t, nil, []int32{others[0].ID}), c.NewTopic(t, nil, []int32{1})
@@ -71,15 +70,15 @@ func TestN51N52N53CoordinatorMoves(t *testing.T) {
 	modern.Join()
 	modern.Own()
 	worker := first.NewShareMember(t, "q", topic.Name).Join()
-	bt.RequireCode(t, "the commit for the topic that stays", classic.Commit(8, topic, 1, nil), errcode.None)
-	bt.RequireCode(t, "the commit for the topic that will be deleted", classic.Commit(8, doomed, 1, nil), errcode.None)
+	bt.RequireCode(t, "the commit for the topic that stays", classic.Commit(8, topic, 1, nil), bt.ErrNone)
+	bt.RequireCode(t, "the commit for the topic that will be deleted", classic.Commit(8, doomed, 1, nil), bt.ErrNone)
 	for _, n := range others {
 		listed := n.Request(t, kmsg.NewPtrListGroupsRequest(), 4).(*kmsg.ListGroupsResponse)
 		bt.Require(t, "N51 the coordinator that another node names", findGroupCoordinator(t, n).NodeID, first.ID)
-		bt.RequireCode(t, "N51 OffsetCommit at another node", n.NewMember(t, "g").Commit(8, topic, 9, nil), errcode.NotCoordinator)
+		bt.RequireCode(t, "N51 OffsetCommit at another node", n.NewMember(t, "g").Commit(8, topic, 9, nil), bt.ErrNotCoordinator)
 		bt.RequireCode(t, "N51 OffsetFetch at another node",
-			committed(lab.WireClient{T: t, Node: n, Topic: topic}, "g").ErrorCode, errcode.NotCoordinator)
-		bt.RequireCode(t, "N51 ListGroups at another node", listed.ErrorCode, errcode.None)
+			committed(lab.WireClient{T: t, Node: n, Topic: topic}, "g").ErrorCode, bt.ErrNotCoordinator)
+		bt.RequireCode(t, "N51 ListGroups at another node", listed.ErrorCode, bt.ErrNone)
 		bt.Require(t, "N51 the groups that another node lists", len(listed.Groups), 0)
 	}
 	awaitAdminMatch(t, others[1], "/api/groups", `"lag":\s*4\b`)
@@ -88,16 +87,16 @@ func TestN51N52N53CoordinatorMoves(t *testing.T) {
 		epoch := modern.Epoch
 		classic.Conn, modern.Conn = bt.Dial(t, at.Addr), bt.Dial(t, at.Addr)
 		fetched := committed(lab.WireClient{T: t, Node: at, Topic: topic}, "g")
-		bt.RequireCode(t, "N53 OffsetFetch", fetched.ErrorCode, errcode.None)
+		bt.RequireCode(t, "N53 OffsetFetch", fetched.ErrorCode, bt.ErrNone)
 		bt.Require(t, "N53 the committed offset", fetched.Offset, offset)
-		bt.RequireCode(t, "N53 the classic member's heartbeat", classic.Heartbeat(), errcode.None)
+		bt.RequireCode(t, "N53 the classic member's heartbeat", classic.Heartbeat(), bt.ErrNone)
 		bt.Require(t, "N53 the classic member's assignment", string(classic.Sync(nil).MemberAssignment), "mine")
-		bt.RequireCode(t, "N53 the classic member's commit", classic.Commit(8, topic, offset+1, nil), errcode.None)
-		bt.RequireCode(t, "N53 the consumer's heartbeat", modern.Beat().ErrorCode, errcode.None)
+		bt.RequireCode(t, "N53 the classic member's commit", classic.Commit(8, topic, offset+1, nil), bt.ErrNone)
+		bt.RequireCode(t, "N53 the consumer's heartbeat", modern.Beat().ErrorCode, bt.ErrNone)
 		bt.Require(t, "N53 the consumer's epoch", modern.Epoch, epoch)
 		bt.Require(t, "N53 the consumer's partitions", modern.Partitions(), 1)
 		worker.Conn, epoch = modern.Conn, worker.Epoch
-		bt.RequireCode(t, "N53 the share member's heartbeat", worker.Beat().ErrorCode, errcode.None)
+		bt.RequireCode(t, "N53 the share member's heartbeat", worker.Beat().ErrorCode, bt.ErrNone)
 		bt.Require(t, "N53 the share member's epoch", worker.Epoch, epoch)
 		bt.Require(t, "N53 the members of the share group", len(at.NewShareMember(t, "q").DescribeShareGroup("q").Members), 1)
 	}
@@ -108,7 +107,7 @@ func TestN51N52N53CoordinatorMoves(t *testing.T) {
 	carryOn(second, 1)
 	stale := lab.WireClient{T: t, Node: first, Topic: topic}.Begin(&kmsg.OffsetFetchRequest{Version: 7, Group: "g"})
 	first.Resume(t)
-	if r := stale().(*kmsg.OffsetFetchResponse); r.ErrorCode != errcode.NotCoordinator {
+	if r := stale().(*kmsg.OffsetFetchResponse); r.ErrorCode != bt.ErrNotCoordinator {
 		bt.Require(t, "the sum of the offsets at the woken coordinator",
 			r.Topics[0].Partitions[0].Offset+r.Topics[1].Partitions[0].Offset, 3)
 	}

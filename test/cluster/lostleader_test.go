@@ -6,7 +6,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"millrace/kafka/errcode"
 	bt "millrace/test/brokertest"
 	"millrace/test/lab"
 )
@@ -26,35 +25,35 @@ func TestN10N15N30N31N32N33N34N36N37N49ReplicasLeaveAndReturn(t *testing.T) {
 	unclean := filled(map[string]string{"min.insync.replicas": "1", "unclean.leader.election.enable": "true"}, 1, 2)
 
 	b.Kill(t)
-	bt.RequireCode(t, "N34 the partition in Metadata", at(a, sole).AwaitLeader(-1).ErrorCode, errcode.LeaderNotAvailable)
+	bt.RequireCode(t, "N34 the partition in Metadata", at(a, sole).AwaitLeader(-1).ErrorCode, bt.ErrLeaderNotAvailable)
 	bt.Require(t, "N34 the brokers in Metadata", len(a.Metadata(t).Brokers), 2)
 	requireState("N34 the only replica is fenced", at(a, sole), lab.PartitionState{Leader: -1, LeaderEpoch: 1, ELR: []int32{2}})
 	requireState("N32 below the minimum ISR", at(a, strict),
 		lab.PartitionState{Leader: 1, LeaderEpoch: 0, ISR: []int32{1}, ELR: []int32{2}})
 	requireState("N32 at the minimum ISR", at(a, lax), lab.PartitionState{Leader: 1, LeaderEpoch: 0, ISR: []int32{1}})
 	p := at(a, sole).Produce(-1, lab.OneRecord())
-	bt.RequireCode(t, "N11 Produce without a leader", p.ErrorCode, errcode.NotLeaderOrFollower)
+	bt.RequireCode(t, "N11 Produce without a leader", p.ErrorCode, bt.ErrNotLeader)
 	bt.Require(t, "N11 the leader that the refusal names", p.CurrentLeader.LeaderID, -1)
 	bt.Require(t, "N11 the leader epoch that the refusal names", p.CurrentLeader.LeaderEpoch, 1)
 	p = at(a, strict).Produce(-1, lab.OneRecord())
-	bt.RequireCode(t, "N15 Produce with acks=all", p.ErrorCode, errcode.NotEnoughReplicas)
+	bt.RequireCode(t, "N15 Produce with acks=all", p.ErrorCode, bt.ErrNotEnoughReplicas)
 	bt.Require(t, "N15 the base offset of the refused batch", p.BaseOffset, -1)
 	bt.Require(t, "N15 the log end after the refusal", at(a, strict).LogEnd(), 1)
-	bt.RequireCode(t, "N15 Produce with acks=1", at(a, strict).Produce(1, lab.OneRecord()).ErrorCode, errcode.None)
+	bt.RequireCode(t, "N15 Produce with acks=1", at(a, strict).Produce(1, lab.OneRecord()).ErrorCode, bt.ErrNone)
 	bt.Require(t, "N15 the latest offset after acks=1", at(a, strict).Dial().LogEnd(strict, 0), 1)
 	a.Request(t, bt.DeleteTopicsRequest(again.Name), 5)
 	spec := bt.NewTopicSpec(again.Name, 1, nil)
 	spec.ReplicationFactor = 3
 	bt.RequireCode(t, "N49 creating the deleted topic again",
-		a.Request(t, bt.CreateTopicsRequest(false, spec), 7).(*kmsg.CreateTopicsResponse).Topics[0].ErrorCode, errcode.None)
+		a.Request(t, bt.CreateTopicsRequest(false, spec), 7).(*kmsg.CreateTopicsResponse).Topics[0].ErrorCode, bt.ErrNone)
 
 	a.Kill(t)
 	a.Restart(t)
 	at(a, strict).AwaitLeader(1)
 	conn := at(a, strict).Dial()
-	bt.RequireCode(t, "N31 the latest offset", conn.ListOffset(strict, 0, -1).ErrorCode, errcode.OffsetNotAvailable)
-	bt.RequireCode(t, "N31 the latest offset at v4", conn.ListOffsetV(4, strict, 0, -1).ErrorCode, errcode.LeaderNotAvailable)
-	bt.RequireCode(t, "N31 the earliest offset", conn.ListOffset(strict, 0, -2).ErrorCode, errcode.None)
+	bt.RequireCode(t, "N31 the latest offset", conn.ListOffset(strict, 0, -1).ErrorCode, bt.ErrOffsetNotAvailable)
+	bt.RequireCode(t, "N31 the latest offset at v4", conn.ListOffsetV(4, strict, 0, -1).ErrorCode, bt.ErrLeaderNotAvailable)
+	bt.RequireCode(t, "N31 the earliest offset", conn.ListOffset(strict, 0, -2).ErrorCode, bt.ErrNone)
 
 	a.Kill(t)
 	b.Restart(t)
@@ -62,11 +61,11 @@ func TestN10N15N30N31N32N33N34N36N37N49ReplicasLeaveAndReturn(t *testing.T) {
 	at(b, unclean).AwaitLeader(2)
 	bt.Require(t, "N36 the leader while no eligible replica runs", at(b, lax).State().Leader, -1)
 	end := at(b, sole).EndOfEpoch(1)
-	bt.RequireCode(t, "N30 OffsetForLeaderEpoch for an epoch without a leader", end.ErrorCode, errcode.None)
+	bt.RequireCode(t, "N30 OffsetForLeaderEpoch for an epoch without a leader", end.ErrorCode, bt.ErrNone)
 	bt.Require(t, "N30 the epoch answered for one without a leader", end.LeaderEpoch, 0)
 	bt.Require(t, "N30 the end offset of an epoch without a leader", end.EndOffset, 1)
 	end = at(b, sole).EndOfEpoch(99)
-	bt.RequireCode(t, "N30 OffsetForLeaderEpoch for an epoch above all", end.ErrorCode, errcode.None)
+	bt.RequireCode(t, "N30 OffsetForLeaderEpoch for an epoch above all", end.ErrorCode, bt.ErrNone)
 	bt.Require(t, "N30 the epoch answered for one above all", end.LeaderEpoch, -1)
 	bt.Require(t, "N30 the end offset of an epoch above all", end.EndOffset, -1)
 
@@ -120,27 +119,27 @@ func TestN18N20N21N28LeaderMoves(t *testing.T) {
 		return w.Produce(-1, lab.OneRecord().Idempotent(7, 0, sequence))
 	}
 	p := numbered(0)
-	bt.RequireCode(t, "the first batch", p.ErrorCode, errcode.None)
+	bt.RequireCode(t, "the first batch", p.ErrorCode, bt.ErrNone)
 	bt.Require(t, "the offset of the first batch", p.BaseOffset, 0)
 
 	first.Kill(t)
 	w.Node = rest[0]
 	w.AwaitLeader(w.Node.ID)
 	p = numbered(0)
-	bt.RequireCode(t, "N21 the repeated batch", p.ErrorCode, errcode.None)
+	bt.RequireCode(t, "N21 the repeated batch", p.ErrorCode, bt.ErrNone)
 	bt.Require(t, "N21 the offset of the repeated batch", p.BaseOffset, 0)
 	p = numbered(1)
-	bt.RequireCode(t, "N18, N21 the next batch", p.ErrorCode, errcode.None)
+	bt.RequireCode(t, "N18, N21 the next batch", p.ErrorCode, bt.ErrNone)
 	bt.Require(t, "N18, N21 the offset of the next batch", p.BaseOffset, 1)
 	p = numbered(3)
-	bt.RequireCode(t, "N21 a batch after a gap", p.ErrorCode, errcode.OutOfOrderSequence)
+	bt.RequireCode(t, "N21 a batch after a gap", p.ErrorCode, bt.ErrOutOfOrderSequence)
 	bt.Require(t, "N21 the offset of a batch after a gap", p.BaseOffset, -1)
 
 	older := w.LongPoll(0, "")
 	older.Topics[0].Partitions[0].CurrentLeaderEpoch = 0
 	resp := w.Begin(older)().(*kmsg.FetchResponse)
 	fenced := lab.FetchedPart(resp)
-	bt.RequireCode(t, "N28 Fetch with an older leader epoch", fenced.ErrorCode, errcode.FencedLeaderEpoch)
+	bt.RequireCode(t, "N28 Fetch with an older leader epoch", fenced.ErrorCode, bt.ErrFencedLeaderEpoch)
 	bt.Require(t, "N28 the leader that the refusal names", fenced.CurrentLeader.LeaderID, w.Node.ID)
 	bt.Require(t, "N28 the leader epoch that the refusal names", fenced.CurrentLeader.LeaderEpoch, 1)
 	bt.Require(t, "N28 the brokers that the refusal lists", len(resp.Brokers), 1)
@@ -157,15 +156,15 @@ func TestD26SecondBatchDoesNotOvertakeOneThatAnotherNodeHasRefused(t *testing.T)
 	topic := c.NewTopic(t, nil, []int32{1, 2})
 	leader := lab.WireClient{T: t, Node: c.Node(1), Topic: topic}
 	follower := lab.WireClient{T: t, Node: c.Node(2), Topic: topic}
-	bt.Eventually(t, "the leader accepts records", func() bool { return leader.Produce(1, lab.OneRecord()).ErrorCode == errcode.None })
+	bt.Eventually(t, "the leader accepts records", func() bool { return leader.Produce(1, lab.OneRecord()).ErrorCode == bt.ErrNone })
 
 	send := func(w lab.WireClient, sequence int32) int16 {
 		return w.Produce(-1, lab.OneRecord().Idempotent(7, 0, sequence)).ErrorCode
 	}
-	bt.RequireCode(t, "the first batch at the follower", send(follower, 0), errcode.NotLeaderOrFollower)
-	bt.RequireCode(t, "the second batch at the leader", send(leader, 1), errcode.NotEnoughReplicas)
-	bt.RequireCode(t, "the retry of the first batch", send(leader, 0), errcode.None)
-	bt.RequireCode(t, "the retry of the second batch", send(leader, 1), errcode.None)
+	bt.RequireCode(t, "the first batch at the follower", send(follower, 0), bt.ErrNotLeader)
+	bt.RequireCode(t, "the second batch at the leader", send(leader, 1), bt.ErrNotEnoughReplicas)
+	bt.RequireCode(t, "the retry of the first batch", send(leader, 0), bt.ErrNone)
+	bt.RequireCode(t, "the retry of the second batch", send(leader, 1), bt.ErrNone)
 }
 
 // checkCleanStopUnderLoad follows the leader by leader hints alone, and checks that each batch is stored once, in order.
@@ -182,13 +181,13 @@ func checkCleanStopUnderLoad(t *testing.T, c *bt.Cluster, w lab.WireClient, sequ
 	}()
 	for moved := 0; moved < 10; {
 		p := lab.ProducedPart(conn.Request(w.ProduceRequest(-1, lab.OneRecord().Idempotent(7, 0, sequence)), 12))
-		if next := c.Node(p.CurrentLeader.LeaderID); p.ErrorCode == errcode.NotLeaderOrFollower && next != nil {
+		if next := c.Node(p.CurrentLeader.LeaderID); p.ErrorCode == bt.ErrNotLeader && next != nil {
 			conn.NetConn.Close()
 			w.Node = next
 			conn = w.Dial()
 			continue
 		}
-		bt.RequireCode(t, "N20 Produce during a clean stop", p.ErrorCode, errcode.None)
+		bt.RequireCode(t, "N20 Produce during a clean stop", p.ErrorCode, bt.ErrNone)
 		bt.Require(t, "N20 the offset of the batch", p.BaseOffset, int64(sequence))
 		sequence++
 		if w.Node != stopping {
@@ -196,7 +195,7 @@ func checkCleanStopUnderLoad(t *testing.T, c *bt.Cluster, w lab.WireClient, sequ
 		}
 	}
 	p := lab.FetchedPart(poll())
-	bt.RequireCode(t, "the long poll at the stopped leader", p.ErrorCode, errcode.NotLeaderOrFollower)
+	bt.RequireCode(t, "the long poll at the stopped leader", p.ErrorCode, bt.ErrNotLeader)
 	bt.Require(t, "the leader that the long poll names", p.CurrentLeader.LeaderID, w.Node.ID)
 }
 

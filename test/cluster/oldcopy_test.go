@@ -11,7 +11,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"millrace/kafka/errcode"
 	bt "millrace/test/brokertest"
 	"millrace/test/lab"
 )
@@ -56,7 +55,7 @@ func TestN67RestoredNodeServesNoAbortedRecordAndNoDeletedKey(t *testing.T) {
 	put := func(key string, value []byte) {
 		batch := bt.NewBatch(bt.Record{Key: []byte(key), Value: value, Timestamp: bt.Now()})
 		bt.RequireCode(t, "the Produce of key "+key,
-			lab.WireClient{T: t, Node: first, Topic: topic}.Produce(-1, batch).ErrorCode, errcode.None)
+			lab.WireClient{T: t, Node: first, Topic: topic}.Produce(-1, batch).ErrorCode, bt.ErrNone)
 	}
 	x := &bt.Transactor{Topic: topic, ID: "before-kip-890"}
 	coordinator := func() *bt.Node { return c.Controller(t, first) }
@@ -87,7 +86,7 @@ func TestN67RestoredNodeServesNoAbortedRecordAndNoDeletedKey(t *testing.T) {
 
 	// The leader that the restored node follows has removed nothing itself, and has restarted since it copied its log.
 	bt.RequireCode(t, "turning compaction off",
-		bt.Dial(t, first.Addr).AlterTopic(topic.Name, bt.Change("cleanup.policy", 0, new("delete"))), errcode.None)
+		bt.Dial(t, first.Addr).AlterTopic(topic.Name, bt.Change("cleanup.policy", 0, new("delete"))), bt.ErrNone)
 	wiped.Stop(t)
 	wiped.Wipe(t)
 	l.StartAll()

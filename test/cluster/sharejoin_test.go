@@ -6,7 +6,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"millrace/kafka/errcode"
 	bt "millrace/test/brokertest"
 	"millrace/test/lab"
 )
@@ -21,7 +20,7 @@ func TestW29CoordinatorAsksTheLeaderWhereLatestIs(t *testing.T) {
 	topic := c.NewTopic(t, nil, []int32{others[0].ID})
 	ahead := bt.NewBatch(bt.Values(time.Now().Add(30*time.Minute).UnixMilli(), "a", "b", "c")...)
 	bt.RequireCode(t, "the Produce of records from the future",
-		lab.WireClient{T: t, Node: others[0], Topic: topic}.Produce(-1, ahead).ErrorCode, errcode.None)
+		lab.WireClient{T: t, Node: others[0], Topic: topic}.Produce(-1, ahead).ErrorCode, bt.ErrNone)
 	var group string
 	bt.Eventually(t, "a new group begins at the end", func() bool { // on a busy host the leader may answer too late
 		group = bt.FreshName("q")

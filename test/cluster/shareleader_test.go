@@ -6,7 +6,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"millrace/kafka/errcode"
 	bt "millrace/test/brokertest"
 )
 
@@ -58,7 +57,7 @@ func TestW48W49ShareStateFollowsTheLeader(t *testing.T) {
 	late.Resume(t)
 	bt.Require(t, "W48 the records that the successor delivers", got, "4-9#1")
 	refusal := old.Receive(stale, correlation).(*kmsg.ShareAcknowledgeResponse).Topics[0].Partitions[0]
-	bt.Require(t, "W48 whether the resumed leader refuses the acknowledgement", refusal.ErrorCode != errcode.None, true)
+	bt.Require(t, "W48 whether the resumed leader refuses the acknowledgement", refusal.ErrorCode != bt.ErrNone, true)
 
 	second.AwaitPartition(t, topic, 0, bt.InSync)
 	second.Kill(t)

@@ -7,7 +7,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"millrace/kafka/errcode"
 	bt "millrace/test/brokertest"
 )
 
@@ -25,7 +24,7 @@ func TestR21StreamsGroupSurvivesItsCoordinator(t *testing.T) {
 	bt.SettleThreads("1 active, 1 standby", a, b)
 	astray := bt.Dial(t, c.Others(first)[0].Addr).NewThread("g", topic.Name)
 	astray.Beat()
-	bt.RequireCode(t, "a heartbeat at another node", astray.Last.ErrorCode, errcode.NotCoordinator)
+	bt.RequireCode(t, "a heartbeat at another node", astray.Last.ErrorCode, bt.ErrNotCoordinator)
 	before := fmt.Sprint(a.Epoch, a.Active)
 
 	first.Kill(t)

@@ -15,7 +15,6 @@ import (
 
 	"millrace/engine/model"
 	"millrace/engine/tierformat"
-	"millrace/kafka/errcode"
 	"millrace/objstore"
 	"millrace/objstore/objstoretest"
 	bt "millrace/test/brokertest"
@@ -199,7 +198,7 @@ func (f *fixture) read(from int64, isolation int8) (all []bt.Record) {
 	for atEnd := false; !atEnd; {
 		bt.Eventually(f, fmt.Sprint("records at ", from), func() bool {
 			p := f.fetch(from, isolation)
-			if f.atFollower && p.ErrorCode == errcode.NotLeaderOrFollower {
+			if f.atFollower && p.ErrorCode == bt.ErrNotLeader {
 				return false
 			}
 
