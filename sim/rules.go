@@ -53,7 +53,7 @@ var rules = append([]rule{
 	{"a snapshot file is fsynced", logPower},
 	{"the Raft log is fsynced", logPower},
 	{"a full follower follows the log start", logFilled},
-	{"reassignment waits for new replicas", script("TestReassignmentKeepsTheOldReplicaUntilTheNewOneIsInSync")},
+	{"reassignment waits for new replicas", script("TestReassignmentKeepsTheOldReplicaUntilAllNewOnesAreInSync")},
 
 	// Moves.
 	{"a move stops before its disk is full", script("TestN144CopyStopsBeforeItsDiskIsFull")},
