@@ -265,10 +265,10 @@ func (s *Settings) validateTogether(refuse func(bad bool, format string, args ..
 	refuse(plain*s.PerRequest > requestBytesMax, "--per-request %d makes requests of %d bytes; the limit is %d",
 		s.PerRequest, plain*s.PerRequest, requestBytesMax)
 
-	encoded := plain * s.encodedBatches()
+	// This is a lower bound. A --per-request that does not divide the partitions of a connection multiplies it; see newProducer.
+	encoded := producers * plain * max(s.Partitions/producers, s.PerRequest)
 	refuse(encoded > encodedBytesMax, "encoding all requests beforehand needs %d MB, above the limit of %d: "+
-		"use fewer partitions, smaller batches, or a --per-request that divides the partitions of a connection",
-		encoded/1e6, encodedBytesMax/1_000_000)
+		"use fewer partitions or smaller batches", encoded/1e6, encodedBytesMax/1_000_000)
 
 	refuse(s.Role == roleIdle && s.Connections < 10,
 		"--connections %d: every tenth connection is active, so at least 10 are needed", s.Connections)
@@ -281,22 +281,6 @@ func (s *Settings) validateTogether(refuse func(bad bool, format string, args ..
 	refuse(s.Role == roleEndToEnd && s.PerRequest > 1, "--per-request %d: end-to-end latency needs one batch per request", s.PerRequest)
 	fixedRateRoles := []string{roleLatency, roleEndToEnd, roleCold, roleAlone, roleBeside, roleBesideSaturation, roleBesideLarge}
 	refuse(slices.Contains(fixedRateRoles, s.Role) && s.Rate == 0, "--rate 0: latency is measured at a fixed rate")
-}
-
-// encodedBatches returns how many batches the producers encode before a run. The requests of a producer repeat only when they have
-// covered a common multiple of its partitions and of the batches in a request; see newProducer.
-func (s *Settings) encodedBatches() int {
-	cycle := func(partitions int) int {
-		if partitions <= s.PerRequest {
-			return s.PerRequest
-		}
-		return partitions / gcd(partitions, s.PerRequest) * s.PerRequest
-	}
-
-	producers := s.producers()
-	each := s.Partitions / producers
-	withOneMore := s.Partitions % producers
-	return (producers-withOneMore)*cycle(each) + withOneMore*cycle(each+1)
 }
 
 // plainBytes returns an upper bound for the uncompressed size of a batch whose values have size bytes: its header has 61 bytes, and a

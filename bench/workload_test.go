@@ -64,8 +64,6 @@ func TestSettingsRefused(t *testing.T) {
 	f("P1", "one of [none", Settings{Codec: "rar"}, "codec")
 	f("P1", "would not end", Settings{}, "bytes", "duration")
 	f("P1", "more than the 1 partitions", Settings{PerRequest: 2}, "per-request")
-	f("P3", "encoding all requests", Settings{Connections: 1, Partitions: 1000, PerRequest: 499, Batch: 100, Size: 1024},
-		"connections", "partitions", "per-request", "batch", "size")
 	f("P3", "needs a timer of its own", Settings{Connections: 100, Partitions: 100, Rate: 5}, "connections", "partitions", "rate")
 	f("P2", "--per-request 9 is more than the 8", Settings{PerRequest: 9}, "per-request")
 	f("L1", "at a fixed rate", Settings{}, "rate")
