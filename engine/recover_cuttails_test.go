@@ -162,7 +162,7 @@ func TestV37CompactionSparesACutTailThatMayBeTheOnlyCopy(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.compact()
-	r.must(r.Repair(r.Damage()[0], []Donor{func(q patch.Request) (patch.Offer, error) { return r.OfferCutTails(q), nil }}))
+	r.must(r.repairFirst([]Donor{func(q patch.Request) (patch.Offer, error) { return r.OfferCutTails(q), nil }}))
 	wantLog(t, r.Shard, log)
 	r.must(r.DiscardCutTails(t.Context()))
 	r.compact()
@@ -199,7 +199,7 @@ func TestV37CutTailOutlivesItsSegment(t *testing.T) {
 			r.SetReplicatedEnd(5)
 			r.wantDamage("3-3")
 			tails := func(q patch.Request) (patch.Offer, error) { return r.OfferCutTails(q), nil }
-			r.must(r.Repair(r.Damage()[0], []Donor{tails}))
+			r.must(r.repairFirst([]Donor{tails}))
 			r.wantDamage("")
 			r.must(r.DiscardCutTails(t.Context()))
 			if r.s.setAside.Bytes() > 0 || r.HasCutTails() {

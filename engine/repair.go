@@ -28,7 +28,8 @@ type Donor func(patch.Request) (patch.Offer, error)
 // same size are written over the damage. Otherwise, as in a compacted log whose replicas differ, the segment is rewritten.
 // If only some appends are found, the rest remains as new damage. Calls for one shard must not overlap. Repair blocks.
 //
-// Errors: ErrNoCopy, ErrUnreadableCopy, ErrStaleCopy, ErrUnfitCopy, ErrUncommittedDamage, and those of the disk.
+// Errors: ErrNoCopy, ErrUnreadableCopy, ErrStaleCopy, ErrUnfitCopy, ErrUncommittedDamage, and those of the disk. A truncation or a replay
+// of the state can interrupt it too, and the caller then tries again.
 func (sh *Shard) Repair(d Damage, donors []Donor) error {
 	sh = d.segment.shard
 	if err := sh.store.Failed(); err != nil {

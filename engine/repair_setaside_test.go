@@ -115,7 +115,7 @@ func TestV101MovedLogStaysUntilItsRecordsAreVerified(t *testing.T) {
 			r.SetDamageState(r.Damage()[0], DamageStranded)
 		}
 		moved.wantSetAside(setaside.ErrOnlyCopy, 1, added, leader)
-		added.must(added.Repair(added.Damage()[0], []Donor{moved.donorAside}))
+		added.must(added.repairFirst([]Donor{moved.donorAside}))
 		moved.wantSetAside(nil, 0, leader, added)
 		added.restart(disktest.CrashDrop)
 		wantLog(t, added.Shard, log)
@@ -136,7 +136,7 @@ func TestV101MovedLogKeepsTheSegmentsThatProveItsTombstones(t *testing.T) {
 	}
 	moved.must(moved.s.RetireShards(moved.id))
 	moved.wantSetAside(setaside.ErrOnlyCopy, 3, added)
-	added.must(added.Repair(added.Damage()[0], []Donor{moved.donorAside}))
+	added.must(added.repairFirst([]Donor{moved.donorAside}))
 	moved.wantSetAside(nil, 0, added)
 	wantLog(t, added.Shard, log)
 }
@@ -189,6 +189,6 @@ func TestV101FollowerThatStartsOverKeepsWhatTheLeaderLacks(t *testing.T) {
 	leader.flip(4, inRecords)
 	r.must(r.Restart(0, nil))
 	r.wantSetAside(setaside.ErrNotVerified, 4, leader)
-	leader.must(leader.Repair(leader.Damage()[0], []Donor{r.donorAside}))
+	leader.must(leader.repairFirst([]Donor{r.donorAside}))
 	r.wantSetAside(nil, 0, leader)
 }

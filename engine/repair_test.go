@@ -10,6 +10,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"millrace/diskio/disktest"
 	"millrace/engine/copies"
@@ -52,6 +53,17 @@ func donors(replicas ...*testReplica) (list []Donor) {
 	return list
 }
 
+// repairFirst repairs the first damage. Like the broker, it tries again if a replay in the background has interrupted the repair.
+func (r *testReplica) repairFirst(from []Donor) (err error) {
+	for range 1000 {
+		if err = r.Repair(r.Damage()[0], from); !errors.Is(err, errLogChanged) {
+			break
+		}
+		time.Sleep(time.Millisecond)
+	}
+	return err
+}
+
 // repairAll repairs until no damage is left, or an attempt fails.
 func (r *testReplica) repairAll(from ...*testReplica) error {
 	donors(r)
@@ -60,7 +72,7 @@ func (r *testReplica) repairAll(from ...*testReplica) error {
 		if len(r.Damage()) == 0 {
 			return nil
 		}
-		if err := r.Repair(r.Damage()[0], donors(from...)); err != nil {
+		if err := r.repairFirst(donors(from...)); err != nil {
 			return err
 		}
 	}
@@ -282,7 +294,7 @@ func TestRewriteSurvivesAPowerCutAnywhere(t *testing.T) {
 		r.flip(2, inHeader)
 		r.wantDamage("2-5")
 		r.disk.CutAfter(n)
-		finished = r.Repair(r.Damage()[0], donors(leader)) == nil
+		finished = r.repairFirst(donors(leader)) == nil
 		r.restart(disktest.CrashMix)
 		leader.flip(2, inRecords)
 		r.must(r.repairAll(leader))
@@ -455,7 +467,7 @@ func TestV76SetAsideLogSuppliesItsReplacementAndThenGoes(t *testing.T) {
 	if len(logs) != 1 || r.s.setAside.Discard(t.Context(), logs[0], replacement) == nil {
 		t.Fatalf("%v: want one log that is kept while its replacement has damage", logs)
 	}
-	r.must(r.Repair(r.Damage()[0], []Donor{r.donorAside}))
+	r.must(r.repairFirst([]Donor{r.donorAside}))
 	r.must(r.s.setAside.Discard(t.Context(), logs[0], replacement))
 	if logs := r.s.setAside.Logs(); len(logs) > 0 {
 		t.Fatal(logs)
@@ -545,7 +557,7 @@ func TestDonorNeedNotCompactIfNoTombstoneIsPurged(t *testing.T) {
 		r.copyDamaged(leader)
 		r.RaisePurged(4)
 		if err := r.repairAll(donor); !errors.Is(err, want) {
-			t.Fatalf("purged %v: %v, want %v; the log has %s", purged, err, want, keyedLog(t, r.Shard))
+			t.Fatalf("purged %v: %v, want %v", purged, err, want)
 		}
 	}
 }
