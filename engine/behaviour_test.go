@@ -255,14 +255,17 @@ func TestSubmitRefusals(t *testing.T) {
 	check(ErrClosed, func(*Append, *testBatch) {})
 }
 
-// A batch is retried while the original is still in flight. Both get the same offset, in order.
+// A batch is retried while the original is still in flight. Both get the same offset. The original waits for the
+// high watermark, so a retry may reach the sink first.
 func TestD15DuplicateInFlight(t *testing.T) {
 	s := openTest(t, testOptions(t, t.TempDir()))
 	sh := s.shard(1, ShardConfig{FlushMessages: 1})
 	for i := range int32(50) {
 		b := batchOf(2, 10, int64(i))
+		var sent []*Append
 		for range 3 {
 			a := appendOf(b)
+			sent = append(sent, a)
 			a.RequireHighWatermark = true
 			a.Header.ProducerID, a.Header.ProducerEpoch = 1, 0
 			a.Header.BaseSequence, a.Header.LastSequence = 2*i, 2*i+1
@@ -270,7 +273,8 @@ func TestD15DuplicateInFlight(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		for k, a := range s.sink.wait(t, 3) {
+		s.sink.wait(t, 3)
+		for k, a := range sent {
 			if a.Err != nil || a.Duplicate != (k > 0) || a.BaseOffset != int64(2*i) || a.LastOffset != int64(2*i+1) ||
 				a.MaxTimestamp != b.timestamp {
 				t.Fatalf("batch %d, sent %d: %+v", i, k, a)
