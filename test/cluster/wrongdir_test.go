@@ -8,7 +8,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/test/brokertest"
-	bt "millrace/test/brokertest"
 	"millrace/test/lab"
 )
 
@@ -23,7 +22,7 @@ func TestStartOnTheWrongDirectoryEmptiesNoPartition(t *testing.T) {
 		t.Fatal(err)
 	}
 	n.Restart(t)
-	bt.Require(t, "the leader on the empty directory", lab.WireClient{T: t, Node: n, Topic: topic}.State().Leader, -1)
+	brokertest.Require(t, "the leader on the empty directory", lab.WireClient{T: t, Node: n, Topic: topic}.State().Leader, -1)
 	n.Stop(t)
 	if err := errors.Join(os.RemoveAll(n.DataDir), os.Rename(right, n.DataDir)); err != nil {
 		t.Fatal(err)
