@@ -52,9 +52,10 @@ func runMany(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	return all, nil
 }
 
-// createManyPartitions creates topics with the given total number of partitions, and produces a record to each partition.
+// createManyPartitions creates topics with the given total number of partitions, and produces a record to each. In a cluster the
+// leaders' producers share that count, so a fast leader may get several records for each partition and a slow one none.
 func (r *runner) createManyPartitions(ctx context.Context, partitions int) ([]Extra, []*topic, error) {
-	load := with(small(), func(s *Settings) { s.Connections = 1 })
+	load := small() // Its batches have one record.
 	c, err := newContent(load.Batch, load.Size, load.Codec)
 	if err != nil {
 		return nil, nil, err
