@@ -251,6 +251,9 @@ func configAlterCommand(a *base.App,
 				return base.Usagef("%s is named twice", c.Name)
 			}
 			resource.Configs = append(resource.Configs, c)
+			if owner.kind == kmsg.ConfigResourceTypeTopic {
+				warnOfShortRetention(a, map[string]*string{c.Name: c.Value})
+			}
 		}
 		return flags.Admin(cmd.Context(), func(ctx context.Context, s *remote.Session) error {
 			client := configRoute(ctx, a, s, owner)

@@ -71,14 +71,18 @@ request_percentage and controller_mutation_rate; addresses have connection_creat
 			ops = append(ops, kmsg.AlterClientQuotasRequestEntryOp{Key: name, Value: value})
 		}
 		return flags.Admin(cmd.Context(), func(ctx context.Context, s *remote.Session) error {
-			err := alterQuotas(ctx, a, s, entity, ops, "set")
-			if user := entity["user"]; err == nil && user != nil {
+			if err := alterQuotas(ctx, a, s, entity, ops, "set"); err != nil {
+				return err
+			}
+
+			warnOfDoubtfulQuota(a, entity, args, ops)
+			if user := entity["user"]; user != nil {
 				warnOfUnknownUsers(ctx, a, s, *user)
 			}
-			if err == nil && slices.ContainsFunc(ops, func(op kmsg.AlterClientQuotasRequestEntryOp) bool { return op.Key == "producer_byte_rate" }) {
+			if slices.ContainsFunc(ops, func(op kmsg.AlterClientQuotasRequestEntryOp) bool { return op.Key == "producer_byte_rate" }) {
 				warnOfDecompression(ctx, a, s)
 			}
-			return err
+			return nil
 		})
 	}
 	return cmd

@@ -35,7 +35,7 @@ func topicAlterCommand(a *base.App) *cobra.Command {
   millrace topic alter --all --replication-factor 3 --throttle 50MB`,
 		Args: oneTopicOrAll,
 		RunE: func(cmd *cobra.Command, names []string) error {
-			changes, err := f.changes(cmd)
+			changes, err := f.changes(a, cmd)
 			if err != nil {
 				return err
 			}
@@ -72,11 +72,13 @@ func topicAlterCommand(a *base.App) *cobra.Command {
 }
 
 // changes checks the flags and returns the changes of configs.
-func (f *alterFlags) changes(cmd *cobra.Command) (changes []kadm.AlterConfig, err error) {
+func (f *alterFlags) changes(a *base.App, cmd *cobra.Command) (changes []kadm.AlterConfig, err error) {
 	values, err := parseConfigs("config", f.configs)
 	if err != nil {
 		return nil, err
 	}
+	warnOfShortRetention(a, values)
+
 	for name, value := range values {
 		if slices.Contains(f.deleted, name) {
 			return nil, base.Usagef("--config and --delete-config both name %s", name)

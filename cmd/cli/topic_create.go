@@ -39,6 +39,8 @@ func topicCreateCommand(a *base.App) *cobra.Command {
 			if cmd.Flags().Changed("replication-factor") && replication < 1 {
 				return base.Usagef("--replication-factor %d must be at least 1", replication)
 			}
+			warnOfShortRetention(a, values)
+
 			return flags.Admin(cmd.Context(), func(ctx context.Context, adm *remote.Session) error {
 				create := adm.CreateTopics
 				if dryRun {
