@@ -106,7 +106,7 @@ func (c *chromium) decline(t *testing.T, button, question string) {
 
 func TestPageAsksBeforeAConfigDropsRecords(t *testing.T) {
 	browser, b := startChromium(t), writableBroker(t)
-	configs := map[string]string{"retention.ms": "-1", "retention.bytes": "900", "cleanup.policy": "compact"}
+	configs := map[string]string{"retention.ms": "-1", "retention.bytes": "900", "delete.retention.ms": "60000", "cleanup.policy": "compact"}
 	b.CreateTopic(t, "t", 1, configs)
 	c := bt.Dial(t, b.Addr)
 	browser.show("http://"+b.AdminAddr+"/#/topic?name=t&tab=configs", 1280, 900, "light")
@@ -121,6 +121,7 @@ func TestPageAsksBeforeAConfigDropsRecords(t *testing.T) {
 	f("retention.ms", "30", "Save", "from no limit to 30 milliseconds")
 	f("retention.ms", "-1", "Reset to 7 days", "from no limit to 7 days")
 	f("retention.bytes", "0", "Save", "from 900 bytes to 0 bytes")
+	f("delete.retention.ms", "5 s", "Save", "from 1 minute to 5 seconds")
 	f("cleanup.policy", "compact, delete", "Save", `to "compact, delete"`)
 
 	browser.eval("window.confirm = () => true")
