@@ -11,7 +11,7 @@ import (
 type class struct {
 	version string
 	name    string   // with its package
-	short   bool     // whether it belongs to the subset for CI
+	short   bool     // whether it belongs to the subset that .ci/release runs
 	methods []string // patterns of the methods to run; nil for all
 }
 
