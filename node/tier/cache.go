@@ -190,6 +190,7 @@ func (c *cache) leaseOrPlan(key logKey, offset, local int64) (_ *chunk, start fu
 
 	i, found := l.find(offset)
 	if found != nil && found.appends != nil {
+		// Only the first read of a chunk can start a prefetch.
 		if !found.served {
 			start = c.planPrefetchLocked(l, i, local)
 		}
@@ -288,7 +289,8 @@ func (c *cache) dropLocked(old *chunk) {
 	old.buffer = nil
 }
 
-// expire drops idle chunks and expired errors.
+// expire drops idle chunks and expired errors. A prefetched chunk that nobody has read within keepLoaded stops counting against the budget
+// for prefetching, so that a reader that has left does not hold up the others.
 func (c *cache) expire() {
 	now := time.Now()
 	c.mu.Lock()

@@ -11,8 +11,9 @@ import (
 	"millrace/engine"
 )
 
-// Records that are damaged on the leader's disk cannot be uploaded. The code here decides whether an upload waits for their repair or
-// goes on without them, and reports them. Damage in the store is the subject of verify.go.
+// Records that are damaged on the leader's disk cannot be uploaded. The code here decides whether an upload waits for their repair or goes
+// on without them, and reports them. Damage in the store is the subject of verify.go. A renewal uploads records again, to replace the
+// "chain" of objects that holds them.
 
 // localDamage is the error for records that cannot be read from the local disk. It is not a failure of the object store.
 type localDamage struct {
@@ -58,6 +59,8 @@ func (s *Service) skipDamage(st *staging, l logView, from int64, cause error) er
 	d.end = min(next, l.state.LastStable, from+math.MaxInt32)
 	switch {
 	case from < l.tier.End && !l.foreign() && !s.mayReplace(l, from, d.end):
+		// This is a renewal, and the store may have the only intact copy of these records. A foreign chain, from another history than the
+		// log's, would be no copy of them.
 		d.remedy = "the store keeps its copy of the partition, with the records that compaction has removed since, " +
 			"until the segment is put back from a backup or the records up to there are deleted"
 		s.locked(func() { s.chainStateLocked(l).preserved = d })
@@ -80,7 +83,9 @@ func lostAppends(identity uint32, epoch int32, from, end int64, outcomes ...engi
 	return loss.Append(nil, identity)
 }
 
-// awaitsReplica reports whether another replica may yet supply what is damaged here. One that is down or out of sync may have it too.
+// awaitsReplica reports whether another replica may yet supply what is damaged here. One that is down or out of sync may have it too. Such
+// a replica is waited for unless the topic allows unclean elections, and one that could lead now (CanResign) in any case. DamageLost means
+// that all copies were read, and none is intact.
 func (s *Service) awaitsReplica(l logView, offset int64) bool {
 	if d, known := l.shard.DamageAt(offset); known && d.State == engine.DamageLost {
 		return false
@@ -133,6 +138,8 @@ func (s *Service) LocalCorruption() (all []LocalCorruption) {
 			continue
 		}
 		s.locked(func() {
+			// The damage has failed the last upload, ruled out a renewal (preserved), been left out of an object (skipped), or is served
+			// from the store. Preserved damage does not count as blocking, since new records are still uploaded.
 			chain := s.chainStateLocked(l)
 			blocking := asLocalDamage(p.err)
 			for _, d := range slices.Compact([]*localDamage{blocking, chain.preserved, chain.skipped, s.cache.substitutes.first(l)}) {

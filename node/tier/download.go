@@ -17,7 +17,9 @@ import (
 )
 
 // A replica that is to lead must first continue the records in the store (see Prepare). A compacted log that is too short is replaced
-// whole, by download. Any other log may only get its missing end, by extend. An object is "lost" if it is missing or damaged.
+// whole, by download. Any other log may only get its missing end, by extend. An object is "lost" if it is missing or damaged. A marker
+// commits or aborts a transaction. An object's footer lists the aborted transactions that overlap it, each from First to its marker at
+// Last.
 
 // download replaces a compacted log with its backup in the store. An interrupted download leaves the log short, so it starts
 // over. A lost object is skipped only if the topic allows unclean elections, since older values and deleted keys then reappear.
@@ -77,6 +79,8 @@ func (s *Service) download(ctx context.Context, p *partition, shard *engine.Shar
 // empty it.
 func (s *Service) extend(ctx context.Context, p *partition, shard *engine.Shard, epoch int32, t cluster.Tier) bool {
 	state := shard.State()
+	// A log without a record in the tier's range cannot be compared with the store, and one that reaches the tier's end has diverged from
+	// it.
 	if state.LogEnd <= max(state.LogStart, t.Start) || state.LogEnd >= t.End {
 		return false
 	}
@@ -95,6 +99,7 @@ func (s *Service) extend(ctx context.Context, p *partition, shard *engine.Shard,
 		}
 	}
 
+	// downloadObject begins at t.Start, and t is a copy.
 	t.Start = state.LogEnd
 	for _, e := range entries {
 		if s.downloadObject(ctx, p, d, epoch, t, e) != nil {
@@ -156,8 +161,8 @@ type replay struct {
 	aborted []model.Aborted // those that overlap the object of the last chunk
 }
 
-// storeChunk appends one downloaded chunk of object f to the local log. After the tier's last chunk, it also appends markers for
-// the transactions that are still open.
+// storeChunk appends one downloaded chunk of object f to the local log. After the tier's last chunk, it also appends markers for the
+// transactions that are still open. An empty chunk stands for offsets that were compacted away or lost.
 func (r *replay) storeChunk(ctx context.Context, c *chunk, f *tierformat.Footer, epoch int32, last bool) error {
 	r.aborted = f.Aborted
 	if c.empty() {
@@ -167,13 +172,15 @@ func (r *replay) storeChunk(ctx context.Context, c *chunk, f *tierformat.Footer,
 	}
 	appends := r.take(c.appends)
 	if last {
+		// Clip keeps the markers out of the cache's buffer.
 		appends = r.appendMarkers(slices.Clip(appends), f, epoch)
 	}
 	return r.store(ctx, appends)
 }
 
-// giveUp fills the offsets of lost records, up to end, with the markers that they may have had. An upload stops at the last stable
-// offset, so the last object lists the open transactions that were aborted, and the others were committed.
+// giveUp fills the offsets of lost records, up to end, with the markers that they may have had. An upload stops at the last stable offset,
+// so the last object lists the open transactions that were aborted, and the others were committed. An Offset of -1 says that the offset of
+// the marker is unknown. A transaction that was aborted at or after end stays open, since its marker is still to come.
 func (r *replay) giveUp(ctx context.Context, end int64, epoch int32) error {
 	var outcomes []engine.Outcome
 	for _, producer := range slices.Sorted(maps.Keys(r.open)) {

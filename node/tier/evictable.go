@@ -20,6 +20,7 @@ func (s *Service) Evictable(ctx context.Context) map[model.ShardID]int64 {
 	var sample logView
 	for _, p := range s.all() {
 		l, ok := s.evictable(p)
+		// A replica whose copy in the store has failed its verification evicts nothing while the store is up.
 		s.locked(func() { ok = ok && p.unverified == nil })
 		if !ok || !l.tier.Holds() {
 			continue

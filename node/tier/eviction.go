@@ -46,6 +46,8 @@ func (s *Service) startEviction(p *partition, l logView, target int64, done func
 	}
 
 	s.startVerifyingLocked(p, func() {
+		// Each step takes a new snapshot. The loop gives up if the shard or its leader epoch has changed, the store no longer reaches
+		// target, or the last step has not raised the log start.
 		for from := int64(-1); from < target; {
 			now, ok := s.evictable(p)
 			if !ok || now.key() != l.key() || now.tier.End < target || now.state.LogStart == from {
@@ -81,7 +83,9 @@ func (s *Service) startVerifyingLocked(p *partition, job func()) {
 	})
 }
 
-// evictable returns a snapshot of a replica if its uploaded records may be evicted once they are verified.
+// evictable returns a snapshot of a replica if its uploaded records may be evicted once they are verified. A compacted topic is never
+// evicted. The saved receipts must have been loaded, which the first call starts, or their objects would be read again. mayEvict rules out
+// a cluster state that may be older than the store, and holdsRemoved a store that would bring back records which compaction has removed.
 func (s *Service) evictable(p *partition) (l logView, ok bool) {
 	l, leads := s.leading(p.id)
 	if !leads {
@@ -152,6 +156,7 @@ func (s *Service) storeHas(p *partition, l logView, receipts *receiptList, from,
 
 	s.noteVerified(p, l, from, err)
 	if bad := asBadObject(err); bad != nil {
+		// The receipts must not allow an eviction in an outage. Only the leader can replace the object, so a follower tells it.
 		p.receipts.distrust(bad.from, bad.end)
 		if !l.shard.Leads() {
 			s.reportToLeader(l.id, from)
@@ -168,6 +173,7 @@ func (s *Service) noteVerified(p *partition, l logView, offset int64, cause erro
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if leads {
+		// Unless it is nil, this makes the leader upload the records again from that object on; see repairDueLocked.
 		s.chainStateLocked(l).bad = bad
 	}
 	if cause == nil {
@@ -204,7 +210,8 @@ func evictionRemedy(l logView, leads bool, cause error) string {
 	return "the records are being uploaded again"
 }
 
-// recheckLocked verifies again what has failed, if that is due. It evicts nothing, since the reason for that may have passed.
+// recheckLocked verifies again what has failed, if that is due. It evicts nothing, since the reason for that may have passed. It waits
+// while the leader is replacing objects (p.renewing).
 func (s *Service) recheckLocked(p *partition) {
 	if p.unverified == nil || p.renewing || time.Now().Before(p.recheckAt) {
 		return
@@ -239,6 +246,7 @@ func (p *partition) clearUnverifiedLocked() {
 func (s *Service) evictBelow(l logView, segments []engine.SegmentInfo, target int64) error {
 	t := l.tier
 	local := l.state.LogStart
+	// largest bounds the timestamps of all evicted records, so that a lookup of a later timestamp can skip the store.
 	largest := t.EvictedTimestamp
 	if local > max(t.Evicted, t.Start) { // a restore or an election has emptied the local log
 		largest = max(largest, t.MaxTimestamp)
@@ -262,6 +270,7 @@ func (s *Service) evictBelow(l logView, segments []engine.SegmentInfo, target in
 		return err
 	}
 
+	// Tiering may have been switched off, or compaction on, since the snapshot.
 	if c := l.shard.Config(); !c.RemoteStorage || c.CleanupCompact {
 		return nil
 	}

@@ -58,7 +58,8 @@ func (s *Service) markUrgentLocked() {
 	}
 }
 
-// slotsLocked returns the semaphore that the partition's next upload must acquire.
+// slotsLocked returns the semaphore that the partition's next upload must acquire. A renewal uploads old records again, so it is not small
+// however little is pending.
 func (s *Service) slotsLocked(l logView) chan struct{} {
 	if time.Now().Before(s.uploads.urgentUntil) && l.small() && !s.renewsLocked(l) {
 		return s.uploads.smallSlots
@@ -148,6 +149,7 @@ func (s *Service) finalUploads() (all []*finalUpload) {
 		}
 
 		l := logView{id: p.id, shard: shard, state: shard.State(), config: shard.Config(), tier: image.Tier(p.id)}
+		// The objects are named after this epoch, which a shard that no longer leads may not have seen.
 		l.state.LeaderEpoch = assigned.LeaderEpoch
 		if !l.uploads() || l.uploadFrom() >= l.state.HighWatermark {
 			continue
@@ -155,6 +157,8 @@ func (s *Service) finalUploads() (all []*finalUpload) {
 
 		r := &finalUpload{partition: p, view: l, end: l.uploadFrom()}
 		hasGap := l.tier.Holds() && l.state.LogStart > l.tier.End
+		// A quarantined log cannot be read, and one that is not Ready may lack records of the store. Foreign objects, from another history
+		// than the log's, must all be replaced first, which takes a commit that only a standalone broker can still make.
 		r.failed = l.state.Quarantined || hasGap || !s.Ready(shard) || (!s.o.Alone && l.foreign())
 		s.locked(func() {
 			p.retryAt = time.Time{}
@@ -171,8 +175,9 @@ func (s *Service) finalUploads() (all []*finalUpload) {
 	return all
 }
 
-// pollFinalUploads keeps the uploads going. It returns the number of unfinished partitions, how many of those failed their last
-// attempt, and the number of offsets uploaded so far.
+// pollFinalUploads keeps the uploads going. It returns the number of unfinished partitions, how many of those failed their last attempt,
+// and the number of offsets uploaded so far. A standalone broker makes regular uploads, whose commits show its progress. In a cluster,
+// putUncommitted advances r.end.
 func (s *Service) pollFinalUploads(all []*finalUpload) (open, failing int, uploaded int64) {
 	var ids []model.ShardID
 	s.locked(func() {
@@ -236,7 +241,8 @@ func (s *Service) putUncommitted(r *finalUpload, slots chan struct{}) error {
 		return err
 	}
 	l := r.view
-	// A restore would prefer these objects to earlier ones, so the log must have every record that those hold.
+	// A restore would prefer these objects to earlier ones, so the log must have every record that those hold. findSurplus compares it with
+	// the objects beyond the committed tier, and covered means that it has them all.
 	if found, err := s.findSurplus(s.ctx, l.shard, l.tier); err != nil {
 		return err
 	} else if found.relation != covered {

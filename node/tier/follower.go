@@ -27,6 +27,8 @@ func (s *Service) reportToLeader(id model.ShardID, offset int64) {
 	}
 }
 
+// answerRecheck has the leader verify the offset in the background. It reads the object whatever its receipts say, since the follower has
+// found it bad. It ignores the request while a failure of its own is being rechecked, or objects are being replaced.
 func (s *Service) answerRecheck(_ context.Context, r recheckRequest) (struct{}, error) {
 	_, leads := s.leading(r.ID)
 	s.mu.Lock()
@@ -61,6 +63,7 @@ func (s *Service) Follow(shard *engine.Shard, leaderStart int64, retry func()) i
 	if p != nil {
 		s.startEviction(p, l, end, func(error) {})
 	}
+	// Records below the tier's start are deleted altogether, and need no verification.
 	return l.tier.Start
 }
 

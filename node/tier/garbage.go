@@ -25,7 +25,8 @@ const (
 	// deletesPerRound is how many objects are deleted between two checks that this cluster still owns the store.
 	deletesPerRound = 1000
 	deletesAtOnce   = 8
-	// failuresInRowMax is how many consecutive failures are treated as an outage, which ends the round.
+	// failuresInRowMax is how many failures are treated as an outage. A worker of deleteGarbage counts consecutive ones, and then leaves
+	// the rest of its round. sweep and purgeTopics count all those of one call.
 	failuresInRowMax = 2
 	// deleteRetryMax caps the backoff before retrying an object that the store refuses to delete.
 	deleteRetryMax = time.Hour
@@ -107,6 +108,7 @@ func (s *Service) deleteGarbage(delay time.Duration) (first error) {
 	})
 
 	for round := range slices.Chunk(due, deletesPerRound) {
+		// Confirm asks the store whether this cluster still owns it. A cluster that was restored from this one may need the objects.
 		if err := s.o.Bucket.Confirm(s.ctx); err != nil {
 			return err
 		}

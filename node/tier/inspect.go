@@ -17,8 +17,10 @@ import (
 // Newest. A tier's "head" is its newest object, and a "run" is a manifest entry that stands for many objects, which the last of them
 // lists.
 
-// Newest returns a partition's tier according to the store, starting from known, which comes from a cluster state that may be
-// older. It only reads.
+// Newest returns a partition's tier according to the store, starting from known, which comes from a cluster state that may be older. It
+// only reads. Behind, which says that the store may have newer objects, is cleared in the result. Its Sequence covers every listed object,
+// so that no upload uses one of theirs again. A renewal uploads a partition's records again, and its objects are Partial until they reach
+// the old end.
 func Newest(ctx context.Context, store objstore.Store, id model.ShardID, known cluster.Tier) (cluster.Tier, error) {
 	refs, err := listObjects(ctx, store, id)
 	if err == nil && known.Holds() && !slices.ContainsFunc(refs, func(ref tierformat.Ref) bool { return ref.ID == known.Head.ID }) {
@@ -81,6 +83,7 @@ func confirmOldest(ctx context.Context, store objstore.Store, id model.ShardID, 
 	case err != nil || len(f.Manifest) < 2: // no manifest names the previous object
 		return nil
 	}
+	// A manifest ends with the object's own entry.
 	return confirmGone(ctx, store, f.Manifest[len(f.Manifest)-2].Name(id))
 }
 
@@ -123,6 +126,7 @@ func Verify(ctx context.Context, store objstore.Store, id model.ShardID, known, 
 		return v.damage, nil
 	}
 	head, err := v.check(headOf(newest), true)
+	// Newest raises the start beyond both of these only if the oldest objects are gone.
 	if head != nil && max(known.Start, head.Start) < newest.Start {
 		v.damage = append(v.damage, fmt.Errorf("offsets %d to %d: their objects are gone, so the log begins after them; "+
 			"that is right only if retention deleted them after the backup", max(known.Start, head.Start), newest.Start-1))
@@ -164,6 +168,7 @@ func (v *verifier) check(e tierformat.Entry, lists bool) (f *tierformat.Footer, 
 
 	entries := f.Manifest.From(v.start)
 	if e.Run {
+		// The manifest of a run's last object also lists the earlier runs, which the head's manifest leads to.
 		entries = entries.Objects()
 	}
 	for _, entry := range entries {

@@ -10,6 +10,9 @@ import (
 	"millrace/perf"
 )
 
+// The cache (see cache.go) holds chunks, each about 1 MiB of an object's appends. A chunk is entered in its log before it is loaded, so
+// that no other reader loads it too. It is charged room() bytes once decoded, and its stored Size in addition while it loads.
+
 // loadMiss loads the chunk that holds offset for a reader that has missed the cache, on a goroutine of its own, and then wakes the
 // log's readers. An error that a retry would not cure is kept for them for keepFailure. Offsets at or above local are not prefetched.
 func (c *cache) loadMiss(l *cachedLog, offset, local int64) {
@@ -77,6 +80,8 @@ func (c *cache) load(l *cachedLog, chunks []*chunk) error {
 	return err
 }
 
+// decode verifies and decompresses a chunk. One of about the usual size gets a pooled buffer, which returns to the pool when the chunk is
+// dropped. An error is recorded as a failed read of the store.
 func (c *cache) decode(next *chunk, stored []byte) (appends []byte, err error) {
 	if next.pooled() {
 		next.buffer, _ = c.buffers.Get().(*chunkBuffer)

@@ -58,9 +58,9 @@ func (l Log) Remote(offset int64) bool {
 // StoreFails reports whether this node's reads from the store have failed lately, so that ErrLoading may last.
 func (l Log) StoreFails() bool { return l.tiers != nil && l.tiers.objects.failure() != nil }
 
-// Read leases bytes like engine.Reader.Read, but they are always resident in memory. Unless block is set, it fails with
-// engine.ErrNeedsLoad if local bytes are not resident. A span is either entirely remote or entirely local. A reader that finds
-// a local span damaged should call FallBack.
+// Read leases bytes like engine.Reader.Read, but they are always resident in memory. Unless block is set, it fails with engine.ErrNeedsLoad
+// if local bytes are not resident. A span is either entirely remote or entirely local. A reader that finds a local span damaged should call
+// FallBack. If the store has the records, that makes the offset "substituted": it is read from the store instead.
 func (l Log) Read(sp *engine.Span, offset, upTo int64, maxBytes int, block bool) error {
 	if l.tiers == nil || !l.substituted(offset) {
 		err := l.readLocal(sp, offset, upTo, maxBytes, block)
@@ -88,6 +88,7 @@ func (l Log) Read(sp *engine.Span, offset, upTo int64, maxBytes int, block bool)
 
 	part := tierformat.Seek(c.appends, l.Shard.Identity(), offset, maxBytes)
 	sp.Header = part.Header
+	// With a Form, maxBytes counts bytes in the reader's encoding. The first Seek has found the header that converts it to stored bytes.
 	if sp.Form != nil && part.End < len(c.appends) {
 		part = tierformat.Seek(c.appends, l.Shard.Identity(), offset, sp.Form.Stored(&sp.Header, maxBytes))
 	}
@@ -138,7 +139,8 @@ func (l Log) AppendAborted(dst []model.Aborted, from, upTo int64, block bool) (_
 	return tierformat.AppendAborted(dst, c.aborted, from, end), end, nil
 }
 
-// lease returns the chunk of a remote offset.
+// lease returns the chunk of a remote offset, which the caller must release. A chunk is about 1 MiB of decoded appends. If it is not
+// cached, lease starts to load it and returns ErrLoading.
 func (l Log) lease(offset int64) (*chunk, error) {
 	switch state, t := l.Shard.State(), l.Tier(); {
 	case state.Deleted:
@@ -189,7 +191,9 @@ func (s *Service) withReadTimeout(ctx context.Context) (context.Context, context
 	return context.WithTimeout(ctx, s.settings().ListOffsetsTimeout)
 }
 
-// DeleteRecords is like engine.Shard.DeleteRecords, and must be called on the leader. It needs Raft, but not the store.
+// DeleteRecords is like engine.Shard.DeleteRecords, and must be called on the leader. It needs Raft, but not the store. The new log start
+// of a tiered topic is committed to the tier before the shard deletes anything, since readers take it from there. An offset that is out of
+// range is left for the shard to judge.
 func (l Log) DeleteRecords(ctx context.Context, before int64) (logStart int64, err error) {
 	if state := l.State(); l.tiers != nil && before > state.LogStart && before <= state.HighWatermark {
 		if !l.Shard.Leads() {

@@ -34,10 +34,13 @@ func (o *objects) manifest(ctx context.Context, id model.ShardID, e tierformat.E
 	cause = o.noteOffsets(cause, max(e.Base, e.From), e.End)
 	// The lost object's Bytes stay 0 and its times are upper bounds, so retention never deletes early.
 	own := tierformat.Manifest{{Ref: e.Ref, From: e.Base, End: e.End, ObjectBytes: e.Size, MaxTimestamp: e.MaxTimestamp, Time: e.Time}}
+	// No earlier object has offsets of the entry.
 	if e.Base <= e.From {
 		return own, nil
 	}
 
+	// Only a listing can name the previous object, which ends where the lost one begins. The listing is newest first, and may include
+	// objects of failed uploads and replaced chains.
 	err := o.do(ctx, func(store objstore.Store) error {
 		refs, err := listObjects(ctx, store, id)
 		for _, ref := range refs {
@@ -123,7 +126,8 @@ func (o *objects) entries(ctx context.Context, id model.ShardID, t cluster.Tier)
 	return o.entriesFrom(ctx, id, t, t.Start)
 }
 
-// entriesFrom returns the manifest entries of the objects that end above offset.
+// entriesFrom returns the manifest entries of the objects that end above offset. It fails with tierformat.ErrDamaged if they do not reach
+// from there to the end of the tier.
 func (o *objects) entriesFrom(ctx context.Context, id model.ShardID, t cluster.Tier, offset int64) (all tierformat.Manifest, err error) {
 	offset = max(offset, t.Start)
 	err = o.walk(ctx, id, t, offset, func(e tierformat.Entry) bool {

@@ -31,6 +31,8 @@ func (s *Service) WithEvicted(ctx context.Context, id model.ShardID, replica cop
 			return v, fmt.Errorf("the object store cannot be read: %w", err)
 		}
 
+		// Offsets below LogStart count as deleted and need no copy, so it must be the start of the whole log, not of the replica's local
+		// one.
 		stored.LogStart = l.tier.LogStart(v.LogStart)
 		for _, r := range v.Intact {
 			stored.Add(r)
@@ -40,8 +42,9 @@ func (s *Service) WithEvicted(ctx context.Context, id model.ShardID, replica cop
 	}
 }
 
-// evictedCopy returns what the store has intact of the offsets [from, end), up to the first bad object. While the store is down it
-// fails, unless urgent is set, receipts cover the whole range, and nothing suggests that the store was emptied.
+// evictedCopy returns what the store has intact of the offsets [from, end), up to the first bad object. While the store is down it fails,
+// unless urgent is set, receipts cover the whole range, and nothing suggests that the store was emptied. Missing receipts are first asked
+// of the leader, which spares a read of their objects. This node may no longer have a replica, and then starts with none.
 func (s *Service) evictedCopy(ctx context.Context, l logView, from, end int64, urgent bool) (copies.Verified, error) {
 	if from >= end {
 		return copies.Verified{}, nil

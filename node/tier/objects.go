@@ -74,7 +74,8 @@ func permanent(err error) bool {
 	return missingOrDamaged(err) || errors.Is(err, tierformat.ErrVersion) || errors.Is(err, errNoStore)
 }
 
-// do sends a read-only request, with retries.
+// do sends a read-only request, with retries. A request that the store throttles lowers the number of concurrent ones. One that the caller
+// has cancelled says nothing about the store, and is not recorded.
 func (o *objects) do(ctx context.Context, request func(objstore.Store) error) (err error) {
 	if o.s.o.Bucket == nil {
 		return errNoStore
@@ -140,7 +141,7 @@ func (o *objects) gaveUp(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// get returns size bytes of an object, from the byte position on.
+// get returns size bytes of an object, from the byte position on. The error for a lost object names its offsets if its footer is cached.
 func (o *objects) get(ctx context.Context, name string, position, size int64) (b []byte, err error) {
 	err = o.do(ctx, func(store objstore.Store) error {
 		b, err = getRange(ctx, store, name, position, size)
@@ -255,6 +256,8 @@ func (o *objects) footer(ctx context.Context, id model.ShardID, ref tierformat.R
 	}
 }
 
+// loadFooter reads the footer of a new cache entry and wakes those who wait for it. A failure is not cached, so the next caller tries
+// again.
 func (o *objects) loadFooter(c *cachedFooter, id model.ShardID, ref tierformat.Ref) {
 	c.err = o.do(o.s.ctx, func(store objstore.Store) (err error) {
 		c.footer, err = getFooter(o.s.ctx, store, id, ref)

@@ -45,6 +45,7 @@ func (s *Service) unreached() bool {
 	return s.o.Bucket != nil && !s.o.Bucket.Verified() && !s.o.Bucket.Superseded()
 }
 
+// anotherNodeMayEvict asks the live brokers in turn, and reports whether one vouches that the cluster state is no old copy. It blocks.
 func (s *Service) anotherNodeMayEvict() bool {
 	image := s.image()
 	for _, b := range image.Brokers() {
@@ -99,8 +100,8 @@ func (s *Service) suspectOutageLocked(l logView) {
 	})
 }
 
-// probe returns nil if the store answers a listing and a read of the object, and otherwise why it counts as down. That the object or
-// the whole bucket is missing is an answer.
+// probe returns nil if the store answers a listing and a read of the object, and otherwise why it counts as down. That the object or the
+// whole bucket is missing is an answer. The listing begins after the newest known sequence, which keeps it short.
 func (s *Service) probe(ctx context.Context, id model.ShardID, object tierformat.Ref) error {
 	if s.o.Bucket == nil {
 		return errNoStore

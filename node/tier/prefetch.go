@@ -6,9 +6,10 @@ import (
 	"millrace/engine/tierformat"
 )
 
-// A sequential reader has up to prefetchBytes loaded ahead of it, in parallel requests of up to rangeBytes each. Both count
-// decoded bytes. Prefetching by all readers together may use half of the cache. The parameter local is the offset at which
-// prefetching stops, usually the local log start.
+// A sequential reader has up to prefetchBytes loaded ahead of it, in parallel requests of up to rangeBytes each. Both count decoded bytes.
+// Prefetching by all readers together may use half of the cache. The parameter local is the offset at which prefetching stops, usually the
+// local log start. cache.ahead counts the prefetched bytes that are not yet read. cache.waiting holds the loads that readers need and that
+// wait for space; prefetching gives way to them.
 const (
 	prefetchBytes = 128 << 20
 	rangeBytes    = 8 << 20
@@ -89,8 +90,9 @@ func (c *cache) prefetch(l *cachedLog, from, local, bytes, most int64) {
 	loads.Wait()
 }
 
-// claimRange reserves cache space for the chunks of one request of about most bytes, and enters them in the log as loading. It never
-// waits, and may return none. cost is the sum of their prefetchCost.
+// claimRange reserves cache space for the chunks of one request of about most bytes, and enters them in the log as loading. It never waits,
+// and may return none. cost is the sum of their prefetchCost. Each chunk needs room() for its decoded bytes and, until load has decoded it,
+// Size for its stored ones.
 func (c *cache) claimRange(l *cachedLog, f *tierformat.Footer, from, local, most int64) (chunks []*chunk, cost int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

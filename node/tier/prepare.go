@@ -32,6 +32,7 @@ const (
 // It does not block.
 func (s *Service) Ready(shard *engine.Shard) bool {
 	t := s.image().Tier(shard.ID())
+	// Revision is 0 until the tier is first committed.
 	if t.Revision == 0 && !shard.Config().RemoteStorage {
 		return true
 	}
@@ -45,7 +46,8 @@ func (s *Service) Ready(shard *engine.Shard) bool {
 }
 
 // lacks reports whether a log fails to continue the records in the store, as can happen after an unclean election, a power cut or a
-// restore: it is too short, or has another leader epoch at the store's last offset. It is false for a quarantined log.
+// restore: it is too short, or has another leader epoch at the store's last offset. It is false for a quarantined log, whose files are
+// damaged or missing: its offsets mean nothing, and it serves nothing, so it cannot assign an offset again.
 func (s *Service) lacks(shard *engine.Shard, t cluster.Tier) bool {
 	state := shard.State()
 	if state.Quarantined || state.LogEnd < t.End {
@@ -150,8 +152,8 @@ func (s *Service) catchUp(ctx context.Context, p *partition, shard *engine.Shard
 	return shard.Restart(t.End, producers)
 }
 
-// mayEmpty returns nil if the store has an intact copy of a log, and a *badObject if that copy is at fault. It ignores what the log
-// has beyond the store's records, which is of another history.
+// mayEmpty returns nil if the store has an intact copy of a log, and a *badObject if that copy is at fault. It ignores what the log has
+// beyond the store's records, which is of another history. It uses no receipts, and reads the objects.
 func (s *Service) mayEmpty(ctx context.Context, shard *engine.Shard, t cluster.Tier) error {
 	l := logView{id: shard.ID(), shard: shard, state: shard.State(), config: shard.Config(), tier: t}
 	from, end := l.state.LogStart, min(l.state.LogEnd, t.End)
@@ -226,9 +228,12 @@ func (s *Service) producers(ctx context.Context, p *partition, t cluster.Tier) (
 	return encoded
 }
 
-// rollForward lists the store for objects beyond the tier of a shard that does not lead yet, and commits them to the tier if the log
-// needs them. Unless the tier is Behind, this is only the check for an old copy, and a store that fails does not keep the shard from
-// leading. It reports whether the producer ids in the store are guaranteed not to be assigned again. surplus.go defines the relations.
+// rollForward lists the store for objects beyond the tier of a shard that does not lead yet, and commits them to the tier if the log needs
+// them. Unless the tier is Behind, this is only the check for an old copy, and a store that fails does not keep the shard from leading. It
+// reports whether the producer ids in the store are guaranteed not to be assigned again.
+//
+// The objects beyond the tier are the "surplus". The log has all of their records (covered), reaches their end but has deleted or damaged
+// some (evicted), ends earlier (short), or has other records (diverged).
 func (s *Service) rollForward(ctx context.Context, p *partition, shard *engine.Shard, epoch int32) (idsAreSafe bool, err error) {
 	if err := s.recentConflict(p); err != nil {
 		return false, err
@@ -244,11 +249,14 @@ func (s *Service) rollForward(ctx context.Context, p *partition, shard *engine.S
 
 	found, err := s.findSurplus(searchCtx, shard, known)
 	switch {
+	// Superseded means that the cluster state is known to be older than the store.
 	case err != nil && (known.Behind || s.o.Bucket.Superseded() || ctx.Err() != nil):
 		return false, err
 	case err != nil, !known.Behind && (found.relation == covered || found.relation == diverged):
 		return true, nil // the leader resolves it before its first upload; see resolveSurplus
 	case found.relation != evicted && found.newest.Head.LeaderEpoch > epoch && !s.image().Store.Drill:
+		// Leading would put records of a lower epoch after those in the store. A cluster that was restored for a drill never writes to the
+		// store, and its original may have gone on to later epochs.
 		return false, s.noteConflict(p, fmt.Errorf("the object store has records of %s-%d up to offset %d from leader epoch %d, "+
 			"and this older cluster state is at %d: stop all nodes and run `millrace cluster recover`",
 			p.topic, p.id.Partition, found.newest.End, found.newest.Head.LeaderEpoch, epoch))
@@ -271,7 +279,8 @@ func (s *Service) hasFollowed(id model.ShardID) bool {
 	return p != nil && p.Leader != cluster.NoLeader && p.Leader != s.o.Config.NodeID && time.Since(s.began) > followedAfter
 }
 
-// mustCheckLocked reports whether a shard has to be compared with the store before it leads.
+// mustCheckLocked reports whether a shard has to be compared with the store before it leads. A cluster that was restored for a drill need
+// not, since it never writes to the store.
 func (s *Service) mustCheckLocked(shard *engine.Shard) bool {
 	if !shard.Config().RemoteStorage || s.o.Bucket == nil || s.image().Store.Drill {
 		return false
@@ -282,8 +291,9 @@ func (s *Service) mustCheckLocked(shard *engine.Shard) bool {
 	return s.mayBeOldLocked(shard.ID())
 }
 
-// mayBeOldLocked reports whether the store may have records of a partition that is new to this service. That is true of every
-// partition at startup, and later if a rolled-back cluster state creates a partition, or enables tiering, for the second time.
+// mayBeOldLocked reports whether the store may have records of a partition that is new to this service. That is true of every partition at
+// startup, and later if a rolled-back cluster state creates a partition, or enables tiering, for the second time. WentBack says that the
+// cluster state is, or was, older than the store.
 func (s *Service) mayBeOldLocked(id model.ShardID) bool {
 	if !s.applied {
 		return true

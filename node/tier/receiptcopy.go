@@ -9,9 +9,10 @@ import (
 	"millrace/node/rpc"
 )
 
-// A receipt records that the store was verified to hold a range of offsets. Only the replica that uploads an object gets its receipt.
-// The others copy it, so that none of them has to read the object, and each can make room while the store is down. A new leader does
-// so too, since its predecessor may have uploaded just before it left.
+// A receipt records that the store was verified to hold a range of offsets. A replica gets one by uploading an object or by reading it. The
+// others copy it, so that none of them has to read the object, and each can make room while the store is down. A new leader does so too,
+// since its predecessor may have uploaded just before it left. Receipts.Reach returns the first offset of a range that has no receipt, or
+// the end of the range.
 
 // fruitlessCopiesMax is how often a replica asks in vain before it gives a receipt up. One attempt can fall between the commit of an
 // object and its receipt, or before a peer has loaded its receipts.
@@ -50,7 +51,9 @@ func (p *partition) unverifiedFrom(l logView) int64 {
 	return p.receipts.load().Reach(max(l.state.LogStart, l.tier.Start), l.tier.End)
 }
 
-// startCopyingReceipts asks the ISR in the background for the receipts that a replica lacks.
+// startCopyingReceipts asks the ISR in the background for the receipts that a replica lacks. Receipts serve only evictions, so a replica
+// that may not evict does not ask. A new partition epoch may have brought new members into the ISR, so the receipts that were given up are
+// then asked for again.
 func (s *Service) startCopyingReceipts(p *partition) {
 	l, ok := s.evictable(p)
 	_, assigned := s.image().Partition(p.id)
@@ -60,6 +63,7 @@ func (s *Service) startCopyingReceipts(p *partition) {
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	// foundBad means that this replica has found an object missing or corrupt. A peer's receipt may predate the damage, so none is copied.
 	if p.copying || p.foundBad || time.Now().Before(p.copyRetryAt) {
 		return
 	}

@@ -70,12 +70,14 @@ func (r *receiptList) revoke(from, end int64) {
 	r.all = r.all.Without(from, end)
 }
 
-// trim forgets the receipts of deleted records, and most of those of evicted ones. A log that is set aside still needs the latter.
-// It then shortens the list to limit.
+// trim forgets the receipts of deleted records, and most of those of evicted ones. The latter stay while an earlier log of the partition is
+// set aside, since its files are deleted only once other copies are verified. trim then shortens the list to limit, by merging receipts
+// where it can.
 func (r *receiptList) trim(l logView, limit int) {
 	setAside := l.shard.Store().SetAside().HasMoved(l.id)
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	// Receipts serve only evictions, and a compacted topic is never evicted.
 	if !l.tier.Holds() || l.config.CleanupCompact {
 		r.all = nil
 	}

@@ -75,9 +75,10 @@ func (c *chainState) comparisonDue(l logView) bool {
 	return c.compared != l.shard.Rewrites() && l.whollyLocal() && l.compacted()
 }
 
-// renewalDue reports whether the chain must be replaced: because it comes from a different history, consists mostly of
-// superseded records, or holds compacted-away records that violate max.compaction.lag.ms or that an eviction would expose to
-// consumers again.
+// renewalDue reports whether the chain must be replaced: because it comes from a different history, consists mostly of superseded records,
+// or holds compacted-away records that violate max.compaction.lag.ms or that an eviction would expose to consumers again. The log must be
+// able to replace all of it, so nothing may be evicted, and the last stable offset, at which uploads stop, must have reached the chain's
+// end.
 func (c *chainState) renewalDue(l logView, now time.Time) bool {
 	t := l.tier
 	switch {
@@ -115,6 +116,8 @@ func (s *Service) planRenewal(p *partition, l logView) (base int64, kept tierfor
 		// Keep tombstones meanwhile: if one were purged, its key's old value would remain in the new chain.
 		p.renewing = true
 		l.shard.SetBackedUp(0)
+		// A repair begins at the bad object. A compacted log is uploaded whole, since the earlier objects may have old values whose
+		// tombstones the log has dropped.
 		if bad := s.chainStateLocked(l).bad; bad != nil && !(l.whollyLocal() && l.compacted()) {
 			base = max(base, bad.base)
 		}

@@ -57,7 +57,8 @@ func (m limits) cut(segments []engine.SegmentInfo, from, highWatermark int64, ti
 	return from
 }
 
-// retain applies the total and the local retention to the tiered partitions that this node leads.
+// retain applies the total and the local retention to the tiered partitions that this node leads. Ages are ignored for some rounds after a
+// jump of the wall clock. While retention is on hold only the local one applies, since an eviction loses no record.
 func (s *Service) retain(clock *engine.ClockWatch) {
 	now := time.Now()
 	byAge := clock.Trusted(now, now)
@@ -85,6 +86,7 @@ func (s *Service) retain(clock *engine.ClockWatch) {
 			err = s.expire(l, total, &storeUp)
 		}
 
+		// expire may have committed a new start.
 		l, leads = s.leading(p.id)
 		if leads && l.config.RemoteStorage {
 			err = errors.Join(err, s.evict(p, l, at(l.config.LocalRetentionAge, l.config.LocalRetentionBytes)))
@@ -133,8 +135,11 @@ func (s *Service) expire(l logView, m limits, storeUp *bool) error {
 		if cut := localFrom(start); cut > start {
 			return s.raiseStart(s.ctx, l.id, l.state.LeaderEpoch, cut)
 		}
+		// A backup is the store's copy of a compacted log that is wholly local, so only the segments decide what expires. Without limits,
+		// the steps below only recompute totals that raise has left as upper bounds.
 		m = limits{age: engine.Forever, bytes: -1}
 	case m.expired(t.NewestTime) || m.exceeded(pending):
+		// All objects expire, and perhaps local segments after them.
 		return s.raiseStart(s.ctx, l.id, l.state.LeaderEpoch, localFrom(t.End))
 	}
 
@@ -175,7 +180,8 @@ func (s *Service) keptObjects(ctx context.Context, l logView, m limits, pending 
 	return kept, err
 }
 
-// trim commits a tier that holds only the kept objects, with updated totals.
+// trim commits a tier that holds only the kept objects, with updated totals. If the tier has changed since l was taken, kept may be
+// incomplete, so only the start is raised.
 func (s *Service) trim(l logView, kept tierformat.Manifest) error {
 	start := l.tier.End
 	if len(kept) > 0 {
@@ -226,11 +232,14 @@ func (s *Service) evict(p *partition, l logView, m limits) error {
 
 	segments := l.shard.Reader().Segments()
 	desired := local
+	// Nothing is evicted from a compacted topic, or while the store may have records that compaction has removed, which consumers would
+	// read again. Nor is it while this node may not write to the store, which may belong to another cluster state.
 	if !l.config.CleanupCompact && !s.holdsRemoved(l) && s.writable() == nil {
 		// A timestamp in the future must not pin a segment to the disk.
 		desired = m.cut(segments, local, l.state.HighWatermark, func(s engine.SegmentInfo) int64 { return min(s.Time, s.Written) })
 	}
 	if desired > t.End {
+		// Records must be uploaded before they can be evicted, so the upload is made due at once.
 		s.locked(func() { p.wanted = true })
 	}
 

@@ -12,9 +12,9 @@ import (
 	"millrace/meta/cluster"
 )
 
-// When a disk fills up, the oldest segments of all its replicas are evicted: they are deleted locally, and read from the object store
-// from then on. While the store is down, eviction is limited to records with receipts, which say that their objects were once
-// verified.
+// When a disk fills up, the oldest segments of all its replicas are evicted: they are deleted locally, and read from the object store from
+// then on. While the store is down, eviction is limited to records with receipts, which say that their objects were once verified. A
+// directory's Shortfall is the bytes that it should free, and Reader.Behind estimates the bytes from an offset to the log end.
 
 const (
 	roomCheckInterval = 200 * time.Millisecond
@@ -47,9 +47,13 @@ func (s *Service) makeRoom() {
 		r := shard.Reader()
 		urgent := shard.Leads() && r.Behind(l.uploadFrom())-r.Behind(l.state.LastStable) >= urgentBytesMin
 		s.locked(func() {
+			// Only uploaded records can be evicted, so the upload is made due at once.
 			p.wanted = p.wanted || urgent
-			// A replica that has failed its verification is left out, so that the others make room in its place.
+			// A replica that has failed its verification is left out, so that the others make room in its place. In an outage its receipts
+			// still count, unless it has found an object missing or corrupt.
 			ok = p.unverified == nil || (down && !p.foundBad)
+			// This replica depends on the store, for a verification in progress or for offsets without receipts. Such requests may hang, so
+			// probes find out whether the store is down.
 			if p.verifying || p.unverifiedFrom(l) < l.tier.End {
 				s.suspectOutageLocked(l)
 			}
@@ -68,7 +72,9 @@ func (s *Service) makeRoom() {
 	}
 }
 
-// followed is like leading, for a partition that another node leads.
+// followed returns a view of a replica, and reports whether it follows another node in the current leader epoch. ok is false for a deleted
+// or quarantined shard, whose offsets mean nothing. It is also false while the leader has yet to look for newer objects (Behind), or to
+// complete its log from the store (CatchingUp).
 func (s *Service) followed(id model.ShardID) (l logView, ok bool) {
 	shard := s.o.Shard(id)
 	if shard == nil {
@@ -118,7 +124,8 @@ func (s *Service) evictOldest(candidates []candidate, bytes int64, down bool) {
 	}
 }
 
-// verifiedEnd returns the offset, upTo at most, below which the receipts allow the local records to go.
+// verifiedEnd returns the offset, upTo at most, below which the receipts allow the local records to go. onlyLocal finds the first intact
+// local record for which they attest no copy.
 func (at candidate) verifiedEnd(upTo int64) int64 {
 	stored := at.p.receipts.load().Verified(at.tier.Start)
 	only, _ := onlyLocal(at.shard, stored, at.state.LogStart, min(upTo, at.p.unverifiedFrom(at.logView))) // What cannot be read stays.

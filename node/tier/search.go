@@ -13,8 +13,9 @@ import (
 	"millrace/packed"
 )
 
-// These are the lookups by timestamp of ListOffsets. Each searches the local log, and then the object store if evicted records, which
-// only the store has, may hold the answer. A "run" is a manifest entry that stands for many objects.
+// These are the lookups by timestamp of ListOffsets. Each searches the local log, and then the object store if evicted records, which only
+// the store has, may hold the answer. A "run" is a manifest entry that stands for many objects. objects.walk descends into a run if its
+// callback returns true for it, and stops when that returns false for an object.
 
 // Found is the result of a lookup by timestamp.
 type Found struct {
@@ -25,7 +26,9 @@ type Found struct {
 // Evicted reports whether a lookup by timestamp may have to wait for the store.
 func (l Log) Evicted() bool { return l.Remote(l.State().LogStart) }
 
-// OffsetForTimestamp returns the first record at or after a timestamp, or nil if there is none. It blocks.
+// OffsetForTimestamp returns the first record at or after a timestamp, or nil if there is none. It blocks. A match in the store precedes
+// any local one. If the local log is damaged and the store has the same records (hasCopy), all uploaded records are searched there, not
+// only the evicted ones.
 func (l Log) OffsetForTimestamp(ctx context.Context, timestamp int64) (*Found, error) {
 	local, err := foundLocally(l.Shard.Reader().OffsetForTimestamp(l.Tier().Start, timestamp))
 	q, remote := l.evicted(timestamp)
@@ -69,6 +72,7 @@ func (l Log) MaxTimestamp(ctx context.Context) (*Found, error) {
 	defer cancel()
 	var found *Found
 	largest, err := q.largest(ctx)
+	// On a tie the store wins, since its records come first.
 	if err == nil && largest >= least {
 		found, err = q.first(ctx, largest)
 	}
@@ -110,6 +114,7 @@ func (l Log) evicted(timestamp int64) (search, bool) {
 	local := l.Shard.State().LogStart
 	t := l.Tier()
 	largest := t.MaxTimestamp
+	// EvictedTimestamp bounds the timestamps below Evicted only, and a restore can leave the local log start above that.
 	if local <= t.Evicted {
 		largest = min(largest, t.EvictedTimestamp)
 	}

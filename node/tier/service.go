@@ -150,7 +150,9 @@ func (s *Service) Close() {
 	s.workers.Wait()
 }
 
-// Apply applies a change to the cluster state, after its shards have been created.
+// Apply applies a change to the cluster state, after its shards have been created. A topic whose tiering was switched off is still tracked,
+// since its objects have to be deleted. The background work starts with the first tracked partition, or the first deleted topic that may
+// have objects left.
 func (s *Service) Apply(d cluster.Delta) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -188,12 +190,15 @@ func (s *Service) trackLocked(t *cluster.Topic, disabled bool) {
 		} else if s.partitions[id] == nil {
 			s.partitions[id] = s.newPartitionLocked(id, t)
 		} else if disabled {
+			// The sweeper lists the partition at once, and again later for the objects of uploads that were in progress.
 			s.partitions[id].fullSweepAt = time.Time{}
 			s.partitions[id].sweepSoonLocked(2)
 		}
 	}
 }
 
+// newPartitionLocked returns the state of a newly tracked replica. Settings that the first Apply brings may be those of an old copy, so
+// their retention is noted: it is not applied until the cluster state has been compared with the store.
 func (s *Service) newPartitionLocked(id model.ShardID, t *cluster.Topic) *partition {
 	p := &partition{id: id, topic: t.Name, epoch: -1, resolvedEpoch: -1, sweepState: sweepState{sweptEpoch: -1}}
 	p.unchecked = s.mayBeOldLocked(id)
@@ -231,6 +236,7 @@ func (s *Service) poll() {
 		if shard == nil {
 			continue
 		}
+		// A standalone broker has no replication that would prepare the shard and make it the leader.
 		if s.o.Alone && !shard.Leads() {
 			s.prepareAlone(p, shard)
 		}
@@ -242,10 +248,12 @@ func (s *Service) poll() {
 
 		l, leads := s.leading(p.id)
 		s.mu.Lock()
+		// A log that follows another leader is a copy of that one, so it needs no comparison with the store.
 		if p.unchecked && s.hasFollowed(p.id) {
 			p.unchecked = false
 		}
-		// Compaction may drop tombstones only below the offset that is set here, so that the store does not miss them.
+		// Compaction may drop tombstones only below the offset that is set here, so that the store does not miss them. All are kept while
+		// old values may be only in the store, or objects are being replaced.
 		if t := s.image().Tier(p.id); t.HasEvicted() || p.renewing {
 			shard.SetBackedUp(0)
 		} else {
@@ -256,6 +264,9 @@ func (s *Service) poll() {
 			s.goLocked(func() { s.uploadAll(p) })
 		}
 		s.recheckLocked(p)
+		// Probes find out whether the store is down, which lets a filling disk evict what was verified earlier. They start if a cluster
+		// member has not reached the store since its start, or the store has failed an upload or a verification. A bad object is no sign of
+		// an outage.
 		if unreached || (leads && errors.Is(p.err, objstore.ErrUnavailable)) || (p.unverified != nil && !p.foundBad) {
 			s.suspectOutageLocked(replica)
 		}
@@ -279,7 +290,9 @@ func (s *Service) snapshot(shard *engine.Shard) logView {
 	return logView{id: shard.ID(), shard: shard, state: shard.State(), config: shard.Config(), tier: s.image().Tier(shard.ID())}
 }
 
-// leading returns a view of a replica, and reports whether this node leads it according to both the shard and the cluster state.
+// leading returns a view of a replica, and reports whether this node leads it according to both the shard and the cluster state. ok is also
+// false if the shard is deleted, if it is quarantined (its files are damaged, and its offsets mean nothing), or if the tier is Behind (the
+// store may have newer objects, which Prepare must look for first).
 func (s *Service) leading(id model.ShardID) (l logView, ok bool) {
 	shard := s.o.Shard(id)
 	if shard == nil || !shard.Leads() {

@@ -52,9 +52,11 @@ func (s *Service) statusOf(l logView) Status {
 		Disabled:     !l.uploads(),
 		Err:          p.err,
 	}
+	// Damage on the local disk is no failure of the store, and LocalCorruption reports it.
 	if asLocalDamage(p.err) != nil {
 		status.Err = nil
 	}
+	// p.unverified is why the store's copy has failed its verification before an eviction.
 	status.Err = cmp.Or(status.Err, p.unverified)
 	return status
 }
@@ -74,7 +76,8 @@ type Summary struct {
 	CacheWaiting             int // loads that are waiting for cache space
 }
 
-// Summary returns the current totals. It does not block.
+// Summary returns the current totals. It does not block. A partition is Waiting if the cluster state makes this node its leader, but its
+// shard is not Ready. A conflict means that the store has records which the log lacks, and only the operator can resolve it.
 func (s *Service) Summary() (sum Summary) {
 	for _, p := range s.all() {
 		l, leads := s.leading(p.id)

@@ -74,6 +74,7 @@ func (l Log) substituted(offset int64) bool {
 // FallBack is called by a reader whose span from Read has failed at offset. It reports whether the object store has the
 // records; if so, the next Read of that offset gets them from there. It does not block.
 func (l Log) FallBack(sp *engine.Span, offset int64, cause error) bool {
+	// A borrowed span came from the store already.
 	if cause == nil || sp.Borrowed() || !unreadable(cause) {
 		return false
 	}
@@ -87,6 +88,7 @@ func (l Log) FallBack(sp *engine.Span, offset int64, cause error) bool {
 		return !e.absent
 	}
 
+	// This is read before hasCopy, so that a rewrite in between voids the entry.
 	rewrites := l.Shard.Rewrites()
 	at, leads := s.leading(l.Shard.ID())
 	if !leads || !s.hasCopy(at, offset) {
@@ -116,8 +118,9 @@ func unreadable(err error) bool {
 	return errors.Is(err, engine.ErrStorage) && !hostIsShort
 }
 
-// hasCopy reports whether the store has exactly the records that the log should have at an offset. In a compacted range it may
-// have more, and would bring deleted keys back.
+// hasCopy reports whether the store has exactly the records that the log should have at an offset. In a compacted range it may have more,
+// and would bring deleted keys back. There it counts only if nothing is evicted and a comparison has shown that it matches the log (see
+// holdsRemoved). A foreign copy, from another history than the log's, never counts.
 func (s *Service) hasCopy(l logView, offset int64) bool {
 	if offset < l.tier.Start || offset >= l.tier.End || l.foreign() {
 		return false

@@ -37,6 +37,7 @@ func (s *Service) findSurplus(ctx context.Context, shard *engine.Shard, known cl
 	found := surplus{known: known, newest: known}
 	id := shard.ID()
 	err := s.objects.do(ctx, func(store objstore.Store) error {
+		// Behind means that the cluster state is known to have lost commits, so the whole partition is listed in any case.
 		if !known.Behind {
 			if later, err := listObjectsAfter(ctx, store, id, known.Sequence); err != nil || len(later) == 0 {
 				return err
@@ -56,6 +57,7 @@ func (s *Service) findSurplus(ctx context.Context, shard *engine.Shard, known cl
 	from := max(known.End, found.newest.Start)
 	last := min(state.LogEnd, found.newest.End) - 1
 	same := true
+	// The last offset that both sides have is compared. A quarantined log has damaged or missing files, and cannot be read.
 	if last >= max(from, state.LogStart) && !state.Quarantined {
 		same, err = s.sameAt(ctx, shard, found.newest, last)
 	}
@@ -88,6 +90,7 @@ func (s *Service) sameAt(ctx context.Context, shard *engine.Shard, t cluster.Tie
 	if err := shard.Reader().ReadStored(&local.stored, offset, offset+1, 1); err != nil {
 		return false, err
 	}
+	// Guard copies the leased append to local.appends, and turns a fault of the mapped file into an error.
 	if err := engine.Guard(&local); err != nil || len(local.appends) == 0 || len(remote) == 0 {
 		return true, err
 	}
@@ -111,8 +114,9 @@ func (s *Service) sameAt(ctx context.Context, shard *engine.Shard, t cluster.Tie
 		ours.MaxTimestamp == theirs.MaxTimestamp && ours.ProducerID == theirs.ProducerID, nil
 }
 
-// remoteAppend returns a tier's appends from the one that holds offset, or the next one, to the end of their chunk. It returns nil if
-// the tier does not cover offset. It bypasses the cache of chunks, which holds only committed data.
+// remoteAppend returns a tier's appends from the one that holds offset, or the next one, to the end of their chunk. It returns nil if the
+// tier does not cover offset. It bypasses the cache of chunks, which holds only committed data. sameAt compares the appends with the local
+// log, and Offer repairs a log with them.
 func (s *Service) remoteAppend(ctx context.Context, shard *engine.Shard, t cluster.Tier, offset int64) ([]byte, error) {
 	f, err := s.objects.locate(ctx, shard.ID(), t, offset)
 	if f == nil {
@@ -125,6 +129,7 @@ func (s *Service) remoteAppend(ctx context.Context, shard *engine.Shard, t clust
 		return nil, err
 	}
 
+	// Decode verifies every append, as PeekAppend requires. With an error it returns nil, so the loop does nothing.
 	appends, err := s.cache.decoder().Decode(make([]byte, 0, c.Bytes), stored, c, shard.Identity())
 	for len(appends) > 0 {
 		length, last := model.PeekAppend(appends)
@@ -136,8 +141,9 @@ func (s *Service) remoteAppend(ctx context.Context, shard *engine.Shard, t clust
 	return appends, err
 }
 
-// adopt commits a surplus, so that its objects become part of the tier. It returns errOvertaken if the tier has changed since the
-// surplus was found.
+// adopt commits a surplus, so that its objects become part of the tier. It returns errOvertaken if the tier has changed since the surplus
+// was found. The commit clears Behind, and CatchingUp takes its place until Prepare has checked the log: either keeps tiering from being
+// switched off.
 func (s *Service) adopt(ctx context.Context, p *partition, epoch int32, found surplus) error {
 	known, newest := found.known, found.newest
 	newest.CatchingUp = known.CatchingUp || known.Behind // in one commit, so that tiering cannot end in between
@@ -162,9 +168,10 @@ func (s *Service) resolveSurplusOnce(p *partition, l logView) error {
 	return s.resolveSurplus(p, l)
 }
 
-// resolveSurplus returns nil if a leader may advance its sequence past every object beyond its tier, which makes those objects
-// garbage. If the log needs them, it adopts them and returns errOvertaken. A leader's log cannot be replaced, so if the store has
-// records that the log lacks, both stay as they are until the operator chooses.
+// resolveSurplus returns nil if a leader may advance its sequence past every object beyond its tier, which makes those objects garbage. If
+// the log needs them, it adopts them and returns errOvertaken. A leader's log cannot be replaced, so if the store has records that the log
+// lacks, both stay as they are until the operator chooses. With unclean.leader.election.enable the operator has chosen the log, so a
+// recorded conflict no longer counts.
 func (s *Service) resolveSurplus(p *partition, l logView) error {
 	if err := s.recentConflict(p); err != nil && !l.config.UncleanLeaderElection {
 		return err

@@ -17,9 +17,9 @@ import (
 )
 
 // The sweeper finds the objects that are no longer needed, and queues them for deletion (see garbage.go). A partition's tier is the
-// committed record of its objects: the "head" is the newest, and the "chain" is all that its manifest leads to. The tier has "passed"
-// an object once its sequence number is at least the object's. A full listing covers all objects of a partition, and a partial one
-// only the latest sequences.
+// committed record of its objects: the "head" is the newest, and the "chain" is all that its manifest leads to. The tier has "passed" an
+// object once its sequence number is at least the object's. A full listing covers all objects of a partition, and a partial one only the
+// latest sequences. A "run" is a manifest entry that stands for many objects. A zero time makes a listing due at once.
 
 const (
 	// The interval between full listings of a partition is one sweepInterval for every objectsPerSweep objects that it has, so
@@ -70,7 +70,8 @@ func (p *partition) sweepSoonLocked(times int) {
 	p.sweepsDue = max(p.sweepsDue, times)
 }
 
-// sweep finds garbage, and deletes the garbage that is older than millrace.tier.delete.delay.ms.
+// sweep finds garbage, and deletes the garbage that is older than millrace.tier.delete.delay.ms. It does nothing while this node may not
+// write to the store. After failuresInRowMax failed partitions, consecutive or not, it leaves the others to the next call.
 func (s *Service) sweep() {
 	w := &s.sweeper
 	delay := s.settings().DeleteDelay
@@ -124,6 +125,7 @@ func (s *Service) sweepPartition(p *partition, delay time.Duration) error {
 
 	now := time.Now()
 	due := false
+	// The listing covers the sequences above this one, so -1 makes it a full listing.
 	above := int64(-1)
 	s.locked(func() {
 		if !allNoted {
@@ -179,8 +181,10 @@ func (s *Service) noteExpired(id model.ShardID, before, now cluster.Tier) (compl
 		return true
 	}
 
+	// Objects that were uploaded since may have expired too, and the manifest of before does not list them.
 	complete = now.Start <= before.End || now.Sequence == before.Sequence
 	err := s.objects.walk(s.ctx, id, before, before.Start, func(e tierformat.Entry) bool {
+		// Returning true makes walk descend into the run.
 		if e.Run {
 			return e.From < now.Start
 		}
@@ -234,9 +238,10 @@ func (s *Service) findGarbage(p *partition, l logView, above int64) (objects int
 	return len(refs), highest <= t.Sequence, nil
 }
 
-// passUncommitted raises a tier's sequence to that of objects which no upload will commit, which makes them garbage. It does so only
-// if the local log has their records, or the topic allows unclean elections. If the log has had their records but has them no longer,
-// it commits the objects instead and returns errOvertaken.
+// passUncommitted raises a tier's sequence to that of objects which no upload will commit, which makes them garbage. It does so only if the
+// local log has their records, or the topic allows unclean elections. If the log has had their records but has them no longer, it commits
+// the objects instead and returns errOvertaken. It does nothing during an upload, which may yet commit them, or if tiering is off, since
+// switching it off has raised the sequence already.
 func (s *Service) passUncommitted(p *partition, sequence int64) error {
 	l, leads := s.leading(p.id)
 	uploading := false
@@ -257,8 +262,9 @@ func (s *Service) passUncommitted(p *partition, sequence int64) error {
 	})
 }
 
-// purgeTopics runs on the controller, and removes the objects of deleted topics after the delay. A topic's tombstone is dropped
-// once its prefix has been found empty twice, one delay apart.
+// purgeTopics runs on the controller, and removes the objects of deleted topics after the delay. A topic's tombstone is dropped once its
+// prefix has been found empty twice, one delay apart. The second listing finds the objects of uploads that completed late. After
+// failuresInRowMax failed topics, consecutive or not, the others wait for the next call.
 func (s *Service) purgeTopics(delay time.Duration) (first error) {
 	w := &s.sweeper
 	deleted := s.image().DeletedTiers()

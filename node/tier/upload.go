@@ -131,8 +131,8 @@ func (s *Service) uploadDueLocked(p *partition, l logView, interval time.Duratio
 	return now.After(p.retryAt) && (upkeep || full || p.wanted || now.Sub(p.pendingSince) >= interval)
 }
 
-// uploadAll uploads objects for as long as an upload is due. It releases its slot after each object, so that partitions take
-// turns.
+// uploadAll uploads objects for as long as an upload is due. It releases its slot after each object, so that partitions take turns. After
+// an error the sweeper lists the partition, since the object may have reached the store all the same.
 func (s *Service) uploadAll(p *partition) {
 	for slots := s.nextUpload(p, true); slots != nil; {
 		select {
@@ -158,6 +158,7 @@ func (s *Service) uploadAll(p *partition) {
 func (s *Service) nextUpload(p *partition, goOn bool) chan struct{} {
 	l, leads := s.leading(p.id)
 	if leads && goOn {
+		// If compaction has changed the log, this finds out whether the chain still matches it, which can make a renewal due.
 		s.compare(l)
 	}
 
@@ -182,6 +183,8 @@ func (s *Service) upload(p *partition) error {
 	if err := s.writable(); err != nil {
 		return err
 	}
+	// The commit of an object makes garbage of the uncommitted ones up to its sequence, so the first upload of an epoch checks that none of
+	// them is needed.
 	if err := s.resolveSurplusOnce(p, l); err != nil {
 		return err
 	}
@@ -192,6 +195,7 @@ func (s *Service) upload(p *partition) error {
 		defer s.locked(func() { s.chainStateLocked(l).bad = nil })
 	}
 
+	// This is read before the records, so that a compaction during a renewal makes another comparison due.
 	progress := l.shard.CompactionProgress()
 	next, err := s.plan(p, l, renews)
 	if err != nil || next.Base >= l.state.LastStable {
@@ -226,6 +230,7 @@ func (s *Service) upload(p *partition) error {
 			p.pendingSince = began
 		}
 		if renews {
+			// The new chain matches the log. The sweeper is to find the replaced objects now, and a failed verification to be repeated.
 			s.chainStateLocked(l).noteComparison(progress, false)
 			p.fullSweepAt = time.Time{}
 			p.recheckAt = time.Time{}
@@ -266,7 +271,9 @@ type putObjects struct {
 	skipped  []*localDamage // the damaged ranges that were left out
 }
 
-// putChain uploads one object or, in a renewal, as many as it takes to reach the end of the old chain.
+// putChain uploads one object or, in a renewal, as many as it takes to reach the end of the old chain. Unless the topic is compacted, each
+// is decoded before it is sent, which yields its receipts. It gives up with errOvertaken if the leadership, the tier's end or sequence, or
+// the topic's uploads have changed, or if a shutdown postpones the renewal (see renewsLocked).
 func (s *Service) putChain(p *partition, l logView, next tierformat.Footer, renews bool) (put putObjects, _ error) {
 	st := s.uploads.getStaging()
 	defer s.uploads.staging.Put(st)
@@ -297,6 +304,7 @@ func (s *Service) putChain(p *partition, l logView, next tierformat.Footer, rene
 		if err != nil {
 			return put, err
 		}
+		// The receipts name the stored version, so that a later listing shows whether the object is unchanged.
 		stamp(receipts, stored)
 		put.receipts = append(put.receipts, receipts...)
 
@@ -358,6 +366,7 @@ func (s *Service) fill(st *staging, l logView) (err error) {
 		}
 
 		if err != nil && w.End() <= from {
+			// This adds a chunk without records in place of the damaged ones, unless a good copy of them may exist.
 			err = s.skipDamage(st, l, from, err)
 		}
 		switch {
@@ -375,13 +384,15 @@ func (s *Service) fill(st *staging, l logView) (err error) {
 
 // addStored adds the leased appends to the object, up to the first that fails verification.
 func (st *staging) addStored(upTo int64) error {
+	// Guard calls st.RunGuarded, and turns a fault of the mapped file into an error.
 	if err := engine.Guard(st); err != nil {
 		return err
 	}
 	return st.writer.AddChunk(st.appends, upTo)
 }
 
-// put uploads an object within the rate limit, in up to putAttempts attempts. It returns errOvertaken once wanted returns false.
+// put uploads an object within the rate limit, in up to putAttempts attempts. It returns errOvertaken once wanted returns false. It stops
+// retrying if this node may no longer write to the store.
 func (s *Service) put(p *partition, name string, object []byte, wanted func() bool) (objstore.Object, error) {
 	s.pace(len(object))
 	for attempt := 0; ; attempt++ {
@@ -425,12 +436,15 @@ func continues(now, then cluster.Tier) bool {
 // the sweeper.
 func (s *Service) commitChain(p *partition, l logView, chain []*tierformat.Footer, renews bool) error {
 	head := chain[len(chain)-1]
+	// The next upload needs the head's manifest, and finds it in the cache.
 	s.objects.remember(head)
 
 	add := func(t *cluster.Tier) bool {
 		if !continues(*t, l.tier) {
 			return t.Head == head.Ref // an earlier attempt has committed it
 		}
+		// An object that extends the chain adds its own entry, the last of its manifest, to the totals. Those of a new chain are computed
+		// anew.
 		if t.Holds() && !renews {
 			own := head.Manifest[len(head.Manifest)-1]
 			t.Bytes += own.Bytes

@@ -14,9 +14,10 @@ import (
 	"millrace/perf"
 )
 
-// This file reads the object store to prove that it has some offsets intact; verify.go decides from that whether local records may go.
-// A receipt records such a proof for one version of an object, which its fingerprint identifies. The "head" is a tier's newest object.
-// A manifest entry with Run set stands for many objects, whereas a variable run holds adjacent receipts.
+// This file reads the object store to prove that it has some offsets intact; verify.go decides from that whether local records may go. A
+// receipt records such a proof for one version of an object, which its fingerprint identifies. The "head" is a tier's newest object. A
+// manifest entry with Run set stands for many objects, whereas a variable run holds adjacent receipts. The manifest of the last object of
+// such a run lists its objects, after the earlier runs, which Objects leaves out.
 
 // readsPerObject is the number of requests that read the chunks of a full object.
 const readsPerObject = 4
@@ -34,7 +35,8 @@ func (s *Service) verify(ctx context.Context, l logView, receipts *receiptList, 
 	return attested(l, v.found, end), err
 }
 
-// attested returns the store's copy below end, according to receipts.
+// attested returns the store's copy below end, according to receipts. The offsets below the tier's start count as deleted, and need no
+// copy.
 func attested(l logView, receipts copies.Receipts, end int64) copies.Verified {
 	return receipts.Without(end, math.MaxInt64).Verified(l.tier.Start)
 }
@@ -86,6 +88,7 @@ func (v *verification) list(first tierformat.ID) error {
 	}
 
 	shard := v.l.id
+	// Names sort by sequence, and this one follows those of the previous sequence.
 	after := tierformat.ID{Sequence: first.Sequence - 1, LeaderEpoch: math.MaxInt32}.Name(shard)
 	return v.s.objects.do(v.ctx, func(store objstore.Store) error {
 		for o, err := range store.List(v.ctx, tierformat.Prefix(shard), after) {
@@ -145,8 +148,8 @@ func confirms(listed objstore.Object, e tierformat.Entry, r copies.Receipt) bool
 	return r.Fingerprint == fingerprint(listed)
 }
 
-// footer reads an object's footer. It bypasses the cache, which may hold what the store has lost. So every verification also shows
-// that objects can be read.
+// footer reads an object's footer. It bypasses the cache, which may hold what the store has lost. So every verification also shows that
+// objects can be read. The result ends where the entry e does, which is inside the object if later objects have replaced its end.
 func (v *verification) footer(e tierformat.Entry) (f *tierformat.Footer, err error) {
 	err = v.s.objects.do(v.ctx, func(store objstore.Store) (err error) {
 		if f, err = getFooter(v.ctx, store, v.l.id, e.Ref); err == nil {
@@ -184,7 +187,8 @@ func (v *verification) object(e tierformat.Entry) error {
 	return err
 }
 
-// read verifies the chunks of an object that are in the range. The producer state is verified with the last chunk.
+// read verifies the chunks of an object that are in the range. The producer state is verified with the last chunk. It returns receipts for
+// what it has found intact, also with an error. Adjacent chunks share a request of about bytesMax.
 func (v *verification) read(e tierformat.Entry) (run copies.Receipts, _ error) {
 	f, err := v.footer(e)
 	if err != nil {
@@ -243,7 +247,9 @@ func stamp(run copies.Receipts, o objstore.Object) {
 	}
 }
 
-// appendDecoded verifies adjacent chunks, whose bytes begin stored, and appends their receipts up to the first error.
+// appendDecoded verifies adjacent chunks, whose bytes begin stored, and appends their receipts up to the first error. A receipt with Gap
+// set marks offsets for which the object is no copy. No receipt goes beyond f.End, which lies inside a chunk if later objects have replaced
+// the rest.
 func (s *Service) appendDecoded(run copies.Receipts, l logView, f *tierformat.Footer, chunks []tierformat.Chunk, stored []byte) (
 	copies.Receipts, error) {
 	compacted := l.shard != nil && l.compacted()

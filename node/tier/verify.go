@@ -11,9 +11,10 @@ import (
 	"millrace/engine/model"
 )
 
-// This file decides whether one copy of some records may go, by the rule of copies.MayGo: the local copy before an eviction or a
-// download, or the store's before an upload replaces it. A part of a copy is Useless if it holds no intact record. The store itself is
-// read in verification.go.
+// This file decides whether one copy of some records may go, by the rule of copies.MayGo: the local copy before an eviction or a download,
+// or the store's before an upload replaces it. A part of a copy is Useless if it holds no intact record. The store itself is read in
+// verification.go. MayGo allows a part to go if it is Useless, or each of its offsets is intact in a remaining copy or below that copy's
+// log start. A receipt records that an object was verified earlier.
 
 // errLeftOut is the cause for records that were corrupt at their upload, and have been repaired since.
 var errLeftOut = errors.New("the object lacks records that the local log has")
@@ -50,6 +51,7 @@ func (s *Service) mayDrop(ctx context.Context, l logView, receipts *receiptList,
 		return err
 	}
 
+	// The objects are intact, but lack records that the log has. The one that covers them is bad, so that the leader replaces it.
 	f, err := s.objects.locate(ctx, l.id, l.tier, only.From)
 	if f == nil {
 		return cmp.Or(err, errOvertaken)
@@ -79,7 +81,8 @@ func onlyLocal(shard *engine.Shard, stored copies.Verified, from, end int64) (co
 }
 
 // mayReplace reports whether the store's copy of the offsets [from, end), which are damaged in the local log, may be replaced by one
-// without records. It may only if users have deleted them, or a read shows that the store has none of them intact either.
+// without records. It may only if users have deleted them, or a read shows that the store has none of them intact either. verify stops at a
+// bad object, so the loop goes on after each.
 func (s *Service) mayReplace(l logView, from, end int64) bool {
 	part := copies.Part{Range: offsets(from, min(end, l.tier.End)), Useless: true}
 	for part.Useless && from < part.End {
@@ -109,6 +112,7 @@ func localPart(shard *engine.Shard, offset, end int64) (copies.Part, error) {
 	var h model.AppendHeader
 	err := shard.Reader().ReadStored(&local.stored, offset, end, 1)
 	if err == nil {
+		// Guard copies the leased append to local.appends, and turns a fault of the mapped file into an error.
 		err = engine.Guard(&local)
 	}
 	if err == nil && len(local.appends) == 0 {
