@@ -55,6 +55,7 @@ func (s *Server) listen(n Listener) (*acceptor, error) {
 	}
 
 	a := &acceptor{server: s, listener: &n, address: ln.Addr().String()}
+	// The loop polls the socket itself, so it takes a duplicate of the descriptor, and Go's listener is closed.
 	a.fd, err = sys.Detach(ln)
 	if err != nil {
 		return nil, fmt.Errorf("listener %s on %s: %w", n.Name, n.Address, err)
@@ -124,10 +125,12 @@ func (a *acceptor) accept() {
 		}
 
 		now := time.Now()
+		// The rates of the listener and of the whole server also count a connection that admit then refuses.
 		a.rate.take(now)
 		s.rate.take(now)
 
 		c := &Conn{socket: socket{fd: fd}, listener: a.listener, address: addressOf(sa)}
+		// The assembler splits the connection's input into frames.
 		c.asm = assembler{framing: a.listener.Framing, growsSlowly: s.options.ShedSlowFrames}
 		if a.listener.expectsHeaderFrom(c.address.Addr()) {
 			s.loops[0].awaitHeader(c)
@@ -137,7 +140,8 @@ func (a *acceptor) accept() {
 	}
 }
 
-// admit assigns c to a loop, or closes it if a limit is exceeded. It runs on loop 0.
+// admit assigns c to a loop, or closes it if a limit is exceeded. It runs on loop 0. A connection may be used only on its own loop,
+// so any other loop is asked by a task to open it.
 func (s *Server) admit(c *Conn) {
 	if !s.countOpened(c) {
 		_ = sys.Close(c.socket.fd)
@@ -177,6 +181,7 @@ func (a *acceptor) retry(now time.Time) {
 	}
 }
 
+// close closes the socket and removes the file of a Unix socket. A second call does nothing.
 func (a *acceptor) close() {
 	if a.fd >= 0 {
 		_ = sys.Close(a.fd)

@@ -31,7 +31,8 @@ func (s *Server) LimitAddresses(other int, own map[netip.Addr]int) {
 	}))
 }
 
-// take counts a new connection from a. It returns how long to delay the connection, or false if it must be refused.
+// take counts a new connection from a. It returns how long to delay the connection, or false if it must be refused. A delayed
+// connection takes its token at once, so the next one waits longer. A refused one takes none.
 func (r *addressRates) take(a netip.Addr) (hold time.Duration, ok bool) {
 	rate, isOwn := r.own[a]
 	if !isOwn {
@@ -58,8 +59,8 @@ func (r *addressRates) take(a netip.Addr) (hold time.Duration, ok bool) {
 	return hold, true
 }
 
-// makeRoom drops the buckets that are full if the table has reached its limit. If there are none, it drops all buckets: a
-// client with that many addresses is not restrained by per-address limits anyway.
+// makeRoom drops the buckets that are full if the table has reached its limit: a bucket with all its tokens is the same as a new one.
+// If there are none, it drops all buckets, since a client with that many addresses is not restrained by per-address limits anyway.
 func (r *addressRates) makeRoom(now time.Time) {
 	if len(r.buckets) < ratedAddressesMax {
 		return

@@ -19,7 +19,7 @@ type assembler struct {
 	room        int          // bytes of body that may be filled; at most size
 	size        int          // announced length, valid while sized
 	sized       bool         // the head is complete
-	growsSlowly bool         // the room at most doubles; see Options.ShedSlowFrames
+	growsSlowly bool         // from bodyBytesSmall to bodyBytesMiddle the room doubles; see Options.ShedSlowFrames
 	head        [HeadBytesMax]byte
 	// headLength is the number of bytes in head. It is reset after each frame.
 	headLength uint8
@@ -59,7 +59,9 @@ func (a *assembler) next(
 	return frame, owned, chunk[n:], 0
 }
 
-// takeHead takes bytes of the head from chunk and returns the rest. It sets sized once the head is complete and valid.
+// takeHead takes bytes of the head from chunk and returns the rest. It sets sized once the head is complete and valid. It may copy
+// bytes beyond the head, since only the Framing knows where that ends; they are still part of rest. The Framing returns a head size
+// of 0 to ask for more bytes, and a negative frame size for an invalid head.
 func (a *assembler) takeHead(chunk []byte, check func(size int) Cause) (rest []byte, fault Cause) {
 	before := int(a.headLength)
 	a.headLength += uint8(copy(a.head[before:], chunk))
@@ -101,7 +103,8 @@ func (a *assembler) filled(n int) (frame []byte, owned *perf.Buffer) {
 	return a.complete()
 }
 
-// nextRoom returns the room that the frame should have next, given what has arrived.
+// nextRoom returns the room that the frame should have next, given what has arrived. The room is charged to the server's budget of
+// bytes in flight, so the steps weigh the copies that a fast sender causes against the memory that a slow one holds.
 func (a *assembler) nextRoom() int {
 	received := a.received()
 	room := received + bodyBytesStep
@@ -118,7 +121,8 @@ func (a *assembler) nextRoom() int {
 	return min(room, a.size)
 }
 
-// grow gives the frame room for at least n bytes, in the steps of nextRoom.
+// grow gives the frame room for at least n bytes, in the steps of nextRoom. Only the room is charged, not the capacity. Above
+// perf.PooledBytesMax, Reserve maps memory whose pages cost nothing until they are written.
 func (a *assembler) grow(pool *perf.Pool, n int) {
 	if a.body != nil && a.room >= n {
 		return
@@ -152,7 +156,8 @@ func (a *assembler) move(to *perf.Buffer) {
 	a.body = to
 }
 
-// complete hands over body and begins the next frame, or returns nil if bytes are missing.
+// complete hands over body and begins the next frame, or returns nil if bytes are missing. It notes the frame's size in last, from
+// which the reader guesses that of the next frame (conn_read.go).
 func (a *assembler) complete() (frame []byte, owned *perf.Buffer) {
 	if len(a.body.B) < a.size {
 		return nil, nil

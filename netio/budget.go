@@ -9,7 +9,8 @@ import (
 
 // The budget enforces Options.InflightBytesMax for a whole server. A connection charges what it reads (conn_read.go), and an
 // exchange releases it. A grant is the bytes that a queued connection asked for. While others wait, a frame that arrives slowly
-// needs a permit to stay in the budget, and is otherwise parked outside it (slowsender.go).
+// needs a permit to stay in the budget, and is otherwise parked outside it (slowsender.go). When a parked frame gets a permit,
+// unpark moves it to begun. The bytes that it has received count as parked until it is granted its whole size.
 
 // budget limits the bytes in flight across all connections. It never refuses permanently: a connection that does not fit is
 // queued and later resumed on its loop.
@@ -133,8 +134,8 @@ func (b *budget) resume() {
 	}
 }
 
-// queue enqueues c for need bytes. begun says that it has a partial frame. A grantTask is posted to its loop when they are
-// granted.
+// queue enqueues c for need bytes. begun says that it has a partial frame. A grantTask is posted to its loop when they are granted.
+// Such a frame keeps its present charge while it waits, which is noted in held.
 func (b *budget) queue(c *Conn, need int64, begun bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -152,7 +153,8 @@ func (b *budget) queue(c *Conn, need int64, begun bool) {
 // admit grants bytes to queued connections, in order, as long as they fit: to partial frames up to the hard limit, and once none
 // of those waits, to the others up to the soft limit. b.mu must be held.
 func (b *budget) admit() {
-	// Queued connections release their overdraft only after they are admitted, so it must not count against them.
+	// The overdraft is what a connection has read without a reservation, in case its frame is small. Queued connections release it
+	// only after they are admitted, so it must not count against them.
 	hard := b.hard.Load() + b.overdraft*b.queued.Load()
 	for c := b.next(); c != nil; c = b.next() {
 		if b.amidSlowFrames() && b.posted >= b.postedMax {
@@ -244,6 +246,7 @@ func (b *budget) remove(c *Conn) {
 		b.heldBytes -= int64(c.wait.held)
 		b.neededBytes -= int64(c.wait.need)
 	}
+	// The peak is the size of the current crowd, from which patience derives how long a frame may pause (slowsender.go).
 	if b.next() == nil {
 		b.neededPeak = 0
 	}
@@ -279,6 +282,7 @@ func (b *budget) leave(c *Conn) {
 	n := int64(c.wait.need)
 	c.wait = waitNode{}
 
+	// The permit of c may now go to a parked frame.
 	b.unpark()
 	b.admit() // c may have been blocking the head of the queue.
 	b.mu.Unlock()
@@ -333,6 +337,7 @@ func (g *grantTask) RunOnLoop(l *Loop) {
 	n := l.server.budget.collect(c)
 	c.admission = admissionNone
 	switch {
+	// It has a partial frame. The receiving list and watchSlowFrames find the senders that stall or are slow.
 	case c.asm.gathering():
 		c.bodyCharge += n
 		now := l.now()

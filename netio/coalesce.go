@@ -10,9 +10,10 @@ import (
 
 const coalesceDelayMax = 10 * time.Millisecond
 
-// Coalesce lets the kernel accumulate input for up to 10 ms. The loop is woken earlier only if the given number of bytes arrives
-// or the peer closes. It is meant for small packets that are not latency sensitive, for which the wake-up costs more than the
-// packet. MQTT uses it for acknowledgements. It lasts until EndCoalescing, which the loop's timer calls at the latest.
+// Coalesce lets the kernel accumulate input for up to 10 ms. The loop is woken earlier only if the given number of bytes arrives or
+// the peer closes. It is meant for small packets that are not latency sensitive, for which the wake-up costs more than the packet.
+// MQTT uses it for acknowledgements. It lasts until EndCoalescing, which the loop's timer calls at the latest. The connections of a
+// loop share one deadline, which the first of them sets.
 func (c *Conn) Coalesce(bytes int) {
 	if c.coalescing || c.Closed() {
 		return
@@ -33,6 +34,7 @@ func (l *Loop) EndCoalescing() {
 		if c.phase != phaseClosed {
 			c.socket.setLowWater(1)
 			c.coalescing = false
+			// Input below the low-water mark has raised no event, so a read is tried without one.
 			c.socket.readable = true
 			l.markDirty(c)
 		}

@@ -13,6 +13,9 @@ import (
 //   - Replies leave in the order of their requests: an exchange passes from open to sending only at the front of open.
 //   - phase only moves forward. From phaseLingering on, the connection holds no frame, no reply and no part of the budget.
 //   - It changes loops only while it has no exchange.
+//
+// An exchange is one request with the slot for its reply. The budget is the server's limit on bytes in flight (budget.go). A dirty
+// connection is pumped before the current event ends: the loop sends its replies, reads its requests, and closes it if it is done.
 
 // Conn is one connection. Its methods and State may only be used on its loop. It remains usable after OnClose, so that
 // outstanding exchanges can still be finished.
@@ -182,7 +185,8 @@ func (c *Conn) end(cause Cause, reason string) {
 }
 
 // advance takes the finished exchanges from the front of open. One with a reply moves to sending, a dropped one is freed, and one
-// that was finished with Close ends the connection.
+// that was finished with Close ends the connection. An exchange is fresh while OnFrame runs for it. A fresh one with a reply may
+// move, since sending frees nothing before OnFrame has returned.
 func (c *Conn) advance() {
 	for x := c.open.first; x != nil && x.status != exchangeOpen && !c.Closed(); x = c.open.first {
 		if x.fresh && x.status != exchangeReplied {
@@ -202,7 +206,8 @@ func (c *Conn) advance() {
 	}
 }
 
-// awaitsServer reports whether the peer is waiting for the server, in which case the connection does not count as idle.
+// awaitsServer reports whether the peer is waiting for the server, in which case the connection does not count as idle. It waits for
+// a reply, for the budget, for a read that the budget has granted, or for the end of a throttle (Mute).
 func (c *Conn) awaitsServer() bool {
 	return c.exchanges > 0 || c.admission == admissionWaiting || c.readCharge > 0 || c.throttled()
 }
@@ -228,5 +233,6 @@ func (c *Conn) checkPause() bool {
 		}
 	}
 
+	// A draining connection still finishes its partial frame, because it cannot move with one.
 	return now != pauseNone || c.handlerPaused || (c.draining && !c.asm.gathering())
 }

@@ -15,6 +15,7 @@ const (
 // arrives later, the kernel sends a reset and discards undelivered output. So until the peer has acknowledged everything, only
 // the write side is shut down, and input is discarded until the peer closes too.
 func (l *Loop) closeGracefully(c *Conn, cause Cause) {
+	// Lingering gains nothing if the peer can receive no more, can send no more, or has acknowledged all replies.
 	if c.socket.peer.broken() || c.socket.peer.eof() || c.socket.delivered() {
 		l.close(c, cause)
 		return
@@ -42,7 +43,8 @@ func (l *Loop) sweepLingering(now time.Time) {
 	}
 }
 
-// discard reads and drops the input of a lingering connection, and closes it at EOF.
+// discard reads and drops the input of a lingering connection, and closes it at EOF. After turnBytesMax it lets other connections
+// run, and markReady brings it back for the rest.
 func (l *Loop) discard(c *Conn) {
 	for left := turnBytesMax; c.socket.readable && c.phase != phaseClosed; {
 		if left <= 0 {
@@ -68,6 +70,7 @@ func (l *Loop) close(c *Conn, cause Cause) {
 	c.enter(phaseClosed)
 	l.conns[c.socket.fd] = nil
 	l.count--
+	// A lingering connection has already released its resources.
 	if lingered {
 		l.lingering.remove(&c.slow)
 	} else {
@@ -92,7 +95,8 @@ func (l *Loop) reset(c *Conn, cause Cause) {
 }
 
 // releaseResources frees the buffers, replies and budget of c. From here on, open exchanges belong solely to the handler. Setting
-// Tell makes freeExchange call OnSent for each reply that will never be sent.
+// Tell makes freeExchange call OnSent for each reply that will never be sent. An exchange that is still open is only unlinked, and is
+// freed when the handler finishes it.
 func (c *Conn) releaseResources() {
 	l := c.loop
 	l.idle.remove(&c.idle)
@@ -116,7 +120,8 @@ func (c *Conn) releaseResources() {
 	c.outboundBytes = 0
 }
 
-// dropInbound frees what was read and not yet delivered as a frame.
+// dropInbound frees what was read and not yet delivered as a frame. That is the partial frame in asm and the stash of unparsed input.
+// It also takes c out of the queues of the budget of bytes in flight, and returns the charges for that frame and for the next read.
 func (c *Conn) dropInbound() {
 	l := c.loop
 	l.receiving.remove(&c.receiving)

@@ -10,6 +10,11 @@ import (
 // be parsed yet are copied to the connection's stash. readDirect reads the rest of a frame straight into its own buffer, in the
 // assembler c.asm. Both charge the server's budget of bytes in flight (budget.go): readCharge is reserved for the next chunk, and
 // bodyCharge is held for the frame in asm. An exchange is one request with the slot for its reply.
+//
+// The assembler is gathering while it holds a partial frame, and its room is the part of that frame's buffer that may be filled. A
+// connection that finds the budget full is queued (admissionWaiting) until it is granted the bytes; a partial frame is granted all
+// that it lacks (admissionGranted). A frame that arrives slowly while others wait needs a permit, or is parked outside the budget
+// (slowsender.go). With Options.ShedSlowFrames, senders that are evidently fast move ahead in the queue (priority.go).
 
 const (
 	// chunkBytes is the size of a loop's read buffer, and so the most input that is stashed for a paused connection. Larger
@@ -44,6 +49,7 @@ func (l *Loop) pump(c *Conn) {
 	switch c.phase {
 	case phaseClosed:
 		return
+	// Our FIN is sent, and input is dropped until the peer has the last replies (conn_close.go).
 	case phaseLingering:
 		l.discard(c)
 		return
@@ -66,14 +72,17 @@ func (l *Loop) pump(c *Conn) {
 		c.prioritizeIfFast()
 	}
 	c.closeIfDone()
+	// The balancer has chosen another loop for c (move.go). It leaves at the end of the event, when no caller uses it any more.
 	if c.destination != 0 && !c.departing && c.movable() {
 		c.departing = true
 		l.Defer((*departure)(c))
 	}
 }
 
-// closeIfDone closes c if it has nothing left to do, or notifies the handler of a half-close. pump calls it last. A broken
-// connection is closed at once, unless its listener wants the remaining input (Listener.ReadToEnd).
+// closeIfDone closes c if it has nothing left to do, or notifies the handler of a half-close. pump calls it after each turn. A
+// flushing connection only sends its finished replies, and a finishing one also waits for its open exchanges. After EOF, c stays open
+// while replies are due, input is stashed or the handler has paused it. A broken connection is closed without waiting for replies,
+// unless its listener wants the remaining input (Listener.ReadToEnd).
 func (c *Conn) closeIfDone() {
 	switch {
 	case c.released():
@@ -131,6 +140,7 @@ func (c *Conn) admitted() bool {
 		c.readCharge = chunkBytes
 		return true
 	}
+	// Small frames are read even when the budget is full. Between frames the size is unknown, so a short read finds it out.
 	if small := c.loop.server.options.SmallFrameBytes; small > 0 && (!c.asm.gathering() || c.asm.size <= small) {
 		return true
 	}
@@ -199,7 +209,8 @@ func (c *Conn) readDirect(t *turn) bool {
 	return true
 }
 
-// noteProgress restarts the stall timer if the last n bytes began the frame in asm or took it past a multiple of progressBytes.
+// noteProgress restarts the stall timer if the last n bytes began the frame in asm or took it past a multiple of progressBytes. It
+// also schedules the sweep for slow frames if none is pending, which timer.shed shows.
 func (c *Conn) noteProgress(n int, now time.Time) {
 	received := c.asm.received()
 	if n >= received || n > received%progressBytes {
@@ -305,6 +316,7 @@ func (c *Conn) feed(chunk []byte, t *turn) []byte {
 		}
 	}
 
+	// A frame has begun but is incomplete. Its start becomes Exchange.Began, and tells whether its sender is slow.
 	if c.asm.headLength > 0 && c.frameBegan == 0 {
 		c.frameBegan = InstantOf(l.time)
 	}
@@ -318,7 +330,8 @@ func (c *Conn) feed(chunk []byte, t *turn) []byte {
 	return chunk
 }
 
-// fault closes c because of invalid input. Finished replies to earlier requests are sent first.
+// fault closes c because of invalid input. Finished replies to earlier requests are sent first. A FaultHandler may push a last
+// message that tells the peer why, which it cannot do after end.
 func (c *Conn) fault(cause Cause) {
 	c.advance()
 	if h, ok := c.listener.Handler.(FaultHandler); ok {
@@ -350,6 +363,7 @@ func (c *Conn) deliver(frame []byte, owned *perf.Buffer, t *turn) {
 		c.charge(x.charge - c.bodyCharge)
 		c.bodyCharge = 0
 		c.admission = admissionNone
+		// Judge the sender's speed without its wait for the budget. The complete frame needs no stall timer and no permit.
 		c.noteComplete(len(frame), max(began, c.admittedAt))
 		l.receiving.remove(&c.receiving)
 		if c.wait.permitBytes > 0 {
@@ -362,9 +376,12 @@ func (c *Conn) deliver(frame []byte, owned *perf.Buffer, t *turn) {
 	l.server.metrics.FramesIn.Add(1)
 	c.open.push(x)
 	c.exchanges++
+	// The balancer weighs connections by their work (load.go).
 	c.work += float32(len(frame) + frameWork)
 	l.idle.touch(&c.idle, c, x.Received)
 
+	// While x is fresh, finishing it frees neither x nor its frame, which OnFrame may still be reading. Afterwards the frame lives on
+	// only if the handler has retained it and x is still open.
 	x.fresh = true
 	c.listener.Handler.OnFrame(x)
 	x.fresh = false
@@ -373,7 +390,8 @@ func (c *Conn) deliver(frame []byte, owned *perf.Buffer, t *turn) {
 	}
 }
 
-// checkSize returns the cause for closing if an announced frame length is unacceptable, and otherwise 0.
+// checkSize returns the cause for closing if an announced frame length is unacceptable, and otherwise 0. A frame within the limits
+// may still be more than the budget can ever grant, and would then wait forever.
 func (c *Conn) checkSize(size int) Cause {
 	s := c.loop.server
 	switch {

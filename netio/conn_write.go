@@ -1,7 +1,8 @@
 package netio
 
 // Replies that are ready wait in c.sending, in order. A reply is a perf.Buffer, which may have splices: ranges of other buffers,
-// or holes that a Stream fills (stream.go). A layer is TLS or WebSocket, and takes one slice at a time.
+// or holes that a Stream fills (stream.go). A layer is TLS or WebSocket, and takes one slice at a time. A turn limits what one
+// connection may send before the loop serves others; markReady gives it another.
 
 const writeBytesMax = 1 << 20
 
@@ -22,6 +23,7 @@ func (c *Conn) flush(t *turn) {
 		}
 
 		n, err := c.writeNext()
+		// The handler calls ResumeStream when the bytes are ready.
 		if err == errStreamWaits {
 			break
 		}
@@ -29,6 +31,7 @@ func (c *Conn) flush(t *turn) {
 			l.close(c, CauseIO)
 			return
 		}
+		// The kernel had no room, so n is 0.
 		if !c.socket.writable {
 			break
 		}
@@ -42,6 +45,7 @@ func (c *Conn) flush(t *turn) {
 	switch {
 	case c.sending.first == nil:
 		l.slow.remove(&c.slow)
+		// IdleTimeout counts from the last reply.
 		if c.exchanges == 0 {
 			l.idle.touch(&c.idle, c, l.stamp())
 		}
@@ -72,7 +76,8 @@ func (c *Conn) writeNext() (int, error) {
 	return c.socket.writeVector(v) //path: socket: writev
 }
 
-// join returns a contiguous prefix of slices, so that a layer can write full records with one system call.
+// join returns a contiguous prefix of slices, so that a layer can write full records with one system call. A layer takes at most
+// cipherChunkBytes at a time, so more is not copied. The result is valid until the next call.
 func (l *Loop) join(slices [][]byte) []byte {
 	if len(slices[0]) >= cipherChunkBytes {
 		return slices[0]
@@ -104,8 +109,9 @@ func (c *Conn) gather() []byte {
 	return out
 }
 
-// sent removes n written bytes from the front of sending, and frees the exchanges that are complete. If the connection is
-// lagging, the handler gets OnSent for them.
+// sent removes n written bytes from the front of sending, and frees the exchanges that are complete. If the connection is lagging, it
+// sets Tell, because Handler.OnSent is promised for every reply that could not be written at once. The bytes also count as work, by
+// which connections are balanced among loops (load.go).
 func (c *Conn) sent(n int) {
 	c.outboundBytes -= int64(n)
 	c.takenBytes += int64(n)

@@ -55,10 +55,10 @@ type Options struct {
 	// StallTimeout closes a connection whose partial frame grows, over that time, at less than 4 KiB per SlowTimeout while others wait
 	// for memory. It defaults to SlowTimeout, which is also the time that a slow frame has to complete if there is no room to park it.
 	StallTimeout time.Duration
-	// ShedSlowFrames is for many untrusted peers. A frame is then charged at most twice what has arrived, at the price of more
-	// copying. A slow one that cannot be parked is closed as soon as memory is short, and while there are slow frames the newest
-	// and the oldest waiting frames are admitted in turn. The more frames wait behind slow ones, the sooner a frame counts as slow.
-	// Every other turn goes to the senders that are evidently fast; see priority.go.
+	// ShedSlowFrames is for many untrusted peers. Up to 1 MiB, a frame's buffer and its charge then grow in smaller steps, at the
+	// price of more copying. A slow frame that cannot be parked is closed as soon as memory is short, and while there are slow frames
+	// the newest and the oldest waiting frames are admitted in turn. The more frames wait behind slow ones, the sooner a frame counts
+	// as slow. Every other turn goes to the senders that are evidently fast; see priority.go.
 	ShedSlowFrames bool
 	// OutboundBytesMax is the number of unsent reply bytes above which no more requests are read from a connection. A single
 	// reply may exceed it. The default is 4 MiB.

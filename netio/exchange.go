@@ -6,6 +6,10 @@ import (
 	"millrace/perf"
 )
 
+// The frame of an exchange is charged to the budget, the server's limit on bytes in flight (budget.go). Conn.deliver calls OnFrame,
+// and drops the frame afterwards unless the exchange is retained and still open. A finished exchange stays in its connection's order
+// until the loop next pumps the connection, which markDirty asks for.
+
 // Exchange is one request and the slot for its reply in the connection's reply order. It is pooled, so neither it nor its Frame
 // may be used once it is finished and OnFrame has returned. After OnFrame, the loop may lend an exchange to another goroutine,
 // which may call Charge, Uncharge and Discard until it hands the exchange back.
@@ -97,8 +101,9 @@ func (x *Exchange) Forget() {
 	}
 }
 
-// Reply finishes x with a complete frame, including its head, and takes ownership of b. The reply is sent after those of all
-// earlier exchanges on the connection. The request's bytes are released from the budget.
+// Reply finishes x with a complete frame, including its head, and takes ownership of b. The reply is sent after those of all earlier
+// exchanges on the connection. The request's bytes are released from the budget. If the connection is closed or closing, b is
+// released and x is dropped.
 func (x *Exchange) Reply(b *perf.Buffer) {
 	x.mustBeOpen()
 	if x.Conn.Closed() {

@@ -29,8 +29,9 @@ func newLimits(o *Options) (*limits, error) {
 	return n, n.set(o.ConnectionsMax, o.ConnectionsMaxPerAddress, o.ConnectionsMaxOverrides)
 }
 
-// set changes the limits. They apply only to new connections. most is lowered to what the limit of open files leaves. An override
-// may name a host, so set can block on DNS.
+// set changes the limits. They apply only to new connections. most is lowered to what the limit of open files leaves, but not below
+// 1. An override may name a host, so set can block on DNS. Addresses are unmapped, as those of accepted connections are, so that an
+// IPv4 client matches on an IPv6 socket.
 func (n *limits) set(most, perAddress int, overrides map[string]int) error {
 	files, err := sys.OpenFilesMax()
 	if err != nil {

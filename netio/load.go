@@ -9,6 +9,7 @@ import (
 
 // Each loop measures the time that it works, in periods of balance.Period. That feeds its metrics and, with Options.ByLoad, the
 // balancer, which tells it what share of its work to move elsewhere (move.go). A connection's work is counted in bytes.
+// Loop.idle holds the connections in the order of their last request or reply, so its younger end are those active in a period.
 
 const (
 	// eventCost is about what the poller spends on an event, which the loop cannot time.
@@ -96,7 +97,9 @@ func (l *Loop) account(began time.Duration) {
 	l.runDeferred()
 }
 
-// publishLoad adds a period to the loop's metrics, and returns the work of all connections in it.
+// publishLoad adds a period to the loop's metrics, and returns the work of all connections in it. After a period without traffic only
+// Busy changes, so the other figures keep describing the last period with traffic. Busy grows by at most elapsed, since the time
+// worked is an estimate.
 func (l *Loop) publishLoad(elapsed time.Duration) (total float64) {
 	var load LoopLoad
 	var busiest *Conn
@@ -131,7 +134,8 @@ func (l *Loop) publishLoad(elapsed time.Duration) (total float64) {
 }
 
 // rebalance reports the loop's load, and sends away as many of the connections that were active in the period as it is asked to.
-// total is their work. A move that gathers empties a lightly loaded loop, so every connection goes, but none is made to drain.
+// total is their work. A move that gathers empties a lightly loaded loop, so every connection goes, but none is made to drain. To
+// drain is to stop reading until no request is outstanding, which delays the client.
 func (l *Loop) rebalance(now, elapsed time.Duration, total float64) {
 	b := l.server.balancer
 	b.mu.Lock()
@@ -149,6 +153,7 @@ func (l *Loop) rebalance(now, elapsed time.Duration, total float64) {
 		c.work = 0
 	})
 
+	// The balancer books the move at once, so that other loops do not choose the same target before it reports again.
 	if moved > 0 {
 		b.rules.Moved(l.index, now, balance.Move{To: move.To, Share: moved / total})
 	}

@@ -16,6 +16,9 @@ import (
 	"millrace/internal/sys"
 )
 
+// To pump a connection is to do its pending work: to read and deliver requests, to write replies, and to close it if it is done
+// (conn_read.go). An exchange is one request with the slot for its reply.
+
 // Loop is one event loop: a goroutine that runs gnet's poller and does all the work of its connections.
 //
 // The loop uses gnet's netpoll package, which only reports events, and not gnet's engine. The engine always reads when input
@@ -161,8 +164,8 @@ func (l *Loop) Yield() {
 	}
 }
 
-// yield lets runnable goroutines run. It may call Gosched twice, because two consecutive scheduler ticks cannot both be the
-// 61st (see Yield).
+// yield lets runnable goroutines run. It may call Gosched twice, because two consecutive scheduler ticks cannot both be the 61st (see
+// Yield). The second call is skipped if a task has been posted, since the loop then has work to do.
 func (l *Loop) yield() {
 	l.yielding = false
 	runtime.Gosched()
@@ -186,7 +189,8 @@ func (l *Loop) run() {
 	l.endSources()
 }
 
-// onTimedEvent is onEvent that also measures the loop's load.
+// onTimedEvent is onEvent that also measures the loop's load. When events are many and short, the meter leaves most of them untimed
+// to save readings of the clock (load.go).
 func (l *Loop) onTimedEvent(fd int, event netpoll.IOEvent, flags netpoll.IOFlags) error {
 	if l.meter.untimed > 0 {
 		l.meter.untimed--
@@ -212,7 +216,7 @@ func (l *Loop) onEvent(fd int, event netpoll.IOEvent, _ netpoll.IOFlags) error {
 		l.onWake()
 	case fd == l.timer.fd:
 		l.onTimer()
-	case l.proxied.byFD[fd] != nil:
+	case l.proxied.byFD[fd] != nil: // It is accepted, and waits for its PROXY protocol header.
 		l.readHeader(l.proxied.byFD[fd])
 	default:
 		for _, a := range l.acceptors {
@@ -220,6 +224,7 @@ func (l *Loop) onEvent(fd int, event netpoll.IOEvent, _ netpoll.IOFlags) error {
 				a.accept()
 			}
 		}
+		// A source is a descriptor given to Attach, such as the io_uring of the engine's writes. For any other this does nothing.
 		l.onSource(fd)
 	}
 
@@ -277,7 +282,8 @@ func (l *Loop) pumpDirty() {
 	l.dirty = l.dirty[:0]
 }
 
-// markDirty has c pumped before the current event ends. It does nothing while c is being pumped.
+// markDirty has c pumped before the current event ends. It does nothing while c is being pumped. That pump takes up the change
+// itself.
 func (l *Loop) markDirty(c *Conn) {
 	if !c.dirty && !c.pumping {
 		c.dirty = true
@@ -298,8 +304,9 @@ func (l *Loop) markReady(c *Conn) {
 	l.mu.Unlock()
 }
 
-// openConn registers an accepted connection with this loop, or closes it if the server is stopping. A connection that has
-// exceeded the rate of its address begins throttled, for holdMillis.
+// openConn registers an accepted connection with this loop, or closes it if the server is stopping. A connection that has exceeded
+// the rate of its address begins throttled, for holdMillis. The server has already counted c against its limits, so countClosed
+// undoes that on failure. With TLS, the handler gets c only after the handshake.
 func (l *Loop) openConn(c *Conn) {
 	if l.draining {
 		c.socket.close()
@@ -322,7 +329,8 @@ func (l *Loop) openConn(c *Conn) {
 	}
 }
 
-// addConn enters a new or moved connection in the loop's table and idle list.
+// addConn enters a new or moved connection in the loop's table and idle list. A loop without connections does not sweep for timeouts,
+// so it also schedules a sweep.
 func (l *Loop) addConn(c *Conn) {
 	for c.socket.fd >= len(l.conns) {
 		l.conns = append(l.conns, nil)
@@ -333,7 +341,8 @@ func (l *Loop) addConn(c *Conn) {
 	l.timer.sweepBy(l.timer.period)
 }
 
-// serve hands a connection to its handler.
+// serve hands a connection to its handler. A WebSocket is stacked on the layer that is there, which is TLS or the bare socket. c is
+// then pumped, since input that has already arrived raises no further event.
 func (l *Loop) serve(c *Conn) {
 	c.socket.readToEnd = c.listener.ReadToEnd
 	if c.listener.WebSocket != nil {

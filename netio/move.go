@@ -11,6 +11,8 @@ import (
 // get there, so a busy loop stops reading from it until its replies are sent, for drainMax at most.
 const drainMax = time.Second
 
+// To pump a connection is to do its pending reads and writes, and markDirty has that done before the current event ends.
+
 // Mover is a Handler whose connections can change loops. Options.ByLoad needs it.
 type Mover interface {
 	// OnLeave is called on the old loop, for a connection without exchanges. It returns false if the connection has to stay.
@@ -20,8 +22,10 @@ type Mover interface {
 	OnArrive(c *Conn)
 }
 
-// sendTo makes c move to another loop as soon as it can, and reports whether it ever could. rebalance calls it. With drains, c is
-// not read meanwhile, so that it runs out of exchanges. pump then defers its departure.
+// sendTo makes c move to another loop as soon as it can, and reports whether it ever could. rebalance calls it. With drains, c is not
+// read meanwhile, so that it runs out of exchanges. pump then defers its departure. A WebSocket never moves: it may wrap a TLS layer,
+// and arrival rebinds only an outermost one to the new loop. The connections that drain share one deadline, which the first of them
+// sets.
 func (c *Conn) sendTo(to *Loop, drains bool) bool {
 	if _, moves := c.listener.Handler.(Mover); !moves || c.listener.WebSocket != nil || c.phase != phaseServing {
 		return false
@@ -52,7 +56,10 @@ func (l *Loop) endDraining() {
 	l.timer.drained = time.Time{}
 }
 
-// movable reports whether only the loop's table of connections and its idle list refer to c.
+// movable reports whether c can change loops now. Nothing on the loop may refer to it but the table of connections, the idle list and
+// leaving, which departure updates. An exchange, a handshake, a partial frame, a wait for the budget or a grant from it, and the
+// loop's other lists all would. A connection that is about to end stays too: it is closing, its peer has stopped sending, or the
+// server is stopping.
 func (c *Conn) movable() bool {
 	return c.phase == phaseServing && c.handshake == nil && c.socket.peer == peerSending && c.exchanges == 0 &&
 		!c.asm.gathering() && c.admission == admissionNone && c.readCharge == 0 &&

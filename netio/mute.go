@@ -12,7 +12,7 @@ const (
 )
 
 // Mute throttles the connection: no requests are read from it for d, or until an earlier throttle ends if that is later. Requests
-// that were already read are still delivered, and a partial frame is read to its end, so a throttled connection holds no memory.
+// that were already read are still delivered, and a partial frame is read to its end, so that its memory is not held meanwhile.
 // Replies are sent as usual. If the peer has stopped sending, the connection is read anyway, so that its close is not delayed. It
 // returns by how much the throttle has become longer. Kafka's quotas use it, and so does the connection rate limit of an address.
 func (c *Conn) Mute(d time.Duration) (added time.Duration) {
@@ -44,7 +44,9 @@ func (t *timer) pollThrottlesIn(d time.Duration) {
 	t.arm()
 }
 
-// endThrottles resumes reading from the connections whose throttle has expired.
+// endThrottles resumes reading from the connections whose throttle has expired. Closing a connection does not take it out of
+// l.throttled, so closed ones are dropped here. markDirty has a connection read without a new event, which the poller would not raise
+// for input that is already waiting.
 func (l *Loop) endThrottles(now time.Time) {
 	next := throttlePollMax
 	l.throttled = slices.DeleteFunc(l.throttled, func(c *Conn) bool {

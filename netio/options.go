@@ -60,8 +60,10 @@ func setDefault[T comparable](field *T, value T) {
 	}
 }
 
-// defaultLoops leaves one P spare. A loop keeps its P while it waits in epoll, so without a spare one other goroutines would
-// have to wait for sysmon. A small budget means fewer loops, since each loop's slack reduces the largest frame that fits.
+// defaultLoops leaves one P spare. A loop keeps its P while it waits in epoll, so without a spare one other goroutines would have to
+// wait for sysmon. A small budget means fewer loops, since each loop's slack reduces the largest frame that fits. The slack is
+// unaskedBytesMax, what a loop may charge to InflightBytesMax without a reservation; that of all loops is kept within an eighth of
+// it.
 func defaultLoops(procs int, inflightBytesMax int64) int {
 	return max(1, min(procs-1, loopsMax, int(inflightBytesMax/8/unaskedBytesMax)))
 }

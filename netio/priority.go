@@ -4,6 +4,7 @@ import "time"
 
 // To detect a slow sender, the server has to admit its frame and read it, which takes longer the more frames wait. With
 // Options.ShedSlowFrames, a sender that is evidently fast does not wait for that: its frame moves to the budget's priority queue.
+// Other partial frames wait in the queue begun or, if they were slow and got no permit to stay in the budget, in parked.
 //
 // A first frame that is larger than the receive buffer can show nothing that the crowd does not. SO_RCVLOWAT would make the kernel
 // gather all of it, but outside any budget, and a host that runs out of TCP memory also stalls the links between nodes.
@@ -29,8 +30,9 @@ func (h senderHistory) earnsPriority(missing, unread int, sinceParked time.Durat
 	return h == historyPrompt || unread >= missing || resumed
 }
 
-// prioritizeIfFast moves a waiting frame ahead if its sender is evidently fast. pump calls it whenever c waits for the budget,
-// and so again each time that the poller reports new input.
+// prioritizeIfFast moves a waiting frame ahead if its sender is evidently fast. pump calls it whenever c waits for the budget, and so
+// again each time that the poller reports new input. Only a partial frame can move ahead. For a parked one, admittedAt is the time of
+// parking; see noteParked.
 func (c *Conn) prioritizeIfFast() {
 	b := c.loop.server.budget
 	if !b.shedsSlow || !c.asm.gathering() {
@@ -50,7 +52,8 @@ func (c *Conn) noteParked() {
 	c.history = max(c.history, historyParked)
 }
 
-// noteComplete judges the sender by the frame that it has just completed, and which began or was last admitted at since.
+// noteComplete judges the sender by the frame that it has just completed, and which began or was last admitted at since. Small frames
+// never wait for the budget, and say nothing about it. A frame with a permit has been found slow.
 func (c *Conn) noteComplete(size int, since Instant) {
 	if o := &c.loop.server.options; o.ShedSlowFrames && size > o.SmallFrameBytes {
 		c.history = historyNone
@@ -68,6 +71,7 @@ func (b *budget) prioritize(c *Conn) {
 		return
 	}
 
+	// remove clears held, the charge that the frame keeps while it waits, and push must count it again.
 	held := c.wait.held
 	b.remove(c)
 	c.wait.held = held

@@ -51,16 +51,19 @@ func (l *Loop) awaitHeader(c *Conn) {
 	}
 	l.proxied.byFD[c.socket.fd] = c
 	if len(l.proxied.byFD) > proxiedMin {
+		// The zero address is never refused, so this only counts the connection as open.
 		l.server.limits.enter(netip.Addr{})
 	}
 
+	// A loop without connections does not sweep, so a sweep is scheduled for the header's timeout.
 	l.proxied.ages.touch(&c.idle, c, l.now())
 	l.timer.sweepBy(l.timer.period)
 	l.readHeader(c)
 }
 
 // readHeader admits c if its header is complete, and closes it if the header is invalid or the peer has left. It leaves the bytes
-// after the header unread. If the header names no client, c keeps the proxy's address.
+// after the header unread. If the header names no client, c keeps the proxy's address. An admitted connection is taken off the
+// poller, because the loop that gets it registers it anew.
 func (l *Loop) readHeader(c *Conn) {
 	shut := c.socket.shut() // Check before peeking, so that the peek sees all input of a closed peer.
 	start, err := c.socket.peek(l.chunk[:proxyV2BytesMax])
@@ -71,7 +74,7 @@ func (l *Loop) readHeader(c *Conn) {
 	case err != nil, n == 0 && shut:
 		l.dropProxied(c, nil) // health checks end like this
 	case n > 0:
-		c.socket.sniffed = true // this header is expected
+		c.socket.sniffed = true // Otherwise readKernel would refuse the header as unexpected.
 		if taken, _ := c.socket.readKernel(l.chunk[:n]); taken != n {
 			l.dropProxied(c, nil)
 			return

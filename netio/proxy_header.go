@@ -51,6 +51,9 @@ func parseProxyHeader(b []byte) (client netip.AddrPort, n int, err error) {
 	return client, 0, errProxyMissing
 }
 
+// parseProxyV1 parses the text form: "PROXY TCP4 source destination sourcePort destinationPort\r\n", the same with TCP6, or "PROXY
+// UNKNOWN", whose rest is ignored. The destination is only validated. An IPv4-mapped source is unmapped, as the address of a direct
+// connection is, so that the same limits apply to it.
 func parseProxyV1(b []byte) (client netip.AddrPort, n int, err error) {
 	n = bytes.IndexByte(b[:min(len(b), proxyV1BytesMax)], '\n') + 1
 	if n == 0 {
@@ -83,6 +86,8 @@ func parseProxyV1(b []byte) (client netip.AddrPort, n int, err error) {
 	return source, n, nil
 }
 
+// parseProxyV2 parses the binary form: the signature, a byte for version and command, one for address family and transport, a 16-bit
+// length, and that many bytes of addresses and extensions. It refuses datagram and unknown families, unless the command is LOCAL.
 func parseProxyV2(b []byte) (client netip.AddrPort, n int, err error) {
 	if len(b) < proxyV2HeadBytes {
 		return client, 0, nil

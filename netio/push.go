@@ -8,8 +8,9 @@ type FaultHandler interface {
 	OnFault(c *Conn, cause Cause)
 }
 
-// Push sends bytes that are not a reply to any exchange, ahead of replies that are still outstanding, and takes ownership of b.
-// Like a reply, it counts against the connection's limits. OnSent is always called for it.
+// Push sends bytes that are not a reply to any exchange, ahead of replies that are still outstanding, and takes ownership of b. Like
+// a reply, it counts against the connection's limits. OnSent is always called for it. It travels as an exchange that is already
+// answered, and joins sending directly instead of waiting behind the open ones.
 func (c *Conn) Push(b *perf.Buffer) {
 	if c.Closed() {
 		b.Release()
@@ -44,7 +45,8 @@ func (c *Conn) WaitsForMemory() bool { return c.admission == admissionWaiting }
 // Defer runs t once the current event is served. Unlike Post it costs no system call, and may only be called on the loop.
 func (l *Loop) Defer(t Task) { l.deferred = append(l.deferred, t) }
 
-// runDeferred runs the tasks given to Defer, including those that they defer themselves.
+// runDeferred runs the tasks given to Defer, including those that they defer themselves. After each, pumpDirty does the reads and
+// writes of the connections that it has touched.
 func (l *Loop) runDeferred() {
 	for i := 0; i < len(l.deferred); i++ {
 		l.deferred[i].RunOnLoop(l)

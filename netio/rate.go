@@ -62,6 +62,7 @@ func (s *Server) Limit(to Limits) error {
 	s.metrics.ConnectionsMax.Store(int64(s.limits.most()))
 	s.metrics.ConnectionRateMax.Store(int64(to.Rate))
 
+	// The buckets belong to loop 0, which accepts all connections. The task runs later, so it gets a copy of the caller's map.
 	listeners := maps.Clone(to.ListenerRate)
 	s.loops[0].Post(taskFunc(func(l *Loop) {
 		now := time.Now()

@@ -53,10 +53,13 @@ func Start(o Options) (*Server, error) {
 	s := &Server{options: o, began: time.Now(), drained: make(chan struct{}, 1), balancer: newBalancer(&o)}
 	s.handshakeCPU = make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2))
 	s.budget = newBudget(o.InflightBytesMax, o.FrameBytesMax, o.Loops, &s.metrics)
-	s.budget.overdraft = 2 * int64(min(o.SmallFrameBytes, smallReadBytes)) // the start of a frame, and a stash
+	// With SmallFrameBytes, a connection makes short reads even when the budget is full. It can thus hold two of them without a
+	// reservation: the start of a frame, and input that is not parsed yet.
+	s.budget.overdraft = 2 * int64(min(o.SmallFrameBytes, smallReadBytes))
 	s.budget.shedsSlow = o.ShedSlowFrames
 
 	var err error
+	// Two servers of one process, such as Kafka's and MQTT's, draw on the same file descriptors and CPUs.
 	if o.Beside != nil {
 		s.limits = o.Beside.limits
 		s.handshakeCPU = o.Beside.handshakeCPU
@@ -129,8 +132,9 @@ func (s *Server) Loops() []*Loop { return s.loops }
 // Metrics returns the counters and gauges of the server.
 func (s *Server) Metrics() *Metrics { return &s.metrics }
 
-// countOpened counts an accepted connection and gives it its ID, or returns false if it exceeds a limit. If its address is a
-// little over its rate, it sets c.holdMillis instead of refusing. It runs on loop 0.
+// countOpened counts an accepted connection and gives it its ID, or returns false if it exceeds a limit. If its address is a little
+// over its rate, it sets c.holdMillis instead of refusing. It runs on loop 0. A Unix socket has no address to limit. A server with
+// Options.Beside leaves the last tenth of the shared limit to the other server.
 func (s *Server) countOpened(c *Conn) bool {
 	ok := c.listener.Unix
 	if !ok {
@@ -173,7 +177,8 @@ func (s *Server) refuse(c *Conn, count *atomic.Int64, limit string) bool {
 	return false
 }
 
-// countClosed updates the counts for a closed connection.
+// countClosed updates the counts for a closed connection. The loop's count of busy connections is only capped at its new total; the
+// next sweep recounts it. The last connection to close wakes Stop.
 func (s *Server) countClosed(c *Conn, cause Cause) {
 	s.metrics.closed[cause].Add(1)
 	s.metrics.ByListener[c.listener.Name].Add(-1)
@@ -256,6 +261,7 @@ func (s *Server) stop(ctx context.Context) error {
 		case <-ctx.Done():
 		}
 	}
+	// halt closes the connections that are still open, and cutOff counts those that closeStalled has closed already.
 	if n := s.metrics.ConnectionsOpen.Load() + s.cutOff.Load(); n > 0 {
 		err = fmt.Errorf("stop: %d connections closed with replies still pending", n)
 	}
@@ -287,7 +293,8 @@ func (l *Loop) drain() {
 	l.timer.sweepBy(l.timer.period)
 }
 
-// drainConn stops reading from c and tells its handler. A connection in its TLS handshake has no requests, and is closed at once.
+// drainConn stops reading from c and tells its handler. A connection in its TLS handshake has no requests, and is closed at once. Any
+// other enters phaseFinishing, and closes once its delivered requests are answered. Input that is not delivered yet is dropped.
 func (l *Loop) drainConn(c *Conn) {
 	if c.handshake != nil {
 		l.close(c, CauseStop)
@@ -312,6 +319,7 @@ func (l *Loop) closeStalled(now time.Time) {
 			l.close(c, CauseStop)
 		}
 	}
+	// Lingering connections have written everything and only wait for its acknowledgement, so they do not count as cut off.
 	for c := l.lingering.expired(now, timeout); c != nil; c = l.lingering.expired(now, timeout) {
 		l.close(c, c.closeCause)
 	}

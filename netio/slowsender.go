@@ -14,6 +14,10 @@ import (
 //
 // A waiting frame shows whether it is slow only once it is admitted. At slowFrameAge for each, the last of a crowd would wait for
 // many seconds. So with Options.ShedSlowFrames, once the permits have run out, a short pause already makes a frame slow.
+//
+// The budget (budget.go) limits a server's bytes in flight. New reads must fit below its soft limit, and the rest up to its hard
+// limit is kept for partial frames. queued counts the connections that wait for bytes; Metrics.ConnectionsWaiting includes the parked
+// ones too. Loop.receiving holds the connections with a partial frame, ordered by their last progress.
 
 const (
 	slowFrameAge   = 500 * time.Millisecond // a frame is slow if it takes longer, not counting its wait for the budget
@@ -42,8 +46,9 @@ func (c *Conn) sendsSlowly(now time.Time, patience time.Duration) bool {
 	return pause >= patience && pause >= patience+2*c.socket.roundTrip() && !c.socket.hasInput()
 }
 
-// patience returns for how long a frame may pause, so that all waiting frames get their turn within queueTime. It is
-// slowFrameAge, the most, unless the server sheds slow frames and partial frames are waiting.
+// patience returns for how long a frame may pause, so that all waiting frames get their turn within queueTime. It is slowFrameAge,
+// the most, unless the server sheds slow frames and partial frames are waiting. neededPeak is the most that the waiting partial
+// frames have asked for since none waited, and heldBytes is what they are charged already.
 func (b *budget) patience() time.Duration {
 	if !b.shedsSlow || b.queued.Load() == 0 {
 		return slowFrameAge
@@ -91,8 +96,9 @@ func (l *Loop) sweepStalledFrames(now time.Time) {
 	}
 }
 
-// sweepSlowFrames parks or closes slow frames while other connections wait for the budget. The oldest frames get the permits
-// and are closed last.
+// sweepSlowFrames parks or closes slow frames while other connections wait for the budget. The oldest frames get the permits and are
+// closed last. Frames within Options.SmallFrameBytes are left alone, since they are read regardless of the budget. Closing stops as
+// soon as nobody waits.
 func (l *Loop) sweepSlowFrames(now time.Time) {
 	b := l.server.budget
 	o := &l.server.options
@@ -139,7 +145,8 @@ func (c *Conn) shedIfSlow() bool {
 	return true
 }
 
-// park releases the frame's budget and moves c to the parked queue. It reports whether there was room to park it.
+// park releases the frame's budget and moves c to the parked queue. It reports whether there was room to park it. The frame keeps
+// only what it has received, and admissionWaiting stops all reading until the budget grants its whole size.
 func (c *Conn) park() bool {
 	s := c.loop.server
 	if !s.budget.park(c, int64(c.asm.size), int64(c.asm.received())) {

@@ -66,6 +66,7 @@ func (s *socket) note(event netpoll.IOEvent) {
 		s.writable = true
 	}
 	if event&unix.EPOLLRDHUP != 0 {
+		// max keeps a later state, such as peerEOF.
 		s.peer = max(s.peer, peerShut)
 	}
 	if event&hangUp != 0 && sys.Poll(s.fd, 0)&(unix.POLLERR|unix.POLLHUP) != 0 {
@@ -161,7 +162,8 @@ func (s *socket) writeKernel(p []byte) (int, error) {
 	}
 }
 
-// writeVector is like writeKernel for several slices.
+// writeVector is like writeKernel for several slices. After EINTR it returns 0 and leaves the socket writable, so that the caller
+// tries again.
 func (s *socket) writeVector(v *perf.Vector) (int, error) {
 	n, err := v.Write(s.fd)
 	if err == unix.EAGAIN || err == unix.EINTR {

@@ -61,7 +61,8 @@ func (l *Loop) onSource(fd int) {
 	l.onWake()
 }
 
-// endSources notifies the sources that the loop has exited.
+// endSources notifies the sources that the loop has exited. It sets ended in the same step, so that Attach cannot add a source that
+// is never notified. The callbacks may block, and so run without the lock.
 func (l *Loop) endSources() {
 	l.mu.Lock()
 	sources := l.sources

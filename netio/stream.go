@@ -42,7 +42,7 @@ func (c *Conn) Abort(reason string) {
 }
 
 // write makes one write of the Stream's current piece, and asks for the next piece if there is none. It returns errStreamWaits if
-// that is not ready. v is scratch space.
+// that is not ready. v is scratch space. A layer, which is TLS or WebSocket, takes only one slice at a time.
 func (s *streaming) write(to *socket, v *perf.Vector) (n int, err error) {
 	if s.piece == nil {
 		s.piece = s.source.Next()

@@ -9,6 +9,9 @@ import (
 	"millrace/internal/sys"
 )
 
+// A sweep checks the loop's lists of connections, each ordered by age. lingering has those that have sent a FIN and wait for their
+// replies to be acknowledged, and idle has all others. slow has those with unsent replies, and receiving those with a partial frame.
+
 // timer is a loop's single timer: a timerfd on its poller, set to the earliest of the handlers' times and the loop's own
 // deadlines, such as the next sweep for idle, slow and stalled connections. It is edge-triggered and never read.
 type timer struct {
@@ -78,8 +81,9 @@ func (t *timer) arm() {
 	}
 }
 
-// onTimer runs whatever is due, which may be nothing, and sets the timer again. The next sweep comes sooner while connections
-// linger, wait for a handshake slot or have a partial frame. A loop without connections does not sweep.
+// onTimer runs whatever is due, which may be nothing, and sets the timer again. The next sweep comes sooner while connections linger,
+// wait for a handshake slot or have a partial frame. A loop without connections does not sweep. No event reports an acknowledgement,
+// a slot that another loop has freed, or a sender that has become slow, so those are polled.
 func (l *Loop) onTimer() {
 	now := time.Now()
 	t := &l.timer
@@ -115,6 +119,7 @@ func (l *Loop) onTimer() {
 	if !t.throttles.IsZero() && !now.Before(t.throttles) {
 		l.endThrottles(now)
 	}
+	// A zero time passes these two checks as well, but then there is no connection to resume.
 	if !now.Before(t.coalesced) {
 		l.EndCoalescing()
 	}
@@ -122,6 +127,7 @@ func (l *Loop) onTimer() {
 		l.endDraining()
 	}
 
+	// An acceptor that is still paused sets the time again.
 	t.accept = time.Time{}
 	for _, a := range l.acceptors {
 		a.retry(now)
@@ -160,12 +166,14 @@ func (l *Loop) sweep(now time.Time) {
 
 	for c := l.slow.expired(now, o.SlowTimeout); c != nil; c = l.slow.expired(now, o.SlowTimeout) {
 		l.logClose(c, "slow reader")
+		// After a plain close, the kernel would keep the unsent bytes for a peer that does not read.
 		l.reset(c, CauseSlow)
 	}
 
 	l.sweepLingering(now)
 	l.sweepHandshakes(now)
 	l.sweepProxied(now)
+	// The server is stopping, so peers that do not read get only DrainStallTimeout.
 	if l.draining {
 		l.closeStalled(now)
 	}

@@ -13,7 +13,7 @@ import (
 
 // After the handshake (tls_handshake.go), crypto/tls runs on the event loop over a memoryConn, and never touches the socket.
 // tlsLayer moves the ciphertext between the two, through buffers that all connections of the loop share. See layer for its
-// contract.
+// contract. The poller reports only input that reaches the kernel, so a read that leaves plaintext behind sets socket.readable itself.
 
 const (
 	recordHeadBytes = 5
@@ -144,7 +144,8 @@ func (t *tlsLayer) write(p []byte) (int, error) {
 	return n, nil
 }
 
-// send writes the leftover ciphertext and then memory.out to the kernel, and keeps what does not fit.
+// send writes the leftover ciphertext and then memory.out to the kernel, and keeps what does not fit. It must be copied, since
+// memory.out may lie in the loop's shared buffer. Bytes that are in unsent already are copied again only if some were written.
 func (t *tlsLayer) send() error {
 	out := t.memory.out
 	t.memory.out = nil

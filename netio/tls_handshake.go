@@ -47,7 +47,8 @@ func (l *Loop) beginHandshake(c *Conn) {
 	l.server.metrics.HandshakesOpen.Add(1)
 }
 
-// pump replaces Loop.pump during the handshake.
+// pump replaces Loop.pump during the handshake. It does nothing while the goroutine has its turn, or while the connection is delayed
+// for exceeding the connection rate of its address.
 func (h *handshake) pump() {
 	var err error
 	switch {
@@ -76,6 +77,7 @@ func (h *handshake) awaitHello() error {
 		return errProxyUnexpected
 	case len(start) > 0 && start[0] != recordHandshake:
 		return errPlaintextClient
+	// The poller has reported a FIN or a hang-up. Its events can be stale, so the kernel is asked too.
 	case c.socket.peer != peerSending && c.socket.shut():
 		return io.EOF
 	case len(start) >= recordHeadBytes && len(start) >= min(recordHeadBytes+recordSize(start), recordBytesMax):
@@ -86,7 +88,8 @@ func (h *handshake) awaitHello() error {
 	return nil
 }
 
-// start begins the handshake, which now has a slot.
+// start begins the handshake, which now has a slot. The first record is still in the kernel and raises no new event, so the socket is
+// marked readable and markDirty has pump called.
 func (h *handshake) start() {
 	c, l := h.conn, h.conn.loop
 	h.resume = make(chan struct{}, 1)
@@ -123,6 +126,7 @@ func (h *handshake) step() error {
 	n, err := c.socket.readKernel(c.loop.chunk[:min(recordBytesMax, handshakeBytesMax-h.received)])
 	if n > 0 {
 		h.received += n
+		// The loop reuses its chunk while the goroutine runs.
 		t.memory.in = bytes.Clone(c.loop.chunk[:n])
 		h.offLoop = true
 		h.resume <- struct{}{}
@@ -140,6 +144,7 @@ func (h *handshake) establish() {
 	}
 
 	h.release()
+	// From now on crypto/tls runs on the loop, and must not block for input.
 	h.layer.memory.wait = nil
 	c.handshake = nil
 	c.socket.layer = h.layer
@@ -149,6 +154,7 @@ func (h *handshake) establish() {
 }
 
 // release frees the slot and cancels the goroutine. It is called once, when the handshake succeeds or its connection closes.
+// keep(nil, nil) frees the ciphertext that is still unsent.
 func (h *handshake) release() {
 	h.conn.loop.server.metrics.HandshakesOpen.Add(-1)
 	if h.layer != nil {

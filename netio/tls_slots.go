@@ -63,9 +63,10 @@ func (h *handshake) awaitSlot() {
 	l.startHandshakes()
 }
 
-// startHandshakes fills the free slots, newest connection first: in a flood the oldest are about to give up, and a new client
-// does not wait behind them. One whose address has its share is deferred until that address frees a slot. If the loop has its
-// share, a sweep tries again.
+// startHandshakes fills the free slots, newest connection first: in a flood the oldest are about to give up, and a new client does
+// not wait behind them. One whose address has its share is deferred until that address frees a slot. If the loop has its share, a
+// sweep tries again. A loop that drains for Stop starts none. All loops share the count of taken slots, so a failed CompareAndSwap
+// repeats the decision.
 func (l *Loop) startHandshakes() {
 	all := &l.handshakes
 	taken := &l.server.handshakeSlots
@@ -86,6 +87,7 @@ func (l *Loop) startHandshakes() {
 	}
 }
 
+// takeSlot books on this loop the slot that startHandshakes has taken, restarts the client's clock, and starts the handshake.
 func (h *handshake) takeSlot() {
 	l := h.conn.loop
 	network := h.network()
@@ -105,7 +107,8 @@ func (h *handshake) takeSlot() {
 	h.start()
 }
 
-// leaveQueues takes a handshake that has ended out of all lists, and passes on its slot if it has one.
+// leaveQueues takes a handshake that has ended out of all lists, and passes on its slot if it has one. It has a slot exactly if it
+// has a layer. One with neither a queue nor a layer was still waiting for the client's first record.
 func (h *handshake) leaveQueues() {
 	l := h.conn.loop
 	all := &l.handshakes
@@ -146,11 +149,14 @@ func (l *Loop) sweepHandshakes(now time.Time) {
 
 	var late []*Conn
 	for n := all.due.first; n != nil && n.at.Age(now) >= timeout; n = n.next {
-		// The client is not to blame while the goroutine computes, or while its answer lies unread in the kernel.
+		// The client is not to blame while the goroutine computes (offLoop), or while its answer lies unread in the kernel. Unread
+		// input is no excuse before it has a slot (no layer), when that is an incomplete first record, nor while it fails to read the
+		// server's output (unsent).
 		if h := n.conn.handshake; !h.offLoop && (h.layer == nil || h.layer.unsent != nil || !n.conn.socket.hasInput()) {
 			late = append(late, n.conn)
 		}
 	}
+	// Closing a connection changes the list, so it is done after the walk.
 	for _, c := range late {
 		c.failTLS(errHandshakeTimeout)
 	}

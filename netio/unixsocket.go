@@ -10,7 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// listenUnix opens a Unix socket that only its owner and root can connect to. It replaces a socket left behind by a crash.
+// listenUnix opens a Unix socket that only its owner and root can connect to. It replaces a socket left behind by a crash. The
+// caller's lock on the directory (see Listener.Unix) ensures that no running server owns that socket.
 func (s *Server) listenUnix(n Listener) (*acceptor, error) {
 	if info, err := os.Lstat(n.Address); err == nil && info.Mode().Type() == os.ModeSocket {
 		_ = os.Remove(n.Address) // If this fails, bind reports the error.

@@ -8,7 +8,7 @@ import (
 )
 
 // A frame in this file is a WebSocket frame, not one of the protocol that it carries. See layer for the contract of read, write
-// and end.
+// and end. A nonzero status stops all input, and a caller whose write returned 0 calls again with the same bytes.
 
 // Opcodes and close codes of RFC 6455.
 const (
@@ -72,7 +72,8 @@ func (w *webSocket) read(p []byte) (int, error) {
 	return n, nil
 }
 
-// unframe appends the data of in to out, which may overlap its start.
+// unframe appends the data of in to out, which may overlap its start. It collects a head byte by byte and unmasks the payload in
+// place; the mask is the last four bytes of the head. The payload of a control frame goes to pending instead, for endFrame.
 func (w *webSocket) unframe(out, in []byte) []byte {
 	for len(in) > 0 && w.status == 0 {
 		if w.headLength < w.headBytes() {
@@ -139,6 +140,7 @@ func (w *webSocket) checkHead() uint16 {
 	final := w.head[0]&finalFrame != 0
 	masked := w.head[1]&0x80 != 0
 	switch op := w.opcode(); {
+	// A client must mask every frame.
 	case !masked:
 	case op == opText:
 		return closeNotBinary

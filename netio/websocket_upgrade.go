@@ -20,6 +20,7 @@ const (
 // a request that is too long or does not begin with GET. The answer is only queued; after a refusal, w.status ends the
 // connection.
 func (w *webSocket) upgrade(in []byte) []byte {
+	// The blank line that ends the request may have begun in the last three bytes of the earlier input.
 	searched := max(len(w.pending)-3, 0)
 	w.pending = append(w.pending, in...)
 	_, rest, complete := bytes.Cut(w.pending[searched:], []byte("\r\n\r\n"))

@@ -60,6 +60,7 @@ func (c *Conn) SendCompressed(parts []Part) (Compressed, error) {
 	if err := c.beginLocked(size); err != nil {
 		return Compressed{}, err
 	}
+	// beginLocked has queued c.prefix itself and not written it yet, so the mark can still be added.
 	binary.BigEndian.PutUint32(c.prefix[:], compressedMark|uint32(size))
 
 	if c.compressor == nil {
@@ -113,7 +114,8 @@ func (z *compressor) send(c *Conn, parts []Part) error {
 	return z.write(c)
 }
 
-// nextPiece takes bytes from the beginning of a part. They are valid until the next call.
+// nextPiece takes bytes from the beginning of a part. They are valid until the next call. A part with a Length is a file range, whose
+// Bytes are cleared so that they are not sent after it.
 func (z *compressor) nextPiece(part *Part) (piece []byte, err error) {
 	if part.Length > 0 {
 		part.Bytes = nil

@@ -19,6 +19,9 @@ import (
 //   - An error within a frame closes the link, in either direction, because the stream has no other mark of a frame's start.
 //   - The size that an uncompressed frame announces is not trusted. Memory beyond growBytes is allocated only as bytes arrive.
 //   - Until the handshake has succeeded, no frame is larger than introductionBytesMax.
+//
+// A frame is a 4-byte prefix with its size, and then its bytes. Once AcceptCompressed has set decodedBytesMax, a prefix from
+// compressedMark up announces a compressed frame, and the rest of it is the decoded size (compression.go).
 
 // FrameBytesMax is the largest frame of every service but Discovery. Settings allow appends of 2 GiB, and an append
 // travels in one frame.
@@ -72,6 +75,7 @@ func newConn(n *Network, socket net.Conn) *Conn {
 }
 
 // establish replaces the handshake's frame size limit with that of the service, removes its deadline, and turns keepalive on.
+// Discovery keeps a low limit, since it is also open to nodes of other clusters.
 func (c *Conn) establish(service Service) error {
 	c.frameBytesMax = FrameBytesMax
 	if service == Discovery {
@@ -142,6 +146,7 @@ func (c *Conn) TrySend(frame []byte) bool {
 	c.unsent = binary.BigEndian.AppendUint32(c.unsent, uint32(len(frame)))
 	c.unsent = append(c.unsent, frame...)
 	if c.encrypter != nil {
+		// seal replaces the plaintext by its TLS records, so unsent always holds bytes that are ready for the socket.
 		var ok bool
 		c.unsent, ok = c.encrypter.seal(c.unsent[:start], c.unsent[start:])
 		if !ok {
@@ -176,6 +181,8 @@ func (c *Conn) SendParts(parts []Part) error {
 		return c.closeOnError(c.encrypter.flush())
 	}
 
+	// A part with a Length is a file range. Such a frame takes several system calls, and the cork keeps them from each sending a
+	// short packet.
 	if slices.ContainsFunc(parts, func(part Part) bool { return part.Length > 0 }) {
 		if c.files == nil {
 			c.files, err = newFileSender(c.socket)
@@ -205,7 +212,8 @@ func (c *Conn) SendParts(parts []Part) error {
 }
 
 // beginLocked writes what TrySend has left unsent, and queues the prefix of a frame of size bytes. It returns ErrFrameSize, and
-// leaves the link open, if that is too large.
+// leaves the link open, if that is too large. The unsent bytes are already encrypted if the link is, so they go straight to the
+// socket.
 func (c *Conn) beginLocked(size int64) error {
 	if len(c.unsent) > 0 {
 		_, err := c.socket.Write(c.unsent)

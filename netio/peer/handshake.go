@@ -65,7 +65,8 @@ type handshake struct {
 }
 
 // dial runs the dialer's side, with the one secret that Network.dial has given it. A refusal is ErrOtherCluster if the identities
-// explain it, and otherwise ErrNotServed.
+// explain it, and otherwise ErrNotServed. They do not explain it for Discovery, which is served to any cluster, nor if the acceptor
+// has no cluster id because it is still joining.
 func (h *handshake) dial(service Service, own Identity) error {
 	sent, err := h.greet()
 	var received []byte
@@ -98,7 +99,8 @@ func (h *handshake) dial(service Service, own Identity) error {
 	return fmt.Errorf("%w: it does not accept %s links yet; if this persists, see its log", ErrNotServed, service)
 }
 
-// accept runs the acceptor's side and returns the handler of the link.
+// accept runs the acceptor's side and returns the handler of the link. A dialer that admit refuses still gets this node's
+// introduction, from whose identity it derives the reason.
 func (h *handshake) accept() (func(*Conn), error) {
 	sent, err := h.greet()
 	if err != nil {
@@ -131,7 +133,8 @@ func (h *handshake) accept() (func(*Conn), error) {
 	return handler, h.conn.establish(service)
 }
 
-// greet sends this side's greeting, and returns it for the transcript.
+// greet sends this side's greeting, and returns it for the transcript. A node that has a secret and requires TLS announces versionTLS
+// as its oldest version, which refuses the releases that cannot encrypt.
 func (h *handshake) greet() ([]byte, error) {
 	var challenge [challengeBytes]byte
 	rand.Read(challenge[:])
@@ -226,6 +229,7 @@ func (h *handshake) readIntroduction() (Service, error) {
 		end -= optionBytes
 		h.remoteOptions = frame[end]
 	}
+	// The instance is random for each Network, so an equal one means that the node has dialed itself.
 	h.conn.self = [16]byte(frame[1:]) == h.network.instance
 	h.conn.remote = Identity{
 		Recovery:  binary.BigEndian.Uint64(frame[17:]),
@@ -252,7 +256,8 @@ func (h *handshake) record(body []byte) {
 	h.transcript = append(h.transcript, body...)
 }
 
-// verify adds the other side's introduction to the transcript, and selects the secret that its MAC was made with.
+// verify adds the other side's introduction to the transcript, and selects the secret that its MAC was made with. An acceptor has two
+// candidates while the cluster's secret is being changed.
 func (h *handshake) verify(body, mac []byte) bool {
 	h.record(body)
 	for _, s := range h.secrets {

@@ -117,7 +117,8 @@ func (n *Network) Handle(service Service, handler func(*Conn)) {
 	n.handlers[service] = handler
 }
 
-// Dial opens a link to a service of the node at address. ctx applies only to the dial, not to the link.
+// Dial opens a link to a service of the node at address. ctx applies only to the dial, not to the link. While the secret is being
+// changed, the other node may know only the previous one, so that is tried second.
 func (n *Network) Dial(ctx context.Context, address string, service Service) (*Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
@@ -153,7 +154,8 @@ func (n *Network) DialNode(ctx context.Context, nodeID int32, address string, se
 	return c, err
 }
 
-// dial makes one attempt to open a link, with one secret.
+// dial makes one attempt to open a link, with one secret. establish ends the handshake's limit on the frame size, and turns keepalive
+// on.
 func (n *Network) dial(ctx context.Context, address string, service Service, s *secret) (*Conn, error) {
 	socket, err := n.connect(ctx, address)
 	if err != nil {
@@ -192,6 +194,8 @@ func (n *Network) Refuses(ctx context.Context, address string) bool {
 	return errors.Is(err, syscall.ECONNREFUSED)
 }
 
+// connect opens a TCP connection, and gives up when the Network is closed. Go's keepalive is off, since establish sets the link's
+// own.
 func (n *Network) connect(ctx context.Context, address string) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
@@ -225,6 +229,7 @@ func (n *Network) links() []*Conn {
 	return slices.Collect(maps.Keys(n.conns))
 }
 
+// acceptLoop serves each accepted connection on a goroutine of its own, until the Network is closed.
 func (n *Network) acceptLoop() {
 	for {
 		socket, err := n.listener.Accept()

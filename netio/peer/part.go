@@ -30,7 +30,8 @@ func Size(parts []Part) (size int64) {
 	return size
 }
 
-// appendFromFile moves up to most bytes from the beginning of a file's range to dst.
+// appendFromFile moves up to most bytes from the beginning of a file's range to dst. It may move fewer. A read of no bytes means that
+// the file ends within the range.
 func (p *Part) appendFromFile(dst []byte, most int) ([]byte, error) {
 	have := len(dst)
 	want := int(min(p.Length, int64(most)))

@@ -70,8 +70,8 @@ func ParseSecret(origin string, text []byte) ([]byte, error) {
 	return secret, nil
 }
 
-// WriteSecret creates a file with a random secret that only its owner can read. If the path exists, the error wraps
-// fs.ErrExist.
+// WriteSecret creates a file with a random secret that only its owner can read. If the path exists, the error wraps fs.ErrExist. If
+// writing fails, it removes the file, which would otherwise block the next attempt.
 func WriteSecret(path string) error {
 	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {

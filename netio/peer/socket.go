@@ -19,6 +19,8 @@ type nonblockingWriter struct {
 	written int
 }
 
+// newNonblockingWriter binds its callback once, so that a write does not allocate. The callback returns true even if the socket is
+// full, since RawConn.Write would otherwise wait for room.
 func newNonblockingWriter(socket net.Conn) *nonblockingWriter {
 	w := new(nonblockingWriter)
 	if conn, ok := socket.(syscall.Conn); ok {

@@ -61,8 +61,9 @@ func neverExpiring(name string) *x509.Certificate {
 		NotBefore: time.Unix(0, 0), NotAfter: time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC)}
 }
 
-// config returns one side's TLS settings for a link. Both certificates name their node and the transcript, so the
-// session cannot be spliced onto the introductions of another link.
+// config returns one side's TLS settings for a link. Both certificates name their node and the transcript, so the session cannot be
+// spliced onto the introductions of another link. The transcript is the greetings and introductions that precede TLS (handshake.go).
+// crypto/tls checks only a server's name, so VerifyConnection checks the client's.
 func (a *authority) config(own, remote Identity, transcript []byte) (*tls.Config, error) {
 	name := func(of Identity) string {
 		return fmt.Sprintf("node%d.%.24x.invalid", of.NodeID, sha256.Sum256(transcript))
@@ -95,6 +96,7 @@ func (h *handshake) startTLS(side func(net.Conn, *tls.Config) *tls.Conn, own Ide
 		return nil
 	}
 
+	// The introductions have left only the secret that both sides know.
 	authority, err := h.secrets[0].authority()
 	if err != nil {
 		return err
@@ -105,6 +107,8 @@ func (h *handshake) startTLS(side func(net.Conn, *tls.Config) *tls.Conn, own Ide
 		return err
 	}
 
+	// TLS reads through the old reader, which may already hold its first bytes. The handshake's own writes are not batched, since
+	// nothing would flush them.
 	transport := &batchingConn{Conn: c.socket, reader: bufio.NewReaderSize(c.reader, batchBytes)}
 	session := side(transport, config)
 	if err := session.Handshake(); err != nil {
