@@ -21,7 +21,8 @@ import (
 )
 
 // This file has the client that sets a benchmark up and cleans up after it; none of its requests is part of a load. The runner embeds
-// one admin. A load may be shared by several processes, which then use the same topics.
+// one admin. A load may be shared by several processes, which then use the same topics. In a cluster, admin.retry repeats a request that
+// fails because a leader or the controller changes; with a single broker it asks once.
 
 const (
 	adminTimeout  = 2 * time.Minute // 10,000 partitions take some brokers a minute
@@ -125,6 +126,7 @@ func (a *admin) createTopics(ctx context.Context, count, partitions int, configs
 		topics[i] = &topic{name: a.prefix + strconv.Itoa(a.topicCount), partitions: partitions}
 	}
 
+	// Some brokers accept no more than topicPartitionsMax partitions in one request.
 	for some := range slices.Chunk(topics, max(topicPartitionsMax/partitions, 1)) {
 		// Record the names first, so that the topics are deleted even if the response is lost.
 		a.created = append(a.created, namesOf(some)...)
@@ -266,7 +268,8 @@ func (a *admin) refreshOnFailure(ctx context.Context, err error) error {
 func (a *admin) producerID(ctx context.Context) (id int64, epoch int16, err error) {
 	req := kmsg.NewPtrInitProducerIDRequest()
 	req.ProducerID, req.ProducerEpoch = -1, -1
-	err = a.retry(ctx, func(ctx context.Context) error { // A new broker first has to get a block of IDs from the controller.
+	// A new broker of a cluster refuses until it has got a block of IDs from the controller.
+	err = a.retry(ctx, func(ctx context.Context) error {
 		res, err := req.RequestWith(ctx, a.client)
 		if err != nil {
 			return err
@@ -315,7 +318,8 @@ func (a *admin) deleteTopics(ctx context.Context) error {
 	return nil
 }
 
-// reachable reports whether a broker answers, and lets the client learn the controller. Each try goes to another broker.
+// reachable reports whether a broker answers, and lets the client learn the controller. In a cluster it makes up to as many tries as there
+// are brokers. franz-go rotates among the brokers and the seeds, so a try usually goes to another one.
 func (a *admin) reachable(ctx context.Context) bool {
 	if !a.clustered() { // Ping does not retry a refused connection.
 		ping, stop := context.WithTimeout(ctx, pingTimeout)

@@ -42,7 +42,8 @@ func Replication(ctx context.Context, o Options) string {
 	return replicationOf(described[0].Configs)
 }
 
-// replicationOf reads the settings of millrace or Kafka. A user who may not describe them gets none.
+// replicationOf reads the settings of millrace or Kafka. A user who may not describe them gets none. millrace replicates over TLS if the
+// cluster has a secret, unless that is turned off. Kafka uses the security protocol of its inter-broker listener.
 func replicationOf(configs []kadm.Config) string {
 	byName := map[string]kadm.Config{}
 	for _, c := range configs {

@@ -15,6 +15,9 @@ import (
 
 // A raw load sends pre-encoded requests over plain connections, without a client library. This file has the steps from which the
 // workload_*.go files build a measurement: prepare, then fill or connectProducers and openReaders, and verify at the end.
+//
+// A gate tells producers and readers when to stop, by time or after a number of bytes. topic.moved is set once one of them has had to
+// reconnect in a cluster, after which the leaders may have changed and batches may have been sent twice.
 
 // Invariants of a raw load:
 //
@@ -54,10 +57,11 @@ func (r *runner) prepare(ctx context.Context, s Settings) (*rawLoad, error) {
 	if s.Flush {
 		configs["flush.messages"] = "1"
 	}
+	// batchBytesMax is the default limit of a topic, which the large record of L3 exceeds.
 	if l.content.plain > batchBytesMax {
 		configs["max.message.bytes"] = strconv.Itoa(l.content.plain)
 	}
-	if s.Packed {
+	if s.Packed { // Unless it is told to keep them, millrace stores compressed batches decoded.
 		if err := r.keepCompressed(ctx, configs); err != nil {
 			return nil, err
 		}
@@ -75,6 +79,8 @@ func (r *runner) prepare(ctx context.Context, s Settings) (*rawLoad, error) {
 func (r *runner) connectProducers(ctx context.Context, l *rawLoad, g *gate) (err error) {
 	s := l.settings
 	assignments := l.topic.assignments(s.producers())
+	// With Options.Producers, each producer writes to all partitions. The settings are reported, so they get the number of connections that
+	// are really opened. With roleIdle that number also counts the idle ones, and stays.
 	if n := r.options.Producers; n > 0 {
 		assignments = l.topic.sharedAssignments(n)
 		l.settings.Connections = len(assignments)
@@ -179,6 +185,7 @@ func (r *runner) awaitEndOffsets(ctx context.Context, l *rawLoad) ([]int64, erro
 			grown = time.Now()
 			if l.settings.Acks == 0 {
 				// Without acknowledgements, only the growth of the log shows how long the broker has worked.
+				// The measured time ends at the latest lastAt of any worker, so it is enough to set one.
 				l.producers[0].lastAt.Store(r.clock.now())
 			}
 		}
@@ -218,7 +225,7 @@ func (r *runner) checkEndOffsets(l *rawLoad, ends []int64) error {
 	for i, end := range ends {
 		most := want[i]
 		for _, p := range l.producers {
-			most += p.repeated[i]
+			most += p.repeated[i] // These records were sent again without idempotence.
 		}
 		twice += max(end-want[i], 0)
 		lost += max(want[i]-end, 0)
@@ -280,7 +287,7 @@ func (r *runner) fill(ctx context.Context, l *rawLoad, bytes int64) ([]int64, er
 	s.Window = 4
 	s.Rate = 0
 	s.Acks = -1
-	s.Role = ""
+	s.Role = "" // With roleIdle, only a tenth of the connections would produce.
 	s.PerRequest = max(min(s.Partitions/s.Connections, fillRequestBytes/l.content.plain), 1)
 
 	m := &measurement{runner: r, gate: &gate{bytesMax: bytes}}

@@ -50,7 +50,8 @@ func contentOf(values [][]byte, codec string) (*content, error) {
 		return nil, err
 	}
 	c.batch, c.plain = wire.AppendBatch(nil, c.values, time.Now().UnixMilli(), compress)
-	if len(c.batch) > batchBytesMax && c.plain <= batchBytesMax { // Compression made it larger.
+	// Compression can make a batch larger, and runner.prepare raises a topic's limit only for one that is too large uncompressed.
+	if len(c.batch) > batchBytesMax && c.plain <= batchBytesMax {
 		return nil, fmt.Errorf("the compressed batch has %d bytes, but topics accept at most %d", len(c.batch), batchBytesMax)
 	}
 	return c, nil
@@ -126,7 +127,7 @@ func (c *checker) batch(src []byte, next int64) (size int, fresh int64, plain in
 	if err != nil || size == 0 {
 		return 0, 0, 0, err
 	}
-	if h.Control {
+	if h.Control { // The loads that are checked here have no transactions, and so no markers.
 		return 0, 0, 0, fmt.Errorf("unexpected control batch at offset %d", h.BaseOffset)
 	}
 	if h.Codec != 0 {

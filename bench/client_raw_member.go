@@ -90,7 +90,8 @@ func (m *member) join(round int) error {
 	return fmt.Errorf("join group %s: the broker keeps answering MEMBER_ID_REQUIRED", m.group)
 }
 
-// sync sends SyncGroup and returns when the member has its assignment. The leader assigns partition i to the i-th member.
+// sync sends SyncGroup and returns when the member has its assignment. The leader assigns partition i to the i-th member. G1 has at least
+// as many partitions as members, so each must get exactly one.
 func (m *member) sync() error {
 	req := kmsg.NewPtrSyncGroupRequest()
 	req.SetVersion(versionSync)

@@ -147,7 +147,8 @@ func (p *producer) run(ctx context.Context) error {
 	return p.produce(ctx)
 }
 
-// produce is run, but keeps the connections, so that it can be called again with another gate.
+// produce is run, but keeps the connections, so that it can be called again with another gate. In a cluster, followLeaders reconnects after
+// a transient error and runs the function again.
 func (p *producer) produce(ctx context.Context) error {
 	err := p.route.followLeaders(ctx, &p.tally, func() error {
 		switch {
@@ -158,6 +159,7 @@ func (p *producer) produce(ctx context.Context) error {
 		}
 		return p.runSaturated()
 	})
+	// Requests that were due but never sent count as having waited, or a stall at the end would not show in the latencies.
 	if err == nil && p.schedule != nil {
 		p.recordUnsent(p.gate, p.schedule, p.index, p.admitted, 1, 1)
 	}
@@ -260,6 +262,7 @@ func (p *producer) send(ctx context.Context, f *inFlight, n int64) (int64, error
 				return n, err
 			}
 			if p.gate.measures(due) {
+				// The send delay is reported by itself, to show how much of the latency arose before the request was sent.
 				p.sendDelay.record(p.clock.now()-due, 1)
 			}
 		}
@@ -404,7 +407,7 @@ func (p *producer) read() (bytes int, err error) {
 			return 0, fmt.Errorf("parse a produce response: %w", err)
 		}
 		p.throttledMs.Add(wire.ProduceThrottleMs(frame))
-		bytes += len(frame) + 4
+		bytes += len(frame) + 4 // The frame comes without its size prefix.
 	}
 
 	for _, a := range p.acks {
@@ -427,7 +430,7 @@ func (p *producer) answered(at int64, receivedBytes int) error {
 		}
 	}
 
-	if p.gate.measures(at) {
+	if p.gate.measures(at) { // Requests of the warm-up are left out.
 		p.latency.record(now-at, 1)
 	}
 	p.count(receivedBytes)
@@ -449,6 +452,7 @@ func (p *producer) acknowledged(a wire.Ack) error {
 		return fmt.Errorf("partition %d: a batch got base offset %d, expected %d", a.Partition, a.BaseOffset, want)
 	}
 
+	// Readers that tell from an offset when its batch was due must allow for records that were stored twice or lost.
 	if p.resent {
 		p.surplus[a.Partition].Store(a.BaseOffset - p.acked[a.Partition])
 	}

@@ -44,7 +44,8 @@ type reader struct {
 	roundTrips bool
 	schedule   *schedule
 	producers  []schedulePlace // by partition, with a schedule
-	// senders takes the place of producers where several write to one partition. Its keys are their producer IDs.
+	// senders takes the place of producers where several write to one partition. Its keys are their producer IDs: there, a batch's
+	// producer ID and sequence tell when it was due, and its offset does not.
 	senders map[int64]*producer
 
 	next     []int64 // The next offset, by partition of the topic.
@@ -106,7 +107,8 @@ func (r *reader) run(ctx context.Context) error {
 	return err
 }
 
-// read is run, but keeps the connections. The fetchers run side by side, so that a long poll delays no other leader's records.
+// read is run, but keeps the connections. The fetchers run side by side, so that a long poll delays no other leader's records. In a
+// cluster, followLeaders reconnects after a transient error and runs the function again, with new fetchers.
 func (r *reader) read(ctx context.Context) error {
 	return r.route.followLeaders(ctx, &r.tally, func() (first error) {
 		var running sync.WaitGroup
@@ -115,7 +117,7 @@ func (r *reader) read(ctx context.Context) error {
 			running.Go(func() {
 				if err := f.fetch(ctx); err != nil {
 					failed.Do(func() { first = err })
-					r.route.disconnect()
+					r.route.disconnect() // This ends the other fetchers, whose errors are only its consequence.
 				}
 			})
 		}
@@ -156,7 +158,7 @@ func (r *fetcher) fetch(ctx context.Context) error {
 			r.latency.record(now-began, 1)
 		}
 		if gated {
-			// The size is known only now. If it exhausts the byte limit, the gate closes for the next fetches.
+			// The size is known only now. The gate closes at the first response that finds its byte limit already used up.
 			r.gate.take(int64(plain))
 		}
 	}
@@ -238,7 +240,7 @@ func (r *fetcher) handleResponse(frame []byte, correlation int32, now int64) (in
 	r.payloadBytes.Add(int64(plain))
 	r.sentBytes.Add(int64(len(r.out)))
 	r.recvBytes.Add(int64(len(frame) + 4))
-	if fresh > 0 {
+	if fresh > 0 { // The measured time ends at lastAt, and empty long polls must not lengthen it.
 		r.lastAt.Store(now)
 	}
 	return plain, nil

@@ -115,7 +115,7 @@ func (r *route) followLeaders(ctx context.Context, t *tally, work func() error) 
 			return fmt.Errorf("no leader has served the request for %v: %v", leaderlessMax, err)
 		}
 
-		r.topic.moved.Store(true)
+		r.topic.moved.Store(true) // The check of the end offsets now allows for batches that were stored twice or lost.
 		r.disconnect()
 		r.links = nil
 		r.connected, r.disconnect = context.WithCancel(ctx)
@@ -129,6 +129,7 @@ func (r *route) followLeaders(ctx context.Context, t *tally, work func() error) 
 
 // try opens the route if it is closed, and runs work once. In a cluster it watches the leaders meanwhile.
 func (r *route) try(ctx context.Context, t *tally, work func() error) error {
+	// The links may have been opened ahead of the measurement under another context, so the end of ctx would not close them.
 	defer context.AfterFunc(ctx, r.disconnect)()
 	if r.runner.clustered() {
 		var watching sync.WaitGroup
@@ -168,7 +169,8 @@ func (r *route) currentLeaders(ctx context.Context) ([]string, error) {
 	return r.runner.leadersOf(ctx, r.topic)
 }
 
-// isTransient reports whether err is of the kind that a change of a leader or coordinator causes.
+// isTransient reports whether err is of the kind that a change of a leader or coordinator causes. CORRUPT_MESSAGE is retriable in the
+// protocol, but no such change causes it.
 func isTransient(err error) bool {
 	return (kerr.IsRetriable(err) && !errors.Is(err, kerr.CorruptMessage)) ||
 		errors.As(err, new(*net.OpError)) || errors.Is(err, net.ErrClosed) || errors.Is(err, context.DeadlineExceeded) ||

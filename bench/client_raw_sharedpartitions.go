@@ -10,7 +10,8 @@ import (
 // This file has the variant of the raw load that Options.Producers selects, for the benchmarks of a cluster: every producer writes to
 // all partitions, and the readers keep fetch sessions. runner.tail puts it together.
 
-// sharedAssignments gives each of some producers a connection to every leader, for all of that leader's partitions.
+// sharedAssignments gives each of some producers a connection to every leader, for all of that leader's partitions. None is exclusive, so a
+// producer accepts gaps between the offsets of its own batches.
 func (t *topic) sharedAssignments(producers int) []assignment {
 	assignments := t.assignments(1)
 	for i := range assignments {
@@ -25,7 +26,7 @@ func (r *runner) prime(ctx context.Context, l *rawLoad) (primers []*producer, er
 	for _, a := range l.topic.assignments(1) {
 		s := l.settings
 		s.PerRequest = len(a.partitions)
-		s.Idempotent = false
+		s.Idempotent = false // A primer has no producer ID.
 
 		p := newProducer(l.topic, a, l.content, s)
 		p.clock = r.clock
@@ -75,7 +76,8 @@ func (r *reader) recordSharedLatency(partition int32, batch []byte, records, now
 	}
 }
 
-// requestOf returns the number of the request that has carried a partition's record with a sequence.
+// requestOf returns the number of the request that has carried a partition's record with a sequence. A producer's batches go round its
+// partitions in turn, PerRequest to a request, and the sequence counts a partition's records from 0.
 func (p *producer) requestOf(partition, sequence int32) int64 {
 	partitions := p.assignment.partitions
 	batch := int(sequence)/p.settings.Batch*len(partitions) + slices.Index(partitions, partition)

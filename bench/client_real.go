@@ -111,10 +111,11 @@ func (r *runner) runClients(ctx context.Context, s Settings, configs map[string]
 	m.readLatencyName = DueToReceived
 	m.realClients = true
 	m.timeline.groups = int64(s.Readers)
+	// A prelude runs between the warm-up and the start of the duration, and is measured too.
 	if s.Backlog > 0 {
 		m.prelude = l.buildAndDrainBacklog
 	}
-	stopSearch := l.searchIfAsked(ctx)
+	stopSearch := l.searchIfAsked(ctx) // A rate of 0 asks for the highest sustained rate.
 	f, err = m.run(ctx)
 	stopSearch()
 	if err != nil {
@@ -129,7 +130,7 @@ func (r *runner) runClients(ctx context.Context, s Settings, configs map[string]
 	f.Durability = s.durability()
 	f.Extras = l.extras
 	if s.Role == RoleFile {
-		f.sumIntervals()
+		f.sumIntervals() // The rates then leave out the wait for the last records.
 	}
 	if f.Interrupted {
 		return f, nil // Records were under way, so they cannot add up.
@@ -159,6 +160,7 @@ func (l *clientLoad) connect(ctx context.Context, configs map[string]string) (er
 		return &UsageError{err}
 	}
 
+	// batchBytesMax is the default limit of a topic. The map is copied because it is the caller's and may be nil.
 	if s.batchBytes() > batchBytesMax {
 		configs = maps.Collect(maps.All(configs))
 		configs["max.message.bytes"] = strconv.Itoa(s.batchBytes())
@@ -294,7 +296,7 @@ func (l *clientLoad) awaitStart(ctx context.Context, m *measurement) error {
 
 	r.phase = "measuring"
 	l.start = r.clock.now()
-	if s := l.settings; s.Rate > 0 {
+	if s := l.settings; s.Rate > 0 { // Otherwise searchIfAsked sets the gap.
 		l.setGap(s.Rate, len(l.topics)*s.Connections)
 	}
 	return nil
@@ -335,8 +337,8 @@ func groupNames(groups []*clientGroup) []string {
 	return names
 }
 
-// storedRecords returns the sum of all end offsets.
-func (l *clientLoad) storedRecords(ctx context.Context) (records int64, err error) {
+// sumOfEndOffsets returns how many records the topics have ever stored, including those that were deleted since.
+func (l *clientLoad) sumOfEndOffsets(ctx context.Context) (records int64, err error) {
 	ends, err := l.runner.endOffsets(ctx, l.topics...)
 	for _, end := range ends {
 		records += end
@@ -360,7 +362,7 @@ func (l *clientLoad) lag(ctx context.Context, groups []*clientGroup) (records in
 	for _, g := range groups {
 		records += stored[g.topic]
 		for _, o := range committed[g.name].Fetched[g.topic.name] {
-			records -= max(o.At, 0)
+			records -= max(o.At, 0) // A partition without a commit has the offset -1.
 		}
 	}
 	return records, nil
@@ -378,7 +380,7 @@ func (l *clientLoad) finish(ctx context.Context) (err error) {
 
 	acknowledged := sum(workers(l.producers)).records
 	for grown := time.Now(); several || l.stored < acknowledged; sleep.For(ctx, retryBackoff) {
-		stored, err := l.storedRecords(ctx)
+		stored, err := l.sumOfEndOffsets(ctx)
 		if err != nil {
 			return err
 		}
@@ -431,7 +433,7 @@ func (l *clientLoad) close(ctx context.Context) {
 	closing.Wait()
 
 	if !l.runner.reachable(ctx) {
-		return
+		return // Run tries to delete the topics, and reports those that remain.
 	}
 	last := l.cleansAlone()
 	if names := groupNames(l.groups); len(names) > 0 {

@@ -10,7 +10,8 @@ import (
 )
 
 // A workload file may ask for a backlog of Settings.Backlog bytes: its real consumers pause until the producers have written that
-// much, and then have to catch up while the producers go on. Settings.Readers is the number of groups of each topic.
+// much, and then have to catch up while the producers go on. Settings.Readers is the number of groups of each topic, and a record counts
+// toward the backlog once for each group. The consumers do not poll while gate.paused is set.
 
 const (
 	backlogEvery = 500 * time.Millisecond // The cluster is asked for the backlog this often.
@@ -39,11 +40,11 @@ func (l *clientLoad) buildAndDrainBacklog(ctx context.Context) error {
 	s := l.settings
 	began := time.Now()
 	l.gate.paused.Store(true)
-	first, err := l.storedRecords(ctx)
+	first, err := l.sumOfEndOffsets(ctx)
 	for stored, grown := first, began; err == nil && (stored-first)*int64(s.Readers) < s.backlogRecords(); {
 		sleep.For(ctx, backlogEvery)
 		before := stored
-		stored, err = l.storedRecords(ctx)
+		stored, err = l.sumOfEndOffsets(ctx)
 		if stored != before {
 			grown = time.Now()
 		} else if time.Since(grown) > stallMax {

@@ -74,7 +74,8 @@ func (s *rateSearch) step(reached float64, latency time.Duration) (tooHigh bool)
 	return true
 }
 
-// searchIfAsked adapts the producers' rate until stop is called, unless the rate is fixed.
+// searchIfAsked adapts the producers' rate until stop is called, unless the rate is fixed. It goes by the slower of producers and
+// consumers; each of the Settings.Readers groups receives every record.
 func (l *clientLoad) searchIfAsked(ctx context.Context) (stop func()) {
 	if l.settings.Rate > 0 {
 		return func() {}
@@ -99,6 +100,7 @@ func (l *clientLoad) searchIfAsked(ctx context.Context) (stop func()) {
 			}
 
 			if search.step(float64(records)/time.Since(at).Seconds(), latency) {
+				// measuredFrom is 0 until the warm-up ends.
 				peakedInWarmup = peakedInWarmup || l.gate.measuredFrom.Load() == 0
 				l.notBefore.Store(l.runner.clock.now()) // The producers skip what is overdue, which would only prolong the queue.
 			}

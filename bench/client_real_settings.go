@@ -121,13 +121,15 @@ func (s *Settings) setClients(settings map[string]string, given []string) error 
 		errs = append(errs, errors.New("enable.idempotence=true needs acks=all"))
 	}
 	s.Idempotent = s.Idempotent && s.Acks == -1
+	// franz-go does not let an idempotent producer choose the number of requests in flight.
 	if s.Idempotent && s.Window != idempotentWindow {
 		errs = append(errs, fmt.Errorf("max.in.flight.requests.per.connection is always %d, unless enable.idempotence=false", idempotentWindow))
 	}
 	return errors.Join(errs...)
 }
 
-// batchBytes is the size limit of a batch. As in the Java client, a larger record gets a batch of its own.
+// batchBytes is the size limit of a batch. As in the Java client, a larger record gets a batch of its own. The default is franz-go's.
+// SizeMax is the largest record of a user's sample, or 0.
 func (s *Settings) batchBytes() int {
 	return max(cmp.Or(s.Client.BatchBytes, 1_000_012), max(s.Size, s.SizeMax)+batchOverheadBytes)
 }
@@ -142,6 +144,7 @@ func (s *Settings) timeoutOptions() []kgo.Opt {
 	return []kgo.Opt{kgo.ProduceRequestTimeout(half), kgo.RequestTimeoutOverhead(half), kgo.DialTimeout(half)}
 }
 
+// producerOptions returns the options of a producer. Its buffer holds at least the largest record, which franz-go would refuse otherwise.
 func (s *Settings) producerOptions() []kgo.Opt {
 	acks := map[int]kgo.Acks{-1: kgo.AllISRAcks(), 0: kgo.NoAck(), 1: kgo.LeaderAck()}
 	options := []kgo.Opt{

@@ -40,7 +40,8 @@ type clientWorker struct {
 	waited atomic.Int64 // The sum of all latencies, in microseconds.
 }
 
-// count adds a record that was acknowledged or received, and returns its latency.
+// count adds a record that was acknowledged or received, and returns its latency. That counts from the record's timestamp, which is when it
+// was due. waited includes the warm-up, in which the search for the highest rate already needs it.
 func (w *clientWorker) count(l *clientLoad, r *kgo.Record, now int64) time.Duration {
 	due := r.Timestamp.UnixNano() - l.runner.clock.began.UnixNano()
 	w.records.Add(1)
@@ -158,7 +159,7 @@ func (p *clientProducer) feed(ctx context.Context, acknowledged func(*kgo.Record
 		for ; int64(next) < due && n < burstMax && !l.gate.stopped.Load(); n++ {
 			p.client.Produce(ctx, l.record(number, stamp), acknowledged)
 			next += gap
-			number += producers
+			number += producers // The producers take the numbers in turn.
 		}
 		if l.gate.measures(due) {
 			p.sendDelay.record(late, n)
@@ -167,7 +168,8 @@ func (p *clientProducer) feed(ctx context.Context, acknowledged func(*kgo.Record
 	return nil
 }
 
-// value returns the value of the record with a given number.
+// value returns the value of the record with a given number. WholePool draws it at random, as the OpenMessaging Benchmark does; otherwise a
+// producer may see only a part of the pool, which compresses better.
 func (l *clientLoad) value(number int) []byte {
 	if l.settings.WholePool {
 		number = rand.IntN(len(l.values))
@@ -247,7 +249,9 @@ func (c *clientConsumer) poll() kgo.Fetches {
 	return c.client.PollRecords(l.reading, pollRecordsMax)
 }
 
-// handleRecord verifies a record's offset and value, and counts it unless it was received before.
+// handleRecord verifies a record's offset and value, and counts it unless it was received before. A value must have the hash of one that
+// the producers send. For the report, it notes the codec of the record's batch, and whether the broker has replaced the timestamp from
+// which latency counts.
 func (c *clientConsumer) handleRecord(r *kgo.Record, now int64) error {
 	l := c.load
 	if int(r.Partition) >= len(c.group.next) {

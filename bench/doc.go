@@ -5,8 +5,9 @@
 // R1, R2 and the workload files of ReadFile use real clients instead, which several processes may share; Merge adds their results.
 //
 // Run executes one of the Workloads or a file. It deletes the topics that it created before it returns, even if it fails or its
-// context is cancelled. Results carry their unit in their names; a GB is 1e9 bytes, and payload is counted in bytes of
-// uncompressed v2 batches.
+// context is cancelled, unless other processes still use them. Results carry their unit in their names; a GB is 1e9 bytes. Payload is
+// counted in bytes of uncompressed v2 batches, but for real clients in those of keys, values and headers, and for MQTT in those of the
+// messages.
 //
 // The package knows a broker only by its address, its process ID and its metrics.
 //

@@ -151,6 +151,7 @@ func (m *measurement) begin(ctx context.Context, producers, readers *workerGroup
 		start()
 		timer := time.NewTimer(m.warmup)
 		defer timer.Stop()
+		// The caller's probe runs under load but outside the measured time, so the warm-up lasts until it returns.
 		if probe := m.runner.options.Probe; probe != nil {
 			if err := probe(ctx); err != nil {
 				return snapshot{}, err
@@ -180,7 +181,8 @@ func (m *measurement) begin(ctx context.Context, producers, readers *workerGroup
 }
 
 // finish waits for the end of the measured time, stops the load and lets the workers complete what is under way. It returns what the
-// metrics of the nodes in Options.Nodes say about that time, even with an error.
+// metrics of the nodes in Options.Nodes say about that time, even with an error. What completes after the stop goes into a last interval,
+// the tail, which addLatencies ends.
 func (m *measurement) finish(ctx context.Context, begin snapshot, producers, readers *workerGroup) ([]Node, error) {
 	m.timeline.begin = begin.at
 	m.timeline.last = begin
@@ -250,7 +252,7 @@ func (m *measurement) await(ctx context.Context, awaited *workerGroup) error {
 			end = next + int64(m.duration)
 		case <-time.After(time.Duration(min(next, end) - m.runner.clock.now())):
 			if end <= next {
-				m.gate.expiredAt.Store(m.runner.clock.now())
+				m.gate.expiredAt.Store(m.runner.clock.now()) // Requests that were due by now but are never sent still get a latency.
 				return nil
 			}
 			m.endInterval(m.snapshotCounters(), false)
@@ -389,6 +391,7 @@ func (m *measurement) addLatencies(f *Figures, end snapshot) {
 	o := m.runner.options
 	for _, source := range m.latencySources() {
 		if h := m.timeline.totals[source.of]; h != nil {
+			// Merge needs all histograms of a shared load. Of repeated runs, the send delay is not pooled.
 			keepHistogram := o.Processes > 1 || (o.Histograms && source.of != SendAfterDue)
 			f.Latencies = append(f.Latencies, newLatency(source.of, h).withHistogram(h, keepHistogram))
 		}
@@ -399,7 +402,7 @@ func (m *measurement) addLatencies(f *Figures, end snapshot) {
 func (m *measurement) generator(begin snapshot) Generator {
 	perSecond := func(d time.Duration) float64 { return ratio(float64(d), float64(m.stop.at-begin.at)) }
 	u := Utilization{CPU: perSecond(m.stop.ownCPU - begin.ownCPU), CPUs: float64(runtime.GOMAXPROCS(0))}
-	if m.stop.idle > 0 {
+	if m.stop.idle > 0 { // It is 0 if the idle time could not be read.
 		u.HostBusy = max(1-perSecond(m.stop.idle-begin.idle)/float64(len(m.runner.cpus)), 0)
 	}
 	return Generator{Utilization: u, ThrottledRate: perSecond(m.stop.throttled - begin.throttled)}
@@ -423,6 +426,7 @@ func (m *measurement) watch(ctx context.Context, cancel context.CancelCauseFunc)
 
 			progressed := all.records != before.records || (all.requests != before.requests && !m.realClients)
 			switch {
+			// While consumers pause for a backlog, buildAndDrainBacklog watches for a stall itself.
 			case progressed || m.gate.paused.Load():
 				before = all
 				progressedAt = now

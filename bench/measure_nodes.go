@@ -98,7 +98,8 @@ func (s series) addGrowth(before, after series) series {
 	return s
 }
 
-// ringShare returns the fraction of the written bytes that went through io_uring, or nil if none were written.
+// ringShare returns the fraction of the written bytes that went through io_uring, or nil if none were written. s must hold the growth of
+// the counters.
 func (s series) ringShare() *float64 {
 	ring, _ := s.of(metricWritten, `path="ring"`)
 	if all := s.sum(metricWritten); all > 0 {
@@ -195,7 +196,7 @@ func (f *Figures) noteGaps(measured time.Duration) {
 // m.diagnosis is valid after it.
 func (m *measurement) watchNodes(ctx context.Context, over <-chan struct{}) (wait func() []Node) {
 	endpoints := m.runner.options.Nodes
-	if m.timeline.every == 0 {
+	if m.timeline.every == 0 { // A measurement without intervals, such as the filling of a topic, has no figures of nodes.
 		endpoints = nil
 	}
 
@@ -223,6 +224,7 @@ func (m *measurement) watchNodes(ctx context.Context, over <-chan struct{}) (wai
 		})
 	}
 
+	// diagnoseCluster waits until late in the duration, so it is cancelled if the part ends sooner.
 	sampling, stopSampling := context.WithCancel(ctx)
 	watching.Go(func() { m.diagnosis = m.diagnoseCluster(sampling) })
 	return func() []Node {

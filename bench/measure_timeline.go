@@ -7,7 +7,8 @@ import (
 )
 
 // This file cuts the measured time of a part, which is one Settings of a workload, into the intervals that are shown during a run and
-// kept in its result. A Flow is the traffic in one direction.
+// kept in its result. A Flow is the traffic in one direction. If several processes share a load, their intervals keep histograms, from
+// which Merge computes the percentiles of all.
 
 // IntervalDefault is the length of an interval unless Options.Interval is set.
 const IntervalDefault = 10 * time.Second
@@ -75,7 +76,7 @@ func (m *measurement) endInterval(k snapshot, tail bool) {
 	produced := k.produced.minus(t.last.produced)
 	fetched := k.fetched.minus(t.last.fetched)
 	i := Interval{End: float64(k.at-t.begin) / 1e9, Seconds: float64(k.at-t.last.at) / 1e9, Tail: tail}
-	if t.last.brokerCPU > 0 {
+	if t.last.brokerCPU > 0 { // A snapshot has 0 if a broker's process is unknown or gone.
 		i.BrokerCPU = max(k.brokerCPU-t.last.brokerCPU, 0).Seconds()
 	}
 	t.last = k

@@ -103,7 +103,7 @@ type Flow struct {
 	Requests          int64   `json:"requests"`
 	Batches           int64   `json:"batches"`
 	Records           int64   `json:"records"`
-	PayloadBytes      int64   `json:"payload_bytes"`  // uncompressed v2 batches
+	PayloadBytes      int64   `json:"payload_bytes"`  // uncompressed; the package comment says what counts
 	SentBytes         int64   `json:"sent_bytes"`     // on the wire, to the broker
 	ReceivedBytes     int64   `json:"received_bytes"` // on the wire, from the broker
 	PayloadMBPerSec   float64 `json:"payload_mb_per_second"`
@@ -237,7 +237,7 @@ func (f *Figures) CPU() (u *Usage, brokers int) {
 
 	u = new(Usage)
 	for _, n := range f.Nodes {
-		u.CPUSeconds += n.CPU * f.Seconds
+		u.CPUSeconds += n.CPU * f.Seconds // Node.CPU is in CPU seconds per second.
 	}
 	if all := sumFlows([]*Flow{f.Produced, f.Fetched, f.Neighbour}, f.Seconds); all != nil {
 		u.setRatios(counts{requests: all.Requests, records: all.Records, payloadBytes: all.PayloadBytes})

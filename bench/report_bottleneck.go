@@ -66,7 +66,9 @@ func (u Utilization) averageSecond(id int32) diagnosis.Node {
 	return diagnosis.Node{ID: id, State: diagnosis.Measured, Seconds: 1, CPU: cpu}
 }
 
-// diagnoseProcesses applies the rules to the load processes, and to the nodes' metrics if the cluster has given no sample.
+// diagnoseProcesses applies the rules to the load processes, and to the nodes' metrics if the cluster has given no sample. A node gets one
+// disk, which is as busy as its busiest. A load process gets one client with the throttle time of its responses, so that the rules find a
+// quota.
 func (f *Figures) diagnoseProcesses() diagnosis.Report {
 	var sample diagnosis.Sample
 	names := map[int32]string{}
@@ -93,7 +95,8 @@ func (f *Figures) diagnoseProcesses() diagnosis.Report {
 }
 
 // describeBottleneck returns a sentence that names the bottlenecks. held says that the load kept up its fixed rate; nothing limited it
-// then, so the sentence names the busiest resource instead.
+// then, so the sentence names the busiest resource instead. Nodes is empty unless the nodes' metrics were read, and Broker is nil unless
+// the broker's process was measured.
 func (f *Figures) describeBottleneck(held bool) string {
 	processes := f.diagnoseProcesses()
 	findings := processes.Findings

@@ -21,16 +21,17 @@ func (r *runner) failedFigures(s Settings, err error) *Figures {
 	reason, _, _ := strings.Cut(f.Failure, "\n")
 	f.Verdict = "failed before anything was measured: " + reason
 	if n := len(f.Intervals); n > 0 {
-		f.sumIntervals()
+		f.sumIntervals() // A failed part has its rates only from its intervals.
 		f.Verdict = fmt.Sprintf("failed after %.0f s: %s", f.Intervals[n-1].End, reason)
 	}
-	if s.Role == RoleFile {
+	if s.Role == RoleFile { // Only the load of a workload file is judged as carried or not.
 		f.Carried = new(false)
 	}
 	return f
 }
 
 // keepPartialFigures keeps what a measurement has seen for the report of its failure. The broker's process may be gone, so it is not asked.
+// The figures are empty if the warm-up had not ended, or if the measurement keeps no intervals, as when it fills or verifies a topic.
 func (m *measurement) keepPartialFigures(begin snapshot, nodes []Node) {
 	f := new(Figures)
 	if m.gate.measuredFrom.Load() != 0 && m.timeline.every > 0 {

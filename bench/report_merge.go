@@ -41,7 +41,8 @@ func ReadResult(path string) (*Result, error) {
 	return r, nil
 }
 
-// wellFormed reports whether a result from a file has what Merge relies on.
+// wellFormed reports whether a result from a file has what Merge relies on. The result of one of several processes has one part, with a
+// Count unless it was interrupted, which checkShares refuses.
 func (r *Result) wellFormed() bool {
 	if len(r.Parts) == 0 || slices.Contains(r.Parts, nil) {
 		return false
@@ -99,6 +100,7 @@ func Merge(results []*Result) (*Result, error) {
 	f.LoadPerGB = ratio(f.LoadCPU, float64(sumFlows([]*Flow{f.Produced, f.Fetched}, 0).PayloadBytes)/gb)
 	f.Verified = f.Count.Received
 
+	// No process has done these steps, because each knows only its own share of the records.
 	f.describe("", f.Settings)
 	f.judge()
 	return &merged, f.checkCount()
@@ -143,7 +145,7 @@ func (f *Figures) add(part *Figures, process int) {
 	f.Count.Commits += part.Count.Commits
 	f.Count.Received += part.Count.Received
 	f.Count.Stored = max(f.Count.Stored, part.Count.Stored)
-	if f.FetchedCodecs == nil {
+	if f.FetchedCodecs == nil { // A process without consumers has none.
 		f.FetchedCodecs = part.FetchedCodecs
 	}
 

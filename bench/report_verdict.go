@@ -57,7 +57,9 @@ func (f *Figures) reachedRate() bool {
 	return f.Produced.RequestsPerSecond >= rateReached*f.Settings.Rate
 }
 
-// judgeFile sets the verdict on a file's load, and reports whether its fixed rate was carried.
+// judgeFile sets the verdict on a file's load, and reports whether its fixed rate was carried. A Rate of 0 is a search for the highest
+// rate. The tail is the interval after the load has stopped. If the file asks for a backlog, a part of it may remain (see backlogAllowed),
+// so late records at the end are then no failure.
 func (f *Figures) judgeFile() (carried bool) {
 	s := f.Settings
 	rate := f.Produced.RecordsPerSecond
@@ -100,7 +102,8 @@ func (f *Figures) judgeFile() (carried bool) {
 	return carried
 }
 
-// describe labels the figures with their part and settings, and adds notes if they may be misleading.
+// describe labels the figures with their part and settings, and adds notes if they may be misleading. The latency SendAfterDue is how long
+// after its scheduled time a request or record was sent.
 func (f *Figures) describe(part string, s Settings) {
 	f.Part = part
 	f.Settings = s

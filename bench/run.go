@@ -75,7 +75,7 @@ type Options struct {
 	DropCaches func() error
 	// Scale is the fraction of each part's bytes and duration to run. 0 means 1.
 	Scale float64
-	// FillBytes limits the backlog that F1 writes and then reads repeatedly. 0 means fillBytesMax.
+	// FillBytes limits the backlog that workloads such as F1 and Q1 write before they read it. 0 means fillBytesMax.
 	FillBytes int64
 	// ColdMemory does without WarmPages, which can take longer than a short run.
 	ColdMemory bool
@@ -83,9 +83,10 @@ type Options struct {
 	Histograms bool
 	// Probe, if not nil, runs during each warm-up, which is extended until it returns.
 	Probe func(ctx context.Context) error
-	// Mark, if not nil, is called at the start and at the end of a measured interval.
+	// Mark, if not nil, is called at the start and at the end of a measured interval. F2 does not call it, and the parts that fetch at the
+	// log end also call it in each of their rounds.
 	Mark func()
-	// Acknowledged, if not nil, gets the latency of each record of R1 and R2, also in the warm-up and from several goroutines.
+	// Acknowledged, if not nil, gets the latency of each record of a real producer, also in the warm-up and from several goroutines.
 	Acknowledged func(latency time.Duration)
 	// Restart kills the broker, which must not lose acknowledged records, and starts it again at the same address without
 	// waiting for it. It returns the new process's start time. S3 requires it.
@@ -143,7 +144,7 @@ func Run(parent context.Context, o Options) (*Result, error) {
 		return nil, err
 	}
 	w := o.workload()
-	parts, err := o.Settled()
+	parts, err := o.Settled() // Validate has shown that this succeeds.
 	if w.ID == "S3" && o.Restart == nil {
 		return nil, &UsageError{errors.New("S3 kills and restarts the broker, so it needs `bench compare`, which starts the broker itself")}
 	}
@@ -193,6 +194,7 @@ func Run(parent context.Context, o Options) (*Result, error) {
 		r.partNumber = i + 1
 
 		var figures []*Figures
+		// A local broker that writes must not pay for faulting in memory that a hypervisor has reclaimed; see WarmPages.
 		if r.process != nil && !w.reads && !o.ColdMemory {
 			if o.Progress != nil { // Warming may take a minute.
 				o.Progress(Status{Workload: w.ID, Part: r.part, Number: r.partNumber, Of: r.partCount, Phase: "warming memory", Left: -1})
@@ -207,6 +209,7 @@ func Run(parent context.Context, o Options) (*Result, error) {
 		if interrupted {
 			err = errInterrupted
 		}
+		// r.partial is set if the part failed under load. It is then reported with what was measured, unless the caller cancelled.
 		failed := err != nil && r.partial != nil && parent.Err() == nil
 		err = errors.Join(r.explain(parent, ctx, err), r.explain(parent, ctx, r.deleteTopics(ctx)))
 		if failed {
@@ -237,6 +240,7 @@ func (r *runner) runPart(ctx context.Context, s Settings) ([]*Figures, error) {
 	before := r.localSeries(ctx)
 	figures, err := r.workload.run(ctx, r, s)
 	for try := 1; err != nil && try < partTries; try++ {
+		// Real clients follow such changes by themselves.
 		repeatable := !s.hasClients() && r.clustered() && isTransient(err)
 		if !repeatable || !sleep.For(ctx, repeatAfter) {
 			break
@@ -250,13 +254,14 @@ func (r *runner) runPart(ctx context.Context, s Settings) ([]*Figures, error) {
 		return figures, err
 	}
 
+	// The metrics span the whole run function, so the share of io_uring is given only to a single result that measures writes.
 	if before != nil && len(figures) == 1 && figures[0].Produced != nil && !r.workload.reads {
 		figures[0].RingShare = series{}.addGrowth(before, r.localSeries(ctx)).ringShare()
 	}
 	for _, f := range figures {
 		f.Notes = append(f.Notes, r.notes...)
 		f.TopicConfigs = r.effective
-		if r.options.Processes <= 1 {
+		if r.options.Processes <= 1 { // Merge judges a load that several processes share.
 			f.judge()
 		}
 	}
@@ -270,7 +275,8 @@ func (r *runner) note(format string, args ...any) {
 	}
 }
 
-// connectAdmin connects the admin client that creates topics. MQTT workloads need none.
+// connectAdmin connects the admin client that creates topics. MQTT workloads need none. It first reads each node's metrics, so that a wrong
+// endpoint fails the run before it starts; later failures to read them are ignored.
 func (r *runner) connectAdmin(ctx context.Context) (err error) {
 	for _, e := range r.options.Nodes {
 		if _, err := e.scrape(ctx); err != nil {
@@ -311,7 +317,7 @@ func (r *runner) newPrefix() string {
 // clientOptions returns the options of every franz-go client. It finds a new leader as soon as Java's client would.
 func (r *runner) clientOptions() []kgo.Opt {
 	seeds := append([]string{r.options.Broker}, r.options.Seeds...)
-	if r.admin != nil && r.clustered() {
+	if r.admin != nil && r.clustered() { // Once the admin client has listed the brokers, any of them can be the seed.
 		seeds = r.brokers
 	}
 
@@ -323,8 +329,8 @@ func (r *runner) clientOptions() []kgo.Opt {
 	return options
 }
 
-// Feasible returns an error if this host cannot run a workload against any local broker, for lack of root or of open files. `bench
-// compare` asks before it starts brokers.
+// Feasible returns an error if this host cannot run a workload against any local broker, for lack of root or of open files. `bench compare`
+// asks before it starts brokers. F2 drops the page cache, and S1 and MQ4 open thousands of connections.
 func Feasible(w *Workload) error {
 	switch w.ID {
 	case "F2":
@@ -383,8 +389,8 @@ func (r *runner) explain(parent, ctx context.Context, err error) error {
 	return fmt.Errorf("%s: %w", r.workload.ID, err)
 }
 
-// openProcesses opens the processes of the broker and its peers for measuring. It fails unless one of them listens on the broker's
-// port on this host, so that a wrong PID gives no plausible figures.
+// openProcesses opens the processes of the broker and its peers for measuring. It fails unless one of them listens on the broker's port on
+// this host, so that a wrong PID gives no plausible figures. A process whose sockets cannot be seen counts as listening.
 func (r *runner) openProcesses(o Options) error {
 	if o.BrokerPID == 0 || r.workload.ID == "S3" {
 		return nil // The restart workload, S3, replaces the process, so there is no fixed pid to watch.
@@ -498,7 +504,7 @@ func (r *runner) status(m *measurement, bytes, measuredFrom int64) {
 	s.Elapsed = time.Duration(r.clock.now() - measuredFrom)
 	s.BytesPerSecond = ratio(float64(bytes), s.Elapsed.Seconds())
 
-	if m.duration > 0 && m.prelude == nil {
+	if m.duration > 0 && m.prelude == nil { // A prelude, such as building a backlog, delays the end by an unknown time.
 		s.Left = max(m.duration-s.Elapsed, 0)
 	}
 	if s.Total > 0 && s.BytesPerSecond > 0 {

@@ -51,6 +51,7 @@ func (o *Options) Settled() ([]Settings, error) {
 		switch {
 		case o.interval() < max(IntervalMin, s.Duration/intervalsMax):
 			err = fmt.Errorf("--interval %v must be at least %v", o.interval(), max(IntervalMin, s.Duration/intervalsMax))
+		// A client library generates this load, and o.Clients holds the pairs of --client-set for it.
 		case s.hasClients():
 			err = s.setClients(o.Clients, o.Given)
 		case len(o.Clients) > 0:

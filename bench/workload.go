@@ -46,7 +46,7 @@ type Workload struct {
 	accepts  []string                // The flags that apply to this workload.
 	run      func(ctx context.Context, r *runner, s Settings) ([]*Figures, error)
 	file     *workloadFile // Nil for a built-in workload.
-	reads    bool          // The measured interval writes nothing, so it needs no warm memory.
+	reads    bool          // Writes are not what it measures, so it gets no warm memory and no RingShare.
 }
 
 // Find returns the workload, or nil.
@@ -65,7 +65,7 @@ func (w *Workload) partsWith(names []string, given Settings) ([]Settings, error)
 		if !slices.Contains(w.accepts, n) {
 			return nil, fmt.Errorf("--%s does not apply to %s (%s), which accepts %v", n, w.ID, w.Summary, w.accepts)
 		}
-		if n == "readers" && given.Readers < 1 {
+		if n == "readers" && given.Readers < 1 { // validate allows 0, for the workloads that have no readers.
 			return nil, fmt.Errorf("--readers %d: %s needs at least one reader", given.Readers, w.ID)
 		}
 	}

@@ -36,6 +36,7 @@ func runAtEnd(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	m := r.newMeasurement(s)
 	m.warmup = 0 // The first round is the warm-up.
 	b := &bursts{measurement: m, load: l}
+	// There is one producer for each leader. They need no gate yet, since each round gives them a new one.
 	l.settings.Connections = l.topic.leaderCount()
 	if err := r.connectProducers(ctx, l, nil); err != nil {
 		return nil, err
@@ -99,6 +100,7 @@ func (b *bursts) round(ctx context.Context) error {
 		return err
 	}
 
+	// The readers return once they have reached these offsets.
 	b.ends.Store(new(b.load.acknowledged()))
 	for _, reader := range b.readers {
 		if err := reader.read(ctx); err != nil {

@@ -59,8 +59,9 @@ func runCold(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	return []*Figures{f}, nil
 }
 
-// cold fills a topic with s.Bytes, drops the page cache and measures reading the topic once. If beside is not nil, that load is
-// produced to its own topic from a warm-up before the read until the read ends.
+// cold fills a topic with s.Bytes, drops the page cache and measures reading the topic once. If beside is not nil, that load is produced to
+// its own topic from a warm-up before the read until the read ends. readersEndPart holds the readers back until after that warm-up,
+// so that the whole read is measured.
 func (r *runner) cold(ctx context.Context, s Settings, beside *rawLoad) (*Figures, error) {
 	backlog := with(saturated(), func(f *Settings) { f.Bytes = s.Bytes })
 	l, err := r.prepare(ctx, backlog)
@@ -92,7 +93,7 @@ func (r *runner) cold(ctx context.Context, s Settings, beside *rawLoad) (*Figure
 	}
 	for _, reader := range readers {
 		reader.gate = m.gate
-		reader.roundTrips = true
+		reader.roundTrips = true // The latency is that of each fetch.
 		reader.limits = catchUpLimits(1)
 	}
 	m.readers = workers(readers)

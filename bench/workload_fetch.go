@@ -23,9 +23,10 @@ func runFetch(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 
 	m := r.newMeasurement(s)
 	m.readLatencyName = "fetch"
+	// A reader begins again when it reaches these end offsets.
 	var known atomic.Pointer[[]int64]
 	known.Store(&ends)
-	limits := catchUpLimits(1)
+	limits := catchUpLimits(1) // A response has up to 1 MiB, or with roleWide that much from each of several partitions.
 	if s.Role == roleWide {
 		limits = catchUpLimits(min(s.Partitions, widePartitions))
 	}
@@ -38,7 +39,7 @@ func runFetch(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 		for _, reader := range readers {
 			reader.gate = m.gate
 			reader.repeat = true
-			reader.roundTrips = true
+			reader.roundTrips = true // The latency is that of each fetch.
 			reader.limits = limits
 		}
 		m.readers = append(m.readers, workers(readers)...)

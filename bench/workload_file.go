@@ -43,8 +43,8 @@ type workloadFile struct {
 	sampleHasKeys bool
 }
 
-// ReadFile reads a workload file of the OpenMessaging Benchmark. The clients' settings are those of that project's Kafka driver.
-// With lenient, unknown keys are only noted.
+// ReadFile reads a workload file of the OpenMessaging Benchmark. Such a file has no client settings, so those here are defaults, which
+// flags, --client-set and a driver file override (see applyDriver). With lenient, unknown keys are only noted.
 func ReadFile(path string, lenient bool) (*Workload, error) {
 	text, err := textfile.Read(path, fileBytesMax)
 	if err != nil {
@@ -74,7 +74,7 @@ func ReadFile(path string, lenient bool) (*Workload, error) {
 		DrainRatio:  f.DrainRatio,
 		Duration:    f.Duration,
 		Warmup:      f.Warmup,
-		PerRequest:  1,
+		PerRequest:  1, // Real clients batch by themselves; Settings.validate needs this and Batch to be at least 1.
 		Batch:       1,
 		Window:      idempotentWindow,
 		Linger:      time.Millisecond,
@@ -121,8 +121,9 @@ func (f *workloadFile) readPayload(dir string) error {
 	return nil
 }
 
-// values returns the pool of the records' values, which is the same in every process: those of the sample, or else the payload file,
-// or else values of size bytes whose first RandomRatio is random and whose rest is zeros.
+// values returns the pool of the records' values, which is the same in every process: those of the sample, or else the payload file, or
+// else values of size bytes whose first RandomRatio is random and whose rest is zeros. encodedBytesMax limits the memory that generated
+// values take.
 func (f *workloadFile) values(size int) [][]byte {
 	if f.sample != nil {
 		values := make([][]byte, len(f.sample))
@@ -219,7 +220,7 @@ func runFile(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	if err != nil {
 		return nil, err
 	}
-	if !f.Interrupted {
+	if !f.Interrupted { // An interrupted run has no Count.
 		f.Verified = f.Count.Received
 	}
 	return []*Figures{f}, nil

@@ -43,7 +43,8 @@ func (o *Options) applyDriver(d omb.Driver) error {
 		switch set := setters[key]; {
 		case key == "bootstrap.servers", key == "auto.offset.reset" && value == "earliest":
 			// The caller gets the servers, and consumers always begin at the log start.
-		case set == nil, key == settingInFlight && d.Clients["enable.idempotence"] != "false": // Idempotence fixes it at five.
+		case set == nil, key == settingInFlight && d.Clients["enable.idempotence"] != "false":
+			// The key is not supported, or it limits the requests in flight, which are always five with idempotence.
 			o.unapplied = append(o.unapplied, key)
 		default:
 			if err := set(value); err != nil {
@@ -66,7 +67,7 @@ func (o *Options) applyDriver(d omb.Driver) error {
 	maps.Copy(d.Topic, o.TopicConfigs)
 	o.Clients = clients
 	o.TopicConfigs = d.Topic
-	o.WholePool = true
+	o.WholePool = true // That benchmark draws each value at random from the whole pool, which affects how well batches compress.
 	if o.Replicas == 0 {
 		o.Replicas = d.Replicas
 	}

@@ -17,8 +17,9 @@ import (
 // headerOverheadBytes is the most that the two lengths of a header take.
 const headerOverheadBytes = 10
 
-// UseSample makes a workload from ReadFile draw the values and headers of its records from a sample, which must not be empty. The
-// keys come from the sample too, unless it has none.
+// UseSample makes a workload from ReadFile draw the values and headers of its records from a sample, which must not be empty. The keys come
+// from the sample too, unless it has none. Settings.Size becomes the mean size of a value, and SizeMax that of the largest record, for
+// which the limits on batches must leave room.
 func (w *Workload) UseSample(sample []*kgo.Record) error {
 	total, largest := 0, 0
 	for _, r := range sample {

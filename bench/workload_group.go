@@ -93,6 +93,7 @@ func (r *runner) awaitCoordinator(ctx context.Context, kind int8, key string, pr
 			return address, nil
 		}
 
+		// In a cluster, a failed connection is worth another try too, since the coordinator may move.
 		retriable := kerr.IsRetriable(err) || (r.clustered() && isTransient(err))
 		if try == coordinatorTries || !retriable {
 			return "", fmt.Errorf("find the coordinator of %s: %w", key, err)
@@ -238,8 +239,9 @@ func (r *runner) forAllMembers(ctx context.Context, members []*member, f func(i 
 	}
 }
 
-// measureRebalances makes all members rejoin the given number of times. For each round it returns the time from the last JoinGroup
-// request to the last assignment.
+// measureRebalances makes all members rejoin the given number of times. For each round it returns the time from the last JoinGroup request
+// to the last assignment. join puts the round's number into the subscription, so that the coordinator sees a change and rebalances;
+// formGroup has used 0.
 func (r *runner) measureRebalances(ctx context.Context, members []*member, rounds int) ([]time.Duration, error) {
 	var all []time.Duration
 	for round := range rounds {
@@ -302,8 +304,8 @@ func (r *runner) measureCommits(ctx context.Context, members []*member, s Settin
 	return f, nil
 }
 
-// deleteGroup makes the members leave and deletes the group, even if ctx is done. Errors are ignored: the broker expires whatever
-// remains, and the topic is deleted separately.
+// deleteGroup makes the members leave and deletes the group. If ctx is done, their connections are closed already, so it only tries the
+// deletion. Errors are ignored: the broker expires whatever remains, and the topic is deleted separately.
 func (r *runner) deleteGroup(ctx context.Context, group string, members []*member) {
 	var left sync.WaitGroup
 	for _, m := range members {

@@ -20,7 +20,8 @@ const (
 	memorySamplesMax = 20 // Most samples to take while waiting for memory use to stabilize.
 )
 
-// runIdle runs S1: it measures the cost of an idle connection, and then a load on a few of many connections.
+// runIdle runs S1: it measures the cost of an idle connection, and then a load on a few of many connections. A tenth of s.Connections
+// produce, which is s.producers(), and the others stay idle meanwhile.
 func runIdle(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	if err := enoughFiles(s.Connections + s.Idle + spareFiles); err != nil {
 		return nil, &UsageError{err}

@@ -13,7 +13,7 @@ func runMixed(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	// The fixed-rate settings are validated first, so that a bad flag does not fail the run only after P1.
 	fixedRate := s
 	fixedRate.Rate = max(s.Rate, rateMin)
-	if s.Window < mixedWindow && !s.Idempotent {
+	if s.Window < mixedWindow && !s.Idempotent { // Idempotence allows no more than five requests in flight.
 		fixedRate.Window = mixedWindow
 	}
 	if err := fixedRate.validate(); err != nil {
@@ -41,7 +41,7 @@ func runMixed(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	}
 
 	s.Window = fixedRate.Window
-	if s.Duration > 0 {
+	if s.Duration > 0 { // The fixed-rate step then ends by time alone.
 		s.Bytes = 0
 	}
 

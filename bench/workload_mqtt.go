@@ -163,6 +163,7 @@ func (p *publisher) run(ctx context.Context) error {
 
 		out = out[:0]
 		for range count {
+			// A packet identifier has 16 bits and must not be 0.
 			out = wire.AppendPublish(out, p.name, byte(p.settings.QoS), uint16(sent%0xffff+1), stamp(payload, sent))
 			sent++
 		}
@@ -212,6 +213,7 @@ func (s *subscriber) run(ctx context.Context) error {
 	var got counts
 
 	for n := int64(0); ; n++ {
+		// The body of a PUBLISH is the topic's length in two bytes, the topic, a packet identifier above QoS 0, and the payload.
 		kind, body, err := s.conn.ReadPacket()
 		switch {
 		case p.done.Load():

@@ -62,7 +62,7 @@ func runNeighbour(ctx context.Context, r *runner, s Settings) ([]*Figures, error
 		}
 	}
 	m.producers = workers(l.producers)
-	m.neighbours = workers(heavy.producers)
+	m.neighbours = workers(heavy.producers) // Their bytes are reported apart, and their latency is left out.
 
 	f, err := m.run(ctx)
 	if err != nil {

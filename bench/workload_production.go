@@ -65,7 +65,8 @@ func productionWorkloads() []Workload {
 	}
 }
 
-// keepAuto adds millrace.keep.compressed=auto, which the guides recommend, if the broker accepts it.
+// keepAuto adds millrace.keep.compressed=auto, which the guides recommend, if the broker accepts it. With it, millrace stores the batches
+// that compress well as they arrive, and not decoded.
 func (a *admin) keepAuto(ctx context.Context, configs map[string]string) {
 	created, err := a.adm.ValidateCreateTopics(ctx, 1, -1, map[string]*string{keepConfig: kadm.StringPtr("auto")}, a.prefix+"probe")
 	if err == nil && created.Error() == nil {
@@ -101,7 +102,7 @@ func runProduction(ctx context.Context, r *runner, s Settings) ([]*Figures, erro
 	if err != nil {
 		return nil, err
 	}
-	f.Verified = f.Count.Acknowledged
+	f.Verified = f.Count.Acknowledged // runClients fails unless every group has received and checked the stored records.
 
 	records := float64(f.Produced.Records)
 	sizes := f.Extras // They come last, so that the others keep their released places.
@@ -114,6 +115,7 @@ func runProduction(ctx context.Context, r *runner, s Settings) ([]*Figures, erro
 	}
 	f.Extras = append(f.Extras, Extra{ExtraBatch, ratio(records, float64(f.Produced.Batches)), ""})
 	f.Extras = append(f.Extras, sizes...)
+	// r.configs are the user's topic configs, which override the workload's.
 	if configs[keepConfig] != "" && r.configs[keepConfig] == "" {
 		f.Notes = append(f.Notes, "the topic has "+keepConfig+"=auto")
 	}
@@ -130,6 +132,7 @@ func runHighestRate(ctx context.Context, r *runner, s Settings) ([]*Figures, err
 			return false, err
 		}
 		f := parts[0]
+		// The first latency is that of producing.
 		held := len(f.Latencies) > 0 && f.Latencies[0].P99 <= float64(P99Bound.Milliseconds())
 		if held || best == nil || rate < best.Settings.Rate {
 			best = f

@@ -39,6 +39,7 @@ func runRecovery(ctx context.Context, r *runner, s Settings) ([]*Figures, error)
 	}
 	took := time.Since(began)
 
+	// Run needs the admin client to delete the topics.
 	if err := r.reconnect(ctx); err != nil {
 		return nil, err
 	}

@@ -115,6 +115,7 @@ func (s *Settings) override(names []string, given Settings) {
 
 	has := func(name string) bool { return slices.Contains(names, name) }
 	if s.hasClients() {
+		// Log lines have sizes of their own, so --size replaces them. The rules below are for raw connections only.
 		s.LogLines = s.LogLines && !has("size")
 		s.Idempotent = s.Acks == -1
 		return
@@ -135,6 +136,8 @@ func (s *Settings) override(names []string, given Settings) {
 		s.Window = min(s.Window, idempotentWindow)
 	}
 
+	// Most connections of roleIdle do not produce, so they need no partitions. A transaction may span all partitions, however many
+	// producers there are.
 	if !has("connections") && has("partitions") && s.Role != roleIdle {
 		s.Connections = max(min(s.Connections, s.Partitions), 1)
 	}
@@ -185,7 +188,7 @@ func (s *Settings) scale(share float64) {
 	s.Duration = max(time.Duration(float64(s.Duration)*share), min(s.Duration, scaledTime))
 	if share < shortScale {
 		s.Warmup = time.Duration(float64(s.Warmup) * share / shortScale)
-		if s.Role == roleMany {
+		if s.Role == roleMany { // The work of this part of S3 is its partitions, not its bytes.
 			s.Partitions = max(int(float64(s.Partitions)*share/shortScale), 1)
 		}
 	}
@@ -193,7 +196,7 @@ func (s *Settings) scale(share float64) {
 
 // producers is the number of connections that produce.
 func (s *Settings) producers() int {
-	if s.Role == roleIdle {
+	if s.Role == roleIdle { // S1 leaves nine of ten connections idle.
 		return max(s.Connections/10, 1)
 	}
 	return max(s.Connections, 1)
@@ -222,7 +225,7 @@ func (s *Settings) validate() error {
 	between("size", s.Size, 1, sizeMax)
 	between("batch", s.Batch, 1, batchBytesMax)
 	between("per-request", s.PerRequest, 1, partitionsMax)
-	if s.Readers != 0 && s.Role != RoleFile {
+	if s.Readers != 0 && s.Role != RoleFile { // omb.Parse has checked the subscriptions of a file.
 		between("readers", s.Readers, 1, 1000)
 	}
 

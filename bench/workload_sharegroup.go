@@ -187,7 +187,8 @@ func (g *shareGroup) form(ctx context.Context, r *runner, l *rawLoad) error {
 	return nil
 }
 
-// configure sets the group's configs, or deletes them.
+// configure sets the group's configs, or deletes them. The partition is filled before the group exists, so the group must begin at the log
+// start. The higher limit on locks lets more records be acquired at a time.
 func (g *shareGroup) configure(ctx context.Context, r *runner, op kmsg.IncrementalAlterConfigOp) error {
 	req := &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
 		ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: g.name,
@@ -265,7 +266,7 @@ func (c *shareConsumer) prepare(member string, perFetch int) {
 		MaxBytes: int32(min((batches+1)*batch.plain, math.MaxInt32)), MaxRecords: int32(perFetch), BatchSize: int32(perFetch),
 		Topics: []kmsg.ShareFetchRequestTopic{{TopicID: c.group.topicID, Partitions: make([]kmsg.ShareFetchRequestTopicPartition, 1)}}}
 	if perFetch < len(batch.values) {
-		c.request.ShareAcquireMode = 1 // record_limit
+		c.request.ShareAcquireMode = 1 // record_limit; in the default mode the broker would acquire whole batches.
 	}
 }
 
@@ -278,6 +279,7 @@ func (c *shareConsumer) run(ctx context.Context) error {
 	for c.group.left.Load() > 0 && c.gate.take(0) {
 		got, err := c.fetch()
 		*accepts = (*accepts)[:0]
+		// backedOff sleeps and returns true if the error is worth a retry.
 		if errors.Is(err, errShareSession) || (err != nil && !backedOff(ctx, err)) {
 			return err
 		}
@@ -303,7 +305,7 @@ func (c *shareConsumer) run(ctx context.Context) error {
 		}
 	}
 
-	if c.request.ShareSessionEpoch == 0 {
+	if c.request.ShareSessionEpoch == 0 { // Nothing was fetched, so there is no session.
 		return nil
 	}
 	c.request.ShareSessionEpoch = -1 // This epoch closes the session, after the last records are accepted.

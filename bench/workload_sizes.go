@@ -34,7 +34,8 @@ func (a *admin) keepCompressed(ctx context.Context, configs map[string]string) e
 	return err
 }
 
-// runSizes is like runProduce, and also reports the bytes per record on disk and in fetch responses.
+// runSizes is like runProduce, and also reports the bytes per record on disk and in fetch responses. The latter come from l.readBack, the
+// fetches with which produce has verified the end of the log.
 func runSizes(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	l, err := r.prepare(ctx, s)
 	if err != nil {
@@ -76,14 +77,15 @@ func (l *clientLoad) addSizes(ctx context.Context, f *Figures) {
 	if got := sum(workers(l.consumers)); got.records > 0 {
 		f.Extras = append(f.Extras, Extra{ExtraToConsumer, float64(got.recvBytes) / float64(got.records), UnitBytes})
 	}
-	for i, codec := range Codecs() { // They are in the order of their numbers.
+	for i, codec := range Codecs() { // The consumers have set the bit of each codec that they got; Codecs is in that order.
 		if l.codecs.Load()&(1<<i) != 0 {
 			f.FetchedCodecs = append(f.FetchedCodecs, codec)
 		}
 	}
 }
 
-// storedBytesPerRecord divides the size of each partition's largest replica by the records that retention has left.
+// storedBytesPerRecord divides the size of each partition's largest replica by the records that retention has left. r.effective holds the
+// topics' configs as the cluster reported them.
 func (l *clientLoad) storedBytesPerRecord(ctx context.Context) (float64, error) {
 	r := l.runner
 	if strings.Contains(r.effective["cleanup.policy"], "compact") || r.effective["remote.storage.enable"] == "true" {
@@ -92,7 +94,7 @@ func (l *clientLoad) storedBytesPerRecord(ctx context.Context) (float64, error) 
 
 	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
 	defer cancel()
-	records, err := l.storedRecords(ctx)
+	records, err := l.sumOfEndOffsets(ctx)
 	if err != nil {
 		return 0, err
 	}
@@ -119,7 +121,8 @@ func (l *clientLoad) storedBytesPerRecord(ctx context.Context) (float64, error) 
 	})
 
 	if bytes == 0 || records <= 0 {
-		return 0, cmp.Or(firstShardError(err), errors.New("the brokers report no sizes, which takes Describe on the cluster"))
+		return 0, cmp.Or(firstShardError(err),
+			errors.New("the logs are empty, or the brokers report no sizes, which takes Describe on the cluster"))
 	}
 	return float64(bytes) / float64(records), nil
 }

@@ -27,6 +27,8 @@ func (r *runner) tail(ctx context.Context, l *rawLoad) (*Figures, error) {
 		return nil, err
 	}
 	m.producers = workers(l.producers)
+	// With Options.Producers, every producer writes to all partitions. prime first writes a batch to each, so that the cost of a new
+	// partition is not measured; the readers start after those batches, and keep fetch sessions as applications do.
 	shared := r.options.Producers > 0
 	if shared {
 		primers, err := r.prime(ctx, l)

@@ -134,7 +134,7 @@ func (r *runner) readCommitted(ctx context.Context, t *topic, want *content) (re
 				return 0, err
 			}
 
-			// A broker may split a batch, but the records of each stay together.
+			// A broker may split a batch, but the records of each stay together. Control batches hold the commit markers.
 			for list := wire.NewRecords(body); size > 0 && !h.Control && list.Rest() > 0; records++ {
 				if _, value, err := list.Next(); err != nil || !bytes.Equal(value, want.values[next%len(want.values)]) {
 					return 0, fmt.Errorf("partition %d does not have the produced records in the batch at offset %d",
@@ -154,6 +154,7 @@ func (r *runner) awaitCommitted(ctx context.Context, t *topic, producers []*tran
 	for _, p := range producers {
 		for _, to := range p.leaders {
 			for _, partition := range to.request.Topics[0].Partitions {
+				// p.requests counts the producer's transactions, those of the warm-up included.
 				want[partition.Partition] += p.requests.Load() * int64(len(p.content.values)+1)
 			}
 		}
@@ -268,6 +269,7 @@ func (p *transactionalProducer) run(ctx context.Context) error {
 // produce sends the transaction's batches to all leaders before it reads their responses. With KIP-890 that also adds the partitions
 // to the transaction. On a retry, partitions that already stored their batch treat it as a duplicate.
 func (p *transactionalProducer) produce(ctx context.Context) error {
+	// All requests refer to p.batch. Its sequence is always 0, because each transaction has a new epoch.
 	wire.StampTransactional(p.batch, p.producerID, p.epoch)
 
 	for _, to := range p.leaders {
