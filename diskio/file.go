@@ -27,6 +27,9 @@ func (d *descriptor) get() int { return int(d.value.Load()) }
 func (d *descriptor) take() int { return int(d.value.Swap(closedDescriptor)) }
 
 // file is an open file of the operating system.
+//
+// Writeback and changes to a file's blocks can make a page fault wait, and the Go runtime cannot preempt a goroutine in a fault. Such
+// calls therefore go through flush or changeBlocks (pagelocks.go), which keep the readers of the file's mappings out of those faults.
 type file struct {
 	fd   *descriptor
 	name string
@@ -100,7 +103,7 @@ func (f *file) ReadAt(b []byte, pos int64) (int, error) {
 }
 
 // Sync implements File. flush (pagelocks.go) keeps readers from faulting on the pages that are being written, and makes the call
-// exactly once, even after EINTR.
+// exactly once, even after EINTR: Linux reports a writeback error only once, so a second call would falsely succeed.
 func (f *file) Sync() error {
 	if err := f.flush(wholeFile(), func() error { return unix.Fdatasync(f.fd.get()) }); err != nil {
 		return f.fail("sync", err)
@@ -108,7 +111,8 @@ func (f *file) Sync() error {
 	return nil
 }
 
-// WriteBack implements File. Unlike Sync, it does not commit the file system's journal.
+// WriteBack implements File. Unlike Sync, it does not commit the file system's journal. The range given to flush is widened to
+// whole folios, the groups of pages that the kernel locks as one.
 func (f *file) WriteBack(pos, size int64, wait bool) error {
 	flags := unix.SYNC_FILE_RANGE_WRITE
 	if wait {

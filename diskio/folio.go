@@ -17,6 +17,8 @@ func probeLargeFolios(m Mount) bool {
 	return err == nil && unix.Uname(&host) == nil && hasLargeFolios(m, unix.ByteSliceToString(host.Release[:]))
 }
 
+// hasLargeFolios reports whether a kernel release caches the mount's files in large folios, which are groups of pages that it handles
+// as one. The versions are those from which that is assumed. ext4 uses none if it journals file data.
 func hasLargeFolios(m Mount, release string) bool {
 	var major, minor int
 	if _, err := fmt.Sscanf(release, "%d.%d", &major, &minor); err != nil {

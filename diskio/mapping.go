@@ -42,7 +42,8 @@ type pageHost struct {
 	flushes    flushWatch
 }
 
-// probePages detects the supported calls by making two of them.
+// probePages detects cachestat and MADV_POPULATE_READ by calling them. cachestat is given a bad descriptor, so EBADF means that it
+// is available.
 func probePages() *pageHost {
 	host := &pageHost{pageBytes: int64(os.Getpagesize())}
 	host.flushes.epoch = time.Now()
@@ -53,7 +54,7 @@ func probePages() *pageHost {
 	return host
 }
 
-// Map implements File.
+// Map implements File. mmap refuses a length of 0, so an empty mapping has no address range.
 func (f *file) Map(size int64) (Mapping, error) {
 	if size < 0 || size > 1<<46 {
 		return nil, f.fail("map", unix.EINVAL)
@@ -79,7 +80,7 @@ func (m *mapping) Slice(pos, end int64) []byte { return m.b[pos:end:end] }
 // Len implements Mapping.
 func (m *mapping) Len() int64 { return int64(len(m.b)) }
 
-// Unmap implements Mapping.
+// Unmap implements Mapping. It takes the lock because a flush of the file may be putting this mapping's pages into the page table.
 func (m *mapping) Unmap() error {
 	m.f.locks.populating.Lock()
 	defer m.f.locks.populating.Unlock()
@@ -95,8 +96,9 @@ func (m *mapping) Unmap() error {
 }
 
 // Resident implements Mapping. Writeback can keep a dirty page locked, and a fault on it would wait (pagelocks.go). So cached
-// pages that may be dirty count only if they are in the page table already, or if no flush covers them and none in the directory
-// is slow. tryPromise then has a later flush map them before it locks them.
+// pages that may be dirty count only if they are in the page table already (m.loaded), or if no flush (an fsync or writeback) covers
+// them and none in the directory is slow. A slow one suggests that the device holds up the kernel's own writeback too. tryPromise
+// then has a later flush map the pages before it locks them.
 func (m *mapping) Resident(pos, end int64) bool {
 	cached, clean := m.query(pos, end)
 	if !cached || clean {
@@ -188,7 +190,8 @@ func (m *mapping) Load(pos, end int64) error {
 	return nil
 }
 
-// loadPages is Load for a range of whole pages.
+// loadPages is Load for a range of whole pages. While a Prefetch runs it reads by stream, which uses the kernel's sequential
+// read-ahead and costs less CPU. Otherwise, or if that fails, it uses MADV_WILLNEED.
 func (m *mapping) loadPages(pos, end int64) error {
 	m.f.loads.Add(1)
 	defer m.f.loads.Add(-1)
@@ -205,7 +208,8 @@ func (m *mapping) loadPages(pos, end int64) error {
 	return m.populate(pos, end)
 }
 
-// populate puts whole pages into the page table. The caller shares pageLocks.populating.
+// populate puts whole pages into the page table. The caller holds pageLocks.populating for reading, which keeps Unmap out, as
+// well as changes to the file's blocks that would make the faults wait.
 func (m *mapping) populate(pos, end int64) error {
 	if err := m.host.faultIn(m.b[pos:min(end, int64(len(m.b)))]); err != nil {
 		return fmt.Errorf("%w (%w)", ErrFault, err)
@@ -214,7 +218,9 @@ func (m *mapping) populate(pos, end int64) error {
 	return nil
 }
 
-// faultIn has the kernel take the page faults of a span, which begins with a page, inside system calls.
+// faultIn has the kernel take the page faults of a span, which begins with a page, inside system calls. There the Go runtime can go
+// on without the thread, whereas it cannot preempt a fault in Go code. An error means that a page cannot be read. After any other
+// failure of MADV_POPULATE_READ, the fallback is used.
 func (h *pageHost) faultIn(span []byte) error {
 	if h.populate {
 		err := retry(func() error { return unix.Madvise(span, unix.MADV_POPULATE_READ) })

@@ -8,7 +8,8 @@ import (
 )
 
 // Open probes dir, which must exist, and returns the FS for the tree below it. It logs which backend it chose and why. If
-// Options force the ring backend and the host refuses io_uring, the error wraps ErrRingRefused and names the remedy.
+// Options force the ring backend and the host refuses io_uring, the error wraps ErrRingRefused and names the remedy. In the simulation
+// that tests run, Open returns the simulated disk instead.
 func Open(dir string, o Options) (FS, error) {
 	if disk, _ := sys.SimulatedDisk(); sys.Simulated {
 		return disk.(FS), nil
@@ -23,7 +24,7 @@ func Open(dir string, o Options) (FS, error) {
 	if err != nil {
 		return nil, err
 	}
-	chosen.setMount(report.Mount)
+	chosen.setMount(report.Mount) // The mount determines LargeFolios.
 
 	name, reason := chosen.Backend()
 	o.Logger.Info("disk backend chosen", "backend", name, "reason", reason, "dir", dir,
@@ -31,6 +32,8 @@ func Open(dir string, o Options) (FS, error) {
 		"io_uring", report.Uring, "appends", DescribeAppends(chosen.RingBytesMin()),
 		"nowait_writes", report.NowaitWrites, "large_folios", chosen.LargeFolios())
 
+	// A seccomp filter may forbid the calls that tell whether bytes are cached. mincore can replace cachestat, but without mincore
+	// fetches of cached records may take a slower path, which deserves a warning.
 	if calls, effect := report.ResidencyFault(); calls != "" {
 		log := o.Logger.Info
 		if report.MincoreRefused {
@@ -63,6 +66,7 @@ type backend interface {
 }
 
 // choose picks the backend. first is the ring that the probe opened, or nil. It passes to the ring backend, or is closed.
+// report.Err says that the directory could not be probed, and report.Uring that this process may use io_uring.
 func choose(report *Report, first *ring, o *Options) (backend, error) {
 	if first != nil && (report.Err != nil || o.Backend == BackendPosix) {
 		first.close()

@@ -33,6 +33,7 @@ func mountInstance(dir string) string {
 	if unix.Statfs(dir, &fs) != nil || unix.Statx(unix.AT_FDCWD, dir, 0, unix.STATX_MNT_ID_UNIQUE, &stat) != nil {
 		return ""
 	}
+	// The magic number alone proves nothing, since 9p, for one, reports that of its host.
 	if fs.Type == unix.TMPFS_MAGIC && findMount(dir).FileSystem == "tmpfs" {
 		return "tmpfs" // its files cannot outlive its page cache
 	}

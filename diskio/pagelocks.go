@@ -85,7 +85,8 @@ func (l *pageLocks) begin(r fileRange) {
 	}
 }
 
-// populatePromised puts promised pages into the page table. If they have been evicted, their reader is long done.
+// populatePromised puts promised pages into the page table. If they have been evicted, their reader is long done. m.b is nil if
+// the mapping has been unmapped since the promise.
 func (l *pageLocks) populatePromised(p promise) {
 	l.populating.RLock()
 	defer l.populating.RUnlock()
@@ -112,6 +113,8 @@ func (f *file) flush(r fileRange, call func() error) error {
 
 // changeBlocks makes a call that allocates or frees blocks of the file. On Linux 6.1, XFS makes every fault on the file wait meanwhile,
 // with the address-space lock held, so that even Load would stop the process. Kernels with cachestat are newer than that.
+// On older kernels, every file system but ext4 is treated like XFS: promised pages are mapped first, and Load waits for the call
+// to end. On all kernels the call counts in flushWatch.
 func (f *file) changeBlocks(call func() error) error {
 	defer f.host.flushes.end(f.host.flushes.begin())
 	if !f.host.cachestat && f.fileSystem() != "ext4" {
@@ -133,7 +136,7 @@ type flushWatch struct {
 	epoch time.Time
 }
 
-// begin notes a flush. Pass the result to end.
+// begin notes a flush. Pass the result to end. It is at least 1, because 0 in oldest means that no flush is running.
 func (w *flushWatch) begin() int64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -170,7 +173,7 @@ type loadedRanges struct {
 }
 
 // add extends a range that pos lies in or at the end of, so that a sequential reader uses one entry. Otherwise it replaces the
-// oldest.
+// oldest. An entry that ends at 0 is unused.
 func (l *loadedRanges) add(pos, end int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -48,7 +48,8 @@ func (p *posixFS) RingBytesMin() int64 { return math.MaxInt64 }
 // Close implements FS.
 func (p *posixFS) Close() error { return nil }
 
-// Write implements FS. It makes one vectored call per op, in order.
+// Write implements FS. It writes the ops in order, each with vectored calls. After an op has failed, later ops on the same file get
+// its error and are skipped, so that no bytes land beyond a hole.
 func (p *posixFS) Write(ops []WriteOp) {
 	v := p.vectors.get()
 	failed := false

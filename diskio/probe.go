@@ -60,7 +60,7 @@ func probe(dir string, entries int) (Report, *ring) {
 
 	report.NowaitReason, report.Err = probeNowait(dir)
 	if Short(report.Err) {
-		// The directory is readable, and may become writable later.
+		// A shortage that may pass, such as a full or read-only disk, must not keep the directory from being opened and read.
 		report.NowaitReason = report.Err.Error()
 		report.Err = nil
 	}
@@ -79,7 +79,8 @@ func probe(dir string, entries int) (Report, *ring) {
 }
 
 // RingBytesMin returns FS.RingBytesMin of the directory when it is opened with o: 1 if every write uses the ring, and
-// math.MaxInt64 if none does.
+// math.MaxInt64 if none does. The default is higher where a kernel worker carries out each write, since only a large write is worth
+// the hand-off.
 func (r *Report) RingBytesMin(o Options) int64 {
 	o.EnsureDefaults()
 	switch {
@@ -167,7 +168,7 @@ func probeNowait(dir string) (reason string, err error) {
 }
 
 // openProbe opens a temporary file in dir that is deleted when its descriptor is closed. Where O_TMPFILE is not supported, it
-// creates a named file and unlinks it.
+// creates a named file and unlinks it. The descriptor is then a duplicate, because an os.File closes its own.
 func openProbe(dir string) (int, error) {
 	fd, err := openRetry(dir, unix.O_TMPFILE|unix.O_RDWR)
 	if err != unix.EOPNOTSUPP && err != unix.EISDIR && err != unix.EINVAL {

@@ -6,7 +6,8 @@ import "golang.org/x/sys/unix"
 const ResidencyRemedy = "allow mincore and cachestat in the seccomp profile (systemd: SystemCallFilter=mincore cachestat; " +
 	"an old libseccomp does not know cachestat)"
 
-// probeResidency notes which of these calls are refused. A kernel that lacks cachestat does not refuse it.
+// probeResidency notes which of these calls are refused. A kernel that lacks cachestat (ENOSYS) does not refuse it. mincore is
+// asked about an empty range, and its EAGAIN only means that the kernel is short of memory.
 func (r *Report) probeResidency() {
 	_, _, errno := unix.Syscall(unix.SYS_MINCORE, 0, 0, 0)
 	r.MincoreRefused = errno != 0 && errno != unix.EAGAIN
@@ -20,6 +21,7 @@ func probeCachestat() error {
 }
 
 // ResidencyFault says which calls for querying the page cache fail, and what that costs. Both are empty if none is refused.
+// r.Cachestat is false both if cachestat is refused and if the kernel lacks it.
 func (r *Report) ResidencyFault() (calls, effect string) {
 	switch {
 	case r.MincoreRefused && !r.Cachestat:

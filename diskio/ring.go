@@ -22,19 +22,23 @@ type ringFS struct {
 	syncers      *lanePool
 }
 
-// newRingFS returns a ringFS. It takes ownership of first, the ring that the probe opened.
+// newRingFS returns a ringFS. It takes ownership of first, the ring that the probe opened, which becomes the first lane.
 func newRingFS(first *ring, report *Report, o *Options) *ringFS {
 	r := &ringFS{
 		posixFS: newPosixFS(report.Reason), ringBytesMin: report.RingBytesMin(*o),
 		syncOpsMin: 2, besideOthers: o.BesideOthers, syncers: newLanePool(o.RingEntries),
 	}
+	// An operator who forces this backend gets io_uring even for a single fsync.
 	if o.Backend == BackendRing {
 		r.reason = "forced by the settings"
 		r.syncOpsMin = 1
 	}
+	// Where buffered writes do not block (XFS), an event loop copies those up to inlineMax itself, without a kernel worker.
 	if report.writesInline() {
 		r.inlineMax = inlineBytesMax
 	}
+	// The process also writes to other disks. A thread's kernel workers serve all its rings, and a disk that hangs can hold
+	// hashedWorkersMax of them, so that many more are allowed. OpenRing uses this limit too.
 	if o.BesideOthers {
 		r.syncers.workers += hashedWorkersMax
 		first.limitWorkers(r.syncers.workers)
@@ -45,7 +49,7 @@ func newRingFS(first *ring, report *Report, o *Options) *ringFS {
 }
 
 // WriteAndWait carries out up to RingSlots ops of different files through ring, or by plain calls if that is nil. It is for
-// measurements.
+// measurements. An op that the ring leaves unfinished is repeated by plain calls, as Ring.Reap requires.
 func WriteAndWait(disk FS, ring Ring, ops []WriteOp) {
 	if ring == nil {
 		disk.Write(ops)
@@ -71,7 +75,8 @@ func (r *ringFS) RingBytesMin() int64 { return r.ringBytesMin }
 func (r *ringFS) Backend() (name, reason string) { return BackendRing, r.reason }
 
 // Sync implements FS. It uses ordinary calls for a small batch, and if no lane can be opened. A batch in the ring bypasses
-// file.flush, so Sync itself announces the flushes to the readers of the files (pagelocks.go).
+// file.flush, so Sync itself announces the flushes (pagelocks.go). An fsync may keep dirty pages locked, and a reader that faulted
+// on one would stall its thread.
 func (r *ringFS) Sync(ops []SyncOp) {
 	if len(ops) < r.syncOpsMin {
 		r.posixFS.Sync(ops)
@@ -107,7 +112,7 @@ func (r *ringFS) Close() error {
 // lanePool lends out a limited number of lanes, and creates them on demand.
 type lanePool struct {
 	entries int
-	workers uint32        // see ring.limitWorkers
+	workers uint32        // the limit of kernel workers for each thread that submits to a ring
 	tokens  chan struct{} // semaphore with one token per lane in use
 	mu      sync.Mutex
 	closed  bool
@@ -163,7 +168,7 @@ func (p *lanePool) takeIdle() (l *lane, closed bool) {
 	return l, p.closed
 }
 
-// release takes back a lane from take or tryTake. A broken lane is closed, and a later take opens another.
+// release takes back a lane from take or tryTake. A lane whose ring has failed is closed, and a later take opens another.
 func (p *lanePool) release(l *lane) {
 	if l.broken {
 		l.ring.close()

@@ -62,7 +62,7 @@ func (tree) Size(path string) (int64, error) {
 	return info.Size(), nil
 }
 
-// SyncDir implements FS.
+// SyncDir implements FS. syncOnce never repeats the fsync, not even after EINTR, because Linux reports a writeback error only once.
 func (tree) SyncDir(path string) error {
 	fd, err := openRetry(path, unix.O_RDONLY|unix.O_DIRECTORY)
 	if err != nil {
@@ -102,6 +102,7 @@ func (t tree) openFile(path string, flags int) (File, error) {
 
 	// mmap updates the access time under the address-space lock, so a hung journal would stop the whole process. Only the file's
 	// owner may turn that off, and some mounts give new files to another user. There open would create the file and then fail.
+	// So O_NOATIME is set afterwards, and a refusal is ignored.
 	_, _ = unix.FcntlInt(uintptr(fd), unix.F_SETFL, flags|unix.O_NOATIME)
 	return &file{fd: newDescriptor(fd), name: path, host: t.host}, nil
 }

@@ -14,8 +14,8 @@ import (
 // file system refuses O_DIRECT, it drops the pages that it has brought in. The zero value has no file. It is not safe for
 // concurrent use.
 //
-// It serves background work, and gives way before each read. A goroutine keeps its P in a system call, so the writer that is queued
-// behind it would wait for the device too.
+// It serves background work, and yields (perf.GiveWay) before each read. A goroutine keeps its P, the scheduler's processor, in a
+// system call, so the writer that is queued behind it would wait for the device too.
 type Uncached struct {
 	file   File
 	buffer []byte // aligned to BlockBytes; kept from file to file
@@ -26,7 +26,8 @@ type deviceReader interface {
 	ReadDeviceAt(b []byte, pos int64) (int, error)
 }
 
-// Open closes the last file and opens another.
+// Open closes the last file and opens another, with O_DIRECT if the file system allows it. Only a *file, which is one of the operating
+// system and not of a simulated disk, has that flag.
 func (u *Uncached) Open(fsys FS, path string) (err error) {
 	u.Close()
 	if u.file, err = fsys.OpenReadOnly(path); err != nil {
@@ -48,7 +49,8 @@ func (u *Uncached) Close() {
 }
 
 // ReadAt implements io.ReaderAt. If a direct read fails with EINVAL, this and later reads of the file go through the page cache.
-// Such a read drops its range from the cache afterwards, unless all of it was cached before.
+// Such a read drops its range from the cache afterwards, unless all of it was cached before. The file is mapped only to find that
+// out.
 func (u *Uncached) ReadAt(b []byte, pos int64) (int, error) {
 	host, ok := u.file.(*file)
 	if !ok {

@@ -107,7 +107,7 @@ func (l *lane) complete(userData uint64, errno unix.Errno) {
 }
 
 // finishBroken completes a batch whose ring has failed. It waits for the ops that the kernel accepted, and runs the rest with
-// ordinary calls.
+// ordinary calls. Those include the entries that retract takes back from the submission queue, which the kernel has never consumed.
 func (l *lane) finishBroken(unstarted []SyncOp) {
 	for userData, ok := l.ring.retract(); ok; userData, ok = l.ring.retract() {
 		l.complete(userData, unix.ECANCELED)

@@ -75,12 +75,13 @@ func openRing(size int) (*ring, error) {
 // limitWorkers allows each thread that submits to the ring n kernel workers for file I/O. Kernels before 5.15 reject the call,
 // which only costs speed.
 func (r *ring) limitWorkers(n uint32) {
-	workers := [2]uint32{n, 0}
+	workers := [2]uint32{n, 0} // The second limit is for sockets and the like, and 0 leaves it as it is.
 	_, _, _ = unix.Syscall6(unix.SYS_IO_URING_REGISTER, uintptr(r.fd), registerWorkers,
 		uintptr(unsafe.Pointer(&workers)), 2, 0, 0)
 }
 
-// attach checks the kernel's features and maps the queues of a new ring. After an error, the caller closes the ring.
+// attach checks the kernel's features and maps the queues of a new ring. After an error, the caller closes the ring. The kernel must
+// keep both queues in one mapping, never drop a completion, and know the opcodes that this package probes for.
 func (r *ring) attach(params *ringParams) error {
 	if need := uint32(featSingleMmap | featNoDrop); params.features&need != need || !r.supports(opWritev, opFsync) {
 		return errRingTooOld

@@ -15,9 +15,12 @@ const inlineBytesMax = 1 << 20
 //
 // The kernel reads the bytes, and for vectored writes the slot's iovec array, until the write completes. That is safe because
 // they are heap objects that the slot keeps reachable, and Go does not move heap objects.
+//
+// A write that is short or that the kernel did not accept is not continued here. It ends with ErrUnfinished, and the caller repeats
+// all of it with ordinary calls.
 type writeRing struct {
 	ring      *ring
-	inlineMax int64
+	inlineMax int64 // inlineBytesMax, or 0 where a buffered write may block the submitting thread
 	slots     [RingSlots]*writeSlot
 	refused   []int // slots whose write the kernel did not accept
 }
@@ -58,7 +61,8 @@ func (w *writeRing) Start(slot int, op *WriteOp) {
 	entry.addr = uint64(uintptr(unsafe.Pointer(unsafe.SliceData(iov))))
 	entry.len = uint32(len(iov))
 	if s.vec.left > w.inlineMax {
-		// Without the flag the kernel starts a second worker only when the first one sleeps.
+		// The flag hands the write straight to a kernel worker. Without it the kernel starts a second worker only when the first
+		// one sleeps.
 		entry.flags = sqeAsync
 	}
 }
@@ -75,7 +79,8 @@ func (w *writeRing) Cancel(slot int) {
 	entry.userData = cancellation
 }
 
-// Submit implements Ring.
+// Submit implements Ring. It does not wait. Writes that the kernel did not accept are left for Reap to return, and such cancel
+// requests are dropped.
 func (w *writeRing) Submit() {
 	if w.ring.unsubmitted() == 0 {
 		return
@@ -132,7 +137,7 @@ func unfinished(errno unix.Errno) bool {
 // Close implements Ring.
 func (w *writeRing) Close() { w.ring.close() }
 
-// OpenRing implements FS.
+// OpenRing implements FS. A thread's kernel workers serve all its rings, so this ring gets the same limit on them as those for fsyncs.
 func (r *ringFS) OpenRing() (Ring, error) {
 	opened, err := openRing(RingSlots)
 	if err != nil {

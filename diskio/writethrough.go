@@ -8,7 +8,7 @@ import (
 )
 
 // The engine writes its journal with WriteThrough. Here ErrUnfinished is no failure: it sends the caller to WriteAt and Sync, and
-// the file is left without O_DIRECT for that.
+// the file is left without O_DIRECT for that. A lane is an io_uring instance that one caller at a time borrows from ringFS.syncers.
 
 // BlockBytes is the alignment that FS.WriteThrough requires. It is a multiple of the logical block size of common devices.
 const BlockBytes = 4 << 10
@@ -17,8 +17,8 @@ const BlockBytes = 4 << 10
 func (p *posixFS) WriteThrough(File, []byte, int64) error { return ErrUnfinished }
 
 // WriteThrough implements FS with O_DIRECT and RWF_DSYNC. Over blocks that the file already has, that needs neither writeback nor
-// a kernel worker, and a device with FUA needs no cache flush. It declines on file systems other than ext4 and XFS, and if all
-// lanes are in use.
+// a kernel worker, and a device with FUA needs no cache flush. It declines on file systems other than ext4 and XFS, if all lanes are
+// in use, if an earlier attempt has ruled the file out (directRefused), and if the process also writes to other disks (besideOthers).
 func (r *ringFS) WriteThrough(to File, b []byte, pos int64) error {
 	f, ok := to.(*file)
 	if !ok {
@@ -44,6 +44,7 @@ func (r *ringFS) WriteThrough(to File, b []byte, pos int64) error {
 // writeThrough makes the write on the lane's ring and waits for it. Every ErrUnfinished also rules out later attempts on this
 // file, except after ECANCELED, which says nothing about the file.
 func (l *lane) writeThrough(f *file, b []byte, pos int64) error {
+	// A file that already has O_DIRECT has passed the test of its file system in an earlier call.
 	if (!f.direct && !f.honoursDSync()) || f.setDirect(true) != nil {
 		f.directRefused = true
 		return ErrUnfinished
@@ -62,7 +63,8 @@ func (l *lane) writeThrough(f *file, b []byte, pos int64) error {
 	result := l.runOne() //path: fsync: O_DIRECT in io_uring
 	l.iovec.Base = nil
 
-	// Unlike an fsync, this write may be repeated after an error, since the repetition brings all its bytes again.
+	// Unlike an fsync, this write may be repeated after an error, since the repetition brings all its bytes again. So a short
+	// write, an error that may be io_uring's own (unfinished) and a shortage such as a full disk (Short) are left to ordinary calls.
 	switch errno := unix.Errno(-result); {
 	case int(result) == len(b):
 		return nil
@@ -81,7 +83,8 @@ func (f *file) honoursDSync() bool { return dsyncHolds(f.fileSystem()) }
 
 func dsyncHolds(fileSystem string) bool { return fileSystem == "ext4" || fileSystem == "xfs" }
 
-// runOne submits the only entry and returns its result, which is ECANCELED if the kernel did not accept it.
+// runOne submits the only entry and returns its result, which is -ECANCELED if the kernel did not accept it. The error of submit
+// is ignored: what counts is whether the entry is still in the submission queue, from which retract removes it.
 func (l *lane) runOne() int32 {
 	_ = l.ring.submit(1)
 	if _, refused := l.ring.retract(); refused {
