@@ -6,7 +6,7 @@ import (
 )
 
 // Counter is a sum that many CPUs can add to without contention. It is a single word until two additions collide, and from then
-// on has one stripe per P. The zero value is ready to use.
+// on has one stripe, a partial sum in its own cache line, per P (a processor of the Go scheduler). The zero value is ready to use.
 type Counter struct {
 	base    atomic.Int64
 	stripes atomic.Pointer[[]stripe]
@@ -63,7 +63,8 @@ type Gauge struct {
 	near     sync.Mutex // serialises TryAdd near its limit
 }
 
-// Add adds n, which may be negative. A stripe that has moved by more than gaugeDrift adds its change to the shared estimate.
+// Add adds n, which may be negative. A stripe that has moved by more than gaugeDrift adds its change to the shared estimate. An
+// addition to base needs no such report, since Estimate reads base itself.
 func (g *Gauge) Add(n int64) {
 	s := g.sum.add(n)
 	if s == nil {
@@ -97,6 +98,8 @@ func (g *Gauge) Exceeds(limit int64) bool { return !g.FarBelow(limit) && g.Load(
 // be refused. It checks again after adding and takes n back if another addition came between, so the sum can briefly be above
 // limit.
 func (g *Gauge) TryAdd(n, limit int64) bool {
+	// Near the limit callers take turns, or each might see the other's addition and both give up. The margin of 8 MiB is room for the
+	// additions of callers that did not take the lock.
 	if !g.FarBelow(limit - n - stripesMax*gaugeDrift) {
 		g.near.Lock()
 		defer g.near.Unlock()

@@ -11,6 +11,8 @@ type crcFactors struct {
 //lint:ignore U1000 the assembly reads it
 var factors = newCRCFactors()
 
+// newCRCFactors computes the factors. Advancing a remainder over n bytes multiplies it by x^(8n) modulo the Castagnoli polynomial,
+// and crcPower(k) is x^k. shifts[0] stays unset, since copyVector never copies less than a vector.
 func newCRCFactors() (f crcFactors) {
 	// The exponents are lowered by 33: a carry-less product of reflected operands has an extra factor x, and the CRC32
 	// instruction adds x^32.

@@ -11,7 +11,7 @@ const (
 
 // Copier checksums a source and a destination that have long runs of bytes in common, such as two encodings of the same
 // records. A run is read once, while it is copied: CRC-32C is linear, so the run's remainder serves both checksums.
-// The bytes between runs are checksummed separately. Without the 256-bit kernel it copies, and Sums reads both sides.
+// The bytes between runs are checksummed separately. Without the 256-bit kernel (wideCRC) it copies, and Sums reads both sides.
 type Copier struct {
 	dst, src     uint32 // the checksums so far, inverted
 	dstAt, srcAt int    // the positions up to which they have been computed
@@ -33,6 +33,8 @@ func (c *Copier) Copy(dst []byte, to int, src []byte, from, n int) {
 		return
 	}
 
+	// copyVector checksums the bytes since the last run without vectors, so long gaps are left to Sums. It finds the run in the capacity
+	// of the two gaps, and checksums only the run's whole vectors.
 	if to-c.dstAt >= CopyBytesMin || from-c.srcAt >= CopyBytesMin {
 		c.Sums(dst[:to], src[:from])
 	}
@@ -41,7 +43,8 @@ func (c *Copier) Copy(dst []byte, to int, src []byte, from, n int) {
 	c.dstAt, c.srcAt = to+folded, from+folded
 }
 
-// Sums returns the checksums up to the ends of dst and src. Later runs continue from there.
+// Sums returns the checksums up to the ends of dst and src. Later runs continue from there. The source is taken to be outside the
+// CPU's cache, whereas the destination has just been written.
 func (c *Copier) Sums(dst, src []byte) (dstSum, srcSum uint32) {
 	dstSum = UpdateCRC32C(^c.dst, dst[c.dstAt:])
 	srcSum = UpdateFarCRC32C(^c.src, src[c.srcAt:])
@@ -49,7 +52,8 @@ func (c *Copier) Sums(dst, src []byte) (dstSum, srcSum uint32) {
 	return dstSum, srcSum
 }
 
-// CopyCRC32C copies src to the start of dst and adds it to a running checksum.
+// CopyCRC32C copies src to the start of dst and adds it to a running checksum. The Copier leaves out a short src and the tail of a
+// long one, so those bytes are checksummed last.
 func CopyCRC32C(crc uint32, dst, src []byte) uint32 {
 	if !wideCRC {
 		return copyInPieces(crc, dst[:len(src)], src)

@@ -20,7 +20,8 @@ func UpdateFarCRC32C(crc uint32, b []byte) uint32 {
 	return updateTouching(crc, b)
 }
 
-// updateNarrow uses the 128-bit kernel. For bytes in the cache, the standard library is as fast.
+// updateNarrow uses the 128-bit kernel. For bytes in the cache, the standard library is as fast. The kernel takes an inverted checksum
+// and only whole steps of narrowBytes, and it cannot be preempted, so one call gets at most KernelBytesMax.
 func updateNarrow(crc uint32, b []byte) uint32 {
 	for ; len(b) > KernelBytesMax; b = b[KernelBytesMax:] {
 		crc = updateNarrow(crc, b[:KernelBytesMax]) // a Go call, so a preemption point

@@ -24,7 +24,8 @@ var crcShifts = sync.OnceValue(func() *[4][256]uint32 {
 })
 
 // JoinCRC32C returns the checksum of two concatenated byte strings from their checksums, without reading them. It multiplies
-// first by x^(8*secondLength), with one factor from crcShifts for each byte of that length.
+// first by x^(8*secondLength), with one factor from crcShifts for each byte of that length. narrowCRC says that the CPU has
+// carry-less multiplication, with which multiplyVector computes the same product faster.
 func JoinCRC32C(first, second, secondLength uint32) uint32 {
 	table := crcShifts()
 	for i := 0; secondLength != 0; i, secondLength = i+1, secondLength>>8 {

@@ -15,7 +15,7 @@ import (
 )
 
 // MemoryBytes returns the memory that the process may use, with its page cache: the lower of its cgroup's limit and the host's
-// memory. It returns math.MaxInt64 if neither is known.
+// memory. It returns math.MaxInt64 if neither is known, and in the simulation that tests run, which must not depend on the host.
 func MemoryBytes() int64 {
 	least := uint64(math.MaxInt64)
 	if sys.Simulated {
@@ -47,7 +47,8 @@ func cgroupLimit() (uint64, error) {
 	return hard, err
 }
 
-// memoryHigh returns the lowest memory.high of this process's cgroup and those above it, or 0.
+// memoryHigh returns the lowest memory.high of this process's cgroup and those above it, or 0. The line "0::" names the process's
+// cgroup of version 2. A cgroup without a limit has the text "max", which does not parse.
 func memoryHigh(root fs.FS) (lowest uint64) {
 	own, _ := fs.ReadFile(root, "proc/self/cgroup") // Without it there is no limit.
 	_, dir, _ := strings.Cut("\n"+string(own), "\n0::")
@@ -69,6 +70,7 @@ func memoryHigh(root fs.FS) (lowest uint64) {
 const heapPercent = 70
 
 // HeapLimit returns the memory that the heap may use, and what limits it: GOMEMLIMIT or the cgroup. It returns 0 if neither does.
+// A cgroup's limit counts only if it is below the host's memory. SetMemoryLimit(-1) reads the runtime's limit without changing it.
 func HeapLimit() (bytes int64, origin string) {
 	if given := debug.SetMemoryLimit(-1); given < math.MaxInt64 {
 		bytes = given

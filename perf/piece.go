@@ -42,8 +42,9 @@ type Vector struct {
 	iovecs sys.Iovecs
 }
 
-// Fill sets Slices to the content of b, splices included, from position skip on: at most limit bytes, and only up to
-// the next hole.
+// Fill sets Slices to the content of b, splices included, from position skip on: at most limit bytes in vectorMax slices, and only
+// up to the next hole. Positions include the holes, whose bytes the caller sends by other means, so a hole that lies wholly before
+// skip is passed over.
 func (v *Vector) Fill(b *Buffer, skip, limit int) {
 	v.Slices = v.Slices[:0]
 	add := func(p []byte) {

@@ -39,11 +39,12 @@ type Buffer struct {
 	Splices []Splice
 	shares  atomic.Int32 // references in addition to the first
 
-	mapped    bool // see Reserve
+	mapped    bool // full is an anonymous mapping from Reserve, which is unmapped and never pooled
 	discarded int  // leading bytes of a mapping whose pages were freed
 }
 
-// Release drops a reference, and returns the buffer to its pool after the last one. It does nothing for a nil buffer.
+// Release drops a reference, and returns the buffer to its pool after the last one. It does nothing for a nil buffer, or for one
+// that has no pool. The last Release also releases the buffers that are spliced into this one.
 func (b *Buffer) Release() {
 	if b == nil || b.pool == nil || b.shares.Add(-1) >= 0 {
 		return
@@ -61,7 +62,8 @@ func (b *Buffer) Release() {
 // Pool hands out buffers in power-of-two size classes and keeps at most retainBytes of idle ones, so that the memory of a
 // burst goes back to the runtime. It is safe for concurrent use; Get and Release of a kept buffer do not allocate.
 //
-// Each P has its own free lists. A buffer returns to the list of the P that leased it, whoever releases it.
+// Each P (a processor of the Go scheduler) has a stripe with its own free lists, so that CPUs rarely contend for one. A buffer
+// returns to the list of the P that leased it, whoever releases it.
 type Pool struct {
 	retainBytes int64
 	stripes     []poolStripe
@@ -111,6 +113,7 @@ func (p *Pool) Get(size int) *Buffer {
 	return &Buffer{B: full, full: full, pool: p, home: home}
 }
 
+// pop takes the buffer that was released last, or returns nil. stocked lets Get pass over empty lists without taking their locks.
 func (l *freeList) pop() *Buffer {
 	if !l.stocked.Load() {
 		return nil
