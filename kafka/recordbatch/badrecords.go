@@ -23,8 +23,11 @@ type BadRecord struct {
 }
 
 // BadRecords yields the bad records of the open batch in order, without allocating. It stops after a record whose lengths are wrong,
-// because the start of the next record is then unknown. Produce calls it after a batch was refused, to list the records in its
-// response (KIP-467).
+// because the start of the next record is then unknown or in doubt. Produce calls it after a batch was refused, to list the records
+// in its response (KIP-467).
+//
+// Decoder.next checks one record and moves the walk past it if it is good. At a bad one the walk stays, with the record's size in
+// badBytes, so the loop steps over it.
 func (d *Decoder) BadRecords(yield func(BadRecord) bool) {
 	for w := d.newWalk(0); w.index < int(d.batch.Count); {
 		fault := d.next(&w, nil)
@@ -50,7 +53,8 @@ func (r BadRecord) Cause() error {
 	return ErrInvalidRecord
 }
 
-// Refusal returns a *BatchError that says what is wrong with the record.
+// Refusal returns a *BatchError that says what is wrong with the record. The walk has kept the record's size, the offending value
+// and the limits that applied.
 func (r BadRecord) Refusal() error {
 	e := &BatchError{Err: r.Cause(), Index: r.Index()}
 	switch w := &r.at; r.fault {

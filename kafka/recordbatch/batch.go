@@ -122,7 +122,8 @@ func (b *Batch) ParseProduced(src []byte, bytesMax int) error {
 	return b.checkCounts()
 }
 
-// frame returns the size of the v2 batch at the start of src.
+// frame returns the size of the v2 batch at the start of src. The length and the magic have the same positions in all formats, so
+// they are checked first, and the minimum size of a v2 batch last. Clients retry after ErrCorrupt, but not after ErrInvalidRecord.
 func frame(src []byte) (int, error) {
 	if len(src) < logOverhead {
 		return 0, refuse(ErrInvalidRecord, "%d bytes are too few for a batch", len(src))
@@ -196,7 +197,8 @@ func (b *Batch) parse(src []byte) error {
 	return nil
 }
 
-// checkCounts validates the header fields of a produced batch.
+// checkCounts validates the header fields of a produced batch. The count must fit the bytes, because it enters the size of the buffer
+// for the stored form. For a compressed batch, Decoder.Open checks that after decompression.
 func (b *Batch) checkCounts() error {
 	if b.Count <= 0 {
 		return refuse(ErrInvalidRecord, "the batch says it has %d records", b.Count)

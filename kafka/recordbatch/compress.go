@@ -25,7 +25,8 @@ type Compressor struct {
 
 // AppendBatches is like the function AppendBatches, but compresses the batches. Control batches and empty batches stay uncompressed,
 // and so does a batch that compression would both enlarge and take beyond MaxBytes. MaxBytes also limits each batch before
-// compression.
+// compression. If Method is zstd and the consumer cannot read that (NoZstd), nothing is compressed. Pooled memory that was used to
+// decompress packed appends is given back before the call returns.
 func (c *Compressor) AppendBatches(dst []byte, in *Input, res *Result) ([]byte, error) {
 	e := encoding{in: in, start: len(dst), compressor: c, paths: pathsOf(in.Thresholds)}
 	e.compresses = c.Method.Codec != model.CodecNone && !(in.NoZstd && c.Method.Codec == model.CodecZstd)
@@ -39,6 +40,8 @@ func (c *Compressor) AppendBatches(dst []byte, in *Input, res *Result) ([]byte, 
 }
 
 // block appends the compressed batch of a stored block's records from the offset from on. last says that the block ends its append.
+// The batch is first encoded uncompressed into c.plain. With AtLeastOne, the first record of the output is served even if it exceeds
+// the limit. seal writes the batch header and checksum at e.batch.
 func (c *Compressor) block(e *encoding, dst, records []byte, last bool, from int64) ([]byte, error) {
 	used := len(dst) - e.start
 	limit := e.in.MaxBytes - used

@@ -14,7 +14,8 @@ const copiedBytesMax = 1 << 30
 
 // Copier turns a batch that a mirror has fetched from another cluster into an append with the same offsets, timestamps and producer.
 // Unlike a produced batch, a fetched one may hold markers, lack records that compaction removed, and be beyond any limit of the topic.
-// A Copier belongs to one goroutine, and is an engine encoder between Open and Close.
+// A Copier belongs to one goroutine. Between Open and Close the engine calls its SizeBound and EncodeAppend to write the append, which
+// is the stored form of the batch.
 type Copier struct {
 	decoder *Decoder
 	batch   Batch
@@ -47,8 +48,8 @@ func (b *Batch) CheckFetched() error {
 }
 
 // Open prepares the part of a batch that starts at offset from, which must be below its end. The batch must have passed
-// CheckFetched. pack applies only if no record is missing or cut off. It returns the errors of Decoder.Open and
-// Decoder.Prepare.
+// CheckFetched. pack asks for the records to be stored as one compressed body, and applies only to data of which no record is missing
+// or cut off. It returns the errors of Decoder.Open and Decoder.Prepare.
 func (c *Copier) Open(b *Batch, from int64, pack packed.Method) error {
 	c.batch = *b
 	c.from = max(from, b.BaseOffset)
@@ -56,6 +57,7 @@ func (c *Copier) Open(b *Batch, from int64, pack packed.Method) error {
 
 	limits := Limits{DecodedBytesMax: copiedBytesMax, DecodedSetting: "the limit of a stored batch", BatchBytesMax: math.MaxInt32,
 		TimestampBeforeMax: math.MaxInt64, TimestampAfterMax: math.MaxInt64, LogAppendTime: b.LogAppendTime()}
+	// The decoder gives every record the time Now, which here must be the time that the source cluster set.
 	if b.LogAppendTime() {
 		limits.Now = b.MaxTimestamp
 	}
@@ -66,13 +68,14 @@ func (c *Copier) Open(b *Batch, from int64, pack packed.Method) error {
 	// The decoder checks the attributes as those of a producer, so it gets only the codec. Header restores the others.
 	produced := *b
 	produced.Attributes &= attributeCodec
-	if b.Count == 0 {
+	if b.Count == 0 { // Compaction has left only the header, so there is nothing to decompress.
 		produced.Attributes = 0
 		produced.Records = nil
 	}
 	if err := c.decoder.Open(&produced, &limits); err != nil {
 		return err
 	}
+	// SizeBound trusts the count. Decoder.Open checks it only for a compressed batch, and leaves the others to ParseProduced.
 	if int64(b.Count)*recordSizeMin > int64(len(c.decoder.records)) {
 		return refuse(ErrInvalidRecord, "%d records in %d bytes", b.Count, len(c.decoder.records))
 	}
@@ -85,7 +88,8 @@ func (c *Copier) Close() {
 	c.batch.Records = nil
 }
 
-// Header fills h as Decoder.Header does, but with the batch's own offsets.
+// Header fills h as Decoder.Header does, but with the batch's own offsets. If the start of the batch is cut off, the base sequence
+// advances with the base offset. A control batch whose marker compaction has removed is not stored as a marker.
 func (c *Copier) Header(h *model.AppendHeader) {
 	b := &c.batch
 	c.decoder.Header(h)
@@ -127,7 +131,8 @@ func (c *Copier) EncodeAppend(b *model.Builder, baseOffset int64) error {
 	return err
 }
 
-// Records visits the records of the open part, each with its offset. Errors wrap ErrInvalidRecord.
+// Records visits the records of the open part, each with its offset. Those before the part are only checked. Offset deltas must rise,
+// but may have gaps from compaction. With log append time, every record has the batch's max timestamp. Errors wrap ErrInvalidRecord.
 func (c *Copier) Records(visit func(r *model.Record, timestamp int64)) error {
 	b := &c.batch
 	r := &c.decoder.record

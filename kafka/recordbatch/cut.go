@@ -9,6 +9,9 @@ import (
 // PutCutBatch overwrites b with the start of a batch at the given offset whose only record has a value of n bytes. Truncated to n
 // bytes, the batch pads a response without delivering anything, even to a client that parses record by record. A streamed Fetch
 // response needs that when its records take fewer bytes than it has announced.
+//
+// putHeader takes the batch length from the bytes that it is given, so the length is then corrected to include the value and the
+// record's header count. The checksum stays 0, since the batch is never complete.
 func PutCutBatch(b []byte, offset int64, n int) {
 	var room [HeaderSize + headSize]byte
 	head := binary.AppendVarint(room[:HeaderSize], int64(5+varintLen(int64(n))+n))

@@ -11,7 +11,7 @@ import (
 )
 
 // An append is the stored form of a batch. It is "decoded" if it holds its records in blocks, and "packed" if it keeps them as one
-// compressed body in Kafka's format. Decoder.packs says which of the two the open batch becomes.
+// compressed body in Kafka's format. Decoder.packs says which of the two the open batch becomes, and Decoder.kept holds that body.
 //
 // Invariants of decoding:
 //
@@ -100,6 +100,7 @@ func (d *Decoder) Open(b *Batch, limits *Limits) error {
 		return nil
 	}
 
+	// Every record has at least recordSizeMin bytes, so an impossible count is refused before the cost of decompressing.
 	if int64(b.Count)*recordSizeMin > limits.DecodedBytesMax {
 		d.Close()
 		return refuse(ErrTooLarge, "%d records do not fit %d decompressed bytes (%s)",
@@ -126,6 +127,10 @@ func (d *Decoder) Open(b *Batch, limits *Limits) error {
 
 // decompress fills d.records from the compressed records of d.batch. If packing is optional, it also decides against it for a batch
 // that would have to be compressed again, or that compresses poorly.
+//
+// d.form says whether every client could read the producer's compressed bytes. ContentOnly skips the costly checks for that if those
+// bytes are not going to be stored. The form Legacy is an lz4 frame with the wrong header checksum of Kafka before 0.10 (KIP-57). It is
+// accepted only for a batch that is stored packed, which is then compressed again.
 func (d *Decoder) decompress() (err error) {
 	codec := d.batch.Codec()
 	most := cmp.Or(d.limits.UnpackBytesMax, d.limits.DecodedBytesMax)

@@ -30,7 +30,7 @@ type Input struct {
 	// Header is the header of the append that Span starts in, if AtBlock is set. If Result.AtBlock is set, AppendBatches leaves
 	// here the header of the append that contains Result.Consumed.
 	Header   model.AppendHeader
-	Identity uint32
+	Identity uint32 // identifies the partition's log, and seeds the checksums of its appends and blocks
 	// From and UpTo bound the offsets that are served: [From, UpTo).
 	From, UpTo int64
 	// MaxBytes limits the bytes appended. With AtLeastOne, the first record is served even if it alone is larger.
@@ -129,8 +129,8 @@ func (e *encoding) run(dst []byte, res *Result) ([]byte, error) {
 	return dst, nil
 }
 
-// header parses an append header. It then moves on to the append's blocks, serves a packed append, or skips an append with
-// nothing to serve. more is false if encoding must stop here.
+// header parses an append header. It then moves on to the append's blocks, serves a packed append, serves an empty batch for an append
+// without blocks, or skips an append that lies below the next offset. more is false if encoding must stop here.
 func (e *encoding) header(dst, rest []byte, res *Result) (out []byte, more bool, err error) {
 	h := &e.in.Header
 	if err := h.Parse(rest, e.in.Identity); err != nil {
@@ -146,12 +146,15 @@ func (e *encoding) header(dst, rest []byte, res *Result) (out []byte, more bool,
 		}
 		res.Consumed += int(h.Length)
 	case e.compressor == nil && e.in.NeedsCompressor(h):
+		// The append must be compressed or decompressed, which is too slow for an event loop and is left to a Compressor.
 		return dst, false, errNeedsCompressor
 	case h.Packed() && e.in.NeedsCompressor(h):
+		// The consumer cannot read zstd, or UpTo lies inside the append, and a compressed body cannot be cut.
 		return e.unpacked(dst, rest, res) //path: encode: a packed append unpacked
 	case h.Packed():
 		return e.verbatim(dst, rest, res) //path: encode: a packed append as it is
 	case h.BlockCount == 0:
+		// The append has no records, as after compaction. An empty batch moves readers past its offsets.
 		dst, ok := e.emptyBatch(dst, max(h.BaseOffset, res.NextOffset))
 		if !ok {
 			return dst, false, nil
@@ -167,7 +170,8 @@ func (e *encoding) header(dst, rest []byte, res *Result) (out []byte, more bool,
 }
 
 // block serves the block at the start of rest. appendStart is the position of its append's header in the span, or math.MinInt64 if the
-// span began after that header. more is false if encoding must stop here.
+// span began after that header. A block records its distance from that header in Back, which reveals a valid block in the wrong
+// place. more is false if encoding must stop here.
 func (e *encoding) block(dst, rest []byte, appendStart int64, res *Result) (out []byte, more bool, err error) {
 	var b model.BlockHeader
 	e.fused = nil
@@ -200,7 +204,7 @@ func (e *encoding) block(dst, rest []byte, appendStart int64, res *Result) (out 
 
 	from := max(e.in.Header.BaseOffset, res.NextOffset)
 	if e.records == 0 && (e.bounded || (b.Last && from <= e.in.Header.LastOffset)) {
-		// Compaction removed the rest of this append. An empty batch moves readers past it.
+		// Compaction removed the rest of this append, or all of it that lies below UpTo. An empty batch moves readers past that.
 		var ok bool
 		dst, ok = e.emptyBatch(dst, from)
 		if !ok {
@@ -219,14 +223,15 @@ func (e *encoding) block(dst, rest []byte, appendStart int64, res *Result) (out 
 }
 
 // fuses parses the header of the block at the start of rest, and reports whether the block is complete and should be verified
-// while it is copied.
+// while it is copied. That needs a CPU with the kernel for it (e.fusing), and pays only if the mean record has fusedRecordMin bytes.
 func (e *encoding) fuses(b *model.BlockHeader, rest []byte) bool {
 	return e.fusing && !e.compresses && b.Parse(rest) == nil && b.Size() <= len(rest) &&
 		uint64(b.Length) >= uint64(b.Count)*e.fusedRecordMin
 }
 
 // plain appends the uncompressed batch of one block. If e.fused is set, the block is not verified yet, and plain verifies it, whether
-// or not any of its records are served.
+// or not any of its records are served. e.copier then computes the checksums of the batch's records and of the stored block together,
+// reading long values only once. If no batch was written, the block is verified by itself.
 func (e *encoding) plain(dst []byte, b *model.BlockHeader, records []byte, from int64) ([]byte, error) {
 	used := len(dst) - e.start
 	body := len(dst) + HeaderSize
@@ -281,7 +286,8 @@ func (e *encoding) encode(dst, records []byte, last bool, limit int, atLeastOne 
 	most := e.batch + max(limit, 0)
 	end := min(len(out), most)
 
-	// The general path handles records up to the first one served. After that, the fast paths take runs of ordinary records.
+	// The general path handles records up to the first one served. After that, the fast paths take runs of ordinary records:
+	// the assembly kernel if the CPU has it, and otherwise loops in Go. Only those loops can verify a block while they copy it.
 	for len(records) > 0 && !e.cut && !e.bounded {
 		switch {
 		case e.records == 0:
@@ -403,7 +409,8 @@ func putBytes(b []byte, i int, v []byte) int {
 	return i + copy(b[i:], v)
 }
 
-// seal writes the header and then the checksum of the open batch, which is at the end of dst.
+// seal writes the header and then the checksum of the open batch, which is at the end of dst. The batch may hold only a part of its
+// append, so its max timestamp comes from the records served, except with log append time, where all records have the same.
 func (e *encoding) seal(dst []byte, codec model.Codec) {
 	h := &e.in.Header
 	maxTimestamp := h.MaxTimestamp
@@ -422,7 +429,8 @@ func (e *encoding) seal(dst []byte, codec model.Codec) {
 	}
 }
 
-// emptyBatch appends an empty batch that covers the offsets from from to the end of the append, and reports whether it fit.
+// emptyBatch appends an empty batch that covers the offsets from from to the end of the append, or to UpTo if that comes first. It
+// reports whether the batch fit.
 func (e *encoding) emptyBatch(dst []byte, from int64) ([]byte, bool) {
 	if !e.fits(dst, HeaderSize) {
 		return dst, false

@@ -6,7 +6,13 @@ import (
 	"millrace/engine/model"
 )
 
-// The encoder's fast paths in Go, for CPUs without the kernels and for blocks that are verified while they are copied.
+// The encoder's fast paths in Go, for CPUs without the kernels and for blocks that are verified while they are copied. Such a block
+// is in e.fused, and its values are copied by e.copier, which checksums them on the way.
+//
+// The paths take only records whose numbers all fit varints of one or two bytes, which short encodes. Zigzag encoding doubles a
+// non-negative number, so those must be below shortMax/2. The limits on a value's length leave room for the other fields, so that the
+// record's own length fits too. model.ParseValue and model.ParseKeyed return n == 0 for a record of another shape or with a longer
+// timestamp delta. e.keepTime is a mask that clears that delta under log append time.
 
 // values encodes leading stored records to out[at:] as long as they have only a value, of 1 to about 8,000 bytes, fit, and are in the
 // range to serve; encoding.record handles all others. It returns the new position in out and the remaining records. The fields before

@@ -9,6 +9,9 @@ import (
 // A batch is stored "packed" if its append keeps the records as one compressed body in Kafka's format, which a fetch can send as it
 // is. The body is the producer's own if it has the topic's codec and every client can read it. Otherwise the records are compressed
 // here.
+//
+// Decoder.form says how widely the producer's body can be read. packed.Bare is a raw snappy block, which every client reads once it has
+// a framing header before it. From packed.Unusual on, some client could not read the body.
 
 // keptBody is the compressed body of the packed append that the open batch becomes.
 type keptBody struct {
@@ -49,6 +52,8 @@ func (d *Decoder) Prepare() (err error) {
 	return nil
 }
 
+// compress makes the body from the uncompressed records. It first charges the buffer to the caller's memory budget, and releaseKept
+// gives both back, also after an error.
 func (d *Decoder) compress() (err error) {
 	k := &d.kept
 	method := d.limits.Pack

@@ -36,13 +36,15 @@ var varints = func() (table [shortMax / 2]uint16) {
 }()
 
 // kernel encodes the leading ordinary records of a stored block to out[at:] with encodeVector. It returns the new position in out and
-// the remaining records.
+// the remaining records. One call takes at most perf.KernelBytesMax, because assembly cannot be preempted.
 func (e *encoding) kernel(out []byte, at int, records []byte) (end int, rest []byte) {
 	if len(records) <= kernelSlack || len(out)-at <= kernelSlack {
 		return at, records
 	}
 
 	r := encodeRun{varints: &varints, base: e.base, span: e.shortSpan(), records: e.records, lastDelta: e.lastDelta, maxDelta: e.maxDelta}
+	// A stored record's marks say which optional fields it has. The kernel copies a timestamp delta as it is stored, so it must also stop
+	// at one under log append time, where keepTime is 0 and the delta has to be served as 0.
 	r.refusedMarks = ^(model.MetaKey | model.MetaHeaders | model.MetaTimestamp&byte(e.keepTime))
 	written, read := encodeVector(&r, out[at:], records[:min(len(records), perf.KernelBytesMax)])
 
@@ -76,6 +78,8 @@ type decodeRun struct {
 func (w *walk) kernel(b *model.Builder, count int, keyRequired bool) bool {
 	const reach = shortMax / 2 // The range of a two-byte timestamp delta.
 	room := b.Room()
+	// Room is the free space of the builder's open block. It needs twice the slack, because a record grows when it is stored. Below the
+	// index 1<<27 an offset delta fits four bytes, and the bounds on the base timestamp keep the sums below from overflowing.
 	if len(w.src) <= kernelSlack || len(room) <= 2*kernelSlack || w.index >= 1<<27 || w.base > 1<<62 || w.base < -1<<62 {
 		return false
 	}
@@ -90,6 +94,7 @@ func (w *walk) kernel(b *model.Builder, count int, keyRequired bool) bool {
 		return false
 	}
 
+	// The first offset delta must equal the index. This is its zigzag form, spread over bytes of seven bits as in a varint.
 	u := uint32(w.index) << 1
 	r.delta = u&0x7f | u<<1&0x7f00 | u<<2&0x7f0000 | u<<3&0x7f000000
 	written, read := decodeVector(&r, room, w.src)

@@ -10,7 +10,7 @@ import (
 // EncodeAppend walks the records once, checks each, and adds them to the append that b has begun at
 // baseOffset. It sets the base and max timestamp of b.Header. On an error the append must be abandoned.
 // Errors wrap ErrInvalidRecord or ErrTimestamp and name the first bad record; BadRecords finds all. For a packed
-// append it only copies the body that Prepare made.
+// append, which stores the records as one compressed body, Prepare has done the checks, and this only copies the body.
 //
 // Offset deltas must count up from 0: a compressed batch of an old client may say otherwise, and wrong
 // deltas are refused rather than stored.
@@ -32,7 +32,9 @@ func (d *Decoder) EncodeAppend(b *model.Builder, baseOffset int64) (err error) {
 	return nil
 }
 
-// walkRecords validates every record and adds it to b, unless b is nil.
+// walkRecords validates every record and adds it to b, unless b is nil. A fast path takes as many records as it can, next takes one,
+// and so on in turn. The assembly kernel (d.vector) writes into the builder's open block, which exists only after the first record, so
+// it needs a builder and a second record. The loop in Go (d.valueRuns) takes only records without a key.
 func (d *Decoder) walkRecords(b *model.Builder, baseOffset int64) (maxTimestamp int64, err error) {
 	w := d.newWalk(baseOffset)
 	for count := int(d.batch.Count); ; {
@@ -72,6 +74,8 @@ type walk struct {
 	badValue int64 // its offset delta or timestamp, where that is the fault
 }
 
+// newWalk starts a walk at the first record of the open batch. With log append time the records' own timestamps are discarded, so any
+// is allowed. RecordBytesMax is max.decompressed.message.bytes, which applies only to a batch that arrived compressed.
 func (d *Decoder) newWalk(baseOffset int64) walk {
 	w := walk{src: d.records, baseOffset: baseOffset, base: d.batch.BaseTimestamp, maxTimestamp: -1, sizeMax: math.MaxInt64}
 	if d.limits.LogAppendTime {
@@ -89,6 +93,8 @@ func (d *Decoder) newWalk(baseOffset int64) walk {
 // values is the fast path in Go, with all its state in registers. It runs where the kernel does not: on other CPUs, for a batch of one
 // record, and to only validate, for which b is nil. It consumes leading records as long as they are valid and have only a value and a
 // timestamp near the base; next handles all others.
+//
+// head reads a varint of one or two bytes. After a longer one it keeps returning positions beyond headSize, so one test of at covers all.
 func (w *walk) values(b *model.Builder, count int) {
 	src := w.src
 	base := w.base
@@ -128,7 +134,8 @@ func (w *walk) values(b *model.Builder, count int) {
 }
 
 // next is the general path: it checks one record of any shape and adds it to b, unless b is nil. On a fault, w stays at the
-// record.
+// record. ParseRecord returns the size 0 if the record's own length is wrong, and packed.BadRecord as the delta if its fields do not
+// fill that length exactly. The timestamp -1 means that the record has none, and is always allowed.
 func (d *Decoder) next(w *walk, b *model.Builder) recordFault {
 	i := w.index
 	r := &d.record

@@ -27,7 +27,7 @@ func (d *Decoder) RelayedSize(h *model.AppendHeader, codec model.Codec) int {
 }
 
 // AppendRelayed appends the open batch, whose bytes begin src, as consumers get it: with the base offset and leader epoch of h,
-// and decompressed unless it is kept.
+// and decompressed unless it is kept. RelayedSize must have returned more than 0.
 func (d *Decoder) AppendRelayed(dst, src []byte, h *model.AppendHeader) []byte {
 	at := len(dst)
 	if d.packs() || d.batch.Codec() == model.CodecNone {

@@ -3,7 +3,8 @@ package recordbatch
 import "millrace/engine/model"
 
 // A fetch uses these estimates to choose how many stored bytes to read, and to announce the size of records that it encodes only while
-// it sends them.
+// it sends them. An append is the stored form of a batch. It holds its records in blocks, each of which is served as one batch, unless
+// it is packed: then it has one compressed body, which is served unchanged behind a batch header.
 
 // ServedSize estimates from its header how many bytes AppendBatches makes of an append. Tiny records shrink to a quarter of their
 // stored size. The estimate tends to be high, by a few bytes a record, and is at most the stored length.
@@ -33,7 +34,8 @@ func LeastServedSize(h *model.AppendHeader) int64 {
 	return ServedSize(h) - countedTwiceMax*int64(h.RecordCount)
 }
 
-// ServedBytes sums ServedSize over the leading appends of Span that AppendBatches serves whole. It reads only their headers.
+// ServedBytes sums ServedSize over the leading appends of Span that AppendBatches serves whole. It reads only their headers. It
+// stops where AppendBatches does, which includes an append that would have to be compressed or decompressed (NeedsCompressor).
 func (in *Input) ServedBytes() (bytes int) {
 	var h model.AppendHeader
 	for rest := in.Span; h.Parse(rest, in.Identity) == nil && int(h.Length) <= len(rest); rest = rest[h.Length:] {

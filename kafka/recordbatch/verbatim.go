@@ -14,7 +14,7 @@ var errNeedsCompressor = errors.New("the append must be encoded by a Compressor"
 
 // NeedsCompressor reports whether serving an append takes compression or decompression. A packed append is decompressed if the
 // consumer cannot read its codec, or if it must be cut at UpTo. The function AppendBatches stops before such an append;
-// Compressor.AppendBatches serves it.
+// Compressor.AppendBatches serves it. Any other append is compressed if PackedOnly asks for that.
 func (in *Input) NeedsCompressor(h *model.AppendHeader) bool {
 	if !h.Packed() {
 		return in.PackedOnly
@@ -22,7 +22,9 @@ func (in *Input) NeedsCompressor(h *model.AppendHeader) bool {
 	return (in.NoZstd && h.BodyCodec == model.CodecZstd) || (h.BaseOffset < in.UpTo && h.LastOffset >= in.UpTo)
 }
 
-// verbatim serves the packed append at the start of rest as one batch, or not at all.
+// verbatim serves the packed append at the start of rest as one batch, or not at all. CopyBody verifies the body against
+// BodyCRC while it copies, and joinSum derives the batch's checksum from that, so the body is read once. The batch may begin below
+// res.NextOffset, so res.Records grows by no more than the number of offsets from there on.
 func (e *encoding) verbatim(dst, rest []byte, res *Result) (out []byte, more bool, err error) {
 	h := &e.in.Header
 	at := len(dst)
@@ -48,7 +50,8 @@ func (e *encoding) verbatim(dst, rest []byte, res *Result) (out []byte, more boo
 }
 
 // unpacked serves the wanted records of the packed append at the start of rest as an uncompressed batch. The batch keeps
-// the append's base offset, so the records need no encoding.
+// the append's base offset, so the records need no encoding. The reader verifies and decompresses the body, and yields the records in
+// the range. If the batch ends before the append does, for lack of room or at UpTo, encoding stops with the append not consumed.
 func (e *encoding) unpacked(dst, rest []byte, res *Result) (out []byte, more bool, err error) {
 	in := e.in
 	h := &e.in.Header
