@@ -293,7 +293,7 @@ func (s *Service) mustCheckLocked(shard *engine.Shard) bool {
 
 // mayBeOldLocked reports whether the store may have records of a partition that is new to this service. That is true of every partition at
 // startup, and later if a rolled-back cluster state creates a partition, or enables tiering, for the second time. WentBack says that the
-// cluster state is, or was, older than the store.
+// cluster state has been restored or recovered, or is known to be older than the store.
 func (s *Service) mayBeOldLocked(id model.ShardID) bool {
 	if !s.applied {
 		return true

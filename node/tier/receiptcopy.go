@@ -51,9 +51,9 @@ func (p *partition) unverifiedFrom(l logView) int64 {
 	return p.receipts.load().Reach(max(l.state.LogStart, l.tier.Start), l.tier.End)
 }
 
-// startCopyingReceipts asks the ISR in the background for the receipts that a replica lacks. Receipts serve only evictions, so a replica
-// that may not evict does not ask. A new partition epoch may have brought new members into the ISR, so the receipts that were given up are
-// then asked for again.
+// startCopyingReceipts asks the ISR in the background for the receipts that a replica lacks. It needs them to evict, so it does not ask
+// while it may not. A new partition epoch may have brought new members into the ISR, so the receipts that were given up are then asked for
+// again.
 func (s *Service) startCopyingReceipts(p *partition) {
 	l, ok := s.evictable(p)
 	_, assigned := s.image().Partition(p.id)

@@ -77,7 +77,7 @@ func (r *receiptList) trim(l logView, limit int) {
 	setAside := l.shard.Store().SetAside().HasMoved(l.id)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	// Receipts serve only evictions, and a compacted topic is never evicted.
+	// Receipts matter only for records that are evicted or may be, and a compacted topic is never evicted.
 	if !l.tier.Holds() || l.config.CleanupCompact {
 		r.all = nil
 	}

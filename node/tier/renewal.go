@@ -116,8 +116,8 @@ func (s *Service) planRenewal(p *partition, l logView) (base int64, kept tierfor
 		// Keep tombstones meanwhile: if one were purged, its key's old value would remain in the new chain.
 		p.renewing = true
 		l.shard.SetBackedUp(0)
-		// A repair begins at the bad object. A compacted log is uploaded whole, since the earlier objects may have old values whose
-		// tombstones the log has dropped.
+		// A repair begins at the bad object, or at the local log start if that is higher. A compacted log of which nothing is evicted
+		// is uploaded whole, since the earlier objects may have old values whose tombstones the log has dropped.
 		if bad := s.chainStateLocked(l).bad; bad != nil && !(l.whollyLocal() && l.compacted()) {
 			base = max(base, bad.base)
 		}

@@ -37,7 +37,7 @@ func (s *Service) findSurplus(ctx context.Context, shard *engine.Shard, known cl
 	found := surplus{known: known, newest: known}
 	id := shard.ID()
 	err := s.objects.do(ctx, func(store objstore.Store) error {
-		// Behind means that the cluster state is known to have lost commits, so the whole partition is listed in any case.
+		// Behind means that commits of this tier may have been lost, so the whole partition is listed in any case.
 		if !known.Behind {
 			if later, err := listObjectsAfter(ctx, store, id, known.Sequence); err != nil || len(later) == 0 {
 				return err
@@ -142,8 +142,8 @@ func (s *Service) remoteAppend(ctx context.Context, shard *engine.Shard, t clust
 }
 
 // adopt commits a surplus, so that its objects become part of the tier. It returns errOvertaken if the tier has changed since the surplus
-// was found. The commit clears Behind, and CatchingUp takes its place until Prepare has checked the log: either keeps tiering from being
-// switched off.
+// was found. If the tier was Behind, CatchingUp takes the place of that until Prepare has checked the log. Either keeps tiering from being
+// switched off, unless the topic allows unclean elections.
 func (s *Service) adopt(ctx context.Context, p *partition, epoch int32, found surplus) error {
 	known, newest := found.known, found.newest
 	newest.CatchingUp = known.CatchingUp || known.Behind // in one commit, so that tiering cannot end in between
