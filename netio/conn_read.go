@@ -209,8 +209,8 @@ func (c *Conn) readDirect(t *turn) bool {
 	return true
 }
 
-// noteProgress restarts the stall timer if the last n bytes began the frame in asm or took it past a multiple of progressBytes. It
-// also schedules the sweep for slow frames if none is pending, which timer.shed shows.
+// noteProgress restarts the stall timer if the last n bytes began the frame in asm or took it past a multiple of progressBytes. With
+// Options.ShedSlowFrames it then also schedules a sweep for slow frames, unless one is pending (timer.shed).
 func (c *Conn) noteProgress(n int, now time.Time) {
 	received := c.asm.received()
 	if n >= received || n > received%progressBytes {

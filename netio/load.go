@@ -9,7 +9,7 @@ import (
 
 // Each loop measures the time that it works, in periods of balance.Period. That feeds its metrics and, with Options.ByLoad, the
 // balancer, which tells it what share of its work to move elsewhere (move.go). A connection's work is counted in bytes.
-// Loop.idle holds the connections in the order of their last request or reply, so its younger end are those active in a period.
+// Loop.idle holds the connections in the order of their last request or reply, so the active ones are at its younger end.
 
 const (
 	// eventCost is about what the poller spends on an event, which the loop cannot time.

@@ -282,8 +282,8 @@ func (l *Loop) pumpDirty() {
 	l.dirty = l.dirty[:0]
 }
 
-// markDirty has c pumped before the current event ends. It does nothing while c is being pumped. That pump takes up the change
-// itself.
+// markDirty has c pumped before the current event ends. It does nothing while c is being pumped, since that pump sends what OnFrame
+// finishes or pushes. An exchange of c that OnSent finishes, however, may wait for the next pump.
 func (l *Loop) markDirty(c *Conn) {
 	if !c.dirty && !c.pumping {
 		c.dirty = true

@@ -87,7 +87,8 @@ func parseProxyV1(b []byte) (client netip.AddrPort, n int, err error) {
 }
 
 // parseProxyV2 parses the binary form: the signature, a byte for version and command, one for address family and transport, a 16-bit
-// length, and that many bytes of addresses and extensions. It refuses datagram and unknown families, unless the command is LOCAL.
+// length, and that many bytes of addresses and extensions. Unless the command is LOCAL, the family must be TCP over IPv4 or IPv6, a
+// Unix stream, or unspecified. Only the first two name a client.
 func parseProxyV2(b []byte) (client netip.AddrPort, n int, err error) {
 	if len(b) < proxyV2HeadBytes {
 		return client, 0, nil

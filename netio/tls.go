@@ -144,8 +144,8 @@ func (t *tlsLayer) write(p []byte) (int, error) {
 	return n, nil
 }
 
-// send writes the leftover ciphertext and then memory.out to the kernel, and keeps what does not fit. It must be copied, since
-// memory.out may lie in the loop's shared buffer. Bytes that are in unsent already are copied again only if some were written.
+// send writes the leftover ciphertext and then memory.out to the kernel, and keeps what does not fit. That rest is copied, since
+// memory.out may lie in the loop's shared buffer. Bytes in unsent are copied again only if some were written, or more are added.
 func (t *tlsLayer) send() error {
 	out := t.memory.out
 	t.memory.out = nil
