@@ -287,7 +287,7 @@ func (e *encoding) encode(dst, records []byte, last bool, limit int, atLeastOne 
 	end := min(len(out), most)
 
 	// The general path handles records up to the first one served. After that, the fast paths take runs of ordinary records:
-	// the assembly kernel if the CPU has it, and otherwise loops in Go. Only those loops can verify a block while they copy it.
+	// the assembly kernel, or loops in Go if the CPU lacks it or the block is verified while it is copied, which the kernel cannot do.
 	for len(records) > 0 && !e.cut && !e.bounded {
 		switch {
 		case e.records == 0:

@@ -35,7 +35,8 @@ func LeastServedSize(h *model.AppendHeader) int64 {
 }
 
 // ServedBytes sums ServedSize over the leading appends of Span that AppendBatches serves whole. It reads only their headers. It
-// stops where AppendBatches does, which includes an append that would have to be compressed or decompressed (NeedsCompressor).
+// stops before an append that is incomplete, reaches UpTo, would take the sum beyond MaxBytes, or needs a Compressor. AppendBatches may
+// serve a part or all of such an append.
 func (in *Input) ServedBytes() (bytes int) {
 	var h model.AppendHeader
 	for rest := in.Span; h.Parse(rest, in.Identity) == nil && int(h.Length) <= len(rest); rest = rest[h.Length:] {
