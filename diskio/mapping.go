@@ -97,8 +97,8 @@ func (m *mapping) Unmap() error {
 
 // Resident implements Mapping. Writeback can keep a dirty page locked, and a fault on it would wait (pagelocks.go). So cached
 // pages that may be dirty count only if they are in the page table already (m.loaded), or if no flush (an fsync or writeback) covers
-// them and none in the directory is slow. A slow one suggests that the device holds up the kernel's own writeback too. tryPromise
-// then has a later flush map the pages before it locks them.
+// them and none in the directory is slow. In the latter case tryPromise has a later flush map the pages before it locks them. A
+// slow flush suggests that the device holds up the kernel's own writeback too.
 func (m *mapping) Resident(pos, end int64) bool {
 	cached, clean := m.query(pos, end)
 	if !cached || clean {
