@@ -13,7 +13,7 @@ func CRC32C(b []byte) uint32 { return UpdateCRC32C(0, b) }
 
 // UpdateCRC32C adds b to a running checksum. Input above longBytes (4 MiB) is never an event loop's, and is taken in quarters of that
 // size, with a yield after each so that other work can run. If the CPU has the 256-bit assembly kernel (wideCRC), that is used instead
-// of the standard library. It takes and returns the checksum inverted.
+// of the standard library. Unlike this function, the kernel takes and returns the checksum inverted.
 func UpdateCRC32C(crc uint32, b []byte) uint32 {
 	for long := len(b) > longBytes; long && len(b) > longBytes/4; b = b[longBytes/4:] {
 		crc = UpdateCRC32C(crc, b[:longBytes/4])
