@@ -79,8 +79,8 @@ func (r *runner) prepare(ctx context.Context, s Settings) (*rawLoad, error) {
 func (r *runner) connectProducers(ctx context.Context, l *rawLoad, g *gate) (err error) {
 	s := l.settings
 	assignments := l.topic.assignments(s.producers())
-	// With Options.Producers, each producer writes to all partitions. The settings are reported, so they get the number of connections that
-	// are really opened. With roleIdle that number also counts the idle ones, and stays.
+	// Each of Options.Producers writes to all partitions, and so takes one assignment for each leader. The settings are reported, so they
+	// get the number of connections that are really opened. With roleIdle that number also counts the idle ones, and stays.
 	if n := r.options.Producers; n > 0 {
 		assignments = l.topic.sharedAssignments(n)
 		l.settings.Connections = len(assignments)

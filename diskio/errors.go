@@ -19,7 +19,8 @@ var ErrForeignFile = errors.New("file was not opened by this file system")
 var ErrRingRefused = errors.New("io_uring is not available")
 
 // Short reports whether err is caused by a resource shortage that may pass: disk space, file descriptors, memory, or a file
-// system that is mounted read-only. An operation that failed this way had no effect and may be retried, unless it was an fsync.
+// system that is mounted read-only. An operation that failed this way may be retried, unless it was an fsync. A write may have
+// stored a part of its bytes.
 func Short(err error) bool { return ShortOf(err) != "" }
 
 // ShortOf names the resource whose shortage caused err, or returns "" if Short is false for it.

@@ -75,8 +75,8 @@ func (s *Service) download(ctx context.Context, p *partition, shard *engine.Shar
 }
 
 // extend downloads the end of a log that is merely short, and reports whether it has got all of it. If not, catchUp empties the log.
-// It does not begin if the missing part is larger than the log, since it is then cheaper to verify the store's copy of the log and
-// empty it.
+// It does not begin if the missing part is larger than the log, since it is then cheaper to empty the log, and have package repair
+// verify the store's copy of it.
 func (s *Service) extend(ctx context.Context, p *partition, shard *engine.Shard, epoch int32, t cluster.Tier) bool {
 	state := shard.State()
 	// A log without a record in the tier's range cannot be compared with the store, and one that reaches the tier's end has diverged from
