@@ -34,11 +34,11 @@ func warnOfShortRetention(a *base.App, configs map[string]*string) {
 	}
 
 	if ms := number("retention.ms"); ms > 0 && ms < plausibleRetention.Milliseconds() {
-		escape.Fprintf(a.Err, "warning: retention.ms is in milliseconds, so records are deleted after %s\n",
+		escape.Fprintf(a.Err, "warning: retention.ms is in milliseconds, so this is a retention of %s\n",
 			(time.Duration(ms) * time.Millisecond).String())
 	}
 	if bytes := number("retention.bytes"); bytes > 0 && bytes < plausibleRetentionBytes {
-		escape.Fprintf(a.Err, "warning: retention.bytes is in bytes, so a partition's records are deleted beyond %s\n",
+		escape.Fprintf(a.Err, "warning: retention.bytes is in bytes, so this is a retention of %s per partition\n",
 			base.Count(bytes, "byte"))
 	}
 }

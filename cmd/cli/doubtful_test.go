@@ -11,10 +11,10 @@ func TestDoubtfulValuesAreAcceptedWithAWarning(t *testing.T) {
 	defer b.end(syscall.SIGTERM)
 
 	for _, c := range []struct{ command, warning string }{
-		{"topic create a --config retention.ms=7", "records are deleted after 7ms"},
+		{"topic create a --config retention.ms=7", "a retention of 7ms"},
 		{"topic create b --config retention.ms=3600000 --config retention.bytes=-1", ""},
-		{"topic alter b --config retention.ms=604800", "records are deleted after 10m4.8s"},
-		{"config set topic b retention.bytes=10", "records are deleted beyond 10 bytes"},
+		{"topic alter b --config retention.ms=604800", "a retention of 10m4.8s"},
+		{"config set topic b retention.bytes=10", "a retention of 10 bytes per partition"},
 		{"config set topic b retention.ms=0", ""},
 		{"config delete topic b retention.bytes", ""},
 		{"quota set --client-id app-* consumer_byte_rate=10MB", `only to the exact name "app-*"`},
