@@ -169,11 +169,15 @@ CONCURRENT := \b(sync|atomic)\.|\bchan\b|^\s*go [a-z]
 # These cluster tests, and those of security and MQTT, run against a broker built with the detector, which also turns on
 # Pebble's invariants.
 WATCHED := ^Test(Smoke|N19.*|Nemesis)$$
-# ARGS=-short leaves out the long tests, as CI does. The detector otherwise sleeps for a second whenever a process exits.
+# With cgo, Pebble would compile and use a zstd in C that the program does not have.
+RACE := -race -tags pebblegozstd
+# ARGS=-short leaves out the long tests, and WITHOUT='bench|sim' those folders. The detector otherwise sleeps for a second whenever
+# a process exits.
 race: export GORACE = atexit_sleep_ms=0
 race:
-	CGO_ENABLED=1 $(GO) test -vet=off -timeout 30m -race $(ARGS) $(call packages,$(CONCURRENT),^millrace/test/)
-	CGO_ENABLED=1 $(GO) build -race -o bin/millrace-race ./cmd/millrace
+	CGO_ENABLED=1 $(GO) test -vet=off -timeout 30m $(RACE) $(ARGS) \
+		$(call packages,$(CONCURRENT),^millrace/(test$(if $(WITHOUT),|$(WITHOUT)))(/|$$))
+	CGO_ENABLED=1 $(GO) build $(RACE) -o bin/millrace-race ./cmd/millrace
 	rm -f bin/race.*
 	GORACE="$$GORACE log_path=$(CURDIR)/bin/race" MILLRACE_TEST_BINARY=$(CURDIR)/bin/millrace-race CGO_ENABLED=0 \
 		$(GO) test -count=1 -vet=off -short ./test/access ./test/mqtt
