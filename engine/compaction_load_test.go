@@ -50,17 +50,14 @@ func TestCleanUnderLoad(t *testing.T) {
 	all.Wait()
 	roll(sh)
 	deadline := time.Now().Add(time.Minute)
-	for found := map[string]string{}; ; {
-		clear(found)
-		n := 0
-		err := eachRecord(sh, func(r *model.Record) {
-			found[string(r.Key)] = string(r.Value)
-			n++
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
+	for {
+		found, n := latestValues(t, sh)
 		for key, value := range last {
+			// A read that takes longer than DeleteRetention can see a value and then miss its tombstone. That value is gone by now.
+			if value == "" && found[key] != "" {
+				again, _ := latestValues(t, sh)
+				found[key] = again[key]
+			}
 			if found[key] != value {
 				t.Fatalf("key %s is %q, want %q", key, found[key], value)
 			}
@@ -82,6 +79,20 @@ func TestCleanUnderLoad(t *testing.T) {
 	if s.metrics.CleanErrors.Load() != 0 || s.metrics.Cleanings.Load() == 0 {
 		t.Errorf("%d compactions failed, %d did not", s.metrics.CleanErrors.Load(), s.metrics.Cleanings.Load())
 	}
+}
+
+// latestValues reads the whole log, and returns each key's last value and the number of records.
+func latestValues(t *testing.T, sh *Shard) (values map[string]string, records int) {
+	t.Helper()
+	values = map[string]string{}
+	err := eachRecord(sh, func(r *model.Record) {
+		values[string(r.Key)] = string(r.Value)
+		records++
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return values, records
 }
 
 // Compaction's reads and writes respect the rate limit.
