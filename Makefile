@@ -20,8 +20,9 @@ CLUSTERTEST := ./test/cluster
 packages = $$($(GO) list -f '{{.ImportPath}} {{.Dir}}' ./... | \
 	while read -r name dir; do grep -qE '$(1)' "$$dir"/*.go && echo "$$name"; done | grep -Ev '$(2)')
 # With its default GOGC the compiler takes a tenth longer; the programs that it builds do not get this setting. Debug information
-# takes as much again, and the linker would strip it. sim/build.go has the same flags, so that both share Go's build cache.
-export GOFLAGS += '-toolexec=env GOGC=400' -gcflags=all=-dwarf=false
+# takes as much again, and the linker would strip it. With -trimpath all clones share Go's build cache, as does sim/build.go by
+# having the same flags.
+export GOFLAGS += '-toolexec=env GOGC=400' -gcflags=all=-dwarf=false -trimpath
 # For code that is compiled only to be checked: the optimizer is nearly half of the compiler's work.
 UNOPTIMIZED := GOFLAGS="$$GOFLAGS '-gcflags=millrace/...=-N -l -dwarf=false'"
 

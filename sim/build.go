@@ -54,7 +54,7 @@ func build(ctx context.Context, opts options) (*runner, error) {
 	fmt.Println("building; the first time takes a few minutes")
 	r.binary = filepath.Join(dir, "scenario.test")
 	// The compiler's flags are the Makefile's, so the build cache serves `make sim` and `go run ./sim` alike.
-	cmd := tools.command(ctx, "test", "-c", "-vet=off", "-toolexec=env GOGC=400", "-gcflags=all=-dwarf=false", "-ldflags=-w",
+	cmd := tools.command(ctx, "test", "-c", "-vet=off", "-toolexec=env GOGC=400", "-gcflags=all=-dwarf=false", "-trimpath", "-ldflags=-w",
 		"-tags=sim,invariants", "-overlay", index, "-o", r.binary, "./sim/scenario")
 	cmd.Dir = root
 	if err := cmd.Run(); err != nil {
