@@ -33,6 +33,7 @@ var rooms = []room{
 	{dir: "internal/fair", pure: true},
 	{dir: "internal/fields", pure: true},
 	{dir: "internal/fifo", pure: true},
+	{dir: "internal/invariant", pure: true},
 	{dir: "internal/throttle", packages: []string{"golang.org/x/time/rate"}},
 	{dir: "internal/transfer", may: []string{"internal/sys"}, packages: []string{"golang.org/x/sys"}},
 	{dir: "internal/textfile", packages: []string{"golang.org/x/text"}},
