@@ -9,15 +9,15 @@ import (
 // role is a shard's part in replication. It changes under Shard.mu. A shard that was moved to another directory forwards
 // changes to its successor, so none is lost to a race with the move.
 type role struct {
-	assumed        atomic.Bool // the shard has a role; a start runs background work on shards that have none yet
-	following      atomic.Bool
-	epochStart     atomic.Int64 // see EpochStart
-	unsettledAt    atomic.Int64 // in milliseconds; see unsettle
-	tombstoneBound atomic.Int64
-	backedUp       atomic.Int64
-	observer       atomic.Pointer[Observer]
-	successor      atomic.Pointer[Shard] // the shard's copy in the directory that it was moved to
-	holdAcks       bool                  // see HoldAcks
+	assumed         atomic.Bool // the shard has a role; a start runs background work on shards that have none yet
+	following       atomic.Bool
+	epochStart      atomic.Int64 // see EpochStart
+	retryWindowFrom atomic.Int64 // in milliseconds; see openRetryWindow
+	tombstoneBound  atomic.Int64
+	backedUp        atomic.Int64
+	observer        atomic.Pointer[Observer]
+	successor       atomic.Pointer[Shard] // the shard's copy in the directory that it was moved to
+	holdAcks        bool                  // see HoldAcks
 }
 
 // Observer watches a shard's log for replication.
@@ -70,7 +70,7 @@ func (sh *Shard) Lead(epoch int32, replicatedEnd int64) (epochStart int64) {
 				sh.epochsLocked().begin(epoch, sh.next)
 				sh.following.Store(false)
 				if replicatedEnd != Unreplicated {
-					sh.unsettle() //rule: an election unsettles a partition
+					sh.openRetryWindow() //rule: an election opens the retry window
 				}
 				d.advanced(sh)
 			}
@@ -185,7 +185,7 @@ func (sh *Shard) handOver(to *Shard) {
 	to.following.Store(sh.following.Load())
 	to.assumed.Store(sh.assumed.Load())
 	to.epochStart.Store(sh.epochStart.Load())
-	to.unsettle() // The move has refused appends.
+	to.openRetryWindow() // The move has refused appends.
 	to.tombstoneBound.Store(sh.tombstoneBound.Load())
 	to.purged.raise(sh.purged.offset.Load())
 	to.observer.Store(sh.observer.Load())

@@ -23,8 +23,8 @@ func openProducers(sh *Shard) logstate.State {
 }
 
 // checkProducerLocked returns the earlier batch of which a is a duplicate, if any, or the reason to refuse a. A Refusable append of an
-// unknown producer must not overtake its earlier batches. It must also fit the memory budget, and a.Crowds reports whether that is
-// filling up.
+// unknown producer must fit the memory budget, and a.Crowds reports whether that is filling up. With RetriesInOrder, it must also not
+// overtake the producer's earlier batches.
 func (sh *Shard) checkProducerLocked(a *Append, e Encoder) (*producers.Batch, error) {
 	if m, ok := e.(*Marker); ok {
 		return sh.producers.CheckMarker(m, sh.leadershipLocked())
@@ -50,22 +50,28 @@ func (sh *Shard) checkProducerLocked(a *Append, e Encoder) (*producers.Batch, er
 
 	// A producer that is known only by a marker begins a transaction, so it has a ticket.
 	first := !known || (a.Ticket != nil && !sh.producers.HasBatches(h.ProducerID))
-	if first && err == nil { //rule: no batch overtakes the first; off: false
-		err = sh.store.producers.FirstBatches.Check(sh.id, h, sh.unsettledAt.Load(), sh.store.nowMillis())
+	if first && a.RetriesInOrder && err == nil { //rule: no batch overtakes the first; off: false
+		err = sh.store.producers.FirstBatches.Check(sh.id, h, sh.retryWindowFrom.Load(), sh.store.nowMillis())
 	}
 	return repeated, err
 }
 
 // NoteRefusal tells the shard that a producer will send a batch again, so that the batches behind it do not become that producer's
-// first. It is for every refusal but ErrUnknownProducer, whether or not it came from Submit. It does not block.
+// first. It is for every refusal but ErrUnknownProducer, whether or not it came from Submit. It may be called on event loops.
 func (sh *Shard) NoteRefusal(producerID int64, sequence int32) {
 	sh = sh.Current()
-	sh.unsettle() //rule: a refusal unsettles a partition
-	sh.store.producers.FirstBatches.NoteRefusal(sh.id, producerID, sequence)
+	if !sh.Occupied() {
+		sh.mu.Lock()
+		defer sh.mu.Unlock()
+		if sh.producers.HasBatches(producerID) { // Its sequence keeps the order.
+			return
+		}
+	}
+	sh.store.producers.FirstBatches.NoteRefusal(sh.id, producerID, sequence, sh.store.nowMillis()) //rule: a refused producer is remembered
 }
 
-// unsettle records that producers may have refused batches to send again; see producers.FirstBatches.
-func (sh *Shard) unsettle() { sh.unsettledAt.Store(sh.store.nowMillis()) }
+// openRetryWindow records that any producer may have refused batches to send again; see producers.FirstBatches.
+func (sh *Shard) openRetryWindow() { sh.retryWindowFrom.Store(sh.store.nowMillis()) }
 
 // leadershipLocked returns what the checks of transactional batches and markers need to know of the log.
 func (sh *Shard) leadershipLocked() producers.Leadership {

@@ -40,6 +40,9 @@ type Append struct {
 	// Refusable lets the shard refuse the append if its producer is not known. The broker's own producers are few, so
 	// they leave it unset.
 	Refusable bool
+	// RetriesInOrder says that the producer of a Refusable append sends refused batches again unchanged, oldest first. Only such a
+	// producer gets ErrUnknownProducer.
+	RetriesInOrder bool
 	// Header holds the kind, flags, codec, producer fields and offset range. LastOffset-BaseOffset must be the number of
 	// records minus one; the shard shifts the range to its next offset. The Encoder fills in the timestamps in the Builder's
 	// header. After a successful Submit, Header is the header that was stored.

@@ -221,7 +221,7 @@ func (d *deliverer) fail(c *chunk, from int, err error) {
 
 	sh.next = min(sh.next, refused[0].at) // an earlier chunk may have failed already
 	sh.states.Undo(sh.next)
-	sh.unsettle() //rule: a failed write unsettles a partition
+	sh.openRetryWindow() //rule: a failed write opens the retry window
 	sh.invalidateCaches()
 	sh.epochStart.Store(min(sh.epochStart.Load(), sh.next))
 	if from == 0 {

@@ -101,6 +101,7 @@ type produceTopic struct {
 type produceSlot struct {
 	partition  int32
 	code       int16
+	routine    bool // The code only asks for a retry that keeps the order, and counts as no error.
 	baseOffset int64
 	appendTime int64
 	logStart   int64
@@ -294,7 +295,9 @@ func (l *loop) answerProduce(p *produceRequest) {
 			e.old.explain(p)
 		}
 		for i := range p.slots {
-			l.server.errorCounts(e).add(p.slots[i].code)
+			if s := &p.slots[i]; !s.routine {
+				l.server.errorCounts(e).add(s.code)
+			}
 		}
 	}
 

@@ -35,6 +35,11 @@ const (
 	expansionSlack = 2 << 20
 )
 
+// orderedRetriesVersion is the first version of Produce whose clients can be asked to retry a batch for the sake of its order; see
+// producers.FirstBatches. kafkajs and sarama 1.45, which speak older ones, lose or repeat records when one partition of a request is
+// refused. As in Kafka, their first batch gets in with any sequence.
+const orderedRetriesVersion = 8
+
 // errNotOnLoop means that a batch must be appended by a worker, or by one of another class.
 var errNotOnLoop = errors.New("batch is too much work for an event loop, or is queued behind one that is")
 
@@ -128,7 +133,7 @@ func (c *producer) partition(p *produceRequest) bool {
 			p.catchesUp = true // The client may know a newer cluster state than this broker.
 			return false
 		} else if err == node.ErrNotLeader { // A leader that has lost its lease may get it back without an election.
-			noteRefusal(c.server.node.Replica(to.Topic.ID, s.partition), records, s.code)
+			p.noteRefusal(c.server.node.Replica(to.Topic.ID, s.partition), records, s.code)
 		}
 	}
 
@@ -149,6 +154,7 @@ func (c *producer) append(p *produceRequest, s *produceSlot, to node.Partition, 
 	a.Slot = int32(len(p.slots))
 	a.Deadline = p.diskDeadline
 	a.Refusable = true // An unknown producer may get ErrTooManyProducers or ErrUnknownProducer.
+	a.RetriesInOrder = p.e.version >= orderedRetriesVersion
 	a.ReceivedBytes = uint32(len(records))
 	// Without a lease another broker may be about to lead, so acks=1 is treated as acks=all.
 	a.RequireHighWatermark = p.acks == acksAll || (p.acks == acksLeader && c.server.node.CutOff())
@@ -180,9 +186,10 @@ func (c *producer) append(p *produceRequest, s *produceSlot, to node.Partition, 
 
 	s.code = c.server.codeOfAppend(to.Shard, err)
 	s.message = err.Error()
-	countRefusedAppend(to.Shard, s.code)
-	if err != engine.ErrUnknownProducer {
-		noteRefusal(to.Shard, records, s.code)
+	s.routine = err == engine.ErrUnknownProducer
+	if !s.routine {
+		countRefusedAppend(to.Shard, s.code)
+		p.noteRefusal(to.Shard, records, s.code)
 	}
 	if err == engine.ErrTooManyProducers {
 		p.crowdedOut++
@@ -195,10 +202,10 @@ func (c *producer) append(p *produceRequest, s *produceSlot, to node.Partition, 
 
 // noteRefusal tells a shard, which may be nil, of a refused batch that an idempotent producer will send again. Java does so in
 // smaller batches after MESSAGE_TOO_LARGE.
-func noteRefusal(shard *engine.Shard, records []byte, code int16) {
+func (p *produceRequest) noteRefusal(shard *engine.Shard, records []byte, code int16) {
 	producerID, sequence, idempotent := recordbatch.PeekSequence(records)
 	retried := kerr.IsRetriable(errcode.AsError(code)) || code == errcode.MessageTooLarge
-	if shard != nil && idempotent && retried {
+	if shard != nil && idempotent && retried && p.e.version >= orderedRetriesVersion {
 		shard.NoteRefusal(producerID, sequence)
 	}
 }

@@ -106,9 +106,9 @@ var rules = append([]rule{
 	{"a repeated batch waits for the watermark", logCuts},
 	{"sequences have no gaps", logCuts},
 	{"no batch overtakes the first", script("TestD26SecondBatchReachesTheNewLeaderBeforeTheFirst")},
-	{"an election unsettles a partition", script("TestD26SecondBatchReachesTheNewLeaderBeforeTheFirst")},
-	{"a refusal unsettles a partition", script("TestD27SecondBatchFollowsOneThatTheLeaderHasRefused")},
-	{"a failed write unsettles a partition", script("TestD27SecondBatchFollowsOneThatTheLeaderHasRefused")},
+	{"an election opens the retry window", script("TestD26SecondBatchReachesTheNewLeaderBeforeTheFirst")},
+	{"a refused producer is remembered", script("TestD27SecondBatchFollowsOneThatTheLeaderHasRefused")},
+	{"a failed write opens the retry window", script("TestD27SecondBatchFollowsOneThatTheLeaderHasRefused")},
 	{"groups with offsets are never evicted", script("TestG28GroupsFillTheirBudgetAndTheCoordinatorDies")},
 	{"OffsetFetch asks a quorum", logPauses},
 

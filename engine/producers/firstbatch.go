@@ -12,13 +12,15 @@ import (
 // has expired, was evicted or went with a deleted topic, and it must get in. Or its earlier batches were refused, perhaps by another
 // broker, and their retries would be out of order for good once this batch is stored.
 //
-// A client retries its batches oldest first. So while a shard is unsettled, it refuses such a producer until its sequence stops
-// rising: that batch is the oldest that the client still has. This costs a producer of the first kind one retry.
+// A client retries its batches oldest first. So a shard refuses such a producer until its sequence stops rising: that batch is the
+// oldest that the client still has. This costs a producer of the first kind one retry, so it is done only where the second kind is
+// possible: to a producer that this broker has refused, and to all in the shard's retry window. That window follows the events which
+// refuse batches without a note of whose they were: an election, a failed write and a move to another directory.
 
 const (
-	// UnsettledMillis is how long a shard is unsettled after a change of leader or a refusal. A client may send to the old leader until
-	// it refreshes its metadata, which Java, librdkafka and franz-go do every five minutes.
-	UnsettledMillis = 600_000
+	// RetryWindowMillis is how long a refused batch may take to return. A client may send to the old leader until it refreshes its
+	// metadata, which Java, librdkafka and franz-go do every five minutes.
+	RetryWindowMillis = 600_000
 
 	// turnedAwayMax limits the producers that a directory remembers, to about 1 MB. Further ones get in at once, since their retries
 	// would not be recognized.
@@ -39,12 +41,12 @@ type shardProducer struct {
 
 type refusal struct {
 	sequence int32 // of the producer's latest refused batch
-	since    int64 // when it was first turned away, in milliseconds
+	at       int64 // when that was refused, in milliseconds
 }
 
-// Check decides on the batch of a producer of which a shard remembers no batch, and may return ErrUnknownProducer. unsettledAt is
-// the last time at which an earlier batch may have been refused.
-func (f *FirstBatches) Check(shard model.ShardID, h *model.AppendHeader, unsettledAt, now int64) error {
+// Check decides on the batch of a producer of which a shard remembers no batch, and may return ErrUnknownProducer. windowFrom is
+// when the shard's last retry window began.
+func (f *FirstBatches) Check(shard model.ShardID, h *model.AppendHeader, windowFrom, now int64) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 
@@ -55,33 +57,32 @@ func (f *FirstBatches) Check(shard model.ShardID, h *model.AppendHeader, unsettl
 		return nil
 	}
 
-	if !wasTurnedAway {
-		settled := distance(now, unsettledAt) >= UnsettledMillis
-		if settled || len(f.turnedAway) >= turnedAwayMax {
-			return nil
-		}
-		last.since = now
+	mayOvertake := wasTurnedAway || distance(now, windowFrom) < RetryWindowMillis
+	if mayOvertake && f.rememberLocked(key, h.BaseSequence, now) {
+		return ErrUnknownProducer
+	}
+	return nil
+}
+
+// NoteRefusal takes a batch of such a producer that was refused for another reason than Check, so that the batches behind it do not
+// get in before it.
+func (f *FirstBatches) NoteRefusal(shard model.ShardID, producerID int64, sequence int32, now int64) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.rememberLocked(shardProducer{shard: shard, producer: producerID}, sequence, now)
+}
+
+// rememberLocked records a producer's latest refusal, and reports whether there was room for it.
+func (f *FirstBatches) rememberLocked(key shardProducer, sequence int32, now int64) bool {
+	if _, known := f.turnedAway[key]; !known && len(f.turnedAway) >= turnedAwayMax {
+		return false
 	}
 
 	if f.turnedAway == nil {
 		f.turnedAway = make(map[shardProducer]refusal)
 	}
-	last.sequence = h.BaseSequence
-	f.turnedAway[key] = last
-	return ErrUnknownProducer
-}
-
-// NoteRefusal takes a batch that was refused for another reason than Check. If it was the retry of a producer that has been turned
-// away, the retries behind it must not get in either.
-func (f *FirstBatches) NoteRefusal(shard model.ShardID, producerID int64, sequence int32) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-
-	key := shardProducer{shard: shard, producer: producerID}
-	if last, wasTurnedAway := f.turnedAway[key]; wasTurnedAway {
-		last.sequence = sequence
-		f.turnedAway[key] = last
-	}
+	f.turnedAway[key] = refusal{sequence: sequence, at: now}
+	return true
 }
 
 // expire forgets the producers that have not come back.
@@ -89,7 +90,7 @@ func (f *FirstBatches) expire(now int64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 
-	maps.DeleteFunc(f.turnedAway, func(_ shardProducer, r refusal) bool { return distance(now, r.since) >= UnsettledMillis })
+	maps.DeleteFunc(f.turnedAway, func(_ shardProducer, r refusal) bool { return distance(now, r.at) >= RetryWindowMillis })
 	if len(f.turnedAway) == 0 {
 		f.turnedAway = nil // A map never gives memory back.
 	}

@@ -33,16 +33,26 @@ func TestD26UnknownProducerGetsInWithItsOldestBatch(t *testing.T) {
 	// The first retry is refused for another reason.
 	send(6, 57, ErrUnknownProducer)
 	send(6, 58, ErrUnknownProducer)
-	first.NoteRefusal(model.ShardID{}, 6, 57)
+	first.NoteRefusal(model.ShardID{}, 6, 57, now)
 	f(6, 57, 58)
 
-	// The shard settles between two batches.
-	now += UnsettledMillis - 1
+	// The window ends between two batches.
+	now += RetryWindowMillis - 1
 	send(7, 57, ErrUnknownProducer)
 	now++
 	first.expire(now)
 	f(7, 57, 58)
 	f(8, 57)
+
+	// Outside the window, a refusal concerns its producer alone, and only until it is forgotten.
+	first.NoteRefusal(model.ShardID{}, 11, 57, now)
+	first.NoteRefusal(model.ShardID{}, 12, 57, now)
+	first.NoteRefusal(model.ShardID{}, 13, 57, now)
+	f(14, 58)
+	f(11, 57, 58, 59)
+	f(12, 57)
+	first.expire(now + RetryWindowMillis)
+	f(13, 58)
 
 	// Whoever cannot be remembered gets in.
 	now = changedAt
@@ -50,6 +60,6 @@ func TestD26UnknownProducerGetsInWithItsOldestBatch(t *testing.T) {
 		send(100+id, 1, ErrUnknownProducer)
 	}
 	f(9, 57)
-	first.expire(now + UnsettledMillis)
+	first.expire(now + 2*RetryWindowMillis)
 	f(10, 57, 57)
 }

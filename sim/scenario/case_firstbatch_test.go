@@ -16,12 +16,18 @@ import (
 
 // franz-go sends no second batch before its first is acknowledged, so the seeds do not meet these races. Java and librdkafka do.
 
-// beyondUnsettled is longer than a partition stays unsettled.
-const beyondUnsettled = 11 * time.Minute
+// beyondRetryWindow is longer than producers.RetryWindowMillis.
+const beyondRetryWindow = 11 * time.Minute
 
 // sendSequence sends a batch of one record on a connection of its own, and returns the code.
 func sendSequence(s *simulation, n *bt.Node, topic bt.Topic, producer int64, sequence int32) int16 {
 	return lab.WireClient{T: s.T, Node: n, Topic: topic}.Produce(-1, lab.OneRecord().Idempotent(producer, 0, sequence)).ErrorCode
+}
+
+// sendSequenceV7 is sendSequence in the version of kafkajs and sarama 1.45.
+func sendSequenceV7(s *simulation, n *bt.Node, topic bt.Topic, producer int64, sequence int32) int16 {
+	req := bt.ProduceRequest(7, -1, topic, bt.Part{Records: lab.OneRecord().Idempotent(producer, 0, sequence).Encode()})
+	return lab.ProducedPart(n.Request(s.T, req, 7)).ErrorCode
 }
 
 func TestD26SecondBatchReachesTheNewLeaderBeforeTheFirst(t *testing.T) {
@@ -39,8 +45,8 @@ func TestD26SecondBatchReachesTheNewLeaderBeforeTheFirst(t *testing.T) {
 		bt.RequireCode(s.T, "the batch of the producer that will expire", send(old, expired, 0), bt.ErrNone)
 		bt.RequireCode(s.T, "the batch of the producer that will be idle", send(old, idle, 0), bt.ErrNone)
 		p.DeleteCommitted()
-		time.Sleep(beyondUnsettled)
-		bt.RequireCode(s.T, "an expired producer at a settled partition", send(old, idle, 1), bt.ErrNone)
+		time.Sleep(beyondRetryWindow)
+		bt.RequireCode(s.T, "an expired producer long after the election", send(old, idle, 1), bt.ErrNone)
 
 		old.Stop(s.T)
 		heir := p.AwaitSuccessor(old)
@@ -59,6 +65,7 @@ func TestD26SecondBatchReachesTheNewLeaderBeforeTheFirst(t *testing.T) {
 		race("an expired producer", expired, 1)
 		bt.RequireCode(s.T, "an unknown producer without an earlier batch", send(heir, 10, 57), bt.ErrNotEnoughReplicas)
 		bt.RequireCode(s.T, "the retry of the unknown producer", send(heir, 10, 57), bt.ErrNone)
+		bt.RequireCode(s.T, "an unknown producer with Produce v7", sendSequenceV7(s, heir, p.Topic, 11, 57), bt.ErrNone)
 	})
 }
 
@@ -73,7 +80,10 @@ func TestD27SecondBatchFollowsOneThatTheLeaderHasRefused(t *testing.T) {
 			}
 			e.sees("an unknown producer before any refusal", "0", send(8, 57))
 			refuseFirst(topic)
-			e.sees("the second batch after "+what, fmt.Sprint(bt.ErrNotEnoughReplicas), send(7, 1))
+			routine := counts{"topic_refused_batches_total": 0, "kafka_request_errors_total": 0}
+			e.counted("the second batch after "+what, e.node, routine, func() {
+				e.sees("the second batch after "+what, fmt.Sprint(bt.ErrNotEnoughReplicas), send(7, 1))
+			})
 			e.Await("the first batch is stored", func() bool { return send(7, 0) == 0 })
 			e.sees("the second batch again, and the log end", "0 3", send(7, 1), e.conn.LogEnd(topic, 0))
 		}
@@ -85,6 +95,32 @@ func TestD27SecondBatchFollowsOneThatTheLeaderHasRefused(t *testing.T) {
 			e.node.Disk().Inject(disktest.Fault{Kind: disktest.KindWrite, Path: folderOf(topic, 0), Err: syscall.ENOSPC})
 			e.sees("the first batch", fmt.Sprint(bt.ErrKafkaStorage), sendSequence(e.simulation, e.node, topic, 7, 0))
 		})
+	})
+}
+
+func TestD27RefusalConcernsOnlyItsProducer(t *testing.T) {
+	exactly(t, 1, func(e *exact) {
+		e.troubled = true
+		e.begin()
+		topic := e.newTopic(1, "max.message.bytes=1000")
+		large := bt.BatchOf(strings.Repeat("v", 2000)).Idempotent(7, 0, 0)
+		e.sees("the neighbour's batch", fmt.Sprint(bt.ErrMessageTooLarge), produce(e.conn, toAll(topic, 1, -1, large))[0].ErrorCode)
+		e.sees("an unknown producer", "0", sendSequence(e.simulation, e.node, topic, 8, 57))
+	})
+}
+
+func TestD28OlderClientsAreNeverAskedToRetryForOrder(t *testing.T) {
+	exactly(t, 1, func(e *exact) {
+		e.troubled = true
+		e.begin()
+		topic := e.newTopic(1)
+		send := func(producer int64, sequence int32) int16 {
+			return sendSequenceV7(e.simulation, e.node, topic, producer, sequence)
+		}
+		e.node.Disk().Inject(disktest.Fault{Kind: disktest.KindWrite, Path: folderOf(topic, 0), Err: syscall.ENOSPC})
+		e.sees("a failed write", fmt.Sprint(bt.ErrKafkaStorage), send(7, 0))
+		e.Await("the disk takes records", func() bool { return send(6, 0) == 0 })
+		e.sees("that producer's next batch, and an unknown producer's", "0 0", send(7, 1), send(8, 57))
 	})
 }
 
