@@ -50,7 +50,8 @@ func (c *producer) cacheProduced(view tailcache.View, to node.Partition, records
 }
 
 // cacheEncoded offers the cache the batches in b, which a fetch encoded for the offsets [from, to). If cut is set, the last
-// batch may have been truncated to this consumer's limit and is left out. It caches nothing for a consumer that is far behind.
+// batch may have been truncated to this consumer's limit and is left out. So is an empty batch, which a response could
+// put beside another. It caches nothing for a consumer that is far behind.
 func (f *fetchRequest) cacheEncoded(s *fetchSlot, b *perf.Buffer, from, to int64, cut bool) {
 	if !s.cache.Admits(cap(b.B)) {
 		return
@@ -68,6 +69,10 @@ func (f *fetchRequest) cacheEncoded(s *fetchSlot, b *perf.Buffer, from, to int64
 		size, next, records := recordbatch.Extent(b.B[at:])
 		if cut && at+size == len(b.B) {
 			break
+		}
+		if records == 0 {
+			at += size
+			continue
 		}
 		s.cache.Put(tailcache.Batch{Piece: perf.Piece{Buffer: b, From: at, To: at + size}, Offset: from, Next: next, Records: records})
 		at += size //path: reply: Fetch fills the cache

@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"millrace/engine"
+	"millrace/engine/model"
 	"millrace/engine/tailcache"
 	"millrace/kafka/errcode"
 	"millrace/kafka/recordbatch"
@@ -25,6 +26,7 @@ func (f *fetchRequest) plan(block bool) (total int, needsDisk bool) {
 		f.giveWayAt(i)
 		s := &f.slots[i]
 		s.abortedFrom, s.abortedTo = 0, 0
+		s.spanOffset = s.offset
 		replyFull := left <= 0 && total > 0
 		if !s.serves() || s.offset >= s.upTo || replyFull {
 			continue
@@ -85,7 +87,7 @@ func (f *fetchRequest) planSpan(s *fetchSlot, limit int, block bool) (sent int, 
 	if limit <= fewBatchesBytes {
 		s.span.Form = recordbatch.LeastServedSize
 	}
-	err = s.found.Log().ReadUnlessStalled(&s.span, s.spanOffset, s.upTo, limit, block)
+	err = s.readPastEmpty(limit, block)
 	s.span.Form = nil // The later reads of a stream count stored bytes.
 	if err != nil || s.span.Len() == 0 {
 		return 0, err
@@ -109,6 +111,36 @@ func (f *fetchRequest) planSpan(s *fetchSlot, limit int, block bool) (sent int, 
 		f.planned += s.spanBytes
 	}
 	return sent, nil
+}
+
+// emptySpansMax limits the reads that one fetch spends on empty appends. After that it sends an empty batch.
+const emptySpansMax = 16
+
+// readPastEmpty leases the span of s, and first moves s.spanOffset past the empty appends at which it stands. Compaction ends a segment
+// with one where Kafka's has none, and kafka-go goes back to offset 1 after a response that has nothing but an empty batch.
+func (s *fetchSlot) readPastEmpty(limit int, block bool) error {
+	for reads := 0; ; reads++ {
+		from := s.spanOffset
+		err := s.found.Log().ReadUnlessStalled(&s.span, from, s.upTo, limit, block)
+		if err != nil || s.span.Len() == 0 || s.span.Header.Kind != model.KindEmpty || reads == emptySpansMax {
+			return err
+		}
+
+		_ = engine.Guard((*passingEmpty)(s)) // If the read faults, so does the encoder's, which reports it.
+		if s.spanOffset == from {
+			return nil
+		}
+	}
+}
+
+// passingEmpty is a fetchSlot that moves its spanOffset past the empty appends with which its span begins.
+type passingEmpty fetchSlot
+
+// RunGuarded implements engine.Guarded.
+func (s *passingEmpty) RunGuarded() error {
+	in := recordbatch.Input{Span: s.span.Bytes(), Identity: s.found.Shard.Identity(), From: s.spanOffset, UpTo: s.upTo}
+	s.spanOffset = in.PastEmpty()
+	return nil
 }
 
 // offers returns how much a planned partition counts towards minBytes. A span counts by its stored size: an estimate of its size
@@ -172,7 +204,7 @@ func (s *fetchSlot) changed() bool {
 
 	// The end of a download does not show in the log's state, so try to read.
 	defer s.span.Release()
-	return log.Read(&s.span, s.offset, s.upTo, 1, false /* block */) != tier.ErrLoading
+	return log.Read(&s.span, s.spanOffset, s.upTo, 1, false /* block */) != tier.ErrLoading
 }
 
 // compresses reports whether any partition's records have to be compressed or unpacked.

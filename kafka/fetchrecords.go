@@ -114,6 +114,7 @@ func (f *fetchRequest) encodeSpan(c *fetchEncoder, s *fetchSlot) (at int, err er
 	in.Header = s.span.Header
 	in.Identity = s.found.Shard.Identity()
 	in.From = s.spanOffset
+	in.AfterEmpty = false // The cache has no empty batches.
 
 	t := f.thresholds()
 	span := s.span.Bytes()
@@ -144,6 +145,7 @@ func (f *fetchRequest) encodeSpan(c *fetchEncoder, s *fetchSlot) (at int, err er
 
 		in.AtBlock = c.result.AtBlock //path: encode: in several pieces
 		in.From = c.result.NextOffset
+		in.AfterEmpty = c.result.EndsEmpty
 	}
 }
 

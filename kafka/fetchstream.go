@@ -30,7 +30,7 @@ type hole struct {
 	loaded int  // The stored bytes from offset on that the fetch has made resident.
 	padded bool // Whether the records have ended and only padding follows.
 
-	noZstd, packedOnly bool // See recordbatch.Input.
+	noZstd, packedOnly, afterEmpty bool // See recordbatch.Input.
 }
 
 // fetchStream is a fetchRequest whose reply is being sent.
@@ -97,7 +97,10 @@ func (f *fetchRequest) leaveHole(c *fetchEncoder, s *fetchSlot, consumed, encode
 		return
 	}
 
-	s.hole = hole{offset: c.result.NextOffset, bytes: size, loaded: remaining, noZstd: c.in.NoZstd, packedOnly: c.in.PackedOnly}
+	s.hole = hole{
+		offset: c.result.NextOffset, bytes: size, loaded: remaining,
+		noZstd: c.in.NoZstd, packedOnly: c.in.PackedOnly, afterEmpty: c.result.EndsEmpty,
+	}
 	f.stream = fetchStream{request: f, conn: f.e.conn}
 	c.pieces = append(c.pieces, perf.Piece{To: size}) // A piece without a buffer is a hole.
 	s.recordBytes += size
@@ -210,6 +213,7 @@ func (t *fetchStream) encode(s *fetchSlot) *perf.Buffer {
 		UpTo:       s.upTo,
 		MaxBytes:   h.bytes,
 		AtLeastOne: true,
+		AfterEmpty: h.afterEmpty,
 		NoZstd:     h.noZstd,
 		PackedOnly: h.packedOnly,
 		Thresholds: l.server.thresholds,
@@ -231,6 +235,7 @@ func (t *fetchStream) encode(s *fetchSlot) *perf.Buffer {
 		l.server.metrics.FetchedRecords.Add(int64(c.result.Records))
 	}
 	h.offset = c.result.NextOffset //path: encode: while it is sent
+	h.afterEmpty = c.result.EndsEmpty
 	h.loaded -= c.result.Consumed
 	return b
 }

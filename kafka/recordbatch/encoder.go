@@ -18,6 +18,7 @@ import (
 //
 //   - A block is never served before its checksum is verified, though it may be encoded before.
 //   - A batch holds records of one append only, and ends between two records.
+//   - No empty batch follows another, since kafka-go panics at that.
 //   - The output stays within Input.MaxBytes. Only Input.AtLeastOne lets the first batch exceed it.
 //   - The fast paths write the same bytes as the general path, encoding.record.
 
@@ -36,6 +37,8 @@ type Input struct {
 	// MaxBytes limits the bytes appended. With AtLeastOne, the first record is served even if it alone is larger.
 	MaxBytes   int
 	AtLeastOne bool
+	// AfterEmpty says that the output continues a response whose last batch is empty, and so must not begin with one.
+	AfterEmpty bool
 	// Yields makes the encoder yield the CPU every yieldBytes. A little delay matters less to a response of megabytes than to
 	// the work behind it.
 	Yields bool
@@ -56,6 +59,8 @@ type Result struct {
 	Consumed int
 	AtBlock  bool
 	Records  int
+	// EndsEmpty is the Input.AfterEmpty of a call that continues the response.
+	EndsEmpty bool
 }
 
 // AppendBatches appends v2 batches of the records in [From, UpTo) to dst, one per stored block, and returns dst. Every block
@@ -65,8 +70,8 @@ type Result struct {
 //
 // A batch holds records of one append only, starts at its first record's offset and is cut between records. If it reaches the
 // end of an append, its last offset delta extends to the append's last offset, so that readers skip offsets that compaction
-// removed. If no record is left, an empty batch does that. A packed append is the exception: it is sent as one whole batch,
-// which may start below From. It stops before an append for which Input.NeedsCompressor is true, as it does at damage.
+// removed. If no record is left, an empty batch does that, or the last of several. A packed append is the exception: it is sent as one
+// whole batch, which may start below From. It stops before an append for which Input.NeedsCompressor is true, as it does at damage.
 func AppendBatches(dst []byte, in *Input, res *Result) ([]byte, error) {
 	e := encoding{in: in, start: len(dst), paths: pathsOf(in.Thresholds)}
 	return e.run(dst, res)
@@ -76,6 +81,7 @@ func AppendBatches(dst []byte, in *Input, res *Result) ([]byte, error) {
 type encoding struct {
 	in         *Input
 	start      int // The length of dst at the start of the call.
+	emptyEnd   int // Where the last empty batch of this call ends in dst, or 0.
 	compressor *Compressor
 	compresses bool // Whether decoded appends are compressed.
 	paths
@@ -99,7 +105,7 @@ type encoding struct {
 // meets it again.
 func (e *encoding) run(dst []byte, res *Result) ([]byte, error) {
 	in := e.in
-	*res = Result{NextOffset: in.From, AtBlock: in.AtBlock}
+	*res = Result{NextOffset: in.From, AtBlock: in.AtBlock, EndsEmpty: in.AfterEmpty}
 	appendStart := int64(math.MinInt64)
 	yielded := 0
 	var yielder perf.Yielder
@@ -125,6 +131,10 @@ func (e *encoding) run(dst []byte, res *Result) ([]byte, error) {
 		if err != nil || !more {
 			break
 		}
+	}
+
+	if len(dst) > e.start {
+		res.EndsEmpty = len(dst) == e.emptyEnd
 	}
 	return dst, nil
 }
@@ -430,14 +440,21 @@ func (e *encoding) seal(dst []byte, codec model.Codec) {
 }
 
 // emptyBatch appends an empty batch that covers the offsets from from to the end of the append, or to UpTo if that comes first. It
-// reports whether the batch fit.
+// replaces an empty batch before it, or is left out if that is no longer in dst. It reports whether encoding may go on.
 func (e *encoding) emptyBatch(dst []byte, from int64) ([]byte, bool) {
-	if !e.fits(dst, HeaderSize) {
+	switch {
+	case len(dst) == e.start && e.in.AfterEmpty:
+		return dst, true
+	case len(dst) > e.start && len(dst) == e.emptyEnd:
+		dst = dst[:len(dst)-HeaderSize]
+	case !e.fits(dst, HeaderSize):
 		return dst, false
 	}
+
 	h := &e.in.Header
 	at := len(dst)
 	dst = reserve(dst, HeaderSize)[:at+HeaderSize]
+	e.emptyEnd = len(dst)
 	putHeader(dst[at:], h, model.CodecNone, from, min(h.LastOffset, e.in.UpTo-1)-from, h.MaxTimestamp, 0)
 	putSum(dst[at:])
 	return dst, true

@@ -3,8 +3,10 @@ package recordbatch
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"math"
 	"math/rand/v2"
+	"strings"
 	"testing"
 
 	"millrace/engine/model"
@@ -248,6 +250,42 @@ func TestE23Gaps(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestE36OnlyTheLastOfSeveralEmptyBatchesIsServed(t *testing.T) {
+	// Each letter is an append of one offset: e is empty, r has a record, and m is a marker.
+	f := func(appends string, afterEmpty bool, want string, wantPast int64) {
+		t.Helper()
+		var span []byte
+		for i, kind := range appends {
+			h := model.AppendHeader{Kind: map[rune]model.Kind{'e': model.KindEmpty, 'r': model.KindData, 'm': model.KindControl}[kind]}
+			if kind == 'm' {
+				h.Flags = model.FlagControl
+			}
+			var b model.Builder
+			b.Begin(span, testIdentity, &h, int64(i))
+			if kind != 'e' {
+				b.AddValue(int64(i), 0, []byte("v"))
+			}
+			span = b.Finish(nil)
+		}
+
+		in := Input{Span: span, Identity: testIdentity, UpTo: int64(len(appends)), MaxBytes: 1000, AfterEmpty: afterEmpty}
+		wire, res, err := serve(t, in)
+		got := ""
+		for _, b := range parseAll(t, wire) {
+			got += fmt.Sprintf("%c%d", appends[b.BaseOffset], b.BaseOffset)
+		}
+		endsEmpty := strings.HasSuffix(appends, "e")
+		if err != nil || got != want || res.NextOffset != in.UpTo || res.EndsEmpty != endsEmpty || in.PastEmpty() != wantPast {
+			t.Errorf("%s gives %q, %+v, %v, and records from %d; want %q and %d", appends, got, res, err, in.PastEmpty(), want, wantPast)
+		}
+	}
+	f("reeeeer", false, "r0e5r6", 0)
+	f("eemee", false, "e1m2e4", 2)
+	f("eee", false, "e2", 2)
+	f("eeree", true, "r2e4", 2)
+	f("ee", true, "", 1)
 }
 
 func TestControlAppend(t *testing.T) {

@@ -80,8 +80,12 @@ func (e *encoding) unpacked(dst, rest []byte, res *Result) (out []byte, more boo
 		return dst, false, r.Err()
 	}
 
-	putHeader(out[len(dst):], h, model.CodecNone, h.BaseOffset, next-1-h.BaseOffset, maxTimestamp, count)
-	putSum(out[len(dst):])
+	if count == 0 {
+		out, _ = e.emptyBatch(dst, max(h.BaseOffset, res.NextOffset)) // The room for it was checked above.
+	} else {
+		putHeader(out[len(dst):], h, model.CodecNone, h.BaseOffset, next-1-h.BaseOffset, maxTimestamp, count)
+		putSum(out[len(dst):])
+	}
 
 	res.Records += count
 	res.NextOffset = next

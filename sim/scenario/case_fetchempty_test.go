@@ -1,0 +1,96 @@
+//go:build sim
+
+package scenario
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"testing"
+	"time"
+
+	"millrace/sim/probe"
+	bt "millrace/test/brokertest"
+)
+
+// compactedWithRuns returns a compacted topic in which idempotent producers have each updated one key ten times, between
+// records that stay. Every replica keeps a producer's last appends, so each leaves a run of empty ones.
+func (e *exact) compactedWithRuns(configs ...string) bt.Topic {
+	topic := e.newTopic(1, append(configs, "cleanup.policy=compact", "segment.ms=2000", "min.cleanable.dirty.ratio=0")...)
+	put := func(key string, bytes int) *bt.Batch { return bt.NewBatch(keyed(key, make([]byte, bytes))) }
+	for producer := range int64(30) {
+		for sequence := range int32(10) {
+			e.conn.MustProduce(topic, 0, put("updated", 10).Idempotent(producer+1, 0, sequence))
+		}
+		e.conn.MustProduce(topic, 0, put(fmt.Sprint(producer), 100+int(producer)*7))
+	}
+	e.conn.MustProduce(topic, 0, put("updated", 10))
+	time.Sleep(3 * time.Second) // The segment grows old enough to be rolled.
+	e.conn.MustProduce(topic, 0, put("last", 10))
+	e.Await("the log is compacted", func() bool { return len(e.recordsAt(e.node, topic)) == 32 })
+	return topic
+}
+
+// readsLikeKafkaGo reads from every third offset to the end, and expects the records of the log in responses that kafka-go survives.
+func (e *exact) readsLikeKafkaGo(topic bt.Topic, limit int32) {
+	all, end := e.recordsAt(e.node, topic), e.conn.LogEnd(topic, 0)
+	for from := int64(0); from < end; from += 3 {
+		var got, want []int64
+		for _, r := range all {
+			if r.Offset >= from {
+				want = append(want, r.Offset)
+			}
+		}
+
+		for offset := from; offset < end; {
+			part := e.fetchWithin(topic, offset, limit)
+			shape := ""
+			for _, b := range e.batchesOf(part) {
+				shape += map[bool]string{true: "e", false: "r"}[len(b.Records) == 0]
+			}
+			if !emptiesStandAlone.MatchString(shape) {
+				e.T.Fatalf("the batches from offset %d are %q, where e is empty and r has records", offset, shape)
+			}
+
+			records, next, err := bt.Delivered(part, offset)
+			e.Check(err)
+			for _, r := range records {
+				got = append(got, r.Offset)
+			}
+			offset = next
+		}
+		if !slices.Equal(got, want) {
+			e.T.Fatalf("the offsets from %d are %v, want %v", from, got, want)
+		}
+	}
+}
+
+var emptiesStandAlone = regexp.MustCompile(`^(r+e?)+$`)
+
+func TestE36RunOfEmptyAppendsIsOneBatchAtMost(t *testing.T) {
+	exactly(t, 3, func(e *exact) {
+		e.begin("log.cleaner.backoff.ms=500")
+		for _, config := range []string{"segment.bytes=1048576", smallSegments, "compression.type=lz4"} {
+			topic := e.compactedWithRuns(config)
+			e.readsLikeKafkaGo(topic, 500) // The cache gets the log in parts.
+			e.readsLikeKafkaGo(topic, 1<<20)
+		}
+		e.between("the batches from the cache", float64(probe.Paths()["reply: from the cache"]), 100, 1e9)
+	})
+}
+
+func TestE36RunOfEmptyAppendsSpansThePiecesOfAResponse(t *testing.T) {
+	exactly(t, 3, func(e *exact) {
+		h := &e.node.Thresholds
+		h.PieceBytes = 300
+		h.LoopReplyMax, h.NearEndBytes, h.StreamSpanMin, h.StreamHeadBytes, h.StreamPieceBytes = 10_000, 0, 2000, 1000, 700
+		e.begin("log.cleaner.backoff.ms=500", "millrace.cache.bytes=0")
+		topic := e.compactedWithRuns()
+		e.mapSegments(topic, 0)
+		e.readsLikeKafkaGo(topic, 1<<20)
+		e.readsLikeKafkaGo(topic, 9000)
+		for _, path := range []string{"encode: in several pieces", "encode: while it is sent"} {
+			e.between(path, float64(probe.Paths()[path]), 10, 1e9)
+		}
+	})
+}
