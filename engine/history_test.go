@@ -295,12 +295,12 @@ func (h *history) appendSome(i int) {
 		sent = append(sent, a)
 	}
 	for _, a := range h.store.sink.wait(h.t, len(sent)) {
-		h.settle(m, i, a)
+		h.record(m, i, a)
 	}
 }
 
-// settle records an append's result in the model.
-func (h *history) settle(m *modelShard, i int, a *Append) {
+// record records an append's result in the model.
+func (h *history) record(m *modelShard, i int, a *Append) {
 	b := a.Owner.(*testBatch)
 	if a.Err != nil {
 		h.note("append to %d failed: %v", i, a.Err)

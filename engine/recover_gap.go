@@ -161,7 +161,7 @@ func (r *shardRecovery) describeFile(s *segment, end int64, wasGap bool) error {
 	return sh.store.index.Commit(b, false /* sync */)
 }
 
-// visitFile visits the extents of a segment's file below an offset, before recovery has settled the segment's size.
+// visitFile visits the extents of a segment's file below an offset, before recovery has found the segment's size.
 func (r *shardRecovery) visitFile(s *segment, end int64, visit func(e *ondisk.Extent, stored []byte)) error {
 	return r.withFile(s, func(file io.ReaderAt) error {
 		scan := ondisk.Scanner{

@@ -7,13 +7,13 @@ import (
 	"millrace/engine/ondisk"
 )
 
-// SettleMoves resolves shards that are in two stores, because of a crash during a move or a failure to remove the old
+// ResolveMoves resolves shards that are in two stores, because of a crash during a move or a failure to remove the old
 // copy. It drops the stale copy: the one without a directory, or else the one that was moved away or whose log ends first.
 //
 // If one of the two directories is unreadable, the stale copy cannot be identified. The shard is then out of service, and
 // both copies are kept until a start can read them. The same holds for the old copy of a shard that was moved to a
-// directory that is offline. SettleMoves must be called after the stores are opened and before shards are ensured. It blocks.
-func SettleMoves(stores []*Store) error {
+// directory that is offline. ResolveMoves must be called after the stores are opened and before shards are ensured. It blocks.
+func ResolveMoves(stores []*Store) error {
 	best := make(map[model.ShardID]*Shard)
 	for _, s := range stores {
 		for _, id := range s.Orphans() {

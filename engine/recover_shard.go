@@ -131,9 +131,9 @@ func (r *shardRecovery) run() error {
 	}
 
 	r.noteCutTails()
-	r.settle()
+	r.initShard()
 	r.assessEvidence()
-	if err := errors.Join(r.settleCleaned(), r.settleHighWatermark()); err != nil {
+	if err := errors.Join(r.restoreCleaned(), r.lowerHighWatermark()); err != nil {
 		return err
 	}
 	for _, path := range r.torn {
@@ -223,9 +223,9 @@ func (r *shardRecovery) findLogStart() {
 	sh.logStart.Store(start)
 }
 
-// settleCleaned restores the progress of compaction. If the log now ends below that offset, the progress is lowered, because
+// restoreCleaned restores the progress of compaction. If the log now ends below that offset, the progress is lowered, because
 // those offsets will be reused for records that were never compacted.
-func (r *shardRecovery) settleCleaned() error {
+func (r *shardRecovery) restoreCleaned() error {
 	sh := r.shard
 	v := r.known.Cleaned
 	lower := v.UpTo > sh.next
@@ -242,9 +242,9 @@ func (r *shardRecovery) settleCleaned() error {
 	return sh.store.index.Commit(b, true /* sync */)
 }
 
-// settle initializes the shard from the recovered segments. It also expires idle producers, and schedules a checkpoint unless the last
+// initShard initializes the shard from the recovered segments. It also expires idle producers, and schedules a checkpoint unless the last
 // one still describes the log.
-func (r *shardRecovery) settle() {
+func (r *shardRecovery) initShard() {
 	sh := r.shard
 	next := sh.logStart.Load()
 	for i, s := range r.segments {
@@ -283,10 +283,10 @@ func (r *shardRecovery) settle() {
 	}
 }
 
-// settleHighWatermark lowers a checkpointed high watermark that lies above the log end, as after a crash during a truncation.
+// lowerHighWatermark lowers a checkpointed high watermark that lies above the log end, as after a crash during a truncation.
 // Otherwise, after another crash, it would cover uncommitted records that reuse those offsets. If the scan could not use the
 // checkpoint, that is deleted instead, and the replica is marked as having lost records.
-func (r *shardRecovery) settleHighWatermark() error {
+func (r *shardRecovery) lowerHighWatermark() error {
 	sh := r.shard
 	checkpoint := r.known.Checkpoint
 	if checkpoint == nil || checkpoint.HighWatermark <= sh.next {

@@ -11,8 +11,8 @@ import (
 	"millrace/engine/indexstore"
 )
 
-// tableSettleTime is how long a table that fails verification must keep its size, since Pebble may still be writing it.
-const tableSettleTime = 5 * time.Second
+// tableWriteGrace is how long a table that fails verification must keep its size, since Pebble may still be writing it.
+const tableWriteGrace = 5 * time.Second
 
 // scrubTables verifies the tables of the index store and of the other Pebble stores in the directory. Nothing else reads most of
 // them before the next start, when the other nodes may be down too. They cannot be repaired while they are open.
@@ -62,7 +62,7 @@ func (c *scrubber) recheckTables() {
 	c.change(func(s *scrubState) { s.Tables = damaged })
 }
 
-// tableDamaged verifies a table. New damage counts, and is logged, only if it is still there after tableSettleTime. It sleeps for that
+// tableDamaged verifies a table. New damage counts, and is logged, only if it is still there after tableWriteGrace. It sleeps for that
 // time.
 func (c *scrubber) tableDamaged(name string) bool {
 	size, err := c.verifyTable(name)
@@ -73,7 +73,7 @@ func (c *scrubber) tableDamaged(name string) bool {
 		return true
 	}
 
-	for end := time.Now().Add(tableSettleTime); time.Now().Before(end); {
+	for end := time.Now().Add(tableWriteGrace); time.Now().Before(end); {
 		c.sleep(time.Until(end))
 		if stopped(c.stop) {
 			return false

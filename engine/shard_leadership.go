@@ -138,9 +138,9 @@ func (sh *Shard) SetObserver(o Observer) {
 	sh.changeRole(func(sh *Shard, _ *deliverer) { sh.observer.Store(boxed) })
 }
 
-// Tail returns the log end and the leader epoch of the last record, -1 if the log is empty. settled says that no write is
+// Tail returns the log end and the leader epoch of the last record, -1 if the log is empty. idle says that no write is
 // pending. It does not block.
-func (sh *Shard) Tail() (end int64, lastEpoch int32, settled bool) {
+func (sh *Shard) Tail() (end int64, lastEpoch int32, idle bool) {
 	sh = sh.Current()
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
@@ -150,8 +150,8 @@ func (sh *Shard) Tail() (end int64, lastEpoch int32, settled bool) {
 	if end > sh.logStart.Load() {
 		lastEpoch = sh.epochsLocked().At(end - 1)
 	}
-	settled = sh.gather == nil && len(sh.pending) == 0
-	return end, lastEpoch, settled
+	idle = sh.gather == nil && len(sh.pending) == 0
+	return end, lastEpoch, idle
 }
 
 // assumeRole gives a shard its first role, before it is shared.

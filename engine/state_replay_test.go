@@ -59,8 +59,8 @@ func (r *testReplica) rebuild(damage func(segments []*segment)) {
 	synctest.Wait()
 }
 
-// settle lets the replayer finish, and its rests pass.
-func settle() { time.Sleep(time.Minute); synctest.Wait() }
+// awaitBackground lets the replayer finish, and its rests pass.
+func awaitBackground() { time.Sleep(time.Minute); synctest.Wait() }
 
 // wantNoWrongOutcome checks each offset of oldTransactions: the shard either refuses to say whether it is aborted, or is right.
 func (r *testReplica) wantNoWrongOutcome() {
@@ -97,7 +97,7 @@ func TestV105V106RebuildAcrossDamageServesNoAbortedRecord(t *testing.T) {
 					r.wantNoWrongOutcome()
 					r.must(r.repairAll(leader))
 					r.wantNoWrongOutcome()
-					settle()
+					awaitBackground()
 					for range 2 {
 						r.wantStable(9, allAborted)
 						if got := r.EpochAt(4); got != 1 {
@@ -122,7 +122,7 @@ func TestV105RecoveryKnowsThatAPlaceholderMayStandForAMarker(t *testing.T) {
 		r.rebuild(func([]*segment) {})
 		r.wantNoWrongOutcome()
 		r.must(r.repairAll(intact))
-		settle()
+		awaitBackground()
 		r.wantStable(9, allAborted)
 	})
 }
@@ -200,7 +200,7 @@ func TestV107StateOfAnEarlierReleaseIsChecked(t *testing.T) {
 				b.DeleteKind(keyReplay, r.id)
 				r.must(errors.Join(r.s.index.Commit(b, true), r.s.Close()))
 				r.open()
-				settle()
+				awaitBackground()
 				r.must(r.s.Close())
 				r.open()
 				r.wantStable(9, allAborted)
@@ -240,12 +240,12 @@ func TestV105RepairByRecordsThatAreCompactedAwayEndsTheRefusal(t *testing.T) {
 		leader.compact()
 		s, at := r.place(1)
 		r.rebuild(func([]*segment) { r.flipAt(s.path, at.From+inHeader) })
-		settle()
+		awaitBackground()
 		if r.replayMark.spans() == nil {
 			t.Fatal("the rebuild has read everything")
 		}
 		r.must(r.repairAll(leader))
-		settle()
+		awaitBackground()
 		if unread := r.replayMark.spans(); unread != nil {
 			t.Errorf("%v are still unread in %s", unread, keyedLog(t, r.Shard))
 		}

@@ -48,9 +48,9 @@ func TestK16RecordWithoutATimestampStaysForItsRetention(t *testing.T) {
 				r.flipAt(s.path, ondisk.SegmentHeaderSize+inRecords)
 				r.flipAt(s.path, at.From+inHeader)
 			})
-			settle()
+			awaitBackground()
 			r.must(r.repairAll(other))
-			settle()
+			awaitBackground()
 		},
 		"kill and move": func(r, _ *testReplica) {
 			r.restart(disktest.CrashKeep)

@@ -175,7 +175,7 @@ func Open(ctx context.Context, o Options) (*Store, error) {
 
 	s.space.check()
 	s.metrics.RecoveryNanos.Store(int64(time.Since(start)))
-	o.Producers.Settle(s.nowMillis())
+	o.Producers.EndRecovery(s.nowMillis())
 	s.start()
 	return s, nil
 }

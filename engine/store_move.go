@@ -38,7 +38,7 @@ type MoveProgress struct {
 //
 // Reads and writes continue during the copy. While the last few megabytes are copied, appends fail with ErrBackpressure.
 // After that they fail with ErrShardDeleted, as after a drop, and a new lookup finds the shard in the other store. A crash
-// leaves a complete shard in one store or in both; see SettleMoves. Move ends early if ctx is cancelled, or with
+// leaves a complete shard in one store or in both; see ResolveMoves. Move ends early if ctx is cancelled, or with
 // ErrShardDeleted if the shard is dropped.
 //
 // rate returns the limit in bytes per second; nil or 0 means no limit. It does not apply while appends are blocked.

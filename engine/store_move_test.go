@@ -33,7 +33,7 @@ func openPair(t *testing.T, disk *disktest.Disk) (p movePair, err error) {
 		p.a.Close()
 		return p, err
 	}
-	return p, SettleMoves([]*Store{p.a.Store, p.b.Store})
+	return p, ResolveMoves([]*Store{p.a.Store, p.b.Store})
 }
 
 func (p movePair) close() {
@@ -298,7 +298,7 @@ func TestMovedShardWhoseDiskIsAway(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := SettleMoves([]*Store{a, OpenOffline(p.b.opts, errors.New("away"))}); err != nil {
+	if err := ResolveMoves([]*Store{a, OpenOffline(p.b.opts, errors.New("away"))}); err != nil {
 		t.Fatal(err)
 	}
 	if a.Holds(testID(1)) {

@@ -141,11 +141,11 @@ type writeRound struct {
 	bytes  int64
 }
 
-// settle adds the result of a chunk's write.
-func (r *writeRound) settle(c *chunk, now int64) {
+// checkWrite adds the result of a chunk's write.
+func (r *writeRound) checkWrite(c *chunk, now int64) {
 	r.shards = append(r.shards, c.shard)
 	r.bytes += c.bytes
-	c.settle(&r.deliverer, now)
+	c.checkWrite(&r.deliverer, now)
 }
 
 // absorb moves the results of other into r.

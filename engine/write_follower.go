@@ -51,8 +51,8 @@ func (sh *Shard) appendStored(stored []byte, done Completion, round *Round) erro
 	if run.straddles(start) && !sh.Leads() && sh.list.Load().active() != nil {
 		// The append begins below the log start, so it needs a segment with a lower base offset than those left in the empty
 		// log.
-		end, _, settled := sh.Tail()
-		if end == start && settled {
+		end, _, idle := sh.Tail()
+		if end == start && idle {
 			if err := sh.Restart(start, sh.ProducersBelow(start)); err != nil {
 				return err
 			}

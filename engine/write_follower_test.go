@@ -51,10 +51,10 @@ func TestDeposedLeaderAcknowledgesNothing(t *testing.T) {
 	r.disk.Inject(disktest.Fault{Kind: disktest.KindWrite, Path: ".msg", Until: until})
 	r.submit()
 	r.Follow(1)
-	_, _, settled := r.Tail()
+	_, _, idle := r.Tail()
 	close(until)
-	if a := r.s.sink.wait(t, 1)[0]; a.Err != ErrNotLeader || a.BaseOffset != 1 || settled || r.Submit(a, nil) != ErrNotLeader {
-		t.Fatalf("%+v, settled %v", a, settled)
+	if a := r.s.sink.wait(t, 1)[0]; a.Err != ErrNotLeader || a.BaseOffset != 1 || idle || r.Submit(a, nil) != ErrNotLeader {
+		t.Fatalf("%+v, idle %v", a, idle)
 	}
 }
 

@@ -103,7 +103,7 @@ func (o *opener) write(sh *Shard, round *writeRound) {
 	if c != nil && refusal == nil {
 		c.plan(now)
 		c.write()
-		round.settle(c, now)
+		round.checkWrite(c, now)
 		return
 	}
 

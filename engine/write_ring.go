@@ -167,7 +167,7 @@ func (r *ringWriter) submit(ring diskio.Ring) (started bool) {
 			continue
 		}
 		if len(c.ops) == 0 { // The chunk holds only duplicates.
-			r.round.settle(c, now)
+			r.round.checkWrite(c, now)
 			continue
 		}
 
@@ -183,8 +183,8 @@ func (r *ringWriter) submit(ring diskio.Ring) (started bool) {
 	return true
 }
 
-// reap settles the writes that have completed. If wait is true, it waits for all of them. A write that has failed or is incomplete, or
-// whose shard is locked by a SubmitLong, is settled on another goroutine, because the loop must not block.
+// reap finishes the writes that have completed. If wait is true, it waits for all of them. A write that has failed or is incomplete, or
+// whose shard is locked by a SubmitLong, is finished on another goroutine, because the loop must not block.
 func (r *ringWriter) reap(ring diskio.Ring, wait bool) {
 	s := r.store
 	for {
@@ -205,9 +205,9 @@ func (r *ringWriter) reap(ring diskio.Ring, wait bool) {
 		}
 
 		if c.ops[0].Err != nil || c.shard.Occupied() {
-			s.tasks.Go(c.settleOffLoop)
+			s.tasks.Go(c.finishOffLoop)
 		} else {
-			r.round.settle(c, s.nowMillis())
+			r.round.checkWrite(c, s.nowMillis())
 		}
 	}
 	r.round.end()
@@ -243,14 +243,14 @@ func (r *ringWriter) rescue(before time.Time) (found bool) {
 	return found
 }
 
-// settleOffLoop finishes a ring write on a separate goroutine, for the cases in which that may block.
-func (c *chunk) settleOffLoop() {
+// finishOffLoop ends a ring write on a separate goroutine, for the cases in which that may block.
+func (c *chunk) finishOffLoop() {
 	if errors.Is(c.ops[0].Err, diskio.ErrUnfinished) {
 		c.write()
 	}
 
 	round := newWriteRound(c.shard.store)
-	round.settle(c, round.store.nowMillis())
+	round.checkWrite(c, round.store.nowMillis())
 	round.end()
 }
 

@@ -13,7 +13,7 @@ import (
 //
 //  1. plan assigns each append a segment and position, rolling where due.
 //  2. write, or a ring, carries the writes out.
-//  3. settle undoes and fails everything from the first failed write on.
+//  3. checkWrite undoes and fails everything from the first failed write on.
 //  4. finish publishes the rest, or hands it to a groupCommitter where the flush policy wants an fsync first.
 
 // write performs the planned writes with ordinary system calls, without io_uring.
@@ -47,7 +47,7 @@ func (c *chunk) planInto(h *handle) {
 
 // plan assigns the chunk's entries to segments, rolling new ones as needed, and builds its list of writes. Entries that cannot
 // be placed are left out, as recorded in c.good and c.err. A part whose file cannot be opened gets no write, and keeps the error for
-// settle.
+// checkWrite.
 func (c *chunk) plan(now int64) {
 	sh := c.shard
 	c.good = len(c.entries)
@@ -132,10 +132,10 @@ func (c *chunk) addOp(p *part) {
 	})
 }
 
-// settle checks the results of a chunk's writes and then publishes the chunk, hands it to the groupCommitter, or fails it.
+// checkWrite checks the results of a chunk's writes and then publishes the chunk, hands it to the groupCommitter, or fails it.
 // Parts after a failed one are undone too, because no data may follow a gap. A write error also fails the store, unless it is a
 // temporary shortage such as a full disk.
-func (c *chunk) settle(d *deliverer, now int64) {
+func (c *chunk) checkWrite(d *deliverer, now int64) {
 	sh := c.shard
 	written := len(c.parts) // the number of parts before the first that failed
 	for i := range c.parts {

@@ -143,7 +143,7 @@ func (w *writer) writeNextLocked(shift int64, own *writeRound) bool {
 	c := sh.takeReady(now)
 	if c != nil {
 		c.write() //path: write: writer
-		own.settle(c, now)
+		own.checkWrite(c, now)
 	}
 
 	w.mu.Lock()

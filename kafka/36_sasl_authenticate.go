@@ -71,7 +71,7 @@ func (s *loginStep) RunOnLoop(*netio.Loop) {
 		return
 	case s.session != nil:
 		g.state, g.conversation, c.session = loggedIn, nil, s.session
-		g.settled()
+		g.stopTimeout()
 		c.net.SetFrameBytesMax(0)
 		if expires := s.session.Expires(); !expires.IsZero() {
 			resp.SessionLifetimeMillis = reportedLifetime(time.Until(expires))

@@ -96,8 +96,8 @@ func (g *login) end(reason string) {
 	}
 }
 
-// settled stops the timeout for the first login.
-func (g *login) settled() {
+// stopTimeout stops the timeout for the first login.
+func (g *login) stopTimeout() {
 	if g.timeout != nil {
 		g.timed = g.timed && !g.timeout.Stop()
 		g.timeout = nil
@@ -106,7 +106,7 @@ func (g *login) settled() {
 }
 
 func (g *login) closed() {
-	g.settled()
+	g.stopTimeout()
 	if g.linger != nil {
 		g.linger.Stop()
 	}

@@ -75,8 +75,8 @@ func (c *cursor) prepare(now time.Time) bool {
 		c.noteEmpty(now)
 		return true
 	}
-	end, _, settled := local.Shard.Tail()
-	if !settled {
+	end, _, idle := local.Shard.Tail()
+	if !idle {
 		return false
 	}
 	c.tail, err = readTail(local.Log(), end, c.fetcher.o.Pool)

@@ -131,7 +131,7 @@ const cleanStrideMax = 4 << 20
 func (j *Job) stride() int64 { return min(max(j.WindowBytes, 2*ondisk.WriteBytes), cleanStrideMax) }
 
 // compactor runs one job at a time. The stages, in order: buildKeyMap maps each key in the dirty range to its last offset;
-// settle turns the map into a bitmap if memory allows; cleanGroup rewrites each group of segments and reports the new
+// buildBitmap turns the map into a bitmap if memory allows; cleanGroup rewrites each group of segments and reports the new
 // file, which the store swaps in.
 type compactor struct {
 	fs     diskio.FS
@@ -203,7 +203,7 @@ func (c *compactor) compact(job *Job) (*Result, error) {
 	}
 	c.end = end
 	c.held = 0
-	c.keys.settle(job.From, end)
+	c.keys.buildBitmap(job.From, end)
 
 	result := &Result{End: end, Keys: c.keys.count, Full: full}
 	for first := 0; first < len(job.Segments) && job.Segments[first].Meta.Base < end; {

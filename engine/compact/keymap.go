@@ -13,9 +13,9 @@ type keyMap struct {
 	slots     []keySlot
 	count     int
 	bytesMax  int64
-	// last is a bitmap of the offsets [settled, end). A bit is set if that record is the last of its key.
-	last         []uint64
-	settled, end int64
+	// last is a bitmap of the offsets [bitmapFrom, end). A bit is set if that record is the last of its key.
+	last            []uint64
+	bitmapFrom, end int64
 }
 
 // keyHash is the 128-bit hash that stands for a key.
@@ -82,16 +82,16 @@ func (m *keyMap) put(key keyHash, offset int64) bool {
 // get returns the last offset of a key, or -1 if it is not in the map.
 func (m *keyMap) get(key keyHash) int64 { return m.find(key.high, key.low).next - 1 }
 
-// settle builds, if memory allows, a bitmap of the offsets in [from, end) that are the last of their key. The copy pass
+// buildBitmap builds, if memory allows, a bitmap of the offsets in [from, end) that are the last of their key. The copy pass
 // reads the bitmap sequentially, which avoids a cache miss per key.
-func (m *keyMap) settle(from, end int64) {
-	m.settled, m.end = end, end
+func (m *keyMap) buildBitmap(from, end int64) {
+	m.bitmapFrom, m.end = end, end
 	words := (end - from + 63) / 64
 	if words > (m.bytesMax-m.bytes())/8 {
 		return
 	}
 
-	m.settled = from
+	m.bitmapFrom = from
 	m.last = make([]uint64, words)
 	for i := range m.slots {
 		if next := m.slots[i].next; next != 0 {
@@ -103,8 +103,8 @@ func (m *keyMap) settle(from, end int64) {
 
 // replaced reports whether the bitmap covers offset and shows that a later record has the same key.
 func (m *keyMap) replaced(offset int64) bool {
-	at := uint64(offset - m.settled) // An offset below the bitmap wraps around, and fails the range check too.
-	return at < uint64(m.end-m.settled) && (m.last[at/64]>>(at%64))&1 == 0
+	at := uint64(offset - m.bitmapFrom) // An offset below the bitmap wraps around, and fails the range check too.
+	return at < uint64(m.end-m.bitmapFrom) && (m.last[at/64]>>(at%64))&1 == 0
 }
 
 // find returns the slot of a key, or the free slot where it would be inserted.

@@ -183,7 +183,7 @@ func (p *cleanPass) judge(h *model.AppendHeader, b []byte) (v verdict, err error
 	}
 
 	// Only the keys below the bitmap have to be hashed and looked up.
-	if err := p.parse(h, b, 0, p.keys.settled); err != nil {
+	if err := p.parse(h, b, 0, p.keys.bitmapFrom); err != nil {
 		return v, err
 	}
 	p.kept = p.kept[:0]
@@ -193,7 +193,7 @@ func (p *cleanPass) judge(h *model.AppendHeader, b []byte) (v verdict, err error
 	for left := p.records; len(left) > 0; {
 		batch := left[:min(judgeBatch, len(left))]
 		left = left[len(batch):]
-		if batch[0].offset < p.keys.settled {
+		if batch[0].offset < p.keys.bitmapFrom {
 			p.touched += p.keys.touch(batch)
 		}
 
@@ -201,7 +201,7 @@ func (p *cleanPass) judge(h *model.AppendHeader, b []byte) (v verdict, err error
 			r := &batch[i]
 			stays := true
 			if r.offset < p.end {
-				if r.offset < p.keys.settled {
+				if r.offset < p.keys.bitmapFrom {
 					stays = r.keyed && p.keys.get(r.hash) <= r.offset
 				} else {
 					stays = !r.replaced

@@ -62,9 +62,9 @@ func (l *Table) MakeRoomForReplay(now int64) {
 	}
 }
 
-// Settle ends a store's recovery. A replay makes old states look recent, and shards that are loaded after it may exceed the budget.
+// EndRecovery ends a store's recovery. A replay makes old states look recent, and shards that are loaded after it may exceed the budget.
 // No shard serves clients yet, so all are trimmed like followers.
-func (b *Budget) Settle(now int64) {
+func (b *Budget) EndRecovery(now int64) {
 	if b.reached(producersExceeded) {
 		b.pass(now, b.share(), func(Shard) bool { return true })
 	}

@@ -61,7 +61,7 @@ func (s *transactionScript) end(producer int64, aborted bool) {
 			s.aborted = append(s.aborted, model.Aborted{ProducerID: producer, First: l.open[i].first, Last: s.next})
 		}
 		l.end(i, s.next, aborted)
-		l.settle(s.next + 1)
+		l.completeBelow(s.next + 1)
 	})
 	s.next++
 }

@@ -92,7 +92,7 @@ func (l *Index) Note(a logstate.Append) {
 // SetHighWatermark releases the transactions whose markers are below high.
 func (l *Index) SetHighWatermark(high int64) {
 	if len(l.ending) > 0 && l.ending[0].marker < high {
-		l.change(func() { l.settle(high) })
+		l.change(func() { l.completeBelow(high) })
 	}
 }
 

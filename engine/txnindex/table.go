@@ -111,12 +111,12 @@ func (t *transactionTable) end(i int, marker int64, aborted bool) {
 
 	t.ending = append(t.ending, x)
 	if len(t.ending) > endingMax {
-		t.settle(t.ending[endingMax/2].marker)
+		t.completeBelow(t.ending[endingMax/2].marker)
 	}
 }
 
-// settle completes the ending transactions whose markers are below the new high watermark.
-func (t *transactionTable) settle(high int64) {
+// completeBelow completes the ending transactions whose markers are below the new high watermark.
+func (t *transactionTable) completeBelow(high int64) {
 	n := fromMarker(t.ending, high)
 	for _, x := range t.ending[:n] {
 		anchor := len(t.ended) == 0 || x.marker-t.ended[len(t.ended)-1].marker >= anchorOffsets

@@ -18,7 +18,7 @@ func TestTransactionsDoNotAllocate(t *testing.T) {
 		b.AddMarker(marker.BaseOffset, model.Marker{Commit: true})
 		table.apply(&batch, nil)
 		table.apply(&marker, b.Finish(nil))
-		table.settle(marker.BaseOffset + 1)
+		table.completeBelow(marker.BaseOffset + 1)
 	})
 	if allocations != 0 && !raceEnabled || len(table.open) != 0 {
 		t.Errorf("%v allocations, %d open", allocations, len(table.open))

@@ -123,7 +123,7 @@ func (r *Reader) Take(p *Partition, at *Place, f *Fetch, effort Effort) (err err
 				r.unsent = append(r.unsent, queue.Unsent{Range: queue.Range{First: r.at, Next: c.Next}})
 			}
 		}
-		r.settle()
+		r.returnUnsent()
 	}
 	if r.delivered() && r.isolation != queue.Shared {
 		f.Isolation, f.Records = r.isolation, 0
@@ -158,16 +158,16 @@ func (r *Reader) acquire(at *Place) (claims []queue.Claim) {
 	return claims
 }
 
-// settle returns the acquired but unsent records to the window. It wakes no waiter if nothing could be read, because that one
+// returnUnsent returns the acquired but unsent records to the window. It wakes no waiter if nothing could be read, because that one
 // would fail too.
-func (r *Reader) settle() {
+func (r *Reader) returnUnsent() {
 	if len(r.unsent) == 0 {
 		return
 	}
 	p := r.p
 	defer p.unlock()
 	if p.lock() {
-		p.window.Settle(r.lease, r.unsent)
+		p.window.ReturnUnsent(r.lease, r.unsent)
 		if r.f.Size() > 0 || r.reads > readsMax || r.unsent[0].Absent {
 			p.signalLocked()
 		}

@@ -144,7 +144,7 @@ func (c *Coordinator) ConsumerHeartbeat(now Now, req *kmsg.ConsumerGroupHeartbea
 		c.addConsumer(g)
 	}
 	w := c.conclude(g, o, *resp.MemberID)
-	c.settle(w, func() { reply(resp) }, func() { refuse(notCoordinator()) })
+	c.whenGroupApplied(w, func() { reply(resp) }, func() { refuse(notCoordinator()) })
 }
 
 // consumerFor returns the group that a heartbeat is for. Only a joining member can create a group. A new group is not in

@@ -284,8 +284,8 @@ func (c *Coordinator) emit(of *written, change Change) {
 	c.touch(of.group, bytes)
 }
 
-// settle runs f once all changes emitted for a group are applied. If they are lost, lost runs instead.
-func (c *Coordinator) settle(of *written, f, lost func()) {
+// whenGroupApplied runs f once all changes emitted for a group are applied. If they are lost, lost runs instead.
+func (c *Coordinator) whenGroupApplied(of *written, f, lost func()) {
 	if of.changed <= c.applied {
 		f()
 		return

@@ -199,7 +199,7 @@ func (c *Coordinator) joinKnown(g *classic, j *joining) {
 		// The member missed its response, so send the same one again.
 		c.armSession(g, m, m.sessionTimeout)
 		r := g.joined(m)
-		c.settle(&g.written, func() { j.reply(r) }, j.lost)
+		c.whenGroupApplied(&g.written, func() { j.reply(r) }, j.lost)
 	default:
 		j.refuse(kerr.UnknownMemberID)
 	}
@@ -286,7 +286,7 @@ func (c *Coordinator) replaceStatic(g *classic, old *member, id string, j *joini
 	r.SkipAssignment = r.LeaderID == id && j.req.Version >= 9
 	reply := old.join
 	old.join = nil
-	c.settle(&g.written, func() { reply(r) }, func() { reply(failedJoin(id, kerr.NotCoordinator.Code)) })
+	c.whenGroupApplied(&g.written, func() { reply(r) }, func() { reply(failedJoin(id, kerr.NotCoordinator.Code)) })
 }
 
 // rebalance starts a rebalance. If one is in progress and all members have joined, it completes the join phase instead.
@@ -372,7 +372,7 @@ func (c *Coordinator) completeJoin(g *classic) {
 		}
 		reply, r, id := m.join, g.joined(m), m.id
 		m.join = nil
-		c.settle(&g.written, func() { reply(r) }, func() { reply(failedJoin(id, kerr.NotCoordinator.Code)) })
+		c.whenGroupApplied(&g.written, func() { reply(r) }, func() { reply(failedJoin(id, kerr.NotCoordinator.Code)) })
 	}
 	generation := g.generation
 	c.schedule(g.id, &g.syncs, c.now.Monotonic+g.rebalanceTimeout(), func() { c.expireSyncs(g, generation) })

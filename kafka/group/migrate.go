@@ -87,7 +87,7 @@ func (c *Coordinator) joinConsumer(g *consumerGroup, j *joining) {
 		return
 	}
 	w := c.conclude(g, o, resp.MemberID)
-	c.settle(w, func() { j.reply(resp) }, j.lost)
+	c.whenGroupApplied(w, func() { j.reply(resp) }, j.lost)
 }
 
 // syncConsumer answers a classic member's SyncGroup for a consumer-protocol group.
@@ -99,7 +99,7 @@ func (c *Coordinator) syncConsumer(g *consumerGroup, req *kmsg.SyncGroupRequest,
 		reply(failedSync(code))
 		return
 	}
-	c.settle(&g.written, func() { reply(resp) }, func() { reply(failedSync(kerr.NotCoordinator.Code)) })
+	c.whenGroupApplied(&g.written, func() { reply(resp) }, func() { reply(failedSync(kerr.NotCoordinator.Code)) })
 }
 
 // heartbeatConsumer answers a classic member's Heartbeat for a consumer-protocol group.
@@ -107,7 +107,7 @@ func (c *Coordinator) heartbeatConsumer(g *consumerGroup, req *kmsg.HeartbeatReq
 	o, err := g.ClassicHeartbeat(c.rulesTime(), req.MemberID, req.InstanceID, req.Generation)
 	code, _ := consumer.CodeOf(err)
 	w := c.conclude(g, o, "")
-	c.settle(w, func() { reply(code) }, func() { reply(kerr.NotCoordinator.Code) })
+	c.whenGroupApplied(w, func() { reply(code) }, func() { reply(kerr.NotCoordinator.Code) })
 }
 
 // leaveConsumer removes members from a consumer-protocol group at the request of a classic client or an administrator.
@@ -126,7 +126,7 @@ func (c *Coordinator) leaveConsumer(g *consumerGroup, req *kmsg.LeaveGroupReques
 		r.Members = members
 	}
 	w := c.conclude(g, o, "")
-	c.settle(w, func() { reply(r) }, func() {
+	c.whenGroupApplied(w, func() { reply(r) }, func() {
 		r.ErrorCode, r.Members = kerr.NotCoordinator.Code, nil
 		reply(r)
 	})

@@ -91,5 +91,5 @@ func (c *Coordinator) putFromOutside(now Now, group string, changes []Change, do
 	for _, change := range changes {
 		c.emit(w, change)
 	}
-	c.settle(w, func() { done(nil) }, lost)
+	c.whenGroupApplied(w, func() { done(nil) }, lost)
 }

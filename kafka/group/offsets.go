@@ -49,7 +49,7 @@ func (c *Coordinator) Commit(now Now, req *Commit, done func(codes []int16)) {
 	if codes, w := c.putOffsets(req); w == nil {
 		done(codes)
 	} else {
-		c.settle(w, func() { done(codes) }, lost)
+		c.whenGroupApplied(w, func() { done(codes) }, lost)
 	}
 }
 
@@ -203,7 +203,7 @@ func (c *Coordinator) DeleteOffsets(now Now, group string, places []Place, done 
 		}
 		c.emit(w, Change{kind: kindDeleteOffset, Group: group, Topic: p.Topic, Partition: p.Partition})
 	}
-	c.settle(w, func() { answer(nil) }, lost)
+	c.whenGroupApplied(w, func() { answer(nil) }, lost)
 }
 
 func (g *classic) reads() (func(string) bool, error) {
@@ -230,7 +230,7 @@ func (c *Coordinator) DeleteGroup(now Now, group string, done func(err error)) {
 	g.drop(c)
 	w := g.log()
 	c.emit(w, Change{kind: kindDeleteGroup, Group: group})
-	c.settle(w, func() { done(nil) }, func() { done(kerr.NotCoordinator) })
+	c.whenGroupApplied(w, func() { done(nil) }, func() { done(kerr.NotCoordinator) })
 }
 
 // unneeded counts retention from when the group lost its last member. It counts from the commit if the group never had members,

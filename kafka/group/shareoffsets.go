@@ -140,5 +140,5 @@ func (c *Coordinator) onEmptyShare(now Now, id string, done func(error), change 
 		done(err)
 		return
 	}
-	c.settle(&g.written, func() { done(nil) }, lost)
+	c.whenGroupApplied(&g.written, func() { done(nil) }, lost)
 }

@@ -148,7 +148,7 @@ func (c *Coordinator) ShareHeartbeat(
 		}
 		return -1
 	})
-	c.settle(&g.written, func() { reply(resp) }, func() { refuse(notCoordinator()) })
+	c.whenGroupApplied(&g.written, func() { reply(resp) }, func() { refuse(notCoordinator()) })
 }
 
 // ShareConnected records the connection on which a member's last heartbeat arrived.

@@ -112,7 +112,7 @@ func (c *Coordinator) StreamsHeartbeat(now Now, r *streams.Request, reply Reply,
 		c.groups[g.group] = g
 	}
 	g.conclude(c, o, resp.MemberID)
-	c.settle(&g.written, func() { reply(resp) }, func() { refuse(notCoordinator()) })
+	c.whenGroupApplied(&g.written, func() { reply(resp) }, func() { refuse(notCoordinator()) })
 }
 
 // StreamsRefusal returns the response for an error of package streams.

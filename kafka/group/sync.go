@@ -40,7 +40,7 @@ func (c *Coordinator) Sync(now Now, req *kmsg.SyncGroupRequest, reply Reply) {
 	case g.state == stable:
 		delete(g.unsynced, m.id)
 		r := g.synced(m)
-		c.settle(&g.written, func() { reply(r) }, func() { refuse(kerr.NotCoordinator) })
+		c.whenGroupApplied(&g.written, func() { reply(r) }, func() { refuse(kerr.NotCoordinator) })
 	default:
 		delete(g.unsynced, m.id)
 		m.answerSync(failedSync(kerr.RebalanceInProgress.Code)) // Fail an earlier request that the client abandoned.
@@ -82,7 +82,7 @@ func (c *Coordinator) assign(g *classic, list []kmsg.SyncGroupRequestGroupAssign
 		reply, r := m.sync, g.synced(m)
 		m.sync = nil
 		c.armSession(g, m, m.sessionTimeout)
-		c.settle(&g.written, func() { reply(r) }, func() { reply(failedSync(kerr.NotCoordinator.Code)) })
+		c.whenGroupApplied(&g.written, func() { reply(r) }, func() { reply(failedSync(kerr.NotCoordinator.Code)) })
 	}
 }
 

@@ -27,8 +27,8 @@ func (l *transactionLog) Emit(change *txn.Change) uint64 {
 // Applied implements txn.Log.
 func (l *transactionLog) Applied(upTo uint64) bool { return upTo <= l.c.applied }
 
-// Settle implements txn.Log.
-func (l *transactionLog) Settle(applied, lost func()) {
+// WhenApplied implements txn.Log.
+func (l *transactionLog) WhenApplied(applied, lost func()) {
 	if l.changed <= l.c.applied {
 		applied()
 		return

@@ -79,7 +79,7 @@ func (l *tableLog) Emit(c *Change) uint64 {
 
 func (*tableLog) Applied(uint64) bool { return true }
 
-func (*tableLog) Settle(applied, _ func()) { applied() }
+func (*tableLog) WhenApplied(applied, _ func()) { applied() }
 
 func TestIDsAreChargedWhatTheHeapHolds(t *testing.T) {
 	heap := func() int64 {

@@ -40,8 +40,8 @@ type Log interface {
 	Emit(*Change) uint64
 	// Applied reports whether the changes up to a sequence number are applied.
 	Applied(upTo uint64) bool
-	// Settle calls applied once all changes emitted so far are applied, or calls lost if they are lost.
-	Settle(applied, lost func())
+	// WhenApplied calls applied once all changes emitted so far are applied, or calls lost if they are lost.
+	WhenApplied(applied, lost func())
 }
 
 // Markers describes the control records that end one transaction in each of its partitions.
@@ -222,7 +222,7 @@ func (c *Coordinator) emit(change *Change) *entry {
 func (c *Coordinator) reply(done func(Result), r Result) {
 	applied := func() { done(r) }
 	lost := func() { done(Result{Code: kerr.NotCoordinator.Code}) }
-	c.log.Settle(applied, lost)
+	c.log.WhenApplied(applied, lost)
 }
 
 // Describe returns a transactional id with its participants.

@@ -82,7 +82,7 @@ func (w *world) Emit(c *Change) uint64 {
 	return sequence
 }
 
-func (w *world) Settle(applied, lost func()) {
+func (w *world) WhenApplied(applied, lost func()) {
 	w.pending = append(w.pending, func(ok bool) { map[bool]func(){true: applied, false: lost}[ok]() })
 }
 

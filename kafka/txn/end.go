@@ -135,7 +135,7 @@ func (c *Coordinator) decide(next Record, applied, lost func()) {
 		applied()
 		c.writeMarkers(e)
 	}
-	c.log.Settle(proceed, lost) //rule: markers follow the decision; off: { proceed() }
+	c.log.WhenApplied(proceed, lost) //rule: markers follow the decision; off: { proceed() }
 }
 
 // writeMarkers starts writing the markers of a decided transaction, and completes it once all are written. It does not block.

@@ -164,7 +164,7 @@ func (r *run) Emit(c *Change) uint64 {
 
 func (r *run) Applied(uint64) bool { return len(r.log) == 0 }
 
-func (r *run) Settle(applied, lost func()) {
+func (r *run) WhenApplied(applied, lost func()) {
 	if len(r.log) == 0 {
 		applied()
 		return

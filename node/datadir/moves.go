@@ -38,7 +38,7 @@ type move struct {
 
 // StartMoves resolves the moves that a crash interrupted, and then runs new ones until StopMoves.
 func (d *Set) StartMoves(log *slog.Logger) error {
-	if err := engine.SettleMoves(d.Stores()); err != nil {
+	if err := engine.ResolveMoves(d.Stores()); err != nil {
 		return err
 	}
 	d.layBallast(log)

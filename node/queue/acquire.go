@@ -146,9 +146,9 @@ type Unsent struct {
 	Absent bool
 }
 
-// Settle marks the absent offsets as finished, and makes the others available again without counting a delivery. The ranges
+// ReturnUnsent marks the absent offsets as finished, and makes the others available again without counting a delivery. The ranges
 // must be ascending.
-func (w *Window) Settle(lease Lease, unsent []Unsent) {
+func (w *Window) ReturnUnsent(lease Lease, unsent []Unsent) {
 	w.rewrite(len(unsent), func(i int) Range { return unsent[i].Range }, func(i int, piece *run) {
 		switch held := lease.holds(piece.status); {
 		case unsent[i].Absent && (held || piece.state == available):

@@ -87,7 +87,7 @@ func (m *model) fetch() {
 			unsent = append(unsent, Unsent{Range{c.First + m.random.Int64N(c.Len()), c.Next}, m.random.IntN(2) == 0})
 		}
 	}
-	m.w.Settle(lease, unsent)
+	m.w.ReturnUnsent(lease, unsent)
 	for _, u := range unsent {
 		m.each(u.Range, func(s *status) {
 			*s = status{deliveries: s.deliveries - 1}
