@@ -9,6 +9,7 @@ import (
 	"millrace/engine/iosched"
 	"millrace/engine/logstate"
 	"millrace/engine/ondisk"
+	"millrace/internal/invariant"
 )
 
 // A checkpoint is the point in a shard's log from which recovery scans, with the derived state at that point. Invariants:
@@ -250,6 +251,11 @@ func (k *checkpointer) commit(taken []capturedCheckpoint) error {
 		if sh.checkpoint.version.Load() != c.version {
 			c.giveBack()
 			continue
+		}
+		if invariant.Enabled {
+			active := c.segments[len(c.segments)-1]
+			invariant.Check(active.synced.Load() >= c.value.Position, "the checkpoint at %d of %s lies beyond its fsync at %d",
+				c.value.Position, active.path, active.synced.Load())
 		}
 		c.write(b)
 	}

@@ -6,15 +6,15 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+
+	"millrace/internal/invariant"
 )
 
 // checkInvariantsLocked panics if the shard's structures contradict each other. Most such bugs only leak memory or repeat work, so
 // no client would notice them.
 func (sh *Shard) checkInvariantsLocked() {
 	err := errors.Join(sh.checkOffsets(), sh.checkSegments(), sh.checkEpochs(), sh.producers.CheckLinks(), sh.transactions.CheckOrder())
-	if err != nil {
-		panic(fmt.Sprintf("engine: shard %s: %v", sh.id, err))
-	}
+	invariant.Check(err == nil, "shard %s: %v", sh.id, err)
 }
 
 func (sh *Shard) checkOffsets() error {

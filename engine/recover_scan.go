@@ -8,6 +8,7 @@ import (
 	"millrace/engine/logstate"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
+	"millrace/internal/invariant"
 )
 
 // scan verifies what was written after the checkpoint, or the whole log if there is none, and cuts the log at the first
@@ -193,6 +194,7 @@ func (r *shardRecovery) scanOne(s *segment, position, next, limit int64, durable
 // endAt ends the log in its last segment. If anything but zeros follows the last valid append, the next append rolls a new
 // segment rather than overwrite the unknown bytes.
 func (r *shardRecovery) endAt(s *segment, scan *appendScan) error {
+	invariant.Check(!scan.unreadable, "a read error ends the log in %s", s.path)
 	if scan.bad == nil {
 		return nil
 	}
@@ -213,6 +215,7 @@ func (r *shardRecovery) endAt(s *segment, scan *appendScan) error {
 // cutInSealed ends the log in segment i, which is not the last. Its tail was lost, and a log cannot continue after a gap, so the
 // later segments are set aside.
 func (r *shardRecovery) cutInSealed(i int, scan *appendScan) error {
+	invariant.Check(!scan.unreadable, "a read error cuts the log in %s", r.segments[i].path)
 	r.cutAt = scan.next
 	r.cause = scan.bad
 	if scan.bad != nil && !errors.Is(scan.bad, model.ErrShort) {

@@ -6,12 +6,14 @@ import (
 	"io/fs"
 	"log/slog"
 	"math"
+	"slices"
 
 	"millrace/diskio"
 	"millrace/engine/indexstore"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
 	"millrace/engine/setaside"
+	"millrace/internal/invariant"
 )
 
 // recoverShard recovers one shard. A problem with the shard's own files quarantines the shard but does not fail the start, and
@@ -140,10 +142,30 @@ func (r *shardRecovery) run() error {
 		_ = sh.store.fs.Rename(path, path+setaside.CutSuffix) // After a failure, the next start tries again.
 	}
 
+	if invariant.Enabled {
+		r.checkResult()
+	}
 	if r.scanned > 0 || r.cutAt >= 0 {
 		r.logResult()
 	}
 	return nil
+}
+
+// checkResult checks what readers, and the first append, rely on in a recovered log.
+func (r *shardRecovery) checkResult() {
+	sh := r.shard
+	start, high := sh.logStart.Load(), sh.highWatermark.Load()
+	invariant.Check(start <= high && high <= sh.next, "shard %s starts at %d, is committed up to %d and ends at %d",
+		sh.id, start, high, sh.next)
+	invariant.Check(sh.compaction.upTo.Load() <= sh.next, "shard %s counts offsets beyond its end as compacted", sh.id)
+
+	for i, s := range r.segments {
+		invariant.Check(i == 0 || r.segments[i-1].base <= s.base, "%s begins below the segment before it", s.path)
+		invariant.Check(!slices.Contains(r.aside, s.path+setaside.CutSuffix), "%s is in the log, and has a file that was set aside", s.path)
+	}
+	if sh.active != nil {
+		invariant.Check(sh.active.mustRoll || sh.active.next.Load() == sh.next, "the next append would leave a gap in %s", sh.active.path)
+	}
 }
 
 // logResult logs what the scan has found, as a warning if it has cut the log.
