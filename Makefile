@@ -16,8 +16,8 @@ NFPM       := github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.46.3
 # Pinned so that two machines report the same findings.
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.1
 CLUSTERTEST := ./test/cluster
-# $(call packages,A,B) lists the packages whose source matches A, and whose name does not match B.
-packages = $$($(GO) list -f '{{.ImportPath}} {{.Dir}}' ./... | \
+# $(call packages,A,B) lists those of the packages PKG, or of all, whose source matches A, and whose name does not match B.
+packages = $$($(GO) list -f '{{.ImportPath}} {{.Dir}}' $(or $(PKG),./...) | \
 	while read -r name dir; do grep -qE '$(1)' "$$dir"/*.go && echo "$$name"; done | grep -Ev '$(2)')
 # With its default GOGC the compiler takes a tenth longer; the programs that it builds do not get this setting. Debug information
 # takes as much again, and the linker would strip it. With -trimpath all clones share Go's build cache, as does sim/build.go by
@@ -26,7 +26,7 @@ export GOFLAGS += '-toolexec=env GOGC=400' -gcflags=all=-dwarf=false -trimpath
 # For code that is compiled only to be checked: the optimizer is nearly half of the compiler's work.
 UNOPTIMIZED := GOFLAGS="$$GOFLAGS '-gcflags=millrace/...=-N -l -dwarf=false'"
 
-.PHONY: build run test test-long test-cluster test-upgrade test-e2e test-paho test-backends race lint docs test-model-rules install clean
+.PHONY: build run test test-long test-invariants test-cluster test-upgrade test-e2e test-paho test-backends race lint docs test-model-rules install clean
 
 build:
 	CGO_ENABLED=0 $(GO) build -ldflags '$(LDFLAGS)' -o bin/millrace ./cmd/millrace
@@ -54,15 +54,16 @@ Every change
   lint                   gofmt, vet, staticcheck, import rules and scripts
 
 Also in CI (.ci/run)
-  test-long              the long tests but the clusters', and the stores with invariants
-  test-cluster           clusters of real processes
   sim                    whole clusters on virtual time; ARGS=-help
-  race                   the race detector
-  test-e2e               five Kafka clients
-  test-s3                tiering and restore on an S3 server
+  test-cluster           clusters of real processes
   test-upgrade           rolling upgrades from a release
+  test-long              the long tests but the clusters', or those of PKG; CI runs those of storage
+  race                   the race detector, or only on PKG; CI runs it on event loops, writers and replication
 
 Before a release (.ci/release)
+  test-invariants        the stores with the checks of the tag invariants
+  test-e2e               five Kafka clients
+  test-s3                tiering and restore on an S3 server
   test-model-rules       the model of replication, which must fail without each rule
   test-old-clients       clients that Kafka 4 refuses, through a rolling restart
   test-paho              the tests of an MQTT client
@@ -131,13 +132,15 @@ test:
 check:
 	@CGO_ENABLED=0 $(GO) run ./test/check -base '$(BASE)' $(ARGS)
 
-# The tests that `make test` skips or shortens, at full length. Then the stores, with the costly checks of the engine and of Pebble that
-# the tag turns on. Whole brokers have those checks in `make sim`.
+# The tests that `make test` skips or shortens, at full length.
 test-long: export CGO_ENABLED = 0
 test-long:
-	@selected=$$($(GO) run ./test/long $$($(GO) list -f '{{.Dir}}' ./... | grep -v '/test/cluster$$')) && \
+	@selected=$$($(GO) run ./test/long $$($(GO) list -f '{{.Dir}}' $(or $(PKG),./...) | grep -v '/test/cluster$$')) && \
 		$(GO) test -vet=off -timeout 30m $$selected
-	$(GO) test -vet=off -timeout 30m -tags invariants ./engine ./meta
+
+# The stores, with the costly checks of the engine and of Pebble that the tag turns on. Whole brokers have those checks in `make sim`.
+test-invariants:
+	CGO_ENABLED=0 $(GO) test -vet=off -timeout 30m -tags invariants ./engine ./meta
 
 # Clusters of real processes. These tests mostly wait for timeouts, hence several at once.
 test-cluster:
@@ -172,12 +175,13 @@ CONCURRENT := \b(sync|atomic)\.|\bchan\b|^\s*go [a-z]
 WATCHED := ^Test(Smoke|N19.*|Nemesis)$$
 # With cgo, Pebble would compile and use a zstd in C that the program does not have.
 RACE := -race -tags pebblegozstd
-# ARGS=-short leaves out the long tests, and WITHOUT='bench|sim' those folders. The detector otherwise sleeps for a second whenever
+# ARGS=-short leaves out the long tests, and PKG all but those packages' own. The detector otherwise sleeps for a second whenever
 # a process exits.
 race: export GORACE = atexit_sleep_ms=0
 race:
-	CGO_ENABLED=1 $(GO) test -vet=off -timeout 30m $(RACE) $(ARGS) \
-		$(call packages,$(CONCURRENT),^millrace/(test$(if $(WITHOUT),|$(WITHOUT)))(/|$$))
+	@set -- $(call packages,$(CONCURRENT),^millrace/test(/|$$)); \
+		[ $$# = 0 ] || CGO_ENABLED=1 $(GO) test -vet=off -timeout 30m $(RACE) $(ARGS) "$$@"
+ifndef PKG
 	CGO_ENABLED=1 $(GO) build $(RACE) -o bin/millrace-race ./cmd/millrace
 	rm -f bin/race.*
 	GORACE="$$GORACE log_path=$(CURDIR)/bin/race" MILLRACE_TEST_BINARY=$(CURDIR)/bin/millrace-race CGO_ENABLED=0 \
@@ -188,9 +192,10 @@ race:
 		$(GO) test -count=1 -vet=off -run '^TestO(01|04|09|17|20|21)' ./test/tier
 	@! cat bin/race.* 2>/dev/null
 	MILLRACE_TEST_BINARY=$(CURDIR)/bin/millrace-race MILLRACE_TEST_TIME=30s CGO_ENABLED=0 $(GO) test -count=1 -vet=off -timeout 15m -run '$(WATCHED)' $(CLUSTERTEST)
+endif
 
 # The packages that have files for the tags invariants and sim.
-TAGGED := ./engine ./kafka ./node/replication ./internal/sys ./test/brokertest ./sim/scenario
+TAGGED := ./engine ./internal/invariant ./kafka ./node/replication ./internal/sys ./test/brokertest ./sim/scenario
 lint: export CGO_ENABLED = 0
 lint:
 	@out=$$(gofmt -l $$(git ls-files '*.go')); if [ -n "$$out" ]; then echo "gofmt would change:"; echo "$$out"; exit 1; fi
@@ -211,7 +216,7 @@ test-model-rules:
 	MILLRACE_TEST_RULES=1 CGO_ENABLED=0 $(GO) test -count=1 -vet=off -run '^TestRulesAreNeeded$$' ./node/replica
 
 # Rolling upgrades under load from RELEASED, the last release, which is built from git.
-RELEASED ?= 7e499eb
+RELEASED ?= 1bbd040
 test-upgrade: bin/at-$(RELEASED)/bin/millrace
 	MILLRACE_TEST_RELEASED=$(CURDIR)/$< CGO_ENABLED=0 $(GO) test -count=1 -vet=off -timeout 20m \
 		-run '^Test(N62RollingUpgradeFromTheLastRelease|N62RollingUpgradeServesMQTT|N62LastRelease|V14)' $(CLUSTERTEST)

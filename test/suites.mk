@@ -98,7 +98,7 @@ crash-shares:
 		$(GO) test -count=1 -vet=off -v -timeout 0 -run '^TestShareGroupUnderKills$$' $(CLUSTERTEST)
 
 # The same from 0.2.0; then from PREVIOUS, a commit at feature level 2; and to a build with one more level and back. Then sick nodes
-# beside 0.3.0, which does not hand over, and last the upgrades from 0.4.0, whose voters do not pass on their votes, 0.5.0 and 0.6.0.
+# beside 0.3.0, which does not hand over, and last the upgrades from 0.4.0, whose voters do not pass on their votes, to 0.7.0.
 PREVIOUS ?= 75b1d9e
 .PHONY: test-upgrade-older
 test-upgrade-older: bin/at-$(COMMIT_0.2.0)/bin/millrace bin/at-$(COMMIT_0.3.0)/bin/millrace bin/at-$(PREVIOUS)/bin/millrace
@@ -108,6 +108,7 @@ test-upgrade-older: bin/at-$(COMMIT_0.2.0)/bin/millrace bin/at-$(COMMIT_0.3.0)/b
 	$(MAKE) test-upgrade RELEASED=$(COMMIT_0.4.0)
 	$(MAKE) test-upgrade RELEASED=$(COMMIT_0.5.0)
 	$(MAKE) test-upgrade RELEASED=$(COMMIT_0.6.0)
+	$(MAKE) test-upgrade RELEASED=$(COMMIT_0.7.0)
 
 # Five nodes go from 0.7.0 to each setting of the replication links, one by one, and are then killed under load.
 .PHONY: test-links

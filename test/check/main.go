@@ -1,5 +1,5 @@
-// Command check runs what a change calls for: the tests of the changed packages, the suites and scripts that table.go names for them,
-// new and changed tests several times, and lint. `make check` calls it from the root of the repository.
+// Command check runs what a change calls for: the simulation's scripts, the tests of the changed packages, also with the race detector,
+// the suites that table.go names for them, new and changed tests several times, and lint. `make check` calls it from the root of the repository.
 package main
 
 import (

@@ -23,22 +23,25 @@ type change struct {
 	before, after []byte
 }
 
-// plan is what a change calls for. Its sets hold folders, patterns and targets.
+// plan is what a change calls for. Its sets hold folders and targets.
 type plan struct {
-	short, long, scripts map[string]bool
-	ci, release          map[string]bool
+	scripts              bool // Every script of the simulation runs, since any of them may prove a rule of the changed code.
+	short, long, raced   map[string]bool
+	targets, ci, release map[string]bool
 	changedTests         map[string][]string // by folder
 }
 
 // newPlan looks the changes up in the table. isPackage reports whether a folder is a package of this module.
 func newPlan(changes []change, isPackage func(dir string) bool) plan {
-	p := plan{short: map[string]bool{}, long: map[string]bool{}, scripts: map[string]bool{}, ci: map[string]bool{},
-		release: map[string]bool{}, changedTests: map[string][]string{}}
+	p := plan{short: map[string]bool{}, long: map[string]bool{}, raced: map[string]bool{}, targets: map[string]bool{},
+		ci: map[string]bool{}, release: map[string]bool{}, changedTests: map[string][]string{}}
 	for _, c := range changes {
 		dir, _, _ := strings.Cut(path.Dir(c.path), "/testdata")
 		if isPackage(dir) {
 			p.short[dir] = true
+			p.raced[dir] = true
 		}
+		p.scripts = p.scripts || simulated(c.path)
 
 		if !strings.HasSuffix(c.path, "_test.go") {
 			p.addSubjectsOf(c.path)
@@ -65,19 +68,29 @@ func (p plan) addSubjectsOf(file string) {
 		add(p.long, s.long...)
 		add(p.ci, s.ci...)
 		add(p.release, s.release...)
-		if s.scripts != "" {
-			add(p.scripts, s.scripts)
-		}
+		add(p.targets, s.targets...)
 	}
+}
+
+// simulated reports whether a file may be compiled into the simulation.
+func simulated(file string) bool {
+	if strings.HasSuffix(file, "_test.go") {
+		return path.Dir(file) == scriptsDir
+	}
+	isSource := slices.Contains([]string{".go", ".s", ".mod"}, path.Ext(file))
+	return isSource && !subject{paths: []string{"examples", "test/clients"}}.covers(file)
 }
 
 func (s subject) covers(file string) bool {
 	return slices.ContainsFunc(s.paths, func(prefix string) bool { return strings.HasPrefix(file+"/", prefix+"/") })
 }
 
-// steps returns the arguments of each call of make, the fastest first.
+// steps returns the arguments of each call of make. Those that find most for their time come first.
 func (p plan) steps() [][]string {
 	var steps [][]string
+	if p.scripts {
+		steps = append(steps, []string{"sim", "ARGS=-test . -seeds 1"})
+	}
 	if len(p.short) > 0 {
 		steps = append(steps, []string{"test", "PKG=" + packages(p.short)})
 	}
@@ -96,10 +109,14 @@ func (p plan) steps() [][]string {
 		}
 	}
 
-	if len(p.scripts) > 0 {
-		steps = append(steps, []string{"sim", fmt.Sprintf("ARGS=-test '%s' -seeds 1", strings.Join(sorted(p.scripts), "|"))})
+	steps = append(steps, []string{"lint"})
+	if len(p.raced) > 0 {
+		steps = append(steps, []string{"race", "PKG=" + packages(p.raced), "ARGS=-short"})
 	}
-	return append(steps, []string{"lint"})
+	for _, target := range sorted(p.targets) {
+		steps = append(steps, []string{target})
+	}
+	return steps
 }
 
 func sorted(set map[string]bool) []string { return slices.Sorted(maps.Keys(set)) }

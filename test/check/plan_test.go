@@ -21,15 +21,30 @@ func TestStepsFollowTheChange(t *testing.T) {
 		}
 	}
 	f(change{path: "docs/zones.md"}, "test PKG=./test/manual ./test/tidy", "lint")
-	f(change{path: "node/tier/sweep.go"},
-		"test PKG=./cmd/broker ./node/tier ./test/backup ./test/protocol ./test/tier", "sim ARGS=-test '^TestO[0-9]' -seeds 1", "lint")
-	f(change{path: "sim/heap/testdata/a/b"}, "test PKG=./sim/heap", "lint")
+	const scripts = "sim ARGS=-test . -seeds 1"
+	f(change{path: "node/tier/sweep.go"}, scripts,
+		"test PKG=./cmd/broker ./node/tier ./test/backup ./test/protocol ./test/tier", "lint", "race PKG=./node/tier ARGS=-short", "test-s3")
+	f(change{path: "sim/heap/testdata/a/b"}, "test PKG=./sim/heap", "lint", "race PKG=./sim/heap ARGS=-short")
 
+	const raced = "race PKG=./engine ARGS=-short"
 	before := []byte("package a\nfunc TestKept() {}\nfunc TestEdited() {}\nfunc TestGone() {}\n")
 	after := []byte("package a\nfunc TestNew() {}\nfunc TestKept() {}\nfunc TestEdited() { f() }\nfunc f() {}\n")
-	f(change{"engine/a_test.go", before, after}, "test PKG=./engine", `test PKG=./engine RUN=^(TestEdited|TestNew)\z ARGS=-count=5`, "lint")
-	f(change{"sim/scenario/a_test.go", before, after}, "sim ARGS=-test '^(TestEdited|TestNew)$$' -seeds 5", "lint")
-	f(change{"engine/a_test.go", before, nil}, "test PKG=./engine", "lint")
+	f(change{"engine/a_test.go", before, after},
+		"test PKG=./engine", `test PKG=./engine RUN=^(TestEdited|TestNew)\z ARGS=-count=5`, "lint", raced)
+	f(change{"sim/scenario/a_test.go", before, after}, scripts, "sim ARGS=-test '^(TestEdited|TestNew)$$' -seeds 5", "lint")
+	f(change{"engine/a_test.go", before, nil}, "test PKG=./engine", "lint", raced)
+}
+
+func TestEveryFileWithARuleRunsTheScripts(t *testing.T) {
+	files, err := lines("git", "-C", "../..", "grep", "-lE", "//rule: [a-zA-Z]", "--", "*.go", ":!*_test.go")
+	if err != nil {
+		t.Skip("not in a clone:", err)
+	}
+	for _, file := range files {
+		if !newPlan([]change{{path: file}}, func(string) bool { return true }).scripts {
+			t.Errorf("a change of %s runs no scripts", file)
+		}
+	}
 }
 
 func read(t *testing.T, patterns ...string) (text string) {
@@ -47,24 +62,18 @@ func read(t *testing.T, patterns ...string) (text string) {
 }
 
 func TestTableNamesWhatExists(t *testing.T) {
-	scripts := regexp.MustCompile(`(?m)^func (Test\w+)`).FindAllStringSubmatch(read(t, scriptsDir+"/*.go"), -1)
 	for _, s := range subjects {
 		for _, name := range slices.Concat(s.paths, s.suites, s.long) {
 			if _, err := os.Stat("../../" + name); err != nil {
 				t.Error(err)
 			}
 		}
-		for script, targets := range map[string][]string{".ci/run": s.ci, ".ci/release": s.release} {
+		for script, targets := range map[string][]string{".ci/run": s.ci, ".ci/release": slices.Concat(s.targets, s.release)} {
 			for _, target := range targets {
 				if !regexp.MustCompile(`make .*\b` + target + `\b`).MatchString(read(t, script)) {
 					t.Errorf("%s does not make %s", script, target)
 				}
 			}
-		}
-
-		pattern := regexp.MustCompile(s.scripts)
-		if !slices.ContainsFunc(scripts, func(match []string) bool { return pattern.MatchString(match[1]) }) {
-			t.Errorf("%s matches no script", s.scripts)
 		}
 	}
 }
