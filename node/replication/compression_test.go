@@ -3,6 +3,10 @@ package replication
 import (
 	"bytes"
 	"crypto/rand"
+	"io"
+	"net"
+	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -91,6 +95,43 @@ func TestRandomAndHugeAppendsPassACompressedLinkAsTheyAre(t *testing.T) {
 	}
 	if bytes := skipped[replica.SkipTooLarge].Load(); bytes < huge {
 		t.Errorf("%d bytes were too large", bytes)
+	}
+}
+
+// flipOnce changes a bit in the first occurrence of a text that is written to it.
+type flipOnce struct {
+	io.Writer
+	text    []byte
+	flipped *atomic.Bool
+}
+
+func (f flipOnce) Write(b []byte) (int, error) {
+	if at := bytes.Index(b, f.text); at >= 0 && !f.flipped.Swap(true) {
+		b = bytes.Clone(b)
+		b[at] ^= 1
+	}
+	return f.Writer.Write(b)
+}
+
+func TestN184WrongBitDoesNotStayInTheHistoryOfALink(t *testing.T) {
+	random := make([]byte, 2000) // It is sent as it is at first, and then as a reference to the history.
+	rand.Read(random)
+	var flipped atomic.Bool
+	var links atomic.Int32
+
+	p := compressing(t, [2]string{"a", "b"}, [2]int64{ample, ample})
+	address := relay(t, p.brokers[0].address, func(near, far net.Conn) {
+		links.Add(1)
+		io.Copy(flipOnce{Writer: near, text: random[1000:1016], flipped: &flipped}, far)
+	})
+	p.address = func(int32) string { return address }
+	leader, follower := p.start(t, 0), p.start(t, 1)
+	must(0, leader.produce(slices.Concat(random, make([]byte, 20_000)), true))
+	p.awaitEqual(t, 1)
+
+	// One copy is refused, and the next is intact.
+	if copies := follower.replicator.Metrics.ReceivedBytes.Load() / 22_000; !flipped.Load() || copies > 2 {
+		t.Errorf("the append was received %d times over %d links; a bit was flipped: %v", copies, links.Load(), flipped.Load())
 	}
 }
 

@@ -2,6 +2,7 @@ package replication
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -273,7 +274,7 @@ func (f *fetcher) takeRoom(ctx context.Context) bool {
 }
 
 // receive reads one frame, handles its answers and starts the writes of its records, which end in partition.Stored. It returns
-// their size if they are all for replicas that catch up outside the ISR, and otherwise 0.
+// their size if they are all for replicas that catch up outside the ISR, and otherwise 0. An error ends the link.
 func (f *fetcher) receive(received *frame, window *linkWindow) (backlog int64, err error) {
 	r := f.r
 	received.hold()
@@ -311,8 +312,14 @@ func (f *fetcher) receive(received *frame, window *linkWindow) (backlog int64, e
 			continue
 		}
 		stored++
-		if err := f.round.AppendStored(p.shard(), records, p); err != nil {
-			p.Stored(err)
+		refusal := f.round.AppendStored(p.shard(), records, p)
+		if refusal == nil {
+			continue
+		}
+		p.Stored(refusal)
+		// A wrong bit stays in the history of a compressed link, from which the same append would be decoded again.
+		if window.decompressor.bytes > 0 && errors.Is(refusal, engine.ErrCorrupt) {
+			in.Fail(refusal)
 		}
 	}
 	f.round.End()

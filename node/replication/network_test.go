@@ -34,8 +34,8 @@ func TestFollowerThatReachesAnotherNodeDialsAgain(t *testing.T) {
 	p.awaitEqual(t, 1)
 }
 
-// slowRelay returns an address that leads to target, whose answers pass at 1 MB/s at most.
-func slowRelay(t *testing.T, target string) string {
+// relay returns an address that leads to target. answer copies what that sends, until a link ends.
+func relay(t *testing.T, target string, answer func(near, far net.Conn)) string {
 	listener := must(net.Listen("tcp", "127.0.0.1:0"))
 	var running sync.WaitGroup
 	t.Cleanup(func() { listener.Close(); running.Wait() })
@@ -48,11 +48,7 @@ func slowRelay(t *testing.T, target string) string {
 			})
 			running.Go(func() {
 				defer near.Close()
-				for range time.Tick(10 * time.Millisecond) {
-					if _, err := io.CopyN(near, far, 10_000); err != nil {
-						return
-					}
-				}
+				answer(near, far)
 			})
 		}
 	})
@@ -61,8 +57,14 @@ func slowRelay(t *testing.T, target string) string {
 
 func TestFrameMayTakeLongerThanASessionOnASlowLink(t *testing.T) {
 	p := newPair(t)
-	relay := slowRelay(t, p.brokers[0].address)
-	p.address = func(int32) string { return relay }
+	slow := relay(t, p.brokers[0].address, func(near, far net.Conn) { // 1 MB/s
+		for range time.Tick(10 * time.Millisecond) {
+			if _, err := io.CopyN(near, far, 10_000); err != nil {
+				return
+			}
+		}
+	})
+	p.address = func(int32) string { return slow }
 	p.config.HeartbeatInterval, p.config.SessionTimeout = 100*time.Millisecond, 700*time.Millisecond
 	must(0, p.start(t, 0).produce(make([]byte, 1_000_000), false))
 	p.start(t, 1)
