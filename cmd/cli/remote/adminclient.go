@@ -86,12 +86,20 @@ func (c *AdminClient) useCredentials(access clientconfig.Config, environ []strin
 		}
 	}
 	c.Config = access
-	if access.User != "" { // a redirect could carry the password to plain HTTP
-		c.HTTP.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
-	}
+	c.HTTP.CheckRedirect = c.checkRedirect
 	if access.TLS != nil {
 		c.HTTP.Transport = &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: access.TLS}
 	}
+}
+
+// checkRedirect refuses a redirect that could carry a credential to plain HTTP.
+func (c *AdminClient) checkRedirect(next *http.Request, via []*http.Request) error {
+	const redirectsMax = 10
+	dropsTLS := via[len(via)-1].URL.Scheme == "https" && next.URL.Scheme != "https"
+	if c.Config.User != "" || (c.Token != "" && dropsTLS) || len(via) >= redirectsMax {
+		return http.ErrUseLastResponse
+	}
+	return nil
 }
 
 func hostIn(address string) string {

@@ -95,7 +95,7 @@ func (e adminEndpoint) address(isLocal func(host string) bool) (string, error) {
 
 	address := net.JoinHostPort(host, port)
 	if u.Scheme == "http" && !config.IsLoopback(host) {
-		return address, nil // Only the user's own http:// lets a password leave this host unencrypted; see BaseURL.
+		return address, nil // A broker's http:// must not let a credential leave this host unencrypted; see aimAt and BaseURL.
 	}
 	return u.Scheme + "://" + address, nil
 }
@@ -199,6 +199,9 @@ func (c *AdminClient) aimAt(ctx context.Context, e adminEndpoint) (err error) {
 	c.Address, err = e.addressFromHere(ctx)
 	if err != nil {
 		return err
+	}
+	if c.Token != "" && !strings.Contains(c.Address, "://") { // Only --admin sends it to another host unencrypted.
+		c.Address = "https://" + c.Address
 	}
 
 	err = c.belongsTo(ctx, e.cluster)

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"millrace/cmd/clientconfig"
 )
 
 func TestAddressOfAnAdminEndpoint(t *testing.T) {
@@ -46,4 +48,40 @@ func TestAFoundEndpointMustAnswerForItsCluster(t *testing.T) {
 	f("B", "belongs to cluster A, but the broker to B")
 	server.Close()
 	f("A", "open or forward that port")
+}
+
+// recorder answers in place of the network, and keeps the URLs that a token was sent to.
+type recorder struct {
+	redirect string // where the first request is sent on to, or ""
+	urls     []string
+}
+
+func (r *recorder) RoundTrip(req *http.Request) (*http.Response, error) {
+	if req.Header.Get("Authorization") != "" {
+		r.urls = append(r.urls, req.URL.Scheme+"://"+req.URL.Host)
+	}
+	answer := httptest.NewRecorder()
+	if r.redirect != "" && req.Response == nil {
+		http.Redirect(answer, req, r.redirect, http.StatusFound)
+	}
+	fmt.Fprint(answer, `{"cluster_id":"A"}`)
+	return answer.Result(), nil
+}
+
+func TestN185TokenGoesOnlyEncryptedToAHostThatABrokerNames(t *testing.T) {
+	f := func(listen, redirect, want string) {
+		t.Helper()
+		network := &recorder{redirect: redirect}
+		c := &AdminClient{Timeout: time.Minute}
+		c.useCredentials(clientconfig.Config{}, []string{TokenVariable + "=a token of some length"})
+		c.HTTP.Transport = network
+		err := c.aimAt(t.Context(), adminEndpoint{cluster: "A", brokerHost: "localhost", listen: listen})
+		if got := strings.Join(network.urls, " "); got != want {
+			t.Errorf("%s: the token went to %q, want %q; the error is %v", listen, got, want, err)
+		}
+	}
+	f("http://admin.invalid:1", "", "https://admin.invalid:1")
+	f("http://0.0.0.0:1", "", "http://localhost:1")
+	f("https://admin.invalid:1", "http://admin.invalid:2", "https://admin.invalid:1")
+	f("https://admin.invalid:1", "https://admin.invalid:2", "https://admin.invalid:1 https://admin.invalid:2")
 }
