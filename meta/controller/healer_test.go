@@ -27,6 +27,7 @@ type ward struct {
 	frozen   bool           // No copy finishes, although all advance.
 	behind   map[int32]bool // These brokers join no ISR.
 	stuck    bool           // Their replicas do not advance either.
+	cutOff   int32          // No replica outside the ISR can reach this leader.
 	records  int            // the commands that have recorded outages
 
 	moves []Move
@@ -70,6 +71,17 @@ func (w *ward) assign(i int, replicas ...int32) {
 	w.apply(cluster.ReassignPartitions{Reassignments: []cluster.Reassignment{{ID: shard(i), Replicas: replicas}}})
 }
 
+// place moves all partitions to the given replicas at once.
+func (w *ward) place(replicas ...int32) {
+	for i := range w.partitions() {
+		w.assign(i, replicas...)
+		w.catchUp()
+		w.apply(cluster.PreferLeaders{IDs: []model.ShardID{shard(i)}})
+		w.catchUp()
+		w.catchUp()
+	}
+}
+
 func (w *ward) survey() Survey {
 	survey := Survey{}
 	for _, b := range w.Image().Brokers() {
@@ -78,7 +90,7 @@ func (w *ward) survey() Survey {
 			if slices.Contains(p.ISR, b.NodeID) {
 				dir.Replicas["t"] = append(dir.Replicas["t"], Replica{Partition: int32(i), Bytes: replicaBytes})
 			} else if slices.Contains(p.Replicas, b.NodeID) {
-				dir.Replicas["t"] = append(dir.Replicas["t"], Replica{Partition: int32(i), End: w.end(b.NodeID)})
+				dir.Replicas["t"] = append(dir.Replicas["t"], Replica{Partition: int32(i), End: w.end(b.NodeID, p.Leader)})
 			}
 		}
 		report := Report{Dirs: []Directory{dir}}
@@ -92,8 +104,8 @@ func (w *ward) survey() Survey {
 	return survey
 }
 
-func (w *ward) end(id int32) int64 {
-	if w.behind[id] && w.stuck {
+func (w *ward) end(id, leader int32) int64 {
+	if (w.behind[id] && w.stuck) || leader == w.cutOff {
 		return 1
 	}
 	return 1 + int64(w.now)
@@ -102,8 +114,7 @@ func (w *ward) end(id int32) int64 {
 // fallBehind takes a running broker out of all ISRs for good.
 func (w *ward) fallBehind(id int32) {
 	w.behind = map[int32]bool{id: true}
-	w.fence(id)
-	w.apply(cluster.UnfenceBrokers{Brokers: w.session(id)})
+	w.bounce(id)
 }
 
 // run lets some time pass, and keeps the moves of that time and the last notes.
@@ -111,10 +122,10 @@ func (w *ward) run(span time.Duration) {
 	w.moves = nil
 	for end := w.now + span; w.now < end; w.now += 5 * time.Second {
 		d := w.healer.Review(w.Image(), w.settings, w.now, w.survey)
-		command := cluster.Heal{Lost: d.Lost, Filled: d.Filled}
+		command := cluster.Heal{Lost: d.Lost, Filled: d.Filled, Rate: w.settings.Rate}
 		for _, m := range d.Moves {
 			command.Moves = append(command.Moves, m.HealingMove)
-			if m.Replicas != nil && (len(m.Replicas) != len(m.From) || w.Image().RackCount(m.Replicas) < w.Image().RackCount(m.From)) {
+			if m.Replicas != nil && (len(m.Replicas) != len(m.From) || w.racks(m.Replicas) < w.racks(m.From)) {
 				w.Fatalf("a move makes things worse: %+v", m)
 			}
 		}
@@ -131,11 +142,16 @@ func (w *ward) run(span time.Duration) {
 	}
 }
 
+// racks counts the racks of the registered ones among some brokers.
+func (w *ward) racks(ids []int32) int {
+	return w.Image().RackCount(slices.DeleteFunc(slices.Clone(ids), func(id int32) bool { return w.Image().Broker(id) == nil }))
+}
+
 func (w *ward) catchUp() {
 	for i, p := range w.partitions() {
 		change := cluster.ISRChange{ID: shard(i), PartitionEpoch: p.PartitionEpoch, Leader: p.Leader}
 		for _, id := range except(p.Replicas, p.ISR) {
-			if w.Image().Live(id) && !w.behind[id] {
+			if w.Image().Live(id) && !w.behind[id] && p.Leader != w.cutOff {
 				change.Add = append(change.Add, w.session(id)...)
 			}
 		}
@@ -194,25 +210,19 @@ func TestHealerReplacesWhatCannotFollowAndNotWhatIsSlow(t *testing.T) {
 	}
 }
 
-func TestHealerWaitsForAThrottle(t *testing.T) {
-	w := newWard(t, "abcab", 12)
-	throttle := func(r *Report) {
-		for i := range r.Dirs[0].Replicas["t"] {
-			r.Dirs[0].Replicas["t"][i].Throttled = true
-		}
-	}
-	w.adjust = func(_ int32, r *Report) { throttle(r) }
-	w.fallBehind(4)
-	w.stuck = true
-	w.want(time.Hour, 0, "")
+func TestHealerCancelsAThrottledCopyOnlyIfItStandsStill(t *testing.T) {
+	w := newWard(t, "     ", 2)
+	w.settings.Rate = 50e6
+	w.place(2, 3, 4)
+	w.behind = map[int32]bool{1: true}
+	w.fence(4)
+	w.want(time.Hour, 2, "It is replacing")
 
-	w.adjust = func(id int32, r *Report) {
-		throttle(r)
-		if id == 4 {
-			r.Dirs[0].SpareBytes = -1
-		}
+	w.stuck = true
+	w.want(10*time.Minute, 2, "node 4 have been replaced")
+	if held := takeCensus(w.Image()).replicas; held[5] != 2 {
+		t.Errorf("the replicas by node are %v after %+v", held, w.moves)
 	}
-	w.want(time.Hour, 6, "")
 }
 
 func TestHealerHoldsNoUnobservedTimeAgainstARunningBroker(t *testing.T) {
@@ -274,11 +284,7 @@ func TestHealerAvoidsADiskThatTakesNoCopy(t *testing.T) {
 		t.Helper()
 		w := newWard(t, "     ", 12)
 		w.stuck = true
-		for i := range 12 {
-			w.assign(i, 2, 3, 4)
-			w.catchUp()
-			w.catchUp()
-		}
+		w.place(2, 3, 4)
 		w.behind = map[int32]bool{1: true}
 		w.fence(4)
 		w.run(5*time.Minute + 10*time.Second)
@@ -292,6 +298,14 @@ func TestHealerAvoidsADiskThatTakesNoCopy(t *testing.T) {
 	}
 	f("node 1 does not advance", nil)
 	f("/data of node 1 takes no writes", func(id int32, r *Report) { r.Dirs[0].Failed = id == 1 })
+}
+
+// bounce takes running brokers out of all ISRs.
+func (w *ward) bounce(ids ...int32) {
+	for _, id := range ids {
+		w.fence(id)
+		w.apply(cluster.UnfenceBrokers{Brokers: w.session(id)})
+	}
 }
 
 func TestHealerReplacesTheOnlyNodeOfARackWhereAnotherRackIsFree(t *testing.T) {

@@ -101,8 +101,8 @@ func (r *review) needsSurvey() bool {
 	return false
 }
 
-// judgeProgress updates the outages of running brokers from a survey. Replicas take turns at a busy disk or link, so progress of
-// one counts for all in its directory.
+// judgeProgress updates the outages of running brokers from a survey. Replicas take turns at a busy disk, a link or a throttle, so
+// progress of one counts for all in its directory.
 func (r *review) judgeProgress(l *layout) {
 	advancing := map[int]bool{} // by disk
 	for id, o := range r.outages {
@@ -120,7 +120,7 @@ func (r *review) judgeProgress(l *layout) {
 		switch {
 		case !found || l.Disks[log.disk].Failed:
 			o.checked = r.clock
-		case advancing[log.disk] || r.throttled(id, l): //rule: a replica that advances is not replaced; off: false
+		case advancing[log.disk]: //rule: a replica that advances is not replaced; off: false
 			r.excuse(id, o)
 		case o.sampled:
 			o.checked = r.clock
@@ -142,16 +142,6 @@ func (r *review) excuse(id replicaID, o *outage) {
 	if !o.looping() {
 		o.restart(r.clock)
 	}
-}
-
-// throttled reports whether a throttle may be what holds a replica back. An append is sent whole, so the pause after it has no bound.
-func (r *review) throttled(id replicaID, l *layout) bool {
-	_, p := r.image.Partition(id.ShardID)
-	follower := l.logs[id]
-	leader, found := l.logs[replicaID{ShardID: id.ShardID, broker: p.Leader}]
-	byMove := p.MoveRate() > 0 && p.Incoming(id.broker)
-	byConfigs := follower.Throttled || (found && leader.Throttled)
-	return (byMove || byConfigs) && l.dirs[follower.disk].SpareBytes > 0
 }
 
 // overdue reports whether a replica has been unable to follow for the delay.

@@ -37,7 +37,6 @@ type Replica struct {
 	EvictableBytes int64 `json:"e,omitempty"`
 	End            int64 `json:"o,omitempty"` // its log end offset
 	Damaged        bool  `json:"d,omitempty"`
-	Throttled      bool  `json:"t,omitempty"` // by the configs of Kafka, as a leader or a follower
 }
 
 // progress rises while the replica follows its leader. A node of 0.7.0 reports no offsets.

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"sync"
 
-	"millrace/engine"
 	"millrace/engine/model"
 	"millrace/meta/cluster"
 	"millrace/meta/controller"
@@ -85,26 +84,11 @@ func (s *Service) report(ctx context.Context, _ struct{}) (controller.Report, er
 					EvictableBytes: evictable[shard.ID()],
 					End:            shard.State().LogEnd,
 					Damaged:        len(shard.Damage()) > 0,
-					Throttled:      s.throttles(shard, p.Leader),
 				})
 			}
 		}
 	}
 	return r, nil
-}
-
-// throttles reports whether one of Kafka's replication throttles applies to this node's side of a partition.
-func (s *Service) throttles(shard *engine.Shard, leader int32) bool {
-	config, partition := shard.Config(), shard.ID().Partition
-	if config.LeaderThrottled == nil && config.FollowerThrottled == nil {
-		return false
-	}
-
-	leaderRate, followerRate := s.o.Settings().ReplicationRates()
-	if leader == s.o.NodeID {
-		return leaderRate > 0 && config.LeaderThrottled.Has(partition, s.o.NodeID)
-	}
-	return followerRate > 0 && config.FollowerThrottled.Has(partition, s.o.NodeID)
 }
 
 // announceDirs tells nodes with several directories where the plan has room for their new replicas. One that does not hear it
