@@ -2,6 +2,7 @@ package controller
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -31,7 +32,7 @@ const surveyEveryMax = 15 * time.Second
 //   - It makes nothing worse. A move keeps the partition's replication factor and racks, and takes an in-sync replica away only from a
 //     full ISR. A move to a disk that fills is cancelled.
 //   - It starts nothing while it cannot tell what has happened: with several brokers down, with mixed releases, or for a partition
-//     that is offline or damaged.
+//     that is offline, is damaged or has a leader that several brokers cannot follow (suspects.go).
 //   - It comes to rest. It fills a broker only once, and moves a pinned partition only to replace a replica.
 //
 // The next controller finds the outages in the cluster state. It does not know which disks this one avoids.
@@ -45,7 +46,8 @@ type Healer struct {
 	resumedAt     time.Duration         // on the latter, as is recordChecked
 	recordChecked time.Duration
 
-	avoided map[diskName]time.Duration // when a copy to each was given up
+	avoided  map[failure]time.Duration // since when
+	suspects map[int32]*suspect        // by leader
 	// stranded holds the directories of cancelled copies while they take no writes. The broker cannot delete such a copy, and so
 	// cannot begin another of that partition.
 	stranded map[replicaID]string
@@ -55,6 +57,12 @@ type Healer struct {
 type diskName struct {
 	broker int32
 	path   string
+}
+
+// failure is the reason to avoid a disk: a copy to it was given up, or its broker is in a crash loop.
+type failure struct {
+	diskName
+	leader int32 // The source of the copy, which may be at fault instead. NoLeader if the disk or its broker is known to be.
 }
 
 // sighting is the state of a broker, and since when the healer has seen it unchanged.
@@ -112,7 +120,9 @@ func (h *Healer) Review(image *cluster.Image, settings config.Healing, now time.
 
 	r := &review{Healer: h, image: image, settings: settings, now: now, clock: now + h.clockOffset}
 	r.Status = HealingStatus{Enabled: settings.Enabled, Running: len(h.census.running), Notes: []string{}}
+	maps.DeleteFunc(h.avoided, func(_ failure, since time.Duration) bool { return (now-since)/avoidedDelays >= settings.Delay })
 	r.trackOutages()
+	r.judgeLeaders()
 
 	switch err := image.Require(cluster.LevelHealing, "it"); {
 	case !settings.Enabled:
@@ -139,6 +149,7 @@ func (r *review) heal(survey func() Survey) {
 		r.plan = r.makePlan(task, survey())
 	}
 
+	r.nameSuspects()
 	r.Status.Notes = append(r.Status.Notes, r.plan.notes...)
 	r.revise(r.hopeless)
 	if !r.plan.outdated {
@@ -186,7 +197,7 @@ func (r *review) hopeless(id model.ShardID) string {
 	for _, broker := range needed {
 		overdue := r.overdue(id, broker)
 		if overdue && p.Incoming(broker) {
-			r.avoidTarget(replicaID{ShardID: id, broker: broker}, p)
+			r.avoidTarget(replicaID{ShardID: id, broker: broker})
 		}
 		switch {
 		case r.image.Broker(broker) == nil, overdue && !r.image.Live(broker):
@@ -198,21 +209,19 @@ func (r *review) hopeless(id model.ShardID) string {
 	return r.plan.cancelled[id]
 }
 
-// avoidTarget keeps the next plans from the disk of a copy that has failed, or from all of a broker in a crash loop. If no follower keeps
-// up with the leader, the fault may be the leader's.
-func (r *review) avoidTarget(id replicaID, p *cluster.Partition) {
+// avoidTarget keeps the next plans from the disk of a copy that has failed, or from all of a broker in a crash loop.
+func (r *review) avoidTarget(id replicaID) {
 	o := r.outages[id]
-	stuckToo := func(other int32) bool {
-		return !p.Incoming(other) && r.image.Live(other) && r.overdue(id.ShardID, other)
-	}
+	f := failure{diskName: diskName{broker: id.broker, path: o.dir}, leader: cluster.NoLeader}
 	switch {
 	case o.looping():
-		r.avoided[diskName{broker: id.broker}] = r.now
-	case !r.image.Live(id.broker), len(p.ISR) == 1 && slices.ContainsFunc(p.Replicas, stuckToo):
+		f.path = ""
+	case !r.image.Live(id.broker):
 		return
-	default:
-		r.avoided[diskName{broker: id.broker, path: o.dir}] = r.now
+	case !o.diskFault:
+		f.leader = o.leader
 	}
+	r.avoided[f] = r.now
 	r.plan.outdated = true
 }
 
@@ -247,7 +256,7 @@ func (r *review) startMoves() {
 		}
 	}
 	for _, id := range r.census.running {
-		if _, p := r.image.Partition(id); p.Leader != cluster.NoLeader {
+		if _, p := r.image.Partition(id); r.hasSource(p) {
 			occupy(id, copying(p))
 		}
 	}

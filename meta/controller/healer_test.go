@@ -308,6 +308,59 @@ func (w *ward) bounce(ids ...int32) {
 	}
 }
 
+func TestHealerNamesALeaderThatSeveralNodesCannotFollow(t *testing.T) {
+	const advice = "`millrace cluster maintenance begin 1`"
+	f := func(name string, moves int, fail func(*ward)) {
+		t.Helper()
+		w := newWard(t, "      ", 1)
+		w.place(1, 2, 3)
+		w.cutOff = 1
+		fail(w)
+		w.want(5*time.Hour, moves, advice)
+		for _, wrong := range []string{"avoids", "Add a node", "replac"} {
+			if strings.Contains(w.notes, wrong) {
+				t.Errorf("%s: the status is %q", name, w.notes)
+			}
+		}
+
+		w.apply(cluster.SetMaintenance{NodeID: 1, On: true})
+		w.want(time.Hour, 0, "")
+		if p := w.partitions()[0]; len(p.ISR) != 3 || p.Reassigning() || strings.Contains(w.notes, "follow") {
+			t.Errorf("%s: after the handover, the partition is %+v and the status %q", name, p, w.notes)
+		}
+	}
+	f("a follower and its replacement", 1, func(w *ward) { w.bounce(3) })
+	f("two replacements of a lost node", 3, func(w *ward) { w.fence(3) }) // The first is begun and cancelled.
+}
+
+func TestHealerGivesFollowersTimeToFollowANewLeader(t *testing.T) {
+	w := newWard(t, "      ", 1)
+	w.place(1, 2, 3, 4)
+	w.cutOff = 1
+	w.bounce(3, 4)
+	w.want(time.Hour, 0, "Nodes [3 4] cannot follow node 1")
+
+	w.behind = map[int32]bool{4: true}
+	w.stuck = true
+	w.apply(cluster.SetMaintenance{NodeID: 1, On: true})
+	w.want(4*time.Minute, 0, "Replicas of node 4 that do not advance: 1")
+	w.want(2*time.Minute, 1, "")
+}
+
+func TestHealerBlamesNoLeaderForFullDisks(t *testing.T) {
+	w := newWard(t, "     ", 1)
+	w.place(1, 2, 3)
+	w.behind = map[int32]bool{2: true, 3: true}
+	w.stuck = true
+	w.adjust = func(id int32, r *Report) {
+		if w.behind[id] {
+			r.Dirs[0].SpareBytes = -1
+		}
+	}
+	w.bounce(2, 3)
+	w.want(time.Hour, 1, "")
+}
+
 func TestHealerReplacesTheOnlyNodeOfARackWhereAnotherRackIsFree(t *testing.T) {
 	w := newWard(t, "abcde", 10)
 	w.fence(4)

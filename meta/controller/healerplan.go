@@ -65,11 +65,12 @@ func (r *review) closed(disk diskName) bool {
 }
 
 func (r *review) avoids(disk diskName) bool {
-	recent := func(name diskName) bool {
-		since, found := r.avoided[name]
-		return found && (r.now-since)/avoidedDelays < r.settings.Delay
+	for f := range r.avoided {
+		if f.broker == disk.broker && (f.path == disk.path || f.path == "") {
+			return true
+		}
 	}
-	return recent(disk) || recent(diskName{broker: disk.broker})
+	return false
 }
 
 // makePlan judges the outages and the running moves by a survey, and queues the task's moves unless the survey is in doubt.
@@ -77,6 +78,7 @@ func (r *review) makePlan(t task, survey Survey) *plan {
 	p := &plan{task: t, made: r.now, brokers: r.image.Brokers(), sizes: map[model.ShardID]int64{}, cancelled: map[model.ShardID]string{}}
 	l := newLayout(r.image, survey)
 	r.judgeProgress(l)
+	r.judgeLeaders()
 	p.reviewCopies(r, l)
 
 	keepFree := keepFreeToImprove
@@ -188,6 +190,7 @@ func (p *plan) replace(r *review, l *layout) {
 		for _, broker := range state.Replicas {
 			switch {
 			case !r.overdue(id, broker) || state.Incoming(broker):
+			case r.suspects[state.Leader] != nil: // See nameSuspects.
 			case !slices.Contains(part.Replicas, broker), moving[id] != nil && !slices.Contains(moving[id], broker):
 				replaced[broker]++
 			case part.Fixed:

@@ -78,9 +78,14 @@ const (
 	improving      // Racks are repaired, and new brokers are filled.
 )
 
+// hasSource reports whether a partition has a leader from which it can be copied.
+func (r *review) hasSource(p *cluster.Partition) bool {
+	return p.Leader != cluster.NoLeader && r.suspects[p.Leader] == nil
+}
+
 // allows reports whether a task may move a partition.
 func (r *review) allows(t task, id model.ShardID, p *cluster.Partition) bool {
-	if p.Leader == cluster.NoLeader || p.Reassigning() {
+	if !r.hasSource(p) || p.Reassigning() {
 		return false
 	}
 	if t == replacing {
@@ -142,7 +147,7 @@ func (r *review) troubles() map[int32]*trouble {
 	troubles := map[int32]*trouble{}
 	for id, o := range r.outages {
 		_, p := r.image.Partition(id.ShardID)
-		if r.image.Live(id.broker) && (o.length() == 0 || p.Incoming(id.broker)) {
+		if r.image.Live(id.broker) && (o.length() == 0 || o.blameless || p.Incoming(id.broker)) {
 			continue
 		}
 		if troubles[id.broker] == nil {
@@ -165,7 +170,7 @@ func (r *review) troubles() map[int32]*trouble {
 // that it is filled again if it returns.
 func (r *review) reviewTrouble(b *cluster.Broker, t *trouble) {
 	if t.looping && t.overdue > 0 { // It will soon have the fewest replicas, which would make it the best target.
-		r.avoided[diskName{broker: b.NodeID}] = r.now
+		r.avoided[failure{diskName: diskName{broker: b.NodeID}, leader: cluster.NoLeader}] = r.now
 	}
 
 	switch {

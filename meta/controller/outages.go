@@ -27,9 +27,13 @@ type outage struct {
 	epoch   int64         // of its broker
 	starts  int32
 
-	progress int64 // see Replica.progress; from the last survey
-	sampled  bool
-	dir      string // empty until a survey has found it
+	leader    int32
+	blameless bool // Its leader is a suspect, and nothing else explains it.
+
+	progress  int64 // see Replica.progress; from the last survey
+	sampled   bool
+	dir       string // empty until a survey has found it
+	diskFault bool   // The last survey has found no log, or its disk full or failed.
 }
 
 func (o *outage) looping() bool { return o.starts >= crashLoopStarts }
@@ -47,7 +51,7 @@ func (h *Healer) resume(recorded cluster.Outages, now time.Duration) {
 	h.clockOffset = recorded.Clock - now
 	h.resumedAt = recorded.Clock
 	h.stranded = map[replicaID]string{}
-	h.avoided = map[diskName]time.Duration{}
+	h.avoided = map[failure]time.Duration{}
 	h.outages = map[replicaID]*outage{}
 	for _, o := range recorded.List {
 		for _, id := range o.IDs {
@@ -87,6 +91,11 @@ func (r *review) trackOutages() {
 		if b.Fenced || o.looping() {
 			o.checked = r.clock
 		}
+
+		if _, p := r.image.Partition(id.ShardID); p.Leader != o.leader {
+			o.leader = p.Leader
+			r.setBlameless(o, false)
+		}
 	}
 	r.outages = outages
 }
@@ -117,8 +126,10 @@ func (r *review) judgeProgress(l *layout) {
 		}
 
 		log, found := l.logs[id]
+		unwritable := !found || l.Disks[log.disk].Failed
+		o.diskFault = unwritable || l.dirs[log.disk].SpareBytes <= 0
 		switch {
-		case !found || l.Disks[log.disk].Failed:
+		case unwritable:
 			o.checked = r.clock
 		case advancing[log.disk]: //rule: a replica that advances is not replaced; off: false
 			r.excuse(id, o)
@@ -144,10 +155,10 @@ func (r *review) excuse(id replicaID, o *outage) {
 	}
 }
 
-// overdue reports whether a replica has been unable to follow for the delay.
+// overdue reports whether a replica has been unable to follow for the delay, and is to blame for that.
 func (r *review) overdue(id model.ShardID, broker int32) bool {
 	o := r.outages[replicaID{ShardID: id, broker: broker}]
-	return o != nil && r.patience(broker, o) == 0
+	return o != nil && !o.blameless && r.patience(broker, o) == 0
 }
 
 // patience returns for how much longer a replica is waited for.
