@@ -361,6 +361,27 @@ func TestHealerBlamesNoLeaderForFullDisks(t *testing.T) {
 	w.want(time.Hour, 1, "")
 }
 
+func TestHealerReplacesTheReplicasOfAnUnregisteredNode(t *testing.T) {
+	f := func(racks string, gone []int32, moves int, note string) {
+		t.Helper()
+		w := newWard(t, racks, 4)
+		w.place(1, 2, 3)
+		for _, id := range gone {
+			w.fence(id)
+			w.apply(cluster.UnregisterBroker{NodeID: id})
+		}
+		w.want(time.Minute, moves, note)
+		if held := takeCensus(w.Image()).replicas[3]; (held == 0) != (moves > 0) {
+			t.Errorf("racks %q: node 3 has %d replicas after %+v", racks, held, w.moves)
+		}
+	}
+	f("abcac", []int32{3}, 4, "")
+	f("abbb", []int32{3}, 4, "")
+	f("     ", []int32{2, 3}, 4, "")
+	f("   ", []int32{3}, 0, "Replicas of node 3 that no other node can take")
+	f("    ", []int32{2, 3}, 0, "Replicas of node 2 that no other node can take")
+}
+
 func TestHealerReplacesTheOnlyNodeOfARackWhereAnotherRackIsFree(t *testing.T) {
 	w := newWard(t, "abcde", 10)
 	w.fence(4)

@@ -201,9 +201,8 @@ func (p *plan) replace(r *review, l *layout) {
 		}
 	}
 
-	for _, b := range r.image.Brokers() {
-		id := b.NodeID
-		if replaced[id] > 0 && b.Fenced {
+	for _, id := range slices.Sorted(maps.Keys(r.census.replicas)) {
+		if replaced[id] > 0 && !r.image.Live(id) {
 			p.say("It is replacing the replicas of node %d.", id)
 		} else if replaced[id] > 0 {
 			p.say("It is replacing the replicas of node %d that cannot follow.", id)
@@ -263,17 +262,19 @@ func (p *plan) improve(r *review, l *layout) {
 	}
 }
 
-// enqueue queues the planned moves, except those that would cost a rack.
+// enqueue queues the planned moves, except those that would cost a rack, and those that the cluster state would refuse because they
+// keep an unregistered broker.
 func (p *plan) enqueue(r *review, l *layout, planned *placement.Plan) {
+	unregistered := func(id int32) bool { return r.image.Broker(id) == nil }
 	for i, part := range l.Partitions {
 		if part.Fixed {
 			continue
 		}
 		to := planned.Replicas(i)
-		if slices.Equal(to, part.Replicas) {
+		if slices.Equal(to, part.Replicas) || slices.ContainsFunc(to, unregistered) {
 			continue
 		}
-		racksGained := r.image.RackCount(to) - r.image.RackCount(part.Replicas)
+		racksGained := r.image.RackCount(to) - r.image.RackCount(slices.DeleteFunc(slices.Clone(part.Replicas), unregistered))
 		if racksGained < 0 {
 			continue
 		}

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -61,9 +62,12 @@ func takeCensus(image *cluster.Image) *census {
 	return c
 }
 
-// oughtToFollow reports whether it counts against a broker, which may be nil, if its replica is outside the ISR.
+// oughtToFollow reports whether it counts against a broker if its replica is outside the ISR. b is nil if it is not registered.
 func oughtToFollow(b *cluster.Broker, p *cluster.Partition) bool {
-	if b == nil || (b.Maintenance && !p.Incoming(b.NodeID)) {
+	if b == nil {
+		return true
+	}
+	if b.Maintenance && !p.Incoming(b.NodeID) {
 		return false
 	}
 	return b.Fenced || p.Leader != cluster.NoLeader
@@ -115,7 +119,8 @@ func (r *review) chooseTask() task {
 
 	troubles := r.troubles()
 	overdue := false
-	for _, b := range r.image.Brokers() {
+	for _, id := range slices.Sorted(maps.Keys(r.census.replicas)) {
+		b := r.holder(id)
 		if b.Maintenance && slices.Contains(away, b.NodeID) {
 			r.say("It waits, because node %d is down for maintenance.", b.NodeID)
 		}

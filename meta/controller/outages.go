@@ -69,7 +69,7 @@ func (h *Healer) resume(recorded cluster.Outages, now time.Duration) {
 func (r *review) trackOutages() {
 	outages := make(map[replicaID]*outage, len(r.census.behind))
 	for _, id := range r.census.behind {
-		b := r.image.Broker(id.broker)
+		b := r.holder(id.broker)
 		o := r.outages[id]
 		if o == nil {
 			o = &outage{epoch: b.Epoch}
@@ -98,6 +98,14 @@ func (r *review) trackOutages() {
 		}
 	}
 	r.outages = outages
+}
+
+// holder returns a broker that has replicas. One that an operator has unregistered counts as lost.
+func (r *review) holder(id int32) *cluster.Broker {
+	if b := r.image.Broker(id); b != nil {
+		return b
+	}
+	return &cluster.Broker{NodeID: id, Fenced: true, Lost: true}
 }
 
 // needsSurvey reports whether a running broker has an outage that has outlasted an ordinary catch-up.
@@ -163,7 +171,7 @@ func (r *review) overdue(id model.ShardID, broker int32) bool {
 
 // patience returns for how much longer a replica is waited for.
 func (r *review) patience(broker int32, o *outage) time.Duration {
-	if r.image.Broker(broker).Lost {
+	if r.holder(broker).Lost {
 		return 0
 	}
 	return max(r.settings.Delay-o.length(), 0) //rule: self-healing waits for a node's return; off: 0
@@ -190,7 +198,7 @@ func (r *review) recordOutages() {
 		o := r.outages[id]
 		// A new controller keeps an inherited outage on record until its surveys have judged it.
 		lasting := o.length() >= every || o.since+every <= r.resumedAt
-		if r.settings.Enabled && lasting && !r.image.Broker(id.broker).Lost {
+		if r.settings.Enabled && lasting && !r.holder(id.broker).Lost {
 			k := key{broker: cluster.Session{NodeID: id.broker, Epoch: o.epoch}, starts: o.starts, since: o.since}
 			groups[k] = append(groups[k], id.ShardID)
 			expiring = expiring || recorded.Clock-o.since < r.settings.Delay

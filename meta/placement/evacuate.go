@@ -50,7 +50,8 @@ func (p *Plan) Evacuate(ids ...int32) Shortage {
 }
 
 // Replace moves single replicas, which failed selects by partition and broker, to other brokers. One stays if no other broker is left
-// for it, or none that keeps its partition in as many racks. Fixed partitions stay. The plan is usable only if the Shortage is empty.
+// for it, or none that keeps its partition in as many known racks. Fixed partitions stay. The plan is usable only if the Shortage is
+// empty.
 func (p *Plan) Replace(failed func(i int, broker int32) bool) Shortage {
 	var vacancies []vacancy
 	for i := range p.partitions {
@@ -73,7 +74,7 @@ func (p *Plan) Replace(failed func(i int, broker int32) bool) Shortage {
 			if !failed(i, r.disk.broker.id) || len(leaving) == spare {
 				continue
 			}
-			if r.rackMates(r.disk.broker) == 0 {
+			if r.disk.broker.listed && r.rackMates(r.disk.broker) == 0 {
 				rack, found := p.freeRack(r, claimed)
 				if !found {
 					continue

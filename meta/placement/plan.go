@@ -72,6 +72,7 @@ type broker struct {
 	id       int32
 	index    int     // in Plan.brokers
 	rack     int     // the index of the rack's first broker
+	listed   bool    // It is in Cluster.Brokers, so its rack is known.
 	open     []*disk // the disks that accept new replicas
 	unknown  *disk   // holds the replicas whose disk is unknown
 	replicas int
@@ -148,7 +149,9 @@ func (p *Plan) addBrokers(c Cluster) map[int32]*broker {
 
 	racks := NewRacks(c.Brokers, nil)
 	for _, b := range c.Brokers {
-		add(b.ID).rack = racks.brokers[b.ID].rack
+		known := add(b.ID)
+		known.rack = racks.brokers[b.ID].rack
+		known.listed = true
 	}
 	for _, d := range c.Disks {
 		add(d.Broker)
