@@ -16,7 +16,8 @@ type Outages struct {
 	List []Outage
 }
 
-// Outage holds the replicas of one broker that have failed at the same time.
+// Outage holds the replicas of one broker that have failed at the same time. One without IDs says that the broker has lost replicas
+// to a full or failed disk, and is to get its share back. A controller of release 0.8.0 drops it.
 type Outage struct {
 	Broker Session       // its latest run
 	Starts int32         // how often it has started during the outage

@@ -33,9 +33,10 @@ const surveyEveryMax = 15 * time.Second
 //     full ISR. A move to a disk that fills is cancelled.
 //   - It starts nothing while it cannot tell what has happened: with several brokers down, with mixed releases, or for a partition
 //     that is offline, is damaged or has a leader that several brokers cannot follow (suspects.go).
-//   - It comes to rest. It fills a broker only once, and moves a pinned partition only to replace a replica.
+//   - It comes to rest. It fills a broker only once after it has joined or has lost replicas (refills.go), and moves a pinned
+//     partition only to replace a replica.
 //
-// The next controller finds the outages in the cluster state. It does not know which disks this one avoids.
+// The next controller finds the outages and the refills in the cluster state. It does not know which disks this one avoids.
 type Healer struct {
 	sightings map[int32]sighting
 	census    *census
@@ -48,6 +49,7 @@ type Healer struct {
 
 	avoided  map[failure]time.Duration // since when
 	suspects map[int32]*suspect        // by leader
+	refills  map[int32]bool            // the brokers for which one is due
 	// stranded holds the directories of cancelled copies while they take no writes. The broker cannot delete such a copy, and so
 	// cannot begin another of that partition.
 	stranded map[replicaID]string
@@ -123,6 +125,7 @@ func (h *Healer) Review(image *cluster.Image, settings config.Healing, now time.
 	maps.DeleteFunc(h.avoided, func(_ failure, since time.Duration) bool { return (now-since)/avoidedDelays >= settings.Delay })
 	r.trackOutages()
 	r.judgeLeaders()
+	r.dropRefills()
 
 	switch err := image.Require(cluster.LevelHealing, "it"); {
 	case !settings.Enabled:
@@ -222,6 +225,7 @@ func (r *review) avoidTarget(id replicaID) {
 		f.leader = o.leader
 	}
 	r.avoided[f] = r.now
+	delete(r.refills, id.broker)
 	r.plan.outdated = true
 }
 
@@ -279,6 +283,7 @@ func (r *review) startMoves() {
 		_, p := r.image.Partition(q.ID)
 		q.PartitionEpoch = p.PartitionEpoch
 		r.Moves = append(r.Moves, q.Move)
+		r.noteRefills(q.Move)
 		occupy(q.ID, q.adding)
 	}
 }

@@ -361,6 +361,47 @@ func TestHealerBlamesNoLeaderForFullDisks(t *testing.T) {
 	w.want(time.Hour, 1, "")
 }
 
+func TestHealerRefillsARunningNodeOnceItsDiskHasRoom(t *testing.T) {
+	f := func(name string, fault func(*Directory), meanwhile func(*ward), moves int) {
+		t.Helper()
+		w := newWard(t, "abcab", 12)
+		w.adjust = func(id int32, r *Report) {
+			if id == 4 {
+				fault(&r.Dirs[0])
+			}
+		}
+		w.fallBehind(4)
+		w.stuck = true
+		w.want(time.Hour, 6, "")
+		meanwhile(w)
+
+		w.adjust, w.behind = nil, nil
+		if w.run(time.Hour); len(w.moves) != moves || w.notes != "" {
+			t.Errorf("%s: got %d moves and %q, want %d", name, len(w.moves), w.notes, moves)
+		}
+		if recorded := w.Image().Outages.List; len(recorded) > 0 {
+			t.Errorf("%s: the cluster state keeps %+v", name, recorded)
+		}
+	}
+	full := func(d *Directory) { d.SpareBytes = -1 }
+	f("a full disk", full, func(*ward) {}, 6)
+	f("a failed disk", func(d *Directory) { d.Failed = true }, func(*ward) {}, 6)
+	f("a new controller", full, (*ward).failOver, 6)
+	f("room for a part", full, func(w *ward) {
+		w.behind = nil
+		w.adjust = func(id int32, r *Report) { r.Dirs[0].SpareBytes = 4 * replicaBytes }
+		w.want(time.Hour, 0, "It will fill node 4 again once")
+	}, 6)
+	f("a disk that fails under load", full, func(w *ward) {
+		w.adjust = func(id int32, r *Report) { r.Dirs[0].Failed = id == 4 && len(r.Dirs[0].Replicas) > 0 }
+		w.want(time.Hour, 2*incomingBytesMax/moveBytesMax, "") // They are begun and cancelled.
+	}, 0)
+	f("an operator's move to the node", full, func(w *ward) {
+		w.assign(0, 4, 2, 3)
+		w.run(time.Minute)
+	}, 0)
+}
+
 func TestHealerReplacesTheReplicasOfAnUnregisteredNode(t *testing.T) {
 	f := func(racks string, gone []int32, moves int, note string) {
 		t.Helper()

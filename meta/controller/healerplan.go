@@ -124,6 +124,7 @@ func (p *plan) reviewCopies(r *review, l *layout) {
 			if reason := l.refusal(replica, idle); reason != "" { //rule: a copy to a disk that refuses it is cancelled; off: false
 				p.cancelled[id] = reason
 				r.stranded[replica] = l.dirs[l.logs[replica].disk].Path
+				delete(r.refills, broker)
 			}
 		}
 	}
@@ -239,7 +240,15 @@ func (p *plan) explainShortage(r *review, l *layout, short placement.Shortage) {
 // improve queues the moves that repair racks and fill new brokers. Once none is queued or running, it marks the new brokers as
 // filled in the review's decision.
 func (p *plan) improve(r *review, l *layout) {
-	unfilled := r.unfilled()
+	var unfilled []int32
+	for _, id := range r.unfilled() {
+		if r.refillWaits(l, id) {
+			p.say("It will fill node %d again once its disks take writes and have room for its share.", id)
+		} else {
+			unfilled = append(unfilled, id)
+		}
+	}
+
 	planned := placement.New(l.Cluster)
 	planned.Fill(unfilled)
 	p.enqueue(r, l, planned)
@@ -247,6 +256,7 @@ func (p *plan) improve(r *review, l *layout) {
 	if len(p.queue)+len(r.census.running) == 0 {
 		for _, id := range unfilled {
 			r.Filled = append(r.Filled, r.image.Broker(id).Session())
+			delete(r.refills, id)
 		}
 		if r.census.misplaced > 0 {
 			p.say("Partitions that stay in too few racks, because they are damaged or the other racks lack room: %d.", r.census.misplaced)
@@ -292,7 +302,7 @@ func (p *plan) enqueue(r *review, l *layout, planned *placement.Plan) {
 			q.Reason = "it gains a rack"
 		default:
 			q.rank = 1 // Filling comes after the repair of racks.
-			q.Reason = fmt.Sprintf("node %d is new", q.adding[0])
+			q.Reason = r.whyFilled(q.adding[0])
 		}
 		p.queue = append(p.queue, q)
 		p.sizes[q.ID] = part.Bytes
@@ -306,4 +316,11 @@ func (r *review) whyReplaced(broker int32) string {
 		return fmt.Sprintf("the replica on node %d cannot follow", broker)
 	}
 	return fmt.Sprintf("node %d is lost", broker)
+}
+
+func (r *review) whyFilled(broker int32) string {
+	if r.refills[broker] {
+		return fmt.Sprintf("node %d has room again", broker)
+	}
+	return fmt.Sprintf("node %d is new", broker)
 }

@@ -15,6 +15,7 @@ type census struct {
 	image     *cluster.Image
 	replicas  map[int32]int   // by broker
 	offline   map[int32]int   // those of the replicas whose partitions are offline
+	assigned  map[int32]bool  // the brokers that gain or lose a replica in an operator's move of a pinned partition
 	behind    []replicaID     // the replicas that ought to follow a leader, and are outside the ISR
 	running   []model.ShardID // the automatic moves that are still copying
 	manual    int             // the reassignments of operators
@@ -25,7 +26,7 @@ type census struct {
 
 // takeCensus visits every partition. One that is being reassigned counts as neither misplaced nor kept.
 func takeCensus(image *cluster.Image) *census {
-	c := &census{image: image, replicas: map[int32]int{}, offline: map[int32]int{}}
+	c := &census{image: image, replicas: map[int32]int{}, offline: map[int32]int{}, assigned: map[int32]bool{}}
 	racks := placement.RacksOf(image)
 	for topic := range image.Topics {
 		for i := range topic.Partitions {
@@ -51,6 +52,9 @@ func takeCensus(image *cluster.Image) *census {
 				}
 			case p.Reassigning():
 				c.manual++
+				for _, id := range slices.Concat(p.Adding(), p.Removing()) {
+					c.assigned[id] = c.assigned[id] || p.Pinned
+				}
 			case !racks.TooFew(p.Replicas):
 			case p.Pinned:
 				c.kept++
@@ -250,10 +254,10 @@ func (r *review) settled() bool {
 	return wait == 0
 }
 
-// unfilled returns the new brokers that can be filled now.
+// unfilled returns the brokers that lack their share, and may get replicas.
 func (r *review) unfilled() (ids []int32) {
 	for _, b := range r.image.Brokers() {
-		if b.Unfilled && !b.Fenced && !b.Cordoned && !r.avoids(diskName{broker: b.NodeID}) {
+		if (b.Unfilled || r.refills[b.NodeID]) && !b.Fenced && !b.Cordoned && !r.avoids(diskName{broker: b.NodeID}) {
 			ids = append(ids, b.NodeID)
 		}
 	}

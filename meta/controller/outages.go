@@ -53,7 +53,11 @@ func (h *Healer) resume(recorded cluster.Outages, now time.Duration) {
 	h.stranded = map[replicaID]string{}
 	h.avoided = map[failure]time.Duration{}
 	h.outages = map[replicaID]*outage{}
+	h.refills = map[int32]bool{}
 	for _, o := range recorded.List {
+		if len(o.IDs) == 0 {
+			h.refills[o.Broker.NodeID] = true
+		}
 		for _, id := range o.IDs {
 			h.outages[replicaID{ShardID: id, broker: o.Broker.NodeID}] = &outage{
 				since:   o.Since,
@@ -205,7 +209,7 @@ func (r *review) recordOutages() {
 		}
 	}
 
-	list := []cluster.Outage{}
+	list := r.refillRecords()
 	byBrokerAndAge := func(a, b key) int {
 		return cmp.Or(cmp.Compare(a.broker.NodeID, b.broker.NodeID), cmp.Compare(a.since, b.since), cmp.Compare(a.starts, b.starts))
 	}

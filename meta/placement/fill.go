@@ -28,3 +28,15 @@ func (p *Plan) Fill(ids []int32) {
 		}
 	}
 }
+
+// ShareFits reports whether the open disks of a broker have room for all that Fill would give it.
+func (p *Plan) ShareFits(id int32) bool {
+	at := slices.IndexFunc(p.open, func(b *broker) bool { return b.id == id })
+	if at < 0 {
+		return false
+	}
+
+	short := p.shortageOf(func() { p.balanceReplicas(p.smallFirst(), p.open[at:at+1]) })
+	own := func(disk int) bool { return p.disks[disk].Broker == id }
+	return !slices.ContainsFunc(short.Space, func(s SpaceShortage) bool { return slices.ContainsFunc(s.Disks, own) })
+}
