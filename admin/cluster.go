@@ -160,13 +160,17 @@ func (c *clusterState) health(corruption census.Corruption) *diagnosis.Health {
 	return h
 }
 
-// nodeRows lists Raft members and brokers: a node that is joining or being removed is only one of the two.
+// nodeRows lists Raft members and brokers: a node that is joining or being removed is only one of the two. It also lists
+// the nodes that are neither, but still have replicas.
 func (v *view) nodeRows(image *cluster.Image, c *census.Partitions, reports map[int32]*nodeReport) (rows []*nodeRow) {
 	lags, nodes := census.LagTotals{}, map[int32]nodeRow{}
 	for _, r := range reports {
 		for _, l := range r.Followers {
 			lags.Add(l)
 		}
+	}
+	for id := range c.Replicas {
+		nodes[id] = nodeRow{State: "unregistered"}
 	}
 	for _, m := range v.Raft.Members() {
 		nodes[m.NodeID] = nodeRow{State: "unregistered", Voter: m.Voter, PeerAddress: m.Address}
