@@ -328,7 +328,7 @@ func TestN173SlowReplicaIsNotReplaced(t *testing.T) {
 	})
 }
 
-// No throttle excuses this replica: its disk is slower than its share of the load, so it falls further and further behind.
+// The disk of this replica is slower than its share of the load, so it falls further and further behind.
 func TestN173SaturatedReplicaIsNotReplaced(t *testing.T) {
 	simulate(t, nodes(5), func(s *simulation) {
 		const partitions, load, speed = 10, 2_000_000, 600_000
@@ -368,7 +368,7 @@ func TestN174HealingLeavesADiskThatBeginsToRefuseItsCopies(t *testing.T) {
 		m := s.startHealing(5000)
 		bt.RequireCode(s.T, "cordoning the other directory",
 			bt.Dial(s.T, target.Addr).AlterBroker("1", "cordoned.log.dirs", &target.DataDir), bt.ErrNone)
-		s.operate("config set brokers %s=1", config.SelfHealingRate) // It would excuse a copy that merely does not advance.
+		s.operate("config set brokers %s=1", config.SelfHealingRate) // The copies are still running when the disk fails.
 		s.Node(4).Stop(s.T)
 		s.awaitInStatus("2 moves running")
 
@@ -482,5 +482,110 @@ func TestN178ReassignmentKeepsACopyWhileItsTargetIsDown(t *testing.T) {
 
 		down.Restart(s.T)
 		leader.AwaitPartition(s.T, p.Topic, 0, func(state bt.Partition) bool { return slices.Equal(state.Replicas, []int32{1, 2}) })
+	})
+}
+
+func TestN179ThrottledCopiesAreNotCancelled(t *testing.T) {
+	simulate(t, nodes(5), func(s *simulation) {
+		m := s.startHealing(500_000)
+		m.StopWriting()
+		s.operate("config set brokers %s=200000", config.SelfHealingRate) // Each copy outlasts the delay.
+		s.Node(4).Stop(s.T)
+		s.awaitInStatus("2 moves running")
+		time.Sleep(healingDelay)
+
+		m.AwaitRedundancy(s.Node(4))
+		bt.Require(s.T, "whether a copy was cancelled", s.audited("does not advance"), false)
+		m.Verify()
+	})
+}
+
+func TestN179FollowersThatShareAThrottleAreNotReplaced(t *testing.T) {
+	simulate(t, nodes(5), func(s *simulation) {
+		s.runFor(10 * time.Minute)
+		s.StartAll()
+		p := lab.Partition{Lab: s.Lab, Topic: s.NewTopic(s.T, lab.WithMinISR(1), []int32{1, 2, 3})}
+		s.operate("config set brokers leader.replication.throttled.rate=100000")
+		s.operate("config set topic %s leader.replication.throttled.replicas=*", p.Topic.Name)
+		s.Node(2).Stop(s.T)
+		s.Node(3).Stop(s.T)
+		for range 100 {
+			s.Check(p.Offer(-1, 50_000))
+		}
+
+		s.StartAll()
+		s.operate("config set brokers %s=true %s=%d", config.SelfHealing, config.SelfHealingDelay, healingDelay.Milliseconds())
+		time.Sleep(3 * healingDelay)
+		bt.Require(s.T, "the followers that have caught up", s.inSyncAt(s.Node(2), p.Topic.Name)+s.inSyncAt(s.Node(3), p.Topic.Name), 0)
+		p.AwaitISR(3)
+		bt.Require(s.T, "whether a move was begun", s.audited("cannot follow"), false)
+	})
+}
+
+func TestN180HealingNamesALeaderThatCannotBeReached(t *testing.T) {
+	simulate(t, nodes(5), func(s *simulation) {
+		s.runFor(10 * time.Minute)
+		s.StartAll()
+		s.operate("config set brokers %s=true %s=%d", config.SelfHealing, config.SelfHealingDelay, healingDelay.Milliseconds())
+		near := s.Controller(s.T, s.Nodes[0])
+		leader := s.Others(near)[0]
+		far := s.Others(near, leader)
+		p := lab.Partition{Lab: s.Lab, Topic: s.NewTopic(s.T, lab.WithMinISR(2), []int32{leader.ID, near.ID, far[0].ID})}
+		p.Write(leader, "first")
+
+		defer isolate(leader, far...)()
+		p.Write(leader, "second")
+		command := fmt.Sprint("cluster maintenance begin ", leader.ID)
+		s.awaitInStatus("`millrace %s`", command)
+		time.Sleep(6 * healingDelay)
+		status, _ := s.try("cluster status")
+		if s.audited("does not advance") || strings.Contains(status, "It avoids") || strings.Contains(status, "Add a node") {
+			s.T.Errorf("a follower is blamed: %s", status)
+		}
+
+		s.operate("%s", command)
+		near.AwaitPartition(s.T, p.Topic, 0, func(state bt.Partition) bool { return len(state.ISR) == 3 && len(state.Replicas) == 3 })
+		bt.Require(s.T, "the records", p.Values(near), "first second")
+	})
+}
+
+func TestN181FullDiskGetsItsReplicasBackOnceItIsFreed(t *testing.T) {
+	simulate(t, nodes(5), func(s *simulation) {
+		m := s.startHealing(5000)
+		full := s.Node(4)
+		leaveRoom(-4<<20, full)
+		m.AwaitRedundancy(full)
+		s.awaitInStatus("It will fill node 4 again once")
+
+		if controller := s.Controller(s.T, full); controller != full {
+			controller.Stop(s.T)
+			controller.Restart(s.T)
+		}
+		full.Disk().SetCapacity(0)
+		s.Await("the node is filled", func() bool { time.Sleep(time.Second); return s.audited("node filled") })
+		m.AwaitRedundancy()
+		bt.Require(s.T, "whether the node has its share", m.On(full) >= 6, true)
+		s.wantRest(m, func() {})
+		m.Verify()
+	})
+}
+
+func TestN182UnregisteredNodeIsReplaced(t *testing.T) {
+	simulate(t, nodes(5), func(s *simulation) {
+		m := s.startHealing(100)
+		s.operate("config set brokers %s=false %s=86400000", config.SelfHealing, config.SelfHealingDelay)
+		s.Node(4).Stop(s.T)
+		s.Await("node 4 is unregistered", func() bool {
+			return s.Node(1).Request(s.T, &kmsg.UnregisterBrokerRequest{BrokerID: 4}, 0).(*kmsg.UnregisterBrokerResponse).ErrorCode == bt.ErrNone
+		})
+		s.awaitInStatus("Node 4 is unregistered")
+		s.Await("the admin page lists it", func() bool {
+			_, text := s.Node(1).AskAdmin(s.T, "GET", "/api/cluster")
+			return strings.Contains(text, "unregistered")
+		})
+
+		s.operate("config set brokers %s=true", config.SelfHealing)
+		m.AwaitRedundancy(s.Node(4))
+		m.Verify()
 	})
 }
