@@ -113,7 +113,7 @@ func (f flipOnce) Write(b []byte) (int, error) {
 	return f.Writer.Write(b)
 }
 
-func TestN184WrongBitDoesNotStayInTheHistoryOfALink(t *testing.T) {
+func TestN183WrongBitDoesNotStayInTheHistoryOfALink(t *testing.T) {
 	random := make([]byte, 2000) // It is sent as it is at first, and then as a reference to the history.
 	rand.Read(random)
 	var flipped atomic.Bool

@@ -68,7 +68,7 @@ func (r *recorder) RoundTrip(req *http.Request) (*http.Response, error) {
 	return answer.Result(), nil
 }
 
-func TestN185TokenGoesOnlyEncryptedToAHostThatABrokerNames(t *testing.T) {
+func TestN184TokenGoesOnlyEncryptedToAHostThatABrokerNames(t *testing.T) {
 	f := func(listen, redirect, want string) {
 		t.Helper()
 		network := &recorder{redirect: redirect}
