@@ -57,9 +57,9 @@ const (
 	kindHeal           byte = 37
 	// From LevelRequired on.
 	kindRequireLevel byte = 38
-	// From LevelOutages on.
-	kindOutages byte = 39
-	kindUnpin   byte = 40
+	// From LevelStandstills on.
+	kindStandstills byte = 39
+	kindUnpin       byte = 40
 )
 
 // commandVersion is the version of every command so far.
@@ -113,7 +113,7 @@ var commandKinds = map[byte]commandKind{
 	kindSetMaintenance:      parsedBy(parseSetMaintenance),
 	kindHeal:                parsedBy(parseHeal),
 	kindRequireLevel:        parsedBy(parseRequireLevel),
-	kindOutages:             parsedBy(parseOutages),
+	kindStandstills:         parsedBy(parseStandstills),
 	kindUnpin:               parsedBy(parseUnpin),
 }
 

@@ -36,11 +36,11 @@ const (
 	LevelHealing             = LevelKafka3Configs // maintenance and self-healing
 	LevelRequired            = LevelKafka3Configs // RequireLevel, and snapshots of version 7
 
-	LevelOutages        Level = 14           // the delay of self-healing outlasts a controller
-	LevelUnpin                = LevelOutages // pins can be lifted
-	LevelKeepRedundancy       = LevelOutages // a reassignment does not end with fewer in-sync replicas than it could keep
+	LevelStandstills    Level = 14               // the delay of self-healing outlasts a controller
+	LevelUnpin                = LevelStandstills // pins can be lifted
+	LevelKeepRedundancy       = LevelStandstills // a reassignment does not end with fewer in-sync replicas than it could keep
 
-	LevelMax = LevelOutages
+	LevelMax = LevelStandstills
 )
 
 // ErrLevel is wrapped by the errors of Image.Require.

@@ -93,8 +93,8 @@ type Image struct {
 	Store    StoreClaim
 	// Mirror is nil until a mirror is started.
 	Mirror *Mirror
-	// Outages must not be changed.
-	Outages Outages
+	// Standstills must not be changed.
+	Standstills Standstills
 
 	clustered      bool      // a member has registered
 	brokers        []*Broker // sorted by node ID

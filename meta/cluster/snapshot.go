@@ -44,7 +44,7 @@ func appendImage(dst []byte, i *Image) []byte {
 	switch {
 	case i.Level < LevelHealing:
 		dst = append(dst, sectionsSnapshotVersion)
-	case i.Level < LevelOutages:
+	case i.Level < LevelStandstills:
 		dst = append(dst, healingSnapshotVersion)
 	default:
 		dst = append(dst, snapshotVersion)
@@ -70,8 +70,8 @@ func appendImage(dst []byte, i *Image) []byte {
 	if i.Level >= LevelHealing {
 		dst = appendHealing(dst, i)
 	}
-	if i.Level >= LevelOutages {
-		dst = appendOutages(dst, i.Outages)
+	if i.Level >= LevelStandstills {
+		dst = appendStandstills(dst, i.Standstills)
 	}
 	return dst
 }
@@ -186,8 +186,8 @@ func parseImage(src []byte) (*Image, error) {
 	if image.Level >= LevelHealing {
 		r.healing(image)
 	}
-	if image.Level >= LevelOutages {
-		image.Outages = r.outages()
+	if image.Level >= LevelStandstills {
+		image.Standstills = r.standstills()
 	}
 	if err := r.End(); err != nil {
 		return nil, fmt.Errorf("snapshot is damaged: %w", err)

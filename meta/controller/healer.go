@@ -28,28 +28,28 @@ const surveyEveryMax = 15 * time.Second
 // Healer decides the moves of self-healing during one Raft term. Its rules are:
 //
 //   - It judges by the outcome. It replaces a replica that has been unable to follow for the delay, and cancels a copy likewise
-//     (outages.go). One that advances is left alone, since further copies would only add to an overload.
+//     (standstills.go). One that advances is left alone, since further copies would only add to an overload.
 //   - It makes nothing worse. A move keeps the partition's replication factor and racks, and takes an in-sync replica away only from a
 //     full ISR. A move to a disk that fills is cancelled.
 //   - It starts nothing while it cannot tell what has happened: with several brokers down, with mixed releases, or for a partition
-//     that is offline, is damaged or has a leader that several brokers cannot follow (suspects.go).
+//     that is offline, is damaged or has a leader that several brokers cannot follow (leaderblame.go).
 //   - It comes to rest. It fills a broker only once after it has joined or has lost replicas (refills.go), and moves a pinned
 //     partition only to replace a replica.
 //
-// The next controller finds the outages and the refills in the cluster state. It does not know which disks this one avoids.
+// The next controller finds the standstills and the refills in the cluster state. It does not know which disks this one avoids.
 type Healer struct {
 	sightings map[int32]sighting
 	census    *census
 	plan      *plan // nil unless there is work
 
-	outages       map[replicaID]*outage // nil before the first review
-	clockOffset   time.Duration         // from the caller's clock to that of cluster.Outages
-	resumedAt     time.Duration         // on the latter, as is recordChecked
+	standstills   map[replicaID]*standstill // nil before the first review
+	clockOffset   time.Duration             // from the caller's clock to that of cluster.Standstills
+	resumedAt     time.Duration             // on the latter, as is recordChecked
 	recordChecked time.Duration
 
-	avoided  map[failure]time.Duration // since when
-	suspects map[int32]*suspect        // by leader
-	refills  map[int32]bool            // the brokers for which one is due
+	avoided map[failure]time.Duration // since when
+	blamed  map[int32]*blame          // by leader
+	refills map[int32]bool            // the brokers for which one is due
 	// stranded holds the directories of cancelled copies while they take no writes. The broker cannot delete such a copy, and so
 	// cannot begin another of that partition.
 	stranded map[replicaID]string
@@ -87,7 +87,7 @@ type Decision struct {
 	Status       HealingStatus
 	Lost, Filled []cluster.Session
 	Moves        []Move
-	Outages      *cluster.Outages // nil unless the cluster state is out of date
+	Standstills  *cluster.Standstills // nil unless the cluster state is out of date
 }
 
 // Move starts a reassignment or, without replicas, cancels one.
@@ -105,15 +105,15 @@ type review struct {
 	image    *cluster.Image
 	settings config.Healing
 	now      time.Duration
-	clock    time.Duration // now, on the clock of cluster.Outages
+	clock    time.Duration // now, on the clock of cluster.Standstills
 }
 
 // Review returns what to do now. Call it about every second, also while self-healing is off. It calls survey only if there is work,
 // or a replica of a running broker stays behind. A decision that is not carried out is made again. While self-healing is off, the
 // decision cancels the automatic moves that are still copying.
 func (h *Healer) Review(image *cluster.Image, settings config.Healing, now time.Duration, survey func() Survey) Decision {
-	if h.outages == nil {
-		h.resume(image.Outages, now)
+	if h.standstills == nil {
+		h.resume(image.Standstills, now)
 	}
 	h.observe(image, now)
 	if h.census == nil || h.census.image != image {
@@ -123,7 +123,7 @@ func (h *Healer) Review(image *cluster.Image, settings config.Healing, now time.
 	r := &review{Healer: h, image: image, settings: settings, now: now, clock: now + h.clockOffset}
 	r.Status = HealingStatus{Enabled: settings.Enabled, Running: len(h.census.running), Notes: []string{}}
 	maps.DeleteFunc(h.avoided, func(_ failure, since time.Duration) bool { return (now-since)/avoidedDelays >= settings.Delay })
-	r.trackOutages()
+	r.trackStandstills()
 	r.judgeLeaders()
 	r.dropRefills()
 
@@ -137,7 +137,7 @@ func (h *Healer) Review(image *cluster.Image, settings config.Healing, now time.
 		r.heal(survey)
 	}
 
-	r.recordOutages()
+	r.recordStandstills()
 	return r.Decision
 }
 
@@ -152,7 +152,7 @@ func (r *review) heal(survey func() Survey) {
 		r.plan = r.makePlan(task, survey())
 	}
 
-	r.nameSuspects()
+	r.nameBlamedLeaders()
 	r.Status.Notes = append(r.Status.Notes, r.plan.notes...)
 	r.revise(r.hopeless)
 	if !r.plan.outdated {
@@ -214,15 +214,15 @@ func (r *review) hopeless(id model.ShardID) string {
 
 // avoidTarget keeps the next plans from the disk of a copy that has failed, or from all of a broker in a crash loop.
 func (r *review) avoidTarget(id replicaID) {
-	o := r.outages[id]
-	f := failure{diskName: diskName{broker: id.broker, path: o.dir}, leader: cluster.NoLeader}
+	s := r.standstills[id]
+	f := failure{diskName: diskName{broker: id.broker, path: s.dir}, leader: cluster.NoLeader}
 	switch {
-	case o.looping():
+	case s.looping():
 		f.path = ""
 	case !r.image.Live(id.broker):
 		return
-	case !o.diskFault:
-		f.leader = o.leader
+	case !s.diskFault:
+		f.leader = s.leader
 	}
 	r.avoided[f] = r.now
 	delete(r.refills, id.broker)

@@ -28,7 +28,7 @@ type ward struct {
 	behind   map[int32]bool // These brokers join no ISR.
 	stuck    bool           // Their replicas do not advance either.
 	cutOff   int32          // No replica outside the ISR can reach this leader.
-	records  int            // the commands that have recorded outages
+	records  int            // the commands that have recorded standstills
 
 	moves []Move
 	notes string
@@ -130,8 +130,8 @@ func (w *ward) run(span time.Duration) {
 			}
 		}
 		w.apply(command)
-		if d.Outages != nil {
-			w.apply(*d.Outages)
+		if d.Standstills != nil {
+			w.apply(*d.Standstills)
 			w.records++
 		}
 		w.moves = append(w.moves, d.Moves...)
@@ -262,7 +262,7 @@ func TestHealerDelayOutlastsControllersAndACrashLoop(t *testing.T) {
 			everyMinute(w)
 		}
 		if w.records > 6*minutes {
-			t.Errorf("%s: %d commands have recorded the outage", name, w.records)
+			t.Errorf("%s: %d commands have recorded the standstill", name, w.records)
 		}
 	}
 	crash := func(w *ward) {
@@ -379,7 +379,7 @@ func TestHealerRefillsARunningNodeOnceItsDiskHasRoom(t *testing.T) {
 		if w.run(time.Hour); len(w.moves) != moves || w.notes != "" {
 			t.Errorf("%s: got %d moves and %q, want %d", name, len(w.moves), w.notes, moves)
 		}
-		if recorded := w.Image().Outages.List; len(recorded) > 0 {
+		if recorded := w.Image().Standstills.List; len(recorded) > 0 {
 			t.Errorf("%s: the cluster state keeps %+v", name, recorded)
 		}
 	}

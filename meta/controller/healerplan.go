@@ -73,7 +73,7 @@ func (r *review) avoids(disk diskName) bool {
 	return false
 }
 
-// makePlan judges the outages and the running moves by a survey, and queues the task's moves unless the survey is in doubt.
+// makePlan judges the standstills and the running moves by a survey, and queues the task's moves unless the survey is in doubt.
 func (r *review) makePlan(t task, survey Survey) *plan {
 	p := &plan{task: t, made: r.now, brokers: r.image.Brokers(), sizes: map[model.ShardID]int64{}, cancelled: map[model.ShardID]string{}}
 	l := newLayout(r.image, survey)
@@ -119,8 +119,8 @@ func (p *plan) reviewCopies(r *review, l *layout) {
 
 		for _, broker := range copying(state) {
 			replica := replicaID{ShardID: id, broker: broker}
-			o := r.outages[replica]
-			idle := o != nil && o.length() >= 2*r.surveyEvery()
+			s := r.standstills[replica]
+			idle := s != nil && s.length() >= 2*r.surveyEvery()
 			if reason := l.refusal(replica, idle); reason != "" { //rule: a copy to a disk that refuses it is cancelled; off: false
 				p.cancelled[id] = reason
 				r.stranded[replica] = l.dirs[l.logs[replica].disk].Path
@@ -191,7 +191,7 @@ func (p *plan) replace(r *review, l *layout) {
 		for _, broker := range state.Replicas {
 			switch {
 			case !r.overdue(id, broker) || state.Incoming(broker):
-			case r.suspects[state.Leader] != nil: // See nameSuspects.
+			case r.blamed[state.Leader] != nil: // See nameBlamedLeaders.
 			case !slices.Contains(part.Replicas, broker), moving[id] != nil && !slices.Contains(moving[id], broker):
 				replaced[broker]++
 			case part.Fixed:

@@ -88,7 +88,7 @@ const (
 
 // hasSource reports whether a partition has a leader from which it can be copied.
 func (r *review) hasSource(p *cluster.Partition) bool {
-	return p.Leader != cluster.NoLeader && r.suspects[p.Leader] == nil
+	return p.Leader != cluster.NoLeader && r.blamed[p.Leader] == nil
 }
 
 // allows reports whether a task may move a partition.
@@ -102,7 +102,7 @@ func (r *review) allows(t task, id model.ShardID, p *cluster.Partition) bool {
 	return t == improving && !p.Pinned && len(p.ISR) == len(p.Replicas)
 }
 
-// chooseTask decides by the cluster state and the outages, and says why it waits.
+// chooseTask decides by the cluster state and the standstills, and says why it waits.
 func (r *review) chooseTask() task {
 	// A broker that has been replaced stays registered until an operator removes it, and must not hold up the next task.
 	var away []int32
@@ -143,7 +143,7 @@ func (r *review) chooseTask() task {
 	return r.chooseImprovement()
 }
 
-// trouble sums up the outages of one broker.
+// trouble sums up the standstills of one broker.
 type trouble struct {
 	overdue int // the replicas of online partitions that are to be replaced
 	waiting int
@@ -154,9 +154,9 @@ type trouble struct {
 // troubles returns the trouble of each broker that has any. A running broker has none while its replicas may be catching up.
 func (r *review) troubles() map[int32]*trouble {
 	troubles := map[int32]*trouble{}
-	for id, o := range r.outages {
+	for id, s := range r.standstills {
 		_, p := r.image.Partition(id.ShardID)
-		if r.image.Live(id.broker) && (o.length() == 0 || o.blameless || p.Incoming(id.broker)) {
+		if r.image.Live(id.broker) && (s.length() == 0 || s.blameless || p.Incoming(id.broker)) {
 			continue
 		}
 		if troubles[id.broker] == nil {
@@ -164,8 +164,8 @@ func (r *review) troubles() map[int32]*trouble {
 		}
 
 		t := troubles[id.broker]
-		t.looping = t.looping || o.looping()
-		if patience := r.patience(id.broker, o); patience > 0 {
+		t.looping = t.looping || s.looping()
+		if patience := r.patience(id.broker, s); patience > 0 {
 			t.waiting++
 			t.soonest = min(t.soonest, patience)
 		} else if p.Leader != cluster.NoLeader && !p.Incoming(id.broker) {

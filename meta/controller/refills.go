@@ -15,8 +15,8 @@ import (
 // noteRefills makes a refill due for the brokers that lose a replica to a fault of their disks in a move.
 func (r *review) noteRefills(m Move) {
 	for _, broker := range except(m.From, m.Replicas) {
-		o := r.outages[replicaID{ShardID: m.ID, broker: broker}]
-		if o != nil && o.diskFault && r.image.Live(broker) {
+		s := r.standstills[replicaID{ShardID: m.ID, broker: broker}]
+		if s != nil && s.diskFault && r.image.Live(broker) {
 			r.refills[broker] = true
 		}
 	}
@@ -38,10 +38,10 @@ func (r *review) refillWaits(l *layout, broker int32) bool {
 }
 
 // refillRecords returns the refills in the form in which the cluster state keeps them for the next controller.
-func (r *review) refillRecords() []cluster.Outage {
-	list := []cluster.Outage{}
+func (r *review) refillRecords() []cluster.Standstill {
+	list := []cluster.Standstill{}
 	for _, id := range slices.Sorted(maps.Keys(r.refills)) {
-		list = append(list, cluster.Outage{Broker: cluster.Session{NodeID: id}})
+		list = append(list, cluster.Standstill{Broker: cluster.Session{NodeID: id}})
 	}
 	return list
 }

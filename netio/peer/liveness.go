@@ -18,7 +18,7 @@ const (
 	// stalledPeerTimeout closes a link whose remote host responds but whose process reads nothing, for example while its disk
 	// stalls. TCP_USER_TIMEOUT cannot distinguish this from a dead host, so it cannot enforce deadHostTimeout.
 	stalledPeerTimeout = 2 * time.Minute
-	// tcpRTOMaxMS is TCP_RTO_MAX_MS of Linux 6.15. Capping the retransmission backoff revives a link soon after an outage.
+	// tcpRTOMaxMS is TCP_RTO_MAX_MS of Linux 6.15. Capping the retransmission backoff revives a link soon after the network is back.
 	tcpRTOMaxMS = 44
 )
 

@@ -104,8 +104,8 @@ func (s *Service) Run(ctx context.Context, client *cluster.Client) {
 		if slices.Equal(image.Brokers(), client.Image().Brokers()) && settings == s.o.Settings().Healing() {
 			s.carryOut(ctx, client, image, decision, settings.Rate)
 		}
-		if decision.Outages != nil { //rule: the delay outlasts a controller; off: false
-			_, _ = client.Operate(ctx, *decision.Outages) // A later review offers them again.
+		if decision.Standstills != nil { //rule: the delay outlasts a controller; off: false
+			_, _ = client.Operate(ctx, *decision.Standstills) // A later review offers them again.
 		}
 
 		pause = reviewEvery

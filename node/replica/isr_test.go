@@ -15,7 +15,7 @@ func calmWorld(compacted bool, minISR int, replicas ...int32) *world {
 func calmWorldAt(level cluster.Level, compacted bool, minISR int, replicas ...int32) *world {
 	w := newWorld(0)
 	w.level = level
-	w.profile = profile{compacted: compacted, outage: 1}
+	w.profile = profile{compacted: compacted, faultTicksMax: 1}
 	w.heal()
 	w.addNodes(3)
 	w.createTopic(replicas, minISR)

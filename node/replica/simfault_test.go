@@ -9,15 +9,15 @@ import (
 
 // profile varies between histories: a few kinds of fault at a time reach deeper states than all at once.
 type profile struct {
-	faults    []int // indexes into the table
-	calm      int   // one in this many ticks has a fault
-	hiccups   int   // one in this many messages is lost, and as many are delayed
-	load      int   // one in this many ticks produces a record; 0 for none
-	batch     int   // records in an answer
-	outage    int   // longest fault in ticks
-	slowRaft  bool
-	compacted bool
-	unclean   bool
+	faults        []int // indexes into the table
+	calm          int   // one in this many ticks has a fault
+	hiccups       int   // one in this many messages is lost, and as many are delayed
+	load          int   // one in this many ticks produces a record; 0 for none
+	batch         int   // records in an answer
+	faultTicksMax int   // longest fault in ticks
+	slowRaft      bool
+	compacted     bool
+	unclean       bool
 }
 
 type fault struct {
@@ -52,7 +52,7 @@ var faults = []fault{
 func (w *world) chooseProfile() {
 	pick := func(values ...int) int { return values[w.rng.IntN(len(values))] }
 	w.profile = profile{calm: pick(3, 6, 12), hiccups: pick(4, 12, 100), load: pick(2, 4, 10), batch: pick(1, 3, 50),
-		outage: pick(4, 25, 80), slowRaft: w.oneIn(4), compacted: w.oneIn(3), unclean: w.oneIn(5)}
+		faultTicksMax: pick(4, 25, 80), slowRaft: w.oneIn(4), compacted: w.oneIn(3), unclean: w.oneIn(5)}
 	for range pick(3, 5, 12) {
 		w.faults = append(w.faults, w.rng.IntN(len(faults)))
 	}
@@ -88,8 +88,10 @@ func (w *world) heal() {
 	}
 }
 
-func (w *world) anyNode() *node       { return w.nodes[w.rng.IntN(len(w.nodes))] }
-func (w *world) later() time.Duration { return w.now + time.Duration(1+w.rng.IntN(w.outage))*tick }
+func (w *world) anyNode() *node { return w.nodes[w.rng.IntN(len(w.nodes))] }
+func (w *world) later() time.Duration {
+	return w.now + time.Duration(1+w.rng.IntN(w.faultTicksMax))*tick
+}
 
 func (w *world) anyReplicas() (ids []int32) {
 	count := 3

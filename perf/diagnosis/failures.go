@@ -127,8 +127,8 @@ func (a *analysis) explain(f *Finding, kinds ...ConditionKind) {
 	}
 }
 
-// outages finds what keeps clients from writing, even if they send nothing. A producer does not try a partition without a leader.
-func (a *analysis) outages() (found []Finding) {
+// blockedWrites finds what keeps clients from writing, even if they send nothing. A producer does not try a partition without a leader.
+func (a *analysis) blockedWrites() (found []Finding) {
 	ranks := []ConditionKind{DiskFull, UnderMinISR, Offline, NoController}
 	for _, c := range a.sample.Health {
 		rank := slices.Index(ranks, c.Kind)

@@ -117,7 +117,7 @@ func DiagnoseNamed(s Sample, names map[int32]string) Report {
 	refusals, missingTopics := a.refusals()
 	a.add(true, refusals)
 	a.add(true, a.refusedConnections())
-	a.add(true, a.outages())
+	a.add(true, a.blockedWrites())
 	a.add(true, a.openTransactions())
 	a.add(true, a.rebalancingGroups())
 	a.noteHealth()

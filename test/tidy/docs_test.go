@@ -101,7 +101,7 @@ var formatPhrases = map[string]map[string]string{
 		"level 13 version %d":              "healingSnapshotVersion",
 		"and level 14 version %d":          "snapshotVersion",
 		"| %d | require feature level |":   "kindRequireLevel",
-		"| %d | outages |":                 "kindOutages",
+		"| %d | standstills |":             "kindStandstills",
 		"| %d | unpin |":                   "kindUnpin",
 		"| %d | register member |":         "kindRegisterMember",
 		"| %d | update broker |":           "kindUpdateBroker",
