@@ -31,8 +31,8 @@ type offsetQuery struct {
 	provisional bool
 }
 
-// settleTime is how long a provisional query waits for a new leader's high watermark to catch up.
-const settleTime = 2 * time.Second
+// provisionalWait is how long a provisional query waits for a new leader's high watermark to catch up.
+const provisionalWait = 2 * time.Second
 
 // replicaName is a partition on one broker.
 type replicaName struct {
@@ -115,8 +115,8 @@ func allOffsets(ctx context.Context, s *remote.Session, q offsetQuery, set kadm.
 	partitions := partitionsOf(set)
 	for began := time.Now(); ; {
 		listed, err := knownOffsets(ctx, s, q, set)
-		if q.provisional && time.Since(began) > min(settleTime, s.Timeout/4) {
-			settleFor(ctx, s, q, listed)
+		if q.provisional && time.Since(began) > min(provisionalWait, s.Timeout/4) {
+			answerProvisionally(ctx, s, q, listed)
 		}
 		at := slices.IndexFunc(partitions, func(tp topicPartition) bool { return listed[tp].Err != nil })
 		if err != nil || at < 0 {
@@ -132,8 +132,8 @@ func allOffsets(ctx context.Context, s *remote.Session, q offsetQuery, set kadm.
 	}
 }
 
-// settleFor answers the queries that new leaders have put off, by what those have committed so far.
-func settleFor(ctx context.Context, s *remote.Session, q offsetQuery, listed map[topicPartition]kadm.ListedOffset) {
+// answerProvisionally answers the queries that new leaders have put off, by what those have committed so far.
+func answerProvisionally(ctx context.Context, s *remote.Session, q offsetQuery, listed map[topicPartition]kadm.ListedOffset) {
 	for tp, o := range listed {
 		if !errors.Is(o.Err, kerr.OffsetNotAvailable) {
 			continue

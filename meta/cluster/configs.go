@@ -24,7 +24,7 @@ func (c AlterConfigs) apply(t *transaction) []byte {
 	}
 
 	// A lower min.insync.replicas may let a high watermark advance, which ends the partition's ELR.
-	t.settleAll() //rule: ELR follows min.insync
+	t.normalizeAll() //rule: ELR follows min.insync
 	return appendOutcomes(nil, outcomes)
 }
 

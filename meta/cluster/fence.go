@@ -123,6 +123,6 @@ func (c UnfenceBrokers) apply(t *transaction) []byte {
 		})
 	})
 
-	t.settleAll()
+	t.normalizeAll()
 	return result
 }

@@ -17,7 +17,7 @@ import (
 //   - The leader epoch rises with each change of leader, which fences the previous leader.
 //   - The partition epoch rises with each change, so that a proposal that was based on an older state is refused.
 
-// draft is a mutable copy of a partition while a command changes it. The command edits the ISR, ELR or replicas, and settle
+// draft is a mutable copy of a partition while a command changes it. The command edits the ISR, ELR or replicas, and normalize
 // then derives the consequences, including a leader election. Every node computes the same leaders, so fencing a broker needs
 // only a few bytes of log.
 type draft struct {
@@ -29,7 +29,7 @@ type draft struct {
 	touched   bool // raise the partition epoch even if nothing changes
 }
 
-// setISR replaces the ISR. Replicas that leave it move to the ELR, and stay there until settle finds that the high watermark
+// setISR replaces the ISR. Replicas that leave it move to the ELR, and stay there until normalize finds that the high watermark
 // can advance without them.
 func (d *draft) setISR(isr []int32) {
 	d.transition.elr = without(union(d.transition.elr, d.ISR), isr...) //rule: the ELR keeps complete replicas
@@ -66,9 +66,9 @@ func (d *draft) elect() {
 	}
 }
 
-// settle restores the invariants after an edit. It also ends a reassignment that is complete, and a preferred leader election that
+// normalize restores the invariants after an edit. It also ends a reassignment that is complete, and a preferred leader election that
 // is complete or has become impossible.
-func (d *draft) settle() {
+func (d *draft) normalize() {
 	d.finishReassignment()
 	if !slices.Contains(d.ISR, d.Leader) {
 		d.elect()
@@ -103,7 +103,7 @@ func (d *draft) equal(p *Partition) bool {
 }
 
 // edit applies change to a draft of one partition and stores the result. change must leave the draft unmodified if it refuses. The draft
-// is settled even then, which may elect a leader. edit raises the leader epoch for a new leader, and the partition epoch for any change.
+// is normalized even then, which may elect a leader. edit raises the leader epoch for a new leader, and the partition epoch for any change.
 func (t *transaction) edit(id model.ShardID, change func(*draft) Outcome) Outcome {
 	topic, old := t.next.Partition(id)
 	if old == nil {
@@ -115,7 +115,7 @@ func (t *transaction) edit(id model.ShardID, change func(*draft) Outcome) Outcom
 	d.transition = &pending
 
 	outcome := change(d)
-	d.settle()
+	d.normalize()
 	if d.newEpoch || d.Leader != old.Leader {
 		d.LeaderEpoch++
 	}
@@ -131,7 +131,7 @@ func (t *transaction) edit(id model.ShardID, change func(*draft) Outcome) Outcom
 	return outcome
 }
 
-// editAll applies change to every partition that matches, and settles it.
+// editAll applies change to every partition that matches, and normalizes it.
 func (t *transaction) editAll(match func(*Partition) bool, change func(*draft)) {
 	t.before.Topics(func(topic *Topic) bool {
 		for i := range topic.Partitions {
@@ -146,9 +146,9 @@ func (t *transaction) editAll(match func(*Partition) bool, change func(*draft)) 
 	})
 }
 
-// settleAll settles the partitions again after a change that settle depends on, such as a broker becoming live or a new
+// normalizeAll normalizes the partitions after a change that their state depends on, such as a broker becoming live or a new
 // min.insync.replicas.
-func (t *transaction) settleAll() {
+func (t *transaction) normalizeAll() {
 	if t.next.clustered {
 		t.editAll(func(p *Partition) bool { return p.transition != nil || p.Leader == NoLeader }, func(*draft) {})
 	}

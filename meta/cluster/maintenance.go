@@ -36,7 +36,7 @@ func (c SetMaintenance) run(t *transaction) Outcome {
 	}
 
 	t.editBroker(t.next.Broker(c.NodeID).Session(), func(b *Broker) { b.Maintenance = c.On })
-	t.settleAll()
+	t.normalizeAll()
 	return Outcome{}
 }
 

@@ -148,7 +148,7 @@ func (c RegisterMember) run(t *transaction) RegisterBrokerResult {
 	}
 
 	c.reviewEligibility(t)
-	t.settleAll()
+	t.normalizeAll()
 	return RegisterBrokerResult{Epoch: b.Epoch}
 }
 
@@ -215,7 +215,7 @@ func parseUpdateBroker(r *reader) UpdateBroker {
 
 func (c UpdateBroker) apply(t *transaction) []byte {
 	outcome := t.editBroker(c.Broker, func(b *Broker) { b.Traits = c.Traits })
-	t.settleAll()
+	t.normalizeAll()
 	return appendOutcomes(nil, []Outcome{outcome})
 }
 
@@ -259,7 +259,7 @@ func (c UnregisterBroker) run(t *transaction) Outcome {
 	t.next.brokers = slices.DeleteFunc(slices.Clone(t.next.brokers), func(b *Broker) bool { return b.NodeID == c.NodeID })
 	t.delta.Brokers = true
 	// The required protections depend on a majority of the registered brokers.
-	t.settleProtection()
+	t.updateProtection()
 
 	t.editAll(func(p *Partition) bool { return p.transition != nil }, func(d *draft) {
 		d.transition.elr = without(d.ELR(), c.NodeID)

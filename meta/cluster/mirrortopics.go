@@ -35,7 +35,7 @@ func (c SyncMirrorTopics) apply(t *transaction) []byte {
 		}
 		return t.createMirrorTopic(s, c.Time)
 	})
-	t.settleAll() // min.insync.replicas may have changed
+	t.normalizeAll() // min.insync.replicas may have changed
 	return result
 }
 

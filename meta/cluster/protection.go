@@ -41,12 +41,12 @@ func (c DeclareProtection) apply(t *transaction) []byte {
 		b.Enforces = c.Enforces
 		b.Waived |= c.Waived
 	})
-	t.settleProtection()
+	t.updateProtection()
 	return appendOutcomes(nil, []Outcome{outcome})
 }
 
-// settleProtection recomputes Image.Enforced and drops the waivers that are no longer needed.
-func (t *transaction) settleProtection() {
+// updateProtection recomputes Image.Enforced and drops the waivers that are no longer needed.
+func (t *transaction) updateProtection() {
 	// Each bit below config.BeingClosed is one protection.
 	for p := config.Protection(1); p < config.BeingClosed; p <<= 1 {
 		enforcing := 0

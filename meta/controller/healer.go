@@ -50,9 +50,9 @@ type Healer struct {
 	avoided map[failure]time.Duration // since when
 	blamed  map[int32]*blame          // by leader
 	refills map[int32]bool            // the brokers for which one is due
-	// stranded holds the directories of cancelled copies while they take no writes. The broker cannot delete such a copy, and so
+	// undeletable holds the directories of cancelled copies while they take no writes. The broker cannot delete such a copy, and so
 	// cannot begin another of that partition.
-	stranded map[replicaID]string
+	undeletable map[replicaID]string
 }
 
 // diskName names a data directory. An empty path stands for all of the broker's.

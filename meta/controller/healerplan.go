@@ -106,7 +106,7 @@ func (r *review) makePlan(t task, survey Survey) *plan {
 
 // reviewCopies finds the running moves that their disks cannot take.
 func (p *plan) reviewCopies(r *review, l *layout) {
-	maps.DeleteFunc(r.stranded, func(id replicaID, path string) bool {
+	maps.DeleteFunc(r.undeletable, func(id replicaID, path string) bool {
 		report, answered := l.survey[id.broker]
 		return answered && !slices.ContainsFunc(report.Dirs, func(d Directory) bool { return d.Path == path && d.Failed })
 	})
@@ -123,7 +123,7 @@ func (p *plan) reviewCopies(r *review, l *layout) {
 			idle := s != nil && s.length() >= 2*r.surveyEvery()
 			if reason := l.refusal(replica, idle); reason != "" { //rule: a copy to a disk that refuses it is cancelled; off: false
 				p.cancelled[id] = reason
-				r.stranded[replica] = l.dirs[l.logs[replica].disk].Path
+				r.undeletable[replica] = l.dirs[l.logs[replica].disk].Path
 				delete(r.refills, broker)
 			}
 		}

@@ -233,15 +233,15 @@ func (r *review) chooseImprovement() task {
 		r.say(waits + "the operator's reassignments have ended.")
 	case r.census.degraded > 0:
 		r.say(waits + "all replicas are in sync.")
-	case r.settled():
+	case r.pastProbation():
 		return improving
 	}
 	return noTask
 }
 
-// settled reports whether the live brokers are past their probation, so that no rolling restart seems to be in progress. If they are
+// pastProbation reports whether the live brokers are past their probation, so that no rolling restart seems to be in progress. If they are
 // not, it notes the remaining wait in the status.
-func (r *review) settled() bool {
+func (r *review) pastProbation() bool {
 	var wait time.Duration
 	for _, b := range r.image.Brokers() {
 		if !b.Fenced {

@@ -50,7 +50,7 @@ func (s *standstill) restart(now time.Duration) {
 func (h *Healer) resume(recorded cluster.Standstills, now time.Duration) {
 	h.clockOffset = recorded.Clock - now
 	h.resumedAt = recorded.Clock
-	h.stranded = map[replicaID]string{}
+	h.undeletable = map[replicaID]string{}
 	h.avoided = map[failure]time.Duration{}
 	h.standstills = map[replicaID]*standstill{}
 	h.refills = map[int32]bool{}

@@ -148,7 +148,7 @@ func (l *layout) restrict(r *review, t task, keepFree float64) {
 	}
 
 	barred := map[model.ShardID][]int32{}
-	for id := range r.stranded {
+	for id := range r.undeletable {
 		barred[id.ShardID] = append(barred[id.ShardID], id.broker)
 	}
 	for i, id := range l.ids {

@@ -139,9 +139,9 @@ func (m *Monitor) sample() {
 	m.o.Work.Replace(stuckReads)
 	m.separateRingsLocked()
 	if r := m.replication; r != nil && m.o.Config.StallFailover && !m.asking {
-		if stranded := r.Stalls().Stranded > 0; stalled || stranded {
+		if allStalled := r.Stalls().AllStalled > 0; stalled || allStalled {
 			m.asking = true
-			m.workers.Go(func() { m.compare(stranded) })
+			m.workers.Go(func() { m.compare(allStalled) })
 		}
 	}
 	m.actLocked()

@@ -76,8 +76,8 @@ func (l *Leader) reviewEjection(image *cluster.Image, f *Progress) {
 	f.Ejected = f.Ejected && !inSync && image.Live(f.NodeID)
 }
 
-// Stranded reports whether all of several in-sync followers have stalled. The leader's own link may then be at fault.
-func (l *Leader) Stranded(now time.Duration) bool {
+// AllStalled reports whether all of several in-sync followers have stalled. The leader's own link may then be at fault.
+func (l *Leader) AllStalled(now time.Duration) bool {
 	stalled := 0
 	for _, f := range l.followers {
 		if l.stalled(f, now) {

@@ -144,13 +144,13 @@ func TestScriptedSickReplicaLeavesOnlyForEnoughHealthyOnes(t *testing.T) {
 	f(1, nil, "1 [1 3 2]")
 }
 
-func TestScriptedLeaderIsStrandedOnlyByAllFollowers(t *testing.T) {
+func TestScriptedLeaderCountsAsAllStalledOnlyWithAllFollowers(t *testing.T) {
 	w := newStallWorld(t, 3, 1, 2, 3)
 	w.run(4*time.Second, lags{2: 0})
-	before := w.leader.Stranded(w.clock)
+	before := w.leader.AllStalled(w.clock)
 	w.run(4*time.Second, nil)
-	if before || !w.leader.Stranded(w.clock) {
-		t.Errorf("stranded by one: %t; by both: %t", before, w.leader.Stranded(w.clock))
+	if before || !w.leader.AllStalled(w.clock) {
+		t.Errorf("with one: %t; with both: %t", before, w.leader.AllStalled(w.clock))
 	}
 }
 

@@ -22,8 +22,8 @@ func (r *Replicator) Extend(ctx context.Context, id model.ShardID, end int64, la
 	ready := false
 	p.locked(func() {
 		p.currentImage() // This brings p.state up to date.
-		ownEnd, ownEpoch, settled := p.shard().Tail()
-		unchanged := settled && ownEnd == end && ownEpoch == lastEpoch
+		ownEnd, ownEpoch, written := p.shard().Tail()
+		unchanged := written && ownEnd == end && ownEpoch == lastEpoch
 		ready = unchanged && !p.gone && !p.busy && p.state.Leader == cluster.NoLeader
 		if ready {
 			p.busy = true

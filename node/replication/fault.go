@@ -73,7 +73,7 @@ func (p *partition) checkFault(image *cluster.Image) {
 	damaged := isDamage(err)
 	switch {
 	case p.fault.resigned && damaged && p.state.Leader != cluster.NoLeader:
-		p.heal()
+		p.recopy()
 	case !p.fault.resigned && (damaged || eligible) && image.CanResign(&p.state, self):
 		// proposeResignations sends the request, and sets p.fault.resigned once it is committed.
 		r.locked(func() {
@@ -109,8 +109,8 @@ func (r *Replicator) Resigning(id model.ShardID) bool {
 	return r.resigning[p] || r.yieldingLocked(p)
 }
 
-// heal empties a damaged replica that has resigned, so that it copies its leader from the start.
-func (p *partition) heal() {
+// recopy empties a damaged replica that has resigned, so that it copies its leader from the start.
+func (p *partition) recopy() {
 	shard := p.shard()
 	p.busy = true
 	p.diskJob(func() error { return shard.Reset(0) }, func(err error) {

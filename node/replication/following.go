@@ -48,8 +48,8 @@ func (p *partition) pull() {
 	if p.fetcher == nil || !p.fetcher.carries(p) {
 		p.r.assign(p, p.state.Leader)
 	}
-	_, lastEpoch, settled := p.shard().Tail()
-	if !settled { // appends from its time as leader are still being written
+	_, lastEpoch, written := p.shard().Tail()
+	if !written { // appends from its time as leader are still being written
 		p.pause(time.Millisecond)
 		return
 	}

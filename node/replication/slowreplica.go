@@ -27,9 +27,9 @@ func (r *Replicator) Evacuate(e *Evacuation) {
 
 // Stalls is what the last sweep has found in the partitions that this broker leads.
 type Stalls struct {
-	HeldUp   bool              // an in-sync follower is slow
-	Stranded int               // partitions whose in-sync followers have all stalled
-	Ejected  map[int32]Ejected // by follower
+	HeldUp     bool              // an in-sync follower is slow
+	AllStalled int               // partitions whose in-sync followers have all stalled
+	Ejected    map[int32]Ejected // by follower
 }
 
 // Ejected counts the ISRs that a follower has left for stalling.
@@ -52,8 +52,8 @@ func (p *partition) countStalls(s *Stalls) {
 	}
 
 	s.HeldUp = s.HeldUp || p.leader.HeldUp(p.r.now())
-	if p.leader.Stranded(p.r.now()) {
-		s.Stranded++
+	if p.leader.AllStalled(p.r.now()) {
+		s.AllStalled++
 	}
 
 	for _, f := range p.leader.Followers() {
@@ -83,7 +83,7 @@ func (p *partition) evacuate(image *cluster.Image) {
 	}
 
 	if p.leader != nil {
-		if e != nil && healthy == nil && p.leader.Stranded(p.r.now()) {
+		if e != nil && healthy == nil && p.leader.AllStalled(p.r.now()) {
 			// All followers have stalled, so this broker's links may be at fault.
 			healthy = e.Links
 		}

@@ -313,7 +313,7 @@ type production struct {
 	traffic   *remote.Transfers
 	complaint *complaint
 	beyond    *atomic.Pointer[error]
-	settled   atomic.Int64 // records that were acknowledged or given up
+	finished  atomic.Int64 // records that were acknowledged or given up
 
 	mu        sync.Mutex
 	failed    error  // the first error of a record
@@ -343,7 +343,7 @@ func (p *production) run(ctx context.Context, in *input) error {
 			if err != nil {
 				stopReading()
 			}
-			p.settle(index, r, err)
+			p.finishRecord(index, r, err)
 		})
 	})
 	// Records that are given up count as flushed.
@@ -393,14 +393,14 @@ func (p *production) outcome(readErr error) error {
 func (p *production) watch(sending context.Context, giveUp context.CancelCauseFunc) {
 	tick := time.NewTicker(max(p.timeout/8, 10*time.Millisecond))
 	defer tick.Stop()
-	settled, since := p.settled.Load(), time.Now()
+	finished, since := p.finished.Load(), time.Now()
 	for {
 		select {
 		case <-sending.Done():
 			return
 		case now := <-tick.C:
-			if n := p.settled.Load(); n != settled || p.client.BufferedProduceRecords() == 0 {
-				settled, since = n, now
+			if n := p.finished.Load(); n != finished || p.client.BufferedProduceRecords() == 0 {
+				finished, since = n, now
 			} else if p.traffic.Idle(since) >= p.timeout {
 				giveUp(p.complaint.reason())
 				return
@@ -409,8 +409,8 @@ func (p *production) watch(sending context.Context, giveUp context.CancelCauseFu
 	}
 }
 
-func (p *production) settle(index uint64, r *kgo.Record, err error) {
-	p.settled.Add(1)
+func (p *production) finishRecord(index uint64, r *kgo.Record, err error) {
+	p.finished.Add(1)
 	if err == nil {
 		p.progress.Add(len(r.Key) + len(r.Value))
 		return
