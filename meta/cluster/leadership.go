@@ -10,8 +10,8 @@ import (
 // The invariants of a partition's leadership:
 //
 //   - The leader is in the ISR, and a fenced broker is in no ISR.
-//   - The replicas in the ISR and in the ELR (eligible leader replicas, KIP-966) have every committed record, so any of them may
-//     lead. The ELR is empty unless the ISR is below min.insync.replicas, because only then does the high watermark stand still.
+//   - The replicas in the ISR and in the ELR (see Partition.ELR) have every committed record, so any of them may lead.
+//     The ELR is empty unless the ISR is below min.insync.replicas, because only then does the high watermark stand still.
 //   - A replica that may have lost records is in neither. If it was eligible, it joins the last known ELR: the replicas that the
 //     controller waits for before it compares logs.
 //   - The leader epoch rises with each change of leader, which fences the previous leader.

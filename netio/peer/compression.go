@@ -114,8 +114,8 @@ func (z *compressor) send(c *Conn, parts []Part) error {
 	return z.write(c)
 }
 
-// nextPiece takes bytes from the beginning of a part. They are valid until the next call. A part with a Length is a file range, whose
-// Bytes are cleared so that they are not sent after it.
+// nextPiece takes bytes from the beginning of a part. They are valid until the next call. The Bytes of a file range are
+// cleared so that they are not sent after it.
 func (z *compressor) nextPiece(part *Part) (piece []byte, err error) {
 	if part.Length > 0 {
 		part.Bytes = nil

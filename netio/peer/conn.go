@@ -181,7 +181,7 @@ func (c *Conn) SendParts(parts []Part) error {
 		return c.closeOnError(c.encrypter.flush())
 	}
 
-	// A part with a Length is a file range. Such a frame takes several system calls, and the cork keeps them from each sending a
+	// A frame with a file range takes several system calls, and the cork keeps them from each sending a
 	// short packet.
 	if slices.ContainsFunc(parts, func(part Part) bool { return part.Length > 0 }) {
 		if c.files == nil {

@@ -7,7 +7,7 @@
 // # Invariants
 //
 //   - Every eligible replica has all records below the high watermark. The watermark therefore waits for the ISR and
-//     for proposed members, and stands still below min.insync.replicas, where the ELR (eligible leader replicas) may be elected too.
+//     for proposed members, and stands still below min.insync.replicas, where the ELR may be elected too.
 //   - A pull confirms a follower's log only if its leader epoch and broker epoch are current and the logs match. Otherwise a late
 //     pull could commit records that the follower has since truncated or lost.
 //   - A follower acts only on the answer to its outstanding pull, because any other may describe a log that has changed.

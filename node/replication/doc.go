@@ -1,7 +1,7 @@
 // Package replication copies partitions between the brokers of a cluster. It drives the rules of node/replica with the
 // engine's shards, the cluster state and peer links.
 //
-// A follower keeps one pull, its fetch request, outstanding per partition, so idle partitions cause no traffic. It has one
+// A follower keeps one pull outstanding per partition, so idle partitions cause no traffic. It has one
 // link to each leader, and more while their load is too much for one core. A fetcher sends the pulls of one link; the leader's
 // feed answers each as soon as there are records, with the bytes as they are stored. The next pull confirms them. Raft is involved
 // only when an ISR or a leader changes. docs/contributing/append.md follows one append through the goroutines.

@@ -158,7 +158,7 @@ func (f *feed) takePull(pulled versionedPull) {
 }
 
 // place accepts a pull or drops it. It returns true if the pull is ahead of this broker's state and must be retried. A withdrawn
-// pull means that the follower has stopped following, and disconnects it from the partition.
+// pull disconnects its follower from the partition.
 func (f *feed) place(pulled *versionedPull) (early bool) {
 	p := f.r.partition(pulled.id)
 	if p == nil {

@@ -236,7 +236,7 @@ func (f *fetcher) use(conn *peer.Conn) {
 }
 
 // awaitFrame waits until a frame begins to arrive and there is room for it, and returns the frame to receive it in. The frame holds
-// its tokens of f.room until it is released. A wide frame is one that the link's window has let exceed the usual size.
+// its tokens of f.room until it is released.
 func (f *fetcher) awaitFrame(ctx context.Context, w *linkWindow) (*frame, error) {
 	announced, err := w.conn.Await()
 	if err != nil {

@@ -34,8 +34,7 @@ type following struct {
 }
 
 // pull queues a pull that reports the log end offset to the leader, unless the replica cannot follow now. It assigns the partition
-// a fetcher if necessary. A faulty replica asks only for the leader's log start, by which it can free space (diskfull.go), and an
-// evacuated one, whose directory is sick, sends nothing.
+// a fetcher if necessary. A faulty replica only probes (diskfull.go), and an evacuated one sends nothing.
 func (p *partition) pull() {
 	if p.gone || p.busy || p.leader != nil || p.state.Leader == cluster.NoLeader || p.evacuated {
 		return
