@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"millrace/internal/invariant"
 	"millrace/meta/cluster"
 )
 
@@ -20,6 +21,7 @@ const (
 func (l *Leader) Review(image *cluster.Image, now time.Duration) *cluster.ISRChange {
 	successor := l.reviewHandover(now)
 	if l.proposed != nil { //rule: one proposal at a time; off: false
+		l.checkProposal()
 		return l.proposed
 	}
 
@@ -62,8 +64,23 @@ func (l *Leader) Review(image *cluster.Image, now time.Duration) *cluster.ISRCha
 
 	if len(change.Add)+len(change.Remove) > 0 || change.Leader != l.state.Leader {
 		l.proposed = new(change)
+		l.checkProposal()
 	}
 	return l.proposed
+}
+
+// checkProposal checks that the leader reckons with the change in flight, which may take effect at any moment.
+func (l *Leader) checkProposal() {
+	if !invariant.Enabled {
+		return
+	}
+
+	c := l.proposed
+	invariant.Check(c.PartitionEpoch == l.state.PartitionEpoch, "a proposal outlives its partition epoch")
+	invariant.Check(c.Leader == l.state.Leader || l.handover.holding, "a leader acknowledges appends while it hands over")
+	for _, added := range c.Add {
+		invariant.Check(l.Awaits(l.Follower(added.NodeID)), "the high watermark does not wait for a proposed member of the ISR")
+	}
 }
 
 // mayJoin reports whether a follower meets the conditions for joining the ISR, other than having reached the high watermark.

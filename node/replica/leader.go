@@ -2,9 +2,11 @@ package replica
 
 import (
 	"math"
+	"slices"
 	"time"
 
 	"millrace/engine/model"
+	"millrace/internal/invariant"
 	"millrace/meta/cluster"
 )
 
@@ -60,6 +62,11 @@ func NewLeader(id model.ShardID, log Log, epochStart int64, lagMax time.Duration
 // how far the log's high watermark may advance.
 func (l *Leader) Update(image *cluster.Image, now time.Duration) {
 	topic, state := image.Partition(l.id)
+	if invariant.Enabled && l.state.Replicas != nil {
+		invariant.Check(state.LeaderEpoch == l.state.LeaderEpoch && state.Leader == l.state.Leader, "a leader outlives its epoch")
+		invariant.Check(state.PartitionEpoch >= l.state.PartitionEpoch, "a leader goes back to an older ISR")
+	}
+
 	if state.PartitionEpoch != l.state.PartitionEpoch { //rule: proposal stands until the epoch rises; off: true
 		l.proposed = nil
 	}
@@ -81,6 +88,9 @@ func (l *Leader) Update(image *cluster.Image, now time.Duration) {
 	}
 
 	for _, f := range l.followers {
+		if invariant.Enabled {
+			invariant.Check(slices.Contains(state.Replicas, f.NodeID), "a follower was removed within a leader epoch")
+		}
 		f.joining = f.joining && l.mayJoin(image, f)
 		l.reviewEjection(image, f)
 	}
@@ -142,6 +152,7 @@ func (l *Leader) Pull(image *cluster.Image, from cluster.Session, p Pull, now ti
 // against a target: once it has what the log held at some time, it counts as caught up as of that time.
 func (l *Leader) confirm(f *Progress, p Pull, now time.Duration) {
 	_, _, end := l.log.Offsets()
+	invariant.Check(p.Next <= end, "a pull confirms records that the leader does not have")
 	first := f.LogEnd < 0
 	f.LogEnd = p.Next
 	f.LogStart = p.LogStart

@@ -7,6 +7,7 @@ import (
 
 	"millrace/engine"
 	"millrace/engine/model"
+	"millrace/internal/invariant"
 	"millrace/meta/cluster"
 )
 
@@ -111,6 +112,11 @@ func (r *Replicator) Resigning(id model.ShardID) bool {
 
 // recopy empties a damaged replica that has resigned, so that it copies its leader from the start.
 func (p *partition) recopy() {
+	if invariant.Enabled {
+		mayLead := p.leader != nil || p.state.Eligible(p.r.o.Session.NodeID)
+		invariant.Check(!mayLead, "%s is emptied while it may lead", p.id)
+	}
+
 	shard := p.shard()
 	p.busy = true
 	p.diskJob(func() error { return shard.Reset(0) }, func(err error) {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"millrace/engine"
+	"millrace/internal/invariant"
 	"millrace/internal/sleep"
 	"millrace/meta/cluster"
 	"millrace/node/replica"
@@ -101,6 +102,8 @@ func (p *partition) takeAnswer(a answer, payload []byte, in *frame) bool {
 		return false
 	}
 
+	invariant.Check(!p.busy, "a replica takes an answer while its log is being changed")
+	invariant.Check(p.leader == nil, "a leader takes an answer")
 	p.busy = true
 	p.lane = a.lane
 	switch {
@@ -129,6 +132,7 @@ func (p *partition) takeAnswer(a answer, payload []byte, in *frame) bool {
 // Stored implements engine.Completion. It ends the write that takeAnswer asked for, and lets the partition pull again.
 func (p *partition) Stored(err error) {
 	p.mu.Lock()
+	invariant.Check(p.busy && p.leader == nil, "a follower was free to change its role while its log was being written")
 	if err == nil {
 		p.adopt(p.marks)
 	}
@@ -177,6 +181,7 @@ func (p *partition) pause(d time.Duration) {
 
 // resume ends a busy period. The partition takes the role that it has been given meanwhile, and pulls if it follows.
 func (p *partition) resume() {
+	invariant.Check(p.busy, "two changes of a follower's log have overlapped")
 	epoch := p.state.LeaderEpoch
 	p.busy = false
 	p.update()

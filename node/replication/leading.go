@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"millrace/engine"
+	"millrace/internal/invariant"
 	"millrace/internal/sleep"
 	"millrace/meta/cluster"
 	"millrace/node/replica"
@@ -43,6 +44,7 @@ func (p *partition) lead(image *cluster.Image, previous cluster.Partition) {
 	}
 
 	if begins {
+		invariant.Check(!p.busy, "a leader epoch begins while the log is being changed")
 		if stopping { // Lead would acknowledge the appends that Drain holds
 			p.shard().Follow(p.state.LeaderEpoch)
 		}

@@ -3,6 +3,7 @@ package replication
 import (
 	"log/slog"
 
+	"millrace/internal/invariant"
 	"millrace/node/replica"
 )
 
@@ -11,6 +12,7 @@ import (
 func (p *partition) cut(a replica.Answer, producers []byte) {
 	offset, reset := replica.Cut(p.log, a)
 	_, high, end := p.log.Offsets()
+	invariant.Check(p.busy && p.leader == nil, "a log is cut while its replica may lead or pull")
 
 	job := p.shard().Truncate
 	message := "replica truncates to match the leader"
@@ -44,6 +46,10 @@ func (p *partition) trim() {
 		return
 	}
 
+	if invariant.Enabled {
+		invariant.Check(target <= min(p.logStart, high), "%s is trimmed to %d, beyond its leader's log start %d or its high watermark %d",
+			p.id, target, p.logStart, high)
+	}
 	p.trimming = true
 	p.diskJob(func() error { return shard.FollowLogStart(target) }, func(err error) {
 		p.trimming = false
