@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"millrace/engine/model"
+	"millrace/internal/invariant"
 	"millrace/meta/cluster"
 	"millrace/meta/config"
 )
@@ -282,9 +283,31 @@ func (r *review) startMoves() {
 		}
 		_, p := r.image.Partition(q.ID)
 		q.PartitionEpoch = p.PartitionEpoch
+		r.checkMove(q.Move, p)
 		r.Moves = append(r.Moves, q.Move)
 		r.noteRefills(q.Move)
 		occupy(q.ID, q.adding)
+	}
+}
+
+// checkMove checks a move that is about to begin against the rules of Healer. Its plan was made from an earlier image.
+func (r *review) checkMove(m Move, p *cluster.Partition) {
+	if !invariant.Enabled {
+		return
+	}
+	check := func(holds bool, fault string) {
+		invariant.Check(holds, "the move of %s from %v to %v %s", m.ID, p.Replicas, m.Replicas, fault)
+	}
+
+	check(p.Leader != cluster.NoLeader && !p.Reassigning(), "has no source, or overrides another")
+	check(len(m.Replicas) == len(p.Replicas), "changes the replication factor")
+	check(r.image.RackCount(m.Replicas) >= r.knownRacks(p.Replicas), "costs a rack")
+	for _, broker := range except(m.Replicas, p.Replicas) {
+		check(r.image.Live(broker), "has a target that is down")
+	}
+	if len(except(p.ISR, m.Replicas)) > 0 {
+		check(len(p.ISR) == len(p.Replicas), "takes an in-sync replica from a partition that lacks one")
+		check(!p.Pinned, "takes an in-sync replica that an operator has chosen")
 	}
 }
 

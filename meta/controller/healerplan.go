@@ -275,16 +275,15 @@ func (p *plan) improve(r *review, l *layout) {
 // enqueue queues the planned moves, except those that would cost a rack, and those that the cluster state would refuse because they
 // keep an unregistered broker.
 func (p *plan) enqueue(r *review, l *layout, planned *placement.Plan) {
-	unregistered := func(id int32) bool { return r.image.Broker(id) == nil }
 	for i, part := range l.Partitions {
 		if part.Fixed {
 			continue
 		}
 		to := planned.Replicas(i)
-		if slices.Equal(to, part.Replicas) || slices.ContainsFunc(to, unregistered) {
+		if slices.Equal(to, part.Replicas) || slices.ContainsFunc(to, r.unregistered) {
 			continue
 		}
-		racksGained := r.image.RackCount(to) - r.image.RackCount(slices.DeleteFunc(slices.Clone(part.Replicas), unregistered))
+		racksGained := r.image.RackCount(to) - r.knownRacks(part.Replicas)
 		if racksGained < 0 {
 			continue
 		}
@@ -309,6 +308,13 @@ func (p *plan) enqueue(r *review, l *layout, planned *placement.Plan) {
 	}
 
 	slices.SortStableFunc(p.queue, func(a, b queued) int { return cmp.Or(a.rank-b.rank, cmp.Compare(a.bytes, b.bytes)) })
+}
+
+func (r *review) unregistered(broker int32) bool { return r.image.Broker(broker) == nil }
+
+// knownRacks counts the racks of those brokers that are registered.
+func (r *review) knownRacks(brokers []int32) int {
+	return r.image.RackCount(slices.DeleteFunc(slices.Clone(brokers), r.unregistered))
 }
 
 func (r *review) whyReplaced(broker int32) string {
