@@ -576,7 +576,8 @@ func TestN182UnregisteredNodeIsReplaced(t *testing.T) {
 		s.operate("config set brokers %s=false %s=86400000", config.SelfHealing, config.SelfHealingDelay)
 		s.Node(4).Stop(s.T)
 		s.Await("node 4 is unregistered", func() bool {
-			return s.Node(1).Request(s.T, &kmsg.UnregisterBrokerRequest{BrokerID: 4}, 0).(*kmsg.UnregisterBrokerResponse).ErrorCode == bt.ErrNone
+			resp := s.Node(1).Request(s.T, &kmsg.UnregisterBrokerRequest{BrokerID: 4}, 0)
+			return resp.(*kmsg.UnregisterBrokerResponse).ErrorCode == bt.ErrNone
 		})
 		s.awaitInStatus("Node 4 is unregistered")
 		s.Await("the admin page lists it", func() bool {
