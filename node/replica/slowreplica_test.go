@@ -64,7 +64,9 @@ func (w *stallWorld) run(span time.Duration, behind map[int32]time.Duration) {
 		}
 		if change := w.leader.Review(w.image(), w.clock); change != nil {
 			w.commit(cluster.AlterISR{Changes: []cluster.ISRChange{*change}})
-			w.leader.Update(w.image(), w.clock)
+			if w.partition().Leader == 1 {
+				w.leader.Update(w.image(), w.clock)
+			}
 		}
 	}
 }
