@@ -32,7 +32,7 @@ const (
 // missing mount.
 type Dir string
 
-// Put implements Store. Its proof is a comparison with what the device holds.
+// Put implements Store. Its proof is a comparison with what the file system returns, which on a local one is what the device holds.
 func (d Dir) Put(ctx context.Context, name string, body io.ReaderAt, size int64) (o Object, err error) {
 	err = d.do(ctx, OpPut, name, func(string) error {
 		d.removeAbandoned()
@@ -44,7 +44,10 @@ func (d Dir) Put(ctx context.Context, name string, body io.ReaderAt, size int64)
 		}
 		defer os.Remove(staged.Name())
 
-		if err := errors.Join(writeVerified(staged, body, size), staged.Close()); err != nil {
+		if err := errors.Join(writeSynced(staged, body, size), staged.Close()); err != nil {
+			return err
+		}
+		if err := readBack(staged.Name(), body, size); err != nil {
 			return err
 		}
 		info, err := os.Stat(staged.Name())
@@ -90,16 +93,24 @@ func (d Dir) publish(staged, name string) (err error) {
 	return err
 }
 
-// writeVerified writes body to an empty file, fsyncs it, and compares the device's copy with body.
-func writeVerified(f *os.File, body io.ReaderAt, size int64) error {
+// writeSynced writes body to an empty file, and fsyncs it.
+func writeSynced(f *os.File, body io.ReaderAt, size int64) error {
 	if _, err := io.CopyN(f, io.NewSectionReader(body, 0, size), size); err != nil {
 		return err
 	}
-	if err := f.Sync(); err != nil {
+	return f.Sync()
+}
+
+// readBack compares a file that was fsynced and closed with body. It opens the file again, since a mounted bucket uploads a file when it
+// is closed, and lets no descriptor both write and read.
+func readBack(file string, body io.ReaderAt, size int64) error {
+	f, err := os.Open(file)
+	if err != nil {
 		return err
 	}
+	defer f.Close()
 
-	// The pages are clean now, so they can be dropped. Unlike O_DIRECT, that works on every file system and keeps the read-ahead, which
+	// The pages are clean, so they can be dropped. Unlike O_DIRECT, that works on every file system and keeps the read-ahead, which
 	// a network file system needs.
 	_ = unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED) // It fails only where there is no page cache.
 	return compare(f, body, size)
@@ -249,10 +260,10 @@ func (d Dir) do(ctx context.Context, op Op, name string, request func(file strin
 		err = MaybeEmptied(fmt.Errorf("%w: the directory %s does not exist; create or mount it", ErrUnavailable, d))
 	case errors.Is(err, fs.ErrNotExist) && op == OpGet:
 		err = ErrMissing
-	case errors.Is(err, unix.ESTALE) || errors.Is(err, unix.ENOTDIR) || errors.Is(err, unix.EIO):
-		// The export or the directory was replaced, or the device has failed.
+	case errors.Is(err, unix.ESTALE) || errors.Is(err, unix.ENOTDIR):
+		// The export or the directory was replaced.
 		err = MaybeEmptied(fmt.Errorf("%w: %v", ErrUnavailable, err))
-	default:
+	default: // This includes EIO, which is how a network file system reports that its server is away.
 		err = fmt.Errorf("%w: %v", ErrUnavailable, err)
 	}
 	return fmt.Errorf("%s file://%s: %w", op, d.file(name), err)

@@ -2,6 +2,7 @@ package objstore_test
 
 import (
 	"bytes"
+	"errors"
 	"io"
 	"os"
 	"path/filepath"
@@ -70,5 +71,17 @@ func TestO50DirectoryComparesWhatItsDeviceHolds(t *testing.T) {
 	wantAll(t, []error{err}, objstore.ErrUnavailable, "check the device")
 	if left, _ := os.ReadDir(dir); len(left) > 0 {
 		t.Errorf("the directory keeps %v", left)
+	}
+}
+
+// Reading this process's memory at address 0 gives the EIO of a mount whose server is away.
+func TestO83DirectoryThatAnswersEIOIsInAnOutage(t *testing.T) {
+	dir := t.TempDir()
+	must(t, os.Symlink("/proc/self/mem", filepath.Join(dir, "a")))
+	_, err := objstore.Dir(dir).GetRange(t.Context(), "a", 0, make([]byte, 1))
+
+	wantAll(t, []error{err}, objstore.ErrUnavailable, unix.EIO.Error())
+	if errors.Is(err, objstore.ErrMaybeEmptied) {
+		t.Errorf("%v counts as the answer of an emptied store", err)
 	}
 }
