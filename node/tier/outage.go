@@ -3,6 +3,7 @@ package tier
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"millrace/engine/model"
@@ -20,7 +21,10 @@ const (
 	probeAttempts = 3
 	probeTimeout  = 5 * time.Second // of one request with its retries
 	probePause    = 500 * time.Millisecond
+	hungAfter     = 2 * probeTimeout // A probe has two requests.
 )
+
+var errHung = fmt.Errorf("%w: it has not answered for %v", objstore.ErrUnavailable, hungAfter)
 
 // outageState says whether the store answers. Service.mu guards it.
 type outageState struct {
@@ -83,11 +87,22 @@ func (s *Service) suspectOutageLocked(l logView) {
 	id, head := l.id, l.tier.Head
 	s.goLocked(func() {
 		defer s.locked(func() { s.probing = false })
+		var answer chan error // of the probe in progress
 		for {
-			err := s.probe(s.ctx, id, head)
+			if answer == nil {
+				answer = s.startProbe(id, head)
+			}
+			err := errHung
+			select {
+			case err = <-answer:
+				answer = nil
+			case <-time.After(hungAfter):
+			case <-s.ctx.Done():
+			}
 			if s.ctx.Err() != nil {
 				return
 			}
+
 			vouched := err != nil && s.unreached() && (s.mayEvict() || s.anotherNodeMayEvict())
 			s.locked(func() {
 				s.down = err
@@ -98,6 +113,13 @@ func (s *Service) suspectOutageLocked(l logView) {
 			}
 		}
 	})
+}
+
+// startProbe runs a probe on a goroutine of its own, since a request to a hung mount ignores its context.
+func (s *Service) startProbe(id model.ShardID, object tierformat.Ref) chan error {
+	answer := make(chan error, 1)
+	s.locked(func() { s.goLocked(func() { answer <- s.probe(s.ctx, id, object) }) })
+	return answer
 }
 
 // probe returns nil if the store answers a listing and a read of the object, and otherwise why it counts as down. That the object or the
