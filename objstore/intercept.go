@@ -12,6 +12,8 @@ type Request struct {
 	Name     string // the object's name, or the prefix for a listing
 	Position int64  // only for a GET
 	Bytes    int64  // the number sent or requested
+
+	stored *Object // the result of a PUT, once it has been sent
 }
 
 // An Interceptor wraps every request. It calls send at most once, and returns the request's error.
@@ -26,7 +28,7 @@ type intercepted struct {
 }
 
 func (s intercepted) Put(ctx context.Context, name string, body io.ReaderAt, size int64) (o Object, err error) {
-	err = s.around(ctx, Request{Op: OpPut, Name: name, Bytes: size}, func() (err error) {
+	err = s.around(ctx, Request{Op: OpPut, Name: name, Bytes: size, stored: &o}, func() (err error) {
 		o, err = s.store.Put(ctx, name, body, size)
 		return err
 	})
@@ -34,7 +36,7 @@ func (s intercepted) Put(ctx context.Context, name string, body io.ReaderAt, siz
 }
 
 func (s intercepted) GetRange(ctx context.Context, name string, position int64, dst []byte) (n int, err error) {
-	err = s.around(ctx, Request{OpGet, name, position, int64(len(dst))}, func() (err error) {
+	err = s.around(ctx, Request{Op: OpGet, Name: name, Position: position, Bytes: int64(len(dst))}, func() (err error) {
 		n, err = s.store.GetRange(ctx, name, position, dst)
 		return err
 	})

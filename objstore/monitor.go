@@ -39,6 +39,12 @@ func (m *Monitor) Observe(ctx context.Context, r Request, send func() error) err
 	if m.totals == nil {
 		m.totals = map[Op]Totals{}
 	}
+	if r.stored != nil && r.stored.ReadBack { // Its time and its error count as those of the PUT.
+		gets := m.totals[OpGet]
+		gets.Requests++
+		m.totals[OpGet] = gets
+	}
+
 	t := m.totals[r.Op]
 	t.Requests, t.Time, t.failure, t.failed = t.Requests+1, t.Time+time.Since(began), err, time.Now()
 	switch {

@@ -116,18 +116,18 @@ func (s *S3) Close() { s.transport.connections.CloseIdleConnections() }
 
 // Put implements Store. The store checks Content-MD5, so the payload need not be signed.
 func (s *S3) Put(ctx context.Context, name string, body io.ReaderAt, size int64) (Object, error) {
-	etag, err := s.put(ctx, name, body, size)
+	etag, readBack, err := s.put(ctx, name, body, size)
 	if err != nil {
-		return Object{}, s.explain(ctx, OpPut, name, err)
+		return Object{ReadBack: readBack}, s.explain(ctx, OpPut, name, err)
 	}
-	return Object{Name: name, Size: size, ETag: etag}, nil
+	return Object{Name: name, Size: size, ETag: etag, ReadBack: readBack}, nil
 }
 
-func (s *S3) put(ctx context.Context, name string, body io.ReaderAt, size int64) (etag string, _ error) {
+func (s *S3) put(ctx context.Context, name string, body io.ReaderAt, size int64) (etag string, readBack bool, _ error) {
 	content := func() io.Reader { return io.NewSectionReader(body, 0, size) }
 	hash := md5.New()
 	if _, err := io.CopyN(perf.YieldingWriter{Writer: hash}, content(), size); err != nil {
-		return "", err
+		return "", false, err
 	}
 	sum := hash.Sum(nil)
 	plainETag := hex.EncodeToString(sum)
@@ -135,21 +135,21 @@ func (s *S3) put(ctx context.Context, name string, body io.ReaderAt, size int64)
 	receipt, err := s.client.PutObject(ctx, s.options.Bucket, name, content(), size, base64.StdEncoding.EncodeToString(sum), "",
 		minio.PutObjectOptions{DisableContentSha256: true, ServerSideEncryption: s.encryption})
 	if err != nil {
-		return "", err
+		return "", false, err
 	}
 	s.versioned.Store(receipt.VersionID != "" && receipt.VersionID != "null")
 	if bareETag(receipt.ETag) == plainETag || //rule: an upload needs the store's receipt; off: true
 		checksumMatches(receipt, content()) {
-		return cmp.Or(receipt.ETag, plainETag), nil
+		return cmp.Or(receipt.ETag, plainETag), false, nil
 	}
 
 	// Read the object back. Under SSE-KMS the ETag is not an MD5, a proxy may have removed it, or the reply may not be from the
 	// store at all.
 	etag, err = s.readBack(ctx, name, size, sum)
 	if err != nil {
-		return "", fmt.Errorf("the reply has no ETag or checksum of the upload, and reading it back failed: %w", s.classify(OpGet, err))
+		return "", true, fmt.Errorf("the reply has no ETag or checksum of the upload, and reading it back failed: %w", s.classify(OpGet, err))
 	}
-	return cmp.Or(etag, plainETag), nil
+	return cmp.Or(etag, plainETag), true, nil
 }
 
 // checksumMatches compares the content with a checksum that the store computed on its own initiative, as Amazon S3 does.

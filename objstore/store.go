@@ -36,6 +36,8 @@ type Object struct {
 	Size     int64
 	Modified time.Time // by the store's clock
 	ETag     string    // empty if the store has none
+	// ReadBack is set only by a Put, also a failed one, that has sent a GET for the whole object to prove it.
+	ReadBack bool
 }
 
 // Version returns a text that changes when the object is replaced. It is the same in the result of Put and in a listing.
