@@ -50,6 +50,15 @@ func (all Receipts) Reach(from, end int64) int64 {
 	return min(from, end)
 }
 
+// Missing returns the first range of [from, end) that has no receipts, or an empty one at end.
+func (all Receipts) Missing(from, end int64) (missingFrom, missingEnd int64) {
+	from = all.Reach(from, end)
+	if later := all.From(from); from < end && len(later) > 0 {
+		end = min(end, later[0].From)
+	}
+	return from, end
+}
+
 // With returns the list in which a run of adjacent receipts has replaced what was known of its offsets.
 func (all Receipts) With(run Receipts) Receipts {
 	if len(run) == 0 {

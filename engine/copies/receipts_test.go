@@ -53,6 +53,14 @@ func TestReceiptsAgreeWithAModel(t *testing.T) {
 			t.Fatalf("offsets %d to %d of %v: want reach %d, intact %t", from, end, all, reach, intact)
 		}
 
+		missingEnd := reach
+		for missingEnd < end && model[missingEnd] == 0 {
+			missingEnd++
+		}
+		if gotFrom, gotEnd := all.Missing(from, end); gotFrom != reach || gotEnd != missingEnd {
+			t.Fatalf("offsets %d to %d of %v: %d to %d are missing, want %d to %d", from, end, all, gotFrom, gotEnd, reach, missingEnd)
+		}
+
 		src := fields.New(all.Append(nil))
 		if read := ReadReceipts(&src); src.End() != nil || !slices.Equal(read, all) {
 			t.Fatalf("%v is read as %v: %v", all, read, src.End())

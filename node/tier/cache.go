@@ -26,6 +26,9 @@ const (
 	keepFailure = 2 * time.Second
 	// missesMax limits the cache misses in progress. Readers beyond the limit are not woken, and must retry by themselves.
 	missesMax = 4096
+	// overdueAfter is how long readers of a log wait without the end of any load before they had better ask another replica. The request
+	// to a silent store fails only after half a minute, or never on a mount.
+	overdueAfter = 3 * time.Second
 )
 
 // cache holds decoded chunks up to a byte limit, which includes the chunks being loaded. The limit is exceeded only by a single
@@ -66,6 +69,12 @@ type cachedLog struct {
 	chunks      []*chunk // sorted by offset, without overlaps; some may still be loading
 	misses      map[int64]miss
 	prefetching bool // a prefetch is locating the next ranges
+	// waitingSince is when a reader first got ErrLoading after the end of the last load, or zero.
+	waitingSince time.Time
+}
+
+func (l *cachedLog) overdue() bool {
+	return !l.waitingSince.IsZero() && time.Since(l.waitingSince) >= overdueAfter
 }
 
 // miss is an offset whose chunk is being loaded or, if err is set, was found to be lost.
@@ -211,7 +220,34 @@ func (c *cache) leaseOrPlan(key logKey, offset, local int64) (_ *chunk, start fu
 		c.misses++
 		start = func() { c.loadMiss(l, offset, local) }
 	}
+	if l.waitingSince.IsZero() {
+		l.waitingSince = time.Now()
+	}
 	return nil, start, ErrLoading
+}
+
+// overdue reports whether the readers of a log have waited for overdueAfter.
+func (c *cache) overdue(key logKey) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	l := c.logs[key]
+	return l != nil && l.overdue()
+}
+
+// wakeOverdue wakes the readers that have waited for overdueAfter, so that a long poll notices it.
+func (c *cache) wakeOverdue() {
+	var shards []*engine.Shard
+	c.mu.Lock()
+	for _, l := range c.logs {
+		if l.overdue() {
+			shards = append(shards, l.shard)
+		}
+	}
+	c.mu.Unlock()
+
+	for _, shard := range shards {
+		shard.Wake()
+	}
 }
 
 // unmarkPrefetchedLocked stops counting a chunk as prefetched.
@@ -331,6 +367,7 @@ func (c *cache) forget(key logKey) {
 func (c *cache) update(l *cachedLog, change func()) {
 	c.mu.Lock()
 	change()
+	l.waitingSince = time.Time{}
 	close(c.changed)
 	c.changed = make(chan struct{})
 	c.mu.Unlock()

@@ -55,8 +55,11 @@ func (l Log) Remote(offset int64) bool {
 	return l.tiers != nil && (offset < l.Shard.State().LogStart || l.substituted(offset))
 }
 
-// StoreFails reports whether this node's reads from the store have failed lately, so that ErrLoading may last.
-func (l Log) StoreFails() bool { return l.tiers != nil && l.tiers.objects.failure() != nil }
+// StoreFails reports whether this node's reads from the store have failed lately, or those of this log are overdue, so that
+// ErrLoading may last.
+func (l Log) StoreFails() bool {
+	return l.tiers != nil && (l.tiers.objects.failure() != nil || l.tiers.cache.overdue(logKey{l.Shard, l.Shard.State().LeaderEpoch}))
+}
 
 // Read leases bytes like engine.Reader.Read, but they are always resident in memory. Unless block is set, it fails with engine.ErrNeedsLoad
 // if local bytes are not resident. A span is either entirely remote or entirely local. A reader that finds a local span damaged should call

@@ -14,14 +14,17 @@ import (
 // since its predecessor may have uploaded just before it left. Receipts.Reach returns the first offset of a range that has no receipt, or
 // the end of the range.
 
-// fruitlessCopiesMax is how often a replica asks in vain before it gives a receipt up. One attempt can fall between the commit of an
-// object and its receipt, or before a peer has loaded its receipts.
-const fruitlessCopiesMax = 7
+// These say how often a replica asks in vain before it gives up, and reads the object itself. One attempt can fall between the commit of an
+// object and its receipt, or before a peer has loaded its receipts. The leader gives up first, so that the others can copy what it reads.
+const (
+	leaderCopiesMax   = 3
+	followerCopiesMax = 8
+)
 
 // copyState tracks which receipts a replica has asked its peers for. Service.mu guards it.
 type copyState struct {
 	copying      bool
-	copyFailures int // consecutive attempts that left receipts missing
+	copyFailures int // consecutive attempts that did not get the first missing receipt
 	copyRetryAt  time.Time
 	askingEnd    int64 // the end of the uploaded records at the first of those attempts
 
@@ -77,6 +80,10 @@ func (s *Service) startCopyingReceipts(p *partition) {
 		return
 	}
 
+	attemptsMax := followerCopiesMax
+	if assigned.Leader == s.o.Config.NodeID {
+		attemptsMax = leaderCopiesMax
+	}
 	p.copying = true
 	s.goLocked(func() {
 		if !s.receiptCopies.acquire(s.ctx) {
@@ -84,7 +91,7 @@ func (s *Service) startCopyingReceipts(p *partition) {
 		}
 		defer s.receiptCopies.release()
 		answered := s.copyReceipts(p, assigned.Leader, assigned.ISR, from, l.tier.End)
-		s.locked(func() { p.noteCopyLocked(from, l.tier.End, answered) })
+		s.locked(func() { p.noteCopyLocked(from, l.tier.End, answered, attemptsMax) })
 	})
 }
 
@@ -123,11 +130,11 @@ func (s *Service) copyReceiptsOf(peer int32, p *partition, from, end int64) (ans
 	return true
 }
 
-// noteCopyLocked schedules the next attempt after one for the offsets [from, end). After fruitlessCopiesMax attempts, if all peers
-// have answered the last, it gives the missing receipts up until the partition epoch changes.
-func (p *partition) noteCopyLocked(from, end int64, answered bool) {
+// noteCopyLocked schedules the next attempt after one for the offsets [from, end). After attemptsMax fruitless ones, if all peers
+// have answered the last, it leaves the missing receipts to backfill.
+func (p *partition) noteCopyLocked(from, end int64, answered bool, attemptsMax int) {
 	p.copying = false
-	if p.receipts.load().Reach(from, end) == end {
+	if p.receipts.load().Reach(from, end) > from {
 		p.copyFailures = 0
 		return
 	}
@@ -137,7 +144,7 @@ func (p *partition) noteCopyLocked(from, end int64, answered bool) {
 		p.askingEnd = end
 	}
 	p.copyRetryAt = time.Now().Add(backoff(p.copyFailures))
-	if answered && p.copyFailures >= fruitlessCopiesMax {
+	if answered && p.copyFailures >= attemptsMax {
 		p.askedEnd = p.askingEnd // Objects that were uploaded during these attempts get attempts of their own.
 		p.copyFailures = 0
 	}

@@ -113,6 +113,8 @@ type partition struct {
 	wanted       bool      // an upload is due, whatever its size and age
 	pendingSince time.Time // zero if no records await upload
 	renewing     bool      // objects are being replaced
+	committing   bool      // the tier may have objects whose receipts the upload has yet to add
+	backfilled   int64     // backfill reads no offset below this again
 	sweepState
 	evictionState
 	copyState
@@ -174,6 +176,7 @@ func (s *Service) Apply(d cluster.Delta) {
 		s.goLocked(s.prepareAllAlone)
 		s.everyLocked(s.tick, s.poll)
 		s.everyLocked(s.tick, s.sweep)
+		s.everyLocked(s.tick, s.backfill)
 		s.everyLocked(func() time.Duration { return roomCheckInterval }, s.makeRoom)
 		var clock engine.ClockWatch
 		s.everyLocked(func() time.Duration { return s.o.Config.RetentionCheckInterval }, func() { s.retain(&clock) })
@@ -274,6 +277,7 @@ func (s *Service) poll() {
 	}
 
 	s.cache.expire()
+	s.cache.wakeOverdue()
 }
 
 // logView is a snapshot of one replica's log, leader or follower: its local state, its settings and its committed tier.

@@ -205,6 +205,8 @@ func (s *Service) upload(p *partition) error {
 	put, err := s.putChain(p, l, next, renews)
 	chain := put.footers
 	if err == nil {
+		s.locked(func() { p.committing = true })
+		defer s.locked(func() { p.committing = false })
 		err = s.commitChain(p, l, chain, renews)
 	} else {
 		s.discard(l.id, chain) // never proposed
@@ -400,6 +402,9 @@ func (s *Service) put(p *partition, name string, object []byte, wanted func() bo
 			return objstore.Object{}, errOvertaken
 		}
 		stored, err := s.o.Bucket.Put(s.ctx, name, bytes.NewReader(object), int64(len(object)))
+		if stored.ReadBack && err == nil {
+			s.Metrics.ReadBytes.Add(stored.Size)
+		}
 		if err == nil || attempt+1 == putAttempts || s.writable() != nil {
 			return stored, err
 		}

@@ -4,6 +4,7 @@ package scenario
 
 import (
 	"context"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -218,5 +219,87 @@ func TestO77EvictionKeepsUpWithUploadsToASlowStore(t *testing.T) {
 				s.T.Fatalf("eviction is %v behind the uploads", time.Since(began))
 			}
 		}
+	})
+}
+
+// loseReceipts kills all nodes, and starts them without their receipts.
+func (s *simulation) loseReceipts() {
+	for _, n := range s.Nodes {
+		n.End()
+		s.Check(n.Disk().Remove(n.DataDir + "/receipts.v1"))
+	}
+	s.StartAll()
+	s.awaitInSync()
+}
+
+func TestO84LostReceiptsAreReadOnceAndLeaveNoGap(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		const lost, kept = 2_000_000, 10_000_000
+		s.addBucket()
+		tiered := s.startTiered("segment.bytes", "1048576")
+		other := s.NewPartition(s.Nodes[0], "min.insync.replicas", "3")
+		offerFillers(tiered, lost)
+		time.Sleep(10 * time.Second)
+		s.loseReceipts()
+		offerFillers(tiered, kept)
+		time.Sleep(time.Minute)
+		read := s.transferred(objstore.OpGet)
+
+		s.bucket.SetFault(objstoretest.Down())
+		leaveRoom(1<<20, s.Nodes...)
+		bt.Want(s.T, "bytes taken during the outage", offerFillers(other, kept*3/4), kept*3/4)
+		bt.Want(s.T, fmt.Sprint(read, " bytes that were read are the lost ones, once"), read < lost*5/4, true)
+		s.bucket.SetFault()
+		s.readsAll(tiered)
+	})
+}
+
+// The disk is as an upgrade from 0.6.0 finds it.
+func TestO84BacklogWithoutReceiptsIsReadOnceTheDiskIsHalfFull(t *testing.T) {
+	simulate(t, nodes(1), func(s *simulation) {
+		const backlog = 140_000_000
+		s.addBucket()
+		s.runFor(10 * time.Minute)
+		s.Set("millrace.tier.compression", "none")
+		s.StartAlone()
+		n := s.Nodes[0]
+		p := lab.Partition{Lab: s.Lab, Topic: n.NewTopic(s.T, 1, map[string]string{"remote.storage.enable": "true"})}
+		time.Sleep(time.Second) // The store is claimed meanwhile.
+		for range backlog / fillerBytes {
+			s.Check(p.Offer(-1, fillerBytes))
+		}
+		time.Sleep(10 * time.Second)
+		n.Stop(s.T)
+		s.Check(n.Disk().Remove(n.DataDir + "/receipts.v1"))
+		n.Restart(s.T)
+		time.Sleep(time.Minute)
+		bt.Require(s.T, "under 0.01 bytes are read for each", s.transferred(objstore.OpGet) < backlog/100, true)
+
+		leaveRoom(backlog/2, n)
+		s.Await("the backlog is read", func() bool { return s.transferred(objstore.OpGet) >= backlog })
+		bt.Require(s.T, "the local start", localStart(p), 0)
+		time.Sleep(time.Second)
+		s.bucket.SetFault(objstoretest.Down())
+		leaveRoom(1<<20, n)
+		s.Await("it is evicted during an outage", func() bool { return localStart(p) > 0 })
+	})
+}
+
+// The consumer's own limit on a long poll is far off.
+func TestO85FollowerWhoseStoreIsSilentRefersToTheLeader(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		p := s.evictOnFollower()
+		leader, small := s.Nodes[0], s.Nodes[1]
+		s.bucket.SetFault(objstoretest.Delay(time.Hour))
+		req := bt.FetchRequest(12, 20_000, p.Topic, bt.FetchFrom{Offset: 0})
+		req.Rack = small.Settings["broker.rack"]
+
+		began := time.Now()
+		got := lab.OutcomeOf(lab.FetchedPart(small.Request(s.T, req, 12)))
+		lab.RequireOutcome(s.T, "the evicted offset", got, lab.FetchOutcome{PreferredReplica: leader.ID})
+		bt.Want(s.T, fmt.Sprint("the wait of ", time.Since(began), " is under 5 s"), time.Since(began) < 5*time.Second, true)
+		c := s.consumeBeside(small, p.Topic)
+		defer c.Close()
+		c.gets("while the store is silent", "first second third", leader)
 	})
 }

@@ -3,6 +3,8 @@ package tier
 import (
 	"encoding/binary"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"slices"
@@ -42,7 +44,7 @@ func TestO75NoReplicaReadsAnUploadBack(t *testing.T) {
 	bt.Want(t, "under 0.01 bytes are read for each", read < uploaded/100, true)
 }
 
-func TestO75ObjectWithoutAReceiptIsReadAtItsEviction(t *testing.T) {
+func TestO84ObjectWithoutAReceiptIsReadBeforeItsEviction(t *testing.T) {
 	f := start(t, objstoretest.NewBucket).with(1)
 	end := f.fillObjects(1, 100)
 	path := filepath.Join(f.broker.DataDir, "receipts.v1")
@@ -55,9 +57,9 @@ func TestO75ObjectWithoutAReceiptIsReadAtItsEviction(t *testing.T) {
 		damaged[len(damaged)-2] ^= 1
 		bt.Want(f.T, "write", os.WriteFile(path, damaged, 0o600), nil)
 	})
+	f.awaitMetric("read_bytes_total", float64(f.objects()[0].Size))
 	f.mustAlter(evictAll)
 	f.awaitEvicted()
-	f.awaitMetric("read_bytes_total", float64(f.objects()[0].Size))
 	f.wantLog(0, end)
 }
 
@@ -160,4 +162,25 @@ func TestO81ReceiptsStayWithinTheirShareOfTheCache(t *testing.T) {
 	f.mustAlter(evictAll)
 	f.awaitEvicted()
 	f.wantLog(0, end)
+}
+
+func TestO50ReadBackOfAnUploadIsInTheMetrics(t *testing.T) {
+	f := start(t, func(t testing.TB) *objstoretest.Bucket {
+		b := objstoretest.NewS3(t)
+		b.Calm()
+		gateway := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.Method == http.MethodPut { // The reply loses its headers.
+				w = httptest.NewRecorder()
+			}
+			b.ServeHTTP(w, r)
+		}))
+		t.Cleanup(gateway.Close)
+		b.Endpoint = gateway.URL
+		return b
+	}).with(1)
+	f.fillObjects(3, 100)
+
+	bt.Want(t, "the uploaded bytes count as read", f.metric("read_bytes_total") >= f.metric("uploaded_bytes_total"), true)
+	puts := f.broker.Metric(t, `millrace_store_requests_total{operation="PUT"}`)
+	bt.Want(t, "each PUT counts as a GET too", f.broker.Metric(t, `millrace_store_requests_total{operation="GET"}`) >= puts, true)
 }
