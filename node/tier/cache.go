@@ -73,10 +73,6 @@ type cachedLog struct {
 	waitingSince time.Time
 }
 
-func (l *cachedLog) overdue() bool {
-	return !l.waitingSince.IsZero() && time.Since(l.waitingSince) >= overdueAfter
-}
-
 // miss is an offset whose chunk is being loaded or, if err is set, was found to be lost.
 type miss struct {
 	err   error
@@ -231,23 +227,7 @@ func (c *cache) overdue(key logKey) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	l := c.logs[key]
-	return l != nil && l.overdue()
-}
-
-// wakeOverdue wakes the readers that have waited for overdueAfter, so that a long poll notices it.
-func (c *cache) wakeOverdue() {
-	var shards []*engine.Shard
-	c.mu.Lock()
-	for _, l := range c.logs {
-		if l.overdue() {
-			shards = append(shards, l.shard)
-		}
-	}
-	c.mu.Unlock()
-
-	for _, shard := range shards {
-		shard.Wake()
-	}
+	return l != nil && !l.waitingSince.IsZero() && time.Since(l.waitingSince) >= overdueAfter
 }
 
 // unmarkPrefetchedLocked stops counting a chunk as prefetched.

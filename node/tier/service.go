@@ -277,7 +277,6 @@ func (s *Service) poll() {
 	}
 
 	s.cache.expire()
-	s.cache.wakeOverdue()
 }
 
 // logView is a snapshot of one replica's log, leader or follower: its local state, its settings and its committed tier.
