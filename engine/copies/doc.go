@@ -3,5 +3,5 @@
 //
 // Whatever removes stored records for the broker's own reasons asks MayGo: the repair of a segment, compaction past lost records,
 // a reassignment, the removal of files that were set aside, and eviction to the object store. The callers do the reading.
-// The package is pure.
+// MayEvict says what counts as verified for an eviction. The package is pure.
 package copies

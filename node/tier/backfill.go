@@ -9,7 +9,7 @@ const backlogObjectsMin = 2
 
 // backfill reads the objects that lack receipts, until none is left or the store fails. The partitions take turns.
 func (s *Service) backfill() {
-	for all := s.all(); len(all) > 0 && s.ctx.Err() == nil && s.outage() == nil; {
+	for all := s.all(); len(all) > 0 && s.ctx.Err() == nil && !s.storeState().InOutage(); {
 		p := all[0]
 		all = all[1:]
 		if s.backfillStep(p) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"millrace/engine/copies"
 	"millrace/engine/model"
 )
 
@@ -17,11 +18,11 @@ const (
 // returns none unless an object can be read: an idle node would not notice that its store is gone.
 func (s *Service) Evictable(ctx context.Context) map[model.ShardID]int64 {
 	bytes := map[model.ShardID]int64{}
+	store := s.storeState()
 	var sample logView
 	for _, p := range s.all() {
 		l, ok := s.evictable(p)
-		// A replica whose copy in the store has failed its verification evicts nothing while the store is up.
-		s.locked(func() { ok = ok && p.unverified == nil })
+		s.locked(func() { ok = ok && p.decideLocked(l, store, false).Proof != copies.Keep })
 		if !ok || !l.tier.Holds() {
 			continue
 		}

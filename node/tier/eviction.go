@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"millrace/engine"
+	"millrace/engine/copies"
 	"millrace/meta/cluster"
 	"millrace/objstore"
 )
@@ -23,25 +24,31 @@ const evictionsMax = 8
 type evictionState struct {
 	verifying bool // a goroutine verifies its objects, or waits for its turn
 
-	// unverified says why the store's copy of the offset suspect could not be verified. Until it can, only an outage lets a
-	// filling disk evict.
+	// unverified says why the store's copy of the offset suspect could not be verified, and is nil with NoFailure.
 	unverified     error
+	failure        copies.Failure
 	suspect        int64
-	foundBad       bool // one of these failures was a bad object, so nothing is evicted in an outage either
 	verifyFailures int
 	recheckAt      time.Time
 
 	retryFollow func() // see Follow
 }
 
-// startEviction evicts the records below target in the background, unless the replica is being verified or has failed that. A slow
+// decideLocked asks copies.MayEvict about the committed records of a replica that are uploaded. filling says that its disk needs the space.
+func (p *partition) decideLocked(l logView, store copies.Store, filling bool) copies.Decision {
+	return copies.MayEvict(copies.Eviction{Store: store, Filling: filling, Failure: p.failure, Receipts: p.receipts.load(),
+		LogStart: l.tier.Start, From: l.state.LogStart, End: min(l.tier.End, l.state.HighWatermark)})
+}
+
+// startEviction verifies and evicts the records below target in the background, unless they are to be kept or are being verified. A slow
 // store thus delays neither the retention of other partitions nor the search for room. done is called when the records are gone, or
 // with the error that kept verified records on the disk. It is not called if the eviction does not start, fails its verification or is
 // overtaken by a change of the replica or its tier.
 func (s *Service) startEviction(p *partition, l logView, target int64, done func(error)) {
+	store := s.storeState()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if p.unverified != nil {
+	if p.decideLocked(l, store, false).Proof != copies.ByVerification {
 		return
 	}
 
@@ -84,8 +91,8 @@ func (s *Service) startVerifyingLocked(p *partition, job func()) {
 }
 
 // evictable returns a snapshot of a replica if its uploaded records may be evicted once they are verified. A compacted topic is never
-// evicted. The saved receipts must have been loaded, which the first call starts, or their objects would be read again. mayEvict rules out
-// a cluster state that may be older than the store, and holdsRemoved a store that would bring back records which compaction has removed.
+// evicted, nor is a log whose objects would bring back what compaction has removed. The saved receipts must have been loaded, which the
+// first call starts, or their objects would be read again.
 func (s *Service) evictable(p *partition) (l logView, ok bool) {
 	l, leads := s.leading(p.id)
 	if !leads {
@@ -97,7 +104,7 @@ func (s *Service) evictable(p *partition) (l logView, ok bool) {
 	}
 
 	s.locked(func() { ok = s.receiptsLoadedLocked(l.shard.Store()) })
-	return l, ok && l.config.RemoteStorage && !l.config.CleanupCompact && s.mayEvict() && !(leads && s.holdsRemoved(l))
+	return l, ok && l.config.RemoteStorage && !l.config.CleanupCompact && s.storeState().Trusted() && !(leads && s.holdsRemoved(l))
 }
 
 // evictStep verifies and evicts the oldest segments below target. It takes about an object's worth of them, so that a large eviction
@@ -182,7 +189,11 @@ func (s *Service) noteVerified(p *partition, l logView, offset int64, cause erro
 	}
 
 	known := p.unverified
-	p.foundBad = p.foundBad || bad != nil
+	if bad != nil {
+		p.failure = copies.BadObject
+	} else if p.failure == copies.NoFailure {
+		p.failure = copies.Unread
+	}
 	p.unverified = fmt.Errorf("%s-%d is not evicted, since its copy in the object store cannot be verified (%w): %s",
 		p.topic, p.id.Partition, cause, evictionRemedy(l, leads, cause))
 	p.suspect = offset
@@ -218,7 +229,7 @@ func (s *Service) recheckLocked(p *partition) {
 	}
 	offset := p.suspect
 	receipts := &p.receipts
-	if p.foundBad { // An object can rot without a change in the listing.
+	if p.failure == copies.BadObject { // An object can rot without a change in the listing.
 		receipts = nil
 	}
 	s.startVerifyingLocked(p, func() { s.recheck(p, receipts, offset) })
@@ -237,7 +248,7 @@ func (s *Service) recheck(p *partition, receipts *receiptList, offset int64) {
 
 func (p *partition) clearUnverifiedLocked() {
 	p.unverified = nil
-	p.foundBad = false
+	p.failure = copies.NoFailure
 	p.verifyFailures = 0
 }
 

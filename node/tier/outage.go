@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"millrace/engine/copies"
 	"millrace/engine/model"
 	"millrace/engine/tierformat"
 	"millrace/internal/sleep"
@@ -34,14 +35,22 @@ type outageState struct {
 	vouched bool
 }
 
-// mayEvictQuery asks a node whether its mayEvict is true and it has no sign that the store was emptied.
-const mayEvictQuery rpc.Query[struct{}, bool] = "tier.mayevict"
+// vouchQuery asks a node whether it trusts the store, and has no sign that it was emptied.
+const vouchQuery rpc.Query[struct{}, bool] = "tier.mayevict"
 
-// mayEvict reports whether the store was last seen to belong to this cluster state, by this node or by one that has vouched for it.
-// The receipts of an old copy may name objects that were deleted long ago.
-func (s *Service) mayEvict() (ok bool) {
-	s.locked(func() { ok = s.vouched })
-	return ok || s.writable() == nil
+func (s *Service) answerVouch(context.Context, struct{}) (bool, error) {
+	store := s.storeState()
+	return store.Trusted() && !store.MaybeEmptied, nil
+}
+
+// storeState returns what this node knows of the store.
+func (s *Service) storeState() copies.Store {
+	store := copies.Store{Owned: s.writable() == nil, MaybeEmptied: s.o.Bucket != nil && s.o.Bucket.Doubt() != nil}
+	s.locked(func() {
+		store.Vouched = s.vouched
+		store.Down = s.down != nil
+	})
+	return store
 }
 
 // unreached reports whether this node has yet to compare the cluster state with the store.
@@ -49,32 +58,26 @@ func (s *Service) unreached() bool {
 	return s.o.Bucket != nil && !s.o.Bucket.Verified() && !s.o.Bucket.Superseded()
 }
 
-// anotherNodeMayEvict asks the live brokers in turn, and reports whether one vouches that the cluster state is no old copy. It blocks.
-func (s *Service) anotherNodeMayEvict() bool {
+// anotherNodeVouches asks the live brokers in turn, and reports whether one vouches that the cluster state is no old copy. It blocks.
+func (s *Service) anotherNodeVouches() bool {
 	image := s.image()
 	for _, b := range image.Brokers() {
 		if b.NodeID == s.o.Config.NodeID || !image.Live(b.NodeID) {
 			continue
 		}
-		if ok, err := mayEvictQuery.Ask(s.ctx, s.o.RPC, b.NodeID, struct{}{}); ok && err == nil {
+		if ok, err := vouchQuery.Ask(s.ctx, s.o.RPC, b.NodeID, struct{}{}); ok && err == nil {
 			return true
 		}
 	}
 	return false
 }
 
-// maybeEmptied reports whether the store has given an answer that an emptied one could give, and has not shown its contents since.
-func (s *Service) maybeEmptied() bool { return s.o.Bucket != nil && s.o.Bucket.Doubt() != nil }
-
-// outage returns why the store counts as down, or nil.
-func (s *Service) outage() error {
-	if s.maybeEmptied() { //rule: silence does not end the doubt of an emptied store; off: false
-		return nil
+// outage returns why the store is in an outage, or nil.
+func (s *Service) outage() (err error) {
+	if s.storeState().InOutage() {
+		s.locked(func() { err = s.down })
 	}
-
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.down
+	return err
 }
 
 // suspectOutageLocked has the store probed in the background until it answers, and keeps s.down and s.vouched current meanwhile. The
@@ -103,7 +106,7 @@ func (s *Service) suspectOutageLocked(l logView) {
 				return
 			}
 
-			vouched := err != nil && s.unreached() && (s.mayEvict() || s.anotherNodeMayEvict())
+			vouched := err != nil && s.unreached() && (s.storeState().Trusted() || s.anotherNodeVouches())
 			s.locked(func() {
 				s.down = err
 				s.vouched = vouched

@@ -66,8 +66,8 @@ func (s *Service) startCopyingReceipts(p *partition) {
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	// foundBad means that this replica has found an object missing or corrupt. A peer's receipt may predate the damage, so none is copied.
-	if p.copying || p.foundBad || time.Now().Before(p.copyRetryAt) {
+	// A peer's receipt may be older than the damage of a bad object, so none is copied then.
+	if p.copying || p.failure == copies.BadObject || time.Now().Before(p.copyRetryAt) {
 		return
 	}
 	if p.askedEpoch != assigned.PartitionEpoch {

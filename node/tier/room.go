@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"millrace/engine"
+	"millrace/engine/copies"
 	"millrace/engine/model"
 	"millrace/meta/cluster"
 )
@@ -27,12 +28,13 @@ type candidate struct {
 	p *partition
 	logView
 	segments []engine.SegmentInfo
+	decision copies.Decision
 }
 
 // makeRoom evicts uploaded records from the directories that are filling up, whatever the local retention says. Followers do so
 // too, since their disks may be smaller than the leader's.
 func (s *Service) makeRoom() {
-	down := s.outage() != nil
+	known := s.storeState()
 	var candidates map[*engine.Store][]candidate
 	for _, p := range s.all() {
 		shard := s.o.Shard(p.id)
@@ -46,12 +48,11 @@ func (s *Service) makeRoom() {
 
 		r := shard.Reader()
 		urgent := shard.Leads() && r.Behind(l.uploadFrom())-r.Behind(l.state.LastStable) >= urgentBytesMin
+		var decision copies.Decision
 		s.locked(func() {
 			// Only uploaded records can be evicted, so the upload is made due at once.
 			p.wanted = p.wanted || urgent
-			// A replica that has failed its verification is left out, so that the others make room in its place. In an outage its receipts
-			// still count, unless it has found an object missing or corrupt.
-			ok = p.unverified == nil || (down && !p.foundBad)
+			decision = p.decideLocked(l, known, true)
 			// This replica depends on the store, for a verification in progress or for offsets without receipts. Such requests may hang, so
 			// probes find out whether the store is down.
 			if p.verifying || p.unverifiedFrom(l) < l.tier.End {
@@ -59,16 +60,17 @@ func (s *Service) makeRoom() {
 			}
 		})
 
-		if ok && l.tier.Holds() {
+		// The others make room in place of a replica that keeps its records.
+		if decision.Proof != copies.Keep && l.tier.Holds() {
 			if candidates == nil {
 				candidates = map[*engine.Store][]candidate{}
 			}
-			candidates[shard.Store()] = append(candidates[shard.Store()], candidate{p, l, r.Segments()})
+			candidates[shard.Store()] = append(candidates[shard.Store()], candidate{p, l, r.Segments(), decision})
 		}
 	}
 
 	for store, list := range candidates {
-		s.evictOldest(list, store.Shortfall(), down)
+		s.evictOldest(list, store.Shortfall())
 	}
 }
 
@@ -88,13 +90,13 @@ func (s *Service) followed(id model.ShardID) (l logView, ok bool) {
 	return l, follows && !state.Deleted && !state.Quarantined && !l.tier.Behind && !l.tier.CatchingUp
 }
 
-// evictOldest frees about the given bytes in one directory. While the store is down, it takes only records with receipts.
-func (s *Service) evictOldest(candidates []candidate, bytes int64, down bool) {
+// evictOldest frees about the given bytes in one directory.
+func (s *Service) evictOldest(candidates []candidate, bytes int64) {
 	var pieces []piece
 	for i, at := range candidates {
 		uploaded := min(at.tier.End, at.state.HighWatermark)
-		if down {
-			uploaded = at.verifiedEnd(uploaded) //rule: only verified records are evicted; off: uploaded
+		if at.decision.Proof == copies.ByReceipts {
+			uploaded = at.attestedEnd() //rule: only verified records are evicted; off: uploaded
 		}
 		pieces = appendPieces(pieces, i, at.segments, at.state.LogStart, uploaded)
 	}
@@ -105,6 +107,7 @@ func (s *Service) evictOldest(candidates []candidate, bytes int64, down bool) {
 			continue
 		}
 
+		down := at.decision.Proof == copies.ByReceipts
 		done := func(err error) {
 			if err == nil {
 				s.report(at.p, slog.LevelInfo, "uploaded records are evicted early, because the disk is filling up",
@@ -124,11 +127,9 @@ func (s *Service) evictOldest(candidates []candidate, bytes int64, down bool) {
 	}
 }
 
-// verifiedEnd returns the offset, upTo at most, below which the receipts allow the local records to go. onlyLocal finds the first intact
-// local record for which they attest no copy.
-func (at candidate) verifiedEnd(upTo int64) int64 {
-	stored := at.p.receipts.load().Verified(at.tier.Start)
-	only, _ := onlyLocal(at.shard, stored, at.state.LogStart, min(upTo, at.p.unverifiedFrom(at.logView))) // What cannot be read stays.
+// attestedEnd returns the offset below which a decision ByReceipts lets the local records go.
+func (at candidate) attestedEnd() int64 {
+	only, _ := onlyLocal(at.shard, at.decision.Stored, at.state.LogStart, at.decision.End) // What cannot be read stays.
 	return only.From
 }
 

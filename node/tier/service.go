@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"millrace/engine"
+	"millrace/engine/copies"
 	"millrace/engine/model"
 	"millrace/internal/sleep"
 	"millrace/meta/cluster"
@@ -142,7 +143,7 @@ func New(o Options) *Service {
 
 	recheckQuery.Answer(o.RPC, s.answerRecheck)
 	receiptsQuery.Answer(o.RPC, s.answerReceipts)
-	mayEvictQuery.Answer(o.RPC, func(context.Context, struct{}) (bool, error) { return s.mayEvict() && !s.maybeEmptied(), nil })
+	vouchQuery.Answer(o.RPC, s.answerVouch)
 	return s
 }
 
@@ -270,7 +271,7 @@ func (s *Service) poll() {
 		// Probes find out whether the store is down, which lets a filling disk evict what was verified earlier. They start if a cluster
 		// member has not reached the store since its start, or the store has failed an upload or a verification. A bad object is no sign of
 		// an outage.
-		if unreached || (leads && errors.Is(p.err, objstore.ErrUnavailable)) || (p.unverified != nil && !p.foundBad) {
+		if unreached || (leads && errors.Is(p.err, objstore.ErrUnavailable)) || p.failure == copies.Unread {
 			s.suspectOutageLocked(replica)
 		}
 		s.mu.Unlock()
