@@ -8,6 +8,7 @@ import (
 
 	"millrace/engine"
 	"millrace/engine/copies"
+	"millrace/internal/invariant"
 	"millrace/meta/cluster"
 	"millrace/objstore"
 )
@@ -36,6 +37,7 @@ type evictionState struct {
 
 // decideLocked asks copies.MayEvict about the committed records of a replica that are uploaded. filling says that its disk needs the space.
 func (p *partition) decideLocked(l logView, store copies.Store, filling bool) copies.Decision {
+	invariant.Check((p.unverified == nil) == (p.failure == copies.NoFailure), "%s has failure %d for %v", p.id, p.failure, p.unverified)
 	return copies.MayEvict(copies.Eviction{Store: store, Filling: filling, Failure: p.failure, Receipts: p.receipts.load(),
 		LogStart: l.tier.Start, From: l.state.LogStart, End: min(l.tier.End, l.state.HighWatermark)})
 }
@@ -270,6 +272,8 @@ func (s *Service) evictBelow(l logView, segments []engine.SegmentInfo, target in
 	if !t.Holds() || target <= t.Start || (target == local && local <= t.Evicted) {
 		return nil
 	}
+
+	invariant.Check(target <= max(local, t.End), "%s is evicted below %d, but uploaded only below %d", l.id, target, t.End)
 
 	// After this commit the topic cannot become compacted. The commit also proves that the leader epoch is current and that the
 	// objects are part of the tier. If the tier shows this eviction already, nothing is proposed, and only the local image is checked.

@@ -10,6 +10,7 @@ import (
 
 	"millrace/engine/model"
 	"millrace/engine/tierformat"
+	"millrace/internal/invariant"
 	"millrace/objstore"
 )
 
@@ -75,11 +76,20 @@ func (s *Service) judgeLeftovers() error {
 			return err
 		}
 		if err == nil && !live[l.object] {
-			s.addGarbage(l.object.Name(l.shard), time.Now())
+			s.addUnreferenced(l.shard, l.object)
 		}
 		s.locked(func() { delete(s.sweeper.leftovers, l) })
 	}
 	return nil
+}
+
+// addUnreferenced is addGarbage for an object that its tier has just been found to have passed, and not to lead to.
+func (s *Service) addUnreferenced(id model.ShardID, object tierformat.ID) bool {
+	if image := s.image(); invariant.Enabled && image.TopicByID(id.Topic) != nil {
+		t := image.Tier(id)
+		invariant.Check(object.Sequence <= t.Sequence && (!t.Holds() || object != t.Head.ID), "%s is no garbage of %+v", object.Name(id), t)
+	}
+	return s.addGarbage(object.Name(id), time.Now())
 }
 
 // addGarbage queues an object for deletion once the delete delay has elapsed since found. It returns false if the queue is

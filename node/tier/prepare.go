@@ -9,6 +9,7 @@ import (
 
 	"millrace/engine"
 	"millrace/engine/model"
+	"millrace/internal/invariant"
 	"millrace/meta/cluster"
 )
 
@@ -98,6 +99,10 @@ func (s *Service) Prepare(ctx context.Context, shard *engine.Shard, epoch int32)
 	if err != nil {
 		return err
 	}
+
+	state := shard.State()
+	invariant.Check(state.LogEnd >= t.End || state.Quarantined || state.Deleted,
+		"%s would lead from offset %d, and the store has those below %d", p.id, state.LogEnd, t.End)
 	return s.setCatchingUp(ctx, p.id, epoch, false)
 }
 

@@ -9,6 +9,7 @@ import (
 	"millrace/engine"
 	"millrace/engine/copies"
 	"millrace/engine/model"
+	"millrace/internal/invariant"
 	"millrace/internal/sleep"
 )
 
@@ -39,6 +40,14 @@ func (r *receiptList) load() copies.Receipts {
 	return r.all
 }
 
+// setLocked replaces the list, whose receipts must be in order. One that overlapped a Gap would let its records go.
+func (r *receiptList) setLocked(all copies.Receipts) {
+	for i := 0; invariant.Enabled && i < len(all); i++ {
+		invariant.Check(all[i].From < all[i].End && (i == 0 || all[i-1].End <= all[i].From), "receipt %d is out of order: %v", i, all)
+	}
+	r.all = all
+}
+
 // add replaces what was known of the offsets of some receipts.
 func (r *receiptList) add(some copies.Receipts) {
 	if len(some) == 0 {
@@ -46,14 +55,14 @@ func (r *receiptList) add(some copies.Receipts) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.all = slices.Clone(some).Fill(r.all)
+	r.setLocked(slices.Clone(some).Fill(r.all))
 }
 
 // fill adds receipts for offsets that have none.
 func (r *receiptList) fill(some copies.Receipts) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.all = r.all.Fill(some)
+	r.setLocked(r.all.Fill(some))
 }
 
 // distrust keeps the offsets [from, end) from being evicted before they are read again. A removed receipt would come back from a peer.
@@ -67,7 +76,7 @@ func (r *receiptList) distrust(from, end int64) {
 func (r *receiptList) revoke(from, end int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.all = r.all.Without(from, end)
+	r.setLocked(r.all.Without(from, end))
 }
 
 // trim forgets the receipts of deleted records, and most of those of evicted ones. The latter stay while an earlier log of the partition is
@@ -89,7 +98,7 @@ func (r *receiptList) trim(l logView, limit int) {
 	if len(kept) < len(r.all) {
 		r.all = slices.Clone(kept) // The old array would outlive the count of its receipts.
 	}
-	r.all = r.all.Shorten(limit)
+	r.setLocked(r.all.Shorten(limit))
 }
 
 // budgetReceipts charges the receipts of some partitions to the cache, and returns how many each of them may keep.

@@ -14,6 +14,7 @@ import (
 	"millrace/engine"
 	"millrace/engine/copies"
 	"millrace/engine/model"
+	"millrace/internal/invariant"
 	"millrace/internal/sleep"
 	"millrace/meta/cluster"
 	"millrace/meta/config"
@@ -328,6 +329,8 @@ func (s *Service) commit(ctx context.Context, id model.ShardID, epoch int32, cha
 		if next == old {
 			return nil
 		}
+		// A lower sequence would let an upload reuse that of an object which counts as garbage.
+		invariant.Check(next.Sequence >= old.Sequence && next.Start <= next.End, "the tier of %s goes from %+v to %+v", id, old, next)
 
 		switch o, err := s.o.Controller.CommitTier(ctx, cluster.CommitTier{ID: id, LeaderEpoch: epoch, Tier: next}); {
 		case err != nil || !o.Failed():

@@ -191,7 +191,7 @@ func (s *Service) noteExpired(id model.ShardID, before, now cluster.Tier) (compl
 		if e.End > now.Start {
 			return false
 		}
-		complete = s.addGarbage(e.Name(id), time.Now()) && complete
+		complete = s.addUnreferenced(id, e.ID) && complete
 		return true
 	})
 	return complete && err == nil
@@ -231,7 +231,7 @@ func (s *Service) findGarbage(p *partition, l logView, above int64) (objects int
 		return 0, false, err
 	}
 	for _, ref := range refs {
-		if ref.Sequence <= t.Sequence && !live[ref.ID] && !s.addGarbage(ref.Name(l.id), time.Now()) {
+		if ref.Sequence <= t.Sequence && !live[ref.ID] && !s.addUnreferenced(l.id, ref.ID) {
 			return 0, false, nil
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"millrace/engine/copies"
 	"millrace/engine/model"
 	"millrace/engine/tierformat"
+	"millrace/internal/invariant"
 	"millrace/internal/sleep"
 	"millrace/internal/throttle"
 	"millrace/meta/cluster"
@@ -205,6 +206,9 @@ func (s *Service) upload(p *partition) error {
 	put, err := s.putChain(p, l, next, renews)
 	chain := put.footers
 	if err == nil {
+		if invariant.Enabled {
+			put.check(l, renews)
+		}
 		s.locked(func() { p.committing = true })
 		defer s.locked(func() { p.committing = false })
 		err = s.commitChain(p, l, chain, renews)
@@ -271,6 +275,26 @@ type putObjects struct {
 	footers  []*tierformat.Footer // after an error, of those that may have reached the store
 	receipts copies.Receipts
 	skipped  []*localDamage // the damaged ranges that were left out
+}
+
+// check states what the commit of the objects relies on, and what the evictions after it do.
+func (put putObjects) check(l logView, renews bool) {
+	first, head := put.footers[0], put.footers[len(put.footers)-1]
+	next := first.Base
+	if l.tier.Holds() && !renews {
+		next = l.tier.End
+	}
+	for _, f := range put.footers {
+		invariant.Check(f.Base == next && f.Sequence > l.tier.Sequence, "%s does not continue offset %d and sequence %d",
+			f.Name(l.id), next, l.tier.Sequence)
+		next = f.End
+	}
+
+	name := head.Name(l.id)
+	invariant.Check(head.End <= l.state.LastStable, "%s ends at %d, above the last stable offset %d", name, head.End, l.state.LastStable)
+	invariant.Check(!head.Partial && head.End >= l.tier.End, "%s ends at %d, and the tier at %d", name, head.End, l.tier.End)
+	invariant.Check(l.config.CleanupCompact || put.receipts.Reach(first.Base, head.End) == head.End,
+		"the offsets %d to %d of %s have only the receipts %v", first.Base, head.End-1, l.id, put.receipts)
 }
 
 // putChain uploads one object or, in a renewal, as many as it takes to reach the end of the old chain. Unless the topic is compacted, each
