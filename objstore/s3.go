@@ -132,15 +132,15 @@ func (s *S3) put(ctx context.Context, name string, body io.ReaderAt, size int64)
 	sum := hash.Sum(nil)
 	plainETag := hex.EncodeToString(sum)
 
-	receipt, err := s.client.PutObject(ctx, s.options.Bucket, name, content(), size, base64.StdEncoding.EncodeToString(sum), "",
+	reply, err := s.client.PutObject(ctx, s.options.Bucket, name, content(), size, base64.StdEncoding.EncodeToString(sum), "",
 		minio.PutObjectOptions{DisableContentSha256: true, ServerSideEncryption: s.encryption})
 	if err != nil {
 		return "", false, err
 	}
-	s.versioned.Store(receipt.VersionID != "" && receipt.VersionID != "null")
-	if bareETag(receipt.ETag) == plainETag || //rule: an upload needs the store's receipt; off: true
-		checksumMatches(receipt, content()) {
-		return cmp.Or(receipt.ETag, plainETag), false, nil
+	s.versioned.Store(reply.VersionID != "" && reply.VersionID != "null")
+	if bareETag(reply.ETag) == plainETag || //rule: an upload needs the store's receipt; off: true
+		checksumMatches(reply, content()) {
+		return cmp.Or(reply.ETag, plainETag), false, nil
 	}
 
 	// Read the object back. Under SSE-KMS the ETag is not an MD5, a proxy may have removed it, or the reply may not be from the
@@ -154,12 +154,12 @@ func (s *S3) put(ctx context.Context, name string, body io.ReaderAt, size int64)
 
 // checksumMatches compares the content with a checksum that the store computed on its own initiative, as Amazon S3 does.
 // Uploads do not request one, since some servers refuse the header.
-func checksumMatches(receipt minio.UploadInfo, content io.Reader) bool {
+func checksumMatches(reply minio.UploadInfo, content io.Reader) bool {
 	for kind, stated := range map[minio.ChecksumType]string{
-		minio.ChecksumCRC64NVME: receipt.ChecksumCRC64NVME,
-		minio.ChecksumCRC32C:    receipt.ChecksumCRC32C,
-		minio.ChecksumCRC32:     receipt.ChecksumCRC32,
-		minio.ChecksumSHA256:    receipt.ChecksumSHA256,
+		minio.ChecksumCRC64NVME: reply.ChecksumCRC64NVME,
+		minio.ChecksumCRC32C:    reply.ChecksumCRC32C,
+		minio.ChecksumCRC32:     reply.ChecksumCRC32,
+		minio.ChecksumSHA256:    reply.ChecksumSHA256,
 	} {
 		if stated != "" {
 			hash := kind.Hasher()

@@ -32,8 +32,8 @@ func (all Receipts) From(offset int64) Receipts {
 	return all[sort.Search(len(all), func(i int) bool { return all[i].End > offset }):]
 }
 
-// Run returns the adjacent receipts that cover the offsets [from, end), or their beginning.
-func (all Receipts) Run(from, end int64) Receipts {
+// Covering returns the adjacent receipts that cover the offsets [from, end), or their beginning.
+func (all Receipts) Covering(from, end int64) Receipts {
 	all = all.From(from)
 	n := 0
 	for ; n < len(all) && all[n].From <= from && from < end; n++ {
@@ -44,8 +44,8 @@ func (all Receipts) Run(from, end int64) Receipts {
 
 // Reach returns the first offset of [from, end) that has no receipt, or end.
 func (all Receipts) Reach(from, end int64) int64 {
-	if run := all.Run(from, end); len(run) > 0 {
-		from = run[len(run)-1].End
+	if some := all.Covering(from, end); len(some) > 0 {
+		from = some[len(some)-1].End
 	}
 	return min(from, end)
 }
@@ -59,12 +59,12 @@ func (all Receipts) Missing(from, end int64) (missingFrom, missingEnd int64) {
 	return from, end
 }
 
-// With returns the list in which a run of adjacent receipts has replaced what was known of its offsets.
-func (all Receipts) With(run Receipts) Receipts {
-	if len(run) == 0 {
+// With returns the list in which some adjacent receipts have replaced what was known of their offsets.
+func (all Receipts) With(some Receipts) Receipts {
+	if len(some) == 0 {
 		return all
 	}
-	return all.replace(run[0].From, run[len(run)-1].End, run)
+	return all.replace(some[0].From, some[len(some)-1].End, some)
 }
 
 // Fill returns the list with those parts of other receipts that are about offsets of which it knew nothing.
@@ -133,19 +133,19 @@ func FairLimit(lengths []int, capacity int) int {
 // Without returns the list without the offsets [from, end).
 func (all Receipts) Without(from, end int64) Receipts { return all.replace(from, end, nil) }
 
-// replace returns a list that has run at the offsets [from, end). Receipts that straddle either bound are shortened.
-func (all Receipts) replace(from, end int64, run Receipts) Receipts {
+// replace returns a list that has some at the offsets [from, end). Receipts that straddle either bound are shortened.
+func (all Receipts) replace(from, end int64, some Receipts) Receipts {
 	if from >= end {
 		return all
 	}
 
 	before := all[:sort.Search(len(all), func(i int) bool { return all[i].From >= from })]
-	next := slices.Concat(before, run, all.From(end))
+	next := slices.Concat(before, some, all.From(end))
 
 	if last := len(before) - 1; last >= 0 {
 		next[last].End = min(next[last].End, from)
 	}
-	if first := len(before) + len(run); first < len(next) {
+	if first := len(before) + len(some); first < len(next) {
 		next[first].From = max(next[first].From, end)
 	}
 	return next

@@ -24,14 +24,14 @@ func TestReceiptsAgreeWithAModel(t *testing.T) {
 		shared, before := all, slices.Clone(all)
 		from, end := draw()
 		fingerprint := random.Uint64N(gap + 1)
-		run, fills := Receipts{{from, end, fingerprint, fingerprint == gap}}, fingerprint != 0 && random.IntN(2) == 0
+		some, fills := Receipts{{from, end, fingerprint, fingerprint == gap}}, fingerprint != 0 && random.IntN(2) == 0
 		switch {
 		case fingerprint == 0:
 			all = all.Without(from, end)
 		case fills:
-			all = all.Fill(run)
+			all = all.Fill(some)
 		default:
-			all = all.With(run)
+			all = all.With(some)
 		}
 		for offset := from; offset < end; offset++ {
 			if !fills || model[offset] == 0 {

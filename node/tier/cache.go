@@ -13,11 +13,11 @@ import (
 )
 
 // This cache serves the reads of records that are in the object store. A chunk is about 1 MiB of an object's appends, and the unit of
-// reading; load.go and prefetch.go fetch them. In this file, to evict is to drop a chunk from memory.
+// reading; load.go and prefetch.go fetch them.
 
 const (
-	// A loaded chunk is protected from eviction for keepLoaded, so that its reader gets it however many loads are waiting for
-	// space. After a read it is protected for keepServed, since a small reply uses only part of it, but never beyond
+	// A loaded chunk is kept for keepLoaded, so that its reader gets it however many loads are waiting for
+	// space. After a read it is kept for keepServed, since a small reply uses only part of it, but never beyond
 	// keepLoaded. An unused chunk is dropped after keepIdle.
 	keepLoaded = 2 * time.Second
 	keepServed = 50 * time.Millisecond
@@ -256,7 +256,7 @@ func (c *cache) reserve(bytes int64) bool {
 	}
 }
 
-// admitLocked grants space to the waiters at the head of the queue. Chunks become evictable as time passes, so it retries on a
+// admitLocked grants space to the waiters at the head of the queue. Chunks may be dropped as time passes, so it retries on a
 // timer until nobody is waiting.
 func (c *cache) admitLocked() {
 	for len(c.waiting) > 0 && c.takeLocked(c.waiting[0].bytes) {
@@ -272,7 +272,7 @@ func (c *cache) admitLocked() {
 	}
 }
 
-// takeLocked reserves space, evicting chunks if necessary, and reports whether it could.
+// takeLocked reserves space, dropping chunks if necessary, and reports whether it could.
 func (c *cache) takeLocked(bytes int64) bool {
 	now := time.Now()
 	for e := c.recent.Front(); e != nil && c.used+bytes > c.limit; {
@@ -334,7 +334,7 @@ func (c *cache) expire() {
 	}
 }
 
-// forget hides the chunks of a replaced chain from readers. They are later evicted like any other idle chunk.
+// forget hides the chunks of a replaced chain from readers. They are later dropped like any other idle chunk.
 func (c *cache) forget(key logKey) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -12,7 +12,7 @@ import (
 )
 
 // Records that are damaged on the leader's disk cannot be uploaded. The code here decides whether an upload waits for their repair or goes
-// on without them, and reports them. Damage in the store is the subject of verify.go. A renewal uploads records again, to replace the
+// on without them, and reports them. Damage in the store is the subject of verification.go. A renewal uploads records again, to replace the
 // "chain" of objects that holds them.
 
 // localDamage is the error for records that cannot be read from the local disk. It is not a failure of the object store.

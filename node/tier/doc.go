@@ -9,7 +9,7 @@
 // Each object has a sequence number, and a manifest that references earlier objects. The newest object is the "head", and all that it
 // leads to is the "chain". A "run" is an entry of a manifest that stands for 256 objects.
 //
-// The store is a copy like any other, and package copies decides whether local records may go (see verify.go). An upload proves its
+// The store is a copy like any other, and package copies decides whether local records may go (see maygo.go). An upload proves its
 // object and issues a receipt, which the other replicas copy (see receiptcopy.go). Before an eviction, the manifests that lead to the
 // objects are read, and a listing must show the objects as unchanged; what has no receipt is read then. Only a filling disk does
 // without that, while the store is down (see outage.go). The leader uploads a bad object again, with all after it.

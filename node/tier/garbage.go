@@ -26,7 +26,7 @@ const (
 	// deletesPerRound is how many objects are deleted between two checks that this cluster still owns the store.
 	deletesPerRound = 1000
 	deletesAtOnce   = 8
-	// failuresInRowMax is how many failures are treated as an outage. A worker of deleteGarbage counts consecutive ones, and then leaves
+	// failuresInRowMax is how many failures end a round. A worker of deleteGarbage counts consecutive ones, and then leaves
 	// the rest of its round. sweep and purgeTopics count all those of one call.
 	failuresInRowMax = 2
 	// deleteRetryMax caps the backoff before retrying an object that the store refuses to delete.

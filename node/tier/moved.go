@@ -72,9 +72,9 @@ func (s *Service) evictedCopy(ctx context.Context, l logView, from, end int64, u
 	}
 
 	s.locked(func() { s.suspectOutageLocked(l) })
-	run := receipts.load().Run(from, end)
-	if !urgent || s.storeState().MaybeEmptied || run.Reach(from, end) < end {
+	some := receipts.load().Covering(from, end)
+	if !urgent || s.storeState().MaybeEmptied || some.Reach(from, end) < end {
 		return copies.Verified{}, down
 	}
-	return attested(l, run, end), nil
+	return attested(l, some, end), nil
 }

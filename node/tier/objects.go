@@ -35,7 +35,7 @@ type objects struct {
 	footers map[string]*cachedFooter // by name
 	recent  list.List                // loaded footers, least recently used first
 	bytes   int64
-	outage  failedRead // the last failure of the store, for reports only; cleared by its next answer
+	failed  failedRead // the last failure of the store, for reports only; cleared by its next answer
 	loss    failedRead // the last missing or damaged object; not cleared by other reads
 }
 
@@ -114,15 +114,15 @@ func (o *objects) noteOffsets(err error, from, end int64) error {
 	return err
 }
 
-// setFailure records the outcome of a read. Success clears o.outage, and so does a missing or damaged object, since the store has
+// setFailure records the outcome of a read. Success clears o.failed, and so does a missing or damaged object, since the store has
 // answered.
 func (o *objects) setFailure(err error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.outage = failedRead{err, time.Now()}
+	o.failed = failedRead{err, time.Now()}
 	if missingOrDamaged(err) {
-		o.loss = o.outage
-		o.outage = failedRead{}
+		o.loss = o.failed
+		o.failed = failedRead{}
 	}
 }
 
@@ -130,7 +130,7 @@ func (o *objects) setFailure(err error) {
 func (o *objects) failure() error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return cmp.Or(o.outage.recent(), o.loss.recent())
+	return cmp.Or(o.failed.recent(), o.loss.recent())
 }
 
 // gaveUp returns the error for a wait on the store that ctx has cut short, together with the likely cause.

@@ -259,7 +259,7 @@ func (s *Service) rollForward(ctx context.Context, p *partition, shard *engine.S
 		return false, err
 	case err != nil, !known.Behind && (found.relation == covered || found.relation == diverged):
 		return true, nil // the leader resolves it before its first upload; see resolveSurplus
-	case found.relation != evicted && found.newest.Head.LeaderEpoch > epoch && !s.image().Store.Drill:
+	case found.relation != holed && found.newest.Head.LeaderEpoch > epoch && !s.image().Store.Drill:
 		// Leading would put records of a lower epoch after those in the store. A cluster that was restored for a drill never writes to the
 		// store, and its original may have gone on to later epochs.
 		return false, s.noteConflict(p, fmt.Errorf("the object store has records of %s-%d up to offset %d from leader epoch %d, "+

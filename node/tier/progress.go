@@ -9,8 +9,8 @@ import (
 	"millrace/internal/sleep"
 )
 
-// pieceBytes is how much of a section one request reads, so that even a slow link shows progress.
-const pieceBytes = 256 << 10
+// sectionStepBytes is how much of a section one request reads, so that even a slow link shows progress.
+const sectionStepBytes = 256 << 10
 
 // whileGrowing returns a context that is cancelled once counter has not changed for idle. Detection can take up to twice as
 // long.
@@ -33,14 +33,14 @@ func whileGrowing(parent context.Context, idle time.Duration, counter func() int
 
 // getSection reads and verifies a section of an object.
 func (o *objects) getSection(ctx context.Context, name string, section tierformat.Section) ([]byte, error) {
-	var pieces [][]byte
-	for at := int64(0); at < section.Size; at += pieceBytes {
-		piece, err := o.get(ctx, name, section.Position+at, min(pieceBytes, section.Size-at))
+	var parts [][]byte
+	for at := int64(0); at < section.Size; at += sectionStepBytes {
+		part, err := o.get(ctx, name, section.Position+at, min(sectionStepBytes, section.Size-at))
 		if err != nil {
 			return nil, err
 		}
-		pieces = append(pieces, piece)
+		parts = append(parts, part)
 	}
-	b := slices.Concat(pieces...)
+	b := slices.Concat(parts...)
 	return b, section.Verify(b)
 }

@@ -46,11 +46,11 @@ type receiptsRequest struct {
 }
 
 type receiptsResponse struct {
-	Run copies.Receipts
+	Receipts copies.Receipts `json:"Run"` // the name that released nodes know
 }
 
-// unverifiedFrom returns the first local offset that has no receipt, or the end of the uploaded records.
-func (p *partition) unverifiedFrom(l logView) int64 {
+// receiptsEnd returns the first local offset that has no receipt, or the end of the uploaded records.
+func (p *partition) receiptsEnd(l logView) int64 {
 	return p.receipts.load().Reach(max(l.state.LogStart, l.tier.Start), l.tier.End)
 }
 
@@ -120,12 +120,12 @@ func (s *Service) copyReceiptsOf(peer int32, p *partition, from, end int64) (ans
 			return false
 		}
 
-		run := answer.Run.From(from)
-		p.receipts.fill(run)
-		if len(run) < answeredReceiptsMax {
+		some := answer.Receipts.From(from)
+		p.receipts.fill(some)
+		if len(some) < answeredReceiptsMax {
 			break
 		}
-		from = run[len(run)-1].End
+		from = some[len(some)-1].End
 	}
 	return true
 }
@@ -157,7 +157,7 @@ func (s *Service) refreshReceipts(ctx context.Context, id model.ShardID, receipt
 		return
 	}
 	if answer, err := receiptsQuery.Ask(ctx, s.o.RPC, assigned.Leader, receiptsRequest{id, from, end}); err == nil {
-		receipts.add(answer.Run)
+		receipts.add(answer.Receipts)
 	}
 }
 
@@ -169,10 +169,10 @@ func (s *Service) answerReceipts(_ context.Context, r receiptsRequest) (answer r
 	}
 
 	for _, receipt := range p.receipts.load().From(r.From) {
-		if receipt.From >= r.End || len(answer.Run) == answeredReceiptsMax {
+		if receipt.From >= r.End || len(answer.Receipts) == answeredReceiptsMax {
 			break
 		}
-		answer.Run = append(answer.Run, receipt)
+		answer.Receipts = append(answer.Receipts, receipt)
 	}
 	return answer, nil
 }

@@ -111,7 +111,7 @@ func (s *Service) mayApplyRetention(p *partition, r retention) bool {
 	return s.o.Bucket == nil || p.retentionAtStart == nil || *p.retentionAtStart != r || s.o.Bucket.Verified()
 }
 
-// expire commits the log start that follows from the total retention. It reads manifests only if the tier's totals do not settle which
+// expire commits the log start that follows from the total retention. It reads manifests only if the tier's totals do not show which
 // objects expire. If the store fails, it clears *storeUp, which spares the other partitions of this round the wait.
 func (s *Service) expire(l logView, m limits, storeUp *bool) error {
 	t := l.tier

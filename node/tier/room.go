@@ -55,7 +55,7 @@ func (s *Service) makeRoom() {
 			decision = p.decideLocked(l, known, true)
 			// This replica depends on the store, for a verification in progress or for offsets without receipts. Such requests may hang, so
 			// probes find out whether the store is down.
-			if p.verifying || p.unverifiedFrom(l) < l.tier.End {
+			if p.verifying || p.receiptsEnd(l) < l.tier.End {
 				s.suspectOutageLocked(l)
 			}
 		})

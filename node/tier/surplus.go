@@ -27,7 +27,7 @@ type relation int
 
 const (
 	covered  relation = iota // the log has all of the surplus's records, or there is no surplus
-	evicted                  // the log reaches the end of the surplus, but some of those records are deleted or damaged
+	holed                    // the log reaches the end of the surplus, but some of those records are deleted or damaged
 	short                    // the log agrees with the surplus, but ends earlier
 	diverged                 // the log has different records at the surplus's offsets
 )
@@ -70,7 +70,7 @@ func (s *Service) findSurplus(ctx context.Context, shard *engine.Shard, known cl
 	case state.LogEnd < found.newest.End:
 		found.relation = short
 	case state.LogStart > from || damaged:
-		found.relation = evicted
+		found.relation = holed
 	}
 	return found, nil
 }
@@ -181,7 +181,7 @@ func (s *Service) resolveSurplus(p *partition, l logView) error {
 	switch {
 	case err != nil:
 		return err
-	case found.relation == evicted:
+	case found.relation == holed:
 		if err := s.adopt(s.ctx, p, l.state.LeaderEpoch, found); err != nil {
 			return err
 		}

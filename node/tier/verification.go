@@ -14,7 +14,7 @@ import (
 	"millrace/perf"
 )
 
-// This file reads the object store to prove that it has some offsets intact; verify.go decides from that whether local records may go. A
+// This file reads the object store to prove that it has some offsets intact; maygo.go decides from that whether local records may go. A
 // receipt records such a proof for one version of an object, which its fingerprint identifies. The "head" is a tier's newest object. A
 // manifest entry with Run set stands for many objects, whereas a variable run holds adjacent receipts. The manifest of the last object of
 // such a run lists its objects, after the earlier runs, which Objects leaves out.
@@ -130,10 +130,10 @@ func (v *verification) unchanged(e tierformat.Entry) (_ copies.Receipts, ok bool
 	}
 
 	from, end := max(e.Base, v.from), min(e.End, v.end)
-	run := v.receipts.load().Run(from, end)
+	some := v.receipts.load().Covering(from, end)
 	differs := func(r copies.Receipt) bool { return !confirms(listed, e, r) }
-	ok = run.Reach(from, end) == end && !slices.ContainsFunc(run, differs) //rule: only verified records are evicted; off: true
-	return run, ok
+	ok = some.Reach(from, end) == end && !slices.ContainsFunc(some, differs) //rule: only verified records are evicted; off: true
+	return some, ok
 }
 
 // confirms reports whether a listed object is the one that a receipt was issued for. If the receipt has no fingerprint, only the size
@@ -168,28 +168,28 @@ func (v *verification) object(e tierformat.Entry) error {
 	if err := v.list(e.ID); err != nil {
 		return err
 	}
-	run, ok := v.unchanged(e)
+	some, ok := v.unchanged(e)
 	if ok {
-		v.found = v.found.With(run)
+		v.found = v.found.With(some)
 		return nil
 	}
 
 	// An object that has changed or gone must not count in an outage, should the read fail.
-	if _, listed := v.listed[e.ID]; v.receipts != nil && (len(run) > 0 || !listed) {
+	if _, listed := v.listed[e.ID]; v.receipts != nil && (len(some) > 0 || !listed) {
 		v.receipts.distrust(max(e.From, v.from), min(e.End, v.end))
 	}
 
-	run, err := v.read(e)
-	v.found = v.found.With(run)
+	some, err := v.read(e)
+	v.found = v.found.With(some)
 	if err == nil && v.receipts != nil {
-		v.receipts.add(run)
+		v.receipts.add(some)
 	}
 	return err
 }
 
 // read verifies the chunks of an object that are in the range. The producer state is verified with the last chunk. It returns receipts for
 // what it has found intact, also with an error. Adjacent chunks share a request of about bytesMax.
-func (v *verification) read(e tierformat.Entry) (run copies.Receipts, _ error) {
+func (v *verification) read(e tierformat.Entry) (some copies.Receipts, _ error) {
 	f, err := v.footer(e)
 	if err != nil {
 		return nil, err
@@ -206,25 +206,25 @@ func (v *verification) read(e tierformat.Entry) (run copies.Receipts, _ error) {
 		first, last := chunks[0], chunks[n-1]
 		stored, err := v.s.objects.get(v.ctx, name, first.Position, last.Position+last.Size-first.Position)
 		if err != nil {
-			return run, wrapBadObject(err, f.Base, first.Base, last.End)
+			return some, wrapBadObject(err, f.Base, first.Base, last.End)
 		}
 
-		run, err = v.s.appendDecoded(run, v.l, f, chunks[:n], stored)
+		some, err = v.s.appendDecoded(some, v.l, f, chunks[:n], stored)
 		if err != nil {
 			v.s.Metrics.ReadErrors.Add(1)
-			return run, err
+			return some, err
 		}
 		chunks = chunks[n:]
 	}
-	stamp(run, v.listed[e.ID])
+	stamp(some, v.listed[e.ID])
 	if len(chunks) > 0 {
-		return run, nil
+		return some, nil
 	}
 
 	if _, err = v.s.objects.getSection(v.ctx, name, f.Producers); err != nil {
 		err = fmt.Errorf("producer state of %s: %w", name, err)
 	}
-	return run, wrapBadObject(err, f.Base, f.Chunks[len(f.Chunks)-1].Base, f.End)
+	return some, wrapBadObject(err, f.Base, f.Chunks[len(f.Chunks)-1].Base, f.End)
 }
 
 // verifyBuilt decodes an object in memory as a reader will, and returns its receipts without a fingerprint.
@@ -240,17 +240,17 @@ func (s *Service) verifyBuilt(l logView, f *tierformat.Footer, object []byte) (c
 }
 
 // stamp gives receipts the fingerprint of their object.
-func stamp(run copies.Receipts, o objstore.Object) {
+func stamp(some copies.Receipts, o objstore.Object) {
 	version := fingerprint(o)
-	for i := range run {
-		run[i].Fingerprint = version
+	for i := range some {
+		some[i].Fingerprint = version
 	}
 }
 
 // appendDecoded verifies adjacent chunks, whose bytes begin stored, and appends their receipts up to the first error. A receipt with Gap
 // set marks offsets for which the object is no copy. No receipt goes beyond f.End, which lies inside a chunk if later objects have replaced
 // the rest.
-func (s *Service) appendDecoded(run copies.Receipts, l logView, f *tierformat.Footer, chunks []tierformat.Chunk, stored []byte) (
+func (s *Service) appendDecoded(some copies.Receipts, l logView, f *tierformat.Footer, chunks []tierformat.Chunk, stored []byte) (
 	copies.Receipts, error) {
 	compacted := l.shard != nil && l.compacted()
 	var decoded []byte
@@ -258,31 +258,31 @@ func (s *Service) appendDecoded(run copies.Receipts, l logView, f *tierformat.Fo
 		decoded = slices.Grow(decoded, int(c.Bytes))
 		appends, err := s.cache.decoder().Decode(decoded, stored[c.Position-chunks[0].Position:][:c.Size], c, l.id.Identity())
 		if err != nil {
-			return run, wrapBadObject(fmt.Errorf("%s: %w", f.Name(l.id), err), f.Base, c.Base, c.End)
+			return some, wrapBadObject(fmt.Errorf("%s: %w", f.Name(l.id), err), f.Base, c.Base, c.End)
 		}
 
 		// In an object of 0.6.0 or earlier, a chunk without records stands for corrupt ones, unless compaction has emptied it.
 		whole := copies.Receipt{From: c.Base, End: c.End, Gap: c.Bytes <= model.HeaderSize && !compacted}
 		for _, r := range splitAtLost(whole, appends, l.id.Identity()).Without(f.End, math.MaxInt64) {
-			run = appendMerged(run, r)
+			some = appendMerged(some, r)
 		}
 		perf.GiveWay()
 	}
-	return run, nil
+	return some, nil
 }
 
 // splitAtLost returns the receipt of a chunk, with a gap for each append that stands for records which were given up.
 func splitAtLost(whole copies.Receipt, appends []byte, identity uint32) copies.Receipts {
-	run := copies.Receipts{whole}
+	some := copies.Receipts{whole}
 	var h model.AppendHeader
 	for at := 0; at < len(appends); at += int(h.Length) {
 		_ = h.Parse(appends[at:], identity) // verified before
 		if h.Lost() {
 			gap := copies.Receipt{From: max(h.BaseOffset, whole.From), End: h.LastOffset + 1, Gap: true}
-			run = run.With(copies.Receipts{gap})
+			some = some.With(copies.Receipts{gap})
 		}
 	}
-	return run
+	return some
 }
 
 // appendMerged appends a receipt of the same object as the last, or extends the last if the two are adjacent and agree in Gap.
