@@ -12,8 +12,7 @@ import (
 	"millrace/engine/tierformat"
 )
 
-// This cache serves the reads of records that are in the object store. A chunk is about 1 MiB of an object's appends, and the unit of
-// reading; load.go and prefetch.go fetch them.
+// This cache serves the reads of records that are in the object store. load.go and prefetch.go fetch its chunks.
 
 const (
 	// A loaded chunk is kept for keepLoaded, so that its reader gets it however many loads are waiting for

@@ -12,8 +12,7 @@ import (
 )
 
 // Records that are damaged on the leader's disk cannot be uploaded. The code here decides whether an upload waits for their repair or goes
-// on without them, and reports them. Damage in the store is the subject of verification.go. A renewal uploads records again, to replace the
-// "chain" of objects that holds them.
+// on without them, and reports them. Damage in the store is the subject of verification.go.
 
 // localDamage is the error for records that cannot be read from the local disk. It is not a failure of the object store.
 type localDamage struct {
@@ -59,8 +58,7 @@ func (s *Service) skipDamage(st *staging, l logView, from int64, cause error) er
 	d.end = min(next, l.state.LastStable, from+math.MaxInt32)
 	switch {
 	case from < l.tier.End && !l.foreign() && !s.mayReplace(l, from, d.end):
-		// This is a renewal, and the store may have the only intact copy of these records. A foreign chain, from another history than the
-		// log's, would be no copy of them.
+		// This is a renewal, and the store may have the only intact copy of these records. A foreign chain would be no copy of them.
 		d.remedy = "the store keeps its copy of the partition, with the records that compaction has removed since, " +
 			"until the segment is put back from a backup or the records up to there are deleted"
 		s.locked(func() { s.chainStateLocked(l).preserved = d })

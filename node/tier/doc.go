@@ -1,24 +1,34 @@
 // Package tier keeps the records of tiered topics in the object store, and reads them from there.
 //
 // A partition's leader uploads the records below the last stable offset, then commits the object through Raft, and only then
-// evicts local segments. The committed state of a partition's objects is its "tier" (cluster.Tier). The engine's log start is
-// the local one; Log puts the remote range in front of it, and is how every reader sees a partition. Retention of a tiered
-// topic is applied here: the new log start is committed first, and objects are deleted once no manifest references them. On a disk
-// that is filling up, leaders and followers alike evict uploaded records ahead of the local retention (see room.go).
+// evicts local segments. The engine's log start is the local one; Log puts the remote range in front of it, and is how every reader sees
+// a partition. Retention of a tiered topic is applied here: the new log start is committed first, and objects are deleted once no manifest
+// references them. On a disk that is filling up, leaders and followers alike evict uploaded records ahead of the local retention.
 //
-// Each object has a sequence number, and a manifest that references earlier objects. The newest object is the "head", and all that it
-// leads to is the "chain". A "run" is an entry of a manifest that stands for 256 objects.
+// The store is a copy like any other, and copies.MayEvict decides whether local records may go. An upload proves its object and issues a
+// receipt, which the other replicas copy; one that all have lost is made up for by a read. Before an eviction, the objects are verified.
+// Only a filling disk does without that, in an outage. The leader uploads a bad object again, with all after it.
 //
-// The store is a copy like any other, and package copies decides whether local records may go (see maygo.go). An upload proves its
-// object and issues a receipt, which the other replicas copy (see receiptcopy.go). Before an eviction, the manifests that lead to the
-// objects are read, and a listing must show the objects as unchanged; what has no receipt is read then. Only a filling disk does
-// without that, while the store is down (see outage.go). The leader uploads a bad object again, with all after it.
-//
-// The cluster state may be older than the store. So an object beyond a partition's tier counts as a failed upload only if the
-// local log has its records; otherwise it is adopted or left alone (see surplus.go).
+// The cluster state may be older than the store. So a surplus counts as a failed upload only if the local log has its records; otherwise
+// it is adopted or left alone.
 //
 // Appends never wait for the store, except that a replica whose log lacks records of the store must catch up before it leads;
 // see Service.Prepare.
+//
+// # Terms
+//
+// The glossary of ARCHITECTURE.md has tier, chunk, head, chain, run, receipt and set aside. These are the package's own:
+//
+//   - The manifest in an object's footer lists the partition's earlier objects, and the object itself.
+//   - Records are pending until they are uploaded. To evict is to delete local records that the store has too.
+//   - To verify offsets is to read the manifests that lead to them, and then to find their objects listed as their receipts say, or
+//     else to read those.
+//   - An object is lost if it is missing or damaged. It is bad if it is lost, or lacks records that the log has.
+//   - In an outage the store does not answer, and has given no answer that an emptied store could give.
+//   - A renewal replaces the chain, or its end, with new objects.
+//   - A chain is foreign if it comes from another history than the log's.
+//   - A tier has passed an object once its sequence is at least the object's. The objects that it has not passed are its surplus.
+//   - An old copy is a log or a cluster state that was put back from an earlier time, and so may be older than the store.
 //
 // # Rules
 //

@@ -17,9 +17,8 @@ import (
 )
 
 // A replica that is to lead must first continue the records in the store (see Prepare). A compacted log that is too short is replaced
-// whole, by download. Any other log may only get its missing end, by extend. An object is "lost" if it is missing or damaged. A marker
-// commits or aborts a transaction. An object's footer lists the aborted transactions that overlap it, each from First to its marker at
-// Last.
+// whole, by download. Any other log may only get its missing end, by extend. An object's footer lists the aborted transactions that
+// overlap it, each from First to its marker at Last.
 
 // download replaces a compacted log with its backup in the store. An interrupted download leaves the log short, so it starts
 // over. A lost object is skipped only if the topic allows unclean elections, since older values and deleted keys then reappear.

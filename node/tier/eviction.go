@@ -13,9 +13,8 @@ import (
 	"millrace/objstore"
 )
 
-// To evict is to delete local records that the object store has too, by raising the local log start. The local retention, a filling
-// disk and a follower's leader ask for it. The store's copy is verified first. A receipt (see receipts.go) spares that verification a
-// read of the object, and a "bad" object is one that is missing, corrupt or lacks records.
+// The local retention, a filling disk and a follower's leader ask for evictions. This file verifies the store's copy, raises the local log
+// start, and keeps track of the verifications that have failed.
 
 // evictionsMax limits the partitions that are verified at once. It is well above uploadsMax, so that evictions keep up on a store with
 // a high latency.

@@ -12,8 +12,7 @@ import (
 	"millrace/meta/cluster"
 )
 
-// These are the uploads that someone waits for: those that an operator requests, and the last ones before a node stops. Records are
-// "pending" until they are uploaded.
+// These are the uploads that someone waits for: those that an operator requests, and the last ones before a node stops.
 
 const (
 	// While someone is waiting for the uploads, up to smallUploadsMax additional uploads of at most smallBytesMax run
@@ -157,8 +156,8 @@ func (s *Service) finalUploads() (all []*finalUpload) {
 
 		r := &finalUpload{partition: p, view: l, end: l.uploadFrom()}
 		hasGap := l.tier.Holds() && l.state.LogStart > l.tier.End
-		// A quarantined log cannot be read, and one that is not Ready may lack records of the store. Foreign objects, from another history
-		// than the log's, must all be replaced first, which takes a commit that only a standalone broker can still make.
+		// A quarantined log cannot be read, and one that is not Ready may lack records of the store. A foreign chain must be
+		// replaced first, which takes a commit that only a standalone broker can still make.
 		r.failed = l.state.Quarantined || hasGap || !s.Ready(shard) || (!s.o.Alone && l.foreign())
 		s.locked(func() {
 			p.retryAt = time.Time{}

@@ -14,9 +14,7 @@ import (
 	"millrace/objstore"
 )
 
-// The sweeper (see sweep.go) judges the leftovers and deletes the garbage in each of its rounds. A partition's tier is the committed
-// record of its objects, and has "passed" an object once its sequence number is at least the object's. A deleted topic's tier is
-// empty.
+// The sweeper (see sweep.go) judges the leftovers and deletes the garbage in each of its rounds. A deleted topic's tier is empty.
 
 const (
 	// garbageMax limits the object names queued for deletion. Any others are found again by a later sweep.

@@ -13,14 +13,11 @@ import (
 	"millrace/objstore"
 )
 
-// These functions read a partition's objects without a Service. An offline restore calls Newest and Verify, and findSurplus calls
-// Newest. A tier's "head" is its newest object, and a "run" is a manifest entry that stands for many objects, which the last of them
-// lists.
+// These functions read a partition's objects without a Service. An offline restore calls Newest and Verify, and findSurplus calls Newest.
 
 // Newest returns a partition's tier according to the store, starting from known, which comes from a cluster state that may be older. It
 // only reads. Behind, which says that the store may have newer objects, is cleared in the result. Its Sequence covers every listed object,
-// so that no upload uses one of theirs again. A renewal uploads a partition's records again, and its objects are Partial until they reach
-// the old end.
+// so that no upload uses one of theirs again. The objects of a renewal are Partial until they reach the old end.
 func Newest(ctx context.Context, store objstore.Store, id model.ShardID, known cluster.Tier) (cluster.Tier, error) {
 	refs, err := listObjects(ctx, store, id)
 	if err == nil && known.Holds() && !slices.ContainsFunc(refs, func(ref tierformat.Ref) bool { return ref.ID == known.Head.ID }) {

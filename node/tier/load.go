@@ -10,8 +10,8 @@ import (
 	"millrace/perf"
 )
 
-// The cache (see cache.go) holds chunks, each about 1 MiB of an object's appends. A chunk is entered in its log before it is loaded, so
-// that no other reader loads it too. It is charged room() bytes once decoded, and its stored Size in addition while it loads.
+// A chunk is entered in its cachedLog before it is loaded, so that no other reader loads it too. It is charged room() bytes once decoded,
+// and its stored Size in addition while it loads.
 
 // loadMiss loads the chunk that holds offset for a reader that has missed the cache, on a goroutine of its own, and then wakes the
 // log's readers. An error that a retry would not cure is kept for them for keepFailure. Offsets at or above local are not prefetched.

@@ -142,8 +142,8 @@ func (l Log) AppendAborted(dst []model.Aborted, from, upTo int64, block bool) (_
 	return tierformat.AppendAborted(dst, c.aborted, from, end), end, nil
 }
 
-// lease returns the chunk of a remote offset, which the caller must release. A chunk is about 1 MiB of decoded appends. If it is not
-// cached, lease starts to load it and returns ErrLoading.
+// lease returns the chunk of a remote offset, which the caller must release. If it is not cached, lease
+// starts to load it and returns ErrLoading.
 func (l Log) lease(offset int64) (*chunk, error) {
 	switch state, t := l.Shard.State(), l.Tier(); {
 	case state.Deleted:

@@ -12,9 +12,8 @@ import (
 	"millrace/objstore"
 )
 
-// Each object's footer has a manifest, which lists the partition's earlier objects and itself. The "head" is the newest object of a
-// tier. A "run" is an entry that stands for 256 objects, which the last of them lists. An entry covers the offsets [From, End), while
-// its Base is the first offset of the one object that it refers to. An object is "lost" if it is missing or damaged.
+// An entry of a manifest covers the offsets [From, End), while its Base is the first offset of the one object that it refers to. The
+// manifest of a run's last object lists the objects of that run, after the earlier runs.
 
 // headOf returns a manifest entry that covers a whole tier.
 func headOf(t cluster.Tier) tierformat.Entry {

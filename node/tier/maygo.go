@@ -11,15 +11,13 @@ import (
 	"millrace/engine/model"
 )
 
-// This file decides whether one copy of some records may go, by the rule of copies.MayGo: the local copy before an eviction or a download,
-// or the store's before an upload replaces it. A part of a copy is Useless if it holds no intact record. The store itself is read in
-// verification.go. MayGo allows a part to go if it is Useless, or each of its offsets is intact in a remaining copy or below that copy's
-// log start. A receipt records that an object was verified earlier.
+// This file applies copies.MayGo to one copy of some records: the local one before an eviction or a download, or the store's before an
+// upload replaces it.
 
 // errLeftOut is the cause for records that were corrupt at their upload, and have been repaired since.
 var errLeftOut = errors.New("the object lacks records that the local log has")
 
-// badObject is the error for an object that is missing or corrupt, or lacks records.
+// badObject is the error for a bad object.
 type badObject struct {
 	base      int64 // the object's first offset
 	from, end int64 // the offsets that it fails to hold

@@ -10,8 +10,7 @@ import (
 )
 
 // The files of a log that was set aside are deleted only once other copies are shown to hold its records. Package repair asks a
-// copies.Verifier of each replica for that, and the code here adds the object store's copy. A receipt is the record of an earlier
-// verification of an object; see receipts.go.
+// copies.Verifier of each replica for that, and the code here adds the object store's copy.
 
 // WithEvicted extends a replica's verifier by the records that it has evicted, which it would report as deleted. They count only if
 // the store has them. If the space is needed urgently, receipts stand in for a store that is down.

@@ -64,7 +64,7 @@ func newObjects(s *Service) *objects {
 	return &objects{s: s, footers: map[string]*cachedFooter{}, requests: limiter{max: func() int { return s.settings().Readers }}}
 }
 
-// missingOrDamaged reports whether an error says that an object is missing or damaged. Comments call such an object "lost".
+// missingOrDamaged reports whether an error says that an object is lost.
 func missingOrDamaged(err error) bool {
 	return errors.Is(err, objstore.ErrMissing) || errors.Is(err, tierformat.ErrDamaged)
 }

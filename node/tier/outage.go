@@ -14,10 +14,7 @@ import (
 	"millrace/objstore"
 )
 
-// While the store is down, a disk that fills up evicts by its receipts alone, which record that an object was once verified. Ordinary
-// requests may queue or hang for minutes, so probes of their own decide whether it is down. An answer that an emptied store could give
-// is no outage, since the local records may be the only ones left. An "old copy" is a cluster state that was put back from an earlier
-// time, and so is older than the store.
+// Ordinary requests may queue or hang for minutes, so probes of their own decide whether the store is in an outage.
 const (
 	probeAttempts = 3
 	probeTimeout  = 5 * time.Second // of one request with its retries

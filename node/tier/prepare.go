@@ -13,9 +13,8 @@ import (
 	"millrace/meta/cluster"
 )
 
-// Before a replica leads, replication asks Ready and, if need be, calls Prepare, so that no offset in the object store is assigned
-// again. The tier is what the cluster state knows of the store: Tier.Behind says that the store may have more, and Tier.CatchingUp
-// that the leader's log may have less. An "old copy" is a log or a cluster state that was put back from an earlier time.
+// Before a replica leads, replication asks Ready and, if need be, calls Prepare, so that no offset in the object store is assigned again.
+// Tier.Behind says that the store may have more than the tier, and Tier.CatchingUp that the leader's log may have less.
 
 const (
 	// producersTimeout limits how long a partition stays leaderless while it waits for its producer state and reads from the
@@ -236,9 +235,6 @@ func (s *Service) producers(ctx context.Context, p *partition, t cluster.Tier) (
 // rollForward lists the store for objects beyond the tier of a shard that does not lead yet, and commits them to the tier if the log needs
 // them. Unless the tier is Behind, this is only the check for an old copy, and a store that fails does not keep the shard from leading. It
 // reports whether the producer ids in the store are guaranteed not to be assigned again.
-//
-// The objects beyond the tier are the "surplus". The log has all of their records (covered), reaches their end but has deleted or damaged
-// some (evicted), ends earlier (short), or has other records (diverged).
 func (s *Service) rollForward(ctx context.Context, p *partition, shard *engine.Shard, epoch int32) (idsAreSafe bool, err error) {
 	if err := s.recentConflict(p); err != nil {
 		return false, err

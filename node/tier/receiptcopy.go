@@ -9,10 +9,8 @@ import (
 	"millrace/node/rpc"
 )
 
-// A receipt records that the store was verified to hold a range of offsets. A replica gets one by uploading an object or by reading it. The
-// others copy it, so that none of them has to read the object, and each can make room while the store is down. A new leader does so too,
-// since its predecessor may have uploaded just before it left. Receipts.Reach returns the first offset of a range that has no receipt, or
-// the end of the range.
+// Replicas copy receipts from each other, so that none of them has to read the object, and each can make room in an outage. A new leader
+// does so too, since its predecessor may have uploaded just before it left.
 
 // These say how often a replica asks in vain before it gives up, and reads the object itself. One attempt can fall between the commit of an
 // object and its receipt, or before a peer has loaded its receipts. The leader gives up first, so that the others can copy what it reads.

@@ -13,9 +13,8 @@ import (
 	"millrace/internal/sleep"
 )
 
-// A receipt says that the store had a range of offsets intact, as their upload or a read has proved. An eviction then needs only a
-// listing instead of a read of the records, and a filling disk needs neither while the store is down. A receipt with Gap set says that
-// the store does not count as a copy of its offsets.
+// Receipts spare an eviction the read of its records, and let a filling disk evict in an outage. This file keeps them within their share
+// of memory, and on the disk.
 
 const (
 	// Receipts get up to 1/receiptShare of the cache.

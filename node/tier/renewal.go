@@ -10,9 +10,8 @@ import (
 	"millrace/engine/tierformat"
 )
 
-// A partition's "chain" is its newest object and all that its manifest leads to. Objects are immutable, so records that compaction has
-// removed from the log leave the store only when the whole chain is uploaded again. This is called a renewal. It also replaces an
-// object that is missing or corrupt, and then begins at that object: all later ones name it in their manifests.
+// Objects are immutable, so records that compaction has removed from the log leave the store only by a renewal of the whole chain. The
+// renewal that replaces a bad object begins at that object: all later ones name it in their manifests.
 
 // renewBytesMin is the size below which a renewal is not worth the space that it frees.
 const renewBytesMin = 1 << 20
@@ -56,7 +55,7 @@ func (l logView) whollyLocal() bool { return l.state.LogStart <= l.tier.LogStart
 // backup reports whether the objects are only a backup of the log, because the partition is compacted and wholly local.
 func (l logView) backup() bool { return l.config.CleanupCompact && l.whollyLocal() }
 
-// foreign reports whether the backup comes from a different history than the log, as after an unclean election.
+// foreign reports whether the backup is foreign, as after an unclean election.
 func (l logView) foreign() bool {
 	if !l.backup() || !l.tier.Holds() {
 		return false

@@ -15,8 +15,7 @@ import (
 )
 
 // A tiered topic has two retentions. The total one deletes records altogether, by a commit of a higher Tier.Start; the sweeper deletes
-// their objects later. The local one evicts segments whose records the store has. A "run" is a manifest entry that stands for many
-// objects.
+// their objects later. The local one evicts.
 
 // manifestTimeout limits how long a failing store can delay one round of retention.
 const manifestTimeout = 5 * time.Second

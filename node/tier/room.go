@@ -13,9 +13,7 @@ import (
 	"millrace/meta/cluster"
 )
 
-// When a disk fills up, the oldest segments of all its replicas are evicted: they are deleted locally, and read from the object store from
-// then on. While the store is down, eviction is limited to records with receipts, which say that their objects were once verified. A
-// directory's Shortfall is the bytes that it should free, and Reader.Behind estimates the bytes from an offset to the log end.
+// When a disk fills up, the oldest uploaded segments of all its replicas are evicted.
 
 const (
 	roomCheckInterval = 200 * time.Millisecond

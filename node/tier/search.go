@@ -13,9 +13,8 @@ import (
 	"millrace/packed"
 )
 
-// These are the lookups by timestamp of ListOffsets. Each searches the local log, and then the object store if evicted records, which only
-// the store has, may hold the answer. A "run" is a manifest entry that stands for many objects. objects.walk descends into a run if its
-// callback returns true for it, and stops when that returns false for an object.
+// These are the lookups by timestamp of ListOffsets. Each searches the local log, and then the object store if evicted records may hold
+// the answer.
 
 // Found is the result of a lookup by timestamp.
 type Found struct {

@@ -22,9 +22,6 @@ import (
 	"millrace/objstore"
 )
 
-// A partition's "tier" (cluster.Tier) is the committed record of what the object store holds of it. To evict is to delete local
-// records that the store has too. An "old copy" is a data directory or a cluster state that was put back from an earlier time.
-//
 // Invariants of a tiered partition:
 //
 //   - The service changes its tier only by a commit through Raft, in a leader epoch that is still current.

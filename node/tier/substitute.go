@@ -120,7 +120,7 @@ func unreadable(err error) bool {
 
 // hasCopy reports whether the store has exactly the records that the log should have at an offset. In a compacted range it may have more,
 // and would bring deleted keys back. There it counts only if nothing is evicted and a comparison has shown that it matches the log (see
-// holdsRemoved). A foreign copy, from another history than the log's, never counts.
+// holdsRemoved). A foreign chain never counts.
 func (s *Service) hasCopy(l logView, offset int64) bool {
 	if offset < l.tier.Start || offset >= l.tier.End || l.foreign() {
 		return false

@@ -14,7 +14,7 @@ import (
 	"millrace/objstore"
 )
 
-// surplus is the data that the store holds for a partition beyond its committed tier. Either an upload was never committed, or
+// surplus describes the objects beyond a partition's tier. Either an upload was never committed, or
 // the cluster state has lost commits, for example because it is an old copy. The objects look the same in both cases, so only
 // the local log can show whether they are needed.
 type surplus struct {

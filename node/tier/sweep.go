@@ -16,10 +16,8 @@ import (
 	"millrace/objstore"
 )
 
-// The sweeper finds the objects that are no longer needed, and queues them for deletion (see garbage.go). A partition's tier is the
-// committed record of its objects: the "head" is the newest, and the "chain" is all that its manifest leads to. The tier has "passed" an
-// object once its sequence number is at least the object's. A full listing covers all objects of a partition, and a partial one only the
-// latest sequences. A "run" is a manifest entry that stands for many objects. A zero time makes a listing due at once.
+// The sweeper finds the objects that are no longer needed, and queues them for deletion (see garbage.go). A full listing covers all
+// objects of a partition, and a partial one only the latest sequences. A zero time makes a listing due at once.
 
 const (
 	// The interval between full listings of a partition is one sweepInterval for every objectsPerSweep objects that it has, so

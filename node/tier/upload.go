@@ -24,9 +24,7 @@ import (
 	"millrace/perf"
 )
 
-// A leader uploads its records below the last stable offset as objects, and commits each to the partition's tier. An object's footer
-// has a manifest of the earlier ones. The newest object is the "head", and all that it leads to is the "chain". A "renewal" replaces
-// the chain, or its end, with new objects; see renewal.go. A receipt records that an object was verified.
+// A leader uploads its records below the last stable offset as objects, and commits each to the partition's tier.
 
 const (
 	// objectBytesMax limits the total size of an object's appends, unless it has only one. Objects are built in memory, because
@@ -84,7 +82,7 @@ func (l logView) uploads() bool { return l.config.RemoteStorage && !l.config.Rem
 func (l logView) uploadFrom() int64 { return max(l.tier.End, l.state.LogStart) }
 
 // renewsLocked reports whether the next upload is a renewal. A shutdown has time only for a renewal that the pending records depend
-// on: that of a chain from another history than the log's.
+// on: that of a foreign chain.
 func (s *Service) renewsLocked(l logView) bool {
 	return (s.chainStateLocked(l).renewalDue(l, time.Now()) || s.repairDueLocked(l)) && (!s.uploads.stopping || l.foreign())
 }

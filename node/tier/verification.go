@@ -14,10 +14,7 @@ import (
 	"millrace/perf"
 )
 
-// This file reads the object store to prove that it has some offsets intact; maygo.go decides from that whether local records may go. A
-// receipt records such a proof for one version of an object, which its fingerprint identifies. The "head" is a tier's newest object. A
-// manifest entry with Run set stands for many objects, whereas a variable run holds adjacent receipts. The manifest of the last object of
-// such a run lists its objects, after the earlier runs, which Objects leaves out.
+// This file reads the object store to prove that it has some offsets intact; maygo.go decides from that whether local records may go.
 
 // readsPerObject is the number of requests that read the chunks of a full object.
 const readsPerObject = 4
