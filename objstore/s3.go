@@ -147,7 +147,8 @@ func (s *S3) put(ctx context.Context, name string, body io.ReaderAt, size int64)
 	// store at all.
 	etag, err = s.readBack(ctx, name, size, sum)
 	if err != nil {
-		return "", true, fmt.Errorf("the reply has no ETag or checksum of the upload, and reading it back failed: %w", s.classify(OpGet, err))
+		return "", true, fmt.Errorf("the reply has no ETag or checksum of the upload, and reading it back failed: %w",
+			s.classify(OpGet, err))
 	}
 	return cmp.Or(etag, plainETag), true, nil
 }

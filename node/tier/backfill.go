@@ -35,12 +35,15 @@ func (s *Service) backfillStep(p *partition) bool {
 		}
 	})
 	from, end = p.receipts.load().Missing(from, end)
-	if !ok || from == end || s.backfillWaits(l, from, end) || s.peerHasBackfilled(p, from, end) {
+	if !ok || from == end { //rule: lost receipts are made up for; off: true
+		return false
+	}
+	if s.backfillWaits(l, from, end) || s.peerHasBackfilled(p, from, end) {
 		return false
 	}
 
 	end = stepEnd(l, from, end)
-	if !s.storeHas(p, l, &p.receipts, from, end) { //rule: lost receipts are made up for; off: true
+	if !s.storeHas(p, l, &p.receipts, from, end) {
 		return false
 	}
 	s.locked(func() { p.backfilled = end })

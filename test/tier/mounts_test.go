@@ -45,7 +45,8 @@ func onS3(t *testing.T) realStore {
 // onRclone returns an rclone mount with its default options.
 func onRclone(t *testing.T) realStore {
 	s := startSFTP(t)
-	remote := fmt.Sprintf(":sftp,host=127.0.0.1,port=%s,user=test,key_file=%s,known_hosts_file=%s:", s.port, s.file("user"), s.file("known"))
+	remote := fmt.Sprintf(":sftp,host=127.0.0.1,port=%s,user=test,key_file=%s,known_hosts_file=%s:",
+		s.port, s.file("user"), s.file("known"))
 	return s.mount("rclone", "mount", remote)
 }
 
