@@ -188,6 +188,7 @@ func (f *fetchRequest) readFailed(s *fetchSlot, err error) {
 		s.code = errcode.NotLeaderOrFollower
 		if f.rack != "" {
 			s.sendToLeader(f)
+			f.capped = f.capped || s.readReplica >= 0 // The referral does not wait for the end of a long poll.
 		}
 	}
 }
