@@ -68,6 +68,7 @@ Before a release (.ci/release)
   test-old-clients       clients that Kafka 4 refuses, through a rolling restart
   test-paho              the tests of an MQTT client
   test-backends          both disk backends on two file systems
+  test-stores            a full disk in outages of S3, rclone and sshfs
   test-arm64             checksums and record codecs under emulation
   test-differential      the same requests to Apache Kafka
   test-kafka             Apache Kafka's own integration tests; a release runs ARGS=short
@@ -150,6 +151,11 @@ test-cluster:
 .PHONY: test-s3
 test-s3:
 	CGO_ENABLED=0 .ci/with-s3 $(GO) test -count=1 -vet=off -timeout 15m -parallel 4 ./objstore ./test/backup ./test/tier
+
+# A tiered disk fills up during outages and after a kill, on SeaweedFS and on mounts of rclone and sshfs. Needs root and FUSE.
+.PHONY: test-stores
+test-stores:
+	MILLRACE_TEST_STORES=1 CGO_ENABLED=0 .ci/with-s3 $(GO) test -count=1 -vet=off -timeout 15m -parallel 9 -v -run RealStore ./test/tier
 
 test-e2e: build
 	@if [ -x test/clients/e2e/run.sh ]; then MILLRACE=$(CURDIR)/bin/millrace test/clients/e2e/run.sh; fi

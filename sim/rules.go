@@ -162,6 +162,7 @@ var rules = append([]rule{
 	{"only verified records are evicted", storeRot},
 	{"a moved log outlasts the eviction of its records", script("TestO74FollowerThatStartsOverSetsTheOnlyCopyAside")},
 	{"a downloaded log may lack tombstones", script("TestO69OldCopiesFollowADownloadWithoutDeletedKeys")},
+	{"lost receipts are made up for", script("TestO84LostReceiptsAreReadOnceAndLeaveNoGap")},
 	{"an emptied store is no outage", script("TestO80FullDisksKeepTheRecordsOfALostBucket")},
 	{"silence does not end the doubt of an emptied store", script("TestO80FullDisksKeepTheRecordsOfALostBucket")},
 	{"an upload needs the store's receipt", script("TestUploadThatAGatewayAnswersIsNotCountedAsTiered")},
