@@ -4,8 +4,9 @@ package tier
 // all later records on the disk, since a log is evicted from its start. So what no replica has a receipt for is read while the store is up.
 // A node reads one object at a time, which leaves the rest of the link to evictions and consumers.
 
-// backlogObjectsMin is the size, in full objects, from which a log's oldest records without receipts are a backlog; see backfillWaits.
-const backlogObjectsMin = 2
+// backlogObjectsMax limits, in full objects, the backlogs that one run of a node reads although they may never be evicted. That is enough
+// for a kill after a log's first upload.
+const backlogObjectsMax = 2
 
 // backfill reads the objects that lack receipts, until none is left or the store fails. The partitions take turns.
 func (s *Service) backfill() {
@@ -38,7 +39,8 @@ func (s *Service) backfillStep(p *partition) bool {
 	if !ok || from == end { //rule: lost receipts are made up for; off: true
 		return false
 	}
-	if s.backfillWaits(l, from, end) || s.peerHasBackfilled(p, from, end) {
+	backlog := backlogBytes(l, from, end)
+	if (backlog > 0 && s.backlogRead+backlog > backlogObjectsMax*s.objectBytesMax()) || s.peerHasBackfilled(p, from, end) {
 		return false
 	}
 
@@ -46,17 +48,19 @@ func (s *Service) backfillStep(p *partition) bool {
 	if !s.storeHas(p, l, &p.receipts, from, end) {
 		return false
 	}
+	s.backlogRead += backlog
 	s.locked(func() { p.backfilled = end })
 	return true
 }
 
-// backfillWaits reports whether the offsets [from, end) are a backlog that may never be evicted, and so is not worth its download yet.
-// A whole log lacks receipts after an upgrade from 0.6.0 or earlier. It is read once the partition evicts, or its disk is half full.
-func (s *Service) backfillWaits(l logView, from, end int64) bool {
-	r := l.shard.Reader()
-	backlog := from == max(l.state.LogStart, l.tier.Start) && r.Behind(from)-r.Behind(end) > backlogObjectsMin*s.objectBytesMax()
+// backlogBytes returns the size of the offsets [from, end) if they are a backlog, and otherwise 0. A backlog is the beginning of a log
+// that has never evicted, on a disk that is less than half full. An upgrade from 0.6.0 or earlier leaves every log without receipts.
+func backlogBytes(l logView, from, end int64) int64 {
 	spare, total := l.shard.Store().LastSpace()
-	return backlog && !l.tier.HasEvicted() && spare > total/2
+	if from > max(l.state.LogStart, l.tier.Start) || l.tier.HasEvicted() || spare <= total/2 {
+		return 0
+	}
+	return l.shard.Reader().Behind(from) - l.shard.Reader().Behind(end)
 }
 
 // peerHasBackfilled asks the ISR once more for the receipts of the offsets [from, end). If the first has turned up, some peer is reading

@@ -254,6 +254,30 @@ func TestO84LostReceiptsAreReadOnceAndLeaveNoGap(t *testing.T) {
 	})
 }
 
+func TestO84SmallBacklogsAreNotAllRead(t *testing.T) {
+	simulate(t, nodes(1), func(s *simulation) {
+		const each = 70_000_000
+		s.addBucket()
+		s.runFor(10 * time.Minute)
+		s.Set("millrace.tier.compression", "none")
+		s.StartAlone()
+		n := s.Nodes[0]
+		for range 2 {
+			p := lab.Partition{Lab: s.Lab, Topic: n.NewTopic(s.T, 1, map[string]string{"remote.storage.enable": "true"})}
+			time.Sleep(time.Second) // The store is claimed meanwhile.
+			for range each / fillerBytes {
+				s.Check(p.Offer(-1, fillerBytes))
+			}
+		}
+		time.Sleep(10 * time.Second)
+		n.Stop(s.T)
+		s.Check(n.Disk().Remove(n.DataDir + "/receipts.v1"))
+		n.Restart(s.T)
+		time.Sleep(time.Minute)
+		bt.Want(s.T, "the logs that are read", s.transferred(objstore.OpGet)/each, 1)
+	})
+}
+
 // The disk is as an upgrade from 0.6.0 finds it.
 func TestO84BacklogWithoutReceiptsIsReadOnceTheDiskIsHalfFull(t *testing.T) {
 	simulate(t, nodes(1), func(s *simulation) {
