@@ -201,8 +201,8 @@ func (f *fetchRequest) encodePartitionHead(w *replyWriter, s *fetchSlot) {
 
 // place describes where s reads, for the report of a failed read.
 func (f *fetchRequest) place(s *fetchSlot) readPlace {
-	p := readPlace{topic: s.found.Topic.Name, partition: s.partition, offset: s.offset}
-	if !s.found.Log().Remote(s.offset) {
+	p := readPlace{topic: s.found.Topic.Name, partition: s.partition, offset: s.spanOffset}
+	if !s.found.Log().Remote(s.spanOffset) {
 		p.shard = s.found.Shard
 	}
 	return p
