@@ -87,7 +87,7 @@ func (e adminEndpoint) address(isLocal func(host string) bool) (string, error) {
 	case config.IsLoopback(host) && !isLocal(e.brokerHost):
 		return "", fmt.Errorf("the admin endpoint of node %d listens only on %s of its own host: run the command on %s, "+
 			"or forward the port with `ssh -L %s:%s %s` and pass --admin 127.0.0.1:%s, or start the node with "+
-			"millrace.admin.listen=0.0.0.0:%s and millrace.admin.token",
+			"millrace.admin.listen=0.0.0.0:%s and millrace.admin.token and pass its address as --admin",
 			e.node, u.Host, escape.Label(e.brokerHost), port, u.Host, escape.Word(e.brokerHost), port, port)
 	case u.Scheme == "https" && host == "127.0.0.1" && e.brokerHost == "localhost":
 		host = e.brokerHost // The certificate is valid for the name under which clients reach the broker.
