@@ -18,29 +18,33 @@ import (
 // coveringSeeds is the least batch that must reach every rule but the rare ones, and take every path.
 const coveringSeeds = 100
 
-// batch runs many seeds, replays some, and prints what they have done.
+// keepAsScript is the advice that follows a list of failed seeds.
+const keepAsScript = "a seed holds only for this commit, so keep what each has found as a scripted test: see docs/contributing/simulation.md"
+
+// batch runs many seeds, replays some, and prints what they have done. It goes on after a failure, and its error lists them all.
 func (r runner) batch(ctx context.Context, template job, first, seeds, replays uint64) error {
-	var all []outcome
-	failed, reported := 0, time.Now()
+	var all, failed []outcome
+	reported := time.Now()
 	r.runAll(ctx, seeded(template, first, seeds), func(o outcome) bool {
 		all = append(all, o)
 		if o.failure != "" {
-			failed++
+			failed = append(failed, o)
 			reportFailure(o)
 		}
 		if time.Since(reported) > 30*time.Second {
 			reported = time.Now()
-			fmt.Printf("%d of %d seeds, %d failed\n", len(all), seeds, failed)
+			fmt.Printf("%d of %d seeds, %d failed\n", len(all), seeds, len(failed))
 		}
 		return true
 	})
 	if ctx.Err() != nil {
-		fmt.Printf("%d of %d seeds, %d failed\n", len(all), seeds, failed)
+		fmt.Printf("%d of %d seeds, %d failed\n", len(all), seeds, len(failed))
+		fmt.Print(listFailures(failed))
 		return ctx.Err()
 	}
 	printSpeeds(all)
 	faults := sum(all, func(o outcome) map[string]int { return o.Faults })
-	if template.faults != "" && len(faults) == 0 && failed == 0 {
+	if template.faults != "" && len(faults) == 0 && failed == nil {
 		return fmt.Errorf("no seed had a fault that matches %q; a batch without -faults prints their names", template.faults)
 	}
 	fmt.Println("\nfaults:", formatCounts(faults))
@@ -53,7 +57,7 @@ func (r runner) batch(ctx context.Context, template job, first, seeds, replays u
 	taken := seedsByPath(all)
 	fmt.Printf("seeds that took each path: %s\n\n", formatCounts(taken))
 	kernels := slices.ContainsFunc(all, func(o outcome) bool { return o.Kernels }) // A seed that crashes reports nothing.
-	if !kernels && failed < len(all) {
+	if !kernels && len(failed) < len(all) {
 		fmt.Printf("NOT RUN: the paths %q, which need a CPU with AVX2 and VPCLMULQDQ\n\n", kernelPaths)
 	}
 	var errs []error
@@ -67,9 +71,9 @@ func (r runner) batch(ctx context.Context, template job, first, seeds, replays u
 	if seeds >= coveringSeeds && template == (job{test: randomTest}) {
 		errs = append(errs, checkReached(reached), checkTaken(taken, kernels))
 	}
-	fmt.Printf("%d of %d seeds have passed\n", len(all)-failed, len(all))
-	if failed > 0 {
-		errs = append(errs, fmt.Errorf("%d seeds have failed", failed))
+	fmt.Printf("%d of %d seeds have passed\n", len(all)-len(failed), len(all))
+	if failed != nil {
+		errs = append(errs, fmt.Errorf("%d seeds have failed:\n%s%s", len(failed), listFailures(failed), keepAsScript))
 	}
 	return errors.Join(errs...)
 }

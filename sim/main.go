@@ -25,7 +25,7 @@ type options struct {
 	test, workload        string
 	faults, off, rules    string
 	seconds, jobs, nodes  int
-	cover                 bool
+	fresh, scripts, cover bool
 	mutants               int
 	draw                  uint64
 	only                  string
@@ -35,9 +35,11 @@ type options struct {
 func main() {
 	var o options
 	flag.Uint64Var(&o.first, "first", 1, "first seed of the batch")
+	flag.BoolVar(&o.fresh, "fresh", false, "derive the first seed from the commit")
 	flag.Uint64Var(&o.seeds, "seeds", 0, "how many seeds to run (default 100; 3 with -test; 500 with -rules)")
 	flag.Uint64Var(&o.replays, "replays", 10, "how many of them to run again under another GOGC and with logging")
 	flag.Uint64Var(&o.seed, "seed", 0, "run only this seed, and print the merged log of nodes and clients")
+	flag.BoolVar(&o.scripts, "scripts", false, "also run each scripted test once, as a call without flags does")
 	flag.StringVar(&o.test, "test", "", "run only the scripted tests that match this `regexp`")
 	flag.StringVar(&o.workload, "workload", "", "use this workload for all seeds, instead of each in turn")
 	flag.StringVar(&o.faults, "faults", "", "inject only the faults that match this `regexp`")
@@ -75,6 +77,8 @@ func (o options) check() error {
 		{"seed", "cover"}, {"test", "cover"}, {"rules", "cover"}, {"mutants", "cover"},
 		{"seed", "mutants"}, {"test", "mutants"}, {"rules", "mutants"}, {"mutants", "off"},
 		{"seed", "replays"}, {"test", "replays"}, {"rules", "replays"}, {"mutants", "replays"},
+		{"seed", "scripts"}, {"test", "scripts"}, {"rules", "scripts"}, {"mutants", "scripts"}, {"cover", "scripts"},
+		{"seed", "fresh"}, {"fresh", "first"},
 	} {
 		if gave(pair[0]) && gave(pair[1]) {
 			return fmt.Errorf("-%s has no effect with -%s", pair[1], pair[0])
@@ -126,6 +130,15 @@ func (o options) run(ctx context.Context) error {
 	if err := o.check(); err != nil {
 		return err
 	}
+	if o.fresh {
+		commit, err := currentCommit(ctx)
+		if err != nil {
+			return err
+		}
+		o.first = firstSeedOf(commit)
+		fmt.Printf("the seeds of commit %.12s begin at %d; `-first %[2]d` in place of -fresh repeats them\n", commit, o.first)
+	}
+
 	r, err := build(ctx, o)
 	if err != nil {
 		return err
@@ -142,9 +155,9 @@ func (o options) run(ctx context.Context) error {
 		template.seed = o.seed
 		return r.show(ctx, template)
 	}
-	err = r.batch(ctx, template, o.first, cmp.Or(o.seeds, coveringSeeds), o.replays)
-	if len(o.given) == 0 || slices.Equal(o.given, []string{"jobs"}) {
-		err = errors.Join(err, r.scripted(ctx, template, ".", 0, 1, 1))
+
+	if o.scripts || len(o.given) == 0 || slices.Equal(o.given, []string{"jobs"}) {
+		err = r.scripted(ctx, job{off: o.off}, ".", 0, 1, 1)
 	}
-	return err
+	return errors.Join(err, r.batch(ctx, template, o.first, cmp.Or(o.seeds, coveringSeeds), o.replays))
 }

@@ -71,6 +71,9 @@ func TestWrongFlagsAreRefusedBeforeTheBuild(t *testing.T) {
 	f("no rule", func(o *options) { o.rules = "nope" }, "rules")
 	f("-rules: ", func(o *options) { o.rules = "(" }, "rules")
 	f("-replays has no effect with -seed", func(o *options) { o.seed = 7 }, "seed", "replays")
+	f("", func(o *options) { o.fresh, o.scripts, o.seeds = true, true, 1000 }, "fresh", "scripts", "seeds")
+	f("-first has no effect with -fresh", func(o *options) { o.fresh = true }, "fresh", "first")
+	f("-scripts has no effect with -test", func(o *options) { o.test, o.scripts = "N68", true }, "test", "scripts")
 }
 
 func TestChosenTestsMustFitTheOtherFlags(t *testing.T) {

@@ -199,3 +199,12 @@ func seeded(template job, first, count uint64) (jobs []job) {
 func reportFailure(o outcome) {
 	fmt.Printf("FAIL %s seed %d %s: %s\nreplay: %s\n\n", o.test, o.seed, o.Workload, o.failure, o.command())
 }
+
+// listFailures returns two lines for each outcome: the command that replays it, and its symptom.
+func listFailures(failed []outcome) string {
+	var list strings.Builder
+	for _, o := range failed {
+		fmt.Fprintf(&list, "  %s\n      %s\n", o.command(), o.symptom())
+	}
+	return list.String()
+}

@@ -77,7 +77,7 @@ func (r runner) scripted(ctx context.Context, template job, pattern string, seed
 		jobs = append(jobs, seeded(template, first, seeds)...)
 	}
 	var virtual, cpu time.Duration
-	failed := 0
+	var failed []outcome
 	r.runAll(ctx, jobs, func(o outcome) bool {
 		virtual, cpu = virtual+o.Virtual, cpu+o.cpu
 		if template.nodes > 0 {
@@ -86,7 +86,7 @@ func (r runner) scripted(ctx context.Context, template job, pattern string, seed
 			}
 		}
 		if o.failure != "" {
-			failed++
+			failed = append(failed, o)
 			reportFailure(o)
 		}
 		return true
@@ -96,8 +96,8 @@ func (r runner) scripted(ctx context.Context, template job, pattern string, seed
 	}
 	fmt.Printf("%d runs of %d scripted tests: %.0f virtual seconds in %.1f CPU seconds\n",
 		len(jobs), len(names), virtual.Seconds(), cpu.Seconds())
-	if failed > 0 {
-		return fmt.Errorf("%d runs of scripted tests have failed", failed)
+	if failed != nil {
+		return fmt.Errorf("%d runs of scripted tests have failed:\n%s", len(failed), listFailures(failed))
 	}
 	return nil
 }
