@@ -84,10 +84,22 @@ func (o onCall) worst(gauge string) float64 {
 	return leased
 }
 
+// awaitAlert is Await for a condition that scrapes metrics. At the usual pace, that would take most of a script's CPU.
+func awaitAlert(l *lab.Lab, what string, cond func() bool) {
+	l.T.Helper()
+	l.Await(what, func() bool {
+		if cond() {
+			return true
+		}
+		time.Sleep(250 * time.Millisecond)
+		return false
+	})
+}
+
 // fires waits for alerts, and checks that they do not clear without a remedy.
 func (o onCall) fires(gauges ...string) {
 	for _, gauge := range gauges {
-		o.Await(gauge+" rises", func() bool { return o.worst(gauge) > 0 })
+		awaitAlert(o.Lab, gauge+" rises", func() bool { return o.worst(gauge) > 0 })
 	}
 	time.Sleep(15 * time.Second)
 	for _, gauge := range gauges {
@@ -100,7 +112,7 @@ func (o onCall) fires(gauges ...string) {
 // clears waits until alerts have cleared, and the partition accepts acks=all.
 func (o onCall) clears(gauges ...string) {
 	for _, gauge := range gauges {
-		o.Await(gauge+" clears", func() bool { return o.worst(gauge) == 0 })
+		awaitAlert(o.Lab, gauge+" clears", func() bool { return o.worst(gauge) == 0 })
 	}
 	o.write(1)
 }

@@ -53,9 +53,9 @@ func (s *simulation) wantRemedyClears(fires func() bool, cause, remedy func()) {
 		s.T.Fatal("the alert fires without a cause")
 	}
 	cause()
-	s.Await("the alert fires", fires)
+	awaitAlert(s.Lab, "the alert fires", fires)
 	remedy()
-	s.Await("the alert clears", func() bool { return !fires() })
+	awaitAlert(s.Lab, "the alert clears", func() bool { return !fires() })
 }
 
 func (s *simulation) raiseFlushMessages(topic bt.Topic) {
