@@ -60,6 +60,7 @@ var effects = []struct {
 	{regexp.MustCompile(`^store |for the store`), 0, storeDown},
 	{regexp.MustCompile(`^store corrupts`), 0, rottenObject},
 	{regexp.MustCompile(`^store .* while a disk fills`), refusal | tornFiles | outage, 0},
+	{regexp.MustCompile(`^store (is emptied|corrupts an object that one)`), 0, refusal | outage}, // All disks fill up.
 	{regexp.MustCompile(`^dead letters`), 0, noDeadLetters},
 	{regexp.MustCompile(`^flood of producers`), 0, flood | outage},
 	{regexp.MustCompile(`source`), 0, sourceDown},

@@ -25,9 +25,9 @@ type uploaded struct {
 	values []string
 }
 
-// newUploaded returns a partition on all nodes, led by the first, of which nothing is evicted.
+// newUploaded returns a partition on up to three nodes, led by the first, of which nothing is evicted.
 func (s *simulation) newUploaded(objects int) *uploaded {
-	replicas := []int32{1, 2, 3}[:len(s.Nodes)]
+	replicas := []int32{1, 2, 3}[:min(3, len(s.Nodes))]
 	topic := s.NewTopic(s.T, map[string]string{"remote.storage.enable": "true"}, replicas)
 	u := &uploaded{Partition: lab.Partition{Lab: s.Lab, Topic: topic}, s: s}
 	for i := range objects {

@@ -36,12 +36,12 @@ func (s *simulation) corruptionFaults() []fault {
 				}
 			}
 		}},
-		{"rot and a lost index store", needsNode | needsReplicas, func(n *bt.Node) func() {
+		s.followed(fault{"rot and a lost index store", needsNode | needsReplicas, func(n *bt.Node) func() {
 			n.End()
 			s.flipBit(n)
 			s.loseIndexStore(n)
 			return func() { n.Spawn(s.T) }
-		}},
+		}}, s.crashAtStart()),
 		{"rot and a power cut at its repair", needsNode | needsReplicas, func(n *bt.Node) func() {
 			path := s.rotOnDevice(n)
 			_ = n.Disk().Evict(path) // No place may have been found.

@@ -23,11 +23,11 @@ func (s *simulation) takeBackups() {
 
 func (s *simulation) diskFaults() []fault {
 	whileDown := func(name string, damage func(*bt.Node)) fault {
-		return fault{name, needsNode | needsReplicas, func(n *bt.Node) func() {
+		return s.followed(fault{name, needsNode | needsReplicas, func(n *bt.Node) func() {
 			n.End()
 			damage(n)
 			return func() { n.Spawn(s.T) }
-		}}
+		}}, s.crashAtStart())
 	}
 	return []fault{
 		whileDown("wipe", func(n *bt.Node) { n.Wipe(s.T) }),

@@ -5,9 +5,11 @@ package scenario
 import (
 	"math/rand/v2"
 	"net/netip"
+	"strings"
 	"time"
 
 	"millrace/diskio/disktest"
+	"millrace/engine/ondisk"
 	"millrace/sim/kernel"
 	bt "millrace/test/brokertest"
 )
@@ -20,11 +22,11 @@ func (s *simulation) processFaults() []fault {
 	}
 	faults := []fault{
 		{"kill", needsNode, s.crashNow(s.kill)},
-		{"kill at a disk operation", needsNode, s.crashAtDiskOperation(s.kill)},
+		s.followed(fault{"kill at a disk operation", needsNode, s.crashAtDiskOperation(s.kill)}, s.crashAtStart()),
 		{"kill after a message", needsNode, s.crashAfterMessage(s.kill)},
-		{"kill all", needsAllNodes, s.crashAll(s.kill)},
+		s.followed(fault{"kill all", needsAllNodes, s.crashAll(s.kill)}, s.crashAtStart()),
 		{"power cut", power, s.crashNow(s.cutPower)},
-		{"power cut at a disk operation", power, s.crashAtDiskOperation(s.cutPower)},
+		s.followed(fault{"power cut at a disk operation", power, s.crashAtDiskOperation(s.cutPower)}, s.crashAtStart()),
 		{"power cut after a message", power, s.crashAfterMessage(s.cutPower)},
 		{"clean stop", needsNode, func(n *bt.Node) func() {
 			n.Stop(s.T)
@@ -41,7 +43,8 @@ func (s *simulation) processFaults() []fault {
 		}},
 	}
 	if s.durable {
-		faults = append(faults, fault{"power cut of all", needsAllNodes | needsReplicas, s.crashAll(s.cutPower)})
+		all := fault{"power cut of all", needsAllNodes | needsReplicas, s.crashAll(s.cutPower)}
+		faults = append(faults, s.followed(all, s.crashAtStart()))
 		faults = append(faults, s.rotFaults()...)
 	}
 	return faults
@@ -65,7 +68,9 @@ func (s *simulation) crashAll(crash func(*bt.Node)) func(*bt.Node) func() {
 		}
 		return func() {
 			for _, i := range rand.Perm(len(s.Nodes)) {
-				s.Nodes[i].Spawn(s.T)
+				if !s.Nodes[i].Alive() { // A follow-up may have started it.
+					s.Nodes[i].Spawn(s.T)
+				}
 				time.Sleep(rand.N(time.Second))
 			}
 		}
@@ -89,6 +94,40 @@ func (s *simulation) crashWhen(crash func(*bt.Node), n *bt.Node, watch func(even
 		crash(n)
 	}
 	return func() { n.Spawn(s.T) }
+}
+
+// crashAfterStep crashes a node a few changes of its disk after the first operation that step accepts. It waits for that operation for
+// patience longer than crashWhen does. The crash loses no acknowledged record.
+func (s *simulation) crashAfterStep(n *bt.Node, patience time.Duration, step func(k disktest.Kind, path string) bool) {
+	crash := s.kill
+	if s.durable && rand.IntN(2) == 0 {
+		crash = s.cutPower
+	}
+
+	reached := false
+	s.crashWhen(crash, n, func(event func()) {
+		n.BeforeDiskOperation = func(k disktest.Kind, path string) {
+			reached = reached || step(k, path)
+			if reached && k != disktest.KindRead {
+				event()
+			}
+		}
+		for began := time.Now(); !reached && time.Since(began) < patience; {
+			time.Sleep(10 * time.Millisecond)
+		}
+	})
+}
+
+// crashAtStart follows a fault that has left its node down. The node starts, and crashes early, while it recovers its logs, or after that.
+func (s *simulation) crashAtStart() followUp {
+	return followUp{"then a crash at the start", func(n *bt.Node) {
+		n.Spawn(s.T)
+		s.crashAfterStep(n, 0, bt.Pick(
+			func(disktest.Kind, string) bool { return true },
+			func(_ disktest.Kind, path string) bool { return strings.Contains(path, ondisk.SegmentSuffix) },
+			func(disktest.Kind, string) bool { return false },
+		))
+	}}
 }
 
 func (s *simulation) crashAtDiskOperation(crash func(*bt.Node)) func(*bt.Node) func() {

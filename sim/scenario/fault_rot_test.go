@@ -22,11 +22,11 @@ import (
 // rotFaults damage one node while all hosts are without power. They need an fsync of every append.
 func (s *simulation) rotFaults() []fault {
 	afterPowerCut := func(name string, damage func(*bt.Node)) fault {
-		return fault{name + " after a power cut of all", needsAllNodes | needsReplicas, func(n *bt.Node) func() {
+		return s.followed(fault{name + " after a power cut of all", needsAllNodes | needsReplicas, func(n *bt.Node) func() {
 			restart := s.crashAll(s.cutPower)(n)
 			damage(n)
 			return func() { restart(); s.repairIfRefused(n) }
-		}}
+		}}, s.crashAtStart())
 	}
 	return []fault{
 		afterPowerCut("rot in the journal", s.rotJournal),
@@ -40,8 +40,8 @@ func (s *simulation) rotFaults() []fault {
 // soloRotFaults need a healthy cluster, and an fsync of every append.
 func (s *simulation) soloRotFaults() []fault {
 	faults := []fault{
-		{"rot on two nodes after a power cut of all", needsAllNodes, s.rotSeveral},
-		{"rot in every replica after a power cut of all", needsAllNodes, s.rotEveryReplica},
+		s.followed(fault{"rot on two nodes after a power cut of all", needsAllNodes, s.rotSeveral}, s.crashAtStart()),
+		s.followed(fault{"rot in every replica after a power cut of all", needsAllNodes, s.rotEveryReplica}, s.crashAtStart()),
 	}
 	if len(s.Nodes) == 3 {
 		faults = append(faults, fault{"rot in the Raft log of a bare majority", needsAllNodes, s.rotBareMajority})

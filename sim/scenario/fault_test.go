@@ -76,9 +76,14 @@ func (s *simulation) drawFaults() []fault {
 
 // chosen returns the faults that match the pattern of the run.
 func (s *simulation) chosen(faults []fault) []fault {
+	pattern := s.faultPattern()
+	return slices.DeleteFunc(slices.Clone(faults), func(f fault) bool { return !pattern.MatchString(f.name) })
+}
+
+func (s *simulation) faultPattern() *regexp.Regexp {
 	pattern, err := regexp.Compile(os.Getenv("MILLRACE_TEST_FAULTS"))
 	s.Check(err)
-	return slices.DeleteFunc(slices.Clone(faults), func(f fault) bool { return !pattern.MatchString(f.name) })
+	return pattern
 }
 
 // victim prefers the controller, which also coordinates groups and transactions.
@@ -154,14 +159,19 @@ func (s *simulation) restsOnOneReplica(n *bt.Node) bool {
 }
 
 func (s *simulation) begin(f fault, n *bt.Node) (end func()) {
-	s.run.Faults[f.name]++
 	s.begun++
-	s.noteFault(f.name, n.ID)
-	bt.Note("FAULT %s: node %d", f.name, n.ID)
+	s.announce(f.name, n)
 	undo := f.begin(n)
 	return func() {
 		bt.Note("END of %s: node %d", f.name, n.ID)
 		undo()
 		s.ended++
 	}
+}
+
+// announce counts a fault or a follow-up, logs it, and lets it explain complaints.
+func (s *simulation) announce(name string, n *bt.Node) {
+	s.run.Faults[name]++
+	s.noteFault(name, n.ID)
+	bt.Note("FAULT %s: node %d", name, n.ID)
 }

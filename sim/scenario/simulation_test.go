@@ -140,6 +140,7 @@ func TestRandomFaults(t *testing.T) {
 		}
 		s.calmAfter()
 		s.injectCorruption()
+		s.injectLastCopyFault()
 		s.injectLostMarkers()
 		if w.name == "log" {
 			s.floodWithProducers()
