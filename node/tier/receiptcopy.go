@@ -148,14 +148,14 @@ func (p *partition) noteCopyLocked(from, end int64, answered bool, attemptsMax i
 	}
 }
 
-// refreshReceipts replaces the receipts of the offsets [from, end) by the leader's, where it has some.
+// refreshReceipts replaces the receipts of the offsets [from, end) by the leader's, where it has some and this replica distrusts none.
 func (s *Service) refreshReceipts(ctx context.Context, id model.ShardID, receipts *receiptList, from, end int64) {
 	_, assigned := s.image().Partition(id)
 	if assigned == nil || assigned.Leader < 0 {
 		return
 	}
 	if answer, err := receiptsQuery.Ask(ctx, s.o.RPC, assigned.Leader, receiptsRequest{id, from, end}); err == nil {
-		receipts.add(answer.Receipts)
+		receipts.refresh(answer.Receipts)
 	}
 }
 

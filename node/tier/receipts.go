@@ -71,6 +71,19 @@ func (r *receiptList) distrust(from, end int64) {
 	}
 }
 
+// refresh is add for the receipts of a peer, but leaves what is distrusted. The peer may not know of the damage.
+func (r *receiptList) refresh(some copies.Receipts) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	var distrusted copies.Receipts
+	for _, own := range r.all {
+		if own.Gap && own.Fingerprint == 0 {
+			distrusted = append(distrusted, own)
+		}
+	}
+	r.all = distrusted.Fill(some).Fill(r.all)
+}
+
 // revoke removes the receipts of the offsets [from, end). Unlike distrust, it lets those of a peer take their place.
 func (r *receiptList) revoke(from, end int64) {
 	r.mu.Lock()

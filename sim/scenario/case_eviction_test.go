@@ -213,3 +213,21 @@ func TestO74FollowerDoesNotMissAnObjectWhoseRecordsAreDeletedMeanwhile(t *testin
 		s.Await("the old log is removed", func() bool { return !u.setAsideOn(follower) })
 	})
 }
+
+// The former leader follows one that has never read the object, and whose receipt is older than the damage.
+func TestO74ReplicaThatFoundABadObjectKeepsItsRecordsAfterARestartInAnOutage(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		s.runFor(5 * time.Minute)
+		s.addBucket()
+		s.StartAll()
+		s.openAdmin()
+		finder := s.Nodes[0]
+		fillDisksAndCheck := s.showBadObject(finder)
+
+		s.bucket.SetFault(objstoretest.Down())
+		finder.Stop(s.T)
+		s.StartAll()
+		s.awaitInSync()
+		fillDisksAndCheck()
+	})
+}
