@@ -4,6 +4,7 @@ package scenario
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -120,8 +121,13 @@ func (s *simulation) outlastSickness(f fault, n *bt.Node) {
 	watching.Go(func() { c.watch(c.bound + 2*time.Second) })
 	time.Sleep(lab.PauseMax)
 	s.lasting = true
+	// A node stays in sync if its links add less than a session timeout. That can still outlast the locks and the requests of a queue's
+	// consumers, which are far shorter than the defaults.
+	impatient := f.name == slowLinks && s.run.Workload == "queue" && s.staysInSync(n)
 	began := time.Now()
-	s.awaitProgress()
+	if !impatient {
+		s.awaitProgress()
+	}
 	// The workloads rest, freeze and wait for timeouts of their own.
 	if took := time.Since(began); took > lab.PauseMax+s.Paced(time.Second) {
 		s.T.Errorf("the workloads have gone on only after %v", lab.PauseMax+took)
@@ -136,6 +142,15 @@ func (s *simulation) outlastSickness(f fault, n *bt.Node) {
 	c.StopProducing()
 	s.Await("the default client has read everything", func() bool { return len(c.pending) == 0 })
 	c.Close()
+}
+
+// staysInSync reports whether another node sees a node in the ISR of all its partitions.
+func (s *simulation) staysInSync(n *bt.Node) bool {
+	metadata, _ := s.ask(s.Others(n)[0], kmsg.NewPtrMetadataRequest()).(*kmsg.MetadataResponse)
+	hasLeft := func(p bt.Partition) bool { return slices.Contains(p.Replicas, n.ID) && !slices.Contains(p.ISR, n.ID) }
+	return metadata != nil && !slices.ContainsFunc(metadata.Topics, func(t kmsg.MetadataResponseTopic) bool {
+		return slices.ContainsFunc(t.Partitions, hasLeft)
+	})
 }
 
 // slowAllDisks checks that no leader and no ISR changes when the data disks of all nodes are slow or hang together.
