@@ -64,6 +64,7 @@ func (r *shardRecovery) noteCutTails() {
 	// Only the last segment that has records, and the empty ones after it, can hold bytes beyond the log end.
 	for i, s := range slices.Backward(r.segments) {
 		end := s.published.Load()
+		//rule: a cut tail outlives the next start; off: r.sizes[s.number] > end && s.mustRoll
 		if r.sizes[s.number] > end && (s.mustRoll || i < len(r.segments)-1) {
 			note(s.path, end)
 		}

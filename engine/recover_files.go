@@ -148,7 +148,7 @@ func (r *shardRecovery) handleOtherFile(name, path string) {
 		if "."+suffix == ondisk.SegmentSuffix+deletedSuffix || strings.HasSuffix(suffix, ondisk.UnfinishedSuffix) {
 			sh.store.fileReaper.remove(path, false /* tree */, 0 /* delay */)
 		} else if strings.HasSuffix(name, ondisk.SegmentSuffix+setaside.CutSuffix) {
-			r.aside = append(r.aside, path)
+			r.aside = append(r.aside, path) //rule: a start takes over the cut files of the last
 		}
 		return
 	}

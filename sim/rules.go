@@ -27,6 +27,10 @@ var (
 	mqttDamage        = aim{"mqtt", "damaged fresh"}
 	mqttCrashes       = aim{"mqtt", "^kill|slow disk"}
 	storeRot          = aim{"tiering", "corrupts an object"}
+	cutTailRestart    = aim{"log", "last copy in a cut tail|crash at the start"}
+	cutTailDiscard    = aim{"log", "last copy in a cut tail|files are discarded"}
+	emptiedRestart    = aim{"tiering", "is emptied|outage and a restart"}
+	badObjectRestart  = aim{"tiering", "one replica reads|outage and a restart"}
 	logFilled         = aim{"log", "records fill all"}
 	sourceFaults      = aim{"mirror", "source|slow link"}
 )
@@ -72,6 +76,8 @@ var rules = append([]rule{
 	{"logs are compared after a power cut", script("TestV30BitInTheLeadersJournalLosesNoRecord")},
 	{"the longest log is completed from cut tails", script("TestV32BitsInDifferentRecordsOfAllReplicasLoseNone")},
 	{"a cut tail outlives its segment", script("TestV37CutTailOutlivesAnEvictionAndAPowerCut")},
+	{"a cut tail outlives the next start", cutTailRestart},
+	{"a start takes over the cut files of the last", cutTailDiscard},
 	{"a shard without a role does not lead", script("TestV42CutTailOutlivesRetentionWhileItsNodeWaitsForOthers")},
 	{"stale sectors hide no append of a cut tail", script("TestV42StaleSectorHidesNoRecordOfACutTail")},
 	{"the ISR of a previous run lets no copy go", script("TestV42CutTailOutlivesASlowRegistration")},
@@ -165,6 +171,9 @@ var rules = append([]rule{
 	{"lost receipts are made up for", script("TestO84LostReceiptsAreReadOnceAndLeaveNoGap")},
 	{"an emptied store is no outage", script("TestO80FullDisksKeepTheRecordsOfALostBucket")},
 	{"silence does not end the doubt of an emptied store", script("TestO80FullDisksKeepTheRecordsOfALostBucket")},
+	{"a node in doubt vouches for no other", emptiedRestart},
+	{"a distrusted receipt is not copied again", badObjectRestart},
+	{"the leader's receipt ends no distrust", badObjectRestart},
 	{"an upload needs the store's receipt", script("TestUploadThatAGatewayAnswersIsNotCountedAsTiered")},
 
 	// The mirror.
@@ -193,4 +202,5 @@ var rare = []string{
 	"reassignment keeps the redundancy",
 	"a cut tail outlives its segment", "a stalled directory frees the budget of requests",
 	"a streamed record is verified before its end",
+	"a node in doubt vouches for no other", "the leader's receipt ends no distrust",
 }

@@ -37,7 +37,8 @@ const vouchQuery rpc.Query[struct{}, bool] = "tier.mayevict"
 
 func (s *Service) answerVouch(context.Context, struct{}) (bool, error) {
 	store := s.storeState()
-	return store.Trusted() && !store.MaybeEmptied, nil
+	vouches := store.Trusted() && !store.MaybeEmptied //rule: a node in doubt vouches for no other; off: store.Trusted()
+	return vouches, nil
 }
 
 // storeState returns what this node knows of the store.

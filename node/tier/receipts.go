@@ -67,7 +67,7 @@ func (r *receiptList) fill(some copies.Receipts) {
 // distrust keeps the offsets [from, end) from being evicted before they are read again. A removed receipt would come back from a peer.
 func (r *receiptList) distrust(from, end int64) {
 	if from < end {
-		r.add(copies.Receipts{{From: from, End: end, Gap: true}})
+		r.add(copies.Receipts{{From: from, End: end, Gap: true}}) //rule: a distrusted receipt is not copied again; off: { r.revoke(from, end) }
 	}
 }
 
@@ -77,7 +77,7 @@ func (r *receiptList) refresh(some copies.Receipts) {
 	defer r.mu.Unlock()
 	var distrusted copies.Receipts
 	for _, own := range r.all {
-		if own.Gap && own.Fingerprint == 0 {
+		if own.Gap && own.Fingerprint == 0 { //rule: the leader's receipt ends no distrust; off: false
 			distrusted = append(distrusted, own)
 		}
 	}
