@@ -14,7 +14,7 @@ import (
 func TestProduceNamesDuplicatesAfterAGap(t *testing.T) {
 	p := &production{skipped: 10, progress: &base.Progress{}, complaint: &complaint{}, beyond: new(atomic.Pointer[error])}
 	for index, err := range map[uint64]error{0: nil, 1: kerr.InvalidTimestamp, 2: nil, 3: kerr.InvalidTimestamp} {
-		p.settle(index, &kgo.Record{}, err)
+		p.finishRecord(index, &kgo.Record{}, err)
 	}
 	if err := p.outcome(nil); !strings.HasSuffix(err.Error(), "--skip 11, which writes 1 acknowledged record a second time") {
 		t.Error(err)
@@ -23,7 +23,7 @@ func TestProduceNamesDuplicatesAfterAGap(t *testing.T) {
 
 func TestProduceWarnsOfDuplicatesAfterATimeout(t *testing.T) {
 	p := &production{progress: &base.Progress{}, complaint: &complaint{}, beyond: new(atomic.Pointer[error])}
-	p.settle(0, &kgo.Record{}, kerr.RequestTimedOut)
+	p.finishRecord(0, &kgo.Record{}, kerr.RequestTimedOut)
 	if err := p.outcome(nil); !strings.Contains(err.Error(), "may have stored") {
 		t.Error(err)
 	}
