@@ -1,5 +1,7 @@
 """kafka-python in the routine."""
+import signal
 import sys
+import threading
 from functools import partial
 
 from kafka import KafkaConsumer, KafkaProducer
@@ -20,12 +22,19 @@ def produce() -> None:
 
 def consume(group: str, *topics: str) -> None:
     consumer = KafkaConsumer(*topics, **CONFIG, group_id=group, auto_offset_reset="earliest")
-    running = lines.in_background(sys.stdin.read)
-    while running():
-        for records in consumer.poll(500).values():
-            for r in records:
-                lines.received(r.topic, r.partition, r.offset, r.value)
-    consumer.close()
+
+    # If poll times out while the group is joined, kafka-python can drop the assignment. So it waits without end, until a signal.
+    def interrupt_at_end() -> None:
+        sys.stdin.read()
+        signal.pthread_kill(threading.main_thread().ident, signal.SIGUSR1)
+
+    signal.signal(signal.SIGUSR1, lambda *_: sys.exit())
+    try:
+        lines.in_background(interrupt_at_end)
+        for r in consumer:
+            lines.received(r.topic, r.partition, r.offset, r.value)
+    finally:
+        consumer.close()
 
 
 if lines.MODE == "produce":
