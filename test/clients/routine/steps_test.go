@@ -65,7 +65,7 @@ func steps() []step {
 		{"added-partitions", (*routine).useAddedPartitions, false},
 		{"compaction", (*routine).compact, false},
 		{"eviction", (*routine).evict, false},
-		{"recreated-topic", (*routine).recreate, true},
+		{"recreated-topic", (*routine).recreate, true}, // The new topic may have another leader.
 		{"expired-offsets", (*routine).readAgain, false},
 	}
 }

@@ -11,8 +11,8 @@ import (
 //
 //   - Which client has a request under way when something moves. An error is expected of every client if Kafka has sent it to any.
 //   - Which request that is. An error of a race is expected of all APIs of that race if Kafka has sent it for one.
-//   - What a client's own retries make of a change of leader. A fault in elections or in the rolling restart is expected if the same
-//     producer or consumer has had any in either on Kafka.
+//   - What a client's own retries make of a change of leader. A fault in a step that moves leaders is expected if the same
+//     producer or consumer has had any in the elections or the rolling restart on Kafka.
 //
 // All else must match: the API and the code of an error, and the client, the step and the kind of a fault.
 
@@ -46,9 +46,9 @@ func (t table) allows(f finding) bool {
 	}
 
 	prefixes := []string{f.row()}
-	if f.step == elections || f.step == rollingRestart {
+	if slices.ContainsFunc(steps(), func(s step) bool { return s.name == f.step && s.leadersMove }) {
 		role, _, _ := strings.Cut(f.fault, " ")
-		prefixes = []string{finding{step: elections, fault: role}.row(), finding{step: rollingRestart, fault: role}.row()}
+		prefixes = append(prefixes, finding{step: elections, fault: role}.row(), finding{step: rollingRestart, fault: role}.row())
 	}
 	for row, clients := range t {
 		if slices.Contains(clients, f.client) && slices.ContainsFunc(prefixes, func(p string) bool { return strings.HasPrefix(row, p) }) {
