@@ -50,7 +50,7 @@ const (
 type step struct {
 	name        string
 	do          func(*routine)
-	leadersMove bool
+	leadersMove bool // or have moved since the producers last learnt those of its partitions
 }
 
 func steps() []step {
@@ -62,8 +62,8 @@ func steps() []step {
 		{"expired-producers", (*routine).returnAfterExpiry, false},
 		{rollingRestart, (*routine).growAndRestart, true},
 		{"retention", (*routine).outrunConsumers, false},
-		{"added-partitions", (*routine).useAddedPartitions, false},
-		{"compaction", (*routine).compact, false},
+		{"added-partitions", (*routine).useAddedPartitions, true},
+		{"compaction", (*routine).compact, true},
 		{"eviction", (*routine).evict, false},
 		{"recreated-topic", (*routine).recreate, true}, // The new topic may have another leader.
 		{"expired-offsets", (*routine).readAgain, false},
@@ -224,7 +224,7 @@ func (r *routine) compact() {
 	for i := range 10 {
 		check(r.t, neighbour.ProduceSync(r.t.Context(), &kgo.Record{Topic: compacted, Key: []byte("neighbour"), Value: fmt.Append(nil, i)}).FirstErr())
 	}
-	r.judge(false)
+	r.judge(true)
 
 	latest := map[string]stored{}
 	for _, record := range r.read([]partition{where})[where] {

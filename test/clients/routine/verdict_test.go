@@ -115,7 +115,7 @@ func TestVerdictForgivesOnlyChance(t *testing.T) {
 		{client: "b", step: elections, fault: "producer fails"}:                false,
 		{client: "a", step: "retention", fault: "producer fails"}:              true,
 		{client: "a", step: "retention", fault: "producer loses"}:              false,
-		{client: "a", step: "compaction", fault: "producer fails"}:             false,
+		{client: "a", step: "eviction", fault: "producer fails"}:               false,
 	} {
 		if got := expected.allows(f) || byDesign(f); got != want {
 			t.Errorf("%v: allowed is %v, want %v", f, got, want)
