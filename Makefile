@@ -65,6 +65,7 @@ Before a release (.ci/release)
   test-e2e               five Kafka clients
   test-s3                tiering and restore on an S3 server
   test-model-rules       the model of replication, which must fail without each rule
+  test-routine           what whole clients meet in routine operation, beside Kafka's table
   test-old-clients       clients that Kafka 4 refuses, through a rolling restart
   test-paho              the tests of an MQTT client
   test-backends          both disk backends on two file systems

@@ -82,7 +82,7 @@ func simulated(file string) bool {
 }
 
 func (s subject) covers(file string) bool {
-	return slices.ContainsFunc(s.paths, func(prefix string) bool { return strings.HasPrefix(file+"/", prefix+"/") })
+	return slices.ContainsFunc(s.paths, func(name string) bool { return strings.HasPrefix(file+"/", strings.TrimSuffix(name+"/", "*/")) })
 }
 
 // steps returns the arguments of each call of make. Those that find most for their time come first.

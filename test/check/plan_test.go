@@ -24,6 +24,8 @@ func TestStepsFollowTheChange(t *testing.T) {
 	const scripts = "sim ARGS=-test . -seeds 1"
 	f(change{path: "node/tier/sweep.go"}, scripts,
 		"test PKG=./cmd/broker ./node/tier ./test/backup ./test/protocol ./test/tier", "lint", "race PKG=./node/tier ARGS=-short", "test-s3")
+	f(change{path: "kafka/fetchplan.go"}, scripts,
+		"test PKG=./kafka ./test/access ./test/protocol", "lint", "race PKG=./kafka ARGS=-short", "test-e2e", "test-routine")
 	f(change{path: "sim/heap/testdata/a/b"}, "test PKG=./sim/heap", "lint", "race PKG=./sim/heap ARGS=-short")
 
 	const raced = "race PKG=./engine ARGS=-short"
@@ -64,8 +66,8 @@ func read(t *testing.T, patterns ...string) (text string) {
 func TestTableNamesWhatExists(t *testing.T) {
 	for _, s := range subjects {
 		for _, name := range slices.Concat(s.paths, s.suites, s.long) {
-			if _, err := os.Stat("../../" + name); err != nil {
-				t.Error(err)
+			if found, _ := filepath.Glob("../../" + name); found == nil {
+				t.Errorf("%s does not exist", name)
 			}
 		}
 		for script, targets := range map[string][]string{".ci/run": s.ci, ".ci/release": slices.Concat(s.targets, s.release)} {

@@ -2,7 +2,7 @@ package main
 
 // subject says what tests the code below some paths, beyond each package's own tests.
 type subject struct {
-	paths   []string // folders and files
+	paths   []string // Folders and files. A final * stands for the rest of a name.
 	suites  []string // Packages that test it from outside. They run with -short, like the changed ones.
 	long    []string // Packages that run at full length.
 	targets []string // Targets of .ci/release that a check runs too.
@@ -26,6 +26,8 @@ var subjects = []subject{
 	{paths: []string{"internal", "node", "meta/config"}, suites: []string{"cmd/broker", "test/protocol"}},
 	{paths: []string{"kafka"}, suites: []string{"kafka", "test/protocol", "test/access"}, targets: []string{"test-e2e"},
 		release: []string{"test-differential", "test-kafka"}},
+	{paths: []string{"kafka/00_produce.go", "kafka/produce*", "kafka/01_fetch.go", "kafka/fetch*", "kafka/errcode", "kafka/recordbatch",
+		"engine/producers", "engine/state_producers.go", "node/partition", "test/clients/routine"}, targets: []string{"test-routine"}},
 	{paths: []string{"kafka/adminapi"}, suites: []string{"cmd/cli"}, ci: []string{"test-cluster"}},
 	{paths: []string{"kafka/legacy"}, release: []string{"test-old-clients"}},
 	{paths: []string{"kafka/recordbatch", "packed", "perf"}, suites: []string{"test/protocol"}, release: []string{"test-arm64"}},
