@@ -210,6 +210,7 @@ lint:
 	$(UNOPTIMIZED) $(GO) vet -tags invariants,sim $(TAGGED)
 	GOGC=200 $(GO) run $(STATICCHECK) ./...
 	$(UNOPTIMIZED) GOGC=200 $(GO) run $(STATICCHECK) -tags invariants,sim $(TAGGED)
+	cd test/clients && $(GO) vet ./routine/... && GOGC=200 $(GO) run $(STATICCHECK) ./routine/...
 	$(GO) test -run '^TestTidy' ./test/tidy
 	.ci/lint-scripts
 
