@@ -195,8 +195,8 @@ func (sh *Shard) recentAppends() map[int64]compact.RecentAppends {
 	return recent
 }
 
-// noteCleaned stores the progress of compaction. It does not fsync: if a power cut loses the update, the work is repeated. held is the
-// lowest tombstone bound that would release another expired tombstone, or 0.
+// noteCleaned stores the progress of compaction. held is the lowest tombstone bound that would release another expired tombstone,
+// or 0.
 func (p *compactionPlan) noteCleaned(v ondisk.CleanedValue, held int64) error {
 	sh := p.shard
 	store := sh.store
@@ -212,7 +212,9 @@ func (p *compactionPlan) noteCleaned(v ondisk.CleanedValue, held int64) error {
 		saved.Horizon = p.now // the first compaction after a start finds the held tombstones again
 	}
 	b.SetCleaned(sh.id, saved)
-	if err := store.index.Commit(b, false /* sync */); err != nil {
+	// A log that a start sets aside has no config. Only its progress then says that it is compacted, without which it repairs no other.
+	first := sh.compaction.upTo.Load() <= sh.logStart.Load() //rule: a compacted log is known as such after a crash; off: false
+	if err := store.index.Commit(b, first /* sync */); err != nil {
 		return fmt.Errorf("%w: %w", ErrStorage, err)
 	}
 

@@ -140,6 +140,7 @@ var rules = append([]rule{
 	// Repairing.
 	{"damage is repaired", logRot},
 	{"a patch is as compacted as its log", compactionRot},
+	{"a compacted log is known as such after a crash", script("TestCopyThatWasCompactedJustBeforeAKillRepairsItsSuccessors")},
 	{"no placeholder is stored above the high watermark", script("TestStoreRepairsWithNoPlaceholderAboveTheHighWatermark")},
 	{"a streamed record is verified before its end", script("TestE35StreamedRecordSurvivesColdPagesButNoWrongBit")},
 	{"damage that is not committed is not copied", script("TestV75DamagedRecordIsNotAcknowledged")},
