@@ -121,9 +121,10 @@ func (s *simulation) outlastSickness(f fault, n *bt.Node) {
 	watching.Go(func() { c.watch(c.bound + 2*time.Second) })
 	time.Sleep(lab.PauseMax)
 	s.lasting = true
-	// A node stays in sync if its links add less than a session timeout. That can still outlast the locks and the requests of a queue's
-	// consumers, which are far shorter than the defaults.
-	impatient := f.name == slowLinks && s.run.Workload == "queue" && s.staysInSync(n)
+	// A node stays in sync if it is late by less than a session timeout. That can still outlast the locks and the requests of a queue's
+	// consumers, or the transactions of a chain, whose timeouts are far shorter than the defaults.
+	hasShortTimeouts := (f.name == slowLinks && s.run.Workload == "queue") || f.name == starvedCPU
+	impatient := hasShortTimeouts && s.staysInSync(n)
 	began := time.Now()
 	if !impatient {
 		s.awaitProgress()
