@@ -18,7 +18,7 @@ SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct 2>/dev/null || 
 export SOURCE_DATE_EPOCH RELEASE ARCH CGO_ENABLED=0 TZ=UTC LC_ALL=C
 
 build() {
-  [ -e "$work/$1" ] || GOARCH=$1 "$GO" build -trimpath="${TRIMPATH:-true}" -ldflags "-s -w -X main.version=$VERSION" -o "$work/$1" ./cmd/millrace
+  [ -e "$work/$1" ] || GOARCH=$1 "$GO" build -trimpath -ldflags "-s -w -X main.version=$VERSION" -o "$work/$1" ./cmd/millrace
 }
 
 # The licenses of the linked modules must accompany a binary.

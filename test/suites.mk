@@ -178,5 +178,5 @@ test-clients-secure: build
 
 # The Kafka modules of Testcontainers for Java, Go and Python on that image. Needs root, podman, runc, Java, Maven and Python.
 test-containers:
-	$(MAKE) dist-shell ARCHS=$$($(GO) env GOHOSTARCH) TRIMPATH=false
+	$(MAKE) dist-shell ARCHS=$$($(GO) env GOHOSTARCH)
 	packaging/test/testcontainers/run.sh dist/millrace-shell-*-oci.tar

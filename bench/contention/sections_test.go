@@ -5,6 +5,9 @@ import (
 	"go/importer"
 	"go/parser"
 	"go/token"
+	"io"
+	"os"
+	"os/exec"
 	"slices"
 	"strings"
 	"testing"
@@ -57,7 +60,15 @@ func TestCriticalSections(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := s.add("p", files, []*ast.File{parsed}, importer.Default()); err != nil {
+	// The default importer needs GOROOT, which -trimpath removes from the test.
+	imports := importer.ForCompiler(files, "gc", func(path string) (io.ReadCloser, error) {
+		export, err := exec.Command("go", "list", "-export", "-f", "{{.Export}}", path).Output()
+		if err != nil {
+			return nil, err
+		}
+		return os.Open(strings.TrimSpace(string(export)))
+	})
+	if err := s.add("p", files, []*ast.File{parsed}, imports); err != nil {
 		t.Fatal(err)
 	}
 	stack := func(places ...string) (frames []profile.Frame) {

@@ -61,10 +61,7 @@ trap 'rm -rf "$work"; find "$cgroup" -depth -type d -delete' EXIT
 
 umask 022
 git -c advice.detachedHead=false clone -q --depth 1 "file://$here/../.." "$work/clone"
-# The clone is built under the path of this checkout and without -trimpath, so that the packages come from the cache of other builds.
-# shellcheck disable=SC2016 # The inner shell expands these.
-unshare --mount sh -c 'mount --bind "$0" "$1" && cd "$1" && shift && exec make "$@"' "$work/clone" "$(cd "$here/../.." && pwd)" \
-  build dist ARCHS="${ARCHS:-$(go env GOHOSTARCH)}" TRIMPATH="${TRIMPATH:-false}"
+make -C "$work/clone" build dist ARCHS="${ARCHS:-$(go env GOHOSTARCH)}"
 echo "built in $SECONDS s"
 
 touch "$work/output"
