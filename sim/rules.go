@@ -74,7 +74,7 @@ var rules = append([]rule{
 
 	// Damage that passes for a torn write.
 	{"logs are compared after a power cut", script("TestV30BitInTheLeadersJournalLosesNoRecord")},
-	{"the longest log is completed from cut tails", script("TestV32BitsInDifferentRecordsOfAllReplicasLoseNone")},
+	{"the longest log is completed from cut tails", script("TestV42StaleSectorHidesNoRecordOfACutTail")},
 	{"a cut tail outlives its segment", script("TestV37CutTailOutlivesAnEvictionAndAPowerCut")},
 	{"a cut tail outlives the next start", cutTailRestart},
 	{"a start takes over the cut files of the last", cutTailDiscard},
@@ -85,7 +85,7 @@ var rules = append([]rule{
 	{"a corrupt manifest leaves no gap", script("TestK05CorruptManifestForgetsNoAbortAndNoProducer")},
 
 	// Snapshots of all nodes.
-	{"the first election waits for a newer snapshot", script("TestV110SnapshotsOfDifferentAgesEndWithTheNewestRecords")},
+	{"the first election waits for a newer snapshot", script("TestV110ElectionWaitsForTheNewestSnapshotThatStartsLast")},
 	{"an election without a member skips terms", script("TestV110SnapshotThatIsOneElectionAheadNoticesThatItStartsTooLate")},
 	{"a node notices that the others went back", script("TestV110SnapshotThatStartsTooLateNamesTheRecipeThatKeepsItsRecords")},
 	{"a rollback without a reboot is found", logSnapshots},

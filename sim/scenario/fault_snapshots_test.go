@@ -212,6 +212,19 @@ func TestV110SnapshotsOfDifferentAgesEndWithTheNewestRecords(t *testing.T) {
 	})
 }
 
+func TestV110ElectionWaitsForTheNewestSnapshotThatStartsLast(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		b, order := s.restoreUnderLoad(true)
+		older, newest := order[:2], order[2]
+		for _, n := range older {
+			n.Spawn(s.T)
+		}
+		time.Sleep(15 * time.Second) // They would elect a controller meanwhile, if their hosts had not rebooted.
+		newest.Spawn(s.T)
+		b.verify()
+	})
+}
+
 func TestV110SnapshotsRestoredWithoutARebootEndWithTheNewestRecords(t *testing.T) {
 	simulate(t, nodes(3), func(s *simulation) {
 		b, _ := s.restoreUnderLoad(false)
