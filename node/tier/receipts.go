@@ -81,7 +81,7 @@ func (r *receiptList) refresh(some copies.Receipts) {
 			distrusted = append(distrusted, own)
 		}
 	}
-	r.all = distrusted.Fill(some).Fill(r.all)
+	r.setLocked(distrusted.Fill(some).Fill(r.all))
 }
 
 // revoke removes the receipts of the offsets [from, end). Unlike distrust, it lets those of a peer take their place.
