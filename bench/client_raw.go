@@ -79,9 +79,9 @@ func (r *runner) prepare(ctx context.Context, s Settings) (*rawLoad, error) {
 func (r *runner) connectProducers(ctx context.Context, l *rawLoad, g *gate) (err error) {
 	s := l.settings
 	assignments := l.topic.assignments(s.producers())
-	// Each of Options.Producers writes to all partitions, and so takes one assignment for each leader. The settings are reported, so they
+	// Each of Settings.Producers writes to all partitions, and so takes one assignment for each leader. The settings are reported, so they
 	// get the number of connections that are really opened. With roleIdle that number also counts the idle ones, and stays.
-	if n := r.options.Producers; n > 0 {
+	if n := s.Producers; n > 0 {
 		assignments = l.topic.sharedAssignments(n)
 		l.settings.Connections = len(assignments)
 	} else if len(assignments) > s.producers() && s.Role != roleIdle {
@@ -115,10 +115,16 @@ func (r *runner) connectProducers(ctx context.Context, l *rawLoad, g *gate) (err
 		l.producers = append(l.producers, p)
 	}
 
-	if l.schedule != nil {
-		l.schedule.start = r.clock.now() + scheduleStartDelay
-	}
+	l.beginSchedule(r.clock)
 	return nil
+}
+
+// beginSchedule makes the first request of a load at a fixed rate due now. It is called again after further preparations, since the
+// requests that became due meanwhile would queue before the measured ones.
+func (l *rawLoad) beginSchedule(c clock) {
+	if l.schedule != nil {
+		l.schedule.start = c.now() + scheduleStartDelay
+	}
 }
 
 // openReaders opens one reader per leader, which together cover the topic. from holds each partition's start offset, or is nil to

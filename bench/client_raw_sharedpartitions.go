@@ -7,7 +7,7 @@ import (
 	"millrace/bench/wire"
 )
 
-// This file has the variant of the raw load that Options.Producers selects, for the benchmarks of a cluster: every producer writes to
+// This file has the variant of the raw load that Settings.Producers selects, for the benchmarks of a cluster: every producer writes to
 // all partitions, and the readers keep fetch sessions. runner.tail puts it together.
 
 // sharedAssignments gives each of some producers a connection to every leader, for all of that leader's partitions. None is exclusive, so a

@@ -52,10 +52,7 @@ type Options struct {
 	Settings  Settings
 	Clients   map[string]string // Settings of real clients, by the names of Java's.
 	WholePool bool              // A file's producers draw each value at random.
-	// Producers, if above 0, replaces the connections of F3 with that many producers. Like an application, each writes to all partitions
-	// over a connection to every leader. The readers then keep fetch sessions, and each partition takes a batch before the clock starts.
-	Producers int
-	Nodes     []Endpoint // Their metrics give the figures of Figures.Nodes.
+	Nodes     []Endpoint        // Their metrics give the figures of Figures.Nodes.
 	// Processes, if above 1, share a file's load. This is number Process, from 1. Their warm-up begins at Start.
 	Process, Processes int
 	Start              time.Time

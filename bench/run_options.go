@@ -47,6 +47,7 @@ func (o *Options) Settled() ([]Settings, error) {
 		s.scale(o.Scale)
 		s.WholePool = o.WholePool
 		s.RandomBytes = o.Settings.RandomBytes
+		s.Producers = cmp.Or(o.Settings.Producers, s.Producers)
 
 		switch {
 		case o.interval() < max(IntervalMin, s.Duration/intervalsMax):

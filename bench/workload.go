@@ -156,8 +156,8 @@ func logs(codec string, packed bool) Settings {
 
 // Workloads returns all workloads in the order of the documentation.
 func Workloads() []Workload {
-	return slices.Concat(produceWorkloads(), productionWorkloads(), latencyWorkloads(), fetchWorkloads(), scaleWorkloads(),
-		groupWorkloads(), transactionWorkloads(), shareWorkloads(), tlsWorkloads(), mqttWorkloads())
+	return slices.Concat(produceWorkloads(), productionWorkloads(), latencyWorkloads(), fetchWorkloads(), overloadWorkloads(),
+		scaleWorkloads(), groupWorkloads(), transactionWorkloads(), shareWorkloads(), tlsWorkloads(), mqttWorkloads())
 }
 
 // producing returns the flags of workloads that only produce.

@@ -45,6 +45,10 @@ type Settings struct {
 	DrainRatio  float64        `json:"backlog_drain_ratio,omitempty"`
 	Client      ClientSettings `json:"client,omitzero"`
 	Role        string         `json:"role,omitempty"` // Selects a variant of the workload.
+
+	// Producers, if above 0, replaces the connections. Like an application, each producer writes to all partitions over a connection to
+	// every leader. The readers then keep fetch sessions, and each partition takes a batch before the clock starts.
+	Producers int `json:"producers,omitempty"`
 }
 
 // DurationMin is the shortest measured part.

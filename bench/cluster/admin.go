@@ -35,7 +35,7 @@ func get(ctx context.Context, n *peer.Process, path string) ([]byte, error) {
 	return io.ReadAll(io.LimitReader(response.Body, bench.MetricsBytesMax))
 }
 
-// metric returns the sum of a metric over all nodes and labels.
+// metric returns the sum of a metric over all nodes, and over all labels unless name has them.
 func (c *cluster) metric(ctx context.Context, name string) (sum float64, err error) {
 	for _, n := range c.nodes {
 		text, err := get(ctx, n, "/metrics")

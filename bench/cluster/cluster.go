@@ -31,6 +31,7 @@ type cluster struct {
 	volumes             []*volume.Volume
 	delay               *delayLine
 	topics              int
+	warmForLoad         bool // Its nodes have had the warm-up of throughput.go.
 	startTime, startCPU time.Duration
 }
 
@@ -196,6 +197,7 @@ func (c *cluster) stop() {
 	c.delay = nil
 	os.RemoveAll(c.dir)
 	c.nodes, c.volumes, c.dir = nil, nil, ""
+	c.warmForLoad = false
 }
 
 func (c *cluster) cpuTime() (sum time.Duration, err error) {

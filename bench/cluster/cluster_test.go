@@ -29,7 +29,7 @@ func TestBadSelectionIsRefused(t *testing.T) {
 	f("none of the rows", "-rows", "kill", "-systems", "single")
 	f("none of the rows", "-rows", "links", "-systems", "kafka")
 	f("named twice", "-systems", "kafka,kafka")
-	f("not a number between 1 and 64", "-producers", "1,0")
+	f("not a number between 1 and 256", "-producers", "1,0")
 	f("not a number between 3 and", "-throughput-partitions", "2")
 	f("not KEY=VALUE", "-against-set", "a")
 	f("must not be negative", "-warm-max", "-1s")

@@ -31,6 +31,8 @@ func contestRows() []contestRow {
 	sides := []string{millrace, plain, other, kafka, kafkaTLS}
 	return []contestRow{
 		{name: "throughput", systems: sides, run: (*contest).throughput},
+		{name: "overload", systems: []string{millrace, other, kafka}, run: (*contest).overload},
+		{name: "latency", systems: []string{millrace, other, kafka}, run: (*contest).latency},
 		{name: "kafka-tools", systems: sides, run: (*contest).kafkaTools},
 		{name: "links", systems: []string{millrace, compressed}, racks: "abc", run: (*contest).links},
 	}

@@ -45,10 +45,15 @@ func (c *cluster) idle(ctx context.Context) error {
 // payload returns the number of bytes to produce, or an error if the disk lacks space for all replicas.
 func (c *cluster) payload() (int64, error) {
 	bytes := int64(c.megabytes) * 1e6
+	return bytes, c.checkRoom(bytes, "-mb")
+}
+
+// checkRoom fails if the disk lacks space for all replicas of some bytes, whose number a flag sets.
+func (c *cluster) checkRoom(bytes int64, flag string) error {
 	if need, free := bytes*int64(len(c.nodes)+1), compare.FreeRoom(c.dir); free < need {
-		return 0, fmt.Errorf("%d MB are free and %d are needed: lower -mb or choose other -dirs", free/1e6, need/1e6)
+		return fmt.Errorf("%d MB are free and %d are needed: lower %s or choose other -dirs", free/1e6, need/1e6, flag)
 	}
-	return bytes, nil
+	return nil
 }
 
 func (c *cluster) produceCost(ctx context.Context) error {

@@ -17,7 +17,7 @@ import (
 const (
 	// A request that writes to each partition of a leader has to stay below the brokers' limit.
 	widthMax     = 10_000
-	producersMax = 64
+	producersMax = 256
 )
 
 type options struct {
@@ -30,6 +30,9 @@ type options struct {
 
 	// These apply to the rows of contestRows.
 	widths, producers []int
+	floods            []int
+	chart             string
+	latencyTime       time.Duration
 	profiles, goFile  string
 	sync              bool
 	linkTime, limit   time.Duration
@@ -41,7 +44,8 @@ func parse(args []string) (*options, error) {
 		systems:   []string{single, millrace, defaults, plain, compressed, kafka, kafkaTLS},
 		dirs:      []string{"/var/tmp", "/dev/shm"},
 		widths:    []int{100, 1000},
-		producers: []int{1, 8},
+		producers: []int{1, 8, 32},
+		floods:    []int{8, 32, 128},
 		began:     time.Now(),
 	}
 	for _, r := range rows() {
@@ -120,10 +124,10 @@ func (o *options) flags(knownRows []string) *flag.FlagSet {
 
 	flags.IntVar(&o.rounds, "rounds", 1, "repetitions; the table shows median and range")
 	flags.IntVar(&o.repeats, "repeats", 1,
-		"repetitions of production, throughput, kafka-tools and links on the same nodes, which saves warming Kafka again")
+		"repetitions of production and of the rows from throughput on, on the same nodes, which saves warming Kafka again")
 	flags.DurationVar(&o.limit, "limit", 0,
-		"throughput, kafka-tools and links begin no further repeat that would end this long after the start or -await (default no limit)")
-	flags.StringVar(&o.goFile, "await", "", "after their warm-up, throughput, kafka-tools and links wait until this `FILE` exists")
+		"the rows from throughput on begin no further repeat that would end this long after the start or -await (default no limit)")
+	flags.StringVar(&o.goFile, "await", "", "after their warm-up, the rows from throughput on wait until this `FILE` exists")
 	flags.IntVar(&o.megabytes, "mb", 1000,
 		"megabytes produced for the rows cpu, throughput, kafka-tools, catchup, self-healing, distant and near")
 
@@ -140,8 +144,12 @@ func (o *options) flags(knownRows []string) *flag.FlagSet {
 	flags.DurationVar(&o.linkTime, "links-time", 15*time.Second, "how long the row links measures each load")
 	numbers(&o.widths, "throughput-partitions", "the `NUMBERS` of partitions in the row throughput", 3, widthMax)
 	numbers(&o.producers, "producers", "the `NUMBERS` of producers in the row throughput", 1, producersMax)
-	flags.StringVar(&o.profiles, "profile", "", "a `DIRECTORY` for CPU profiles of the millrace nodes, from further runs of throughput")
-	flags.BoolVar(&o.sync, "sync", true, "write back the files after each run of throughput and kafka-tools, so that the host's CPU includes it")
+	numbers(&o.floods, "overload-producers", "the `NUMBERS` of producers in the row overload", 1, producersMax)
+	flags.DurationVar(&o.latencyTime, "latency-time", time.Minute, "how long the row latency measures each rate")
+	flags.StringVar(&o.chart, "chart", "", "an SVG `FILE` in which the row latency draws its percentiles against the rate")
+	flags.StringVar(&o.profiles, "profile", "",
+		"a `DIRECTORY` for CPU profiles of the millrace nodes, from further runs of throughput and overload")
+	flags.BoolVar(&o.sync, "sync", true, "write back the files after each run whose CPU is compared, so that the host's CPU includes it")
 	return flags
 }
 
@@ -152,12 +160,14 @@ func (o *options) settle() error {
 		return errors.New("-rounds, -repeats, -mb and -partitions must be between 1 and 1000000")
 	case o.long < retentionTime || o.long > rowTimeout/2:
 		return fmt.Errorf("-long must be between %v and %v", retentionTime, rowTimeout/2)
-	case o.linkTime < time.Second || o.linkTime > rowTimeout/2:
-		return fmt.Errorf("-links-time must be between 1s and %v", rowTimeout/2)
+	case min(o.linkTime, o.latencyTime) < time.Second || max(o.linkTime, o.latencyTime) > rowTimeout/2:
+		return fmt.Errorf("-links-time and -latency-time must be between 1s and %v", rowTimeout/2)
 	case o.warmMax < 0 || o.limit < 0:
 		return errors.New("-warm-max and -limit must not be negative")
-	case o.profiles != "" && !slices.Contains(o.rows, "throughput"):
-		return errors.New("-profile needs the row throughput")
+	case o.profiles != "" && !slices.Contains(o.rows, "throughput") && !slices.Contains(o.rows, "overload"):
+		return errors.New("-profile needs the row throughput or overload")
+	case o.chart != "" && !slices.Contains(o.rows, "latency"):
+		return errors.New("-chart needs the row latency")
 	case !slices.ContainsFunc(o.systems, o.measures):
 		return fmt.Errorf("none of the rows %v applies to the systems %v", o.rows, o.systems)
 	}

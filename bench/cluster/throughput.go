@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -20,6 +19,8 @@ const (
 	defaultBatchRecords = 16
 	batchesPerRequest   = 32
 	requestsInFlight    = 5
+	batchBytes          = defaultBatchRecords * recordBytes
+	leaders             = 3
 
 	// Small records take the same paths through the JIT compiler, several times as often.
 	warmUpRecordBytes = 64
@@ -27,9 +28,8 @@ const (
 
 	profileTime = 5 * time.Second
 
-	// The reader's latency is measured for about tailTime, at tailShare of the peak rate.
-	tailShare = 0.8
-	tailTime  = 4 * time.Second
+	// wideProducersMax limits the producers of all but the first number of partitions. Their encoded requests would take many gigabytes.
+	wideProducersMax = 8
 )
 
 // shape is one variant of the row throughput.
@@ -44,13 +44,12 @@ func (s shape) String() string {
 
 // load returns the options of a run that ends after some bytes or some time, whichever is not 0.
 func (s shape) load(bytes int64, lasts time.Duration) bench.Options {
-	const leaders = 3
 	return bench.Options{
 		Workload: "F3",
 		Given: []string{"partitions", "connections", "per-request", "window", "batch", "size", "idempotent", "readers",
 			"bytes", "duration", "warmup"},
-		Producers: s.producers,
 		Settings: bench.Settings{
+			Producers:   s.producers,
 			Partitions:  s.partitions,
 			Connections: leaders,
 			PerRequest:  min(batchesPerRequest, s.partitions/leaders),
@@ -66,9 +65,11 @@ func (s shape) load(bytes int64, lasts time.Duration) bench.Options {
 }
 
 func (o *options) shapes() (all []shape) {
-	for _, partitions := range o.widths {
+	for i, partitions := range o.widths {
 		for _, producers := range o.producers {
-			all = append(all, shape{partitions, producers})
+			if i == 0 || producers <= wideProducersMax {
+				all = append(all, shape{partitions, producers})
+			}
 		}
 	}
 	return all
@@ -76,6 +77,21 @@ func (o *options) shapes() (all []shape) {
 
 // throughput measures the highest rate at which records are acknowledged by three replicas and reach one reader.
 func (k *contest) throughput(ctx context.Context) error {
+	k.warmUp(ctx)
+	var phases []phase
+	for _, s := range k.shapes() {
+		phases = append(phases, func(c *cluster, ctx context.Context) error { return k.measureThroughput(ctx, c, s) })
+	}
+	k.alternate(ctx, "throughput", phases)
+
+	for _, s := range k.shapes() {
+		k.profile(ctx, s.String(), s.load(0, profileTime))
+	}
+	return nil
+}
+
+// warmUp prepares all clusters for the loads of this file.
+func (k *contest) warmUp(ctx context.Context) {
 	k.warm(ctx, k.warmForThroughput)
 
 	// Records of the full size make buffers and heaps grow, and show a JIT compiler what the small ones have not.
@@ -90,24 +106,15 @@ func (k *contest) throughput(ctx context.Context) error {
 		_, err = c.runWorkload(ctx, o)
 		return err
 	})
-
-	var phases []phase
-	for _, s := range k.shapes() {
-		phases = append(phases, func(c *cluster, ctx context.Context) error { return k.measureThroughput(ctx, c, s) })
-	}
-	k.alternate(ctx, "throughput", phases)
-
-	if k.profiles != "" {
-		for _, s := range k.shapes() {
-			k.each(ctx, "profiling", rowTimeout, func(c *cluster, ctx context.Context) error { return c.profile(ctx, s) })
-		}
-	}
-	return nil
 }
 
 // warmForThroughput runs each number of producers on the first number of partitions. More partitions take the same paths, and long to
 // create. The compilers are judged only while the load runs, as they are in a measured phase.
 func (k *contest) warmForThroughput(c *cluster, ctx context.Context) error {
+	if c.warmForLoad {
+		return nil
+	}
+	c.warmForLoad = true
 	return c.untilWarm(func() (used bench.JVMTime, err error) {
 		for _, s := range k.shapes()[:len(k.producers)] {
 			var begin, end bench.JVMTime
@@ -149,45 +156,18 @@ func (k *contest) measureThroughput(ctx context.Context, c *cluster, s shape) er
 	if f.RingShare != nil {
 		c.report(name+": bytes written through io_uring, %", 100**f.RingShare)
 	}
-	for _, note := range f.Notes {
-		c.say(name + ": " + note)
-	}
-
-	if s != (shape{k.widths[0], slices.Max(k.producers)}) {
-		return nil
-	}
-	c.settle(ctx)
-	return c.measureTail(ctx, s, f)
-}
-
-// measureTail repeats a run below its peak rate, and reports how long a batch takes from the time at which it is due to the reader.
-func (c *cluster) measureTail(ctx context.Context, s shape, peak *bench.Figures) error {
-	bytes := tailShare * peak.Produced.PayloadMBPerSec * 1e6 * tailTime.Seconds()
-	requestBytes := float64(peak.Produced.PayloadBytes) / float64(peak.Produced.Requests)
-	o := s.load(int64(bytes), 0)
-	o.Given = append(o.Given, "rate")
-	o.Settings.Rate = bytes / requestBytes / tailTime.Seconds()
-	parts, err := c.runWorkload(ctx, o)
-	if err != nil {
-		return err
-	}
-
-	f, name := parts[0], fmt.Sprintf("%s at %.0f %%", s, 100*tailShare)
-	i := slices.IndexFunc(f.Latencies, func(l bench.Latency) bool { return l.Of == bench.DueToReceived })
-	if i < 0 {
-		return errors.New("the reader has measured no latency")
-	}
-	c.report(name+": MB/s", f.Produced.PayloadMBPerSec)
-	c.report(name+": to the reader p50, ms", f.Latencies[i].P50)
-	c.reportPaired(name+": to the reader p99, ms", f.Latencies[i].P99)
-	for _, note := range f.Notes {
-		c.say(name + ": " + note)
-	}
+	c.sayNotes(name, f)
 	return nil
 }
 
-// profile writes a CPU profile of each millrace node under a load that is not reported, since profiling costs CPU time.
-func (c *cluster) profile(ctx context.Context, s shape) error {
+// profile writes a CPU profile of each millrace node if -profile asks for it. The load is not reported, since profiling costs CPU time.
+func (k *contest) profile(ctx context.Context, name string, o bench.Options) {
+	if k.profiles != "" {
+		k.each(ctx, "profiling", rowTimeout, func(c *cluster, ctx context.Context) error { return c.profile(ctx, name, o) })
+	}
+}
+
+func (c *cluster) profile(ctx context.Context, name string, o bench.Options) error {
 	if isKafka(c.system) {
 		return nil
 	}
@@ -197,8 +177,7 @@ func (c *cluster) profile(ctx context.Context, s shape) error {
 
 	var recording sync.WaitGroup
 	failures := make([]error, len(c.nodes))
-	prefix := filepath.Join(c.profiles, c.system+"-"+strings.NewReplacer(", ", "-", " ", "-").Replace(s.String()))
-	o := s.load(0, profileTime)
+	prefix := filepath.Join(c.profiles, c.system+"-"+strings.NewReplacer(", ", "-", " ", "-").Replace(name))
 	o.Mark = sync.OnceFunc(func() {
 		for i, n := range c.nodes {
 			recording.Go(func() {

@@ -85,7 +85,7 @@ func (c *comparison) fileLoads(p *peer.Process, lasts time.Duration) (loads []be
 // The built-in ones together take about the given time.
 func (c *comparison) rehearsals(p *peer.Process, lasts time.Duration) []bench.Options {
 	// These change the broker or the host for what follows, or take long however short their parts are.
-	unfit := []string{"F2", "G1", "L3", "M1", "R2", "S1", "S2", "S3"}
+	unfit := []string{"F2", "G1", "L3", "M1", "O2", "R2", "S1", "S2", "S3"}
 	var ids []string
 	parts := 0
 	for _, id := range c.Plan.Workloads {
