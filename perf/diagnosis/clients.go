@@ -1,6 +1,7 @@
 package diagnosis
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 )
@@ -9,6 +10,10 @@ import (
 type identity struct{ user, id string }
 
 func (c *Client) identity() identity { return identity{c.User, c.ID} }
+
+func (who identity) compare(other identity) int {
+	return cmp.Or(cmp.Compare(who.id, other.id), cmp.Compare(who.user, other.user))
+}
 
 func (who identity) String() string {
 	client := `client "` + who.id + `"`
@@ -51,7 +56,7 @@ func (r ranking) sum() (sum float64) {
 func (r ranking) first() (first identity) {
 	most := -1.0
 	for who, rate := range r {
-		if rate > most || (rate == most && who.String() < first.String()) {
+		if rate > most || (rate == most && who.compare(first) < 0) {
 			first, most = who, rate
 		}
 	}

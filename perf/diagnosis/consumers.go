@@ -67,7 +67,7 @@ func (a *analysis) laggingGroups() (found []Finding) {
 	for _, g := range a.sample.Groups {
 		p := g.pace()
 		behind := p.produced > 0 && p.read < keepingUpShare*p.produced && p.backlog >= max(backlogSecondsMin*p.produced, LagMin)
-		if !behind || a.explained[groupSubject(g.ID)] || a.isHeld(&g) {
+		if !behind || a.explained.groups[g.ID] || a.isHeld(&g) {
 			continue
 		}
 
@@ -81,7 +81,7 @@ func (a *analysis) laggingGroups() (found []Finding) {
 		read := produced * p.read / p.produced
 
 		f := Finding{
-			Cause: GrowingLag, Nodes: []int32{}, severity: produced - read,
+			Cause: GrowingLag, Nodes: []int32{}, severity: produced - read, key: key{group: g.ID},
 			Subject: groupSubject(g.ID),
 			Text: sentence("the lag of group %q grows: it commits %.0f records a second while producers write %.0f, and is %d behind.",
 				g.ID, read, produced, lag),
@@ -112,7 +112,7 @@ func (a *analysis) noteSilentGroups() {
 		}
 
 		behind := produced > 0 && backlog >= max(backlogSecondsMin*produced, LagMin)
-		if !behind || committed || g.Members == 0 || g.pace().stopped || a.explained[groupSubject(g.ID)] || a.isHeld(&g) {
+		if !behind || committed || g.Members == 0 || g.pace().stopped || a.explained.groups[g.ID] || a.isHeld(&g) {
 			continue
 		}
 
@@ -176,7 +176,7 @@ func (a *analysis) rebalancingGroups() (found []Finding) {
 		}
 
 		f := Finding{
-			Cause: Rebalancing, Nodes: c.nodes, severity: float64(c.count),
+			Cause: Rebalancing, Nodes: c.nodes, severity: float64(c.count), key: key{group: id},
 			Subject: fmt.Sprintf("the rebalances of group %q", id),
 			Text: sentence("group %q keeps rebalancing: running members have joined anew %d times, among them %s %.0f s ago.",
 				id, c.count, identity{r.User, r.Client}, r.AgeSeconds),
@@ -190,7 +190,7 @@ func (a *analysis) rebalancingGroups() (found []Finding) {
 			f.Text += " The coordinator removes it, because it misses its heartbeats or is too late for a rebalance."
 			f.Advice = "Look for long pauses of that process, and raise session.timeout.ms above them. If it only polls too rarely: " + slower
 		}
-		a.explained[groupSubject(id)] = true
+		a.explained.groups[id] = true
 		found = append(found, f)
 	}
 	return found

@@ -64,7 +64,8 @@ func (a *analysis) throttledCPU(n *Node, throttled float64) Finding {
 	limit := math.Ceil(2 * n.CPU.Limit)
 	return Finding{
 		Cause: CPUThrottled, Nodes: []int32{n.ID},
-		severity: 1 + throttled, // A stopped process waits longer than one that shares a CPU.
+		priority: 1, // A stopped process waits longer than one that shares a CPU.
+		severity: throttled,
 		Subject:  "the CPU limit of " + a.name(n.ID),
 		Text: sentence("the container or cgroup of %s is limited to %.2f CPUs, and the kernel throttled it in %s of its periods.",
 			a.name(n.ID), n.CPU.Limit, percent(throttled)),

@@ -60,7 +60,6 @@ var (
 
 // refusals finds the clients whose requests fail, by error. Those that only ask for a missing topic may be waiting for it on purpose.
 func (a *analysis) refusals() (found, missingTopics []Finding) {
-	type key struct{ api, code string }
 	type refused struct {
 		nodes   []int32
 		clients ranking
@@ -73,7 +72,7 @@ func (a *analysis) refusals() (found, missingTopics []Finding) {
 				if _, serious := refusalCauses[r.Error]; !serious {
 					continue
 				}
-				k := key{r.API, r.Error}
+				k := key{api: r.API, code: r.Error}
 				if byError[k] == nil {
 					byError[k] = &refused{clients: ranking{}}
 				}
@@ -90,17 +89,17 @@ func (a *analysis) refusals() (found, missingTopics []Finding) {
 			continue
 		}
 		f := Finding{
-			Cause: Refused, Nodes: sum.nodes, severity: sum.clients.sum(),
+			Cause: Refused, Nodes: sum.nodes, severity: sum.clients.sum(), key: k,
 			Subject: fmt.Sprintf("%s requests of %s get %s", k.api, sum.clients.first(), k.code),
 			Text: sentence("%.1f %s requests a second fail with %s on %s.", sum.clients.sum(), k.api, k.code, a.name(sum.nodes...)) +
 				sum.clients.blame("them"),
 			Advice: refusalCauses[k.code].advice,
 		}
 		if k.api == "Produce" {
-			f.severity += 1e9 // Writes matter more than any number of other requests.
+			f.priority = 1 // Writes matter more than any number of other requests.
 		}
 		a.explain(&f, refusalCauses[k.code].conditions...)
-		if k == (key{"Metadata", "UNKNOWN_TOPIC_OR_PARTITION"}) {
+		if k == (key{api: "Metadata", code: "UNKNOWN_TOPIC_OR_PARTITION"}) {
 			missingTopics = append(missingTopics, f)
 		} else {
 			found = append(found, f)
@@ -114,11 +113,11 @@ func (a *analysis) explain(f *Finding, kinds ...ConditionKind) {
 	const namedMax = 3
 	var texts []string
 	for _, kind := range kinds {
-		for _, c := range a.sample.Health {
+		for i, c := range a.sample.Health {
 			if c.Kind == kind && len(texts) < namedMax {
 				texts = append(texts, c.Text)
 				f.BlocksRestart = f.BlocksRestart || c.BlocksRestart
-				a.explained[c.Text] = true
+				a.explained.conditions[i] = true
 			}
 		}
 	}
@@ -130,16 +129,16 @@ func (a *analysis) explain(f *Finding, kinds ...ConditionKind) {
 // blockedWrites finds what keeps clients from writing, even if they send nothing. A producer does not try a partition without a leader.
 func (a *analysis) blockedWrites() (found []Finding) {
 	ranks := []ConditionKind{DiskFull, UnderMinISR, Offline, NoController}
-	for _, c := range a.sample.Health {
+	for i, c := range a.sample.Health {
 		rank := slices.Index(ranks, c.Kind)
-		if rank < 0 || a.explained[c.Text] {
+		if rank < 0 || a.explained.conditions[i] {
 			continue
 		}
 
-		a.explained[c.Text] = true
+		a.explained.conditions[i] = true
 		text := sentence("%s.", c.Subject)
 		f := Finding{
-			Cause: Unavailable, Nodes: c.Nodes, severity: float64(rank), BlocksRestart: c.BlocksRestart,
+			Cause: Unavailable, Nodes: c.Nodes, priority: rank, BlocksRestart: c.BlocksRestart,
 			Subject: c.Subject, Text: text, Advice: strings.TrimPrefix(c.Text, text+" "),
 		}
 		if c.Kind == UnderMinISR || c.Kind == Offline {
@@ -152,9 +151,9 @@ func (a *analysis) blockedWrites() (found []Finding) {
 
 // noteHealth mentions the faults that no finding has. Notes about the nodes cover those that are down or catching up.
 func (a *analysis) noteHealth() {
-	for _, c := range a.sample.Health {
+	for i, c := range a.sample.Health {
 		covered := slices.Contains([]ConditionKind{NodeDown, UnderReplicated, DiskFilling, TooFewRacks}, c.Kind)
-		if !covered && !a.explained[c.Text] {
+		if !covered && !a.explained.conditions[i] {
 			a.note("%s", c.Text)
 		}
 	}

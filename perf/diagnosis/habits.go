@@ -57,10 +57,10 @@ func (a *analysis) connectionChurn() (found []Finding) {
 		}
 	}
 
-	for _, u := range users {
+	for user, u := range users {
 		if rate := u.connections.sum(); rate >= churnConnectionsMin {
 			found = append(found, Finding{
-				Cause: ConnectionChurn, Nodes: u.nodes, severity: rate,
+				Cause: ConnectionChurn, Nodes: u.nodes, severity: rate, key: key{client: identity{user: user}},
 				Subject: "the short connections of " + u.connections.first().String(),
 				Text: sentence("clients open %.0f connections a second, and send only %.1f requests on each.", rate, u.requests/rate) +
 					u.connections.blame("them"),
@@ -101,7 +101,7 @@ func (a *analysis) tinyBatches() (found []Finding) {
 		}
 		named[name] = true
 		found = append(found, Finding{
-			Cause: TinyBatches, Nodes: t.nodes, severity: t.batches,
+			Cause: TinyBatches, Nodes: t.nodes, severity: t.batches, key: key{topic: name},
 			Subject: "tiny batches in topic " + name,
 			Text:    sentence("topic %s gets %s.", name, t.tinyText()) + t.clients.blame("them"),
 			Advice:  lingerAdvice(t, topics[name].Partitions),
@@ -123,7 +123,7 @@ func (a *analysis) tinyBatches() (found []Finding) {
 			partitions += topics[name].Partitions
 		}
 		found = append(found, Finding{
-			Cause: TinyBatches, Nodes: t.nodes, severity: t.batches,
+			Cause: TinyBatches, Nodes: t.nodes, severity: t.batches, key: key{client: who},
 			Subject: "the tiny batches of " + who.String(),
 			Text:    sentence("over several topics, %s sends %s.", who, t.tinyText()),
 			Advice:  lingerAdvice(t, partitions),
@@ -139,7 +139,7 @@ func (a *analysis) withoutPatientProducers() (nodes []*Node) {
 		patient := func(c Client) bool {
 			produce := c.call("Produce")
 			seldom := produce.Requests > 0 && n.rate(produce.Requests) < lingerRequestsMin*float64(c.Open)
-			return seldom || a.explained[c.identity().String()]
+			return seldom || a.explained.producers[c.identity()]
 		}
 		without := *n
 		without.Clients = slices.DeleteFunc(slices.Clone(n.Clients), patient)
@@ -181,7 +181,7 @@ func (a *analysis) discardedCompression() (found []Finding) {
 			continue
 		}
 		found = append(found, Finding{
-			Cause: DiscardedCompression, Nodes: t.nodes, severity: growth,
+			Cause: DiscardedCompression, Nodes: t.nodes, severity: growth, key: key{topic: name},
 			Subject: "discarded compression in topic " + name,
 			Text: sentence("topic %s gets %s of compressed batches, which it stores and replicates decompressed, as %s.",
 				name, byteRate(t.decoded), byteRate(t.decodedStored)) + t.clients.blame("them"),

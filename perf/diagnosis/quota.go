@@ -10,10 +10,6 @@ const quotaThrottledMin = 0.05
 
 // quotas finds the throttled clients. Those with half of the cluster's traffic or more are major.
 func (a *analysis) quotas() (major, minor []Finding) {
-	type key struct {
-		identity
-		quota string
-	}
 	type effect struct {
 		rule  Throttle
 		share float64 // On the node where it is largest.
@@ -24,7 +20,7 @@ func (a *analysis) quotas() (major, minor []Finding) {
 		for _, c := range n.Clients {
 			for _, t := range c.Throttles {
 				if share := n.share(t.Seconds); share >= quotaThrottledMin {
-					k := key{c.identity(), t.Quota}
+					k := key{client: c.identity(), quota: t.Quota}
 					effects[k] = effect{t, max(effects[k].share, share), including(effects[k].nodes, n.ID)}
 				}
 			}
@@ -36,7 +32,7 @@ func (a *analysis) quotas() (major, minor []Finding) {
 	outdated := ranking{}
 	for k, e := range effects {
 		if e.rule.Changed {
-			outdated[k.identity] = e.share
+			outdated[k.client] = e.share
 			continue
 		}
 
@@ -45,14 +41,14 @@ func (a *analysis) quotas() (major, minor []Finding) {
 			quota = e.rule.setting(1)
 		}
 		f := Finding{
-			Cause: Quota, Nodes: e.nodes, severity: e.share,
-			Subject: "a quota on " + k.identity.String(),
+			Cause: Quota, Nodes: e.nodes, severity: e.share, key: k,
+			Subject: "a quota on " + k.client.String(),
 			Text: sentence("the quota %s throttled %s for %s of the time on %s.",
-				quota, k.identity, percent(e.share), a.name(e.nodes...)),
+				quota, k.client, percent(e.share), a.name(e.nodes...)),
 			Advice:   "Unless that is intended, raise the quota. A throttled client does not show how much it wants, so look again afterwards.",
-			Commands: e.rule.raise(k.identity),
+			Commands: e.rule.raise(k.client),
 		}
-		if traffic[k.identity] >= total/2 {
+		if traffic[k.client] >= total/2 {
 			major = append(major, f)
 		} else {
 			minor = append(minor, f)

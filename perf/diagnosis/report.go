@@ -61,7 +61,10 @@ type Finding struct {
 	Advice        string   `json:"advice"`
 	Commands      []string `json:"commands"` // For a shell. They lack the cluster's address and credentials.
 
-	severity float64 // Orders the findings of one rule.
+	// These order the findings of one rule. Severities compare only within one priority, and the higher comes first.
+	priority int
+	severity float64
+	key      key
 }
 
 // Resource is something that a load can exhaust.
@@ -85,12 +88,11 @@ const findingsMax = 5
 // analysis is the state of one diagnosis.
 type analysis struct {
 	Report
-	sample   Sample
-	names    map[int32]string
-	measured []*Node
-	found    []Finding // Including those that the report leaves out.
-	// explained has the texts of conditions, and the clients and groups, that a finding covers already.
-	explained map[string]bool
+	sample    Sample
+	names     map[int32]string
+	measured  []*Node
+	found     []Finding // Including those that the report leaves out.
+	explained explained
 	held      map[string]int64 // The records behind the transactions that have a finding, by topic.
 }
 
@@ -99,7 +101,8 @@ func Diagnose(s Sample) Report { return DiagnoseNamed(s, nil) }
 
 // DiagnoseNamed is Diagnose with other names for the nodes than their ids.
 func DiagnoseNamed(s Sample, names map[int32]string) Report {
-	a := &analysis{sample: s, names: names, explained: map[string]bool{}, held: map[string]int64{}}
+	a := &analysis{sample: s, names: names, held: map[string]int64{}}
+	a.explained = explained{conditions: map[int]bool{}, groups: map[string]bool{}, producers: map[identity]bool{}}
 	a.Report = Report{Seconds: s.Seconds, Findings: []Finding{}, Notes: []string{}, Produce: []Part{}}
 	for i := range s.Nodes {
 		if n := &s.Nodes[i]; n.State == Measured && n.Seconds > 0 {
@@ -155,9 +158,7 @@ func DiagnoseNamed(s Sample, names map[int32]string) Report {
 }
 
 func (a *analysis) add(bottleneck bool, found []Finding) {
-	slices.SortFunc(found, func(x, y Finding) int {
-		return cmp.Or(cmp.Compare(y.severity, x.severity), cmp.Compare(x.Text, y.Text))
-	})
+	sortFindings(found)
 	a.found = append(a.found, found...)
 	if more := len(found) - findingsMax; more > 0 {
 		a.note("Lesser findings are left out, from %s on: %d in all.", found[findingsMax].Subject, more)

@@ -110,13 +110,13 @@ func (a *analysis) floods() (dominant, minor []Finding) {
 
 			share := ratio(s.seconds, total)
 			f := Finding{
-				Cause: RequestFlood, Nodes: s.nodes, severity: share,
+				Cause: RequestFlood, Nodes: s.nodes, severity: share, key: key{client: who, api: api},
 				Subject: fmt.Sprintf("the %s requests of %s", api, who),
 				Text:    sentence("%s sends %s, which take %s of the cluster's processing time.", who, what, percent(share)),
 				Advice:  advice,
 			}
 			if api == "EndTxn" {
-				a.explained[who.String()] = true
+				a.explained.producers[who] = true
 			}
 			if share >= floodDominant {
 				dominant = append(dominant, f)
@@ -191,7 +191,7 @@ func (a *analysis) roundTrips() (found []Finding) {
 		}
 
 		f := Finding{
-			Cause: RoundTrips, Nodes: s.nodes, severity: s.requests,
+			Cause: RoundTrips, Nodes: s.nodes, severity: s.requests, key: key{client: who},
 			Subject: who.String(),
 			Text: sentence("%s sends %.0f Produce requests a second with %.1f records each, one at a time. "+
 				"The cluster is idle while that client waits for round trips.", who, s.requests, perRequest),
@@ -202,7 +202,7 @@ func (a *analysis) roundTrips() (found []Finding) {
 			f.Advice = "If it is to send more, do not wait for each record, as send().get() or a flush does: send all, and check the results " +
 				"in a callback. While it waits, a higher linger.ms only slows it down."
 		}
-		a.explained[who.String()] = prompt || s.requests < tinyBatchesMin // At a higher rate, a linger may be what it lacks.
+		a.explained.producers[who] = prompt || s.requests < tinyBatchesMin // At a higher rate, a linger may be what it lacks.
 		found = append(found, f)
 	}
 	return found
