@@ -214,6 +214,11 @@ func (c caller) redact(n *diagnosis.Node) {
 		for i := range client.Flows {
 			hide(&client.Flows[i].Topic)
 		}
+		for i := range client.Refusals {
+			if r := &client.Refusals[i]; r.Topic != "" && !c.sees(acl.Topic, escape.ParseID(r.Topic)) {
+				r.Topic = diagnosis.Others
+			}
+		}
 		for i, t := range client.Throttles {
 			if !seesQuotas {
 				client.Throttles[i] = diagnosis.Throttle{Quota: t.Quota, Seconds: t.Seconds, Changed: t.Changed}

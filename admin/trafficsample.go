@@ -105,7 +105,7 @@ func (v *view) clientSamples(all []node.ClientReading, cold map[model.TopicID]in
 	var clients []diagnosis.Client
 	for _, r := range all {
 		c := diagnosis.Client{
-			User: escape.ID(r.User), ID: escape.ID(r.ID),
+			User: escape.ID(r.User), ID: escape.ID(r.ID), Address: escape.ID(r.Address),
 			Requests: r.Recent.Requests, Connections: r.Recent.Opened, Open: r.Connections, Throttles: throttleSamples(&r, n.Seconds),
 		}
 		c.Calls, c.Refusals = v.apiSamples(r.APIs)
@@ -133,9 +133,16 @@ func (v *view) apiSamples(r node.APIReading) (calls []diagnosis.Call, refusals [
 		})
 	}
 
-	for refusal, count := range r.Refusals {
+	for refusal, refused := range r.Refusals {
 		api, _ := v.Kafka.APIName(int(refusal.API))
-		refusals = append(refusals, diagnosis.Refusal{API: api, Error: errcode.Name(refusal.Code), Requests: count})
+		sample := diagnosis.Refusal{
+			API: api, Error: errcode.Name(refusal.Code), Requests: refused.Requests,
+			Topic: escape.ID(refused.Latest.Topic), User: escape.ID(refused.Latest.User),
+		}
+		if host := refused.Latest.Host; host.IsValid() {
+			sample.Address = host.String()
+		}
+		refusals = append(refusals, sample)
 	}
 	slices.SortFunc(refusals, func(a, b diagnosis.Refusal) int { return strings.Compare(a.API+a.Error, b.API+b.Error) })
 	return calls, refusals

@@ -61,8 +61,13 @@ func (s *loginStep) RunOnLoop(*netio.Loop) {
 	case c.net.Closed():
 		c.loop.drop(e)
 		return
-	case errors.Is(s.err, auth.ErrBusy) || s.err != nil && g.bare: // clients retry after a disconnect, but not after an error
+	case errors.Is(s.err, auth.ErrBusy): // clients retry after a disconnect, but not after an error
 		g.state = loginFailed
+		c.loop.closeConn(e, s.err.Error())
+		return
+	case s.err != nil && g.bare: // A bare frame cannot carry the error, but it counts for the client.
+		g.state = loginFailed
+		e.code = errcode.SASLAuthenticationFailed
 		c.loop.closeConn(e, s.err.Error())
 		return
 	case s.err != nil:

@@ -69,6 +69,7 @@ type exchange struct {
 	waited      time.Duration // The total of its earlier waits.
 	replicated  time.Duration // The time for which a Produce has waited for its fsync and its followers.
 	code        int16         // The first error in its response.
+	codeTopic   string        // The topic that has that error, if any.
 	old         *oldRequest   // Set while it runs in place of an older version.
 	outline     *outline      // Set if the records of its response are an oversize batch without its payloads.
 	charged     int64         // Its estimated memory, beyond the frame.
@@ -177,7 +178,7 @@ func (c *conn) start(e *exchange) {
 func (c *conn) finished(e *exchange) {
 	c.open--
 	if e.code != errcode.None {
-		c.client.Refused(node.Refusal{API: e.api.key, Code: e.code})
+		c.countRefusal(e)
 	}
 	e.endOverdraft()
 	if e.overlapping {

@@ -8,12 +8,19 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/engine"
+	"millrace/engine/model"
 	"millrace/kafka/errcode"
+	"millrace/meta/cluster"
+	"millrace/node"
 	"millrace/perf"
 )
 
-// errorCodeEnd lies above every error code of the protocol.
-const errorCodeEnd = 160
+const (
+	// errorCodeEnd lies above every error code of the protocol.
+	errorCodeEnd = 160
+	// refusedNameBytesMax is the length at which the name of a refused topic is truncated. No legal name is that long.
+	refusedNameBytesMax = 256
+)
 
 // ErrorCounts counts the error codes in the responses of one API. As in Kafka, a response counts once for each topic, partition or
 // other item that has the error.
@@ -44,19 +51,69 @@ func (c *ErrorCounts) add(code int16) {
 // responseErrors counts the errors of one response.
 type responseErrors struct {
 	counts *ErrorCounts
-	first  *int16 // Receives the first error, by which the request counts for its client. It may be nil.
+	e      *exchange // Receives the first error, by which the request counts for its client. It may be nil.
+	image  *cluster.Image
 }
 
-func (r responseErrors) add(code int16) {
+// add counts a code, and reports whether it is the response's first error.
+func (r responseErrors) add(code int16) (first bool) {
 	r.counts.add(code)
-	if code != errcode.None && r.first != nil && *r.first == errcode.None {
-		*r.first = code
+	if code == errcode.None || r.e == nil || r.e.code != errcode.None {
+		return false
 	}
+	r.e.code = code
+	return true
+}
+
+// addFor counts the code of a topic or of one of its partitions. The request gives the topic's name or its ID.
+func (r responseErrors) addFor(code int16, name []byte, id model.TopicID) {
+	if r.add(code) {
+		r.nameTopic(name, id)
+	}
+}
+
+// nameTopic records the topic of the first error. It allocates only if that topic does not exist.
+func (r responseErrors) nameTopic(name []byte, id model.TopicID) {
+	topic := r.image.TopicByID(id)
+	if len(name) > 0 {
+		topic = r.image.TopicByName(name)
+	}
+	if topic != nil {
+		r.e.codeTopic = topic.Name
+	} else {
+		r.e.codeTopic = string(name[:min(len(name), refusedNameBytesMax)])
+	}
+}
+
+// addProduced counts the codes of a Produce request's partitions.
+func (r responseErrors) addProduced(p *produceRequest) {
+	slots := p.slots
+	for i := range p.topics {
+		t := &p.topics[i]
+		for j := range slots[:t.slots] {
+			if s := &slots[j]; !s.routine {
+				r.addFor(s.code, p.names[t.nameFrom:t.nameTo], t.id)
+			}
+		}
+		slots = slots[t.slots:]
+	}
+}
+
+// countRefusal counts a request that has failed for its client.
+func (c *conn) countRefusal(e *exchange) {
+	request := node.RefusedRequest{Topic: e.codeTopic}
+	if g := c.login; g != nil && g.state == loginFailed {
+		request.Host = g.from.Host
+		if g.conversation != nil && !g.checking {
+			request.User = g.conversation.User()
+		}
+	}
+	c.client.Refused(node.Refusal{API: e.api.key, Code: e.code}, request)
 }
 
 // errorCounts returns the counts for the response to a request.
 func (s *Server) errorCounts(e *exchange) responseErrors {
-	return responseErrors{&s.metrics.Requests[e.api.key].Errors, &e.code}
+	return responseErrors{&s.metrics.Requests[e.api.key].Errors, e, s.node.Image()}
 }
 
 // countErrors counts the error codes of a response that a worker encodes.
@@ -124,20 +181,37 @@ func findErrorFields(t reflect.Type) (fields errorFields) {
 	return fields
 }
 
-func (fields errorFields) count(v reflect.Value, counts responseErrors) {
+// count counts the codes in a part of a response, and reports whether the first error is among them and still lacks its topic.
+func (fields errorFields) count(v reflect.Value, counts responseErrors) (unnamed bool) {
 	switch v.Kind() {
 	case reflect.Int16:
-		counts.add(int16(v.Int()))
+		return counts.add(int16(v.Int()))
 	case reflect.Pointer:
-		fields.count(v.Elem(), counts)
+		return fields.count(v.Elem(), counts)
 	case reflect.Slice:
 		for i := range v.Len() {
 			perf.GiveWayAt(i)
-			fields.count(v.Index(i), counts)
+			unnamed = fields.count(v.Index(i), counts) || unnamed
 		}
 	case reflect.Struct:
 		for _, f := range fields {
-			f.within.count(v.Field(f.index), counts)
+			unnamed = f.within.count(v.Field(f.index), counts) || unnamed
+		}
+		if unnamed {
+			counts.nameTopic(topicIn(v))
+			return counts.e.codeTopic == ""
 		}
 	}
+	return unnamed
+}
+
+// topicIn returns the name and the ID of the topic that a struct of a response describes, as far as it has them.
+func topicIn(v reflect.Value) (name []byte, id model.TopicID) {
+	if field := reflect.Indirect(v.FieldByName("Topic")); field.Kind() == reflect.String {
+		name = []byte(field.String())
+	}
+	if field := v.FieldByName("TopicID"); field.IsValid() {
+		id, _ = field.Interface().([16]byte)
+	}
+	return name, id
 }

@@ -143,7 +143,7 @@ func (w *metadataWriter) topic(image *cluster.Image, t *cluster.Topic) {
 // failedTopic writes a topic that cannot be described. Its name is null only if it was requested by ID, since those versions
 // allow null. Otherwise a missing name is sent as an empty string.
 func (w *metadataWriter) failedTopic(t *askedTopic, code int16) {
-	w.errors.add(code)
+	w.errors.addFor(code, t.name, t.id)
 	w.b = wire.AppendInt16(w.b, code)
 	if t.id.IsZero() || t.invalid {
 		w.b = wire.AppendString(w.b, t.name, w.flexible)
@@ -191,7 +191,7 @@ func (w *metadataWriter) partition(image *cluster.Image, id model.ShardID, p *cl
 	if leader < 0 {
 		code = errcode.LeaderNotAvailable
 	}
-	w.errors.add(code)
+	w.errors.addFor(code, nil, id.Topic)
 	w.b = wire.AppendInt16(w.b, code)
 	w.b = wire.AppendInt32(w.b, id.Partition)
 	w.b = wire.AppendInt32(w.b, leader)

@@ -44,8 +44,8 @@ func (f *shareRequest) count() {
 	counts.add(f.code)
 	for i := 0; i < len(f.slots) && f.code == errcode.None; i++ {
 		s := &f.slots[i]
-		counts.add(s.code)
-		counts.add(s.ackCode)
+		counts.addFor(s.code, nil, s.id.Topic)
+		counts.addFor(s.ackCode, nil, s.id.Topic)
 		if s.partition == nil {
 			continue
 		}

@@ -2,6 +2,7 @@ package node
 
 import (
 	"maps"
+	"net/netip"
 	"sync"
 	"sync/atomic"
 )
@@ -42,12 +43,27 @@ func (c CallCounts) minus(old CallCounts) CallCounts {
 // Refusal is an error code in the responses of an API.
 type Refusal struct{ API, Code int16 }
 
+// Refused describes the requests that got one Refusal.
+type Refused struct {
+	Requests int64
+	Latest   RefusedRequest
+}
+
+// RefusedRequest says what was refused. Only the latest is kept, so that names which a client makes up take no more memory.
+type RefusedRequest struct {
+	Topic string // That had the error, if any.
+
+	// These are set for a failed login.
+	Host netip.Addr
+	User string // Empty unless the user exists.
+}
+
 // apiCounts holds a client's counts by API. Unlike its bytes, they end with its entry.
 type apiCounts struct {
 	calls [apiKeysMax]atomic.Pointer[Calls]
 
 	mu       sync.Mutex
-	refusals map[Refusal]int64
+	refusals map[Refusal]Refused
 }
 
 // Calls returns the counts of an API. Only a client's first call for it allocates.
@@ -63,7 +79,7 @@ func (t *Tally) Calls(api int16) *Calls {
 }
 
 // Refused counts a request that was answered with an error.
-func (t *Tally) Refused(r Refusal) {
+func (t *Tally) Refused(r Refusal, request RefusedRequest) {
 	if t.counts == nil {
 		return
 	}
@@ -72,17 +88,17 @@ func (t *Tally) Refused(r Refusal) {
 	defer a.mu.Unlock()
 
 	if a.refusals == nil {
-		a.refusals = map[Refusal]int64{}
+		a.refusals = map[Refusal]Refused{}
 	}
-	if a.refusals[r] > 0 || len(a.refusals) < refusalsMax {
-		a.refusals[r]++
+	if old, known := a.refusals[r]; known || len(a.refusals) < refusalsMax {
+		a.refusals[r] = Refused{old.Requests + 1, request}
 	}
 }
 
 // APIReading is a client's counts by API.
 type APIReading struct {
 	Calls    map[int16]CallCounts
-	Refusals map[Refusal]int64
+	Refusals map[Refusal]Refused
 }
 
 func (a *apiCounts) read() APIReading {
@@ -101,15 +117,15 @@ func (a *apiCounts) read() APIReading {
 
 // since returns the counts that have grown since an earlier reading.
 func (r APIReading) since(old APIReading) APIReading {
-	recent := APIReading{map[int16]CallCounts{}, map[Refusal]int64{}}
+	recent := APIReading{map[int16]CallCounts{}, map[Refusal]Refused{}}
 	for api, c := range r.Calls {
 		if grown := c.minus(old.Calls[api]); grown.Requests > 0 {
 			recent.Calls[api] = grown
 		}
 	}
-	for refusal, count := range r.Refusals {
-		if grown := count - old.Refusals[refusal]; grown > 0 {
-			recent.Refusals[refusal] = grown
+	for refusal, refused := range r.Refusals {
+		if grown := refused.Requests - old.Refusals[refusal].Requests; grown > 0 {
+			recent.Refusals[refusal] = Refused{grown, refused.Latest}
 		}
 	}
 	return recent

@@ -2,6 +2,7 @@ package node
 
 import (
 	"fmt"
+	"maps"
 	"testing"
 	"time"
 
@@ -73,4 +74,22 @@ func TestThrottledTimeCountsOnceAndAsItPasses(t *testing.T) {
 	f(100, 40*time.Second)
 	wait(100, time.Second)
 	f(200, 41*time.Second)
+}
+
+func TestMadeUpTopicsDoNotCrowdOutRefusals(t *testing.T) {
+	var clients Clients
+	var tally Tally
+	clients.Join(&tally, "anna", []byte("shop"), "host:1")
+	unknown, denied := Refusal{API: 3, Code: 3}, Refusal{API: 0, Code: 29}
+	for i := range 10 * refusalsMax {
+		tally.Refused(unknown, RefusedRequest{Topic: fmt.Sprint(i)})
+	}
+	before := clients.Read(nil)
+	tally.Refused(unknown, RefusedRequest{Topic: "last"})
+	tally.Refused(denied, RefusedRequest{Topic: "orders"})
+
+	want := map[Refusal]Refused{unknown: {1, RefusedRequest{Topic: "last"}}, denied: {1, RefusedRequest{Topic: "orders"}}}
+	if got := clients.Read(before)[0].APIs.Refusals; !maps.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
 }

@@ -3,6 +3,7 @@ package auth
 import (
 	"context"
 	"errors"
+	"strings"
 	"time"
 
 	"millrace/access/acl"
@@ -40,14 +41,23 @@ func (s *Service) try(ctx context.Context, a attempt) (*Session, error) {
 	session, err := s.paced(ctx, a)
 	if err == nil {
 		a.user = session.user
-	} else if s.o.Image().User(a.user) == nil {
-		a.user = "" // it may be a password in the wrong field, and random names would flood the log
+	} else {
+		a.user = s.knownUser(a.from, a.user)
 	}
 	s.record(a.from, a.mechanism, a.user, err)
 	if err != nil {
 		sleep.For(ctx, s.o.Config.FailureDelay-time.Since(began))
 	}
 	return session, err
+}
+
+// knownUser returns a copy of a claimed name if a user has it, and otherwise "". An unknown name may be a password in the wrong
+// field, and random ones would flood the log.
+func (s *Service) knownUser(from Origin, name string) string {
+	if _, configured := s.o.Config.Logins[from.Listener].Passwords[name]; !configured && s.o.Image().User(name) == nil {
+		return ""
+	}
+	return strings.Clone(name)
 }
 
 // paced runs the check under the pacer's rate limit. It acquires a key derivation slot before it consults the pacer, so that

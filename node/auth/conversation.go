@@ -26,6 +26,7 @@ type Conversation struct {
 	mechanism string
 	previous  *Session
 
+	user         string // See User.
 	exchange     *scram.Exchange
 	challenged   scram.Credential
 	tokenRefused bool
@@ -35,6 +36,9 @@ type Conversation struct {
 func (s *Service) Converse(from Origin, mechanism string, previous *Session) *Conversation {
 	return &Conversation{service: s, from: from, mechanism: mechanism, previous: previous}
 }
+
+// User returns the user whom the client has claimed to be, or "" unless that is an existing user with a password.
+func (c *Conversation) User() string { return c.user }
 
 // Step answers the client's next message. A session or an error ends the conversation; the error may be shown to the client.
 // It blocks like Service.LoginPassword.
@@ -74,6 +78,7 @@ func (c *Conversation) plain(ctx context.Context, message []byte) (*Session, err
 	if err != nil {
 		return nil, c.fail(ctx, err)
 	}
+	defer func() { c.user = c.service.knownUser(c.from, user) }() // The check catches up with new users.
 	configured, ok := c.service.o.Config.Logins[c.from.Listener].Passwords[user]
 	if !ok {
 		return c.service.LoginPassword(ctx, c.from, user, password)
@@ -92,6 +97,7 @@ func (c *Conversation) challenge(ctx context.Context, message []byte) (reply []b
 		return nil, c.fail(ctx, err)
 	}
 	c.service.o.CatchUp(ctx)
+	c.user = c.service.knownUser(c.from, c.exchange.User)
 	_, c.challenged = c.service.credential(c.exchange.User, scram.Named(c.mechanism))
 	return c.exchange.Challenge(c.challenged, rand.Text()), nil
 }

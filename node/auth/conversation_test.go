@@ -182,3 +182,16 @@ func TestGroupsOfATokenHaveRights(t *testing.T) {
 	try(false, true, "billing", "interns")
 	f.wantLogged("ACLs match no client", 0)
 }
+
+func TestConversationNamesOnlyUsersThatExist(t *testing.T) {
+	f := newFixture(t, config.Access{Logins: map[string]config.Login{"L": {Passwords: map[string]config.Secret{"carol": "right"}}}})
+	f.setPassword("alice", scram.SHA256, "right")
+	for claimed, want := range map[string]string{"alice": "alice", "carol": "carol", "a password": ""} {
+		messages := map[string]string{sasl.Plain: "\x00" + claimed + "\x00wrong", scram.SHA256.String(): "n,,n=" + claimed + ",r=nonce"}
+		for mechanism, message := range messages {
+			c := f.Converse(f.listener, mechanism, nil)
+			c.Step(t.Context(), []byte(message))
+			equal(t, mechanism+": the user of "+claimed, c.User(), want)
+		}
+	}
+}

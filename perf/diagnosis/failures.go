@@ -30,11 +30,11 @@ var refusalCauses = map[string]refusalCause{
 	"INVALID_RECORD":             {advice: "The topic does not accept these records. The producer's error says why."},
 	"INVALID_TIMESTAMP":          {advice: "Correct the producer's clock, or the topic's message.timestamp.after.max.ms and before.max.ms."},
 	"INVALID_TOPIC_EXCEPTION":    {advice: "Correct the name of the topic in the client."},
-	"UNKNOWN_TOPIC_OR_PARTITION": {advice: "Create the topic that the client's log names, or correct its name in the client."},
+	"UNKNOWN_TOPIC_OR_PARTITION": {advice: "Create the topic, or correct its name in the client."},
 	"POLICY_VIOLATION":           {advice: "A limit or a mirror of the cluster forbids it. The client's error says which."},
 	"UNKNOWN_SERVER_ERROR":       {advice: "See the broker's log."},
 
-	"SASL_AUTHENTICATION_FAILED":            {advice: "Correct the client's user or password. The audit log has the user and the address."},
+	"SASL_AUTHENTICATION_FAILED":            {advice: "Correct the client's user or password. The audit log has the reason."},
 	"UNSUPPORTED_SASL_MECHANISM":            {advice: "Set the client's sasl.mechanism to one of the listener's sasl.enabled.mechanisms."},
 	"TOPIC_AUTHORIZATION_FAILED":            notAuthorized,
 	"GROUP_AUTHORIZATION_FAILED":            notAuthorized,
@@ -61,9 +61,10 @@ var (
 // refusals finds the clients whose requests fail, by error. Those that only ask for a missing topic may be waiting for it on purpose.
 func (a *analysis) refusals() (found, missingTopics []Finding) {
 	type refused struct {
-		nodes   []int32
-		clients ranking
-		count   int64
+		nodes    []int32
+		clients  ranking
+		count    int64
+		examples map[string]float64 // Rates, by Refusal.example.
 	}
 	byError := map[key]*refused{}
 	for _, n := range a.measured {
@@ -74,12 +75,15 @@ func (a *analysis) refusals() (found, missingTopics []Finding) {
 				}
 				k := key{api: r.API, code: r.Error}
 				if byError[k] == nil {
-					byError[k] = &refused{clients: ranking{}}
+					byError[k] = &refused{clients: ranking{}, examples: map[string]float64{}}
 				}
 				sum := byError[k]
 				sum.nodes = including(sum.nodes, n.ID)
 				sum.clients[c.identity()] += n.rate(r.Requests)
 				sum.count += r.Requests
+				if example := r.example(); example != "" {
+					sum.examples[example] += n.rate(r.Requests)
+				}
 			}
 		}
 	}
@@ -92,7 +96,7 @@ func (a *analysis) refusals() (found, missingTopics []Finding) {
 			Cause: Refused, Nodes: sum.nodes, severity: sum.clients.sum(), key: k,
 			Subject: fmt.Sprintf("%s requests of %s get %s", k.api, sum.clients.first(), k.code),
 			Text: sentence("%.1f %s requests a second fail with %s on %s.", sum.clients.sum(), k.api, k.code, a.name(sum.nodes...)) +
-				sum.clients.blame("them"),
+				sum.clients.blame("them") + latest(sum.examples),
 			Advice: refusalCauses[k.code].advice,
 		}
 		if k.api == "Produce" {
@@ -106,6 +110,27 @@ func (a *analysis) refusals() (found, missingTopics []Finding) {
 		}
 	}
 	return found, missingTopics
+}
+
+// example returns a phrase for the latest of the refused requests, or "" if nothing is known of it.
+func (r Refusal) example() string {
+	switch {
+	case r.Topic != "" && r.Topic != Others:
+		return `for topic "` + r.Topic + `"`
+	case r.Address != "" && r.User != "":
+		return "for user " + r.User + " from " + r.Address
+	case r.Address != "":
+		return "for no known user from " + r.Address
+	}
+	return ""
+}
+
+// latest returns a sentence, after a space, with the most frequent examples. It is empty without any.
+func latest(examples map[string]float64) string {
+	if len(examples) == 0 {
+		return ""
+	}
+	return " The latest were " + listSome(byRate(examples)) + "."
 }
 
 // explain replaces a finding's advice by the conditions of some kinds, in that order, if there are any.

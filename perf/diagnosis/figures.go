@@ -3,6 +3,8 @@ package diagnosis
 import (
 	"cmp"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
 	"millrace/internal/escape"
@@ -40,6 +42,20 @@ func plural(count int, noun string) string {
 		return "1 " + noun
 	}
 	return fmt.Sprintf("%d %ss", count, noun)
+}
+
+// byRate returns some names, the one with the highest rate first.
+func byRate(rates map[string]float64) []string {
+	return slices.SortedFunc(maps.Keys(rates), func(x, y string) int { return cmp.Or(cmp.Compare(rates[y], rates[x]), cmp.Compare(x, y)) })
+}
+
+// listSome joins the first few phrases, and counts the rest.
+func listSome(phrases []string) string {
+	const namedMax = 5
+	if more := len(phrases) - namedMax; more > 0 {
+		return fmt.Sprintf("%s, %d more", strings.Join(phrases[:namedMax], ", "), more)
+	}
+	return strings.Join(phrases, ", ")
 }
 
 // sentence formats a text that begins with an ASCII character, and capitalizes it.

@@ -194,7 +194,6 @@ func (a *analysis) discardedCompression() (found []Finding) {
 
 // consumersOf returns a sentence, after a space, that names the clients which have read a topic. It is empty if none has.
 func (a *analysis) consumersOf(topic string) string {
-	const namedMax = 5
 	fetched := func(f Flow) int64 {
 		if f.Topic != topic {
 			return 0
@@ -210,8 +209,5 @@ func (a *analysis) consumersOf(topic string) string {
 	}
 
 	slices.Sort(names)
-	if more := len(names) - namedMax; more > 0 {
-		names = append(names[:namedMax], fmt.Sprint(more, " more"))
-	}
-	return " It is being read by " + strings.Join(names, ", ") + "."
+	return " It is being read by " + listSome(names) + "."
 }

@@ -1,6 +1,7 @@
 package diagnosis
 
 import (
+	"cmp"
 	"slices"
 	"testing"
 )
@@ -37,7 +38,9 @@ func withHealth(s *Sample, h Health) {
 
 func TestFailuresComeFirst(t *testing.T) {
 	refuse := func(code string) func(*Sample) {
-		return func(s *Sample) { s.Nodes[0].Clients[0].Refusals = []Refusal{{"Produce", code, 5}} }
+		return func(s *Sample) {
+			s.Nodes[0].Clients[0].Refusals = []Refusal{{API: "Produce", Error: code, Requests: 5}}
+		}
 	}
 	checkSample(t, "", "Nothing in the cluster", refuse("NOT_LEADER_OR_FOLLOWER"))
 	checkSample(t, "refused", `failing. Produce requests of client "shop" of user anna get MESSAGE_TOO_LARGE`, refuse("MESSAGE_TOO_LARGE"))
@@ -47,7 +50,7 @@ func TestFailuresComeFirst(t *testing.T) {
 		withHealth(s, Health{Nodes: []NodeHealth{{ID: 1, State: "up", Full: []string{"/data"}}}})
 	})
 	checkSample(t, "disk refused", "Create the topic", func(s *Sample) {
-		s.Nodes[0].Clients[0].Refusals = []Refusal{{"Metadata", "UNKNOWN_TOPIC_OR_PARTITION", 5}}
+		s.Nodes[0].Clients[0].Refusals = []Refusal{{API: "Metadata", Error: "UNKNOWN_TOPIC_OR_PARTITION", Requests: 5}}
 		s.Nodes[1].Disks[0].BusySeconds = 1
 	})
 	checkSample(t, "connection_limit", `98 %, is that of client "leak"`, func(s *Sample) {
@@ -65,6 +68,24 @@ func TestFailuresComeFirst(t *testing.T) {
 	checkSample(t, "refused", "user or password", refuse("SASL_AUTHENTICATION_FAILED"))
 	checkSample(t, "", "as in a rolling restart", stop(0))
 	checkSample(t, "unavailable", "Node 2 is stopped: start", stop(2))
+}
+
+func TestRefusalsNameTheirTopicOrLogin(t *testing.T) {
+	f := func(phrase string, refusals ...Refusal) {
+		t.Helper()
+		check(t, "refused", phrase, func(n []Node) {
+			for i, r := range refusals {
+				r.Error = cmp.Or(r.Error, "MESSAGE_TOO_LARGE")
+				r.Requests = int64(5 + i)
+				n[i].Clients[0].Refusals = []Refusal{r}
+			}
+		})
+	}
+	f(`were for topic "b", for topic "a".`, Refusal{Topic: "a"}, Refusal{Topic: "b"}, Refusal{Topic: Others})
+	f("of user anna. Send smaller", Refusal{Topic: Others})
+	const failed = "SASL_AUTHENTICATION_FAILED"
+	f("for user bob from 192.0.2.7.", Refusal{Error: failed, User: "bob", Address: "192.0.2.7"})
+	f("for no known user from 192.0.2.7.", Refusal{Error: failed, Address: "192.0.2.7"})
 }
 
 // group returns a group whose partitions each get 100 records a second, and have a commit every 5 s.

@@ -143,7 +143,8 @@ type Follower struct {
 type Client struct {
 	User        string     `json:"user"`
 	ID          string     `json:"id"`
-	Requests    int64      `json:"requests"` // Of all APIs.
+	Address     string     `json:"address,omitempty"` // The host of its newest connection.
+	Requests    int64      `json:"requests"`          // Of all APIs.
 	Connections int64      `json:"connections_opened"`
 	Open        int        `json:"connections"` // At the end of the window.
 	Calls       []Call     `json:"calls,omitempty"`
@@ -171,6 +172,11 @@ type Refusal struct {
 	API      string `json:"api"`
 	Error    string `json:"error"`
 	Requests int64  `json:"requests"`
+
+	// These describe the latest of them.
+	Topic   string `json:"topic,omitempty"`   // That had the error. It may not exist.
+	Address string `json:"address,omitempty"` // The host from which a login has failed.
+	User    string `json:"user,omitempty"`    // Whose login has failed. It is empty for a name that no user has, which may be a password.
 }
 
 // Throttle is the effect of one quota on a client.

@@ -96,8 +96,8 @@ func (a *analysis) unevenLeaders() []Finding {
 	if slices.ContainsFunc(a.measured, func(n *Node) bool { return n.Maintenance }) {
 		return nil
 	}
-	byRate := func(x, y *Node) int { return cmp.Compare(x.producedRate(), y.producedRate()) }
-	most, least := slices.MaxFunc(a.measured, byRate), slices.MinFunc(a.measured, byRate)
+	byProduced := func(x, y *Node) int { return cmp.Compare(x.producedRate(), y.producedRate()) }
+	most, least := slices.MaxFunc(a.measured, byProduced), slices.MinFunc(a.measured, byProduced)
 	rate, mean := most.producedRate(), a.meanProducedRate()
 	// One of three nodes without leaders puts the others just at unevenFactor, so an idle node counts by itself.
 	uneven := rate >= unevenFactor*mean || least.producedRate() < mean/4
