@@ -30,6 +30,7 @@ func (n *Node) syncsEagerly(d Disk) bool {
 
 func (a *analysis) disks() (found []Finding) {
 	catchUp := slices.ContainsFunc(a.measured, (*Node).catchingUp)
+	slowLinks, _ := a.slowLinks()
 	for _, n := range a.measured {
 		readers := rank([]*Node{n}, func(f Flow) int64 { return f.ColdBytes })
 		for _, d := range n.Disks {
@@ -41,6 +42,7 @@ func (a *analysis) disks() (found []Finding) {
 			saturated := busy || (d.ThrottledWrites > 0 && n.share(d.PausedSeconds) >= pausedMin)
 			reading := ratio(d.ColdReadBytes, d.ColdReadBytes+d.AppendedBytes) >= coldShareMin
 			byConsumers := readers.sum() >= coldShareMin*n.rate(d.ColdReadBytes)
+			waiting := n.waitingForSyncs(d, slowLinks)
 
 			switch {
 			case n.catchingUp():
@@ -48,7 +50,9 @@ func (a *analysis) disks() (found []Finding) {
 				found = append(found, a.coldReads(n, d, readers))
 			case saturated && reading && catchUp: // A restarted follower reads what it has missed.
 			case n.syncsSlowly(d):
-				found = append(found, a.slowFsync(n, d))
+				found = append(found, a.slowLeaderFsync(n, d))
+			case n.boundByLatency(d) && (saturated || len(waiting) > 0):
+				found = append(found, a.slowFollowerFsync(n, d, waiting))
 			case saturated:
 				found = append(found, a.saturatedDisk(n, d, readers))
 			}
@@ -65,6 +69,20 @@ func (n *Node) syncsSlowly(d Disk) bool {
 	awaited := ratio(n.Produce.FsyncSeconds, n.Produce.unthrottledSeconds()) >= 0.25
 	// A few slow ones do not limit a load.
 	return awaited && n.share(n.Produce.FsyncSeconds) >= 0.25
+}
+
+// boundByLatency reports whether a disk's time goes to slow fsyncs, while all processes together move few bytes.
+func (n *Node) boundByLatency(d Disk) bool {
+	bytes := max(d.AppendedBytes+d.ColdReadBytes, d.DeviceWrittenBytes+d.DeviceReadBytes)
+	slow := ratio(d.SyncSeconds, d.Syncs) >= fsyncSlowSeconds
+	small := d.AppendedBytes > 0 && ratio(bytes, d.Syncs) < fsyncBytesMax/4
+	return slow && small && d.SyncSeconds >= d.BusySeconds/2 && n.share(d.SyncSeconds) >= 0.25
+}
+
+// waitingForSyncs returns the slow links to a follower whose time its fsyncs explain. A record waits for the fsync in progress and
+// then for its own, and each may be of several files.
+func (n *Node) waitingForSyncs(d Disk, slow []link) []link {
+	return slices.DeleteFunc(slices.Clone(slow), func(l link) bool { return l.follower != n.ID || l.seconds > 4*ratio(d.SyncSeconds, d.Syncs) })
 }
 
 func (a *analysis) coldReads(n *Node, d Disk, readers ranking) Finding {
@@ -107,19 +125,37 @@ func (a *analysis) mayBeShared(reader identity) bool {
 	return defaultClientIDs.MatchString(reader.id) || slices.Contains(slices.Collect(maps.Values(coldBytes)), 0)
 }
 
-func (a *analysis) slowFsync(n *Node, d Disk) Finding {
-	mean := milliseconds(ratio(d.SyncSeconds, d.Syncs))
+func (a *analysis) slowLeaderFsync(n *Node, d Disk) Finding {
 	share := ratio(n.Produce.FsyncSeconds, n.Produce.unthrottledSeconds())
+	effect := fmt.Sprintf("Produce requests there spend %s of their time waiting for one", percent(share))
+	return a.slowFsync(n, d, share, effect, n.Topics)
+}
+
+// slowFollowerFsync reports fsyncs for which the node's own Produce requests do not wait, as it has none or few.
+func (a *analysis) slowFollowerFsync(n *Node, d Disk, waiting []link) Finding {
+	share := n.share(d.SyncSeconds)
+	effect := fmt.Sprintf("fsyncs fill %s of the time for only %s of appends", percent(share), byteRate(n.rate(d.AppendedBytes)))
+	var topics []Topic
+	for _, leader := range a.measured {
+		if slices.ContainsFunc(waiting, func(l link) bool { return l.leader == leader.ID }) {
+			topics = append(topics, leader.Topics...)
+		}
+	}
+	return a.slowFsync(n, d, share, effect, topics)
+}
+
+// slowFsync words a finding. effect is a clause, and topics are those that may wait.
+func (a *analysis) slowFsync(n *Node, d Disk, severity float64, effect string, topics []Topic) Finding {
+	mean := milliseconds(ratio(d.SyncSeconds, d.Syncs))
 	f := Finding{
-		Cause: SlowFsync, Nodes: []int32{n.ID}, severity: share,
+		Cause: SlowFsync, Nodes: []int32{n.ID}, severity: severity,
 		Subject: fmt.Sprintf("the fsyncs of %s (%s)", a.name(n.ID), mean),
-		Text: sentence("an fsync on %s (%s) takes %s, and Produce requests there spend %s of their time waiting for one.",
-			a.name(n.ID), d.Directory, mean, percent(share)),
-		Advice: "Use a disk with a lower write latency or more IOPS.",
+		Text:    sentence("an fsync on %s (%s) takes %s, and %s.", a.name(n.ID), d.Directory, mean, effect),
+		Advice:  "Use a disk with a lower write latency or more IOPS.",
 	}
 
 	var flushed Topic
-	for _, t := range n.Topics {
+	for _, t := range topics {
 		if t.FlushMessages > 0 && t.Batches > flushed.Batches {
 			flushed = t
 		}

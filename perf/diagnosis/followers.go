@@ -62,9 +62,16 @@ func (a *analysis) slowFollowers() (found []Finding) {
 		return a.slowNetwork(slow, fastest)
 	}
 
-	// A node with a slow network also sees all its own followers as slow, so the node with the most slow links is blamed for them.
+	// A link is slow if either end has a bad network, and lost packets slow only some of a node's links in one window.
 	for len(outliers) > 0 {
-		node := commonEnd(outliers)
+		node, agreed := a.commonEnd(outliers)
+		if !agreed {
+			worst := slices.MaxFunc(outliers, func(x, y link) int { return cmp.Compare(x.seconds, y.seconds) })
+			found = append(found, a.slowLink(worst, fastest))
+			outliers = slices.DeleteFunc(outliers, func(l link) bool { return l.touches(worst.leader) && l.touches(worst.follower) })
+			continue
+		}
+
 		worst := slices.MaxFunc(outliers, func(x, y link) int {
 			return cmp.Or(cmp.Compare(x.suspicion(node), y.suspicion(node)), cmp.Compare(x.seconds, y.seconds))
 		})
@@ -87,20 +94,28 @@ func (l link) suspicion(node int32) int {
 	return 0
 }
 
-// commonEnd returns the node against which the links speak most.
-func commonEnd(links []link) int32 {
-	votes := map[int32]int{}
-	for _, l := range links {
-		votes[l.follower] += l.suspicion(l.follower)
-		votes[l.leader] += l.suspicion(l.leader)
-	}
-	most := links[0].follower
-	for node, count := range votes {
-		if count > votes[most] || (count == votes[most] && node < most) {
-			most = node
+// commonEnd returns the node against which the links speak most, of those on which two witnesses agree: its links with two other
+// nodes, or its link as a follower and a finding of its own.
+func (a *analysis) commonEnd(links []link) (node int32, agreed bool) {
+	most := 0
+	for _, n := range a.sample.Nodes {
+		var peers []int32
+		votes, follows := 0, false
+		for _, l := range links {
+			votes += l.suspicion(n.ID)
+			switch n.ID {
+			case l.leader:
+				peers = including(peers, l.follower)
+			case l.follower:
+				peers = including(peers, l.leader)
+				follows = true
+			}
+		}
+		if votes > most && (len(peers) > 1 || (follows && a.overloaded(n.ID))) {
+			node, most = n.ID, votes
 		}
 	}
-	return most
+	return node, most > 0
 }
 
 func (a *analysis) overloaded(node int32) bool {
@@ -112,12 +127,8 @@ func (a *analysis) slowFollower(node int32, worst link, fastest float64) Finding
 	f := Finding{
 		Cause: SlowFollower, Nodes: []int32{node}, severity: worst.seconds,
 		Subject: fmt.Sprintf("replication with %s (%s)", name, milliseconds(worst.seconds)),
-		Text: sentence("%s holds up acks=all: %s waits %s for %s to confirm records.",
-			name, a.name(worst.leader), milliseconds(worst.seconds), a.name(worst.follower)),
-		Advice: "Check the network of " + name + " for delay, loss and a bandwidth limit, and its disk if topics wait for fsyncs.",
-	}
-	if fastest < worst.seconds {
-		f.Text += " The fastest follower takes " + milliseconds(fastest) + "."
+		Text:    sentence("%s holds up acks=all: %s", name, a.describeWait(worst, fastest)),
+		Advice:  "Check the network of " + name + " for delay, loss and a bandwidth limit, and its disk if topics wait for fsyncs.",
 	}
 	if a.overloaded(node) {
 		f.Advice = "Begin with the finding above about " + name + ". If this one remains, check its network."
@@ -125,12 +136,33 @@ func (a *analysis) slowFollower(node int32, worst link, fastest float64) Finding
 	return f
 }
 
+// slowLink reports a link of which either end may be at fault.
+func (a *analysis) slowLink(l link, fastest float64) Finding {
+	ends := []int32{min(l.leader, l.follower), max(l.leader, l.follower)}
+	between := fmt.Sprintf("the link between %s and %s", a.name(ends[0]), a.name(ends[1]))
+	return Finding{
+		Cause: SlowFollower, Nodes: ends, severity: l.seconds,
+		Subject: fmt.Sprintf("%s (%s)", between, milliseconds(l.seconds)),
+		Text:    sentence("%s holds up acks=all: %s", between, a.describeWait(l, fastest)),
+		Advice: "Check the network at both ends for delay, loss and a bandwidth limit, and the disk of " + a.name(l.follower) +
+			" if topics wait for fsyncs. No second link shows which node is at fault, but a longer diagnosis may.",
+	}
+}
+
+func (a *analysis) describeWait(l link, fastest float64) string {
+	text := fmt.Sprintf("%s waits %s for %s to confirm records.", a.name(l.leader), milliseconds(l.seconds), a.name(l.follower))
+	if fastest < l.seconds {
+		text += " The fastest follower takes " + milliseconds(fastest) + "."
+	}
+	return text
+}
+
 // slowNetwork reports links that are all slow alike, unless their followers' own findings explain that.
 func (a *analysis) slowNetwork(slow []link, fastest float64) []Finding {
 	var nodes []int32
 	for _, l := range slow {
 		if !a.overloaded(l.follower) {
-			nodes = including(nodes, l.follower)
+			nodes = including(including(nodes, l.leader), l.follower)
 		}
 	}
 	if len(nodes) == 0 {
@@ -140,7 +172,7 @@ func (a *analysis) slowNetwork(slow []link, fastest float64) []Finding {
 	slices.Sort(nodes)
 	return []Finding{{
 		Cause: SlowFollower, Nodes: nodes,
-		Subject: fmt.Sprintf("replication to %s (%s)", a.name(nodes...), milliseconds(fastest)),
+		Subject: fmt.Sprintf("replication between %s (%s)", a.name(nodes...), milliseconds(fastest)),
 		Text:    "Replication holds up acks=all: even the fastest follower takes " + milliseconds(fastest) + " to confirm records.",
 		Advice:  "Check the network between the nodes for delay, loss and a bandwidth limit. If distance is the cause, raise batch.size.",
 	}}

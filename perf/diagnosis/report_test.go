@@ -140,11 +140,41 @@ func TestFollowers(t *testing.T) {
 	check(t, "slow_follower", "Node 3 holds", slow(func(l link) bool { return l.follower == 3 }))
 	check(t, "slow_follower", "Node 3 holds", slow(func(l link) bool { return l.leader == 3 }))
 	check(t, "slow_follower", "Node 3 holds", slow(func(l link) bool { return l.touches(3) }))
+	for _, is := range []func(link) bool{
+		func(l link) bool { return l.leader == 3 && l.follower == 1 },
+		func(l link) bool { return l.leader == 1 && l.follower == 3 },
+		func(l link) bool { return l.touches(1) && l.touches(3) },
+	} {
+		check(t, "slow_follower", "The link between node 1 and node 3 holds", slow(is))
+	}
+	check(t, "slow_follower", "Node 3 holds", slow(func(l link) bool { return l == link{3, 1, 0} || l == link{2, 3, 0} }))
+	check(t, "slow_follower", "replication between nodes 1, 2, 3", func(n []Node) {
+		slow(func(link) bool { return true })(n)
+		n[1].Followers, n[2].Followers = nil, nil
+	})
 	check(t, "slow_follower", "even the fastest", slow(func(link) bool { return true }))
 	check(t, "disk slow_follower", "the finding above about node 2", func(n []Node) {
 		n[1].Disks[0].BusySeconds = 1
 		n[0].Followers[0] = Follower{ID: 2, LagSeconds: 4}
 	})
+}
+
+func TestFollowerWithSlowFsyncsNeedsLessLatency(t *testing.T) {
+	follower := func(syncs, deviceBytes int64, confirmSeconds float64) func([]Node) {
+		return func(n []Node) {
+			seconds := 0.02 * float64(syncs)
+			n[1].Produce = ProduceTime{}
+			n[1].Disks[0] = Disk{BusySeconds: seconds, AppendedBytes: 160e3, DeviceWrittenBytes: deviceBytes, Syncs: syncs, SyncSeconds: seconds}
+			n[0].Followers[0].ConfirmSeconds = 500 * confirmSeconds
+			n[0].Topics[0].FlushMessages = 1
+		}
+	}
+	check(t, "slow_fsync slow_follower", "160 kB/s of appends. Use a disk with a lower write latency", follower(48, 500e3, 0.035))
+	check(t, "slow_fsync slow_follower", "flush.messages=1 from topic orders", follower(20, 500e3, 0.025))
+	check(t, "slow_fsync", "lower write latency", follower(48, 500e3, 0.001))
+	check(t, "", "", follower(20, 500e3, 0.001))
+	check(t, "slow_follower", "The link", follower(20, 500e3, 0.5))
+	check(t, "disk slow_follower", "another process", follower(48, 100e6, 0.035))
 }
 
 func TestQuota(t *testing.T) {

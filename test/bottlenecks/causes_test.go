@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -16,6 +17,7 @@ import (
 
 	"millrace/bench/volume"
 	"millrace/perf/diagnosis"
+	"millrace/test/brokertest"
 )
 
 var (
@@ -252,6 +254,22 @@ func TestSlowFsync(t *testing.T) {
 	})
 }
 
+func TestSlowFsyncOfAFollower(t *testing.T) {
+	run(t, func(s stage) {
+		v := s.mountVolume()
+		s.StartAll()
+		s.createOn("orders", 2, map[string]string{"flush.messages": "1"}, 2, 1, 3)
+		s.Check(v.Limit(volume.Speed{BytesPerSecond: 125e6, IOPS: 50}))
+		s.produce(load{rate: 800, bytes: 200})
+		f := s.named(diagnosis.SlowFsync, "node 1")
+		if !strings.Contains(f.Advice, "lower write latency") || !strings.Contains(f.Advice, "from topic orders") {
+			t.Errorf("want less latency and the topic, got %q", f.Advice)
+		}
+		s.Check(v.Limit(volume.Typical()))
+		s.cured(f)
+	})
+}
+
 func TestColdReads(t *testing.T) {
 	run(t, func(s stage) {
 		v := s.mountVolume()
@@ -291,6 +309,35 @@ func TestSlowLink(t *testing.T) {
 		s.produce(light)
 		f := s.named(diagnosis.SlowFollower, "Node 3 holds up")
 		s.Exec("sh", "-c", "tc qdisc del dev node3 root")
+		s.cured(f)
+	})
+}
+
+// losePackets drops 8 % of the packets between two nodes.
+func (s stage) losePackets(a, b *brokertest.Node) {
+	const drop = "numgen random mod 100 < 8 drop"
+	s.Filter(a, b, drop)
+	s.Filter(b, a, drop)
+}
+
+func TestPacketLoss(t *testing.T) {
+	run(t, func(s stage) {
+		s.Need(s.AddFirewalls())
+		s.start("--partitions 6")
+		s.produce(light)
+		s.losePackets(s.Nodes[2], s.Nodes[0])
+		s.named(diagnosis.SlowFollower, "The link between node 1 and node 3 holds up")
+
+		s.losePackets(s.Nodes[2], s.Nodes[1])
+		for i := range 8 {
+			for _, f := range s.diagnose(s.Nodes[1], fmt.Sprint("lossy", i)).of(diagnosis.SlowFollower) {
+				if !slices.Contains(f.Nodes, 3) {
+					t.Errorf("a healthy node is blamed: %s", f.Text)
+				}
+			}
+		}
+		f := s.named(diagnosis.SlowFollower, "Node 3 holds up")
+		s.Heal()
 		s.cured(f)
 	})
 }

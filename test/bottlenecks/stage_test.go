@@ -90,7 +90,7 @@ func (s stage) createOn(topic string, partitions int32, configs map[string]strin
 func (s stage) diagnose(asked *brokertest.Node, step string) (a answer) {
 	s.T.Helper()
 	text := []byte(s.Exec("env", "MILLRACE_ADMIN_TOKEN="+asked.Settings["millrace.admin.token"],
-		"millrace", "diagnose", "--json", "--seconds", "3", "--admin", asked.AdminAddr))
+		"millrace", "diagnose", "--json", "--seconds", "3", "--admin", "http://"+asked.AdminAddr))
 	s.Check(json.Unmarshal(text, &a))
 	s.Check(os.WriteFile(filepath.Join(samplesDir(s.T), strings.ReplaceAll(s.T.Name(), "/", "-")+"-"+step+".json"), text, 0o644))
 	s.T.Logf("%s: %s", step, a)
@@ -102,6 +102,10 @@ func (a answer) causes() (causes []diagnosis.Cause) {
 		causes = append(causes, f.Cause)
 	}
 	return causes
+}
+
+func (a answer) of(cause diagnosis.Cause) []diagnosis.Finding {
+	return slices.DeleteFunc(slices.Clone(a.Findings), func(f diagnosis.Finding) bool { return f.Cause != cause })
 }
 
 // traffic returns the MB/s that were produced and fetched.
