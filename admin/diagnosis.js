@@ -18,7 +18,7 @@
 const lengths = ["5", "2", "15", "30"]; // In seconds. The first is the default.
 
 /** @type {Record<string, string>} The link to the quotas, by the causes that a quota cures. */
-const quotaLinks = { quota: "Change the quota", cold_reads: "Add a quota" };
+const quotaLinks = { quota: "Change the quota", cold_reads: "Add a quota", dominant_client: "Add a quota" };
 
 /** @type {(ratio: number) => string} */
 export const percent = (ratio) => Math.round(100 * Math.min(ratio, 1)) + " %";

@@ -89,17 +89,21 @@ func (a *analysis) saturatedCPU(nodes []*Node, used, cpus float64) Finding {
 	return f
 }
 
-// saturatedHost tells the cluster's own nodes on a node's CPUs from other processes.
-func (a *analysis) saturatedHost(n *Node) Finding {
-	cpus := float64(len(n.CPU.Allowed))
-	var sharing []*Node
-	var brokers float64
+// brokersBeside returns the nodes that may run on a node's CPUs, itself included, and their share of those CPUs.
+func (a *analysis) brokersBeside(n *Node) (sharing []*Node, share float64) {
 	for _, other := range a.measured {
 		if overlap := other.overlap(n); overlap > 0 {
 			sharing = append(sharing, other)
-			brokers += other.share(overlap * other.CPU.ProcessSeconds / cpus)
+			share += other.share(ratio(overlap*other.CPU.ProcessSeconds, len(n.CPU.Allowed)))
 		}
 	}
+	return sharing, share
+}
+
+// saturatedHost tells the cluster's own nodes on a node's CPUs from other processes.
+func (a *analysis) saturatedHost(n *Node) Finding {
+	cpus := float64(len(n.CPU.Allowed))
+	sharing, brokers := a.brokersBeside(n)
 	busy := n.hostUtilization()
 	others := busy - brokers
 	if others < othersMin {

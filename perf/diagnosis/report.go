@@ -36,6 +36,7 @@ const (
 	SaturatedCPU         Cause = "cpu"
 	SaturatedConnection  Cause = "connection"
 	SaturatedLoop        Cause = "event_loop"
+	DominantClient       Cause = "dominant_client"
 	ColdReads            Cause = "cold_reads"
 	SlowFsync            Cause = "slow_fsync"
 	SaturatedDisk        Cause = "disk"
@@ -136,6 +137,7 @@ func DiagnoseNamed(s Sample, names map[int32]string) Report {
 	}
 	a.add(true, a.cpus())
 	a.add(true, a.loops())
+	a.add(true, a.dominantClients())
 	a.add(true, a.disks())
 	a.add(true, a.slowFollowers())
 	a.add(true, minorQuotas)
