@@ -294,11 +294,7 @@ func (l *loop) answerProduce(p *produceRequest) {
 		if e.old != nil {
 			e.old.explain(p)
 		}
-		for i := range p.slots {
-			if s := &p.slots[i]; !s.routine {
-				l.server.errorCounts(e).add(s.code)
-			}
-		}
+		l.server.errorCounts(e).addProduced(p)
 	}
 
 	switch {

@@ -169,7 +169,7 @@ func (f *fetchRequest) encodePartition(c *fetchEncoder, w *replyWriter, s *fetch
 func (f *fetchRequest) encodePartitionHead(w *replyWriter, s *fetchSlot) {
 	version := f.e.version
 	if s.code != errcode.None {
-		f.loop.server.errorCounts(f.e).add(s.code)
+		f.loop.server.errorCounts(f.e).addFor(s.code, f.name(s), s.topic)
 		countFailedRead(s.found.Shard, s.code)
 		s.state = engine.State{HighWatermark: -1, LastStable: -1, LogStart: -1}
 	}
