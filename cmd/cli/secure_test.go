@@ -252,3 +252,16 @@ func TestStatusCausesNoDenialForAMonitor(t *testing.T) {
 		t.Errorf("cluster status was denied something:\n%s", c.text())
 	}
 }
+
+func TestSecureRequiresTwoReplicasOfThreeNodes(t *testing.T) {
+	s := newSecured(t)
+	for _, line := range []string{"three --cluster a,b,c", "three --cluster a,b,c,d", "two --cluster a,b", "two --cluster a,b,c"} {
+		s.want(0, "", "", "secure --dir DIR/"+line)
+	}
+	// A node that is added agrees with the others.
+	for dir, want := range map[string]bool{"": false, "three/node1": true, "three/node4": true, "two/node1": false, "two/node3": false} {
+		if got := strings.Contains(s.read(dir+"/broker.properties"), "\nmin.insync.replicas=2\n"); got != want {
+			t.Errorf("%q has min.insync.replicas=2: %v", dir, got)
+		}
+	}
+}

@@ -108,7 +108,12 @@ func (d *Directory) found(nodes []Node) (_ shared, secret []byte, err error) {
 		{clientTemplate, "client settings without a login", clientProperties(nodes, public)},
 		{AdminProperties, "client settings with the password of the super user " + adminUser, adminProperties(nodes, public, password)},
 	}
-	return shared{bootstrapUsers(password), "auto"}, []byte(rand.Text() + rand.Text() + "\n"), err
+
+	common := shared{users: bootstrapUsers(password), keepCompressed: "auto"}
+	if len(nodes) >= 3 { // With fewer, one node that is down would stop the writes.
+		common.minISR = "2"
+	}
+	return common, []byte(rand.Text() + rand.Text() + "\n"), err
 }
 
 // nodeDirs returns the directories of the nodes that have settings, in the order in which they were added.
@@ -142,7 +147,8 @@ func (d *Directory) extend(nodes []Node, existing []string) (_ shared, secret []
 		}
 	}
 	secret, err = os.ReadFile(d.path(existing[0], clusterSecret))
-	return shared{first["millrace.bootstrap.users"].Value, first[config.KeepCompressed].Value}, secret, cmp.Or(err, d.loadAuthority())
+	common := shared{first["millrace.bootstrap.users"].Value, first[config.KeepCompressed].Value, first[minISRSetting].Value}
+	return common, secret, cmp.Or(err, d.loadAuthority())
 }
 
 // AddClient issues a certificate for the principal User:CN=name.

@@ -9,7 +9,10 @@ import (
 	"millrace/meta/config"
 )
 
-const adminUser = "admin"
+const (
+	adminUser     = "admin"
+	minISRSetting = "min.insync.replicas"
+)
 
 func bootstrapUsers(password string) string {
 	return scram.FormatUser(adminUser, scram.New(scram.SHA256, password)) + "," +
@@ -29,6 +32,7 @@ func bound(address string) string {
 type shared struct {
 	users          string
 	keepCompressed string // Empty if the cluster has the built-in default.
+	minISR         string // Likewise.
 }
 
 func brokerProperties(n Node, all []Node, s shared, authority []byte) []byte {
@@ -57,6 +61,10 @@ millrace.bootstrap.users=%s
 		}
 		text = fmt.Appendf(text, "\ncontroller.quorum.bootstrap.servers=%s\nmillrace.cluster.listen=%s\nmillrace.cluster.secret.file=%s\n",
 			strings.Join(peers, ","), bound(n.Peer), clusterSecret)
+	}
+	if s.minISR != "" {
+		text = fmt.Appendf(text, "# With acks=all, a record is acknowledged only once this many replicas have it.\n%s=%s\n",
+			minISRSetting, s.minISR)
 	}
 	if n.Neighbours > 0 {
 		text = fmt.Appendf(text, "log.dirs=millrace-data-%d\n", n.Neighbours+1)
