@@ -78,6 +78,14 @@ type nodeStatus struct {
 	cordoned       bool // The node is up, and all its directories are cordoned.
 }
 
+// The states of a partition that troubleFlags select.
+const (
+	stateOffline         = "offline"
+	stateUnderReplicated = "under-replicated"
+	stateUnderMinISR     = "under min ISR"
+	stateAtMinISR        = "at min ISR"
+)
+
 type partitionStatus struct {
 	partitionView
 	States []string `json:"states"`
@@ -339,10 +347,10 @@ func (c *clusterStatus) add(p partitionView, minISR int, tooFewRacks bool) {
 		}
 	}
 	short := p.Leader >= 0 && len(p.ISR) < len(p.origin())
-	mark(p.Leader < 0, &c.Offline, "offline")
-	mark(short, &c.UnderReplicated, "under-replicated")
-	mark(short && len(p.ISR) < minISR, &c.UnderMinISR, "under min ISR")
-	mark(short && len(p.ISR) == minISR, &c.AtMinISR, "at min ISR")
+	mark(p.Leader < 0, &c.Offline, stateOffline)
+	mark(short, &c.UnderReplicated, stateUnderReplicated)
+	mark(short && len(p.ISR) < minISR, &c.UnderMinISR, stateUnderMinISR)
+	mark(short && len(p.ISR) == minISR, &c.AtMinISR, stateAtMinISR)
 	mark(tooFewRacks, &c.TooFewRacks, "too few racks")
 	mark(p.moving(), &c.Reassigning, "reassigning")
 	if states != nil {

@@ -33,7 +33,8 @@ type topicDescription struct {
 	Advice            string                 `json:"advice,omitempty"`
 	Tier              *node.TierFigures      `json:"tier,omitempty"`
 
-	configsDenied bool
+	configsDenied  bool
+	partitionCount int // Includes those that troubleFlags leave out.
 }
 
 type configDescription struct {
@@ -57,9 +58,10 @@ type partitionDescription struct {
 
 func topicDescribeCommand(a *base.App) *cobra.Command {
 	var (
-		flags  remote.Flags
-		all    bool
-		asJSON bool
+		flags   remote.Flags
+		trouble troubleFlags
+		all     bool
+		asJSON  bool
 	)
 	cmd := &cobra.Command{
 		Use:   "describe [TOPIC...]",
@@ -77,6 +79,12 @@ func topicDescribeCommand(a *base.App) *cobra.Command {
 				explainUnavailable(ctx, adm, described)
 				addTopicSizes(ctx, adm, described)
 				addTierReports(ctx, adm, described)
+				if trouble.given() {
+					described, err = keepTroubled(ctx, adm, described, trouble)
+					if err != nil {
+						return err
+					}
+				}
 				if asJSON {
 					return a.PrintJSON(described)
 				}
@@ -90,6 +98,7 @@ func topicDescribeCommand(a *base.App) *cobra.Command {
 		},
 	}
 	flags.Add(cmd)
+	trouble = addTroubleFlags(cmd)
 	cmd.Flags().BoolVar(&all, "all-configs", false, "also show configs that have their default value")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
@@ -130,7 +139,7 @@ func describeTopics(ctx context.Context, adm *remote.Session, names []string, al
 	for _, d := range details {
 		t := topicDescription{
 			Topic: d.Topic, ID: remote.TopicID(d.ID), ReplicationFactor: d.Partitions.NumReplicas(),
-			Configs: []configDescription{}, configsDenied: denied,
+			Configs: []configDescription{}, configsDenied: denied, partitionCount: len(d.Partitions),
 		}
 		for _, p := range d.Partitions.Sorted() {
 			row := partitionDescription{Partition: p.Partition, Leader: p.Leader, LeaderEpoch: p.LeaderEpoch,
@@ -162,6 +171,19 @@ func describeTopics(ctx context.Context, adm *remote.Session, names []string, al
 	return list, nil
 }
 
+// keepTroubled drops the partitions that the flags do not select, and the topics that have none left.
+func keepTroubled(ctx context.Context, adm *remote.Session, list []topicDescription, f troubleFlags) ([]topicDescription, error) {
+	affected, err := f.partitions(ctx, adm)
+	for i := range list {
+		t := &list[i]
+		t.Partitions = slices.DeleteFunc(t.Partitions, func(p partitionDescription) bool {
+			_, selected := slices.BinarySearch(affected[t.Topic], p.Partition)
+			return !selected
+		})
+	}
+	return slices.DeleteFunc(list, func(t topicDescription) bool { return len(t.Partitions) == 0 }), err
+}
+
 func inheritedValues(configs []kadm.Config) map[string]string {
 	values := map[string]string{}
 	for _, c := range configs {
@@ -180,7 +202,7 @@ func printTopic(a *base.App, t *topicDescription, separate bool) error {
 			return err
 		}
 	}
-	partitions, replicas := base.Count(int64(len(t.Partitions)), "partition"), base.Count(int64(t.ReplicationFactor), "replica")
+	partitions, replicas := base.Count(int64(t.partitionCount), "partition"), base.Count(int64(t.ReplicationFactor), "replica")
 	if _, err := escape.Fprintf(a.Out, "%s  id %s, %s, %s\n", t.Topic, t.ID, partitions, replicas); err != nil {
 		return err
 	}
