@@ -16,6 +16,7 @@ import (
 	"strings"
 	"sync"
 
+	"millrace/admin/search"
 	"millrace/engine/model"
 	"millrace/meta/cluster"
 )
@@ -46,6 +47,17 @@ type browseQuery struct {
 
 	IgnoreCase bool `json:",omitempty"`
 	Tombstones bool `json:",omitempty"` // Only records whose value is null match.
+
+	Where  string `json:",omitempty"` // Comparisons of the value's fields.
+	Export bool   `json:",omitempty"` // The matches get their Exported field.
+}
+
+func (q *browseQuery) search() (*search.Query, error) {
+	wanted, err := search.New(q.Search, q.Where, q.IgnoreCase)
+	if err != nil {
+		return nil, refusef(http.StatusBadRequest, "where: %v", err)
+	}
+	return wanted, nil
 }
 
 // before reports whether timestamp a comes strictly before b in the query's order.
@@ -68,6 +80,7 @@ type run struct {
 	Remaining          int64
 	Failed             map[int32]string
 	KnowsFilters       bool // False from a node of a release that ignores IgnoreCase and Tombstones.
+	ComparesAndExports bool // Likewise for Where and Export.
 }
 
 type unreadPartition struct {
@@ -121,7 +134,12 @@ func (v *view) browse(p *parameters) (any, error) {
 	order := p.choice("order", "newest", "oldest", "tail")
 	q := browseQuery{Topic: t.ID, Newest: order == "newest", Search: p.text("search"), Limit: int(p.number("limit", 50, 1, recordsMax))}
 	q.Formats = formatsOf(p)
-	q.IgnoreCase = p.choice("ignore_case", "false", "true") == "true" && q.Search != ""
+	q.Where = p.text("where")
+	q.IgnoreCase = p.choice("ignore_case", "false", "true") == "true" && q.Search+q.Where != ""
+	q.Export = p.choice("export", "false", "true") == "true"
+	if _, err := q.search(); err != nil {
+		return nil, err
+	}
 	q.Tombstones = p.choice("tombstones", "false", "true") == "true"
 	switch {
 	case p.has("time") && p.has("offset"), order == "tail" && (p.has("time") || p.has("offset")):
@@ -181,6 +199,9 @@ func (v *view) runs(ctx context.Context, t *cluster.Topic, q browseQuery, from, 
 			if source := rows[i-from].Source; source != noSource && source != sources[i] {
 				others[i] = source
 				delete(r.Failed, i)
+				// The other replica starts where this one did, so what this one has read would come twice.
+				delete(r.Positions, i)
+				r.Records = slices.DeleteFunc(r.Records, func(read record) bool { return read.Partition == i })
 			}
 		}
 	}
@@ -212,13 +233,13 @@ func (v *view) askSources(ctx context.Context, q browseQuery, sources map[int32]
 	return runs
 }
 
-func (v *view) askSource(ctx context.Context, source int32, q browseQuery, into *run) error {
+func (v *view) askSource(ctx context.Context, source int32, q browseQuery, into *run) (err error) {
 	switch source {
 	case cluster.NoLeader:
 		return refusef(http.StatusServiceUnavailable, "it has no leader, and no replica responds")
 	case v.ID:
-		*into = v.ownRun(ctx, q)
-		return nil
+		*into, err = v.ownRun(ctx, q)
+		return err
 	}
 	body, err := forward(ctx, v, source, queryBrowse, q)
 	if err != nil {
@@ -234,6 +255,9 @@ func (q *browseQuery) parseRun(body []byte, into *run) error {
 	}
 	if (q.IgnoreCase || q.Tombstones) && !into.KnowsFilters {
 		return errors.New("its node runs an older release, which can neither ignore letter case nor select tombstones")
+	}
+	if (q.Where != "" || q.Export) && !into.ComparesAndExports {
+		return errors.New("its node runs an older release, which can neither compare fields nor export: use `millrace consume`")
 	}
 	return nil
 }

@@ -1,10 +1,14 @@
-// The admin page's buttons that copy a record or save it as a file. They hand over all of it or nothing.
+// The admin page's buttons that copy a record, or save it or a whole search as a file. They hand over all of a record or nothing.
 
 /**
  * @typedef {import("./records.js").Content} Content
  * @typedef {import("./records.js").Stored} Stored
  * @typedef {import("./records.js").Kit} Kit
+ * @typedef {import("./records.js").Look} Look
  */
+
+// An export ends at either limit, and says so.
+const exportRecordsMax = 10000, exportBytesMax = 50e6;
 
 /** @type {(c: Content) => boolean} */
 export const isCut = (c) => Boolean(c.cut || c.decoded?.cut || c.typed?.cut);
@@ -33,15 +37,96 @@ function save({ h }, name, content) {
 }
 
 /**
+ * Asks for the next records of a query, each with the line that `millrace consume --format json` prints for it.
+ * @type {(kit: Kit, query: object) => Promise<Look>}
+ */
+async function askExport(kit, query) {
+  /** @type {Look} */
+  const look = await kit.ask("topic/records", { ...query, export: true });
+  const [gap] = look.unavailable, large = look.records.find((r) => !r.control && !r.exported);
+  if (gap) throw new kit.Refused(`Nothing was saved, since partition ${gap.partition} cannot be read: ${gap.reason}.`);
+  if (large) {
+    throw new kit.Refused(`Offset ${large.offset} of partition ${large.partition} is too large for the page: use \`millrace consume\`.`);
+  }
+  return look;
+}
+
+/**
+ * Collects the lines of a search in its own order, until it ends, reaches a limit, or goOn returns false.
+ * @type {(kit: Kit, query: object, goOn: (found: number) => boolean) => Promise<?{lines: BlobPart[], whole: boolean}>}
+ */
+async function collect(kit, query, goOn) {
+  const lines = [], encoder = new TextEncoder();
+  let bytes = 0;
+  for (let cursor = ""; goOn(lines.length);) {
+    const look = await askExport(kit, { ...query, cursor, limit: 500 });
+    for (const { exported } of look.records) {
+      if (!exported) continue;
+      const line = encoder.encode(exported);
+      bytes += line.length;
+      if (lines.length === exportRecordsMax || bytes > exportBytesMax) return { lines, whole: false };
+      lines.push(line);
+    }
+    if (look.end) return { lines, whole: !look.partitions_left };
+    cursor = look.cursor;
+  }
+  return null;
+}
+
+/**
+ * The button that saves all matches of a search, oldest first, so that `millrace produce` keeps their order.
  * @param {Kit} kit
  * @param {string} topic
+ * @param {() => Record<string, string>} shownQuery
+ */
+export function searchExport(kit, topic, shownQuery) {
+  const { h, whole } = kit, limits = `${whole(exportRecordsMax)} records or ${kit.bytes(exportBytesMax)}`;
+  const told = h("span", { id: "exported", class: "soft", role: "status" }, `Up to ${limits}.`);
+  const button = h("button", { type: "button", onclick }, "Export");
+  let busy = false, cancelled = false;
+
+  /** @param {number} found */
+  function goOn(found) {
+    kit.setText(told, `${whole(found)} records so far…`);
+    return !cancelled && button.isConnected;
+  }
+
+  async function run() {
+    const query = shownQuery(), found = await collect(kit, { topic, ...query }, goOn);
+    if (!found) return "Nothing was saved.";
+    const { lines } = found, newestFirst = query.order === "newest";
+    if (lines.length === 0) return "There is no record to save.";
+
+    save(kit, topic + ".jsonl", new Blob(newestFirst ? lines.reverse() : lines));
+    const count = `${whole(lines.length)} ${lines.length === 1 ? "record" : "records"}`;
+    return found.whole ? `Saved ${count}.` :
+      `Saved only the ${newestFirst ? "newest" : "oldest"} ${count}: an export ends at ${limits}, and covers 1,000 partitions. ` +
+      "millrace consume has no limit.";
+  }
+
+  async function onclick() {
+    cancelled = busy;
+    if (busy) return;
+    busy = true;
+    kit.setText(button, "Cancel export");
+    kit.say("");
+    kit.setText(told, await run().catch((e) => { kit.say(e.message); return "Nothing was saved."; }));
+    kit.setText(button, "Export");
+    busy = false;
+  }
+  return h("p", { class: "progress" }, button, told);
+}
+
+/**
+ * @param {Kit} kit
+ * @param {{topic: string}} source the topic and its formats
  * @param {Stored} record as it is listed
  * @param {() => Promise<Stored>} load returns the record at the greatest length that the broker sends
  */
-export function exportButtons(kit, topic, record, load) {
+export function exportButtons(kit, source, record, load) {
   const { h } = kit;
   const told = h("span", { class: "soft", role: "status" });
-  const file = `${topic}-${record.partition}-${record.offset}`;
+  const file = `${source.topic}-${record.partition}-${record.offset}`;
   const tooLarge = () => new kit.Refused("This is too large for the page: read the record with `millrace consume`.");
 
   /** @param {Content} c is copied as it is shown, but without indentation */
@@ -58,24 +143,25 @@ export function exportButtons(kit, topic, record, load) {
     save(kit, file + ".bin", c.text ?? Uint8Array.from(atob(c.base64 ?? ""), (byte) => byte.charCodeAt(0)));
   }
 
-  /** @param {Stored} r */
-  function saveRecord(r) {
-    if (r.headers_left || contentsOf(r).some((c) => c.cut)) throw tooLarge();
-    save(kit, file + ".json", JSON.stringify({ topic, ...r }, null, 2) + "\n");
+  async function saveRecord() {
+    const { partition: partitions, offset } = record;
+    const { records: [found] } = await askExport(kit, { ...source, partitions, offset, order: "oldest", limit: 1 });
+    if (found?.offset !== offset || !found.exported) throw new kit.Refused("The record was deleted meanwhile.");
+    save(kit, file + ".json", found.exported);
   }
 
-  /** @type {(title: string, offered: boolean, action: (r: Stored) => void | Promise<void>) => HTMLElement} */
+  /** @type {(title: string, offered: boolean, action: () => Promise<void>) => HTMLElement} */
   const button = (title, offered, action) => h("button", { type: "button", class: "link", hidden: !offered, async onclick() {
     kit.setText(told, "");
     kit.say("");
     try {
-      await action(await load());
+      await action();
     } catch (e) { kit.say(/** @type {Error} */ (e).message); }
   } }, title);
 
   return h("div", { class: "actions export" },
-    button("Copy key", record.key.bytes > 0, (r) => copyContent(r.key)),
-    button("Copy value", record.value.bytes > 0, (r) => copyContent(r.value)),
-    button("Save value", record.value.bytes > 0, (r) => saveContent(r.value)),
-    button("Save record", true, saveRecord), told);
+    button("Copy key", record.key.bytes > 0, async () => copyContent((await load()).key)),
+    button("Copy value", record.value.bytes > 0, async () => copyContent((await load()).value)),
+    button("Save value", record.value.bytes > 0, async () => saveContent((await load()).value)),
+    button("Save record", !record.control, saveRecord), told);
 }

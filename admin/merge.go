@@ -21,6 +21,7 @@ type merge struct {
 	*sieve
 	request  context.Context // Outlives the sieve's context, which limits only decoding.
 	q        *browseQuery
+	topic    string
 	reader   partition.Reader
 	deadline time.Time
 }
@@ -46,13 +47,20 @@ func (t *track) head() (timestamp int64, isRecord, more bool) {
 
 // ownRun merges this node's replicas until it has enough records or reaches the limits of a search. It always reads the first
 // record of each partition, since it needs them to determine the order.
-func (v *view) ownRun(ctx context.Context, q browseQuery) run {
+func (v *view) ownRun(ctx context.Context, q browseQuery) (run, error) {
+	wanted, err := q.search()
+	if err != nil {
+		return run{}, err
+	}
 	decoding, cancel := withDecodeTimeout(ctx)
 	defer cancel()
-	m := &merge{sieve: v.newSieve(decoding, newSearch(q.Search, q.IgnoreCase), q.Formats, shownBytesMax), request: ctx, q: &q}
+	m := &merge{sieve: v.newSieve(decoding, wanted, q.Formats, shownBytesMax), request: ctx, q: &q}
 	m.tombstones = q.Tombstones
+	if t := v.Image().TopicByID(q.Topic); t != nil {
+		m.topic = t.Name
+	}
 	m.reader.Pool = v.Pool
-	out := run{Positions: map[int32]int64{}, Failed: map[int32]string{}, KnowsFilters: true}
+	out := run{Positions: map[int32]int64{}, Failed: map[int32]string{}, KnowsFilters: true, ComparesAndExports: true}
 	var tracks []*track
 	for _, i := range slices.Sorted(maps.Keys(q.Positions)) {
 		t := &track{partition: i, step: 1}
@@ -72,25 +80,41 @@ func (v *view) ownRun(ctx context.Context, q browseQuery) run {
 			break
 		}
 		timestamp, isRecord, _ := t.head()
-		if len(out.Records) >= min(q.Limit, recordsMax) || shown > answerBytesMax || !isRecord && m.spent() {
+		needsRead := !isRecord || (q.Export && len(out.Records) > 0) // The first match is always exported, so that a request advances.
+		if len(out.Records) >= min(q.Limit, recordsMax) || shown > answerBytesMax || (needsRead && m.spent()) {
 			out.Frontier = &timestamp
 			break
 		}
-		if isRecord {
+
+		var err error
+		if !isRecord {
+			err = m.advance(t)
+		} else if q.Export {
+			err = m.export(t, &t.matches[0])
+		}
+		switch {
+		case err != nil:
+			out.Failed[t.partition] = err.Error()
+			q.rewind(t)
+			t.end = t.at
+		case isRecord:
 			out.Records, shown, t.matches = append(out.Records, t.matches[0]), shown+t.matches[0].size(), t.matches[1:]
-		} else if err := m.advance(t); err != nil {
-			out.Failed[t.partition], t.end = err.Error(), t.at
 		}
 	}
 	for _, t := range tracks {
-		if len(t.matches) > 0 {
-			t.at = q.positionOf(&t.matches[0])
-		}
+		q.rewind(t)
 		out.Positions[t.partition] = t.at
 		out.Remaining += max(t.end-t.at, t.at-t.end)
 	}
 	out.Scanned, out.Undecoded = m.scanned, m.undecoded
-	return out
+	return out, nil
+}
+
+// rewind drops a track's buffered matches, and moves it to where the next request finds them again.
+func (q *browseQuery) rewind(t *track) {
+	if len(t.matches) > 0 {
+		t.at, t.matches = q.positionOf(&t.matches[0]), nil
+	}
 }
 
 func (m *merge) spent() bool {

@@ -58,7 +58,7 @@ func AnswerPeers(source Source) {
 	queryBrowse.Answer(v.RPC, func(ctx context.Context, q browseQuery) (relayed, error) {
 		ctx, cancel := beforeAsker(ctx)
 		defer cancel()
-		return relay(v.ownRun(ctx, q), nil)
+		return relay(v.ownRun(ctx, q))
 	})
 	queryConfigs.Answer(v.RPC, func(ctx context.Context, _ struct{}) (relayed, error) {
 		return relay(v.ownConfigs(ctx))

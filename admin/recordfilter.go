@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -9,7 +8,9 @@ import (
 	"strings"
 	"time"
 
+	"millrace/admin/recordjson"
 	"millrace/admin/schemas"
+	"millrace/admin/search"
 	"millrace/admin/serdes"
 	"millrace/engine/model"
 	"millrace/node/partition"
@@ -62,8 +63,8 @@ type typed struct {
 	Error   string `json:"error,omitempty"`
 }
 
-func typedOf(f serdes.Format, raw []byte, bySchema serdes.BySchema) *typed {
-	switch v, err := f.Decode(raw, bySchema); {
+func typedOf(f serdes.Format, v *serdes.Value, err error) *typed {
+	switch {
 	case err != nil:
 		return &typed{Error: err.Error()}
 	case v != nil:
@@ -93,7 +94,7 @@ type sieve struct {
 	ctx     context.Context
 	schemas *schemas.Registry
 	formats [2]serdes.Format // of keys and of values
-	search  *search
+	search  *search.Query
 	most    int // The most bytes of a key or value to show.
 
 	tombstones bool // Only records whose value is null match.
@@ -102,7 +103,7 @@ type sieve struct {
 	scanned, undecoded int64
 }
 
-func (v *view) newSieve(ctx context.Context, wanted *search, names formatNames, most int) *sieve {
+func (v *view) newSieve(ctx context.Context, wanted *search.Query, names formatNames, most int) *sieve {
 	s := &sieve{ctx: ctx, schemas: v.Schemas, search: wanted, most: most}
 	for i, name := range names {
 		s.formats[i], _ = serdes.Parse(cmp.Or(name, serdes.Auto), i == 0) // formatsOf has checked it.
@@ -118,39 +119,23 @@ func (s *sieve) sift(number int32, r *partition.Record) (record, bool) {
 		return record{}, false
 	}
 
-	found := s.search.inRecord(&r.Record)
-	var parts [2]*schemas.Decoded
-	var types [2]*typed
-	failed := false
-	for i, raw := range [2][]byte{r.Key, r.Value} {
-		if r.Append.Kind == model.KindControl {
-			break
-		}
-		if !s.formats[i].Named() {
-			parts[i] = s.decode(raw)
-		}
-		d := parts[i]
-		if d != nil && d.Err == nil {
-			found = found || s.search.in(d.JSON)
-			continue
-		}
-		t := typedOf(s.formats[i], raw, s.bySchema)
-		if types[i] = t; t != nil {
-			found = found || s.search.in([]byte(t.Text))
-			s.read += len(t.Text)
-		}
-		failed = failed || t == nil && d != nil || t != nil && t.Error != ""
+	var key, value recordjson.Part
+	if r.Append.Kind != model.KindControl {
+		key, value = s.decode(s.formats[0], r.Key), s.decode(s.formats[1], r.Value)
 	}
-	if failed {
+	if key.Failure() != nil || value.Failure() != nil {
 		s.undecoded++
 	}
-	if !found {
+	found := s.hasText(&r.Record) || s.search.In(key.Text()) || s.search.In(value.Text())
+	if !found || !s.search.Holds(value.JSONOr(r.Value)) {
 		return record{}, false
 	}
+
 	out := recordOf(r, s.most)
 	out.Partition = number
 	for i, c := range [2]*content{&out.Key, &out.Value} {
-		c.Decoded, c.Typed = decodedOf(parts[i], s.most), types[i]
+		part := [2]recordjson.Part{key, value}[i]
+		c.Decoded, c.Typed = decodedOf(part.Schema, s.most), typedOf(s.formats[i], part.Typed, part.Err)
 		if t := c.Typed; t != nil && len(t.Text) > s.most {
 			t.Text, t.Cut = strings.ToValidUTF8(strings.Clone(t.Text[:s.most]), ""), true
 		}
@@ -159,26 +144,29 @@ func (s *sieve) sift(number int32, r *partition.Record) (record, bool) {
 	return out, true
 }
 
-// decode returns nil unless there is a registry and raw names a schema.
-func (s *sieve) decode(raw []byte) *schemas.Decoded {
-	if s.schemas == nil || !schemas.Framed(raw) {
-		return nil
-	}
-	d := s.schemas.Decode(s.ctx, bytes.Clone(raw)) // mapped bytes may fault
-	s.read += d.Work
-	return d
+func (s *sieve) decode(format serdes.Format, raw []byte) recordjson.Part {
+	part := recordjson.Decode(s.ctx, s.schemas, format, raw)
+	s.read += part.Work
+	return part
 }
 
-func (s *sieve) bySchema(raw []byte) []byte {
-	if d := s.decode(raw); d != nil {
-		return d.JSON
+// hasText reports whether the stored key, value or headers contain the text of the search.
+func (s *sieve) hasText(r *model.Record) bool {
+	if s.search.In(r.Key) || s.search.In(r.Value) {
+		return true
 	}
-	return nil
+	var h model.Header
+	for headers := model.ReadHeaders(r.Headers); headers.Next(&h); {
+		if s.search.In(h.Name) || s.search.In(h.Value) {
+			return true
+		}
+	}
+	return false
 }
 
 // size estimates the size of a record in a response, in bytes.
 func (r *record) size() int {
-	n := 512 * len(r.Headers)
+	n := 512*len(r.Headers) + len(r.Exported)
 	for _, c := range []*content{&r.Key, &r.Value} {
 		if c.Text != nil {
 			n += len(*c.Text)

@@ -11,6 +11,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"millrace/admin/search"
 	"millrace/admin/serdes"
 	"millrace/engine"
 	"millrace/engine/model"
@@ -88,6 +89,10 @@ type record struct {
 	ProducerID  int64          `json:"producer_id"` // -1: none
 	Control     bool           `json:"control,omitempty"`
 	Transaction string         `json:"transaction,omitempty"` // "open", "aborted" or "committed"; for a marker, "commit" or "abort".
+
+	// Exported is the whole record as consume prints it, if that was asked for; see export.go. A string, so that no parser rounds its
+	// numbers.
+	Exported string `json:"exported,omitempty"`
 }
 
 type recordsAnswer struct {
@@ -173,8 +178,9 @@ func (v *view) ownRecords(p *parameters) (any, error) {
 	}
 	ctx, cancel := withDecodeTimeout(p.ctx)
 	defer cancel()
+	text, _ := search.New(p.text("search"), "", false) // Only comparisons can be wrong.
 	scan := &recordScan{
-		sieve: v.newSieve(ctx, newSearch(p.text("search"), false), formats, most), answer: out, limit: int(limit),
+		sieve: v.newSieve(ctx, text, formats, most), answer: out, limit: int(limit),
 		reader: partition.Reader{Pool: v.Pool},
 	}
 	err = scan.fill(p.ctx, log)
@@ -279,7 +285,8 @@ func recordOf(r *partition.Record, most int) record {
 	headers := model.ReadHeaders(r.Headers)
 	for len(out.Headers) < headersShownMax && headers.Next(&h) {
 		header := recordHeader{contentOf(h.Name, headerBytes), contentOf(h.Value, headerBytes)}
-		header.Value.Typed = typedOf(serdes.Guess(false), h.Value, nil)
+		guessed, err := serdes.Guess(false).Decode(h.Value, nil)
+		header.Value.Typed = typedOf(serdes.Guess(false), guessed, err)
 		out.Headers = append(out.Headers, header)
 	}
 	out.HeadersLeft = headers.Count()

@@ -1,13 +1,13 @@
 // The admin page's view of a topic's records, and its form for producing one. Values become text nodes only.
 
-import { contentsOf, exportButtons, isCut } from "./export.js";
+import { contentsOf, exportButtons, isCut, searchExport } from "./export.js";
 
 /**
  * @typedef {{schema_id: number, format?: string, json?: string, cut?: boolean, error?: string}} Decoded
  * @typedef {{format?: string, text?: string, guessed?: boolean, cut?: boolean, error?: string}} Typed
  * @typedef {{bytes: number, text?: string, base64?: string, cut?: boolean, decoded?: Decoded, typed?: Typed}} Content
  * @typedef {{partition: number, offset: number, timestamp: number, key: Content, value: Content, headers: {key: Content, value: Content}[],
- *   headers_left?: number, leader_epoch: number, producer_id: number, control?: boolean, transaction?: string}} Stored
+ *   headers_left?: number, leader_epoch: number, producer_id: number, control?: boolean, transaction?: string, exported?: string}} Stored
  * @typedef {{records: Stored[], cursor: string, end: boolean, scanned: number, undecoded: number, remaining: number,
  *   unavailable: {partition: number, reason: string}[], partitions_left: number}} Look
  * @typedef {Omit<import("./cluster.js").Kit, "ask"> & {
@@ -161,7 +161,7 @@ function recordElement(kit, source, r) {
   const all = () => load().then(fill, (e) => kit.say(e.message));
   function opened() {
     if (body.firstChild) return;
-    body.before(exportButtons(kit, source.topic, r, load));
+    body.before(exportButtons(kit, source, r, load));
     fill(r);
     if (complete) return;
     if (r.key.bytes + r.value.bytes <= 256 << 10) all(); else body.append(h("button", { type: "button", onclick: all }, "Show all"));
@@ -215,7 +215,7 @@ function recordList(kit, topic) {
  */
 
 /** @type {(query: Record<string, string>) => boolean} whether a query passes over some records */
-const isSearch = (query) => Boolean(query.search || query.tombstones);
+const isSearch = (query) => Boolean(query.search || query.where || query.tombstones);
 
 /** @type {(kit: Kit, walk: Walk, look: Look) => string} */
 function describe({ whole }, { query, found, scanned, undecoded, busy }, look) {
@@ -223,7 +223,8 @@ function describe({ whole }, { query, found, scanned, undecoded, busy }, look) {
   return `${whole(found)} ${found === 1 ? "record" : "records"}` + (isSearch(query) ? ` found, ${whole(scanned)} searched` : "") +
     (query.order === "tail" ? (look.end ? "; waiting for more." : `; ${left} behind.`) :
       look.end ? "; no more records." : busy ? `; ${left} to go…` : `; ${left} are left.`) +
-    (query.search && undecoded ? ` ${whole(undecoded)} could not be decoded: the search saw only the stored bytes.` : "") +
+    (!found && /^\s*\.\S*\s*[=!<>]/.test(query.search) ? " To compare a field, put this under Where." : "") +
+    ((query.search || query.where) && undecoded ? ` ${whole(undecoded)} could not be decoded: the search saw only the stored bytes.` : "") +
     (look.partitions_left ? ` The last ${whole(look.partitions_left)} partitions are left out: name them under Partitions.` : "");
 }
 
@@ -234,13 +235,15 @@ function queryFields(kit, given) {
   const partitions = input(kit, { id: "partition", placeholder: "all", size: "6",
     pattern: "\\d+(-\\d+)?", title: "N or FIRST-LAST", value: given.get("partitions") ?? given.get("partition") ?? "" });
   const search = input(kit, { type: "search", id: "search", value: given.get("search") ?? "" });
+  const where = input(kit, { type: "search", id: "comparisons", value: given.get("where") ?? "", placeholder: '.city == "Oslo"',
+    title: "Compares fields of a JSON value with ==, !=, <, <=, > or >=, joined by and, or", autocapitalize: "none", spellcheck: false });
   const ignoreCase = select(kit, "ignore-case", { true: "ignore", "": "match" });
-  ignoreCase.value = given.has("search") && given.get("ignore_case") !== "true" ? "" : "true";
+  ignoreCase.value = (given.has("search") || given.has("where")) && given.get("ignore_case") !== "true" ? "" : "true";
   const tombstones = select(kit, "tombstones", { "": "all", true: "tombstones" });
   tombstones.value = given.get("tombstones") === "true" ? "true" : "";
   const keys = select(kit, "key-format", keyFormats), values = select(kit, "value-format", valueFormats);
   const fields = [kit.field("Order", order), kit.field("From", from), kit.field("At", at),
-    kit.field("Partitions", partitions), kit.field("Search in keys, values, headers", search),
+    kit.field("Partitions", partitions), kit.field("Search in keys, values, headers", search), kit.field("Where", where),
     kit.field("Letter case", ignoreCase), kit.field("Records", tombstones), kit.field("Key as", keys), kit.field("Value as", values)];
   for (const [e, name] of /** @type {const} */ ([[keys, "key_format"], [values, "value_format"]])) {
     const format = given.get(name) ?? "";
@@ -262,7 +265,8 @@ function queryFields(kit, given) {
     fields,
     query: () => ({
       order: order.value, partitions: partitions.value, search: search.value, ...(from.value ? { [from.value]: fit()() } : {}),
-      ignore_case: search.value && ignoreCase.value, tombstones: tombstones.value, key_format: keys.value, value_format: values.value,
+      where: where.value, ignore_case: (search.value || where.value) && ignoreCase.value,
+      tombstones: tombstones.value, key_format: keys.value, value_format: values.value,
     }),
   };
 }
@@ -274,6 +278,7 @@ export function recordsTab(kit, topic, given) {
   const progress = h("progress", { hidden: true, "aria-label": "Search" });
   const stop = h("button", { type: "button", id: "stop", hidden: true, onclick: () => { walk.stopped = true; } }, "Stop");
   const more = h("button", { type: "button", id: "more", hidden: true, onclick: () => goOn(walk) }, "More");
+  const exporter = searchExport(kit, topic, () => walk.query);
   const producer = produceForm(kit, topic, () => { if (walk.query.order === "newest") begin(walk.query); });
   /** @type {Walk} */
   let walk;
@@ -282,6 +287,7 @@ export function recordsTab(kit, topic, given) {
     const tail = w.query.order === "tail", look = w.look;
     progress.hidden = tail || !isSearch(w.query);
     stop.hidden = tail || !w.busy;
+    exporter.hidden = tail || !look;
     more.hidden = tail || w.busy || !look || look.end && !look.unavailable.length;
     kit.setText(more, isSearch(w.query) ? "Continue search" : "More");
     progress.setAttribute("value", String(!look ? 0 : look.end ? 1 : w.passed / (w.passed + look.remaining)));
@@ -327,7 +333,7 @@ export function recordsTab(kit, topic, given) {
     elements: [producer.element,
       h("form", { id: "browse", onsubmit: (/** @type {Event} */ e) => { e.preventDefault(); begin(query()); } },
         ...fields, h("button", {}, "Show")),
-      h("p", { class: "progress soft" }, progress, told, stop), faults,
+      h("p", { class: "progress soft" }, progress, told, stop), exporter, faults,
       h("div", { class: "heads", "aria-hidden": "true" },
         ...["Partition", "Offset", "Time", "Key", "Value"].map((title) => h("span", {}, title))), list.element, more],
     start: () => begin(query()),

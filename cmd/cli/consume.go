@@ -3,7 +3,6 @@ package cli
 import (
 	"bufio"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -17,6 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"millrace/admin/recordjson"
+	"millrace/admin/search"
 	"millrace/cmd/cli/base"
 	"millrace/cmd/cli/remote"
 	"millrace/internal/escape"
@@ -38,6 +39,7 @@ type consumeFlags struct {
 	keySeparator string
 	quiet        bool
 	decode       decodeFlags
+	search       searchFlags
 
 	provisional bool         // See offsetQuery.
 	topicID     kadm.TopicID // Set by bounds.
@@ -67,6 +69,10 @@ any bytes as hex. The windowed keys of Kafka Streams are time-window, session-wi
 time-window:long also names the key within. auto guesses for each record that is not readable text, and is the default
 on a terminal. string turns decoding off.
 
+--search finds a text in keys, values and headers, also where JSON spells it with escapes or other spaces. --where compares fields
+of a JSON or decoded value as jq writes them, with ==, !=, <, <=, > and >=, joined by "and" and "or": .items[0].price > 10, or
+.tags[] == "new" for any element. --count then counts the matches.
+
 --from says where to begin in each partition:
   start             the oldest record (the default); also earliest, beginning
   end               only new records; also latest
@@ -83,6 +89,7 @@ func consumeCommand(a *base.App) *cobra.Command {
 		Example: `  millrace consume greetings
   millrace consume orders --from time:2026-01-31T12:00:00Z --format json --count 10
   millrace consume orders --follow --from end
+  millrace consume orders --where '.city == "Oslo" and .total > 100'
   millrace consume orders --schema-registry http://localhost:8081
   millrace consume counts -K ' ' --key-format time-window --value-format long
   millrace consume orders --group billing --follow
@@ -101,6 +108,9 @@ func consumeCommand(a *base.App) *cobra.Command {
 			if err := f.decode.open(a.Environ, a.OutTerminal); err != nil {
 				return err
 			}
+			if err := f.search.open(a, cmd); err != nil {
+				return err
+			}
 			return f.client.BlameAddresses(cmd.Context(), consume(cmd.Context(), a, args[0], &f))
 		},
 	}
@@ -108,6 +118,7 @@ func consumeCommand(a *base.App) *cobra.Command {
 	f.group.add(cmd)
 	f.share.add(cmd)
 	f.decode.add(cmd)
+	f.search.add(cmd)
 	flags := cmd.Flags()
 	flags.StringVarP(&f.format, "format", "f", "lines", "lines or json")
 	flags.StringVarP(&f.from, "from", "o", "start", "start, end, an offset, -N before the end, or time:T")
@@ -280,6 +291,7 @@ func newConsumption(a *base.App, topic string, client *kgo.Client, f *consumeFla
 		patience: newPatience(topic, f.client.Timeout, starts, hint),
 		out:      bufio.NewWriterSize(a.Out, 1<<16),
 		warnings: a.Err,
+		query:    f.search.query,
 	}
 	c.traffic = f.client.Traffic()
 	c.decoder = &recordDecoder{decodeFlags: &f.decode, warnings: a.Err, warned: map[string]bool{}}
@@ -387,8 +399,9 @@ type consumption struct {
 	patience  *patience
 	traffic   *remote.Transfers
 	out       *bufio.Writer
-	write     func(context.Context, *kgo.Record) error
+	write     func(decodedRecord) error
 	decoder   *recordDecoder
+	query     *search.Query // nil if all records are printed
 	progress  *base.Progress
 
 	warnings io.Writer
@@ -531,7 +544,11 @@ func (c *consumption) take(ctx context.Context, r *kgo.Record) (done bool, err e
 		c.member.passed(r)
 		return false, nil
 	}
-	if err := c.write(ctx, r); err != nil {
+	decoded := c.decoder.decode(ctx, r)
+	if !c.selects(decoded) {
+		return false, nil
+	}
+	if err := c.write(decoded); err != nil {
 		return true, err
 	}
 	c.progress.Add(len(r.Key) + len(r.Value))
@@ -544,26 +561,25 @@ func (c *consumption) take(ctx context.Context, r *kgo.Record) (done bool, err e
 }
 
 // writeLine returns a function that prints payloads unchanged, except that it escapes control characters for a terminal.
-func (c *consumption) writeLine(separator string, terminal bool) func(context.Context, *kgo.Record) error {
+func (c *consumption) writeLine(separator string, terminal bool) func(decodedRecord) error {
 	write := c.out.Write
 	if terminal {
 		write = func(b []byte) (int, error) { return c.out.WriteString(escape.Text(string(b))) }
 	}
-	return func(ctx context.Context, r *kgo.Record) error {
+	return func(r decodedRecord) error {
 		if separator != "" {
-			write(c.decoder.text(ctx, r, c.decoder.key, r.Key))
+			write(c.decoder.text(r.Record, r.key, r.Key))
 			c.out.WriteString(separator)
 		}
-		write(c.decoder.text(ctx, r, c.decoder.value, r.Value))
+		write(c.decoder.text(r.Record, r.value, r.Value))
 		return c.out.WriteByte('\n') // bufio.Writer also returns the errors of earlier writes here.
 	}
 }
 
-func (c *consumption) writeJSON(terminal bool) func(context.Context, *kgo.Record) error {
-	encoder := json.NewEncoder(c.out)
+func (c *consumption) writeJSON(terminal bool) func(decodedRecord) error {
+	encoder := recordjson.NewEncoder(c.out)
 	if terminal {
-		encoder = json.NewEncoder(escape.JSON(c.out))
+		encoder = recordjson.NewEncoder(escape.JSON(c.out))
 	}
-	encoder.SetEscapeHTML(false)
-	return func(ctx context.Context, r *kgo.Record) error { return encoder.Encode(c.decoder.jsonRecord(ctx, r)) }
+	return func(r decodedRecord) error { return encoder.Encode(r.json()) }
 }

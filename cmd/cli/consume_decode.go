@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
 	"strings"
@@ -10,10 +9,10 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"millrace/admin/recordjson"
 	"millrace/admin/schemas"
 	"millrace/admin/serdes"
 	"millrace/cmd/cli/base"
-	"millrace/cmd/cli/recordjson"
 	"millrace/internal/escape"
 	"millrace/meta/config"
 )
@@ -83,75 +82,49 @@ type recordDecoder struct {
 	warned   map[string]bool // by what the warning is about
 }
 
-// decodedPart is a key or a value. If it was decoded, one of json and value is set.
-type decodedPart struct {
-	schemaID int32
-	json     []byte
-	value    *serdes.Value
-	err      error
+// decodedRecord is a record with its key and value decoded.
+type decodedRecord struct {
+	*kgo.Record
+	key, value recordjson.Part
 }
 
-func (d *recordDecoder) decode(ctx context.Context, format serdes.Format, raw []byte) (part decodedPart) {
-	if d.registry == nil && format == (serdes.Format{}) {
-		return part
+func (d *recordDecoder) decode(ctx context.Context, r *kgo.Record) decodedRecord {
+	if d.registry != nil { // An interrupt must not turn the records that are still printed, and committed, into raw bytes.
+		ctx = context.WithoutCancel(ctx)
 	}
-	// An interrupt must not turn the records that are still printed, and committed, into raw bytes.
-	ctx = context.WithoutCancel(ctx)
-	if !format.Named() {
-		if decoded := d.registry.Decode(ctx, raw); decoded != nil {
-			part = decodedPart{schemaID: decoded.SchemaID, json: decoded.JSON, err: decoded.Err}
-		}
-	}
-	if part.json != nil {
-		return part
-	}
-	value, err := format.Decode(raw, func(inner []byte) []byte {
-		if decoded := d.registry.Decode(ctx, inner); decoded != nil {
-			return decoded.JSON
-		}
-		return nil
-	})
-	if value != nil || err != nil { // Many numbers begin like the header of a schema.
-		return decodedPart{value: value, err: err}
-	}
-	return part
+	return decodedRecord{r, recordjson.Decode(ctx, d.registry, d.key, r.Key), recordjson.Decode(ctx, d.registry, d.value, r.Value)}
 }
 
 // text returns the key or value of r decoded, or else as it is.
-func (d *recordDecoder) text(ctx context.Context, r *kgo.Record, format serdes.Format, raw []byte) []byte {
-	switch part := d.decode(ctx, format, raw); {
-	case part.json != nil:
-		return part.json
-	case part.value != nil:
-		return []byte(part.value.Text)
-	case part.err != nil:
-		later := "later records"
-		if part.schemaID != 0 {
-			later += fmt.Sprint(" of schema ", part.schemaID)
-		}
-		if !d.warned[later] && len(d.warned) < warningsMax {
-			d.warned[later] = true
-			fmt.Fprintf(d.warnings, "partition %d offset %d is printed undecoded, and %s may be: %s\n",
-				r.Partition, r.Offset, later, escape.Text(part.err.Error()))
-		}
+func (d *recordDecoder) text(r *kgo.Record, part recordjson.Part, raw []byte) []byte {
+	if text := part.Text(); text != nil {
+		return text
 	}
+	d.warnOfFailure(r, part, "printed")
 	return raw
 }
 
-func (d *recordDecoder) jsonRecord(ctx context.Context, r *kgo.Record) recordjson.Record {
-	j := recordjson.New(r)
-	j.DeliveryCount = r.DeliveryCount()
-	j.KeySchemaID, j.KeyFormat, j.KeyDecoded, j.KeyError = d.decode(ctx, d.key, r.Key).fields()
-	j.ValueSchemaID, j.ValueFormat, j.ValueDecoded, j.ValueError = d.decode(ctx, d.value, r.Value).fields()
-	return j
+// warnOfFailure warns once for each schema of a part that is not decoded. how says what is done with it all the same.
+func (d *recordDecoder) warnOfFailure(r *kgo.Record, part recordjson.Part, how string) {
+	err := part.Failure()
+	if err == nil {
+		return
+	}
+
+	later := "later records"
+	if id := part.SchemaID(); id != 0 {
+		later += fmt.Sprint(" of schema ", id)
+	}
+	if !d.warned[later] && len(d.warned) < warningsMax {
+		d.warned[later] = true
+		fmt.Fprintf(d.warnings, "partition %d offset %d is %s undecoded, and %s may be: %s\n",
+			r.Partition, r.Offset, how, later, escape.Text(err.Error()))
+	}
 }
 
-func (p decodedPart) fields() (schemaID int32, format string, text json.RawMessage, failure string) {
-	switch {
-	case p.err != nil:
-		return p.schemaID, "", nil, p.err.Error()
-	case p.value != nil:
-		return 0, p.value.Format, p.value.JSON(), ""
-	}
-	return p.schemaID, "", p.json, ""
+func (r decodedRecord) json() recordjson.Record {
+	j := recordjson.New(r.Record)
+	j.DeliveryCount = r.DeliveryCount()
+	j.SetDecoded(r.key, r.value)
+	return j
 }

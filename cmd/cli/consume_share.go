@@ -222,7 +222,7 @@ func (s *sharing) deliver(ctx context.Context, records []*kgo.Record) (err error
 		return nil
 	}
 	for i := 0; i < len(records) && err == nil; i++ {
-		err = s.write(ctx, records[i])
+		err = s.write(s.decoder.decode(ctx, records[i]))
 		s.progress.Add(len(records[i].Key) + len(records[i].Value))
 	}
 	if err == nil {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -264,5 +265,22 @@ func (c *chromium) wantFit(what string) {
 	c.t.Helper()
 	if c.eval("[...document.querySelectorAll('html, .table')].some((e) => e.scrollWidth > e.clientWidth)") != "false" {
 		c.t.Errorf("%s is wider than the window of %s pixels", what, c.eval("document.documentElement.clientWidth"))
+	}
+}
+
+// downloads returns a function that presses a button, and takes the file that the page saves.
+func (c *chromium) downloads() func(button, name string) []byte {
+	dir := c.t.TempDir()
+	c.call("Browser.setDownloadBehavior", map[string]any{"behavior": "allow", "downloadPath": dir})
+	return func(button, name string) (content []byte) {
+		c.t.Helper()
+		c.activate(button)
+		path := filepath.Join(dir, name)
+		bt.Eventually(c.t, "the file "+name, func() bool {
+			content, _ = os.ReadFile(path) // The browser gives a file its name when it is complete.
+			return len(content) > 0
+		})
+		os.Remove(path) // The next one would get another name.
+		return content
 	}
 }

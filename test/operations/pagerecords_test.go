@@ -1,7 +1,6 @@
 package operations
 
 import (
-	"encoding/json"
 	"os"
 	"path/filepath"
 	"slices"
@@ -124,18 +123,8 @@ func TestPageCopiesAndSavesAWholeRecord(t *testing.T) {
 	batch.Records[0].Headers = []bt.Header{{Key: "trace", Value: []byte(header)}}
 	bt.Dial(t, b.Addr).MustProduce(b.CreateTopic(t, "t", 1, nil), 0, batch)
 
-	dir := t.TempDir()
-	browser.call("Browser.setDownloadBehavior", map[string]any{"behavior": "allow", "downloadPath": dir})
+	saved := browser.downloads()
 	browser.call("Browser.grantPermissions", map[string]any{"permissions": []string{"clipboardReadWrite", "clipboardSanitizedWrite"}})
-	saved := func(button, name string) (content []byte) {
-		t.Helper()
-		browser.activate(button)
-		bt.Eventually(t, "the file "+name, func() bool {
-			content, _ = os.ReadFile(filepath.Join(dir, name)) // The browser gives a file its name when it is complete.
-			return len(content) > 0
-		})
-		return content
-	}
 	copied := func(button string) string {
 		t.Helper()
 		browser.activate(button)
@@ -151,15 +140,8 @@ func TestPageCopiesAndSavesAWholeRecord(t *testing.T) {
 	bt.Want(t, "the copied key", copied("Copy key"), "<b>key</b>")
 	bt.Want(t, "the whole value is copied", copied("Copy value") == long, true)
 	bt.Want(t, "the whole value is saved", string(saved("Save value", "t-0-0.bin")) == long, true)
-	var record struct {
-		Topic   string
-		Value   struct{ Text string }
-		Headers []struct{ Value struct{ Text string } }
-	}
-	if err := json.Unmarshal(saved("Save record", "t-0-0.json"), &record); err != nil || len(record.Headers) != 1 {
-		t.Fatalf("the saved record has %d headers: %v", len(record.Headers), err)
-	}
-	bt.Want(t, "the whole record is saved", record.Topic == "t" && record.Value.Text == long && record.Headers[0].Value.Text == header, true)
+	consumed := command(t, b, "", "consume", "t", "--format", "json", "--count", "1")
+	bt.Want(t, "the record is saved as consume prints it", string(saved("Save record", "t-0-0.json")) == consumed, true)
 	browser.wantFit("the record")
 
 	// Over plain HTTP beyond loopback, a page has no navigator.clipboard.

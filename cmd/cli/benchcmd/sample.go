@@ -25,8 +25,9 @@ const (
 
 // sample is the content of a file for --sample.
 type sample struct {
-	records []*kgo.Record
-	isJSON  bool // The file has whole records, and not a value on each line.
+	records  []*kgo.Record
+	isJSON   bool // The file has whole records, and not a value on each line.
+	comments int  // Lines that were skipped.
 }
 
 // readSample reads a file in a format of produce, "lines" or "json". With "" it tells them apart.
@@ -37,10 +38,16 @@ func readSample(path, format string) (s sample, err error) {
 	}
 	text = bytes.ReplaceAll(text, []byte("\n\ufeff"), []byte("\n")) // Files that were joined have a byte order mark each.
 
+	if bare, comments := withoutComments(text); format == "json" || (format == "" && beginsWithJSON(bare)) {
+		text, s.comments = bare, comments
+	}
+
 	s.isJSON = format == "json" || (format == "" && beginsWithRecord(text))
 	if s.isJSON {
 		s.records, err = producecmd.ReadJSON(bytes.NewReader(text))
-		if err != nil && format == "" {
+		if err != nil && !utf8.Valid(text) {
+			err = fmt.Errorf("%w; %s keeps binary records whole", err, sampleRecipe)
+		} else if err != nil && format == "" {
 			err = fmt.Errorf("%w; if each line is a record's value, add --sample-format lines", err)
 		}
 	} else {
@@ -59,8 +66,40 @@ func readSample(path, format string) (s sample, err error) {
 	return s, nil
 }
 
-// beginsWithRecord reports whether a text begins as the JSON of consume does. An application's own values are often JSON with a
-// field such as value or key, so it takes more than those.
+// isComment reports whether a line looks like a comment, or like one of the remarks that kcat prints among its records.
+func isComment(line []byte) bool {
+	line = bytes.TrimSpace(line)
+	return bytes.HasPrefix(line, []byte("#")) || bytes.HasPrefix(line, []byte("//")) || bytes.HasPrefix(line, []byte("% "))
+}
+
+// withoutComments empties the comment lines, so that the others keep their numbers. No line of JSON looks like one.
+func withoutComments(text []byte) (bare []byte, comments int) {
+	if !slices.ContainsFunc(bytes.Split(text, []byte("\n")), isComment) {
+		return text, 0 // A sample can be large, so it is not copied.
+	}
+	for line := range bytes.Lines(text) {
+		if isComment(line) {
+			line = []byte("\n")
+			comments++
+		}
+		bare = append(bare, line...)
+	}
+	return bare, comments
+}
+
+// beginsWithJSON reports whether a text begins with an object or an array that ends a line.
+func beginsWithJSON(text []byte) bool {
+	text = bytes.TrimSpace(text)
+	decoder := json.NewDecoder(bytes.NewReader(text))
+	if bytes.IndexAny(text, "{[") != 0 || decoder.Decode(new(json.RawMessage)) != nil {
+		return false
+	}
+	rest, _, _ := bytes.Cut(text[decoder.InputOffset():], []byte("\n"))
+	return len(bytes.TrimSpace(rest)) == 0
+}
+
+// beginsWithRecord reports whether a text begins as the JSON of consume or kcat does. An application's own values are often JSON with
+// a field such as value or key, so it takes more than those.
 func beginsWithRecord(text []byte) bool {
 	text = bytes.TrimPrefix(bytes.TrimSpace(text), []byte("["))
 	var first json.RawMessage
@@ -70,7 +109,7 @@ func beginsWithRecord(text []byte) bool {
 	}
 
 	has := func(name string) bool { return fields[name] != nil }
-	if has("offset") && has("timestamp_type") {
+	if has("offset") && (has("timestamp_type") || has("tstype")) {
 		return true // Its faults are then reported, and not taken for values.
 	}
 	_, err := producecmd.ReadJSON(bytes.NewReader(first))
@@ -93,8 +132,11 @@ func checkLines(lines []*kgo.Record) error {
 		return nil
 	}
 
-	odd, hasZero := 0, false
+	odd, comments, hasZero := 0, 0, false
 	for _, line := range lines {
+		if isComment(line.Value) {
+			comments++
+		}
 		hasZero = hasZero || bytes.IndexByte(line.Value, 0) >= 0
 		if looksBinary(line.Value) {
 			odd++
@@ -107,6 +149,10 @@ func checkLines(lines []*kgo.Record) error {
 
 	if first := string(bytes.TrimSpace(lines[0].Value)); first == "{" || first == "[" {
 		return errors.New("it is indented JSON, whose lines are no records: put each value on one line, as `jq -c` does")
+	}
+	if isComment(lines[0].Value) && comments < len(lines) { // Among plain text it may be a value, such as a hashtag.
+		return fmt.Errorf("its first line, %.40q, looks like a comment: remove it, or keep it as a value with --sample-format lines",
+			lines[0].Value)
 	}
 	return nil
 }
@@ -125,6 +171,9 @@ func looksBinary(line []byte) bool {
 // describe says how the file was understood.
 func (s sample) describe() string {
 	count := base.Count(int64(len(s.records)), "record")
+	if s.comments > 0 {
+		count += " (beside " + base.Count(int64(s.comments), "comment line") + ")"
+	}
 	if !s.isJSON {
 		text := "the sample has " + count + ", a value on each line"
 		if _, err := producecmd.ReadJSON(bytes.NewReader(s.records[0].Value)); err == nil {

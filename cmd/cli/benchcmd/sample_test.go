@@ -12,7 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"millrace/cmd/cli/recordjson"
+	"millrace/admin/recordjson"
 )
 
 func sampleOf(t *testing.T, text, format string) (sample, error) {
@@ -100,6 +100,26 @@ func TestSampleOfLinesStaysLines(t *testing.T) {
 	}
 }
 
+// kcatLine is what kcat 1.7.1 prints with -J.
+const kcatLine = `{"topic":"t","partition":0,"offset":0,"tstype":"create","ts":1799070977461,"broker":1,"headers":["a","b","c",null],` +
+	`"key":"k","payload":"{\"a\":1}"}`
+
+func TestSampleOfKcatHasItsPayloads(t *testing.T) {
+	text := "\ufeff% Auto-selecting Consumer mode\r\n" + kcatLine + "\r\n\r\n" + kcatLine + "\r\n% Reached end of topic t [0] at offset 2\r\n"
+	wantValues(t, text, "", `{"a":1}`, `{"a":1}`)
+	if s, _ := sampleOf(t, text, ""); !strings.Contains(s.describe(), "(beside 2 comment lines) as JSON, 2 with a key and 2 with headers") {
+		t.Error(s.describe())
+	}
+}
+
+func TestSampleSkipsCommentsAmongJSON(t *testing.T) {
+	wantValues(t, "# orders\n{\"a\":1}\n  // more\n{\"a\":2}\n", "", `{"a":1}`, `{"a":2}`)
+	wantValues(t, "# orders\n"+`{"offset":1,"value":"b"}`, "", "b")
+	wantValues(t, "# orders\n{\"a\":1}\n", "lines", "# orders", `{"a":1}`)
+	wantValues(t, "[1] started\n#tag\n", "", "[1] started", "#tag")
+	wantValues(t, "#fff\n#000\n", "", "#fff", "#000")
+}
+
 func TestSampleFormatDecides(t *testing.T) {
 	wantValues(t, `{"key":"a","value":"b"}`, "json", "b")
 	wantValues(t, `{"offset":1,"value":"b"}`, "lines", `{"offset":1,"value":"b"}`)
@@ -128,5 +148,9 @@ func TestSampleIsRefused(t *testing.T) {
 	f(consumed+consumed[:20], "", "record 2, line 2: the input ends within the record")
 	f(consumed+`{"value_base64":"?"}`, "", "record 2, line 2: value_base64")
 	f(`{"offset":1,"timestamp_type":"create","valu":"a"}`, "", `unknown field "valu"`)
+	f("# words\nplain\n", "", `"# words", looks like a comment`)
+	f("# a\n"+consumed+"{", "", "record 2, line 3")
+	f(strings.Replace(kcatLine, `"k"`, "\"\xff\"", 1), "", "keeps binary records whole")
+	f(strings.Replace(kcatLine, `"k"`, `{"id":1}`, 1), "", "record of kcat is decoded")
 	f("text", "json", "not JSON")
 }

@@ -13,9 +13,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"millrace/admin/recordjson"
 	"millrace/cmd/broker"
 	"millrace/cmd/cli/base"
-	"millrace/cmd/cli/recordjson"
 	"millrace/cmd/offline"
 	"millrace/diskio"
 	"millrace/engine/inspect"

@@ -11,7 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"millrace/cmd/cli/recordjson"
+	"millrace/admin/recordjson"
 )
 
 // TestJSONRecordRoundTrip checks that a record survives conversion to JSON and back.
@@ -124,4 +124,31 @@ func TestLineReader(t *testing.T) {
 	f("k=v\nnone\n", "=", "k|v", `input line 2 has no key separator "="`)
 	long := strings.Repeat("x", 1<<19)
 	f(long+"\n"+long, "", long, long)
+}
+
+func TestJSONReaderConvertsOtherForms(t *testing.T) {
+	const (
+		own  = `{"partition":2,"timestamp":7,"key":"k","value":null,"headers":[{"key":"h","value":""}]}`
+		kcat = `{"topic":"t","partition":2,"offset":0,"tstype":"create","ts":7,"broker":1,"headers":["h",""],"key":"k","payload":null}`
+		api  = `{"topic": "t", "partition": 2, "offset": 0, "timestamp": 7, "key": {"bytes": 1, "base64": "aw=="}, "value": {"bytes": -1},
+			"headers": [{"key": {"bytes": 1, "text": "h"}, "value": {"bytes": 0, "text": ""}}], "leader_epoch": 0, "producer_id": -1}`
+	)
+	for _, text := range []string{own + kcat + "\r\n" + api + own, "[" + own + " ,\n" + kcat + "," + api + "," + own + "]"} {
+		records, err := ReadJSON(strings.NewReader(text))
+		if err != nil || len(records) != 4 {
+			t.Fatalf("%d records, %v", len(records), err)
+		}
+		for i, r := range records {
+			if !reflect.DeepEqual(r, records[0]) {
+				t.Errorf("record %d is %+v, want %+v", i, r, records[0])
+			}
+		}
+	}
+
+	for field, want := range map[string]string{`"headers_left": 1`: "truncated", `"control": true`: "marker of a transaction"} {
+		_, err := ReadJSON(strings.NewReader(strings.Replace(api, `"topic": "t"`, field, 1)))
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v, want %q", field, err, want)
+		}
+	}
 }

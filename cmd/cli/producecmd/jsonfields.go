@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"millrace/cmd/cli/recordjson"
+	"millrace/admin/recordjson"
 )
 
 const jsonExample = `a record is an object like {"key":"k","value":"v"}`

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/text/encoding"
 	"golang.org/x/text/transform"
 
-	"millrace/cmd/cli/recordjson"
+	"millrace/admin/recordjson"
 )
 
 // jsonReader reads records from a stream of JSON objects, or of arrays of objects. It looks ahead and explains errors from its own
@@ -52,6 +52,16 @@ func (r *jsonReader) read() (*kgo.Record, error) {
 		return nil, io.EOF
 	}
 	r.n++
+	if err != nil {
+		// The decoder has passed a whole value even if its fields do not fit.
+		converted, why := recordjson.Convert(bytes.TrimLeft(r.input.before(r.decoder.InputOffset()), ", \t\r\n"))
+		if why != nil && !errors.Is(why, recordjson.ErrOtherForm) {
+			return nil, fmt.Errorf("%s: %w", r.place(), why)
+		}
+		if why == nil {
+			j, err = converted, nil
+		}
+	}
 	if err != nil {
 		position, err := r.explain(err)
 		return nil, fmt.Errorf("%s: %w", r.placeAt(position), err)

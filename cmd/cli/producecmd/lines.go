@@ -10,7 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"millrace/cmd/cli/recordjson"
+	"millrace/admin/recordjson"
 )
 
 // lineBytesMax limits an input line, unless --batch-bytes is larger, so that input without line ends cannot exhaust memory.

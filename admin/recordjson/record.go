@@ -1,4 +1,5 @@
-// Package recordjson has the JSON form of a record, which consume, inspect and produce share.
+// Package recordjson has the JSON form of a record, which consume, inspect, produce and the admin page share, and decodes
+// keys and values for it.
 package recordjson
 
 import (
@@ -7,6 +8,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"time"
 	"unicode/utf8"
 
@@ -66,9 +68,7 @@ func (o Optional) MarshalJSON() ([]byte, error) {
 	}
 	// json.Marshal would needlessly escape <, > and &.
 	var b bytes.Buffer
-	encoder := json.NewEncoder(&b)
-	encoder.SetEscapeHTML(false)
-	err := encoder.Encode(o.text)
+	err := NewEncoder(&b).Encode(o.text)
 	return bytes.TrimSuffix(b.Bytes(), []byte("\n")), err
 }
 
@@ -119,6 +119,9 @@ func NotNil(b []byte) []byte {
 	return b
 }
 
+// LogAppendTime is the TimestampType of a record whose time the broker has set.
+const LogAppendTime = "append"
+
 // New converts a consumed record.
 func New(r *kgo.Record) Record {
 	timestamp := r.Timestamp.UnixMilli()
@@ -127,7 +130,7 @@ func New(r *kgo.Record) Record {
 		j.LeaderEpoch = &r.LeaderEpoch
 	}
 	if r.Attrs.TimestampType() == 1 {
-		j.TimestampType = "append"
+		j.TimestampType = LogAppendTime
 	}
 	j.Key, j.KeyBase64 = ToText(r.Key)
 	j.Value, j.ValueBase64 = ToText(r.Value)
@@ -135,6 +138,13 @@ func New(r *kgo.Record) Record {
 		j.Headers = append(j.Headers, NewHeader([]byte(h.Key), h.Value))
 	}
 	return j
+}
+
+// NewEncoder returns an encoder that writes each Record on a line.
+func NewEncoder(w io.Writer) *json.Encoder {
+	encoder := json.NewEncoder(w)
+	encoder.SetEscapeHTML(false)
+	return encoder
 }
 
 // NewHeader converts a header.

@@ -1,0 +1,116 @@
+package search
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+func mustQuery(t *testing.T, text, where string, ignoreCase bool) *Query {
+	t.Helper()
+	q, err := New(text, where, ignoreCase)
+	if err != nil {
+		t.Fatalf("%s: %v", where, err)
+	}
+	return q
+}
+
+func TestTextIgnoresCaseOnRequest(t *testing.T) {
+	f := func(text, in string, wantExact, wantFolded bool) {
+		t.Helper()
+		exact, folded := mustQuery(t, text, "", false).In([]byte(in)), mustQuery(t, text, "", true).In([]byte(in))
+		if exact != wantExact || folded != wantFolded {
+			t.Errorf("%q in %q: found %v, and ignoring case %v; want %v and %v", text, in, exact, folded, wantExact, wantFolded)
+		}
+	}
+	f("Oslo", "to Oslo", true, true)
+	f("oSLO", "to Oslo", false, true)
+	f("zoë", "\xc3ZOË\xff", false, true)
+	f("οδος", "ΟΔΟΣ", false, true)
+	f("müller", `"M\u00dcLLER"`, false, true)
+	f("\xff", "\xfe", false, false)
+	f("[", "{", false, false)
+}
+
+func TestTextIsFoundInEverySpellingOfJSON(t *testing.T) {
+	spellings := []string{
+		`{"name":"Müller 😀","city":"Oslo","url":"a/b","says":"\"hi\", you","n":[1,2],"home":"Bergen,Norway","zip":1234}`,
+		`{"name": "M\u00fcller \ud83d\ude00", "city": "Oslo", "url": "a\/b", "says": "\u0022hi\u0022, you", "n": [1, 2]}`,
+		"\ufeff\r\n{\r\n\t\"name\" : \"M\\u00FCller 😀\",\r\n\t\"city\" : \"Oslo\",\r\n\"url\":\"a/b\"," +
+			`"says":"\"hi\", you","n":[ 1 , 2 ]}`,
+	}
+	for text, want := range map[string]bool{
+		"Müller": true, `M\u00fcller`: true, "r 😀": true, "a/b": true, `"hi", you`: true, `\"hi\", you`: true, "": true,
+		`"city": "Oslo"`: true, `"city":"Oslo"`: true, `ity": "Os`: true, "Oslo\",\n  \"url\": \"a": true, `"n": [ 1, 2 ]`: true,
+		"Muller": false, `"city": "Bergen"`: false, "Os lo": false, "Bergen, Norway": false, "12 34": false, `"city": " Oslo"`: false,
+	} {
+		for _, record := range spellings {
+			if got := mustQuery(t, text, "", false).In([]byte(record)); got != want {
+				t.Errorf("%q in %q: found %v", text, record, got)
+			}
+		}
+	}
+
+	// The stored bytes are searched too.
+	for text, record := range map[string]string{"u00fc": `"\u00fc"`, `C:\new`: `C:\new`, " ": "a b", `\u`: `{"\u`} {
+		if !mustQuery(t, text, "", false).In([]byte(record)) {
+			t.Errorf("%q is not found in %q", text, record)
+		}
+	}
+}
+
+func TestComparisons(t *testing.T) {
+	const record = "\ufeff " + `{"city":"Oslo","name":"M\u00fcller","total":12.50,"id":9007199254740993,"paid":true,"note":null,
+		"a.b":{"first name":"Zoë","0":1},"items":[{"sku":"a","n":1},{"sku":"b","n":3}],"twice":1,"twice":2,"stra\u00dfe":"x","day":"2026-01-31"}`
+	for where, want := range map[string]bool{
+		`.city == "Oslo"`: true, `.city=='Oslo'`: true, `.city = “Oslo”`: true, `.city == "oslo"`: false, `.city != "Oslo"`: false,
+		`.name == "Müller"`: true, `.name == "M\u00fcller"`: true, `.straße == "x"`: true, `.day >= "2026-01"`: true,
+		`.total == 12.5`: true, `.total > 1e1`: true, `.total <= 12.5`: true, `.total < 12.5`: false, `.total == "12.50"`: false,
+		`.id == 9007199254740993`: true, `.id == 9007199254740992`: false, `.id > 9007199254740992`: true,
+		`.paid == true`: true, `.paid == FALSE`: false, `.note == null`: true, `.missing.deeper == null`: true, `.items != null`: true,
+		`.missing < 5`: false, `.missing != 5`: true, `.city > 5`: false, `.twice == 2`: true, `. != null`: true,
+		`."a.b"."first name" == "Zoë"`: true, `.["a.b"]["0"] == 1`: true, `."a.b"[0] == 1`: false, `.city[] == "Oslo"`: false,
+		`.items[1].sku == "b"`: true, `.items[0].sku == "b"`: false, `.items[].n > 2`: true, `.items[].n > 3`: false, `.items[2] == null`: true,
+		`.paid == true and .total > 20`: false, `.paid == true OR .total > 20 && .city == "x"`: true, `.total > 20 || .id < 0`: false,
+	} {
+		if got := mustQuery(t, "", where, false).Holds([]byte(record)); got != want {
+			t.Errorf("%s is %v", where, got)
+		}
+	}
+	if !mustQuery(t, "", `.name == "MÜLLER"`, true).Holds([]byte(record)) {
+		t.Error("letter case is not ignored")
+	}
+}
+
+func TestOnlyJSONIsCompared(t *testing.T) {
+	q := mustQuery(t, "", `.a != 1`, false)
+	for _, value := range []string{"", "text", `{"a":2`, `{"a":2} x`, "\x00\xff", strings.Repeat("[", 4<<20)} {
+		if q.Holds([]byte(value)) {
+			t.Errorf("%.20q matches", value)
+		}
+	}
+	if !mustQuery(t, "", ". > 5", false).Holds([]byte("7")) || !mustQuery(t, "", " ", false).Holds([]byte("text")) {
+		t.Error("a number is not compared, or a value fails without a comparison")
+	}
+}
+
+func TestFaultyComparisonsAreExplained(t *testing.T) {
+	for where, want := range map[string]string{
+		`city == "Oslo"`:      `begins with a dot at "city`,
+		`.city == Oslo`:       `a text in quotes, a number, true, false or null at "Oslo"`,
+		`.city == "Oslo`:      `a text in quotes`,
+		`.city`:               `>= at the end`,
+		`.a == 1 .b == 2`:     `"and" or "or" at ".b`,
+		`.a == 1 and`:         `begins with a dot at the end`,
+		`.day == 2026-01-31`:  `"and" or "or" at "-01-31"`,
+		`.a | length > 1`:     `at "| length`,
+		`.path == "C:\users"`: `write a backslash as \\`,
+
+		strings.Repeat(".a", 17) + " == 1":         "more than 16 steps",
+		strings.Repeat(".a == 1 or ", 16) + ".a>1": "more than 16 comparisons",
+	} {
+		if _, err := New("", where, false); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%s: %v; want %s", where, err, want)
+		}
+	}
+}
