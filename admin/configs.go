@@ -14,6 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/internal/units"
 	"millrace/meta/cluster"
 )
 
@@ -106,4 +107,13 @@ func (v *view) describeConfigs(ctx context.Context, kind kmsg.ConfigResourceType
 		rows = append(rows, row)
 	}
 	return List[configRow]{len(rows), len(rows), rows}, refusalOf(resource.ErrorCode, resource.ErrorMessage)
+}
+
+// configValue converts a value with a unit for the page's forms. A refusal is an answer too, since they ask while the user types.
+func (*view) configValue(p *parameters) (any, error) {
+	plain, err := units.Config(p.text("name"), p.text("value"))
+	if err != nil {
+		return map[string]string{"refusal": err.Error()}, nil
+	}
+	return map[string]string{"value": plain}, nil
 }

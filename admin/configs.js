@@ -1,7 +1,7 @@
 // The admin page's tables of a topic's configs, which are edited in place, and of a broker's settings. Values become text nodes only.
 
 import { input, selectFirstField } from "./records.js";
-import { ambiguity, fromUnits, inUnits, inWords, unitExample } from "./units.js";
+import { explainer, fromUnits, inUnits, inWords, unitExample } from "./units.js";
 
 /**
  * @typedef {{name: string, value: ?string, source: string, setting: string, sensitive: boolean, read_only: boolean,
@@ -82,16 +82,14 @@ function dropsRecords(name, from, to) {
 /** @type {(kit: Kit, topic: string, config: Config, close: () => void) => HTMLFormElement} */
 function configForm(kit, topic, config, close) {
   const { h } = kit, { name, fallback } = config;
-  const value = input(kit, { value: config.value ?? "", "aria-label": name, autocapitalize: "none", spellcheck: false, oninput: explain });
-  const meaning = h("p", { class: "soft" });
+  const value = input(kit, { value: config.value ?? "", "aria-label": name, autocapitalize: "none", spellcheck: false });
+  const meaning = h("p", { class: "soft", hidden: !unitExample(name) });
   /** @param {string} plain */
   const words = (plain) => inWords(name, plain, kit.bytes);
-  function explain() {
-    const plain = fromUnits(name, value.value);
-    const reading = /^-?\d+$/.test(plain) ? `That is ${words(plain)}. ` : "";
-    meaning.hidden = !unitExample(name);
-    kit.setText(meaning, ambiguity(name, value.value) || `${reading}Units work too, as in ${unitExample(name)}.`);
-  }
+  /** @param {string} plain */
+  const reading = (plain) => (/^-?\d+$/.test(plain) ? `That is ${words(plain)}. ` : "") + `Units work too, as in ${unitExample(name)}.`;
+  const explain = explainer(kit, meaning, () => fromUnits(kit, name, value.value).then(reading, (e) => e.message));
+  value.oninput = explain;
   explain();
 
   // The button names the result, because a reset that shortens the retention deletes records.
@@ -100,10 +98,7 @@ function configForm(kit, topic, config, close) {
 
   /** @type {(pressed: ?HTMLElement) => Promise<[string, object]>} */
   async function change(pressed) {
-    const refusal = pressed === reset ? "" : ambiguity(name, value.value);
-    if (refusal) throw new kit.Refused(refusal);
-
-    const typed = fromUnits(name, value.value);
+    const typed = pressed === reset ? "" : await fromUnits(kit, name, value.value);
     /** @type {{rows: Config[]}} The config may have changed since the form was opened. */
     const { rows } = await kit.ask("topic/configs", { name: topic });
     const current = rows.find((c) => c.name === name) ?? config;

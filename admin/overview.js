@@ -15,6 +15,7 @@ import { transactionFaults } from "./transactions.js";
  *   cordoned?: boolean}} Disk
  * @typedef {{name: string, label?: string, value: number, limit: number, bytes: boolean}} Gauge
  * @typedef {{node_id: number, rack: string, endpoints: string[], registered: number}} Broker
+ * @typedef {{name: string, security_protocol: string, bootstrap_servers: string}} Listener
  */
 
 /**
@@ -47,9 +48,14 @@ export function overviewView(kit) {
   const trafficTitle = h("h2"), traffic = h("section", {}, trafficTitle, h("div", { class: "grid" }, ...charts.map((c) => c.element)));
   const lagging = kit.table("Groups with the most lag", kit.groupColumns, (g) => g.id);
   const busiest = kit.table("Busiest topics", kit.topicColumns, (t) => t.id);
+  const listeners = kit.table("Addresses for clients", /** @type {Column<Listener>[]} */ ([
+    { title: "Listener", text: (l) => l.name }, { title: "bootstrap.servers", text: (l) => l.bootstrap_servers },
+    { title: "security.protocol", text: (l) => l.security_protocol },
+  ]), (l) => l.name);
+  const addresses = h("section", { hidden: true }, h("h2", {}, "Addresses for clients"), listeners.element);
   return {
     title: "Overview",
-    elements: [which, verdict, facts.element, h("h2", {}, "Groups with the most lag"), lagging.element,
+    elements: [which, verdict, facts.element, addresses, h("h2", {}, "Groups with the most lag"), lagging.element,
       h("h2", {}, "Busiest topics"), busiest.element, traffic],
     async update() {
       const all = kit.seesCluster();
@@ -62,6 +68,8 @@ export function overviewView(kit) {
       kit.setText(which, `Cluster ${o.cluster_id}, version ${o.version}`);
       facts.update([all ? `${nodes.filter((n) => n.state === "up").length} of ${nodes.length}` : "",
         whole(o.topics), whole(o.partitions), whole(o.groups)]);
+      listeners.update(o.listeners);
+      addresses.hidden = o.listeners.length === 0;
       const faults = !all ? [] : [
         ...clusterFaults(cluster).map((text) => [text, "cluster"]), ...transactionFaults(open).map((text) => [text, "transactions"])];
       verdict.replaceChildren(...faults.map(([text, view]) =>

@@ -2,7 +2,7 @@
 
 import { filterForm, limit, list } from "./access.js";
 import { input, selectFirstField } from "./records.js";
-import { ambiguity, fromUnits, numberAmbiguity } from "./units.js";
+import { explainer, fromUnits, numberAmbiguity } from "./units.js";
 
 /**
  * @typedef {Record<string, ?string>} Entity names by type, where null is the default
@@ -44,12 +44,13 @@ const nameText = (name) => name === "*" ? '"*"' : name ?? "*";
 const entityText = (kit, entity) => kit.visible(parts.filter(({ type }) => type in entity)
   .map(({ type, title }) => `${title.toLowerCase()} ${nameText(entity[type])}`).join(", "));
 
-/** @type {(kit: Kit, kind: typeof kinds[0], text: string) => number} */
-function parseLimit(kit, { key, title, example }, text) {
-  const refusal = ambiguity(key, text) || numberAmbiguity(text);
+/** @type {(kit: Kit, kind: typeof kinds[0], text: string) => Promise<number>} */
+async function parseLimit(kit, { key, title, example }, text) {
+  const refusal = numberAmbiguity(text);
   if (refusal) throw new kit.Refused(`${title}: ${refusal}`);
 
-  const n = Number(fromUnits(key, text.replace(key === "request_percentage" ? /%$/ : /\/s$/, "")));
+  const plain = await fromUnits(kit, key, text).catch((e) => { throw new kit.Refused(`${title}: ${e.message}`); });
+  const n = Number(plain.replace(key === "request_percentage" ? /%$/ : /\/s$/, ""));
   if (!Number.isFinite(n) || n <= 0) throw new kit.Refused(`${title}: "${text}" is not a number above 0, such as ${example}.`);
   return n;
 }
@@ -106,19 +107,15 @@ function quotaForm(kit, old, close) {
   const limits = kinds
     .filter(({ key }) => !old || ("ip" in old.entity) === (key === "connection_creation_rate"))
     .map((kind) => ({
-      ...kind, box: input(kit, { value: old?.quotas[kind.key] ?? "", placeholder: "not set", size: "14", oninput: explain }),
+      ...kind, box: input(kit, { value: old?.quotas[kind.key] ?? "", placeholder: "not set", size: "14" }),
     }));
   const meaning = h("p", { class: "soft" });
-  function explain() {
-    const readings = limits.map((l) => {
-      try {
-        return `${l.title} is ${limitInWords(kit, parseLimit(kit, l, l.box.value.trim()), l.unit)}.`;
-      } catch {
-        return ""; // The field is empty or half typed. Submitting the form reports a fault.
-      }
-    });
-    kit.setText(meaning, readings.filter(Boolean).join(" "));
-  }
+  const explain = explainer(kit, meaning, async () => {
+    const readings = limits.map((l) => parseLimit(kit, l, l.box.value.trim())
+      .then((n) => `${l.title} is ${limitInWords(kit, n, l.unit)}.`, () => "")); // Submitting the form reports a fault.
+    return (await Promise.all(readings)).filter(Boolean).join(" ");
+  });
+  for (const { box } of limits) box.oninput = explain;
   explain();
 
   /** @returns {Promise<[string, object]>} */
@@ -127,9 +124,12 @@ function quotaForm(kit, old, close) {
     // Untouched fields are not sent, so that they cannot undo what somebody else has changed meanwhile.
     const touched = limits.map((l) => ({ ...l, text: l.box.value.trim() })).filter((l) => l.text !== l.box.defaultValue);
     if (touched.length === 0) throw new kit.Refused(old ? "No limit was changed." : "Give at least one limit.");
+    /** @type {Record<string, number>} */
+    const set = {};
+    for (const l of touched.filter((l) => l.text)) set[l.key] = await parseLimit(kit, l, l.text);
     const body = {
       entity: old?.entity ?? Object.fromEntries(named.map(([type, name]) => [type, name === "*" ? null : name])),
-      set: Object.fromEntries(touched.filter((l) => l.text).map((l) => [l.key, parseLimit(kit, l, l.text)])),
+      set,
       delete: touched.filter((l) => !l.text).map((l) => l.key),
     };
 

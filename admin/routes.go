@@ -36,6 +36,7 @@ func (s *Server) routes() []route {
 		{"POST " + logoutPath, public, s.logOut},
 		{"GET /api/session", anyUser, s.read((*view).session)},
 		{"GET /api/overview", anyUser, s.read((*view).overview)},
+		{"GET /api/units", anyUser, s.read((*view).configValue, "name", "value")},
 		{"GET /api/topics", anyUser, s.read((*view).topics, "filter", "sort", "limit")},
 		{"GET /api/packing", anyUser, s.read((*view).packing, "filter", "limit")},
 		{"GET /api/groups", anyUser, s.read((*view).groups, "filter", "sort", "limit")},

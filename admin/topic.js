@@ -5,7 +5,7 @@ import { partitionColumns } from "./cluster.js";
 import { topicConfigs } from "./configs.js";
 import { input, recordsTab } from "./records.js";
 import { tierSection } from "./tier.js";
-import { ambiguity, fromUnits, inWords, numberAmbiguity, unitExample } from "./units.js";
+import { explainer, fromUnits, inWords, numberAmbiguity, unitExample } from "./units.js";
 
 /**
  * @typedef {import("./cluster.js").Partition} Partition
@@ -198,8 +198,8 @@ function topicChanges(kit, name) {
 
 /** @typedef {{name: string, typed: string, value: string}} NewConfig value is in the config's own unit */
 
-/** @type {(kit: Kit, text: string) => NewConfig[]} reads lines of NAME=VALUE */
-function parseConfigs(kit, text) {
+/** @type {(kit: Kit, text: string) => Promise<NewConfig[]>} reads lines of NAME=VALUE */
+async function parseConfigs(kit, text) {
   const configs = new Map();
   for (const line of text.split("\n").map((line) => line.trim()).filter(Boolean)) {
     const at = line.indexOf("=");
@@ -208,9 +208,8 @@ function parseConfigs(kit, text) {
     if (configs.has(name)) throw new kit.Refused("This config is given twice: " + name);
 
     const typed = line.slice(at + 1).trim();
-    const refusal = ambiguity(name, typed);
-    if (refusal) throw new kit.Refused(`${name}: ${refusal}`);
-    configs.set(name, { name, typed, value: fromUnits(name, typed) });
+    const value = await fromUnits(kit, name, typed).catch((e) => { throw new kit.Refused(`${name}: ${e.message}`); });
+    configs.set(name, { name, typed, value });
   }
   return [...configs.values()];
 }
@@ -236,17 +235,12 @@ export function newTopicForm(kit) {
     field("Name", name), field("Partitions", partitions), field("Replicas", replicas), field("Configs, one NAME=VALUE per line", configs),
   ];
   const meaning = h("p", { class: "soft" });
-  configs.oninput = () => {
-    try {
-      kit.setText(meaning, kit.visible(readings(kit, parseConfigs(kit, configs.value))));
-    } catch {
-      kit.setText(meaning, ""); // The line may be half typed. Submitting the form reports the fault.
-    }
-  };
+  // A line may be half typed. Submitting the form reports the fault.
+  configs.oninput = explainer(kit, meaning, () => parseConfigs(kit, configs.value).then((given) => readings(kit, given), () => ""));
 
-  /** @returns {[string, object]} */
-  function create() {
-    const given = parseConfigs(kit, configs.value);
+  /** @returns {Promise<[string, object]>} */
+  async function create() {
+    const given = await parseConfigs(kit, configs.value);
     const body = {
       name: name.value, partitions: numberIn(kit, partitions), replication_factor: numberIn(kit, replicas),
       configs: Object.fromEntries(given.map((c) => [c.name, c.value])),

@@ -29,31 +29,41 @@ export function inUnits(name, value, bytes) {
   return n % 1000 === 0 && n % unit !== 0 ? bytes(n) : `${figure(n, unit)} ${word}`;
 }
 
-// A bare "m" is left out, since it could mean minutes or months, and the shorter reading would delete records.
-const typedUnits = [
-  { names: /\.ms$/, example: "3 days", listed: "ms, s, min, h and d", factors: new Map(Object.entries({
-    ms: 1, s: 1e3, second: 1e3, seconds: 1e3, min: 6e4, minute: 6e4, minutes: 6e4,
-    h: 36e5, hour: 36e5, hours: 36e5, d: 864e5, day: 864e5, days: 864e5,
-  })) },
-  { names: /\.bytes$|_byte_rate$/, example: "10 MB", listed: "kB, MB, GB, TB, KiB, MiB, GiB and TiB", factors: new Map(Object.entries({
-    b: 1, kb: 1e3, mb: 1e6, gb: 1e9, tb: 1e12, kib: 2 ** 10, mib: 2 ** 20, gib: 2 ** 30, tib: 2 ** 40,
-  })) },
-];
-
-/** @param {string} name */
-const unitsOf = (name) => typedUnits.find(({ names }) => names.test(name));
-
-/** @type {(name: string) => string} a value with a unit that suits a config, or "" if it takes none */
-export const unitExample = (name) => unitsOf(name)?.example ?? "";
+/** @type {(name: string) => string} a value with a unit that suits a config, or "" if the page says nothing about its units */
+export const unitExample = (name) => name.endsWith(".ms") ? "3 days" : /\.bytes$|_byte_rate$/.test(name) ? "10 MB" : "";
 
 /**
- * Converts a value such as "3 days" or "10 MB" to the config's own unit. Any other text is only trimmed, for the broker to judge.
- * @type {(name: string, text: string) => string}
+ * Has the broker convert a value such as "3 days" to the config's own unit, as the commands do. Throws if it is unclear.
+ * @type {(kit: import("./records.js").Kit, name: string, typed: string) => Promise<string>}
  */
-export function fromUnits(name, text) {
-  const [, number, unit = ""] = text.trim().match(/^(\d+(?:\.\d+)?) *([a-z]+)$/i) ?? [];
-  const factor = unitsOf(name)?.factors.get(unit.toLowerCase());
-  return factor ? String(Math.round(Number(number) * factor)) : text.trim();
+export async function fromUnits(kit, name, typed) {
+  const value = typed.trim();
+  if (!unitExample(name)) return value;
+  const ambiguity = numberAmbiguity(value);
+  if (ambiguity) throw new kit.Refused(ambiguity);
+  if (/^[-+]?\d*$/.test(value)) return value;
+
+  /** @type {{value: string, refusal?: string}} */
+  const answer = await kit.ask("units", { name, value });
+  if (answer.refusal) throw new kit.Refused(answer.refusal + ".");
+  return answer.value;
+}
+
+/**
+ * Returns a listener that shows how a form's values are read. It asks once at a time, and again if the user has typed meanwhile.
+ * @type {(kit: import("./records.js").Kit, meaning: HTMLElement, describe: () => Promise<string>) => () => Promise<void>}
+ */
+export function explainer(kit, meaning, describe) {
+  let asking = false, stale = false;
+  return async () => {
+    stale = true;
+    if (asking) return;
+    for (asking = true; stale;) {
+      stale = false;
+      kit.setText(meaning, kit.visible(await describe()));
+    }
+    asking = false;
+  };
 }
 
 /**
@@ -61,7 +71,7 @@ export function fromUnits(name, text) {
  * @type {(name: string, plain: string, bytes: (n: number) => string) => string}
  */
 export function inWords(name, plain, bytes) {
-  if (!unitsOf(name)) return `"${plain}"`;
+  if (!unitExample(name)) return `"${plain}"`;
   const unit = name.endsWith(".ms") ? "millisecond" : "byte";
   return inUnits(name, plain, bytes) || `${plain} ${unit}${plain === "1" ? "" : "s"}`;
 }
@@ -72,19 +82,11 @@ export function numberAmbiguity(text) {
   return `"${text.trim()}" is ambiguous: write thousands without a separator, and a fraction with one or two decimals, as in 1.5.`;
 }
 
-/** @type {(name: string, text: string) => string} says why the value of a config or a byte rate has two readings, or returns "" */
-export function ambiguity(name, text) {
-  if (name.endsWith("_byte_rate") && /\d *([kKmMgGtT][iI]?)?b(its?|ps)?( *\/ *s)?$/.test(text.trim())) {
-    return `"${text.trim()}" could mean bits: give bytes, with a capital B. 100 Mbit/s are 12.5 MB/s.`;
-  }
-  return unitsOf(name) ? numberAmbiguity(text) : "";
-}
-
-/** @type {(message: string) => string} adds the range and the units to the broker's refusal of a number */
+/** @type {(message: string) => string} adds the range and an example to the broker's refusal of a number */
 export function withNumberHint(message) {
   const [, type] = message.match(/not a number of type (int|long)/) ?? [];
   if (!type) return message;
   const range = type === "int" ? " up to 2,147,483,647" : "";
-  const units = unitsOf(message.match(/\.(ms|bytes)\b/)?.[0] ?? "");
-  return `${message}. Give a whole number${range}.` + (units ? ` The units are ${units.listed}.` : "");
+  const example = unitExample(message.match(/\.(ms|bytes)\b/)?.[0] ?? "");
+  return `${message}. Give a whole number${range}.` + (example ? ` Units work too, as in ${example}.` : "");
 }

@@ -102,11 +102,19 @@ type Overview struct {
 	Connections   int64          `json:"connections"`
 	DamagedShards int64          `json:"damaged_shards"`
 	Brokers       []Registered   `json:"brokers"`
+	Listeners     []Listener     `json:"listeners"`
 	Disks         []datadir.Disk `json:"disks"`
 	Bounded       []Gauge        `json:"bounded"` // Limited resources and their use.
 
 	// Limited is set if the user may not describe the cluster. Health and the fields from Connections on are then empty.
 	Limited bool `json:"limited,omitempty"`
+}
+
+// Listener is what a client needs to connect through one of this node's listeners.
+type Listener struct {
+	Name             string `json:"name"`
+	SecurityProtocol string `json:"security_protocol"`
+	BootstrapServers string `json:"bootstrap_servers"` // The addresses that the running brokers advertise, separated by commas.
 }
 
 // Registered is a broker of the cluster.
@@ -124,7 +132,8 @@ func (v *view) overview(p *parameters) (any, error) {
 		ClusterID: image.ClusterID, NodeID: v.Config.NodeID, Version: v.Version,
 		Started: v.Started, Now: time.Now(), Write: v.Config.AdminWrite,
 		Topics: image.TopicCount(), Partitions: image.PartitionCount(), Groups: groups, MQTT: v.usesMQTT(),
-		Brokers: []Registered{}, Disks: []datadir.Disk{}, Bounded: []Gauge{}, Limited: !p.sees(acl.Cluster, acl.ClusterName),
+		Brokers: []Registered{}, Listeners: []Listener{}, Disks: []datadir.Disk{}, Bounded: []Gauge{},
+		Limited: !p.sees(acl.Cluster, acl.ClusterName),
 	}
 	if p.session.Restricted() {
 		rows := visible(p.caller, acl.Group, v.groupRows(), groupID)
@@ -175,6 +184,15 @@ func (v *view) describeBroker(out *Overview) {
 			row.Endpoints = append(row.Endpoints, e.Listener+"://"+net.JoinHostPort(e.Host, strconv.Itoa(int(e.Port))))
 		}
 		out.Brokers = append(out.Brokers, row)
+	}
+	for _, l := range v.Config.Listeners {
+		var addresses []string
+		for _, e := range v.Endpoints(v.Image(), l.Name) {
+			addresses = append(addresses, net.JoinHostPort(e.Host, strconv.Itoa(int(e.Port))))
+		}
+		if addresses != nil {
+			out.Listeners = append(out.Listeners, Listener{l.Name, l.Protocol, strings.Join(addresses, ",")})
+		}
 	}
 }
 

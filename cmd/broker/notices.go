@@ -9,7 +9,11 @@ import (
 // logNotices reports the settings that are not used as they were written, or that are exposed.
 func (b *Broker) logNotices(settings *config.Broker) {
 	for _, n := range settings.Notices {
-		b.log.Warn("setting is not used as written", "setting", n.Name, "origin", n.Origin, "reason", n.Text)
+		message := "setting is not used as written"
+		if n.Literal {
+			message = "setting is taken literally"
+		}
+		b.log.Warn(message, "setting", n.Name, "origin", n.Origin, "reason", n.Text)
 	}
 	for _, name := range settings.Exposed() {
 		b.log.Warn("other users can read a secret on the command line", "remedy", "put it in a file and set "+name+".file")

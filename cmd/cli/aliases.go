@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"millrace/cmd/cli/base"
+	"millrace/internal/units"
 )
 
 // commandAliases lists the names that other tools use for each command. They apply at any level of the command tree.
@@ -57,13 +58,9 @@ func addAliases(cmd *cobra.Command) {
 		defined[flag.Name] = true
 		switch {
 		case flag.Value.Type() == "duration":
-			flag.Value = rewrittenValue{flag.Value, base.GoDuration}
+			flag.Value = rewrittenValue{flag.Value, goDuration}
 		case flag.Name == "key-separator":
 			flag.Value = rewrittenValue{flag.Value, base.UnescapeSeparator}
-		case flag.Name == "broker":
-			stripProtocols := strings.NewReplacer(
-				"SASL_SSL://", "", "SASL_PLAINTEXT://", "", "SSL://", "", "PLAINTEXT://", "", "plaintext://", "", " ", "")
-			flag.Value = rewrittenValue{flag.Value, stripProtocols.Replace}
 		}
 		if flag.DefValue == "0s" {
 			flag.DefValue = "0" // pflag omits the default of a wrapped value only if it is "0".
@@ -78,6 +75,14 @@ func addAliases(cmd *cobra.Command) {
 	for _, sub := range cmd.Commands() {
 		addAliases(sub)
 	}
+}
+
+// goDuration rewrites a time for pflag, which knows only Go's form. It leaves other text for pflag to refuse.
+func goDuration(text string) string {
+	if d, err := units.Duration(text); err == nil {
+		return d.String()
+	}
+	return text
 }
 
 // rewrittenValue translates a flag's text before it is parsed.

@@ -196,7 +196,7 @@ func configSetCommand(a *base.App) *cobra.Command {
 	return configAlterCommand(a, &cobra.Command{
 		Use:   "set topic|broker|brokers|loggers|group [NAME] CONFIG=VALUE...",
 		Short: "Set configs; if one is invalid, none is changed",
-		Example: `  millrace config set topic orders retention.ms=3600000 cleanup.policy=compact,delete
+		Example: `  millrace config set topic orders retention.ms=12h cleanup.policy=compact,delete
   millrace config set group billing consumer.session.timeout.ms=50000`,
 	}, "CONFIG=VALUE", func(arg string, c *kmsg.IncrementalAlterConfigsRequestResourceConfig) error {
 		name, value, ok := strings.Cut(arg, "=")
@@ -250,10 +250,17 @@ func configAlterCommand(a *base.App,
 			if slices.ContainsFunc(resource.Configs, sameName) {
 				return base.Usagef("%s is named twice", c.Name)
 			}
-			resource.Configs = append(resource.Configs, c)
-			if owner.kind == kmsg.ConfigResourceTypeTopic {
-				warnOfShortRetention(a, map[string]*string{c.Name: c.Value})
+			if c.Value != nil {
+				plain, err := base.ConfigValue(c.Name, *c.Value)
+				if err != nil {
+					return err
+				}
+				if owner.kind == kmsg.ConfigResourceTypeTopic {
+					warnOfShortRetention(a, c.Name, *c.Value)
+				}
+				c.Value = &plain
 			}
+			resource.Configs = append(resource.Configs, c)
 		}
 		return flags.Admin(cmd.Context(), func(ctx context.Context, s *remote.Session) error {
 			client := configRoute(ctx, a, s, owner)

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"millrace/test/brokertest"
 )
 
 func TestConfigCommands(t *testing.T) {
@@ -65,4 +67,17 @@ func TestConfigCommands(t *testing.T) {
 	f(2, "is not CONFIG=VALUE", "config", "set", "topic", "orders", "retention.ms")
 	f(2, "takes only config names", "config", "delete", "topic", "orders", "retention.ms=1")
 	f(2, "named twice", "config", "set", "topic", "orders", "retention.ms=1", "retention.ms=2")
+}
+
+func TestConfigsTakeUnits(t *testing.T) {
+	broker := " --timeout 1m -b " + brokertest.Start(t, nil).Addr
+	if code, _, errOut := run(t, "", strings.Fields("topic create t -c retention.ms=10min -c segment.bytes=16mib"+broker)...); errOut != "" {
+		t.Errorf("code %d; a value with a unit needs no warning: %s", code, errOut)
+	}
+	wantOutput(t, 0, "retention.ms=600000\n  segment.bytes=16777216", "topic describe t"+broker)
+	wantOutput(t, 0, "changed", "config set topic t retention.ms=7D"+broker)
+	wantOutput(t, 2, `retention.ms: "3m" could mean minutes or months`, "topic alter t -c retention.ms=3m"+broker)
+	wantOutput(t, 2, `"1.500GB" is ambiguous`, "config set topic t retention.bytes=1.500GB"+broker)
+	wantOutput(t, 0, "retention.ms=604800000", "topic describe t"+broker)
+	wantOutput(t, 2, "could mean bits", "quota set --user a producer_byte_rate=100Mbit"+broker)
 }

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"context"
 	"fmt"
 	"slices"
 
@@ -32,8 +31,9 @@ or --set, a node's settings and certificates are checked before its first start.
 
 The configured object store is tested with one small object, which is deleted again.
 
-To find offline partitions, failing uploads and hanging transactions, doctor queries the broker on the data directory,
-or the one that --broker or --client-config names. For these two it also checks that the advertised addresses work from here.
+To find nodes that are down, offline partitions, failing uploads and hanging transactions, doctor queries the broker on the data
+directory, or the one that --broker or --client-config names. If no broker runs on the directory, $MILLRACE_CLIENT_CONFIG
+names it too. For a named cluster it also checks that the advertised addresses work from here.
 
 In the container image, --container is the default.`,
 		Example: `  millrace doctor --data-dir ./data
@@ -88,35 +88,6 @@ In the container image, --container is the default.`,
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	addImageFlags(cmd, &flags)
 	return cmd
-}
-
-// checkBroker runs the checks that ask a running broker.
-func checkBroker(ctx context.Context, flags *remote.Flags, loaded *config.Broker) (found []doctor.Finding) {
-	flags.ReportsAddresses = true
-	if flags.Given("broker") || flags.Given("client-config") {
-		if found = checkAdvertised(ctx, flags); len(found) > 0 && found[0].Level == doctor.Serious {
-			return found // The other checks would take the nodes for down.
-		}
-	}
-	return slices.Concat(found, checkHealth(ctx, flags, loaded), checkUploads(ctx, flags, loaded),
-		checkTransactions(ctx, flags, loaded), checkQueues(ctx, flags, loaded))
-}
-
-// checkAdvertised returns no finding if no broker answers, which checkTransactions reports.
-func checkAdvertised(ctx context.Context, flags *remote.Flags) []doctor.Finding {
-	client, err := flags.Connect(ctx)
-	if err != nil {
-		return nil
-	}
-	defer client.Close()
-	f := doctor.Finding{Check: "advertised addresses", Level: doctor.OK, Found: "reachable from here"}
-	if m := flags.FindMisdirection(ctx, flags.Session(client), true); m != nil {
-		f.Level, f.Found, f.Says, f.Repair = doctor.Warning, "not reachable from here", m.Found(), m.Cure()
-		if m.All {
-			f.Level = doctor.Serious
-		}
-	}
-	return []doctor.Finding{f}
 }
 
 // doctorSettings reads the settings as serve does. A faulty environment does not prevent a check of the host alone.

@@ -12,24 +12,21 @@ import (
 )
 
 // checkQueues looks for dead letters that cannot be written. It returns no finding if there are no share groups or they cannot
-// be listed; checkTransactions reports an unreachable broker.
-func checkQueues(ctx context.Context, flags *remote.Flags, settings *config.Broker) (found []doctor.Finding) {
-	_ = askRunningBroker(ctx, flags, settings, func(ctx context.Context, adm *remote.Session) error {
-		listed, err := adm.ListGroupsByType(ctx, []string{typeShare})
-		for _, name := range listed.Groups() {
-			if rows, err := describeQueues(ctx, adm, name); err != nil {
-				says := explainGroup(name, err).Error()
-				found = append(found, doctor.Finding{Check: "queues", Level: doctor.Note, Found: "not all checked", Says: says})
-			} else if f, ok := deadLetterFinding(escape.Label(name), rows); ok {
-				found = append(found, f)
-			}
+// be listed.
+func checkQueues(ctx context.Context, adm *remote.Session) (found []doctor.Finding) {
+	listed, _ := adm.ListGroupsByType(ctx, []string{typeShare})
+	for _, name := range listed.Groups() {
+		if rows, err := describeQueues(ctx, adm, name); err != nil {
+			says := explainGroup(name, err).Error()
+			found = append(found, doctor.Finding{Check: "queues", Level: doctor.Note, Found: "not all checked", Says: says})
+		} else if f, ok := deadLetterFinding(escape.Label(name), rows); ok {
+			found = append(found, f)
 		}
-		if len(found) == 0 && len(listed) > 0 {
-			summary := base.Count(int64(len(listed)), "share group") + ", no dead letter waits"
-			found = append(found, doctor.Finding{Check: "queues", Level: doctor.OK, Found: summary})
-		}
-		return err
-	})
+	}
+	if len(found) == 0 && len(listed) > 0 {
+		summary := base.Count(int64(len(listed)), "share group") + ", no dead letter waits"
+		found = append(found, doctor.Finding{Check: "queues", Level: doctor.OK, Found: summary})
+	}
 	return found
 }
 

@@ -33,20 +33,16 @@ func checkStore(ctx context.Context, a *base.App, settings *config.Broker) (foun
 }
 
 // checkUploads asks the running brokers for the state of their uploads to the object store.
-func checkUploads(ctx context.Context, flags *remote.Flags, settings *config.Broker) (found []doctor.Finding) {
-	var status *storeStatus
-	_ = askRunningBroker(ctx, flags, settings, func(ctx context.Context, adm *remote.Session) error { // checkTransactions reports the error
-		brokers, err := adm.Brokers(ctx)
-		if err != nil {
-			return err
-		}
-		var ids []int32
-		for _, b := range brokers.Brokers {
-			ids = append(ids, b.NodeID)
-		}
-		status = sumStores(storeReports(ctx, adm, ids))
-		return nil
-	})
+func checkUploads(ctx context.Context, adm *remote.Session) (found []doctor.Finding) {
+	brokers, err := adm.Brokers(ctx)
+	if err != nil {
+		return nil // checkTransactions fails too, and that is reported.
+	}
+	var ids []int32
+	for _, b := range brokers.Brokers {
+		ids = append(ids, b.NodeID)
+	}
+	status := sumStores(storeReports(ctx, adm, ids))
 	if status == nil {
 		return nil
 	}

@@ -2,18 +2,12 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"millrace/cmd/cli/remote"
 	"millrace/cmd/doctor"
-	"millrace/cmd/offline"
-	"millrace/meta/config"
 )
 
 const (
@@ -23,64 +17,16 @@ const (
 	transactionFindingsMax = 10
 )
 
-// askRunningBroker asks the broker that the flags name, or else the one that runs on the data directories, if any does.
-func askRunningBroker(
-	ctx context.Context, flags *remote.Flags, settings *config.Broker, ask func(context.Context, *remote.Session) error,
-) error {
-	if flags.Given("broker") || flags.Given("client-config") {
-		return flags.Admin(ctx, ask)
-	}
-	return atRunningBroker(ctx, flags, settings.DataDirs, func() error { return flags.Admin(ctx, ask) })
-}
-
-func checkTransactions(ctx context.Context, flags *remote.Flags, settings *config.Broker) (found []doctor.Finding) {
-	err := askRunningBroker(ctx, flags, settings, func(ctx context.Context, adm *remote.Session) error {
-		set, err := topicPartitions(ctx, adm, nil, nil)
-		if err != nil {
-			return err
-		}
-		scan, err := openTransactions(ctx, adm, set)
-		if err == nil {
-			found = transactionFindings(flags, scan)
-		}
-		return err
-	})
+func checkTransactions(ctx context.Context, adm *remote.Session, flags *remote.Flags) ([]doctor.Finding, error) {
+	set, err := topicPartitions(ctx, adm, nil, nil)
 	if err != nil {
-		return []doctor.Finding{{Check: "transactions", Level: doctor.Note, Found: "not checked", Says: err.Error(),
-			Repair: "give doctor --broker HOST:PORT or --client-config FILE"}}
+		return nil, err
 	}
-	return found
-}
-
-// atRunningBroker points the flags at the broker that runs on the data directories, and calls do. Without one it does nothing.
-func atRunningBroker(ctx context.Context, flags *remote.Flags, dataDirs []string, do func() error) error {
-	dir, brokers, running := offline.Running(ctx, dataDirs)
-	if !running {
-		return nil
+	scan, err := openTransactions(ctx, adm, set)
+	if err != nil {
+		return nil, err
 	}
-	if _, err := os.Stat(filepath.Join(dir, config.AdminSocketName)); err == nil {
-		if len(brokers) == 1 { // the socket leads to no other node
-			flags.DataDir = dir
-			return do()
-		}
-		if access, err := flags.Access(ctx); err != nil || access.Brokers == nil {
-			return errors.New("the cluster needs a login")
-		}
-		return do()
-	}
-	var addresses []string
-	for _, b := range brokers {
-		if len(b.Endpoints) > 0 && !b.Fenced {
-			addresses = append(addresses, remote.HostPort(b.Endpoints[0].Host, b.Endpoints[0].Port))
-		}
-	}
-	if len(addresses) == 0 {
-		return errors.New("the data directory names no broker that is up")
-	}
-	if err := flags.Cmd.Flags().Set("broker", strings.Join(addresses, ",")); err != nil {
-		return err
-	}
-	return do()
+	return transactionFindings(flags, scan), nil
 }
 
 func transactionFindings(flags *remote.Flags, scan transactionScan) (found []doctor.Finding) {

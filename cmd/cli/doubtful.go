@@ -26,20 +26,15 @@ const (
 // thousandsPoint matches a number whose point may separate thousands.
 var thousandsPoint = regexp.MustCompile(`^[1-9]\d{0,2}\.\d{3}(\D|$)`)
 
-// warnOfShortRetention warns of a topic's retention that looks as if it was given in a larger unit.
-func warnOfShortRetention(a *base.App, configs map[string]*string) {
-	number := func(name string) int64 {
-		n, _ := strconv.ParseInt(strings.TrimSpace(base.Deref(configs[name])), 10, 64)
-		return n
-	}
-
-	if ms := number("retention.ms"); ms > 0 && ms < plausibleRetention.Milliseconds() {
+// warnOfShortRetention warns of a topic's retention whose unit was probably forgotten. typed is the value as it was given.
+func warnOfShortRetention(a *base.App, name, typed string) {
+	switch n, _ := strconv.ParseInt(strings.TrimSpace(typed), 10, 64); {
+	case n <= 0:
+	case name == "retention.ms" && n < plausibleRetention.Milliseconds():
 		escape.Fprintf(a.Err, "warning: retention.ms is in milliseconds, so this is a retention of %s\n",
-			(time.Duration(ms) * time.Millisecond).String())
-	}
-	if bytes := number("retention.bytes"); bytes > 0 && bytes < plausibleRetentionBytes {
-		escape.Fprintf(a.Err, "warning: retention.bytes is in bytes, so this is a retention of %s per partition\n",
-			base.Count(bytes, "byte"))
+			(time.Duration(n) * time.Millisecond).String())
+	case name == "retention.bytes" && n < plausibleRetentionBytes:
+		escape.Fprintf(a.Err, "warning: retention.bytes is in bytes, so this is a retention of %s per partition\n", base.Count(n, "byte"))
 	}
 }
 

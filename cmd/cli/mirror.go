@@ -15,6 +15,7 @@ import (
 
 	"millrace/cmd/cli/base"
 	"millrace/cmd/cli/remote"
+	"millrace/cmd/clientconfig"
 	"millrace/internal/escape"
 	"millrace/internal/sleep"
 	"millrace/mirror"
@@ -49,11 +50,14 @@ type mirrorStartFlags struct {
 }
 
 func (f *mirrorStartFlags) request(cmd *cobra.Command, sources []string) (r mirror.StartRequest, err error) {
-	for address := range strings.SplitSeq(strings.Join(sources, ","), ",") {
+	r.Addresses = clientconfig.Addresses(sources...)
+	if len(r.Addresses) == 0 {
+		return r, base.Usagef("source %q is not HOST:PORT", strings.Join(sources, ","))
+	}
+	for _, address := range r.Addresses {
 		if _, _, err := net.SplitHostPort(address); err != nil {
 			return r, base.Usagef("source %q is not HOST:PORT", address)
 		}
-		r.Addresses = append(r.Addresses, address)
 	}
 	var rate rateFlag
 	if cmd.Flags().Changed("throttle") && f.throttle != "0" {

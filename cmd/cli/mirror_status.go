@@ -194,12 +194,8 @@ func (f *mirrorStatusFlags) compare(ctx context.Context, s admin.MirrorStatus) (
 	if s.ConfigFile != "" && f.sourceConfig == "" {
 		return result, fmt.Errorf("the source needs a client config: give --source-config FILE, such as the nodes' %s", s.ConfigFile)
 	}
-	sourceCtx := ctx
-	if f.sourceConfig == "" { // this cluster's credentials must not go to the source
-		sourceCtx = context.WithValue(ctx, base.EnvironKey{}, []string(nil))
-	}
-	origin := &remote.Flags{Brokers: s.Addresses, ConfigFile: f.sourceConfig, Timeout: f.admin.Timeout}
-	source, err := clientOfCluster(sourceCtx, origin, s.ClusterID)
+	origin := &remote.Flags{Brokers: s.Addresses, ConfigFile: f.sourceConfig, Timeout: f.admin.Timeout, Foreign: true}
+	source, err := clientOfCluster(ctx, origin, s.ClusterID)
 	if err != nil {
 		return result, fmt.Errorf("the source: %w", err)
 	}

@@ -16,6 +16,7 @@ import (
 	"millrace/cmd/cli/base"
 	"millrace/cmd/cli/remote"
 	"millrace/internal/escape"
+	"millrace/internal/units"
 	"millrace/meta/config"
 )
 
@@ -61,8 +62,10 @@ request_percentage and controller_mutation_rate; addresses have connection_creat
 			name, text, _ := strings.Cut(arg, "=")
 			value, err := strconv.ParseFloat(text, 64)
 			if err != nil && strings.HasSuffix(name, "byte_rate") {
-				var rate rateFlag
-				err = rate.Set(text)
+				var rate int64
+				if rate, err = units.Rate(text); err != nil {
+					return base.Usagef("%s: %w", name, err)
+				}
 				value = float64(rate)
 			}
 			if err != nil || !(value > 0) || math.IsInf(value, 0) {

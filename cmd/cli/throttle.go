@@ -16,6 +16,7 @@ import (
 
 	"millrace/cmd/cli/base"
 	"millrace/cmd/cli/remote"
+	"millrace/internal/units"
 	"millrace/meta/cluster"
 )
 
@@ -38,7 +39,7 @@ func (r *rateFlag) add(cmd *cobra.Command) {
 func (r *rateFlag) Type() string   { return "rate" }
 func (r *rateFlag) String() string { return fmt.Sprint(int64(*r)) }
 func (r *rateFlag) Set(text string) error {
-	n, err := base.ParseSize(strings.TrimSuffix(text, "/s"))
+	n, err := units.Rate(text)
 	*r = rateFlag(n)
 	return err
 }

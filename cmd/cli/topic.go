@@ -73,8 +73,8 @@ func reportTopics(a *base.App, asJSON bool, results []topicResult) error {
 	return nil
 }
 
-// parseConfigs reads NAME=VALUE pairs.
-func parseConfigs(flag string, pairs []string) (map[string]*string, error) {
+// parseConfigs reads NAME=VALUE pairs of a topic's configs.
+func parseConfigs(a *base.App, flag string, pairs []string) (map[string]*string, error) {
 	configs := map[string]*string{}
 	for _, pair := range pairs {
 		name, value, ok := strings.Cut(pair, "=")
@@ -85,7 +85,12 @@ func parseConfigs(flag string, pairs []string) (map[string]*string, error) {
 		if configs[name] != nil {
 			return nil, base.Usagef("--%s sets %s twice", flag, name)
 		}
-		configs[name] = &value
+		plain, err := base.ConfigValue(name, value)
+		if err != nil {
+			return nil, err
+		}
+		warnOfShortRetention(a, name, value)
+		configs[name] = &plain
 	}
 	return configs, nil
 }

@@ -31,7 +31,7 @@ func topicAlterCommand(a *base.App) *cobra.Command {
 		Use:   "alter TOPIC",
 		Short: "Add partitions, change the replication factor, set and reset configs",
 		Example: `  millrace topic alter orders --partitions 24
-  millrace topic alter orders --config retention.ms=3600000 --delete-config segment.bytes
+  millrace topic alter orders --config retention.ms=12h --delete-config segment.bytes
   millrace topic alter --all --replication-factor 3 --throttle 50MB`,
 		Args: oneTopicOrAll,
 		RunE: func(cmd *cobra.Command, names []string) error {
@@ -73,11 +73,10 @@ func topicAlterCommand(a *base.App) *cobra.Command {
 
 // changes checks the flags and returns the changes of configs.
 func (f *alterFlags) changes(a *base.App, cmd *cobra.Command) (changes []kadm.AlterConfig, err error) {
-	values, err := parseConfigs("config", f.configs)
+	values, err := parseConfigs(a, "config", f.configs)
 	if err != nil {
 		return nil, err
 	}
-	warnOfShortRetention(a, values)
 
 	for name, value := range values {
 		if slices.Contains(f.deleted, name) {

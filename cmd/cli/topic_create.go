@@ -26,10 +26,10 @@ func topicCreateCommand(a *base.App) *cobra.Command {
 		Use:   "create TOPIC...",
 		Short: "Create topics",
 		Example: `  millrace topic create greetings
-  millrace topic create orders --partitions 12 --config retention.ms=86400000`,
+  millrace topic create orders --partitions 12 --config retention.ms=7d`,
 		Args: base.SomeTopics,
 		RunE: func(cmd *cobra.Command, names []string) error {
-			values, err := parseConfigs("config", configs)
+			values, err := parseConfigs(a, "config", configs)
 			if err != nil {
 				return err
 			}
@@ -39,7 +39,6 @@ func topicCreateCommand(a *base.App) *cobra.Command {
 			if cmd.Flags().Changed("replication-factor") && replication < 1 {
 				return base.Usagef("--replication-factor %d must be at least 1", replication)
 			}
-			warnOfShortRetention(a, values)
 
 			return flags.Admin(cmd.Context(), func(ctx context.Context, adm *remote.Session) error {
 				create := adm.CreateTopics

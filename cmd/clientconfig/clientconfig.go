@@ -41,7 +41,7 @@ func Load(path string, environ []string) (c Config, err error) {
 	if err != nil {
 		return c, err
 	}
-	c.Brokers = strings.Fields(strings.ReplaceAll(file["bootstrap.servers"].Value, ",", " "))
+	c.Brokers = Addresses(file["bootstrap.servers"].Value)
 	switch protocol := strings.ToUpper(file["security.protocol"].Value); protocol {
 	case "":
 		for name := range file {

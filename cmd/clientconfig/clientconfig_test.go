@@ -76,3 +76,15 @@ func TestUncheckedNameStillNeedsTheAuthority(t *testing.T) {
 	f(ca.File, "", true)
 	f(certstest.New(t).File, "", false)
 }
+
+func TestBootstrapServersAsPeopleWriteThem(t *testing.T) {
+	for _, list := range []string{
+		"a:9093,[::1]:9093", "SASL_SSL://a:9093,SASL_SSL://[::1]:9093", "sasl_ssl://a:9093/ ; INTERNAL://[::1]:9093,",
+		`"a:9093, [::1]:9093"`, "a : 9093\t[::1]:9093 # production", "a:9093,\\\r\n  [::1]:9093",
+	} {
+		c, err := Load(write(t, "\ufeff\r", "bootstrap.servers="+list+"\r"), nil)
+		if got := strings.Join(c.Brokers, " "); got != "a:9093 [::1]:9093" || err != nil {
+			t.Errorf("%q is %q, %v", list, got, err)
+		}
+	}
+}

@@ -5,6 +5,8 @@ import (
 	"math"
 	"strconv"
 	"strings"
+
+	"millrace/internal/units"
 )
 
 // adapt rewrites a static setting that Kafka would accept into the form that the table accepts, or removes it with a notice. An
@@ -34,6 +36,9 @@ func (p *brokerParser) adapt(name string) {
 		const builtIn = "org.apache.kafka.coordinator.group.assignor."
 		s.Value = strings.NewReplacer(builtIn+"UniformAssignor", "uniform", builtIn+"RangeAssignor", "range").Replace(text)
 	default:
+		if plain, err := units.Config(name, text); err == nil && plain != text { // check explains an error.
+			s.Value, text = plain, plain
+		}
 		if bound, ok := nearestSupported(d, text); ok {
 			s.Value = strconv.FormatInt(bound, 10)
 			p.notice(name, fmt.Sprintf("%s counts as %d, the nearest supported value", clip(text), bound))

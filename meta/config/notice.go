@@ -7,10 +7,12 @@ import (
 	"strings"
 )
 
-// Notice says that a setting is not used as it was written. It never contains a sensitive value.
+// Notice says that a setting is not used as it was written or, with Literal, probably not as it was meant. It never
+// contains a sensitive value.
 type Notice struct {
 	Name, Origin string
 	Text         string
+	Literal      bool
 }
 
 // String returns the notice as one line.

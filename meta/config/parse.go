@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"millrace/internal/units"
 )
 
 // ParseBroker validates the static settings, individually and against each other, and returns them typed. The error reports
@@ -85,9 +87,18 @@ func (p *brokerParser) check(name string, s Setting) {
 	}
 
 	v, err := d.parse(s.Value)
+	literal := takenLiterally(d, s.Value)
+	if err == nil && literal != "" && d.Standing != NoMeaning {
+		p.notices = append(p.notices, Notice{Name: clip(name), Origin: s.Origin, Text: literal, Literal: true})
+	}
 	if err != nil {
 		e := *err.(*Error)
 		e.Origin = s.Origin
+		if _, unclear := units.Config(name, s.Value); literal != "" {
+			e.Reason += "; " + literal
+		} else if unclear != nil {
+			e.Reason += "; " + unclear.Error()
+		}
 		p.faults = append(p.faults, &e)
 		p.bad[name] = true
 		return

@@ -112,6 +112,7 @@ var adminRoutes = map[string]struct{ needs, rest string }{
 	"/api/":                      {"missing", "x"},
 	"GET /api/session":           {"login", ""},
 	"GET /api/overview":          {"login", ""},
+	"GET /api/units":             {"login", ""},
 	"GET /api/topics":            {"login", ""},
 	"GET /api/packing":           {"login", ""},
 	"GET /api/groups":            {"login", ""},

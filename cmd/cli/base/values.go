@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"millrace/internal/units"
 	"millrace/meta/config"
 )
 
@@ -48,17 +49,6 @@ func (a *App) WarnOfSeconds(flag string, milliseconds int64) {
 	}
 }
 
-// GoDuration rewrites ISO 8601 (P1DT2H30M) and days (7d, 1d12h) for time.ParseDuration. Other text is unchanged.
-func GoDuration(text string) string {
-	for _, form := range []string{`^p(?:(\d{1,9})d)?(?:t((?:\d+h)?(?:\d+m)?(?:[\d.]+s)?))?$`, `^(\d{1,9})d(\d.*)?$`} {
-		if found := regexp.MustCompile(form).FindStringSubmatch(strings.ToLower(text)); found != nil && found[1]+found[2] != "" {
-			days, _ := strconv.Atoi(cmp.Or(found[1], "0"))
-			return fmt.Sprintf("%dh%s", 24*days, found[2])
-		}
-	}
-	return text
-}
-
 // UnescapeSeparator resolves escapes such as \t, \0, \x1f and \\. Any other backslash is kept.
 func UnescapeSeparator(text string) string {
 	escapes := regexp.MustCompile(`\\([tnr\\]|x[[:xdigit:]]{2}|u[[:xdigit:]]{4}|[0-3][0-7]{2}|0)`)
@@ -71,24 +61,13 @@ func UnescapeSeparator(text string) string {
 	})
 }
 
-// ParseSize parses a byte count with an optional decimal (kB, MB, GB) or binary (KiB, MiB, GiB) unit.
-func ParseSize(text string) (int64, error) {
-	units := []struct {
-		name  string
-		bytes float64
-	}{{"KiB", 1 << 10}, {"MiB", 1 << 20}, {"GiB", 1 << 30}, {"kB", 1e3}, {"KB", 1e3}, {"MB", 1e6}, {"GB", 1e9}, {"B", 1}, {"", 1}}
-	for _, u := range units {
-		number, ok := strings.CutSuffix(text, u.name)
-		if !ok {
-			continue
-		}
-		n, err := strconv.ParseFloat(strings.TrimSpace(number), 64)
-		if err != nil || !(n*u.bytes >= 1 && n*u.bytes < 1<<62) {
-			break
-		}
-		return int64(n * u.bytes), nil
+// ConfigValue converts a value with a unit, such as 7d, to the config's own unit.
+func ConfigValue(name, value string) (string, error) {
+	plain, err := units.Config(name, value)
+	if err != nil {
+		return "", Usagef("%s: %w", name, err)
 	}
-	return 0, fmt.Errorf("%q is not a number of bytes like 500MB", text)
+	return plain, nil
 }
 
 // DataDirs splits and validates the value of --data-dir as serve does.

@@ -58,15 +58,19 @@ func listCommand(a *base.App) *cobra.Command {
 	return cmd
 }
 
-// keyValues parses the values of a repeated flag.
-func keyValues(flag string, pairs []string) (map[string]string, error) {
+// configValues parses the values of a repeated flag.
+func configValues(flag string, pairs []string) (map[string]string, error) {
 	all := map[string]string{}
 	for _, pair := range pairs {
 		key, value, ok := strings.Cut(pair, "=")
 		if key = strings.TrimSpace(key); !ok || key == "" {
 			return nil, base.Usagef("--%s %q is not KEY=VALUE", flag, pair)
 		}
-		all[key] = strings.TrimSpace(value)
+		plain, err := base.ConfigValue(key, strings.TrimSpace(value))
+		if err != nil {
+			return nil, err
+		}
+		all[key] = plain
 	}
 	return all, nil
 }

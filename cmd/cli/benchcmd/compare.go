@@ -20,7 +20,9 @@ import (
 	"millrace/bench/peer"
 	"millrace/bench/wire"
 	"millrace/cmd/cli/base"
+	"millrace/cmd/clientconfig"
 	"millrace/internal/escape"
+	"millrace/internal/units"
 )
 
 // fullBytes is the default payload of workload P1. All workloads are scaled by the ratio of --bytes to it.
@@ -118,6 +120,9 @@ func benchCompare(a *base.App, cmd *cobra.Command, files []string, f *compareFla
 	if cmd.Flags().Changed("workloads") && len(f.workloads) == 0 {
 		return base.Usagef("--workloads is empty: name some or leave it out, for all (a variable that is not set?)")
 	}
+	if addresses := clientconfig.Addresses(f.against); strings.Contains(f.against, "://") {
+		f.against = strings.Join(addresses, ",") // With its slashes, it would be the path of a program.
+	}
 	ctx, stop := base.Interruptible(cmd.Context(), base.Abandoned()...)
 	defer stop()
 	o, err := compareOptions(ctx, a, cmd, files, f)
@@ -151,7 +156,7 @@ func compareOptions(ctx context.Context, a *base.App, cmd *cobra.Command, files 
 	}
 	o.Out = f.out
 	if f.bytes != "" {
-		bytes, err := base.ParseSize(f.bytes)
+		bytes, err := units.Size(f.bytes)
 		if err != nil {
 			return o, base.Usagef("--bytes: %w", err)
 		}
@@ -166,7 +171,7 @@ func compareOptions(ctx context.Context, a *base.App, cmd *cobra.Command, files 
 	if err := sides(ctx, a, cmd, f, &o); err != nil {
 		return o, err
 	}
-	return o, runningSides(a, cmd, f, &o)
+	return o, runningSides(ctx, a, cmd, f, &o)
 }
 
 // readFiles adds the workload files, and the flags that change them, to o.
@@ -196,7 +201,7 @@ func (f *compareFlags) firstRuns() bool {
 }
 
 // runningSides sets up the access to the sides that are already running.
-func runningSides(a *base.App, cmd *cobra.Command, f *compareFlags, o *compare.Options) error {
+func runningSides(ctx context.Context, a *base.App, cmd *cobra.Command, f *compareFlags, o *compare.Options) error {
 	first, other := &f.clusters[0], &f.clusters[1]
 	switch {
 	case f.firstRuns() && len(f.settings) > 0:
@@ -211,7 +216,7 @@ func runningSides(a *base.App, cmd *cobra.Command, f *compareFlags, o *compare.O
 		return base.Usagef("--against-client-config and --against-admin require --against HOST:PORT")
 	}
 	if f.firstRuns() {
-		access, err := first.access(cmd, a.Environ)
+		access, err := first.access(cmd)
 		if err != nil {
 			return err
 		}
@@ -223,11 +228,17 @@ func runningSides(a *base.App, cmd *cobra.Command, f *compareFlags, o *compare.O
 			fmt.Fprintln(a.Err, "warning: --warm has no effect on a running broker with workload files: use --warmup")
 		}
 		other.broker, other.foreign = f.against, true
-		access, err := other.access(cmd, a.Environ)
+		access, err := other.access(cmd)
 		if err != nil {
 			return err
 		}
 		o.B.Dialer, o.Nodes[1] = access.Dialer, access.Nodes
+	}
+
+	for side, runs := range []bool{f.firstRuns(), !o.B.Owned()} {
+		if runs && len(o.Nodes[side]) == 0 && len(f.pids[side]) == 0 {
+			o.Nodes[side] = f.clusters[side].optionalNodes(ctx, a)
+		}
 	}
 	return nil
 }

@@ -1,26 +1,17 @@
 package benchcmd
 
 import (
-	"context"
 	"errors"
 	"io/fs"
 	"math"
-	"net"
-	"net/http"
 	"slices"
 	"strings"
-	"time"
 
-	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"millrace/bench"
-	"millrace/bench/wire"
 	"millrace/cmd/cli/base"
-	"millrace/cmd/cli/diagnosecmd"
-	"millrace/cmd/cli/remote"
-	"millrace/cmd/clientconfig"
-	"millrace/perf/diagnosis"
+	"millrace/internal/units"
 )
 
 // workloadFlags change a workload, in bench run, bench compare and tune.
@@ -54,7 +45,7 @@ func (f *workloadFlags) add(flags *pflag.FlagSet) {
 	flags.StringArrayVar(&f.topicConfigs, "topic-config", nil, "KEY=VALUE of a config of the topics; repeatable")
 	flags.StringArrayVar(&f.clients, "client-set", nil, "KEY=VALUE of a producer or consumer setting, such as linger.ms=5; repeatable")
 	flags.StringVar(&f.sample, "sample", "",
-		"`FILE` of real records for a file's load: what consume --format json writes, or a value on each line")
+		"`FILE` of real records for a file's load: what consume --format json or kcat -J writes, or a value on each line")
 	flags.StringVar(&f.sampleFormat, "sample-format", "", "json or lines; by default the sample's first record decides")
 	flags.BoolVar(&f.wholePool, "whole-pool", false, "draw each value at random from a file's whole payload pool")
 	flags.BoolVar(&f.lenient, "ignore-unknown-keys", false, "skip the keys of a workload file that mean nothing here")
@@ -107,13 +98,13 @@ func (f *workloadFlags) apply(flags *pflag.FlagSet, o *bench.Options) (err error
 		return base.Usagef("--sample-format needs --sample FILE")
 	}
 	if slices.Contains(o.Given, "bytes") {
-		o.Settings.Bytes, err = base.ParseSize(f.bytes)
+		o.Settings.Bytes, err = units.Size(f.bytes)
 		if err != nil {
 			return base.Usagef("--bytes: %w", err)
 		}
 	}
 	if flags.Changed("backlog") && f.backlog != "0" {
-		o.Settings.Backlog, err = base.ParseSize(f.backlog)
+		o.Settings.Backlog, err = units.Size(f.backlog)
 		if err != nil {
 			return base.Usagef("--backlog: %w", err)
 		}
@@ -128,9 +119,9 @@ func (f *workloadFlags) apply(flags *pflag.FlagSet, o *bench.Options) (err error
 	if flags.Changed("replication-factor") && (f.replicas < 1 || f.replicas > math.MaxInt16) {
 		return base.Usagef("--replication-factor %d must be between 1 and %d", f.replicas, math.MaxInt16)
 	}
-	o.TopicConfigs, err = keyValues("topic-config", f.topicConfigs)
+	o.TopicConfigs, err = configValues("topic-config", f.topicConfigs)
 	if err == nil {
-		o.Clients, err = keyValues("client-set", f.clients)
+		o.Clients, err = configValues("client-set", f.clients)
 	}
 	if err != nil || !flags.Changed("driver") {
 		return err
@@ -168,88 +159,4 @@ func (f *workloadFlags) read(path string) (*bench.Workload, error) {
 	}
 	f.sampleRead = s.describe()
 	return w, nil
-}
-
-const adminsUsage = "HOST:PORT of the admin endpoint of each millrace node, separated by commas; adds their CPU and disk figures"
-
-// clusterFlags say how a benchmark reaches a running cluster.
-type clusterFlags struct {
-	broker, configFile string
-	admins             []string
-	servers            []string // If not nil, they take the place of the default of broker.
-	foreign            bool     // The credentials in the environment are not for this cluster.
-
-	client remote.Flags // Set by access.
-}
-
-// access returns options with the addresses, credentials and admin endpoints.
-func (f *clusterFlags) access(cmd *cobra.Command, environ []string) (o bench.Options, err error) {
-	// The benchmark has connections of its own, so a failure may be blamed on the advertised addresses at once.
-	f.client = remote.Flags{Cmd: cmd, ConfigFile: f.configFile, Brokers: []string{f.broker}, Timeout: 10 * time.Second, Connected: true}
-	if len(f.servers) > 0 && !cmd.Flags().Changed("broker") {
-		f.client.Brokers = f.servers
-	}
-	var config clientconfig.Config
-	if !f.foreign {
-		config, err = f.client.Access(cmd.Context())
-	} else if f.configFile != "" {
-		if config, err = clientconfig.Load(f.configFile, environ); err != nil {
-			err = base.Usagef("client config: %w", err)
-		}
-	}
-	if err != nil {
-		return o, err
-	}
-	for _, address := range f.client.Brokers {
-		seed, err := brokerAddress(address)
-		if err != nil {
-			return o, err
-		}
-		o.Seeds = append(o.Seeds, seed)
-	}
-	o.Broker, o.Seeds, o.Dialer = o.Seeds[0], o.Seeds[1:], wire.Dialer{TLS: config.TLS, SASL: config.SASL}
-	named := map[string]bool{}
-	for _, address := range f.admins {
-		admin := &remote.AdminClient{Address: strings.TrimSpace(address), Config: config, Timeout: remote.AdminTimeout}
-		for _, pair := range environ {
-			if token, ok := strings.CutPrefix(pair, remote.TokenVariable+"="); ok && !f.foreign {
-				admin.Token = token
-			}
-		}
-		if _, _, err := net.SplitHostPort(admin.Address); err != nil && !strings.Contains(address, "://") {
-			admin.Address = net.JoinHostPort(strings.Trim(admin.Address, "[]"), remote.DefaultAdminPort)
-		}
-		if named[admin.BaseURL()] {
-			return o, base.Usagef("the admin endpoint %s is named twice", admin.Address)
-		}
-		named[admin.BaseURL()] = true
-		admin.HTTP = http.Client{Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: config.TLS},
-			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
-		o.Nodes = append(o.Nodes, endpointOf(admin))
-	}
-	return o, nil
-}
-
-// endpointOf lets a benchmark read a node's metrics and have the cluster diagnosed.
-func endpointOf(admin *remote.AdminClient) bench.Endpoint {
-	return bench.Endpoint{
-		Address: admin.Address,
-		Metrics: func(ctx context.Context) ([]byte, error) { return admin.Metrics(ctx, bench.MetricsBytesMax) },
-		Sample: func(ctx context.Context, seconds int) (diagnosis.Sample, error) {
-			answer, err := diagnosecmd.Watch(ctx, admin, seconds)
-			return answer.Sample, err
-		},
-	}
-}
-
-// brokerAddress adds the default port.
-func brokerAddress(address string) (string, error) {
-	host, port, err := net.SplitHostPort(address)
-	if err != nil {
-		host, port = strings.Trim(address, "[]"), "9092"
-	}
-	if host == "" || port == "" {
-		return "", base.Usagef("--broker %q is not HOST:PORT", address)
-	}
-	return net.JoinHostPort(host, port), nil
 }

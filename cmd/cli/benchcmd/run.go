@@ -1,6 +1,7 @@
 package benchcmd
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"strconv"
@@ -41,7 +42,7 @@ The names of its topics begin with millrace-bench-. They are deleted at the end,
 Everything that is read back is verified; wrong or missing records make the run fail.`,
 		Example: `  millrace bench run P1 --broker 127.0.0.1:9092 --broker-pid $(pidof millrace)
   millrace bench run L1 --broker kafka1:9092 --rate 500 --duration 1m --json
-  millrace bench run orders.yaml --client-config admin.properties --admin a:9644,b:9644,c:9644 --out orders.html
+  millrace bench run orders.yaml --client-config admin.properties --out orders.html
   millrace bench run orders.yaml --broker a:9092 --process 1/2 --start 2026-01-31T12:00:00Z --out 1.json`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) != 1 {
@@ -67,7 +68,7 @@ Everything that is read back is verified; wrong or missing records make the run 
 }
 
 func benchRun(a *base.App, cmd *cobra.Command, workload string, f *runFlags) error {
-	o, err := f.options(cmd, a.Environ, workload)
+	o, err := f.options(cmd, workload)
 	if err != nil {
 		return err
 	}
@@ -91,6 +92,7 @@ func benchRun(a *base.App, cmd *cobra.Command, workload string, f *runFlags) err
 	}
 	ctx, stop := base.Interruptible(cmd.Context(), base.Abandoned()...)
 	defer stop()
+	f.addNodes(ctx, a, &o)
 	result, err := bench.Run(ctx, o)
 	if err = f.cluster.client.BlameAddresses(ctx, endBenchRun(a, err)); result == nil {
 		if hint := remote.SecurityHint(err); hint != "" {
@@ -127,8 +129,22 @@ func benchRun(a *base.App, cmd *cobra.Command, workload string, f *runFlags) err
 	return errors.Join(showResult(a, result, &f.output), err) // A run that was interrupted or has failed has both.
 }
 
+// addNodes finds the admin endpoints, unless the flags say how to measure the brokers. Of several processes, the first does so.
+func (f *runFlags) addNodes(ctx context.Context, a *base.App, o *bench.Options) {
+	speaksKafka := !f.cluster.foreign
+	if len(o.Nodes) > 0 || o.BrokerPID != 0 || o.Process > 1 || !speaksKafka {
+		return
+	}
+	if !o.Start.IsZero() { // An endpoint that does not answer must not make the load late.
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, time.Until(o.Start)/4)
+		defer cancel()
+	}
+	o.Nodes = f.cluster.optionalNodes(ctx, a)
+}
+
 // options converts the flags to bench.Options, and validates them.
-func (f *runFlags) options(cmd *cobra.Command, environ []string, workload string) (o bench.Options, err error) {
+func (f *runFlags) options(cmd *cobra.Command, workload string) (o bench.Options, err error) {
 	w, builtIn := bench.Find(strings.ToUpper(workload)), true
 	if w == nil {
 		builtIn = false
@@ -146,14 +162,14 @@ func (f *runFlags) options(cmd *cobra.Command, environ []string, workload string
 	switch {
 	case w.Protocol != wire.MQTT:
 		f.cluster.servers = f.load.servers
-		access, err = f.cluster.access(cmd, environ)
+		access, err = f.cluster.access(cmd)
 	case f.cluster.configFile != "":
 		err = base.Usagef("%s needs an open MQTT listener and takes no --client-config", w.ID)
 	case f.load.replicas != 0 || len(f.load.topicConfigs) > 0:
 		err = base.Usagef("%s creates no topic, so --replication-factor and --topic-config do not apply", w.ID)
 	default:
 		f.cluster.foreign = true
-		access, err = f.cluster.access(cmd, environ)
+		access, err = f.cluster.access(cmd)
 		f.cluster.client.Connected = false
 	}
 	if err != nil {

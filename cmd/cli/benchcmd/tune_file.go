@@ -45,8 +45,7 @@ func (f *tuneFileFlags) add(flags *pflag.FlagSet) {
 	own.StringSliceVar(&f.held, "hold", nil, fmt.Sprint("what the search must not change, separated by commas: ", search.Dimensions()))
 	own.StringVarP(&f.cluster.broker, "broker", "b", "", "HOST:PORT of a broker of a running cluster")
 	own.StringVar(&f.cluster.configFile, "client-config", "", remote.ClientConfigUsage)
-	own.StringSliceVar(&f.cluster.admins, "admin", nil,
-		"HOST:PORT of each node's admin endpoint, separated by commas; by default the brokers are asked")
+	own.StringSliceVar(&f.cluster.admins, "admin", nil, adminsUsage)
 	own.IntSliceVar(&f.pids, "broker-pid", nil, "process ids of all running brokers, if they are on this host; in place of --admin")
 	own.IntVar(&f.nodes, "nodes", 3, "brokers to start in --data-dir for a file")
 	own.StringArrayVar(&f.settings, "set", nil, "KEY=VALUE of a setting of the brokers that are started for a file; repeatable")
@@ -128,8 +127,8 @@ func tuneFileOptions(a *base.App, cmd *cobra.Command, path string, f *tuneFlags)
 	if f.dataDir != "" {
 		o.Brokers, err = f.file.brokers(cmd, f.dataDir)
 	} else {
-		o.Load, err = f.file.running(cmd, a.Environ)
-		o.FindNodes = func(ctx context.Context) ([]bench.Endpoint, error) { return f.file.findNodes(ctx, cmd, a.Environ) }
+		o.Load, err = f.file.running(cmd)
+		o.FindNodes = f.file.findNodes
 	}
 	if err != nil {
 		return o, err
@@ -168,18 +167,16 @@ func (f *tuneFileFlags) brokers(cmd *cobra.Command, dataDir string) (*workload.B
 }
 
 // running returns the access to a running cluster. There is no default address, since the search loads it for minutes.
-func (f *tuneFileFlags) running(cmd *cobra.Command, environ []string) (o bench.Options, err error) {
+func (f *tuneFileFlags) running(cmd *cobra.Command) (o bench.Options, err error) {
 	if err := refuseFlags(cmd, "needs --data-dir, in which brokers are started", "nodes", "set"); err != nil {
 		return o, err
 	}
-	o, err = f.cluster.access(cmd, environ)
-	if f.cluster.broker == "" && f.cluster.client.ConfigFile == "" {
+	o, err = f.cluster.access(cmd)
+	if !f.cluster.client.NamesCluster(cmd.Context()) {
 		return o, base.Usagef("name a running cluster with --broker or --client-config, or a --data-dir in which to start one")
 	}
 
-	for i := range o.Nodes {
-		o.Nodes[i].Sample = nil // A diagnosis would add to the CPU time that a trial measures.
-	}
+	withoutDiagnosis(o.Nodes)
 	for i, pid := range f.pids {
 		if pid <= 0 || slices.Contains(f.pids[:i], pid) {
 			return o, base.Usagef("--broker-pid %d is not a process id, or is named twice", pid)
@@ -192,20 +189,21 @@ func (f *tuneFileFlags) running(cmd *cobra.Command, environ []string) (o bench.O
 }
 
 // findNodes asks the brokers of a running cluster for their admin endpoints. It follows running.
-func (f *tuneFileFlags) findNodes(ctx context.Context, cmd *cobra.Command, environ []string) (_ []bench.Endpoint, err error) {
-	kafka := f.cluster.client
-	kafka.Connected = false
-	f.cluster.admins, err = kafka.AdminAddresses(ctx, environ)
-	if err != nil && kafka.Connected {
+func (f *tuneFileFlags) findNodes(ctx context.Context) ([]bench.Endpoint, error) {
+	nodes, connected, err := f.cluster.findNodes(ctx)
+	if err != nil && connected {
 		err = fmt.Errorf("the brokers' CPU time is unknown: %w\n"+
 			"or name all nodes with --admin or --broker-pid, or search --for throughput", err)
 	}
-	if err != nil {
-		return nil, err
-	}
+	withoutDiagnosis(nodes)
+	return nodes, err
+}
 
-	o, err := f.running(cmd, environ)
-	return o.Nodes, err
+// withoutDiagnosis keeps the nodes from being diagnosed, which would add to the CPU time that a trial measures.
+func withoutDiagnosis(nodes []bench.Endpoint) {
+	for i := range nodes {
+		nodes[i].Sample = nil
+	}
 }
 
 // showTunedFile prints the report, and writes it to --out.

@@ -1,6 +1,7 @@
 package remote
 
 import (
+	"cmp"
 	"context"
 	"crypto/x509"
 	"errors"
@@ -17,6 +18,9 @@ import (
 	"millrace/netio"
 	"millrace/node/datadir"
 )
+
+// ConfigVariable is the default of --client-config.
+const ConfigVariable = "MILLRACE_CLIENT_CONFIG"
 
 // AddLocal is like Add, but also offers --data-dir, which connects through a local broker's admin socket.
 func (f *Flags) AddLocal(cmd *cobra.Command) {
@@ -43,33 +47,53 @@ func localAccess(ctx context.Context, dirs []string) (c clientconfig.Config, fai
 		"and must be run as the broker's user or root", failure)
 }
 
-// Access returns the connection settings. The brokers come from the client config unless --broker is given.
+// Access returns the connection settings, and leaves the addresses of the brokers in Brokers. Every command finds its cluster
+// here: by --data-dir, or else by --client-config or ConfigVariable, whose bootstrap.servers count unless --broker is given.
 func (f *Flags) Access(ctx context.Context) (c clientconfig.Config, err error) {
 	if f.DataDir != "" {
 		return localAccess(ctx, strings.Split(f.DataDir, ","))
 	}
 	for _, name := range []string{"client-config", "data-dir"} {
 		if f.Given(name) && f.ConfigFile == "" {
-			return c, base.RefuseEmpty(f.Cmd, name)
+			if err := base.RefuseEmpty(f.Cmd, name); err != nil {
+				return c, err
+			}
 		}
 	}
-	environ, _ := ctx.Value(base.EnvironKey{}).([]string)
-	for _, pair := range environ {
-		if path, ok := strings.CutPrefix(pair, "MILLRACE_CLIENT_CONFIG="); ok && f.ConfigFile == "" {
-			f.ConfigFile = path
-		}
-	}
+
+	f.Brokers = clientconfig.Addresses(f.Brokers...)
+	f.ConfigFile = cmp.Or(f.ConfigFile, f.credential(ctx, ConfigVariable))
 	if f.ConfigFile == "" {
 		return c, nil
 	}
-	c, err = clientconfig.Load(f.ConfigFile, environ)
+	c, err = clientconfig.Load(f.ConfigFile, environOf(ctx))
 	if err != nil {
 		return c, base.Usagef("client config: %w", err)
 	}
-	if len(c.Brokers) > 0 && !f.Given("broker") {
+	if len(c.Brokers) > 0 && !f.Given("broker") && !f.KeepsBrokers {
 		f.Brokers = c.Brokers
 	}
 	return c, nil
+}
+
+// NamesCluster reports whether a flag or the environment names a cluster, so that Access does not lead to the default address.
+func (f *Flags) NamesCluster(ctx context.Context) bool {
+	return f.Given("broker") || f.Given("client-config") || f.credential(ctx, ConfigVariable) != ""
+}
+
+// credential returns a variable of the command's environment, or "" if that is not meant for this cluster.
+func (f *Flags) credential(ctx context.Context, variable string) string {
+	for _, pair := range environOf(ctx) {
+		if value, ok := strings.CutPrefix(pair, variable+"="); ok && value != "" && !f.Foreign {
+			return value
+		}
+	}
+	return ""
+}
+
+func environOf(ctx context.Context) []string {
+	environ, _ := ctx.Value(base.EnvironKey{}).([]string)
+	return environ
 }
 
 // Given reports whether the command line sets a flag.

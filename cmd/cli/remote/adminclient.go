@@ -60,14 +60,14 @@ func (c *AdminClient) Prepare(cmd *cobra.Command, environ []string) error {
 	if kafka.Given("broker") {
 		kafka.Brokers = c.Brokers
 	}
-	if _, err := kafka.seeds(); err != nil {
-		return err
-	}
 	access, err := kafka.Access(cmd.Context())
 	if err != nil {
 		return err
 	}
-	c.useCredentials(access, environ)
+	if _, err := kafka.Seeds(); err != nil {
+		return err
+	}
+	c.useCredentials(access, kafka.credential(context.WithValue(cmd.Context(), base.EnvironKey{}, environ), TokenVariable))
 
 	if !kafka.Given("admin") {
 		if access.TLS != nil && len(access.Brokers) > 0 { // The certificate is valid for the name of a bootstrap server.
@@ -79,12 +79,8 @@ func (c *AdminClient) Prepare(cmd *cobra.Command, environ []string) error {
 	return err
 }
 
-func (c *AdminClient) useCredentials(access clientconfig.Config, environ []string) {
-	for _, e := range environ {
-		if token, ok := strings.CutPrefix(e, TokenVariable+"="); ok {
-			c.Token = token
-		}
-	}
+func (c *AdminClient) useCredentials(access clientconfig.Config, token string) {
+	c.Token = token
 	c.Config = access
 	c.HTTP.CheckRedirect = c.checkRedirect
 	if access.TLS != nil {

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/cmd/cli/base"
+	"millrace/cmd/clientconfig"
 	"millrace/internal/escape"
 	"millrace/kafka/adminapi"
 	"millrace/meta/config"
@@ -24,7 +25,8 @@ import (
 // An admin endpoint that was found through a broker is used only after it has named that broker's cluster. Behind a port mapping or
 // a tunnel, its address may lead to another cluster, and `mirror promote` would change that one.
 
-var errEndpointUntold = errors.New("the broker does not tell where its admin endpoint is: " +
+// ErrEndpointUntold says that a broker has no way to name its admin endpoint.
+var ErrEndpointUntold = errors.New("the broker does not tell where its admin endpoint is: " +
 	"it is no millrace, or older than 0.8.0; pass --admin HOST:PORT")
 
 // adminEndpoint is what a node has told about its admin endpoint.
@@ -55,7 +57,7 @@ func askEndpoint(ctx context.Context, s *Session, broker kmsg.Requestor, host st
 	for node, listen := range told {
 		return adminEndpoint{node: node, cluster: resp.ClusterID, brokerHost: host, listen: listen}, nil
 	}
-	return adminEndpoint{}, errEndpointUntold
+	return adminEndpoint{}, ErrEndpointUntold
 }
 
 // seedEndpoint asks the first of the named brokers that answers.
@@ -77,7 +79,7 @@ func (e adminEndpoint) address(isLocal func(host string) bool) (string, error) {
 	}
 	u, err := url.Parse(e.listen)
 	if err != nil || u.Port() == "" {
-		return "", errEndpointUntold
+		return "", ErrEndpointUntold
 	}
 
 	host, port := u.Hostname(), u.Port()
@@ -171,7 +173,7 @@ func (c *AdminClient) locate(ctx context.Context, f *Flags) error {
 	case err != nil && !fallsBack:
 		return err
 	case err != nil && c.listens(ctx):
-		if len(c.Config.Brokers) > 0 && !errors.Is(err, errEndpointUntold) {
+		if len(c.Config.Brokers) > 0 && !errors.Is(err, ErrEndpointUntold) {
 			escape.Fprintf(f.Cmd.ErrOrStderr(), "millrace: warning: no broker of the client config answers, so %s is asked\n", fallback)
 		}
 		return nil
@@ -229,9 +231,15 @@ func (c *AdminClient) belongsTo(ctx context.Context, cluster string) error {
 	return nil
 }
 
-// AdminAddresses returns the admin endpoints of all running nodes, each of which has answered with the credentials of these flags
-// and of environ.
-func (f *Flags) AdminAddresses(ctx context.Context, environ []string) ([]string, error) {
+// AdminAt returns a client of the admin endpoint at an address. access is the result of Access.
+func (f *Flags) AdminAt(ctx context.Context, access clientconfig.Config, address string) *AdminClient {
+	admin := &AdminClient{Address: address, Timeout: f.Timeout}
+	admin.useCredentials(access, f.credential(ctx, TokenVariable))
+	return admin
+}
+
+// FindAdmins returns clients of the admin endpoints of all running nodes, each of which has answered.
+func (f *Flags) FindAdmins(ctx context.Context) (admins []*AdminClient, _ error) {
 	client, err := f.Client(ctx)
 	if err != nil {
 		return nil, err
@@ -243,21 +251,19 @@ func (f *Flags) AdminAddresses(ctx context.Context, environ []string) ([]string,
 		return nil, err
 	}
 
-	admin := &AdminClient{Timeout: f.Timeout}
-	admin.useCredentials(f.transport, environ)
-	defer admin.HTTP.CloseIdleConnections()
-	var addresses []string
 	for _, b := range cluster.Brokers {
+		admin := f.AdminAt(ctx, f.transport, "")
 		e, err := askEndpoint(ctx, s, client.Broker(int(b.NodeID)), b.Host)
 		if err == nil {
 			err = admin.aimAt(ctx, e)
+			admin.HTTP.CloseIdleConnections()
 		}
 		if err != nil {
 			return nil, err
 		}
-		addresses = append(addresses, admin.Address)
+		admins = append(admins, admin)
 	}
-	return addresses, nil
+	return admins, nil
 }
 
 // withDefaultPort adds Kafka's port to an address that has none.

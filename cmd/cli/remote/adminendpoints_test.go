@@ -73,7 +73,7 @@ func TestN184TokenGoesOnlyEncryptedToAHostThatABrokerNames(t *testing.T) {
 		t.Helper()
 		network := &recorder{redirect: redirect}
 		c := &AdminClient{Timeout: time.Minute}
-		c.useCredentials(clientconfig.Config{}, []string{TokenVariable + "=a token of some length"})
+		c.useCredentials(clientconfig.Config{}, "a token of some length")
 		c.HTTP.Transport = network
 		err := c.aimAt(t.Context(), adminEndpoint{cluster: "A", brokerHost: "localhost", listen: listen})
 		if got := strings.Join(network.urls, " "); got != want {

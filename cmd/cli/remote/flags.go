@@ -36,6 +36,9 @@ type Flags struct {
 	Cmd        *cobra.Command
 	shared     *Transfers // see Traffic
 
+	Foreign      bool // This is a second cluster, which the credentials in the environment must not reach.
+	KeepsBrokers bool // Brokers count as if --broker had given them.
+
 	transport        clientconfig.Config // Set by Connect.
 	Connected        bool                // A broker has answered.
 	ReportsAddresses bool                // The command reports wrong advertised addresses itself, so Admin does not.
@@ -55,7 +58,7 @@ func (f *Flags) Add(cmd *cobra.Command) {
 }
 
 // ClientConfigUsage is the help of the flag --client-config.
-const ClientConfigUsage = "`FILE` of Kafka client properties with TLS, login and bootstrap.servers (default $MILLRACE_CLIENT_CONFIG)"
+const ClientConfigUsage = "`FILE` of Kafka client properties with TLS, login and bootstrap.servers (default $" + ConfigVariable + ")"
 
 // completionTimeout limits how long shell completion waits for a broker.
 const completionTimeout = time.Second
@@ -112,7 +115,7 @@ func (f *Flags) Connect(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, erro
 		versions.SetMaxKeyVersion(kmsg.ApiVersions.Int16(), 4)
 		opts = append(slices.Clip(opts), kgo.MaxVersions(versions))
 	}
-	seeds, err := f.seeds()
+	seeds, err := f.Seeds()
 	if err != nil {
 		return nil, err
 	}
@@ -148,8 +151,8 @@ func (f *Flags) Connect(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, erro
 	return client, nil
 }
 
-// seeds returns Brokers, each with a port.
-func (f *Flags) seeds() ([]string, error) {
+// Seeds returns Brokers, each with a port. It follows Access.
+func (f *Flags) Seeds() ([]string, error) {
 	if len(f.Brokers) == 0 {
 		return nil, base.Usagef("--broker is empty: give HOST:PORT, or leave it out")
 	}

@@ -7,6 +7,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"millrace/internal/units"
 	"millrace/meta/cluster"
 )
 
@@ -27,7 +28,12 @@ func (d *Declared) readTopic(name, f field) {
 	}
 	configs := spec.get("config").mapping()
 	for _, key := range configs.keys() {
-		d.set(Item{Type: Config, Name: key}, configValue(configs.get(key)), configs.get(key))
+		f := configs.get(key)
+		value, err := units.Config(key, configValue(f))
+		if err != nil {
+			f.fault("is wrong: %v", err)
+		}
+		d.set(Item{Type: Config, Name: key}, value, f)
 	}
 }
 
