@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strings"
 )
 
 // ErrOtherForm says that an object is in none of the forms that Convert knows.
@@ -30,9 +31,12 @@ func fromKcat(object []byte) (Record, error) {
 		Key, Payload Optional
 		Headers      []Optional // Names and values alternate.
 	}
-	if json.Unmarshal(object, &in) != nil || len(in.Headers)%2 != 0 {
-		return Record{}, errors.New("this record of kcat is decoded or has headers in another form, so its bytes are unknown: " +
-			"take it with `millrace consume TOPIC --format json`")
+	const remedy = "run kcat without -s, or take the records with `millrace consume TOPIC --format json`"
+	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](json.Unmarshal(object, &in)); ok {
+		return Record{}, fmt.Errorf("field %s of this record of kcat has an unexpected %s: %s", strings.ToLower(wrong.Field), wrong.Value, remedy)
+	}
+	if len(in.Headers)%2 != 0 {
+		return Record{}, errors.New("the last header of this record of kcat has no value: add one, or null")
 	}
 
 	j := Record{Partition: in.Partition, Key: in.Key, Value: in.Payload}

@@ -137,9 +137,10 @@ func benchTwoClusters(t *testing.T, c *brokertest.Cluster) {
 	r := benchJSON[compare.Report](t, fmt.Sprintf("compare %s --broker %s --against %s --against-name b --rounds 1 --duration 300ms "+
 		"--replication-factor 3 --out %s",
 		workloadFile(t, ""), c.Nodes[0].Addr, c.Nodes[1].Addr, t.TempDir()))
+	// Two of the rows are about the CPU time, which comes from the admin endpoints that the brokers name.
 	if r.Brokers[0].Name != "millrace" || r.Brokers[0].ID != c.Nodes[0].Addr || r.Brokers[1].Name != "b" || len(r.Summary) != 3 ||
-		len(r.Rows) != 10 || r.Rows[0].Unit != "records/s" || len(r.Rows[0].B) != 1 || r.Brokers[0].Owned || len(r.Latencies) != 2 {
-		t.Errorf("compared: %+v", r.Rows)
+		len(r.Rows) != 12 || r.Rows[0].Unit != "records/s" || len(r.Rows[0].B) != 1 || r.Brokers[0].Owned || len(r.Latencies) != 2 {
+		t.Errorf("%d lines of summary, %d rows: %+v", len(r.Summary), len(r.Rows), r.Rows)
 	}
 }
 

@@ -151,6 +151,7 @@ func TestSampleIsRefused(t *testing.T) {
 	f("# words\nplain\n", "", `"# words", looks like a comment`)
 	f("# a\n"+consumed+"{", "", "record 2, line 3")
 	f(strings.Replace(kcatLine, `"k"`, "\"\xff\"", 1), "", "keeps binary records whole")
-	f(strings.Replace(kcatLine, `"k"`, `{"id":1}`, 1), "", "record of kcat is decoded")
+	f(strings.Replace(kcatLine, `"k"`, `{"id":1}`, 1), "", "field key of this record of kcat has an unexpected object")
+	f(strings.Replace(kcatLine, "1799070977461", `"now"`, 1), "", "field ts of this")
 	f("text", "json", "not JSON")
 }
