@@ -34,6 +34,7 @@ var rooms = []room{
 	{dir: "internal/fields", pure: true},
 	{dir: "internal/fifo", pure: true},
 	{dir: "internal/invariant", pure: true},
+	{dir: "internal/units", pure: true},
 	{dir: "internal/throttle", packages: []string{"golang.org/x/time/rate"}},
 	{dir: "internal/transfer", may: []string{"internal/sys"}, packages: []string{"golang.org/x/sys"}},
 	{dir: "internal/textfile", packages: []string{"golang.org/x/text"}},
@@ -219,13 +220,14 @@ var rooms = []room{
 	{dir: "admin/census", may: []string{"engine", "kafka/.", "meta", "mqtt/.", "netio/.", "node/.", "perf/diagnosis"}},
 	{dir: "admin/schemas", packages: []string{"github.com/twmb/avro", "github.com/bufbuild/protocompile", "google.golang.org/protobuf"}},
 	{dir: "admin/serdes", pure: true},
+	{dir: "admin/search", packages: []string{"github.com/tidwall/gjson"}, pure: true},
+	{dir: "admin/recordjson", may: []string{"admin/schemas/.", "admin/serdes"}, packages: clients},
 	{dir: "mirror/verify", packages: clients}, // shares no code with the mirror that it checks
 	{dir: "cmd/cli/base", may: []string{"cmd/owner", "meta/config"},
 		packages: append([]string{"github.com/spf13/cobra", "golang.org/x/sys", "golang.org/x/term"}, kmsg...)},
 	{dir: "cmd/cli/remote", may: []string{
 		"access/scram", "cmd/cli/base", "cmd/clientconfig", "cmd/doctor", "kafka/adminapi", "meta/config", "netio/.", "node/.", "node/datadir",
 	}, packages: append([]string{"github.com/spf13/cobra"}, clients...)},
-	{dir: "cmd/cli/recordjson", packages: clients, pure: true},
 	{dir: "cmd/cli/strimzi", may: []string{"access/acl", "access/scram", "meta/cluster"}, packages: []string{"go.yaml.in/yaml/v3"},
 		pure: true},
 	{dir: "test", may: []string{
