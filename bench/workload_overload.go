@@ -42,13 +42,15 @@ func overloadWorkloads() []Workload {
 	}
 }
 
-// lightTail is the quiet application of O1: 100 records a second, and a reader that measures how long they take.
+// lightTail is the quiet application of O1: 50 records a second, and a reader that measures how long they take. The records are spread
+// over many connections. Kafka answers one request of a connection at a time, so they would otherwise wait for each other, where a
+// real producer would batch them.
 func lightTail() Settings {
 	return with(endToEnd(1), func(s *Settings) {
-		s.Partitions = 3
-		s.Connections = 3
+		s.Partitions = 60
+		s.Connections = 60
 		s.Batch = 1
-		s.Rate = 100
+		s.Rate = 50
 	})
 }
 

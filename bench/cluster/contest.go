@@ -8,6 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"millrace/internal/sleep"
 )
 
@@ -31,10 +33,11 @@ func contestRows() []contestRow {
 	sides := []string{millrace, plain, other, kafka, kafkaTLS}
 	return []contestRow{
 		{name: "throughput", systems: sides, run: (*contest).throughput},
-		{name: "overload", systems: []string{millrace, other, kafka}, run: (*contest).overload},
-		{name: "latency", systems: []string{millrace, other, kafka}, run: (*contest).latency},
 		{name: "kafka-tools", systems: sides, run: (*contest).kafkaTools},
 		{name: "links", systems: []string{millrace, compressed}, racks: "abc", run: (*contest).links},
+		// These come last, since Kafka's nodes keep the priority that they get there.
+		{name: "overload", systems: []string{millrace, other, kafka}, run: (*contest).overload},
+		{name: "latency", systems: []string{millrace, other, kafka}, run: (*contest).latency},
 	}
 }
 
@@ -136,6 +139,18 @@ func (k *contest) alternate(ctx context.Context, name string, phases []phase) {
 		slices.Reverse(k.clusters)
 		longest = max(longest, time.Since(began))
 	}
+}
+
+// favourLoad lowers the priority of all nodes. Real clients have CPUs of their own, and these would otherwise wait for a turn among
+// the threads of three saturated nodes: a reader would fall behind for that reason alone.
+func (k *contest) favourLoad(ctx context.Context) {
+	const niceness = 10
+	k.each(ctx, "lowering the priority", rowTimeout, func(c *cluster, _ context.Context) (failures error) {
+		for _, pid := range c.pids() { // Each node leads a process group.
+			failures = errors.Join(failures, os.NewSyscallError("setpriority", unix.Setpriority(unix.PRIO_PGRP, pid, niceness)))
+		}
+		return failures
+	})
 }
 
 // awaitGo holds the first measurement back until the file of -await exists. The warm-up takes long but needs no quiet host.

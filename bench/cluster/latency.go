@@ -33,6 +33,7 @@ func latencyLoad(bytes int64, lasts time.Duration) bench.Options {
 // latency measures how long a batch takes from the time at which it is due to the reader.
 func (k *contest) latency(ctx context.Context) error {
 	k.warmUp(ctx)
+	k.favourLoad(ctx)
 	k.warm(ctx, func(c *cluster, ctx context.Context) error {
 		o := latencyLoad(0, max(min(warmUpTime, k.warmMax), time.Second))
 		o.ColdMemory = true

@@ -26,6 +26,7 @@ const (
 // overload measures who waits while producers saturate the nodes, and while consumers do.
 func (k *contest) overload(ctx context.Context) error {
 	k.warmUp(ctx)
+	k.favourLoad(ctx)
 	// The fetches of several groups and the light requests are paths of their own.
 	k.warm(ctx, func(c *cluster, ctx context.Context) error {
 		o := flood(k.floods[0], max(min(warmUpTime, k.warmMax), time.Second))
