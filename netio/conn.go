@@ -56,6 +56,7 @@ type Conn struct {
 	frameBegan Instant // when the first bytes of the frame in asm were read; zero if there are none
 	admittedAt Instant // when the budget last parked a frame, or resumed one that had to wait
 
+	input, output         share // see backlog.go
 	idle, slow, receiving ageNode
 	wait                  waitNode
 
@@ -68,7 +69,6 @@ type Conn struct {
 	halfCloseTold bool // OnHalfClose was called
 
 	dirty      bool // in loop.dirty
-	ready      bool // in loop.ready
 	coalescing bool // in loop.coalescing
 	pumping    bool // in Loop.pump
 	draining   bool // in loop.leaving: not read until it has no exchange, so that it can move
@@ -207,9 +207,9 @@ func (c *Conn) advance() {
 }
 
 // awaitsServer reports whether the peer is waiting for the server, in which case the connection does not count as idle. It waits for
-// a reply, for the budget, for a read that the budget has granted, or for the end of a throttle (Mute).
+// a reply, for its turn, for the budget, for a read that the budget has granted, or for the end of a throttle (Mute).
 func (c *Conn) awaitsServer() bool {
-	return c.exchanges > 0 || c.admission == admissionWaiting || c.readCharge > 0 || c.throttled()
+	return c.exchanges > 0 || c.input.waits || c.admission == admissionWaiting || c.readCharge > 0 || c.throttled()
 }
 
 // checkPause reports whether the connection must not accept another request now: it has too many unsent bytes or exchanges, the

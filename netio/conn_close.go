@@ -43,16 +43,14 @@ func (l *Loop) sweepLingering(now time.Time) {
 	}
 }
 
-// discard reads and drops the input of a lingering connection, and closes it at EOF. After turnBytesMax it lets other connections
-// run, and markReady brings it back for the rest.
+// discard reads and drops the input of a lingering connection, and closes it at EOF. It takes its turns like any other.
 func (l *Loop) discard(c *Conn) {
-	for left := turnBytesMax; c.socket.readable && c.phase != phaseClosed; {
-		if left <= 0 {
-			l.markReady(c)
+	for c.socket.readable && c.phase != phaseClosed {
+		if !l.input.admits(c) {
+			c.awaitInputTurn()
 			return
 		}
-		n, _ := c.read(l.chunk)
-		left -= n
+		c.read(l.chunk)
 	}
 	if c.phase != phaseClosed && (c.socket.peer.eof() || c.socket.peer.broken()) {
 		l.close(c, c.closeCause)

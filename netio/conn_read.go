@@ -29,15 +29,7 @@ const (
 
 	// exchangesMax limits the open or unsent exchanges of one connection.
 	exchangesMax = 1024
-
-	turnBytesMax  = 1 << 20 // bytes read from one connection before the loop serves others
-	turnFramesMax = 512
-	turnSendMax   = 4 << 20
 )
-
-// turn is the work that a connection may still do before the loop serves other connections: bytes to read, frames to deliver and
-// bytes to send.
-type turn struct{ bytes, frames, send int }
 
 // pump makes all possible progress on c: it sends replies, reads requests, sends again, and closes. It is the only place where
 // a connection advances; events just set flags and call pump.
@@ -59,12 +51,11 @@ func (l *Loop) pump(c *Conn) {
 		return
 	}
 
-	t := turn{bytes: turnBytesMax, frames: turnFramesMax, send: turnSendMax}
 	c.pumping = true
 	for more := true; more && c.phase != phaseClosed; {
 		c.advance()
-		c.flush(&t)
-		more = c.phase != phaseClosed && c.readRequests(&t)
+		c.flush()
+		more = c.phase != phaseClosed && c.readRequests()
 	}
 	c.pumping = false
 
@@ -90,7 +81,7 @@ func (c *Conn) closeIfDone() {
 		if c.sending.first == nil {
 			c.loop.closeGracefully(c, c.closeCause)
 		}
-	case c.ready: // It gets another turn first.
+	case c.awaitsTurn(): // It gets another turn first.
 	case c.phase == phaseFinishing && c.exchanges == 0:
 		c.loop.closeGracefully(c, CauseStop)
 	case c.socket.peer.eof() && c.exchanges == 0 && c.stash == nil && !c.handlerPaused:
@@ -104,7 +95,7 @@ func (c *Conn) closeIfDone() {
 }
 
 // readRequests processes requests from the stash or from one read. It reports whether pump should continue.
-func (c *Conn) readRequests(t *turn) bool {
+func (c *Conn) readRequests() bool {
 	if c.phase != phaseServing || c.checkPause() {
 		return false
 	}
@@ -112,22 +103,30 @@ func (c *Conn) readRequests(t *turn) bool {
 	if c.stash == nil && !canRead {
 		return false
 	}
-	if t.bytes <= 0 || t.frames <= 0 {
-		c.loop.markReady(c)
+	if !c.mayRead() {
+		c.awaitInputTurn()
 		return false
 	}
 
 	if c.stash != nil {
-		c.feedStash(t)
+		c.feedStash()
 		return true
 	}
 	directMin := c.loop.server.options.Thresholds.DirectReadMin
 	// A granted frame is paid for and a throttled connection may only finish its frame, so neither reads beyond it. For a large
 	// rest, the direct read saves a copy.
 	if c.asm.gathering() && (c.admission == admissionGranted || c.throttled() || c.asm.missing() >= directMin) {
-		return c.growFrameBuffer() && c.readDirect(t)
+		return c.growFrameBuffer() && c.readDirect()
 	}
-	return c.admitted() && c.readChunk(t)
+	return c.admitted() && c.readChunk()
+}
+
+// mayRead reports whether it is the turn of c. A turn may take up to another round's bytes to finish a frame, whose buffer would
+// otherwise lie idle and grow cold.
+func (c *Conn) mayRead() bool {
+	b := &c.loop.input
+	finishes := b.serving == c && c.asm.gathering() && c.asm.missing() <= b.left+int(b.waiting.Turn)
+	return finishes || b.admits(c)
 }
 
 // admitted reports whether c may read now: a full chunk if it has a readCharge, and otherwise only a small frame. If it may
@@ -192,17 +191,16 @@ func (c *Conn) growFrameBuffer() bool {
 }
 
 // readDirect reads into the buffer of the frame being gathered, and nothing beyond it.
-func (c *Conn) readDirect(t *turn) bool {
+func (c *Conn) readDirect() bool {
 	tail := c.asm.tail() //path: socket: read into the frame
-	n, ok := c.read(tail[:min(len(tail), max(t.bytes, chunkBytes))])
+	n, ok := c.read(tail[:min(len(tail), max(c.loop.input.left, chunkBytes))])
 	if !ok {
 		return false
 	}
 
-	t.bytes -= n
 	now := c.loop.stamp()
 	if frame, owned := c.asm.filled(n); owned != nil {
-		c.deliver(frame, owned, t)
+		c.deliver(frame, owned)
 	} else {
 		c.noteProgress(n, now)
 	}
@@ -224,7 +222,7 @@ func (c *Conn) noteProgress(n int, now time.Time) {
 // readChunk reads into the loop's chunk, delivers the frames in it, stashes what is left, and returns the unused reservation. It
 // reports whether it read any bytes. The read is short without a reservation, and also after a large frame: the next one is
 // probably large too, and is better read by readDirect.
-func (c *Conn) readChunk(t *turn) bool {
+func (c *Conn) readChunk() bool {
 	l := c.loop
 	chunk := l.chunk
 	if c.readCharge == 0 {
@@ -235,9 +233,8 @@ func (c *Conn) readChunk(t *turn) bool {
 
 	n, ok := c.read(chunk) //path: socket: read into the loop's chunk
 	if ok {
-		t.bytes -= n
 		l.stamp()
-		rest := c.feed(l.chunk[:n], t)
+		rest := c.feed(l.chunk[:n])
 		if len(rest) > 0 && c.phase == phaseServing {
 			c.stash = l.server.options.Pool.Get(len(rest))
 			c.stash.B = append(c.stash.B, rest...)
@@ -272,13 +269,15 @@ func (c *Conn) read(p []byte) (int, bool) {
 		c.loop.close(c, CauseIO)
 	}
 	c.loop.server.metrics.BytesIn.Add(int64(n))
+	c.loop.input.charge(&c.input, n)
+	c.loop.addSurplus(-outputPerInput * n)
 	return n, n > 0
 }
 
 // feedStash delivers frames from the stash. The whole stash stays charged until it is used up.
-func (c *Conn) feedStash(t *turn) {
+func (c *Conn) feedStash() {
 	chunk := c.stash.B[c.stashOffset:]
-	rest := c.feed(chunk, t)
+	rest := c.feed(chunk)
 	if c.stash == nil {
 		return // closed meanwhile
 	}
@@ -297,10 +296,12 @@ func (c *Conn) dropStash() {
 
 // feed delivers frames from chunk until the chunk is used up, the connection must pause, or its turn is over. It returns the
 // unconsumed bytes. A frame that is incomplete at the end of chunk is kept in asm, and its room is charged.
-func (c *Conn) feed(chunk []byte, t *turn) []byte {
+func (c *Conn) feed(chunk []byte) []byte {
 	l := c.loop
 	fed := len(chunk)
-	for len(chunk) > 0 && t.frames > 0 {
+	// The frames of a chunk may overdraw the round. Otherwise most rounds would end with a copy to the stash.
+	floor := min(l.input.left, 0) - int(l.input.waiting.Turn)
+	for len(chunk) > 0 && l.input.left > floor {
 		frame, owned, rest, fault := c.asm.next(l.server.options.Pool, chunk, c.checkSize)
 		if fault != 0 {
 			c.fault(fault)
@@ -310,7 +311,7 @@ func (c *Conn) feed(chunk []byte, t *turn) []byte {
 		if frame == nil {
 			break
 		}
-		c.deliver(frame, owned, t)
+		c.deliver(frame, owned)
 		if c.phase != phaseServing || c.checkPause() {
 			return chunk
 		}
@@ -342,10 +343,10 @@ func (c *Conn) fault(cause Cause) {
 
 // deliver hands one frame to the handler, as a new exchange that is charged for it. owned is the buffer of a frame that was
 // gathered, whose bodyCharge passes to the exchange. It is nil for a frame that lies in the chunk or the stash.
-func (c *Conn) deliver(frame []byte, owned *perf.Buffer, t *turn) {
+func (c *Conn) deliver(frame []byte, owned *perf.Buffer) {
 	l := c.loop
 	began := c.frameBegan
-	t.frames--
+	l.input.charge(&c.input, frameCost)
 
 	x := l.newExchange(c)
 	x.Kind = c.asm.head[0]

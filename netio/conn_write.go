@@ -1,15 +1,19 @@
 package netio
 
 // Replies that are ready wait in c.sending, in order. A reply is a perf.Buffer, which may have splices: ranges of other buffers,
-// or holes that a Stream fills (stream.go). A layer is TLS or WebSocket, and takes one slice at a time. A turn limits what one
-// connection may send before the loop serves others; markReady gives it another.
+// or holes that a Stream fills (stream.go). A layer is TLS or WebSocket, and takes one slice at a time. Large replies take
+// turns with those of other connections (backlog.go).
 
-const writeBytesMax = 1 << 20
+const (
+	writeBytesMax = 1 << 20
+	// promptShare is the fraction of a round up to which a connection's unsent bytes need no turn, such as acknowledgements.
+	promptShare = 32
+)
 
 // flush writes as much of the replies in sending as the socket accepts. The rest stays in its buffers, limited by
 // OutboundBytesMax, until the poller reports that the socket is writable. A connection with unsent replies is in the loop's slow
 // list, where only progress restarts its SlowTimeout.
-func (c *Conn) flush(t *turn) {
+func (c *Conn) flush() {
 	if c.sending.first == nil {
 		return
 	}
@@ -17,8 +21,9 @@ func (c *Conn) flush(t *turn) {
 	l := c.loop
 	progress := false
 	for c.socket.writable && c.sending.first != nil {
-		if t.send <= 0 {
-			l.markReady(c)
+		prompt := c.outboundBytes <= l.output.waiting.Turn/promptShare
+		if !prompt && !l.output.admits(c) {
+			c.awaitOutputTurn()
 			break
 		}
 
@@ -37,7 +42,10 @@ func (c *Conn) flush(t *turn) {
 		}
 
 		progress = true
-		t.send -= n
+		l.output.charge(&c.output, n/c.sending.first.weight())
+		if !c.sending.first.Preferred {
+			l.addSurplus(n)
+		}
 		l.server.metrics.BytesOut.Add(int64(n))
 		c.sent(n)
 	}

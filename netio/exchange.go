@@ -20,20 +20,26 @@ type Exchange struct {
 	Began    time.Time // when the first bytes of the frame were read
 	Received time.Time // when the frame was complete
 
+	// Preferred gives a large reply more of a busy loop, at the expense of its input. The handler may set it before Reply.
+	Preferred bool
+	// Backlogged is how long the reply has waited while the loop served other connections.
+	Backlogged time.Duration
+
 	// These fields belong to the handler, for use in OnSent.
 	Answered time.Time
 	Notes    [3]int64
 	Tell     bool // call OnSent even if the reply is written immediately
 
-	next   *Exchange
-	owned  *perf.Buffer // holds Frame; nil when Frame lies in the loop's chunk
-	reply  *perf.Buffer
-	stream streaming
-	reason string // passed to Close
-	charge int64  // bytes in flight
-	status exchangeStatus
-	fresh  bool // OnFrame has not returned
-	kept   bool // Retain was called
+	next    *Exchange
+	owned   *perf.Buffer // holds Frame; nil when Frame lies in the loop's chunk
+	reply   *perf.Buffer
+	stream  streaming
+	builder Builder
+	reason  string // passed to Close
+	charge  int64  // bytes in flight
+	status  exchangeStatus
+	fresh   bool // OnFrame has not returned
+	kept    bool // Retain was called
 }
 
 type exchangeStatus uint8

@@ -13,6 +13,7 @@ import (
 	gneterrors "github.com/panjf2000/gnet/v2/pkg/errors"
 	"github.com/panjf2000/gnet/v2/pkg/netpoll"
 
+	"millrace/internal/invariant"
 	"millrace/internal/sys"
 )
 
@@ -42,9 +43,10 @@ type Loop struct {
 	time     time.Time // when chunk was read
 
 	dirty     []*Conn // connections that changed since their last pump
-	ready     []*Conn // connections that used up their turn and have more to do
-	turn      []*Conn // the batch of ready connections being served
 	throttled []*Conn // see Conn.Mute; unordered
+
+	input, output backlog
+	surplus       int // see addSurplus
 
 	coalescing []*Conn
 	leaving    []*Conn // connections that drain in order to move
@@ -93,6 +95,8 @@ func newLoop(s *Server, index int) (*Loop, error) {
 
 	l := &Loop{server: s, index: index, poller: p, wakeFD: -1}
 	l.timer.fd = -1
+	l.input = newBacklog(s.options.Thresholds.RoundBytes)
+	l.output = newBacklog(outputPerInput * s.options.Thresholds.RoundBytes)
 	binary.NativeEndian.PutUint64(l.wake[:], 1)
 	l.chunk = make([]byte, chunkBytes)
 	l.outChunk = make([]byte, 0, chunkBytes)
@@ -140,6 +144,13 @@ func (l *Loop) Post(t Task) {
 	l.wakeLocked()
 }
 
+// wakeSelf has onWake run after the pending events.
+func (l *Loop) wakeSelf() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.wakeLocked()
+}
+
 func (l *Loop) wakeLocked() {
 	if !l.woken {
 		l.woken = true
@@ -158,16 +169,28 @@ func (l *Loop) wakeLocked() {
 func (l *Loop) Yield() {
 	if !l.yielding {
 		l.yielding = true
-		l.mu.Lock()
-		l.wakeLocked()
-		l.mu.Unlock()
+		l.wakeSelf()
+	}
+}
+
+// yieldIfDue carries out Yield, unless the loop has a backlog. It will not wait in the poller then, and by yielding it would queue behind
+// all the work that its input has caused, and its consumers with it. Without a spare P, nothing else would run.
+//
+// A loop that has sent more than its share to consumers that catch up lets all other work go first, which is that of the producers.
+func (l *Loop) yieldIfDue() {
+	asked := l.yielding
+	l.yielding = false
+	switch {
+	case l.surplus > 0 && l.output.waiting.Len() > 0:
+		perf.GiveWay()
+	case asked && !(l.backlogged() && l.server.spareP):
+		l.yield()
 	}
 }
 
 // yield lets runnable goroutines run. It may call Gosched twice, because two consecutive scheduler ticks cannot both be the 61st (see
 // Yield). The second call is skipped if a task has been posted, since the loop then has work to do.
 func (l *Loop) yield() {
-	l.yielding = false
 	runtime.Gosched()
 	l.mu.Lock()
 	none := len(l.posted) == 0
@@ -233,15 +256,16 @@ func (l *Loop) onEvent(fd int, event netpoll.IOEvent, _ netpoll.IOFlags) error {
 	if l.stopping {
 		return gneterrors.ErrEngineShutdown
 	}
+	if invariant.Enabled {
+		l.checkNobodyStarves()
+	}
 	return nil
 }
 
-// onWake runs the posted tasks, and then gives each ready connection another turn. Tasks and connections that are added meanwhile
-// cause a new wake-up, so that other events are served in between.
+// onWake runs the posted tasks, and then begins a round (backlog.go). Tasks that are added meanwhile, and connections that the round
+// leaves waiting, cause a new wake-up, so that other events are served in between.
 func (l *Loop) onWake() {
-	if l.yielding {
-		l.yield()
-	}
+	l.yieldIfDue()
 
 	l.mu.Lock()
 	tasks := l.posted
@@ -261,14 +285,7 @@ func (l *Loop) onWake() {
 	}
 	l.mu.Unlock()
 	l.pumpDirty()
-
-	l.turn, l.ready = l.ready, l.turn[:0]
-	for i, c := range l.turn {
-		l.turn[i] = nil
-		c.ready = false
-		l.pump(c)
-		l.pumpDirty()
-	}
+	l.beginRound()
 }
 
 // pumpDirty pumps the connections that handlers, tasks and timers have touched.
@@ -289,19 +306,6 @@ func (l *Loop) markDirty(c *Conn) {
 		c.dirty = true
 		l.dirty = append(l.dirty, c)
 	}
-}
-
-// markReady gives c another turn at the next wake-up, after the pending events. The poller is edge-triggered, and would not
-// report again what c has left undone.
-func (l *Loop) markReady(c *Conn) {
-	if c.ready {
-		return
-	}
-	c.ready = true
-	l.ready = append(l.ready, c)
-	l.mu.Lock()
-	l.wakeLocked()
-	l.mu.Unlock()
 }
 
 // openConn registers an accepted connection with this loop, or closes it if the server is stopping. A connection that has exceeded

@@ -63,7 +63,7 @@ func (l *Loop) endDraining() {
 func (c *Conn) movable() bool {
 	return c.phase == phaseServing && c.handshake == nil && c.socket.peer == peerSending && c.exchanges == 0 &&
 		!c.asm.gathering() && c.admission == admissionNone && c.readCharge == 0 &&
-		!c.dirty && !c.ready && !c.coalescing && !c.throttled() && !c.loop.draining
+		!c.dirty && !c.awaitsTurn() && !c.coalescing && !c.throttled() && !c.loop.draining
 }
 
 // departure moves a connection at the end of an event, when no caller uses it any more.
@@ -116,6 +116,7 @@ type arrival Conn
 func (a *arrival) RunOnLoop(l *Loop) {
 	c := (*Conn)(a)
 	c.loop = l
+	c.input, c.output = share{}, share{}
 	l.stamp() // Frames that the connection brings along are delivered without a read, perhaps on a loop that has never read.
 	l.load.Add(1)
 	if secured, ok := c.socket.layer.(*tlsLayer); ok {

@@ -23,6 +23,7 @@ type Server struct {
 	limits    *limits
 	loops     []*Loop
 	balancer  *balancer // nil unless loops are used by load
+	spareP    bool      // the Go scheduler has more Ps than there are loops
 	addresses []string
 	ids       uint64 // the last connection ID; used only on loop 0
 	rate      bucket // rate limit across all listeners; used only on loop 0
@@ -51,6 +52,7 @@ func Start(o Options) (*Server, error) {
 	}
 
 	s := &Server{options: o, began: time.Now(), drained: make(chan struct{}, 1), balancer: newBalancer(&o)}
+	s.spareP = o.Loops < runtime.GOMAXPROCS(0)
 	s.handshakeCPU = make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2))
 	s.budget = newBudget(o.InflightBytesMax, o.FrameBytesMax, o.Loops, &s.metrics)
 	// With SmallFrameBytes, a connection makes short reads even when the budget is full. It can thus hold two of them without a
@@ -314,9 +316,11 @@ func (l *Loop) closeStalled(now time.Time) {
 		taken := c.takenBytes
 		c.socket.writable = true // The poller reports free buffer space only in large steps.
 		l.pump(c)
-		if c.phase != phaseClosed && c.takenBytes == taken {
+		if c.phase != phaseClosed && c.takenBytes == taken && !c.output.waits {
 			l.server.cutOff.Add(1)
 			l.close(c, CauseStop)
+		} else if c.output.waits {
+			l.slow.touch(&c.slow, c, now)
 		}
 	}
 	// Lingering connections have written everything and only wait for its acknowledgement, so they do not count as cut off.
@@ -333,4 +337,5 @@ func (l *Loop) halt() {
 		}
 	}
 	l.stopping = true
+	l.finishBuilding()
 }

@@ -67,7 +67,7 @@ func (w *webSocket) read(p []byte) (int, error) {
 		s.readable = false
 		s.peer = s.peer.afterEOF()
 	} else if n == 0 && s.readable {
-		w.conn.loop.markReady(w.conn)
+		w.conn.awaitInputTurn()
 	}
 	return n, nil
 }

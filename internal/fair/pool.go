@@ -1,4 +1,4 @@
-// Package fair keeps one user from taking all of a fixed number of entries. It is pure.
+// Package fair keeps one user from taking all of a fixed number of entries, and one client from taking all turns. It is pure.
 package fair
 
 // reserveParts is the divisor of Pool.Max that each user can have even when others have taken the rest.

@@ -16,6 +16,8 @@ type Thresholds struct {
 	// HeadReadFrom is the size of a frame above which the next read is short. The next frame is likely to be large too, and more of
 	// it is then read directly instead of copied.
 	HeadReadFrom int
+	// RoundBytes bounds what an event loop reads between two polls, from all its connections together. It sends a few times as much.
+	RoundBytes int
 	// LoopBusy is the fraction of its time that an event loop may work before it gives connections to another.
 	LoopBusy float64
 
@@ -25,6 +27,8 @@ type Thresholds struct {
 	// LoopPackedMax bounds the compressed batch that it tries, since a larger one would rarely fit.
 	LoopDecodedMax int64
 	LoopPackedMax  int
+	// WindowsFrom is how much Produce an event loop has in progress before it limits what each connection may add.
+	WindowsFrom int64
 	// WideRequest bounds the partitions of a Produce or Fetch that is charged for its frame alone. A wider Fetch runs on a worker.
 	WideRequest int
 
@@ -86,11 +90,13 @@ func Defaults() Thresholds {
 		GatheredReplyMax: 16 << 10,
 		DirectReadMin:    DirectReadDefault,
 		HeadReadFrom:     64 << 10,
+		RoundBytes:       512 << 10,
 		LoopBusy:         0.6,
 
 		LoopWorkMax:    4 << 20,
 		LoopDecodedMax: 1 << 20,
 		LoopPackedMax:  256 << 10,
+		WindowsFrom:    4 << 20,
 		WideRequest:    4096,
 
 		RoundCostMax:      1 << 20,

@@ -1,0 +1,194 @@
+package netio
+
+import (
+	"time"
+
+	"millrace/internal/fair"
+	"millrace/internal/invariant"
+)
+
+// A loop works in rounds, and polls between two of them. In a round it reads Thresholds.RoundBytes from all its connections together,
+// and sends outputPerInput times as much. While a round has bytes left, a connection is served when its event comes. After that it
+// joins the backlog of its direction, and its bytes stay in the kernel or in its replies. The next rounds serve the backlog, first the
+// connections that have moved the fewest bytes. So a round takes no longer with more connections, and one that asks for little
+// waits for about one round. docs/overload.md says what clients see of it.
+//
+// Invariants:
+//
+//   - A connection in a backlog is served only from there, and a wake-up is pending while a backlog is not empty.
+//   - Each turn may move some bytes, and those count against its connection, so every connection gets a turn in the end.
+//   - The time in a backlog is the server's. It never counts towards a timeout, or as the peer's slowness.
+
+const (
+	// outputPerInput lets consumers that are behind gain on producers, and leaves those a share beside any number of consumers.
+	outputPerInput = 4
+	// preferredDiscount divides the bytes of a reply with Exchange.Preferred.
+	preferredDiscount = 4
+	// frameCost is what a frame or a turn counts besides its bytes.
+	frameCost     = 1 << 10
+	surplusRounds = 16
+)
+
+// backlog holds the connections that wait to be read, or those that wait to send.
+type backlog struct {
+	waiting fair.Queue[waitingConn]
+	left    int   // the bytes that remain of the round
+	serving *Conn // whose turn it is
+}
+
+type waitingConn struct {
+	conn  *Conn
+	since Instant
+	reply *Exchange // If not nil, the turn is for building its reply, and not for the socket.
+}
+
+// Builder makes a large reply on the loop, a part at a time.
+type Builder interface {
+	// Build makes about the given bytes, and returns how many it has made. It is called again until more is false, also if the
+	// connection has closed. By then it must have finished the exchange, or handed it on.
+	Build(bytes int) (built int, more bool)
+}
+
+// BuildInTurns has the reply of x built in turns that count as its connection's output.
+func (x *Exchange) BuildInTurns(b Builder) {
+	x.mustBeOpen()
+	x.builder = b
+	l := x.Conn.loop
+	l.output.waiting.Push(waitingConn{conn: x.Conn, reply: x}, x.Conn.output.usage)
+	l.wakeSelf()
+}
+
+// build takes one turn of BuildInTurns.
+func (x *Exchange) build() {
+	c := x.Conn
+	weight := x.weight() // Build may finish x.
+	built, more := x.builder.Build(c.loop.output.left)
+	c.loop.output.charge(&c.output, frameCost+built/weight)
+	if more {
+		x.BuildInTurns(x.builder)
+	}
+}
+
+// finishBuilding takes all builders to their end when the loop halts, so that they release what they hold.
+func (l *Loop) finishBuilding() {
+	for l.output.waiting.Len() > 0 {
+		if x := l.output.waiting.Pop().reply; x != nil {
+			l.output.left = int(l.output.waiting.Turn)
+			x.build()
+		}
+	}
+}
+
+// weight returns how many bytes of the reply count as one.
+func (x *Exchange) weight() int {
+	if x.Preferred {
+		return preferredDiscount
+	}
+	return 1
+}
+
+// share is a connection's standing in one direction.
+type share struct {
+	usage fair.Usage
+	waits bool // in the backlog
+}
+
+func newBacklog(roundBytes int) backlog {
+	return backlog{waiting: fair.Queue[waitingConn]{Turn: int64(roundBytes)}, left: roundBytes}
+}
+
+// admits reports whether c may move bytes now.
+func (b *backlog) admits(c *Conn) bool {
+	return b.left > 0 && (b.serving == c || b.waiting.Len() == 0)
+}
+
+// charge counts bytes against the round and against a connection.
+func (b *backlog) charge(s *share, bytes int) {
+	b.left -= bytes
+	b.waiting.Charge(&s.usage, bytes)
+}
+
+// addSurplus keeps the balance of the output that is not preferred, less its share of the input, over about the last surplusRounds.
+func (l *Loop) addSurplus(bytes int) {
+	most := surplusRounds * int(l.output.waiting.Turn)
+	l.surplus = min(max(l.surplus+bytes, -most), most)
+}
+
+// join queues c for a turn, unless it waits already. The poller is edge-triggered, and would not report again what c has left undone.
+func (b *backlog) join(c *Conn, s *share) {
+	if b.serving == c {
+		b.serving = nil
+	}
+	if !s.waits {
+		s.waits = true
+		b.waiting.Push(waitingConn{conn: c, since: InstantOf(c.loop.now())}, s.usage)
+		c.loop.wakeSelf()
+	}
+}
+
+// awaitInputTurn makes c wait until it may be read again.
+func (c *Conn) awaitInputTurn() {
+	c.loop.input.join(c, &c.input) //path: loops: input waits for its turn
+}
+
+// awaitOutputTurn makes c wait until it may send again.
+func (c *Conn) awaitOutputTurn() {
+	c.loop.output.join(c, &c.output) //path: loops: output waits for its turn
+}
+
+func (c *Conn) awaitsTurn() bool { return c.input.waits || c.output.waits }
+
+// beginRound serves the backlogs as far as a new round allows. Output goes first, since clients wait for it before they ask for more.
+func (l *Loop) beginRound() {
+	l.serveBacklog(&l.output, (*Conn).takeOutputTurn)
+	l.serveBacklog(&l.input, (*Conn).takeInputTurn)
+}
+
+// serveBacklog begins a round of one direction.
+func (l *Loop) serveBacklog(b *backlog, take func(c *Conn, waited time.Duration)) {
+	round := int(b.waiting.Turn)
+	b.left = round + min(max(b.left, -round), 0) // What the last round has overdrawn counts, or large frames would get more.
+	for b.left > 0 && b.waiting.Len() > 0 {
+		next := b.waiting.Pop()
+		if next.reply != nil {
+			next.reply.build()
+		} else {
+			b.serving = next.conn
+			take(next.conn, next.since.Age(l.now()))
+			l.pump(next.conn)
+			b.serving = nil
+			b.left -= frameCost
+		}
+		l.pumpDirty()
+	}
+	if b.waiting.Len() > 0 {
+		l.wakeSelf()
+	}
+}
+
+// checkNobodyStarves is called at the end of an event.
+func (l *Loop) checkNobodyStarves() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	invariant.Check(l.woken || !l.backlogged(), "connections wait for a round that nothing will begin")
+}
+
+func (l *Loop) backlogged() bool { return l.input.waiting.Len()+l.output.waiting.Len() > 0 }
+
+// takeInputTurn ends a wait in the backlog, and deducts it from the time that the sender has taken for a partial frame.
+func (c *Conn) takeInputTurn(waited time.Duration) {
+	c.input.waits = false
+	if c.frameBegan != 0 {
+		now := InstantOf(c.loop.now())
+		c.frameBegan = min(c.frameBegan+Instant(waited), now)
+		c.admittedAt = min(c.admittedAt+Instant(waited), now)
+	}
+}
+
+// takeOutputTurn ends a wait in the backlog, and notes it in the replies that are to be sent.
+func (c *Conn) takeOutputTurn(waited time.Duration) {
+	c.output.waits = false
+	for x := c.sending.first; x != nil; x = x.next {
+		x.Backlogged += waited
+	}
+}

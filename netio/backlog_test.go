@@ -1,0 +1,142 @@
+package netio
+
+import (
+	"bytes"
+	"context"
+	"net"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"millrace/internal/hotpath"
+)
+
+const testRound = 16 << 10
+
+func startInRounds(t *testing.T, h *handler) *Server {
+	thresholds := hotpath.Defaults()
+	thresholds.RoundBytes = testRound
+	return start(t, Options{Loops: 1, Handler: h, Thresholds: thresholds})
+}
+
+// flood keeps a connection full of frames until the test ends.
+func flood(t *testing.T, c net.Conn, frame []byte) {
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		for frames := bytes.Repeat(appendFrame(nil, frame), 16); ; {
+			if _, err := c.Write(frames); err != nil {
+				return
+			}
+		}
+	}()
+	t.Cleanup(func() { c.Close(); <-ended })
+}
+
+// The light client's frame is sent from the loop, so that the bytes before its delivery do not depend on the scheduler.
+func TestLightConnectionPassesAFlood(t *testing.T) {
+	const floods, probes = 30, 20
+	var light net.Conn
+	var flooded, sentAt int
+	waits := make(chan int, probes)
+	var ready atomic.Bool
+	s := startInRounds(t, &handler{onFrame: func(x *Exchange) {
+		defer x.Drop()
+		if len(x.Frame) == 1 {
+			waits <- flooded - sentAt
+			sentAt = 0
+			return
+		}
+		flooded++
+		time.Sleep(100 * time.Microsecond) // The senders stay ahead.
+		if ready.Load() && sentAt == 0 && flooded%(3*floods) == 0 && len(waits) < probes {
+			sentAt = flooded
+			_, _ = light.Write(appendFrame(nil, []byte{1}))
+		}
+	}})
+	light = dial(t, s)
+	for range floods {
+		flood(t, dial(t, s), make([]byte, testRound))
+	}
+	ready.Store(true)
+
+	eventually(t, "all probes", func() bool { return len(waits) == probes })
+	var all []int
+	for range probes {
+		all = append(all, <-waits)
+	}
+	ready.Store(false)
+	if slices.Sort(all); all[probes/2] > floods/3 {
+		t.Errorf("a light frame waited for %v frames of %d floods", all, floods)
+	}
+}
+
+func TestWaitForATurnIsNotTheSendersTime(t *testing.T) {
+	const pause = 200 * time.Millisecond
+	took := make(chan time.Duration, 1)
+	s := startInRounds(t, &handler{onFrame: func(x *Exchange) {
+		took <- x.Received.Sub(x.Began)
+		x.Drop()
+	}})
+	c := dial(t, s)
+	eventually(t, "the connection", func() bool { return s.metrics.ConnectionsOpen.Load() == 1 })
+
+	// Tasks run between two rounds. This one holds up the loop while the rest of the frame waits for its turn.
+	var paused atomic.Bool
+	var watch taskFunc
+	watch = func(l *Loop) {
+		if l.input.waiting.Len() > 0 && s.metrics.BytesIn.Load() > 0 {
+			time.Sleep(pause)
+			paused.Store(true)
+		} else if s.metrics.FramesIn.Load() == 0 && !l.draining {
+			l.Post(watch)
+		}
+	}
+	s.loops[0].Post(watch)
+	began := time.Now()
+	send(t, c, appendFrame(nil, make([]byte, 64*testRound)))
+	if sending := <-took; !paused.Load() || sending > time.Since(began)-pause {
+		t.Errorf("the sender is charged %v of %v; whether the loop paused for %v: %v", sending, time.Since(began), pause, paused.Load())
+	}
+}
+
+// slowBuilder takes a number of turns, or goes on until the loop halts.
+type slowBuilder struct {
+	x     *Exchange
+	turns int
+	ended *atomic.Int64
+}
+
+func (b *slowBuilder) Build(bytes int) (built int, more bool) {
+	b.turns--
+	if b.turns != 0 && !b.x.Conn.loop.stopping {
+		return bytes, true
+	}
+	b.ended.Add(1)
+	b.x.Reply(reply(b.x, []byte("built")))
+	return bytes, false
+}
+
+func TestRepliesAreBuiltBetweenOthersAndToTheirEnd(t *testing.T) {
+	var begun, ended atomic.Int64
+	s := startInRounds(t, &handler{onFrame: func(x *Exchange) {
+		begun.Add(1)
+		x.BuildInTurns(&slowBuilder{x: x, turns: int(x.Frame[0]), ended: &ended})
+	}})
+	endless, short := dial(t, s), dial(t, s)
+	send(t, endless, appendFrame(nil, []byte{0}))
+	eventually(t, "the endless reply is begun", func() bool { return begun.Load() == 1 })
+	send(t, short, appendFrame(nil, []byte{50}))
+	if got := string(receive(t, short)); got != "built" {
+		t.Errorf("got the reply %q", got)
+	}
+
+	must(t, endless.SetLinger(0))
+	must(t, endless.Close())
+	must(t, s.Stop(context.Background()))
+	if ended.Load() != 2 {
+		t.Errorf("%d of 2 builders have ended with the server", ended.Load())
+	}
+	balanced(t, s)
+}
