@@ -67,6 +67,9 @@ type produceRequest struct {
 	leftAt     int64         // When it was last handed to a worker.
 	workerWait time.Duration // How long it has waited for workers.
 
+	frameBytes  int64
+	windowBytes int64 // What its connection had in progress once it was taken.
+
 	timeout      time.Duration
 	diskDeadline time.Time // See engine.Append.Deadline.
 
@@ -130,6 +133,7 @@ func (l *loop) produce(e *exchange) {
 	}
 
 	p := l.newProduce(e) //path: decode: a wide request; if e.charged > 0
+	l.enterWindow(p)
 	// Growing by append would leave several times as much garbage.
 	p.slots = slices.Grow(p.slots, size.partitions)
 	p.names = slices.Grow(p.names, size.nameBytes)
@@ -277,6 +281,7 @@ func (l *loop) answerProduce(p *produceRequest) {
 	e := p.e
 	e.replicated = p.timing.Sync + p.timing.Replication
 	took := l.server.answered(e)
+	l.leaveWindow(p, took)
 	l.produceTime.add(p, took)
 	p.countProduce(took)
 	l.server.metrics.ProducedBytes.Add(p.accepted)

@@ -20,9 +20,9 @@ import (
 // Fetch, key 1, versions 4 to 18 (KIP-227 incremental sessions from v7, KIP-320 epochs from v9, KIP-516
 // topic ids from v13, KIP-392 followers from v11, KIP-951 leader hints from v16).
 // A request is parsed in place, planned against the records that are cached or resident in memory, and encoded on the loop. It
-// moves to a worker if records must be read from disk or compressed, or if the response is large. It becomes a long poll if
-// there is too little to send. A large response to a consumer that is far behind is mostly encoded while it is sent
-// (fetchstream.go).
+// moves to a worker if records must be read from disk or compressed, or if those of one partition are many. It becomes a long poll
+// if there is too little to send. A large response is encoded in turns (fetchturns.go), and for a consumer that is far behind mostly
+// while it is sent (fetchstream.go).
 //
 // Invariants:
 //   - No record at or above the high watermark is sent, since it may yet be truncated. With read_committed the bound is the last
@@ -75,15 +75,19 @@ type fetchRequest struct {
 	connPrev *fetchRequest // With connNext, its links in conn.polls.
 	connNext *fetchRequest
 
-	capped  bool         // Whether there are more records than one response can carry; see due.
-	offered int          // The bytes that count towards minBytes; see due.
-	heldTo  int          // The connection's credit, if the planned response exceeded it.
-	planned int          // The cached and stored bytes that the response is made from.
-	reply   *perf.Buffer // The encoded response.
-	stream  fetchStream  // Used if the response has holes.
-	hints   leaderHints
-	records int // The number of records in the response so far.
-	bytes   int // The bytes of records in the response so far.
+	capped    bool         // Whether there are more records than one response can carry; see due.
+	farBehind bool         // Whether some partition is; see fetchSlot.farBehind.
+	offered   int          // The bytes that count towards minBytes; see due.
+	heldTo    int          // The connection's credit, if the planned response exceeded it.
+	planned   int          // The cached and stored bytes that the response is made from.
+	reply     *perf.Buffer // The encoded response.
+	stream    fetchStream  // Used if the response has holes.
+	hints     leaderHints
+	records   int // The number of records in the response so far.
+	bytes     int // The bytes of records in the response so far.
+
+	collected int          // The slots whose records were encoded ahead of the response; see fetchturns.go.
+	pieces    []perf.Piece // Their records.
 }
 
 // fetchSlot is one requested partition.
@@ -115,6 +119,7 @@ type fetchSlot struct {
 	divergesEpoch          int32 // With divergesAt, where the client's log diverges; -1 if it does not.
 	divergesAt             int64
 	recordBytes            int // Bytes of records in the response.
+	piecesFrom, piecesTo   int // Its range in fetchRequest.pieces.
 	hole                   hole
 }
 
@@ -193,14 +198,17 @@ func (l *loop) attempt(f *fetchRequest) {
 		l.fetchOnWorker(f, work.Ordinary) //path: encode: on a worker, for the disk
 
 	case hurried || f.due(failed):
-		// Any class but work.Ordinary means that the response needs compression, or is too large to encode on the loop.
-		if class := f.encoderClass(); class != work.Ordinary {
+		// Any class but work.Ordinary means that the response needs compression, or is too large to encode in one go.
+		switch class := f.encoderClass(); {
+		case class == work.Ordinary:
+			l.chargeReply(f, total, f.e.conn.credit())
+			f.encode(&l.encoder) //path: encode: on the loop; if total > 0
+			l.sendFetch(f, f.reply)
+		case class == work.Replies && f.fitsTurns():
+			l.fetchInTurns(f, total)
+		default:
 			l.fetchOnWorker(f, class)
-			return
 		}
-		l.chargeReply(f, total, f.e.conn.credit())
-		f.encode(&l.encoder) //path: encode: on the loop; if total > 0
-		l.sendFetch(f, f.reply)
 
 	default:
 		if len(f.cached) > f.thresholds().PollBatchesMax {
@@ -261,6 +269,7 @@ func (l *loop) sendFetch(f *fetchRequest, reply *perf.Buffer) {
 	l.server.answered(e)
 	f.countFetch()
 	m.FetchedBytes.Add(int64(f.bytes))
+	e.Preferred = !f.farBehind // Consumers that keep up are served before those that catch up, and before producers.
 	for i := 0; f.bytes > 0 && i < len(f.slots); i++ {
 		if s := &f.slots[i]; s.recordBytes > 0 && s.found.Topic != nil {
 			flow := e.conn.client.Flow(s.found.Topic.ID)
@@ -318,7 +327,8 @@ func (l *loop) freeFetch(f *fetchRequest) {
 		s.hole = hole{}
 	}
 
-	*f = fetchRequest{loop: l, slots: f.slots[:0], names: f.names[:0], cached: f.cached, aborted: f.aborted[:0], wait: f.wait}
+	*f = fetchRequest{loop: l, slots: f.slots[:0], names: f.names[:0], cached: f.cached, aborted: f.aborted[:0], wait: f.wait,
+		pieces: f.pieces[:0]}
 	fits := l.chargePool(len(l.freeFetches), f.holds())
 	if fits {
 		l.freeFetches = append(l.freeFetches, f)
@@ -334,5 +344,5 @@ const (
 
 // holds estimates the memory that the request retains while it is pooled.
 func (f *fetchRequest) holds() int {
-	return cap(f.slots)*fetchSlotBytes + cap(f.cached)*cachedBatchBytes + cap(f.aborted)*abortedBytes + cap(f.names)
+	return cap(f.slots)*fetchSlotBytes + (cap(f.cached)+cap(f.pieces))*cachedBatchBytes + cap(f.aborted)*abortedBytes + cap(f.names)
 }

@@ -5,6 +5,7 @@ import (
 
 	"millrace/kafka/delivery"
 	"millrace/kafka/errcode"
+	"millrace/kafka/inflight"
 	"millrace/kafka/wire"
 	"millrace/netio"
 	"millrace/node"
@@ -30,7 +31,7 @@ type conn struct {
 	hurried         bool            // No more requests will be read, so long polls end at once.
 	draining        bool            // The broker is shutting down.
 	halfClosed      bool            // The peer has closed its sending side.
-	fetching        bool            // A worker is building a Fetch response.
+	fetching        bool            // A Fetch response is being built, on a worker or in turns.
 	waits           bool            // The open exchange is waiting for its group.
 	stalled         []*fetchRequest // Fetches that wait for the peer to read earlier responses.
 	unusedCredit    int             // See credit.
@@ -43,6 +44,7 @@ type conn struct {
 	transactionalID string        // From the last Produce that had one.
 	produceAnswered time.Time     // When the last Produce was answered.
 	membership      membership
+	window          inflight.Window
 
 	share         *shareRequest       // The open share request, or nil.
 	shareSessions []*delivery.Session // Sessions opened on this connection; they end with it.

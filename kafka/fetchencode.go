@@ -107,7 +107,7 @@ func (f *fetchRequest) encodeTopic(c *fetchEncoder, w *replyWriter, topics *coun
 		at := len(w.b)
 		s := &f.slots[i]
 		f.giveWayAt(i)
-		f.encodePartition(c, w, s)
+		f.encodePartition(w, s, f.recordsOf(c, i))
 		changed := f.updateSession(s)
 		// A partition that does not serve has an error, a diverging epoch or a preferred read replica to report.
 		if changed || f.full || !s.serves() {
@@ -138,17 +138,15 @@ func (f *fetchRequest) updateSession(s *fetchSlot) (changed bool) {
 	return s.known.Changed(s.code, s.recordBytes, s.state.HighWatermark, s.state.LogStart)
 }
 
-// encodePartition writes one partition with as many records as the limits allow.
-func (f *fetchRequest) encodePartition(c *fetchEncoder, w *replyWriter, s *fetchSlot) {
-	f.collectRecords(c, s)
+// encodePartition writes one partition with its records.
+func (f *fetchRequest) encodePartition(w *replyWriter, s *fetchSlot, records []perf.Piece) {
 	f.encodePartitionHead(w, s)
 	// An outline is an oversize batch without its payloads, which are streamed from the log (oversize.go).
 	if f.e.outline != nil && s.recordBytes > 0 {
 		f.e.outline.writeTo(w)
 	} else {
-		w.appendRecords(c.pool, c.pieces, s.recordBytes)
+		w.appendRecords(f.loop.server.o.Pool, records, s.recordBytes)
 	}
-	c.pieces = c.pieces[:0]
 
 	// The tagged fields name the current leader (KIP-951), or the place where the client's log diverges.
 	switch {

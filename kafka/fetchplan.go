@@ -18,6 +18,7 @@ import (
 func (f *fetchRequest) plan(block bool) (total int, needsDisk bool) {
 	f.aborted = f.aborted[:0]
 	f.capped = false
+	f.farBehind = false
 	f.offered = 0
 	f.planned = 0
 
@@ -99,6 +100,7 @@ func (f *fetchRequest) planSpan(s *fetchSlot, limit int, block bool) (sent int, 
 	}
 	s.spanBytes = s.span.Len()
 	s.behind = block || s.span.Limited()
+	f.farBehind = f.farBehind || s.farBehind(f.thresholds())
 	// A span ends with its remote chunk or its segment, so waiting would not make it longer.
 	f.capped = f.capped || s.span.Borrowed() || s.span.SegmentEndsBelow(s.upTo)
 

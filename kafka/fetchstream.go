@@ -50,15 +50,22 @@ func (f *fetchRequest) streams(s *fetchSlot) bool {
 	}
 
 	h := &s.span.Header
-	bytesPerOffset := float64(h.Length) / float64(h.LastOffset-h.BaseOffset+1)
-	small := bytesPerOffset <= streamRecordMax
+	small := s.bytesPerOffset() <= streamRecordMax
 	if h.Packed() { // It is encoded whole or not at all.
 		small = int(h.Length) <= min(t.StreamPieceBytes, s.spanBytes/2)
 	}
+	return small && s.farBehind(t) && s.span.Resident()
+}
 
-	lagBytes := bytesPerOffset * float64(s.upTo-s.spanOffset)
-	farBehind := lagBytes > float64(s.spanBytes+t.NearEndBytes)
-	return small && farBehind && s.span.Resident()
+// bytesPerOffset estimates the size of the records in the span of s from its first append.
+func (s *fetchSlot) bytesPerOffset() float64 {
+	h := &s.span.Header
+	return float64(h.Length) / float64(h.LastOffset-h.BaseOffset+1)
+}
+
+// farBehind reports whether s has a span that leaves the consumer more than NearEndBytes to read.
+func (s *fetchSlot) farBehind(t *hotpath.Thresholds) bool {
+	return s.spanBytes > 0 && s.bytesPerOffset()*float64(s.upTo-s.spanOffset) > float64(s.spanBytes+t.NearEndBytes)
 }
 
 // headBytes returns how much of a streamed span is encoded up front. It holds a whole batch, so that the consumer makes progress.

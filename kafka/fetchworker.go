@@ -15,8 +15,13 @@ import (
 // fetchOnWorker hands f to a worker, to read from disk, compress, or encode a large response.
 func (l *loop) fetchOnWorker(f *fetchRequest, class work.Class) {
 	f.e.conn.fetching = true
-	l.server.metrics.FetchesBlocking.Add(1)
 	l.chargeReply(f, f.askedBytes(), f.e.conn.credit())
+	l.handToWorker(f, class)
+}
+
+// handToWorker is fetchOnWorker for a response that is charged already.
+func (l *loop) handToWorker(f *fetchRequest, class work.Class) {
+	l.server.metrics.FetchesBlocking.Add(1)
 	l.watchWorker(&f.wait, f.e.conn)
 
 	quota := f.e.conn.quota
@@ -137,7 +142,7 @@ func (f *fetchRequest) runWide(hurried bool, credit int) {
 	f.runOnWorker(work.Large) //path: encode: on a worker, for its width
 }
 
-// RunOnLoop sends the response that a worker built, or makes f wait. It then resumes the requests and stalled fetches that have
+// RunOnLoop sends the response that a worker or the turns of the loop have built, or makes f wait. It then resumes the requests and stalled fetches that have
 // waited for the worker.
 func (f *fetchRequest) RunOnLoop(*netio.Loop) {
 	l := f.loop

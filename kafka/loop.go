@@ -23,6 +23,7 @@ type loop struct {
 	lookup node.Lookup
 
 	producer    *producer
+	producing   int64 // The bytes of the Produce requests in progress.
 	encoder     fetchEncoder
 	reader      fetchReader
 	polls       *purgatory.Set[*engine.Shard] // long polls, and Produce requests that wait for followers

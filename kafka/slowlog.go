@@ -51,9 +51,10 @@ func phasesOf(x *netio.Exchange, sent time.Time) phases {
 		read:  x.Received.Sub(x.Began),
 		queue: time.Duration(x.Notes[1]),
 		wait:  time.Duration(x.Notes[2]),
-		send:  sent.Sub(x.Answered),
+		send:  sent.Sub(x.Answered) - x.Backlogged,
 	}
 	p.work = x.Answered.Sub(x.Received) - p.queue - p.wait
+	p.queue += x.Backlogged // That is the broker's time, not the client's.
 	return p
 }
 

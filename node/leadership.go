@@ -116,3 +116,11 @@ func poll(ctx context.Context, done func() bool) error {
 	}
 	return nil
 }
+
+// FollowerRoundTrip returns the round trip to the most distant follower, or 0 on a single broker.
+func (n *Node) FollowerRoundTrip() time.Duration {
+	if n.Replication == nil {
+		return 0
+	}
+	return n.Replication.RoundTrip()
+}

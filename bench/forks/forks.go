@@ -132,7 +132,7 @@ func fetchForks() []fork {
 		{"encode: value runs", small, cpuPerGB, func(v *variant) { v.ValueRuns = false }, noKernels},
 		{"encode: verified while copied", large, cpuPerGB, func(v *variant) { v.FusedRecordMin = never }, nil},
 		{"encode: while it is sent", f6, cpuPerGB, noStreams, nil},
-		{"encode: on a worker", beside, p99, func(v *variant) { v.LoopReplyMax = never }, noStreams},
+		{"encode: in turns", beside, p99, func(v *variant) { v.LoopReplyMax = never }, noStreams},
 		{"reply: from the cache", f5, cpuPerGB, set("millrace.cache.bytes=0"), nil},
 		{"reply: Produce fills the cache", f3, cpuPerGB, func(v *variant) { v.Relays = false }, nil},
 		{"reply: splices", f5, cpuPerGB, func(v *variant) { v.SpliceBytesMin = never }, nil},

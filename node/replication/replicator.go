@@ -102,6 +102,7 @@ type Replicator struct {
 	anyResigning atomic.Bool // resigning is not empty; written under mu
 	sendLimit    throttle    // leader.replication.throttled.rate
 	moveLimits   moveThrottles
+	roundTrip    atomic.Int64 // see RoundTrip
 	followerRate atomic.Int64 // follower.replication.throttled.rate
 
 	mu        sync.Mutex
@@ -212,6 +213,7 @@ func (r *Replicator) runSweeps() {
 		})
 		r.stalls.Store(stalls)
 		r.restripe()
+		r.measureRoundTrip()
 		timer.Reset(sweepEvery)
 	}
 }

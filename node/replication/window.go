@@ -153,3 +153,16 @@ func (s *sender) observeReads(began time.Duration) {
 		s.readable.Observe(now, s.size, now-began, replica.AnswerTimeMax)
 	}
 }
+
+// RoundTrip returns the round trip to the most distant follower, without any queue.
+func (r *Replicator) RoundTrip() time.Duration { return time.Duration(r.roundTrip.Load()) }
+
+func (r *Replicator) measureRoundTrip() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	var longest time.Duration
+	for f := range r.feeds {
+		longest = max(longest, f.conn.RoundTrip())
+	}
+	r.roundTrip.Store(int64(longest))
+}

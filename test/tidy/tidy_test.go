@@ -157,6 +157,7 @@ var rooms = []room{
 	{dir: "kafka/recordbatch", may: []string{"packed", "engine/model", "perf"}},
 	{dir: "kafka/legacy", may: []string{"packed", "engine/model", "perf", "kafka/errcode", "kafka/recordbatch"}, packages: kmsg},
 	{dir: "kafka/group", may: []string{"engine/model", "kafka/txn", "perf"}, packages: append([]string{btree}, kmsg...), pure: true},
+	{dir: "kafka/inflight", pure: true},
 	{dir: "kafka/purgatory", may: []string{"engine/model", "perf"}, pure: true},
 	{dir: "kafka/fetchsession", may: []string{"engine/model", "perf"}, pure: true},
 	{dir: "kafka/redirect", may: []string{"engine/model"}, pure: true},

@@ -1,0 +1,31 @@
+package kafka
+
+import "time"
+
+// lightShare is the fraction of Thresholds.WindowsFrom that each connection may always have in progress.
+const lightShare = 64
+
+// enterWindow counts a new request, and stops reading its connection if that has to wait for its answers (package inflight).
+func (l *loop) enterWindow(p *produceRequest) {
+	c := p.e.conn
+	p.frameBytes = int64(len(p.e.body))
+	l.producing += p.frameBytes
+	c.window.Take(p.frameBytes)
+	p.windowBytes = c.window.Bytes()
+	l.pace(c)
+}
+
+// leaveWindow counts the answer to a request, which has taken the given time.
+func (l *loop) leaveWindow(p *produceRequest, took time.Duration) {
+	c := p.e.conn
+	l.producing -= p.frameBytes
+	c.window.Answer(p.frameBytes, p.windowBytes, took, l.server.node.FollowerRoundTrip()+p.timing.Sync)
+	l.pace(c)
+}
+
+// pace pauses or resumes a connection. Only one with a request in progress pauses, so an answer will resume it.
+func (l *loop) pace(c *conn) {
+	from := l.server.thresholds.WindowsFrom
+	waits := l.producing > from && c.window.Bytes() > from/lightShare && c.window.Full()
+	c.net.Pause(waits) //path: loops: a producer waits for its answers; if waits
+}
