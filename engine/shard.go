@@ -83,6 +83,7 @@ type Shard struct {
 	pending      []*chunk        // taken by the writer and not finished, oldest first
 	syncing      int             // how many pending chunks wait for the groupCommitter
 	queued       bool            // one of the parties in write_dispatch.go owns its write side
+	queuedBytes  int64           // the size of gather when it was queued; that party may read it without mu
 	throttled    bool            // its next write has waited at the dirtyThrottle
 	loop         int             // the event loop of the last append, or noLoop
 	exclusive    bool            // a truncation or a drop keeps appends out

@@ -28,7 +28,8 @@ func (sh *Shard) unlockAndQueue(work bool) {
 func (sh *Shard) unlockAndDispatch() {
 	s := sh.store
 	loop := sh.loop
-	large := sh.gather != nil && sh.gather.bytes >= s.ringBytesMin
+	sh.noteQueuedLocked()
+	large := sh.gather != nil && sh.queuedBytes >= s.ringBytesMin
 	sh.mu.Unlock()
 
 	if loop == noLoop {
@@ -46,6 +47,14 @@ func (sh *Shard) unlockAndDispatch() {
 		}
 	}
 	s.writers[loop%len(s.writers)].enqueue(sh)
+}
+
+// noteQueuedLocked records the size of the write for which the shard is being queued.
+func (sh *Shard) noteQueuedLocked() {
+	sh.queuedBytes = 0
+	if sh.gather != nil {
+		sh.queuedBytes = sh.gather.bytes
+	}
 }
 
 // writerOf returns the writer for a shard that no loop has queued.

@@ -66,6 +66,7 @@ func (sh *Shard) appendStored(stored []byte, done Completion, round *Round) erro
 	}
 	if err == nil && round != nil && !sh.queued {
 		sh.queued = true
+		sh.noteQueuedLocked()
 		round.shards = append(round.shards, sh)
 	}
 	sh.unlockAndQueue(err == nil)

@@ -14,6 +14,11 @@ const (
 	// writeOverhead is the fixed cost of a write, expressed as the number of bytes that could be copied in the same time.
 	writeOverhead = 16 << 10
 
+	// A write overtakes the queue if it is queued with less than the mean of the last ones divided by overtakeDivisor. Each moves the mean
+	// by its difference divided by meanDivisor. So those that overtake lower it, and cannot keep the others waiting for long.
+	overtakeDivisor = 4
+	meanDivisor     = 8
+
 	// stallAfter is how long other shards wait behind one write before a new goroutine takes over. Detection may take up to
 	// twice as long.
 	stallAfter = 5 * time.Millisecond
@@ -34,17 +39,19 @@ type writer struct {
 	stall *time.Timer
 	busy  atomic.Bool // its goroutine is awake; changed under mu
 
-	mu       sync.Mutex
-	queue    []*Shard // the queued shards are queue[head:]
-	head     int
-	round    writeRound
-	running  bool  // it has a goroutine
-	shift    int64 // identifies the current goroutine; a replaced one sees a higher value
-	writing  bool
-	turn     int64 // counts the writes
-	watched  int64 // the value of turn when the stall timer was armed, or 0 if it is not armed
-	lastCost int64 // cost of the previous write, used as an estimate for queued ones
-	_        perf.Padding
+	mu        sync.Mutex
+	queue     []*Shard // the queued shards are queue[head:]
+	head      int
+	round     writeRound
+	running   bool  // it has a goroutine
+	shift     int64 // identifies the current goroutine; a replaced one sees a higher value
+	writing   bool
+	turn      int64 // counts the writes
+	watched   int64 // the value of turn when the stall timer was armed, or 0 if it is not armed
+	lastCost  int64 // cost of the previous write, used as an estimate for queued ones
+	meanBytes int64 // of the last shards, when they were queued
+	overtook  bool  // the last write was light and the next is not, so the round ends before that
+	_         perf.Padding
 }
 
 func newWriter(s *Store, index int) *writer {
@@ -54,12 +61,22 @@ func newWriter(s *Store, index int) *writer {
 	return w
 }
 
-// enqueue queues shards for writing. It does not block.
+// enqueue queues shards for writing, the light ones at the front. It does not block.
 func (w *writer) enqueue(shards ...*Shard) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.queue = append(w.queue, shards...)
+	for _, sh := range shards {
+		if w.head < len(w.queue) && w.isLightLocked(sh.queuedBytes) {
+			w.queue = slices.Insert(w.queue, w.head, sh) //path: write: a light one overtakes
+		} else {
+			w.queue = append(w.queue, sh)
+		}
+	}
 	w.rouseLocked()
+}
+
+func (w *writer) isLightLocked(bytes int64) bool {
+	return bytes < w.meanBytes/overtakeDivisor
 }
 
 // rouseLocked wakes or starts the writer's goroutine. If that is already busy, it arms the stall timer.
@@ -86,8 +103,8 @@ func (w *writer) startLocked() {
 	w.store.tasks.Go(func() { w.run(shift) })
 }
 
-// run writes the queued shards, and delivers their results whenever the queue is empty or the round has reached RoundCostMax. It
-// returns when another goroutine has taken over or the store closes.
+// run writes the queued shards, and delivers their results whenever the queue is empty, the round has reached RoundCostMax or a
+// write has overtaken. It returns when another goroutine has taken over or the store closes.
 func (w *writer) run(shift int64) {
 	own := newWriteRound(w.store) // Unlike w.round, it may be used without the lock.
 	w.mu.Lock()
@@ -99,7 +116,7 @@ func (w *writer) run(shift int64) {
 		more := w.head < len(w.queue)
 
 		switch {
-		case more && roundCost < w.store.opts.Thresholds.RoundCostMax:
+		case more && roundCost < w.store.opts.Thresholds.RoundCostMax && !(w.overtook && written > 0):
 			current := w.writeNextLocked(shift, &own)
 			if !current {
 				return
@@ -133,6 +150,8 @@ func (w *writer) writeNextLocked(shift int64, own *writeRound) bool {
 		w.head = 0
 	}
 	w.shareLocked()
+	light := w.isLightLocked(sh.queuedBytes)
+	w.meanBytes += (sh.queuedBytes - w.meanBytes) / meanDivisor
 
 	w.writing = true
 	w.turn++
@@ -157,6 +176,7 @@ func (w *writer) writeNextLocked(shift int64, own *writeRound) bool {
 
 	w.writing = false
 	w.lastCost = own.bytes + writeOverhead
+	w.overtook = light && w.head < len(w.queue) && !w.isLightLocked(w.queue[w.head].queuedBytes)
 	w.round.absorb(own)
 	return true
 }

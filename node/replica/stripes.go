@@ -31,3 +31,25 @@ func (s *Stripes) Observe(now time.Duration, load float64, most int) {
 		s.crowdedAt = now
 	}
 }
+
+// lightDivisor is how much less than the busiest topic of a leader a light one gets.
+const lightDivisor = 16
+
+// Crowding decides which topics a follower pulls over links of their own. While the frames from a leader are full, records queue in its
+// sender, in both kernels and at the follower's writers, and only another link leads past all of those. The heavy topics move, because
+// a partition can change links only after an answer, which a light one may not get for long. The zero value has seen no full frame.
+type Crowding struct {
+	until time.Duration
+}
+
+// Observe takes whether a frame was full since the last call.
+func (c *Crowding) Observe(now time.Duration, full bool) {
+	if full {
+		c.until = now + gatherAfter
+	}
+}
+
+// Heavy reports whether a topic with some recent load moves, beside that of the leader's busiest topic.
+func (c *Crowding) Heavy(now time.Duration, load, busiest int64) bool {
+	return now < c.until && load > busiest/lightDivisor
+}

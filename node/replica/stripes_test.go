@@ -26,3 +26,20 @@ func TestStripesSpreadAtOnceAndGatherLate(t *testing.T) {
 	f(1.2, 11*time.Second, 3)
 	f(0, 11*time.Second, 1)
 }
+
+func TestHeavyTopicsMoveWhileFramesAreFull(t *testing.T) {
+	var c Crowding
+	f := func(now time.Duration, full bool, load int64, want bool) {
+		t.Helper()
+		c.Observe(now, full)
+		if got := c.Heavy(now, load, 1600); got != want {
+			t.Errorf("at %v, a topic with %d of 1600 is heavy: %v", now, load, got)
+		}
+	}
+	f(0, false, 1600, false)
+	f(time.Second, true, 1600, true)
+	f(2*time.Second, false, 101, true)
+	f(3*time.Second, false, 100, false)
+	f(10*time.Second, false, 1600, true)
+	f(11*time.Second, false, 1600, false)
+}

@@ -95,15 +95,17 @@ func (r *Replicator) assign(p *partition, leader int32) {
 	defer r.mu.Unlock()
 
 	previous := p.fetcher
-	p.fetcher = nil
 	if previous != nil {
 		previous.partitions--
+		defer previous.striping.leaveLocked(p.id.Topic) // Last, or a topic of one partition would forget its load.
 	}
+	p.fetcher = nil
 	if leader == cluster.NoLeader {
 		return
 	}
 
 	s := r.stripingLocked(leader)
+	p.topicLoad = s.enterLocked(p.id.Topic)
 	// The ordinal selects the partition's stripe, and is kept when it changes lanes.
 	if previous == nil {
 		p.ordinal = s.next
@@ -328,6 +330,9 @@ func (f *fetcher) receive(received *frame, window *linkWindow) (backlog int64, e
 	// restripe chooses the number of live links by this load.
 	if f.lane == liveLane {
 		f.striping.work.Add(bytes + stored*answerWork)
+		if r.measurable(int(bytes)) {
+			f.striping.full.Store(true)
+		}
 	}
 	if awaited {
 		return 0, in.Err()

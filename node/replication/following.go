@@ -15,11 +15,12 @@ import (
 
 // following is the state of a partition while another broker leads it.
 type following struct {
-	follower replica.Follower
-	fetcher  *fetcher // the fetcher that carries its pulls
-	lane     lane
-	ordinal  int   // among the partitions of its leader; it selects the stripe
-	cleaned  int64 // the compaction progress reported in the last pull
+	follower  replica.Follower
+	fetcher   *fetcher   // the fetcher that carries its pulls
+	topicLoad *topicLoad // at its fetcher's leader
+	lane      lane
+	ordinal   int   // among the partitions of its leader; it selects the stripe
+	cleaned   int64 // the compaction progress reported in the last pull
 
 	// busy is set while an answer is being applied. Meanwhile the role does not change, and no pull is sent.
 	busy    bool
@@ -122,6 +123,7 @@ func (p *partition) takeAnswer(a answer, payload []byte, in *frame) bool {
 		if p.isNewCopy() {
 			p.shard().ExpectBacklog(a.Marks.HighWatermark)
 		}
+		p.topicLoad.bytes.Add(int64(a.bytes))
 		p.frame = in.hold()
 		p.marks = a.Marks
 		return true

@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"millrace/engine/model"
 	"millrace/node/replica"
 )
 
@@ -15,17 +16,44 @@ const answerWork = 4 << 10
 type striping struct {
 	count atomic.Int32 // a copy of rule.Count, for readers without the lock
 	work  atomic.Int64 // the bytes received since the last sweep, plus answerWork for each answer
+	full  atomic.Bool  // a frame since the last sweep was full
 
 	// The replicator's lock guards these fields.
 	rule       replica.Stripes
+	crowding   replica.Crowding
+	topics     map[model.TopicID]*topicLoad
 	next       int // numbers the leader's partitions, which spreads each topic evenly whichever of its partitions the leader has
 	observedAt time.Duration
+}
+
+// topicLoad is what a follower gets of one topic from one leader.
+type topicLoad struct {
+	bytes atomic.Int64 // halved at each sweep
+	heavy atomic.Bool  // see replica.Crowding
+
+	partitions int // guarded by the replicator's lock
+}
+
+// enterLocked counts a partition of a topic, and returns the topic's load.
+func (s *striping) enterLocked(topic model.TopicID) *topicLoad {
+	if s.topics[topic] == nil {
+		s.topics[topic] = new(topicLoad)
+	}
+	s.topics[topic].partitions++
+	return s.topics[topic]
+}
+
+func (s *striping) leaveLocked(topic model.TopicID) {
+	s.topics[topic].partitions--
+	if s.topics[topic].partitions == 0 {
+		delete(s.topics, topic)
+	}
 }
 
 func (r *Replicator) stripingLocked(leader int32) *striping {
 	s := r.stripings[leader]
 	if s == nil {
-		s = &striping{observedAt: r.now()}
+		s = &striping{topics: map[model.TopicID]*topicLoad{}, observedAt: r.now()}
 		s.count.Store(1)
 		r.stripings[leader] = s
 	}
@@ -36,7 +64,11 @@ func (r *Replicator) stripingLocked(leader int32) *striping {
 func (r *Replicator) stripeOf(p *partition, s *striping) int {
 	switch p.lane {
 	case liveLane:
-		return p.ordinal % int(s.count.Load())
+		stripe := p.ordinal % int(s.count.Load())
+		if p.topicLoad.heavy.Load() {
+			return stripesMax + stripe //path: replicate: a heavy topic on its own link
+		}
+		return stripe
 	case bulkLane: // Each link reads from the leader's disk by itself.
 		return p.ordinal % r.stripesMax
 	default: // The rate of a throttle is per link.
@@ -44,7 +76,7 @@ func (r *Replicator) stripeOf(p *partition, s *striping) int {
 	}
 }
 
-// restripe adapts the number of live links to each leader to their load.
+// restripe adapts the number of live links to each leader to their load, and finds the heavy topics.
 func (r *Replicator) restripe() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -59,5 +91,19 @@ func (r *Replicator) restripe() {
 		s.rule.Observe(now, workPerSecond/r.o.Thresholds.LinkBusy, r.stripesMax)
 		s.count.Store(int32(s.rule.Count()))
 		s.observedAt = now //path: replicate: several live links; if s.rule.Count() > 1
+		s.weighTopicsLocked(now)
+	}
+}
+
+func (s *striping) weighTopicsLocked(now time.Duration) {
+	s.crowding.Observe(now, s.full.Swap(false))
+	busiest := int64(0)
+	for _, t := range s.topics {
+		busiest = max(busiest, t.bytes.Load())
+	}
+	for _, t := range s.topics {
+		bytes := t.bytes.Load()
+		t.heavy.Store(s.crowding.Heavy(now, bytes, busiest))
+		t.bytes.Add(-(bytes + 1) / 2)
 	}
 }
