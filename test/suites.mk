@@ -166,10 +166,11 @@ test-mirror: bin/at-$(COMMIT_0.4.0)/bin/millrace
 
 # What whole clients meet in routine operation, compared with what they meet on Apache Kafka. ON=kafka runs the routine there, and adds
 # to the table in test/clients/routine. MILLRACE_TEST_BINARY names another program to test. Logs and data stay in tmp/routine.
+# FLOOD=1 saturates the cluster meanwhile.
 .PHONY: test-routine
 test-routine: $(if $(MILLRACE_TEST_BINARY)$(ON),,build)
 	rm -rf tmp/routine && mkdir -p tmp/routine
-	cd test/clients && MILLRACE=$(abspath $(or $(MILLRACE_TEST_BINARY),bin/millrace)) MILLRACE_TEST_ON=$(ON) \
+	cd test/clients && MILLRACE=$(abspath $(or $(MILLRACE_TEST_BINARY),bin/millrace)) MILLRACE_TEST_ON=$(ON) MILLRACE_TEST_FLOOD=$(FLOOD) \
 		MILLRACE_TEST_LOGS=$(CURDIR)/tmp/routine CGO_ENABLED=0 $(GO) test -count=1 -vet=off -timeout 30m -v ./routine
 
 # Six clients by TLS, mutual TLS and each SASL mechanism, on one node and on three, and Apache Kafka's tools for users and ACLs.

@@ -39,11 +39,13 @@ func lowerProduceThresholds(t *hotpath.Thresholds) {
 	rarely(&t.GatheredReplyMax, 0, 100)
 	vary(&t.DirectReadMin, 1, 300)
 	vary(&t.HeadReadFrom, 0, 500)
+	vary(&t.RoundBytes, 300, 2000, 10_000)
 	vary(&t.LoopBusy, 0.0003, 0.001, 0.01) // Code takes no virtual time, so a loop's load is little more than its count of events.
 
 	vary(&t.LoopWorkMax, 1500, 3000, 10_000)
 	rarely(&t.LoopDecodedMax, 200, 2000)
 	rarely(&t.LoopPackedMax, 200, 2000)
+	vary(&t.WindowsFrom, 0, 2000, 20_000)
 	rarely(&t.WideRequest, 1, 2, 3)
 
 	vary(&t.RoundCostMax, 1, 40_000)

@@ -12,7 +12,8 @@ import (
 )
 
 // TestRoutine runs the routine on the program that MILLRACE names. With MILLRACE_TEST_ON=kafka it runs it on Apache Kafka, and adds what
-// it finds to the table. The logs of all nodes and clients stay in MILLRACE_TEST_LOGS, if that is set.
+// it finds to the table. The logs of all nodes and clients stay in MILLRACE_TEST_LOGS, if that is set. With MILLRACE_TEST_FLOOD,
+// other producers saturate millrace meanwhile.
 func TestRoutine(t *testing.T) {
 	binary := os.Getenv("MILLRACE")
 	if binary == "" {
@@ -34,7 +35,11 @@ func TestRoutine(t *testing.T) {
 	}
 
 	expected := readTable(t)
-	for _, f := range run(startCluster(t, millraceSpec(t, binary), dir), libraries, dir) {
+	c := startCluster(t, millraceSpec(t, binary), dir)
+	if os.Getenv("MILLRACE_TEST_FLOOD") != "" {
+		c.flood()
+	}
+	for _, f := range run(c, libraries, dir) {
 		if !expected.allows(f) && !byDesign(f) {
 			t.Errorf("only on millrace: %v", f)
 		}
