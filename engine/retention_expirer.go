@@ -17,15 +17,26 @@ type expirer struct {
 	spaceScarce  chan struct{} // signalled about once a second while disk space is scarce
 	clock        ClockWatch
 	warnings     logs.Limiter
+	began        atomic.Pointer[time.Time] // when the ticker of the checks was started
 }
 
 func newExpirer(s *Store) *expirer {
 	return &expirer{store: s, stop: make(chan struct{}), reconfigured: make(chan struct{}, 1), spaceScarce: make(chan struct{}, 1)}
 }
 
+// RetentionChecks returns the time until retention is next applied, and the time between two checks.
+func (s *Store) RetentionChecks() (next, interval time.Duration) {
+	interval = max(s.opts.RetentionCheckInterval, time.Millisecond)
+	if began := s.expirer.began.Load(); began != nil {
+		return interval - time.Since(*began)%interval, interval
+	}
+	return interval, interval
+}
+
 func (e *expirer) run() {
 	retention := time.NewTicker(max(e.store.opts.RetentionCheckInterval, time.Millisecond))
 	defer retention.Stop()
+	e.began.Store(new(time.Now()))
 	producers := time.NewTicker(e.expiryInterval())
 	defer producers.Stop()
 

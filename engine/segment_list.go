@@ -137,6 +137,7 @@ type SegmentInfo struct {
 	Bytes        int64 // total size of its appends
 	MaxTimestamp int64 // math.MinInt64 if the segment is empty
 	Time         int64 // the time from which retention measures its age, milliseconds
+	Begun        int64 // the time of its first append or earlier, milliseconds
 	Written      int64 // the time of its last append, milliseconds
 }
 
@@ -149,6 +150,7 @@ func (r *Reader) Segments() (all []SegmentInfo) {
 			Bytes:        s.published.Load() - ondisk.SegmentHeaderSize,
 			MaxTimestamp: s.maxTimestamp.Load(),
 			Time:         s.retentionTime(),
+			Begun:        s.created,
 			Written:      s.lastWritten.Load(),
 		})
 	}

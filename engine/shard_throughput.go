@@ -20,6 +20,8 @@ type Throughput struct {
 	FailedReads atomic.Int64
 	// ColdBytes counts what was loaded from the disk for readers, and ahead of them.
 	ColdBytes atomic.Int64
+	// The last read that was refused because its records had been deleted was at MissedFrom, and the log then began at MissedTo.
+	MissedFrom, MissedTo atomic.Int64
 }
 
 // Throughput returns the shard's counters. A shard that has moved to another directory has new ones.
@@ -29,6 +31,12 @@ func (sh *Shard) Throughput() *Throughput { return sh.throughput }
 func (t *Throughput) Served(bytes int) {
 	t.Reads.Add(1)
 	t.BytesOut.Add(int64(bytes))
+}
+
+// Missed notes a read at an offset below the log start.
+func (t *Throughput) Missed(offset, logStart int64) {
+	t.MissedFrom.Store(offset)
+	t.MissedTo.Store(logStart)
 }
 
 // noteLoad counts a range that is about to be loaded, unless it is in the page cache.
