@@ -70,12 +70,8 @@ func (g *classic) protocolName() string { return g.protocolType }
 func (g *classic) memberViews() (list []Member) {
 	for _, m := range g.members {
 		out := Member{ID: m.id, InstanceID: m.instance, ClientID: m.clientID, Host: m.host}
-		var assigned kmsg.ConsumerMemberAssignment
-		// Assignments are opaque to the broker, so one may fail to parse.
-		if g.state == stable && assigned.ReadFrom(m.assignment) == nil {
-			for _, t := range assigned.Topics {
-				out.Assigned = append(out.Assigned, Assigned{t.Topic, t.Partitions})
-			}
+		if g.state == stable {
+			out.Assigned = m.assigned()
 		}
 		list = append(list, out)
 	}

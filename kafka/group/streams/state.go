@@ -154,6 +154,12 @@ func (s *State) Epoch() int32 { return s.epoch.Epoch }
 // TargetEpoch is the epoch that the target assignment was computed for.
 func (s *State) TargetEpoch() int32 { return s.assigned.Epoch }
 
+// Lags reports whether a member has yet to revoke tasks, or to learn of the target assignment.
+func (s *State) Lags(id string) bool {
+	m := s.members[id]
+	return m != nil && (m.State == reconcile.Unrevoked || m.Epoch != s.TargetEpoch())
+}
+
 // MemberIDs returns the ids of the members in order.
 func (s *State) MemberIDs() []string { return slices.Sorted(maps.Keys(s.members)) }
 

@@ -1,0 +1,17 @@
+// Package progress judges whether consumers are all right. From a short history it decides, for each group and partition, whether
+// the committed offset advances by reading, and if not, why. It is pure: observations and the time come in, reports go out.
+//
+// The owner of a History runs rounds. It calls Observe for each group, sends the Questions to the partitions' leaders, which compute
+// each Answer from their Log, and passes those to Judge. Times are in seconds, by the brokers' clocks. The timestamps of records
+// count only where retention goes by them.
+//
+// # Terms
+//
+//   - A position is one group's state in one partition.
+//   - A record is unread if it lies at or after the committed offset, and a read_committed consumer would get it.
+//   - A position is attended if something ought to be reading it: a member subscribes to its topic, or consumers
+//     that assign partitions themselves keep committing in that topic. Only what is or was attended can be in trouble. A job between
+//     two runs, an abandoned group and a service that has crashed look the same to a broker.
+//   - A reader is a member with all its positions, or all the positions of a group that have no member. A consumer with a backlog
+//     works through one partition's fetch after the other, so only the pace of a whole reader says whether it catches up.
+package progress

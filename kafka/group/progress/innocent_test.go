@@ -1,0 +1,145 @@
+package progress
+
+import "testing"
+
+func TestQuietTopic(t *testing.T) {
+	w := newWorld(t, 3, 0)
+	w.fill(100)
+	w.join(1, prompt)
+	w.calm(10)
+	for range 3 {
+		w.stays(3600, Current)
+		w.fill(1)
+	}
+}
+
+func TestLagOfMarkers(t *testing.T) {
+	w := newWorld(t, 1, 10)
+	w.logs[0].markers = 100
+	w.join(1, testMember{read: 100, every: 5, recommits: true})
+	w.calm(20)
+	w.stays(600, Current)
+	if r := w.report(); *r.Lag < 6000 || *r.BehindSeconds != 0 {
+		t.Errorf("the lag is %d records and %v s", *r.Lag, *r.BehindSeconds)
+	}
+}
+
+func TestSinkThatCommitsSeldom(t *testing.T) {
+	for _, write := range []float64{100, 0.013} {
+		for _, selfAssigned := range []bool{false, true} {
+			w := newWorld(t, 4, write)
+			w.selfAssigned = selfAssigned
+			w.rules.RetentionSeconds, w.rules.SegmentSeconds = 20, 10
+			w.join(2, testMember{read: 1e4, every: 60, buffers: true, recommits: selfAssigned})
+			w.calm(400)
+			if write > 1 {
+				w.stays(600, Current)
+			}
+		}
+	}
+
+	// A longer period is learned from the first wait.
+	w := newWorld(t, 4, 100)
+	w.join(2, testMember{read: 1e4, every: 600})
+	w.run(1300)
+	w.stays(3600, Current)
+}
+
+func TestNightlyJob(t *testing.T) {
+	for _, selfAssigned := range []bool{false, true} {
+		w := newWorld(t, 6, 10)
+		w.selfAssigned = selfAssigned
+		w.rules.RetentionSeconds, w.rules.SegmentSeconds = 4*3600, 600
+		for range 3 {
+			w.calm(3 * 3600)
+			w.join(1, testMember{read: 2000, every: 5, fetch: 100_000})
+			w.calm(400)
+			w.stays(10, Current)
+			w.join(0, prompt)
+			w.calm(100)
+			w.stays(10, NoMember)
+		}
+	}
+}
+
+func TestBacklogIsReadOnePartitionAtATime(t *testing.T) {
+	w := newWorld(t, 12, 5)
+	w.reset(0)
+	w.fill(20_000)
+	w.join(1, testMember{read: 150, every: 5, fetch: 10_000, recommits: true})
+	w.calm(100)
+	w.stays(100, CatchingUp)
+	predicted, from := w.report().CurrentInSeconds, w.now
+	for w.report().Verdict != Current {
+		w.calm(1)
+	}
+	wantNear(t, "the time until it is current", predicted, w.now-from, 0.1)
+}
+
+func TestBurstAndDelay(t *testing.T) {
+	w := newWorld(t, 3, 10)
+	w.join(1, testMember{read: 300, every: 5})
+	w.calm(60)
+	w.fill(10_000)
+	w.calm(200)
+	w.stays(10, Current)
+
+	// A consumer that holds each record back for five minutes keeps pace.
+	w.fill(3000)
+	w.members[0].read = 30
+	w.calm(100)
+	w.stays(600, CatchingUp)
+}
+
+func TestKilledMember(t *testing.T) {
+	w := newWorld(t, 6, 10)
+	w.join(3, prompt)
+	w.calm(30)
+	w.members[0].dead = true
+	w.calm(45)
+	w.join(2, prompt)
+	w.calm(100)
+}
+
+func TestAbandonedGroupAndItsReset(t *testing.T) {
+	w := newWorld(t, 2, 100)
+	w.rules.RetentionSeconds, w.rules.SegmentSeconds = 300, 20
+	w.join(1, prompt)
+	w.calm(30)
+	w.join(0, prompt)
+	w.calm(100)
+	wantNear(t, "the time until the loss", w.report().ExpiresInSeconds, 210, 0.1)
+	w.calm(3600)
+	w.stays(1, NoMember)
+
+	for _, back := range []int64{0, 10_000} {
+		w.reset(int64(w.logs[0].end) - back)
+		w.calm(10)
+		w.join(1, testMember{read: 1000, every: 5})
+		w.calm(100)
+		w.stays(10, Current)
+		w.join(0, prompt)
+		w.calm(10)
+	}
+}
+
+func TestConsumerThatNeverCommits(t *testing.T) {
+	w := newWorld(t, 2, 100)
+	w.join(1, testMember{read: 1000, every: 1e9})
+	w.stays(600, Unknown)
+}
+
+func TestNoVerdictWithoutHistory(t *testing.T) {
+	w := newWorld(t, 2, 100)
+	w.join(1, testMember{read: 100, every: 5})
+	w.run(300)
+	w.h = NewHistory()
+	w.stays(5, Unknown)
+	r := w.troubled(20, FallingBehind)
+	wantNear(t, "the time behind", r.BehindSeconds, (w.now-began)/2, 0.1)
+
+	w.leaderDown = true
+	w.stays(100, Unknown)
+	w.leaderDown = false
+	w.troubled(20, FallingBehind)
+}

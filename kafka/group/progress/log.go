@@ -1,0 +1,122 @@
+package progress
+
+import (
+	"math"
+	"sort"
+)
+
+// Never is the time until something that is not going to happen.
+const Never = math.MaxFloat64
+
+// Log is what a partition's leader knows of it. Its times are relative to the present.
+type Log struct {
+	Segments []Segment // The oldest first, none of them empty. The last is taken to be active.
+
+	RetentionSeconds float64 // Negative for no limit, as is RetentionBytes.
+	RetentionBytes   int64
+	SegmentSeconds   float64
+	SegmentBytes     int64
+	// Retention is applied in NextCheck seconds, and then every CheckSeconds.
+	NextCheck, CheckSeconds float64
+}
+
+// Segment is a run of records that retention deletes together.
+type Segment struct {
+	Base, End      int64
+	After          int64 // The bytes of all later segments.
+	Bytes          int64
+	Begun, Written float64 // When its first and last records arrived.
+	Time           float64 // From when retention counts its age.
+}
+
+func (l *Log) find(offset int64) int {
+	return sort.Search(len(l.Segments), func(i int) bool { return l.Segments[i].End > offset })
+}
+
+// Age estimates how long ago the record at an offset arrived, as if its segment had been written at an even rate.
+func (l *Log) Age(offset int64) float64 {
+	i := l.find(offset)
+	if i == len(l.Segments) {
+		return 0
+	}
+	s := &l.Segments[i]
+	share := float64(max(offset-s.Base, 0)) / float64(s.End-s.Base)
+	return max(-(s.Begun + share*(s.Written-s.Begun)), 0)
+}
+
+// Expiry returns the time until retention deletes a record that a consumer has not read, or Never. The consumer is at offset, and
+// the rates are in records a second.
+func (l *Log) Expiry(offset int64, read, write float64) float64 {
+	first := l.find(offset)
+	if first == len(l.Segments) || (l.RetentionSeconds < 0 && l.RetentionBytes < 0) {
+		return Never
+	}
+	overtaken := func(end, at float64) bool { return at != Never && float64(offset)+read*at < end }
+
+	active := &l.Segments[len(l.Segments)-1]
+	recent := &l.Segments[max(len(l.Segments)-2, 0)]
+	growth := write * float64(recent.Bytes+recent.After) / float64(active.End-recent.Base) // In bytes a second.
+	rest := 0.0                                                                            // Until the active segment is sealed.
+	if growth > 0 {
+		rest = max(min(float64(l.SegmentBytes-active.Bytes)/growth, active.Begun+l.SegmentSeconds), 0)
+	}
+
+	// Segments are deleted in order, so none goes before an older one.
+	at := 0.0
+	for i := range l.Segments {
+		s := &l.Segments[i]
+		end, time, after := float64(s.End), s.Time, float64(s.After)
+		if s == active {
+			end += write * rest
+			time += rest
+			after = -growth * rest
+		}
+		at = max(at, l.deletion(time, after, growth))
+		if at == Never || (i >= first && overtaken(end, at)) {
+			return at
+		}
+	}
+	if read >= write || growth == 0 {
+		return Never
+	}
+
+	// A consumer that falls behind is overtaken in a segment that is yet to be written.
+	period := min(float64(l.SegmentBytes)/growth, l.SegmentSeconds)
+	skew := active.Time - active.Written
+	longest := l.deletion(skew, 0, growth) + l.CheckSeconds
+	sealed := rest + period
+	if earliest := (float64(offset-active.End) + read*(longest-2*l.CheckSeconds)) / (write - read); earliest > sealed {
+		sealed += math.Floor((earliest-sealed)/period) * period
+	}
+	// Up to here it stays ahead. It is overtaken for certain once it has lost the records of two intervals between checks.
+	const tries = 64
+	step := period * math.Ceil(2*read*l.CheckSeconds/(write-read)/period/tries+1e-9)
+	for range tries + 1 {
+		at = l.deletion(sealed+skew, -growth*sealed, growth)
+		if overtaken(float64(active.End)+write*sealed, at) {
+			break
+		}
+		sealed += step
+	}
+	return at
+}
+
+// deletion returns when a segment is deleted, or Never. Its age counts from time, and so many bytes follow it now.
+func (l *Log) deletion(time, after, growth float64) float64 {
+	due := Never
+	if l.RetentionSeconds >= 0 {
+		due = time + l.RetentionSeconds
+	}
+	switch missing := float64(l.RetentionBytes) - after; {
+	case l.RetentionBytes < 0:
+	case missing <= 0 || l.RetentionBytes == 0:
+		due = 0
+	case growth > 0:
+		due = min(due, missing/growth)
+	}
+
+	if due == Never {
+		return Never
+	}
+	return l.NextCheck + math.Ceil(max(due-l.NextCheck, 0)/l.CheckSeconds)*l.CheckSeconds
+}

@@ -1,0 +1,271 @@
+package progress
+
+import (
+	"math"
+	"runtime"
+	"testing"
+
+	"millrace/engine/model"
+)
+
+var prompt = testMember{read: 1e4, every: 5}
+
+func TestOneStuckPartitionOfTwelve(t *testing.T) {
+	f := func(members int, recommits bool, within int) {
+		t.Helper()
+		w := newWorld(t, 12, 25)
+		w.join(members, testMember{read: 1e4, every: 5, recommits: recommits})
+		w.logs[7].poison = 1500
+		w.calm(60)
+		r := w.troubled(within, Stuck, "stuck in t:7, at offset 1500", "More members do not help")
+		if r.Partitions[1].Verdict != Current || r.Member == nil {
+			t.Errorf("the next worst is %+v, and the member %v", r.Partitions[1], r.Member)
+		}
+		w.stays(7200, Stuck)
+		wantNear(t, "the time behind", w.report().BehindSeconds, w.now-began-60, 0.01)
+
+		w.logs[7].poison = int64(w.logs[7].end) + 2500 // The wait is not taken for the consumer's habit.
+		w.join(members, testMember{read: 1e6, every: 5, recommits: recommits})
+		w.run(10)
+		w.calm(80)
+		w.troubled(within+20, Stuck)
+	}
+	f(1, false, 35)
+	f(12, true, 35)
+	f(12, false, 95)
+}
+
+func TestPoisonAsFirstRecord(t *testing.T) {
+	w := newWorld(t, 3, 25)
+	w.logs[1].poison = 0
+	w.join(1, prompt)
+	w.troubled(40, Stuck, "t:1")
+}
+
+func TestConsumerThatCrashesAtOnce(t *testing.T) {
+	w := newWorld(t, 1, 10)
+	w.join(1, prompt)
+	w.calm(20)
+	w.join(0, prompt)
+	for range attemptsMin {
+		w.calm(20)
+		w.Epoch += 2 // It has come and gone between two rounds.
+	}
+	w.troubled(1, Stuck, "keep starting and stopping")
+	w.run(memory)
+	w.stays(10, NoMember)
+}
+
+func TestHungMemberThatLeavesStaysStuck(t *testing.T) {
+	w := newWorld(t, 2, 10)
+	w.join(1, prompt)
+	w.calm(20)
+	w.members[0].dead = true
+	w.troubled(95, Stuck)
+	w.join(0, prompt)
+	w.stays(600, Stuck)
+	w.reset(int64(w.logs[0].end))
+	w.calm(60)
+}
+
+func TestMemberThatReadsInALoop(t *testing.T) {
+	w := newWorld(t, 1, 0)
+	w.fill(40)
+	w.join(1, testMember{read: 5, every: 1})
+	for range attemptsMin {
+		w.calm(10)
+		w.reset(4)
+	}
+	w.troubled(1, Stuck, "does not get beyond offset 40")
+	w.fill(10)
+	w.run(10)
+	w.stays(100, Current)
+
+	// Commits that overtake each other go back too, but then further.
+	w.logs[0].write = 4
+	for range 10 {
+		w.calm(10)
+		w.reset(w.logs[0].committed - 10)
+	}
+}
+
+func TestSubscribedTopicWithoutAMember(t *testing.T) {
+	w := newWorld(t, 1, 10)
+	w.reset(0)
+	w.join(1, testMember{dead: true})
+	w.unassigned = true
+	w.troubled(95, NoMember, "subscribe to that topic")
+}
+
+func TestOpenTransactionIsNamed(t *testing.T) {
+	w := newWorld(t, 1, 10)
+	w.logs[0].open = 200
+	w.join(1, prompt)
+	w.troubled(120, Stuck, "open transaction")
+}
+
+func TestRebalances(t *testing.T) {
+	rebalance := func(w *world, seconds func()) {
+		w.members[1].dead, w.rebalancing = true, true
+		seconds()
+		w.rebalancing = false
+		w.join(3, prompt)
+	}
+	w := newWorld(t, 6, 10)
+	w.join(3, prompt)
+	w.calm(30)
+	rebalance(w, func() { w.calm(48) })
+	w.stays(1, Unknown) // It is far behind, and has not committed yet.
+	w.calm(120)
+	rebalance(w, func() { w.troubled(65, Rebalancing, `waits for client "c1" at h`) })
+	w.run(6)
+	w.calm(200)
+
+	// The group reads for a moment between two rebalances.
+	rebalance(w, func() { w.calm(45) })
+	w.calm(6)
+	rebalance(w, func() { w.troubled(45, Rebalancing) })
+}
+
+func TestRejoins(t *testing.T) {
+	w := newWorld(t, 1, 10)
+	w.join(1, testMember{read: 1, every: 5})
+	w.Rejoin = &Rejoin{Count: 2, Left: true, PollSeconds: 300}
+	w.troubled(20, Rebalancing, "exceed max.poll.interval.ms (300000)", "max.poll.interval.ms=1200000")
+	w.Rejoin.Left = false
+	w.troubled(1, Rebalancing, "session.timeout.ms")
+}
+
+func TestAdviceOnFallingBehind(t *testing.T) {
+	f := func(phrase string, partitions, members int, read float64, change func(*world)) {
+		t.Helper()
+		w := newWorld(t, partitions, 100)
+		w.join(members, testMember{read: read, every: 5})
+		change(w)
+		w.troubled(200, FallingBehind, phrase)
+		w.stays(600, FallingBehind)
+	}
+	same := func(*world) {}
+	f("reads 300 records a second while producers write 600", 6, 1, 300, same)
+	f("run 3 instead of 1", 6, 1, 300, same)
+	f("run 2 instead of 1", 6, 1, 570, same)
+	f("may not be enough", 6, 1, 60, same)
+	f("cannot help: it has 8 for 6", 6, 8, 50, same)
+	f("can hardly help", 6, 2, 500, func(w *world) { w.logs[0].write = 1000 })
+	f(`Look at client "c1"`, 6, 3, 500, func(w *world) { w.members[1].read = 100 })
+	f("run 3 instead of 1", 6, 1, 300, func(w *world) { w.members[0].fetch = 10_000 })
+	f("Spread its partitions", 6, 1, 300, func(w *world) { w.selfAssigned, w.Epoch = true, 0 })
+	f("they share each partition", 1, 1, 50, func(w *world) { w.Share = true })
+}
+
+func TestPredictedLoss(t *testing.T) {
+	f := func(name string, read float64, rules Log) {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, 1, 100)
+			w.rules = rules
+			w.join(1, prompt)
+			w.calm(1000)
+			w.members[0].read = read
+			w.run(150)
+			predicted, from := w.report().ExpiresInSeconds, w.now
+			for l := w.logs[0]; l.missedTo == 0; {
+				w.step()
+			}
+			wantNear(t, "the time until the loss", predicted, w.now-from, 0.1)
+
+			lost := w.logs[0].missedTo - w.logs[0].missedFrom
+			w.run(5)
+			if r := w.report(); r.Skipped != lost || r.Verdict != Skipped {
+				t.Errorf("%d records were lost, but the group %s", lost, r.Summary)
+			}
+		})
+	}
+	byTime := Log{RetentionSeconds: 600, RetentionBytes: -1, SegmentSeconds: 60, SegmentBytes: 1 << 30, CheckSeconds: 5}
+	bySize := Log{RetentionSeconds: -1, RetentionBytes: 6e6, SegmentSeconds: 1e6, SegmentBytes: 1e6, CheckSeconds: 300}
+	f("stuck by time", 1e-9, byTime)
+	f("stuck by size", 1e-9, bySize)
+	f("slow by time", 50, byTime)
+	f("slow by size", 30, bySize)
+	f("very slow", 5, byTime)
+}
+
+func TestRecordsDeletedDuringAnOutage(t *testing.T) {
+	w := newWorld(t, 1, 100)
+	w.rules.RetentionSeconds, w.rules.SegmentSeconds = 100, 20
+	w.join(1, prompt)
+	w.calm(50)
+	w.join(0, prompt)
+	w.calm(300)
+
+	// This client compares its offset with the log start, and so is never refused.
+	l := w.logs[0]
+	lost := l.start - l.committed
+	l.position = float64(l.start)
+	w.join(1, prompt)
+	if r := w.troubled(6, Skipped); r.Skipped != lost {
+		t.Errorf("%d records were lost, but the group %s", lost, r.Summary)
+	}
+	w.run(memory + 1)
+	w.stays(10, Current)
+}
+
+func TestRecordsDeletedUnderAStuckConsumer(t *testing.T) {
+	w := newWorld(t, 1, 100)
+	w.rules.RetentionSeconds = 200
+	w.join(1, prompt)
+	w.calm(50)
+	w.members[0].dead = true
+	w.run(10)
+	w.logs[0].write = 0
+	w.run(100)
+	w.stays(90, Stuck)
+	w.run(20)
+	w.stays(200, Skipped)
+	if r := w.report(); r.Skipped != 1000 {
+		t.Errorf("1000 records were lost, but the group %s", r.Summary)
+	}
+}
+
+func TestReportLeavesOutHiddenTopics(t *testing.T) {
+	w := newWorld(t, 1, 100)
+	w.join(1, testMember{read: 10, every: 5})
+	w.troubled(60, FallingBehind)
+	if r, _ := w.h.Report("g", true /* detailed */, func(string) bool { return false }); r.Trouble || r.Lag != nil || len(r.Partitions) > 0 {
+		t.Errorf("got %+v", r)
+	}
+}
+
+func TestAccountedBytesAreNearTheHeap(t *testing.T) {
+	heap := func() float64 {
+		var stats runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&stats)
+		return float64(stats.HeapAlloc)
+	}
+	f := func(groupsPerTopic, bytesMax int) {
+		t.Helper()
+		before, h, accounted := heap(), NewHistory(), 0
+		for round := range 2 * arrivalsMax {
+			for g := range 1000 {
+				o := Observation{ID: string(rune(g))}
+				for p := range 10 {
+					o.Commits = append(o.Commits, Commit{ID: idOf(g/groupsPerTopic*10 + p)})
+				}
+				h.Observe(&o, bytesMax, func(model.ShardID) string { return "t" })
+			}
+			accounted, _ = h.Size()
+			var answers []Answer
+			for _, q := range h.Questions() {
+				answers = append(answers, Answer{Known: true, End: int64(round), Findings: make([]Finding, len(q.Probes))})
+			}
+			h.Judge(float64(began+round), answers)
+		}
+		if used := heap() - before; accounted > bytesMax || used > float64(accounted) || used < 0.6*float64(accounted) {
+			t.Errorf("%d bytes are accounted, and %.0f are used", accounted, used)
+		}
+		runtime.KeepAlive(h)
+	}
+	f(1, math.MaxInt)
+	f(100, math.MaxInt)
+	f(1, 2<<20)
+}
