@@ -83,7 +83,6 @@ func (s *Server) watch(r *request, c caller, window windowQuery) (sample diagnos
 	}
 	began, before := time.Now(), v.Image()
 	opened := surveyWithin(sampleTimeout, v, queryOpenWindow, v.openWindow, window)
-	groups := v.readGroups()
 	free()
 
 	var refusal error
@@ -104,7 +103,7 @@ func (s *Server) watch(r *request, c caller, window windowQuery) (sample diagnos
 	}
 
 	sample = v.gatherSample(window, before, opened)
-	sample.Groups = v.readGroups().since(groups, c)
+	sample.Groups = v.groupSamples(c, sample.Seconds)
 	sample.Transactions = v.transactionSamples(c)
 	sample.Health = v.clusterState().Findings
 	return sample, refusal

@@ -12,6 +12,7 @@ import (
 	"millrace/internal/escape"
 	"millrace/kafka/coordinator"
 	"millrace/kafka/group"
+	"millrace/kafka/group/progress"
 )
 
 // GroupRow is a group in /api/groups. Rates are nil until they are known.
@@ -28,31 +29,19 @@ type GroupRow struct {
 	Uncommitted int `json:"uncommitted"` // Assigned partitions without a committed offset.
 	Unknown     int `json:"unknown"`     // Partitions that are missing from Lag because their end is not known.
 
-	trend          trend
-	committed, lag int64
-	assigned       []groupOffset // The uncommitted partitions, with those whose end is not known.
-	uncommitted    []groupOffset
-	queues         []queueRow // Set for share groups.
+	progress.Status
+
+	lag         int64
+	assigned    []groupOffset // The uncommitted partitions, with those whose end is not known.
+	uncommitted []groupOffset
+	queues      []queueRow // Set for share groups.
 }
 
-// groupRows returns the groups that have members, and those that have committed most recently. Rates exist only for these.
+// groupRows returns the groups that have members, and those that have committed most recently. Only these have verdicts and rates.
 func (v *view) groupRows() []GroupRow {
-	return v.groupBoard.look(func(before []GroupRow, since float64) []GroupRow {
-		old := make(map[string]*GroupRow, len(before))
-		for i := range before {
-			old[before[i].ID] = &before[i]
-		}
+	return v.groupBoard.look(func([]GroupRow, float64) []GroupRow {
 		rows := v.rowsOf(v.Kafka.Groups().WatchedGroups(), v.uncommitted())
-		for i := range rows {
-			row := &rows[i]
-			now := position{partitions: row.Offsets + row.Uncommitted, committed: row.committed, lag: row.lag}
-			if o := old[row.ID]; o != nil {
-				row.trend = o.trend.next(now, since, row.Members > 0)
-			} else {
-				row.trend = newTrend(now)
-			}
-			row.ReadRate, row.LagRate = row.trend.readRate, row.trend.lagRate
-		}
+		v.addVerdicts(rows, coordinator.ReportsQuery{})
 		return rows
 	})
 }
@@ -61,7 +50,8 @@ func (v *view) rowsOf(summaries []group.Summary, uncommitted map[string][]groupO
 	queues, lags := v.queuesOf(summaries), v.Kafka.Groups().Lags()
 	rows := make([]GroupRow, 0, len(summaries))
 	for _, s := range summaries {
-		row := GroupRow{ID: escape.ID(s.ID), Type: s.Type, State: s.State, Members: s.Members, queues: queues[s.ID]}
+		row := GroupRow{ID: escape.ID(s.ID), Type: s.Type, State: s.State, Members: s.Members, Status: progress.Unjudged(),
+			queues: queues[s.ID]}
 		if row.queues != nil {
 			row.setSum(sumQueues(row.queues))
 		} else {
@@ -116,7 +106,7 @@ func (v *view) unwatched(c caller, rows []GroupRow, part string, most int) (tota
 }
 
 func (g *GroupRow) setSum(sum coordinator.LagSum) {
-	g.Offsets, g.Unknown, g.lag, g.committed = sum.Offsets, sum.Unknown, sum.Lag, sum.Committed
+	g.Offsets, g.Unknown, g.lag = sum.Offsets, sum.Unknown, sum.Lag
 	g.Lag = g.knownLag()
 }
 
@@ -127,7 +117,8 @@ func (g *GroupRow) addUncommitted(partitions []groupOffset) {
 			g.Unknown++
 			continue
 		}
-		g.uncommitted, g.lag, g.committed = append(g.uncommitted, u), g.lag+u.Lag, g.committed+u.Offset
+		g.uncommitted = append(g.uncommitted, u)
+		g.lag += u.Lag
 	}
 	g.assigned, g.Uncommitted = partitions, len(g.uncommitted)
 	g.Lag = g.knownLag()
@@ -143,7 +134,7 @@ func (g *GroupRow) knownLag() *int64 {
 
 func groupID(g *GroupRow) string { return escape.ParseID(g.ID) }
 
-// withoutHiddenTopics recounts the groups that have offsets in topics which the caller may not describe. Their rates are unknown.
+// withoutHiddenTopics recounts the groups that have offsets in topics which the caller may not describe.
 func (v *view) withoutHiddenTopics(c caller, rows []GroupRow) []GroupRow {
 	if !c.session.Restricted() {
 		return rows
@@ -153,23 +144,31 @@ func (v *view) withoutHiddenTopics(c caller, rows []GroupRow) []GroupRow {
 		hidden[t.ID] = !c.sees(acl.Topic, t.Name)
 	}
 	lags := v.Kafka.Groups().Lags()
+	var recounted []string
+	recount := func(g *GroupRow, sum coordinator.LagSum) {
+		g.setSum(sum)
+		g.setVerdict(&progress.Report{Status: progress.Unjudged()})
+		recounted = append(recounted, g.ID)
+	}
 	for i := range rows {
 		g := &rows[i]
 		assigned := visible(c, acl.Topic, g.assigned, func(u *groupOffset) string { return u.Topic })
 		affected := len(assigned) < len(g.assigned)
 		if seen := visible(c, acl.Topic, g.queues, func(q *queueRow) string { return q.Topic }); len(seen) < len(g.queues) {
-			g.setSum(sumQueues(seen))
-			g.queues, g.ReadRate, g.LagRate = seen, nil, nil
+			recount(g, sumQueues(seen))
+			g.queues = seen
 		}
 		sum := lags.Sum(groupID(g), func(topic model.TopicID) bool {
 			affected = affected || hidden[topic]
 			return !hidden[topic]
 		})
 		if affected {
-			g.setSum(sum)
-			g.ReadRate, g.LagRate = nil, nil
+			recount(g, sum)
 			g.addUncommitted(assigned)
 		}
+	}
+	if len(recounted) > 0 {
+		v.addVerdicts(rows, coordinator.ReportsQuery{Groups: recounted, Hidden: v.hiddenTopics(c)})
 	}
 	return rows
 }
@@ -185,7 +184,7 @@ type groupList[T any] struct {
 }
 
 func (v *view) groups(p *parameters) (any, error) {
-	order := p.choice("sort", "id", "lag", "rate")
+	order := p.choice("sort", "id", "lag", "rate", "verdict")
 	rows := visible(p.caller, acl.Group, v.groupRows(), groupID)
 	total, matches, first := v.unwatched(p.caller, rows, p.text("filter"), listMax)
 	rows = v.withoutHiddenTopics(p.caller, slices.Concat(rows, v.emptyRows(first)))
@@ -195,6 +194,8 @@ func (v *view) groups(p *parameters) (any, error) {
 			return cmp.Or(cmp.Compare(b.lag, a.lag), cmp.Compare(b.Unknown, a.Unknown))
 		case "rate":
 			return byRate(a.ReadRate, b.ReadRate)
+		case "verdict":
+			return cmp.Or(progress.Compare(&a.Status, &b.Status), strings.Compare(a.ID, b.ID))
 		}
 		return strings.Compare(a.ID, b.ID)
 	})
@@ -225,6 +226,7 @@ type groupOffset struct {
 	Offset    int64  `json:"offset"` // The committed offset; without one, the log start offset.
 	Lag       int64  `json:"lag"`
 	End       int64  `json:"end_offset"` // The high watermark, which a committed offset may exceed.
+	*progress.Status
 
 	unknown bool // The partition's leader has not answered.
 }
@@ -232,7 +234,9 @@ type groupOffset struct {
 type groupDetail struct {
 	GroupRow
 	Denied          []string      `json:"denied,omitempty"`
-	Status          string        `json:"status,omitempty"` // why a streams group is NotReady
+	Obstacle        string        `json:"status,omitempty"` // why a streams group is NotReady
+	Summary         string        `json:"summary,omitempty"`
+	Advice          string        `json:"advice,omitempty"`
 	MemberList      []groupMember `json:"member_list"`
 	MembersLeft     int           `json:"members_left"` // Members omitted from the list by its limits.
 	OffsetList      []groupOffset `json:"offset_list"`
@@ -262,7 +266,7 @@ func (v *view) group(p *parameters) (any, error) {
 		if slices.ContainsFunc(obstacle.Topics, func(topic string) bool { return !p.caller.sees(acl.Topic, topic) }) {
 			obstacle.Detail = ""
 		}
-		out.Status = obstacle.String()
+		out.Obstacle = obstacle.String()
 	}
 	room := listBytesMax
 	for _, m := range v.Kafka.Groups().GroupMembers(id) {
@@ -282,15 +286,17 @@ func (v *view) group(p *parameters) (any, error) {
 	} else {
 		v.listOffsets(&out, v.visibleLags(p.caller, id))
 	}
+	v.addPartitionVerdicts(&out, p.caller)
 	return out, nil
+}
+
+type topicPartition struct {
+	topic     string
+	partition int32
 }
 
 // listOffsets fills a group's lists of partitions. It takes the totals from them, because the cached row is older than lags.
 func (v *view) listOffsets(g *groupDetail, lags []coordinator.GroupLag) {
-	type topicPartition struct {
-		topic     string
-		partition int32
-	}
 	offsets := make([]groupOffset, 0, len(lags))
 	hasCommit := make(map[topicPartition]bool, len(lags))
 	for _, l := range lags {

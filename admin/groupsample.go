@@ -1,95 +1,65 @@
 package admin
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
 	"millrace/access/acl"
-	"millrace/admin/census"
 	"millrace/internal/escape"
 	"millrace/kafka/coordinator"
-	"millrace/kafka/group"
+	"millrace/kafka/group/progress"
 	"millrace/perf/diagnosis"
 )
 
-// groupReading holds the positions of the groups at one moment, by id.
-type groupReading struct {
-	at        time.Time
-	members   map[string]int
-	positions map[string][]coordinator.GroupLag // CommittedAt is 0 in an assigned partition without a commit.
-}
-
-// readGroups reads up to census.LagsMax positions, those of groups with members first.
-func (v *view) readGroups() groupReading {
-	groups := v.Kafka.Groups().WatchedGroups()
-	slices.SortStableFunc(groups, func(a, b group.Summary) int { return cmp.Compare(min(b.Members, 1), min(a.Members, 1)) })
-	lags, uncommitted := v.Kafka.Groups().Lags(), v.uncommitted()
-
-	r := groupReading{time.Now(), map[string]int{}, map[string][]coordinator.GroupLag{}}
-	room := census.LagsMax
-	for _, g := range groups {
-		if room <= 0 {
-			break
-		}
-		r.members[g.ID] = g.Members
-		positions := lags.Of(g.ID)
-		for _, u := range uncommitted[g.ID] {
-			if !u.unknown {
-				positions = append(positions, coordinator.GroupLag{Topic: u.Topic, Partition: u.Partition, End: u.End})
-			}
-		}
-		r.positions[g.ID] = positions
-		room -= len(positions)
-	}
-	return r
-}
-
-// since returns the groups that have lag, and that a caller may see with all their topics.
-func (r groupReading) since(before groupReading, c caller) (groups []diagnosis.Group) {
-	type partition struct {
-		topic string
-		index int32
-	}
-
-	for id, positions := range r.positions {
-		hidden := func(l coordinator.GroupLag) bool { return !c.sees(acl.Topic, l.Topic) }
-		if !c.sees(acl.Group, id) || slices.ContainsFunc(positions, hidden) {
+// groupSamples returns the groups that are in trouble or have lag, as far as a caller may see them and their topics.
+func (v *view) groupSamples(c caller, seconds float64) (groups []diagnosis.Group) {
+	q := coordinator.ReportsQuery{Hidden: v.hiddenTopics(c), Detail: progress.OfAll, LagMin: diagnosis.LagMin}
+	for _, r := range v.Kafka.Groups().Reports(q) {
+		if !c.sees(acl.Group, escape.ParseID(r.Group)) || r.Summary == "" {
 			continue
 		}
-		earlier := map[partition]coordinator.GroupLag{}
-		for _, l := range before.positions[id] {
-			earlier[partition{l.Topic, l.Partition}] = l
+		g := diagnosis.Group{ID: r.Group, Members: r.Members, Seconds: seconds, Positions: []diagnosis.Position{},
+			Verdict: string(r.Verdict), Finding: findingOf(&r.Status), Summary: r.Summary, Advice: r.Advice}
+		for _, p := range r.Partitions {
+			g.Positions = append(g.Positions, positionOf(&p, seconds))
+			g.Undecided = g.Undecided || (!r.Trouble && isUndecided(&p))
 		}
-
-		g := diagnosis.Group{ID: escape.ID(id), Members: r.members[id], Seconds: r.at.Sub(before.at).Seconds()}
-		var lag int64
-		for _, l := range positions {
-			// An offset that went back was reset, and says nothing about the group's rate.
-			if old, known := earlier[partition{l.Topic, l.Partition}]; known && l.Offset >= old.Offset {
-				g.Positions = append(g.Positions, positionSince(old, l, r.at))
-				lag += l.Records
-			}
-		}
-		if lag >= diagnosis.LagMin {
-			groups = append(groups, g)
-		}
+		groups = append(groups, g)
 	}
-	slices.SortFunc(groups, func(a, b diagnosis.Group) int { return cmp.Compare(a.ID, b.ID) })
 	return groups
 }
 
-func positionSince(old, l coordinator.GroupLag, now time.Time) diagnosis.Position {
-	if old.CommittedAt == 0 {
-		return diagnosis.Position{Topic: l.Topic, Partition: l.Partition, Produced: max(l.End-old.End, 0), Uncommitted: true}
+// findingOf returns the cause that diagnose names for a verdict, or "" if that is no trouble.
+func findingOf(s *progress.Status) diagnosis.Cause {
+	switch {
+	case !s.Trouble:
+		return ""
+	case s.Verdict == progress.Rebalancing:
+		return diagnosis.Rebalancing
+	case s.Verdict == progress.Skipped:
+		return diagnosis.SkippedRecords
+	case s.Verdict == progress.Stuck || s.Verdict == progress.NoMember:
+		return diagnosis.StuckPartition
 	}
-	return diagnosis.Position{
-		Topic: l.Topic, Partition: l.Partition, Lag: l.Records,
-		Produced:       max(l.End-old.End, 0),
-		Committed:      l.Offset - old.Offset,
-		CommitInterval: float64(max(l.CommittedAt-old.CommittedAt, 0)) / 1e3,
-		CommitAge:      max(now.Sub(time.UnixMilli(l.CommittedAt)).Seconds(), 0),
+	return diagnosis.GrowingLag
+}
+
+// isUndecided reports whether a partition looks wrong, but has no verdict yet.
+func isUndecided(p *progress.Partition) bool {
+	const backlogSecondsMin = 10
+	hadBacklog := p.BehindSeconds != nil && *p.BehindSeconds-p.CommitAge >= backlogSecondsMin
+	return p.Cause == progress.Overdue || (p.Cause == progress.ShortHistory && p.Member != nil && hadBacklog)
+}
+
+func positionOf(p *progress.Partition, seconds float64) diagnosis.Position {
+	at := diagnosis.Position{Topic: p.Topic, Partition: p.Partition, Produced: int64(p.WriteRate * seconds), Uncommitted: p.Offset < 0}
+	if !at.Uncommitted {
+		at.Lag, at.CommitAge = p.Lag, p.CommitAge
 	}
+	if p.ReadRate != nil && p.CommitAge <= seconds {
+		at.Committed, at.CommitInterval = int64(*p.ReadRate*p.CommitInterval), p.CommitInterval
+	}
+	return at
 }
 
 // transactionSamples returns the transactions that have records in partitions which a caller may see.

@@ -1,5 +1,7 @@
 // The admin page's view of the mirror. Values become text nodes only.
 
+import { span } from "./units.js";
+
 /**
  * @typedef {import("./cluster.js").Kit & {ask: (path: "mirror", parameters: object) => Promise<State>}} Kit
  * @typedef {{topic: string, text: string}} Note
@@ -10,9 +12,6 @@
  */
 
 const shownMax = 500;
-
-/** @type {(seconds: number) => string} */
-const span = (s) => s < 120 ? Math.ceil(s) + " s" : s < 7200 ? Math.round(s / 60) + " min" : Math.round(s / 3600) + " h";
 
 /** @type {(p: Progress) => string} */
 const percent = (p) => p.partitions_unknown ? "–" : (p.lag ? Math.floor(1000 * p.copied / (p.copied + p.lag)) / 10 : 100) + " %";

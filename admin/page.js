@@ -13,7 +13,7 @@ import { newTopicForm, topicView } from "./topic.js";
 import { mirrorView } from "./mirror.js";
 import { trafficView } from "./traffic.js";
 import { transactionsView } from "./transactions.js";
-import { withNumberHint } from "./units.js";
+import { span, withNumberHint } from "./units.js";
 
 const $ = (id) => document.getElementById(id);
 const period = 2000; // ms between looks
@@ -317,19 +317,21 @@ const topicColumns = [
 ];
 // groupLag keeps a lag that lacks partitions from looking like a small one.
 const groupLag = (g) => !g.unknown ? whole(g.lag) : g.lag ? "at least " + whole(g.lag) : "unknown";
-// trend says in words where a group's lag is going.
-function trend({ lag, unknown, lag_growth_per_second: growth, records_committed_per_second: read }) {
-  if (growth === null || unknown) return "–";
-  if (growth !== 0) return (growth > 0 ? "falls behind by " : "catches up by ") + perSecond(count)(Math.abs(growth));
-  return lag === 0 || read > 0 ? "keeps up" : "unchanged";
-}
+// verdictText and behindText are for a group or one of its partitions. A partition has no verdict before the coordinator's next round.
+const verdictText = (s) => (s.verdict ?? "unknown").replace("_", " ") + (s.current_in_seconds === undefined ? "" : ", current in " + span(s.current_in_seconds));
+const behindText = (s) => typeof s.behind_seconds !== "number" ? "–" : (s.behind_estimated ? "about " : "") + span(s.behind_seconds);
+const verdictColumns = [
+  { title: "Verdict", text: verdictText, alarm: (s) => s.trouble === true, sort: "verdict" },
+  { title: "Behind", number: true, text: behindText },
+  { title: "Unread records expire", number: true, text: (s) => s.expires_in_seconds === undefined ? "–" : "in " + span(s.expires_in_seconds), alarm: (s) => s.trouble === true && s.expires_in_seconds !== undefined },
+];
 const groupColumns = [
   { title: "Group", text: (g) => visible(g.id) || "(no name)", link: (g) => go("group", { id: g.id }), sort: "id", ascending: true },
   { title: "State", text: (g) => g.state },
   { title: "Type", text: (g) => g.type },
   { title: "Members", number: true, text: (g) => whole(g.members) },
   { title: "Lag", number: true, text: groupLag, sort: "lag" },
-  { title: "Trend", text: trend, alarm: (g) => g.lag_growth_per_second > 0 },
+  ...verdictColumns,
   { title: "Committed", number: true, text: (g) => perSecond(count)(g.records_committed_per_second), sort: "rate" },
 ];
 const clientColumns = [
@@ -417,7 +419,7 @@ function clientsView(given) {
 function offsetRows(g) {
   const members = new Map(g.member_list.flatMap((m) => m.assigned.flatMap((a) => (a.partitions ?? []).map((p) => [a.topic + " " + p, m]))));
   return [...g.offset_list, ...(g.uncommitted_list ?? []).map((o) => ({ ...o, uncommitted: true }))]
-    .map((o) => ({ ...o, member: members.get(o.topic + " " + o.partition) }))
+    .map((o) => ({ ...o, member: members.get(o.topic + " " + o.partition) ?? o.member }))
     .sort((a, b) => a.topic === b.topic ? a.partition - b.partition : a.topic < b.topic ? -1 : 1);
 }
 
@@ -442,6 +444,7 @@ function groupView(given) {
     { title: "Client", text: (o) => o.member ? `${o.member.client_id} at ${o.member.host}` : "–" },
     { title: "Committed", number: true, text: (o) => o.uncommitted ? "none" : whole(o.offset) },
     { title: "End", number: true, text: (o) => whole(o.end_offset) }, { title: "Lag", number: true, text: (o) => whole(o.lag) },
+    ...verdictColumns,
   ], (o) => o.topic + " " + o.partition);
   const topics = table("Lag by topic", [
     { title: "Topic", text: (t) => t.topic, link: (t) => go("topic", { name: t.topic }) },
@@ -459,18 +462,19 @@ function groupView(given) {
     { title: "Locked", number: true, text: (q) => whole(q.locked) }, { title: "Awaiting retry", number: true, text: (q) => whole(q.awaiting_retry) },
     { title: "Dead letters waiting", number: true, text: (q) => whole(q.dead_letters_waiting) },
     { title: "Oldest unfinished", text: (q) => !q.lag ? "" : (q.deliveries ? "delivery " + q.deliveries : "not delivered") + (q.holder ? ", held by " + q.holder : ""), link: atStart },
-    { title: "Problem", text: (q) => q.problem },
+    { title: "Problem", text: (q) => q.problem }, ...verdictColumns,
   ], (q) => q.topic + " " + q.partition);
   const section = (title, t) => h("div", { hidden: true }, h("h2", {}, title), t.element);
   const topicPart = section("Lag by topic", topics), taskPart = section("Tasks", tasks), offsetPart = section("Offsets", offsets), queuePart = section("Queues", queues);
-  const averaged = h("p", { class: "soft" }, "State and member count can be a few seconds old. Trend and commit rate are averages over about 30 s.");
+  const averaged = h("p", { class: "soft" }, "State and member count can be a few seconds old. The commit rate is an average over about 30 s.");
+  const verdict = h("p", { id: "group-verdict", hidden: true });
   const fromStart = h("p", { class: "soft", hidden: true }, "Where nothing is committed, the lag counts all records of the partition.");
   const left = h("p", { class: "soft" }), away = h("p", { class: "soft" }), [again, check] = named("group", id);
   const reset = resetForm(kit, id), status = h("p", { class: "bad", id: "group-status", hidden: true });
   const changes = changesOf(["READ", reset.element], ["DELETE", changeForm("Delete group", [again], () => { check(); return ["group/delete", { id }]; }, () => { location.hash = "#/groups"; })]);
   return {
     title: "Group " + visible(id),
-    elements: [sum.element, averaged, status, topicPart, h("h2", {}, "Members"), members.element, away, taskPart, offsetPart, fromStart, queuePart, left, changes.element],
+    elements: [verdict, sum.element, averaged, status, topicPart, h("h2", {}, "Members"), members.element, away, taskPart, offsetPart, fromStart, queuePart, left, changes.element],
     async update() {
       const g = await ask("group", { id }), rows = offsetRows(g);
       fromStart.hidden = !g.uncommitted_list;
@@ -482,6 +486,8 @@ function groupView(given) {
       topics.update(sums); topicPart.hidden = sums.length < 2;
       tasks.update(g.type === "streams" ? g.member_list : []); queues.update(g.queue_list ?? []);
       taskPart.hidden = g.type !== "streams"; queuePart.hidden = g.type !== "share"; offsetPart.hidden = g.type === "share";
+      setText(verdict, visible(`This group ${g.summary} ${g.advice ?? ""}`.trim())); verdict.hidden = !g.summary;
+      verdict.className = g.trouble ? "bad" : "";
       setText(status, visible(g.status ?? "")); status.hidden = !g.status;
       setText(away, g.members_left ? whole(g.members_left) + " more are not shown." : "");
       setText(left, g.offsets_left ? whole(g.offsets_left) + " more are not shown." : "");
@@ -494,7 +500,7 @@ function groupView(given) {
 const views = {
   "": () => overviewView(kit), node: () => nodeView(kit), access: (given) => accessView(kit, given), quotas: (given) => quotasView(kit, given),
   topics: topicsView, settings: (given) => settingsView(kit, given),
-  groups: listView("groups", "Groups", groupColumns, (g) => g.id, ["id", "lag", "rate"]),
+  groups: listView("groups", "Groups", groupColumns, (g) => g.id, ["verdict", "id", "lag", "rate"]),
   clients: clientsView,
   topic: (given) => topicView(kit, given.get("name") ?? "", given.get("tab"), given),
   records: (given) => topicView(kit, given.get("topic") ?? "", "records", given),

@@ -7,6 +7,7 @@ import (
 	"millrace/internal/escape"
 	"millrace/kafka/coordinator"
 	"millrace/kafka/group"
+	"millrace/kafka/group/progress"
 )
 
 // queueRow is a partition of a share group in /api/group. Start offset and lag are null while its leader does not answer.
@@ -21,6 +22,7 @@ type queueRow struct {
 	Holder      string `json:"holder"`     // The member that holds the oldest unfinished record.
 	Deliveries  int16  `json:"deliveries"` // The delivery count of that record.
 	Problem     string `json:"problem"`
+	*progress.Status
 }
 
 // queuesOf returns the partitions of share groups, by group. It does not wait for a node that is frozen.
@@ -46,14 +48,15 @@ func (v *view) queuesOf(groups []group.Summary) map[string][]queueRow {
 	return rows
 }
 
-// sumQueues adds up the lags and the start offsets of queues.
+// sumQueues adds up the lags of queues.
 func sumQueues(queues []queueRow) (sum coordinator.LagSum) {
 	for _, q := range queues {
 		if q.Lag == nil {
 			sum.Unknown++
 			continue
 		}
-		sum.Offsets, sum.Lag, sum.Committed = sum.Offsets+1, sum.Lag+*q.Lag, sum.Committed+*q.Start
+		sum.Offsets++
+		sum.Lag += *q.Lag
 	}
 	return sum
 }

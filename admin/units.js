@@ -1,4 +1,4 @@
-// Configs in the units that people think in.
+// Configs and times in the units that people think in.
 
 /** @type {[number, string][]} */
 const durations = [[86400000, "day"], [3600000, "hour"], [60000, "minute"], [1000, "second"]];
@@ -8,6 +8,9 @@ const binarySizes = [[2 ** 40, "TiB"], [2 ** 30, "GiB"], [2 ** 20, "MiB"], [2 **
 
 /** @type {(n: number, unit: number) => string} marks a figure that is rounded */
 const figure = (n, unit) => (n * 100 % unit ? "about " : "") + Number((n / unit).toFixed(2));
+
+/** @type {(seconds: number) => string} */
+export const span = (s) => s < 120 ? Math.ceil(s) + " s" : s < 7200 ? Math.round(s / 60) + " min" : Math.round(s / 3600) + " h";
 
 /**
  * Returns a config's value in words, or "" if the value says it all.

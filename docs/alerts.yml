@@ -101,6 +101,26 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations: {summary: "Group {{ $labels.group }} falls behind on {{ $labels.topic }}"}
+      - alert: MillraceGroupStuck
+        expr: millrace_group_trouble{verdict=~"stuck|no_member"}
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "Group {{ $labels.group }} does not advance in {{ $labels.topic }}:{{ $labels.partition }}"}
+      # A group that keeps rebalancing may read for a moment in between.
+      - alert: MillraceGroupRebalancing
+        expr: max by (instance, group) (max_over_time(millrace_group_trouble{verdict="rebalancing"}[2m]))
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "Rebalances keep group {{ $labels.group }} from reading"}
+      - alert: MillraceGroupRecordsExpiring
+        expr: min by (instance, group, topic) (millrace_group_expiry_seconds) < 4 * 3600
+        for: 2m
+        labels: {severity: critical}
+        annotations: {summary: "In {{ $value | humanizeDuration }}, retention deletes records of {{ $labels.topic }} that group {{ $labels.group }} has not read"}
+      - alert: MillraceGroupRecordsSkipped
+        expr: sum by (instance, group, topic) (millrace_group_skipped_records)
+        labels: {severity: critical}
+        annotations: {summary: "{{ $value }} records of {{ $labels.topic }} were deleted before group {{ $labels.group }} read them"}
       - alert: MillraceGroupLagUnshown
         expr: millrace_group_lag_unshown_live > 0
         for: 15m

@@ -109,7 +109,7 @@ func New(o Options) (*Server, error) {
 	})
 	markers := txnapi.NewMarkerWriter(o.Node)
 	s.coordinator = coordinator.Start(ctx, coordinator.Options{Node: o.Node, Proposer: o.Proposer, Groups: o.Groups, GroupCode: o.GroupCode,
-		WriteMarkers: markers.Write, Logger: o.Logger, Now: o.Now})
+		WriteMarkers: markers.Write, Queues: s.queuePositions, Rejoins: s.worstRejoins, Logger: o.Logger, Now: o.Now})
 	s.groups = groupapi.New(groupapi.Options{Node: o.Node, Coordinator: s.coordinator,
 		CreateTopics: s.admin.Create, CheckDiscard: s.delivery.CheckDiscard, Logger: o.Logger})
 	s.transactions = txnapi.New(s.serving, o.Node, s.coordinator, markers)

@@ -32,7 +32,7 @@ func Groups(server *kafka.Server) prometheus.Collector {
 	keptLimit := c.describe("group_kept_limit_bytes", "Limit of bytes of member metadata and assignments; beyond it members are refused.")
 	states := c.describe("groups", "Groups by type and state.", "type", "state")
 	offsets := c.describe("group_offsets", "Committed offsets stored.")
-	lags := groupLags(c, server)
+	lags, verdicts := groupLags(c, server), groupVerdicts(c, s)
 	c.reads = append(c.reads, func(out chan<- prometheus.Metric) {
 		_, committed := s.GroupStore().Sizes()
 		out <- prometheus.MustNewConstMetric(offsets, prometheus.GaugeValue, float64(committed))
@@ -41,6 +41,7 @@ func Groups(server *kafka.Server) prometheus.Collector {
 			return
 		}
 		lags(out)
+		verdicts(out)
 		for i, counter := range counters {
 			out <- prometheus.MustNewConstMetric(descriptions[i], prometheus.CounterValue, float64(counter.read(&m)))
 		}

@@ -109,7 +109,7 @@ type groupView struct {
 	Group       string        `json:"group"`
 	Type        string        `json:"type"`
 	State       string        `json:"state"`
-	Status      string        `json:"status,omitempty"` // why a streams group is NotReady
+	Obstacle    string        `json:"status,omitempty"` // why a streams group is NotReady
 	Assignor    string        `json:"assignor"`
 	Epoch       *int32        `json:"epoch,omitempty"`
 	Coordinator int32         `json:"coordinator"`

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -9,10 +10,12 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"millrace/cmd/cli/base"
 	"millrace/cmd/cli/remote"
 	"millrace/internal/escape"
+	"millrace/kafka/group/progress"
 )
 
 // groupLagRow is a group's progress in one partition. An unknown offset is null.
@@ -31,11 +34,17 @@ type groupLagRow struct {
 	// Queue is set for share groups. Current is then the start offset, and the member is the one that holds the record at that
 	// offset.
 	Queue *queueDetails `json:"queue,omitempty"`
-	fault error         // why a share group's offsets are not known
+	progress.Status
+
+	fault error // why a share group's offsets are not known
+	start int64 // The log start offset, if the partition has a verdict.
 }
 
 type groupDescription struct {
 	groupView
+	progress.Status
+	Summary    string        `json:"summary,omitempty"`
+	Advice     string        `json:"advice,omitempty"`
 	Partitions []groupLagRow `json:"partitions"`
 }
 
@@ -43,30 +52,48 @@ func groupDescribeCommand(a *base.App) *cobra.Command {
 	var (
 		flags          remote.Flags
 		members, state bool
-		asJSON         bool
+		all, asJSON    bool
 	)
 	cmd := &cobra.Command{
 		Use:   "describe GROUP...",
-		Short: "Show groups: offsets and lag, members, state",
-		Long: `Show groups: offsets and lag, members, state.
+		Short: "Show groups: verdicts, offsets and lag, members, state",
+		Long: `Show groups: verdicts, offsets and lag, members, state.
+
+A verdict in capitals needs attention. BEHIND is the age of the oldest unread record, and EXPIRES the time until retention deletes
+unread records at the present rates.
 
 For a share group, START is the oldest unfinished record and LAG counts the unfinished ones. Of these, LOCKED are held by a
 member, RETRYING were released or timed out, and DEAD-LETTERS wait to be written to the dead-letter topic. DELIVERIES and HOLDER
 describe the record at START.`,
-		Args: someGroups,
+		Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, names []string) error {
+			if err := checkDescribed(cmd, names, all); err != nil {
+				return err
+			}
 			if members && state {
 				return base.Usagef("--members and --state are different views: give one")
 			}
 			return flags.Admin(cmd.Context(), func(ctx context.Context, adm *remote.Session) error {
+				if all {
+					listed, err := adm.ListGroups(ctx)
+					if err := remote.TolerateSilent(a, err); err != nil {
+						return err
+					}
+					for _, id := range listed.Groups() {
+						names = append(names, escape.ID(id))
+					}
+				}
 				descriptions, failed := []groupDescription{}, false
 				for _, name := range names {
 					d, err := describeGroup(ctx, adm, escape.ParseID(name))
-					if err != nil {
+					if all && errors.Is(err, kerr.GroupIDNotFound) {
+						continue // It was deleted meanwhile.
+					} else if err != nil {
 						failed = true
 						base.PrintError(a.Err, err)
 						continue
 					}
+					d.addVerdicts(ctx, adm, escape.ParseID(name))
 					descriptions = append(descriptions, d)
 				}
 				var err error
@@ -80,8 +107,11 @@ describe the record at START.`,
 					err = printGroupOffsets(a, &flags, descriptions)
 				}
 				for _, d := range descriptions {
-					if d.Status != "" && !asJSON {
-						escape.Fprintf(a.Err, "millrace: group %s is %s: %s\n", d.Group, d.State, d.Status)
+					if d.Obstacle != "" && !asJSON {
+						escape.Fprintf(a.Err, "millrace: group %s is %s: %s\n", d.Group, d.State, d.Obstacle)
+					}
+					if !asJSON {
+						printVerdict(a, &flags, &d)
 					}
 				}
 				if err == nil && failed {
@@ -92,10 +122,22 @@ describe the record at START.`,
 		},
 	}
 	flags.Add(cmd)
+	cmd.Flags().BoolVar(&all, "all-groups", false, "describe every group")
 	cmd.Flags().BoolVar(&members, "members", false, "show the members and their partitions")
 	cmd.Flags().BoolVar(&state, "state", false, "show coordinator, assignor, state, epoch and number of members")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON, with all of the views")
 	return cmd
+}
+
+// checkDescribed validates the choice of groups.
+func checkDescribed(cmd *cobra.Command, names []string, all bool) error {
+	switch {
+	case !all:
+		return someGroups(cmd, names)
+	case len(names) > 0:
+		return base.Usagef("--all-groups describes every group: leave out %q", names[0])
+	}
+	return nil
 }
 
 func describeGroup(ctx context.Context, adm *remote.Session, name string) (groupDescription, error) {
@@ -205,7 +247,7 @@ func writeGroups(w *tabwriter.Writer, groups []groupDescription, members, state 
 	case state:
 		fmt.Fprintln(w, "GROUP\tCOORDINATOR\tTYPE\tASSIGNOR\tSTATE\tEPOCH\tMEMBERS")
 	default:
-		fmt.Fprintln(w, "GROUP\tTOPIC\tPARTITION\tCURRENT\tEND\tLAG\tMEMBER\tINSTANCE\tCLIENT\tHOST")
+		fmt.Fprintln(w, "GROUP\tTOPIC\tPARTITION\tCURRENT\tEND\tLAG\tMEMBER\tINSTANCE\tCLIENT\tHOST\tVERDICT\tBEHIND\tEXPIRES")
 	}
 	for _, g := range groups {
 		switch {
@@ -231,9 +273,10 @@ func writeGroups(w *tabwriter.Writer, groups []groupDescription, members, state 
 				g.Group, g.Coordinator, g.Type, base.Dash(g.Assignor), g.State, number(g.Epoch), len(g.Members))
 		default:
 			for _, r := range g.Partitions {
-				escape.Fprintf(w, "%s\t%s\t%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n",
+				escape.Fprintf(w, "%s\t%s\t%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n",
 					g.Group, r.Topic, r.Partition, number(r.Current), number(r.End), number(r.Lag),
-					base.Dash(r.MemberID), base.Dash(r.InstanceID), base.Dash(r.ClientID), base.Dash(r.Host))
+					base.Dash(r.MemberID), base.Dash(r.InstanceID), base.Dash(r.ClientID), base.Dash(r.Host),
+					verdictCell(&r.Status), r.Behind(), expiryCell(&r.Status))
 			}
 		}
 	}

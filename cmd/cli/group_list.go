@@ -4,15 +4,18 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"text/tabwriter"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
 
 	"millrace/cmd/cli/base"
 	"millrace/cmd/cli/remote"
 	"millrace/internal/escape"
+	"millrace/kafka/group/progress"
 )
 
 // The states and types of groups, as Apache Kafka 4.4 lists them.
@@ -31,6 +34,59 @@ func oneOf(flag string, values []string, known string) error {
 	return nil
 }
 
+// listedGroup is a row of `group list`.
+type listedGroup struct {
+	Group    string `json:"group"`
+	State    string `json:"state"`
+	Type     string `json:"type"`
+	Protocol string `json:"protocol"`
+	Lag      *int64 `json:"lag"`
+	progress.Status
+}
+
+// listRows returns groups with their verdicts, the worst first.
+func listRows(ctx context.Context, adm *remote.Session, listed kadm.ListedGroups) []listedGroup {
+	byCoordinator := map[int32][]string{}
+	for id, g := range listed {
+		byCoordinator[g.Coordinator] = append(byCoordinator[g.Coordinator], id)
+	}
+	reports := map[string]progress.Report{}
+	for coordinator, ids := range byCoordinator {
+		maps.Copy(reports, fetchVerdicts(ctx, adm, coordinator, ids, false /* detailed */))
+	}
+
+	rows := []listedGroup{}
+	for _, g := range listed.Sorted() {
+		row := listedGroup{Group: escape.ID(g.Group), State: g.State, Type: g.GroupType, Protocol: escape.ID(g.ProtocolType),
+			Status: progress.Unjudged()}
+		if r, ok := reports[g.Group]; ok {
+			row.Lag, row.Status = r.Lag, r.Status
+		}
+		if row.Lag == nil && row.Type == typeShare { // The coordinator follows a share group only while it has members.
+			row.Lag = queueLag(ctx, adm, g.Group)
+		}
+		rows = append(rows, row)
+	}
+	slices.SortStableFunc(rows, func(a, b listedGroup) int { return progress.Compare(&a.Status, &b.Status) })
+	return rows
+}
+
+// queueLag returns the unfinished records of a share group, or nil if they are not known.
+func queueLag(ctx context.Context, adm *remote.Session, group string) *int64 {
+	rows, err := describeQueues(ctx, adm, group)
+	if err != nil || len(rows) == 0 {
+		return nil
+	}
+	var sum int64
+	for _, r := range rows {
+		if r.Lag == nil {
+			return nil
+		}
+		sum += *r.Lag
+	}
+	return &sum
+}
+
 func groupListCommand(a *base.App) *cobra.Command {
 	var (
 		flags         remote.Flags
@@ -39,8 +95,12 @@ func groupListCommand(a *base.App) *cobra.Command {
 	)
 	cmd := &cobra.Command{
 		Use:   "list",
-		Short: "List groups",
-		Args:  base.NoArgs,
+		Short: "List groups with their verdicts, the worst first",
+		Long: `List groups with their verdicts, the worst first.
+
+A verdict in capitals needs attention, and ` + "`millrace group describe`" + ` explains it. LAG counts records, BEHIND is the age of the
+oldest unread one, and EXPIRES is the time until retention deletes unread records at the present rates.`,
+		Args: base.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := errors.Join(oneOf("state", states, groupStates), oneOf("type", types, groupTypes)); err != nil {
 				return err
@@ -50,23 +110,16 @@ func groupListCommand(a *base.App) *cobra.Command {
 				if err := remote.TolerateSilent(a, err); err != nil {
 					return err
 				}
-				type row struct {
-					Group    string `json:"group"`
-					State    string `json:"state"`
-					Type     string `json:"type"`
-					Protocol string `json:"protocol"`
-				}
-				rows := []row{}
-				for _, g := range listed.Sorted() {
-					rows = append(rows, row{escape.ID(g.Group), g.State, g.GroupType, escape.ID(g.ProtocolType)})
-				}
+				rows := listRows(ctx, adm, listed)
 				if asJSON {
 					return a.PrintJSON(rows)
 				}
 				return a.Table(func(w *tabwriter.Writer) {
-					fmt.Fprintln(w, "GROUP\tSTATE\tTYPE\tPROTOCOL")
+					fmt.Fprintln(w, "GROUP\tSTATE\tTYPE\tPROTOCOL\tVERDICT\tLAG\tBEHIND\tEXPIRES")
 					for _, r := range rows {
-						escape.Fprintf(w, "%s\t%s\t%s\t%s\n", r.Group, base.Dash(r.State), base.Dash(r.Type), base.Dash(r.Protocol))
+						escape.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n",
+							r.Group, base.Dash(r.State), base.Dash(r.Type), base.Dash(r.Protocol),
+							verdictCell(&r.Status), number(r.Lag), r.Behind(), expiryCell(&r.Status))
 					}
 				})
 			})

@@ -107,12 +107,13 @@ func describeShareGroup(ctx context.Context, adm *remote.Session, name string, v
 			r.ClientID, r.Host = view.Members[j].ClientID, view.Members[j].Host
 		}
 	}
-	return groupDescription{view, rows}, explainGroup(name, err)
+	return groupDescription{groupView: view, Partitions: rows}, explainGroup(name, err)
 }
 
 // writeQueues writes the table of share groups' partitions. Its last columns describe the record at START.
 func writeQueues(w *tabwriter.Writer, groups []groupDescription) {
-	fmt.Fprintln(w, "GROUP\tTOPIC\tPARTITION\tSTART\tEND\tLAG\tLOCKED\tRETRYING\tDEAD-LETTERS\tDELIVERIES\tHOLDER\tCLIENT\tHOST")
+	fmt.Fprintln(w, "GROUP\tTOPIC\tPARTITION\tSTART\tEND\tLAG\tLOCKED\tRETRYING\tDEAD-LETTERS\tDELIVERIES\tHOLDER\tCLIENT\tHOST\t"+
+		"VERDICT\tBEHIND\tEXPIRES")
 	for _, g := range groups {
 		for _, r := range g.Partitions {
 			var locked, retrying, letters, deliveries *int64
@@ -122,10 +123,10 @@ func writeQueues(w *tabwriter.Writer, groups []groupDescription) {
 					deliveries = new(int64(q.Deliveries))
 				}
 			}
-			escape.Fprintf(w, "%s\t%s\t%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n",
+			escape.Fprintf(w, "%s\t%s\t%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n",
 				g.Group, r.Topic, r.Partition, number(r.Current), number(r.End), number(r.Lag),
 				number(locked), number(retrying), number(letters), number(deliveries), base.Dash(r.MemberID), base.Dash(r.ClientID),
-				base.Dash(r.Host))
+				base.Dash(r.Host), verdictCell(&r.Status), r.Behind(), expiryCell(&r.Status))
 		}
 	}
 }

@@ -46,7 +46,7 @@ func viewStreamsGroup(ctx context.Context, adm *remote.Session, name string) (gr
 	}
 	v := groupView{Group: escape.ID(name), Type: typeStreams, State: g.State, Assignor: base.Deref(g.AssignorName), Epoch: &g.Epoch,
 		Coordinator: coordinator.NodeID, Members: []groupMember{}}
-	v.Status, _ = groupapi.StreamsStatus(&g.UnknownTags)
+	v.Obstacle, _ = groupapi.StreamsStatus(&g.UnknownTags)
 	for _, m := range g.Members {
 		member := groupMember{
 			ID: escape.ID(m.MemberID), InstanceID: escape.ID(base.Deref(m.InstanceID)), ClientID: escape.ID(m.ClientID),

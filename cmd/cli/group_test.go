@@ -59,9 +59,9 @@ func testGroupCommands(t *testing.T, protocol string, opts ...kgo.Opt) {
 		t.Fatal(errOut)
 	}
 	member := inGroup(t, b.address, "orders", "billing", 3, opts...)
-	var listed []map[string]string
+	var listed []listedGroup
 	if err := json.Unmarshal([]byte(f(0, "billing", "group", "list", "--json")), &listed); err != nil || len(listed) != 1 ||
-		listed[0]["state"] != "Stable" || !strings.EqualFold(listed[0]["type"], protocol) || listed[0]["protocol"] != "consumer" {
+		listed[0].State != "Stable" || !strings.EqualFold(listed[0].Type, protocol) || listed[0].Protocol != "consumer" {
 		t.Errorf("%v, %v", listed, err)
 	}
 	f(2, "", "group", "list", "--state", "bogus")

@@ -41,7 +41,8 @@ func TestQueueFromTheCommandLine(t *testing.T) {
 	f(0, "", "a\nb\n|produce jobs")
 	bt.Want(t, "a new group", f(0, "is new", "consume jobs --share late"), "")
 	f(0, "jobs 0 - 1 -", "group reset-offsets workers --share --topic jobs --to-offset 1 --execute")
-	f(0, "late Empty share share workers Empty share", "group list --type share")
+	f(0, "late Empty share share", "group list --type share")
+	f(0, "workers Empty share share", "group list --type share")
 	bt.Want(t, "accepted", f(0, "", "consume jobs --share workers --count 1"), "b\n")
 	f(0, "", "c\n|produce jobs") // one by one, or the client might fetch the next record before it ends, which counts as a delivery
 	for range 2 {

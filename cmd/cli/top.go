@@ -195,8 +195,25 @@ func (f *topFlags) look(ctx context.Context) (*busiest, error) {
 			return nil, err
 		}
 	}
-	out.Topics, out.Clients, out.Groups, out.Figures = topics.Rows, clients.Rows, groups.Rows, latest(&history)
+	out.Topics, out.Clients, out.Figures = topics.Rows, clients.Rows, latest(&history)
+	out.Groups = f.troubledFirst(ctx, groups.Rows)
 	return &out, nil
+}
+
+// troubledFirst puts the groups that are in trouble before the busiest, since one that is stuck has no rate at all.
+func (f *topFlags) troubledFirst(ctx context.Context, busiest []admin.GroupRow) []admin.GroupRow {
+	var worst admin.List[admin.GroupRow]
+	_ = f.Ask(ctx, "groups?sort=verdict&limit="+strconv.Itoa(f.rows), &worst) // An earlier release has no verdicts.
+	rows := slices.DeleteFunc(worst.Rows, func(g admin.GroupRow) bool { return !g.Trouble })
+	if len(rows) == 0 {
+		return busiest
+	}
+	for _, g := range busiest {
+		if len(rows) < f.rows && !slices.ContainsFunc(rows, func(r admin.GroupRow) bool { return r.ID == g.ID }) {
+			rows = append(rows, g)
+		}
+	}
+	return rows
 }
 
 func latest(history *admin.History) map[string]float64 {
@@ -283,9 +300,10 @@ func (b *busiest) write(out io.Writer) error {
 	if b.OldClients != nil && len(b.OldClients.Rows) > 0 {
 		writeOldClients(w, b.OldClients, b.Overview.Now)
 	}
-	fmt.Fprintln(w, "\nGROUP\tSTATE\tMEMBERS\tLAG\tLAG GROWS/S\tCOMMITTED/S")
+	fmt.Fprintln(w, "\nGROUP\tSTATE\tMEMBERS\tLAG\tLAG GROWS/S\tCOMMITTED/S\tVERDICT\tBEHIND")
 	for _, g := range b.Groups {
-		escape.Fprintf(w, "%s\t%s\t%d\t%s\t%s\t%s\n", base.Dash(g.ID), g.State, g.Members, lagOf(&g), rateOf(g.LagRate), rateOf(g.ReadRate))
+		escape.Fprintf(w, "%s\t%s\t%d\t%s\t%s\t%s\t%s\t%s\n", base.Dash(g.ID), g.State, g.Members, lagOf(&g), rateOf(g.LagRate), rateOf(g.ReadRate),
+			base.Dash(verdictCell(&g.Status)), g.Behind())
 	}
 	if b.MQTT != nil {
 		fmt.Fprintln(w, "\nMQTT SESSION\tSTATE\tADDRESS\tSUBSCRIPTIONS\tIN FLIGHT\tQUEUED\tLAG")

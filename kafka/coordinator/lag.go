@@ -7,16 +7,15 @@ type GroupLag struct {
 	Group, Topic string
 	Partition    int32
 	Offset       int64 // The committed offset.
-	CommittedAt  int64 // In Unix milliseconds.
 	End          int64 // The high watermark.
 	Records      int64 // The records between Offset and the high watermark; never negative.
 }
 
 // LagSum is a group's position, summed over its committed offsets.
 type LagSum struct {
-	Offsets        int // Those in partitions whose high watermark is known.
-	Unknown        int // The others, which count in neither sum.
-	Lag, Committed int64
+	Offsets int // Those in partitions whose high watermark is known.
+	Unknown int // The others, which are missing from Lag.
+	Lag     int64
 }
 
 // Lags measures groups against the high watermarks that the replicas have reported.
@@ -38,7 +37,7 @@ func (l Lags) Of(id string) (list []GroupLag) {
 		}
 		if high, known := l.s.highWatermark(model.ShardID{Topic: o.Topic, Partition: o.Partition}); known {
 			list = append(list, GroupLag{Group: id, Topic: topic.Name, Partition: o.Partition, Offset: o.Offset.Offset,
-				CommittedAt: o.Committed, End: high, Records: max(high-o.Offset.Offset, 0)})
+				End: high, Records: max(high-o.Offset.Offset, 0)})
 		}
 	}
 	return list
@@ -52,7 +51,8 @@ func (l Lags) Sum(id string, counts func(model.TopicID) bool) (sum LagSum) {
 			return
 		}
 		if high, known := l.s.highWatermark(model.ShardID{Topic: topic, Partition: partition}); known {
-			sum.Offsets, sum.Lag, sum.Committed = sum.Offsets+1, sum.Lag+max(high-offset, 0), sum.Committed+offset
+			sum.Offsets++
+			sum.Lag += max(high-offset, 0)
 		} else if image.TopicByID(topic) != nil {
 			sum.Unknown++
 		}

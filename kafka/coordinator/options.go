@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"millrace/kafka/group"
+	"millrace/kafka/group/progress"
 	"millrace/kafka/txn"
 	"millrace/node"
 )
@@ -33,6 +34,10 @@ type Options struct {
 	// WriteMarkers writes a transaction's commit or abort markers to its partitions. It retries until ctx is cancelled. Its
 	// argument confirmed is Service.Confirmed.
 	WriteMarkers func(ctx context.Context, m txn.Markers, term uint64, confirmed func() bool) error
-	Logger       *slog.Logger
-	Now          func() time.Time
+	// Queues returns the positions of share groups by group, in the order of progress.CompareIDs. It blocks.
+	Queues func(ctx context.Context, groups []string) map[string][]progress.Commit
+	// Rejoins returns, by group, the running consumer that has joined anew most often.
+	Rejoins func() map[string]*progress.Rejoin
+	Logger  *slog.Logger
+	Now     func() time.Time
 }

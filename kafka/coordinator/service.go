@@ -9,6 +9,7 @@ import (
 	"millrace/engine/model"
 	"millrace/kafka/group"
 	"millrace/kafka/group/consumer"
+	"millrace/kafka/group/progress"
 	"millrace/kafka/txn"
 	"millrace/meta/cluster"
 	"millrace/node"
@@ -40,6 +41,7 @@ type Service struct {
 	background  sync.WaitGroup // Tracks the goroutines started by Go.
 	watermarks  watermarks
 	ranking     ranking
+	watcher     watcher
 	groupBudget GroupBudget
 	listing     chan struct{} // Has capacity 1, and is full while List runs a function.
 
@@ -58,6 +60,10 @@ func Start(ctx context.Context, o Options) *Service {
 		s.watermarks.reports = make(map[int32]*watermarkReport)
 		watermarksQuery.Answer(o.Node.RPC, s.localWatermarks)
 		topicWatermarksQuery.Answer(o.Node.RPC, s.watermarksOf)
+		logsCall.Serve(o.Node.RPC, s.answerQuestions)
+		reportsQuery.Answer(o.Node.RPC, func(_ context.Context, q ReportsQuery) ([]progress.Report, error) {
+			return s.localReports(q), nil
+		})
 		answerView(s, summariesQuery, summariesOf)
 		answerView(s, loadedQuery, loadedOf)
 		answerView(s, uncommittedQuery, s.uncommittedOf)

@@ -62,6 +62,7 @@ func (s *Service) coordinate(tenure context.Context, term func() uint64) {
 	s.logIfFull()
 	raft.coordinator = c
 	raft.sweepTopics()
+	s.startWatching(tenure)
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
 	var spare []func(*group.Coordinator, group.Now)

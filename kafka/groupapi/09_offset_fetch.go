@@ -46,6 +46,7 @@ func (s *Service) OffsetFetch(r *call.Request) kmsg.Response {
 			}
 			if out.ErrorCode == errcode.None {
 				out.Topics = s.offsetsOf(r, in)
+				s.addProgress(r, in, &out)
 			}
 			resp.Groups = append(resp.Groups, out)
 		}

@@ -88,51 +88,28 @@ func TestRefusalsNameTheirTopicOrLogin(t *testing.T) {
 	f("for no known user from 192.0.2.7.", Refusal{Error: failed, Address: "192.0.2.7"})
 }
 
-// group returns a group whose partitions each get 100 records a second, and have a commit every 5 s.
-func group(members, partitions int, lag, read int64) Group {
-	g := Group{ID: "billing", Members: members, Seconds: 5}
-	for range partitions {
-		g.Positions = append(g.Positions, Position{Topic: "orders", Lag: lag, Produced: 500, Committed: 5 * read, CommitInterval: 5, CommitAge: 4})
-	}
-	return g
+// group returns a group that is 30,000 records behind.
+func group(finding Cause) Group {
+	return Group{ID: "billing", Members: 1, Finding: finding, Summary: "does this.", Advice: "Do that.",
+		Positions: []Position{{Topic: "orders", Lag: 30_000}}}
 }
 
-func TestLag(t *testing.T) {
-	f := func(causes, phrase string, g Group) {
+func TestVerdictsOfGroups(t *testing.T) {
+	f := func(causes, phrase string, groups ...Group) {
 		t.Helper()
-		checkSample(t, causes, phrase, func(s *Sample) { s.Groups = []Group{g} })
+		checkSample(t, causes, phrase, func(s *Sample) { s.Groups = groups })
 	}
-	f("growing_lag", "commits 300 records a second while producers write 600", group(1, 6, 5000, 50))
-	f("growing_lag", "run 3 instead of 1", group(1, 6, 5000, 50))
-	f("growing_lag", "may not be enough", group(1, 6, 5000, 10))
-	f("growing_lag", "cannot help: it has 8 for 6", group(8, 6, 5000, 50))
-	f("", "", group(1, 6, 1e6, 150)) // It catches up.
-	f("", "", group(1, 6, 400, 80))  // It had no lag when it committed.
+	f("growing_lag", `Group "billing" does this.`, group(GrowingLag))
+	f("stuck_partition growing_lag", "millrace group describe billing", group(StuckPartition), group(GrowingLag))
+	f("skipped_records rebalancing", "Do that.", group(SkippedRecords), group(Rebalancing))
+	f("", "", group(""))
 
-	young := group(1, 1, 5000, 50)
-	young.Positions = append(young.Positions, slices.Repeat([]Position{{Produced: 500, Uncommitted: true}}, 5)...)
-	f("growing_lag", "run 3 instead of 1", young)
-
-	silent := func(members int, age float64) Group {
-		return Group{Members: members, Seconds: 5, Positions: []Position{{Lag: int64(100 * age), Produced: 500, CommitAge: age}}}
-	}
-	f("", "", silent(1, 59))
-	f("", "Watch for 30 seconds", Group{Members: 1, Seconds: 5, Positions: []Position{{Lag: 8700, Produced: 500, CommitAge: 20}}})
-	f("", "", silent(0, 1000))
-	f("growing_lag", "stopped committing", silent(1, 120))
-	f("", "", Group{Members: 1, Seconds: 5, Positions: []Position{{Lag: 500, Produced: 500, CommitAge: 1000}}}) // A burst begins.
+	undecided := group("")
+	undecided.Undecided = true
+	f("", "Watch for 30 seconds", undecided)
 }
 
-func TestRebalancesAndTransactions(t *testing.T) {
-	rejoins := func(count int, left bool) func(*Sample) {
-		return func(s *Sample) {
-			s.Nodes[0].Rejoins = slices.Repeat([]Rejoin{{Group: "billing", Count: count, Left: left, PollSeconds: 300}}, 10)
-		}
-	}
-	checkSample(t, "", "", rejoins(1, true))
-	checkSample(t, "rebalancing", "exceed max.poll.interval.ms (300000)", rejoins(2, true))
-	checkSample(t, "rebalancing", "session.timeout.ms", rejoins(2, false))
-
+func TestOpenTransactions(t *testing.T) {
 	open := func(age float64, readers int64) func(*Sample) {
 		return func(s *Sample) {
 			s.Transactions = []Transaction{{ID: "a; b", AgeSeconds: age, Topics: []string{"orders"}, Records: 20_000, Abort: "abort"}}
@@ -144,7 +121,7 @@ func TestRebalancesAndTransactions(t *testing.T) {
 	checkSample(t, "", "would hold up", open(30, 2)) // They read other topics.
 	checkSample(t, "open_transaction", "abort --transactional-id 'a; b'", func(s *Sample) {
 		open(30, 2)(s)
-		s.Groups = []Group{group(1, 6, 5000, 0)}
+		s.Groups = []Group{group(StuckPartition)}
 	})
 }
 

@@ -29,6 +29,5 @@ func sortFindings(found []Finding) {
 // explained is what the findings so far account for, and later rules therefore leave out.
 type explained struct {
 	conditions map[int]bool      // By index in Sample.Health.
-	groups     map[string]bool   // Their lag has a cause.
 	producers  map[identity]bool // Their tiny batches have a cause.
 }

@@ -30,6 +30,8 @@ const (
 	Unavailable          Cause = "unavailable"
 	OpenTransaction      Cause = "open_transaction"
 	Rebalancing          Cause = "rebalancing"
+	StuckPartition       Cause = "stuck_partition"
+	SkippedRecords       Cause = "skipped_records"
 	Quota                Cause = "quota"
 	CPUThrottled         Cause = "cpu_throttled"
 	OtherProcesses       Cause = "other_processes"
@@ -103,7 +105,7 @@ func Diagnose(s Sample) Report { return DiagnoseNamed(s, nil) }
 // DiagnoseNamed is Diagnose with other names for the nodes than their ids.
 func DiagnoseNamed(s Sample, names map[int32]string) Report {
 	a := &analysis{sample: s, names: names, held: map[string]int64{}}
-	a.explained = explained{conditions: map[int]bool{}, groups: map[string]bool{}, producers: map[identity]bool{}}
+	a.explained = explained{conditions: map[int]bool{}, producers: map[identity]bool{}}
 	a.Report = Report{Seconds: s.Seconds, Findings: []Finding{}, Notes: []string{}, Produce: []Part{}}
 	for i := range s.Nodes {
 		if n := &s.Nodes[i]; n.State == Measured && n.Seconds > 0 {
@@ -123,7 +125,7 @@ func DiagnoseNamed(s Sample, names map[int32]string) Report {
 	a.add(true, a.refusedConnections())
 	a.add(true, a.blockedWrites())
 	a.add(true, a.openTransactions())
-	a.add(true, a.rebalancingGroups())
+	a.add(true, a.troubledGroups(StuckPartition, SkippedRecords, Rebalancing))
 	a.noteHealth()
 
 	// No hardware lifts a quota, but one that holds back a small part of the traffic matters less than what all clients wait for.
@@ -141,9 +143,9 @@ func DiagnoseNamed(s Sample, names map[int32]string) Report {
 	a.add(true, a.disks())
 	a.add(true, a.slowFollowers())
 	a.add(true, minorQuotas)
-	a.add(true, a.laggingGroups())
+	a.add(true, a.troubledGroups(GrowingLag))
 	a.add(true, missingTopics)
-	a.noteSilentGroups()
+	a.noteUndecidedGroup()
 
 	// A producer that waits for each record also sends tiny batches, and a linger would only slow it down.
 	a.add(false, floods)

@@ -10,7 +10,7 @@ type Sample struct {
 
 	// These describe the end of the window.
 	Health       Conditions    `json:"health,omitempty"`
-	Groups       []Group       `json:"groups,omitempty"`       // Those with a lag of LagMin or more.
+	Groups       []Group       `json:"groups,omitempty"`       // Those in trouble or with a lag of LagMin or more, the worst first.
 	Transactions []Transaction `json:"transactions,omitempty"` // Those that have been open for a second or more.
 }
 
@@ -230,6 +230,13 @@ type Group struct {
 	Members   int        `json:"members"`
 	Seconds   float64    `json:"seconds"` // Between the two readings.
 	Positions []Position `json:"positions"`
+
+	// The coordinator has judged the group, from a history that is longer than the window.
+	Verdict   string `json:"verdict"`
+	Finding   Cause  `json:"finding,omitempty"`   // Set if the verdict is trouble.
+	Undecided bool   `json:"undecided,omitempty"` // It looks wrong, but a verdict takes more time.
+	Summary   string `json:"summary"`             // The predicate of a sentence about the group.
+	Advice    string `json:"advice,omitempty"`
 }
 
 // Position is a group's progress in one partition, in records.
@@ -238,7 +245,7 @@ type Position struct {
 	Partition int32  `json:"partition"`
 	Lag       int64  `json:"lag"`
 	Produced  int64  `json:"produced"`
-	// Committed is the progress from the last commit before the window to the last one in it, which are CommitInterval apart. Both are
+	// Committed is the progress, at the average rate, between the last two commits, which are CommitInterval apart. Both are
 	// 0 without a commit in the window.
 	Committed      int64   `json:"committed"`
 	CommitInterval float64 `json:"commit_interval_seconds"`

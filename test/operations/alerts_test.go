@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -30,13 +31,15 @@ func exportedNames(t *testing.T) (is func(name string) bool, exported string) {
 	if exported == "" {
 		t.Skip("the broker from outside exports nothing here")
 	}
+	// These have series only while a group is in trouble. The stages of test/bottlenecks check their names.
+	troubles := []string{"millrace_group_trouble", "millrace_group_expiry_seconds", "millrace_group_skipped_records"}
 	return func(name string) bool {
 		for _, suffix := range []string{"", "_bucket", "_sum", "_count"} {
 			if base, ok := strings.CutSuffix(name, suffix); ok && strings.Contains(exported, "\n# TYPE "+base+" ") {
 				return true
 			}
 		}
-		return false
+		return slices.Contains(troubles, name)
 	}, exported
 }
 

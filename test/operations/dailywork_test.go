@@ -24,7 +24,7 @@ func TestAssignedPartitionsWithoutACommitHaveLag(t *testing.T) {
 		{Topic: topic.Name, Partitions: []int32{0, 1, 2, 2, 9, -1}}, {Topic: "absent", Partitions: []int32{0}}}}
 	bt.Want(t, "sync", m.Sync(map[string]string{m.ID: string(assignment.AppendTo(nil))}).ErrorCode, bt.ErrNone)
 	bt.Want(t, "commit", m.Commit(8, topic, 2, nil), bt.ErrNone)
-	const uncommitted = `"uncommitted_list":\[{[^}]*"partition":1,"offset":0,"lag":3,"end_offset":3},{[^}]*"partition":2,[^}]*}\]`
+	const uncommitted = `"uncommitted_list":\[{[^}]*"partition":1,"offset":0,"lag":3,"end_offset":3.*{[^}]*"partition":2,`
 	for target, pattern := range map[string]string{
 		"/api/groups":                          `"offsets":1,"lag":7,.*"uncommitted":2`,
 		"/api/topic/groups?name=" + topic.Name: `"offsets":1,"lag":7,"uncommitted":2`,

@@ -28,7 +28,7 @@ func TestAdminShowsAndResetsQueues(t *testing.T) {
 	awaitText(t, b, "/api/group?id=q",
 		fmt.Sprintf(`"type":"share","state":"Stable","members":1,"offsets":1,"lag":2,.*"queue_list":\[{"topic":"jobs","partition":0,`+
 			`"start_offset":1,"lag":2,"locked":2,"awaiting_retry":0,"dead_letters_waiting":0,`+
-			`"holder":%q,"deliveries":1,"problem":""}\]`, m.ID))
+			`"holder":%q,"deliveries":1,"problem":""[^\]]*}\]`, m.ID))
 	awaitText(t, b, "/api/topic/groups?name=jobs", `"rows":\[{"id":"q","state":"Stable","members":1,"offsets":1,"lag":2}\]`)
 	for _, series := range []string{`group_lag{group="q",partition="0",topic="jobs"} 2`,
 		`share_start_offset{group="q",partition="0",topic="jobs"} 1`,

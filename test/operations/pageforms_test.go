@@ -193,7 +193,7 @@ func TestPageDeletesAGroup(t *testing.T) {
 	m.Generation = -1
 	m.Commit(8, bt.Topic{Name: "t"}, 10, nil)
 	browser.show("http://"+b.AdminAddr+"/#/group?id=g", 1280, 900, "light")
-	browser.sees(`Committed\s+End\s+Lag\s+t\s+0\s+–\s+10\s+3\s+0`) // The end is not the sum of the offset and the lag.
+	browser.sees(`Committed\s+End\s+Lag\s+Verdict.*\s+t\s+0\s+–\s+10\s+3\s+0`) // The end is not the sum of the offset and the lag.
 
 	browser.fill("Type the group's name", "h")
 	browser.activate("Delete group")

@@ -1,0 +1,67 @@
+package admin
+
+import (
+	"slices"
+
+	"millrace/access/acl"
+	"millrace/kafka/coordinator"
+	"millrace/kafka/group/progress"
+)
+
+// hiddenTopics returns the sorted names of the topics that a caller may not describe.
+func (v *view) hiddenTopics(c caller) (names []string) {
+	if !c.session.Restricted() {
+		return nil
+	}
+	for t := range v.Image().Topics {
+		if !c.sees(acl.Topic, t.Name) {
+			names = append(names, t.Name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// addVerdicts gives rows the verdicts that a query selects.
+func (v *view) addVerdicts(rows []GroupRow, q coordinator.ReportsQuery) {
+	byID := make(map[string]*GroupRow, len(rows))
+	for i := range rows {
+		byID[rows[i].ID] = &rows[i]
+	}
+	for _, r := range v.Kafka.Groups().Reports(q) {
+		if row := byID[r.Group]; row != nil {
+			row.setVerdict(&r)
+		}
+	}
+}
+
+func (g *GroupRow) setVerdict(r *progress.Report) {
+	g.Status, g.ReadRate, g.LagRate = r.Status, r.ReadRate, r.LagRate
+}
+
+// addPartitionVerdicts gives a group and its listed partitions the verdicts of one moment.
+func (v *view) addPartitionVerdicts(g *groupDetail, c caller) {
+	reports := v.Kafka.Groups().Reports(coordinator.ReportsQuery{Groups: []string{g.ID}, Hidden: v.hiddenTopics(c), Detail: progress.OfAll})
+	if len(reports) == 0 {
+		return
+	}
+	r := &reports[0]
+	g.setVerdict(r)
+	g.Summary, g.Advice = r.Summary, r.Advice
+
+	byPartition := make(map[topicPartition]*progress.Status, len(r.Partitions))
+	for i := range r.Partitions {
+		p := &r.Partitions[i]
+		byPartition[topicPartition{p.Topic, p.Partition}] = &p.Status
+	}
+	for _, list := range [][]groupOffset{g.OffsetList, g.UncommittedList} {
+		for i := range list {
+			list[i].Status = byPartition[topicPartition{list[i].Topic, list[i].Partition}]
+		}
+	}
+	g.QueueList = slices.Clone(g.QueueList) // All callers share the cached rows.
+	for i := range g.QueueList {
+		q := &g.QueueList[i]
+		q.Status = byPartition[topicPartition{q.Topic, q.Partition}]
+	}
+}

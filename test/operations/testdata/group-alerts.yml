@@ -1,0 +1,45 @@
+# For `promtool test rules`.
+rule_files: [../../../docs/alerts.yml]
+tests:
+  - name: a partition that stays stuck alerts, and one that recovers does not
+    interval: 1m
+    input_series:
+      - {series: 'millrace_group_trouble{instance="a", group="g", topic="t", partition="7", verdict="stuck"}', values: 1x10}
+      - {series: 'millrace_group_trouble{instance="a", group="h", topic="t", partition="0", verdict="stuck"}', values: 1x3 stale}
+      - {series: 'millrace_group_trouble{instance="a", group="i", topic="t", partition="0", verdict="falling_behind"}', values: 1x10}
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: MillraceGroupStuck
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a, group: g, topic: t, partition: "7", verdict: stuck}
+            exp_annotations: {summary: Group g does not advance in t:7}
+  - name: rebalances alert once for a group, even if it reads in between
+    interval: 1m
+    input_series:
+      - {series: 'millrace_group_trouble{instance="a", group="g", topic="t", partition="0", verdict="rebalancing"}', values: 1 1 stale 1 1 stale 1 1}
+      - {series: 'millrace_group_trouble{instance="a", group="g", topic="t", partition="1", verdict="rebalancing"}', values: 1 1 stale 1 1 stale 1 1}
+      - {series: 'millrace_group_trouble{instance="a", group="once", topic="t", partition="0", verdict="rebalancing"}', values: 1 1 stale}
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: MillraceGroupRebalancing
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a, group: g}
+            exp_annotations: {summary: Rebalances keep group g from reading}
+  - name: records that are about to expire, and those that have
+    interval: 1m
+    input_series:
+      - {series: 'millrace_group_expiry_seconds{instance="a", group="g", topic="t", partition="0"}', values: 780-60x5}
+      - {series: 'millrace_group_expiry_seconds{instance="a", group="later", topic="t", partition="0"}', values: 500000x5}
+      - {series: 'millrace_group_skipped_records{instance="a", group="g", topic="t", partition="0"}', values: 5000x5}
+      - {series: 'millrace_group_skipped_records{instance="a", group="g", topic="t", partition="1"}', values: 683x5}
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: MillraceGroupRecordsExpiring
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: a, group: g, topic: t}
+            exp_annotations: {summary: "In 10m 0s, retention deletes records of t that group g has not read"}
+      - eval_time: 1m
+        alertname: MillraceGroupRecordsSkipped
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: a, group: g, topic: t}
+            exp_annotations: {summary: 5683 records of t were deleted before group g read them}
