@@ -66,6 +66,11 @@ bench-micro:
 bench-ageing:
 	CGO_ENABLED=0 $(GO) test ./test/ageing -run '^$$' -bench '^BenchmarkAgeing$$/$(ROWS)' -benchtime 1x -timeout 2h
 
+# The verdicts of 10,000 groups with 100,000 committed partitions. MILLRACE_TEST_BINARY names another program to measure.
+.PHONY: bench-verdicts
+bench-verdicts:
+	CGO_ENABLED=0 $(GO) test -vet=off ./test/ageing -run '^$$' -bench '^BenchmarkVerdicts$$' -benchtime 1x
+
 # The cluster state with 100 brokers and up to 1,000,000 partitions.
 bench-state:
 	CGO_ENABLED=0 $(GO) test -vet=off ./meta/cluster -run '^$$' -bench '^BenchmarkState$$' -benchtime 5x

@@ -135,11 +135,12 @@ soak:
 test-large:
 	MILLRACE_TEST_LARGE=1 CGO_ENABLED=0 $(GO) test -count=1 -v -run '^TestPageAtSize$$' -bench '^BenchmarkAdmin$$' -benchtime 20x ./test/operations
 
-# Needs root, Python and an idle host. RUN selects stages, and RUN=KeptSamples applies the rules to what earlier runs left in tmp/diagnose.
+# Needs root, Python, Java and an idle host. RUN selects stages; RUN=KeptSamples applies the rules to what earlier runs left in tmp/diagnose.
 .PHONY: test-diagnose
 test-diagnose:
-	test/clients/setup/setup.sh python
+	test/clients/setup/setup.sh python java
 	MILLRACE_TEST_PYTHON=$${MILLRACE_CLIENTS_CACHE:-$$HOME/.cache/millrace-clients}/venv/bin/python \
+		MILLRACE_TEST_JARS=$${MILLRACE_CLIENTS_CACHE:-$$HOME/.cache/millrace-clients}/java/lib \
 		MILLRACE_TEST_SAMPLES=$(CURDIR)/tmp/diagnose CGO_ENABLED=0 $(GO) test -count=1 -vet=off -v -timeout 30m -parallel 1 \
 		$(if $(value RUN),-run='$(value RUN)',-skip=KeptSamples) ./test/bottlenecks
 
