@@ -25,7 +25,7 @@ func (a *analysis) troubledGroups(causes ...Cause) (found []Finding) {
 		f := Finding{
 			Cause: g.Finding, Nodes: []int32{}, severity: float64(-i), key: key{group: g.ID},
 			Subject: fmt.Sprintf("the consumers of group %q", g.ID),
-			Text:    sentence("group %q %s", g.ID, g.Summary),
+			Text:    sentence("consumer group %q %s", g.ID, g.Summary),
 			Advice:  g.Advice,
 		}
 		switch f.Cause {

@@ -99,7 +99,7 @@ func TestVerdictsOfGroups(t *testing.T) {
 		t.Helper()
 		checkSample(t, causes, phrase, func(s *Sample) { s.Groups = groups })
 	}
-	f("growing_lag", `Group "billing" does this.`, group(GrowingLag))
+	f("growing_lag", `Consumer group "billing" does this.`, group(GrowingLag))
 	f("stuck_partition growing_lag", "millrace group describe billing", group(StuckPartition), group(GrowingLag))
 	f("skipped_records rebalancing", "Do that.", group(SkippedRecords), group(Rebalancing))
 	f("", "", group(""))

@@ -15,11 +15,10 @@ import (
 )
 
 // BenchmarkVerdicts measures what the verdicts of 10,000 groups cost three nodes. Each has committed in 10 of 10,000 partitions and is
-// behind, and half of them have a member. No client runs during the measurement, so the CPU time is that of idle nodes and the verdicts.
+// behind, and half of them have a member. CPU time and heap are what the groups add to idle nodes.
 func BenchmarkVerdicts(b *testing.B) {
 	const groups, topicPartitions, perGroup, clients = 10_000, 1000, 10, 50
 	c := bt.StartCluster(b, 3, "group.initial.rebalance.delay.ms=0")
-	coordinator := c.Controller(b, c.Nodes[0])
 
 	var topics []bt.Topic
 	for i := range 10 {
@@ -33,6 +32,15 @@ func BenchmarkVerdicts(b *testing.B) {
 			bt.Dial(b, leader.Addr).FillPartitions(b, topics[i], topicPartitions)
 		}
 	}
+
+	// A clean stop finishes the checkpoints of the new partitions, which would otherwise run beside the measurement.
+	for _, n := range c.Nodes {
+		n.Stop(b)
+	}
+	c.Start(b)
+	coordinator := c.Controller(b, c.Nodes[0])
+	time.Sleep(10 * time.Second)
+
 	cpuShares := func(span time.Duration) (shares []float64) {
 		shares = make([]float64, len(c.Nodes))
 		for _, sign := range []float64{-1, 1} {
@@ -50,6 +58,7 @@ func BenchmarkVerdicts(b *testing.B) {
 		return shares
 	}
 	heapBefore := coordinator.MemStat(b, "HeapAlloc")
+	idle := cpuShares(20 * time.Second)
 
 	var joining sync.WaitGroup
 	for first := range clients {
@@ -89,8 +98,10 @@ func BenchmarkVerdicts(b *testing.B) {
 	shares := cpuShares(55 * time.Second)
 	for i, n := range c.Nodes {
 		if n == coordinator {
-			b.ReportMetric(shares[i], "coordinator-%core")
-			b.ReportMetric(shares[(i+1)%len(shares)], "other-%core")
+			other := (i + 1) % len(shares)
+			b.ReportMetric(idle[i], "idle-%core")
+			b.ReportMetric(shares[i]-idle[i], "coordinator-%core")
+			b.ReportMetric(shares[other]-idle[other], "other-%core")
 		}
 	}
 

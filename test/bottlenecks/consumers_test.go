@@ -19,6 +19,9 @@ var orders = load{rate: 300, bytes: 100}
 // twoCommits is how long librdkafka takes to join a group and commit twice.
 const twoCommits = 14 * time.Second
 
+// growing is how long a lag must grow to get that verdict, which takes a third commit.
+const growing = twoCommits + 6*time.Second
+
 func (s stage) produceOrders() { s.produce(orders, kgo.ProducerLinger(100*time.Millisecond)) }
 
 func TestGrowingLag(t *testing.T) {
@@ -27,7 +30,7 @@ func TestGrowingLag(t *testing.T) {
 		others := s.startInnocents()
 		s.produceOrders()
 		s.app("process", 0.008)
-		time.Sleep(twoCommits)
+		time.Sleep(growing)
 
 		f := s.named(diagnosis.GrowingLag, `group "billing"`)
 		match := regexp.MustCompile(`run (\d+) instead of 1`).FindStringSubmatch(f.Advice)
@@ -49,7 +52,7 @@ func TestGrowingLagWithIdleMembers(t *testing.T) {
 		others := s.startInnocents()
 		s.produceOrders()
 		stops := []func(){s.app("process", 0.02), s.app("process", 0.02), s.app("process", 0.02)}
-		time.Sleep(twoCommits)
+		time.Sleep(growing)
 
 		f := s.named(diagnosis.GrowingLag, `group "billing"`)
 		if !strings.Contains(f.Advice, "More members cannot help: it has 3 for 2") {

@@ -92,10 +92,11 @@ func (p *position) observe(c *Commit, owner int32, lastRound float64) {
 
 // countRewind follows the changes of the offset, to find a member that reads the same records in a loop.
 func (p *position) countRewind(offset int64, now float64) {
-	switch {
-	case p.owner == nobody || offset > max(p.reached, p.offset):
+	// The rounds see each pass of a loop at other offsets, so a single step beyond reached proves nothing.
+	if p.owner == nobody || min(offset, p.offset) > p.reached {
 		p.reached, p.rewinds = 0, 0
-	case offset < p.offset:
+	}
+	if p.owner != nobody && offset < p.offset {
 		p.reached = max(p.reached, p.offset)
 		p.rewinds = min(p.rewinds+1, attemptsMin)
 		p.rewoundAt = now

@@ -46,7 +46,7 @@ type Report struct {
 	Group string `json:"group"` // Escaped, as are the ids of members.
 	Status
 	Members  int      `json:"members"`
-	Lag      *int64   `json:"lag"`             // Over the partitions whose leaders answer.
+	Lag      *int64   `json:"lag"`             // Nil while a leader does not answer.
 	ReadRate *float64 `json:"read_per_second"` // In records, as is LagRate.
 	LagRate  *float64 `json:"lag_growth_per_second"`
 
@@ -245,7 +245,7 @@ func (g *group) partitionOf(p *position, now float64) Partition {
 func (g *group) addFigures(r *Report, positions []*position, now float64) {
 	var lag int64
 	var read, growth, skippedAt, catchUp float64
-	answered, rated, expiry := false, false, Never
+	answered, rated, expiry := true, false, Never
 	inUse := slices.ContainsFunc(positions, func(p *position) bool { return p.attended })
 
 	r.Skipped = 0
@@ -253,10 +253,10 @@ func (g *group) addFigures(r *Report, positions []*position, now float64) {
 		r.Skipped += p.skipped
 		skippedAt = max(skippedAt, p.skippedAt)
 		if !p.log.Known {
+			answered = false
 			continue
 		}
 		lag += p.lag
-		answered = true
 		if inUse && g.isMinor(p) {
 			continue
 		}
