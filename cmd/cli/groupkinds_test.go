@@ -49,7 +49,8 @@ func TestQueueFromTheCommandLine(t *testing.T) {
 		bt.Want(t, "released", f(0, "", "consume jobs --share workers --count 1 --acknowledge release"), "c\n")
 	}
 	f(0, "", "d\n|produce jobs")
-	f(0, "workers jobs 0 2 4 2 0 1 0 2 - - - millrace: the oldest unfinished record of group workers in jobs:0 was delivered 2 times: "+
+	f(0, "workers jobs 0 2 4 2 0 1 0 2 - - -", "group describe workers")
+	f(0, "millrace: the oldest unfinished record of group workers in jobs:0 was delivered 2 times: "+
 		"millrace consume jobs --partition 0 --from 2 --count 1", "group describe workers")
 	f(0, "workers 1 share simple Empty", "group describe workers --state")
 
@@ -88,7 +89,8 @@ func TestQueueFromTheCommandLine(t *testing.T) {
 	f(0, "", "consume jobs --group plain")
 	f(1, "is a classic group", "consume jobs --share plain")
 	f(1, "is a classic group", "group reset-offsets plain --share --all-topics --to-latest")
-	f(0, "plain jobs 0 4 4 0 - - - - GROUP TOPIC PARTITION START", "group describe late plain")
+	f(0, "plain jobs 0 4 4 0 - - - -", "group describe late plain")
+	f(0, "- GROUP TOPIC PARTITION START", "group describe late plain")
 }
 
 func TestDescribeShowsTheBacklogBeforeTheFirstFetch(t *testing.T) {

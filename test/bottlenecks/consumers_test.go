@@ -19,8 +19,8 @@ var orders = load{rate: 300, bytes: 100}
 // twoCommits is how long librdkafka takes to join a group and commit twice.
 const twoCommits = 14 * time.Second
 
-// growing is how long a lag must grow to get that verdict, which takes a third commit.
-const growing = twoCommits + 6*time.Second
+// growing is how long a lag must grow to get that verdict, which takes up to two more commits.
+const growing = twoCommits + 12*time.Second
 
 func (s stage) produceOrders() { s.produce(orders, kgo.ProducerLinger(100*time.Millisecond)) }
 

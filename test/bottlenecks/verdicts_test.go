@@ -103,8 +103,9 @@ func TestVerdictOnStreamsAndShareGroups(t *testing.T) {
 func TestVerdictOnRetentionThatOvertakesConsumers(t *testing.T) {
 	run(t, func(s stage) {
 		g := s.startForGroups()
-		g.create("time", 1, "retention.ms=50000", "segment.ms=10000")
-		g.create("size", 1, "retention.bytes=5000000", "segment.bytes=1048576")
+		// Retention deletes whole segments, so a prediction may be off by one. These last 10 s.
+		g.create("time", 1, "retention.ms=75000", "segment.ms=10000")
+		g.create("size", 1, "retention.bytes=7500000", "segment.bytes=1048576")
 		consumers := map[string]*consumer{
 			"time": g.java("time", "app.work=0.03", "max.poll.records=20", "max.partition.fetch.bytes=50000"),
 			"size": g.librdkafka("size", "app.work=0.03", "max.partition.fetch.bytes=50000", "queued.max.messages.kbytes=50",
@@ -122,7 +123,7 @@ func TestVerdictOnRetentionThatOvertakesConsumers(t *testing.T) {
 		}
 		predictions := map[string]*prediction{}
 		expiring := ""
-		skipped := g.watch(140*time.Second, func(now map[string]listed) bool {
+		skipped := g.watch(180*time.Second, func(now map[string]listed) bool {
 			starts, err := g.admin.ListStartOffsets(t.Context(), "time", "size")
 			s.Check(err)
 			for id := range consumers {
