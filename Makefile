@@ -112,6 +112,7 @@ Benchmarks
   bench-scrub            producers beside the scrubber
   bench-estimate         the estimate of tune against a modelled volume
   bench-ageing           what clients leave behind, under a memory limit
+  bench-verdicts         the verdicts of 10,000 consumer groups
   bench-state            a cluster state of 1,000,000 partitions
   bench-contention       the busiest goroutines and locks
   bench-forks            what each fork of the hot path saves

@@ -91,6 +91,7 @@ func (s *fetchSlot) check(lookup *node.Lookup, f *fetchRequest) {
 		s.code = errcode.NotLeaderOrFollower
 	case s.offset < s.state.LogStart:
 		s.code = errcode.OffsetOutOfRange
+		s.found.Shard.Throughput().Missed(s.offset, s.state.LogStart)
 	default:
 		// Check for divergence first, so that a client beyond the end of a truncated log learns where it was truncated.
 		if s.lastFetchedEpoch >= 0 {

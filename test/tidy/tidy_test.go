@@ -132,7 +132,7 @@ var rooms = []room{
 	{dir: "kafka/adminapi", may: []string{"access", "packed", "perf", "node", "engine", "meta", "kafka/call", "kafka/errcode",
 		"kafka/group/."},
 		packages: kmsg},
-	{dir: "kafka/coordinator", may: []string{"node", "engine/model", "meta", "perf/.", "kafka/group", "kafka/txn"}, packages: kmsg},
+	{dir: "kafka/coordinator", may: []string{"node", "engine/.", "engine/model", "meta", "perf/.", "kafka/group", "kafka/txn"}, packages: kmsg},
 	{dir: "kafka/groupapi", may: []string{
 		"access/acl", "node/.", "engine/model", "meta", "kafka/call", "kafka/coordinator", "kafka/errcode",
 		"kafka/group",
@@ -164,6 +164,7 @@ var rooms = []room{
 	{dir: "kafka/group/assignor", may: []string{"engine/model"}, pure: true},
 	{dir: "kafka/group/streams", may: []string{"engine/model", "kafka/group/consumer", "kafka/group/reconcile"},
 		packages: kmsg, pure: true},
+	{dir: "kafka/group/progress", may: []string{"engine/model"}, pure: true},
 	{dir: "kafka/group/reconcile", pure: true},
 	{dir: "kafka/group/share", may: []string{"kafka/group/assignor", "kafka/group/consumer", "kafka/group/reconcile"},
 		packages: kmsg, pure: true},
