@@ -19,7 +19,7 @@ const (
 // encode makes f.reply from the planned records, and ends their leases. It runs on the loop or on a worker, and sends nothing.
 func (f *fetchRequest) encode(c *fetchEncoder) {
 	size := replyOverhead + len(f.names) + len(f.slots)*partitionOverhead + len(f.aborted)*abortedBytes
-	spare := f.smallBytes()
+	spare := min(f.copiedBytes(), f.maxBytes, f.thresholds().CopyBytesMax)
 	f.reply = c.pool.Get(size + spare)
 	w := replyWriter{b: f.reply.B, flexible: f.e.flexible(), splices: f.reply.Splices, spare: spare, thresholds: f.thresholds()}
 
@@ -44,8 +44,8 @@ func (f *fetchRequest) encode(c *fetchEncoder) {
 	f.releaseSpans()
 }
 
-// smallBytes returns the room to reserve in the reply's own buffer for records that are not worth a splice.
-func (f *fetchRequest) smallBytes() (bytes int) {
+// copiedBytes returns the size of the planned records that are not worth a splice.
+func (f *fetchRequest) copiedBytes() (bytes int) {
 	t := f.thresholds()
 	for i := range f.slots {
 		if size := f.slots[i].spanBytes; size < t.SpliceBytesMin {
@@ -57,7 +57,7 @@ func (f *fetchRequest) smallBytes() (bytes int) {
 			bytes += size
 		}
 	}
-	return min(bytes, f.maxBytes, t.CopyBytesMax)
+	return bytes
 }
 
 func (f *fetchRequest) beginReply(w *replyWriter) {

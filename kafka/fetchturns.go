@@ -8,14 +8,16 @@ import (
 // A response that is too large to encode in one go is encoded on the loop all the same, a partition at a time, in the turns of its
 // connection (netio.Builder). A worker would compete with the loop for the CPU and lose, so that producers outran the consumer.
 
-// fitsTurns reports whether the loop can encode each partition of the planned response in one go.
+// fitsTurns reports whether no step of the planned response is too long for the loop. Each partition is a step, and so is copying all
+// records that are too small to be spliced.
 func (f *fetchRequest) fitsTurns() bool {
+	t := f.thresholds()
 	for i := range f.slots {
-		if s := &f.slots[i]; s.spanBytes > f.thresholds().LoopReplyMax && !f.streams(s) {
+		if s := &f.slots[i]; s.spanBytes > t.LoopReplyMax && !f.streams(s) {
 			return false
 		}
 	}
-	return true
+	return f.copiedBytes() <= t.LoopReplyMax
 }
 
 // fetchInTurns has the planned response built and sent. Until then the connection's other fetches wait, as they do for a worker.

@@ -12,20 +12,23 @@ func (l *loop) enterWindow(p *produceRequest) {
 	l.producing += p.frameBytes
 	c.window.Take(p.frameBytes)
 	p.windowBytes = c.window.Bytes()
-	l.pace(c)
+	if l.mustWait(c) {
+		c.net.Pause(true) //path: loops: a producer waits for its answers
+	}
 }
 
-// leaveWindow counts the answer to a request, which has taken the given time.
+// leaveWindow counts the answer to a request, which has taken the given time. It never pauses, since a frame may be half read.
 func (l *loop) leaveWindow(p *produceRequest, took time.Duration) {
 	c := p.e.conn
 	l.producing -= p.frameBytes
 	c.window.Answer(p.frameBytes, p.windowBytes, took, l.server.node.FollowerRoundTrip()+p.timing.Sync)
-	l.pace(c)
+	if !l.mustWait(c) {
+		c.net.Pause(false)
+	}
 }
 
-// pace pauses or resumes a connection. Only one with a request in progress pauses, so an answer will resume it.
-func (l *loop) pace(c *conn) {
+// mustWait is true only for a connection with a request in progress, whose answer will resume it.
+func (l *loop) mustWait(c *conn) bool {
 	from := l.server.thresholds.WindowsFrom
-	waits := l.producing > from && c.window.Bytes() > from/lightShare && c.window.Full()
-	c.net.Pause(waits) //path: loops: a producer waits for its answers; if waits
+	return l.producing > from && c.window.Bytes() > from/lightShare && c.window.Full()
 }

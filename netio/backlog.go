@@ -26,6 +26,7 @@ const (
 	preferredDiscount = 4
 	// frameCost is what a frame or a turn counts besides its bytes.
 	frameCost     = 1 << 10
+	// surplusRounds is how many rounds addSurplus remembers.
 	surplusRounds = 16
 )
 
@@ -108,7 +109,16 @@ func (b *backlog) charge(s *share, bytes int) {
 	b.waiting.Charge(&s.usage, bytes)
 }
 
-// addSurplus keeps the balance of the output that is not preferred, less its share of the input, over about the last surplusRounds.
+// chargeOutput counts bytes that were sent of the first reply.
+func (c *Conn) chargeOutput(bytes int) {
+	x := c.sending.first
+	c.loop.output.charge(&c.output, bytes/x.weight())
+	if !x.Preferred {
+		c.loop.addSurplus(bytes)
+	}
+}
+
+// addSurplus keeps the balance of the output that is not preferred, less its share of the input.
 func (l *Loop) addSurplus(bytes int) {
 	most := surplusRounds * int(l.output.waiting.Turn)
 	l.surplus = min(max(l.surplus+bytes, -most), most)
@@ -135,6 +145,9 @@ func (c *Conn) awaitInputTurn() {
 func (c *Conn) awaitOutputTurn() {
 	c.loop.output.join(c, &c.output) //path: loops: output waits for its turn
 }
+
+// WaitsForTurn reports whether input of c waits while the loop serves other connections.
+func (c *Conn) WaitsForTurn() bool { return c.input.waits }
 
 func (c *Conn) awaitsTurn() bool { return c.input.waits || c.output.waits }
 

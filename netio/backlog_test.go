@@ -3,6 +3,7 @@ package netio
 import (
 	"bytes"
 	"context"
+	"io"
 	"net"
 	"slices"
 	"sync/atomic"
@@ -139,4 +140,42 @@ func TestRepliesAreBuiltBetweenOthersAndToTheirEnd(t *testing.T) {
 		t.Errorf("%d of 2 builders have ended with the server", ended.Load())
 	}
 	balanced(t, s)
+}
+
+// The pushes go on until the large reply has arrived.
+func TestSmallRepliesLeaveLargeOnesTheirTurns(t *testing.T) {
+	const large = 64 * testRound
+	var arrived atomic.Bool
+	s := startInRounds(t, &handler{onFrame: func(x *Exchange) {
+		if x.Frame[0] == 1 {
+			x.Reply(reply(x, make([]byte, large)))
+			return
+		}
+		c := x.Conn
+		x.Drop()
+		var push taskFunc
+		push = func(l *Loop) {
+			for range 100 {
+				b := l.server.options.Pool.Get(testRound / 8)
+				b.B = b.B[:testRound/8]
+				c.Push(b)
+				l.pumpDirty()
+			}
+			if !arrived.Load() && !l.draining {
+				time.Sleep(time.Millisecond) // The peer keeps up, so that these stay small.
+				l.Post(push)
+			}
+		}
+		c.loop.Post(push)
+	}})
+	pushed, c := dial(t, s), dial(t, s)
+	send(t, pushed, appendFrame(nil, []byte{0}))
+	go func() { _, _ = io.Copy(io.Discard, pushed) }()
+	eventually(t, "pushes", func() bool { return s.metrics.BytesOut.Load() > large })
+
+	send(t, c, appendFrame(nil, []byte{1}))
+	if got := len(receive(t, c)); got != large {
+		t.Errorf("got %d bytes of %d", got, large)
+	}
+	arrived.Store(true)
 }

@@ -42,9 +42,8 @@ func (c *Conn) flush() {
 		}
 
 		progress = true
-		l.output.charge(&c.output, n/c.sending.first.weight())
-		if !c.sending.first.Preferred {
-			l.addSurplus(n)
+		if !prompt { // Very many small replies would otherwise leave nothing of any round.
+			c.chargeOutput(n)
 		}
 		l.server.metrics.BytesOut.Add(int64(n))
 		c.sent(n)

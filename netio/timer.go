@@ -165,6 +165,10 @@ func (l *Loop) sweep(now time.Time) {
 	}
 
 	for c := l.slow.expired(now, o.SlowTimeout); c != nil; c = l.slow.expired(now, o.SlowTimeout) {
+		if c.output.waits {
+			l.slow.touch(&c.slow, c, now)
+			continue
+		}
 		l.logClose(c, "slow reader")
 		// After a plain close, the kernel would keep the unsent bytes for a peer that does not read.
 		l.reset(c, CauseSlow)

@@ -60,7 +60,9 @@ func (w *webSocket) read(p []byte) (int, error) {
 	if !w.open {
 		in = w.upgrade(in)
 	}
+	wireBytes := n
 	n = len(w.unframe(p[:0], in))
+	w.conn.loop.input.charge(&w.conn.input, wireBytes-n) // The caller charges the payload.
 	_ = w.send() // the poller reports a broken socket
 
 	if w.status != 0 {

@@ -241,7 +241,7 @@ func (c *Conn) sweep() {
 		c.heard = l.Instant()
 		l.Warn("large MQTT packets wait for memory that half-received ones hold; " +
 			"slow senders take turns, and those that stall are disconnected")
-	case serving && (c.waitsForServer() || c.transfers()), c.checking:
+	case serving && (c.waitsForServer() || c.transfers()), c.checking, c.net.WaitsForTurn():
 		c.heard = l.Instant()
 	case c.session.Timeout(silent) != packet.Success:
 		c.End(c.session.Timeout(silent))

@@ -49,7 +49,9 @@ func (c *Crowding) Observe(now time.Duration, full bool) {
 	}
 }
 
-// Heavy reports whether a topic with some recent load moves, beside that of the leader's busiest topic.
-func (c *Crowding) Heavy(now time.Duration, load, busiest int64) bool {
-	return now < c.until && load > busiest/lightDivisor
+// Heavy reports whether a topic with some recent load moves, given the least and the most of the leader's topics. None moves unless
+// one stays, since a new link begins slowly.
+func (c *Crowding) Heavy(now time.Duration, load, least, most int64) bool {
+	light := most / lightDivisor
+	return now < c.until && load > light && least <= light
 }

@@ -32,7 +32,7 @@ func TestHeavyTopicsMoveWhileFramesAreFull(t *testing.T) {
 	f := func(now time.Duration, full bool, load int64, want bool) {
 		t.Helper()
 		c.Observe(now, full)
-		if got := c.Heavy(now, load, 1600); got != want {
+		if got := c.Heavy(now, load, 0, 1600); got != want {
 			t.Errorf("at %v, a topic with %d of 1600 is heavy: %v", now, load, got)
 		}
 	}
@@ -41,5 +41,8 @@ func TestHeavyTopicsMoveWhileFramesAreFull(t *testing.T) {
 	f(2*time.Second, false, 101, true)
 	f(3*time.Second, false, 100, false)
 	f(10*time.Second, false, 1600, true)
+	if c.Heavy(10*time.Second, 1600, 101, 1600) {
+		t.Error("a topic moves although none is light")
+	}
 	f(11*time.Second, false, 1600, false)
 }

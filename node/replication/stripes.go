@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"math"
 	"sync/atomic"
 	"time"
 
@@ -97,13 +98,14 @@ func (r *Replicator) restripe() {
 
 func (s *striping) weighTopicsLocked(now time.Duration) {
 	s.crowding.Observe(now, s.full.Swap(false))
-	busiest := int64(0)
+	least, most := int64(math.MaxInt64), int64(0)
 	for _, t := range s.topics {
-		busiest = max(busiest, t.bytes.Load())
+		least = min(least, t.bytes.Load())
+		most = max(most, t.bytes.Load())
 	}
 	for _, t := range s.topics {
 		bytes := t.bytes.Load()
-		t.heavy.Store(s.crowding.Heavy(now, bytes, busiest))
+		t.heavy.Store(s.crowding.Heavy(now, bytes, least, most))
 		t.bytes.Add(-(bytes + 1) / 2)
 	}
 }
