@@ -1,5 +1,5 @@
 // Package engine stores shards. A shard is the log of one partition: append-only segment files of protocol-neutral
-// records (docs/reference/format.md), watermarks, and state derived from the log (see stateKinds). The package knows no sockets and
+// records (docs/contributing/format.md), watermarks, and state derived from the log (see stateKinds). The package knows no sockets and
 // no wire protocol.
 //
 // Event loops append and read without waiting for the disk. Append lists the stages from Submit to the acknowledgement.

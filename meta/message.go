@@ -23,7 +23,7 @@ type Transport interface {
 	SendSnapshot(to uint64, message io.WriterTo, done func(error))
 }
 
-// The first byte of a message; see docs/reference/format.md.
+// The first byte of a message; see docs/contributing/format.md.
 const (
 	kindRaft    = 1
 	kindForward = 2

@@ -16,7 +16,11 @@ install -D -m 644 -t "$dir/share/doc/millrace" "$src/LICENSE" "$src"/*.md
 for pages in docs docs/reference docs/contributing docs/images; do
   install -D -m 644 -t "$dir/share/doc/millrace/$pages" "$src/$pages"/*.*
 done
-install -D -m 644 -t "$dir/share/doc/millrace/test" "$src/test/behaviour.md" # The manual links to it.
+# The manual links to these.
+for file in test/behaviour.md packaging/compose/one-node.yaml packaging/compose/three-nodes.yaml examples/go/main.go examples/go/go.mod \
+  examples/go/go.sum examples/java/Orders.java examples/java/pom.xml examples/python/orders.py examples/python/requirements.txt; do
+  install -D -m 644 "$src/$file" "$dir/share/doc/millrace/$file"
+done
 for part in . files templates; do
   find "$src/packaging/helm/millrace/$part" -maxdepth 1 -type f -exec install -D -m 644 -t "$dir/share/millrace/chart/$part" {} +
 done

@@ -1,5 +1,5 @@
 // Package packed holds the compression codecs and the record list that they compress: the body of a packed append, which
-// is also the body of a Kafka batch (docs/reference/format.md).
+// is also the body of a Kafka batch (docs/contributing/format.md).
 //
 // Unpacker decompresses untrusted bytes within a memory limit, Packer compresses, ParseRecord reads the list, and Reader
 // yields the neutral records of stored appends, packed or not. Each belongs to one goroutine at a time.

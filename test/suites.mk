@@ -144,11 +144,11 @@ test-diagnose:
 		MILLRACE_TEST_SAMPLES=$(CURDIR)/tmp/diagnose CGO_ENABLED=0 $(GO) test -count=1 -vet=off -v -timeout 30m -parallel 1 \
 		$(if $(value RUN),-run='$(value RUN)',-skip=KeptSamples) ./test/bottlenecks
 
-# The longer matrix of clients; its result table is in docs/reference/tested.md.
+# The longer matrix of clients; its result table is in docs/contributing/results.md.
 test-clients: build
 	MILLRACE=$(CURDIR)/bin/millrace test/clients/run.sh
 
-# The clients' own suites on three and five nodes; the results are the last section of docs/reference/tested.md.
+# The clients' own suites on three and five nodes; the results are the last section of docs/contributing/results.md.
 test-clients-cluster: build
 	MILLRACE=$(CURDIR)/bin/millrace test/clients/cluster.sh
 

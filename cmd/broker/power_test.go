@@ -393,7 +393,7 @@ func (h *powerHistory) send(c *powerChange) error {
 	}
 }
 
-// commitCommand encodes one committed offset as docs/reference/format.md says.
+// commitCommand encodes one committed offset as docs/contributing/format.md says.
 func commitCommand(c *powerChange) []byte {
 	const version, putOffset = 1, 3
 	text := func(b []byte, s string) []byte { return append(binary.AppendUvarint(b, uint64(len(s))), s...) }

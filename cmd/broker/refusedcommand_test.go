@@ -13,7 +13,7 @@ import (
 	"millrace/meta/cluster"
 )
 
-// groupStep returns a command with one change of kind 7 to group "g": see docs/reference/format.md.
+// groupStep returns a command with one change of kind 7 to group "g": see docs/contributing/format.md.
 func groupStep(step consumer.Change) []byte {
 	return append(step.Append([]byte{1, 1, 7, 1, 'g', 1}), 0)
 }

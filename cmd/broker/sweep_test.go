@@ -21,7 +21,7 @@ import (
 	"millrace/test/brokertest"
 )
 
-// Outcomes of a start on a damaged directory, as docs/durability.md lists them.
+// Outcomes of a start on a damaged directory, as docs/reference/damage.md lists them.
 const (
 	outcomeWhole    = "everything is there"
 	outcomeRange    = "some offsets cannot be read, all else is served"

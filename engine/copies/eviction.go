@@ -61,7 +61,7 @@ type Decision struct {
 	End    int64
 }
 
-// MayEvict decides on an eviction. Its test holds docs/reference/object-store.md to it.
+// MayEvict decides on an eviction. Its test holds docs/contributing/eviction.md to it.
 func MayEvict(e Eviction) Decision {
 	switch {
 	case !e.Store.Trusted():

@@ -100,7 +100,7 @@ func TestMayEvictFollowsItsTableInEveryCase(t *testing.T) {
 }
 
 func TestManualHasTheTableOfMayEvict(t *testing.T) {
-	manual, err := os.ReadFile("../../docs/reference/object-store.md")
+	manual, err := os.ReadFile("../../docs/contributing/eviction.md")
 	if err != nil || !strings.Contains(string(manual), "\n"+evictionTable+"\n") {
 		t.Errorf("the manual lacks this table (%v):%s", err, evictionTable)
 	}

@@ -1,5 +1,5 @@
 // Package model defines the protocol-neutral contents of a log: topic ids, appends, blocks and records, and their encoding on
-// disk (docs/reference/format.md). It is pure: no files, no goroutines, no clock.
+// disk (docs/contributing/format.md). It is pure: no files, no goroutines, no clock.
 //
 // An append is the stored form of one producer batch. On disk it is a header frame with its own checksum (AppendHeader),
 // followed by blocks, each with a checksum over whole records (BlockHeader):

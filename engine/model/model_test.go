@@ -19,7 +19,7 @@ const identity = 0x5eed1234
 
 var update = flag.Bool("update", false, "write the golden bytes anew")
 
-// goldenHeader and goldenRecords are what testdata/append-v1.hex holds; docs/reference/format.md shows the same bytes.
+// goldenHeader and goldenRecords are what testdata/append-v1.hex holds; docs/contributing/format.md shows the same bytes.
 func goldenHeader() AppendHeader {
 	return AppendHeader{Kind: KindData, Flags: FlagTransactional, Codec: CodecLZ4, LeaderEpoch: 3, LastOffset: 4,
 		BaseTimestamp: 1_700_000_000_000, MaxTimestamp: 1_700_000_000_070, ProducerID: 0x0102030405, ProducerEpoch: 6,

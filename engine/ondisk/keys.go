@@ -10,7 +10,7 @@ import (
 )
 
 // Kinds of keys in the index store. A key begins with its kind. For all but KeyClean, the topic id (16 bytes) and the partition
-// (u32) follow, so that a shard's keys of one kind are adjacent. Integers are big-endian; docs/reference/format.md lists the
+// (u32) follow, so that a shard's keys of one kind are adjacent. Integers are big-endian; docs/contributing/format.md lists the
 // keys and values.
 const (
 	KeyClean      = 'c' // the last stop was clean

@@ -11,7 +11,7 @@ import (
 	"millrace/perf"
 )
 
-// SegmentHeaderSize is the size of the frame that a segment file begins with; docs/reference/format.md lists its bytes.
+// SegmentHeaderSize is the size of the frame that a segment file begins with; docs/contributing/format.md lists its bytes.
 const (
 	SegmentHeaderSize    = 128
 	segmentMagic         = 0x4D525347 // "MRSG"

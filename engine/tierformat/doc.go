@@ -1,4 +1,4 @@
-// Package tierformat encodes and parses the objects of tiered storage (docs/reference/format.md). It is pure.
+// Package tierformat encodes and parses the objects of tiered storage (docs/contributing/format.md). It is pure.
 //
 // An object holds a range of a partition's offsets, as chunks of whole stored appends. Its footer indexes the chunks, lists
 // the aborted transactions that overlap the range, and ends in a manifest of the partition's earlier objects. So the newest

@@ -17,7 +17,7 @@ func (c *Change) Size() int {
 	return n
 }
 
-// Append encodes the change; see docs/reference/format.md.
+// Append encodes the change; see docs/contributing/format.md.
 func (c *Change) Append(dst []byte) []byte {
 	dst = fields.AppendText(dst, c.ID)
 	dst = fields.AppendBool(dst, c.Delete)

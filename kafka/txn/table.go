@@ -84,7 +84,7 @@ func (t *Table) Clone() Table {
 	return Table{states: t.states.Clone(), bytes: t.bytes}
 }
 
-// Write encodes the table; see docs/reference/format.md.
+// Write encodes the table; see docs/contributing/format.md.
 func (t *Table) Write(w *fields.Writer) {
 	w.B = binary.AppendUvarint(w.B, uint64(t.Len()))
 	for s := range t.All() {

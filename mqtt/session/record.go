@@ -21,7 +21,7 @@ type Address struct {
 }
 
 // Record is the coordinator's state for one client ID. Its field names are part of the protocol between nodes, and
-// docs/reference/format.md describes its encoding.
+// docs/contributing/format.md describes its encoding.
 type Record struct {
 	Number    uint64 // The token of the connection that began the session.
 	Token     uint64 // The token of the connection that holds the session, or 0 while it is offline.

@@ -92,12 +92,16 @@ func (o operator) until(script string) {
 	o.sh("for i in $(seq 150); do { " + script + "; } >/dev/null 2>&1 && exit; sleep 1; done; " + script)
 }
 
-// guide returns the sh blocks under a heading of docs/kubernetes.md, with the operator's namespace in the host names.
+// guide returns the sh blocks under a heading of docs/kubernetes*.md, with the operator's namespace in the host names.
 func (o operator) guide(heading string) (blocks []string) {
-	page, err := os.ReadFile("../../docs/kubernetes.md")
-	must(o, err)
-	_, section, _ := strings.Cut(string(page), "## "+heading+"\n")
-	section, _, _ = strings.Cut(section, "\n##")
+	pages := ""
+	for _, name := range []string{"kubernetes.md", "kubernetes-users.md", "kubernetes-recovery.md"} {
+		page, err := os.ReadFile("../../docs/" + name)
+		must(o, err)
+		pages += string(page)
+	}
+	_, section, _ := strings.Cut(pages, "## "+heading+"\n")
+	section, _, _ = strings.Cut(section, "\n#")
 	for _, match := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(section, -1) {
 		blocks = append(blocks, strings.ReplaceAll(match[1], ".kafka.svc.", "."+o.namespace+".svc."))
 	}

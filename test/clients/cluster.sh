@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # shellcheck disable=SC2317 # the start functions are called by name
 # Runs the clients' own test suites, each against a fresh cluster on loopback addresses of its own.
-#   MILLRACE=BINARY cluster.sh            all suites; writes the last section of docs/reference/tested.md
+#   MILLRACE=BINARY cluster.sh            all suites; writes the last section of docs/contributing/results.md
 #   MILLRACE=BINARY cluster.sh SUITE...   some of: kgo librdkafka consumer noautocreate acls sarama
 # MATCH=REGEXP selects tests. VERBOSE=1 prints the output of failed tests and the brokers' warnings.
 # The exit status is 1 if a broker crashes, or a test fails that reasons.txt does not explain.
@@ -85,7 +85,7 @@ if [ $# -eq 0 ]; then
   printf '%s\n' "${suites[@]}" | xargs -n 1 -P 3 ./cluster.sh || status=1 # the tests mostly wait
   [ -z "${MATCH:-}" ] || exit $status
   for suite in "${suites[@]}"; do [ -f "results/cluster-$suite.json" ] || die "$suite left no results"; done
-  page=../../docs/reference/tested.md
+  page=../../docs/contributing/results.md
   sed '/^## Clients on a cluster$/,$d' $page >"$work/page"
   "$work/matrix" cluster-table results/cluster-*.json >>"$work/page" || status=1
   cp "$work/page" $page

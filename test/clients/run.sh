@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # The longer matrix of other people's clients.
-#   MILLRACE=BINARY run.sh [matrix run options]            against a broker of its own on localhost:9092; updates docs/reference/tested.md
+#   MILLRACE=BINARY run.sh [matrix run options]            against a broker of its own on localhost:9092; updates docs/contributing/results.md
 #   MILLRACE=BINARY SUITES="kgo kafka-go" run.sh           only these suites
 #   BROKER=NAME ADDR=HOST:PORT OUT=FILE run.sh [options]   against a running broker, only writes FILE (results/NAME.json)
 # results/apache-kafka.json holds the column of Apache Kafka 4.4. What needs an API that the broker does not advertise is
@@ -65,7 +65,7 @@ for suite in ${SUITES:-kafka-go confluent-go scripts kgo librdkafka idempotent c
   scripts) serve "${open[@]}" group.initial.rebalance.delay.ms=0 group.streams.min.session.timeout.ms=6000 group.streams.min.heartbeat.interval.ms=1000 ;;
   kgo) serve "${open[@]}" num.partitions=4 millrace.keep.compressed=true ;;
   librdkafka | idempotent | consumer) serve "${open[@]}" num.partitions=4 ;;
-  *) echo "run.sh: no suite $suite; docs/reference/tested.md lists them" >&2; exit 2 ;;
+  *) echo "run.sh: no suite $suite; docs/contributing/results.md lists them" >&2; exit 2 ;;
   esac
   "$bin/matrix" run -broker millrace -addr localhost:9092 -with "$with" -suites "$suite" -out "$bin/$suite.json" "$@"
   stop
@@ -73,7 +73,7 @@ done
 if [ $# -eq 0 ] && [ -z "${SUITES:-}" ]; then # a part of the tests does not make the table
   "$bin/matrix" join "$bin"/*.json >results/millrace.json
   rc=0
-  page=$root/docs/reference/tested.md
+  page=$root/docs/contributing/results.md
   sed '/^## Clients on one broker$/,$d' "$page" >"$bin/page" # written by hand
   "$bin/matrix" table results/millrace.json results/apache-kafka.json >>"$bin/page" || rc=$?
   { echo; sed -n '/^## Clients on a cluster$/,$p' "$page"; } >>"$bin/page" # from cluster.sh

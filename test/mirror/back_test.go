@@ -19,7 +19,7 @@ import (
 
 // makerProperties returns the guide's file for MirrorMaker 2, adapted to a pair whose source is the Kafka to go back to.
 func (p *pair) makerProperties() string {
-	guide, err := os.ReadFile("../../docs/migration.md")
+	guide, err := os.ReadFile("../../docs/back-to-kafka.md")
 	must(p.t, err)
 	text := string(regexp.MustCompile("(?s)```properties\n(.*?)```").FindSubmatch(guide)[1])
 	// Only topics on which a user has set one of millrace's configs may need the guide's exclusion of those.

@@ -1,4 +1,4 @@
-// Command matrix runs the test suites of Kafka clients against a broker, and formats the results for docs/reference/tested.md.
+// Command matrix runs the test suites of Kafka clients against a broker, and formats the results for docs/contributing/results.md.
 //
 //	matrix run -broker NAME -addr HOST:PORT [-suites kgo,kafka-go,...] -out FILE.json
 //	matrix join FILE.json...            merges reports of one broker; a later result of a test replaces an earlier one

@@ -1,6 +1,6 @@
 package main
 
-// The fixed text of the last sections of docs/reference/tested.md. Those before "Clients on one broker" are written by hand in the
+// The fixed text of the last sections of docs/contributing/results.md. Those before "Clients on one broker" are written by hand in the
 // page itself, and run.sh and cluster.sh preserve them.
 
 const pageIntro = `## Clients on one broker
