@@ -18,7 +18,7 @@ type route struct {
 
 type handler func(http.ResponseWriter, *request)
 
-// routes lists everything that is served; docs/reference/admin-api.md describes it.
+// routes lists everything that is served; docs/contributing/admin-api.md describes it.
 func (s *Server) routes() []route {
 	o := &s.options
 	list := []route{
@@ -78,7 +78,7 @@ func (s *Server) routes() []route {
 		{"POST /api/mirror/promote", onCluster(acl.Alter), s.write(promoteMirror)},
 		{"POST /api/mirror/acknowledge", onCluster(acl.Alter), s.write(acknowledgeMirror)},
 
-		{"/api/", anyUser, notFound("there is no such path; docs/reference/admin-api.md lists them")},
+		{"/api/", anyUser, notFound("there is no such path; docs/contributing/admin-api.md lists them")},
 		{"/", anyUser, notFound("there is no such path: try /, /metrics, /healthz, /readyz, /debug/pprof/ or /api/")},
 	}
 	for path, f := range pageFiles() {

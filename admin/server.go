@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"net/http"
@@ -111,6 +112,9 @@ func Start(o Options) (*Server, error) {
 func (s *Server) Export(all ...prometheus.Collector) error {
 	return metrics.Register(s.registry, all...)
 }
+
+// WriteMetricsTable writes a Markdown table of the metrics that were exported.
+func (s *Server) WriteMetricsTable(w io.Writer) error { return metrics.WriteTable(w, s.registry) }
 
 // Show connects the page and the API to a running broker. It must be called at most once.
 func (s *Server) Show(source Source) {

@@ -3,6 +3,7 @@ package broker
 import (
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"syscall"
 	"time"
@@ -106,6 +107,14 @@ func (b *Broker) showAdmin() error {
 		metrics.Access(&b.node.Access.Metrics, b.access.auditDropped),
 		metrics.TLS(b.net.Metrics(), b.mqtt, b.certificates.servers),
 	)
+}
+
+// WriteMetricsTable writes a Markdown table of the metrics that the broker can export. It fails without an admin endpoint.
+func (b *Broker) WriteMetricsTable(w io.Writer) error {
+	if b.admin == nil {
+		return errors.New("this broker has no metrics: start it with millrace.admin.listen")
+	}
+	return b.admin.WriteMetricsTable(w)
 }
 
 // storeCollectors export the metrics of each directory. Where there are several, each series names its directory.

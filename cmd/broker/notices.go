@@ -26,7 +26,7 @@ func (b *Broker) logNotices(settings *config.Broker) {
 		b.log.Info("replication is not encrypted to nodes that allow that too", "setting", config.ReplicationEncryption)
 	}
 	if names := settings.Inactive(); len(names) > 0 {
-		b.log.Info("settings have no meaning here; docs/reference/inactive-settings.md says why", "settings", strings.Join(names, ","))
+		b.log.Info("settings have no meaning here; `millrace docs inactive-settings` says why", "settings", strings.Join(names, ","))
 	}
 }
 

@@ -65,22 +65,20 @@ A topic's value is the first one found in: the topic's configs, the broker's dyn
 configs, the broker's static settings, the default below. *Dynamic* settings, and all topic and group configs, can be
 altered while the broker runs. *Static* settings need a restart.
 
-Every setting on this page takes effect. Kafka's other settings are listed in [inactive-settings.md](inactive-settings.md).
+Every setting on this page takes effect. Kafka's other settings [do nothing here](inactive-settings.md#kafka-settings-that-do-nothing-here).
 `)
 	writeSections(&b, true, writeTable)
 	_, err := w.Write(b.Bytes())
 	return err
 }
 
-// WriteInactiveSettings writes docs/reference/inactive-settings.md.
+// WriteInactiveSettings writes the list of Kafka's settings that have no effect, with the reasons.
 func WriteInactiveSettings(w io.Writer) error {
 	var b bytes.Buffer
 	b.WriteString(`# Kafka settings that do nothing here
 
-<!-- Generated from the table in meta/config; do not edit. -->
-
 millrace recognizes these settings so that properties files and tools written for Apache Kafka keep working. The settings
-that take effect are in [configuration.md](configuration.md). Each paragraph applies to the settings listed below it.
+that take effect are in docs/reference/configuration.md. Each paragraph applies to the settings listed below it.
 `)
 	writeSections(&b, false, writeByReason)
 	_, err := w.Write(b.Bytes())

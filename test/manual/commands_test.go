@@ -7,23 +7,15 @@ import (
 	"testing"
 )
 
-// A row of docs/reference/commands.md begins like `topic create`, `list`, `describe`: later names share the parent of the first.
+// The tables follow the tasks of the help, so they would omit a command that belongs to no task.
 func TestCommandsPageHasEveryCommand(t *testing.T) {
 	page := readPage(t, "reference/commands.md")
-	listed := map[string]bool{}
-	for _, row := range regexp.MustCompile("(?m)^\\| `((?:[a-z][a-z-]* )*)([a-z][a-z-]*)[^|]*").FindAllStringSubmatch(page, -1) {
-		parent := row[1]
-		listed[parent+row[2]] = true
-		for _, name := range regexp.MustCompile(", `([a-z-]+)`").FindAllStringSubmatch(row[0], -1) {
-			listed[parent+name[1]] = true
-		}
-	}
 	commands := commandsBelow(t)
 	if len(commands) < 40 {
 		t.Errorf("the help shows only these commands: %q", commands)
 	}
 	for _, name := range commands {
-		if !listed[name] {
+		if !regexp.MustCompile("(?m)^\\| `" + name + "[ `]").MatchString(page) {
 			t.Errorf("docs/reference/commands.md has no row for %s", name)
 		}
 	}

@@ -1,6 +1,7 @@
 package manual
 
 import (
+	"flag"
 	"os"
 	"os/exec"
 	"strings"
@@ -9,22 +10,31 @@ import (
 	"millrace/test/brokertest"
 )
 
-func TestConfigurationPageIsCurrent(t *testing.T) { wantCurrent(t, "configuration") }
+var update = flag.Bool("update", false, "rewrite the generated parts of the pages")
 
-// The generated list is the last section of its page, so its headings are one level lower there.
-func TestInactiveSettingsAreCurrent(t *testing.T) {
-	want := strings.ReplaceAll("\n"+millrace(t, "docs", "inactive-settings"), "\n#", "\n##")
-	if !strings.HasSuffix(readPage(t, "reference/inactive-settings.md"), want) {
-		t.Error("docs/reference/inactive-settings.md does not end with what the program generates: run make docs")
+// generatedParts returns, by page, the text with which the page must end. What stands before its first line is written by hand.
+func generatedParts(t *testing.T) map[string]string {
+	parts := map[string]string{"reference/alerts.md": alertsTable(t)}
+	for _, name := range []string{"commands", "configuration", "metrics", "protocol"} {
+		parts["reference/"+name+".md"] = millrace(t, "docs", name)
 	}
+	return parts
 }
 
-func TestProtocolDocumentIsCurrent(t *testing.T) { wantCurrent(t, "protocol") }
-
-func wantCurrent(t *testing.T, page string) {
-	t.Helper()
-	if readPage(t, "reference/"+page+".md") != millrace(t, "docs", page) {
-		t.Errorf("docs/reference/%s.md is not what the program generates: run make docs", page)
+func TestGeneratedPartsAreCurrent(t *testing.T) {
+	for name, part := range generatedParts(t) {
+		page := readPage(t, name)
+		firstLine, _, _ := strings.Cut(part, "\n")
+		byHand, _, _ := strings.Cut(page, firstLine+"\n")
+		switch {
+		case page == byHand+part:
+		case !*update:
+			t.Errorf("docs/%s does not end with what is generated for it: run make docs", name)
+		default:
+			if err := os.WriteFile("../../docs/"+name, []byte(byHand+part), 0o644); err != nil {
+				t.Fatal(err)
+			}
+		}
 	}
 }
 

@@ -46,6 +46,8 @@ func exportedNames(t *testing.T) (is func(name string) bool, exported string) {
 // Every metric that a rule or the dashboard uses must be one that a broker exports.
 func TestAlertsLookAtMetricsThatExist(t *testing.T) {
 	rules, board := readDoc(t, "alerts.yml")+readDoc(t, "jmx-rules.yml"), readDoc(t, "grafana.json")
+	// A remedy may name a metric that only a cluster exports. test/manual checks those names.
+	rules = regexp.MustCompile(`description: >-\n( {12}.*\n)+`).ReplaceAllString(rules, "")
 	is, exported := exportedNames(t)
 	seen := 0
 	for _, name := range regexp.MustCompile(`millrace_[a-z_]+`).FindAllString(rules+board, -1) {

@@ -12,7 +12,10 @@ tests:
         alertname: MillraceGroupStuck
         exp_alerts:
           - exp_labels: {severity: warning, instance: a, group: g, topic: t, partition: "7", verdict: stuck}
-            exp_annotations: {summary: Group g does not advance in t:7}
+            exp_annotations: {<<: &MillraceGroupStuck {
+              description: "Look in the log of the member that is named, perhaps for a poison record.",
+              manual: "docs/poison-records.md"},
+              summary: Group g does not advance in t:7}
   - name: rebalances alert once for a group, even if it reads in between
     interval: 1m
     input_series:
@@ -24,7 +27,9 @@ tests:
         alertname: MillraceGroupRebalancing
         exp_alerts:
           - exp_labels: {severity: warning, instance: a, group: g}
-            exp_annotations: {summary: Rebalances keep group g from reading}
+            exp_annotations: {<<: &MillraceGroupRebalancing {
+              description: "Look for restarts or long pauses of the member that is named."},
+              summary: Rebalances keep group g from reading}
   - name: records that are about to expire, and those that have
     interval: 1m
     input_series:
@@ -37,9 +42,13 @@ tests:
         alertname: MillraceGroupRecordsExpiring
         exp_alerts:
           - exp_labels: {severity: critical, instance: a, group: g, topic: t}
-            exp_annotations: {summary: "In 10m 0s, retention deletes records of t that group g has not read"}
+            exp_annotations: {<<: &MillraceGroupRecordsExpiring {
+              description: "Raise the topic's retention to gain time, and then mend the consumer."},
+              summary: "In 10m 0s, retention deletes records of t that group g has not read"}
       - eval_time: 1m
         alertname: MillraceGroupRecordsSkipped
         exp_alerts:
           - exp_labels: {severity: critical, instance: a, group: g, topic: t}
-            exp_annotations: {summary: 5683 records of t were deleted before group g read them}
+            exp_annotations: {<<: &MillraceGroupRecordsSkipped {
+              description: "The records are gone from the topic. Have their source send them again, and raise the retention."},
+              summary: 5683 records of t were deleted before group g read them}

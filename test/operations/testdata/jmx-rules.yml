@@ -46,7 +46,12 @@ tests:
     alert_rule_test:
       - eval_time: 5m
         alertname: MillracePartitionsOffline
-        exp_alerts: [{exp_labels: {severity: critical}, exp_annotations: {summary: 4 partitions have no leader}}]
+        exp_alerts: [{exp_labels: {severity: critical}, exp_annotations: {<<: &MillracePartitionsOffline {
+              description: "If `millrace cluster status` names a log that cannot be opened, repair it. Otherwise start a broker that is
+                eligible to lead. If all are lost, start another replica, even with an empty disk. `millrace topic elect TOPIC
+                --unclean --execute` then gives up the records that only they had.",
+              manual: "docs/reference/damage.md#damaged-files"},
+              summary: 4 partitions have no leader}}]
 
   - name: requests have Kafka's label, and an idle API has no quantile
     interval: 1m

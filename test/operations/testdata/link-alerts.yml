@@ -15,5 +15,8 @@ tests:
         alertname: MillraceControllerLinkLost
         exp_alerts:
           - exp_labels: {severity: critical, instance: far, peer: "3"}
-            exp_annotations: {summary: "far is fenced: its link to the controller, node 3, is lost or slow"}
+            exp_annotations: {<<: &MillraceControllerLinkLost {
+              description: "Check routes, firewalls and packet loss between the two nodes that it names. Both are running. The fenced one
+                also raises MillraceNotLeader."},
+              summary: "far is fenced: its link to the controller, node 3, is lost or slow"}
       - {eval_time: 8m, alertname: MillraceControllerLinkLost, exp_alerts: []}

@@ -17,7 +17,10 @@ tests:
         alertname: MillraceQueueStuck
         exp_alerts:
           - exp_labels: {severity: warning, instance: a, group: stuck, topic: t, partition: "0"}
-            exp_annotations: {summary: Share group stuck does not finish its oldest record in t:0}
+            exp_annotations: {<<: &MillraceQueueStuck {
+              description: "Start a consumer, or restart the one that holds the oldest record.",
+              manual: "docs/queues.md#watching-a-queue"},
+              summary: Share group stuck does not finish its oldest record in t:0}
   - name: a queue that cannot load is stuck, though it has no lag to show
     interval: 1m
     input_series:
@@ -28,7 +31,7 @@ tests:
         alertname: MillraceQueueStuck
         exp_alerts:
           - exp_labels: {severity: warning, instance: a, group: broken, topic: t, partition: "0"}
-            exp_annotations: {summary: Share group broken does not finish its oldest record in t:0}
+            exp_annotations: {<<: *MillraceQueueStuck, summary: Share group broken does not finish its oldest record in t:0}
   - name: dead letters that wait, unlike those on their way
     interval: 1m
     input_series:
@@ -39,4 +42,7 @@ tests:
         alertname: MillraceDeadLettersWaiting
         exp_alerts:
           - exp_labels: {severity: warning, instance: a}
-            exp_annotations: {summary: 2 dead letters on a cannot be written}
+            exp_annotations: {<<: &MillraceDeadLettersWaiting {
+              description: "Create or fix the dead-letter topic.",
+              manual: "docs/queues.md#dead-letters"},
+              summary: 2 dead letters on a cannot be written}

@@ -11,5 +11,7 @@ tests:
     alert_rule_test:
       - eval_time: 8m
         alertname: MillraceRaftUnstable
-        exp_alerts: [{exp_labels: {severity: warning, instance: failing}, exp_annotations: {summary: failing sees frequent Raft elections}}]
+        exp_alerts: [{exp_labels: {severity: warning, instance: failing}, exp_annotations: {<<: &MillraceRaftUnstable {
+              description: "Look for packet loss, slow fsyncs or CPU throttling on the voters. Rolling restarts do not fire it."},
+              summary: failing sees frequent Raft elections}}]
       - {eval_time: 30m, alertname: MillraceRaftUnstable, exp_alerts: []}

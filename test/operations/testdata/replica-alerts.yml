@@ -31,9 +31,12 @@ tests:
       - eval_time: 6m
         alertname: MillraceISRFlapping
         exp_alerts:
-          - {exp_labels: {severity: warning, instance: turns}, exp_annotations: {summary: Followers of turns keep leaving the ISR}}
-          - {exp_labels: {severity: warning, instance: loop}, exp_annotations: {summary: Followers of loop keep leaving the ISR}}
-          - {exp_labels: {severity: warning, instance: both}, exp_annotations: {summary: Followers of both keep leaving the ISR}}
+          - {exp_labels: {severity: warning, instance: turns}, exp_annotations: {<<: &MillraceISRFlapping {
+              description: "Look for a follower that keeps restarting or has a saturated disk or network;
+                `millrace_replication_isr_exits_total` names it. A rolling restart or a reassignment does not fire it."},
+              summary: Followers of turns keep leaving the ISR}}
+          - {exp_labels: {severity: warning, instance: loop}, exp_annotations: {<<: *MillraceISRFlapping, summary: Followers of loop keep leaving the ISR}}
+          - {exp_labels: {severity: warning, instance: both}, exp_annotations: {<<: *MillraceISRFlapping, summary: Followers of both keep leaving the ISR}}
       - {eval_time: 40m, alertname: MillraceISRFlapping, exp_alerts: []}
 
   - name: a second failure costs the quorum after 20 minutes and resolves nothing, until the nodes are back after 40
@@ -50,25 +53,41 @@ tests:
     alert_rule_test:
       - eval_time: 20m
         alertname: MillracePartitionsOffline
-        exp_alerts: [{exp_labels: {severity: critical}, exp_annotations: {summary: 2 partitions have no leader}}]
+        exp_alerts: [{exp_labels: {severity: critical}, exp_annotations: {<<: &MillracePartitionsOffline {
+              description: "If `millrace cluster status` names a log that cannot be opened, repair it. Otherwise start a broker that is
+                eligible to lead. If all are lost, start another replica, even with an empty disk. `millrace topic elect TOPIC
+                --unclean --execute` then gives up the records that only they had.",
+              manual: "docs/reference/damage.md#damaged-files"},
+              summary: 2 partitions have no leader}}]
       - eval_time: 39m
         alertname: MillracePartitionsOffline
-        exp_alerts: [{exp_labels: {severity: critical}, exp_annotations: {summary: 2 partitions have no leader}}]
+        exp_alerts: [{exp_labels: {severity: critical}, exp_annotations: {<<: *MillracePartitionsOffline, summary: 2 partitions have no leader}}]
       - eval_time: 20m
         alertname: MillraceUnderMinISR
-        exp_alerts: [{exp_labels: {severity: critical}, exp_annotations: {summary: 2 partitions refuse acks=all}}]
+        exp_alerts: [{exp_labels: {severity: critical}, exp_annotations: {<<: &MillraceUnderMinISR {
+              description: "Bring a replica back, or run `millrace cluster remove` for a node that is gone for good. Lowering
+                `min.insync.replicas` resumes writes with fewer copies."},
+              summary: 2 partitions refuse acks=all}}]
       - eval_time: 39m
         alertname: MillraceUnderMinISR
-        exp_alerts: [{exp_labels: {severity: critical}, exp_annotations: {summary: 2 partitions refuse acks=all}}]
+        exp_alerts: [{exp_labels: {severity: critical}, exp_annotations: {<<: *MillraceUnderMinISR, summary: 2 partitions refuse acks=all}}]
       - eval_time: 20m
         alertname: MillraceAtMinISR
-        exp_alerts: [{exp_labels: {severity: warning}, exp_annotations: {summary: 2 partitions cannot afford to lose another replica}}]
+        exp_alerts: [{exp_labels: {severity: warning}, exp_annotations: {<<: &MillraceAtMinISR {
+              description: "Bring the missing replicas back, and stop no other node until they are in sync."},
+              summary: 2 partitions cannot afford to lose another replica}}]
       - eval_time: 20m
         alertname: MillraceUnderReplicated
-        exp_alerts: [{exp_labels: {severity: warning}, exp_annotations: {summary: 2 partitions have replicas out of sync}}]
+        exp_alerts: [{exp_labels: {severity: warning}, exp_annotations: {<<: &MillraceUnderReplicated {
+              description: "Start the follower if it is down. If `millrace_replication_lag_records` is not falling, check the follower's
+                log, disk and replication throttle."},
+              summary: 2 partitions have replicas out of sync}}]
       - eval_time: 20m
         alertname: MillraceBrokerFenced
-        exp_alerts: [{exp_labels: {severity: warning}, exp_annotations: {summary: 2 brokers are down or cut off}}]
+        exp_alerts: [{exp_labels: {severity: warning}, exp_annotations: {<<: &MillraceBrokerFenced {
+              description: "Start or reconnect the broker. If it is gone for good, run `millrace cluster remove ID`. Add a node first if
+                none is left to take its replicas, or pass `--lower-replication-factor`."},
+              summary: 2 brokers are down or cut off}}]
       - {eval_time: 40m, alertname: MillracePartitionsOffline, exp_alerts: []}
       - {eval_time: 40m, alertname: MillraceUnderMinISR, exp_alerts: []}
 
