@@ -262,13 +262,10 @@ test-arm64:
 	GOARCH=arm64 CGO_ENABLED=0 $(GO) test -short -vet=off -exec qemu-aarch64-static -skip 'FileThatWasCut|RelaxTimers' \
 		./perf ./packed ./engine/model ./kafka/recordbatch
 
-# These pages are written from the tables that the broker itself runs on; of inactive-settings.md, only the last section is.
+# The generated parts of the reference are listed in test/manual/generated_test.go.
 # The Helm chart can read no file outside itself.
-docs: build
-	./bin/millrace docs configuration > docs/reference/configuration.md
-	sed -i '/^## Kafka settings that do nothing here$$/,$$d' docs/reference/inactive-settings.md
-	./bin/millrace docs inactive-settings | sed 's/^#/##/' >> docs/reference/inactive-settings.md
-	./bin/millrace docs protocol > docs/reference/protocol.md
+docs:
+	CGO_ENABLED=0 $(GO) test -count=1 -vet=off ./test/manual -run '^TestGeneratedPartsAreCurrent$$' -update
 	cp docs/alerts.yml docs/grafana.json docs/jmx-rules.yml packaging/helm/millrace/files
 	sed -i -E 's/^(version|appVersion): .*/\1: $(NUMBER)/' packaging/helm/millrace/Chart.yaml
 

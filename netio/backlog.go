@@ -25,7 +25,7 @@ const (
 	// preferredDiscount divides the bytes of a reply with Exchange.Preferred.
 	preferredDiscount = 4
 	// frameCost is what a frame or a turn counts besides its bytes.
-	frameCost     = 1 << 10
+	frameCost = 1 << 10
 	// surplusRounds is how many rounds addSurplus remembers.
 	surplusRounds = 16
 )

@@ -63,7 +63,7 @@ func (w *webSocket) read(p []byte) (int, error) {
 	wireBytes := n
 	n = len(w.unframe(p[:0], in))
 	w.conn.loop.input.charge(&w.conn.input, wireBytes-n) // The caller charges the payload.
-	_ = w.send() // the poller reports a broken socket
+	_ = w.send()                                         // the poller reports a broken socket
 
 	if w.status != 0 {
 		s.readable = false

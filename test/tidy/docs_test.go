@@ -43,7 +43,7 @@ func constants(t *testing.T) func(dir string) map[string]int64 {
 	}
 }
 
-// formatPhrases gives, by package, phrases of docs/reference/format.md and the constants that fill them.
+// formatPhrases gives, by package, phrases of docs/contributing/format.md and the constants that fill them.
 var formatPhrases = map[string]map[string]string{
 	"engine/model": {
 		"Header frame, %d bytes":               "HeaderSize",
@@ -205,9 +205,9 @@ var formatPhrases = map[string]map[string]string{
 	},
 }
 
-// TestTidyFormatPage compares docs/reference/format.md with the code's versions, sizes, keys and kinds.
+// TestTidyFormatPage compares docs/contributing/format.md with the code's versions, sizes, keys and kinds.
 func TestTidyFormatPage(t *testing.T) {
-	page := strings.Join(strings.Fields(readPage(t, "reference/format.md")), " ")
+	page := strings.Join(strings.Fields(readPage(t, "contributing/format.md")), " ")
 	page = regexp.MustCompile(`(\d),(\d{3})`).ReplaceAllString(page, "$1$2")
 	required := regexp.MustCompile(`^kind[A-Z]|^[a-z]\w*Version$`)
 	of := constants(t)
@@ -224,12 +224,12 @@ func TestTidyFormatPage(t *testing.T) {
 				delete(values, name)
 			}
 			if want := fmt.Sprintf(phrase, args...); !strings.Contains(page, want) {
-				t.Errorf("docs/reference/format.md lacks %q (%s in %s)", want, names, dir)
+				t.Errorf("docs/contributing/format.md lacks %q (%s in %s)", want, names, dir)
 			}
 		}
 		for name := range values {
 			if required.MatchString(name) {
-				t.Errorf("%s in %s: add it to docs/reference/format.md and formatPhrases", name, dir)
+				t.Errorf("%s in %s: add it to docs/contributing/format.md and formatPhrases", name, dir)
 			}
 		}
 	}
@@ -237,7 +237,7 @@ func TestTidyFormatPage(t *testing.T) {
 
 // TestTidyFormatPageShowsGoldenBytes checks that the examples of format.md are the bytes that the encoders are tested against.
 func TestTidyFormatPageShowsGoldenBytes(t *testing.T) {
-	page := readPage(t, "reference/format.md")
+	page := readPage(t, "contributing/format.md")
 	for _, dir := range []string{"engine", "engine/model", "packed"} {
 		paths, _ := fs.Glob(repository, dir+"/testdata/*.hex")
 		if len(paths) == 0 {
@@ -245,7 +245,7 @@ func TestTidyFormatPageShowsGoldenBytes(t *testing.T) {
 		}
 		for _, path := range paths {
 			if golden, err := fs.ReadFile(repository, path); err != nil || !strings.Contains(page, string(golden)) {
-				t.Errorf("docs/reference/format.md does not show the bytes of %s (%v)", path, err)
+				t.Errorf("docs/contributing/format.md does not show the bytes of %s (%v)", path, err)
 			}
 		}
 	}
