@@ -15,7 +15,7 @@ import (
 // a name that is added here has to be supported in every later release.
 const released = `
 Broker Broker.Addresses Broker.AdminAddress Broker.Close Broker.ClusterID Broker.Expelled Broker.Healthy Broker.Impaired
-Broker.AwaitTurn Broker.MQTT Broker.NodeID Broker.Ready Broker.Reread
+Broker.AwaitTurn Broker.MQTT Broker.NodeID Broker.Ready Broker.Reread Broker.WriteMetricsTable
 ErrRemoved IsMember Open OpenStore PlanRestore Program Recover Repair Restoration RestoreOptions Role RoleOf Running SkipEntry
 StoredImage StoredTopicConfigs TierDirName
 `
