@@ -84,7 +84,7 @@ func warmBytes(s Settings) int64 {
 	fast := min(fastRate, fastRequests*float64(s.PerRequest)*batch, fastBatches*batch)
 	slow := min(slowRate, fast) // Both are in bytes per second.
 	if s.Rate > 0 {
-		fast = s.Rate * float64(s.PerRequest) * batch
+		fast = s.Rate * float64(max(s.PerRequest, 1)) * batch
 		slow = fast
 	}
 
