@@ -123,6 +123,51 @@ func TestAbandonedGroupAndItsReset(t *testing.T) {
 	}
 }
 
+func TestTopicThatTheGroupHasLeft(t *testing.T) {
+	w := newWorld(t, 1, 10)
+	w.join(1, prompt)
+	w.calm(30)
+
+	// The members read other topics from now on, and the offset stays behind.
+	w.unassigned, w.unsubscribed = true, true
+	for range 2 * attemptsMin {
+		w.join(1, testMember{dead: true})
+		w.calm(60)
+		w.join(0, prompt)
+		w.calm(60)
+		w.Epoch += 2 // A run between two rounds.
+		w.calm(60)
+	}
+	w.Rejoin = &Rejoin{Count: rejoinsMin}
+	w.join(1, testMember{dead: true})
+	w.calm(60)
+
+	w.Rejoin, w.unassigned, w.unsubscribed = nil, false, false
+	w.join(1, testMember{dead: true})
+	w.calm(10)
+	w.join(0, prompt)
+	for range attemptsMin {
+		w.calm(10)
+		w.Epoch += 2
+	}
+	w.troubled(1, Stuck, "keep starting and stopping")
+}
+
+func TestNewCoordinatorKnowsOfNoEarlierSkip(t *testing.T) {
+	w := newWorld(t, 1, 0)
+	w.rules.RetentionSeconds = 100
+	w.reset(0)
+	w.fill(50)
+	w.calm(200)
+
+	// The topic is empty and quiet, so the consumer never has an offset to commit.
+	w.join(1, testMember{read: 100, every: 1e9})
+	w.troubled(5, Skipped)
+	w.h = NewHistory()
+	w.calm(5)
+	w.stays(600, Current)
+}
+
 func TestConsumerThatNeverCommits(t *testing.T) {
 	w := newWorld(t, 2, 100)
 	w.join(1, testMember{read: 1000, every: 1e9})

@@ -88,9 +88,10 @@ func (r *round) findAttended() {
 		}
 
 		for i := range rest[:n] {
-			// Partitions have no member for a part of a rebalance.
 			p := &rest[i]
-			p.attended = read || (r.isRebalancing() && (p.attended || len(r.membership.Assigned) == 0))
+			p.left = !read && (p.left || (r.membership != nil && !r.isRebalancing()))
+			// Partitions have no member for a part of a rebalance.
+			p.attended = read || (r.isRebalancing() && !p.left && (p.attended || len(r.membership.Assigned) == 0))
 		}
 		rest = rest[n:]
 	}
@@ -126,7 +127,7 @@ func (r *round) countWait(p *position) {
 		p.restarts = min(p.restarts+1, attemptsMin)
 	}
 
-	if !p.hasUnread() && p.accounted >= p.log.Start {
+	if p.left || (!p.hasUnread() && p.accounted >= p.log.Start) {
 		p.stalled, p.restarts, p.disturbed = 0, 0, false
 	}
 	if !p.attended {
@@ -238,7 +239,7 @@ func (r *round) verdictOf(p *position, rd *reader) (_ Verdict, _ Cause, trouble 
 	switch {
 	case !r.judged:
 		return Unknown, ShortHistory, false
-	case r.keepsRejoining() && p.hasUnread() && (behind || r.now-p.movedAt > briskSpan):
+	case r.keepsRejoining() && !p.left && p.hasUnread() && (behind || r.now-p.movedAt > briskSpan):
 		return Rebalancing, Rejoins, true
 	case waits && p.restarts == attemptsMin && recent:
 		return Stuck, Restarts, true

@@ -58,6 +58,8 @@ type position struct {
 	jumped    bool // It has changed other than by reading since anchorAt.
 	readable  bool // An unread record is known to exist.
 	attended  bool
+	left      bool // The group's last members have not subscribed to its topic.
+	seen      bool // It has been judged with an answer of its leader.
 	disturbed bool // The members have changed since it last advanced.
 	trouble   bool
 }
@@ -143,6 +145,12 @@ func (p *position) held() bool { return p.hasUnread() && p.next >= p.log.Stable 
 // advance updates the position with what has happened in this round. byConsumer is false if no consumer can have committed.
 func (p *position) advance(r *round, byConsumer bool, readerRate float64) (jumped bool) {
 	log := p.log
+	// The consumer of an empty log has no reason to commit, so each new history would find the same old loss.
+	if !p.seen && p.attended && p.offset != uncommitted && log.Start == log.End {
+		p.accounted = max(p.accounted, log.Start)
+	}
+	p.seen = true
+
 	// A consumer that was refused at this very offset may have nothing to commit for a long time.
 	if (p.attended || p.moved) && !p.first && log.MissedFrom == p.accounted {
 		jumped = p.skip(p.accounted, log.MissedTo, r.now)

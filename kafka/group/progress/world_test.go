@@ -18,7 +18,7 @@ type world struct {
 	members []*testMember
 	rules   Log // Without segments.
 	Observation
-	rebalancing, unassigned, selfAssigned, leaderDown bool
+	rebalancing, unassigned, unsubscribed, selfAssigned, leaderDown bool
 }
 
 type testLog struct {
@@ -142,6 +142,9 @@ func (w *world) step() {
 	w.Membership, w.Commits = nil, nil
 	if len(w.members) > 0 && !w.selfAssigned {
 		w.Membership = &Membership{Rebalancing: w.rebalancing, AllRejoin: true, Subscribed: []model.TopicID{{}}}
+		if w.unsubscribed {
+			w.Membership.Subscribed = nil
+		}
 	}
 	for i, m := range w.members {
 		if !m.dead && !w.rebalancing {
