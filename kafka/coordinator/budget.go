@@ -12,19 +12,16 @@ import (
 type GroupBudget struct {
 	Evictions, Refusals atomic.Int64
 
-	store   *group.Store
-	loaded  atomic.Int64 // The coordinator's own memory; 0 while this node is not the coordinator.
-	history atomic.Int64 // The memory of its progress.History.
-	lines   logs.Limiter
+	store  *group.Store
+	loaded atomic.Int64 // The coordinator's own memory; 0 while this node is not the coordinator.
+	lines  logs.Limiter
 }
 
 // GroupBudget returns the figures of the groups' memory budget.
 func (s *Service) GroupBudget() *GroupBudget { return &s.groupBudget }
 
-// Used returns the memory of groups, in bytes.
-func (b *GroupBudget) Used() int64 { return b.usedByGroups() + b.history.Load() }
-
-func (b *GroupBudget) usedByGroups() int64 { return b.store.Bytes() + b.loaded.Load() }
+// Used returns the memory of groups, in bytes. It leaves out the history of their progress, which gives way to them.
+func (b *GroupBudget) Used() int64 { return b.store.Bytes() + b.loaded.Load() }
 
 const budgetIsFull = "groups: the memory budget is full; committed offsets are kept; " + group.WayOut
 

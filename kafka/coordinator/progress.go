@@ -20,6 +20,7 @@ const (
 	// The pause between two rounds grows with their work, so that they take under 1 % of a core.
 	roundPause       = time.Second
 	roundPerPosition = 100 * time.Microsecond
+	roundPerOmitted  = 10 * time.Microsecond // For a position that was read, but has no room in the history.
 	// historyShare is the part of the groups' budget that the history may have at most. It gets only what the groups leave free, so it
 	// never causes a refusal. Groups for which it has no room have no verdict.
 	historyShare = 4
@@ -51,29 +52,32 @@ func (s *Service) startWatching(tenure context.Context) {
 }
 
 func (s *Service) watch(tenure context.Context, h *progress.History) {
-	for positions := 0; sleep.For(tenure, roundPause+time.Duration(positions)*roundPerPosition); {
-		positions = s.runRound(tenure, h)
+	for positions, omitted := 0, 0; sleep.For(tenure, pauseAfter(positions, omitted)); {
+		positions, omitted = s.runRound(tenure, h)
 	}
 	s.watcher.change(func() {
 		if s.watcher.history == h {
 			s.watcher.history = nil
-			s.groupBudget.history.Store(0)
 		}
 	})
 }
 
-// runRound judges all groups once, and returns the number of their positions.
-func (s *Service) runRound(ctx context.Context, h *progress.History) (positions int) {
-	if s.groupBudget.Used() == 0 { // There is no group, and none to forget.
-		return 0
+func pauseAfter(positions, omitted int) time.Duration {
+	return roundPause + time.Duration(positions)*roundPerPosition + time.Duration(omitted)*roundPerOmitted
+}
+
+// runRound judges all groups once, and returns the round's History.Size.
+func (s *Service) runRound(ctx context.Context, h *progress.History) (positions, omitted int) {
+	if s.groupBudget.Used() == 0 && len(h.Groups()) == 0 { // There is no group, and none to forget.
+		return 0, 0
 	}
 	live, memberships, ok := s.memberships(h)
 	if !ok {
-		return 0
+		return 0, 0
 	}
 
 	limit := s.node.Config.Memory.Groups
-	room := int(min(limit/historyShare, limit-s.groupBudget.usedByGroups()))
+	room := int(min(limit/historyShare, limit-s.groupBudget.Used()))
 	image := s.node.Image()
 	topicOf := func(id model.ShardID) string {
 		if t, p := image.Partition(id); p != nil {
@@ -104,14 +108,13 @@ func (s *Service) runRound(ctx context.Context, h *progress.History) (positions 
 		}
 	}
 
-	bytes, positions := h.Size()
-	s.groupBudget.history.Store(int64(bytes))
+	positions, omitted = h.Size()
 	var questions []progress.Question
 	s.watcher.change(func() { questions = h.Questions() })
 	answers := s.askLeaders(ctx, questions)
 	now := float64(s.now().Unix) / 1e3
 	s.watcher.change(func() { h.Judge(now, answers) })
-	return positions
+	return positions, omitted
 }
 
 // memberships returns the sorted ids of the groups that have members, and the membership of each, which is nil if they have just left.

@@ -60,6 +60,19 @@ func TestEveryNodeGivesTheSameVerdict(t *testing.T) {
 	awaitText(t, coordinator.Broker, "/api/group?id=all-right", `"verdict":"unknown","cause":"no_answer"`)
 }
 
+// The alert on the budget says that refusals are near, and the history causes none.
+func TestHistoryLeavesTheUsedBudgetAlone(t *testing.T) {
+	b := startWithPage(t, nil)
+	topic := b.CreateTopic(t, "orders", 1, nil)
+	committer := &bt.Member{Group: "g", Generation: -1}
+	bt.Dial(t, b.Addr).Request(committer.CommitRequest(topic, 0, nil), 8)
+	const used = `millrace_budget_bytes{budget="groups"}`
+	before := b.Metric(t, used)
+
+	awaitText(t, b, "/api/group?id=g", `"behind_seconds":\d`)
+	bt.Want(t, "the bytes used", b.Metric(t, used), before)
+}
+
 func TestPageShowsVerdicts(t *testing.T) {
 	browser := startChromium(t)
 	b := startWithPage(t, map[string]string{"group.initial.rebalance.delay.ms": "0"})

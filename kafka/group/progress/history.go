@@ -74,7 +74,7 @@ type History struct {
 	round      uint32
 	now        float64
 
-	bytes, positions int // Of this round's observations.
+	bytes, positions, omitted int // Of this round's observations.
 
 	merged  []position // Scratch space, as is readers.
 	readers []reader
@@ -110,8 +110,8 @@ func NewHistory() *History {
 	return &History{groups: map[string]*group{}, partitions: map[model.ShardID]*partition{}, round: 1}
 }
 
-// Size returns the memory, in bytes, and the number of positions of the groups that this round has observed.
-func (h *History) Size() (bytes, positions int) { return h.bytes, h.positions }
+// Size returns the number of positions that this round has observed so far, and that of those for which it had no room.
+func (h *History) Size() (positions, omitted int) { return h.positions, h.omitted }
 
 // Membership returns a group's last membership, or nil.
 func (h *History) Membership(id string) *Membership {
@@ -126,7 +126,8 @@ func (h *History) Membership(id string) *Membership {
 func (h *History) Observe(o *Observation, bytesMax int, topicOf func(model.ShardID) string) {
 	m := cmp.Or(o.Membership, &Membership{})
 	own := groupBytes + len(o.ID) + memberBytes*len(m.Members) + assignedBytes*(len(m.Assigned)+len(m.Subscribed))
-	if h.bytes+own+max(len(o.Commits), len(m.Assigned))*(positionBytes+partitionBytes) > bytesMax {
+	if n := max(len(o.Commits), len(m.Assigned)); h.bytes+own+n*(positionBytes+partitionBytes) > bytesMax {
+		h.omitted += n
 		return
 	}
 
@@ -248,7 +249,7 @@ func (h *History) Judge(now float64, answers []Answer) {
 	}
 	clear(h.asked)
 	h.asked, h.merged = h.asked[:0], nil
-	h.bytes, h.positions = 0, 0
+	h.bytes, h.positions, h.omitted = 0, 0, 0
 	h.now = now
 	h.round++
 }

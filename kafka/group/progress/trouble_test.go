@@ -253,7 +253,10 @@ func TestAccountedBytesAreNearTheHeap(t *testing.T) {
 				}
 				h.Observe(&o, bytesMax, func(model.ShardID) string { return "t" })
 			}
-			accounted, _ = h.Size()
+			accounted = h.bytes
+			if positions, omitted := h.Size(); positions+omitted != 10_000 {
+				t.Fatalf("of 10000 positions, %d are counted as observed and %d as omitted", positions, omitted)
+			}
 			var answers []Answer
 			for _, q := range h.Questions() {
 				answers = append(answers, Answer{Known: true, End: int64(round), Findings: make([]Finding, len(q.Probes))})
