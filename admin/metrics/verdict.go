@@ -13,7 +13,8 @@ import (
 )
 
 // groupVerdicts returns a function that exports the verdicts of up to census.LagsMax groups, the worst first. Only partitions that
-// are in trouble have series of their own, and the reports limit those to as many.
+// are in trouble have series of their own, and the reports limit those to as many. A group in trouble that is beyond that limit
+// has one series without a partition.
 func groupVerdicts(c *collector, s *coordinator.Service) func(out chan<- prometheus.Metric) {
 	verdict := c.describe("group_verdict", "1 for a group's verdict, which is that of its worst partition.", "group", "verdict")
 	behind := c.describe("group_lag_seconds", "Age of a group's oldest unread record, by the time of its arrival.", "group")
@@ -38,14 +39,11 @@ func groupVerdicts(c *collector, s *coordinator.Service) func(out chan<- prometh
 			if r.BehindSeconds != nil {
 				send(behind, *r.BehindSeconds, group)
 			}
-			if r.Trouble && r.Summary != "" && len(r.Partitions) == 0 {
+			if r.Trouble && len(r.Partitions) == 0 {
 				send(trouble, 1, group, "", "", string(r.Verdict))
 			}
 
 			for _, p := range r.Partitions {
-				if !p.Trouble {
-					break
-				}
 				number := strconv.Itoa(int(p.Partition))
 				send(trouble, 1, group, p.Topic, number, string(p.Verdict))
 				if p.ExpiresInSeconds != nil {

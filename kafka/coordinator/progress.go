@@ -200,7 +200,8 @@ func (s *Service) localReports(q ReportsQuery) (reports []progress.Report) {
 
 	for i, room := 0, detailsMax; i < len(reports) && room > 0 && q.Detail.Covers(&reports[i]); i++ {
 		if r, ok := s.Report(escape.ParseID(reports[i].Group), true /* detailed */, sees); ok {
-			r.Partitions = r.Partitions[:min(len(r.Partitions), room)]
+			kept := q.Detail.Select(&r)
+			r.Partitions = slices.Clone(kept[:min(len(kept), room)]) // This frees the others.
 			reports[i] = r
 			room -= len(r.Partitions)
 		}

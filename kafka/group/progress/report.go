@@ -97,6 +97,14 @@ const (
 // Covers reports whether a report is to have them.
 func (d Detail) Covers(r *Report) bool { return d == OfAll || (d == OfTroubled && r.Trouble) }
 
+// Select returns the partitions of a report that are to be kept. OfTroubled keeps only those in trouble.
+func (d Detail) Select(r *Report) []Partition {
+	if calm := slices.IndexFunc(r.Partitions, func(p Partition) bool { return !p.Trouble }); d == OfTroubled && calm >= 0 {
+		return r.Partitions[:calm]
+	}
+	return r.Partitions
+}
+
 // Groups returns the ids of all groups, in order.
 func (h *History) Groups() []string { return slices.Sorted(maps.Keys(h.groups)) }
 

@@ -21,6 +21,9 @@ func TestOneStuckPartitionOfTwelve(t *testing.T) {
 		if r.Partitions[1].Verdict != Current || r.Member == nil {
 			t.Errorf("the next worst is %+v, and the member %v", r.Partitions[1], r.Member)
 		}
+		if troubled, all := len(OfTroubled.Select(&r)), len(OfAll.Select(&r)); troubled != 1 || all != 12 {
+			t.Errorf("%d partitions are selected as troubled, and %d in all", troubled, all)
+		}
 		w.stays(7200, Stuck)
 		wantNear(t, "the time behind", w.report().BehindSeconds, w.now-began-60, 0.01)
 
