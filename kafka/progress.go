@@ -28,9 +28,10 @@ func (s *Server) queuePositions(ctx context.Context, groups []string) map[string
 
 	image, byGroup := s.node.Image(), map[string][]progress.Commit{}
 	for _, q := range queues {
-		if t := image.TopicByName([]byte(q.Topic)); t != nil && !q.Unknown && q.Lag >= 0 {
+		if t := image.TopicByName([]byte(q.Topic)); t != nil && q.Lag >= 0 {
 			id := model.ShardID{Topic: t.ID, Partition: q.Partition}
-			byGroup[q.Group] = append(byGroup[q.Group], progress.Commit{ID: id, Offset: q.Start, Unfinished: q.Lag, Holder: q.Holder})
+			byGroup[q.Group] = append(byGroup[q.Group],
+				progress.Commit{ID: id, Offset: q.Start, Unfinished: q.Lag, Holder: q.Holder, Unanswered: q.Unknown})
 		}
 	}
 	for _, list := range byGroup {

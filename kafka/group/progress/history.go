@@ -40,6 +40,7 @@ type Commit struct {
 	// Share groups have these in place of At.
 	Unfinished int64
 	Holder     string // The id of the member that has the record at Offset.
+	Unanswered bool   // The leader has not told the state, so only ID is set.
 }
 
 // Rejoin is a running consumer that has lost its membership and has joined anew.
@@ -166,6 +167,9 @@ func (h *History) Observe(o *Observation, bytesMax int, topicOf func(model.Shard
 		if len(old) > 0 && old[0].log.ID == c.ID {
 			p = old[0]
 		} else {
+			if c.Unanswered {
+				c.Offset = uncommitted
+			}
 			p = newPosition(h.partition(c.ID), &c)
 		}
 		if h.use(p.log, topicOf) {

@@ -188,3 +188,25 @@ func TestNoVerdictWithoutHistory(t *testing.T) {
 	w.leaderDown = false
 	w.troubled(20, FallingBehind)
 }
+
+func TestQueueWhoseLeaderDoesNotAnswer(t *testing.T) {
+	w := newWorld(t, 2, 100)
+	w.Share = true
+	w.join(1, prompt)
+	for _, forgets := range []bool{false, true} {
+		w.calm(30)
+		w.stays(10, Current)
+		if forgets {
+			w.h = NewHistory()
+		}
+
+		w.logs[1].unanswered = true
+		w.stays(200, Unknown)
+		if r := w.report(); r.Cause != NoAnswer || r.Lag != nil {
+			t.Errorf("got %+v", r)
+		}
+		w.logs[1].unanswered = false
+	}
+	w.calm(30)
+	w.stays(10, Current)
+}

@@ -40,7 +40,7 @@ func (r *round) judge(readers []reader) []reader {
 			if !r.share {
 				at = int(p.owner + 1)
 			}
-			if p.log.Known {
+			if p.answered() {
 				f(p, &readers[at])
 			}
 		}
@@ -60,7 +60,7 @@ func (r *round) judge(readers []reader) []reader {
 	each(r.decide)
 
 	for i := range r.positions {
-		if p := &r.positions[i]; !p.log.Known {
+		if p := &r.positions[i]; !p.answered() {
 			p.verdict, p.cause, p.trouble, p.expiry = Unknown, NoAnswer, false, Never
 		}
 	}

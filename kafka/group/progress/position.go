@@ -62,6 +62,8 @@ type position struct {
 	seen      bool // It has been judged with an answer of its leader.
 	disturbed bool // The members have changed since it last advanced.
 	trouble   bool
+
+	unanswered bool // See Commit.
 }
 
 func newPosition(log *partition, c *Commit) position {
@@ -113,6 +115,10 @@ func (p *position) repeats(now float64) bool {
 
 // observeQueue precedes observe for a share group. A change of its start offset counts as a commit.
 func (p *position) observeQueue(c *Commit, lastRound float64) {
+	p.unanswered = c.Unanswered
+	if c.Unanswered {
+		c.Offset, c.Unfinished = p.offset, p.lag
+	}
 	p.lag = c.Unfinished
 	c.At = p.committedAt
 	if c.Offset != p.offset {
@@ -136,6 +142,9 @@ func (p *position) ask() {
 		p.log.Probes = append(p.log.Probes, probe)
 	}
 }
+
+// answered reports whether this round has the facts for a verdict.
+func (p *position) answered() bool { return p.log.Known && !p.unanswered }
 
 func (p *position) hasUnread() bool { return p.next < p.log.End }
 

@@ -195,7 +195,7 @@ func (g *group) member(i int32) *Member {
 // behind returns the age of the oldest unread record, if that is known.
 func (p *position) behind(now float64) (seconds float64, known bool) {
 	switch {
-	case !p.log.Known || (p.offset == uncommitted && p.lag > 0 && !p.trouble):
+	case !p.answered() || (p.offset == uncommitted && p.lag > 0 && !p.trouble):
 		return 0, false
 	case !p.hasUnread():
 		return 0, true
@@ -206,7 +206,7 @@ func (p *position) behind(now float64) (seconds float64, known bool) {
 // readRate returns the records a second that the position advances by, if that is known.
 func (p *position) readRate() (rate float64, known bool) {
 	switch {
-	case !p.log.Known:
+	case !p.answered():
 		return 0, false
 	case p.verdict == Stuck || p.verdict == NoMember || p.verdict == Rebalancing:
 		return 0, true
@@ -260,7 +260,7 @@ func (g *group) addFigures(r *Report, positions []*position, now float64) {
 	for _, p := range positions {
 		r.Skipped += p.skipped
 		skippedAt = max(skippedAt, p.skippedAt)
-		if !p.log.Known {
+		if !p.answered() {
 			answered = false
 			continue
 		}

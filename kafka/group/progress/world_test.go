@@ -30,6 +30,7 @@ type testLog struct {
 	poison, markers      int64 // It cannot be read; none from here on is a record.
 	open                 int64 // The first offset of an open transaction.
 	missedFrom, missedTo int64
+	unanswered           bool      // The state of the share group cannot be loaded.
 	segments             []Segment // With absolute times.
 }
 
@@ -158,7 +159,9 @@ func (w *world) step() {
 		if w.Membership != nil && !w.Share && !w.unassigned {
 			w.Membership.Assigned = append(w.Membership.Assigned, Assignment{idOf(i), int32(i % len(w.members))})
 		}
-		if l.committed != uncommitted {
+		if l.unanswered {
+			w.Commits = append(w.Commits, Commit{ID: idOf(i), Unanswered: true})
+		} else if l.committed != uncommitted {
 			w.Commits = append(w.Commits, Commit{ID: idOf(i), Offset: l.committed, At: l.committedAt, Unfinished: int64(l.end) - l.committed})
 		}
 	}
