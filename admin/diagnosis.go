@@ -103,7 +103,7 @@ func (s *Server) watch(r *request, c caller, window windowQuery) (sample diagnos
 	}
 
 	sample = v.gatherSample(window, before, opened)
-	sample.Groups = v.groupSamples(c, sample.Seconds)
+	sample.Groups, sample.GroupsMissing = v.groupSamples(c, sample.Seconds)
 	sample.Transactions = v.transactionSamples(c)
 	sample.Health = v.clusterState().Findings
 	return sample, refusal

@@ -11,10 +11,12 @@ import (
 	"millrace/perf/diagnosis"
 )
 
-// groupSamples returns the groups that are in trouble or have lag, as far as a caller may see them and their topics.
-func (v *view) groupSamples(c caller, seconds float64) (groups []diagnosis.Group) {
+// groupSamples returns the groups that are in trouble or have lag, as far as a caller may see them and their topics. missing is
+// set if the coordinator has not answered.
+func (v *view) groupSamples(c caller, seconds float64) (groups []diagnosis.Group, missing bool) {
 	q := coordinator.ReportsQuery{Hidden: v.hiddenTopics(c), Detail: progress.OfAll, LagMin: diagnosis.LagMin}
-	for _, r := range v.Kafka.Groups().Reports(q) {
+	reports, answered := v.Kafka.Groups().AwaitReports(q, sampleTimeout)
+	for _, r := range reports {
 		if !c.sees(acl.Group, escape.ParseID(r.Group)) || r.Summary == "" {
 			continue
 		}
@@ -26,7 +28,7 @@ func (v *view) groupSamples(c caller, seconds float64) (groups []diagnosis.Group
 		}
 		groups = append(groups, g)
 	}
-	return groups
+	return groups, !answered
 }
 
 // findingOf returns the cause that diagnose names for a verdict, or "" if that is no trouble.

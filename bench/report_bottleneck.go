@@ -40,6 +40,7 @@ func (m *measurement) diagnoseCluster(ctx context.Context) *diagnosis.Report {
 // transactions, because they may be anybody's. The load knows its own from its responses.
 func diagnoseResources(sample diagnosis.Sample) *diagnosis.Report {
 	sample.Health, sample.Groups, sample.Transactions = nil, nil, nil
+	sample.GroupsMissing = false
 	for at := range sample.Nodes {
 		n := &sample.Nodes[at]
 		if n.State != diagnosis.Measured {

@@ -164,14 +164,23 @@ const detailsMax = 20_000
 // Reports returns the reports of groups, the worst first, from whichever node coordinates. It lacks the groups that have no history,
 // and is empty if that node does not answer or runs an earlier release.
 func (s *Service) Reports(q ReportsQuery) []progress.Report {
-	at := s.node.ControllerID()
-	if !s.node.Clustered() || at == s.node.ID || at < 0 {
-		return s.localReports(q)
-	}
-	ctx, cancel := context.WithTimeout(s.running, reportsWait)
-	defer cancel()
-	reports, _ := reportsQuery.Ask(ctx, s.node.RPC, at, q)
+	reports, _ := s.AwaitReports(q, reportsWait)
 	return reports
+}
+
+// AwaitReports is Reports with another bound on the wait, and tells whether a coordinator has answered.
+func (s *Service) AwaitReports(q ReportsQuery, wait time.Duration) (_ []progress.Report, answered bool) {
+	at := s.node.ControllerID()
+	switch {
+	case !s.node.Clustered() || at == s.node.ID:
+		return s.localReports(q), true
+	case at < 0:
+		return nil, false
+	}
+	ctx, cancel := context.WithTimeout(s.running, wait)
+	defer cancel()
+	reports, err := reportsQuery.Ask(ctx, s.node.RPC, at, q)
+	return reports, err == nil
 }
 
 func (s *Service) localReports(q ReportsQuery) (reports []progress.Report) {

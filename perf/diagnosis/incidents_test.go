@@ -107,6 +107,7 @@ func TestVerdictsOfGroups(t *testing.T) {
 	undecided := group("")
 	undecided.Undecided = true
 	f("", "Watch for 30 seconds", undecided)
+	checkSample(t, "", "groups were not looked at", func(s *Sample) { s.GroupsMissing = true })
 }
 
 func TestOpenTransactions(t *testing.T) {

@@ -12,6 +12,8 @@ type Sample struct {
 	Health       Conditions    `json:"health,omitempty"`
 	Groups       []Group       `json:"groups,omitempty"`       // Those in trouble or with a lag of LagMin or more, the worst first.
 	Transactions []Transaction `json:"transactions,omitempty"` // Those that have been open for a second or more.
+
+	GroupsMissing bool `json:"groups_missing,omitempty"` // The coordinator has not answered.
 }
 
 // State says whether a node was measured, or else why not.
@@ -228,7 +230,7 @@ type Topic struct {
 type Group struct {
 	ID        string     `json:"id"`
 	Members   int        `json:"members"`
-	Seconds   float64    `json:"seconds"` // Between the two readings.
+	Seconds   float64    `json:"seconds"` // The length of the window.
 	Positions []Position `json:"positions"`
 
 	// The coordinator has judged the group, from a history that is longer than the window.
