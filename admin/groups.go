@@ -195,7 +195,7 @@ func (v *view) groups(p *parameters) (any, error) {
 		case "rate":
 			return byRate(a.ReadRate, b.ReadRate)
 		case "verdict":
-			return cmp.Or(progress.Compare(&a.Status, &b.Status), strings.Compare(a.ID, b.ID))
+			return cmp.Or(progress.Compare(&a.Status, &b.Status), cmp.Compare(b.lag, a.lag), strings.Compare(a.ID, b.ID))
 		}
 		return strings.Compare(a.ID, b.ID)
 	})

@@ -1,5 +1,5 @@
-// The admin page's overview, which says whether anything is wrong and who lags, and its view of the node that serves the page.
-// Values become text nodes only.
+// The admin page's overview, which says whether anything is wrong and which groups are worst off, and its view of the node that
+// serves the page. Values become text nodes only.
 
 import { clusterFaults, linesOf } from "./cluster.js";
 import { percent } from "./diagnosis.js";
@@ -46,7 +46,7 @@ export function overviewView(kit) {
     chart("Produce latency", kit.seconds, [{ column: "produce_p50_seconds", name: "p50" }, { column: "produce_p99_seconds", name: "p99" }]),
   ];
   const trafficTitle = h("h2"), traffic = h("section", {}, trafficTitle, h("div", { class: "grid" }, ...charts.map((c) => c.element)));
-  const lagging = kit.table("Groups with the most lag", kit.groupColumns, (g) => g.id);
+  const worst = kit.table("Groups, the worst first", kit.groupColumns, (g) => g.id);
   const busiest = kit.table("Busiest topics", kit.topicColumns, (t) => t.id);
   const listeners = kit.table("Addresses for clients", /** @type {Column<Listener>[]} */ ([
     { title: "Listener", text: (l) => l.name }, { title: "bootstrap.servers", text: (l) => l.bootstrap_servers },
@@ -55,13 +55,13 @@ export function overviewView(kit) {
   const addresses = h("section", { hidden: true }, h("h2", {}, "Addresses for clients"), listeners.element);
   return {
     title: "Overview",
-    elements: [which, verdict, facts.element, addresses, h("h2", {}, "Groups with the most lag"), lagging.element,
+    elements: [which, verdict, facts.element, addresses, h("h2", {}, "Groups, the worst first"), worst.element,
       h("h2", {}, "Busiest topics"), busiest.element, traffic],
     async update() {
       const all = kit.seesCluster();
       traffic.hidden = !all;
       const [o, groups, topics, points, cluster, open] = await Promise.all([
-        kit.ask("overview"), kit.ask("groups", { sort: "lag", limit: listed }), kit.ask("topics", { sort: "rate", limit: listed }),
+        kit.ask("overview"), kit.ask("groups", { sort: "verdict", limit: listed }), kit.ask("topics", { sort: "rate", limit: listed }),
         all ? kit.clusterPoints() : [], all && kit.ask("cluster"), all && kit.ask("transactions", { limit: 1 })]);
       /** @type {import("./cluster.js").ClusterNode[]} */
       const nodes = all ? cluster.nodes : [];
@@ -75,9 +75,7 @@ export function overviewView(kit) {
       verdict.replaceChildren(...faults.map(([text, view]) =>
         h("p", { class: "bad" }, kit.visible(text), " ", h("a", { href: kit.go(view, {}) }, "Details"))));
       if (all && !faults.length) verdict.append(h("p", { class: "good" }, "All nodes are healthy, and all replicas are in sync."));
-      lagging.update(groups.rows.filter((/** @type {{lag: number, unknown: number}} */ g) => g.lag > 0 || g.unknown > 0),
-        groups.unranked ? `No recently used group has lag; ${whole(groups.unranked)} others were not looked at.` :
-          groups.total ? "No group has lag." : "There are no groups to show.");
+      worst.update(groups.rows, "There are no groups to show.");
       busiest.update(topics.rows, "There are no topics to show.");
       const missing = kit.nodesMissing();
       kit.setText(trafficTitle, nodes.length < 2 ? "Traffic" : "Traffic of all nodes" + (missing.length ? " but " + missing.join(", ") : ""));

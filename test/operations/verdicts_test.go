@@ -80,6 +80,9 @@ func TestPageShowsVerdicts(t *testing.T) {
 
 	const verdicts = `[...document.querySelectorAll('td[data-label="Verdict"] span')].map((e) => e.innerText + ":" + e.className).join()`
 	for _, width := range []int{1280, 390} {
+		browser.show("http://"+b.AdminAddr+"/#/", width, 900, "light")
+		browser.await("the overview's worst first", verdicts+` === "skipped:alarm,current:"`)
+		browser.wantFit("the overview")
 		browser.show("http://"+b.AdminAddr+"/#/groups", width, 900, "light")
 		browser.await("the worst first", verdicts+` === "skipped:alarm,current:"`)
 		browser.wantFit("the list")
