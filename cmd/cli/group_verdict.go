@@ -90,7 +90,8 @@ func expiryCell(s *progress.Status) string {
 // printVerdict explains a verdict that the table does not say enough about.
 func printVerdict(a *base.App, f *remote.Flags, d *groupDescription) {
 	switch {
-	case d.Trouble || d.Verdict == progress.CatchingUp || d.Verdict == progress.Rebalancing || d.Cause == progress.Overdue || d.Skipped > 0:
+	case d.Trouble, d.Verdict == progress.CatchingUp, d.Verdict == progress.Rebalancing, d.Skipped > 0,
+		d.Cause == progress.Overdue, d.Cause == progress.NoCommit:
 		escape.Fprintf(a.Err, "millrace: group %s %s\n", d.Group, strings.TrimSpace(d.Summary+" "+d.Advice))
 	case strings.HasSuffix(d.State, "Rebalance"):
 		escape.Fprintf(a.Err, "millrace: group %s is rebalancing (%s), and shows no assignments until that ends\n", d.Group, d.State)
@@ -98,10 +99,16 @@ func printVerdict(a *base.App, f *remote.Flags, d *groupDescription) {
 
 	shown := 0
 	for _, r := range d.Partitions {
-		if r.Verdict == progress.Stuck && (r.Cause == "" || r.Cause == progress.Restarts) && d.Type != typeShare && shown < stuckShownMax {
-			printPoisonCommands(a, f, d.Group, &r)
-			shown++
+		deleted := r.Current != nil && *r.Current+1 < r.start // The record at the log start is not the one that has failed.
+		if r.Verdict != progress.Stuck || (r.Cause != "" && r.Cause != progress.Restarts) || d.Type == typeShare || deleted {
+			continue
 		}
+		if shown == stuckShownMax {
+			fmt.Fprintln(a.Err, "\nThe same commands serve for the other stuck partitions, with their numbers and offsets.")
+			return
+		}
+		printPoisonCommands(a, f, d.Group, &r)
+		shown++
 	}
 }
 

@@ -125,7 +125,8 @@ func DiagnoseNamed(s Sample, names map[int32]string) Report {
 	a.add(true, a.refusedConnections())
 	a.add(true, a.blockedWrites())
 	a.add(true, a.openTransactions())
-	a.add(true, a.troubledGroups(StuckPartition, SkippedRecords, Rebalancing))
+	a.add(true, a.troubledGroups(SkippedRecords))
+	a.add(true, a.troubledGroups(StuckPartition, Rebalancing))
 	a.noteHealth()
 
 	// No hardware lifts a quota, but one that holds back a small part of the traffic matters less than what all clients wait for.

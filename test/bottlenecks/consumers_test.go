@@ -55,7 +55,7 @@ func TestGrowingLagWithIdleMembers(t *testing.T) {
 		time.Sleep(growing)
 
 		f := s.named(diagnosis.GrowingLag, `group "billing"`)
-		if !strings.Contains(f.Advice, "More members cannot help: it has 3 for 2") {
+		if !strings.Contains(f.Advice, "More members cannot help: each partition has") {
 			t.Errorf("want no more members, got %q", f.Advice)
 		}
 		for _, stop := range stops {

@@ -79,7 +79,7 @@ func (g *group) explain(r *Report, worst *position, all []*position) (summary, a
 		advice = g.scalingAdvice(worst, all)
 	case Skipped:
 		summary = fmt.Sprintf("has skipped records in %s.", where)
-		advice = "The records are gone from the topic. A consumer with auto.offset.reset=latest has also passed over the rest of its backlog."
+		advice = "The records are gone from the topic. If its auto.offset.reset is latest, it has also passed over the rest of its backlog."
 		if worst.growing > 0 || worst.expiry != Never {
 			advice += " " + g.scalingAdvice(worst, all)
 		}
@@ -91,7 +91,10 @@ func (g *group) explain(r *Report, worst *position, all []*position) (summary, a
 		summary += fmt.Sprintf(" %d records were deleted unread, the last of them by %s.",
 			r.Skipped, r.SkippedAt.Format("2006-01-02 15:04:05 MST"))
 	}
-	if r.ExpiresInSeconds != nil {
+	switch {
+	case r.Trouble && worst != nil && worst.overtaken():
+		summary += fmt.Sprintf(" Retention has passed its committed offset %d, so only records that it has fetched already are safe.", worst.offset)
+	case r.ExpiresInSeconds != nil:
 		summary += fmt.Sprintf(" At the present rates, retention deletes unread records in %s.", Span(*r.ExpiresInSeconds))
 	}
 	if r.Trouble && (r.Verdict == Skipped || (r.ExpiresInSeconds != nil && *r.ExpiresInSeconds <= expiryHorizon)) {
@@ -155,7 +158,11 @@ func (g *group) explainRebalance(r *Report, worst *position) (summary, advice st
 }
 
 func (g *group) explainStuck(r *Report, where string, worst *position) (summary, advice string) {
-	summary = fmt.Sprintf("is stuck in %s, at offset %d and %d records behind.", where, worst.next, worst.lag)
+	at := worst.next
+	if worst.overtaken() {
+		at = worst.offset
+	}
+	summary = fmt.Sprintf("is stuck in %s, at offset %d and %d records behind.", where, at, worst.lag)
 	if r.Member != nil {
 		summary += fmt.Sprintf(" It is assigned to %s.", r.Member)
 	}
@@ -230,8 +237,8 @@ func (g *group) scalingAdvice(worst *position, all []*position) string {
 		return fmt.Sprintf("More members cannot help, since %d have no partition. An assignor that spreads the partitions of all topics, "+
 			"such as cooperative-sticky, would use them.", idle)
 	case own.partitions == 1 && members >= total.partitions:
-		return fmt.Sprintf("More members cannot help: it has %d for %d partitions, and each partition has one reader. %s "+
-			"More partitions would let more members work, but move keys.", members, total.partitions, faster)
+		return "More members cannot help: each partition has a member of its own already. " + faster +
+			" More partitions would let more members work, but move keys."
 	case own.partitions == 1 || (hottest > own.read && hottest >= total.write/2 && total.partitions > 2):
 		return "More members can hardly help, since one partition gets more records than a member reads. " + faster
 	case needed > total.partitions || hottest > own.read:

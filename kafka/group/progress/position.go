@@ -148,6 +148,9 @@ func (p *position) answered() bool { return p.log.Known && !p.unanswered }
 
 func (p *position) hasUnread() bool { return p.next < p.log.End }
 
+// overtaken reports whether records beyond the committed offset are deleted.
+func (p *position) overtaken() bool { return p.offset != uncommitted && p.offset+1 < p.log.Start }
+
 // held reports whether an open transaction holds back all unread records from a read_committed consumer.
 func (p *position) held() bool { return p.hasUnread() && p.next >= p.log.Stable }
 

@@ -63,7 +63,7 @@ func (s *Status) SkippedLately(now time.Time) bool {
 	return s.SkippedAt != nil && now.Sub(*s.SkippedAt).Seconds() <= memory
 }
 
-// Compare puts the worse status first.
+// Compare puts the worse status first. Of equal verdicts, that is one which has lost records.
 func Compare(a, b *Status) int {
 	behind := func(s *Status) float64 {
 		if s.BehindSeconds == nil {
@@ -71,7 +71,8 @@ func Compare(a, b *Status) int {
 		}
 		return *s.BehindSeconds
 	}
-	return cmp.Or(compareFlags(b.Trouble, a.Trouble), cmp.Compare(b.Verdict.rank(), a.Verdict.rank()), cmp.Compare(behind(b), behind(a)))
+	return cmp.Or(compareFlags(b.Trouble, a.Trouble), cmp.Compare(b.Verdict.rank(), a.Verdict.rank()),
+		compareFlags(b.Skipped > 0, a.Skipped > 0), cmp.Compare(behind(b), behind(a)))
 }
 
 func compareFlags(a, b bool) int {

@@ -38,6 +38,20 @@ func TestOneStuckPartitionOfTwelve(t *testing.T) {
 	f(12, false, 95)
 }
 
+func TestStuckOffsetStaysWhenRetentionPassesIt(t *testing.T) {
+	w := newWorld(t, 1, 10)
+	w.rules.RetentionSeconds, w.rules.SegmentSeconds = 60, 5
+	w.join(1, testMember{read: 1e4, every: 5, buffers: true})
+	w.logs[0].poison = 300
+	w.run(300)
+	r := w.troubled(1, Stuck, "at offset 300", "Retention has passed its committed offset 300")
+
+	longer := Status{Verdict: Stuck, Trouble: true, BehindSeconds: new(1e6)}
+	if Compare(&r.Status, &longer) >= 0 {
+		t.Errorf("%+v comes after a group that has lost nothing", r.Status)
+	}
+}
+
 func TestPoisonAsFirstRecord(t *testing.T) {
 	w := newWorld(t, 3, 25)
 	w.logs[1].poison = 0
@@ -153,7 +167,7 @@ func TestAdviceOnFallingBehind(t *testing.T) {
 	f("run 3 instead of 1", 6, 1, 300, same)
 	f("run 2 instead of 1", 6, 1, 570, same)
 	f("may not be enough", 6, 1, 60, same)
-	f("cannot help: it has 8 for 6", 6, 8, 50, same)
+	f("cannot help: each partition has", 6, 8, 50, same)
 	f("can hardly help", 6, 2, 500, func(w *world) { w.logs[0].write = 1000 })
 	f(`Look at client "c1"`, 6, 3, 500, func(w *world) { w.members[1].read = 100 })
 	f("run 3 instead of 1", 6, 1, 300, func(w *world) { w.members[0].fetch = 10_000 })
