@@ -135,6 +135,9 @@ func (c *cluster) checkPartitions(cond func(partitionState) bool) error {
 
 		known := map[string]int{}
 		for _, topic := range metadata.Topics {
+			if *topic.Topic == floodTopic {
+				continue
+			}
 			if !topic.IsInternal {
 				known[*topic.Topic] = len(topic.Partitions)
 			}

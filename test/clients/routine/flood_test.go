@@ -15,10 +15,12 @@ const (
 	floodPartitions = 6
 )
 
-// flood saturates the cluster until the test ends. Its producers go past the proxies, so what they meet is not judged.
+// flood saturates the cluster until the test ends. Its producers go past the proxies, so what they meet is not judged. Nor is
+// its topic: a replica that returns need not catch up with producers that take all that the nodes can do.
 func (c *cluster) flood() {
-	c.create(floodPartitions, map[string]*string{"segment.bytes": new("33554432"), "retention.bytes": new("33554432"),
-		"file.delete.delay.ms": new("0")}, floodTopic)
+	_, err := c.admin.CreateTopic(c.t.Context(), floodPartitions, nodes, map[string]*string{"segment.bytes": new("33554432"),
+		"retention.bytes": new("33554432"), "file.delete.delay.ms": new("0")}, floodTopic)
+	check(c.t, err)
 
 	ctx, stop := context.WithCancel(c.t.Context())
 	began := time.Now()
