@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"text/tabwriter"
 	"time"
 
@@ -109,15 +108,7 @@ func abortCommand(f *remote.Flags, o openTransaction) string {
 	} else {
 		line += "--transactional-id " + escape.Word(o.Transaction.ID)
 	}
-	if f.Given("broker") {
-		line += " --broker " + escape.Word(strings.Join(f.Brokers, ","))
-	}
-	if f.Given("client-config") {
-		line += " --client-config " + escape.Word(f.ConfigFile)
-	} else if f.DataDir != "" {
-		line += " --client-config FILE"
-	}
-	return line
+	return line + accessFlags(f)
 }
 
 // holdUp is one transaction with the partitions that it holds up.

@@ -92,7 +92,7 @@ func TestL17ProducerKeepsItsRateBesideTheTroubleOfOthers(t *testing.T) {
 		rate := func() float64 {
 			p := e.pipeline(e.node, healthy, 1)
 			defer p.stop()
-			time.Sleep(span)
+			time.Sleep(span) // Its window grows.
 			return float64(p.during(span)[0])
 		}
 		alone := rate()
@@ -105,7 +105,7 @@ func TestL17ProducerKeepsItsRateBesideTheTroubleOfOthers(t *testing.T) {
 		beside("a consumer that does not read")
 		e.reset(deaf)
 
-		time.Sleep(span)
+		time.Sleep(span) // The reset connection gives up its leases.
 		e.Check(e.node.Disk().Evict(slices.DeleteFunc(segmentsOf(e.node), func(path string) bool {
 			return !strings.Contains(path, folderOf(old, 0))
 		})[0]))
@@ -147,7 +147,7 @@ func TestL16FloodWaitsInItsSockets(t *testing.T) {
 		release := e.hold(disktest.KindWrite, folderOf(topic, 0))
 		taken := e.increases(e.node, func() {
 			flood = e.pipeline(e.node, topic, producers)
-			time.Sleep(50 * time.Millisecond)
+			time.Sleep(50 * time.Millisecond) // All that will be read is read.
 		}, "millrace_net_frames_total")[0]
 		e.between("the requests that are taken in", taken, producers, producers+4)
 		release()
@@ -211,7 +211,7 @@ func TestL18LightTopicPassesAHeavyOneOnTheWayToItsFollower(t *testing.T) {
 		time.Sleep(time.Second) // The follower's sweep finds the heavy topics.
 		for range 10 {
 			e.takes("a light record", 0, write+atOnce, func() { e.conn.MustProduce(light, 0, bt.BatchOf("v")) })
-			time.Sleep(7 * time.Millisecond)
+			time.Sleep(7 * time.Millisecond) // The next one meets another moment of a write.
 		}
 		for _, flood := range floods {
 			flood.stop()
