@@ -242,6 +242,13 @@ func (d Dir) unlessGone(err error) error {
 	return err
 }
 
+// serverMayBeAway tells the two causes of EIO apart. A mount whose server is away fails statfs too, whereas the file system of a dead
+// device answers it from memory. So may a FUSE daemon without its server.
+func (d Dir) serverMayBeAway() bool {
+	var system unix.Statfs_t
+	return unix.Statfs(string(d), &system) != nil || system.Type == unix.FUSE_SUPER_MAGIC
+}
+
 // do runs a request and classifies its error.
 func (d Dir) do(ctx context.Context, op Op, name string, request func(file string) error) error {
 	if err := ctx.Err(); err != nil {
@@ -260,10 +267,10 @@ func (d Dir) do(ctx context.Context, op Op, name string, request func(file strin
 		err = MaybeEmptied(fmt.Errorf("%w: the directory %s does not exist; create or mount it", ErrUnavailable, d))
 	case errors.Is(err, fs.ErrNotExist) && op == OpGet:
 		err = ErrMissing
-	case errors.Is(err, unix.ESTALE) || errors.Is(err, unix.ENOTDIR):
-		// The export or the directory was replaced.
+	case errors.Is(err, unix.ESTALE) || errors.Is(err, unix.ENOTDIR) || (errors.Is(err, unix.EIO) && !d.serverMayBeAway()):
+		// The export or the directory was replaced, or the device has failed.
 		err = MaybeEmptied(fmt.Errorf("%w: %v", ErrUnavailable, err))
-	default: // This includes EIO, which is how a network file system reports that its server is away.
+	default:
 		err = fmt.Errorf("%w: %v", ErrUnavailable, err)
 	}
 	return fmt.Errorf("%s file://%s: %w", op, d.file(name), err)

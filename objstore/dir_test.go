@@ -74,14 +74,14 @@ func TestO50DirectoryComparesWhatItsDeviceHolds(t *testing.T) {
 	}
 }
 
-// Reading this process's memory at address 0 gives the EIO of a mount whose server is away.
-func TestO83DirectoryThatAnswersEIOIsInAnOutage(t *testing.T) {
+// Reading this process's memory at address 0 gives EIO. The directory's file system still answers, as above a dead device.
+func TestO83DirectoryOnADeadDeviceIsInNoOutage(t *testing.T) {
 	dir := t.TempDir()
 	must(t, os.Symlink("/proc/self/mem", filepath.Join(dir, "a")))
 	_, err := objstore.Dir(dir).GetRange(t.Context(), "a", 0, make([]byte, 1))
 
 	wantAll(t, []error{err}, objstore.ErrUnavailable, unix.EIO.Error())
-	if errors.Is(err, objstore.ErrMaybeEmptied) {
-		t.Errorf("%v counts as the answer of an emptied store", err)
+	if !errors.Is(err, objstore.ErrMaybeEmptied) {
+		t.Errorf("%v counts as an outage, in which a filling disk evicts", err)
 	}
 }
