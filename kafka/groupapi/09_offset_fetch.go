@@ -35,6 +35,10 @@ func (s *Service) OffsetFetch(r *call.Request) kmsg.Response {
 			in := &req.Groups[i]
 			out := kmsg.NewOffsetFetchResponseGroup()
 			out.Group, out.ErrorCode = in.Group, code
+			if listsWithoutVerdict(r, in) {
+				resp.Groups = append(resp.Groups, out)
+				continue
+			}
 			if !r.May(acl.Group, in.Group) {
 				out.ErrorCode = errcode.GroupAuthorizationFailed
 			} else if code == errcode.None {

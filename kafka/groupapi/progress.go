@@ -30,6 +30,16 @@ func Progress(g *kmsg.OffsetFetchResponseGroup) (r progress.Report, ok bool) {
 	return r, ok
 }
 
+// listsWithoutVerdict reports whether a request asks for nothing but the verdict of a group that its sender may list, but not describe.
+// That is left out without a denial, since the sender cannot tell such groups from the others in a list.
+func listsWithoutVerdict(r *call.Request, in *kmsg.OffsetFetchRequestGroup) bool {
+	if _, asked := call.Tagged(&in.UnknownTags, ProgressTag); !asked || in.Topics == nil || len(in.Topics) > 0 {
+		return false
+	}
+	rights := r.Session.Rights()
+	return rights.Allows(acl.Describe, acl.Cluster, acl.ClusterName) && !rights.Allows(acl.Describe, acl.Group, in.Group)
+}
+
 // addProgress adds a group's verdict if the request asks for it. It covers the topics that the sender may describe.
 func (s *Service) addProgress(r *call.Request, in *kmsg.OffsetFetchRequestGroup, out *kmsg.OffsetFetchResponseGroup) {
 	field, asked := call.Tagged(&in.UnknownTags, ProgressTag)

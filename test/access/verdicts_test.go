@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/kafka/group/progress"
@@ -43,4 +44,28 @@ func TestVerdictCoversOnlyWhatTheClientMayDescribe(t *testing.T) {
 	_, answered := ask(alice)
 	f.equal(answered, false)
 	f.equal(strings.Contains(f.wantWeb(basic("alice"), "GET /api/diagnosis?seconds=1", "200"), `"verdict"`), false)
+}
+
+// `group list` asks for the verdicts of all listed groups, and a user who may describe the cluster is shown all.
+func TestListingVerdictsIsNoDenial(t *testing.T) {
+	f := start(t)
+	f.commit("g", f.topic("t"))
+	alice := f.as("alice")
+	want := func(topics []kmsg.OffsetFetchRequestGroupTopic, code int16) {
+		t.Helper()
+		g := kmsg.NewOffsetFetchRequestGroup()
+		g.Group, g.Topics = "g", topics
+		groupapi.AskProgress(&g, false /* detailed */)
+		got := alice.Request(&kmsg.OffsetFetchRequest{Groups: []kmsg.OffsetFetchRequestGroup{g}}, 8).(*kmsg.OffsetFetchResponse).Groups[0]
+		_, judged := groupapi.Progress(&got)
+		f.equal([]any{got.ErrorCode, len(got.Topics), judged}, []any{code, 0, false})
+	}
+	noTopics := []kmsg.OffsetFetchRequestGroupTopic{}
+
+	f.only("describe cluster", "describe topic t")
+	want(noTopics, brokertest.ErrNone)
+	f.wantWeb(basic("admin"), "GET /metrics", `200.*\nmillrace_auth_denials_total 0\n`)
+	want(nil /* all topics */, kerr.GroupAuthorizationFailed.Code)
+	f.only("describe topic t")
+	want(noTopics, kerr.GroupAuthorizationFailed.Code)
 }
