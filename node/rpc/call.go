@@ -54,6 +54,11 @@ func (m Method[Q, R]) Await(ctx context.Context, e *Endpoint, to Target, request
 	return (&call[Q, R]{method: m, endpoint: e, to: to, request: request, retries: true}).await(ctx)
 }
 
+// Try is like Await, but sends the request only once.
+func (m Method[Q, R]) Try(ctx context.Context, e *Endpoint, to Target, request Q) (R, error) {
+	return (&call[Q, R]{method: m, endpoint: e, to: to, request: request}).await(ctx)
+}
+
 // call is the state of one call across its attempts. Only its loop accesses it.
 type call[Q, R any] struct {
 	method    Method[Q, R]

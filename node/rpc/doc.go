@@ -2,7 +2,7 @@
 // that link is lost.
 //
 // A Method names a call and its types. The callee serves it on a work.Loop (Handle) or on goroutines (Serve). The caller names
-// a Target, and gets the result on its loop (Call, Ask) or waits for it (Await). A call to the local node uses no link and is
+// a Target, and gets the result on its loop (Call, Ask) or waits for it (Await, Try). A call to the local node uses no link and is
 // not encoded, so a standalone broker runs the same code. A Query is a JSON-encoded method, used for reports.
 //
 // A call that fails with ErrRetry may have been served, and Ask and Await retry it, so every method must be idempotent. Calls

@@ -212,6 +212,14 @@ func TestRetriesEnd(t *testing.T) {
 	expect(t, await(t.Context(), Node(2)), "", ErrGone)
 }
 
+func TestTryOfAnUnknownMethodFailsAtOnce(t *testing.T) {
+	c := newTrio(t, cluster.LevelMax)
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	defer cancel()
+	_, err := greet.Try(ctx, c.nodes[0].Endpoint, Node(1), greeting{})
+	expect(t, result{err: err}, "", ErrRetry)
+}
+
 func TestCallToAPeerThatHangsFails(t *testing.T) {
 	f := func(cause error, happen func(*trio)) {
 		t.Helper()
