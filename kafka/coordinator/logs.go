@@ -1,7 +1,9 @@
 package coordinator
 
 import (
+	"cmp"
 	"context"
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -12,12 +14,12 @@ import (
 	"millrace/node/rpc"
 )
 
-// leadersWait bounds a round's wait for the leaders. A node of an earlier release never answers.
+// leadersWait bounds a round's wait for the leaders.
 const leadersWait = 2 * time.Second
 
 var logsCall = rpc.Method[[]progress.Question, []progress.Answer]{Name: "group.logs"}
 
-// askLeaders returns an answer for each question.
+// askLeaders returns an answer for each question. It asks once, since a node of an earlier release would refuse every retry.
 func (s *Service) askLeaders(ctx context.Context, questions []progress.Question) []progress.Answer {
 	if !s.node.Clustered() {
 		answers, _ := s.answerQuestions(ctx, questions)
@@ -41,7 +43,7 @@ func (s *Service) askLeaders(ctx context.Context, questions []progress.Question)
 			for j, i := range indexes {
 				asked[j] = questions[i]
 			}
-			if answers, err := logsCall.Await(ctx, s.node.RPC, rpc.Node(leader), asked); err == nil && len(answers) == len(asked) {
+			if answers, err := logsCall.Try(ctx, s.node.RPC, rpc.Node(leader), asked); err == nil && len(answers) == len(asked) {
 				for j, i := range indexes {
 					all[i] = answers[j]
 				}
@@ -92,44 +94,70 @@ func (s *Service) answerQuestions(_ context.Context, questions []progress.Questi
 	return answers, nil
 }
 
+// partsMax limits the parts into which a run of uploaded records is divided.
+const partsMax = 64
+
 // describeLog fills in a log, whose memory it reuses.
 func (s *Service) describeLog(log *progress.Log, shard *engine.Shard) {
 	config := shard.Config()
 	next, interval := shard.Store().RetentionChecks()
 	*log = progress.Log{Segments: log.Segments[:0], RetentionSeconds: -1, RetentionBytes: -1, SegmentBytes: config.SegmentBytes,
 		SegmentSeconds: config.SegmentAge.Seconds(), NextCheck: next.Seconds(), CheckSeconds: interval.Seconds()}
-	if config.CleanupDelete {
+	t := s.node.Log(shard).Tier()
+	totalsKnown := !t.Holds() || t.OldestTime != 0 // Otherwise they are about to be recomputed.
+	if config.CleanupDelete && totalsKnown {
 		log.RetentionSeconds, log.RetentionBytes = config.RetentionAge.Seconds(), config.RetentionBytes
+	}
+
+	// The retention of a tiered topic deletes objects, and does not wait for the end of a segment.
+	byObjects := config.RemoteStorage && !config.RemoteCopyDisabled && !config.CleanupCompact
+	if byObjects {
+		log.SegmentSeconds = s.node.Settings().Tiering().UploadInterval.Seconds()
 	}
 
 	now := s.o.Now().UnixMilli()
 	since := func(millis int64) float64 { return float64(millis)/1e3 - float64(now)/1e3 }
-	local := slices.DeleteFunc(shard.Reader().Segments(), func(s engine.SegmentInfo) bool { return s.End <= s.Base })
+	local := slices.DeleteFunc(shard.Reader().Segments(), func(s engine.SegmentInfo) bool { return s.End <= max(s.Base, t.Start) })
 
-	// Of the records that only the object store has, memory holds just the totals. They are taken to be spread evenly.
-	t := s.node.Log(shard).Tier()
+	// Of the records that only the object store has, memory holds just the totals.
 	if end := min(shard.State().LogStart, t.End); t.Start < end {
-		oldest := t.OldestTime
-		if oldest == 0 { // The totals are about to be recomputed.
-			oldest = t.NewestTime
-			log.RetentionSeconds, log.RetentionBytes = -1, -1
-		}
-		timeAt := func(offset int64) float64 {
-			return since(oldest) + (since(t.NewestTime)-since(oldest))*float64(offset-t.Start)/float64(t.End-t.Start)
-		}
-		const parts = 64
-		for base, step := t.Start, (end-t.Start)/parts+1; base < end; base += step {
-			upTo := min(base+step, end)
-			log.Segments = append(log.Segments, progress.Segment{Base: base, End: upTo, Begun: timeAt(base), Written: timeAt(upTo),
-				Time: timeAt(upTo), Bytes: int64(float64(t.Bytes) * float64(upTo-base) / float64(t.End-t.Start))})
-		}
+		oldest := since(cmp.Or(t.OldestTime, t.NewestTime))
+		share := float64(end-t.Start) / float64(t.End-t.Start)
+		newest := oldest + share*(since(t.NewestTime)-oldest)
+		evicted := progress.Segment{Base: t.Start, End: end, Bytes: int64(share * float64(t.Bytes)), Begun: oldest, Written: newest, Time: newest}
+		log.Segments = appendParts(log.Segments, evicted, partsMax)
 	}
 
 	for _, s := range local {
-		log.Segments = append(log.Segments, progress.Segment{Base: s.Base, End: s.End, Bytes: s.Bytes,
-			Begun: since(s.Begun), Written: since(s.Written), Time: since(s.Time)})
+		whole := progress.Segment{Base: s.Base, End: s.End, Bytes: s.Bytes, Begun: since(s.Begun), Written: since(s.Written), Time: since(s.Time)}
+		if s.Base < t.Start { // Its first objects are deleted.
+			whole.Base = t.Start
+			whole.Bytes = int64(float64(s.Bytes) * float64(s.End-t.Start) / float64(s.End-s.Base))
+			oldestArrival := since(cmp.Or(t.OldestTime, s.Time)) + whole.Written - whole.Time
+			whole.Begun = min(max(whole.Begun, oldestArrival), whole.Written)
+		}
+
+		parts := 1.0
+		if byObjects {
+			parts = min(max(math.Ceil((whole.Written-whole.Begun)/log.SegmentSeconds), 1), partsMax)
+		}
+		log.Segments = appendParts(log.Segments, whole, int64(parts))
 	}
 	for i := len(log.Segments) - 2; i >= 0; i-- {
 		log.Segments[i].After = log.Segments[i+1].After + log.Segments[i+1].Bytes
 	}
+}
+
+// appendParts divides a run of records into up to so many parts, as if it had been written evenly.
+func appendParts(list []progress.Segment, whole progress.Segment, parts int64) []progress.Segment {
+	records := whole.End - whole.Base
+	arrival := func(offset int64) float64 {
+		return whole.Written - (whole.Written-whole.Begun)*float64(whole.End-offset)/float64(records)
+	}
+	for base, step := whole.Base, (records-1)/parts+1; base < whole.End; base += step {
+		end := min(base+step, whole.End)
+		list = append(list, progress.Segment{Base: base, End: end, Bytes: int64(float64(whole.Bytes) * (float64(end-base) / float64(records))),
+			Begun: arrival(base), Written: arrival(end), Time: whole.Time - (whole.Written - arrival(end))})
+	}
+	return list
 }
