@@ -13,7 +13,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, instance: a, group: g, topic: t, partition: "7", verdict: stuck}
             exp_annotations: {<<: &MillraceGroupStuck {
-              description: "Look in the log of the member that is named, perhaps for a poison record.",
+              description: "Look in the log of the member that `millrace group describe` names, perhaps for a poison record.",
               manual: "docs/poison-records.md"},
               summary: Group g does not advance in t:7}
   - name: rebalances alert once for a group, even if it reads in between
@@ -28,7 +28,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, instance: a, group: g}
             exp_annotations: {<<: &MillraceGroupRebalancing {
-              description: "Look for restarts or long pauses of the member that is named."},
+              description: "Look for restarts or long pauses of the member that `millrace group describe` names."},
               summary: Rebalances keep group g from reading}
   - name: records that are about to expire, and those that have
     interval: 1m

@@ -187,7 +187,7 @@ groups:
         annotations:
           summary: "Group {{ $labels.group }} does not advance in {{ $labels.topic }}:{{ $labels.partition }}"
           description: >-
-            Look in the log of the member that is named, perhaps for a poison record.
+            Look in the log of the member that `millrace group describe` names, perhaps for a poison record.
           manual: docs/poison-records.md
       # A group that keeps rebalancing may read for a moment in between.
       - alert: MillraceGroupRebalancing
@@ -197,7 +197,7 @@ groups:
         annotations:
           summary: "Rebalances keep group {{ $labels.group }} from reading"
           description: >-
-            Look for restarts or long pauses of the member that is named.
+            Look for restarts or long pauses of the member that `millrace group describe` names.
       - alert: MillraceGroupRecordsExpiring
         expr: min by (instance, group, topic) (millrace_group_expiry_seconds) < 4 * 3600
         for: 2m
