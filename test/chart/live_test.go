@@ -25,10 +25,11 @@ func TestLive(t *testing.T) {
 	}
 	k := startKube(t)
 	t.Run("secured", func(t *testing.T) { securedUnderLoad(k.operate(t, "kafka")) })
+	t.Run("released", func(t *testing.T) { upgradeFromTheLastRelease(k.operate(t, "released")) })
 	t.Run("defaults", func(t *testing.T) { defaults(k.operate(t, "defaults")) })
 	t.Run("features", func(t *testing.T) { features(k.operate(t, "features")) })
 	t.Run("template", func(t *testing.T) { renderedElsewhere(k.operate(t, "rendered")) })
-	t.Run("users", func(t *testing.T) { usersOfAReleasedInstall(k.operate(t, "users")) })
+	t.Run("users", func(t *testing.T) { usersOfAnOldInstall(k.operate(t, "users")) })
 	t.Run("pending", func(t *testing.T) { shrinkPastAPendingPod(k.operate(t, "pending")) })
 	t.Run("maintenance", func(t *testing.T) { maintenance(k.operate(t, "maintenance")) })
 }
@@ -77,6 +78,29 @@ func restartWhileDrained(o operator) {
 	o.sh("sleep 10; kubectl get pods"+brokers, "millrace-0 0/1 Pending", "Terminating")
 	o.sh("echo served | kubectl exec millrace-2 -- millrace produce during-the-wait")
 	o.sh("kubectl uncordon -l kubernetes.io/hostname; kubectl rollout status statefulset millrace --timeout=5m")
+}
+
+// upgradeFromTheLastRelease installs with the guide, chart and program of the last release, and upgrades with today's.
+func upgradeFromTheLastRelease(o operator) {
+	const versions = "for i in 0 1 2; do kubectl exec millrace-$i -- millrace version; done | uniq"
+	released := o
+	released.docs = os.Getenv("MILLRACE_TEST_CHART") + "/released/docs"
+	o.sh(`mv packaging current; cp -r "$MILLRACE_TEST_CHART/released/packaging" .`)
+	for _, block := range append(released.guide("Install with TLS and logins"), released.guide("Topics and users")...) {
+		o.sh(strings.ReplaceAll(block, "-f millrace.yaml", "-f millrace.yaml --set image.tag=released"))
+	}
+	bt.Want(o.T, "today's program runs already", o.sh(versions) == o.sh("millrace version"), false)
+	verifyRecords, verifyISRs := o.startLoad(), o.watchISRs()
+	credentials := o.sh(secret)
+
+	o.sh("rm -r packaging; mv current packaging")
+	o.follow("Upgrade")
+	bt.Want(o.T, "the program after", o.sh(versions), o.sh("millrace version"))
+	bt.Want(o.T, "the Secret", o.sh(secret), credentials)
+	o.sh(millrace+"cluster status --wait 1m", "voters [1 2 3]", " 0 under-replicated")
+	o.sh("helm history millrace; helm test millrace")
+	verifyISRs()
+	verifyRecords()
 }
 
 func defaults(o operator) {
@@ -128,9 +152,9 @@ END
 	o.until("kubectl get pods" + brokers + "-o jsonpath='{..conditions[*].message}' | grep anti-affinity")
 }
 
-// usersOfAReleasedInstall begins with the chart of 0.4.0, which knows neither exact nor client certificates.
-func usersOfAReleasedInstall(o operator) {
-	o.sh(`mv packaging current; cp -rL "$MILLRACE_TEST_CHART/released/packaging" .`)
+// usersOfAnOldInstall begins with the chart of 0.4.0, which knows neither exact nor client certificates.
+func usersOfAnOldInstall(o operator) {
+	o.sh(`mv packaging current; cp -rL "$MILLRACE_TEST_CHART/oldest/packaging" .`)
 	o.follow("Install with TLS and logins")
 	topics := o.guide("Topics and users")
 	o.sh(strings.ReplaceAll(strings.Join(topics, ""), ", exact: true", ""))

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/cmd/clientconfig"
+	bt "millrace/test/brokertest"
 )
 
 // execByPodman serves `kubectl exec POD [-c CONTAINER] -- COMMAND`, for which the API server would need a real kubelet.
@@ -34,13 +35,14 @@ type operator struct {
 	*testing.T
 	kube           *kube
 	namespace, dir string
+	docs           string // the directory of the guides that it follows
 	environ        []string
 }
 
 func (k *kube) operate(t *testing.T, namespace string) operator {
 	root, err := filepath.Abs("../..")
 	must(t, err)
-	o := operator{t, k, namespace, t.TempDir(),
+	o := operator{t, k, namespace, t.TempDir(), root + "/docs",
 		append(os.Environ(), "KUBECONFIG="+k.config(namespace), "NAMESPACE="+namespace, "PATH="+root+"/bin:"+os.Getenv("PATH"))}
 	o.sh("mkdir -p packaging/helm; cp -r " + root + `/packaging/helm/millrace packaging/helm
 		kubectl create namespace $NAMESPACE; kubectl label namespace $NAMESPACE pod-security.kubernetes.io/enforce=restricted`)
@@ -94,9 +96,11 @@ func (o operator) until(script string) {
 
 // guide returns the sh blocks under a heading of docs/kubernetes*.md, with the operator's namespace in the host names.
 func (o operator) guide(heading string) (blocks []string) {
+	paths, err := filepath.Glob(o.docs + "/kubernetes*.md")
+	must(o, err)
 	pages := ""
-	for _, name := range []string{"kubernetes.md", "kubernetes-users.md", "kubernetes-recovery.md"} {
-		page, err := os.ReadFile("../../docs/" + name)
+	for _, path := range paths {
+		page, err := os.ReadFile(path)
 		must(o, err)
 		pages += string(page)
 	}
@@ -137,6 +141,10 @@ func (o operator) startLoad() (verify func()) {
 		rest, _ := io.ReadAll(out)
 		o.Logf("Java: %s", tail(string(rest)))
 		must(o, cmd.Wait())
+
+		// The group read each record as it came, so it would not notice a later loss.
+		sent, _, _ := strings.Cut(string(rest), " records sent")
+		bt.Want(o.T, "records that are still there", o.sh("millrace consume orders --client-config shop.properties | wc -l"), sent)
 	}
 }
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # run.sh [FLAG...]: runs the chart's tests, including the live ones, with the given flags of a Go test program. Needs root, podman,
 # runc, iproute2, openssl, Java and Maven. Kubernetes' programs come from conda-forge, unless micromamba is missing and PATH has them.
-# RELEASED is the commit whose chart is upgraded.
+# RELEASED is the commit whose chart and program, in bin/at-COMMIT, are upgraded. Of the commit OLDEST, only the chart is.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
@@ -16,7 +16,9 @@ if [[ ${1:-} == --inside ]]; then
   resolver=$(readlink -m /etc/resolv.conf) # It may be a link into /run.
   [[ -e $resolver ]] || install -D /dev/null "$resolver"
   mount --bind "$work/resolv.conf" "$resolver"
-  podman load -q -i "$work/image.tar"
+  podman load -q -i "$work/released.tar"
+  podman tag localhost/millrace:released docker.io/library/millrace:released
+  podman load -q -i "$work/test.tar"
   podman tag localhost/millrace:test docker.io/library/millrace:latest docker.io/library/millrace:next
   cd test/chart
   "$work/chart.test" -test.v -test.timeout 60m "$@"
@@ -41,8 +43,13 @@ clean() {
 }
 trap clean EXIT
 CGO_ENABLED=0 "${GO:-go}" test -vet=off -c -o "$work/chart.test" ./test/chart
-RELEASE="test" SOURCE_DATE_EPOCH=0 packaging/image.sh "$work/image.tar" LICENSE "$("${GO:-go}" env GOARCH)=bin/millrace"
-git archive --prefix=released/ "${RELEASED:?}" packaging/helm docs | tar -x -C "$work"
+image() { # image TAG PROGRAM
+  RELEASE=$1 SOURCE_DATE_EPOCH=0 packaging/image.sh "$work/$1.tar" LICENSE "$("${GO:-go}" env GOARCH)=$2"
+}
+image test bin/millrace
+image released "bin/at-${RELEASED:?}/bin/millrace"
+git archive --prefix=released/ "$RELEASED" packaging/helm docs | tar -x -C "$work"
+git archive --prefix=oldest/ "${OLDEST:?}" packaging/helm docs | tar -x -C "$work"
 cat >"$work/containers.conf" <<EOF
 [containers]
 cgroups = "no-conmon"
