@@ -44,7 +44,7 @@ type listedGroup struct {
 	progress.Status
 }
 
-// listRows returns groups with their verdicts, the worst first.
+// listRows returns groups with their verdicts, by name.
 func listRows(ctx context.Context, adm *remote.Session, listed kadm.ListedGroups) []listedGroup {
 	byCoordinator := map[int32][]string{}
 	for id, g := range listed {
@@ -67,7 +67,6 @@ func listRows(ctx context.Context, adm *remote.Session, listed kadm.ListedGroups
 		}
 		rows = append(rows, row)
 	}
-	slices.SortStableFunc(rows, func(a, b listedGroup) int { return progress.Compare(&a.Status, &b.Status) })
 	return rows
 }
 
@@ -114,6 +113,7 @@ oldest unread one, and EXPIRES is the time until retention deletes unread record
 				if asJSON {
 					return a.PrintJSON(rows)
 				}
+				slices.SortStableFunc(rows, func(a, b listedGroup) int { return progress.Compare(&a.Status, &b.Status) })
 				return a.Table(func(w *tabwriter.Writer) {
 					fmt.Fprintln(w, "GROUP\tSTATE\tTYPE\tPROTOCOL\tVERDICT\tLAG\tBEHIND\tEXPIRES")
 					for _, r := range rows {
@@ -128,6 +128,6 @@ oldest unread one, and EXPIRES is the time until retention deletes unread record
 	flags.Add(cmd)
 	cmd.Flags().StringSliceVar(&states, "state", nil, "list only groups in this state, such as Stable or Empty; repeatable")
 	cmd.Flags().StringSliceVar(&types, "type", nil, "list only groups of this type: classic, consumer, share or streams; repeatable")
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON, ordered by name")
 	return cmd
 }

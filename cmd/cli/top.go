@@ -195,8 +195,10 @@ func (f *topFlags) look(ctx context.Context) (*busiest, error) {
 			return nil, err
 		}
 	}
-	out.Topics, out.Clients, out.Figures = topics.Rows, clients.Rows, latest(&history)
-	out.Groups = f.troubledFirst(ctx, groups.Rows)
+	out.Topics, out.Clients, out.Groups, out.Figures = topics.Rows, clients.Rows, groups.Rows, latest(&history)
+	if !f.asJSON { // Scripts rely on getting the busiest.
+		out.Groups = f.troubledFirst(ctx, groups.Rows)
+	}
 	return &out, nil
 }
 

@@ -26,6 +26,10 @@ func TestTop(t *testing.T) {
 			w.WriteHeader(http.StatusUnauthorized)
 			return
 		}
+		if r.URL.Query().Get("sort") == "verdict" {
+			w.Write([]byte(`{"rows":[{"id":"billing","lag":1,"verdict":"stuck","trouble":true}]}`))
+			return
+		}
 		w.Write([]byte(answers[r.URL.Path]))
 	}))
 	defer server.Close()
@@ -42,7 +46,7 @@ func TestTop(t *testing.T) {
 	}
 	code, out, errOut := with()
 	for _, want := range []string{"node 7", `UNHEALTHY: disk \x1b[2J`, "0.50 CPUs", "p99 -,",
-		"orders  3           40       2.0 kB  12            -", `\x1b[31mred\x0a`, "1.5 kB", `g\u202e`, "9    -3"} {
+		"orders  3           40       2.0 kB  12            -", `\x1b[31mred\x0a`, "1.5 kB", `g\u202e`, "9    -3", "STUCK"} {
 		if code != exitDone || !strings.Contains(out, want) {
 			t.Errorf("code %d %s, no %q in\n%s", code, errOut, want, out)
 		}
@@ -55,6 +59,9 @@ func TestTop(t *testing.T) {
 	if err := json.Unmarshal([]byte(out), &look); code != exitDone || err != nil ||
 		look.Topics[0].Name != "orders" || look.Figures["cpus"] != 0.5 {
 		t.Errorf("--json: %d %v %s\n%s", code, err, errOut, out)
+	}
+	if len(look.Groups) != 1 || look.Groups[0].Trouble {
+		t.Errorf("--json lacks the busiest group: %+v", look.Groups)
 	}
 	nobody, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -52,6 +52,7 @@ func TestEveryNodeGivesTheSameVerdict(t *testing.T) {
 		}
 	}
 	prints(`billing .* SKIPPED +9 .*all-right .* current +0 +0s`, "group", "list", "--broker", leader.Addr)
+	prints(`"all-right".*"billing"`, "group", "list", "--json", "--broker", leader.Addr)
 	prints(`current.*SKIPPED.*7 records were deleted unread`, "consumer-groups", "--describe", "--all-groups", "--bootstrap-server", leader.Addr)
 	prints(`billing .* SKIPPED.*all-right`, "top", "--admin", leader.AdminAddr)
 	prints(``, "cluster", "status", "--check", "--broker", leader.Addr)
