@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"text/tabwriter"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -44,6 +45,9 @@ type listedGroup struct {
 	progress.Status
 }
 
+// queueLagsWait limits the time for the lags of all share groups, each of which waits for a leader that hangs. The rest get no lag.
+const queueLagsWait = 2 * time.Second
+
 // listRows returns groups with their verdicts, by name.
 func listRows(ctx context.Context, adm *remote.Session, listed kadm.ListedGroups) []listedGroup {
 	byCoordinator := map[int32][]string{}
@@ -55,6 +59,8 @@ func listRows(ctx context.Context, adm *remote.Session, listed kadm.ListedGroups
 		maps.Copy(reports, fetchVerdicts(ctx, adm, coordinator, ids, false /* detailed */))
 	}
 
+	queues, cancel := context.WithTimeout(ctx, queueLagsWait)
+	defer cancel()
 	rows := []listedGroup{}
 	for _, g := range listed.Sorted() {
 		row := listedGroup{Group: escape.ID(g.Group), State: g.State, Type: g.GroupType, Protocol: escape.ID(g.ProtocolType),
@@ -63,7 +69,7 @@ func listRows(ctx context.Context, adm *remote.Session, listed kadm.ListedGroups
 			row.Lag, row.Status = r.Lag, r.Status
 		}
 		if row.Lag == nil && row.Type == typeShare { // The coordinator follows a share group only while it has members.
-			row.Lag = queueLag(ctx, adm, g.Group)
+			row.Lag = queueLag(queues, adm, g.Group)
 		}
 		rows = append(rows, row)
 	}

@@ -3,9 +3,11 @@ package cli
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -29,6 +31,27 @@ func commandsAt(t *testing.T, address string) func(code int, wants, command stri
 			t.Fatalf("%s: code %d, out %q, err %q; want %d and %q", command, got, out, errOut, code, wants)
 		}
 		return out
+	}
+}
+
+func TestGroupListDoesNotWaitForEachQueue(t *testing.T) {
+	bt.Long(t)
+	const queues = 30
+	c := bt.StartCluster(t, 3, "broker.session.timeout.ms=120000")
+	coordinator := c.Controller(t, c.Nodes[0])
+	leader := c.Others(coordinator)[0]
+	topic := c.NewTopic(t, nil, []int32{leader.ID})
+	f := commandsAt(t, coordinator.Addr)
+	for i := range queues {
+		f(0, "", fmt.Sprintf("group reset-offsets q%d --share --topic %s --to-earliest --execute", i, topic.Name))
+	}
+
+	leader.Pause(t)
+	defer leader.Resume(t)
+	began := time.Now()
+	code, out, errOut := run(t, "", "group", "list", "--broker", coordinator.Addr, "--timeout", "5s")
+	if took := time.Since(began); code != 0 || strings.Count(out, "Empty") != queues || took > 20*time.Second {
+		t.Errorf("code %d after %v: %s%s", code, took, out, errOut)
 	}
 }
 
