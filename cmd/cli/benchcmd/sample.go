@@ -53,6 +53,10 @@ func readSample(path, format string) (s sample, err error) {
 	} else {
 		s.records = valuesOf(text)
 		if format == "" {
+			// Further down, such a line is more likely a value, such as a hashtag.
+			heading := max(slices.IndexFunc(s.records, func(r *kgo.Record) bool { return !isComment(r.Value) }), 0)
+			s.records = s.records[heading:]
+			s.comments += heading
 			err = checkLines(s.records)
 		}
 	}
@@ -132,11 +136,8 @@ func checkLines(lines []*kgo.Record) error {
 		return nil
 	}
 
-	odd, comments, hasZero := 0, 0, false
+	odd, hasZero := 0, false
 	for _, line := range lines {
-		if isComment(line.Value) {
-			comments++
-		}
 		hasZero = hasZero || bytes.IndexByte(line.Value, 0) >= 0
 		if looksBinary(line.Value) {
 			odd++
@@ -149,10 +150,6 @@ func checkLines(lines []*kgo.Record) error {
 
 	if first := string(bytes.TrimSpace(lines[0].Value)); first == "{" || first == "[" {
 		return errors.New("it is indented JSON, whose lines are no records: put each value on one line, as `jq -c` does")
-	}
-	if isComment(lines[0].Value) && comments < len(lines) { // Among plain text it may be a value, such as a hashtag.
-		return fmt.Errorf("its first line, %.40q, looks like a comment: remove it, or keep it as a value with --sample-format lines",
-			lines[0].Value)
 	}
 	return nil
 }

@@ -120,6 +120,15 @@ func TestSampleSkipsCommentsAmongJSON(t *testing.T) {
 	wantValues(t, "#fff\n#000\n", "", "#fff", "#000")
 }
 
+func TestSampleSkipsCommentsAbovePlainText(t *testing.T) {
+	const text = "# words\n\n// more\nplain\n#tag\n"
+	wantValues(t, text, "", "plain", "#tag")
+	wantValues(t, text, "lines", "# words", "// more", "plain", "#tag")
+	if s, err := sampleOf(t, text, ""); err != nil || !strings.Contains(s.describe(), "2 records (beside 2 comment lines)") {
+		t.Errorf("%+v, %v", s, err)
+	}
+}
+
 func TestSampleFormatDecides(t *testing.T) {
 	wantValues(t, `{"key":"a","value":"b"}`, "json", "b")
 	wantValues(t, `{"offset":1,"value":"b"}`, "lines", `{"offset":1,"value":"b"}`)
@@ -148,7 +157,6 @@ func TestSampleIsRefused(t *testing.T) {
 	f(consumed+consumed[:20], "", "record 2, line 2: the input ends within the record")
 	f(consumed+`{"value_base64":"?"}`, "", "record 2, line 2: value_base64")
 	f(`{"offset":1,"timestamp_type":"create","valu":"a"}`, "", `unknown field "valu"`)
-	f("# words\nplain\n", "", `"# words", looks like a comment`)
 	f("# a\n"+consumed+"{", "", "record 2, line 3")
 	f(strings.Replace(kcatLine, `"k"`, "\"\xff\"", 1), "", "keeps binary records whole")
 	f(strings.Replace(kcatLine, `"k"`, `{"id":1}`, 1), "", "field key of this record of kcat has an unexpected object")
