@@ -21,7 +21,7 @@ func (v *view) groupSamples(c caller, seconds float64) (groups []diagnosis.Group
 			continue
 		}
 		g := diagnosis.Group{ID: r.Group, Members: r.Members, Seconds: seconds, Positions: []diagnosis.Position{},
-			Verdict: string(r.Verdict), Finding: findingOf(&r.Status), Summary: r.Summary, Advice: r.Advice}
+			Verdict: string(r.Verdict), Finding: findingOf(&r), Summary: r.Summary, Advice: r.Advice}
 		for _, p := range r.Partitions {
 			g.Positions = append(g.Positions, positionOf(&p, seconds))
 			g.Undecided = g.Undecided || (!r.Trouble && isUndecided(&p))
@@ -32,18 +32,24 @@ func (v *view) groupSamples(c caller, seconds float64) (groups []diagnosis.Group
 }
 
 // findingOf returns the cause that diagnose names for a verdict, or "" if that is no trouble.
-func findingOf(s *progress.Status) diagnosis.Cause {
+func findingOf(r *progress.Report) diagnosis.Cause {
 	switch {
-	case !s.Trouble:
+	case !r.Trouble:
 		return ""
-	case s.Verdict == progress.Rebalancing:
+	case r.Verdict == progress.Rebalancing:
 		return diagnosis.Rebalancing
-	case s.Verdict == progress.Skipped:
+	case r.Verdict == progress.Skipped:
 		return diagnosis.SkippedRecords
-	case s.Verdict == progress.Stuck || s.Verdict == progress.NoMember:
+	case (r.Verdict == progress.Stuck || r.Verdict == progress.NoMember) && keepsUp(r):
 		return diagnosis.StuckPartition
 	}
-	return diagnosis.GrowingLag
+	return diagnosis.GrowingLag // Scripts wait for this cause, whatever makes the lag grow.
+}
+
+// keepsUp reports whether a group as a whole reads nearly as much as is written.
+func keepsUp(r *progress.Report) bool {
+	const shareMin = 0.9
+	return r.ReadRate == nil || r.LagRate == nil || *r.ReadRate >= shareMin*(*r.ReadRate+*r.LagRate)
 }
 
 // isUndecided reports whether a partition looks wrong, but has no verdict yet.
