@@ -2,10 +2,14 @@ package cli
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
 
+	"millrace/cmd/cli/base"
+	"millrace/cmd/cli/remote"
 	"millrace/meta/cluster"
 )
 
@@ -27,6 +31,17 @@ func TestWrongAdvertisedAddressIsNamed(t *testing.T) {
 	f(0, "warning", "topic", "list")
 	f(0, "feature level "+fmt.Sprint(cluster.LevelMax), "cluster", "status")
 	f(1, "serious  advertised addresses", "doctor", "--data-dir", t.TempDir())
+
+	file := filepath.Join(t.TempDir(), "client.properties")
+	if err := os.WriteFile(file, []byte("bootstrap.servers="+c.address), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	var out strings.Builder
+	Run(&base.App{Args: []string{"doctor", "--data-dir", t.TempDir(), "--timeout", "2s"}, Out: &out, Err: &out,
+		Environ: []string{remote.ConfigVariable + "=" + file}, Context: t.Context()})
+	if !strings.Contains(out.String(), "warning  advertised addresses") {
+		t.Errorf("a cluster that only the environment names must get a warning:\n%s", &out)
+	}
 }
 
 func TestAdvertisedAddressOfAnotherClusterIsRefused(t *testing.T) {

@@ -20,14 +20,17 @@ import (
 func checkBroker(ctx context.Context, flags *remote.Flags, settings *config.Broker) (found []doctor.Finding) {
 	flags.ReportsAddresses = true
 	dir, brokers, running := offline.Running(ctx, settings.DataDirs)
-	isLocal := running && !flags.Given("broker") && !flags.Given("client-config")
+	namedByFlag := flags.Given("broker") || flags.Given("client-config")
 	var err error
 	switch {
-	case isLocal:
+	case running && !namedByFlag:
 		err = aimAtLocalBroker(ctx, flags, dir, brokers)
 	case flags.NamesCluster(ctx):
 		found, err = checkAdvertised(ctx, flags)
 		if found[0].Level == doctor.Serious {
+			if !namedByFlag { // A script that checks this host must not fail because of a variable that it has inherited.
+				found[0].Level = doctor.Warning
+			}
 			return found // The other checks would take the nodes for down.
 		}
 	default:
