@@ -295,6 +295,7 @@ func newConsumption(a *base.App, topic string, client *kgo.Client, f *consumeFla
 	}
 	c.traffic = f.client.Traffic()
 	c.decoder = &recordDecoder{decodeFlags: &f.decode, warnings: a.Err, warned: map[string]bool{}}
+	c.decoder.usesKeys = f.format == "json" || f.keySeparator != "" || f.search.text != ""
 	c.write = c.writeLine(f.keySeparator, a.OutTerminal)
 	if f.format == "json" {
 		c.write = c.writeJSON(a.OutTerminal)

@@ -80,6 +80,7 @@ type recordDecoder struct {
 	*decodeFlags
 	warnings io.Writer
 	warned   map[string]bool // by what the warning is about
+	usesKeys bool            // They are printed or searched. Otherwise their schemas are not fetched.
 }
 
 // decodedRecord is a record with its key and value decoded.
@@ -92,7 +93,12 @@ func (d *recordDecoder) decode(ctx context.Context, r *kgo.Record) decodedRecord
 	if d.registry != nil { // An interrupt must not turn the records that are still printed, and committed, into raw bytes.
 		ctx = context.WithoutCancel(ctx)
 	}
-	return decodedRecord{r, recordjson.Decode(ctx, d.registry, d.key, r.Key), recordjson.Decode(ctx, d.registry, d.value, r.Value)}
+
+	decoded := decodedRecord{Record: r, value: recordjson.Decode(ctx, d.registry, d.value, r.Value)}
+	if d.usesKeys {
+		decoded.key = recordjson.Decode(ctx, d.registry, d.key, r.Key)
+	}
+	return decoded
 }
 
 // text returns the key or value of r decoded, or else as it is.

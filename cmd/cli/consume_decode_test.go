@@ -28,6 +28,10 @@ func TestConsumeDecodesBySchemas(t *testing.T) {
 		}
 		return out.String(), errOut.String()
 	}
+	consume("--count", "1")
+	if n := registry.Requests.Load(); n != 1 {
+		t.Errorf("%d schemas were fetched to print one value without its key", n)
+	}
 	out, warnings := consume("-K", "=")
 	if out != `"k"={"n":7}`+"\n=plain\n="+unknown+"\n="+unknown+"\n" || strings.Count(warnings, "404") != 1 {
 		t.Errorf("lines: %q, with %q", out, warnings)
