@@ -119,13 +119,24 @@ func printPoisonCommands(a *base.App, f *remote.Flags, group string, r *groupLag
 		from = max(from, *r.Current)
 	}
 	topic, access := escape.Word(r.Topic), accessFlags(f)
+	save := withOperand("millrace consume", r.Topic,
+		fmt.Sprintf("--partition %d --from %d --count 500 --read-committed --format json%s", r.Partition, from, access))
+	skip := withOperand("millrace group reset-offsets", group,
+		fmt.Sprintf("--topic %s:%d --to-offset %d --execute%s", topic, r.Partition, from+1, access))
+
 	fmt.Fprintf(a.Err, "\nIf a record of %s:%d keeps failing, stop the group's consumers, and save the records from its offset on:\n",
 		topic, r.Partition)
-	fmt.Fprintf(a.Err, "  millrace consume %s --partition %d --from %d --count 500 --read-committed --format json%s > stuck-%d.json\n",
-		topic, r.Partition, from, access, r.Partition)
+	fmt.Fprintf(a.Err, "  %s > stuck-%s-%d.json\n", save, topic, r.Partition)
 	fmt.Fprintf(a.Err, "The record may be later than %d, since consumers commit whole batches. If it is that one, this skips it:\n", from)
-	fmt.Fprintf(a.Err, "  millrace group reset-offsets %s --topic %s:%d --to-offset %d --execute%s\n",
-		escape.Word(group), topic, r.Partition, from+1, access)
+	fmt.Fprintf(a.Err, "  %s\n", skip)
+}
+
+// withOperand returns a command for a shell. A name that would be taken for a flag comes last, after "--".
+func withOperand(command, name, flags string) string {
+	if strings.HasPrefix(name, "-") {
+		return command + " " + flags + " -- " + escape.Word(name)
+	}
+	return command + " " + escape.Word(name) + " " + flags
 }
 
 // accessFlags returns the flags by which a printed command reaches the same cluster.

@@ -52,7 +52,7 @@ func TestVerdictOnPoisonRecords(t *testing.T) {
 		if len(commands) != 2 {
 			t.Fatalf("want two commands, got %q", commands)
 		}
-		g.wantIn("the saved records", s.Exec("sh", "-ec", "cd "+t.TempDir()+"; "+commands[0][1]+"; head -1 stuck-3.json"), `"offset":150`)
+		g.wantIn("the saved records", s.Exec("sh", "-ec", "cd "+t.TempDir()+"; "+commands[0][1]+"; head -1 stuck-rd-3.json"), `"offset":150`)
 		s.Exec("sh", "-c", commands[1][1])
 		g.librdkafka("rd", "app.poison=3:150", "group.protocol=consumer")
 		if !g.watch(30*time.Second, func(now map[string]listed) bool { return now["rd"].Verdict == progress.Current }) {
