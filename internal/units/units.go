@@ -25,14 +25,15 @@ var (
 	bitRate   = regexp.MustCompile(`\d\s*(?i:[kmgt]i?)?(b|(?i:bits?)|bps)$`)
 )
 
-// Duration reads a time such as 500ms, 1h30m, 7d, 3 days or P1DT2H. As in Go, m is minutes.
+// Duration reads a time such as 500ms, 1h30m, 7d, 3 days or P1DT2H. As in Go, m is minutes. A lone M is refused, since it may be months.
 func Duration(text string) (time.Duration, error) {
 	if d, err := time.ParseDuration(text); err == nil {
 		return d, nil
 	}
 	ms, ok := milliseconds(text)
 	nanos := math.Round(ms * float64(time.Millisecond))
-	if !ok || nanos >= math.MaxInt64 {
+	mayBeMonths := bareMinutes.MatchString(text) && strings.HasSuffix(text, "M")
+	if !ok || mayBeMonths || nanos >= math.MaxInt64 {
 		return 0, fmt.Errorf("%q is not a time like 500ms, 10s, 5min, 7d or PT1H30M", text)
 	}
 	return time.Duration(nanos), nil
