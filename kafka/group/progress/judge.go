@@ -202,7 +202,7 @@ func (r *round) decide(p *position, rd *reader) {
 	hadForecast := p.probe >= 0 && p.log.Probes[p.probe].Forecast
 	p.verdict, p.cause, p.trouble = r.verdictOf(p, rd)
 
-	if p.verdict == Stuck || p.verdict == Rebalancing || p.verdict == NoMember || p.cause == Overdue {
+	if p.standsStill() {
 		p.share = 0
 	}
 	// What a stuck consumer has not committed is lost with the next restart, even if it has fetched it.

@@ -204,12 +204,17 @@ func (p *position) behind(now float64) (seconds float64, known bool) {
 	return max(now-p.arrivedAt, 0), p.arrivedAt > 0
 }
 
+// standsStill reports whether the verdict says that the position does not advance, whatever its earlier rate was.
+func (p *position) standsStill() bool {
+	return p.verdict == Stuck || p.verdict == Rebalancing || p.verdict == NoMember || p.cause == Overdue
+}
+
 // readRate returns the records a second that the position advances by, if that is known.
 func (p *position) readRate() (rate float64, known bool) {
 	switch {
 	case !p.answered():
 		return 0, false
-	case p.verdict == Stuck || p.verdict == NoMember || p.verdict == Rebalancing:
+	case p.standsStill():
 		return 0, true
 	case p.verdict == Current && p.log.Write == 0:
 		return 0, true

@@ -289,3 +289,18 @@ func TestAccountedBytesAreNearTheHeap(t *testing.T) {
 	f(100, math.MaxInt)
 	f(1, 2<<20)
 }
+
+func TestOverdueGroupShowsNoReading(t *testing.T) {
+	w := newWorld(t, 1, 100)
+	w.join(1, prompt)
+	w.calm(60)
+	w.logs[0].poison = int64(w.logs[0].end)
+	for range 90 {
+		w.run(1)
+		if r := w.report(); r.Cause == Overdue {
+			wantNear(t, "the growth of the lag", r.LagRate, 100, 0.05)
+			return
+		}
+	}
+	t.Error("the commit never became overdue")
+}
