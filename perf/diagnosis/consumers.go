@@ -34,6 +34,7 @@ func (a *analysis) troubledGroups(causes ...Cause) (found []Finding) {
 		case StuckPartition:
 			f.Commands = command("group", "describe", g.ID)
 		case GrowingLag:
+			f.Commands = command("group", "describe", g.ID)
 			if slices.ContainsFunc(a.Findings, func(f Finding) bool { return f.Bottleneck && f.key.group == "" }) {
 				f.Advice = "Begin with the findings above, which may hold it back. " + f.Advice
 			}
