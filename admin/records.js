@@ -219,10 +219,10 @@ const isSearch = (query) => Boolean(query.search || query.where || query.tombsto
 
 /** @type {(kit: Kit, walk: Walk, look: Look) => string} */
 function describe({ whole }, { query, found, scanned, undecoded, busy }, look) {
-  const left = `${whole(look.remaining)} offsets`;
+  const left = `${whole(look.remaining)} ${Number(look.remaining) === 1 ? "offset" : "offsets"}`;
   return `${whole(found)} ${found === 1 ? "record" : "records"}` + (isSearch(query) ? ` found, ${whole(scanned)} searched` : "") +
     (query.order === "tail" ? (look.end ? "; waiting for more." : `; ${left} behind.`) :
-      look.end ? "; no more records." : busy ? `; ${left} to go…` : `; ${left} are left.`) +
+      look.end ? "; no more records." : busy ? `; ${left} to go…` : `; ${left} left.`) +
     (!found && /^\s*\.\S*\s*[=!<>]/.test(query.search) ? " To compare a field, put this under Where." : "") +
     ((query.search || query.where) && undecoded ? ` ${whole(undecoded)} could not be decoded: the search saw only the stored bytes.` : "") +
     (look.partitions_left ? ` The last ${whole(look.partitions_left)} partitions are left out: name them under Partitions.` : "");

@@ -10,7 +10,8 @@ const binarySizes = [[2 ** 40, "TiB"], [2 ** 30, "GiB"], [2 ** 20, "MiB"], [2 **
 const figure = (n, unit) => (n * 100 % unit ? "about " : "") + Number((n / unit).toFixed(2));
 
 /** @type {(seconds: number) => string} */
-export const span = (s) => s < 120 ? Math.ceil(s) + " s" : s < 7200 ? Math.round(s / 60) + " min" : Math.round(s / 3600) + " h";
+export const span = (s) => s < 120 ? Math.ceil(s) + " s" : s < 7200 ? Math.round(s / 60) + " min" :
+  s < 172800 ? Math.round(s / 3600) + " h" : Math.round(s / 86400) + " days";
 
 /**
  * Returns a config's value in words, or "" if the value says it all.

@@ -40,7 +40,7 @@ func TestPageWorksWithRecords(t *testing.T) {
 
 	c.MustProduce(topic, 2, bt.BatchOf(slices.Repeat([]string{"filler"}, 60)...))
 	click("#browse > button")
-	sees(`50 records; 15 offsets are left`, "")
+	sees(`50 records; 15 offsets left`, "")
 	click("#more")
 	sees(`65 records; no more records`, "")
 	set("search", "Paid")
