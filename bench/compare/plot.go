@@ -30,12 +30,14 @@ type Canvas struct {
 	y    float64
 }
 
-// Plot is one figure of each side over some steps, which are evenly spaced. Its scale begins at 0.
+// Plot is one figure of each side over some steps, which are evenly spaced.
 type Plot struct {
 	Title string
 	Unit  string // of the steps
 	Steps []string
 	Sides [2][]Point
+	// A Logarithmic scale has a line at each power of ten, and needs positive figures. Any other begins at 0.
+	Logarithmic bool
 }
 
 // Point is the median and the range of a figure at one of Plot.Steps.
@@ -86,20 +88,13 @@ func (c *Canvas) plot(left, width float64, p Plot) {
 	c.text("head", "start", left, c.y+30, p.Title)
 	left += axisWidth
 	bottom := c.y + 48 + plotHeight
-	most := 0.0
-	for _, points := range p.Sides {
-		for _, point := range points {
-			most = max(most, point.High)
-		}
-	}
-	unit := roundUp(most / gridLines)
-	y := func(v float64) float64 { return bottom - v/(unit*gridLines)*plotHeight }
+	marks, share := p.scale()
+	y := func(v float64) float64 { return bottom - share(v)*plotHeight }
 	x := func(step int) float64 {
 		return left + plotInset + (width-2*plotInset)*float64(step)/float64(max(len(p.Steps)-1, 1))
 	}
 
-	for i := range gridLines + 1 {
-		v := unit * float64(i)
+	for _, v := range marks {
 		fmt.Fprintf(&c.body, `<path class="grid" d="M%.1f %.1fh%.0f"></path>`, left, y(v), width)
 		c.text("soft", "end", left-6, y(v)+4, Number(v))
 	}
@@ -122,6 +117,31 @@ func (c *Canvas) plot(left, width float64, p Plot) {
 			fmt.Fprintf(&c.body, `<polyline class="line line-%s" points="%s"></polyline>`+"\n", classOf(side), strings.Join(corners, " "))
 		}
 	}
+}
+
+// scale returns the values that get a line, and a function for a value's share of the plot's height.
+func (p Plot) scale() (marks []float64, share func(v float64) float64) {
+	least, most := math.Inf(1), 0.0
+	for _, points := range p.Sides {
+		for _, point := range points {
+			least = min(least, point.Low)
+			most = max(most, point.High)
+		}
+	}
+
+	if p.Logarithmic && least > 0 && most > 0 {
+		low, high := math.Floor(math.Log10(least)), math.Floor(math.Log10(most))+1
+		for power := low; power <= high; power++ {
+			marks = append(marks, math.Pow(10, power))
+		}
+		return marks, func(v float64) float64 { return (math.Log10(v) - low) / (high - low) }
+	}
+
+	unit := roundUp(most / gridLines)
+	for i := range gridLines + 1 {
+		marks = append(marks, unit*float64(i))
+	}
+	return marks, func(v float64) float64 { return v / (unit * gridLines) }
 }
 
 // roundUp rounds v up to a convenient step between axis labels.
