@@ -25,6 +25,7 @@ type cluster struct {
 	parent string
 	table  *table
 
+	row                 string // the one that runs
 	dir                 string
 	nodes               []*peer.Process // nil while stopped
 	lateNodes           int             // see rig
@@ -76,6 +77,7 @@ func (c *cluster) measure(ctx context.Context) (failures error) {
 		if err := c.start(ctx, rig); err != nil {
 			return errors.Join(failures, c.blame("starting", err))
 		}
+		c.row = r.name
 		err := r.run(c, ctx)
 		if err != nil {
 			failures = errors.Join(failures, c.blame(r.name, err))

@@ -34,6 +34,7 @@ func TestBadSelectionIsRefused(t *testing.T) {
 	f("not KEY=VALUE", "-against-set", "a")
 	f("must not be negative", "-warm-max", "-1s")
 	f("-profile needs the row throughput", "-rows", "cpu", "-profile", "out")
+	f("one directory", "-save", "out")
 }
 
 func TestTableRelatesCPUToOneNode(t *testing.T) {
@@ -97,6 +98,15 @@ func TestEveryShapeIsAValidLoad(t *testing.T) {
 			if err != nil || parts[0] != withDefaults(load.Settings) {
 				t.Errorf("%v: %+v, %v", s, parts, err)
 			}
+		}
+	}
+}
+
+func TestEveryShortLoadIsValid(t *testing.T) {
+	for _, l := range shortLoads() {
+		o := l.options(millrace)
+		if parts, err := o.Settled(); err != nil || len(parts) < l.part {
+			t.Errorf("%s has %d parts, want part %d: %v", l.name, len(parts), l.part, err)
 		}
 	}
 }

@@ -26,12 +26,14 @@ type contestRow struct {
 	name    string
 	systems []string
 	racks   string
+	oneNode bool
 	run     func(*contest, context.Context) error
 }
 
 func contestRows() []contestRow {
 	sides := []string{millrace, plain, other, kafka, kafkaTLS}
 	return []contestRow{
+		{name: "one-broker", systems: []string{millrace, other, kafka}, oneNode: true, run: (*contest).oneBroker},
 		{name: "throughput", systems: sides, run: (*contest).throughput},
 		{name: "kafka-tools", systems: sides, run: (*contest).kafkaTools},
 		{name: "links", systems: []string{millrace, compressed}, racks: "abc", run: (*contest).links},
@@ -52,7 +54,7 @@ type contest struct {
 // phase is one short run on one cluster.
 type phase func(*cluster, context.Context) error
 
-// holdContests runs the selected rows in a directory. Kafka's nodes stay up, and warm, from one row to the next.
+// holdContests runs the selected rows in a directory. Kafka's three nodes stay up, and warm, from one row to the next.
 func (o *options) holdContests(ctx context.Context, dir string, t *table) (failures error) {
 	all := map[string]*cluster{}
 	for _, system := range o.systems {
@@ -70,7 +72,7 @@ func (o *options) holdContests(ctx context.Context, dir string, t *table) (failu
 			if takesPart {
 				k.clusters = append(k.clusters, all[system])
 			}
-			if !takesPart || !isKafka(system) {
+			if !takesPart || !isKafka(system) || len(all[system].nodes) == 1 {
 				all[system].stop()
 			}
 		}
@@ -79,8 +81,10 @@ func (o *options) holdContests(ctx context.Context, dir string, t *table) (failu
 		}
 
 		// Kafka would otherwise remove the files of a phase a minute later, in another system's turn.
-		nodes := rig{racks: r.racks, kafkaSettings: []string{"log.segment.delete.delay.ms=100", "log.initial.task.delay.ms=1000"}}
+		soon := []string{"log.segment.delete.delay.ms=100", "log.initial.task.delay.ms=1000"}
+		nodes := rig{racks: r.racks, oneNode: r.oneNode, kafkaSettings: soon}
 		k.each(ctx, "starting", rowTimeout, func(c *cluster, ctx context.Context) error {
+			c.row = r.name
 			c.say("starting")
 			return c.start(ctx, nodes)
 		})

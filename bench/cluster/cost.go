@@ -63,7 +63,7 @@ func (c *cluster) produceCost(ctx context.Context) error {
 	}
 	c.report(cpuFigure, f.Broker.CPUSecondsPerGB)
 	c.report("acks=all, 1 KB x 100: throughput, MB/s", f.Produced.PayloadMBPerSec)
-	c.report("acks=all, 1 KB x 100: memory of the largest node, MiB", float64(f.Broker.MemoryPeakBytes)/(1<<20))
+	c.reportMemory("acks=all, 1 KB x 100", f)
 	return nil
 }
 
@@ -136,6 +136,6 @@ func (c *cluster) catchUp(ctx context.Context) error {
 	if err := c.awaitISR(ctx, topic, 3); err != nil {
 		return err
 	}
-	c.report("a new replica catches up, MB/s", float64(c.megabytes)/time.Since(began).Seconds())
+	c.report("a new replica catches up: MB/s", float64(c.megabytes)/time.Since(began).Seconds())
 	return nil
 }

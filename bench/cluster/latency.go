@@ -103,7 +103,7 @@ func (k *contest) latencyChart(peakMB float64) []byte {
 
 	var plots []compare.Plot
 	for _, percentile := range percentiles() {
-		p := compare.Plot{Title: percentile + ", ms", Unit: "MB/s"}
+		p := compare.Plot{Title: percentile + ", ms", Unit: "MB/s", Logarithmic: true}
 		for step, share := range latencyShares() {
 			p.Steps = append(p.Steps, fmt.Sprintf("%.0f", share*peakMB))
 			for side, system := range sides {

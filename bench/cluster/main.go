@@ -143,6 +143,9 @@ func run(ctx context.Context, args []string, out, progress io.Writer) error {
 		if ctx.Err() != nil {
 			return errors.New("interrupted")
 		}
+		if o.saveFile != "" {
+			err = errors.Join(err, o.save(ctx, t, host))
+		}
 	}
 	return err
 }

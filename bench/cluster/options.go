@@ -22,6 +22,7 @@ const (
 
 type options struct {
 	binary, otherBinary, kafkaHome, secret string
+	saveFile                               string
 	parts                                  []int
 	rows, systems, dirs                    []string
 	settings, kafkaSettings                []string
@@ -124,10 +125,10 @@ func (o *options) flags(knownRows []string) *flag.FlagSet {
 
 	flags.IntVar(&o.rounds, "rounds", 1, "repetitions; the table shows median and range")
 	flags.IntVar(&o.repeats, "repeats", 1,
-		"repetitions of production and of the rows from throughput on, on the same nodes, which saves warming Kafka again")
+		"repetitions of production and of the rows from one-broker on, on the same nodes, which saves warming Kafka again")
 	flags.DurationVar(&o.limit, "limit", 0,
-		"the rows from throughput on begin no further repeat that would end this long after the start or -await (default no limit)")
-	flags.StringVar(&o.goFile, "await", "", "after their warm-up, the rows from throughput on wait until this `FILE` exists")
+		"the rows from one-broker on begin no further repeat that would end this long after the start or -await (default no limit)")
+	flags.StringVar(&o.goFile, "await", "", "after their warm-up, the rows from one-broker on wait until this `FILE` exists")
 	flags.IntVar(&o.megabytes, "mb", 1000,
 		"megabytes produced for the rows cpu, throughput, kafka-tools, catchup, self-healing, distant and near")
 
@@ -147,6 +148,7 @@ func (o *options) flags(knownRows []string) *flag.FlagSet {
 	numbers(&o.floods, "overload-producers", "the `NUMBERS` of producers in the row overload", 1, producersMax)
 	flags.DurationVar(&o.latencyTime, "latency-time", time.Minute, "how long the row latency measures each rate")
 	flags.StringVar(&o.chart, "chart", "", "an SVG `FILE` in which the row latency draws its percentiles against the rate")
+	flags.StringVar(&o.saveFile, "save", "", "a JSON `FILE` for all figures, from which bench/pages writes the manual's tables")
 	flags.StringVar(&o.profiles, "profile", "",
 		"a `DIRECTORY` for CPU profiles of the millrace nodes, from further runs of throughput and overload")
 	flags.BoolVar(&o.sync, "sync", true, "write back the files after each run whose CPU is compared, so that the host's CPU includes it")
@@ -168,6 +170,8 @@ func (o *options) settle() error {
 		return errors.New("-profile needs the row throughput or overload")
 	case o.chart != "" && !slices.Contains(o.rows, "latency"):
 		return errors.New("-chart needs the row latency")
+	case o.saveFile != "" && len(o.dirs) > 1:
+		return errors.New("-save holds the figures of one directory: name it with -dirs")
 	case !slices.ContainsFunc(o.systems, o.measures):
 		return fmt.Errorf("none of the rows %v applies to the systems %v", o.rows, o.systems)
 	}

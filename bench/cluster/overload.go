@@ -78,13 +78,11 @@ func (k *contest) measureFlood(ctx context.Context, c *cluster, producers int) e
 	name := fmt.Sprintf("overload, %d producers", producers)
 	c.reportPaired(name+": MB/s", f.Produced.PayloadMBPerSec)
 	m.report(name, f.Produced.PayloadBytes)
-	for _, e := range f.Extras {
-		c.report(name+": "+e.Name+", "+e.Unit, e.Value)
-	}
+	c.reportExtras(name, f)
 	if hit, missed := end.hit-begin.hit, end.missed-begin.missed; hit+missed > 0 {
 		c.report(name+": read from the tail cache, %", 100*hit/(hit+missed))
 	}
-	c.report(name+": memory of the largest node, MiB", float64(f.Broker.MemoryPeakBytes)/(1<<20))
+	c.reportMemory(name, f)
 
 	light := latencyOf(f, bench.LightProduce)
 	c.reportPaired(name+": a light producer's p50, ms", light.P50)

@@ -11,8 +11,8 @@ import (
 func (c *cluster) untilWarm(pass func() (bench.JVMTime, error)) error {
 	last, err := bench.UntilWarm(c.warmMax, c.say, pass)
 	if err == nil && !last.Quiet() {
-		c.table.note(fmt.Sprintf("%s was not warm after -warm-max %v: its JIT compilers still took %.0f %% of its CPU time",
-			c.system, c.warmMax, 100*last.Share()))
+		c.table.note(fmt.Sprintf("%s: %s was not warm after %v: its JIT compilers still took %.0f %% of its CPU time",
+			c.row, c.system, c.warmMax, 100*last.Share()))
 	}
 	return err
 }
@@ -56,6 +56,7 @@ func (c *cluster) reportProduction(parts []*bench.Figures) {
 	for _, f := range parts {
 		c.report(f.Part+": acknowledged records/s", f.Produced.RecordsPerSecond)
 		c.report(f.Part+": CPU of all nodes, cores", coresOf(f))
+		c.reportMemory(f.Part, f)
 		for _, e := range f.Extras {
 			name := f.Part + ": " + e.Name
 			if e.Unit != "" && e.Unit != "calls" {
