@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -24,17 +25,26 @@ type networkTest struct {
 	*handlerTest
 	*net.TCPConn
 	halfClosed chan struct{} // gets one for each connection whose peer sends no more
+	onFrame    atomic.Pointer[func(*netio.Exchange)]
 }
 
 // OnHalfClose implements netio.Handler.
 func (n *networkHandler) OnHalfClose(c *netio.Conn) {
 	n.Server.OnHalfClose(c)
-	n.halfClosed <- struct{}{}
+	n.test.halfClosed <- struct{}{}
+}
+
+// OnFrame implements netio.Handler.
+func (n *networkHandler) OnFrame(x *netio.Exchange) {
+	if watch := n.test.onFrame.Load(); watch != nil {
+		(*watch)(x)
+	}
+	n.Server.OnFrame(x)
 }
 
 type networkHandler struct {
 	*Server
-	halfClosed chan struct{}
+	test *networkTest
 }
 
 func newNetworkTest(t *testing.T) *networkTest {
@@ -42,7 +52,7 @@ func newNetworkTest(t *testing.T) *networkTest {
 	h := newHandlerTest(t)
 	n := &networkTest{handlerTest: h, halfClosed: make(chan struct{}, 1)}
 	server, err := netio.Start(netio.Options{Listeners: []netio.Listener{{Name: "OUT", Address: "127.0.0.1:0"}}, Loops: 1,
-		Pool: perf.NewPool(1 << 20), Handler: &networkHandler{h.s, n.halfClosed}})
+		Pool: perf.NewPool(1 << 20), Handler: &networkHandler{h.s, n}})
 	if err != nil {
 		t.Fatal(err)
 	}

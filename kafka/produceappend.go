@@ -303,6 +303,7 @@ func (c *producer) submit(p *produceRequest, s *produceSlot, to node.Partition, 
 
 	// The decompressed records now wait to be written, so charge them. If they do not fit, no more requests are read anyway.
 	p.e.Charge(stored)
+	p.grown += max(stored-int64(len(records)), 0)
 	return err
 }
 

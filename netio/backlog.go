@@ -109,6 +109,13 @@ func (b *backlog) charge(s *share, bytes int) {
 	b.waiting.Charge(&s.usage, bytes)
 }
 
+// ChargeInput counts bytes as input of c. A handler adds what a request has grown by, such as by decompression, since that is what
+// the loop works on and what it has to send to readers.
+func (c *Conn) ChargeInput(bytes int) {
+	c.loop.input.charge(&c.input, bytes)
+	c.loop.addSurplus(-outputPerInput * bytes)
+}
+
 // chargeOutput counts bytes that were sent of the first reply.
 func (c *Conn) chargeOutput(bytes int) {
 	x := c.sending.first

@@ -269,8 +269,7 @@ func (c *Conn) read(p []byte) (int, bool) {
 		c.loop.close(c, CauseIO)
 	}
 	c.loop.server.metrics.BytesIn.Add(int64(n))
-	c.loop.input.charge(&c.input, n)
-	c.loop.addSurplus(-outputPerInput * n)
+	c.ChargeInput(n)
 	return n, n > 0
 }
 
