@@ -28,6 +28,8 @@ const (
 	frameCost = 1 << 10
 	// surplusRounds is how many rounds addSurplus remembers.
 	surplusRounds = 16
+	// giveWaysPerRound is how often a loop gives way for a round's worth of the server's input, and the most that it saves up.
+	giveWaysPerRound = 64
 )
 
 // backlog holds the connections that wait to be read, or those that wait to send.
@@ -129,6 +131,19 @@ func (c *Conn) chargeOutput(bytes int) {
 func (l *Loop) addSurplus(bytes int) {
 	most := surplusRounds * int(l.output.waiting.Turn)
 	l.surplus = min(max(l.surplus+bytes, -most), most)
+}
+
+// spendGiveWay reports whether the server has lately had enough input to justify one more perf.GiveWay. Without producers, that would
+// only hand the consumers' time to other processes of a busy host.
+func (l *Loop) spendGiveWay() bool {
+	round := l.input.waiting.Turn
+	read := l.server.metrics.BytesIn.Load()
+	next := max(l.gaveWayFor, read-round) + max(round/giveWaysPerRound, 1)
+	if next > read {
+		return false
+	}
+	l.gaveWayFor = next
+	return true
 }
 
 // join queues c for a turn, unless it waits already. The poller is edge-triggered, and would not report again what c has left undone.

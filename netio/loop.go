@@ -46,7 +46,8 @@ type Loop struct {
 	throttled []*Conn // see Conn.Mute; unordered
 
 	input, output backlog
-	surplus       int // see addSurplus
+	surplus       int   // see addSurplus
+	gaveWayFor    int64 // see spendGiveWay
 
 	coalescing []*Conn
 	leaving    []*Conn // connections that drain in order to move
@@ -181,7 +182,7 @@ func (l *Loop) yieldIfDue() {
 	asked := l.yielding
 	l.yielding = false
 	switch {
-	case l.surplus > 0 && l.output.waiting.Len() > 0:
+	case l.surplus > 0 && l.output.waiting.Len() > 0 && l.spendGiveWay():
 		perf.GiveWay()
 	case asked && !(l.backlogged() && l.server.spareP):
 		l.yield()
