@@ -26,6 +26,9 @@ const (
 	preferredDiscount = 4
 	// frameCost is what a frame or a turn counts besides its bytes.
 	frameCost = 1 << 10
+	// oldestEvery is how often a round begins with the connection that has waited longest. By bytes alone, a large request would wait
+	// until each of thousands of small senders had sent as much, and its client would time out.
+	oldestEvery = 16
 	// surplusRounds is how many rounds addSurplus remembers.
 	surplusRounds = 16
 	// giveWaysPerRound is how often a loop gives way for a round's worth of the server's input, and the most that it saves up.
@@ -36,6 +39,7 @@ const (
 type backlog struct {
 	waiting fair.Queue[waitingConn]
 	left    int   // the bytes that remain of the round
+	rounds  uint  // that have begun with waiting connections
 	serving *Conn // whose turn it is
 }
 
@@ -183,6 +187,13 @@ func (l *Loop) beginRound() {
 func (l *Loop) serveBacklog(b *backlog, take func(c *Conn, waited time.Duration)) {
 	round := int(b.waiting.Turn)
 	b.left = round + min(max(b.left, -round), 0) // What the last round has overdrawn counts, or large frames would get more.
+	if b.waiting.Len() > 0 {
+		b.rounds++
+		if b.rounds%oldestEvery == 0 {
+			b.waiting.PromoteOldest()
+		}
+	}
+
 	for b.left > 0 && b.waiting.Len() > 0 {
 		next := b.waiting.Pop()
 		if next.reply != nil {

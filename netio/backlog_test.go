@@ -73,6 +73,42 @@ func TestLightConnectionPassesAFlood(t *testing.T) {
 	}
 }
 
+// Each small sender has one frame on its way. The loop sends the next, so that they fill every round whatever the scheduler does.
+func TestLargeFramePassesManySmallSenders(t *testing.T) {
+	const senders, largeRounds = 200, 8
+	const framesPerRound = testRound / frameCost
+	var small []net.Conn
+	var frames atomic.Int64
+	var flooding atomic.Bool
+	arrivedAt := make(chan int64, 1)
+	s := startInRounds(t, &handler{onFrame: func(x *Exchange) {
+		defer x.Drop()
+		if len(x.Frame) > 1 {
+			flooding.Store(false)
+			arrivedAt <- frames.Load()
+		} else if flooding.Load() {
+			frames.Add(1)
+			_, _ = small[x.Frame[0]].Write(appendFrame(nil, x.Frame))
+		}
+	}})
+	large := dial(t, s)
+	for range senders {
+		small = append(small, dial(t, s))
+	}
+	flooding.Store(true)
+	for i, c := range small {
+		send(t, c, appendFrame(nil, []byte{byte(i)}))
+	}
+	eventually(t, "the flood", func() bool { return frames.Load() > 20*senders })
+
+	send(t, large, appendFrame(nil, make([]byte, largeRounds*testRound)))
+	sentAt := frames.Load()
+	// With equal bytes for all, it would wait for senders * largeRounds rounds.
+	if rounds := (<-arrivedAt - sentAt) / framesPerRound; rounds > senders*largeRounds/4 {
+		t.Errorf("a frame of %d rounds took %d beside %d small senders", largeRounds, rounds, senders)
+	}
+}
+
 func TestWaitForATurnIsNotTheSendersTime(t *testing.T) {
 	const pause = 200 * time.Millisecond
 	took := make(chan time.Duration, 1)

@@ -1,5 +1,7 @@
 package fair
 
+import "math"
+
 // Queue orders waiting clients by how much they have been served, least first (start-time fair queuing). Clients that always have work
 // get equal shares, and one that asks for less than its share goes ahead of them. It is not safe for concurrent use.
 type Queue[T any] struct {
@@ -40,9 +42,24 @@ func (q *Queue[T]) Push(client T, usage Usage) {
 	usage = max(usage, q.clock-Usage(q.Turn))
 	q.arrived++
 	q.heap = append(q.heap, waiter[T]{client, usage, q.arrived})
+	q.raise(len(q.heap) - 1)
+}
 
-	// container/heap would allocate for each element.
-	for i := len(q.heap) - 1; i > 0 && q.heap[i].precedes(&q.heap[(i-1)/2]); i = (i - 1) / 2 {
+// PromoteOldest makes the client that has waited longest the next one, whatever its usage. The queue must not be empty.
+func (q *Queue[T]) PromoteOldest() {
+	oldest := 0
+	for i := range q.heap {
+		if q.heap[i].arrival < q.heap[oldest].arrival {
+			oldest = i
+		}
+	}
+	q.heap[oldest].usage = math.MinInt64
+	q.raise(oldest)
+}
+
+// raise moves a waiter up to its place in the heap. container/heap would allocate for each element.
+func (q *Queue[T]) raise(i int) {
+	for ; i > 0 && q.heap[i].precedes(&q.heap[(i-1)/2]); i = (i - 1) / 2 {
 		q.heap[i], q.heap[(i-1)/2] = q.heap[(i-1)/2], q.heap[i]
 	}
 }
