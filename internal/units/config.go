@@ -55,7 +55,7 @@ func timeIn(unit, text string) (float64, error) {
 		return 0, fmt.Errorf("%q could mean minutes or months: write min, or give days", text)
 	case !ok:
 		return 0, fmt.Errorf("%q is not a time like 7d or 3 days: the units are %s", text, timeUnits)
-	case n != math.Trunc(n):
+	case n != math.Trunc(n) || (ms > 0 && ms < 1):
 		return 0, fmt.Errorf("%q is not a whole number of %s", text, unit)
 	}
 	return n, nil

@@ -18,7 +18,7 @@ const (
 )
 
 var (
-	timeTerm  = regexp.MustCompile(`^(\d+(?:\.\d+)?)\s*([a-z]+)\s*`)
+	timeTerm  = regexp.MustCompile(`^(\d+\.?\d*|\.\d+)\s*([a-zµ]+)\s*`)
 	isoPeriod = regexp.MustCompile(`^p(\d+w)?(\d+d)?(?:t(\d+h)?(\d+m)?([\d.]+s)?)?$`)
 	sizeForm  = regexp.MustCompile(`^(.*[\d.])\s*([a-z]*)$`)
 	perSecond = regexp.MustCompile(`\s*/\s*[sS]$`)
@@ -52,7 +52,7 @@ func milliseconds(text string) (sum float64, ok bool) {
 			return 0, false
 		}
 		n, _ := strconv.ParseFloat(term[1], 64) // Too many digits give infinity, which the callers refuse.
-		sum += n * float64(timeUnit(term[2]).Milliseconds())
+		sum += n * (float64(timeUnit(term[2])) / float64(time.Millisecond))
 		text = text[len(term[0]):]
 	}
 	return sum, ok
@@ -61,6 +61,10 @@ func milliseconds(text string) (sum float64, ok bool) {
 // timeUnit returns 0 for an unknown name.
 func timeUnit(name string) time.Duration {
 	switch name {
+	case "ns":
+		return time.Nanosecond
+	case "us", "µs":
+		return time.Microsecond
 	case "ms", "millisecond", "milliseconds":
 		return time.Millisecond
 	case "s", "sec", "second", "seconds":

@@ -9,6 +9,7 @@ import (
 func TestDuration(t *testing.T) {
 	for text, want := range map[string]string{
 		"P1DT2H3M4.5S": "26h3m4.5s", "pt5m": "5m0s", "1d12h": "36h0m0s", "5ms": "5ms", "5m": "5m0s", "1.500s": "1.5s", "10us": "10µs",
+		"PT.5S": "500ms", "1d500us": "24h0m0.0005s",
 		"3 Days": "72h0m0s", " 1 day 30 min ": "24h30m0s", "2w": "336h0m0s", "-5s": "-5s", "0": "0s", "1d500ms": "24h0m0.5s",
 		"P": "", "PT": "", "P1M": "", "5": "", "999999999d": "", "": "", "3 months": "", "1d5": "", "3M": "", "PT3M": "3m0s",
 	} {
