@@ -63,7 +63,8 @@ func TestConfigRefusesWhatIsUnclear(t *testing.T) {
 	for pair, want := range map[string]string{
 		"retention.ms=3m": "minutes or months", "retention.ms=3 M": "minutes or months", "retention.ms=P3M": "not a time",
 		"retention.ms=1.000 h": "ambiguous", "retention.bytes=1,500 GB": "ambiguous", "retention.ms=1,5 d": "not a time",
-		"retention.ms=1 GB": "the units are ms", "retention.bytes=1G": "the units are kB", "log.retention.hours=90min": "whole number of hours",
+		"retention.ms=100us": "whole number of ms",
+		"retention.ms=1 GB":  "the units are ms", "retention.bytes=1G": "the units are kB", "log.retention.hours=90min": "whole number of hours",
 		"retention.bytes=99999999999 TB": "too large", "consumer_byte_rate=100 Mb/s": "could mean bits",
 	} {
 		name, value, _ := strings.Cut(pair, "=")
