@@ -144,8 +144,11 @@ func cell(values []float64) string {
 
 // rounded keeps two digits of a number below 100, since no figure repeats more closely.
 func rounded(v float64) string {
-	if v >= 10 {
+	switch {
+	case v >= 9.95:
 		return fmt.Sprintf("%.0f", v)
+	case v >= 0.995:
+		return fmt.Sprintf("%.1f", v)
 	}
 	return fmt.Sprintf("%.2g", v)
 }

@@ -37,7 +37,7 @@ func TestEveryCaseInWhichKafkaLeadsIsListedWorstFirst(t *testing.T) {
 | Load | Figure | millrace | Kafka | Ratio |
 |---|---|--:|--:|--:|
 | Catch-up on records of 1 KB | CPU, s/GB | 34 | 10 | 3.4 |
-| 1 producer | MB/s | 5 (4-9) | 10 | 0.5 |
+| 1 producer | MB/s | 5.0 (4.0-9.0) | 10 | 0.5 |
 
 <!-- end -->
 b
