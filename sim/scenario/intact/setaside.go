@@ -46,8 +46,13 @@ func SetAsideIn(dir Dir) (all []SetAside) {
 
 // MayBeOnlyCopy reports whether something that is set aside has unreadable bytes, or a record at or above logStart that is neither in
 // a log that is in service nor in the store. In a moved log, records that compaction has removed elsewhere do not count.
+// A broker compares a cut file only with its own log, which may be compacted further than those of other replicas.
 func (c *Census) MayBeOnlyCopy(a SetAside, logStart int64) bool {
-	served, verified := c.served(a.Shard), c.verified(a.Shard)
+	dirs := c.Dirs()
+	if a.Kind() == ".cut" {
+		dirs = []Dir{a.Dir}
+	}
+	served, verified := c.served(a.Shard, dirs), c.verified(a.Shard)
 	givenUp := c.givenUp(a.Shard)
 	onlyHere := func(own Append) bool {
 		switch {
@@ -74,16 +79,16 @@ func identify(a Append) appendID {
 	return appendID{a.Range, a.Header.LeaderEpoch, a.Header.MaxTimestamp}
 }
 
-func (c *Census) served(id model.ShardID) map[appendID]bool {
+func (c *Census) served(id model.ShardID, dirs []Dir) map[appendID]bool {
 	all := map[appendID]bool{}
-	for _, a := range c.inService(id) {
+	for _, a := range c.inService(id, dirs) {
 		all[identify(a)] = true
 	}
 	return all
 }
 
 func (c *Census) givenUp(id model.ShardID) (all ranges) {
-	for _, a := range c.inService(id) {
+	for _, a := range c.inService(id, c.Dirs()) {
 		if a.Header.Lost() {
 			all = append(all, a.Range)
 		}
@@ -91,9 +96,9 @@ func (c *Census) givenUp(id model.ShardID) (all ranges) {
 	return all
 }
 
-// inService returns the intact appends of a shard's replicas and objects, without those that a truncation has left behind.
-func (c *Census) inService(id model.ShardID) (all []Append) {
-	for _, dir := range c.Dirs() {
+// inService returns the intact appends of a shard's objects and of its replicas in dirs, without those that a truncation has left behind.
+func (c *Census) inService(id model.ShardID, dirs []Dir) (all []Append) {
+	for _, dir := range dirs {
 		var log []Append
 		shard := filepath.Join(dir.Path, id.String())
 		for _, name := range dir.Disk.Names(shard) {
