@@ -74,6 +74,7 @@ func headline() table {
 		lines(load{name: largeBatches, label: "40,000 log lines a second in lz4, three replicas", system: "defaults"}, recordCPU(), memory()),
 		lines(of("store log lines in lz4", "**Log lines in large lz4 batches, one broker**"), onDisk()),
 		lines(of("fetch log lines in lz4", "**A consumer catches up on them**"), brokerCPU()),
+		lines(of("store log lines in zstd", "**The same log lines in zstd**"), onDisk()),
 	)}
 }
 

@@ -33,7 +33,7 @@ func (f *fixture) awaitForecast() (r progress.Report) {
 
 	f.await("there is a forecast", func() bool {
 		f.fill(1)
-		time.Sleep(50 * time.Millisecond)
+		time.Sleep(50 * time.Millisecond) // A forecast needs a steady rate of writes.
 		r = f.report("g")
 		return r.ExpiresInSeconds != nil
 	})
