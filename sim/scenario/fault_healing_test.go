@@ -23,9 +23,11 @@ func (s *simulation) drawHealing() {
 	}
 }
 
+func (s *simulation) selfHealing() bool { return s.Nodes[0].Settings[config.SelfHealing] != "" }
+
 // healingFaults are lasting faults, for the clusters that have a node to spare.
 func (s *simulation) healingFaults() []fault {
-	if s.Nodes[0].Settings[config.SelfHealing] == "" || len(s.Nodes) < 4 || s.Unreplicated || s.latent {
+	if !s.selfHealing() || len(s.Nodes) < 4 || s.Unreplicated || s.latent {
 		return nil
 	}
 	return s.chosen([]fault{

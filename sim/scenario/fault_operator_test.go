@@ -63,6 +63,9 @@ func (s *simulation) ownTopics() []*checker.Workload {
 
 // remove takes a node out of the cluster, and adds an empty one under its id. Other faults may stop the command at any step.
 func (s *simulation) remove(n *bt.Node) (end func()) {
+	if s.selfHealing() { // It would fill the new node a minute after the last start of a node, which may be long after the faults.
+		s.repairs = append(s.repairs, s.endHealing)
+	}
 	s.repairs, s.latent = append(s.repairs, s.restoreAssignments), true
 	n.Stop(s.T)
 	ended := make(chan struct{})
