@@ -25,6 +25,7 @@ type specimen struct {
 	s          *simulation
 	replicas   []*bt.Node
 	committed  []bt.Record // in order
+	retried    []bt.Record // sent again without a producer id, so the log may also have them at earlier offsets
 	end        int64       // the offset after the last append, which is a committed record
 	compacted  bool
 	oldClients bool // its transactional producers predate KIP-890
@@ -133,17 +134,22 @@ func (p *specimen) write(x *bt.Transactor) (records []bt.Record) {
 	}
 	req := bt.ProduceRequest(version, -1, p.Topic, bt.Part{Records: batch.Encode()})
 	req.TransactionID = transaction
+	attempts := 0
 	p.Await("the batch is taken", func() bool {
 		leader := p.CurrentLeader()
 		if leader == nil {
 			return false
 		}
+		attempts++
 		answer := leader.Request(p.T, req, version).(*kmsg.ProduceResponse).Topics[0].Partitions[0]
 		p.end = answer.BaseOffset + int64(len(records))
 		return answer.ErrorCode == bt.ErrNone
 	})
 	for i := range records {
 		records[i].Offset = p.end - int64(len(records)-i)
+	}
+	if x == nil && attempts > 1 {
+		p.retried = append(p.retried, records...)
 	}
 	return records
 }
@@ -170,6 +176,7 @@ func (p *specimen) read(n *bt.Node, from int64) (next int64) {
 	if err != nil {
 		p.T.Errorf("node %d serves %s from offset %d: %v", n.ID, p.Topic.Name, from, err)
 	}
+	got = slices.DeleteFunc(got, p.isDuplicate)
 	for i, want := range p.committed {
 		sameKey := func(later bt.Record) bool { return string(later.Key) == string(want.Key) }
 		switch {
@@ -185,6 +192,12 @@ func (p *specimen) read(n *bt.Node, from int64) (next int64) {
 		p.T.Errorf("aborted read: node %d serves offset %d of %s, which was not committed", n.ID, got[0].Offset, p.Topic.Name)
 	}
 	return next
+}
+
+func (p *specimen) isDuplicate(r bt.Record) bool {
+	return slices.ContainsFunc(p.retried, func(taken bt.Record) bool {
+		return r.Offset < taken.Offset && string(r.Value) == string(taken.Value)
+	})
 }
 
 // startReading reads at random until stop is called. A read finds corruption sooner than the scrubber does.
