@@ -37,7 +37,11 @@ func (v *visit) join(m *bt.Member) *kmsg.JoinGroupResponse {
 func (v *visit) sync(m *bt.Member, assignments map[string]string) []byte {
 	req := m.SyncRequest(assignments)
 	req.ProtocolType, req.Protocol = &m.Kind, &m.Protocols[0]
-	return ask[*kmsg.SyncGroupResponse](v, req, 3).MemberAssignment
+	resp, err := v.try(req, 3)
+	// As in Kafka, a group is stored with its first assignment. A coordinator that reloads its state before that forgets the member.
+	v.abandonIf(err == kerr.UnknownMemberID && assignments != nil)
+	v.wantError(nil, err, req, resp)
+	return resp.(*kmsg.SyncGroupResponse).MemberAssignment
 }
 
 func heartbeatOf(m *bt.Member) kmsg.Request {
