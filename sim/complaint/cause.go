@@ -24,6 +24,7 @@ const (
 	denied                           // A segment cannot be opened.
 	lostFiles                        // Files are removed, or replaced by older ones.
 	impostor                         // A name leads to another node, or a node runs twice.
+	rollback                         // Old files are put back, which the nodes may find out and tell each other.
 	move                             // A replica moves between directories.
 	unclean                          // A replica that is behind may be elected.
 	disaster                         // The cluster state or the logs go back in time, on every node.
@@ -68,6 +69,7 @@ var effects = []struct {
 	{regexp.MustCompile(`^small disk`), refusal | tornFiles, 0},
 	{regexp.MustCompile(`^records fill all`), 0, refusal | tornFiles},
 	{regexp.MustCompile(`^(wipe|lost (meta|first|journal)|repaired state|old |unnoticed restore|removal)`), lostFiles, 0},
+	{regexp.MustCompile(`^(old snapshots|unnoticed restore)`), 0, rollback},
 	{regexp.MustCompile(`^(rot on several|rot in the Raft log)`), lostFiles, 0}, // A new disk or a repair may follow.
 	{regexp.MustCompile(`^rot on two nodes`), 0, lostFiles},
 	{regexp.MustCompile(`^segments that cannot be opened`), 0, denied},

@@ -14,6 +14,9 @@ import (
 // Linger is how long a fault still explains complaints after the cluster has healed. Timeouts that it has started run out meanwhile.
 const Linger = 10 * time.Second
 
+// rollbackLinger is how much longer a rollback does. For that long a broker tells those that start after a kill of it.
+const rollbackLinger = time.Minute
+
 // AllNodes stands for the id of every node.
 const AllNodes = -1
 
@@ -164,7 +167,11 @@ func (h *History) causes(node int32, shard string, now time.Duration) (here, any
 		if e.until != 0 && now >= e.until {
 			// A cluster does not heal without a start after each power cut, but a node outlives a write that has failed.
 			unseen := e.causes&(tornFiles|powerCut) == tornFiles && h.ready[node] <= e.until-Linger
-			if e.causes &= permanent; unseen {
+			lasting := permanent
+			if now < e.until+rollbackLinger {
+				lasting |= rollback
+			}
+			if e.causes &= lasting; unseen {
 				e.causes |= tornEarlier
 			}
 		}

@@ -140,3 +140,19 @@ func TestTornWriteExplainsOnlyTheNextStart(t *testing.T) {
 	judge(2, `INFO msg="broker ready"`, true)
 	judge(2, torn, false)
 }
+
+func TestRollbackExplainsDoubtedLogsForAnotherMinute(t *testing.T) {
+	const doubted, blank = `WARN msg="replicas may have lost records"`, `WARN msg="the data directory has none of this broker's partitions"`
+	var h History
+	h.Fault("old snapshots of all nodes", 1)
+	h.Healed(0)
+	if err := h.Judge(2, doubted, time.Minute); err != nil {
+		t.Error(err)
+	}
+	if h.Judge(1, blank, time.Minute) == nil {
+		t.Error("it explains another complaint")
+	}
+	if h.Judge(2, doubted, Linger+time.Minute) == nil {
+		t.Error("it explains the complaint for good")
+	}
+}
