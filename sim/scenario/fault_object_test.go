@@ -186,7 +186,8 @@ func (s *simulation) evictAndRead(topic bt.Topic, values []string, putBack func(
 		}
 		resp, _ := s.ask(leader, bt.FetchRequest(16, 100, topic, bt.FetchFrom{Offset: next})).(*kmsg.FetchResponse)
 		if resp != nil && len(resp.Topics) > 0 {
-			failed := resp.Topics[0].Partitions[0].ErrorCode == kerr.KafkaStorageError.Code
+			code := resp.Topics[0].Partitions[0].ErrorCode
+			failed := code == kerr.KafkaStorageError.Code || code == kerr.CorruptMessage.Code
 			if failed && putBack != nil && s.evictedInOutage(topic, next) {
 				putBack()
 			}
