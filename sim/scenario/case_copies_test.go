@@ -15,6 +15,7 @@ import (
 	"millrace/diskio"
 	"millrace/diskio/disktest"
 	"millrace/engine/model"
+	"millrace/engine/ondisk"
 	bt "millrace/test/brokertest"
 	"millrace/test/lab"
 )
@@ -96,6 +97,32 @@ func TestV101ReplicaThatWasReplacedWhileItWasDownSuppliesTheOnlyCopy(t *testing.
 		intact.Restart(s.T)
 		p.awaitValues(fourWords+" fifth", leader, added)
 		s.Await("the moved log is removed", func() bool { return p.movedLogs(intact) == 0 })
+	})
+}
+
+// A rebuild cannot tell from a damaged header that an epoch begins there.
+func TestV101MovedLogSuppliesTheFirstAppendOfAnEpochAfterARebuild(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		damaged, intact := s.Nodes[0], s.Nodes[1]
+		p := s.fourSegments(damaged, intact)
+		damaged.Stop(s.T)
+		damaged.Restart(s.T)
+		damaged.AwaitPartition(s.T, p.Topic, 0, bt.InSync)
+		for _, word := range []string{"fifth", "sixth", "seventh"} {
+			time.Sleep(200 * time.Millisecond)
+			p.Write(p.CurrentLeader(), word)
+		}
+		time.Sleep(11 * time.Minute) // A rebuild takes damage in recent segments for a torn write, and cuts the log there.
+		p.Write(p.CurrentLeader(), "eighth")
+		intact.Stop(s.T)
+		p.moveTo(damaged)
+
+		damaged.Stop(s.T)
+		s.corruptByte(damaged, p.segment(damaged, 4), ondisk.SegmentHeaderSize+inHeader, 1)
+		s.Check(damaged.Disk().Evict(p.segment(damaged, 4)))
+		s.loseIndexStore(damaged)
+		s.StartAll()
+		p.awaitValues(fourWords+" fifth sixth seventh eighth", damaged)
 	})
 }
 
