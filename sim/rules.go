@@ -175,6 +175,7 @@ var rules = append([]rule{
 	{"a node in doubt vouches for no other", emptiedRestart},
 	{"a distrusted receipt is not copied again", badObjectRestart},
 	{"the leader's receipt ends no distrust", badObjectRestart},
+	{"a last copy waits for the cluster state", script("TestO74FollowerKeepsItsLastCopyWhileItsClusterStateLags")},
 	{"an upload needs the store's receipt", script("TestUploadThatAGatewayAnswersIsNotCountedAsTiered")},
 
 	// The mirror.

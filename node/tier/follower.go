@@ -50,21 +50,37 @@ func (s *Service) Follow(shard *engine.Shard, leaderStart int64, retry func()) i
 	l := s.snapshot(shard)
 	// What lies above Evicted was deleted by users, or evicted so lately that the cluster state here does not show it yet.
 	end := min(leaderStart, l.tier.Evicted)
-	if end <= max(l.state.LogStart, l.tier.Start) {
-		return leaderStart
-	}
+	from := max(l.state.LogStart, l.tier.Start)
+	evicted := end > from
 
 	var p *partition
+	waits := evicted
 	s.locked(func() {
-		if p = s.partitions[l.id]; p != nil {
+		if p = s.partitions[l.id]; p == nil {
+			return
+		}
+		// A follower that may have the last copy waits until its cluster state tells a deletion from an eviction.
+		if s.mayBeLastCopyLocked(p, l, from, min(leaderStart, l.tier.End)) { //rule: a last copy waits for the cluster state; off: false
+			waits = true
+		}
+		if waits {
 			p.retryFollow = retry
 		}
 	})
-	if p != nil {
+	if !waits {
+		return leaderStart
+	}
+
+	if p != nil && evicted {
 		s.startEviction(p, l, end, func(error) {})
 	}
 	// Records below the tier's start are deleted altogether, and need no verification.
 	return l.tier.Start
+}
+
+// mayBeLastCopyLocked reports whether a replica has found a bad object at the offsets [from, end), or has yet to load that knowledge.
+func (s *Service) mayBeLastCopyLocked(p *partition, l logView, from, end int64) bool {
+	return from < end && (!s.receiptsLoadedLocked(l.shard.Store()) || p.receipts.distrusts(from, end))
 }
 
 // retryFollow calls the function that Follow was last given, once.

@@ -71,13 +71,20 @@ func (r *receiptList) distrust(from, end int64) {
 	}
 }
 
+// distrusts reports whether distrust holds for any of the offsets [from, end).
+func (r *receiptList) distrusts(from, end int64) bool {
+	return slices.ContainsFunc(r.load(), func(own copies.Receipt) bool { return isDistrusted(own) && own.From < end && from < own.End })
+}
+
+func isDistrusted(r copies.Receipt) bool { return r.Gap && r.Fingerprint == 0 }
+
 // refresh is add for the receipts of a peer, but leaves what is distrusted. The peer may not know of the damage.
 func (r *receiptList) refresh(some copies.Receipts) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	var distrusted copies.Receipts
 	for _, own := range r.all {
-		if own.Gap && own.Fingerprint == 0 { //rule: the leader's receipt ends no distrust; off: false
+		if isDistrusted(own) { //rule: the leader's receipt ends no distrust; off: false
 			distrusted = append(distrusted, own)
 		}
 	}

@@ -11,10 +11,12 @@ import (
 	"testing"
 	"time"
 
+	"millrace/engine/model"
 	"millrace/engine/tierformat"
 	"millrace/objstore"
 	"millrace/objstore/objstoretest"
 	bt "millrace/test/brokertest"
+	"millrace/test/checker"
 	"millrace/test/lab"
 )
 
@@ -166,6 +168,45 @@ func (u *uploaded) setAsideOn(n *bt.Node) bool {
 	u.s.Check(err)
 	return slices.ContainsFunc(names, func(name string) bool {
 		return strings.HasPrefix(name, fmt.Sprintf("%x", u.Topic.ID)) && strings.HasSuffix(name, ".moved")
+	})
+}
+
+// The follower hears of the new log start from its leader, and only later that this was an eviction.
+func TestO74FollowerKeepsItsLastCopyWhileItsClusterStateLags(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		s.runFor(5 * time.Minute)
+		s.addBucket()
+		s.Set(sessionTimeout, "20000")
+		s.StartAll()
+		s.openAdmin()
+		finder, leader, controller := s.Nodes[0], s.Nodes[1], s.Nodes[2]
+		for n := s.Controller(s.T, finder); n != controller; n = s.Controller(s.T, finder) {
+			n.Stop(s.T)
+			s.StartAll()
+		}
+
+		u := s.newUploaded(3)
+		u.SetConfig("remote.log.copy.disable", "true")
+		s.corrupt(u.objects()[1].Name, corruptions()["missing"])
+		leaveRoom(1<<20, finder)
+		s.awaitStatus(true, "is not evicted", "put the object back")
+		finder.Disk().SetCapacity(0)
+		finder.Stop(s.T)
+		s.StartAll()
+		s.awaitInSync()
+
+		s.bucket.SetFault(objstoretest.Down())
+		heal := isolate(finder, controller)
+		leaveRoom(1<<20, leader)
+		s.Await("the leader evicts", func() bool { return s.evictedInOutage(u.Topic, 1) })
+		time.Sleep(2 * time.Second) // The follower pulls meanwhile.
+		heal()
+		leader.Disk().SetCapacity(0)
+		time.Sleep(5 * time.Second)
+		bt.Require(s.T, "the follower's appends", len(appendsOf(finder, model.ShardID{Topic: u.Topic.ID})), 3)
+
+		s.Await("the records are deleted", func() bool { return checker.Succeeded(s.ask(leader, bt.DeleteRecordsRequest(u.Topic, 0, 3))) })
+		s.Await("the follower deletes them too", func() bool { return len(appendsOf(finder, model.ShardID{Topic: u.Topic.ID})) == 0 })
 	})
 }
 
