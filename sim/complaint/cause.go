@@ -31,7 +31,7 @@ const (
 
 	clockJump     // The wall clock was wrong, which the broker distrusts for ten minutes.
 	unusedSegment // A start has found a segment file that it neither uses nor removes.
-	cutSegments   // A start has set segments aside, whose records may never have been committed.
+	cutSegments   // Segments were set aside, whose records may never have been committed.
 	olderState    // The cluster state was restored or repaired, and the operator has not confirmed it.
 	rottenRecords // A segment has a wrong bit.
 	badSector     // A segment has a page that cannot be read.

@@ -117,6 +117,9 @@ func (h *History) Judge(node int32, line string, now time.Duration) error {
 		}
 		h.ready[node] = now
 	}
+	if message == tailSpared { // They may be what a truncation has left.
+		h.events = append(h.events, event{causes: cutSegments, node: node, shard: shardName.FindString(details)})
+	}
 	i := slices.IndexFunc(kinds, func(k kind) bool { return k.matches(level, message, details) })
 	switch {
 	case i < 0 && level == "INFO" || message == isrChanged && !shrinks(details):

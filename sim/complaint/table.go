@@ -21,6 +21,7 @@ const (
 	segmentUnknown = "ignoring a segment file that is not in the index store"
 	isrChanged     = "ISR changed"
 	segmentCut     = "segment is set aside: the log was cut before it"
+	tailSpared     = "segment is kept for the records beyond its end"
 	startsOver     = "replica starts over at the leader's log start"
 	quarantined    = "shard quarantined"
 	headerTorn     = "segment file is not used: its header is damaged"
