@@ -2,7 +2,7 @@ package operations
 
 import (
 	"fmt"
-	"strings"
+	"regexp"
 	"testing"
 
 	bt "millrace/test/brokertest"
@@ -54,7 +54,8 @@ func TestGroupThatKeepsUpIsNotPastTheEnd(t *testing.T) {
 		end++
 		m.Commit(8, topic, end, nil)
 		matches++
-		if _, body := c.Node(1).AskAdmin(t, "GET", "/api/group?id=g"); !strings.Contains(body, fmt.Sprintf(`"end_offset":%d}`, end)) {
+		_, body := c.Node(1).AskAdmin(t, "GET", "/api/group?id=g")
+		if !regexp.MustCompile(fmt.Sprintf(`"end_offset":%d[,}]`, end)).MatchString(body) { // A verdict follows once there is one.
 			matches = 0
 		}
 		return matches == 5
