@@ -40,8 +40,8 @@ func (s *Service) answerRecheck(_ context.Context, r recheckRequest) (struct{}, 
 }
 
 // Follow returns the offset to which a follower may raise its log start at once, given its leader's. If the result is below
-// leaderStart, the records in between that the leader has evicted are verified and evicted in the background, and retry is called
-// within about a second. Follow does not block.
+// leaderStart, the records in between are verified and evicted in the background once the cluster state shows the leader's eviction,
+// and retry is called within about a second. Follow does not block.
 func (s *Service) Follow(shard *engine.Shard, leaderStart int64, retry func()) int64 {
 	if !shard.Config().RemoteStorage {
 		return leaderStart

@@ -14,7 +14,7 @@ import (
 // Linger is how long a fault still explains complaints after the cluster has healed. Timeouts that it has started run out meanwhile.
 const Linger = 10 * time.Second
 
-// rollbackLinger is how much longer a rollback does. For that long a broker tells those that start after a kill of it.
+// rollbackLinger is added to Linger for a rollback, since a broker that has found one tells the nodes that start for that long.
 const rollbackLinger = time.Minute
 
 // AllNodes stands for the id of every node.

@@ -109,7 +109,7 @@ func TestV101MovedLogSuppliesTheFirstAppendOfAnEpochAfterARebuild(t *testing.T) 
 		damaged.Restart(s.T)
 		damaged.AwaitPartition(s.T, p.Topic, 0, bt.InSync)
 		for _, word := range []string{"fifth", "sixth", "seventh"} {
-			time.Sleep(200 * time.Millisecond)
+			time.Sleep(200 * time.Millisecond) // Each word gets a segment of its own.
 			p.Write(p.CurrentLeader(), word)
 		}
 		time.Sleep(11 * time.Minute) // A rebuild takes damage in recent segments for a torn write, and cuts the log there.

@@ -202,7 +202,7 @@ func TestO74FollowerKeepsItsLastCopyWhileItsClusterStateLags(t *testing.T) {
 		time.Sleep(2 * time.Second) // The follower pulls meanwhile.
 		heal()
 		leader.Disk().SetCapacity(0)
-		time.Sleep(5 * time.Second)
+		time.Sleep(5 * time.Second) // The follower learns of the eviction, and must still keep its records.
 		bt.Require(s.T, "the follower's appends", len(appendsOf(finder, model.ShardID{Topic: u.Topic.ID})), 3)
 
 		s.Await("the records are deleted", func() bool { return checker.Succeeded(s.ask(leader, bt.DeleteRecordsRequest(u.Topic, 0, 3))) })
