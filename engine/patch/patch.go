@@ -122,7 +122,9 @@ func sameHistory(l Log, target Target, o Offer) bool {
 	if o.Epoch == l.EpochAt(o.Next-1) {
 		return true
 	}
-	return o.EpochAtEnd >= 0 && o.EpochAtEnd == l.EpochAt(target.End)
+	// Not every donor knows EpochAtEnd. But if the offer ends in the epoch that follows the target, one leader has written both.
+	following := l.EpochAt(target.End)
+	return following >= 0 && (o.EpochAtEnd == following || o.Epoch == following)
 }
 
 // content sums up the appends of an offer.

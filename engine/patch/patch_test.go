@@ -1,6 +1,7 @@
 package patch
 
 import (
+	"fmt"
 	"testing"
 
 	"millrace/engine/model"
@@ -17,6 +18,16 @@ func appendOf(flags model.Flags, offsets ...int64) (h model.AppendHeader, stored
 	}
 	stored = b.Finish(&h)
 	return h, stored
+}
+
+// epochFrom returns the epochs of a log that is in epoch 1 below an offset.
+func epochFrom(start int64, epoch int32) func(int64) int32 {
+	return func(offset int64) int32 {
+		if offset < start {
+			return 1
+		}
+		return epoch
+	}
 }
 
 func TestJudge(t *testing.T) {
@@ -39,6 +50,12 @@ func TestJudge(t *testing.T) {
 	f("beyond the target", Useless, func(_ *Log, h *Target, _ *Offer) { h.End = 12 })
 	f("another epoch", Useless, func(_ *Log, _ *Target, o *Offer) { o.Epoch = 2 })
 	f("an epoch that began in the target", Usable, func(_ *Log, _ *Target, o *Offer) { o.Epoch, o.EpochAtEnd = 2, 1 })
+	for epoch, want := range map[int32]Verdict{2: Useless, 3: Usable, 4: Useless} {
+		f(fmt.Sprint("an archive in epoch ", epoch, ", before epoch 3"), want, func(l *Log, h *Target, o *Offer) {
+			l.EpochAt, o.Epoch, o.Archived = epochFrom(h.End, 3), epoch, true
+		})
+	}
+	f("no epoch, at the log end", Useless, func(l *Log, h *Target, o *Offer) { l.EpochAt, o.Epoch = epochFrom(h.End, -1), -1 })
 	f("compacted further", Usable, func(_ *Log, _ *Target, o *Offer) { o.Appends, o.Cleaned = one, 200 })
 	f("compacted away", Usable, func(_ *Log, _ *Target, o *Offer) { o.Appends, o.Cleaned = nil, 200 })
 	f("compacted less", Stale, func(_ *Log, _ *Target, o *Offer) { o.Appends, o.Cleaned = all, 99 })

@@ -13,23 +13,9 @@ import (
 	"millrace/engine/patch"
 )
 
-// Offer answers the request of a repair from the segments in a directory that is out of service. Resume names the next offset that is
-// worth asking for. It blocks.
-func (s *Set) Offer(id model.ShardID, dir string, r patch.Request) (patch.Offer, error) {
-	o, err := s.offerNewest(id, dir, r)
-	// A log that was rebuilt across the first append of an epoch can tell its history only by the epoch that follows.
-	if err == nil && o.Next == r.End && o.EpochAtEnd < 0 {
-		var first model.AppendHeader
-		following, err := s.offerNewest(id, dir, patch.Request{From: r.End, End: math.MaxInt64})
-		if err == nil && first.Parse(following.Appends, id.Identity()) == nil {
-			o.EpochAtEnd = first.LeaderEpoch
-		}
-	}
-	return o, err
-}
-
-// offerNewest answers a request from one file, the newest that begins at or below r.From.
-func (s *Set) offerNewest(id model.ShardID, dir string, r patch.Request) (best patch.Offer, err error) {
+// Offer answers the request of a repair from the segments in a directory that is out of service. The offer comes from one file, the
+// newest that begins at or below r.From. Resume names the next offset that is worth asking for. It blocks.
+func (s *Set) Offer(id model.ShardID, dir string, r patch.Request) (best patch.Offer, err error) {
 	files, unreadable, err := s.segmentFiles(id, dir)
 	best.Unreadable = unreadable
 

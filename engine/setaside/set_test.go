@@ -91,13 +91,3 @@ func TestOfferHasExactlyTheRequestedAppend(t *testing.T) {
 		t.Errorf("got %+v", o)
 	}
 }
-
-func TestOfferNamesTheEpochThatFollows(t *testing.T) {
-	s, l := setWithLog(t, ".moved")
-	for end, want := range map[int64]int32{1: 1, 2: 1, 3: -1} {
-		o, err := s.Offer(l.ID, l.Dir, patch.Request{From: 0, End: end})
-		if err != nil || o.Next != end || o.EpochAtEnd != want {
-			t.Errorf("up to %d: got next %d and epoch %d (%v), want epoch %d", end, o.Next, o.EpochAtEnd, err, want)
-		}
-	}
-}

@@ -100,29 +100,56 @@ func TestV101ReplicaThatWasReplacedWhileItWasDownSuppliesTheOnlyCopy(t *testing.
 	})
 }
 
-// A rebuild cannot tell from a damaged header that an epoch begins there.
+const twoEpochs = fourWords + " fifth sixth seventh eighth"
+
+// writeSecondEpoch restarts the leader of fourSegments, and adds the other words of twoEpochs.
+func (p rottenPartition) writeSecondEpoch(leader *bt.Node) {
+	leader.Stop(p.T)
+	leader.Restart(p.T)
+	leader.AwaitPartition(p.T, p.Topic, 0, bt.InSync)
+	for _, word := range []string{"fifth", "sixth", "seventh"} {
+		time.Sleep(200 * time.Millisecond) // Each word gets a segment of its own.
+		p.Write(p.CurrentLeader(), word)
+	}
+	time.Sleep(11 * time.Minute) // A rebuild takes damage in recent segments for a torn write, and cuts the log there.
+	p.Write(p.CurrentLeader(), "eighth")
+}
+
+// rebuildAcrossSecondEpoch damages the header of "fifth", and has the index store rebuilt. That cannot tell that an epoch begins there.
+func (p rottenPartition) rebuildAcrossSecondEpoch(n *bt.Node) {
+	n.Stop(p.T)
+	p.s.corruptByte(n, p.segment(n, 4), ondisk.SegmentHeaderSize+inHeader, 1)
+	p.s.Check(n.Disk().Evict(p.segment(n, 4)))
+	p.s.loseIndexStore(n)
+	p.s.StartAll()
+}
+
 func TestV101MovedLogSuppliesTheFirstAppendOfAnEpochAfterARebuild(t *testing.T) {
 	simulate(t, nodes(3), func(s *simulation) {
 		damaged, intact := s.Nodes[0], s.Nodes[1]
 		p := s.fourSegments(damaged, intact)
-		damaged.Stop(s.T)
-		damaged.Restart(s.T)
-		damaged.AwaitPartition(s.T, p.Topic, 0, bt.InSync)
-		for _, word := range []string{"fifth", "sixth", "seventh"} {
-			time.Sleep(200 * time.Millisecond) // Each word gets a segment of its own.
-			p.Write(p.CurrentLeader(), word)
-		}
-		time.Sleep(11 * time.Minute) // A rebuild takes damage in recent segments for a torn write, and cuts the log there.
-		p.Write(p.CurrentLeader(), "eighth")
+		p.writeSecondEpoch(damaged)
 		intact.Stop(s.T)
 		p.moveTo(damaged)
 
-		damaged.Stop(s.T)
-		s.corruptByte(damaged, p.segment(damaged, 4), ondisk.SegmentHeaderSize+inHeader, 1)
-		s.Check(damaged.Disk().Evict(p.segment(damaged, 4)))
-		s.loseIndexStore(damaged)
-		s.StartAll()
-		p.awaitValues(fourWords+" fifth sixth seventh eighth", damaged)
+		p.rebuildAcrossSecondEpoch(damaged)
+		p.awaitValues(twoEpochs, damaged)
+	})
+}
+
+func TestV101ObjectStoreSuppliesTheFirstAppendOfAnEpochAfterARebuild(t *testing.T) {
+	simulate(t, nodes(3), func(s *simulation) {
+		s.addBucket()
+		damaged := s.Nodes[0]
+		p := s.fourSegments(damaged)
+		p.SetConfig("remote.storage.enable", "true")
+		p.writeSecondEpoch(damaged)
+
+		p.rebuildAcrossSecondEpoch(damaged)
+		s.Await("each append is intact again", func() bool {
+			return len(appendsOf(damaged, model.ShardID{Topic: p.Topic.ID})) == len(strings.Fields(twoEpochs))
+		})
+		p.awaitValues(twoEpochs, damaged)
 	})
 }
 
