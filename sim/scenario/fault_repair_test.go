@@ -45,13 +45,13 @@ func appendsOf(n *bt.Node, id model.ShardID) (all []storedAppend) {
 	return all
 }
 
-// isOnlyCopy reports whether the bytes [from, to) of a segment have records that no other replica has reached. Nobody could repair
-// those, and only a new leader would truncate them.
+// isOnlyCopy reports whether the bytes [from, to) of a segment have records that no other replica has reached in their epoch. Nobody
+// could repair those, and only a new leader would truncate them.
 func (s *simulation) isOnlyCopy(n *bt.Node, path string, from, to int64) bool {
 	id, _ := ondisk.ParseShardName(filepath.Base(filepath.Dir(path)))
 	for _, a := range slices.Backward(appendsOf(n, id)) {
 		if a.path == path && a.From < to && from < a.To {
-			reaches := func(b storedAppend) bool { return b.End >= a.End && b.Header.LeaderEpoch >= a.Header.LeaderEpoch }
+			reaches := func(b storedAppend) bool { return b.End >= a.End && b.Header.LeaderEpoch == a.Header.LeaderEpoch }
 			return !slices.ContainsFunc(s.Others(n), func(other *bt.Node) bool { return slices.ContainsFunc(appendsOf(other, id), reaches) })
 		}
 	}

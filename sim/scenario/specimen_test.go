@@ -249,6 +249,9 @@ func (p *specimen) verify() {
 // claim reports whether the bytes [from, to) of a segment may be corrupted, which they may if the other replicas have the same offsets
 // intact. Adjacent appends count too, since the bounds of a corrupt header are not known.
 func (p *specimen) claim(n *bt.Node, path string, from, to int64) bool {
+	if p.s.isOnlyCopy(n, path, from, to) { // A coordinator that takes over during a stop writes its markers again.
+		return false
+	}
 	hit := intact.Range{Base: 0, End: math.MaxInt64}
 	for _, a := range appendsOf(n, p.shard()) {
 		if a.path < path || a.path == path && a.To <= from {
