@@ -21,11 +21,11 @@ installed() {
   diff -r /src/packaging/helm/millrace "$1/share/millrace/chart"
 }
 
-# use_service PREFIX TOPIC also reads what earlier installations wrote.
+# use_service PREFIX TOPIC [UNIT] also reads what earlier installations wrote.
 topics=()
 use_service() {
   installed "$1"
-  systemctl enable --now millrace
+  systemctl enable --now "${3:-millrace}"
   pid=$(systemctl show -P MainPID millrace)
   [[ $(readlink "/proc/$pid/exe") = "$1/bin/millrace" && $(stat -c %u "/proc/$pid") != 0 ]]
   first_commands "$1/bin/millrace" "$2"
@@ -107,8 +107,11 @@ grep edited /etc/millrace/broker.properties.rpmsave
 echo 'ok: rpm'
 
 PREFIX='/opt/a broker' "$archive/install.sh"
-use_service '/opt/a broker' archive
+use_service '/opt/a broker' archive '/opt/a broker/lib/systemd/system/millrace.service'
+if PREFIX='/opt/a broker' "$archive/install.sh" --uninstall; then false; fi
+systemctl disable --now millrace
 PREFIX='/opt/a broker' "$archive/install.sh" --uninstall
+rm -r '/opt/a broker/etc/millrace'
 removed /opt
 echo 'ok: archive, as a service'
 

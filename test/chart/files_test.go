@@ -43,3 +43,37 @@ func TestChartIsInstalledAndRemoved(t *testing.T) {
 	out, err := cmd.CombinedOutput()
 	bt.Want(t, tail(string(out)), err, nil)
 }
+
+func TestInstallLeavesTheHostsServiceAlone(t *testing.T) {
+	cmd := exec.CommandContext(t.Context(), "sh", "-exc", `
+		../../packaging/stage.sh /bin/true "$1/archive"
+		install=$1/archive/install.sh unit=$DESTDIR/etc/systemd/system/millrace.service
+		mkdir -p "$(dirname "$unit")"
+		echo 'ExecStart=/usr/bin/millrace serve' > "$unit"
+		cp -a "$DESTDIR" "$1/before"
+
+		PREFIX=/trial "$install"
+		diff -r -x trial "$1/before" "$DESTDIR"
+		grep -F '"/trial/bin/millrace" serve --config "/trial/etc/millrace/broker.properties"' \
+			"$DESTDIR/trial/lib/systemd/system/millrace.service"
+		PREFIX=/trial "$install" --uninstall
+		diff -r -x trial "$1/before" "$DESTDIR"
+		test "$(find "$DESTDIR/trial" -type f)" = "$DESTDIR/trial/etc/millrace/broker.properties"
+
+		PREFIX=/usr/local "$install" | grep overrides
+		test -f "$DESTDIR/usr/local/lib/systemd/system/millrace.service" -a -f "$DESTDIR/etc/millrace/broker.properties"
+		PREFIX=/usr/local "$install" --uninstall
+		diff -r "$1/before/etc/systemd" "$DESTDIR/etc/systemd"
+		test -z "$(find "$DESTDIR/usr" -type f)"
+
+		# These are the units that releases up to 0.9.0 wrote.
+		echo 'ExecStart="/trial/bin/millrace" serve' > "$unit"
+		PREFIX=/trial "$install" --uninstall 2>&1 | grep 'systemctl disable'
+		test -f "$unit"
+		echo 'ExecStart="/usr/local/bin/millrace" serve' > "$unit"
+		PREFIX=/usr/local "$install" --uninstall
+		test ! -e "$unit"`, "sh", t.TempDir())
+	cmd.Env = append(os.Environ(), "DESTDIR="+t.TempDir())
+	out, err := cmd.CombinedOutput()
+	bt.Want(t, tail(string(out)), err, nil)
+}
