@@ -18,6 +18,7 @@ import (
 	"millrace/cmd/settings"
 	"millrace/internal/escape"
 	"millrace/meta/config"
+	"millrace/netio"
 )
 
 const healthTimeout = 5 * time.Second
@@ -28,7 +29,8 @@ func healthCommand(a *base.App) *cobra.Command {
 		Use:   "health [FILE]",
 		Short: "Check whether the broker on this host is ready",
 		Long: `Query /readyz of the broker that runs here with the given settings, and exit with 1 unless it is ready. This is the health
-check of the container image, which has no shell. Without an admin endpoint, the first listener must accept a connection.`,
+check of the container image, which has no shell. Without an admin endpoint, or with one that requires client certificates, the
+first listener must accept a connection.`,
 		Example: "  millrace health --config /etc/millrace/broker.properties\n  millrace health --container",
 		Args:    configArgument,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -60,22 +62,18 @@ func addImageFlags(cmd *cobra.Command, flags *settings.Flags) {
 // askReady returns why the broker is not ready. The faults under which it keeps serving go to warnings.
 func askReady(ctx context.Context, b *config.Broker, warnings io.Writer) error {
 	if b.AdminListen == "" {
-		conn, err := new(net.Dialer).DialContext(ctx, "tcp", net.JoinHostPort(b.Listeners[0].Host, strconv.Itoa(b.Listeners[0].Port)))
-		if err != nil {
-			return err
-		}
-		return conn.Close()
+		return tryListener(ctx, b.Listeners[0])
 	}
-	scheme := "http://"
-	if b.AdminTLS {
-		scheme = "https://"
+	response, err := getReady(ctx, b.AdminListen, b.AdminTLS)
+	if err == nil && !b.AdminTLS && response.StatusCode == http.StatusBadRequest {
+		// An HTTPS port answers so. Few users may read the settings of a secured broker, so they are often not given.
+		response.Body.Close()
+		response, err = getReady(ctx, b.AdminListen, true)
 	}
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, scheme+b.AdminListen+"/readyz", nil)
-	if err != nil {
-		return err
+	if netio.IsAlert(err, netio.AlertCertificateRequired) {
+		fmt.Fprintln(warnings, "warning: the admin endpoint requires a client certificate, so only the first listener is tried")
+		return tryListener(ctx, b.Listeners[0])
 	}
-	// Skip verification: the certificate is for the name that clients use, not this address, and nothing secret is sent.
-	response, err := (&http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, DisableKeepAlives: true}).RoundTrip(request)
 	if err != nil {
 		return err
 	}
@@ -89,4 +87,25 @@ func askReady(ctx context.Context, b *config.Broker, warnings io.Writer) error {
 		return nil
 	}
 	return errors.New(response.Status + ": " + strings.TrimSpace(string(reason)))
+}
+
+func getReady(ctx context.Context, address string, encrypted bool) (*http.Response, error) {
+	scheme := "http://"
+	if encrypted {
+		scheme = "https://"
+	}
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, scheme+address+"/readyz", nil)
+	if err != nil {
+		return nil, err
+	}
+	// Skip verification: the certificate is for the name that clients use, not this address, and nothing secret is sent.
+	return (&http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, DisableKeepAlives: true}).RoundTrip(request)
+}
+
+func tryListener(ctx context.Context, l config.Listener) error {
+	conn, err := new(net.Dialer).DialContext(ctx, "tcp", net.JoinHostPort(l.Host, strconv.Itoa(l.Port)))
+	if err != nil {
+		return err
+	}
+	return conn.Close()
 }
