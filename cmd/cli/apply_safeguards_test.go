@@ -101,6 +101,20 @@ func TestI31FilesCannotReplaceTheDeploymentsLogin(t *testing.T) {
 	s.want(0, "admin", "", "user list @chart")
 }
 
+func TestI31FilesCannotReplaceASuperUsersPassword(t *testing.T) {
+	s := newSecured(t)
+	s.serve()
+	const apply = "apply -f - --owner shop --secrets DIR/secrets "
+	admin := resourceFile("KafkaUser", "admin", "authentication: {type: scram-sha-512}")
+	s.put("secrets/admin/password", "of-the-application")
+	s.want(1, "stdin:5: files may not replace the password of admin.*\n.*nothing was changed", admin, apply+"@admin")
+	s.want(0, "admin", "", "user list @admin")
+
+	s.want(0, "", "of-the-application", "user passwd admin @admin")
+	s.write("new.properties", s.read("client.properties"), "sasl.username=admin", "sasl.password=of-the-application")
+	s.want(0, "1 unchanged", admin, apply+"@new")
+}
+
 func TestI32ExactRevokesAndDeletesNoResource(t *testing.T) {
 	s := newSecured(t)
 	s.serve()
@@ -147,4 +161,6 @@ func TestExportLeavesOutMQTTStateAndCarriesDefaults(t *testing.T) {
 	s.want(0, "", "", "config set broker 1 log.retention.ms=1000 @admin")
 	s.want(0, "warning: .*Kafka resource .* this cluster's 1000.*\nwarning: stdin:5: at the source of the export", exported+kafka,
 		"apply -f - --check @admin")
+	s.want(0, "", "", "topic delete mqtt @admin")
+	s.want(1, "^stdin:5: at the source of the export.*\n.*nothing was changed", exported, "apply -f - @admin")
 }

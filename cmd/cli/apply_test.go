@@ -84,14 +84,17 @@ func TestApplyAndExport(t *testing.T) {
 func TestApplyChangesThePasswordOfItsLogin(t *testing.T) {
 	s := newSecured(t)
 	s.serve()
+	s.want(0, "", "earlier", "user create job @admin")
+	s.want(0, "", "", "acl allow --user job --cluster --topic * --operation all @admin")
+	s.write("job.properties", s.read("client.properties"), "sasl.username=job", "sasl.password=earlier")
 	var out bytes.Buffer
-	a := &base.App{Args: []string{"apply", "-f", "-", "--owner", "o", "--timeout", "1m", "--client-config", s.dir + "/admin.properties"},
-		In: strings.NewReader(strings.Replace(guideBlock(t, "yaml"), "name: anna", "name: admin", 1)), Out: &out, Err: &out,
-		Environ: []string{"MILLRACE_SECRET_ADMIN_PASSWORD=hunter2"}, Context: t.Context()}
+	a := &base.App{Args: []string{"apply", "-f", "-", "--owner", "o", "--timeout", "1m", "--client-config", s.dir + "/job.properties"},
+		In: strings.NewReader(strings.Replace(guideBlock(t, "yaml"), "name: anna", "name: job", 1)), Out: &out, Err: &out,
+		Environ: []string{"MILLRACE_SECRET_JOB_PASSWORD=hunter2"}, Context: t.Context()}
 	if code := Run(a); code != 0 {
 		t.Fatalf("code %d: %s", code, &out)
 	}
-	s.write("new.properties", s.read("client.properties"), "sasl.username=admin", "sasl.password=hunter2")
+	s.write("new.properties", s.read("client.properties"), "sasl.username=job", "sasl.password=hunter2")
 	s.want(0, "_millrace_apply(?s:.*)orders", "", "topic list --internal @new")
 }
 

@@ -45,7 +45,7 @@ func Apply(a *base.App) *cobra.Command {
 		Use: "apply -f PATH", Short: "Make topics, users, ACLs and quotas match Strimzi's KafkaTopic and KafkaUser files", Args: base.NoArgs,
 		Long: `Make topics, users, ACLs and quotas match Strimzi's KafkaTopic and KafkaUser files, and print the differences.
 The files are checked before the first change, and partitions are never lowered. Without --exact or --prune nothing is deleted,
-so a right that you remove from a file stays in force.
+so a right that you remove from a file stays in force. The password of a super user is never replaced or deleted.
 
 A password is read from the file SECRET/KEY under --secrets, or else from the variable MILLRACE_SECRET_<SECRET>_<KEY>.
 SECRET and KEY are those of the user's secretKeyRef; by default they are the user's name and "password".`,
@@ -108,7 +108,9 @@ func (r *applier) run(ctx context.Context, s *remote.Session) error {
 	if err != nil {
 		return err
 	}
-	r.warn(slices.Concat(r.files.CompareDefaults(r.cluster), plan.Warnings))
+	warnings, shortfalls := r.files.CompareDefaults(r.cluster)
+	r.warn(slices.Concat(warnings, plan.Warnings))
+	plan.Faults = append(plan.Faults, shortfalls...)
 	faults := append(r.missingPasswords(), refused...)
 	if r.dryRun {
 		for _, change := range plan.Changes {

@@ -30,6 +30,9 @@ func (r *applier) readSettings(ctx context.Context) error {
 		if config.Value != nil {
 			settings[config.Key] = *config.Value
 		}
+		if config.Key == "super.users" {
+			r.cluster.TellsSuperUsers = !config.Sensitive
+		}
 		// Whoever has deployed the cluster holds this password in a secret, and goes on logging in with it.
 		if config.Key == "millrace.bootstrap.admin.password" && config.Source == kmsg.ConfigSourceStaticBrokerConfig {
 			r.protected = append(r.protected, "admin")

@@ -162,6 +162,11 @@ func (p *Plan) isSuper(id ID) bool {
 	return id.Kind == User && slices.Contains(p.cluster.SuperUsers, id.Name)
 }
 
+// mayBeSuper also holds for the name that `millrace secure` and the chart give their super user, if the brokers do not tell theirs.
+func (p *Plan) mayBeSuper(id ID) bool {
+	return p.isSuper(id) || (!p.cluster.TellsSuperUsers && id == ID{User, "admin"})
+}
+
 func (p *Plan) protects(id ID) bool {
 	return id.Kind == User && slices.Contains(p.options.Protected, id.Name)
 }
@@ -223,9 +228,15 @@ func (p *Plan) checked(d *Declared, s Step) Step {
 		return s
 	case s.Action != Alter:
 		return s
-	case s.Item.Type == Password && p.isSuper(d.ID) && !s.unchecked():
-		p.Warnings = append(p.Warnings, Note{d.PlaceOf(s.Item), fmt.Sprintf(
-			"this replaces the password of the super user %s, and shuts out all who use the old one: --protect-user %[1]s refuses that", d.Name)})
+	case s.Item.Type == Password && p.mayBeSuper(d.ID):
+		note := Note{d.PlaceOf(s.Item), fmt.Sprintf("files may not replace the password of %s, who counts as a super user: "+
+			"give the KafkaUser another name, or run `millrace user passwd %[1]s` first", d.Name)}
+		if s.unchecked() { // It may be the same password.
+			p.Warnings = append(p.Warnings, note)
+		} else {
+			p.Faults = append(p.Faults, note)
+		}
+		s.Action, s.Reason = Keep, "protected"
 		return s
 	case s.Item.Type == Partitions && d.Items.Count(Partitions) < p.cluster.Resources[d.ID].Count(Partitions):
 		problem = fmt.Sprintf("has %s partitions, which cannot be lowered to %s: correct the file, or move to a new topic", s.Old, s.New)

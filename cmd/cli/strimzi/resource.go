@@ -124,7 +124,9 @@ type Cluster struct {
 	// These are empty if the cluster does not tell.
 	Defaults   Retention
 	SuperUsers []string
-	Logins     *Logins
+	// TellsSuperUsers is false if the brokers keep super.users secret, as Apache Kafka does.
+	TellsSuperUsers bool
+	Logins          *Logins
 
 	inherited map[string]Retention // by topic
 }

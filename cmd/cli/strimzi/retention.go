@@ -237,8 +237,8 @@ func (t *tally) subject(s shortfall) string {
 }
 
 // CompareDefaults returns a warning for each default under which the topics kept more where the files come from: in a Kafka
-// resource among them, or at the source of an export.
-func (files *Files) CompareDefaults(c *Cluster) (warnings []Note) {
+// resource among them, or at the source of an export. The latter is a fault if one of its topics is yet to be created.
+func (files *Files) CompareDefaults(c *Cluster) (warnings, faults []Note) {
 	for _, kafka := range files.kafkas {
 		if label := files.Label(); label == "" || label == kafka.name {
 			for _, s := range c.shortfalls("", kafka.defaults) {
@@ -257,8 +257,13 @@ func (files *Files) CompareDefaults(c *Cluster) (warnings []Note) {
 		}
 	}
 	for _, s := range exported.order {
-		warnings = append(warnings, Note{places[exported.topics[s][0]],
-			fmt.Sprintf("at the source of the export, %s had the default %s", exported.subject(s), s)})
+		note := Note{places[exported.topics[s][0]], fmt.Sprintf("at the source of the export, %s had the default %s", exported.subject(s), s)}
+		creates := slices.ContainsFunc(exported.topics[s], func(name string) bool { return c.Resources[ID{Topic, name}] == nil })
+		if creates && !s.assumed {
+			faults = append(faults, note)
+		} else {
+			warnings = append(warnings, note)
+		}
 	}
-	return warnings
+	return warnings, faults
 }

@@ -9,7 +9,11 @@ import (
 func wantWarnings(t *testing.T, text string, c *Cluster, pattern string) {
 	t.Helper()
 	files := read(text)
-	if got := fmt.Sprint(files.CompareDefaults(c)); !regexp.MustCompile(`^\[`+pattern+`\]$`).MatchString(got) || len(files.Faults) > 0 {
+	notes, faults := files.CompareDefaults(c)
+	for _, fault := range faults {
+		notes = append(notes, Note{fault.Place, "FAULT " + fault.Text})
+	}
+	if got := fmt.Sprint(notes); !regexp.MustCompile(`^\[`+pattern+`\]$`).MatchString(got) || len(files.Faults) > 0 {
 		t.Errorf("%s\nwarnings %s, faults %v; want %s", text, got, files.Faults, pattern)
 	}
 }
@@ -50,5 +54,5 @@ func TestDefaultsOfAnExportsSource(t *testing.T) {
 	wantWarnings(t, string(text), source.Cluster, "")
 	wantWarnings(t, string(text), &Cluster{Defaults: DefaultsOf(map[string]string{"log.retention.ms": "-1"})}, "")
 	wantWarnings(t, string(text), &Cluster{Defaults: DefaultsOf(nil)},
-		"f:5: at the source of the export, topic a and 1 more had the default retention.ms=2592000000, [^=]*")
+		"f:5: FAULT at the source of the export, topic a and 1 more had the default retention.ms=2592000000, [^=]*")
 }

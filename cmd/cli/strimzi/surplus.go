@@ -80,6 +80,8 @@ func (p *Plan) judge(id ID, item Item, declared, claimed bool) (_ Action, reason
 		return Keep, prunable
 	case needed:
 		return Keep, "this command's login: apply as another user"
+	case item.Type == Password && p.mayBeSuper(id):
+		return Keep, "counts as a super user: `millrace user delete` deletes it"
 	}
 	return Remove, loss
 }

@@ -251,13 +251,24 @@ func TestExactDoesNotShortenWhatWasSetByHand(t *testing.T) {
 	g(Options{Owner: "o", Exact: true}, topic("a", ""), "~ topic a; - config retention.ms: -1 (the default, 5, keeps less)")
 }
 
-func TestNewPasswordOfASuperUserWarns(t *testing.T) {
-	m := newModel()
-	m.SuperUsers = []string{"admin"}
-	m.Set(ID{User, "admin"}, Item{Type: Password}, PasswordDiffers)
-	if w := m.apply(read(user("admin", withPassword)), Options{}, -1).Warnings; !strings.Contains(fmt.Sprint(w), "--protect-user admin") {
-		t.Error(w)
+func TestPasswordOfASuperUserStays(t *testing.T) {
+	password, o := Item{Type: Password}, Options{Owner: "o", Prune: true, Exact: true}
+	for name, supers := range map[string][]string{"root": {"root"}, "admin": nil} {
+		m, f := history(t)
+		m.SuperUsers, m.TellsSuperUsers = supers, supers != nil
+		id, file := ID{User, name}, user(name, withPassword)
+		f(o, file, "+ user "+name+"; + password")
+		m.Set(id, password, PasswordDiffers)
+		f(o, file, "! user "+name+"; ! password (protected); f:6")
+		m.Set(id, password, PasswordUnchecked)
+		f(o, file, "! user "+name+"; ! password (protected)")
+		f(o, "", "! user "+name+"; ! password (counts as a super user)")
 	}
+
+	m, f := history(t)
+	m.TellsSuperUsers = true
+	m.Set(ID{User, "admin"}, password, PasswordDiffers)
+	f(o, user("admin", withPassword), "~ user admin; ~ password")
 }
 
 func TestProtectedUser(t *testing.T) {
