@@ -256,7 +256,7 @@ func checkRights(ctx context.Context, image *cluster.Image, src *source, md *met
 				operation, someOf(denied))
 		}
 	}
-	if _, err := src.acls(ctx); err != nil {
+	if err := src.checkNothingHidden(ctx, md); err != nil {
 		return err
 	}
 	_, err = readGroups(ctx, src, nil, false)

@@ -114,6 +114,32 @@ func TestX24TLSAndSASL(t *testing.T) {
 	}))
 }
 
+func TestX45TopicsThatTheSourceHidesAreNotLeftOutSilently(t *testing.T) {
+	parallel(t)
+	ca := certstest.New(t)
+	src, secured := securedSource(t, ca)
+	p, file := newPair(src, 1), filepath.Join(t.TempDir(), "source.properties")
+	src.setPassword("mirror", "secret")
+	must(t, os.WriteFile(file,
+		fmt.Appendf(nil, "security.protocol=SASL_SSL\nsasl.mechanism=SCRAM-SHA-512\nsasl.username=mirror\nsasl.password=secret\n"+
+			"ssl.truststore.type=PEM\nssl.truststore.location=%s\nssl.keystore.type=PEM\nssl.keystore.location=%s\n",
+			ca.File, ca.Keystore(ca.Client("mirror"))), 0o600))
+	reserve := func(rule *kadm.ACLBuilder) {
+		_, err := src.admin.CreateACLs(src.ctx(), rule)
+		must(t, err)
+	}
+	p.topic("visible", 1)
+	hidden := p.topic("hidden", 1)
+	reserve(src.acl("User:other", hidden))
+	p.eventually(1, "does not grant DESCRIBE on these topics.*: "+hidden+";", "start", secured, "--source-config", file)
+	p.want(0, "mirroring 1 topic", "start", secured, "--source-config", file, "--exclude", hidden)
+
+	reserve(src.acl("User:other", "team-").ResourcePatternType(kadm.ACLPatternPrefixed))
+	p.eventually(1, `does not grant DESCRIBE on these topics.*: team-\*;`, "promote", "--all", "--dry-run")
+	reserve(src.acl("User:mirror", "team-").ResourcePatternType(kadm.ACLPatternPrefixed))
+	p.eventually(0, "visible", "promote", "--all")
+}
+
 func TestX30StartIsRefused(t *testing.T) {
 	ownSource(t)
 	p, _ := single(t, 1)

@@ -287,7 +287,7 @@ func TestX26ACLsAndQuotasFollow(t *testing.T) {
 	}
 	p.src.setQuota(name, "consumer_byte_rate", 222)
 	p.src.setQuota(name, "producer_byte_rate", 333)
-	p.start()
+	p.start("--exclude", name) // The ACLs hide that name from the mirror, and are copied regardless.
 	state := func(want string) {
 		t.Helper()
 		await(t, "ACLs and quotas", func() error { return equal(fmt.Sprint(p.dst.rules(name), " ", p.dst.quotas(name)), want) })
