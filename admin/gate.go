@@ -6,12 +6,13 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"net/netip"
 	"path"
 	"runtime/debug"
 	"strings"
 	"sync"
 	"time"
+
+	"millrace/meta/config"
 )
 
 // Limits on the resources that clients can use.
@@ -57,7 +58,7 @@ func gate(o *Options, next http.Handler) http.Handler {
 		case path.Clean(r.URL.Path) != strings.TrimSuffix(r.URL.Path, "/") && r.URL.Path != "/":
 			fail(w, http.StatusBadRequest, "the path is not in canonical form")
 			return
-		case o.Token == "" && !o.Login && !hostAllowed(r.Host, own):
+		case o.Token == "" && !o.Login && !config.IsOwnHost(r.Host, own):
 			// Prevent DNS rebinding: another site could point its own name at this address, and its pages could then read the
 			// API.
 			fail(w, http.StatusForbidden, "use an IP address or localhost: "+
@@ -93,16 +94,6 @@ func tellPanic(log *slog.Logger, w http.ResponseWriter, r *http.Request) {
 	log.Error("admin request failed", "path", r.URL.Path, "query", r.URL.RawQuery,
 		"fault", fmt.Sprint(fault), "stack", string(debug.Stack()))
 	fail(w, http.StatusInternalServerError, "internal error; see the broker's log")
-}
-
-// hostAllowed reports whether a Host header is an IP address, localhost or the name that the endpoint listens on.
-func hostAllowed(host, own string) bool {
-	if name, _, err := net.SplitHostPort(host); err == nil {
-		host = name
-	}
-	host = strings.TrimSuffix(strings.TrimPrefix(host, "["), "]")
-	_, err := netip.ParseAddr(host)
-	return err == nil || strings.EqualFold(host, "localhost") || own != "" && strings.EqualFold(host, own)
 }
 
 // foreign reports whether the header Sec-Fetch-Site marks a request as coming from another site's page.

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"math"
 	"net"
+	"net/http"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -192,7 +193,7 @@ func (s *Server) Close(ctx context.Context) {
 	s.host.Running.Wait()
 }
 
-// handler implements netio.Handler and netio.FaultHandler.
+// handler implements netio.Handler, netio.FaultHandler and netio.UpgradeHandler.
 type handler struct{ *Server }
 
 func connOf(n *netio.Conn) *client.Conn { return n.State.(*client.Conn) }
@@ -201,6 +202,8 @@ func (h handler) OnOpen(n *netio.Conn) {
 	<-h.started
 	n.State = h.loops[n.Loop().Index()].clients.Open(n)
 }
+
+func (handler) OnUpgrade(n *netio.Conn, r *http.Request) error { return connOf(n).OnUpgrade(r) }
 
 func (handler) OnFrame(x *netio.Exchange) {
 	connOf(x.Conn).OnPacket(x.Kind, x.Frame, x.Received)

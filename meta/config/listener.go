@@ -100,6 +100,17 @@ func IsLoopback(host string) bool {
 	return host == "localhost" || (err == nil && a.Unmap().IsLoopback())
 }
 
+// IsOwnHost reports whether an HTTP Host header is an IP address, localhost or own, the name that the listener is bound to. Any
+// other name may be that of a site that has pointed it at the listener.
+func IsOwnHost(host, own string) bool {
+	if name, _, err := net.SplitHostPort(host); err == nil {
+		host = name
+	}
+	host = strings.TrimSuffix(strings.TrimPrefix(host, "["), "]")
+	_, err := netip.ParseAddr(host)
+	return err == nil || strings.EqualFold(host, "localhost") || (own != "" && strings.EqualFold(host, own))
+}
+
 // parseProtocols reads NAME:PROTOCOL,....
 func parseProtocols(text string) (map[string]string, error) {
 	protocols := map[string]string{}

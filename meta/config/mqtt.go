@@ -14,15 +14,19 @@ import (
 // MQTTTopics is the topic config that lists the MQTT topic filters whose messages are stored in that topic.
 const MQTTTopics = "mqtt.topics"
 
+// MQTTAllowedOrigins is the setting that lists the web pages that may use MQTT without a password.
+const MQTTAllowedOrigins = "millrace.mqtt.allowed.origins"
+
 // MQTTPacketBytesDefault is the default of millrace.mqtt.packet.bytes.max. It fits the default of max.message.bytes.
 const MQTTPacketBytesDefault = 1 << 20
 
 // MQTT holds the settings millrace.mqtt.*.
 type MQTT struct {
 	Listeners         []MQTTListener
-	Login             bool // The broker is secured: clients need a valid password or a certificate.
-	AllowAnonymous    bool // Admit clients without credentials even if Login is set.
-	PacketBytesMax    int  // see Broker.MQTTPacketLimit
+	AllowedOrigins    []string // In the form of NormalOrigin, or "*".
+	Login             bool     // The broker is secured: clients need a valid password or a certificate.
+	AllowAnonymous    bool     // Admit clients without credentials even if Login is set.
+	PacketBytesMax    int      // see Broker.MQTTPacketLimit
 	PacketBytesSet    bool
 	ReceiveMax        uint16
 	InflightMax       uint16
@@ -102,11 +106,35 @@ func parseMQTTListeners(list []string) (listeners []MQTTListener, err error) {
 	return listeners, nil
 }
 
+// NormalOrigin returns a web origin as browsers write it: in lower case, and without a default port or a final slash.
+func NormalOrigin(origin string) string {
+	origin = strings.TrimSuffix(strings.ToLower(origin), "/")
+	if strings.HasPrefix(origin, "https://") {
+		return strings.TrimSuffix(origin, ":443")
+	}
+	return strings.TrimSuffix(origin, ":80")
+}
+
+// parseOrigins reads elements of the form SCHEME://HOST[:PORT], or *. It refuses "null", which any page can make its origin.
+func parseOrigins(list []string) (origins []string, _ error) {
+	for _, text := range list {
+		origin := NormalOrigin(text)
+		scheme, host, _ := strings.Cut(origin, "://")
+		if origin != "*" && (scheme == "" || host == "" || strings.ContainsAny(host, "/*?#@ ")) {
+			return nil, fmt.Errorf("%q is not an origin; use SCHEME://HOST[:PORT] as in the page's address, or * for all pages", text)
+		}
+		origins = append(origins, origin)
+	}
+	return origins, nil
+}
+
 // mqtt collects the MQTT settings, which have been validated. secureMQTT sets Login and AllowAnonymous later.
 func (p *brokerParser) mqtt() MQTT {
 	number := func(name string) int64 { return p.value("millrace.mqtt." + name).Number }
 	listeners, _ := parseMQTTListeners(p.value("millrace.mqtt.listeners").List) // checked by its definition
+	origins, _ := parseOrigins(p.value(MQTTAllowedOrigins).List)
 	return MQTT{
+		AllowedOrigins:    origins,
 		Listeners:         listeners,
 		PacketBytesMax:    int(number("packet.bytes.max")),
 		PacketBytesSet:    p.isSet("millrace.mqtt.packet.bytes.max"),
@@ -131,12 +159,20 @@ func brokerMQTT() []*Definition {
 		_, err := parseMQTTListeners(v.List)
 		return err
 	}
+	origins := func(v Parsed) error {
+		_, err := parseOrigins(v.List)
+		return err
+	}
 	return []*Definition{
 		{Name: "millrace.mqtt.listeners", Type: List, Check: listeners, Valid: "[mqtt://, mqtts://, ws:// or wss://]HOST:PORT,...",
 			Doc: "The addresses on which to serve MQTT (--mqtt), over TCP or, with ws://, over WebSocket. " +
 				"mqtts:// and wss:// add TLS and use the listener names MQTTS and WSS. If empty, MQTT is off."},
 		{Name: "millrace.mqtt.allow.anonymous", Type: Bool, Default: "false",
 			Doc: "Whether a broker with logins or ACLs admits MQTT clients without a password or certificate, as User:ANONYMOUS."},
+		{Name: MQTTAllowedOrigins, Type: List, Check: origins, Valid: "SCHEME://HOST[:PORT],... or *",
+			Doc: "The origins of the web pages that may use MQTT over WebSocket without a password. Clients that send no Origin, " +
+				"or the address that they connect to, need no entry. In a browser, that address must be an IP address, localhost " +
+				"or the listener's host, because any site can point its own name at the listener."},
 		limited("millrace.mqtt.packet.bytes.max", Int, strconv.Itoa(MQTTPacketBytesDefault), 16, mqttPacketBytesMax,
 			"The largest packet that an MQTT client may send, in bytes. If not set, it grows with the highest "+
 				"max.message.bytes of the broker or any topic, up to socket.request.max.bytes. "+

@@ -43,6 +43,7 @@ type Conn struct {
 	checking    bool // Its password waits to be checked, which does not count against its timeout.
 	loading     bool // The record of the first queued delivery is being fetched.
 	fetching    bool // Retained messages are being fetched.
+	foreign     bool // A web page of another origin has opened it; see OnUpgrade.
 	interactive bool // The client has sent a PUBLISH or PUBREC; see coalesceAcks.
 
 	// awaitedBytes is the room for which the first queued delivery waits, so that its record is not read again at each attempt.
@@ -205,6 +206,9 @@ func (c *Conn) End(reason packet.Reason) {
 		return
 	}
 	l := c.hub.loop
+	if awaitsConnect := c.session.Phase() == session.New && !c.busy; awaitsConnect {
+		c.warnOfConnect(connectRules[reason])
+	}
 	if c.session.Withholds() {
 		c.discardOutput()
 	}

@@ -35,6 +35,8 @@ func (c *Conn) onConnect(first byte, body []byte) (refusal packet.Reason) {
 	refusal = p.Parse(first, body)
 	c.session.Version, c.clientID = p.Version, string(p.ClientID)
 	if refusal != packet.Success {
+		c.warnOfConnect(p.Broken)
+		c.busy = true // End must not name a second rule.
 		return refusal
 	}
 	h := &handshake{conn: c, cleanStart: p.CleanStart}

@@ -24,6 +24,24 @@ func (c *Conn) explain(reason packet.Reason, name []byte) {
 	}
 }
 
+// connectRules has the rules behind the refusals of a first packet, other than those of packet.Connect.Parse.
+var connectRules = map[packet.Reason]string{
+	packet.Malformed:       "the length of a packet has at most four bytes",
+	packet.ProtocolError:   "the first packet must be CONNECT; does the client speak another protocol, or need a ws:// listener?",
+	packet.BadAuthMethod:   "an Authentication Method is not supported; use a password or a certificate",
+	packet.InvalidClientID: "an empty client id needs MQTT 5, or MQTT 3.1.1 with a clean session",
+	packet.TooLarge: "it must fit millrace.mqtt.packet.bytes.max, and 64 KiB where clients log in, " +
+		"and its answer must fit the client's Maximum Packet Size",
+}
+
+// warnOfConnect logs the rule that a CONNECT has broken, if any, because most such clients see only a closed connection. The rule
+// is part of the message, so that each has a rate limit of its own.
+func (c *Conn) warnOfConnect(rule string) {
+	if rule != "" {
+		c.hub.loop.Warn("MQTT CONNECT refused: "+rule, "remote", c.net.RemoteAddress(), "client_id", fmt.Sprintf("%.200s", c.clientID))
+	}
+}
+
 // isDiscarded reports whether a refused message or will is dropped silently, as in mosquitto. MQTT 3 can only refuse by
 // closing the connection, and nobody could have received a name under $SYS or $share anyway.
 func isDiscarded(v packet.Version, reason packet.Reason, name []byte) bool {

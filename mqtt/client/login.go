@@ -2,6 +2,7 @@ package client
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 
 	"millrace/mqtt/packet"
@@ -49,6 +50,9 @@ func (h *handshake) login(p *packet.Connect) {
 		})
 	case certificate == nil && l.Config.Login && !l.Config.AllowAnonymous:
 		finish(nil, l.Node.Access.RefuseAnonymous(from))
+	case c.foreign:
+		c.warnOfOrigin("client_id", fmt.Sprintf("%.200s", c.clientID))
+		finish(nil, errForeignOrigin)
 	default:
 		finish(l.Node.Access.LoginCertificate(from, certificate))
 	}
