@@ -119,7 +119,7 @@ test-links: bin/at-$(COMMIT_0.7.0)/bin/millrace
 # The Helm chart under Kubernetes' real control plane, with podman in place of a kubelet. Needs root; test/chart/run.sh lists the rest.
 .PHONY: test-chart
 test-chart: build bin/at-$(RELEASED)/bin/millrace
-	GO='$(GO)' RELEASED=$(RELEASED) OLDEST=$(COMMIT_0.4.0) test/chart/run.sh $(ARGS)
+	GO='$(GO)' RELEASED=$(RELEASED) OLDEST=$(COMMIT_0.4.0) OPEN=b13be088 test/chart/run.sh $(ARGS)
 
 # Hostile clients over loopback, HOSTILE_SECONDS of each kind and as long of well-formed requests, with the broker on one
 # core and them on the other: what a producer and a consumer beside them wait, what memory it costs, and what is left.

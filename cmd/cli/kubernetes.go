@@ -1,7 +1,10 @@
 package cli
 
 import (
+	"bytes"
 	"crypto/rand"
+	"errors"
+	"io/fs"
 	"os"
 
 	"github.com/spf13/cobra"
@@ -21,7 +24,7 @@ func kubernetesCommand(a *base.App) *cobra.Command {
 	}
 	cmd := parentCommand("kubernetes", "Steps for the Helm chart's Pods, which have no shell", kubernetesSecretCommand(a, open),
 		kubernetesRackCommand(open), kubernetesMaintenanceCommand(a), kubernetesRejoinCommand(a),
-		kubernetesPauseCommand(a), kubernetesResumeCommand(a))
+		kubernetesPauseCommand(a), kubernetesResumeCommand(a), kubernetesRequireLoginsCommand())
 	cmd.PersistentFlags().StringVar(&accountDir, "account", "",
 		"`DIR` with the service account's token, ca.crt and namespace, for secret and rack")
 	return cmd
@@ -70,6 +73,27 @@ func kubernetesRackCommand(open func() (*kubernetes.Client, error)) *cobra.Comma
 				return err
 			}
 			return os.WriteFile(args[2], []byte(rack+"\n"), 0o644)
+		},
+	}
+}
+
+func kubernetesRequireLoginsCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:   "require-logins FILE",
+		Short: "Fail if a release's client config exists and has no login",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) != 1 || args[0] == "" {
+				return base.Usagef("name one file: %s FILE", cmd.CommandPath())
+			}
+			text, err := os.ReadFile(args[0])
+			switch {
+			case errors.Is(err, fs.ErrNotExist): // Some tools run the hooks of an upgrade before the first install too.
+				return nil
+			case err != nil, bytes.Contains(text, []byte("security.protocol=SASL_")):
+				return err
+			}
+			return errors.New("this release has no logins, which are now the default and would lock its clients out: " +
+				"set auth.enabled=false to keep it open, or auth.enabled=true to turn them on")
 		},
 	}
 }

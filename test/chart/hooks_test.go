@@ -1,10 +1,15 @@
 package chart
 
 import (
+	"bytes"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
+	"millrace/cmd/cli"
+	"millrace/cmd/cli/base"
 	bt "millrace/test/brokertest"
 )
 
@@ -29,6 +34,34 @@ func TestScaleDownKeepsFreeWhatIsAsked(t *testing.T) {
 	bt.Want(t, "if set", strings.Contains(render(t, everything).args("move"), "--keep-free=5 "), true)
 }
 
+// The Job runs here on the ConfigMap of each earlier release, as under a tool that cannot look into the cluster.
+func TestJobStopsTheUpgradeOfAnOpenRelease(t *testing.T) {
+	t.Parallel()
+	job := render(t, "").args("logins")
+	f := func(earlier string, wantCode int) {
+		t.Helper()
+		dir := t.TempDir()
+		if earlier != "" {
+			for name, text := range render(t, earlier).objects["ConfigMap/millrace"].Data {
+				must(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
+			}
+		}
+		var out bytes.Buffer
+		app := base.App{Args: strings.Fields(strings.ReplaceAll(job, "/etc/millrace/config", dir)), Out: &out, Err: &out}
+		bt.Want(t, "exit code after "+earlier, cli.Run(&app), wantCode)
+		bt.Want(t, "the value is named after "+earlier, strings.Contains(out.String(), "auth.enabled=false"), wantCode != 0)
+	}
+	f("", 0)
+	f("{}", 0)
+	f("tls: {secretName: pair}", 0)
+	f("auth: {enabled: false}", 1)
+	f("{auth: {enabled: false}, tls: {secretName: pair}}", 1)
+
+	for _, values := range []string{"auth: {enabled: false}", "auth: {enabled: true}"} {
+		bt.Want(t, "the Job with "+values, render(t, values).text["Job/millrace-logins"], "")
+	}
+}
+
 func TestFilesCannotReplaceTheLogin(t *testing.T) {
 	t.Parallel()
 	for values, exact := range map[string]bool{"apply: {configMap: topics}": false, everything: true} {
@@ -41,12 +74,13 @@ func TestFilesCannotReplaceTheLogin(t *testing.T) {
 func TestJobsTakeResourcesLabelsAndAnnotations(t *testing.T) {
 	t.Parallel()
 	const (
-		base = "apply: {configMap: topics}\nracks: {enabled: true}\nresources: {limits: {cpu: 1500m}}\n"
-		own  = `jobs: {resources: {limits: {cpu: 70m}}, labels: {sidecar.istio.io/inject: "false", app.kubernetes.io/component: broker},
+		hooks = "Job/millrace-secret Job/millrace-logins Job/millrace-move Job/millrace-remove Job/millrace-apply Pod/millrace-test"
+		base  = "apply: {configMap: topics}\nracks: {enabled: true}\nresources: {limits: {cpu: 1500m}}\n"
+		own   = `jobs: {resources: {limits: {cpu: 70m}}, labels: {sidecar.istio.io/inject: "false", app.kubernetes.io/component: broker},
   annotations: {note: "a: {{ b }}", helm.sh/hook-delete-policy: never}}`
 	)
 	plain, r := render(t, base), render(t, base+own)
-	for name := range strings.FieldsSeq("Job/millrace-secret Job/millrace-move Job/millrace-remove Job/millrace-apply Pod/millrace-test") {
+	for name := range strings.FieldsSeq(hooks) {
 		o := r.objects[name]
 		labels, annotations := o.Metadata.Labels, o.Metadata.Annotations
 		bt.Want(t, name+": policy", strings.HasPrefix(annotations["helm.sh/hook-delete-policy"], "before-hook-creation"), true)

@@ -26,6 +26,7 @@ func TestLive(t *testing.T) {
 	k := startKube(t)
 	t.Run("secured", func(t *testing.T) { securedUnderLoad(k.operate(t, "kafka")) })
 	t.Run("released", func(t *testing.T) { upgradeFromTheLastRelease(k.operate(t, "released")) })
+	t.Run("open", func(t *testing.T) { upgradeOfAnOpenRelease(k.operate(t, "open")) })
 	t.Run("defaults", func(t *testing.T) { defaults(k.operate(t, "defaults")) })
 	t.Run("features", func(t *testing.T) { features(k.operate(t, "features")) })
 	t.Run("template", func(t *testing.T) { renderedElsewhere(k.operate(t, "rendered")) })
@@ -103,8 +104,35 @@ func upgradeFromTheLastRelease(o operator) {
 	verifyRecords()
 }
 
+// upgradeOfAnOpenRelease begins with the defaults of the chart of 0.9.0, the last one without logins.
+func upgradeOfAnOpenRelease(o operator) {
+	const anonymous = " --broker millrace.$NAMESPACE.svc.cluster.local"
+	o.sh(`helm install millrace "$MILLRACE_TEST_CHART/open/packaging/helm/millrace" --wait --set replicas=1`)
+	o.until("millrace topic list" + anonymous)
+	o.sh("echo kept | millrace produce notes" + anonymous)
+	pods := o.sh(podIDs)
+	for _, flags := range []string{"--set replicas=1", "--reuse-values", "--reset-then-reuse-values"} {
+		o.refused(upgrade+flags, "set auth.enabled=false")
+	}
+	o.sh("helm template millrace packaging/helm/millrace --show-only templates/hook-logins.yaml | kubectl create -f -")
+	o.sh("kubectl wait --for=condition=failed job/millrace-logins --timeout=2m; kubectl logs job/millrace-logins", "set auth.enabled=false")
+
+	o.sh(upgrade+"--reset-then-reuse-values --set auth.enabled=false", "may do everything")
+	o.sh(upgrade + "--reuse-values")
+	bt.Want(o.T, "Pods", o.sh(podIDs), pods)
+	o.sh("millrace consume notes"+anonymous, "kept")
+
+	o.sh(upgrade + "--reuse-values --set auth.enabled=true; kubectl rollout status statefulset millrace --timeout=4m")
+	o.sh(millrace+"consume notes", "kept")
+	o.refused("millrace consume notes"+anonymous, "SASL")
+}
+
 func defaults(o operator) {
 	o.follow("Install")
+	o.refused("millrace topic list --broker millrace.$NAMESPACE.svc.cluster.local", "SASL")
+	o.followNotes()
+	o.refused("millrace topic delete greetings --client-config app.properties", "AUTHORIZATION_FAILED")
+	o.sh(millrace+"health", "ready")
 	hosts := o.sh("kubectl get pods" + brokers + `-o jsonpath='{range .items[*]}{.spec.nodeName}{"\n"}{end}' | sort -u`)
 	bt.Want(o.T, "hosts", len(strings.Fields(hosts)), 3)
 	credentials := o.sh(secret)
@@ -115,10 +143,13 @@ func defaults(o operator) {
 	o.follow("Install with TLS and logins")
 	o.sh(millrace+"consume notes", "kept")
 	o.refused("millrace topic list --broker millrace.$NAMESPACE.svc.cluster.local", "TLS")
+	o.sh(millrace + "topic delete greetings; " + millrace + "user delete app")
+	o.followNotes()
 }
 
 func features(o operator) {
 	o.sh(`cat > values.yaml <<END
+auth: {enabled: false}
 racks: {enabled: true}
 mqtt: {enabled: true}
 networkPolicy: {enabled: true}
@@ -210,7 +241,7 @@ func shrinkPastAPendingPod(o operator) {
 // renderedElsewhere applies the output of helm template twice. Like Argo CD, it runs the hooks of an upgrade at the install too.
 func renderedElsewhere(o operator) {
 	const sync = `kubectl delete jobs --all
-		helm template millrace packaging/helm/millrace --skip-tests --set replicas=1,auth.enabled=true | kubectl apply -f -
+		helm template millrace packaging/helm/millrace --skip-tests --set replicas=1 | kubectl apply -f -
 		kubectl wait --for=condition=complete jobs --all --timeout=4m
 		kubectl rollout status statefulset millrace --timeout=4m`
 	o.sh(sync)

@@ -20,9 +20,11 @@ import (
 	bt "millrace/test/brokertest"
 )
 
-// execByPodman serves `kubectl exec POD [-c CONTAINER] -- COMMAND`, for which the API server would need a real kubelet.
+// execByPodman serves `kubectl exec [-i] POD [-c CONTAINER] -- COMMAND`, for which the API server would need a real kubelet.
 const execByPodman = `kubectl() {
+	if [ "$1 $2" = "-n $NAMESPACE" ]; then shift 2; fi
 	if [ "$1" != exec ]; then command kubectl "$@"; return; fi
+	if [ "$2" = -i ]; then shift; fi
 	local pod=$2 container=millrace
 	if [ "$3" = -c ]; then container=$4; shift 2; fi
 	shift 3
@@ -120,6 +122,13 @@ func (o operator) follow(heading string) {
 	for _, block := range o.guide(heading) {
 		o.sh(block)
 	}
+}
+
+// followNotes runs the commands that the release's notes print for a first client, which must get its record back.
+func (o operator) followNotes() {
+	o.Helper()
+	o.sh(`helm get notes millrace | sed -n '/^Give a first client/,/^Open the admin page/s/^  //p' > first-client.sh
+		. ./first-client.sh | tail -1`, "hello")
 }
 
 // startLoad starts the Java clients and returns once the group reads. The returned function ends them and checks their records.

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # run.sh [FLAG...]: runs the chart's tests, including the live ones, with the given flags of a Go test program. Needs root, podman,
 # runc, iproute2, openssl, Java and Maven. Kubernetes' programs come from conda-forge, unless micromamba is missing and PATH has them.
-# RELEASED is the commit whose chart and program, in bin/at-COMMIT, are upgraded. Of the commit OLDEST, only the chart is.
+# RELEASED is the commit whose chart and program, in bin/at-COMMIT, are upgraded. Of the commits OLDEST and OPEN, only the chart is.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
@@ -50,6 +50,7 @@ image test bin/millrace
 image released "bin/at-${RELEASED:?}/bin/millrace"
 git archive --prefix=released/ "$RELEASED" packaging/helm docs | tar -x -C "$work"
 git archive --prefix=oldest/ "${OLDEST:?}" packaging/helm docs | tar -x -C "$work"
+git archive --prefix=open/ "${OPEN:?}" packaging/helm | tar -x -C "$work"
 cat >"$work/containers.conf" <<EOF
 [containers]
 cgroups = "no-conmon"

@@ -116,6 +116,8 @@ func TestDefaults(t *testing.T) {
 	bt.Want(t, "own peer address", b.Cluster.Addresses[1], b.Cluster.Listener.AdvertisedHost+":9093")
 	bt.Want(t, "minimum", set["min.insync.replicas"].Value, "2")
 	bt.Want(t, "compression", set["millrace.keep.compressed"].Value, "auto")
+	bt.Want(t, "protocol", b.Listeners[0].Protocol, "SASL_PLAINTEXT")
+	bt.Want(t, "ACLs, and logins on the admin endpoint", b.Access.Authorizer && b.AdminLogin, true)
 	pod := r.objects["StatefulSet/millrace"].Spec.Template.Spec
 	bt.Want(t, "seconds from the end of the wait to the kill", pod.TerminationGracePeriodSeconds-int(b.Cluster.ShutdownWait.Seconds()), 60)
 	r.has("StatefulSet/millrace", `{"name":"GOMEMLIMIT","value":"1433MiB"}`, "/readyz/caught-up", "kubernetes.io/hostname")
@@ -293,7 +295,7 @@ func checkContainer(t *testing.T, name string, pod podSpec, c container) {
 func TestNodePortsAndOwnSecrets(t *testing.T) {
 	t.Parallel()
 	r := render(t, `{external: {type: NodePort, allowAnonymous: true}, existingSecret: ours, tls: {secretName: pair},
-tiering: {url: "s3://logs", podRole: true}, clusterDomain: k8s.test}`)
+auth: {enabled: false}, tiering: {url: "s3://logs", podRole: true}, clusterDomain: k8s.test}`)
 	b, set := r.broker("millrace-2")
 	bt.Want(t, "protocol", b.Listeners[1].Protocol, "SSL")
 	bt.Want(t, "host", b.Listeners[1].AdvertisedHost, "192.0.2.7")
@@ -312,7 +314,8 @@ func TestBadValuesAreRefused(t *testing.T) {
 		"settings: {millrace.admin.token: x}":                       "settings.millrace.admin.token: the chart sets this",
 		"settings: {log: {dirs: /x}}":                               "settings.log.dirs: the chart sets this",
 		"resources: {limits: {memory: 2GB}}":                        "memory",
-		"external: {type: NodePort}":                                "set auth.enabled=true",
+		"{external: {type: NodePort}, auth: {enabled: false}}":      "set auth.enabled=true",
+		"auth: {enabled: 'false'}":                                  "enabled",
 		"external: {domain: example.org}":                           "set external.type",
 		"external: {type: LoadBalancer, allowAnonymous: true}":      "Pod 0 has no address to advertise",
 		"tls: {secretName: a, certManager: {issuerRef: {name: b}}}": "set either secretName",
@@ -385,10 +388,19 @@ func TestClientCertificatesGetPortsOfTheirOwn(t *testing.T) {
 func TestValuesOfTheLastRelease(t *testing.T) {
 	t.Parallel()
 	const values = `{jobs: null, maintenance: null, auth: {clientCASecret: null, enabled: true}, apply: {exact: null, configMap: topics},
-monitoring: {jmxRules: null, strimziLabels: null, serviceMonitor: true}}`
+defaultsVersion: null, monitoring: {jmxRules: null, strimziLabels: null, serviceMonitor: true}}`
 	r := render(t, values)
 	for name, text := range render(t, regexp.MustCompile(`\w+: null,`).ReplaceAllString(values, "")).text {
 		bt.Want(t, name, r.text[name], text)
 	}
 	bt.Want(t, "a policy that would cut off other namespaces", r.text["NetworkPolicy/millrace"], "")
+}
+
+func TestOpenClusterMustBeAskedFor(t *testing.T) {
+	t.Parallel()
+	b, _ := render(t, "auth: {enabled: false}").broker("millrace-0")
+	bt.Want(t, "open", b.Listeners[0].Protocol == "PLAINTEXT" && !b.Access.Enabled, true)
+
+	out, err := template(t, "{auth: {enabled: false}, defaultsVersion: null}")
+	bt.Want(t, "an earlier chart's default is refused", err != nil && strings.Contains(out, "set auth.enabled=false"), true)
 }

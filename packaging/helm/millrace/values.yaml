@@ -48,7 +48,9 @@ tls:
     extraNames: [] # further DNS names and IP addresses
 
 auth:
-  enabled: false # SCRAM logins, with the super user admin
+  # SCRAM logins, with the super user admin. With false, whoever can connect may read and delete everything.
+  # auto is true, except that it stops the upgrade of a release without logins, whose clients would be locked out.
+  enabled: auto
   acls: true # with logins, refuse what no ACL allows
   superUsers: [] # further user names
   clientCASecret: "" # a Secret with ca.crt; clients with a certificate from that CA log in on port 9095, and from outside on 9096
@@ -69,7 +71,7 @@ external:
   nodePort: 30092 # NodePort: the port to bootstrap from; the nodes take those after it. Client certificates use each plus 100.
   annotations: {} # of all these Services
   sourceRanges: [] # LoadBalancer: the networks that may connect
-  allowAnonymous: false # allow this without auth
+  allowAnonymous: false # allow this with auth.enabled: false
 
 racks:
   enabled: false # each node takes its rack from a label of its host, which needs a ClusterRole to read Nodes
@@ -133,3 +135,6 @@ extraVolumeMounts: []
 
 clusterDomain: cluster.local
 fullnameOverride: ""
+
+# Do not set this. It shows the chart whether `helm upgrade --reuse-values` has brought along the defaults of an earlier one.
+defaultsVersion: 1

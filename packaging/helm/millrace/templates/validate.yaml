@@ -30,6 +30,17 @@ turn off min.insync.replicas or the ACLs.
     {{- end }}
   {{- end }}
 {{- end }}
+{{- if eq (toString $values.auth.enabled) "auto" }}
+  {{- with lookup "v1" "ConfigMap" .Release.Namespace (include "millrace.name" .) }}
+    {{- if not (contains "security.protocol=SASL_" (dig "data" "client.properties" "" .)) }}
+      {{- fail (print "this release has no logins, which are now the default and would lock its clients out: "
+        "set auth.enabled=false to keep it open, or auth.enabled=true to turn them on") }}
+    {{- end }}
+  {{- end }}
+{{- else if not (or $values.auth.enabled $values.defaultsVersion) }}
+  {{- fail (print "this release has no logins, and --reuse-values hides whether anybody chose that: use --reset-then-reuse-values in its "
+    "place once, and set auth.enabled=false to keep it open, or auth.enabled=true to turn logins on") }}
+{{- end }}
 {{- if and $values.tls.secretName $certManager.issuerRef }}
   {{- fail "tls: set either secretName or certManager.issuerRef" }}
 {{- end }}
