@@ -52,7 +52,7 @@ func (v *view) topicConfigs(p *parameters) (any, error) {
 func (v *view) configFallback(t *cluster.Topic, name string) *string {
 	others := maps.Clone(t.Configs)
 	delete(others, name)
-	for _, e := range v.Settings().DescribeTopic(others) {
+	for _, e := range v.DescribeTopic(&cluster.Topic{Configs: others, Partitions: t.Partitions}) {
 		if e.Name == name && !e.Null {
 			return &e.Value
 		}

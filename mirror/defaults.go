@@ -136,7 +136,7 @@ func describes(described []kmsg.DescribeConfigsResponseResourceConfig, name stri
 // compareDefaults returns a note for each hazard.
 func (p *promotion) compareDefaults(ctx context.Context, md *metadata, topicDefaults map[string]string) []TopicNote {
 	settings := p.node.Settings()
-	notes := hazardNotes(topicHazards(), settings.DescribeTopic(nil), topicDefaults)
+	notes := hazardNotes(topicHazards(), p.node.DescribeTopic(&cluster.Topic{}), topicDefaults)
 	theirs, err := p.src.brokerSettings(ctx, md)
 	if err != nil {
 		return append(notes, TopicNote{Text: fmt.Sprintf("the settings of the source's brokers are not compared with those here, "+

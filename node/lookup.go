@@ -112,7 +112,7 @@ type topicView struct {
 	settings *config.Resolver
 	config   *config.Topic
 	granted  [2]auth.Stamp   // The sessions last granted read and write access.
-	minISR   int             // min.insync.replicas according to Lookup.image.
+	minISR   cluster.MinISR  // min.insync.replicas according to Lookup.image.
 	shards   []*engine.Shard // by partition, filled on demand; nil without a cache
 }
 

@@ -1,6 +1,8 @@
 package node
 
 import (
+	"strconv"
+
 	"millrace/meta/cluster"
 	"millrace/meta/config"
 )
@@ -32,6 +34,35 @@ func (n *Node) resolveSettings(image *cluster.Image) {
 	for _, f := range n.onSettings {
 		f(r)
 	}
+}
+
+// DescribeTopic returns every config of a topic, with the min.insync.replicas that applies to it. The settings alone cannot tell that,
+// since it depends on the feature level, the replication factor and the other brokers.
+func (n *Node) DescribeTopic(t *cluster.Topic) []config.Entry {
+	entries := n.Settings().DescribeTopic(t.Configs)
+	if n.Clustered() {
+		config.Find(entries, config.MinInsyncReplicas).Apply(strconv.Itoa(n.MinISR(t)))
+	}
+	return entries
+}
+
+// DescribeBroker returns every setting of a broker. A min.insync.replicas that it does not set is the one that a new topic gets.
+func (n *Node) DescribeBroker(settings *config.Resolver) []config.Entry {
+	entries := settings.DescribeBroker(true /* own */)
+	if e := config.Find(entries, config.MinInsyncReplicas); n.Clustered() && e.Source == config.SourceDefault {
+		e.Apply(strconv.Itoa(n.MinISR(&cluster.Topic{})))
+	}
+	return entries
+}
+
+// MinISR returns the min.insync.replicas of a topic's first partition in a cluster. A topic without partitions stands for a new one
+// with the default replication factor.
+func (n *Node) MinISR(t *cluster.Topic) int {
+	minISR := n.Image().MinISR(t)
+	if len(t.Partitions) == 0 {
+		return minISR.For(int(n.NewTopic(t.Name).ReplicationFactor))
+	}
+	return minISR.Of(&t.Partitions[0])
 }
 
 // ShareConfig returns the effective settings of a share group. It takes some microseconds and allocates; the result is valid

@@ -21,13 +21,13 @@ const (
 
 // ConditionOf returns the worst condition that the cluster state shows, or "". Unlike in Kafka, a full ISR never counts as at its
 // minimum, or topics with one replica would raise a permanent alert.
-func ConditionOf(p *cluster.Partition, minISR int) string {
+func ConditionOf(p *cluster.Partition, minISR cluster.MinISR) string {
 	switch short := len(p.ISR) < p.ReplicationFactor(); {
 	case p.Leader == cluster.NoLeader:
 		return Offline
 	case p.UnderMinISR(minISR):
 		return UnderMinISR
-	case short && len(p.ISR) == minISR:
+	case short && len(p.ISR) == minISR.Of(p):
 		return AtMinISR
 	case short:
 		return UnderReplicated
@@ -51,7 +51,7 @@ func Worse(a, b string) string {
 }
 
 // WorstCondition returns the worst condition among a topic's partitions and how many of them have it, or "" and 0.
-func WorstCondition(t *cluster.Topic, minISR int, c Corruption) (worst string, partitions int) {
+func WorstCondition(t *cluster.Topic, minISR cluster.MinISR, c Corruption) (worst string, partitions int) {
 	for i := range t.Partitions {
 		condition := Worse(ConditionOf(&t.Partitions[i], minISR), c.Of(t.ID, i))
 		if condition == "" {

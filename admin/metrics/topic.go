@@ -38,10 +38,10 @@ type replicaSample struct {
 type isrFigures struct{ replicas, inSync, underReplicated, atMinISR, underMinISR int }
 
 // isrFiguresOf follows Kafka, where a full ISR can be at its minimum. ConditionOf does not.
-func isrFiguresOf(p *cluster.Partition, minISR int) isrFigures {
+func isrFiguresOf(p *cluster.Partition, minISR cluster.MinISR) isrFigures {
 	return isrFigures{
 		replicas: len(p.Replicas), inSync: len(p.ISR), underReplicated: oneIf(len(p.ISR) < p.ReplicationFactor()),
-		atMinISR: oneIf(len(p.ISR) == min(minISR, p.ReplicationFactor())), underMinISR: oneIf(p.UnderMinISR(minISR)),
+		atMinISR: oneIf(len(p.ISR) == min(minISR.Of(p), p.ReplicationFactor())), underMinISR: oneIf(p.UnderMinISR(minISR)),
 	}
 }
 

@@ -13,12 +13,33 @@ import (
 	"millrace/cmd/cli/base"
 	"millrace/cmd/cli/remote"
 	"millrace/kafka/adminapi"
+	"millrace/meta/cluster"
 )
 
 type upgradeResult struct {
 	From     int16 `json:"from"`
 	To       int16 `json:"to"`
 	Executed bool  `json:"executed"`
+	// Changes says what the new levels do to clients without being asked.
+	Changes []string `json:"changes,omitempty"`
+}
+
+// changesBetween describes the defaults that change when the feature level is raised.
+func changesBetween(from, to int16) (changes []string) {
+	for _, c := range []struct {
+		level cluster.Level
+		text  string
+	}{
+		{cluster.LevelSafeAcks, "Where nobody has set min.insync.replicas, it is 2 for topics with three or more replicas. " +
+			"With one replica left in sync, they refuse acks=all, and consumers get no new records."},
+		{cluster.LevelSafeAcks, "Where only one replica is in sync, as on a single broker, acks=all and MQTT's acknowledgements wait " +
+			"for an fsync, unless flush.messages or flush.ms is set."},
+	} {
+		if from < int16(c.level) && int16(c.level) <= to {
+			changes = append(changes, fmt.Sprintf("Level %d: %s", c.level, c.text))
+		}
+	}
+	return changes
 }
 
 func clusterUpgradeCommand(a *base.App) *cobra.Command {
@@ -30,11 +51,16 @@ func clusterUpgradeCommand(a *base.App) *cobra.Command {
 		Use:   "upgrade",
 		Short: "Finalise a rolling upgrade by raising the feature level",
 		Long: `Raise the feature level after every node was restarted with a newer release. Until then any node can go back to the
-previous release. Afterwards that release refuses to start, and the level cannot be lowered.`,
+previous release. Afterwards that release refuses to start, and the level cannot be lowered. The command lists the defaults
+that change with the level; --dry-run shows them beforehand.`,
 		Args: base.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return flags.Admin(cmd.Context(), func(ctx context.Context, s *remote.Session) error {
 				r, err := upgrade(ctx, s, dryRun)
+				changes := ""
+				for _, change := range r.Changes {
+					changes += change + "\n"
+				}
 				switch {
 				case err != nil:
 				case asJSON:
@@ -42,9 +68,9 @@ previous release. Afterwards that release refuses to start, and the level cannot
 				case r.From == r.To:
 					_, err = fmt.Fprintf(a.Out, "the feature level is %d, and no running node supports a higher one\n", r.From)
 				case dryRun:
-					_, err = fmt.Fprintf(a.Out, "would raise the feature level from %d to %d\n", r.From, r.To)
+					_, err = fmt.Fprintf(a.Out, "would raise the feature level from %d to %d\n%s", r.From, r.To, changes)
 				default:
-					_, err = fmt.Fprintf(a.Out, "raised the feature level from %d to %d\n", r.From, r.To)
+					_, err = fmt.Fprintf(a.Out, "raised the feature level from %d to %d\n%s", r.From, r.To, changes)
 				}
 				return err
 			})
@@ -69,6 +95,7 @@ func upgrade(ctx context.Context, s *remote.Session, dryRun bool) (upgradeResult
 	if r.To == r.From {
 		return r, nil
 	}
+	r.Changes = changesBetween(r.From, r.To)
 	req := kmsg.UpdateFeaturesRequest{ValidateOnly: dryRun,
 		FeatureUpdates: []kmsg.UpdateFeaturesRequestFeatureUpdate{{Feature: adminapi.FeatureLevel, MaxVersionLevel: r.To, UpgradeType: 1}}}
 	resp, err := req.RequestWith(ctx, s)

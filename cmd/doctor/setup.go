@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"millrace/meta/cluster"
 	"millrace/meta/config"
 	"millrace/node"
 	"millrace/node/membership"
@@ -21,6 +22,7 @@ type setup struct {
 	Advertised                []string // Advertised hosts.
 	Peers                     []string
 	ReplicationFactor, MinISR int    // Defaults for new topics.
+	BelowSafeAcks             bool   // The feature level is too low for the default of min.insync.replicas.
 	WeakTopics                int    // Topics with three or more replicas and min.insync.replicas=1.
 	WeakTopic                 string // One of those topics.
 	LacksSecret               bool   // The node is secured but has no cluster secret.
@@ -32,7 +34,7 @@ type setup struct {
 }
 
 func setupOf(b *config.Broker, settings *config.Resolver, nodes int) setup {
-	s := setup{ReplicationFactor: min(3, nodes), MinISR: int(settings.Topic(nil).MinInsyncReplicas), LacksSecret: membership.LacksSecret(b)}
+	s := setup{ReplicationFactor: min(3, nodes), LacksSecret: membership.LacksSecret(b)}
 	s.HasPreviousSecret = b.Cluster.PreviousSecretFile != ""
 	s.PlainReplication = b.Cluster.PlainReplication
 	s.CompressReplication = b.Cluster.CompressReplication
@@ -40,6 +42,7 @@ func setupOf(b *config.Broker, settings *config.Resolver, nodes int) setup {
 	if b.ReplicationFactorSet {
 		s.ReplicationFactor = int(b.DefaultReplicationFactor)
 	}
+	s.MinISR = cluster.MinISR(settings.Topic(nil).MinInsyncReplicas).For(s.ReplicationFactor)
 	for _, l := range b.Listeners {
 		s.Advertised = append(s.Advertised, l.AdvertisedHost)
 	}
@@ -51,12 +54,14 @@ func AnswerPeers(n *node.Node) {
 	querySetup.Answer(n.RPC, func(context.Context, struct{}) (setup, error) {
 		image := n.Image()
 		s := setupOf(n.Config, n.Settings(), len(image.Brokers()))
+		s.MinISR = image.MinISR(&cluster.Topic{}).For(s.ReplicationFactor)
+		s.BelowSafeAcks = image.Level < cluster.LevelSafeAcks
 		s.Unprotected = n.Unprotected()
 		for _, m := range n.Raft.Members() {
 			s.Peers = append(s.Peers, m.Address)
 		}
 		for t := range image.Topics {
-			if !node.IsInternal(t) && t.Partitions[0].ReplicationFactor() >= 3 && image.MinISR(t) < 2 {
+			if !node.IsInternal(t) && t.Partitions[0].ReplicationFactor() >= 3 && n.MinISR(t) < 2 {
 				s.WeakTopics, s.WeakTopic = s.WeakTopics+1, cmp.Or(s.WeakTopic, t.Name)
 			}
 		}
@@ -83,6 +88,8 @@ func (s *setup) durability() Finding {
 	found := fmt.Sprintf("%d by default, with replication factor %d", s.MinISR, s.ReplicationFactor)
 	f := Finding{Check: "min.insync.replicas", Level: OK, Found: found}
 	switch {
+	case s.ReplicationFactor >= 3 && s.MinISR < 2 && s.BelowSafeAcks:
+		f.Repair = "millrace cluster upgrade, once every node runs this release"
 	case s.ReplicationFactor >= 3 && s.MinISR < 2:
 		f.Repair = "set min.insync.replicas=2 on every node"
 	case s.WeakTopics > 0:

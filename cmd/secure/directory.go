@@ -110,9 +110,6 @@ func (d *Directory) found(nodes []Node) (_ shared, secret []byte, err error) {
 	}
 
 	common := shared{users: bootstrapUsers(password), keepCompressed: "auto"}
-	if len(nodes) >= 3 { // With fewer, one node that is down would stop the writes.
-		common.minISR = "2"
-	}
 	return common, []byte(rand.Text() + rand.Text() + "\n"), err
 }
 
@@ -147,7 +144,7 @@ func (d *Directory) extend(nodes []Node, existing []string) (_ shared, secret []
 		}
 	}
 	secret, err = os.ReadFile(d.path(existing[0], clusterSecret))
-	common := shared{first["millrace.bootstrap.users"].Value, first[config.KeepCompressed].Value, first[minISRSetting].Value}
+	common := shared{first["millrace.bootstrap.users"].Value, first[config.KeepCompressed].Value, first[config.MinInsyncReplicas].Value}
 	return common, secret, cmp.Or(err, d.loadAuthority())
 }
 

@@ -9,10 +9,7 @@ import (
 	"millrace/meta/config"
 )
 
-const (
-	adminUser     = "admin"
-	minISRSetting = "min.insync.replicas"
-)
+const adminUser = "admin"
 
 func bootstrapUsers(password string) string {
 	return scram.FormatUser(adminUser, scram.New(scram.SHA256, password)) + "," +
@@ -64,7 +61,7 @@ millrace.bootstrap.users=%s
 	}
 	if s.minISR != "" {
 		text = fmt.Appendf(text, "# With acks=all, a record is acknowledged only once this many replicas have it.\n%s=%s\n",
-			minISRSetting, s.minISR)
+			config.MinInsyncReplicas, s.minISR)
 	}
 	if n.Neighbours > 0 {
 		text = fmt.Appendf(text, "log.dirs=millrace-data-%d\n", n.Neighbours+1)

@@ -30,6 +30,7 @@ type Topic struct {
 
 	FlushMessages int64         // fsync before the acknowledgement once this many records are unsynced; math.MaxInt64 for never
 	FlushInterval time.Duration // the longest time from a write to its fsync; math.MaxInt64 for no limit
+	FlushAlone    bool          // acks=all waits for an fsync while only one replica is in sync
 
 	CleanupDelete   bool          // enables RetentionAge and RetentionBytes
 	RetentionAge    time.Duration // measured from a segment's largest timestamp; negative for no limit
@@ -50,7 +51,7 @@ type Topic struct {
 	TakesDeadLetters bool // share groups may write dead letters to this topic
 	ClaimsMQTT       bool // mqtt.topics is set
 
-	MinInsyncReplicas     int         // as configured; a partition with fewer replicas needs all of them
+	MinInsyncReplicas     int         // as configured, or 0; see cluster.Image.MinISR for what applies
 	UncleanLeaderElection bool        // an out-of-sync replica may lead when no other is left
 	LeaderThrottled       *ReplicaSet // replicas that send to out-of-sync followers at a limited rate
 	FollowerThrottled     *ReplicaSet // replicas that pull at a limited rate while out of sync

@@ -76,14 +76,15 @@ func (s *Service) Create(r *call.Request) *kmsg.CreateTopicsResponse {
 	ctx, cancel := r.Deadline(req.TimeoutMillis)
 	defer cancel()
 	results, err := s.node.CreateTopics(ctx, command, req.ValidateOnly)
-	defaults := s.defaultConfigs()
+	// The topics of one replication factor share their defaults.
+	defaults := map[int][]kmsg.CreateTopicsResponseTopicConfig{}
 	for i, index := range at {
 		perf.GiveWayAt(i)
 		out := &resp.Topics[index]
 		if err != nil {
 			out.ErrorCode, out.ErrorMessage = failure(err)
 		} else {
-			fillCreated(out, results[i], defaults, r.Session.Rights())
+			s.fillCreated(out, results[i], defaults, r.Session.Rights())
 		}
 		if !req.ValidateOnly {
 			r.Audit(out.ErrorCode, acl.Topic, out.Topic, "")
@@ -132,9 +133,9 @@ func createdTopic(name string, code int16, message string) kmsg.CreateTopicsResp
 	return out
 }
 
-func fillCreated(
+func (s *Service) fillCreated(
 	out *kmsg.CreateTopicsResponseTopic, result cluster.CreateTopicResult,
-	defaults []kmsg.CreateTopicsResponseTopicConfig, rights acl.Rights,
+	defaults map[int][]kmsg.CreateTopicsResponseTopicConfig, rights acl.Rights,
 ) {
 	if result.Code == cluster.ErrNameCollision && !rights.Unrestricted() {
 		result.Message = "the name collides with another that differs only in dots and underscores"
@@ -149,14 +150,18 @@ func fillCreated(
 		return
 	}
 	out.NumPartitions = int32(len(result.Topic.Partitions))
-	out.ReplicationFactor = int16(len(result.Topic.Partitions[0].Replicas))
-	out.Configs = withOwn(defaults, result.Topic.Configs)
+	factor := len(result.Topic.Partitions[0].Replicas)
+	out.ReplicationFactor = int16(factor)
+	if defaults[factor] == nil {
+		defaults[factor] = s.defaultConfigs(result.Topic)
+	}
+	out.Configs = withOwn(defaults[factor], result.Topic.Configs)
 }
 
-// defaultConfigs returns the configs of a topic that overrides none.
-func (s *Service) defaultConfigs() []kmsg.CreateTopicsResponseTopicConfig {
+// defaultConfigs returns the configs that a topic would have if it overrode none.
+func (s *Service) defaultConfigs(t *cluster.Topic) []kmsg.CreateTopicsResponseTopicConfig {
 	var configs []kmsg.CreateTopicsResponseTopicConfig
-	for _, e := range s.node.Settings().DescribeTopic(nil) {
+	for _, e := range s.node.DescribeTopic(&cluster.Topic{Partitions: t.Partitions}) {
 		if !e.Listed() {
 			continue
 		}

@@ -93,7 +93,7 @@ func (d *configDescriber) entries(in *kmsg.DescribeConfigsRequestResource) ([]co
 		if t == nil {
 			return nil, errcode.UnknownTopicOrPartition, fmt.Sprintf("there is no topic %q", in.ResourceName)
 		}
-		return d.resolver.DescribeTopic(t.Configs), errcode.None, ""
+		return d.service.node.DescribeTopic(t), errcode.None, ""
 	case kmsg.ConfigResourceTypeBroker:
 		if in.ResourceName == "" {
 			return d.resolver.DescribeBroker(false), errcode.None, ""
@@ -104,7 +104,7 @@ func (d *configDescriber) entries(in *kmsg.DescribeConfigsRequestResource) ([]co
 		if message := d.service.checkBrokerName(in.ResourceName); message != "" {
 			return nil, errcode.InvalidRequest, message
 		}
-		return d.resolver.DescribeBroker(true), errcode.None, ""
+		return d.service.node.DescribeBroker(d.resolver), errcode.None, ""
 	case kmsg.ConfigResourceTypeGroupConfig:
 		if in.ResourceName == "" {
 			return nil, errcode.InvalidRequest, "group name must not be empty"
@@ -135,7 +135,7 @@ func (s *Service) checkBrokerName(name string) string {
 // of thousands of them.
 func (d *configDescriber) shared(e *config.Entry) kmsg.DescribeConfigsResponseResourceConfig {
 	if e.Source == config.SourceTopic || e.Source == config.SourceGroup || e.Definition == nil || e.Definition.Scope == config.ScopeBroker ||
-		e.Inherits() {
+		e.Inherits() || e.Name == config.MinInsyncReplicas { // That default differs between topics.
 		return d.config(e)
 	}
 	out, ok := d.defaults[e.Definition]

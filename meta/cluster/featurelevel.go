@@ -40,7 +40,9 @@ const (
 	LevelUnpin                = LevelStandstills // pins can be lifted
 	LevelKeepRedundancy       = LevelStandstills // a reassignment does not end with fewer in-sync replicas than it could keep
 
-	LevelMax = LevelStandstills
+	LevelSafeAcks Level = 15 // by default, acks=all needs two copies of three, and an fsync where there is one
+
+	LevelMax = LevelSafeAcks
 )
 
 // ErrLevel is wrapped by the errors of Image.Require.

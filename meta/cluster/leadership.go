@@ -24,7 +24,7 @@ type draft struct {
 	Partition // Its transition is private to the draft and never nil.
 	id        model.ShardID
 	image     *Image
-	minISR    int
+	minISR    MinISR
 	newEpoch  bool // raise the leader epoch even if the leader stays
 	touched   bool // raise the partition epoch even if nothing changes
 }

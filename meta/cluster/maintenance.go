@@ -68,7 +68,7 @@ func (i *Image) leaderAmong(candidates []int32) int32 {
 
 // CheckHandedOver returns an error while a broker leads a partition that has other replicas.
 func (i *Image) CheckHandedOver(id int32) error {
-	count, _ := i.partitionsWhere(func(p *Partition, _ int) bool { return p.Leader == id && p.ReplicationFactor() > 1 })
+	count, _ := i.partitionsWhere(func(p *Partition, _ MinISR) bool { return p.Leader == id && p.ReplicationFactor() > 1 })
 	if count > 0 {
 		return fmt.Errorf("it still leads %d of its partitions", count)
 	}
@@ -77,8 +77,8 @@ func (i *Image) CheckHandedOver(id int32) error {
 
 // Dependents counts the partitions that refuse acks=all whenever a broker is down, because they need all their replicas.
 func (i *Image) Dependents(id int32) int {
-	count, _ := i.partitionsWhere(func(p *Partition, minISR int) bool {
-		return minISR >= p.ReplicationFactor() && slices.Contains(p.Replicas, id) && !p.Incoming(id)
+	count, _ := i.partitionsWhere(func(p *Partition, minISR MinISR) bool {
+		return minISR.Of(p) >= p.ReplicationFactor() && slices.Contains(p.Replicas, id) && !p.Incoming(id)
 	})
 	return count
 }

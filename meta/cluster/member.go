@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	"millrace/engine/model"
@@ -13,7 +12,7 @@ import (
 
 // Traits are the settings of a broker that the state machine's rules depend on.
 type Traits struct {
-	MinISR   int32 // its default of min.insync.replicas
+	MinISR   int32 // its default of min.insync.replicas; 0 if it has none, which releases before LevelSafeAcks report as 1
 	Cordoned bool  // it accepts no new partitions
 	Fsyncs   bool  // its default of flush.messages is 1
 }
@@ -30,23 +29,6 @@ func (r *reader) traits() Traits {
 		Cordoned: r.Bool(),
 		Fsyncs:   r.Bool(),
 	}
-}
-
-// MinISR returns a topic's min.insync.replicas. Leaders and elections must agree on it, so if the brokers' own defaults differ,
-// the largest applies.
-func (i *Image) MinISR(t *Topic) int {
-	for _, configs := range [...]map[string]string{t.Configs, i.BrokerConfigs(AllBrokers).Configs} {
-		if text, ok := configs["min.insync.replicas"]; ok {
-			n, _ := strconv.Atoi(strings.TrimSpace(text)) // validated before it was proposed
-			return max(n, 1)
-		}
-	}
-
-	n := int32(1)
-	for _, b := range i.brokers {
-		n = max(n, b.MinISR)
-	}
-	return int(n)
 }
 
 // AlwaysFsynced reports whether a topic is known to have had flush.messages=1 throughout a broker's session. The current value

@@ -113,7 +113,7 @@ func (t *transaction) awaitedRacks(topic *Topic, live, fenced []*Broker, factor 
 	}
 
 	beyondLiveRacks := factor - countRacks(live)
-	beyondMinISR := factor - t.next.MinISR(topic)
+	beyondMinISR := factor - t.next.MinISR(topic).For(factor)
 	return max(min(countRacks(down), beyondLiveRacks, beyondMinISR), 0)
 }
 

@@ -102,14 +102,13 @@ func (p *Partition) ReplicationFactor() int {
 }
 
 // UnderMinISR reports whether the ISR is too small, in which case acks=all is refused and the high watermark does not advance.
-// minISR is the result of Image.MinISR.
-func (p *Partition) UnderMinISR(minISR int) bool {
-	return len(p.ISR) < min(minISR, p.ReplicationFactor())
+func (p *Partition) UnderMinISR(minISR MinISR) bool {
+	return len(p.ISR) < min(minISR.Of(p), p.ReplicationFactor())
 }
 
 // Successor returns the in-sync replica to which the leader should hand over with AlterISR, or NoLeader. Planned leader changes
 // go through the leader, since only it can ensure that no acks=1 record is lost.
-func (p *Partition) Successor(image *Image, minISR int) int32 {
+func (p *Partition) Successor(image *Image, minISR MinISR) int32 {
 	if p.pending().prefer {
 		return p.Replicas[0]
 	}

@@ -8,7 +8,7 @@ import (
 // CheckCaughtUp returns an error if a broker is outside the ISR of one of its partitions. Offline partitions do not count, since
 // there is no leader to copy, nor do replicas that a reassignment is adding, which no partition relies on yet.
 func (i *Image) CheckCaughtUp(id int32) error {
-	count, first := i.partitionsWhere(func(p *Partition, _ int) bool {
+	count, first := i.partitionsWhere(func(p *Partition, _ MinISR) bool {
 		return p.Leader != NoLeader && slices.Contains(p.Replicas, id) && !p.Incoming(id) && !slices.Contains(p.ISR, id)
 	})
 	if count > 0 {
@@ -21,8 +21,8 @@ func (i *Image) CheckCaughtUp(id int32) error {
 // the brokers in staying remain. A partition whose minimum is its replication factor cannot spare any broker, so it is enough
 // that all its other replicas are in sync.
 func (i *Image) CheckStop(id int32, staying []int32) error {
-	count, first := i.partitionsWhere(func(p *Partition, minISR int) bool {
-		needed := min(minISR, p.ReplicationFactor()-1)
+	count, first := i.partitionsWhere(func(p *Partition, minISR MinISR) bool {
+		needed := min(minISR.Of(p), p.ReplicationFactor()-1)
 		return slices.Contains(p.ISR, id) && len(within(p.ISR, staying)) < needed
 	})
 	if count > 0 {
@@ -32,7 +32,7 @@ func (i *Image) CheckStop(id int32, staying []int32) error {
 }
 
 // partitionsWhere counts the partitions that match, and names the first.
-func (i *Image) partitionsWhere(match func(p *Partition, minISR int) bool) (count int, first string) {
+func (i *Image) partitionsWhere(match func(p *Partition, minISR MinISR) bool) (count int, first string) {
 	for t := range i.Topics {
 		minISR := i.MinISR(t)
 		for index := range t.Partitions {

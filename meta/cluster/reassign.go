@@ -133,7 +133,7 @@ func (d *draft) reassign(to []int32, keepFactor bool, rate int64) Outcome {
 }
 
 // targetReady reports whether the added replicas are in sync and enough in-sync replicas remain without the removed ones.
-func (p *Partition) targetReady(level Level, minISR int) bool {
+func (p *Partition) targetReady(level Level, minISR MinISR) bool {
 	if !p.Reassigning() {
 		return false
 	}
@@ -145,7 +145,7 @@ func (p *Partition) targetReady(level Level, minISR int) bool {
 	if !slices.ContainsFunc(p.Removing(), p.reliesOn) {
 		return true
 	}
-	wanted := minISR
+	wanted := minISR.For(len(p.Target()))
 	if level >= LevelKeepRedundancy { //rule: reassignment keeps the redundancy; off: false
 		inSyncBefore := len(within(p.ISR, p.transition.from))
 		wanted = max(wanted, inSyncBefore)

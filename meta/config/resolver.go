@@ -19,6 +19,7 @@ type Resolver struct {
 	clustered    bool
 	audited      bool
 	hasStore     bool
+	throwaway    bool // not even the cluster state is fsynced
 }
 
 // NewResolver returns a resolver over the static settings of b, the cluster-wide dynamic configs and this broker's dynamic
@@ -31,6 +32,7 @@ func NewResolver(b *Broker, dynamicAll, dynamicBroker map[string]string) *Resolv
 		clustered:  b.Cluster.Enabled,
 		audited:    b.Access.Enabled,
 		hasStore:   b.Tier.Enabled,
+		throwaway:  !b.MetaFsync,
 	}
 	r.defaultTopic = r.parseTopic(nil)
 	return r
@@ -252,6 +254,19 @@ func (d *Definition) entry(synonyms []SynonymValue) Entry {
 		}
 	}
 	return Entry{Definition: d, Name: d.Name, ReadOnly: d.ReadOnly(), Sensitive: d.Sensitive, Type: d.Type, Doc: d.Doc, Synonyms: synonyms}
+}
+
+// Find returns the entry with a name, which must be among entries.
+func Find(entries []Entry, name string) *Entry {
+	return &entries[slices.IndexFunc(entries, func(e Entry) bool { return e.Name == name })]
+}
+
+// Apply replaces the value by the one that is in force, where that depends on more than the settings.
+func (e *Entry) Apply(value string) {
+	e.Value = value
+	if e.Source == SourceDefault {
+		e.Synonyms[0].Value = value
+	}
 }
 
 // DescribeBroker returns every setting of this broker if own is true, and otherwise the cluster-wide dynamic configs that are

@@ -71,7 +71,6 @@ func (r *Resolver) parseTopic(overrides map[string]string) *Topic {
 		MaxCompactionLag:            duration("max.compaction.lag.ms"),
 		TakesDeadLetters:            value(TakesDeadLetters).Bool,
 		ClaimsMQTT:                  overrides[MQTTTopics] != "",
-		MinInsyncReplicas:           int(number("min.insync.replicas")),
 		UncleanLeaderElection:       value("unclean.leader.election.enable").Bool,
 		LeaderThrottled:             replicaSetOf(value("leader.replication.throttled.replicas").List),
 		FollowerThrottled:           replicaSetOf(value("follower.replication.throttled.replicas").List),
@@ -81,6 +80,12 @@ func (r *Resolver) parseTopic(overrides map[string]string) *Topic {
 	if set := r.search(TopicDefinition(KeepCompressed), overrides); len(set) > 0 {
 		t.Keep = KeepOf(set[0].parsed.Text)
 	}
+	if set := r.search(TopicDefinition(MinInsyncReplicas), overrides); len(set) > 0 {
+		t.MinInsyncReplicas = int(set[0].parsed.Number)
+	}
+	isSet := func(name string) bool { return len(r.search(TopicDefinition(name), overrides)) > 0 }
+	t.FlushAlone = !r.throwaway && !isSet("flush.messages") && !isSet("flush.ms")
+
 	for _, policy := range value("cleanup.policy").List {
 		t.CleanupDelete = t.CleanupDelete || policy == "delete"
 		t.CleanupCompact = t.CleanupCompact || policy == "compact"
@@ -233,7 +238,7 @@ func topicFlush() []*Definition {
 	return []*Definition{
 		withSynonym("log.flush.interval.messages", numbered("flush.messages", Long, forever, 1,
 			"The number of records after which a partition is fsynced. With 1, no produce request is acknowledged before its "+
-				"records are on disk.")),
+				"records are on disk. Unless this or flush.ms is set, acks=all waits for an fsync where only one replica is in sync.")),
 		interval,
 	}
 }
@@ -282,7 +287,7 @@ func topicReplication() []*Definition {
 		withSynonym("min.insync.replicas", numbered("min.insync.replicas", Int, "1", 1,
 			"The minimum number of in-sync replicas for a produce request with acks=all to be accepted. "+
 				"With fewer, the high watermark does not advance either. A value above the replication factor is treated as "+
-				"the replication factor.")),
+				"the replication factor. Unless it is set, it is 2 with three or more replicas.")),
 		{Name: "unclean.leader.election.enable", Type: Bool, Default: "false", Synonyms: same("unclean.leader.election.enable"),
 			Doc: "Whether an out-of-sync replica may become leader when no other is left. " +
 				"Acknowledged records that it lacks are then lost."},

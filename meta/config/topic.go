@@ -10,6 +10,9 @@ import (
 // KeepCompressed is the topic config, and its broker-wide default, that enables packed appends.
 const KeepCompressed = "millrace.keep.compressed"
 
+// MinInsyncReplicas is the topic config, and its broker-wide default, whose built-in value depends on the replication factor.
+const MinInsyncReplicas = "min.insync.replicas"
+
 // The values of KeepCompressed.
 const (
 	KeepUnset  = topicconfig.KeepUnset

@@ -206,7 +206,7 @@ func (w *worker) fallBack(shard *engine.Shard, attempts []attempt) {
 	for _, a := range attempts {
 		d := &a.damage
 		cause := fmt.Errorf("offsets %d to %d are damaged: %w", d.Base, d.End-1, a.err)
-		spared := time.Since(d.Found) >= yieldAfter && len(others) >= image.MinISR(topic) &&
+		spared := time.Since(d.Found) >= yieldAfter && len(others) >= image.MinISR(topic).Of(p) &&
 			slices.ContainsFunc(a.candidates, func(id int32) bool { return slices.Contains(others, id) })
 		switch {
 		case p.Leader == w.o.NodeID:

@@ -44,7 +44,7 @@ type Leader struct {
 	stall      Stall
 
 	state     cluster.Partition
-	minISR    int
+	minISR    cluster.MinISR
 	successor int32 // see cluster.Partition.Successor
 	followers []*Progress
 	proposed  *cluster.ISRChange // may take effect until the partition epoch rises

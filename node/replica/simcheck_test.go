@@ -56,7 +56,7 @@ func (w *world) checkCommitted(n *node) {
 	w.highs[n.epoch] = n.log.high
 	topic, p := n.image.Partition(shard)
 	for _, r := range n.log.between(before, n.log.high) {
-		if copies := bits.OnesCount(r.storedBy); r.epoch == n.epoch && copies < min(n.image.MinISR(topic), p.ReplicationFactor()) {
+		if copies := bits.OnesCount(r.storedBy); r.epoch == n.epoch && copies < min(n.image.MinISR(topic).Of(p), p.ReplicationFactor()) {
 			w.fail("durability: %v was committed with %d copies", r, copies)
 		}
 	}

@@ -60,13 +60,13 @@ func (l *Leader) oddOneOut(f *Progress, now time.Duration) bool {
 			healthy++
 		}
 	}
-	return healthy >= max(spareMin, l.minISR) //rule: an ejection leaves enough replicas; off: true
+	return healthy >= max(spareMin, l.minISR.Of(&l.state)) //rule: an ejection leaves enough replicas; off: true
 }
 
 // onProbation reports whether a follower that had stalled must first show that it keeps up. That is waived if it is needed.
 func (l *Leader) onProbation(f *Progress, now time.Duration) bool {
 	return f.Ejected && now < f.healthyFrom &&
-		len(l.state.ISR) >= max(spareMin, l.minISR) //rule: no probation for a needed follower; off: true
+		len(l.state.ISR) >= max(spareMin, l.minISR.Of(&l.state)) //rule: no probation for a needed follower; off: true
 }
 
 // reviewEjection forgets an ejection that was refused or is over. A broker that was fenced has failed in another way, and may
@@ -116,7 +116,7 @@ func Withdrawal(image *cluster.Image, id model.ShardID, self int32, healthy []in
 }
 
 // heir returns who leads once a sick replica has left the ISR, or NoLeader if it has to stay.
-func heir(state *cluster.Partition, minISR int, sick int32, healthy []int32) int32 {
+func heir(state *cluster.Partition, minISR cluster.MinISR, sick int32, healthy []int32) int32 {
 	var others []int32
 	for _, id := range healthy {
 		inSync := slices.Contains(state.ISR, id) //rule: heirs are in sync; off: true
@@ -125,7 +125,7 @@ func heir(state *cluster.Partition, minISR int, sick int32, healthy []int32) int
 		}
 	}
 
-	tooFew := len(others) < max(spareMin, minISR) //rule: a withdrawal leaves enough replicas; off: len(others) == 0
+	tooFew := len(others) < max(spareMin, minISR.Of(state)) //rule: a withdrawal leaves enough replicas; off: len(others) == 0
 	if tooFew || !slices.Contains(state.ISR, sick) {
 		return cluster.NoLeader
 	}
@@ -141,5 +141,5 @@ func heir(state *cluster.Partition, minISR int, sick int32, healthy []int32) int
 // Spared reports whether self is outside a partition's ISR, and the ISR is large enough without it.
 func Spared(image *cluster.Image, id model.ShardID, self int32) bool {
 	topic, state := image.Partition(id)
-	return state != nil && !slices.Contains(state.ISR, self) && len(state.ISR) >= max(spareMin, image.MinISR(topic))
+	return state != nil && !slices.Contains(state.ISR, self) && len(state.ISR) >= max(spareMin, image.MinISR(topic).Of(state))
 }
