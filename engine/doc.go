@@ -39,13 +39,13 @@
 //   - Appends go through the page cache, not O_DIRECT (docs/contributing/hot-path.md).
 //   - A failed fsync is never retried: that data directory takes no more writes.
 //   - Files are never shortened below what was published. Readers run under a guard that turns SIGBUS into an error.
-//   - When an append is acknowledged is decided in shard_watermark.go.
+//   - When an append is acknowledged is decided in shard_watermark.go and sync_alone.go.
 //   - A group commit of small appends copies them into a journal with one direct, durable write through io_uring, in place of an fsync of
 //     each segment (sync_groupcommit.go). Segments are always written first, so no reader knows of the journal.
 //
 // # Background work
 //
-//   - groupCommitter, flushTimer: fsync for flush.messages and flush.ms.
+//   - groupCommitter, flushTimer: fsync for flush.messages and flush.ms, and where no follower is in sync.
 //   - indexer, checkpointer: save index entries and recovery points.
 //   - journalSet: fsyncs the segments that a journal file covers, and removes it.
 //   - expirer: retention and producer expiry; while space is scarce, frees that of deleted records (retention_reclaim.go).

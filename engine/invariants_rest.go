@@ -33,6 +33,8 @@ func (sh *Shard) checkIdle() error {
 	switch {
 	case sh.gather != nil || len(sh.pending) > 0 || sh.queued || sh.syncing != 0 || sh.next != sh.logEnd.Load():
 		return errors.New("a write is unfinished")
+	case sh.committing != 0 || (len(sh.holds) > 0 && sh.store.Failed() == nil):
+		return errors.New("the high watermark waits for an fsync")
 	case sh.exclusive || sh.occupied.Load() != 0:
 		return errors.New("it keeps appends out")
 	case sh.following.Load() && sh.observer.Load() != nil:
@@ -54,7 +56,7 @@ func (sh *Shard) checkMarks() error {
 		}
 	}
 
-	if high < min(sh.replicatedEnd, end) || (sh.following.Load() && sh.replicatedEnd > end) {
+	if high < min(sh.replicatedEnd, sh.heldAtLocked(), end) || (sh.following.Load() && sh.replicatedEnd > end) {
 		return fmt.Errorf("the high watermark is %d, the replicated end %d and the log end %d", high, sh.replicatedEnd, end)
 	}
 	return nil

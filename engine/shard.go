@@ -92,6 +92,8 @@ type Shard struct {
 	topicName    string
 
 	replicatedEnd int64     // bounds the high watermark, see SetReplicatedEnd
+	holds         []int64   // bound it too, each until an fsync; sorted
+	committing    int       // how many published chunks wait for the groupCommitter
 	waiting       []*Append // published but not acknowledged, by offset; bounded by the callers' requests in flight
 
 	// maintain serialises retention, DeleteRecords, truncation, the drop and the replacement of segments by

@@ -11,6 +11,7 @@ import (
 type role struct {
 	assumed         atomic.Bool // the shard has a role; a start runs background work on shards that have none yet
 	following       atomic.Bool
+	alone           atomic.Bool  // see SetAlone
 	epochStart      atomic.Int64 // see EpochStart
 	retryWindowFrom atomic.Int64 // in milliseconds; see openRetryWindow
 	tombstoneBound  atomic.Int64
@@ -88,6 +89,7 @@ func (sh *Shard) Lead(epoch int32, replicatedEnd int64) (epochStart int64) {
 func (sh *Shard) Follow(epoch int32) {
 	sh.changeRole(func(sh *Shard, d *deliverer) {
 		sh.following.Store(true)
+		sh.alone.Store(false)
 		sh.leaderEpoch.Store(max(epoch, sh.leaderEpoch.Load()))
 		sh.epochsLocked().Undo(sh.next)
 		sh.replicatedEnd = 0
@@ -163,6 +165,7 @@ func (sh *Shard) assumeRole(spec ShardSpec) {
 		return
 	}
 
+	sh.alone.Store(true)
 	sh.resumeReplication(sh.logEnd.Load(), Unreplicated)
 	sh.Lead(spec.LeaderEpoch, Unreplicated)
 }
@@ -183,6 +186,7 @@ func (sh *Shard) handOver(to *Shard) {
 	to.leaderEpoch.Store(sh.leaderEpoch.Load())
 	to.epochsLocked().List = append(epochs.List(nil), sh.epochsLocked().List...)
 	to.following.Store(sh.following.Load())
+	to.alone.Store(sh.alone.Load())
 	to.assumed.Store(sh.assumed.Load())
 	to.epochStart.Store(sh.epochStart.Load())
 	to.openRetryWindow() // The move has refused appends.
@@ -194,6 +198,8 @@ func (sh *Shard) handOver(to *Shard) {
 	to.holdAcks = sh.holdAcks
 	to.waiting = sh.waiting
 	sh.waiting = nil
+	to.holds = sh.holds
+	sh.holds = nil
 
 	sh.successor.Store(to)
 	sh.deleted.Store(true)

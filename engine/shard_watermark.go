@@ -6,12 +6,12 @@ import (
 	"sort"
 )
 
-// Unreplicated is the replicated end of a shard without followers: the high watermark is the log end, and no append waits.
+// Unreplicated is the replicated end of a shard without followers: the high watermark waits for nothing but fsyncs.
 const Unreplicated int64 = math.MaxInt64
 
 // SetReplicatedEnd says that all in-sync replicas have the log below end. From now on the high watermark rises to the
-// lesser of end and the log end, and the appends that it passes are acknowledged. It never falls, so an end of 0 holds it
-// where it is. SetReplicatedEnd does not block, and calls the sinks before it returns.
+// lesser of end and the log end, unless it waits for an fsync, and the appends that it passes are acknowledged. It never falls, so an
+// end of 0 holds it where it is. SetReplicatedEnd does not block, and calls the sinks before it returns.
 func (sh *Shard) SetReplicatedEnd(end int64) {
 	sh.changeRole(func(sh *Shard, d *deliverer) { sh.setReplicatedEndLocked(d, end) })
 }
@@ -33,6 +33,15 @@ func (sh *Shard) FailWaiting(err error, match func(*Append) bool) {
 	sh.changeRole(func(sh *Shard, d *deliverer) { sh.failWaitingLocked(d, err, match) })
 }
 
+// FailUnreplicated is FailWaiting, except that it leaves appends alone that wait only for the disk.
+func (sh *Shard) FailUnreplicated(err error, match func(*Append) bool) {
+	sh.changeRole(func(sh *Shard, d *deliverer) {
+		if sh.replicatedEnd != Unreplicated {
+			sh.failWaitingLocked(d, err, match)
+		}
+	})
+}
+
 func (sh *Shard) failWaitingLocked(d *deliverer, err error, match func(*Append) bool) {
 	sh.waiting = slices.DeleteFunc(sh.waiting, func(a *Append) bool {
 		if match != nil && !match(a) {
@@ -46,7 +55,7 @@ func (sh *Shard) failWaitingLocked(d *deliverer, err error, match func(*Append) 
 // raiseHighWatermarkLocked moves the high watermark as far as allowed and acknowledges the waiting appends below it. If it passes known
 // damage, the waiting appends of idempotent producers fail first, so that they are retried.
 func (sh *Shard) raiseHighWatermarkLocked(d *deliverer) (moved bool) {
-	high := min(sh.replicatedEnd, sh.logEnd.Load())
+	high := min(sh.replicatedEnd, sh.heldAtLocked(), sh.logEnd.Load())
 	if high <= sh.highWatermark.Load() {
 		return false
 	}
@@ -86,7 +95,7 @@ func (sh *Shard) holdLocked(c *chunk) {
 		}
 
 		e.append.Timing = c.timing
-		e.append.Timing.held = true
+		e.append.Timing.held = sh.replicatedEnd != Unreplicated
 
 		// The append's place is at the end, unless it is a duplicate, which has the offsets of its original.
 		at := sort.Search(len(sh.waiting), func(i int) bool { return sh.waiting[i].LastOffset > e.last })

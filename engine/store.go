@@ -61,7 +61,8 @@ type Store struct {
 	ringBytesMin   int64
 	opener         *opener
 	committers     []*groupCommitter
-	syncEnded      *sync.Cond // signalled when a batch of fsyncs ends; its lock guards segment.syncs
+	flushesAlone   atomic.Bool // see EnableFlushAlone
+	syncEnded      *sync.Cond  // signalled when a batch of fsyncs ends; its lock guards segment.syncs
 	flushTimer     *flushTimer
 	fileReaper     *fileReaper
 	indexer        *indexer

@@ -39,7 +39,12 @@ func (s *Store) ReadsStalled() bool { return s.stall.reads.Load() }
 // AbandonUnwritten completes with err the matching appends of all shards that wait for the disk. See Shard.Abandon.
 func (s *Store) AbandonUnwritten(err error, match func(*Append) bool) {
 	for _, sh := range s.all() {
-		sh.changeRole(func(sh *Shard, d *deliverer) { sh.abandonUnwrittenLocked(d, err, match) })
+		sh.changeRole(func(sh *Shard, d *deliverer) {
+			if len(sh.holds) > 0 {
+				sh.failWaitingLocked(d, err, match)
+			}
+			sh.abandonUnwrittenLocked(d, err, match)
+		})
 	}
 }
 

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// groupCommitter is a goroutine that fsyncs chunks before they are published. One group commit covers all waiting chunks, while
-// the writers continue with others.
+// groupCommitter is a goroutine that fsyncs chunks before they are published, or before the high watermark passes them. One group commit
+// covers all waiting chunks, while the writers continue with others.
 //
 // A shard always uses the same committer. There are few of them, because more committers mean smaller batches: on two CPUs with
 // 100 partitions and flush.messages=1, one reached 6,600-11,900 requests/s and four 5,600-9,800 (millrace bench run P7).
@@ -24,6 +24,7 @@ type groupCommitter struct {
 
 	mu    sync.Mutex
 	queue []*chunk
+	kept  int64    // the bytes of published chunks that the queue keeps for the journal
 	spare []*chunk // swapped with queue, so that a round allocates nothing
 }
 
@@ -37,9 +38,23 @@ func newGroupCommitter(s *Store) *groupCommitter {
 	}
 }
 
-// enqueue queues a written chunk for the next group commit. A shard's chunks must arrive in log order.
+func (sh *Shard) committer() *groupCommitter {
+	committers := sh.store.committers
+	return committers[sh.identity%uint32(len(committers))]
+}
+
+// enqueue queues a written chunk for the next group commit. A shard's unpublished chunks must arrive in log order.
 func (y *groupCommitter) enqueue(c *chunk) {
+	thresholds := &y.store.opts.Thresholds
 	y.mu.Lock()
+	if c.holds {
+		// No request accounts for the memory of a published chunk, so it keeps its bytes only if the journal can take them.
+		if c.bytes < min(thresholds.JournaledRoundMax-y.kept, thresholds.JournaledChunkMax) {
+			y.kept += c.bytes
+		} else {
+			c.releaseBuffers()
+		}
+	}
 	y.queue = append(y.queue, c)
 	y.mu.Unlock()
 	signal(y.wake)
@@ -52,6 +67,7 @@ func (y *groupCommitter) round() bool {
 	y.mu.Lock()
 	chunks := y.queue
 	y.queue = y.spare[:0]
+	y.kept = 0
 	y.mu.Unlock()
 
 	y.spare = chunks
@@ -62,9 +78,12 @@ func (y *groupCommitter) round() bool {
 	err := y.commit(chunks)
 	synced := time.Now()
 	for i, c := range chunks {
-		if err != nil {
+		switch {
+		case c.holds:
+			y.deliver.endHold(c, synced, err)
+		case err != nil:
 			y.deliver.fail(c, 0 /* from */, err)
-		} else {
+		default:
 			c.timing.noteSynced(synced)
 			y.deliver.publish(c)
 		}
@@ -131,9 +150,10 @@ func (y *groupCommitter) journals(chunks []*chunk) bool {
 }
 
 // journalable reports whether one journal entry can describe the chunk's write: it goes to one segment that was never rewritten, and
-// does not mask a failed write, since an entry would lack the masking zeros.
+// does not mask a failed write, since an entry would lack the masking zeros. The chunk must still have its bytes.
 func (c *chunk) journalable() bool {
-	return len(c.parts) == 1 && c.parts[0].segment.generation == 1 && !c.parts[0].masks
+	hasBytes := len(c.buffers) > 0 || len(c.borrowed) > 0
+	return hasBytes && len(c.parts) == 1 && c.parts[0].segment.generation == 1 && !c.parts[0].masks
 }
 
 // followsDurable reports whether all of the log before the chunk is durable, including the segment's directory entry. Otherwise a

@@ -22,9 +22,10 @@ import (
 //  2. Written, through the io_uring of its event loop or by a writer (write_dispatch.go).
 //  3. Synced (groupCommitter), if flush.messages or Durable requires it.
 //  4. Published (deliverer.publish): the log end passes the append. A failure before this stage undoes it.
-//  5. Replicated (SetReplicatedEnd): the high watermark passes the append, and consumers may read it.
+//  5. Replicated (SetReplicatedEnd) or, without a follower in sync, fsynced (sync_alone.go): the high watermark passes the append, and
+//     consumers may read it.
 //
-// It is acknowledged after stage 4, or with RequireHighWatermark after stage 5. Without followers the two are one step.
+// It is acknowledged after stage 4, or with RequireHighWatermark after stage 5.
 type Append struct {
 	// Loop is the index of the event loop that submitted the append. That loop's Sink receives the result.
 	Loop int
@@ -32,6 +33,8 @@ type Append struct {
 	ExpectedEpoch int32
 	// RequireHighWatermark asks for completion only when the high watermark has passed the append.
 	RequireHighWatermark bool
+	// Volatile spares an append with RequireHighWatermark the fsync of a replica that is alone in sync.
+	Volatile bool
 	// Durable asks for an fsync before the append is published, whatever flush.messages says.
 	Durable bool
 	// Mirrored marks a copy from another cluster. Its producer state is recorded but not validated, and it is refused with
@@ -83,7 +86,7 @@ type Timing struct {
 	Sync        time.Duration // From the write to the end of the fsync, if it waited for one.
 	Replication time.Duration // From its publication until it stopped waiting for the high watermark.
 
-	held bool // It has waited for the high watermark.
+	held bool // It has waited for followers.
 }
 
 func (t *Timing) noteSynced(now time.Time) {

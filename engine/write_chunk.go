@@ -52,6 +52,10 @@ type chunk struct {
 	durable bool // at least one append requires an fsync
 	timing  Timing
 
+	promised     bool  // at least one append is promised to survive a failure
+	promisedFrom int64 // the offset of the first of those
+	holds        bool  // it is published, and holds the high watermark at promisedFrom until its fsync
+
 	ops  []diskio.WriteOp // one for each part
 	bufs [][]byte         // backing array for the Bufs of ops
 

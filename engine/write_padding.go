@@ -12,15 +12,15 @@ const tailGuard = 128
 
 var zeros [ondisk.PaddingBytes]byte
 
-// zerosBehind returns the number of zero bytes to write after a part.
-func (p *part) zerosBehind() int64 {
-	return max(min(p.segment.staleEnd-p.end, tailGuard), p.padding())
+// zerosBehind returns the number of zero bytes to write after a part of c.
+func (p *part) zerosBehind(c *chunk) int64 {
+	return max(min(p.segment.staleEnd-p.end, tailGuard), p.padding(c))
 }
 
 // padding returns the number of zero bytes that align the end of a write. The kernel covers a write with the largest aligned
 // folios that fit, so an unaligned end allocates several small ones, and the next write as many again. Copying zeros is
 // cheaper.
-func (p *part) padding() int64 {
+func (p *part) padding(c *chunk) int64 {
 	aligned := (p.end + ondisk.PaddingBytes - 1) &^ (ondisk.PaddingBytes - 1)
 	store := p.segment.shard.store
 	config := p.segment.shard.config.Load()
@@ -29,6 +29,8 @@ func (p *part) padding() int64 {
 	case p.end-p.position < store.opts.Thresholds.PaddedWriteMin, p.end <= ondisk.PaddingFrom, !store.fs.LargeFolios():
 		return 0
 	case config.FlushMessages != math.MaxInt64, config.FlushInterval != math.MaxInt64: // each fsync would write the zeros
+		return 0
+	case c.promised && c.shard.flushesAlone(): // likewise
 		return 0
 	case aligned-p.position < ondisk.PaddingBytes: // an earlier write began this folio
 		return 0

@@ -135,8 +135,8 @@ func (d *deliverer) batchOf(loop int) *loopBatch {
 	return b
 }
 
-// publish adds a chunk's written appends to the log, acknowledges those that need no replication, and recycles the chunk. The
-// acknowledgements go out with the next flush.
+// publish adds a chunk's written appends to the log, acknowledges those that need no replication, and recycles the chunk, or
+// hands it to the groupCommitter if the high watermark waits for its fsync. The acknowledgements go out with the next flush.
 func (d *deliverer) publish(c *chunk) {
 	sh := c.shard
 	metrics := d.store.metrics
@@ -145,11 +145,12 @@ func (d *deliverer) publish(c *chunk) {
 	var submitted intake
 	for i := range c.parts {
 		p := &c.parts[i]
+		position := p.position
 		for j := p.from; j < p.to; j++ {
 			e := &c.entries[j]
 			if e.length != 0 {
-				p.segment.noteAppend(e, c.bytesOf(e), p.position)
-				p.position += int64(e.length)
+				p.segment.noteAppend(e, c.bytesOf(e), position)
+				position += int64(e.length)
 				records += int64(e.records)
 				bytes += int64(e.length)
 				appends++
@@ -169,6 +170,7 @@ func (d *deliverer) publish(c *chunk) {
 		if a := c.entries[i].append; a != nil {
 			a.Timing = c.timing
 			d.complete(sh, a, nil)
+			c.entries[i].append = nil
 		}
 	}
 
@@ -180,6 +182,10 @@ func (d *deliverer) publish(c *chunk) {
 		submitted.count(sh)
 		sh.noteChanged(bytes)
 		d.logMoved(sh)
+	}
+	if c.holds {
+		sh.committer().enqueue(c)
+		return
 	}
 	d.recycle(c, c.err)
 }
@@ -203,8 +209,14 @@ func (sh *Shard) publishParts(d *deliverer, c *chunk) (advanced bool) {
 
 	sh.states.Confirm(logEnd)
 	sh.logEnd.Store(logEnd)
+	if c.promised && !c.flushes && sh.flushesAlone() { //rule: a lone replica fsyncs before it acknowledges; off: false
+		sh.beginHoldLocked(c)
+	}
 	advanced = sh.raiseHighWatermarkLocked(d)
 	sh.holdLocked(c)
+	if len(sh.holds) > 0 && sh.store.Failed() != nil { // The fsync that they would wait for may have failed already.
+		sh.failWaitingLocked(d, sh.store.Failed(), nil)
+	}
 	sh.finishLocked(c)
 	return advanced
 }

@@ -121,7 +121,7 @@ func (c *chunk) addOp(p *part) {
 	}
 	c.bufs = append(c.bufs, c.buffer(buffer)[start:end])
 
-	if n := p.zerosBehind(); n > 0 {
+	if n := p.zerosBehind(c); n > 0 {
 		c.bufs = append(c.bufs, zeros[:n])
 	}
 
@@ -218,8 +218,7 @@ func (c *chunk) finish(d *deliverer) {
 	sh.mu.Unlock()
 
 	if wait {
-		committers := sh.store.committers
-		committers[sh.identity%uint32(len(committers))].enqueue(c)
+		sh.committer().enqueue(c)
 		return
 	}
 	d.publish(c)

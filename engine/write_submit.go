@@ -129,6 +129,10 @@ func (sh *Shard) encodeLocked(a *Append, e Encoder, epoch int32) error {
 	a.BaseOffset, a.LastOffset = h.BaseOffset, h.LastOffset
 	a.MaxTimestamp = h.MaxTimestamp
 	c.durable = c.durable || a.Durable
+	if a.promised() && !c.promised {
+		c.promised = true
+		c.promisedFrom = sh.next
+	}
 	sh.addLocked(c, a, h, index, start, now)
 	return nil
 }
@@ -170,6 +174,10 @@ func (sh *Shard) gatherDuplicateLocked(a *Append, b *producers.Batch) {
 
 	c := sh.chunkLocked()
 	c.durable = c.durable || a.Durable
+	if a.promised() && sh.flushesAlone() { //rule: a lone replica fsyncs the original of a repeated batch; off: false
+		// After a kill, the original is below the high watermark although it may never have been fsynced.
+		c.durable = true
+	}
 	c.entries = append(c.entries, entry{append: a, at: sh.next, base: a.BaseOffset, last: a.LastOffset})
 	sh.store.metrics.DuplicateAppends.Add(1)
 }
@@ -214,7 +222,7 @@ func (sh *Shard) signalLocked() {
 	}
 }
 
-// busyLocked reports whether the shard has appends or a roll in progress.
+// busyLocked reports whether the shard has appends, their fsync or a roll in progress.
 func (sh *Shard) busyLocked() bool {
-	return len(sh.pending) > 0 || sh.gather != nil || sh.queued
+	return len(sh.pending) > 0 || sh.gather != nil || sh.queued || sh.committing > 0
 }

@@ -67,7 +67,7 @@ func (l *loop) review(p *produceRequest, now int64) {
 		if l.server.deposed(&l.lookup, s.shard.ID()) { // A lease expires without any event.
 			s.shard.Abandon(engine.ErrNotLeader, own)
 		} else if givesUp {
-			s.shard.FailWaiting(errNotReplicated, own)
+			s.shard.FailUnreplicated(errNotReplicated, own)
 		}
 	}
 

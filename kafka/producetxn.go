@@ -60,6 +60,7 @@ func (p *produceRequest) beginTransactional(id []byte) int16 {
 // prepareTransactional sets the ticket and durability of a transactional batch's append, or returns the coordinator's refusal.
 func (c *producer) prepareTransactional(p *produceRequest, to node.Partition, a *engine.Append) error {
 	a.Durable = c.server.node.FlushesTransactions(to)
+	a.Volatile = !c.server.node.Config.TransactionsFlush
 	if e := p.enrolments[to.Shard.ID()]; e != nil {
 		a.Ticket = &e.ticket
 		return errcode.AsError(e.code)

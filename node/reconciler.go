@@ -41,9 +41,12 @@ func newReconciler(n *Node) *reconciler {
 }
 
 func (r *reconciler) apply(d cluster.Delta, settings *config.Resolver) {
-	if d.Image.Level >= cluster.LevelJournal {
-		for _, store := range r.node.Dirs.Stores() {
+	for _, store := range r.node.Dirs.Stores() {
+		if d.Image.Level >= cluster.LevelJournal {
 			store.EnableJournal()
+		}
+		if d.Image.Level >= cluster.LevelSafeAcks {
+			store.EnableFlushAlone()
 		}
 	}
 	changes := d.Topics

@@ -100,6 +100,14 @@ var rules = append([]rule{
 	{"the journal continues a durable log", logPower},
 	{"the journal outlives unsynced segments", script("TestJournalIsRetiredWithoutRestsWhenSpaceIsShort")},
 
+	// Two copies, or else an fsync.
+	{"three replicas need two in sync by default", script("TestThreeReplicasAtTheirDefaultsRefuseAcksAllWithOneCopy")},
+	{"a lone replica fsyncs before it acknowledges", script("TestSingleBrokerAtItsDefaultsKeepsAcksAllThroughPowerCuts")},
+	{"a lone replica fsyncs the original of a repeated batch", script("TestRetryOfABatchWhoseFsyncAKillPreventedSurvivesAPowerCut")},
+	{"an append that loses its follower waits for an fsync", script("TestAppendThatLosesItsLastFollowerWaitsForAnFsync")},
+	{"the last in-sync replica fsyncs its log", script("TestRecordsOfTwoCopiesAreFsyncedWhenOneStops")},
+	{"PUBACK waits for the fsync of a lone replica", script("TestPubackOfASingleBrokerSurvivesAPowerCutAndQoS0CostsNoFsync")},
+
 	// Sick nodes.
 	{"a stalled follower leaves early", script("TestN92FencedFollowerIsNotCalledHealthy")},
 	{"a stalled directory frees the budget of requests", script("TestN148HungDirectoryDoesNotKeepTheBudgetOfRequests")},

@@ -148,6 +148,9 @@ func (*writer) Done(last chan<- error, _ int, _ int64, err error) {
 	}
 }
 
+// Volatile implements partition.Owner: the records are copies of the cluster state.
+func (*writer) Volatile(chan<- error) bool { return true }
+
 // Expendable implements partition.Owner: records wait for space.
 func (*writer) Expendable(chan<- error) bool { return false }
 

@@ -147,6 +147,7 @@ func (w *MarkerWriter) append(ctx context.Context, q markerCall) []int16 {
 		if err == nil {
 			a := &engine.Append{
 				Loop: w.sink, ExpectedEpoch: p.LeaderEpoch, Durable: w.node.FlushesTransactions(p), Owner: done, Slot: int32(i),
+				Volatile: !w.node.Config.TransactionsFlush,
 			}
 			err = p.Shard.SubmitMarker(a, marker)
 		}

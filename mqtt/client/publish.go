@@ -97,6 +97,9 @@ func (c *Conn) Fenced() bool { return c.session.Fenced() }
 // CanRefuse implements topics.Publisher.
 func (c *Conn) CanRefuse(ticket session.Ticket) bool { return c.closed || c.session.CanRefuse(ticket) }
 
+// Acknowledges implements topics.Publisher.
+func (c *Conn) Acknowledges(ticket session.Ticket) bool { return c.session.Acknowledges(ticket) }
+
 // Published implements topics.Publisher. As with mosquitto, a client that subscribes to its own message gets it after
 // PUBREC, which is written at once, but before PUBACK and PINGRESP, which wait for the end of the turn.
 func (c *Conn) Published(ticket session.Ticket, reason packet.Reason) {

@@ -158,7 +158,12 @@ func (c *Client[D]) Published(ticket Ticket, reason packet.Reason) (pubrec bool)
 
 // CanRefuse reports whether an accepted PUBLISH can fail without the connection having to be closed.
 func (c *Client[D]) CanRefuse(ticket Ticket) bool {
-	return c.Version == packet.V5 || c.answers.All()[ticket-c.first].Kind == 0
+	return c.Version == packet.V5 || !c.Acknowledges(ticket)
+}
+
+// Acknowledges reports whether an accepted PUBLISH gets a PUBACK or a PUBREC.
+func (c *Client[D]) Acknowledges(ticket Ticket) bool {
+	return c.answers.All()[ticket-c.first].Kind != 0
 }
 
 // Pubrel handles a PUBREL.

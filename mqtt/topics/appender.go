@@ -32,6 +32,8 @@ type Publisher interface {
 	Fenced() bool
 	// CanRefuse reports whether a message can fail without the connection having to be closed.
 	CanRefuse(ticket session.Ticket) bool
+	// Acknowledges reports whether the client is told that a message has arrived, as it is with QoS 1 and 2.
+	Acknowledges(ticket session.Ticket) bool
 	// Published takes the outcome of a message.
 	Published(ticket session.Ticket, reason packet.Reason)
 }
@@ -79,6 +81,11 @@ func (a *Appender) Prepare() {
 // Expendable implements partition.Owner.
 func (a *Appender) Expendable(w Waiter) bool {
 	return w.Publisher != nil && w.Publisher.CanRefuse(w.Ticket)
+}
+
+// Volatile implements partition.Owner.
+func (a *Appender) Volatile(w Waiter) bool {
+	return w.Publisher != nil && !w.Publisher.Acknowledges(w.Ticket) //rule: PUBACK waits for the fsync of a lone replica; off: true
 }
 
 // Done implements partition.Owner.

@@ -20,6 +20,8 @@ type Owner[W any] interface {
 	Prepare()
 	// Expendable reports whether a record is to be shed when the disk is full. The others wait for space.
 	Expendable(W) bool
+	// Volatile reports whether a record may be lost with its only replica's page cache. A batch of such records waits for no fsync.
+	Volatile(W) bool
 	// Done receives the outcome of a record, in the order of Add unless err is ErrShed. size is its RecordSize. Done may call
 	// Add unless err is ErrShed.
 	Done(w W, size int, offset int64, err error)
@@ -131,6 +133,7 @@ func (a *Appender[W]) send() {
 		Version:  version,
 		Producer: Producer{a.ProducerID, a.producerEpoch, a.sequence},
 		Records:  a.records.All()[:a.batchBytes],
+		Volatile: a.volatile(),
 	}
 	a.verbatim = err == nil && !p.Config.LogAppendTime
 	if err == nil || a.LeaderEpoch != anyEpoch {
@@ -149,6 +152,16 @@ func (a *Appender[W]) cutBatch(bytesMax int) {
 		}
 		a.batchCount, a.batchBytes = a.batchCount+1, a.batchBytes+int(e.size)
 	}
+}
+
+// volatile reports whether all records of the batch are.
+func (a *Appender[W]) volatile() bool {
+	for _, e := range a.entries.All()[:a.batchCount] {
+		if !a.owner.Volatile(e.waiter) {
+			return false
+		}
+	}
+	return true
 }
 
 func (a *Appender[W]) sent(r AppendResponse, err error) {

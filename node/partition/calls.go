@@ -25,6 +25,7 @@ type AppendRequest struct {
 	Version  uint64 // The cluster state version under which the sender checked the batch; see fence.
 	Producer Producer
 	Records  []byte
+	Volatile bool // Nobody is told that the records are safe, so they need no fsync.
 }
 
 // AppendResponse is the outcome of a batch.

@@ -170,7 +170,9 @@ func (c *testCluster) newAuthor(nodeID int) *author {
 	return a
 }
 
-func (a *author) Prepare()                     { a.prepare() }
+func (a *author) Prepare()             { a.prepare() }
+func (a *author) Volatile(string) bool { return false }
+
 func (a *author) Expendable(value string) bool { return value == "expendable" }
 func (a *author) Committed(p Page)             { a.committed = append(a.committed, values(p)...) }
 

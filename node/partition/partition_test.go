@@ -196,8 +196,9 @@ func TestAppendCheckedBeforeAFencingIsRefused(t *testing.T) {
 	sender, record := c.nodes[2], AppendRecord(nil, &model.Record{Value: []byte("a")})
 	f := func(version uint64, want error) {
 		t.Helper()
+		q := AppendRequest{Shard: c.id, Version: version, Producer: Producer{ID: -1}, Records: record}
 		_, err := await(sender, func(done func(AppendResponse, error)) {
-			AppendCall.Call(sender.RPC, sender.loop, rpc.Node(0), AppendRequest{c.id, version, Producer{ID: -1}, record}, done)
+			AppendCall.Call(sender.RPC, sender.loop, rpc.Node(0), q, done)
 		})
 		if !errors.Is(err, want) {
 			t.Errorf("version %d: got %v, want %v", version, err, want)

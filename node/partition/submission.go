@@ -54,7 +54,8 @@ func (s *Submission) Submit(q AppendRequest, leaderEpoch int32) {
 	if p.Config.LogAppendTime {
 		h.Flags, h.MaxTimestamp = model.FlagLogAppendTime, p.Shard.Store().AppendTime(time.Now())
 	}
-	s.append = engine.Append{Loop: c.sink, Owner: s, ExpectedEpoch: p.LeaderEpoch, RequireHighWatermark: true, Header: h}
+	s.append = engine.Append{Loop: c.sink, Owner: s, ExpectedEpoch: p.LeaderEpoch, RequireHighWatermark: true, Volatile: q.Volatile,
+		Header: h}
 	s.shard, s.records = p.Shard, q.Records
 	err = p.Shard.Submit(&s.append, s)
 	s.records = nil

@@ -61,6 +61,7 @@ func (p *partition) lead(image *cluster.Image, previous cluster.Partition) {
 		p.shard().SetObserver(p) //rule: wake-up: appends wake the followers
 	}
 
+	p.shard().SetAlone(len(p.state.ISR) == 1)
 	p.leader.Update(image, r.now())
 	if stopping {
 		p.leader.Stop(r.now())

@@ -66,7 +66,7 @@ func TestJournalIsRetiredWithoutRestsWhenSpaceIsShort(t *testing.T) {
 		s.Nodes[0].FixedStores = true
 		a, disk := s.startJournaled(partitions)
 		n := s.Nodes[0]
-		defer s.produceSteadily(n.NewTopic(s.T, 1, nil), 1, 20_000)()
+		defer s.produceSteadily(n.NewTopic(s.T, 1, pairs([]string{neverFsync})), 1, 20_000)()
 		a.produce()
 		bt.Want(s.T, "fsyncs of segments beside the journal", len(disk.began), 0)
 		leaveRoom(100<<20, n) // A full journal would not fit.

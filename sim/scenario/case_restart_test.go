@@ -56,7 +56,7 @@ func TestOnlyReplicaThatReturnsUnfencedReusesOffsetsInANewEpoch(t *testing.T) {
 		controller := s.Controller(s.T, s.Nodes[0])
 		others := s.Others(controller)
 		leader, silent := others[0], others[1]
-		p := lab.Partition{Lab: s.Lab, Topic: s.NewTopic(s.T, lab.WithMinISR(1), []int32{leader.ID})}
+		p := lab.Partition{Lab: s.Lab, Topic: s.NewTopic(s.T, pairs([]string{neverFsync}), []int32{leader.ID})}
 		writeFirst := func(value string) (epoch int32) {
 			p.Write(leader, value)
 			bt.Require(s.T, "the records", p.Values(leader), value)

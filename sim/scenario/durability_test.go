@@ -90,9 +90,14 @@ func (s *simulation) auditFlushMessages() {
 	a.remove()
 }
 
-// startAudits checks flush.messages=1 now and under the faults, until the returned function is called.
+// startAudits checks flush.messages=1, or one replica at the defaults, now and under the faults, until the returned function is called.
 func (s *simulation) startAudits() (stop func()) {
-	a := s.newAuditor(map[string]string{"flush.messages": "1"})
+	var a *auditor
+	if s.flushesAlone && s.Unreplicated {
+		a = s.newAuditorOf([]int32{bt.Pick(s.Nodes...).ID}, bt.Pick(1, 4, 6), map[string]string{"segment.ms": bt.Pick("1000", "604800000")})
+	} else {
+		a = s.newAuditor(map[string]string{"flush.messages": "1"})
+	}
 	for a.audits < 2 {
 		a.burst()
 	}

@@ -42,10 +42,13 @@ func (s *simulation) drawTuning() {
 			s.Set(name, value)
 		}
 	}
-	if !s.durable {
-		set("log.flush.interval.messages", "", "", "2", "10", "500")
+	s.flushesAlone = !s.durable && rand.IntN(3) > 0
+	if !s.flushesAlone {
+		if !s.durable {
+			set("log.flush.interval.messages", never, "2", "10", "500")
+		}
+		set("log.flush.interval.ms", "", "", "", "0", "20", "1000")
 	}
-	set("log.flush.interval.ms", "", "", "", "0", "20", "1000")
 	throttle := fmt.Sprint(1_600_000 / int64(s.Slowdown)) // A follower must still gain on the producers.
 	set("leader.replication.throttled.rate", "", throttle)
 	set("follower.replication.throttled.rate", "", throttle)

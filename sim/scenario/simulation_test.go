@@ -37,8 +37,10 @@ type simulation struct {
 
 	// durable means that every append is fsynced before it is acknowledged, so any hosts may lose power together.
 	durable bool
-	faults  []fault
-	special []fault // of the workload's object store or source, or of several directories; every seed has them all
+	// flushesAlone says that the nodes set no flush interval, so that a replica that is alone in sync fsyncs for acks=all.
+	flushesAlone bool
+	faults       []fault
+	special      []fault // of the workload's object store or source, or of several directories; every seed has them all
 	// busy holds the nodes whose process or disk a fault controls. The others must be running.
 	busy map[*bt.Node]bool
 	// begun and ended count the faults. No new one begins during a truce.
