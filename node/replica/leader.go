@@ -30,6 +30,7 @@ type Progress struct {
 	cleaned     int64         // how far it has compacted
 	target      int64         // the leader's log end at targetAt
 	targetAt    time.Duration // what CaughtUp becomes once it reaches target
+	reached     bool          // its last pull reached the target, so all that it lacks was written lately
 	near        bool          // it reached the last target within joinLag
 	joining     bool          // outside the ISR, but the high watermark waits for it
 	joinBegan   time.Duration // when joining was last set
@@ -113,6 +114,9 @@ func (l *Leader) Follower(nodeID int32) *Progress {
 // CatchesUp reports whether a follower is copying a backlog that no acknowledgement waits for.
 func (l *Leader) CatchesUp(f *Progress) bool { return !f.near && !l.Awaits(f) }
 
+// LacksOnlyRecent reports whether the follower has all that the log held at one of its last pulls.
+func (f *Progress) LacksOnlyRecent() bool { return f.reached }
+
 // Pull handles a follower's pull; ok is false if it is stale or comes from a state that the image does not show yet. An answer
 // of kind Records is to be sent once the log has records between the pull's Next and ReadLimit; any other kind immediately. A pull
 // whose log matches confirms its records, which may advance the high watermark.
@@ -157,6 +161,7 @@ func (l *Leader) confirm(f *Progress, p Pull, now time.Duration) {
 	f.LogEnd = p.Next
 	f.LogStart = p.LogStart
 	f.cleaned = p.Cleaned
+	f.reached = p.Next >= end || (!first && p.Next >= f.target)
 	f.near = false
 
 	switch {

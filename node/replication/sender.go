@@ -177,10 +177,17 @@ func (s *sender) plan(at *pendingPull) (job read, ok bool) {
 	return job, true
 }
 
-// isBulk reports whether records would hold up the live lane. A backlog does so however short it is, since it may be cold, and
-// a replica that is new or returns has one in each partition.
+// isBulk reports whether records would hold up the live lane. A replica that is new or returns has a backlog in each partition, which
+// may be cold. It gets that on the bulk lane, but only until one answer holds the rest: a round of that lane can take so long that
+// even a quiet partition would never reach its log end there.
 func (s *sender) isBulk(p *partition, from int64) bool {
-	return p.leader.CatchesUp(p.leader.Follower(s.from.NodeID)) || p.shard().Reader().Behind(from) > s.r.o.Thresholds.BulkBytes
+	follower := p.leader.Follower(s.from.NodeID)
+	behind := p.shard().Reader().Behind(from)
+	if !p.leader.CatchesUp(follower) {
+		return behind > s.r.o.Thresholds.BulkBytes
+	}
+	mayBeCold := s.lane == liveLane && !follower.LacksOnlyRecent()
+	return mayBeCold || behind > int64(s.r.o.Thresholds.AnswerBytes)
 }
 
 // throttlesOf returns the leader's and the follower's throttle, where they apply. In-sync replicas have none (KIP-73).

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/diskio/disktest"
+	"millrace/internal/hotpath"
 	bt "millrace/test/brokertest"
 )
 
@@ -217,6 +218,42 @@ func TestL18LightTopicPassesAHeavyOneOnTheWayToItsFollower(t *testing.T) {
 			flood.stop()
 		}
 		e.Nodes[1].BeforeDiskOperation = nil
+	})
+}
+
+// The heavy topic is written so slowly that a round of the bulk lane takes seconds.
+func TestL19QuietTopicRejoinsWhileAHeavyOneCatchesUp(t *testing.T) {
+	const heavyPartitions, answerBytes = 12, 50_000
+	simulate(t, nodes(3), func(s *simulation) {
+		for _, n := range s.Nodes {
+			n.Thresholds = hotpath.Defaults()
+			n.Thresholds.AnswerBytes = answerBytes
+			n.Host().CPUs = 1
+		}
+		s.StartAll()
+		leader := s.Nodes[0]
+		configs := map[string]string{"min.insync.replicas": "1"}
+		quiet := s.NewTopic(s.T, configs, []int32{leader.ID, s.Nodes[2].ID})
+		away, heavy := s.newBacklog(heavyPartitions*30*answerBytes, configs, slices.Repeat([]*bt.Node{leader}, heavyPartitions)...)
+
+		var producing sync.WaitGroup
+		stopped := false
+		producing.Go(func() {
+			for conn := bt.Dial(s.T, leader.Addr); !stopped; time.Sleep(50 * time.Millisecond) {
+				conn.MustProduce(quiet, 0, bt.BatchOf("v"))
+			}
+		})
+		for p := range int32(heavyPartitions) {
+			slowDisk(away, disktest.KindWrite, folderOf(heavy, p), 200*time.Millisecond)
+		}
+		away.Spawn(s.T)
+		s.Await("the quiet topic is in sync", func() bool { return s.inSyncAt(away, quiet.Name) == 1 })
+		if caughtUp := s.inSyncAt(away, heavy.Name); caughtUp > 0 {
+			s.T.Errorf("the quiet topic has waited for %d heavy partitions", caughtUp)
+		}
+		away.BeforeDiskOperation = nil
+		stopped = true
+		producing.Wait()
 	})
 }
 
