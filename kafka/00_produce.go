@@ -58,7 +58,8 @@ type produceRequest struct {
 	expands        bool        // Whether it has exceeded unpackCredit, and so runs in work.Expanding.
 	demoted        bool        // Whether it has exceeded unpackCredit, and has yet to move to work.Expanding.
 	accepted       int64       // Bytes of accepted batches.
-	grown          int64       // What they have grown by, from the wire to the log.
+	grown          int64       // What they have grown by from the wire to the log, since chargeGrowth.
+	usedItsTurn    bool        // Whether appending paused because they have grown by a round of the loop.
 	recordErrors   int         // The number of bad records listed so far.
 	crowding       int         // Batches that needed a new producer state while the broker had very many.
 	crowdedOut     int         // Batches that were refused for lack of memory for their producer state.

@@ -23,7 +23,7 @@ var errNotReplicated = fmt.Errorf("the leader has the records, but an in-sync re
 // submitted answers a request whose appends were all handed to their shards, or lets it wait for them. In a cluster it schedules
 // review, which enforces the request's timeout.
 func (l *loop) submitted(p *produceRequest) {
-	p.e.conn.net.ChargeInput(int(p.grown)) // Consumers have to read the decompressed records.
+	p.chargeGrowth()
 	if p.pending == 0 {
 		l.produced(p)
 		return

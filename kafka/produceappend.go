@@ -68,7 +68,7 @@ func newProducer(s *Server, l *loop) *producer {
 }
 
 // walk appends the rest of p, and discards the frame as far as it has got. It returns false if it stops at a partition that needs a
-// worker of some class, the transaction coordinator or a newer cluster state. The next walk continues there.
+// further turn, a worker of some class, the transaction coordinator or a newer cluster state. The next walk continues there.
 func (c *producer) walk(p *produceRequest) bool {
 	for {
 		for ; p.partitionsLeft > 0; p.partitionsLeft-- {
@@ -109,7 +109,8 @@ func (c *producer) topic(p *produceRequest) {
 }
 
 // partition appends the batch of one partition. It returns false without appending if the batch is too much work for a loop, or
-// needs a newer cluster state or the transaction coordinator. Otherwise it adds the partition's slot to p, also for a refused batch.
+// needs a further turn, a newer cluster state or the transaction coordinator. Otherwise it adds the partition's slot to p, also for a
+// refused batch.
 func (c *producer) partition(p *produceRequest) bool {
 	s := produceSlot{partition: p.rest.Int32(), code: p.refusal, baseOffset: -1, appendTime: -1, logStart: -1}
 	records, _ := p.rest.NullableBytes()
@@ -117,6 +118,10 @@ func (c *producer) partition(p *produceRequest) bool {
 
 	p.work += partitionWork
 	if c.loop != nil && p.work > c.server.thresholds.LoopWorkMax {
+		return false
+	}
+	if c.loop != nil && p.grown >= int64(c.server.thresholds.RoundBytes) {
+		p.usedItsTurn = true
 		return false
 	}
 

@@ -5,6 +5,7 @@ import (
 	"compress/gzip"
 	"encoding/binary"
 	"hash/crc32"
+	"net"
 	"slices"
 	"testing"
 	"time"
@@ -59,5 +60,42 @@ func TestRoundCountsDecompressedBytes(t *testing.T) {
 
 	if got := <-inFirstRound; got > requests/2 {
 		t.Errorf("the loop took %d of %d requests before it looked for other work", got, requests)
+	}
+}
+
+// Each batch decompresses to half a round. Another client's request is sent once the loop has begun on them.
+func TestRequestThatExpandsIsAppendedInTurns(t *testing.T) {
+	const batches = 12
+	n := newNetworkTest(t)
+	n.create("t", 1)
+	large, small := produceZeros("t", hotpath.Defaults().RoundBytes/2), produceZeros("t", 1)
+	large.Topics[0].Partitions = slices.Repeat(large.Topics[0].Partitions, batches)
+
+	conn, err := net.Dial("tcp", n.RemoteAddr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	other := &networkTest{handlerTest: n.handlerTest, TCPConn: conn.(*net.TCPConn)}
+	offsetOf := func(answer []byte) int64 {
+		response := small.ResponseKind().(*kmsg.ProduceResponse)
+		if err := response.ReadFrom(answer[5:]); err != nil {
+			t.Fatal(err)
+		}
+		return response.Topics[0].Partitions[0].BaseOffset
+	}
+	other.send(small)
+	other.receive(1)
+
+	n.onFrame.Store(new(func(*netio.Exchange) {
+		n.onFrame.Store(nil)
+		other.send(small)
+	}))
+	n.send(large, small)
+	if offset := offsetOf(other.receive(1)); offset > batches {
+		t.Errorf("another client's record has the offset %d, behind all %d batches", offset, batches)
+	}
+	if offset := offsetOf(n.receive(2)); offset != batches+2 {
+		t.Errorf("the connection's next record has the offset %d, and is not the last", offset)
 	}
 }

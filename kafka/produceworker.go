@@ -8,9 +8,9 @@ import (
 	"millrace/node/work"
 )
 
-// leave hands the rest of p to a worker, or makes p wait for the cluster state or the transaction coordinator. Each way ends in
-// RunOnLoop. p.catchesUp asks for the cluster state, p.enrols for the coordinator, and p.expands for the workers that take batches
-// with a very high compression ratio.
+// leave hands the rest of p to a worker, or makes p wait for its connection's next turn, the cluster state or the transaction
+// coordinator. Each way ends in RunOnLoop. p.catchesUp asks for the cluster state, p.enrols for the coordinator, and p.expands for the
+// workers that take batches with a very high compression ratio.
 func (l *loop) leave(p *produceRequest) {
 	e := p.e
 	parsed := len(e.body) - len(p.rest.Rest())
@@ -18,7 +18,12 @@ func (l *loop) leave(p *produceRequest) {
 	p.rest = wire.NewReader(e.body[parsed:], e.flexible())
 	p.away = true
 	e.conn.alone++ // Later requests must not overtake this one.
+	p.chargeGrowth()
 
+	if p.usedItsTurn {
+		e.conn.net.ContinueInTurn(p) //path: decode: in turns
+		return
+	}
 	if p.catchesUp {
 		l.server.partitionCatchUp.then(func() { l.net.Post(p) })
 		return
@@ -37,6 +42,12 @@ func (l *loop) leave(p *produceRequest) {
 	}
 	l.server.metrics.ProducesLeft.Add(1) //path: decode: begun on the loop, ended on a worker; if p.pending > 0
 	l.server.node.Work.Run(work.Busy, p.runOnWorker)
+}
+
+// chargeGrowth counts what decompression has added as input of the connection, since consumers have to read it.
+func (p *produceRequest) chargeGrowth() {
+	p.e.conn.net.ChargeInput(int(p.grown))
+	p.grown = 0
 }
 
 // runOnWorker appends as much of p as this worker may. If it stops early, p.demoted or p.enrols tells RunOnLoop why.
@@ -74,7 +85,8 @@ func (p *produceRequest) RunOnLoop(*netio.Loop) {
 		c.loop.leave(p)
 	case p.enrols: // A worker has stopped for the coordinator. Another attempt on the loop would only return the batch to a worker.
 		c.loop.leave(p)
-	case p.catchesUp || p.enrolled:
+	case p.usedItsTurn || p.catchesUp || p.enrolled:
+		p.usedItsTurn = false
 		p.catchesUp = false
 		p.enrolled = false
 		c.quota.During(func() { c.loop.appendRest(p) })

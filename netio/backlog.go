@@ -9,14 +9,15 @@ import (
 
 // A loop works in rounds, and polls between two of them. In a round it reads Thresholds.RoundBytes from all its connections together,
 // and sends outputPerInput times as much. While a round has bytes left, a connection is served when its event comes. After that it
-// joins the backlog of its direction, and its bytes stay in the kernel or in its replies. The next rounds serve the backlog, first the
-// connections that have moved the fewest bytes. So a round takes no longer with more connections, and one that asks for little
-// waits for about one round. docs/overload.md says what clients see of it.
+// joins the backlog of its direction, and its bytes stay in the kernel or in its replies. The next rounds serve the backlog by the rule
+// of fair.Queue: who has lately moved least goes first, but nobody waits more than twice as long as in order of arrival.
+// docs/overload.md says what clients see of it.
 //
 // Invariants:
 //
-//   - A connection in a backlog is served only from there, and a wake-up is pending while a backlog is not empty.
-//   - Each turn may move some bytes, and those count against its connection, so every connection gets a turn in the end.
+//   - A connection in a backlog is served only from there, and a wake-up is pending while a backlog is not empty. The exception is
+//     the last bytes of a peer that has hung up.
+//   - All that a turn moves counts against its round, or against the next ones.
 //   - The time in a backlog is the server's. It never counts towards a timeout, or as the peer's slowness.
 
 const (
@@ -26,20 +27,12 @@ const (
 	preferredDiscount = 4
 	// frameCost is what a frame or a turn counts besides its bytes.
 	frameCost = 1 << 10
-	// oldestEvery is how often a round begins with the connection that has waited longest. By bytes alone, a large request would wait
-	// until each of thousands of small senders had sent as much, and its client would time out.
-	oldestEvery = 16
-	// surplusRounds is how many rounds addSurplus remembers.
-	surplusRounds = 16
-	// giveWaysPerRound is how often a loop gives way for a round's worth of the server's input, and the most that it saves up.
-	giveWaysPerRound = 64
 )
 
 // backlog holds the connections that wait to be read, or those that wait to send.
 type backlog struct {
 	waiting fair.Queue[waitingConn]
 	left    int   // the bytes that remain of the round
-	rounds  uint  // that have begun with waiting connections
 	serving *Conn // whose turn it is
 }
 
@@ -47,43 +40,6 @@ type waitingConn struct {
 	conn  *Conn
 	since Instant
 	reply *Exchange // If not nil, the turn is for building its reply, and not for the socket.
-}
-
-// Builder makes a large reply on the loop, a part at a time.
-type Builder interface {
-	// Build makes about the given bytes, and returns how many it has made. It is called again until more is false, also if the
-	// connection has closed. By then it must have finished the exchange, or handed it on.
-	Build(bytes int) (built int, more bool)
-}
-
-// BuildInTurns has the reply of x built in turns that count as its connection's output.
-func (x *Exchange) BuildInTurns(b Builder) {
-	x.mustBeOpen()
-	x.builder = b
-	l := x.Conn.loop
-	l.output.waiting.Push(waitingConn{conn: x.Conn, reply: x}, x.Conn.output.usage)
-	l.wakeSelf()
-}
-
-// build takes one turn of BuildInTurns.
-func (x *Exchange) build() {
-	c := x.Conn
-	weight := x.weight() // Build may finish x.
-	built, more := x.builder.Build(c.loop.output.left)
-	c.loop.output.charge(&c.output, frameCost+built/weight)
-	if more {
-		x.BuildInTurns(x.builder)
-	}
-}
-
-// finishBuilding takes all builders to their end when the loop halts, so that they release what they hold.
-func (l *Loop) finishBuilding() {
-	for l.output.waiting.Len() > 0 {
-		if x := l.output.waiting.Pop().reply; x != nil {
-			l.output.left = int(l.output.waiting.Turn)
-			x.build()
-		}
-	}
 }
 
 // weight returns how many bytes of the reply count as one.
@@ -131,25 +87,6 @@ func (c *Conn) chargeOutput(bytes int) {
 	}
 }
 
-// addSurplus keeps the balance of the output that is not preferred, less its share of the input.
-func (l *Loop) addSurplus(bytes int) {
-	most := surplusRounds * int(l.output.waiting.Turn)
-	l.surplus = min(max(l.surplus+bytes, -most), most)
-}
-
-// spendGiveWay reports whether the server has lately had enough input to justify one more perf.GiveWay. Without producers, that would
-// only hand the consumers' time to other processes of a busy host.
-func (l *Loop) spendGiveWay() bool {
-	round := l.input.waiting.Turn
-	read := l.server.metrics.BytesIn.Load()
-	next := max(l.gaveWayFor, read-round) + max(round/giveWaysPerRound, 1)
-	if next > read {
-		return false
-	}
-	l.gaveWayFor = next
-	return true
-}
-
 // join queues c for a turn, unless it waits already. The poller is edge-triggered, and would not report again what c has left undone.
 func (b *backlog) join(c *Conn, s *share) {
 	if b.serving == c {
@@ -157,7 +94,7 @@ func (b *backlog) join(c *Conn, s *share) {
 	}
 	if !s.waits {
 		s.waits = true
-		b.waiting.Push(waitingConn{conn: c, since: InstantOf(c.loop.now())}, s.usage)
+		b.waiting.Push(waitingConn{conn: c, since: InstantOf(c.loop.now())}, &s.usage)
 		c.loop.wakeSelf()
 	}
 }
@@ -186,16 +123,11 @@ func (l *Loop) beginRound() {
 // serveBacklog begins a round of one direction.
 func (l *Loop) serveBacklog(b *backlog, take func(c *Conn, waited time.Duration)) {
 	round := int(b.waiting.Turn)
-	b.left = round + min(max(b.left, -round), 0) // What the last round has overdrawn counts, or large frames would get more.
-	if b.waiting.Len() > 0 {
-		b.rounds++
-		if b.rounds%oldestEvery == 0 {
-			b.waiting.PromoteOldest()
-		}
-	}
+	b.left = round + min(b.left, 0) // What earlier rounds have overdrawn counts, or large frames would get more.
 
 	for b.left > 0 && b.waiting.Len() > 0 {
 		next := b.waiting.Pop()
+		before := b.left
 		if next.reply != nil {
 			next.reply.build()
 		} else {
@@ -205,6 +137,7 @@ func (l *Loop) serveBacklog(b *backlog, take func(c *Conn, waited time.Duration)
 			b.serving = nil
 			b.left -= frameCost
 		}
+		b.waiting.EndTurn(before - b.left)
 		l.pumpDirty()
 	}
 	if b.waiting.Len() > 0 {
@@ -221,7 +154,8 @@ func (l *Loop) checkNobodyStarves() {
 
 func (l *Loop) backlogged() bool { return l.input.waiting.Len()+l.output.waiting.Len() > 0 }
 
-// takeInputTurn ends a wait in the backlog, and deducts it from the time that the sender has taken for a partial frame.
+// takeInputTurn ends a wait in the backlog, and deducts it from the time that the sender has taken for a partial frame. A request that
+// was begun goes on first.
 func (c *Conn) takeInputTurn(waited time.Duration) {
 	c.input.waits = false
 	if c.frameBegan != 0 {
@@ -229,6 +163,7 @@ func (c *Conn) takeInputTurn(waited time.Duration) {
 		c.frameBegan = min(c.frameBegan+Instant(waited), now)
 		c.admittedAt = min(c.admittedAt+Instant(waited), now)
 	}
+	c.takeStep()
 }
 
 // takeOutputTurn ends a wait in the backlog, and notes it in the replies that are to be sent.

@@ -178,6 +178,62 @@ func TestRepliesAreBuiltBetweenOthersAndToTheirEnd(t *testing.T) {
 	balanced(t, s)
 }
 
+func TestStepsPrecedeTheNextRequestAndEndWithTheServer(t *testing.T) {
+	var begun, ended atomic.Int64
+	s := startInRounds(t, &handler{onFrame: func(x *Exchange) {
+		if begun.Add(1) != ended.Load()+1 {
+			t.Error("a request was read between the steps of another")
+		}
+		steps := int(x.Frame[0])
+		var step taskFunc
+		step = func(l *Loop) {
+			x.Conn.ChargeInput(testRound)
+			if steps--; steps != 0 && !l.stopping {
+				x.Conn.ContinueInTurn(step)
+				return
+			}
+			ended.Add(1)
+			x.Reply(reply(x, []byte("done")))
+		}
+		x.Conn.ContinueInTurn(step)
+	}})
+	c := dial(t, s)
+	send(t, c, slices.Concat(appendFrame(nil, []byte{20}), appendFrame(nil, []byte{3}), appendFrame(nil, []byte{0})))
+	receive(t, c)
+	receive(t, c)
+	eventually(t, "the endless request is begun", func() bool { return begun.Load() == 3 })
+
+	expired, cancel := context.WithCancel(context.Background())
+	cancel()
+	_ = s.Stop(expired)
+	if ended.Load() != 3 {
+		t.Errorf("%d of 3 requests have ended with the server", ended.Load())
+	}
+	balanced(t, s)
+}
+
+// The loop owes so many rounds that nobody gets a turn.
+func TestPeerThatHangsUpNeedsNoTurn(t *testing.T) {
+	s := startInRounds(t, &handler{onFrame: func(x *Exchange) {
+		x.Conn.ChargeInput(testRound << 40)
+		echo(x)
+	}})
+	idle, waiting := dial(t, s), dial(t, s)
+	send(t, waiting, appendFrame(nil, make([]byte, 10)))
+	receive(t, waiting)
+	send(t, waiting, []byte{0})
+	must(t, idle.CloseWrite())
+	must(t, waiting.CloseWrite())
+	closedByPeer(t, idle)
+	closedByPeer(t, waiting)
+
+	left := make(chan int)
+	s.loops[0].Post(taskFunc(func(l *Loop) { left <- l.input.left }))
+	if <-left > 0 {
+		t.Error("the debt was forgiven")
+	}
+}
+
 // The pushes go on until the large reply has arrived.
 func TestSmallRepliesLeaveLargeOnesTheirTurns(t *testing.T) {
 	const large = 64 * testRound

@@ -57,6 +57,7 @@ type Conn struct {
 	admittedAt Instant // when the budget last parked a frame, or resumed one that had to wait
 
 	input, output         share // see backlog.go
+	nextStep              Task  // see ContinueInTurn
 	idle, slow, receiving ageNode
 	wait                  waitNode
 
@@ -213,7 +214,8 @@ func (c *Conn) awaitsServer() bool {
 }
 
 // checkPause reports whether the connection must not accept another request now: it has too many unsent bytes or exchanges, the
-// handler has paused it, or it is draining in order to change loops (move.go). It updates c.paused and counts each new pause.
+// handler has paused it or has a step to take, or it is draining in order to change loops (move.go). It updates c.paused and counts each
+// new pause.
 func (c *Conn) checkPause() bool {
 	o := &c.loop.server.options
 	now := pauseNone
@@ -234,5 +236,5 @@ func (c *Conn) checkPause() bool {
 	}
 
 	// A draining connection still finishes its partial frame, because it cannot move with one.
-	return now != pauseNone || c.handlerPaused || (c.draining && !c.asm.gathering())
+	return now != pauseNone || c.handlerPaused || c.nextStep != nil || (c.draining && !c.asm.gathering())
 }

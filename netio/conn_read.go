@@ -26,6 +26,8 @@ const (
 	smallReadBytes = 4 << 10
 	// progressBytes is how much a frame must grow in order not to count as stalled.
 	progressBytes = 4 << 10
+	// farewellBytes holds the last message of TLS, WebSocket and MQTT together.
+	farewellBytes = 128
 
 	// exchangesMax limits the open or unsent exchanges of one connection.
 	exchangesMax = 1024
@@ -81,10 +83,10 @@ func (c *Conn) closeIfDone() {
 		if c.sending.first == nil {
 			c.loop.closeGracefully(c, c.closeCause)
 		}
-	case c.awaitsTurn(): // It gets another turn first.
+	case c.output.waits, c.input.waits && !c.readAll(): // It gets another turn first.
 	case c.phase == phaseFinishing && c.exchanges == 0:
 		c.loop.closeGracefully(c, CauseStop)
-	case c.socket.peer.eof() && c.exchanges == 0 && c.stash == nil && !c.handlerPaused:
+	case c.readAll() && c.exchanges == 0 && !c.handlerPaused:
 		c.loop.close(c, CausePeer)
 	case c.socket.peer.broken() && !c.socket.readToEnd:
 		c.loop.close(c, CauseIO)
@@ -93,6 +95,9 @@ func (c *Conn) closeIfDone() {
 		c.listener.Handler.OnHalfClose(c)
 	}
 }
+
+// readAll reports whether the peer has stopped sending, and all its input was delivered.
+func (c *Conn) readAll() bool { return c.socket.peer.eof() && c.stash == nil }
 
 // readRequests processes requests from the stash or from one read. It reports whether pump should continue.
 func (c *Conn) readRequests() bool {
@@ -122,11 +127,14 @@ func (c *Conn) readRequests() bool {
 }
 
 // mayRead reports whether it is the turn of c. A turn may take up to another round's bytes to finish a frame, whose buffer would
-// otherwise lie idle and grow cold.
+// otherwise lie idle and grow cold. A peer that has hung up needs no turn for its farewell, so that its socket is closed at once.
 func (c *Conn) mayRead() bool {
 	b := &c.loop.input
 	finishes := b.serving == c && c.asm.gathering() && c.asm.missing() <= b.left+int(b.waiting.Turn)
-	return finishes || b.admits(c)
+	if finishes || b.admits(c) {
+		return true
+	}
+	return c.socket.peer != peerSending && c.stash == nil && c.socket.unread() <= farewellBytes
 }
 
 // admitted reports whether c may read now: a full chunk if it has a readCharge, and otherwise only a small frame. If it may

@@ -337,5 +337,5 @@ func (l *Loop) halt() {
 		}
 	}
 	l.stopping = true
-	l.finishBuilding()
+	l.finishSteps()
 }

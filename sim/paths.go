@@ -17,6 +17,7 @@ var paths = []string{
 	"loops: a producer waits for its answers",
 
 	"decode: on the loop",
+	"decode: in turns",
 	"decode: on a worker",
 	"decode: begun on the loop, ended on a worker",
 	"decode: a wide request",

@@ -1,0 +1,30 @@
+package netio
+
+// Writers and replication links run on other goroutines, outside the loop's rounds. A loop that sends to consumers that catch up gives
+// way to those, or it would take the CPU from the producers after all.
+
+const (
+	// surplusRounds is how many rounds addSurplus remembers.
+	surplusRounds = 16
+	// giveWaysPerRound is how often a loop gives way for a round's worth of the server's input, and the most that it saves up.
+	giveWaysPerRound = 64
+)
+
+// addSurplus keeps the balance of the output that is not preferred, less its share of the input.
+func (l *Loop) addSurplus(bytes int) {
+	most := surplusRounds * int(l.output.waiting.Turn)
+	l.surplus = min(max(l.surplus+bytes, -most), most)
+}
+
+// spendGiveWay reports whether the server has lately had enough input to justify one more perf.GiveWay. Without producers, that would
+// only hand the consumers' time to other processes of a busy host.
+func (l *Loop) spendGiveWay() bool {
+	round := l.input.waiting.Turn
+	read := l.server.metrics.BytesIn.Load()
+	next := max(l.gaveWayFor, read-round) + max(round/giveWaysPerRound, 1)
+	if next > read {
+		return false
+	}
+	l.gaveWayFor = next
+	return true
+}
