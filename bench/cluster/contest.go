@@ -82,7 +82,8 @@ func (o *options) holdContests(ctx context.Context, dir string, t *table) (failu
 
 		// Kafka would otherwise remove the files of a phase a minute later, in another system's turn.
 		soon := []string{"log.segment.delete.delay.ms=100", "log.initial.task.delay.ms=1000"}
-		nodes := rig{racks: r.racks, oneNode: r.oneNode, kafkaSettings: soon}
+		// Its default of 50 would make clients that connect together repeat their SYN a second later.
+		nodes := rig{racks: r.racks, oneNode: r.oneNode, kafkaSettings: append(soon, "socket.listen.backlog.size=4096")}
 		k.each(ctx, "starting", rowTimeout, func(c *cluster, ctx context.Context) error {
 			c.row = r.name
 			c.say("starting")

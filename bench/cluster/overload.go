@@ -23,7 +23,7 @@ const (
 	backfillTime    = 10 * time.Second
 )
 
-// overload measures who waits while producers saturate the nodes, and while consumers do.
+// overload measures who waits while producers of one kind saturate the nodes, while those of several kinds do, and while consumers do.
 func (k *contest) overload(ctx context.Context) error {
 	k.warmUp(ctx)
 	k.favourLoad(ctx)
@@ -34,12 +34,13 @@ func (k *contest) overload(ctx context.Context) error {
 		_, err := c.warmed(ctx, o)
 		return err
 	})
+	k.warm(ctx, (*cluster).warmForMixed)
 
 	var phases []phase
 	for _, producers := range k.floods {
 		phases = append(phases, func(c *cluster, ctx context.Context) error { return k.measureFlood(ctx, c, producers) })
 	}
-	k.alternate(ctx, "overload", append(phases, (*cluster).measureBackfill))
+	k.alternate(ctx, "overload", append(phases, (*cluster).measureMixed, (*cluster).measureBackfill))
 
 	for _, producers := range k.floods {
 		k.profile(ctx, fmt.Sprintf("overload, %d producers", producers), flood(producers, profileTime))

@@ -174,20 +174,28 @@ func (c *cluster) reassign(ctx context.Context, topic string, partitions int, re
 func producer(topic string, records int) func(*wire.Conn) error {
 	batch, _ := wire.AppendBatch(nil, slices.Repeat([][]byte{make([]byte, recordBytes)}, records), time.Now().UnixMilli(), nil)
 	request := wire.NewProduce(topic, []int32{0}, batch, -1, requestTimeoutMs)
-	return func(conn *wire.Conn) error {
-		if err := conn.Write(request.Frame); err != nil {
-			return err
-		}
-		frame, err := conn.Read()
-		if err != nil {
-			return err
-		}
-		acks, err := wire.ParseProduce(nil, frame)
-		if err != nil || len(acks) == 0 {
-			return errors.Join(err, errIncomplete)
-		}
-		return kerr.ErrorForCode(acks[0].Code)
+	return func(conn *wire.Conn) error { return produceFrame(conn, request.Frame) }
+}
+
+// produceFrame sends a Produce request, and fails unless all its batches are acknowledged.
+func produceFrame(conn *wire.Conn, request []byte) error {
+	if err := conn.Write(request); err != nil {
+		return err
 	}
+	frame, err := conn.Read()
+	if err != nil {
+		return err
+	}
+	acks, err := wire.ParseProduce(nil, frame)
+	if err != nil || len(acks) == 0 {
+		return errors.Join(err, errIncomplete)
+	}
+	for _, ack := range acks {
+		if ack.Code != 0 {
+			return kerr.ErrorForCode(ack.Code)
+		}
+	}
+	return nil
 }
 
 // committer returns a function that commits a rising offset for partition 0.
