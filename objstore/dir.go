@@ -242,11 +242,30 @@ func (d Dir) unlessGone(err error) error {
 	return err
 }
 
-// serverMayBeAway tells the two causes of EIO apart. A mount whose server is away fails statfs too, whereas the file system of a dead
-// device answers it from memory. So may a FUSE daemon without its server.
-func (d Dir) serverMayBeAway() bool {
-	var system unix.Statfs_t
-	return unix.Statfs(string(d), &system) != nil || system.Type == unix.FUSE_SUPER_MAGIC
+// mayBeLost reports whether a store that has lost its files could fail so. File systems word that in many ways, such as EIO, ESTALE,
+// EUCLEAN and ENODEV, so every errno counts unless it is known to mean something else.
+func (d Dir) mayBeLost(err error) bool {
+	errno, ok := errors.AsType[unix.Errno](err)
+	if !ok || isShortage(errno) || isDisconnection(errno) {
+		return false
+	}
+	if errno != unix.EIO {
+		return true
+	}
+
+	// A mount whose server is away fails statfs too. The file system of a dead device answers it from memory, and so does rclone,
+	// whether its server is away or its bucket is deleted.
+	errno, _ = errors.AsType[unix.Errno](unix.Statfs(string(d), new(unix.Statfs_t)))
+	return errno != unix.EIO && !isDisconnection(errno)
+}
+
+func isShortage(errno unix.Errno) bool {
+	return slices.Contains([]unix.Errno{unix.ENOSPC, unix.EDQUOT, unix.EMFILE, unix.ENFILE, unix.ENOMEM, unix.EAGAIN}, errno)
+}
+
+func isDisconnection(errno unix.Errno) bool {
+	return slices.Contains([]unix.Errno{unix.ETIMEDOUT, unix.ENOTCONN, unix.ECONNREFUSED, unix.ECONNRESET, unix.ECONNABORTED,
+		unix.EHOSTDOWN, unix.EHOSTUNREACH, unix.ENETDOWN, unix.ENETUNREACH}, errno)
 }
 
 // do runs a request and classifies its error.
@@ -267,8 +286,7 @@ func (d Dir) do(ctx context.Context, op Op, name string, request func(file strin
 		err = MaybeEmptied(fmt.Errorf("%w: the directory %s does not exist; create or mount it", ErrUnavailable, d))
 	case errors.Is(err, fs.ErrNotExist) && op == OpGet:
 		err = ErrMissing
-	case errors.Is(err, unix.ESTALE) || errors.Is(err, unix.ENOTDIR) || (errors.Is(err, unix.EIO) && !d.serverMayBeAway()):
-		// The export or the directory was replaced, or the device has failed.
+	case d.mayBeLost(err):
 		err = MaybeEmptied(fmt.Errorf("%w: %v", ErrUnavailable, err))
 	default:
 		err = fmt.Errorf("%w: %v", ErrUnavailable, err)

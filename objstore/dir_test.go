@@ -85,3 +85,11 @@ func TestO83DirectoryOnADeadDeviceIsInNoOutage(t *testing.T) {
 		t.Errorf("%v counts as an outage, in which a filling disk evicts", err)
 	}
 }
+
+// A loop of links stands for the errors that no list names, such as those of a corrupt file system.
+func TestO83UnknownErrorOfADirectoryIsNoOutage(t *testing.T) {
+	dir := t.TempDir()
+	must(t, os.Symlink("a", filepath.Join(dir, "a")))
+	_, err := objstore.Dir(dir).GetRange(t.Context(), "a", 0, make([]byte, 1))
+	wantAll(t, []error{err}, objstore.ErrMaybeEmptied, unix.ELOOP.Error())
+}

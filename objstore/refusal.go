@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"encoding/xml"
 	"errors"
 	"fmt"
@@ -76,35 +77,40 @@ func (s *S3) classify(op Op, err error) error {
 			answer += fmt.Sprintf(" %.60q", r.Code)
 		}
 		err = fmt.Errorf("%w: %s (%s answered %s)", class, why, s.options.Endpoint, answer)
-		if class != ErrThrottled && r.fitsEmptiedStore() { //rule: an emptied store is no outage; off: false
+		if r.fitsEmptiedStore(class) { //rule: an emptied store is no outage; off: false
 			return MaybeEmptied(err)
 		}
 		return err
 	}
 	if certificate, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
-		return fmt.Errorf("%w: the certificate of %s is not accepted (%v); for a private authority, set millrace.tier.ca",
+		err = fmt.Errorf("%w: the certificate of %s is not accepted (%v); for a private authority, set millrace.tier.ca",
 			ErrDenied, s.options.Endpoint, certificate.Err)
+		if invalid, ok := errors.AsType[x509.CertificateInvalidError](certificate.Err); ok && invalid.Reason == x509.Expired {
+			return err
+		}
+		return MaybeEmptied(err) // A store that was installed anew has another certificate.
 	}
-	return fmt.Errorf("%w: %s: %v", ErrUnavailable, s.options.Endpoint, err)
+	unavailable := fmt.Errorf("%w: %s: %v", ErrUnavailable, s.options.Endpoint, err)
+	if errors.Is(err, ErrMaybeEmptied) {
+		return MaybeEmptied(unavailable)
+	}
+	return unavailable
 }
 
-// fitsEmptiedStore reports whether a store that has lost its buckets and keys could answer so. Servers word that in many ways, and a
-// proxy may replace the body, so every redirect and client error counts unless it is known to concern only the request.
-func (r *refusal) fitsEmptiedStore() bool {
+// fitsEmptiedStore reports whether a store that has lost its buckets, keys or disks could answer so. Servers word that in many ways, and
+// a proxy may replace the body, so every refusal counts unless it is known to concern only the request, or to say that the server is away.
+func (r *refusal) fitsEmptiedStore(class error) bool {
 	switch r.Code {
-	case "NoSuchBucket":
+	case "NoSuchBucket", "SlowDownRead": // The latter is MinIO's answer if too few of its drives have the object.
 		return true
 	case "RequestTimeTooSkewed", "RequestTimeout", "ExpiredToken", "TokenRefreshRequired", "InvalidObjectState":
 		return false
 	}
-	if r.exceedsQuota() {
-		return false
-	}
 	switch r.status {
-	case http.StatusNotModified, http.StatusProxyAuthRequired, http.StatusRequestTimeout:
+	case http.StatusNotModified, http.StatusProxyAuthRequired, http.StatusRequestTimeout, http.StatusBadGateway, http.StatusGatewayTimeout:
 		return false
 	}
-	return r.status >= 300 && r.status < 500
+	return class != ErrThrottled && !r.exceedsQuota()
 }
 
 // Several stores answer AccessDenied in these cases, so only the message identifies them.

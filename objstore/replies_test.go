@@ -295,18 +295,47 @@ func TestO80AnswersOfAnEmptiedStoreAreNoOutage(t *testing.T) {
 	f(403, "AccessDenied", true)
 	f(301, "PermanentRedirect", true)
 	f(404, "", true)
+	f(500, "InternalError", true)
+	f(503, "SlowDownRead", true)
 
-	f(200, "", false)
 	f(407, "", false)
 	f(429, "", false)
 	f(502, "", false)
-	f(500, "InternalError", false)
+	f(503, "", false)
+	f(504, "", false)
 	f(503, "SlowDown", false)
 	f(400, "KMS.ThrottlingException", false)
 	f(403, "RequestTimeTooSkewed", false)
 	f(400, "ExpiredToken", false)
 	f(403, "InvalidObjectState", false)
 	f(403, "QuotaExceeded", false)
+}
+
+func TestO80AnswersOfAnotherServerOrOfLostBytesAreNoOutage(t *testing.T) {
+	f := func(what string, s objstore.Store) {
+		t.Helper()
+		if _, err := s.GetRange(t.Context(), "a", 0, make([]byte, 100)); !errors.Is(err, objstore.ErrMaybeEmptied) {
+			t.Errorf("%s: %v counts as an outage", what, err)
+		}
+	}
+	listed := func(get http.HandlerFunc) objstore.Store {
+		b, s := behind(t, func(w http.ResponseWriter, r *http.Request, bucket http.Handler) {
+			if r.URL.Query().Has("list-type") {
+				bucket.ServeHTTP(w, r)
+			} else {
+				get(w, r)
+			}
+		})
+		must(t, objstore.PutBytes(t.Context(), b.Store, "a", make([]byte, 100)))
+		return s
+	}
+	f("only the listing has the object", listed(reply(404, s3Error("NoSuchKey", ""))))
+	f("the object is shorter than listed", listed(reply(200, "short")))
+	f("a web server", open(t, options(serve(t, reply(200, maintenance)))))
+
+	unknown := httptest.NewTLSServer(reply(200, ""))
+	defer unknown.Close()
+	f("an unknown certificate", open(t, options(unknown.URL)))
 }
 
 func TestPutReturnsAnETagThatIsNoMD5(t *testing.T) {

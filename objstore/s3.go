@@ -197,7 +197,7 @@ func (s *S3) GetRange(ctx context.Context, name string, position int64, dst []by
 	if isNoSuchKey(err, name) {
 		// A cache or a lagging replica can repeat a NoSuchKey that is no longer true.
 		if _, found, _ := s.listedSize(ctx, name); found {
-			err = errors.New("it is listed, but reading it gives NoSuchKey; if that lasts, put the object back or delete it")
+			err = MaybeEmptied(errors.New("it is listed, but reading it gives NoSuchKey; if that lasts, put the object back or delete it"))
 		}
 	}
 	if err != nil {
@@ -255,7 +255,7 @@ func (s *S3) confirmSize(ctx context.Context, name string, least, most int64) er
 		return s.classify(OpList, err)
 	}
 	if !found || size < least || size > most {
-		return errors.New("the reply does not fit the object's size in the listing")
+		return MaybeEmptied(errors.New("the reply does not fit the object's size in the listing"))
 	}
 	return nil
 }

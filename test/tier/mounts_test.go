@@ -42,12 +42,15 @@ func onS3(t *testing.T) realStore {
 	return realStore{b, outage(objstoretest.Down()), outage(objstoretest.Delay(time.Hour))}
 }
 
-// onRclone returns an rclone mount with its default options.
+// onRclone returns an rclone mount with its default options. Its only outage is a hang: once its retries have failed, rclone answers a
+// refusing server as it does a deleted bucket.
 func onRclone(t *testing.T) realStore {
 	s := startSFTP(t)
 	remote := fmt.Sprintf(":sftp,host=127.0.0.1,port=%s,user=test,key_file=%s,known_hosts_file=%s:",
 		s.port, s.file("user"), s.file("known"))
-	return s.mount("rclone", "mount", remote)
+	store := s.mount("rclone", "mount", remote)
+	store.refuse = nil
+	return store
 }
 
 // onSSHFS returns an sshfs mount that outlasts its connection.

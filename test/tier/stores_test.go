@@ -76,7 +76,9 @@ func TestO83DiskFillsWhileARealStoreRefuses(t *testing.T) {
 	onEachRealStore(t, func(f *fixture, store realStore) {
 		f.fillObjects(3, uploadedRecords/3)
 		bt.Want(f.T, "under 0.01 bytes are read for each", f.metric("read_bytes_total") < f.metric("uploaded_bytes_total")/100, true)
-		f.fillDuring(store.refuse)
+		if store.refuse != nil {
+			f.fillDuring(store.refuse)
+		}
 	})
 }
 
@@ -103,6 +105,10 @@ func TestO84DiskFillsInAnOutageOfARealStoreAfterAKill(t *testing.T) {
 		f.fillObjects(2, (uploadedRecords-200)/2)
 		f.awaitMetric("read_bytes_total", float64(f.objects()[1].Size))
 		bt.Want(f.T, "under 0.02 bytes are read for each", f.metric("read_bytes_total") < f.metric("uploaded_bytes_total")/50, true)
-		f.fillDuring(store.refuse)
+		if store.refuse != nil {
+			f.fillDuring(store.refuse)
+		} else {
+			f.fillDuring(store.hang)
+		}
 	})
 }
