@@ -17,14 +17,14 @@ func Convert(object []byte) (Record, error) {
 	switch {
 	case fields["offset"] == nil || fields["partition"] == nil:
 	case fields["payload"] != nil && fields["ts"] != nil:
-		return fromKcat(object)
-	case fields["producer_id"] != nil && fields["leader_epoch"] != nil:
+		return fromKcat(object, fields)
+	case fields["value"] != nil && fields["producer_id"] != nil && fields["leader_epoch"] != nil:
 		return fromAdminAPI(object)
 	}
 	return Record{}, ErrOtherForm
 }
 
-func fromKcat(object []byte) (Record, error) {
+func fromKcat(object []byte, fields map[string]json.RawMessage) (Record, error) {
 	var in struct {
 		Partition    *int32
 		TS           int64
@@ -32,6 +32,12 @@ func fromKcat(object []byte) (Record, error) {
 		Headers      []Optional // Names and values alternate.
 	}
 	const remedy = "run kcat without -s, or take the records with `millrace consume TOPIC --format json`"
+	// kcat -s writes null for what it cannot decode, which would be produced as a tombstone, and JSON for what it can.
+	for _, name := range []string{"key_error", "payload_error", "key_schema_id", "value_schema_id"} {
+		if fields[name] != nil {
+			return Record{}, fmt.Errorf("this record of kcat has %s, so it lacks the original bytes: %s", name, remedy)
+		}
+	}
 	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](json.Unmarshal(object, &in)); ok {
 		return Record{}, fmt.Errorf("field %s of this record of kcat has an unexpected %s: %s", strings.ToLower(wrong.Field), wrong.Value, remedy)
 	}
@@ -62,6 +68,7 @@ func fromAdminAPI(object []byte) (Record, error) {
 		Headers     []struct{ Key, Value content }
 		HeadersLeft int `json:"headers_left"`
 		Control     bool
+		Transaction string
 	}
 	if err := json.Unmarshal(object, &in); err != nil {
 		return Record{}, fmt.Errorf("not a record of the admin API: %w", err)
@@ -87,6 +94,8 @@ func fromAdminAPI(object []byte) (Record, error) {
 		return Record{}, errors.New("the admin API has truncated this record: export it from the page, or take it with `millrace consume`")
 	case in.Control:
 		return Record{}, errors.New("this is the marker of a transaction, which only a broker can write: leave it out")
+	case in.Transaction == "aborted" || in.Transaction == "open":
+		return Record{}, fmt.Errorf("the transaction of this record is %s: leave it out, as `millrace consume` does", in.Transaction)
 	}
 	return j, nil
 }

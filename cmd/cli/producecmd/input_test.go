@@ -145,10 +145,20 @@ func TestJSONReaderConvertsOtherForms(t *testing.T) {
 		}
 	}
 
-	for field, want := range map[string]string{`"headers_left": 1`: "truncated", `"control": true`: "marker of a transaction"} {
-		_, err := ReadJSON(strings.NewReader(strings.Replace(api, `"topic": "t"`, field, 1)))
+	refused := func(record, old, replacement, want string) {
+		t.Helper()
+		_, err := ReadJSON(strings.NewReader(strings.Replace(record, old, replacement, 1)))
 		if err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v, want %q", field, err, want)
+			t.Errorf("%s: %v, want %q", replacement, err, want)
 		}
 	}
+	refused(api, `"topic": "t"`, `"headers_left": 1`, "truncated")
+	refused(api, `"topic": "t"`, `"control": true`, "marker of a transaction")
+	refused(api, `"topic": "t"`, `"transaction": "aborted"`, "is aborted")
+	refused(api, `"topic": "t"`, `"transaction": "open"`, "is open")
+	refused(api, `"value": {"bytes": -1},`, ``, "input record 1")
+	refused(kcat, `null`, `null,"payload_error":"Invalid CP1 magic byte"`, "has payload_error")
+	refused(kcat, `"key":"k"`, `"key":null,"key_error":"Invalid CP1 magic byte"`, "has key_error")
+	refused(kcat, `"key":"k"`, `"key":"k","key_schema_id":1`, "has key_schema_id")
+	refused(kcat, `null`, `null,"value_schema_id":1`, "has value_schema_id")
 }
