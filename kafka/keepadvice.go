@@ -36,7 +36,7 @@ func (k *keepAdvice) note(log *slog.Logger, to node.Partition, batch *recordbatc
 	config := to.Config
 	name := to.Topic.Name
 	if config.Keep != topicconfig.KeepUnset || !packed.Halved(len(batch.Records), contentBytes) ||
-		!packed.KeptByAuto(config, name, batch.Codec()).IfWorthwhile || node.IsOwnTopic(name) {
+		packed.KeptByAuto(config, name, batch.Codec()).Codec == model.CodecNone || node.IsOwnTopic(name) {
 		return
 	}
 

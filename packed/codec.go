@@ -76,10 +76,13 @@ func Kept(t *topicconfig.Topic, sent model.Codec) Method {
 	return Configured(t)
 }
 
-// KeptByAuto is Kept for millrace.keep.compressed=auto, which never changes a batch's codec.
+// KeptByAuto is Kept for millrace.keep.compressed=auto. Unless the topic names a codec, it keeps only what is worthwhile.
 func KeptByAuto(t *topicconfig.Topic, name string, sent model.Codec) Method {
 	m := Kept(t, sent)
-	if sent == model.CodecNone || m.Codec != sent || !t.SuitsAuto(name) {
+	if t.NamesCodec() {
+		return m
+	}
+	if m.Codec == model.CodecNone || !t.SuitsAuto(name) {
 		return Method{}
 	}
 	m.IfWorthwhile = true

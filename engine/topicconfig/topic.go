@@ -71,10 +71,15 @@ const (
 // MQTTDefault names the topic that holds the MQTT messages which no other topic claims.
 const MQTTDefault = "mqtt"
 
-// SuitsAuto reports whether KeepAuto keeps any batches of the named topic. Compaction and MQTT read every record, and would
-// have to decompress it again.
+// NamesCodec reports whether compression.type is a codec.
+func (t *Topic) NamesCodec() bool {
+	return t.Compression != CompressionProducer && t.Compression != CompressionUncompressed
+}
+
+// SuitsAuto reports whether KeepAuto stores any batches of the named topic compressed. Compaction and MQTT read every record, and
+// would have to decompress it again, so their topics must ask for it with a codec.
 func (t *Topic) SuitsAuto(name string) bool {
-	return !t.CleanupCompact && !t.ClaimsMQTT && name != MQTTDefault
+	return t.NamesCodec() || (!t.CleanupCompact && !t.ClaimsMQTT && name != MQTTDefault)
 }
 
 // Keeps reports whether the named topic keeps the batches that compress well.

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	bt "millrace/test/brokertest"
 )
 
@@ -43,6 +45,25 @@ func TestAutoKeepsWhatCompressesWell(t *testing.T) {
 	commandPrints(t, "topic describe logs"+at, "!config set")
 	commandPrints(t, "topic describe compacted"+at, "!config set") // The advice is for auto, which leaves it alone.
 	commandPrints(t, "config set topic logs "+bt.KeepCompressed+"=sometimes"+at, "expected true, false or auto")
+}
+
+// A fetch compresses with the topic's codec anyway, so only the size on disk tells.
+func TestAutoStoresInTheCodecThatTheTopicNames(t *testing.T) {
+	t.Parallel()
+	b := bt.Start(t, map[string]string{bt.KeepCompressed: "auto", "log.retention.ms": "-1"})
+	c := bt.Dial(t, b.Addr)
+	bytesWith := func(keep, policy string) int64 {
+		topic := b.NewTopic(t, 1, map[string]string{bt.KeepCompressed: keep, "compression.type": "zstd", "cleanup.policy": policy})
+		for codec := bt.None; codec <= bt.Zstd; codec++ {
+			bt.WantRoundTrip(t, c, topic, keep, bt.LogBatch(codec, 100*int64(codec)))
+		}
+		request := &kmsg.DescribeLogDirsRequest{Topics: []kmsg.DescribeLogDirsRequestTopic{{Topic: topic.Name, Partitions: []int32{0}}}}
+		return c.Request(request, 4).(*kmsg.DescribeLogDirsResponse).Dirs[0].Topics[0].Partitions[0].Size
+	}
+	want := bytesWith("true", "delete")
+	bt.Want(t, "zstd halves the records", 2*want < bytesWith("false", "delete"), true)
+	bt.Want(t, "bytes", bytesWith("auto", "delete"), want)
+	bt.Want(t, "bytes of a compacted topic", bytesWith("auto", "compact"), want)
 }
 
 func TestAutoIsAdvisedOnceBeforeRetentionDeletes(t *testing.T) {
