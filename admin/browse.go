@@ -50,6 +50,8 @@ type browseQuery struct {
 
 	Where  string `json:",omitempty"` // Comparisons of the value's fields.
 	Export bool   `json:",omitempty"` // The matches get their Exported field.
+
+	Committed bool `json:",omitempty"` // Aborted records do not match, and a partition ends at its last stable offset.
 }
 
 func (q *browseQuery) search() (*search.Query, error) {
@@ -81,6 +83,8 @@ type run struct {
 	Failed             map[int32]string
 	KnowsFilters       bool // False from a node of a release that ignores IgnoreCase and Tombstones.
 	ComparesAndExports bool // Likewise for Where and Export.
+	KnowsCommitted     bool // Likewise for Committed.
+	HeldBack           []int32
 }
 
 type unreadPartition struct {
@@ -96,7 +100,8 @@ type browseAnswer struct {
 	Undecoded      int64             `json:"undecoded"` // Scanned records that were searched as raw bytes only.
 	Remaining      int64             `json:"remaining"` // Offsets left after the cursor.
 	Unavailable    []unreadPartition `json:"unavailable"`
-	PartitionsLeft int               `json:"partitions_left"` // Partitions left out because of listMax.
+	PartitionsLeft int               `json:"partitions_left"`     // Partitions left out because of listMax.
+	HeldBack       []int32           `json:"held_back,omitempty"` // Partitions in which an open transaction hides records.
 }
 
 // partitionsOf parses the parameter partitions, N or FIRST-LAST, into a half-open range. The default is the first listMax
@@ -137,6 +142,7 @@ func (v *view) browse(p *parameters) (any, error) {
 	q.Where = p.text("where")
 	q.IgnoreCase = p.choice("ignore_case", "false", "true") == "true" && q.Search+q.Where != ""
 	q.Export = p.choice("export", "false", "true") == "true"
+	q.Committed = p.choice("committed", "false", "true") == "true"
 	if _, err := q.search(); err != nil {
 		return nil, err
 	}
@@ -259,6 +265,9 @@ func (q *browseQuery) parseRun(body []byte, into *run) error {
 	if (q.Where != "" || q.Export) && !into.ComparesAndExports {
 		return errors.New("its node runs an older release, which can neither compare fields nor export: use `millrace consume`")
 	}
+	if q.Committed && !into.KnowsCommitted {
+		return errors.New("its node runs an older release, which cannot leave out aborted records: use `millrace consume`")
+	}
 	return nil
 }
 
@@ -280,12 +289,14 @@ func (q *browseQuery) join(runs []*run) *browseAnswer {
 			r.Positions[unshown.Partition] = back
 		}
 		maps.Copy(q.Positions, r.Positions)
+		out.HeldBack = append(out.HeldBack, r.HeldBack...)
 		out.Scanned, out.Undecoded, out.Remaining = out.Scanned+r.Scanned, out.Undecoded+r.Undecoded, out.Remaining+r.Remaining
 		for i, reason := range r.Failed {
 			out.Unavailable = append(out.Unavailable, unreadPartition{i, reason})
 		}
 	}
 	slices.SortFunc(out.Unavailable, func(a, b unreadPartition) int { return cmp.Compare(a.Partition, b.Partition) })
+	slices.Sort(out.HeldBack)
 	out.End = out.Remaining == 0
 	return out
 }

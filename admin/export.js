@@ -52,22 +52,25 @@ async function askExport(kit, query) {
 }
 
 /**
- * Collects the lines of a search in its own order, until it ends, reaches a limit, or goOn returns false.
- * @type {(kit: Kit, query: object, goOn: (found: number) => boolean) => Promise<?{lines: BlobPart[], whole: boolean}>}
+ * Collects the committed records of a search in its own order, until it ends, reaches a limit, or goOn returns false.
+ * heldBack lists the partitions whose newest records an open transaction hides.
+ * @type {(kit: Kit, query: Record<string, string>, goOn: (found: number) => boolean) =>
+ *   Promise<?{lines: BlobPart[], whole: boolean, heldBack: number[]}>}
  */
 async function collect(kit, query, goOn) {
   const lines = [], encoder = new TextEncoder();
-  let bytes = 0;
+  let bytes = 0, heldBack = /** @type {number[]} */ ([]);
   for (let cursor = ""; goOn(lines.length);) {
-    const look = await askExport(kit, { ...query, cursor, limit: 500 });
+    const look = await askExport(kit, { ...query, cursor, limit: 500, committed: true });
+    if (query.order !== "newest" || !cursor) heldBack = look.held_back ?? []; // Only the request for the newest records can tell.
     for (const { exported } of look.records) {
       if (!exported) continue;
       const line = encoder.encode(exported);
       bytes += line.length;
-      if (lines.length === exportRecordsMax || bytes > exportBytesMax) return { lines, whole: false };
+      if (lines.length === exportRecordsMax || bytes > exportBytesMax) return { lines, whole: false, heldBack };
       lines.push(line);
     }
-    if (look.end) return { lines, whole: !look.partitions_left };
+    if (look.end) return { lines, whole: !look.partitions_left, heldBack };
     cursor = look.cursor;
   }
   return null;
@@ -81,7 +84,7 @@ async function collect(kit, query, goOn) {
  */
 export function searchExport(kit, topic, shownQuery) {
   const { h, whole } = kit, limits = `${whole(exportRecordsMax)} records or ${kit.bytes(exportBytesMax)}`;
-  const told = h("span", { id: "exported", class: "soft", role: "status" }, `Up to ${limits}.`);
+  const told = h("span", { id: "exported", class: "soft", role: "status" }, `Up to ${limits}, without aborted ones.`);
   const button = h("button", { type: "button", onclick }, "Export");
   let busy = false, cancelled = false;
 
@@ -94,14 +97,16 @@ export function searchExport(kit, topic, shownQuery) {
   async function run() {
     const query = shownQuery(), found = await collect(kit, { topic, ...query }, goOn);
     if (!found) return "Nothing was saved.";
-    const { lines } = found, newestFirst = query.order === "newest";
-    if (lines.length === 0) return "There is no record to save.";
+    const { lines, heldBack } = found, newestFirst = query.order === "newest";
+    const partitions = `${heldBack.length === 1 ? "partition" : "partitions"} ${heldBack.join(", ")}`;
+    const open = heldBack.length === 0 ? "" : ` An open transaction ends the export of ${partitions}.`;
+    if (lines.length === 0) return "There is no record to save." + open;
 
     save(kit, topic + ".jsonl", new Blob(newestFirst ? lines.reverse() : lines));
     const count = `${whole(lines.length)} ${lines.length === 1 ? "record" : "records"}`;
-    return found.whole ? `Saved ${count}.` :
+    return found.whole ? `Saved ${count}.${open}` :
       `Saved only the ${newestFirst ? "newest" : "oldest"} ${count}: an export ends at ${limits}, and covers 1,000 partitions. ` +
-      "millrace consume has no limit.";
+      "millrace consume has no limit." + open;
   }
 
   async function onclick() {

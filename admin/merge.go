@@ -36,6 +36,7 @@ type track struct {
 	matches   []record
 	frontier  int64 // the timestamp of the last record read
 	placed    bool  // Whether frontier is known.
+	heldBack  bool  // Whether an open transaction hides records that the query would read.
 }
 
 func (t *track) head() (timestamp int64, isRecord, more bool) {
@@ -60,7 +61,7 @@ func (v *view) ownRun(ctx context.Context, q browseQuery) (run, error) {
 		m.topic = t.Name
 	}
 	m.reader.Pool = v.Pool
-	out := run{Positions: map[int32]int64{}, Failed: map[int32]string{}, KnowsFilters: true, ComparesAndExports: true}
+	out := run{Positions: map[int32]int64{}, Failed: map[int32]string{}, KnowsFilters: true, ComparesAndExports: true, KnowsCommitted: true}
 	var tracks []*track
 	for _, i := range slices.Sorted(maps.Keys(q.Positions)) {
 		t := &track{partition: i, step: 1}
@@ -104,6 +105,9 @@ func (v *view) ownRun(ctx context.Context, q browseQuery) (run, error) {
 	for _, t := range tracks {
 		q.rewind(t)
 		out.Positions[t.partition] = t.at
+		if t.heldBack {
+			out.HeldBack = append(out.HeldBack, t.partition)
+		}
 		out.Remaining += max(t.end-t.at, t.at-t.end)
 	}
 	out.Scanned, out.Undecoded = m.scanned, m.undecoded
@@ -134,12 +138,18 @@ func (m *merge) begin(t *track) (err error) {
 			return err
 		}
 	}
+	end := state.HighWatermark
+	if m.q.Committed {
+		end = max(state.LastStable, state.LogStart)
+		t.heldBack = end < state.HighWatermark && (!m.q.Newest || end < t.at)
+	}
+
 	// Keep a position beyond the high watermark: another replica may have served records that this one does not yet know to be
 	// committed.
 	t.at = max(t.at, state.LogStart)
-	t.end = max(t.at, state.HighWatermark)
+	t.end = max(t.at, end)
 	if m.q.Newest {
-		t.at, t.end = min(t.at, state.HighWatermark), state.LogStart
+		t.at, t.end = min(t.at, end), state.LogStart
 	}
 	for !t.placed && t.at != t.end && err == nil {
 		err = m.advance(t)
@@ -225,15 +235,18 @@ func (m *merge) advance(t *track) error {
 		t.step, t.placed, t.frontier = min(t.step, max(w.count*readBytes/max(w.bytes, 1), 1)), true, w.newest
 	}
 	t.at = next
-	if !m.q.Newest {
-		return nil
+	if m.q.Newest {
+		t.at = from
+		if w.dropped {
+			t.at, t.frontier = w.matches[0].Offset, w.matches[0].Timestamp
+		} else if w.count > 0 {
+			t.frontier = w.oldest
+		}
+		slices.Reverse(t.matches)
 	}
-	t.at = from
-	if w.dropped {
-		t.at, t.frontier = w.matches[0].Offset, w.matches[0].Timestamp
-	} else if w.count > 0 {
-		t.frontier = w.oldest
+
+	if m.q.Committed {
+		t.matches = slices.DeleteFunc(t.matches, func(r record) bool { return r.Transaction == "aborted" })
 	}
-	slices.Reverse(t.matches)
 	return nil
 }

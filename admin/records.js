@@ -9,7 +9,7 @@ import { contentsOf, exportButtons, isCut, searchExport } from "./export.js";
  * @typedef {{partition: number, offset: number, timestamp: number, key: Content, value: Content, headers: {key: Content, value: Content}[],
  *   headers_left?: number, leader_epoch: number, producer_id: number, control?: boolean, transaction?: string, exported?: string}} Stored
  * @typedef {{records: Stored[], cursor: string, end: boolean, scanned: number, undecoded: number, remaining: number,
- *   unavailable: {partition: number, reason: string}[], partitions_left: number}} Look
+ *   unavailable: {partition: number, reason: string}[], partitions_left: number, held_back?: number[]}} Look
  * @typedef {Omit<import("./cluster.js").Kit, "ask"> & {
  *   ask: (path: string, parameters?: object, body?: object) => Promise<any>, time: (ms: number) => string, say: (text: string) => void,
  *   here: (view: string, parameters: object) => void, field: (label: string, input: HTMLElement) => HTMLElement,

@@ -59,7 +59,7 @@ func (s *Server) routes() []route {
 			s.read((*view).records, "topic", "partition", "offset", "time", "limit", "search", "whole", "key_format", "value_format")},
 		{"GET " + browsePath, onTopic(acl.Read, "topic"),
 			s.read((*view).browse, "topic", "partitions", "order", "time", "offset", "search", "limit", "cursor",
-				"key_format", "value_format", "ignore_case", "tombstones", "where", "export")},
+				"key_format", "value_format", "ignore_case", "tombstones", "where", "export", "committed")},
 		{"GET /api/topic/configs", onTopic(acl.DescribeConfigs, "name"), s.read((*view).topicConfigs, "name")},
 		{"GET /api/topic/groups", onTopic(acl.Describe, "name"), s.read((*view).topicGroups, "name", "filter", "limit")},
 		{"GET /api/group/reset", onGroup(acl.Read), s.read((*view).previewReset, "id", "topic", "partitions", "to", "value")},

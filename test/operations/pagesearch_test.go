@@ -113,6 +113,31 @@ func TestPageSaysWhereAnExportEnds(t *testing.T) {
 	browser.wantNoFaults()
 }
 
+func TestPageExportsOnlyCommittedRecords(t *testing.T) {
+	browser, b := startChromium(t), startWithPage(t, nil)
+	topic, conn := b.CreateTopic(t, "t", 1, nil), bt.Dial(t, b.Addr)
+	aborted, open := conn.NewTransactor(topic), conn.NewTransactor(topic)
+	command(t, b, strings.Repeat("before\n", 600), "produce", "t")
+	for range 1100 { // They fill whole pages of the export.
+		bt.RequireCode(t, "produce", aborted.Produce(12, "aborted"), bt.ErrNone)
+	}
+	bt.RequireCode(t, "abort", aborted.End(5, false), bt.ErrNone)
+	aborted.AwaitState("CompleteAbort")
+	conn.MustProduce(topic, 0, bt.BatchOf("between"))
+	bt.Want(t, "codes", open.Init(900_000)|open.Produce(12, "open"), bt.ErrNone)
+	conn.MustProduce(topic, 0, bt.BatchOf("behind"))
+
+	saved := browser.downloads()
+	for _, order := range []string{"oldest", "newest"} {
+		browser.show("http://"+b.AdminAddr+"/#/records?topic=t&order="+order, 1280, 900, "light")
+		browser.sees("Up to 10,000 records")
+		file := string(saved("Export", "t.jsonl"))
+		browser.sees("Saved 601 records. An open transaction ends the export of partition 0")
+		bt.Want(t, order+": the last line is before the open transaction", strings.HasSuffix(file, `"value":"between"}`+"\n"), true)
+	}
+	browser.wantNoFaults()
+}
+
 func TestPageShowsTheAddressesForClients(t *testing.T) {
 	browser, c := startChromium(t), bt.StartCluster(t, 3)
 	browser.show("http://"+c.Node(2).AdminAddr+"/", 390, 900, "light")
