@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"text/tabwriter"
-	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -45,9 +44,6 @@ type listedGroup struct {
 	progress.Status
 }
 
-// queueLagsWait limits the time for the lags of all share groups, each of which waits for a leader that hangs. The rest get no lag.
-const queueLagsWait = 2 * time.Second
-
 // listRows returns groups with their verdicts, by name.
 func listRows(ctx context.Context, adm *remote.Session, listed kadm.ListedGroups) []listedGroup {
 	byCoordinator := map[int32][]string{}
@@ -59,8 +55,6 @@ func listRows(ctx context.Context, adm *remote.Session, listed kadm.ListedGroups
 		maps.Copy(reports, fetchVerdicts(ctx, adm, coordinator, ids, false /* detailed */))
 	}
 
-	queues, cancel := context.WithTimeout(ctx, queueLagsWait)
-	defer cancel()
 	rows := []listedGroup{}
 	for _, g := range listed.Sorted() {
 		row := listedGroup{Group: escape.ID(g.Group), State: g.State, Type: g.GroupType, Protocol: escape.ID(g.ProtocolType),
@@ -68,28 +62,9 @@ func listRows(ctx context.Context, adm *remote.Session, listed kadm.ListedGroups
 		if r, ok := reports[g.Group]; ok {
 			row.Lag, row.Status = r.Lag, r.Status
 		}
-		if row.Lag == nil && row.Type == typeShare { // The coordinator follows a share group only while it has members.
-			row.Lag = queueLag(queues, adm, g.Group)
-		}
 		rows = append(rows, row)
 	}
 	return rows
-}
-
-// queueLag returns the unfinished records of a share group, or nil if they are not known.
-func queueLag(ctx context.Context, adm *remote.Session, group string) *int64 {
-	rows, err := describeQueues(ctx, adm, group)
-	if err != nil || len(rows) == 0 {
-		return nil
-	}
-	var sum int64
-	for _, r := range rows {
-		if r.Lag == nil {
-			return nil
-		}
-		sum += *r.Lag
-	}
-	return &sum
 }
 
 func groupListCommand(a *base.App) *cobra.Command {
