@@ -17,6 +17,8 @@ import (
 // Invariants of compaction:
 //
 //   - Only sealed segments below the last stable offset are compacted, because the outcome of each transaction must be known.
+//   - The last append below that offset keeps a record, even an expired tombstone or marker. Kafka never compacts its last append,
+//     and kafka-go starts a log over if no record is left before its end.
 //   - A checkpoint covers the segments first, because the state that is derived from removed records cannot be rebuilt.
 //   - A truncation voids a running compaction, because it may remove the records that superseded others.
 //   - The Purged offset is durable before an expired tombstone is removed, so that a replica that has missed it can be recognized.

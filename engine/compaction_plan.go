@@ -17,6 +17,7 @@ type compactionPlan struct {
 	ratio       float64    // the dirty ratio: the share of bytes in segments that end above from
 	now         int64      // milliseconds
 	bound       int64      // tombstones and markers at or above this offset are kept
+	lastStable  int64      // the append that ends here keeps a record
 	truncations int64      // the shard's truncation count at planning time
 	replaced    int        // how many leading segments have been replaced or left unchanged so far
 	moved       bool       // the compaction made progress
@@ -36,11 +37,14 @@ func (sh *Shard) planCompaction(now int64) (p compactionPlan, due bool) {
 	truncations := sh.compaction.truncations.Load() // This is read first, so that any later truncation voids the plan.
 	start := sh.logStart.Load()
 	// Compaction must know the outcome of each transaction, so it also stops where damage may hide a marker.
-	stableEnd := sh.outcomesKnownUntil(start, sh.State().LastStable)
+	lastStable := sh.State().LastStable
+	stableEnd := sh.outcomesKnownUntil(start, lastStable)
+	lastKept := lastStable - 1 //rule: compaction keeps the last append; off: lastStable
 	p = compactionPlan{
 		shard:       sh,
 		truncations: truncations,
-		bound:       sh.tombstonesDroppable(),
+		bound:       min(sh.tombstonesDroppable(), lastKept),
+		lastStable:  lastStable,
 		from:        max(sh.compaction.upTo.Load(), start),
 		now:         now,
 	}
@@ -99,6 +103,7 @@ func (p *compactionPlan) job() (*compact.Job, error) {
 		Shard:           sh.id,
 		Dir:             sh.dir,
 		From:            p.from,
+		LastStable:      p.lastStable,
 		Now:             p.now,
 		DeleteRetention: config.DeleteRetention.Milliseconds(),
 		SegmentBytes:    config.SegmentBytes,
@@ -116,9 +121,10 @@ func (p *compactionPlan) job() (*compact.Job, error) {
 	sh.mu.Lock()
 	// Earlier compactions removed these aborted records. Their ranges stayed until now for readers that still held them.
 	sh.transactions.Trim(min(p.from, sh.Cleaned()))
-	job.TombstoneBound = min(p.bound, sh.tombstonesDroppable())
+	droppable := sh.tombstonesDroppable()
+	job.TombstoneBound = min(p.bound, droppable)
 	// A replica that copies the log derives epochs and producers from it, so the job must keep the headers that show them.
-	replicated := job.TombstoneBound != Unreplicated || sh.replicatedEnd != Unreplicated
+	replicated := droppable != Unreplicated || sh.replicatedEnd != Unreplicated
 	if replicated {
 		for _, e := range sh.epochsLocked().List {
 			job.EpochStarts = append(job.EpochStarts, e.Start)

@@ -254,12 +254,38 @@ func TestCleanTombstones(t *testing.T) {
 	if err := cleanNow(t, s, sh); err != nil {
 		t.Fatal(err)
 	}
-	wantLog(t, sh, "1:b=1")
+	wantLog(t, sh, "1:b=1 2:a") // It is in the last append.
 	if _, due := sh.planCompaction(s.nowMillis()); due {
 		t.Error("due again at once")
 	}
+
 	put(t, s, sh, -1, 0, "c=1")
+	if _, due := sh.planCompaction(s.nowMillis()); !due {
+		t.Error("not due once an append follows the tombstone")
+	}
+	if err := cleanNow(t, s, sh); err != nil {
+		t.Fatal(err)
+	}
 	wantLog(t, sh, "1:b=1 3:c=1")
+}
+
+// Records without a key were written before the topic became compacted.
+func TestCleanKeepsALastAppendWithoutKeys(t *testing.T) {
+	disk, now := disktest.New(1), time.UnixMilli(1_000_000)
+	s := cleanStore(t, disk, &now)
+	sh := s.shard(1, compacting)
+	for _, want := range []string{"0:=v", "1:=v"} {
+		a := &Append{ExpectedEpoch: -1, Header: model.AppendHeader{ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1, LastSequence: -1}}
+		if err := submitPastMaintenance(sh, a, &keyed{records: []keyedRecord{{value: []byte("v")}}}); err != nil {
+			t.Fatal(err)
+		}
+		s.sink.wait(t, 1)
+		roll(sh)
+		if err := cleanNow(t, s, sh); err != nil {
+			t.Fatal(err)
+		}
+		wantLog(t, sh, want)
+	}
 }
 
 // A producer's last append is kept without its records, and a retry of it is recognized even if only the segments survive.

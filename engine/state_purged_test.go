@@ -16,7 +16,8 @@ func (r *testReplica) wantPurged(when string, want int64) {
 func TestPurgedIsDurableBeforeATombstoneGoes(t *testing.T) {
 	r := newReplica(t, 1, ShardConfig{CleanupCompact: true})
 	r.Lead(0, Unreplicated)
-	r.put("a=1", "a", "b=2")
+	r.put("a=1", "a")
+	r.put("b=2")
 	r.compact()
 	r.wantPurged("while a replica is away", 0)
 	r.SetTombstoneBound(3)
@@ -36,7 +37,8 @@ func TestCopyIsPurgedAsFarAsItReaches(t *testing.T) {
 	}
 	leader.compact()
 	leader.compact()
-	leader.wantPurged("as the only replica", 3)
+	leader.wantPurged("as the only replica, which keeps its last append", 2)
+	leader.RaisePurged(3)
 
 	r.RaisePurged(leader.Purged())
 	r.wantPurged("while it is empty", 0)

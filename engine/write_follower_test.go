@@ -130,7 +130,8 @@ func TestReplicationDoesNotAllocate(t *testing.T) {
 func TestTombstoneWaitsForAllReplicas(t *testing.T) {
 	r := newReplica(t, 1, ShardConfig{CleanupCompact: true})
 	r.Lead(0, Unreplicated)
-	r.put("a=1", "a", "b=2")
+	r.put("a=1", "a")
+	r.put("b=2")
 	f := func(bound int64, wantDue bool, wantRecords int) {
 		t.Helper()
 		r.SetTombstoneBound(bound)

@@ -39,6 +39,8 @@ type Job struct {
 	Aborted []model.Aborted
 	// TombstoneBound is the offset from which tombstones and markers are kept even when they have expired.
 	TombstoneBound int64
+	// LastStable is where the log ends for consumers. The append that ends there is kept even if its records have no keys.
+	LastStable int64
 	// Unfinished is the suffix of temporary files. It is unique to the job, because the files of a killed compactor may still
 	// await removal when the next one begins.
 	Unfinished string

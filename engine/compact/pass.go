@@ -221,6 +221,10 @@ func (p *cleanPass) judge(h *model.AppendHeader, b []byte) (v verdict, err error
 		}
 	}
 
+	if v.kept == 0 && h.LastOffset+1 == p.job.LastStable {
+		v.kept = int(h.RecordCount)
+	}
+
 	// judgeMarker keeps the marker of a transaction that still has records.
 	if v.kept > 0 && h.Flags&model.FlagTransactional != 0 {
 		p.transactions.retained[h.ProducerID] = true

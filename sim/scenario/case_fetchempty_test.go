@@ -94,3 +94,27 @@ func TestE36RunOfEmptyAppendsSpansThePiecesOfAResponse(t *testing.T) {
 		}
 	})
 }
+
+func TestE36EveryReplicaKeepsALastTombstoneUntilARecordFollows(t *testing.T) {
+	exactly(t, 3, func(e *exact) {
+		e.begin("log.cleaner.backoff.ms=500", "log.retention.check.interval.ms=500")
+		topic := e.newTopic(1, "cleanup.policy=compact", "max.compaction.lag.ms=1000", "delete.retention.ms=1000")
+		f := func(want string, records ...bt.Record) {
+			for _, r := range records {
+				e.conn.MustProduce(topic, 0, bt.NewBatch(r))
+			}
+			time.Sleep(15 * time.Second) // The log is compacted, and its tombstones grow old.
+			for _, n := range e.Nodes {
+				var got []string
+				for _, r := range e.recordsAt(n, topic) {
+					got = append(got, fmt.Sprintf("%s=%s", r.Key, r.Value))
+				}
+				e.sees("the records", want, got)
+			}
+			e.readsLikeKafkaGo(topic, 1<<20)
+		}
+		v := []byte("v")
+		f("[kept=v b=]", keyed("kept", v), keyed("a", v), keyed("b", v), keyed("a", nil), keyed("b", nil))
+		f("[kept=v next=v]", keyed("next", v))
+	})
+}

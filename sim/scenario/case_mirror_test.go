@@ -82,7 +82,8 @@ func TestX13PauseBeyondDeleteRetention(t *testing.T) {
 		s.Await("the record is copied", func() bool { return lab.WireClient{T: s.T, Node: to, Topic: topic}.LogEnd() == 1 })
 		s.kill(to)
 		put(nil)
-		s.Await("the tombstone is gone", func() bool { return len(conn.Records(topic, 0, 0)) == 0 })
+		conn.MustProduce(topic, 0, bt.NewBatch(keyed("last", []byte("v"))))
+		s.Await("the tombstone is gone", func() bool { return len(conn.Records(topic, 0, 0)) == 1 })
 		to.Restart(s.T)
 		for flag, want := range map[string]string{"--check": "compacted its log from offset 1 on",
 			"--verify": "only the copy has a record at offset 0, the last value of its key"} {

@@ -192,6 +192,7 @@ func (g *groups) writeCompacted(topic string) {
 		tombstones[i] = &kgo.Record{Key: fmt.Append(nil, i)}
 	}
 	g.Check(client.ProduceSync(g.T.Context(), tombstones...).FirstErr())
+	g.Check(client.ProduceSync(g.T.Context(), kgo.KeyStringRecord("last", "x")).FirstErr()) // The last append keeps its tombstones.
 }
 
 func TestVerdictsOnInnocentConsumers(t *testing.T) {
@@ -224,7 +225,7 @@ func TestVerdictsOnInnocentConsumers(t *testing.T) {
 		leaving := []*consumer{g.librdkafka("nightly"), g.librdkafka("abandoned"), g.librdkafka("reset")}
 		old := []*consumer{g.librdkafka("deployed"), g.librdkafka("deployed")}
 		s.Await("compaction has removed the tombstones", func() bool {
-			return strings.Count(g.run("consume", "compacted", "--format", "json"), `"offset"`) == 1
+			return strings.Count(g.run("consume", "compacted", "--format", "json"), `"offset"`) == 2
 		})
 		g.librdkafka("compacted", "app.commit=1")
 
