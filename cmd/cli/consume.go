@@ -6,8 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -41,8 +39,11 @@ type consumeFlags struct {
 	decode       decodeFlags
 	search       searchFlags
 
-	provisional bool         // See offsetQuery.
-	topicID     kadm.TopicID // Set by bounds.
+	provisional bool // See offsetQuery.
+
+	// These are set by bounds.
+	topicID  kadm.TopicID
+	heldBack []topicPartition // Their last stable offset is below their end.
 }
 
 const consumeHelp = `Print the records of a topic from any broker that speaks the Kafka protocol, up to its end offsets when the command
@@ -50,6 +51,8 @@ starts, or indefinitely with --follow. With --format lines each line is a value 
 separator and value; a null key is empty. With --format json each line is an object with the whole record; bytes
 that are not UTF-8 appear in key_base64 and value_base64. On a terminal, control characters are escaped; a pipe
 or file gets keys and values byte for byte.
+
+Aborted records are left out, and a partition ends before its first open transaction, which standard error then reports.
 
 With --group the command reads the partitions that the group assigns to it. It starts at the committed offsets, or
 at --from if there are none, and commits what it has printed. Without --follow it exits once its partitions are read.
@@ -99,7 +102,7 @@ func consumeCommand(a *base.App) *cobra.Command {
 			if f.beginning && cmd.Flags().Changed("from") {
 				return base.Usagef("--from-beginning and --from both say where to begin: give one")
 			}
-			if err := f.resolveIsolation(cmd.Flags().Changed("isolation-level")); err != nil {
+			if err := f.resolveIsolation(); err != nil {
 				return err
 			}
 			if err := f.share.check(cmd); err != nil {
@@ -126,8 +129,8 @@ func consumeCommand(a *base.App) *cobra.Command {
 	flags.Int64VarP(&f.count, "count", "n", 0, "stop after this many records; 0 means no limit")
 	flags.Int32SliceVarP(&f.partitions, "partition", "p", nil, "partition to read; all if not given; repeatable")
 	flags.BoolVar(&f.follow, "follow", false, "keep waiting for new records")
-	flags.StringVar(&f.isolation, "isolation-level", "read_uncommitted",
-		"read_uncommitted, or read_committed to leave out aborted records and stop at an open transaction")
+	flags.StringVar(&f.isolation, "isolation-level", "read_committed",
+		"read_committed, or read_uncommitted to print the records of aborted and open transactions too")
 	flags.BoolVar(&f.committed, "read-committed", false, "the same as --isolation-level read_committed")
 	flags.StringVarP(&f.keySeparator, "key-separator", "K", "", `print key and separator before each value; \t is a tab`)
 	flags.BoolVarP(&f.quiet, "quiet", "q", false, "print no progress")
@@ -135,12 +138,12 @@ func consumeCommand(a *base.App) *cobra.Command {
 }
 
 // resolveIsolation sets committed from --isolation-level, in any of its usual spellings.
-func (f *consumeFlags) resolveIsolation(given bool) error {
+func (f *consumeFlags) resolveIsolation() error {
 	switch strings.TrimPrefix(strings.NewReplacer("_", "", "-", "", " ", "", ".", "").Replace(strings.ToLower(f.isolation)), "read") {
 	case "committed":
 		f.committed = true
 	case "uncommitted":
-		if given && f.committed {
+		if f.committed {
 			return base.Usagef("--read-committed contradicts --isolation-level %s: give one", f.isolation)
 		}
 	default:
@@ -227,6 +230,7 @@ func consume(parent context.Context, a *base.App, topic string, f *consumeFlags)
 		return err
 	}
 	if f.share.id != "" {
+		f.committed = false // The group's config decides, so its end may be the log's.
 		return consumeShared(parent, a, topic, f)
 	}
 	if from.kind == fromTime {
@@ -250,7 +254,6 @@ func consume(parent context.Context, a *base.App, topic string, f *consumeFlags)
 	if err != nil {
 		return err
 	}
-	noteHoldUps(ctx, a, f.client.Session(client), topic, f, ends)
 	c := newConsumption(a, topic, client, f, starts, ends)
 	assigned := map[int32]kgo.Offset{}
 	for p, at := range starts {
@@ -261,23 +264,27 @@ func consume(parent context.Context, a *base.App, topic string, f *consumeFlags)
 		assigned[p] = kgo.NewOffset().At(at)
 	}
 	if len(assigned) == 0 {
+		f.noteHeldBack(a.Err)
 		return nil
 	}
 	client.AddConsumePartitions(map[string]map[int32]kgo.Offset{topic: assigned})
 	return printRecords(ctx, a, c, f, c.run)
 }
 
-// noteHoldUps reports the open transactions that keep a read_committed consumer from reaching the end of its partitions.
-func noteHoldUps(ctx context.Context, a *base.App, adm *remote.Session, topic string, f *consumeFlags, partitions map[int32]int64) {
-	if !f.committed || f.quiet {
+// noteHeldBack says which partitions an open transaction keeps from being read to their end. It does not look the transaction up,
+// which would take permissions that a consumer lacks.
+func (f *consumeFlags) noteHeldBack(w io.Writer) {
+	if len(f.heldBack) == 0 {
 		return
 	}
-	set := kadm.TopicsSet{}
-	set.Add(topic, slices.Collect(maps.Keys(partitions))...)
-	ends, _ := knownOffsets(ctx, adm, offsetQuery{at: logEnd}, set) // the fetches will report any error
-	_, open := holdingUp(ctx, adm, set, ends)
-	printHoldUps(a, &f.client, open)
+	effect := "ends the read of"
+	if f.follow {
+		effect = "holds up"
+	}
+	escape.Fprintf(w, "millrace: an open transaction %s %s; %s\n", effect, partitionsText(f.heldBack), pastOpenTransaction)
 }
+
+const pastOpenTransaction = "`millrace transaction list` shows it, and --isolation-level read_uncommitted reads past it"
 
 func newConsumption(a *base.App, topic string, client *kgo.Client, f *consumeFlags, starts, ends map[int32]int64) *consumption {
 	s := f.client.Session(client)
@@ -305,6 +312,10 @@ func newConsumption(a *base.App, topic string, client *kgo.Client, f *consumeFla
 
 // printRecords calls run with a progress display, and flushes the output afterwards.
 func printRecords(ctx context.Context, a *base.App, c *consumption, f *consumeFlags, run func(context.Context) error) error {
+	if f.follow && !f.quiet {
+		f.noteHeldBack(a.Err)
+	}
+
 	// Show no progress line if the records themselves go to the terminal.
 	c.progress = base.StartProgress(a.Err, "consumed", a.Terminal && !a.OutTerminal && !f.quiet)
 	err := run(ctx)
@@ -312,6 +323,11 @@ func printRecords(ctx context.Context, a *base.App, c *consumption, f *consumeFl
 		err = flushErr
 	}
 	c.progress.Finish(a.Terminal && !a.OutTerminal && !f.quiet)
+
+	counted := f.count > 0 && c.left == 0
+	if err == nil && !f.follow && !counted {
+		f.noteHeldBack(a.Err)
+	}
 	return err
 }
 
@@ -341,7 +357,11 @@ func (f *consumeFlags) bounds(ctx context.Context, adm *remote.Session, topic st
 	if err != nil {
 		return nil, nil, err
 	}
-	last, err := allOffsets(ctx, adm, offsetQuery{at: logEnd, committed: f.committed, provisional: f.provisional}, set)
+	written, err := allOffsets(ctx, adm, offsetQuery{at: logEnd, provisional: f.provisional}, set)
+	last := written
+	if err == nil && f.committed { // This is asked second, so that only an open transaction makes it lower.
+		last, err = allOffsets(ctx, adm, offsetQuery{at: logEnd, committed: true, provisional: f.provisional}, set)
+	}
 	if err != nil {
 		return nil, nil, err
 	}
@@ -357,13 +377,17 @@ func (f *consumeFlags) bounds(ctx context.Context, adm *remote.Session, topic st
 		p, low, high := tp.Partition, first[tp], last[tp]
 		ends[p] = high.Offset
 		starts[p] = from.resolve(low.Offset, high.Offset, timed[tp])
-		if from.kind == fromOffset && f.committed && starts[p] > high.Offset {
-			return nil, nil, fmt.Errorf("topic %s partition %d has committed records up to offset %d, not %d; "+
-				"`millrace transaction list` shows the open transactions", topic, p, high.Offset, starts[p])
+		end := max(high.Offset, written[tp].Offset)
+		if high.Offset < end {
+			f.heldBack = append(f.heldBack, tp)
 		}
-		if from.kind == fromOffset && (starts[p] < low.Offset || starts[p] > high.Offset) {
+		if from.kind == fromOffset && starts[p] > high.Offset && starts[p] <= end {
+			return nil, nil, fmt.Errorf("topic %s partition %d has an open transaction from offset %d, before %d; %s",
+				topic, p, high.Offset, starts[p], pastOpenTransaction)
+		}
+		if from.kind == fromOffset && (starts[p] < low.Offset || starts[p] > end) {
 			return nil, nil, fmt.Errorf("topic %s partition %d has offsets %d to %d, not %d; "+
-				"give an offset in that range, or select other partitions with --partition", topic, p, low.Offset, high.Offset, starts[p])
+				"give an offset in that range, or select other partitions with --partition", topic, p, low.Offset, end, starts[p])
 		}
 	}
 	return starts, ends, nil

@@ -190,9 +190,6 @@ func consumeInGroup(parent context.Context, a *base.App, topic string, f *consum
 		return err
 	}
 	m.starts, m.ends, err = f.bounds(ctx, f.client.Session(lookup), topic, from)
-	if err == nil {
-		noteHoldUps(ctx, a, f.client.Session(lookup), topic, f, m.ends)
-	}
 	lookup.Close()
 	if err != nil {
 		return err

@@ -120,7 +120,7 @@ func printPoisonCommands(a *base.App, f *remote.Flags, group string, r *groupLag
 	}
 	topic, access := escape.Word(r.Topic), accessFlags(f)
 	save := withOperand("millrace consume", r.Topic,
-		fmt.Sprintf("--partition %d --from %d --count 500 --read-committed --format json%s", r.Partition, from, access))
+		fmt.Sprintf("--partition %d --from %d --count 500 --format json%s", r.Partition, from, access))
 	skip := withOperand("millrace group reset-offsets", group,
 		fmt.Sprintf("--topic %s:%d --to-offset %d --execute%s", topic, r.Partition, from+1, access))
 

@@ -165,9 +165,9 @@ func testLiveTransaction(o operator, address string) {
 	o.want(0, "pending", "consume", "orders", "--isolation-level", "read_uncommitted")
 	for _, spelling := range []string{"--read-committed", "--isolation-level=READ-COMMITTED",
 		"--isolation=committed", "--isolation.level=read_committed"} {
-		bt.Want(t, spelling, o.want(0, "", "consume", "orders", "--quiet", spelling), "kept\n")
+		bt.Want(t, spelling, o.want(0, "", "consume", "orders", "--quiet", spelling), "kept\n"+heldBack("orders:0,2"))
 	}
-	o.await("orders:0,2 are held up by transaction "+shown, "consume", "orders", "--read-committed")
+	o.await("orders:0 are held up by transaction "+shown, "group", "describe", "billing")
 	o.listed(id, "--older-than", "500ms")
 	o.want(0, `"last_stable_offset": 2`, "group", "describe", "billing", "--json")
 	o.paste(o.want(0, "orders:0 are held up by transaction "+shown, "group", "describe", "billing"),
@@ -216,7 +216,7 @@ func TestHangingTransactionIsFoundAndAborted(t *testing.T) {
 	b.HangTransaction(t, topic)
 	o := operator{t, []string{"--broker", b.Addr}}
 	bt.Dial(t, b.Addr).MustProduce(topic, 0, bt.BatchOf("behind"))
-	o.want(0, "held up by a hanging transaction", "consume", topic.Name, "--read-committed")
+	o.want(0, heldBack(topic.Name+":0"), "consume", topic.Name)
 	o.want(1, `"hanging": true`, "transaction", "find-hanging", "--json")
 	_, out := operator{T: t}.run("doctor", "--data-dir", b.DataDir) // its exit code is the host's
 	want := "only then: millrace transaction abort --topic " + topic.Name + " --partition 0 --start-offset 0 --broker " + b.Addr
@@ -228,6 +228,38 @@ func TestHangingTransactionIsFoundAndAborted(t *testing.T) {
 	bt.Want(t, "after the abort", o.want(0, "", "consume", topic.Name, "--read-committed"), "behind\n")
 }
 
+func heldBack(partitions string) string {
+	return "millrace: an open transaction ends the read of " + partitions +
+		"; `millrace transaction list` shows it, and --isolation-level read_uncommitted reads past it\n"
+}
+
+func TestConsumePrintsOnlyCommittedRecordsByDefault(t *testing.T) {
+	b := bt.Start(t, map[string]string{"group.initial.rebalance.delay.ms": "0"})
+	topic, conn := b.NewTopic(t, 1, nil), bt.Dial(t, b.Addr)
+	o := operator{t, []string{"--broker", b.Addr}}
+	f := func(want string, flags ...string) {
+		t.Helper()
+		bt.Want(t, fmt.Sprint(flags), o.want(0, "", append([]string{"consume", topic.Name}, flags...)...), want)
+	}
+	aborted, open := conn.NewTransactor(topic), conn.NewTransactor(topic)
+	bt.Want(t, "codes", aborted.Produce(12, "aborted")|aborted.End(5, false), bt.ErrNone)
+	aborted.AwaitState("CompleteAbort")
+	conn.MustProduce(topic, 0, bt.BatchOf("plain"))
+	f("plain\n")
+
+	bt.Want(t, "codes", open.Init(900_000)|open.Produce(12, "open"), bt.ErrNone)
+	conn.MustProduce(topic, 0, bt.BatchOf("behind"))
+	note := heldBack(topic.Name + ":0")
+	f("plain\n" + note)
+	f("plain\n"+note, "--group", "g")
+	f(note, "--from", "3")
+	f("plain\n", "--count", "1")
+	f("aborted\nplain\nopen\nbehind\n", "--isolation-level", "read_uncommitted")
+	o.want(0, "an open transaction holds up", "consume", topic.Name, "--follow", "--count", "1")
+	o.want(1, "has an open transaction from offset 3, before 4", "consume", topic.Name, "--from", "4")
+	o.want(1, "has offsets 0 to 5, not 6", "consume", topic.Name, "--from", "6")
+}
+
 // The last stable offset lies between aborted records and their marker, so no record shows that the end is reached.
 func TestConsumeEndsAfterAbortedRecords(t *testing.T) {
 	b := bt.Start(t, nil)
@@ -236,7 +268,7 @@ func TestConsumeEndsAfterAbortedRecords(t *testing.T) {
 	bt.Want(t, "codes", aborted.Produce(12, "aborted")|open.Produce(12, "open")|aborted.End(5, false), bt.ErrNone)
 	aborted.AwaitState("CompleteAbort")
 	o := operator{t, []string{"--broker", b.Addr}}
-	bt.Want(t, "output", o.want(0, "", "consume", topic.Name, "--read-committed", "--quiet"), "")
+	bt.Want(t, "output", o.want(0, "", "consume", topic.Name, "--read-committed", "--quiet"), heldBack(topic.Name+":0"))
 	open.AwaitState("Ongoing")
 }
 
@@ -255,7 +287,7 @@ func TestHiddenTransactionIsNotTakenForHanging(t *testing.T) {
 	s.want(1, "may not describe all transactional ids", "", "transaction find-hanging @anna")
 	s.want(1, "may not describe all transactional ids", "", byHand)
 	s.want(1, "acl allow", "", "transaction describe billing @anna")
-	s.want(0, "held up by an open transaction from offset 0", "", "consume orders --read-committed @anna")
+	s.want(0, "an open transaction ends the read of orders:0", "", "consume orders @anna")
 	operator{T: t}.await("transactions: 1 open", "doctor", "--data-dir", s.dir+"/data")
 	s.want(0, "", "", "acl allow --user anna --transactional-id * --operation describe @admin")
 	s.want(0, "no hanging transaction", "", "transaction find-hanging @anna")
@@ -288,4 +320,28 @@ func TestGroupOfConsumeCommitsPastMarkers(t *testing.T) {
 	x.AwaitState("CompleteAbort")
 	operator{t, []string{"--broker", b.Addr}}.want(0, "committed", "consume", topic.Name, "--read-committed", "--group", "g")
 	bt.Want(t, "offset", conn.Committed("g", topic).Offset, 4)
+}
+
+// The user is shown all groups and may read the topic, but may describe neither a group nor a transactional id.
+func TestListingGroupsAndConsumingCauseNoDenial(t *testing.T) {
+	bt.Long(t)
+	s := newSecured(t)
+	defer s.serve("--set", "millrace.audit.log="+s.dir+"/audit.log").end(syscall.SIGTERM)
+	s.write("anna.properties", s.read("client.properties"), "sasl.username=anna", "sasl.password=secret")
+	s.want(0, "", "secret\n", "user create anna @admin")
+	s.want(0, "", "", "topic create orders --partitions 1 @admin")
+	s.want(0, "", "", "acl allow --user anna --topic orders --operation read @admin")
+	s.want(0, "", "", "acl allow --user anna --cluster --operation describe @admin")
+	s.want(0, "", "", "group reset-offsets workers --share --topic orders --to-offset 0 --execute @admin")
+	mustSucceed(t, begin(transactionalAs(t, remote.Flags{ConfigFile: s.dir + "/admin.properties"}, "billing"), "orders", "pending", 0))
+
+	s.want(0, "workers", "", "group list @anna")
+	s.want(0, "open transaction", "", "consume orders --read-committed @anna")
+	s.want(1, "", "", "topic create refused @anna")
+	bt.Eventually(t, "the last denial is audited", func() bool { return strings.Contains(s.read("audit.log"), "refused") })
+	for line := range strings.Lines(s.read("audit.log")) {
+		if strings.Contains(line, "anna") && (strings.Contains(line, "workers") || strings.Contains(line, "probe")) {
+			t.Error(line)
+		}
+	}
 }
