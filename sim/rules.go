@@ -142,6 +142,7 @@ var rules = append([]rule{
 
 	// Compaction, and old copies of compacted logs.
 	{"compaction keeps the markers of kept records", ledgerCopies},
+	{"compaction keeps the last append", script("TestE36EveryReplicaKeepsALastTombstoneUntilARecordFollows")},
 	{"an old copy that missed tombstones is copied again", script("TestO69OldCopiesFollowADownloadWithoutDeletedKeys")},
 	{"a follower below the log start begins again", compactionOldCopy},
 

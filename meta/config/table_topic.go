@@ -137,12 +137,13 @@ func topicCompression() []*Definition {
 			Check: checkKeep, Valid: "[false, auto, true]",
 			Doc: "Whether compressed batches are stored and fetched as the producer sent them, which uses as little disk and " +
 				"network as Kafka does. Otherwise records are stored decoded. 'auto' keeps the batches whose compression saves a " +
-				"tenth or more, unless the topic is compacted or holds MQTT messages. It applies to new records and needs feature level 3, " +
+				"tenth or more, unless the topic is compacted or holds MQTT messages, and obeys a codec in compression.type. " +
+				"It applies to new records and needs feature level 3, " +
 				"or 11 for 'auto' as a topic config or a dynamic setting."},
 		checked(&Definition{Name: "compression.type", Type: String, Default: "producer", Synonyms: same("compression.type"),
 			Doc: "The codec of the batches that consumers fetch. Records are stored decoded, so 'producer' and " +
 				"'uncompressed' both yield uncompressed batches, and a codec's name yields batches compressed with that " +
-				"codec. With millrace.keep.compressed=true, it determines how batches are stored, as in Kafka."},
+				"codec. With millrace.keep.compressed=true or auto, it determines how batches are stored, as in Kafka."},
 			types, typesValid),
 		checked(&Definition{Name: "compression.gzip.level", Type: Int, Default: "-1", Synonyms: same("compression.gzip.level"),
 			Doc: "The compression level used if compression.type is gzip."}, gzip, "[1,...,9] or -1"),
@@ -252,7 +253,8 @@ func topicCompaction() []*Definition {
 	}
 	return []*Definition{
 		withSynonym("log.cleaner.delete.retention.ms", numbered("delete.retention.ms", Long, "86400000", 0,
-			"How long a tombstone stays in a compacted topic after it was first compacted, so that consumers have time to read it.")),
+			"How long a tombstone stays in a compacted topic after it was first compacted, so that consumers have time to read it. "+
+				"Those in a partition's last batch stay until another follows, as in Kafka.")),
 		withSynonym("log.cleaner.min.compaction.lag.ms", numbered("min.compaction.lag.ms", Long, "0", 0,
 			"How old the newest record of a segment must be before the segment is compacted.")),
 		withSynonym("log.cleaner.max.compaction.lag.ms", numbered("max.compaction.lag.ms", Long, forever, 1,
