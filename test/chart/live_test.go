@@ -111,14 +111,14 @@ func upgradeOfAnOpenRelease(o operator) {
 	o.until("millrace topic list" + anonymous)
 	o.sh("echo kept | millrace produce notes" + anonymous)
 	pods := o.sh(podIDs)
-	for _, flags := range []string{"--set replicas=1", "--reuse-values", "--reset-then-reuse-values"} {
+	for _, flags := range []string{"--set replicas=1", "--reset-then-reuse-values"} {
 		o.refused(upgrade+flags, "set auth.enabled=false")
 	}
 	o.sh("helm template millrace packaging/helm/millrace --show-only templates/hook-logins.yaml | kubectl create -f -")
 	o.sh("kubectl wait --for=condition=failed job/millrace-logins --timeout=2m; kubectl logs job/millrace-logins", "set auth.enabled=false")
 
+	o.sh(upgrade+"--reuse-values", "may do everything")
 	o.sh(upgrade+"--reset-then-reuse-values --set auth.enabled=false", "may do everything")
-	o.sh(upgrade + "--reuse-values")
 	bt.Want(o.T, "Pods", o.sh(podIDs), pods)
 	o.sh("millrace consume notes"+anonymous, "kept")
 

@@ -388,7 +388,7 @@ func TestClientCertificatesGetPortsOfTheirOwn(t *testing.T) {
 func TestValuesOfTheLastRelease(t *testing.T) {
 	t.Parallel()
 	const values = `{jobs: null, maintenance: null, auth: {clientCASecret: null, enabled: true}, apply: {exact: null, configMap: topics},
-defaultsVersion: null, monitoring: {jmxRules: null, strimziLabels: null, serviceMonitor: true}}`
+monitoring: {jmxRules: null, strimziLabels: null, serviceMonitor: true}}`
 	r := render(t, values)
 	for name, text := range render(t, regexp.MustCompile(`\w+: null,`).ReplaceAllString(values, "")).text {
 		bt.Want(t, name, r.text[name], text)
@@ -400,7 +400,4 @@ func TestOpenClusterMustBeAskedFor(t *testing.T) {
 	t.Parallel()
 	b, _ := render(t, "auth: {enabled: false}").broker("millrace-0")
 	bt.Want(t, "open", b.Listeners[0].Protocol == "PLAINTEXT" && !b.Access.Enabled, true)
-
-	out, err := template(t, "{auth: {enabled: false}, defaultsVersion: null}")
-	bt.Want(t, "an earlier chart's default is refused", err != nil && strings.Contains(out, "set auth.enabled=false"), true)
 }

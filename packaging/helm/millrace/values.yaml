@@ -135,6 +135,3 @@ extraVolumeMounts: []
 
 clusterDomain: cluster.local
 fullnameOverride: ""
-
-# Do not set this. It shows the chart whether `helm upgrade --reuse-values` has brought along the defaults of an earlier one.
-defaultsVersion: 1

@@ -37,9 +37,6 @@ turn off min.insync.replicas or the ACLs.
         "set auth.enabled=false to keep it open, or auth.enabled=true to turn them on") }}
     {{- end }}
   {{- end }}
-{{- else if not (or $values.auth.enabled $values.defaultsVersion) }}
-  {{- fail (print "this release has no logins, and --reuse-values hides whether anybody chose that: use --reset-then-reuse-values in its "
-    "place once, and set auth.enabled=false to keep it open, or auth.enabled=true to turn logins on") }}
 {{- end }}
 {{- if and $values.tls.secretName $certManager.issuerRef }}
   {{- fail "tls: set either secretName or certManager.issuerRef" }}
