@@ -115,7 +115,6 @@ Benchmarks
   bench-ageing           what clients leave behind, under a memory limit
   bench-verdicts         the verdicts of 10,000 consumer groups
   bench-state            a cluster state of 1,000,000 partitions
-  bench-contention       the busiest goroutines and locks
   bench-forks            what each fork of the hot path saves
   bench-micro            the Go benchmarks of the hot path
   bench-check            fails if those are slower than in BASE

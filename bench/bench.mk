@@ -55,11 +55,6 @@ bench-figures: build
 	$(GO) run ./bench/pages $(FIGURES) README.md docs/reference/performance.md
 	cp $(FIGURES)/latency.svg docs/images
 
-# The busiest goroutines and locks with GOMAXPROCS=16, whatever this host has. ARGS=-help lists the options.
-.PHONY: bench-contention
-bench-contention:
-	CGO_ENABLED=0 $(GO) run ./bench/contention $(ARGS)
-
 # Each fork of the hot path against the same broker without it. ARGS=-help lists the options.
 .PHONY: bench-forks
 bench-forks:

@@ -18,15 +18,6 @@ import (
 // SampleTime is the CPU time that one sample stands for.
 const SampleTime = 10 * time.Millisecond
 
-// Frame is one call of a Stack.
-type Frame = trace.StackFrame
-
-// Stack is a call stack, innermost frame first, with the number of times that it was seen.
-type Stack struct {
-	Frames []Frame
-	Count  int
-}
-
 // Goroutine is one goroutine that was sampled.
 type Goroutine struct {
 	Name string // The function that it runs.
@@ -38,8 +29,6 @@ type Profile struct {
 	Wall       time.Duration
 	CPU        time.Duration // of the whole process, with the scheduler and the kernel workers of io_uring
 	Goroutines []Goroutine   // the busiest first
-	Samples    []Stack       // on the CPU
-	Blocks     []Stack       // Where goroutines blocked on a mutex.
 }
 
 // Parse reads the trace.
@@ -53,7 +42,6 @@ func (r *Recording) Parse() (*Profile, error) {
 		name string
 	}
 	goroutines, votes := map[trace.GoID]Goroutine{}, map[vote]int{}
-	samples, blocks := map[trace.Stack]int{}, map[trace.Stack]int{}
 	for {
 		e, err := reader.ReadEvent()
 		if errors.Is(err, io.EOF) {
@@ -62,36 +50,22 @@ func (r *Recording) Parse() (*Profile, error) {
 		if err != nil {
 			return nil, fmt.Errorf("read the broker's trace: %w", err)
 		}
-		switch e.Kind() {
-		case trace.EventStackSample:
-			samples[e.Stack()]++
-			if id := e.Goroutine(); id > 0 {
-				// Some stacks are cut short, so a goroutine gets the name that most of its samples have.
-				g, name := goroutines[id], nameOf(e.Stack())
-				votes[vote{id, name}]++
-				if votes[vote{id, name}] > votes[vote{id, g.Name}] {
-					g.Name = name
-				}
-				g.CPU += SampleTime
-				goroutines[id] = g
-			}
-		case trace.EventStateTransition:
-			if t := e.StateTransition(); t.Reason == "sync" {
-				blocks[t.Stack]++
-			}
+		id := e.Goroutine()
+		if e.Kind() != trace.EventStackSample || id <= 0 {
+			continue
 		}
+
+		// Some stacks are cut short, so a goroutine gets the name that most of its samples have.
+		g, name := goroutines[id], nameOf(e.Stack())
+		votes[vote{id, name}]++
+		if votes[vote{id, name}] > votes[vote{id, g.Name}] {
+			g.Name = name
+		}
+		g.CPU += SampleTime
+		goroutines[id] = g
 	}
 	busiest := func(a, b Goroutine) int { return cmp.Or(cmp.Compare(b.CPU, a.CPU), cmp.Compare(a.Name, b.Name)) }
-	return &Profile{Wall: r.wall, CPU: r.cpu, Goroutines: slices.SortedFunc(maps.Values(goroutines), busiest),
-		Samples: stacks(samples), Blocks: stacks(blocks)}, nil
-}
-
-func stacks(counts map[trace.Stack]int) []Stack {
-	var all []Stack
-	for s, count := range counts {
-		all = append(all, Stack{slices.Collect(s.Frames()), count})
-	}
-	return all
+	return &Profile{Wall: r.wall, CPU: r.cpu, Goroutines: slices.SortedFunc(maps.Values(goroutines), busiest)}, nil
 }
 
 // nameOf returns the outermost function that does more than start a goroutine, or "".
