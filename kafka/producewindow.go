@@ -2,8 +2,8 @@ package kafka
 
 import "time"
 
-// lightShare is the fraction of Thresholds.WindowsFrom that each connection may always have in progress.
-const lightShare = 64
+// lightDivisor gives the fraction of Thresholds.WindowsFrom that each connection may always have in progress.
+const lightDivisor = 64
 
 // enterWindow counts a new request, and stops reading its connection if that has to wait for its answers (package inflight).
 func (l *loop) enterWindow(p *produceRequest) {
@@ -30,5 +30,5 @@ func (l *loop) leaveWindow(p *produceRequest, took time.Duration) {
 // mustWait is true only for a connection with a request in progress, whose answer will resume it.
 func (l *loop) mustWait(c *conn) bool {
 	from := l.server.thresholds.WindowsFrom
-	return l.producing > from && c.window.Bytes() > from/lightShare && c.window.Full()
+	return l.producing > from && c.window.Bytes() > from/lightDivisor && c.window.Full()
 }

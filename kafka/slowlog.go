@@ -47,15 +47,15 @@ func (s *Server) answered(e *exchange) (took time.Duration) {
 }
 
 func phasesOf(x *netio.Exchange, sent time.Time) phases {
-	backlogged := min(x.Backlogged, sent.Sub(x.Answered)) // Its connection may have waited before it was answered.
+	waited := min(x.Waited, sent.Sub(x.Answered)) // Its connection may have waited before it was answered.
 	p := phases{
 		read:  x.Received.Sub(x.Began),
 		queue: time.Duration(x.Notes[1]),
 		wait:  time.Duration(x.Notes[2]),
-		send:  sent.Sub(x.Answered) - backlogged,
+		send:  sent.Sub(x.Answered) - waited,
 	}
 	p.work = x.Answered.Sub(x.Received) - p.queue - p.wait
-	p.queue += backlogged // That is the broker's time, not the client's.
+	p.queue += waited // That is the broker's time, not the client's.
 	return p
 }
 

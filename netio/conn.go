@@ -56,8 +56,8 @@ type Conn struct {
 	frameBegan Instant // when the first bytes of the frame in asm were read; zero if there are none
 	admittedAt Instant // when the budget last parked a frame, or resumed one that had to wait
 
-	input, output         share // see backlog.go
-	nextStep              Task  // see ContinueInTurn
+	input, output         account // see turns.go
+	nextStep              Task    // see ContinueInTurn
 	idle, slow, receiving ageNode
 	wait                  waitNode
 

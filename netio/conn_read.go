@@ -129,9 +129,9 @@ func (c *Conn) readRequests() bool {
 // mayRead reports whether it is the turn of c. A turn may take up to another round's bytes to finish a frame, whose buffer would
 // otherwise lie idle and grow cold. A peer that has hung up needs no turn for its farewell, so that its socket is closed at once.
 func (c *Conn) mayRead() bool {
-	b := &c.loop.input
-	finishes := b.serving == c && c.asm.gathering() && c.asm.missing() <= b.left+int(b.waiting.Turn)
-	if finishes || b.admits(c) {
+	w := &c.loop.input
+	finishes := w.serving == c && c.asm.gathering() && c.asm.missing() <= w.left+int(w.waiting.Turn)
+	if finishes || w.admits(c) {
 		return true
 	}
 	return c.socket.peer != peerSending && c.stash == nil && c.socket.unread() <= farewellBytes

@@ -2,12 +2,12 @@ package netio
 
 // Replies that are ready wait in c.sending, in order. A reply is a perf.Buffer, which may have splices: ranges of other buffers,
 // or holes that a Stream fills (stream.go). A layer is TLS or WebSocket, and takes one slice at a time. Large replies take
-// turns with those of other connections (backlog.go).
+// turns with those of other connections (turns.go).
 
 const (
 	writeBytesMax = 1 << 20
-	// promptShare is the fraction of a round up to which a connection's unsent bytes need no turn, such as acknowledgements.
-	promptShare = 32
+	// promptDivisor gives the fraction of a round up to which a connection's unsent bytes need no turn, such as acknowledgements.
+	promptDivisor = 32
 )
 
 // flush writes as much of the replies in sending as the socket accepts. The rest stays in its buffers, limited by
@@ -21,7 +21,7 @@ func (c *Conn) flush() {
 	l := c.loop
 	progress := false
 	for c.socket.writable && c.sending.first != nil {
-		prompt := c.outboundBytes <= l.output.waiting.Turn/promptShare
+		prompt := c.outboundBytes <= l.output.waiting.Turn/promptDivisor
 		if !prompt && !l.output.admits(c) {
 			c.awaitOutputTurn()
 			break

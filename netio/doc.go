@@ -13,7 +13,7 @@
 // Sockets are registered once, edge-triggered. An event only sets a flag; Loop.pump then advances the connection as far as
 // possible. Pausing a connection simply means not reading it.
 //
-// A busy loop serves its connections in turns, first those that have asked for least (backlog.go).
+// A busy loop serves its connections in turns, first those that have asked for least (turns.go).
 //
 // A connection from a proxy is admitted only once its PROXY header has named the client (proxy.go).
 //

@@ -22,8 +22,8 @@ type Exchange struct {
 
 	// Preferred gives a large reply more of a busy loop, at the expense of its input. The handler may set it before Reply.
 	Preferred bool
-	// Backlogged is how long the reply has waited while the loop served other connections.
-	Backlogged time.Duration
+	// Waited is how long the reply has waited while the loop served other connections.
+	Waited time.Duration
 
 	// These fields belong to the handler, for use in OnSent.
 	Answered time.Time

@@ -4,16 +4,16 @@ package netio
 // way to those, or it would take the CPU from the producers after all.
 
 const (
-	// surplusRounds is how many rounds addSurplus remembers.
-	surplusRounds = 16
+	// catchUpLeadRounds is how many rounds addCatchUpLead remembers.
+	catchUpLeadRounds = 16
 	// giveWaysPerRound is how often a loop gives way for a round's worth of the server's input, and the most that it saves up.
 	giveWaysPerRound = 64
 )
 
-// addSurplus keeps the balance of the output that is not preferred, less its share of the input.
-func (l *Loop) addSurplus(bytes int) {
-	most := surplusRounds * int(l.output.waiting.Turn)
-	l.surplus = min(max(l.surplus+bytes, -most), most)
+// addCatchUpLead keeps the balance of the output that is not preferred, less its share of the input.
+func (l *Loop) addCatchUpLead(bytes int) {
+	most := catchUpLeadRounds * int(l.output.waiting.Turn)
+	l.catchUpLead = min(max(l.catchUpLead+bytes, -most), most)
 }
 
 // spendGiveWay reports whether the server has lately had enough input to justify one more perf.GiveWay. Without producers, that would

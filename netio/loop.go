@@ -45,8 +45,8 @@ type Loop struct {
 	dirty     []*Conn // connections that changed since their last pump
 	throttled []*Conn // see Conn.Mute; unordered
 
-	input, output backlog
-	surplus       int   // see addSurplus
+	input, output waitlist
+	catchUpLead   int   // see addCatchUpLead
 	gaveWayFor    int64 // see spendGiveWay
 
 	coalescing []*Conn
@@ -96,8 +96,8 @@ func newLoop(s *Server, index int) (*Loop, error) {
 
 	l := &Loop{server: s, index: index, poller: p, wakeFD: -1}
 	l.timer.fd = -1
-	l.input = newBacklog(s.options.Thresholds.RoundBytes)
-	l.output = newBacklog(outputPerInput * s.options.Thresholds.RoundBytes)
+	l.input = newWaitlist(s.options.Thresholds.RoundBytes)
+	l.output = newWaitlist(outputPerInput * s.options.Thresholds.RoundBytes)
 	binary.NativeEndian.PutUint64(l.wake[:], 1)
 	l.chunk = make([]byte, chunkBytes)
 	l.outChunk = make([]byte, 0, chunkBytes)
@@ -174,7 +174,7 @@ func (l *Loop) Yield() {
 	}
 }
 
-// yieldIfDue carries out Yield, unless the loop has a backlog. It will not wait in the poller then, and by yielding it would queue behind
+// yieldIfDue carries out Yield, unless the loop has a waitlist. It will not wait in the poller then, and by yielding it would queue behind
 // all the work that its input has caused, and its consumers with it. Without a spare P, nothing else would run.
 //
 // A loop that has sent more than its share to consumers that catch up lets all other work go first, which is that of the producers.
@@ -182,9 +182,9 @@ func (l *Loop) yieldIfDue() {
 	asked := l.yielding
 	l.yielding = false
 	switch {
-	case l.surplus > 0 && l.output.waiting.Len() > 0 && l.spendGiveWay():
+	case l.catchUpLead > 0 && l.output.waiting.Len() > 0 && l.spendGiveWay():
 		perf.GiveWay()
-	case asked && !(l.backlogged() && l.server.spareP):
+	case asked && !(l.hasWaiters() && l.server.spareP):
 		l.yield()
 	}
 }
@@ -263,7 +263,7 @@ func (l *Loop) onEvent(fd int, event netpoll.IOEvent, _ netpoll.IOFlags) error {
 	return nil
 }
 
-// onWake runs the posted tasks, and then begins a round (backlog.go). Tasks that are added meanwhile, and connections that the round
+// onWake runs the posted tasks, and then begins a round (turns.go). Tasks that are added meanwhile, and connections that the round
 // leaves waiting, cause a new wake-up, so that other events are served in between.
 func (l *Loop) onWake() {
 	l.yieldIfDue()

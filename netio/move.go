@@ -116,7 +116,7 @@ type arrival Conn
 func (a *arrival) RunOnLoop(l *Loop) {
 	c := (*Conn)(a)
 	c.loop = l
-	c.input, c.output = share{}, share{}
+	c.input, c.output = account{}, account{}
 	l.stamp() // Frames that the connection brings along are delivered without a read, perhaps on a loop that has never read.
 	l.load.Add(1)
 	if secured, ok := c.socket.layer.(*tlsLayer); ok {

@@ -1,6 +1,6 @@
 package netio
 
-// Work on one exchange that is too long for a turn is done in steps, each in a turn of its connection (backlog.go). A worker would
+// Work on one exchange that is too long for a turn is done in steps, each in a turn of its connection (turns.go). A worker would
 // escape the loop's shares.
 
 // Builder makes a large reply on the loop, a part at a time.

@@ -28,7 +28,7 @@ func TestStripesSpreadAtOnceAndGatherLate(t *testing.T) {
 }
 
 func TestHeavyTopicsMoveWhileFramesAreFull(t *testing.T) {
-	var c Crowding
+	var c HeavyTopics
 	f := func(now time.Duration, full bool, load int64, want bool) {
 		t.Helper()
 		c.Observe(now, full)

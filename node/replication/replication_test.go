@@ -123,7 +123,7 @@ func (p *pair) start(t *testing.T, id int) *testBroker {
 		p.adjust(&options)
 	}
 	b.replicator = New(options)
-	b.replicator.locked(func() { b.replicator.stripesMax = testStripes })
+	b.replicator.locked(func() { b.replicator.stripesUsable = testStripes })
 	t.Cleanup(b.replicator.Close)
 	p.machine.OnChange(func(d cluster.Delta) { b.replicator.Apply(d, config.NewResolver(&config.Broker{}, nil, nil)) })
 	return b

@@ -91,7 +91,7 @@ type Replicator struct {
 	wideFrames sync.Pool    // of *frame; apart from frames, so that light traffic keeps no large buffer alive
 	wideLinks  atomic.Int32 // the fetchers that share Options.WindowBytes
 
-	stripesMax int // links of one lane to one leader
+	stripesUsable int // links of one lane to one leader that this host has the cores for
 
 	image        atomic.Pointer[cluster.Image]
 	partitions   sync.Map      // model.ShardID to *partition
@@ -118,17 +118,17 @@ type Replicator struct {
 func New(o Options) *Replicator {
 	o.Thresholds.EnsureDefaults()
 	r := &Replicator{
-		o:          o,
-		began:      time.Now(),
-		sweepNow:   newSignal(),
-		propose:    newSignal(),
-		retry:      newSignal(),
-		stripesMax: min(max(runtime.GOMAXPROCS(0)/2, 1), stripesMax),
-		feeds:      map[*feed]bool{},
-		fetchers:   map[route]*fetcher{},
-		stripings:  map[int32]*striping{},
-		proposals:  map[*partition]*cluster.ISRChange{},
-		resigning:  map[*partition]bool{},
+		o:             o,
+		began:         time.Now(),
+		sweepNow:      newSignal(),
+		propose:       newSignal(),
+		retry:         newSignal(),
+		stripesUsable: min(max(runtime.GOMAXPROCS(0)/2, 1), stripesMax),
+		feeds:         map[*feed]bool{},
+		fetchers:      map[route]*fetcher{},
+		stripings:     map[int32]*striping{},
+		proposals:     map[*partition]*cluster.ISRChange{},
+		resigning:     map[*partition]bool{},
 	}
 	r.image.Store(o.Controller.Image())
 	r.stalls.Store(new(Stalls))

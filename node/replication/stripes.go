@@ -20,17 +20,17 @@ type striping struct {
 	full  atomic.Bool  // a frame since the last sweep was full
 
 	// The replicator's lock guards these fields.
-	rule       replica.Stripes
-	crowding   replica.Crowding
-	topics     map[model.TopicID]*topicLoad
-	next       int // numbers the leader's partitions, which spreads each topic evenly whichever of its partitions the leader has
-	observedAt time.Duration
+	rule        replica.Stripes
+	heavyTopics replica.HeavyTopics
+	topics      map[model.TopicID]*topicLoad
+	next        int // numbers the leader's partitions, which spreads each topic evenly whichever of its partitions the leader has
+	observedAt  time.Duration
 }
 
 // topicLoad is what a follower gets of one topic from one leader.
 type topicLoad struct {
 	bytes atomic.Int64 // halved at each sweep
-	heavy atomic.Bool  // see replica.Crowding
+	heavy atomic.Bool  // see replica.HeavyTopics
 
 	partitions int // guarded by the replicator's lock
 }
@@ -71,7 +71,7 @@ func (r *Replicator) stripeOf(p *partition, s *striping) int {
 		}
 		return stripe
 	case bulkLane: // Each link reads from the leader's disk by itself.
-		return p.ordinal % r.stripesMax
+		return p.ordinal % r.stripesUsable
 	default: // The rate of a throttle is per link.
 		return 0
 	}
@@ -89,7 +89,7 @@ func (r *Replicator) restripe() {
 		}
 
 		workPerSecond := float64(s.work.Swap(0)) / elapsed.Seconds()
-		s.rule.Observe(now, workPerSecond/r.o.Thresholds.LinkBusy, r.stripesMax)
+		s.rule.Observe(now, workPerSecond/r.o.Thresholds.LinkBusy, r.stripesUsable)
 		s.count.Store(int32(s.rule.Count()))
 		s.observedAt = now //path: replicate: several live links; if s.rule.Count() > 1
 		s.weighTopicsLocked(now)
@@ -97,7 +97,7 @@ func (r *Replicator) restripe() {
 }
 
 func (s *striping) weighTopicsLocked(now time.Duration) {
-	s.crowding.Observe(now, s.full.Swap(false))
+	s.heavyTopics.Observe(now, s.full.Swap(false))
 	least, most := int64(math.MaxInt64), int64(0)
 	for _, t := range s.topics {
 		least = min(least, t.bytes.Load())
@@ -105,7 +105,7 @@ func (s *striping) weighTopicsLocked(now time.Duration) {
 	}
 	for _, t := range s.topics {
 		bytes := t.bytes.Load()
-		t.heavy.Store(s.crowding.Heavy(now, bytes, least, most))
+		t.heavy.Store(s.heavyTopics.Heavy(now, bytes, least, most))
 		t.bytes.Add(-(bytes + 1) / 2)
 	}
 }

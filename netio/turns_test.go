@@ -273,7 +273,7 @@ func TestSmallRepliesLeaveLargeOnesTheirTurns(t *testing.T) {
 }
 
 func TestLoopGivesWayOnlyForInput(t *testing.T) {
-	l := &Loop{server: &Server{}, input: newBacklog(testRound)}
+	l := &Loop{server: &Server{}, input: newWaitlist(testRound)}
 	for _, c := range []struct{ read, want int64 }{{0, 0}, {100, 0}, {testRound / 2, giveWaysPerRound / 2}, {9 * testRound, giveWaysPerRound}} {
 		l.server.metrics.BytesIn.Add(c.read)
 		got := int64(0)

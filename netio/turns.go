@@ -9,16 +9,16 @@ import (
 
 // A loop works in rounds, and polls between two of them. In a round it reads Thresholds.RoundBytes from all its connections together,
 // and sends outputPerInput times as much. While a round has bytes left, a connection is served when its event comes. After that it
-// joins the backlog of its direction, and its bytes stay in the kernel or in its replies. The next rounds serve the backlog by the rule
+// joins the waitlist of its direction, and its bytes stay in the kernel or in its replies. The next rounds serve the waitlist by the rule
 // of fair.Queue: who has lately moved least goes first, but nobody waits more than twice as long as in order of arrival.
 // docs/overload.md says what clients see of it.
 //
 // Invariants:
 //
-//   - A connection in a backlog is served only from there, and a wake-up is pending while a backlog is not empty. The exception is
+//   - A connection in a waitlist is served only from there, and a wake-up is pending while a waitlist is not empty. The exception is
 //     the last bytes of a peer that has hung up.
 //   - All that a turn moves counts against its round, or against the next ones.
-//   - The time in a backlog is the server's. It never counts towards a timeout, or as the peer's slowness.
+//   - The time in a waitlist is the server's. It never counts towards a timeout, or as the peer's slowness.
 
 const (
 	// outputPerInput lets consumers that are behind gain on producers, and leaves those a share beside any number of consumers.
@@ -29,8 +29,8 @@ const (
 	frameCost = 1 << 10
 )
 
-// backlog holds the connections that wait to be read, or those that wait to send.
-type backlog struct {
+// waitlist holds the connections that wait to be read, or those that wait to send.
+type waitlist struct {
 	waiting fair.Queue[waitingConn]
 	left    int   // the bytes that remain of the round
 	serving *Conn // whose turn it is
@@ -50,32 +50,32 @@ func (x *Exchange) weight() int {
 	return 1
 }
 
-// share is a connection's standing in one direction.
-type share struct {
+// account is a connection's standing in one direction.
+type account struct {
 	usage fair.Usage
-	waits bool // in the backlog
+	waits bool // in the waitlist
 }
 
-func newBacklog(roundBytes int) backlog {
-	return backlog{waiting: fair.Queue[waitingConn]{Turn: int64(roundBytes)}, left: roundBytes}
+func newWaitlist(roundBytes int) waitlist {
+	return waitlist{waiting: fair.Queue[waitingConn]{Turn: int64(roundBytes)}, left: roundBytes}
 }
 
 // admits reports whether c may move bytes now.
-func (b *backlog) admits(c *Conn) bool {
-	return b.left > 0 && (b.serving == c || b.waiting.Len() == 0)
+func (w *waitlist) admits(c *Conn) bool {
+	return w.left > 0 && (w.serving == c || w.waiting.Len() == 0)
 }
 
 // charge counts bytes against the round and against a connection.
-func (b *backlog) charge(s *share, bytes int) {
-	b.left -= bytes
-	b.waiting.Charge(&s.usage, bytes)
+func (w *waitlist) charge(s *account, bytes int) {
+	w.left -= bytes
+	w.waiting.Charge(&s.usage, bytes)
 }
 
 // ChargeInput counts bytes as input of c. A handler adds what a request has grown by, such as by decompression, since that is what
 // the loop works on and what it has to send to readers.
 func (c *Conn) ChargeInput(bytes int) {
 	c.loop.input.charge(&c.input, bytes)
-	c.loop.addSurplus(-outputPerInput * bytes)
+	c.loop.addCatchUpLead(-outputPerInput * bytes)
 }
 
 // chargeOutput counts bytes that were sent of the first reply.
@@ -83,18 +83,18 @@ func (c *Conn) chargeOutput(bytes int) {
 	x := c.sending.first
 	c.loop.output.charge(&c.output, bytes/x.weight())
 	if !x.Preferred {
-		c.loop.addSurplus(bytes)
+		c.loop.addCatchUpLead(bytes)
 	}
 }
 
 // join queues c for a turn, unless it waits already. The poller is edge-triggered, and would not report again what c has left undone.
-func (b *backlog) join(c *Conn, s *share) {
-	if b.serving == c {
-		b.serving = nil
+func (w *waitlist) join(c *Conn, s *account) {
+	if w.serving == c {
+		w.serving = nil
 	}
 	if !s.waits {
 		s.waits = true
-		b.waiting.Push(waitingConn{conn: c, since: InstantOf(c.loop.now())}, &s.usage)
+		w.waiting.Push(waitingConn{conn: c, since: InstantOf(c.loop.now())}, &s.usage)
 		c.loop.wakeSelf()
 	}
 }
@@ -114,33 +114,33 @@ func (c *Conn) WaitsForTurn() bool { return c.input.waits }
 
 func (c *Conn) awaitsTurn() bool { return c.input.waits || c.output.waits }
 
-// beginRound serves the backlogs as far as a new round allows. Output goes first, since clients wait for it before they ask for more.
+// beginRound serves the waitlists as far as a new round allows. Output goes first, since clients wait for it before they ask for more.
 func (l *Loop) beginRound() {
-	l.serveBacklog(&l.output, (*Conn).takeOutputTurn)
-	l.serveBacklog(&l.input, (*Conn).takeInputTurn)
+	l.serveWaitlist(&l.output, (*Conn).takeOutputTurn)
+	l.serveWaitlist(&l.input, (*Conn).takeInputTurn)
 }
 
-// serveBacklog begins a round of one direction.
-func (l *Loop) serveBacklog(b *backlog, take func(c *Conn, waited time.Duration)) {
-	round := int(b.waiting.Turn)
-	b.left = round + min(b.left, 0) // What earlier rounds have overdrawn counts, or large frames would get more.
+// serveWaitlist begins a round of one direction.
+func (l *Loop) serveWaitlist(w *waitlist, take func(c *Conn, waited time.Duration)) {
+	round := int(w.waiting.Turn)
+	w.left = round + min(w.left, 0) // What earlier rounds have overdrawn counts, or large frames would get more.
 
-	for b.left > 0 && b.waiting.Len() > 0 {
-		next := b.waiting.Pop()
-		before := b.left
+	for w.left > 0 && w.waiting.Len() > 0 {
+		next := w.waiting.Pop()
+		before := w.left
 		if next.reply != nil {
 			next.reply.build()
 		} else {
-			b.serving = next.conn
+			w.serving = next.conn
 			take(next.conn, next.since.Age(l.now()))
 			l.pump(next.conn)
-			b.serving = nil
-			b.left -= frameCost
+			w.serving = nil
+			w.left -= frameCost
 		}
-		b.waiting.EndTurn(before - b.left)
+		w.waiting.EndTurn(before - w.left)
 		l.pumpDirty()
 	}
-	if b.waiting.Len() > 0 {
+	if w.waiting.Len() > 0 {
 		l.wakeSelf()
 	}
 }
@@ -149,12 +149,12 @@ func (l *Loop) serveBacklog(b *backlog, take func(c *Conn, waited time.Duration)
 func (l *Loop) checkNobodyStarves() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	invariant.Check(l.woken || !l.backlogged(), "connections wait for a round that nothing will begin")
+	invariant.Check(l.woken || !l.hasWaiters(), "connections wait for a round that nothing will begin")
 }
 
-func (l *Loop) backlogged() bool { return l.input.waiting.Len()+l.output.waiting.Len() > 0 }
+func (l *Loop) hasWaiters() bool { return l.input.waiting.Len()+l.output.waiting.Len() > 0 }
 
-// takeInputTurn ends a wait in the backlog, and deducts it from the time that the sender has taken for a partial frame. A request that
+// takeInputTurn ends a wait in the waitlist, and deducts it from the time that the sender has taken for a partial frame. A request that
 // was begun goes on first.
 func (c *Conn) takeInputTurn(waited time.Duration) {
 	c.input.waits = false
@@ -166,10 +166,10 @@ func (c *Conn) takeInputTurn(waited time.Duration) {
 	c.takeStep()
 }
 
-// takeOutputTurn ends a wait in the backlog, and notes it in the replies that are to be sent.
+// takeOutputTurn ends a wait in the waitlist, and notes it in the replies that are to be sent.
 func (c *Conn) takeOutputTurn(waited time.Duration) {
 	c.output.waits = false
 	for x := c.sending.first; x != nil; x = x.next {
-		x.Backlogged += waited
+		x.Waited += waited
 	}
 }
