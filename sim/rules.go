@@ -82,6 +82,7 @@ var rules = append([]rule{
 	{"stale sectors hide no append of a cut tail", script("TestV42StaleSectorHidesNoRecordOfACutTail")},
 	{"the ISR of a previous run lets no copy go", script("TestV42CutTailOutlivesASlowRegistration")},
 	{"a damaged Raft log elects no shorter one", script("TestV35BitInTheRaftLogLosesNoChange")},
+	{"a wrong length is no interrupted write", script("TestV134WrongLengthAfterAKillDoesNotPassForAnInterruptedWrite")},
 	{"a corrupt manifest leaves no gap", script("TestK05CorruptManifestForgetsNoAbortAndNoProducer")},
 
 	// Snapshots of all nodes.
@@ -214,4 +215,5 @@ var rare = []string{
 	"a cut tail outlives its segment", "a stalled directory frees the budget of requests",
 	"a streamed record is verified before its end",
 	"a node in doubt vouches for no other", "the leader's receipt ends no distrust",
+	"a wrong length is no interrupted write",
 }

@@ -181,8 +181,8 @@ func TestFlippedBitsAreFound(t *testing.T) {
 		for i := range len(good) * 8 {
 			bad := append([]byte(nil), good...)
 			bad[i/8] ^= 1 << (i % 8)
-			if _, _, err := ScanAppend(bad, identity, -1, math.MinInt32); err == nil {
-				t.Errorf("%s: bit %d", name, i)
+			if _, _, err := ScanAppend(bad, identity, -1, math.MinInt32); err == nil || errors.Is(err, ErrShort) {
+				t.Errorf("%s: bit %d: %v", name, i, err)
 			}
 		}
 		for n := range good {

@@ -1,6 +1,9 @@
 package model
 
-import "fmt"
+import (
+	"errors"
+	"fmt"
+)
 
 // ScanAppend fully validates the append at the start of b: the header, every block's checksum, every record's structure and
 // headers, the counts, and that offsets increase within the append's range. Recovery and inspection rely on it. A packed body
@@ -8,7 +11,7 @@ import "fmt"
 // unless that is negative; for a compacted log, which has gaps, pass -1 and check the offset afterwards. n is the append's
 // length.
 //
-// Errors: those of AppendHeader.Parse, BlockHeader.Verify and ParseRecord; ErrShort if b ends inside the append; ErrOrder. If
+// Errors: those of AppendHeader.Parse, BlockHeader.Verify and ParseRecord, but ErrShort only if b ends inside the append; ErrOrder. If
 // the header itself is valid, h is filled in even when err is set.
 func ScanAppend(b []byte, identity uint32, expectOffset int64, minEpoch int32) (h AppendHeader, n int, err error) {
 	if err := h.Parse(b, identity); err != nil {
@@ -25,7 +28,7 @@ func ScanAppend(b []byte, identity uint32, expectOffset int64, minEpoch int32) (
 		return h, 0, ErrShort
 	}
 	if err := scanBlocks(b[:h.Length], &h, true /* parseRecords */); err != nil {
-		return h, 0, fmt.Errorf("append at offset %d: %w", h.BaseOffset, err)
+		return h, 0, h.damaged(err)
 	}
 	return h, int(h.Length), nil
 }
@@ -39,9 +42,18 @@ func (h *AppendHeader) Verify(b []byte, identity uint32) error {
 		return ErrShort
 	}
 	if err := scanBlocks(b[:h.Length], h, false /* parseRecords */); err != nil {
-		return fmt.Errorf("append at offset %d: %w", h.BaseOffset, err)
+		return h.damaged(err)
 	}
 	return nil
+}
+
+// damaged returns the error for an append whose bytes are all there. That is never ErrShort, which recovery takes for a write that was
+// interrupted, and so never acknowledged.
+func (h *AppendHeader) damaged(err error) error {
+	if errors.Is(err, ErrShort) { //rule: a wrong length is no interrupted write; off: false
+		err = fmt.Errorf("%w: a length reaches beyond its end", ErrMalformed)
+	}
+	return fmt.Errorf("append at offset %d: %w", h.BaseOffset, err)
 }
 
 // scanBlocks verifies the blocks or the packed body of b, which is exactly the append that h describes.
