@@ -27,7 +27,8 @@ func (r *shardRecovery) recordLost(number uint64, base int64) bool {
 }
 
 // checkIndexCurrent returns errRecordLost if a recorded segment's file is missing because of a compaction that the index store does
-// not know of, as when corruption rolled the store back to an older state. It runs before recovery removes any file.
+// not know of, as when corruption rolled the store back to an older state. A file that is lost after a crash in the middle of a swap looks
+// the same, and the compaction's output has its records too. It runs before recovery removes any file.
 func (r *shardRecovery) checkIndexCurrent(files map[uint64][]segmentFile) error {
 	for number, m := range r.metas {
 		there := func(f segmentFile) bool { return f.generation == m.Generation }
@@ -41,7 +42,7 @@ func (r *shardRecovery) checkIndexCurrent(files map[uint64][]segmentFile) error 
 				recorded := r.metas[later]
 				unknownCompaction := f.generation > 1 && (recorded == nil || f.generation > recorded.Generation)
 				if later >= number && unknownCompaction {
-					return fmt.Errorf("%w: segment %d, which %s may have replaced", errRecordLost, number, f.path)
+					return fmt.Errorf("%w: the file of segment %d is missing, and %s may have replaced it", errRecordLost, number, f.path)
 				}
 			}
 		}

@@ -208,7 +208,7 @@ func (r *shardRecovery) adopt(f segmentFile) (*segment, error) {
 			return nil, r.removeLeftover(path)
 		}
 		if r.recordLost(number, header.BaseOffset) {
-			return nil, fmt.Errorf("%w: segment %s", errRecordLost, path)
+			return nil, fmt.Errorf("%w: it lacks segment %s", errRecordLost, path)
 		}
 		if header.BaseOffset < r.known.LogStart {
 			// A power cut undid its deletion.

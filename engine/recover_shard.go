@@ -101,7 +101,7 @@ func (r *shardRecovery) run() error {
 
 	err := r.collectSegments()
 	if errors.Is(err, errRecordLost) {
-		sh.store.log.Error("index store lost part of its records: the whole log is scanned", "shard", sh.id.String(), "err", err)
+		sh.store.log.Error("index store does not fit the segment files: the whole log is scanned", "shard", sh.id.String(), "err", err)
 		if err := r.distrust(); err != nil {
 			return err
 		}

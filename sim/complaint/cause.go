@@ -35,6 +35,7 @@ const (
 	olderState    // The cluster state was restored or repaired, and the operator has not confirmed it.
 	rottenRecords // A segment has a wrong bit.
 	badSector     // A segment has a page that cannot be read.
+	lostSegment   // A segment's file is removed.
 	rottenJournal
 	rottenIndex
 	rottenState
@@ -43,7 +44,7 @@ const (
 	// tornAtStart are the causes by which a start finds a torn write.
 	tornAtStart = tornFiles | tornEarlier
 	// permanent are the causes that a healed cluster may still come upon.
-	permanent = clockJump | unusedSegment | cutSegments | olderState | rot | badSector
+	permanent = clockJump | unusedSegment | cutSegments | olderState | rot | badSector | lostSegment
 )
 
 // effects says what the faults do, by their names. Power cuts and wrong bits are recorded where they happen. A fault does all that

@@ -70,6 +70,11 @@ func (h *History) Unreadable(node int32, path string) {
 	h.events = append(h.events, event{causes: rottenRecords | badSector, node: node, shard: shardName.FindString(path)})
 }
 
+// Removal records that a segment file of a node is lost.
+func (h *History) Removal(node int32, path string) {
+	h.events = append(h.events, event{causes: rottenRecords | lostSegment, node: node, shard: shardName.FindString(path)})
+}
+
 // Truncation records that a node starts with a log that has been truncated.
 func (h *History) Truncation(node int32, shard string) {
 	h.events = append(h.events, event{causes: truncation, node: node, shard: shard})

@@ -127,6 +127,8 @@ var kinds = []kind{
 	{message: "replica cannot follow its leader", details: saysDamage, anywhere: rottenRecords},
 	{message: "subscribers cannot read records", anywhere: rottenRecords},
 	{message: "share groups cannot load their state", here: rottenRecords},
+	// The node has crashed before it recorded a compaction.
+	{message: "index store does not fit", details: regexp.MustCompile(`may have replaced it`), here: lostSegment | rottenIndex},
 	{message: "index store ", here: rottenIndex},
 	{message: "table is damaged", here: rottenIndex | rottenState},
 	{message: "broker exited", here: lostFiles | rottenState | impostor},

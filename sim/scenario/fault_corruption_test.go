@@ -202,9 +202,7 @@ func (p *specimen) loseSegment(n *bt.Node) {
 		if !p.claim(n, path, 0, 1<<40) {
 			continue
 		}
-		bt.Note("all of %s", path)
-		p.s.complaints.Damage(n.ID, path)
-		p.Check(n.Disk().Remove(path))
+		p.s.removeSegment(n, path)
 		if rand.IntN(3) == 0 {
 			empty, err := n.Disk().Create(path)
 			p.Check(err)
@@ -213,6 +211,12 @@ func (p *specimen) loseSegment(n *bt.Node) {
 		p.Check(n.Disk().SyncDir(filepath.Dir(path)))
 		return
 	}
+}
+
+func (s *simulation) removeSegment(n *bt.Node, path string) {
+	bt.Note("all of %s", path)
+	s.complaints.Removal(n.ID, path)
+	s.Check(n.Disk().Remove(path))
 }
 
 // maybeCompact lets the compaction of some specimens begin before their corruption, or during its repair.
