@@ -189,7 +189,8 @@ func (sh *Shard) handOver(to *Shard) {
 	to.alone.Store(sh.alone.Load())
 	to.assumed.Store(sh.assumed.Load())
 	to.epochStart.Store(sh.epochStart.Load())
-	to.openRetryWindow() // The move has refused appends.
+	// The move has refused appends.
+	to.openRetryWindow() //rule: a move opens the retry window
 	to.tombstoneBound.Store(sh.tombstoneBound.Load())
 	to.purged.raise(sh.purged.offset.Load())
 	to.observer.Store(sh.observer.Load())

@@ -138,7 +138,7 @@ func (c *producer) partition(p *produceRequest) bool {
 			p.catchesUp = true // The client may know a newer cluster state than this broker.
 			return false
 		} else if err == node.ErrNotLeader { // A leader that has lost its lease may get it back without an election.
-			p.noteRefusal(c.server.node.Replica(to.Topic.ID, s.partition), records, s.code)
+			p.noteRefusal(c.server.node.Replica(to.Topic.ID, s.partition), records, s.code) //rule: a leader without a lease notes refusals
 		}
 	}
 
@@ -209,6 +209,7 @@ func (c *producer) append(p *produceRequest, s *produceSlot, to node.Partition, 
 // smaller batches after MESSAGE_TOO_LARGE.
 func (p *produceRequest) noteRefusal(shard *engine.Shard, records []byte, code int16) {
 	producerID, sequence, idempotent := recordbatch.PeekSequence(records)
+	//rule: every retriable refusal is noted; off: code == errcode.MessageTooLarge
 	retried := kerr.IsRetriable(errcode.AsError(code)) || code == errcode.MessageTooLarge
 	if shard != nil && idempotent && retried && p.e.version >= orderedRetriesVersion {
 		shard.NoteRefusal(producerID, sequence)

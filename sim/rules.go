@@ -125,6 +125,9 @@ var rules = append([]rule{
 	{"an election opens the retry window", script("TestD26SecondBatchReachesTheNewLeaderBeforeTheFirst")},
 	{"a refused producer is remembered", script("TestD27SecondBatchFollowsOneThatTheLeaderHasRefused")},
 	{"a failed write opens the retry window", script("TestD27SecondBatchFollowsOneThatTheLeaderHasRefused")},
+	{"every retriable refusal is noted", script("TestD27SecondBatchFollowsOneThatALongStandingLeaderHasRefused")},
+	{"a leader without a lease notes refusals", script("TestD27SecondBatchFollowsOneThatALongStandingLeaderHasRefused")},
+	{"a move opens the retry window", script("TestD27SecondBatchFollowsItsPartitionToAnotherDirectory")},
 	{"groups with offsets are never evicted", script("TestG28GroupsFillTheirBudgetAndTheCoordinatorDies")},
 	{"OffsetFetch asks a quorum", logPauses},
 

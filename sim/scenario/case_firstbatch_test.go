@@ -4,12 +4,16 @@ package scenario
 
 import (
 	"fmt"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"millrace/diskio/disktest"
+	"millrace/engine"
 	bt "millrace/test/brokertest"
 	"millrace/test/lab"
 )
@@ -95,6 +99,77 @@ func TestD27SecondBatchFollowsOneThatTheLeaderHasRefused(t *testing.T) {
 			e.node.Disk().Inject(disktest.Fault{Kind: disktest.KindWrite, Path: folderOf(topic, 0), Err: syscall.ENOSPC})
 			e.sees("the first batch", fmt.Sprint(bt.ErrKafkaStorage), sendSequence(e.simulation, e.node, topic, 7, 0))
 		})
+	})
+}
+
+// wantOrderKept plays producer 7, whose first batch was refused for a cause that is ending. Two more batches were on their way.
+func (e *exact) wantOrderKept(what string, topic bt.Topic) {
+	send := func(sequence int32) int16 { return sendSequence(e.simulation, e.node, topic, 7, sequence) }
+	plain := lab.WireClient{T: e.T, Node: e.node, Topic: topic}
+	e.Await("the leader takes records", func() bool { return plain.Produce(-1, lab.OneRecord()).ErrorCode == bt.ErrNone })
+	e.sees("the later batches after "+what, fmt.Sprint(bt.ErrNotEnoughReplicas, bt.ErrNotEnoughReplicas), send(1), send(2))
+	e.sees("the retries after "+what, "0 0 0", send(0), send(1), send(2))
+}
+
+// The retry window of the last election has ended, so only the note of the refusal keeps the order. No seed lasts that long.
+func TestD27SecondBatchFollowsOneThatALongStandingLeaderHasRefused(t *testing.T) {
+	exactly(t, 3, func(e *exact) {
+		e.troubled = true
+		e.runFor(time.Hour)
+		e.begin()
+		f := func(what string, code int16, minISR string, refuse func(bt.Topic) (end func())) {
+			topic := e.newTopic(1, "min.insync.replicas="+minISR)
+			time.Sleep(beyondRetryWindow)
+			end := refuse(topic)
+			bt.RequireCode(e.T, what, sendSequence(e.simulation, e.node, topic, 7, 0), code)
+			end()
+			e.wantOrderKept(what, topic)
+		}
+		f("a small ISR", bt.ErrNotEnoughReplicas, "3", func(topic bt.Topic) func() {
+			e.Nodes[1].Stop(e.T)
+			e.node.AwaitPartition(e.T, topic, 0, func(p bt.Partition) bool { return len(p.ISR) == 2 })
+			return e.start
+		})
+		f("a lost lease", bt.ErrNotLeader, "2", func(bt.Topic) func() {
+			heal, healOthers := isolate(e.node, e.Others(e.node)...), isolate(e.Nodes[1], e.Nodes[2]) // Nobody can elect another.
+			e.Await("the lease ends", func() bool { return strings.Contains(e.node.Log(), "no contact with a controller") })
+			return func() { heal(); healOthers() }
+		})
+	})
+}
+
+func TestD27SecondBatchFollowsItsPartitionToAnotherDirectory(t *testing.T) {
+	exactly(t, 1, func(e *exact) {
+		e.troubled = true
+		e.begin("log.dirs=" + e.node.DataDir + "," + e.node.DataDir + "-b")
+		topic := e.newTopic(1, "max.message.bytes=1000")
+		e.fill(topic, 0, 1, 10)
+		large := bt.BatchOf(strings.Repeat("v", 2000)).Idempotent(7, 0, 0)
+		e.sees("the first batch", fmt.Sprint(bt.ErrMessageTooLarge), produce(e.conn, toAll(topic, 1, -1, large))[0].ErrorCode)
+
+		holds := func(dir string) bool { return len(e.node.Disk().Names(filepath.Join(dir, folderOf(topic, 0)))) > 0 }
+		from, to := dirsOf(e.node)[0], dirsOf(e.node)[1]
+		if holds(to) {
+			from, to = to, from
+		}
+		e.ask(e.node, &kmsg.AlterReplicaLogDirsRequest{Dirs: []kmsg.AlterReplicaLogDirsRequestDir{
+			{Dir: to, Topics: []kmsg.AlterReplicaLogDirsRequestDirTopic{{Topic: topic.Name, Partitions: []int32{0}}}},
+		}})
+		e.Await("the partition has moved", func() bool { return holds(to) && !holds(from) })
+		e.wantOrderKept("a move", topic)
+	})
+}
+
+// An event loop cannot look the producer up then.
+func TestD27StoreNotesARefusalWhileAWorkerOccupiesTheShard(t *testing.T) {
+	onStore(t, func(b *bare) {
+		sh, long := b.newShard(), batchOf(1)
+		long.encoding = func() { sh.NoteRefusal(7, 0) }
+		sh.append(long)
+
+		second := batchBy(7, 0, 1)
+		second.Refusable, second.RetriesInOrder = true, true
+		b.wantError("the second batch", sh.submit(second)(), engine.ErrUnknownProducer)
 	})
 }
 
