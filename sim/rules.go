@@ -189,6 +189,8 @@ var rules = append([]rule{
 	{"a distrusted receipt is not copied again", badObjectRestart},
 	{"the leader's receipt ends no distrust", badObjectRestart},
 	{"a last copy waits for the cluster state", script("TestO74FollowerKeepsItsLastCopyWhileItsClusterStateLags")},
+	{"a follower keeps its records while its receipts load", script("TestO74FollowerKeepsItsLastCopyWhileItsReceiptsLoad")},
+	{"nothing is evicted while the receipts load", script("TestO74FollowerKeepsItsLastCopyWhileItsReceiptsLoad")},
 	{"an upload needs the store's receipt", script("TestUploadThatAGatewayAnswersIsNotCountedAsTiered")},
 
 	// The mirror.
@@ -219,4 +221,5 @@ var rare = []string{
 	"a streamed record is verified before its end",
 	"a node in doubt vouches for no other", "the leader's receipt ends no distrust",
 	"a wrong length is no interrupted write",
+	"a follower keeps its records while its receipts load",
 }

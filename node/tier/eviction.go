@@ -104,7 +104,9 @@ func (s *Service) evictable(p *partition) (l logView, ok bool) {
 		}
 	}
 
-	s.locked(func() { ok = s.receiptsLoadedLocked(l.shard.Store()) })
+	s.locked(func() {
+		ok = s.receiptsLoadedLocked(l.shard.Store()) //rule: nothing is evicted while the receipts load; off: true
+	})
 	return l, ok && l.config.RemoteStorage && !l.config.CleanupCompact && s.storeState().Trusted() && !(leads && s.holdsRemoved(l))
 }
 

@@ -80,7 +80,11 @@ func (s *Service) Follow(shard *engine.Shard, leaderStart int64, retry func()) i
 
 // mayBeLastCopyLocked reports whether a replica has found a bad object at the offsets [from, end), or has yet to load that knowledge.
 func (s *Service) mayBeLastCopyLocked(p *partition, l logView, from, end int64) bool {
-	return from < end && (!s.receiptsLoadedLocked(l.shard.Store()) || p.receipts.distrusts(from, end))
+	if from >= end {
+		return false
+	}
+	loading := !s.receiptsLoadedLocked(l.shard.Store()) //rule: a follower keeps its records while its receipts load; off: false
+	return loading || p.receipts.distrusts(from, end)
 }
 
 // retryFollow calls the function that Follow was last given, once.

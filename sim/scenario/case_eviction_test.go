@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"millrace/diskio/disktest"
 	"millrace/engine/model"
 	"millrace/engine/tierformat"
 	"millrace/objstore"
@@ -171,8 +172,22 @@ func (u *uploaded) setAsideOn(n *bt.Node) bool {
 	})
 }
 
-// The follower hears of the new log start from its leader, and only later that this was an eviction.
 func TestO74FollowerKeepsItsLastCopyWhileItsClusterStateLags(t *testing.T) {
+	keepsLastCopy(t, func(*bt.Node) (end func()) { return func() {} })
+}
+
+// Only its receipts tell a follower that has restarted of the bad object.
+func TestO74FollowerKeepsItsLastCopyWhileItsReceiptsLoad(t *testing.T) {
+	keepsLastCopy(t, func(finder *bt.Node) (end func()) {
+		loaded := make(chan struct{})
+		finder.Disk().Inject(disktest.Fault{Kind: disktest.KindOpen, Path: "receipts", Until: loaded})
+		return func() { close(loaded) }
+	})
+}
+
+// keepsLastCopy restarts a follower that has found a bad object. It hears of a new log start from its leader, and only later that this was
+// an eviction. The fault lasts from before that restart until then.
+func keepsLastCopy(t *testing.T, fault func(finder *bt.Node) (end func())) {
 	simulate(t, nodes(3), func(s *simulation) {
 		s.runFor(5 * time.Minute)
 		s.addBucket()
@@ -191,15 +206,19 @@ func TestO74FollowerKeepsItsLastCopyWhileItsClusterStateLags(t *testing.T) {
 		leaveRoom(1<<20, finder)
 		s.awaitStatus(true, "is not evicted", "put the object back")
 		finder.Disk().SetCapacity(0)
-		finder.Stop(s.T)
+		time.Sleep(2 * time.Second) // It saves its receipts.
+		s.kill(finder)              // A clean stop would let it tell its successor.
+		end := fault(finder)
 		s.StartAll()
 		s.awaitInSync()
+		time.Sleep(3 * time.Second) // It could ask for the receipts of the others meanwhile.
 
 		s.bucket.SetFault(objstoretest.Down())
 		heal := isolate(finder, controller)
 		leaveRoom(1<<20, leader)
 		s.Await("the leader evicts", func() bool { return s.evictedInOutage(u.Topic, 1) })
 		time.Sleep(2 * time.Second) // The follower pulls meanwhile.
+		end()
 		heal()
 		leader.Disk().SetCapacity(0)
 		time.Sleep(5 * time.Second) // The follower learns of the eviction, and must still keep its records.
