@@ -33,6 +33,7 @@ var (
 	badObjectRestart  = aim{"tiering", "one replica reads|outage and a restart"}
 	logFilled         = aim{"log", "records fill all"}
 	sourceFaults      = aim{"mirror", "source|slow link"}
+	ownLogs           = script("TestVerdictsHaveTheFiguresOfEachPartitionsOwnLog")
 )
 
 var rules = append([]rule{
@@ -131,6 +132,12 @@ var rules = append([]rule{
 	{"groups with offsets are never evicted", script("TestG28GroupsFillTheirBudgetAndTheCoordinatorDies")},
 	{"OffsetFetch asks a quorum", logPauses},
 
+	// Verdicts on consumers.
+	{"a leader's answer goes to its question", ownLogs},
+	{"a leader answers from the partition's own log", ownLogs},
+	{"each log is described anew", ownLogs},
+	{"a position stays with its partition", ownLogs},
+
 	// Transactions.
 	{"OffsetFetch is stable", chainDelays},
 	{"a zombie cannot commit offsets", chainDelays},
@@ -222,4 +229,5 @@ var rare = []string{
 	"a node in doubt vouches for no other", "the leader's receipt ends no distrust",
 	"a wrong length is no interrupted write",
 	"a follower keeps its records while its receipts load",
+	"a position stays with its partition",
 }

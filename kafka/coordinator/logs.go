@@ -45,7 +45,7 @@ func (s *Service) askLeaders(ctx context.Context, questions []progress.Question)
 			}
 			if answers, err := logsCall.Try(ctx, s.node.RPC, rpc.Node(leader), asked); err == nil && len(answers) == len(asked) {
 				for j, i := range indexes {
-					all[i] = answers[j]
+					all[i] = answers[j] //rule: a leader's answer goes to its question; off: { all[j] = answers[j] }
 				}
 			}
 		})
@@ -62,6 +62,7 @@ func (s *Service) answerQuestions(_ context.Context, questions []progress.Questi
 	for i := range questions {
 		q, a := &questions[i], &answers[i]
 		_, p := image.Partition(q.ID)
+		//rule: a leader answers from the partition's own log; off: s.node.Replica(q.ID.Topic, 0)
 		shard := s.node.Replica(q.ID.Topic, q.ID.Partition)
 		if p == nil || p.Leader != s.node.ID || shard == nil {
 			continue
@@ -77,7 +78,7 @@ func (s *Service) answerQuestions(_ context.Context, questions []progress.Questi
 			continue
 		}
 
-		s.describeLog(&log, shard)
+		s.describeLog(&log, shard) //rule: each log is described anew; off: { if log.Segments == nil { s.describeLog(&log, shard) } }
 		a.Findings = make([]progress.Finding, len(q.Probes))
 		for j, probe := range q.Probes {
 			f := &a.Findings[j]

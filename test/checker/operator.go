@@ -58,7 +58,7 @@ func StartOperator(l *lab.Lab) *Operator {
 		{"classic group", (*visit).runClassicGroup}, {"consumer group", (*visit).runConsumerGroup}, {"migration", (*visit).migrateGroup},
 		{"share group", (*visit).runShareGroup}, {"streams group", (*visit).runStreamsGroup},
 		{"offsets topic", (*visit).readOffsetsTopic}, {"transaction", (*visit).runTransaction}, {"batches", (*visit).produceOddBatches},
-		{"acks", (*visit).produceWithoutAcks}, {"fetch session", (*visit).useFetchSession},
+		{"acks", (*visit).produceWithoutAcks}, {"fetch session", (*visit).useFetchSession}, {"verdicts", (*visit).compareVerdicts},
 	}
 	for _, api := range l.Nodes[0].Request(l.T, bt.Minimal(18, 3, o.Topic), 3).(*kmsg.ApiVersionsResponse).ApiKeys {
 		switch kmsg.Key(api.ApiKey) { // Their old versions lack fields that the errands rely on.

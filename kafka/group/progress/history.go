@@ -164,7 +164,7 @@ func (h *History) Observe(o *Observation, bytesMax int, topicOf func(model.Shard
 			old = old[1:]
 		}
 		var p position
-		if len(old) > 0 && old[0].log.ID == c.ID {
+		if len(old) > 0 && old[0].log.ID == c.ID { //rule: a position stays with its partition; off: len(old) > 0
 			p = old[0]
 		} else {
 			if c.Unanswered {
