@@ -337,5 +337,5 @@ func (l *Loop) halt() {
 		}
 	}
 	l.stopping = true
-	l.finishSteps()
+	l.finishSteps() //rule: a forced stop ends the leases of unfinished replies
 }

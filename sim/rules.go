@@ -200,6 +200,9 @@ var rules = append([]rule{
 	{"nothing is evicted while the receipts load", script("TestO74FollowerKeepsItsLastCopyWhileItsReceiptsLoad")},
 	{"an upload needs the store's receipt", script("TestUploadThatAGatewayAnswersIsNotCountedAsTiered")},
 
+	// Stopping.
+	{"a forced stop ends the leases of unfinished replies", script("TestForcedStopEndsTheLeasesOfUnfinishedResponses")},
+
 	// The mirror.
 	{"a promotion waits for the copy", sourceFaults},
 	{"inherited defaults outlast a replacement of the configs", sourceFaults},

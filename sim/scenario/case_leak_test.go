@@ -5,6 +5,7 @@ package scenario
 import (
 	"runtime"
 	"testing"
+	"time"
 
 	bt "millrace/test/brokertest"
 	"millrace/test/lab"
@@ -45,5 +46,30 @@ func TestSteadyTrafficLeavesNoObjectsBehind(t *testing.T) {
 		if grown > rounds/2 {
 			s.T.Fail()
 		}
+	})
+}
+
+// The stop hurries the long polls, and halts the loop while that builds their responses in turns.
+func TestForcedStopEndsTheLeasesOfUnfinishedResponses(t *testing.T) {
+	const partitions, consumers = 8, 20
+	exactly(t, 1, func(e *exact) {
+		e.complains("clients were cut off")
+		e.node.Thresholds.RoundBytes, e.node.Thresholds.LoopReplyMax = 1000, 30_000
+		e.node.Host().YieldOneIn = 2 // Otherwise the loop would finish before the stop goes on.
+		e.begin("millrace.cache.bytes=0")
+		topic := e.newTopic(partitions)
+		for p := range int32(partitions) {
+			e.fill(topic, p, 4, 5000)
+			e.conn.Batches(topic, p, 0)
+		}
+
+		poll := bt.FetchRequest(12, 60_000, topic, fromAll(partitions, 0)...)
+		poll.MinBytes = 1 << 20
+		for range consumers {
+			e.dial(e.node).Send(poll, 12)
+		}
+		time.Sleep(atOnce)
+		e.passes("the stop", counts{"encode: in turns": consumers}, func() { e.forceStop(e.node, expired) })
+		e.begin()
 	})
 }

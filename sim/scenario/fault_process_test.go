@@ -32,6 +32,10 @@ func (s *simulation) processFaults() []fault {
 			n.Stop(s.T)
 			return func() { n.Spawn(s.T) }
 		}},
+		{"forced stop", needsNode, func(n *bt.Node) func() {
+			s.forceStop(n, bt.Pick(expired, 1+rand.N(time.Second)>>bt.Pick(0, 5, 10)))
+			return func() { n.Spawn(s.T) }
+		}},
 		{"pause", needsNode, func(n *bt.Node) func() {
 			n.Pause(s.T)
 			return func() { n.Resume(s.T) }
@@ -48,6 +52,16 @@ func (s *simulation) processFaults() []fault {
 		faults = append(faults, s.rotFaults()...)
 	}
 	return faults
+}
+
+// expired is a timeout that is over when it begins.
+const expired time.Duration = -1
+
+// forceStop stops a node whose time for its clients runs out, as if the stop had been slow.
+func (s *simulation) forceStop(n *bt.Node, timeout time.Duration) {
+	n.StopTimeout = timeout
+	n.Stop(s.T)
+	n.StopTimeout = 0
 }
 
 func (s *simulation) kill(n *bt.Node) { n.End() }

@@ -4,6 +4,7 @@ package brokertest
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -36,6 +37,8 @@ type machine struct {
 	Thresholds hotpath.Thresholds
 	// FixedStores keeps the real sizes of checkpoints, journal files and the cache of descriptors, which each start otherwise draws.
 	FixedStores bool
+	// StopTimeout, unless it is 0, replaces the time for which a stop waits for clients and other nodes.
+	StopTimeout time.Duration
 	// SlowDisk is added to each fsync, and an eighth of it to some writes.
 	SlowDisk time.Duration
 	// BeforeDiskOperation, if set, is called by the broker's process, and may kill it.
@@ -133,7 +136,7 @@ func (b *Broker) exec(argv []string) error {
 	p, log := &simulatedProcess{terminate: terminate, exitCode: -1}, slog.New(slog.NewTextHandler(nodeLog{b}, nil))
 	p.Process = b.Host().Start(func() {
 		exitCode := 0
-		if err := serve(terminated, log, func() (*broker.Broker, error) {
+		if err := b.serve(terminated, log, func() (*broker.Broker, error) {
 			ctx := hotpath.WithFixedStores(hotpath.With(terminated, b.Thresholds), b.FixedStores)
 			opened, err := broker.Open(ctx, loaded, broker.Program{Version: "simulated", Environ: simulatedEnviron}, log)
 			b.Opened = opened
@@ -165,7 +168,8 @@ func serveFlags(argv []string) (f settings.Flags) {
 }
 
 // serve is `millrace serve` without what concerns a real process: signals, the service manager and the tuning of the runtime.
-func serve(terminated context.Context, log *slog.Logger, open func() (*broker.Broker, error)) error {
+// It fails if the closed broker keeps a file, since no exit would release that in a program that embeds it.
+func (m *machine) serve(terminated context.Context, log *slog.Logger, open func() (*broker.Broker, error)) error {
 	b, err := open()
 	if err != nil {
 		if terminated.Err() != nil {
@@ -180,12 +184,16 @@ func serve(terminated context.Context, log *slog.Logger, open func() (*broker.Br
 	case <-terminated.Done():
 		b.AwaitTurn()
 	}
-	stopping, cancel := context.WithTimeout(context.Background(), 30*time.Second)
+	stopping, cancel := context.WithTimeout(context.Background(), cmp.Or(m.StopTimeout, 30*time.Second))
 	defer cancel()
 	if errors.Is(expelled, broker.ErrRemoved) {
 		expelled = nil
 	}
-	return errors.Join(expelled, b.Close(stopping))
+	err = b.Close(stopping)
+	if kept := m.disk.Opens(); err == nil && kept > 0 {
+		err = fmt.Errorf("a leak: the broker is closed, and keeps %d descriptors and mappings of files", kept)
+	}
+	return errors.Join(expelled, err)
 }
 
 // RunOn runs main as a process on a host, and waits for its end.
