@@ -20,10 +20,10 @@ func (v *view) groupSamples(c caller, seconds float64) (groups []diagnosis.Group
 		if !c.sees(acl.Group, escape.ParseID(r.Group)) || r.Summary == "" {
 			continue
 		}
-		g := diagnosis.Group{ID: r.Group, Members: r.Members, Seconds: seconds, Positions: []diagnosis.Position{},
+		g := diagnosis.Group{ID: r.Group, Members: r.Members, Seconds: seconds, Bookmarks: []diagnosis.Bookmark{},
 			Verdict: string(r.Verdict), Finding: findingOf(&r), Summary: r.Summary, Advice: r.Advice}
 		for _, p := range r.Partitions {
-			g.Positions = append(g.Positions, positionOf(&p, seconds))
+			g.Bookmarks = append(g.Bookmarks, bookmarkOf(&p, seconds))
 			g.Undecided = g.Undecided || (!r.Trouble && isUndecided(&p))
 		}
 		groups = append(groups, g)
@@ -48,8 +48,8 @@ func findingOf(r *progress.Report) diagnosis.Cause {
 
 // keepsUp reports whether a group as a whole reads nearly as much as is written.
 func keepsUp(r *progress.Report) bool {
-	const shareMin = 0.9
-	return r.ReadRate == nil || r.LagRate == nil || *r.ReadRate >= shareMin*(*r.ReadRate+*r.LagRate)
+	const ratioMin = 0.9
+	return r.ReadRate == nil || r.LagRate == nil || *r.ReadRate >= ratioMin*(*r.ReadRate+*r.LagRate)
 }
 
 // isUndecided reports whether a partition looks wrong, but has no verdict yet.
@@ -59,8 +59,8 @@ func isUndecided(p *progress.Partition) bool {
 	return p.Cause == progress.Overdue || (p.Cause == progress.ShortHistory && p.Member != nil && hadBacklog)
 }
 
-func positionOf(p *progress.Partition, seconds float64) diagnosis.Position {
-	at := diagnosis.Position{Topic: p.Topic, Partition: p.Partition, Produced: int64(p.WriteRate * seconds), Uncommitted: p.Offset < 0}
+func bookmarkOf(p *progress.Partition, seconds float64) diagnosis.Bookmark {
+	at := diagnosis.Bookmark{Topic: p.Topic, Partition: p.Partition, Produced: int64(p.WriteRate * seconds), Uncommitted: p.Offset < 0}
 	if !at.Uncommitted {
 		at.Lag, at.CommitAge = p.Lag, p.CommitAge
 	}

@@ -11,7 +11,7 @@ type GroupLag struct {
 	Records      int64 // The records between Offset and the high watermark; never negative.
 }
 
-// LagSum is a group's position, summed over its committed offsets.
+// LagSum is a group's lag, summed over its committed offsets.
 type LagSum struct {
 	Offsets int // Those in partitions whose high watermark is known.
 	Unknown int // The others, which are missing from Lag.

@@ -19,11 +19,11 @@ import (
 const (
 	// The pause between two rounds grows with their work, so that they take under 1 % of a core.
 	roundPause       = time.Second
-	roundPerPosition = 100 * time.Microsecond
-	roundPerOmitted  = 10 * time.Microsecond // For a position that was read, but has no room in the history.
-	// historyShare is the part of the groups' budget that the history may have at most. It gets only what the groups leave free, so it
+	roundPerBookmark = 100 * time.Microsecond
+	roundPerOmitted  = 10 * time.Microsecond // For a bookmark that was read, but has no room in the history.
+	// historyDivisor gives the part of the groups' budget that the history may have at most. It gets only what the groups leave free, so it
 	// never causes a refusal. Groups for which it has no room have no verdict.
-	historyShare = 4
+	historyDivisor = 4
 	// membershipsInTurn is how many groups the coordinator describes before it serves requests again.
 	membershipsInTurn = 256
 	// reportsWait bounds the wait for the reports of another node.
@@ -52,8 +52,8 @@ func (s *Service) startWatching(tenure context.Context) {
 }
 
 func (s *Service) watch(tenure context.Context, h *progress.History) {
-	for positions, omitted := 0, 0; sleep.For(tenure, pauseAfter(positions, omitted)); {
-		positions, omitted = s.runRound(tenure, h)
+	for bookmarks, omitted := 0, 0; sleep.For(tenure, pauseAfter(bookmarks, omitted)); {
+		bookmarks, omitted = s.runRound(tenure, h)
 	}
 	s.watcher.change(func() {
 		if s.watcher.history == h {
@@ -62,12 +62,12 @@ func (s *Service) watch(tenure context.Context, h *progress.History) {
 	})
 }
 
-func pauseAfter(positions, omitted int) time.Duration {
-	return roundPause + time.Duration(positions)*roundPerPosition + time.Duration(omitted)*roundPerOmitted
+func pauseAfter(bookmarks, omitted int) time.Duration {
+	return roundPause + time.Duration(bookmarks)*roundPerBookmark + time.Duration(omitted)*roundPerOmitted
 }
 
 // runRound judges all groups once, and returns the round's History.Size.
-func (s *Service) runRound(ctx context.Context, h *progress.History) (positions, omitted int) {
+func (s *Service) runRound(ctx context.Context, h *progress.History) (bookmarks, omitted int) {
 	if s.groupBudget.Used() == 0 && len(h.Groups()) == 0 { // There is no group, and none to forget.
 		return 0, 0
 	}
@@ -77,7 +77,7 @@ func (s *Service) runRound(ctx context.Context, h *progress.History) (positions,
 	}
 
 	limit := s.node.Config.Memory.Groups
-	room := int(min(limit/historyShare, limit-s.groupBudget.Used()))
+	room := int(min(limit/historyDivisor, limit-s.groupBudget.Used()))
 	image := s.node.Image()
 	topicOf := func(id model.ShardID) string {
 		if t, p := image.Partition(id); p != nil {
@@ -108,13 +108,13 @@ func (s *Service) runRound(ctx context.Context, h *progress.History) (positions,
 		}
 	}
 
-	positions, omitted = h.Size()
+	bookmarks, omitted = h.Size()
 	var questions []progress.Question
 	s.watcher.change(func() { questions = h.Questions() })
 	answers := s.askLeaders(ctx, questions)
 	now := float64(s.now().Unix) / 1e3
 	s.watcher.change(func() { h.Judge(now, answers) })
-	return positions, omitted
+	return bookmarks, omitted
 }
 
 // memberships returns the sorted ids of the groups that have members, and the membership of each, which is nil if they have just left.

@@ -67,8 +67,8 @@ func (a *analysis) noteUndecidedGroup() {
 // hasReaders reports whether a read_committed consumer seems to read the topics of a transaction. One that is held up fetches no
 // records, so it may show only by its group's offsets.
 func (a *analysis) hasReaders(t Transaction) bool {
-	inTopics := func(at Position) bool { return slices.Contains(t.Topics, at.Topic) }
-	hasGroup := slices.ContainsFunc(a.sample.Groups, func(g Group) bool { return g.Members > 0 && slices.ContainsFunc(g.Positions, inTopics) })
+	inTopics := func(at Bookmark) bool { return slices.Contains(t.Topics, at.Topic) }
+	hasGroup := slices.ContainsFunc(a.sample.Groups, func(g Group) bool { return g.Members > 0 && slices.ContainsFunc(g.Bookmarks, inTopics) })
 
 	fetches := func(f Flow) bool { return f.FetchedBytes > 0 && slices.Contains(t.Topics, f.Topic) }
 	reads := func(c Client) bool {
@@ -80,7 +80,7 @@ func (a *analysis) hasReaders(t Transaction) bool {
 // isHeld reports whether the findings about transactions explain half of a group's lag.
 func (a *analysis) isHeld(g *Group) bool {
 	var lag, held int64
-	for _, at := range g.Positions {
+	for _, at := range g.Bookmarks {
 		lag += at.Lag
 		held = max(held, a.held[at.Topic])
 	}

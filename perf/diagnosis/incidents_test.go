@@ -91,7 +91,7 @@ func TestRefusalsNameTheirTopicOrLogin(t *testing.T) {
 // group returns a group that is 30,000 records behind.
 func group(finding Cause) Group {
 	return Group{ID: "billing", Members: 1, Finding: finding, Summary: "does this.", Advice: "Do that.",
-		Positions: []Position{{Topic: "orders", Lag: 30_000}}}
+		Bookmarks: []Bookmark{{Topic: "orders", Lag: 30_000}}}
 }
 
 func TestVerdictsOfGroups(t *testing.T) {

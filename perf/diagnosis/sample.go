@@ -231,7 +231,7 @@ type Group struct {
 	ID        string     `json:"id"`
 	Members   int        `json:"members"`
 	Seconds   float64    `json:"seconds"` // The length of the window.
-	Positions []Position `json:"positions"`
+	Bookmarks []Bookmark `json:"positions"`
 
 	// The coordinator has judged the group, from a history that is longer than the window.
 	Verdict   string `json:"verdict"`
@@ -241,8 +241,8 @@ type Group struct {
 	Advice    string `json:"advice,omitempty"`
 }
 
-// Position is a group's progress in one partition, in records.
-type Position struct {
+// Bookmark is a group's progress in one partition, in records.
+type Bookmark struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
 	Lag       int64  `json:"lag"`

@@ -7,11 +7,11 @@
 //
 // # Terms
 //
-//   - A position is one group's state in one partition.
+//   - A bookmark is one group's state in one partition.
 //   - A record is unread if it lies at or after the committed offset, and a read_committed consumer would get it.
-//   - A position is attended if something ought to be reading it: a member subscribes to its topic, or consumers
+//   - A bookmark is attended if something ought to be reading it: a member subscribes to its topic, or consumers
 //     that assign partitions themselves keep committing in that topic. Only what is or was attended can be in trouble. A job between
 //     two runs, an abandoned group and a service that has crashed look the same to a broker.
-//   - A reader is a member with all its positions, or all the positions of a group that have no member. A consumer with a backlog
+//   - A reader is a member with all its bookmarks, or all the bookmarks of a group that have no member. A consumer with a backlog
 //     works through one partition's fetch after the other, so only the pace of a whole reader says whether it catches up.
 package progress

@@ -39,8 +39,8 @@ func (m *Member) String() string {
 	return fmt.Sprintf("client %q at %s", m.ClientID, strings.TrimPrefix(m.Host, "/"))
 }
 
-// explain says what a group does and what would help. worst is nil if it has no positions.
-func (g *group) explain(r *Report, worst *position, all []*position) (summary, advice string) {
+// explain says what a group does and what would help. worst is nil if it has no bookmarks.
+func (g *group) explain(r *Report, worst *bookmark, all []*bookmark) (summary, advice string) {
 	where, alike := "", 0
 	for _, p := range all {
 		if p.verdict == worst.verdict {
@@ -126,7 +126,7 @@ func (g *group) explainNoMember(r *Report, where string) (summary, advice string
 	return "has no member.", ""
 }
 
-func (g *group) explainRebalance(r *Report, worst *position) (summary, advice string) {
+func (g *group) explainRebalance(r *Report, worst *bookmark) (summary, advice string) {
 	if r.Cause == Rejoins && g.rejoin != nil {
 		j := g.rejoin
 		summary = fmt.Sprintf("keeps rebalancing: client %q has joined anew %d times while it ran.", escape.ID(j.ClientID), j.Count)
@@ -157,7 +157,7 @@ func (g *group) explainRebalance(r *Report, worst *position) (summary, advice st
 	return summary + ".", advice
 }
 
-func (g *group) explainStuck(r *Report, where string, worst *position) (summary, advice string) {
+func (g *group) explainStuck(r *Report, where string, worst *bookmark) (summary, advice string) {
 	at := worst.next
 	if worst.overtaken() {
 		at = worst.offset
@@ -188,8 +188,8 @@ func (g *group) explainStuck(r *Report, where string, worst *position) (summary,
 	return summary, advice
 }
 
-// scalingAdvice says whether more members would let the reader of a position keep up.
-func (g *group) scalingAdvice(worst *position, all []*position) string {
+// scalingAdvice says whether more members would let the reader of a bookmark keep up.
+func (g *group) scalingAdvice(worst *bookmark, all []*bookmark) string {
 	const faster = "Make the processing of a record faster, or process a partition's records in parallel."
 	if g.share {
 		return "More members help, since they share each partition."
@@ -231,7 +231,7 @@ func (g *group) scalingAdvice(worst *position, all []*position) string {
 	needed := int(math.Ceil(1.2 * total.write / max(own.read, 1e-3)))
 
 	switch {
-	case keepingUp >= keepingUpShare*own.write && own.write > 0:
+	case keepingUp >= keepingUpRatio*own.write && own.write > 0:
 		return fmt.Sprintf("Look at %s, which is slower than a member that keeps up with as many records.", g.member(worst.owner))
 	case idle > 0 && own.partitions > 1:
 		return fmt.Sprintf("More members cannot help, since %d have no partition. An assignor that spreads the partitions of all topics, "+

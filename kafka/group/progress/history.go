@@ -75,15 +75,15 @@ type History struct {
 	round      uint32
 	now        float64
 
-	bytes, positions, omitted int // Of this round's observations.
+	bytes, bookmarks, omitted int // Of this round's observations.
 
-	merged  []position // Scratch space, as is readers.
+	merged  []bookmark // Scratch space, as is readers.
 	readers []reader
 }
 
 // group is the history of one group.
 type group struct {
-	positions  []position // In the order of CompareIDs.
+	bookmarks  []bookmark // In the order of CompareIDs.
 	membership *Membership
 	rejoin     *Rejoin
 
@@ -102,7 +102,7 @@ const (
 	groupBytes     = 200
 	memberBytes    = 56
 	assignedBytes  = 24
-	positionBytes  = 208 + 32 + 32 // With its probe and finding.
+	bookmarkBytes  = 208 + 32 + 32 // With its probe and finding.
 	partitionBytes = 300 + arrivalsMax*24
 )
 
@@ -111,8 +111,8 @@ func NewHistory() *History {
 	return &History{groups: map[string]*group{}, partitions: map[model.ShardID]*partition{}, round: 1}
 }
 
-// Size returns the number of positions that this round has observed so far, and that of those for which it had no room.
-func (h *History) Size() (positions, omitted int) { return h.positions, h.omitted }
+// Size returns the number of bookmarks that this round has observed so far, and that of those for which it had no room.
+func (h *History) Size() (bookmarks, omitted int) { return h.bookmarks, h.omitted }
 
 // Membership returns a group's last membership, or nil.
 func (h *History) Membership(id string) *Membership {
@@ -127,7 +127,7 @@ func (h *History) Membership(id string) *Membership {
 func (h *History) Observe(o *Observation, bytesMax int, topicOf func(model.ShardID) string) {
 	m := cmp.Or(o.Membership, &Membership{})
 	own := groupBytes + len(o.ID) + memberBytes*len(m.Members) + assignedBytes*(len(m.Assigned)+len(m.Subscribed))
-	if n := max(len(o.Commits), len(m.Assigned)); h.bytes+own+n*(positionBytes+partitionBytes) > bytesMax {
+	if n := max(len(o.Commits), len(m.Assigned)); h.bytes+own+n*(bookmarkBytes+partitionBytes) > bytesMax {
 		h.omitted += n
 		return
 	}
@@ -144,7 +144,7 @@ func (h *History) Observe(o *Observation, bytesMax int, topicOf func(model.Shard
 
 	// The three lists have one order, and are merged.
 	h.merged = h.merged[:0]
-	old, commits, assigned := g.positions, o.Commits, m.Assigned
+	old, commits, assigned := g.bookmarks, o.Commits, m.Assigned
 	for len(commits)+len(assigned) > 0 {
 		c := Commit{Offset: uncommitted}
 		if len(assigned) == 0 || (len(commits) > 0 && CompareIDs(commits[0].ID, assigned[0].ID) <= 0) {
@@ -163,14 +163,14 @@ func (h *History) Observe(o *Observation, bytesMax int, topicOf func(model.Shard
 		for len(old) > 0 && old[0].log.ID != c.ID && CompareIDs(old[0].log.ID, c.ID) < 0 {
 			old = old[1:]
 		}
-		var p position
-		if len(old) > 0 && old[0].log.ID == c.ID { //rule: a position stays with its partition; off: len(old) > 0
+		var p bookmark
+		if len(old) > 0 && old[0].log.ID == c.ID { //rule: a bookmark stays with its partition; off: len(old) > 0
 			p = old[0]
 		} else {
 			if c.Unanswered {
 				c.Offset = uncommitted
 			}
-			p = newPosition(h.partition(c.ID), &c)
+			p = newBookmark(h.partition(c.ID), &c)
 		}
 		if h.use(p.log, topicOf) {
 			if o.Share {
@@ -181,13 +181,13 @@ func (h *History) Observe(o *Observation, bytesMax int, topicOf func(model.Shard
 			h.merged = append(h.merged, p)
 		}
 	}
-	if len(h.merged) != len(g.positions) {
-		g.positions = make([]position, len(h.merged))
+	if len(h.merged) != len(g.bookmarks) {
+		g.bookmarks = make([]bookmark, len(h.merged))
 	}
-	copy(g.positions, h.merged)
+	copy(g.bookmarks, h.merged)
 
-	h.bytes += own + positionBytes*len(g.positions)
-	h.positions += len(g.positions)
+	h.bytes += own + bookmarkBytes*len(g.bookmarks)
+	h.bookmarks += len(g.bookmarks)
 }
 
 func (h *History) partition(id model.ShardID) *partition {
@@ -253,7 +253,7 @@ func (h *History) Judge(now float64, answers []Answer) {
 	}
 	clear(h.asked)
 	h.asked, h.merged = h.asked[:0], nil
-	h.bytes, h.positions, h.omitted = 0, 0, 0
+	h.bytes, h.bookmarks, h.omitted = 0, 0, 0
 	h.now = now
 	h.round++
 }

@@ -12,7 +12,7 @@ type round struct {
 	step float64 // Since the last round.
 }
 
-// judge gives each position of the group its verdict. It returns readers, which is scratch space.
+// judge gives each bookmark of the group its verdict. It returns readers, which is scratch space.
 func (r *round) judge(readers []reader) []reader {
 	m := r.membership
 	alive := m != nil || r.changed
@@ -28,15 +28,15 @@ func (r *round) judge(readers []reader) []reader {
 	// The members of a share group read all its partitions together, so each partition is a reader there.
 	count := 1
 	if r.share {
-		count = len(r.positions)
+		count = len(r.bookmarks)
 	} else if m != nil {
 		count += len(m.Members)
 	}
 	readers = slices.Grow(readers[:0], count)[:count]
 	clear(readers)
-	each := func(f func(*position, *reader)) {
-		for i := range r.positions {
-			p, at := &r.positions[i], i
+	each := func(f func(*bookmark, *reader)) {
+		for i := range r.bookmarks {
+			p, at := &r.bookmarks[i], i
 			if !r.share {
 				at = int(p.owner + 1)
 			}
@@ -47,8 +47,8 @@ func (r *round) judge(readers []reader) []reader {
 	}
 
 	r.findAttended()
-	each(func(p *position, rd *reader) { rd.addCommits(p, r.now) })
-	each(func(p *position, rd *reader) {
+	each(func(p *bookmark, rd *reader) { rd.addCommits(p, r.now) })
+	each(func(p *bookmark, rd *reader) {
 		if p.advance(r, alive || p.attended, rd.read) {
 			p.jumped = true
 		}
@@ -59,8 +59,8 @@ func (r *round) judge(readers []reader) []reader {
 	r.measure(each, readers)
 	each(r.decide)
 
-	for i := range r.positions {
-		if p := &r.positions[i]; !p.answered() {
+	for i := range r.bookmarks {
+		if p := &r.bookmarks[i]; !p.answered() {
 			p.verdict, p.cause, p.trouble, p.expiry = Unknown, NoAnswer, false, Never
 		}
 	}
@@ -72,9 +72,9 @@ func (g *group) isRebalancing() bool { return g.membership != nil && g.membershi
 
 func (g *group) keepsRejoining() bool { return g.rejoin != nil && g.rejoin.Count >= rejoinsMin }
 
-// findAttended sets position.attended, one topic at a time.
+// findAttended sets bookmark.attended, one topic at a time.
 func (r *round) findAttended() {
-	for rest := r.positions; len(rest) > 0; {
+	for rest := r.bookmarks; len(rest) > 0; {
 		n, read := 0, false
 		for ; n < len(rest) && rest[n].log.ID.Topic == rest[0].log.ID.Topic; n++ {
 			p := &rest[n]
@@ -97,15 +97,15 @@ func (r *round) findAttended() {
 	}
 }
 
-// awaitsRebalance reports whether the group's rebalance is what keeps a position from advancing.
-func (r *round) awaitsRebalance(p *position) bool {
+// awaitsRebalance reports whether the group's rebalance is what keeps a bookmark from advancing.
+func (r *round) awaitsRebalance(p *bookmark) bool {
 	m := r.membership
 	concerned := r.isRebalancing() && (m.AllRejoin || p.owner == nobody || m.Members[p.owner].Awaited)
 	return concerned && p.attended && p.hasUnread() && r.now-p.movedAt > rebalanceGrace+r.step
 }
 
-// countWait adds this round to the time for which a position has waited.
-func (r *round) countWait(p *position) {
+// countWait adds this round to the time for which a bookmark has waited.
+func (r *round) countWait(p *bookmark) {
 	step := float32(r.step)
 	if !r.judged {
 		step = 0
@@ -139,12 +139,12 @@ func (r *round) countWait(p *position) {
 	}
 }
 
-// measure updates the rates of the positions, and sums them up for their readers.
-func (r *round) measure(each func(func(*position, *reader)), readers []reader) {
+// measure updates the rates of the bookmarks, and sums them up for their readers.
+func (r *round) measure(each func(func(*bookmark, *reader)), readers []reader) {
 	for i := range readers {
 		readers[i].read = 0
 	}
-	each(func(p *position, rd *reader) {
+	each(func(p *bookmark, rd *reader) {
 		if !p.attended {
 			return
 		}
@@ -169,22 +169,22 @@ func (r *round) measure(each func(func(*position, *reader)), readers []reader) {
 			rd.growing = 0
 		}
 	}
-	each(func(p *position, rd *reader) {
+	each(func(p *bookmark, rd *reader) {
 		if !p.attended {
 			return
 		}
-		p.growing, p.share, p.catchUp = rd.growing, p.read, 0
+		p.growing, p.allotted, p.catchUp = rd.growing, p.read, 0
 		if rd.turns && rd.lag > 0 {
-			p.share = float32(rd.read * min(float64(p.lag)/float64(rd.lag), 1))
+			p.allotted = float32(rd.read * min(float64(p.lag)/float64(rd.lag), 1))
 		}
-		if keepingUpShare*rd.read > rd.write {
+		if keepingUpRatio*rd.read > rd.write {
 			p.catchUp = float32(float64(rd.lag) / (rd.read - rd.write))
 		}
 	})
 }
 
-// isStuck reports whether an attended position has waited too long for its offset to advance.
-func (r *round) isStuck(p *position, rd *reader) bool {
+// isStuck reports whether an attended bookmark has waited too long for its offset to advance.
+func (r *round) isStuck(p *bookmark, rd *reader) bool {
 	allowed, stalled := float64(patience), float64(p.stalled)
 	if rd.brisk && (p.owner != nobody || r.membership == nil) && !r.share {
 		allowed = briskPatience
@@ -197,23 +197,23 @@ func (r *round) isStuck(p *position, rd *reader) bool {
 	return !rd.busy && stalled >= max(allowed, 2*float64(p.wait), 2*rd.wait)
 }
 
-// decide sets a position's verdict.
-func (r *round) decide(p *position, rd *reader) {
+// decide sets a bookmark's verdict.
+func (r *round) decide(p *bookmark, rd *reader) {
 	hadForecast := p.probe >= 0 && p.log.Probes[p.probe].Forecast
 	p.verdict, p.cause, p.trouble = r.verdictOf(p, rd)
 
 	if p.standsStill() {
-		p.share = 0
+		p.allotted = 0
 	}
 	// What a stuck consumer has not committed is lost with the next restart, even if it has fetched it.
-	if p.trouble && p.share == 0 && p.offset != uncommitted && p.verdict != FallingBehind {
+	if p.trouble && p.allotted == 0 && p.offset != uncommitted && p.verdict != FallingBehind {
 		p.skip(p.accounted, p.log.Start, r.now)
 	}
 
 	// A forecast holds only for the rate for which it was asked.
 	p.expiry = Never
 	expects := p.trouble || p.verdict == CatchingUp || p.verdict == NoMember
-	if expects && hadForecast && p.hasUnread() && (p.log.Probes[p.probe].Read == 0) == (p.share == 0) {
+	if expects && hadForecast && p.hasUnread() && (p.log.Probes[p.probe].Read == 0) == (p.allotted == 0) {
 		p.expiry = p.log.Findings[p.probe].Expiry
 	}
 	if p.verdict == CatchingUp && p.expiry <= expiryHorizon {
@@ -225,7 +225,7 @@ func (r *round) decide(p *position, rd *reader) {
 	}
 }
 
-func (r *round) verdictOf(p *position, rd *reader) (_ Verdict, _ Cause, trouble bool) {
+func (r *round) verdictOf(p *bookmark, rd *reader) (_ Verdict, _ Cause, trouble bool) {
 	waits := p.hasUnread() && (p.readable || p.held())
 	deleted := !p.hasUnread() && p.offset != uncommitted && p.accounted+1 < p.log.Start
 	recent := r.now-r.lastAlive <= memory
@@ -278,7 +278,7 @@ func (r *round) verdictOf(p *position, rd *reader) (_ Verdict, _ Cause, trouble 
 		return Unknown, Overdue, false
 	case rd.fallsBehind():
 		return FallingBehind, "", true
-	case rd.samples == 0, rd.growing > 0 && rd.read < keepingUpShare*rd.write:
+	case rd.samples == 0, rd.growing > 0 && rd.read < keepingUpRatio*rd.write:
 		return Unknown, ShortHistory, false
 	}
 	return CatchingUp, "", false

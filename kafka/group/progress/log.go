@@ -40,8 +40,8 @@ func (l *Log) Age(offset int64) float64 {
 		return 0
 	}
 	s := &l.Segments[i]
-	share := float64(max(offset-s.Base, 0)) / float64(s.End-s.Base)
-	return max(-(s.Begun + share*(s.Written-s.Begun)), 0)
+	fraction := float64(max(offset-s.Base, 0)) / float64(s.End-s.Base)
+	return max(-(s.Begun + fraction*(s.Written-s.Begun)), 0)
 }
 
 // Expiry returns the time until retention deletes a record that a consumer has not read, or Never. The consumer is at offset, and

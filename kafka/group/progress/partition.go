@@ -14,7 +14,7 @@ type Question struct {
 	Probes []Probe
 }
 
-// Probe asks about the records from a consumer's position on.
+// Probe asks about the records from a consumer's bookmark on.
 type Probe struct {
 	Offset   int64
 	Inspect  bool    // Whether Finding.Next and Readable are wanted.
@@ -44,7 +44,7 @@ type partition struct {
 	Question
 	Answer
 	topic    string
-	round    uint32 // The last in which a group had a position in it.
+	round    uint32 // The last in which a group had a bookmark in it.
 	arrivals []arrival
 	// The arrivals begin at firstEnd, which was the high watermark at firstSeen.
 	firstEnd            int64

@@ -4,19 +4,19 @@ const (
 	// sampleSpanMin is the least time between two samples of a reader's rates, and rateSpan about how far rates reach back.
 	sampleSpanMin = 4
 	rateSpan      = 30
-	// A reader falls behind if its lag has grown in growingMin samples in a row and it reads less than keepingUpShare of what is
+	// A reader falls behind if its lag has grown in growingMin samples in a row and it reads less than keepingUpRatio of what is
 	// written. One burst fills at most two. After growingMax samples any growth counts.
 	growingMin, growingMax = 2, 10
-	keepingUpShare         = 0.9
+	keepingUpRatio         = 0.9
 )
 
-// reader sums up the positions of one reader in one round. Its rates are measured from commit to commit, because the lag of any
+// reader sums up the bookmarks of one reader in one round. Its rates are measured from commit to commit, because the lag of any
 // consumer rises between two commits.
 type reader struct {
 	committedAt float64 // The newest of each.
 	anchorAt    float64
 	gap         float64 // The shortest time between two commits of a partition, or 0.
-	wait        float64 // That of the position that has advanced last.
+	wait        float64 // That of the bookmark that has advanced last.
 	movedAt     float64
 
 	read, write float64 // In records a second.
@@ -32,7 +32,7 @@ type reader struct {
 	jumped  bool // An offset has changed other than by reading, which spoils the sample.
 }
 
-func (rd *reader) addCommits(p *position, now float64) {
+func (rd *reader) addCommits(p *bookmark, now float64) {
 	rd.committedAt = max(rd.committedAt, p.committedAt)
 	rd.anchorAt = max(rd.anchorAt, p.anchorAt)
 	if gap := float64(p.gap); gap > 0 {
@@ -44,7 +44,7 @@ func (rd *reader) addCommits(p *position, now float64) {
 	rd.read += float64(p.read)
 }
 
-func (rd *reader) addMove(p *position) {
+func (rd *reader) addMove(p *bookmark) {
 	if p.movedAt > rd.movedAt {
 		rd.movedAt, rd.wait = p.movedAt, float64(p.wait)
 	}
@@ -55,16 +55,16 @@ func (rd *reader) tolerance(step float64) float64 {
 	return max(tolerance+step, 1.2*min(rd.gap, patience))
 }
 
-// isBehind reports whether a position had a backlog at its reader's last commit.
-func (rd *reader) isBehind(p *position, step float64) bool {
+// isBehind reports whether a bookmark had a backlog at its reader's last commit.
+func (rd *reader) isBehind(p *bookmark, step float64) bool {
 	return p.arrivedAt > 0 && rd.committedAt-p.arrivedAt > rd.tolerance(step)
 }
 
 // samplesNow reports whether the reader has made the commit that ends a sample.
 func (rd *reader) samplesNow() bool { return rd.committedAt-rd.anchorAt >= sampleSpanMin }
 
-// sample updates a position's rates at a commit of its reader.
-func (rd *reader) sample(p *position, r *round) {
+// sample updates a bookmark's rates at a commit of its reader.
+func (rd *reader) sample(p *bookmark, r *round) {
 	fresh := r.now-rd.committedAt <= r.step+sampleSpanMin
 	if !rd.samplesNow() || (p.anchorAt == 0 && !fresh) {
 		return
@@ -85,5 +85,5 @@ func (rd *reader) sample(p *position, r *round) {
 }
 
 func (rd *reader) fallsBehind() bool {
-	return rd.growing >= growingMax || (rd.growing >= growingMin && rd.read < keepingUpShare*rd.write)
+	return rd.growing >= growingMax || (rd.growing >= growingMin && rd.read < keepingUpRatio*rd.write)
 }

@@ -121,10 +121,10 @@ func (h *History) Report(id string, detailed bool, sees func(topic string) bool)
 		r.Members = len(g.membership.Members)
 	}
 
-	var shown []*position
-	var worst *position
-	for i := range g.positions {
-		if p := &g.positions[i]; sees(p.log.topic) {
+	var shown []*bookmark
+	var worst *bookmark
+	for i := range g.bookmarks {
+		if p := &g.bookmarks[i]; sees(p.log.topic) {
 			shown = append(shown, p)
 			if worst == nil || g.compare(p, worst) < 0 {
 				worst = p
@@ -157,13 +157,13 @@ func (h *History) Report(id string, detailed bool, sees func(topic string) bool)
 	return r, true
 }
 
-// isMinor reports whether a position says little about its group: the group has left its topic, or has never committed in it.
-func (g *group) isMinor(p *position) bool {
+// isMinor reports whether a bookmark says little about its group: the group has left its topic, or has never committed in it.
+func (g *group) isMinor(p *bookmark) bool {
 	return !p.trouble && (p.cause == NoCommit || (p.verdict == NoMember && !p.attended))
 }
 
-// compare puts the worse position first.
-func (g *group) compare(a, b *position) int {
+// compare puts the worse bookmark first.
+func (g *group) compare(a, b *bookmark) int {
 	if order := cmp.Or(compareFlags(b.trouble, a.trouble), compareFlags(g.isMinor(a), g.isMinor(b))); order != 0 {
 		return order
 	}
@@ -194,7 +194,7 @@ func (g *group) member(i int32) *Member {
 }
 
 // behind returns the age of the oldest unread record, if that is known.
-func (p *position) behind(now float64) (seconds float64, known bool) {
+func (p *bookmark) behind(now float64) (seconds float64, known bool) {
 	switch {
 	case !p.answered() || (p.offset == uncommitted && p.lag > 0 && !p.trouble):
 		return 0, false
@@ -204,13 +204,13 @@ func (p *position) behind(now float64) (seconds float64, known bool) {
 	return max(now-p.arrivedAt, 0), p.arrivedAt > 0
 }
 
-// standsStill reports whether the verdict says that the position does not advance, whatever its earlier rate was.
-func (p *position) standsStill() bool {
+// standsStill reports whether the verdict says that the bookmark does not advance, whatever its earlier rate was.
+func (p *bookmark) standsStill() bool {
 	return p.verdict == Stuck || p.verdict == Rebalancing || p.verdict == NoMember || p.cause == Overdue
 }
 
-// readRate returns the records a second that the position advances by, if that is known.
-func (p *position) readRate() (rate float64, known bool) {
+// readRate returns the records a second that the bookmark advances by, if that is known.
+func (p *bookmark) readRate() (rate float64, known bool) {
 	switch {
 	case !p.answered():
 		return 0, false
@@ -222,7 +222,7 @@ func (p *position) readRate() (rate float64, known bool) {
 	return float64(p.read), p.samples > 0
 }
 
-func (g *group) statusOf(p *position, now float64) Status {
+func (g *group) statusOf(p *bookmark, now float64) Status {
 	s := Status{Verdict: p.verdict, Cause: p.cause, Trouble: p.trouble, Skipped: p.skipped, Member: g.member(p.owner)}
 	if p.verdict == Rebalancing {
 		s.Member = cmp.Or(g.awaited(), s.Member)
@@ -243,7 +243,7 @@ func (g *group) statusOf(p *position, now float64) Status {
 	return s
 }
 
-func (g *group) partitionOf(p *position, now float64) Partition {
+func (g *group) partitionOf(p *bookmark, now float64) Partition {
 	out := Partition{Topic: p.log.topic, Partition: p.log.ID.Partition, Status: g.statusOf(p, now), Offset: p.offset,
 		Start: p.log.Start, Lag: p.lag, WriteRate: *rounded(p.log.Write), CommitInterval: *rounded(float64(p.gap))}
 	if rate, known := p.readRate(); known {
@@ -256,14 +256,14 @@ func (g *group) partitionOf(p *position, now float64) Partition {
 }
 
 // addFigures extends the status of a group's worst partition to the figures of all.
-func (g *group) addFigures(r *Report, positions []*position, now float64) {
+func (g *group) addFigures(r *Report, bookmarks []*bookmark, now float64) {
 	var lag int64
 	var read, growth, skippedAt, catchUp float64
 	answered, rated, expiry := true, false, Never
-	inUse := slices.ContainsFunc(positions, func(p *position) bool { return p.attended })
+	inUse := slices.ContainsFunc(bookmarks, func(p *bookmark) bool { return p.attended })
 
 	r.Skipped = 0
-	for _, p := range positions {
+	for _, p := range bookmarks {
 		r.Skipped += p.skipped
 		skippedAt = max(skippedAt, p.skippedAt)
 		if !p.answered() {

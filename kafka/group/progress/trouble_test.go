@@ -217,7 +217,7 @@ func TestRecordsDeletedDuringAnOutage(t *testing.T) {
 	// This client compares its offset with the log start, and so is never refused.
 	l := w.logs[0]
 	lost := l.start - l.committed
-	l.position = float64(l.start)
+	l.bookmark = float64(l.start)
 	w.join(1, prompt)
 	if r := w.troubled(6, Skipped); r.Skipped != lost {
 		t.Errorf("%d records were lost, but the group %s", lost, r.Summary)
@@ -271,8 +271,8 @@ func TestAccountedBytesAreNearTheHeap(t *testing.T) {
 				h.Observe(&o, bytesMax, func(model.ShardID) string { return "t" })
 			}
 			accounted = h.bytes
-			if positions, omitted := h.Size(); positions+omitted != 10_000 {
-				t.Fatalf("of 10000 positions, %d are counted as observed and %d as omitted", positions, omitted)
+			if bookmarks, omitted := h.Size(); bookmarks+omitted != 10_000 {
+				t.Fatalf("of 10000 bookmarks, %d are counted as observed and %d as omitted", bookmarks, omitted)
 			}
 			var answers []Answer
 			for _, q := range h.Questions() {

@@ -24,7 +24,7 @@ type world struct {
 type testLog struct {
 	write                float64
 	start                int64
-	end, position        float64
+	end, bookmark        float64
 	committed            int64
 	committedAt          float64
 	poison, markers      int64 // It cannot be read; none from here on is a record.
@@ -79,7 +79,7 @@ func (w *world) fill(records float64) {
 
 func (w *world) reset(offset int64) {
 	for _, l := range w.logs {
-		l.position, l.committed, l.committedAt = float64(offset), offset, w.now
+		l.bookmark, l.committed, l.committedAt = float64(offset), offset, w.now
 	}
 }
 
@@ -111,22 +111,22 @@ func (w *world) consume(m *testMember) {
 	budget := m.read
 	for i := 0; i < 2*len(m.partitions) && budget > 0; i++ {
 		l := w.logs[m.partitions[m.turn%len(m.partitions)]]
-		if int64(l.position) < l.start && !m.buffers {
-			l.missedFrom, l.missedTo, l.position = int64(l.position), l.start, float64(l.start)
+		if int64(l.bookmark) < l.start && !m.buffers {
+			l.missedFrom, l.missedTo, l.bookmark = int64(l.bookmark), l.start, float64(l.start)
 		}
 		if m.left <= 0 {
 			m.left = max(m.fetch, m.read/float64(len(m.partitions)))
 		}
-		got := min(budget, m.left, min(l.end, float64(min(l.poison, l.markers, l.open)))-l.position)
-		l.position += got
+		got := min(budget, m.left, min(l.end, float64(min(l.poison, l.markers, l.open)))-l.bookmark)
+		l.bookmark += got
 		if budget, m.left = budget-got, m.left-got; budget > 0 || m.left <= 0 {
 			m.turn, m.left = m.turn+1, 0
 		}
 	}
 	for _, p := range m.partitions {
 		l := w.logs[p]
-		if math.Mod(w.now, m.every) == 0 && (m.recommits || int64(l.position) > max(l.committed, 0)) {
-			l.committed, l.committedAt = int64(l.position), w.now
+		if math.Mod(w.now, m.every) == 0 && (m.recommits || int64(l.bookmark) > max(l.committed, 0)) {
+			l.committed, l.committedAt = int64(l.bookmark), w.now
 		}
 	}
 }

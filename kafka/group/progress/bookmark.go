@@ -5,12 +5,12 @@ const (
 	nobody      = -1 // In place of a member.
 	// streakMin is how many commits in a row show that consumers without a membership are at work. An operator's reset makes one.
 	streakMin = 3
-	// A position is stuck once consumers have restarted, or have gone back, attemptsMin times without getting further.
+	// A bookmark is stuck once consumers have restarted, or have gone back, attemptsMin times without getting further.
 	attemptsMin = 3
 )
 
-// position is the history of a group in a partition.
-type position struct {
+// bookmark is the history of a group in a partition.
+type bookmark struct {
 	log *partition
 
 	offset int64 // The committed offset, or uncommitted.
@@ -37,9 +37,9 @@ type position struct {
 	late       float32 // The age of the oldest unread record just before the offset last advanced.
 	stalled    float32 // For how long it has been attended, has had unread records and has not advanced.
 	rebalanced float32 // Rises while it waits for a rebalance, and falls otherwise.
-	read       float32 // In records a second, as are write and share.
+	read       float32 // In records a second, as are write and allotted.
 	write      float32
-	share      float32 // The part of its reader's rate that it can expect.
+	allotted   float32 // The part of its reader's rate that it can expect.
 	catchUp    float32 // The time until its reader is current, or 0.
 
 	verdict Verdict
@@ -66,13 +66,13 @@ type position struct {
 	unanswered bool // See Commit.
 }
 
-func newPosition(log *partition, c *Commit) position {
-	return position{log: log, offset: c.Offset, next: c.Offset, accounted: c.Offset, committedAt: c.At, expiry: Never,
+func newBookmark(log *partition, c *Commit) bookmark {
+	return bookmark{log: log, offset: c.Offset, next: c.Offset, accounted: c.Offset, committedAt: c.At, expiry: Never,
 		verdict: Unknown, cause: ShortHistory}
 }
 
 // observe takes in a group's commit. lastRound is the time of the last round.
-func (p *position) observe(c *Commit, owner int32, lastRound float64) {
+func (p *bookmark) observe(c *Commit, owner int32, lastRound float64) {
 	p.owner = owner
 	if c.Offset != p.offset {
 		p.countRewind(c.Offset, lastRound)
@@ -95,7 +95,7 @@ func (p *position) observe(c *Commit, owner int32, lastRound float64) {
 }
 
 // countRewind follows the changes of the offset, to find a member that reads the same records in a loop.
-func (p *position) countRewind(offset int64, now float64) {
+func (p *bookmark) countRewind(offset int64, now float64) {
 	// The rounds see each pass of a loop at other offsets, so a single step beyond reached proves nothing.
 	if p.owner == nobody || min(offset, p.offset) > p.reached {
 		p.reached, p.rewinds = 0, 0
@@ -108,13 +108,13 @@ func (p *position) countRewind(offset int64, now float64) {
 }
 
 // repeats reports whether a member reads the same records in a loop.
-func (p *position) repeats(now float64) bool {
+func (p *bookmark) repeats(now float64) bool {
 	since := now - p.rewoundAt
 	return p.rewinds == attemptsMin && p.attended && (since <= patience || (since <= memory && p.hasUnread()))
 }
 
 // observeQueue precedes observe for a share group. A change of its start offset counts as a commit.
-func (p *position) observeQueue(c *Commit, lastRound float64) {
+func (p *bookmark) observeQueue(c *Commit, lastRound float64) {
 	p.unanswered = c.Unanswered
 	if c.Unanswered {
 		c.Offset, c.Unfinished = p.offset, p.lag
@@ -127,8 +127,8 @@ func (p *position) observeQueue(c *Commit, lastRound float64) {
 }
 
 // ask adds a probe to the partition's question, unless the partition's own history says enough.
-func (p *position) ask() {
-	probe := Probe{Offset: p.next, Read: float64(p.share)}
+func (p *bookmark) ask() {
+	probe := Probe{Offset: p.next, Read: float64(p.allotted)}
 	if p.moved {
 		probe.Offset = p.offset
 	}
@@ -144,18 +144,18 @@ func (p *position) ask() {
 }
 
 // answered reports whether this round has the facts for a verdict.
-func (p *position) answered() bool { return p.log.Known && !p.unanswered }
+func (p *bookmark) answered() bool { return p.log.Known && !p.unanswered }
 
-func (p *position) hasUnread() bool { return p.next < p.log.End }
+func (p *bookmark) hasUnread() bool { return p.next < p.log.End }
 
 // overtaken reports whether records beyond the committed offset are deleted.
-func (p *position) overtaken() bool { return p.offset != uncommitted && p.offset+1 < p.log.Start }
+func (p *bookmark) overtaken() bool { return p.offset != uncommitted && p.offset+1 < p.log.Start }
 
 // held reports whether an open transaction holds back all unread records from a read_committed consumer.
-func (p *position) held() bool { return p.hasUnread() && p.next >= p.log.Stable }
+func (p *bookmark) held() bool { return p.hasUnread() && p.next >= p.log.Stable }
 
-// advance updates the position with what has happened in this round. byConsumer is false if no consumer can have committed.
-func (p *position) advance(r *round, byConsumer bool, readerRate float64) (jumped bool) {
+// advance updates the bookmark with what has happened in this round. byConsumer is false if no consumer can have committed.
+func (p *bookmark) advance(r *round, byConsumer bool, readerRate float64) (jumped bool) {
 	log := p.log
 	// The consumer of an empty log has no reason to commit, so each new history would find the same old loss.
 	if !p.seen && p.attended && p.offset != uncommitted && log.Start == log.End {
@@ -205,7 +205,7 @@ func (p *position) advance(r *round, byConsumer bool, readerRate float64) (jumpe
 }
 
 // setNext raises next.
-func (p *position) setNext(offset int64) {
+func (p *bookmark) setNext(offset int64) {
 	if offset > p.next {
 		p.next = offset
 		p.arrivedAt = 0
@@ -213,8 +213,8 @@ func (p *position) setNext(offset int64) {
 	}
 }
 
-// move ends the wait of a position whose offset has changed.
-func (p *position) move(r *round, jumped bool) {
+// move ends the wait of a bookmark whose offset has changed.
+func (p *bookmark) move(r *round, jumped bool) {
 	p.late = 0
 	if p.arrivedAt > 0 {
 		p.late = float32(r.now - p.arrivedAt)
@@ -241,7 +241,7 @@ func (p *position) move(r *round, jumped bool) {
 //
 // That a commit lies below the log start proves nothing, since a consumer may have the records in its buffers. It takes a refused
 // fetch, or a deletion while no consumer ran. A fetch names no group, so the jump must also be longer than reading explains.
-func (p *position) countSkip(r *round, readerRate float64) bool {
+func (p *bookmark) countSkip(r *round, readerRate float64) bool {
 	log, from := p.log, p.accounted
 	if r.share { // Its leader moves the start offset along with the log's.
 		return p.arrivedAt > 0 && p.offset == log.Start && p.skip(from, log.Start, r.now)
@@ -265,7 +265,7 @@ func (p *position) countSkip(r *round, readerRate float64) bool {
 }
 
 // skip counts the offsets [from, to) as deleted unread, and reports whether there are any.
-func (p *position) skip(from, to int64, now float64) bool {
+func (p *bookmark) skip(from, to int64, now float64) bool {
 	// A single offset that was never looked at is most likely the marker after the last record.
 	if to <= from || (to == from+1 && !p.readable) {
 		return false
@@ -276,7 +276,7 @@ func (p *position) skip(from, to int64, now float64) bool {
 	return true
 }
 
-func (p *position) forgetRates() {
+func (p *bookmark) forgetRates() {
 	p.anchorAt, p.samples, p.growing = 0, 0, 0
-	p.read, p.write, p.share, p.catchUp = 0, 0, 0, 0
+	p.read, p.write, p.allotted, p.catchUp = 0, 0, 0, 0
 }
