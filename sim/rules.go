@@ -136,7 +136,7 @@ var rules = append([]rule{
 	{"a leader's answer goes to its question", ownLogs},
 	{"a leader answers from the partition's own log", ownLogs},
 	{"each log is described anew", ownLogs},
-	{"a position stays with its partition", ownLogs},
+	{"a bookmark stays with its partition", ownLogs},
 
 	// Transactions.
 	{"OffsetFetch is stable", chainDelays},
@@ -232,5 +232,5 @@ var rare = []string{
 	"a node in doubt vouches for no other", "the leader's receipt ends no distrust",
 	"a wrong length is no interrupted write",
 	"a follower keeps its records while its receipts load",
-	"a position stays with its partition",
+	"a bookmark stays with its partition",
 }
