@@ -47,7 +47,7 @@ bench-figures: build
 	rm -rf $(FIGURES) && mkdir -p $(FIGURES)
 	$(MEASURE) -save $(FIGURES)/load.json -rows throughput,overload,latency -warm-max 4m -repeats 2 -mb 600 \
 		-throughput-partitions 100 -overload-producers 8,32 -latency-time 20s -chart $(FIGURES)/latency.svg
-	$(MEASURE) -save $(FIGURES)/one-broker.json -rows one-broker -warm-max 4m -repeats 3
+	$(MEASURE) -save $(FIGURES)/one-broker.json -rows one-broker,one-broker-fsync -warm-max 4m -repeats 3
 	$(MEASURE) -save $(FIGURES)/production.json -rows production,catchup -warm-max 7m -repeats 2 -part 1 -part 2 \
 		-systems millrace,defaults,kafka
 	$(MEASURE) -save $(FIGURES)/fsync.json -rows production -part 3 -part 4 -systems millrace

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"net"
 	"slices"
 	"strconv"
@@ -47,6 +48,7 @@ type admin struct {
 	prefix            string            // Prefix of this run's topic names.
 	replicas          int               // of each topic; 0 leaves it to the cluster
 	configs           map[string]string // of each topic, over those of the workload
+	fromPageCache     bool              // A topic without a flush config gets one that asks for no fsync.
 	effective         map[string]string // All configs of the topic that was last created, as the cluster reported them.
 	created           []string          // The topics that deleteTopics has yet to delete.
 	topicCount        int               // The topics named so far; their names end in this number.
@@ -118,6 +120,10 @@ func (a *admin) createTopics(ctx context.Context, count, partitions int, configs
 		for k, v := range each {
 			values[k] = &v
 		}
+	}
+
+	if a.fromPageCache && values["flush.messages"] == nil && values["flush.ms"] == nil {
+		values["flush.messages"] = new(strconv.Itoa(math.MaxInt64))
 	}
 
 	topics := make([]*topic, count)

@@ -37,3 +37,13 @@ func Identify(ctx context.Context, o Options) string {
 	}
 	return ""
 }
+
+// fsyncsAlone reports whether the cluster is millrace without a flush interval, so that a topic of one replica fsyncs for acks=all.
+func (a *admin) fsyncsAlone(ctx context.Context) bool {
+	probe := a.prefix + "probe"
+	created, _ := a.adm.ValidateCreateTopics(ctx, 1, -1, nil, probe)
+	configs := created[probe].Configs
+	_, isMillrace := configs[keepConfig]
+	unset := func(name string) bool { return configs[name].Source == kmsg.ConfigSourceDefaultConfig }
+	return isMillrace && unset("flush.messages") && unset("flush.ms")
+}

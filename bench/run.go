@@ -61,9 +61,11 @@ type Options struct {
 	OnInterval   func(part string, i Interval, first bool)
 	Replicas     int               // The replication factor of the topics; 0 leaves it to the cluster.
 	TopicConfigs map[string]string // These override the workload's.
-	Parts        []int             // The numbers of the parts to run, from 1; nil runs all.
-	Version      string            // This program's version, for the result.
-	Dialer       wire.Dialer       // for the Kafka protocol
+	// FromPageCache spares topics the fsync that millrace makes by default for acks=all on one replica, and other brokers do not.
+	FromPageCache bool
+	Parts         []int       // The numbers of the parts to run, from 1; nil runs all.
+	Version       string      // This program's version, for the result.
+	Dialer        wire.Dialer // for the Kafka protocol
 	// Progress, if not nil, is called about twice a second from one goroutine.
 	Progress func(Status)
 	// Say, if not nil, gets a line about a wait that lasts longer than usual.
@@ -294,6 +296,7 @@ func (r *runner) connectAdmin(ctx context.Context) (err error) {
 	if err == nil {
 		r.replicas = r.options.Replicas
 		r.configs = r.options.TopicConfigs
+		r.fromPageCache = r.options.FromPageCache && r.fsyncsAlone(ctx)
 	}
 	return err
 }

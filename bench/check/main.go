@@ -148,8 +148,8 @@ func brokers(ctx context.Context, o options, work string, binaries map[string]st
 		placement = compare.Unpinned
 	}
 	report, err := compare.Run(ctx, compare.Options{
-		A:   peer.Millrace("this tree", binaries["this"], "", nil),
-		B:   peer.Millrace("base", binaries["base"], "", nil),
+		A:   peer.Millrace("this tree", binaries["this"], "", peer.FromPageCache()),
+		B:   peer.Millrace("base", binaries["base"], "", peer.FromPageCache()),
 		Out: out, Command: "bench/check",
 		Plan: compare.Plan{Workloads: workloads, Rounds: o.rounds, Placements: []string{placement}, Scale: checkScale},
 		Say:  func(line string) { fmt.Println(line) },

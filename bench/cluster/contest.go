@@ -27,6 +27,7 @@ type contestRow struct {
 	systems []string
 	racks   string
 	oneNode bool
+	fsyncs  bool // see rig
 	run     func(*contest, context.Context) error
 }
 
@@ -34,6 +35,7 @@ func contestRows() []contestRow {
 	sides := []string{millrace, plain, other, kafka, kafkaTLS}
 	return []contestRow{
 		{name: "one-broker", systems: []string{millrace, other, kafka}, oneNode: true, run: (*contest).oneBroker},
+		{name: "one-broker-fsync", systems: []string{millrace, kafka}, oneNode: true, fsyncs: true, run: (*contest).oneBrokerWithFsync},
 		{name: "throughput", systems: sides, run: (*contest).throughput},
 		{name: "kafka-tools", systems: sides, run: (*contest).kafkaTools},
 		{name: "links", systems: []string{millrace, compressed}, racks: "abc", run: (*contest).links},
@@ -83,7 +85,7 @@ func (o *options) holdContests(ctx context.Context, dir string, t *table) (failu
 		// Kafka would otherwise remove the files of a phase a minute later, in another system's turn.
 		soon := []string{"log.segment.delete.delay.ms=100", "log.initial.task.delay.ms=1000"}
 		// Its default of 50 would make clients that connect together repeat their SYN a second later.
-		nodes := rig{racks: r.racks, oneNode: r.oneNode, kafkaSettings: append(soon, "socket.listen.backlog.size=4096")}
+		nodes := rig{racks: r.racks, oneNode: r.oneNode, fsyncs: r.fsyncs, kafkaSettings: append(soon, "socket.listen.backlog.size=4096")}
 		k.each(ctx, "starting", rowTimeout, func(c *cluster, ctx context.Context) error {
 			c.row = r.name
 			c.say("starting")

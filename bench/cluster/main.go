@@ -34,6 +34,7 @@ type row struct {
 // rig is what a row needs besides three ordinary nodes.
 type rig struct {
 	oneNode  bool
+	fsyncs   bool // One replica fsyncs for acks=all: millrace by default, and Kafka by a setting. Otherwise neither does.
 	confined bool // Each node has a volume and a memory limit, whatever the directory is.
 	settings []string
 

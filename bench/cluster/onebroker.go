@@ -7,7 +7,7 @@ import (
 	"millrace/bench"
 )
 
-// The row in this file has the costs that replication would hide. Its loads are short, so that several repeats fit in minutes.
+// The rows in this file have the costs that replication would hide. Their loads are short, so that several repeats fit in minutes.
 const (
 	shortTime    = 3 * time.Second
 	shortWarmUp  = time.Second
@@ -40,6 +40,16 @@ func shortLoads() []shortLoad {
 	}
 }
 
+// fsyncedLoads are the producers of shortLoads and one of many partitions, for brokers that fsync before they acknowledge.
+func fsyncedLoads() []shortLoad {
+	return []shortLoad{
+		{name: "fsync large batches", workload: "P1", part: 1, bytes: 1e9, report: (*cluster).reportProduce},
+		{name: "fsync single records", workload: "P3", part: 1, report: (*cluster).reportRequests},
+		{name: "fsync 2,000 requests/s", workload: "L1", part: 1, report: (*cluster).reportLatency},
+		{name: "fsync 100 partitions", workload: "P4", part: 1, report: (*cluster).reportProduce},
+	}
+}
+
 func (l shortLoad) options(system string) bench.Options {
 	o := bench.Options{
 		Workload:  l.workload,
@@ -63,11 +73,21 @@ func (k *contest) oneBroker(ctx context.Context) error {
 	for _, c := range k.clusters {
 		c.report("one broker: start to ready, s", c.startTime.Seconds())
 	}
+	k.runShort(ctx, "one-broker", shortLoads())
+	return nil
+}
 
+// oneBrokerWithFsync measures what millrace's default costs a single broker.
+func (k *contest) oneBrokerWithFsync(ctx context.Context) error {
+	k.runShort(ctx, "one-broker-fsync", fsyncedLoads())
+	return nil
+}
+
+func (k *contest) runShort(ctx context.Context, row string, loads []shortLoad) {
 	k.warm(ctx, func(c *cluster, ctx context.Context) error {
 		return c.untilWarm(func() (bench.JVMTime, error) {
 			before := bench.ReadJVMTime(c.pids()...)
-			for _, l := range shortLoads() {
+			for _, l := range loads {
 				o := l.options(c.system)
 				o.ColdMemory = true
 				if _, err := c.runWorkload(ctx, o); err != nil {
@@ -79,7 +99,7 @@ func (k *contest) oneBroker(ctx context.Context) error {
 	})
 
 	var phases []phase
-	for _, l := range shortLoads() {
+	for _, l := range loads {
 		phases = append(phases, func(c *cluster, ctx context.Context) error {
 			parts, err := c.runWorkload(ctx, l.options(c.system))
 			if err == nil {
@@ -88,8 +108,7 @@ func (k *contest) oneBroker(ctx context.Context) error {
 			return err
 		})
 	}
-	k.alternate(ctx, "one-broker", phases)
-	return nil
+	k.alternate(ctx, row, phases)
 }
 
 func (c *cluster) reportProduce(name string, f *bench.Figures) {

@@ -38,6 +38,9 @@ func (o *options) specOf(ctx context.Context, system string, r rig, progress io.
 	}
 
 	if isKafka(system) {
+		if r.fsyncs {
+			common = append(common, "log.flush.interval.messages=1")
+		}
 		say := func(line string) { fmt.Fprintln(progress, line) }
 		spec, err := peer.TunedKafka(ctx, o.kafkaHome, slices.Concat(common, r.kafkaSettings, o.kafkaSettings), say)
 		if err == nil && clustered {
@@ -46,6 +49,9 @@ func (o *options) specOf(ctx context.Context, system string, r rig, progress io.
 		return spec, err
 	}
 
+	if !r.fsyncs {
+		common = peer.FromPageCache(common...)
+	}
 	if clustered {
 		common = append(common, "millrace.cluster.secret.file="+o.secret)
 	}

@@ -166,6 +166,7 @@ func (c *comparison) load(id string) bench.Options {
 		o = c.Load
 	}
 	o.Workload, o.File, o.Scale, o.Version, o.Histograms, o.Progress = id, c.file(id), c.Plan.Scale, c.Version, true, c.progress
+	o.FromPageCache = true
 	return o
 }
 

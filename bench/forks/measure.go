@@ -134,7 +134,7 @@ func (v variant) prepare(ctx context.Context, dir string, count int) ([]*peer.Pr
 	if count > 1 {
 		settings = append(settings, "default.replication.factor=3", "min.insync.replicas=2")
 	}
-	return peer.Millrace("millrace", self, "", settings).Cluster(ctx, dir, count)
+	return peer.Millrace("millrace", self, "", peer.FromPageCache(settings...)).Cluster(ctx, dir, count)
 }
 
 // run returns the figures of the load, or of its neighbour if it has one.

@@ -3,6 +3,7 @@ package peer
 import (
 	"context"
 	"fmt"
+	"math"
 	"net"
 	"path/filepath"
 	"slices"
@@ -88,6 +89,12 @@ func Running(address string, pids ...int) *Spec {
 		s.fixed.pid, s.PeerPIDs = pids[0], pids[1:]
 	}
 	return s
+}
+
+// FromPageCache returns settings by which millrace acknowledges from the page cache even with one replica, as Kafka and Mosquitto do,
+// followed by others, which may override them.
+func FromPageCache(others ...string) []string {
+	return append([]string{"log.flush.interval.messages=" + strconv.Itoa(math.MaxInt64)}, others...)
 }
 
 // Millrace returns the spec of a millrace broker, which runs as `binary serve` with the given KEY=VALUE settings. Unless they

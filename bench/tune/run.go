@@ -158,7 +158,7 @@ func (m *machine) measure(ctx context.Context, v Variant, at Progress) ([]Measur
 	if len(dirs) > 1 {
 		settings = append(slices.Clone(settings), "log.dirs="+strings.Join(dirs, "/data,")+"/data")
 	}
-	spec := peer.Millrace("millrace", m.options.Binary, m.options.Version, settings)
+	spec := peer.Millrace("millrace", m.options.Binary, m.options.Version, peer.FromPageCache(settings...))
 	p, err := spec.Start(ctx, dir, nil)
 	if err != nil {
 		if ctx.Err() != nil {

@@ -335,7 +335,7 @@ func sides(ctx context.Context, a *base.App, cmd *cobra.Command, f *compareFlags
 	if short := base.Revision(); len(short) > shortCommit {
 		version += " " + short[:shortCommit]
 	}
-	o.A = peer.Millrace("millrace", binary, version, f.settings)
+	o.A = peer.Millrace("millrace", binary, version, peer.FromPageCache(f.settings...))
 	running := strings.Contains(f.against, ":") && !strings.Contains(f.against, "/")
 	switch {
 	case f.home != "" && f.against != "kafka":
@@ -349,7 +349,7 @@ func sides(ctx context.Context, a *base.App, cmd *cobra.Command, f *compareFlags
 	case f.against == "mosquitto":
 		o.B, err = peer.Mosquitto(ctx, f.others)
 	case f.against == "millrace":
-		o.B = peer.Millrace("millrace again", binary, version, f.others)
+		o.B = peer.Millrace("millrace again", binary, version, peer.FromPageCache(f.others...))
 	case strings.Contains(f.against, "/"):
 		o.B, err = otherMillrace(ctx, f.against, f.others)
 	case running:
@@ -369,7 +369,7 @@ func otherMillrace(ctx context.Context, path string, settings []string) (*peer.S
 	if err != nil {
 		return nil, base.Usagef("--against %s is not a millrace binary: %w", path, err)
 	}
-	return peer.Millrace("other millrace", path, strings.TrimSpace(string(out)), settings), nil
+	return peer.Millrace("other millrace", path, strings.TrimSpace(string(out)), peer.FromPageCache(settings...)), nil
 }
 
 func compareLine(p compare.Progress) string {

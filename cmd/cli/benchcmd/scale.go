@@ -94,7 +94,7 @@ func scaleBrokers(ctx context.Context, a *base.App, cmd *cobra.Command, f *compa
 	if err != nil {
 		return err
 	}
-	o.Brokers = []*peer.Spec{peer.Millrace("millrace", binary, a.Version, f.settings)}
+	o.Brokers = []*peer.Spec{peer.Millrace("millrace", binary, a.Version, peer.FromPageCache(f.settings...))}
 	var other *peer.Spec
 	switch {
 	case f.home != "" && f.against != "kafka":
