@@ -253,15 +253,20 @@ func TestStatusCausesNoDenialForAMonitor(t *testing.T) {
 	}
 }
 
-func TestSecureRequiresTwoReplicasOfThreeNodes(t *testing.T) {
+func TestSecureGivesAnAddedNodeTheMinISROfTheOthers(t *testing.T) {
+	const setting = "\nmin.insync.replicas=3\n"
 	s := newSecured(t)
-	for _, line := range []string{"three --cluster a,b,c", "three --cluster a,b,c,d", "two --cluster a,b", "two --cluster a,b,c"} {
-		s.want(0, "", "", "secure --dir DIR/"+line)
+	s.want(0, "", "", "secure --dir DIR/three --cluster a,b,c")
+	first := s.read("three/node1/broker.properties")
+	if strings.Contains(first, "min.insync.replicas") {
+		t.Errorf("a new cluster overrides the default:\n%s", first)
 	}
-	// A node that is added agrees with the others.
-	for dir, want := range map[string]bool{"": false, "three/node1": true, "three/node4": true, "two/node1": false, "two/node3": false} {
-		if got := strings.Contains(s.read(dir+"/broker.properties"), "\nmin.insync.replicas=2\n"); got != want {
-			t.Errorf("%q has min.insync.replicas=2: %v", dir, got)
-		}
+
+	if err := os.WriteFile(filepath.Join(s.dir, "three/node1/broker.properties"), []byte(first+setting), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	s.want(0, "", "", "secure --dir DIR/three --cluster a,b,c,d")
+	if added := s.read("three/node4/broker.properties"); !strings.Contains(added, setting) {
+		t.Errorf("the added node lacks the setting:\n%s", added)
 	}
 }

@@ -10,6 +10,14 @@ import (
 	"millrace/test/lab"
 )
 
+// minISR returns the value and the source of a topic's min.insync.replicas, as node 1 describes them.
+func (o operated) minISR(topic string) string {
+	request := &kmsg.DescribeConfigsRequest{Resources: []kmsg.DescribeConfigsRequestResource{
+		{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: topic, ConfigNames: []string{"min.insync.replicas"}}}}
+	described := o.Node(1).Request(o, request, 4).(*kmsg.DescribeConfigsResponse).Resources[0].Configs[0]
+	return *described.Value + " " + described.Source.String()
+}
+
 func TestN190ThreeNodesAtTheirDefaultsRefuseAcksAllWithOneCopy(t *testing.T) {
 	t.Parallel()
 	c := bt.NewCluster(t, 3)
@@ -20,15 +28,8 @@ func TestN190ThreeNodesAtTheirDefaultsRefuseAcksAllWithOneCopy(t *testing.T) {
 	two := lab.Partition{Lab: l, Topic: c.NewTopic(t, nil, []int32{1, 2})}
 	chosen := lab.Partition{Lab: l, Topic: c.NewTopic(t, lab.WithMinISR(1), []int32{1, 2, 3})}
 
-	request := &kmsg.DescribeConfigsRequest{}
-	for _, p := range []lab.Partition{three, two, chosen} {
-		request.Resources = append(request.Resources, kmsg.DescribeConfigsRequestResource{
-			ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: p.Topic.Name, ConfigNames: []string{"min.insync.replicas"}})
-	}
-	var described []string
-	for _, r := range leader.Request(t, request, 4).(*kmsg.DescribeConfigsResponse).Resources {
-		described = append(described, *r.Configs[0].Value+" "+r.Configs[0].Source.String())
-	}
+	o := operated{t, c}
+	described := []string{o.minISR(three.Topic.Name), o.minISR(two.Topic.Name), o.minISR(chosen.Topic.Name)}
 	bt.RequireSlice(t, "min.insync.replicas", described, []string{"2 DEFAULT_CONFIG", "1 DEFAULT_CONFIG", "1 DYNAMIC_TOPIC_CONFIG"})
 
 	c.Node(3).Stop(t)

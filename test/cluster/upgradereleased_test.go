@@ -48,7 +48,13 @@ func TestN62RollingUpgradeFromTheLastRelease(t *testing.T) {
 			roll(released, o.Node(1))
 			roll("", o.Node(3))
 			roll("", o.Node(1))
+			o.cli(0, "topic create plain -r 3")
+			if o.featureLevel() < cluster.LevelSafeAcks {
+				o.is("min.insync.replicas below its level", o.minISR("plain"), "1 DEFAULT_CONFIG")
+				o.cli(0, "cluster upgrade --dry-run", "min.insync.replicas", "fsync")
+			}
 			o.upgradeFromRelease()
+			brokertest.Eventually(t, "the default of min.insync.replicas applies", func() bool { return o.minISR("plain") == "2 DEFAULT_CONFIG" })
 			verify()
 		})
 	}

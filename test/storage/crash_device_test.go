@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -76,7 +77,7 @@ func (d *device) comeBack() {
 	}
 }
 
-// TestDevicePowerCuts runs the load of TestCrashes on ext4 and XFS, with every record fsynced before it is acknowledged. It
+// TestDevicePowerCuts runs the load of TestCrashes on ext4 and XFS, with flush.messages=1 and at the defaults. It
 // shuts the file system down, either during the broker's writes or after the broker was killed. Unsynced data is lost, as a
 // file of the test's own proves, and nothing else is. The test needs permission to mount. The broker is frozen first: an fsync
 // in progress while ext4 aborts its journal may succeed without persisting anything, and in a real power cut no client would
@@ -86,10 +87,15 @@ func TestDevicePowerCuts(t *testing.T) {
 	if bt.Outside() != "" {
 		t.Skip("needs a file system of its own")
 	}
-	for _, kind := range []string{"ext4", "xfs"} {
-		t.Run(kind, func(t *testing.T) {
+	for _, name := range []string{"ext4", "xfs", "ext4 at the defaults", "xfs at the defaults"} {
+		t.Run(name, func(t *testing.T) {
+			kind, _, atDefaults := strings.Cut(name, " ")
 			d := newDevice(t, kind)
-			b, err := bt.Launch(d.path, crashSettings("log.flush.interval.messages", "1"))
+			settings := crashSettings("log.flush.interval.messages", "1")
+			if atDefaults {
+				settings = crashSettings()
+			}
+			b, err := bt.Launch(d.path, settings)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -209,9 +209,9 @@ func (m *crashMachine) end(round int) {
 
 // crashSettings returns the settings for a crashMachine's broker. Members learn of a rebalance quickly. A member that left
 // while the broker was down stays in its group until its session expires.
-func crashSettings(name, value string) map[string]string {
-	return bt.ConsumerSettings("group.consumer.session.timeout.ms", "3000",
-		"group.consumer.heartbeat.interval.ms", "100", "auto.create.topics.enable", "false", name, value)
+func crashSettings(more ...string) map[string]string {
+	return bt.ConsumerSettings(append([]string{"group.consumer.session.timeout.ms", "3000",
+		"group.consumer.heartbeat.interval.ms", "100", "auto.create.topics.enable", "false"}, more...)...)
 }
 
 // crashRounds calls round MILLRACE_TEST_CRASH_ROUNDS times (default few), stopping early if MILLRACE_TEST_TIME has passed. It
