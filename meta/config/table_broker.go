@@ -293,7 +293,7 @@ func brokerOwn() []*Definition {
 				"more than a year ahead of them. Retention depends on the clock, so turn this off only if you are sure that " +
 				"the clock is correct."},
 		{Name: "millrace.meta.fsync", Type: Bool, Default: "true",
-			Doc: "Whether changes to topics and settings are fsynced before they are acknowledged. " +
+			Doc: "Whether changes to topics and settings, and by default records with acks=all, are fsynced before they are acknowledged. " +
 				"If false, a power failure may lose the latest changes; killing the process does not."},
 	}
 	list = append(list, brokerLogging()...)
