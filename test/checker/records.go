@@ -147,7 +147,12 @@ func (s *shape) fill(r *kgo.Record, tag []byte, sizeMax int) {
 }
 
 // Value repeats the id, so that a reader can verify every byte.
-func (id RecordID) Value() []byte { return bytes.Repeat(id.tag(), 1+int(id.Number%100)) }
+func (id RecordID) Value() []byte {
+	if id.Producer >= firstBulkyProducer && id.Number%64 == 63 {
+		return bytes.Repeat(id.tag(), 30_000/idBytes)
+	}
+	return bytes.Repeat(id.tag(), 1+int(id.Number%100))
+}
 
 func (id RecordID) tag() []byte {
 	return binary.BigEndian.AppendUint32([]byte{id.Producer, byte(id.Guarantee)}, id.Number)

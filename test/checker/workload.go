@@ -1,6 +1,7 @@
 package checker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -69,7 +70,11 @@ func NewWorkload(l *lab.Lab, led int, configs map[string]string) *Workload {
 	w.appendTime = all["message.timestamp.type"] == "LogAppendTime"
 	w.tiered = all["remote.storage.enable"] == "true"
 	w.Topic = l.NewTopic(l.T, all, w.Replicas...)
-	ctx, cancel := context.WithCancel(l.T.Context())
+	return w.open()
+}
+
+func (w *Workload) open() *Workload {
+	ctx, cancel := context.WithCancel(w.Lab.T.Context())
 	w.WhileOpen = ctx
 	w.WhileProducing, w.StopProducing = context.WithCancel(ctx)
 	w.Close = sync.OnceFunc(func() {
@@ -146,10 +151,10 @@ func (w *Workload) startProducer(next RecordID, record func(RecordID) *kgo.Recor
 		for range w.shape.burst() {
 			next.Number++
 			id, r := next, w.Vary(next, record(next), sizeMax)
-			r.Partition = partition
+			r.Partition = cmp.Or(r.Partition, partition)
 			client.TryProduce(context.Background(), r, func(r *kgo.Record, err error) {
 				if err == nil {
-					w.Ack(LogSlot{partition, r.Offset}, id)
+					w.Ack(LogSlot{r.Partition, r.Offset}, id)
 				} else if !errors.Is(err, kgo.ErrMaxBuffered) {
 					w.Report("producer gave up", "%+v for partition %d: %v", id, partition, err)
 				}

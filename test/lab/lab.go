@@ -29,6 +29,7 @@ type Lab struct {
 	Unaware    sync.Map                         // a set of nodes; see UpToDate
 	MQTTPause  time.Duration                    // how long an MQTT publisher rests after about 8 messages; 0 means 15 ms
 	Slowdown   time.Duration                    // a factor for the pauses of all clients; 0 means 1
+	Speedup    time.Duration                    // a divisor for the same pauses; 0 means 1
 	Variety    *Variety                         // if set, the workloads draw their records and the settings of their clients
 }
 
@@ -39,7 +40,9 @@ type Variety struct {
 }
 
 // Paced returns how long a client rests between two steps.
-func (l *Lab) Paced(pause time.Duration) time.Duration { return pause * max(l.Slowdown, 1) }
+func (l *Lab) Paced(pause time.Duration) time.Duration {
+	return pause * max(l.Slowdown, 1) / max(l.Speedup, 1)
+}
 
 // Set gives all nodes a setting.
 func (l *Lab) Set(name, value string) {

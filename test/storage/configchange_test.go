@@ -1,40 +1,26 @@
 package storage
 
 import (
-	"context"
 	"math/rand/v2"
-	"sync"
-	"sync/atomic"
 	"testing"
 
-	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	bt "millrace/test/brokertest"
+	"millrace/test/checker"
 )
 
 // TestConfigsChangeUnderLoad randomly sets and deletes configs of a topic, of the broker and of all brokers while the topic is
 // written and read. No record may be lost, duplicated or damaged, and in the end the defaults apply.
 func TestConfigsChangeUnderLoad(t *testing.T) {
 	const changes, partitions = 150, 2
-	ctx := t.Context()
 	b := bt.Start(t, bt.ConsumerSettings("log.retention.check.interval.ms", "20", "log.segment.delete.delay.ms", "50"))
-	topic := b.NewTopic(t, partitions, nil)
-	c := bt.Dial(t, b.Addr)
-	clients, stopClients := context.WithCancel(ctx)
-	defer stopClients()
-	var writing, reading sync.WaitGroup
-	var over atomic.Bool
-	writers := make([]*numbered, partitions)
-	for p := range writers {
-		writers[p] = &numbered{partition: int32(p), idempotent: true}
-		writing.Go(func() { writers[p].produce(t, ctx, b.Addr, topic.Name, &over) })
-	}
-	groups := []*readers{{name: bt.FreshName("classic")}, {name: bt.FreshName("modern"), protocol: []kgo.Opt{kgo.ServerSideBalancer()}}}
-	for _, g := range groups {
-		g.committed, g.seen = make([]atomic.Int64, partitions), make([]offsetSet, partitions)
-		reading.Go(func() { g.member(t, clients, b, topic) })
-	}
+	l := &load{Workload: checker.NewAlone(t, b, partitions, nil), expires: true}
+	defer l.Close()
+	l.StartBulkyProducer(true, 0)
+	l.StartBulkyProducer(true, 0)
+	l.startGroups(partitions, 1, 0)
+	topic, c := l.Topic, bt.Dial(t, b.Addr)
 	configs := [][]string{ // topic config, broker config, values
 		{"segment.bytes", "log.segment.bytes", "1048576", "2000000"},
 		{"segment.ms", "log.roll.ms", "1", "50", "86400000"},
@@ -83,23 +69,13 @@ func TestConfigsChangeUnderLoad(t *testing.T) {
 			t.Errorf("%s is %s from %v in the end", config[0], *got.Value, got.Source)
 		}
 	}
-	for _, n := range writers { // these records are retained, so readers find them
-		least := n.acked.Load() + 50
-		bt.Eventually(t, "the writers go on", func() bool { return t.Failed() || n.acked.Load() >= least })
+	for p := range int32(partitions) { // These records are retained, so the groups find them.
+		least := l.Mark().Ends[p] + 50
+		l.Await("the producers go on", func() bool { return l.Mark().Ends[p] >= least })
 	}
-	over.Store(true)
-	writing.Wait()
-	awaitRead(t, groups, writers)
-	stopClients()
-	reading.Wait()
-	check := func() {
-		t.Helper()
-		for _, n := range writers {
-			n.check(t, b, topic)
-		}
-	}
-	check()
+	l.finishReading()
+	l.VerifyRetained()
 	b.Kill(t)
 	b.Restart(t)
-	check()
+	l.VerifyRetained()
 }

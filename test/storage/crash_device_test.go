@@ -101,7 +101,7 @@ func TestDevicePowerCuts(t *testing.T) {
 			}
 			t.Cleanup(b.End)
 			m := newCrashMachine(t, b)
-			defer m.stop()
+			defer m.Close()
 			unsynced := filepath.Join(d.path, "unsynced")
 			lost := 0
 			rounds := crashRounds(t, 2, func(round int) {
@@ -117,15 +117,13 @@ func TestDevicePowerCuts(t *testing.T) {
 				}
 				d.cut()
 				b.Kill(t)
-				due := m.due()
 				d.comeBack()
 				if got, _ := os.ReadFile(unsynced); !bytes.Equal(got, content) {
 					lost++ // unless the kernel had just written it back
 				}
-				b.Restart(t)
-				m.check(due)
+				m.restart()
 			})
-			m.finish()
+			m.Verify()
 			t.Logf("%d power cuts on %s, of which %d took what was not synced", rounds, kind, lost)
 			if lost == 0 {
 				t.Error("no cut took anything: this proves nothing")

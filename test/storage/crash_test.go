@@ -2,159 +2,65 @@ package storage
 
 import (
 	"bytes"
-	"context"
 	"fmt"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kgo"
-
 	"millrace/diskio"
 	bt "millrace/test/brokertest"
+	"millrace/test/checker"
 )
 
 // crashMachine is a broker under a mixed load that is killed again and again.
 type crashMachine struct {
-	t       *testing.T
-	ctx     context.Context
-	b       *bt.Broker
-	topic   bt.Topic
-	writers []*numbered
-	groups  []*readers
-	simple  *readers // offsets without members: many changes of the cluster state
-	topics  comings
-
-	over    atomic.Bool // stops the producers
-	stop    context.CancelFunc
-	writing sync.WaitGroup
-	others  sync.WaitGroup
+	load
+	t *testing.T
+	b *bt.Broker
 }
 
-// dues is the state that a killed broker must have after its restart.
-type dues struct {
-	committed  [][]int64
-	made, gone []string
-}
-
-// newCrashMachine starts the load: a producer for each partition (every third without idempotence), a group of each protocol
-// with three members and a fourth that joins and leaves, standalone commits, and topic creations and deletions.
+// newCrashMachine starts the load: producers with and without idempotence and compression, a group of each protocol with three
+// members and a fourth that joins and leaves, standalone commits, and topic creations and deletions.
 func newCrashMachine(t *testing.T, b *bt.Broker) *crashMachine {
-	const partitions, members = 9, 3
-	m := &crashMachine{
-		t:      t,
-		b:      b,
-		topic:  b.NewTopic(t, partitions, map[string]string{"segment.bytes": "1048576", bt.KeepCompressed: "true"}),
-		topics: comings{gone: map[string]bool{}},
+	const partitions = 9
+	m := &crashMachine{t: t, b: b}
+	m.Workload = checker.NewAlone(t, b, partitions, map[string]string{"segment.bytes": "1048576", bt.KeepCompressed: "true"})
+	for _, idempotent := range []bool{true, true, false, false} {
+		m.StartBulkyProducer(idempotent, 0)
 	}
-	m.ctx, m.stop = context.WithCancel(t.Context())
-	for p := range int32(partitions) {
-		n := &numbered{partition: p, idempotent: p%3 != 0}
-		m.writers = append(m.writers, n)
-		m.writing.Go(func() { n.produce(t, m.ctx, b.Addr, m.topic.Name, &m.over) })
-	}
-	m.groups = []*readers{{name: bt.FreshName("classic")},
-		{name: bt.FreshName("modern"), protocol: []kgo.Opt{kgo.ServerSideBalancer(), kgo.Balancers(kgo.StickyBalancer())}}}
-	m.simple = &readers{name: bt.FreshName("simple"), committed: make([]atomic.Int64, 1)}
-	for _, g := range m.groups {
-		g.committed, g.seen = make([]atomic.Int64, partitions), make([]offsetSet, partitions)
-		for range members {
-			m.others.Go(func() { g.member(t, m.ctx, b, m.topic) })
-		}
-		m.others.Go(func() {
-			for m.ctx.Err() == nil && !m.over.Load() {
-				visit, cancel := context.WithTimeout(m.ctx, rand.N(2*time.Second))
-				g.member(t, visit, b, m.topic)
-				cancel()
-			}
-		})
-	}
-	m.others.Go(m.commit)
-	m.others.Go(func() { m.topics.run(t, m.ctx, b.Addr) })
+	m.startGroups(partitions, 3, 1)
+	m.StartCommits()
+	m.startTopics()
 	return m
 }
 
-// commit commits rising offsets of one partition, one after the other.
-func (m *crashMachine) commit() {
-	c, err := kgo.NewClient(kgo.SeedBrokers(m.b.Addr), kgo.AlwaysRetryEOF(),
-		kgo.RetryBackoffFn(func(int) time.Duration { return 20 * time.Millisecond }))
-	if err != nil {
-		m.t.Error(err)
-		return
-	}
-	defer c.Close()
-	for offset := int64(1); m.ctx.Err() == nil; offset++ {
-		var offsets kadm.Offsets
-		offsets.AddOffset(m.topic.Name, 0, offset, -1)
-		if kadm.NewClient(c).CommitAllOffsets(m.ctx, m.simple.name, offsets) == nil {
-			m.simple.committed[0].Store(offset)
+func (m *crashMachine) commitsInAll() (sum int64) {
+	for group := range m.committed {
+		for _, offset := range m.commits(group) {
+			sum += offset
 		}
 	}
-}
-
-func (m *crashMachine) counts() (acked, committed int64) {
-	for _, n := range m.writers {
-		acked += n.acked.Load()
-	}
-	for _, g := range m.groups {
-		for _, offset := range g.acknowledged() {
-			committed += offset
-		}
-	}
-	return acked, committed
+	return sum
 }
 
 // goOn waits until the producers and groups have made progress, and then a moment longer.
 func (m *crashMachine) goOn() {
 	m.t.Helper()
-	acked, committed := m.counts()
-	bt.Eventually(m.t, "producers and groups go on", func() bool {
-		a, c := m.counts()
-		return m.t.Failed() || a >= acked+500 && c > committed
-	})
+	acked, committed := m.Mark().Acked, m.commitsInAll()
+	m.Await("producers and groups go on", func() bool { return m.Mark().Acked >= acked+500 && m.commitsInAll() > committed })
 	<-time.After(rand.N(300 * time.Millisecond))
 }
 
-// due is called while the broker is down. Everything acknowledged by then came from that broker, so it must survive the
-// restart.
-func (m *crashMachine) due() (d dues) {
-	for _, g := range append(m.groups, m.simple) {
-		d.committed = append(d.committed, g.acknowledged())
-	}
-	d.made, d.gone = m.topics.due()
-	return d
-}
-
-func (m *crashMachine) check(d dues) {
+// restart starts the broker, which must have all commits and topics. Verify checks the records in the end.
+func (m *crashMachine) restart() {
 	m.t.Helper()
-	checkCommitted(m.t, m.ctx, m.b, m.topic, append(m.groups, m.simple), d.committed)
-	m.topics.check(m.t, m.ctx, m.b.Addr, d.made, d.gone)
-}
-
-// finish waits until all is written and read, and checks every record.
-func (m *crashMachine) finish() {
-	m.t.Helper()
-	m.over.Store(true)
-	m.writing.Wait()
-	missing := func() int64 { return m.groups[0].missing(m.writers) + m.groups[1].missing(m.writers) }
-	for left := missing(); left > 0 && !m.t.Failed(); left = missing() {
-		bt.Eventually(m.t, fmt.Sprint("groups get on with the last ", left, " records"), func() bool { return missing() < left })
-	}
-	m.stop()
-	m.others.Wait()
-	for _, n := range m.writers {
-		n.check(m.t, m.b, m.topic)
-	}
-	acked, committed := m.counts()
-	m.t.Logf("%d records, offsets up to %d committed by groups and %d times alone, %d topics made and deleted",
-		acked, committed, m.simple.committed[0].Load(), len(m.topics.gone))
+	m.b.Restart(m.t)
+	m.checkCommits()
+	m.checkTopics()
 }
 
 // signal sends a signal to the broker.
@@ -241,18 +147,16 @@ func TestCrashes(t *testing.T) {
 				fs.Close()
 			}
 			m := newCrashMachine(t, bt.Start(t, crashSettings("millrace.io.backend", backend)))
-			defer m.stop()
+			defer m.Close()
 			snapshots := 0.0
 			rounds := crashRounds(t, 20, func(round int) {
 				m.goOn()
 				snapshots += m.b.Metric(t, "millrace_meta_snapshots_total")
 				m.end(round)
-				due := m.due()
-				m.b.Restart(t)
-				m.check(due)
+				m.restart()
 			})
-			m.finish()
-			t.Logf("%d rounds, %.0f snapshots", rounds, snapshots)
+			m.Verify()
+			t.Logf("%d rounds, %.0f snapshots, %d topics", rounds, snapshots, len(m.exists))
 		})
 	}
 }

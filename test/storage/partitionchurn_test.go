@@ -1,9 +1,7 @@
 package storage
 
 import (
-	"context"
-	"sync"
-	"sync/atomic"
+	"errors"
 	"testing"
 	"time"
 
@@ -11,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	bt "millrace/test/brokertest"
+	"millrace/test/checker"
 )
 
 // TestPartitionsComeAndRecordsGoUnderLoad adds partitions to a topic, and deletes the records that both groups have read, while
@@ -18,68 +17,31 @@ import (
 func TestPartitionsComeAndRecordsGoUnderLoad(t *testing.T) {
 	bt.Long(t)
 	const partitions = 3
-	ctx, stop := context.WithTimeout(t.Context(), 2*time.Minute)
-	defer stop()
 	b := bt.Start(t, bt.ConsumerSettings("log.segment.delete.delay.ms", "100"))
-	topic := b.NewTopic(t, 1, map[string]string{"segment.bytes": "1048576"})
-	client, err := kgo.NewClient(kgo.SeedBrokers(b.Addr))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer client.Close()
-	admin, c := kadm.NewClient(client), bt.Dial(t, b.Addr)
-
-	clients, stopClients := context.WithCancel(ctx)
-	defer stopClients()
-	var writing, reading sync.WaitGroup
-	var over atomic.Bool
+	l := &load{Workload: checker.NewAlone(t, b, 1, map[string]string{"segment.bytes": "1048576"})}
+	defer l.Close()
 	// Clients look for new partitions of what they read every five minutes by default.
-	groups := []*readers{
-		{name: bt.FreshName("classic"), protocol: []kgo.Opt{kgo.MetadataMaxAge(300 * time.Millisecond)}},
-		{name: bt.FreshName("modern"), protocol: []kgo.Opt{kgo.MetadataMaxAge(300 * time.Millisecond), kgo.ServerSideBalancer()}},
-	}
-	for _, g := range groups {
-		g.committed, g.seen = make([]atomic.Int64, partitions), make([]offsetSet, partitions)
-		reading.Go(func() { g.member(t, clients, b, topic) })
-	}
-	var writers []*numbered
-	for _, upTo := range []int{1, partitions} {
-		if more := upTo - 1; more > 0 {
-			if r, err := admin.CreatePartitions(ctx, more, topic.Name); err != nil || r.Error() != nil {
+	l.startGroups(partitions, 1, 0, kgo.MetadataMaxAge(300*time.Millisecond))
+	admin, c := kadm.NewClient(l.Client()), bt.Dial(t, b.Addr)
+	for _, upTo := range []int32{1, partitions} {
+		if upTo > 1 {
+			if r, err := admin.UpdatePartitions(t.Context(), int(upTo), l.Topic.Name); err != nil || r.Error() != nil {
 				t.Fatal(err, r.Error())
 			}
 		}
-		for p := len(writers); p < upTo; p++ {
-			n := &numbered{partition: int32(p), idempotent: true}
-			writers = append(writers, n)
-			writing.Go(func() { n.produce(t, ctx, b.Addr, topic.Name, &over) })
+		read, gone := l.Mark().Ends, kadm.Offsets{}
+		for p := range upTo {
+			if int(p) == len(l.Producers) {
+				l.StartBulkyProducer(true, p)
+			}
+			read[p] += 100
+			gone.AddOffset(l.Topic.Name, p, read[p], -1)
 		}
-		gone := kadm.Offsets{}
-		for q := range writers {
-			read := func() int64 { return min(groups[0].committed[q].Load(), groups[1].committed[q].Load()) }
-			least := read() + 100
-			bt.Eventually(t, "both groups read on", func() bool { return t.Failed() || read() >= least })
-			gone.AddOffset(topic.Name, int32(q), read(), -1)
-		}
-		deleted, err := admin.DeleteRecords(ctx, gone)
-		if err == nil {
-			err = deleted.Error()
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		gone.Each(func(o kadm.Offset) { bt.Want(t, "log start", c.LogStart(topic, o.Partition), o.At) })
+		l.awaitCommits(read)
+		deleted, err := admin.DeleteRecords(t.Context(), gone)
+		l.Lab.Check(errors.Join(err, deleted.Error()))
+		gone.Each(func(o kadm.Offset) { bt.Want(t, "log start", c.LogStart(l.Topic, o.Partition), o.At) })
 	}
-	over.Store(true)
-	writing.Wait()
-	awaitRead(t, groups, writers)
-	stopClients()
-	reading.Wait()
-	for p, n := range writers {
-		n.check(t, b, topic)
-		bt.Want(t, "log end", c.LogEnd(topic, n.partition), n.acked.Load())
-		for _, g := range groups {
-			bt.Want(t, "records read by "+g.name, g.seen[p].n, n.acked.Load())
-		}
-	}
+	l.finishReading()
+	l.VerifyRetained()
 }

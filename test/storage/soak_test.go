@@ -6,9 +6,6 @@ import (
 	"io/fs"
 	"math/rand/v2"
 	"path/filepath"
-	"slices"
-	"sync"
-	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -16,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	bt "millrace/test/brokertest"
+	"millrace/test/checker"
 )
 
 // usage is a broker's resource usage.
@@ -57,42 +55,21 @@ func soakSeconds(t *testing.T) time.Duration {
 
 // soak is a broker with all the load that runs against it.
 type soak struct {
-	b       *bt.Broker
-	trimmed bt.Topic    // by retention
-	writers []*numbered // one for each partition of trimmed
-	groups  []*readers  // read trimmed
-	keyed   *compacted
-	topics  comings
-
-	over                atomic.Bool // stops the producers and the short-lived members
-	writing, others     sync.WaitGroup
-	stopTopics, stopAll context.CancelFunc
+	load  // of a topic that retention trims
+	b     *bt.Broker
+	keyed *compacted
 }
 
+const soakPartitions = 4
+
 func startSoak(t *testing.T, ctx context.Context, b *bt.Broker) *soak {
-	const partitions = 4
-	s := &soak{b: b, topics: comings{gone: map[string]bool{}}, writers: make([]*numbered, partitions)}
-	s.trimmed = b.NewTopic(t, partitions, map[string]string{"segment.bytes": "1048576", "retention.bytes": "1048576", "segment.ms": "3000"})
-	for p := range s.writers {
-		s.writers[p] = &numbered{partition: int32(p), idempotent: true}
-		s.writing.Go(func() { s.writers[p].produce(t, ctx, b.Addr, s.trimmed.Name, &s.over) })
-	}
-	clients, stopAll := context.WithCancel(ctx)
-	s.groups = []*readers{{name: bt.FreshName("classic")}, {name: bt.FreshName("modern"), protocol: []kgo.Opt{kgo.ServerSideBalancer()}}}
-	for _, g := range s.groups {
-		g.committed, g.seen = make([]atomic.Int64, partitions), make([]offsetSet, partitions)
-		s.others.Go(func() { g.member(t, clients, b, s.trimmed) })
-		s.others.Go(func() {
-			for clients.Err() == nil && !s.over.Load() {
-				visit, cancel := context.WithTimeout(clients, 2*time.Second)
-				g.member(t, visit, b, s.trimmed)
-				cancel()
-			}
-		})
-	}
-	coming, stopTopics := context.WithCancel(clients)
-	s.others.Go(func() { s.topics.run(t, coming, b.Addr) })
-	s.stopAll, s.stopTopics = stopAll, stopTopics
+	s := &soak{b: b, load: load{expires: true}}
+	s.Workload = checker.NewAlone(t, b, soakPartitions,
+		map[string]string{"segment.bytes": "1048576", "retention.bytes": "1048576", "segment.ms": "3000"})
+	s.StartBulkyProducer(true, 0)
+	s.StartBulkyProducer(true, 0)
+	s.startGroups(soakPartitions, 1, 1)
+	s.startTopics()
 
 	client, err := kgo.NewClient(kgo.SeedBrokers(b.Addr))
 	if err != nil {
@@ -120,46 +97,20 @@ func (s *soak) putKeys() {
 func (s *soak) trimmedAll(t *testing.T) bool {
 	c := bt.Dial(t, s.b.Addr) // a connection from the start of the test would have been idle too long
 	defer c.NetConn.Close()   // or the open connections would look like a descriptor leak
-	return !slices.ContainsFunc(s.writers, func(n *numbered) bool { return c.LogStart(s.trimmed, n.partition) == 0 })
-}
-
-// end waits until all is written and read, and stops the clients.
-func (s *soak) end(t *testing.T) {
-	t.Helper()
-	s.over.Store(true)
-	s.stopTopics()
-	s.writing.Wait()
-	awaitRead(t, s.groups, s.writers)
-	s.stopAll()
-	s.others.Wait()
-}
-
-// awaitRead waits until the groups have read everything that the writers wrote. Each writer has its own partition.
-func awaitRead(t *testing.T, groups []*readers, writers []*numbered) {
-	t.Helper()
-	for _, g := range groups {
-		bt.Eventually(t, "group "+g.name+" has read to the end", func() bool {
-			for p, offset := range g.acknowledged() {
-				if offset < writers[p].acked.Load() {
-					return t.Failed()
-				}
-			}
-			return true
-		})
+	for p := range int32(soakPartitions) {
+		if c.LogStart(s.Topic, p) == 0 {
+			return false
+		}
 	}
+	return true
 }
 
 // check verifies the topics: the trimmed one must hold a suffix of the written records, and the keyed one the last record of
 // each key.
 func (s *soak) check(t *testing.T) {
 	t.Helper()
-	c := bt.Dial(t, s.b.Addr)
-	for _, n := range s.writers {
-		n.check(t, s.b, s.trimmed)
-		if end := c.LogEnd(s.trimmed, n.partition); end != n.acked.Load() {
-			t.Errorf("partition %d ends at %d, %d records were acknowledged", n.partition, end, n.acked.Load())
-		}
-	}
+	s.checkTopics()
+	s.VerifyRetained()
 	s.keyed.settled("the last record of each key", soakKeys+1)
 	if errs := s.b.Metric(t, "millrace_engine_clean_errors_total"); errs != 0 {
 		t.Errorf("%v compactions failed", errs)
@@ -182,18 +133,18 @@ func TestSoak(t *testing.T) {
 	bt.Dial(t, b.Addr).Alive()
 	fresh := usageOf(t, b)
 	s := startSoak(t, ctx, b)
+	defer s.Close()
 	var quarters [4]usage
 	for began := time.Now(); !t.Failed() && (time.Since(began) < lasts || !s.trimmedAll(t)); {
+		s.FailOnAnomaly()
 		s.putKeys()
 		quarters[min(int(4*time.Since(began)/lasts), 3)].raise(usageOf(t, b))
 	}
-	s.end(t)
+	s.finishReading()
 	s.check(t)
 	b.Stop(t)
 	b.Restart(t)
 	s.check(t)
-	made, gone := s.topics.due()
-	s.topics.check(t, ctx, b.Addr, made, gone)
 	s.keyed.client.Close()
 	t.Logf("fresh: %s", fresh)
 	for i, u := range quarters {
@@ -202,7 +153,7 @@ func TestSoak(t *testing.T) {
 	last := quarters[3]
 	defer func() {
 		t.Logf("at the end: %s; %d and %d records, %d topics came and went",
-			last, s.writers[0].acked.Load()*int64(len(s.writers)), s.keyed.count, len(gone))
+			last, s.Mark().Acked, s.keyed.count, len(s.exists))
 	}()
 	bt.Eventually(t, "clients' goroutines and descriptors are given back", func() bool {
 		last = usageOf(t, b)
