@@ -135,10 +135,13 @@ func TestSoak(t *testing.T) {
 	s := startSoak(t, ctx, b)
 	defer s.Close()
 	var quarters [4]usage
-	for began := time.Now(); !t.Failed() && (time.Since(began) < lasts || !s.trimmedAll(t)); {
+	for q, began := 0, time.Now(); q < len(quarters); {
 		s.FailOnAnomaly()
 		s.putKeys()
-		quarters[min(int(4*time.Since(began)/lasts), 3)].raise(usageOf(t, b))
+		quarters[q].raise(usageOf(t, b))
+		if time.Since(began) >= lasts*time.Duration(q+1)/4 && (q < 3 || s.trimmedAll(t)) {
+			q++ // Only by one, so that each quarter has a sample on a slow host too.
+		}
 	}
 	s.finishReading()
 	s.check(t)
