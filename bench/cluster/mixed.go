@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
-	"golang.org/x/sync/errgroup"
 
 	"millrace/bench"
 	"millrace/bench/wire"
@@ -99,7 +98,9 @@ func (c *cluster) runMixed(ctx context.Context) (results []classResult, err erro
 	}
 
 	results = make([]classResult, len(classes))
-	clients, running := errgroup.WithContext(ctx)
+	running, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	var clients sync.WaitGroup
 	end := time.Now().Add(mixedLead + mixedTime)
 	for i, class := range classes {
 		frames, err := class.frames(topics[i])
@@ -107,12 +108,15 @@ func (c *cluster) runMixed(ctx context.Context) (results []classResult, err erro
 			return nil, err
 		}
 		for client := range class.clients {
-			clients.Go(func() error {
-				return class.produce(running, c.node(1).Address, frames[client%len(frames)], end, &results[i])
+			clients.Go(func() {
+				if err := class.produce(running, c.node(1).Address, frames[client%len(frames)], end, &results[i]); err != nil {
+					fail(err)
+				}
 			})
 		}
 	}
-	return results, clients.Wait()
+	clients.Wait()
+	return results, context.Cause(running)
 }
 
 // frames returns requests that together write to all partitions.
