@@ -221,7 +221,8 @@ func (p *cleanPass) judge(h *model.AppendHeader, b []byte) (v verdict, err error
 		}
 	}
 
-	if v.kept == 0 && h.LastOffset+1 == p.job.LastStable {
+	// TombstoneBound protects the tombstones of the last append, so this one has only records without a key.
+	if v.kept == 0 && h.LastOffset+1 == p.job.LastStable { //rule: compaction keeps the last append; off: false
 		v.kept = int(h.RecordCount)
 	}
 
