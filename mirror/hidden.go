@@ -58,7 +58,7 @@ func (s *source) checkNothingHidden(ctx context.Context, md *metadata) error {
 	}
 	if len(hidden) > 0 {
 		return refusef("the source does not grant DESCRIBE on these topics, so the mirror would not notice any that exist: %s; "+
-			"grant it, or leave them out with --topics or --exclude of `millrace mirror start`", someOf(hidden))
+			"grant it, or select only others with --topics", someOf(hidden))
 	}
 	return nil
 }

@@ -229,9 +229,6 @@ func (p *promotion) prepare(ctx context.Context) (err error) {
 	if err == nil && p.All && len(topics.skipped) > 0 {
 		return refusef("the mirror cannot end while topic %s is not mirrored: %s", topics.skipped[0].Topic, topics.skipped[0].Text)
 	}
-	if err == nil && p.All {
-		err = p.src.checkNothingHidden(ctx, md)
-	}
 	if err != nil {
 		return err
 	}

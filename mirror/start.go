@@ -256,8 +256,13 @@ func checkRights(ctx context.Context, image *cluster.Image, src *source, md *met
 				operation, someOf(denied))
 		}
 	}
-	if err := src.checkNothingHidden(ctx, md); err != nil {
+	if _, err := src.acls(ctx); err != nil {
 		return err
+	}
+	if m := image.Mirror; m == nil || m.Ended || m.Topics != src.Topics || m.Exclude != src.Exclude { // Other changes must stay possible.
+		if err := src.checkNothingHidden(ctx, md); err != nil {
+			return err
+		}
 	}
 	_, err = readGroups(ctx, src, nil, false)
 	if errors.Is(err, kerr.GroupAuthorizationFailed) {

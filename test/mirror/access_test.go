@@ -135,8 +135,8 @@ func TestX45TopicsThatTheSourceHidesAreNotLeftOutSilently(t *testing.T) {
 	p.want(0, "mirroring 1 topic", "start", secured, "--source-config", file, "--exclude", hidden)
 
 	reserve(src.acl("User:other", "team-").ResourcePatternType(kadm.ACLPatternPrefixed))
-	p.eventually(1, `does not grant DESCRIBE on these topics.*: team-\*;`, "promote", "--all", "--dry-run")
-	reserve(src.acl("User:mirror", "team-").ResourcePatternType(kadm.ACLPatternPrefixed))
+	p.eventually(1, `does not grant DESCRIBE on these topics.*: team-\*;`, "start", secured, "--exclude", hidden+"|other")
+	p.want(0, "", "start", secured, "--throttle", "50MB")
 	p.eventually(0, "visible", "promote", "--all")
 }
 
