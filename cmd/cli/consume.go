@@ -281,10 +281,9 @@ func (f *consumeFlags) noteHeldBack(w io.Writer) {
 	if f.follow {
 		effect = "holds up"
 	}
-	escape.Fprintf(w, "millrace: an open transaction %s %s; %s\n", effect, partitionsText(f.heldBack), pastOpenTransaction)
+	escape.Fprintf(w, "millrace: an open transaction %s %s; `millrace transaction list` shows it, "+
+		"and --isolation-level read_uncommitted reads past it\n", effect, partitionsText(f.heldBack))
 }
-
-const pastOpenTransaction = "`millrace transaction list` shows it, and --isolation-level read_uncommitted reads past it"
 
 func newConsumption(a *base.App, topic string, client *kgo.Client, f *consumeFlags, starts, ends map[int32]int64) *consumption {
 	s := f.client.Session(client)
@@ -380,10 +379,6 @@ func (f *consumeFlags) bounds(ctx context.Context, adm *remote.Session, topic st
 		end := max(high.Offset, written[tp].Offset)
 		if high.Offset < end {
 			f.heldBack = append(f.heldBack, tp)
-		}
-		if from.kind == fromOffset && starts[p] > high.Offset && starts[p] <= end {
-			return nil, nil, fmt.Errorf("topic %s partition %d has an open transaction from offset %d, before %d; %s",
-				topic, p, high.Offset, starts[p], pastOpenTransaction)
 		}
 		if from.kind == fromOffset && (starts[p] < low.Offset || starts[p] > end) {
 			return nil, nil, fmt.Errorf("topic %s partition %d has offsets %d to %d, not %d; "+

@@ -256,7 +256,7 @@ func TestConsumePrintsOnlyCommittedRecordsByDefault(t *testing.T) {
 	f("plain\n", "--count", "1")
 	f("aborted\nplain\nopen\nbehind\n", "--isolation-level", "read_uncommitted")
 	o.want(0, "an open transaction holds up", "consume", topic.Name, "--follow", "--count", "1")
-	o.want(1, "has an open transaction from offset 3, before 4", "consume", topic.Name, "--from", "4")
+	o.want(0, "an open transaction ends the read of", "consume", topic.Name, "--from", "4")
 	o.want(1, "has offsets 0 to 5, not 6", "consume", topic.Name, "--from", "6")
 }
 
