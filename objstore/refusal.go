@@ -110,7 +110,8 @@ func (r *refusal) fitsEmptiedStore(class error) bool {
 	case http.StatusNotModified, http.StatusProxyAuthRequired, http.StatusRequestTimeout, http.StatusBadGateway, http.StatusGatewayTimeout:
 		return false
 	}
-	return class != ErrThrottled && !r.exceedsQuota()
+	originAway := r.status >= 520 && r.status <= 524 // Cloudflare's own forms of 502 and 504.
+	return class != ErrThrottled && !r.exceedsQuota() && !originAway
 }
 
 // Several stores answer AccessDenied in these cases, so only the message identifies them.

@@ -303,6 +303,7 @@ func TestO80AnswersOfAnEmptiedStoreAreNoOutage(t *testing.T) {
 	f(502, "", false)
 	f(503, "", false)
 	f(504, "", false)
+	f(522, "", false)
 	f(503, "SlowDown", false)
 	f(400, "KMS.ThrottlingException", false)
 	f(403, "RequestTimeTooSkewed", false)
