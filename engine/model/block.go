@@ -39,7 +39,7 @@ type BlockHeader struct {
 func (h *BlockHeader) Size() int { return BlockHeaderSize + int(h.Length) }
 
 // Parse reads the block header at the start of b. It does not verify the checksum and does not need the
-// records; VerifyBlock does both. Errors: ErrShort, ErrFlags, ErrMalformed.
+// records; Verify does both. Errors: ErrShort, ErrFlags, ErrMalformed.
 func (h *BlockHeader) Parse(b []byte) error {
 	be := binary.BigEndian
 	if len(b) < BlockHeaderSize {
@@ -89,12 +89,6 @@ func (h *BlockHeader) CheckSum(b []byte, sum uint32) error {
 		return fmt.Errorf("block of %d records: %w", h.Count, ErrChecksum)
 	}
 	return nil
-}
-
-// VerifyBlock checks the whole block at the start of b.
-func VerifyBlock(b []byte, identity uint32) error {
-	var h BlockHeader
-	return h.Verify(b, identity)
 }
 
 // putBlock completes the header of the block b, whose records are in place, with its checksum.

@@ -14,7 +14,7 @@
 // Integers of fixed width are big-endian. Checksums are CRC-32C seeded with the shard's identity, so that
 // bytes of another shard never verify.
 //
-// Builder writes an append and ScanAppend checks a whole one. AppendHeader.Parse, BlockHeader.Parse, VerifyBlock and
+// Builder writes an append and ScanAppend checks a whole one. AppendHeader.Parse, BlockHeader.Verify and
 // ParseRecord read one step by step. The parsers accept arbitrary input, never read past its end, and allocate only for error
 // messages.
 package model
