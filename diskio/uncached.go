@@ -48,6 +48,9 @@ func (u *Uncached) Close() {
 	}
 }
 
+// Size returns the size of the open file.
+func (u *Uncached) Size() (int64, error) { return u.file.Size() }
+
 // ReadAt implements io.ReaderAt. If a direct read fails with EINVAL, this and later reads of the file go through the page cache.
 // Such a read drops its range from the cache afterwards, unless all of it was cached before. The file is mapped only to find that
 // out.

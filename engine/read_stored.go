@@ -38,7 +38,7 @@ func (s *Stored) Bytes() []byte {
 // false if there is no lease or the file has no descriptor.
 func (s *Stored) File() (fd int, position int64, ok bool) {
 	if s.span.handle != nil {
-		fd, ok = s.span.handle.file.Descriptor()
+		fd, ok = s.span.handle.log.Descriptor()
 	}
 	return fd, s.span.start, ok
 }
@@ -160,7 +160,7 @@ func (s *Stored) locate(h *handle, offset int64) (int64, error) {
 	at, ok := sh.reader.cursors.find(h.segment, offset)
 	if ok && !at.Block {
 		var header model.AppendHeader
-		_, err := h.file.ReadAt(s.frame[:], at.Position)
+		_, err := h.log.ReadAt(s.frame[:], at.Position)
 		if err == nil {
 			err = header.Parse(s.frame[:], sh.identity)
 		}

@@ -17,9 +17,9 @@ import (
 type appendScan struct {
 	shard    *Shard
 	segment  *segment
-	file     diskio.File
+	file     *ondisk.SegmentFile
 	mapping  diskio.Mapping
-	size     int64 // size of the file
+	size     int64 // the position at which the file ends
 	limit    int64 // offsets at and above are not in this segment, since a later one begins there
 	now      int64
 	position int64
@@ -156,7 +156,7 @@ func (sh *Shard) scanSegment(ctx context.Context, s *segment, from, next, limit 
 		return nil, err
 	}
 	defer h.release()
-	size, err := h.file.Size()
+	size, err := h.log.Size()
 	if err != nil {
 		return nil, fmt.Errorf("size of segment %s: %w: %w", s.path, ErrStorage, err)
 	}
@@ -164,16 +164,16 @@ func (sh *Shard) scanSegment(ctx context.Context, s *segment, from, next, limit 
 	scan := &appendScan{
 		shard:    sh,
 		segment:  s,
-		file:     h.file,
-		size:     size,
+		file:     h.log,
+		size:     size.LogBytes,
 		limit:    limit,
 		now:      sh.store.nowMillis(),
 		position: from,
 		next:     next,
 		epoch:    epoch,
 	}
-	if from < size {
-		scan.mapping, err = h.mapTo(size)
+	if from < scan.size {
+		scan.mapping, err = h.mapTo(scan.size)
 		if err != nil {
 			return nil, err
 		}
@@ -211,11 +211,11 @@ func (c *handleCache) hasJunkAfter(s *segment, position int64) (bool, error) {
 	}
 	defer h.release()
 
-	size, err := h.file.Size()
+	size, err := h.log.Size()
 	if err != nil {
 		return false, fmt.Errorf("size of segment %s: %w: %w", s.path, ErrStorage, err)
 	}
-	zero, err := ondisk.AllZero(h.file, position, size)
+	zero, err := ondisk.AllZero(h.log, position, size.LogBytes)
 	if err != nil {
 		return false, fmt.Errorf("read segment %s from %d: %w: %w", s.path, position, ErrStorage, err)
 	}

@@ -227,7 +227,7 @@ func (sh *Shard) salvage(end, limit int64, lastEpoch int32) (run Salvaged) {
 }
 
 func (sh *Shard) scanCutTail(f *cutTail, visit func(*ondisk.Scanner) error) error {
-	file, err := sh.store.fs.OpenReadOnly(f.path)
+	file, err := ondisk.OpenSegment(sh.store.fs, f.path)
 	if err != nil {
 		return err
 	}
@@ -237,7 +237,7 @@ func (sh *Shard) scanCutTail(f *cutTail, visit func(*ondisk.Scanner) error) erro
 		return err
 	}
 
-	scan := &ondisk.Scanner{File: file, Identity: sh.identity, Size: size, End: math.MaxInt64, Position: f.from}
+	scan := &ondisk.Scanner{File: file, Identity: sh.identity, Size: size.LogBytes, End: math.MaxInt64, Position: f.from}
 	scan.Stale = true //rule: stale sectors hide no append of a cut tail
 	return visit(scan)
 }

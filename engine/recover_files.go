@@ -164,11 +164,11 @@ func (r *shardRecovery) adopt(f segmentFile) (*segment, error) {
 	sh := r.shard
 	store := sh.store
 	number, path := f.number, f.path
-	size, err := store.fs.Size(path)
+	size, err := ondisk.StatSegment(store.fs, path)
 	if err != nil && !f.missing {
 		return nil, fmt.Errorf("size of segment %s: %w", path, err)
 	}
-	r.sizes[number] = size
+	r.sizes[number] = size.LogBytes
 
 	if m := r.metas[number]; m != nil {
 		s := newSegment(sh, &ondisk.SegmentHeader{
@@ -193,9 +193,9 @@ func (r *shardRecovery) adopt(f segmentFile) (*segment, error) {
 		return nil, err // an I/O error says nothing about the file's contents
 	}
 	if err != nil {
-		if size <= ondisk.SegmentHeaderSize || r.neverWritten(f, size) {
+		if size.LogBytes <= ondisk.SegmentHeaderSize || r.neverWritten(f, size.LogBytes) {
 			// A crash interrupted the file's creation, so it holds no records.
-			store.log.Info("unfinished segment removed", "segment", path, "bytes", size)
+			store.log.Info("unfinished segment removed", "segment", path, "bytes", size.DiskBytes)
 			return nil, store.fs.Remove(path)
 		}
 		r.omitHeadless(f, garbled, err)
@@ -261,7 +261,7 @@ func (r *shardRecovery) neverWritten(f segmentFile, size int64) bool {
 		return false
 	}
 
-	file, err := store.fs.OpenReadOnly(f.path)
+	file, err := ondisk.OpenSegment(store.fs, f.path)
 	if err != nil {
 		return false
 	}

@@ -185,7 +185,7 @@ func (r *shardRecovery) visitFile(s *segment, end int64, visit func(e *ondisk.Ex
 
 // withFile is segment.withFile without the cache of open files, which would keep a file that is about to be replaced.
 func (r *shardRecovery) withFile(s *segment, read func(io.ReaderAt) error) error {
-	file, err := r.shard.store.fs.OpenReadOnly(s.path)
+	file, err := ondisk.OpenSegment(r.shard.store.fs, s.path)
 	if err != nil {
 		return read(unopened{err})
 	}

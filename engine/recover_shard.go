@@ -61,7 +61,7 @@ type shardRecovery struct {
 	known    *indexstore.ShardRecord // what the index store has recorded
 	segments []*segment
 	metas    map[uint64]*ondisk.SegmentMeta // recorded segments whose file has not been adopted yet, by number
-	sizes    map[uint64]int64               // of the files, by segment number
+	sizes    map[uint64]int64               // the log bytes of the files, by segment number
 	scanned  int64                          // bytes
 	resumed  bool                           // the scan relied on the checkpoint
 	// fileStart is the log start offset stored in the shard file.

@@ -148,12 +148,12 @@ func (sh *Shard) overwriteAt(s *segment, b []byte, position int64) error {
 	}
 
 	// A second descriptor keeps this fsync from consuming the writeback error that a group commit must see.
-	own, err := sh.store.fs.Open(s.path)
+	own, err := ondisk.OpenSegmentToWrite(sh.store.fs, s.path)
 	if err != nil {
 		return fmt.Errorf("repair segment %s: %w: %w", s.path, ErrStorage, err)
 	}
 	defer own.Close()
-	if err := own.Sync(); err != nil {
+	if err := own.Writable().Sync(); err != nil {
 		sh.store.metrics.SyncErrors.Add(1)
 		return sh.store.fail(err)
 	}

@@ -97,7 +97,7 @@ func (c *scrubber) verifyTable(name string) (size int64, err error) {
 		return 0, nil
 	}
 
-	file, err := c.io.Open(path)
+	file, err := c.io.openTable(path)
 	if err != nil {
 		return 0, nil
 	}

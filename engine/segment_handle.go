@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"millrace/diskio"
+	"millrace/engine/ondisk"
 )
 
 // handle is a reference-counted open segment file with its memory mapping. The cache of open files holds one reference, and so
@@ -14,7 +15,8 @@ import (
 // it. So a reader never loses its bytes, and an event loop never calls munmap.
 type handle struct {
 	segment *segment
-	file    diskio.File
+	log     *ondisk.SegmentFile
+	file    diskio.File // log.Writable
 	refs    atomic.Int64
 	slot    int         // index in handleCache.open while it is there; guarded by the cache's mu
 	used    atomic.Bool // the reference bit of the cache's clock algorithm
@@ -23,6 +25,11 @@ type handle struct {
 	view    atomic.Pointer[view]
 	mu      sync.Mutex
 	retired []diskio.Mapping // earlier, shorter mappings that readers may still use
+}
+
+// newHandle returns a handle without references.
+func newHandle(s *segment, f *ondisk.SegmentFile) *handle {
+	return &handle{segment: s, log: f, file: f.Writable()}
 }
 
 // view is a mapping, boxed to be replaced atomically.
@@ -90,7 +97,7 @@ func (h *handle) mapTo(end int64) (diskio.Mapping, error) {
 	if s := h.segment; !s.sealed.Load() {
 		size = max(size, s.shard.config.Load().SegmentBytes)
 	}
-	m, err := h.file.Map(size)
+	m, err := h.log.Map(size)
 	if err != nil {
 		return nil, fmt.Errorf("map segment %s: %w: %w", h.segment.path, ErrStorage, err)
 	}
@@ -122,7 +129,7 @@ func (h *handle) close() error {
 	metrics.SegmentsOpen.Add(-1)
 	// Writeback serves only open files, so the segment's bytes no longer count toward Metrics.DirtyBytes.
 	h.segment.cleanUpTo(math.MaxInt64)
-	if err := h.file.Close(); err != nil && first == nil {
+	if err := h.log.Close(); err != nil && first == nil {
 		first = err
 	}
 	return first

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+
+	"millrace/engine/ondisk"
 )
 
 // makeRoomSyncs limits how many files the opener fsyncs while its appends wait for a slot in the cache of open files.
@@ -51,7 +53,7 @@ func (c *handleCache) openSegment(s *segment) (*handle, error) {
 		return nil, fmt.Errorf("open segment %s: %w", s.path, ErrOffsetOutOfRange)
 	}
 
-	file, err := c.store.fs.Open(s.path)
+	file, err := ondisk.OpenSegmentToWrite(c.store.fs, s.path)
 	if err != nil && s.removed.Load() { // removed since the check above
 		return nil, fmt.Errorf("open segment %s: %w", s.path, ErrOffsetOutOfRange)
 	}
@@ -59,7 +61,7 @@ func (c *handleCache) openSegment(s *segment) (*handle, error) {
 		return nil, fmt.Errorf("open segment %s: %w: %w", s.path, ErrStorage, err)
 	}
 
-	h := &handle{segment: s, file: file}
+	h := newHandle(s, file)
 	h.refs.Store(1) // the caller's
 	c.add(h)
 	return h, nil

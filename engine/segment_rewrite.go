@@ -71,12 +71,12 @@ func (w *rewrite) run() error {
 // would take the index store for an old one.
 func (s *segment) recreateIfMissing() error {
 	store := s.shard.store
-	_, err := store.fs.Size(s.path)
+	_, err := ondisk.StatSegment(store.fs, s.path)
 	if !errors.Is(err, fs.ErrNotExist) || s.removed.Load() {
 		return nil
 	}
 
-	file, err := store.fs.Create(s.path)
+	file, err := ondisk.CreateSegment(store.fs, s.path)
 	if err != nil {
 		return err
 	}

@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"time"
 
-	"millrace/diskio"
 	"millrace/engine/ondisk"
 )
 
@@ -96,7 +95,7 @@ func (sh *Shard) roll(base, now int64) error {
 		header.Number = sh.nextNumber
 		s := newSegment(sh, &header, filepath.Join(sh.dir, ondisk.SegmentName(header.Number)))
 		s.index.Reset(true /* complete */)
-		file, err := diskio.CreateOrRemove(store.fs, s.path)
+		file, err := ondisk.CreateSegment(store.fs, s.path)
 		if errors.Is(err, fs.ErrExist) {
 			// An unknown or set-aside file already has this number.
 			sh.nextNumber++
@@ -110,14 +109,14 @@ func (sh *Shard) roll(base, now int64) error {
 
 		var frame [ondisk.SegmentHeaderSize]byte
 		header.Put(frame[:])
-		if _, err := file.WriteAt(frame[:], 0); err != nil {
+		if _, err := file.Writable().WriteAt(frame[:], 0); err != nil {
 			file.Close()
 			sh.withdraw(s, sh.active)
 			store.writeFailed(err)
 			return fmt.Errorf("make segment %s: %w: %w", s.path, ErrStorage, err)
 		}
 
-		h := &handle{segment: s, file: file}
+		h := newHandle(s, file)
 		if sh.active == nil {
 			// The marker lets the next start notice if the shard's files vanish before any checkpoint has recorded them.
 			store.evidence.Mark(sh.id)

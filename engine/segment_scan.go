@@ -69,7 +69,7 @@ func (s *segment) withFile(read func(io.ReaderAt) error) error {
 	switch {
 	case err == nil:
 		defer h.release()
-		return read(h.file)
+		return read(h.log)
 	case suggestsDamage(err):
 		return read(unopened{err: err})
 	case diskio.Short(err):

@@ -6,6 +6,7 @@ import (
 
 	"millrace/diskio"
 	"millrace/engine/iosched"
+	"millrace/engine/ondisk"
 	"millrace/internal/throttle"
 	"millrace/perf"
 )
@@ -36,7 +37,7 @@ func (b *backgroundIO) fromCache(s *segment, read func(io.ReaderAt) error) error
 
 // fromDevice calls read with a segment as it would be after a reboot. It leaves the page cache alone.
 func (b *backgroundIO) fromDevice(s *segment, read func(io.ReaderAt) error) error {
-	err := b.device.Open(b.store.fs, s.path)
+	device, err := ondisk.OpenSegmentUncached(&b.device, b.store.fs, s.path)
 	if diskio.Short(err) {
 		return err
 	}
@@ -44,12 +45,18 @@ func (b *backgroundIO) fromDevice(s *segment, read func(io.ReaderAt) error) erro
 		return read(unopened{err})
 	}
 
-	file := durableReader{device: &b.device, segment: s}
+	file := durableReader{device: device, segment: s}
 	return read(scheduledReader{backgroundIO: b, file: file})
 }
 
-// Open returns a reader, past the page cache, of a file that nobody writes. It is valid until the next call.
-func (b *backgroundIO) Open(path string) (io.ReaderAt, error) {
+// OpenSegment returns a reader, past the page cache, of a segment that nobody writes. It is valid until another file is opened.
+func (b *backgroundIO) OpenSegment(path string) (io.ReaderAt, error) {
+	file, err := ondisk.OpenSegmentUncached(&b.device, b.store.fs, path)
+	return scheduledReader{backgroundIO: b, file: file}, err
+}
+
+// openTable is OpenSegment for a table of Pebble.
+func (b *backgroundIO) openTable(path string) (io.ReaderAt, error) {
 	err := b.device.Open(b.store.fs, path)
 	return scheduledReader{backgroundIO: b, file: &b.device}, err
 }
@@ -96,7 +103,7 @@ func (r scheduledReader) ReadAt(b []byte, position int64) (int, error) {
 // durableReader reads the fsynced part of a segment from the device, and the rest from the page cache. A direct read of dirty
 // pages would force their writeback, and the writer would wait for that.
 type durableReader struct {
-	device  *diskio.Uncached
+	device  *ondisk.SegmentFile
 	segment *segment
 }
 

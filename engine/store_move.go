@@ -170,18 +170,18 @@ func (m *shardMove) copySegment(s *segment, path string, at, upTo int64, begun b
 	switch {
 	case err == nil:
 		defer h.release()
-		from = h.file
+		from = h.log
 	case errors.Is(err, fs.ErrNotExist):
 		from = unopened{err}
 	default:
 		return diskio.ExplainPermission(err)
 	}
 
-	var out diskio.File
+	var out *ondisk.SegmentFile
 	if begun {
-		out, err = m.to.fs.Open(path)
+		out, err = ondisk.OpenSegmentToWrite(m.to.fs, path)
 	} else {
-		out, err = m.to.fs.Create(path)
+		out, err = ondisk.CreateSegment(m.to.fs, path)
 	}
 	if err != nil {
 		return err
@@ -204,14 +204,14 @@ func (m *shardMove) copySegment(s *segment, path string, at, upTo int64, begun b
 			return err
 		}
 
-		if err := m.copyChunk(s, from, out, at, m.buffer[:chunk]); err != nil {
+		if err := m.copyChunk(s, from, out.Writable(), at, m.buffer[:chunk]); err != nil {
 			return err
 		}
 		at += chunk
 		m.to.space.took(chunk)
 		m.progress.Bytes.Add(chunk)
 	}
-	return out.Sync()
+	return out.Writable().Sync()
 }
 
 // copyChunk copies the bytes at a position through b. Until appends are blocked, it gives way to the producers of both disks.

@@ -73,7 +73,7 @@ func (n *Node) Footprints(shards []model.ShardID, limit time.Duration) []footpri
 			configs[t.ID] = settings.Topic(t.Configs)
 		}
 		logs = append(logs, footprint.Log{
-			DataDir: sh.Store().Dir(), ID: id, Topic: t.Name, Config: configs[t.ID], Stored: sh.Reader().Size(),
+			FS: sh.Store().FS(), DataDir: sh.Store().Dir(), ID: id, Topic: t.Name, Config: configs[t.ID], Stored: sh.Reader().Size(),
 		})
 	}
 	n.estimating.Lock()

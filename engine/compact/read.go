@@ -7,7 +7,6 @@ import (
 	"io"
 	"math"
 
-	"millrace/diskio"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
 )
@@ -20,7 +19,7 @@ const cleanReadBytes = 128 << 10
 type appendReader struct {
 	compactor *compactor
 	segment   *Segment // nil if no segment is open
-	file      diskio.File
+	file      *ondisk.SegmentFile
 	buffer    []byte
 	window    []byte // the unread part of buffer, beginning at position
 	position  int64  // of the next append
@@ -39,7 +38,7 @@ func (r *appendReader) open(s *Segment) error {
 	// A segment that is lost as a whole may have no file.
 	allLost := len(s.Lost) > 0 && s.Lost[0].To-s.Lost[0].From >= s.Meta.Bytes-ondisk.SegmentHeaderSize
 	if !allLost {
-		file, err := r.compactor.fs.OpenReadOnly(s.Path)
+		file, err := ondisk.OpenSegment(r.compactor.fs, s.Path)
 		if err != nil {
 			return fmt.Errorf("open segment: %w: %w", ondisk.ErrUnreadable, err)
 		}

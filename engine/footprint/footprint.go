@@ -9,10 +9,10 @@ import (
 	"slices"
 	"time"
 
+	"millrace/diskio"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
 	"millrace/engine/topicconfig"
-	"millrace/internal/sys"
 )
 
 // Each log is sampled at 2 to 16 positions; the more logs there are, the fewer.
@@ -44,12 +44,13 @@ func (s Size) Advice(topic string) string {
 
 // Log is one shard to estimate.
 type Log struct {
+	FS      diskio.FS
 	DataDir string
 	ID      model.ShardID
 	Topic   string
 	// Config is nil if unknown. Whatever it says, the topic counts as packed if its newest samples are.
 	Config *topicconfig.Topic
-	Stored int64 // size without padding; if 0, the file sizes are used
+	Stored int64 // the log bytes without padding; if 0, those of the files are used
 	Size   Size  // the result
 
 	segments []segment
@@ -80,12 +81,15 @@ func Estimate(logs []Log, deadline time.Time) {
 // list finds the log's segment files that hold more than a header.
 func (l *Log) list() {
 	dir := filepath.Join(l.DataDir, l.ID.String())
-	entries, _ := sys.ReadDir(dir) // a shard without records has no directory
-	for _, e := range entries {
-		info, err := e.Info()
-		if err == nil && filepath.Ext(e.Name()) == ondisk.SegmentSuffix && info.Size() > ondisk.SegmentHeaderSize {
-			l.segments = append(l.segments, segment{path: filepath.Join(dir, e.Name()), bytes: info.Size()})
-			l.bytes += info.Size()
+	names, _ := l.FS.List(dir) // a shard without records has no directory
+	for _, name := range names {
+		if _, _, ok := ondisk.ParseSegmentName(name); !ok {
+			continue
+		}
+		path := filepath.Join(dir, name)
+		if size, err := ondisk.StatSegment(l.FS, path); err == nil && size.LogBytes > ondisk.SegmentHeaderSize {
+			l.segments = append(l.segments, segment{path: path, bytes: size.LogBytes})
+			l.bytes += size.LogBytes
 		}
 	}
 }
@@ -107,7 +111,7 @@ func (l *Log) estimate(s *sampler, probes int64) {
 			segments = segments[1:]
 		}
 
-		got := s.probe(segments[0].path, position, position+width)
+		got := s.probe(l.FS, segments[0].path, position, position+width)
 		if got.Bytes > 0 {
 			content += float64(got.Content) / float64(got.Bytes)
 			packed += float64(got.Packed) / float64(got.Bytes)

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"millrace/diskio"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
 	"millrace/packed/packedtest"
@@ -15,7 +16,7 @@ import (
 // Most bytes of these logs are in decoded appends, and most appends are packed.
 func TestEstimateOfAMixedLog(t *testing.T) {
 	for _, valueBytes := range []int{10_000, 300_000} {
-		logs := []Log{{DataDir: t.TempDir()}}
+		logs := []Log{{FS: diskio.Plain(), DataDir: t.TempDir()}}
 		file := make([]byte, ondisk.SegmentHeaderSize)
 		for codec := range model.CodecMax + 1 {
 			var b model.Builder

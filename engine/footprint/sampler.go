@@ -3,10 +3,10 @@ package footprint
 import (
 	"slices"
 
+	"millrace/diskio"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
 	"millrace/engine/topicconfig"
-	"millrace/internal/sys"
 	"millrace/packed"
 	"millrace/perf"
 )
@@ -26,18 +26,18 @@ type sampler struct {
 	topic      string
 	lastPacked bool // the last compressed batch seen was stored packed
 
-	file                  sys.File
+	file                  *ondisk.SegmentFile
 	buffer, content, body []byte
 	reader                packed.Reader
 	packer                packed.Packer
 }
 
-// probe measures the bytes [from, to) of a file. Each append is weighted by its share of that range; otherwise the small
+// probe measures the positions [from, to) of a segment. Each append is weighted by its share of that range; otherwise the small
 // appends after a large one would be overrepresented. Errors only shorten the sample.
-func (s *sampler) probe(path string, from, to int64) (sum Size) {
+func (s *sampler) probe(fsys diskio.FS, path string, from, to int64) (sum Size) {
 	perf.GiveWay()
 	var err error
-	s.file, err = sys.Open(path)
+	s.file, err = ondisk.OpenSegment(fsys, path)
 	if err != nil {
 		return sum
 	}

@@ -6,7 +6,6 @@ import (
 	"io"
 	"math"
 
-	"millrace/diskio"
 	"millrace/engine/journal"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
@@ -17,19 +16,21 @@ import (
 // last says that no later segment has records. Damage goes to the visitor.
 func (d *shardInspection) walk(s *SegmentInfo, last bool) error {
 	v := d.visitor
-	f, err := d.fs.OpenReadOnly(s.Path)
+	file, err := ondisk.OpenSegment(d.fs, s.Path)
 	if err != nil {
 		return v.damage(&Corruption{Path: s.Path, Offset: -1, Err: err})
 	}
-	defer f.Close()
+	defer file.Close()
 
-	if s.Generation == 1 {
+	var f journal.SegmentReader = file
+	if s.Generation == 1 { // The journal has entries for no other.
 		f = d.journal.Overlay(journal.Segment{Shard: s.Shard, Number: s.Number, Created: s.Created}, f)
 	}
-	s.FileBytes, err = f.Size()
+	size, err := f.Size()
 	if err != nil {
 		return v.damage(&Corruption{Path: s.Path, Offset: -1, Err: err})
 	}
+	s.FileBytes = size.LogBytes
 
 	if v.Segment != nil {
 		if err := v.Segment(s); errors.Is(err, ErrSkipSegment) {
@@ -81,7 +82,7 @@ func (d *shardInspection) walk(s *SegmentInfo, last bool) error {
 type segmentWalk struct {
 	reader  packed.Reader
 	info    *SegmentInfo
-	file    diskio.File
+	file    io.ReaderAt
 	last    bool  // the log ends in this segment, so a write may be in progress
 	start   int64 // the log start; gaps below it are harmless
 	visitor *Visitor

@@ -48,7 +48,7 @@ func (d *shardInspection) durable(number uint64) bool {
 // blank reports whether a segment has nothing but zeros after its header. The journal's entries for id count as part of the file. A
 // file that cannot be read is not blank.
 func (d *shardInspection) blank(path string, id journal.Segment) bool {
-	f, err := d.fs.OpenReadOnly(path)
+	f, err := ondisk.OpenSegment(d.fs, path)
 	if err != nil {
 		return false
 	}
@@ -59,6 +59,6 @@ func (d *shardInspection) blank(path string, id journal.Segment) bool {
 	if err != nil {
 		return false
 	}
-	zero, _ := ondisk.AllZero(replayed, ondisk.SegmentHeaderSize, size)
+	zero, _ := ondisk.AllZero(replayed, ondisk.SegmentHeaderSize, size.LogBytes)
 	return zero
 }

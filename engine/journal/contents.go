@@ -126,27 +126,33 @@ func (c *Contents) Close() {
 	}
 }
 
-// Overlay returns a segment's file, whose Size and ReadAt answer as they would after a replay.
-func (c *Contents) Overlay(s Segment, f diskio.File) diskio.File {
+// SegmentReader reads a segment, as ondisk.SegmentFile does.
+type SegmentReader interface {
+	io.ReaderAt
+	Size() (ondisk.SegmentSize, error)
+}
+
+// Overlay returns a segment as it would be after a replay.
+func (c *Contents) Overlay(s Segment, f SegmentReader) SegmentReader {
 	if c == nil || len(c.extents[s]) == 0 {
 		return f
 	}
-	return &overlay{File: f, journal: c.files, extents: c.extents[s]}
+	return &overlay{file: f, journal: c.files, extents: c.extents[s]}
 }
 
 // overlay is a segment's file with its journal entries laid over it. Entries that follow a gap after the file's end are not visible.
 type overlay struct {
-	diskio.File
+	file    SegmentReader
 	journal []diskio.File
 	extents []extent
 }
 
-// Size implements diskio.File.
-func (o *overlay) Size() (int64, error) {
-	size, err := o.File.Size()
+// Size implements SegmentReader. The entries add only to the log bytes.
+func (o *overlay) Size() (ondisk.SegmentSize, error) {
+	size, err := o.file.Size()
 	for _, e := range o.extents {
-		if e.position <= size {
-			size = max(size, e.end())
+		if e.position <= size.LogBytes {
+			size.LogBytes = max(size.LogBytes, e.end())
 		}
 	}
 	return size, err
@@ -154,7 +160,7 @@ func (o *overlay) Size() (int64, error) {
 
 // ReadAt reads from the segment's file and lays the journal's entries over the result, which may extend it beyond the file's end.
 func (o *overlay) ReadAt(b []byte, position int64) (int, error) {
-	n, err := o.File.ReadAt(b, position)
+	n, err := o.file.ReadAt(b, position)
 	if err != nil && !errors.Is(err, io.EOF) {
 		return n, err
 	}

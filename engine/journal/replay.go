@@ -72,7 +72,7 @@ func (c *Contents) replaySegment(s Segment) error {
 		return err
 	}
 
-	f, err := c.fs.Open(path)
+	f, err := ondisk.OpenSegmentToWrite(c.fs, path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -82,10 +82,10 @@ func (c *Contents) replaySegment(s Segment) error {
 	defer f.Close()
 
 	// Bytes that seem to be there are written too, since after a failed fsync they may be in the page cache alone.
-	if err := c.copyExtents(f, c.extents[s]); err != nil { //rule: the journal is replayed
+	if err := c.copyExtents(f.Writable(), c.extents[s]); err != nil { //rule: the journal is replayed
 		return err
 	}
-	return f.Sync()
+	return f.Writable().Sync()
 }
 
 // copyExtents copies extents, which are ordered by position, from the journal to a segment. Those that adjoin or overlap share a write.

@@ -1,6 +1,6 @@
 // Package ondisk defines the names and encodings in a data directory (docs/contributing/format.md): segment headers, shard files,
 // and the keys and values of the index store. Appends are defined by package model. It holds no state, and is shared by the
-// running store, compaction and offline inspection.
+// running store, compaction and offline inspection. They all open a segment as a SegmentFile.
 //
 // Invariants:
 //   - Files of earlier releases must still open, so a released encoding never changes.

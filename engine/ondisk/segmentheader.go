@@ -2,11 +2,8 @@ package ondisk
 
 import (
 	"encoding/binary"
-	"errors"
 	"fmt"
-	"io"
 
-	"millrace/diskio"
 	"millrace/engine/model"
 	"millrace/perf"
 )
@@ -88,20 +85,4 @@ func (h *SegmentHeader) Parse(b []byte) error {
 		return fmt.Errorf("segment header: %w: base offset %d, partition %d", ErrCorrupt, h.BaseOffset, h.Shard.Partition)
 	}
 	return nil
-}
-
-// ReadSegmentHeader reads the header of a segment file.
-func ReadSegmentHeader(fsys diskio.FS, path string) (h SegmentHeader, err error) {
-	f, err := fsys.OpenReadOnly(path)
-	if err != nil {
-		return h, fmt.Errorf("open segment %s: %w", path, err)
-	}
-	defer f.Close()
-
-	var frame [SegmentHeaderSize]byte
-	n, err := f.ReadAt(frame[:], 0)
-	if err != nil && !errors.Is(err, io.EOF) {
-		return h, fmt.Errorf("read segment %s: %w", path, err)
-	}
-	return h, h.Parse(frame[:n])
 }

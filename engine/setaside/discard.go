@@ -80,11 +80,11 @@ func (d *Discarder) file(path string, base, end int64) error {
 // read returns the parts of a file that hold records, or may, ordered by offset. A missing file has none, and one that cannot be opened
 // is ErrOnlyCopy.
 func (d *Discarder) read(path string, end int64) (parts []copies.Part, err error) {
-	size, err := d.opts.FS.Size(path)
-	scan := ondisk.Scanner{Identity: d.id.Identity(), Position: ondisk.SegmentHeaderSize, Size: size, End: end}
+	size, err := ondisk.StatSegment(d.opts.FS, path)
+	scan := ondisk.Scanner{Identity: d.id.Identity(), Position: ondisk.SegmentHeaderSize, Size: size.LogBytes, End: end}
 	scan.Stale = strings.HasSuffix(path, CutSuffix)
 	if err == nil {
-		scan.File, err = d.io.Open(path)
+		scan.File, err = d.io.OpenSegment(path)
 	}
 	switch {
 	case errors.Is(err, fs.ErrNotExist):

@@ -43,15 +43,16 @@ func (s *Set) Offer(id model.ShardID, dir string, r patch.Request) (best patch.O
 // offerFile answers a request from one segment file, of which only the offsets below end were part of the log. The offer ends at the
 // first damage, and Resume is then the offset after that.
 func (s *Set) offerFile(path string, h *ondisk.SegmentHeader, end int64, r patch.Request) (o patch.Offer, err error) {
-	file, err := s.opts.FS.OpenReadOnly(path)
+	file, err := ondisk.OpenSegment(s.opts.FS, path)
 	if err != nil {
 		return o, err
 	}
 	defer file.Close()
 
 	scan := ondisk.Scanner{File: file, Identity: h.Shard.Identity(), Position: ondisk.SegmentHeaderSize, Next: h.BaseOffset, End: end}
-	scan.Size, err = file.Size()
+	size, err := file.Size()
 	if err == nil {
+		scan.Size = size.LogBytes
 		err = scan.Skip(r.From)
 	}
 

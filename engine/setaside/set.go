@@ -63,8 +63,8 @@ type Options struct {
 
 // Reader reads files past the page cache, and gives way to clients. It belongs to one goroutine.
 type Reader interface {
-	// Open returns a file, which is valid until the next call.
-	Open(path string) (io.ReaderAt, error)
+	// OpenSegment returns the log bytes of a file, which are valid until the next call.
+	OpenSegment(path string) (io.ReaderAt, error)
 	// Charge counts the time that another replica has spent reading toward the next rest.
 	Charge(time.Duration)
 	// Rest pauses in proportion to the time spent. It returns false once stop is closed.

@@ -20,7 +20,7 @@ import (
 // plainReader reads without rests.
 type plainReader struct{ fs diskio.FS }
 
-func (r plainReader) Open(path string) (io.ReaderAt, error) {
+func (r plainReader) OpenSegment(path string) (io.ReaderAt, error) {
 	b, err := ondisk.ReadFile(r.fs, path, 1<<20)
 	return bytes.NewReader(b), err
 }
