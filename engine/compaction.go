@@ -322,7 +322,7 @@ func (sh *Shard) CompactionProgress() CompactionProgress {
 	cleaned := sh.Cleaned()
 	p := CompactionProgress{Rewrites: sh.Rewrites(), End: cleaned, DirtySince: sh.store.nowMillis()}
 	for _, s := range sh.list.Load().segments {
-		if s.generation > 1 { // the generation shows a rewrite even if a power cut lost the stored progress
+		if s.compacted { // the header shows it even if a power cut lost the stored progress
 			p.End = max(p.End, s.next.Load())
 		}
 		if s.next.Load() > cleaned {

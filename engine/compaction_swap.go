@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"millrace/engine/compact"
+	"millrace/engine/model"
 )
 
 // replace swaps a compacted segment for the segments that it was built from.
@@ -36,6 +37,10 @@ func (sh *Shard) swapIn(old []*segment, planned []compact.Segment, truncations i
 
 	m := &done.Meta
 	s := newSegment(sh, new(m.Header(sh.id)), done.Path)
+	if !s.compacted && old[0].markedAsGap() && m.MaxTimestamp == model.LostTimestamp { // The copy of a gap is one too.
+		m.MaxTimestampBase = -1
+		s.gap = old[0].gap
+	}
 	s.restore(m)
 	s.sealed.Store(true)
 	s.index.Replace(done.Index, m.Bytes, m.Bytes)

@@ -51,7 +51,7 @@ func (d *Damage) Path() string { return d.segment.path }
 
 // Restorable reports whether a backup of the segment's file can take its place. Compaction replaces segments.
 func (d *Damage) Restorable() bool {
-	return d.segment == nil || (d.segment.generation == 1 && !d.segment.shard.config.Load().CleanupCompact)
+	return d.segment == nil || (!d.segment.compacted && !d.segment.shard.config.Load().CleanupCompact)
 }
 
 // mayBeIntact reports whether the bytes must stay until another copy of them is verified.

@@ -106,7 +106,7 @@ func (s *segment) CheckAtRest() error {
 		return fmt.Errorf("%s has no place in the order of fsyncs", s.path)
 	case s.maxTimestamp.Load() != ondisk.NoTimestamp && s.maxTimestampBase.Load() >= s.next.Load():
 		return fmt.Errorf("%s ends before its latest record", s.path)
-	case s.generation == 1 && !s.empty() && s.base >= sh.logStart.Load() && s.epoch > sh.epochsLocked().At(s.base):
+	case !s.compacted && !s.empty() && s.base >= sh.logStart.Load() && s.epoch > sh.epochsLocked().At(s.base):
 		return fmt.Errorf("%s begins in epoch %d, which is newer than its first record", s.path, s.epoch)
 	}
 	return nil

@@ -211,7 +211,7 @@ func (t *tailWalk) RunGuarded() error {
 	}
 	// Compacted segments take no shortcut through the index: an append's base offset does not reveal where the previous one
 	// ends.
-	if floor.Position > w.end && s.generation == 1 {
+	if floor.Position > w.end && !s.compacted {
 		position, err := w.land(&floor, h)
 		if err == nil && position > w.end {
 			w.end = position

@@ -80,7 +80,7 @@ func (s *appendScan) step() {
 	n := 0
 	if err == nil {
 		b := s.mapping.Slice(s.position, min(end, s.size))
-		h, n, err = ondisk.ScanAppend(b, s.segment.generation, s.shard.identity, s.next, s.epoch)
+		h, n, err = ondisk.ScanAppend(b, s.segment.compacted, s.shard.identity, s.next, s.epoch)
 		if err == nil {
 			// A placeholder without a producer may stand for any appends and markers, so the derived state is incomplete here.
 			if h.ProducerID < 0 && ondisk.IsPlaceholder(b, s.shard.identity) {

@@ -22,13 +22,13 @@ func (r *shardRecovery) recordLost(number uint64, base int64) bool {
 		}
 	}
 
-	supersedes := func(s *segment) bool { return s.number > number && s.base <= base && s.generation == 1 }
+	supersedes := func(s *segment) bool { return s.number > number && s.base <= base && !s.compacted }
 	return !slices.ContainsFunc(r.segments, supersedes)
 }
 
-// checkIndexCurrent returns errRecordLost if a recorded segment's file is missing because of a compaction that the index store does
-// not know of, as when corruption rolled the store back to an older state. A file that is lost after a crash in the middle of a swap looks
-// the same, and the compaction's output has its records too. It runs before recovery removes any file.
+// checkIndexCurrent returns errRecordLost if a recorded segment's file is missing because of a compaction or rewrite that the index store
+// does not know of, as when corruption rolled the store back to an older state. A file that is lost after a crash in the middle of a swap
+// looks the same, and the compaction's output has its records too. It runs before recovery removes any file.
 func (r *shardRecovery) checkIndexCurrent(files map[uint64][]segmentFile) error {
 	for number, m := range r.metas {
 		there := func(f segmentFile) bool { return f.generation == m.Generation }
@@ -36,12 +36,19 @@ func (r *shardRecovery) checkIndexCurrent(files map[uint64][]segmentFile) error 
 			continue
 		}
 
-		// A compaction's output has the number of the last segment that it replaces, and a generation above 1.
+		// A compaction's output has the number of the last segment that it replaces. Any other rewrite replaces only its own number.
 		for later, generations := range files {
 			for _, f := range generations {
 				recorded := r.metas[later]
-				unknownCompaction := f.generation > 1 && (recorded == nil || f.generation > recorded.Generation)
-				if later >= number && unknownCompaction {
+				unknown := f.rewritten() && (recorded == nil || f.generation > recorded.Generation)
+				if later < number || !unknown {
+					continue
+				}
+				uncompacted, err := r.uncompacted(later, f.generation)
+				if err != nil {
+					return err
+				}
+				if later == number || !uncompacted {
 					return fmt.Errorf("%w: the file of segment %d is missing, and %s may have replaced it", errRecordLost, number, f.path)
 				}
 			}

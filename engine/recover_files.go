@@ -33,6 +33,14 @@ func (r *shardRecovery) collectSegments() error {
 		m := &r.known.Segments[i]
 		r.metas[m.Number] = m
 		sh.nextNumber = max(sh.nextNumber, m.Number+1)
+
+		// The index store does not say what a rewrite has done. A start reads no header for what compaction is known to have passed.
+		if m.Compacted() && m.End > r.known.Cleaned.UpTo {
+			m.Uncompacted, err = r.uncompacted(m.Number, m.Generation)
+			if err != nil {
+				return err
+			}
+		}
 	}
 
 	files := make(map[uint64][]segmentFile)
@@ -77,36 +85,54 @@ type segmentFile struct {
 	missing    bool // the file does not exist; see listMissing
 }
 
+// rewritten reports whether the file has replaced another. It was then complete and durable before it got its name.
+func (f segmentFile) rewritten() bool { return f.generation > 1 }
+
+// uncompacted reports whether the header of a later generation proves that compaction has not changed it. It fails only for a
+// shortage of resources.
+func (r *shardRecovery) uncompacted(number uint64, generation uint32) (bool, error) {
+	sh := r.shard
+	h, err := ondisk.ReadSegmentHeader(sh.store.fs, filepath.Join(sh.dir, ondisk.SegmentFileName(number, generation)))
+	own := err == nil && h.Shard == sh.id && h.Number == number && h.Generation == generation
+	return own && !h.Compacted(), onlyShortage(err)
+}
+
 // choose adopts the current one of a segment's files: the generation in the index store or, if none is recorded, the highest.
 // Both choices are safe, because a file gets its final name only when it is complete and durable, and loses it only after the
-// next generation is recorded. The other files are leftovers of compaction and are removed.
+// next generation is recorded. The other files are leftovers and are removed, unless one is a backup (recover_backup.go).
 func (r *shardRecovery) choose(files []segmentFile) error {
 	slices.SortFunc(files, func(a, b segmentFile) int { return int(b.generation) - int(a.generation) })
 	number := files[0].number
 	recorded := r.metas[number]
 
-	chosen := -1
-	for i, f := range files {
+	var chosen *segment
+	for _, f := range files {
 		if recorded != nil && f.generation != recorded.Generation {
 			continue
 		}
 		s, err := r.adopt(f)
+		if s != nil && recorded != nil {
+			s, err = r.preferBackup(s, files)
+		}
 		if err != nil {
 			return err
 		}
 		if s != nil {
 			r.segments = append(r.segments, s)
 			delete(r.metas, number)
-			chosen = i
+			chosen = s
 			break
 		}
 	}
 
-	for i, f := range files {
-		if chosen >= 0 && i != chosen {
-			if err := r.removeLeftover(f.path); err != nil {
-				return err
-			}
+	for _, f := range files {
+		if chosen == nil || f.path == chosen.path {
+			continue
+		}
+		if chosen.markedAsGap() && f.generation < chosen.generation {
+			r.keepUnused(f.path) // It may be a backup that has some of the lost records.
+		} else if err := r.removeLeftover(f.path); err != nil {
+			return err
 		}
 	}
 	return nil
@@ -116,8 +142,7 @@ func (r *shardRecovery) choose(files []segmentFile) error {
 // clean, because an operator may then have put the only backup there.
 func (r *shardRecovery) removeLeftover(path string) error {
 	if r.shard.store.clean && r.shard.store.hadDamage(r.shard.id) {
-		r.shard.store.log.Warn("segment file is not used, since compaction or a repair has replaced it: read its records with a "+
-			"single broker and produce them again, then delete it", "segment", path)
+		r.keepUnused(path)
 		return nil
 	}
 
@@ -128,10 +153,16 @@ func (r *shardRecovery) removeLeftover(path string) error {
 	return nil
 }
 
+// keepUnused tells the operator of a file that may be a backup, and cannot be part of the log.
+func (r *shardRecovery) keepUnused(path string) {
+	r.shard.store.log.Warn("segment file is not used, since compaction or a repair has replaced it: read its records with a "+
+		"single broker and produce them again, then delete it", "segment", path)
+}
+
 // compacted reports whether the records of an unrecorded file are in a later segment that compaction produced.
 func (r *shardRecovery) compacted(number uint64, base int64) bool {
 	for i := range r.known.Segments {
-		if m := &r.known.Segments[i]; m.Number > number && m.Generation > 1 && m.Base <= base {
+		if m := &r.known.Segments[i]; m.Number > number && m.Compacted() && m.Base <= base {
 			return true
 		}
 	}
@@ -171,14 +202,7 @@ func (r *shardRecovery) adopt(f segmentFile) (*segment, error) {
 	r.sizes[number] = size.LogBytes
 
 	if m := r.metas[number]; m != nil {
-		s := newSegment(sh, &ondisk.SegmentHeader{
-			Shard:       sh.id,
-			Number:      number,
-			Generation:  m.Generation,
-			BaseOffset:  m.Base,
-			LeaderEpoch: m.Epoch,
-			Created:     m.Created,
-		}, path)
+		s := newSegment(sh, new(m.Header(sh.id)), path)
 		s.restore(m)
 		return s, nil
 	}
@@ -231,7 +255,7 @@ func (r *shardRecovery) omitHeadless(f segmentFile, garbled bool, cause error) {
 	if recent {
 		r.headless = append(r.headless, f.path)
 	}
-	if !garbled || f.generation > 1 {
+	if !garbled || f.rewritten() {
 		store.log.Error("segment file is not used: its header is damaged or foreign", "segment", f.path, "err", cause)
 		return
 	}
@@ -256,7 +280,7 @@ func (r *shardRecovery) neverWritten(f segmentFile, size int64) bool {
 	store := r.shard.store
 	checkpoint := r.known.Checkpoint
 	powerCut := !store.clean && !store.evidence.Killed()
-	wasDurable := f.generation > 1 || (checkpoint != nil && f.number <= checkpoint.Segment)
+	wasDurable := f.rewritten() || (checkpoint != nil && f.number <= checkpoint.Segment)
 	if !powerCut || wasDurable {
 		return false
 	}
@@ -273,19 +297,19 @@ func (r *shardRecovery) neverWritten(f segmentFile, size int64) bool {
 // dropSuperseded removes the segments that begin at or above the base offset of a later one. Either the log was truncated
 // before them, or compaction merged them into the later segment. Truncated segments are set aside, and merged or empty ones are deleted.
 func (r *shardRecovery) dropSuperseded() error {
-	// limit and generation describe the nearest later segment that stays.
+	// limit and compacted describe the nearest later segment that stays.
 	limit := int64(math.MaxInt64)
-	var generation uint32
+	compacted := false
 	for i := len(r.segments) - 1; i >= 0; i-- {
 		s := r.segments[i]
 		if s.base < limit {
 			limit = s.base
-			generation = s.generation
+			compacted = s.compacted
 			continue
 		}
 
 		drop := r.setAside
-		if generation > 1 {
+		if compacted {
 			drop = r.removeCompacted
 		} else if r.sizes[s.number] == ondisk.SegmentHeaderSize {
 			drop = r.removeEmpty

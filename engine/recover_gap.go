@@ -45,9 +45,7 @@ func (r *shardRecovery) adoptGaps() error {
 func (r *shardRecovery) adoptGap(s *segment, end int64) error {
 	sh := r.shard
 	size, recorded := r.sizes[s.number], s.published.Load()
-	// A gap is recorded with LostTimestamp at no offset. A follower's ordinary segment may consist of lost appends too, but it has the
-	// offset of its largest timestamp.
-	wasGap := s.maxTimestamp.Load() == model.LostTimestamp && s.maxTimestampBase.Load() < 0
+	wasGap := s.markedAsGap()
 	if !wasGap && (size == recorded || ondisk.MayBePadding(recorded, size)) {
 		return nil
 	}
@@ -92,7 +90,7 @@ func (r *shardRecovery) isUnmarkedGap(s *segment, head []byte, end int64) bool {
 		return whole || size == ondisk.SegmentHeaderSize
 	}
 	single := !sh.store.evidence.Member()
-	return whole && single && s.generation == 1 && r.known.Checkpoint == nil
+	return whole && single && !s.compacted && r.known.Checkpoint == nil
 }
 
 // completeGap durably replaces the draft of a gap segment by a file of transaction markers and empty appends, up to the offset end.

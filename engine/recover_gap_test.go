@@ -122,6 +122,28 @@ func TestV130GapKeepsTheOutcomesOfTransactions(t *testing.T) {
 	f("newest segment", "1 2 | 1a 2c", "[1]", "[]")
 }
 
+func TestBackupReplacesARewrittenGap(t *testing.T) {
+	l := newGapLog(t, "1 | 1 1c | 2 2c")
+	for range 2 {
+		l.start()
+		l.must(l.RewriteSegment(l.lost.base))
+		if s := l.list.Load().segments[1]; !s.markedAsGap() || s.compacted {
+			t.Fatalf("%s is no uncompacted gap", s.path)
+		}
+		l.must(l.s.Close())
+	}
+
+	l.must(os.WriteFile(l.lost.path, l.backup[:len(l.backup)-1], 0o644))
+	l.start()
+	l.must(l.s.Close())
+	if _, err := os.Stat(l.lost.path); err != nil {
+		t.Fatalf("a backup that is not whole must be kept: %v", err)
+	}
+
+	l.must(os.WriteFile(l.lost.path, l.backup, 0o644))
+	l.wantEverywhere("[0 1 3]")
+}
+
 func TestV130BackupEndsTheDoubt(t *testing.T) {
 	l := newGapLog(t, "1 | 1 1c | 1 1a")
 	l.loseIndex()

@@ -110,15 +110,15 @@ func (d *Damage) fits(appends []byte) bool {
 		if err := h.Verify(appends, s.shard.identity); err != nil {
 			return false
 		}
-		if s.generation == 1 && h.BaseOffset != next {
+		if !s.compacted && h.BaseOffset != next {
 			return false
 		}
 		appends = appends[h.Length:]
 		next = h.LastOffset + 1
 	}
 
-	// Only a rewritten segment may skip offsets, and not at its end.
-	return next == d.End || (s.generation > 1 && d.To < s.published.Load())
+	// Only a compacted segment may skip offsets, and not at its end.
+	return next == d.End || (s.compacted && d.To < s.published.Load())
 }
 
 // reindex rebuilds the segment's index after a repair in place, if it may lack the appends whose headers were damaged.
@@ -173,8 +173,8 @@ func (sh *Shard) rewriteDamaged(target Damage, donors []Donor) error {
 	s := target.segment
 	known := sh.Damage()
 	w := rewrite{old: s, from: s.base, bytesMax: s.published.Load()}
-	if free, err := sh.store.fs.Free(sh.dir); err == nil && free-w.bytesMax < sh.store.opts.ReserveBytes {
-		return fmt.Errorf("rewrite segment %s of %d bytes: %w", s.path, w.bytesMax, errSpaceLow)
+	if err := w.checkRoom(); err != nil {
+		return err
 	}
 
 	var cleaned int64 // the furthest that a donor has compacted
@@ -187,7 +187,7 @@ func (sh *Shard) rewriteDamaged(target Damage, donors []Donor) error {
 		for c.more() {
 			piece, err := c.piece()
 			if err == nil {
-				err = w.add(piece)
+				err = w.addForeign(piece)
 			}
 			if err != nil {
 				return err

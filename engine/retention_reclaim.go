@@ -44,10 +44,9 @@ func (sh *Shard) reclaim() error {
 // nil without having freed anything.
 func (sh *Shard) dropHead(s *segment, start, position int64) error {
 	store := sh.store
-	w := rewrite{old: s, from: start, bytesMax: s.published.Load() - position}
-	w.replace = func(d Damage) error { return fmt.Errorf("offset %d must be repaired first: %w", d.Base, ErrCorrupt) }
+	w := rewrite{old: s, from: start, bytesMax: s.published.Load() - position, replace: refuseDamage}
 	if d, damaged := sh.DamageFrom(start); damaged && d.segment == s {
-		return w.replace(d)
+		return refuseDamage(d)
 	}
 
 	// The copy may borrow most of the reserve, since it frees more than it takes.

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"millrace/engine/indexstore"
+	"millrace/engine/model"
 	"millrace/engine/ondisk"
 	"millrace/engine/sparseindex"
 )
@@ -23,10 +24,11 @@ import (
 type segment struct {
 	shard      *Shard
 	number     uint64
-	generation uint32
-	base       int64 // offset of the first record
-	epoch      int32 // leader epoch at creation
-	created    int64 // milliseconds
+	generation uint32 // rises with each new file for the same number, whatever its reason
+	compacted  bool   // see ondisk.SegmentHeader.Compacted
+	base       int64  // offset of the first record
+	epoch      int32  // leader epoch at creation
+	created    int64  // milliseconds
 	path       string
 	gap        bool // replaces a lost segment, and has no marker for readers; set by recovery
 
@@ -81,6 +83,7 @@ func newSegment(sh *Shard, h *ondisk.SegmentHeader, path string) *segment {
 		shard:       sh,
 		number:      h.Number,
 		generation:  h.Generation,
+		compacted:   h.Compacted(),
 		base:        h.BaseOffset,
 		epoch:       h.LeaderEpoch,
 		created:     h.Created,
@@ -100,6 +103,12 @@ func newSegment(sh *Shard, h *ondisk.SegmentHeader, path string) *segment {
 
 // empty reports whether nothing is published in the segment.
 func (s *segment) empty() bool { return s.published.Load() == ondisk.SegmentHeaderSize }
+
+// markedAsGap reports whether the segment stands for a lost one. It then has LostTimestamp at no offset. A follower's ordinary segment may
+// consist of lost appends too, but it has the offset of its largest timestamp.
+func (s *segment) markedAsGap() bool {
+	return s.maxTimestamp.Load() == model.LostTimestamp && s.maxTimestampBase.Load() < 0
+}
 
 // dirty reports whether the segment has written bytes that are not known to be durable.
 func (s *segment) dirty() bool { return s.synced.Load() < s.written.Load() || !s.dirEntrySynced.Load() }
@@ -189,5 +198,6 @@ func (s *segment) meta() ondisk.SegmentMeta {
 		MaxTimestamp:     s.maxTimestamp.Load(),
 		MaxTimestampBase: s.maxTimestampBase.Load(),
 		LastWritten:      s.lastWritten.Load(),
+		Uncompacted:      s.generation > 1 && !s.compacted,
 	}
 }

@@ -12,7 +12,8 @@ import (
 	"millrace/engine/ondisk"
 )
 
-// rewrite writes the next generation of a segment and swaps it in, as compaction would. It serves repair and reclaim.
+// rewrite writes the next generation of a segment and swaps it in, as compaction would. It serves repair and reclaim. The
+// result counts as compacted only if the old segment did, or if it lacks records that the old one may have had.
 type rewrite struct {
 	old *segment
 	// from is the offset from which records are kept. An append that spans it is kept whole.
@@ -25,6 +26,40 @@ type rewrite struct {
 	writer ondisk.SegmentWriter
 	begun  bool  // the new file has been created
 	epoch  int32 // of the last append
+}
+
+// RewriteSegment replaces the sealed segment that holds offset by its next generation, with the same appends at the same positions.
+// Clients cannot tell; the simulation checks that. It fails if the segment is damaged or the log changes meanwhile. It blocks.
+func (sh *Shard) RewriteSegment(offset int64) error {
+	if err := errors.Join(sh.unusable(), sh.store.Failed()); err != nil {
+		return err
+	}
+	list := sh.list.Load()
+	i := list.find(offset)
+	if i >= len(list.segments)-1 {
+		return fmt.Errorf("rewrite at offset %d: %w: no sealed segment holds it", offset, ErrOffsetOutOfRange)
+	}
+
+	s := list.segments[i]
+	w := rewrite{old: s, from: s.base, bytesMax: s.published.Load(), replace: refuseDamage}
+	if err := w.checkRoom(); err != nil {
+		return err
+	}
+	return w.run()
+}
+
+// refuseDamage is the replace of a rewrite that has no other copy of the records.
+func refuseDamage(d Damage) error {
+	return fmt.Errorf("offset %d must be repaired first: %w", d.Base, ErrCorrupt)
+}
+
+// checkRoom fails if the new file would reach into the disk's reserve.
+func (w *rewrite) checkRoom() error {
+	sh := w.old.shard
+	if free, err := sh.store.fs.Free(sh.dir); err == nil && free-w.bytesMax < sh.store.opts.ReserveBytes {
+		return fmt.Errorf("rewrite segment %s of %d bytes: %w", w.old.path, w.bytesMax, errSpaceLow)
+	}
+	return nil
 }
 
 // run seals the segment, copies it and swaps in the copy. It blocks, and yields the disk to clients. After an error the unfinished copy
@@ -122,6 +157,7 @@ func (w *rewrite) copy(file io.ReaderAt, m ondisk.SegmentMeta, suffix string) er
 		if !w.begun {
 			w.begun = true
 			m.Generation++
+			m.Uncompacted = !s.compacted
 			m.Base = min(e.Base, w.from)
 			if err := w.writer.Create(sh.store.fs, sh.dir, suffix, sh.id, m, w.bytesMax); err != nil {
 				return err
@@ -144,7 +180,22 @@ func (w *rewrite) copy(file io.ReaderAt, m ondisk.SegmentMeta, suffix string) er
 
 	// The end offset of a segment must follow from its file, so the offsets after the last append are written as a gap.
 	epoch := max(w.epoch, sh.EpochAt(m.End-1))
-	return w.add(ondisk.AppendGap(nil, sh.identity, epoch, w.writer.Next(), m.End))
+	return w.addForeign(ondisk.AppendGap(nil, sh.identity, epoch, w.writer.Next(), m.End))
+}
+
+// addForeign writes whole appends that are not from the old segment. A donor may have compacted them.
+func (w *rewrite) addForeign(appends []byte) error {
+	var h model.AppendHeader
+	for rest := appends; len(rest) > 0; rest = rest[h.Length:] {
+		if err := h.Parse(rest, w.old.shard.identity); err != nil {
+			return err
+		}
+		thinned := int64(h.RecordCount) <= h.LastOffset-h.BaseOffset
+		if thinned && !ondisk.IsPlaceholder(rest, h.Identity) {
+			w.writer.MarkCompacted()
+		}
+	}
+	return w.add(appends)
 }
 
 // add writes whole appends.

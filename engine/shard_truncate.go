@@ -114,7 +114,7 @@ func (sh *Shard) truncateTo(offset int64) error {
 	if err != nil {
 		return fmt.Errorf("truncate to %d: %w", offset, err)
 	}
-	if s.generation > 1 {
+	if s.compacted {
 		// A compacted segment may have a gap between appends. The log then ends with the append below the gap.
 		cut = min(cut, below.next)
 	}

@@ -115,7 +115,7 @@ func (d *shardInspection) findMissing() {
 			continue
 		}
 
-		d.found(filepath.Join(d.info.Dir, ondisk.SegmentName(m.Number)), m.Base,
+		d.found(filepath.Join(d.info.Dir, ondisk.SegmentFileName(m.Number, m.Generation)), m.Base,
 			fmt.Errorf("%w: the segment is missing, %d bytes are on record", ondisk.ErrCorrupt, m.Bytes))
 		for _, s := range d.segments {
 			if s.Number < m.Number { // Its tail may be what a truncation has superseded by the missing segment.

@@ -63,6 +63,7 @@ func repairShard(dir string, fsys diskio.FS, id model.ShardID, k *indexstore.Sha
 		}
 
 		path := filepath.Join(dir, ondisk.SegmentFileName(m.Number, m.Generation))
+		m.Uncompacted = m.Generation > 1 && k.Cleaned.UpTo <= m.Base // A backup of an earlier generation may then replace the gap.
 		end := successorBase(dir, fsys, names, k, m)
 		newest := i == len(k.Segments)-1 && m.Number > lastFile && m.End > m.Base
 		if newest {

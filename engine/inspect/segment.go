@@ -150,7 +150,7 @@ func (w *segmentWalk) step() error {
 		return w.broken(err)
 	}
 	expect := s.EndOffset
-	h, _, err = ondisk.ScanAppend(b, s.Generation, s.Shard.Identity(), expect, w.epoch)
+	h, _, err = ondisk.ScanAppend(b, s.Compacted, s.Shard.Identity(), expect, w.epoch)
 	if err != nil {
 		return w.unverified(int64(len(b)), err)
 	}

@@ -105,6 +105,7 @@ func (d *shardInspection) readSegments(names []string) {
 			Path:        path,
 			Number:      number,
 			Generation:  h.Generation,
+			Compacted:   h.Compacted(),
 			BaseOffset:  h.BaseOffset,
 			EndOffset:   h.BaseOffset,
 			Bytes:       ondisk.SegmentHeaderSize,

@@ -25,6 +25,7 @@ type SegmentInfo struct {
 	Path       string
 	Number     uint64
 	Generation uint32
+	Compacted  bool // see ondisk.SegmentHeader
 	BaseOffset int64
 	// EndOffset is the offset after the last append that was verified, Bytes the position after it; they are
 	// set when the segment has been walked.

@@ -7,12 +7,12 @@ import (
 	"millrace/engine/model"
 )
 
-// ScanAppend is model.ScanAppend for an append in a segment of the given generation. It allows a gap before the append only in
-// a compacted segment. It accepts a placeholder, since that belongs to the log. next is the offset after the previous append, and epoch
+// ScanAppend is model.ScanAppend for an append in a segment. It allows a gap before the append only in
+// a compacted one. It accepts a placeholder, since that belongs to the log. next is the offset after the previous append, and epoch
 // the lowest valid leader epoch.
-func ScanAppend(b []byte, generation, identity uint32, next int64, epoch int32) (h model.AppendHeader, n int, err error) {
+func ScanAppend(b []byte, compacted bool, identity uint32, next int64, epoch int32) (h model.AppendHeader, n int, err error) {
 	expect := next
-	if generation > 1 {
+	if compacted {
 		expect = -1
 	}
 

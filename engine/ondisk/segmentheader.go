@@ -13,6 +13,7 @@ const (
 	SegmentHeaderSize    = 128
 	segmentMagic         = 0x4D525347 // "MRSG"
 	segmentHeaderVersion = 1
+	flagUncompacted      = 1 << 0
 )
 
 // SegmentHeader is the header at the start of a segment file.
@@ -23,7 +24,13 @@ type SegmentHeader struct {
 	BaseOffset  int64
 	LeaderEpoch int32
 	Created     int64 // milliseconds since the epoch
+	// Uncompacted marks a later generation from which no record was removed, other than below the log start. Earlier releases
+	// neither set nor read it.
+	Uncompacted bool
 }
+
+// Compacted reports whether compaction may have changed the records, and left gaps between the appends.
+func (h *SegmentHeader) Compacted() bool { return h.Generation > 1 && !h.Uncompacted }
 
 // Header returns the header of the segment's file.
 func (m *SegmentMeta) Header(id model.ShardID) SegmentHeader {
@@ -34,6 +41,7 @@ func (m *SegmentMeta) Header(id model.ShardID) SegmentHeader {
 		BaseOffset:  m.Base,
 		LeaderEpoch: m.Epoch,
 		Created:     m.Created,
+		Uncompacted: m.Uncompacted,
 	}
 }
 
@@ -45,6 +53,9 @@ func (h *SegmentHeader) Put(dst []byte) {
 
 	be.PutUint32(d[4:], segmentMagic)
 	be.PutUint16(d[8:], segmentHeaderVersion)
+	if h.Uncompacted {
+		be.PutUint16(d[10:], flagUncompacted)
+	}
 	copy(d[12:], h.Shard.Topic[:])
 	be.PutUint32(d[28:], uint32(h.Shard.Partition))
 	be.PutUint64(d[32:], h.Number)
@@ -73,6 +84,7 @@ func (h *SegmentHeader) Parse(b []byte) error {
 		return fmt.Errorf("segment header: %w %d, this program knows %d", model.ErrVersion, v, segmentHeaderVersion)
 	}
 
+	h.Uncompacted = be.Uint16(d[10:])&flagUncompacted != 0
 	copy(h.Shard.Topic[:], d[12:])
 	h.Shard.Partition = int32(be.Uint32(d[28:]))
 	h.Number = be.Uint64(d[32:])

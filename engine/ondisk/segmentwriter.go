@@ -31,6 +31,7 @@ type SegmentWriter struct {
 	fs       diskio.FS
 	path     string // of the file; empty if there is none to abandon
 	file     diskio.File
+	header   SegmentHeader // as it was written
 	out      WrittenSegment
 	indexed  int64 // the position of the last index entry
 	position int64 // where in the file Buffer will be written
@@ -63,13 +64,16 @@ func (w *SegmentWriter) Create(fsys diskio.FS, dir, suffix string, id model.Shar
 		w.Buffer = make([]byte, 0, 2*WriteBytes)
 	}
 	w.Buffer = w.Buffer[:SegmentHeaderSize]
-	header := m.Header(id)
-	header.Put(w.Buffer)
+	w.header = m.Header(id)
+	w.header.Put(w.Buffer)
 	return nil
 }
 
 // Next returns the offset after the last append.
 func (w *SegmentWriter) Next() int64 { return w.out.Meta.End }
+
+// MarkCompacted withdraws SegmentHeader.Uncompacted, for a segment that turns out to lack records. A gap between appends does so too.
+func (w *SegmentWriter) MarkCompacted() { w.out.Meta.Uncompacted = false }
 
 // Add writes an append unchanged.
 func (w *SegmentWriter) Add(h *model.AppendHeader, stored []byte) error {
@@ -83,6 +87,9 @@ func (w *SegmentWriter) Added(h *model.AppendHeader, start int) error {
 	m := &w.out.Meta
 	if h.BaseOffset < m.End {
 		return fmt.Errorf("%w: segment %s: %w: offset %d after %d", ErrCorrupt, w.out.Path, model.ErrOrder, h.BaseOffset, m.End-1)
+	}
+	if h.BaseOffset > m.End {
+		w.MarkCompacted()
 	}
 
 	first := IndexEntry{Offset: h.BaseOffset, Position: w.position + int64(start), MaxBefore: m.MaxTimestamp}
@@ -139,7 +146,10 @@ func (w *SegmentWriter) Finish(end int64) (WrittenSegment, error) {
 		return WrittenSegment{}, err
 	}
 
-	err := w.file.ReleasePreallocated()
+	err := w.correctHeader()
+	if err == nil {
+		err = w.file.ReleasePreallocated()
+	}
 	if err == nil {
 		err = w.file.Sync() // If it fails, the file is discarded: nothing depends on it yet.
 	}
@@ -153,6 +163,19 @@ func (w *SegmentWriter) Finish(end int64) (WrittenSegment, error) {
 
 	w.out.Meta.Bytes = w.position
 	return w.out, nil
+}
+
+// correctHeader writes the header again if MarkCompacted has changed it.
+func (w *SegmentWriter) correctHeader() error {
+	header := w.out.Meta.Header(w.header.Shard)
+	if header == w.header {
+		return nil
+	}
+
+	var frame [SegmentHeaderSize]byte
+	header.Put(frame[:])
+	_, err := w.file.WriteAt(frame[:], 0)
+	return err
 }
 
 // HandedOver is called once the file is part of the log.

@@ -67,7 +67,12 @@ type SegmentMeta struct {
 	MaxTimestamp     int64
 	MaxTimestampBase int64
 	LastWritten      int64
+	// Uncompacted is that of the SegmentHeader. The encoded value lacks it, so it is false until someone has read the header.
+	Uncompacted bool
 }
+
+// Compacted is that of the SegmentHeader.
+func (m *SegmentMeta) Compacted() bool { return m.Generation > 1 && !m.Uncompacted }
 
 const segmentValueSize = 1 + 1 + 4 + 4 + 7*8
 

@@ -106,8 +106,10 @@ func (s *Service) uploadDueLocked(p *partition, l logView, interval time.Duratio
 		p.sweepSoonLocked(2)
 	}
 
-	// A renewal, or a comparison of the chain with the log, is due even without pending records.
-	upkeep := l.uploads() && (s.renewsLocked(l) || s.chainStateLocked(l).comparisonDue(l))
+	// A renewal, or a comparison of the chain with the log, is due even without pending records. Eviction waits for the comparison,
+	// so that is also made while uploads are stopped.
+	compares := l.uploads() || (l.config.RemoteStorage && !l.config.CleanupCompact)
+	upkeep := (l.uploads() && s.renewsLocked(l)) || (compares && s.chainStateLocked(l).comparisonDue(l))
 	if !l.uploads() || from >= l.state.LastStable {
 		p.wanted = false
 		if !l.uploads() || from >= l.state.HighWatermark {

@@ -111,7 +111,7 @@ func Truncated(disk *disktest.Disk, dir string, id model.ShardID) bool {
 		if _, _, ok := ondisk.ParseSegmentName(strings.TrimSuffix(name, ".cut")); !ok || header.Parse(file) != nil {
 			continue
 		}
-		if header.Generation == 1 && header.Number > number && header.BaseOffset < reached {
+		if !header.Compacted() && header.Number > number && header.BaseOffset < reached {
 			return true
 		}
 		reached, number = max(reached, header.BaseOffset+1), header.Number

@@ -1,0 +1,42 @@
+package tier
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"millrace/objstore/objstoretest"
+	bt "millrace/test/brokertest"
+)
+
+// repairByRewrite removes the first segment of each node in turn, and waits until a next generation has replaced it.
+func (r replicated) repairByRewrite(nodes []*bt.Node) {
+	r.Helper()
+	for _, n := range nodes {
+		paths, _ := filepath.Glob(fmt.Sprintf("%s/%x-0/*.msg", n.DataDir, r.topic.ID))
+		first := slices.Min(paths)
+		n.Stop(r)
+		bt.Want(r.T, "remove", os.Remove(first), nil)
+		n.Restart(r)
+		r.follow(n, bt.InSync)
+		r.await("the segment is repaired", func() bool {
+			_, err := os.Stat(strings.TrimSuffix(first, ".msg") + "-2.msg")
+			return err == nil
+		})
+	}
+}
+
+func TestRepairedSegmentIsEvictedWhileUploadsAreStopped(t *testing.T) {
+	r := startReplicated(t, objstoretest.NewS3, []int32{1, 2})
+	end := r.fillObjects(2, 1000)
+	r.mustAlter(copyOff)
+	replicas := r.cluster.Nodes[:2]
+	r.repairByRewrite(replicas)
+
+	r.mustAlter(evictAll)
+	r.awaitEvictedOn(replicas)
+	r.wantLog(0, end)
+}
