@@ -38,7 +38,7 @@ func (v *view) ownReplicas(r partitionRange) map[int32]replicaFigures {
 			s := v.Log(shard).State()
 			own[id.Partition] = replicaFigures{
 				LogStart: s.LogStart, HighWatermark: s.HighWatermark, LastStable: s.LastStable, LogEnd: s.LogEnd,
-				Bytes: shard.Reader().Size(), Damaged: s.Quarantined, Followers: census.FollowerLags(v.Node, id), Tier: v.TierReport(id),
+				Bytes: shard.Reader().DiskBytes(), Damaged: s.Quarantined, Followers: census.FollowerLags(v.Node, id), Tier: v.TierReport(id),
 			}
 		}
 	}
@@ -121,7 +121,7 @@ func (v *view) ownSum(t *cluster.Topic, selected func(leader int32) bool) (sum t
 		}
 		if shard := v.Replica(t.ID, int32(i)); shard != nil {
 			s := v.Log(shard).State()
-			sum.add(topicSum{1, shard.Reader().Size(), s.HighWatermark - s.LogStart, s.HighWatermark, partitionHash(i)})
+			sum.add(topicSum{1, shard.Reader().DiskBytes(), s.HighWatermark - s.LogStart, s.HighWatermark, partitionHash(i)})
 		}
 	}
 	return sum

@@ -105,7 +105,7 @@ func BenchmarkRecovery(b *testing.B) {
 	for range 5000 {
 		s.append(sh, batch)
 	}
-	size := sh.Reader().Size()
+	size := sh.Reader().LogBytes()
 	s.Close()
 	b.SetBytes(size)
 	b.ResetTimer()

@@ -65,7 +65,7 @@ func BenchmarkClean(b *testing.B) {
 	for b.Loop() {
 		b.StopTimer()
 		s, sh, records := keyedBenchLog(b)
-		size := sh.Reader().Size()
+		size := sh.Reader().LogBytes()
 		b.StartTimer()
 		start := time.Now()
 		if err := cleanNow(b, s, sh); err != nil {
@@ -100,7 +100,7 @@ func BenchmarkCleanFloor(b *testing.B) {
 		if err != nil {
 			b.Fatal(err)
 		}
-		buffer, at, left := make([]byte, 0, 2*floorWriteBytes), int64(0), sh.Reader().Size()/int64(records)*benchKeys
+		buffer, at, left := make([]byte, 0, 2*floorWriteBytes), int64(0), sh.Reader().LogBytes()/int64(records)*benchKeys
 		s.readLog(b, sh, func(piece []byte) {
 			if left <= 0 {
 				return

@@ -71,10 +71,10 @@ func (sh *Shard) planCompaction(now int64) (p compactionPlan, due bool) {
 
 		p.segments = append(p.segments, s)
 		if !dirty {
-			cleanBytes += s.published.Load()
+			cleanBytes += s.logBytes()
 			continue
 		}
-		dirtyBytes += s.published.Load()
+		dirtyBytes += s.logBytes()
 		overdue = overdue || now-s.begun() >= config.MaxCompactionLag.Milliseconds()
 	}
 	if len(p.segments) == 0 {

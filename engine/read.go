@@ -23,7 +23,7 @@ type Reader struct {
 	cursors cursorCache
 }
 
-// Behind estimates the bytes between offset and the log end. It does not block.
+// Behind estimates the log bytes between offset and the log end. It does not block.
 func (r *Reader) Behind(offset int64) int64 { return r.list.Load().behind(offset) }
 
 // Read leases stored bytes, beginning at the append or block that holds offset, or at the next one if compaction removed it.

@@ -69,8 +69,8 @@ func readAheadOn(t *testing.T, speed float64) bool {
 	}
 	h.ahead.crossed = time.Now().Add(time.Hour) // however slow the host is
 	read(35, 1<<20)
-	if cold.end.Load() != sh.Reader().Size() {
-		t.Errorf("read ahead to position %d of %d", cold.end.Load(), sh.Reader().Size())
+	if cold.end.Load() != sh.Reader().LogBytes() {
+		t.Errorf("read ahead to position %d of %d", cold.end.Load(), sh.Reader().LogBytes())
 	}
 	return cold.prefetched.Load()
 }

@@ -172,7 +172,7 @@ func (sh *Shard) overwriteAt(s *segment, b []byte, position int64) error {
 func (sh *Shard) rewriteDamaged(target Damage, donors []Donor) error {
 	s := target.segment
 	known := sh.Damage()
-	w := rewrite{old: s, from: s.base, bytesMax: s.published.Load()}
+	w := rewrite{old: s, from: s.base, bytesMax: s.logBytes()}
 	if err := w.checkRoom(); err != nil {
 		return err
 	}

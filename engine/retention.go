@@ -38,12 +38,12 @@ func (sh *Shard) retain(now int64, byAge bool) error {
 	defer sh.maintain.Unlock()
 	list = sh.list.Load()
 	start = sh.logStart.Load() // A reset may have lowered the log start meanwhile.
-	size := sh.Reader().Size()
+	size := sh.Reader().DiskBytes()
 
 	sealed := list.segments[:max(len(list.segments)-1, 0)]
 	n := 0 // the number of segments to delete
 	for _, s := range sealed {
-		bytes := s.published.Load()
+		bytes := s.diskBytes()
 		overSize := keepsNothing || (bySize && size-bytes >= config.RetentionBytes)
 		deletable := expired(s) || overSize || s.next.Load() <= start
 		if !deletable {

@@ -133,7 +133,7 @@ func (e *expirer) retainPaced(shards []*Shard, retain func(*Shard)) (remaining [
 			if !s.removed.Load() {
 				break
 			}
-			race.freed += s.published.Load()
+			race.freed += s.diskBytes()
 		}
 
 		deadline := latest

@@ -33,7 +33,7 @@ func (sh *Shard) reclaim() error {
 		return err
 	}
 
-	if position < max(reclaimedBytesMin, s.published.Load()/2) {
+	if position < max(reclaimedBytesMin, s.logBytes()/2) {
 		return nil
 	}
 	return sh.dropHead(s, start, position)
@@ -44,7 +44,7 @@ func (sh *Shard) reclaim() error {
 // nil without having freed anything.
 func (sh *Shard) dropHead(s *segment, start, position int64) error {
 	store := sh.store
-	w := rewrite{old: s, from: start, bytesMax: s.published.Load() - position, replace: refuseDamage}
+	w := rewrite{old: s, from: start, bytesMax: s.logBytes() - position, replace: refuseDamage}
 	if d, damaged := sh.DamageFrom(start); damaged && d.segment == s {
 		return refuseDamage(d)
 	}

@@ -43,7 +43,7 @@ func TestV11MostlyDeletedSegmentIsRewrittenWhenSpaceIsScarce(t *testing.T) {
 	if err := sh.reclaim(); err != nil {
 		t.Fatal(err)
 	}
-	if size := sh.Reader().Size(); size > 30_000 {
+	if size := sh.Reader().LogBytes(); size > 30_000 {
 		t.Fatalf("the log still takes %d bytes", size)
 	}
 	wantRemainingRecords(t, sh)
@@ -130,7 +130,7 @@ func TestV11LargeSegmentIsRewrittenWithLittleMoreRoomThanItKeeps(t *testing.T) {
 		t.Fatalf("without room: %v", err)
 	}
 	disk.SetCapacity(disk.Used() + (kept+3)<<20)
-	if err := sh.reclaim(); err != nil || sh.Reader().Size() > (kept+1)<<20 || len(readAll(t, sh, megabytes-kept, 1<<20)) != kept {
-		t.Fatalf("the log takes %d bytes: %v", sh.Reader().Size(), err)
+	if err := sh.reclaim(); err != nil || sh.Reader().LogBytes() > (kept+1)<<20 || len(readAll(t, sh, megabytes-kept, 1<<20)) != kept {
+		t.Fatalf("the log takes %d bytes: %v", sh.Reader().LogBytes(), err)
 	}
 }

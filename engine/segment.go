@@ -101,6 +101,12 @@ func newSegment(sh *Shard, h *ondisk.SegmentHeader, path string) *segment {
 	return s
 }
 
+// logBytes returns the size of the published part as readers get it, with the header. It is also the position of its end.
+func (s *segment) logBytes() int64 { return s.published.Load() }
+
+// diskBytes returns the space that the published part takes. A file has each byte of the log at its position, so the sizes are equal.
+func (s *segment) diskBytes() int64 { return s.published.Load() }
+
 // empty reports whether nothing is published in the segment.
 func (s *segment) empty() bool { return s.published.Load() == ondisk.SegmentHeaderSize }
 

@@ -15,7 +15,7 @@ import (
 // the shard is not shared yet.
 type segmentSet struct {
 	list        atomic.Pointer[segmentList]
-	sealedBytes int64 // the total size of all segments that enlist has sealed, including those removed since
+	sealedBytes int64 // the log bytes of all segments that enlist has sealed, including those removed since
 }
 
 // Load returns the current snapshot. Every change creates a new one, so comparing pointers detects changes.
@@ -39,7 +39,7 @@ func (set *segmentSet) enlist(s *segment, reaper *fileReaper) {
 	s.previous = nil // otherwise the chain would keep every old segment in memory
 	set.add(s)
 	if last != nil {
-		set.sealedBytes += last.published.Load()
+		set.sealedBytes += last.logBytes()
 		last.sealed.Store(true)
 		reaper.sealed(last)
 	}
@@ -108,15 +108,21 @@ func (l *segmentList) holds(segments []*segment, planned []compact.Segment) bool
 	return true
 }
 
-// size returns the published bytes.
-func (l *segmentList) size() (bytes int64) {
+func (l *segmentList) logBytes() (bytes int64) {
 	for _, s := range l.segments {
-		bytes += s.published.Load()
+		bytes += s.logBytes()
 	}
 	return bytes
 }
 
-// behind estimates the bytes between offset and the log end.
+func (l *segmentList) diskBytes() (bytes int64) {
+	for _, s := range l.segments {
+		bytes += s.diskBytes()
+	}
+	return bytes
+}
+
+// behind estimates the log bytes between offset and the log end.
 func (l *segmentList) behind(offset int64) (bytes int64) {
 	for _, s := range l.segments[l.find(offset):] {
 		from, _ := s.index.Floor(s.base, offset)
@@ -134,7 +140,8 @@ func (l *segmentList) behind(offset int64) (bytes int64) {
 // SegmentInfo describes a segment at one moment.
 type SegmentInfo struct {
 	Base, End    int64 // offsets
-	Bytes        int64 // total size of its appends
+	LogBytes     int64 // total size of its appends
+	DiskBytes    int64 // the space that they take
 	MaxTimestamp int64 // math.MinInt64 if the segment is empty
 	Time         int64 // the time from which retention measures its age, milliseconds
 	Begun        int64 // the time of its first append or earlier, milliseconds
@@ -147,7 +154,8 @@ func (r *Reader) Segments() (all []SegmentInfo) {
 		all = append(all, SegmentInfo{
 			Base:         s.base,
 			End:          s.next.Load(),
-			Bytes:        s.published.Load() - ondisk.SegmentHeaderSize,
+			LogBytes:     s.logBytes() - ondisk.SegmentHeaderSize,
+			DiskBytes:    s.diskBytes() - ondisk.SegmentHeaderSize,
 			MaxTimestamp: s.maxTimestamp.Load(),
 			Time:         s.retentionTime(),
 			Begun:        s.created,
@@ -157,15 +165,26 @@ func (r *Reader) Segments() (all []SegmentInfo) {
 	return all
 }
 
-// Size returns the published size of the log's segments in bytes. It does not block.
-func (r *Reader) Size() int64 { return r.list.Load().size() }
+// LogBytes returns the size of the log's segments as readers get them. It does not block.
+func (r *Reader) LogBytes() int64 { return r.list.Load().logBytes() }
 
-// BytesFrom returns the size of the appends from the one that holds offset. Unlike Behind it is exact.
+// DiskBytes returns the space that the log's segments take, without padding. Limits and placement count these. It does not block.
+func (r *Reader) DiskBytes() int64 { return r.list.Load().diskBytes() }
+
+// DiskBytesBelow estimates the part of DiskBytes that lies below offset. It does not block.
+func (r *Reader) DiskBytesBelow(offset int64) int64 {
+	list := r.list.Load()
+	all := list.logBytes()
+	below := max(all-list.behind(offset), 0)
+	return int64(float64(list.diskBytes()) / float64(max(all, 1)) * float64(below))
+}
+
+// BytesFrom returns the log bytes of the appends from the one that holds offset. Unlike Behind it is exact.
 func (r *Reader) BytesFrom(offset int64) (bytes int64, err error) {
 	return r.BytesBetween(offset, math.MaxInt64)
 }
 
-// BytesBetween returns the exact size of the appends from the one that holds offset up to, but without, the one that holds upTo.
+// BytesBetween returns the exact log bytes of the appends from the one that holds offset up to, but without, the one that holds upTo.
 func (r *Reader) BytesBetween(offset, upTo int64) (bytes int64, err error) {
 	list := r.list.Load()
 	for _, s := range list.segments[list.find(offset):] {

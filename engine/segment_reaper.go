@@ -199,7 +199,7 @@ func (sh *Shard) deleteSegment(s *segment) {
 	sh.store.metrics.SegmentsDeleted.Add(1)
 	sh.retireSegment(s)
 	sh.store.log.Info("segment deleted", "segment", s.path, "base_offset", s.base, "end_offset", s.next.Load(),
-		"bytes", s.published.Load())
+		"bytes", s.diskBytes())
 }
 
 // retireSegment releases a segment that is no longer part of the log. Its file is renamed at once, and deleted after a delay

@@ -41,7 +41,7 @@ func (sh *Shard) RewriteSegment(offset int64) error {
 	}
 
 	s := list.segments[i]
-	w := rewrite{old: s, from: s.base, bytesMax: s.published.Load(), replace: refuseDamage}
+	w := rewrite{old: s, from: s.base, bytesMax: s.logBytes(), replace: refuseDamage}
 	if err := w.checkRoom(); err != nil {
 		return err
 	}

@@ -76,7 +76,7 @@ func (sh *Shard) Traffic() (written, fetched int64) {
 
 	written = sh.list.sealedBytes
 	if active := sh.list.Load().active(); active != nil {
-		written += active.published.Load()
+		written += active.logBytes()
 	}
 	return written, sh.throughput.BytesOut.Load()
 }

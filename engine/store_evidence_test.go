@@ -46,7 +46,7 @@ func TestEvidenceHoldsUntilRegistration(t *testing.T) {
 	}
 	f("clean stop and reboot", evidence.Intact, func(r *testReplica) { r.must(r.s.Close()); r.crash(powerCut) })
 	f("kill", evidence.Intact, func(r *testReplica) { r.crash(killed) })
-	f("kill in a write", evidence.Intact, func(r *testReplica) { r.crash(killed); r.overwrite(r.Reader().Size()) })
+	f("kill in a write", evidence.Intact, func(r *testReplica) { r.crash(killed); r.overwrite(r.Reader().LogBytes()) })
 	f("power cut", evidence.Synced, func(r *testReplica) { r.crash(powerCut) })
 	f("power cut in a write", evidence.Synced, func(r *testReplica) { r.crash(killed); r.overwrite(260); r.boots++ })
 	f("wiped", evidence.Lost, func(r *testReplica) { r.crash(killed); r.disk = disktest.New(1) })

@@ -92,7 +92,7 @@ func (m *shardMove) run() error {
 	if err := errors.Join(m.from.unusable(), m.to.refusal()); err != nil {
 		return err
 	}
-	if err := m.checkRoom(m.from.Reader().Size()); err != nil {
+	if err := m.checkRoom(m.from.Reader().DiskBytes()); err != nil {
 		return err
 	}
 

@@ -108,7 +108,7 @@ func TestMove(t *testing.T) {
 	if err := sh.Move(t.Context(), p.b.Store, nil, &progress); err != nil {
 		t.Fatal(err)
 	}
-	if progress.Next.Load() != 8 || progress.Bytes.Load() < sh.Reader().Size() || !sh.Gone() {
+	if progress.Next.Load() != 8 || progress.Bytes.Load() < sh.Reader().LogBytes() || !sh.Gone() {
 		t.Errorf("progress %d bytes, next %d, gone %v", progress.Bytes.Load(), progress.Next.Load(), sh.Gone())
 	}
 	if err := sh.Submit(appendOf(batchOf(1, 10, 1)), batchOf(1, 10, 1)); !errors.Is(err, ErrShardDeleted) {
@@ -408,7 +408,7 @@ func TestMoveCountsItsOwnBytesTowardsANearlyFullTarget(t *testing.T) {
 	}
 	defer p.close()
 	sh := p.filled(t)
-	disk.SetCapacity(disk.Used() + p.b.opts.ReserveBytes + nearlyFullBytesMin + sh.Reader().Size()/4)
+	disk.SetCapacity(disk.Used() + p.b.opts.ReserveBytes + nearlyFullBytesMin + sh.Reader().LogBytes()/4)
 	p.b.space.check()
 
 	err = sh.Move(t.Context(), p.b.Store, nil, new(MoveProgress))

@@ -199,7 +199,7 @@ func (p *spaceMonitor) measureUsable() {
 	defer p.store.mu.RUnlock()
 	var held int64
 	for _, sh := range p.store.shards {
-		held += sh.list.Load().size()
+		held += sh.list.Load().diskBytes()
 	}
 	p.usable.Store(held + p.spare.Load())
 	p.setNearlyFull()

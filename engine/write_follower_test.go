@@ -159,8 +159,8 @@ func TestFollowerDeletesOnlyBelowTheLeadersLogStart(t *testing.T) {
 		t.Fatal("a follower applied retention")
 	}
 	r.must(r.FollowLogStart(9))
-	if r.State().LogStart != 2 || r.Reader().Size() != 128 {
-		t.Fatalf("%+v, %d bytes", r.State(), r.Reader().Size())
+	if r.State().LogStart != 2 || r.Reader().LogBytes() != 128 {
+		t.Fatalf("%+v, %d bytes", r.State(), r.Reader().LogBytes())
 	}
 }
 

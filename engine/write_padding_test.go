@@ -71,7 +71,7 @@ func TestPaddingIsNotTakenForDamage(t *testing.T) {
 		r.must(errors.Join(r.s.append(r.Shard, b).Err, inspectDamage(r.disk)))
 	})
 	f("damage before the padding", evidence.Lost, 1, func(r *testReplica) {
-		r.overwrite(r.Reader().Size() - 10)
+		r.overwrite(r.Reader().LogBytes() - 10)
 		if inspectDamage(r.disk) == nil {
 			r.t.Error("inspect finds nothing")
 		}
@@ -83,7 +83,7 @@ func TestCleanStartTrustsPaddingButNotJunk(t *testing.T) {
 		r := paddedReplica(t, 1)
 		r.must(r.s.Close())
 		if junk {
-			r.overwrite(r.Reader().Size() + 9000)
+			r.overwrite(r.Reader().LogBytes() + 9000)
 		}
 		r.open()
 		if scanned := r.list.Load().segments[0].inherited.Load(); scanned != junk {

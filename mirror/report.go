@@ -96,7 +96,7 @@ func reportOf(local node.Partition, known progress) (p partitionReport, ok bool)
 	p = partitionReport{ID: local.Shard.ID(), LeaderEpoch: state.LeaderEpoch, LogStart: state.LogStart, HighWatermark: state.HighWatermark,
 		OpenTransactions: len(local.Shard.OpenTransactions()) > 0, End: local.Shard.NextOffset(), SourceEnd: known.sourceEnd,
 		FreshAge: time.Since(known.fresh), WasCurrent: !known.current.IsZero(), Halt: known.halt, Keeps: known.keeps,
-		Bytes: local.Shard.Reader().Size()}
+		Bytes: local.Shard.Reader().DiskBytes()}
 	if p.WasCurrent {
 		p.CurrentAge = time.Since(known.current)
 	}

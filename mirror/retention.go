@@ -37,9 +37,9 @@ func sizeOf(shard *engine.Shard) *logSize {
 	if err != nil {
 		return nil
 	}
-	remaining, segments := reader.Size(), reader.Segments()
+	remaining, segments := reader.DiskBytes(), reader.Segments()
 	for _, s := range segments[:max(len(segments)-1, 0)] {
-		remaining -= s.Bytes
+		remaining -= s.DiskBytes
 		if s.End > state.LogStart {
 			return &logSize{bytes, remaining}
 		}

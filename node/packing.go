@@ -66,14 +66,14 @@ func (n *Node) Footprints(shards []model.ShardID, limit time.Duration) []footpri
 	var logs []footprint.Log
 	for _, id := range shards {
 		t, sh := image.TopicByID(id.Topic), n.Replica(id.Topic, id.Partition)
-		if t == nil || sh == nil || sh.Reader().Size() == 0 {
+		if t == nil || sh == nil || sh.Reader().LogBytes() == 0 {
 			continue
 		}
 		if configs[t.ID] == nil {
 			configs[t.ID] = settings.Topic(t.Configs)
 		}
 		logs = append(logs, footprint.Log{
-			FS: sh.Store().FS(), DataDir: sh.Store().Dir(), ID: id, Topic: t.Name, Config: configs[t.ID], Stored: sh.Reader().Size(),
+			FS: sh.Store().FS(), DataDir: sh.Store().Dir(), ID: id, Topic: t.Name, Config: configs[t.ID], Stored: sh.Reader().LogBytes(),
 		})
 	}
 	n.estimating.Lock()

@@ -67,7 +67,7 @@ func (n *Node) TierReport(id model.ShardID) *TierReport {
 	}
 	remote, upload := image.Tier(id), n.Tier.Status(id)
 	return &TierReport{shard.State().LogStart, remote.End,
-		TierFigures{shard.Reader().Size(), remote.Bytes, remote.ObjectBytes, upload.PendingBytes, secondsSince(upload.PendingSince),
+		TierFigures{shard.Reader().DiskBytes(), remote.Bytes, remote.ObjectBytes, upload.PendingBytes, secondsSince(upload.PendingSince),
 			oneIf(upload.Held), oneIf(upload.Disabled), errorText(upload.Err)}}
 }
 
@@ -99,7 +99,7 @@ func (n *Node) StoreReport() *StoreReport {
 		}
 		for i, p := range t.Partitions {
 			if shard := n.Replica(t.ID, int32(i)); shard != nil && p.Leader == n.ID {
-				r.LocalBytes += shard.Reader().Size()
+				r.LocalBytes += shard.Reader().DiskBytes()
 			}
 		}
 	}

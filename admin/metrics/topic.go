@@ -131,7 +131,7 @@ func (m *topicMetrics) sample() (accounts map[model.TopicID]*topicAccount, repli
 				account = &topicAccount{name: t.Name}
 			}
 			account.track(i, r.shard.Throughput())
-			r.bytes = r.shard.Reader().Size()
+			r.bytes = r.shard.Reader().DiskBytes()
 			bytes, replicas = bytes+r.bytes, append(replicas, r)
 		}
 		if account != nil {

@@ -97,7 +97,7 @@ func (d *logDirs) add(t *cluster.Topic, partition int32) {
 	// The move is read first. In the other order, one that ends in between would seem to have failed.
 	to, progress := d.service.node.Dirs.Moving(sh.ID())
 	sh = sh.Current()
-	current := kmsg.DescribeLogDirsResponseDirTopicPartition{Partition: partition, Size: sh.Reader().Size()}
+	current := kmsg.DescribeLogDirsResponseDirTopicPartition{Partition: partition, Size: sh.Reader().DiskBytes()}
 	if d.loads {
 		setReplicaLoad(&current.UnknownTags, sh)
 	}

@@ -130,10 +130,11 @@ func (s *Service) describeLog(log *progress.Log, shard *engine.Shard) {
 	}
 
 	for _, s := range local {
-		whole := progress.Segment{Base: s.Base, End: s.End, Bytes: s.Bytes, Begun: since(s.Begun), Written: since(s.Written), Time: since(s.Time)}
+		whole := progress.Segment{Base: s.Base, End: s.End, Bytes: s.DiskBytes,
+			Begun: since(s.Begun), Written: since(s.Written), Time: since(s.Time)}
 		if s.Base < t.Start { // Its first objects are deleted.
 			whole.Base = t.Start
-			whole.Bytes = int64(float64(s.Bytes) * float64(s.End-t.Start) / float64(s.End-s.Base))
+			whole.Bytes = int64(float64(s.DiskBytes) * float64(s.End-t.Start) / float64(s.End-s.Base))
 			oldestArrival := since(cmp.Or(t.OldestTime, s.Time)) + whole.Written - whole.Time
 			whole.Begun = min(max(whole.Begun, oldestArrival), whole.Written)
 		}

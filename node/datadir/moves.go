@@ -97,7 +97,7 @@ func (m *moves) carryOut(ctx context.Context, next *move, log *slog.Logger) {
 	fields := []any{"shard", next.shard.ID().String(), "from", next.shard.Store().Dir(), "to", next.to.Dir()}
 	var err error
 	if next.ctx.Err() == nil && next.shard.Store() != next.to {
-		log.Info("shard is being moved", append(fields, "bytes", next.shard.Reader().Size())...)
+		log.Info("shard is being moved", append(fields, "bytes", next.shard.Reader().DiskBytes())...)
 		rate := func() int64 { return cmp.Or(next.rate.Load(), m.rate.Load()) }
 		err = next.shard.Move(next.ctx, next.to, rate, &next.progress)
 		switch {

@@ -80,7 +80,7 @@ func (s *Service) report(ctx context.Context, _ struct{}) (controller.Report, er
 				replicas := r.Dirs[at].Replicas
 				replicas[topic.Name] = append(replicas[topic.Name], controller.Replica{
 					Partition:      int32(i),
-					Bytes:          shard.Reader().Size(),
+					Bytes:          shard.Reader().DiskBytes(),
 					EvictableBytes: evictable[shard.ID()],
 					End:            shard.State().LogEnd,
 					Damaged:        len(shard.Damage()) > 0,

@@ -84,7 +84,7 @@ func (s *Service) extend(ctx context.Context, p *partition, shard *engine.Shard,
 		return false
 	}
 	entries, err := s.objects.entriesFrom(ctx, p.id, t, state.LogEnd)
-	if err != nil || entries.Sum().Bytes > shard.Reader().Size() {
+	if err != nil || entries.Sum().Bytes > shard.Reader().LogBytes() {
 		return false
 	}
 	if same, err := s.sameAt(ctx, shard, t, state.LogEnd-1); err != nil || !same {

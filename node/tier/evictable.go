@@ -27,8 +27,7 @@ func (s *Service) Evictable(ctx context.Context) map[model.ShardID]int64 {
 			continue
 		}
 
-		reader := l.shard.Reader()
-		bytes[p.id] = max(reader.Size()-reader.Behind(l.tier.End), 0)
+		bytes[p.id] = l.shard.Reader().DiskBytesBelow(l.tier.End)
 		sample = l
 	}
 	if len(bytes) == 0 || s.o.Bucket == nil || !s.canRead(ctx, sample.tier.Head.Name(sample.id)) {

@@ -92,7 +92,7 @@ func (c *chainState) renewalDue(l logView, now time.Time) bool {
 	}
 
 	late := now.UnixMilli()-c.dirtySince >= l.config.MaxCompactionLag.Milliseconds()
-	return (c.differs && late) || t.Bytes > max(2*l.shard.Reader().Size(), renewBytesMin)
+	return (c.differs && late) || t.Bytes > max(2*l.shard.Reader().LogBytes(), renewBytesMin)
 }
 
 // repairDueLocked reports whether a bad object is to be replaced now. It is not while local damage among the records to upload awaits

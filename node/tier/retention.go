@@ -38,14 +38,14 @@ func (m limits) cut(segments []engine.SegmentInfo, from, highWatermark int64, ti
 	var rest int64
 
 	for _, s := range segments {
-		rest += s.Bytes
+		rest += s.DiskBytes
 	}
 	for _, s := range segments {
-		rest -= s.Bytes
+		rest -= s.DiskBytes
 		if s.End <= from {
 			continue
 		}
-		if s.Bytes == 0 || (!m.expired(timeOf(s)) && !m.exceeded(rest)) {
+		if s.LogBytes == 0 || (!m.expired(timeOf(s)) && !m.exceeded(rest)) {
 			break
 		}
 		if s.End > highWatermark { // The followers that would commit the rest may be waiting for the space of the committed part.

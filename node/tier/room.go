@@ -150,7 +150,7 @@ func appendPieces(pieces []piece, log int, segments []engine.SegmentInfo, from, 
 		}
 		time = max(time, min(s.Time, s.Written)) // A timestamp in the future must not pin a segment to the disk.
 		share := float64(end-base) / float64(s.End-s.Base)
-		pieces = append(pieces, piece{log, end, int64(share * float64(s.Bytes)), time})
+		pieces = append(pieces, piece{log, end, int64(share * float64(s.DiskBytes)), time})
 	}
 	return pieces
 }

@@ -9,7 +9,7 @@ import (
 
 func TestOldestUploadedPiecesGoFirst(t *testing.T) {
 	segment := func(base, time, written int64) engine.SegmentInfo {
-		return engine.SegmentInfo{Base: base, End: base + 10, Bytes: 100, Time: time, Written: written}
+		return engine.SegmentInfo{Base: base, End: base + 10, DiskBytes: 100, Time: time, Written: written}
 	}
 	// The first log's second segment has older timestamps than its first, and its third is half uploaded.
 	first := []engine.SegmentInfo{segment(0, 20, 20), segment(10, 5, 30), segment(20, 40, 40), segment(30, 50, 50)}

@@ -82,7 +82,7 @@ func TestStoreCheckpointsAsSoonAsEnoughIsWritten(t *testing.T) {
 	onStore(t, func(b *bare) {
 		sh := b.newShard(oneSegment)
 		sh.fill(1)
-		b.options.CheckpointBytes = 3 * sh.Reader().Segments()[0].Bytes
+		b.options.CheckpointBytes = 3 * sh.Reader().Segments()[0].LogBytes
 		b.coolDown()
 		sh.reopen()
 		for appends := 1; appends <= 7; appends++ {

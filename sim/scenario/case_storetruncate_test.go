@@ -59,12 +59,12 @@ func TestStoreTruncatesAtEachOffset(t *testing.T) {
 func (sh *shard) wantSameAfterAKill(what string) {
 	describe := func() (all []string) {
 		for _, s := range sh.Reader().Segments() {
-			all = append(all, fmt.Sprint(s.Base, s.End, s.Bytes, s.MaxTimestamp))
+			all = append(all, fmt.Sprint(s.Base, s.End, s.LogBytes, s.MaxTimestamp))
 		}
 		return all
 	}
 	before, files := describe(), len(segmentsOf(sh.b.node))
-	if slices.ContainsFunc(sh.Reader().Segments(), func(s engine.SegmentInfo) bool { return s.Bytes == 0 }) {
+	if slices.ContainsFunc(sh.Reader().Segments(), func(s engine.SegmentInfo) bool { return s.LogBytes == 0 }) {
 		sh.b.T.Errorf("%s: a segment is empty: %q", what, before)
 	}
 	sh.b.crash(disktest.CrashKeep)
