@@ -12,6 +12,10 @@ import (
 type Lease interface {
 	// Place describes the origin of the bytes, for errors and logs.
 	Place() string
+	// Remote reports whether they came from the object store, rather than from this replica's files.
+	Remote() bool
+	// EndOffset returns the offset after the last append that the lease holds.
+	EndOffset() int64
 	Release()
 }
 
@@ -65,11 +69,18 @@ func (sp *Span) Borrow(lease Lease, b []byte, start, end int) {
 	sp.start, sp.end = int64(start), int64(end)
 }
 
-// Borrowed reports whether the bytes came from Borrow rather than from a segment.
+// Borrowed reports whether the bytes came from Borrow rather than from a segment's mapping. Reading them again may cost as much as
+// all of their lease. It says nothing of where they are stored; see Remote.
 func (sp *Span) Borrowed() bool { return sp.lease != nil }
 
-// SegmentEndsBelow reports whether the bytes are from a sealed segment that ends below offset. A span never goes beyond its segment.
-func (sp *Span) SegmentEndsBelow(offset int64) bool {
+// Remote reports whether the bytes came from the object store.
+func (sp *Span) Remote() bool { return sp.lease != nil && sp.lease.Remote() }
+
+// EndsBelow reports whether the bytes are from a lease or a sealed segment that ends below offset. A span never goes beyond either.
+func (sp *Span) EndsBelow(offset int64) bool {
+	if sp.lease != nil {
+		return sp.lease.EndOffset() < offset
+	}
 	return sp.handle != nil && sp.handle.segment.sealed.Load() && sp.handle.segment.next.Load() < offset
 }
 

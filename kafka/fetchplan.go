@@ -101,8 +101,8 @@ func (f *fetchRequest) planSpan(s *fetchSlot, limit int, block bool) (sent int, 
 	s.spanBytes = s.span.Len()
 	s.behind = block || s.span.Limited()
 	f.farBehind = f.farBehind || s.farBehind(f.thresholds())
-	// A span ends with its remote chunk or its segment, so waiting would not make it longer.
-	f.capped = f.capped || s.span.Borrowed() || s.span.SegmentEndsBelow(s.upTo)
+	// A span ends with its chunk or its segment, and objects never grow, so waiting would not make it longer.
+	f.capped = f.capped || s.span.Remote() || s.span.EndsBelow(s.upTo)
 
 	sent = form.Sent(&s.span.Header, s.spanBytes)
 	goesWhole := f.planned == 0 && s.spanBytes > wholeBatchMax // It may be a first batch, which is exempt from the limits.

@@ -44,7 +44,7 @@ type fetchStream struct {
 // that cannot tell, no piece would count as resident later, and all of the hole would be padding.
 func (f *fetchRequest) streams(s *fetchSlot) bool {
 	t := f.thresholds()
-	// A borrowed span is from the object store, and the response to an old version is converted as a whole.
+	// Each piece is read anew, which needs a mapped segment, and the response to an old version is converted as a whole.
 	if f.planned <= t.LoopReplyMax || f.wide || s.spanBytes < t.StreamSpanMin || s.span.Borrowed() || f.e.old != nil {
 		return false
 	}

@@ -198,7 +198,7 @@ func (r *Reader) Offers(p *Partition, at *Place, f *Fetch, enough int) int {
 		return 0
 	}
 	defer r.span.Release()
-	if p.log().Read(&r.span, offset, limit, 2*enough, false) != nil || r.span.Borrowed() || r.span.SegmentEndsBelow(limit) {
+	if p.log().Read(&r.span, offset, limit, 2*enough, false) != nil || r.span.Remote() || r.span.EndsBelow(limit) {
 		return enough
 	}
 	if limit < state.HighWatermark { // An open transaction is not available.

@@ -136,6 +136,12 @@ func (c *chunk) room() int64 {
 // Place implements engine.Lease.
 func (c *chunk) Place() string { return c.object }
 
+// Remote implements engine.Lease.
+func (c *chunk) Remote() bool { return true }
+
+// EndOffset implements engine.Lease.
+func (c *chunk) EndOffset() int64 { return c.End }
+
 // Release implements engine.Lease.
 func (c *chunk) Release() {
 	c.cache.mu.Lock()

@@ -74,8 +74,7 @@ func (l Log) substituted(offset int64) bool {
 // FallBack is called by a reader whose span from Read has failed at offset. It reports whether the object store has the
 // records; if so, the next Read of that offset gets them from there. It does not block.
 func (l Log) FallBack(sp *engine.Span, offset int64, cause error) bool {
-	// A borrowed span came from the store already.
-	if cause == nil || sp.Borrowed() || !unreadable(cause) {
+	if cause == nil || sp.Remote() || !unreadable(cause) {
 		return false
 	}
 	l.Shard.Suspect(offset) // This has the records repaired.
