@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sort"
 
+	"millrace/engine/chunkformat"
 	"millrace/engine/model"
 	"millrace/internal/fields"
 	"millrace/perf"
@@ -30,7 +31,7 @@ type Footer struct {
 	// Partial marks an object of a new chain that has not yet caught up with the chain that it will replace.
 	Partial bool
 
-	Chunks    []Chunk
+	Chunks    []chunkformat.Chunk
 	Aborted   []model.Aborted // in marker order
 	Producers Section
 	// Manifest ends with the object's own entry, which is not stored.
@@ -52,7 +53,7 @@ func (s Section) Verify(b []byte) error {
 }
 
 // ChunksFrom returns the chunks that end above offset.
-func (f *Footer) ChunksFrom(offset int64) []Chunk {
+func (f *Footer) ChunksFrom(offset int64) []chunkformat.Chunk {
 	return f.Chunks[sort.Search(len(f.Chunks), func(i int) bool { return f.Chunks[i].End > offset }):]
 }
 
@@ -76,7 +77,7 @@ func (f *Footer) ownEntry() Entry {
 	}
 
 	e.Time = e.MaxTimestamp
-	if e.Time < 0 || slices.ContainsFunc(f.Chunks, Chunk.undated) {
+	if e.Time < 0 || slices.ContainsFunc(f.Chunks, chunkformat.Chunk.Undated) {
 		e.Time = max(e.Time, f.Uploaded)
 	}
 	return e
@@ -225,11 +226,11 @@ func ParseFooter(b []byte, shard model.ShardID, ref Ref) (*Footer, error) {
 // readChunks reads the chunk index and computes the positions of the chunks and the producer section, which are contiguous. It also
 // sets f.End. Invalid input makes r fail.
 func (f *Footer) readChunks(r *fields.Reader) {
-	f.Chunks = make([]Chunk, r.Count(5 /* elementBytes */))
+	f.Chunks = make([]chunkformat.Chunk, r.Count(5 /* elementBytes */))
 	f.End = f.Base
 	var position int64
 	for i := range f.Chunks {
-		c := Chunk{Base: f.End, Position: position}
+		c := chunkformat.Chunk{Base: f.End, Position: position}
 		c.End = c.Base + r.Varint()
 		c.Size = r.Varint()
 		c.Bytes = r.Varint()

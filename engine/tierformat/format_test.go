@@ -13,6 +13,7 @@ import (
 	"strings"
 	"testing"
 
+	"millrace/engine/chunkformat"
 	"millrace/engine/model"
 	"millrace/packed"
 	"millrace/perf"
@@ -71,15 +72,15 @@ func read(object []byte, id ID) (f *Footer, chunks [][]byte, err error) {
 		}
 		appends, err := decoder.Decode(make([]byte, 0, c.Bytes), object[c.Position:][:c.Size], c, shard.Identity())
 		if err != nil {
-			return nil, nil, err
+			return nil, nil, errors.Join(ErrDamaged, err)
 		}
-		Seek(appends, shard.Identity(), c.End-1, 1)
+		chunkformat.Seek(appends, shard.Identity(), c.End-1, 1)
 		chunks = append(chunks, appends)
 	}
 	return f, chunks, f.Producers.Verify(object[f.Producers.Position:][:f.Producers.Size])
 }
 
-var decoder = NewDecoder()
+var decoder = chunkformat.NewDecoder()
 
 func TestGoldenObjects(t *testing.T) {
 	for name, compress := range map[string]bool{"testdata/raw-v1.hex": false, "testdata/zstd-v1.hex": true} {
@@ -200,7 +201,7 @@ func TestSeekLosesNoRecord(t *testing.T) {
 			var got []int64
 			var r packed.Reader
 			for offset := int64(0); offset < end; offset = r.NextOffset() {
-				p := Seek(appends, shard.Identity(), offset, most)
+				p := chunkformat.Seek(appends, shard.Identity(), offset, most)
 				r.Reset(packed.Source{
 					Bytes: appends[p.Start:p.End], AtBlock: p.AtBlock, Header: p.Header, Identity: shard.Identity(),
 					From: offset, UpTo: end,

@@ -9,6 +9,7 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
+	"millrace/engine/chunkformat"
 	"millrace/engine/model"
 	"millrace/perf"
 )
@@ -61,8 +62,8 @@ func (w *Writer) AddAborted(list []model.Aborted) {
 // would otherwise not show that retention must take the upload time into account (see Entry.Time).
 func (w *Writer) AddChunk(appends []byte, upTo int64) (err error) {
 	f := &w.footer
-	c := Chunk{Base: f.End, End: f.End, Position: int64(len(w.object)), MaxTimestamp: math.MinInt64}
-	separateUndated := !slices.ContainsFunc(f.Chunks, Chunk.undated)
+	c := chunkformat.Chunk{Base: f.End, End: f.End, Position: int64(len(w.object)), MaxTimestamp: math.MinInt64}
+	separateUndated := !slices.ContainsFunc(f.Chunks, chunkformat.Chunk.Undated)
 	compressible := false // whether any append is uncompressed; packed ones would not shrink
 	var rest []byte       // the appends that are left for another chunk
 
@@ -80,7 +81,7 @@ func (w *Writer) AddChunk(appends []byte, upTo int64) (err error) {
 		if h.Kind != model.KindEmpty && !h.Lost() {
 			hasRecords := c.MaxTimestamp != math.MinInt64
 			undated := h.MaxTimestamp == -1
-			if separateUndated && hasRecords && c.undated() != undated {
+			if separateUndated && hasRecords && c.Undated() != undated {
 				rest = appends[c.Bytes:]
 				break
 			}

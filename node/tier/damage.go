@@ -140,7 +140,7 @@ func (s *Service) LocalCorruption() (all []LocalCorruption) {
 			// from the store. Preserved damage does not count as blocking, since new records are still uploaded.
 			chain := s.chainStateLocked(l)
 			blocking := asLocalDamage(p.err)
-			for _, d := range slices.Compact([]*localDamage{blocking, chain.preserved, chain.skipped, s.cache.substitutes.first(l)}) {
+			for _, d := range slices.Compact([]*localDamage{blocking, chain.preserved, chain.skipped, s.substitutes.first(l)}) {
 				if d.within(l) {
 					all = append(all, LocalCorruption{p.topic, p.id.Partition, d.Error(), d == blocking && d != chain.preserved})
 				}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"millrace/engine"
+	"millrace/engine/chunkcache"
 	"millrace/engine/model"
 	"millrace/engine/tierformat"
 	"millrace/internal/sleep"
@@ -132,18 +133,18 @@ func (s *Service) downloadObject(ctx context.Context, p *partition, d *replay, e
 // awaitChunk leases a chunk through the cache, to benefit from its memory limit and prefetching. It has no deadline, since a
 // download that times out starts from scratch, and would never finish on a slow link. The store's own deadlines detect a
 // stalled request. Offsets from end on are not prefetched.
-func (s *Service) awaitChunk(ctx context.Context, p *partition, key logKey, offset, end int64) (*chunk, error) {
+func (s *Service) awaitChunk(ctx context.Context, p *partition, key logKey, offset, end int64) (*chunkcache.Chunk, error) {
 	for {
 		if _, err := s.tierIn(p.id, key.epoch); err != nil {
 			return nil, err
 		}
-		changed := s.cache.nextChange()
-		if c, err := s.cache.lease(key, offset, end); !errors.Is(err, ErrLoading) {
+		changed := s.cache.NextChange()
+		if c, err := s.leaseChunk(key, offset, end); !errors.Is(err, ErrLoading) {
 			return c, err
 		}
 		select {
 		case <-changed:
-		case <-time.After(time.Second): // recheck the epoch, and retry if the cache was at missesMax
+		case <-time.After(time.Second): // recheck the epoch, and retry if the cache had too many misses
 		case <-ctx.Done():
 			return nil, s.objects.gaveUp(ctx)
 		}
@@ -162,14 +163,14 @@ type replay struct {
 
 // storeChunk appends one downloaded chunk of object f to the local log. After the tier's last chunk, it also appends markers for the
 // transactions that are still open. An empty chunk stands for offsets that were compacted away or lost.
-func (r *replay) storeChunk(ctx context.Context, c *chunk, f *tierformat.Footer, epoch int32, last bool) error {
+func (r *replay) storeChunk(ctx context.Context, c *chunkcache.Chunk, f *tierformat.Footer, epoch int32, last bool) error {
 	r.aborted = f.Aborted
-	if c.empty() {
+	if c.Empty() {
 		if err := r.recreateMarkers(ctx, c); err != nil {
 			return err
 		}
 	}
-	appends := r.take(c.appends)
+	appends := r.take(c.Appends())
 	if last {
 		// Clip keeps the markers out of the cache's buffer.
 		appends = r.appendMarkers(slices.Clip(appends), f, epoch)
@@ -200,16 +201,16 @@ func (r *replay) giveUp(ctx context.Context, end int64, epoch int32) error {
 
 // recreateMarkers stores the markers that were among the damaged records which an empty chunk replaces. Without them, the
 // producer's next commit would also commit the aborted records.
-func (r *replay) recreateMarkers(ctx context.Context, c *chunk) error {
+func (r *replay) recreateMarkers(ctx context.Context, c *chunkcache.Chunk) error {
 	var gap model.AppendHeader
-	_ = gap.Parse(c.appends, r.shard.Identity()) // verified before
+	_ = gap.Parse(c.Appends(), r.shard.Identity()) // verified before
 	if gap.Lost() {
 		return r.giveUp(ctx, c.End, gap.LeaderEpoch)
 	}
 
 	// Earlier releases did not tell lost records from compacted ones, so only the aborts are known.
 	var markers []byte
-	for _, a := range c.aborted {
+	for _, a := range c.Aborted() {
 		if _, open := r.open[a.ProducerID]; open && a.Last >= r.next && a.Last < c.End {
 			r.next = a.Last
 			markers = r.appendMarker(markers, a.ProducerID, false, gap.LeaderEpoch, time.Now().UnixMilli())

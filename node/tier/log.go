@@ -6,6 +6,8 @@ import (
 	"fmt"
 
 	"millrace/engine"
+	"millrace/engine/chunkcache"
+	"millrace/engine/chunkformat"
 	"millrace/engine/model"
 	"millrace/engine/tierformat"
 	"millrace/meta/cluster"
@@ -58,7 +60,7 @@ func (l Log) Remote(offset int64) bool {
 // StoreFails reports whether this node's reads from the store have failed lately, or those of this log are overdue, so that
 // ErrLoading may last.
 func (l Log) StoreFails() bool {
-	return l.tiers != nil && (l.tiers.objects.failure() != nil || l.tiers.cache.overdue(logKey{l.Shard, l.Shard.State().LeaderEpoch}))
+	return l.tiers != nil && (l.tiers.objects.failure() != nil || l.tiers.cache.Overdue(logKey{l.Shard, l.Shard.State().LeaderEpoch}.cached()))
 }
 
 // Read leases bytes like engine.Reader.Read, but they are always resident in memory. Unless block is set, it fails with engine.ErrNeedsLoad
@@ -83,22 +85,22 @@ func (l Log) Read(sp *engine.Span, offset, upTo int64, maxBytes int, block bool)
 		return err
 	}
 	// The store was to stand in for damaged local records, but has no records here either. The reader gets the local error.
-	if e := l.tiers.cache.substitutes.find(l.Shard, offset); e != nil && c.empty() && offset >= l.Shard.State().LogStart {
+	if e := l.tiers.substitutes.find(l.Shard, offset); e != nil && c.Empty() && offset >= l.Shard.State().LogStart {
 		c.Release()
 		l.giveUpSubstitute(*e)
 		return l.Read(sp, offset, upTo, maxBytes, block)
 	}
 
-	part := tierformat.Seek(c.appends, l.Shard.Identity(), offset, maxBytes)
+	part := chunkformat.Seek(c.Appends(), l.Shard.Identity(), offset, maxBytes)
 	sp.Header = part.Header
 	// With a Form, maxBytes counts bytes in the reader's encoding. The first Seek has found the header that converts it to stored bytes.
-	if sp.Form != nil && part.End < len(c.appends) {
-		part = tierformat.Seek(c.appends, l.Shard.Identity(), offset, sp.Form.Stored(&sp.Header, maxBytes))
+	if sp.Form != nil && part.End < len(c.Appends()) {
+		part = chunkformat.Seek(c.Appends(), l.Shard.Identity(), offset, sp.Form.Stored(&sp.Header, maxBytes))
 	}
 	sp.AtBlock = part.AtBlock
 	sp.Offset = max(offset, part.Header.BaseOffset)
 	sp.LogEnd = l.Shard.State().LogEnd
-	sp.Borrow(c, c.appends, part.Start, part.End)
+	sp.Borrow(c, c.Appends(), part.Start, part.End)
 	return nil
 }
 
@@ -139,12 +141,12 @@ func (l Log) AppendAborted(dst []model.Aborted, from, upTo int64, block bool) (_
 	}
 	defer c.Release()
 	end = min(upTo, c.End)
-	return tierformat.AppendAborted(dst, c.aborted, from, end), end, nil
+	return tierformat.AppendAborted(dst, c.Aborted(), from, end), end, nil
 }
 
 // lease returns the chunk of a remote offset, which the caller must release. If it is not cached, lease
 // starts to load it and returns ErrLoading.
-func (l Log) lease(offset int64) (*chunk, error) {
+func (l Log) lease(offset int64) (*chunkcache.Chunk, error) {
 	switch state, t := l.Shard.State(), l.Tier(); {
 	case state.Deleted:
 		return nil, engine.ErrShardDeleted
@@ -154,7 +156,7 @@ func (l Log) lease(offset int64) (*chunk, error) {
 		return nil, fmt.Errorf("%w: the object store is known to hold the offsets below %d, and the local log begins at %d",
 			engine.ErrStorage, t.End, state.LogStart)
 	default:
-		return l.tiers.cache.lease(logKey{l.Shard, state.LeaderEpoch}, offset, min(state.LogStart, t.End))
+		return l.tiers.leaseChunk(logKey{l.Shard, state.LeaderEpoch}, offset, min(state.LogStart, t.End))
 	}
 }
 
@@ -178,7 +180,7 @@ func (l Log) Await(ctx context.Context, read func() error) error {
 	ctx, cancel := l.tiers.withReadTimeout(ctx)
 	defer cancel()
 	for {
-		changed := l.tiers.cache.nextChange()
+		changed := l.tiers.cache.NextChange()
 		if err := read(); !errors.Is(err, ErrLoading) {
 			return err
 		}

@@ -128,7 +128,7 @@ func (s *Service) budgetReceipts(all []*partition) (limit int) {
 		lengths[i] = len(p.receipts.load())
 		total += lengths[i]
 	}
-	s.cache.chargeReceipts(int64(total) * copies.ReceiptBytes)
+	s.chargeReceipts(int64(total) * copies.ReceiptBytes)
 	return copies.FairLimit(lengths, int(s.o.Config.Tier.CacheBytes/receiptShare/copies.ReceiptBytes))
 }
 

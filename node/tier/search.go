@@ -8,6 +8,8 @@ import (
 	"math"
 
 	"millrace/engine"
+	"millrace/engine/chunkcache"
+	"millrace/engine/chunkformat"
 	"millrace/engine/tierformat"
 	"millrace/meta/cluster"
 	"millrace/packed"
@@ -192,13 +194,13 @@ func (q search) largest(ctx context.Context) (largest int64, err error) {
 }
 
 // scan visits the evicted records of a chunk until visit returns false.
-func (q search) scan(ctx context.Context, of tierformat.Chunk, visit func(Found) bool) error {
+func (q search) scan(ctx context.Context, of chunkformat.Chunk, visit func(Found) bool) error {
 	from := max(of.Base, q.tier.Start)
 	if from >= q.upTo {
 		return nil
 	}
 
-	var c *chunk
+	var c *chunkcache.Chunk
 	if err := q.Await(ctx, func() (err error) {
 		c, err = q.lease(from)
 		return err
@@ -209,7 +211,7 @@ func (q search) scan(ctx context.Context, of tierformat.Chunk, visit func(Found)
 
 	var r packed.Reader
 	defer r.Close()
-	r.Reset(packed.Source{Bytes: c.appends, Identity: q.Shard.Identity(), From: from, UpTo: min(of.End, q.upTo)})
+	r.Reset(packed.Source{Bytes: c.Appends(), Identity: q.Shard.Identity(), From: from, UpTo: min(of.End, q.upTo)})
 	for r.Next() && visit(Found{r.Record.Offset, r.Timestamp(), r.Header.LeaderEpoch}) {
 	}
 	return r.Err()

@@ -9,9 +9,12 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"millrace/engine"
+	"millrace/engine/chunkcache"
+	"millrace/engine/chunkformat"
 	"millrace/engine/copies"
 	"millrace/engine/model"
 	"millrace/internal/invariant"
@@ -73,15 +76,18 @@ type Options struct {
 type Service struct {
 	Metrics Metrics
 
-	o       Options
-	began   time.Time
-	ctx     context.Context
-	stop    context.CancelFunc
-	workers sync.WaitGroup
-	objects *objects
-	cache   *cache
-	uploads uploader
-	sweeper sweeper
+	o            Options
+	began        time.Time
+	ctx          context.Context
+	stop         context.CancelFunc
+	workers      sync.WaitGroup
+	objects      *objects
+	cache        *chunkcache.Cache
+	decoder      func() chunkformat.Decoder
+	substitutes  substitutes
+	receiptBytes atomic.Int64 // see chargeReceipts
+	uploads      uploader
+	sweeper      sweeper
 
 	backlogRead int64 // in bytes; only the goroutine of backfill uses it
 
@@ -133,7 +139,8 @@ func New(o Options) *Service {
 	s := &Service{o: o, began: time.Now(), partitions: map[model.ShardID]*partition{}, receiptsLoaded: map[*engine.Store]bool{}}
 	s.ctx, s.stop = context.WithCancel(context.Background())
 	s.objects = newObjects(s)
-	s.cache = newCache(s)
+	s.cache = chunkcache.New(s.ctx, storedChunks{s}, s.chunkBytesMax(0 /* receiptBytes */))
+	s.decoder = sync.OnceValue(chunkformat.NewDecoder)
 
 	s.uploads.slots = make(chan struct{}, uploadsMax)
 	s.evictions = make(semaphore, evictionsMax)
@@ -277,7 +284,7 @@ func (s *Service) poll() {
 		s.mu.Unlock()
 	}
 
-	s.cache.expire()
+	s.cache.Expire()
 }
 
 // logView is a snapshot of one replica's log, leader or follower: its local state, its settings and its committed tier.

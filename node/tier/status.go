@@ -121,6 +121,6 @@ func (s *Service) Summary() (sum Summary) {
 		sum.Err = cmp.Or(s.objects.failure(), sum.Err)
 	}
 	sum.Err = cmp.Or(sum.Err, s.objects.failure())
-	sum.CacheBytes, sum.ReceiptBytes, sum.CacheWaiting = s.cache.usage()
+	sum.CacheBytes, sum.ReceiptBytes, sum.CacheWaiting = s.cacheUsage()
 	return sum
 }

@@ -67,7 +67,7 @@ func (s *substitutes) first(l logView) *localDamage {
 
 // substituted reports whether a local offset is read from the store. The topic must be tiered.
 func (l Log) substituted(offset int64) bool {
-	e := l.tiers.cache.substitutes.find(l.Shard, offset)
+	e := l.tiers.substitutes.find(l.Shard, offset)
 	return e != nil && !e.absent
 }
 
@@ -83,7 +83,7 @@ func (l Log) FallBack(sp *engine.Span, offset int64, cause error) bool {
 	if s == nil {
 		return false
 	}
-	if e := s.cache.substitutes.find(l.Shard, offset); e != nil {
+	if e := s.substitutes.find(l.Shard, offset); e != nil {
 		return !e.absent
 	}
 
@@ -96,8 +96,8 @@ func (l Log) FallBack(sp *engine.Span, offset int64, cause error) bool {
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	known := slices.ContainsFunc(s.cache.substitutes.all(), func(e substitute) bool { return e.appliesTo(l.Shard) })
-	s.cache.substitutes.addLocked(substitute{logKey: at.key(), offset: offset, rewrites: rewrites, cause: cause})
+	known := slices.ContainsFunc(s.substitutes.all(), func(e substitute) bool { return e.appliesTo(l.Shard) })
+	s.substitutes.addLocked(substitute{logKey: at.key(), offset: offset, rewrites: rewrites, cause: cause})
 	if p := s.partitions[at.id]; p != nil && !known {
 		s.o.Logger.Error("local records cannot be read: trying their copy in the object store", "topic", p.topic,
 			"partition", p.id.Partition, "offset", offset, "err", cause)
@@ -137,5 +137,5 @@ func (s *Service) hasCopy(l logView, offset int64) bool {
 // giveUpSubstitute makes an offset be read locally again, so that its reader learns of the damage instead of skipping it.
 func (l Log) giveUpSubstitute(e substitute) {
 	e.absent = true
-	l.tiers.locked(func() { l.tiers.cache.substitutes.addLocked(e) })
+	l.tiers.locked(func() { l.tiers.substitutes.addLocked(e) })
 }

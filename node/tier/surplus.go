@@ -130,7 +130,7 @@ func (s *Service) remoteAppend(ctx context.Context, shard *engine.Shard, t clust
 	}
 
 	// Decode verifies every append, as PeekAppend requires. With an error it returns nil, so the loop does nothing.
-	appends, err := s.cache.decoder().Decode(make([]byte, 0, c.Bytes), stored, c, shard.Identity())
+	appends, err := s.decode(make([]byte, 0, c.Bytes), stored, c, shard.Identity())
 	for len(appends) > 0 {
 		length, last := model.PeekAppend(appends)
 		if last >= offset {

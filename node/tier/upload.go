@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"millrace/engine"
+	"millrace/engine/chunkformat"
 	"millrace/engine/copies"
 	"millrace/engine/model"
 	"millrace/engine/tierformat"
@@ -227,7 +228,7 @@ func (s *Service) upload(p *partition) error {
 	}
 	s.noteSkipped(p, l, put.skipped)
 	if renews {
-		s.cache.forget(l.key())
+		s.cache.Forget(l.key().cached())
 	}
 
 	s.locked(func() {
@@ -377,7 +378,7 @@ func (s *Service) fill(st *staging, l logView) (err error) {
 		st.aborted, upTo, err = l.shard.AppendAborted(st.aborted[:0], from, upTo, true)
 		gotAborted := err == nil
 		if gotAborted {
-			err = l.shard.Reader().ReadStored(&st.stored, from, upTo, tierformat.ChunkBytes)
+			err = l.shard.Reader().ReadStored(&st.stored, from, upTo, chunkformat.ChunkBytes)
 		}
 
 		switch {

@@ -7,6 +7,7 @@ import (
 	"math"
 	"slices"
 
+	"millrace/engine/chunkformat"
 	"millrace/engine/copies"
 	"millrace/engine/model"
 	"millrace/engine/tierformat"
@@ -247,13 +248,13 @@ func stamp(some copies.Receipts, o objstore.Object) {
 // appendDecoded verifies adjacent chunks, whose bytes begin stored, and appends their receipts up to the first error. A receipt with Gap
 // set marks offsets for which the object is no copy. No receipt goes beyond f.End, which lies inside a chunk if later objects have replaced
 // the rest.
-func (s *Service) appendDecoded(some copies.Receipts, l logView, f *tierformat.Footer, chunks []tierformat.Chunk, stored []byte) (
+func (s *Service) appendDecoded(some copies.Receipts, l logView, f *tierformat.Footer, chunks []chunkformat.Chunk, stored []byte) (
 	copies.Receipts, error) {
 	compacted := l.shard != nil && l.compacted()
 	var decoded []byte
 	for _, c := range chunks {
 		decoded = slices.Grow(decoded, int(c.Bytes))
-		appends, err := s.cache.decoder().Decode(decoded, stored[c.Position-chunks[0].Position:][:c.Size], c, l.id.Identity())
+		appends, err := s.decode(decoded, stored[c.Position-chunks[0].Position:][:c.Size], c, l.id.Identity())
 		if err != nil {
 			return some, wrapBadObject(fmt.Errorf("%s: %w", f.Name(l.id), err), f.Base, c.Base, c.End)
 		}

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"millrace/diskio/disktest"
+	"millrace/engine/chunkformat"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
 	"millrace/engine/tierformat"
@@ -31,7 +32,7 @@ type Census struct {
 
 	losses  []loss
 	objects map[uint32][]Append // by the checksum of an object
-	decoder tierformat.Decoder
+	decoder chunkformat.Decoder
 }
 
 // loss holds appends whose last intact copy was destroyed. They may have been given up, which only the cluster can tell.
@@ -98,7 +99,7 @@ func (c *Census) inObject(o objstore.Object, id model.ShardID) (all []Append) {
 		return nil
 	}
 	if c.objects == nil {
-		c.objects, c.decoder = map[uint32][]Append{}, tierformat.NewDecoder()
+		c.objects, c.decoder = map[uint32][]Append{}, chunkformat.NewDecoder()
 	}
 	for _, chunk := range footer.Chunks {
 		if appends, err := c.decoder.Decode(make([]byte, 0, chunk.Bytes), b[chunk.Position:][:chunk.Size], chunk, id.Identity()); err == nil {

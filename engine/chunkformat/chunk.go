@@ -1,4 +1,4 @@
-package tierformat
+package chunkformat
 
 import (
 	"encoding/binary"
@@ -16,7 +16,7 @@ const ChunkBytes = 1 << 20
 // gaps.
 type Chunk struct {
 	Base, End      int64 // offsets
-	Position, Size int64 // byte range in the object
+	Position, Size int64 // byte range in its file or object
 	Bytes          int64 // uncompressed size of the appends
 	MaxTimestamp   int64 // math.MinInt64 if there are no records
 	Compressed     bool  // stored as one zstd frame
@@ -31,7 +31,7 @@ func NewDecoder() Decoder {
 	return Decoder{zstd: d}
 }
 
-// Decode verifies a chunk and returns its appends in dst, which is empty and has room for c.Bytes.
+// Decode verifies a chunk and returns its appends in dst, which is empty and has room for c.Bytes. Any error means damage.
 func (d Decoder) Decode(dst, src []byte, c Chunk, identity uint32) (_ []byte, err error) {
 	if c.Compressed {
 		dst, err = d.zstd.DecodeAll(src, dst)
@@ -52,7 +52,7 @@ func (d Decoder) Decode(dst, src []byte, c Chunk, identity uint32) (_ []byte, er
 
 	if err != nil {
 		// err is not wrapped, because errors of package model reach clients as a corrupt message, which they do not retry.
-		return nil, fmt.Errorf("%w: chunk at %d with offsets %d to %d: %v", ErrDamaged, c.Position, c.Base, c.End-1, err)
+		return nil, fmt.Errorf("chunk at %d with offsets %d to %d: %v", c.Position, c.Base, c.End-1, err)
 	}
 	return dst, nil
 }
@@ -120,5 +120,5 @@ func (p *Part) seekBlock(b []byte, offset int64, maxBytes int) {
 	}
 }
 
-// undated reports whether the chunk has records, but none with a timestamp.
-func (c Chunk) undated() bool { return c.MaxTimestamp == -1 }
+// Undated reports whether the chunk has records, but none with a timestamp.
+func (c Chunk) Undated() bool { return c.MaxTimestamp == -1 }

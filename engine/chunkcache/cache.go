@@ -1,18 +1,16 @@
-package tier
+package chunkcache
 
 import (
 	"container/list"
+	"context"
 	"slices"
 	"sort"
 	"sync"
 	"time"
 
-	"millrace/engine"
+	"millrace/engine/chunkformat"
 	"millrace/engine/model"
-	"millrace/engine/tierformat"
 )
-
-// This cache serves the reads of records that are in the object store. load.go and prefetch.go fetch its chunks.
 
 const (
 	// A loaded chunk is kept for keepLoaded, so that its reader gets it however many loads are waiting for
@@ -21,7 +19,7 @@ const (
 	keepLoaded = 2 * time.Second
 	keepServed = 50 * time.Millisecond
 	keepIdle   = time.Minute
-	// keepFailure is how long the error for a missing or damaged object is cached.
+	// keepFailure is how long the error for a missing or damaged file is cached.
 	keepFailure = 2 * time.Second
 	// missesMax limits the cache misses in progress. Readers beyond the limit are not woken, and must retry by themselves.
 	missesMax = 4096
@@ -30,45 +28,34 @@ const (
 	overdueAfter = 3 * time.Second
 )
 
-// cache holds decoded chunks up to a byte limit, which includes the chunks being loaded. The limit is exceeded only by a single
+// Cache holds decoded chunks up to a byte limit, which includes the chunks being loaded. The limit is exceeded only by a single
 // chunk that is larger than the whole cache, and that chunk is then the only one.
-type cache struct {
-	s       *Service
-	decoder func() tierformat.Decoder
+type Cache struct {
+	ctx     context.Context
+	source  Source
 	buffers sync.Pool // of *chunkBuffer
 
-	substitutes substitutes
-
 	mu      sync.Mutex // A leaf lock. Event loops acquire it.
-	logs    map[logKey]*cachedLog
+	logs    map[Key]*cachedLog
 	recent  list.List // loaded chunks, least recently used first
-	limit   int64     // the bytes that footers and receipts leave for chunks
+	limit   int64
 	used    int64
 	ahead   int64 // the part of used that is prefetched and not yet read
 	waiting []roomRequest
 	misses  int
 	changed chan struct{} // closed when a load ends
-
-	receiptBytes int64
 }
 
 // chunkBuffer holds one decoded chunk, with slack for the bytes that the decoder writes past the end.
-type chunkBuffer [tierformat.ChunkBytes + 64]byte
-
-// logKey identifies a partition's log in one leader epoch, since only within an epoch does an offset always refer to the same
-// record.
-type logKey struct {
-	shard *engine.Shard
-	epoch int32
-}
+type chunkBuffer [chunkformat.ChunkBytes + 64]byte
 
 // cachedLog holds the cached chunks of one partition.
 type cachedLog struct {
-	logKey
-	chunks      []*chunk // sorted by offset, without overlaps; some may still be loading
+	Key
+	chunks      []*Chunk // sorted by offset, without overlaps; some may still be loading
 	misses      map[int64]miss
 	prefetching bool // a prefetch is locating the next ranges
-	// waitingSince is when a reader first got ErrLoading after the end of the last load, or zero.
+	// waitingSince is when a reader first had to wait after the end of the last load, or zero.
 	waitingSince time.Time
 }
 
@@ -78,19 +65,19 @@ type miss struct {
 	until time.Time
 }
 
-// chunk is a cached chunk of an object. It implements engine.Lease.
-type chunk struct {
-	tierformat.Chunk
-	cache   *cache
+// Chunk is a cached chunk. It implements engine.Lease.
+type Chunk struct {
+	chunkformat.Chunk
+	cache   *Cache
 	log     *cachedLog
-	object  string
+	file    string
 	aborted []model.Aborted
 
 	appends []byte // nil until it is loaded
 	buffer  *chunkBuffer
 	element *list.Element
 	leases  int
-	ahead   bool // counted in cache.ahead
+	ahead   bool // counted in Cache.ahead
 	served  bool
 	loaded  time.Time
 	used    time.Time
@@ -101,56 +88,58 @@ type roomRequest struct {
 	granted chan struct{}
 }
 
-func newCache(s *Service) *cache {
-	total := s.o.Config.Tier.CacheBytes
-	return &cache{s: s, limit: total - total/footerShare, decoder: sync.OnceValue(tierformat.NewDecoder),
-		logs: map[logKey]*cachedLog{}, changed: make(chan struct{})}
+// New returns a cache of up to limit bytes. Loads stop waiting for space when ctx ends.
+func New(ctx context.Context, source Source, limit int64) *Cache {
+	return &Cache{ctx: ctx, source: source, limit: limit, logs: map[Key]*cachedLog{}, changed: make(chan struct{})}
 }
 
-// chargeReceipts lowers the limit for chunks by the bytes that the receipts of all partitions now take (see receipts.go). Each call
-// replaces the last one's charge.
-func (c *cache) chargeReceipts(bytes int64) {
+// SetLimit changes the limit. Chunks beyond it are dropped when others need space.
+func (c *Cache) SetLimit(bytes int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	total := c.s.o.Config.Tier.CacheBytes
-	c.receiptBytes = bytes
-	c.limit = total - total/footerShare - min(bytes, total/receiptShare)
+	c.limit = bytes
 }
 
 // pooled reports whether the chunk is decoded into a chunkBuffer.
-func (c *chunk) pooled() bool {
-	return c.Bytes > tierformat.ChunkBytes/2 && c.Bytes <= tierformat.ChunkBytes
+func (c *Chunk) pooled() bool {
+	return c.Bytes > chunkformat.ChunkBytes/2 && c.Bytes <= chunkformat.ChunkBytes
 }
 
-// empty reports whether the chunk is one append without records, which stands for offsets that were compacted away or lost.
-func (c *chunk) empty() bool { return c.Bytes == model.HeaderSize }
+// Empty reports whether the chunk is one append without records, which stands for offsets that were compacted away or lost.
+func (c *Chunk) Empty() bool { return c.Bytes == model.HeaderSize }
 
 // room returns the memory that the chunk occupies once it is loaded.
-func (c *chunk) room() int64 {
+func (c *Chunk) room() int64 {
 	if c.pooled() {
-		return tierformat.ChunkBytes
+		return chunkformat.ChunkBytes
 	}
 	return c.Bytes + 512
 }
 
+// Appends returns the decoded and verified appends, which are valid until Release.
+func (c *Chunk) Appends() []byte { return c.appends }
+
+// Aborted returns the aborted transactions that overlap the chunk.
+func (c *Chunk) Aborted() []model.Aborted { return c.aborted }
+
 // Place implements engine.Lease.
-func (c *chunk) Place() string { return c.object }
+func (c *Chunk) Place() string { return c.file }
 
 // Remote implements engine.Lease.
-func (c *chunk) Remote() bool { return true }
+func (c *Chunk) Remote() bool { return c.cache.source.Remote() }
 
 // EndOffset implements engine.Lease.
-func (c *chunk) EndOffset() int64 { return c.End }
+func (c *Chunk) EndOffset() int64 { return c.End }
 
 // Release implements engine.Lease.
-func (c *chunk) Release() {
+func (c *Chunk) Release() {
 	c.cache.mu.Lock()
 	defer c.cache.mu.Unlock()
 	c.leases--
 }
 
 // find returns the index of the first chunk that ends above offset, and the chunk if it holds offset.
-func (l *cachedLog) find(offset int64) (int, *chunk) {
+func (l *cachedLog) find(offset int64) (int, *Chunk) {
 	i := sort.Search(len(l.chunks), func(i int) bool { return l.chunks[i].End > offset })
 	if i < len(l.chunks) && l.chunks[i].Base <= offset {
 		return i, l.chunks[i]
@@ -158,8 +147,8 @@ func (l *cachedLog) find(offset int64) (int, *chunk) {
 	return i, nil
 }
 
-// insert adds a chunk, replacing any that it overlaps. Those belong to a chain that has been superseded.
-func (l *cachedLog) insert(c *chunk) {
+// insert adds a chunk, replacing any that it overlaps. Those belong to a file that has been superseded.
+func (l *cachedLog) insert(c *Chunk) {
 	i, _ := l.find(c.Base)
 	j := i
 	for j < len(l.chunks) && l.chunks[j].Base < c.End {
@@ -168,33 +157,31 @@ func (l *cachedLog) insert(c *chunk) {
 	l.chunks = slices.Replace(l.chunks, i, j, c)
 }
 
-func (l *cachedLog) remove(c *chunk) {
+func (l *cachedLog) remove(c *Chunk) {
 	if i, found := l.find(c.Base); found == c {
 		l.chunks = slices.Delete(l.chunks, i, i+1)
 	}
 }
 
-// lease returns the chunk that holds offset, or starts to load it and returns ErrLoading. Offsets at or above local are not
-// prefetched. It does not block.
-func (c *cache) lease(key logKey, offset, local int64) (*chunk, error) {
+// Lease returns the chunk that holds offset, which the caller must release. If that is not loaded, it starts to load it and returns nil
+// without an error. Offsets at or above local are not prefetched. It does not block.
+func (c *Cache) Lease(key Key, offset, local int64) (*Chunk, error) {
 	found, start, err := c.leaseOrPlan(key, offset, local)
 	if start != nil {
-		c.run(start)
+		c.source.Go(start)
 	}
 	return found, err
 }
 
-func (c *cache) run(job func()) { c.s.locked(func() { c.s.goLocked(job) }) }
-
-// leaseOrPlan is the part of lease that runs under cache.mu. start, unless nil, is a load or a prefetch for the caller to run:
-// starting a goroutine takes Service.mu, and cache.mu is a leaf lock.
-func (c *cache) leaseOrPlan(key logKey, offset, local int64) (_ *chunk, start func(), _ error) {
+// leaseOrPlan is the part of Lease that runs under Cache.mu. start, unless nil, is a load or a prefetch for the caller to run:
+// the source may take a lock for that, and Cache.mu is a leaf lock.
+func (c *Cache) leaseOrPlan(key Key, offset, local int64) (_ *Chunk, start func(), _ error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
 	l := c.logs[key]
 	if l == nil {
-		l = &cachedLog{logKey: key, misses: map[int64]miss{}}
+		l = &cachedLog{Key: key, misses: map[int64]miss{}}
 		c.logs[key] = l
 	}
 
@@ -224,11 +211,11 @@ func (c *cache) leaseOrPlan(key logKey, offset, local int64) (_ *chunk, start fu
 	if l.waitingSince.IsZero() {
 		l.waitingSince = time.Now()
 	}
-	return nil, start, ErrLoading
+	return nil, start, nil
 }
 
-// overdue reports whether the readers of a log have waited for overdueAfter.
-func (c *cache) overdue(key logKey) bool {
+// Overdue reports whether the readers of a log have waited for overdueAfter.
+func (c *Cache) Overdue(key Key) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	l := c.logs[key]
@@ -236,15 +223,15 @@ func (c *cache) overdue(key logKey) bool {
 }
 
 // unmarkPrefetchedLocked stops counting a chunk as prefetched.
-func (c *cache) unmarkPrefetchedLocked(found *chunk) {
+func (c *Cache) unmarkPrefetchedLocked(found *Chunk) {
 	if found.ahead {
 		found.ahead = false
 		c.ahead -= found.room()
 	}
 }
 
-// reserve waits, in FIFO order, until bytes of cache space are reserved. It returns false if the service has closed.
-func (c *cache) reserve(bytes int64) bool {
+// reserve waits, in FIFO order, until bytes of cache space are reserved. It returns false if the context has ended.
+func (c *Cache) reserve(bytes int64) bool {
 	r := roomRequest{bytes, make(chan struct{})}
 	c.mu.Lock()
 	c.waiting = append(c.waiting, r)
@@ -256,19 +243,19 @@ func (c *cache) reserve(bytes int64) bool {
 	select {
 	case <-r.granted:
 		return true
-	case <-c.s.ctx.Done():
+	case <-c.ctx.Done():
 		return false
 	}
 }
 
 // admitLocked grants space to the waiters at the head of the queue. Chunks may be dropped as time passes, so it retries on a
 // timer until nobody is waiting.
-func (c *cache) admitLocked() {
+func (c *Cache) admitLocked() {
 	for len(c.waiting) > 0 && c.takeLocked(c.waiting[0].bytes) {
 		close(c.waiting[0].granted)
 		c.waiting = c.waiting[1:]
 	}
-	if len(c.waiting) > 0 && c.s.ctx.Err() == nil {
+	if len(c.waiting) > 0 && c.ctx.Err() == nil {
 		time.AfterFunc(keepServed/5, func() {
 			c.mu.Lock()
 			defer c.mu.Unlock()
@@ -278,10 +265,10 @@ func (c *cache) admitLocked() {
 }
 
 // takeLocked reserves space, dropping chunks if necessary, and reports whether it could.
-func (c *cache) takeLocked(bytes int64) bool {
+func (c *Cache) takeLocked(bytes int64) bool {
 	now := time.Now()
 	for e := c.recent.Front(); e != nil && c.used+bytes > c.limit; {
-		old := e.Value.(*chunk)
+		old := e.Value.(*Chunk)
 		e = e.Next()
 		if old.leases == 0 && (now.Sub(old.loaded) > keepLoaded || (old.served && now.Sub(old.used) > keepServed)) {
 			c.dropLocked(old)
@@ -296,7 +283,7 @@ func (c *cache) takeLocked(bytes int64) bool {
 }
 
 // dropLocked removes a chunk, loaded or not, and frees its reservation. The chunk must have no leases.
-func (c *cache) dropLocked(old *chunk) {
+func (c *Cache) dropLocked(old *Chunk) {
 	c.unmarkPrefetchedLocked(old)
 	old.log.remove(old)
 	c.used -= old.room()
@@ -310,15 +297,15 @@ func (c *cache) dropLocked(old *chunk) {
 	old.buffer = nil
 }
 
-// expire drops idle chunks and expired errors. A prefetched chunk that nobody has read within keepLoaded stops counting against the budget
+// Expire drops idle chunks and expired errors. A prefetched chunk that nobody has read within keepLoaded stops counting against the budget
 // for prefetching, so that a reader that has left does not hold up the others.
-func (c *cache) expire() {
+func (c *Cache) Expire() {
 	now := time.Now()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
 	for e := c.recent.Front(); e != nil; {
-		old := e.Value.(*chunk)
+		old := e.Value.(*Chunk)
 		e = e.Next()
 		if old.leases == 0 && now.Sub(old.used) > keepIdle {
 			c.dropLocked(old)
@@ -339,8 +326,8 @@ func (c *cache) expire() {
 	}
 }
 
-// forget hides the chunks of a replaced chain from readers. They are later dropped like any other idle chunk.
-func (c *cache) forget(key logKey) {
+// Forget hides the chunks of a log whose files were replaced from readers. They are later dropped like any other idle chunk.
+func (c *Cache) Forget(key Key) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if l := c.logs[key]; l != nil {
@@ -349,31 +336,26 @@ func (c *cache) forget(key logKey) {
 }
 
 // update calls change under the cache's lock, and then wakes the log's readers so that they retry.
-func (c *cache) update(l *cachedLog, change func()) {
+func (c *Cache) update(l *cachedLog, change func()) {
 	c.mu.Lock()
 	change()
 	l.waitingSince = time.Time{}
 	close(c.changed)
 	c.changed = make(chan struct{})
 	c.mu.Unlock()
-	l.shard.Wake()
+	l.Shard.Wake()
 }
 
-// nextChange returns a channel that is closed when the next load ends.
-func (c *cache) nextChange() <-chan struct{} {
+// NextChange returns a channel that is closed when the next load ends.
+func (c *Cache) NextChange() <-chan struct{} {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.changed
 }
 
-// usage returns the bytes of chunks and footers together, the bytes of receipts, and the number of loads that wait for space.
-func (c *cache) usage() (bytes, receiptBytes int64, waiting int) {
-	o := c.s.objects
-	o.mu.Lock()
-	bytes = o.bytes
-	o.mu.Unlock()
-
+// Usage returns the bytes of the chunks, and the number of loads that wait for space.
+func (c *Cache) Usage() (bytes int64, waiting int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return bytes + c.used, c.receiptBytes, len(c.waiting)
+	return c.used, len(c.waiting)
 }
