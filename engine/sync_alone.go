@@ -11,7 +11,8 @@ import (
 //   - An append that is promised to survive a failure is published like any other, and then holds the high watermark until it is
 //     fsynced. Appends that wait for no watermark are acknowledged meanwhile, and no consumer reads a promised record that a power cut
 //     could take back.
-//   - When the last follower leaves the ISR, the log is fsynced, and the high watermark stays where the followers have left it until then.
+//   - When the last follower leaves the ISR, the log is fsynced. If appends were waiting for that follower, the high watermark
+//     stays where it is until then.
 //   - The hold of a failed fsync is never lifted.
 
 // EnableFlushAlone lets ShardConfig.FlushAlone take effect.
@@ -38,7 +39,8 @@ func (sh *Shard) SetAlone(alone bool) {
 		sh.store.flushTimer.note(sh, 0) //rule: the last in-sync replica fsyncs its log
 
 		high := sh.highWatermark.Load()
-		if high < sh.logEnd.Load() { //rule: an append that loses its follower waits for an fsync; off: false
+		awaited := len(sh.waiting) > 0 || sh.busyLocked() // A retry in progress may be about to wait for its original.
+		if awaited && high < sh.logEnd.Load() { //rule: an append that loses its follower waits for an fsync; off: false
 			c := sh.store.chunks.get(sh)
 			c.promisedFrom = high
 			sh.beginHoldLocked(c)
