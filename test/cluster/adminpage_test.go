@@ -113,7 +113,7 @@ func checkDoctor(t *testing.T, n, other *brokertest.Node) {
 	}
 	const all = `(?s)(peer \S+ node \d of cluster \S+ round trip.*){3}`
 	awaitOutput(t, doctor(n.DataDir), all, `note +advertised host of node 2`,
-		`warning +min.insync.replicas: 1 by default, with replication factor 3`)
+		`ok +min.insync.replicas: 2 by default, with replication factor 3`)
 	awaitOutput(t, doctor(t.TempDir(), "--cluster", n.PeerAddr+","+other.Addr),
 		all, `serious +peer `+other.Addr+`: speaks another protocol`)
 	awaitOutput(t, doctor(n.DataDir, "--cluster-secret", secret), `serious +peer \S+ secret not accepted`)

@@ -39,8 +39,9 @@ func HungDeviceSettings() map[string]string {
 func (h HungDevice) Check() {
 	t := h.T
 	served := CreateTopicIn(t, h.Broker, h.Healthy, bt.FreshName("served"), map[string]string{"segment.bytes": "1048576"})
-	unmapped, _ := h.sickTopic(nil)
-	growing, _ := h.sickTopic(nil)
+	unsynced := map[string]string{"flush.messages": "9223372036854775807"}
+	unmapped, _ := h.sickTopic(unsynced)
+	growing, _ := h.sickTopic(unsynced)
 	fsynced, segment := h.sickTopic(map[string]string{"flush.messages": "3"})
 	c := bt.Dial(t, h.Broker.Addr)
 	c.Fetch(growing, 0, 0)
