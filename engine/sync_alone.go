@@ -40,7 +40,7 @@ func (sh *Shard) SetAlone(alone bool) {
 
 		high := sh.highWatermark.Load()
 		awaited := len(sh.waiting) > 0 || sh.busyLocked() // A retry in progress may be about to wait for its original.
-		if awaited && high < sh.logEnd.Load() { //rule: an append that loses its follower waits for an fsync; off: false
+		if awaited && high < sh.logEnd.Load() {           //rule: an append that loses its follower waits for an fsync; off: false
 			c := sh.store.chunks.get(sh)
 			c.promisedFrom = high
 			sh.beginHoldLocked(c)
