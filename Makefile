@@ -95,7 +95,7 @@ Other software
   test-clients-cluster   the same on three and five nodes
   test-clients-secure    clients with TLS and SASL
   test-mirror            the mirror from Apache Kafka
-  test-upgrade-older     rolling upgrades from older releases
+  test-upgrade-older     upgrades of stopped clusters from older releases
   test-links             the settings of replication links under an upgrade and kills
   test-chart             the Helm chart on a real control plane
   test-containers        Testcontainers on the image

@@ -79,9 +79,6 @@ func (v *view) partitionRows(t *cluster.Topic, from, to int64) []partitionRow {
 				row.Source, row.replicaFigures = id, figures
 			}
 		}
-		if v.Image().Level < cluster.LevelTransactions { // an older node reports no last stable offset
-			row.LastStable = row.HighWatermark
-		}
 		rows = append(rows, row)
 	}
 	return rows
@@ -91,7 +88,7 @@ func (v *view) partitionRows(t *cluster.Topic, from, to int64) []partitionRow {
 type topicSum struct {
 	Partitions           int
 	Bytes, Offsets, Ends int64
-	Fingerprint          uint32 // The sum of partitionHash over the partitions. Earlier releases leave it 0.
+	Fingerprint          uint32 // The sum of partitionHash over the partitions.
 }
 
 func partitionHash(partition int) uint32 {

@@ -11,7 +11,6 @@ import (
 	"millrace/admin/census"
 	"millrace/internal/escape"
 	"millrace/kafka/txn"
-	"millrace/meta/cluster"
 )
 
 const (
@@ -56,9 +55,6 @@ type transactionState struct {
 // surveyTransactions joins the coordinator's open transactions with those of the partition leaders.
 func (v *view) surveyTransactions([]transactionState, float64) []transactionState {
 	state, image := transactionState{NodesMissing: []int32{}}, v.Image()
-	if image.Level < cluster.LevelTransactions {
-		return []transactionState{state}
-	}
 	began := time.Now()
 	unfinished, current := v.Kafka.Groups().UnfinishedTransactions()
 	leaders := survey(v, queryHeld, v.ownHeldShards, struct{}{})

@@ -46,7 +46,7 @@ func newJournalSet(s *Store) *journalSet {
 	}
 }
 
-// EnableJournal lets the store write journal files, which older programs would ignore.
+// EnableJournal lets the store write journal files. Until then it fsyncs each segment.
 func (s *Store) EnableJournal() { s.journal.enabled.Store(true) }
 
 func (j *journalSet) newStream() *journalStream {

@@ -46,22 +46,14 @@ func (s *Server) apiVersions(r *call.Request) kmsg.Response {
 		finalize(name, least, level, level)
 	}
 	announce(adminapi.FeatureGroups, 1)
-	if s.node.Image().Level >= cluster.LevelTransactions {
-		announce(adminapi.FeatureTransactions, 2)
-	}
-	if s.node.Image().Level >= cluster.LevelShareGroups {
-		announce(adminapi.FeatureShares, 2)
-	}
-	if s.node.Image().Level >= cluster.LevelStreamsGroups {
-		announce(adminapi.FeatureStreams, 1)
-	}
-	if s.node.Image().Level >= cluster.LevelCluster {
-		announce(adminapi.FeatureEligibleLeaders, 1)
-	}
+	announce(adminapi.FeatureTransactions, 2)
+	announce(adminapi.FeatureShares, 2)
+	announce(adminapi.FeatureStreams, 1)
+	announce(adminapi.FeatureEligibleLeaders, 1)
 	level := int16(s.node.Image().Level)
 	resp.FinalizedFeaturesEpoch = int64(level) // The level only rises, and other features change only with it.
 	finalize(adminapi.FeatureMetadata, adminapi.MetadataVersion, adminapi.MetadataVersion, adminapi.MetadataVersion)
-	finalize(adminapi.FeatureLevel, int16(cluster.LevelAlone), level, int16(cluster.LevelMax))
+	finalize(adminapi.FeatureLevel, int16(cluster.LevelFloor), level, int16(cluster.LevelMax))
 	for _, a := range s.table {
 		if a != nil {
 			k := kmsg.NewApiVersionsResponseApiKey()

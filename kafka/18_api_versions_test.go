@@ -25,7 +25,7 @@ func TestApiVersionsListsTheTable(t *testing.T) {
 			equal(h, "features", len(resp.SupportedFeatures), 0)
 			continue
 		}
-		equal(h, "features", len(resp.SupportedFeatures), 3)
+		equal(h, "features", len(resp.SupportedFeatures), 7)
 		equal(h, "feature", resp.SupportedFeatures[0].Name, "group.version")
 		least := int16(0)
 		if v < 4 {
@@ -33,8 +33,8 @@ func TestApiVersionsListsTheTable(t *testing.T) {
 		}
 		equal(h, "least level", resp.SupportedFeatures[0].MinVersion, least)
 		equal(h, "level", resp.FinalizedFeatures[0].MaxVersionLevel, 1)
-		equal(h, "feature", resp.FinalizedFeatures[1].Name, "metadata.version")
-		equal(h, "the level of 4.0-IV3", resp.FinalizedFeatures[1].MaxVersionLevel, 25)
+		equal(h, "feature", resp.FinalizedFeatures[5].Name, "metadata.version")
+		equal(h, "the level of 4.0-IV3", resp.FinalizedFeatures[5].MaxVersionLevel, 25)
 	}
 }
 

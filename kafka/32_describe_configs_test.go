@@ -9,7 +9,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/kafka/errcode"
-	"millrace/meta/cluster"
 	"millrace/meta/config"
 )
 
@@ -95,10 +94,6 @@ func TestI22BrokerIDIsTheNodeID(t *testing.T) {
 
 func TestI23InternalSegmentBytes(t *testing.T) {
 	h, name := newHandlerTest(t), config.InternalSegmentBytes
-	h.refused(errcode.InvalidConfig, topicToCreate("small", 1, 1, name, "1000"))
-	if _, err := h.s.node.Controller.RaiseLevel(t.Context(), cluster.RaiseLevel{Level: cluster.LevelLargeState}); err != nil {
-		t.Fatal(err)
-	}
 	f := func(topic string, segmentBytes int64, configs ...string) {
 		t.Helper()
 		out := h.createTopics(7, false, topicToCreate(topic, 1, 1, configs...))[0]
@@ -111,27 +106,11 @@ func TestI23InternalSegmentBytes(t *testing.T) {
 	f("small", 1000, name, "1000", "segment.bytes", "2000000")
 }
 
-func TestI24ConfigsOfKafka3NeedTheirLevel(t *testing.T) {
+func TestI24ConfigsOfKafka3AreListedOnlyIfSet(t *testing.T) {
 	h := newHandlerTest(t)
 	configs := map[string]string{
 		"message.format.version": "0.10.2-IV0", "message.downconversion.enable": "true", "message.timestamp.difference.max.ms": "5",
 	}
-	raise := func(level cluster.Level) {
-		if _, err := h.s.node.Controller.RaiseLevel(t.Context(), cluster.RaiseLevel{Level: level}); err != nil {
-			t.Fatal(err)
-		}
-	}
-
-	raise(cluster.LevelKafka3Configs - 1)
-	for name, value := range configs {
-		out := h.createTopics(7, false, topicToCreate(name, 1, 1, name, value))[0]
-		equal(h, name, out.ErrorCode, errcode.InvalidConfig)
-		for _, words := range []string{name, "unknown", "cluster upgrade"} {
-			equal(h, "the refusal says "+words, strings.Contains(*out.ErrorMessage, words), true)
-		}
-	}
-
-	raise(cluster.LevelKafka3Configs)
 	for set, value := range configs {
 		out := h.createTopics(7, false, topicToCreate(set, 1, 1, set, value))[0]
 		for name := range configs {

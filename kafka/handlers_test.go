@@ -89,6 +89,9 @@ func newHandlerTest(t *testing.T, settings ...string) *handlerTest {
 	host := node.New(node.Options{Config: broker, Advertised: endpoints, Dirs: &dirs, Cluster: machine,
 		Controller: client, Logger: slog.New(slog.DiscardHandler)})
 	t.Cleanup(host.Close)
+	if err := client.RaiseToFloor(t.Context()); err != nil {
+		t.Fatal(err)
+	}
 	if _, err := client.RegisterBroker(t.Context(),
 		cluster.RegisterBroker{ClusterID: "abcdefghijklmnopqrstuv", NodeID: testNode, Time: time.Now(),
 			Endpoints: endpoints}); err != nil {

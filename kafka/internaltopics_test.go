@@ -32,30 +32,10 @@ func TestG35OrdinaryTopicsWithInternalNamesStayOrdinary(t *testing.T) {
 
 func TestW61CreatedShareStateTopicIsTheInternalOne(t *testing.T) {
 	h := newHandlerTest(t)
-	h.raise(cluster.LevelShareGroups)
 	few := &kmsg.CreateTopicsRequest{Topics: []kmsg.CreateTopicsRequestTopic{topicToCreate(node.ShareStateTopic, 7, 1)}}
 	equal(h, "too few partitions", ask[*kmsg.CreateTopicsResponse](h, 7, few).Topics[0].ErrorCode, errcode.InvalidPartitions)
 	h.create(node.ShareStateTopic, 9, "segment.bytes", "2000000")
 	topic := h.s.node.Image().TopicByName([]byte(node.ShareStateTopic))
 	equal(h, "topic", fmt.Sprintln(node.IsInternal(topic), len(topic.Partitions), topic.Configs),
 		"true 9 map[cleanup.policy:compact min.compaction.lag.ms:0 segment.bytes:2000000]\n")
-}
-
-func TestNamesThatOlderNodesDoNotKnowWaitForTheirLevel(t *testing.T) {
-	h := newHandlerTest(t)
-	f := func(level cluster.Level, want bool) {
-		t.Helper()
-		h.raise(level)
-		equal(h, "the config is accepted", h.s.node.CheckLevel(map[string]string{"streams.num.warmup.replicas": "1"}) == nil, want)
-		topic := h.s.node.AutoTopic(node.TransactionStateTopic)
-		equal(h, "the topic is internal", node.IsInternal(&cluster.Topic{Name: topic.Name, ID: topic.ID}), want)
-	}
-	f(cluster.LevelLargeState-1, false)
-	f(cluster.LevelLargeState, true)
-}
-
-func (h *handlerTest) raise(level cluster.Level) {
-	h.Helper()
-	_, err := h.s.node.Controller.RaiseLevel(h.Context(), cluster.RaiseLevel{Level: level})
-	equal(h, "raise the level", err, nil)
 }

@@ -6,6 +6,7 @@ import (
 
 	"millrace/kafka/errcode"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -147,7 +148,7 @@ func TestD14InitProducerIDChecksItsFields(t *testing.T) {
 		}
 	}
 	name, empty := "orders", ""
-	f(&name, -1, -1, errcode.TransactionalIDAuthorizationFailed)
+	f(&name, -1, -1, kerr.InvalidTransactionTimeout.Code)
 	f(&name, 5, -1, errcode.InvalidRequest)
 	f(&empty, -1, -1, errcode.InvalidRequest)
 	f(nil, 5, -1, errcode.InvalidRequest)

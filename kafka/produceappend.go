@@ -11,7 +11,6 @@ import (
 	"millrace/engine/topicconfig"
 	"millrace/kafka/errcode"
 	"millrace/kafka/recordbatch"
-	"millrace/meta/cluster"
 	"millrace/node"
 	"millrace/packed"
 	"millrace/perf"
@@ -269,8 +268,7 @@ func (c *producer) submit(p *produceRequest, s *produceSlot, to node.Partition, 
 	if decoded.Bytes > c.server.node.Config.ProduceDecodedBytesMax {
 		c.limits.PlainBytesMax = decoded.Bytes
 	}
-	// The topic may store batches compressed, and the feature level says that all nodes can read those.
-	if config.Keep > topicconfig.KeepNever && c.server.node.Image().Level >= cluster.LevelPacked {
+	if config.Keep > topicconfig.KeepNever {
 		c.limits.Pack = packed.Stored(config, to.Topic.Name, batch.Codec())
 		c.limits.BatchBytesMax = config.MessageBytesMax
 	}

@@ -50,8 +50,7 @@ func (p *produceRequest) beginTransactional(id []byte) int16 {
 	p.transactionalID = c.transactionalID
 	p.transactional = true
 
-	if c.loop.server.node.CheckTransactions() != nil ||
-		!c.session.Authorize(acl.Write, acl.TransactionalID, p.transactionalID) {
+	if !c.session.Authorize(acl.Write, acl.TransactionalID, p.transactionalID) {
 		return errcode.TransactionalIDAuthorizationFailed
 	}
 	return errcode.None

@@ -68,7 +68,7 @@ func (l *loop) advanceBarriers() {
 	}
 }
 
-// requestContext marks a shared barrier with a byte after its id. A leader of an earlier release just echoes that.
+// requestContext marks a shared barrier with a byte after its id.
 func (b *barrier) requestContext(id uint64) []byte {
 	if b.shared {
 		return append(appendWords(nil, id), 1)

@@ -41,12 +41,9 @@ func (s *Service) keepCompression(ctx context.Context) error {
 	if brokersChooseCompression(s.node.Settings()) {
 		return nil
 	}
-	image, stored := s.node.Image(), config.KeepCompressed
-	if inherits(image) {
-		stored = config.Inherited(stored)
-	}
+	image, stored := s.node.Image(), config.Inherited(config.KeepCompressed)
 	err := s.editConfigs(ctx, topicsWhere(image, (*cluster.Topic).Mirroring), func(t *cluster.Topic, configs map[string]string) {
-		// Below cluster.LevelInherited, the mirror has set it as the topic's own config.
+		// A mirror that began below feature level 12 has stored it as the topic's own config.
 		pinned := configs[config.KeepCompressed] == "true" && configs[stored] == "" && !slices.Contains(t.Mirror.Copied, config.KeepCompressed)
 		if pinned || !choosesCompression(t) {
 			delete(configs, config.KeepCompressed)

@@ -69,5 +69,5 @@ func (p *promotion) force(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return p.finish(ctx, leaders, 0, limits)
+	return p.finish(ctx, leaders, 0)
 }

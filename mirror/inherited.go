@@ -19,8 +19,6 @@ import (
 
 const defaultsQuery rpc.Query[struct{}, map[string]string] = "mirror.defaults"
 
-func inherits(image *cluster.Image) bool { return image.Level >= cluster.LevelInherited }
-
 // sourceDefaults returns those of config.SourceDefaults that the source tells. Its brokers are asked only if one of them is set on
 // every described topic, since that needs a further permission.
 func sourceDefaults(ctx context.Context, src *source, md *metadata, topics []kmsg.DescribeConfigsResponseResource) map[string]string {
@@ -61,16 +59,6 @@ func underlay(copied, defaults map[string]string, local *cluster.Topic) {
 	}
 }
 
-// pin returns configs with the inherited values as the topic's own, which is all that nodes below cluster.LevelInherited know.
-func pin(configs map[string]string) map[string]string {
-	pinned := map[string]string{}
-	for stored := range configs {
-		name, _ := config.CutInherited(stored)
-		pinned[name], _ = config.Override(configs, name)
-	}
-	return pinned
-}
-
 // answerDefaults returns this node's values of config.SourceDefaults, by their inherited names.
 func (s *Service) answerDefaults(context.Context, struct{}) (map[string]string, error) {
 	defaults := map[string]string{}
@@ -104,9 +92,6 @@ func (s *Service) commonDefaults(ctx context.Context) map[string]string {
 
 // followBrokers drops from the promoted topics the inherited values that equal the defaults here.
 func (p *promotion) followBrokers(ctx context.Context) {
-	if !p.inherits {
-		return
-	}
 	common := p.commonDefaults(ctx)
 	// On failure the values stay in force, and the status lists them.
 	_ = p.editConfigs(ctx, p.topics, func(_ *cluster.Topic, configs map[string]string) {
@@ -137,18 +122,13 @@ func inheritedNotes(topics []*cluster.Topic, settings *config.Resolver) (notes [
 	}
 	if len(pinned) > 0 {
 		notes = append(notes, TopicNote{Text: fmt.Sprintf("the source's defaults are topic configs of %s, which tools such as Terraform "+
-			"report as drift; from feature level %d they stay in force as defaults when they are removed",
-			someOf(pinned), cluster.LevelInherited)})
+			"report as drift; they stay in force as defaults when they are removed", someOf(pinned))})
 	}
 	return notes
 }
 
 // driftNotes names what would differ from the declarations of topics after their promotion. md is the source's.
-func driftNotes(image *cluster.Image, topics []*cluster.Topic, md *metadata) (notes []TopicNote) {
-	if err := image.Require(cluster.LevelInherited, "avoiding that"); err != nil && len(topics) > 0 {
-		notes = append(notes, TopicNote{Text: fmt.Sprintf("the source's defaults become topic configs, "+
-			"which tools such as Terraform report as drift; %v", err)})
-	}
+func driftNotes(topics []*cluster.Topic, md *metadata) (notes []TopicNote) {
 	var others []string
 	for _, t := range topics {
 		if origin, err := md.origin(t); err == nil && len(origin.Partitions) > 0 {

@@ -65,8 +65,6 @@ type promotion struct {
 	src    *source
 	topics []*cluster.Topic // to promote, as last seen
 	out    Promotion
-	// inherits is whether the cluster was at cluster.LevelInherited when the attempt began.
-	inherits bool
 }
 
 // refusal is a state of the source that forbids a promotion, as opposed to a failure to read it.
@@ -101,7 +99,7 @@ func (p *promotion) inTurn(ctx context.Context) error {
 	if err := p.fenceAgain(ctx); err != nil {
 		return err
 	}
-	p.out.Ended, p.inherits = !p.node.Image().Mirror.Active(), inherits(p.node.Image())
+	p.out.Ended = !p.node.Image().Mirror.Active()
 	if len(p.topics) == 0 && (!p.All || p.out.Ended) {
 		return nil
 	}
@@ -203,7 +201,7 @@ func (p *promotion) promote(ctx context.Context) error {
 	}
 	own, _ := p.ownOffsets(last.groups)
 	p.out.Notes = append(p.out.Notes, own...)
-	return p.finish(ctx, leaders, len(last.groups.offsets)-len(own), limits)
+	return p.finish(ctx, leaders, len(last.groups.offsets)-len(own))
 }
 
 // prepare makes the final copy of topics, configs, ACLs and quotas.
@@ -235,7 +233,7 @@ func (p *promotion) prepare(ctx context.Context) (err error) {
 	if p.All { // this is the last chance to report them
 		p.out.Notes = append(p.out.Notes, topics.leftOut...)
 	}
-	p.out.Notes = slices.Concat(p.out.Notes, p.compareDefaults(ctx, md, topics.defaults), driftNotes(p.node.Image(), p.topics, md),
+	p.out.Notes = slices.Concat(p.out.Notes, p.compareDefaults(ctx, md, topics.defaults), driftNotes(p.topics, md),
 		sessionNotes(p.topics))
 	return nil
 }
@@ -294,8 +292,8 @@ func mirroredEnds(t *cluster.Topic, leaders survey) []int64 {
 	return ends
 }
 
-// finish promotes all topics with one command. limits is the result of limitsToRaise.
-func (p *promotion) finish(ctx context.Context, leaders survey, groups int, limits map[string]string) error {
+// finish promotes all topics with one command.
+func (p *promotion) finish(ctx context.Context, leaders survey, groups int) error {
 	command := stateChange(cluster.MirrorPromoted, "", p.topics...)
 	for i, t := range p.topics {
 		command.Topics[i].Ends = mirroredEnds(t, leaders)
@@ -306,9 +304,6 @@ func (p *promotion) finish(ctx context.Context, leaders survey, groups int, limi
 	}
 	if err := p.propose(ctx, command); err != nil {
 		return fmt.Errorf("%w: repeat the command", err)
-	}
-	if err := p.finishPinning(ctx, limits); err != nil {
-		return err
 	}
 	p.followBrokers(ctx)
 	p.describe(leaders, groups)

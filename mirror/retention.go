@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"time"
 
 	"millrace/engine"
 	"millrace/meta/cluster"
@@ -15,7 +14,7 @@ import (
 // Retention starts with the promotion, using the source's retention.bytes. But the copy may be larger than the source's log,
 // for example if its batches were stored decompressed, and its segments have different boundaries. If that would delete records
 // which the source keeps, the promotion raises the limit. It does that through config.RetentionBytesMin, because a tool that
-// manages the topic would undo a change of retention.bytes itself, which is the only way below cluster.LevelInherited.
+// manages the topic would undo a change of retention.bytes itself.
 
 const retentionBytes = config.RetentionBytes
 
@@ -84,12 +83,13 @@ func (p *promotion) limitsToRaise(ctx context.Context) (map[string]string, error
 		limit, largest := old, int64(0)
 		for i := range t.Partitions {
 			at := topicPartition{t.Name, int32(i)}
-			size := p.partitionSize(t, i, leaders)
+			report, _ := leaders.of(t, i)
+			size := report.Size
 			if size == nil {
 				unknown := fmt.Sprintf("the leader of %s does not report its size, "+
 					"so retention.bytes may delete records that the source keeps", at)
 				if !p.Force {
-					return nil, refusef("%s: finish the upgrade of this cluster, or see that node's log for a damaged partition", unknown)
+					return nil, refusef("%s: see that node's log for a damaged partition", unknown)
 				}
 				p.out.Notes = append(p.out.Notes, TopicNote{t.Name, unknown})
 				continue
@@ -98,10 +98,7 @@ func (p *promotion) limitsToRaise(ctx context.Context) (map[string]string, error
 		}
 		if limit > old {
 			raised[t.Name] = strconv.FormatInt(limit, 10)
-			lower := fmt.Sprintf("millrace config set topic %s retention.bytes=%d", t.Name, old)
-			if p.inherits {
-				lower = fmt.Sprintf("millrace topic alter %s --delete-config %s", t.Name, config.RetentionBytesMin)
-			}
+			lower := fmt.Sprintf("millrace topic alter %s --delete-config %s", t.Name, config.RetentionBytesMin)
 			text := fmt.Sprintf("the promotion raises retention.bytes from %d to %d: a partition takes %s here, "+
 				"and would lose records that the source keeps; once they are read, `%s` lowers it again", old, limit, bytesText(largest), lower)
 			p.out.Notes = append(p.out.Notes, TopicNote{t.Name, text})
@@ -110,21 +107,8 @@ func (p *promotion) limitsToRaise(ctx context.Context) (map[string]string, error
 	return raised, nil
 }
 
-// partitionSize returns the size that a partition's leader reported. It falls back on this node's replica, since a leader of an
-// earlier release reports no size.
-func (p *promotion) partitionSize(t *cluster.Topic, partition int, leaders survey) *logSize {
-	r, _ := leaders.of(t, partition)
-	if shard := p.node.Replica(t.ID, int32(partition)); r.Size == nil && shard != nil && shard.State().LogEnd >= r.HighWatermark {
-		return sizeOf(shard)
-	}
-	return r.Size
-}
-
 // raiseLimits stores the new limits, in place of those of an earlier attempt.
 func (p *promotion) raiseLimits(ctx context.Context, limits map[string]string) error {
-	if !p.inherits {
-		return p.pinLimits(ctx, limits)
-	}
 	err := p.editConfigs(ctx, p.topics, func(t *cluster.Topic, configs map[string]string) {
 		delete(configs, config.RetentionBytesMin)
 		if limit := limits[t.Name]; limit != "" {
@@ -133,46 +117,6 @@ func (p *promotion) raiseLimits(ctx context.Context, limits map[string]string) e
 	})
 	if err != nil {
 		return fmt.Errorf("raise retention.bytes: %w: repeat the command", err)
-	}
-	return nil
-}
-
-// pinLimits sets the new limits on the topics that are still following, as if they came from the source. If the promotion
-// then fails, the next round restores the source's real limits.
-func (p *promotion) pinLimits(ctx context.Context, limits map[string]string) error {
-	var topics []cluster.SourceTopic
-	for _, t := range p.topics {
-		if limits[t.Name] == "" || !t.Following() {
-			continue
-		}
-		configs := map[string]string{}
-		for _, name := range t.Mirror.Copied {
-			configs[name] = t.Configs[name]
-		}
-		configs[retentionBytes] = limits[t.Name]
-		described := p.node.NewTopic(t.Name)
-		described.Partitions, described.Configs = int32(len(t.Partitions)), configs
-		topics = append(topics, cluster.SourceTopic{NewTopic: described, SourceID: t.Mirror.SourceID, EpochFloor: t.Mirror.EpochFloor})
-	}
-	for some := range slices.Chunk(topics, topicsPerCommand) {
-		command := cluster.SyncMirrorTopics{ClusterID: p.node.Image().Mirror.ClusterID, Time: time.Now(), Topics: some}
-		if err := p.propose(ctx, command); err != nil {
-			return fmt.Errorf("raise retention.bytes: %w", err)
-		}
-	}
-	return nil
-}
-
-// finishPinning runs after a promotion. It sets the new limits on the topics that were stopped, whose copied configs pinLimits could
-// not change.
-func (p *promotion) finishPinning(ctx context.Context, limits map[string]string) error {
-	left := slices.DeleteFunc(slices.Clone(p.topics), func(t *cluster.Topic) bool {
-		return p.inherits || limits[t.Name] == "" || t.Configs[retentionBytes] == limits[t.Name]
-	})
-	err := p.editConfigs(ctx, left, func(t *cluster.Topic, configs map[string]string) { configs[retentionBytes] = limits[t.Name] })
-	if err != nil {
-		return fmt.Errorf("the topics are promoted, but retention may delete records of %s: raise their retention.bytes at once (%w)",
-			someOf(namesOf(left)), err)
 	}
 	return nil
 }

@@ -78,11 +78,10 @@ func TestStartRequest(t *testing.T) {
 
 func TestCopiedConfigs(t *testing.T) {
 	const set, inherited = kmsg.ConfigSourceDynamicTopicConfig, kmsg.ConfigSourceDefaultConfig
-	level := cluster.LevelKafka3Configs
 	f := func(name, value string, source kmsg.ConfigSource, unfencedLimit, copiedAndLeft string) {
 		t.Helper()
 		described := []kmsg.DescribeConfigsResponseResourceConfig{{Name: name, Value: &value, Source: source}}
-		copied, left := copiedConfigs(described, unfencedLimit, level)
+		copied, left := copiedConfigs(described, unfencedLimit)
 		want(t, fmt.Sprint(copied, left), copiedAndLeft)
 	}
 	f("segment.ms", "5", set, "", "map[segment.ms:5] []")
@@ -95,8 +94,6 @@ func TestCopiedConfigs(t *testing.T) {
 	f(messageBytesMax, "0", set, "", "map[] [max.message.bytes]")
 
 	f("message.format.version", "2.8", set, "", "map[message.format.version:2.8] []")
-	level--
-	f("message.format.version", "2.8", set, "", "map[] [message.format.version]")
 }
 
 func TestStraysOutlastASourceThatDoesNotAnswer(t *testing.T) {

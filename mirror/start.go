@@ -57,7 +57,7 @@ type Started struct {
 
 // probed is the answer of a node that has reached the source.
 type probed struct {
-	FreeBytes *int64 // nil if unknown, as from an earlier release
+	FreeBytes *int64 // nil if unknown
 }
 
 func (r StartRequest) settings(m *cluster.Mirror) (s cluster.MirrorSource, _ error) {
@@ -93,7 +93,7 @@ func (s *Service) Start(ctx context.Context, request StartRequest) (out Started,
 	}
 	image := s.node.Image()
 	settings, err := request.settings(image.Mirror)
-	if err = cmp.Or(image.Require(cluster.LevelMirror, "a mirror"), err); err != nil {
+	if err != nil {
 		return out, err
 	}
 	all := metadataRequest(nil)

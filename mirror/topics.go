@@ -96,10 +96,7 @@ func (s *Service) syncTopics(ctx context.Context, src *source, md *metadata) (r 
 		return r, err
 	}
 	var grown, changed []cluster.SourceTopic // They go apart, so that configs follow even if the nodes have no room for partitions.
-	var defaults map[string]string
-	if inherits(image) {
-		defaults = sourceDefaults(ctx, src, md, described.Resources)
-	}
+	defaults := sourceDefaults(ctx, src, md, described.Resources)
 	for _, resource := range described.Resources {
 		origin, local := md.topics[resource.ResourceName], image.TopicByName([]byte(resource.ResourceName))
 		if _, asked := slices.BinarySearch(names, resource.ResourceName); !asked {
@@ -156,8 +153,8 @@ func (s *Service) putTopics(ctx context.Context, src *source, topics []cluster.S
 	return err
 }
 
-// sourceTopic describes a topic of the source as it should exist here. defaults is the result of sourceDefaults, or nil
-// below cluster.LevelInherited. local is nil if the topic does not exist yet.
+// sourceTopic describes a topic of the source as it should exist here. defaults is the result of sourceDefaults.
+// local is nil if the topic does not exist yet.
 func (s *Service) sourceTopic(
 	origin *kmsg.MetadataResponseTopic, configs *kmsg.DescribeConfigsResponseResource, defaults map[string]string,
 	local *cluster.Topic, r *topicSync,
@@ -178,12 +175,8 @@ func (s *Service) sourceTopic(
 	}
 	var left []string
 	t.Partitions = int32(len(origin.Partitions))
-	t.Configs, left = copiedConfigs(configs.Configs, s.unfencedLimit(t.Name, local), s.node.Image().Level)
-	if defaults == nil {
-		t.Configs = pin(t.Configs)
-	} else {
-		underlay(t.Configs, defaults, local)
-	}
+	t.Configs, left = copiedConfigs(configs.Configs, s.unfencedLimit(t.Name, local))
+	underlay(t.Configs, defaults, local)
 	if _, set := config.Override(t.Configs, messageBytesMax); set { // behind a fence, the default is the topic's limit
 		left = slices.DeleteFunc(left, func(name string) bool { return name == messageBytesMax })
 	}
@@ -217,9 +210,7 @@ func canCopy(name, value string) bool {
 }
 
 // copiedConfigs returns the configs to set or inherit here, and the names of those that are set on the source and left out.
-func copiedConfigs(
-	described []kmsg.DescribeConfigsResponseResourceConfig, unfencedLimit string, level cluster.Level,
-) (copied map[string]string, left []string) {
+func copiedConfigs(described []kmsg.DescribeConfigsResponseResourceConfig, unfencedLimit string) (copied map[string]string, left []string) {
 	copied = map[string]string{}
 	for _, c := range described {
 		switch {
@@ -239,12 +230,6 @@ func copiedConfigs(
 		}
 	}
 
-	if level < cluster.LevelKafka3Configs { // A node of an earlier release would refuse every change of the topic's configs.
-		for _, name := range config.OfKafka3(copied) {
-			delete(copied, name)
-			left = append(left, name)
-		}
-	}
 	slices.Sort(left)
 	return copied, left
 }

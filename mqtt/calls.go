@@ -103,9 +103,6 @@ func (s *Server) answerCalls() {
 	n := s.host.Node
 	evictCall.Handle(n.RPC, loopFor, serve)
 	coordinatorCall.Handle(n.RPC, loopFor, serve)
-	if n.Clustered() {
-		n.RPC.SpeakLegacy(legacyCodec{onLink: s.start})
-	}
 }
 
 func (s *Server) loopFor(q *request) *loop {

@@ -5,7 +5,7 @@
 // queue of offsets. What clients share belongs to the coordinator, which runs on the leader of mqtt.sessions.
 //
 // This package only starts the server (server.go), wires the parts of each loop together (loop.go) and carries the calls
-// between loops and nodes (calls.go, wire.go, legacy.go). The parts are packages below it. Each imports only packages that
+// between loops and nodes (calls.go, wire.go). The parts are packages below it. Each imports only packages that
 // come later in this list, which test/tidy enforces:
 //
 //	client       connections: login, publishing, delivery, saving the session

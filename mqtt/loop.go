@@ -73,7 +73,7 @@ func (l *loop) AfterImageChange(old *cluster.Image) {
 func (l *loop) RetentionAdvancing() { l.events.Later(l.findStalls) }
 
 func (l *loop) findStalls() {
-	if l.catalog.KeepsQueues() && l.events.Config.QueueMessagesMax != 0 {
+	if l.events.Config.QueueMessagesMax != 0 {
 		l.coordinator.FindStalls()
 		l.clients.FindStalls()
 	}

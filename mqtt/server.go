@@ -83,7 +83,6 @@ func Start(o Options) (*Server, error) {
 		if err := s.start(); err != nil {
 			return nil, err
 		}
-		s.host.Enabled() // This warns at once if the feature level is too low.
 	}
 	return s, nil
 }

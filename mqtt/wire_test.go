@@ -49,3 +49,34 @@ func TestConvertedCallsLoseNothing(t *testing.T) {
 		t.Errorf("%+v is sent as %+v", r, sent)
 	}
 }
+
+// fill sets the named fields of a struct, and everything inside them, to distinct values.
+func fill(target any, names ...string) {
+	n := 0
+	var set func(reflect.Value)
+	set = func(v reflect.Value) {
+		n++
+		switch {
+		case v.CanInt():
+			v.SetInt(int64(n))
+		case v.CanUint():
+			v.SetUint(uint64(n))
+		case v.Kind() == reflect.Bool:
+			v.SetBool(true)
+		case v.Kind() == reflect.String:
+			v.SetString(fmt.Sprint(n))
+		case v.Kind() == reflect.Struct:
+			for i := range v.NumField() {
+				set(v.Field(i))
+			}
+		case v.Kind() == reflect.Slice:
+			v.Set(reflect.MakeSlice(v.Type(), 1, 1))
+			fallthrough
+		default:
+			set(v.Index(0))
+		}
+	}
+	for _, name := range names {
+		set(reflect.ValueOf(target).Elem().FieldByName(name))
+	}
+}

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"strconv"
@@ -46,22 +45,17 @@ func hasInternalID(id model.TopicID) bool {
 	return string(id[:len(internalIDPrefix)]) == internalIDPrefix
 }
 
-// CheckOffsetsTopic returns an error if config.FillOffsetsTopic cannot take effect. Below its feature level, the topic's leader
-// might run a version that does not fill it.
-func CheckOffsetsTopic(image *cluster.Image) error {
-	return cmp.Or(checkOffsetsTopicName(image), image.Require(cluster.LevelOffsetsTopic, config.FillOffsetsTopic))
-}
-
 // CheckStaticOffsetsTopic refuses config.FillOffsetsTopic in a broker's static settings while an ordinary topic is named
-// OffsetsTopic. It does not check the feature level, so that a node can be upgraded with the setting in place.
+// OffsetsTopic.
 func CheckStaticOffsetsTopic(image *cluster.Image, static *config.Broker) error {
 	if !config.NewResolver(static, nil, nil).FillsOffsetsTopic() {
 		return nil
 	}
-	return checkOffsetsTopicName(image)
+	return CheckOffsetsTopic(image)
 }
 
-func checkOffsetsTopicName(image *cluster.Image) error {
+// CheckOffsetsTopic returns an error if config.FillOffsetsTopic cannot take effect.
+func CheckOffsetsTopic(image *cluster.Image) error {
 	if t := image.TopicByName([]byte(OffsetsTopic)); t != nil && !IsInternal(t) {
 		return fmt.Errorf("%s is refused: %s is an ordinary topic here, whose records stay untouched; "+
 			"leave the setting out, or first delete that topic", config.FillOffsetsTopic, OffsetsTopic)
@@ -104,11 +98,11 @@ func isMQTTState(topic string) bool {
 
 // AutoTopic is NewTopic for a topic that a client names. The name of an internal topic gives that topic.
 func (n *Node) AutoTopic(name string) cluster.NewTopic {
-	t, level := n.NewTopic(name), n.Image().Level
+	t := n.NewTopic(name)
 	switch {
-	case name == OffsetsTopic, name == TransactionStateTopic && level >= cluster.LevelLargeState:
+	case name == OffsetsTopic, name == TransactionStateTopic:
 		t.Partitions = 1
-	case name == ShareStateTopic && level >= cluster.LevelShareGroups:
+	case name == ShareStateTopic:
 		t.Partitions = ShareStatePartitions
 	case isMQTTState(name):
 		t.ReplicationFactor = max(t.ReplicationFactor, n.mqttStateReplicas())

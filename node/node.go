@@ -10,7 +10,6 @@ import (
 
 	"millrace/engine"
 	"millrace/internal/hotpath"
-	"millrace/internal/logs"
 	"millrace/meta"
 	"millrace/meta/cluster"
 	"millrace/meta/config"
@@ -73,7 +72,6 @@ type Node struct {
 	intent     atomic.Int32 // see AwaitTurn
 
 	settings   atomic.Pointer[config.Resolver]
-	surveyed   atomic.Pointer[map[int32]config.Protection]
 	reconciler *reconciler
 
 	// Guarded by the lock under which Cluster publishes changes.
@@ -84,8 +82,6 @@ type Node struct {
 
 	mu      sync.Mutex
 	inboxes []engine.Sink
-
-	refusedTransactions logs.Limiter
 }
 
 // New returns a node whose shards match the cluster state and follow it until Close.

@@ -8,10 +8,10 @@ import (
 )
 
 // DeclareProtection records in the cluster state which security measures this broker enforces. It does nothing if the record is
-// up to date or the feature level is too low.
+// up to date.
 func (n *Node) DeclareProtection(ctx context.Context, waived config.Protection) error {
 	image, own := n.Image(), n.Config.Protection()
-	if image.Level < cluster.LevelEnforced || !image.Current(n.session) {
+	if !image.Current(n.session) {
 		return nil
 	}
 	if b := image.Broker(n.ID); b.Declared && b.Enforces == own && image.Missing(n.ID, own)&waived == 0 {
@@ -24,22 +24,13 @@ func (n *Node) DeclareProtection(ctx context.Context, waived config.Protection) 
 	return outcomes[0].Err()
 }
 
-// SetSurveyedProtection stores the security measures that the members report when asked, for use while the feature level is too
-// low to record them in the cluster state. It retains the map.
-func (n *Node) SetSurveyedProtection(nodes map[int32]config.Protection) { n.surveyed.Store(&nodes) }
-
 // Unprotected returns, by node id, the security measures that a broker does not enforce although another broker does. The map
 // is empty unless the cluster is only partly secured.
 func (n *Node) Unprotected() map[int32]string {
-	image, surveyed := n.Image(), n.surveyed.Load()
 	nodes, names := map[int32]config.Protection{}, map[int32]string{}
-	for _, b := range image.Brokers() {
+	for _, b := range n.Image().Brokers() {
 		if b.Declared {
 			nodes[b.NodeID] = b.Enforces
-		} else if surveyed != nil {
-			if p, ok := (*surveyed)[b.NodeID]; ok {
-				nodes[b.NodeID] = p
-			}
 		}
 	}
 	for id, gap := range cluster.Gaps(nodes) {

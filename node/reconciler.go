@@ -42,9 +42,7 @@ func newReconciler(n *Node) *reconciler {
 
 func (r *reconciler) apply(d cluster.Delta, settings *config.Resolver) {
 	for _, store := range r.node.Dirs.Stores() {
-		if d.Image.Level >= cluster.LevelJournal {
-			store.EnableJournal()
-		}
+		store.EnableJournal()
 		if d.Image.Level >= cluster.LevelSafeAcks {
 			store.EnableFlushAlone()
 		}

@@ -1,21 +1,8 @@
 package node
 
 import (
-	"time"
-
 	"millrace/engine"
-	"millrace/meta/cluster"
 )
-
-// CheckTransactions returns an error if the feature level does not allow transactions. Clients do not display the reason for
-// the refusal, so it is also logged, at most once a minute. It does not block.
-func (n *Node) CheckTransactions() error {
-	err := n.Image().Require(cluster.LevelTransactions, "a transactional id")
-	if err != nil && n.refusedTransactions.Due(time.Minute) {
-		n.Logger.Warn("a transactional producer was refused", "reason", err)
-	}
-	return err
-}
 
 // FlushesTransactions reports whether a partition's transactional appends are fsynced before they are acknowledged. Without another
 // replica, a power cut could otherwise lose records of a transaction whose commit is durable.

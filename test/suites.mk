@@ -12,10 +12,7 @@ HOSTILE_SECONDS ?= 10
 
 # The earlier releases that tests need.
 COMMIT_0.2.0 := dde39af
-COMMIT_0.3.0 := c50f4b9
 COMMIT_0.4.0 := 1fb137a
-COMMIT_0.5.0 := 489ef90
-COMMIT_0.6.0 := dad71c6
 COMMIT_0.7.0 := 7e499eb
 
 .PHONY: fuzz test-clients test-clients-cluster test-clients-secure torture crash hostile soak test-large test-models test-containers
@@ -97,23 +94,17 @@ crash-shares:
 	MILLRACE_TEST_KILLS=$(KILLS) MILLRACE_TEST_TIME=$$(($(CRASH_SECONDS) / 4))s MILLRACE_TEST_LOGS=$(CURDIR)/tmp/crash CGO_ENABLED=0 \
 		$(GO) test -count=1 -vet=off -v -timeout 0 -run '^TestShareGroupUnderKills$$' $(CLUSTERTEST)
 
-# The same from 0.2.0; then from PREVIOUS, a commit at feature level 2; and to a build with one more level and back. Then sick nodes
-# beside 0.3.0, which does not hand over, and last the upgrades from 0.4.0, whose voters do not pass on their votes, to 0.7.0.
-PREVIOUS ?= 75b1d9e
+# A cluster of the oldest release that has clusters, and one of 0.7.0, refuse a rolling upgrade and then upgrade as a whole. Last, a
+# cluster goes to a build with one more level, and back.
 .PHONY: test-upgrade-older
-test-upgrade-older: bin/at-$(COMMIT_0.2.0)/bin/millrace bin/at-$(COMMIT_0.3.0)/bin/millrace bin/at-$(PREVIOUS)/bin/millrace
-	MILLRACE_TEST_RELEASED=$(CURDIR)/$< MILLRACE_TEST_PREVIOUS=$(CURDIR)/$(lastword $^) MILLRACE_TEST_UPGRADE=1 CGO_ENABLED=0 \
-		$(GO) test -count=1 -vet=off -timeout 30m -run '^Test(N62|HalfSecuredClusterWarnsBelowItsLevel)' $(CLUSTERTEST)
-	MILLRACE_TEST_RELEASED=$(CURDIR)/$(word 2,$^) CGO_ENABLED=0 $(GO) test -count=1 -vet=off -run '^TestN98MixedVersions' $(CLUSTERTEST)
-	$(MAKE) test-upgrade RELEASED=$(COMMIT_0.4.0)
-	$(MAKE) test-upgrade RELEASED=$(COMMIT_0.5.0)
-	$(MAKE) test-upgrade RELEASED=$(COMMIT_0.6.0)
-	$(MAKE) test-upgrade RELEASED=$(COMMIT_0.7.0)
+test-upgrade-older: bin/at-$(COMMIT_0.2.0)/bin/millrace bin/at-$(COMMIT_0.7.0)/bin/millrace bin/at-$(RELEASED)/bin/millrace
+	MILLRACE_TEST_OLDEST=$(CURDIR)/$< MILLRACE_TEST_OLDER=$(CURDIR)/$(word 2,$^) MILLRACE_TEST_RELEASED=$(CURDIR)/$(lastword $^) \
+		MILLRACE_TEST_UPGRADE=1 CGO_ENABLED=0 $(GO) test -count=1 -vet=off -timeout 30m -run '^TestN62(Older|RollingUpgradeAndBack)' $(CLUSTERTEST)
 
-# Five nodes go from 0.7.0 to each setting of the replication links, one by one, and are then killed under load.
+# Five nodes go from the last release to each setting of the replication links, one by one, and are then killed under load.
 .PHONY: test-links
-test-links: bin/at-$(COMMIT_0.7.0)/bin/millrace
-	MILLRACE_TEST_BEFORE_LINKS=$(CURDIR)/$< CGO_ENABLED=0 $(GO) test -count=1 -vet=off -timeout 30m -v \
+test-links: bin/at-$(RELEASED)/bin/millrace
+	MILLRACE_TEST_RELEASED=$(CURDIR)/$< CGO_ENABLED=0 $(GO) test -count=1 -vet=off -timeout 30m -v \
 		-run '^TestLinkSettingsUnderAnUpgradeAndKills' $(CLUSTERTEST)
 
 # The Helm chart under Kubernetes' real control plane, with podman in place of a kubelet. Needs root; test/chart/run.sh lists the rest.

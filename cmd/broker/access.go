@@ -90,9 +90,6 @@ func (b *Broker) prepareAccess(ctx context.Context) error {
 	}
 	b.restrictState()
 	if err := b.createBootstrapUsers(ctx); err != nil {
-		if errors.Is(err, cluster.ErrLevel) {
-			err = fmt.Errorf("%w; on this host, `millrace cluster upgrade --data-dir %s` needs no login", err, b.config.DataDir)
-		}
 		b.log.Warn("millrace.bootstrap.users will be created as soon as possible", "err", err)
 		retries, stop := context.WithCancel(context.Background())
 		b.access.stopBootstrap = stop

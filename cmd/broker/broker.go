@@ -192,6 +192,7 @@ func (b *Broker) openStores(ctx context.Context) error {
 		Machines: map[uint8]meta.Machine{offline.ClusterMachine: b.machine, offline.GroupMachine: b.groups},
 		Logger:   logs.For(b.log, "meta"), Watch: b.start.watch,
 
+		// A snapshot may fall due before the level is raised, when an earlier release must still be able to read it.
 		SnapshotFiles: func() bool { return b.machine.Image().Level >= cluster.LevelLargeState },
 	}
 	engineOptions := b.dirs.EngineOptions(b.config)
@@ -256,9 +257,12 @@ func (b *Broker) join(ctx context.Context, endpoints []cluster.Endpoint) error {
 		if err := b.watchConfigs(ctx); err != nil {
 			return err
 		}
-		if err := settleLevel(ctx, client); err != nil {
-			return err
-		}
+	}
+	if err := node.CheckStaticOffsetsTopic(b.machine.Image(), b.config); err != nil {
+		return err
+	}
+	if err := b.settleLevel(ctx, client); err != nil {
+		return err
 	}
 	if b.peers == nil && !b.dirs.Clean() && b.machine.Image().TopicCount() > 0 {
 		// Consumers may have read records that the crash lost. A new leader epoch makes them check for truncation (KIP-320).
@@ -269,9 +273,6 @@ func (b *Broker) join(ctx context.Context, endpoints []cluster.Endpoint) error {
 		if raised.Partitions > 0 {
 			b.log.Info("leader epochs raised after an unclean stop", "partitions", raised.Partitions)
 		}
-	}
-	if err := checkStatic(b.machine.Image(), b.config); err != nil {
-		return err
 	}
 	b.node = node.New(node.Options{Bucket: b.objects.bucket, Config: b.config, Advertised: endpoints, Dirs: &b.dirs, Cluster: b.machine,
 		Controller: cluster.NewClient(b.meta, offline.ClusterMachine, b.machine),
@@ -286,7 +287,10 @@ func (b *Broker) join(ctx context.Context, endpoints []cluster.Endpoint) error {
 		Endpoints: endpoints, Time: time.Now()}
 	rand.Read(registration.Incarnation[:])
 	if b.node.Clustered() {
-		return b.node.Join(ctx, client, registration)
+		if err := b.node.Join(ctx, client, registration); err != nil {
+			return err
+		}
+		return checkFounder(b.machine.Image())
 	}
 	b.dirs.SyncRecovered()
 	b.warnOfOffsetsBeyondLogs()

@@ -58,7 +58,7 @@ func (b *Broker) watchProtection(start context.Context) {
 	ctx, stop := context.WithCancel(context.Background())
 	b.access.stopWatch = stop
 	b.access.watch.Go(func() {
-		surveyed, logged := map[int32]config.Protection{}, map[int32]string{}
+		logged := map[int32]string{}
 		for {
 			select {
 			case <-ctx.Done():
@@ -67,10 +67,6 @@ func (b *Broker) watchProtection(start context.Context) {
 			case <-time.After(protectionCheck):
 			}
 			declare(ctx)
-			if b.machine.Image().Level < cluster.LevelEnforced {
-				maps.Copy(surveyed, b.membership.SurveyProtection(ctx)) // a node that is down keeps what it last said
-				b.node.SetSurveyedProtection(maps.Clone(surveyed))
-			}
 			now := b.node.Unprotected()
 			b.logUnprotected(logged, now)
 			logged = now

@@ -2,22 +2,64 @@ package broker
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
+	"millrace/meta"
 	"millrace/meta/cluster"
 )
 
-// settleLevel gives a new single broker the highest feature level, and refuses data of a level that this program does not
-// support. In a cluster, the node's registration does both.
-func settleLevel(ctx context.Context, client *cluster.Client) error {
-	image := client.Image()
-	if image.Level > cluster.LevelMax {
+// settleLevel brings the stored state to a feature level at which this program serves, or says why it cannot. It runs on an
+// up-to-date image, before the node registers. New data gets the highest level: here on a single broker, and in a cluster from the
+// first registration.
+func (b *Broker) settleLevel(ctx context.Context, client *cluster.Client) error {
+	switch image := client.Image(); {
+	case image.Level > cluster.LevelMax:
 		return fmt.Errorf("the data is at feature level %d and this program supports up to %d: install the release that wrote it",
 			image.Level, cluster.LevelMax)
+	case image.ClusterID == "" && b.membership == nil:
+		_, err := client.RaiseLevel(ctx, cluster.RaiseLevel{Level: cluster.LevelMax})
+		return err
+	case image.ClusterID != "" && image.Level < cluster.LevelFloor:
+		return b.raiseToFloor(ctx, client)
 	}
-	if image.ClusterID != "" {
-		return nil
+	return nil
+}
+
+// raiseToFloor raises the level unless a node of an earlier release runs, which would stop at the raise or lose its way back.
+func (b *Broker) raiseToFloor(ctx context.Context, client *cluster.Client) error {
+	from := client.Image().Level
+	if b.membership != nil {
+		older, err := b.membership.FindOlderPeer(ctx)
+		if err != nil {
+			return err
+		}
+		if older != "" && client.Image().Level < cluster.LevelFloor {
+			return belowFloor(from, "the node at "+older+" runs an earlier release")
+		}
 	}
-	_, err := client.RaiseLevel(ctx, cluster.RaiseLevel{Level: cluster.LevelMax})
-	return err
+
+	err := client.RaiseToFloor(ctx)
+	for errors.Is(err, meta.ErrUnknownOutcome) {
+		err = client.RaiseToFloor(ctx)
+	}
+	if err != nil {
+		return fmt.Errorf("raise the feature level from %d to %d: %w", from, cluster.LevelFloor, err)
+	}
+	b.log.Info("feature level raised to the lowest that this release serves at; releases that lack it no longer open the data",
+		"from", from, "to", cluster.LevelFloor)
+	return nil
+}
+
+// checkFounder refuses a new cluster to which the first registration, by an earlier release, has given too low a level.
+func checkFounder(image *cluster.Image) error {
+	if image.Level < cluster.LevelFloor {
+		return belowFloor(image.Level, "a node of an earlier release has founded it")
+	}
+	return nil
+}
+
+func belowFloor(level cluster.Level, cause string) error {
+	return fmt.Errorf("the cluster is at feature level %d, this release needs %d, and %s: either bring every node to 0.9.0 and run "+
+		"`millrace cluster upgrade` first, or stop all nodes and then start them all with this release", level, cluster.LevelFloor, cause)
 }

@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"millrace/meta"
-	"millrace/meta/cluster"
 	"millrace/meta/config"
 	"millrace/node/datadir"
 	"millrace/node/membership"
@@ -40,8 +39,7 @@ func (b *Broker) enterCluster(ctx context.Context, o meta.Options) (err error) {
 		Settings: b.config, Meta: o, CheckEmpty: b.dirs.CheckEmpty, CheckAddress: b.checkPeerAddress, Logger: o.Logger,
 		Protection: sharedProtection(b.config), Audit: b.access.audit, MayBeRestored: b.dirs.MayBeSnapshot(),
 		BeforeJoin:  func(members protection) error { return b.inheritProtection(ctx, members) },
-		CheckJoiner: func(enforces *config.Protection) error { return checkJoiner(b.machine.Image(), own, enforces) },
-		RequireTLS:  func() bool { return b.machine.Image().Level >= cluster.LevelSecurity },
+		CheckJoiner: func(enforces config.Protection) error { return checkJoiner(b.machine.Image(), own, enforces) },
 		Stopped: func(nodeID int32) bool {
 			registered := b.machine.Image().Broker(nodeID)
 			return registered != nil && (registered.Stopped || registered.Maintenance)

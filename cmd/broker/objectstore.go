@@ -156,7 +156,7 @@ func (b *Broker) startBackup() {
 		return
 	}
 	b.machine.OnChange(func(d cluster.Delta) {
-		if d.Image.Store != seen.Store || d.Image.Level != seen.Level || d.BrokerConfigs {
+		if d.Image.Store != seen.Store || d.BrokerConfigs {
 			bucket.Wake()
 		}
 		seen = d.Image

@@ -93,18 +93,10 @@ const joinAdvice = "join with this node's secured settings (--config FILE); only
 
 // checkJoiner runs on a member and refuses a joining node that enforces less than the cluster. The joining node checks that
 // too, in inheritProtection, but cannot be trusted to.
-func checkJoiner(image *cluster.Image, own config.Protection, enforces *config.Protection) error {
-	switch {
-	case enforces != nil:
-	case image.Level >= cluster.LevelEnforced:
-		return fmt.Errorf("the cluster is at feature level %d, which the joining program does not support: "+
-			"install the release that the other nodes run", image.Level)
-	default: // an older program, as during a rolling upgrade
-		return nil
-	}
+func checkJoiner(image *cluster.Image, own, enforces config.Protection) error {
 	// Listeners are closed one node after the other, so an open one counts only once the cluster is closed.
 	required := image.Enforced | own&^(config.BeingClosed|config.ProtectEveryListener)
-	if lost := required &^ *enforces; lost != 0 {
+	if lost := required &^ enforces; lost != 0 {
 		return fmt.Errorf("the cluster enforces %s, and the joining node does not: %s", lost, joinAdvice)
 	}
 	return nil

@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"cmp"
 	"maps"
 	"net/netip"
 	"strings"
@@ -18,7 +17,7 @@ import (
 func (b *Broker) Reread(again *config.Broker) error {
 	now, waiting, err := b.config.Reread(again)
 	if err == nil {
-		err = checkStatic(b.node.Image(), now)
+		err = node.CheckStaticOffsetsTopic(b.node.Image(), now)
 	}
 	if err != nil {
 		return err
@@ -30,11 +29,6 @@ func (b *Broker) Reread(again *config.Broker) error {
 		b.log.Warn("some changed settings take effect only at the next start", "settings", strings.Join(waiting, ","))
 	}
 	return nil
-}
-
-// checkStatic refuses static settings that conflict with the cluster state.
-func checkStatic(image *cluster.Image, static *config.Broker) error {
-	return cmp.Or(node.CheckStaticPacking(image, static), node.CheckStaticOffsetsTopic(image, static))
 }
 
 func (b *Broker) setLogLevels(r *config.Resolver) {

@@ -11,7 +11,7 @@ import (
 	"millrace/test/brokertest"
 )
 
-func TestForgottenUpgradeDoesNotLockOut(t *testing.T) {
+func TestLoginsWorkAtOnceOnTheFirstReleasesData(t *testing.T) {
 	s := newSecured(t)
 	os.Mkdir(s.dir+"/data", 0o750)
 	if out, err := exec.Command("tar", "-xzf", "../../test/storage/testdata/data-1.tar.gz",
@@ -19,14 +19,12 @@ func TestForgottenUpgradeDoesNotLockOut(t *testing.T) {
 		t.Fatalf("%v: %s", err, out)
 	}
 	c := s.serve("--set", "millrace.clock.check=false")
-	if !strings.Contains(c.text(), "cluster upgrade --data-dir") {
-		t.Errorf("the log names no way out:\n%s", c.text())
+	if !strings.Contains(c.text(), "feature level raised") {
+		t.Errorf("the log does not tell of the raise:\n%s", c.text())
 	}
-	s.want(0, "raised", "", "cluster upgrade --timeout 1m --data-dir DIR/data")
-	brokertest.Eventually(t, "the first login", func() bool {
-		code, _, _ := run(t, "", "topic", "list", "--client-config", s.dir+"/admin.properties")
-		return code == 0
-	})
+	if code, _, stderr := run(t, "", "topic", "list", "--client-config", s.dir+"/admin.properties"); code != 0 {
+		t.Errorf("the first login failed: %s", stderr)
+	}
 }
 
 func TestVerifiersAreNotReadableByOthers(t *testing.T) {

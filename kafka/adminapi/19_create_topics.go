@@ -224,7 +224,6 @@ func (s *Service) newTopic(image *cluster.Image, in *kmsg.CreateTopicsRequestTop
 	err := config.CheckTopicConfigs(topic.Configs)
 	if err == nil {
 		err = cmp.Or(
-			s.node.CheckLevel(topic.Configs),
 			node.CheckClaims(in.Topic, topic.Configs),
 			s.node.Settings().CheckTopic(topic.Configs),
 		)

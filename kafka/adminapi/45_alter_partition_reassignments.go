@@ -21,13 +21,8 @@ func (s *Service) AlterPartitionReassignments(r *call.Request) kmsg.Response {
 	resp.AllowReplicationFactorChange = req.AllowReplicationFactorChange
 	image := s.node.Image()
 	command := cluster.ReassignPartitions{KeepFactor: r.Version >= 1 && !req.AllowReplicationFactorChange}
-	_, planned := call.Tagged(&req.UnknownTags, PlannedTag)
-	command.Planned = planned && image.Level >= cluster.LevelHealing
+	_, command.Planned = call.Tagged(&req.UnknownTags, PlannedTag)
 	command.Rate = MoveRate(&req.UnknownTags)
-	if err := image.Require(cluster.LevelMoveRate, "a throttle within a reassignment"); err != nil && command.Rate > 0 {
-		resp.ErrorCode, resp.ErrorMessage = errcode.InvalidRequest, call.TextOrNull(err.Error())
-		return resp
-	}
 
 	var answers []*kmsg.AlterPartitionAssignmentsResponseTopicPartition
 	for _, in := range req.Topics {

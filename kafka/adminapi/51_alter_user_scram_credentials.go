@@ -52,23 +52,8 @@ func (s *Service) AlterUserSCRAMCredentials(r *call.Request) kmsg.Response {
 		}
 		out.ErrorCode, out.ErrorMessage = outcomeAt(outcomes, i, err)
 		r.Audit(out.ErrorCode, acl.User, u.Name, fmt.Sprint(verb, " ", u.mechanisms))
-		if out.ErrorCode == errcode.None {
-			s.warnOfOldPassword(u.UserChange)
-		}
 	}
 	return resp
-}
-
-// warnOfOldPassword logs a warning if non-SCRAM logins will keep checking a user's old password, as happens below
-// cluster.LevelEnforced.
-func (s *Service) warnOfOldPassword(change cluster.UserChange) {
-	image := s.node.Image()
-	user, err := image.User(change.Name), image.Require(cluster.LevelEnforced, "checking the password that was set last")
-	if err != nil && user != nil && len(change.Set) > 0 && !slices.Contains(change.Set, user.Credentials[0]) {
-		s.log.Warn("PLAIN, MQTT and the admin page keep checking the user's SCRAM-SHA-256 password: "+
-			"change both with `millrace user passwd`",
-			"user", change.Name, "reason", err)
-	}
 }
 
 // userAlteration collects the changes that a request makes to one user.

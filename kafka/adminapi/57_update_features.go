@@ -17,13 +17,13 @@ import (
 const (
 	// FeatureGroups is always at level 1, which has the consumer protocol (KIP-848).
 	FeatureGroups = "group.version"
-	// FeatureTransactions is at level 2 (KIP-890) from cluster.LevelTransactions on.
+	// FeatureTransactions is always at level 2 (KIP-890).
 	FeatureTransactions = "transaction.version"
-	// FeatureShares is at level 2 (KIP-932, KIP-1191) from cluster.LevelShareGroups on.
+	// FeatureShares is always at level 2 (KIP-932, KIP-1191).
 	FeatureShares = "share.version"
-	// FeatureStreams is at level 1 (KIP-1071) from cluster.LevelStreamsGroups on.
+	// FeatureStreams is always at level 1 (KIP-1071).
 	FeatureStreams = "streams.version"
-	// FeatureEligibleLeaders is at level 1 (KIP-966) from cluster.LevelCluster on.
+	// FeatureEligibleLeaders is always at level 1 (KIP-966).
 	FeatureEligibleLeaders = "eligible.leader.replicas.version"
 	// FeatureMetadata is always at MetadataVersion. Tools infer a release of Kafka from it, and hide features without it.
 	FeatureMetadata = "metadata.version"
@@ -61,10 +61,10 @@ func (s *Service) updateFeatures(r *call.Request, req *kmsg.UpdateFeaturesReques
 			refusal = fmt.Sprintf("there is no upgrade type %d", u.UpgradeType)
 		case u.Feature == FeatureMetadata && u.MaxVersionLevel == MetadataVersion:
 		case u.Feature == FeatureGroups && u.MaxVersionLevel == 1:
-		case u.Feature == FeatureTransactions && u.MaxVersionLevel == 2 && s.node.Image().Level >= cluster.LevelTransactions:
-		case u.Feature == FeatureShares && u.MaxVersionLevel == 2 && s.node.Image().Level >= cluster.LevelShareGroups:
-		case u.Feature == FeatureStreams && u.MaxVersionLevel == 1 && s.node.Image().Level >= cluster.LevelStreamsGroups:
-		case u.Feature == FeatureEligibleLeaders && u.MaxVersionLevel == 1 && s.node.Image().Level >= cluster.LevelCluster:
+		case u.Feature == FeatureTransactions && u.MaxVersionLevel == 2:
+		case u.Feature == FeatureShares && u.MaxVersionLevel == 2:
+		case u.Feature == FeatureStreams && u.MaxVersionLevel == 1:
+		case u.Feature == FeatureEligibleLeaders && u.MaxVersionLevel == 1:
 		case u.Feature != FeatureLevel:
 			refusal = fmt.Sprintf("only %s can be updated, not %s", FeatureLevel, u.Feature)
 		case u.MaxVersionLevel < 1 || u.MaxVersionLevel > math.MaxUint8,

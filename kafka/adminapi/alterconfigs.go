@@ -206,9 +206,6 @@ func (s *Service) alteredResource(image *cluster.Image, a *alteration) (cluster.
 	}
 	current := out.Configs
 	configs, err := s.computed(image, a, scope, current)
-	if err == nil {
-		err = s.node.CheckLevel(configs)
-	}
 	if err == nil && startsFilling(current, configs) {
 		err = node.CheckOffsetsTopic(image)
 	}

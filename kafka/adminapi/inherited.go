@@ -10,6 +10,6 @@ func (s *Service) computed(image *cluster.Image, a *alteration, scope config.Sco
 	if scope != config.ScopeTopic {
 		return a.compute(scope, current)
 	}
-	return image.Reconfigure(image.TopicByName([]byte(a.name)), s.node.Settings(),
+	return image.TopicByName([]byte(a.name)).Reconfigure(s.node.Settings(),
 		func(current map[string]string) (map[string]string, error) { return a.compute(scope, current) })
 }

@@ -40,13 +40,8 @@ func (s *Service) checkBrokerConfigs(id int32, current, next map[string]string) 
 	if err := s.node.Config.CheckAuditLevel(current, next); err != nil {
 		return err
 	}
-	if name := config.OfHealing(next); name != "" {
-		if id != cluster.AllBrokers {
-			return fmt.Errorf("%s applies to the whole cluster: set it with `millrace config set brokers`", name)
-		}
-		if err := s.node.Image().Require(cluster.LevelHealing, name); err != nil {
-			return err
-		}
+	if name := config.OfHealing(next); name != "" && id != cluster.AllBrokers {
+		return fmt.Errorf("%s applies to the whole cluster: set it with `millrace config set brokers`", name)
 	}
 	if id == s.node.ID || id == cluster.AllBrokers {
 		now := s.node.Settings()

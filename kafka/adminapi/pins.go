@@ -26,14 +26,9 @@ func pins(image *cluster.Image) map[string][]int32 {
 
 func (s *Service) unpin(r *call.Request, name []byte, resp *kmsg.ElectLeadersResponse) {
 	var message *string
-	image := s.node.Image()
-	topic := image.TopicByName(name)
-	switch err := image.Require(cluster.LevelUnpin, "lifting a pin"); {
-	case err != nil:
-		resp.ErrorCode, message = errcode.InvalidRequest, new(err.Error())
-	case topic == nil:
+	if topic := s.node.Image().TopicByName(name); topic == nil {
 		resp.ErrorCode = errcode.UnknownTopicOrPartition
-	default:
+	} else {
 		ctx, cancel := r.Deadline(r.Body.(*kmsg.ElectLeadersRequest).TimeoutMillis)
 		defer cancel()
 		resp.ErrorCode, message = onlyOutcome(s.node.Controller.Operate(ctx, cluster.Unpin{Topic: topic.ID}))

@@ -14,7 +14,6 @@ import (
 	"millrace/kafka/group/share"
 	"millrace/kafka/group/streams"
 	"millrace/kafka/txn"
-	"millrace/meta/cluster"
 	"millrace/meta/config"
 )
 
@@ -26,8 +25,7 @@ func (s *Service) groupOptions(topics *groupTopics) group.Options {
 		OffsetsRetention: o.OffsetsRetention, OffsetsCheck: o.OffsetsCheck, NewID: newMemberID,
 		Topics: topics, Resolve: s.regexes.resolve, ConsumerConfig: s.consumerConfig, ShareConfig: s.shareConfig, SetAside: s.logSetAside,
 		StreamsConfig: s.streamsConfig, BytesMax: int(o.Memory.Groups), OverBudget: s.logOverBudget,
-		Evicted:         func() { s.groupBudget.Evictions.Add(1) },
-		ReplacesMembers: func() bool { return s.node.Image().Level >= cluster.LevelLargeState },
+		Evicted: func() { s.groupBudget.Evictions.Add(1) },
 	}
 }
 

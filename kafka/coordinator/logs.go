@@ -19,7 +19,7 @@ const leadersWait = 2 * time.Second
 
 var logsCall = rpc.Method[[]progress.Question, []progress.Answer]{Name: "group.logs"}
 
-// askLeaders returns an answer for each question. It asks once, since a node of an earlier release would refuse every retry.
+// askLeaders returns an answer for each question. It asks once, since the next round asks again.
 func (s *Service) askLeaders(ctx context.Context, questions []progress.Question) []progress.Answer {
 	if !s.node.Clustered() {
 		answers, _ := s.answerQuestions(ctx, questions)

@@ -162,7 +162,7 @@ type ReportsQuery struct {
 const detailsMax = 20_000
 
 // Reports returns the reports of groups, the worst first, from whichever node coordinates. It lacks the groups that have no history,
-// and is empty if that node does not answer or runs an earlier release.
+// and is empty if that node does not answer.
 func (s *Service) Reports(q ReportsQuery) []progress.Report {
 	reports, _ := s.AwaitReports(q, reportsWait)
 	return reports

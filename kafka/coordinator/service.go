@@ -64,7 +64,6 @@ func Start(ctx context.Context, o Options) *Service {
 		reportsQuery.Answer(o.Node.RPC, func(_ context.Context, q ReportsQuery) ([]progress.Report, error) {
 			return s.localReports(q), nil
 		})
-		answerView(s, summariesQuery, summariesOf)
 		answerView(s, loadedQuery, loadedOf)
 		answerView(s, uncommittedQuery, s.uncommittedOf)
 		answerView(s, membersQuery, (*group.Coordinator).Members)

@@ -16,7 +16,6 @@ import (
 )
 
 const (
-	summariesQuery   = "group summaries" // Only nodes of earlier releases ask for all groups.
 	loadedQuery      = "loaded groups"
 	membersQuery     = "group members"
 	uncommittedQuery = "group uncommitted"
@@ -103,11 +102,8 @@ type summary struct {
 	ID []byte
 }
 
-func summariesOf(c *group.Coordinator, _ string) []summary { return carried(c.Summaries()) }
-func loadedOf(c *group.Coordinator, _ string) []summary    { return carried(c.Listing().Loaded()) }
-
-func carried(groups []group.Summary) (list []summary) {
-	for _, g := range groups {
+func loadedOf(c *group.Coordinator, _ string) (list []summary) {
+	for _, g := range c.Listing().Loaded() {
 		list = append(list, summary{g, []byte(g.ID)})
 	}
 	return list

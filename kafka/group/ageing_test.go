@@ -183,9 +183,8 @@ func TestG29DeletedTopicsAreSweptInSlices(t *testing.T) {
 
 func TestG30StaticRestartWritesOneMember(t *testing.T) {
 	const members = 200
-	run := func(replaces bool) (written int, snapshot []byte) {
+	run := func(whole bool) (written int, snapshot []byte) {
 		b := newAgeing(t)
-		b.c.o.ReplacesMembers = func() bool { return replaces }
 		var last *kmsg.JoinGroupResponse
 		join := func(i int) {
 			b.c.Join(b.now, &kmsg.JoinGroupRequest{Version: 9, Group: "g", InstanceID: new(strconv.Itoa(i)), ProtocolType: "consumer",
@@ -203,6 +202,9 @@ func TestG30StaticRestartWritesOneMember(t *testing.T) {
 		b.written = 0
 		for _, i := range []int{0, 7, 7, members - 1} {
 			join(i)
+			if whole {
+				b.c.keep(b.c.groups["g"].(*classic))
+			}
 			b.apply()
 			b.wantCodes("a restart", []int16{last.ErrorCode, int16(last.Generation)}, 0, 1)
 			b.restart()
@@ -213,8 +215,8 @@ func TestG30StaticRestartWritesOneMember(t *testing.T) {
 		}
 		return b.written / 4, snapshotOf(t, b.store)
 	}
-	one, got := run(true)
-	whole, want := run(false)
+	one, got := run(false)
+	whole, want := run(true)
 	t.Logf("a restart writes %d bytes; the whole group has %d", one, whole)
 	if one > 500 || whole < 200*members || !bytes.Equal(got, want) {
 		t.Error("too many bytes, or the states differ")

@@ -30,7 +30,7 @@ const (
 	kindDeleteShares // Deletes a share group's entries for one topic.
 	kindStreams
 	kindShareCheckpoint
-	kindReplaceMember // From cluster.LevelLargeState on.
+	kindReplaceMember
 	changeKinds
 )
 

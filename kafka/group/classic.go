@@ -347,10 +347,6 @@ func (c *Coordinator) keep(g *classic) {
 
 // keepMember emits a static member of a stable group that has restarted. The store has the rest of the group, in the same order.
 func (c *Coordinator) keepMember(g *classic, m *member) {
-	if c.o.ReplacesMembers == nil || !c.o.ReplacesMembers() {
-		c.keep(g)
-		return
-	}
 	position := int32(slices.Index(g.members, m))
 	c.emit(&g.written, Change{kind: kindReplaceMember, Group: g.id, Position: position, Member: new(m.durable(g.protocol))})
 }

@@ -58,8 +58,6 @@ type Options struct {
 	OverBudget func(group string, client Client, what string)
 	// Evicted is called for each group without members and offsets that is deleted to make room.
 	Evicted func()
-	// ReplacesMembers reports whether every store can apply a change of a single static member. Nil means no.
-	ReplacesMembers func() bool
 }
 
 // Coordinator holds the groups that are in use; see loading.go. It belongs to one goroutine.

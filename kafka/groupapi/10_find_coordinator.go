@@ -42,13 +42,6 @@ func (s *Service) FindCoordinator(r *call.Request) kmsg.Response {
 		answer.ErrorCode = errcode.InvalidRequest
 		answer.ErrorMessage = call.TextOrNull(fmt.Sprintf("coordinator type %d is not known", kind))
 	}
-	// Clients treat this code as fatal. COORDINATOR_NOT_AVAILABLE would make them retry for ever.
-	if kind == coordinatorOfTransaction {
-		if err := s.node.CheckTransactions(); err != nil {
-			answer = kmsg.FindCoordinatorResponseCoordinator{ErrorCode: errcode.TransactionalIDAuthorizationFailed,
-				ErrorMessage: call.TextOrNull(err.Error()), NodeID: -1, Port: -1}
-		}
-	}
 	answerFor := func(key string) kmsg.FindCoordinatorResponseCoordinator {
 		if kind == coordinatorOfGroup && !r.May(acl.Group, key) {
 			return kmsg.FindCoordinatorResponseCoordinator{ErrorCode: errcode.GroupAuthorizationFailed, NodeID: -1, Port: -1}

@@ -23,12 +23,9 @@ func (s *Service) ShareGroupHeartbeat(r *call.Request) {
 	req := r.Body.(*kmsg.ShareGroupHeartbeatRequest)
 	resp := req.ResponseKind().(*kmsg.ShareGroupHeartbeatResponse)
 	hidden := func(topic string) bool { return !r.Session.Authorize(acl.Describe, acl.Topic, topic) }
-	resp.ErrorCode, resp.ErrorMessage = s.requireShareGroups()
-	switch {
-	case resp.ErrorCode != errcode.None:
-	case r.Session.Restricted() && slices.ContainsFunc(req.SubscribedTopicNames, hidden):
+	if r.Session.Restricted() && slices.ContainsFunc(req.SubscribedTopicNames, hidden) {
 		resp.ErrorCode = errcode.TopicAuthorizationFailed
-	default:
+	} else {
 		client, ends, connection := clientOf(r), s.endsAtJoin(req), r.Connection
 		heartbeat := func(c *group.Coordinator, now group.Now) {
 			c.ShareHeartbeat(now, req, client, ends, r.Reply)
@@ -46,14 +43,6 @@ func (s *Service) ShareGroupHeartbeat(r *call.Request) {
 // not block.
 func (s *Service) ShareConnectionClosed(id string, connection uint64) {
 	s.coordinator.Run(func(c *group.Coordinator, now group.Now) { c.ShareDisconnected(now, id, connection) })
-}
-
-// requireShareGroups returns an error code and message if the cluster's feature level is too low for share groups.
-func (s *Service) requireShareGroups() (int16, *string) {
-	if err := s.node.Image().Require(cluster.LevelShareGroups, "a share group"); err != nil {
-		return errcode.UnsupportedVersion, call.TextOrNull(err.Error())
-	}
-	return errcode.None, nil
 }
 
 // endsAtJoin returns the high watermarks of newly subscribed topics, for a group that starts at the latest offset. Fixing the

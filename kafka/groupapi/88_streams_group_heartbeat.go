@@ -63,9 +63,6 @@ func authorizeTopology(r *call.Request, t *kmsg.StreamsGroupHeartbeatRequestTopo
 }
 
 func (s *Service) checkStreamsJoin(topics []string) error {
-	if err := s.node.Image().Require(cluster.LevelStreamsGroups, "group.protocol=streams"); err != nil {
-		return &consumer.Refusal{Code: kerr.UnsupportedVersion, Message: err.Error()}
-	}
 	for _, name := range topics {
 		switch err := cluster.CheckTopicName(name); {
 		case err != nil:

@@ -19,11 +19,6 @@ import (
 func (s *Service) AlterShareGroupOffsets(r *call.Request) {
 	req := r.Body.(*kmsg.AlterShareGroupOffsetsRequest)
 	resp := req.ResponseKind().(*kmsg.AlterShareGroupOffsetsResponse)
-	resp.ErrorCode, resp.ErrorMessage = s.requireShareGroups()
-	if resp.ErrorCode != errcode.None {
-		r.Reply(resp)
-		return
-	}
 	image := s.node.Image()
 	var starts []group.ShareStart
 	byPartition := map[model.ShardID]int64{}

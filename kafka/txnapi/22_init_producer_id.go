@@ -41,7 +41,7 @@ func (s *Service) initProducer(r *call.Request, req *kmsg.InitProducerIDRequest)
 	case (req.ProducerID == -1) != (req.ProducerEpoch == -1):
 		code = errcode.InvalidRequest
 	case id != nil:
-		code = s.admit(*id)
+		code = admit(*id)
 	}
 	if code != errcode.None {
 		return txn.Result{Code: code}

@@ -21,7 +21,7 @@ func (s *Service) End(r *call.Request) kmsg.Response {
 	q := txn.End{ID: req.TransactionalID, Producer: producer, Commit: req.Commit, Raises: r.Version >= 5}
 	result := txn.Result{Code: errcode.TransactionalIDAuthorizationFailed}
 	if r.May(acl.TransactionalID, q.ID) {
-		result.Code = s.admit(q.ID)
+		result.Code = admit(q.ID)
 	}
 	if result.Code == errcode.None && q.Raises && q.Producer.Epoch >= txn.EpochMax {
 		q.SpareID, result.Code = s.spareID(r.Ctx)

@@ -27,8 +27,6 @@ func (s *Service) WriteMarkers(r *call.Request) kmsg.Response {
 	refusal := errcode.None
 	if !r.Session.Rights().Allows(acl.ClusterAction, acl.Cluster, acl.ClusterName) && !r.May(acl.Cluster, acl.ClusterName) {
 		refusal = errcode.ClusterAuthorizationFailed
-	} else if s.node.CheckTransactions() != nil {
-		refusal = errcode.UnsupportedVersion
 	}
 	for _, m := range req.Markers {
 		resp.Markers = append(resp.Markers, s.writeMarker(ctx, r, m, refusal))

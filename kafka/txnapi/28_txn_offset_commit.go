@@ -22,7 +22,7 @@ func (s *Service) CommitOffsets(r *call.Request) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.TxnOffsetCommitResponse)
 	commit := &group.Commit{Group: req.Group, MemberID: req.MemberID, InstanceID: req.InstanceID, Generation: req.Generation, Retention: -1,
 		Version: r.Version, Client: group.Client{ID: r.ClientID, Host: "/" + node.HostOf(r.Remote)}}
-	refusal := cmp.Or(mayUseGroup(r, req.TransactionalID, req.Group), s.admit(req.TransactionalID))
+	refusal := cmp.Or(mayUseGroup(r, req.TransactionalID, req.Group), admit(req.TransactionalID))
 	if refusal == errcode.None && req.Group == "" {
 		refusal = errcode.InvalidGroupID
 	}

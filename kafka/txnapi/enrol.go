@@ -35,7 +35,7 @@ func (s *Service) serveEnrolment(ctx context.Context, q txn.Enrolment) (txn.Resu
 }
 
 func (s *Service) enrol(ctx context.Context, q txn.Enrolment) txn.Result {
-	if code := s.admit(q.ID); code != errcode.None {
+	if code := admit(q.ID); code != errcode.None {
 		return txn.Result{Code: code}
 	}
 	return s.ask(ctx, func(c *group.Coordinator, now group.Now, done func(txn.Result)) {

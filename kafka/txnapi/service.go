@@ -52,12 +52,9 @@ func (s *Service) Later(handle call.Handler) func(*call.Request) {
 }
 
 // admit returns an error code if a request for a transactional ID must be refused without asking the coordinator.
-func (s *Service) admit(id string) int16 {
-	switch {
-	case id == "":
+func admit(id string) int16 {
+	if id == "" {
 		return errcode.InvalidRequest
-	case s.node.CheckTransactions() != nil:
-		return errcode.TransactionalIDAuthorizationFailed
 	}
 	return errcode.None
 }

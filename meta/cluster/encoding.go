@@ -60,6 +60,8 @@ const (
 	// From LevelStandstills on.
 	kindStandstills byte = 39
 	kindUnpin       byte = 40
+	// At any level below LevelFloor.
+	kindForceLevel byte = 41
 )
 
 // commandVersion is the version of every command so far.
@@ -115,6 +117,7 @@ var commandKinds = map[byte]commandKind{
 	kindRequireLevel:        parsedBy(parseRequireLevel),
 	kindStandstills:         parsedBy(parseStandstills),
 	kindUnpin:               parsedBy(parseUnpin),
+	kindForceLevel:          parsedBy(parseForceLevel),
 }
 
 // AppendCommand implements Command.

@@ -308,3 +308,20 @@ func TestReplayStopsAtAnUnsupportedLevel(t *testing.T) {
 		}
 	}
 }
+
+func TestRaiseToFloorNeedsNoMemberToHaveRegisteredIt(t *testing.T) {
+	m := newMembers(t)
+	c := m.registration(1)
+	c.ClusterID, c.LevelMax = "c", LevelSecurity
+	m.register(c, OK)
+	m.do(RaiseLevel{LevelFloor}, ErrUnsupportedLevel)
+
+	err := errors.Join(m.RaiseToFloor(t.Context()), m.machine.Restore(appendImage(nil, m.Image())))
+	if err != nil || m.Image().Level != LevelFloor {
+		t.Errorf("level %d, %v", m.Image().Level, err)
+	}
+	m.do(ForceLevel{LevelSecurity}, OK)
+	if m.Image().Level != LevelFloor {
+		t.Errorf("the level was lowered to %d", m.Image().Level)
+	}
+}

@@ -11,22 +11,18 @@ type Level uint8
 
 // The levels.
 const (
-	LevelAlone        Level = 1 // a single broker
-	LevelCluster      Level = 2 // several brokers
-	LevelPacked       Level = 3 // packed appends
-	LevelMQTT         Level = 4
-	LevelSecurity     Level = 5             // users, ACLs, TLS between brokers
-	LevelEnforced     Level = 6             // what the members enforce; credentials in order of change; MQTT offline queues
-	LevelRPC                = LevelEnforced // typed calls between nodes, on one link per peer
-	LevelTransactions       = LevelEnforced
-	LevelOffsetsTopic       = LevelEnforced
+	LevelAlone    Level = 1 // a single broker
+	LevelCluster  Level = 2 // several brokers
+	LevelPacked   Level = 3 // packed appends
+	LevelMQTT     Level = 4
+	LevelSecurity Level = 5 // users, ACLs, TLS between brokers
+	LevelEnforced Level = 6 // what the members enforce; credentials in order of change; MQTT offline queues; transactions
 
 	LevelShareGroups   Level = 7
 	LevelStreamsGroups Level = 8
 	LevelTiering       Level = 9
 	LevelMirror        Level = 10
-	LevelKeepAuto      Level = 11 // millrace.keep.compressed=auto in the cluster state
-	LevelJournal             = LevelKeepAuto
+	LevelKeepAuto      Level = 11              // millrace.keep.compressed=auto in the cluster state; the journal
 	LevelLargeState    Level = 12              // commands, audits and snapshots whose cost does not grow with the whole state
 	LevelInherited           = LevelLargeState // topics inherit the defaults of a mirror's source
 
@@ -42,7 +38,10 @@ const (
 
 	LevelSafeAcks Level = 15 // by default, acks=all needs two copies of three, and an fsync where there is one
 
-	LevelMax = LevelSafeAcks
+	// LevelFloor is the lowest level at which a node serves. Lower ones occur only in stored state, which a start raises,
+	// so no feature checks for them.
+	LevelFloor = LevelStandstills
+	LevelMax   = LevelSafeAcks
 )
 
 // ErrLevel is wrapped by the errors of Image.Require.
@@ -94,7 +93,7 @@ func (c RaiseLevel) run(t *transaction) Outcome {
 	return Outcome{}
 }
 
-// RequireLevel follows a raise of the level in the log. It changes nothing, but a release that lacks the level cannot parse it. Such a
+// RequireLevel accompanies a raise of the level in the log. It changes nothing, but a release that lacks the level cannot parse it. Such a
 // release would otherwise replay the later commands by its own rules, and write a snapshot without the level's sections. RaiseLevel
 // cannot do this job, since nodes of that release must be able to refuse it.
 type RequireLevel struct {
@@ -116,3 +115,24 @@ func parseRequireLevel(r *reader) RequireLevel {
 }
 
 func (RequireLevel) apply(*transaction) []byte { return appendOutcomes(nil, []Outcome{{}}) }
+
+// ForceLevel raises the level whatever the members have registered. After a stop of the whole cluster, a recovery or a restore,
+// those registrations are an earlier release's, and some may never be renewed. A release that lacks the level cannot parse it.
+type ForceLevel struct {
+	Level Level
+}
+
+// AppendCommand implements Command.
+func (c ForceLevel) AppendCommand(dst []byte) []byte {
+	return append(dst, kindForceLevel, commandVersion, byte(c.Level))
+}
+
+func parseForceLevel(r *reader) ForceLevel { return ForceLevel(parseRequireLevel(r)) }
+
+func (c ForceLevel) apply(t *transaction) []byte {
+	if c.Level > t.next.Level {
+		t.next.Level = c.Level
+		t.delta.Brokers = true
+	}
+	return appendOutcomes(nil, []Outcome{{}})
+}

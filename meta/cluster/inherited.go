@@ -1,14 +1,13 @@
 package cluster
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 
 	"millrace/meta/config"
 )
 
-// Below LevelInherited, a mirror stores the defaults of the source's brokers as a topic's own configs, and nothing records which
+// Below LevelInherited, a mirror stored the defaults of the source's brokers as a topic's own configs, and nothing records which
 // those are. A tool that manages the topic removes them. So the first change of such a topic's configs after its promotion lets it
 // inherit all the copied values that keep more than the defaults here. That change also clears TopicMirror.Copied, so it happens once.
 
@@ -33,33 +32,18 @@ func (t *Topic) Pinned(settings *config.Resolver) (names []string) {
 }
 
 // Reconfigure returns the configs that a topic has after a client's change. change must not modify its argument, and must
-// return a new map. It stores nothing. Pinned configs become inherited values first, so that they survive their removal. Below
-// LevelInherited such a removal is refused.
-func (i *Image) Reconfigure(
-	t *Topic, settings *config.Resolver, change func(current map[string]string) (map[string]string, error),
+// return a new map. It stores nothing. Pinned configs become inherited values first, so that they survive their removal.
+func (t *Topic) Reconfigure(
+	settings *config.Resolver, change func(current map[string]string) (map[string]string, error),
 ) (map[string]string, error) {
 	current := maps.Clone(t.Configs)
-	pinned := t.Pinned(settings)
-	levelErr := i.Require(LevelInherited, "keeping it as a default")
-	if levelErr == nil {
-		for _, name := range pinned {
-			current[config.Inherited(name)] = current[name]
-		}
+	for _, name := range t.Pinned(settings) {
+		current[config.Inherited(name)] = current[name]
 	}
 
 	next, err := change(current)
 	if err != nil {
 		return nil, err
-	}
-
-	// Below LevelInherited, no inherited value takes the place of a pinned config that the change removes.
-	for _, name := range pinned {
-		// KeepCompressed affects only new records, and refuses none.
-		if _, kept := next[name]; !kept && levelErr != nil && name != config.KeepCompressed {
-			return nil, &config.Error{Kind: config.KindConflict, Name: name, Reason: fmt.Sprintf(
-				"%s may be a default of the mirror's source, and the default here would delete or refuse records; %v, "+
-					"or set the value that you want", current[name], levelErr)}
-		}
 	}
 
 	// A client that lowers retention.bytes also gives up the higher limit that a promotion has set.

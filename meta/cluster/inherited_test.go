@@ -36,7 +36,7 @@ func (s mirrorState) alter(want string, changes ...string) {
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	next, err := s.Image().Reconfigure(s.topic("a"), config.NewResolver(static, nil, nil),
+	next, err := s.topic("a").Reconfigure(config.NewResolver(static, nil, nil),
 		func(current map[string]string) (map[string]string, error) {
 			return config.Alter(config.ScopeTopic, current, ops)
 		})
@@ -51,19 +51,11 @@ func (s mirrorState) alter(want string, changes ...string) {
 }
 
 func TestX43PinnedDefaultsBecomeInheritedOnce(t *testing.T) {
-	s := promotedWith(t, LevelInherited-1, map[string]string{"retention.ms": "-1", "retention.bytes": "5", "flush.ms": "1"})
-	s.alter("`millrace cluster upgrade`", "retention.ms")
-	s.alter("map[retention.bytes:5 retention.ms:-1]", "flush.ms")
+	s := promotedWith(t, LevelInherited-1, map[string]string{"retention.ms": "-1", "retention.bytes": "5"})
 	s.want("", RaiseLevel{LevelInherited})
 	s.alter("map[inherited.retention.ms:-1 retention.ms:7]", "retention.ms=7", "retention.bytes")
 	s.alter("map[inherited.retention.ms:-1]", "retention.ms")
 	s.alter("map[retention.ms:-1]", config.Inherited("retention.ms"), "retention.ms=-1")
-	s.alter("map[]", "retention.ms")
-}
-
-func TestX43PinnedDefaultCanBeLoweredBelowTheLevel(t *testing.T) {
-	s := promotedWith(t, LevelInherited-1, map[string]string{"retention.ms": "-1", config.KeepCompressed: "true"})
-	s.alter("map[retention.ms:7]", "retention.ms=7", config.KeepCompressed)
 	s.alter("map[]", "retention.ms")
 }
 

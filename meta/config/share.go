@@ -90,19 +90,6 @@ func (r *Resolver) Share(overrides map[string]string) Share {
 	return s
 }
 
-// OfShareGroups returns the name of a config in configs that applies only to share groups, or "" if there is none.
-func OfShareGroups(configs map[string]string) string {
-	if strings.EqualFold(strings.TrimSpace(configs[TakesDeadLetters]), "true") {
-		return TakesDeadLetters
-	}
-	for _, d := range GroupDefinitions() {
-		if _, set := configs[d.Name]; set && (strings.Contains(d.Name, "share.") || strings.HasPrefix(d.Name, "errors.")) {
-			return d.Name
-		}
-	}
-	return ""
-}
-
 // shareNumbers returns the numeric share group configs, and the broker settings that hold their defaults and bounds.
 func shareNumbers() (group, broker []*Definition) {
 	// value is the default and floor the least valid value. low and high are the defaults of the broker's bounds.

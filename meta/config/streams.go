@@ -41,27 +41,6 @@ func (r *Resolver) Streams(overrides map[string]string) Streams {
 	}
 }
 
-// OfStreamsGroups returns the name of a config in configs that applies only to streams groups, or "" if there is none.
-func OfStreamsGroups(configs map[string]string) string {
-	for _, d := range GroupDefinitions() {
-		if _, set := configs[d.Name]; set && strings.HasPrefix(d.Name, "streams.") {
-			return d.Name
-		}
-	}
-	return ""
-}
-
-// OfLaterStreamsGroups returns the name of a config in configs that releases before 0.5.0 do not know, or "".
-func OfLaterStreamsGroups(configs map[string]string) string {
-	for _, name := range []string{rackTags, "streams.task.offset.interval.ms", "streams.acceptable.recovery.lag", "streams.assignor.name",
-		"streams.num.warmup.replicas", "streams.assignor.offload.enable"} {
-		if _, set := configs[name]; set {
-			return name
-		}
-	}
-	return ""
-}
-
 // streamsConfigs lists the configs of streams groups, and the broker's settings for them.
 func streamsConfigs() (group, broker []*Definition) {
 	// value is the default and floor the least valid value. low and high are the defaults of the broker's bounds, or empty if there

@@ -278,7 +278,7 @@ func brokerOwn() []*Definition {
 				"queued.max.request.bytes. A batch counts against queued.max.request.bytes while it is being decoded."),
 		{Name: FillOffsetsTopic, Type: Bool, Default: "false", Dynamic: true,
 			Doc: "Whether committed offsets and the state of groups are copied to __consumer_offsets in Kafka's format, for " +
-				"lag monitors such as Burrow. Give all nodes the same value. It needs feature level 6, and is refused while " +
+				"lag monitors such as Burrow. Give all nodes the same value. It is refused while " +
 				"an ordinary topic has that name."},
 		limited("millrace.cache.bytes", Long, "67108864", 0, 1<<36,
 			"The size, in bytes, of the cache of recent batches that serves caught-up consumers and followers. "+

@@ -5,7 +5,7 @@ const InternalSegmentBytes = "internal.segment.bytes"
 
 func topicInternal() *Definition {
 	d := unlisted(numbered(InternalSegmentBytes, Int, "", 1,
-		"Replaces segment.bytes, and may be below its minimum. As in Kafka, it is meant for tests. It needs feature level 12."))
+		"Replaces segment.bytes, and may be below its minimum. As in Kafka, it is meant for tests."))
 	d.Null = true
 	return d
 }

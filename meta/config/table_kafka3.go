@@ -15,7 +15,7 @@ const (
 
 // topicKafka3 lists the configs that Kafka 4 has removed. They are unlisted, since tools copy a topic's listed configs to Kafka 4.
 func topicKafka3() []*Definition {
-	const origin = " It is a config of Kafka 3.9, and needs feature level 13."
+	const origin = " It is a config of Kafka 3.9."
 
 	release := regexp.MustCompile(`^(0\.(8|9|10|11)|[1-3])\.[0-9](-IV[0-9]|(\.[0-9]+)*)$`)
 	checkRelease := func(v Parsed) error {
@@ -38,16 +38,6 @@ func topicKafka3() []*Definition {
 			Check: checkRelease, Valid: "[0.8.0,...,3.9-IV0]",
 			Doc: "The format of stored records. Accepted, and changes nothing, as in Kafka since 3.0 (KIP-724)." + origin},
 	}
-}
-
-// OfKafka3 returns the names among configs that Kafka 4 has removed, in order.
-func OfKafka3(configs map[string]string) (names []string) {
-	for _, name := range []string{downconversion, formatVersion, timestampDifference} {
-		if _, set := configs[name]; set {
-			names = append(names, name)
-		}
-	}
-	return names
 }
 
 // timestampBound returns the value in force of message.timestamp.before.max.ms or message.timestamp.after.max.ms. As in Kafka 3.9,

@@ -138,8 +138,7 @@ func topicCompression() []*Definition {
 			Doc: "Whether compressed batches are stored and fetched as the producer sent them, which uses as little disk and " +
 				"network as Kafka does. Otherwise records are stored decoded. 'auto' keeps the batches whose compression saves a " +
 				"tenth or more, unless the topic is compacted or holds MQTT messages, and obeys a codec in compression.type. " +
-				"It applies to new records and needs feature level 3, " +
-				"or 11 for 'auto' as a topic config or a dynamic setting."},
+				"It applies to new records."},
 		checked(&Definition{Name: "compression.type", Type: String, Default: "producer", Synonyms: same("compression.type"),
 			Doc: "The codec of the batches that consumers fetch. Records are stored decoded, so 'producer' and " +
 				"'uncompressed' both yield uncompressed batches, and a codec's name yields batches compressed with that " +

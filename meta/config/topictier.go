@@ -20,8 +20,7 @@ func topicTiering() []*Definition {
 	return []*Definition{
 		{Name: RemoteStorage, Type: Bool, Default: "false",
 			Doc: "Whether records are uploaded to the object store and then kept on local disks only for local.retention.ms " +
-				"and local.retention.bytes. A compacted topic is uploaded as a backup and also stays local. " +
-				"It needs feature level 9."},
+				"and local.retention.bytes. A compacted topic is uploaded as a backup and also stays local."},
 		withSynonym("log.local.retention.ms", numbered("local.retention.ms", Long, "-2", asTotal,
 			"How long uploaded records of a tiered topic stay on local disks; -2 means the value of retention.ms, and -1 means forever.")),
 		withSynonym("log.local.retention.bytes", numbered("local.retention.bytes", Long, "-2", asTotal,

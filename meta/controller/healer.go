@@ -128,14 +128,11 @@ func (h *Healer) Review(image *cluster.Image, settings config.Healing, now time.
 	r.judgeLeaders()
 	r.dropRefills()
 
-	switch err := image.Require(cluster.LevelHealing, "it"); {
-	case !settings.Enabled:
+	if settings.Enabled {
+		r.heal(survey)
+	} else {
 		h.plan = nil
 		r.revise(func(model.ShardID) string { return "self-healing is off" })
-	case err != nil:
-		r.say("It waits, because %v.", err)
-	default:
-		r.heal(survey)
 	}
 
 	r.recordStandstills()

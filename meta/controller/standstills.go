@@ -186,7 +186,7 @@ func (r *review) patience(broker int32, s *standstill) time.Duration {
 func (r *review) recordStandstills() {
 	every := min(r.settings.Delay/10, recordEveryMax)
 	recorded := r.image.Standstills
-	if r.image.Level < cluster.LevelStandstills || r.clock-max(recorded.Clock, r.recordChecked) < every {
+	if r.clock-max(recorded.Clock, r.recordChecked) < every {
 		return
 	}
 	r.recordChecked = r.clock

@@ -21,9 +21,9 @@ type Tail struct {
 	cluster.Session
 	LastEpoch int32 // Leader epoch of the last record, or -1 if there is none.
 	LogEnd    int64 // -1 if the log cannot be read.
-	LogStart  int64 // 0 from a node of an earlier release.
+	LogStart  int64
 	Past
-	// Epochs tells where the log's last few leader epochs begin. A node of an earlier release leaves it empty.
+	// Epochs tells where the log's last few leader epochs begin.
 	Epochs []EpochStart `json:",omitempty"`
 	// CutTails means that intact appends may lie beyond damage at which recovery has cut the log.
 	CutTails bool `json:"Remnants,omitempty"`

@@ -32,8 +32,8 @@ const (
 	OpTake                   // Filter, Window, Wait -> Messages
 	OpSettle                 // Filter, Positions, Missed
 	OpLeave                  // Filter
-	OpAmend                  // Session.Body, which is an amendment; needs feature level 6
-	OpAdmit                  // Names -> Refused, Allowance; between nodes it needs feature level 12
+	OpAmend                  // Session.Body, which is an amendment
+	OpAdmit                  // Names -> Refused, Allowance
 )
 
 // NameCost returns what a retained message counts against an allowance: the most that its name adds to the retained index.
@@ -50,7 +50,7 @@ const (
 	Full           // A disk is full or has failed, or a limit has been reached.
 	Fenced         // The caller does not hold the session.
 	Held           // Another connection holds the session.
-	_              // It had a meaning at feature level 5.
+	_              // Unused.
 	Loading        // The retained messages will take a while. Only an Impatient request gets this.
 )
 

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"millrace/engine/model"
-	"millrace/meta/cluster"
 	"millrace/mqtt/call"
 	"millrace/mqtt/packet"
 	"millrace/mqtt/session"
@@ -42,9 +41,6 @@ func (h *Hub) renewAllowance(r *call.Response) {
 // allows reports whether a retained message may be published without asking, and counts it if so. It renews the allowance in the
 // background, well before it runs out.
 func (h *Hub) allows(name []byte) bool {
-	if h.loop.Node.Clustered() && h.catalog.Image.Level < cluster.LevelLargeState { // The coordinator may not know call.OpAdmit.
-		return true
-	}
 	a, cost := &h.allowance, call.NameCost(name)
 	if a.spent+cost > a.granted {
 		return false

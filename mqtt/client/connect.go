@@ -44,7 +44,7 @@ func (c *Conn) onConnect(first byte, body []byte) (refusal packet.Reason) {
 	if refusal != packet.Success {
 		return refusal
 	}
-	if hub.draining || hub.turnsAway || hub.releasing > releasingMax || !hub.loop.Enabled() {
+	if hub.draining || hub.turnsAway || hub.releasing > releasingMax {
 		return packet.Unavailable
 	}
 	if p.Will != nil {

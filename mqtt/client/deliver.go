@@ -139,7 +139,7 @@ func (c *Conn) drain() {
 
 // missed handles a delivery whose record retention has deleted.
 func (c *Conn) missed(d delivery) {
-	if d.shared() && c.hub.catalog.KeepsQueues() { // The group may have a copy.
+	if d.shared() { // The group may have a copy.
 		d.via.Share.Missed = append(d.via.Share.Missed, d.position())
 		return
 	}

@@ -3,7 +3,6 @@ package client
 import (
 	"time"
 
-	"millrace/meta/cluster"
 	"millrace/mqtt/call"
 	"millrace/mqtt/fanout"
 	"millrace/mqtt/packet"
@@ -53,7 +52,7 @@ func (c *Conn) save() {
 		} else {
 			q.Session.Body = c.snapshot(c.reader.Subscriptions()).Encode()
 		}
-		c.index.track(c.hub.catalog.Image.Level >= cluster.LevelEnforced)
+		c.index.track(true)
 	}
 	asked := q.Positions
 	if commitsOutput {
@@ -87,7 +86,7 @@ func reasonOf(s call.Status) packet.Reason {
 
 // abandon ends a persistent session that may have lost messages, so that its client learns of the loss.
 func (c *Conn) abandon() {
-	if c.session.Persistent() && c.hub.catalog.KeepsQueues() {
+	if c.session.Persistent() {
 		c.session.Expiry = 0
 		c.hub.loop.ReportAbandoned(c.clientID, len(c.session.Inflight())+c.queue.Len(), 0)
 		c.hub.loop.Later(func() { c.End(packet.QuotaExceeded) })

@@ -273,7 +273,7 @@ func (co *coordinator) acquire(q *call.Request, reply func(*call.Response)) {
 	id := q.ClientID
 	co.mergeAmendments(id)
 	if !q.Clean {
-		if s, _ := co.table.Get(id); s.Token == 0 && co.catalog.KeepsQueues() {
+		if s, _ := co.table.Get(id); s.Token == 0 {
 			for _, m := range slices.Clone(co.joined[id]) {
 				m.Data.group.abandonIfLost()
 			}

@@ -320,7 +320,7 @@ func (g *Group) save(done func(call.Status)) {
 // copyWaiting copies the messages that nobody is about to deliver out of retention's reach.
 func (g *Group) copyWaiting() {
 	co := g.coordinator
-	if !co.catalog.KeepsQueues() || co.office.Congested() {
+	if co.office.Congested() {
 		return
 	}
 	wanted := g.rules.BeginCopy(func(d stored.Delivery) bool {

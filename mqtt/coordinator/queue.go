@@ -28,8 +28,6 @@ func newOffice(co *coordinator) *offline.Office {
 	})
 }
 
-func (h queueHost) Enabled() bool { return h.co.catalog.KeepsQueues() }
-
 func (h queueHost) Backlogged() bool { return h.co.log.Backlogged() }
 
 func (h queueHost) Expires(id model.ShardID) bool { return h.co.catalog.Feed(id).Expires() }

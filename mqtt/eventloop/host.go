@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"millrace/internal/logs"
-	"millrace/meta/cluster"
 	"millrace/meta/config"
 	"millrace/mqtt/metrics"
 	"millrace/node"
@@ -49,15 +48,6 @@ func (h *Host) Fit(most, share int) int {
 		return int(min(int64(most), limit/int64(share)))
 	}
 	return most
-}
-
-// Enabled reports whether the cluster's feature level allows MQTT's records. If not, it logs how to raise the level.
-func (h *Host) Enabled() bool {
-	err := h.Node.Image().Require(cluster.LevelMQTT, "MQTT")
-	if err != nil {
-		h.Warn("MQTT clients are refused", "err", err)
-	}
-	return err == nil
 }
 
 // ReportAbandoned counts and logs that a session was ended for lost messages. It advises raising a limit of the offline

@@ -30,8 +30,6 @@ type Limits struct {
 
 // Logs provides the facts about the logs that the rules depend on. Its methods return at once and change nothing.
 type Logs interface {
-	// Enabled reports whether the cluster's feature level allows copies, and ending sessions that have lost messages.
-	Enabled() bool
 	// Backlogged reports whether so many writes to mqtt.sessions are uncommitted that optional ones should wait.
 	Backlogged() bool
 	// Expires reports whether retention may delete records of a partition. It is false for mqtt.sessions and for a
@@ -171,9 +169,6 @@ func (o *Office) Congested() bool {
 // Tick does the periodic work: it wakes stalled mailboxes, examines more stored sessions after a failover, and advances
 // the checkpoint. checkpointDue asks for a checkpoint if any tail has moved, even if retention is no threat yet.
 func (o *Office) Tick(now int64, checkpointDue bool) {
-	if !o.logs.Enabled() {
-		return
-	}
 	for n := o.stalled.Len(); n > 0 && !o.Congested(); n-- {
 		m := o.stalled.Take(0)
 		m.stalled = false
@@ -217,7 +212,7 @@ func (o *Office) follow(now int64, id string, value []byte) {
 	switch holdsCopies := len(o.copies.held[id]) > 0; {
 	case s.Number == 0 || s.Number == s.Token && len(s.Body) == 0: // The session has ended, or a new one replaces it.
 		o.copies.settle(id, nil)
-	case len(s.Body) > 0 && (isOffline || holdsCopies) && o.logs.Enabled():
+	case len(s.Body) > 0 && (isOffline || holdsCopies):
 		o.adopt(now, id, s)
 	}
 }
@@ -291,7 +286,7 @@ func (o *Office) close(m *Mailbox) {
 // has lost messages, HandOver ends it instead.
 func (o *Office) HandOver(now int64, id string) {
 	s, ok := o.table.Get(id)
-	if !ok || s.Token != 0 || len(s.Body) == 0 || !o.logs.Enabled() {
+	if !ok || s.Token != 0 || len(s.Body) == 0 {
 		return
 	}
 	if o.open[id] == nil && o.bucket < o.table.Buckets() {

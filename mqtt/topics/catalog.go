@@ -246,9 +246,6 @@ func (c *Catalog) Alive(a session.Address) bool {
 	return b != nil && (b.Epoch < a.Epoch || b.Epoch == a.Epoch && !b.Fenced)
 }
 
-// KeepsQueues reports whether all nodes understand message copies, and sessions that end because of lost messages.
-func (c *Catalog) KeepsQueues() bool { return c.Image.Level >= cluster.LevelEnforced }
-
 // Sweep does the periodic work of all feeds.
 func (c *Catalog) Sweep() {
 	for _, f := range c.feeds {

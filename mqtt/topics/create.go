@@ -25,7 +25,7 @@ func (c *Catalog) Ready() bool {
 	if c.Default != nil && c.Sessions != nil && c.Retained != nil && !needsID {
 		return true
 	}
-	if id := c.producerID; !c.preparing && l.Enabled() {
+	if id := c.producerID; !c.preparing {
 		c.preparing = true
 		l.Running.Go(func() { c.prepare(id, needsID) })
 	}

@@ -23,27 +23,25 @@ import (
 // with an empty frame if the MAC is wrong. Numbers are big-endian.
 //
 //	greeting      magic 8, oldest version 1, newest version 1, has a secret 1, challenge 32
-//	introduction  a frame: service 1, instance 16, recovery 8, node id 4, member 8, cluster id, options 1 (from versionOptions), MAC 32
+//	introduction  a frame: service 1, instance 16, recovery 8, node id 4, member 8, cluster id, options 1, MAC 32
 //
 // The MAC is HMAC-SHA256 of everything before it in the handshake, beginning with the dialer's greeting. The acceptor
-// repeats the service if it serves the link, and sends notServed otherwise. If both have a secret and speak versionTLS,
-// a TLS handshake follows, unless both introductions have optionPlain. The MACs cover the versions and the options, so an
+// repeats the service if it serves the link, and sends notServed otherwise. If both have a secret, a TLS handshake
+// follows, unless both introductions have optionPlain. The MACs cover the versions and the options, so an
 // attacker on the path cannot force a downgrade.
 const (
 	// magic looks like a negative length to a Kafka port and a malformed request line to an HTTP port, so both reject it
 	// immediately.
 	magic = "\x89MRPEER\n"
 
-	versionOldest  = 1
-	versionTLS     = 2
-	versionOptions = 3
-	versionNewest  = versionOptions
+	// version is the only one that this program speaks.
+	version = 3
 
 	// optionPlain offers to leave this link unencrypted. Unknown options are ignored.
 	optionPlain = 1 << 0
 
 	challengeBytes       = 32
-	introductionBytesMin = 1 + 16 + 8 + 4 + 8 + sha256.Size
+	introductionBytesMin = 1 + 16 + 8 + 4 + 8 + 1 + sha256.Size
 	introductionBytesMax = 1024
 
 	notServed Service = 0
@@ -58,8 +56,6 @@ type handshake struct {
 	conn       *Conn
 	secrets    []*secret // the candidates; after an introduction, only the one in use
 	transcript []byte
-	oldest     byte // the oldest version that this side accepts
-	version    byte // the newest version that both sides speak
 
 	ownOptions, remoteOptions byte
 }
@@ -133,28 +129,22 @@ func (h *handshake) accept() (func(*Conn), error) {
 	return handler, h.conn.establish(service)
 }
 
-// greet sends this side's greeting, and returns it for the transcript. A node that has a secret and requires TLS announces versionTLS
-// as its oldest version, which refuses the releases that cannot encrypt.
+// greet sends this side's greeting, and returns it for the transcript.
 func (h *handshake) greet() ([]byte, error) {
 	var challenge [challengeBytes]byte
 	rand.Read(challenge[:])
-
-	h.oldest = versionOldest
-	if n := h.network; h.hasSecret() && n.requireTLS != nil && n.requireTLS() {
-		h.oldest = versionTLS
-	}
 
 	var secretFlag byte
 	if h.hasSecret() {
 		secretFlag = 1
 	}
-	greeting := append([]byte(magic), h.oldest, h.network.versionNewest, secretFlag)
+	greeting := append([]byte(magic), version, version, secretFlag)
 	greeting = append(greeting, challenge[:]...)
 	_, err := h.conn.socket.Write(greeting)
 	return greeting, err
 }
 
-// readGreeting returns the other side's greeting and selects the version. It fails if the two sides cannot be linked.
+// readGreeting returns the other side's greeting. It fails if the two sides cannot be linked.
 func (h *handshake) readGreeting() ([]byte, error) {
 	// The magic is compared first, even if it is incomplete, because another protocol may send less than a greeting.
 	start, err := h.conn.reader.Peek(len(magic))
@@ -174,9 +164,11 @@ func (h *handshake) readGreeting() ([]byte, error) {
 	remoteSecret := greeting[len(magic)+2] != 0
 	ownSecret := h.hasSecret()
 	switch {
-	case oldest > h.network.versionNewest || newest < h.oldest:
-		return nil, fmt.Errorf("%w: it speaks versions %d to %d and this node %d to %d; upgrade the older program",
-			ErrVersion, oldest, newest, h.oldest, h.network.versionNewest)
+	case newest < version:
+		return nil, fmt.Errorf("%w: it runs a release before 0.8.0; either bring every node to 0.9.0 and run `millrace cluster upgrade` "+
+			"first, or stop all nodes and then start them all with this release", ErrVersion)
+	case oldest > version:
+		return nil, fmt.Errorf("%w: it speaks versions %d to %d and this node %d; upgrade this node", ErrVersion, oldest, newest, version)
 	case remoteSecret && !ownSecret:
 		return nil, fmt.Errorf("%w: it has a secret and this node has none; copy its file here and add --cluster-secret FILE", ErrSecret)
 	case ownSecret && !remoteSecret:
@@ -185,7 +177,6 @@ func (h *handshake) readGreeting() ([]byte, error) {
 		return nil, fmt.Errorf("%w: links beyond loopback need a secret; %s", ErrSecret, secretRemedy)
 	}
 
-	h.version = min(newest, h.network.versionNewest)
 	return greeting, nil
 }
 
@@ -196,13 +187,11 @@ func (h *handshake) introduce(service Service, own Identity) error {
 	body = binary.BigEndian.AppendUint32(body, uint32(own.NodeID))
 	body = binary.BigEndian.AppendUint64(body, own.Member)
 	body = append(body, own.ClusterID...)
-	if h.version >= versionOptions {
-		// Every other service carries credentials, or can change the cluster state.
-		if service == Replication && h.network.plainReplication {
-			h.ownOptions |= optionPlain
-		}
-		body = append(body, h.ownOptions)
+	// Every other service carries credentials, or can change the cluster state.
+	if service == Replication && h.network.plainReplication {
+		h.ownOptions |= optionPlain
 	}
+	body = append(body, h.ownOptions)
 
 	h.record(body)
 	return h.conn.Send(body, h.secrets[0].mac(h.transcript))
@@ -216,19 +205,13 @@ func (h *handshake) readIntroduction() (Service, error) {
 	}
 
 	end := len(frame) - sha256.Size
-	optionBytes := 0
-	if h.version >= versionOptions {
-		optionBytes = 1
-	}
-	if len(frame) < introductionBytesMin+optionBytes || !h.verify(frame[:end], frame[end:]) {
+	if len(frame) < introductionBytesMin || !h.verify(frame[:end], frame[end:]) {
 		return 0, fmt.Errorf("%w: its secret differs from this node's; give every node a copy of the same --cluster-secret file, "+
 			"and while you change it, the old one as millrace.cluster.previous.secret.file", ErrSecret)
 	}
 
-	if optionBytes > 0 {
-		end -= optionBytes
-		h.remoteOptions = frame[end]
-	}
+	end--
+	h.remoteOptions = frame[end]
 	// The instance is random for each Network, so an equal one means that the node has dialed itself.
 	h.conn.self = [16]byte(frame[1:]) == h.network.instance
 	h.conn.remote = Identity{
@@ -243,7 +226,7 @@ func (h *handshake) readIntroduction() (Service, error) {
 // encrypts reports whether TLS follows the introductions.
 func (h *handshake) encrypts() bool {
 	waived := h.ownOptions&h.remoteOptions&optionPlain != 0
-	return h.hasSecret() && h.version >= versionTLS && !waived
+	return h.hasSecret() && !waived
 }
 
 func (h *handshake) hasSecret() bool {

@@ -16,7 +16,7 @@ const (
 	Control
 	Replication
 	Query // one query on a link of its own
-	MQTT  // calls below feature level 6
+	_     // unused
 	RPC
 	Relay // calls to a third node
 )
@@ -26,7 +26,7 @@ func (s Service) String() string {
 	if s < Discovery || s > Relay {
 		return "service " + strconv.Itoa(int(s))
 	}
-	return [...]string{"discovery", "raft", "snapshot", "control", "replication", "query", "mqtt", "rpc", "relay"}[s-1]
+	return [...]string{"discovery", "raft", "snapshot", "control", "replication", "query", "unused", "rpc", "relay"}[s-1]
 }
 
 // Identity identifies a node in the handshake.

@@ -44,9 +44,6 @@ type Options struct {
 	// PreviousSecret is the old secret during a rolling change. It is accepted too, and Dial tries it if Secret is rejected.
 	PreviousSecret []byte
 	Logger         *slog.Logger // nil disables logging
-	// RequireTLS reports whether a node with a secret refuses older releases, which cannot encrypt. If it is nil, they are
-	// accepted.
-	RequireTLS func() bool
 	// PlainReplication leaves a link of the Replication service unencrypted if the other node allows that too. Its handshake
 	// still proves the secret, but nothing protects its frames from being read or forged.
 	PlainReplication bool
@@ -62,8 +59,6 @@ type Network struct {
 	cancel   context.CancelFunc
 	running  sync.WaitGroup
 
-	versionNewest    byte
-	requireTLS       func() bool
 	plainReplication bool
 
 	mu         sync.Mutex
@@ -83,8 +78,6 @@ func New(o Options) *Network {
 		listener:         o.Listener,
 		secrets:          []*secret{newSecret(o.Secret)},
 		warnings:         warnings{log: o.Logger},
-		versionNewest:    versionNewest,
-		requireTLS:       o.RequireTLS,
 		plainReplication: o.PlainReplication,
 		handlers:         map[Service]func(*Conn){},
 		conns:            map[*Conn]struct{}{},

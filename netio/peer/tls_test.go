@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -66,10 +67,10 @@ func TestLinkWithSecretIsEncrypted(t *testing.T) {
 	}
 }
 
-func TestAlteredGreetingCannotTurnTLSOff(t *testing.T) {
+func TestAlteredGreetingIsNoticed(t *testing.T) {
 	n := startOn(t, tappedListener{listen(t), func(b []byte) {
 		if bytes.HasPrefix(b, []byte(magic)) {
-			b[len(magic)+1] = versionOldest
+			b[len(magic)+1] = version + 1
 		}
 	}}, "a", Identity{})
 	if _, err := n.Dial(t.Context(), n.address, Raft); !errors.Is(err, ErrSecret) {
@@ -77,20 +78,21 @@ func TestAlteredGreetingCannotTurnTLSOff(t *testing.T) {
 	}
 }
 
-func TestPlainLinksEndWithTheUpgrade(t *testing.T) {
-	var upgraded atomic.Bool
-	l := listen(t)
-	current := New(Options{Listener: l, Secret: []byte("a"), RequireTLS: upgraded.Load})
-	older := New(Options{Secret: []byte("a")})
-	defer current.Close()
+func TestOlderPeerIsRefusedWithTheStepToTake(t *testing.T) {
+	older := listen(t)
 	defer older.Close()
-	current.Handle(Raft, func(c *Conn) { c.Send() })
-	older.versionNewest = versionOldest
-	must(must(older.Dial(t.Context(), l.Addr().String(), Raft)).Receive(nil))
+	go func() {
+		c := must(older.Accept())
+		defer c.Close()
+		c.Write(append(append([]byte(magic), 1, version-1, 1), make([]byte, challengeBytes)...))
+		io.Copy(io.Discard, c)
+	}()
 
-	upgraded.Store(true)
-	if _, err := older.Dial(t.Context(), l.Addr().String(), Raft); !errors.Is(err, ErrVersion) {
-		t.Fatalf("got %v, want %v", err, ErrVersion)
+	n := New(Options{Secret: []byte("a")})
+	defer n.Close()
+	_, err := n.Dial(t.Context(), older.Addr().String(), Raft)
+	if !errors.Is(err, ErrVersion) || !strings.Contains(err.Error(), "stop all nodes") {
+		t.Fatalf("got %v, want %v with the step", err, ErrVersion)
 	}
 }
 
@@ -175,7 +177,7 @@ func startPlain(t *testing.T, l net.Listener, secret string, plain bool) *testNo
 
 func TestOnlyReplicationThatBothNodesAllowIsPlain(t *testing.T) {
 	text := []byte("a record on the wire")
-	f := func(dialerPlain, acceptorPlain bool, dialerVersion byte, service Service, want bool) {
+	f := func(dialerPlain, acceptorPlain bool, service Service, want bool) {
 		t.Helper()
 		var seen atomic.Bool
 		acceptor := startPlain(t, tappedListener{listen(t), func(b []byte) {
@@ -184,7 +186,6 @@ func TestOnlyReplicationThatBothNodesAllowIsPlain(t *testing.T) {
 			}
 		}}, "a", acceptorPlain)
 		dialer := startPlain(t, listen(t), "a", dialerPlain)
-		dialer.versionNewest = dialerVersion
 
 		c := must(dialer.Dial(t.Context(), acceptor.address, service))
 		must(0, c.Send(text))
@@ -193,11 +194,10 @@ func TestOnlyReplicationThatBothNodesAllowIsPlain(t *testing.T) {
 		}
 	}
 	for service := Discovery; service <= Relay; service++ {
-		f(true, true, versionNewest, service, service == Replication)
+		f(true, true, service, service == Replication)
 	}
-	f(true, false, versionNewest, Replication, false)
-	f(false, true, versionNewest, Replication, false)
-	f(true, true, versionTLS, Replication, false)
+	f(true, false, Replication, false)
+	f(false, true, Replication, false)
 }
 
 func TestPlainReplicationStillNeedsTheSecret(t *testing.T) {

@@ -243,7 +243,7 @@ func (b *Bucket) run(ctx context.Context, uploadInterval func() time.Duration) {
 		}
 		b.report()
 		pause := Interval(uploadInterval())
-		if err == nil || errors.Is(err, ErrDrill) || superseded(err) || errors.Is(err, cluster.ErrLevel) {
+		if err == nil || errors.Is(err, ErrDrill) || superseded(err) {
 			retry = retryMin
 		} else {
 			pause, retry = min(pause, retry), min(2*retry, retryMax)

@@ -58,9 +58,6 @@ func PutOwner(ctx context.Context, store objstore.Store, epoch uint64, by string
 
 // Judge returns why a cluster with this state must not write to a store whose highest owner epoch is highest, or nil.
 func Judge(image *cluster.Image, highest uint64) error {
-	if err := image.Require(cluster.LevelTiering, "tiered storage"); err != nil {
-		return fmt.Errorf("%w: %w", objstore.ErrFenced, err)
-	}
 	switch claim := image.Store; {
 	case claim.Drill:
 		return ErrDrill
@@ -83,7 +80,7 @@ func (b *Bucket) claim(ctx context.Context, highest uint64) (uint64, error) {
 	image, recovery := b.o.Cluster.Image(), b.o.Raft.Identity().Recovery
 	epoch := image.Store.Epoch
 	switch {
-	case image.Level < cluster.LevelTiering || image.Store.Drill:
+	case image.Store.Drill:
 		return highest, nil
 	case recovery > epoch && highest > 0 && highest <= recovery:
 		// After `cluster recover`, Raft's indexes have gone back and the lost nodes may return. As with restores, the latest wins.

@@ -109,20 +109,18 @@ func TestNewestState(t *testing.T) {
 }
 
 func TestJudge(t *testing.T) {
-	f := func(level cluster.Level, claim cluster.StoreClaim, highest uint64, want error) {
+	f := func(claim cluster.StoreClaim, highest uint64, want error) {
 		t.Helper()
-		got := Judge(&cluster.Image{Level: level, Store: claim}, highest)
+		got := Judge(&cluster.Image{Store: claim}, highest)
 		if !errors.Is(got, want) || want != nil && !errors.Is(got, objstore.ErrFenced) {
 			t.Errorf("%+v with owner %d: %v, want %v", claim, highest, got, want)
 		}
 	}
-	const level = cluster.LevelTiering
-	f(level-1, cluster.StoreClaim{}, 0, cluster.ErrLevel)
-	f(level, cluster.StoreClaim{}, 0, errUnclaimed)
-	f(level, cluster.StoreClaim{}, 1, ErrOutranked)
-	f(level, cluster.StoreClaim{Epoch: 2}, 0, ErrNoOwner)
-	f(level, cluster.StoreClaim{Epoch: 2}, 1, ErrNoOwner)
-	f(level, cluster.StoreClaim{Epoch: 2}, 2, nil)
-	f(level, cluster.StoreClaim{Epoch: 2}, 3, ErrOutranked)
-	f(level, cluster.StoreClaim{Epoch: 2, Drill: true}, 2, ErrDrill)
+	f(cluster.StoreClaim{}, 0, errUnclaimed)
+	f(cluster.StoreClaim{}, 1, ErrOutranked)
+	f(cluster.StoreClaim{Epoch: 2}, 0, ErrNoOwner)
+	f(cluster.StoreClaim{Epoch: 2}, 1, ErrNoOwner)
+	f(cluster.StoreClaim{Epoch: 2}, 2, nil)
+	f(cluster.StoreClaim{Epoch: 2}, 3, ErrOutranked)
+	f(cluster.StoreClaim{Epoch: 2, Drill: true}, 2, ErrDrill)
 }

@@ -54,7 +54,7 @@ func NewRollbackCheck(endpoint *rpc.Endpoint, shard func(model.ShardID) *engine.
 }
 
 // RolledBack compares the logs of the partitions for which this broker is eligible. It must be called before the broker registers,
-// which hides the proof by beginning new leader epochs. Brokers that are down or run an earlier release are left out.
+// which hides the proof by beginning new leader epochs. Brokers that are down are left out.
 func (c *RollbackCheck) RolledBack(ctx context.Context, image *cluster.Image, self int32) bool {
 	asked := map[int32][]model.ShardID{}
 	for topic := range image.Topics {

@@ -35,15 +35,13 @@ type Options struct {
 	Stopped func(nodeID int32) bool
 	// MayBeRestored is passed on to meta.ClusterOptions.
 	MayBeRestored bool
-	// RequireTLS is passed on to peer.Options.
-	RequireTLS func() bool
 	// Protection is reported to joining nodes. When this node joins, BeforeJoin is called with the combined Protection of the
 	// running members; an error aborts the join.
 	Protection Protection
 	BeforeJoin func(Protection) error
-	// CheckJoiner is called when a node asks this member for admission, with the security measures that the node enforces, or
-	// nil if it does not report them. An error refuses the node.
-	CheckJoiner func(*config.Protection) error
+	// CheckJoiner is called when a node asks this member for admission, with the security measures that the node enforces.
+	// An error refuses the node.
+	CheckJoiner func(config.Protection) error
 	Audit       *slog.Logger // defaults to Logger
 }
 
@@ -108,7 +106,7 @@ func Start(ctx context.Context, o Options) (*Agent, error) {
 		}
 	}
 	a.Network = peer.New(peer.Options{
-		Listener: a.guard(listener), Secret: secret, PreviousSecret: previous, RequireTLS: o.RequireTLS, Logger: o.Logger,
+		Listener: a.guard(listener), Secret: secret, PreviousSecret: previous, Logger: o.Logger,
 		PlainReplication: o.Settings.Cluster.PlainReplication,
 	})
 	a.lifetime, a.cancel = context.WithCancel(context.Background())

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"millrace/meta"
+	"millrace/meta/cluster"
 	"millrace/meta/config"
 	"millrace/netio/peer"
 )
@@ -27,7 +28,7 @@ const (
 type question struct {
 	Address  string // The sender's peer address, if it is a serving member.
 	Join     *meta.Admission
-	Enforces *config.Protection // Set with Join. nil from a release below feature level 6.
+	Enforces config.Protection // Set with Join.
 }
 
 // answer is the reply to a question. The unexported fields hold the asker's own observations of the link.
@@ -38,8 +39,9 @@ type answer struct {
 	Applied int64
 	Former  bool // the asker was removed or replaced
 
+	Floor cluster.Level // the lowest feature level at which the responder's program serves
+
 	Protection Protection
-	Enforces   *config.Protection // nil from a release below feature level 6
 
 	Admitted *meta.Member
 	Refusal  string // why the asker is refused permanently
@@ -111,7 +113,8 @@ func (a *Agent) serveDiscovery(c *peer.Conn) {
 	if c.SetReadDeadline(time.Now().Add(joinTimeout)) != nil || receiveJSON(c, &q) != nil {
 		return
 	}
-	r, ours := answer{List: a.list, Protection: a.options.Protection, Enforces: new(a.options.Settings.Protection())}, false
+	r := answer{List: a.list, Floor: cluster.LevelFloor, Protection: a.options.Protection}
+	ours := false
 	if a.serving.Load() {
 		view := a.Meta.Membership()
 		r.Address, r.Members, r.Applied = a.self.Address, view.Members, a.Meta.Metrics().Applied.Load()

@@ -109,7 +109,7 @@ func (a *Agent) joinOrFound(ctx context.Context, clusterID string, answers []ans
 	}
 	rand.Shuffle(len(hosts), func(i, j int) { hosts[i], hosts[j] = hosts[j], hosts[i] })
 	host := slices.MaxFunc(hosts, func(a, b answer) int { return cmp.Compare(a.id.Recovery, b.id.Recovery) })
-	switch r := a.ask(ctx, host.asked, question{Join: a.admission(answers), Enforces: new(a.options.Settings.Protection())}); {
+	switch r := a.ask(ctx, host.asked, question{Join: a.admission(answers), Enforces: a.options.Settings.Protection()}); {
 	case r.err != nil:
 		return e, delay{r.err}
 	case r.Refusal != "":

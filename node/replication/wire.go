@@ -47,7 +47,7 @@ func grantOf(windowBytes int) pull {
 func (p *pull) isGrant() bool { return p.withdrawn && p.id == model.ShardID{} }
 
 // compressionOffer returns the item by which a follower accepts compressed frames for the rest of the link. It has the form of a
-// withdrawn pull for partition 1 of no topic, which releases up to 0.7 ignore.
+// withdrawn pull for partition 1 of no topic.
 func compressionOffer() pull { return pull{id: model.ShardID{Partition: 1}, withdrawn: true} }
 
 func (p *pull) isCompressionOffer() bool { return p.withdrawn && p.id == compressionOffer().id }

@@ -34,7 +34,6 @@ type Endpoint struct {
 	mu     sync.Mutex
 	newest LinkID // ID of the most recently opened link
 	links  map[int32]*link
-	legacy Codec
 	closed bool
 	// progressed is when a slow message last made progress on any link.
 	progressed time.Time
@@ -53,18 +52,9 @@ func (e *Endpoint) Join(epoch int64) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.newest.From, e.links = Sender{Node: e.o.NodeID, Epoch: epoch}, map[int32]*link{}
-	e.o.Peers.Handle(peer.RPC, func(c *peer.Conn) { e.serveLink(c, native{}) })
+	e.o.Peers.Handle(peer.RPC, e.serveLink)
 	e.o.Peers.Handle(peer.Relay, e.serveRelay)
 	e.o.Peers.Handle(peer.Query, func(c *peer.Conn) { e.serveQueryLink(c, "") })
-}
-
-// SpeakLegacy sets the codec that links use below cluster.LevelRPC. Incoming links may use it at any level, since a peer may
-// not know yet that the level was raised.
-func (e *Endpoint) SpeakLegacy(codec Codec) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	e.legacy = codec
-	e.o.Peers.Handle(peer.MQTT, func(c *peer.Conn) { e.serveLink(c, codec) })
 }
 
 // Refresh fails the calls that wait for a peer which has been fenced or has restarted. Call it after each change of the

@@ -81,7 +81,7 @@ func refusal(id uint64, err error) Header {
 }
 
 // serveLink runs on the link's own goroutine.
-func (e *Endpoint) serveLink(c *peer.Conn, codec Codec) {
+func (e *Endpoint) serveLink(c *peer.Conn) {
 	out := newOutbox()
 	receive := func(h Header, body Body) error {
 		if m, ok := e.handlers.Load(h.Method); ok {
@@ -91,7 +91,7 @@ func (e *Endpoint) serveLink(c *peer.Conn, codec Codec) {
 		return body(nil)
 	}
 	// Only the callee can see that a request is still arriving, so it sends keepalives to the caller.
-	_ = exchange(e.ctx, c, out, codec.WriteResponse, codec.ReadRequest, receive, out.keepAlive) // the caller sees the link close
+	_ = exchange(e.ctx, c, out, receive, out.keepAlive) // the caller sees the link close
 }
 
 var errSuperseded = errors.New("the sender has opened a later link")
@@ -99,20 +99,20 @@ var errSuperseded = errors.New("the sender has opened a later link")
 // arrivals keeps a request that was delayed on an abandoned link from undoing what its sender has done since.
 type arrivals struct {
 	mu     sync.Mutex
-	newest map[Sender]LinkID // Keyed with Epoch set to zero.
+	newest map[int32]LinkID // by node
 }
 
 // post passes a request to its loop, unless a request has already arrived on a newer link of the same sender.
 func (a *arrivals) post(id LinkID, loop work.Loop, serve func()) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	sender := Sender{Node: id.From.Node, Loop: id.From.Loop}
+	sender := id.From.Node
 	switch newest := a.newest[sender]; {
 	case id == newest:
 	case id.From.Epoch < newest.From.Epoch, id.From == newest.From && id.Serial < newest.Serial:
 		return errSuperseded
 	case a.newest == nil:
-		a.newest = map[Sender]LinkID{sender: id}
+		a.newest = map[int32]LinkID{sender: id}
 	default:
 		a.newest[sender] = id
 	}

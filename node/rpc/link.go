@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"millrace/meta/cluster"
-	"millrace/netio/peer"
 )
 
 // silenceTimeout is how long a link with pending calls may go without a response or other progress before it is closed. A long
@@ -42,13 +41,12 @@ type pending interface {
 
 // standing is the part of the cluster state that a link depends on. The link is closed when it changes.
 type standing struct {
-	epoch  int64
-	live   bool
-	legacy bool
+	epoch int64
+	live  bool
 }
 
 func standingOf(image *cluster.Image, nodeID int32) standing {
-	s := standing{legacy: image.Level < cluster.LevelRPC}
+	var s standing
 	if b := image.Broker(nodeID); b != nil {
 		s.epoch, s.live = b.Epoch, !b.Fenced
 	}
@@ -59,15 +57,12 @@ func standingOf(image *cluster.Image, nodeID int32) standing {
 func (e *Endpoint) send(nodeID int32, h Header, request any, p pending) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	image := e.o.Image()
-	now, k := standingOf(image, nodeID), e.links[nodeID]
+	now, k := standingOf(e.o.Image(), nodeID), e.links[nodeID]
 	switch {
 	case e.closed:
 		return ErrGone
 	case e.links == nil:
 		return retryError{errors.New("this node has not joined a cluster")}
-	case now.legacy && (e.legacy == nil || !e.legacy.Carries(h.Method)):
-		return retryError{image.Require(cluster.LevelRPC, "the call "+h.Method)}
 	case k == nil:
 		k = e.openLocked(nodeID, now)
 	case k.standing != now:
@@ -88,23 +83,14 @@ func (e *Endpoint) openLocked(nodeID int32, now standing) *link {
 	e.newest.Serial++
 	k := &link{endpoint: e, id: e.newest, node: nodeID, standing: now, outbox: newOutbox(), cancel: cancel, pending: map[uint64]pending{}}
 	k.watchdog, e.links[nodeID] = time.AfterFunc(silenceTimeout, k.checkSilence), k
-	codec := Codec(native{})
-	if now.legacy {
-		codec = e.legacy
-	}
 	e.running.Go(func() {
-		var d dialed
-		if now.legacy {
-			d.conn, d.err = e.o.Peers.DialNode(ctx, nodeID, e.o.Address(nodeID), peer.MQTT)
-		} else {
-			d = e.dial(ctx, nodeID)
-		}
+		d := e.dial(ctx, nodeID)
 		if d.relayed {
 			e.running.Go(func() { e.closeWhenDirect(ctx, nodeID, d.conn) })
 		}
 		err := d.err
 		if err == nil {
-			err = exchange(ctx, d.conn, k.outbox, codec.WriteRequest, codec.ReadResponse, k.receive, k.noteProgress)
+			err = exchange(ctx, d.conn, k.outbox, k.receive, k.noteProgress)
 			err = fmt.Errorf("the link ended: %w", err)
 		}
 		e.mu.Lock()

@@ -7,12 +7,11 @@ import (
 	"errors"
 	"fmt"
 
-	"millrace/meta/cluster"
 	"millrace/netio/peer"
 )
 
-// Query is the name of a call that is tried once, and whose request Q and response R travel as JSON. It works at every
-// feature level, and from programs that are not members.
+// Query is the name of a call that is tried once, and whose request Q and response R travel as JSON. It also works
+// from programs that are not members.
 type Query[Q, R any] string
 
 // envelope is a query or its answer.
@@ -56,11 +55,8 @@ func (name Query[Q, R]) Ask(ctx context.Context, e *Endpoint, nodeID int32, requ
 	ctx, cancel := withTimeout(ctx, e.o.Timeout)
 	defer cancel()
 	response, err := name.via(request, func(q envelope) (envelope, error) {
-		switch {
-		case nodeID == e.o.NodeID:
+		if nodeID == e.o.NodeID {
 			return e.answer(ctx, q)
-		case e.o.Image().Level < cluster.LevelRPC:
-			return askOnce(ctx, q, func() (*peer.Conn, error) { return e.o.Peers.DialNode(ctx, nodeID, e.o.Address(nodeID), peer.Query) })
 		}
 		return (&call[envelope, envelope]{method: queryMethod, endpoint: e, to: Node(nodeID), request: q}).await(ctx)
 	})
@@ -78,7 +74,7 @@ func (name Query[Q, R]) AskBeforeJoin(ctx context.Context, e *Endpoint, nodeID i
 // AskAt is Ask for a program that is not a member.
 func (name Query[Q, R]) AskAt(ctx context.Context, peers *peer.Network, address string, request Q) (R, error) {
 	return name.via(request, func(q envelope) (envelope, error) {
-		return askOnce(ctx, q, func() (*peer.Conn, error) { return peers.Dial(ctx, address, peer.Query) })
+		return askOnce(ctx, peers, address, q)
 	})
 }
 
@@ -104,8 +100,8 @@ func (e *Endpoint) answer(ctx context.Context, q envelope) (envelope, error) {
 }
 
 // askOnce sends a query on a link of its own, which carries one frame in each direction.
-func askOnce(ctx context.Context, q envelope, dial func() (*peer.Conn, error)) (envelope, error) {
-	c, err := dial()
+func askOnce(ctx context.Context, peers *peer.Network, address string, q envelope) (envelope, error) {
+	c, err := peers.Dial(ctx, address, peer.Query)
 	if err != nil {
 		return envelope{}, err
 	}

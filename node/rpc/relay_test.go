@@ -4,14 +4,12 @@ import (
 	"net"
 	"strings"
 	"testing"
-
-	"millrace/meta/cluster"
 )
 
 func TestCallsGoAroundALostLink(t *testing.T) {
 	f := func(name string, refuses bool) {
 		t.Run(name, func(t *testing.T) {
-			c := newTrio(t, cluster.LevelMax)
+			c := newTrio(t)
 			deadEnd := must(net.Listen("tcp", "127.0.0.1:0"))
 			defer deadEnd.Close()
 			addresses := []string{c.nodes[0].address, deadEnd.Addr().String(), c.nodes[2].address}

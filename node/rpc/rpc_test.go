@@ -44,7 +44,7 @@ func (c *trio) Propose(_ context.Context, _ uint8, command []byte) ([]byte, erro
 	return c.machine.Apply(command)
 }
 
-func newTrio(t *testing.T, level cluster.Level) *trio {
+func newTrio(t *testing.T) *trio {
 	c := &trio{machine: cluster.NewMachine()}
 	c.client = cluster.NewClient(c, 1, c.machine)
 	for id := range int32(len(c.nodes)) {
@@ -52,7 +52,7 @@ func newTrio(t *testing.T, level cluster.Level) *trio {
 		peers := peer.New(peer.Options{Listener: listener})
 		peers.SetIdentity(peer.Identity{ClusterID: "c", NodeID: id})
 		broker := cluster.RegisterBroker{ClusterID: "c", NodeID: id}
-		registered := must(c.client.RegisterMember(t.Context(), cluster.RegisterMember{RegisterBroker: broker, LevelMax: level}))
+		registered := must(c.client.RegisterMember(t.Context(), cluster.RegisterMember{RegisterBroker: broker, LevelMax: cluster.LevelMax}))
 		session := cluster.Session{NodeID: id, Epoch: registered.Epoch}
 		n := &testNode{session: session, address: listener.Addr().String(), loop: work.NewSerial()}
 		n.Endpoint = New(Options{NodeID: id, Image: n.image.Load, Controller: c.controller.Load, Peers: peers, Timeout: time.Minute,
@@ -110,7 +110,7 @@ func expect(t *testing.T, got result, text string, err error) {
 }
 
 func TestCallsAndQueriesShareOneLinkPerPeer(t *testing.T) {
-	c := newTrio(t, cluster.LevelMax)
+	c := newTrio(t)
 	const double Query[int, int] = "double"
 	for _, n := range c.nodes {
 		n.echo(greet)
@@ -134,7 +134,7 @@ func TestCallsAndQueriesShareOneLinkPerPeer(t *testing.T) {
 }
 
 func TestCallsStartInOrderAndAreAnsweredInAny(t *testing.T) {
-	c := newTrio(t, cluster.LevelMax)
+	c := newTrio(t)
 	var order string
 	var replies []func()
 	c.nodes[1].handle(greet, func(q greeting, _ bool, reply func(greeting, error)) {
@@ -151,7 +151,7 @@ func TestCallsStartInOrderAndAreAnsweredInAny(t *testing.T) {
 }
 
 func TestRetryFollowsTheController(t *testing.T) {
-	c := newTrio(t, cluster.LevelMax)
+	c := newTrio(t)
 	c.controller.Store(cluster.NoLeader)
 	from := c.nodes[0]
 	expect(t, <-from.call(greet, from.Controller, "x"), "", ErrRetry)
@@ -166,7 +166,7 @@ func TestRetryFollowsTheController(t *testing.T) {
 }
 
 func TestFailuresLeaveTheLinkUsable(t *testing.T) {
-	c := newTrio(t, cluster.LevelMax)
+	c := newTrio(t)
 	from, refuse := c.nodes[0], Method[greeting, greeting]{Name: "refuse"}
 	for _, to := range []int32{0, 1} {
 		expect(t, <-from.call(greet, Node(to), "nobody serves this"), "", ErrRetry)
@@ -189,7 +189,7 @@ func TestFailuresLeaveTheLinkUsable(t *testing.T) {
 }
 
 func TestRetriesEnd(t *testing.T) {
-	c := newTrio(t, cluster.LevelMax)
+	c := newTrio(t)
 	from, cancelled, done := c.nodes[0], false, make(chan result)
 	from.handle(greet, func(_ greeting, repeated bool, reply func(greeting, error)) {
 		cancelled = repeated
@@ -213,7 +213,7 @@ func TestRetriesEnd(t *testing.T) {
 }
 
 func TestTryOfAnUnknownMethodFailsAtOnce(t *testing.T) {
-	c := newTrio(t, cluster.LevelMax)
+	c := newTrio(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
 	_, err := greet.Try(ctx, c.nodes[0].Endpoint, Node(1), greeting{})
@@ -223,7 +223,7 @@ func TestTryOfAnUnknownMethodFailsAtOnce(t *testing.T) {
 func TestCallToAPeerThatHangsFails(t *testing.T) {
 	f := func(cause error, happen func(*trio)) {
 		t.Helper()
-		c, arrived := newTrio(t, cluster.LevelMax), make(chan struct{})
+		c, arrived := newTrio(t), make(chan struct{})
 		c.nodes[1].handle(greet, func(greeting, bool, func(greeting, error)) { close(arrived) })
 		waiting := c.nodes[0].call(greet, Node(1), "x")
 		<-arrived
@@ -247,7 +247,7 @@ func TestCallToAPeerThatHangsFails(t *testing.T) {
 }
 
 func TestSyncOrdersTheClusterStates(t *testing.T) {
-	c := newTrio(t, cluster.LevelMax)
+	c := newTrio(t)
 	from, to := c.nodes[0], c.nodes[1]
 	callee, both := Method[greeting, greeting]{"callee", SyncCallee}, Method[greeting, greeting]{"both", SyncBoth}
 	to.echo(greet)
@@ -285,29 +285,16 @@ func TestRequestOfAnAbandonedLinkIsDropped(t *testing.T) {
 	f(sender, 1, false)
 	f(sender, 3, true)
 	f(Sender{Node: 2, Epoch: 4}, 1, true)
-	f(Sender{Node: 1, Epoch: 5, Loop: 1}, 1, true)
 	f(Sender{Node: 1, Epoch: 6}, 1, true)
 	f(sender, 4, false)
 }
 
-// greetings is a legacy protocol that has one method.
-type greetings struct{ native }
-
-func (greetings) Carries(method string) bool { return method == greet.Name }
-
-func TestBelowTheLevelOnlyTheOlderProtocolsAreSpoken(t *testing.T) {
-	c := newTrio(t, cluster.LevelRPC-1)
+func TestQueriesAreAnsweredForMembersAndOthers(t *testing.T) {
+	c := newTrio(t)
 	const name Query[struct{}, string] = "name"
-	from, to, newer := c.nodes[0], c.nodes[1], Method[greeting, greeting]{Name: "newer"}
-	from.SpeakLegacy(greetings{})
-	to.SpeakLegacy(greetings{})
-	to.o.Peers.Handle(peer.RPC, nil)
-	to.echo(greet)
-	to.echo(newer)
+	from, to := c.nodes[0], c.nodes[1]
 	name.Answer(to.Endpoint, func(context.Context, struct{}) (string, error) { return "one", nil })
 
-	expect(t, <-from.call(greet, Node(1), "x"), "x at 1 false", nil)
-	expect(t, <-from.call(newer, Node(1), "x"), "", cluster.ErrLevel)
 	text, err := name.Ask(t.Context(), from.Endpoint, 1, struct{}{})
 	expect(t, result{text, err}, "one", nil)
 	text, err = name.AskAt(t.Context(), from.o.Peers, to.address, struct{}{})
@@ -316,10 +303,4 @@ func TestBelowTheLevelOnlyTheOlderProtocolsAreSpoken(t *testing.T) {
 	if !strings.HasPrefix(fmt.Sprint(err), "ask broker 2 for name: the node is starting") {
 		t.Errorf("a query without a handler got %v", err)
 	}
-
-	raised := *c.machine.Image()
-	raised.Level = cluster.LevelRPC
-	from.image.Store(&raised)
-	to.Join(to.session.Epoch)
-	expect(t, <-from.call(newer, Node(1), "x"), "x at 1 false", nil)
 }

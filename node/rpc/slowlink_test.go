@@ -8,8 +8,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"millrace/meta/cluster"
 )
 
 const slowBytesPerSecond = 20_000
@@ -50,7 +48,7 @@ func TestQueryOutlastsItsTimeoutsOnASlowLink(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			const query Query[string, string] = "text"
-			c := newTrio(t, cluster.LevelMax)
+			c := newTrio(t)
 			c.nodes[0].o.Timeout = 5 * time.Second
 			slowDown(t, c.nodes[1])
 			query.Answer(c.nodes[1].Endpoint, func(context.Context, string) (string, error) { return response, nil })
@@ -65,7 +63,7 @@ func TestQueryOutlastsItsTimeoutsOnASlowLink(t *testing.T) {
 
 func TestQueryWithoutProgressTimesOut(t *testing.T) {
 	const query Query[string, string] = "text"
-	c := newTrio(t, cluster.LevelMax)
+	c := newTrio(t)
 	c.nodes[0].o.Timeout = 50 * time.Millisecond
 	query.Answer(c.nodes[1].Endpoint, func(ctx context.Context, _ string) (string, error) {
 		<-ctx.Done()

@@ -20,7 +20,6 @@ const (
 type Sender struct {
 	Node  int32
 	Epoch int64
-	Loop  int // 0, except from older releases that open links per event loop
 }
 
 // LinkID orders the links of a sender.
@@ -47,52 +46,14 @@ type Header struct {
 // Body decodes the request or response that follows a header into a pointer. If into is nil, it skips the body.
 type Body func(into any) error
 
-// Codec encodes calls in the two gob streams of a link. Bodies are pointers to a method's types.
-type Codec interface {
-	Carries(method string) bool
-	WriteRequest(out *gob.Encoder, h Header, body any) error
-	WriteResponse(out *gob.Encoder, h Header, body any) error
-	ReadRequest(in *gob.Decoder) (Header, Body, error)
-	ReadResponse(in *gob.Decoder) (Header, Body, error)
-}
-
-// native sends header and body as two values.
-type native struct{}
-
-func (native) Carries(string) bool { return true }
-
-func (native) WriteRequest(out *gob.Encoder, h Header, body any) error {
-	if err := out.Encode(&h); err != nil || h.Failed {
-		return err
-	}
-	return out.Encode(body)
-}
-
-func (native) ReadRequest(in *gob.Decoder) (h Header, _ Body, err error) {
-	err = in.Decode(&h)
-	return h, in.Decode, err
-}
-
-func (n native) WriteResponse(out *gob.Encoder, h Header, body any) error {
-	return n.WriteRequest(out, h, body)
-}
-
-func (n native) ReadResponse(in *gob.Decoder) (Header, Body, error) { return n.ReadRequest(in) }
-
-type (
-	writeFunc func(*gob.Encoder, Header, any) error
-	readFunc  func(*gob.Decoder) (Header, Body, error)
-)
-
 // exchange sends and receives until the link fails or ctx ends, and returns the first error. It calls arriving periodically
 // while a message is only partly received.
-func exchange(ctx context.Context, c *peer.Conn, out *outbox, write writeFunc, read readFunc, receive func(Header, Body) error,
-	arriving func()) error {
+func exchange(ctx context.Context, c *peer.Conn, out *outbox, receive func(Header, Body) error, arriving func()) error {
 	var sender sync.WaitGroup
 	defer sender.Wait()
 	ctx, cancel := context.WithCancelCause(ctx)
 	context.AfterFunc(ctx, func() { c.Close() })
-	sender.Go(func() { cancel(out.run(ctx, c, write)) })
+	sender.Go(func() { cancel(out.run(ctx, c)) })
 	var since time.Time // when the current message began to arrive, or arriving was last called
 	c.OnBytes(func() {
 		if since.IsZero() {
@@ -103,9 +64,10 @@ func exchange(ctx context.Context, c *peer.Conn, out *outbox, write writeFunc, r
 		}
 	})
 	for in := gob.NewDecoder(&stream{conn: c}); ; {
-		h, body, err := read(in)
+		var h Header
+		err := in.Decode(&h)
 		if err == nil {
-			err = receive(h, body)
+			err = receive(h, in.Decode)
 		}
 		if err != nil {
 			cancel(err)
@@ -130,11 +92,19 @@ type message struct {
 	body   any
 }
 
+// write sends the header and the body as two values of the link's gob stream.
+func (m *message) write(out *gob.Encoder) error {
+	if err := out.Encode(&m.header); err != nil || m.header.Failed {
+		return err
+	}
+	return out.Encode(m.body)
+}
+
 func newOutbox() *outbox {
 	return &outbox{filled: make(chan struct{}, 1), alive: make(chan struct{}, 1)}
 }
 
-// keepAlive sends an empty frame, which adds nothing to the gob stream and so is compatible with every release.
+// keepAlive sends an empty frame, which adds nothing to the gob stream.
 func (o *outbox) keepAlive() {
 	select {
 	case o.alive <- struct{}{}:
@@ -153,7 +123,7 @@ func (o *outbox) put(h Header, body any) {
 }
 
 // run writes the queued messages, flushing once per batch, until a write fails or ctx ends.
-func (o *outbox) run(ctx context.Context, c *peer.Conn, write writeFunc) error {
+func (o *outbox) run(ctx context.Context, c *peer.Conn) error {
 	var batch []message
 	w := bufio.NewWriterSize(&stream{conn: c}, writeBufferBytes)
 	for out := gob.NewEncoder(w); ; clear(batch) {
@@ -169,8 +139,8 @@ func (o *outbox) run(ctx context.Context, c *peer.Conn, write writeFunc) error {
 		o.mu.Lock()
 		batch, o.messages = o.messages, batch[:0]
 		o.mu.Unlock()
-		for _, m := range batch {
-			if err := write(out, m.header, m.body); err != nil {
+		for i := range batch {
+			if err := batch[i].write(out); err != nil {
 				return err
 			}
 		}

@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"millrace/meta/cluster"
 	bt "millrace/test/brokertest"
 	"millrace/test/checker"
 	"millrace/test/lab"
@@ -149,9 +148,6 @@ func TestN62LastReleaseUpgradesDuringARepair(t *testing.T) {
 		n.Settings["broker.rack"] = "abcab"[i : i+1]
 	}
 	o.Start(t)
-	if o.featureLevel() < cluster.LevelHealing {
-		t.Skip("that release has no self-healing")
-	}
 	o.cli(0, "config set brokers millrace.self.healing.enable=true millrace.self.healing.delay.ms=3000 millrace.self.healing.throttled.rate=1")
 	m := checker.StartMoving(&lab.Lab{Cluster: o.Cluster, T: t}, 12, 1000)
 	m.AwaitWrites(120)

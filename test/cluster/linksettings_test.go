@@ -78,9 +78,9 @@ func TestReplicationIsCompressedBetweenRacks(t *testing.T) {
 }
 
 func TestLinkSettingsUnderAnUpgradeAndKills(t *testing.T) {
-	older := os.Getenv("MILLRACE_TEST_BEFORE_LINKS")
+	older := os.Getenv("MILLRACE_TEST_RELEASED")
 	if older == "" {
-		t.Skip("MILLRACE_TEST_BEFORE_LINKS does not name the program of 0.7.0: make test-links")
+		t.Skip("MILLRACE_TEST_RELEASED does not name the last release: make test-links")
 	}
 	plain := map[string]string{"millrace.replication.encryption": "false"}
 	compressed := map[string]string{"millrace.replication.compression": "zstd"}
@@ -93,7 +93,7 @@ func TestLinkSettingsUnderAnUpgradeAndKills(t *testing.T) {
 }
 
 // upgradeAndKill gives five nodes this program and the settings, one by one, and then kills each and all, under the checkers' load.
-// The effects must show between two nodes that have the settings, and not toward the older release.
+// The effects must show between two nodes that have the settings.
 func upgradeAndKill(t *testing.T, older string, settings map[string]string, effects ...effect) {
 	o := operated{t, brokertest.NewCluster(t, 5, linkSecret, "min.insync.replicas=2", "group.initial.rebalance.delay.ms=0")}
 	for _, n := range o.Nodes {
@@ -105,18 +105,13 @@ func upgradeAndKill(t *testing.T, older string, settings map[string]string, effe
 	w := checker.StartLog(l)
 	w.AwaitProgress()
 
-	for i, n := range o.Nodes {
+	for _, n := range o.Nodes {
 		n.Stop(t)
 		n.Binary = ""
 		maps.Copy(n.Settings, settings)
 		n.Restart(t)
 		w.AwaitInSync()
 		w.AwaitProgress()
-		if i == 0 { // All its followers are of the older release.
-			for _, figure := range effects {
-				o.is("an effect toward the older release", o.grows(figure, 1, 2) > 300_000, false)
-			}
-		}
 	}
 
 	for _, n := range o.Nodes {

@@ -5,7 +5,6 @@ import (
 	"maps"
 	"net"
 	"net/http"
-	"os"
 	"os/exec"
 	"regexp"
 	"strings"
@@ -102,17 +101,13 @@ func TestStatusDoesNotAdviseRemovingANodeThatLacksTheListener(t *testing.T) {
 }
 
 // halfSecure stops an open cluster of three and starts two nodes with an authorizer, which lets the test's commands through.
-func halfSecure(t *testing.T, founder string) operated {
+func halfSecure(t *testing.T) operated {
 	t.Parallel()
 	o := operated{t, brokertest.NewCluster(t, 3)}
-	for _, n := range o.Nodes {
-		n.Binary = founder
-	}
 	o.Start(t)
 	o.awaitOutput("cluster status", "voters [1 2 3]")
 	for _, n := range o.Nodes {
 		n.Stop(t)
-		n.Binary = ""
 	}
 	for _, n := range o.Nodes[:2] {
 		n.Settings["authorizer.class.name"], n.Settings["allow.everyone.if.no.acl.found"] = config.StandardAuthorizer, "true"
@@ -141,7 +136,7 @@ func (o operated) refusesOpenStart(n *brokertest.Node) {
 }
 
 func TestNodeThatMissedTheSecuringDoesNotOpenTheCluster(t *testing.T) {
-	o := halfSecure(t, "")
+	o := halfSecure(t)
 	n := o.Node(3)
 	o.refusesOpenStart(n)
 
@@ -159,24 +154,6 @@ func TestNodeThatMissedTheSecuringDoesNotOpenTheCluster(t *testing.T) {
 	brokertest.Eventually(t, "the end of the warning", func() bool {
 		return strings.Contains(o.Node(1).Log(), "all nodes enforce the same")
 	})
-}
-
-func TestHalfSecuredClusterWarnsBelowItsLevel(t *testing.T) {
-	older := os.Getenv("MILLRACE_TEST_PREVIOUS")
-	if older == "" {
-		t.Skip("MILLRACE_TEST_PREVIOUS must name a program of a feature level from 2 to 5")
-	}
-	o := halfSecure(t, older)
-	n := o.Node(3)
-	n.Restart(t)
-	o.awaitUnfinished()
-	o.cli(0, "cluster upgrade", "raised the feature level")
-	for _, secured := range o.Nodes[:2] { // a start declares before it is ready
-		secured.Stop(t)
-		secured.Restart(t)
-	}
-	n.Stop(t)
-	o.refusesOpenStart(n)
 }
 
 func metricsOf(t *testing.T, n *brokertest.Node) string {

@@ -10,7 +10,7 @@ import (
 
 func TestClusterSecretIsChangedNodeByNode(t *testing.T) {
 	const current, previous = "millrace.cluster.secret.file", "millrace.cluster.previous.secret.file"
-	o := clusterWithSecret(t, "")
+	o := clusterWithSecret(t)
 	old, fresh := o.Node(1).Settings[current], filepath.Join(t.TempDir(), "new")
 	o.is("secret", peer.WriteSecret(fresh), nil)
 	o.cli(0, "topic create orders -p 3 -r 3 -c min.insync.replicas=2")

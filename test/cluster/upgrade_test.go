@@ -30,7 +30,7 @@ func (o operated) nextRelease() string {
 
 func TestN62RollingUpgradeAndBack(t *testing.T) {
 	if os.Getenv("MILLRACE_TEST_UPGRADE") == "" {
-		t.Skip("builds a second broker: make test-upgrade")
+		t.Skip("builds a second broker: make test-upgrade-older")
 	}
 	o := operate(t)
 	next := o.nextRelease()

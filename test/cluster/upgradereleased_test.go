@@ -3,12 +3,7 @@ package cluster
 import (
 	"encoding/json"
 	"os"
-	"regexp"
-	"strings"
 	"testing"
-
-	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/meta/cluster"
 	"millrace/test/brokertest"
@@ -80,29 +75,8 @@ func (o operated) raiseLevel() {
 	}
 }
 
-// wantTransactionsRefused needs all nodes at this release, and a feature level without transactions.
-func (o operated) wantTransactionsRefused() {
-	for _, n := range o.Nodes {
-		find := &kmsg.FindCoordinatorRequest{CoordinatorType: 1, CoordinatorKey: "a"}
-		refusal := n.Request(o, find, 3).(*kmsg.FindCoordinatorResponse)
-		o.is("FindCoordinator", refusal.ErrorCode, kerr.TransactionalIDAuthorizationFailed.Code)
-		o.is("the refusal names the command", strings.Contains(*refusal.ErrorMessage, "cluster upgrade"), true)
-		x := &brokertest.Transactor{Conn: brokertest.Dial(o, n.Addr), Topic: brokertest.Topic{Name: "orders"}, ID: "a"}
-		for _, code := range []int16{x.Init(1000), x.Add(), x.Produce(12, "refused"), x.Stage(5, "g", 1), x.End(5, true)} {
-			o.is("a transactional request", code, refusal.ErrorCode)
-		}
-		o.is("a join of a streams group", brokertest.Dial(o, n.Addr).NewThread("s", "orders").Beat(), "error 35")
-		brokertest.Eventually(o, "the log names the command", func() bool {
-			return regexp.MustCompile(`a transactional producer was refused.*cluster upgrade`).MatchString(n.Log())
-		})
-	}
-}
-
 // upgradeFromRelease raises the feature level and checks transactions while each node restarts.
 func (o operated) upgradeFromRelease() {
-	if o.featureLevel() < cluster.LevelTransactions {
-		o.wantTransactionsRefused()
-	}
 	o.raiseLevel()
 	d := checker.StartLedger((&lab.Lab{Cluster: o.Cluster, T: o.T}))
 	defer d.Close()

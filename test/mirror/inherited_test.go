@@ -147,7 +147,7 @@ func TestX42TopicsThatAnOlderReleaseHasMirrored(t *testing.T) {
 		return sideOf(t, c)
 	}
 	p := &pair{t: t, src: newSource(t, 1), dst: run(released), prefix: bt.FreshName("m") + "-"}
-	names := []string{p.topic("before", 1), p.topic("between", 1), p.topic("after", 1)}
+	names := []string{p.topic("before", 1), p.topic("after", 1)}
 	for _, name := range names {
 		p.src.produceAged(name)
 	}
@@ -156,18 +156,9 @@ func TestX42TopicsThatAnOlderReleaseHasMirrored(t *testing.T) {
 	p.want(0, "promoted", "promote", names[0])
 
 	p.dst = run("")
-	p.want(0, "become topic configs.*cluster upgrade.*promoted", "promote", names[1])
-	wantError(t, "a declaration", p.dst.declare(names[0]), kerr.InvalidConfig, "cluster upgrade")
-	p.dst = run(released)
-	for _, name := range names {
-		must(t, equal(p.dst.config(name, "retention.ms"), week))
-	}
-
-	p.dst = run("")
-	p.dst.cli("raised", "cluster", "upgrade")
-	await(t, "the mirror topic inherits", func() error { return equal(p.dst.own(names[2]), "[]") })
-	p.want(0, "promoted", "promote", names[2])
-	p.want(0, fmt.Sprintf("defaults are topic configs of %s, %s, which", names[0], names[1]), "status")
+	await(t, "the mirror topic inherits", func() error { return equal(p.dst.own(names[1]), "[]") })
+	p.want(0, "promoted", "promote", names[1])
+	p.want(0, fmt.Sprintf("defaults are topic configs of %s, which", names[0]), "status")
 	for _, name := range names {
 		must(t, p.dst.declare(name), equal(p.dst.own(name), "[]"), equal(p.dst.config(name, bt.KeepCompressed), true))
 	}

@@ -87,19 +87,3 @@ func TestAutoIsAdvisedOnceBeforeRetentionDeletes(t *testing.T) {
 	f("half", bt.LZ4, 150_000, 1, nil)
 	f("full", bt.LZ4, 800_000, 1, nil)
 }
-
-func TestAutoIsRefusedUntilTheUpgrade(t *testing.T) {
-	t.Parallel()
-	b, err := launchGolden(t, "testdata/packed-1.tar.gz", "auto")
-	if err != nil {
-		t.Fatal(err)
-	}
-	const wayOut = "millrace cluster upgrade"
-	c, at := bt.Dial(t, b.Addr), " --timeout 60s --broker "+b.Addr
-	topic := b.CreateTopic(t, "logs", 1, map[string]string{"retention.ms": "-1"})
-	c.MustProduce(topic, 0, bt.LogBatch(bt.Zstd, 0))
-	bt.Want(t, "the broker's own setting applies", fetchedCodecs(c, topic), "4")
-	commandPrints(t, "config set topic logs "+bt.KeepCompressed+"=auto"+at, wayOut, "level 11")
-	commandPrints(t, "cluster upgrade"+at, "raised")
-	commandPrints(t, "config set topic logs "+bt.KeepCompressed+"=auto"+at, "!"+wayOut)
-}

@@ -81,22 +81,13 @@ func namedTopic(c *bt.Conn, name string) bt.Topic {
 	return bt.Topic{Name: name, ID: c.Request(bt.MetadataRequest(name), 12).(*kmsg.MetadataResponse).Topics[0].TopicID}
 }
 
-func TestPackedIsRefusedUntilTheUpgrade(t *testing.T) {
+func TestPackedAppendsFollowThoseOfTheFirstRelease(t *testing.T) {
 	t.Parallel()
-	const wayOut, on = "millrace cluster upgrade", bt.KeepCompressed + "=true"
-	if _, err := launchGolden(t, "testdata/data-4.tar.gz", "true"); err == nil || !strings.Contains(err.Error(), wayOut) {
-		t.Errorf("start with the broker-wide default: %v", err)
-	}
-	b, err := launchGolden(t, "testdata/data-4.tar.gz", "false")
+	b, err := launchGolden(t, "testdata/data-4.tar.gz", "true")
 	if err != nil {
 		t.Fatal(err)
 	}
-	c, at := bt.Dial(t, b.Addr), " --timeout 60s --broker "+b.Addr
-	for _, line := range []string{"topic create new -c ", "config set topic plain ", "config set broker 1 "} {
-		commandPrints(t, line+on+at, wayOut)
-	}
-	commandPrints(t, "cluster upgrade"+at, "raised")
-	commandPrints(t, "config set broker 1 "+on+at, "!"+wayOut)
+	c := bt.Dial(t, b.Addr)
 	topic := namedTopic(c, "sequenced")
 	bt.WantRoundTrip(t, c, topic, "after the upgrade", bt.LogBatch(bt.Zstd, 0))
 	bt.Want(t, "codecs", fetchedCodecs(c, topic), "04")

@@ -102,6 +102,7 @@ var formatPhrases = map[string]map[string]string{
 		"and level 14 version %d":          "snapshotVersion",
 		"| %d | require feature level |":   "kindRequireLevel",
 		"| %d | standstills |":             "kindStandstills",
+		"| %d | force feature level |":     "kindForceLevel",
 		"| %d | unpin |":                   "kindUnpin",
 		"| %d | register member |":         "kindRegisterMember",
 		"| %d | update broker |":           "kindUpdateBroker",

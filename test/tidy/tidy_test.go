@@ -107,7 +107,7 @@ var rooms = []room{
 	{dir: "node/healing", may: []string{"access/audit", "engine/.", "engine/model", "meta", "node/datadir", "node/rpc"}},
 	{dir: "node/health", may: []string{"diskio/.", "engine/.", "meta", "node/replica", "node/replication", "node/rpc", "node/work"}},
 	{dir: "node/health/verdict", may: []string{"meta/cluster", "node/replica"}, pure: true},
-	{dir: "node/membership", may: []string{"access/audit", "netio/peer", "meta/.", "meta/config", "node/datadir"}},
+	{dir: "node/membership", may: []string{"access/audit", "netio/peer", "meta/.", "meta/cluster", "meta/config", "node/datadir"}},
 	{dir: "node/repair", may: []string{"diskio/.",
 		"engine/.", "engine/copies", "engine/model", "engine/patch", "engine/setaside", "meta/cluster", "node/rpc"}},
 	{dir: "node/quota", may: []string{"meta/cluster"}, pure: true},

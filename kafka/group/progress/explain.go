@@ -106,7 +106,7 @@ func (g *group) explain(r *Report, worst *bookmark, all []*bookmark) (summary, a
 func explainUnknown(r *Report, where string) string {
 	switch r.Cause {
 	case NoAnswer:
-		return fmt.Sprintf("the leader of %s is down, or runs an earlier release.", where)
+		return fmt.Sprintf("the leader of %s is down, or does not answer.", where)
 	case NoCommit:
 		return "it has committed no offset."
 	case Overdue:

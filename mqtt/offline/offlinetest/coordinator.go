@@ -166,9 +166,6 @@ func (c *Coordinator) advanceTail() {
 	c.tail = max(c.tail+1, start)
 }
 
-// Enabled implements offline.Logs.
-func (c *Coordinator) Enabled() bool { return true }
-
 // Backlogged implements offline.Logs.
 func (c *Coordinator) Backlogged() bool { return c.o.Backlogged() }
 
