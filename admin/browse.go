@@ -81,8 +81,8 @@ type run struct {
 	Scanned, Undecoded int64
 	Remaining          int64
 	Failed             map[int32]string
-	KnowsFilters       bool // False from a node of a release that ignores IgnoreCase and Tombstones.
-	ComparesAndExports bool // Likewise for Where and Export.
+	KnowsFilters       bool // Always set, since a node of the last release refuses an answer without it.
+	ComparesAndExports bool // False from a node of 0.8.0, which has the same feature level and ignores Where and Export.
 	KnowsCommitted     bool // Likewise for Committed.
 	HeldBack           []int32
 }
@@ -258,9 +258,6 @@ func (v *view) askSource(ctx context.Context, source int32, q browseQuery, into 
 func (q *browseQuery) parseRun(body []byte, into *run) error {
 	if err := json.Unmarshal(body, into); err != nil {
 		return err
-	}
-	if (q.IgnoreCase || q.Tombstones) && !into.KnowsFilters {
-		return errors.New("its node runs an older release, which can neither ignore letter case nor select tombstones")
 	}
 	if (q.Where != "" || q.Export) && !into.ComparesAndExports {
 		return errors.New("its node runs an older release, which can neither compare fields nor export: use `millrace consume`")

@@ -10,9 +10,6 @@ func TestRunOfAnOlderReleaseIsRefusedIfItIgnoredAFilter(t *testing.T) {
 		}
 	}
 	f(browseQuery{Search: "a"}, `{}`, false)
-	f(browseQuery{Search: "a", IgnoreCase: true}, `{}`, true)
-	f(browseQuery{Tombstones: true}, `{}`, true)
-	f(browseQuery{Tombstones: true}, `{"KnowsFilters":true}`, false)
 	f(browseQuery{Where: ".a == 1"}, `{"KnowsFilters":true}`, true)
 	f(browseQuery{Export: true}, `{"KnowsFilters":true}`, true)
 	f(browseQuery{Where: ".a == 1", Export: true}, `{"ComparesAndExports":true}`, false)

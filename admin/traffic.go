@@ -24,7 +24,7 @@ const (
 // trafficDivisions are the values of the parameter by.
 var trafficDivisions = [...]string{"all", "user", "client", "topic"}
 
-// trafficQuery asks a node for its rows. Earlier releases neither send nor heed By.
+// trafficQuery asks a node for its rows.
 type trafficQuery struct{ By string }
 
 // TrafficKey says whose bytes a row counts. A part by which the rows are not divided is empty.

@@ -103,7 +103,7 @@ After a restore, pass the file that it left in the data directory to --replicati
 	f.plan.add(cmd)
 	cmd.Flags().StringVar(&f.factorsFile, "replication-factors", "", "JSON `FILE` with the minimum replication factor of each topic")
 	cmd.Flags().BoolVar(&f.execute, "execute", false, "apply the plan")
-	cmd.Flags().BoolVar(&f.cancel, "cancel", false, "cancel all reassignments and moves between directories, and remove their throttles")
+	cmd.Flags().BoolVar(&f.cancel, "cancel", false, "cancel all reassignments and moves between directories")
 	cmd.Flags().BoolVar(&f.asJSON, "json", false, "print JSON")
 	return cmd
 }
@@ -240,7 +240,7 @@ func cancelMoves(ctx context.Context, a *base.App, s *remote.Session, asJSON boo
 			moves = append(moves, move{topicPartition: p.topicPartition})
 		}
 	}
-	err = cmp.Or(startMoves(ctx, s, moves, 0), dropThrottles(ctx, s, v))
+	err = startMoves(ctx, s, moves, 0)
 	dirMoves := 0
 	if err == nil {
 		dirMoves, err = cancelDirMoves(ctx, s, v)

@@ -17,9 +17,6 @@ import (
 	"millrace/kafka/adminapi"
 )
 
-// dirMoveRate is the config that throttles moves between the directories of a broker.
-const dirMoveRate = "replica.alter.log.dirs.io.max.bytes.per.second"
-
 // dirMove puts a replica into a data directory of its broker.
 type dirMove struct {
 	topicPartition
@@ -57,57 +54,21 @@ func writeDirMoves(w *tabwriter.Writer, moves []dirMove) {
 // relocate carries out reassignments and moves between directories together, and waits until they finish. If rate is set, it
 // throttles both meanwhile.
 func relocate(ctx context.Context, a *base.App, s *remote.Session, v *clusterView, moves []move, dirMoves []dirMove, rate rateFlag) error {
-	if rate > 0 && !movesCarryRates(ctx, s, v) {
-		return throttleByConfigs(ctx, s, v, moves, dirMoves, rate, func() error { return relocate(ctx, a, s, v, moves, dirMoves, 0) })
+	if rate > 0 {
+		if err := checkThrottle(ctx, s, v); err != nil {
+			return err
+		}
 	}
 
 	err := startDirMoves(ctx, s, dirMoves, rate) // This also tells the brokers where their new replicas belong.
 	if err == nil {
 		err = reassign(ctx, a, s, moves, rate)
 	}
-	if err == nil { // A broker that has restarted, or is of an older release, may have put a new replica elsewhere.
+	if err == nil { // A broker that has restarted may have put a new replica elsewhere.
 		err = startDirMoves(ctx, s, slices.DeleteFunc(slices.Clone(dirMoves), func(m dirMove) bool { return m.From != "" }), rate)
 	}
 	if err == nil {
 		err = awaitDirMoves(ctx, a, s, dirMoves)
-	}
-	return err
-}
-
-// throttleDirMoves sets the rate of the brokers that have moves, and returns the values to restore afterwards. A value is taken
-// to be left from an interrupted run, and is not restored, if it equals rate or if its broker is moving replicas already.
-func throttleDirMoves(ctx context.Context, s *remote.Session, v *clusterView, moves []dirMove, rate rateFlag) (map[int32]string, error) {
-	restore, brokers := map[int32]string{}, dirMoveBrokers(moves)
-	dirs := readDirView(ctx, s, brokers...)
-	for _, id := range v.liveBrokers() {
-		before := ""
-		err := eachConfig(ctx, s, kmsg.ConfigResourceTypeBroker, []string{fmt.Sprint(id)}, []string{dirMoveRate},
-			func(_ string, c kmsg.DescribeConfigsResponseResourceConfig) {
-				if c.Source == kmsg.ConfigSourceDynamicBrokerConfig {
-					before = base.Deref(c.Value)
-				}
-			})
-		if before == rate.String() || dirs.moving(id) {
-			restore[id], before = "", ""
-		}
-		if err == nil && slices.Contains(brokers, id) {
-			restore[id], err = before, configureBroker(ctx, s, id, dirMoveRate, rate.String())
-		}
-		if err != nil {
-			return restore, err
-		}
-	}
-	return restore, nil
-}
-
-// restoreDirMoveRates sets the rates of brokers, except of those whose moves still need the current one.
-func restoreDirMoveRates(ctx context.Context, s *remote.Session, rates map[int32]string) (err error) {
-	for id, rate := range rates {
-		if v := readDirView(ctx, s, id); v.silent[id] != nil {
-			err = cmp.Or(err, v.silent[id])
-		} else if !v.moving(id) {
-			err = cmp.Or(err, configureBroker(ctx, s, id, dirMoveRate, rate))
-		}
 	}
 	return err
 }
@@ -178,7 +139,7 @@ func awaitDirMoves(ctx context.Context, a *base.App, s *remote.Session, moves []
 	})
 }
 
-// cancelDirMoves cancels all moves between directories, removes their throttles, and returns how many there were.
+// cancelDirMoves cancels all moves between directories, and returns how many there were.
 func cancelDirMoves(ctx context.Context, s *remote.Session, v *clusterView) (int, error) {
 	var moves []dirMove
 	for name, r := range readDirView(ctx, s, v.liveBrokers()...).replicas {
@@ -186,12 +147,5 @@ func cancelDirMoves(ctx context.Context, s *remote.Session, v *clusterView) (int
 			moves = append(moves, dirMove{topicPartition: name.topicPartition, Broker: name.broker, To: r.dir.path})
 		}
 	}
-	err := startDirMoves(ctx, s, moves, 0)
-	if movesCarryRates(ctx, s, v) {
-		return len(moves), err
-	}
-	for _, id := range dirMoveBrokers(moves) {
-		err = cmp.Or(err, configureBroker(ctx, s, id, dirMoveRate, ""))
-	}
-	return len(moves), err
+	return len(moves), startDirMoves(ctx, s, moves, 0)
 }

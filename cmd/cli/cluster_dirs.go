@@ -96,7 +96,7 @@ func describeDirs(ctx context.Context, s *remote.Session, brokers []int32, tags 
 
 func (v *dirView) add(broker int32, in *kmsg.DescribeLogDirsResponseDir) {
 	load, ok := adminapi.Load[adminapi.DirectoryLoad](&in.UnknownTags)
-	if !ok { // An older broker. Its directories of equal size may share a file system, and their room must not count twice.
+	if !ok { // Apache Kafka. Its directories of equal size may share a file system, and their room must not count twice.
 		load = adminapi.DirectoryLoad{Device: uint64(in.TotalBytes), SpareBytes: in.UsableBytes}
 	}
 	dir := &dataDir{DirectoryLoad: load, broker: broker, path: in.Dir, failed: in.ErrorCode != 0, cordoned: in.IsCordoned,
@@ -165,16 +165,6 @@ func (v *dirView) find(broker int32, name string) (*dataDir, error) {
 		paths = append(paths, d.path)
 	}
 	return nil, cmp.Or(v.silent[broker], fmt.Errorf("node %d has no data directory %s; it has %s", broker, name, strings.Join(paths, ", ")))
-}
-
-// moving reports whether a broker is moving replicas between its directories.
-func (v *dirView) moving(broker int32) bool {
-	for name, r := range v.replicas {
-		if name.broker == broker && r.future != nil {
-			return true
-		}
-	}
-	return false
 }
 
 // checkUp fails unless a node that a user has named is running.

@@ -17,7 +17,6 @@ import (
 	"millrace/cmd/cli/remote"
 	"millrace/internal/escape"
 	"millrace/kafka/adminapi"
-	"millrace/meta/cluster"
 	"millrace/node"
 )
 
@@ -185,9 +184,6 @@ func awaitBackInService(ctx context.Context, a *base.App, s *remote.Session, id 
 func closeToHealing(ctx context.Context, a *base.App, s *remote.Session, v *clusterView, ids []int32) error {
 	ids = slices.DeleteFunc(ids, func(id int32) bool { return !v.up(id) || v.inMaintenance(id) })
 	if len(ids) == 0 || healingStatus(ctx, s) == nil {
-		return nil
-	}
-	if level, _ := readLevels(ctx, s, v); level < int16(cluster.LevelHealing) {
 		return nil
 	}
 

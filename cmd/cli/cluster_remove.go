@@ -103,7 +103,7 @@ func remove(ctx context.Context, a *base.App, s *remote.Session, r *removal) err
 		switch {
 		case err != nil || r.dryRun:
 			return err
-		case first || len(moves) > 0: // even without moves an earlier run may have left its throttle
+		case first || len(moves) > 0:
 			err = relocate(ctx, a, s, pl.clusterView, moves, pl.arrivals(), r.throttle)
 			if cancelled, ok := errors.AsType[*copiesCancelledError](err); ok && !refusing[cancelled.dir.name()] {
 				refusing[cancelled.dir.name()] = true

@@ -73,9 +73,9 @@ type nodeStatus struct {
 
 	Directories []repair.Report `json:"directories,omitempty"` // The scrubber and the damage of each data directory.
 
-	earlierRelease bool // The node is up, and reports no directories.
-	silentOnDirs   bool // The node is up, and the request for its directories has failed.
-	cordoned       bool // The node is up, and all its directories are cordoned.
+	describesDirs bool
+	silentOnDirs  bool // The node is up, and the request for its directories has failed.
+	cordoned      bool // The node is up, and all its directories are cordoned.
 }
 
 // The states of a partition that troubleFlags select.
@@ -362,8 +362,7 @@ func (c *clusterStatus) add(p partitionView, minISR int, tooFewRacks bool) {
 func (c *clusterStatus) health(v *clusterView) *diagnosis.Health {
 	h := &diagnosis.Health{
 		HasController: c.Controller >= 0, Voters: c.Voters,
-		Upgrading: slices.ContainsFunc(c.Nodes, func(n nodeStatus) bool { return n.earlierRelease }),
-		Offline:   c.Offline, Unserved: c.unserved, UnderMinISR: c.UnderMinISR, UnderReplicated: c.UnderReplicated,
+		Offline: c.Offline, Unserved: c.unserved, UnderMinISR: c.UnderMinISR, UnderReplicated: c.UnderReplicated,
 	}
 	if v.rackWarning() == "" { // A balance would make that warning come true.
 		h.TooFewRacks = c.TooFewRacks
@@ -377,7 +376,7 @@ func (c *clusterStatus) health(v *clusterView) *diagnosis.Health {
 			if r.Full {
 				node.Full = append(node.Full, r.Dir)
 			}
-			node.Damage = append(node.Damage, damageOf(r, h.Upgrading)...)
+			node.Damage = append(node.Damage, damageOf(r)...)
 		}
 		h.Nodes = append(h.Nodes, node)
 	}

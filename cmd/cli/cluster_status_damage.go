@@ -22,7 +22,7 @@ import (
 // damageShownMax limits the lines of advice about the damage of one directory.
 const damageShownMax = 5
 
-// addDirectories asks the nodes that are up about their scrubbers and their damage. Earlier releases report nothing.
+// addDirectories asks the nodes that are up about their scrubbers and their damage.
 func addDirectories(ctx context.Context, s *remote.Session, nodes []nodeStatus) {
 	requests, reports := map[int32]*kmsg.DescribeLogDirsRequest{}, map[int32][]repair.Report{}
 	answered, cordoned := map[int32]bool{}, map[int32]bool{}
@@ -46,7 +46,7 @@ func addDirectories(ctx context.Context, s *remote.Session, nodes []nodeStatus) 
 	})
 	for i := range nodes {
 		n := &nodes[i]
-		n.Directories, n.earlierRelease = reports[n.ID], answered[n.ID] && reports[n.ID] == nil
+		n.Directories, n.describesDirs = reports[n.ID], answered[n.ID]
 		_, responded := answered[n.ID]
 		n.silentOnDirs = n.State == "up" && !responded
 		n.cordoned = cordoned[n.ID]
@@ -54,12 +54,9 @@ func addDirectories(ctx context.Context, s *remote.Session, nodes []nodeStatus) 
 }
 
 // damageOf describes the first damage of a directory, and sums up the rest.
-func damageOf(r repair.Report, upgrading bool) (all []diagnosis.Damage) {
+func damageOf(r repair.Report) (all []diagnosis.Damage) {
 	shown := min(len(r.Damage), damageShownMax)
 	for _, d := range r.Damage[:shown] {
-		if upgrading && !d.Lost() {
-			d.Remedy = "go on with the upgrade, since nodes of an earlier release supply no copies"
-		}
 		all = append(all, diagnosis.Damage{Text: d.Advice(), Lost: d.Lost()})
 	}
 

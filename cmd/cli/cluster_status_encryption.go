@@ -50,7 +50,7 @@ func mayReadSettings(ctx context.Context, s *remote.Session) bool {
 }
 
 // plainNodes asks each node itself, since no other knows its static settings. A node that fails to answer counts as one without the
-// setting, like one of an older release.
+// setting.
 func plainNodes(ctx context.Context, s *remote.Session, nodes []nodeStatus) map[int32]bool {
 	requests := map[int32]*kmsg.DescribeConfigsRequest{}
 	for _, n := range nodes {

@@ -16,6 +16,14 @@ import (
 	"millrace/internal/escape"
 )
 
+// The configs of replication throttles (KIP-73).
+const (
+	leaderRate       = "leader.replication.throttled.rate"
+	followerRate     = "follower.replication.throttled.rate"
+	leaderReplicas   = "leader.replication.throttled.replicas"
+	followerReplicas = "follower.replication.throttled.replicas"
+)
+
 // laggard is a replica outside the ISR whose broker runs.
 type laggard struct {
 	replicaName
@@ -62,7 +70,7 @@ func throttleAdvice(ctx context.Context, s *remote.Session, side throttleSide, l
 	}
 	err := eachConfig(ctx, s, kmsg.ConfigResourceTypeTopic, slices.Sorted(maps.Keys(lists)), []string{side.replicas},
 		func(topic string, c kmsg.DescribeConfigsResponseResourceConfig) {
-			lists[topic] = throttledReplicas(base.Deref(c.Value))
+			lists[topic] = strings.Fields(strings.ReplaceAll(base.Deref(c.Value), ",", " "))
 		})
 	if err != nil {
 		return nil, err
@@ -71,7 +79,7 @@ func throttleAdvice(ctx context.Context, s *remote.Session, side throttleSide, l
 	listed := map[string][]laggard{} // by the broker whose rate applies
 	for _, l := range laggards {
 		list, broker := lists[l.Topic], side.broker(l)
-		if slices.Contains(list, "*") || slices.Contains(list, throttledReplica(l.Partition, broker)) {
+		if slices.Contains(list, "*") || slices.Contains(list, fmt.Sprintf("%d:%d", l.Partition, broker)) {
 			listed[fmt.Sprint(broker)] = append(listed[fmt.Sprint(broker)], l)
 		}
 	}

@@ -76,7 +76,7 @@ that change with the level; --dry-run shows them beforehand.`,
 			})
 		},
 	}
-	flags.AddLocal(cmd) // Logins are impossible until the feature level supports users.
+	flags.AddLocal(cmd)
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only check whether the level can be raised")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd

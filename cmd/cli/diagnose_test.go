@@ -28,7 +28,7 @@ func TestDiagnose(t *testing.T) {
 	f("", exitDone, "Limited.\n\n1. By \\x1b[2J.\n   Raise it.\n       millrace quota\n")
 	f("", exitDone, "2.00 ms   50 %")
 	f("--json", exitDone, `"quota"`)
-	f("--seconds 6", exitFailed, "newer than 0.6.0")
+	f("--seconds 6", exitFailed, "offers no diagnosis")
 	f("--seconds 61", exitUsage, "1 to 60")
 }
 

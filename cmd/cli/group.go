@@ -74,7 +74,7 @@ func explainGroup(group string, err error) error {
 	case errors.Is(err, kerr.GroupMaxSizeReached):
 		hint = "the group has too many members, or millrace.groups.bytes.max is used up; the coordinator's log says which"
 	case errors.Is(err, kerr.UnsupportedVersion):
-		hint = "the broker does not support this, or not at its feature level (`millrace cluster status`)"
+		hint = "the broker does not support this"
 	}
 	if hint == "" {
 		return fmt.Errorf("group %s: %w", group, err)

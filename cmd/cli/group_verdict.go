@@ -23,7 +23,7 @@ const (
 )
 
 // fetchVerdicts asks a coordinator for the reports of its groups, by id. It leaves out the groups that have none, which are all on
-// Apache Kafka and on earlier releases. A verdict only adds to what a command shows, so a failure to get one is no error.
+// Apache Kafka. A verdict only adds to what a command shows, so a failure to get one is no error.
 func fetchVerdicts(ctx context.Context, adm *remote.Session, coordinator int32, ids []string, detailed bool) map[string]progress.Report {
 	reports := map[string]progress.Report{}
 	for some := range slices.Chunk(ids, verdictsInRequest) {

@@ -21,7 +21,7 @@ func awaitVerified(ctx context.Context, a *base.App, s *remote.Session, node int
 		}
 		nodes := []nodeStatus{{ID: node, State: "up"}}
 		addDirectories(ctx, s, nodes)
-		if nodes[0].Directories == nil && !nodes[0].earlierRelease {
+		if !nodes[0].describesDirs {
 			return fmt.Sprintf("waiting for node %d to answer", node), false, nil
 		}
 		if line := verifying(node, dir, nodes[0].Directories); line != "" {

@@ -172,14 +172,11 @@ func (f *topFlags) look(ctx context.Context) (*busiest, error) {
 	if !out.Overview.Limited {
 		recent := "history?after=" + strconv.FormatInt(time.Now().Add(-10*time.Second).UnixMilli(), 10)
 		asks[recent] = &history
-		// A broker of an earlier release has none of these, and other faults show below.
-		_ = f.Ask(ctx, "traffic?by="+f.by+"&sort="+f.sort+"&"+rows, &out.Traffic)
-		_ = f.Ask(ctx, "old-clients?"+rows, &out.OldClients)
+		asks["traffic?by="+f.by+"&sort="+f.sort+"&"+rows] = &out.Traffic
+		asks["old-clients?"+rows] = &out.OldClients
+		asks["clients?sort=processing&"+rows] = &clients
 		if len(out.Overview.Brokers) > 1 && f.Ask(ctx, recent+"&scope=cluster", &history) == nil {
 			out.ClusterFigures = latest(&history)
-		}
-		if f.Ask(ctx, "clients?sort=processing&"+rows, &clients) != nil {
-			asks["clients?sort=rate&"+rows] = &clients
 		}
 		if len(out.Overview.Brokers) > 1 {
 			asks["cluster"] = &out.Cluster
@@ -205,7 +202,7 @@ func (f *topFlags) look(ctx context.Context) (*busiest, error) {
 // troubledFirst puts the groups that are in trouble before the busiest, since one that is stuck has no rate at all.
 func (f *topFlags) troubledFirst(ctx context.Context, busiest []admin.GroupRow) []admin.GroupRow {
 	var worst admin.List[admin.GroupRow]
-	_ = f.Ask(ctx, "groups?sort=verdict&limit="+strconv.Itoa(f.rows), &worst) // An earlier release has no verdicts.
+	_ = f.Ask(ctx, "groups?sort=verdict&limit="+strconv.Itoa(f.rows), &worst) // On a failure the busiest are shown.
 	rows := slices.DeleteFunc(worst.Rows, func(g admin.GroupRow) bool { return !g.Trouble })
 	if len(rows) == 0 {
 		return busiest

@@ -93,7 +93,7 @@ func explainTransaction(id string, err error) error {
 		hint = "there is no such transactional id; see `millrace transaction list`"
 	case strings.Contains(err.Error(), kerr.TransactionalIDAuthorizationFailed.Message): // kadm does not always wrap the code
 		err = kerr.TransactionalIDAuthorizationFailed
-		hint = "either the data is from an earlier release and needs `millrace cluster upgrade`, or " + base.RightHint
+		hint = base.RightHint
 	case errors.Is(err, kerr.CoordinatorNotAvailable), errors.Is(err, kerr.NotCoordinator), errors.Is(err, kerr.CoordinatorLoadInProgress):
 		hint = "the transaction coordinator is not ready; try again"
 	default:

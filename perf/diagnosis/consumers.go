@@ -47,7 +47,7 @@ func (a *analysis) troubledGroups(causes ...Cause) (found []Finding) {
 // noteUndecidedGroup names a group that looks wrong, but has no verdict yet, or says that all verdicts are missing.
 func (a *analysis) noteUndecidedGroup() {
 	if a.sample.GroupsMissing {
-		a.note("Consumer groups were not looked at: their coordinator does not answer, or runs an earlier release.")
+		a.note("Consumer groups were not looked at: their coordinator does not answer.")
 	}
 	i := slices.IndexFunc(a.sample.Groups, func(g Group) bool { return g.Undecided && !a.isHeld(&g) })
 	if i < 0 {

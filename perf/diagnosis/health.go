@@ -52,8 +52,6 @@ type Health struct {
 	HasController bool
 	Voters        []int32
 	Nodes         []NodeHealth
-	// Upgrading is set while some node runs a release that supplies no copies for a repair.
-	Upgrading bool
 
 	// These count partitions. Unserved is the part of Offline whose leaders cannot open their logs.
 	Offline, Unserved, UnderMinISR, UnderReplicated, TooFewRacks int
@@ -98,9 +96,9 @@ func (h *Health) Conditions() Conditions {
 
 	for _, n := range h.Nodes {
 		all.addDisks(n)
-		all.addDamage(n, h.Upgrading)
+		all.addDamage(n)
 	}
-	all.addCount(Damaged, !h.Upgrading, h.Corrupt, "partitions with corruption that is not repaired yet",
+	all.addCount(Damaged, true, h.Corrupt, "partitions with corruption that is not repaired yet",
 		"`millrace cluster status` names them.")
 	all.addCount(RecordsLost, false, h.LostRecords, "partitions with lost records", "`millrace cluster status` names them.")
 	if h.TooFewRacks > 0 {
@@ -193,11 +191,11 @@ func (all *Conditions) addDisks(n NodeHealth) {
 }
 
 // addDamage blocks while damage may yet be repaired, since a node that is stopped now may have the only copy. Lost records would
-// block every rolling restart. So would damage beside nodes of an earlier release, which supply copies only once they are upgraded.
-func (all *Conditions) addDamage(n NodeHealth, upgrading bool) {
+// block every rolling restart.
+func (all *Conditions) addDamage(n NodeHealth) {
 	for _, d := range n.Damage {
 		c := Condition{
-			Kind: Damaged, Nodes: []int32{n.ID}, BlocksRestart: !d.Lost && !upgrading,
+			Kind: Damaged, Nodes: []int32{n.ID}, BlocksRestart: !d.Lost,
 			Subject: fmt.Sprintf("node %d has damaged records", n.ID),
 			Text:    fmt.Sprintf("Node %d: %s.", n.ID, escape.Text(d.Text)),
 		}

@@ -27,7 +27,6 @@ func TestWhatBlocksARestart(t *testing.T) {
 	f(Health{}, NodeHealth{State: "fenced", Faults: []string{"its disk hangs"}}, NodeFault)
 	f(Health{}, NodeHealth{State: "up", Damage: []Damage{{}}}, Damaged)
 	f(Health{Corrupt: 1}, up, Damaged)
-	f(Health{Upgrading: true}, NodeHealth{State: "up", Damage: []Damage{{}}})
 	f(Health{TooFewRacks: 1, LostRecords: 1}, NodeHealth{State: "up", Full: []string{"/data"}, Damage: []Damage{{Lost: true}}})
 }
 

@@ -51,7 +51,7 @@ func processing(nodes []*Node) ranking {
 	return r
 }
 
-// blameWork names the client that causes the most work on some nodes. Earlier releases measure only bytes.
+// blameWork names the client that causes the most work on some nodes. If no time was measured, it goes by bytes.
 func blameWork(nodes []*Node) string {
 	if r := processing(nodes); len(r) > 0 {
 		return r.blame("the processing time")

@@ -53,25 +53,6 @@ func Abandoned() []os.Signal {
 	return []os.Signal{syscall.SIGHUP, syscall.SIGPIPE}
 }
 
-// PostponeHangup lets the process survive a closed terminal or output pipe until resume is called. A hangup then takes effect.
-func PostponeHangup() (resume func()) {
-	if sys.Simulated {
-		return func() {}
-	}
-	pipes, hangups := make(chan os.Signal, 1), make(chan os.Signal, 1)
-	signal.Notify(pipes, syscall.SIGPIPE)
-	if !signal.Ignored(syscall.SIGHUP) {
-		signal.Notify(hangups, syscall.SIGHUP)
-	}
-	return func() {
-		signal.Stop(pipes)
-		signal.Stop(hangups)
-		if len(hangups) > 0 {
-			_ = syscall.Kill(os.Getpid(), syscall.SIGHUP) // A process may always signal itself.
-		}
-	}
-}
-
 // unread reports whether any of the outputs is a pipe or socket whose reader has gone.
 func unread(outputs ...*os.File) bool {
 	return slices.ContainsFunc(outputs, func(f *os.File) bool {

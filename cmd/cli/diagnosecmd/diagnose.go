@@ -83,7 +83,7 @@ func Watch(ctx context.Context, c *remote.AdminClient, seconds int) (answer admi
 	patient.Timeout += time.Duration(seconds) * time.Second
 	err = patient.Ask(ctx, fmt.Sprint("diagnosis?seconds=", seconds), &answer)
 	if errors.As(err, new(remote.NotFoundError)) {
-		err = fmt.Errorf("%s offers no diagnosis: --admin must be the admin endpoint of a millrace newer than 0.6.0", c.Address)
+		err = fmt.Errorf("%s offers no diagnosis: --admin must be the admin endpoint of a millrace broker", c.Address)
 	}
 	return answer, err
 }

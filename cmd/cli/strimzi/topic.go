@@ -38,7 +38,7 @@ func (d *Declared) readTopic(name, f field) {
 }
 
 // DropObsolete removes the configs for old record formats that a broker's refusal calls unknown, and returns a warning for each.
-// Kafka 4 has removed them (KIP-724), and millrace takes them only from feature level 13.
+// Kafka 4 has removed them (KIP-724).
 func (d *Declared) DropObsolete(refusal string) (warnings []Note) {
 	for _, name := range []string{"message.format.version", "message.downconversion.enable"} {
 		item := Item{Type: Config, Name: name}
