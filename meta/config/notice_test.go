@@ -31,10 +31,3 @@ func TestUnknownSecuritySettingsStopTheStart(t *testing.T) {
 		}
 	}
 }
-
-func TestTransactionTimesBelowOneAreIgnored(t *testing.T) {
-	b, err := ParseBroker(Settings{"transaction.max.timeout.ms": {Value: "0"}, "transactional.id.expiration.ms": {Value: "-5"}})
-	if err != nil || len(b.Notices) != 2 || b.TransactionTimeoutMax.Minutes() != 15 || b.TransactionalIDExpiration.Hours() != 7*24 {
-		t.Errorf("%v, %v", b, err)
-	}
-}

@@ -17,32 +17,11 @@ import (
 // name.
 func ParseBroker(settings Settings) (*Broker, error) { return parseBroker(settings, false /* member */) }
 
-// parseBroker parses again for as long as waive can drop a faulty setting that earlier releases ignored. member makes the broker a
-// cluster's node even without peer addresses.
+// parseBroker is ParseBroker, but member makes the broker a cluster's node even without peer addresses.
 func parseBroker(settings Settings, member bool) (*Broker, error) {
-	waived := map[string]string{}
-	for {
-		b, faults := parseWithout(settings, waived, member)
-		if len(faults) == 0 {
-			return b, nil
-		}
-		if !waive(waived, settings, faults) {
-			return nil, join(faults)
-		}
-	}
-}
-
-// parseWithout parses the settings except the waived ones, for each of which it adds a notice with the reason. The Broker is valid
-// only if there are no faults.
-func parseWithout(settings Settings, waived map[string]string, member bool) (*Broker, []error) {
 	p := &brokerParser{settings: Settings{}, values: map[string]Parsed{}, bad: map[string]bool{}}
 	maps.Copy(p.settings, settings)
 	for _, name := range slices.Sorted(maps.Keys(settings)) {
-		if reason, ok := waived[name]; ok {
-			p.notice(name, "ignored: "+reason)
-			delete(p.settings, name)
-			continue
-		}
 		p.adapt(name)
 		if s, kept := p.settings[name]; kept {
 			p.check(name, s)
@@ -64,7 +43,10 @@ func parseWithout(settings Settings, waived map[string]string, member bool) (*Br
 	resolver := NewResolver(b, nil, nil)
 	b.Topic = resolver.Topic(nil)
 	b.Upkeep = resolver.Upkeep()
-	return b, p.faults
+	if len(p.faults) > 0 {
+		return nil, join(p.faults)
+	}
+	return b, nil
 }
 
 type brokerParser struct {

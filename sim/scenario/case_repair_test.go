@@ -12,7 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"millrace/cmd/broker"
+	"millrace/cmd/offline"
 	"millrace/engine/model"
 	bt "millrace/test/brokertest"
 	"millrace/test/lab"
@@ -402,7 +402,9 @@ func TestV78ScrubberNamesDamagedTablesAndTheirRemedyWorks(t *testing.T) {
 			n.Stop(s.T)
 			s.Check(n.Disk().Rename(dir, n.DataDir+"/../"+store+".away"))
 			if store == "meta" {
-				s.Check(bt.RunOn(n.Host(), func() error { return broker.Repair(s.T.Context(), n.DataDir, n.Disk(), true, func(string) {}) }))
+				s.Check(bt.RunOn(n.Host(), func() error {
+					return offline.Repair(s.T.Context(), n.DataDir, n.Disk(), true, func(string) {})
+				}))
 			}
 			n.Restart(s.T)
 			s.awaitDamageAlert(n, false)

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"millrace/cmd/broker"
+	"millrace/cmd/offline"
 	"millrace/diskio/disktest"
 	"millrace/engine/indexstore"
 	"millrace/engine/ondisk"
@@ -104,7 +104,7 @@ func (s *simulation) repairIfRefused(n *bt.Node) {
 	s.Await("the damaged node is ready or refuses", func() bool { return n.Ready() || !n.Alive() })
 	if !n.Alive() && strings.Contains(lastLine(n), "--repair") {
 		s.Check(bt.RunOn(n.Host(), func() error {
-			return broker.Repair(s.T.Context(), n.DataDir, n.Disk(), true, func(line string) { bt.Note("repair: %s", line) })
+			return offline.Repair(s.T.Context(), n.DataDir, n.Disk(), true, func(line string) { bt.Note("repair: %s", line) })
 		}))
 		n.Spawn(s.T)
 	}

@@ -12,7 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"millrace/cmd/broker"
+	"millrace/cmd/offline"
 	"millrace/diskio/disktest"
 	"millrace/sim/complaint"
 	"millrace/sim/kernel"
@@ -121,7 +121,7 @@ func (s *simulation) repairState(n *bt.Node) {
 		}
 	}
 	s.Check(bt.RunOn(n.Host(), func() error {
-		return broker.Repair(s.T.Context(), n.DataDir, n.Disk(), true, func(line string) { bt.Note("repair: %s", line) })
+		return offline.Repair(s.T.Context(), n.DataDir, n.Disk(), true, func(line string) { bt.Note("repair: %s", line) })
 	}))
 }
 

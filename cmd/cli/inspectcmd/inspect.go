@@ -14,13 +14,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"millrace/admin/recordjson"
-	"millrace/cmd/broker"
 	"millrace/cmd/cli/base"
 	"millrace/cmd/offline"
 	"millrace/diskio"
 	"millrace/engine/inspect"
 	"millrace/engine/model"
 	"millrace/internal/escape"
+	"millrace/node/datadir"
 )
 
 // inspectFlags are the options of inspect.
@@ -96,7 +96,7 @@ func runInspect(a *base.App, f *inspectFlags) error {
 	out := bufio.NewWriterSize(a.Out, 1<<16)
 	i := &inspection{flags: f, out: out, encoder: json.NewEncoder(escape.JSON(out))}
 	i.encoder.SetEscapeHTML(false)
-	role, unknown := broker.RoleOf(f.dir)
+	role, unknown := datadir.RoleOf(f.dir)
 	if unknown == nil {
 		err = i.directory(role)
 	}
@@ -189,7 +189,7 @@ func (i *inspection) print(object any, format string, args ...any) error {
 }
 
 // directory prints the role of the inspected directory among its broker's data directories.
-func (i *inspection) directory(r broker.Role) error {
+func (i *inspection) directory(r datadir.Role) error {
 	object := struct {
 		Type    string   `json:"type"`
 		Path    string   `json:"path"`
