@@ -20,6 +20,8 @@ func TestTop(t *testing.T) {
 			`"records_in_per_second":12.4,"bytes_growth_per_second":null}]}`,
 		"/api/clients": `{"rows":[{"id":"\u001b[31mred\n","connections":1,"produced_bytes_per_second":1500}]}`,
 		"/api/groups":  `{"rows":[{"id":"g\u202e","state":"Stable","members":1,"lag":9,"lag_growth_per_second":-3}]}`,
+
+		"/api/traffic": `{}`, "/api/old-clients": `{}`,
 	}
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Authorization") != "Bearer a token of some length" {
