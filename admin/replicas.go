@@ -38,7 +38,8 @@ func (v *view) ownReplicas(r partitionRange) map[int32]replicaFigures {
 			s := v.Log(shard).State()
 			own[id.Partition] = replicaFigures{
 				LogStart: s.LogStart, HighWatermark: s.HighWatermark, LastStable: s.LastStable, LogEnd: s.LogEnd,
-				Bytes: shard.Reader().DiskBytes(), Damaged: s.Quarantined, Followers: census.FollowerLags(v.Node, id), Tier: v.TierReport(id),
+				Bytes: shard.Reader().DiskBytes(), Damaged: s.Quarantined,
+				Followers: census.FollowerLags(v.Node, id), Tier: v.TierReport(id),
 			}
 		}
 	}

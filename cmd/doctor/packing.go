@@ -32,7 +32,9 @@ func Packing(dataDirs []string, configOf func(topic string) *topicconfig.Topic) 
 			var shard struct{ Topic string }
 			text, err := os.ReadFile(filepath.Join(dir, e.Name(), ondisk.ShardFileName))
 			if err == nil && json.Unmarshal(text, &shard) == nil && cluster.CheckTopicName(shard.Topic) == nil {
-				logs = append(logs, footprint.Log{FS: diskio.Plain(), DataDir: dir, ID: id, Topic: shard.Topic, Config: configOf(shard.Topic)})
+				logs = append(logs, footprint.Log{
+					FS: diskio.Plain(), DataDir: dir, ID: id, Topic: shard.Topic, Config: configOf(shard.Topic),
+				})
 			}
 		}
 	}

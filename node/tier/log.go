@@ -60,7 +60,10 @@ func (l Log) Remote(offset int64) bool {
 // StoreFails reports whether this node's reads from the store have failed lately, or those of this log are overdue, so that
 // ErrLoading may last.
 func (l Log) StoreFails() bool {
-	return l.tiers != nil && (l.tiers.objects.failure() != nil || l.tiers.cache.Overdue(logKey{l.Shard, l.Shard.State().LeaderEpoch}.cached()))
+	if l.tiers == nil {
+		return false
+	}
+	return l.tiers.objects.failure() != nil || l.tiers.cache.Overdue(logKey{l.Shard, l.Shard.State().LeaderEpoch}.cached())
 }
 
 // Read leases bytes like engine.Reader.Read, but they are always resident in memory. Unless block is set, it fails with engine.ErrNeedsLoad

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"millrace/engine/ondisk"
 	"millrace/objstore/objstoretest"
 	bt "millrace/test/brokertest"
 )
@@ -39,4 +40,28 @@ func TestRepairedSegmentIsEvictedWhileUploadsAreStopped(t *testing.T) {
 	r.mustAlter(evictAll)
 	r.awaitEvictedOn(replicas)
 	r.wantLog(0, end)
+}
+
+// Such a segment counts as compacted, so the log must be compared with the store first.
+func TestSegmentThatAnEarlierReleaseRewroteIsEvictedWhileUploadsAreStopped(t *testing.T) {
+	f := start(t, objstoretest.NewS3).with(1)
+	end := f.fillObjects(2, 1000)
+	f.mustAlter(copyOff)
+
+	f.restart(func(t testing.TB) {
+		f.broker.Stop(t)
+		first := slices.Min(f.segments(""))
+		b, err := os.ReadFile(first)
+		bt.Want(f.T, "read", err, nil)
+		var h ondisk.SegmentHeader
+		bt.Want(f.T, "parse", h.Parse(b), nil)
+		h.Generation++
+		h.Put(b)
+		bt.Want(f.T, "write", os.WriteFile(filepath.Join(filepath.Dir(first), ondisk.SegmentFileName(h.Number, h.Generation)), b, 0o644), nil)
+		bt.Want(f.T, "remove", os.Remove(first), nil) // The start then rebuilds its record of the segments.
+	})
+
+	f.mustAlter(evictAll)
+	f.awaitEvicted()
+	f.wantLog(0, end)
 }
