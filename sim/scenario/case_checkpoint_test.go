@@ -53,6 +53,7 @@ func TestCheckpointReplacesAShardFileThatIsTorn(t *testing.T) {
 func TestCheckpointWritesOnlyTheSegmentsThatHaveChanged(t *testing.T) {
 	const segments = 300
 	exactly(t, 1, func(e *exact) {
+		e.fixFiles()
 		e.begin()
 		topic := e.newTopic(1, smallSegments)
 		indexBytesFor := func(records int) float64 {

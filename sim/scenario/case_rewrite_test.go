@@ -11,6 +11,13 @@ import (
 	bt "millrace/test/brokertest"
 )
 
+// fixFiles exempts a script from -rewrite, because it names a file, or counts what a rewrite adds to: operations, space or allocations.
+func (s *simulation) fixFiles() {
+	for _, n := range s.Nodes {
+		n.FixedFiles = true
+	}
+}
+
 // A power cut may come at any step of a rewrite. The flag -rewrite does the rewrites beside all other scripts and the seeds.
 func TestClientsDoNotNoticeRewrittenSegments(t *testing.T) {
 	const rounds, records = 12, 7

@@ -255,6 +255,7 @@ func (s *simulation) readsAll(p lab.Partition) {
 
 func TestV07UploadedSegmentsMakeRoomOldestFirst(t *testing.T) {
 	simulate(t, nodes(3), func(s *simulation) {
+		s.fixFiles()
 		s.useBucket()
 		s.Set("millrace.tier.upload.interval.ms", "1000")
 		s.StartAll()
