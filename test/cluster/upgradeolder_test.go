@@ -102,7 +102,7 @@ func TestN62OlderLevelUnderTheLastRelease(t *testing.T) {
 		o.awaitOutput("cluster status --json", `"healthy": true`)
 		verify()
 	})
-	t.Run("as a whole, and back", func(t *testing.T) {
+	t.Run("as a whole and back", func(t *testing.T) {
 		o, verify := unfinished(t)
 		for _, program := range []string{"", released} {
 			o.restartAs(program, o.Nodes...)
