@@ -24,9 +24,12 @@ func TestN62KillDuringTheRaiseToTheFloorLosesNothing(t *testing.T) {
 	start := func(disk *disktest.Disk) (content map[string]any, raised bool) {
 		log := &logBuffer{}
 		b, err := openSimulated(settings, disk, newPowerSink(), slog.New(slog.NewTextHandler(log, nil)))
+		if err != nil {
+			t.Fatal(err)
+		}
 		defer b.Close(context.Background())
-		if level := b.machine.Image().Level; err != nil || level != cluster.LevelFloor {
-			t.Fatalf("the start reached level %d: %v", level, err)
+		if level := b.machine.Image().Level; level != cluster.LevelFloor {
+			t.Fatalf("the start reached level %d", level)
 		}
 		return contentOfBroker(t, b), strings.Contains(log.String(), "feature level raised")
 	}
