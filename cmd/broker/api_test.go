@@ -2,6 +2,7 @@ package broker
 
 import (
 	"go/ast"
+	"go/build"
 	"go/parser"
 	"go/token"
 	"os/exec"
@@ -36,7 +37,7 @@ func TestExportedNamesAreTheReleasedOnes(t *testing.T) {
 func exportedNames(t *testing.T) (names []string) {
 	paths, _ := filepath.Glob("*.go")
 	for _, path := range paths {
-		if strings.HasSuffix(path, "_test.go") {
+		if built, _ := build.Default.MatchFile(".", path); !built || strings.HasSuffix(path, "_test.go") {
 			continue
 		}
 		file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.SkipObjectResolution)

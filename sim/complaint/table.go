@@ -199,5 +199,4 @@ var kinds = []kind{
 	{message: "slow client", anywhere: clients},
 	{message: "very many idempotent producers", anywhere: flood},
 	{message: "producer states in use were evicted", anywhere: flood},
-	{message: "a transactional producer was refused", anywhere: clients},
 }
