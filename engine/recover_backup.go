@@ -1,8 +1,10 @@
 package engine
 
 import (
+	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 
 	"millrace/diskio"
 	"millrace/engine/ondisk"
@@ -89,7 +91,7 @@ func (r *shardRecovery) measure(file io.ReaderAt, size int64, m *ondisk.SegmentM
 	return true, nil
 }
 
-// recordBackup durably replaces the entry of old in the index store by m, and returns the segment that it describes.
+// recordBackup durably replaces the entry of old in the index store by m, and removes its file. It returns the segment that m describes.
 func (r *shardRecovery) recordBackup(old *segment, path string, m *ondisk.SegmentMeta) (*segment, error) {
 	sh := r.shard
 	size, err := ondisk.StatSegment(sh.store.fs, path)
@@ -105,6 +107,14 @@ func (r *shardRecovery) recordBackup(old *segment, path string, m *ondisk.Segmen
 	b.DeleteIndex(s.id(), 0 /* from */)
 	if err := sh.store.index.Commit(b, true /* sync */); err != nil {
 		return nil, err
+	}
+
+	// A rebuild of the index store would choose the highest generation.
+	if err := sh.store.fs.Remove(old.path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("remove segment %s: %w", old.path, err)
+	}
+	if err := sh.store.syncDir(sh.dir); err != nil {
+		return nil, fmt.Errorf("sync directory %s: %w", sh.dir, err)
 	}
 
 	*r.metas[s.number] = *m

@@ -106,6 +106,7 @@ func (r *shardRecovery) choose(files []segmentFile) error {
 	recorded := r.metas[number]
 
 	var chosen *segment
+	var current string
 	for _, f := range files {
 		if recorded != nil && f.generation != recorded.Generation {
 			continue
@@ -113,6 +114,7 @@ func (r *shardRecovery) choose(files []segmentFile) error {
 		s, err := r.adopt(f)
 		if s != nil && recorded != nil {
 			s, err = r.preferBackup(s, files)
+			current = f.path // It is either chosen, or replaced and gone.
 		}
 		if err != nil {
 			return err
@@ -126,7 +128,7 @@ func (r *shardRecovery) choose(files []segmentFile) error {
 	}
 
 	for _, f := range files {
-		if chosen == nil || f.path == chosen.path {
+		if chosen == nil || f.path == chosen.path || f.path == current {
 			continue
 		}
 		if chosen.markedAsGap() && f.generation < chosen.generation {

@@ -90,9 +90,13 @@ func TestBackupReplacesARewrittenSegmentUnlessThatIsCompacted(t *testing.T) {
 			r.must(r.RewriteSegment(0))
 		}
 
+		rewritten := r.list.Load().segments[0].path
 		r.flip(2, inRecords)
 		r.must(ondisk.ReplaceFile(r.disk, first.path, backup, true))
 		r.restart(disktest.CrashKeep)
+		if _, err := r.disk.Crash(disktest.CrashDrop).Size(rewritten); (err == nil) != compacted {
+			t.Fatalf("compacted: %t, and after a power cut the rewritten file has the error %v", compacted, err)
+		}
 		if used := r.list.Load().segments[0].path == first.path; used == compacted {
 			t.Fatalf("compacted: %t, and the backup is used: %t", compacted, used)
 		}
