@@ -29,9 +29,9 @@ func (r *rateFlag) Set(text string) error {
 
 // checkThrottle refuses a throttle that the brokers would ignore. It travels with each move in a tagged field, so that both end together.
 func checkThrottle(ctx context.Context, s *remote.Session, v *clusterView) error {
-	if level, _ := readLevels(ctx, s, v); level < int16(cluster.LevelFloor) {
+	if level, _ := readLevels(ctx, s, v); level < int16(cluster.LevelMoveRate) {
 		return fmt.Errorf("--throttle needs a millrace cluster at feature level %d or above, and this one reports %d: "+
-			"upgrade it or, on Apache Kafka, use kafka-reassign-partitions.sh", cluster.LevelFloor, level)
+			"upgrade it or, on Apache Kafka, use kafka-reassign-partitions.sh", cluster.LevelMoveRate, level)
 	}
 	return nil
 }
