@@ -41,8 +41,7 @@ type file struct {
 	probe           sync.Once
 	uninterruptible bool // see syncOnce
 
-	direct        bool // O_DIRECT is set
-	directRefused bool // O_DIRECT does not work for this file; see WriteThrough
+	direct bool // O_DIRECT is set
 }
 
 // Descriptor implements File.

@@ -21,8 +21,7 @@ type lane struct {
 	ops      []SyncOp
 	inFlight int
 	batch    uint32
-	broken   bool       // the ring failed and must not be used again
-	iovec    unix.Iovec // of writeThrough
+	broken   bool // the ring failed and must not be used again
 }
 
 func newLane(r *ring) *lane { return &lane{ring: r} }

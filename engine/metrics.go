@@ -39,8 +39,7 @@ type Metrics struct {
 	SyncDuration      Histogram    // microseconds per batch of fsyncs
 	JournalEntries    perf.Counter // each stands in for an fsync of a segment
 	JournalSyncs      atomic.Int64
-	JournalRingBytes  perf.Counter // bytes written to the journal through io_uring, with zeros and repeated blocks
-	JournalPlainBytes perf.Counter // bytes written to the journal by ordinary system calls
+	JournalBytes      perf.Counter // bytes written to the journal, with zeros and repeated blocks
 	JournalSize       atomic.Int64 // gauge: bytes in journal files
 	SpaceLow          atomic.Int64 // 1 while appends are refused for lack of disk space
 	SegmentsOpen      atomic.Int64 // gauge: open segment files
