@@ -101,6 +101,11 @@ func overload() (all []line) {
 			less("a light producer's p50, ms", "The light producer's p50, ms"),
 			less("a light producer's p99, ms", "Its p99, ms"))...)
 	}
+	for _, class := range []string{"20 quiet producers of 1 KB", "1,000 senders of 4 KB", "200 jobs that connect for 100 KB",
+		"20 senders of 900 KB", "8 senders of 3 MB in zstd"} {
+		all = append(all, lines(of("mixed load", "Five kinds of producers saturate one leader"),
+			less(class+", longest wait, ms", "Longest wait of "+class+", ms"))...)
+	}
 	return append(all, lines(of("10 consumers catch up", "10 consumers catch up beside steady producers"),
 		more("MB/s", "The consumers' MB/s"),
 		more("the producers reached of their rate, %", "Share of the producers' rate, %"))...)
