@@ -556,6 +556,7 @@ func TestN181FullDiskGetsItsReplicasBackOnceItIsFreed(t *testing.T) {
 		leaveRoom(-4<<20, full)
 		m.AwaitRedundancy(full)
 		s.awaitInStatus("It will fill node 4 again once")
+		time.Sleep(healingDelay) // The controller records its refills only at intervals.
 
 		if controller := s.Controller(s.T, full); controller != full {
 			controller.Stop(s.T)
