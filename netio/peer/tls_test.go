@@ -208,7 +208,7 @@ func TestPlainReplicationStillNeedsTheSecret(t *testing.T) {
 }
 
 func TestAlteredIntroductionCannotTurnTLSOff(t *testing.T) {
-	const options = len(magic) + 3 + challengeBytes + prefixBytes + introductionBytesMin - sha256.Size // its position in the stream
+	const options = len(magic) + 3 + challengeBytes + prefixBytes + introductionBytesMin - sha256.Size - 1 // its position in the stream
 	position := 0
 	acceptor := startPlain(t, tappedListener{listen(t), func(b []byte) {
 		if at := options - position; at >= 0 && at < len(b) {
