@@ -43,6 +43,10 @@ func (s *simulation) scratchTopicWith(configs map[string]string, name string, re
 	if metadata == nil || metadata.Topics[0].ErrorCode != 0 {
 		return topic, false
 	}
+	// A topic that begins with one replica in sync stays offline if that one's disk is wiped, whatever its minimum is.
+	if configs["min.insync.replicas"] == "2" && len(metadata.Topics[0].Partitions[0].ISR) < min(2, len(replicas)) {
+		return topic, false
+	}
 	return bt.Topic{Name: name, ID: metadata.Topics[0].TopicID}, true
 }
 
