@@ -30,7 +30,7 @@ type Progress struct {
 	cleaned     int64         // how far it has compacted
 	target      int64         // the leader's log end at targetAt
 	targetAt    time.Duration // what CaughtUp becomes once it reaches target
-	reached     bool          // its last pull reached the target, so all that it lacks was written lately
+	reached     bool          // its last pull reached the target
 	near        bool          // it reached the last target within joinLag
 	joining     bool          // outside the ISR, but the high watermark waits for it
 	joinBegan   time.Duration // when joining was last set
