@@ -142,7 +142,7 @@ func (f *Footer) append(dst []byte) []byte {
 		dst = binary.AppendVarint(dst, c.Size)
 		dst = binary.AppendVarint(dst, c.Bytes)
 		dst = binary.AppendVarint(dst, c.MaxTimestamp)
-		dst = fields.AppendBool(dst, c.Compressed)
+		dst = append(dst, byte(c.Method))
 	}
 
 	dst = binary.AppendVarint(dst, f.Producers.Size)
@@ -235,10 +235,10 @@ func (f *Footer) readChunks(r *fields.Reader) {
 		c.Size = r.Varint()
 		c.Bytes = r.Varint()
 		c.MaxTimestamp = r.Varint()
-		c.Compressed = r.Bool()
+		c.Method = chunkformat.Method(r.Byte())
 
-		badSize := c.Size < 1 || c.Size > c.Bytes || c.Bytes > math.MaxInt32 || (!c.Compressed && c.Size != c.Bytes)
-		if c.Base < 0 || c.End <= c.Base || badSize {
+		badSize := c.Size < 1 || c.Size > c.Bytes || c.Bytes > math.MaxInt32 || (c.Method == chunkformat.Plain && c.Size != c.Bytes)
+		if c.Base < 0 || c.End <= c.Base || c.Method > chunkformat.Streams || badSize {
 			r.Fail(fmt.Errorf("chunk %d: %w", i, model.ErrMalformed))
 		}
 

@@ -97,7 +97,7 @@ func TestGoldenObjects(t *testing.T) {
 		text, _ := os.ReadFile(name)
 		golden, _ := hex.DecodeString(strings.ReplaceAll(string(text), "\n", ""))
 		f, chunks, err := read(golden, want.ID)
-		if err != nil || !reflect.DeepEqual(chunks, appends) || f.Chunks[0].Compressed != compress {
+		if err != nil || !reflect.DeepEqual(chunks, appends) || (f.Chunks[0].Method == chunkformat.Zstd) != compress {
 			t.Fatalf("%s: %v, %+v", name, err, f)
 		}
 		// The bytes of a zstd frame may change with the library.

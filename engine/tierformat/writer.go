@@ -99,9 +99,11 @@ func (w *Writer) AddChunk(appends []byte, upTo int64) (err error) {
 	// The compressed frame is kept only if it saves at least a tenth.
 	if w.compress && compressible {
 		w.addFrame(appends[:c.Bytes])
-		c.Compressed = int64(len(w.object))-c.Position <= c.Bytes*9/10
+		if int64(len(w.object))-c.Position <= c.Bytes*9/10 {
+			c.Method = chunkformat.Zstd
+		}
 	}
-	if !c.Compressed {
+	if c.Method == chunkformat.Plain {
 		w.object = append(w.object[:c.Position], appends[:c.Bytes]...)
 	}
 	c.Size = int64(len(w.object)) - c.Position

@@ -1,0 +1,158 @@
+package chunkformat
+
+import "encoding/binary"
+
+// The columns that every chunk has. Those of fields follow.
+const (
+	producerColumn = iota // see appendProducer
+	shapeColumn
+	expiryColumn
+	packedColumn // the bodies of packed appends
+	keyColumn    // this one and all after it may have a prefix and a suffix
+	headersColumn
+	protocolColumn
+	valueColumn // values that are not cut, and the blocks of appends that are kept whole
+	firstFieldColumn
+
+	columnsMax = 256
+)
+
+// The kinds of columns.
+const (
+	tableKind = 0
+	keyKind   = 1 // it has no table: its value is the record's key
+)
+
+// A code selects a value of a column's table. Any other code is firstIndexCode plus the value's index.
+const (
+	freshCode      = 0 // the first value that this code has not selected yet
+	repeatCode     = 1 // the same as last time
+	firstIndexCode = 2
+)
+
+// suffixBytesMax lets a suffix be written as one word.
+const suffixBytesMax = 8
+
+// column reads a column. It never fails: beyond its codes every code is freshCode, and beyond its table every value is the last.
+type column struct {
+	low, high []byte // the bytes of the codes
+	read      int    // counts the codes
+	fresh     int
+	index     int      // of the latest value
+	positions []uint32 // where in text each value begins, and the last one ends
+	text      []byte
+
+	isKey, constant bool
+	prefix, suffix  []byte
+	// These are copies of the prefix's beginning and of the suffix, for putFields.
+	head [2][16]byte
+	tail uint64
+}
+
+// load reads the column from its part.
+func (c *column) load(p *partReader) {
+	kind := p.directory.uvarint()
+	*c = column{isKey: kind == keyKind}
+	c.prefix = p.stream()
+	c.suffix = p.stream()
+	if kind > keyKind || len(c.suffix) > suffixBytesMax {
+		p.payload.fail()
+	}
+
+	var padded [wideCopyBytes]byte
+	copy(padded[:], c.suffix)
+	c.tail = binary.LittleEndian.Uint64(padded[:])
+	copy(padded[:], c.prefix)
+	c.head = [2][16]byte{[16]byte(padded[:]), [16]byte(padded[16:])}
+	if kind != tableKind {
+		return
+	}
+
+	count := p.directory.uvarint()
+	c.low = p.stream()
+	c.high = p.stream()
+	lengths := cursor{b: p.stream()}
+	shared := cursor{b: p.stream()}
+	c.text = p.stream()
+	if count == 0 {
+		return
+	}
+	if count >= uint64(len(p.positions)) {
+		p.payload.fail()
+		return
+	}
+
+	c.positions = p.positions[:count+1]
+	p.positions = p.positions[count+1:]
+	var end, all uint64
+	c.positions[0] = 0
+	for i := range c.positions[1:] {
+		length := lengths.uvarint()
+		all |= length
+		end += length
+		c.positions[i+1] = uint32(end)
+	}
+	if lengths.failed || (all|end)>>31 != 0 {
+		p.payload.fail()
+		return
+	}
+
+	if !shared.done() {
+		c.text = c.expand(p.room(end), &shared)
+	}
+	if uint64(len(c.text)) != end {
+		p.payload.fail()
+	}
+	c.constant = end == 0
+}
+
+// expand restores the text of a table whose values are stored without the bytes that they share with the beginning of the one before.
+// It returns dst, or nil if the column is malformed.
+func (c *column) expand(dst []byte, shared *cursor) []byte {
+	if len(dst) != int(c.positions[len(c.positions)-1]) {
+		return nil
+	}
+	rest := c.text
+	previous := 0
+	for i, end := range c.positions[1:] {
+		at := int(c.positions[i])
+		n := shared.uvarint()
+		own := int(end) - at - int(n)
+		if n > uint64(at-previous) || own < 0 || own > len(rest) {
+			return nil
+		}
+		copy(dst[at:], dst[previous:][:n])
+		copy(dst[at+int(n):], rest[:own])
+		rest = rest[own:]
+		previous = at
+	}
+	return dst
+}
+
+// next returns the next value, without the prefix and the suffix.
+func (c *column) next() []byte {
+	code := 0
+	if uint(c.read) < uint(len(c.low)) {
+		code = int(c.low[c.read])
+	}
+	if uint(c.read) < uint(len(c.high)) {
+		code |= int(c.high[c.read]) << 8
+	}
+	c.read++
+
+	// Codes are unpredictable, so masks select the index.
+	isFresh := (code - repeatCode) >> 63
+	isSpecial := (code - firstIndexCode) >> 63
+	special := c.index ^ (c.index^c.fresh)&isFresh
+	i := code - firstIndexCode
+	i ^= (i ^ special) & isSpecial
+	c.fresh -= isFresh
+
+	if i+1 >= len(c.positions) {
+		if i = len(c.positions) - 2; i < 0 {
+			return nil
+		}
+	}
+	c.index = i
+	return c.text[c.positions[i]:c.positions[i+1]]
+}
