@@ -40,6 +40,8 @@ func findingOf(r *progress.Report) diagnosis.Cause {
 		return diagnosis.Rebalancing
 	case r.Verdict == progress.Skipped:
 		return diagnosis.SkippedRecords
+	case r.Cause == progress.Expiring:
+		return diagnosis.GrowingLag
 	case (r.Verdict == progress.Stuck || r.Verdict == progress.NoMember) && keepsUp(r):
 		return diagnosis.StuckPartition
 	}

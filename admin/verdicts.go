@@ -54,6 +54,7 @@ func (v *view) addPartitionVerdicts(g *groupDetail, c caller) {
 		p := &r.Partitions[i]
 		byPartition[topicPartition{p.Topic, p.Partition}] = &p.Status
 	}
+	g.addUnassigned(r.Partitions)
 	for _, list := range [][]groupOffset{g.OffsetList, g.UncommittedList} {
 		for i := range list {
 			list[i].Status = byPartition[topicPartition{list[i].Topic, list[i].Partition}]
@@ -63,5 +64,19 @@ func (v *view) addPartitionVerdicts(g *groupDetail, c caller) {
 	for i := range g.QueueList {
 		q := &g.QueueList[i]
 		q.Status = byPartition[topicPartition{q.Topic, q.Partition}]
+	}
+}
+
+// addUnassigned lists the partitions that have neither a member nor a commit, although the members subscribe to their topics.
+func (g *groupDetail) addUnassigned(judged []progress.Partition) {
+	listed := make(map[topicPartition]bool, len(g.UncommittedList))
+	for _, u := range g.UncommittedList {
+		listed[topicPartition{u.Topic, u.Partition}] = true
+	}
+	for _, p := range judged {
+		if p.Cause == progress.Unassigned && p.Offset < 0 && !listed[topicPartition{p.Topic, p.Partition}] && len(g.UncommittedList) < listMax {
+			g.UncommittedList = append(g.UncommittedList,
+				groupOffset{Topic: p.Topic, Partition: p.Partition, Offset: p.Start, Lag: p.Lag, End: p.Start + p.Lag})
+		}
 	}
 }

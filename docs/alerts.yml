@@ -180,14 +180,15 @@ groups:
           summary: "Group {{ $labels.group }} falls behind on {{ $labels.topic }}"
           description: >-
             Add consumers or speed them up.
+      # A consumer that commits by batch may look stuck during a long one.
       - alert: MillraceGroupStuck
         expr: millrace_group_trouble{verdict=~"stuck|no_member"}
-        for: 5m
+        for: 15m
         labels: {severity: warning}
         annotations:
           summary: "Group {{ $labels.group }} does not advance in {{ $labels.topic }}:{{ $labels.partition }}"
           description: >-
-            Look in the log of the member that `millrace group describe` names, perhaps for a poison record.
+            `millrace group describe` names the cause, or the member in whose log to look for a poison record.
           manual: docs/poison-records.md
       # A group that keeps rebalancing may read for a moment in between.
       - alert: MillraceGroupRebalancing
@@ -198,21 +199,25 @@ groups:
           summary: "Rebalances keep group {{ $labels.group }} from reading"
           description: >-
             Look for restarts or long pauses of the member that `millrace group describe` names.
+      # Under a short retention, this waits until the records have used up half of their time.
       - alert: MillraceGroupRecordsExpiring
-        expr: min by (instance, group, topic) (millrace_group_expiry_seconds) < 4 * 3600
-        for: 2m
+        expr: >-
+          min by (instance, group, topic) (millrace_group_expiry_seconds < 4 * 3600
+          unless millrace_group_expiry_seconds > on (instance, group) group_left millrace_group_lag_seconds)
+        for: 1m
         labels: {severity: critical}
         annotations:
           summary: "In {{ $value | humanizeDuration }}, retention deletes records of {{ $labels.topic }} that group {{ $labels.group }} has not read"
           description: >-
-            Raise the topic's retention to gain time, and then mend the consumer.
+            Raise the topic's retention to gain time, and then start or mend the consumer. The group config `millrace.skipping.allowed`
+            exempts a group.
       - alert: MillraceGroupRecordsSkipped
         expr: sum by (instance, group, topic) (millrace_group_skipped_records)
         labels: {severity: critical}
         annotations:
           summary: "{{ $value }} records of {{ $labels.topic }} were deleted before group {{ $labels.group }} read them"
           description: >-
-            The records are gone from the topic. Have their source send them again, and raise the retention.
+            The records are gone from the topic. Have their source send them again. `millrace group describe` says what deleted them.
       - alert: MillraceGroupLagUnshown
         expr: millrace_group_lag_unshown_live > 0
         for: 15m

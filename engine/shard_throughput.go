@@ -22,6 +22,8 @@ type Throughput struct {
 	ColdBytes atomic.Int64
 	// The last read that was refused because its records had been deleted was at MissedFrom, and the log then began at MissedTo.
 	MissedFrom, MissedTo atomic.Int64
+	// ServedFrom is the offset of the last Fetch that got records, and DeletedTo the log start that a client has last set.
+	ServedFrom, DeletedTo atomic.Int64
 }
 
 // Throughput returns the shard's counters. A shard that has moved to another directory has new ones.

@@ -90,6 +90,7 @@ func (f *fetchRequest) collectRecords(c *fetchEncoder, s *fetchSlot) {
 
 	if s.recordBytes > 0 {
 		s.found.Shard.Throughput().Served(s.recordBytes)
+		s.found.Shard.Throughput().ServedFrom.Store(s.offset)
 		traffic := &s.found.Shard.ConsumerCache().Cache().Consumers
 		traffic.HitBytes.Add(int64(hit))
 		traffic.MissBytes.Add(int64(s.recordBytes - hit))

@@ -46,10 +46,10 @@ func groupVerdicts(c *collector, s *coordinator.Service) func(out chan<- prometh
 			for _, p := range r.Partitions {
 				number := strconv.Itoa(int(p.Partition))
 				send(trouble, 1, group, p.Topic, number, string(p.Verdict))
-				if p.ExpiresInSeconds != nil {
+				if p.ExpiresInSeconds != nil && !r.MaySkip {
 					send(expiry, *p.ExpiresInSeconds, group, p.Topic, number)
 				}
-				if p.SkippedLately(now) {
+				if p.SkippedLately(now) && !r.MaySkip {
 					send(skipped, float64(p.Skipped), group, p.Topic, number)
 				}
 			}

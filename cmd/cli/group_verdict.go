@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -68,7 +69,18 @@ func (d *groupDescription) addVerdicts(ctx context.Context, adm *remote.Session,
 		if p := judged[row.topicPartition]; p != nil {
 			row.Status, row.start = p.Status, p.Start
 		}
+		delete(judged, row.topicPartition)
 	}
+
+	// A partition with neither a member nor a commit is known only from its verdict.
+	for tp, p := range judged {
+		if p.Cause == progress.Unassigned && p.Offset < 0 {
+			d.Partitions = append(d.Partitions, groupLagRow{topicPartition: tp, End: new(p.Start + p.Lag), Status: p.Status, start: p.Start})
+		}
+	}
+	slices.SortFunc(d.Partitions, func(a, b groupLagRow) int {
+		return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+	})
 }
 
 // verdictCell is a verdict for a table. Those that need attention are in capitals.
@@ -91,12 +103,13 @@ func expiryCell(s *progress.Status) string {
 func printVerdict(a *base.App, f *remote.Flags, d *groupDescription) {
 	switch {
 	case d.Trouble, d.Verdict == progress.CatchingUp, d.Verdict == progress.Rebalancing, d.Skipped > 0,
-		d.Cause == progress.Overdue, d.Cause == progress.NoCommit:
+		d.Cause == progress.Overdue, d.Cause == progress.NoCommit, d.Cause == progress.Unassigned:
 		escape.Fprintf(a.Err, "millrace: group %s %s\n", d.Group, strings.TrimSpace(d.Summary+" "+d.Advice))
 	case strings.HasSuffix(d.State, "Rebalance"):
 		escape.Fprintf(a.Err, "millrace: group %s is rebalancing (%s), and shows no assignments until that ends\n", d.Group, d.State)
 	}
 
+	printResetCommand(a, f, d)
 	shown := 0
 	for _, r := range d.Partitions {
 		deleted := r.Current != nil && *r.Current+1 < r.start // The record at the log start is not the one that has failed.
@@ -109,6 +122,25 @@ func printVerdict(a *base.App, f *remote.Flags, d *groupDescription) {
 		}
 		printPoisonCommands(a, f, d.Group, &r)
 		shown++
+	}
+}
+
+// printResetCommand prints the command that mends the offsets which lie beyond the ends of their logs, if there are any.
+func printResetCommand(a *base.App, f *remote.Flags, d *groupDescription) {
+	scope, topic := "", ""
+	for _, r := range d.Partitions {
+		switch {
+		case r.Cause != progress.BeyondEnd:
+		case r.Topic == topic:
+			scope += fmt.Sprintf(",%d", r.Partition)
+		default:
+			topic = r.Topic
+			scope += fmt.Sprintf(" --topic %s:%d", escape.Word(topic), r.Partition)
+		}
+	}
+	if scope != "" {
+		fmt.Fprintf(a.Err, "\nWith its consumers stopped, this makes the group read those partitions from their start:\n  %s\n",
+			withOperand("millrace group reset-offsets", d.Group, scope[1:]+" --to-earliest --execute"+accessFlags(f)))
 	}
 }
 

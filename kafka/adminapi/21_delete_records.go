@@ -76,6 +76,9 @@ func deleteRecordsOf(r *call.Request, name call.PartitionName, offset int64) (in
 	if offset < 0 || offset > state.HighWatermark {
 		return -1, errcode.OffsetOutOfRange
 	}
+	if offset > state.LogStart { // First, so that no verdict sees the new log start without its cause.
+		p.Shard.Throughput().DeletedTo.Store(offset)
+	}
 	logStart, err := p.Log().DeleteRecords(r.Ctx, offset)
 	if err != nil {
 		return -1, errcode.Of(err)

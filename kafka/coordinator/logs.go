@@ -61,7 +61,7 @@ func (s *Service) answerQuestions(_ context.Context, questions []progress.Questi
 	var log progress.Log
 	for i := range questions {
 		q, a := &questions[i], &answers[i]
-		_, p := image.Partition(q.ID)
+		topic, p := image.Partition(q.ID)
 		//rule: a leader answers from the partition's own log; off: s.node.Replica(q.ID.Topic, 0)
 		shard := s.node.Replica(q.ID.Topic, q.ID.Partition)
 		if p == nil || p.Leader != s.node.ID || shard == nil {
@@ -72,13 +72,19 @@ func (s *Service) answerQuestions(_ context.Context, questions []progress.Questi
 			continue
 		}
 
-		*a = progress.Answer{Known: true, Start: state.LogStart, Stable: state.LastStable, End: state.HighWatermark,
-			MissedFrom: shard.Throughput().MissedFrom.Load(), MissedTo: shard.Throughput().MissedTo.Load()}
+		counts := shard.Throughput()
+		*a = progress.Answer{Known: true, Start: state.LogStart, Stable: state.LastStable, End: state.HighWatermark, Limit: state.LogEnd,
+			MissedFrom: counts.MissedFrom.Load(), MissedTo: counts.MissedTo.Load(), DeletedTo: counts.DeletedTo.Load(),
+			FailedReads: counts.FailedReads.Load(), ServedBytes: counts.BytesOut.Load(), ServedFrom: counts.ServedFrom.Load()}
+		if topic.Mirroring() { // Its source may be further.
+			a.Limit = math.MaxInt64
+		}
 		if len(q.Probes) == 0 {
 			continue
 		}
 
 		s.describeLog(&log, shard) //rule: each log is described anew; off: { if log.Segments == nil { s.describeLog(&log, shard) } }
+		a.RecordBytes = log.RecordBytes
 		a.Findings = make([]progress.Finding, len(q.Probes))
 		for j, probe := range q.Probes {
 			f := &a.Findings[j]
@@ -119,6 +125,13 @@ func (s *Service) describeLog(log *progress.Log, shard *engine.Shard) {
 	now := s.o.Now().UnixMilli()
 	since := func(millis int64) float64 { return float64(millis)/1e3 - float64(now)/1e3 }
 	local := slices.DeleteFunc(shard.Reader().Segments(), func(s engine.SegmentInfo) bool { return s.End <= max(s.Base, t.Start) })
+
+	var logBytes, records int64
+	for _, s := range local {
+		logBytes += s.LogBytes
+		records += s.End - s.Base
+	}
+	log.RecordBytes = float64(logBytes) / float64(max(records, 1))
 
 	// Of the records that only the object store has, memory holds just the totals.
 	if end := min(shard.State().LogStart, t.End); t.Start < end {

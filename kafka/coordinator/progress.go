@@ -91,6 +91,8 @@ func (s *Service) runRound(ctx context.Context, h *progress.History) (bookmarks,
 	var o progress.Observation
 	observe := func(id string, m *progress.Membership) {
 		o.ID, o.Membership, o.Rejoin = id, m, rejoins[id]
+		configs := image.GroupConfigs(id).Configs
+		o.MaySkip = len(configs) > 0 && s.node.Settings().Group(configs).MaySkip
 		if stored := s.o.Groups.Observe(&o); !stored && m == nil {
 			return
 		}

@@ -1,6 +1,7 @@
 package group
 
 import (
+	"bytes"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -37,6 +38,7 @@ func (c *Coordinator) Membership(id string, last *progress.Membership) *progress
 	switch g := g.(type) {
 	case *classic:
 		next.Epoch, awaited = g.generation, g.awaits
+		next.Subscribed = c.subscriptionsOf(g)
 	case *consumerGroup:
 		next.Epoch = g.State().Epoch()
 		awaited = func(id string) bool {
@@ -51,18 +53,12 @@ func (c *Coordinator) Membership(id string, last *progress.Membership) *progress
 
 	// A static member that restarts has a new id in the same epoch.
 	isGone := func(m progress.Member) bool { return !hasMember(g, m.ID) }
-	steady := last != nil && !last.Rebalancing && !next.Rebalancing && last.Epoch == next.Epoch
+	steady := last != nil && !last.Rebalancing && !next.Rebalancing && last.Epoch == next.Epoch &&
+		slices.Equal(last.Subscribed, next.Subscribed)
 	if steady && len(last.Members) == s.Members && !slices.ContainsFunc(last.Members, isGone) {
 		return last
 	}
 
-	if g, ok := g.(*classic); ok {
-		for name := range g.subscribed {
-			if topic, exists := c.o.Topics.Topic(name); exists {
-				next.Subscribed = append(next.Subscribed, topic.ID)
-			}
-		}
-	}
 	next.Members = make([]progress.Member, 0, s.Members)
 	for i, m := range holders(g) {
 		next.Members = append(next.Members, progress.Member{
@@ -78,8 +74,19 @@ func (c *Coordinator) Membership(id string, last *progress.Membership) *progress
 			}
 		}
 	}
-	slices.SortFunc(next.Assigned, func(a, b progress.Assignment) int { return progress.CompareIDs(a.ID, b.ID) })
+	next.SortAssigned()
 	return new(next)
+}
+
+// subscriptionsOf returns the existing topics that the members subscribe to, in the order of their ids.
+func (c *Coordinator) subscriptionsOf(g *classic) (list []progress.Subscription) {
+	for name := range g.subscribed {
+		if topic, exists := c.o.Topics.Topic(name); exists {
+			list = append(list, progress.Subscription{ID: topic.ID, Partitions: topic.Partitions})
+		}
+	}
+	slices.SortFunc(list, func(a, b progress.Subscription) int { return bytes.Compare(a.ID[:], b.ID[:]) })
+	return list
 }
 
 func hasMember(g anyGroup, id string) (ok bool) {
@@ -131,7 +138,8 @@ func (s *Store) Observe(o *progress.Observation) bool {
 		for c := range g.offsets.all() {
 			if c.offset >= 0 {
 				id := model.ShardID{Topic: c.topic.id, Partition: c.partition}
-				o.Commits = append(o.Commits, progress.Commit{ID: id, Offset: c.offset, At: float64(c.committed) / 1e3})
+				o.Commits = append(o.Commits,
+					progress.Commit{ID: id, Offset: c.offset, At: float64(c.committed) / 1e3, Copied: c.value().Mirrored()})
 			}
 		}
 	})

@@ -14,6 +14,7 @@ type Group struct {
 	ConsumerHeartbeat  time.Duration // consumer.heartbeat.interval.ms
 	ConsumerAssignment time.Duration // consumer.assignment.interval.ms
 	RegexRefresh       time.Duration // group.consumer.regex.refresh.interval.ms
+	MaySkip            bool          // millrace.skipping.allowed, for groups of every kind
 }
 
 // groupTable lists the configs of groups of every kind.
@@ -25,6 +26,8 @@ func groupTable() []*Definition {
 			"How often members of the group are told to send heartbeats.")),
 		withSynonym("group.consumer.assignment.interval.ms", numbered("consumer.assignment.interval.ms", Int, "1000", 0,
 			"The minimum time between two computations of the group's assignment. Changes within that time are handled together.")),
+		{Name: "millrace.skipping.allowed", Type: Bool, Default: "false",
+			Doc: "Whether records may be deleted before the group has read them. If so, that is no trouble and raises no alert."},
 	}
 	streams, _ := streamsConfigs()
 	list = slices.Concat(list, shareGroupConfigs(), streams)
@@ -117,6 +120,7 @@ func (r *Resolver) Group(overrides map[string]string) Group {
 		ConsumerHeartbeat:  value("consumer.heartbeat.interval.ms"),
 		ConsumerAssignment: value("consumer.assignment.interval.ms"),
 		RegexRefresh:       milliseconds(r.broker("group.consumer.regex.refresh.interval.ms").Number),
+		MaySkip:            r.groupValue("millrace.skipping.allowed", overrides).Bool,
 	}
 }
 

@@ -206,6 +206,7 @@ func TestVerdictsOnInnocentConsumers(t *testing.T) {
 		}
 		g.create("past", 3, "retention.ms=-1")
 		g.create("abandoned", 3, "retention.ms=20000", "segment.ms=5000")
+		g.run("config", "set", "group", "abandoned", "millrace.skipping.allowed=true")
 		g.create("quiet", 3)
 		g.create("markers", 1)
 		g.writeTransactions("markers")

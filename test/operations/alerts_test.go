@@ -26,7 +26,8 @@ func exportedNames(t *testing.T) (is func(name string) bool, exported string) {
 	m.AlterShareOffset("queue", topic.Name, 0, 0)
 	bt.Eventually(t, "the queue shows", func() bool {
 		exported = b.Metrics(t)
-		return exported == "" || strings.Contains(exported, "millrace_share_start_offset{")
+		return exported == "" ||
+			(strings.Contains(exported, "millrace_share_start_offset{") && strings.Contains(exported, "millrace_group_lag_seconds{"))
 	})
 	if exported == "" {
 		t.Skip("the broker from outside exports nothing here")

@@ -53,12 +53,69 @@ func TestEveryNodeGivesTheSameVerdict(t *testing.T) {
 	}
 	prints(`billing .* SKIPPED +9 .*all-right .* current +0 +0s`, "group", "list", "--broker", leader.Addr)
 	prints(`"all-right".*"billing"`, "group", "list", "--json", "--broker", leader.Addr)
-	prints(`current.*SKIPPED.*7 records were deleted unread`, "consumer-groups", "--describe", "--all-groups", "--bootstrap-server", leader.Addr)
+	prints(`current.*SKIPPED.*7 records were deleted unread.*DeleteRecords request`, "consumer-groups", "--describe", "--all-groups", "--bootstrap-server", leader.Addr)
 	prints(`billing .* SKIPPED.*all-right`, "top", "--admin", leader.AdminAddr)
 	prints(``, "cluster", "status", "--check", "--broker", leader.Addr)
 
 	leader.Kill(t)
 	awaitText(t, coordinator.Broker, "/api/group?id=all-right", `"verdict":"unknown","cause":"no_answer"`)
+}
+
+// awaitOutput runs a command of the broker's binary until its output matches a pattern.
+func awaitOutput(t *testing.T, b *bt.Broker, pattern string, args ...string) {
+	t.Helper()
+	binary, _ := bt.Binary() // cannot fail: the binary has just run
+	var out []byte
+	defer func() {
+		if t.Failed() {
+			t.Logf("%q prints:\n%s", args, out)
+		}
+	}()
+	bt.Eventually(t, "the output matches "+pattern, func() bool {
+		out, _ = exec.Command(binary, append(args, "--broker", b.Addr)...).CombinedOutput()
+		return regexp.MustCompile("(?s)" + pattern).Match(out)
+	})
+}
+
+func TestVerdictsThatNeedNoWait(t *testing.T) {
+	b := startWithPage(t, map[string]string{"group.initial.rebalance.delay.ms": "0", "log.retention.check.interval.ms": "100"})
+	filled := func(t *testing.T, name string) bt.Topic {
+		topic := b.CreateTopic(t, name, 1, nil)
+		bt.Dial(t, b.Addr).MustProduce(topic, 0, bt.Numbered(0, 10))
+		return topic
+	}
+
+	t.Run("a partition is added", func(t *testing.T) {
+		topic := filled(t, "grown")
+		bt.Want(t, "commit", takeTopic(t, b, "grown", topic).Commit(8, topic, 10, nil), bt.ErrNone)
+		awaitOutput(t, b, "current", "group", "describe", "grown")
+		awaitOutput(t, b, "", "topic", "alter", "grown", "--partitions", "2")
+		awaitOutput(t, b, `grown +1 +- +0 .*no member.*no member for grown:1`, "group", "describe", "grown")
+		awaitText(t, b, "/api/group?id=grown", `"uncommitted_list":\[{"topic":"grown","partition":1,[^}]*"cause":"unassigned"`)
+	})
+
+	t.Run("a topic is created anew", func(t *testing.T) {
+		m := takeTopic(t, b, "anew", filled(t, "anew"))
+		awaitOutput(t, b, "no offset", "group", "describe", "anew")
+		awaitOutput(t, b, "deleted", "topic", "delete", "anew")
+		bt.Want(t, "commit", m.Commit(8, filled(t, "anew"), 5000, nil), bt.ErrNone)
+		awaitOutput(t, b, `STUCK.*offset 5000 in anew:0, where the log ends at 10.*reset-offsets anew --topic anew:0 --to-earliest`,
+			"group", "describe", "anew")
+	})
+
+	t.Run("the consumers have stopped", func(t *testing.T) {
+		topic := filled(t, "stopped")
+		for _, group := range []string{"stopped", "exempt"} {
+			m := takeTopic(t, b, group, topic)
+			bt.Want(t, "commit", m.Commit(8, topic, 3, nil), bt.ErrNone)
+			m.Leave()
+		}
+		awaitOutput(t, b, "", "config", "set", "group", "exempt", "millrace.skipping.allowed=true")
+		awaitOutput(t, b, "", "topic", "alter", "stopped", "--config", "retention.ms=1")
+		awaitOutput(t, b, `SKIPPED +- .*7 records were deleted unread.*Start its consumers`, "group", "describe", "stopped")
+		awaitOutput(t, b, `no member +- .*7 records were deleted unread`, "group", "describe", "exempt")
+		awaitText(t, b, "/metrics", `\nmillrace_group_skipped_records{group="stopped",[^}]*} 7\n`)
+	})
 }
 
 // The alert on the budget says that refusals are near, and the history causes none.
@@ -88,7 +145,7 @@ func TestPageShowsVerdicts(t *testing.T) {
 		browser.await("the worst first", verdicts+` === "skipped:alarm,current:"`)
 		browser.wantFit("the list")
 		browser.activate("billing")
-		browser.sees(`This group has skipped records in orders:0\. 7 records were deleted unread.*raise the topic's retention`)
+		browser.sees(`This group has skipped records in orders:0\. 7 records were deleted unread.*DeleteRecords request`)
 		browser.await("the group and its partition", verdicts+` === "skipped:alarm,skipped:alarm"`)
 		browser.wantFit("the group")
 	}

@@ -80,7 +80,10 @@ func (g *group) explain(r *Report, worst *bookmark, all []*bookmark) (summary, a
 	case Skipped:
 		summary = fmt.Sprintf("has skipped records in %s.", where)
 		advice = "The records are gone from the topic. If its auto.offset.reset is latest, it has also passed over the rest of its backlog."
-		if worst.growing > 0 || worst.expiry != Never {
+		if !worst.attended {
+			summary = fmt.Sprintf("has no member, and has lost records in %s.", where)
+			advice = "The records are gone from the topic. " + stoppedAdvice(r)
+		} else if !worst.requested && (worst.growing > 0 || worst.expiry != Never) {
 			advice += " " + g.scalingAdvice(worst, all)
 		}
 	case Stuck:
@@ -91,13 +94,18 @@ func (g *group) explain(r *Report, worst *bookmark, all []*bookmark) (summary, a
 		summary += fmt.Sprintf(" %d records were deleted unread, the last of them by %s.",
 			r.Skipped, r.SkippedAt.Format("2006-01-02 15:04:05 MST"))
 	}
+	requested := worst != nil && worst.requested
 	switch {
+	case requested && (r.Verdict == Skipped || worst.overtaken()):
+		summary += " A DeleteRecords request, as of `millrace topic delete-records`, has moved the log start, and not retention."
+	case worst != nil && worst.overtaken() && !worst.attended && !worst.left:
+		summary += fmt.Sprintf(" Its committed offset is %d, and the log now begins at %d.", worst.offset, worst.log.Start)
 	case r.Trouble && worst != nil && worst.overtaken():
 		summary += fmt.Sprintf(" Retention has passed its committed offset %d, so only records that it has fetched already are safe.", worst.offset)
 	case r.ExpiresInSeconds != nil:
 		summary += fmt.Sprintf(" At the present rates, retention deletes unread records in %s.", Span(*r.ExpiresInSeconds))
 	}
-	if r.Trouble && (r.Verdict == Skipped || (r.ExpiresInSeconds != nil && *r.ExpiresInSeconds <= expiryHorizon)) {
+	if r.Trouble && ((r.Verdict == Skipped && !requested) || (r.ExpiresInSeconds != nil && *r.ExpiresInSeconds <= expiryHorizon)) {
 		advice += " To gain time, raise the topic's retention.ms or retention.bytes."
 	}
 	return summary, advice
@@ -117,13 +125,21 @@ func explainUnknown(r *Report, where string) string {
 
 func (g *group) explainNoMember(r *Report, where string) (summary, advice string) {
 	switch {
+	case r.Cause == Expiring:
+		return fmt.Sprintf("has no member, and is %s behind in %s.", r.Behind(), where), stoppedAdvice(r)
 	case r.Cause == Unassigned:
 		return fmt.Sprintf("has no member for %s, although its members subscribe to that topic.", where),
-			"Check that all members have the same subscription and assignor. Restarting one makes the group assign anew."
+			"Check that all members have the same subscription and assignor: services that read different topics need different groups. " +
+				"Clients find a new partition within their metadata.max.age.ms, or when one restarts."
 	case g.membership != nil:
 		return "has members, but none that reads the partitions in which it has committed.", ""
 	}
 	return "has no member.", ""
+}
+
+func stoppedAdvice(r *Report) string {
+	return fmt.Sprintf("Start its consumers. If it needs no such records, delete the group, or run "+
+		"`millrace config set group %s millrace.skipping.allowed=true`.", escape.Word(r.Group))
 }
 
 func (g *group) explainRebalance(r *Report, worst *bookmark) (summary, advice string) {
@@ -163,15 +179,23 @@ func (g *group) explainStuck(r *Report, where string, worst *bookmark) (summary,
 		at = worst.offset
 	}
 	summary = fmt.Sprintf("is stuck in %s, at offset %d and %d records behind.", where, at, worst.lag)
+	assigned := ""
 	if r.Member != nil {
-		summary += fmt.Sprintf(" It is assigned to %s.", r.Member)
+		assigned = fmt.Sprintf(" It is assigned to %s.", r.Member)
 	}
+	summary += assigned
 
 	switch {
+	case r.Cause == BeyondEnd:
+		return fmt.Sprintf("has committed offset %d in %s, where the log ends at %d.%s", worst.offset, where, worst.log.End, assigned),
+			"The topic was probably created anew or restored, and the offset is one of the old log. A consumer that resumes there skips " +
+				"records. Stop the consumers, clear any offsets that they keep elsewhere, and reset the group."
+	case r.Cause == Unreadable:
+		return summary + " The leader fails to read records there.", "See `millrace cluster status`, which names the damage and its remedy."
 	case r.Cause == Transaction:
 		return summary + " An open transaction holds back read_committed consumers there.", "See `millrace transaction list`."
 	case r.Cause == Repeats:
-		return fmt.Sprintf("is stuck in %s: it keeps going back, and does not get beyond offset %d.", where, worst.reached),
+		return fmt.Sprintf("is stuck in %s: it keeps going back, and does not get beyond offset %d.%s", where, worst.reached, assigned),
 			"Look for a seek in the consumer, such as one that retries after an error. More members do not help."
 	case g.share:
 		return summary, "Its oldest record is not finished. Look for it in the members' logs; more members do not help."
@@ -193,6 +217,13 @@ func (g *group) scalingAdvice(worst *bookmark, all []*bookmark) string {
 	const faster = "Make the processing of a record faster, or process a partition's records in parallel."
 	if g.share {
 		return "More members help, since they share each partition."
+	}
+	for _, p := range all {
+		if p.owner == worst.owner && p.refetches == refetchesMin && p.read > 0 {
+			return fmt.Sprintf("It fetches the same records again and again: in %s:%d about %.0f times as many as it commits. "+
+				"Some clients drop what they have fetched at each pause or seek. Pause less often, or lower max.partition.fetch.bytes.",
+				p.log.topic, p.log.ID.Partition, p.fetched/p.read)
+		}
 	}
 	if g.membership == nil || worst.owner == nobody {
 		return "Spread its partitions over more consumers, as far as any has several. " + faster

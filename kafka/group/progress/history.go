@@ -19,11 +19,17 @@ type Member struct {
 // Membership is the state of a group's members. It does not change once it is made.
 type Membership struct {
 	Members     []Member
-	Assigned    []Assignment    // In the order of CompareIDs.
-	Subscribed  []model.TopicID // Set where the members assign the partitions, and so may leave a topic out.
+	Assigned    []Assignment   // In the order of CompareIDs.
+	Subscribed  []Subscription // Set where the members assign the partitions, and so may leave some out.
 	Epoch       int32
 	Rebalancing bool
 	AllRejoin   bool // The rebalance concerns all members, and not only those whose partitions move.
+}
+
+// Subscription is a topic that a member subscribes to.
+type Subscription struct {
+	ID         model.TopicID
+	Partitions int32
 }
 
 // Assignment says which member has a partition.
@@ -32,11 +38,33 @@ type Assignment struct {
 	Member int32 // An index of Members.
 }
 
+// SortAssigned puts Assigned in order. It first adds the subscribed partitions that no member has, so that they get a verdict. If no
+// member has any, the group has yet to assign them, or does so in a form of its own.
+func (m *Membership) SortAssigned() {
+	byID := func(a, b Assignment) int { return CompareIDs(a.ID, b.ID) }
+	slices.SortFunc(m.Assigned, byID)
+	given := m.Assigned
+	if len(given) == 0 {
+		return
+	}
+
+	for _, s := range m.Subscribed {
+		for p := range s.Partitions {
+			a := Assignment{ID: model.ShardID{Topic: s.ID, Partition: p}, Member: nobody}
+			if _, found := slices.BinarySearchFunc(given, a, byID); !found {
+				m.Assigned = append(m.Assigned, a)
+			}
+		}
+	}
+	slices.SortFunc(m.Assigned, byID)
+}
+
 // Commit is a group's committed offset in a partition. For a share group it is the start offset.
 type Commit struct {
 	ID     model.ShardID
 	Offset int64
 	At     float64
+	Copied bool // A mirror has copied it, and renews it even if no consumer has.
 	// Share groups have these in place of At.
 	Unfinished int64
 	Holder     string // The id of the member that has the record at Offset.
@@ -55,6 +83,7 @@ type Rejoin struct {
 type Observation struct {
 	ID         string
 	Share      bool
+	MaySkip    bool        // Its owner accepts that records are deleted before it reads them.
 	Epoch      int32       // Its epoch or generation, which is 0 if it never had members.
 	Membership *Membership // Nil without members.
 	Commits    []Commit    // In the order of CompareIDs.
@@ -92,6 +121,7 @@ type group struct {
 	epoch       int32
 	round       uint32
 	share       bool
+	maySkip     bool
 	judged      bool
 	changed     bool // Its epoch has, since the last round.
 	returned    bool // Members have come since the last round, in which it had none.
@@ -102,8 +132,8 @@ const (
 	groupBytes     = 200
 	memberBytes    = 56
 	assignedBytes  = 24
-	bookmarkBytes  = 208 + 32 + 32 // With its probe and finding.
-	partitionBytes = 300 + arrivalsMax*24
+	bookmarkBytes  = 256 + 32 + 32 // With its probe and finding.
+	partitionBytes = 360 + arrivalsMax*24
 )
 
 // NewHistory returns a history without groups.
@@ -141,6 +171,7 @@ func (h *History) Observe(o *Observation, bytesMax int, topicOf func(model.Shard
 	g.returned = g.membership == nil && (g.changed || o.Membership != nil)
 	g.epoch, g.round = o.Epoch, h.round
 	g.membership, g.rejoin = o.Membership, o.Rejoin
+	g.maySkip = o.MaySkip
 
 	// The three lists have one order, and are merged.
 	h.merged = h.merged[:0]

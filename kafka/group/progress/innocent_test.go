@@ -37,12 +37,76 @@ func TestSinkThatCommitsSeldom(t *testing.T) {
 			}
 		}
 	}
+}
 
-	// A longer period is learned from the first wait.
-	w := newWorld(t, 4, 100)
-	w.join(2, testMember{read: 1e4, every: 600})
-	w.run(1300)
-	w.stays(3600, Current)
+func TestSinkThatCommitsEveryFewMinutesIsNeverTakenForStuck(t *testing.T) {
+	for _, every := range []float64{300, 600} {
+		for _, selfAssigned := range []bool{false, true} {
+			w := newWorld(t, 4, 20)
+			w.selfAssigned = selfAssigned
+			w.rules.RetentionSeconds, w.rules.SegmentSeconds = 3600, 300
+			sink := testMember{read: 1e4, every: every, recommits: selfAssigned}
+			w.join(2, sink)
+			w.calm(3700)
+			w.stays(1200, Current)
+
+			for _, phase := range []int{10, 250, 20} {
+				w.calm(phase)
+				w.h = NewHistory()
+				w.calm(1300)
+				w.join(2, sink)
+				w.calm(1300)
+			}
+		}
+	}
+}
+
+func TestOffsetsThatAnotherClusterSupplies(t *testing.T) {
+	// MirrorMaker commits an offset only when its translation advances.
+	w := newWorld(t, 2, 10)
+	w.logs[1].write = 0.1
+	w.reset(0)
+	for range 30 {
+		w.calm(60)
+		w.logs[0].committed, w.logs[0].committedAt = int64(w.logs[0].end), w.now
+	}
+
+	// A mirror renews the offsets of a group that has stopped.
+	w = newWorld(t, 1, 10)
+	w.copied = true
+	for range 10 {
+		w.reset(0)
+		w.calm(600)
+	}
+}
+
+func TestTopicThatABatchGroupHasLeft(t *testing.T) {
+	w := newWorld(t, 2, 1)
+	w.rules.RetentionSeconds, w.rules.SegmentSeconds = 7200, 600
+	w.logs[1].topic = 1
+	w.reset(0)
+	for i := range 40 {
+		w.calm(300)
+		w.Epoch += 2 // A run between two rounds.
+		w.logs[0].committed, w.logs[0].committedAt = int64(w.logs[0].end), w.now
+		if i%15 == 14 {
+			w.h = NewHistory()
+		}
+	}
+}
+
+func TestLargeBufferIsNoRepeatedFetch(t *testing.T) {
+	w := newWorld(t, 1, 100)
+	w.join(1, testMember{read: 30, every: 5})
+	w.troubled(60, FallingBehind)
+	for i := range 600 {
+		if i%100 == 0 {
+			w.logs[0].servedBytes += 100 * 3000
+		}
+		if w.step(); w.report().Cause == Refetches {
+			t.Fatal(w.report().Advice)
+		}
+	}
 }
 
 func TestNightlyJob(t *testing.T) {
@@ -109,7 +173,10 @@ func TestAbandonedGroupAndItsReset(t *testing.T) {
 	w.join(0, prompt)
 	w.calm(100)
 	wantNear(t, "the time until the loss", w.report().ExpiresInSeconds, 210, 0.1)
-	w.calm(3600)
+	w.run(300 + abandonedAfter + memory)
+	w.calm(600)
+	w.h = NewHistory()
+	w.calm(600)
 	w.stays(1, NoMember)
 
 	for _, back := range []int64{0, 10_000} {
@@ -158,7 +225,7 @@ func TestNewCoordinatorKnowsOfNoEarlierSkip(t *testing.T) {
 	w.rules.RetentionSeconds = 100
 	w.reset(0)
 	w.fill(50)
-	w.calm(200)
+	w.run(200)
 
 	// The topic is empty and quiet, so the consumer never has an offset to commit.
 	w.join(1, testMember{read: 100, every: 1e9})

@@ -10,7 +10,8 @@ const Never = math.MaxFloat64
 
 // Log is what a partition's leader knows of it. Its times are relative to the present.
 type Log struct {
-	Segments []Segment // The oldest first, none of them empty. The last is taken to be active.
+	Segments    []Segment // The oldest first, none of them empty. The last is taken to be active.
+	RecordBytes float64   // The average size of a record as readers get it, or 0.
 
 	RetentionSeconds float64 // Negative for no limit, as is RetentionBytes.
 	RetentionBytes   int64

@@ -28,7 +28,16 @@ type Answer struct {
 	Start, Stable, End int64 // The log start offset, the last stable offset and the high watermark.
 	// The last fetch that was refused because its records had been deleted was at MissedFrom, and the log then began at MissedTo.
 	MissedFrom, MissedTo int64
-	Findings             []Finding // One for each probe.
+	// Limit is the highest offset that a consumer can rightly have, if that is above End.
+	Limit int64
+	// DeletedTo is the log start that a client's request has last set, if this leader knows of one.
+	DeletedTo int64
+
+	// These are running totals. The last fetch that got records was at ServedFrom.
+	FailedReads, ServedBytes, ServedFrom int64
+	RecordBytes                          float64 // The average size of a record, if there are probes.
+
+	Findings []Finding // One for each probe.
 }
 
 // Finding is the answer to a Probe.
@@ -49,6 +58,9 @@ type partition struct {
 	// The arrivals begin at firstEnd, which was the high watermark at firstSeen.
 	firstEnd            int64
 	firstSeen, lastSeen float64
+
+	served   float64 // About how many records were sent to consumers since the last answer.
+	failedAt float64 // When a read last failed.
 }
 
 // arrival says that the records from the previous arrival's end up to end came between two times.
@@ -65,6 +77,14 @@ func (p *partition) update(a *Answer, now float64) {
 	if !a.Known || len(a.Findings) != len(p.Probes) {
 		p.Known, p.Findings = false, nil
 		return
+	}
+
+	p.served = 0
+	if p.Known && a.RecordBytes > 0 {
+		p.served = float64(max(a.ServedBytes-p.ServedBytes, 0)) / a.RecordBytes
+	}
+	if p.Known && a.FailedReads > p.FailedReads {
+		p.failedAt = now
 	}
 	p.Answer = *a
 
@@ -83,6 +103,9 @@ func (p *partition) update(a *Answer, now float64) {
 	}
 	p.lastSeen = now
 }
+
+// failsReads reports whether the leader has lately met damage or a failing disk when it read for a consumer.
+func (p *partition) failsReads(now float64) bool { return now-p.failedAt <= briskPatience }
 
 // mergeArrivals merges the two neighbours whose span is the smallest for their age.
 func (p *partition) mergeArrivals(now float64) {

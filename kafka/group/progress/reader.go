@@ -1,5 +1,7 @@
 package progress
 
+import "math"
+
 const (
 	// sampleSpanMin is the least time between two samples of a reader's rates, and rateSpan about how far rates reach back.
 	sampleSpanMin = 4
@@ -8,7 +10,27 @@ const (
 	// written. One burst fills at most two. After growingMax samples any growth counts.
 	growingMin, growingMax = 2, 10
 	keepingUpRatio         = 0.9
+	// A consumer fetches the same records again and again if it gets refetchRatio times what it commits in refetchesMin samples in a
+	// row. One that fills a large buffer does so in one or two.
+	refetchRatio, refetchesMin = 10, 3
 )
+
+// pace is how fast a bookmark advances. Its rates are in records a second.
+type pace struct {
+	anchor   int64   // The offset at anchorAt, from which the next sample is taken.
+	anchorAt float64 // Is 0 if there is no anchor.
+
+	read, write float32
+	allotted    float32 // The part of its reader's rate that it can expect.
+	catchUp     float32 // The time until its reader is current, or 0.
+	served      float32 // The records that were sent since anchorAt, to fetches from about its offset.
+	fetched     float32 // Their rate in the last sample.
+
+	samples   uint8
+	growing   uint8 // Samples in a row in which its reader's lag grew.
+	refetches uint8 // Samples in a row in which it fetched refetchRatio times what it read.
+	jumped    bool  // The offset has changed other than by reading since anchorAt.
+}
 
 // reader sums up the bookmarks of one reader in one round. Its rates are measured from commit to commit, because the lag of any
 // consumer rises between two commits.
@@ -26,6 +48,7 @@ type reader struct {
 	growing     uint8
 
 	brisk   bool // It commits often.
+	prompt  bool // See waiting.
 	busy    bool // It has lately advanced a partition that had a backlog.
 	turns   bool // It has a partition with a backlog that did not advance in the last sample.
 	sampled bool // This round has taken a sample.
@@ -41,6 +64,7 @@ func (rd *reader) addCommits(p *bookmark, now float64) {
 		}
 		rd.brisk = rd.brisk || now-p.committedAt+gap <= briskSpan
 	}
+	rd.prompt = rd.prompt || p.prompt
 	rd.read += float64(p.read)
 }
 
@@ -65,6 +89,12 @@ func (rd *reader) samplesNow() bool { return rd.committedAt-rd.anchorAt >= sampl
 
 // sample updates a bookmark's rates at a commit of its reader.
 func (rd *reader) sample(p *bookmark, r *round) {
+	// A fetch names no group, so it is known only by its offset.
+	reach := 2 * float64(p.read) * (rd.gap + r.step)
+	if math.Abs(float64(p.log.ServedFrom-p.offset)) <= reach {
+		p.served += float32(p.log.served)
+	}
+
 	fresh := r.now-rd.committedAt <= r.step+sampleSpanMin
 	if !rd.samplesNow() || (p.anchorAt == 0 && !fresh) {
 		return
@@ -79,11 +109,62 @@ func (rd *reader) sample(p *bookmark, r *round) {
 		p.write += float32(weight * (write - float64(p.write)))
 		rd.growth += (write - read) * span
 		rd.sampled = true
+
+		p.fetched = p.served / float32(span)
+		p.refetches = min(p.refetches+1, refetchesMin)
+		if p.fetched <= refetchRatio*p.read {
+			p.refetches = 0
+		}
 	}
+	p.served = 0
 	p.anchor, p.anchorAt = p.offset, rd.committedAt
 	p.jumped = false
 }
 
 func (rd *reader) fallsBehind() bool {
 	return rd.growing >= growingMax || (rd.growing >= growingMin && rd.read < keepingUpRatio*rd.write)
+}
+
+// measure updates the rates of the bookmarks, and sums them up for their readers.
+func (r *round) measure(each func(func(*bookmark, *reader)), readers []reader) {
+	for i := range readers {
+		readers[i].read = 0
+	}
+	each(func(p *bookmark, rd *reader) {
+		if !p.attended {
+			return
+		}
+		rd.sample(p, r)
+
+		rd.read += float64(p.read)
+		rd.write += float64(p.write)
+		rd.samples = max(rd.samples, p.samples)
+		rd.growing = max(rd.growing, p.growing)
+		if rd.isBehind(p, r.step) {
+			rd.lag += p.lag
+			rd.turns = rd.turns || p.movedAt < rd.movedAt-sampleSpanMin
+		}
+		hadBacklog := float64(p.late) > rd.gap+rd.tolerance(r.step)
+		rd.busy = rd.busy || (hadBacklog && r.now-p.movedAt <= 2*(rd.wait+r.step)+2*tolerance)
+	})
+
+	for i := range readers {
+		if rd := &readers[i]; rd.sampled && rd.growth > 0 {
+			rd.growing = min(rd.growing+1, growingMax)
+		} else if rd.sampled {
+			rd.growing = 0
+		}
+	}
+	each(func(p *bookmark, rd *reader) {
+		if !p.attended {
+			return
+		}
+		p.growing, p.allotted, p.catchUp = rd.growing, p.read, 0
+		if rd.turns && rd.lag > 0 {
+			p.allotted = float32(rd.read * min(float64(p.lag)/float64(rd.lag), 1))
+		}
+		if keepingUpRatio*rd.read > rd.write {
+			p.catchUp = float32(float64(rd.lag) / (rd.read - rd.write))
+		}
+	})
 }

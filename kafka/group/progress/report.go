@@ -45,6 +45,7 @@ type Partition struct {
 type Report struct {
 	Group string `json:"group"` // Escaped, as are the ids of members.
 	Status
+	MaySkip  bool     `json:"may_skip,omitempty"` // Neither expiring nor skipped records are trouble.
 	Members  int      `json:"members"`
 	Lag      *int64   `json:"lag"`             // Nil while a leader does not answer.
 	ReadRate *float64 `json:"read_per_second"` // In records, as is LagRate.
@@ -117,6 +118,7 @@ func (h *History) Report(id string, detailed bool, sees func(topic string) bool)
 		return r, false
 	}
 	r.Group = escape.ID(id)
+	r.MaySkip = g.maySkip
 	if g.membership != nil {
 		r.Members = len(g.membership.Members)
 	}
@@ -199,7 +201,7 @@ func (p *bookmark) behind(now float64) (seconds float64, known bool) {
 	case !p.answered() || (p.offset == uncommitted && p.lag > 0 && !p.trouble):
 		return 0, false
 	case !p.hasUnread():
-		return 0, true
+		return 0, p.attended || !p.overtaken()
 	}
 	return max(now-p.arrivedAt, 0), p.arrivedAt > 0
 }

@@ -3,6 +3,7 @@ package progress
 import (
 	"math"
 	"runtime"
+	"strings"
 	"testing"
 
 	"millrace/engine/model"
@@ -114,6 +115,133 @@ func TestSubscribedTopicWithoutAMember(t *testing.T) {
 	w.troubled(95, NoMember, "subscribe to that topic")
 }
 
+func TestPartitionThatNobodyWasEverGiven(t *testing.T) {
+	w := newWorld(t, 2, 10)
+	w.fill(100)
+	w.logs[1].unassigned, w.logs[1].write = true, 0
+	w.join(1, prompt)
+	w.run(2)
+	w.stays(60, NoMember)
+	w.troubled(35, NoMember, "no member for t:1")
+
+	// Its first member begins at the end, and has nothing to commit.
+	w.logs[1].unassigned, w.logs[1].poison = false, 0
+	w.Epoch++
+	w.calm(200)
+}
+
+func TestConsumersThatHaveStopped(t *testing.T) {
+	f := func(retention, warning float64) {
+		t.Helper()
+		w := newWorld(t, 1, 0.5)
+		w.rules.RetentionSeconds, w.rules.SegmentSeconds = retention, retention/50
+		w.join(1, prompt)
+		w.calm(30)
+		w.join(0, prompt)
+		r := w.troubled(int(retention), NoMember, "Start its consumers", "raise the topic's retention")
+		wantNear(t, "the warning", r.ExpiresInSeconds, warning, 0.05)
+
+		l := w.logs[0]
+		for l.write = 0; l.start < int64(l.end) && (l.start == 0 || retention < abandonedAfter); {
+			w.step()
+		}
+		for range 2 {
+			r = w.troubled(3, Skipped, "has no member, and has lost records")
+			if r.Skipped != l.start-l.committed || (r.BehindSeconds != nil && *r.BehindSeconds == 0) {
+				t.Errorf("%d records were lost, but the report is %+v", l.start-l.committed, r)
+			}
+			w.h = NewHistory()
+		}
+	}
+	f(300, 150)
+	f(3600, 720)
+	f(2*24*3600, expiryHorizon)
+}
+
+func TestGroupThatMaySkip(t *testing.T) {
+	w := newWorld(t, 1, 10)
+	w.MaySkip = true
+	w.rules.RetentionSeconds, w.rules.SegmentSeconds = 300, 20
+	w.join(1, prompt)
+	w.calm(30)
+	w.join(0, prompt)
+	w.calm(600)
+	w.join(1, prompt)
+	w.calm(60)
+	if r := w.report(); r.Skipped == 0 {
+		t.Errorf("the loss is not shown: the group %s", r.Summary)
+	}
+}
+
+func TestOffsetBeyondTheEnd(t *testing.T) {
+	for members := range 2 {
+		w := newWorld(t, 1, 0)
+		w.fill(280)
+		w.join(members, testMember{dead: true})
+		w.reset(5000)
+		w.troubled(2, Stuck, "offset 5000 in t:0, where the log ends at 280", "reset the group")
+		w.reset(280)
+		w.calm(100)
+	}
+}
+
+func TestRequestThatDeletesUnreadRecordsIsNamed(t *testing.T) {
+	w := newWorld(t, 1, 0)
+	w.fill(1000)
+	w.join(1, testMember{read: 1, every: 5})
+	w.calm(20)
+	w.logs[0].start, w.logs[0].deletedTo = 900, 900
+	if r := w.troubled(10, Skipped, "delete-records"); strings.Contains(r.Advice, "retention") {
+		t.Error(r.Advice)
+	}
+}
+
+func TestRepeatedFetchesAreNamed(t *testing.T) {
+	w := newWorld(t, 1, 100)
+	w.join(1, testMember{read: 25, every: 5, refetches: 10_000})
+	w.run(30)
+	if r := w.troubled(1, FallingBehind, "about 400 times as many"); r.Cause != Refetches || strings.Contains(r.Advice, "members") {
+		t.Errorf("the cause is %q: %s", r.Cause, r.Advice)
+	}
+}
+
+func TestDamageIsNotBlamedOnTheConsumer(t *testing.T) {
+	w := newWorld(t, 1, 10)
+	w.logs[0].poison = 200
+	w.join(1, prompt)
+	w.calm(20)
+	for range 100 {
+		w.logs[0].failedReads++
+		w.step()
+	}
+	w.troubled(1, Stuck, "fails to read", "cluster status")
+}
+
+func TestNewCoordinatorFindsALongStuckConsumer(t *testing.T) {
+	w := newWorld(t, 1, 10)
+	w.logs[0].poison = 200
+	w.join(1, prompt)
+	w.run(1200)
+	w.h = NewHistory()
+	w.troubled(95, Stuck)
+}
+
+func TestSinkThatHangs(t *testing.T) {
+	w := newWorld(t, 1, 10)
+	w.join(1, testMember{read: 1e4, every: 300})
+	w.calm(1000)
+	w.members[0].dead = true
+	w.troubled(waitMax, Stuck)
+}
+
+func TestSelfAssignedConsumerThatKeepsCommittingOneOffset(t *testing.T) {
+	w := newWorld(t, 2, 10)
+	w.selfAssigned = true
+	w.logs[1].poison = 500
+	w.join(1, testMember{read: 1e4, every: 5, recommits: true})
+	w.troubled(100, Stuck, "t:1")
+}
+
 func TestOpenTransactionIsNamed(t *testing.T) {
 	w := newWorld(t, 1, 10)
 	w.logs[0].open = 200
@@ -212,7 +340,7 @@ func TestRecordsDeletedDuringAnOutage(t *testing.T) {
 	w.join(1, prompt)
 	w.calm(50)
 	w.join(0, prompt)
-	w.calm(300)
+	w.run(300)
 
 	// This client compares its offset with the log start, and so is never refused.
 	l := w.logs[0]

@@ -32,10 +32,14 @@ const (
 	NoCommit     Cause = "no_commit"     // Unknown: nothing was ever committed.
 	Overdue      Cause = "overdue"       // Unknown: a commit is late, but not late enough for Stuck.
 	Transaction  Cause = "transaction"   // Stuck: an open transaction holds back all that is unread.
+	Unreadable   Cause = "unreadable"    // Stuck: the leader fails to read the partition.
+	BeyondEnd    Cause = "beyond_end"    // Stuck: the committed offset lies beyond the end of the log.
 	Restarts     Cause = "restarts"      // Stuck: consumers come and go without advancing.
 	Repeats      Cause = "repeats"       // Stuck: a member keeps going back to records that it has read.
 	Rejoins      Cause = "rejoins"       // Rebalancing: a running consumer keeps losing its membership.
 	Unassigned   Cause = "unassigned"    // NoMember: the members subscribe to the topic.
+	Expiring     Cause = "expiring"      // NoMember: the consumers have stopped, and retention is near.
+	Refetches    Cause = "refetches"     // FallingBehind, CatchingUp: the same records are fetched again and again.
 )
 
 // The times on which verdicts depend, in seconds.
@@ -45,7 +49,8 @@ const (
 	// briskPatience replaces it while the reader commits at least twice in briskSpan, which shows that it lives and could commit.
 	briskPatience = 30
 	briskSpan     = 20
-	// waitMax limits the time between commits that a consumer can be found to need. It gets twice that time.
+	// waitMax limits the time between commits that a consumer can be found to need. It gets twice that time. It replaces patience for
+	// a consumer that has not been seen to commit more often.
 	waitMax = 900
 	// tolerance is how old the oldest unread record may be at a commit, in a partition that is current.
 	tolerance = 5
@@ -57,6 +62,10 @@ const (
 	memory = 900
 	// expiryHorizon is how soon a consumer that catches up must be overtaken by retention for that to be trouble.
 	expiryHorizon = 4 * 3600
+	// warningMin is how long before a loss a group that has stopped is in trouble at least, if retention lasts twice as long.
+	warningMin = 600
+	// abandonedAfter is for how long a group without consumers must have been losing records for that to be no trouble any more.
+	abandonedAfter = 24 * 3600
 	// stepMax limits what one round adds to a wait, since consumers cannot commit while the coordinator is frozen.
 	stepMax = 30
 )

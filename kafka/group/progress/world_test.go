@@ -18,26 +18,31 @@ type world struct {
 	members []*testMember
 	rules   Log // Without segments.
 	Observation
-	rebalancing, unassigned, unsubscribed, selfAssigned, leaderDown bool
+	rebalancing, unassigned, unsubscribed, selfAssigned, leaderDown, copied bool
 }
 
 type testLog struct {
-	write                float64
-	start                int64
-	end, bookmark        float64
-	committed            int64
-	committedAt          float64
-	poison, markers      int64 // It cannot be read; none from here on is a record.
-	open                 int64 // The first offset of an open transaction.
-	missedFrom, missedTo int64
-	unanswered           bool      // The state of the share group cannot be loaded.
-	segments             []Segment // With absolute times.
+	write                   float64
+	start                   int64
+	end, bookmark           float64
+	committed               int64
+	committedAt             float64
+	poison, markers         int64 // It cannot be read; none from here on is a record.
+	open                    int64 // The first offset of an open transaction.
+	missedFrom, missedTo    int64
+	deletedTo, failedReads  int64
+	servedFrom, servedBytes int64
+	topic                   byte
+	unassigned              bool
+	unanswered              bool      // The state of the share group cannot be loaded.
+	segments                []Segment // With absolute times.
 }
 
 type testMember struct {
 	partitions  []int
 	read, every float64
 	fetch       float64 // If set, it reads so many records of one partition before it turns to the next.
+	refetches   float64 // It fetches so many records each second, and drops those that it does not get to.
 	recommits   bool    // It also commits offsets that have not changed, as Java does.
 	buffers     bool    // It has fetched all records before retention deletes them.
 	dead        bool
@@ -111,6 +116,10 @@ func (w *world) consume(m *testMember) {
 	budget := m.read
 	for i := 0; i < 2*len(m.partitions) && budget > 0; i++ {
 		l := w.logs[m.partitions[m.turn%len(m.partitions)]]
+		if l.unassigned {
+			m.turn++
+			continue
+		}
 		if int64(l.bookmark) < l.start && !m.buffers {
 			l.missedFrom, l.missedTo, l.bookmark = int64(l.bookmark), l.start, float64(l.start)
 		}
@@ -118,6 +127,7 @@ func (w *world) consume(m *testMember) {
 			m.left = max(m.fetch, m.read/float64(len(m.partitions)))
 		}
 		got := min(budget, m.left, min(l.end, float64(min(l.poison, l.markers, l.open)))-l.bookmark)
+		l.servedFrom, l.servedBytes = int64(l.bookmark), l.servedBytes+int64(100*max(got, m.refetches))
 		l.bookmark += got
 		if budget, m.left = budget-got, m.left-got; budget > 0 || m.left <= 0 {
 			m.turn, m.left = m.turn+1, 0
@@ -125,7 +135,7 @@ func (w *world) consume(m *testMember) {
 	}
 	for _, p := range m.partitions {
 		l := w.logs[p]
-		if math.Mod(w.now, m.every) == 0 && (m.recommits || int64(l.bookmark) > max(l.committed, 0)) {
+		if math.Mod(w.now, m.every) == 0 && !l.unassigned && (m.recommits || int64(l.bookmark) > max(l.committed, 0)) {
 			l.committed, l.committedAt = int64(l.bookmark), w.now
 		}
 	}
@@ -142,7 +152,7 @@ func (w *world) step() {
 
 	w.Membership, w.Commits = nil, nil
 	if len(w.members) > 0 && !w.selfAssigned {
-		w.Membership = &Membership{Rebalancing: w.rebalancing, AllRejoin: true, Subscribed: []model.TopicID{{}}}
+		w.Membership = &Membership{Rebalancing: w.rebalancing, AllRejoin: true, Subscribed: []Subscription{{Partitions: int32(len(w.logs))}}}
 		if w.unsubscribed {
 			w.Membership.Subscribed = nil
 		}
@@ -156,14 +166,20 @@ func (w *world) step() {
 		}
 	}
 	for i, l := range w.logs {
-		if w.Membership != nil && !w.Share && !w.unassigned {
-			w.Membership.Assigned = append(w.Membership.Assigned, Assignment{idOf(i), int32(i % len(w.members))})
+		id := idOf(i)
+		id.Topic[0] = l.topic
+		if w.Membership != nil && !w.Share && !w.unassigned && !l.unassigned {
+			w.Membership.Assigned = append(w.Membership.Assigned, Assignment{id, int32(i % len(w.members))})
 		}
 		if l.unanswered {
-			w.Commits = append(w.Commits, Commit{ID: idOf(i), Unanswered: true})
+			w.Commits = append(w.Commits, Commit{ID: id, Unanswered: true})
 		} else if l.committed != uncommitted {
-			w.Commits = append(w.Commits, Commit{ID: idOf(i), Offset: l.committed, At: l.committedAt, Unfinished: int64(l.end) - l.committed})
+			w.Commits = append(w.Commits,
+				Commit{ID: id, Offset: l.committed, At: l.committedAt, Unfinished: int64(l.end) - l.committed, Copied: w.copied})
 		}
+	}
+	if w.Membership != nil {
+		w.Membership.SortAssigned()
 	}
 
 	w.h.Observe(&w.Observation, math.MaxInt, func(model.ShardID) string { return "t" })
@@ -177,7 +193,8 @@ func (w *world) step() {
 func (w *world) answer(q Question) Answer {
 	l, log := w.logs[q.ID.Partition], w.rules
 	end := int64(l.end)
-	a := Answer{Known: !w.leaderDown, Start: l.start, Stable: min(end, l.open), End: end, MissedFrom: l.missedFrom, MissedTo: l.missedTo}
+	a := Answer{Known: !w.leaderDown, Start: l.start, Stable: min(end, l.open), End: end, MissedFrom: l.missedFrom, MissedTo: l.missedTo,
+		DeletedTo: l.deletedTo, FailedReads: l.failedReads, ServedFrom: l.servedFrom, ServedBytes: l.servedBytes, RecordBytes: 100}
 	log.NextCheck = log.CheckSeconds - math.Mod(w.now, log.CheckSeconds)
 	for _, s := range l.segments {
 		s.Begun, s.Written, s.Time, s.After = s.Begun-w.now, s.Written-w.now, s.Time-w.now, 100*(end-s.End)

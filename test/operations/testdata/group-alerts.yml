@@ -4,16 +4,18 @@ tests:
   - name: a partition that stays stuck alerts, and one that recovers does not
     interval: 1m
     input_series:
-      - {series: 'millrace_group_trouble{instance="a", group="g", topic="t", partition="7", verdict="stuck"}', values: 1x10}
-      - {series: 'millrace_group_trouble{instance="a", group="h", topic="t", partition="0", verdict="stuck"}', values: 1x3 stale}
-      - {series: 'millrace_group_trouble{instance="a", group="i", topic="t", partition="0", verdict="falling_behind"}', values: 1x10}
+      - {series: 'millrace_group_trouble{instance="a", group="g", topic="t", partition="7", verdict="stuck"}', values: 1x20}
+      - {series: 'millrace_group_trouble{instance="a", group="h", topic="t", partition="0", verdict="stuck"}', values: 1x12 stale}
+      - {series: 'millrace_group_trouble{instance="a", group="i", topic="t", partition="0", verdict="falling_behind"}', values: 1x20}
     alert_rule_test:
-      - eval_time: 6m
+      - eval_time: 12m
+        alertname: MillraceGroupStuck
+      - eval_time: 16m
         alertname: MillraceGroupStuck
         exp_alerts:
           - exp_labels: {severity: warning, instance: a, group: g, topic: t, partition: "7", verdict: stuck}
             exp_annotations: {<<: &MillraceGroupStuck {
-              description: "Look in the log of the member that `millrace group describe` names, perhaps for a poison record.",
+              description: "`millrace group describe` names the cause, or the member in whose log to look for a poison record.",
               manual: "docs/poison-records.md"},
               summary: Group g does not advance in t:7}
   - name: rebalances alert once for a group, even if it reads in between
@@ -35,6 +37,9 @@ tests:
     input_series:
       - {series: 'millrace_group_expiry_seconds{instance="a", group="g", topic="t", partition="0"}', values: 780-60x5}
       - {series: 'millrace_group_expiry_seconds{instance="a", group="later", topic="t", partition="0"}', values: 500000x5}
+      - {series: 'millrace_group_lag_seconds{instance="a", group="g"}', values: 2820+60x5}
+      - {series: 'millrace_group_expiry_seconds{instance="a", group="long-batch", topic="t", partition="0"}', values: 3480-60x5}
+      - {series: 'millrace_group_lag_seconds{instance="a", group="long-batch"}', values: 120+60x5}
       - {series: 'millrace_group_skipped_records{instance="a", group="g", topic="t", partition="0"}', values: 5000x5}
       - {series: 'millrace_group_skipped_records{instance="a", group="g", topic="t", partition="1"}', values: 683x5}
     alert_rule_test:
@@ -43,12 +48,12 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, instance: a, group: g, topic: t}
             exp_annotations: {<<: &MillraceGroupRecordsExpiring {
-              description: "Raise the topic's retention to gain time, and then mend the consumer."},
+              description: "Raise the topic's retention to gain time, and then start or mend the consumer. The group config `millrace.skipping.allowed` exempts a group."},
               summary: "In 10m 0s, retention deletes records of t that group g has not read"}
       - eval_time: 1m
         alertname: MillraceGroupRecordsSkipped
         exp_alerts:
           - exp_labels: {severity: critical, instance: a, group: g, topic: t}
             exp_annotations: {<<: &MillraceGroupRecordsSkipped {
-              description: "The records are gone from the topic. Have their source send them again, and raise the retention."},
+              description: "The records are gone from the topic. Have their source send them again. `millrace group describe` says what deleted them."},
               summary: 5683 records of t were deleted before group g read them}
