@@ -33,8 +33,17 @@ const (
 // suffixBytesMax lets a suffix be written as one word.
 const suffixBytesMax = 8
 
+// aheadValues is how many values a column finds at once.
+const aheadValues = 64
+
+// span is a range of a column's text.
+type span struct{ from, to uint32 }
+
 // column reads a column. It never fails: beyond its codes every code is freshCode, and beyond its table every value is the last.
 type column struct {
+	ahead [aheadValues]span
+	left  uint // counts the last elements of ahead that are unread
+
 	low, high []byte // the bytes of the codes
 	read      int    // counts the codes
 	fresh     int
@@ -42,10 +51,10 @@ type column struct {
 	positions []uint32 // where in text each value begins, and the last one ends
 	text      []byte
 
-	isKey, constant bool
-	prefix, suffix  []byte
+	isKey          bool
+	prefix, suffix []byte
 	// These are copies of the prefix's beginning and of the suffix, for putFields.
-	head [2][16]byte
+	head [wideCopyBytes]byte
 	tail uint64
 }
 
@@ -59,11 +68,10 @@ func (c *column) load(p *partReader) {
 		p.payload.fail()
 	}
 
-	var padded [wideCopyBytes]byte
-	copy(padded[:], c.suffix)
-	c.tail = binary.LittleEndian.Uint64(padded[:])
-	copy(padded[:], c.prefix)
-	c.head = [2][16]byte{[16]byte(padded[:]), [16]byte(padded[16:])}
+	var tail [suffixBytesMax]byte
+	copy(tail[:], c.suffix)
+	c.tail = binary.LittleEndian.Uint64(tail[:])
+	copy(c.head[:], c.prefix)
 	if kind != tableKind {
 		return
 	}
@@ -103,7 +111,6 @@ func (c *column) load(p *partReader) {
 	if uint64(len(c.text)) != end {
 		p.payload.fail()
 	}
-	c.constant = end == 0
 }
 
 // expand restores the text of a table whose values are stored without the bytes that they share with the beginning of the one before.
@@ -131,28 +138,57 @@ func (c *column) expand(dst []byte, shared *cursor) []byte {
 
 // next returns the next value, without the prefix and the suffix.
 func (c *column) next() []byte {
-	code := 0
-	if uint(c.read) < uint(len(c.low)) {
-		code = int(c.low[c.read])
+	if c.left == 0 {
+		c.resolve()
 	}
-	if uint(c.read) < uint(len(c.high)) {
-		code |= int(c.high[c.read]) << 8
+	return c.take()
+}
+
+// take is next for a column that has values ahead.
+func (c *column) take() []byte {
+	c.left--
+	s := c.ahead[^c.left%aheadValues]
+	return c.text[s.from:s.to]
+}
+
+// latest returns the position in text of the latest value.
+func (c *column) latest() int { return int(c.ahead[^c.left%aheadValues].from) }
+
+// resolve finds the next aheadValues values. Doing that for many at once keeps its state in registers, and out of the loop over fields.
+func (c *column) resolve() {
+	c.left = aheadValues
+	positions := c.positions
+	last := len(positions) - 2
+	if last < 0 || (last == 0 && c.read > 0) {
+		return
 	}
-	c.read++
 
-	// Codes are unpredictable, so masks select the index.
-	isFresh := (code - repeatCode) >> 63
-	isSpecial := (code - firstIndexCode) >> 63
-	special := c.index ^ (c.index^c.fresh)&isFresh
-	i := code - firstIndexCode
-	i ^= (i ^ special) & isSpecial
-	c.fresh -= isFresh
-
-	if i+1 >= len(c.positions) {
-		if i = len(c.positions) - 2; i < 0 {
-			return nil
+	var low, high [aheadValues]byte
+	copy(low[:], c.low[min(c.read, len(c.low)):])
+	copy(high[:], c.high[min(c.read, len(c.high)):])
+	hasCodes := c.read < max(len(c.low), len(c.high))
+	c.read += aheadValues
+	if !hasCodes && c.fresh+aheadValues <= last {
+		run := (*[aheadValues + 1]uint32)(positions[c.fresh:])
+		for i := range c.ahead {
+			c.ahead[i] = span{run[i], run[i+1]}
 		}
+		c.fresh += aheadValues
+		return
 	}
-	c.index = i
-	return c.text[c.positions[i]:c.positions[i+1]]
+
+	fresh, index := c.fresh, c.index
+	for i := range c.ahead {
+		// Codes are unpredictable, so the index is selected without a branch.
+		code := int(low[i]) | int(high[i])<<8
+		isFresh := (code - repeatCode) >> 63
+		isSpecial := (code - firstIndexCode) >> 63
+		index = (code-firstIndexCode)&^isSpecial | fresh&isFresh | index&(isSpecial^isFresh)
+		fresh -= isFresh
+		if index > last {
+			index = last
+		}
+		c.ahead[i] = span{positions[index], positions[index+1]}
+	}
+	c.fresh, c.index = fresh, index
 }

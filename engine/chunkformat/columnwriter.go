@@ -8,80 +8,8 @@ import (
 	"slices"
 )
 
-const (
-	// indexedMax limits the values that a table can find again. Later ones are stored each time that they occur.
-	indexedMax = 1<<15 - 1
-	// A column that has had trialValues distinct values, and hardly a repetition, no longer looks for any.
-	trialValues = 1024
-)
-
-// table is a list of values that can be searched.
-type table struct {
-	text []byte
-	ends []uint32
-	// slots is a hash table with linear probing. A slot has 16 bits of the hash above the value's index plus one.
-	slots []uint32
-	seed  maphash.Seed
-}
-
-func (t *table) reset(seed maphash.Seed) {
-	*t = table{text: t.text[:0], ends: t.ends[:0], slots: t.slots[:0], seed: seed}
-}
-
-func (t *table) value(i int) []byte {
-	if i == 0 {
-		return t.text[:t.ends[0]]
-	}
-	return t.text[t.ends[i-1]:t.ends[i]]
-}
-
-// push adds a value that intern will not find, and returns its index.
-func (t *table) push(v []byte) int {
-	t.text = append(t.text, v...)
-	t.ends = append(t.ends, uint32(len(t.text)))
-	return len(t.ends) - 1
-}
-
-// intern returns the index of v, which it adds if it is not there.
-func (t *table) intern(v []byte) int {
-	if len(t.ends) < indexedMax && 2*len(t.ends) >= len(t.slots) {
-		t.grow()
-	}
-
-	hash := uint32(maphash.Bytes(t.seed, v)) >> 16
-	mask := uint32(len(t.slots) - 1)
-	at := hash & mask
-	for ; t.slots[at] != 0; at = (at + 1) & mask {
-		if i := int(uint16(t.slots[at])) - 1; t.slots[at]>>16 == hash && bytes.Equal(t.value(i), v) {
-			return i
-		}
-	}
-	if len(t.ends) < indexedMax {
-		t.slots[at] = hash<<16 | uint32(len(t.ends)+1)
-	}
-	return t.push(v)
-}
-
-// grow enlarges the hash table. The old slots wait behind the new ones, so that one buffer serves.
-func (t *table) grow() {
-	old := len(t.slots)
-	size := min(max(64, 4*old), 1<<16)
-	all := slices.Grow(t.slots, size)[:size+old]
-	copy(all[size:], all[:old])
-	t.slots = all[:size]
-	clear(t.slots)
-
-	mask := uint32(size - 1)
-	for _, slot := range all[size:] {
-		if slot != 0 {
-			at := slot >> 16 & mask
-			for t.slots[at] != 0 {
-				at = (at + 1) & mask
-			}
-			t.slots[at] = slot
-		}
-	}
-}
+// A column that has had trialValues distinct values, and hardly a repetition, no longer looks for any.
+const trialValues = 1024
 
 // columnWriter collects the values of a column.
 type columnWriter struct {
@@ -103,18 +31,14 @@ func (c *columnWriter) reset(seed maphash.Seed) {
 
 // heldBytes returns the size of its buffers.
 func (c *columnWriter) heldBytes() int {
-	return cap(c.text) + cap(c.literal) + 4*(cap(c.ends)+cap(c.slots)+cap(c.indexes))
+	return cap(c.text) + cap(c.literal) + 4*(cap(c.ends)+cap(c.indexes)) + 8*cap(c.digests) + 2*cap(c.slots)
 }
 
 // add appends a value to the column, and returns its index in the table.
 func (c *columnWriter) add(v []byte) (index int) {
-	added, distinct := len(c.indexes), len(c.ends)
-	switch {
-	case added > 0 && bytes.Equal(c.value(int(c.indexes[added-1])), v):
-		index = int(c.indexes[added-1])
-	case distinct >= trialValues && added-distinct < distinct/32:
+	if distinct := len(c.ends); distinct >= trialValues && len(c.indexes)-distinct < distinct/32 {
 		index = c.push(v)
-	default:
+	} else {
 		index = c.intern(v)
 	}
 	c.indexes = append(c.indexes, uint32(index))
@@ -213,7 +137,7 @@ func (c *columnWriter) encodeCodes(b *columnBuffers) {
 		if index == fresh {
 			code = freshCode
 			fresh++
-		} else if index == previous && (inRuns || index >= indexedMax) {
+		} else if index == previous && inRuns {
 			code = repeatCode
 		}
 		b.low[i], b.high[i] = byte(code), byte(code>>8)

@@ -15,6 +15,8 @@ const (
 	stepBytes = 64 << 10
 	// probeBytes is how much of a stream that looks random is compressed, to see whether it repeats itself.
 	probeBytes = 16 << 10
+	// frameCostBytes is the saving that is worth the microseconds which a frame's tables take to decode.
+	frameCostBytes = 128
 	// sampleBytes is about the most that entropyBytes looks at.
 	sampleBytes = 2 << 10
 )
@@ -48,18 +50,24 @@ func (c *compressor) work(bytes int) {
 	}
 }
 
+// looksRandom reports whether b is long, and samples show neither frequent bytes nor repetitions in it.
+func (c *compressor) looksRandom(b []byte) bool {
+	return len(b) > probeBytes && entropyBytes(b) > len(b)-len(b)/32 &&
+		!worthwhile(len(c.withMatches(b[(len(b)-probeBytes)/2:][:probeBytes])), probeBytes)
+}
+
+func worthwhile(stored, size int) bool { return stored < size-size/16-frameCostBytes }
+
 // compress returns a frame that is shorter than b and valid until the next call, or else b itself.
 func (c *compressor) compress(b []byte) []byte {
-	worthwhile := func(stored, size int) bool { return stored < size-size/32 }
-	entropy := entropyBytes(b)
-	if len(b) > probeBytes && !worthwhile(entropy, len(b)) && !worthwhile(len(c.withMatches(b[len(b)/2-probeBytes/2:][:probeBytes])), probeBytes) {
+	if len(b) <= frameCostBytes || c.looksRandom(b) {
 		return b
 	}
 
 	// In a stream of few symbols, such as digits, zstd finds matches by chance. They cost more bits than their symbols, and most of the
 	// time of decoding.
 	frame := c.withMatches(b)
-	if tolerated := len(frame) + len(frame)/16; entropy < tolerated {
+	if tolerated := len(frame) + len(frame)/16; entropyBytes(b) < tolerated {
 		if literals, ok := c.withoutMatches(b); ok && len(literals) < tolerated {
 			frame = literals
 		}

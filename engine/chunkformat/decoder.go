@@ -154,7 +154,7 @@ type workspace struct {
 
 	part        partReader
 	headers     headerReader
-	columns     [columnsMax]column // those beyond columnCount are zero, and give empty values
+	columns     [columnsMax]*column // those beyond columnCount give empty values
 	columnCount int
 	// fieldsLeft bounds the work for shapes that name many empty values.
 	fieldsLeft int
@@ -163,12 +163,19 @@ type workspace struct {
 func newWorkspace() *workspace {
 	d, _ := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecodeAllCapLimit(true), // only options can fail
 		zstd.WithDecoderLowmem(false))
-	return &workspace{zstd: d}
+	w := &workspace{zstd: d}
+	all := make([]column, columnsMax)
+	for i := range all {
+		w.columns[i] = &all[i]
+	}
+	return w
 }
 
 // release drops the references to the chunk, and the scratch of a large one.
 func (w *workspace) release() {
-	clear(w.columns[:w.columnCount])
+	for _, c := range w.columns[:w.columnCount] {
+		*c = column{}
+	}
 	w.columnCount = 0
 	w.part = partReader{}
 	w.headers = headerReader{history: history{sequences: w.headers.sequences}}

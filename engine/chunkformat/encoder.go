@@ -4,14 +4,20 @@ import (
 	"bytes"
 	"encoding/binary"
 	"hash/maphash"
+	"math"
 	"slices"
 
 	"millrace/engine/model"
 	"millrace/perf"
 )
 
-// columnBytesKept limits the buffers that an Encoder's columns keep. Each would otherwise grow to the most that any chunk has put in it.
-const columnBytesKept = 6 * ChunkBytes
+const (
+	// columnBytesKept limits the buffers that an Encoder's columns keep. Each would otherwise grow to the most that any chunk has put in it.
+	columnBytesKept = 6 * ChunkBytes
+	// The sample that decides whether values are cut is an eighth of the chunk, within these bounds.
+	cutSampleBytesMin = 8 << 10
+	cutSampleBytesMax = 48 << 10
+)
 
 // Encoder compresses chunks. The zero value is ready. It serves one goroutine at a time, and reuses its buffers.
 type Encoder struct {
@@ -19,6 +25,8 @@ type Encoder struct {
 	headers headerWriter
 	// hasWhole says that the body of an append was not taken apart.
 	hasWhole bool
+	// sampleLeft is how many bytes of records are still to be added.
+	sampleLeft int
 
 	columns        *[columnsMax]columnWriter
 	columnCount    int
@@ -26,6 +34,8 @@ type Encoder struct {
 	literals       table
 	literalColumns []uint8 // by the index in literals
 	shape          []byte
+	fusion         fusion
+	line           line
 
 	part    partWriter
 	buffers columnBuffers
@@ -38,10 +48,14 @@ type Encoder struct {
 // otherwise Plain. Only the appends' headers need be valid: a body that fails its checksum is kept as it is. Encode gives way to other
 // work as it goes.
 func (e *Encoder) Encode(dst, appends []byte, identity uint32) ([]byte, Method) {
+	if e.part.compressor.looksRandom(appends) {
+		return append(dst, appends...), Plain
+	}
 	defer e.trim(len(appends))
 
-	out, ok := e.encode(dst, appends, identity, true /* cuts */)
-	if e.columnCount > firstFieldColumn && !ok {
+	cuts := e.worthCutting(appends, identity)
+	out, ok := e.encode(dst, appends, identity, cuts)
+	if !ok && cuts {
 		out, ok = e.encode(out[:len(dst)], appends, identity, false /* cuts */)
 	}
 
@@ -50,6 +64,22 @@ func (e *Encoder) Encode(dst, appends []byte, identity uint32) ([]byte, Method) 
 		return out, Streams
 	}
 	return append(out[:len(dst)], appends...), Plain
+}
+
+// worthCutting reports whether the first records shrink when their values are cut into fields. Prose does not.
+func (e *Encoder) worthCutting(appends []byte, identity uint32) bool {
+	size := func(cuts bool) int {
+		e.reset(cuts)
+		e.sampleLeft = min(max(len(appends)/8, cutSampleBytesMin), cutSampleBytesMax)
+		e.addAppends(appends, identity)
+		if cuts && e.columnCount == firstFieldColumn {
+			return math.MaxInt
+		}
+		e.decoded, _ = e.appendColumns(e.decoded[:0])
+		return len(e.decoded)
+	}
+	cut := size(true)
+	return cut != math.MaxInt && cut < size(false)
 }
 
 func (e *Encoder) restores(stored, appends []byte, identity uint32) bool {
@@ -79,14 +109,14 @@ func (e *Encoder) trim(chunkBytes int) {
 // encode appends the method Streams to dst. It fails if a header is invalid, or if a decoder would refuse the scratch that it needs.
 func (e *Encoder) encode(dst, appends []byte, identity uint32, cuts bool) (_ []byte, ok bool) {
 	e.reset(cuts)
-	var h model.AppendHeader
-	for rest := appends; len(rest) > 0; rest = rest[h.Length:] {
-		if h.Parse(rest, identity) != nil || int(h.Length) > len(rest) {
-			return dst, false
-		}
-		e.addAppend(&h, rest[:h.Length])
+	if !e.addAppends(appends, identity) {
+		return dst, false
 	}
+	return e.appendStreams(dst, len(appends), identity)
+}
 
+// appendStreams completes encode once the appends are added.
+func (e *Encoder) appendStreams(dst []byte, chunkBytes int, identity uint32) (_ []byte, ok bool) {
 	start := len(dst)
 	dst = append(dst, make([]byte, preambleBytes)...)
 	p := &e.part
@@ -94,12 +124,8 @@ func (e *Encoder) encode(dst, appends []byte, identity uint32, cuts bool) (_ []b
 	positions := e.columns[producerColumn].write(p, producerColumn, &e.buffers)
 	p.stream(e.headers.counts)
 	p.stream(e.headers.times)
-	dst = p.finish(dst)
-
-	for number := producerColumn + 1; number < e.columnCount; number++ {
-		positions += e.columns[number].write(p, number, &e.buffers)
-	}
-	dst = p.finish(dst)
+	dst, more := e.appendColumns(p.finish(dst))
+	positions += more
 
 	be := binary.BigEndian
 	stored := dst[start:]
@@ -109,7 +135,16 @@ func (e *Encoder) encode(dst, appends []byte, identity uint32, cuts bool) (_ []b
 	be.PutUint32(stored[scratchAt:], uint32(p.scratchBytes))
 	be.PutUint32(stored[positionsAt:], uint32(positions))
 	be.PutUint32(stored, perf.UpdateCRC32C(identity, stored[flagsAt:]))
-	return dst, p.scratchBytes+4*positions <= scratchBytesMax(len(appends))
+	return dst, p.scratchBytes+4*positions <= scratchBytesMax(chunkBytes)
+}
+
+// appendColumns appends the second part to dst, and returns the number of positions that its reader needs.
+func (e *Encoder) appendColumns(dst []byte) (_ []byte, positions int) {
+	e.fuse()
+	for number := producerColumn + 1; number < e.columnCount; number++ {
+		positions += e.columns[number].write(&e.part, number, &e.buffers)
+	}
+	return e.part.finish(dst), positions
 }
 
 func (e *Encoder) reset(cuts bool) {
@@ -122,12 +157,26 @@ func (e *Encoder) reset(cuts bool) {
 		e.newColumn(nil)
 	}
 	e.cuts = cuts
+	e.line = line{}
 	e.literals.reset(e.seed)
 	e.literalColumns = e.literalColumns[:0]
 
 	w := &e.headers
 	*w = headerWriter{history{sequences: w.sequences[:0]}, &e.columns[producerColumn], w.counts[:0], w.times[:0]}
 	e.hasWhole = false
+	e.sampleLeft = math.MaxInt
+}
+
+// addAppends returns false at an invalid header.
+func (e *Encoder) addAppends(appends []byte, identity uint32) bool {
+	var h model.AppendHeader
+	for ; len(appends) > 0 && e.sampleLeft > 0; appends = appends[h.Length:] {
+		if h.Parse(appends, identity) != nil || int(h.Length) > len(appends) {
+			return false
+		}
+		e.addAppend(&h, appends[:h.Length])
+	}
+	return true
 }
 
 // addAppend adds the append b, whose header is h.
@@ -142,6 +191,8 @@ func (e *Encoder) addAppend(h *model.AppendHeader, b []byte) {
 		}
 		e.columns[number].add(b)
 		e.hasWhole = true
+		e.sampleLeft -= len(b)
+		e.part.compressor.work(len(b))
 		return
 	}
 
@@ -152,10 +203,14 @@ func (e *Encoder) addAppend(h *model.AppendHeader, b []byte) {
 		e.headers.addBlock(&block)
 		for records := b[model.BlockHeaderSize:block.Size()]; len(records) > 0; {
 			n, _ := model.ParseRecord(records, &r)
+			r.Value = r.Value[:min(len(r.Value), e.sampleLeft)]
 			e.headers.addRecord(h, &r)
 			e.addRecord(&r, h.BaseTimestamp+r.TimestampDelta)
 			e.part.compressor.work(n)
 			records = records[n:]
+			if e.sampleLeft -= n; e.sampleLeft <= 0 {
+				return
+			}
 		}
 	}
 }

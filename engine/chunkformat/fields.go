@@ -21,10 +21,16 @@ func looksLikeJSON(v []byte) bool {
 
 // addFields adds the fields of v to their columns and to e.shape. It returns the end of v that it has not cut.
 func (e *Encoder) addFields(v, key []byte) (rest []byte) {
-	if !e.cuts || !looksLikeJSON(v) {
+	switch {
+	case !e.cuts:
 		return v
+	case looksLikeJSON(v):
+		return e.addJSON(v, key)
 	}
+	return e.addLine(v)
+}
 
+func (e *Encoder) addJSON(v, key []byte) (rest []byte) {
 	previous := &e.columns[valueColumn]
 	for len(v) > 0 {
 		// Most fields follow the same one as last time.
@@ -42,10 +48,15 @@ func (e *Encoder) addFields(v, key []byte) (rest []byte) {
 		}
 
 		previous = &e.columns[number]
-		if keyed := e.keyColumnOf(previous, v[from:end], key); keyed != 0 {
+		scalar := v[from:end]
+		var keyed uint8
+		if quotes := len(scalar) - len(key); len(key) >= keyBytesMin && (quotes == 0 || quotes == 2) {
+			keyed = e.keyColumnOf(previous, scalar, key)
+		}
+		if keyed != 0 {
 			number = keyed
 		} else {
-			previous.add(v[from:end])
+			previous.add(scalar)
 		}
 		e.shape = append(e.shape, number)
 		v = v[end:]
@@ -131,7 +142,7 @@ func (e *Encoder) keyColumnOf(c *columnWriter, scalar, key []byte) uint8 {
 	if len(scalar) == len(key)+2 && scalar[0] == '"' && scalar[len(scalar)-1] == '"' {
 		quotes = 1
 	}
-	if len(key) < keyBytesMin || !bytes.Equal(scalar[quotes:len(scalar)-quotes], key) {
+	if !bytes.Equal(scalar[quotes:len(scalar)-quotes], key) {
 		return 0
 	}
 

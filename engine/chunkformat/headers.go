@@ -195,7 +195,7 @@ func (r *headerReader) next() bool {
 	}
 	h := &r.header
 	b := r.producers.next()
-	producer := r.producers.index
+	producer := r.producers.latest() / producerBytes
 	count := r.counts.uvarint()
 	mask := r.counts.uvarint()
 	if len(b) != producerBytes || producer > len(r.sequences) || count > math.MaxInt32 || mask >= 1<<corrections {

@@ -149,7 +149,7 @@ func (w *workspace) putRecord(dst []byte, start int) int {
 	}
 	var key []byte
 	if flags&model.MetaKey != 0 {
-		c := &w.columns[keyColumn]
+		c := w.columns[keyColumn]
 		v := c.next()
 		size := len(c.prefix) + len(v) + len(c.suffix)
 		if at = c.putValue(dst, putUvarint(dst, at, uint64(size)), v); at > len(dst) {
@@ -186,46 +186,71 @@ func (w *workspace) putRecord(dst []byte, start int) int {
 	return end
 }
 
-// putFields writes the next value of each of the columns.
+// putFields writes the next value of each of the columns. Most of decoding is spent here, so it copies short strings by a fixed number
+// of bytes, and overwrites some of dst beyond them.
 func (w *workspace) putFields(dst []byte, at int, columns, key []byte) int {
 	for _, number := range columns {
-		c := &w.columns[number]
+		c := w.columns[number]
 		v := key
 		if !c.isKey {
-			v = c.next()
+			if c.left == 0 {
+				c.resolve()
+			}
+			v = c.take()
 		}
-		at = c.putValue(dst, at, v)
+
+		value := at + len(c.prefix)
+		suffix := value + len(v)
+		if suffix+wideCopyBytes > len(dst) {
+			at = c.putValue(dst, at, v)
+			continue
+		}
+		if len(c.prefix) <= wideCopyBytes {
+			copyWide(dst[at:at+wideCopyBytes], c.head[:])
+		} else {
+			copy(dst[at:], c.prefix)
+		}
+		if len(v) <= wideCopyBytes && cap(v) >= wideCopyBytes {
+			copyWide(dst[value:value+wideCopyBytes], v[:wideCopyBytes])
+		} else {
+			perf.Copy(dst[value:], v)
+		}
+		binary.LittleEndian.PutUint64(dst[suffix:suffix+suffixBytesMax], c.tail)
+		at = suffix + len(c.suffix)
 	}
 	return at
+}
+
+// copyWide copies wideCopyBytes, in halves because the compiler would call memmove for the whole.
+func copyWide(dst, src []byte) {
+	d, s := (*[wideCopyBytes]byte)(dst), (*[wideCopyBytes]byte)(src)
+	*(*[16]byte)(d[:]) = [16]byte(s[:])
+	*(*[16]byte)(d[16:]) = [16]byte(s[16:])
 }
 
 // put writes the column's next value.
 func (c *column) put(dst []byte, at int) int { return c.putValue(dst, at, c.next()) }
 
-// putValue writes v between the column's prefix and suffix. It may overwrite bytes of dst beyond them.
+// putValue writes v between the column's prefix and suffix.
 func (c *column) putValue(dst []byte, at int, v []byte) int {
-	const reach = 4*wideCopyBytes + suffixBytesMax
-	if len(c.prefix) > wideCopyBytes || len(v) > wideCopyBytes || cap(v) < wideCopyBytes || len(dst)-at < reach {
-		return put(dst, put(dst, put(dst, at, c.prefix), v), c.suffix)
+	if len(c.prefix)+len(v)+len(c.suffix) > len(dst)-at {
+		return len(dst) + 1
 	}
-
-	d := (*[reach]byte)(dst[at:])
-	*(*[16]byte)(d[:]) = c.head[0]
-	*(*[16]byte)(d[16:]) = c.head[1]
-	n := len(c.prefix) & 63
-	wide := v[:wideCopyBytes]
-	*(*[16]byte)(d[n:]) = [16]byte(wide)
-	*(*[16]byte)(d[n+16:]) = [16]byte(wide[16:])
-	n += len(v) & 63
-	binary.LittleEndian.PutUint64(d[n:], c.tail)
-	return at + n + len(c.suffix)
+	if len(c.prefix) > 0 {
+		at += copy(dst[at:], c.prefix)
+	}
+	at += perf.Copy(dst[at:], v)
+	if len(c.suffix) > 0 {
+		at += copy(dst[at:], c.suffix)
+	}
+	return at
 }
 
 func put(dst []byte, at int, b []byte) int {
 	if len(b) > len(dst)-at {
 		return len(dst) + 1
 	}
-	return at + copy(dst[at:], b)
+	return at + perf.Copy(dst[at:], b)
 }
 
 func putUvarint(dst []byte, at int, v uint64) int {

@@ -11,7 +11,7 @@ import (
 
 const (
 	// ownSectionBytesMin is the size from which a stream repays the bytes and the decoding time of its own zstd tables.
-	ownSectionBytesMin = 256
+	ownSectionBytesMin = 512
 	// wideCopyBytes is how far beyond their ends zstd and putFields would like to touch short strings, to copy them without a loop.
 	wideCopyBytes = 32
 )
