@@ -283,13 +283,13 @@ func (m *measurement) throttled() (all time.Duration) {
 	return all
 }
 
-// brokerCPU returns the CPU time of the brokers' processes, or 0 if one is unknown or gone.
+// brokerCPU returns the CPU time of the brokers' processes and their children, or 0 if one is unknown or gone.
 func (r *runner) brokerCPU() (all time.Duration) {
 	if r.process == nil {
 		return 0
 	}
 	for _, p := range append([]*proc.Process{r.process}, r.peers...) {
-		used, err := proc.CPUTime(p.PID)
+		used, err := proc.TreeCPUTime(p.PID)
 		if err != nil {
 			return 0
 		}
@@ -313,10 +313,10 @@ func (m *measurement) snapshot() (snapshot, error) {
 	k.broker, err = m.runner.process.Usage()
 	for _, p := range m.runner.peers {
 		usage, failed := p.Usage()
-		k.broker.CPU += usage.CPU
 		k.broker.ReadWriteCalls += usage.ReadWriteCalls
 		err = errors.Join(err, failed)
 	}
+	k.broker.CPU = m.runner.brokerCPU()
 	return k, err
 }
 

@@ -22,7 +22,7 @@ type JVMTime struct{ All, Compilers time.Duration }
 // has exited is not listed. A process that is gone counts as nothing, and one that is no JVM has no compilers.
 func ReadJVMTime(pids ...int) (t JVMTime) {
 	for _, pid := range pids {
-		used, _ := proc.CPUTime(pid)
+		used, _ := proc.TreeCPUTime(pid)
 		t.All += used
 		for _, thread := range proc.Threads(pid) {
 			if isCompiler(thread.Name) {

@@ -204,7 +204,7 @@ func (c *cluster) stop() {
 
 func (c *cluster) cpuTime() (sum time.Duration, err error) {
 	for _, n := range c.founders() {
-		used, failed := proc.CPUTime(n.PID)
+		used, failed := proc.TreeCPUTime(n.PID)
 		sum, err = sum+used, errors.Join(err, failed)
 	}
 	return sum, err
