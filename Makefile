@@ -107,6 +107,7 @@ Benchmarks
   bench                  one broker beside Apache Kafka
   bench-full             all workloads, for many hours
   bench-cluster          three nodes beside three of Apache Kafka
+  bench-rest             compression at rest beside Apache Kafka, on the files of records in ARGS
   bench-scale            1, 2, 4 ... cores
   bench-mqtt             beside Mosquitto
   bench-replication      the CPU of three replicas

@@ -38,6 +38,11 @@ bench-full: build
 bench-cluster: build
 	CGO_ENABLED=0 $(GO) run ./bench/cluster $(ARGS)
 
+# Compression at rest beside Apache Kafka. ARGS names files of records, and ARGS=-help lists the options.
+.PHONY: bench-rest
+bench-rest: build
+	CGO_ENABLED=0 $(GO) run ./bench/cluster rest $(ARGS)
+
 # Measures what docs/reference/performance.md and the README show, and writes their tables and the chart. It needs root and a quiet host.
 FIGURES     := bench-results/figures
 FIGURES_DIR ?= /var/tmp

@@ -45,7 +45,7 @@ func (s *Settings) content() (*content, error) {
 
 func contentOf(values [][]byte, codec string) (*content, error) {
 	c := &content{values: values}
-	compress, err := compressor(codec)
+	compress, err := Compressor(codec)
 	if err != nil {
 		return nil, err
 	}
@@ -77,9 +77,9 @@ func text(size int) []byte {
 	return b.Bytes()
 }
 
-// compressor returns the function that compresses a batch's records with a codec, or nil for no compression. LZ4 frames match
+// Compressor returns the function that compresses a batch's records with a codec, or nil for no compression. LZ4 frames match
 // those of the Java producer and librdkafka: independent blocks of 64 KiB, without a content checksum.
-func compressor(codec string) (wire.Compress, error) {
+func Compressor(codec string) (wire.Compress, error) {
 	switch codec {
 	case "none":
 		return nil, nil

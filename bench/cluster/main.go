@@ -99,6 +99,10 @@ func rows() []row {
 
 func main() {
 	volume.ServeIfAsked()
+	if len(os.Args) > 1 && os.Args[1] == "rest" {
+		command.Main("bench-rest", func(ctx context.Context, args []string) error { return runRest(ctx, args[1:], os.Stdout, os.Stderr) })
+		return
+	}
 	command.Main("bench-cluster", func(ctx context.Context, args []string) error { return run(ctx, args, os.Stdout, os.Stderr) })
 }
 

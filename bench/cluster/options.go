@@ -76,20 +76,6 @@ func parse(args []string) (*options, error) {
 
 func (o *options) flags(knownRows []string) *flag.FlagSet {
 	flags := flag.NewFlagSet("bench-cluster", flag.ContinueOnError)
-	list := func(into *[]string, name, usage string, known []string) {
-		flags.Func(name, usage+" (default "+strings.Join(*into, ",")+")", func(text string) error {
-			*into = strings.Split(text, ",")
-			for i, word := range *into {
-				if known != nil && !slices.Contains(known, word) {
-					return fmt.Errorf("%q is not one of %s", word, strings.Join(known, ", "))
-				}
-				if slices.Contains((*into)[:i], word) {
-					return fmt.Errorf("%q is named twice", word)
-				}
-			}
-			return nil
-		})
-	}
 	numbers := func(into *[]int, name, usage string, low, high int) {
 		preset := strings.ReplaceAll(strings.Trim(fmt.Sprint(*into), "[]"), " ", ",")
 		flags.Func(name, usage+" (default "+preset+")", func(text string) error {
@@ -104,23 +90,13 @@ func (o *options) flags(knownRows []string) *flag.FlagSet {
 			return nil
 		})
 	}
-	settings := func(into *[]string, name, usage string) {
-		flags.Func(name, "`KEY=VALUE` for "+usage+"; may be repeated", func(text string) error {
-			*into = append(*into, text)
-			return peer.ParseSettings(*into)
-		})
-	}
 
-	list(&o.rows, "rows", "what to measure; self-healing, the cold and the saturated rows need root, as do the further rows distant and near",
-		knownRows)
-	list(&o.systems, "systems", "one millrace node; three, also with default storage, with plain and with compressed replication; "+
-		"three of Apache Kafka, also with TLS between them", o.systems)
-	list(&o.dirs, "dirs", "directories below which data is written and removed; "+onVolumes+" models a cloud volume", nil)
-	settings(&o.settings, "set", "the millrace nodes")
-	settings(&o.kafkaSettings, "against-set", "the nodes of Apache Kafka")
-	flags.StringVar(&o.binary, "binary", "bin/millrace", "the broker")
-	flags.StringVar(&o.otherBinary, "other", "", "another build of millrace, which adds a column")
-	flags.StringVar(&o.kafkaHome, "against-home", "", "an installed Apache Kafka; by default Maven fetches "+peer.KafkaVersion)
+	listFlag(flags, &o.rows, "rows",
+		"what to measure; self-healing, the cold and the saturated rows need root, as do the further rows distant and near", knownRows)
+	listFlag(flags, &o.systems, "systems", "one millrace node; three, also with default storage, with plain and with compressed "+
+		"replication; three of Apache Kafka, also with TLS between them", o.systems)
+	listFlag(flags, &o.dirs, "dirs", "directories below which data is written and removed; "+onVolumes+" models a cloud volume", nil)
+	o.brokerFlags(flags)
 	flags.DurationVar(&o.warmMax, "warm-max", 5*time.Minute, "how long a row may warm up Kafka if its JIT compilers do not become quiet")
 
 	flags.IntVar(&o.rounds, "rounds", 1, "repetitions; the table shows median and range")
@@ -153,6 +129,37 @@ func (o *options) flags(knownRows []string) *flag.FlagSet {
 		"a `DIRECTORY` for CPU profiles of the millrace nodes, from further runs of throughput and overload")
 	flags.BoolVar(&o.sync, "sync", true, "write back the files after each run whose CPU is compared, so that the host's CPU includes it")
 	return flags
+}
+
+// brokerFlags adds the flags that name the programs and their settings.
+func (o *options) brokerFlags(flags *flag.FlagSet) {
+	settingsFlag(flags, &o.settings, "set", "the millrace nodes")
+	settingsFlag(flags, &o.kafkaSettings, "against-set", "the nodes of Apache Kafka")
+	flags.StringVar(&o.binary, "binary", "bin/millrace", "the broker")
+	flags.StringVar(&o.otherBinary, "other", "", "another build of millrace, which adds a column")
+	flags.StringVar(&o.kafkaHome, "against-home", "", "an installed Apache Kafka; by default Maven fetches "+peer.KafkaVersion)
+}
+
+func listFlag(flags *flag.FlagSet, into *[]string, name, usage string, known []string) {
+	flags.Func(name, usage+" (default "+strings.Join(*into, ",")+")", func(text string) error {
+		*into = strings.Split(text, ",")
+		for i, word := range *into {
+			if known != nil && !slices.Contains(known, word) {
+				return fmt.Errorf("%q is not one of %s", word, strings.Join(known, ", "))
+			}
+			if slices.Contains((*into)[:i], word) {
+				return fmt.Errorf("%q is named twice", word)
+			}
+		}
+		return nil
+	})
+}
+
+func settingsFlag(flags *flag.FlagSet, into *[]string, name, usage string) {
+	flags.Func(name, "`KEY=VALUE` for "+usage+"; may be repeated", func(text string) error {
+		*into = append(*into, text)
+		return peer.ParseSettings(*into)
+	})
 }
 
 // settle checks the flags together, and drops the systems that are in none of the rows.

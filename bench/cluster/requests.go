@@ -182,6 +182,11 @@ func produceFrame(conn *wire.Conn, request []byte) error {
 	if err := conn.Write(request); err != nil {
 		return err
 	}
+	return awaitAcks(conn)
+}
+
+// awaitAcks reads the response to a Produce request, and fails unless all its batches are acknowledged.
+func awaitAcks(conn *wire.Conn) error {
 	frame, err := conn.Read()
 	if err != nil {
 		return err

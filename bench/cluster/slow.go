@@ -78,11 +78,22 @@ func (c *cluster) backlog(ctx context.Context, replicas []int32) (string, error)
 	for i := 0; i < backlogBytes/len(value) && ctx.Err() == nil; i++ {
 		client.Produce(ctx, &kgo.Record{Value: value, Partition: int32(i / 16 % slowPartitions)}, first.Promise())
 	}
-	err = errors.Join(first.Err(), ctx.Err())
+	return topic, errors.Join(first.Err(), ctx.Err(), c.chill())
+}
+
+// chill drops the volumes' files from the page cache, and then slows the volumes down.
+func (c *cluster) chill() (err error) {
 	for _, v := range c.volumes {
 		err = errors.Join(err, v.Chill(), v.Limit(slowSpeed()))
 	}
-	return topic, err
+	return err
+}
+
+func (c *cluster) unlimit() (err error) {
+	for _, v := range c.volumes {
+		err = errors.Join(err, v.Limit(volume.Speed{}))
+	}
+	return err
 }
 
 // besideSteadyLoad measures producers and a tailing consumer, first alone and then while catchUp runs. moved counts its bytes.

@@ -156,12 +156,24 @@ func (v *Volume) Chill() error {
 
 // ReadBytes returns how much has been read from the device.
 func (v *Volume) ReadBytes() (int64, error) {
+	read, _, err := v.traffic()
+	return read, err
+}
+
+// WrittenBytes returns how much has been written to the device, with the file system's own journal.
+func (v *Volume) WrittenBytes() (int64, error) {
+	_, written, err := v.traffic()
+	return written, err
+}
+
+func (v *Volume) traffic() (read, written int64, err error) {
+	const sectorBytes = 512
 	stat, err := os.ReadFile(filepath.Join(v.device, "stat"))
-	var other, sectors int64
 	if err == nil {
-		_, err = fmt.Sscan(string(stat), &other, &other, &sectors)
+		var other int64
+		_, err = fmt.Sscan(string(stat), &other, &other, &read, &other, &other, &other, &written)
 	}
-	return sectors * 512, err
+	return read * sectorBytes, written * sectorBytes, err
 }
 
 // Close removes the volume, which no process may use any more.

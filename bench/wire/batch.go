@@ -31,10 +31,26 @@ type Compress func(records []byte) ([]byte, int8)
 // AppendBatch appends a batch of keyless records to dst, with base offset 0, no producer ID and a single timestamp. A nil
 // compress means no compression. It returns the extended slice and the batch's uncompressed size.
 func AppendBatch(dst []byte, values [][]byte, timestampMs int64, compress Compress) ([]byte, int) {
+	records := make([]Record, len(values))
+	for i, v := range values {
+		records[i] = Record{Value: v, TimestampMs: timestampMs}
+	}
+	return AppendRecords(dst, records, compress)
+}
+
+// Record is a record without headers. A nil key is null.
+type Record struct {
+	Key, Value  []byte
+	TimestampMs int64
+}
+
+// AppendRecords is AppendBatch for at least one record, with keys and with timestamps that do not fall.
+func AppendRecords(dst []byte, records []Record, compress Compress) ([]byte, int) {
 	start := len(dst)
 	dst = append(dst, make([]byte, HeaderBytes)...)
-	for i, v := range values {
-		dst = appendRecord(dst, i, v)
+	baseTime := records[0].TimestampMs
+	for i, r := range records {
+		dst = appendRecord(dst, int64(i), r.TimestampMs-baseTime, r)
 	}
 	plain := len(dst) - start
 	var attributes int8
@@ -47,23 +63,28 @@ func AppendBatch(dst []byte, values [][]byte, timestampMs int64, compress Compre
 	binary.BigEndian.PutUint32(b[atLength:], uint32(len(b)-atEpoch))
 	b[atMagic] = 2
 	binary.BigEndian.PutUint16(b[atAttributes:], uint16(attributes))
-	binary.BigEndian.PutUint32(b[atLastDelta:], uint32(len(values)-1))
-	binary.BigEndian.PutUint64(b[atBaseTime:], uint64(timestampMs))
-	binary.BigEndian.PutUint64(b[atMaxTime:], uint64(timestampMs))
-	binary.BigEndian.PutUint32(b[atCount:], uint32(len(values)))
+	binary.BigEndian.PutUint32(b[atLastDelta:], uint32(len(records)-1))
+	binary.BigEndian.PutUint64(b[atBaseTime:], uint64(baseTime))
+	binary.BigEndian.PutUint64(b[atMaxTime:], uint64(records[len(records)-1].TimestampMs))
+	binary.BigEndian.PutUint32(b[atCount:], uint32(len(records)))
 	Stamp(b, -1, -1, -1)
 	return dst, plain
 }
 
-func appendRecord(dst []byte, delta int, value []byte) []byte {
-	// Attributes, no time delta, the offset delta, no key, the value, no headers.
-	size := 1 + 1 + varintSize(int64(delta)) + 1 + varintSize(int64(len(value))) + len(value) + 1
+func appendRecord(dst []byte, offsetDelta, timeDelta int64, r Record) []byte {
+	keyLength, valueLength := int64(len(r.Key)), int64(len(r.Value))
+	if r.Key == nil {
+		keyLength = -1
+	}
+
+	// The attributes and the count of headers take a byte each.
+	size := 2 + varintSize(timeDelta) + varintSize(offsetDelta) + varintSize(keyLength) + len(r.Key) + varintSize(valueLength) + len(r.Value)
 	dst = binary.AppendVarint(dst, int64(size))
-	dst = append(dst, 0, 0)
-	dst = binary.AppendVarint(dst, int64(delta))
-	dst = binary.AppendVarint(dst, -1)
-	dst = binary.AppendVarint(dst, int64(len(value)))
-	dst = append(dst, value...)
+	dst = append(dst, 0)
+	dst = binary.AppendVarint(dst, timeDelta)
+	dst = binary.AppendVarint(dst, offsetDelta)
+	dst = append(binary.AppendVarint(dst, keyLength), r.Key...)
+	dst = append(binary.AppendVarint(dst, valueLength), r.Value...)
 	return append(dst, 0)
 }
 
@@ -81,6 +102,13 @@ func Stamp(b []byte, producerID int64, epoch int16, sequence int32) {
 	binary.BigEndian.PutUint16(b[atProducerEpoch:], uint16(epoch))
 	binary.BigEndian.PutUint32(b[atBaseSequence:], uint32(sequence))
 	binary.BigEndian.PutUint32(b[atCRC:], perf.CRC32C(b[atAttributes:]))
+}
+
+// Postpone adds to the timestamps of all records in the batch b. Stamp must follow.
+func Postpone(b []byte, ms int64) {
+	for _, at := range []int{atBaseTime, atMaxTime} {
+		binary.BigEndian.PutUint64(b[at:], binary.BigEndian.Uint64(b[at:])+uint64(ms))
+	}
 }
 
 // StampTransactional makes b the first batch of a producer's transaction.
