@@ -4,9 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"path/filepath"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -41,7 +39,7 @@ type compactionState struct {
 }
 
 // compactionScheduler is the goroutine that compacts one shard at a time, the dirtiest first. The stages, in order:
-// planCompaction selects sealed segments; checkpointInput checkpoints them; a compactionWorker rewrites them, throttled by pause;
+// planCompaction selects sealed segments; checkpointInput checkpoints them; a worker rewrites them, throttled by pause;
 // replace swaps in each finished file; noteCleaned stores the progress. No lock of the append path is held over I/O.
 type compactionScheduler struct {
 	store *Store
@@ -50,16 +48,16 @@ type compactionScheduler struct {
 	reconfigured chan struct{}
 	wake         chan struct{} // see wantCompacted
 
-	clock     ClockWatch
-	throttle  ioThrottle
-	worker    *compactionWorker // nil while there is nothing to do
-	inProcess bool              // the fallback to compacting in this process was logged
+	clock    ClockWatch
+	throttle ioThrottle
+	worker   worker
 }
 
 func newCompactionScheduler(s *Store) *compactionScheduler {
 	c := &compactionScheduler{store: s, stop: make(chan struct{}), reconfigured: make(chan struct{}, 1), wake: make(chan struct{}, 1)}
 	c.throttle.perSecond = func() int64 { return s.upkeep.Load().CleanBytesPerSecond }
 	c.throttle.stop = c.stop
+	c.worker.store = s
 	return c
 }
 
@@ -95,7 +93,7 @@ func (c *compactionScheduler) compactDue(wall, mono time.Time) {
 
 	now := c.store.clock.Millis(wall)
 	c.rollIdle(now)
-	defer c.stopWorker()
+	defer c.worker.stop()
 
 	// A shard that fails or makes no progress is skipped for the rest of the round, or it would be picked forever.
 	skipped := make(map[*Shard]bool)
@@ -176,6 +174,7 @@ func (c *compactionScheduler) clean(p *compactionPlan) error {
 	writtenBefore := metrics.CleanWrittenBytes.Load()
 	removedBefore := metrics.CleanedRecords.Load()
 	defer metrics.CleanMapBytes.Store(0)
+	defer p.shard.pauseCompression()() // Each of its swaps would void the job.
 
 	if err := c.checkpointInput(p); err != nil {
 		return err
@@ -221,60 +220,26 @@ func (c *compactionScheduler) clean(p *compactionPlan) error {
 
 // compact hands a job to the worker and swaps in each segment that the worker finishes.
 func (c *compactionScheduler) compact(p *compactionPlan, job *compact.Job) (*compact.Result, error) {
-	w := c.ensureWorker()
-	err := w.orders.Encode(job)
-	for err == nil {
-		var r compact.Report
-		err = w.reports.Decode(&r)
-		if err != nil {
-			break
-		}
-
-		c.store.metrics.CleanReadBytes.Add(r.Read)
-		c.store.metrics.CleanWrittenBytes.Add(r.Written)
-		c.store.metrics.CleanMapBytes.Store(r.MapBytes)
-		c.store.space.wrote(r.Written)
+	metrics := c.store.metrics
+	return c.worker.run(job, func(r *compact.Report) error {
+		metrics.CleanReadBytes.Add(r.Read)
+		metrics.CleanWrittenBytes.Add(r.Written)
+		metrics.CleanMapBytes.Store(r.MapBytes)
 
 		switch {
 		case r.Result != nil:
 			_ = c.throttle.wait(r.Read + r.Written) // delays the next job; this one is complete even if a stop interrupts the wait
-			return r.Result, nil
+			return nil
 		case r.Failure != nil:
-			return nil, r.Failure
-		}
-
-		if r.Segment != nil {
-			err = c.replace(p, job, r.Segment)
-			if err == nil {
-				p.replaced = r.Segment.First + r.Segment.Count
+			return nil
+		case r.Segment != nil:
+			if err := c.replace(p, job, r.Segment); err != nil {
+				return err
 			}
+			p.replaced = r.Segment.First + r.Segment.Count
 		}
-		if err == nil {
-			err = c.pause(p.shard, r.Read+r.Written)
-		}
-		if err != nil {
-			c.stopWorker() // interrupt the worker in the middle of its job
-			return nil, err
-		}
-		err = w.orders.Encode(true) // The worker waits for this permission to continue.
-	}
-
-	// A pipe has failed. The worker's exit status, if it has one, explains more than the pipe's error.
-	if exitErr := c.stopWorker(); exitErr != nil {
-		err = exitErr
-	}
-	c.sweep(job)
-	return nil, fmt.Errorf("the compaction process exited: %w", err)
-}
-
-// sweep removes the temporary files left by a worker that exited unexpectedly.
-func (c *compactionScheduler) sweep(job *compact.Job) {
-	names, _ := c.store.fs.List(job.Dir)
-	for _, name := range names {
-		if strings.HasSuffix(name, job.Unfinished) {
-			_ = c.store.fs.Remove(filepath.Join(job.Dir, name)) // on failure, the next start removes the file
-		}
-	}
+		return c.pause(p.shard, r.Read+r.Written)
+	})
 }
 
 // checkpointInput checkpoints the shard, if necessary, so that the index store lists all segments of the plan as sealed and holds the

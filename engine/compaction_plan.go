@@ -50,7 +50,7 @@ func (sh *Shard) planCompaction(now int64) (p compactionPlan, due bool) {
 	}
 
 	list := sh.list.Load().segments
-	sealed := list[:max(len(list)-1, 0)]
+	sealed := list[:sh.firstYoung(list, p.from, now)]
 	var cleanBytes, dirtyBytes int64
 	overdue := false
 	for _, s := range sealed {
@@ -110,6 +110,7 @@ func (p *compactionPlan) job() (*compact.Job, error) {
 		MemoryBytes:     store.upkeep.Load().CleanMemoryBytes,
 		ReserveBytes:    store.opts.ReserveBytes,
 		WindowBytes:     2 * store.io.Piece(),
+		ChunkBytes:      store.opts.ChunkBytes,
 		Unfinished:      unfinishedSuffix(),
 	}
 	for _, s := range p.segments {

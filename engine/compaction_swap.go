@@ -13,8 +13,9 @@ func (c *compactionScheduler) replace(p *compactionPlan, job *compact.Job, done 
 	return p.shard.swapIn(old, job.Segments[done.First:], p.truncations, done, job.Unfinished)
 }
 
-// swapIn replaces the old segments by done, whose file name still has the suffix unfinished. It returns errCompactionStopped if the
-// segments are no longer as planned, or if the shard's count of truncations has changed.
+// swapIn replaces the old segments by done, which is the first one's file if that was extended, and else a file whose name still has
+// the suffix unfinished. It returns errCompactionStopped if the segments are no longer as planned, or if the shard's count of
+// truncations has changed.
 //
 // The order of steps lets recovery resolve a crash at any point: the new file, already fsynced, gets its final name; the index store
 // commits the swap; and only then are the old files deleted.
@@ -28,9 +29,14 @@ func (sh *Shard) swapIn(old []*segment, planned []compact.Segment, truncations i
 		return errCompactionStopped
 	}
 
-	if err := store.fs.Rename(done.Path+unfinished, done.Path); err != nil {
-		return fmt.Errorf("rename segment %s: %w: %w", done.Path, ErrStorage, err)
+	extends := done.Path == old[0].path
+	if !extends {
+		if err := store.fs.Rename(done.Path+unfinished, done.Path); err != nil {
+			return fmt.Errorf("rename segment %s: %w: %w", done.Path, ErrStorage, err)
+		}
 	}
+	// Before an extension, this makes the removal of the last merged file durable. If that came back and the next did not, a start
+	// without the index store would find a gap between them.
 	if err := store.syncDir(sh.dir); err != nil {
 		return store.fail(err)
 	}
@@ -43,13 +49,26 @@ func (sh *Shard) swapIn(old []*segment, planned []compact.Segment, truncations i
 	}
 	s.restore(m)
 	s.sealed.Store(true)
-	s.index.Replace(done.Index, m.Bytes, m.Bytes)
-	if err := sh.commitReplaced(old, s); err != nil {
+	if !s.compressed {
+		s.index.Replace(done.Index, m.Bytes, m.Bytes)
+	}
+	if extends {
+		s.edits.Store(old[0].edits.Load() + 1)
+	}
+	if err := sh.commitReplaced(old, s, done.Equal); err != nil {
 		return err
 	}
 
+	if extends {
+		sh.releaseSegment(old[0])
+		old = old[1:]
+	}
+	delay := sh.config.Load().FileDeleteDelay
+	if done.Equal { // Readers hold their files open, and nobody could want the old ones back.
+		delay = 0
+	}
 	for _, o := range old {
-		sh.retireSegment(o)
+		sh.retireSegment(o, delay)
 	}
 	store.metrics.CleanedRecords.Add(done.Removed)
 	return nil
@@ -60,8 +79,8 @@ func (sh *Shard) unchanged(segments []*segment, planned []compact.Segment) bool 
 	return !sh.deleted.Load() && sh.store.Failed() == nil && sh.list.Load().holds(segments, planned)
 }
 
-// commitReplaced durably records that s replaces the old segments, and publishes it.
-func (sh *Shard) commitReplaced(old []*segment, s *segment) error {
+// commitReplaced durably records that s replaces the old segments, and publishes it. equal says that it has the same appends.
+func (sh *Shard) commitReplaced(old []*segment, s *segment, equal bool) error {
 	store := sh.store
 	store.catalogue.Lock()
 	defer store.catalogue.Unlock()
@@ -81,8 +100,10 @@ func (sh *Shard) commitReplaced(old []*segment, s *segment) error {
 
 	sh.mu.Lock()
 	sh.list.replace(old, s)
-	sh.compaction.rewrites.Add(1)
-	sh.invalidateCaches()
+	if !equal {
+		sh.compaction.rewrites.Add(1)
+		sh.invalidateCaches()
+	}
 	sh.mu.Unlock()
 
 	for _, o := range old {

@@ -6,16 +6,30 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"runtime"
 	"runtime/debug"
+	"strings"
 	"syscall"
 
 	"millrace/diskio"
 	"millrace/engine/compact"
 )
 
-// compactionWorker runs Compact at the other end of two pipes: in a process of its own, or on a thread of this one.
-type compactionWorker struct {
+// worker runs the jobs of package compact for one goroutine.
+//
+// They run in a child process so that they share neither Go's scheduler nor the garbage collector with the broker: a long-running
+// low-priority thread would stall both. If no process can be started, they run in this one.
+type worker struct {
+	store *Store
+	// urgent keeps the jobs in this process, where they have the priority of clients.
+	urgent bool
+	link   *workerLink // nil while there is nothing to do
+	warned bool        // the fallback to this process was logged
+}
+
+// workerLink leads to Compact at the other end of two pipes.
+type workerLink struct {
 	orders  *gob.Encoder
 	reports *gob.Decoder
 	in      io.Closer    // closes the pipe of orders
@@ -23,29 +37,68 @@ type compactionWorker struct {
 	ended   func() error // waits for the worker to exit
 }
 
-// ensureWorker returns the worker, starting one if there is none.
-//
-// The worker runs in a child process so that it shares neither Go's scheduler nor the garbage collector with the broker: a
-// long-running low-priority thread would stall both. If no process can be started, compaction runs in this one.
-func (c *compactionScheduler) ensureWorker() *compactionWorker {
-	if c.worker == nil && c.store.opts.CompactCommand != nil {
+// run has a job done, and passes each report to take. The job waits for take, and is abandoned if that fails.
+func (w *worker) run(job *compact.Job, take func(*compact.Report) error) (*compact.Result, error) {
+	w.start()
+	err := w.link.orders.Encode(job)
+	for err == nil {
+		var r compact.Report
+		err = w.link.reports.Decode(&r)
+		if err != nil {
+			break
+		}
+
+		w.store.space.wrote(r.Written)
+		if err := take(&r); err != nil {
+			w.stop()
+			return nil, err
+		}
+		switch {
+		case r.Result != nil:
+			return r.Result, nil
+		case r.Failure != nil:
+			return nil, r.Failure
+		}
+		err = w.link.orders.Encode(true) // The worker waits for this permission to continue.
+	}
+
+	// A pipe has failed. The worker's exit status, if it has one, explains more than the pipe's error.
+	if exitErr := w.stop(); exitErr != nil {
+		err = exitErr
+	}
+	w.sweep(job)
+	return nil, fmt.Errorf("the compaction process exited: %w", err)
+}
+
+// sweep removes the temporary files left by a worker that exited unexpectedly.
+func (w *worker) sweep(job *compact.Job) {
+	names, _ := w.store.fs.List(job.Dir)
+	for _, name := range names {
+		if strings.HasSuffix(name, job.Unfinished) {
+			_ = w.store.fs.Remove(filepath.Join(job.Dir, name)) // on failure, the next start removes the file
+		}
+	}
+}
+
+// start starts the worker, unless it is running.
+func (w *worker) start() {
+	if w.link == nil && w.store.opts.CompactCommand != nil && !w.urgent {
 		var err error
-		c.worker, err = startWorker(c.store.opts.CompactCommand(), c.store.lock)
-		if err != nil && !c.inProcess {
-			c.inProcess = true
-			c.store.log.Warn("compaction runs within the broker, which may raise latency: cannot start a child process", "err", err)
+		w.link, err = startWorker(w.store.opts.CompactCommand(), w.store.lock)
+		if err != nil && !w.warned {
+			w.warned = true
+			w.store.log.Warn("compaction runs within the broker, which may raise latency: cannot start a child process", "err", err)
 		}
 	}
 
-	if c.worker == nil {
-		c.worker = c.startInProcess()
+	if w.link == nil {
+		w.link = startInProcess(w.store.fs)
 	}
-	return c.worker
 }
 
 // startWorker starts a process that runs Compact. The kernel kills it when the broker dies, and it shares the directory's
 // lock, so that the lock is not free before its last write has returned.
-func startWorker(cmd *exec.Cmd, lock io.Closer) (*compactionWorker, error) {
+func startWorker(cmd *exec.Cmd, lock io.Closer) (*workerLink, error) {
 	// A separate process group keeps the child from receiving the signals that a terminal sends to the broker.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 	cmd.Stderr = os.Stderr
@@ -64,7 +117,7 @@ func startWorker(cmd *exec.Cmd, lock io.Closer) (*compactionWorker, error) {
 		in.Close()
 		return nil, fmt.Errorf("start compaction: %w", err)
 	}
-	return &compactionWorker{orders: gob.NewEncoder(in), reports: gob.NewDecoder(out), in: in, out: out, ended: wait}, nil
+	return &workerLink{orders: gob.NewEncoder(in), reports: gob.NewDecoder(out), in: in, out: out, ended: wait}, nil
 }
 
 // startPinned starts cmd from an OS thread that stays reserved until wait is called. Pdeathsig fires when the parent thread
@@ -91,39 +144,36 @@ func startPinned(cmd *exec.Cmd) (wait func() error, err error) {
 }
 
 // startInProcess starts a worker in this process.
-func (c *compactionScheduler) startInProcess() *compactionWorker {
+func startInProcess(fs diskio.FS) *workerLink {
 	orders, in := io.Pipe()
 	out, reports := io.Pipe()
 	done := make(chan error, 1)
 	go func() {
-		err := compact.Serve(c.store.fs, orders, reports, func(int64) {})
+		err := compact.Serve(fs, orders, reports, func(int64) {})
 		reports.Close()
 		done <- err
 	}()
 
 	wait := func() error { return <-done }
-	return &compactionWorker{orders: gob.NewEncoder(in), reports: gob.NewDecoder(out), in: in, out: out, ended: wait}
+	return &workerLink{orders: gob.NewEncoder(in), reports: gob.NewDecoder(out), in: in, out: out, ended: wait}
 }
 
-// stopWorker stops the worker and waits until it has abandoned its job. It returns the worker's exit error, if any.
-func (c *compactionScheduler) stopWorker() error {
-	w := c.worker
-	if w == nil {
+// stop stops the worker and waits until it has abandoned its job. It returns the worker's exit error, if any.
+func (w *worker) stop() error {
+	link := w.link
+	if link == nil {
 		return nil
 	}
-	c.worker = nil
+	w.link = nil
 
-	w.in.Close()
-	_, _ = io.Copy(io.Discard, w.out) // otherwise the worker could block on writing a report
-	return w.ended()
+	link.in.Close()
+	_, _ = io.Copy(io.Discard, link.out) // otherwise the worker could block on writing a report
+	return link.ended()
 }
 
 // Compact runs the compaction jobs that a store sends on in, and reports on out, until in is closed. The process that
 // Options.CompactCommand starts must call it.
 func Compact(fs diskio.FS, in io.Reader, out io.Writer) error {
 	// Without a limit, the key map's earlier tables and the collector's headroom would take twice its size again.
-	return compact.Serve(fs, in, out, func(mapBytes int64) { debug.SetMemoryLimit(mapBytes + compactionBufferBytes) })
+	return compact.Serve(fs, in, out, func(bytes int64) { debug.SetMemoryLimit(bytes) })
 }
-
-// compactionBufferBytes is what a compaction process needs beside its key map.
-const compactionBufferBytes = 12 << 20

@@ -3,7 +3,7 @@
 // no wire protocol.
 //
 // Event loops append and read without waiting for the disk. Append lists the stages from Submit to the acknowledgement.
-// Read uses an immutable list of segments and an in-memory index, and returns a Span: a lease on mapped bytes.
+// Read uses an immutable list of segments and an in-memory index, and returns a Span: a lease on mapped bytes, or on a decoded chunk.
 //
 // After a crash, Open verifies the appends written since the last checkpoint and ends each log at the last intact one.
 //
@@ -22,6 +22,7 @@
 //   - recover: what a start makes of the files that it finds.
 //   - retention: deletion by age, by size and on request.
 //   - compaction: when and what to compact, and swapping in the result. Package compact does the work.
+//   - compression: which old records to compress, as package compressplan decides. Package compact does that work too.
 //   - damage: locating and listing bytes that fail verification.
 //   - scrub: verifying all stored bytes in the background.
 //   - repair: replacing damage from other copies, and serving as one.
@@ -50,6 +51,7 @@
 //   - journalSet: fsyncs the segments that a journal file covers, and removes it.
 //   - expirer: retention and producer expiry; while space is scarce, frees that of deleted records (retention_reclaim.go).
 //   - compactionScheduler: picks the dirtiest shard and gives it to millrace compact.
+//   - compressor: seals and compresses what has become old, through millrace compact as well.
 //   - damageLocator, scrubber: locate the damage that readers meet; verify every segment in turn.
 //   - replayer: derives state from the log again after a repair.
 //   - fileReaper, spaceMonitor: close and remove files, watch free space.

@@ -76,6 +76,7 @@ func (r *testReplica) must(err error) {
 func (r *testReplica) open() {
 	o := (&history{disk: r.disk, clock: time.UnixMilli(1e6)}).options()
 	o.BootID, o.ArchiveBlock = fmt.Sprint(r.boots), 2
+	o.ChunkBytes = testChunkBytes
 	o.Now = func() time.Time { return time.UnixMilli(1e6).Add(time.Duration(r.late.Load())) }
 	r.s = openTest(r.t, o)
 	r.ensure()
@@ -129,8 +130,10 @@ func (r *testReplica) pull(leader *testReplica, maxBytes int) (matched bool) {
 	}
 	var s Stored
 	defer s.Release()
-	leader.must(leader.Reader().ReadStored(&s, end, theirs.LogEnd, maxBytes))
-	if s.Len() > 0 {
+	leader.must(leader.Reader().ReadForReplica(&s, end, theirs.LogEnd, maxBytes))
+	if AreChunks(s.Bytes()) {
+		r.must(r.AppendChunks(s.Bytes()))
+	} else if s.Len() > 0 {
 		r.must(appendStored(r.Shard, s.Bytes()))
 	}
 	if got := r.State().LogEnd; got != s.Next() && !r.disk.IsCut() {
@@ -173,7 +176,7 @@ func TestReplicaHistory(t *testing.T) {
 				}
 			}()
 			for i := range uint64(3) {
-				r := newReplica(t, seed+i, ShardConfig{CleanupCompact: true, SegmentBytes: 700 << i, FlushMessages: int64(i % 2)})
+				r := newReplica(t, seed+i, ShardConfig{CleanupCompact: seed%4 > 0, SegmentBytes: 700 << (i + seed%2*3), FlushMessages: int64(i % 2)})
 				r.must(r.s.Registered(1))
 				h.replicas = append(h.replicas, r)
 			}
@@ -196,6 +199,8 @@ func (h *replicaHistory) step() {
 		r.disk.CutAfter(h.random.Int64N(14))
 	}
 	switch {
+	case action < 18 && h.random.IntN(6) == 0:
+		r.compress()
 	case action < 5:
 		h.produce()
 	case action < 7:

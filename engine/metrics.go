@@ -70,6 +70,12 @@ type Metrics struct {
 	CleanMapBytes     atomic.Int64 // gauge: memory of the key map
 	UncleanableShards atomic.Int64 // gauge: shards excluded from compaction because of corrupt data
 	DirtiestPermille  atomic.Int64 // gauge: the highest dirty ratio of any shard at the last check, in thousandths
+
+	CompressionReadBytes    atomic.Int64 // log bytes that were compressed
+	CompressionWrittenBytes atomic.Int64 // the disk bytes that they have become
+	CompressionErrors       atomic.Int64
+	CompressionWaitingBytes atomic.Int64 // gauge: plain bytes that are due
+	CompressionLagMillis    atomic.Int64 // gauge: how long the oldest of them have been due
 }
 
 // noteWrite counts and times a chunk's writes, and adds their bytes to path, which is RingBytes or PlainBytes.

@@ -13,6 +13,7 @@ import (
 
 	"millrace/diskio"
 	"millrace/diskio/lsm"
+	"millrace/engine/chunkformat"
 	"millrace/engine/producers"
 	"millrace/engine/tailcache"
 	"millrace/engine/topicconfig"
@@ -28,6 +29,7 @@ const Forever = time.Duration(-1)
 const (
 	openSegmentsDefault       = 16384
 	indexCacheDefault         = 16 << 20
+	chunkCacheDefault         = 256 << 20
 	gatherBytesDefault        = 256 << 20
 	dirtyBytesDefault         = 512 << 20
 	reserveBytesDefault       = 16 << 20
@@ -54,6 +56,7 @@ type Options struct {
 	IndexFS vfs.FS
 	Pool    *perf.Pool
 	Cache   *tailcache.Cache // shared by all stores; if nil, nothing is cached
+	Chunks  *ChunkCache      // shared by all stores; by default the store has 256 MiB of its own
 	Logger  *slog.Logger
 	// Watch, if set, receives a function that reports why the index store is stalled. It is a callback because Open itself may
 	// block waiting for disk space.
@@ -107,6 +110,8 @@ type Options struct {
 	CheckpointInterval time.Duration
 	// ArchiveBlock is the number of completed transactions that a checkpoint moves to the index store together; default 512.
 	ArchiveBlock int
+	// ChunkBytes limits the appends of a chunk, unless it has only one; default and at most 1 MiB.
+	ChunkBytes int
 	// JournalFileBytes is the size at which a journal file is sealed; default and at most 16 MiB.
 	JournalFileBytes int64
 	// JournalRoundMin is the number of shards from which a group commit uses the journal; default 3.
@@ -118,8 +123,8 @@ type Options struct {
 	CheckClock bool
 	// RetentionCheckInterval is the time between checks for segments to delete; default 5 minutes.
 	RetentionCheckInterval time.Duration
-	// CompactCommand returns a command that runs Compact on its standard input and output, so that compaction runs in a child
-	// process. If it is nil, compaction runs in this process.
+	// CompactCommand returns a command that runs Compact on its standard input and output, so that compaction and
+	// compression run in child processes. If it is nil, they run in this process.
 	CompactCommand func() *exec.Cmd
 	Upkeep
 }
@@ -160,6 +165,9 @@ func (o *Options) EnsureDefaults() {
 	if o.Cache == nil {
 		o.Cache = tailcache.New(0)
 	}
+	if o.Chunks == nil {
+		o.Chunks = NewChunkCache(chunkCacheDefault)
+	}
 	if o.Producers == nil {
 		o.Producers = producers.NewBudget(producerBytesDefault, 0, 1)
 	}
@@ -180,6 +188,7 @@ func (o *Options) EnsureDefaults() {
 	}
 	fill(&o.ReserveBytes, reserveBytesDefault)
 	fill(&o.ProducersMax, producersMaxDefault)
+	fill(&o.ChunkBytes, chunkformat.ChunkBytes)
 	fill(&o.JournalFileBytes, journalFileBytesDefault)
 	fill(&o.JournalRoundMin, journalRoundMinDefault)
 	fill(&o.ArchiveBlock, archiveBlockDefault)
@@ -228,6 +237,7 @@ func (o *Options) Validate() error {
 	fault(o.ProducersMax < 1, "limit of %d producers is below 1", o.ProducersMax)
 	fault(o.JournalFileBytes < 1 || o.JournalFileBytes > journalFileBytesDefault,
 		"journal files of %d bytes are not between 1 byte and 16 MiB", o.JournalFileBytes)
+	fault(o.ChunkBytes < 1 || o.ChunkBytes > chunkformat.ChunkBytes, "chunks of %d bytes are not between 1 byte and 1 MiB", o.ChunkBytes)
 	fault(o.CheckpointBytes < 1, "checkpoint bytes %d is below 1", o.CheckpointBytes)
 	fault(o.CheckpointInterval < 0, "checkpoint interval %s is negative", o.CheckpointInterval)
 	fault(o.RetentionCheckInterval < 0, "retention check interval %s is negative", o.RetentionCheckInterval)
@@ -248,6 +258,7 @@ var unconfigured = ShardConfig{
 	FlushMessages:   math.MaxInt64,
 	FlushInterval:   math.MaxInt64,
 	FileDeleteDelay: time.Minute,
+	CompressAfter:   Forever,
 }
 
 // ShardSpec holds the parameters of EnsureShard.

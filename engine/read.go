@@ -31,13 +31,14 @@ func (r *Reader) Behind(offset int64) int64 { return r.list.Load().behind(offset
 // empty if nothing is published at or above offset, or if offset is not below upTo. It may include records below offset and at
 // or above upTo, which the caller must skip.
 //
-// Read may be called on event loops: it does not block and does not allocate. Errors: ErrOffsetOutOfRange,
+// Read may be called on event loops: it does not block, decode or allocate. Errors: ErrOffsetOutOfRange,
 // ErrNeedsLoad (call ReadBlocking elsewhere), ErrStorage, ErrShardDeleted. sp is released first.
 func (r *Reader) Read(sp *Span, offset, upTo int64, maxBytes int) error {
 	return r.read(sp, offset, upTo, maxBytes, false /* blocking */)
 }
 
-// ReadBlocking is like Read, but opens files and loads index entries and headers as needed. Call sp.Load afterwards to load the
+// ReadBlocking is like Read, but opens files, decodes chunks, and loads index entries and headers as needed.
+// Call sp.Load afterwards to load the
 // record bytes. It reports damage as ErrCorrupt. On the way it rebuilds a wrong index, and adds the damage that it meets to the shard's
 // list.
 func (r *Reader) ReadBlocking(sp *Span, offset, upTo int64, maxBytes int) error {
@@ -138,6 +139,11 @@ func (r *Reader) readSegment(sp *Span, s *segment, maxBytes int, blocking bool) 
 		if err != nil {
 			return err
 		}
+	}
+
+	if s.compressed {
+		defer h.release()
+		return s.readChunks(sp, h.log.Chunks(), maxBytes, blocking)
 	}
 
 	w := &sp.walk

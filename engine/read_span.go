@@ -86,11 +86,17 @@ func (sp *Span) EndsBelow(offset int64) bool {
 
 // Limited reports whether the segment has more bytes than the read asked for. The span may still be well below maxBytes, since it
 // ends with a block.
-func (sp *Span) Limited() bool { return sp.handle != nil && sp.end < sp.walk.limit }
+func (sp *Span) Limited() bool { return (sp.handle != nil || sp.decoded()) && sp.end < sp.walk.limit }
+
+// decoded reports whether the bytes are from a compressed segment.
+func (sp *Span) decoded() bool { return sp.lease != nil && !sp.lease.Remote() }
 
 // EndBefore ends a span from Reader.Read before the append that begins at offset, as if the log ended there. It does nothing if that
 // append is neither in the span nor right behind it, or if finding it would need the disk. It does not block or allocate.
 func (sp *Span) EndBefore(offset int64) {
+	if sp.decoded() {
+		sp.endDecodedBefore(offset)
+	}
 	if sp.handle == nil || offset >= min(sp.LogEnd, sp.handle.segment.next.Load()) {
 		return
 	}

@@ -48,8 +48,20 @@ func (s *Stored) Release() { s.span.Release() }
 
 // ReadStored leases whole appends that begin below upTo, starting with the one that holds offset, or the next. It leases at
 // most maxBytes, but at least one append. The lease is empty if offset is the log end or not below upTo. s is released first.
-// It blocks, reads only headers and does not allocate. Errors: ErrOffsetOutOfRange, ErrCorrupt, ErrStorage, ErrShardDeleted.
+// It blocks. Of a plain segment it reads only headers, and does not allocate.
+//
+// Errors: ErrOffsetOutOfRange, ErrCorrupt, ErrStorage, ErrShardDeleted.
 func (r *Reader) ReadStored(s *Stored, offset, upTo int64, maxBytes int) error {
+	return r.readStored(s, offset, upTo, maxBytes, false /* frames */)
+}
+
+// ReadForReplica is ReadStored, but leases whole chunks as they are on the disk if one begins at offset. ondisk.IsChunkFrame tells them
+// from appends, and AppendChunks takes them.
+func (r *Reader) ReadForReplica(s *Stored, offset, upTo int64, maxBytes int) error {
+	return r.readStored(s, offset, upTo, maxBytes, true /* frames */)
+}
+
+func (r *Reader) readStored(s *Stored, offset, upTo int64, maxBytes int, frames bool) error {
 	for {
 		s.Release()
 		s.tail.next = offset
@@ -61,7 +73,11 @@ func (r *Reader) ReadStored(s *Stored, offset, upTo int64, maxBytes int) error {
 		if err != nil || in.segment == nil || offset >= upTo {
 			return err
 		}
-		err = s.lease(in, offset, upTo, int64(maxBytes))
+		if in.segment.compressed {
+			err = s.leaseCompressed(in, offset, upTo, int64(maxBytes), frames)
+		} else {
+			err = s.lease(in, offset, upTo, int64(maxBytes))
+		}
 		if err == nil {
 			return nil
 		}

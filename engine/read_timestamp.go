@@ -5,6 +5,7 @@ import (
 	"math"
 
 	"millrace/diskio"
+	"millrace/engine/chunkcache"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
 	"millrace/packed"
@@ -100,9 +101,10 @@ type timeSearch struct {
 
 	segment  *segment
 	mapping  diskio.Mapping
-	limit    int64 // the segment's published position
-	position int64 // of the append to examine next
-	loaded   int64 // the position up to which the bytes have been brought into memory
+	chunk    *chunkcache.Chunk // searched instead if the segment is compressed
+	limit    int64             // the segment's published position
+	position int64             // of the append to examine next
+	loaded   int64             // the position up to which the bytes have been brought into memory
 	records  packed.Reader
 
 	found             bool
@@ -110,8 +112,7 @@ type timeSearch struct {
 	epoch             int32
 }
 
-// search runs t on the segment, starting at the last index entry before which all records are too old. A search for the largest
-// timestamp starts at the entry for t.from instead. An error that suggests damage queues the segment for the damageLocator.
+// search runs t on the segment. An error that suggests damage queues the segment for the damageLocator.
 func (s *segment) search(t *timeSearch) error {
 	h, err := s.shard.store.handles.openSegment(s)
 	if err != nil {
@@ -119,14 +120,30 @@ func (s *segment) search(t *timeSearch) error {
 	}
 	defer h.release()
 
+	t.segment = s
+	t.limit = s.published.Load()
+	if s.compressed {
+		err = t.inChunks(h)
+	} else {
+		err = t.inMapping(h)
+	}
+
+	if suggestsDamage(err) && len(s.shard.Damage()) == 0 { // Known damage would be located again at every retry.
+		s.shard.suspectRange(s.base, s.next.Load())
+	}
+	return err
+}
+
+// inMapping searches a plain segment, starting at the last index entry before which all records are too old. A search for the largest
+// timestamp starts at the entry for t.from instead.
+func (t *timeSearch) inMapping(h *handle) (err error) {
+	s := t.segment
 	s.index.Pin()
 	defer s.index.Unpin()
 	if err := s.loadIndex(); err != nil {
 		return err
 	}
 
-	t.segment = s
-	t.limit = s.published.Load()
 	t.mapping, err = h.mapTo(t.limit)
 	if err != nil {
 		return err
@@ -152,10 +169,6 @@ func (s *segment) search(t *timeSearch) error {
 		err = Guard(t)
 	}
 	t.mapping = nil
-
-	if suggestsDamage(err) && len(s.shard.Damage()) == 0 { // Known damage would be located again at every retry.
-		s.shard.suspectRange(s.base, s.next.Load())
-	}
 	return err
 }
 
@@ -184,13 +197,13 @@ func (l *landing) RunGuarded() (err error) {
 // RunGuarded walks the append headers from t.position on, and reads the records of only those appends that can hold a match.
 func (t *timeSearch) RunGuarded() error {
 	for t.position < t.limit {
-		headerEnd := min(t.position+model.HeaderSize, t.limit)
-		if err := t.load(t.position, headerEnd); err != nil {
+		b, err := t.bytes(min(t.position+model.HeaderSize, t.limit))
+		if err != nil {
 			return err
 		}
 
 		var h model.AppendHeader
-		err := h.Parse(t.mapping.Slice(t.position, headerEnd), t.segment.shard.identity)
+		err = h.Parse(b, t.segment.shard.identity)
 		if err == nil && t.position+int64(h.Length) > t.limit {
 			err = model.ErrShort
 		}
@@ -201,15 +214,11 @@ func (t *timeSearch) RunGuarded() error {
 			return nil
 		}
 
-		least := t.ts
-		if t.largest && t.found {
-			least = t.timestamp + 1
-		}
-		if h.Kind != model.KindEmpty && h.LastOffset >= t.from && h.MaxTimestamp >= least {
-			if err := t.scanAppend(&h, least); err != nil {
+		if h.Kind != model.KindEmpty && h.LastOffset >= t.from && h.MaxTimestamp >= t.least() {
+			if err := t.scanAppend(&h); err != nil {
 				return err
 			}
-			if t.found && !t.largest {
+			if t.done() {
 				return nil
 			}
 		}
@@ -218,31 +227,39 @@ func (t *timeSearch) RunGuarded() error {
 	return nil
 }
 
-// scanAppend verifies an append's blocks and searches its records for a timestamp of at least least. It stores the first match in t or,
-// with t.largest, the first record with the largest timestamp.
-func (t *timeSearch) scanAppend(h *model.AppendHeader, least int64) error {
-	end := t.position + int64(h.Length)
-	if err := t.load(t.position, end); err != nil {
+// least returns the lowest timestamp that is still of interest.
+func (t *timeSearch) least() int64 {
+	if t.largest && t.found {
+		return t.timestamp + 1
+	}
+	return t.ts
+}
+
+func (t *timeSearch) done() bool { return t.found && !t.largest }
+
+// consider takes a record as the result so far if it is the first match or, with t.largest, has a larger timestamp than those before.
+func (t *timeSearch) consider(offset, timestamp int64, epoch int32) {
+	if timestamp >= t.least() {
+		t.found = true
+		t.offset = offset
+		t.timestamp = timestamp
+		t.epoch = epoch
+	}
+}
+
+// scanAppend verifies an append's blocks and considers its records.
+func (t *timeSearch) scanAppend(h *model.AppendHeader) error {
+	b, err := t.bytes(t.position + int64(h.Length))
+	if err != nil {
 		return err
 	}
 
 	r := &t.records
 	r.Pool = t.segment.shard.store.pool
 	defer r.Close()
-	r.Reset(packed.Source{Bytes: t.mapping.Slice(t.position, end), Identity: h.Identity, From: t.from, UpTo: t.below})
-
-	for r.Next() {
-		if r.Timestamp() < least {
-			continue
-		}
-		t.found = true
-		t.offset = r.Record.Offset
-		t.timestamp = r.Timestamp()
-		t.epoch = h.LeaderEpoch
-		if !t.largest {
-			return nil
-		}
-		least = t.timestamp + 1
+	r.Reset(packed.Source{Bytes: b, Identity: h.Identity, From: t.from, UpTo: t.below})
+	for !t.done() && r.Next() {
+		t.consider(r.Record.Offset, r.Timestamp(), h.LeaderEpoch)
 	}
 
 	if err := r.Err(); err != nil {
@@ -251,17 +268,19 @@ func (t *timeSearch) scanAppend(h *model.AppendHeader, least int64) error {
 	return nil
 }
 
-// load brings the bytes [from, end) into memory, and reads ahead so that a run of small appends needs few loads.
-func (t *timeSearch) load(from, end int64) error {
-	if end <= t.loaded {
-		return nil
+// bytes returns the log from t.position up to end. It reads ahead, so that a run of small appends needs few loads.
+func (t *timeSearch) bytes(end int64) ([]byte, error) {
+	if c := t.chunk; c != nil {
+		return c.Appends()[t.position-c.LogPosition : end-c.LogPosition], nil
 	}
 
-	from = max(from, t.loaded)
-	to := min(max(end, from+residencyStep), t.limit)
-	if err := t.segment.shard.store.load(t.mapping, from, to); err != nil {
-		return fmt.Errorf("load segment %s at %d: %w: %w", t.segment.path, from, ErrStorage, err)
+	if end > t.loaded {
+		from := max(t.position, t.loaded)
+		to := min(max(end, from+residencyStep), t.limit)
+		if err := t.segment.shard.store.load(t.mapping, from, to); err != nil {
+			return nil, fmt.Errorf("load segment %s at %d: %w: %w", t.segment.path, from, ErrStorage, err)
+		}
+		t.loaded = to
 	}
-	t.loaded = to
-	return nil
+	return t.mapping.Slice(t.position, end), nil
 }

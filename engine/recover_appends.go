@@ -18,9 +18,9 @@ type appendScan struct {
 	shard    *Shard
 	segment  *segment
 	file     *ondisk.SegmentFile
-	mapping  diskio.Mapping
-	size     int64 // the position at which the file ends
-	limit    int64 // offsets at and above are not in this segment, since a later one begins there
+	mapping  diskio.Mapping // nil if the segment is compressed
+	size     int64          // the position at which the file ends
+	limit    int64          // offsets at and above are not in this segment, since a later one begins there
 	now      int64
 	position int64
 	next     int64
@@ -57,14 +57,15 @@ func (s *appendScan) step() {
 		return
 	}
 
-	s.bad = s.load(min(s.position+model.HeaderSize, s.size))
-	if s.bad != nil {
+	b, err := s.bytes(s.position + model.HeaderSize)
+	if err != nil {
+		s.bad = err
 		s.done = true
 		return
 	}
 
 	var h model.AppendHeader
-	err := h.Parse(s.mapping.Slice(s.position, min(s.position+model.HeaderSize, s.size)), s.shard.identity)
+	err = h.Parse(b, s.shard.identity)
 	if err == nil && h.LastOffset >= s.limit {
 		s.done = true
 		return
@@ -74,12 +75,11 @@ func (s *appendScan) step() {
 	end := s.position + model.HeaderSize
 	if err == nil {
 		end = s.position + int64(h.Length)
-		err = s.load(min(end, s.size))
+		b, err = s.bytes(end)
 	}
 
 	n := 0
 	if err == nil {
-		b := s.mapping.Slice(s.position, min(end, s.size))
 		h, n, err = ondisk.ScanAppend(b, s.segment.compacted, s.shard.identity, s.next, s.epoch)
 		if err == nil {
 			// A placeholder without a producer may stand for any appends and markers, so the derived state is incomplete here.
@@ -93,7 +93,7 @@ func (s *appendScan) step() {
 
 	if err != nil {
 		// A write that was interrupted inside the file's zero padding is incomplete rather than corrupt.
-		if !s.unreadable && ondisk.EndsInPadding(s.file, s.position, end, s.size) {
+		if !s.unreadable && !s.segment.compressed && ondisk.EndsInPadding(s.file, s.position, end, s.size) {
 			err = model.ErrShort
 		}
 		s.bad = err
@@ -130,20 +130,25 @@ func (s *appendScan) take(h model.AppendHeader, b []byte) {
 	s.epoch = h.LeaderEpoch
 }
 
-// load reads the mapping from the disk up to at least the position end.
-func (s *appendScan) load(end int64) error {
-	if end <= s.loaded {
-		return nil
+// bytes reads the log from the current position up to end, or as far as the file has it.
+func (s *appendScan) bytes(end int64) (b []byte, err error) {
+	end = min(end, s.size)
+	from := max(s.position, s.loaded)
+	if s.segment.compressed {
+		b, err = s.file.Slice(s.position, end)
+	} else {
+		b = s.mapping.Slice(s.position, end)
+		if end > s.loaded {
+			s.loaded = min(max(end, from+loadWindow), s.size)
+			err = s.mapping.Load(from, s.loaded)
+		}
 	}
 
-	from := max(s.position, s.loaded)
-	to := min(max(end, from+loadWindow), s.size)
-	if err := s.mapping.Load(from, to); err != nil {
+	if err != nil {
 		s.unreadable = true
-		return fmt.Errorf("load at %d: %w", from, err)
+		return nil, fmt.Errorf("load at %d: %w", from, err)
 	}
-	s.loaded = to
-	return nil
+	return b, nil
 }
 
 // scanSegment verifies a segment from the given position on, and publishes its valid appends. The caller must check
@@ -164,7 +169,7 @@ func (sh *Shard) scanSegment(ctx context.Context, s *segment, from, next, limit 
 	scan := &appendScan{
 		shard:    sh,
 		segment:  s,
-		file:     h.log,
+		file:     h.log.Private(),
 		size:     size.LogBytes,
 		limit:    limit,
 		now:      sh.store.nowMillis(),
@@ -172,7 +177,7 @@ func (sh *Shard) scanSegment(ctx context.Context, s *segment, from, next, limit 
 		next:     next,
 		epoch:    epoch,
 	}
-	if from < scan.size {
+	if from < scan.size && !s.compressed {
 		scan.mapping, err = h.mapTo(scan.size)
 		if err != nil {
 			return nil, err
@@ -214,6 +219,9 @@ func (c *handleCache) hasJunkAfter(s *segment, position int64) (bool, error) {
 	size, err := h.log.Size()
 	if err != nil {
 		return false, fmt.Errorf("size of segment %s: %w: %w", s.path, ErrStorage, err)
+	}
+	if s.compressed { //rule: a damaged chunk is no padding; off: false
+		return size.LogBytes > position, nil
 	}
 	zero, err := ondisk.AllZero(h.log, position, size.LogBytes)
 	if err != nil {

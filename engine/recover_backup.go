@@ -60,6 +60,8 @@ func (r *shardRecovery) verifyWhole(s *segment, path string) (m ondisk.SegmentMe
 	m = s.meta()
 	m.Generation = h.Generation
 	m.Uncompacted = h.Uncompacted
+	m.Compressed = h.Compressed
+	m.CompressedBytes = size.DiskBytes
 	m.Base = h.BaseOffset
 	m.Sealed = true
 	whole, err = r.measure(file, size.LogBytes, &m)

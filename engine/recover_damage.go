@@ -36,6 +36,14 @@ func (r *shardRecovery) checkIndexCurrent(files map[uint64][]segmentFile) error 
 			continue
 		}
 
+		merged, err := r.mergedSince(m)
+		if err != nil {
+			return err
+		}
+		if merged { //rule: an extension may be newer than the index store; off: false
+			return fmt.Errorf("%w: the file of segment %d is missing, and an earlier one has its records", errRecordLost, number)
+		}
+
 		// A compaction's output has the number of the last segment that it replaces. Any other rewrite replaces only its own number.
 		for later, generations := range files {
 			for _, f := range generations {
@@ -55,6 +63,32 @@ func (r *shardRecovery) checkIndexCurrent(files map[uint64][]segmentFile) error 
 		}
 	}
 	return nil
+}
+
+// mergedSince reports whether the file of an earlier compressed segment has grown since it was recorded, and now reaches the end of
+// the missing one. It fails only for a shortage of resources.
+func (r *shardRecovery) mergedSince(missing *ondisk.SegmentMeta) (bool, error) {
+	fsys := r.shard.store.fs
+	for _, m := range r.known.Segments {
+		if m.Number >= missing.Number || !m.Compressed {
+			continue
+		}
+		path := filepath.Join(r.shard.dir, ondisk.SegmentFileName(m.Number, m.Generation))
+		if bytes, err := ondisk.SegmentDiskBytes(fsys, path); err != nil || bytes <= m.CompressedBytes {
+			continue
+		}
+
+		file, err := ondisk.Compressed.Open(fsys, path)
+		if err != nil {
+			return false, onlyShortage(err)
+		}
+		reaches := len(file.Chunks().From(max(missing.End-1, missing.Base))) > 0
+		file.Close()
+		if reaches {
+			return true, nil
+		}
+	}
+	return false, nil
 }
 
 // checkpointsUntilDurable is the number of checkpoint intervals after which a sealed segment is assumed to be durable.

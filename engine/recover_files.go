@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"millrace/diskio"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
 	"millrace/engine/setaside"
@@ -35,7 +36,7 @@ func (r *shardRecovery) collectSegments() error {
 		sh.nextNumber = max(sh.nextNumber, m.Number+1)
 
 		// The index store does not say what a rewrite has done. A start reads no header for what compaction is known to have passed.
-		if m.Compacted() && m.End > r.known.Cleaned.UpTo {
+		if !m.Compressed && m.Compacted() && m.End > r.known.Cleaned.UpTo {
 			m.Uncompacted, err = r.uncompacted(m.Number, m.Generation)
 			if err != nil {
 				return err
@@ -171,6 +172,16 @@ func (r *shardRecovery) compacted(number uint64, base int64) bool {
 	return false
 }
 
+// merged reports whether the records of an unrecorded file were compressed onto the end of an earlier segment.
+func (r *shardRecovery) merged(number uint64, base int64) bool {
+	for i := range r.known.Segments {
+		if m := &r.known.Segments[i]; m.Number < number && m.Compressed && m.Base <= base && base < m.End {
+			return true
+		}
+	}
+	return false
+}
+
 // handleOtherFile handles a file that is not a segment. The engine's own leftovers are removed, and unknown files are kept. Segments
 // that an earlier run has set aside are listed in r.aside. A segment number in the name is not reused.
 func (r *shardRecovery) handleOtherFile(name, path string) {
@@ -197,17 +208,20 @@ func (r *shardRecovery) adopt(f segmentFile) (*segment, error) {
 	sh := r.shard
 	store := sh.store
 	number, path := f.number, f.path
-	size, err := ondisk.StatSegment(store.fs, path)
-	if err != nil && !f.missing {
-		return nil, fmt.Errorf("size of segment %s: %w", path, err)
-	}
-	r.sizes[number] = size.LogBytes
-
 	if m := r.metas[number]; m != nil {
+		if err := r.measureRecorded(f, m); err != nil {
+			return nil, fmt.Errorf("size of segment %s: %w", path, err)
+		}
 		s := newSegment(sh, new(m.Header(sh.id)), path)
 		s.restore(m)
 		return s, nil
 	}
+
+	size, err := ondisk.StatSegment(store.fs, path)
+	if err != nil {
+		return nil, fmt.Errorf("size of segment %s: %w", path, err)
+	}
+	r.sizes[number] = size.LogBytes
 
 	header, err := ondisk.ReadSegmentHeader(store.fs, path)
 	garbled := errors.Is(err, ErrCorrupt)
@@ -230,7 +244,7 @@ func (r *shardRecovery) adopt(f segmentFile) (*segment, error) {
 
 	// The checkpoint should have recorded a segment this old, so either it has left the log or the index store has lost its entry.
 	if c := r.known.Checkpoint; c != nil && number < c.Segment {
-		if r.compacted(number, header.BaseOffset) {
+		if r.compacted(number, header.BaseOffset) || r.merged(number, header.BaseOffset) {
 			return nil, r.removeLeftover(path)
 		}
 		if r.recordLost(number, header.BaseOffset) {
@@ -244,7 +258,49 @@ func (r *shardRecovery) adopt(f segmentFile) (*segment, error) {
 		store.log.Warn("ignoring a segment file that is not in the index store", "segment", path, "base_offset", header.BaseOffset)
 		return nil, nil
 	}
-	return newSegment(sh, &header, path), nil
+
+	s := newSegment(sh, &header, path)
+	if s.compressed {
+		s.compressedBytes = size.DiskBytes
+	}
+	return s, nil
+}
+
+// measureRecorded notes the log bytes of a recorded segment's file. It opens only a later generation that has another size than
+// recorded. That may also have another format, as a gap or a backup does, and m is corrected for both.
+func (r *shardRecovery) measureRecorded(f segmentFile, m *ondisk.SegmentMeta) error {
+	fsys := r.shard.store.fs
+	bytes, err := ondisk.SegmentDiskBytes(fsys, f.path)
+	r.sizes[f.number] = bytes
+	switch {
+	case f.missing:
+		return nil
+	case err != nil || !f.rewritten():
+		return err
+	case bytes == m.DiskBytes():
+		r.sizes[f.number] = m.Bytes
+		return nil
+	}
+
+	if header, err := ondisk.ReadSegmentHeader(fsys, f.path); err == nil {
+		m.Compressed = header.Compressed
+	} else if diskio.Short(err) {
+		return err
+	}
+	if !m.Compressed {
+		return nil
+	}
+
+	m.CompressedBytes = bytes
+	r.sizes[f.number] = m.Bytes // If the file cannot be read, its readers and the scan report that.
+	file, err := ondisk.Compressed.Open(fsys, f.path)
+	if err != nil {
+		return onlyShortage(err)
+	}
+	defer file.Close()
+	size, err := file.Size()
+	r.sizes[f.number] = size.LogBytes
+	return err
 }
 
 // omitHeadless reports an unrecorded file whose header is of no use. If that is garbled, rather than foreign or newer, the file is set

@@ -81,7 +81,7 @@ func (r *shardRecovery) isUnmarkedGap(s *segment, head []byte, end int64) bool {
 	sh := r.shard
 	size := r.sizes[s.number]
 	want := ondisk.AppendGap(segmentHeaderOf(sh.id, new(s.meta())), sh.identity, s.epoch, s.base, end)
-	if !bytes.HasPrefix(want, head) {
+	if s.compressed || !bytes.HasPrefix(want, head) {
 		return false
 	}
 
@@ -183,7 +183,7 @@ func (r *shardRecovery) visitFile(s *segment, end int64, visit func(e *ondisk.Ex
 
 // withFile is segment.withFile without the cache of open files, which would keep a file that is about to be replaced.
 func (r *shardRecovery) withFile(s *segment, read func(io.ReaderAt) error) error {
-	file, err := ondisk.OpenSegment(r.shard.store.fs, s.path)
+	file, err := s.format().Open(r.shard.store.fs, s.path)
 	if err != nil {
 		return read(unopened{err})
 	}

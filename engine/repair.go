@@ -25,7 +25,8 @@ const overwriteBytesMax = 64 << 20
 type Donor func(patch.Request) (patch.Offer, error)
 
 // Repair replaces damage with the appends of the first donors that have them, while the log is read and written. Appends of the
-// same size are written over the damage. Otherwise, as in a compacted log whose replicas differ, the segment is rewritten.
+// same size are written over the damage. Otherwise, as in a compacted log whose replicas differ, or if the segment is
+// compressed, it is rewritten.
 // If only some appends are found, the rest remains as new damage. Calls for one shard must not overlap. Repair blocks.
 //
 // Errors: ErrNoCopy, ErrUnreadableCopy, ErrStaleCopy, ErrUnfitCopy, ErrUncommittedDamage, and those of the disk. A truncation or a replay
@@ -34,6 +35,10 @@ func (sh *Shard) Repair(d Damage, donors []Donor) error {
 	sh = d.segment.shard
 	if err := sh.store.Failed(); err != nil {
 		return err
+	}
+
+	if d.segment.compressed { // Its table may have been read while the damage was there.
+		sh.store.handles.forget(d.segment)
 	}
 
 	// The page cache or the device may still have the intact bytes, and then no donor is needed.
@@ -99,11 +104,11 @@ func (sh *Shard) readAgain(d Damage, open segmentOpener) (appends []byte, err er
 
 // fits reports whether verified appends can take the place of the damage without moving other bytes.
 func (d *Damage) fits(appends []byte) bool {
-	if int64(len(appends)) != d.To-d.From {
+	s := d.segment
+	if s.compressed || int64(len(appends)) != d.To-d.From {
 		return false
 	}
 
-	s := d.segment
 	next := d.Base
 	var h model.AppendHeader
 	for len(appends) > 0 {
@@ -148,7 +153,7 @@ func (sh *Shard) overwriteAt(s *segment, b []byte, position int64) error {
 	}
 
 	// A second descriptor keeps this fsync from consuming the writeback error that a group commit must see.
-	own, err := ondisk.OpenSegmentToWrite(sh.store.fs, s.path)
+	own, err := ondisk.Plain.OpenToWrite(sh.store.fs, s.path)
 	if err != nil {
 		return fmt.Errorf("repair segment %s: %w: %w", s.path, ErrStorage, err)
 	}
@@ -172,7 +177,7 @@ func (sh *Shard) overwriteAt(s *segment, b []byte, position int64) error {
 func (sh *Shard) rewriteDamaged(target Damage, donors []Donor) error {
 	s := target.segment
 	known := sh.Damage()
-	w := rewrite{old: s, from: s.base, bytesMax: s.logBytes()}
+	w := rewrite{old: s, from: s.base, bytesMax: s.diskBytes()}
 	if err := w.checkRoom(); err != nil {
 		return err
 	}

@@ -41,6 +41,13 @@ func (r *testReplica) flipAt(path string, position int64) {
 
 func (r *testReplica) flip(offset, where int64) {
 	s, at := r.place(offset)
+	if s.compressed {
+		h, err := r.s.handles.openSegment(s)
+		r.must(err)
+		defer h.release()
+		c := h.log.Chunks().From(at.Base)[0]
+		at.From, where = c.Position, where%c.Size
+	}
 	r.flipAt(s.path, at.From+where)
 }
 
@@ -367,7 +374,7 @@ func (h *replicaHistory) rot(r *testReplica) error {
 		return nil
 	}
 	s := segments[h.random.IntN(len(segments))]
-	position := ondisk.SegmentHeaderSize + h.random.Int64N(s.published.Load()-ondisk.SegmentHeaderSize)
+	position := ondisk.SegmentHeaderSize + h.random.Int64N(s.diskBytes()-ondisk.SegmentHeaderSize)
 	others := slices.DeleteFunc(slices.Clone(h.replicas), func(other *testReplica) bool { return other == r })
 	r.flipAt(s.path, position)
 	err := r.repairAll(others...)

@@ -34,16 +34,30 @@ func (sh *Shard) retain(now int64, byAge bool) error {
 		sh.rollAndWait()
 	}
 
+	var shrinking map[*segment]bool
+	if bySize && !keepsNothing && sh.Reader().DiskBytes() > config.RetentionBytes {
+		shrinking = sh.compressBeforeDeleting()
+	}
+	counted := func(s *segment) int64 {
+		if shrinking[s] { //rule: what waits for compression pushes nothing out; off: false
+			return 0
+		}
+		return s.diskBytes()
+	}
+
 	sh.maintain.Lock()
 	defer sh.maintain.Unlock()
 	list = sh.list.Load()
 	start = sh.logStart.Load() // A reset may have lowered the log start meanwhile.
-	size := sh.Reader().DiskBytes()
+	var size int64
+	for _, s := range list.segments {
+		size += counted(s)
+	}
 
 	sealed := list.segments[:max(len(list.segments)-1, 0)]
 	n := 0 // the number of segments to delete
 	for _, s := range sealed {
-		bytes := s.diskBytes()
+		bytes := counted(s)
 		overSize := keepsNothing || (bySize && size-bytes >= config.RetentionBytes)
 		deletable := expired(s) || overSize || s.next.Load() <= start
 		if !deletable {

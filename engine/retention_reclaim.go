@@ -44,7 +44,8 @@ func (sh *Shard) reclaim() error {
 // nil without having freed anything.
 func (sh *Shard) dropHead(s *segment, start, position int64) error {
 	store := sh.store
-	w := rewrite{old: s, from: start, bytesMax: s.logBytes() - position, replace: refuseDamage}
+	freed := int64(float64(position) / float64(s.logBytes()) * float64(s.diskBytes()))
+	w := rewrite{old: s, from: start, bytesMax: s.diskBytes() - freed, replace: refuseDamage}
 	if d, damaged := sh.DamageFrom(start); damaged && d.segment == s {
 		return refuseDamage(d)
 	}
@@ -66,7 +67,7 @@ func (sh *Shard) dropHead(s *segment, start, position int64) error {
 	if err != nil {
 		return err
 	}
-	store.log.Info("segment rewritten without its deleted records", "segment", s.path, "log_start_offset", start, "freed_bytes", position)
+	store.log.Info("segment rewritten without its deleted records", "segment", s.path, "log_start_offset", start, "freed_bytes", freed)
 	return nil
 }
 

@@ -4,6 +4,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"millrace/engine/chunkcache"
 	"millrace/engine/indexstore"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
@@ -18,6 +19,8 @@ import (
 //     error (segment_handlecache.go).
 //   - A file is unmapped only after its last reference is released, so a reader keeps the bytes of a deleted segment (segment_handle.go).
 //   - Index entries can be rebuilt from the file, so they are saved without an fsync (segment_index.go).
+//   - A compressed segment takes no appends and has no index entries. When its file grows, another segment value takes its place, so
+//     the table that a reader gets with the file covers all that is published.
 
 // segment is one file of a shard's log. The fields that readers use are atomic. The writer's fields belong to whoever appends
 // to the shard: its writer, or the holder of its exclusive section.
@@ -31,6 +34,11 @@ type segment struct {
 	created    int64  // milliseconds
 	path       string
 	gap        bool // replaces a lost segment, and has no marker for readers; set by recovery
+
+	compressed      bool           // the file holds chunks
+	compressedBytes int64          // its size, if so
+	decoded         chunkcache.Key // names its chunks in Options.Chunks
+	sample          sampleVerdict  // of a plain segment
 
 	// Readers may see [SegmentHeaderSize, published) and the offsets [base, next). published is stored
 	// before next.
@@ -91,6 +99,11 @@ func newSegment(sh *Shard, h *ondisk.SegmentHeader, path string) *segment {
 		tail:        ondisk.SegmentHeaderSize,
 		writtenNext: h.BaseOffset,
 	}
+	if h.Compressed {
+		s.compressed = true
+		s.decoded = decodedKey(s)
+		s.mustRoll = true //rule: a compressed segment takes no appends
+	}
 
 	s.published.Store(ondisk.SegmentHeaderSize)
 	s.written.Store(ondisk.SegmentHeaderSize)
@@ -104,8 +117,16 @@ func newSegment(sh *Shard, h *ondisk.SegmentHeader, path string) *segment {
 // logBytes returns the size of the published part as readers get it, with the header. It is also the position of its end.
 func (s *segment) logBytes() int64 { return s.published.Load() }
 
-// diskBytes returns the space that the published part takes. A file has each byte of the log at its position, so the sizes are equal.
-func (s *segment) diskBytes() int64 { return s.published.Load() }
+// diskBytes returns the space that the published part takes.
+func (s *segment) diskBytes() int64 {
+	if s.compressed {
+		return s.compressedBytes
+	}
+	return s.published.Load()
+}
+
+// format returns how to open the segment's file.
+func (s *segment) format() ondisk.Format { return ondisk.FormatOf(s.compressed) }
 
 // empty reports whether nothing is published in the segment.
 func (s *segment) empty() bool { return s.published.Load() == ondisk.SegmentHeaderSize }
@@ -149,6 +170,11 @@ func (s *segment) retentionTime() int64 {
 // see the append, so there is never an entry to undo. A segment whose index has changed is queued at the indexer, which saves the
 // entries.
 func (s *segment) noteAppend(e *entry, b []byte, position int64) {
+	if s.compressed {
+		s.noteTimestamp(e.maxTimestamp, e.base)
+		return
+	}
+
 	queue := false
 	const firstEntry = ondisk.SegmentHeaderSize + ondisk.IndexStride // No entry points below it.
 	if position <= firstEntry && position+int64(len(b)) > firstEntry {
@@ -176,6 +202,7 @@ func (s *segment) id() indexstore.SegmentID {
 // restore initializes a segment from its entry in the index store. The file and its directory entry are durable up to the
 // recorded size.
 func (s *segment) restore(m *ondisk.SegmentMeta) {
+	s.compressedBytes = m.CompressedBytes
 	s.published.Store(m.Bytes)
 	s.written.Store(m.Bytes)
 	s.synced.Store(m.Bytes)
@@ -205,5 +232,7 @@ func (s *segment) meta() ondisk.SegmentMeta {
 		MaxTimestampBase: s.maxTimestampBase.Load(),
 		LastWritten:      s.lastWritten.Load(),
 		Uncompacted:      s.generation > 1 && !s.compacted,
+		Compressed:       s.compressed,
+		CompressedBytes:  s.compressedBytes,
 	}
 }

@@ -84,8 +84,8 @@ func (h *handle) mapped(end int64) diskio.Mapping {
 	return nil
 }
 
-// mapTo returns a mapping of at least end bytes. An active segment is mapped once at its maximum size, so that later appends
-// appear in the same mapping. It may block.
+// mapTo returns a mapping of at least end bytes of the file as it is stored. An active segment is mapped once at its maximum size, so
+// that later appends appear in the same mapping. It may block.
 func (h *handle) mapTo(end int64) (diskio.Mapping, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -94,7 +94,9 @@ func (h *handle) mapTo(end int64) (diskio.Mapping, error) {
 	}
 
 	size := end
-	if s := h.segment; !s.sealed.Load() {
+	if s := h.segment; s.compressed {
+		size = max(size, s.compressedBytes)
+	} else if !s.sealed.Load() {
 		size = max(size, s.shard.config.Load().SegmentBytes)
 	}
 	m, err := h.log.Map(size)

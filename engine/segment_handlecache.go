@@ -6,8 +6,6 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
-
-	"millrace/engine/ondisk"
 )
 
 // makeRoomSyncs limits how many files the opener fsyncs while its appends wait for a slot in the cache of open files.
@@ -53,7 +51,7 @@ func (c *handleCache) openSegment(s *segment) (*handle, error) {
 		return nil, fmt.Errorf("open segment %s: %w", s.path, ErrOffsetOutOfRange)
 	}
 
-	file, err := ondisk.OpenSegmentToWrite(c.store.fs, s.path)
+	file, err := s.format().OpenToWrite(c.store.fs, s.path)
 	if err != nil && s.removed.Load() { // removed since the check above
 		return nil, fmt.Errorf("open segment %s: %w", s.path, ErrOffsetOutOfRange)
 	}

@@ -14,9 +14,10 @@ import (
 type headerScan struct {
 	segment    *segment
 	mapping    diskio.Mapping
-	limit      int64 // the position at which the scan ends
-	position   int64 // position of the current append
-	loaded     int64 // the bytes up to this position have been brought into memory
+	chunks     *ondisk.SegmentFile // read instead if the segment is compressed
+	limit      int64               // the position at which the scan ends
+	position   int64               // position of the current append
+	loaded     int64               // the bytes up to this position have been brought into memory
 	index      sparseindex.Index
 	latest     int64                                     // largest timestamp so far
 	latestBase int64                                     // base offset of the first append that has it
@@ -48,11 +49,12 @@ func (s *headerScan) step() error {
 	if s.position+model.HeaderSize > s.limit {
 		return fmt.Errorf("%w: %w", ErrCorrupt, model.ErrShort)
 	}
-	if err := s.load(s.position + model.HeaderSize); err != nil {
+	stored, err := s.bytes(s.position+model.HeaderSize, true /* load */)
+	if err != nil {
 		return err
 	}
 	var h model.AppendHeader
-	if err := h.Parse(s.mapping.Slice(s.position, s.position+model.HeaderSize), s.segment.shard.identity); err != nil {
+	if err := h.Parse(stored, s.segment.shard.identity); err != nil {
 		return fmt.Errorf("%w: %w", ErrCorrupt, err)
 	}
 
@@ -61,13 +63,11 @@ func (s *headerScan) step() error {
 		return fmt.Errorf("%w: %w", ErrCorrupt, model.ErrShort)
 	}
 	// The blocks of a large append get index entries too, so their headers have to be read.
-	if h.Length > ondisk.IndexStride {
-		if err := s.load(end); err != nil {
-			return err
-		}
+	stored, err = s.bytes(end, h.Length > ondisk.IndexStride)
+	if err != nil {
+		return err
 	}
 
-	stored := s.mapping.Slice(s.position, end)
 	first := ondisk.IndexEntry{Offset: h.BaseOffset, Position: s.position, MaxBefore: s.latest}
 	ondisk.IndexCandidates(first, stored, h.MaxTimestamp, func(at ondisk.IndexEntry) { s.index.Add(at) })
 	if h.MaxTimestamp > s.latest {
@@ -80,6 +80,24 @@ func (s *headerScan) step() error {
 	s.position = end
 	s.next = h.LastOffset + 1
 	return nil
+}
+
+// bytes returns the log from the current position up to end. load has mapped bytes brought into memory first.
+func (s *headerScan) bytes(end int64, load bool) ([]byte, error) {
+	if s.chunks != nil {
+		b, err := s.chunks.Slice(s.position, end)
+		if err != nil {
+			return nil, fmt.Errorf("read segment %s at %d: %w: %w", s.segment.path, s.position, ErrStorage, err)
+		}
+		return b, nil
+	}
+
+	if load {
+		if err := s.load(end); err != nil {
+			return nil, err
+		}
+	}
+	return s.mapping.Slice(s.position, end), nil
 }
 
 // load brings the bytes below the position end into memory, and reads ahead by up to loadWindow.
@@ -122,8 +140,9 @@ func (s *segment) scanHeaders(limit int64, visit func(model.AppendHeader, []byte
 		return nil, err
 	}
 	defer h.release()
-	scan.mapping, err = h.mapTo(limit)
-	if err != nil {
+	if s.compressed {
+		scan.chunks = h.log.Private()
+	} else if scan.mapping, err = h.mapTo(limit); err != nil {
 		return nil, err
 	}
 

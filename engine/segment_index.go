@@ -115,6 +115,10 @@ func (s *segment) loadIndex() error {
 // append header, the scan resumes at the next append that the index store knows. After an I/O error, the scan stops and the
 // known entries beyond that point are kept. Neither is returned as an error: the place is logged and queued for the damageLocator.
 func (s *segment) rebuildIndex() error {
+	if s.compressed { // Its table is its index.
+		return nil
+	}
+
 	h, err := s.shard.store.handles.openSegment(s)
 	if err != nil {
 		return err

@@ -142,6 +142,7 @@ type SegmentInfo struct {
 	Base, End    int64 // offsets
 	LogBytes     int64 // total size of its appends
 	DiskBytes    int64 // the space that they take
+	Compressed   bool
 	MaxTimestamp int64 // math.MinInt64 if the segment is empty
 	Time         int64 // the time from which retention measures its age, milliseconds
 	Begun        int64 // the time of its first append or earlier, milliseconds
@@ -155,7 +156,8 @@ func (r *Reader) Segments() (all []SegmentInfo) {
 			Base:         s.base,
 			End:          s.next.Load(),
 			LogBytes:     s.logBytes() - ondisk.SegmentHeaderSize,
-			DiskBytes:    s.diskBytes() - ondisk.SegmentHeaderSize,
+			DiskBytes:    max(s.diskBytes()-ondisk.SegmentHeaderSize, 0),
+			Compressed:   s.compressed,
 			MaxTimestamp: s.maxTimestamp.Load(),
 			Time:         s.retentionTime(),
 			Begun:        s.created,
@@ -174,9 +176,14 @@ func (r *Reader) DiskBytes() int64 { return r.list.Load().diskBytes() }
 // DiskBytesBelow estimates the part of DiskBytes that lies below offset. It does not block.
 func (r *Reader) DiskBytesBelow(offset int64) int64 {
 	list := r.list.Load()
-	all := list.logBytes()
-	below := max(all-list.behind(offset), 0)
-	return int64(float64(list.diskBytes()) / float64(max(all, 1)) * float64(below))
+	i := list.find(offset)
+	below := (&segmentList{segments: list.segments[:i]}).diskBytes()
+	if i < len(list.segments) {
+		s := list.segments[i]
+		share := 1 - float64((&segmentList{segments: []*segment{s}}).behind(offset))/float64(s.logBytes())
+		below += int64(max(share, 0) * float64(s.diskBytes()))
+	}
+	return below
 }
 
 // BytesFrom returns the log bytes of the appends from the one that holds offset. Unlike Behind it is exact.

@@ -55,7 +55,7 @@ func (f *fileReaper) kick() {
 // sealed queues a segment for the release of its preallocated tail, if it is both sealed and durable. It is called after either
 // event, since they come in any order.
 func (f *fileReaper) sealed(s *segment) {
-	if !s.sealed.Load() || s.dirty() {
+	if !s.sealed.Load() || s.dirty() || s.compressed { // The release would cut off an extension.
 		return
 	}
 	// The size counts too, because allocated does not show what an earlier run has preallocated.
@@ -197,19 +197,24 @@ const deletedSuffix = ".deleted"
 // deleteSegment releases a segment whose records were deleted, and logs and counts the deletion.
 func (sh *Shard) deleteSegment(s *segment) {
 	sh.store.metrics.SegmentsDeleted.Add(1)
-	sh.retireSegment(s)
+	sh.retireSegment(s, sh.config.Load().FileDeleteDelay)
 	sh.store.log.Info("segment deleted", "segment", s.path, "base_offset", s.base, "end_offset", s.next.Load(),
 		"bytes", s.diskBytes())
 }
 
-// retireSegment releases a segment that is no longer part of the log. Its file is renamed at once, and deleted after a delay
-// so that readers can finish. The file is kept instead if the bytes beyond the segment's end may be the only copy of some records.
-func (sh *Shard) retireSegment(s *segment) {
-	store := sh.store
+// releaseSegment lets go of a segment value that has left the list, and leaves its file alone.
+func (sh *Shard) releaseSegment(s *segment) {
 	s.removed.Store(true)
 	sh.dropUnsynced(s)
 	sh.reader.cursors.forget(s)
-	store.handles.forget(s)
+	sh.store.handles.forget(s)
+}
+
+// retireSegment releases a segment that is no longer part of the log. Its file is renamed at once, and deleted after a delay. The file
+// is kept instead if the bytes beyond the segment's end may be the only copy of some records.
+func (sh *Shard) retireSegment(s *segment, delay time.Duration) {
+	store := sh.store
+	sh.releaseSegment(s)
 
 	//rule: a cut tail outlives its segment
 	if sh.spareCutTail(s) {
@@ -225,5 +230,5 @@ func (sh *Shard) retireSegment(s *segment) {
 		store.log.Warn("segment rename failed", "segment", s.path, "err", err)
 		aside = s.path
 	}
-	store.fileReaper.remove(aside, false /* tree */, sh.config.Load().FileDeleteDelay)
+	store.fileReaper.remove(aside, false /* tree */, delay)
 }

@@ -41,7 +41,7 @@ func (sh *Shard) RewriteSegment(offset int64) error {
 	}
 
 	s := list.segments[i]
-	w := rewrite{old: s, from: s.base, bytesMax: s.logBytes(), replace: refuseDamage}
+	w := rewrite{old: s, from: s.base, bytesMax: s.diskBytes(), replace: refuseDamage}
 	if err := w.checkRoom(); err != nil {
 		return err
 	}
@@ -75,6 +75,7 @@ func (w *rewrite) run() error {
 	old := compact.Segment{Path: s.path, Meta: s.meta()}
 	suffix := unfinishedSuffix()
 	w.writer.WindowBytes = max(2*sh.store.io.Piece(), 2*ondisk.WriteBytes)
+	w.writer.ChunkBytes = sh.store.opts.ChunkBytes
 	w.writer.Pace = func(bytes int) error {
 		sh.store.GiveWay(int64(bytes))
 		sh.store.space.wrote(int64(bytes))
@@ -106,7 +107,7 @@ func (w *rewrite) run() error {
 // would take the index store for an old one.
 func (s *segment) recreateIfMissing() error {
 	store := s.shard.store
-	_, err := ondisk.StatSegment(store.fs, s.path)
+	_, err := ondisk.SegmentDiskBytes(store.fs, s.path)
 	if !errors.Is(err, fs.ErrNotExist) || s.removed.Load() {
 		return nil
 	}

@@ -64,26 +64,9 @@ func mix(x uint64) uint64 {
 // roll makes a new active segment whose first record will be at base. The old one is sealed when the new
 // one is published. It may block; only the shard's writer, or the holder of its exclusive section, calls it.
 func (sh *Shard) roll(base, now int64) error {
-	if err := sh.store.checkPlace(); err != nil {
+	header, err := sh.prepareRoll(base, now)
+	if err != nil {
 		return err
-	}
-	if err := sh.makeDir(); err != nil {
-		return err
-	}
-
-	if sh.active == nil {
-		// Higher numbers keep the journal entries of a dropped shard with the same id from fitting the new segments.
-		sh.nextNumber = max(sh.nextNumber, sh.store.firstNumber.Load())
-	}
-	header := ondisk.SegmentHeader{
-		Shard:       sh.id,
-		Generation:  1,
-		BaseOffset:  base,
-		LeaderEpoch: sh.leaderEpoch.Load(),
-		Created:     now,
-	}
-	if sh.following.Load() {
-		header.LeaderEpoch = sh.EpochAt(base - 1) // the shard's leader epoch may be ahead of the records still to be replicated
 	}
 
 	store := sh.store
@@ -129,6 +112,33 @@ func (sh *Shard) roll(base, now int64) error {
 		store.metrics.SegmentsRolled.Add(1)
 		return nil
 	}
+}
+
+// prepareRoll makes the shard's directory if necessary, and returns the header of its next segment.
+func (sh *Shard) prepareRoll(base, now int64) (header ondisk.SegmentHeader, err error) {
+	if err := sh.store.checkPlace(); err != nil {
+		return header, err
+	}
+	if err := sh.makeDir(); err != nil {
+		return header, err
+	}
+
+	if sh.active == nil {
+		// Higher numbers keep the journal entries of a dropped shard with the same id from fitting the new segments.
+		sh.nextNumber = max(sh.nextNumber, sh.store.firstNumber.Load())
+	}
+	header = ondisk.SegmentHeader{
+		Shard:       sh.id,
+		Number:      sh.nextNumber,
+		Generation:  1,
+		BaseOffset:  base,
+		LeaderEpoch: sh.leaderEpoch.Load(),
+		Created:     now,
+	}
+	if sh.following.Load() {
+		header.LeaderEpoch = sh.EpochAt(base - 1) // the shard's leader epoch may be ahead of the records still to be replicated
+	}
+	return header, nil
 }
 
 // unroll takes back the active segment, to which nothing was written.

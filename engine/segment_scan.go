@@ -69,7 +69,7 @@ func (s *segment) withFile(read func(io.ReaderAt) error) error {
 	switch {
 	case err == nil:
 		defer h.release()
-		return read(h.log)
+		return read(h.log.Private())
 	case suggestsDamage(err):
 		return read(unopened{err: err})
 	case diskio.Short(err):
@@ -99,11 +99,16 @@ func (s *segment) scanFrom(file io.ReaderAt, offset int64) *ondisk.Scanner {
 	}
 	sh.mu.Unlock()
 
-	s.index.Pin()
-	defer s.index.Unpin()
 	if offset <= s.base {
 		return scan
 	}
+	if s.compressed {
+		s.skipChunks(scan, offset)
+		return scan
+	}
+
+	s.index.Pin()
+	defer s.index.Unpin()
 	if err := s.loadIndex(); err != nil {
 		return scan // A scan from the segment's start needs no index.
 	}
@@ -119,6 +124,22 @@ func (s *segment) scanFrom(file io.ReaderAt, offset int64) *ondisk.Scanner {
 			return scan
 		}
 		offset = e.Offset - 1
+	}
+}
+
+// skipChunks moves a new scanner of a compressed segment past the chunks that end at or below offset, if the table can be read.
+func (s *segment) skipChunks(scan *ondisk.Scanner, offset int64) {
+	h, err := s.shard.store.handles.openSegment(s)
+	if err != nil {
+		return
+	}
+	defer h.release()
+
+	table := h.log.Chunks()
+	if passed := len(table.Chunks) - len(table.From(offset)); passed > 0 {
+		if last := &table.Chunks[passed-1]; last.LogEnd() <= scan.Size {
+			scan.Position, scan.Next = last.LogEnd(), last.End
+		}
 	}
 }
 

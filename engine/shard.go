@@ -65,6 +65,7 @@ type Shard struct {
 	journaled     atomic.Bool  // a journal file may name its segments
 	occupied      atomic.Int32 // SubmitLong calls in progress
 	compaction    compactionState
+	compression   compressionState
 	purged        purgeMark
 	undated       undatedRange
 	replayMark    replayMark
@@ -136,7 +137,12 @@ func (sh *Shard) State() State {
 func (sh *Shard) Gone() bool { return sh.deleted.Load() }
 
 // SetConfig replaces the settings. c is shared and must not change afterwards; with nil the shard keeps all records.
-func (sh *Shard) SetConfig(c *ShardConfig) { sh.config.Store(cmp.Or(c, &unconfigured)) }
+func (sh *Shard) SetConfig(c *ShardConfig) {
+	c = cmp.Or(c, &unconfigured)
+	if old := sh.config.Swap(c); old != nil && old.CompressAfter != c.CompressAfter {
+		signal(sh.store.compressor.wake)
+	}
+}
 
 // Config returns the settings.
 func (sh *Shard) Config() ShardConfig { return *sh.config.Load() }

@@ -75,6 +75,7 @@ type Store struct {
 	expirer        *expirer
 	evictor        *producerEvictor
 	compaction     *compactionScheduler
+	compressor     *compressor
 	space          *spaceMonitor
 	locator        *damageLocator
 	scrubber       *scrubber
@@ -239,6 +240,7 @@ func newStore(o Options, lock io.Closer) *Store {
 	s.checkpointer = newCheckpointer(s)
 	s.expirer = newExpirer(s)
 	s.compaction = newCompactionScheduler(s)
+	s.compressor = newCompressor(s)
 	s.space = newSpaceMonitor(s)
 	s.locator = newDamageLocator()
 	s.scrubber = newScrubber(s)
@@ -287,6 +289,7 @@ func (s *Store) backgroundTasks() []backgroundTask {
 		{run: s.expirer.run, stop: s.expirer.stop},
 		{run: s.evictor.run, stop: s.evictor.stop},
 		{run: s.compaction.run, stop: s.compaction.stop},
+		{run: s.compressor.run, stop: s.compressor.stop},
 		{run: s.space.run, stop: s.space.stop},
 		{run: s.locator.run, stop: s.locator.stop},
 		{run: s.scrubber.run, stop: s.scrubber.stop},

@@ -37,7 +37,7 @@ func (b *backgroundIO) fromCache(s *segment, read func(io.ReaderAt) error) error
 
 // fromDevice calls read with a segment as it would be after a reboot. It leaves the page cache alone.
 func (b *backgroundIO) fromDevice(s *segment, read func(io.ReaderAt) error) error {
-	device, err := ondisk.OpenSegmentUncached(&b.device, b.store.fs, s.path)
+	device, err := s.format().OpenUncached(&b.device, b.store.fs, s.path)
 	if diskio.Short(err) {
 		return err
 	}
@@ -51,7 +51,7 @@ func (b *backgroundIO) fromDevice(s *segment, read func(io.ReaderAt) error) erro
 
 // OpenSegment returns a reader, past the page cache, of a segment that nobody writes. It is valid until another file is opened.
 func (b *backgroundIO) OpenSegment(path string) (io.ReaderAt, error) {
-	file, err := ondisk.OpenSegmentUncached(&b.device, b.store.fs, path)
+	file, err := ondisk.AsStored.OpenUncached(&b.device, b.store.fs, path)
 	return scheduledReader{backgroundIO: b, file: file}, err
 }
 

@@ -53,6 +53,7 @@ func (sh *Shard) Move(ctx context.Context, to *Store, rate func() int64, progres
 		rate:     rate,
 		throttle: ioThrottle{perSecond: rate, stop: ctx.Done()},
 	}
+	defer sh.pauseCompression()() // Its files would have to be copied again and again.
 	err := m.run()
 	if err == nil || m.done {
 		return err
@@ -130,12 +131,12 @@ func (m *shardMove) catchUp() (bytes int64, err error) {
 	for _, s := range m.from.list.Load().segments {
 		edits := s.edits.Load()
 		next := s.next.Load()
-		upTo := s.published.Load()
+		upTo := s.diskBytes()
 
 		name := filepath.Base(s.path)
 		before, begun := m.copied[name]
 		at := before.bytes
-		if begun && (at > upTo || edits != before.edits) { // truncated or repaired meanwhile
+		if begun && (at > upTo || edits != before.edits) { // truncated, repaired or extended meanwhile
 			if err := m.to.fs.Remove(filepath.Join(m.dir, name)); err != nil {
 				return 0, err
 			}
@@ -162,7 +163,7 @@ func (m *shardMove) catchUp() (bytes int64, err error) {
 	return bytes, nil
 }
 
-// copySegment copies the positions [at, upTo) of a segment to the file at path, and fsyncs it. begun says that the file exists. It
+// copySegment copies the bytes [at, upTo) of a segment's file to the file at path, and fsyncs it. begun says that the file exists. It
 // sleeps to keep to the rate. A missing source file is copied as zeros, like unreadable bytes.
 func (m *shardMove) copySegment(s *segment, path string, at, upTo int64, begun bool) error {
 	var from io.ReaderAt
@@ -170,7 +171,7 @@ func (m *shardMove) copySegment(s *segment, path string, at, upTo int64, begun b
 	switch {
 	case err == nil:
 		defer h.release()
-		from = h.log
+		from = h.log.Stored()
 	case errors.Is(err, fs.ErrNotExist):
 		from = unopened{err}
 	default:
@@ -179,7 +180,7 @@ func (m *shardMove) copySegment(s *segment, path string, at, upTo int64, begun b
 
 	var out *ondisk.SegmentFile
 	if begun {
-		out, err = ondisk.OpenSegmentToWrite(m.to.fs, path)
+		out, err = ondisk.Plain.OpenToWrite(m.to.fs, path)
 	} else {
 		out, err = ondisk.CreateSegment(m.to.fs, path)
 	}

@@ -151,6 +151,7 @@ func (p *spaceMonitor) check() {
 	wasScarce := p.shortfall.Swap(shortfall) != 0
 	if shortfall > 0 && !wasScarce {
 		p.store.fileReaper.hurry()
+		signal(p.store.compressor.wake)
 		signal(p.wake)
 	}
 
@@ -226,6 +227,7 @@ func (p *spaceMonitor) run() {
 			p.measureSize()
 			if p.scarce() {
 				signal(p.store.expirer.spaceScarce)
+				signal(p.store.compressor.wake)
 			}
 		}
 		p.check()

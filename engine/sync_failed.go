@@ -64,6 +64,9 @@ func (c *handleCache) writeAgain(s *segment, from, to int64) error {
 	}
 	defer h.release()
 
+	if s.compressed { // The positions in the log say nothing about those in the file.
+		from, to = 0, s.compressedBytes
+	}
 	buffer := make([]byte, min(to-from, moveChunkBytes))
 	for from < to {
 		b := buffer[:min(int64(len(buffer)), to-from)]

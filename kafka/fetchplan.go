@@ -23,6 +23,7 @@ func (f *fetchRequest) plan(block bool) (total int, needsDisk bool) {
 	f.planned = 0
 
 	left := f.maxBytes
+	postponed := false
 	for i := range f.slots {
 		f.giveWayAt(i)
 		s := &f.slots[i]
@@ -34,6 +35,12 @@ func (f *fetchRequest) plan(block bool) (total int, needsDisk bool) {
 		}
 		if block && total > 0 && s.found.Shard.Store().ShortOfFiles() {
 			continue // Reading it may open another file, so it is left to the next fetch.
+		}
+
+		// Small fetches from many compressed partitions would each decode a chunk, and push out one that the next fetch needs.
+		if (total > 0 || !block) && s.found.Shard.Reader().Crowds(s.offset) {
+			postponed = true
+			continue
 		}
 
 		err := f.listAborted(s, block)
@@ -70,7 +77,11 @@ func (f *fetchRequest) plan(block bool) (total int, needsDisk bool) {
 		total += min(s.spanBytes, limit)
 	}
 
-	if left <= 0 && total > 0 {
+	if postponed && total == 0 {
+		f.releaseSpans()
+		return 0, true
+	}
+	if (left <= 0 || postponed) && total > 0 {
 		f.capped = true
 	}
 	return min(total, max(f.maxBytes, 1)), false

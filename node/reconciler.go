@@ -46,6 +46,9 @@ func (r *reconciler) apply(d cluster.Delta, settings *config.Resolver) {
 		if d.Image.Level >= cluster.LevelSafeAcks {
 			store.EnableFlushAlone()
 		}
+		if d.Image.Level >= cluster.LevelCompression {
+			store.EnableCompression()
+		}
 	}
 	changes := d.Topics
 	if d.BrokerConfigs { // Broker configs hold the defaults of every topic.

@@ -34,6 +34,8 @@ func changesBetween(from, to int16) (changes []string) {
 			"With one replica left in sync, they refuse acks=all, and consumers get no new records."},
 		{cluster.LevelSafeAcks, "Where only one replica is in sync, as on a single broker, acks=all and MQTT's acknowledgements wait " +
 			"for an fsync, unless flush.messages or flush.ms is set."},
+		{cluster.LevelCompression, "Records are compressed on the disk after five minutes, also those that are there already, unless " +
+			"millrace.compress.after.ms is set. retention.bytes counts compressed bytes, and so keeps more records."},
 	} {
 		if from < int16(c.level) && int16(c.level) <= to {
 			changes = append(changes, fmt.Sprintf("Level %d: %s", c.level, c.text))

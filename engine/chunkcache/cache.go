@@ -29,21 +29,22 @@ const (
 )
 
 // Cache holds decoded chunks up to a byte limit, which includes the chunks being loaded. The limit is exceeded only by a single
-// chunk that is larger than the whole cache, and that chunk is then the only one.
+// chunk that is larger than the whole cache, and that chunk is then the only one; or by those that callers of Load have leased.
 type Cache struct {
 	ctx     context.Context
 	source  Source
 	buffers sync.Pool // of *chunkBuffer
 
-	mu      sync.Mutex // A leaf lock. Event loops acquire it.
-	logs    map[Key]*cachedLog
-	recent  list.List // loaded chunks, least recently used first
-	limit   int64
-	used    int64
-	ahead   int64 // the part of used that is prefetched and not yet read
-	waiting []roomRequest
-	misses  int
-	changed chan struct{} // closed when a load ends
+	mu       sync.Mutex // A leaf lock. Event loops acquire it.
+	logs     map[Key]*cachedLog
+	recent   list.List // loaded chunks, least recently used first
+	finished list.List // those of them instead that their last reader has read to the end
+	limit    int64
+	used     int64
+	ahead    int64 // the part of used that is prefetched and not yet read
+	waiting  []roomRequest
+	misses   int
+	changed  chan struct{} // closed when a load ends
 }
 
 // chunkBuffer holds one decoded chunk, with slack for the bytes that the decoder writes past the end.
@@ -73,14 +74,16 @@ type Chunk struct {
 	file    string
 	aborted []model.Aborted
 
-	appends []byte // nil until it is loaded
-	buffer  *chunkBuffer
-	element *list.Element
-	leases  int
-	ahead   bool // counted in Cache.ahead
-	served  bool
-	loaded  time.Time
-	used    time.Time
+	appends   []byte // nil until it is loaded
+	buffer    *chunkBuffer
+	queue     *list.List
+	element   *list.Element // in queue
+	leases    int
+	ahead     bool // counted in Cache.ahead
+	served    bool
+	loaded    time.Time
+	firstUsed time.Time
+	used      time.Time
 }
 
 type roomRequest struct {
@@ -138,6 +141,23 @@ func (c *Chunk) Release() {
 	c.leases--
 }
 
+// queueIn moves the chunk to the end of a list of the cache, or takes it out of its list if that is nil.
+func (c *Chunk) queueIn(queue *list.List) {
+	if queue == c.queue && queue != nil {
+		queue.MoveToBack(c.element)
+		return
+	}
+
+	if c.queue != nil {
+		c.queue.Remove(c.element)
+	}
+	c.queue = queue
+	c.element = nil
+	if queue != nil {
+		c.element = queue.PushBack(c)
+	}
+}
+
 // find returns the index of the first chunk that ends above offset, and the chunk if it holds offset.
 func (l *cachedLog) find(offset int64) (int, *Chunk) {
 	i := sort.Search(len(l.chunks), func(i int) bool { return l.chunks[i].End > offset })
@@ -179,24 +199,10 @@ func (c *Cache) leaseOrPlan(key Key, offset, local int64) (_ *Chunk, start func(
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
-	l := c.logs[key]
-	if l == nil {
-		l = &cachedLog{Key: key, misses: map[int64]miss{}}
-		c.logs[key] = l
-	}
-
+	l := c.logLocked(key)
 	i, found := l.find(offset)
 	if found != nil && found.appends != nil {
-		// Only the first read of a chunk can start a prefetch.
-		if !found.served {
-			start = c.planPrefetchLocked(l, i, local)
-		}
-		c.unmarkPrefetchedLocked(found)
-		found.leases++
-		found.served = true
-		found.used = time.Now()
-		c.recent.MoveToBack(found.element)
-		return found, start, nil
+		return found, c.leaseLocked(l, i, local), nil
 	}
 
 	m, known := l.misses[offset]
@@ -212,6 +218,32 @@ func (c *Cache) leaseOrPlan(key Key, offset, local int64) (_ *Chunk, start func(
 		l.waitingSince = time.Now()
 	}
 	return nil, start, nil
+}
+
+// logLocked returns the entry of a log, which it makes if there is none.
+func (c *Cache) logLocked(key Key) *cachedLog {
+	l := c.logs[key]
+	if l == nil {
+		l = &cachedLog{Key: key, misses: map[int64]miss{}}
+		c.logs[key] = l
+	}
+	return l
+}
+
+// leaseLocked leases the i-th chunk of a log, which is loaded. Only its first read can return a prefetch for the caller to start.
+func (c *Cache) leaseLocked(l *cachedLog, i int, local int64) (prefetch func()) {
+	found := l.chunks[i]
+	found.used = time.Now()
+	if !found.served {
+		found.firstUsed = found.used
+		prefetch = c.planPrefetchLocked(l, i, local)
+	}
+
+	c.unmarkPrefetchedLocked(found)
+	found.leases++
+	found.served = true
+	found.queueIn(&c.recent)
+	return prefetch
 }
 
 // Overdue reports whether the readers of a log have waited for overdueAfter.
@@ -267,13 +299,13 @@ func (c *Cache) admitLocked() {
 // takeLocked reserves space, dropping chunks if necessary, and reports whether it could.
 func (c *Cache) takeLocked(bytes int64) bool {
 	now := time.Now()
-	for e := c.recent.Front(); e != nil && c.used+bytes > c.limit; {
-		old := e.Value.(*Chunk)
-		e = e.Next()
-		if old.leases == 0 && (now.Sub(old.loaded) > keepLoaded || (old.served && now.Sub(old.used) > keepServed)) {
-			c.dropLocked(old)
+	c.evictLocked(&c.finished, bytes, func(*Chunk) bool { return true })
+	c.evictLocked(&c.recent, bytes, func(old *Chunk) bool {
+		if !c.source.Remote() {
+			return now.Sub(old.used) > keepUnfinished
 		}
-	}
+		return now.Sub(old.loaded) > keepLoaded || (old.served && now.Sub(old.used) > keepServed)
+	})
 
 	if c.used > 0 && c.used+bytes > c.limit {
 		return false
@@ -282,14 +314,23 @@ func (c *Cache) takeLocked(bytes int64) bool {
 	return true
 }
 
+// evictLocked drops the chunks of a list that have no lease and may go, oldest first, until there is room for bytes.
+func (c *Cache) evictLocked(queue *list.List, bytes int64, mayGo func(*Chunk) bool) {
+	for e := queue.Front(); e != nil && c.used+bytes > c.limit; {
+		old := e.Value.(*Chunk)
+		e = e.Next()
+		if old.leases == 0 && mayGo(old) {
+			c.dropLocked(old)
+		}
+	}
+}
+
 // dropLocked removes a chunk, loaded or not, and frees its reservation. The chunk must have no leases.
 func (c *Cache) dropLocked(old *Chunk) {
 	c.unmarkPrefetchedLocked(old)
 	old.log.remove(old)
 	c.used -= old.room()
-	if old.element != nil {
-		c.recent.Remove(old.element)
-	}
+	old.queueIn(nil)
 	if old.buffer != nil {
 		c.buffers.Put(old.buffer)
 	}
@@ -304,13 +345,15 @@ func (c *Cache) Expire() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
-	for e := c.recent.Front(); e != nil; {
-		old := e.Value.(*Chunk)
-		e = e.Next()
-		if old.leases == 0 && now.Sub(old.used) > keepIdle {
-			c.dropLocked(old)
-		} else if now.Sub(old.loaded) > keepLoaded {
-			c.unmarkPrefetchedLocked(old)
+	for _, queue := range []*list.List{&c.finished, &c.recent} {
+		for e := queue.Front(); e != nil; {
+			old := e.Value.(*Chunk)
+			e = e.Next()
+			if old.leases == 0 && now.Sub(old.used) > keepIdle {
+				c.dropLocked(old)
+			} else if now.Sub(old.loaded) > keepLoaded {
+				c.unmarkPrefetchedLocked(old)
+			}
 		}
 	}
 

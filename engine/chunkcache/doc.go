@@ -1,6 +1,6 @@
 // Package chunkcache keeps decoded chunks within a limit of memory, and lends them to readers without blocking. On a miss a goroutine
 // loads the chunk (load.go) and wakes the log's readers; for a sequential reader it loads the next ones early (prefetch.go). A Source
-// says where chunks are stored.
+// says where chunks are stored. A reader of local files loads a missing chunk itself instead (local.go).
 //
 // Invariants:
 //   - A chunk that has a lease is never dropped, and its bytes never change.
@@ -12,7 +12,7 @@ import (
 	"millrace/engine/model"
 )
 
-// Shard is the part of an engine.Shard that the cache needs.
+// Shard is an engine.Shard, or one of its segments.
 type Shard interface {
 	ID() model.ShardID
 	// Wake makes the readers that wait for the log try again.
@@ -30,16 +30,16 @@ type File struct {
 	Name string
 	// Chunks are in the order of their offsets and positions, and begin with the one that was asked for.
 	Chunks []chunkformat.Chunk
-	// Aborted returns the aborted transactions that overlap the offsets [from, upTo).
+	// Aborted returns the aborted transactions that overlap the offsets [from, upTo). It is nil for a local file.
 	Aborted func(from, upTo int64) []model.Aborted
 }
 
 // Source is where a cache's chunks are stored. Its methods are called concurrently, and may block unless they say otherwise.
 type Source interface {
 	// Locate returns the file that holds offset, or nil.
-	Locate(id model.ShardID, offset int64) (*File, error)
+	Locate(log Shard, offset int64) (*File, error)
 	// Read returns a range of a file as it is stored.
-	Read(name string, position, size int64) ([]byte, error)
+	Read(log Shard, name string, position, size int64) ([]byte, error)
 	// Decode is chunkformat.Decoder.Decode for a chunk of the named file.
 	Decode(name string, dst, stored []byte, c chunkformat.Chunk, identity uint32) ([]byte, error)
 	// Failed is told of a load that a reader waits for. It returns the error for readers if a retry would not help. Otherwise it

@@ -13,7 +13,7 @@ import (
 // loadMiss loads the chunk that holds offset for a reader that has missed the cache, on a goroutine of its own, and then wakes the
 // log's readers. An error that a retry would not cure is kept for them for keepFailure. Offsets at or above local are not prefetched.
 func (c *Cache) loadMiss(l *cachedLog, offset, local int64) {
-	f, err := c.source.Locate(l.Shard.ID(), offset)
+	f, err := c.source.Locate(l.Shard, offset)
 	if f != nil {
 		wanted := c.newChunk(l, f, f.Chunks[0])
 		c.mu.Lock()
@@ -42,7 +42,11 @@ func (c *Cache) loadMiss(l *cachedLog, offset, local int64) {
 }
 
 func (c *Cache) newChunk(l *cachedLog, f *File, of chunkformat.Chunk) *Chunk {
-	return &Chunk{Chunk: of, cache: c, log: l, file: f.Name, aborted: f.Aborted(of.Base, of.End)}
+	made := &Chunk{Chunk: of, cache: c, log: l, file: f.Name}
+	if f.Aborted != nil {
+		made.aborted = f.Aborted(of.Base, of.End)
+	}
+	return made
 }
 
 // load fetches adjacent chunks of a file with one request, and decodes them. The caller has reserved space for both their stored
@@ -50,7 +54,7 @@ func (c *Cache) newChunk(l *cachedLog, f *File, of chunkformat.Chunk) *Chunk {
 func (c *Cache) load(l *cachedLog, chunks []*Chunk) error {
 	first, last := chunks[0], chunks[len(chunks)-1]
 	size := last.Position + last.Size - first.Position
-	stored, err := c.source.Read(first.file, first.Position, size)
+	stored, err := c.source.Read(l.Shard, first.file, first.Position, size)
 
 	for _, next := range chunks {
 		var appends []byte
@@ -69,7 +73,7 @@ func (c *Cache) load(l *cachedLog, chunks []*Chunk) error {
 			next.appends = appends
 			next.loaded = now
 			next.used = now
-			next.element = c.recent.PushBack(next)
+			next.queueIn(&c.recent)
 		})
 		perf.GiveWay()
 	}

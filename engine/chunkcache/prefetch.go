@@ -2,6 +2,7 @@ package chunkcache
 
 import (
 	"sync"
+	"time"
 
 	"millrace/engine/chunkformat"
 )
@@ -13,6 +14,12 @@ import (
 const (
 	prefetchBytes = 128 << 20
 	rangeBytes    = 8 << 20
+
+	// A disk answers soon, so prefetching from it only has to let reading, decoding and sending overlap. It serves readers that take
+	// at most localChunkTime for a chunk: what is decoded for a slower one might be dropped before it gets there.
+	localPrefetchBytes = 8 << 20
+	localRangeBytes    = 2 << 20
+	localChunkTime     = 100 * time.Millisecond
 )
 
 // prefetchCost is the chunk's weight in a reader's prefetch window. Small chunks have a minimum weight, which also limits the
@@ -26,10 +33,18 @@ func (c *Cache) planPrefetchLocked(l *cachedLog, i int, local int64) func() {
 		return nil
 	}
 
+	windowMax, rangeMax := int64(prefetchBytes), int64(rangeBytes)
+	if !c.source.Remote() {
+		windowMax, rangeMax = localPrefetchBytes, localRangeBytes
+		if time.Since(l.chunks[i-1].firstUsed) > localChunkTime {
+			return nil
+		}
+	}
+
 	from := l.chunks[i].End
 	own := l.chunks[i].prefetchCost()
 	for _, next := range l.chunks[i+1:] {
-		if next.Base != from || own >= prefetchBytes {
+		if next.Base != from || own >= windowMax {
 			break
 		}
 		from = next.End
@@ -38,8 +53,8 @@ func (c *Cache) planPrefetchLocked(l *cachedLog, i int, local int64) func() {
 
 	// A reader's window is the prefetch budget that other readers leave unused, but at least a quarter of the cache.
 	others := max(c.ahead-own, 0)
-	window := min(prefetchBytes, max(c.limit/2-others, c.limit/4))
-	most := min(rangeBytes, window/2)
+	window := min(windowMax, max(c.limit/2-others, c.limit/4))
+	most := min(rangeMax, window/2)
 	if window-own < most || from >= local {
 		return nil
 	}
@@ -66,8 +81,8 @@ func (c *Cache) prefetchBeyond(wanted *Chunk, local int64) {
 func (c *Cache) prefetch(l *cachedLog, from, local, bytes, most int64) {
 	var loads sync.WaitGroup
 	entered := ""
-	for id := l.Shard.ID(); bytes >= most && from < local; {
-		f, _ := c.source.Locate(id, from)
+	for bytes >= most && from < local {
+		f, _ := c.source.Locate(l.Shard, from)
 		if f == nil {
 			break
 		}
@@ -80,7 +95,7 @@ func (c *Cache) prefetch(l *cachedLog, from, local, bytes, most int64) {
 		loads.Go(func() { _ = c.load(l, chunks) })
 		if end := f.Chunks[len(f.Chunks)-1].End; f.Name != entered && end < local { // This avoids a stall at the start of each file.
 			entered = f.Name
-			loads.Go(func() { _, _ = c.source.Locate(id, end) })
+			loads.Go(func() { _, _ = c.source.Locate(l.Shard, end) })
 		}
 	}
 

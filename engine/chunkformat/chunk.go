@@ -19,9 +19,13 @@ type Chunk struct {
 	Base, End      int64 // offsets
 	Position, Size int64 // byte range in its file or object
 	Bytes          int64 // uncompressed size of the appends
+	LogPosition    int64 // of the appends in their segment's log; 0 in an object
 	MaxTimestamp   int64 // math.MinInt64 if there are no records
 	Method         Method
 }
+
+// LogEnd returns the position after the appends in their segment's log.
+func (c Chunk) LogEnd() int64 { return c.LogPosition + c.Bytes }
 
 // Undated reports whether the chunk has records, but none with a timestamp.
 func (c Chunk) Undated() bool { return c.MaxTimestamp == -1 }

@@ -10,7 +10,6 @@ import (
 	"testing"
 
 	"millrace/engine/model"
-	"millrace/engine/ondisk"
 	"millrace/packed"
 	"millrace/perf"
 )
@@ -431,7 +430,7 @@ func readForged(t *testing.T, stored []byte, c Chunk) (decoded bool) {
 func TestPlaceholdersAreDecodedAndOtherDamageIsNot(t *testing.T) {
 	g := newGenerator(1)
 	g.plainOnly = true
-	appends := g.any(ondisk.AppendPlaceholder(g.mixed(3), g.header(5)))
+	appends := g.any(appendPlaceholder(g.mixed(3), g.header(5)))
 	c := describe(appends, Plain)
 	if got, err := decoder.Decode(nil, appends, c, identity); err != nil || !bytes.Equal(got, appends) {
 		t.Fatal(err)

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"millrace/engine/model"
-	"millrace/engine/ondisk"
 	"millrace/perf"
 )
 
@@ -174,7 +173,7 @@ func (g *generator) any(dst []byte) []byte {
 		b.AddPacked(model.CodecZstd, count, 100*count, g.noise(1+g.IntN(100)))
 		return b.Finish(nil)
 	case kind == 3 && !g.plainOnly:
-		return ondisk.AppendPlaceholder(dst, h)
+		return appendPlaceholder(dst, h)
 	}
 
 	var records [][]byte

@@ -1,6 +1,6 @@
-// Package compact rewrites sealed segments so that each key keeps only its last record. It normally runs in its own
-// process and shares only files and two pipes with the store, which sends a Job and receives Reports. It never changes an
-// existing file: an Output takes effect when the store swaps it in.
+// Package compact rewrites sealed segments: so that each key keeps only its last record, or to compress them. It normally runs in its
+// own process and shares only files and two pipes with the store, which sends a Job and receives Reports. It never changes
+// appends that are in a log: an Output takes effect when the store swaps it in.
 //
 // It has a process of its own because a low-priority thread inside the broker stalls Go's scheduler and collector. The child
 // inherits the directory's locks and dies with the broker. Its output has the number of the last segment that it replaces, the base

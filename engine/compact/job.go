@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"runtime"
+	"slices"
 
 	"millrace/diskio"
 	"millrace/engine/model"
@@ -14,6 +15,10 @@ import (
 
 // Job describes one compaction of a shard.
 type Job struct {
+	// Compress asks instead to compress the last of Segments, onto the end of the first if there are two. See compress.go.
+	Compress    bool
+	Uncompacted bool // of that segment, whose Meta loses this in the pipe
+
 	Shard    model.ShardID
 	Dir      string
 	Segments []Segment // the sealed segments that may be compacted, beginning at the log start
@@ -25,6 +30,7 @@ type Job struct {
 	MemoryBytes     int64 // limit of the key map
 	ReserveBytes    int64 // free disk space that must remain
 	WindowBytes     int64 // what may be queued at the disk without delaying others
+	ChunkBytes      int
 	// Last holds the last append of each producer whose last append is in the segments. That append is kept, without its
 	// records if necessary, so that a retry of it is still recognized as a duplicate.
 	Last map[int64]LastAppend
@@ -92,6 +98,7 @@ type Output struct {
 	First, Count int
 	ondisk.WrittenSegment
 	Removed int64 // number of records removed
+	Equal   bool  // it has the same appends as those segments
 }
 
 // Result is the outcome of a successful job.
@@ -132,6 +139,23 @@ const cleanStrideMax = 4 << 20
 // stride returns the number of bytes between reports. It also limits the written bytes whose writeback may be unfinished.
 func (j *Job) stride() int64 { return min(max(j.WindowBytes, 2*ondisk.WriteBytes), cleanStrideMax) }
 
+// The memory that a job needs beside its key map: always, and if it reads or writes chunks.
+const (
+	bufferBytes = 12 << 20
+	codecBytes  = 48 << 20
+)
+
+func (j *Job) memoryBytes() int64 {
+	if j.Compress || anyCompressed(j.Segments) {
+		return j.MemoryBytes + bufferBytes + codecBytes
+	}
+	return j.MemoryBytes + bufferBytes
+}
+
+func anyCompressed(segments []Segment) bool {
+	return slices.ContainsFunc(segments, func(s Segment) bool { return s.Meta.Compressed })
+}
+
 // compactor runs one job at a time. The stages, in order: buildKeyMap maps each key in the dirty range to its last offset;
 // buildBitmap turns the map into a bitmap if memory allows; cleanGroup rewrites each group of segments and reports the new
 // file, which the store swaps in.
@@ -155,8 +179,8 @@ type compactor struct {
 	touched int64          // see keyMap.touch
 }
 
-// Serve reads jobs from in and writes reports to out, both in gob, until in ends. Before each job it calls begins with the job's
-// MemoryBytes. A job that fails is reported as a Failure, and does not end Serve.
+// Serve reads jobs from in and writes reports to out, both in gob, until in ends. Before each job it calls begins with the memory
+// that the job needs. A job that fails is reported as a Failure, and does not end Serve.
 func Serve(fs diskio.FS, in io.Reader, out io.Writer, begins func(memoryBytes int64)) error {
 	c := &compactor{fs: fs, orders: gob.NewDecoder(in), out: gob.NewEncoder(out)}
 	c.reader.compactor = c
@@ -170,8 +194,12 @@ func Serve(fs diskio.FS, in io.Reader, out io.Writer, begins func(memoryBytes in
 			return fmt.Errorf("read compaction job: %w", err)
 		}
 
-		begins(job.MemoryBytes)
-		result, err := c.compact(job)
+		begins(job.memoryBytes())
+		run := c.compact
+		if job.Compress {
+			run = c.compress
+		}
+		result, err := run(job)
 		if err != nil {
 			c.report.Failure = &Failure{
 				Text:       err.Error(),
@@ -250,7 +278,9 @@ func (c *compactor) pace(read, written int) error {
 
 // reportAndWait sends an interim report and waits for the store's permission to continue.
 func (c *compactor) reportAndWait() error {
-	c.report.MapBytes = c.keys.bytes()
+	if c.keys != nil {
+		c.report.MapBytes = c.keys.bytes()
+	}
 	if err := c.sendReport(); err != nil {
 		return err
 	}

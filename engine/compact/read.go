@@ -38,7 +38,7 @@ func (r *appendReader) open(s *Segment) error {
 	// A segment that is lost as a whole may have no file.
 	allLost := len(s.Lost) > 0 && s.Lost[0].To-s.Lost[0].From >= s.Meta.Bytes-ondisk.SegmentHeaderSize
 	if !allLost {
-		file, err := ondisk.OpenSegment(r.compactor.fs, s.Path)
+		file, err := ondisk.FormatOf(s.Meta.Compressed).Open(r.compactor.fs, s.Path)
 		if err != nil {
 			return fmt.Errorf("open segment: %w: %w", ondisk.ErrUnreadable, err)
 		}

@@ -26,16 +26,14 @@ func (o *segmentOutput) open(group []Segment) error {
 
 	var bytes int64
 	for i := range group {
-		bytes += group[i].Meta.Bytes
+		bytes += group[i].Meta.DiskBytes()
 	}
 	if free, err := fs.Free(job.Dir); err == nil && free-bytes < job.ReserveBytes {
 		return fmt.Errorf("%w: %d bytes free, %d to be written", errCleanSpace, free, bytes)
 	}
 
 	first, last := &group[0].Meta, &group[len(group)-1].Meta
-	o.Pace = func(n int) error { return o.compactor.pace(0 /* read */, n) }
-	o.WindowBytes = job.stride()
-	o.end = last.End
+	o.prepare(last.End)
 
 	next := ondisk.SegmentMeta{
 		Number:      last.Number,
@@ -44,8 +42,17 @@ func (o *segmentOutput) open(group []Segment) error {
 		Epoch:       first.Epoch,
 		Created:     first.Created,
 		LastWritten: last.LastWritten,
+		Compressed:  anyCompressed(group), // A plain copy might not fit on the disk.
 	}
 	return o.Create(fs, job.Dir, job.Unfinished, job.Shard, next, bytes)
+}
+
+// prepare readies the writer for a file whose appends end at the given offset.
+func (o *segmentOutput) prepare(end int64) {
+	o.Pace = func(n int) error { return o.compactor.pace(0 /* read */, n) }
+	o.WindowBytes = o.compactor.job.stride()
+	o.ChunkBytes = o.compactor.job.ChunkBytes
+	o.end = end
 }
 
 // addHeader writes an append with its header replaced by h.

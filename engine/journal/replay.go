@@ -72,7 +72,7 @@ func (c *Contents) replaySegment(s Segment) error {
 		return err
 	}
 
-	f, err := ondisk.OpenSegmentToWrite(c.fs, path)
+	f, err := ondisk.Plain.OpenToWrite(c.fs, path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}

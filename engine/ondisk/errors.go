@@ -12,5 +12,8 @@ var (
 	ErrNeedsLoad = errors.New("not in memory")
 )
 
+// ErrSync is the ErrStorage of a failed fsync or writeback, after which the page cache may hold what the disk lacks.
+var ErrSync = fmt.Errorf("%w", ErrStorage)
+
 // ErrUnreadable is the ErrStorage of a segment that cannot be opened or read.
 var ErrUnreadable = fmt.Errorf("%w", ErrStorage)

@@ -11,6 +11,7 @@ import (
 func GapSegment(id model.ShardID, m *SegmentMeta, end int64) []byte {
 	b := make([]byte, SegmentHeaderSize)
 	header := m.Header(id)
+	header.Compressed = false
 	header.Put(b)
 
 	for base := m.Base; base < end; {

@@ -246,9 +246,14 @@ func ReadAround(file io.ReaderAt, b []byte, position int64, failed func(from, to
 			n, err = file.ReadAt(part, position)
 		}
 
+		chunk, inChunk := errors.AsType[unreadableChunk](err)
 		switch {
 		case diskio.Short(err):
 			return err
+		case inChunk: // The error has its exact bounds.
+			part = part[:min(int64(len(part)), chunk.end-position)]
+			clear(part[n:])
+			failed(position+int64(n), position+int64(len(part)), chunk.error)
 		case err == nil || errors.Is(err, io.EOF):
 			clear(part[n:])
 		case cause == nil: // Reading block by block shows which ones are bad.

@@ -10,10 +10,11 @@ import (
 
 // SegmentHeaderSize is the size of the frame that a segment file begins with; docs/contributing/format.md lists its bytes.
 const (
-	SegmentHeaderSize    = 128
-	segmentMagic         = 0x4D525347 // "MRSG"
-	segmentHeaderVersion = 1
-	flagUncompacted      = 1 << 0
+	SegmentHeaderSize = 128
+	segmentMagic      = 0x4D525347 // "MRSG"
+	plainVersion      = 1
+	compressedVersion = 2 // so that earlier releases refuse the file
+	flagUncompacted   = 1 << 0
 )
 
 // SegmentHeader is the header at the start of a segment file.
@@ -27,6 +28,7 @@ type SegmentHeader struct {
 	// Uncompacted marks a later generation from which no record was removed, other than below the log start. Earlier releases
 	// neither set nor read it.
 	Uncompacted bool
+	Compressed  bool // chunks follow the header, and not appends
 }
 
 // Compacted reports whether compaction may have changed the records, and left gaps between the appends.
@@ -42,6 +44,7 @@ func (m *SegmentMeta) Header(id model.ShardID) SegmentHeader {
 		LeaderEpoch: m.Epoch,
 		Created:     m.Created,
 		Uncompacted: m.Uncompacted,
+		Compressed:  m.Compressed,
 	}
 }
 
@@ -52,7 +55,10 @@ func (h *SegmentHeader) Put(dst []byte) {
 	clear(d)
 
 	be.PutUint32(d[4:], segmentMagic)
-	be.PutUint16(d[8:], segmentHeaderVersion)
+	be.PutUint16(d[8:], plainVersion)
+	if h.Compressed {
+		be.PutUint16(d[8:], compressedVersion)
+	}
 	if h.Uncompacted {
 		be.PutUint16(d[10:], flagUncompacted)
 	}
@@ -80,10 +86,12 @@ func (h *SegmentHeader) Parse(b []byte) error {
 	if be.Uint32(d) != perf.CRC32C(d[4:]) {
 		return fmt.Errorf("segment header: %w: checksum does not match", ErrCorrupt)
 	}
-	if v := be.Uint16(d[8:]); v != segmentHeaderVersion {
-		return fmt.Errorf("segment header: %w %d, this program knows %d", model.ErrVersion, v, segmentHeaderVersion)
+	version := be.Uint16(d[8:])
+	if version != plainVersion && version != compressedVersion {
+		return fmt.Errorf("segment header: %w %d, this program knows %d and %d", model.ErrVersion, version, plainVersion, compressedVersion)
 	}
 
+	h.Compressed = version == compressedVersion
 	h.Uncompacted = be.Uint16(d[10:])&flagUncompacted != 0
 	copy(h.Shard.Topic[:], d[12:])
 	h.Shard.Partition = int32(be.Uint32(d[28:]))

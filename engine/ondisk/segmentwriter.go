@@ -15,16 +15,18 @@ const WriteBytes = 256 << 10
 type WrittenSegment struct {
 	Path  string // the final path; the file's name still has its suffix
 	Meta  SegmentMeta
-	Index []IndexEntry
+	Index []IndexEntry // of a plain segment
 }
 
-// SegmentWriter writes and indexes the next generation of a segment, for compaction, repair and the removal of deleted records.
-// It can write one file after another, and blocks.
+// SegmentWriter writes and indexes the next generation of a segment, for compaction, compression, repair and the removal of deleted
+// records. It can write one file after another, and blocks.
 type SegmentWriter struct {
 	// Pace is called before each write, with its size.
 	Pace func(bytes int) error
 	// WindowBytes bounds the dirty pages, since the kernel throttles all writers when there are many.
 	WindowBytes int64
+	// ChunkBytes limits the appends of a chunk, unless it has only one.
+	ChunkBytes int
 	// Buffer holds what is not written yet. A caller may encode an append at its end, and then calls Added.
 	Buffer []byte
 
@@ -34,12 +36,13 @@ type SegmentWriter struct {
 	header   SegmentHeader // as it was written
 	out      WrittenSegment
 	indexed  int64 // the position of the last index entry
-	position int64 // where in the file Buffer will be written
+	position int64 // where in the file the next write goes
 	waited   int64 // writeback has completed below this position, though without an fsync
+	chunks   chunkWriter
 }
 
 // Create begins the file of a segment, with a suffix to its name. m gives its header and the time of its last append. bytesMax is the
-// space to preallocate, and is no limit.
+// space to preallocate for a plain segment, and is no limit.
 func (w *SegmentWriter) Create(fsys diskio.FS, dir, suffix string, id model.ShardID, m SegmentMeta, bytesMax int64) (err error) {
 	m.Sealed = true
 	m.End = m.Base
@@ -51,7 +54,6 @@ func (w *SegmentWriter) Create(fsys diskio.FS, dir, suffix string, id model.Shar
 	if err != nil {
 		return fmt.Errorf("create segment %s: %w: %w", w.out.Path, ErrStorage, err)
 	}
-	_ = file.Preallocate(0, bytesMax) // It is only an optimization.
 
 	w.fs = fsys
 	w.path = w.out.Path + suffix
@@ -63,9 +65,17 @@ func (w *SegmentWriter) Create(fsys diskio.FS, dir, suffix string, id model.Shar
 	if cap(w.Buffer) < WriteBytes {
 		w.Buffer = make([]byte, 0, 2*WriteBytes)
 	}
-	w.Buffer = w.Buffer[:SegmentHeaderSize]
 	w.header = m.Header(id)
-	w.header.Put(w.Buffer)
+
+	unwritten := &w.Buffer
+	if m.Compressed {
+		w.beginChunks(nil)
+		unwritten = &w.chunks.frames
+	} else {
+		_ = file.Preallocate(0, bytesMax) // It is only an optimization.
+	}
+	*unwritten = append((*unwritten)[:0], make([]byte, SegmentHeaderSize)...)
+	w.header.Put(*unwritten)
 	return nil
 }
 
@@ -92,38 +102,47 @@ func (w *SegmentWriter) Added(h *model.AppendHeader, start int) error {
 		w.MarkCompacted()
 	}
 
-	first := IndexEntry{Offset: h.BaseOffset, Position: w.position + int64(start), MaxBefore: m.MaxTimestamp}
-	IndexCandidates(first, w.Buffer[start:], h.MaxTimestamp, func(e IndexEntry) {
-		if e.Position-w.indexed >= IndexStride {
-			w.out.Index = append(w.out.Index, e)
-			w.indexed = e.Position
-		}
-	})
+	if !m.Compressed {
+		w.index(h, start)
+	} else if err := w.addedToChunk(h, start); err != nil {
+		return err
+	}
 
 	if h.MaxTimestamp > m.MaxTimestamp {
 		m.MaxTimestamp, m.MaxTimestampBase = h.MaxTimestamp, h.BaseOffset
 	}
 	m.End = h.LastOffset + 1
 
-	if len(w.Buffer) < WriteBytes {
+	if m.Compressed || len(w.Buffer) < WriteBytes {
 		return nil
 	}
-	return w.flush()
+	return w.flush(&w.Buffer)
 }
 
-// flush writes the buffer, starts its writeback, and waits if too much is queued at the disk.
-func (w *SegmentWriter) flush() error {
-	n := int64(len(w.Buffer))
-	if err := w.Pace(len(w.Buffer)); err != nil {
+// index adds the index entries of the append at Buffer[start:].
+func (w *SegmentWriter) index(h *model.AppendHeader, start int) {
+	first := IndexEntry{Offset: h.BaseOffset, Position: w.position + int64(start), MaxBefore: w.out.Meta.MaxTimestamp}
+	IndexCandidates(first, w.Buffer[start:], h.MaxTimestamp, func(e IndexEntry) {
+		if e.Position-w.indexed >= IndexStride {
+			w.out.Index = append(w.out.Index, e)
+			w.indexed = e.Position
+		}
+	})
+}
+
+// flush writes and empties a buffer, starts its writeback, and waits if too much is queued at the disk.
+func (w *SegmentWriter) flush(buffer *[]byte) error {
+	n := int64(len(*buffer))
+	if err := w.Pace(len(*buffer)); err != nil {
 		return err
 	}
 
-	_, err := w.file.WriteAt(w.Buffer, w.position)
-	if err == nil {
-		err = w.file.WriteBack(w.position, n, false /* wait */)
+	if _, err := w.file.WriteAt(*buffer, w.position); err != nil {
+		return fmt.Errorf("write segment %s at %d: %w: %w", w.out.Path, w.position, ErrStorage, err)
 	}
+	err := w.file.WriteBack(w.position, n, false /* wait */)
 	w.position += n
-	w.Buffer = w.Buffer[:0]
+	*buffer = (*buffer)[:0]
 
 	if err == nil && w.position-w.waited >= w.WindowBytes {
 		upTo := w.position - w.WindowBytes/2
@@ -131,7 +150,7 @@ func (w *SegmentWriter) flush() error {
 		w.waited = upTo
 	}
 	if err != nil {
-		return fmt.Errorf("write segment %s at %d: %w: %w", w.out.Path, w.position-n, ErrStorage, err)
+		return fmt.Errorf("write segment %s at %d: %w: %w", w.out.Path, w.position-n, ErrSync, err)
 	}
 	return nil
 }
@@ -142,12 +161,19 @@ func (w *SegmentWriter) Finish(end int64) (WrittenSegment, error) {
 	if w.Next() != end {
 		return WrittenSegment{}, fmt.Errorf("%w: appends of %s end at offset %d instead of %d", ErrCorrupt, w.out.Path, w.Next(), end)
 	}
-	if err := w.flush(); err != nil {
+	var err error
+	if w.out.Meta.Compressed {
+		err = w.finishChunks()
+	} else {
+		err = w.flush(&w.Buffer)
+		w.out.Meta.Bytes = w.position
+	}
+	if err != nil {
 		return WrittenSegment{}, err
 	}
 
-	err := w.correctHeader()
-	if err == nil {
+	err = w.correctHeader()
+	if err == nil && !w.out.Meta.Compressed {
 		err = w.file.ReleasePreallocated()
 	}
 	if err == nil {
@@ -158,10 +184,8 @@ func (w *SegmentWriter) Finish(end int64) (WrittenSegment, error) {
 		w.file = nil
 	}
 	if err != nil {
-		return WrittenSegment{}, fmt.Errorf("finish segment %s: %w: %w", w.out.Path, ErrStorage, err)
+		return WrittenSegment{}, fmt.Errorf("finish segment %s: %w: %w", w.out.Path, ErrSync, err)
 	}
-
-	w.out.Meta.Bytes = w.position
 	return w.out, nil
 }
 

@@ -5,8 +5,11 @@ import (
 	"fmt"
 )
 
-// ValueVersion is the first byte of every value.
-const ValueVersion = 1
+// ValueVersion is the first byte of every value, except that of a compressed segment.
+const (
+	ValueVersion           = 1
+	compressedValueVersion = 2
+)
 
 const indexValueSize = 1 + 1 + 8 + 8
 
@@ -67,19 +70,38 @@ type SegmentMeta struct {
 	MaxTimestamp     int64
 	MaxTimestampBase int64
 	LastWritten      int64
-	// Uncompacted is that of the SegmentHeader. The encoded value lacks it, so it is false until someone has read the header.
-	Uncompacted bool
+	// Uncompacted is that of the SegmentHeader. The encoded value of a plain segment lacks it, so it is false until someone has read
+	// the header.
+	Uncompacted     bool
+	Compressed      bool
+	CompressedBytes int64 // the size of the file, if it is compressed
+}
+
+// DiskBytes returns the space that the segment takes.
+func (m *SegmentMeta) DiskBytes() int64 {
+	if m.Compressed {
+		return m.CompressedBytes
+	}
+	return m.Bytes
 }
 
 // Compacted is that of the SegmentHeader.
 func (m *SegmentMeta) Compacted() bool { return m.Generation > 1 && !m.Uncompacted }
 
-const segmentValueSize = 1 + 1 + 4 + 4 + 7*8
+const (
+	segmentValueSize    = 1 + 1 + 4 + 4 + 7*8
+	compressedValueSize = segmentValueSize + 1 + 8
+)
 
 // Append appends the encoded value.
 func (m *SegmentMeta) Append(dst []byte) []byte {
 	be := binary.BigEndian
-	dst = append(dst, ValueVersion, BoolByte(m.Sealed))
+	version := byte(ValueVersion)
+	if m.Compressed {
+		version = compressedValueVersion
+	}
+
+	dst = append(dst, version, BoolByte(m.Sealed))
 	dst = be.AppendUint32(dst, m.Generation)
 	dst = be.AppendUint32(dst, uint32(m.Epoch))
 	dst = be.AppendUint64(dst, uint64(m.Base))
@@ -88,12 +110,19 @@ func (m *SegmentMeta) Append(dst []byte) []byte {
 	dst = be.AppendUint64(dst, uint64(m.Created))
 	dst = be.AppendUint64(dst, uint64(m.MaxTimestamp))
 	dst = be.AppendUint64(dst, uint64(m.MaxTimestampBase))
-	return be.AppendUint64(dst, uint64(m.LastWritten))
+	dst = be.AppendUint64(dst, uint64(m.LastWritten))
+	if m.Compressed {
+		dst = append(dst, BoolByte(m.Uncompacted))
+		dst = be.AppendUint64(dst, uint64(m.CompressedBytes))
+	}
+	return dst
 }
 
 // Parse decodes an entry. rest is the part of its key after the shard. Errors wrap ErrCorrupt.
 func (m *SegmentMeta) Parse(rest, value []byte) error {
-	if len(rest) != 8 || len(value) != segmentValueSize || value[0] != ValueVersion {
+	plain := len(value) == segmentValueSize && value[0] == ValueVersion
+	m.Compressed = len(value) == compressedValueSize && value[0] == compressedValueVersion
+	if len(rest) != 8 || (!plain && !m.Compressed) {
 		return fmt.Errorf("segment entry: %w", ErrCorrupt)
 	}
 
@@ -109,6 +138,10 @@ func (m *SegmentMeta) Parse(rest, value []byte) error {
 	m.MaxTimestamp = int64(be.Uint64(value[42:]))
 	m.MaxTimestampBase = int64(be.Uint64(value[50:]))
 	m.LastWritten = int64(be.Uint64(value[58:]))
+	if m.Compressed {
+		m.Uncompacted = value[66] == 1
+		m.CompressedBytes = int64(be.Uint64(value[67:]))
+	}
 
 	if m.Base < 0 || m.End < m.Base || m.Bytes < SegmentHeaderSize {
 		return fmt.Errorf("segment entry: %w", ErrCorrupt)

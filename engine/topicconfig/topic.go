@@ -15,6 +15,8 @@ type Topic struct {
 	CompressionLZ4Level  int
 	CompressionZstdLevel int
 
+	CompressAfter time.Duration // the age from which stored records are compressed; negative for never
+
 	MessageBytesMax             int // of a batch on the wire
 	DecompressedMessageBytesMax int // of one record
 

@@ -36,7 +36,8 @@ const (
 	LevelUnpin                = LevelStandstills // pins can be lifted
 	LevelKeepRedundancy       = LevelStandstills // a reassignment does not end with fewer in-sync replicas than it could keep
 
-	LevelSafeAcks Level = 15 // by default, acks=all needs two copies of three, and an fsync where there is one
+	LevelSafeAcks    Level = 15            // by default, acks=all needs two copies of three, and an fsync where there is one
+	LevelCompression       = LevelSafeAcks // segments are compressed, and replicas get their chunks
 
 	// LevelFloor is the lowest level at which a node serves. Lower ones occur only in stored state, which a start raises,
 	// so no feature checks for them.

@@ -15,6 +15,7 @@ const ProducerIdleMin = "millrace.producers.idle.min.ms"
 const (
 	BudgetRequests     = "queued.max.request.bytes"
 	BudgetCache        = "millrace.cache.bytes"
+	BudgetChunks       = "millrace.compress.cache.bytes"
 	BudgetProducers    = "millrace.producers.bytes.max"
 	BudgetGroups       = "millrace.groups.bytes.max"
 	BudgetTransactions = "millrace.transactions.bytes.max"
@@ -38,6 +39,7 @@ const (
 // Memory holds the memory limit, and the budgets that have no other field in Broker, in bytes.
 type Memory struct {
 	Limit        int64 // Zero if there is none.
+	Chunks       int64
 	Producers    int64
 	Groups       int64
 	Transactions int64
@@ -60,6 +62,7 @@ func budgets() []budget {
 	return []budget{
 		{name: BudgetRequests, weight: 20, percent: 125}, // Paused slow senders have an extra quarter.
 		{name: BudgetCache, weight: 6, percent: 100},
+		{name: BudgetChunks, weight: 6, percent: 100},
 		{name: BudgetProducers, weight: 12, percent: 100},
 		{name: BudgetGroups, weight: 28, percent: 100},
 		{name: BudgetTransactions, weight: 4, percent: 100},
@@ -78,6 +81,9 @@ func brokerMemory() []*Definition {
 		limited(MemoryLimit, Long, "0", 0, math.MaxInt64,
 			"The memory, in bytes, that the broker's heap may use. Memory budgets that are not set are lowered to fit into it together. "+
 				"If not set, it is GOMEMLIMIT or 70% of the cgroup's limit, whichever is lower. 0 means no limit."),
+		limited(BudgetChunks, Long, "268435456", 1<<16, math.MaxInt64,
+			"The memory, in bytes, for the decoded chunks of compressed segments. A consumer of old records needs 1 MiB for each "+
+				"partition that it reads at a time."+follows),
 		limited(BudgetProducers, Long, "2147483648", 1<<16, math.MaxInt64,
 			"The memory limit, in bytes, for the state of idempotent producers in all partitions of this broker. "+
 				"Near it, the state that has been idle longest is evicted, and new producers are refused if none is idle."+follows),
@@ -167,6 +173,7 @@ func (p *brokerParser) isGiven(name string) bool { return p.isSet(name) && !p.is
 func (p *brokerParser) memory() Memory {
 	return Memory{
 		Limit:           p.number(MemoryLimit),
+		Chunks:          p.number(BudgetChunks),
 		Producers:       p.number(BudgetProducers),
 		Groups:          p.number(BudgetGroups),
 		Transactions:    p.number(BudgetTransactions),

@@ -16,7 +16,7 @@ const (
 	noCopyLag = "Accepted, and changes nothing: uploads follow millrace.tier.upload.interval.ms."
 )
 
-// topicTable lists the configs of topics: those of Apache Kafka 4.4 and 3.9, KeepCompressed and MQTTTopics.
+// topicTable lists the configs of topics: those of Apache Kafka 4.4 and 3.9, CompressAfter, KeepCompressed and MQTTTopics.
 func topicTable() []*Definition {
 	var list []*Definition
 	list = append(list, topicCompression()...)
@@ -58,6 +58,7 @@ func (r *Resolver) parseTopic(overrides map[string]string) *Topic {
 		TimestampAfterMaxMS:         r.timestampBound("message.timestamp.after.max.ms", overrides),
 		NoDownconversion:            !value(downconversion).Bool,
 		RetentionBytes:              r.raisedRetentionBytes(overrides),
+		CompressAfter:               -1,
 		RetentionAge:                -1,
 		SegmentBytes:                r.segmentBytes(overrides),
 		SegmentAge:                  duration("segment.ms"),
@@ -89,6 +90,9 @@ func (r *Resolver) parseTopic(overrides map[string]string) *Topic {
 	for _, policy := range value("cleanup.policy").List {
 		t.CleanupDelete = t.CleanupDelete || policy == "delete"
 		t.CleanupCompact = t.CleanupCompact || policy == "compact"
+	}
+	if age := number(CompressAfter); age >= 0 {
+		t.CompressAfter = milliseconds(age)
 	}
 	if age := number("retention.ms"); age >= 0 {
 		t.RetentionAge = milliseconds(age)
@@ -133,10 +137,13 @@ func topicCompression() []*Definition {
 	lz4, lz4Valid := between(1, 17)
 	zstd, zstdValid := between(-131072, 22)
 	return []*Definition{
+		withSynonym(CompressAfter, numbered(CompressAfter, Long, "300000", -1,
+			"How long, in milliseconds, records are stored before they are compressed on the disk. Clients get the same records. "+
+				"-1 compresses no further records. It takes effect from feature level 15.")),
 		{Name: KeepCompressed, Type: String, Default: "false", Synonyms: same(KeepCompressed),
 			Check: checkKeep, Valid: "[false, auto, true]",
-			Doc: "Whether compressed batches are stored and fetched as the producer sent them, which uses as little disk and " +
-				"network as Kafka does. Otherwise records are stored decoded. 'auto' keeps the batches whose compression saves a " +
+			Doc: "Whether compressed batches are stored and fetched as the producer sent them, which uses as little " +
+				"network as Kafka does. Otherwise records are stored decoded, and compressed later. 'auto' keeps the batches whose compression saves a " +
 				"tenth or more, unless the topic is compacted or holds MQTT messages, and obeys a codec in compression.type. " +
 				"It applies to new records."},
 		checked(&Definition{Name: "compression.type", Type: String, Default: "producer", Synonyms: same("compression.type"),

@@ -7,6 +7,9 @@ import (
 	"millrace/engine/topicconfig"
 )
 
+// CompressAfter is the topic config, and its broker-wide default, for the age from which stored records are compressed.
+const CompressAfter = "millrace.compress.after.ms"
+
 // KeepCompressed is the topic config, and its broker-wide default, that enables packed appends.
 const KeepCompressed = "millrace.keep.compressed"
 

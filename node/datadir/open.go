@@ -141,6 +141,7 @@ func (d *Set) EngineOptions(settings *config.Broker) engine.Options {
 	d.Producers = producers.NewBudget(settings.Memory.Producers, settings.Memory.ProducerIdleMin, usable)
 	o := engine.Options{
 		Producers:              d.Producers,
+		Chunks:                 engine.NewChunkCache(settings.Memory.Chunks),
 		CheckClock:             settings.ClockCheck,
 		RetentionCheckInterval: settings.RetentionCheckInterval,
 		ReserveBytes:           settings.DiskFreeBytesMin,

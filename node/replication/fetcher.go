@@ -314,6 +314,10 @@ func (f *fetcher) receive(received *frame, window *linkWindow) (backlog int64, e
 			continue
 		}
 		stored++
+		if engine.AreChunks(records) {
+			r.spawn(func() { p.Stored(p.shard().AppendChunks(records)) })
+			continue
+		}
 		refusal := f.round.AppendStored(p.shard(), records, p)
 		if refusal == nil {
 			continue

@@ -255,7 +255,7 @@ func (s *sender) addRecords(at *pendingPull, job *read) {
 	l.shard = job.shard
 	l.offset = job.from
 
-	err := job.shard.Reader().ReadStored(&l.Stored, job.from, job.upTo, job.most)
+	err := job.shard.Reader().ReadForReplica(&l.Stored, job.from, job.upTo, job.most)
 	switch {
 	case job.shard.State().LeaderEpoch != job.epoch: // the log may have been truncated and refilled since the pull was matched
 		l.Release()

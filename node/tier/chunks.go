@@ -69,7 +69,8 @@ func (s *Service) decode(dst, stored []byte, c chunkformat.Chunk, identity uint3
 type storedChunks struct{ s *Service }
 
 // Locate implements chunkcache.Source.
-func (c storedChunks) Locate(id model.ShardID, offset int64) (*chunkcache.File, error) {
+func (c storedChunks) Locate(log chunkcache.Shard, offset int64) (*chunkcache.File, error) {
+	id := log.ID()
 	f, err := c.s.objects.locate(c.s.ctx, id, c.s.image().Tier(id), offset)
 	if f == nil {
 		return nil, err
@@ -80,7 +81,7 @@ func (c storedChunks) Locate(id model.ShardID, offset int64) (*chunkcache.File, 
 }
 
 // Read implements chunkcache.Source.
-func (c storedChunks) Read(name string, position, size int64) ([]byte, error) {
+func (c storedChunks) Read(_ chunkcache.Shard, name string, position, size int64) ([]byte, error) {
 	return c.s.objects.get(c.s.ctx, name, position, size)
 }
 

@@ -164,6 +164,7 @@ type replay struct {
 // storeChunk appends one downloaded chunk of object f to the local log. After the tier's last chunk, it also appends markers for the
 // transactions that are still open. An empty chunk stands for offsets that were compacted away or lost.
 func (r *replay) storeChunk(ctx context.Context, c *chunkcache.Chunk, f *tierformat.Footer, epoch int32, last bool) error {
+	r.shard.CompressSoon(r.next) // The disk may have room for the records only as the store has them.
 	r.aborted = f.Aborted
 	if c.Empty() {
 		if err := r.recreateMarkers(ctx, c); err != nil {

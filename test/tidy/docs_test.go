@@ -65,7 +65,7 @@ var formatPhrases = map[string]map[string]string{
 	"engine/ondisk": {
 		"begins with a header of %d bytes":   "SegmentHeaderSize",
 		"| 4 | magic | u32 | 0x%X,":          "segmentMagic",
-		"| 8 | version | u16 | %d |":         "segmentHeaderVersion",
+		"| 8 | version | u16 | %d |":         "plainVersion",
 		"its version, one byte, %d.":         "ValueVersion",
 		"| `%c` | - | - | the clean-stop":    "KeyClean",
 		"| `%c` | - | log start":             "KeyStart",

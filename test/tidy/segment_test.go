@@ -35,7 +35,7 @@ var (
 )
 
 // notOpeners have the names of openers, but get no path of a file.
-var notOpeners = []string{"indexstore.Open", "evidence.Open", "o.Create", "w.writer.Create"}
+var notOpeners = []string{"indexstore.Open", "evidence.Open", "o.Create", "w.writer.Create", "w.Create", "c.output.Create"}
 
 // TestTidySegmentOpeners keeps ondisk.SegmentFile the only way to a segment's bytes. Outside engine, the program may not even form the
 // name of a segment.
@@ -74,6 +74,9 @@ func opensFile(n ast.Node) bool {
 		return false
 	}
 	function := dotted(call.Fun)
+	if ofFormat := function == ".Open" || function == "ondisk.Compressed.Open"; ofFormat {
+		return false
+	}
 	return (opener.MatchString(function) || sizer.MatchString(function)) && !slices.Contains(notOpeners, function)
 }
 

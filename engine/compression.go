@@ -1,0 +1,352 @@
+package engine
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"millrace/engine/compact"
+	"millrace/engine/compressplan"
+	"millrace/engine/ondisk"
+	"millrace/internal/logs"
+)
+
+// Invariants of compression:
+//
+//   - A compressed segment has the same appends as the plain ones that it replaces. Each chunk is decoded and compared before it is written.
+//   - The plain file goes only after the chunks are durable and the index store has recorded them (swapIn).
+//   - Until then the chunks that extend a file lie at or above the plain segment's base offset, and so are not part of the log.
+//   - Compaction and moves come first, and never wait for it.
+
+const (
+	// The compressor looks for work this many times within the lowest age of any topic, but within these bounds. It also rests for
+	// planningRestFactor times as long as a look has taken, which matters with many partitions.
+	looksPerAge        = 8
+	lookIntervalMin    = 50 * time.Millisecond
+	lookIntervalMax    = 10 * time.Second
+	planningRestFactor = 100
+
+	// roundBytes is the input from which a round takes no further shard, so that it soon plans again. jobBytesMin is what any job counts
+	// for, because of its fsyncs.
+	roundBytes  = 1 << 30
+	jobBytesMin = 4 << 20
+	// compressionRetry is how long a shard is left alone after a failure.
+	compressionRetry = 10 * time.Second
+	// workerIdleMax is how long the worker processes outlive their last job.
+	workerIdleMax = 30 * time.Second
+	// lagWarning is the wait from which the compressor says that it cannot keep up, if more is waiting than before.
+	lagWarning = 10 * time.Minute
+	// chunkReceiversMax limits the calls of AppendChunks that decode and write at once.
+	chunkReceiversMax = 4
+)
+
+// compressor is the goroutine that compresses old records. In each round it plans all shards, seals the active segments that are due, and
+// has its workers compress one segment of each shard that has any waiting. The workers have the lowest priority, unless space is scarce.
+type compressor struct {
+	store     *Store
+	stop      chan struct{}
+	wake      chan struct{}
+	receivers chan struct{} // a semaphore for AppendChunks
+	enabled   atomic.Bool
+
+	workers  []worker
+	worked   time.Time // when the last job ended
+	sampler  sampler
+	warnings logs.Limiter
+
+	lagWarned     time.Time
+	waitingBefore int64 // at that time
+}
+
+func newCompressor(s *Store) *compressor {
+	c := &compressor{store: s, stop: make(chan struct{}), wake: make(chan struct{}, 1), receivers: make(chan struct{}, chunkReceiversMax)}
+	c.workers = make([]worker, max(1, s.opts.Writers/cpusPerHelper))
+	for i := range c.workers {
+		c.workers[i].store = s
+	}
+	return c
+}
+
+// EnableCompression lets ShardConfig.CompressAfter take effect. Earlier releases cannot read the store afterwards.
+func (s *Store) EnableCompression() {
+	if trySet(&s.compressor.enabled) {
+		signal(s.compressor.wake)
+	}
+}
+
+func (c *compressor) run() {
+	defer c.stopWorkers()
+	timer := time.NewTimer(lookIntervalMax)
+	defer timer.Stop()
+
+	for {
+		select {
+		case <-c.stop:
+			return
+		case <-c.wake:
+		case <-timer.C:
+		}
+
+		c.store.opts.Chunks.cache.Expire()
+		interval, pause := c.catchUp()
+		if time.Since(c.worked) >= workerIdleMax {
+			c.stopWorkers()
+		}
+		timer.Reset(interval)
+		rest(c.stop, pause)
+	}
+}
+
+func (c *compressor) stopWorkers() {
+	for i := range c.workers {
+		c.workers[i].stop()
+	}
+}
+
+func (c *compressor) usable() bool {
+	return c.enabled.Load() && !c.store.closing.Load() && !stopped(c.stop) && c.store.Failed() == nil
+}
+
+// catchUp runs rounds until one finds nothing to do. It returns the time until the next look, and how much of it no wake may shorten.
+func (c *compressor) catchUp() (interval, pause time.Duration) {
+	interval = lookIntervalMax
+	for c.usable() {
+		began := time.Now()
+		due, age := c.plan()
+		pause = min(max(planningRestFactor*time.Since(began), lookIntervalMin), lookIntervalMax)
+		interval = min(max(age/looksPerAge, pause), lookIntervalMax)
+		if !c.round(due) {
+			break
+		}
+	}
+	return interval, pause
+}
+
+// dueShard is a shard that has something to seal or to compress.
+type dueShard struct {
+	compressplan.Plan
+	shard    *Shard
+	segments []*segment
+}
+
+// input returns the segment to be sealed or compressed.
+func (d *dueShard) input() *segment {
+	if d.Roll {
+		return d.segments[len(d.segments)-1]
+	}
+	return d.segments[d.Next]
+}
+
+// plan returns the shards that are due, those that have waited longest first, and the lowest age of any shard. While space is scarce the
+// smallest come first, since they need the least room to free some.
+func (c *compressor) plan() (due []dueShard, age time.Duration) {
+	store := c.store
+	now := store.nowMillis()
+	age = time.Hour
+	var waiting, lag int64
+	var described compressplan.Log
+	for _, sh := range store.all() {
+		after := sh.config.Load().CompressAfter
+		if after < 0 || sh.unusable() != nil {
+			continue
+		}
+		age = min(age, after)
+
+		segments := sh.list.Load().segments
+		sh.describeForCompression(&described, segments, now)
+		p := described.Plan()
+		waiting += p.WaitingBytes
+		lag = max(lag, now-p.DueSince)
+		if (p.Roll || p.Next >= 0) && sh.compression.mayRun() {
+			due = append(due, dueShard{Plan: p, shard: sh, segments: segments})
+		}
+	}
+
+	store.metrics.CompressionWaitingBytes.Store(waiting)
+	store.metrics.CompressionLagMillis.Store(lag)
+	c.warnIfBehind(waiting, time.Duration(lag)*time.Millisecond)
+
+	scarce := store.space.scarce()
+	slices.SortFunc(due, func(a, b dueShard) int {
+		if scarce {
+			return cmp.Compare(a.input().logBytes(), b.input().logBytes())
+		}
+		return cmp.Compare(a.DueSince, b.DueSince)
+	})
+	return due, age
+}
+
+// warnIfBehind compares what is waiting every lagWarning. The history of an upgrade has waited long too, but it gets less.
+func (c *compressor) warnIfBehind(waiting int64, lag time.Duration) {
+	if time.Since(c.lagWarned) < lagWarning {
+		return
+	}
+	if lag >= lagWarning && waiting > c.waitingBefore && !c.lagWarned.IsZero() {
+		spare, _ := c.store.LastSpace()
+		c.store.log.Warn("compression cannot keep up, and the disk fills faster: add CPU or nodes, or shorten retention",
+			"dir", c.store.opts.Dir, "waiting_bytes", waiting, "lag_ms", lag.Milliseconds(), "spare_bytes", spare)
+	}
+	c.lagWarned = time.Now()
+	c.waitingBefore = waiting
+}
+
+// round seals and compresses what is due, and reports whether anything came of it.
+func (c *compressor) round(due []dueShard) (progress bool) {
+	var jobs []dueShard
+	var unrecorded []*Shard
+	var bytes int64
+	for _, d := range due {
+		switch {
+		case !c.usable():
+			return false
+		case !d.Roll && bytes >= roundBytes:
+		case !c.sampler.shrinks(d.input()):
+			progress = progress || d.input().sample.rejects(d.input())
+		case d.Roll:
+			d.shard.rollAndWait()
+			progress = progress || d.input().sealed.Load()
+		default:
+			jobs = append(jobs, d)
+			bytes += max(d.input().logBytes(), jobBytesMin)
+			if !d.input().recorded.Load() {
+				unrecorded = append(unrecorded, d.shard)
+			}
+		}
+	}
+	if len(jobs) == 0 {
+		return progress
+	}
+
+	// Recovery then begins behind the segments, and needs none of their appends.
+	if err := errors.Join(c.store.markUnclean(), c.store.checkpointer.checkpointAll(unrecorded)); err != nil {
+		c.reportFailure(jobs[0].shard, err)
+		return false
+	}
+	return c.runJobs(jobs) || progress
+}
+
+// runJobs shares the jobs among the workers, and reports whether any has succeeded.
+func (c *compressor) runJobs(jobs []dueShard) bool {
+	var next atomic.Int64
+	var succeeded atomic.Bool
+	var together sync.WaitGroup
+	for i := range min(len(c.workers), len(jobs)) {
+		together.Go(func() {
+			for j := next.Add(1) - 1; j < int64(len(jobs)) && c.usable(); j = next.Add(1) - 1 {
+				if err := c.compress(&c.workers[i], &jobs[j]); err != nil {
+					c.reportFailure(jobs[j].shard, err)
+				} else {
+					succeeded.Store(true)
+				}
+			}
+		})
+	}
+	together.Wait()
+	c.worked = time.Now()
+	return succeeded.Load()
+}
+
+// compress has a worker compress one segment, and swaps in the result.
+func (c *compressor) compress(w *worker, d *dueShard) error {
+	store := c.store
+	sh := d.shard
+	plain := d.input()
+	old := d.segments[d.Next : d.Next+1]
+	if d.Extends {
+		old = d.segments[d.Next-1 : d.Next+1]
+	}
+
+	truncations := sh.compaction.truncations.Load() // This is read first, so that any later truncation voids the job.
+	job := &compact.Job{Compress: true, Uncompacted: !plain.compacted, Shard: sh.id, Dir: sh.dir, WindowBytes: 2 * store.io.Piece(),
+		ChunkBytes: store.opts.ChunkBytes, Unfinished: unfinishedSuffix()}
+	for _, s := range old {
+		job.Segments = append(job.Segments, compact.Segment{Path: s.path, Meta: s.meta()})
+	}
+	valid := func() bool { return sh.list.Load().holds(old, job.Segments) && !sh.deleted.Load() }
+	if !plain.recorded.Load() || !valid() { //rule: a checkpoint lies behind what is compressed; off: !valid()
+		return errCompactionStopped
+	}
+
+	if urgent := sh.shortOfSpace(); urgent != w.urgent {
+		w.stop()
+		w.urgent = urgent
+	}
+	_, err := w.run(job, func(r *compact.Report) error {
+		switch {
+		case r.Result != nil || r.Failure != nil:
+			return nil
+		case r.Segment != nil:
+			return c.swap(job, old, truncations, r.Segment)
+		case !valid():
+			return errCompactionStopped
+		}
+		return c.pause(w, sh, r.Read+r.Written)
+	})
+
+	switch {
+	case err == nil:
+		return sh.retainCompressed()
+	case !valid():
+		return errCompactionStopped // for example, retention has deleted the input
+	case errors.Is(err, ErrCorrupt) || errors.Is(err, ondisk.ErrUnreadable):
+		sh.suspectRange(plain.base, plain.next.Load())
+	}
+	return err
+}
+
+// swap replaces those of the job's segments that the worker has compressed.
+func (c *compressor) swap(job *compact.Job, old []*segment, truncations int64, done *compact.Output) error {
+	old = old[done.First:]
+	plain := old[len(old)-1]
+	sh := plain.shard
+	written := done.Meta.CompressedBytes
+	if len(old) > 1 {
+		written -= old[0].compressedBytes
+	}
+	if err := sh.swapIn(old, job.Segments[done.First:], truncations, done, job.Unfinished); err != nil {
+		return err
+	}
+
+	sh.compression.shrank.Store(written < plain.logBytes()/10*9)
+	c.store.metrics.CompressionReadBytes.Add(plain.logBytes())
+	c.store.metrics.CompressionWrittenBytes.Add(max(written, 0))
+	c.store.log.Debug("segment compressed", "segment", plain.path, "into", done.Path, "log_bytes", plain.logBytes(), "disk_bytes", written)
+	return nil
+}
+
+// pause lets a job wait for the disk time that clients leave. It ends one that is no longer wanted, that has become urgent, or that has
+// used up the room. A job may borrow most of the reserve, since it frees more than it takes.
+func (c *compressor) pause(w *worker, sh *Shard, bytes int64) error {
+	store := c.store
+	becameUrgent := !w.urgent && sh.shortOfSpace()
+	if !c.usable() || becameUrgent || sh.compression.paused.Load() > 0 || sh.config.Load().CompressAfter < 0 {
+		return errCompactionStopped
+	}
+	if !store.space.scarce() {
+		store.GiveWay(bytes)
+		return nil
+	}
+
+	if free, err := store.fs.Free(store.opts.Dir); err == nil && free < store.opts.ReserveBytes/4 {
+		return fmt.Errorf("there is no room for the compressed copy: %w", errSpaceLow)
+	}
+	return nil
+}
+
+// reportFailure logs and counts a failed job, unless it was stopped on purpose, and leaves the shard alone for a while.
+func (c *compressor) reportFailure(sh *Shard, err error) {
+	if errors.Is(err, errCompactionStopped) || !c.usable() {
+		return
+	}
+
+	sh.compression.retryAt.Store(new(time.Now().Add(compressionRetry)))
+	c.store.metrics.CompressionErrors.Add(1)
+	if suppressed, ok := c.warnings.Allow(time.Now(), logLimitInterval); ok {
+		c.store.log.Warn("compression failed, and will be tried again", "shard", sh.id.String(), "topic", sh.topic(), "err", err,
+			"suppressed", suppressed)
+	}
+}

@@ -1,0 +1,158 @@
+package engine
+
+import (
+	"math"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"millrace/engine/compressplan"
+	"millrace/engine/ondisk"
+)
+
+// compressionState is what a shard keeps for the compressor. None of it is stored.
+type compressionState struct {
+	hurryBelow atomic.Int64 // see CompressSoon
+	paused     atomic.Int32 // compactions and moves in progress
+	shrank     atomic.Bool  // the last segment did, so the next needs no sample
+	overSize   atomic.Bool  // retention by size has left out plain segments, and is applied again when they are compressed
+	retryAt    atomic.Pointer[time.Time]
+}
+
+func (c *compressionState) mayRun() bool {
+	at := c.retryAt.Load()
+	return c.paused.Load() == 0 && (at == nil || time.Now().After(*at))
+}
+
+// pauseCompression stops the shard's compression at its next step, until the result is called. It does not block.
+func (sh *Shard) pauseCompression() (resume func()) {
+	sh.compression.paused.Add(1)
+	return func() { sh.compression.paused.Add(-1) }
+}
+
+// CompressSoon makes the records below an offset due for compression, whatever their age. They must be committed, though the shard need
+// not know that yet. It does not block.
+func (sh *Shard) CompressSoon(below int64) {
+	sh.compression.hurryBelow.Store(below)
+	signal(sh.store.compressor.wake)
+}
+
+// compresses reports whether the shard's records are compressed when they are old.
+func (sh *Shard) compresses() bool {
+	return sh.store.compressor.enabled.Load() && sh.config.Load().CompressAfter >= 0
+}
+
+// shortOfSpace reports whether all of the log is to be compressed at once, and ahead of other work. Eviction keeps a directory of tiered
+// topics at the bound of scarcity for good, so those do not count.
+func (sh *Shard) shortOfSpace() bool {
+	return sh.store.space.scarce() && !sh.config.Load().RemoteStorage
+}
+
+// describeForCompression fills l for a snapshot of the shard's segments, and reuses its memory. It does not block.
+func (sh *Shard) describeForCompression(l *compressplan.Log, segments []*segment, now int64) {
+	*l = compressplan.Log{
+		Config:     sh.config.Load(),
+		ChunkBytes: int64(sh.store.opts.ChunkBytes),
+		Segments:   l.Segments[:0],
+		LogStart:   sh.logStart.Load(),
+		Committed:  max(sh.highWatermark.Load(), sh.compression.hurryBelow.Load()),
+		Cleaned:    sh.compaction.upTo.Load(),
+		HurryBelow: sh.compression.hurryBelow.Load(),
+		Now:        now,
+	}
+	if sh.shortOfSpace() {
+		l.HurryBelow = math.MaxInt64
+	}
+
+	damage := sh.Damage()
+	// Which file has a cut tail cannot be asked without blocking, and they are soon discarded.
+	keepsTails := sh.HasCutTails() && (!sh.Leads() || sh.awaitsRepair())
+	for _, s := range segments {
+		damaged := slices.ContainsFunc(damage, func(d Damage) bool { return d.segment == s })
+		l.Segments = append(l.Segments, compressplan.Segment{
+			Base:       s.base,
+			End:        s.next.Load(),
+			LogBytes:   s.logBytes() - ondisk.SegmentHeaderSize,
+			Begun:      s.begun(),
+			Written:    s.lastWritten.Load(),
+			Time:       s.retentionTime(),
+			Compressed: s.compressed,
+			Compacted:  s.compacted,
+			Fixed:      damaged || keepsTails || s.markedAsGap() || s.sample.rejects(s),
+		})
+	}
+}
+
+// CompressionState describes what compression has done with a log, and what it will do.
+type CompressionState struct {
+	CompressedLogBytes  int64
+	CompressedDiskBytes int64
+	PendingBytes        int64 // plain bytes that will be compressed
+	WaitingBytes        int64 // those of them that are due
+}
+
+// Compression returns the state of the log's compression. It does not block.
+func (r *Reader) Compression() (state CompressionState) {
+	segments := r.list.Load().segments
+	for _, s := range segments {
+		if s.compressed {
+			state.CompressedLogBytes += s.logBytes()
+			state.CompressedDiskBytes += s.diskBytes()
+		}
+	}
+
+	if sh := r.shard; sh.compresses() {
+		var described compressplan.Log
+		sh.describeForCompression(&described, segments, sh.store.nowMillis())
+		p := described.Plan()
+		state.PendingBytes = p.PendingBytes
+		state.WaitingBytes = p.WaitingBytes
+	}
+	return state
+}
+
+// firstYoung returns the index of the first of the shard's segments that compaction must leave alone: the active one, or those that were
+// sealed early and would still be part of it. wantCompacted overrides that.
+func (sh *Shard) firstYoung(segments []*segment, cleaned, now int64) int {
+	if !sh.compresses() || sh.compaction.wanted.Load() > cleaned {
+		return max(len(segments)-1, 0)
+	}
+	var described compressplan.Log
+	sh.describeForCompression(&described, segments, now)
+	return described.FirstYoung() //rule: an early roll brings no early compaction; off: return max(len(segments)-1, 0)
+}
+
+// compressBeforeDeleting is for a log that exceeds retention.bytes. It has the plain segments that will shrink compressed at once, and
+// returns them. They do not count until then, so that a burst does not push out history for which there is room. It returns none if the
+// disk cannot afford to wait. It blocks.
+func (sh *Shard) compressBeforeDeleting() (shrinking map[*segment]bool) {
+	store := sh.store
+	if !sh.compresses() {
+		return nil
+	}
+	sh.CompressSoon(sh.highWatermark.Load())
+	spare, _ := store.LastSpace()
+	if store.space.scarce() || store.metrics.CompressionWaitingBytes.Load() > spare || !sh.compression.mayRun() {
+		return nil
+	}
+
+	segments := sh.list.Load().segments
+	var described compressplan.Log
+	sh.describeForCompression(&described, segments, store.nowMillis())
+	shrinking = make(map[*segment]bool)
+	for i, s := range segments {
+		if described.Pending(i) && store.compressor.sampler.shrinks(s) {
+			shrinking[s] = true
+			sh.compression.overSize.Store(true)
+		}
+	}
+	return shrinking
+}
+
+// retainCompressed applies the retention by size that has waited for compression. It blocks.
+func (sh *Shard) retainCompressed() error {
+	if sh.Reader().Compression().WaitingBytes > 0 || !sh.compression.overSize.Swap(false) || sh.store.retentionHeld() {
+		return nil
+	}
+	return sh.retain(0 /* now */, false /* byAge */)
+}

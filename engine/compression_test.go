@@ -1,0 +1,487 @@
+package engine
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"millrace/diskio/disktest"
+	"millrace/engine/model"
+	"millrace/engine/ondisk"
+)
+
+// testChunkBytes is the size of a testReplica's chunks, which hold a few small appends.
+const testChunkBytes = 1 << 10
+
+// compress compresses all that is due, in the place of the store's own compressor.
+func (r *testReplica) compress() {
+	c := newCompressor(r.s.Store)
+	c.enabled.Store(true)
+	defer c.stopWorkers()
+	r.compression.retryAt.Store(nil)
+	c.catchUp()
+}
+
+// fill appends and commits so many records that shrink, one to an append.
+func (r *testReplica) fill(records int) {
+	for range records {
+		n := r.State().LogEnd
+		r.put(fmt.Sprintf(`k%d={"number":%d,"state":"delivered","note":"nothing to add to this"}`, n, n))
+	}
+	r.SetReplicatedEnd(r.State().LogEnd)
+}
+
+// shape describes the segments that have records: c is compressed, and p plain.
+func (r *testReplica) shape() string {
+	var parts []string
+	for _, s := range r.Reader().Segments() {
+		if s.End > s.Base {
+			parts = append(parts, fmt.Sprintf("%c%d-%d", map[bool]rune{true: 'c', false: 'p'}[s.Compressed], s.Base, s.End-1))
+		}
+	}
+	return strings.Join(parts, " ")
+}
+
+func (r *testReplica) wantShape(want string) {
+	r.t.Helper()
+	if got := r.shape(); got != want {
+		r.t.Fatalf("the segments are %q, want %q", got, want)
+	}
+}
+
+// stored returns all appends of the log.
+func (r *testReplica) stored() (all []byte) {
+	r.t.Helper()
+	var s Stored
+	defer s.Release()
+	for at, end := r.State().LogStart, r.State().LogEnd; at < end; at = s.Next() {
+		if err := r.Reader().ReadStored(&s, at, end, 700); err != nil {
+			r.t.Fatalf("read at %d: %v", at, err)
+		}
+		all = append(all, s.Bytes()...)
+	}
+	return all
+}
+
+func (r *testReplica) wantStored(want []byte) {
+	r.t.Helper()
+	if got := r.stored(); !bytes.Equal(got, want) {
+		r.t.Fatalf("the log %q has %d bytes that differ from the %d expected", r.shape(), len(got), len(want))
+	}
+}
+
+// loseIndexStore restarts after a crash, without the index store.
+func (r *testReplica) loseIndexStore(mode disktest.CrashMode) {
+	r.crash(mode)
+	r.must(r.disk.RemoveAll(filepath.Join(r.s.dir, "index")))
+	r.open()
+}
+
+// compressedPair returns a leader whose first 40 records are compressed, in chunks of five or so, and a follower without records.
+func compressedPair(t *testing.T, settings ShardConfig) (leader, follower *testReplica) {
+	leader, follower = newPair(t, settings)
+	leader.fill(40)
+	leader.compress()
+	leader.wantShape("c0-39")
+	return leader, follower
+}
+
+func TestOldRecordsAreCompressedIntoOneFile(t *testing.T) {
+	r, _ := newPair(t, ShardConfig{CompressAfter: time.Hour})
+	r.fill(20)
+	r.compress()
+	r.wantShape("p0-19")
+
+	r.late.Add(int64(20 * time.Minute))
+	r.compress()
+	r.fill(20)
+	r.wantShape("p0-19 p20-39")
+
+	r.late.Add(int64(40 * time.Minute))
+	r.compress()
+	r.wantShape("c0-19 p20-39")
+	want := r.stored()
+
+	r.late.Add(int64(20 * time.Minute))
+	r.compress()
+	r.wantShape("c0-39")
+	r.wantStored(want)
+	if state := r.Reader().Compression(); 2*state.CompressedDiskBytes > state.CompressedLogBytes {
+		t.Fatalf("too little is saved: %+v", state)
+	}
+
+	for _, restart := range []func(disktest.CrashMode){r.restart, r.loseIndexStore} {
+		restart(disktest.CrashMix)
+		r.wantShape("c0-39")
+		r.wantStored(want)
+		r.wantReplayToAgree()
+	}
+}
+
+func TestRecordsThatDoNotShrinkCostNoFiles(t *testing.T) {
+	r, _ := newPair(t, ShardConfig{})
+	random := rand.NewChaCha8([32]byte{})
+	for range 10 {
+		value := make([]byte, 4000)
+		random.Read(value)
+		r.put("k=" + string(value))
+		r.SetReplicatedEnd(r.State().LogEnd)
+		r.compress()
+	}
+	if segments := len(r.Reader().Segments()); segments != 1 || r.shape() != "p0-9" {
+		t.Fatalf("%d segments: %s", segments, r.shape())
+	}
+}
+
+func TestEveryReadOfACompressedLogIsAsBefore(t *testing.T) {
+	r, _ := newPair(t, ShardConfig{})
+	r.fill(30)
+	r.put("big="+strings.Repeat("large ", 30_000), "big2="+strings.Repeat("larger ", 30_000), "small=1")
+	r.fill(30)
+
+	answers := func() (all []string) {
+		var sp Span
+		defer sp.Release()
+		for offset := range r.State().LogEnd {
+			r.must(r.Reader().ReadLoaded(&sp, offset, math.MaxInt64, 1))
+			between, err := r.Reader().BytesFrom(offset)
+			r.must(err)
+			at, stamp, epoch, found, err := r.Reader().OffsetForTimestamp(offset, 0)
+			r.must(err)
+			latest, _, _, _, err := r.Reader().MaxTimestamp(offset)
+			r.must(err)
+			all = append(all, fmt.Sprint(sp.Header, sp.AtBlock, sp.Offset, sp.Bytes(), between, at, stamp, epoch, found, latest))
+		}
+		return all
+	}
+
+	want, log := answers(), keyedLog(t, r.Shard)
+	r.compress()
+	r.wantShape("c0-62")
+	for offset, got := range answers() {
+		if got != want[offset] {
+			t.Fatalf("the answers at offset %d differ", offset)
+		}
+	}
+	wantLog(t, r.Shard, strings.TrimSpace(log))
+}
+
+func TestEventLoopsDecodeNothing(t *testing.T) {
+	r, _ := compressedPair(t, ShardConfig{})
+	var sp Span
+	defer sp.Release()
+	if err := r.Reader().Read(&sp, 0, 40, 1); !errors.Is(err, ErrNeedsLoad) || r.s.ChunkCache().Decodes() != 0 {
+		t.Fatalf("a read on the loop returned %v", err)
+	}
+
+	r.must(r.Reader().ReadLoaded(&sp, 0, 40, 1))
+	if allocations := testing.AllocsPerRun(100, func() { r.must(r.Reader().Read(&sp, 1, 40, 1)) }); allocations != 0 {
+		t.Fatalf("a read of a decoded chunk makes %v allocations", allocations)
+	}
+	if decodes := r.s.ChunkCache().Decodes(); decodes != 1 {
+		t.Fatalf("%d chunks were decoded for reads in one", decodes)
+	}
+}
+
+func TestLargeReadTakesSeveralChunks(t *testing.T) {
+	r, _ := compressedPair(t, ShardConfig{})
+	var sp Span
+	defer sp.Release()
+	r.must(r.Reader().ReadLoaded(&sp, 0, 40, 1<<20))
+	if !bytes.Equal(sp.Bytes(), r.stored()) || sp.Limited() {
+		t.Fatalf("the span has %d bytes", sp.Len())
+	}
+
+	sp.EndBefore(17)
+	if _, last := model.PeekAppend(r.stored()[sp.Len():]); last != 17 {
+		t.Fatalf("the span ends before offset %d, want 17", last)
+	}
+}
+
+// twoSteps is a log whose first 20 records are plain, and then one whose next 20 are to extend them.
+func twoSteps(t *testing.T, extends bool) (r *testReplica, want []byte) {
+	r, _ = newPair(t, ShardConfig{FlushMessages: 1})
+	r.fill(20)
+	if extends {
+		r.compress()
+		r.fill(20)
+	}
+	return r, r.stored()
+}
+
+func TestCrashAtAnyStepOfCompressionLeavesOneWholeCopy(t *testing.T) {
+	for _, extends := range []bool{false, true} {
+		for step, finished := int64(0), false; !finished; step++ {
+			for i, mode := range disktest.CrashModes() {
+				r, want := twoSteps(t, extends)
+				r.disk.CutAfter(step)
+				r.compress()
+				finished = !r.disk.IsCut()
+				if (int(step)+i)%2 == 0 {
+					r.restart(mode)
+				} else {
+					r.loseIndexStore(mode)
+				}
+
+				r.wantStored(want)
+				r.wantDamage("")
+				r.Lead(5, Unreplicated)
+				r.fill(10)
+				want = r.stored()
+				r.compress()
+				r.restart(mode)
+				r.wantStored(want)
+				if strings.Contains(r.shape(), "p") {
+					t.Fatalf("after a crash (%v) at step %d the log stays %s", mode, step, r.shape())
+				}
+			}
+		}
+	}
+}
+
+func TestFailedOperationOfCompressionLosesNothing(t *testing.T) {
+	kinds := []disktest.Kind{disktest.KindOpen, disktest.KindCreate, disktest.KindRead, disktest.KindWrite, disktest.KindSync,
+		disktest.KindRename}
+	for _, extends := range []bool{false, true} {
+		for _, kind := range kinds {
+			for after := range int64(6) {
+				r, want := twoSteps(t, extends)
+				fault := disktest.Fault{Kind: kind, Path: ondisk.SegmentSuffix, After: after, WrittenBytes: 100}
+				if after%2 == 0 {
+					fault.Err = syscall.ENOSPC
+				}
+				remove := r.disk.Inject(fault)
+				r.compress()
+				remove()
+				r.wantStored(want)
+
+				r.restart(disktest.CrashMix)
+				r.SetReplicatedEnd(r.State().LogEnd)
+				r.compress()
+				r.wantStored(want)
+				if strings.Contains(r.shape(), "p") {
+					t.Fatalf("after the fault %+v the log stays %s", fault, r.shape())
+				}
+			}
+		}
+	}
+}
+
+func TestOldIndexStoreFindsTheExtendedSegment(t *testing.T) {
+	r, want := twoSteps(t, true /* extends */)
+	roll(r.Shard)
+	r.must(r.s.checkpointer.checkpointAll(r.s.all()))
+	before := r.disk.Crash(disktest.CrashKeep)
+	r.compress()
+	r.crash(disktest.CrashKeep)
+
+	index := filepath.Join(r.s.dir, "index")
+	r.must(errors.Join(r.disk.RemoveAll(index), r.disk.MkdirAll(index)))
+	for _, name := range before.Names(index) {
+		b, err := ondisk.ReadFile(before, filepath.Join(index, name), 64<<20)
+		r.must(errors.Join(err, ondisk.ReplaceFile(r.disk, filepath.Join(index, name), b, true)))
+	}
+	r.open()
+	r.wantShape("c0-39")
+	r.wantStored(want)
+}
+
+func TestAnyWrongByteCostsOneChunkAtMost(t *testing.T) {
+	leader, r := newPair(t, ShardConfig{})
+	leader.fill(20)
+	r.catchUp(leader)
+	r.compress()
+	want := r.stored()
+
+	for position := int64(0); position < r.list.Load().segments[0].diskBytes(); position += 7 {
+		r.flipAt(r.list.Load().segments[0].path, position)
+		r.restart(disktest.CrashKeep)
+
+		var sp Span
+		failed := 0
+		for offset := range int64(20) {
+			if err := r.Reader().ReadLoaded(&sp, offset, 20, 1); errors.Is(err, ErrCorrupt) {
+				failed++
+			} else if err != nil || sp.Header.BaseOffset != offset || !bytes.Contains(want, sp.Bytes()) {
+				t.Fatalf("byte %d: the read at %d has %+v: %v", position, offset, sp.Header, err)
+			}
+		}
+		sp.Release()
+
+		damage := r.Damage()
+		switch {
+		case failed > 5 || len(damage) > 1 || (failed > 0 && damage[0].End-damage[0].Base != int64(failed)):
+			t.Fatalf("byte %d: %d reads fail, and the damage is %+v", position, failed, damage)
+		case failed == 0: // The header and the footer hold no records.
+			r.flipAt(r.list.Load().segments[0].path, position)
+		}
+		r.must(r.repairAll(leader))
+		r.wantShape("c0-19")
+		r.wantStored(want)
+	}
+}
+
+func TestChunksAreFoundWithoutTheFooter(t *testing.T) {
+	r, _ := compressedPair(t, ShardConfig{})
+	s := r.list.Load().segments[0]
+	r.flipAt(s.path, s.diskBytes()-1)
+	r.flipAt(s.path, ondisk.SegmentHeaderSize+20)
+	r.restart(disktest.CrashKeep)
+
+	r.must(r.Reader().VerifyAll())
+	next, err := r.Reader().NextGoodOffset(0)
+	if damage := r.Damage(); err != nil || next < 2 || next > 5 || len(damage) != 1 || damage[0].End != next {
+		t.Fatalf("the next good offset is %d, and the damage %+v: %v", next, damage, err)
+	}
+}
+
+func TestBadSectorInAChunkIsUnreadableAndRepaired(t *testing.T) {
+	leader, r := newPair(t, ShardConfig{})
+	leader.fill(200)
+	r.catchUp(leader)
+	r.compress()
+	want := r.stored()
+
+	s := r.list.Load().segments[0]
+	r.restart(disktest.CrashKeep)
+	r.must(r.disk.BreakSector(s.path, s.diskBytes()/2))
+	r.must(r.Reader().VerifyAll())
+	if damage := r.Damage(); len(damage) == 0 || !damage[0].Unreadable || damage[0].Base == 0 {
+		t.Fatalf("the damage is %+v", damage)
+	}
+	r.must(r.repairAll(leader))
+	r.wantStored(want)
+}
+
+func TestTruncationInsideAChunk(t *testing.T) {
+	for cut := int64(1); cut < 12; cut++ {
+		r, _ := compressedPair(t, ShardConfig{FlushMessages: 1})
+		r.Follow(1)
+		r.must(r.Truncate(cut))
+		r.Lead(2, Unreplicated)
+		r.fill(20)
+		want, log := r.stored(), keyedLog(t, r.Shard)
+		if strings.Count(log, "=") != int(cut)+20 {
+			t.Fatalf("after a cut at %d the log is %s", cut, log)
+		}
+
+		r.compress()
+		r.wantStored(want)
+		r.loseIndexStore(disktest.CrashMix)
+		r.wantStored(want)
+	}
+}
+
+func TestNewReplicaStoresTheChunksOfItsLeader(t *testing.T) {
+	leader, r := compressedPair(t, ShardConfig{})
+	leader.fill(3)
+	for r.State().LogEnd < leader.State().LogEnd {
+		r.pull(leader, 600)
+	}
+	r.wantShape("c0-39 p40-42")
+	if got, want := r.Reader().DiskBytes(), leader.Reader().DiskBytes(); got != want {
+		t.Fatalf("the replica takes %d bytes, and its leader %d", got, want)
+	}
+	r.wantStored(leader.stored())
+	r.wantReplayToAgree()
+}
+
+func TestConfirmedChunksSurviveAnyCrash(t *testing.T) {
+	leader, _ := compressedPair(t, ShardConfig{})
+	for step, finished := int64(0), false; !finished; step++ {
+		for _, mode := range disktest.CrashModes() {
+			r := newReplica(t, uint64(step), ShardConfig{})
+			r.disk.CutAfter(step)
+			var confirmed int64
+			for !r.disk.IsCut() && confirmed < 40 {
+				if r.pull(leader, 600); !r.disk.IsCut() {
+					confirmed = r.State().LogEnd
+				}
+			}
+			finished = confirmed == 40
+
+			r.restart(mode)
+			if end := r.State().LogEnd; end < confirmed {
+				t.Fatalf("after a crash (%v) at step %d the log ends at %d, and %d was confirmed", mode, step, end, confirmed)
+			}
+			r.catchUp(leader)
+			r.wantStored(leader.stored())
+		}
+	}
+}
+
+func TestCompactionKeepsALogCompressed(t *testing.T) {
+	leader, r := compressedPair(t, ShardConfig{CleanupCompact: true})
+	leader.put("k3=new", "k20=new")
+	leader.SetReplicatedEnd(42)
+	leader.compact()
+	leader.wantShape("c0-41")
+	log := keyedLog(t, leader.Shard)
+	if strings.Count(log, "=") != 40 {
+		t.Fatalf("the log is %s", log)
+	}
+
+	r.catchUp(leader)
+	r.compress()
+	r.wantShape("c0-41")
+	wantLog(t, r.Shard, strings.TrimSpace(log))
+}
+
+func TestEarlyRollBringsNoEarlyCompaction(t *testing.T) {
+	r, _ := compressedPair(t, ShardConfig{CleanupCompact: true, SegmentAge: time.Hour, MaxCompactionLag: math.MaxInt64})
+	r.s.EnableCompression()
+	if plan, _ := r.planCompaction(r.s.nowMillis()); len(plan.segments) > 0 {
+		t.Fatal("records that would still be in the active segment are compacted")
+	}
+	r.late.Add(int64(time.Hour))
+	if plan, due := r.planCompaction(r.s.nowMillis()); !due || len(plan.segments) != 1 {
+		t.Fatal("compaction is not due after segment.ms")
+	}
+}
+
+func TestBurstPushesOutNoHistoryThatFits(t *testing.T) {
+	r, _ := compressedPair(t, ShardConfig{CleanupDelete: true, RetentionAge: Forever, RetentionBytes: -1, SegmentBytes: 20_000})
+	config := r.Config()
+	config.CompressAfter = time.Hour
+	config.RetentionBytes = 8 * r.Reader().DiskBytes()
+	r.SetConfig(&config)
+	r.s.EnableCompression()
+
+	r.fill(250)
+	if r.Reader().DiskBytes() < 3*config.RetentionBytes/2 {
+		t.Fatalf("the burst is too small: %d bytes", r.Reader().DiskBytes())
+	}
+	r.must(r.retain(r.s.nowMillis(), true /* byAge */))
+	eventually(t, "the burst is compressed", func() bool { return !strings.Contains(r.shape(), "p") })
+	r.must(r.retain(r.s.nowMillis(), true /* byAge */))
+	if start := r.State().LogStart; start != 0 {
+		t.Fatalf("the log starts at %d", start)
+	}
+
+	r.fill(600)
+	r.must(r.retain(r.s.nowMillis(), true /* byAge */))
+	eventually(t, "the limit applies to the compressed log", func() bool { return r.Reader().DiskBytes() < 3*config.RetentionBytes/2 })
+}
+
+func TestFullDiskIsFreedByCompression(t *testing.T) {
+	r, _ := newPair(t, ShardConfig{CompressAfter: time.Hour})
+	for range 40 {
+		r.put("k=" + strings.Repeat("the same words again and again ", 1000))
+	}
+	r.SetReplicatedEnd(40)
+	want := r.stored()
+	r.disk.SetCapacity(r.disk.Used() + 200<<10)
+	r.s.space.size.Store(20 << 20)
+	r.s.space.check()
+	r.s.EnableCompression()
+
+	eventually(t, "the log is compressed", func() bool { return r.shape() == "c0-39" })
+	r.wantStored(want)
+}
