@@ -65,7 +65,12 @@ var formatPhrases = map[string]map[string]string{
 	"engine/ondisk": {
 		"begins with a header of %d bytes":   "SegmentHeaderSize",
 		"| 4 | magic | u32 | 0x%X,":          "segmentMagic",
-		"| 8 | version | u16 | %d |":         "plainVersion",
+		"| 8 | version | u16 | %d;":          "plainVersion",
+		"with header version %d.":            "compressedVersion",
+		"segment the version is %d,":         "compressedValueVersion",
+		"Each has a header of %d bytes":      "ChunkHeaderSize",
+		"| magic | u32 | 0x%X, \"MCHK\"":     "chunkMagic",
+		"the magic 0x%X and":                 "footerMagic",
 		"its version, one byte, %d.":         "ValueVersion",
 		"| `%c` | - | - | the clean-stop":    "KeyClean",
 		"| `%c` | - | log start":             "KeyStart",
