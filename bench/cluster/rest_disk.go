@@ -88,6 +88,7 @@ func (s *study) store(ctx context.Context, c *cluster) (all []*history, err erro
 	if err := s.compress(ctx, c, "disk and replay", all...); err != nil {
 		return nil, err
 	}
+	settled := diskBytes(c.dataDir(1))
 	rewritten := device.lap()
 	if device.err != nil {
 		return nil, device.err
@@ -108,7 +109,11 @@ func (s *study) store(ctx context.Context, c *cluster) (all []*history, err erro
 		}
 	}
 	if s.wants("disk") && !isKafka(c.system) {
-		c.report("data directory, MB: after a restart and reading", float64(diskBytes(c.dataDir(1)))/1e6)
+		later := diskBytes(c.dataDir(1))
+		c.report("data directory, MB: after a restart and reading", float64(later)/1e6)
+		if shrunk(settled, later) {
+			c.table.note("disk: the directory of " + c.system + " went on shrinking after it was measured, as it may on a busy host")
+		}
 	}
 	return all, nil
 }

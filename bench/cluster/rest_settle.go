@@ -52,6 +52,8 @@ func sizesOf(paths ...string) (space, length int64) {
 	return space, length
 }
 
+func shrunk(before, after int64) bool { return after < before-before/20 }
+
 // configure sets a config of a topic or a group.
 func (c *cluster) configure(ctx context.Context, kind kmsg.ConfigResourceType, name, key, value string) error {
 	r, err := ask[*kmsg.IncrementalAlterConfigsResponse](ctx, c.node(1).Address, &kmsg.IncrementalAlterConfigsRequest{
@@ -101,12 +103,11 @@ func (s *study) compress(ctx context.Context, c *cluster, row string, histories 
 		}
 		records += h.total()
 	}
-	shrunk := func(size int64) bool { return size < plain-plain/20 }
-	last, err := c.watchDisk(ctx, 1, func(size int64) bool { return shrunk(size) || time.Since(began) > patienceTime })
+	last, err := c.watchDisk(ctx, 1, func(size int64) bool { return shrunk(plain, size) || time.Since(began) > patienceTime })
 	if err != nil {
 		return err
 	}
-	if !shrunk(diskBytes(c.dataDir(1))) {
+	if !shrunk(plain, diskBytes(c.dataDir(1))) {
 		c.table.note(fmt.Sprintf("%s: the directory of %s has not shrunk within %v", row, c.system, patienceTime))
 	}
 
