@@ -85,25 +85,6 @@ func TestValuesOfAnyFormAreRestored(t *testing.T) {
 	f("one long value", 1, 1, func(int) string { return "[" + strings.Repeat(string(g.event(nil))+",", 12_000) + "]" })
 }
 
-func TestValuesWhoseFieldsWouldTakeTooMuchScratchStayUncut(t *testing.T) {
-	g := newGenerator(1)
-	appends := g.steady(ChunkBytes, 10, func() (key, value []byte) {
-		for range 4000 {
-			value = append(value, '[', byte('g'+g.IntN(20)), byte(128+g.IntN(128)))
-		}
-		return nil, append([]byte("["), value...)
-	})
-
-	var e Encoder
-	stored, ok := e.encode(nil, appends, identity, true)
-	if _, err := decoder.Decode(nil, stored, describe(appends, Streams), identity); ok != (err == nil) {
-		t.Errorf("the encoder's verdict is %v, and the decoder's %v", ok, err)
-	}
-	if _, method := e.Encode(nil, appends, identity); method != Streams {
-		t.Errorf("method %d", method)
-	}
-}
-
 func TestEncodeChoosesByWhatItSaves(t *testing.T) {
 	var e Encoder
 	g := newGenerator(1)
@@ -286,7 +267,7 @@ func TestShapesOfEmptyFieldsTakeBoundedTime(t *testing.T) {
 	shapes.text = append(shapes.text, bytes.Repeat([]byte{columnsMax - 1}, ChunkBytes)...)
 	shapes.ends[0] = uint32(len(shapes.text))
 
-	stored, _ := e.appendStreams(nil, len(appends), identity)
+	stored := e.appendStreams(nil, identity)
 	if _, err := decoder.Decode(nil, stored, describe(appends, Streams), identity); err == nil {
 		t.Error("40,000 records of a million fields each are decoded")
 	}

@@ -53,12 +53,7 @@ func (e *Encoder) Encode(dst, appends []byte, identity uint32) ([]byte, Method) 
 	}
 	defer e.trim(len(appends))
 
-	cuts := e.worthCutting(appends, identity)
-	out, ok := e.encode(dst, appends, identity, cuts)
-	if !ok && cuts {
-		out, ok = e.encode(out[:len(dst)], appends, identity, false /* cuts */)
-	}
-
+	out, ok := e.encode(dst, appends, identity, e.worthCutting(appends, identity))
 	stored := out[len(dst):]
 	if ok && len(stored) <= len(appends)*9/10 && e.restores(stored, appends, identity) {
 		return out, Streams
@@ -106,17 +101,17 @@ func (e *Encoder) trim(chunkBytes int) {
 	}
 }
 
-// encode appends the method Streams to dst. It fails if a header is invalid, or if a decoder would refuse the scratch that it needs.
+// encode appends the method Streams to dst. It fails if a header is invalid.
 func (e *Encoder) encode(dst, appends []byte, identity uint32, cuts bool) (_ []byte, ok bool) {
 	e.reset(cuts)
 	if !e.addAppends(appends, identity) {
 		return dst, false
 	}
-	return e.appendStreams(dst, len(appends), identity)
+	return e.appendStreams(dst, identity), true
 }
 
 // appendStreams completes encode once the appends are added.
-func (e *Encoder) appendStreams(dst []byte, chunkBytes int, identity uint32) (_ []byte, ok bool) {
+func (e *Encoder) appendStreams(dst []byte, identity uint32) []byte {
 	start := len(dst)
 	dst = append(dst, make([]byte, preambleBytes)...)
 	p := &e.part
@@ -135,7 +130,7 @@ func (e *Encoder) appendStreams(dst []byte, chunkBytes int, identity uint32) (_ 
 	be.PutUint32(stored[scratchAt:], uint32(p.scratchBytes))
 	be.PutUint32(stored[positionsAt:], uint32(positions))
 	be.PutUint32(stored, perf.UpdateCRC32C(identity, stored[flagsAt:]))
-	return dst, p.scratchBytes+4*positions <= scratchBytesMax(chunkBytes)
+	return dst
 }
 
 // appendColumns appends the second part to dst, and returns the number of positions that its reader needs.
