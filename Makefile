@@ -229,7 +229,7 @@ test-model-rules:
 RELEASED ?= b13be08
 test-upgrade: bin/at-$(RELEASED)/bin/millrace
 	MILLRACE_TEST_RELEASED=$(CURDIR)/$< CGO_ENABLED=0 $(GO) test -count=1 -vet=off -timeout 20m \
-		-run '^Test(N62RollingUpgradeFromTheLastRelease|N62RollingUpgradeServesMQTT|N62LastRelease|V14)' $(CLUSTERTEST)
+		-run '^Test(N62RollingUpgradeFromTheLastRelease|N62RollingUpgradeServesMQTT|N62LastRelease|V14|O87)' $(CLUSTERTEST) ./test/tier
 
 # The program of an earlier commit.
 bin/at-%/bin/millrace:

@@ -186,9 +186,21 @@ func (r *Reader) DiskBytesBelow(offset int64) int64 {
 	return below
 }
 
-// BytesFrom returns the log bytes of the appends from the one that holds offset. Unlike Behind it is exact.
-func (r *Reader) BytesFrom(offset int64) (bytes int64, err error) {
-	return r.BytesBetween(offset, math.MaxInt64)
+// DiskBytesFrom returns the space that the appends from the one that holds offset take. A part of a segment counts by its share of the
+// log bytes, so the result is exact unless that segment is compressed.
+func (r *Reader) DiskBytesFrom(offset int64) (bytes int64, _ error) {
+	for _, s := range r.Segments() {
+		if s.Base >= offset {
+			bytes += s.DiskBytes
+		} else if s.End > offset {
+			part, err := r.BytesBetween(offset, s.End)
+			if err != nil {
+				return 0, err
+			}
+			bytes += int64(float64(s.DiskBytes) / float64(max(s.LogBytes, 1)) * float64(part))
+		}
+	}
+	return bytes, nil
 }
 
 // BytesBetween returns the exact log bytes of the appends from the one that holds offset up to, but without, the one that holds upTo.

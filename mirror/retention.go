@@ -12,13 +12,13 @@ import (
 )
 
 // Retention starts with the promotion, using the source's retention.bytes. But the copy may be larger than the source's log,
-// for example if its batches were stored decompressed, and its segments have different boundaries. If that would delete records
-// which the source keeps, the promotion raises the limit. It does that through config.RetentionBytesMin, because a tool that
-// manages the topic would undo a change of retention.bytes itself.
+// for example if its batches were stored decompressed and are not compressed again yet, and its segments have different boundaries. If
+// that would delete records which the source keeps, the promotion raises the limit. It does that through config.RetentionBytesMin,
+// because a tool that manages the topic would undo a change of retention.bytes itself.
 
 const retentionBytes = config.RetentionBytes
 
-// logSize holds the sizes of a partition that size-based retention depends on.
+// logSize holds the sizes on the disk of a partition, which size-based retention depends on.
 type logSize struct {
 	Bytes int64 // from the log start on
 	// Remaining is the size without the oldest segment that has records. That segment is deleted once Remaining reaches the
@@ -32,7 +32,7 @@ func sizeOf(shard *engine.Shard) *logSize {
 	if state.LogStart >= state.LogEnd {
 		return &logSize{}
 	}
-	bytes, err := reader.BytesFrom(state.LogStart)
+	bytes, err := reader.DiskBytesFrom(state.LogStart)
 	if err != nil {
 		return nil
 	}

@@ -58,7 +58,8 @@ func (g *generator) json(depth int, key []byte) string {
 	case kind == 3:
 		return fmt.Sprint(g.now)
 	}
-	return pick(g, "null", "true", "-1.5e3", `""`, `"a\\"`, `"b\",c"`, "[]", "{}", `"`+strings.Repeat("long ", g.IntN(60))+`"`, fmt.Sprint(g.IntN(999)))
+	return pick(g, "null", "true", "-1.5e3", `""`, `"a\\"`, `"b\",c"`, "[]", "{}",
+		`"`+strings.Repeat("long ", g.IntN(60))+`"`, fmt.Sprint(g.IntN(999)))
 }
 
 // value returns JSON, what is nearly JSON, or something else.
@@ -87,7 +88,8 @@ func (g *generator) event(key []byte) []byte {
 	service := pick(g, "checkout", "catalog", "search", "billing")
 	return fmt.Appendf(nil, `{"time":"%s","level":"%s","service":"%s","host":"%s-%d.eu-west-1","user":"%s","request":{"method":"%s",`+
 		`"path":"/api/v2/%s/%d","status":%d},"duration_ms":%d,"trace":"%016x","message":"request done"}`,
-		time.UnixMilli(g.now).UTC().Format("2006-01-02T15:04:05.000Z"), pick(g, "info", "info", "info", "warn"), service, service, g.IntN(4), key,
+		time.UnixMilli(g.now).UTC().Format("2006-01-02T15:04:05.000Z"), pick(g, "info", "info", "info", "warn"),
+		service, service, g.IntN(4), key,
 		pick(g, "GET", "GET", "POST"), pick(g, "orders", "items"), g.IntN(10_000), pick(g, 200, 200, 200, 404), g.IntN(300), g.Uint64())
 }
 

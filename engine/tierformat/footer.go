@@ -16,8 +16,10 @@ import (
 const (
 	// TrailerSize is the size of the trailer at the end of an object, which holds the size of the footer.
 	TrailerSize = 16
-	version     = 1
 	magic       = "MRTO"
+	// An object has the later version only if it has a chunk of the method Streams, so that earlier releases read all others.
+	firstVersion = 1
+	version      = 2
 )
 
 // Footer describes an object. A parsed one is shared and never changed.
@@ -163,8 +165,15 @@ func (f *Footer) append(dst []byte) []byte {
 	body := dst[begin:]
 	dst = binary.BigEndian.AppendUint32(dst, perf.CRC32C(body))
 	dst = binary.BigEndian.AppendUint32(dst, uint32(len(body)+TrailerSize))
-	dst = binary.BigEndian.AppendUint32(dst, version)
+	dst = binary.BigEndian.AppendUint32(dst, f.version())
 	return append(dst, magic...)
+}
+
+func (f *Footer) version() uint32 {
+	if slices.ContainsFunc(f.Chunks, func(c chunkformat.Chunk) bool { return c.Method == chunkformat.Streams }) {
+		return version
+	}
+	return firstVersion
 }
 
 // FooterSize returns the size of an object's footer, including the trailer. tail is the end of the object, and size its length.
@@ -173,7 +182,7 @@ func FooterSize(tail []byte, size int64) (int64, error) {
 		return 0, fmt.Errorf("%w: no trailer", ErrDamaged)
 	}
 	trailer := tail[len(tail)-TrailerSize:]
-	if v := binary.BigEndian.Uint32(trailer[8:]); v != version {
+	if v := binary.BigEndian.Uint32(trailer[8:]); v < firstVersion || v > version {
 		return 0, fmt.Errorf("%w: version %d, this program knows %d", ErrVersion, v, version)
 	}
 
@@ -216,6 +225,9 @@ func ParseFooter(b []byte, shard model.ShardID, ref Ref) (*Footer, error) {
 
 	if err := r.End(); err != nil {
 		return nil, fmt.Errorf("%w: footer: %w", ErrDamaged, err)
+	}
+	if v := binary.BigEndian.Uint32(b[len(body)+8:]); v != f.version() { // no checksum covers it
+		return nil, fmt.Errorf("%w: its chunks are not of version %d", ErrDamaged, v)
 	}
 	if f.Shard != shard || f.ID != ref.ID {
 		return nil, fmt.Errorf("%w: it is a copy of %s", ErrDamaged, f.Name(f.Shard))

@@ -15,12 +15,14 @@ import (
 
 	"millrace/engine/chunkformat"
 	"millrace/engine/model"
+	"millrace/engine/ondisk"
 	"millrace/packed"
 	"millrace/perf"
 )
 
 var (
 	rewrite = flag.Bool("rewrite", false, "write the golden files")
+	methods = []chunkformat.Method{chunkformat.Plain, chunkformat.Zstd, chunkformat.Streams}
 	shard   = model.ShardID{Topic: model.TopicID{1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16}, Partition: 3}
 )
 
@@ -35,7 +37,7 @@ func appendOf(dst []byte, base, last int64, size int, offsets ...int64) []byte {
 	return b.Finish(nil)
 }
 
-func example(t testing.TB, compress bool) ([]byte, *Footer, [][]byte) {
+func example(t testing.TB, method chunkformat.Method) ([]byte, *Footer, [][]byte) {
 	earlier := Manifest{
 		{
 			Ref: Ref{ID{256, 1, 4, 0xabc}, 900, 300}, Run: true, From: 0, End: 5,
@@ -44,7 +46,7 @@ func example(t testing.TB, compress bool) ([]byte, *Footer, [][]byte) {
 		{Ref: Ref{ID{257, 2, 5, 0xdef}, 400, 90}, From: 5, End: 10, Bytes: 300, ObjectBytes: 400, MaxTimestamp: -1, Time: 1500}}
 	chunks := [][]byte{appendOf(appendOf(nil, 9, 10, 40, 9, 10), 11, 11, 40, 11), appendOf(nil, 14, 16, 200, 15)}
 	var w Writer
-	w.Begin(Footer{Shard: shard, Ref: Ref{ID: ID{258, 2, 10, 1<<63 + 5}}, Start: 3, Uploaded: 2000, Manifest: earlier}, compress)
+	w.Begin(Footer{Shard: shard, Ref: Ref{ID: ID{258, 2, 10, 1<<63 + 5}}, Start: 3, Uploaded: 2000, Manifest: earlier}, method)
 	w.AddAborted([]model.Aborted{{ProducerID: 7, First: 8, Last: 11}, {ProducerID: 9, First: 17, Last: 30}})
 	w.AddAborted([]model.Aborted{{ProducerID: 7, First: 8, Last: 11}, {ProducerID: 8, First: 15, Last: 20}})
 	// The last append begins at upTo, so it is left out.
@@ -83,8 +85,10 @@ func read(object []byte, id ID) (f *Footer, chunks [][]byte, err error) {
 var decoder = chunkformat.NewDecoder()
 
 func TestGoldenObjects(t *testing.T) {
-	for name, compress := range map[string]bool{"testdata/raw-v1.hex": false, "testdata/zstd-v1.hex": true} {
-		object, want, appends := example(t, compress)
+	for name, method := range map[string]chunkformat.Method{
+		"testdata/raw-v1.hex": chunkformat.Plain, "testdata/zstd-v1.hex": chunkformat.Zstd, "testdata/streams-v2.hex": chunkformat.Streams,
+	} {
+		object, want, appends := example(t, method)
 		if *rewrite {
 			var text strings.Builder
 			for line := range slices.Chunk(object, 48) {
@@ -97,16 +101,31 @@ func TestGoldenObjects(t *testing.T) {
 		text, _ := os.ReadFile(name)
 		golden, _ := hex.DecodeString(strings.ReplaceAll(string(text), "\n", ""))
 		f, chunks, err := read(golden, want.ID)
-		if err != nil || !reflect.DeepEqual(chunks, appends) || (f.Chunks[0].Method == chunkformat.Zstd) != compress {
+		if err != nil || !reflect.DeepEqual(chunks, appends) || f.Chunks[0].Method != method {
 			t.Fatalf("%s: %v, %+v", name, err, f)
 		}
-		// The bytes of a zstd frame may change with the library.
-		if !compress && (!bytes.Equal(object, golden) || !reflect.DeepEqual(f, want)) {
+		if written, stored := object[len(object)-8:], golden[len(golden)-8:]; !bytes.Equal(written, stored) {
+			t.Errorf("%s has the version and magic %q, and %q is written", name, stored, written)
+		}
+		// Compressed bytes may change with the encoder.
+		if method == chunkformat.Plain && (!bytes.Equal(object, golden) || !reflect.DeepEqual(f, want)) {
 			t.Errorf("%s is not what is written:\n%+v\n%+v", name, f, want)
 		}
 		wantAborted := []model.Aborted{{ProducerID: 7, First: 8, Last: 11}, {ProducerID: 8, First: 15, Last: 20}}
 		if !slices.Equal(f.Aborted, wantAborted) || f.End != 17 {
 			t.Errorf("%s ends at %d with aborted %v", name, f.End, f.Aborted)
+		}
+	}
+}
+
+func TestPlaceholderEndsAnObject(t *testing.T) {
+	intact := appendOf(nil, 0, 0, 500, 0)
+	h := model.AppendHeader{Identity: shard.Identity(), BaseOffset: 1, LastOffset: 5}
+	for _, method := range methods {
+		var w Writer
+		w.Begin(Footer{Shard: shard}, method)
+		if err := w.AddChunk(ondisk.AppendPlaceholder(intact, h), 6); !errors.Is(err, model.ErrChecksum) || w.End() != 1 {
+			t.Errorf("method %d: %v, and the object ends at %d", method, err, w.End())
 		}
 	}
 }
@@ -129,13 +148,13 @@ func TestNames(t *testing.T) {
 }
 
 func TestNoFlippedBitOrCutChangesWhatIsRead(t *testing.T) {
-	for _, compress := range []bool{false, true} {
-		object, want, appends := example(t, compress)
+	for _, method := range methods {
+		object, want, appends := example(t, method)
 		for bit := range 8 * len(object) {
 			damaged := slices.Clone(object)
 			damaged[bit/8] ^= 1 << (bit % 8)
 			f, chunks, err := read(damaged, want.ID)
-			if err == nil && (!compress || !reflect.DeepEqual(f, want) || !reflect.DeepEqual(chunks, appends)) {
+			if err == nil && (method != chunkformat.Zstd || !reflect.DeepEqual(f, want) || !reflect.DeepEqual(chunks, appends)) {
 				t.Fatalf("bit %d went unnoticed", bit)
 			} else if err != nil && !errors.Is(err, ErrDamaged) && !errors.Is(err, ErrVersion) {
 				t.Fatalf("bit %d: %v", bit, err)
@@ -156,8 +175,8 @@ func TestNoFlippedBitOrCutChangesWhatIsRead(t *testing.T) {
 func FuzzObject(f *testing.F) {
 	random := rand.New(rand.NewPCG(1, 2))
 	var id ID
-	for _, compress := range []bool{false, true} {
-		object, footer, _ := example(f, compress)
+	for _, method := range methods {
+		object, footer, _ := example(f, method)
 		f.Add(object)
 		id = footer.ID
 		for range 300 {
@@ -244,7 +263,7 @@ func TestK16ObjectAgesRecordsWithoutATimestampFromTheUpload(t *testing.T) {
 		}
 
 		var w Writer
-		w.Begin(Footer{Shard: shard, Uploaded: 2000}, false)
+		w.Begin(Footer{Shard: shard, Uploaded: 2000}, chunkformat.Plain)
 		added := w.AddChunk(appends, 100)
 		object, _ := w.Finish(nil, 0, false)
 		footer, chunks, err := read(object, ID{})

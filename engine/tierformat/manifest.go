@@ -21,6 +21,10 @@ type Entry struct {
 	Time int64
 }
 
+// Counted returns what the entry's objects count against retention.bytes: their size, but no more than that of their appends, so that
+// the footers of small objects push no records out.
+func (e Entry) Counted() int64 { return min(e.Bytes, e.ObjectBytes) }
+
 // Manifest lists adjacent offset ranges in order: first the runs, then single objects.
 type Manifest []Entry
 

@@ -16,26 +16,22 @@ import (
 
 // Writer builds objects in memory, one after the other: Begin, then AddAborted and AddChunk, then Finish.
 type Writer struct {
-	footer   Footer
-	object   []byte
-	bytes    int64
-	compress bool
-	zstd     *zstd.Encoder
+	footer  Footer
+	object  []byte
+	bytes   int64
+	method  chunkformat.Method
+	encoder chunkformat.Encoder
+	zstd    *zstd.Encoder
 }
 
-// Begin starts an object. In f, the caller sets Shard, ID, Start, Uploaded and the Manifest of earlier objects.
-func (w *Writer) Begin(f Footer, compress bool) {
+// Begin starts an object. In f, the caller sets Shard, ID, Start, Uploaded and the Manifest of earlier objects. Chunks are stored with
+// the given method if that saves a tenth, and otherwise plain.
+func (w *Writer) Begin(f Footer, method chunkformat.Method) {
 	w.footer = f
 	w.footer.End = f.Base
 	w.object = w.object[:0]
 	w.bytes = 0
-	w.compress = compress
-
-	if compress && w.zstd == nil {
-		// The appends have their own checksums, so the frame needs none. NewWriter fails only for invalid options.
-		w.zstd, _ = zstd.NewWriter(nil,
-			zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1), zstd.WithEncoderCRC(false))
-	}
+	w.method = method
 }
 
 // End returns the offset after the last chunk.
@@ -96,15 +92,13 @@ func (w *Writer) AddChunk(appends []byte, upTo int64) (err error) {
 		return err
 	}
 
-	// The compressed frame is kept only if it saves at least a tenth.
-	if w.compress && compressible {
-		w.addFrame(appends[:c.Bytes])
-		if int64(len(w.object))-c.Position <= c.Bytes*9/10 {
-			c.Method = chunkformat.Zstd
-		}
-	}
-	if c.Method == chunkformat.Plain {
-		w.object = append(w.object[:c.Position], appends[:c.Bytes]...)
+	switch chunk := appends[:c.Bytes]; {
+	case w.method == chunkformat.Streams:
+		w.object, c.Method = w.encoder.Encode(w.object, chunk, f.Shard.Identity())
+	case w.method == chunkformat.Zstd && compressible && w.addFrame(chunk):
+		c.Method = chunkformat.Zstd
+	default:
+		w.object = append(w.object, chunk...)
 	}
 	c.Size = int64(len(w.object)) - c.Position
 
@@ -117,13 +111,26 @@ func (w *Writer) AddChunk(appends []byte, upTo int64) (err error) {
 	return err
 }
 
-// addFrame compresses as a stream, so that it can yield after each block. A whole chunk would occupy the CPU for milliseconds.
-func (w *Writer) addFrame(appends []byte) {
+// addFrame adds a zstd frame if that saves a tenth. It compresses as a stream, so that it can yield after each block. A whole chunk would
+// occupy the CPU for milliseconds.
+func (w *Writer) addFrame(appends []byte) (added bool) {
+	if w.zstd == nil {
+		// The appends have their own checksums, so the frame needs none. NewWriter fails only for invalid options.
+		w.zstd, _ = zstd.NewWriter(nil,
+			zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1), zstd.WithEncoderCRC(false))
+	}
+
 	out := bytes.NewBuffer(w.object)
 	w.zstd.ResetContentSize(perf.YieldingWriter{Writer: out}, int64(len(appends)))
 	_, _ = w.zstd.Write(appends) // only the buffer could fail
 	_ = w.zstd.Close()
+
+	added = out.Len()-len(w.object) <= len(appends)*9/10
+	if !added {
+		out.Truncate(len(w.object))
+	}
 	w.object = out.Bytes()
+	return added
 }
 
 // Finish completes an object, which must have at least one chunk. The returned bytes are valid until the next Begin. producers is the

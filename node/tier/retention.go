@@ -82,7 +82,7 @@ func (s *Service) retain(clock *engine.ClockWatch) {
 		}
 		var err error
 		if !held && s.mayApplyRetention(p, retentionOf(&l.config)) {
-			err = s.expire(l, total, &storeUp)
+			err = s.expire(p, l, total, &storeUp)
 		}
 
 		// expire may have committed a new start.
@@ -112,7 +112,7 @@ func (s *Service) mayApplyRetention(p *partition, r retention) bool {
 
 // expire commits the log start that follows from the total retention. It reads manifests only if the tier's totals do not show which
 // objects expire. If the store fails, it clears *storeUp, which spares the other partitions of this round the wait.
-func (s *Service) expire(l logView, m limits, storeUp *bool) error {
+func (s *Service) expire(p *partition, l logView, m limits, storeUp *bool) error {
 	t := l.tier
 	r := l.shard.Reader()
 	localFrom := func(offset int64) int64 {
@@ -123,7 +123,7 @@ func (s *Service) expire(l logView, m limits, storeUp *bool) error {
 	var pending int64
 	var err error
 	if m.bytes >= 0 {
-		pending, err = r.BytesFrom(l.uploadFrom())
+		pending, err = s.pendingBytes(p, l)
 		if err != nil {
 			return err
 		}
@@ -142,7 +142,7 @@ func (s *Service) expire(l logView, m limits, storeUp *bool) error {
 		return s.raiseStart(s.ctx, l.id, l.state.LeaderEpoch, localFrom(t.End))
 	}
 
-	keepsAll := t.OldestTime != 0 && !m.expired(t.OldestTime) && !m.exceeded(t.Bytes+pending)
+	keepsAll := t.OldestTime != 0 && !m.expired(t.OldestTime) && !m.exceeded(min(t.Bytes, t.ObjectBytes)+pending)
 	if !t.Holds() || !*storeUp || keepsAll {
 		return nil
 	}
@@ -157,23 +157,45 @@ func (s *Service) expire(l logView, m limits, storeUp *bool) error {
 	return s.trim(l, kept)
 }
 
+// pendingBytes returns what the records that exist only locally count against retention.bytes. That is their space on the disk. But
+// records that are about to be uploaded count for no more than they will in the store, if they shrink as the earlier ones did. A burst
+// would otherwise push out many times its size of compressed history.
+func (s *Service) pendingBytes(p *partition, l logView) (int64, error) {
+	r, t := l.shard.Reader(), l.tier
+	onDisk, err := r.DiskBytesFrom(l.uploadFrom())
+	var failing bool
+	s.locked(func() { failing = p.err != nil })
+	if err != nil || failing || !l.uploads() || !s.settings().Compress || t.ObjectBytes >= t.Bytes {
+		return onDisk, err
+	}
+	inStore := float64(t.ObjectBytes) / float64(t.Bytes) * float64(r.Behind(l.uploadFrom()))
+	return min(onDisk, int64(inStore)), nil
+}
+
+func counted(m tierformat.Manifest) (bytes int64) {
+	for _, e := range m {
+		bytes += e.Counted()
+	}
+	return bytes
+}
+
 // keptObjects returns the manifest of the objects that retention keeps, with the first run expanded. pending is the number of
 // bytes that exist only locally.
 func (s *Service) keptObjects(ctx context.Context, l logView, m limits, pending int64) (tierformat.Manifest, error) {
 	kept, err := s.objects.manifest(ctx, l.id, headOf(l.tier))
 	kept = kept.From(l.tier.Start)
-	rest := pending + kept.Sum().Bytes
+	rest := pending + counted(kept)
 	for err == nil && len(kept) > 0 {
-		if first := kept[0]; m.expired(first.Time) || m.exceeded(rest-first.Bytes) {
+		if first := kept[0]; m.expired(first.Time) || m.exceeded(rest-first.Counted()) {
 			kept = kept[1:]
-			rest -= first.Bytes
+			rest -= first.Counted()
 		} else if !first.Run {
 			break
 		} else {
 			var run tierformat.Manifest
 			run, err = s.objects.manifest(ctx, l.id, first)
 			kept = slices.Concat(run.Objects().From(l.tier.Start), kept[1:])
-			rest = pending + kept.Sum().Bytes
+			rest = pending + counted(kept)
 		}
 	}
 	return kept, err

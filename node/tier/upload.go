@@ -356,7 +356,7 @@ func (s *Service) build(st *staging, l logView, next tierformat.Footer, renews b
 	next.Random = rand.Uint64()
 	next.Uploaded = time.Now().UnixMilli()
 	st.skipped = nil
-	st.writer.Begin(next, s.settings().Compress)
+	st.writer.Begin(next, s.method())
 	if err := s.fill(st, l); err != nil {
 		return nil, nil, err
 	}
@@ -364,6 +364,17 @@ func (s *Service) build(st *staging, l logView, next tierformat.Footer, renews b
 	end := st.writer.End()
 	object, f := st.writer.Finish(l.shard.ProducersBelow(end), l.shard.EpochAt(end-1), renews && end < l.tier.End)
 	return object, f, nil
+}
+
+// method returns how the chunks of new objects are stored. Until the feature level is raised, a node may run an earlier release.
+func (s *Service) method() chunkformat.Method {
+	switch {
+	case !s.settings().Compress:
+		return chunkformat.Plain
+	case s.image().Level < cluster.LevelCompression:
+		return chunkformat.Zstd
+	}
+	return chunkformat.Streams
 }
 
 // fill adds chunks until the object is full or has reached the last stable offset. At records that it can neither read nor skip, it

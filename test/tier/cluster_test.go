@@ -1,6 +1,7 @@
 package tier
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 
@@ -136,9 +137,10 @@ func TestO10NewReplicaCopiesOnlyTheLocalTail(t *testing.T) {
 
 func TestO11RetentionBytesNeverDeletesEarly(t *testing.T) {
 	const kept = 1000 // records: ten objects, since nine are below the limit
-	r := startReplicated(t, objstoretest.NewBucket, []int32{1, 2, 3}, "retention.bytes=980000", "local.retention.bytes=200000")
+	r := startReplicated(t, objstoretest.NewBucket, []int32{1, 2, 3}, "local.retention.bytes=200000")
 	leader := r.follow(r.cluster.Nodes[0], bt.InSync)
 	end := r.fillObjects(6, 100)
+	r.mustAlter(fmt.Sprint("retention.bytes=", len(r.objects()[5].data)*96/10))
 	for round := range 3 {
 		end = r.fillObjects(6, 100)
 		r.await("retention", func() bool { return r.offset(-2) >= end-kept })

@@ -386,7 +386,7 @@ func TestO27AnyOffsetOfManyObjectsIsFound(t *testing.T) {
 	f.restart(f.broker.Stop)
 	bt.Want(t, "by time", f.offset(1100), 100)
 	f.wantLog(0, end)
-	f.mustAlter("retention.bytes=115000")
+	f.mustAlter("retention.bytes=115000") // the objects' footers are larger than what compression saves, and do not count
 	f.await("retention", func() bool { return f.offset(-2) > 0 })
 	start := f.offset(-2)
 	if kept := end - start; kept < 100 || kept > 115 {

@@ -1,12 +1,14 @@
 package tier
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/engine/chunkformat"
 	"millrace/objstore/objstoretest"
 	bt "millrace/test/brokertest"
 )
@@ -239,4 +241,26 @@ func TestO31CompressionAndRateOfUploadsChangeWhileRunning(t *testing.T) {
 	bt.Want(t, "uploaded", f.offset(earliestPending), end)
 	bt.Want(t, "no rate", f.conn.AlterBroker("", "remote.log.manager.copy.max.bytes.per.second", nil), 0)
 	f.awaitUploaded()
+}
+
+func TestO86BurstPushesOutNoMoreThanItWillTakeInTheStore(t *testing.T) {
+	f := start(t, objstoretest.NewBucket).with(1)
+	f.fillObjects(10, 100)
+	objects := f.objects()
+	objectBytes := len(objects[5].data)
+
+	// The limit leaves room for 25 objects. Uncompressed, either the history or the burst would exceed it.
+	bt.Want(t, "interval", f.conn.AlterBroker("", "millrace.tier.upload.interval.ms", new("3600000")), 0)
+	f.mustAlter("local.retention.bytes=-2", fmt.Sprint("retention.bytes=", 25*objectBytes))
+	f.fill(1000)
+	witness := f.with(1, "retention.ms=1")
+	for range 2 { // The second round of retention has begun after the burst.
+		end := witness.fill(1)
+		witness.await("a round of retention", func() bool { return witness.offset(-2) == end })
+	}
+	bt.Want(t, "log start after the burst", f.offset(-2), 0)
+
+	f.mustAlter("remote.log.copy.disable=true")
+	f.await("records that stay on the disk count by their size there", func() bool { return f.offset(-2) >= 1000 })
+	bt.Want(t, "method", objects[0].Chunks[0].Method, chunkformat.Streams)
 }
