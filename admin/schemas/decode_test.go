@@ -95,6 +95,27 @@ func TestDecode(t *testing.T) {
 	}
 }
 
+func TestProtobufFieldsAtTheirDefaultHaveThatValue(t *testing.T) {
+	mock := schemastest.Start(t)
+	r := New(mock.URL, schemastest.UserInfo)
+	f := func(schema, payload, want string) {
+		t.Helper()
+		if got := outcome(t.Context(), r, mock.Add("", Protobuf, schema)+"\x00"+payload); got != "PROTOBUF "+want {
+			t.Errorf("%s:\n got %s\nwant %s", schema, got, want)
+		}
+	}
+	f(proto3+`message M { int64 id = 1; bool paid = 2; S state = 3; string note = 4; repeated int32 n = 5;
+		optional int32 maybe = 6; oneof choice { int32 a = 7; } M next = 8; } enum S { NEW = 0; }`,
+		"", `{"id":"0","paid":false,"state":"NEW","note":"","n":[]}`)
+	f(proto3+`import "google/protobuf/any.proto"; message M { I one = 1; repeated I all = 2; map<string, I> by = 3;
+		google.protobuf.Any any = 4; } message I { int32 n = 1; }`,
+		field(1, "")+field(2, "")+field(3, field(1, "k"))+field(4, field(1, "x/I")),
+		`{"one":{"n":0},"all":[{"n":0}],"by":{"k":{"n":0}},"any":{"@type":"x/I","n":0}}`)
+	f(`edition = "2023"; option features.field_presence = IMPLICIT;
+		message M { int32 a = 1; int32 b = 2 [features.field_presence = EXPLICIT]; }`, "", `{"a":0}`)
+	f(`message M { optional int32 a = 1; }`, "", `{}`)
+}
+
 func TestSchemasThatOnlyRegistriesAccept(t *testing.T) {
 	mock := schemastest.Start(t)
 	r := New(mock.URL, schemastest.UserInfo)
@@ -147,8 +168,8 @@ func TestSchemasThatOnlyRegistriesAccept(t *testing.T) {
 	for name := range commonImports() {
 		imports += fmt.Sprintf("import %q; ", name)
 	}
-	p(proto3+imports+`message M { google.type.DayOfWeek day = 1; google.type.PostalAddress to = 2; }`,
-		"\x08\x07"+field(2, field(7, "Oslo")), `{"day":"SUNDAY","to":{"locality":"Oslo"}}`)
+	p(proto3+imports+`message M { google.type.DayOfWeek day = 1; google.type.Date on = 2; }`,
+		"\x08\x07"+field(2, "\x10\x05"), `{"day":"SUNDAY","on":{"year":0,"month":5,"day":0}}`)
 }
 
 // avroChain returns a union of n records. Each has the given fields, with @ replaced by the name of the previous record.
@@ -200,6 +221,8 @@ func TestHostileInputCostsLittle(t *testing.T) {
 
 	tree := mock.Add("", Protobuf, proto3+"enum E { "+long+" = 0; } message T { repeated T t = 1; repeated E e = 2; }") + "\x00"
 	f("empty messages", tree+strings.Repeat(field(1, ""), 1<<20), "expands")
+	f("long defaults", mock.Add("", Protobuf, proto3+"message T { repeated T t = 1; bool "+long+" = 2; }")+"\x00"+
+		strings.Repeat(field(1, ""), 30_000), "expands")
 	f("long symbols", tree+field(2, strings.Repeat("\x00", 100_000)), "expands")
 	deep := ""
 	for range 200 {

@@ -32,8 +32,9 @@ const (
 )
 
 type protobufDecoder struct {
-	file  linker.File
-	types anyTypes
+	file     linker.File
+	types    anyTypes
+	implicit implicitFields
 }
 
 // anyTypes resolves the content of an Any. It resolves no extensions, because measure would not account for them.
@@ -45,13 +46,14 @@ type anyTypes struct {
 func compileProtobuf(ctx context.Context, sources []source) (decoder, error) {
 	sources[len(sources)-1].name = rootFile
 	texts, parsed := commonImports(), map[string]*descriptorpb.FileDescriptorProto{}
+	implicit := implicitFields{}
 	for _, s := range sources {
 		file, err := descriptorIn(s), error(nil)
 		if file == nil {
 			file, err = parseProtobuf(s)
 		}
 		if err == nil {
-			err = trimProtobuf(file)
+			err = trimProtobuf(file, implicit)
 		}
 		if err != nil {
 			return nil, err
@@ -72,7 +74,7 @@ func compileProtobuf(ctx context.Context, sources []source) (decoder, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := &protobufDecoder{files[0], anyTypes{linker.ResolverFromFile(files[0]), new(protoregistry.Types)}}
+	d := &protobufDecoder{files[0], anyTypes{linker.ResolverFromFile(files[0]), new(protoregistry.Types)}, implicit}
 	return d.decode, nil
 }
 
@@ -115,8 +117,9 @@ func parseProtobuf(s source) (*descriptorpb.FileDescriptorProto, error) {
 
 // trimProtobuf removes what the linker might refuse although decoding does not need it, because registries check far less than
 // protoc. For that reason proto3 becomes proto2, which reads the same bytes and has fewer rules. It also limits the length of
-// full names, which the linker stores for every element.
-func trimProtobuf(file *descriptorpb.FileDescriptorProto) error {
+// full names, which the linker stores for every element. The fields that lose their implicit presence are added to implicit.
+func trimProtobuf(file *descriptorpb.FileDescriptorProto, implicit implicitFields) error {
+	byDefault := isImplicit(file.GetOptions().GetUninterpretedOption(), file.GetSyntax() == "proto3")
 	if file.GetSyntax() == "proto3" {
 		file.Syntax = nil
 	}
@@ -132,6 +135,7 @@ func trimProtobuf(file *descriptorpb.FileDescriptorProto) error {
 				e.Options = nil
 			}
 		case *descriptorpb.FieldDescriptorProto:
+			implicit[name] = e.OneofIndex == nil && !e.GetProto3Optional() && isImplicit(e.GetOptions().GetUninterpretedOption(), byDefault)
 			e.JsonName, e.DefaultValue, e.Proto3Optional = e.Name, nil, nil // The linker requires distinct JSON names.
 			if o := e.Options; o != nil {
 				e.Options = &descriptorpb.FieldOptions{Features: o.Features, UninterpretedOption: featuresIn(o.UninterpretedOption)}
@@ -169,7 +173,10 @@ func (d *protobufDecoder) decode(payload []byte, left *budget) ([]byte, error) {
 	if err := (proto.UnmarshalOptions{AllowPartial: true, Resolver: d.types}).Unmarshal(payload, message); err != nil {
 		return nil, err
 	}
-	text, err := protojson.MarshalOptions{AllowPartial: true, UseProtoNames: true, Resolver: d.types}.Marshal(message)
+	if err := d.setDefaults(message); err != nil {
+		return nil, err
+	}
+	text, err := protojson.MarshalOptions{AllowPartial: true, UseProtoNames: true, EmitDefaultValues: true, Resolver: d.types}.Marshal(message)
 	if err != nil {
 		return nil, err
 	}
@@ -209,7 +216,7 @@ func (d *protobufDecoder) measure(left *budget, kind protoreflect.MessageDescrip
 	}
 	isAny := kind.FullName() == "google.protobuf.Any"
 	var typeURL, packed []byte
-	err := left.charge(messageValues*valueBytes + kind.Fields().Len())
+	err := left.charge(messageValues*valueBytes + defaultsBytes(kind))
 	for len(b) > 0 && err == nil {
 		number, wire, n := protowire.ConsumeField(b)
 		if n < 0 {
@@ -231,6 +238,8 @@ func (d *protobufDecoder) measure(left *budget, kind protoreflect.MessageDescrip
 		}
 		switch field := kind.Fields().ByNumber(number); {
 		case field == nil:
+		case field.Message() == nil && !field.IsList() && field.ContainingOneof() == nil: // defaultsBytes has counted the field itself.
+			err = left.charge(max(scalarBytes(field, value)-valueBytes, 0))
 		case field.Message() == nil:
 			err = left.charge(len(field.Name()) + scalarBytes(field, value))
 		case wire == protowire.BytesType || wire == protowire.StartGroupType:
