@@ -209,7 +209,10 @@ func (c caller) redact(n *diagnosis.Node) {
 	}
 
 	seesQuotas := rights.Allows(acl.DescribeConfigs, acl.Cluster, acl.ClusterName)
-	for _, client := range n.Clients {
+	for j, client := range n.Clients {
+		if !seesQuotas {
+			n.Clients[j].Quotas = nil
+		}
 		for i := range client.Flows {
 			hide(&client.Flows[i].Topic)
 		}

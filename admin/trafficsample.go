@@ -108,6 +108,7 @@ func (v *view) clientSamples(all []node.ClientReading, cold map[model.TopicID]in
 			User: escape.ID(r.User), ID: escape.ID(r.ID), Address: escape.ID(r.Address),
 			Requests: r.Recent.Requests, Connections: r.Recent.Opened, Open: r.Connections, Throttles: throttleSamples(&r, n.Seconds),
 		}
+		c.Quotas = v.quotaSamples(&r)
 		c.Calls, c.Refusals = v.apiSamples(r.APIs)
 		for _, f := range r.Flows {
 			if f.Recent.Produced+f.Recent.Fetched > 0 {
@@ -170,6 +171,18 @@ func throttleSamples(r *node.ClientReading, seconds float64) (throttles []diagno
 		})
 	}
 	return throttles
+}
+
+func (v *view) quotaSamples(r *node.ClientReading) (rules []diagnosis.Throttle) {
+	for i := range r.Recent.Throttled {
+		key := cluster.QuotaKey(i)
+		if rule, limit := v.Quotas.Rule(key, r.User, r.ID); limit > 0 {
+			rules = append(rules, diagnosis.Throttle{
+				Quota: key.String(), Limit: limit, User: quotaFlag(rule[cluster.QuotaUser]), Client: quotaFlag(rule[cluster.QuotaClientID]),
+			})
+		}
+	}
+	return rules
 }
 
 // quotaFlag returns a part of an entity as `millrace quota set` takes it, or nil if the entity has no such part.

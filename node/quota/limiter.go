@@ -91,6 +91,14 @@ func (k *Limiter) Set(image *cluster.Image) {
 // Any reports whether there are quotas at all.
 func (k *Limiter) Any() bool { return k.rules.Load() != nil }
 
+// Rule returns the entity whose quota applies to a user and client id, and its limit, which is 0 if there is none.
+func (k *Limiter) Rule(quota cluster.QuotaKey, user, id string) (rule cluster.QuotaEntity, limit float64) {
+	if r := k.rules.Load(); r != nil {
+		return r.find(quota, user, id)
+	}
+	return rule, 0
+}
+
 // Client holds the meters that apply to one pair of user and client id. It is safe for concurrent use. A nil Client has no
 // quotas.
 type Client struct {

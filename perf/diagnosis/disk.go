@@ -103,7 +103,7 @@ func (a *analysis) coldReads(n *Node, d Disk, readers ranking) Finding {
 		return f
 	}
 	quota := fmt.Sprintf("consumer_byte_rate=%.0fKB", max(readers[reader]/3e3, 1))
-	f.Commands = quotaCommand(reader, quota)
+	f.Commands = a.quotaCommand(reader, quota)
 	return f
 }
 

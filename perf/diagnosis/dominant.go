@@ -220,7 +220,7 @@ func (a *analysis) dominantClient(k key, d *dominance) Finding {
 	if defaultClientIDs.MatchString(k.client.id) {
 		f.Advice += " All applications of that user without a client.id of their own would share it."
 	}
-	f.Commands = quotaCommand(k.client, d.halvingQuota())
+	f.Commands = a.quotaCommand(k.client, d.halvingQuota())
 	return f
 }
 

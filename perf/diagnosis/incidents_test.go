@@ -41,7 +41,7 @@ func TestFailuresComeFirst(t *testing.T) {
 			s.Nodes[0].Clients[0].Refusals = []Refusal{{API: "Produce", Error: code, Requests: 5}}
 		}
 	}
-	checkSample(t, "", "Nothing in the cluster", refuse("NOT_LEADER_OR_FOLLOWER"))
+	checkSample(t, "", "No limit of this load", refuse("NOT_LEADER_OR_FOLLOWER"))
 	checkSample(t, "refused", `failing. Produce requests of client "shop" of user anna get MESSAGE_TOO_LARGE`, refuse("MESSAGE_TOO_LARGE"))
 	checkSample(t, "refused disk", "Node 1: /data is full. Add space", func(s *Sample) {
 		refuse("KAFKA_STORAGE_ERROR")(s)

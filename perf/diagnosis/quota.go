@@ -3,6 +3,7 @@ package diagnosis
 import (
 	"fmt"
 	"strconv"
+	"strings"
 )
 
 // quotaThrottledMin is the share of the time from which a quota counts as holding a client back.
@@ -48,6 +49,9 @@ func (a *analysis) quotas() (major, minor []Finding) {
 			Advice:   "Unless that is intended, raise the quota. A throttled client does not show how much it wants, so look again afterwards.",
 			Commands: e.rule.raise(k.client),
 		}
+		if e.rule.isDefault() {
+			f.Advice += " That quota is the default for others too, so the command gives this client one of its own."
+		}
 		if traffic[k.client] >= total/2 {
 			major = append(major, f)
 		} else {
@@ -66,18 +70,55 @@ func (t Throttle) setting(factor float64) string {
 	return fmt.Sprintf("%s=%s", t.Quota, strconv.FormatFloat(factor*t.Limit, 'f', -1, 64))
 }
 
-// raise returns the command that gives a client four times the rule's limit, if the rule is known. The rule itself may cover others.
-func (t Throttle) raise(who identity) []string {
-	if t.User == nil && t.Client == nil {
-		return nil
-	}
-	return quotaCommand(who, t.setting(4))
+// isDefault reports whether a rule is for all users or for all client ids that have none of their own.
+func (t Throttle) isDefault() bool {
+	return (t.User != nil && *t.User == "*") || (t.Client != nil && *t.Client == "*")
 }
 
-// quotaCommand returns the command that sets a quota for one client alone, or none if its name would stand for all.
-func quotaCommand(who identity, setting string) []string {
+// raise returns the command that gives a client four times the rule's limit, if the rule is known. It changes the rule itself, unless
+// that is a default for all others too.
+func (t Throttle) raise(who identity) []string {
+	switch {
+	case t.User == nil && t.Client == nil:
+		return nil
+	case t.isDefault():
+		return newQuota(who, t.setting(4))
+	}
+	return t.change(t.setting(4))
+}
+
+// change returns the command that changes a rule.
+func (t Throttle) change(setting string) []string {
+	words := []string{"quota", "set"}
+	if t.User != nil {
+		words = append(words, "--user", *t.User)
+	}
+	if t.Client != nil {
+		words = append(words, "--client-id", *t.Client)
+	}
+	return command(append(words, setting)...)
+}
+
+// quotaCommand returns the command that limits a client. It changes the rule for that client id if there is one, and no rule that other
+// client ids share.
+func (a *analysis) quotaCommand(who identity, setting string) []string {
+	quota, _, _ := strings.Cut(setting, "=")
+	for _, n := range a.measured {
+		for _, c := range n.Clients {
+			for _, rule := range c.Quotas {
+				if c.identity() == who && rule.Quota == quota && rule.Client != nil && !rule.isDefault() {
+					return rule.change(setting)
+				}
+			}
+		}
+	}
+	return newQuota(who, setting)
+}
+
+// newQuota returns the command that sets a quota for one client alone, or none if its name would stand for all.
+func newQuota(who identity, setting string) []string {
 	if who.user == "*" || who.id == "*" {
 		return nil
 	}
-	return command("quota", "set", "--user", who.user, "--client-id", who.id, setting)
+	return Throttle{User: &who.user, Client: &who.id}.change(setting)
 }

@@ -229,7 +229,7 @@ func (a *analysis) divideProduce() {
 }
 
 func (a *analysis) summary() string {
-	headroom := fmt.Sprintf("The busiest resource is %s, which leaves %s of headroom.", a.Busiest, percent(1-a.Busiest.Utilization))
+	busiest := fmt.Sprintf("The busiest measured resource is %s. The capacity of the network is not measured.", a.Busiest)
 	limited := len(a.Findings) > 0 && a.Findings[0].Bottleneck
 	idle := !slices.ContainsFunc(a.measured, func(n *Node) bool { return len(n.Topics) > 0 })
 	var unreachable []int32
@@ -253,12 +253,14 @@ func (a *analysis) summary() string {
 	case len(a.measured) == 0:
 		return "No node could be measured."
 	case len(a.measured) < len(a.sample.Nodes):
-		return fmt.Sprintf("Only %d of %d nodes were measured, and nothing on them limits this load. %s",
-			len(a.measured), len(a.sample.Nodes), headroom)
+		return fmt.Sprintf("Only %d of %d nodes were measured, and no limit was found on them. %s",
+			len(a.measured), len(a.sample.Nodes), busiest)
 	case len(a.Findings) > 0 && a.Findings[0].Cause == RoundTrips:
-		return "The cluster is idle while " + a.Findings[0].Subject + " waits for round trips. " + headroom
+		return "The cluster is idle while " + a.Findings[0].Subject + " waits for round trips. " + busiest
 	case len(a.Findings) > 0:
-		return "Nothing is saturated, but capacity is wasted by " + a.Findings[0].Subject + ". " + headroom
+		return "No limit was found, but capacity is wasted by " + a.Findings[0].Subject + ". " + busiest
+	case idle:
+		return "No records were written or read, so there was no load whose limit could be found."
 	}
-	return "Nothing in the cluster limits this load. " + headroom
+	return "No limit of this load was found. " + busiest
 }

@@ -54,10 +54,10 @@ func checkSample(t *testing.T, causes, phrase string, change func(*Sample)) {
 }
 
 func TestOrdinaryDays(t *testing.T) {
-	check(t, "", "the disk of node 1 (33 %), which leaves 67 %", func([]Node) {})
+	check(t, "", "the disk of node 1 (33 %). The capacity of the network is not measured", func([]Node) {})
 	check(t, "", "{followers 0.001 0.83", func([]Node) {})
 	check(t, "", "No node", func(n []Node) { clear(n) })
-	check(t, "", "Nothing in the cluster", func(n []Node) {
+	check(t, "", "there was no load", func(n []Node) {
 		for i := range n {
 			n[i] = Node{State: Measured, Seconds: 1}
 		}
@@ -196,6 +196,22 @@ func TestQuota(t *testing.T) {
 			n[0].Clients = append(n[0].Clients, Client{ID: fmt.Sprint(i), Throttles: []Throttle{{Seconds: float64(i) / 3000}}})
 		}
 	})
+}
+
+func TestQuotaCommandChangesTheRuleThatExists(t *testing.T) {
+	f := func(user, client *string, want string) {
+		t.Helper()
+		check(t, "quota", want+" producer_byte_rate=400]", func(n []Node) {
+			n[0].Clients[0].Throttles = []Throttle{{Quota: "producer_byte_rate", Seconds: 1, Limit: 100, User: user, Client: client}}
+		})
+	}
+	f(new("anna"), nil, "quota set --user anna")
+	f(nil, new("shop"), "quota set --client-id shop")
+	f(new("anna"), new("*"), "one of its own. [millrace quota set --user anna --client-id shop")
+
+	bulk := producer("backfill", "archive", 198)
+	bulk.Quotas = []Throttle{{Quota: "producer_byte_rate", Limit: 1e9, Client: new("backfill")}}
+	check(t, "cpu dominant_client", "quota set --client-id backfill producer_byte_rate=", saturatedBy(producer("shop", "orders", 2), bulk))
 }
 
 func TestSkew(t *testing.T) {

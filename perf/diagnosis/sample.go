@@ -152,6 +152,7 @@ type Client struct {
 	Calls       []Call     `json:"calls,omitempty"`
 	Refusals    []Refusal  `json:"refusals,omitempty"`
 	Throttles   []Throttle `json:"throttles,omitempty"`
+	Quotas      []Throttle `json:"quotas,omitempty"` // The rules that apply to it, without their effect.
 	Flows       []Flow     `json:"flows,omitempty"`
 }
 

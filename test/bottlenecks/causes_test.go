@@ -30,7 +30,7 @@ var (
 func TestIdleAndHealthy(t *testing.T) {
 	run(t, func(s stage) {
 		s.start("--partitions 6")
-		s.nothing(s.Nodes[0], "idle", "Nothing in the cluster limits")
+		s.nothing(s.Nodes[0], "idle", "No records were written or read")
 
 		s.consume("billing", "orders")
 		stop := s.produce(load{rate: 5e6, bytes: 100})
@@ -46,7 +46,7 @@ func TestIdleAndHealthy(t *testing.T) {
 		t.Logf("the capacity is %.0f records/s", capacity)
 		s.produce(load{rate: int(capacity / 3), bytes: 100})
 		s.diagnose(s.Nodes[0], "settling")
-		s.nothing(s.Nodes[0], "third", "Nothing in the cluster limits")
+		s.nothing(s.Nodes[0], "third", "No limit of this load")
 	})
 }
 
@@ -91,7 +91,7 @@ func TestQuotaThatWasRaised(t *testing.T) {
 		s.produce(light)
 		s.named(diagnosis.Quota, "producer_byte_rate=50 ")
 		s.paste("millrace quota set --client-id shop producer_byte_rate=50MB")
-		s.nothing(s.Nodes[1], "raised", "Nothing in the cluster limits")
+		s.nothing(s.Nodes[1], "raised", "No limit of this load")
 	})
 }
 

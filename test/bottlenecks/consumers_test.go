@@ -78,13 +78,13 @@ func TestCatchingUpAndDeploying(t *testing.T) {
 
 		old := []func(){s.app("process", 0.003), s.app("process", 0.003)}
 		time.Sleep(twoCommits)
-		s.nothing(s.Nodes[1], "catching-up", "Nothing in the cluster limits")
+		s.nothing(s.Nodes[1], "catching-up", "No limit of this load")
 		for _, stop := range old {
 			s.app("process", 0.003)
 			stop()
 		}
 		for step := range 4 {
-			s.nothing(s.Nodes[1], fmt.Sprint("deployed", step), "Nothing in the cluster limits")
+			s.nothing(s.Nodes[1], fmt.Sprint("deployed", step), "No limit of this load")
 		}
 	})
 }

@@ -129,6 +129,6 @@ func TestLargestProducerOfAnIdleNode(t *testing.T) {
 		s.startInnocents()
 		s.kcat("backfill", 100*time.Millisecond)
 		s.diagnose(s.Nodes[1], "settling")
-		s.nothing(s.Nodes[1], "unsaturated", "Nothing in the cluster limits")
+		s.nothing(s.Nodes[1], "unsaturated", "No limit of this load")
 	})
 }

@@ -120,6 +120,6 @@ func TestManySlowProducers(t *testing.T) {
 			}
 		})
 		s.diagnose(s.Nodes[1], "settling")
-		s.nothing(s.Nodes[1], "slow", "Nothing in the cluster limits")
+		s.nothing(s.Nodes[1], "slow", "No limit of this load")
 	})
 }
