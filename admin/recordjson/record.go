@@ -19,17 +19,18 @@ import (
 // other bytes appear in the field with the suffix _base64, and the plain field is omitted. A null key or value differs from "".
 // Headers keep their order and duplicates. Times are milliseconds since 1970.
 type Record struct {
-	Topic         string   `json:"topic,omitempty"`
-	Partition     *int32   `json:"partition,omitempty"`
-	Offset        *int64   `json:"offset,omitempty"`
-	LeaderEpoch   *int32   `json:"leader_epoch,omitempty"`
-	Timestamp     *int64   `json:"timestamp,omitempty"`
-	TimestampType string   `json:"timestamp_type,omitempty"`
-	Key           Optional `json:"key,omitzero"`
-	KeyBase64     *string  `json:"key_base64,omitempty"`
-	Value         Optional `json:"value,omitzero"`
-	ValueBase64   *string  `json:"value_base64,omitempty"`
-	Headers       []Header `json:"headers,omitempty"`
+	Topic           string   `json:"topic,omitempty"`
+	Partition       *int32   `json:"partition,omitempty"`
+	Offset          *int64   `json:"offset,omitempty"`
+	LeaderEpoch     *int32   `json:"leader_epoch,omitempty"`
+	TopicPartitions int      `json:"topic_partitions,omitempty"` // The count among which Partition was chosen.
+	Timestamp       *int64   `json:"timestamp,omitempty"`
+	TimestampType   string   `json:"timestamp_type,omitempty"`
+	Key             Optional `json:"key,omitzero"`
+	KeyBase64       *string  `json:"key_base64,omitempty"`
+	Value           Optional `json:"value,omitzero"`
+	ValueBase64     *string  `json:"value_base64,omitempty"`
+	Headers         []Header `json:"headers,omitempty"`
 
 	DeliveryCount int32 `json:"delivery_count,omitempty"` // Set by consume --share; produce ignores it.
 

@@ -9,6 +9,7 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -26,6 +27,8 @@ type recordReader interface {
 	read() (*kgo.Record, error)
 	// place describes where the last record was in the input, for error messages.
 	place() string
+	// sourcePartitions returns how many partitions the topic had from which the last record was exported, or 0.
+	sourcePartitions() int
 }
 
 // input turns the bytes given to produce into complete, checked records.
@@ -36,7 +39,7 @@ type input struct {
 	limits   *topicLimits
 	warn     func(string)
 
-	warnedOfSeconds bool
+	warnedOfTime bool
 }
 
 // each passes the records after --skip to yield, until the input ends, an error occurs or ctx is cancelled.
@@ -54,12 +57,23 @@ func (in *input) each(ctx context.Context, text io.Reader, yield func(*kgo.Recor
 		case n < in.flags.skip:
 			continue
 		}
-		if text := base.SecondsWarning(r.Timestamp); text != "" && !in.warnedOfSeconds {
-			in.warnedOfSeconds = true
+		if text := base.SecondsWarning(r.Timestamp); text != "" && !in.warnedOfTime {
+			in.warnedOfTime = true
 			in.warn(reader.place() + ": " + text + "; retention may delete such records at once")
 		}
 		in.template.apply(in.limits.topic, r)
-		if err := in.limits.check(ctx, r); err != nil {
+		if !in.warnedOfTime && in.limits.expires(r) {
+			in.warnedOfTime = true
+			in.warn(fmt.Sprintf("%s: its time, %s, is beyond the topic's retention.ms, so it and others as old may be deleted at once; "+
+				"to keep them, first run `millrace topic alter %s --config retention.ms=-1`",
+				reader.place(), r.Timestamp.UTC().Format(time.RFC3339), in.limits.topic))
+		}
+
+		source := reader.sourcePartitions()
+		if in.template.partition >= 0 || r.Partition < 0 || in.flags.partitionBy != "" {
+			source = 0
+		}
+		if err := in.limits.check(ctx, r, source); err != nil {
 			return fmt.Errorf("%s: %w", reader.place(), err)
 		}
 		yield(r)
@@ -160,24 +174,38 @@ type topicLimits struct {
 	partitions   int // 0: not asked yet; -1: unknown
 	messageBytes int // 0: unknown
 	compacted    bool
+
+	retentionMs int64 // 0: unknown; -1: none
+	deletes     bool
+	appendTime  bool // The broker replaces the records' times.
 }
 
-// check asks the broker again before it refuses a record, since the topic may have been altered during a long run.
-func (l *topicLimits) check(ctx context.Context, r *kgo.Record) error {
-	if l.fault(r) == nil {
+// expires reports whether retention may delete a record as soon as it is written. A time in seconds has a warning of its own.
+func (l *topicLimits) expires(r *kgo.Record) bool {
+	hasTime := r.Timestamp.UnixMilli() >= 0 && base.SecondsWarning(r.Timestamp) == ""
+	return hasTime && l.deletes && !l.appendTime && l.retentionMs > 0 && time.Since(r.Timestamp).Milliseconds() > l.retentionMs
+}
+
+// check asks the broker again before it refuses a record, since the topic may have been altered during a long run. source is the
+// number of partitions among which the record's was chosen, or 0.
+func (l *topicLimits) check(ctx context.Context, r *kgo.Record, source int) error {
+	if l.fault(r, source) == nil {
 		return nil
 	}
 	if r.Partition >= 0 {
 		l.loadPartitions(ctx)
 	}
 	l.loadConfigs(ctx)
-	return l.fault(r)
+	return l.fault(r, source)
 }
 
-func (l *topicLimits) fault(r *kgo.Record) error {
+func (l *topicLimits) fault(r *kgo.Record, source int) error {
 	switch bytes := payloadBytes(r); {
+	case l.partitions >= 0 && source > 0 && source != l.partitions:
+		return fmt.Errorf("the record is from a topic with %s, but %s has %d, where its key may belong to another partition: "+
+			"give --partition-by key, or --partition-by input to keep the numbers", base.Count(int64(source), "partition"), l.topic, l.partitions)
 	case l.partitions >= 0 && int(r.Partition) >= l.partitions:
-		return remote.NoPartition(l.topic, r.Partition, l.partitions)
+		return fmt.Errorf("%w; --partition-by key lets the keys choose", remote.NoPartition(l.topic, r.Partition, l.partitions))
 	case l.compacted && r.Key == nil:
 		return fmt.Errorf("topic %s is compacted, so each record needs a key (--key, --key-separator)", l.topic)
 	case bytes+batchOverheadMin > l.batchBytes && (!l.follows || bytes+batchOverheadMin <= l.messageBytes):
@@ -221,7 +249,7 @@ func (l *topicLimits) sizeBatches(ctx context.Context, given bool) int32 {
 }
 
 func (l *topicLimits) loadConfigs(ctx context.Context) {
-	l.describe(ctx, kmsg.ConfigResourceTypeTopic, l.topic, "cleanup.policy", "max.message.bytes")
+	l.describe(ctx, kmsg.ConfigResourceTypeTopic, l.topic, "cleanup.policy", "max.message.bytes", "retention.ms", "message.timestamp.type")
 }
 
 func (l *topicLimits) describe(ctx context.Context, kind kmsg.ConfigResourceType, name string, configs ...string) {
@@ -235,6 +263,11 @@ func (l *topicLimits) describe(ctx context.Context, kind kmsg.ConfigResourceType
 		switch c.Name {
 		case "cleanup.policy":
 			l.compacted = strings.Contains(base.Deref(c.Value), "compact")
+			l.deletes = strings.Contains(base.Deref(c.Value), "delete")
+		case "retention.ms":
+			l.retentionMs, _ = strconv.ParseInt(base.Deref(c.Value), 10, 64)
+		case "message.timestamp.type":
+			l.appendTime = base.Deref(c.Value) == "LogAppendTime"
 		case "max.message.bytes", "message.max.bytes":
 			l.messageBytes, _ = strconv.Atoi(base.Deref(c.Value))
 		}

@@ -21,6 +21,8 @@ type jsonReader struct {
 	input   *inputWindow
 	n       int
 	inArray bool
+
+	partitions int // See recordReader.
 }
 
 func newJSONReader(in io.Reader) *jsonReader {
@@ -67,6 +69,7 @@ func (r *jsonReader) read() (*kgo.Record, error) {
 		return nil, fmt.Errorf("%s: %w", r.placeAt(position), err)
 	}
 
+	r.partitions = j.TopicPartitions
 	record, err := j.Kafka()
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", r.place(), err)
@@ -126,6 +129,8 @@ func (r *jsonReader) explain(refusal error) (position int64, _ error) {
 }
 
 func notJSON(cause error) error { return fmt.Errorf("not JSON (%w); %s", cause, jsonExample) }
+
+func (r *jsonReader) sourcePartitions() int { return r.partitions }
 
 func (r *jsonReader) place() string { return r.placeAt(r.decoder.InputOffset()) }
 

@@ -126,3 +126,5 @@ func (r *lineReader) line() ([]byte, error) {
 		return recordjson.NotNil(bytes.TrimSuffix(line, []byte("\r"))), nil
 	}
 }
+
+func (*lineReader) sourcePartitions() int { return 0 }

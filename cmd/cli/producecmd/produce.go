@@ -42,6 +42,7 @@ type produceFlags struct {
 	keySeparator  string
 	headers       []string
 	partition     int32
+	partitionBy   string
 	timestamp     string
 	acks          string
 	codec         string
@@ -65,7 +66,9 @@ With --format lines each line is the value of a record; with --key-separator the
 With --format json each JSON object is a record, as consume --format json writes it:
   {"key":"k","value":"v","headers":[{"key":"h","value":"x"}],"partition":0,"timestamp":1700000000000}
 Bytes that are not UTF-8 are given in base64 as key_base64, value_base64. null is a null key or value.
-A timestamp is in milliseconds; one that looks like seconds is written as it is, with a warning.
+A timestamp is in milliseconds; one that looks like seconds is written as it is, with a warning. So is one that the
+topic's retention has already passed. Records that consume has written keep their partition, so a topic with another
+number of partitions is refused unless --partition-by is given.
 
 A file is checked completely before anything is written; of a pipe, only the beginning. Trailing empty lines are not
 records. After a failure, the error says how many records were written and which --skip continues from there.`,
@@ -84,6 +87,8 @@ records. After a failure, the error says how many records were written and which
 	flags.StringVarP(&f.keySeparator, "key-separator", "K", "", `separator between the key and the value of a line; \t is a tab`)
 	flags.StringArrayVarP(&f.headers, "header", "H", nil, "NAME=VALUE added to every record; repeatable")
 	flags.Int32VarP(&f.partition, "partition", "p", -1, "partition to produce to; chosen by key if not given")
+	flags.StringVar(&f.partitionBy, "partition-by", "",
+		"for records that name a partition: key chooses it anew as Java's producer does, input keeps it in any topic")
 	flags.StringVar(&f.timestamp, "timestamp", "",
 		"time of records that have none of their own: milliseconds since 1970 or ISO 8601, UTC if it has no zone; now if not given")
 	flags.StringVar(&f.acks, "acks", "all", "acknowledgements to wait for: all (the in-sync replicas), 1 (the leader) or 0 (none)")
@@ -103,16 +108,17 @@ type template struct {
 	key       []byte
 	headers   []kgo.RecordHeader
 	partition int32
+	byKey     bool // The partitions that records name are ignored.
 	timestamp time.Time
 }
 
-// apply fills in the fields that the record lacks, adds the headers, and overrides the partition if --partition is given.
+// apply fills in the fields that the record lacks, adds the headers, and overrides the partition if a flag says so.
 func (t *template) apply(topic string, r *kgo.Record) {
 	r.Topic = topic
 	if r.Key == nil {
 		r.Key = t.key
 	}
-	if t.partition >= 0 {
+	if t.partition >= 0 || t.byKey {
 		r.Partition = t.partition
 	}
 	if r.Timestamp.IsZero() {
@@ -122,9 +128,14 @@ func (t *template) apply(topic string, r *kgo.Record) {
 }
 
 func (f *produceFlags) template() (*template, error) {
-	t := &template{partition: f.partition}
-	if f.partition < -1 {
+	t := &template{partition: f.partition, byKey: f.partitionBy == "key"}
+	switch {
+	case f.partition < -1:
 		return nil, base.Usagef("--partition %d must be 0 or more", f.partition)
+	case f.partitionBy != "" && f.partitionBy != "key" && f.partitionBy != "input":
+		return nil, base.Usagef("--partition-by %q is neither key nor input", f.partitionBy)
+	case f.partitionBy != "" && f.partition >= 0:
+		return nil, base.Usagef("--partition and --partition-by both choose the partition: give one")
 	}
 	if f.key != "" {
 		t.key = []byte(f.key)
