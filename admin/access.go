@@ -11,6 +11,8 @@ import (
 
 // The lists of this file are sorted in the cluster state, and need the same permissions as Kafka's requests that describe them.
 
+const everyUser = acl.UserPrefix + acl.Wildcard
+
 func unsorted[T any](_, _ *T) int { return 0 }
 
 // userRow is a user with a password. It never holds anything that is derived from the password.
@@ -19,6 +21,12 @@ type userRow struct {
 	Mechanisms []string `json:"mechanisms"`
 	Super      bool     `json:"super"` // by this node's super.users
 	ACLs       int      `json:"acls"`  // The number of rules that name the user.
+}
+
+type userList struct {
+	List[userRow]
+	SharedACLs  int  `json:"shared_acls"`  // The number of rules for User:*, which apply to every user.
+	SuperHidden bool `json:"super_hidden"` // The caller may not know who is a super user.
 }
 
 func (v *view) users(p *parameters) (any, error) {
@@ -38,7 +46,7 @@ func (v *view) users(p *parameters) (any, error) {
 		}
 		rows = append(rows, row)
 	}
-	return listed(p, rows, func(u *userRow) string { return u.Name }, unsorted), nil
+	return userList{listed(p, rows, func(u *userRow) string { return u.Name }, unsorted), rules[everyUser], !configs}, nil
 }
 
 // aclRow holds the rules that differ only in their operation.
@@ -55,18 +63,21 @@ type aclRow struct {
 type aclList struct {
 	List[aclRow]
 	Enforced bool `json:"enforced"` // whether this node has an authorizer
+	// Open says that everybody may use a resource which has no rule. It is nil if the caller may not describe the broker's configs.
+	Open *bool `json:"open_by_default"`
 }
 
-// acls lists all rules, or those that apply to one topic by its name, a prefix or the wildcard.
+// acls lists all rules, or those that apply to one topic or one user, by the name, a prefix or the wildcard.
 func (v *view) acls(p *parameters) (any, error) {
 	wanted := acl.Filter{Resource: acl.Any, Pattern: acl.Match, Operation: acl.Any, Permission: acl.Any}
 	if p.has("topic") {
 		wanted.Resource, wanted.Name = acl.Topic, new(p.text("topic"))
 	}
+	user := acl.UserPrefix + escape.ParseID(p.text("user"))
 	var rows []aclRow
 	places := map[acl.Rule]int{}
 	for _, r := range v.Image().ACLs() {
-		if !wanted.Matches(r) {
+		if !wanted.Matches(r) || (p.has("user") && r.Principal != user && r.Principal != everyUser) {
 			continue
 		}
 		operation := r.Operation
@@ -84,7 +95,11 @@ func (v *view) acls(p *parameters) (any, error) {
 		row.Operations = append(row.Operations, operation.String())
 	}
 	names := func(r *aclRow) string { return r.Principal + " " + r.Name }
-	return aclList{listed(p, rows, names, unsorted), v.Config.Access.Authorizer}, nil
+	out := aclList{List: listed(p, rows, names, unsorted), Enforced: v.Config.Access.Authorizer}
+	if p.session.Rights().Allows(acl.DescribeConfigs, acl.Cluster, acl.ClusterName) {
+		out.Open = &v.Config.Access.OpenByDefault
+	}
+	return out, nil
 }
 
 type quotaRow struct {

@@ -197,7 +197,7 @@ func listed[T any](p *parameters, rows []T, name func(*T) string, compare func(a
 	l := List[T]{Total: len(rows), Rows: []T{}}
 	limit, part := p.number("limit", 100, 1, listMax), p.text("filter")
 	for i := range rows {
-		if strings.Contains(name(&rows[i]), part) {
+		if containsFolded(name(&rows[i]), part) {
 			l.Rows = append(l.Rows, rows[i])
 		}
 	}
@@ -213,6 +213,11 @@ func listed[T any](p *parameters, rows []T, name func(*T) string, compare func(a
 		}
 	}
 	return l
+}
+
+// containsFolded reports whether a name passes a filter, which ignores letter case.
+func containsFolded(name, part string) bool {
+	return part == "" || strings.Contains(strings.ToLower(name), strings.ToLower(part))
 }
 
 func oneIf(condition bool) int {

@@ -28,6 +28,7 @@ func TestListBounds(t *testing.T) {
 	long := strings.Repeat("x", listBytesMax/2-10)
 	f([]string{long + "a", "b", long + "c", long + "d"}, "", 4, 3)
 	f([]string{"b", "ba", "c"}, "filter=b", 2, 2)
+	f([]string{"Ärger", "bär", "c"}, "filter=äR", 2, 2)
 	f([]string{"b", "ba", "c"}, "limit=1", 3, 1)
 	f([]string{strings.Repeat("x", listBytesMax+1)}, "", 1, 0)
 }

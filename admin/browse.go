@@ -8,6 +8,8 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"errors"
+	"fmt"
+	"hash/crc32"
 	"maps"
 	"math"
 	"net/http"
@@ -41,9 +43,11 @@ type browseQuery struct {
 	Formats formatNames
 	Limit   int
 	// Positions holds, by partition, the next offset to read; backwards, the offset after it. An unplaced partition starts at
-	// Time or Offset, or else at its first record in the query's order.
+	// Time or Offset, or else at its first record in the query's order. No record that comes before Time in that order matches.
 	Positions    map[int32]int64
 	Time, Offset *int64
+	// Late is the second leg of a backward query from a time: the ends of the logs, which the first has left out. See lateOffsets.
+	Late bool `json:",omitempty"`
 
 	IgnoreCase bool `json:",omitempty"`
 	Tombstones bool `json:",omitempty"` // Only records whose value is null match.
@@ -73,18 +77,35 @@ func (q *browseQuery) positionOf(r *record) int64 {
 	return r.Offset
 }
 
+// match is a record that a query has found.
+type match struct {
+	record
+	Before tally // What the request has passed in the partition before it.
+}
+
 // run is a node's answer to a browseQuery.
 type run struct {
-	Records            []record
+	tally              // The sum of Passed.
+	Records            []match
+	Passed             map[int32]tally // The records up to Positions. Those that were read ahead are counted by the next request.
 	Positions          map[int32]int64 // The positions after Records.
 	Frontier           *int64          // The timestamp at which the node stopped; nil if nothing is left.
-	Scanned, Undecoded int64
 	Remaining          int64
+	Late               int64 // The offsets that are left to browseQuery.Late.
 	Failed             map[int32]string
 	KnowsFilters       bool // Always set, since a node of the last release refuses an answer without it.
 	ComparesAndExports bool // False from a node of 0.8.0, which has the same feature level and ignores Where and Export.
 	KnowsCommitted     bool // Likewise for Committed.
+	KnowsLate          bool // Likewise for Late, up to 0.9.0.
 	HeldBack           []int32
+}
+
+// count sets what has been passed in a partition.
+func (r *run) count(partition int32, passed tally) {
+	if r.Passed != nil {
+		r.tally = r.plus(passed).minus(r.Passed[partition])
+		r.Passed[partition] = passed
+	}
 }
 
 type unreadPartition struct {
@@ -94,45 +115,56 @@ type unreadPartition struct {
 
 type browseAnswer struct {
 	Records        []record          `json:"records"`
+	TopicID        string            `json:"topic_id"`
 	Cursor         string            `json:"cursor"`
 	End            bool              `json:"end"`
 	Scanned        int64             `json:"scanned"`
-	Undecoded      int64             `json:"undecoded"` // Scanned records that were searched as raw bytes only.
+	Undecoded      int64             `json:"undecoded"` // See tally.
 	Remaining      int64             `json:"remaining"` // Offsets left after the cursor.
 	Unavailable    []unreadPartition `json:"unavailable"`
 	PartitionsLeft int               `json:"partitions_left"`     // Partitions left out because of listMax.
 	HeldBack       []int32           `json:"held_back,omitempty"` // Partitions in which an open transaction hides records.
+
+	late int64 // The offsets that are left to browseQuery.Late.
 }
 
-// partitionsOf parses the parameter partitions, N or FIRST-LAST, into a half-open range. The default is the first listMax
-// partitions; left counts the rest.
-func partitionsOf(p *parameters, t *cluster.Topic) (from, to int32, left int, err error) {
+// partitionsOf parses the parameter partitions, such as 0,2-5, into ascending numbers. The default is the first listMax partitions;
+// left counts the rest.
+func partitionsOf(p *parameters, t *cluster.Topic) (numbers []int32, left int, err error) {
+	text := p.text("partitions")
 	if !p.has("partitions") {
-		n := min(len(t.Partitions), listMax)
-		return 0, int32(n), len(t.Partitions) - n, nil
+		left = max(len(t.Partitions)-listMax, 0)
+		text = fmt.Sprint("0-", len(t.Partitions)-left-1)
 	}
-	a, b, isRange := strings.Cut(p.text("partitions"), "-")
-	if !isRange {
-		b = a
+
+	for part := range strings.SplitSeq(text, ",") {
+		a, b, isRange := strings.Cut(part, "-")
+		if !isRange {
+			b = a
+		}
+		first, err1 := strconv.Atoi(strings.TrimSpace(a))
+		last, err2 := strconv.Atoi(strings.TrimSpace(b))
+		if err1 != nil || err2 != nil || last < first || last-first >= listMax-len(numbers) {
+			return nil, 0, refusef(http.StatusBadRequest,
+				"the partitions %q are not numbers or ranges FIRST-LAST, such as 0,2-5, of at most %d partitions", text, listMax)
+		}
+		if last >= len(t.Partitions) {
+			return nil, 0, refusef(http.StatusNotFound, "topic %q has the partitions 0 to %d, not %d", t.Name, len(t.Partitions)-1, last)
+		}
+		for i := first; i <= last; i++ {
+			numbers = append(numbers, int32(i))
+		}
 	}
-	first, err1 := strconv.Atoi(a)
-	last, err2 := strconv.Atoi(b)
-	if err1 != nil || err2 != nil || last < first || last-first >= listMax {
-		return 0, 0, 0, refusef(http.StatusBadRequest,
-			"partitions=%q is neither a number nor a range FIRST-LAST of at most %d partitions", p.text("partitions"), listMax)
-	}
-	if last >= len(t.Partitions) {
-		return 0, 0, 0, refusef(http.StatusNotFound, "topic %q has the partitions 0 to %d, not %d", t.Name, len(t.Partitions)-1, last)
-	}
-	return int32(first), int32(last + 1), 0, nil
+	slices.Sort(numbers)
+	return slices.Compact(numbers), left, nil
 }
 
 func (v *view) browse(p *parameters) (any, error) {
-	t, err := v.topicNamed(p.text("topic"))
+	t, err := v.topicShown(p.text("topic"), p.text("topic_id"))
 	if err != nil {
 		return nil, err
 	}
-	from, to, left, err := partitionsOf(p, t)
+	numbers, left, err := partitionsOf(p, t)
 	if err != nil {
 		return nil, err
 	}
@@ -157,48 +189,66 @@ func (v *view) browse(p *parameters) (any, error) {
 	case order == "tail":
 		q.Offset = new(int64(math.MaxInt64))
 	}
-	// The cursor begins with a stamp, so that it is valid for only one topic, order and first partition.
-	stamp := binary.BigEndian.AppendUint32(append(slices.Clone(t.ID[:4]), order[0]), uint32(from))
-	q.Positions, err = parseCursor(p.text("cursor"), stamp, from, to)
-	if err != nil || p.fault != nil {
+	// The cursor begins with a stamp, so that it is valid for only one topic, order and choice of partitions.
+	stamp := binary.BigEndian.AppendUint32(append(slices.Clone(t.ID[:4]), order[0]), crc32.ChecksumIEEE([]byte(p.text("partitions"))))
+	if err := q.parseCursor(p.text("cursor"), stamp, numbers); err != nil || p.fault != nil {
 		return nil, err
 	}
-	out := q.join(v.runs(p.ctx, t, q, from, to))
-	for i := from; i < to; i++ {
-		stamp = binary.AppendVarint(stamp, q.Positions[i])
+
+	out := q.join(v.runs(p.ctx, t, q, numbers))
+	if out.End && out.late > 0 && len(out.Unavailable) == 0 {
+		out.End, q.Late = false, true
+		for _, i := range numbers {
+			q.Positions[i] = unplaced
+		}
 	}
-	out.Cursor, out.PartitionsLeft = base64.RawURLEncoding.EncodeToString(stamp), left
+	out.Remaining += out.late
+	out.TopicID, out.Cursor, out.PartitionsLeft = idOf(t), q.cursor(stamp, numbers), left
 	return out, nil
 }
 
-func parseCursor(text string, stamp []byte, from, to int32) (map[int32]int64, error) {
+// cursor encodes Late and Positions.
+func (q *browseQuery) cursor(stamp []byte, numbers []int32) string {
+	raw := append(slices.Clone(stamp), byte(oneIf(q.Late)))
+	for _, i := range numbers {
+		raw = binary.AppendVarint(raw, q.Positions[i])
+	}
+	return base64.RawURLEncoding.EncodeToString(raw)
+}
+
+func (q *browseQuery) parseCursor(text string, stamp []byte, numbers []int32) error {
 	raw, err := base64.RawURLEncoding.DecodeString(text)
 	raw, ok := bytes.CutPrefix(raw, stamp)
-	positions := map[int32]int64{}
-	for i := from; i < to; i++ {
+	ok = ok && len(raw) > 0
+	if ok {
+		q.Late, raw = raw[0] == 1, raw[1:]
+	}
+
+	q.Positions = map[int32]int64{}
+	for _, i := range numbers {
 		position, n := binary.Varint(raw) // 0 for a partition that was added since: all its records are new
 		if text == "" {
 			position = unplaced
 		}
-		positions[i], raw, ok = position, raw[max(n, 0):], ok && position >= unplaced
+		q.Positions[i], raw, ok = position, raw[max(n, 0):], ok && position >= unplaced
 	}
 	if text != "" && (err != nil || !ok || len(raw) > 0) {
-		return nil, refusef(http.StatusBadRequest, "the cursor does not match this topic, order and partitions: start again without it")
+		return refusef(http.StatusBadRequest, "the cursor does not match this topic, order and partitions: start again without it")
 	}
-	return positions, nil
+	return nil
 }
 
-// runs queries the leaders of the partitions [from, to). If a leader fails, it queries the replica with the highest high
-// watermark.
-func (v *view) runs(ctx context.Context, t *cluster.Topic, q browseQuery, from, to int32) []*run {
+// runs queries the leaders of the partitions. If a leader fails, it queries the replica with the highest high watermark.
+func (v *view) runs(ctx context.Context, t *cluster.Topic, q browseQuery, numbers []int32) []*run {
 	sources := map[int32]int32{}
-	for i := from; i < to; i++ {
+	for _, i := range numbers {
 		sources[i] = t.Partitions[i].Leader
 	}
 	runs := v.askSources(ctx, q, sources)
 	if !v.Clustered() || !slices.ContainsFunc(runs, func(r *run) bool { return len(r.Failed) > 0 }) {
 		return runs
 	}
+	from, to := numbers[0], numbers[len(numbers)-1]+1
 	rows, others := v.partitionRows(t, int64(from), int64(to)), map[int32]int32{}
 	for _, r := range runs {
 		for i := range r.Failed {
@@ -207,7 +257,8 @@ func (v *view) runs(ctx context.Context, t *cluster.Topic, q browseQuery, from, 
 				delete(r.Failed, i)
 				// The other replica starts where this one did, so what this one has read would come twice.
 				delete(r.Positions, i)
-				r.Records = slices.DeleteFunc(r.Records, func(read record) bool { return read.Partition == i })
+				r.Records = slices.DeleteFunc(r.Records, func(read match) bool { return read.Partition == i })
+				r.count(i, tally{})
 			}
 		}
 	}
@@ -265,6 +316,9 @@ func (q *browseQuery) parseRun(body []byte, into *run) error {
 	if q.Committed && !into.KnowsCommitted {
 		return errors.New("its node runs an older release, which cannot leave out aborted records: use `millrace consume`")
 	}
+	if q.Late && !into.KnowsLate {
+		return errors.New("its node runs an older release, which misses records whose times are out of order")
+	}
 	return nil
 }
 
@@ -277,17 +331,19 @@ func (q *browseQuery) join(runs []*run) *browseAnswer {
 		if r == nil || len(r.Records) == 0 {
 			break
 		}
-		out.Records, shown, r.Records = append(out.Records, r.Records[0]), shown+r.Records[0].size(), r.Records[1:]
+		out.Records, shown, r.Records = append(out.Records, r.Records[0].record), shown+r.Records[0].size(), r.Records[1:]
 	}
 	for _, r := range runs {
 		for _, unshown := range slices.Backward(r.Records) { // rewind, so that the next request finds them again
-			back := q.positionOf(&unshown)
+			back := q.positionOf(&unshown.record)
 			r.Remaining += max(back-r.Positions[unshown.Partition], r.Positions[unshown.Partition]-back)
 			r.Positions[unshown.Partition] = back
+			r.count(unshown.Partition, unshown.Before)
 		}
 		maps.Copy(q.Positions, r.Positions)
 		out.HeldBack = append(out.HeldBack, r.HeldBack...)
 		out.Scanned, out.Undecoded, out.Remaining = out.Scanned+r.Scanned, out.Undecoded+r.Undecoded, out.Remaining+r.Remaining
+		out.late += r.Late
 		for i, reason := range r.Failed {
 			out.Unavailable = append(out.Unavailable, unreadPartition{i, reason})
 		}

@@ -11,6 +11,7 @@ func TestRunOfAnOlderReleaseIsRefusedIfItIgnoredAFilter(t *testing.T) {
 	}
 	f(browseQuery{Search: "a"}, `{}`, false)
 	f(browseQuery{Where: ".a == 1"}, `{"KnowsFilters":true}`, true)
+	f(browseQuery{Late: true}, `{"KnowsCommitted":true}`, true)
 	f(browseQuery{Export: true}, `{"KnowsFilters":true}`, true)
 	f(browseQuery{Where: ".a == 1", Export: true}, `{"ComparesAndExports":true}`, false)
 }

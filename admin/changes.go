@@ -124,6 +124,8 @@ func refusalOf(code int16, message *string) error {
 	switch {
 	case err == nil:
 		return nil
+	case err == kerr.RequestTimedOut:
+		return unknownOutcome(errors.New(err.Message + ": the cluster did not confirm it in time"))
 	case message != nil:
 		return refusef(http.StatusBadRequest, "%s: %s", err.Message, *message)
 	}

@@ -33,6 +33,11 @@ func (t clientTraffic) rate(recent int64) *float64 {
 	return rate(recent, 0, t.seconds)
 }
 
+// throttled reports whether a quota has held a client back since the reading before.
+func (t clientTraffic) throttled(c *node.ClientReading) bool {
+	return t.seconds > 0 && slices.Max(c.Recent.Throttled[:]) > 0
+}
+
 // ClientRow is a client id in /api/clients. Rates are nil until they are known.
 type ClientRow struct {
 	ID           string   `json:"id"`
@@ -46,6 +51,7 @@ type ClientRow struct {
 	FetchedRate  *float64 `json:"fetched_bytes_per_second"`
 	// Processing is the processing time of its requests per second. Requests overlap, so it can exceed the number of CPUs.
 	Processing *float64 `json:"processing_seconds_per_second"`
+	Throttled  bool     `json:"throttled,omitempty"`
 }
 
 // rows sums Kafka's clients by id, in that order.
@@ -61,6 +67,7 @@ func (t clientTraffic) rows() []ClientRow {
 		}
 
 		row.Address = c.Address
+		row.Throttled = row.Throttled || t.throttled(&c)
 		row.Connections += c.Connections
 		row.Requests += c.Total.Requests
 		row.RequestRate = sum(row.RequestRate, t.rate(c.Recent.Requests))

@@ -44,6 +44,7 @@ type nodeRow struct {
 	// Down marks a fenced node that answers neither this node nor any other.
 	Down bool `json:"down,omitempty"`
 
+	IfLost      census.Loss     `json:"if_lost"`
 	Maintenance *maintenanceRow `json:"maintenance,omitempty"`
 }
 
@@ -198,6 +199,7 @@ func (v *view) nodeRows(image *cluster.Image, c *census.Partitions, reports map[
 		row := nodes[id]
 		row.FollowerLag = census.FollowerLag{NodeID: id, Records: lags[id].Records, Seconds: lags[id].Seconds}
 		row.Leaders, row.Replicas, row.InSync, row.Report = c.Leaders[id], c.Replicas[id], c.InSync[id], reports[id]
+		row.IfLost = c.IfLost[id]
 		rows = append(rows, &row)
 	}
 	return rows

@@ -53,6 +53,7 @@ func (e *exporter) Visit(r *partition.Record) bool {
 		Topic: e.topic, Partition: e.match.Partition, Offset: r.Offset, LeaderEpoch: r.Append.LeaderEpoch,
 		Timestamp: time.UnixMilli(e.match.Timestamp), Key: r.Key, Value: r.Value,
 	})
+	j.TopicPartitions = e.partitions
 	if r.Append.Flags&model.FlagLogAppendTime != 0 {
 		j.TimestampType = recordjson.LogAppendTime
 	}

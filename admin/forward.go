@@ -3,7 +3,6 @@ package admin
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net/http"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -68,10 +67,15 @@ func (v *view) route(ctx context.Context, nodeID int32, c routedChange) (any, er
 	return forward(ctx, v, nodeID, queryChange, c)
 }
 
+// unknownOutcome is the error of a change whose answer was lost.
+func unknownOutcome(cause error) error {
+	return refusef(http.StatusServiceUnavailable, "%v; the change may have been made, so check before you repeat it", cause)
+}
+
 func (v *view) doHere(ctx context.Context, by author, request kmsg.Request) error {
 	response, err := v.Kafka.DoAs(ctx, by.session(v.Access), request)
 	if err != nil {
-		return fmt.Errorf("the broker did not answer: %w", err)
+		return unknownOutcome(err)
 	}
 	return refusal(response)
 }

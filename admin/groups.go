@@ -95,7 +95,7 @@ func (v *view) unwatched(c caller, rows []GroupRow, part string, most int) (tota
 			return
 		}
 		total++
-		if part == "" || strings.Contains(escape.ID(id), part) {
+		if part == "" || containsFolded(escape.ID(id), part) {
 			matches++
 			if len(first) < most {
 				first = append(first, id)

@@ -16,14 +16,20 @@ import (
 // forwards, and the records in a window can be far larger than the later ones from which its length was estimated.
 const windowBytesMax = 8 * readBytes
 
+// lateOffsets is how far beyond the first record after its time a backward query begins. Producers' clocks and batches differ, so records
+// up to that time follow there. One could be anywhere, but a log's index cannot find it: browseQuery.Late reads the rest last, so that the
+// first page of a long log does not wait for that.
+const lateOffsets = 1000
+
 // merge is one node's work on a browseQuery.
 type merge struct {
 	*sieve
-	request  context.Context // Outlives the sieve's context, which limits only decoding.
-	q        *browseQuery
-	topic    string
-	reader   partition.Reader
-	deadline time.Time
+	request    context.Context // Outlives the sieve's context, which limits only decoding.
+	q          *browseQuery
+	topic      string
+	partitions int // of the topic
+	reader     partition.Reader
+	deadline   time.Time
 }
 
 // track is the progress of a merge in one partition. It doubles its step with each read, so that a partition which contributes
@@ -33,7 +39,9 @@ type track struct {
 	log       tier.Log // Its Shard is nil if this node does not serve the partition.
 	at, end   int64    // The current position, and the end of the log in the query's direction.
 	step      int64    // The number of records to read next.
-	matches   []record
+	matches   []match
+	passed    tally // The records before at.
+	late      int64 // The offsets that are left to browseQuery.Late.
 	frontier  int64 // the timestamp of the last record read
 	placed    bool  // Whether frontier is known.
 	heldBack  bool  // Whether an open transaction hides records that the query would read.
@@ -58,10 +66,11 @@ func (v *view) ownRun(ctx context.Context, q browseQuery) (run, error) {
 	m := &merge{sieve: v.newSieve(decoding, wanted, q.Formats, shownBytesMax), request: ctx, q: &q}
 	m.tombstones = q.Tombstones
 	if t := v.Image().TopicByID(q.Topic); t != nil {
-		m.topic = t.Name
+		m.topic, m.partitions = t.Name, len(t.Partitions)
 	}
 	m.reader.Pool = v.Pool
-	out := run{Positions: map[int32]int64{}, Failed: map[int32]string{}, KnowsFilters: true, ComparesAndExports: true, KnowsCommitted: true}
+	out := run{Positions: map[int32]int64{}, Passed: map[int32]tally{}, Failed: map[int32]string{},
+		KnowsFilters: true, ComparesAndExports: true, KnowsCommitted: true, KnowsLate: true}
 	var tracks []*track
 	for _, i := range slices.Sorted(maps.Keys(q.Positions)) {
 		t := &track{partition: i, step: 1}
@@ -91,7 +100,7 @@ func (v *view) ownRun(ctx context.Context, q browseQuery) (run, error) {
 		if !isRecord {
 			err = m.advance(t)
 		} else if q.Export {
-			err = m.export(t, &t.matches[0])
+			err = m.export(t, &t.matches[0].record)
 		}
 		switch {
 		case err != nil:
@@ -109,15 +118,18 @@ func (v *view) ownRun(ctx context.Context, q browseQuery) (run, error) {
 			out.HeldBack = append(out.HeldBack, t.partition)
 		}
 		out.Remaining += max(t.end-t.at, t.at-t.end)
+		out.Late += t.late
+		out.count(t.partition, t.passed)
 	}
-	out.Scanned, out.Undecoded = m.scanned, m.undecoded
 	return out, nil
 }
 
 // rewind drops a track's buffered matches, and moves it to where the next request finds them again.
 func (q *browseQuery) rewind(t *track) {
 	if len(t.matches) > 0 {
-		t.at, t.matches = q.positionOf(&t.matches[0]), nil
+		t.at = q.positionOf(&t.matches[0].record)
+		t.passed = t.matches[0].Before
+		t.matches = nil
 	}
 }
 
@@ -138,6 +150,14 @@ func (m *merge) begin(t *track) (err error) {
 			return err
 		}
 	}
+	floor := state.LogStart
+	if m.q.Newest && m.q.Time != nil && !m.q.Export { // An export must have the log's order.
+		floor, err = m.splitAtTime(t, state)
+		if err != nil {
+			return err
+		}
+	}
+
 	end := state.HighWatermark
 	if m.q.Committed {
 		end = max(state.LastStable, state.LogStart)
@@ -149,7 +169,8 @@ func (m *merge) begin(t *track) (err error) {
 	t.at = max(t.at, state.LogStart)
 	t.end = max(t.at, end)
 	if m.q.Newest {
-		t.at, t.end = min(t.at, end), state.LogStart
+		t.at = min(t.at, end)
+		t.end = min(floor, t.at)
 	}
 	for !t.placed && t.at != t.end && err == nil {
 		err = m.advance(t)
@@ -157,21 +178,34 @@ func (m *merge) begin(t *track) (err error) {
 	return err
 }
 
-// startIn returns the starting position in a partition. When reading backwards, Time and Offset are inclusive upper bounds.
+// startIn returns the starting position in a partition. When reading backwards, Offset is an inclusive upper bound.
 func (q *browseQuery) startIn(ctx context.Context, log tier.Log, state engine.State) (int64, error) {
-	var behind int64
-	if q.Newest {
-		behind = 1
-	}
 	switch {
-	case q.Time != nil:
-		return offsetAt(ctx, log, state, *q.Time+behind)
+	case q.Offset != nil && q.Newest:
+		return min(*q.Offset+1, state.HighWatermark), nil
 	case q.Offset != nil:
-		return min(*q.Offset+behind, state.HighWatermark), nil
+		return min(*q.Offset, state.HighWatermark), nil
 	case q.Newest:
 		return state.HighWatermark, nil
+	case q.Time != nil:
+		return offsetAt(ctx, log, state, *q.Time)
 	}
 	return state.LogStart, nil
+}
+
+// splitAtTime confines a backward track to its side of the point that lateOffsets describes, and returns the offset at which it ends.
+func (m *merge) splitAtTime(t *track, state engine.State) (floor int64, _ error) {
+	later, err := offsetAt(m.request, t.log, state, *m.q.Time+1)
+	split := min(later+lateOffsets, state.HighWatermark)
+	if m.q.Late {
+		return split, err
+	}
+
+	t.late = state.HighWatermark - split
+	if m.q.Positions[t.partition] == unplaced {
+		t.at = split
+	}
+	return state.LogStart, err
 }
 
 // window collects the matches of one step.
@@ -179,7 +213,7 @@ type window struct {
 	*merge
 	partition      int32
 	matches        []record
-	dropped        bool // Backwards only: older matches were dropped because of the limit.
+	before         []tally // For each match, the records of the window that precede it. Backwards, it is included.
 	count, bytes   int64
 	oldest, newest int64 // timestamps of the first and the last record
 	countMax       int64 // Forwards only: the number of records to read.
@@ -192,17 +226,23 @@ func (w *window) Visit(r *partition.Record) bool {
 	if w.count == 1 {
 		w.oldest = r.TimestampDelta
 	}
-	before := w.read
-	if match, ok := w.sift(w.partition, r); ok {
-		w.matches = append(w.matches, match)
+	read, counted := w.read, w.counted
+	if w.q.Time != nil && w.q.before(r.TimestampDelta, *w.q.Time) {
+		w.read += r.StoredBytes
+	} else if found, ok := w.sift(w.partition, r); ok {
+		if w.q.Newest {
+			counted = w.counted
+		}
+		w.matches = append(w.matches, found)
+		w.before = append(w.before, counted)
 	}
-	w.newest, w.bytes = r.TimestampDelta, w.bytes+int64(w.read-before)
+	w.newest, w.bytes = r.TimestampDelta, w.bytes+int64(w.read-read)
 	if !w.q.Newest {
 		w.interrupted = w.count >= w.countMax || w.bytes >= readBytes || len(w.matches) >= w.q.Limit
 		return !w.interrupted
 	}
-	if len(w.matches) > w.q.Limit {
-		w.matches, w.dropped = w.matches[1:], true
+	if len(w.matches) > w.q.Limit+1 { // The one beyond the limit is where the track goes on.
+		w.matches, w.before = w.matches[1:], w.before[1:]
 	}
 	w.interrupted = w.bytes >= windowBytesMax
 	return !w.interrupted
@@ -215,7 +255,7 @@ func (m *merge) advance(t *track) error {
 		from, to = max(t.at-t.step, t.end), t.at
 	}
 	w, next := &window{merge: m, partition: t.partition, countMax: t.step}, from
-	undecoded := m.undecoded
+	m.counted = tally{}
 	for next < to && !w.interrupted {
 		var err error
 		next, err = scanOnce(m.request, &m.reader, t.log, next, to, w)
@@ -224,21 +264,33 @@ func (m *merge) advance(t *track) error {
 		}
 	}
 	if m.q.Newest && next < to {
-		t.step, m.scanned, m.undecoded = max((to-next)/2, 1), m.scanned-w.count, undecoded
+		t.step = max((to-next)/2, 1)
 		return nil
 	}
 	if err := markTransactions(m.request, t.log, w.matches, next); err != nil {
 		return err
 	}
-	t.step, t.matches = min(2*t.step, 1<<40), w.matches // where compaction has left a gap, the steps keep growing
+	t.step = min(2*t.step, 1<<40) // where compaction has left a gap, the steps keep growing
 	if w.count > 0 {
 		t.step, t.placed, t.frontier = min(t.step, max(w.count*readBytes/max(w.bytes, 1), 1)), true, w.newest
 	}
+	for i, found := range w.matches {
+		before := w.before[i]
+		if m.q.Newest {
+			before = m.counted.minus(before)
+		}
+		t.matches = append(t.matches, match{found, t.passed.plus(before)})
+	}
 	t.at = next
+	t.passed = t.passed.plus(m.counted)
+
 	if m.q.Newest {
 		t.at = from
-		if w.dropped {
-			t.at, t.frontier = w.matches[0].Offset, w.matches[0].Timestamp
+		if len(t.matches) > m.q.Limit {
+			resume := &t.matches[0]
+			t.at, t.frontier = m.q.positionOf(&resume.record), resume.Timestamp
+			t.passed = resume.Before
+			t.matches = t.matches[1:]
 		} else if w.count > 0 {
 			t.frontier = w.oldest
 		}
@@ -246,7 +298,7 @@ func (m *merge) advance(t *track) error {
 	}
 
 	if m.q.Committed {
-		t.matches = slices.DeleteFunc(t.matches, func(r record) bool { return r.Transaction == "aborted" })
+		t.matches = slices.DeleteFunc(t.matches, func(r match) bool { return r.Transaction == "aborted" })
 	}
 	return nil
 }

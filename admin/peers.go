@@ -22,6 +22,7 @@ const (
 	queryTopics   = "admin.topics"
 	queryExtents  = "admin.extents"
 	queryReplicas = "admin.replicas"
+	queryURL      = "admin.url"
 
 	queryCorruption = "admin.corruption"
 
@@ -38,6 +39,7 @@ func AnswerPeers(source Source) {
 	answerSurvey(v, queryOpenWindow, v.openWindow)
 	answerSurvey(v, queryCloseWindow, v.closeWindow)
 	answerSurvey(v, queryNode, v.ownReport)
+	answerSurvey(v, queryURL, v.ownURL)
 	answerSurvey(v, queryTopics, v.ledTopics)
 	answerSurvey(v, queryTraffic, v.ownTraffic)
 	answerSurvey(v, queryOldClients, v.ownOldClients)
@@ -129,7 +131,7 @@ func relay(answer any, err error) (r relayed, _ error) {
 func forward[Q any](ctx context.Context, v *view, nodeID int32, name rpc.Query[Q, relayed], query Q) (json.RawMessage, error) {
 	r, err := name.Ask(ctx, v.RPC, nodeID, query)
 	if err != nil && string(name) == string(queryChange) {
-		return nil, refusef(http.StatusServiceUnavailable, "%v; the change may have been made, so check before you repeat it", err)
+		return nil, unknownOutcome(err)
 	}
 	if err != nil {
 		return nil, refusef(http.StatusServiceUnavailable, "%v", err)

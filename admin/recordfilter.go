@@ -99,9 +99,18 @@ type sieve struct {
 
 	tombstones bool // Only records whose value is null match.
 
-	read               int // Bytes processed, both stored and decoded.
-	scanned, undecoded int64
+	read    int // Bytes processed, both stored and decoded.
+	counted tally
 }
+
+// tally counts records. The markers of transactions are none.
+type tally struct {
+	Scanned   int64
+	Undecoded int64 // Those that have failed to decode, or that a search has left out without being able to read them.
+}
+
+func (t tally) plus(o tally) tally  { return tally{t.Scanned + o.Scanned, t.Undecoded + o.Undecoded} }
+func (t tally) minus(o tally) tally { return tally{t.Scanned - o.Scanned, t.Undecoded - o.Undecoded} }
 
 func (v *view) newSieve(ctx context.Context, wanted *search.Query, names formatNames, most int) *sieve {
 	s := &sieve{ctx: ctx, schemas: v.Schemas, search: wanted, most: most}
@@ -113,21 +122,24 @@ func (v *view) newSieve(ctx context.Context, wanted *search.Query, names formatN
 
 // sift converts a record for the response, and reports whether it matches the search.
 func (s *sieve) sift(number int32, r *partition.Record) (record, bool) {
-	s.scanned++
+	isMarker := r.Append.Kind == model.KindControl
 	s.read += r.StoredBytes
-	if s.tombstones && (r.Value != nil || r.Append.Kind == model.KindControl) {
+	if !isMarker {
+		s.counted.Scanned++
+	}
+	if s.tombstones && (r.Value != nil || isMarker) {
 		return record{}, false
 	}
 
 	var key, value recordjson.Part
-	if r.Append.Kind != model.KindControl {
+	if !isMarker {
 		key, value = s.decode(s.formats[0], r.Key), s.decode(s.formats[1], r.Value)
 	}
-	if key.Failure() != nil || value.Failure() != nil {
-		s.undecoded++
+	matches, unread := value.Match(s.search, r.Value, s.inKeyOrHeaders(&r.Record) || s.search.In(key.Text()))
+	if (unread && !isMarker) || key.Failure() != nil || value.Failure() != nil {
+		s.counted.Undecoded++
 	}
-	found := s.hasText(&r.Record) || s.search.In(key.Text()) || s.search.In(value.Text())
-	if !found || !s.search.Holds(value.JSONOr(r.Value)) {
+	if !matches {
 		return record{}, false
 	}
 
@@ -150,9 +162,9 @@ func (s *sieve) decode(format serdes.Format, raw []byte) recordjson.Part {
 	return part
 }
 
-// hasText reports whether the stored key, value or headers contain the text of the search.
-func (s *sieve) hasText(r *model.Record) bool {
-	if s.search.In(r.Key) || s.search.In(r.Value) {
+// inKeyOrHeaders reports whether the stored key or headers contain the text of the search.
+func (s *sieve) inKeyOrHeaders(r *model.Record) bool {
+	if s.search.In(r.Key) {
 		return true
 	}
 	var h model.Header

@@ -132,7 +132,7 @@ func (s *recordScan) Visit(r *partition.Record) bool {
 
 // records reads from the leader or, if that does not respond, from the replica with the highest high watermark.
 func (v *view) records(p *parameters) (any, error) {
-	t, err := v.topicNamed(p.text("topic"))
+	t, err := v.topicShown(p.text("topic"), p.text("topic_id"))
 	if err != nil {
 		return nil, err
 	}
@@ -149,7 +149,7 @@ func (v *view) records(p *parameters) (any, error) {
 }
 
 func (v *view) ownRecords(p *parameters) (any, error) {
-	t, err := v.topicNamed(p.text("topic"))
+	t, err := v.topicShown(p.text("topic"), p.text("topic_id"))
 	if err != nil {
 		return nil, err
 	}
@@ -244,7 +244,7 @@ func (s *recordScan) fill(ctx context.Context, log tier.Log) (err error) {
 			return fmt.Errorf("topic %s partition %d %w", a.Topic, a.Partition, err)
 		}
 	}
-	a.Scanned, a.End = s.scanned, a.Next >= a.HighWatermark
+	a.Scanned, a.End = s.counted.Scanned, a.Next >= a.HighWatermark
 	return nil
 }
 

@@ -23,7 +23,8 @@ import (
 	"millrace/node/partition"
 )
 
-// A reset has two steps, so that exactly the offsets shown are committed: a GET computes them, and a POST sends them back.
+// A reset has two steps, so that exactly the offsets shown are committed: a GET computes them, and a POST sends them back. The POST also
+// has the offsets from which they were computed, and is refused if those have changed.
 
 // previewTimeout is how long a preview waits for the leaders of its partitions.
 const previewTimeout = 15 * time.Second
@@ -46,22 +47,23 @@ type resetPreview struct {
 	PartitionsLeft int        `json:"partitions_left"`
 	// Skipped lists the partitions that a shift leaves unchanged because the group has no committed offset in them.
 	Skipped []int32 `json:"skipped"`
+	TopicID string  `json:"topic_id"`
 }
 
 // resetTopic returns the topic of a reset. It requires READ on the topic, as an offset commit does.
-func (v *view) resetTopic(c caller, name string) (*cluster.Topic, error) {
+func (v *view) resetTopic(c caller, name, id string) (*cluster.Topic, error) {
 	if err := c.require(acl.Read, acl.Topic, name); err != nil {
 		return nil, err
 	}
-	return v.topicNamed(name)
+	return v.topicShown(name, id)
 }
 
 func (v *view) previewReset(p *parameters) (any, error) {
-	t, err := v.resetTopic(p.caller, p.text("topic"))
+	t, err := v.resetTopic(p.caller, p.text("topic"), "")
 	if err != nil {
 		return nil, err
 	}
-	from, to, left, err := partitionsOf(p, t)
+	numbers, left, err := partitionsOf(p, t)
 	if err != nil {
 		return nil, err
 	}
@@ -75,22 +77,14 @@ func (v *view) previewReset(p *parameters) (any, error) {
 	if p.fault != nil || !p.has("to") || p.has("value") != needsValue {
 		return nil, refusef(http.StatusBadRequest, "give to=earliest or to=latest, or to=time, to=offset or to=shift with a value")
 	}
-	id, committed := escape.ParseID(p.text("id")), map[int32]*int64{}
-	v.Kafka.Groups().GroupStore().EachOffset(id, func(topic model.TopicID, number int32, offset int64) {
-		if topic == t.ID {
-			committed[number] = &offset
-		}
-	})
+	id := escape.ParseID(p.text("id"))
 	ctx, cancel := context.WithTimeout(p.ctx, previewTimeout)
 	defer cancel()
-	queues, _ := v.Kafka.Queues(ctx, []string{id}, census.LagsMax)
-	for _, q := range queues {
-		if q.Topic == t.Name && census.Measured(&q) {
-			committed[q.Partition] = &q.Start
-		}
+	committed := v.committedIn(ctx, id, t)
+	out := resetPreview{
+		Rows: []resetRow{}, Skipped: []int32{}, Members: len(v.Kafka.Groups().GroupMembers(id)), PartitionsLeft: left, TopicID: idOf(t),
 	}
-	out := resetPreview{Rows: []resetRow{}, Skipped: []int32{}, Members: len(v.Kafka.Groups().GroupMembers(id)), PartitionsLeft: left}
-	for i := from; i < to; i++ {
+	for _, i := range numbers {
 		row := resetRow{Partition: i, Current: committed[i]}
 		if target.Check(row.Current) != nil {
 			out.Skipped = append(out.Skipped, i)
@@ -102,6 +96,23 @@ func (v *view) previewReset(p *parameters) (any, error) {
 		out.Rows = append(out.Rows, row)
 	}
 	return out, nil
+}
+
+// committedIn returns a group's offsets in a topic, or a share group's start offsets.
+func (v *view) committedIn(ctx context.Context, group string, t *cluster.Topic) map[int32]*int64 {
+	committed := map[int32]*int64{}
+	v.Kafka.Groups().GroupStore().EachOffset(group, func(topic model.TopicID, number int32, offset int64) {
+		if topic == t.ID {
+			committed[number] = &offset
+		}
+	})
+	queues, _ := v.Kafka.Queues(ctx, []string{group}, census.LagsMax)
+	for _, q := range queues {
+		if q.Topic == t.Name && census.Measured(&q) {
+			committed[q.Partition] = &q.Start
+		}
+	}
+	return committed
 }
 
 // locate asks the partition's leader for its offsets, and fills in the row's new offset and lag.
@@ -124,18 +135,21 @@ type newOffsets struct {
 	Group   string // escaped
 	Topic   string
 	Offsets map[int32]int64
+	Current map[int32]*int64 // What the preview has shown, if there was one.
 }
 
 func resetOffsets(v *view, r *request) (any, error) {
 	wish, err := wanted[struct {
-		ID      string          `json:"id"`
-		Topic   string          `json:"topic"`
-		Offsets map[int32]int64 `json:"offsets"`
+		ID      string           `json:"id"`
+		Topic   string           `json:"topic"`
+		TopicID string           `json:"topic_id"`
+		Offsets map[int32]int64  `json:"offsets"`
+		Current map[int32]*int64 `json:"current"`
 	}](r.body)
 	if err != nil {
 		return nil, err
 	}
-	t, err := v.resetTopic(r.caller, wish.Topic)
+	t, err := v.resetTopic(r.caller, wish.Topic, wish.TopicID)
 	if err != nil {
 		return nil, err
 	}
@@ -151,7 +165,7 @@ func resetOffsets(v *view, r *request) (any, error) {
 	if v.Clustered() && v.ControllerID() != cluster.NoLeader {
 		coordinator = v.ControllerID()
 	}
-	return v.route(r.Context(), coordinator, routedChange{By: authorOf(r), Reset: &newOffsets{wish.ID, t.Name, wish.Offsets}})
+	return v.route(r.Context(), coordinator, routedChange{By: authorOf(r), Reset: &newOffsets{wish.ID, t.Name, wish.Offsets, wish.Current}})
 }
 
 // commitHere commits offsets from outside the group, as an admin client does. The coordinator allows that only while the group
@@ -162,6 +176,12 @@ func (v *view) commitHere(ctx context.Context, by author, n *newOffsets) error {
 		return err
 	}
 	group, session := escape.ParseID(n.Group), by.session(v.Access)
+	if n.Current != nil {
+		if err := v.checkUnchanged(ctx, group, t, n.Current); err != nil {
+			return err
+		}
+	}
+
 	req := resetRequest(group, t, n.Offsets, v.Kafka.Groups().GroupStore().IsShareGroup(group))
 	var detail []string
 	for _, number := range slices.Sorted(maps.Keys(n.Offsets)) {
@@ -175,7 +195,7 @@ func (v *view) commitHere(ctx context.Context, by author, n *newOffsets) error {
 	switch code, answered := resetCode(response); {
 	case !answered:
 		audit(" (not confirmed)")
-		return fmt.Errorf("the broker did not answer: %v", err)
+		return unknownOutcome(err)
 	case code == kerr.UnknownMemberID.Code || code == kerr.NonEmptyGroup.Code:
 		return refusef(http.StatusConflict, "group %q has members, which would overwrite the offsets: stop them first", group)
 	case code != 0:
@@ -186,6 +206,32 @@ func (v *view) commitHere(ctx context.Context, by author, n *newOffsets) error {
 	}
 	audit("")
 	return nil
+}
+
+// checkUnchanged refuses a reset whose preview is outdated. A commit would also bring a deleted group back.
+func (v *view) checkUnchanged(ctx context.Context, group string, t *cluster.Topic, shown map[int32]*int64) error {
+	groups := v.Kafka.Groups()
+	if _, isEmpty := groups.GroupStore().EmptySummary(group); !isEmpty && len(groups.GroupMembers(group)) == 0 {
+		return refusef(http.StatusConflict, "group %q does not exist any more, so nothing was reset", group)
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, previewTimeout)
+	defer cancel()
+	committed := v.committedIn(ctx, group, t)
+	for _, number := range slices.Sorted(maps.Keys(shown)) {
+		if then, now := offsetText(shown[number]), offsetText(committed[number]); then != now {
+			return refusef(http.StatusConflict, "the offset in partition %d has changed from %s to %s, so nothing was reset: preview again",
+				number, then, now)
+		}
+	}
+	return nil
+}
+
+func offsetText(offset *int64) string {
+	if offset == nil {
+		return "none"
+	}
+	return fmt.Sprint(*offset)
 }
 
 func resetRequest(group string, t *cluster.Topic, offsets map[int32]int64, share bool) kmsg.Request {

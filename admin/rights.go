@@ -145,7 +145,9 @@ type sessionInfo struct {
 	CreateTopics    bool   `json:"create_topics"`
 	Write           bool   `json:"write"` // millrace.admin.write
 	MQTT            bool   `json:"mqtt"`
-	Mirror          bool   `json:"mirror"` // Whether a mirror was started.
+	Mirror          bool   `json:"mirror"`       // Whether a mirror was started.
+	Restricted      bool   `json:"restricted"`   // ACLs may hide topics and groups from the user.
+	Disconnected    bool   `json:"disconnected"` // This node has lost the cluster, so its view may be out of date.
 }
 
 func (v *view) session(p *parameters) (any, error) {
@@ -159,6 +161,8 @@ func (v *view) session(p *parameters) (any, error) {
 		Write:           v.Config.AdminWrite,
 		MQTT:            v.usesMQTT(),
 		Mirror:          v.Image().Mirror != nil,
+		Restricted:      p.session.Restricted(),
+		Disconnected:    v.Disconnected() != nil,
 	}
 	if p.session != nil {
 		out.User = p.session.User()

@@ -43,6 +43,7 @@ type TrafficRow struct {
 	ProducedRate *float64 `json:"produced_bytes_per_second"`
 	StoredRate   *float64 `json:"stored_bytes_per_second"`
 	FetchedRate  *float64 `json:"fetched_bytes_per_second"`
+	Throttled    bool     `json:"throttled,omitempty"` // A quota holds back one of the row's clients.
 }
 
 // Traffic is the response of /api/traffic.
@@ -68,7 +69,7 @@ func (s trafficSums) add(key TrafficKey, r *TrafficRow) {
 	}
 	o := s[key]
 	s[key] = TrafficRow{key, o.Produced + r.Produced, o.Stored + r.Stored, o.Fetched + r.Fetched,
-		plus(o.ProducedRate, r.ProducedRate), plus(o.StoredRate, r.StoredRate), plus(o.FetchedRate, r.FetchedRate)}
+		plus(o.ProducedRate, r.ProducedRate), plus(o.StoredRate, r.StoredRate), plus(o.FetchedRate, r.FetchedRate), o.Throttled || r.Throttled}
 }
 
 func busierFirst(a, b *TrafficRow) int {
@@ -92,6 +93,7 @@ func (v *view) ownTraffic(q trafficQuery) []TrafficRow {
 				Produced: f.Total.Produced, ProducedRate: traffic.rate(f.Recent.Produced),
 				Stored: f.Total.Stored, StoredRate: traffic.rate(f.Recent.Stored),
 				Fetched: f.Total.Fetched, FetchedRate: traffic.rate(f.Recent.Fetched),
+				Throttled: traffic.throttled(&c),
 			})
 		}
 	}

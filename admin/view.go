@@ -245,7 +245,7 @@ func (v *view) topicRows() []TopicRow {
 			for _, led := range leaders {
 				sum.add(led[t.Name])
 			}
-			row := TopicRow{Name: t.Name, ID: base64.RawURLEncoding.EncodeToString(t.ID[:]), Partitions: len(t.Partitions),
+			row := TopicRow{Name: t.Name, ID: idOf(t), Partitions: len(t.Partitions),
 				Bytes: sum.Bytes, Offsets: sum.Offsets, Unknown: max(len(t.Partitions)-sum.Partitions, 0), sum: sum}
 			row.ReplicationFactor, row.CleanupPolicy = replicationFactor(t), cleanupPolicy(v.Settings().Topic(t.Configs))
 			row.Condition, row.InCondition = census.WorstCondition(t, image.MinISR(t), corruption)
@@ -319,13 +319,24 @@ func (v *view) topicNamed(name string) (*cluster.Topic, error) {
 	return t, nil
 }
 
+// topicShown is topicNamed for a caller that may give the id of the topic that it has seen.
+func (v *view) topicShown(name, id string) (*cluster.Topic, error) {
+	t, err := v.topicNamed(name)
+	if err == nil && id != "" && id != idOf(t) {
+		return nil, refusef(http.StatusConflict, "topic %q was deleted and created again, so what was shown of it is gone", name)
+	}
+	return t, err
+}
+
+func idOf(t *cluster.Topic) string { return base64.RawURLEncoding.EncodeToString(t.ID[:]) }
+
 func (v *view) topic(p *parameters) (any, error) {
 	t, err := v.topicNamed(p.text("name"))
 	if err != nil {
 		return nil, err
 	}
 	out := topicDetail{TopicRow: TopicRow{Name: t.Name, Partitions: len(t.Partitions)}, Created: t.Created, Configs: [][2]string{}}
-	out.ID = base64.RawURLEncoding.EncodeToString(t.ID[:]) // The cached rows lack a topic that has just been created.
+	out.ID = idOf(t) // The cached rows lack a topic that has just been created.
 	for _, row := range v.topicRows() {
 		if row.ID == out.ID {
 			out.TopicRow = row

@@ -115,6 +115,32 @@ type Partitions struct {
 	All                       ConditionCounts
 	Troubled                  []TroubledTopic // the first troubledMax by name
 	Leaders, Replicas, InSync map[int32]int   // by node id
+	IfLost                    map[int32]Loss  // by node id
+}
+
+// Loss counts the partitions that would stop serving if one more node failed.
+type Loss struct {
+	Offline     int `json:"offline"`
+	UnderMinISR int `json:"under_min_isr"`
+}
+
+// addLoss counts a partition for each node whose failure would make its condition worse.
+func (c *Partitions) addLoss(p *cluster.Partition, minISR cluster.MinISR) {
+	if p.Leader == cluster.NoLeader {
+		return
+	}
+	for _, id := range p.ISR {
+		loss := c.IfLost[id]
+		switch len(p.ISR) {
+		case 1:
+			loss.Offline++
+		case min(minISR.Of(p), p.ReplicationFactor()):
+			loss.UnderMinISR++
+		default:
+			return
+		}
+		c.IfLost[id] = loss
+	}
 }
 
 // TroubledTopic is a topic with partitions that are not healthy.
@@ -126,6 +152,7 @@ type TroubledTopic struct {
 // Take counts the partitions of all topics.
 func Take(image *cluster.Image, corruption Corruption) *Partitions {
 	c := &Partitions{Troubled: []TroubledTopic{}, Leaders: map[int32]int{}, Replicas: map[int32]int{}, InSync: map[int32]int{}}
+	c.IfLost = map[int32]Loss{}
 	racks := placement.RacksOf(image)
 	var misplaced []TroubledTopic // Topics that only lack racks come last, so that they hide no outage.
 	for t := range image.Topics {
@@ -141,6 +168,7 @@ func Take(image *cluster.Image, corruption Corruption) *Partitions {
 				counts.TooFewRacks++
 				c.All.TooFewRacks++
 			}
+			c.addLoss(p, minISR)
 			c.Leaders[p.Leader]++
 			for _, id := range p.Replicas {
 				c.Replicas[id]++

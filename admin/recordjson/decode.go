@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"unicode/utf8"
 
 	"millrace/admin/schemas"
+	"millrace/admin/search"
 	"millrace/admin/serdes"
 )
 
@@ -65,12 +67,19 @@ func (p Part) JSON() json.RawMessage {
 	return nil
 }
 
-// JSONOr returns what comparisons apply to: the decoded part, or else the stored bytes.
-func (p Part) JSONOr(raw []byte) []byte {
-	if decoded := p.JSON(); decoded != nil {
-		return decoded
+// Match reports whether a search selects the record whose value is p, stored as raw. hasText says whether the rest of the record has the
+// search's text. unread is set for a record that is left out although the search could not read its value.
+func (p Part) Match(q *search.Query, raw []byte, hasText bool) (matches, unread bool) {
+	value, decoded := []byte(p.JSON()), true
+	if value == nil {
+		value, decoded = raw, false
 	}
-	return raw
+
+	if !hasText && !q.In(raw) && !q.In(p.Text()) {
+		return false, !decoded && (schemas.Framed(raw) || !utf8.Valid(raw))
+	}
+	holds, readable := q.Holds(value)
+	return holds, !readable && raw != nil
 }
 
 // Failure returns why the part is not decoded although it should be, or nil.

@@ -11,7 +11,9 @@ type Query struct {
 	spansJSON  bool           // The text has punctuation of JSON, around which a record may have other white space.
 	where      [][]comparison // Alternatives, each of which holds if all its comparisons do.
 
-	folded, normal []byte // Buffers for the bytes being searched.
+	// Buffers for the bytes being searched.
+	folded, normal []byte
+	unescaped      [layersMax][]byte
 }
 
 // New returns the query for a text and for comparisons such as .city == "Oslo". Either may be empty. An error is about where.
@@ -22,7 +24,7 @@ func New(text, where string, ignoreCase bool) (q *Query, err error) {
 	return q, err
 }
 
-// jsonStart returns b from its first token on.
-func jsonStart(b []byte) []byte {
-	return bytes.TrimLeft(bytes.TrimPrefix(b, []byte("\ufeff")), jsonSpace)
+// trimJSON removes what libraries write around JSON: a byte order mark, white space, and the zero that ends a string of C.
+func trimJSON(b []byte) []byte {
+	return bytes.TrimRight(bytes.TrimLeft(bytes.TrimPrefix(b, []byte("\ufeff")), jsonSpace), jsonSpace+"\x00")
 }

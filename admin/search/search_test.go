@@ -2,6 +2,7 @@ package search
 
 import (
 	"fmt"
+	"strconv"
 	"strings"
 	"testing"
 )
@@ -65,7 +66,7 @@ func TestComparisons(t *testing.T) {
 	for where, want := range map[string]bool{
 		`.city == "Oslo"`: true, `.city=='Oslo'`: true, `.city = “Oslo”`: true, `.city == "oslo"`: false, `.city != "Oslo"`: false,
 		`.name == "Müller"`: true, `.name == "M\u00fcller"`: true, `.straße == "x"`: true, `.day >= "2026-01"`: true,
-		`.total == 12.5`: true, `.total > 1e1`: true, `.total <= 12.5`: true, `.total < 12.5`: false, `.total == "12.50"`: false,
+		`.total == 12.5`: true, `.total > 1e1`: true, `.total <= 12.5`: true, `.total < 12.5`: false, `.total == "12.50"`: true,
 		`.id == 9007199254740993`: true, `.id == 9007199254740992`: false, `.id > 9007199254740992`: true,
 		`.paid == true`: true, `.paid == FALSE`: false, `.note == null`: true, `.missing.deeper == null`: true, `.items != null`: true,
 		`.missing < 5`: false, `.missing != 5`: true, `.city > 5`: false, `.twice == 2`: true, `. != null`: true,
@@ -73,25 +74,58 @@ func TestComparisons(t *testing.T) {
 		`.items[1].sku == "b"`: true, `.items[0].sku == "b"`: false, `.items[].n > 2`: true, `.items[].n > 3`: false, `.items[2] == null`: true,
 		`.paid == true and .total > 20`: false, `.paid == true OR .total > 20 && .city == "x"`: true, `.total > 20 || .id < 0`: false,
 	} {
-		if got := mustQuery(t, "", where, false).Holds([]byte(record)); got != want {
+		if got, _ := mustQuery(t, "", where, false).Holds([]byte(record)); got != want {
 			t.Errorf("%s is %v", where, got)
 		}
 	}
-	if !mustQuery(t, "", `.name == "MÜLLER"`, true).Holds([]byte(record)) {
+	if got, _ := mustQuery(t, "", `.name == "MÜLLER"`, true).Holds([]byte(record)); !got {
 		t.Error("letter case is not ignored")
 	}
 }
 
-func TestOnlyJSONIsCompared(t *testing.T) {
-	q := mustQuery(t, "", `.a != 1`, false)
-	for _, value := range []string{"", "text", `{"a":2`, `{"a":2} x`, "\x00\xff", strings.Repeat("[", 4<<20)} {
-		if q.Holds([]byte(value)) {
-			t.Errorf("%.20q matches", value)
+func TestTextIsFoundBehindAPrefixAndWithinStrings(t *testing.T) {
+	const plain = `{"name": "M\u00fcller", "city": "Oslo"}`
+	once := `{"body":` + strconv.Quote(plain) + `}`
+	for _, record := range []string{
+		`12:00 INFO ` + plain, "\x00\x00\x00\x00\x07" + plain, `<13>a 5" disk: ` + plain, `[main] ` + plain,
+		once, strconv.Quote(plain), `WARN ` + once, `{"log":` + strconv.Quote("INFO "+once) + `}`,
+	} {
+		for text, want := range map[string]bool{"Müller": true, `"city":"Oslo"`: true, `"name" : "Müller"`: true, "Muller": false, "Os lo": false} {
+			if got := mustQuery(t, text, "", false).In([]byte(record)); got != want {
+				t.Errorf("%q in %q: found %v", text, record, got)
+			}
 		}
 	}
-	if !mustQuery(t, "", ". > 5", false).Holds([]byte("7")) || !mustQuery(t, "", " ", false).Holds([]byte("text")) {
-		t.Error("a number is not compared, or a value fails without a comparison")
+}
+
+func TestComparisonsReadWhatLibrariesWrite(t *testing.T) {
+	const record = `{"ratio": NaN, "low": -Infinity, "high": Infinity, "says": "NaN` + "\t\n" + `", "cents": "1000", "price": "9.90",
+		"id": "9007199254740993", "zip": "007", "version": "1.10", "body": "{\"city\": \"Troms\\u00f8\"}", "last": 1}` + "\n\x00"
+	for where, want := range map[string]bool{
+		`.last == 1`: true, `.ratio == "NaN"`: true, `.high == "Infinity"`: true,
+		`.ratio < 5`: false, `.ratio >= 5`: false, `.ratio != 5`: true, `.low < 0`: true, `.high > 1e300`: true,
+		`.says == "NaN\t\n"`: true, `.body.city == "Tromsø"`: true, `.says.city == null`: true,
+		`.cents > 500`: true, `.cents > "500"`: true, `.cents == 1000`: true, `.cents == "1000"`: true, `.price < 10`: true,
+		`.id == 9007199254740993`: true, `.id == 9007199254740992`: false, `.zip == 7`: false, `.version == "1.1"`: false,
+	} {
+		if got, readable := mustQuery(t, "", where, false).Holds([]byte(record)); got != want || !readable {
+			t.Errorf("%s is %v, and the record readable: %v", where, got, readable)
+		}
 	}
+}
+
+func TestOnlyJSONIsCompared(t *testing.T) {
+	f := func(where, value string, want bool) {
+		t.Helper()
+		if holds, readable := mustQuery(t, "", where, false).Holds([]byte(value)); holds != want || readable != want {
+			t.Errorf("%q on %.20q is %v, and the value readable: %v", where, value, holds, readable)
+		}
+	}
+	for _, value := range []string{"", "text", `{"a":2`, `{"a":2} x`, `{"a":NaNa}`, "\x00\xff", strings.Repeat("[", 4<<20)} {
+		f(".a != 1", value, false)
+	}
+	f(". > 5", "7", true)
+	f(" ", "text", true)
 }
 
 func TestFaultyComparisonsAreExplained(t *testing.T) {

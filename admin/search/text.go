@@ -11,11 +11,15 @@ import (
 )
 
 // JSON has many spellings of one value: Python writes ü as \u00fc, and the page indents what is stored on one line. So a text is
-// searched in the stored bytes and in their normal form, which has no escapes, and no white space between tokens.
+// searched in the stored bytes and in their normal form, which has no escapes, and no white space between tokens. JSON
+// may follow a prefix, as in a log line, or be within a string of other JSON, which escapes it once more.
 
 const (
 	jsonSpace       = " \t\r\n"
 	jsonPunctuation = "{}[],:"
+
+	// layersMax limits the escapings that are undone, each of which takes a pass over the bytes.
+	layersMax = 8
 )
 
 // setText lists the spellings of a text. A piece of JSON may begin inside or outside a string, so both are tried.
@@ -104,18 +108,62 @@ func codeUnit(b []byte) (_ rune, ok bool) {
 }
 
 // In reports whether a key, a value or a part of a header contains the text. Everything contains the empty text.
-func (q *Query) In(b []byte) bool {
-	if len(q.spellings) == 0 || q.contains(b) {
+func (q *Query) In(b []byte) bool { return len(q.spellings) == 0 || q.inLayer(b, 0) }
+
+// inLayer searches bytes from which the given number of escapings has been undone.
+func (q *Query) inLayer(b []byte, layer int) bool {
+	if q.contains(b) {
 		return true
 	}
 
-	start := jsonStart(b)
-	isJSON := len(start) > 0 && strings.IndexByte(`{["`, start[0]) >= 0
-	if !isJSON || (!q.spansJSON && bytes.IndexByte(start, '\\') < 0) {
+	escaped := bytes.IndexByte(b, '\\') >= 0
+	if escaped || q.spansJSON {
+		q.normal = appendNormal(q.normal[:0], afterPrefix(b), false)
+		if q.contains(q.normal) {
+			return true
+		}
+	}
+	if !escaped || layer == layersMax {
 		return false
 	}
-	q.normal = appendNormal(q.normal[:0], start, false)
-	return q.contains(q.normal)
+
+	// A prefix may have quotes of its own, so every piece between two quotes is taken for a string.
+	for len(b) > 0 {
+		piece, size := appendString(q.unescaped[layer][:0], b)
+		q.unescaped[layer] = piece
+		if len(piece) < size && q.inLayer(piece, layer+1) {
+			return true
+		}
+		b = b[min(size+1, len(b)):]
+	}
+	return false
+}
+
+// afterPrefix returns b from where its JSON seems to begin, or nil.
+func afterPrefix(b []byte) []byte {
+	b = trimJSON(b)
+	if len(b) > 0 && (b[0] == '[' || b[0] == '"') {
+		return b
+	}
+	if at := bytes.IndexByte(b, '{'); at >= 0 {
+		return b[at:]
+	}
+	return nil
+}
+
+// appendString appends src without its escapes, up to the first quote that is not escaped. size is how much of src that is.
+func appendString(dst, src []byte) (_ []byte, size int) {
+	for size < len(src) && src[size] != '"' {
+		if src[size] != '\\' {
+			dst = append(dst, src[size])
+			size++
+			continue
+		}
+		r, n := unescape(src[size:])
+		dst = utf8.AppendRune(dst, r)
+		size += n
+	}
+	return dst, size
 }
 
 func (q *Query) contains(b []byte) bool {

@@ -42,8 +42,9 @@ type consumeFlags struct {
 	provisional bool // See offsetQuery.
 
 	// These are set by bounds.
-	topicID  kadm.TopicID
-	heldBack []topicPartition // Their last stable offset is below their end.
+	topicID        kadm.TopicID
+	partitionCount int
+	heldBack       []topicPartition // Their last stable offset is below their end.
 }
 
 const consumeHelp = `Print the records of a topic from any broker that speaks the Kafka protocol, up to its end offsets when the command
@@ -74,7 +75,7 @@ on a terminal. string turns decoding off.
 
 --search finds a text in keys, values and headers, also where JSON spells it with escapes or other spaces. --where compares fields
 of a JSON or decoded value as jq writes them, with ==, !=, <, <=, > and >=, joined by "and" and "or": .items[0].price > 10, or
-.tags[] == "new" for any element. --count then counts the matches.
+.tags[] == "new" for any element. --count then counts the matches. Standard error says how many records could not be read.
 
 --from says where to begin in each partition:
   start             the oldest record (the default); also earliest, beginning
@@ -304,7 +305,7 @@ func newConsumption(a *base.App, topic string, client *kgo.Client, f *consumeFla
 	c.decoder.usesKeys = f.format == "json" || f.keySeparator != "" || f.search.text != ""
 	c.write = c.writeLine(f.keySeparator, a.OutTerminal)
 	if f.format == "json" {
-		c.write = c.writeJSON(a.OutTerminal)
+		c.write = c.writeJSON(f, a.OutTerminal)
 	}
 	return c
 }
@@ -322,6 +323,7 @@ func printRecords(ctx context.Context, a *base.App, c *consumption, f *consumeFl
 		err = flushErr
 	}
 	c.progress.Finish(a.Terminal && !a.OutTerminal && !f.quiet)
+	c.unread.report(a.Err)
 
 	counted := f.count > 0 && c.left == 0
 	if err == nil && !f.follow && !counted {
@@ -341,6 +343,7 @@ func (f *consumeFlags) bounds(ctx context.Context, adm *remote.Session, topic st
 		return nil, nil, remote.Explain(topic, d.Err)
 	}
 	f.topicID = d.ID
+	f.partitionCount = len(d.Partitions)
 	for _, p := range f.partitions {
 		if _, ok := d.Partitions[p]; !ok {
 			return nil, nil, fmt.Errorf("topic %s has no partition %d: it has %s, numbered from 0",
@@ -422,6 +425,7 @@ type consumption struct {
 	write     func(decodedRecord) error
 	decoder   *recordDecoder
 	query     *search.Query // nil if all records are printed
+	unread    unreadRecords
 	progress  *base.Progress
 
 	warnings io.Writer
@@ -596,10 +600,10 @@ func (c *consumption) writeLine(separator string, terminal bool) func(decodedRec
 	}
 }
 
-func (c *consumption) writeJSON(terminal bool) func(decodedRecord) error {
+func (c *consumption) writeJSON(f *consumeFlags, terminal bool) func(decodedRecord) error {
 	encoder := recordjson.NewEncoder(c.out)
 	if terminal {
 		encoder = recordjson.NewEncoder(escape.JSON(c.out))
 	}
-	return func(r decodedRecord) error { return encoder.Encode(r.json()) }
+	return func(r decodedRecord) error { return encoder.Encode(r.json(f.partitionCount)) }
 }

@@ -128,8 +128,9 @@ func (d *recordDecoder) warnOfFailure(r *kgo.Record, part recordjson.Part, how s
 	}
 }
 
-func (r decodedRecord) json() recordjson.Record {
+func (r decodedRecord) json(partitionCount int) recordjson.Record {
 	j := recordjson.New(r.Record)
+	j.TopicPartitions = partitionCount
 	j.DeliveryCount = r.DeliveryCount()
 	j.SetDecoded(r.key, r.value)
 	return j

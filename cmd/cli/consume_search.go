@@ -2,6 +2,7 @@ package cli
 
 import (
 	"fmt"
+	"io"
 	"slices"
 
 	"github.com/spf13/cobra"
@@ -58,6 +59,30 @@ func (c *consumption) selects(r decodedRecord) bool {
 
 	c.decoder.warnOfFailure(r.Record, r.value, "searched")
 	inHeader := func(h kgo.RecordHeader) bool { return q.In([]byte(h.Key)) || q.In(h.Value) }
-	found := q.In(r.Key) || q.In(r.Value) || q.In(r.key.Text()) || q.In(r.value.Text()) || slices.ContainsFunc(r.Headers, inHeader)
-	return found && q.Holds(r.value.JSONOr(r.Value))
+	hasText := q.In(r.Key) || q.In(r.key.Text()) || slices.ContainsFunc(r.Headers, inHeader)
+	matches, unread := r.value.Match(q, r.Value, hasText)
+	if unread || (!matches && r.key.Failure() != nil) {
+		c.unread.add(r.Record)
+	}
+	return matches
+}
+
+// unreadRecords counts the records that a search has left out without being able to read them.
+type unreadRecords struct {
+	count int64
+	first string
+}
+
+func (u *unreadRecords) add(r *kgo.Record) {
+	if u.count == 0 {
+		u.first = fmt.Sprintf("partition %d offset %d", r.Partition, r.Offset)
+	}
+	u.count++
+}
+
+func (u *unreadRecords) report(w io.Writer) {
+	if u.count > 0 {
+		fmt.Fprintf(w, "warning: the search left out %s that it could not read, the first at %s: --where needs JSON, "+
+			"and binary values need --schema-registry or --value-format\n", base.Count(u.count, "record"), u.first)
+	}
 }

@@ -24,10 +24,11 @@ type look struct {
 	Cursor             string
 	End                bool
 	Scanned, Remaining int64
+	Undecoded          int64
 	Unavailable        []struct{ Partition int32 }
 }
 
-// browse follows the cursor to the end. It returns the truncated values and the last response.
+// browse follows the cursor to the end. It returns the truncated values, and the last response with the counts of all.
 func browse(t *testing.T, b *bt.Broker, topic bt.Topic, cursor string, parameters ...string) (values []string, last look, looks int) {
 	t.Helper()
 	for ; !last.End; cursor = last.Cursor {
@@ -35,8 +36,11 @@ func browse(t *testing.T, b *bt.Broker, topic bt.Topic, cursor string, parameter
 		if looks > 2000 {
 			t.Fatalf("%v makes no progress: %+v", parameters, last)
 		}
+		before := last
 		last = look{}
 		b.AdminJSON(t, "topic/records", &last, append([]string{"topic", topic.Name, "cursor", cursor}, parameters...)...)
+		last.Scanned += before.Scanned
+		last.Undecoded += before.Undecoded
 		for _, r := range last.Records {
 			values = append(values, fmt.Sprintf("%.20s", r.Value.Text))
 		}
@@ -84,6 +88,12 @@ func checkBrowsing(t *testing.T, asked *bt.Broker, topic bt.Topic, leader func(p
 	wantBrowsed(t, asked, topic, nil, "search", "V29")
 	wantBrowsed(t, asked, topic, append([]string{"v29."}, all[290:300]...), "order", "oldest", "search", "V29", "ignore_case", "true")
 	wantBrowsed(t, asked, topic, nil, "tombstones", "true")
+	for _, order := range []string{"oldest", "newest"} {
+		for _, search := range []string{"v", "7."} {
+			_, counts, _ := browse(t, asked, topic, "", "order", order, "limit", "3", "search", search)
+			bt.Want(t, order+": the records searched for "+search, counts.Scanned, int64(len(all)))
+		}
+	}
 
 	old, tail, _ := browse(t, asked, topic, "", "order", "tail")
 	for p := range int32(3) {
@@ -115,14 +125,58 @@ func TestBrowse(t *testing.T) {
 	added, _, _ := browse(t, b, topic, tail.Cursor, "order", "tail")
 	bt.Want(t, "the tail of a new partition", fmt.Sprint(added), "[a b c]")
 	wantBrowsed(t, b, topic, []string{"b", "a"}, "partitions", "3", "offset", "1")
+	both, _, _ := browse(t, b, topic, "", "partitions", "3, 0", "search", "new")
+	bt.Want(t, "a list of partitions", fmt.Sprint(both), "[new0]")
 	wantPost(t, b, "/api/records/delete", `{"name":"`+topic.Name+`","partition":3,"before":2}`, 200, "")
 	wantBrowsed(t, b, topic, []string{"c"}, "partitions", "3-3", "offset", "1", "order", "oldest")
 
 	for query, want := range map[string]string{"cursor=" + tail.Cursor: "400 .*cursor",
 		"cursor=!": "400 .*cursor", "partitions=2-1": "400 .*FIRST-LAST",
 		"partitions=-1": "400 .*FIRST-LAST", "partitions=4": "404 .*0 to 3",
-		"order=tail&time=1": "400 .*give one", "order=up": "400 .*newest", "limit=501": "400 .*500"} {
+		"topic_id=other": "409 .*created again", "order=tail&time=1": "400 .*give one", "order=up": "400 .*newest", "limit=501": "400 .*500"} {
 		wantGet(t, b, "/api/topic/records?topic="+topic.Name+"&"+query, want)
+	}
+}
+
+func TestBrowseFromATimeFindsRecordsOutOfOrder(t *testing.T) {
+	b := startWithPage(t, nil)
+	random := rand.New(rand.NewPCG(3, 4))
+	for _, count := range []int32{36, 3000} { // The second is longer than what the first leg reads.
+		topic, c := b.NewTopic(t, 2, map[string]string{"retention.ms": "-1"}), bt.Dial(t, b.Addr)
+		want := map[string][]string{}
+		for p := range int32(2) {
+			var records []bt.Record
+			for i := range count {
+				r := bt.Record{Value: fmt.Append(nil, p, "-", i), Timestamp: 1000 + random.Int64N(9), OffsetDelta: i}
+				records = append(records, r)
+				if r.Timestamp <= 1004 {
+					want["newest"] = append(want["newest"], string(r.Value))
+				}
+				if r.Timestamp >= 1004 {
+					want["oldest"] = append(want["oldest"], string(r.Value))
+				}
+			}
+			c.MustProduce(topic, p, bt.NewBatch(records...))
+		}
+
+		for order, values := range want {
+			got, counts, _ := browse(t, b, topic, "", "order", order, "time", "1004", "limit", fmt.Sprint(count/7))
+			if !slices.Equal(slices.Sorted(slices.Values(got)), slices.Sorted(slices.Values(values))) || counts.Scanned != int64(len(values)) {
+				t.Errorf("%s: %d records of %d scanned, want %d", order, len(got), counts.Scanned, len(values))
+			}
+		}
+	}
+}
+
+func TestSearchCountsWhatItCannotRead(t *testing.T) {
+	b := startWithPage(t, nil)
+	topic, c := b.NewTopic(t, 2, nil), bt.Dial(t, b.Addr)
+	for p := range int32(2) {
+		c.MustProduce(topic, p, bt.BatchOf(slices.Repeat([]string{`{"n": 1, "r": NaN}`, `{"n": 1`, `{"n": 2}`}, 20)...))
+	}
+	for _, order := range []string{"oldest", "newest"} {
+		found, counts, _ := browse(t, b, topic, "", "order", order, "where", ".n == 1", "limit", "3")
+		bt.Want(t, order+": found, searched and unread", fmt.Sprint(len(found), counts.Scanned, counts.Undecoded), "40 120 40")
 	}
 }
 

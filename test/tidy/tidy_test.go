@@ -227,7 +227,7 @@ var rooms = []room{
 	{dir: "admin/schemas", packages: []string{"github.com/twmb/avro", "github.com/bufbuild/protocompile", "google.golang.org/protobuf"}},
 	{dir: "admin/serdes", pure: true},
 	{dir: "admin/search", packages: []string{"github.com/tidwall/gjson"}, pure: true},
-	{dir: "admin/recordjson", may: []string{"admin/schemas/.", "admin/serdes"}, packages: clients},
+	{dir: "admin/recordjson", may: []string{"admin/schemas/.", "admin/search", "admin/serdes"}, packages: clients},
 	{dir: "mirror/verify", packages: clients}, // shares no code with the mirror that it checks
 	{dir: "cmd/cli/base", may: []string{"cmd/owner", "meta/config"},
 		packages: append([]string{"github.com/spf13/cobra", "golang.org/x/sys", "golang.org/x/term"}, kmsg...)},
