@@ -56,40 +56,55 @@ const ruleColumns = [
   { title: "From", text: (r) => r.host === "*" ? "any host" : r.host },
 ];
 
-const notEnforced = "This node has no authorizer, so every client may do everything.";
-
 /** @type {(kit: Kit, topic: string) => import("./topic.js").Tab} the ACLs that apply to a topic */
 export function topicRules(kit, topic) {
   const rules = list(kit, "ACLs", ruleColumns, "No ACL applies to this topic.", "");
-  const open = kit.h("p", { class: "soft", hidden: true }, notEnforced);
+  const beyond = kit.h("p", { class: "soft" });
   return {
-    elements: [open, rules.element],
+    elements: [beyond, rules.element],
     async update() {
       const found = await kit.ask("acls", { topic, limit });
       rules.update(found);
-      open.hidden = found.enforced;
+      kit.setText(beyond, beyondRules(found));
     },
   };
 }
 
-/** @type {(kit: Kit, given: URLSearchParams) => object} */
+/** @type {(kit: Kit, user: User, all: {shared_acls: number, super_hidden: boolean}) => string} */
+function rightsText({ whole }, user, { shared_acls, super_hidden }) {
+  if (user.super) return "super user";
+  const own = user.acls === 0 ? "no ACL of its own" : user.acls === 1 ? "1 ACL" : whole(user.acls) + " ACLs";
+  return own + (shared_acls ? `, and ${whole(shared_acls)} for all users` : "") + (super_hidden ? "; super user: not allowed to see" : "");
+}
+
+/** @type {(acls: {enforced: boolean, open_by_default: ?boolean}) => string} what applies beyond the ACLs */
+function beyondRules({ enforced, open_by_default }) {
+  if (!enforced) return "This node has no authorizer, so every client may do everything.";
+  if (open_by_default === null) return "You are not allowed to see super.users and allow.everyone.if.no.acl.found, which can grant more: " +
+    "that needs DESCRIBE_CONFIGS on the cluster.";
+  return open_by_default ? "Every user may also use each resource that no ACL names." : "";
+}
+
+/** @type {(kit: Kit, given: URLSearchParams) => object} all users, or one with the ACLs that apply to it */
 export function accessView(kit, given) {
-  const { h } = kit, filter = filterForm(kit, "access", given, "Filter by user or resource");
-  const users = list(kit, "Users", /** @type {Column<User>[]} */ ([
-    { title: "User", text: (u) => u.name, link: (u) => kit.go("access", { filter: u.name }) },
-    { title: "Password for", text: (u) => u.mechanisms.join(", ") },
-    { title: "Own rights", text: (u) => u.super ? "super user" : u.acls === 1 ? "1 ACL" : kit.whole(u.acls) + " ACLs" },
-  ]), "No user has a password. `millrace user create` adds one.");
-  const rules = list(kit, "ACLs", ruleColumns, "There are no ACLs.");
-  const open = h("p", { class: "soft", hidden: true }, notEnforced);
+  const { h } = kit, user = given.get("user") ?? "", filter = filterForm(kit, "access", given, "Filter by user or resource");
+  const users = list(kit, "Users", /** @type {Column<User & {rights: string}>[]} */ ([
+    { title: "User", text: (u) => u.name, link: (u) => kit.go("access", { user: u.name }) },
+    { title: "Password for", text: (u) => u.mechanisms.join(", ") }, { title: "Rights", text: (u) => u.rights },
+  ]), user ? "This user has no password." : "No user has a password. `millrace user create` adds one.");
+  const rules = list(kit, "ACLs", ruleColumns, user ? "No ACL applies to this user." : "There are no ACLs.", user ? "" : undefined);
+  const beyond = h("p", { class: "soft" });
   return {
-    title: "Users and ACLs",
-    elements: [filter.form, h("h2", {}, "Users"), users.element, h("h2", {}, "ACLs"), open, rules.element],
+    title: user ? "Rights of " + kit.visible(user) : "Users and ACLs",
+    elements: [...user ? [] : [filter.form, h("h2", {}, "Users")], users.element, h("h2", {}, "ACLs"), beyond, rules.element],
     async update() {
-      const [u, a] = await Promise.all(["users", "acls"].map((path) => kit.ask(path, { filter: filter.text(), limit })));
-      users.update(u);
+      const [u, a] = await Promise.all([
+        kit.ask("users", { filter: user || filter.text(), limit }), kit.ask("acls", { user, filter: filter.text(), limit })]);
+      const rows = /** @type {User[]} */ (u.rows).filter((row) => !user || row.name === user)
+        .map((row) => ({ ...row, rights: rightsText(kit, row, u) }));
+      users.update(user ? { total: rows.length, matches: rows.length, rows } : { ...u, rows });
       rules.update(a);
-      open.hidden = a.enforced;
+      kit.setText(beyond, beyondRules(a));
     },
   };
 }

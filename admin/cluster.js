@@ -8,7 +8,7 @@
  *   damaged_ranges: number,
  *   filling?: string[]}} NodeReport
  * @typedef {Lag & {state: string, voter: boolean, peer_address: string, rack: string, leaders: number, replicas: number,
- *   in_sync: number, report: ?NodeReport, findings?: string[], down?: boolean,
+ *   in_sync: number, report: ?NodeReport, findings?: string[], down?: boolean, if_lost: {offline: number, under_min_isr: number},
  *   maintenance?: {ready_to_stop: boolean, dependents: number}}} ClusterNode
  * @typedef {Counts & {name: string}} TroubledTopic
  * @typedef {{disconnected: string, raft_leader: number, raft_term: number, partitions: Counts,
@@ -35,6 +35,7 @@
  * @property {(path: "cluster") => Promise<Cluster>} ask
  * @property {(view: string, parameters: object) => string} go
  * @property {(element: HTMLElement, text: string) => void} setText
+ * @property {(element: HTMLElement, children: (Node | string)[]) => void} setChildren
  * @property {(text: string) => string} visible
  * @property {(n: number) => string} whole
  * @property {(n: number) => string} bytes
@@ -80,6 +81,27 @@ const activities = ({ nodes, self_healing: healing }) => [
 
 /** @type {(cluster: Cluster) => string[]} A line for each problem that needs attention. */
 export const clusterFaults = ({ findings }) => findings.map((f) => f.text.replaceAll("`", '"'));
+
+/** @type {(cluster: Cluster) => string[]} What the failure of one more node would break. Nodes with the same effect share a line. */
+export function nextFailure({ nodes }) {
+  if (nodes.length === 1) return ["This is the only node, so its failure would stop all clients."];
+  const voters = nodes.filter((n) => n.voter), up = nodes.filter((n) => n.state === "up");
+  const spareVoters = up.filter((n) => n.voter).length - Math.floor(voters.length / 2) - 1;
+  if (spareVoters < 0) return []; // The findings say what is broken already.
+
+  /** @param {number} n */
+  const partitions = (n) => `${n} ${n === 1 ? "partition" : "partitions"}`;
+  /** @param {ClusterNode} node */
+  const effect = ({ voter, if_lost }) => voter && spareVoters === 0 ? "the cluster would lose its quorum and stop" : [
+    if_lost.offline && `${partitions(if_lost.offline)} would go offline`,
+    if_lost.under_min_isr && `${partitions(if_lost.under_min_isr)} would refuse acks=all`,
+  ].filter(Boolean).join(", and ");
+  /** @type {Map<string, number[]>} */
+  const ids = new Map();
+  for (const n of up.filter(effect)) ids.set(effect(n), [...ids.get(effect(n)) ?? [], n.node_id]);
+  if (ids.size === 0) return ["Any one node can fail, and every partition that serves now would go on."];
+  return [...ids].map(([text, list]) => `If node ${list.join(" or ")} fails, ${text}.`);
+}
 
 /** @type {(condition: string) => boolean} A reassignment is planned work, so it raises no alarm. */
 export const isFault = (condition) => Boolean(condition) && condition !== "reassigning";
@@ -147,8 +169,8 @@ export function clusterView(kit) {
       const c = await kit.ask("cluster");
       kit.setText(raft, `Raft leader: ${c.raft_leader < 0 ? "none" : "node " + c.raft_leader}, term ${c.raft_term}.` +
         (c.disconnected ? " Leaders and in-sync replicas are as this node last knew them." : ""));
-      faults.replaceChildren(...clusterFaults(c).map((line) => h("p", { class: "bad" }, kit.visible(line))));
-      work.replaceChildren(...activities(c).map((line) => h("p", {}, kit.visible(line))));
+      kit.setChildren(faults, clusterFaults(c).map((line) => h("p", { class: "bad" }, kit.visible(line))));
+      kit.setChildren(work, activities(c).map((line) => h("p", {}, kit.visible(line))));
       conditions.forEach(([key], i) => kit.setText(counts[i], kit.whole(c.partitions[key])));
       nodes.update(c.nodes);
       topics.update(c.troubled_topics);

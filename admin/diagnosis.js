@@ -41,11 +41,15 @@ function nodeColumns(kit) {
   ];
 }
 
+/** @type {(kit: Kit, text: string) => string} drops the backticks of a text that can name a client, whose id must not pass for a command */
+const plain = (kit, text) => kit.h("span", {}, ...kit.withCode(text)).textContent ?? "";
+
 /** @type {(kit: Kit, finding: Finding) => HTMLElement} */
-function findingBox({ h, go, visible, withCode, session }, finding) {
+function findingBox(kit, finding) {
+  const { h, go, visible, withCode, session } = kit;
   const link = session().describe_quotas && quotaLinks[finding.cause];
   return h("div", { class: "bad finding" },
-    h("p", {}, h("strong", {}, visible(finding.text))),
+    h("p", {}, h("strong", {}, plain(kit, finding.text))),
     h("p", {}, ...withCode(finding.advice), ...(link ? [" ", h("a", { href: go("quotas", {}) }, link)] : [])),
     ...(finding.commands ?? []).map((command) => h("pre", {}, visible(command))));
 }
@@ -70,16 +74,15 @@ export function diagnosisView(kit, given) {
   const options = [...lengths].sort((a, b) => Number(a) - Number(b))
     .map((seconds) => h("option", { value: seconds, selected: seconds === chosen }, seconds + " seconds"));
   const length = /** @type {HTMLSelectElement} */ (h("select", {}, ...options));
-  const button = /** @type {HTMLButtonElement} */ (h("button", { type: "button", onclick: watch }, "Watch again"));
+  const button = h("button", { type: "button", onclick: watch }, "Watch again");
   const status = h("p", { role: "status" });
 
   /** @param {Report} report */
   function show(report) {
     const findings = report.findings ?? [], notes = report.notes ?? [];
-    // With findings the summary can name a client, whose id must not pass for a command.
-    const summary = findings.length ? [kit.visible(report.summary)] : kit.withCode(report.summary);
+    const summary = findings.length ? [plain(kit, report.summary)] : kit.withCode(report.summary);
     verdict.replaceChildren(
-      h("p", findings.length + notes.length ? {} : { class: "good" }, ...summary),
+      h("p", findings.length + notes.length || !report.produce_time?.length ? {} : { class: "good" }, ...summary),
       ...findings.map((finding) => findingBox(kit, finding)),
       ...notes.map((note) => h("p", {}, ...kit.withCode(note))));
     parts.update(report.produce_time ?? [], "No Produce request was answered.");
@@ -88,19 +91,20 @@ export function diagnosisView(kit, given) {
   }
 
   async function watch() {
+    if (button.ariaDisabled) return;
     const seconds = length.value;
-    button.disabled = true;
+    button.ariaDisabled = "true"; // A disabled button would lose the focus.
     status.className = "soft";
     setText(status, `Watching the cluster for ${seconds} seconds…`);
     try {
       show(await kit.ask("diagnosis", { seconds, sample: "nodes" }));
-      setText(status, `Watched for ${seconds} seconds, until ${kit.time(Date.now()).slice(11, 19)}.`);
+      setText(status, `Watched for ${seconds} seconds, until ${kit.time(Date.now(), false)}.`);
     } catch (e) {
       result.hidden = true;
       status.className = "bad";
-      status.replaceChildren("There is no diagnosis: ", ...kit.withCode(/** @type {Error} */ (e).message));
+      status.replaceChildren("There is no diagnosis. ", ...kit.withCode(/** @type {Error} */ (e).message));
     }
-    button.disabled = false;
+    button.ariaDisabled = null;
   }
 
   return {

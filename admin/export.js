@@ -16,6 +16,19 @@ export const isCut = (c) => Boolean(c.cut || c.decoded?.cut || c.typed?.cut);
 /** @type {(r: Stored) => Content[]} */
 export const contentsOf = (r) => [r.key, r.value, ...r.headers.flatMap((header) => [header.key, header.value])];
 
+/** @type {(kit: Kit, query: Record<string, string>, count: number) => string} says how many records a search could not read */
+export const unreadText = ({ whole }, { search, where }, count) => !count || !(search || where) ? "" :
+  ` ${whole(count)} could not be decoded: ` + (where ? "only JSON can be compared." : "the search saw only the stored bytes.");
+
+/**
+ * Returns the record that a request has found, if it is the one that was listed. After a cut of the log, another has its offset.
+ * @type {(kit: Kit, listed: Stored, found: Stored | undefined) => Stored}
+ */
+export function sameRecord(kit, listed, found) {
+  if (found?.offset === listed.offset && found.leader_epoch === listed.leader_epoch && found.timestamp === listed.timestamp) return found;
+  throw new kit.Refused("The record was deleted meanwhile.");
+}
+
 /** @param {string} text */
 async function copy(text) {
   if (navigator.clipboard) return navigator.clipboard.writeText(text);
@@ -55,22 +68,23 @@ async function askExport(kit, query) {
  * Collects the committed records of a search in its own order, until it ends, reaches a limit, or goOn returns false.
  * heldBack lists the partitions whose newest records an open transaction hides.
  * @type {(kit: Kit, query: Record<string, string>, goOn: (found: number) => boolean) =>
- *   Promise<?{lines: BlobPart[], whole: boolean, heldBack: number[]}>}
+ *   Promise<?{lines: BlobPart[], whole: boolean, heldBack: number[], undecoded: number}>}
  */
 async function collect(kit, query, goOn) {
   const lines = [], encoder = new TextEncoder();
-  let bytes = 0, heldBack = /** @type {number[]} */ ([]);
+  let bytes = 0, undecoded = 0, heldBack = /** @type {number[]} */ ([]);
   for (let cursor = ""; goOn(lines.length);) {
     const look = await askExport(kit, { ...query, cursor, limit: 500, committed: true });
     if (query.order !== "newest" || !cursor) heldBack = look.held_back ?? []; // Only the request for the newest records can tell.
+    undecoded += look.undecoded;
     for (const { exported } of look.records) {
       if (!exported) continue;
       const line = encoder.encode(exported);
       bytes += line.length;
-      if (lines.length === exportRecordsMax || bytes > exportBytesMax) return { lines, whole: false, heldBack };
+      if (lines.length === exportRecordsMax || bytes > exportBytesMax) return { lines, whole: false, heldBack, undecoded };
       lines.push(line);
     }
-    if (look.end) return { lines, whole: !look.partitions_left, heldBack };
+    if (look.end) return { lines, whole: !look.partitions_left, heldBack, undecoded };
     cursor = look.cursor;
   }
   return null;
@@ -80,12 +94,13 @@ async function collect(kit, query, goOn) {
  * The button that saves all matches of a search, oldest first, so that `millrace produce` keeps their order.
  * @param {Kit} kit
  * @param {string} topic
- * @param {() => Record<string, string>} shownQuery
+ * @param {() => ?Record<string, string>} typedQuery shows the search that the form has, and returns it if it can be exported
+ * @returns {{element: HTMLElement, reset: () => void}} reset ends an export, and forgets its outcome
  */
-export function searchExport(kit, topic, shownQuery) {
+export function searchExport(kit, topic, typedQuery) {
   const { h, whole } = kit, limits = `${whole(exportRecordsMax)} records or ${kit.bytes(exportBytesMax)}`;
-  const told = h("span", { id: "exported", class: "soft", role: "status" }, `Up to ${limits}, without aborted ones.`);
-  const button = h("button", { type: "button", onclick }, "Export");
+  const told = h("span", { id: "exported", class: "soft", role: "status" });
+  const button = h("button", { type: "button", class: "once", onclick }, "Export");
   let busy = false, cancelled = false;
 
   /** @param {number} found */
@@ -94,37 +109,46 @@ export function searchExport(kit, topic, shownQuery) {
     return !cancelled && button.isConnected;
   }
 
-  async function run() {
-    const query = shownQuery(), found = await collect(kit, { topic, ...query }, goOn);
+  /** @param {Record<string, string>} query */
+  async function run(query) {
+    const found = await collect(kit, { topic, ...query }, goOn);
     if (!found) return "Nothing was saved.";
     const { lines, heldBack } = found, newestFirst = query.order === "newest";
     const partitions = `${heldBack.length === 1 ? "partition" : "partitions"} ${heldBack.join(", ")}`;
-    const open = heldBack.length === 0 ? "" : ` An open transaction ends the export of ${partitions}.`;
-    if (lines.length === 0) return "There is no record to save." + open;
+    const gaps = (heldBack.length === 0 ? "" : ` An open transaction ends the export of ${partitions}.`) +
+      unreadText(kit, query, found.undecoded);
+    if (lines.length === 0) return "There is no record to save." + gaps;
 
     save(kit, topic + ".jsonl", new Blob(newestFirst ? lines.reverse() : lines));
     const count = `${whole(lines.length)} ${lines.length === 1 ? "record" : "records"}`;
-    return found.whole ? `Saved ${count}.${open}` :
+    return found.whole ? `Saved ${count}.${gaps}` :
       `Saved only the ${newestFirst ? "newest" : "oldest"} ${count}: an export ends at ${limits}, and covers 1,000 partitions. ` +
-      "millrace consume has no limit." + open;
+      "millrace consume has no limit." + gaps;
   }
 
   async function onclick() {
     cancelled = busy;
-    if (busy) return;
+    const query = busy ? null : typedQuery();
+    if (!query) return;
     busy = true;
+    cancelled = false;
     kit.setText(button, "Cancel export");
     kit.say("");
-    kit.setText(told, await run().catch((e) => { kit.say(e.message); return "Nothing was saved."; }));
+    kit.setText(told, await run(query).catch((e) => { kit.say(e.message); return "Nothing was saved."; }));
     kit.setText(button, "Export");
     busy = false;
   }
-  return h("p", { class: "progress" }, button, told);
+
+  function reset() {
+    cancelled = true;
+    kit.setText(told, `Up to ${limits}, without aborted ones.`);
+  }
+  return { element: h("p", { class: "progress" }, button, told), reset };
 }
 
 /**
  * @param {Kit} kit
- * @param {{topic: string}} source the topic and its formats
+ * @param {{topic: string}} source the topic, its id and its formats
  * @param {Stored} record as it is listed
  * @param {() => Promise<Stored>} load returns the record at the greatest length that the broker sends
  */
@@ -151,8 +175,7 @@ export function exportButtons(kit, source, record, load) {
   async function saveRecord() {
     const { partition: partitions, offset } = record;
     const { records: [found] } = await askExport(kit, { ...source, partitions, offset, order: "oldest", limit: 1 });
-    if (found?.offset !== offset || !found.exported) throw new kit.Refused("The record was deleted meanwhile.");
-    save(kit, file + ".json", found.exported);
+    save(kit, file + ".json", sameRecord(kit, record, found).exported ?? "");
   }
 
   /** @type {(title: string, offered: boolean, action: () => Promise<void>) => HTMLElement} */

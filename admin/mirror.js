@@ -51,12 +51,12 @@ export function mirrorView(kit) {
     elements: [faults, about, topics.element, left, notes],
     async update() {
       const state = await kit.ask("mirror", {});
-      faults.replaceChildren(...paragraphs(state.faults.map(line), "bad"));
+      kit.setChildren(faults, paragraphs(state.faults.map(line), "bad"));
       kit.setText(about, kit.visible(summary(kit, state)));
       topics.update([...state.topics].sort((a, b) => b.lag - a.lag).slice(0, shownMax), "");
       kit.setText(left, state.topics.length > shownMax ?
         `Showing the ${shownMax} of ${kit.whole(state.topics.length)} topics with the most lag` : "");
-      notes.replaceChildren(...paragraphs([...state.skipped.map((n) => `Topic ${n.topic} is not mirrored: ${n.text}`),
+      kit.setChildren(notes, paragraphs([...state.skipped.map((n) => `Topic ${n.topic} is not mirrored: ${n.text}`),
         ...state.notes.map(line),
         ...state.undo.map((command) => `To lift a fence on the source: ${command}`)], "soft"));
     },

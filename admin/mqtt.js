@@ -31,7 +31,7 @@ const columns = (kit) => [
   { title: "Node", text: (s) => String(s.node_id) },
   { title: "Address", text: (s) => s.address || "–" },
   { title: "Version", text: (s) => s.version || "–" },
-  { title: "Last seen", text: (s) => s.last_seen ? kit.time(s.last_seen).replace(/\.\d+$/, "") : "–" },
+  { title: "Last seen", text: (s) => s.last_seen ? kit.time(s.last_seen, false) : "–" },
   { title: "Subscriptions", text: subscriptionsText },
   { title: "In flight", number: true, text: (s) => kit.whole(s.inflight) },
   { title: "Queued", number: true, text: (s) => kit.whole(s.queued) },

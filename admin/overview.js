@@ -1,7 +1,7 @@
 // The admin page's overview, which says whether anything is wrong and which groups are worst off, and its view of the node that
 // serves the page. Values become text nodes only.
 
-import { clusterFaults, linesOf } from "./cluster.js";
+import { clusterFaults, linesOf, nextFailure } from "./cluster.js";
 import { percent } from "./diagnosis.js";
 import { transactionFaults } from "./transactions.js";
 
@@ -10,6 +10,7 @@ import { transactionFaults } from "./transactions.js";
  * @typedef {import("./records.js").Kit & {
  *   chart: (title: string, format: (n: number) => string, lines: {column: string, name?: string}[]) => Chart,
  *   points: () => Promise<object[]>, count: (n: number) => string, ago: (from: string, to: string) => string, seesCluster: () => boolean,
+ *   allowed: (n: number) => string,
  *   clusterPoints: () => Promise<object[]>, nodesMissing: () => number[], topicColumns: Column<any>[], groupColumns: Column<any>[]}} Kit
  * @typedef {{directory: string, backend: string, reason?: string, free_bytes: number, total_bytes: number, error?: string,
  *   cordoned?: boolean}} Disk
@@ -36,7 +37,8 @@ function tiles({ h, setText }, names) {
 
 /** @param {Kit} kit */
 export function overviewView(kit) {
-  const { h, chart, whole } = kit, which = h("p", { class: "soft" }), verdict = h("div", { id: "verdict" });
+  const { h, chart } = kit, which = h("p", { class: "soft" }), verdict = h("div", { id: "verdict" });
+  const risks = h("div", { id: "next-failure" });
   const facts = tiles(kit, ["Nodes up", "Topics", "Partitions", "Groups"]);
   const charts = [
     chart("Bytes", (n) => kit.bytes(n) + "/s",
@@ -55,7 +57,7 @@ export function overviewView(kit) {
   const addresses = h("section", { hidden: true }, h("h2", {}, "Addresses for clients"), listeners.element);
   return {
     title: "Overview",
-    elements: [which, verdict, facts.element, addresses, h("h2", {}, "Groups, the worst first"), worst.element,
+    elements: [which, verdict, facts.element, risks, addresses, h("h2", {}, "Groups, the worst first"), worst.element,
       h("h2", {}, "Busiest topics"), busiest.element, traffic],
     async update() {
       const all = kit.seesCluster();
@@ -67,14 +69,15 @@ export function overviewView(kit) {
       const nodes = all ? cluster.nodes : [];
       kit.setText(which, `Cluster ${o.cluster_id}, version ${o.version}`);
       facts.update([all ? `${nodes.filter((n) => n.state === "up").length} of ${nodes.length}` : "",
-        whole(o.topics), whole(o.partitions), whole(o.groups)]);
+        kit.allowed(o.topics), kit.allowed(o.partitions), kit.allowed(o.groups)]);
       listeners.update(o.listeners);
       addresses.hidden = o.listeners.length === 0;
       const faults = !all ? [] : [
         ...clusterFaults(cluster).map((text) => [text, "cluster"]), ...transactionFaults(open).map((text) => [text, "transactions"])];
-      verdict.replaceChildren(...faults.map(([text, view]) =>
+      const healthy = all ? [h("p", { class: "good" }, "All nodes are healthy, and all replicas are in sync.")] : [];
+      kit.setChildren(verdict, faults.length === 0 ? healthy : faults.map(([text, view]) =>
         h("p", { class: "bad" }, kit.visible(text), " ", h("a", { href: kit.go(view, {}) }, "Details"))));
-      if (all && !faults.length) verdict.append(h("p", { class: "good" }, "All nodes are healthy, and all replicas are in sync."));
+      kit.setChildren(risks, (all ? nextFailure(cluster) : []).map((text) => h("p", {}, text)));
       worst.update(groups.rows, "There are no groups to show.");
       busiest.update(topics.rows, "There are no topics to show.");
       const missing = kit.nodesMissing();
@@ -121,7 +124,7 @@ export function nodeView(kit) {
     async update() {
       const [o, points] = await Promise.all([kit.ask("overview"), kit.points()]);
       findings = linesOf(o.health);
-      health.replaceChildren(...findings.map((line) => h("p", { class: "bad" }, kit.visible(line))));
+      kit.setChildren(health, findings.map((line) => h("p", { class: "bad" }, kit.visible(line))));
       facts.update([String(o.node_id), o.version, kit.ago(o.started, o.now), whole(o.connections)]);
       charts.forEach((c) => c.update(points, new Date(o.now).getTime()));
       disks.update(o.disks);

@@ -1,6 +1,7 @@
 // The admin page: views by the part of the address after #, filled from /api/. Values become text nodes only.
 
 import { accessView } from "./access.js";
+import { ageNotice } from "./age.js";
 import { atLeast, clusterView, isFault, topicState } from "./cluster.js";
 import { settingsView } from "./configs.js";
 import { diagnosisView } from "./diagnosis.js";
@@ -11,9 +12,9 @@ import { resetForm } from "./reset.js";
 import { showLogin, showSession } from "./session.js";
 import { newTopicForm, topicView } from "./topic.js";
 import { mirrorView } from "./mirror.js";
-import { trafficView } from "./traffic.js";
+import { throttleColumn, trafficView } from "./traffic.js";
 import { transactionsView } from "./transactions.js";
-import { span, withNumberHint } from "./units.js";
+import { sentence, span, time, withNumberHint } from "./units.js";
 
 const $ = (id) => document.getElementById(id);
 const period = 2000; // ms between looks
@@ -41,6 +42,16 @@ function svg(name, attributes = {}, ...children) {
 
 const setText = (e, text) => { if (e.textContent !== text) e.textContent = text; };
 
+// setChildren leaves unchanged content alone, so that a selection stays. Otherwise the focus goes to the control in the same place.
+function setChildren(e, children) {
+  const next = e.cloneNode();
+  next.append(...children);
+  if (next.isEqualNode(e)) return;
+  const controls = () => [...e.querySelectorAll("a, button")], focused = controls().indexOf(document.activeElement);
+  e.replaceChildren(...next.childNodes);
+  controls()[focused]?.focus({ preventScroll: true });
+}
+
 // visible writes out characters that would be invisible or turn the text around.
 const visible = (s) => s.replace(/[\u0000-\u0008\u000b-\u001f\u007f-\u009f\u061c\u200b-\u200f\u2028-\u202e\u2060-\u2069\ufeff]/g,
   (c) => "\\u" + c.charCodeAt(0).toString(16).padStart(4, "0"));
@@ -49,11 +60,7 @@ const visible = (s) => s.replace(/[\u0000-\u0008\u000b-\u001f\u007f-\u009f\u061c
 const withCode = (text) => visible(text).split(/("(?:[^"\\]|\\.)*"|`[^`]+`)/)
   .map((part, i) => i % 2 && part[0] === "`" ? h("code", {}, part.slice(1, -1)) : part);
 
-// setMessage leaves an unchanged message alone, so that a command in it can be selected and copied.
-function setMessage(e, text) {
-  const next = h("p", {}, ...(text ? withCode(text) : []));
-  if (e.textContent !== next.textContent) e.replaceChildren(...next.childNodes);
-}
+const setMessage = (e, text) => setChildren(e, text ? withCode(text) : []);
 
 // -- Words for values
 
@@ -67,12 +74,6 @@ const count = (n) => scaled(n, ["", " k", " M", " G", " T"]);
 const whole = (n) => String(n).replace(/\B(?=(\d{3})+(?!\d))/g, ",");
 const seconds = (s) => s === 0 ? "0 s" : s < 1 ? scaled(s * 1e6, [" µs", " ms"]) : scaled(s, [" s"]);
 const perSecond = (format) => (n) => n === null || n === undefined ? "–" : format(n) + "/s";
-function time(ms) {
-  const d = new Date(ms);
-  if (isNaN(d)) return ms + " ms";
-  const two = (n, w = 2) => String(n).padStart(w, "0");
-  return `${d.getFullYear()}-${two(d.getMonth() + 1)}-${two(d.getDate())} ${two(d.getHours())}:${two(d.getMinutes())}:${two(d.getSeconds())}.${two(d.getMilliseconds(), 3)}`;
-}
 function ago(from, to) {
   const s = Math.max(0, (new Date(to) - new Date(from)) / 1000);
   return s < 120 ? s.toFixed(0) + " s" : s < 7200 ? (s / 60).toFixed(0) + " min" : s < 172800 ? (s / 3600).toFixed(0) + " h" : (s / 86400).toFixed(0) + " days";
@@ -80,25 +81,33 @@ function ago(from, to) {
 
 // -- Asking the broker
 
-class Refused extends Error {}
-class Forbidden extends Refused {}
-
-const reasonOf = (e) => e instanceof Refused ? e.message : "The broker cannot be reached: " + e.message;
+// A Refused has a sentence for the user, and the HTTP status if the broker has refused.
+class Refused extends Error {
+  constructor(message, status = 0) {
+    super(message);
+    this.status = status;
+  }
+}
 
 // ask answers a look, or with a body asks for a change.
 async function ask(path, parameters = {}, body = undefined) {
   const query = new URLSearchParams(Object.entries(parameters).filter(([, v]) => v !== "" && v !== null && v !== undefined));
   const token = sessionStorage.getItem("token");
+  function lost() {
+    throw new Refused(body ? "No answer came, so the outcome is unknown: the change may have been made. Check before you repeat it." :
+      "The node does not answer.");
+  }
   const answer = await fetch("api/" + path + (query.size ? "?" + query : ""), {
     method: body ? "POST" : "GET", body: body && JSON.stringify(body), signal: AbortSignal.timeout(40000),
     headers: { "X-Requested-With": "fetch", ...(token ? { Authorization: "Bearer " + token } : {}), ...(body ? { "Content-Type": "application/json" } : {}) },
-  });
+  }).catch(lost);
   if (answer.status === 401) $("main").classList.remove("forbidden");
   if (answer.headers.get("WWW-Authenticate") === "Cookie") { view = null; showLogin(kit); throw new Refused(""); }
-  if (answer.status === 401) { askToken(token !== null); throw new Refused("a token is needed"); }
-  const got = await answer.json();
-  if (!answer.ok) throw new (answer.status === 403 ? Forbidden : Refused)(got.error);
-  return got;
+  if (answer.status === 401) { askToken(token !== null); throw new Refused("A token is needed."); }
+  const got = await answer.json().catch(lost); // A proxy answers in its own way if the node does not.
+  if (answer.ok) return got;
+  if (typeof got.error !== "string") lost();
+  throw new Refused(sentence(got.error), answer.status);
 }
 
 // session is the last response of /api/session; it is set before any view updates.
@@ -191,9 +200,9 @@ function changeForm(button, fields, make, done = refresh, after = []) {
       await ask(path, {}, body);
       if (refusal.isConnected) done();
     } catch (e) {
-      refusal.replaceChildren(...withCode(withNumberHint(reasonOf(e))));
+      refusal.replaceChildren(...withCode(withNumberHint(e.message)));
       refusal.hidden = false;
-      if (!refusal.isConnected) say(reasonOf(e));
+      if (!refusal.isConnected) say(e.message);
     }
     busy = false;
   } }, ...fields, h("button", {}, button), ...after, refusal);
@@ -206,13 +215,15 @@ function whyReadOnly(operations, denied) {
   return `To make changes here, this user needs an ACL that allows ${[...new Set(operations)].join(" or ")}.`;
 }
 
-// changesOf takes pairs of an ACL operation and its form. show offers those that are not denied, or says why there are none.
+// changesOf takes pairs of an ACL operation and its form. show offers those that are not denied, and names what the others need.
 function changesOf(...pairs) {
   const forms = h("section", { hidden: true }, h("h2", {}, "Change"), ...pairs.map(([, form]) => form)), why = h("p", { class: "soft" });
   return { element: h("div", {}, forms, why), show(denied = []) {
     for (const [operation, form] of pairs) form.hidden = denied.includes(operation);
-    setText(why, whyReadOnly(pairs.map(([operation]) => operation), denied));
-    forms.hidden = why.textContent !== "";
+    const operations = pairs.map(([operation]) => operation), missing = new Set(operations.filter((o) => denied.includes(o)));
+    const none = whyReadOnly(operations, denied);
+    setText(why, none || (missing.size ? `For further changes, this user needs an ACL that allows ${[...missing].join(" or ")}.` : ""));
+    forms.hidden = none !== "";
   } };
 }
 
@@ -309,14 +320,19 @@ const topicColumns = [
   { title: "State", text: topicState, alarm: (t) => isFault(t.condition), sort: "condition" },
   { title: "Partitions", number: true, text: (t) => whole(t.partitions) },
   { title: "Replicas", number: true, text: (t) => t.replication_factor ? whole(t.replication_factor) : "–" },
-  { title: "Cleanup", text: (t) => t.cleanup_policy === null ? "–" : t.cleanup_policy.replace(",", ", ") || "none" },
+  { title: "Cleanup", text: (t) => t.cleanup_policy === null ? "not allowed to see" : t.cleanup_policy.replace(",", ", ") || "none" },
   { title: "Offsets", number: true, text: (t) => atLeast(t, whole(t.offsets)), sort: "offsets" },
   { title: "Size", number: true, text: (t) => atLeast(t, bytes(t.bytes)), sort: "size" },
   { title: "Records in", number: true, text: (t) => perSecond(count)(t.records_in_per_second), sort: "rate" },
   { title: "Growth", number: true, text: (t) => perSecond(bytes)(t.bytes_growth_per_second) },
 ];
 // groupLag keeps a lag that lacks partitions from looking like a small one.
-const groupLag = (g) => !g.unknown ? whole(g.lag) : g.lag ? "at least " + whole(g.lag) : "unknown";
+function groupLag(g) {
+  if (g.unknown) return g.lag ? "at least " + whole(g.lag) : "unknown";
+  return session.restricted && !g.offsets && !g.uncommitted ? "no topic that you are allowed to see" : whole(g.lag);
+}
+// allowed qualifies a count of topics or groups, of which ACLs may hide some.
+const allowed = (n) => !session.restricted ? whole(n) : (n ? whole(n) : "none") + " that you are allowed to see";
 // verdictText and behindText are for a group or one of its partitions. A partition has no verdict before the coordinator's next round.
 const verdictText = (s) => (s.verdict ?? "unknown").replace("_", " ") + (s.current_in_seconds === undefined ? "" : ", current in " + span(s.current_in_seconds));
 const behindText = (s) => typeof s.behind_seconds !== "number" ? "–" : (s.behind_estimated ? "about " : "") + span(s.behind_seconds);
@@ -336,7 +352,7 @@ const groupColumns = [
 ];
 const clientColumns = [
   { title: "Client id", text: (c) => visible(c.id) || "(none)", sort: "id", ascending: true },
-  { title: "Address", text: (c) => c.address },
+  { title: "Address", text: (c) => c.address }, throttleColumn,
   { title: "Connections", number: true, text: (c) => whole(c.connections) },
   { title: "Requests", number: true, text: (c) => perSecond(count)(c.requests_per_second), sort: "requests" },
   { title: "Produced", number: true, text: (c) => perSecond(bytes)(c.produced_bytes_per_second), sort: "rate" },
@@ -346,10 +362,10 @@ const clientColumns = [
 const kit = { h, table, ask, go, setText, visible, whole, bytes, seconds, time, refresh, here, field, Refused, say: (text) => say(text),
   whyReadOnly, seesCluster: () => session.describe_cluster, chart, points: () => past.load(), clusterPoints: () => clusterPast.load(),
   nodesMissing: () => clusterPast.missing, count, ago, topicColumns, groupColumns,
-  session: () => session, withCode, changeForm, changesOf, named, packingNotes };
+  session: () => session, allowed, setChildren, withCode, changeForm, changesOf, named, packingNotes };
 
 // listView is a list with a filter and an order.
-function listView(name, title, columns, key, orders) {
+function listView(name, title, columns, key, orders, total = allowed) {
   return (given) => {
     let sort = orders.includes(given.get("sort")) ? given.get("sort") : orders[0], wait;
     const filter = h("input", { type: "search", value: given.get("filter") ?? "", oninput: () => { clearTimeout(wait); wait = setTimeout(change, 250); } });
@@ -361,9 +377,10 @@ function listView(name, title, columns, key, orders) {
       elements: [h("form", { onsubmit: (e) => e.preventDefault() }, h("label", {}, "Filter", filter)), left, rows.element],
       async update() {
         const l = await ask(name, { sort, filter: filter.value, limit: 200 });
-        setText(left, `${whole(l.rows.length)} of ${whole(l.matches)}` + (l.matches < l.total ? ` that match, ${whole(l.total)} in total` : "") +
+        const all = l.matches < l.total ? `${whole(l.matches)} that match, ${total(l.total)} in total` : total(l.total);
+        setText(left, (all.startsWith("none") ? "There is " + all : `${whole(l.rows.length)} of ${all}`) +
           (l.unranked && sort !== "id" ? `; ${whole(l.unranked)} long idle groups are not ranked` : ""));
-        rows.update(l.rows);
+        rows.update(l.rows, "");
       },
     };
   };
@@ -374,7 +391,7 @@ function packingNotes(name) {
   const everyMs = 30000, percent = (part, all) => Math.round(100 * part / all) + "%";
   const notes = h("div", { id: "packing" });
   let asked = 0;
-  const show = (l) => notes.replaceChildren(...l.rows.filter((t) => t.content_bytes > 0 && (name ? t.name === name : t.advice)).map((t) =>
+  const show = (l) => setChildren(notes, l.rows.filter((t) => t.content_bytes > 0 && (name ? t.name === name : t.advice)).map((t) =>
     h("p", { class: "soft" }, `${visible(t.name)} takes about ${bytes(t.bytes)} of disk on each replica, for ${bytes(t.content_bytes)} of uncompressed records. `,
       ...(t.advice ? [`If kept compressed, new records would take about ${percent(t.packed_bytes, t.bytes)} of the space, and save ${bytes(t.bytes - t.packed_bytes)} on each replica. Every consumer would need the codec: `, h("code", {}, visible(t.advice))] : []))));
   return {
@@ -402,7 +419,7 @@ function topicsView(given) {
 }
 
 function clientsView(given) {
-  const list = listView("clients", "Clients", clientColumns, (c) => c.id, ["id", "rate", "requests"])(given), node = h("span");
+  const list = listView("clients", "Clients", clientColumns, (c) => c.id, ["id", "rate", "requests"], whole)(given), node = h("span");
   const scope = h("p", { class: "soft" }, "These figures cover only the connections to ", node, ". ",
     h("a", { href: go("traffic", { by: "client" }) }, "Traffic"), " covers the whole cluster.");
   return {
@@ -510,6 +527,7 @@ const views = {
 };
 let view = null, paused = false, asking = false, askAgain = false;
 
+const age = ageNotice(kit), showAge = () => view ? age.show(paused) : age.hide();
 const say = (text) => setMessage($("state"), text);
 
 function open() {
@@ -537,15 +555,20 @@ async function refresh() {
   if (!shown || asking) return;
   asking = true;
   try {
-    if (!session || session.user || shown.failed) showSession(session = await ask("session")); // rights can change at any time
+    showSession(session = await ask("session")); // Rights can change at any time, and some views ask nothing else.
     await shown.update();
+    age.confirm(session.disconnected);
     $("main").classList.remove("forbidden");
     if (view === shown && view.failed) { view.failed = false; say(""); }
   } catch (e) {
-    if (view === shown && e instanceof Forbidden) $("main").classList.add("forbidden");
-    if (view === shown) { shown.failed = true; say(reasonOf(e)); }
+    // What a view has shown of a thing that is now forbidden or gone must not stay.
+    const isFinal = e.status === 403 || e.status === 404;
+    if (isFinal) age.confirm(session?.disconnected);
+    if (view === shown && isFinal) $("main").classList.add("forbidden");
+    if (view === shown) { shown.failed = true; say(e.message); }
   } finally {
     asking = false;
+    showAge();
     if (view !== shown || askAgain) refresh();
   }
 }
@@ -567,5 +590,14 @@ window.addEventListener("userchange", () => {
   if (location.hash === "#main") here("");
   open();
 });
-setInterval(() => { if (!paused && !asking && !document.hidden) refresh(); }, period);
+// The second click of a double click would repeat a change, or cancel an export.
+document.addEventListener("click", (e) => {
+  if (e.detail < 2 || !e.target.closest("button:not([type=button]), button.once")) return;
+  e.preventDefault();
+  e.stopPropagation();
+}, true);
+const look = () => { if (!paused && !asking && !document.hidden) refresh(); };
+document.addEventListener("visibilitychange", look);
+setInterval(look, period);
+setInterval(showAge, 1000);
 open();

@@ -1,6 +1,7 @@
 // The admin page's view of a topic's records, and its form for producing one. Values become text nodes only.
 
-import { contentsOf, exportButtons, isCut, searchExport } from "./export.js";
+import { contentsOf, exportButtons, isCut, sameRecord, searchExport, unreadText } from "./export.js";
+import { localTime } from "./units.js";
 
 /**
  * @typedef {{schema_id: number, format?: string, json?: string, cut?: boolean, error?: string}} Decoded
@@ -8,10 +9,11 @@ import { contentsOf, exportButtons, isCut, searchExport } from "./export.js";
  * @typedef {{bytes: number, text?: string, base64?: string, cut?: boolean, decoded?: Decoded, typed?: Typed}} Content
  * @typedef {{partition: number, offset: number, timestamp: number, key: Content, value: Content, headers: {key: Content, value: Content}[],
  *   headers_left?: number, leader_epoch: number, producer_id: number, control?: boolean, transaction?: string, exported?: string}} Stored
- * @typedef {{records: Stored[], cursor: string, end: boolean, scanned: number, undecoded: number, remaining: number,
+ * @typedef {{records: Stored[], topic_id: string, cursor: string, end: boolean, scanned: number, undecoded: number, remaining: number,
  *   unavailable: {partition: number, reason: string}[], partitions_left: number, held_back?: number[]}} Look
  * @typedef {Omit<import("./cluster.js").Kit, "ask"> & {
- *   ask: (path: string, parameters?: object, body?: object) => Promise<any>, time: (ms: number) => string, say: (text: string) => void,
+ *   ask: (path: string, parameters?: object, body?: object) => Promise<any>, say: (text: string) => void,
+ *   time: (when: number | string, precise?: boolean) => string,
  *   here: (view: string, parameters: object) => void, field: (label: string, input: HTMLElement) => HTMLElement,
  *   whyReadOnly: (operations: string[], denied: string[]) => string,
  *   Refused: ErrorConstructor}} Kit
@@ -19,7 +21,7 @@ import { contentsOf, exportButtons, isCut, searchExport } from "./export.js";
 
 const pageSize = 50, tailSize = 500;
 const looksMax = 16; // Requests per search, until the user asks for more.
-const rowsMax = 1000; // Rows in the list; beyond that, the first to arrive are removed.
+const rowsMax = 1000; // Rows of a live tail; beyond that, the first to arrive are removed.
 const colouredMax = 20000; // Tokens of one JSON text that get syntax colours.
 
 /** @type {Record<string, string>} */
@@ -59,7 +61,9 @@ export function placeInput(at, kind) {
   const type = kind === "time" ? "datetime-local" : "number";
   if (at.type !== type) Object.assign(at, { value: "", type });
   Object.assign(at, { step: kind === "time" ? "0.001" : "1", required: kind !== "" });
-  /** @type {HTMLElement} */ (at.parentElement).hidden = kind === "";
+  const label = /** @type {HTMLElement} */ (at.parentElement), title = /** @type {Text} */ (label.firstChild);
+  label.hidden = kind === "";
+  title.data = title.data.split(",")[0] + (kind === "time" ? ", in the zone " + Intl.DateTimeFormat().resolvedOptions().timeZone : "");
   return () => kind === "" ? "" : kind === "time" ? String(new Date(at.value).getTime()) : at.value;
 }
 
@@ -140,23 +144,26 @@ function shortRecord(kit, r) {
   return [shortContent(kit, r.key), value];
 }
 
-/** @type {(kit: Kit, source: {topic: string}, r: Stored) => HTMLElement} source has the topic and its formats */
+/** @type {(kit: Kit, r: Stored) => HTMLElement} */
+const originOf = ({ h }, r) => h("p", { class: "soft origin" },
+  `Leader epoch ${r.leader_epoch}` + (r.producer_id >= 0 ? `, producer ${r.producer_id}` : "") +
+  (r.control ? ", control record" : r.transaction ? ", transaction " + r.transaction : "") +
+  (r.headers_left ? `, ${r.headers_left} more headers` : ""));
+
+/** @type {(kit: Kit, source: {topic: string}, r: Stored) => HTMLElement} source has the topic, its id and its formats */
 function recordElement(kit, source, r) {
   const { h } = kit, body = h("div");
   /** @param {Stored} r */
   const fill = (r) => body.replaceChildren(...wholeContent(kit, "Key", r.key), ...wholeContent(kit, "Value", r.value),
     ...r.headers.flatMap((e) => wholeContent(kit,
       "Header " + (e.key.text === undefined ? "base64 " + e.key.base64 : kit.visible(e.key.text)), e.value)),
-    h("p", { class: "soft" }, `Leader epoch ${r.leader_epoch}` + (r.producer_id >= 0 ? `, producer ${r.producer_id}` : "") +
-      (r.control ? ", control record" : r.transaction ? ", transaction " + r.transaction : "") +
-        (r.headers_left ? `, ${r.headers_left} more headers` : "")));
+    originOf(kit, r));
   let complete = contentsOf(r).some(isCut) ? null : r;
   async function load() {
     if (complete) return complete;
     /** @type {{records: Stored[]}} */
     const { records: [found] } = await kit.ask("records", { ...source, partition: r.partition, offset: r.offset, whole: true });
-    if (found?.offset !== r.offset) throw new kit.Refused("The record was deleted meanwhile.");
-    return complete = found;
+    return complete = sameRecord(kit, r, found);
   }
   const all = () => load().then(fill, (e) => kit.say(e.message));
   function opened() {
@@ -180,7 +187,7 @@ function recordList(kit, topic) {
   const element = kit.h("div", { class: "records" });
   /** @type {{record: Stored, row: HTMLElement}[]} */
   let rows = [];
-  /** @type {{topic: string, key_format?: string, value_format?: string}} */
+  /** @type {{topic: string, topic_id?: string, key_format?: string, value_format?: string}} */
   let source = { topic };
   /** @param {Stored} marker */
   function settle(marker) {
@@ -189,23 +196,26 @@ function recordList(kit, topic) {
       const sameProducer = r.partition === marker.partition && r.producer_id === marker.producer_id;
       if (r.transaction !== "open" || !sameProducer || r.offset > marker.offset) continue;
       r.transaction = marker.transaction === "abort" ? "aborted" : "committed";
-      shown.row.replaceWith(shown.row = recordElement(kit, source, r));
+      shown.row.firstChild?.lastChild?.replaceWith(shortRecord(kit, r)[1]);
+      shown.row.querySelector(".origin")?.replaceWith(originOf(kit, r));
     }
   }
   return {
     element,
     /** @param {Record<string, string>} query */
     clear({ key_format, value_format }) { source = { topic, key_format, value_format }; rows = []; element.replaceChildren(); },
-    /** @type {(records: Stored[], onTop: boolean) => void} */
-    add(records, onTop) {
+    topicID: () => source.topic_id,
+    /** @type {(look: Look, onTop: boolean) => void} */
+    add({ records, topic_id }, onTop) {
+      source.topic_id = topic_id;
       for (const record of records) {
         if (record.control && record.transaction) settle(record);
         const row = recordElement(kit, source, record);
         rows.push({ record, row });
         if (onTop) element.prepend(row); else element.append(row);
       }
-      for (const { row } of rows.splice(0, rows.length - rowsMax)) row.remove();
     },
+    trim() { for (const { row } of rows.splice(0, rows.length - rowsMax)) row.remove(); },
   };
 }
 
@@ -218,13 +228,14 @@ function recordList(kit, topic) {
 const isSearch = (query) => Boolean(query.search || query.where || query.tombstones);
 
 /** @type {(kit: Kit, walk: Walk, look: Look) => string} */
-function describe({ whole }, { query, found, scanned, undecoded, busy }, look) {
+function describe(kit, { query, found, scanned, undecoded, busy }, look) {
+  const { whole } = kit;
   const left = `${whole(look.remaining)} ${Number(look.remaining) === 1 ? "offset" : "offsets"}`;
   return `${whole(found)} ${found === 1 ? "record" : "records"}` + (isSearch(query) ? ` found, ${whole(scanned)} searched` : "") +
     (query.order === "tail" ? (look.end ? "; waiting for more." : `; ${left} behind.`) :
-      look.end ? "; no more records." : busy ? `; ${left} to go…` : `; ${left} left.`) +
+      look.remaining === 0 ? "; no more records." : busy ? `; ${left} to go…` : `; ${left} left.`) +
     (!found && /^\s*\.\S*\s*[=!<>]/.test(query.search) ? " To compare a field, put this under Where." : "") +
-    ((query.search || query.where) && undecoded ? ` ${whole(undecoded)} could not be decoded: the search saw only the stored bytes.` : "") +
+    unreadText(kit, query, undecoded) +
     (look.partitions_left ? ` The last ${whole(look.partitions_left)} partitions are left out: name them under Partitions.` : "");
 }
 
@@ -233,7 +244,7 @@ function queryFields(kit, given) {
   const order = select(kit, "order", { newest: "newest first", oldest: "oldest first", tail: "live tail" });
   const from = select(kit, "from", { "": "the first", time: "a time", offset: "an offset" }), at = input(kit, { id: "at", min: "0" });
   const partitions = input(kit, { id: "partition", placeholder: "all", size: "6",
-    pattern: "\\d+(-\\d+)?", title: "N or FIRST-LAST", value: given.get("partitions") ?? given.get("partition") ?? "" });
+    title: "Numbers and ranges, such as 0,2-5", value: given.get("partitions") ?? given.get("partition") ?? "" });
   const search = input(kit, { type: "search", id: "search", value: given.get("search") ?? "" });
   const where = input(kit, { type: "search", id: "comparisons", value: given.get("where") ?? "", placeholder: '.city == "Oslo"',
     title: "Compares fields of a JSON value with ==, !=, <, <=, > or >=, joined by and, or", autocapitalize: "none", spellcheck: false });
@@ -260,7 +271,7 @@ function queryFields(kit, given) {
   }
   order.onchange = from.onchange = fit;
   fit();
-  at.value = from.value === "time" ? kit.time(Number(given.get("time"))).replace(" ", "T") : given.get("offset") ?? "";
+  at.value = from.value === "time" ? localTime(new Date(Number(given.get("time")))).replace(" ", "T") : given.get("offset") ?? "";
   return {
     fields,
     query: () => ({
@@ -271,49 +282,70 @@ function queryFields(kit, given) {
   };
 }
 
-/** @type {(kit: Kit, topic: string, given: URLSearchParams) => import("./topic.js").Tab} */
-export function recordsTab(kit, topic, given) {
-  const { h } = kit, list = recordList(kit, topic), { fields, query } = queryFields(kit, given);
-  const told = h("span", { id: "told", role: "status" }), faults = h("p", { class: "bad", hidden: true });
+/** @type {(query: Record<string, string>) => ?Record<string, string>} the query for what lies before another's starting point */
+function opposite(query) {
+  const kind = ["offset", "time"].find((name) => query[name]);
+  if (!kind) return null;
+  const newest = query.order === "newest", at = Number(query[kind]) + (newest ? 1 : -1);
+  return at < 0 ? null : { ...query, order: newest ? "oldest" : "newest", [kind]: String(at) };
+}
+
+/**
+ * Reads a query page by page, and adds its records to one end of the list.
+ * @param {Kit} kit
+ * @param {string} topic
+ * @param {ReturnType<typeof recordList>} list
+ * @param {boolean} backwards whether the pages precede the list
+ */
+function pager(kit, topic, list, backwards) {
+  const { h } = kit, told = h("span", { role: "status" }), faults = h("p", { class: "bad", hidden: true });
   const progress = h("progress", { hidden: true, "aria-label": "Search" });
-  const stop = h("button", { type: "button", id: "stop", hidden: true, onclick: () => { walk.stopped = true; } }, "Stop");
-  const more = h("button", { type: "button", id: "more", hidden: true, onclick: () => goOn(walk) }, "More");
-  const exporter = searchExport(kit, topic, () => walk.query);
-  const producer = produceForm(kit, topic, () => { if (walk.query.order === "newest") begin(walk.query); });
-  /** @type {Walk} */
-  let walk;
-  /** @param {Walk} w */
-  function show(w) {
-    const tail = w.query.order === "tail", look = w.look;
+  const stop = h("button", { type: "button", hidden: true, onclick: () => { if (walk) walk.stopped = true; } }, "Stop");
+  const more = h("button", { type: "button", id: backwards ? "previous" : "more", hidden: true, onclick: goOn });
+  const status = h("div", { hidden: true }, h("p", { class: "progress soft" }, progress, told, stop), faults);
+  /** @type {?Walk} */
+  let walk = null;
+
+  function show() {
+    const w = walk, look = w?.look;
+    status.hidden = !w || (!w.busy && !look);
+    more.hidden = !w || w.query.order === "tail" || (look ? look.end && !look.unavailable.length : !backwards);
+    if (!w) return;
+
+    const tail = w.query.order === "tail", direction = w.query.order === "newest" ? "Earlier" : "Later";
     progress.hidden = tail || !isSearch(w.query);
     stop.hidden = tail || !w.busy;
-    exporter.hidden = tail || !look;
-    more.hidden = tail || w.busy || !look || look.end && !look.unavailable.length;
-    kit.setText(more, isSearch(w.query) ? "Continue search" : "More");
+    more.ariaDisabled = String(w.busy); // A disabled button would lose the focus.
+    kit.setText(more, backwards ? direction + " records" : isSearch(w.query) ? "Continue search" : "More");
     progress.setAttribute("value", String(!look ? 0 : look.end ? 1 : w.passed / (w.passed + look.remaining)));
-    kit.setText(told, look ? describe(kit, w, look) : w.busy ? "Loading…" : "");
+    kit.setText(told, look ? (backwards ? direction + ": " : "") + describe(kit, w, look) : "Loading…");
     faults.hidden = !look?.unavailable.length;
     const reasons = look?.unavailable.slice(0, 5).map((u) => `Partition ${u.partition} is left out: ${u.reason}.`);
     kit.setText(faults, kit.visible(reasons?.join(" ") ?? "") +
       (look && look.unavailable.length > 5 ? ` So are ${look.unavailable.length - 5} more.` : ""));
   }
+
   /** @param {Walk} w */
   async function step(w, limit = tailSize) {
     /** @type {Look} */
-    const look = await kit.ask("topic/records", { topic, ...w.query, limit, cursor: w.look?.cursor });
+    const look = await kit.ask("topic/records", { topic, topic_id: list.topicID(), ...w.query, limit, cursor: w.look?.cursor });
     if (w !== walk) return;
-    // A request reads ahead and the next one reads those records again, so measure progress by the remaining offsets.
-    const passed = w.look ? Math.max(w.look.remaining - look.remaining, 0) : look.scanned;
-    Object.assign(w, { look, found: w.found + look.records.length, passed: w.passed + passed, undecoded: w.undecoded + look.undecoded,
-      scanned: w.scanned + (w.query.order === "tail" ? look.scanned : Math.min(passed, look.scanned)) });
-    list.add(look.records, w.query.order === "tail");
-    show(w);
+    w.passed += w.look ? Math.max(w.look.remaining - look.remaining, 0) : look.scanned;
+    w.found += look.records.length;
+    w.scanned += look.scanned;
+    w.undecoded += look.undecoded;
+    w.look = look;
+    list.add(look, backwards || w.query.order === "tail");
+    show();
   }
-  /** @param {Walk} w requests records until a page is full, at most looksMax times */
-  async function goOn(w) {
+
+  /** Requests records until a page is full, at most looksMax times. */
+  async function goOn() {
+    const w = walk;
+    if (!w || w.busy) return;
     const wanted = w.found + pageSize;
     Object.assign(w, { busy: true, stopped: false });
-    show(w);
+    show();
     kit.say("");
     try {
       let looks = 0;
@@ -321,25 +353,60 @@ export function recordsTab(kit, topic, given) {
       while (++looks < looksMax && w === walk && !w.stopped && list.element.isConnected && w.found < wanted && !w.look?.end);
     } catch (e) { if (w === walk && list.element.isConnected) kit.say(/** @type {Error} */ (e).message); }
     w.busy = false;
-    if (w === walk) show(w);
+    show();
   }
-  /** @param {Record<string, string>} query */
-  function begin(query) {
-    kit.here("records", { topic, ...query });
-    list.clear(query);
-    goOn(walk = { query, found: 0, scanned: 0, undecoded: 0, passed: 0, busy: false, stopped: false });
-  }
+
   return {
-    elements: [producer.element,
-      h("form", { id: "browse", onsubmit: (/** @type {Event} */ e) => { e.preventDefault(); begin(query()); } },
-        ...fields, h("button", {}, "Show")),
-      h("p", { class: "progress soft" }, progress, told, stop), exporter, faults,
+    status, more, goOn,
+    /** @param {?Record<string, string>} query */
+    reset(query) {
+      walk = query && { query, found: 0, scanned: 0, undecoded: 0, passed: 0, busy: false, stopped: false };
+      show();
+    },
+    async tail() {
+      if (walk?.query.order !== "tail" || walk.busy) return;
+      await step(walk);
+      list.trim();
+    },
+  };
+}
+
+/** @type {(kit: Kit, topic: string, given: URLSearchParams) => import("./topic.js").Tab} */
+export function recordsTab(kit, topic, given) {
+  const { h } = kit, list = recordList(kit, topic), { fields, query } = queryFields(kit, given);
+  const ahead = pager(kit, topic, list, false), back = pager(kit, topic, list, true);
+  const form = /** @type {HTMLFormElement} */ (h("form", { id: "browse" }, ...fields, h("button", {}, "Show")));
+  let shown = query();
+
+  /** @param {Record<string, string>} next */
+  function begin(next) {
+    shown = next;
+    kit.here("records", { topic, ...next });
+    list.clear(next);
+    exporter.reset();
+    exporter.element.hidden = next.order === "tail";
+    back.reset(opposite(next));
+    ahead.reset(next);
+    ahead.goOn();
+  }
+  form.onsubmit = (e) => { e.preventDefault(); begin(query()); };
+
+  const producer = produceForm(kit, topic, () => { if (shown.order === "newest") begin(shown); });
+  const exporter = searchExport(kit, topic, () => {
+    if (!form.reportValidity()) return null;
+    if (JSON.stringify(query()) !== JSON.stringify(shown)) begin(query());
+    return shown.order === "tail" ? null : { ...shown, topic_id: list.topicID() ?? "" };
+  });
+  const replaced = h("p", { class: "bad", hidden: true }, "The topic was deleted and created again. Press Show for its new records.");
+  return {
+    elements: [producer.element, form, replaced, ahead.status, exporter.element, back.status, back.more,
       h("div", { class: "heads", "aria-hidden": "true" },
-        ...["Partition", "Offset", "Time", "Key", "Value"].map((title) => h("span", {}, title))), list.element, more],
-    start: () => begin(query()),
-    async update({ denied = [] }) {
+        ...["Partition", "Offset", "Time", "Key", "Value"].map((title) => h("span", {}, title))), list.element, ahead.more],
+    start: () => begin(shown),
+    async update({ id, denied = [] }) {
       producer.offer(denied);
-      if (walk.query.order === "tail" && !walk.busy) await step(walk);
+      replaced.hidden = id === (list.topicID() ?? id);
+      if (replaced.hidden) await ahead.tail();
     },
   };
 }
@@ -365,21 +432,32 @@ function produceForm(kit, topic, done) {
     if (at < 0) throw new kit.Refused("This header is not NAME=VALUE: " + line);
     return { key: line.slice(0, at), value: line.slice(at + 1) };
   }
+  let lastSent = ""; // The record, if it was stored or may have been.
+
+  async function produce() {
+    if (kind.value === "value_base64" && !isBase64(value.value)) throw new kit.Refused("The value is not base64, such as aGk=.");
+    const record = { name: topic, key: key.value || null, partition: partition.value ? Number(partition.value) : null,
+      ...(kind.value ? { [kind.value]: value.value } : {}), headers: headers.value.split("\n").filter(Boolean).map(header) };
+    if (JSON.stringify(record) === lastSent && !confirm("This record was sent already. Produce it a second time?")) return;
+
+    lastSent = JSON.stringify(record);
+    kit.setText(told, "");
+    const stored = await kit.ask("records/produce", {}, record).catch((e) => {
+      if (e.status >= 400 && e.status < 500) lastSent = "";
+      throw e;
+    });
+    kit.say("");
+    kit.setText(told, `Stored in partition ${stored.partition} at offset ${kit.whole(stored.offset)}.`);
+    done();
+  }
+
   /** @param {Event} e */
   async function onsubmit(e) {
     e.preventDefault();
-    send.disabled = true;
-    kit.setText(told, "");
-    try {
-      if (kind.value === "value_base64" && !isBase64(value.value)) throw new kit.Refused("The value is not base64, such as aGk=.");
-      const stored = await kit.ask("records/produce", {}, { name: topic, key: key.value || null,
-        partition: partition.value ? Number(partition.value) : null,
-        ...(kind.value ? { [kind.value]: value.value } : {}), headers: headers.value.split("\n").filter(Boolean).map(header) });
-      kit.say("");
-      kit.setText(told, `Stored in partition ${stored.partition} at offset ${kit.whole(stored.offset)}.`);
-      done();
-    } catch (e) { kit.say(/** @type {Error} */ (e).message); }
-    send.disabled = false;
+    if (send.ariaDisabled) return;
+    send.ariaDisabled = "true";
+    await produce().catch((e) => { kit.setText(told, ""); kit.say(e.message); });
+    send.ariaDisabled = null;
   }
   const why = h("p", { class: "soft" });
   const form = h("details", { class: "panel", hidden: true }, h("summary", {}, "Produce a record"),

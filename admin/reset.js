@@ -1,4 +1,5 @@
-// The admin page's form that resets a group's offsets. It commits exactly the offsets that its preview has shown.
+// The admin page's form that resets a group's offsets. It commits exactly the offsets that its preview has shown, and only
+// if the group is still where the preview found it.
 
 import { input, placeInput, select } from "./records.js";
 
@@ -13,7 +14,7 @@ export function resetForm(kit, id) {
   const { h, field, whole } = kit, known = h("datalist", { id: "reset-topics" });
   const told = h("p", { id: "reset-told", class: "soft", role: "status" });
   const topic = input(kit, { id: "reset-topic", list: known.id, required: true });
-  const partitions = input(kit, { id: "reset-partitions", placeholder: "all", size: "8" });
+  const partitions = input(kit, { id: "reset-partitions", placeholder: "all, or 0,2-5", size: "10", required: true });
   const targets = { earliest: "the start", latest: "the end", time: "a time", offset: "an offset", shift: "a relative offset" };
   const to = select(kit, "reset-to", targets), at = input(kit, { id: "reset-at" });
   /** @type {import("./cluster.js").Column<Move>[]} */
@@ -26,7 +27,7 @@ export function resetForm(kit, id) {
     { title: "New lag", number: true, text: (m) => whole(m.lag) },
   ];
   const moves = kit.table("Preview", columns, (m) => m.partition);
-  const apply = h("button", { type: "button", id: "reset-apply" }, "Reset offsets");
+  const apply = h("button", { type: "button", id: "reset-apply", class: "once" }, "Reset offsets");
   const fit = () => placeInput(at, to.value === "earliest" || to.value === "latest" ? "" : to.value);
   let edits = 0;
   function clear(text = "") {
@@ -39,18 +40,23 @@ export function resetForm(kit, id) {
   const reporting = (action) => action().then(() => kit.say(""), (e) => kit.say(e.message));
   async function preview() {
     clear();
-    const asked = edits, name = topic.value;
-    /** @type {{rows: Move[], members: number, partitions_left: number, skipped: number[]}} */
-    const { rows, members, partitions_left, skipped } =
-      await kit.ask("group/reset", { id, topic: name, partitions: partitions.value, to: to.value, value: fit()() });
+    const asked = edits, name = topic.value, chosen = /^\s*all\s*$/i.test(partitions.value) ? "" : partitions.value;
+    /** @type {{rows: Move[], members: number, partitions_left: number, skipped: number[], topic_id: string}} */
+    const { rows, members, partitions_left, skipped, topic_id } =
+      await kit.ask("group/reset", { id, topic: name, partitions: chosen, to: to.value, value: fit()() });
     if (asked !== edits) return;
     moves.update(rows, "The group has no offsets there to shift.");
     kit.setText(told, (members ? "The group has members: stop them, and preview again." : "Nothing has changed yet.") +
       (skipped.length ? ` Partitions that are not shifted, because they have no committed offset: ${skipped.join(", ")}.` : "") +
       (partitions_left ? ` The last ${whole(partitions_left)} partitions are left out: name them under Partitions.` : ""));
     apply.hidden = members > 0 || rows.length === 0;
+    element.scrollIntoView({ block: element.offsetHeight > innerHeight ? "start" : "nearest" });
+
+    /** @param {"offset" | "current"} column */
+    const byPartition = (column) => Object.fromEntries(rows.map((m) => [m.partition, m[column]]));
     apply.onclick = () => reporting(async () => {
-      await kit.ask("group/reset", {}, { id, topic: name, offsets: Object.fromEntries(rows.map((m) => [m.partition, m.offset])) });
+      clear(); // Whatever the outcome, this preview is spent.
+      await kit.ask("group/reset", {}, { id, topic: name, topic_id, offsets: byPartition("offset"), current: byPartition("current") });
       clear("The offsets are reset.");
       kit.refresh();
     });
@@ -59,14 +65,15 @@ export function resetForm(kit, id) {
     onsubmit: (/** @type {Event} */ e) => { e.preventDefault(); reporting(preview); } },
     field("Reset offsets in topic", topic), known, field("Partitions", partitions), field("To", to),
       field("Value", at), h("button", {}, "Preview"));
+  const element = h("div", { class: "reset" }, form, told, apply, moves.element);
   fit();
   clear();
   return {
-    element: h("div", { class: "reset" }, form, moves.element, told, apply),
+    element,
     suggest(topics) {
       if (known.children.length === topics.length) return;
       known.replaceChildren(...topics.map((value) => h("option", { value })));
-      topic.value ||= topics[0] ?? "";
+      if (topics.length === 1) topic.value ||= topics[0];
     },
   };
 }

@@ -1,8 +1,11 @@
 // The admin page's login form, and the parts of its header that depend on the user.
 
+import { sentence } from "./units.js";
+
 /**
  * @typedef {{user: string, method: string, describe_cluster: boolean, node_id?: number, describe_quotas?: boolean,
- *   alter_quotas?: boolean, create_topics?: boolean, mqtt?: boolean, mirror?: boolean, write?: boolean}} Session
+ *   alter_quotas?: boolean, create_topics?: boolean, mqtt?: boolean, mirror?: boolean, write?: boolean, restricted?: boolean,
+ *   disconnected?: boolean}} Session
  */
 
 /** @type {(id: string) => HTMLElement} */
@@ -19,9 +22,9 @@ async function submit(path, body) {
       method: "POST", body: JSON.stringify(body), headers: { "Content-Type": "application/json", "X-Requested-With": "fetch" },
     });
     if (response.ok) dispatchEvent(new Event("userchange"));
-    else byId("state").textContent = (await response.json()).error;
-  } catch (e) {
-    byId("state").textContent = `The broker cannot be reached: ${e}`;
+    else byId("state").textContent = sentence((await response.json()).error);
+  } catch {
+    byId("state").textContent = "The node does not answer.";
   }
 }
 

@@ -146,7 +146,8 @@ function groupsTab(kit, name) {
     elements: [groups.element, more],
     async update() {
       const { rows, total, unranked } = await kit.ask("topic/groups", { name });
-      groups.update(rows, unranked ? "No recently used group reads this topic." : "No group reads this topic.");
+      const which = (unranked ? "recently used group" : "group") + (kit.session().restricted ? " that you are allowed to see" : "");
+      groups.update(rows, `No ${which} reads this topic.`);
       kit.setText(more, total > rows.length ? kit.whole(total - rows.length) + " more with less lag are not shown." : "");
     },
   };
@@ -174,8 +175,13 @@ function topicChanges(kit, name) {
   }
 
   const count = input(kit, { type: "number", min: "2", max: 2 ** 31 - 1, required: true });
-  const addPartitions = changeForm("Add partitions", [field("New partition count", count)],
-    () => ["topic/partitions", { name, count: numberIn(kit, count) }]);
+  const addPartitions = changeForm("Add partitions", [field("New partition count", count)], () => {
+    const body = { name, count: numberIn(kit, count) };
+    const question = `Give the topic ${body.count} partitions? Most keys then move to another partition, so their new records can ` +
+      "overtake their old ones. Partitions cannot be removed again.";
+    if (!confirm(question)) throw new kit.Refused("Nothing was changed.");
+    return ["topic/partitions", body];
+  });
 
   const partition = input(kit, { type: "number", min: "0", max: 2 ** 31 - 1, placeholder: "all" });
   const before = input(kit, { type: "number", min: "0", max: Number.MAX_SAFE_INTEGER, placeholder: "the end" });

@@ -2,7 +2,8 @@
 
 /**
  * @typedef {{user: string, client: string, topic: string, stored_bytes: number, fetched_bytes: number,
- *   produced_bytes_per_second: ?number, stored_bytes_per_second: ?number, fetched_bytes_per_second: ?number}} Flow
+ *   produced_bytes_per_second: ?number, stored_bytes_per_second: ?number, fetched_bytes_per_second: ?number,
+ *   throttled?: boolean}} Flow
  * @typedef {{user: string, client: string, address: string, api: string, version: number, refused: boolean, requests: number,
  *   last: string}} OldClient
  * @typedef {import("./overview.js").Kit} Kit
@@ -12,6 +13,9 @@
 /** @type {Record<string, string[]>} */
 const divisions = { all: ["User", "Client id", "Topic"], user: ["User"], client: ["User", "Client id"], topic: ["Topic"] };
 const orders = [["rate", "stored and fetched"], ["stored", "stored"], ["fetched", "fetched"]];
+
+/** @type {import("./cluster.js").Column<{throttled?: boolean}>} */
+export const throttleColumn = { title: "Quota", text: (row) => row.throttled ? "throttled" : "–", alarm: (row) => row.throttled === true };
 
 /** @type {(kit: Kit, given: URLSearchParams) => {title: string, elements: HTMLElement[], update: () => Promise<void>}} */
 export function trafficView(kit, given) {
@@ -33,7 +37,7 @@ export function trafficView(kit, given) {
     { title: "Stored in total", number: true, text: (f) => bytes(f.stored_bytes) },
     { title: "Fetched in total", number: true, text: (f) => bytes(f.fetched_bytes) },
   ];
-  const rows = kit.table("Traffic", [...names.filter((c) => divisions[by].includes(c.title)), ...figures],
+  const rows = kit.table("Traffic", [...names.filter((c) => divisions[by].includes(c.title)), ...figures, throttleColumn],
     (f) => JSON.stringify([f.user, f.client, f.topic]));
   /** @type {import("./cluster.js").Column<OldClient>[]} */
   const uses = [
@@ -41,7 +45,7 @@ export function trafficView(kit, given) {
     { title: "Address", text: (c) => c.address }, { title: "API", text: (c) => `${c.api} v${c.version}` },
     { title: "Answer", text: (c) => c.refused ? "refused" : "served" },
     { title: "Requests", number: true, text: (c) => kit.whole(c.requests) },
-    { title: "Last", text: (c) => new Date(c.last).toLocaleString() },
+    { title: "Last", text: (c) => kit.time(c.last, false) },
   ];
   const old = kit.table("Old clients", uses, (c) => JSON.stringify([c.user, c.client, c.api, c.version, c.refused]));
   /** @type {(text: string, chosen: boolean, to: Record<string, string>) => (HTMLElement|string)[]} */

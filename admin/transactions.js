@@ -63,7 +63,7 @@ export function transactionsView(kit) {
       const lines = [...transactionFaults(state),
         ...state.stale ? ["The coordinator does not answer: this is what the node last knew."] : [],
         ...state.nodes_missing.length ? [`Nodes that did not respond: ${state.nodes_missing.join(", ")}`] : []];
-      faults.replaceChildren(...lines.map((line) => h("p", { class: "bad" }, kit.visible(line))));
+      kit.setChildren(faults, lines.map((line) => h("p", { class: "bad" }, kit.visible(line))));
       kit.setText(left, `${kit.whole(state.rows.length)} of ${kit.whole(state.total)} open transactions`);
       open.update(state.rows, "");
       const rows = state.rows.flatMap((by) => by.held.map((p) => ({ ...p, by }))).slice(0, heldMax);

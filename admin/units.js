@@ -9,6 +9,21 @@ const binarySizes = [[2 ** 40, "TiB"], [2 ** 30, "GiB"], [2 ** 20, "MiB"], [2 **
 /** @type {(n: number, unit: number) => string} marks a figure that is rounded */
 const figure = (n, unit) => (n * 100 % unit ? "about " : "") + Number((n / unit).toFixed(2));
 
+/** @type {(n: number, digits?: number) => string} */
+const padded = (n, digits = 2) => String(n).padStart(digits, "0");
+
+/** @type {(d: Date) => string} in the browser's zone, as an input takes it */
+export const localTime = (d) => `${d.getFullYear()}-${padded(d.getMonth() + 1)}-${padded(d.getDate())} ` +
+  `${padded(d.getHours())}:${padded(d.getMinutes())}:${padded(d.getSeconds())}.${padded(d.getMilliseconds(), 3)}`;
+
+/** @type {(when: number | string, precise?: boolean) => string} a time with its zone, and if precise with its milliseconds */
+export function time(when, precise = true) {
+  const d = new Date(when), east = -d.getTimezoneOffset(), minutes = Math.round(Math.abs(east));
+  if (isNaN(east)) return when + " ms";
+  const offset = east ? `${east > 0 ? "+" : "-"}${padded(Math.floor(minutes / 60))}:${padded(minutes % 60)}` : "";
+  return `${localTime(d).slice(0, precise ? undefined : -4)} UTC${offset}`;
+}
+
 /** @type {(seconds: number) => string} */
 export const span = (s) => s < 120 ? Math.ceil(s) + " s" : s < 7200 ? Math.round(s / 60) + " min" :
   s < 172800 ? Math.round(s / 3600) + " h" : Math.round(s / 86400) + " days";
@@ -42,6 +57,9 @@ export const unitExample = (name) => name.endsWith(".ms") ? "3 days" : /\.bytes$
  */
 export async function fromUnits(kit, name, typed) {
   const value = typed.trim();
+  if (name === "cleanup.policy" && !/\w/.test(value)) {
+    throw new kit.Refused("Give delete, compact or both. To keep all records, set retention.ms to -1.");
+  }
   if (!unitExample(name)) return value;
   const ambiguity = numberAmbiguity(value);
   if (ambiguity) throw new kit.Refused(ambiguity);
@@ -86,11 +104,18 @@ export function numberAmbiguity(text) {
   return `"${text.trim()}" is ambiguous: write thousands without a separator, and a fraction with one or two decimals, as in 1.5.`;
 }
 
+/** @type {(error: string) => string} makes a sentence of the broker's error, with the name of Kafka's code at its end */
+export function sentence(error) {
+  const [, code, text] = /** @type {string[]} */ (error.match(/^(?:([A-Z]+(?:_[A-Z]+)+): )?(.*?)\.?$/s));
+  // A first word with a dot or a sign in it is a name.
+  return text.replace(/^[a-z](?=[a-z]*[ ,:])/, (first) => first.toUpperCase()) + (code ? ` (${code}).` : ".");
+}
+
 /** @type {(message: string) => string} adds the range and an example to the broker's refusal of a number */
 export function withNumberHint(message) {
   const [, type] = message.match(/not a number of type (int|long)/) ?? [];
   if (!type) return message;
   const range = type === "int" ? " up to 2,147,483,647" : "";
   const example = unitExample(message.match(/\.(ms|bytes)\b/)?.[0] ?? "");
-  return `${message}. Give a whole number${range}.` + (example ? ` Units work too, as in ${example}.` : "");
+  return `${message} Give a whole number${range}.` + (example ? ` Units work too, as in ${example}.` : "");
 }

@@ -89,7 +89,7 @@ var adminRoutes = map[string]struct{ needs, rest string }{
 	"GET /page.js": {"nothing", ""}, "GET /cluster.js": {"nothing", ""}, "GET /session.js": {"nothing", ""},
 	"GET /records.js": {"nothing", ""}, "GET /reset.js": {"nothing", ""}, "GET /export.js": {"nothing", ""},
 	"GET /diagnosis.js": {"nothing", ""}, "GET /topic.js": {"nothing", ""},
-	"GET /configs.js": {"nothing", ""}, "GET /quotas.js": {"nothing", ""},
+	"GET /configs.js": {"nothing", ""}, "GET /quotas.js": {"nothing", ""}, "GET /age.js": {"nothing", ""},
 
 	"GET /tier.js": {"nothing", ""}, "GET /mirror.js": {"nothing", ""}, "GET /traffic.js": {"nothing", ""},
 	"GET /transactions.js": {"nothing", ""}, "GET /mqtt.js": {"nothing", ""},
@@ -111,6 +111,7 @@ var adminRoutes = map[string]struct{ needs, rest string }{
 	"/":                          {"missing", "x"},
 	"/api/":                      {"missing", "x"},
 	"GET /api/session":           {"login", ""},
+	"GET /api/pages":             {"login", ""},
 	"GET /api/overview":          {"login", ""},
 	"GET /api/units":             {"login", ""},
 	"GET /api/topics":            {"login", ""},

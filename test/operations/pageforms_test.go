@@ -1,6 +1,7 @@
 package operations
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -29,9 +30,10 @@ func TestPageCreatesAndDeletesATopic(t *testing.T) {
 	create("made/here", "", "", "INVALID_TOPIC_EXCEPTION")
 	create("made", "2", "", "INVALID_REPLICATION_FACTOR")
 	create("made", "1", "<b>compact</b>", "not NAME=VALUE: <b>compact</b>")
+	create("made", "1", "cleanup.policy=", "cleanup.policy: Give delete, compact or both")
 	create("made", "1", "a=1\na=2", "given twice: a")
 	create("made", "1", "retention.ms=3m", `retention.ms: "3m" could mean minutes or months`)
-	create("made", "1", "retention.ms=long", "INVALID_CONFIG.*long.*Units work too")
+	create("made", "1", "retention.ms=long", `long.*\(INVALID_CONFIG\)\. Give.*Units work too`)
 	create("made", "1", "retention.ms = 1.5 days\n\nsegment.bytes=16MiB", `Topic made.*Created .*, id \S{22}`)
 	bt.Want(t, "retention.ms", *c.TopicConfig(t, "made", "retention.ms").Value, "129600000")
 	bt.Want(t, "segment.bytes", *c.TopicConfig(t, "made", "segment.bytes").Value, "16777216")
@@ -42,6 +44,9 @@ func TestPageCreatesAndDeletesATopic(t *testing.T) {
 		browser.activate(button)
 		browser.sees(want)
 	}
+	browser.fill("New partition count", "9")
+	browser.decline(t, "Add partitions", "keys then move")
+	browser.eval("window.confirm = () => true")
 	submit("New partition count", "2", "Add partitions", "INVALID_PARTITIONS")
 	submit("New partition count", "3", "Add partitions", `\n2\s+healthy`)
 
@@ -72,7 +77,7 @@ func TestPageEditsConfigsInPlace(t *testing.T) {
 	browser.activate("Edit retention.ms")
 	browser.fill("retention.ms", "<b>soon</b>")
 	browser.activate("Save")
-	browser.sees("INVALID_CONFIG.*<b>soon</b>")
+	browser.sees("<b>soon</b>.*INVALID_CONFIG")
 	browser.wantFit("the form")
 
 	// Somebody else's change moves the row while half of a value is typed.
@@ -127,6 +132,9 @@ func TestPageAsksBeforeAConfigDropsRecords(t *testing.T) {
 
 	browser.eval("window.confirm = () => true")
 	browser.activate("Edit cleanup.policy")
+	browser.fill("cleanup.policy", " , ")
+	browser.activate("Save")
+	browser.sees("Give delete, compact or both")
 	browser.activate("Reset to delete")
 	browser.sees(`cleanup.policy\s+delete\s+Edit\s+default`)
 	browser.wantNoFaults()
@@ -281,4 +289,54 @@ func TestTopicFormsSayHowTheyReadANumber(t *testing.T) {
 	browser.await("the refusal", `document.querySelector("td [role=alert]").textContent.includes("is ambiguous")`)
 	bt.Want(t, "retention.ms", *c.TopicConfig(t, "t", "retention.ms").Value, "420000")
 	browser.wantNoFaults()
+}
+
+func TestPageResetsOnlyFromTheOffsetsThatItShows(t *testing.T) {
+	browser, b := startChromium(t), writableBroker(t)
+	topic, c := b.CreateTopic(t, "t", 3, nil), bt.Dial(t, b.Addr)
+	c.MustProduce(topic, 0, bt.BatchOf(strings.Split("0123456789", "")...))
+	b.CreateTopic(t, "a", 40, nil)
+	var many []string
+	for p := range 40 {
+		many = append(many, fmt.Sprintf(`"%d":0`, p))
+	}
+	wantPost(t, b, "/api/group/reset", `{"id":"g","topic":"a","offsets":{`+strings.Join(many, ",")+`}}`, 200, "")
+	wantPost(t, b, "/api/group/reset", `{"id":"g","topic":"t","offsets":{"0":1,"1":0,"2":0}}`, 200, "")
+	awaitText(t, b, "/api/groups", `"g"`)
+	preview := func(want string) {
+		t.Helper()
+		browser.activate("Preview")
+		browser.sees("Nothing has changed yet.*" + want)
+	}
+
+	browser.show("http://"+b.AdminAddr+"/#/group?id=g", 1280, 600, "light")
+	browser.sees("Lag by topic.*Preview")
+	bt.Want(t, "the form's topic", browser.eval("document.getElementById('reset-topic').value"), "")
+	browser.fill("Reset offsets in topic", "t")
+	bt.Want(t, "the form is complete without partitions", browser.eval("reset.checkValidity()"), "false")
+	browser.fill("Partitions", "0,2")
+	browser.eval("document.getElementById('reset-to').value = 'shift', reset.dispatchEvent(new Event('input'))")
+	browser.fill("Value", "1")
+	browser.eval("reset.scrollIntoView({block: 'end'})")
+	preview(`\n0\s+1\s+2\s+\+1\s+8\n2\s`)
+	browser.await("the preview to be on the screen",
+		"document.querySelector('[aria-label=Preview]').getBoundingClientRect().bottom <= innerHeight + 1")
+
+	wantPost(t, b, "/api/group/reset", `{"id":"g","topic":"t","offsets":{"0":9}}`, 200, "")
+	browser.activate("Reset offsets")
+	browser.sees("has changed from 1 to 9, so nothing was reset")
+	bt.Want(t, "the offset", c.Committed("g", topic).Offset, 9)
+	preview(`\n0\s+9\s+10`)
+	browser.activate("Reset offsets")
+	browser.sees("The offsets are reset")
+	bt.Want(t, "the offset", c.Committed("g", topic).Offset, 10)
+
+	browser.eval("pause.click()")
+	browser.sees("This data is old.*the page is paused")
+	preview("")
+	wantPost(t, b, "/api/group/delete", `{"id":"g"}`, 200, "")
+	browser.activate("Reset offsets")
+	browser.sees(`Group "g" does not exist any more`)
+	bt.Want(t, "the offset of the deleted group", c.Committed("g", topic).Offset, -1)
+	browser.wantNoFaults(409)
 }

@@ -1,10 +1,19 @@
 package operations
 
 import (
+	"errors"
+	"fmt"
+	"io"
+	"log"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	bt "millrace/test/brokertest"
@@ -80,10 +89,10 @@ func TestPageWorksWithRecords(t *testing.T) {
 	sees(`orders\s+2\s+–\s+40.*Preview`, "")
 	set("reset-partitions", "some")
 	click("#reset > button")
-	sees(`neither a number nor a range`, "")
-	set("reset-partitions", "")
+	sees(`The partitions "some" are not numbers or ranges`, "")
+	set("reset-partitions", "all")
 	click("#reset > button")
-	sees(`2\s+40\s+0\s+-40\s+61.*Nothing has changed yet`, "reset")
+	sees(`Nothing has changed yet.*2\s+40\s+0\s+-40\s+61`, "reset")
 	bt.Want(t, "the offset after the preview", c.Committed("billing", topic).Offset, 1)
 	click("#reset-apply")
 	sees(`The offsets are reset`, "")
@@ -151,4 +160,97 @@ func TestPageCopiesAndSavesAWholeRecord(t *testing.T) {
 	bt.Want(t, "the copied bytes", copied("Copy value"), "/wCAYmluYXJ5")
 	bt.Want(t, "the saved bytes", string(saved("Save value", "t-0-1.bin")), binary)
 	browser.wantNoFaults()
+}
+
+func TestPageSavesNoRecordOfARecreatedTopic(t *testing.T) {
+	browser, b := startChromium(t), writableBroker(t)
+	create := func(value string) {
+		topic := b.CreateTopic(t, "t", 1, map[string]string{"retention.ms": "-1"})
+		bt.Dial(t, b.Addr).MustProduce(topic, 0, bt.NewBatch(bt.Values(1000, strings.Repeat(value, 100_000))...))
+	}
+	create("old")
+	browser.show("http://"+b.AdminAddr+"/#/records?topic=t", 1280, 900, "light")
+	browser.activate("00")
+	wantPost(t, b, "/api/topic/delete", `{"name":"t"}`, 200, "")
+	create("new")
+	browser.sees("Press Show for its new records")
+	for _, button := range []string{"Save record", "Save value", "Show all", "Export"} {
+		browser.eval("state.textContent = ''")
+		browser.activate(button)
+		browser.sees(`Topic "t" was deleted and created again`)
+	}
+	browser.fill("Search", "")
+	browser.press("Enter", "Enter", 13, "\r")
+	browser.sees("newnew")
+	browser.wantNoFaults(404, 409)
+}
+
+func TestPagePagesBackwardsAndNamesTheZone(t *testing.T) {
+	browser, b := startChromium(t), startWithPage(t, nil)
+	var records []bt.Record
+	for n := range int32(200) {
+		records = append(records, bt.Record{Value: fmt.Append(nil, "v", n), Timestamp: 1_700_000_000_000 + int64(n), OffsetDelta: n})
+	}
+	bt.Dial(t, b.Addr).MustProduce(b.CreateTopic(t, "t", 1, map[string]string{"retention.ms": "-1"}), 0, bt.NewBatch(records...))
+	listed := func(first, last int) {
+		t.Helper()
+		browser.await(fmt.Sprint("the offsets ", first, " to ", last), fmt.Sprintf(`((rows) => rows.length === Math.abs(%[2]d - %[1]d) + 1 &&
+			rows.every((e, i) => e.textContent == %[1]d + i * Math.sign(%[2]d - %[1]d)))
+			([...document.querySelectorAll('.records summary > :nth-child(2)')])`, first, last))
+	}
+
+	browser.call("Emulation.setTimezoneOverride", map[string]any{"timezoneId": "America/St_Johns"})
+	browser.show("http://"+b.AdminAddr+"/#/records?topic=t&offset=120", 1280, 900, "light")
+	listed(120, 169)
+	browser.sees(`2023-11-14 18:43:20.120 UTC-03:30`)
+	browser.activate("Earlier records")
+	listed(70, 169)
+	browser.press("Enter", "Enter", 13, "\r") // The button has kept the focus.
+	listed(20, 169)
+
+	browser.show("http://"+b.AdminAddr+"/#/records?topic=t&order=newest&time=1700000000180", 390, 900, "light")
+	listed(180, 131)
+	browser.sees("At, in the zone America/St_Johns")
+	browser.activate("Later records")
+	listed(199, 131)
+	browser.wantFit("the records")
+	browser.wantNoFaults()
+}
+
+func TestPageProducesARecordOnce(t *testing.T) {
+	browser, b := startChromium(t), writableBroker(t)
+	topic, c := b.CreateTopic(t, "t", 1, nil), bt.Dial(t, b.Addr)
+	var loses atomic.Bool
+	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: b.AdminAddr})
+	proxy.ErrorLog = log.New(io.Discard, "", 0)
+	proxy.ModifyResponse = func(r *http.Response) error {
+		if r.Request.Method == http.MethodPost && loses.Load() {
+			return errors.New("the answer is lost")
+		}
+		return nil
+	}
+	front := httptest.NewServer(proxy)
+	defer front.Close()
+	click := func(count int) {
+		browser.eval(fmt.Sprintf(`document.querySelector('#produce > button').dispatchEvent(
+			new MouseEvent('click', {detail: %d, bubbles: true, cancelable: true}))`, count))
+	}
+
+	browser.show(front.URL+"/#/records?topic=t", 1280, 900, "light")
+	browser.activate("Produce a record")
+	browser.eval("window.asked = 0, window.confirm = () => (window.asked++, false)")
+	browser.focus("textarea", "Value")
+	browser.call("Input.insertText", map[string]any{"text": "one"})
+	click(1)
+	browser.sees("Stored in partition 0 at offset 0")
+	click(2)
+	click(1)
+	bt.Want(t, "questions, after a double click and a single one", browser.eval("window.asked"), "1")
+
+	loses.Store(true)
+	browser.fill("Key", "two")
+	click(1)
+	browser.sees("No answer came, so the outcome is unknown")
+	bt.Want(t, "the records", c.LogEnd(topic, 0), 2)
+	browser.wantNoFaults(502)
 }

@@ -46,7 +46,7 @@ func TestPageSearchesWhatItShows(t *testing.T) {
 	f("müller", "", `1 record found.*Bergen`)
 	f(`"city": "Oslo"`, "", `1 record found.*120`)
 	f(`.city == "Oslo"`, "", `0 records found.*put this under Where`)
-	f("", `.city == "Oslo"`, `1 record found.*120`)
+	f("", `.city == "Oslo"`, `1 record found, 3 searched; no more records. 1 could not be decoded: only JSON.*120`)
 	f("", `.city == <b>Oslo</b>`, `expected a text in quotes.* at "<b>Oslo</b>"`)
 	f("bergen", `.total < 100 or .city == "Oslo"`, `1 record found.*Bergen`)
 	browser.wantFit("the search")
@@ -98,6 +98,21 @@ func TestPageExportsASearchAsConsumePrintsIt(t *testing.T) {
 	c.Node(2).Kill(t)
 	browser.activate("Export")
 	browser.sees("Nothing was saved, since partition 1 cannot be read")
+	browser.wantNoFaults()
+}
+
+func TestPageExportsTheSearchThatIsTyped(t *testing.T) {
+	browser, b := startChromium(t), startWithPage(t, nil)
+	bt.Dial(t, b.Addr).MustProduce(b.CreateTopic(t, "t", 1, nil), 0, bt.BatchOf("Oslo", "Bergen", "Oslo"))
+	browser.show("http://"+b.AdminAddr+"/#/records?topic=t", 1280, 900, "light")
+	browser.sees("3 records")
+	browser.fill("Search", "Oslo")
+	bt.Want(t, "lines", strings.Count(string(browser.downloads()("Export", "t.jsonl")), "\n"), 2)
+	browser.sees("2 records found.*Saved 2 records")
+
+	browser.fill("Search", "Bergen")
+	browser.activate("Show")
+	browser.sees("1 record found.*Up to 10,000 records")
 	browser.wantNoFaults()
 }
 
