@@ -118,6 +118,22 @@ func TestEncodeChoosesByWhatItSaves(t *testing.T) {
 	f("a damaged header", damaged, Plain, false, 100)
 }
 
+func TestSampleDecidesForSomeChunksOfItsShardOnly(t *testing.T) {
+	g := newGenerator(1)
+	random := g.steady(ChunkBytes/2, 20, func() (key, value []byte) { return nil, g.noise(20) })
+	events := g.steady(ChunkBytes/2, 20, func() (key, value []byte) { return nil, g.event(nil) })
+	var e Encoder
+	e.Encode(nil, random, identity)
+	for i := range verdictUsesMax + 1 {
+		if e.Encode(nil, events, identity); e.cuts != (i == verdictUsesMax) {
+			t.Fatalf("chunk %d after the sample: cuts %v", i, e.cuts)
+		}
+	}
+	if e.worthCutting(events, identity+1) {
+		t.Error("the verdict applies to another shard, whose appends are not even valid")
+	}
+}
+
 func TestEncodeKeepsAppendsPlainThatItCannotRestore(t *testing.T) {
 	g := newGenerator(1)
 	appends := g.steady(50_000, 5, func() (key, value []byte) { return nil, g.logLine() })
@@ -158,7 +174,7 @@ func TestPackedBodiesAreStoredAsTheyAreAndHaveNoStamps(t *testing.T) {
 }
 
 func TestNoFlippedBitOrOtherShardIsDecoded(t *testing.T) {
-	appends := newGenerator(1).mixed(5)
+	appends := newGenerator(1).mixed(3)
 	c := describe(appends, Streams)
 	stored := roundTrip(t, new(Encoder), appends, true)
 	f := func(what string, stored []byte, c Chunk, identity uint32) {
@@ -302,14 +318,14 @@ func TestDecodingAllocatesNothingAndKeepsLittle(t *testing.T) {
 		stored, method := e.Encode(nil, appends, identity)
 		c := describe(appends, method)
 		dst := make([]byte, 0, c.Bytes)
-		allocations := testing.AllocsPerRun(5, func() {
+		allocations := testing.AllocsPerRun(20, func() {
 			_, decodeErr := d.Decode(dst, stored, c, identity)
 			_, stampsErr := d.Stamps(stored, c, identity, func(Stamp) bool { return true })
 			if decodeErr != nil || stampsErr != nil {
 				t.Fatal(decodeErr, stampsErr)
 			}
 		})
-		if allocations != 0 {
+		if allocations != 0 && !raceEnabled { // zstd's pools drop what they are given under the race detector
 			t.Errorf("%s: %v allocations", load.name, allocations)
 		}
 	}

@@ -17,6 +17,8 @@ const (
 	// The sample that decides whether values are cut is an eighth of the chunk, within these bounds.
 	cutSampleBytesMin = 8 << 10
 	cutSampleBytesMax = 48 << 10
+	// verdictUsesMax is how many further chunks of the same shard a full sample decides for.
+	verdictUsesMax = 7
 )
 
 // Encoder compresses chunks. The zero value is ready. It serves one goroutine at a time, and reuses its buffers.
@@ -36,6 +38,10 @@ type Encoder struct {
 	shape          []byte
 	fusion         fusion
 	line           line
+
+	// cuts holds for verdictUses more chunks of the shard whose identity is verdictOf.
+	verdictOf   uint32
+	verdictUses int
 
 	part    partWriter
 	buffers columnBuffers
@@ -63,9 +69,20 @@ func (e *Encoder) Encode(dst, appends []byte, identity uint32) ([]byte, Method) 
 
 // worthCutting reports whether the first records shrink when their values are cut into fields. Prose does not.
 func (e *Encoder) worthCutting(appends []byte, identity uint32) bool {
+	if e.verdictUses > 0 && e.verdictOf == identity {
+		e.verdictUses--
+		return e.cuts
+	}
+	sample := min(max(len(appends)/8, cutSampleBytesMin), cutSampleBytesMax)
+	e.verdictOf = identity
+	e.verdictUses = 0
+	if sample == cutSampleBytesMax {
+		e.verdictUses = verdictUsesMax
+	}
+
 	size := func(cuts bool) int {
 		e.reset(cuts)
-		e.sampleLeft = min(max(len(appends)/8, cutSampleBytesMin), cutSampleBytesMax)
+		e.sampleLeft = sample
 		e.addAppends(appends, identity)
 		if cuts && e.columnCount == firstFieldColumn {
 			return math.MaxInt

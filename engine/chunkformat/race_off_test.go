@@ -1,0 +1,5 @@
+//go:build !race
+
+package chunkformat
+
+const raceEnabled = false
