@@ -114,9 +114,8 @@ func (s *Service) mayApplyRetention(p *partition, r retention) bool {
 // objects expire. If the store fails, it clears *storeUp, which spares the other partitions of this round the wait.
 func (s *Service) expire(p *partition, l logView, m limits, storeUp *bool) error {
 	t := l.tier
-	r := l.shard.Reader()
 	localFrom := func(offset int64) int64 {
-		return m.cut(r.Segments(), offset, l.state.HighWatermark, func(s engine.SegmentInfo) int64 { return s.Time })
+		return m.cut(l.shard.CountedSegments(m.bytes), offset, l.state.HighWatermark, func(s engine.SegmentInfo) int64 { return s.Time })
 	}
 
 	start := t.LogStart(l.state.LogStart)

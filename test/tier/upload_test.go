@@ -243,6 +243,22 @@ func TestO31CompressionAndRateOfUploadsChangeWhileRunning(t *testing.T) {
 	f.awaitUploaded()
 }
 
+// awaitRetention waits for a whole round of retention.
+func (f *fixture) awaitRetention() {
+	witness := f.with(1, "retention.ms=1")
+	for range 3 { // The first may have begun already, and the third begins after the second has ended.
+		end := witness.fill(1)
+		witness.await("a round of retention", func() bool { return witness.offset(-2) == end })
+	}
+}
+
+func TestO86BurstBeforeTheFirstUploadIsCompressedAndKept(t *testing.T) {
+	f := start(t, objstoretest.NewBucket, seldom).with(1, "remote.log.copy.disable=true", "retention.bytes=3000000")
+	end := f.fill(6000)
+	f.awaitRetention()
+	f.wantLog(0, end)
+}
+
 func TestO86BurstPushesOutNoMoreThanItWillTakeInTheStore(t *testing.T) {
 	f := start(t, objstoretest.NewBucket).with(1)
 	f.fillObjects(10, 100)
@@ -253,14 +269,10 @@ func TestO86BurstPushesOutNoMoreThanItWillTakeInTheStore(t *testing.T) {
 	bt.Want(t, "interval", f.conn.AlterBroker("", "millrace.tier.upload.interval.ms", new("3600000")), 0)
 	f.mustAlter("local.retention.bytes=-2", fmt.Sprint("retention.bytes=", 25*objectBytes))
 	f.fill(1000)
-	witness := f.with(1, "retention.ms=1")
-	for range 2 { // The second round of retention has begun after the burst.
-		end := witness.fill(1)
-		witness.await("a round of retention", func() bool { return witness.offset(-2) == end })
-	}
+	f.awaitRetention()
 	bt.Want(t, "log start after the burst", f.offset(-2), 0)
 
-	f.mustAlter("remote.log.copy.disable=true")
+	f.mustAlter("remote.log.copy.disable=true", "millrace.compress.after.ms=-1")
 	f.await("records that stay on the disk count by their size there", func() bool { return f.offset(-2) >= 1000 })
 	bt.Want(t, "method", objects[0].Chunks[0].Method, chunkformat.Streams)
 }
