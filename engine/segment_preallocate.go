@@ -101,3 +101,12 @@ func (s *segment) preallocate(h *handle) {
 	// If the segment was sealed in the meantime, the fileReaper may already have released its tail.
 	s.shard.store.fileReaper.sealed(s)
 }
+
+// PreallocatedBytes returns the space that the file system counts as used, and that the log's next appends will take. It does not block.
+func (r *Reader) PreallocatedBytes() int64 {
+	s := r.list.Load().active()
+	if s == nil {
+		return 0
+	}
+	return max(s.allocated.Load()-s.written.Load(), 0)
+}
