@@ -1,4 +1,4 @@
-// Package units reads times, sizes and rates as people write them. Flags, configs, settings and the admin page all use it, so that a
+// Package units reads and writes times, sizes and rates as people do. Flags, configs, settings and the admin page all use it, so that a
 // value has one meaning everywhere. Letter case and spaces make no difference.
 package units
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"millrace/internal/escape"
+	"millrace/internal/units"
 )
 
 // PrintJSON writes v as indented JSON and a newline.
@@ -34,18 +35,7 @@ func Count(n int64, noun string) string {
 }
 
 // Size formats a byte count with a decimal unit.
-func Size(bytes int64) string {
-	if bytes < 1000 {
-		return fmt.Sprintf("%d B", bytes)
-	}
-	value, units := float64(bytes), "kMGTPE"
-	unit := -1
-	for value >= 999.5 && unit+1 < len(units) {
-		value /= 1000
-		unit++
-	}
-	return fmt.Sprintf("%.1f %cB", value, units[unit])
-}
+func Size(bytes int64) string { return units.FormatSize(bytes) }
 
 // Dash returns s, or "-" for an empty table cell.
 func Dash(s string) string { return cmp.Or(s, "-") }

@@ -1,0 +1,148 @@
+package forecast
+
+import "math"
+
+// A projection has a value at each of points times: now, and then from firstStep on in steps that grow by stepRatio, up to ten years.
+const (
+	points    = 161
+	firstStep = 5.0
+	stepRatio = 1.12
+)
+
+type curve [points]float64
+
+// ahead holds the time of each point.
+var ahead = func() (times curve) {
+	for i := 1; i < points; i++ {
+		times[i] = firstStep * math.Pow(stepRatio, float64(i-1))
+	}
+	return times
+}()
+
+// pointAt returns the last point that is not later than a time.
+func pointAt(seconds float64) int {
+	if seconds < firstStep {
+		return 0
+	}
+	return int(min(1+math.Log(seconds/firstStep)/math.Log(stepRatio), points-1))
+}
+
+func (c *curve) maxFrom(point int) (highest float64) {
+	for _, value := range c[point:] {
+		highest = max(highest, value)
+	}
+	return highest
+}
+
+// outlook is what is known of a share.
+type outlook struct {
+	share   *Share
+	track   *shareTrack
+	inflow  inflow
+	ratio   float64 // The disk bytes that a log byte takes in the end.
+	untried bool    // Nothing has been compressed yet, so the ratio is 1 for now.
+}
+
+// ratioBytesMin is the least that must be past compression for its ratio to be known.
+const ratioBytesMin = 64 << 10
+
+// newOutlook needs a history of historyMin. If compression is behind, nothing is expected of it.
+func newOutlook(s *Share, track *shareTrack, compressionBehind bool) outlook {
+	o := outlook{share: s, track: track, inflow: expectedInflow(track.history, s), ratio: 1}
+	sizes := s.sizes()
+	switch done := sizes.LogBytes - sizes.PendingBytes; {
+	case compressionBehind:
+	case done >= max(ratioBytesMin, sizes.LogBytes/1000):
+		o.ratio = min(max(float64(sizes.DiskBytes-sizes.PendingBytes), 1)/float64(done), 1)
+	case sizes.PendingBytes > 0 && track.history.span() < 2*s.Policy.CompressAfter:
+		// The first segments will soon show how well they compress.
+		o.untried = true
+		o.inflow.reach = min(o.inflow.reach, s.Policy.CompressAfter)
+	}
+	return o
+}
+
+// projection is the future of a share.
+type projection struct {
+	bytes   curve // On the disk.
+	plain   curve // The part of that which compression will take away.
+	reach   int   // The last point that the history supports.
+	settled int   // The point from which the size depends on the inflow and no longer on the present records.
+	known   bool  // The history supports the points from settled on.
+	endless bool  // Nothing bounds it.
+}
+
+// level returns the size at which the share levels off.
+func (p *projection) level() float64 { return p.bytes.maxFrom(p.settled) }
+
+// supported returns the size at a point, which stays as it is beyond the reach.
+func (p *projection) supported(point int) float64 { return p.bytes[p.within(point)] }
+
+// squeezed is supported for a disk that is short of space, on which nothing waits for its age to be compressed.
+func (p *projection) squeezed(point int) float64 {
+	return max(p.supported(point)-p.plain[p.within(point)], 0)
+}
+
+func (p *projection) within(point int) int {
+	if p.known {
+		return point
+	}
+	return min(point, p.reach)
+}
+
+// arrivals holds the log bytes that have arrived at each point.
+type arrivals struct {
+	all     curve
+	checked curve // Those that retention has seen.
+	expired curve // Those that were too old when it last looked.
+	plain   curve // Those that are too young for compression.
+}
+
+func (o *outlook) arrivals(p *Policy, a *arrivals) {
+	plainFor := max(p.CompressAfter, 0)
+	if p.RetentionAge >= 0 {
+		plainFor = min(plainFor, p.RetentionAge)
+	}
+	for i, t := range &ahead {
+		a.all[i] = o.inflow.within(t)
+		a.checked[i] = o.inflow.within(t - p.CheckInterval)
+		a.expired[i] = o.inflow.within(t - p.CheckInterval - p.RetentionAge)
+		a.plain[i] = a.all[i] - o.inflow.within(t-plainFor)
+	}
+}
+
+// project plays the share's future under a policy.
+func (o *outlook) project(policy *Policy, p *projection) {
+	*p = projection{reach: pointAt(o.inflow.reach)}
+	rate := o.inflow.rate + o.inflow.surge
+	var a arrivals
+	if rate > 0 {
+		o.arrivals(policy, &a)
+	}
+
+	total := o.track.weight()
+	heaviest := -1.0
+	for i := range o.share.Replicas {
+		r := &o.share.Replicas[i]
+		var weight float64
+		if track := o.track.replicas[r.ID]; track != nil && total > 0 {
+			weight = track.weight / total
+		} else if total == 0 {
+			weight = 1 / float64(len(o.share.Replicas))
+		}
+
+		settled := newLog(r, policy, o.ratio, weight*rate).play(&a, weight, p)
+		if weight > heaviest || (weight == heaviest && settled > p.settled) {
+			heaviest = weight
+			p.settled = settled
+		}
+	}
+
+	limited := policy.RetentionAge >= 0 || policy.RetentionBytes >= 0
+	surgeOutlasts := o.inflow.surge == 0 || o.inflow.surgeFor >= ahead[p.settled]
+	p.endless = !limited && rate > 0
+	p.known = !p.endless && p.settled <= p.reach && surgeOutlasts
+	if policy.Compact && rate > 0 {
+		o.compact(policy, &a, p)
+	}
+}

@@ -1,0 +1,99 @@
+package forecast
+
+import "math"
+
+// log plays retention and compression for one replica. Its positions count the disk bytes from the present log start, as they will be
+// once all is compressed. Retention moves the start from one end of a segment to another.
+type log struct {
+	policy   *Policy
+	ratio    float64
+	segments []Segment // Those that get no more records.
+	shrink   float64   // The part of a plain segment that stays.
+
+	end      float64 // Of the present records.
+	excess   float64 // What compression has yet to take from them.
+	growing  bool
+	activeTo float64 // Where the active segment will end.
+	stride   float64 // The size of each later one.
+}
+
+// newLog takes the replica's rate in log bytes.
+func newLog(r *Replica, p *Policy, ratio, rate float64) log {
+	l := log{policy: p, ratio: ratio, segments: r.Segments, shrink: 1, growing: rate > 0}
+	var plain float64
+	for _, s := range r.Segments {
+		if !s.Compressed {
+			plain += float64(s.DiskBytes)
+		}
+	}
+	if plain > 0 {
+		l.excess = min(float64(r.PendingBytes), plain) * (1 - ratio)
+		l.shrink = 1 - l.excess/plain
+	}
+	for _, s := range r.Segments {
+		l.end += l.size(s)
+	}
+	if !l.growing {
+		return l
+	}
+
+	var active Segment
+	active, l.segments = r.active(p)
+	rest := min(float64(p.SegmentBytes-active.LogBytes), rate*(p.SegmentAge-active.Open))
+	l.activeTo = l.end + ratio*max(rest, 0)
+	l.stride = max(ratio*min(float64(p.SegmentBytes), rate*p.SegmentAge), 1)
+	return l
+}
+
+func (l *log) size(s Segment) float64 {
+	if s.Compressed {
+		return float64(s.DiskBytes)
+	}
+	return l.shrink * float64(s.DiskBytes)
+}
+
+// play adds the log's size at each point to a projection. The log gets the part weight of the arrivals. It returns the point from which the
+// present records are gone, or else stay for good.
+func (l log) play(a *arrivals, weight float64, sum *projection) (settled int) {
+	p := l.policy
+	var start float64
+	rest := l.segments
+	for i, t := range &ahead {
+		plain := (1 - l.ratio) * weight * a.plain[i]
+		if l.excess > 0 && t < max(p.CompressAfter, firstStep) {
+			plain += l.excess * (1 - t/max(p.CompressAfter, firstStep))
+		}
+
+		// Retention is taken to have looked one interval ago, which is when the log is largest.
+		if checked := t - p.CheckInterval; checked >= 0 {
+			byAge := p.RetentionAge >= 0
+			deletable := -1.0
+			if byAge && checked >= p.RetentionAge {
+				deletable = l.end + l.ratio*weight*a.expired[i]
+			}
+			if p.RetentionBytes >= 0 {
+				deletable = max(deletable, l.end+l.ratio*weight*a.checked[i]+plain-float64(p.RetentionBytes))
+			}
+
+			for len(rest) > 0 && (start+l.size(rest[0]) <= deletable || (byAge && rest[0].Age+checked > p.RetentionAge)) {
+				start += l.size(rest[0])
+				rest = rest[1:]
+				settled = max(settled, i)
+			}
+			if l.growing && deletable >= l.activeTo {
+				if start < l.activeTo || settled == 0 {
+					settled = i
+				}
+				start = l.activeTo + math.Floor((deletable-l.activeTo)/l.stride)*l.stride
+				rest = nil
+			}
+		}
+		sum.bytes[i] += max(l.end+l.ratio*weight*a.all[i]-start, 0) + plain
+		sum.plain[i] += plain
+	}
+
+	if l.growing && start < l.activeTo {
+		return points - 1
+	}
+	return settled
+}

@@ -1,0 +1,126 @@
+package forecast
+
+import (
+	"maps"
+	"math"
+)
+
+// weightMemory is the time in which a write loses most of its part in a replica's weight.
+const weightMemory = day / 2
+
+// Tracker holds the history of one node. Its zero value is ready for use. It is not safe for concurrent use.
+type Tracker struct {
+	now   float64
+	disks map[string]*diskTrack
+}
+
+type diskTrack struct {
+	waiting history // The level is what waits for compression.
+	shares  map[string]*shareTrack
+}
+
+type shareTrack struct {
+	history  history // The level is in disk bytes.
+	replicas map[any]*replicaTrack
+	seen     float64
+}
+
+type replicaTrack struct {
+	written int64
+	inSync  bool
+	seen    float64
+	// weight is a fading sum of its writes. It divides the share's inflow among the replicas, which each have limits of their own.
+	weight float64
+
+	compaction *compaction // nil unless the topic is compacted
+}
+
+// Observe adds a sample. now is on a monotonic clock, and later than at the last call.
+func (t *Tracker) Observe(now float64, disks []DiskState) {
+	fade := math.Exp((t.now - now) / weightMemory)
+	t.now = now
+	before := t.disks
+	t.disks = make(map[string]*diskTrack, len(disks))
+
+	for _, d := range disks {
+		track := before[d.Directory]
+		if track == nil {
+			track = &diskTrack{shares: map[string]*shareTrack{}}
+		}
+		t.disks[d.Directory] = track
+
+		var waiting int64
+		for i := range d.Shares {
+			s := &d.Shares[i]
+			if track.shares[s.Topic] == nil {
+				track.shares[s.Topic] = &shareTrack{replicas: map[any]*replicaTrack{}}
+			}
+			sizes := s.sizes()
+			track.shares[s.Topic].observe(now, fade, s, sizes.DiskBytes)
+			waiting += sizes.WaitingBytes
+		}
+		track.waiting.add(now, 0, waiting)
+		maps.DeleteFunc(track.shares, func(_ string, s *shareTrack) bool { return s.seen != now })
+	}
+}
+
+func (t *shareTrack) observe(now, fade float64, s *Share, diskBytes int64) {
+	t.seen = now
+	var written float64
+	for i := range s.Replicas {
+		r := &s.Replicas[i]
+		track := t.replicas[r.ID]
+		if track == nil {
+			track = &replicaTrack{written: r.Written}
+			t.replicas[r.ID] = track
+		}
+
+		appended := max(r.Written-track.written, 0)
+		track.weight *= fade
+		if track.inSync && r.InSync {
+			track.weight += float64(appended)
+			written += float64(appended)
+		}
+		track.written = r.Written
+		track.inSync = r.InSync
+		track.seen = now
+
+		switch {
+		case !s.Policy.Compact || !r.InSync:
+			track.compaction = nil
+		case track.compaction == nil:
+			track.compaction = newCompaction(now, r, &s.Policy)
+		default:
+			track.compaction.observe(now, r, &s.Policy)
+		}
+	}
+
+	if len(t.replicas) > len(s.Replicas) {
+		t.forgetDeparted(now)
+	}
+	t.history.add(now, written, diskBytes)
+}
+
+// forgetDeparted takes the replicas that have left out of the history, so that a move relieves the forecast at once.
+func (t *shareTrack) forgetDeparted(now float64) {
+	before := t.weight()
+	maps.DeleteFunc(t.replicas, func(_ any, r *replicaTrack) bool { return r.seen != now })
+	if before > 0 {
+		t.history.scale(t.weight() / before)
+	}
+}
+
+func (t *shareTrack) weight() (sum float64) {
+	for _, r := range t.replicas {
+		sum += r.weight
+	}
+	return sum
+}
+
+// Compression is behind if a segment has waited for lagMax, and what waits has grown in that time. An old history that is being worked
+// off has the lag too, but shrinks.
+const lagMax = 10 * minute
+
+func (t *diskTrack) compressionBehind(d *DiskState) bool {
+	return d.CompressionLag >= lagMax && t.waiting.span() >= lagMax && t.waiting.risenIn(lagMax) > 0
+}
