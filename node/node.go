@@ -16,6 +16,7 @@ import (
 	"millrace/netio/peer"
 	"millrace/node/auth"
 	"millrace/node/backup"
+	"millrace/node/capacity"
 	"millrace/node/control"
 	"millrace/node/datadir"
 	"millrace/node/healing"
@@ -59,6 +60,7 @@ type Node struct {
 	Health      *health.Monitor
 	Repair      *repair.Service
 	Healing     *healing.Service
+	Capacity    *capacity.Service
 
 	PartitionBudget PartitionBudget
 
@@ -115,6 +117,8 @@ func New(o Options) *Node {
 	unservedQuery.Answer(n.RPC, n.answerUnserved)
 	o.Cluster.OnChange(n.onChange)
 	n.Repair.Start()
+	n.Capacity = capacity.New(capacity.Options{Config: o.Config, Clustered: n.Clustered(), Dirs: o.Dirs, RPC: n.RPC, Image: n.Image,
+		StoreUp: n.storeFreesDisks})
 	return n
 }
 
@@ -147,6 +151,7 @@ func everyTopic(image *cluster.Image) cluster.Delta {
 
 // Close waits for queued deletions of shards. Call it before the directories are closed.
 func (n *Node) Close() {
+	n.Capacity.Close()
 	n.Repair.Close()
 	n.Health.Close()
 	n.Tier.Close()

@@ -123,6 +123,11 @@ func (n *Node) StoreTrouble() error {
 	return nil
 }
 
+// storeFreesDisks reports whether uploads can make room. A store without a URL is in a data directory itself.
+func (n *Node) storeFreesDisks() bool {
+	return n.Bucket != nil && n.Config.Tier.URL != "" && n.Bucket.Trouble() == nil
+}
+
 // withDoubt adds to a failure of the store why the disks fill up, if that store may have been emptied.
 func (n *Node) withDoubt(failure error) error {
 	doubt := n.Bucket.Doubt()

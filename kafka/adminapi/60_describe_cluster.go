@@ -76,6 +76,9 @@ func (s *Service) DescribeCluster(r *call.Request) kmsg.Response {
 			text, _ := json.Marshal(report())
 			resp.UnknownTags.Set(tag, text)
 		}
+		if tag == TagSpace || tag == TagTopicSpace {
+			resp.UnknownTags.Set(tag, s.spaceReport(r, tag))
+		}
 		if tag == TagAdminEndpoint {
 			text, _ := json.Marshal(map[int32]string{s.node.ID: s.node.AdminURL})
 			resp.UnknownTags.Set(tag, text)

@@ -1,0 +1,149 @@
+package capacity
+
+import (
+	"slices"
+	"time"
+
+	"millrace/engine"
+	"millrace/engine/model"
+	"millrace/internal/escape"
+	"millrace/meta/cluster"
+	"millrace/perf/forecast"
+)
+
+// readDisks describes the file systems that work, with their logs. Without allSegments, only compacted logs have their segments.
+func (s *Service) readDisks(allSegments bool) []forecast.DiskState {
+	disks, diskOf := s.fileSystems()
+	image, now := s.o.Image(), time.Now().UnixMilli()
+	held := slices.ContainsFunc(s.o.Dirs.Stores(), func(store *engine.Store) bool { return s.o.Dirs.HadHold(store.Dir()) })
+	storeUp := s.o.StoreUp()
+
+	for topic := range image.Topics {
+		for i := range topic.Partitions {
+			id := model.ShardID{Topic: topic.ID, Partition: int32(i)}
+			shard := s.o.Dirs.Shard(id)
+			if shard == nil {
+				continue
+			}
+			at, works := diskOf[shard.Store()]
+			if !works {
+				continue
+			}
+
+			d := &disks[at]
+			if n := len(d.Shares); n == 0 || d.Shares[n-1].Topic != topic.Name {
+				policy := policyOf(shard.Config(), held, storeUp)
+				policy.CheckInterval = s.o.Config.RetentionCheckInterval.Seconds()
+				d.Shares = append(d.Shares, forecast.Share{Topic: topic.Name, Policy: policy})
+			}
+			share := &d.Shares[len(d.Shares)-1]
+
+			p := &topic.Partitions[i]
+			r := s.replicaOf(shard, p)
+			if allSegments || share.Policy.Compact {
+				r.Segments = segmentsOf(shard.Reader(), now)
+			}
+			if allSegments {
+				r.Others = slices.DeleteFunc(slices.Sorted(slices.Values(p.Replicas)), func(id int32) bool { return id == s.o.Config.NodeID })
+			}
+			if allSegments && p.Leader == s.o.Config.NodeID {
+				r.StoreBytes = image.Tier(id).ObjectBytes
+			}
+			share.Replicas = append(share.Replicas, r)
+			d.RoomBytes += shard.Reader().PreallocatedBytes()
+		}
+	}
+	return disks
+}
+
+// fileSystems returns one disk for all directories on a file system, and the index of each directory's.
+func (s *Service) fileSystems() (disks []forecast.DiskState, diskOf map[*engine.Store]int) {
+	type fileSystem struct {
+		device uint64
+		total  int64 // Quotas can divide a device.
+	}
+	known := map[fileSystem]int{}
+	diskOf = map[*engine.Store]int{}
+	for _, store := range s.o.Dirs.Stores() {
+		if store.Failed() != nil {
+			continue
+		}
+
+		spare, total := store.LastSpace()
+		at, shared := known[fileSystem{store.Device(), total}]
+		if !shared || store.Device() == 0 {
+			at = len(disks)
+			known[fileSystem{store.Device(), total}] = at
+			disks = append(disks, forecast.DiskState{Directory: escape.ID(store.Dir()), TotalBytes: total, RoomBytes: spare, Cordoned: true})
+		}
+		diskOf[store] = at
+
+		d, m := &disks[at], store.Metrics()
+		cordoned, _ := s.o.Dirs.Cordoned(store)
+		d.Cordoned = d.Cordoned && cordoned
+		d.Full = d.Full || m.SpaceLow.Load() != 0
+		d.RoomBytes += m.JournalSize.Load() // A filling disk does without the journal.
+		d.CompressionLag = max(d.CompressionLag, float64(m.CompressionLagMillis.Load())/1e3)
+	}
+	return disks, diskOf
+}
+
+func (s *Service) replicaOf(shard *engine.Shard, p *cluster.Partition) forecast.Replica {
+	written, _ := shard.Traffic()
+	reader := shard.Reader()
+	compression := reader.Compression()
+	return forecast.Replica{
+		ID:           shard.Throughput(), // It is new whenever Traffic begins anew, and keeps no shard in memory.
+		Written:      written,
+		InSync:       slices.Contains(p.ISR, s.o.Config.NodeID),
+		LogBytes:     reader.LogBytes(),
+		DiskBytes:    reader.DiskBytes(),
+		PendingBytes: compression.PendingBytes,
+		WaitingBytes: compression.WaitingBytes,
+	}
+}
+
+func segmentsOf(reader *engine.Reader, now int64) []forecast.Segment {
+	infos := reader.Segments()
+	segments := make([]forecast.Segment, len(infos))
+	for i, s := range infos {
+		segments[i] = forecast.Segment{
+			LogBytes:   s.LogBytes,
+			DiskBytes:  s.DiskBytes,
+			Compressed: s.Compressed,
+			Age:        (float64(now) - float64(s.Time)) / 1e3,
+			Open:       float64(now-s.Begun) / 1e3,
+		}
+	}
+	return segments
+}
+
+// policyOf returns what removes a topic's records from the disks. held says that retention and compaction are stopped.
+func policyOf(c engine.ShardConfig, held, storeUp bool) forecast.Policy {
+	p := forecast.Policy{
+		RetentionAge:   -1,
+		RetentionBytes: -1,
+		SegmentAge:     c.SegmentAge.Seconds(),
+		SegmentBytes:   c.SegmentBytes,
+		CompressAfter:  c.CompressAfter.Seconds(),
+		Compact:        c.CleanupCompact && !held,
+		DirtyRatio:     c.MinCleanableDirtyRatio,
+		Evicts:         c.RemoteStorage && !c.CleanupCompact && !c.RemoteCopyDisabled && storeUp,
+	}
+	if c.CleanupDelete && !held {
+		p.RetentionAge, p.RetentionBytes = c.RetentionAge.Seconds(), c.RetentionBytes
+	}
+	if p.Evicts {
+		p.RetentionAge = tighter(p.RetentionAge, c.LocalRetentionAge.Seconds())
+		p.RetentionBytes = tighter(p.RetentionBytes, c.LocalRetentionBytes)
+	}
+	return p
+}
+
+// tighter returns the lower of two limits, where a negative one is none.
+func tighter[N int64 | float64](a, b N) N {
+	if a < 0 || (b >= 0 && b < a) {
+		return b
+	}
+	return a
+}
