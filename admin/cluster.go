@@ -14,6 +14,7 @@ import (
 	"millrace/meta/cluster"
 	"millrace/meta/controller"
 	"millrace/perf/diagnosis"
+	"millrace/perf/forecast"
 )
 
 // clusterState is the response of /api/cluster.
@@ -67,12 +68,15 @@ type nodeReport struct {
 	Unrepaired int      `json:"damaged_ranges"`
 	Filling    []string `json:"filling,omitempty"` // The data directories with less than a tenth of their disk free.
 	Full       []string `json:"full,omitempty"`    // Those that refuse writes for lack of space.
+
+	Disks []forecast.Disk `json:"disks,omitempty"` // They name no topic, since all callers share a report.
 }
 
 func (v *view) ownReport(struct{}) *nodeReport {
 	r := &nodeReport{
 		Version: v.Version, Started: v.Started, Connections: v.Net.ConnectionsOpen.Load(), FreeBytes: -1, Followers: census.LedLags(v.Node),
 	}
+	r.Disks = forecast.Redacted(v.Capacity.Disks(), func(string) bool { return false })
 	if err := v.Healthy(); err != nil {
 		r.Health = err.Error()
 	}
@@ -151,6 +155,7 @@ func (c *clusterState) health(corruption census.Corruption) *diagnosis.Health {
 			n.Faults = strings.FieldsFunc(r.Health, func(c rune) bool { return c == '\n' })
 			n.Full = r.Full
 			n.Filling = r.Filling
+			n.Disks = r.Disks
 		}
 
 		h.Nodes = append(h.Nodes, n)

@@ -193,6 +193,7 @@ func (c caller) redact(n *diagnosis.Node) {
 		}
 	}
 
+	n.Space = c.redactDisks(n.Space)
 	for i := range n.Topics {
 		t := &n.Topics[i]
 		if !rights.Allows(acl.DescribeConfigs, acl.Topic, t.Name) {

@@ -60,6 +60,7 @@ func (v *view) sampleSince(before *baseline) diagnosis.Node {
 		Admission:   v.admissionSince(before.admission),
 		Rejoins:     v.rejoinSamples(),
 		Followers:   v.followersSince(before.followers),
+		Space:       v.Capacity.Disks(),
 	}
 	for i := range min(len(n.Loops), len(before.loops)) { // MQTT's loops come last, and may start at any time.
 		n.Loops[i].BusySeconds = min(n.Loops[i].BusySeconds-before.loops[i].BusySeconds, n.Seconds)

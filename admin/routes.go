@@ -42,6 +42,7 @@ func (s *Server) routes() []route {
 		{"GET /api/packing", anyUser, s.read((*view).packing, "filter", "limit")},
 		{"GET /api/groups", anyUser, s.read((*view).groups, "filter", "sort", "limit")},
 		{"GET /api/cluster", onCluster(acl.Describe), s.read((*view).cluster)},
+		{"GET /api/space", onCluster(acl.Describe), s.read((*view).space)},
 		{"GET /api/history", onCluster(acl.Describe), s.read((*view).chartHistory, "after", "scope")},
 		{"GET /api/traffic", onCluster(acl.Describe), s.read((*view).traffic, "by", "filter", "sort", "limit")},
 		{"GET /api/diagnosis", onCluster(acl.Describe), s.serveDiagnosis},

@@ -121,7 +121,7 @@ func (s *Server) Show(source Source) {
 	v := &view{Source: source}
 	remote := v.Clustered()
 	v.clusterBoard.remote, v.topicBoard.remote, v.groupBoard.remote, v.mqttBoard.remote = remote, remote, remote, remote
-	v.transactionBoard.remote, v.corruptionBoard.remote = remote, remote
+	v.transactionBoard.remote, v.corruptionBoard.remote, v.spaceBoard.remote = remote, remote, remote
 	for i := range v.trafficBoards {
 		v.trafficBoards[i].remote = remote
 		v.trafficBoards[i].timeout = trafficTimeout

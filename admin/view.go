@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"millrace/access/acl"
@@ -24,9 +25,11 @@ import (
 	"millrace/mqtt"
 	"millrace/netio"
 	"millrace/node"
+	"millrace/node/capacity"
 	"millrace/node/datadir"
 	"millrace/node/work"
 	"millrace/perf"
+	"millrace/perf/forecast"
 )
 
 // Source holds the parts of a running broker that the page and the API read. All of them may be read at any time.
@@ -59,6 +62,7 @@ type view struct {
 	trafficBoards    [len(trafficDivisions)]board[nodeTraffic]
 	transactionBoard board[transactionState]
 	corruptionBoard  board[census.Corruption]
+	spaceBoard       board[*forecast.Cluster]
 }
 
 // engine sums a metric over the stores of all data directories.
@@ -227,6 +231,8 @@ type TopicRow struct {
 	Condition   string `json:"condition"` // The worst among its partitions; empty if all are healthy.
 	InCondition int    `json:"partitions_in_condition"`
 
+	Space *TopicSpace `json:"space,omitempty"` // nil if no node with a replica has reported it.
+
 	sum topicSum
 }
 
@@ -238,7 +244,11 @@ func (v *view) topicRows() []TopicRow {
 			old[before[i].ID] = &before[i]
 		}
 		var rows []TopicRow
+		var space *forecast.Cluster
+		var asking sync.WaitGroup
+		asking.Go(func() { space = v.surveySpace(capacity.Detail{Topics: true}) })
 		leaders := survey(v, queryTopics, v.ledTopics, struct{}{})
+		asking.Wait()
 		image := v.Image()
 		for t := range image.Topics {
 			sum := v.ownSum(t, func(leader int32) bool { return leaders[leader] == nil })
@@ -249,6 +259,7 @@ func (v *view) topicRows() []TopicRow {
 				Bytes: sum.Bytes, Offsets: sum.Offsets, Unknown: max(len(t.Partitions)-sum.Partitions, 0), sum: sum}
 			row.ReplicationFactor, row.CleanupPolicy = replicationFactor(t), cleanupPolicy(v.Settings().Topic(t.Configs))
 			row.Condition, row.InCondition = census.WorstCondition(t, image.MinISR(t), corruption)
+			row.Space = topicSpace(space, t.Name)
 			// Give no rate if the set of missing partitions changed, since one that comes back would look like a burst.
 			if o := old[row.ID]; o != nil && o.sum.missing(o.Partitions) == sum.missing(row.Partitions) {
 				row.InRate, row.GrowthRate = rate(sum.Ends, o.sum.Ends, since), rate(row.Bytes, o.Bytes, since)
@@ -280,7 +291,7 @@ func cleanupPolicy(settings *config.Topic) *string {
 }
 
 func (v *view) topics(p *parameters) (any, error) {
-	order := p.choice("sort", "name", "rate", "size", "offsets", "condition")
+	order := p.choice("sort", append([]string{"name", "rate", "size", "offsets", "condition"}, forecast.TopicOrders...)...)
 	name := func(t *TopicRow) string { return t.Name }
 	l := listed(p, visible(p.caller, acl.Topic, v.topicRows(), name), name, func(a, b *TopicRow) int {
 		switch order {
@@ -292,8 +303,10 @@ func (v *view) topics(p *parameters) (any, error) {
 			return cmp.Compare(b.Offsets, a.Offsets)
 		case "condition":
 			return cmp.Compare(census.Severity(b.Condition), census.Severity(a.Condition))
+		case "name":
+			return strings.Compare(a.Name, b.Name)
 		}
-		return strings.Compare(a.Name, b.Name)
+		return forecast.CompareTopics(order, a.Space.figures(), b.Space.figures())
 	})
 	for i := range l.Rows {
 		if !p.session.Rights().Allows(acl.DescribeConfigs, acl.Topic, l.Rows[i].Name) {

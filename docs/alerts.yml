@@ -43,7 +43,7 @@ groups:
           description: >-
             Add space, lower `retention.ms` or run `millrace topic delete-records`. Writes resume without a restart, even if all nodes are
             full. If other disks have room, balance by bytes or drain the directory.
-          manual: docs/operations.md#when-a-disk-fills-up docs/storage.md#balance-by-bytes-or-traffic docs/storage.md#drain-a-directory
+          manual: docs/disk-space.md#a-full-disk docs/storage.md#balance-by-bytes-or-traffic docs/storage.md#drain-a-directory
       - alert: MillraceDiskFilling
         expr: millrace_disk_free_bytes / millrace_disk_size_bytes < 0.1
         for: 5m
@@ -53,7 +53,28 @@ groups:
           description: >-
             Add space, lower `retention.ms` or run `millrace topic delete-records`. Writes resume without a restart, even if all nodes are
             full. If other disks have room, balance by bytes or drain the directory.
-          manual: docs/operations.md#when-a-disk-fills-up docs/storage.md#balance-by-bytes-or-traffic docs/storage.md#drain-a-directory
+          manual: docs/disk-space.md#a-full-disk docs/storage.md#balance-by-bytes-or-traffic docs/storage.md#drain-a-directory
+      - alert: MillraceDiskFullSoon
+        expr: millrace_disk_full_seconds < 86400 and millrace_disk_full_seconds > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            The disk of {{ $labels.directory }} on {{ $labels.instance }} will be full in {{ $value | humanizeDuration }}, because of
+            {{ range $i, $t := printf "millrace_disk_filler_bytes{instance=%q, directory=%q}" $labels.instance $labels.directory
+            | query | sortByLabel "topic" }}{{ if $i }}, {{ end }}{{ $t.Labels.topic }}{{ end }}
+          description: >-
+            Add space, or lower the retention of these topics to what `millrace diagnose` says would fit.
+          manual: docs/disk-space.md#when-a-disk-will-be-full
+      - alert: MillraceCompressionBehind
+        expr: millrace_disk_compression_behind == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Compression of {{ $labels.directory }} on {{ $labels.instance }} does not keep up, so records take more space"
+          description: >-
+            It gets only spare CPU and disk time. Relieve what `millrace diagnose` finds saturated, or add a node.
+          manual: docs/disk-space.md#when-a-disk-will-be-full
       - alert: MillraceDamage
         expr: >-
           millrace_engine_quarantined_shards > 0 or millrace_engine_uncleanable_shards > 0 or millrace_damage_tables > 0

@@ -79,8 +79,25 @@ func Engine(m *engine.Metrics, limits func() engine.Limits, failed func() error,
 	c.value("engine_recovery_seconds", "Duration of log recovery at startup.", prometheus.GaugeValue, 1e-9, &m.RecoveryNanos)
 	c.gauge("engine_recovered_bytes", "Bytes scanned by log recovery at startup.", &m.RecoveredBytes)
 	c.addCompaction(m, limits)
+	c.addCompression(m)
 	c.gauge("engine_quarantined_shards", "Partition logs that are not served because their files are damaged.", &m.QuarantinedShards)
 	return c
+}
+
+// Chunks exports the cache of decoded chunks, which all data directories share.
+func Chunks(cache *engine.ChunkCache) prometheus.Collector {
+	c := &collector{}
+	c.counter("engine_chunks_decoded_total", "Chunks of compressed segments that were decoded for readers.", function(cache.Decodes))
+	return c
+}
+
+func (c *collector) addCompression(m *engine.Metrics) {
+	c.counter("engine_compression_read_bytes_total", "Bytes of records that were compressed at rest.", &m.CompressionReadBytes)
+	c.counter("engine_compression_written_bytes_total", "Bytes that those records have become.", &m.CompressionWrittenBytes)
+	c.counter("engine_compression_errors_total", "Compressions that failed, and are tried again.", &m.CompressionErrors)
+	c.gauge("engine_compression_waiting_bytes", "Bytes of records that are due for compression.", &m.CompressionWaitingBytes)
+	c.value("engine_compression_lag_seconds", "Time for which the oldest of those records have been due.",
+		prometheus.GaugeValue, 1e-3, &m.CompressionLagMillis)
 }
 
 func (c *collector) addCompaction(m *engine.Metrics, limits func() engine.Limits) {

@@ -102,6 +102,7 @@ func (b *Broker) showAdmin() error {
 		metrics.Topics(b.node),
 		metrics.Health(b.node),
 		metrics.Host(b.dirs.Disks),
+		metrics.Forecast(b.node.Capacity.Disks),
 		metrics.Damage(b.node),
 		metrics.Store(b.node),
 		metrics.Access(&b.node.Access.Metrics, b.access.auditDropped),
@@ -127,5 +128,5 @@ func (b *Broker) storeCollectors() (list []prometheus.Collector) {
 		}
 		list = append(list, metrics.Engine(s.Metrics(), s.Limits, s.Failed, name))
 	}
-	return list
+	return append(list, metrics.Chunks(stores[0].ChunkCache()))
 }

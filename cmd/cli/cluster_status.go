@@ -24,6 +24,7 @@ import (
 	"millrace/node"
 	"millrace/node/repair"
 	"millrace/perf/diagnosis"
+	"millrace/perf/forecast"
 )
 
 type clusterStatus struct {
@@ -43,6 +44,8 @@ type clusterStatus struct {
 	TooFewRacks     int                  `json:"too_few_racks"`
 	Affected        []partitionStatus    `json:"affected_partitions"`
 	Store           *storeStatus         `json:"store,omitempty"`
+	Disks           []forecast.Disk      `json:"disks,omitempty"`
+	NodeLosses      []forecast.Loss      `json:"node_losses,omitempty"`
 	Advice          []string             `json:"advice"` // The texts of the findings.
 	Findings        diagnosis.Conditions `json:"findings"`
 
@@ -99,11 +102,12 @@ func clusterStatusCommand(a *base.App) *cobra.Command {
 	)
 	cmd := &cobra.Command{
 		Use:   "status",
-		Short: "Show nodes, voters, the controller and partitions that need attention",
-		Long: `Show nodes, voters, the controller and partitions that need attention. Without a quorum it shows the last known state.
+		Short: "Show nodes, voters, disks and partitions that need attention",
+		Long: `Show nodes, voters, disks and partitions that need attention. Without a quorum it shows the last known state.
 A node is up, fenced (the controller gets no heartbeat from it), unreachable (not fenced, but it does not answer this command),
 unlisted (it has no listener of the name that this command reached) or unregistered.
-"At min ISR" counts under-replicated partitions that would refuse acks=all after one more failure.`,
+"At min ISR" counts under-replicated partitions that would refuse acks=all after one more failure.
+A disk's FREE is what records may still take. Its forecast accounts for retention, compression and compaction.`,
 		Args: base.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if wait > 0 {
@@ -243,6 +247,8 @@ func readStatus(ctx context.Context, s *remote.Session) (*clusterStatus, error) 
 	})
 	c.Store = sumStores(storeReports(ctx, s, slices.Collect(maps.Keys(supported))))
 	c.Healing = healingStatus(ctx, s)
+	space := readSpace(ctx, s, adminapi.TagSpace)
+	c.Disks, c.NodeLosses = space.Disks, space.Losses
 	c.report(c.health(v).Conditions()...)
 	c.adviseOnNodes()
 	c.adviseOnMaintenance()
@@ -378,6 +384,7 @@ func (c *clusterStatus) health(v *clusterView) *diagnosis.Health {
 			}
 			node.Damage = append(node.Damage, damageOf(r)...)
 		}
+		node.Disks = slices.DeleteFunc(slices.Clone(c.Disks), func(d forecast.Disk) bool { return d.Node != n.ID })
 		h.Nodes = append(h.Nodes, node)
 	}
 	return h
@@ -414,6 +421,7 @@ func (c *clusterStatus) write(w *tabwriter.Writer) {
 			n.ID, base.Dash(n.Address), base.Dash(n.Peer), base.Dash(n.Rack), n.State, base.Dash(n.Role),
 			number(n.RaftLag), number(n.LevelMax), n.Leaders, n.Replicas)
 	}
+	writeDisks(w, c.Disks)
 	fmt.Fprintf(w, "\n%s: %d offline, %d under-replicated, %d under min ISR, %d at min ISR, %d reassigning\n",
 		base.Count(int64(c.Partitions), "partition"), c.Offline, c.UnderReplicated, c.UnderMinISR, c.AtMinISR, c.Reassigning)
 	if summary := c.scrubSummary(); summary != "" {
@@ -421,6 +429,9 @@ func (c *clusterStatus) write(w *tabwriter.Writer) {
 	}
 	if c.Store != nil {
 		escape.Fprintf(w, "object store %s: %s\n", c.Store.place(), c.Store.summary())
+	}
+	if room := forecast.DescribeLosses(c.NodeLosses); room != "" {
+		fmt.Fprintln(w, "if a node is lost:", room)
 	}
 	writeHealing(w, c.Healing)
 	if len(c.Affected) > 0 {

@@ -214,7 +214,7 @@ func TestCommands(t *testing.T) {
 			t.Errorf("%q: code %d, want %d\nout  %q\nwant %q\nerr  %q, want %q", args, gotCode, code, gotOut, out, gotErr, errOut)
 		}
 	}
-	f(0, "", "TOPIC  PARTITIONS  REPLICAS\n", "", "topic", "list")
+	f(0, "", "TOPIC  PARTITIONS  REPLICAS  DISK  STORE  RATIO  GROWTH/DAY  LEVELS OFF AT\n", "", "topic", "list")
 	f(0, "", "created a, 3 partitions\n", "", "topic", "create", "a", "-p", "3", "-c", "retention.ms=60000")
 	f(1, "", "", "TOPIC_ALREADY_EXISTS", "topic", "create", "a")
 	f(0, "", "kept a\n", "", "topic", "create", "a", "--if-not-exists")
@@ -227,7 +227,10 @@ func TestCommands(t *testing.T) {
 	f(0, "", "altered a\n", "", "topic", "alter", "a", "-p", "4", "-c", "flush.messages=1", "--delete-config", "retention.ms")
 	f(1, "", "", "the number of partitions", "topic", "alter", "a", "-p", "2")
 	f(1, "", "", "no such topic", "topic", "alter", "none", "-p", "2")
-	f(0, "", "TOPIC  PARTITIONS  REPLICAS\na      4           1\n", "", "topic", "list")
+	if _, out, _ := run(t, "", "topic", "list", "--broker", c.address); !strings.Contains(out, "\na      4           1         0 B   -      1.0 ") {
+		t.Errorf("topic list prints %q", out)
+	}
+	f(2, "", "", `"size" is not one of name, disk`, "topic", "list", "--sort", "size")
 
 	f(0, "one\ntwo\n", "", "produced 2 records", "produce", "a", "-p", "1")
 	f(0, "k:three\n", "", "produced 1 record", "produce", "a", "-p", "1", "-K", ":",

@@ -17,6 +17,7 @@ import (
 	"millrace/cmd/cli/remote"
 	"millrace/engine/footprint"
 	"millrace/internal/escape"
+	"millrace/kafka/adminapi"
 	"millrace/meta/config"
 	"millrace/node"
 )
@@ -32,9 +33,11 @@ type topicDescription struct {
 	Size              footprint.Size         `json:"size,omitzero"`
 	Advice            string                 `json:"advice,omitempty"`
 	Tier              *node.TierFigures      `json:"tier,omitempty"`
+	Space             *topicSpace            `json:"space,omitempty"`
 
 	configsDenied  bool
 	partitionCount int // Includes those that troubleFlags leave out.
+	replicaCount   int
 }
 
 type configDescription struct {
@@ -60,12 +63,13 @@ func topicDescribeCommand(a *base.App) *cobra.Command {
 	var (
 		flags   remote.Flags
 		trouble troubleFlags
+		order   topicOrder
 		all     bool
 		asJSON  bool
 	)
 	cmd := &cobra.Command{
 		Use:   "describe [TOPIC...]",
-		Short: "Show partitions, offsets and configs of the named topics, or of all",
+		Short: "Show sizes, partitions, offsets and configs of the named topics, or of all",
 		Args:  cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, names []string) error {
 			return flags.Admin(cmd.Context(), func(ctx context.Context, adm *remote.Session) error {
@@ -79,6 +83,12 @@ func topicDescribeCommand(a *base.App) *cobra.Command {
 				explainUnavailable(ctx, adm, described)
 				addTopicSizes(ctx, adm, described)
 				addTierReports(ctx, adm, described)
+				space := readSpace(ctx, adm, adminapi.TagTopicSpace)
+				for i := range described {
+					t := &described[i]
+					t.Space = spaceOf(space, t.Topic, t.replicaCount)
+				}
+				slices.SortStableFunc(described, func(x, y topicDescription) int { return order.compare(x.Space, y.Space) })
 				if trouble.given() {
 					described, err = keepTroubled(ctx, adm, described, trouble)
 					if err != nil {
@@ -99,6 +109,7 @@ func topicDescribeCommand(a *base.App) *cobra.Command {
 	}
 	flags.Add(cmd)
 	trouble = addTroubleFlags(cmd)
+	order.add(cmd)
 	cmd.Flags().BoolVar(&all, "all-configs", false, "also show configs that have their default value")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
@@ -139,7 +150,7 @@ func describeTopics(ctx context.Context, adm *remote.Session, names []string, al
 	for _, d := range details {
 		t := topicDescription{
 			Topic: d.Topic, ID: remote.TopicID(d.ID), ReplicationFactor: d.Partitions.NumReplicas(),
-			Configs: []configDescription{}, configsDenied: denied, partitionCount: len(d.Partitions),
+			Configs: []configDescription{}, configsDenied: denied, partitionCount: len(d.Partitions), replicaCount: countReplicas(d),
 		}
 		for _, p := range d.Partitions.Sorted() {
 			row := partitionDescription{Partition: p.Partition, Leader: p.Leader, LeaderEpoch: p.LeaderEpoch,
@@ -219,6 +230,9 @@ func printTopic(a *base.App, t *topicDescription, separate bool) error {
 		if _, err := escape.Fprintf(a.Out, "  %s=%s\n", name, t.Inherited[name]); err != nil {
 			return err
 		}
+	}
+	if err := t.Space.print(a); err != nil {
+		return err
 	}
 	if err := printTopicSize(a, t); err != nil {
 		return err

@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"fmt"
+	"slices"
 	"text/tabwriter"
 
 	"github.com/spf13/cobra"
@@ -10,6 +11,7 @@ import (
 	"millrace/cmd/cli/base"
 	"millrace/cmd/cli/remote"
 	"millrace/internal/escape"
+	"millrace/kafka/adminapi"
 )
 
 // topicRow is a topic as --json prints it.
@@ -19,19 +21,28 @@ type topicRow struct {
 	Partitions        int     `json:"partitions"`
 	ReplicationFactor int     `json:"replication_factor"`
 	Affected          []int32 `json:"affected_partitions,omitempty"` // Those that troubleFlags select.
+
+	Space *topicSpace `json:"space,omitempty"`
+
+	replicaCount int
 }
 
 func topicListCommand(a *base.App) *cobra.Command {
 	var (
 		flags    remote.Flags
 		trouble  troubleFlags
+		order    topicOrder
 		internal bool
 		asJSON   bool
 	)
 	cmd := &cobra.Command{
-		Use:     "list",
-		Short:   "List topics, or those with partitions in trouble",
-		Example: "  millrace topic list\n  millrace topic list --under-replicated-partitions",
+		Use:   "list",
+		Short: "List topics with their sizes, or those with partitions in trouble",
+		Long: `List topics with their sizes, or those with partitions in trouble.
+DISK counts all replicas, and STORE the object store. RATIO is how many times smaller the records are for compression at rest.
+GROWTH/DAY is the change of DISK over the last day, or since the nodes started. LEVELS OFF AT is the most that the topic will take
+on the disks at the present rate: "never" if nothing bounds it, and "unknown" while the history is too short.`,
+		Example: "  millrace topic list\n  millrace topic list --sort growth\n  millrace topic list --under-replicated-partitions",
 		Args:    base.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return flags.Admin(cmd.Context(), func(ctx context.Context, adm *remote.Session) error {
@@ -39,6 +50,10 @@ func topicListCommand(a *base.App) *cobra.Command {
 				if err != nil {
 					return err
 				}
+				if !trouble.given() || order != orderByName {
+					addSpace(ctx, a, adm, rows)
+				}
+				slices.SortStableFunc(rows, func(x, y topicRow) int { return order.compare(x.Space, y.Space) })
 				if asJSON {
 					return a.PrintJSON(rows)
 				}
@@ -48,6 +63,7 @@ func topicListCommand(a *base.App) *cobra.Command {
 	}
 	flags.Add(cmd)
 	trouble = addTroubleFlags(cmd)
+	order.add(cmd)
 	cmd.Flags().BoolVar(&internal, "internal", false, "list internal topics as well; those in trouble always are")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
@@ -67,22 +83,43 @@ func listTopics(ctx context.Context, adm *remote.Session, trouble troubleFlags, 
 	for _, t := range all {
 		ordinary := !trouble.given() && (internal || !t.IsInternal)
 		if ordinary || affected[t.Topic] != nil {
-			rows = append(rows, topicRow{t.Topic, remote.TopicID(t.ID), len(t.Partitions), t.Partitions.NumReplicas(), affected[t.Topic]})
+			rows = append(rows, topicRow{
+				Topic: t.Topic, ID: remote.TopicID(t.ID), Partitions: len(t.Partitions), ReplicationFactor: t.Partitions.NumReplicas(),
+				Affected: affected[t.Topic], replicaCount: countReplicas(t),
+			})
 		}
 	}
 	return rows, nil
+}
+
+func addSpace(ctx context.Context, a *base.App, adm *remote.Session, rows []topicRow) {
+	space := readSpace(ctx, adm, adminapi.TagTopicSpace)
+	var missing int
+	for i := range rows {
+		r := &rows[i]
+		if r.Space = spaceOf(space, r.Topic, r.replicaCount); r.Space != nil {
+			missing += r.Space.ReplicasMissing
+		}
+	}
+	if missing > 0 {
+		fmt.Fprintf(a.Err, "warning: the sizes lack %s that no node has reported\n", base.Count(int64(missing), "replica"))
+	}
 }
 
 func writeTopics(w *tabwriter.Writer, rows []topicRow, withAffected bool) {
 	fmt.Fprint(w, "TOPIC\tPARTITIONS\tREPLICAS")
 	if withAffected {
 		fmt.Fprint(w, "\tAFFECTED")
+	} else {
+		fmt.Fprint(w, "\t"+topicSpaceHead)
 	}
 	fmt.Fprintln(w)
 	for _, r := range rows {
 		escape.Fprintf(w, "%s\t%d\t%d", r.Topic, r.Partitions, r.ReplicationFactor)
 		if withAffected {
 			fmt.Fprintf(w, "\t%d", len(r.Affected))
+		} else {
+			fmt.Fprint(w, "\t"+r.Space.cells())
 		}
 		fmt.Fprintln(w)
 	}

@@ -177,7 +177,7 @@ func (a *analysis) blockedWrites() (found []Finding) {
 // noteHealth mentions the faults that no finding has. Notes about the nodes cover those that are down or catching up.
 func (a *analysis) noteHealth() {
 	for i, c := range a.sample.Health {
-		covered := slices.Contains([]ConditionKind{NodeDown, UnderReplicated, DiskFilling, TooFewRacks}, c.Kind)
+		covered := slices.Contains([]ConditionKind{NodeDown, UnderReplicated, DiskFilling, DiskFullSoon, CompressionLags, TooFewRacks}, c.Kind)
 		if !covered && !a.explained.conditions[i] {
 			a.note("%s", c.Text)
 		}

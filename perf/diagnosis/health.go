@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"millrace/internal/escape"
+	"millrace/perf/forecast"
 )
 
 // Condition is one finding about a cluster's health. `cluster status`, the admin page and a diagnosis all show these.
@@ -30,6 +31,8 @@ const (
 	UnderReplicated ConditionKind = "under_replicated"
 	DiskFull        ConditionKind = "disk_full"
 	DiskFilling     ConditionKind = "disk_filling"
+	DiskFullSoon    ConditionKind = "disk_full_soon"
+	CompressionLags ConditionKind = "compression_behind"
 	Damaged         ConditionKind = "damaged"
 	RecordsLost     ConditionKind = "records_lost"
 	TooFewRacks     ConditionKind = "too_few_racks"
@@ -69,6 +72,7 @@ type NodeHealth struct {
 
 	SilentOnDirs  bool
 	Full, Filling []string // Data directories.
+	Disks         []forecast.Disk
 	Damage        []Damage
 }
 
@@ -96,6 +100,7 @@ func (h *Health) Conditions() Conditions {
 
 	for _, n := range h.Nodes {
 		all.addDisks(n)
+		all.addForecasts(n)
 		all.addDamage(n)
 	}
 	all.addCount(Damaged, true, h.Corrupt, "partitions with corruption that is not repaired yet",

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+
+	"millrace/perf/forecast"
 )
 
 // Report is the answer to the question of what limits a cluster.
@@ -14,6 +16,8 @@ type Report struct {
 	Notes    []string  `json:"notes"`    // About nodes that restart, catch up or were not measured.
 	Busiest  Resource  `json:"busiest"`  // What a higher load will exhaust first.
 	Produce  []Part    `json:"produce_time"`
+
+	Stored forecast.Sizes `json:"stored"` // On the nodes that were measured.
 
 	// WatchSeconds is the length of a window that would say more, because a group that is behind did not commit in this one. It is 0
 	// if there is no such group.
@@ -28,6 +32,8 @@ const (
 	Refused              Cause = "refused"
 	ConnectionLimit      Cause = "connection_limit"
 	Unavailable          Cause = "unavailable"
+	FillingDisk          Cause = "disk_full_soon"
+	CompressionBehind    Cause = "compression_behind"
 	OpenTransaction      Cause = "open_transaction"
 	Rebalancing          Cause = "rebalancing"
 	StuckPartition       Cause = "stuck_partition"
@@ -148,6 +154,10 @@ func DiagnoseNamed(s Sample, names map[int32]string) Report {
 	a.add(true, missingTopics)
 	a.noteUndecidedGroup()
 
+	// No client waits for these yet, but they matter more than any waste.
+	a.add(false, a.fillingDisks())
+	a.add(false, a.laggingCompression())
+
 	// A producer that waits for each record also sends tiny batches, and a linger would only slow it down.
 	a.add(false, floods)
 	a.add(false, a.roundTrips())
@@ -158,7 +168,8 @@ func DiagnoseNamed(s Sample, names map[int32]string) Report {
 	a.add(false, a.discardedCompression())
 
 	a.divideProduce()
-	a.Summary = a.summary()
+	a.sumSizes()
+	a.Summary = a.summary() + a.spaceWarning()
 	return a.Report
 }
 
@@ -255,6 +266,8 @@ func (a *analysis) summary() string {
 	case len(a.measured) < len(a.sample.Nodes):
 		return fmt.Sprintf("Only %d of %d nodes were measured, and no limit was found on them. %s",
 			len(a.measured), len(a.sample.Nodes), busiest)
+	case len(a.Findings) > 0 && (a.Findings[0].Cause == FillingDisk || a.Findings[0].Cause == CompressionBehind):
+		return "No limit of this load was found."
 	case len(a.Findings) > 0 && a.Findings[0].Cause == RoundTrips:
 		return "The cluster is idle while " + a.Findings[0].Subject + " waits for round trips. " + busiest
 	case len(a.Findings) > 0:

@@ -1,5 +1,7 @@
 package diagnosis
 
+import "millrace/perf/forecast"
+
 // Others stands for the client ids or topics that a node does not count individually, and for topics that the asker may not describe.
 const Others = "(others)"
 
@@ -56,6 +58,8 @@ type Node struct {
 	Followers   []Follower  `json:"followers,omitempty"`
 	Clients     []Client    `json:"clients,omitempty"` // All that were active or throttled.
 	Topics      []Topic     `json:"topics,omitempty"`  // All that clients wrote or read here.
+
+	Space []forecast.Disk `json:"space,omitempty"` // From a history that is longer than the window.
 }
 
 // Admission describes the limits on the connections of Kafka clients.

@@ -118,6 +118,7 @@ var adminRoutes = map[string]struct{ needs, rest string }{
 	"GET /api/packing":           {"login", ""},
 	"GET /api/groups":            {"login", ""},
 	"GET /api/cluster":           {"describe cluster", ""},
+	"GET /api/space":             {"describe cluster", ""},
 	"GET /api/history":           {"describe cluster", ""},
 	"GET /api/transactions":      {"describe cluster", ""},
 	"GET /api/mirror":            {"describe cluster", ""},

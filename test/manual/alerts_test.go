@@ -72,7 +72,7 @@ func TestRemediesNameMetricsThatExist(t *testing.T) {
 }
 
 // otherAlerts are about neither disks nor replicas.
-var otherAlerts = regexp.MustCompile(`^Millrace(Down|NotLeader|ConnectionsRefused|CompactionBehind|HalfSecured|LogDropped|` +
+var otherAlerts = regexp.MustCompile(`^Millrace(Down|NotLeader|ConnectionsRefused|CompactionBehind|CompressionBehind|HalfSecured|LogDropped|` +
 	`RequestsUnsupported|` +
 	`MetricsIncomplete|QueueStuck|DeadLettersWaiting|ControllerLinkLost|ClockSkewed|RaftUnstable|StateDiverged|UploadBehind|BackupOld|` +
 	`(Group|Memory|Certificate|Transaction|Mirror|MQTT|Store)\w+)$`)

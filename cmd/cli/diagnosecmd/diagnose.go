@@ -102,6 +102,9 @@ func writeDiagnosis(out io.Writer, r diagnosis.Report) error {
 		}
 	}
 
+	if r.Stored.DiskBytes > 0 {
+		fmt.Fprintf(&b, "\nOn the disks, %s.\n", r.Stored.Compression())
+	}
 	if len(r.Produce) > 0 {
 		fmt.Fprintln(&b, "\nThe mean time of a Produce request:")
 	}
