@@ -362,7 +362,7 @@ const clientColumns = [
 const kit = { h, table, ask, go, setText, visible, whole, bytes, seconds, time, refresh, here, field, Refused, say: (text) => say(text),
   whyReadOnly, seesCluster: () => session.describe_cluster, chart, points: () => past.load(), clusterPoints: () => clusterPast.load(),
   nodesMissing: () => clusterPast.missing, count, ago, topicColumns, groupColumns,
-  session: () => session, allowed, setChildren, withCode, changeForm, changesOf, named, packingNotes };
+  session: () => session, allowed, setChildren, withCode, changeForm, changesOf, named };
 
 // listView is a list with a filter and an order.
 function listView(name, title, columns, key, orders, total = allowed) {
@@ -386,34 +386,15 @@ function listView(name, title, columns, key, orders, total = allowed) {
   };
 }
 
-// packingNotes says which topics would shrink by half or more, and for one topic its size against its content.
-function packingNotes(name) {
-  const everyMs = 30000, percent = (part, all) => Math.round(100 * part / all) + "%";
-  const notes = h("div", { id: "packing" });
-  let asked = 0;
-  const show = (l) => setChildren(notes, l.rows.filter((t) => t.content_bytes > 0 && (name ? t.name === name : t.advice)).map((t) =>
-    h("p", { class: "soft" }, `${visible(t.name)} takes about ${bytes(t.bytes)} of disk on each replica, for ${bytes(t.content_bytes)} of uncompressed records. `,
-      ...(t.advice ? [`If kept compressed, new records would take about ${percent(t.packed_bytes, t.bytes)} of the space, and save ${bytes(t.bytes - t.packed_bytes)} on each replica. Every consumer would need the codec: `, h("code", {}, visible(t.advice))] : []))));
-  return {
-    element: notes,
-    async update() {
-      if (Date.now() - asked < everyMs) return;
-      show(await ask("packing", { filter: name ?? "", limit: 200 }));
-      asked = Date.now();
-    },
-  };
-}
-
 function topicsView(given) {
   const list = listView("topics", "Topics", topicColumns, (t) => t.id, ["name", "rate", "size", "offsets", "condition"])(given);
-  const form = newTopicForm(kit), packing = packingNotes();
+  const form = newTopicForm(kit);
   return {
     title: list.title,
-    elements: [form.element, ...list.elements, packing.element],
+    elements: [form.element, ...list.elements],
     async update() {
       form.update();
       await list.update();
-      await packing.update();
     },
   };
 }

@@ -43,7 +43,6 @@ func AnswerPeers(source Source) {
 	answerSurvey(v, queryTopics, v.ledTopics)
 	answerSurvey(v, queryTraffic, v.ownTraffic)
 	answerSurvey(v, queryOldClients, v.ownOldClients)
-	answerSurvey(v, queryPacking, v.ledFootprints)
 	answerSurvey(v, queryReplicas, v.ownReplicas)
 	answerSurvey(v, queryCorruption, v.ownCorruption)
 	answerSurvey(v, queryExtents, v.ledExtents)

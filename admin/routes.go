@@ -39,7 +39,6 @@ func (s *Server) routes() []route {
 		{"GET /api/overview", anyUser, s.read((*view).overview)},
 		{"GET /api/units", anyUser, s.read((*view).configValue, "name", "value")},
 		{"GET /api/topics", anyUser, s.read((*view).topics, "filter", "sort", "limit")},
-		{"GET /api/packing", anyUser, s.read((*view).packing, "filter", "limit")},
 		{"GET /api/groups", anyUser, s.read((*view).groups, "filter", "sort", "limit")},
 		{"GET /api/cluster", onCluster(acl.Describe), s.read((*view).cluster)},
 		{"GET /api/space", onCluster(acl.Describe), s.read((*view).space)},

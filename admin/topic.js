@@ -17,8 +17,7 @@ import { explainer, fromUnits, inWords, numberAmbiguity, unitExample } from "./u
  *   changeForm: (button: string, fields: HTMLElement[], make: (pressed: ?HTMLElement) => [string, object] | Promise<[string, object]>,
  *     done?: () => void, after?: HTMLElement[]) => HTMLFormElement,
  *   changesOf: (...pairs: [string, HTMLElement][]) => {element: HTMLElement, show: (denied?: string[]) => void},
- *   named: (what: string, name: string) => [HTMLElement, () => void],
- *   packingNotes: (topic: string) => {element: HTMLElement, update: () => Promise<void>}}} Kit
+ *   named: (what: string, name: string) => [HTMLElement, () => void]}} Kit
  */
 
 const pageSize = 200; // Partitions.
@@ -105,7 +104,6 @@ function partitionsTab(kit, name) {
   const created = h("p", { class: "soft" });
   const totals = kit.table("Totals", kit.topicColumns.slice(1), () => 1);
   const age = h("p", { class: "soft" }, "These totals can be a few seconds older than the partitions below.");
-  const packing = kit.packingNotes(name);
   const tier = tierSection(kit);
   const changes = topicChanges(kit, name);
 
@@ -116,7 +114,7 @@ function partitionsTab(kit, name) {
   const pages = h("form", { hidden: true }, previous, next);
 
   return {
-    elements: [created, totals.element, age, packing.element, h("h2", {}, "Partitions"), pages, partitions.element, tier.element,
+    elements: [created, totals.element, age, h("h2", {}, "Partitions"), pages, partitions.element, tier.element,
       changes.element],
     page: () => ({ from, limit: pageSize }),
     async update(topic) {
@@ -130,7 +128,6 @@ function partitionsTab(kit, name) {
       pages.hidden = topic.partitions <= pageSize;
       previous.toggleAttribute("disabled", from === 0);
       next.toggleAttribute("disabled", from + pageSize >= topic.partitions);
-      await packing.update();
     },
   };
 }

@@ -53,7 +53,6 @@ type view struct {
 	history      history
 	clusterBoard board[clusterState]
 	topicBoard   board[TopicRow]
-	packingBoard board[packingRow]
 	groupBoard   board[GroupRow]
 	clientBoard  board[clientTraffic]
 	mqttBoard    board[MQTTState]

@@ -12,7 +12,6 @@ import (
 	"millrace/kafka/purgatory"
 	"millrace/kafka/recordbatch"
 	"millrace/kafka/wire"
-	"millrace/meta/cluster"
 	"millrace/node"
 )
 
@@ -63,7 +62,6 @@ type produceRequest struct {
 	recordErrors   int         // The number of bad records listed so far.
 	crowding       int         // Batches that needed a new producer state while the broker had very many.
 	crowdedOut     int         // Batches that were refused for lack of memory for their producer state.
-	metered        bool        // Whether a producer_byte_rate applies.
 
 	timing     engine.Timing // Of the append that finished last.
 	leftAt     int64         // When it was last handed to a worker.
@@ -140,7 +138,6 @@ func (l *loop) produce(e *exchange) {
 	p.slots = slices.Grow(p.slots, size.partitions)
 	p.names = slices.Grow(p.names, size.nameBytes)
 	p.topics = slices.Grow(p.topics, size.topics)
-	p.metered = e.conn.quota.Has(cluster.ProducerByteRate)
 
 	p.rest = wire.NewReader(e.body, e.flexible())
 	id, transactional := p.rest.NullableString()

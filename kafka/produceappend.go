@@ -296,7 +296,6 @@ func (c *producer) submit(p *produceRequest, s *produceSlot, to node.Partition, 
 	stored := int64(0)
 	if err == nil && batch.Codec() != model.CodecNone {
 		stored = min(int64(c.decoder.DecodedBytes()), int64(a.Header.Length))
-		c.server.keepAdvice.note(c.server.o.Logger, to, batch, c.decoder.DecodedBytes(), p.metered)
 	}
 	c.decoder.Close()
 	c.charging = nil

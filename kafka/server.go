@@ -68,11 +68,10 @@ type Server struct {
 
 	unreadBytes atomic.Int64 // The payloads that netio counts as unsent, and that are still in the log.
 
-	damage     damageLog
-	slow       slowLog
-	rejoins    rejoins
-	keepAdvice keepAdvice
-	flood      node.Flood
+	damage  damageLog
+	slow    slowLog
+	rejoins rejoins
+	flood   node.Flood
 
 	// These limit log lines about things that clients retry.
 	refusedRequests, refusedTopics, largeBatches, largeRequests, offsetsFetches logs.Limiter

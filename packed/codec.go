@@ -46,9 +46,6 @@ type Method struct {
 // Worthwhile reports whether compression saves enough to be kept, which is a tenth.
 func Worthwhile(compressedBytes, contentBytes int) bool { return 10*compressedBytes <= 9*contentBytes }
 
-// Halved reports whether compression saves enough to tell an operator who does not keep it.
-func Halved(compressedBytes, contentBytes int) bool { return 2*compressedBytes <= contentBytes }
-
 // Default returns a codec at its default level.
 func Default(c model.Codec) Method {
 	if !known(c) {
@@ -76,8 +73,8 @@ func Kept(t *topicconfig.Topic, sent model.Codec) Method {
 	return Configured(t)
 }
 
-// KeptByAuto is Kept for millrace.keep.compressed=auto. Unless the topic names a codec, it keeps only what is worthwhile.
-func KeptByAuto(t *topicconfig.Topic, name string, sent model.Codec) Method {
+// keptByAuto is Kept for millrace.keep.compressed=auto. Unless the topic names a codec, it keeps only what is worthwhile.
+func keptByAuto(t *topicconfig.Topic, name string, sent model.Codec) Method {
 	m := Kept(t, sent)
 	if t.NamesCodec() {
 		return m
@@ -95,7 +92,7 @@ func Stored(t *topicconfig.Topic, name string, sent model.Codec) Method {
 	case topicconfig.KeepAlways:
 		return Kept(t, sent)
 	case topicconfig.KeepAuto:
-		return KeptByAuto(t, name, sent)
+		return keptByAuto(t, name, sent)
 	}
 	return Method{}
 }

@@ -117,9 +117,6 @@ A disk's FREE is what records may still take. Its forecast accounts for retentio
 			}
 			return flags.Admin(cmd.Context(), func(ctx context.Context, s *remote.Session) error {
 				status, err := readStatus(ctx, s)
-				if err == nil && status.Healthy && !check && wait == 0 {
-					adviseOnCompression(ctx, s, status)
-				}
 				switch {
 				case err != nil:
 				case asJSON:

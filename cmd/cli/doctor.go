@@ -9,7 +9,6 @@ import (
 	"millrace/cmd/cli/base"
 	"millrace/cmd/cli/remote"
 	"millrace/cmd/doctor"
-	"millrace/cmd/offline"
 	"millrace/cmd/settings"
 	"millrace/internal/escape"
 	"millrace/meta/config"
@@ -65,7 +64,6 @@ In the container image, --container is the default.`,
 			if flags.Container && !client.Given("broker") {
 				findings = append(findings, doctor.Reach(loaded)...)
 			}
-			findings = append(findings, doctor.Packing(loaded.DataDirs, offline.StoredTopicConfigs(cmd.Context(), loaded))...)
 			findings = slices.Concat(findings, checkStore(cmd.Context(), a, loaded), checkBroker(cmd.Context(), &client, loaded))
 			if err := printFindings(a, findings, asJSON); err != nil {
 				return err

@@ -53,13 +53,7 @@ func eachLogDirPartition(ctx context.Context, s *remote.Session, requests map[in
 
 // readFootprints asks the leaders for size estimates of their partitions. Brokers other than millrace return none.
 func readFootprints(ctx context.Context, s *remote.Session, topics []topicDescription) map[topicPartition]footprint.Size {
-	return askFootprints(ctx, s,
-		askLeaders(topics, adminapi.FootprintTag, func(p partitionDescription) bool { return p.EndOffset > p.StartOffset }))
-}
-
-func askFootprints(
-	ctx context.Context, s *remote.Session, requests map[int32]*kmsg.DescribeLogDirsRequest,
-) map[topicPartition]footprint.Size {
+	requests := askLeaders(topics, adminapi.FootprintTag, func(p partitionDescription) bool { return p.EndOffset > p.StartOffset })
 	sizes := map[topicPartition]footprint.Size{}
 	eachLogDirPartition(ctx, s, requests, func(tp topicPartition, p *kmsg.DescribeLogDirsResponseDirTopicPartition) {
 		if size := adminapi.Footprint(p); size.Bytes > 0 {
@@ -76,7 +70,6 @@ func addTopicSizes(ctx context.Context, s *remote.Session, topics []topicDescrip
 		for _, p := range t.Partitions {
 			t.Size = t.Size.Plus(sizes[topicPartition{t.Topic, p.Partition}])
 		}
-		t.Advice = t.Size.Advice(t.Topic)
 	}
 }
 
@@ -92,17 +85,12 @@ func addContentBytes(ctx context.Context, s *remote.Session, topics []topicDescr
 	}
 }
 
-// printTopicSize prints a topic's compression ratio and advice. It prints nothing for a topic that is not compressed and would
-// not gain from it.
+// printTopicSize prints a topic's compression ratio. It prints nothing for a topic that is not compressed.
 func printTopicSize(a *base.App, t *topicDescription) error {
 	s := t.Size
-	if s.Content <= 0 || s.Content <= s.Bytes && t.Advice == "" {
+	if s.Content <= s.Bytes {
 		return nil
 	}
 	_, err := escape.Fprintf(a.Out, "  %d bytes on disk, for about %d bytes of uncompressed records\n", s.Bytes, s.Content)
-	if err == nil && t.Advice != "" {
-		_, err = escape.Fprintf(a.Out,
-			"  kept compressed, new records would take about %d%% of the space, and every consumer would need the codec: %s\n", 100*s.Packed/s.Bytes, t.Advice)
-	}
 	return err
 }

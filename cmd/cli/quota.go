@@ -17,7 +17,6 @@ import (
 	"millrace/cmd/cli/remote"
 	"millrace/internal/escape"
 	"millrace/internal/units"
-	"millrace/meta/config"
 )
 
 func quotaCommand(a *base.App) *cobra.Command {
@@ -82,29 +81,10 @@ request_percentage and controller_mutation_rate; addresses have connection_creat
 			if user := entity["user"]; user != nil {
 				warnOfUnknownUsers(ctx, a, s, *user)
 			}
-			if slices.ContainsFunc(ops, func(op kmsg.AlterClientQuotasRequestEntryOp) bool { return op.Key == "producer_byte_rate" }) {
-				warnOfDecompression(ctx, a, s)
-			}
 			return nil
 		})
 	}
 	return cmd
-}
-
-// warnOfDecompression is silent if the broker is not millrace, or its configs cannot be read.
-func warnOfDecompression(ctx context.Context, a *base.App, s *remote.Session) {
-	md, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}).RequestWith(ctx, s)
-	if err != nil || len(md.Brokers) == 0 {
-		return
-	}
-	broker := []string{strconv.Itoa(int(md.Brokers[0].NodeID))}
-	_ = eachConfig(ctx, s, kmsg.ConfigResourceTypeBroker, broker, []string{config.KeepCompressed},
-		func(_ string, c kmsg.DescribeConfigsResponseResourceConfig) {
-			if c.Source == kmsg.ConfigSourceDefaultConfig {
-				fmt.Fprintf(a.Err, "warning: producer_byte_rate counts bytes as sent, but topics store them decompressed, which can take "+
-					"many times as much: set %s=auto for the cluster or the topics\n", config.KeepCompressed)
-			}
-		})
 }
 
 func quotaDeleteCommand(a *base.App) *cobra.Command {

@@ -31,7 +31,6 @@ type topicDescription struct {
 	Inherited         map[string]string      `json:"inherited,omitempty"` // from the source of a mirror, by stored name
 	Partitions        []partitionDescription `json:"partitions"`
 	Size              footprint.Size         `json:"size,omitzero"`
-	Advice            string                 `json:"advice,omitempty"`
 	Tier              *node.TierFigures      `json:"tier,omitempty"`
 	Space             *topicSpace            `json:"space,omitempty"`
 

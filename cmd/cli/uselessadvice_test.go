@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func TestSizesIgnorePaddingAndAdviceHeedsCompressionType(t *testing.T) {
+func TestSizesIgnorePadding(t *testing.T) {
 	t.Parallel()
 	s := &secured{T: t, dir: t.TempDir()}
 	at := " --timeout 1m --broker " + serve(t, s.dir).address
@@ -19,24 +19,7 @@ func TestSizesIgnorePaddingAndAdviceHeedsCompressionType(t *testing.T) {
 		t.Fatal(err)
 	}
 	os.Truncate(segments[0], 64<<10)
-	s.want(0, fmt.Sprintf(" %d bytes on disk", info.Size()), "", "topic describe a"+at)
-
-	for compression, advised := range map[string]bool{"producer": true, "uncompressed": false} {
-		s.want(0, "", "", "config set topic a compression.type="+compression+at)
-		if _, out, _ := run(t, "", "doctor", "--data-dir", s.dir); strings.Contains(out, "keep.compressed") != advised {
-			t.Errorf("with compression.type=%s:\n%s", compression, out)
-		}
-	}
-}
-
-func TestStatusSaysWhatKeepingCompressionSaves(t *testing.T) {
-	t.Parallel()
-	s := &secured{T: t, dir: t.TempDir()}
-	at := " --timeout 1m --broker " + serve(t, s.dir).address
-	s.want(0, "", strings.Repeat("x", 20_000), "produce small --compression gzip"+at)
-	s.want(0, "", strings.Repeat(strings.Repeat("x", 20_000)+"\n", 1000), "produce logs --compression gzip"+at)
-	s.want(0, `\n\nTopic logs is stored decompressed.* instead of (19|20)[.0-9]* M.*: millrace config set topic logs millrace.keep.compressed=auto\n$`,
-		"", "cluster status"+at)
+	s.want(0, fmt.Sprintf(`"bytes": %d,`, info.Size()), "", "topic describe a --json"+at)
 }
 
 func TestPolicyViolationBlamesNoMirrorWithoutOne(t *testing.T) {

@@ -3,12 +3,10 @@ package offline
 import (
 	"context"
 	"path/filepath"
-	"sync"
 
 	"millrace/diskio"
 	"millrace/meta"
 	"millrace/meta/cluster"
-	"millrace/meta/config"
 	"millrace/node/datadir"
 )
 
@@ -58,18 +56,4 @@ func StoredImage(ctx context.Context, dataDirs []string) (image *cluster.Image) 
 		image = storedImage(ctx, dataDirs[i])
 	}
 	return image
-}
-
-// StoredTopicConfigs returns a lookup of the configs in the data directories, which reads them at its first call. It gives nil
-// for a topic that it cannot find. The dynamic configs of single brokers are left out.
-func StoredTopicConfigs(ctx context.Context, static *config.Broker) func(topic string) *config.Topic {
-	read := sync.OnceValue(func() *cluster.Image { return StoredImage(ctx, static.DataDirs) })
-	return func(topic string) *config.Topic {
-		if image := read(); image != nil {
-			if t := image.TopicByName([]byte(topic)); t != nil {
-				return config.NewResolver(static, image.BrokerConfigs(cluster.AllBrokers).Configs, nil).Topic(t.Configs)
-			}
-		}
-		return nil
-	}
 }

@@ -30,8 +30,9 @@ func TestEstimateOfAMixedLog(t *testing.T) {
 		if err := errors.Join(os.Mkdir(dir, 0o755), os.WriteFile(filepath.Join(dir, ondisk.SegmentName(1)), file, 0o644)); err != nil {
 			t.Fatal(err)
 		}
+		logs[0].LogBytes = int64(len(file))
 		Estimate(logs, time.Now().Add(time.Minute))
-		if got, want := logs[0].Size, 5*int64(valueBytes); got.Content < want*9/10 || got.Content > want*11/10 || got.Advice("t") != "" {
+		if got, want := logs[0].Size, 5*int64(valueBytes); got.Content < want*9/10 || got.Content > want*11/10 {
 			t.Errorf("%+v, want %d bytes of content", got, want)
 		}
 	}

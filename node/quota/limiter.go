@@ -269,9 +269,6 @@ func (c *Client) Changed(quota cluster.QuotaKey) bool {
 	return limit != before
 }
 
-// Has reports whether a quota applies.
-func (c *Client) Has(quota cluster.QuotaKey) bool { return c != nil && c.meters[quota] != nil }
-
 // Burst returns how much of a rate quota an idle client can use at once without being throttled.
 func (c *Client) Burst(quota cluster.QuotaKey) (most float64, limited bool) {
 	if c == nil || c.meters[quota] == nil {

@@ -195,7 +195,6 @@ var kinds = []kind{
 	{message: "this secured node has no cluster secret", anywhere: settings},
 	{message: "the source deleted records ", anywhere: clients},
 	{message: "the source has become empty", anywhere: clients},
-	{message: "topic is stored and fetched decompressed", anywhere: clients},
 	{message: "slow client", anywhere: clients},
 	{message: "very many idempotent producers", anywhere: flood},
 	{message: "producer states in use were evicted", anywhere: flood},

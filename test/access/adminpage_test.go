@@ -115,7 +115,6 @@ var adminRoutes = map[string]struct{ needs, rest string }{
 	"GET /api/overview":          {"login", ""},
 	"GET /api/units":             {"login", ""},
 	"GET /api/topics":            {"login", ""},
-	"GET /api/packing":           {"login", ""},
 	"GET /api/groups":            {"login", ""},
 	"GET /api/cluster":           {"describe cluster", ""},
 	"GET /api/space":             {"describe cluster", ""},

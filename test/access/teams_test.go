@@ -47,14 +47,3 @@ func TestTrafficIsToldApartByUserAndTopic(t *testing.T) {
 		t.Errorf("a hidden topic is named: %s", got)
 	}
 }
-
-func TestByteQuotaWarnsOfDecompression(t *testing.T) {
-	f := start(t)
-	f.only("all topic")
-	f.quota(new("alice"), nil, "producer_byte_rate", 100_000)
-	topic, alice := f.topic("t"), f.as("alice")
-	for range 3 {
-		alice.MustProduce(topic, 0, brokertest.BatchOf(strings.Repeat("x", 500_000)).Compressed(brokertest.Zstd))
-	}
-	f.awaitLine("producer_byte_rate counts the bytes as sent", "millrace.keep.compressed=auto")
-}

@@ -10,7 +10,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"millrace/engine/footprint"
 	bt "millrace/test/brokertest"
 )
 
@@ -27,40 +26,21 @@ func commandPrints(t *testing.T, line string, texts ...string) {
 	}
 }
 
-func TestPackedSizesAndAdvice(t *testing.T) {
+func TestPackedSizesAndSearch(t *testing.T) {
 	t.Parallel()
 	b := bt.Start(t, map[string]string{"log.retention.ms": "-1"})
 	c, at := bt.Dial(t, b.Addr), " --timeout 60s --broker "+b.Addr
-	kept, decoded := b.NewPackedTopic(t), b.CreateTopic(t, "decoded", 1, nil)
-	plain, content := b.CreateTopic(t, "plain", 1, nil), 0
+	kept := b.NewPackedTopic(t)
 	for i := range int64(20) {
 		c.MustProduce(kept, 0, bt.LogBatch(bt.LZ4, 100*i))
-		c.MustProduce(decoded, 0, bt.LogBatch(bt.LZ4, 100*i))
-		c.MustProduce(plain, 0, bt.LogBatch(bt.None, 100*i))
-		content += len(bt.LogBatch(0, 100*i).EncodeRecords())
-	}
-	var list struct{ Rows []footprint.Size }
-	bt.Eventually(t, "all estimates", func() bool { b.AdminJSON(t, "packing", &list); return len(list.Rows) == 3 })
-	near := func(got, want int64) bool { return got > want*9/10 && got < want*11/10 }
-	for _, size := range list.Rows {
-		if !near(size.Content, int64(content)) || !near(list.Rows[0].Packed, min(list.Rows[1].Bytes, list.Rows[2].Bytes)) {
-			t.Errorf("%+v for %d bytes of content", list.Rows, content)
-		}
 	}
 	var found struct{ Records []struct{ Offset int64 } }
 	b.AdminJSON(t, "records", &found, "topic", kept.Name, "search", `"line":1234}`)
 	if len(found.Records) != 1 || found.Records[0].Offset != 1234 {
 		t.Errorf("search: %+v", found)
 	}
-	const advice = "config set topic decoded " + bt.KeepCompressed + "=auto"
-	commandPrints(t, "topic describe decoded"+at, advice)
-	c.MustProduce(b.CreateTopic(t, "compacted", 1, map[string]string{"cleanup.policy": "compact"}), 0, bt.LogBatch(bt.LZ4, 0))
-	commandPrints(t, "topic describe compacted"+at, "compacted  id", "!config set") // The advice would change nothing.
-	commandPrints(t, "topic describe plain "+kept.Name+at, "bytes of uncompressed records", "!config set")
+	commandPrints(t, "topic describe "+kept.Name+at, "bytes of uncompressed records")
 	commandPrints(t, "shard list --json "+kept.Name+at, `"content_bytes": 2`)
-	commandPrints(t, "doctor --data-dir "+b.DataDir, advice, "!topic plain", "!topic compacted", "!"+kept.Name)
-	commandPrints(t, advice+at)
-	commandPrints(t, "topic describe decoded"+at, "!config set")
 }
 
 // launchGolden starts a broker on a copy of a golden directory.

@@ -119,7 +119,7 @@ func (c *Cluster) lossWithout(topic string, item Item) string {
 		return "without it, the records in the object store are lost"
 	case item.Name == "mqtt.topics" && value != "":
 		return "without it, MQTT messages go to another topic"
-	case item.Name == "millrace.keep.compressed" && normalValue(value) != "false" && c.limitsBytes(topic):
+	case item.Name == "millrace.keep.compressed" && c.limitsBytes(topic): // Which value takes less depends on the records.
 		return "without it, records may take more space, so that retention.bytes keeps fewer"
 	case decides && !known:
 		return "the default may keep less"
