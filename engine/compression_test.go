@@ -185,8 +185,8 @@ func TestEventLoopsDecodeNothing(t *testing.T) {
 	if allocations := testing.AllocsPerRun(100, func() { r.must(r.Reader().Read(&sp, 1, 40, 1)) }); allocations != 0 {
 		t.Fatalf("a read of a decoded chunk makes %v allocations", allocations)
 	}
-	if decodes := r.s.ChunkCache().Decodes(); decodes != 1 {
-		t.Fatalf("%d chunks were decoded for reads in one", decodes)
+	if decodes, charged := r.s.ChunkCache().Decodes(), sp.TakeDecoded(); decodes != 1 || charged <= sp.Len() || charged > testChunkBytes {
+		t.Fatalf("%d chunks were decoded for reads in one, and %d bytes charged", decodes, charged)
 	}
 }
 

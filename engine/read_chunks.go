@@ -96,6 +96,7 @@ func (s *segment) readChunks(sp *Span, table *ondisk.ChunkTable, maxBytes int, b
 		c.Finish()
 	}
 
+	sp.firstRead += c.Charge()
 	sp.AtBlock = part.AtBlock
 	sp.Offset = max(sp.Offset, sp.Header.BaseOffset)
 	sp.walk = walk{limit: s.published.Load(), headerPosition: c.LogPosition + int64(first)}
@@ -103,7 +104,7 @@ func (s *segment) readChunks(sp *Span, table *ondisk.ChunkTable, maxBytes int, b
 	if len(further) == 0 {
 		sp.Borrow(c, appends, start, end)
 	} else {
-		j := s.join(c, appends[start:end], further)
+		j := s.join(sp, c, appends[start:end], further)
 		sp.Borrow(j, j.buffer.B, 0, len(j.buffer.B))
 	}
 	sp.start, sp.end = position, position+int64(sp.Len())
@@ -135,7 +136,7 @@ func (j *joinedChunks) EndOffset() int64 { return j.end }
 func (j *joinedChunks) Release()         { j.buffer.Release() }
 
 // join copies the rest of a chunk, which it releases, and further chunks as far as they can be read.
-func (s *segment) join(c *chunkcache.Chunk, rest []byte, further []chunkformat.Chunk) *joinedChunks {
+func (s *segment) join(sp *Span, c *chunkcache.Chunk, rest []byte, further []chunkformat.Chunk) *joinedChunks {
 	size := len(rest) + int(further[len(further)-1].LogEnd()-c.LogEnd())
 	j := &joinedChunks{buffer: s.shard.store.pool.Get(size), path: s.path, end: c.End}
 	j.buffer.B = append(j.buffer.B[:0], rest...)
@@ -148,6 +149,7 @@ func (s *segment) join(c *chunkcache.Chunk, rest []byte, further []chunkformat.C
 		}
 		j.buffer.B = append(j.buffer.B, appends...)
 		j.end = c.End
+		sp.firstRead += c.Charge()
 		c.Finish()
 		c.Release()
 	}

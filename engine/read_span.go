@@ -59,6 +59,14 @@ type Span struct {
 	resume     resumePoint // used instead of the index for a read past damage
 	lease      Lease
 	borrowed   []byte
+	firstRead  int // see TakeDecoded
+}
+
+// TakeDecoded returns the size of the chunks that the span's reads were the first to need, since its last call. A small read may have
+// cost the decoding of a whole chunk.
+func (sp *Span) TakeDecoded() (bytes int) {
+	bytes, sp.firstRead = sp.firstRead, 0
+	return bytes
 }
 
 // Borrow makes a released span refer to b[start:end], which lease owns. Releasing the span releases the lease. The caller sets

@@ -75,16 +75,17 @@ type fetchRequest struct {
 	connPrev *fetchRequest // With connNext, its links in conn.polls.
 	connNext *fetchRequest
 
-	capped    bool         // Whether there are more records than one response can carry; see due.
-	farBehind bool         // Whether some partition is; see fetchSlot.farBehind.
-	offered   int          // The bytes that count towards minBytes; see due.
-	heldTo    int          // The connection's credit, if the planned response exceeded it.
-	planned   int          // The cached and stored bytes that the response is made from.
-	reply     *perf.Buffer // The encoded response.
-	stream    fetchStream  // Used if the response has holes.
-	hints     leaderHints
-	records   int // The number of records in the response so far.
-	bytes     int // The bytes of records in the response so far.
+	capped       bool         // Whether there are more records than one response can carry; see due.
+	farBehind    bool         // Whether some partition is; see fetchSlot.farBehind.
+	offered      int          // The bytes that count towards minBytes; see due.
+	heldTo       int          // The connection's credit, if the planned response exceeded it.
+	planned      int          // The cached and stored bytes that the response is made from.
+	decodedBytes int          // The chunks that its reads were the first to need.
+	reply        *perf.Buffer // The encoded response.
+	stream       fetchStream  // Used if the response has holes.
+	hints        leaderHints
+	records      int // The number of records in the response so far.
+	bytes        int // The bytes of records in the response so far.
 
 	collected int          // The slots whose records were encoded ahead of the response; see fetchturns.go.
 	pieces    []perf.Piece // Their records.
@@ -269,6 +270,10 @@ func (l *loop) sendFetch(f *fetchRequest, reply *perf.Buffer) {
 	l.server.answered(e)
 	f.countFetch()
 	m.FetchedBytes.Add(int64(f.bytes))
+	if f.decodedBytes > 0 {
+		e.conn.net.ChargeWork(f.decodedBytes)
+		f.decodedBytes = 0
+	}
 	e.Preferred = !f.farBehind // Consumers that keep up are served before those that catch up, and before producers.
 	for i := 0; f.bytes > 0 && i < len(f.slots); i++ {
 		if s := &f.slots[i]; s.recordBytes > 0 && s.found.Topic != nil {

@@ -100,6 +100,7 @@ func (f *fetchRequest) planSpan(s *fetchSlot, limit int, block bool) (sent int, 
 		s.span.Form = recordbatch.LeastServedSize
 	}
 	err = s.readPastEmpty(limit, block)
+	f.decodedBytes += s.span.TakeDecoded()
 	s.span.Form = nil // The later reads of a stream count stored bytes.
 	if err != nil || s.span.Len() == 0 {
 		return 0, err

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sort"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"millrace/engine/chunkformat"
@@ -81,6 +82,7 @@ type Chunk struct {
 	leases    int
 	ahead     bool // counted in Cache.ahead
 	served    bool
+	charged   atomic.Bool
 	loaded    time.Time
 	firstUsed time.Time
 	used      time.Time

@@ -101,6 +101,14 @@ func (c *Chunk) Finish() {
 	c.queueIn(&c.cache.finished)
 }
 
+// Charge returns the chunk's size to its first caller, and 0 to later ones.
+func (c *Chunk) Charge() int {
+	if c.charged.Load() || c.charged.Swap(true) {
+		return 0
+	}
+	return int(c.Bytes)
+}
+
 // Crowded reports whether the chunk that holds offset is not in the cache, and would push out one that a reader has yet to finish. It
 // does not block.
 func (c *Cache) Crowded(key Key, offset int64) bool {
