@@ -233,9 +233,9 @@ func (c *compressor) round(due []dueShard) (progress bool) {
 func (c *compressor) runJobs(jobs []dueShard) bool {
 	var next atomic.Int64
 	var succeeded atomic.Bool
-	var together sync.WaitGroup
+	var running sync.WaitGroup
 	for i := range min(len(c.workers), len(jobs)) {
-		together.Go(func() {
+		running.Go(func() {
 			for j := next.Add(1) - 1; j < int64(len(jobs)) && c.usable(); j = next.Add(1) - 1 {
 				if err := c.compress(&c.workers[i], &jobs[j]); err != nil {
 					c.reportFailure(jobs[j].shard, err)
@@ -245,7 +245,7 @@ func (c *compressor) runJobs(jobs []dueShard) bool {
 			}
 		})
 	}
-	together.Wait()
+	running.Wait()
 	c.worked = time.Now()
 	return succeeded.Load()
 }
@@ -289,7 +289,7 @@ func (c *compressor) compress(w *worker, d *dueShard) error {
 
 	switch {
 	case err == nil:
-		return sh.retainCompressed()
+		store.sizeLimiter.noteGrown(sh)
 	case !valid():
 		return errCompactionStopped // for example, retention has deleted the input
 	case errors.Is(err, ErrCorrupt) || errors.Is(err, ondisk.ErrUnreadable):

@@ -15,7 +15,6 @@ type compressionState struct {
 	hurryBelow atomic.Int64 // see CompressSoon
 	paused     atomic.Int32 // compactions and moves in progress
 	shrank     atomic.Bool  // the last segment did, so the next needs no sample
-	overSize   atomic.Bool  // retention by size has left out plain segments, and is applied again when they are compressed
 	retryAt    atomic.Pointer[time.Time]
 }
 
@@ -73,6 +72,7 @@ func (sh *Shard) describeForCompression(l *compressplan.Log, segments []*segment
 			Base:       s.base,
 			End:        s.next.Load(),
 			LogBytes:   s.logBytes() - ondisk.SegmentHeaderSize,
+			DiskBytes:  s.diskBytes(),
 			Begun:      s.begun(),
 			Written:    s.lastWritten.Load(),
 			Time:       s.retentionTime(),
@@ -114,7 +114,9 @@ func (r *Reader) Compression() (state CompressionState) {
 // firstYoung returns the index of the first of the shard's segments that compaction must leave alone: the active one, or those that were
 // sealed early and would still be part of it. wantCompacted overrides that.
 func (sh *Shard) firstYoung(segments []*segment, cleaned, now int64) int {
-	if !sh.compresses() || sh.compaction.wanted.Load() > cleaned {
+	config := sh.config.Load()
+	rollsEarly := sh.compresses() || config.RollBytes() < config.SegmentBytes
+	if !rollsEarly || sh.compaction.wanted.Load() > cleaned {
 		return max(len(segments)-1, 0)
 	}
 	var described compressplan.Log
@@ -122,37 +124,30 @@ func (sh *Shard) firstYoung(segments []*segment, cleaned, now int64) int {
 	return described.FirstYoung() //rule: an early roll brings no early compaction; off: return max(len(segments)-1, 0)
 }
 
-// compressBeforeDeleting is for a log that exceeds retention.bytes. It has the plain segments that will shrink compressed at once, and
-// returns them. They do not count until then, so that a burst does not push out history for which there is room. It returns none if the
-// disk cannot afford to wait. It blocks.
+// compressBeforeDeleting is for a log of which retention.bytes would delete a segment. It has the sealed plain segments that will shrink
+// compressed at once, and returns them. They do not count until then, so that a burst does not push out history for which there is room.
+// It returns none if the disk cannot afford to wait. It blocks.
 func (sh *Shard) compressBeforeDeleting() (shrinking map[*segment]bool) {
 	store := sh.store
-	if !sh.compresses() {
+	segments := sh.list.Load().segments
+	if !sh.compresses() || len(segments) == 0 {
 		return nil
 	}
-	sh.CompressSoon(sh.highWatermark.Load())
+
+	last := len(segments) - 1
+	sh.CompressSoon(min(sh.highWatermark.Load(), segments[last].base))
 	spare, _ := store.LastSpace()
 	if store.space.scarce() || store.metrics.CompressionWaitingBytes.Load() > spare || !sh.compression.mayRun() {
 		return nil
 	}
 
-	segments := sh.list.Load().segments
 	var described compressplan.Log
 	sh.describeForCompression(&described, segments, store.nowMillis())
 	shrinking = make(map[*segment]bool)
-	for i, s := range segments {
+	for i, s := range segments[:last] {
 		if described.Pending(i) && store.compressor.sampler.shrinks(s) {
 			shrinking[s] = true
-			sh.compression.overSize.Store(true)
 		}
 	}
 	return shrinking
-}
-
-// retainCompressed applies the retention by size that has waited for compression. It blocks.
-func (sh *Shard) retainCompressed() error {
-	if sh.Reader().Compression().WaitingBytes > 0 || !sh.compression.overSize.Swap(false) || sh.store.retentionHeld() {
-		return nil
-	}
-	return sh.retain(0 /* now */, false /* byAge */)
 }

@@ -447,10 +447,10 @@ func TestEarlyRollBringsNoEarlyCompaction(t *testing.T) {
 }
 
 func TestBurstPushesOutNoHistoryThatFits(t *testing.T) {
-	r, _ := compressedPair(t, ShardConfig{CleanupDelete: true, RetentionAge: Forever, RetentionBytes: -1, SegmentBytes: 20_000})
+	r, _ := compressedPair(t, ShardConfig{CleanupDelete: true, RetentionAge: Forever, RetentionBytes: -1, SegmentBytes: 10_000})
 	config := r.Config()
 	config.CompressAfter = time.Hour
-	config.RetentionBytes = 8 * r.Reader().DiskBytes()
+	config.RetentionBytes = 9 * r.Reader().DiskBytes()
 	r.SetConfig(&config)
 	r.s.EnableCompression()
 
@@ -459,7 +459,7 @@ func TestBurstPushesOutNoHistoryThatFits(t *testing.T) {
 		t.Fatalf("the burst is too small: %d bytes", r.Reader().DiskBytes())
 	}
 	r.must(r.retain(r.s.nowMillis(), true /* byAge */))
-	eventually(t, "the burst is compressed", func() bool { return !strings.Contains(r.shape(), "p") })
+	eventually(t, "the burst is compressed", func() bool { return strings.Count(r.shape(), "p") == 1 })
 	r.must(r.retain(r.s.nowMillis(), true /* byAge */))
 	if start := r.State().LogStart; start != 0 {
 		t.Fatalf("the log starts at %d", start)

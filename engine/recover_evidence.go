@@ -70,7 +70,7 @@ func (r *shardRecovery) clearTraces() {
 
 	// The torn bytes stay in the old segment, whose scan now ends at the base offset of the new one.
 	if err := sh.roll(sh.next, store.nowMillis()); err == nil {
-		sh.list.enlist(sh.active, sh.store.fileReaper)
+		sh.list.enlist(sh.active)
 		sh.noteChanged(0)
 	}
 }

@@ -35,7 +35,7 @@ func (sh *Shard) retain(now int64, byAge bool) error {
 	}
 
 	var shrinking map[*segment]bool
-	if bySize && !keepsNothing && sh.Reader().DiskBytes() > config.RetentionBytes {
+	if bySize && !keepsNothing && list.diskBytes()-list.segments[0].diskBytes() >= config.RetentionBytes {
 		shrinking = sh.compressBeforeDeleting()
 	}
 	counted := func(s *segment) int64 {

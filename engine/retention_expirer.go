@@ -72,31 +72,32 @@ func (e *expirer) retain() {
 		e.store.log.Warn("clock jumped: time-based retention is paused", "looks", e.clock.hold)
 	}
 
-	retain := func(sh *Shard) {
-		if e.store.Failed() != nil || e.store.closing.Load() {
-			return
-		}
-		if err := sh.retain(e.store.clock.Earliest(now), byAge); err != nil {
-			e.store.log.Warn("retention failed", "shard", sh.id.String(), "err", err)
-		}
-	}
-	remaining := e.retainPaced(e.store.all(), retain)
+	retain := func(sh *Shard) { sh.retainOrWarn(e.store.clock.Earliest(now), byAge) }
+	together(e.retainPaced(e.store.all(), retain), retain)
+}
 
-	// The shards for which there was no time are handled concurrently, so that their deletions share fsyncs.
+// retainOrWarn is retain for a background goroutine.
+func (sh *Shard) retainOrWarn(now int64, byAge bool) {
+	if sh.store.Failed() != nil || sh.store.closing.Load() {
+		return
+	}
+	if err := sh.retain(now, byAge); err != nil {
+		sh.store.log.Warn("retention failed", "shard", sh.id.String(), "err", err)
+	}
+}
+
+// together handles shards concurrently, so that their deletions share fsyncs.
+func together(shards []*Shard, retain func(*Shard)) {
 	var next atomic.Int64
-	var together sync.WaitGroup
-	for range min(len(remaining), deletionsMax) {
-		together.Go(func() {
-			for {
-				i := next.Add(1) - 1
-				if i >= int64(len(remaining)) {
-					return
-				}
-				retain(remaining[i])
+	var running sync.WaitGroup
+	for range min(len(shards), deletionsMax) {
+		running.Go(func() {
+			for i := next.Add(1) - 1; i < int64(len(shards)); i = next.Add(1) - 1 {
+				retain(shards[i])
 			}
 		})
 	}
-	together.Wait()
+	running.Wait()
 }
 
 // deletionsMax limits the shards whose segments are deleted at once.

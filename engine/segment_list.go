@@ -30,7 +30,7 @@ func (set *segmentSet) reset(parts ...[]*segment) {
 func (set *segmentSet) add(s *segment) { set.reset(set.Load().segments, []*segment{s}) }
 
 // enlist adds s to the end of the list and seals the segment before it. It does nothing if s is already the last.
-func (set *segmentSet) enlist(s *segment, reaper *fileReaper) {
+func (set *segmentSet) enlist(s *segment) {
 	last := set.Load().active()
 	if last == s {
 		return
@@ -41,7 +41,8 @@ func (set *segmentSet) enlist(s *segment, reaper *fileReaper) {
 	if last != nil {
 		set.sealedBytes += last.logBytes()
 		last.sealed.Store(true)
-		reaper.sealed(last)
+		last.shard.store.fileReaper.sealed(last)
+		last.shard.store.sizeLimiter.noteGrown(last.shard)
 	}
 }
 

@@ -74,7 +74,7 @@ func (s *segment) allocationStep(end int64) int64 {
 
 // nextAllocation returns the end position of the next preallocation step, capped at segment.bytes.
 func (s *segment) nextAllocation(end int64) int64 {
-	return min(end+s.allocationStep(end), s.shard.config.Load().SegmentBytes)
+	return min(end+s.allocationStep(end), s.shard.config.Load().RollBytes())
 }
 
 // preallocate calls fallocate for the next step. A failure never fails an append. On a disk that is filling up it does

@@ -27,7 +27,7 @@ func (sh *Shard) rollDue(bytes, now int64) bool {
 	}
 
 	config := sh.config.Load()
-	return s.tail+bytes > config.SegmentBytes || s.tooOld(sh.identity, config, now)
+	return s.tail+bytes > config.RollBytes() || s.tooOld(sh.identity, config, now)
 }
 
 // tooOld reports whether a segment has exceeded segment.ms or, on a compacted topic, max.compaction.lag.ms. The jitter spreads
@@ -194,7 +194,7 @@ func (sh *Shard) rollIdle(now int64) {
 	sh.mu.Lock()
 	// The new segment must not enter the log while a chunk of the old one waits for its fsync. Retention will ask again.
 	if sh.syncing == 0 {
-		sh.list.enlist(sh.active, sh.store.fileReaper)
+		sh.list.enlist(sh.active)
 	}
 	sh.mu.Unlock()
 }

@@ -99,7 +99,7 @@ func (s *segment) scanBelow(position int64) (*headerScan, error) {
 func (sh *Shard) truncateTo(offset int64) error {
 	sh.mu.Lock()
 	if s := sh.active; s != nil && s.previous == sh.list.Load().active() { // An empty segment that rollIdle could not list has to go too.
-		sh.list.enlist(s, sh.store.fileReaper)
+		sh.list.enlist(s)
 	}
 	sh.mu.Unlock()
 

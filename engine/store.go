@@ -73,6 +73,7 @@ type Store struct {
 	jobsStop       chan struct{}
 	checkpointer   *checkpointer
 	expirer        *expirer
+	sizeLimiter    *sizeLimiter
 	evictor        *producerEvictor
 	compaction     *compactionScheduler
 	compressor     *compressor
@@ -241,6 +242,7 @@ func newStore(o Options, lock io.Closer) *Store {
 	s.expirer = newExpirer(s)
 	s.compaction = newCompactionScheduler(s)
 	s.compressor = newCompressor(s)
+	s.sizeLimiter = newSizeLimiter(s)
 	s.space = newSpaceMonitor(s)
 	s.locator = newDamageLocator()
 	s.scrubber = newScrubber(s)
@@ -287,6 +289,7 @@ func (s *Store) backgroundTasks() []backgroundTask {
 		{run: s.indexer.run, stop: s.indexer.stop},
 		{run: s.checkpointer.run, stop: s.checkpointer.stop},
 		{run: s.expirer.run, stop: s.expirer.stop},
+		{run: s.sizeLimiter.run, stop: s.sizeLimiter.stop},
 		{run: s.evictor.run, stop: s.evictor.stop},
 		{run: s.compaction.run, stop: s.compaction.stop},
 		{run: s.compressor.run, stop: s.compressor.stop},

@@ -159,7 +159,7 @@ func (sh *Shard) storeChunks(c *shippedChunks) error {
 	// An empty segment that rollIdle could not list comes before the chunks.
 	sh.mu.Lock()
 	if sh.active != nil {
-		sh.list.enlist(sh.active, store.fileReaper)
+		sh.list.enlist(sh.active)
 	}
 	sh.mu.Unlock()
 
@@ -189,7 +189,9 @@ func (sh *Shard) writeChunks(c *shippedChunks) (done ondisk.WrittenSegment, err 
 	defer w.Abandon()
 
 	s := sh.active
-	extends := s != nil && s.compressed && s.next.Load() == sh.next && s.logBytes()+c.logBytes <= sh.config.Load().SegmentBytes
+	config := sh.config.Load()
+	extends := s != nil && s.compressed && s.next.Load() == sh.next &&
+		s.logBytes()+c.logBytes <= config.SegmentBytes && s.diskBytes() < config.RollBytes()
 	if extends && w.Extend(store.fs, s.path, sh.id, s.meta()) != nil {
 		w.Abandon()
 		extends = false
@@ -256,7 +258,7 @@ func (sh *Shard) publishChunks(c *shippedChunks, written ondisk.WrittenSegment) 
 	if extends {
 		sh.list.replace([]*segment{old}, s)
 	} else {
-		sh.list.enlist(s, store.fileReaper)
+		sh.list.enlist(s)
 	}
 	sh.active = s
 	sh.states.Confirm(m.End)

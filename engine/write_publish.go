@@ -201,7 +201,7 @@ func (sh *Shard) publishParts(d *deliverer, c *chunk) (advanced bool) {
 	for i := range c.parts {
 		p := &c.parts[i]
 		s := p.segment
-		sh.list.enlist(s, sh.store.fileReaper)
+		sh.list.enlist(s)
 		logEnd = c.nextAfter(p)
 		s.published.Store(p.end)
 		s.next.Store(logEnd)

@@ -26,6 +26,7 @@ const (
 type Segment struct {
 	Base, End  int64 // offsets
 	LogBytes   int64
+	DiskBytes  int64
 	Begun      int64 // the time of its first append
 	Written    int64 // and of its last
 	Time       int64 // from which retention measures its age
@@ -150,7 +151,9 @@ func (l *Log) extends(i int) bool {
 	before, s := &l.Segments[i-1], &l.Segments[i]
 	usable := before.Compressed && !before.Fixed && before.End == s.Base && before.End > l.LogStart
 	uncleaned := !before.Compacted && !s.Compacted && before.Base >= l.Cleaned
-	return usable && uncleaned && l.fitsOne(before, before.LogBytes+s.LogBytes, s.Written)
+	// This takes the segment to shrink as much as the one before has.
+	grown := float64(before.DiskBytes) * (1 + float64(s.LogBytes)/float64(max(before.LogBytes, 1)))
+	return usable && uncleaned && grown <= float64(l.Config.RollBytes()) && l.fitsOne(before, before.LogBytes+s.LogBytes, s.Written)
 }
 
 // fitsOne reports whether a segment that began with first could have grown to so many bytes, and have been active until a time.

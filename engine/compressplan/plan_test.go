@@ -21,6 +21,7 @@ func plain(bytes, from, until int64) Segment {
 func compressed(bytes, from, until int64) Segment {
 	s := plain(bytes, from, until)
 	s.Compressed = true
+	s.DiskBytes = bytes / 10
 	return s
 }
 
@@ -82,6 +83,8 @@ func TestPlan(t *testing.T) {
 	f("behind a compressed one", "extend", second())
 	f("a tiny one there", "extend", logOf(compressed(50*mib, 600, 20), plain(500, 20, 8), active))
 	f("too large together", "compress", second(), func(l *Log) { l.Config.SegmentBytes = 54 * mib })
+	f("within a tenth of retention.bytes", "extend", second(), func(l *Log) { l.Config.RetentionBytes = 60 * mib })
+	f("beyond that", "compress", second(), func(l *Log) { l.Config.RetentionBytes = 50 * mib })
 	f("too old together", "compress", second(), func(l *Log) { l.Config.SegmentAge = 9 * time.Hour })
 	f("behind a cleaned one", "compress", second(), func(l *Log) { l.Cleaned = 10 })
 	f("behind a damaged one", "compress", second(), func(l *Log) { l.Segments[0].Fixed = true })

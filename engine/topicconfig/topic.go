@@ -59,6 +59,26 @@ type Topic struct {
 	FollowerThrottled     *ReplicaSet // replicas that pull at a limited rate while out of sync
 }
 
+// A partition with RetentionBytes has segmentsPerLimit segments or more, of at least rollBytesMin. It exceeds its limit by two of them at
+// most: the oldest, which stays while the rest are too few, and the active one.
+const (
+	segmentsPerLimit = 10
+	rollBytesMin     = 1 << 20
+)
+
+// LimitsBytes reports whether the engine deletes a partition's oldest segments as new ones are sealed.
+func (t *Topic) LimitsBytes() bool {
+	return t.CleanupDelete && !t.RemoteStorage && t.RetentionBytes > 0
+}
+
+// RollBytes returns the disk bytes at which a segment ends. Only whole segments are deleted, so a low RetentionBytes lowers it.
+func (t *Topic) RollBytes() int64 {
+	if !t.LimitsBytes() {
+		return t.SegmentBytes
+	}
+	return min(t.SegmentBytes, max(t.RetentionBytes/segmentsPerLimit, rollBytesMin))
+}
+
 // Keep is a value of millrace.keep.compressed.
 type Keep uint8
 

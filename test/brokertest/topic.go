@@ -253,6 +253,9 @@ func (c *Conn) TopicExists(name string) bool {
 	return c.Request(MetadataRequest(name), 9).(*kmsg.MetadataResponse).Topics[0].ErrorCode == ErrNone
 }
 
+// CompressAfter is the config for the age at which records are compressed on the disk.
+const CompressAfter = "millrace.compress.after.ms"
+
 // KeepCompressed is the config that stores batches as they were compressed.
 const KeepCompressed = "millrace.keep.compressed"
 

@@ -13,7 +13,8 @@ import (
 // TestRetention lets records age and pile up. Idle partitions lose records by age, busy ones by size, and the files are
 // deleted.
 func TestRetention(t *testing.T) {
-	b := bt.Start(t, map[string]string{"log.retention.check.interval.ms": "50", "log.segment.delete.delay.ms": "100"})
+	b := bt.Start(t, map[string]string{"log.retention.check.interval.ms": "50", "log.segment.delete.delay.ms": "100",
+		bt.CompressAfter: "-1"})
 	c := bt.Dial(t, b.Addr)
 	files := func() int {
 		names, err := filepath.Glob(filepath.Join(b.DataDir, "*", "*.msg*"))

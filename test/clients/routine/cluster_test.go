@@ -68,7 +68,8 @@ func settings() []string {
 }
 
 func millraceSpec(t *testing.T, binary string) *peer.Spec {
-	return peer.Millrace("millrace", binary, "", append(settings(), "millrace.tier.url=file://"+t.TempDir(), "millrace.tier.upload.interval.ms=1000"))
+	return peer.Millrace("millrace", binary, "", append(settings(), "millrace.tier.url=file://"+t.TempDir(), "millrace.tier.upload.interval.ms=1000",
+		"millrace.compress.after.ms=1000"))
 }
 
 func kafkaSpec(t *testing.T) *peer.Spec {

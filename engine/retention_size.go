@@ -1,0 +1,62 @@
+package engine
+
+import (
+	"sync"
+
+	"maps"
+	"millrace/engine/model"
+	"millrace/engine/ondisk"
+	"slices"
+)
+
+// sizeLimiter is the goroutine that applies retention.bytes to the shards that have grown by a segment. A fast producer would fill the
+// disk between two checks of the expirer.
+type sizeLimiter struct {
+	store *Store
+	wake  chan struct{}
+	stop  chan struct{}
+
+	mu    sync.Mutex // a leaf
+	grown map[model.ShardID]bool
+}
+
+func newSizeLimiter(s *Store) *sizeLimiter {
+	return &sizeLimiter{store: s, wake: make(chan struct{}, 1), stop: make(chan struct{})}
+}
+
+// noteGrown queues a shard that leads and has a limit. It does not block.
+func (l *sizeLimiter) noteGrown(sh *Shard) {
+	if !sh.config.Load().LimitsBytes() || sh.following.Load() {
+		return
+	}
+
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.grown == nil {
+		l.grown = make(map[model.ShardID]bool)
+	}
+	l.grown[sh.id] = true
+	signal(l.wake)
+}
+
+func (l *sizeLimiter) run() { runRounds(l.wake, l.stop, l.round) }
+
+// round applies the limits of the queued shards, and reports whether there were any.
+func (l *sizeLimiter) round() bool {
+	l.mu.Lock()
+	grown := l.grown
+	l.grown = nil
+	l.mu.Unlock()
+	if len(grown) == 0 || l.store.retentionHeld() {
+		return false
+	}
+
+	var shards []*Shard
+	for _, id := range slices.SortedFunc(maps.Keys(grown), ondisk.CompareShardIDs) {
+		if sh := l.store.Shard(id); sh != nil {
+			shards = append(shards, sh)
+		}
+	}
+	together(shards, func(sh *Shard) { sh.retainOrWarn(0 /* now */, false /* byAge */) })
+	return true
+}
