@@ -21,10 +21,10 @@ type ChunkCache struct {
 	decodes atomic.Int64
 }
 
-// NewChunkCache returns a cache of up to limit bytes. It needs no closing.
+// NewChunkCache returns a cache of up to limit bytes, which includes its decoder's if that takes at most half. It needs no closing.
 func NewChunkCache(limit int64) *ChunkCache {
 	c := &ChunkCache{decoder: chunkformat.NewDecoder()}
-	c.cache = chunkcache.New(context.Background(), segmentChunks{c}, limit)
+	c.cache = chunkcache.New(context.Background(), segmentChunks{c}, max(limit-int64(c.decoder.ScratchBytesMax()), limit/2))
 	return c
 }
 

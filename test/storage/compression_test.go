@@ -38,7 +38,10 @@ func fillLogs(t *testing.T, c *bt.Conn, topic bt.Topic) {
 
 // answersOf returns what fetches of several versions and isolation levels, and lookups by time, get from a partition.
 func answersOf(c *bt.Conn, topic bt.Topic) (all []any) {
-	all = append(all, c.Records(topic, 0, 0))
+	for _, r := range c.Records(topic, 0, 0) {
+		r.OffsetDelta = 0 // A response may end in the middle of a batch.
+		all = append(all, r)
+	}
 	for offset := int64(0); offset < c.LogEnd(topic, 0); offset += 1021 {
 		for _, version := range []int16{2, 4, 12} {
 			req := bt.FetchRequest(version, 0, topic, bt.FetchFrom{Offset: offset})
@@ -66,7 +69,7 @@ func TestCompressionAtRestChangesNoAnswer(t *testing.T) {
 	for _, when := range []string{"at once", "after a kill"} {
 		for i, got := range answersOf(bt.Dial(t, b.Addr), topic) {
 			if !reflect.DeepEqual(got, want[i]) {
-				t.Fatalf("%s answer %d differs", when, i)
+				t.Fatalf("%s answer %d is %.300s, and was %.300s", when, i, fmt.Sprint(got), fmt.Sprint(want[i]))
 			}
 		}
 		b.Kill(t)
