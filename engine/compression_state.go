@@ -124,7 +124,7 @@ func (sh *Shard) firstYoung(segments []*segment, cleaned, now int64) int {
 	return described.FirstYoung() //rule: an early roll brings no early compaction; off: return max(len(segments)-1, 0)
 }
 
-// compressBeforeDeleting is for a log of which retention.bytes would delete a segment. It has the sealed plain segments that will shrink
+// compressBeforeDeleting is for a log of which retention.bytes would delete a segment. It has the plain segments that will shrink
 // compressed at once, and returns them. They do not count until then, so that a burst does not push out history for which there is room.
 // It returns none if the disk cannot afford to wait. It blocks.
 func (sh *Shard) compressBeforeDeleting() (shrinking map[*segment]bool) {
@@ -134,8 +134,13 @@ func (sh *Shard) compressBeforeDeleting() (shrinking map[*segment]bool) {
 		return nil
 	}
 
-	last := len(segments) - 1
-	sh.CompressSoon(min(sh.highWatermark.Load(), segments[last].base))
+	// Where each roll applies the limit, the active segment is small, and sealing it would lead here again and again.
+	waiting, below := len(segments), sh.highWatermark.Load()
+	if sh.config.Load().LimitsBytes() {
+		waiting--
+		below = min(below, segments[waiting].base)
+	}
+	sh.CompressSoon(below)
 	spare, _ := store.LastSpace()
 	if store.space.scarce() || store.metrics.CompressionWaitingBytes.Load() > spare || !sh.compression.mayRun() {
 		return nil
@@ -144,7 +149,7 @@ func (sh *Shard) compressBeforeDeleting() (shrinking map[*segment]bool) {
 	var described compressplan.Log
 	sh.describeForCompression(&described, segments, store.nowMillis())
 	shrinking = make(map[*segment]bool)
-	for i, s := range segments[:last] {
+	for i, s := range segments[:waiting] {
 		if described.Pending(i) && store.compressor.sampler.shrinks(s) {
 			shrinking[s] = true
 		}

@@ -151,7 +151,7 @@ func TestEveryReadOfACompressedLogIsAsBefore(t *testing.T) {
 		defer sp.Release()
 		for offset := range r.State().LogEnd {
 			r.must(r.Reader().ReadLoaded(&sp, offset, math.MaxInt64, 1))
-			between, err := r.Reader().BytesFrom(offset)
+			between, err := r.Reader().BytesBetween(offset, math.MaxInt64)
 			r.must(err)
 			at, stamp, epoch, found, err := r.Reader().OffsetForTimestamp(offset, 0)
 			r.must(err)
