@@ -37,7 +37,7 @@ func (sh *Shard) swapIn(old []*segment, planned []compact.Segment, truncations i
 	}
 	// Before an extension, this makes the removal of the last merged file durable. If that came back and the next did not, a start
 	// without the index store would find a gap between them.
-	if err := store.syncDir(sh.dir); err != nil {
+	if err := store.syncDir(sh.dir); err != nil { //rule: the directory is fsynced before a swap
 		return store.fail(err)
 	}
 

@@ -212,7 +212,7 @@ func (c *compressor) round(due []dueShard) (progress bool) {
 		default:
 			jobs = append(jobs, d)
 			bytes += max(d.input().logBytes(), jobBytesMin)
-			if !d.input().recorded.Load() {
+			if !d.input().recorded.Load() { //rule: a checkpoint lies behind what is compressed; off: false
 				unrecorded = append(unrecorded, d.shard)
 			}
 		}

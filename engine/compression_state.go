@@ -121,7 +121,7 @@ func (sh *Shard) firstYoung(segments []*segment, cleaned, now int64) int {
 	}
 	var described compressplan.Log
 	sh.describeForCompression(&described, segments, now)
-	return described.FirstYoung() //rule: an early roll brings no early compaction; off: return max(len(segments)-1, 0)
+	return described.FirstYoung() //rule: an early roll brings no early compaction; off: max(len(segments)-1, 0)
 }
 
 // compressBeforeDeleting is for a log of which retention.bytes would delete a segment. It has the plain segments that will shrink

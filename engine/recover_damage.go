@@ -103,6 +103,20 @@ func (r *shardRecovery) longDurable(i int) bool {
 	return r.known.Checkpoint == nil && age > checkpointsUntilDurable*max(r.shard.store.opts.CheckpointInterval.Milliseconds(), 1)
 }
 
+// chunksReach reports whether a segment is compressed, and lists chunks up to the offset at which the next one begins. No power cut has
+// torn those: they were fsynced before their plain file was removed or, if a leader has sent them, before the next segment was begun.
+func (r *shardRecovery) chunksReach(s *segment, limit int64) bool {
+	if !s.compressed {
+		return false
+	}
+	h, err := r.shard.store.handles.openSegment(s)
+	if err != nil {
+		return false // The scan reports that.
+	}
+	defer h.release()
+	return len(h.log.Chunks().From(limit-1)) > 0 //rule: a damaged chunk is no torn write; off: false
+}
+
 // emptied reports whether a replica's recorded segment has an empty file. No power cut does that, because a segment is recorded only
 // once its header is durable.
 func (r *shardRecovery) emptied(s *segment) bool {

@@ -244,7 +244,8 @@ func (r *shardRecovery) adopt(f segmentFile) (*segment, error) {
 
 	// The checkpoint should have recorded a segment this old, so either it has left the log or the index store has lost its entry.
 	if c := r.known.Checkpoint; c != nil && number < c.Segment {
-		if r.compacted(number, header.BaseOffset) || r.merged(number, header.BaseOffset) {
+		merged := r.merged(number, header.BaseOffset) //rule: a start removes the file of a merged segment; off: false
+		if merged || r.compacted(number, header.BaseOffset) {
 			return nil, r.removeLeftover(path)
 		}
 		if r.recordLost(number, header.BaseOffset) {

@@ -126,7 +126,7 @@ func TestBackupReplacesARewrittenGap(t *testing.T) {
 	l := newGapLog(t, "1 | 1 1c | 2 2c")
 	for range 2 {
 		l.start()
-		l.must(l.RewriteSegment(l.lost.base))
+		l.must(l.rewriteUnchanged(l.lost.base))
 		if s := l.list.Load().segments[1]; !s.markedAsGap() || s.compacted {
 			t.Fatalf("%s is no uncompacted gap", s.path)
 		}

@@ -41,7 +41,7 @@ func (r *shardRecovery) scan() error {
 			limit = r.segments[i+1].base
 		}
 
-		durable := !last && (r.longDurable(i) || r.emptied(s))
+		durable := !last && (r.longDurable(i) || r.emptied(s) || r.chunksReach(s, limit))
 		scan, err := r.scanOne(s, position, next, limit, durable)
 		if err != nil {
 			return err
@@ -85,6 +85,9 @@ func (r *shardRecovery) begin() (first int, position, next int64, resumed bool) 
 				first = i
 			}
 		}
+		if r.replacesEmpty(first+1, c) { //rule: a checkpoint outlives its empty segment; off: false
+			return first + 1, c.Position, c.Next, true
+		}
 		if first >= 0 {
 			s := r.segments[first]
 			position, next = c.Position, c.Next
@@ -107,6 +110,13 @@ func (r *shardRecovery) begin() (first int, position, next int64, resumed bool) 
 		return i, ondisk.SegmentHeaderSize, r.segments[i].base, false
 	}
 	return len(r.segments), 0, 0, false
+}
+
+// replacesEmpty reports whether the checkpoint was taken in an empty segment, and segment i has taken the place of that. A follower's
+// chunks do so after an early roll.
+func (r *shardRecovery) replacesEmpty(i int, c *ondisk.CheckpointValue) bool {
+	removed := i == 0 || r.segments[i-1].number < c.Segment
+	return removed && c.Position == ondisk.SegmentHeaderSize && i < len(r.segments) && r.segments[i].base == c.Next
 }
 
 // fits reports whether the checkpoint lies within the current bounds of segment i.

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"time"
+	"math/rand/v2"
 
 	"millrace/engine/compact"
 	"millrace/engine/model"
@@ -26,26 +26,6 @@ type rewrite struct {
 	writer ondisk.SegmentWriter
 	begun  bool  // the new file has been created
 	epoch  int32 // of the last append
-}
-
-// RewriteSegment replaces the sealed segment that holds offset by its next generation, with the same appends at the same positions.
-// Clients cannot tell; the simulation checks that. It fails if the segment is damaged or the log changes meanwhile. It blocks.
-func (sh *Shard) RewriteSegment(offset int64) error {
-	if err := errors.Join(sh.unusable(), sh.store.Failed()); err != nil {
-		return err
-	}
-	list := sh.list.Load()
-	i := list.find(offset)
-	if i >= len(list.segments)-1 {
-		return fmt.Errorf("rewrite at offset %d: %w: no sealed segment holds it", offset, ErrOffsetOutOfRange)
-	}
-
-	s := list.segments[i]
-	w := rewrite{old: s, from: s.base, bytesMax: s.diskBytes(), replace: refuseDamage}
-	if err := w.checkRoom(); err != nil {
-		return err
-	}
-	return w.run()
 }
 
 // refuseDamage is the replace of a rewrite that has no other copy of the records.
@@ -119,9 +99,10 @@ func (s *segment) recreateIfMissing() error {
 	return errors.Join(file.Close(), store.syncDir(s.shard.dir))
 }
 
-// unfinishedSuffix returns a suffix for files that are being written. The next start removes those that are left.
+// unfinishedSuffix returns a suffix for files that are being written. It is random, since compaction, compression and repair may begin
+// the same generation at once. The next start removes the files that are left.
 func unfinishedSuffix() string {
-	return fmt.Sprintf(".%x%s", time.Now().UnixNano(), ondisk.UnfinishedSuffix)
+	return fmt.Sprintf(".%x%s", rand.Uint64(), ondisk.UnfinishedSuffix)
 }
 
 // sealAndRecord seals a segment and checkpoints the shard, so that recovery begins after the segment. The checkpoint also saves the

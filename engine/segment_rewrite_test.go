@@ -8,6 +8,14 @@ import (
 	"millrace/engine/ondisk"
 )
 
+// rewriteUnchanged replaces the segment that holds offset by its next generation, with the same appends.
+func (sh *Shard) rewriteUnchanged(offset int64) error {
+	list := sh.list.Load()
+	s := list.segments[list.find(offset)]
+	w := rewrite{old: s, from: s.base, bytesMax: s.diskBytes(), replace: refuseDamage}
+	return w.run()
+}
+
 // wantCompactedUpTo checks how far the log counts as changed by compaction, also after a power cut.
 func (r *testReplica) wantCompactedUpTo(want int64) {
 	r.t.Helper()
@@ -31,7 +39,7 @@ func TestRepairedSegmentIsNotCompacted(t *testing.T) {
 	leader, r, log := filledPair(t, ShardConfig{})
 	r.repairWithoutFile(leader)
 	r.wantCompactedUpTo(0)
-	r.must(r.RewriteSegment(0))
+	r.must(r.rewriteUnchanged(0))
 	r.wantCompactedUpTo(0)
 	wantLog(t, r.Shard, log)
 }
@@ -46,7 +54,7 @@ func TestSegmentFromACompactedDonorIsCompacted(t *testing.T) {
 
 	r.repairWithoutFile(leader)
 	r.wantCompactedUpTo(3)
-	r.must(r.RewriteSegment(0))
+	r.must(r.rewriteUnchanged(0))
 	r.wantCompactedUpTo(3)
 	wantLog(t, r.Shard, "1:b=1 2:a=2")
 }
@@ -56,7 +64,7 @@ func TestRewrittenSegmentWithoutProofIsCompacted(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			_, r, log := filledPair(t, ShardConfig{})
 			roll(r.Shard)
-			r.must(r.RewriteSegment(0))
+			r.must(r.rewriteUnchanged(0))
 			s := r.list.Load().segments[0]
 			b, err := ondisk.ReadFile(r.disk, s.path, 1<<20)
 			r.must(err)
@@ -87,7 +95,7 @@ func TestBackupReplacesARewrittenSegmentUnlessThatIsCompacted(t *testing.T) {
 			r.compact()
 		} else {
 			roll(r.Shard)
-			r.must(r.RewriteSegment(0))
+			r.must(r.rewriteUnchanged(0))
 		}
 
 		rewritten := r.list.Load().segments[0].path

@@ -26,7 +26,6 @@ type options struct {
 	faults, off, rules    string
 	seconds, jobs, nodes  int
 	fresh, scripts, cover bool
-	rewrite               bool
 	mutants               int
 	draw                  uint64
 	only                  string
@@ -48,7 +47,6 @@ func main() {
 	flag.IntVar(&o.nodes, "nodes", 0, "with -test N115, grow the cluster to so many nodes, and print its figures")
 	flag.StringVar(&o.rules, "rules", "", "switch the rules that match this `regexp` off in turn, and search -seeds seeds for a failure")
 	flag.StringVar(&o.off, "off", "", "switch this `rule` off")
-	flag.BoolVar(&o.rewrite, "rewrite", false, "have all brokers rewrite their sealed segments unchanged, at random moments")
 	flag.BoolVar(&o.cover, "cover", false, "print the share of the broker's statements that the seeds reach, and write a profile")
 	flag.IntVar(&o.mutants, "mutants", 0, "put so many random one-line bugs into the data path, and search for a failure")
 	flag.Uint64Var(&o.draw, "draw", 1, "seed from which the mutants are drawn")
@@ -80,7 +78,7 @@ func (o options) check() error {
 		{"seed", "mutants"}, {"test", "mutants"}, {"rules", "mutants"}, {"mutants", "off"},
 		{"seed", "replays"}, {"test", "replays"}, {"rules", "replays"}, {"mutants", "replays"},
 		{"seed", "scripts"}, {"test", "scripts"}, {"rules", "scripts"}, {"mutants", "scripts"}, {"cover", "scripts"},
-		{"rules", "rewrite"}, {"mutants", "rewrite"}, {"seed", "fresh"}, {"fresh", "first"},
+		{"seed", "fresh"}, {"fresh", "first"},
 	} {
 		if gave(pair[0]) && gave(pair[1]) {
 			return fmt.Errorf("-%s has no effect with -%s", pair[1], pair[0])
@@ -145,8 +143,7 @@ func (o options) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	template := job{test: randomTest, workload: o.workload, faults: o.faults, off: o.off, seconds: o.seconds, nodes: o.nodes,
-		rewrite: o.rewrite}
+	template := job{test: randomTest, workload: o.workload, faults: o.faults, off: o.off, seconds: o.seconds, nodes: o.nodes}
 	switch {
 	case o.rules != "":
 		return r.proveRules(ctx, template, o.rules, o.first, cmp.Or(o.seeds, 500))
@@ -160,7 +157,7 @@ func (o options) run(ctx context.Context) error {
 	}
 
 	if o.scripts || len(o.given) == 0 || slices.Equal(o.given, []string{"jobs"}) {
-		err = r.scripted(ctx, job{off: o.off, rewrite: o.rewrite}, ".", 0, 1, 1)
+		err = r.scripted(ctx, job{off: o.off}, ".", 0, 1, 1)
 	}
 	return errors.Join(err, r.batch(ctx, template, o.first, cmp.Or(o.seeds, coveringSeeds), o.replays))
 }

@@ -34,6 +34,9 @@ var (
 	logFilled         = aim{"log", "records fill all"}
 	sourceFaults      = aim{"mirror", "source|slow link"}
 	ownLogs           = script("TestVerdictsHaveTheFiguresOfEachPartitionsOwnLog")
+	compressionCut    = script("TestStoreKeepsOneWholeCopyWhenCompressionLosesPower")
+	cutInChunk        = script("TestStoreTruncatesInsideAChunk")
+	shippedChunks     = script("TestStoreContinuesBehindTheChunksOfItsLeader")
 )
 
 var rules = append([]rule{
@@ -170,6 +173,23 @@ var rules = append([]rule{
 	{"the log is replayed behind damage", script("TestStoreFindsAnOpenTransactionBehindDamageWhenItRebuildsItsIndex")},
 	{"a gap has the markers of its transactions", script("TestV130NewReplicaHidesAbortedRecordsBeforeAGap")},
 
+	// Compression at rest.
+	{"a checkpoint lies behind what is compressed", compressionCut},
+	{"an early roll brings no early compaction", script("TestEarlyRollLeavesTheNewestValuesUncompacted")},
+	{"only a segment's end is extended", cutInChunk},
+	{"a chunk ends with its segment", cutInChunk},
+	{"a damaged chunk is no padding", script("TestStoreReportsADamagedChunkAtTheEndOfItsLog")},
+	{"a damaged chunk is no torn write", script("TestStoreLosesOnlyTheDamagedChunkWhenItRebuildsItsIndex")},
+	{"a checkpoint outlives its empty segment", script("TestStoreResumesAtChunksThatFollowAnEarlyRoll")},
+	{"an extension may be newer than the index store", script("TestStoreFindsAnExtensionThatAnOldIndexStoreLacks")},
+	{"what waits for compression pushes nothing out", script("TestStoreCompressesABurstBeforeItDeletesBySize")},
+	{"a compressed segment takes no appends", shippedChunks},
+	{"only regular chunks are stored as they are", shippedChunks},
+	{"the next generation is fsynced before its swap", compressionCut},
+	{"the directory is fsynced before a swap", compressionCut},
+	{"a start removes the file of a merged segment", compressionCut},
+	{"only committed records are compressed", script("TestStoreCompressesOnlyCommittedRecords")},
+
 	// Retention.
 	{"recovery dates a segment late", aim{"compaction", "^kill"}},
 	{"a record without a timestamp ages from its append", aim{"compaction", "^kill"}},
@@ -233,4 +253,6 @@ var rare = []string{
 	"a wrong length is no interrupted write",
 	"a follower keeps its records while its receipts load",
 	"a bookmark stays with its partition",
+	"only a segment's end is extended", "a chunk ends with its segment", "a damaged chunk is no padding",
+	"an extension may be newer than the index store", "what waits for compression pushes nothing out",
 }

@@ -30,7 +30,6 @@ type job struct {
 	seed                  uint64
 	workload, faults, off string
 	seconds, nodes        int
-	rewrite               bool
 	replay                bool // with logging, and with another pace of garbage collection
 }
 
@@ -45,9 +44,6 @@ func (j job) command() string {
 			line += fmt.Sprintf(" -%s '%s'", flag[0], strings.ReplaceAll(flag[1], "'", `'\''`))
 		}
 	}
-	if j.rewrite {
-		line += " -rewrite"
-	}
 	if j.seconds > 0 {
 		line += fmt.Sprint(" -seconds ", j.seconds)
 	}
@@ -61,7 +57,7 @@ func (j job) command() string {
 func (j job) environ() []string {
 	env := []string{"GOMAXPROCS=1", fmt.Sprint("MILLRACE_TEST_SEED=", j.seed), "MILLRACE_TEST_FAULTS=" + j.faults,
 		"MILLRACE_SIM_WORKLOAD=" + j.workload, "MILLRACE_SIM_RULE_OFF=" + j.off, fmt.Sprint("MILLRACE_SIM_SECONDS=", j.seconds),
-		fmt.Sprint("MILLRACE_SIM_NODES=", j.nodes), fmt.Sprint("MILLRACE_SIM_REWRITE=", j.rewrite)}
+		fmt.Sprint("MILLRACE_SIM_NODES=", j.nodes)}
 	if j.replay {
 		return append(env, "GOGC=150", "MILLRACE_SIM_LOG=1")
 	}

@@ -106,10 +106,10 @@ func (l *Log) hurried(s *Segment) bool { return s.Base < l.HurryBelow }
 
 // dueAt returns when a segment is due. It must be committed: a damaged chunk is repaired as a whole, from replicas that have all of it.
 func (l *Log) dueAt(s *Segment) int64 {
-	switch {
-	case s.End > l.Committed:
+	if s.End > l.Committed { //rule: only committed records are compressed; off: false
 		return math.MaxInt64
-	case l.hurried(s):
+	}
+	if l.hurried(s) {
 		return min(s.Written+l.age(), l.Now)
 	}
 	return s.Written + l.age()

@@ -177,6 +177,7 @@ func (w *SegmentWriter) Finish(end int64) (WrittenSegment, error) {
 		err = w.file.ReleasePreallocated()
 	}
 	if err == nil {
+		//rule: the next generation is fsynced before its swap
 		err = w.file.Sync() // If it fails, the file is discarded: nothing depends on it yet.
 	}
 	if err == nil {

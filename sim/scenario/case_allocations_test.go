@@ -85,7 +85,6 @@ func (e *exact) wantNoAllocations(round func()) {
 
 func TestReplicatedTrafficAllocatesNothing(t *testing.T) {
 	exactly(t, 3, func(e *exact) {
-		e.fixFiles()
 		e.begin("millrace.cache.bytes=65536")
 		topic, offset := e.newTopic(3), int64(0)
 		consumers := []*bt.Conn{e.dial(e.node), e.dial(e.Nodes[1])}

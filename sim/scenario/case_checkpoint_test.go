@@ -53,7 +53,6 @@ func TestCheckpointReplacesAShardFileThatIsTorn(t *testing.T) {
 func TestCheckpointWritesOnlyTheSegmentsThatHaveChanged(t *testing.T) {
 	const segments = 300
 	exactly(t, 1, func(e *exact) {
-		e.fixFiles()
 		e.begin()
 		topic := e.newTopic(1, smallSegments)
 		indexBytesFor := func(records int) float64 {

@@ -46,7 +46,6 @@ func TestCopyThatWasCompactedJustBeforeAKillRepairsItsSuccessors(t *testing.T) {
 // The start finds a compaction's output that the index store does not know, beside all of its inputs but one.
 func TestSegmentThatIsLostAfterAKillInItsCompactionCostsOnlyAScan(t *testing.T) {
 	exactly(t, 1, func(e *exact) {
-		e.fixFiles()
 		e.troubled = true
 		e.complains("index store does not fit the segment files")
 		e.hearComplaints()

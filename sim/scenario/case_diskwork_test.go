@@ -39,7 +39,6 @@ func (s *simulation) diskWork(topic bt.Topic, action func()) (byNode []map[strin
 // Work that is done twice changes no answer, and a virtual disk is too fast for it to show in a calm.
 func TestEachReplicaDoesNoMoreDiskWorkThanNeeded(t *testing.T) {
 	simulate(t, nodes(3), func(s *simulation) {
-		s.fixFiles()
 		s.Set("millrace.scrub.period.ms", "0")
 		for _, n := range s.Nodes {
 			n.FixedStores = true

@@ -232,7 +232,6 @@ func TestRecoveryIgnoresWholeAppendsOfAFailedWrite(t *testing.T) {
 
 func TestFailedWriteTakesBackItsSegmentsAndItsProducers(t *testing.T) {
 	exactly(t, 1, func(e *exact) {
-		e.fixFiles()
 		e.troubled = true
 		e.begin()
 		topic := e.newTopic(1, smallSegments)

@@ -73,6 +73,7 @@ func predictLinear(samples []float64, ahead time.Duration) float64 {
 
 func TestV10EachRemedyClearsMillraceUploadFillsDisk(t *testing.T) {
 	simulate(t, nodes(1), func(s *simulation) {
+		s.keepPlain()
 		s.runFor(3 * time.Hour)
 		s.useBucket()
 		s.Set("millrace.tier.upload.interval.ms", "60000")

@@ -132,6 +132,7 @@ func TestN143NodeInMaintenanceLeadsWhereNoOtherCan(t *testing.T) {
 func TestN144CopyStopsBeforeItsDiskIsFull(t *testing.T) {
 	simulate(t, nodes(3), func(s *simulation) {
 		s.runFor(5 * time.Minute)
+		s.keepPlain()
 		s.StartAll()
 		target := s.Nodes[2]
 		resident := lab.Partition{Lab: s.Lab, Topic: s.NewTopic(s.T, lab.WithMinISR(1), []int32{target.ID})}
@@ -206,6 +207,7 @@ func TestN146HealingWaitsWhileItCannotTell(t *testing.T) {
 
 func TestN146HealingWithoutRoomSaysSo(t *testing.T) {
 	simulate(t, nodes(5), func(s *simulation) {
+		s.keepPlain()
 		m := s.startHealing(100_000)
 		m.StopWriting()
 		resident := s.NewPartition(s.Node(1))
@@ -257,6 +259,7 @@ func TestN147SwitchingHealingOffCancelsItsMoves(t *testing.T) {
 func TestN144ManyCopiesAtOnceStopToo(t *testing.T) {
 	const partitions = 16
 	simulate(t, nodes(3), func(s *simulation) {
+		s.keepPlain()
 		s.StartAll()
 		source, target := s.Nodes[0], s.Nodes[2]
 		topic := s.NewTopic(s.T, lab.WithMinISR(1), slices.Repeat([][]int32{{source.ID}}, partitions)...)

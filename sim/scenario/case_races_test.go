@@ -123,7 +123,6 @@ func (e *exact) openLate(topic bt.Topic, settings ...string) (release func(), re
 
 func TestFetchOutlastsTheCompactionOfItsSegment(t *testing.T) {
 	exactly(t, 1, func(e *exact) {
-		e.fixFiles()
 		e.begin("log.cleaner.enable=false")
 		topic := e.newTopic(1, smallSegments, "cleanup.policy=compact", "min.cleanable.dirty.ratio=0")
 		for _, key := range strings.Fields("a a a a a b c d e f") {

@@ -45,7 +45,7 @@ func (s *simulation) newRottenPartition(configs ...string) rottenPartition {
 func (p rottenPartition) flip(n *bt.Node, offset, where int64) {
 	all := appendsOf(n, model.ShardID{Topic: p.Topic.ID})
 	a := all[slices.IndexFunc(all, func(a storedAppend) bool { return a.End > offset })]
-	p.s.flipBitAt(n, a.path, a.From+where)
+	p.s.flipBitAt(n, a.path, min(a.From+where, a.To-1)) // A chunk may be shorter than one of its appends.
 }
 
 // setAside reports whether a node has a damaged log of the partition.

@@ -295,7 +295,6 @@ func TestFollowerTakesNoDamagedRecordFromItsLeader(t *testing.T) {
 
 func TestLeaderThatCannotReadForAMomentAnswersThePullLater(t *testing.T) {
 	exactly(t, 3, func(e *exact) {
-		e.fixFiles()
 		p := e.beginPair("millrace.cache.bytes=0")
 		for _, kind := range []disktest.Kind{disktest.KindOpen, disktest.KindMap} {
 			topic := p.newTopic(1, smallSegments)

@@ -12,7 +12,6 @@ import (
 	"millrace/engine/ondisk"
 	"millrace/sim/complaint"
 	"millrace/sim/kernel"
-	"millrace/sim/scenario/intact"
 	bt "millrace/test/brokertest"
 )
 
@@ -44,7 +43,7 @@ func (s *simulation) hearComplaints() {
 // noteTruncation looks at the files of a shard about which a starting node complains.
 func (s *simulation) noteTruncation(n *bt.Node, shard string) {
 	id, ok := ondisk.ParseShardName(shard)
-	if ok && slices.ContainsFunc(dirsOf(n), func(dir string) bool { return intact.Truncated(n.Disk(), filepath.Join(dir, shard), id) }) {
+	if ok && slices.ContainsFunc(dirsOf(n), func(dir string) bool { return s.census.Truncated(n.Disk(), filepath.Join(dir, shard), id) }) {
 		s.complaints.Truncation(n.ID, shard)
 	}
 }

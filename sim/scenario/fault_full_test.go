@@ -30,6 +30,9 @@ func leaveRoom(bytes int64, nodes ...*bt.Node) {
 	time.Sleep(6 * time.Second)
 }
 
+// keepPlain is for a script whose disks must stay as full as it has made them. A broker that is short of space compresses at once.
+func (s *simulation) keepPlain() { s.Set(compressAfter, "-1") }
+
 // fillFaults returns the fault, unless the workload's publishers would not send a refused message again.
 func (s *simulation) fillFaults(f fault) []fault {
 	if s.run.Workload == "mqtt" {
@@ -255,7 +258,7 @@ func (s *simulation) readsAll(p lab.Partition) {
 
 func TestV07UploadedSegmentsMakeRoomOldestFirst(t *testing.T) {
 	simulate(t, nodes(3), func(s *simulation) {
-		s.fixFiles()
+		s.keepPlain()
 		s.useBucket()
 		s.Set("millrace.tier.upload.interval.ms", "1000")
 		s.StartAll()
@@ -329,6 +332,7 @@ func TestV09FloorOfFreeSpaceIsASetting(t *testing.T) {
 
 func TestV15ManyPartitionsOnFullDisksAreFreed(t *testing.T) {
 	simulate(t, nodes(3), func(s *simulation) {
+		s.keepPlain()
 		const partitions = 90
 		s.Set("log.retention.check.interval.ms", "1000")
 		s.StartAll()

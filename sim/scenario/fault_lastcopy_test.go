@@ -51,7 +51,8 @@ func (s *simulation) injectLastCopyFault() {
 // leaveInCutTail cuts the power of all hosts, and damages a record in all replicas but the holder's. There it damages an earlier one.
 func (s *simulation) leaveInCutTail(holder *bt.Node) (end func()) {
 	const records = 20
-	f := s.NewFsyncedTopic(1, "segment.ms", bt.Pick("1", "1", "3600000")) // The tail is whole files, or the end of one.
+	// The tail is whole files, or the end of one. Compression would put a checkpoint behind it.
+	f := s.NewFsyncedTopic(1, "segment.ms", bt.Pick("1", "1", "3600000"), compressAfter, "-1")
 	f.Fill(records)
 	restart := s.crashAll(s.cutPower)(holder)
 

@@ -32,11 +32,12 @@ type storedAppend struct {
 
 // appendsOf lists the appends in the segments of one replica. The disk's faults do not affect it.
 func appendsOf(n *bt.Node, id model.ShardID) (all []storedAppend) {
+	var reader intact.Reader
 	disk := n.Disk()
 	for _, dir := range dirsOf(n) {
 		for _, name := range disk.Names(filepath.Join(dir, id.String())) {
 			if path := filepath.Join(dir, id.String(), name); strings.HasSuffix(name, ondisk.SegmentSuffix) {
-				for _, a := range intact.InSegment(disk.OnDevice(path), id) {
+				for _, a := range reader.InSegment(disk.OnDevice(path), id) {
 					all = append(all, storedAppend{a, path})
 				}
 			}
@@ -120,7 +121,7 @@ func (s *simulation) rotReplicas(id model.ShardID, nodes []*bt.Node) {
 			if len(logs) < 2 || logs[n] == nil {
 				continue
 			}
-			a := withGaps(logs[n], bt.Pick(logs[n]...))
+			a := reachOf(logs[n], bt.Pick(logs[n]...))
 			// Empty appends and neighbours are left out, since damage there reaches further than one replica's append.
 			near := func(b storedAppend) bool { return a.Base <= b.End && b.Base <= a.End }
 			if a.End <= shared && a.Header.RecordCount > 0 && !slices.ContainsFunc(taken, near) {
@@ -131,15 +132,22 @@ func (s *simulation) rotReplicas(id model.ShardID, nodes []*bt.Node) {
 	}
 }
 
-// withGaps adds to an append's offsets those that compaction has removed around it. Once its header is damaged, a replica cannot tell
-// that they are empty.
-func withGaps(log []storedAppend, a storedAppend) storedAppend {
-	i := slices.IndexFunc(log, func(b storedAppend) bool { return b.path == a.path && b.From == a.From })
-	if i > 0 {
-		a.Base = min(a.Base, log[i-1].End)
+// reachOf adds to an append's offsets the others of its chunk, and those that compaction has removed around it. Once a header is damaged,
+// a replica cannot tell that they are empty.
+func reachOf(log []storedAppend, a storedAppend) storedAppend {
+	together := func(b storedAppend) bool { return b.path == a.path && b.From == a.From }
+	first := slices.IndexFunc(log, together)
+	last := first
+	for last+1 < len(log) && together(log[last+1]) {
+		last++
 	}
-	if i+1 < len(log) {
-		a.End = max(a.End, log[i+1].Base)
+
+	a.Base, a.End = log[first].Base, log[last].End
+	if first > 0 {
+		a.Base = min(a.Base, log[first-1].End)
+	}
+	if last+1 < len(log) {
+		a.End = max(a.End, log[last+1].Base)
 	}
 	return a
 }

@@ -51,7 +51,7 @@ func (s *simulation) soloRotFaults() []fault {
 
 // rotEveryReplica damages a different record in each replica of a topic of its own.
 func (s *simulation) rotEveryReplica(n *bt.Node) (end func()) {
-	f := s.NewFsyncedTopic(1)
+	f := s.NewFsyncedTopic(1, compressAfter, "-1") // The records would share a chunk.
 	f.Fill(20)
 	restart := s.crashAll(s.cutPower)(n)
 	s.rotDifferentRecords(f)

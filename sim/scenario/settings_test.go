@@ -11,6 +11,8 @@ import (
 	"millrace/test/lab"
 )
 
+const compressAfter = "millrace.compress.after.ms"
+
 func (s *simulation) drawSettings() {
 	s.Slowdown = bt.Pick[time.Duration](1, 2, 4, 4, 6, 6, 6, 6, 8, 8, 8, 8, 8, 8, 8, 8) // Light traffic leaves the CPU to more faults.
 	s.durable = rand.IntN(2) == 0 || s.Unreplicated && rand.IntN(2) == 0
@@ -30,8 +32,25 @@ func (s *simulation) drawSettings() {
 	for _, n := range s.Nodes {
 		n.Settings["millrace.cache.bytes"] = bt.Pick("0", "1048576", "1048576", "65536", "67108864")
 	}
+	s.drawCompression()
 	s.drawHealing()
 	s.drawTuning()
+}
+
+// drawCompression has most nodes compress records within seconds. Each start draws the size of its chunks.
+func (s *simulation) drawCompression() {
+	if rand.IntN(5) == 0 {
+		return
+	}
+	s.run.Counts["seeds that compress early"]++
+	ages := []string{"0", "0", "300", "2000", "8000"}
+	s.Set(compressAfter, bt.Pick(ages...))
+	for _, n := range s.Nodes {
+		n.Settings["millrace.compress.cache.bytes"] = bt.Pick("65536", "2097152", "268435456")
+		if rand.IntN(4) == 0 {
+			n.Settings[compressAfter] = bt.Pick(append(ages, "-1")...)
+		}
+	}
 }
 
 // drawTuning draws what users change without changing what the cluster promises. An empty choice leaves the default.
@@ -83,6 +102,7 @@ func drawTopicConfigs() map[string]string {
 		}
 	}
 	set("millrace.keep.compressed", "true", "true", "false", "auto")
+	set(compressAfter, "", "", "", "", "", "-1", "0", "1000")
 	set("compression.type", "", "", "", "", "", "", "", "uncompressed", "snappy", "snappy", "lz4", "gzip", "zstd")
 	set("message.timestamp.type", "", "", "", "LogAppendTime")
 	set("segment.bytes", "1048576", "1048576", "1073741824")

@@ -74,12 +74,15 @@ func (b *bare) close() {
 	b.sees("the files that a closed store keeps open", "0 0", b.node.Disk().Opens(), b.node.Disk().UsedByRemoved())
 }
 
-// crash ends the store as a kill or a power cut does, and opens what is left.
-func (b *bare) crash(mode disktest.CrashMode) {
+// crash ends the store as a kill or a power cut does, and opens what is left after some damage.
+func (b *bare) crash(mode disktest.CrashMode, damage ...func(*bt.Node)) {
 	left := b.node.Disk().Crash(mode)
 	b.node.Disk().Cut()
 	_ = b.store.Close() // It only ends the goroutines.
 	b.node.SetDisk(left)
+	for _, do := range damage {
+		do(b.node)
+	}
 	b.open()
 }
 
@@ -125,7 +128,7 @@ type shard struct {
 // newShard returns a leader without followers, whose segments hold three appends of the usual size.
 func (b *bare) newShard(tune ...func(*engine.ShardConfig)) *shard {
 	config := &engine.ShardConfig{SegmentBytes: 1700, SegmentAge: 24 * time.Hour, FlushMessages: math.MaxInt64, FlushInterval: math.MaxInt64,
-		MaxCompactionLag: math.MaxInt64}
+		MaxCompactionLag: math.MaxInt64, CompressAfter: engine.Forever}
 	for _, change := range tune {
 		change(config)
 	}

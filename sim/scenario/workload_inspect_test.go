@@ -40,9 +40,9 @@ func (s *simulation) inspectCopy(w *checker.Workload) {
 			logStart = shard.LogStart
 			return nil
 		},
-		Append: func(segment *inspect.SegmentInfo, position int64, h *model.AppendHeader) error {
+		Append: func(segment *inspect.SegmentInfo, _ int64, h *model.AppendHeader) error {
 			if h.RecordCount > 0 && segment.Limit > h.LastOffset {
-				a := intact.Append{Range: intact.Range{Base: h.BaseOffset, End: h.LastOffset + 1}, From: position, To: position + int64(h.Length)}
+				a := intact.Append{Range: intact.Range{Base: h.BaseOffset, End: h.LastOffset + 1}}
 				appends = append(appends, storedAppend{a, segment.Path})
 			}
 			return nil
@@ -86,9 +86,13 @@ func (s *simulation) inspectCopy(w *checker.Workload) {
 		}
 		return
 	}
-	if !slices.ContainsFunc(appends, func(a storedAppend) bool { return a.path == victim.path && a.From > victim.From }) {
-		return // Damage in the last append may pass for a write in progress.
+	id, _ := ondisk.ParseShardName(filepath.Base(filepath.Dir(victim.path)))
+	inFile := slices.DeleteFunc(appendsOf(spare, id), func(a storedAppend) bool { return a.path != victim.path })
+	at := slices.IndexFunc(inFile, func(a storedAppend) bool { return a.Base == victim.Base })
+	if at < 0 || inFile[at].From == inFile[len(inFile)-1].From {
+		return // Only the journal has it, or it is the last append or chunk, whose damage may pass for a write in progress.
 	}
+	victim = inFile[at]
 	s.flipBitAt(spare, victim.path, victim.From+rand.Int64N(victim.To-victim.From))
 	before := len(appends)
 	appends = nil

@@ -39,10 +39,6 @@ type machine struct {
 	FixedStores bool
 	// StopTimeout, unless it is 0, replaces the time for which a stop waits for clients and other nodes.
 	StopTimeout time.Duration
-	// Rewrites has sealed segments rewritten unchanged at random moments, from the next start on. Rewritten counts them. The flag -rewrite
-	// does that on every node, unless FixedFiles is set by a script that names, counts or times the operations on its files.
-	Rewrites, FixedFiles bool
-	Rewritten            int
 	// SlowDisk is added to each fsync, and an eighth of it to some writes.
 	SlowDisk time.Duration
 	// BeforeDiskOperation, if set, is called by the broker's process, and may kill it.
@@ -182,14 +178,12 @@ func (m *machine) serve(terminated context.Context, log *slog.Logger, open func(
 		return err
 	}
 	log.Info("broker ready")
-	stopRewrites := m.startRewrites(b)
 	var expelled error
 	select {
 	case expelled = <-b.Expelled():
 	case <-terminated.Done():
 		b.AwaitTurn()
 	}
-	stopRewrites()
 	stopping, cancel := context.WithTimeout(context.Background(), cmp.Or(m.StopTimeout, 30*time.Second))
 	defer cancel()
 	if errors.Is(expelled, broker.ErrRemoved) {

@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"millrace/diskio/disktest"
-	"millrace/engine/chunkformat"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
 	"millrace/engine/tierformat"
@@ -25,6 +24,7 @@ type Dir struct {
 
 // Census finds the copies of one cluster's records, and remembers those of which a broker has destroyed the last.
 type Census struct {
+	Reader
 	// Dirs returns the data directories of all nodes, whether they run or not.
 	Dirs func() []Dir
 	// Store is nil if the cluster has no object store.
@@ -32,7 +32,6 @@ type Census struct {
 
 	losses  []loss
 	objects map[uint32][]Append // by the checksum of an object
-	decoder chunkformat.Decoder
 }
 
 // loss holds appends whose last intact copy was destroyed. They may have been given up, which only the cluster can tell.
@@ -64,7 +63,7 @@ func (c *Census) all(id model.ShardID, except string) iter.Seq[[]Append] {
 				}
 				for _, name := range dir.Disk.Names(filepath.Join(dir.Path, shard)) {
 					path := filepath.Join(dir.Path, shard, name)
-					if _, ok := shardOfCopy(path); ok && !yield(InSegment(dir.Disk.OnDevice(path), id)) {
+					if _, ok := shardOfCopy(path); ok && !yield(c.InSegment(dir.Disk.OnDevice(path), id)) {
 						return
 					}
 				}
@@ -99,12 +98,10 @@ func (c *Census) inObject(o objstore.Object, id model.ShardID) (all []Append) {
 		return nil
 	}
 	if c.objects == nil {
-		c.objects, c.decoder = map[uint32][]Append{}, chunkformat.NewDecoder()
+		c.objects = map[uint32][]Append{}
 	}
 	for _, chunk := range footer.Chunks {
-		if appends, err := c.decoder.Decode(make([]byte, 0, chunk.Bytes), b[chunk.Position:][:chunk.Size], chunk, id.Identity()); err == nil {
-			all = append(all, scan(appends, 0, id.Identity())...)
-		}
+		all = append(all, c.decode(b[chunk.Position:][:chunk.Size], chunk, id.Identity())...)
 	}
 	c.objects[sum] = all
 	return all
@@ -113,7 +110,7 @@ func (c *Census) inObject(o objstore.Object, id model.ShardID) (all []Append) {
 // Displaced is called after a broker has removed, renamed or overwritten a file, with its former path and content.
 func (c *Census) Displaced(by, path string, before []byte) {
 	if id, ok := shardOfCopy(path); ok {
-		c.noteLoss(id, InSegment(before, id), "", fmt.Sprintf("%s has removed or overwritten %s", by, path))
+		c.noteLoss(id, c.InSegment(before, id), "", fmt.Sprintf("%s has removed or overwritten %s", by, path))
 	}
 }
 
@@ -214,7 +211,7 @@ func (c *Census) stored(id model.ShardID) (all ranges) {
 // verified returns the offsets that verify in any replica of a shard.
 func (c *Census) verified(id model.ShardID) (all ranges) {
 	for _, dir := range c.Dirs() {
-		all = append(all, ReadReplica(dir.Disk, filepath.Join(dir.Path, id.String()), id).Verified...)
+		all = append(all, c.ReadReplica(dir.Disk, filepath.Join(dir.Path, id.String()), id).Verified...)
 	}
 	return all
 }
@@ -226,7 +223,7 @@ func (c *Census) Repairable(dir Dir) (all []Corruption) {
 		if !ok {
 			continue
 		}
-		if corrupt := ReadReplica(dir.Disk, filepath.Join(dir.Path, name), id).Corrupt; corrupt != nil {
+		if corrupt := c.ReadReplica(dir.Disk, filepath.Join(dir.Path, name), id).Corrupt; corrupt != nil {
 			intact := append(c.stored(id), c.verified(id)...)
 			all = append(all, slices.DeleteFunc(corrupt, func(at Corruption) bool { return at.Position > 0 && !intact.overlaps(at.Range) })...)
 		}

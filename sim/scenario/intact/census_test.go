@@ -65,6 +65,63 @@ func (c *cluster) put(dir string, number uint64, base int64, letters string) (pa
 	return path
 }
 
+// compress replaces a segment without damage or gaps by its next generation, in chunks of two appends.
+func (c *cluster) compress(plain string) (path string) {
+	file := c.disk.OnDevice(plain)
+	var h ondisk.SegmentHeader
+	c.check(h.Parse(file))
+	appends := c.InSegment(file, shard)
+
+	w := ondisk.SegmentWriter{Pace: func(int) error { return nil }, WindowBytes: 1 << 20, ChunkBytes: 2 * int(appends[0].Header.Length)}
+	m := ondisk.SegmentMeta{Number: h.Number, Generation: 2, Base: h.BaseOffset, Uncompacted: true, Compressed: true}
+	c.check(w.Create(c.disk, filepath.Dir(plain), "", shard, m, 0 /* bytesMax */))
+	for _, a := range appends {
+		c.check(w.Add(&a.Header, file[a.From:a.To]))
+	}
+	written, err := w.Finish(w.Next())
+	c.check(err)
+	c.check(c.disk.Remove(plain))
+	return written.Path
+}
+
+func TestWrongBitCostsItsChunk(t *testing.T) {
+	f := func(offset int, want string) {
+		t.Helper()
+		c := newCluster(t)
+		path := c.compress(c.put("/a", 1, 0, "111111"))
+		c.check(c.Judge(func(model.ShardID) Partition { return Partition{Committed: Range{0, 6}} }))
+		c.put("/b", 1, 0, "1111111")
+
+		file := c.disk.OnDevice(path)
+		at := int64(len(file)) - 1
+		if offset >= 0 {
+			at = c.InSegment(file, shard)[offset].To - 1
+		}
+		c.check(c.disk.Corrupt(path, at, 1))
+		var got []Range
+		for _, at := range c.Repairable(Dir{c.disk, "/a"}) {
+			got = append(got, at.Range)
+		}
+		if fmt.Sprint(got) != want {
+			t.Errorf("a wrong bit at offset %d: got %v, want %s", offset, got, want)
+		}
+	}
+	f(1, "[{0 2}]")
+	f(2, "[{2 4}]")
+	f(5, "[{4 5}]")
+	f(-1, "[]") // in the footer
+}
+
+func TestExtensionIsNoTruncation(t *testing.T) {
+	for second, want := range map[string]bool{"11": false, "22": true} {
+		c := newCluster(t)
+		c.compress(c.put("/a", 1, 0, "1111"))
+		if got := c.Truncated(c.disk, filepath.Dir(c.put("/a", 2, 2, second)), shard); got != want {
+			t.Errorf("%q at offset 2: got %v", second, got)
+		}
+	}
+}
+
 func TestOnlyTheLastCopyOfAWantedRecordIsALoss(t *testing.T) {
 	whole := Partition{Committed: Range{0, 3}}
 	f := func(other string, p Partition, destroy func(c *cluster, path string), lost bool) {
@@ -138,7 +195,7 @@ func TestTruncationShowsInTheFiles(t *testing.T) {
 		t.Helper()
 		c := newCluster(t)
 		c.put("/a", 1, 0, first)
-		if got := Truncated(c.disk, filepath.Dir(c.put("/a", 2, secondBase, "")), shard); got != want {
+		if got := c.Truncated(c.disk, filepath.Dir(c.put("/a", 2, secondBase, "")), shard); got != want {
 			t.Errorf("%q and a segment at %d: got %v", first, secondBase, got)
 		}
 	}

@@ -45,7 +45,7 @@ type segment struct {
 }
 
 // ReadReplica reads the directory of a shard.
-func ReadReplica(disk *disktest.Disk, dir string, id model.ShardID) (r Replica) {
+func (r *Reader) ReadReplica(disk *disktest.Disk, dir string, id model.ShardID) (log Replica) {
 	var file ondisk.ShardFile
 	_ = json.Unmarshal(disk.OnDevice(filepath.Join(dir, ondisk.ShardFileName)), &file) // Without it, the first segment begins the log.
 	var segments []segment
@@ -59,14 +59,14 @@ func ReadReplica(disk *disktest.Disk, dir string, id model.ShardID) (r Replica) 
 	})
 	wanted := Range{file.LogStart, math.MaxInt64}
 	for _, s := range slices.CompactFunc(segments, func(a, b segment) bool { return a.number == b.number }) {
-		wanted.End = min(wanted.End, r.add(s.path, disk.OnDevice(s.path), id, wanted)) // A segment supersedes the offsets from its base on.
+		file := disk.OnDevice(s.path)
+		wanted.End = min(wanted.End, log.add(s.path, file, r.InSegment(file, id), wanted)) // A segment supersedes the offsets from its base on.
 	}
-	return r
+	return log
 }
 
 // add adds the wanted offsets of a segment, and returns its base offset.
-func (r *Replica) add(path string, file []byte, id model.ShardID, wanted Range) (base int64) {
-	appends := InSegment(file, id)
+func (r *Replica) add(path string, file []byte, appends []Append, wanted Range) (base int64) {
 	var header ondisk.SegmentHeader
 	if header.Parse(file) != nil {
 		if len(appends) == 0 { // The segment before then ends too early, unless this one was never written.
@@ -89,34 +89,50 @@ func (r *Replica) add(path string, file []byte, id model.ShardID, wanted Range) 
 		}
 		next = end
 	}
+	logPosition := position
 	for _, a := range appends {
-		upTo(a.Base, a.From == position)
+		upTo(a.Base, a.position == logPosition)
 		upTo(a.End, true)
-		position = a.To
+		position, logPosition = a.To, a.position+int64(a.Header.Length)
 	}
-	if rest := file[position:]; wanted.End < math.MaxInt64 {
+
+	rest := file[position:]
+	hasMore := bytes.Count(rest, []byte{0}) < len(rest) // Zeros are padding.
+	if header.Compressed {
+		hasMore = bytes.Contains(rest, []byte(chunkMagic)) // The footer holds no records.
+	}
+	if wanted.End < math.MaxInt64 {
 		upTo(wanted.End, false)
-	} else if bytes.Count(rest, []byte{0}) < len(rest) { // Zeros are padding.
+	} else if hasMore {
 		upTo(next+1, false)
 	}
 	return header.BaseOffset
 }
 
 // Truncated reports whether a shard's directory shows a truncation: a new segment begins below the end of an older one, or at its base.
-func Truncated(disk *disktest.Disk, dir string, id model.ShardID) bool {
+// Chunks that only repeat the appends of the following segments are an extension.
+func (r *Reader) Truncated(disk *disktest.Disk, dir string, id model.ShardID) bool {
 	reached, number := int64(0), uint64(0)
+	var chunked []Append // of the last compressed segment
 	for _, name := range disk.Names(dir) {
 		var header ondisk.SegmentHeader
 		file := disk.OnDevice(filepath.Join(dir, name))
 		if _, _, ok := ondisk.ParseSegmentName(strings.TrimSuffix(name, ".cut")); !ok || header.Parse(file) != nil {
 			continue
 		}
-		if !header.Compacted() && header.Number > number && header.BaseOffset < reached {
+
+		appends := r.InSegment(file, id)
+		extends := len(appends) > 0 && slices.ContainsFunc(chunked, func(a Append) bool { return a.Header == appends[0].Header })
+		if !header.Compacted() && !extends && header.Number > number && header.BaseOffset < reached {
 			return true
 		}
+
 		reached, number = max(reached, header.BaseOffset+1), header.Number
-		if appends := InSegment(file, id); appends != nil {
+		if appends != nil {
 			reached = max(reached, appends[len(appends)-1].End)
+		}
+		if header.Compressed {
+			chunked = appends
 		}
 	}
 	return false

@@ -64,7 +64,7 @@ func (c *Census) MayBeOnlyCopy(a SetAside, logStart int64) bool {
 		return true
 	}
 	return slices.ContainsFunc(a.files, func(path string) bool {
-		return a.Dir.Disk.HasBadSector(path) || slices.ContainsFunc(InSegment(a.Dir.Disk.OnDevice(path), a.Shard), onlyHere)
+		return a.Dir.Disk.HasBadSector(path) || slices.ContainsFunc(c.InSegment(a.Dir.Disk.OnDevice(path), a.Shard), onlyHere)
 	})
 }
 
@@ -106,7 +106,7 @@ func (c *Census) inService(id model.ShardID, dirs []Dir) (all []Append) {
 			file := dir.Disk.OnDevice(filepath.Join(shard, name))
 			if _, _, ok := ondisk.ParseSegmentName(name); ok && header.Parse(file) == nil {
 				log = slices.DeleteFunc(log, func(a Append) bool { return a.End > header.BaseOffset })
-				log = append(log, InSegment(file, id)...)
+				log = append(log, c.InSegment(file, id)...)
 			}
 		}
 		all = append(all, log...)
