@@ -256,7 +256,7 @@ func (a *analysis) summary() string {
 	case limited && slices.Contains([]Cause{Refused, ConnectionLimit, Unavailable}, a.Findings[0].Cause):
 		return "Clients are failing. " + sentence("%s.", a.Findings[0].Subject)
 	case limited && idle:
-		return "No records were written or read, but a load would be limited by " + a.Findings[0].Subject + "."
+		return "No records were written or read, but a load may be limited by " + a.Findings[0].Subject + "."
 	case limited:
 		return "The load is limited by " + a.Findings[0].Subject + "."
 	case len(restarting) > 0:
