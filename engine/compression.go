@@ -34,6 +34,8 @@ const (
 	// for, because of its fsyncs.
 	roundBytes  = 1 << 30
 	jobBytesMin = 4 << 20
+	// roundRollsMax lets the segments of many partitions be compressed while others are still to be sealed.
+	roundRollsMax = 256
 	// compressionRetry is how long a shard is left alone after a failure.
 	compressionRetry = 10 * time.Second
 	// workerIdleMax is how long the worker processes outlive their last job.
@@ -197,36 +199,56 @@ func (c *compressor) warnIfBehind(waiting int64, lag time.Duration) {
 // round seals and compresses what is due, and reports whether anything came of it.
 func (c *compressor) round(due []dueShard) (progress bool) {
 	var jobs []dueShard
-	var unrecorded []*Shard
 	var bytes int64
+	rolls := 0
 	for _, d := range due {
 		switch {
 		case !c.usable():
 			return false
-		case !d.Roll && bytes >= roundBytes:
+		case (d.Roll && rolls == roundRollsMax) || (!d.Roll && bytes >= roundBytes):
 		case !c.sampler.shrinks(d.input()):
 			progress = progress || d.input().sample.rejects(d.input())
 		case d.Roll:
-			d.shard.rollAndWait()
+			rolls++
+			c.rest(c.store.io.Step(0 /* files */, d.shard.rollAndWait))
 			progress = progress || d.input().sealed.Load()
 		default:
 			jobs = append(jobs, d)
 			bytes += max(d.input().logBytes(), jobBytesMin)
-			if !d.input().recorded.Load() { //rule: a checkpoint lies behind what is compressed; off: false
-				unrecorded = append(unrecorded, d.shard)
-			}
 		}
 	}
-	if len(jobs) == 0 {
-		return progress
+
+	for batch := range slices.Chunk(jobs, c.store.io.Batch()) {
+		if err := c.record(batch); err != nil {
+			c.reportFailure(batch[0].shard, err)
+			break
+		}
+		progress = c.runJobs(batch) || progress
+	}
+	return progress
+}
+
+// record checkpoints the shards whose input is not recorded as sealed yet. Recovery then begins behind it, and needs none of its appends.
+func (c *compressor) record(jobs []dueShard) error {
+	var unrecorded []*Shard
+	for _, d := range jobs {
+		if !d.input().recorded.Load() {
+			unrecorded = append(unrecorded, d.shard)
+		}
 	}
 
-	// Recovery then begins behind the segments, and needs none of their appends.
-	if err := errors.Join(c.store.markUnclean(), c.store.checkpointer.checkpointAll(unrecorded)); err != nil {
-		c.reportFailure(jobs[0].shard, err)
-		return false
+	err := c.store.markUnclean()
+	if err == nil && len(unrecorded) > 0 && c.usable() {
+		c.rest(c.store.io.Step(len(unrecorded), func() { err = c.store.checkpointer.checkpointAll(unrecorded) }))
 	}
-	return c.runJobs(jobs) || progress
+	return err
+}
+
+// rest leaves the disk to producers after a step with fsyncs, unless space is scarce.
+func (c *compressor) rest(d time.Duration) {
+	if !c.store.space.scarce() {
+		rest(c.stop, d)
+	}
 }
 
 // runJobs shares the jobs among the workers, and reports whether any has succeeded.
@@ -275,12 +297,14 @@ func (c *compressor) compress(w *worker, d *dueShard) error {
 		w.stop()
 		w.urgent = urgent
 	}
-	_, err := w.run(job, func(r *compact.Report) error {
+	var pause time.Duration
+	_, err := w.run(job, func(r *compact.Report) (err error) {
 		switch {
 		case r.Result != nil || r.Failure != nil:
 			return nil
 		case r.Segment != nil:
-			return c.swap(job, old, truncations, r.Segment)
+			pause = store.io.Step(0 /* files */, func() { err = c.swap(job, old, truncations, r.Segment) })
+			return err
 		case !valid():
 			return errCompactionStopped
 		}
@@ -290,6 +314,7 @@ func (c *compressor) compress(w *worker, d *dueShard) error {
 	switch {
 	case err == nil:
 		store.sizeLimiter.noteGrown(sh)
+		c.rest(pause)
 	case !valid():
 		return errCompactionStopped // for example, retention has deleted the input
 	case errors.Is(err, ErrCorrupt) || errors.Is(err, ondisk.ErrUnreadable):
