@@ -227,8 +227,9 @@ func TestCommands(t *testing.T) {
 	f(0, "", "altered a\n", "", "topic", "alter", "a", "-p", "4", "-c", "flush.messages=1", "--delete-config", "retention.ms")
 	f(1, "", "", "the number of partitions", "topic", "alter", "a", "-p", "2")
 	f(1, "", "", "no such topic", "topic", "alter", "none", "-p", "2")
-	if _, out, _ := run(t, "", "topic", "list", "--broker", c.address); !strings.Contains(out, "\na      4           1         0 B   -      1.0 ") {
-		t.Errorf("topic list prints %q", out)
+	_, listed, _ := run(t, "", "topic", "list", "--broker", c.address)
+	if !strings.Contains(listed, "\na      4           1         0 B   -      1.0 ") {
+		t.Errorf("topic list prints %q", listed)
 	}
 	f(2, "", "", `"size" is not one of name, disk`, "topic", "list", "--sort", "size")
 

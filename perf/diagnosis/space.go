@@ -17,7 +17,7 @@ const compressionAdvice = "It gets only spare CPU and disk time: relieve what is
 func (all *Conditions) addForecasts(n NodeHealth) {
 	for _, d := range n.Disks {
 		dir := escape.Text(d.Directory)
-		if d.Filling() && d.Trend != forecast.Full {
+		if d.Filling() && d.Trend != forecast.Full && !slices.Contains(n.Full, d.Directory) {
 			all.add(DiskFullSoon, false, []int32{n.ID},
 				fmt.Sprintf("node %d: %s will be %s", n.ID, dir, d.Filled()),
 				"."+d.Blame()+" Add space, or lower a retention to what `millrace diagnose` says would fit.")

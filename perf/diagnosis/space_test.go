@@ -33,12 +33,14 @@ func TestFillingDisks(t *testing.T) {
 }
 
 func TestCompressionThatIsBehind(t *testing.T) {
-	disk := forecast.Disk{Directory: "/data", Sizes: forecast.Sizes{DiskBytes: 5e9, LogBytes: 20e9, WaitingBytes: 3e9}, CompressionLagSeconds: 1200}
+	disk := forecast.Disk{Directory: "/data", CompressionLagSeconds: 1200}
+	disk.Sizes = forecast.Sizes{DiskBytes: 5e9, LogBytes: 20e9, WaitingBytes: 3e9}
 	check(t, "", "No limit of this load", func(n []Node) { n[1].Space = []forecast.Disk{disk} })
 
 	s := healthy()
 	s.Nodes[0].Space, s.Nodes[1].Space = []forecast.Disk{disk}, []forecast.Disk{disk}
-	if got, want := Diagnose(s).Stored.Compression(), "40.0 GB of records take 10.0 GB (ratio 4.0), and 6.0 GB wait for compression"; got != want {
+	const want = "40.0 GB of records take 10.0 GB (ratio 4.0), and 6.0 GB wait for compression"
+	if got := Diagnose(s).Stored.Compression(); got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 

@@ -28,7 +28,7 @@ func planDisk(state *DiskState, track *diskTrack, topics map[string]Topic) Disk 
 	d := Disk{
 		Directory: state.Directory, TotalBytes: state.TotalBytes, FreeBytes: max(state.RoomBytes, 0), Trend: Unknown,
 		Cordoned:              state.Cordoned,
-		CompressionLagSeconds: state.CompressionLag, CompressionBehind: track.compressionBehind(state),
+		CompressionLagSeconds: state.CompressionLag, CompressionBehind: track.behindFor(state, lagMax),
 		HistorySeconds: math.Floor(track.waiting.span()),
 	}
 
@@ -38,6 +38,7 @@ func planDisk(state *DiskState, track *diskTrack, topics map[string]Topic) Disk 
 		intake, unknown, largest float64
 		settled                  int
 	)
+	starved := track.behindFor(state, min(max(track.waiting.span()/4, lagMin), lagMax))
 	for i := range state.Shares {
 		s := &state.Shares[i]
 		t := Topic{Sizes: s.sizes(), Replicas: len(s.Replicas), Trend: Unknown}
@@ -51,7 +52,7 @@ func planDisk(state *DiskState, track *diskTrack, topics map[string]Topic) Disk 
 		}
 
 		if t.Measured() {
-			o := newOutlook(s, shareTrack, d.CompressionBehind)
+			o := newOutlook(s, shareTrack, starved)
 			o.project(&s.Policy, &p)
 			o.describe(&p, &t)
 			plan.add(o, &p)

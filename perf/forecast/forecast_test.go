@@ -315,6 +315,18 @@ func TestCompressionThatDoesNotKeepUpIsSaidBeforeTheDiskFills(t *testing.T) {
 	wantWithinAFifth(t, "the time to full", d.FullInSeconds, w.untilFull())
 }
 
+func TestYoungHistoryDoesNotCountOnStarvedCompression(t *testing.T) {
+	w := newWorld(2 * gb)
+	w.step = SampleSeconds
+	policy := kept(-1)
+	policy.CompressAfter, policy.SegmentBytes = 5, 10*mb
+	w.add("a", 1, policy, even(500*gb)).ratio = 0.1
+	w.run(minute, nil)
+	w.stalled = true
+	w.run(minute, nil)
+	wantWithinAFifth(t, "the time to full", w.disk().FullInSeconds, w.untilFull())
+}
+
 func TestHistoryStaysSmall(t *testing.T) {
 	var busy, idle history
 	for now := 0.0; now < 3*day; now += SampleSeconds {
@@ -372,13 +384,15 @@ func TestRoomForALostNode(t *testing.T) {
 	f("the others have room for the replicas of any one", []int64{50, 50, 50}, []int32{1, 2}, []int32{2, 3})
 	f("partitions that are on every node need a new one, with room for 10.0 GB", []int64{50, 50, 50}, []int32{1, 2, 3})
 	// Node 2 has room, but also has the partition already.
-	f("the others lack 1.0 GB for the replicas of node 1; the others lack 1.0 GB for the replicas of node 2", []int64{50, 50, 10}, []int32{1, 2})
+	f("the others lack 1.0 GB for the replicas of node 1; the others lack 1.0 GB for the replicas of node 2",
+		[]int64{50, 50, 10}, []int32{1, 2})
 }
 
 func TestRedactionLeavesTheSharedReportAlone(t *testing.T) {
 	disks := []Disk{{Fillers: []Filler{{Topic: "secret"}, {Topic: "open"}}}}
 	text, err := json.Marshal(Redacted(disks, func(topic string) bool { return topic == "open" }))
-	if err != nil || strings.Contains(string(text), "secret") || !strings.Contains(string(text), "open") || disks[0].Fillers[0].Topic != "secret" {
+	if err != nil || strings.Contains(string(text), "secret") || !strings.Contains(string(text), "open") ||
+		disks[0].Fillers[0].Topic != "secret" {
 		t.Errorf("got %s (%v), and the original is %+v", text, err, disks)
 	}
 }

@@ -117,10 +117,15 @@ func (t *shareTrack) weight() (sum float64) {
 	return sum
 }
 
-// Compression is behind if a segment has waited for lagMax, and what waits has grown in that time. An old history that is being worked
-// off has the lag too, but shrinks.
-const lagMax = 10 * minute
+// Compression is said to be behind after lagMax. A young history has seen no backlog worked off, so its forecast stops counting on
+// compression sooner, from lagMin on.
+const (
+	lagMin = 30
+	lagMax = 10 * minute
+)
 
-func (t *diskTrack) compressionBehind(d *DiskState) bool {
-	return d.CompressionLag >= lagMax && t.waiting.span() >= lagMax && t.waiting.risenIn(lagMax) > 0
+// behindFor reports whether a segment has waited for so many seconds, and what waits has grown in that time. An old history that is being
+// worked off has the lag too, but shrinks.
+func (t *diskTrack) behindFor(d *DiskState, seconds float64) bool {
+	return d.CompressionLag >= seconds && t.waiting.span() >= seconds && t.waiting.risenIn(seconds) > 0
 }

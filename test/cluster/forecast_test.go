@@ -67,7 +67,9 @@ func TestForecastOfRealDisksIsWithinAFifthAndItsRetentionFits(t *testing.T) {
 		writers.Go(func() { writeEvenly(ctx, endless, 2_000_000, &sent) })
 
 		l.Await("MillraceDiskFullSoon fires on all nodes", func() bool {
-			return !slices.ContainsFunc(l.Nodes, func(n *bt.Node) bool { return !fullSoon(l, n) || l.Gauge(n, "millrace_disk_history_seconds") < 30 })
+			return !slices.ContainsFunc(l.Nodes, func(n *bt.Node) bool {
+				return !fullSoon(l, n) || l.Gauge(n, "millrace_disk_history_seconds") < 30
+			})
 		})
 		var space admin.Space
 		askAPI(l, l.Nodes[0], "space", &space)
