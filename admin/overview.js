@@ -14,6 +14,8 @@ import { transactionFaults } from "./transactions.js";
  *   clusterPoints: () => Promise<object[]>, nodesMissing: () => number[], topicColumns: Column<any>[], groupColumns: Column<any>[]}} Kit
  * @typedef {{directory: string, backend: string, reason?: string, free_bytes: number, total_bytes: number, error?: string,
  *   cordoned?: boolean}} Disk
+ * @typedef {{node_id: number, directory: string, total_bytes: number, free_bytes: number, disk_bytes: number, ratio: number,
+ *   outlook: string, filling: boolean, fillers?: {topic: string}[]}} Forecast
  * @typedef {{name: string, label?: string, value: number, limit: number, bytes: boolean}} Gauge
  * @typedef {{node_id: number, rack: string, endpoints: string[], registered: number}} Broker
  * @typedef {{name: string, security_protocol: string, bootstrap_servers: string}} Listener
@@ -55,16 +57,25 @@ export function overviewView(kit) {
     { title: "security.protocol", text: (l) => l.security_protocol },
   ]), (l) => l.name);
   const addresses = h("section", { hidden: true }, h("h2", {}, "Addresses for clients"), listeners.element);
+  const disks = kit.table("Disk space", /** @type {Column<Forecast>[]} */ ([
+    { title: "Node", text: (d) => String(d.node_id) }, { title: "Directory", text: (d) => d.directory },
+    { title: "Free", number: true, text: (d) => kit.bytes(d.free_bytes) + " of " + kit.bytes(d.total_bytes) },
+    { title: "Records", number: true, text: (d) => kit.bytes(d.disk_bytes) },
+    { title: "Compression", number: true, text: (d) => d.ratio.toFixed(1) + "×" },
+    { title: "Forecast", text: (d) => d.outlook + (d.fillers ? "; filled by " + d.fillers.map((f) => f.topic).join(", ") : ""),
+      alarm: (d) => d.filling },
+  ]), (d) => d.node_id + d.directory);
+  const room = h("p", { class: "soft" }), space = h("section", { hidden: true }, h("h2", {}, "Disk space"), disks.element, room);
   return {
     title: "Overview",
     elements: [which, verdict, facts.element, risks, addresses, h("h2", {}, "Groups, the worst first"), worst.element,
-      h("h2", {}, "Busiest topics"), busiest.element, traffic],
+      h("h2", {}, "Busiest topics"), busiest.element, space, traffic],
     async update() {
       const all = kit.seesCluster();
       traffic.hidden = !all;
-      const [o, groups, topics, points, cluster, open] = await Promise.all([
+      const [o, groups, topics, points, cluster, open, forecast] = await Promise.all([
         kit.ask("overview"), kit.ask("groups", { sort: "verdict", limit: listed }), kit.ask("topics", { sort: "rate", limit: listed }),
-        all ? kit.clusterPoints() : [], all && kit.ask("cluster"), all && kit.ask("transactions", { limit: 1 })]);
+        all ? kit.clusterPoints() : [], all && kit.ask("cluster"), all && kit.ask("transactions", { limit: 1 }), all && kit.ask("space")]);
       /** @type {import("./cluster.js").ClusterNode[]} */
       const nodes = all ? cluster.nodes : [];
       kit.setText(which, `Cluster ${o.cluster_id}, version ${o.version}`);
@@ -80,6 +91,9 @@ export function overviewView(kit) {
       kit.setChildren(risks, (all ? nextFailure(cluster) : []).map((text) => h("p", {}, text)));
       worst.update(groups.rows, "There are no groups to show.");
       busiest.update(topics.rows, "There are no topics to show.");
+      space.hidden = !all;
+      disks.update(all ? forecast.disks : []);
+      kit.setText(room, all && forecast.room ? `If a node is lost, ${forecast.room}.` : "");
       const missing = kit.nodesMissing();
       kit.setText(trafficTitle, nodes.length < 2 ? "Traffic" : "Traffic of all nodes" + (missing.length ? " but " + missing.join(", ") : ""));
       charts.forEach((c) => c.update(points, new Date(o.now).getTime()));

@@ -9,7 +9,9 @@ import { explainer, fromUnits, inWords, numberAmbiguity, unitExample } from "./u
 
 /**
  * @typedef {import("./cluster.js").Partition} Partition
- * @typedef {{id: string, created: number, partitions: number, rows: Partition[], denied?: string[]}} Topic
+ * @typedef {{disk_bytes: number, waiting_bytes?: number, store_bytes: number, replicas: number, ratio: number,
+ *   intake_bytes_per_day: number, outlook: string}} Space
+ * @typedef {{id: string, created: number, partitions: number, rows: Partition[], denied?: string[], space?: Space}} Topic
  * @typedef {{elements: HTMLElement[], update: (topic: Topic) => Promise<void>, start?: () => void,
  *   page?: () => {from: number, limit: number}}} Tab page names the partitions that update needs
  * @typedef {import("./overview.js").Kit & {
@@ -21,6 +23,13 @@ import { explainer, fromUnits, inWords, numberAmbiguity, unitExample } from "./u
  */
 
 const pageSize = 200; // Partitions.
+
+/** @type {(kit: Kit, space: Space) => string} */
+const spaceInWords = ({ bytes, whole }, s) =>
+  `${s.replicas === 1 ? "Its replica takes" : `Its ${whole(s.replicas)} replicas take`} ${bytes(s.disk_bytes)}, ` +
+  `at a compression of ${s.ratio.toFixed(1)}×` + (s.waiting_bytes ? `, and ${bytes(s.waiting_bytes)} wait for it. ` : ". ") +
+  (s.store_bytes ? `The object store has ${bytes(s.store_bytes)}. ` : "") +
+  (s.intake_bytes_per_day ? `New records take ${bytes(s.intake_bytes_per_day)} a day. ` : "") + `Forecast: ${s.outlook}.`;
 
 // Two responses give a rate if they are this far apart. Nearer ones are mostly noise, and after a pause a rate is not current.
 const rateSecondsMin = 1, rateSecondsMax = 30;
@@ -104,6 +113,7 @@ function partitionsTab(kit, name) {
   const created = h("p", { class: "soft" });
   const totals = kit.table("Totals", kit.topicColumns.slice(1), () => 1);
   const age = h("p", { class: "soft" }, "These totals can be a few seconds older than the partitions below.");
+  const space = h("p");
   const tier = tierSection(kit);
   const changes = topicChanges(kit, name);
 
@@ -114,12 +124,13 @@ function partitionsTab(kit, name) {
   const pages = h("form", { hidden: true }, previous, next);
 
   return {
-    elements: [created, totals.element, age, h("h2", {}, "Partitions"), pages, partitions.element, tier.element,
-      changes.element],
+    elements: [created, totals.element, age, space, h("h2", {}, "Partitions"), pages, partitions.element,
+      tier.element, changes.element],
     page: () => ({ from, limit: pageSize }),
     async update(topic) {
       kit.setText(created, `Created ${kit.time(topic.created)}, id ${topic.id}`);
       totals.update([topic]);
+      kit.setText(space, topic.space ? spaceInWords(kit, topic.space) : "");
       rates.update(topic.rows);
       partitions.update(topic.rows);
       tier.update(topic.rows);

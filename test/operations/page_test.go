@@ -59,6 +59,7 @@ func TestPageWithKeys(t *testing.T) {
 	}
 	browser.show("http://"+b.AdminAddr+"/", 1280, 1000, "light")
 	browser.await("the overview", "document.body?.innerText.includes('Busiest topics')")
+	browser.await("the disk's forecast", "/Disk space[^]*(levels off|no forecast yet|full in)/.test(document.body.innerText)")
 	tabTo("Topics", "e => e.textContent === 'Topics'")
 	enter()
 	browser.await("the topics", "document.getElementById('main').innerText.includes('orders')")
@@ -67,6 +68,7 @@ func TestPageWithKeys(t *testing.T) {
 	tabTo("the topic", "e => e.textContent === 'orders'")
 	enter()
 	browser.await("the topic", "document.getElementById('main').innerText.includes('Last stable')")
+	browser.await("its size", "/replicas take [0-9.]+ kB.*Forecast: /.test(document.getElementById('main').innerText)")
 	tabTo("partition 1", "e => e.textContent === '1' && e.tagName === 'A'")
 	enter()
 	browser.await("the records", "document.querySelector('.records summary')")
