@@ -125,6 +125,7 @@ func policyOf(c engine.ShardConfig, held, storeUp bool) forecast.Policy {
 		RetentionBytes: -1,
 		SegmentAge:     c.SegmentAge.Seconds(),
 		SegmentBytes:   c.SegmentBytes,
+		RollBytes:      c.RollBytes(),
 		CompressAfter:  c.CompressAfter.Seconds(),
 		Compact:        c.CleanupCompact && !held,
 		DirtyRatio:     c.MinCleanableDirtyRatio,

@@ -43,6 +43,7 @@ func nightly(perDay float64) func(float64) float64 {
 func limitedTo(bytes int64) Policy {
 	p := kept(-1)
 	p.RetentionBytes = bytes
+	p.RollBytes = min(p.RollBytes, bytes/5)
 	return p
 }
 
@@ -64,6 +65,7 @@ var patterns = []struct {
 		return t
 	}},
 	{"limit of bytes", day, func(w *world) *worldTopic { return w.add("a", 4, limitedTo(10*gb), cycling(20*gb)) }},
+	{"limit below a segment", day, func(w *world) *worldTopic { return w.add("a", 4, limitedTo(100*mb), cycling(gb)) }},
 	{"limit of bytes, and one busy partition", day, func(w *world) *worldTopic {
 		t := w.add("a", 6, limitedTo(10*gb), cycling(20*gb))
 		for i, l := range t.logs {

@@ -40,8 +40,8 @@ func newLog(r *Replica, p *Policy, ratio, rate float64) log {
 	var active Segment
 	active, l.segments = r.active(p)
 	rest := min(float64(p.SegmentBytes-active.LogBytes), rate*(p.SegmentAge-active.Open))
-	l.activeTo = l.end + ratio*max(rest, 0)
-	l.stride = max(ratio*min(float64(p.SegmentBytes), rate*p.SegmentAge), 1)
+	l.activeTo = l.end + max(min(ratio*rest, float64(p.RollBytes-active.DiskBytes)), 0)
+	l.stride = max(min(ratio*float64(p.SegmentBytes), ratio*rate*p.SegmentAge, float64(p.RollBytes)), 1)
 	return l
 }
 

@@ -26,7 +26,8 @@ type Policy struct {
 	RetentionBytes int64
 	CheckInterval  float64 // Between two applications of retention.
 	SegmentAge     float64
-	SegmentBytes   int64
+	SegmentBytes   int64 // The log bytes at which a segment ends.
+	RollBytes      int64 // The disk bytes at which it does.
 	CompressAfter  float64
 
 	Compact    bool
@@ -68,12 +69,14 @@ func (r *Replica) active(p *Policy) (active Segment, sealed []Segment) {
 	first := len(r.Segments)
 	for ; first > 0; first-- {
 		s := r.Segments[first-1]
-		joins := p.CompressAfter >= 0 && active.LogBytes+s.LogBytes <= p.SegmentBytes && s.Open < p.SegmentAge
+		fits := active.LogBytes+s.LogBytes <= p.SegmentBytes && active.DiskBytes+s.DiskBytes <= p.RollBytes
+		joins := p.CompressAfter >= 0 && fits && s.Open < p.SegmentAge
 		if first < len(r.Segments) && !joins {
 			break
 		}
 		if s.LogBytes > 0 {
 			active.LogBytes += s.LogBytes
+			active.DiskBytes += s.DiskBytes
 			active.Open = s.Open
 		}
 	}

@@ -54,7 +54,7 @@ func newWorld(total float64) *world {
 func kept(age float64) Policy {
 	return Policy{
 		RetentionAge: age, RetentionBytes: -1, CheckInterval: 5 * minute, SegmentAge: 7 * day, SegmentBytes: 1 << 30,
-		CompressAfter: 5 * minute, DirtyRatio: 0.5,
+		RollBytes: 1 << 30, CompressAfter: 5 * minute, DirtyRatio: 0.5,
 	}
 }
 
@@ -132,11 +132,12 @@ func (l *worldLog) append(now, bytes float64, p *Policy) {
 	l.written += bytes
 	for bytes > 0 {
 		n := len(l.segments)
-		if n == 0 || l.segments[n-1].bytes >= float64(p.SegmentBytes)-1 || now-l.segments[n-1].begun >= p.SegmentAge {
+		limit := float64(min(p.SegmentBytes, p.RollBytes)) // No topic with a low RollBytes is compressed here.
+		if n == 0 || l.segments[n-1].bytes >= limit-1 || now-l.segments[n-1].begun >= p.SegmentAge {
 			l.segments = append(l.segments, worldSegment{begun: now})
 		}
 		s := &l.segments[len(l.segments)-1]
-		part := min(bytes, float64(p.SegmentBytes)-s.bytes)
+		part := min(bytes, limit-s.bytes)
 		s.bytes += part
 		s.plain += part
 		s.last = now
