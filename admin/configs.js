@@ -1,5 +1,6 @@
 // The admin page's tables of a topic's configs, which are edited in place, and of a broker's settings. Values become text nodes only.
 
+import { describeLoss } from "./deletion.js";
 import { input, selectFirstField } from "./records.js";
 import { explainer, fromUnits, inUnits, inWords, unitExample } from "./units.js";
 
@@ -105,8 +106,11 @@ function configForm(kit, topic, config, close) {
     const from = current.value ?? "";
     const to = pressed === reset ? current.fallback ?? from : typed;
 
-    const question = `Change ${name} from ${words(from)} to ${words(to)}? This can delete records for good.`;
-    if (dropsRecords(name, from, to) && !confirm(question)) throw new kit.Refused("Nothing was changed.");
+    if (dropsRecords(name, from, to)) {
+      const question = `Change ${name} from ${words(from)} to ${words(to)}? This can delete records for good.`;
+      const loss = await describeLoss(kit, { name: topic, config: name, ...(pressed === reset ? {} : { value: typed }) });
+      if (!confirm(question + loss)) throw new kit.Refused("Nothing was changed.");
+    }
     return ["topic/configs", { name: topic, ...(pressed === reset ? { delete: [name] } : { set: { [name]: typed } }) }];
   }
 

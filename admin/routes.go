@@ -64,6 +64,8 @@ func (s *Server) routes() []route {
 				"key_format", "value_format", "ignore_case", "tombstones", "where", "export", "committed")},
 		{"GET /api/topic/configs", onTopic(acl.DescribeConfigs, "name"), s.read((*view).topicConfigs, "name")},
 		{"GET /api/topic/groups", onTopic(acl.Describe, "name"), s.read((*view).topicGroups, "name", "filter", "limit")},
+		{"GET /api/topic/deletion", onTopic(acl.Describe, "name"),
+			s.read((*view).previewDeletion, "name", "partition", "before", "config", "value")},
 		{"GET /api/group/reset", onGroup(acl.Read), s.read((*view).previewReset, "id", "topic", "partitions", "to", "value")},
 
 		{"POST /api/topic/create", onTopic(acl.Create, "name"), s.change(createTopic)},

@@ -3,6 +3,7 @@
 import { topicRules } from "./access.js";
 import { partitionColumns } from "./cluster.js";
 import { topicConfigs } from "./configs.js";
+import { describeLoss } from "./deletion.js";
 import { input, recordsTab } from "./records.js";
 import { tierSection } from "./tier.js";
 import { explainer, fromUnits, inWords, numberAmbiguity, unitExample } from "./units.js";
@@ -193,10 +194,12 @@ function topicChanges(kit, name) {
 
   const partition = input(kit, { type: "number", min: "0", max: 2 ** 31 - 1, placeholder: "all" });
   const before = input(kit, { type: "number", min: "0", max: Number.MAX_SAFE_INTEGER, placeholder: "the end" });
-  const deleteRecords = changeForm("Delete records", [field("Partition", partition), field("Before offset", before)], () => {
+  const deleteRecords = changeForm("Delete records", [field("Partition", partition), field("Before offset", before)], async () => {
     const body = { name, partition: numberIn(kit, partition), before: numberIn(kit, before) ?? -1 };
     const where = partition.value ? "partition " + partition.value : "all partitions";
-    confirmDeletion(`Delete the records of ${where} before ${before.value ? "offset " + before.value : "the end"}?`);
+    const scope = body.partition === undefined ? {} : { partition: body.partition };
+    const loss = await describeLoss(kit, { name, before: body.before, ...scope });
+    confirmDeletion(`Delete the records of ${where} before ${before.value ? "offset " + before.value : "the end"}?${loss}`);
     return ["records/delete", body];
   });
 

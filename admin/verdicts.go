@@ -74,7 +74,8 @@ func (g *groupDetail) addUnassigned(judged []progress.Partition) {
 		listed[topicPartition{u.Topic, u.Partition}] = true
 	}
 	for _, p := range judged {
-		if p.Cause == progress.Unassigned && p.Offset < 0 && !listed[topicPartition{p.Topic, p.Partition}] && len(g.UncommittedList) < listMax {
+		untouched := p.Cause == progress.Unassigned && p.Offset < 0
+		if untouched && !listed[topicPartition{p.Topic, p.Partition}] && len(g.UncommittedList) < listMax {
 			g.UncommittedList = append(g.UncommittedList,
 				groupOffset{Topic: p.Topic, Partition: p.Partition, Offset: p.Start, Lag: p.Lag, End: p.Start + p.Lag})
 		}

@@ -60,6 +60,14 @@ func nothingListed(code int16) listedOffset {
 func (s *Server) listOffsets(r *call.Request) kmsg.Response {
 	req := r.Body.(*kmsg.ListOffsetsRequest)
 	resp := req.ResponseKind().(*kmsg.ListOffsetsResponse)
+	if field, asked := call.Tagged(&req.UnknownTags, PreviewTag); asked && len(req.Topics) == 0 {
+		s.searching.Go(func() {
+			s.previewDeletion(r, field, resp)
+			r.Reply(resp)
+		})
+		return call.Pending{}
+	}
+
 	twice := repeatedPartitions(req)
 	var done call.Seen[call.PartitionName]
 	var searches []func(context.Context)

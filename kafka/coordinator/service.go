@@ -60,6 +60,7 @@ func Start(ctx context.Context, o Options) *Service {
 		s.watermarks.reports = make(map[int32]*watermarkReport)
 		watermarksQuery.Answer(o.Node.RPC, s.localWatermarks)
 		topicWatermarksQuery.Answer(o.Node.RPC, s.watermarksOf)
+		cutsQuery.Answer(o.Node.RPC, s.findCuts)
 		logsCall.Serve(o.Node.RPC, s.answerQuestions)
 		reportsQuery.Answer(o.Node.RPC, func(_ context.Context, q ReportsQuery) ([]progress.Report, error) {
 			return s.localReports(q), nil

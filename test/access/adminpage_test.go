@@ -136,6 +136,7 @@ var adminRoutes = map[string]struct{ needs, rest string }{
 	"GET /api/topic/records":     {"read topic t", "?topic=t"},
 	"GET /api/topic/configs":     {"describe_configs topic t", "?name=t"},
 	"GET /api/topic/groups":      {"describe topic t", "?name=t"},
+	"GET /api/topic/deletion":    {"describe topic t", "?name=t&before=-1"},
 	"GET /api/group/reset":       {"read group g,read topic t", "?id=g&topic=t&to=latest"},
 	"POST /api/group/reset":      {"read group g,read topic t", ` {"id":"g","topic":"t","offsets":{"0":1}}`},
 	"POST /api/records/produce":  {"write topic t", ` {"name":"t","partition":0,"value":"confidential"}`},

@@ -53,7 +53,8 @@ func TestEveryNodeGivesTheSameVerdict(t *testing.T) {
 	}
 	prints(`billing .* SKIPPED +9 .*all-right .* current +0 +0s`, "group", "list", "--broker", leader.Addr)
 	prints(`"all-right".*"billing"`, "group", "list", "--json", "--broker", leader.Addr)
-	prints(`current.*SKIPPED.*7 records were deleted unread.*DeleteRecords request`, "consumer-groups", "--describe", "--all-groups", "--bootstrap-server", leader.Addr)
+	prints(`current.*SKIPPED.*7 records were deleted unread.*DeleteRecords request`,
+		"consumer-groups", "--describe", "--all-groups", "--bootstrap-server", leader.Addr)
 	prints(`billing .* SKIPPED.*all-right`, "top", "--admin", leader.AdminAddr)
 	prints(``, "cluster", "status", "--check", "--broker", leader.Addr)
 
@@ -154,4 +155,28 @@ func TestPageShowsVerdicts(t *testing.T) {
 
 func TestAlertsOfGroups(t *testing.T) {
 	promtool(t, "", "test", "rules", "testdata/group-alerts.yml")
+}
+
+func TestPageSaysWhoWouldLoseRecords(t *testing.T) {
+	browser, b := startChromium(t), writableBroker(t)
+	topic := b.CreateTopic(t, "t", 1, nil)
+	bt.Dial(t, b.Addr).MustProduce(topic, 0, bt.Numbered(0, 10))
+	wantPost(t, b, "/api/group/reset", `{"id":"billing","topic":"t","offsets":{"0":3}}`, 200, "")
+	wantGet(t, b, "/api/topic/deletion?name=t&before=5&partition=0", `200 .*"records":5,.*"groups":\[{"group":"billing","unread":2}\]`)
+	for _, query := range []string{"", "&before=11", "&before=1&partition=1", "&config=retention.ms&value=soon"} {
+		wantGet(t, b, "/api/topic/deletion?name=t"+query, "400")
+	}
+
+	const loss = "Group billing has not read 7 of them"
+	browser.show("http://"+b.AdminAddr+"/#/topic?name=t&tab=configs", 1280, 900, "light")
+	browser.activate("Edit retention.bytes")
+	browser.fill("retention.bytes", "0")
+	browser.decline(t, "Save", loss)
+
+	browser.show("http://"+b.AdminAddr+"/#/topic?name=t", 1280, 900, "light")
+	browser.eval(`window.asked = "", window.confirm = (text) => { window.asked = text; return false; }`)
+	browser.activate("Delete records")
+	browser.await("the question", `window.asked.includes("deletes 10 records") && window.asked.includes("`+loss+`")`)
+	browser.sees("Nothing was deleted")
+	browser.wantNoFaults()
 }

@@ -45,6 +45,27 @@ func (l *Log) Age(offset int64) float64 {
 	return max(-(s.Begun + fraction*(s.Written-s.Begun)), 0)
 }
 
+// Retained returns the first offset that retention would keep if it were applied now, or 0 if it would keep all.
+func (l *Log) Retained() (start int64) {
+	for _, s := range l.Segments {
+		old := l.RetentionSeconds >= 0 && s.Time+l.RetentionSeconds < 0
+		if excess := l.RetentionBytes >= 0 && s.After >= l.RetentionBytes; !old && !excess {
+			break
+		}
+		start = s.End
+	}
+	return start
+}
+
+// Bytes returns the size of the records [from, to), as if those of a segment were equally large.
+func (l *Log) Bytes(from, to int64) (bytes int64) {
+	for _, s := range l.Segments {
+		records := max(min(s.End, to)-max(s.Base, from), 0)
+		bytes += int64(float64(s.Bytes) * (float64(records) / float64(s.End-s.Base)))
+	}
+	return bytes
+}
+
 // Expiry returns the time until retention deletes a record that a consumer has not read, or Never. The consumer is at offset, and
 // the rates are in records a second.
 func (l *Log) Expiry(offset int64, read, write float64) float64 {
