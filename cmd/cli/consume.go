@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -27,7 +28,7 @@ type consumeFlags struct {
 	group        groupFlags
 	share        shareFlags
 	format       string
-	from         string
+	from, to     string
 	count        int64
 	partitions   []int32
 	follow       bool
@@ -39,7 +40,8 @@ type consumeFlags struct {
 	decode       decodeFlags
 	search       searchFlags
 
-	provisional bool // See offsetQuery.
+	until       *start // Where to stop, or nil for the end.
+	provisional provisional
 
 	// These are set by bounds.
 	topicID        kadm.TopicID
@@ -77,7 +79,7 @@ on a terminal. string turns decoding off.
 of a JSON or decoded value as jq writes them, with ==, !=, <, <=, > and >=, joined by "and" and "or": .items[0].price > 10, or
 .tags[] == "new" for any element. --count then counts the matches. Standard error says how many records could not be read.
 
---from says where to begin in each partition:
+--from says where to begin in each partition, and --until before which record to stop:
   start             the oldest record (the default); also earliest, beginning
   end               only new records; also latest
   N                 offset N
@@ -92,6 +94,7 @@ func consumeCommand(a *base.App) *cobra.Command {
 		Long:  consumeHelp,
 		Example: `  millrace consume greetings
   millrace consume orders --from time:2026-01-31T12:00:00Z --format json --count 10
+  millrace consume orders --from time:2026-01-30 --until time:2026-01-31
   millrace consume orders --follow --from end
   millrace consume orders --where '.city == "Oslo" and .total > 100'
   millrace consume orders --schema-registry http://localhost:8081
@@ -126,6 +129,7 @@ func consumeCommand(a *base.App) *cobra.Command {
 	flags := cmd.Flags()
 	flags.StringVarP(&f.format, "format", "f", "lines", "lines or json")
 	flags.StringVarP(&f.from, "from", "o", "start", "start, end, an offset, -N before the end, or time:T")
+	flags.StringVar(&f.to, "until", "", "stop before this place in each partition: an offset, -N before the end, or time:T")
 	flags.BoolVar(&f.beginning, "from-beginning", false, "the same as --from start")
 	flags.Int64VarP(&f.count, "count", "n", 0, "stop after this many records; 0 means no limit")
 	flags.Int32SliceVarP(&f.partitions, "partition", "p", nil, "partition to read; all if not given; repeatable")
@@ -208,11 +212,26 @@ func (f *consumeFlags) check() (start, error) {
 	if err := checkPartitions(f.partitions); err != nil {
 		return start{}, err
 	}
+	if err := f.parseUntil(); err != nil {
+		return start{}, err
+	}
 	from, err := parseStart("from", f.from)
 	if err != nil {
 		return from, err
 	}
 	return from, f.group.check(f, from)
+}
+
+func (f *consumeFlags) parseUntil() error {
+	if f.to == "" {
+		return nil
+	}
+	if f.follow || f.share.id != "" {
+		return base.Usagef("--until cannot be used with --follow or --share")
+	}
+	until, err := parseStart("until", f.to)
+	f.until = &until
+	return err
 }
 
 // checkPartitions validates the values of --partition.
@@ -236,6 +255,9 @@ func consume(parent context.Context, a *base.App, topic string, f *consumeFlags)
 	}
 	if from.kind == fromTime {
 		a.WarnOfSeconds("from", from.number)
+	}
+	if f.until != nil && f.until.kind == fromTime {
+		a.WarnOfSeconds("until", f.until.number)
 	}
 	opts := []kgo.Opt{kgo.KeepControlRecords(), kgo.KeepRetryableFetchErrors(), kgo.FetchMaxWait(500 * time.Millisecond)}
 	if f.committed {
@@ -266,7 +288,7 @@ func consume(parent context.Context, a *base.App, topic string, f *consumeFlags)
 	}
 	if len(assigned) == 0 {
 		f.noteHeldBack(a.Err)
-		return nil
+		return f.provisional.shortfall()
 	}
 	client.AddConsumePartitions(map[string]map[int32]kgo.Offset{topic: assigned})
 	return printRecords(ctx, a, c, f, c.run)
@@ -328,6 +350,7 @@ func printRecords(ctx context.Context, a *base.App, c *consumption, f *consumeFl
 	counted := f.count > 0 && c.left == 0
 	if err == nil && !f.follow && !counted {
 		f.noteHeldBack(a.Err)
+		err = f.provisional.shortfall()
 	}
 	return err
 }
@@ -359,20 +382,21 @@ func (f *consumeFlags) bounds(ctx context.Context, adm *remote.Session, topic st
 	if err != nil {
 		return nil, nil, err
 	}
-	written, err := allOffsets(ctx, adm, offsetQuery{at: logEnd, provisional: f.provisional}, set)
+	written, err := allOffsets(ctx, adm, offsetQuery{at: logEnd, provisional: &f.provisional}, set)
 	last := written
 	if err == nil && f.committed { // This is asked second, so that only an open transaction makes it lower.
-		last, err = allOffsets(ctx, adm, offsetQuery{at: logEnd, committed: true, provisional: f.provisional}, set)
+		last, err = allOffsets(ctx, adm, offsetQuery{at: logEnd, committed: true, provisional: &f.provisional}, set)
 	}
 	if err != nil {
 		return nil, nil, err
 	}
-	var timed map[topicPartition]kadm.ListedOffset
-	if from.kind == fromTime {
-		timed, err = allOffsets(ctx, adm, offsetQuery{at: from.number, provisional: f.provisional}, set)
-		if err != nil {
-			return nil, nil, err
-		}
+	timed, err := f.offsetsAt(ctx, adm, &from, set)
+	if err != nil {
+		return nil, nil, err
+	}
+	timedEnds, err := f.offsetsAt(ctx, adm, f.until, set)
+	if err != nil {
+		return nil, nil, err
 	}
 	starts, ends = map[int32]int64{}, map[int32]int64{}
 	for _, tp := range partitionsOf(set) {
@@ -380,7 +404,12 @@ func (f *consumeFlags) bounds(ctx context.Context, adm *remote.Session, topic st
 		ends[p] = high.Offset
 		starts[p] = from.resolve(low.Offset, high.Offset, timed[tp])
 		end := max(high.Offset, written[tp].Offset)
-		if high.Offset < end {
+		if f.until != nil {
+			ends[p] = min(f.until.resolve(low.Offset, high.Offset, timedEnds[tp]), high.Offset)
+		}
+		if ends[p] < high.Offset {
+			f.provisional.used = slices.DeleteFunc(f.provisional.used, func(used topicPartition) bool { return used == tp })
+		} else if high.Offset < end {
 			f.heldBack = append(f.heldBack, tp)
 		}
 		if from.kind == fromOffset && (starts[p] < low.Offset || starts[p] > end) {
@@ -389,6 +418,16 @@ func (f *consumeFlags) bounds(ctx context.Context, adm *remote.Session, topic st
 		}
 	}
 	return starts, ends, nil
+}
+
+// offsetsAt looks a place up if it is a time, and otherwise returns nil.
+func (f *consumeFlags) offsetsAt(
+	ctx context.Context, adm *remote.Session, place *start, set kadm.TopicsSet,
+) (map[topicPartition]kadm.ListedOffset, error) {
+	if place == nil || place.kind != fromTime {
+		return nil, nil
+	}
+	return allOffsets(ctx, adm, offsetQuery{at: place.number, provisional: &f.provisional}, set)
 }
 
 func (s start) resolve(low, high int64, timed kadm.ListedOffset) int64 {

@@ -25,6 +25,7 @@ type resetFlags struct {
 	earliest, latest, current  bool
 	dryRun, export, share      bool
 	datetime, fromFile         string
+	backup                     string
 	ago                        time.Duration
 	shift, offset              int64
 	fromMilli                  int64       // The time given by --to-datetime or --by-duration.
@@ -82,6 +83,8 @@ In a share group it moves the start offsets: every record from there on is deliv
 	flags.Int64Var(&f.shift, "shift-by", 0, "forward by this many records from the committed offset; backward if negative")
 	flags.StringVar(&f.fromFile, "from-file", "",
 		"to the offsets in this CSV file: rows of [GROUP,]TOPIC,PARTITION,OFFSET, or the columns that a header names")
+	flags.StringVar(&f.backup, "translate", "",
+		"with --from-file, the file of consume --format json from which a topic was restored: translate its old offsets to the new ones")
 	flags.BoolVar(&f.share, "share", false, "if the group does not exist yet, create it as a share group")
 	flags.BoolVar(&f.execute, "execute", false, "commit the new offsets")
 	flags.BoolVar(&f.dryRun, "dry-run", false, "only show the new offsets (the default)")
@@ -101,7 +104,7 @@ func (f *resetFlags) check(cmd *cobra.Command, group string) error {
 		}
 		f.target = name
 	}
-	if err := base.RefuseEmpty(cmd, "to-datetime", "from-file"); err != nil {
+	if err := base.RefuseEmpty(cmd, "to-datetime", "from-file", "translate"); err != nil {
 		return err
 	}
 	scoped := len(f.topics) > 0 || f.allTopics
@@ -112,6 +115,8 @@ func (f *resetFlags) check(cmd *cobra.Command, group string) error {
 		return base.Usagef("give either --export or --json")
 	case f.target == "":
 		return base.Usagef("%s", noTarget)
+	case f.backup != "" && f.target != "from-file":
+		return base.Usagef("--translate needs --from-file, with the offsets that were exported before the backup")
 	case f.target == "from-file" && scoped:
 		return base.Usagef("--from-file names the partitions: leave --topic and --all-topics out")
 	case f.target != "from-file" && (len(f.topics) > 0) == f.allTopics:
@@ -129,6 +134,9 @@ func (f *resetFlags) check(cmd *cobra.Command, group string) error {
 	case f.target == "from-file":
 		var err error
 		f.file, err = readOffsetFile(f.fromFile, group)
+		if err == nil && f.backup != "" {
+			err = f.file.translate(f.backup)
+		}
 		return err
 	}
 	return nil
@@ -225,6 +233,10 @@ func (f *resetFlags) plan(ctx context.Context, adm *remote.Session, group string
 			return nil, explainGroup(group, fmt.Errorf("offset of topic %s partition %d: %w", tp.Topic, tp.Partition, c.Err))
 		}
 		log := reset.Log{Start: low[tp].Offset, HighWatermark: high[tp].Offset, AtTime: -1}
+		if f.backup != "" && log.HighWatermark < f.file.saved[tp] {
+			return nil, fmt.Errorf("%s has %s of %s:%d, but that partition ends at offset %d: restore all records first",
+				f.backup, base.Count(f.file.saved[tp], "record"), tp.Topic, tp.Partition, log.HighWatermark)
+		}
 		if at, ok := timed[tp]; ok && at.Err == nil {
 			log.AtTime = at.Offset
 		}
@@ -236,6 +248,8 @@ func (f *resetFlags) plan(ctx context.Context, adm *remote.Session, group string
 		row.After = move.Offset
 		if move.Offset != move.Requested {
 			row.Note = fmt.Sprintf("%d is outside of the log, %d to %d", move.Requested, log.Start, log.HighWatermark)
+		} else if f.backup != "" && log.HighWatermark > f.file.saved[tp] {
+			row.Note = "it has more records than the backup; if any precede the restored ones, the group reads some twice"
 		}
 		if row.Before != nil {
 			change := row.After - *row.Before

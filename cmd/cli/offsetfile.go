@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"context"
 	"encoding/csv"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -27,7 +29,8 @@ const (
 type offsetFile struct {
 	path    string
 	offsets map[topicPartition]fileOffset
-	others  int // The number of rows for other groups.
+	others  int                      // The number of rows for other groups.
+	saved   map[topicPartition]int64 // The records in the backup; see translate.
 }
 
 type fileOffset struct {
@@ -188,6 +191,54 @@ func parseCell(name, cell string, bits int) (int64, error) {
 			"write plain digits, without thousands separators or exponent", name, cell)
 	}
 	return n, nil
+}
+
+// translate replaces each offset by the number of records before it in a backup, since restored records are numbered from 0. It drops
+// the rows of topics that the backup lacks.
+func (f *offsetFile) translate(backup string) error {
+	file, err := os.Open(backup)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+
+	before, topics := map[topicPartition]int64{}, map[string]bool{}
+	f.saved = map[topicPartition]int64{}
+	for decoder, n := json.NewDecoder(file), 1; ; n++ {
+		var r struct {
+			Topic     string `json:"topic"`
+			Partition *int32 `json:"partition"`
+			Offset    *int64 `json:"offset"`
+		}
+		err := decoder.Decode(&r)
+		if err == io.EOF {
+			break
+		}
+		if err == nil && (r.Topic == "" || r.Partition == nil || r.Offset == nil) {
+			err = errors.New("it lacks its topic, partition or offset")
+		}
+		if err != nil {
+			return fmt.Errorf("%s record %d: %w; --translate needs the output of `millrace consume --format json`", backup, n, err)
+		}
+
+		at := topicPartition{r.Topic, *r.Partition}
+		topics[r.Topic] = true
+		f.saved[at]++
+		if *r.Offset < f.offsets[at].offset {
+			before[at]++
+		}
+	}
+
+	for at, row := range f.offsets {
+		f.offsets[at] = fileOffset{before[at], row.line}
+		if !topics[at.Topic] {
+			delete(f.offsets, at)
+		}
+	}
+	if len(f.offsets) == 0 {
+		return fmt.Errorf("%s has no record of a topic for which %s has an offset", backup, f.path)
+	}
+	return nil
 }
 
 // partitions returns the file's partitions, or an error with the lines of those that do not exist.

@@ -23,16 +23,34 @@ const (
 
 // offsetQuery asks for one offset in each of several logs.
 type offsetQuery struct {
-	at         int64 // a timestamp, logStart or logEnd
-	committed  bool
-	anyReplica bool // followers answer too, with their own log end
-	// provisional accepts a new leader's high watermark that stays below its predecessor's log end, as it does for as long as too
-	// few replicas are in sync.
-	provisional bool
+	at          int64 // a timestamp, logStart or logEnd
+	committed   bool
+	anyReplica  bool         // followers answer too, with their own log end
+	provisional *provisional // nil if only final answers will do
 }
 
-// provisionalWait is how long a provisional query waits for a new leader's high watermark to catch up.
-const provisionalWait = 2 * time.Second
+// provisional accepts a new leader's high watermark that stays below its predecessor's log end, as it does for as long as too few
+// replicas are in sync.
+type provisional struct {
+	hurried bool             // It waits hurriedWait for a final answer, and not most of the time for a failover.
+	used    []topicPartition // Those whose answer was not final.
+}
+
+const hurriedWait = 2 * time.Second
+
+// isDue reports whether a query that has waited so long is to be answered provisionally.
+func (p *provisional) isDue(waited, timeout time.Duration) bool {
+	return p != nil && (len(p.used) > 0 || waited > timeout*2/5 || (p.hurried && waited > hurriedWait))
+}
+
+// shortfall returns the error of a read that has stopped at a provisional end, or nil.
+func (p *provisional) shortfall() error {
+	if len(p.used) == 0 {
+		return nil
+	}
+	return fmt.Errorf("the last records of %s may be missing: a new leader serves them only once enough replicas are in sync; "+
+		"`millrace cluster status` shows which are down or full", partitionsText(p.used))
+}
 
 // replicaName is a partition on one broker.
 type replicaName struct {
@@ -115,7 +133,7 @@ func allOffsets(ctx context.Context, s *remote.Session, q offsetQuery, set kadm.
 	partitions := partitionsOf(set)
 	for began := time.Now(); ; {
 		listed, err := knownOffsets(ctx, s, q, set)
-		if q.provisional && time.Since(began) > min(provisionalWait, s.Timeout/4) {
+		if q.provisional.isDue(time.Since(began), s.Timeout) {
 			answerProvisionally(ctx, s, q, listed)
 		}
 		at := slices.IndexFunc(partitions, func(tp topicPartition) bool { return listed[tp].Err != nil })
@@ -140,14 +158,17 @@ func answerProvisionally(ctx context.Context, s *remote.Session, q offsetQuery, 
 		}
 		if q.at != logEnd { // No committed record is that recent.
 			listed[tp] = kadm.ListedOffset{Offset: -1}
-		} else if high, ok := highWatermark(ctx, s, tp); ok {
-			listed[tp] = kadm.ListedOffset{Offset: high}
+		} else if end, ok := fetchedEnd(ctx, s, tp, q.committed); ok {
+			listed[tp] = kadm.ListedOffset{Offset: end}
+			if !slices.Contains(q.provisional.used, tp) {
+				q.provisional.used = append(q.provisional.used, tp)
+			}
 		}
 	}
 }
 
-// highWatermark asks with a Fetch, which a leader never puts off.
-func highWatermark(ctx context.Context, s *remote.Session, tp topicPartition) (high int64, ok bool) {
+// fetchedEnd asks for the high watermark or the last stable offset with a Fetch, which a leader never puts off.
+func fetchedEnd(ctx context.Context, s *remote.Session, tp topicPartition, committed bool) (end int64, ok bool) {
 	details, _ := s.ListTopics(ctx, tp.Topic)
 	topic := details[tp.Topic]
 	leader := replicaName{tp, topic.Partitions[tp.Partition].Leader}
@@ -161,6 +182,9 @@ func highWatermark(ctx context.Context, s *remote.Session, tp topicPartition) (h
 		return 0, false
 	}
 	answer := resp.Topics[0].Partitions[0]
+	if committed {
+		return answer.LastStableOffset, answer.ErrorCode == 0
+	}
 	return answer.HighWatermark, answer.ErrorCode == 0
 }
 

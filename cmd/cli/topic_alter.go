@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -10,6 +11,7 @@ import (
 
 	"millrace/cmd/cli/base"
 	"millrace/cmd/cli/remote"
+	"millrace/kafka/coordinator"
 )
 
 type alterFlags struct {
@@ -17,7 +19,7 @@ type alterFlags struct {
 	factor           int16
 	throttle         rateFlag
 	room             roomFlags
-	dryRun           bool
+	dryRun, yes      bool
 	configs, deleted []string
 	all, asJSON      bool
 }
@@ -32,6 +34,7 @@ func topicAlterCommand(a *base.App) *cobra.Command {
 		Short: "Add partitions, change the replication factor, set and reset configs",
 		Example: `  millrace topic alter orders --partitions 24
   millrace topic alter orders --config retention.ms=12h --delete-config segment.bytes
+  millrace topic alter orders --config retention.ms=1h --dry-run
   millrace topic alter --all --replication-factor 3 --throttle 50MB`,
 		Args: oneTopicOrAll,
 		RunE: func(cmd *cobra.Command, names []string) error {
@@ -39,6 +42,18 @@ func topicAlterCommand(a *base.App) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			plan := func(ctx context.Context, s *remote.Session) (*coordinator.Deletion, error) {
+				return deletionBy(ctx, s, names[0], changes)
+			}
+			if f.dryRun && len(changes) > 0 {
+				return showDeletion(cmd.Context(), a, &client, plan, f.asJSON)
+			}
+			if !f.yes && asks(a) && slices.ContainsFunc(changes, concernsRetention) {
+				if err := confirmDeletion(cmd.Context(), a, &client, plan); err != nil {
+					return err
+				}
+			}
+
 			return client.Admin(cmd.Context(), func(ctx context.Context, s *remote.Session) (err error) {
 				var results []topicResult
 				if !f.all {
@@ -66,7 +81,9 @@ func topicAlterCommand(a *base.App) *cobra.Command {
 	flags.BoolVar(&f.all, "all", false, "change the replication factor of all topics")
 	flags.StringArrayVarP(&f.configs, "config", "c", nil, "NAME=VALUE of a topic config to set; repeatable")
 	flags.StringArrayVar(&f.deleted, "delete-config", nil, "NAME of a topic config to reset to its default; repeatable")
-	flags.BoolVar(&f.dryRun, "dry-run", false, "with --replication-factor, only show the moves")
+	flags.BoolVar(&f.dryRun, "dry-run", false,
+		"only show the moves of --replication-factor, or what retention would delete under the new configs")
+	flags.BoolVarP(&f.yes, "yes", "y", false, yesHelp)
 	flags.BoolVar(&f.asJSON, "json", false, "print JSON")
 	return cmd
 }
@@ -100,23 +117,49 @@ func (f *alterFlags) changes(a *base.App, cmd *cobra.Command) (changes []kadm.Al
 		err = base.Usagef("--throttle needs --replication-factor")
 	case f.room != roomFlags{} && !resize:
 		err = base.Usagef("--keep-free and --allow-fewer-racks need --replication-factor")
-	case f.dryRun && (grow || len(changes) > 0):
-		err = base.Usagef("--dry-run can be used only with --replication-factor")
+	case f.dryRun && (grow || (resize && len(changes) > 0)):
+		err = base.Usagef("--dry-run can be used only with --replication-factor, or only with --config and --delete-config")
 	}
 	return changes, err
+}
+
+func concernsRetention(c kadm.AlterConfig) bool {
+	return c.Name == "retention.ms" || c.Name == "retention.bytes" || c.Name == "cleanup.policy"
+}
+
+// deletionBy has the broker validate changes of configs, and returns them as a deletion.
+func deletionBy(ctx context.Context, adm *remote.Session, topic string, changes []kadm.AlterConfig) (*coordinator.Deletion, error) {
+	responses, err := adm.ValidateAlterTopicConfigs(ctx, changes, topic)
+	if err = cmp.Or(err, refusalOfConfigs(topic, responses)); err != nil {
+		return nil, err
+	}
+
+	d := &coordinator.Deletion{Topic: topic, Set: map[string]string{}}
+	for _, c := range changes {
+		if c.Op == kadm.DeleteConfig {
+			d.Reset = append(d.Reset, c.Name)
+		} else {
+			d.Set[c.Name] = base.Deref(c.Value)
+		}
+	}
+	return d, nil
+}
+
+func refusalOfConfigs(topic string, responses kadm.AlterConfigsResponses) error {
+	for _, r := range responses {
+		if r.Err != nil {
+			return remote.Explain(topic, remote.WithMessage(r.Err, r.ErrMessage))
+		}
+	}
+	return nil
 }
 
 func alterTopic(ctx context.Context, adm *remote.Session, topic string, changes []kadm.AlterConfig, grow bool, partitions int) error {
 	// Change the configs first. The broker validates them together, so an invalid one leaves the topic unchanged.
 	if len(changes) > 0 {
 		responses, err := adm.AlterTopicConfigs(ctx, changes, topic)
-		if err != nil {
+		if err = cmp.Or(err, refusalOfConfigs(topic, responses)); err != nil {
 			return err
-		}
-		for _, r := range responses {
-			if r.Err != nil {
-				return remote.Explain(topic, remote.WithMessage(r.Err, r.ErrMessage))
-			}
 		}
 	}
 	if !grow {

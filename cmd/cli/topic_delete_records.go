@@ -18,6 +18,7 @@ import (
 	"millrace/cmd/cli/base"
 	"millrace/cmd/cli/remote"
 	"millrace/internal/escape"
+	"millrace/kafka/coordinator"
 )
 
 // deletionRow is the result of delete-records for one partition, as --json prints it.
@@ -30,10 +31,11 @@ type deletionRow struct {
 
 func topicDeleteRecordsCommand(a *base.App) *cobra.Command {
 	var (
-		client     remote.Flags
-		before     string
-		partitions []int32
-		asJSON     bool
+		client      remote.Flags
+		before      string
+		partitions  []int32
+		asJSON      bool
+		dryRun, yes bool
 	)
 	cmd := &cobra.Command{
 		Use:   "delete-records TOPIC --before WHERE",
@@ -43,7 +45,7 @@ func topicDeleteRecordsCommand(a *base.App) *cobra.Command {
   N                 offset N
   -N                N records before the end
   time:T            the first record at or after T: milliseconds since 1970 or ISO 8601, UTC if it has no zone`,
-		Example: `  millrace topic delete-records orders --before end
+		Example: `  millrace topic delete-records orders --before end --dry-run
   millrace topic delete-records orders --before time:2026-01-31T12:00:00Z --partition 0,1`,
 		Args: base.OneTopic,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -60,8 +62,31 @@ func topicDeleteRecordsCommand(a *base.App) *cobra.Command {
 			if place.kind == fromTime {
 				a.WarnOfSeconds("before", place.number)
 			}
+
+			// The offsets are found once, so that no more is deleted than was shown.
+			var places, ends map[int32]int64
+			plan := func(ctx context.Context, adm *remote.Session) (_ *coordinator.Deletion, err error) {
+				if places == nil {
+					// Full disks keep the replicas out of sync, and this command is what frees them.
+					f := consumeFlags{partitions: partitions, provisional: provisional{hurried: true}}
+					places, ends, err = f.bounds(ctx, adm, args[0], place)
+				}
+				return &coordinator.Deletion{Topic: args[0], Before: places}, err
+			}
+			if dryRun {
+				return showDeletion(cmd.Context(), a, &client, plan, asJSON)
+			}
+			if !yes && asks(a) {
+				if err := confirmDeletion(cmd.Context(), a, &client, plan); err != nil {
+					return err
+				}
+			}
+
 			return client.Admin(cmd.Context(), func(ctx context.Context, adm *remote.Session) error {
-				rows, err := deleteRecords(ctx, adm, args[0], place, partitions)
+				if _, err := plan(ctx, adm); err != nil {
+					return err
+				}
+				rows, err := deleteRecords(ctx, adm, args[0], places, ends)
 				if err != nil {
 					return err
 				}
@@ -72,16 +97,13 @@ func topicDeleteRecordsCommand(a *base.App) *cobra.Command {
 	client.Add(cmd)
 	cmd.Flags().StringVar(&before, "before", "", "first offset to keep: end, an offset, -N before the end, or time:T")
 	cmd.Flags().Int32SliceVarP(&partitions, "partition", "p", nil, "partition to delete from; all if not given; repeatable")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only show what would be deleted, and which groups have not read it")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, yesHelp)
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
 }
 
-func deleteRecords(ctx context.Context, adm *remote.Session, topic string, place start, partitions []int32) ([]deletionRow, error) {
-	// Full disks keep the replicas out of sync, and this command is what frees them.
-	places, ends, err := (&consumeFlags{partitions: partitions, provisional: true}).bounds(ctx, adm, topic, place)
-	if err != nil {
-		return nil, err
-	}
+func deleteRecords(ctx context.Context, adm *remote.Session, topic string, places, ends map[int32]int64) ([]deletionRow, error) {
 	offsets := kadm.Offsets{}
 	for p, at := range places {
 		offsets.AddOffset(topic, p, at, -1)

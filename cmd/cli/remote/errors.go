@@ -68,7 +68,9 @@ func Explain(topic string, err error) error {
 		hint = "no leader answers; `millrace cluster status` shows which nodes are down, " +
 			"and the other partitions can be selected individually"
 	case errors.Is(err, kerr.NotEnoughReplicas), errors.Is(err, kerr.NotEnoughReplicasAfterAppend):
-		hint = "fewer replicas are in sync than min.insync.replicas; `millrace cluster status` shows which are missing"
+		hint = "fewer replicas are in sync than min.insync.replicas; `millrace cluster status` shows which are down or full"
+	case errors.Is(err, kerr.OffsetNotAvailable):
+		hint = "a new leader knows its end only once enough replicas are in sync; `millrace cluster status` shows which are down or full"
 	case errors.Is(err, kerr.NotLeaderForPartition):
 		hint = "the leader has just changed; try again, and if this lasts, `millrace cluster status` says why"
 	case errors.Is(err, kerr.TopicDeletionDisabled):

@@ -1,0 +1,117 @@
+package cli
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"millrace/cmd/cli/base"
+	"millrace/cmd/cli/remote"
+	"millrace/internal/escape"
+	"millrace/kafka"
+	"millrace/kafka/coordinator"
+)
+
+const yesHelp = "on a terminal, do not ask before a group loses records that it has not read"
+
+var errDeclined = errors.New("nothing was changed")
+
+// deletionPlan checks the flags of a command against the cluster, and returns the deletion that they ask for.
+type deletionPlan func(context.Context, *remote.Session) (*coordinator.Deletion, error)
+
+// previewDeletion asks a broker what a deletion would remove.
+func previewDeletion(ctx context.Context, adm *remote.Session, d *coordinator.Deletion) (p coordinator.Preview, err error) {
+	cluster, err := adm.BrokerMetadata(ctx)
+	if err != nil {
+		return p, err
+	}
+	resp, err := kafka.PreviewRequest(d).RequestWith(ctx, adm.Raw.Broker(int(cluster.Controller)))
+	if err == nil {
+		p, err = kafka.PreviewOf(resp)
+	}
+	return p, remote.Explain(d.Topic, err)
+}
+
+// showDeletion carries out a --dry-run.
+func showDeletion(ctx context.Context, a *base.App, client *remote.Flags, plan deletionPlan, asJSON bool) error {
+	return client.Admin(ctx, func(ctx context.Context, adm *remote.Session) error {
+		d, err := plan(ctx, adm)
+		if err != nil {
+			return err
+		}
+		p, err := previewDeletion(ctx, adm, d)
+		switch {
+		case err != nil:
+			return err
+		case p.Refused:
+			return fmt.Errorf("topic %s: %s", d.Topic, deletionPolicy(ctx, adm, d.Topic))
+		case asJSON:
+			return a.PrintJSON(p)
+		}
+		writePreview(a.Out, &p)
+		fmt.Fprintln(a.Err, "nothing was changed")
+		return nil
+	})
+}
+
+func writePreview(w io.Writer, p *coordinator.Preview) {
+	if p.Records == 0 {
+		escape.Fprintf(w, "This deletes no record of %s now.\n", p.Topic)
+		return
+	}
+
+	escape.Fprintf(w, "This deletes %s in %s of %s, about %s of each replica", base.Count(p.Records, "record"),
+		base.Count(int64(len(p.Partitions)), "partition"), p.Topic, base.Size(p.Bytes))
+	if p.Newest != nil {
+		fmt.Fprintf(w, ", up to %s", p.Newest.Format(time.RFC3339))
+	}
+	fmt.Fprintln(w, ".")
+
+	for _, g := range p.Groups {
+		escape.Fprintf(w, "Group %s has not read %d of them.\n", g.Group, g.Unread)
+	}
+	if p.GroupsLeft > 0 {
+		fmt.Fprintf(w, "Some are unread by %s, not shown here.\n", base.Count(int64(p.GroupsLeft), "group"))
+	} else if len(p.Groups) == 0 {
+		fmt.Fprintln(w, "No group has an offset before them.")
+	}
+}
+
+// asks reports whether a person is there to answer a question. A script is never asked.
+func asks(a *base.App) bool { return a.InTerminal && a.OutTerminal && a.Terminal }
+
+// confirmDeletion asks before a deletion by which a group would, or might, lose records. It returns errDeclined unless the answer is
+// yes. It has a session of its own, so that the wait for the answer uses up no timeout.
+func confirmDeletion(ctx context.Context, a *base.App, client *remote.Flags, plan deletionPlan) error {
+	var p coordinator.Preview
+	var unknown error
+	if err := client.Admin(ctx, func(ctx context.Context, adm *remote.Session) error {
+		d, err := plan(ctx, adm)
+		if err == nil {
+			p, unknown = previewDeletion(ctx, adm, d)
+		}
+		return err
+	}); err != nil {
+		return err
+	}
+
+	switch {
+	case errors.Is(unknown, kafka.ErrNoPreview), unknown == nil && len(p.Groups)+p.GroupsLeft == 0:
+		return nil
+	case unknown != nil:
+		escape.Fprintf(a.Err, "It is not known whether a group would lose records: %s\n", unknown)
+	default:
+		writePreview(a.Err, &p)
+	}
+
+	fmt.Fprint(a.Err, "Go on? [y/N] ")
+	answer, _ := bufio.NewReader(a.In).ReadString('\n') // The end of the input is a no.
+	if answer = strings.ToLower(strings.TrimSpace(answer)); answer != "y" && answer != "yes" {
+		return errDeclined
+	}
+	return nil
+}

@@ -1,0 +1,124 @@
+package cli
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"millrace/cmd/cli/base"
+	bt "millrace/test/brokertest"
+)
+
+// hourlyOrders fills the topic orders with ten records in partition 0, one an hour from 2020-01-01T00:00:00Z on. The group billing
+// has read two of them, the share group jobs one, and the group audit all.
+func hourlyOrders(t *testing.T, addr string, create ...string) operator {
+	o := operator{t, []string{"--broker", addr}}
+	o.want(0, "created", append([]string{"topic", "create", "orders", "-p", "3", "-c", "retention.ms=-1"}, create...)...)
+	var lines strings.Builder
+	for i := range int64(10) {
+		fmt.Fprintf(&lines, `{"partition":0,"timestamp":%d,"value":"v%d"}`+"\n", 1577836800_000+i*3600_000, i)
+	}
+	if code, _, errOut := run(t, lines.String(), "produce", "orders", "--format", "json", "--broker", addr); code != 0 {
+		t.Fatal(errOut)
+	}
+	o.want(0, "", "group", "reset-offsets", "billing", "--topic", "orders:0", "--to-offset", "2", "--execute")
+	o.want(0, "", "group", "reset-offsets", "jobs", "--share", "--topic", "orders:0", "--to-offset", "1", "--execute")
+	o.want(0, "", "group", "reset-offsets", "audit", "--topic", "orders", "--to-latest", "--execute")
+	return o
+}
+
+func TestDryRunsSayWhatWouldGoAndWhoHasNotReadIt(t *testing.T) {
+	c := bt.StartCluster(t, 3)
+	o := hourlyOrders(t, c.Nodes[0].Addr, "-r", "1")
+
+	const losers = "Group jobs has not read 5 of them.\nGroup billing has not read 4 of them.\nnothing"
+	out := o.await(losers, "topic", "delete-records", "orders", "--before", "time:2020-01-01T05:30:00Z", "--dry-run")
+	if !strings.Contains(out, "deletes 6 records in 1 partition of orders") || !strings.Contains(out, "up to 2020-01-01T05:00:00Z.") {
+		t.Error(out)
+	}
+	o.want(0, "No group has an offset before them", "topic", "delete-records", "orders", "-p", "0", "--before", "1", "--dry-run")
+	o.want(0, `"unread": 8`, "topic", "alter", "orders", "-c", "retention.ms=1d", "--dry-run", "--json")
+	o.want(0, "deletes 10 records", "topic", "alter", "orders", "--delete-config", "retention.ms", "--dry-run")
+	o.want(0, "deletes 10 records", "topic", "alter", "orders", "-c", "retention.bytes=0", "--dry-run")
+	o.want(0, "deletes no record", "topic", "alter", "orders", "-c", "retention.bytes=1MB", "--dry-run")
+	o.want(0, "deletes no record", "topic", "alter", "orders", "-c", "retention.ms=1d", "-c", "cleanup.policy=compact", "--dry-run")
+	o.want(1, "retention.ms", "topic", "alter", "orders", "-c", "retention.ms=-7", "--dry-run")
+	o.want(0, "v0\nv1\n", "consume", "orders")
+	o.want(0, "-1", "config", "describe", "topic", "orders", "retention.ms")
+
+	o.want(0, "altered", "topic", "alter", "orders", "-c", "cleanup.policy=compact")
+	o.await("keeps the last record of each key", "topic", "delete-records", "orders", "--before", "end", "--dry-run")
+}
+
+func TestDeletionsAskOnATerminalIfAGroupWouldLoseRecords(t *testing.T) {
+	b := bt.Start(t, nil)
+	o := hourlyOrders(t, b.Addr)
+	f := func(answer string, wantAsked bool, wantCode int, wantFirst string, args ...string) {
+		t.Helper()
+		var out bytes.Buffer
+		code := Run(&base.App{Args: append(args, o.flags...), In: strings.NewReader(answer), Out: &out, Err: &out, Context: t.Context(),
+			Terminal: true, InTerminal: true, OutTerminal: true})
+		if strings.Contains(out.String(), "of them.\nGo on?") != wantAsked || code != wantCode {
+			t.Errorf("%q: code %d, output %q", args, code, &out)
+		}
+		o.want(0, wantFirst, "consume", "orders", "--count", "1")
+	}
+	before := func(offset string, more ...string) []string {
+		return append([]string{"topic", "delete-records", "orders", "-p", "0", "--before", offset}, more...)
+	}
+	f("", false, 0, "v1", before("1")...)
+	f("", true, 1, "v1", before("3")...)
+	f("no\n", true, 1, "v1", "topic", "alter", "orders", "-c", "retention.ms=1h")
+	f("", false, 0, "v1", "topic", "alter", "orders", "-c", "retention.bytes=1GB")
+	f("y\n", true, 0, "v3", before("3")...)
+	f("", false, 0, "v4", before("4", "--yes")...)
+
+	// A script is not asked.
+	o.want(0, "START", before("5")...)
+	o.want(0, "v5", "consume", "orders", "--count", "1")
+}
+
+func TestConsumeStopsWhereItIsTold(t *testing.T) {
+	o := hourlyOrders(t, bt.Start(t, nil).Addr)
+	f := func(want string, args ...string) {
+		t.Helper()
+		out := o.want(0, "", append([]string{"consume", "orders"}, args...)...)
+		bt.Want(t, fmt.Sprint(args), strings.Join(strings.Fields(out), " "), want)
+	}
+	f("v0 v1 v2", "--until", "3")
+	f("v8 v9", "--from", "-2", "--until", "500")
+	f("v0 v1", "--until", "-8")
+	f("v2 v3", "--from", "time:2020-01-01T02:00:00Z", "--until", "time:2020-01-01T04:00:00Z")
+	f("", "--until", "time:2019-01-01")
+	f("v2 v3", "--group", "billing", "--until", "4")
+	f("v4", "--group", "billing", "--until", "5")
+	o.want(2, "--until cannot", "consume", "orders", "--until", "3", "--follow")
+}
+
+func TestTranslationRefusesWhatWouldSkipRecords(t *testing.T) {
+	o := hourlyOrders(t, bt.Start(t, nil).Addr)
+	write := func(text string) string {
+		path := filepath.Join(t.TempDir(), "file")
+		bt.Want(t, "write", os.WriteFile(path, []byte(text), 0o600), nil)
+		return path
+	}
+	f := func(wantCode int, want, backup string) {
+		t.Helper()
+		o.want(wantCode, want, "group", "reset-offsets", "billing", "--export",
+			"--from-file", write("orders,0,103\norders,1,7\nother,0,5\n"), "--translate", write(backup))
+	}
+	records := func(n int) (lines string) {
+		for i := range n {
+			lines += fmt.Sprintf(`{"topic":"orders","partition":0,"offset":%d}`+"\n", 100+2*i)
+		}
+		return lines
+	}
+	f(0, "orders,0,2\norders,1,0\n", records(10))
+	f(1, "restore all records first", records(11))
+	f(1, "record 11: unexpected EOF", records(10)+`{"topic":`)
+	f(1, "lacks its topic", `{"value":"v"}`)
+	f(1, "has no record of a topic", "")
+}
