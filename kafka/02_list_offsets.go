@@ -170,7 +170,7 @@ func (s *Server) listOffset(
 	// Until a new leader's high watermark reaches the start of its epoch, the previous leader may have reported a higher one
 	// (KIP-207).
 	notFound := nothingListed(errcode.None)
-	if s.node.Clustered() && !debugging && state.HighWatermark < sh.EpochStart() {
+	if s.node.Clustered() && !debugging && !s.node.VouchesFor(sh, state) {
 		notFound.code = errcode.OffsetNotAvailable
 		if r.Version < 5 {
 			notFound.code = errcode.LeaderNotAvailable

@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"errors"
 	"time"
 
@@ -231,6 +232,9 @@ func (c *producer) submit(p *produceRequest, s *produceSlot, to node.Partition, 
 		return err
 	}
 	if to.UnderMinISR && a.RequireHighWatermark {
+		if store := shard.Store(); store.Full() { // The followers have most likely left for the same reason.
+			return cmp.Or(store.Waiting(), node.ErrUnderMinISR)
+		}
 		return node.ErrUnderMinISR
 	}
 	// A shard is occupied while a worker submits to it, and a loop must not wait for that.

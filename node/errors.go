@@ -17,5 +17,5 @@ var (
 	ErrMirrorTopic = errors.New("this is a mirror topic, which only its source writes: " +
 		"produce there, or first run `millrace mirror promote`")
 	ErrUnderMinISR = errors.New("the partition has fewer in-sync replicas than min.insync.replicas: " +
-		"bring a replica back, or lower the setting")
+		"bring a replica back or free its disk, or lower the setting")
 )

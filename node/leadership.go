@@ -5,10 +5,12 @@ import (
 	"slices"
 	"time"
 
+	"millrace/engine"
 	"millrace/engine/model"
 	"millrace/internal/sleep"
 	"millrace/meta/cluster"
 	"millrace/node/replication"
+	"millrace/node/rpc"
 )
 
 // LeaderOf returns the leader to report to clients. A broker that is cut off from the controller, or is resigning, does not
@@ -123,4 +125,31 @@ func (n *Node) FollowerRoundTrip() time.Duration {
 		return 0
 	}
 	return n.Replication.RoundTrip()
+}
+
+// VouchesFor reports whether a high watermark of a partition that this broker leads is at least as high as any that an earlier
+// leader has reported (KIP-207). It does not block.
+func (n *Node) VouchesFor(shard *engine.Shard, state engine.State) bool {
+	return state.HighWatermark >= shard.EpochStart() || (n.Replication != nil && n.Replication.VouchesFor(shard.ID(), state))
+}
+
+// A replica has room to lead in place of a full one if it can take roomBytesMin, and one part in roomShare of its disk. Disks that
+// hold the same replicas differ by less.
+const roomBytesMin, roomShare = 16 << 20, 1000
+
+const roomQuery rpc.Query[[]model.ShardID, []model.ShardID] = "replicas with room"
+
+func (n *Node) askForRoom(ctx context.Context, nodeID int32, ids []model.ShardID) ([]model.ShardID, error) {
+	return roomQuery.Ask(ctx, n.RPC, nodeID, ids)
+}
+
+func (n *Node) answerRoom(_ context.Context, ids []model.ShardID) ([]model.ShardID, error) {
+	return slices.DeleteFunc(ids, func(id model.ShardID) bool {
+		shard := n.reconciler.shard(id)
+		if shard == nil {
+			return true
+		}
+		spare, total := shard.Store().LastSpace()
+		return spare < max(roomBytesMin, total/roomShare)
+	}), nil
 }

@@ -75,6 +75,7 @@ func (n *Node) Join(ctx context.Context, client *cluster.Client, broker cluster.
 			Peers:            n.Peers,
 			Address:          n.peerAddress,
 			Shard:            n.reconciler.shard,
+			WithRoom:         n.askForRoom,
 			Tier:             n.Tier,
 			Controller:       n.Controller,
 			Logger:           n.Logger,

@@ -114,6 +114,7 @@ func New(o Options) *Node {
 	intentQuery.Answer(n.RPC, n.answerIntent)
 	reserveQuery.Answer(n.RPC, n.answerReservation)
 	limitQuery.Answer(n.RPC, n.answerLimit)
+	roomQuery.Answer(n.RPC, n.answerRoom)
 	unservedQuery.Answer(n.RPC, n.answerUnserved)
 	o.Cluster.OnChange(n.onChange)
 	n.Repair.Start()

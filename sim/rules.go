@@ -64,6 +64,8 @@ var rules = append([]rule{
 	{"reassignment waits for new replicas", script("TestReassignmentKeepsTheOldReplicaUntilAllNewOnesAreInSync")},
 
 	// Moves.
+	{"a full leader stays if no replica has room", script("TestV140LeaderStaysWhenAllDisksAreFull")},
+	{"a new leader's watermark is not vouched for", script("TestV17DeleteRecordsCommandFreesAFullClusterWithAnUncommittedTail")},
 	{"a move stops before its disk is full", script("TestN144CopyStopsBeforeItsDiskIsFull")},
 	{"self-healing moves only what fits", script("TestN146HealingWithoutRoomSaysSo")},
 	{"self-healing waits while several nodes are down", script("TestN146HealingWaitsWhileItCannotTell")},

@@ -75,7 +75,7 @@ func (c *Client) find(id model.ShardID) (node.Partition, error) {
 // readable returns the shard if this node leads it and its high watermark covers all that earlier leaders committed.
 func (c *Client) readable(id model.ShardID) *engine.Shard {
 	if p, err := c.find(id); err == nil {
-		if state, err := p.State(p.LeaderEpoch); err == nil && state.HighWatermark >= p.Shard.EpochStart() {
+		if state, err := p.State(p.LeaderEpoch); err == nil && c.node.VouchesFor(p.Shard, state) {
 			return p.Shard
 		}
 	}
@@ -86,7 +86,8 @@ func (c *Client) readable(id model.ShardID) *engine.Shard {
 // then wait for that peer, rather than refuse or skip records.
 func (c *Client) replaceable(shard *engine.Shard) bool {
 	_, p := c.node.Image().Partition(shard.ID())
-	return (shard.Fault() != nil || shard.Store().AwaitsVerdict()) && p != nil && p.OtherEligible(c.node.ID)
+	return (shard.Fault() != nil || shard.Store().AwaitsVerdict()) && p != nil && p.OtherEligible(c.node.ID) &&
+		(c.node.Replication == nil || !c.node.Replication.StaysFull(shard.ID()))
 }
 
 // TryRead reads a page into buffer. It succeeds only if this node leads the partition and can read the page without waiting for

@@ -20,11 +20,13 @@ var errNoRoom = errors.New("the disk is nearly full: add space, or cancel the re
 
 // fault records why a replica has stopped replicating. A faulty replica first stops pulling, then resigns from the ISR and ELR,
 // and finally, if it is damaged, is emptied and copied from the leader. The last eligible replica cannot resign and keeps
-// serving what it can.
+// serving what it can, as does a full leader whose followers have no room either.
 type fault struct {
 	err      error         // nil if there is no fault
 	seen     time.Duration // when err was last observed
 	resigned bool          // the replica's resignation is committed
+
+	askedForRoom, peerHasRoom bool // see room.go
 }
 
 // isDamage reports whether a fault lies in the log's content, so that only a new copy ends it.
@@ -69,12 +71,15 @@ func (p *partition) checkFault(image *cluster.Image) {
 		}
 		p.stopFollowing()
 	}
-	p.fault = fault{err: err, seen: r.now(), resigned: p.fault.resigned && !eligible}
+	p.fault.err, p.fault.seen = err, r.now()
+	p.fault.resigned = p.fault.resigned && !eligible
 
 	damaged := isDamage(err)
 	switch {
 	case p.fault.resigned && damaged && p.state.Leader != cluster.NoLeader:
 		p.recopy()
+	case p.staysFull(): //rule: a full leader stays if no replica has room; off: false
+		p.askForRoom()
 	case !p.fault.resigned && (damaged || eligible) && image.CanResign(&p.state, self):
 		// proposeResignations sends the request, and sets p.fault.resigned once it is committed.
 		r.locked(func() {

@@ -50,6 +50,7 @@ func (p *partition) lead(image *cluster.Image, previous cluster.Partition) {
 		}
 		// A replicated end of 0 holds the high watermark where it is, until Update has set its limit.
 		epochStart := p.shard().Lead(p.state.LeaderEpoch, 0)
+		p.inherited = min(p.inherited, epochStart)
 		p.leader = replica.NewLeader(p.id, p.log, epochStart, r.o.Config.ReplicaLagMax, r.stall())
 	} else if grown := int64(len(p.state.ISR) - len(previous.ISR)); grown != 0 {
 		r.Metrics.ISRExpands.Add(max(grown, 0))

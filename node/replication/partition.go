@@ -2,6 +2,7 @@ package replication
 
 import (
 	"log/slog"
+	"math"
 	"slices"
 	"sync"
 
@@ -24,6 +25,8 @@ type partition struct {
 
 	leading
 	following
+	// inherited is the log end at which this broker took over from another. Further epochs of its own leave it alone.
+	inherited int64
 	fault     fault
 	evacuated bool // it does not pull, because its directory is sick
 }
@@ -141,6 +144,10 @@ func (p *partition) takeRole(image *cluster.Image) {
 
 	previous := p.state
 	if state.LeaderEpoch != previous.LeaderEpoch {
+		// Another broker may have led in an epoch that this one has not seen.
+		if p.leader == nil || state.Leader != previous.Leader || state.LeaderEpoch != previous.LeaderEpoch+1 {
+			p.inherited = math.MaxInt64
+		}
 		p.endEpoch()
 	}
 	p.state = *state

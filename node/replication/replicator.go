@@ -38,11 +38,13 @@ const WindowBytesMax = 256 << 20
 
 // Options holds the dependencies of a Replicator. All but Tier, Thresholds and the sizes are required.
 type Options struct {
-	Session    cluster.Session
-	Config     config.Cluster
-	Peers      *peer.Network
-	Address    func(nodeID int32) string         // returns the address of a node's peer port
-	Shard      func(model.ShardID) *engine.Shard // returns nil if the shard does not exist
+	Session cluster.Session
+	Config  config.Cluster
+	Peers   *peer.Network
+	Address func(nodeID int32) string         // returns the address of a node's peer port
+	Shard   func(model.ShardID) *engine.Shard // returns nil if the shard does not exist
+	// WithRoom asks a peer which of its replicas have so much free space that leading there would help.
+	WithRoom   func(ctx context.Context, nodeID int32, ids []model.ShardID) ([]model.ShardID, error)
 	Tier       Tier
 	Controller *cluster.Client
 	Logger     *slog.Logger
@@ -85,6 +87,7 @@ type Replicator struct {
 	diskJobs sync.Map // *engine.Store to its semaphore, so that a stalled directory delays no other
 	sweepNow signal
 	propose  signal    // proposals or resigning has new entries
+	seekRoom signal    // seekingRoom has new entries
 	retry    signal    // early pulls may be due
 	frames   sync.Pool // of *frame
 
@@ -105,12 +108,13 @@ type Replicator struct {
 	roundTrip    atomic.Int64 // see RoundTrip
 	followerRate atomic.Int64 // follower.replication.throttled.rate
 
-	mu        sync.Mutex
-	feeds     map[*feed]bool
-	fetchers  map[route]*fetcher
-	stripings map[int32]*striping // by leader
-	proposals map[*partition]*cluster.ISRChange
-	resigning map[*partition]bool
+	mu          sync.Mutex
+	feeds       map[*feed]bool
+	fetchers    map[route]*fetcher
+	stripings   map[int32]*striping // by leader
+	proposals   map[*partition]*cluster.ISRChange
+	resigning   map[*partition]bool
+	seekingRoom map[*partition]bool
 }
 
 // New returns a replicator for a registered broker. The first Apply must name every topic. It starts the goroutines that Close
@@ -122,6 +126,8 @@ func New(o Options) *Replicator {
 		began:         time.Now(),
 		sweepNow:      newSignal(),
 		propose:       newSignal(),
+		seekRoom:      newSignal(),
+		seekingRoom:   map[*partition]bool{},
 		retry:         newSignal(),
 		stripesUsable: min(max(runtime.GOMAXPROCS(0)/2, 1), stripesMax),
 		feeds:         map[*feed]bool{},
@@ -139,6 +145,7 @@ func New(o Options) *Replicator {
 	r.workers.Go(r.runProposals)
 	r.workers.Go(r.runSweeps)
 	r.workers.Go(r.runRetries)
+	r.workers.Go(r.runRoomSearches)
 	o.Peers.Handle(peer.Replication, r.serve)
 	return r
 }

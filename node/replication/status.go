@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"millrace/engine"
 	"millrace/engine/model"
 )
 
@@ -70,4 +71,16 @@ func (r *Replicator) Undisputed(id model.ShardID) bool {
 		}
 	}
 	return true
+}
+
+// VouchesFor reports whether this broker leads in the epoch of state, with a high watermark that has reached the log end at which it
+// took over. A follower's resignation begins an epoch too, but leaves the high watermark as it is.
+func (r *Replicator) VouchesFor(id model.ShardID, state engine.State) (vouches bool) {
+	if p := r.partition(id); p != nil {
+		p.locked(func() {
+			covers := state.HighWatermark >= p.inherited //rule: a new leader's watermark is not vouched for; off: true
+			vouches = covers && p.leader != nil && p.state.LeaderEpoch == state.LeaderEpoch
+		})
+	}
+	return vouches
 }

@@ -3,7 +3,9 @@
 package scenario
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -62,13 +64,13 @@ func (s *simulation) fillOneDisk(n *bt.Node) (end func()) {
 	}
 }
 
-// fillAllDisks fills three disks through a topic. Deleting its records must bring writes back, with no more space than before.
+// fillAllDisks fills three disks through a topic, or nearly. Deleting its records must bring writes back, with no more space than before.
 func (s *simulation) fillAllDisks(*bt.Node) (end func()) {
 	p := s.NewPartition(s.Nodes[0])
 	full := append(s.Others(s.Nodes[0])[:2], s.Nodes[0])
 	const room = 6 << 20
 	leaveRoom(room, full...)
-	p.FillWithRecords(fillerBytes, full...)
+	p.FillWithRecords(fillerBytes, s.Nodes[0])
 	return func() {
 		p.DeleteCommitted()
 		// A leader whose other topics have shrunk meanwhile can hold more uncommitted records than fit on its followers. V16 covers that.
@@ -107,15 +109,14 @@ func (s *simulation) resumes(p lab.Partition) {
 	}
 }
 
-// startFull returns a partition that has filled the disks of all its replicas. Segments, the delay of their removal and the
-// interval of retention have their defaults.
+// startFull returns a partition that has filled the disk of its leader, and nearly those of its followers. Segments, the
+// delay of their removal and the interval of retention have their defaults.
 func (s *simulation) startFull(configs ...string) lab.Partition {
 	s.runFor(15 * time.Minute)
 	s.StartAll()
 	p := s.NewPartition(s.Nodes[0], configs...)
 	leaveRoom(4<<20, s.Nodes...)
-	p.FillWithRecords(fillerBytes, s.Nodes...)
-	p.AwaitISR(1)
+	p.FillWithRecords(fillerBytes, s.Nodes[0])
 	return p
 }
 
@@ -176,11 +177,47 @@ func TestV17DeleteRecordsCommandFreesAFullClusterWithAnUncommittedTail(t *testin
 		s.Await("a leader has records above its high watermark", func() bool {
 			return bt.Dial(s.T, leader.Addr).ListOffset(p.Topic, 0, -1).ErrorCode == kerr.OffsetNotAvailable.Code
 		})
-		_, err := s.command("topic", "delete-records", p.Topic.Name, "--before", bt.Pick("end", "time:2100-01-01T00:00:00Z"),
+		out, err := s.command("consume", p.Topic.Name, "--broker", leader.Addr)
+		if told := fmt.Sprint(out, err); !strings.Contains(told, "first\n") || !strings.Contains(told, "may be missing") {
+			s.T.Fatalf("want the committed records and a note on the others, got %.100q and %v", out, err)
+		}
+		_, err = s.command("topic", "delete-records", p.Topic.Name, "--before", bt.Pick("end", "time:2100-01-01T00:00:00Z"),
 			"--broker", leader.Addr)
 		s.Check(err)
 		s.resumes(p)
 	})
+}
+
+func TestV140LeaderStaysWhenAllDisksAreFull(t *testing.T) {
+	f := func(leaderRoom, followerRoom int64) {
+		simulate(t, nodes(3), func(s *simulation) {
+			s.StartAll()
+			leader := s.Nodes[0]
+			p := s.NewPartition(leader)
+			leaveRoom(leaderRoom, leader)
+			leaveRoom(followerRoom, s.Others(leader)...)
+			p.FillWithRecords(fillerBytes, leader)
+			for range 20 {
+				time.Sleep(500 * time.Millisecond)
+				bt.Require(s.T, "the leader", p.CurrentLeader(), leader)
+			}
+
+			bt.Require(s.T, "the error of a write", p.Offer(-1, 1), error(kerr.KafkaStorageError))
+			bt.Require(s.T, "the error of ListOffsets", bt.Dial(s.T, leader.Addr).ListOffset(p.Topic, 0, -1).ErrorCode, 0)
+			_, err := s.command("consume", p.Topic.Name, "--broker", leader.Addr)
+			s.Check(err)
+
+			// Leadership moves as soon as that helps.
+			if followerRoom > leaderRoom {
+				for _, n := range s.Others(leader) {
+					n.Disk().SetCapacity(0)
+				}
+				p.Write(p.AwaitSuccessor(leader), "taken")
+			}
+		})
+	}
+	f(3<<20, 6<<20)
+	f(6<<20, 3<<20)
 }
 
 func TestV04SmallerNodeStaysOutWhileFullAndThenReturns(t *testing.T) {
@@ -366,8 +403,7 @@ func TestV16LowerMinISRFreesDisksFullOfUncommittedRecords(t *testing.T) {
 		leaveRoom(4<<20, s.Nodes...)
 		s.Nodes[2].Stop(s.T)
 		p.AwaitISR(2)
-		p.FillWithRecords(fillerBytes, s.Nodes[:2]...)
-		p.AwaitISR(1)
+		p.FillWithRecords(fillerBytes, leader)
 		p.SetConfig("min.insync.replicas", "1")
 		time.Sleep(time.Second)
 		p.DeleteCommitted()

@@ -47,8 +47,9 @@ func TestV01RemediesForFullDisksWorkOnRealDisks(t *testing.T) {
 			}},
 		} {
 			p.SetConfig("retention.ms", "-1")
-			p.FillWithRecords(500_000, l.Nodes...)
-			p.AwaitISR(1)
+			leader := p.CurrentLeader()
+			p.FillWithRecords(500_000, leader)
+			bt.Require(t, "the error of ListOffsets", bt.Dial(t, leader.Addr).ListOffset(p.Topic, 0, -1).ErrorCode, 0)
 			for _, n := range l.Nodes {
 				bt.Require(t, "whether MillraceDiskFilling fires before: "+remedy.name, diskFilling(l, n), true)
 			}
