@@ -29,7 +29,7 @@ func TestV01RemediesForFullDisksWorkOnRealDisks(t *testing.T) {
 		}
 		l.Set("log.retention.check.interval.ms", "1000")
 		l.StartAll()
-		p := l.NewPartition(l.Nodes[0])
+		p := l.NewPartition(l.Nodes[0], bt.CompressAfter, "-1")
 		for _, remedy := range []struct {
 			name  string
 			apply func()
