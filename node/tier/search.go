@@ -91,9 +91,10 @@ func foundLocally(offset, timestamp int64, epoch int32, found bool, err error) (
 	return &Found{offset, timestamp, epoch}, nil
 }
 
-// storeFailed turns a store error into one that clients retry.
+// storeFailed turns a store error into one that clients retry. A lookup that has run out of time, or that a stop has ended, is none.
 func storeFailed(err error) error {
-	if err == nil || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, engine.ErrShardDeleted) {
+	ended := errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)
+	if err == nil || ended || errors.Is(err, engine.ErrShardDeleted) {
 		return err
 	}
 	return fmt.Errorf("%w: %v", engine.ErrStorage, err)
