@@ -1,6 +1,7 @@
 package lab
 
 import (
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"slices"
@@ -115,11 +116,15 @@ func (p Partition) CurrentLeader() *bt.Node {
 
 // Offer makes one attempt to write a record of the given size at whichever node leads.
 func (p Partition) Offer(acks int16, bytes int) error {
+	return p.offer(acks, strings.Repeat("v", bytes))
+}
+
+func (p Partition) offer(acks int16, value string) error {
 	leader := p.CurrentLeader()
 	if leader == nil {
 		return errLeaderless
 	}
-	req := p.ProduceRequest(acks, strings.Repeat("v", bytes))
+	req := p.ProduceRequest(acks, value)
 	req.TimeoutMillis = 1000
 	return p.ErrorOf(leader.Request(p.T, req, 9))
 }
@@ -130,9 +135,11 @@ func (p Partition) FillWithRecords(bytes int, nodes ...*bt.Node) {
 	p.T.Helper()
 	p.Await("the disks are full", func() bool {
 		for range 20 {
-			err := p.Offer(-1, bytes)
+			value := make([]byte, bytes)
+			_, _ = rand.Read(value) // Records that shrink would never fill a disk.
+			err := p.offer(-1, string(value))
 			if errors.Is(err, kerr.NotEnoughReplicas) {
-				err = p.Offer(1, bytes)
+				err = p.offer(1, string(value))
 			}
 			if err != nil {
 				break
