@@ -59,7 +59,8 @@ func (*cachedSegment) Wake() {}
 // open returns a reference to the segment's file.
 func (c *cachedSegment) open() (*handle, error) {
 	s := c.segment.Value()
-	if s == nil || s.shard.store.stopping.Load() {
+	//rule: chunks are read until the store closes; off: s == nil || s.shard.store.stopping.Load()
+	if s == nil || s.shard.store.closing.Load() {
 		return nil, ErrClosed
 	}
 	return s.shard.store.handles.openSegment(s)
@@ -145,7 +146,7 @@ func (c segmentChunks) Decode(path string, dst, stored []byte, of chunkformat.Ch
 // Failed implements chunkcache.Source.
 func (segmentChunks) Failed(cause error) error { return cause }
 
-// Go implements chunkcache.Source. A prefetch that outlives its store finds that stopping.
+// Go implements chunkcache.Source. A prefetch that outlives its store finds that closed.
 func (segmentChunks) Go(load func()) { go load() }
 
 // Remote implements chunkcache.Source.

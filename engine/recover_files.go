@@ -300,8 +300,10 @@ func (r *shardRecovery) measureRecorded(f segmentFile, m *ondisk.SegmentMeta) er
 	}
 	defer file.Close()
 	size, err := file.Size()
-	r.sizes[f.number] = size.LogBytes
-	return err
+	if err == nil {
+		r.sizes[f.number] = size.LogBytes
+	}
+	return onlyShortage(err)
 }
 
 // omitHeadless reports an unrecorded file whose header is of no use. If that is garbled, rather than foreign or newer, the file is set

@@ -183,6 +183,7 @@ var rules = append([]rule{
 	{"a damaged chunk is no padding", script("TestStoreReportsADamagedChunkAtTheEndOfItsLog")},
 	{"a damaged chunk is no torn write", script("TestStoreLosesOnlyTheDamagedChunkWhenItRebuildsItsIndex")},
 	{"a checkpoint outlives its empty segment", script("TestStoreResumesAtChunksThatFollowAnEarlyRoll")},
+	{"an unreadable footer hides no other chunk", script("TestStoreLosesOnlyTheChunksOfABadSector")},
 	{"an extension may be newer than the index store", script("TestStoreFindsAnExtensionThatAnOldIndexStoreLacks")},
 	{"what waits for compression pushes nothing out", script("TestStoreCompressesABurstBeforeItDeletesBySize")},
 	{"a compressed segment takes no appends", shippedChunks},
@@ -223,6 +224,7 @@ var rules = append([]rule{
 	{"an upload needs the store's receipt", script("TestUploadThatAGatewayAnswersIsNotCountedAsTiered")},
 
 	// Stopping.
+	{"chunks are read until the store closes", script("TestStopUploadsRecordsThatAreCompressed")},
 	{"a forced stop ends the leases of unfinished replies", script("TestForcedStopEndsTheLeasesOfUnfinishedResponses")},
 
 	// The mirror.
@@ -257,4 +259,5 @@ var rare = []string{
 	"a bookmark stays with its partition",
 	"only a segment's end is extended", "a chunk ends with its segment", "a damaged chunk is no padding",
 	"an extension may be newer than the index store", "what waits for compression pushes nothing out",
+	"an unreadable footer hides no other chunk", "chunks are read until the store closes",
 }

@@ -3,6 +3,7 @@ package ondisk
 import (
 	"errors"
 	"io"
+	"math"
 	"slices"
 
 	"millrace/diskio"
@@ -49,11 +50,16 @@ func (r *chunkReader) ReadAt(b []byte, position int64) (n int, err error) {
 // behind the last chunk.
 func (r *chunkReader) restOfChunk(position int64) ([]byte, error) {
 	following := r.table.fromPosition(position)
-	if len(following) == 0 {
-		return nil, io.EOF
+	c := chunkformat.Chunk{LogPosition: math.MaxInt64}
+	if len(following) > 0 {
+		c = following[0]
 	}
-	c := following[0]
-	if position < c.LogPosition {
+	switch lacking := position < c.LogPosition; {
+	case lacking && r.table.unreadable != nil:
+		return nil, unreadableChunk{error: r.table.unreadable, end: c.LogPosition}
+	case len(following) == 0:
+		return nil, io.EOF
+	case lacking:
 		return make([]byte, min(c.LogPosition-position, scanWindow)), nil
 	}
 

@@ -2,6 +2,7 @@ package ondisk
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"io"
@@ -25,6 +26,8 @@ const (
 type ChunkTable struct {
 	Chunks   []chunkformat.Chunk
 	identity uint32
+	// unreadable is the error of a header that could not be read. What the table lacks is then unreadable, and not known to be damaged.
+	unreadable error
 }
 
 // From returns the chunks that end above an offset.
@@ -125,8 +128,8 @@ func readFooter(file io.ReaderAt, size int64) (*ChunkTable, error) {
 	return t, nil
 }
 
-// readChunkTable returns the table of a compressed segment, from its footer or else from the headers of its chunks. It fails if one of
-// those cannot be read: a chunk that is left out would pass for damaged, and not for unreadable.
+// readChunkTable returns the table of a compressed segment, from its footer or else from the headers of its chunks. A bad sector
+// there costs only the chunks that it hides.
 func readChunkTable(file io.ReaderAt, size int64) (*ChunkTable, error) {
 	t, err := readFooter(file, size)
 	if t != nil || diskio.Short(err) {
@@ -136,10 +139,13 @@ func readChunkTable(file io.ReaderAt, size int64) (*ChunkTable, error) {
 	t = new(ChunkTable)
 	var header [ChunkHeaderSize]byte
 	for position := int64(SegmentHeaderSize); position+ChunkHeaderSize <= size; {
-		if _, err := file.ReadAt(header[:], position); err != nil {
+		_, err := file.ReadAt(header[:], position)
+		if diskio.Short(err) { //rule: an unreadable footer hides no other chunk; off: err != nil
 			return nil, err
 		}
-		if t.add(header[:], position, size) {
+		t.unreadable = cmp.Or(t.unreadable, err)
+
+		if err == nil && t.add(header[:], position, size) {
 			position, _ = t.ends()
 		} else if position, err = findChunkMagic(file, position+1, size); err != nil {
 			return nil, err

@@ -1,6 +1,7 @@
 package ondisk
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -195,14 +196,14 @@ func (f *SegmentFile) Slice(from, to int64) ([]byte, error) {
 	return rest[:min(int64(len(rest)), to-from)], err
 }
 
-// Size returns the sizes that the file has now.
+// Size returns the sizes that the file has now. It fails if a bad sector may hide the last chunks.
 func (f *SegmentFile) Size() (SegmentSize, error) {
 	size, err := f.stored.Size()
 	if f.chunks == nil || size < SegmentHeaderSize {
 		return SegmentSize{LogBytes: size, DiskBytes: size}, err
 	}
 	_, logBytes := f.chunks.table.ends()
-	return SegmentSize{LogBytes: logBytes, DiskBytes: size}, err
+	return SegmentSize{LogBytes: logBytes, DiskBytes: size}, cmp.Or(err, f.chunks.table.unreadable)
 }
 
 // Stored returns the file as it is on the disk, for a copy of it, and for readers of chunks. It does not block.

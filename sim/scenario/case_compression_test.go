@@ -241,6 +241,36 @@ func TestStoreLosesOnlyTheDamagedChunkWhenItRebuildsItsIndex(t *testing.T) {
 	}, smallChunks)
 }
 
+// The last page has the footer, without which the chunks are found by their headers.
+func TestStoreLosesOnlyTheChunksOfABadSector(t *testing.T) {
+	const appends = 200
+	onStore(t, func(b *bare) {
+		for page, size := int64(0), int64(1); page < size; page += pageBytes {
+			sh, what := b.newShard(onDemand), fmt.Sprint("the page at ", page)
+			sh.grow(appends)
+			sh.compress()
+			all := sh.appends()
+			size = int64(b.sizeOf(all[0].path))
+			b.coolDown()
+			sh.reopen()
+			b.Check(b.node.Disk().BreakSector(all[0].path, page))
+
+			var lease engine.Stored
+			b.Check(sh.Reader().VerifyAll())
+			for _, a := range all {
+				hit := a.From < page+pageBytes && page < a.To
+				d, damaged := sh.DamageAt(a.Base)
+				b.sees(fmt.Sprintf("%s: whether offset %d is unreadable", what, a.Base), fmt.Sprint(hit), damaged && d.Unreadable)
+				if !hit {
+					b.wantError(what, sh.Reader().ReadStored(&lease, a.Base, a.End, 1), nil)
+				}
+			}
+			lease.Release()
+			b.Check(b.store.DropShards(sh.ID()))
+		}
+	}, smallChunks)
+}
+
 func TestStoreFindsAnExtensionThatAnOldIndexStoreLacks(t *testing.T) {
 	onStore(t, func(b *bare) {
 		sh := b.newShard(onDemand, func(c *engine.ShardConfig) { c.SegmentBytes = 1 << 20 })
@@ -321,5 +351,28 @@ func TestEarlyRollLeavesTheNewestValuesUncompacted(t *testing.T) {
 		e.sees("the records within segment.ms", "3", len(e.recordsAt(e.node, topic)))
 		time.Sleep(2 * time.Minute)
 		e.sees("the records after it", "1", len(e.recordsAt(e.node, topic)))
+	})
+}
+
+func TestStopUploadsRecordsThatAreCompressed(t *testing.T) {
+	simulate(t, nodes(1), func(s *simulation) {
+		s.useBucket()
+		s.Set("millrace.tier.upload.interval.ms", "3600000")
+		s.Set(compressAfter, "1000")
+		s.StartAlone()
+		n := s.Nodes[0]
+		topic := n.NewTopic(s.T, 1, map[string]string{"remote.storage.enable": "true"})
+		conn := bt.Dial(s.T, n.Addr)
+		conn.MustProduce(topic, 0, bt.BatchOf("first"))
+		time.Sleep(10 * time.Second) // A leader's first upload does not wait for the interval.
+		for range 3 {
+			conn.MustProduce(topic, 0, bt.BatchOf(strings.Repeat("value ", 10_000)))
+		}
+		s.Await("the records are compressed", func() bool {
+			return !slices.ContainsFunc(appendsOf(n, model.ShardID{Topic: topic.ID}), func(a storedAppend) bool { return a.To-a.From > 10_000 })
+		})
+
+		n.Stop(s.T)
+		s.wantLogged(n, "the pending records are uploaded")
 	})
 }
