@@ -47,13 +47,14 @@ const (
 )
 
 // compressor is the goroutine that compresses old records. In each round it plans all shards, seals the active segments that are due, and
-// has its workers compress one segment of each shard that has any waiting. The workers have the lowest priority, unless space is scarce.
+// has its workers compress one segment of each shard that has any waiting. The workers have the lowest priority, unless it is urgent.
 type compressor struct {
 	store     *Store
 	stop      chan struct{}
 	wake      chan struct{}
 	receivers chan struct{} // a semaphore for AppendChunks
 	enabled   atomic.Bool
+	pending   atomic.Int64 // the plain bytes of all shards that will be compressed, as of the last plan
 
 	workers  []worker
 	worked   time.Time // when the last job ended
@@ -93,7 +94,6 @@ func (c *compressor) run() {
 		case <-timer.C:
 		}
 
-		c.store.opts.Chunks.cache.Expire()
 		interval, pause := c.catchUp()
 		if time.Since(c.worked) >= workerIdleMax {
 			c.stopWorkers()
@@ -113,15 +113,25 @@ func (c *compressor) usable() bool {
 	return c.enabled.Load() && !c.store.closing.Load() && !stopped(c.stop) && c.store.Failed() == nil
 }
 
+// urgent reports whether everything is to be compressed at once, and ahead of other work: space is scarce, and that would add much to it.
+// A large disk, or one of tiered topics, may stay scarce for good.
+func (c *compressor) urgent() bool {
+	const spareParts = 4
+	spare, _ := c.store.LastSpace()
+	return c.store.space.scarce() && c.pending.Load() >= spare/spareParts
+}
+
 // catchUp runs rounds until one finds nothing to do. It returns the time until the next look, and how much of it no wake may shorten.
 func (c *compressor) catchUp() (interval, pause time.Duration) {
 	interval = lookIntervalMax
 	for c.usable() {
+		c.store.opts.Chunks.cache.Expire()
 		began := time.Now()
+		wasUrgent := c.urgent()
 		due, age := c.plan()
 		pause = min(max(planningRestFactor*time.Since(began), lookIntervalMin), lookIntervalMax)
 		interval = min(max(age/looksPerAge, pause), lookIntervalMax)
-		if !c.round(due) {
+		if !c.round(due) && (wasUrgent || !c.urgent()) {
 			break
 		}
 	}
@@ -149,7 +159,7 @@ func (c *compressor) plan() (due []dueShard, age time.Duration) {
 	store := c.store
 	now := store.nowMillis()
 	age = time.Hour
-	var waiting, lag int64
+	var pending, waiting, lag int64
 	var described compressplan.Log
 	for _, sh := range store.all() {
 		after := sh.config.Load().CompressAfter
@@ -161,6 +171,7 @@ func (c *compressor) plan() (due []dueShard, age time.Duration) {
 		segments := sh.list.Load().segments
 		sh.describeForCompression(&described, segments, now)
 		p := described.Plan()
+		pending += p.PendingBytes
 		waiting += p.WaitingBytes
 		lag = max(lag, now-p.DueSince)
 		if (p.Roll || p.Next >= 0) && sh.compression.mayRun() {
@@ -168,6 +179,7 @@ func (c *compressor) plan() (due []dueShard, age time.Duration) {
 		}
 	}
 
+	c.pending.Store(pending)
 	store.metrics.CompressionWaitingBytes.Store(waiting)
 	store.metrics.CompressionLagMillis.Store(lag)
 	c.warnIfBehind(waiting, time.Duration(lag)*time.Millisecond)
@@ -244,9 +256,9 @@ func (c *compressor) record(jobs []dueShard) error {
 	return err
 }
 
-// rest leaves the disk to producers after a step with fsyncs, unless space is scarce.
+// rest leaves the disk to producers after a step with fsyncs.
 func (c *compressor) rest(d time.Duration) {
-	if !c.store.space.scarce() {
+	if !c.urgent() {
 		rest(c.stop, d)
 	}
 }
@@ -277,8 +289,17 @@ func (c *compressor) compress(w *worker, d *dueShard) error {
 	store := c.store
 	sh := d.shard
 	plain := d.input()
+	free, err := store.fs.Free(store.opts.Dir)
+	if err != nil {
+		return err
+	}
+	if needed := plain.sample.compressedBytes(plain); needed > free-c.freeBytesMin() {
+		return fmt.Errorf("the compressed copy of %s needs about %d bytes: %w", plain.path, needed, errSpaceLow)
+	}
+
+	// What an abandoned job has added to a file stays there, so a job that might run out of room writes a new one.
 	old := d.segments[d.Next : d.Next+1]
-	if d.Extends {
+	if d.Extends && plain.logBytes() <= free-store.opts.ReserveBytes {
 		old = d.segments[d.Next-1 : d.Next+1]
 	}
 
@@ -293,12 +314,12 @@ func (c *compressor) compress(w *worker, d *dueShard) error {
 		return errCompactionStopped
 	}
 
-	if urgent := sh.shortOfSpace(); urgent != w.urgent {
+	if urgent := c.urgent(); urgent != w.urgent {
 		w.stop()
 		w.urgent = urgent
 	}
 	var pause time.Duration
-	_, err := w.run(job, func(r *compact.Report) (err error) {
+	_, err = w.run(job, func(r *compact.Report) (err error) {
 		switch {
 		case r.Result != nil || r.Failure != nil:
 			return nil
@@ -315,6 +336,8 @@ func (c *compressor) compress(w *worker, d *dueShard) error {
 	case err == nil:
 		store.sizeLimiter.noteGrown(sh)
 		c.rest(pause)
+	case errors.Is(err, errSpaceLow): // The next attempt waits for more room, since each one keeps producers out.
+		plain.sample.share.Store(min(2*plain.sample.share.Load(), 1000))
 	case !valid():
 		return errCompactionStopped // for example, retention has deleted the input
 	case errors.Is(err, ErrCorrupt) || errors.Is(err, ondisk.ErrUnreadable):
@@ -336,28 +359,32 @@ func (c *compressor) swap(job *compact.Job, old []*segment, truncations int64, d
 		return err
 	}
 
-	sh.compression.shrank.Store(written < plain.logBytes()/10*9)
+	sh.compression.lastShare.Store(shareOf(max(written, 0), plain.logBytes()))
 	c.store.metrics.CompressionReadBytes.Add(plain.logBytes())
 	c.store.metrics.CompressionWrittenBytes.Add(max(written, 0))
 	c.store.log.Debug("segment compressed", "segment", plain.path, "into", done.Path, "log_bytes", plain.logBytes(), "disk_bytes", written)
 	return nil
 }
 
+// freeBytesMin is what a job must leave of the disk. It may borrow most of the reserve, since it frees more than it takes.
+func (c *compressor) freeBytesMin() int64 { return c.store.opts.ReserveBytes / 4 }
+
 // pause lets a job wait for the disk time that clients leave. It ends one that is no longer wanted, that has become urgent, or that has
-// used up the room. A job may borrow most of the reserve, since it frees more than it takes.
+// used up the room.
 func (c *compressor) pause(w *worker, sh *Shard, bytes int64) error {
 	store := c.store
-	becameUrgent := !w.urgent && sh.shortOfSpace()
+	becameUrgent := !w.urgent && c.urgent()
 	if !c.usable() || becameUrgent || sh.compression.paused.Load() > 0 || sh.config.Load().CompressAfter < 0 {
 		return errCompactionStopped
 	}
-	if !store.space.scarce() {
+	if !w.urgent {
 		store.GiveWay(bytes)
-		return nil
 	}
 
-	if free, err := store.fs.Free(store.opts.Dir); err == nil && free < store.opts.ReserveBytes/4 {
-		return fmt.Errorf("there is no room for the compressed copy: %w", errSpaceLow)
+	if store.space.scarce() {
+		if free, err := store.fs.Free(store.opts.Dir); err == nil && free < c.freeBytesMin() {
+			return fmt.Errorf("there is no room for the compressed copy: %w", errSpaceLow)
+		}
 	}
 	return nil
 }

@@ -14,7 +14,7 @@ func (sh *Shard) CountedSegments(limit int64) []SegmentInfo {
 		return segments
 	}
 
-	for s := range sh.compressBeforeDeleting() {
+	for s := range sh.compressBeforeDeleting(limit) {
 		i, found := slices.BinarySearchFunc(segments, s.base, func(info SegmentInfo, base int64) int { return cmp.Compare(info.Base, base) })
 		if found {
 			segments[i].DiskBytes = 0

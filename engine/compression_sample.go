@@ -14,12 +14,25 @@ const sampleBytes = 64 << 10
 
 // sampleVerdict remembers whether samples of a plain segment have shrunk.
 type sampleVerdict struct {
-	shrinks atomic.Bool
+	share   atomic.Int64 // the thousandths of their size to which they did, or 0
 	refused atomic.Int64 // the segment's size when they did not, or 0
 }
 
 // rejects reports whether the segment is not worth compressing. One that has doubled since gets another chance.
 func (v *sampleVerdict) rejects(s *segment) bool { return s.logBytes() < 2*v.refused.Load() }
+
+// shareOf returns the thousandths of its size to which something has shrunk, or 0 if it has not shrunk by a tenth.
+func shareOf(compressed, plain int64) int64 {
+	if share := 1000*compressed/plain + 1; share <= 901 {
+		return share
+	}
+	return 0
+}
+
+// compressedBytes estimates the size of a segment whose samples have shrunk.
+func (v *sampleVerdict) compressedBytes(s *segment) int64 {
+	return s.logBytes() * v.share.Load() / 1000
+}
 
 // sampler finds out whether segments shrink, so that random or compressed records cost neither files nor CPU.
 type sampler struct {
@@ -30,7 +43,8 @@ type sampler struct {
 // shrinks reports whether a plain segment shrinks at its start or in its middle. Damage makes no sample, and is recorded. It blocks.
 func (p *sampler) shrinks(s *segment) bool {
 	verdict := &s.sample
-	if verdict.shrinks.Load() || s.shard.compression.shrank.Load() {
+	verdict.share.CompareAndSwap(0, s.shard.compression.lastShare.Load())
+	if verdict.share.Load() > 0 {
 		return true
 	}
 	if verdict.rejects(s) {
@@ -52,8 +66,8 @@ func (p *sampler) shrinks(s *segment) bool {
 				return err
 			}
 			if len(appends) > 0 && len(appends) <= ondisk.CompressedAppendMax {
-				if _, method := p.encoder.Encode(nil, appends, s.shard.identity); method != chunkformat.Plain {
-					verdict.shrinks.Store(true)
+				if stored, method := p.encoder.Encode(nil, appends, s.shard.identity); method != chunkformat.Plain {
+					verdict.share.Store(shareOf(int64(len(stored)), int64(len(appends))))
 					break
 				}
 			}
@@ -61,10 +75,10 @@ func (p *sampler) shrinks(s *segment) bool {
 		return nil
 	})
 
-	if err == nil && !verdict.shrinks.Load() {
+	if err == nil && verdict.share.Load() == 0 {
 		verdict.refused.Store(size)
 	}
-	return verdict.shrinks.Load()
+	return verdict.share.Load() > 0
 }
 
 // takeSample returns some intact appends from about offset on.

@@ -14,7 +14,7 @@ import (
 type compressionState struct {
 	hurryBelow atomic.Int64 // see CompressSoon
 	paused     atomic.Int32 // compactions and moves in progress
-	shrank     atomic.Bool  // the last segment did, so the next needs no sample
+	lastShare  atomic.Int64 // see sampleVerdict.share; if the last segment has shrunk, the next needs no sample
 	retryAt    atomic.Pointer[time.Time]
 }
 
@@ -41,12 +41,6 @@ func (sh *Shard) compresses() bool {
 	return sh.store.compressor.enabled.Load() && sh.config.Load().CompressAfter >= 0
 }
 
-// shortOfSpace reports whether all of the log is to be compressed at once, and ahead of other work. Eviction keeps a directory of tiered
-// topics at the bound of scarcity for good, so those do not count.
-func (sh *Shard) shortOfSpace() bool {
-	return sh.store.space.scarce() && !sh.config.Load().RemoteStorage
-}
-
 // describeForCompression fills l for a snapshot of the shard's segments, and reuses its memory. It does not block.
 func (sh *Shard) describeForCompression(l *compressplan.Log, segments []*segment, now int64) {
 	*l = compressplan.Log{
@@ -59,7 +53,7 @@ func (sh *Shard) describeForCompression(l *compressplan.Log, segments []*segment
 		HurryBelow: sh.compression.hurryBelow.Load(),
 		Now:        now,
 	}
-	if sh.shortOfSpace() {
+	if sh.store.compressor.urgent() {
 		l.HurryBelow = math.MaxInt64
 	}
 
@@ -124,10 +118,14 @@ func (sh *Shard) firstYoung(segments []*segment, cleaned, now int64) int {
 	return described.FirstYoung() //rule: an early roll brings no early compaction; off: max(len(segments)-1, 0)
 }
 
-// compressBeforeDeleting is for a log of which retention.bytes would delete a segment. It has the plain segments that will shrink
+// burstFactor limits the plain bytes that do not count against a limit, relative to that. A larger burst leaves little room for history
+// even when it is compressed.
+const burstFactor = 8
+
+// compressBeforeDeleting is for a log of which a limit of bytes would delete a segment. It has the plain segments that will shrink
 // compressed at once, and returns them. They do not count until then, so that a burst does not push out history for which there is room.
-// It returns none if the disk cannot afford to wait. It blocks.
-func (sh *Shard) compressBeforeDeleting() (shrinking map[*segment]bool) {
+// It returns no more than the disk can afford to wait for. It blocks.
+func (sh *Shard) compressBeforeDeleting(limit int64) (shrinking map[*segment]bool) {
 	store := sh.store
 	segments := sh.list.Load().segments
 	if !sh.compresses() || len(segments) == 0 {
@@ -141,17 +139,16 @@ func (sh *Shard) compressBeforeDeleting() (shrinking map[*segment]bool) {
 		below = min(below, segments[waiting].base)
 	}
 	sh.CompressSoon(below)
-	spare, _ := store.LastSpace()
-	if store.space.scarce() || store.metrics.CompressionWaitingBytes.Load() > spare || !sh.compression.mayRun() {
-		return nil
-	}
 
 	var described compressplan.Log
 	sh.describeForCompression(&described, segments, store.nowMillis())
+	spare, _ := store.LastSpace()
+	left := min(min(limit, math.MaxInt64/burstFactor)*burstFactor, spare)
 	shrinking = make(map[*segment]bool)
-	for i, s := range segments[:waiting] {
-		if described.Pending(i) && store.compressor.sampler.shrinks(s) {
+	for i, s := range slices.Backward(segments[:waiting]) {
+		if s.logBytes() <= left && described.Pending(i) && store.compressor.sampler.shrinks(s) {
 			shrinking[s] = true
+			left -= s.logBytes()
 		}
 	}
 	return shrinking

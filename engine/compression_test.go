@@ -485,3 +485,47 @@ func TestFullDiskIsFreedByCompression(t *testing.T) {
 	eventually(t, "the log is compressed", func() bool { return r.shape() == "c0-39" })
 	r.wantStored(want)
 }
+
+func TestJobThatCannotFitIsNotBegun(t *testing.T) {
+	r, want := twoSteps(t, true /* extends */)
+	roll(r.Shard)
+	r.must(r.s.checkpointer.checkpointAll(r.s.all()))
+	r.disk.SetCapacity(r.disk.Used() + 100)
+
+	writes := r.disk.Count(disktest.KindWrite)
+	r.compress()
+	if got := r.disk.Count(disktest.KindWrite) - writes; got != 0 || r.s.metrics.CompressionErrors.Load() != 1 {
+		t.Fatalf("%d writes and %d errors", got, r.s.metrics.CompressionErrors.Load())
+	}
+	r.wantStored(want)
+}
+
+func TestLimitOfBytesHoldsWhileCompressionIsStarved(t *testing.T) {
+	const limit = 5000
+	r, _ := newPair(t, ShardConfig{RetentionBytes: limit, SegmentBytes: 2000})
+	defer r.pauseCompression()()
+	r.s.EnableCompression()
+	r.fill(400)
+	r.must(r.retain(r.s.nowMillis(), true /* byAge */))
+	if got := r.Reader().DiskBytes(); got < burstFactor*limit || got > (burstFactor+2)*limit {
+		t.Fatalf("the log has %d bytes: %s", got, r.shape())
+	}
+}
+
+func TestChunksDoNotExtendASegmentThatAWithdrawnOneWouldCut(t *testing.T) {
+	leader, r := compressedPair(t, ShardConfig{})
+	r.pull(leader, 1)
+	end := r.State().LogEnd
+
+	var s Stored
+	defer s.Release()
+	r.must(leader.Reader().ReadStored(&s, end, 40, 1))
+	remove := r.disk.Inject(disktest.Fault{Kind: disktest.KindWrite, Path: ondisk.SegmentSuffix, Err: syscall.ENOSPC})
+	if appendStored(r.Shard, s.Bytes()) == nil {
+		t.Fatal("the write has not failed")
+	}
+	remove()
+
+	r.catchUp(leader)
+	r.wantShape(fmt.Sprintf("c0-%d c%d-39", end-1, end))
+}

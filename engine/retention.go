@@ -36,10 +36,11 @@ func (sh *Shard) retain(now int64, byAge bool) error {
 
 	var shrinking map[*segment]bool
 	if bySize && !keepsNothing && list.diskBytes()-list.segments[0].diskBytes() >= config.RetentionBytes {
-		shrinking = sh.compressBeforeDeleting()
+		shrinking = sh.compressBeforeDeleting(config.RetentionBytes)
 	}
 	counted := func(s *segment) int64 {
-		if shrinking[s] { //rule: what waits for compression pushes nothing out; off: false
+		sealedSince := s.number > active.number && config.LimitsBytes() // Nothing is known of it, and its roll leads here again.
+		if shrinking[s] || sealedSince { //rule: what waits for compression pushes nothing out; off: false
 			return 0
 		}
 		return s.diskBytes()

@@ -102,7 +102,6 @@ func newSegment(sh *Shard, h *ondisk.SegmentHeader, path string) *segment {
 	if h.Compressed {
 		s.compressed = true
 		s.decoded = decodedKey(s)
-		s.mustRoll = true //rule: a compressed segment takes no appends
 	}
 
 	s.published.Store(ondisk.SegmentHeaderSize)

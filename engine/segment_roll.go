@@ -22,6 +22,9 @@ func (sh *Shard) rollDue(bytes, now int64) bool {
 	if s == nil || s.mustRoll {
 		return true
 	}
+	if s.compressed { //rule: a compressed segment takes no appends; off: false
+		return true
+	}
 	if s.tail == ondisk.SegmentHeaderSize {
 		return false
 	}

@@ -114,6 +114,7 @@ func (sh *Shard) clearLog(start int64, inherited producers.Inherited) []byte {
 	sh.compaction.horizon.Store(0)
 	sh.compaction.held.Store(0)
 	sh.compaction.wanted.Store(0)
+	sh.compression.hurryBelow.Store(0)
 	return sh.producers.Inherit(inherited)
 }
 

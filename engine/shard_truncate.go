@@ -197,6 +197,7 @@ func (sh *Shard) commitCut(b *indexstore.Batch, cut int64, gone []*segment) erro
 
 	sh.compaction.truncations.Add(1)
 	sh.compaction.wanted.Store(min(sh.compaction.wanted.Load(), cut))
+	sh.compression.hurryBelow.Store(min(sh.compression.hurryBelow.Load(), cut))
 	if sh.compaction.upTo.Load() > cut {
 		sh.compaction.upTo.Store(cut)
 		b.SetCleaned(sh.id, ondisk.CleanedValue{UpTo: cut, Horizon: sh.compaction.horizon.Load()})

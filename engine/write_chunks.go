@@ -190,7 +190,7 @@ func (sh *Shard) writeChunks(c *shippedChunks) (done ondisk.WrittenSegment, err 
 
 	s := sh.active
 	config := sh.config.Load()
-	extends := s != nil && s.compressed && s.next.Load() == sh.next &&
+	extends := s != nil && s.compressed && !s.mustRoll && s.next.Load() == sh.next &&
 		s.logBytes()+c.logBytes <= config.SegmentBytes && s.diskBytes() < config.RollBytes()
 	if extends && w.Extend(store.fs, s.path, sh.id, s.meta()) != nil {
 		w.Abandon()

@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"errors"
+	"time"
 
 	"millrace/engine"
 	"millrace/engine/model"
@@ -38,7 +39,7 @@ func (f *fetchRequest) plan(block bool) (total int, needsDisk bool) {
 		}
 
 		// Small fetches from many compressed partitions would each decode a chunk, and push out one that the next fetch needs.
-		if (total > 0 || !block) && s.found.Shard.Reader().Crowds(s.offset) {
+		if (total > 0 || !block) && s.found.Shard.Reader().Crowds(s.offset) && !f.mayPushOut(block) {
 			postponed = true
 			continue
 		}
@@ -85,6 +86,23 @@ func (f *fetchRequest) plan(block bool) (total int, needsDisk bool) {
 		f.capped = true
 	}
 	return min(total, max(f.maxBytes, 1)), false
+}
+
+// pushOutInterval is how often a connection may decode a chunk although the cache is crowded. Otherwise a partition that lags could wait
+// for good behind one that always has new records.
+const pushOutInterval = 100 * time.Millisecond
+
+// mayPushOut reports whether it is time for that. The blocking plan, which does decode the chunk, begins the next interval.
+func (f *fetchRequest) mayPushOut(block bool) bool {
+	c := f.e.conn
+	now := time.Since(c.opened)
+	if now < time.Duration(c.pushOutAt.Load()) {
+		return false
+	}
+	if block {
+		c.pushOutAt.Store(int64(now + pushOutInterval))
+	}
+	return true
 }
 
 // fewBatchesBytes is the limit up to which one missing batch would leave much of a response empty. There it is better to lease too

@@ -315,7 +315,7 @@ func (f *fetcher) receive(received *frame, window *linkWindow) (backlog int64, e
 		}
 		stored++
 		if engine.AreChunks(records) {
-			r.spawn(func() { p.Stored(p.shard().AppendChunks(records)) })
+			f.storeChunks(p, records, window)
 			continue
 		}
 		refusal := f.round.AppendStored(p.shard(), records, p)
@@ -459,4 +459,17 @@ func (f *fetcher) rate() int64 {
 		}
 	}
 	return max(rate/max(leaders, 1), 1)
+}
+
+// storeChunks has a partition's chunks decoded and stored, which takes too long for the goroutine that receives them. A compressed link
+// that has delivered a wrong bit is closed, as it is for appends.
+func (f *fetcher) storeChunks(p *partition, chunks []byte, window *linkWindow) {
+	conn, compressed := window.conn, window.decompressor.bytes > 0
+	f.r.spawn(func() {
+		err := p.shard().AppendChunks(chunks)
+		if compressed && errors.Is(err, engine.ErrCorrupt) {
+			conn.Close()
+		}
+		p.Stored(err)
+	})
 }
