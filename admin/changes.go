@@ -234,12 +234,14 @@ func deleteTopic(_ *view, body []byte) (kmsg.Request, error) {
 }
 
 // deleteRecords builds a request that deletes the records before an offset, in one partition or, if none is named, in all. The
-// offset -1 means the end of each partition.
+// offset -1 means the end of each partition. Instead of these two, offsets can give each partition its own.
 func deleteRecords(v *view, body []byte) (kmsg.Request, error) {
 	wish, err := wanted[struct {
 		Name      string `json:"name"`
 		Partition *int32 `json:"partition"`
 		Before    *int64 `json:"before"`
+
+		Offsets map[int32]int64 `json:"offsets"`
 	}](body)
 	if err != nil {
 		return nil, err
@@ -248,20 +250,30 @@ func deleteRecords(v *view, body []byte) (kmsg.Request, error) {
 	if err != nil {
 		return nil, err
 	}
-	if wish.Before == nil || *wish.Before < -1 {
+
+	offsets := map[int32]int64{}
+	switch {
+	case len(wish.Offsets) > 0 && (wish.Before != nil || wish.Partition != nil):
+		return nil, refusef(http.StatusBadRequest, "offsets cannot be combined with before or partition")
+	case len(wish.Offsets) > 0:
+		offsets = wish.Offsets
+	case wish.Before == nil || *wish.Before < -1:
 		return nil, refusef(http.StatusBadRequest, "before must be an offset, or -1 for the end")
+	case wish.Partition != nil:
+		offsets[*wish.Partition] = *wish.Before
+	default:
+		for p := range t.Partitions {
+			offsets[int32(p)] = *wish.Before
+		}
 	}
+
 	topic := kmsg.NewDeleteRecordsRequestTopic()
 	topic.Topic = wish.Name
-	add := func(partition int32) {
-		topic.Partitions = append(topic.Partitions, kmsg.DeleteRecordsRequestTopicPartition{Partition: partition, Offset: *wish.Before})
-	}
-	if wish.Partition != nil {
-		add(*wish.Partition)
-	} else {
-		for p := range t.Partitions {
-			add(int32(p))
+	for _, p := range slices.Sorted(maps.Keys(offsets)) {
+		if len(wish.Offsets) > 0 && offsets[p] < 0 {
+			return nil, refusef(http.StatusBadRequest, "the offset of partition %d must not be negative", p)
 		}
+		topic.Partitions = append(topic.Partitions, kmsg.DeleteRecordsRequestTopicPartition{Partition: p, Offset: offsets[p]})
 	}
 	if err := v.checkDeletion(t, topic.Partitions); err != nil {
 		return nil, err
@@ -278,15 +290,17 @@ func (v *view) checkDeletion(t *cluster.Topic, partitions []kmsg.DeleteRecordsRe
 	refuse := func(cause *kerr.Error, format string, values ...any) error {
 		return refusef(http.StatusBadRequest, "%s: %s; nothing was deleted", cause.Message, fmt.Sprintf(format, values...))
 	}
-	first := partitions[0]
+	for _, p := range partitions {
+		if t.Partition(p.Partition) == nil {
+			return refuse(kerr.UnknownTopicOrPartition, "the topic has partitions 0 to %d, not %d", len(t.Partitions)-1, p.Partition)
+		}
+	}
 	switch settings := v.Settings().Topic(t.Configs); {
-	case t.Partition(first.Partition) == nil:
-		return refuse(kerr.UnknownTopicOrPartition, "the topic has partitions 0 to %d, not %d", len(t.Partitions)-1, first.Partition)
 	case t.Mirroring():
 		return refuse(kerr.PolicyViolation, "the topic is read-only while it is mirrored")
 	case settings.CleanupCompact && !settings.CleanupDelete:
 		return refuse(kerr.PolicyViolation, "the topic is compacted, and its cleanup.policy lacks delete")
-	case len(partitions) == 1 || first.Offset == -1:
+	case len(partitions) == 1 || partitions[0].Offset == -1:
 		return nil // The offset cannot be in range for only some of the partitions.
 	}
 

@@ -109,7 +109,7 @@ function configForm(kit, topic, config, close) {
     if (dropsRecords(name, from, to)) {
       const question = `Change ${name} from ${words(from)} to ${words(to)}? This can delete records for good.`;
       const loss = await describeLoss(kit, { name: topic, config: name, ...(pressed === reset ? {} : { value: typed }) });
-      if (!confirm(question + loss)) throw new kit.Refused("Nothing was changed.");
+      if (!confirm(question + loss.words)) throw new kit.Refused("Nothing was changed.");
     }
     return ["topic/configs", { name: topic, ...(pressed === reset ? { delete: [name] } : { set: { [name]: typed } }) }];
   }

@@ -5,6 +5,7 @@ import (
 	"net/http"
 
 	"millrace/access/acl"
+	"millrace/kafka"
 	"millrace/kafka/coordinator"
 )
 
@@ -33,6 +34,9 @@ func (v *view) previewDeletion(p *parameters) (any, error) {
 	}
 	if p.fault != nil {
 		return nil, p.fault
+	}
+	if lacks := p.denied(acl.Topic, t.Name, kafka.DeletionNeeds(&d)); len(lacks) > 0 {
+		return nil, refusef(http.StatusForbidden, "this preview needs %s on topic %s", lacks[0], t.Name)
 	}
 
 	preview, err := v.Kafka.Groups().Preview(p.ctx, &d, func(group string) bool { return p.sees(acl.Group, group) })

@@ -4,21 +4,28 @@
  * Asks the broker, and returns lines to add to a question.
  * @param {import("./topic.js").Kit} kit
  * @param {Record<string, string | number>} deletion the parameters of /api/topic/deletion
- * @returns {Promise<string>}
+ * @returns {Promise<{words: string, offsets?: Record<number, number>}>} offsets are the new starts, if they are known
  */
 export async function describeLoss(kit, deletion) {
-  /** @type {{records: number, bytes: number, newest?: string, groups: {group: string, unread: number}[], other_groups: number}} */
+  /**
+   * @type {{records: number, later_records?: number, bytes: number, newest?: string, groups: {group: string, unread: number}[],
+   *   other_groups: number, refused?: boolean, partitions: {partition: number, new_start_offset: number}[]}}
+   */
   let loss;
   try {
     loss = await kit.ask("topic/deletion", deletion);
   } catch (e) {
-    return "\n\nIt is not known whether a group would lose records: " + /** @type {Error} */ (e).message;
+    return { words: "\n\nIt is not known whether a group would lose records: " + /** @type {Error} */ (e).message };
   }
-  if (!loss.records) return "";
+  if (loss.refused) return { words: "" };
+  const offsets = Object.fromEntries(loss.partitions.map((p) => [p.partition, p.new_start_offset]));
+  if (!loss.records) return { words: "", offsets };
 
   const shown = loss.groups.slice(0, 10), others = loss.other_groups + loss.groups.length - shown.length;
   const upTo = loss.newest ? ", up to " + kit.time(Date.parse(loss.newest)) : "";
-  return ["\n", `This deletes ${kit.whole(loss.records)} records, about ${kit.bytes(loss.bytes)} of each replica${upTo}.`,
+  const words = ["\n", `This deletes ${kit.whole(loss.records)} records, about ${kit.bytes(loss.bytes)} of each replica${upTo}.`,
+    ...loss.later_records ? [`Of these, ${kit.whole(loss.later_records)} go once retention.bytes of newer records follow them.`] : [],
     ...shown.map((g) => `Group ${kit.visible(g.group)} has not read ${kit.whole(g.unread)} of them.`),
     ...others ? [`Groups with unread ones that are not shown: ${kit.whole(others)}.`] : []].join("\n");
+  return { words, offsets };
 }

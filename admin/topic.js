@@ -199,8 +199,12 @@ function topicChanges(kit, name) {
     const where = partition.value ? "partition " + partition.value : "all partitions";
     const scope = body.partition === undefined ? {} : { partition: body.partition };
     const loss = await describeLoss(kit, { name, before: body.before, ...scope });
-    confirmDeletion(`Delete the records of ${where} before ${before.value ? "offset " + before.value : "the end"}?${loss}`);
-    return ["records/delete", body];
+    confirmDeletion(`Delete the records of ${where} before ${before.value ? "offset " + before.value : "the end"}?${loss.words}`);
+    if (body.before !== -1 || !loss.offsets) return ["records/delete", body];
+
+    // The end moves on while the question is open, and no more must be deleted than was shown.
+    if (!Object.keys(loss.offsets).length) throw new kit.Refused("There were no records to delete.");
+    return ["records/delete", { name, offsets: loss.offsets }];
   });
 
   const [again, checkName] = kit.named("topic", name);

@@ -46,13 +46,21 @@ func PreviewOf(resp *kmsg.ListOffsetsResponse) (coordinator.Preview, error) {
 	return a.Preview, err
 }
 
-// previewDeletion answers a PreviewRequest, whose sender must be allowed to describe the topic. It blocks.
+// DeletionNeeds returns the right on the topic that a deletion takes, and so its preview too.
+func DeletionNeeds(d *coordinator.Deletion) acl.Operation {
+	if len(d.Before) > 0 {
+		return acl.Delete
+	}
+	return acl.AlterConfigs
+}
+
+// previewDeletion answers a PreviewRequest, whose sender must be allowed to make the deletion. It blocks.
 func (s *Server) previewDeletion(r *call.Request, field []byte, resp *kmsg.ListOffsetsResponse) {
 	var d coordinator.Deletion
 	var a previewAnswer
 	rights := r.Session.Rights()
 	err := json.Unmarshal(field, &d)
-	if err == nil && !rights.Allows(acl.Describe, acl.Topic, d.Topic) {
+	if err == nil && !rights.Allows(DeletionNeeds(&d), acl.Topic, d.Topic) {
 		err = kerr.TopicAuthorizationFailed
 	}
 	if err == nil {

@@ -44,6 +44,11 @@ func TestExportIsProducedIntoOtherPartitionsOnlyOnRequest(t *testing.T) {
 	wantEqual("more", "live", "0,1")
 	wantEqual("kept", "old", "0,1")
 	wantEqual("same", "old", "0,1")
+
+	export = `{"partition":1,"topic_partitions":3,"value":"keyless"}` + "\n"
+	replay(0, "fewer", "1 record")
+	export = `{"partition":2,"topic_partitions":3,"value":"keyless"}` + "\n"
+	replay(1, "fewer", "--partition-by key lets the keys choose")
 }
 
 func TestProduceWarnsOfRecordsOlderThanTheRetention(t *testing.T) {

@@ -123,8 +123,10 @@ func (f *alterFlags) changes(a *base.App, cmd *cobra.Command) (changes []kadm.Al
 	return changes, err
 }
 
-func concernsRetention(c kadm.AlterConfig) bool {
-	return c.Name == "retention.ms" || c.Name == "retention.bytes" || c.Name == "cleanup.policy"
+func concernsRetention(c kadm.AlterConfig) bool { return isRetention(c.Name) }
+
+func isRetention(config string) bool {
+	return config == "retention.ms" || config == "retention.bytes" || config == "cleanup.policy"
 }
 
 // deletionBy has the broker validate changes of configs, and returns them as a deletion.

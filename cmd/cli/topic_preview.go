@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -70,6 +72,9 @@ func writePreview(w io.Writer, p *coordinator.Preview) {
 		fmt.Fprintf(w, ", up to %s", p.Newest.Format(time.RFC3339))
 	}
 	fmt.Fprintln(w, ".")
+	if p.Later > 0 {
+		fmt.Fprintf(w, "Of these, %d go once their partition has got retention.bytes of newer records.\n", p.Later)
+	}
 
 	for _, g := range p.Groups {
 		escape.Fprintf(w, "Group %s has not read %d of them.\n", g.Group, g.Unread)
@@ -81,7 +86,7 @@ func writePreview(w io.Writer, p *coordinator.Preview) {
 	}
 }
 
-// asks reports whether a person is there to answer a question. A script is never asked.
+// asks reports whether all three standard streams are a terminal, at which a person can answer.
 func asks(a *base.App) bool { return a.InTerminal && a.OutTerminal && a.Terminal }
 
 // confirmDeletion asks before a deletion by which a group would, or might, lose records. It returns errDeclined unless the answer is
@@ -91,7 +96,7 @@ func confirmDeletion(ctx context.Context, a *base.App, client *remote.Flags, pla
 	var unknown error
 	if err := client.Admin(ctx, func(ctx context.Context, adm *remote.Session) error {
 		d, err := plan(ctx, adm)
-		if err == nil {
+		if err == nil && !keepsAsMuch(d, currentConfigs(ctx, adm, d)) {
 			p, unknown = previewDeletion(ctx, adm, d)
 		}
 		return err
@@ -100,7 +105,10 @@ func confirmDeletion(ctx context.Context, a *base.App, client *remote.Flags, pla
 	}
 
 	switch {
-	case errors.Is(unknown, kafka.ErrNoPreview), unknown == nil && len(p.Groups)+p.GroupsLeft == 0:
+	case unknown == nil && len(p.Groups)+p.GroupsLeft == 0:
+		return nil
+	case errors.Is(unknown, kafka.ErrNoPreview):
+		escape.Fprintf(a.Err, "warning: it is not known whether a group loses records: %s\n", kafka.ErrNoPreview)
 		return nil
 	case unknown != nil:
 		escape.Fprintf(a.Err, "It is not known whether a group would lose records: %s\n", unknown)
@@ -114,4 +122,35 @@ func confirmDeletion(ctx context.Context, a *base.App, client *remote.Flags, pla
 		return errDeclined
 	}
 	return nil
+}
+
+// currentConfigs returns the configs of a topic for which a deletion sets some, as far as the broker tells them.
+func currentConfigs(ctx context.Context, adm *remote.Session, d *coordinator.Deletion) map[string]string {
+	if len(d.Set) == 0 {
+		return nil
+	}
+	values := map[string]string{}
+	resources, _ := adm.DescribeTopicConfigs(ctx, d.Topic) // A config that is not known counts as lowered.
+	for _, r := range resources {
+		for _, c := range r.Configs {
+			values[c.Key] = c.MaybeValue()
+		}
+	}
+	return values
+}
+
+// keepsAsMuch reports whether a deletion is a change of configs that certainly lowers no retention.
+func keepsAsMuch(d *coordinator.Deletion, current map[string]string) bool {
+	if len(d.Before) > 0 || slices.ContainsFunc(d.Reset, isRetention) {
+		return false
+	}
+	for name, value := range d.Set {
+		from, fromErr := strconv.ParseInt(current[name], 10, 64)
+		to, toErr := strconv.ParseInt(value, 10, 64)
+		raised := toErr == nil && (to < 0 || (fromErr == nil && 0 <= from && from <= to))
+		if isRetention(name) && !raised && value != current[name] {
+			return false
+		}
+	}
+	return true
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"millrace/cmd/cli/base"
+	"millrace/kafka/coordinator"
 	bt "millrace/test/brokertest"
 )
 
@@ -76,9 +77,35 @@ func TestDeletionsAskOnATerminalIfAGroupWouldLoseRecords(t *testing.T) {
 	f("y\n", true, 0, "v3", before("3")...)
 	f("", false, 0, "v4", before("4", "--yes")...)
 
-	// A script is not asked.
+	// Without a terminal nobody is asked.
 	o.want(0, "START", before("5")...)
 	o.want(0, "v5", "consume", "orders", "--count", "1")
+}
+
+func TestDryRunCountsASegmentThatOutgrowsTheNewLimit(t *testing.T) {
+	b := bt.Start(t, nil)
+	o := hourlyOrders(t, b.Addr)
+	o.want(0, "altered", "topic", "alter", "orders", "-c", "millrace.compress.after.ms=-1")
+	lines := strings.Repeat(strings.Repeat("x", 100_000)+"\n", 30)
+	if code, _, errOut := run(t, lines, "produce", "orders", "--partition", "0", "--broker", b.Addr); code != 0 {
+		t.Fatal(errOut)
+	}
+	o.await("Of these, 40 go once", "topic", "alter", "orders", "-c", "retention.bytes=1MB", "--dry-run")
+	o.want(0, "Group billing has not read 38", "topic", "alter", "orders", "-c", "retention.bytes=1MB", "--dry-run")
+	o.want(0, "deletes no record", "topic", "alter", "orders", "-c", "retention.bytes=10MB", "--dry-run")
+}
+
+func TestRaisedRetentionNeedsNoPreview(t *testing.T) {
+	current := map[string]string{"retention.ms": "1000", "retention.bytes": "-1", "cleanup.policy": "compact"}
+	for change, want := range map[string]bool{
+		"retention.ms=2000": true, "retention.ms=-1": true, "cleanup.policy=compact": true, "segment.ms=1": true,
+		"retention.ms=999": false, "retention.bytes=5": false, "cleanup.policy=delete": false,
+	} {
+		name, value, _ := strings.Cut(change, "=")
+		bt.Want(t, change, keepsAsMuch(&coordinator.Deletion{Set: map[string]string{name: value}}, current), want)
+	}
+	bt.Want(t, "an unknown limit", keepsAsMuch(&coordinator.Deletion{Set: map[string]string{"retention.ms": "5"}}, nil), false)
+	bt.Want(t, "a reset", keepsAsMuch(&coordinator.Deletion{Reset: []string{"retention.ms"}}, current), false)
 }
 
 func TestConsumeStopsWhereItIsTold(t *testing.T) {

@@ -23,6 +23,8 @@ type Service struct {
 	logLevels *atomic.Pointer[config.LogLevels]
 	log       *slog.Logger
 	running   atomic.Int32 // The number of handlers running inside Bounded.
+
+	diskSurvey, topicSurvey sharedSurvey
 }
 
 // New returns the handlers for a node. Clients read and replace logLevels as configs of the broker's loggers.

@@ -4,10 +4,12 @@ import (
 	"context"
 	"encoding/json"
 	"maps"
+	"sync"
 	"time"
 
 	"millrace/access/acl"
 	"millrace/kafka/call"
+	"millrace/meta/cluster"
 	"millrace/node/capacity"
 	"millrace/perf/forecast"
 )
@@ -22,10 +24,41 @@ const (
 // spaceTimeout is how long a frozen node that is not yet fenced can delay the response.
 const spaceTimeout = 900 * time.Millisecond
 
+// surveyReuse is how long a survey answers further requests. Any client may send those, and a survey asks every node.
+const surveyReuse = time.Second
+
+// sharedSurvey is the last survey of the nodes.
+type sharedSurvey struct {
+	mu     sync.Mutex
+	result *forecast.Cluster
+	image  *cluster.Image
+	ended  time.Time
+}
+
+// get returns a recent result, which the caller must not change. A new image, which may have new topics, outdates it. It blocks.
+func (s *sharedSurvey) get(image *cluster.Image, survey func() *forecast.Cluster) *forecast.Cluster {
+	asked := time.Now()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if fresh := s.ended.After(asked) || (s.image == image && asked.Sub(s.ended) < surveyReuse); !fresh {
+		s.result = survey()
+		s.image = image
+		s.ended = time.Now()
+	}
+	return s.result
+}
+
 func (s *Service) spaceReport(r *call.Request, tag uint32) []byte {
-	ctx, cancel := context.WithTimeout(context.Background(), spaceTimeout)
-	defer cancel()
-	c := s.node.Capacity.Survey(ctx, capacity.Detail{Topics: tag == TagTopicSpace})
+	shared := &s.diskSurvey
+	if tag == TagTopicSpace {
+		shared = &s.topicSurvey
+	}
+	c := *shared.get(s.node.Image(), func() *forecast.Cluster {
+		ctx, cancel := context.WithTimeout(context.Background(), spaceTimeout)
+		defer cancel()
+		return s.node.Capacity.Survey(ctx, capacity.Detail{Topics: tag == TagTopicSpace})
+	})
+	c.Topics = maps.Clone(c.Topics)
 
 	rights := r.Session.Rights()
 	sees := func(topic string) bool { return rights.Allows(acl.Describe, acl.Topic, topic) }
@@ -35,6 +68,6 @@ func (s *Service) spaceReport(r *call.Request, tag uint32) []byte {
 		c.Disks, c.Losses = nil, nil
 	}
 
-	text, _ := json.Marshal(map[int32]*forecast.Cluster{s.node.ID: c}) // Its numbers are finite, so it marshals.
+	text, _ := json.Marshal(map[int32]*forecast.Cluster{s.node.ID: &c}) // Its numbers are finite, so it marshals.
 	return text
 }

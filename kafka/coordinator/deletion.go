@@ -37,7 +37,7 @@ type Deletion struct {
 	Reset  []string          `json:"reset,omitempty"`
 }
 
-// Preview is what a Deletion would remove now.
+// Preview is what a Deletion would remove now, or as soon as a lowered retention.bytes has been written.
 type Preview struct {
 	Topic string `json:"topic"`
 	Removed
@@ -53,6 +53,8 @@ type Removed struct {
 	Records int64      `json:"records"`
 	Bytes   int64      `json:"bytes"`            // Of one replica. An estimate within a segment.
 	Newest  *time.Time `json:"newest,omitempty"` // Their largest timestamp, if it was found in time.
+	// Later is how many of the records stay until retention.bytes of newer ones follow their segment.
+	Later int64 `json:"later_records,omitempty"`
 }
 
 // Cut is the offsets [From, To) of a partition.
@@ -77,6 +79,7 @@ type cutsRequest struct {
 	// These apply without Before, as in a progress.Log.
 	RetentionSeconds float64
 	RetentionBytes   int64
+	RollBytes        int64 // The new size of segments, if RetentionBytes deletes whole ones.
 }
 
 // Preview returns what a deletion would remove. It names only the groups that sees accepts. It blocks, and fails if the deletion
@@ -100,8 +103,11 @@ func (s *Service) Preview(ctx context.Context, d *Deletion, sees func(group stri
 		return out, nil
 	}
 
-	cuts, err := s.askForCuts(ctx, t, cutsRequest{Topic: t.ID, Before: d.Before,
-		RetentionSeconds: settings.RetentionAge.Seconds(), RetentionBytes: settings.RetentionBytes})
+	q := cutsRequest{Topic: t.ID, Before: d.Before, RetentionSeconds: settings.RetentionAge.Seconds(), RetentionBytes: settings.RetentionBytes}
+	if settings.LimitsBytes() {
+		q.RollBytes = settings.RollBytes()
+	}
+	cuts, err := s.askForCuts(ctx, t, q)
 	if err != nil {
 		return out, err
 	}
@@ -177,17 +183,22 @@ func (s *Service) findCuts(ctx context.Context, q cutsRequest) (cuts []Cut, _ er
 		s.describeLog(&described, shard)
 		described.RetentionSeconds, described.RetentionBytes = q.RetentionSeconds, q.RetentionBytes
 
+		var later int64
 		to, given := q.Before[number]
 		switch {
 		case !given:
-			to = min(described.Retained(), state.HighWatermark)
+			atOnce := min(max(described.Retained(), state.LogStart), state.HighWatermark)
+			if q.RollBytes > 0 {
+				later = max(min(described.Outsized(q.RollBytes), state.HighWatermark)-atOnce, 0)
+			}
+			to = atOnce + later
 		case to == -1:
 			to = state.HighWatermark
 		case to < 0 || to > state.HighWatermark:
 			return nil, fmt.Errorf("partition %d ends at offset %d, so it has no offset %d", number, state.HighWatermark, to)
 		}
 		if from := state.LogStart; from < to {
-			cuts = append(cuts, Cut{number, from, to, Removed{to - from, described.Bytes(from, to), newestBelow(ctx, log, to)}})
+			cuts = append(cuts, Cut{number, from, to, Removed{to - from, described.Bytes(from, to), newestBelow(ctx, log, to), later}})
 		}
 	}
 	return cuts, nil
@@ -225,6 +236,7 @@ func (p *Preview) addCuts(cuts []Cut) {
 	for _, c := range cuts {
 		p.Records += c.Records
 		p.Bytes += c.Bytes
+		p.Later += c.Later
 		if c.Newest != nil && (p.Newest == nil || c.Newest.After(*p.Newest)) {
 			p.Newest = c.Newest
 		}

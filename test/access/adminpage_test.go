@@ -90,6 +90,7 @@ var adminRoutes = map[string]struct{ needs, rest string }{
 	"GET /records.js": {"nothing", ""}, "GET /reset.js": {"nothing", ""}, "GET /export.js": {"nothing", ""},
 	"GET /diagnosis.js": {"nothing", ""}, "GET /topic.js": {"nothing", ""},
 	"GET /configs.js": {"nothing", ""}, "GET /quotas.js": {"nothing", ""}, "GET /age.js": {"nothing", ""},
+	"GET /deletion.js": {"nothing", ""},
 
 	"GET /tier.js": {"nothing", ""}, "GET /mirror.js": {"nothing", ""}, "GET /traffic.js": {"nothing", ""},
 	"GET /transactions.js": {"nothing", ""}, "GET /mqtt.js": {"nothing", ""},
@@ -136,7 +137,7 @@ var adminRoutes = map[string]struct{ needs, rest string }{
 	"GET /api/topic/records":     {"read topic t", "?topic=t"},
 	"GET /api/topic/configs":     {"describe_configs topic t", "?name=t"},
 	"GET /api/topic/groups":      {"describe topic t", "?name=t"},
-	"GET /api/topic/deletion":    {"describe topic t", "?name=t&before=-1"},
+	"GET /api/topic/deletion":    {"delete topic t", "?name=t&before=-1"},
 	"GET /api/group/reset":       {"read group g,read topic t", "?id=g&topic=t&to=latest"},
 	"POST /api/group/reset":      {"read group g,read topic t", ` {"id":"g","topic":"t","offsets":{"0":1}}`},
 	"POST /api/records/produce":  {"write topic t", ` {"name":"t","partition":0,"value":"confidential"}`},

@@ -100,6 +100,13 @@ func TestAdminWrites(t *testing.T) {
 	start(0, 0, 0)
 	f(200, "", "records/delete", `{"name":"a","partition":1,"before":2}`)
 	start(0, 2, 0)
+	f(400, "OFFSET_OUT_OF_RANGE", "records/delete", `{"name":"a","offsets":{"0":1,"2":4}}`)
+	f(400, "UNKNOWN_TOPIC_OR_PARTITION", "records/delete", `{"name":"a","offsets":{"0":1,"3":1}}`)
+	f(400, "negative", "records/delete", `{"name":"a","offsets":{"0":-1}}`)
+	f(400, "combined", "records/delete", `{"name":"a","before":1,"offsets":{"0":1}}`)
+	start(0, 2, 0)
+	f(200, "", "records/delete", `{"name":"a","offsets":{"0":1,"2":2}}`)
+	start(1, 2, 2)
 	f(200, "", "records/delete", `{"name":"a","before":-1}`)
 	start(3, 3, 3)
 

@@ -178,5 +178,17 @@ func TestPageSaysWhoWouldLoseRecords(t *testing.T) {
 	browser.activate("Delete records")
 	browser.await("the question", `window.asked.includes("deletes 10 records") && window.asked.includes("`+loss+`")`)
 	browser.sees("Nothing was deleted")
+
+	// A record that arrives while the question is open stays.
+	browser.eval(`window.confirm = () => true, window.realFetch = window.fetch, window.fetch = async (url, options) => {
+		if (String(url).includes("records/delete")) await new Promise((resolve) => { window.proceed = resolve; });
+		return window.realFetch.call(window, url, options);
+	}`)
+	browser.activate("Delete records")
+	browser.await("the deletion", `!!window.proceed`)
+	c := bt.Dial(t, b.Addr)
+	c.MustProduce(topic, 0, bt.BatchOf("late"))
+	browser.eval(`window.proceed()`)
+	bt.Eventually(t, "the records that were shown are deleted", func() bool { return c.LogStart(topic, 0) == 10 })
 	browser.wantNoFaults()
 }

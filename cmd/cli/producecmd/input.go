@@ -201,7 +201,7 @@ func (l *topicLimits) check(ctx context.Context, r *kgo.Record, source int) erro
 
 func (l *topicLimits) fault(r *kgo.Record, source int) error {
 	switch bytes := payloadBytes(r); {
-	case l.partitions >= 0 && source > 0 && source != l.partitions:
+	case l.partitions >= 0 && source > 0 && source != l.partitions && r.Key != nil:
 		return fmt.Errorf("the record is from a topic with %s, but %s has %d, where its key may belong to another partition: "+
 			"give --partition-by key, or --partition-by input to keep the numbers", base.Count(int64(source), "partition"), l.topic, l.partitions)
 	case l.partitions >= 0 && int(r.Partition) >= l.partitions:

@@ -57,7 +57,8 @@ func (r *round) factsOf(p *bookmark, rd *reader) (f facts) {
 	lately := r.now-r.lastAlive <= memory
 	behind := rd.isBehind(p, r.step)
 
-	f.beyondEnd = !r.share && !p.left && p.offset > max(p.log.End, p.log.Limit) && (p.attended || r.now-p.committedAt <= abandonedAfter)
+	beyond := p.log.HasLimit && p.offset > max(p.log.End, p.log.Limit)
+	f.beyondEnd = !r.share && !p.left && beyond && (p.attended || r.now-p.committedAt <= abandonedAfter)
 	f.rejoining = r.keepsRejoining() && !p.left && p.hasUnread() && (behind || r.now-p.movedAt > briskSpan)
 	f.restarting = waits && p.restarts == attemptsMin && lately
 	f.looping = p.repeats(r.now)

@@ -57,6 +57,17 @@ func (l *Log) Retained() (start int64) {
 	return start
 }
 
+// Outsized returns the end of the last segment that is larger than rollBytes and reaches beyond RetentionBytes, or 0. Such a segment
+// is deleted whole once RetentionBytes follow it, which leaves far less than the log holds now.
+func (l *Log) Outsized(rollBytes int64) (end int64) {
+	for _, s := range l.Segments {
+		if s.Bytes > rollBytes && s.After+s.Bytes > l.RetentionBytes {
+			end = s.End
+		}
+	}
+	return end
+}
+
 // Bytes returns the size of the records [from, to), as if those of a segment were equally large.
 func (l *Log) Bytes(from, to int64) (bytes int64) {
 	for _, s := range l.Segments {
