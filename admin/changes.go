@@ -155,11 +155,24 @@ func createTopic(_ *view, body []byte) (kmsg.Request, error) {
 	return req, err
 }
 
-func addPartitions(_ *view, body []byte) (kmsg.Request, error) {
+// checkShown refuses a change that was meant for an earlier topic of this name. Without an id, any topic of the name is meant.
+func (v *view) checkShown(name, id string) error {
+	if id == "" {
+		return nil
+	}
+	_, err := v.topicShown(name, id)
+	return err
+}
+
+func addPartitions(v *view, body []byte) (kmsg.Request, error) {
 	wish, err := wanted[struct {
-		Name  string `json:"name"`
-		Count int32  `json:"count"`
+		Name    string `json:"name"`
+		TopicID string `json:"topic_id"`
+		Count   int32  `json:"count"`
 	}](body)
+	if err == nil {
+		err = v.checkShown(wish.Name, wish.TopicID)
+	}
 	topic := kmsg.NewCreatePartitionsRequestTopic()
 	topic.Topic, topic.Count = wish.Name, wish.Count
 	req := kmsg.NewPtrCreatePartitionsRequest()
@@ -168,12 +181,16 @@ func addPartitions(_ *view, body []byte) (kmsg.Request, error) {
 }
 
 func alterConfigs(kind kmsg.ConfigResourceType) change {
-	return func(_ *view, body []byte) (kmsg.Request, error) {
+	return func(v *view, body []byte) (kmsg.Request, error) {
 		wish, err := wanted[struct {
-			Name   string            `json:"name"`
-			Set    map[string]string `json:"set"`
-			Delete []string          `json:"delete"`
+			Name    string            `json:"name"`
+			TopicID string            `json:"topic_id"`
+			Set     map[string]string `json:"set"`
+			Delete  []string          `json:"delete"`
 		}](body)
+		if err == nil && kind == kmsg.ConfigResourceTypeTopic {
+			err = v.checkShown(wish.Name, wish.TopicID)
+		}
 		resource := kmsg.NewIncrementalAlterConfigsRequestResource()
 		resource.ResourceType, resource.ResourceName = kind, wish.Name
 		add := func(op kmsg.IncrementalAlterConfigOp, name string, value *string) {
@@ -222,10 +239,14 @@ func alterQuotas(_ *view, body []byte) (kmsg.Request, error) {
 	return &kmsg.AlterClientQuotasRequest{Entries: []kmsg.AlterClientQuotasRequestEntry{entry}}, nil
 }
 
-func deleteTopic(_ *view, body []byte) (kmsg.Request, error) {
+func deleteTopic(v *view, body []byte) (kmsg.Request, error) {
 	wish, err := wanted[struct {
-		Name string `json:"name"`
+		Name    string `json:"name"`
+		TopicID string `json:"topic_id"`
 	}](body)
+	if err == nil {
+		err = v.checkShown(wish.Name, wish.TopicID)
+	}
 	topic := kmsg.NewDeleteTopicsRequestTopic()
 	topic.Topic = &wish.Name
 	req := kmsg.NewPtrDeleteTopicsRequest()
@@ -238,6 +259,7 @@ func deleteTopic(_ *view, body []byte) (kmsg.Request, error) {
 func deleteRecords(v *view, body []byte) (kmsg.Request, error) {
 	wish, err := wanted[struct {
 		Name      string `json:"name"`
+		TopicID   string `json:"topic_id"`
 		Partition *int32 `json:"partition"`
 		Before    *int64 `json:"before"`
 
@@ -246,7 +268,7 @@ func deleteRecords(v *view, body []byte) (kmsg.Request, error) {
 	if err != nil {
 		return nil, err
 	}
-	t, err := v.topicNamed(wish.Name)
+	t, err := v.topicShown(wish.Name, wish.TopicID)
 	if err != nil {
 		return nil, err
 	}

@@ -80,8 +80,8 @@ function dropsRecords(name, from, to) {
   return limit(to) < limit(from);
 }
 
-/** @type {(kit: Kit, topic: string, config: Config, close: () => void) => HTMLFormElement} */
-function configForm(kit, topic, config, close) {
+/** @type {(kit: Kit, topic: string, topic_id: string, config: Config, close: () => void) => HTMLFormElement} */
+function configForm(kit, topic, topic_id, config, close) {
   const { h } = kit, { name, fallback } = config;
   const value = input(kit, { value: config.value ?? "", "aria-label": name, autocapitalize: "none", spellcheck: false });
   const meaning = h("p", { class: "soft", hidden: !unitExample(name) });
@@ -111,7 +111,7 @@ function configForm(kit, topic, config, close) {
       const loss = await describeLoss(kit, { name: topic, config: name, ...(pressed === reset ? {} : { value: typed }) });
       if (!confirm(question + loss.words)) throw new kit.Refused("Nothing was changed.");
     }
-    return ["topic/configs", { name: topic, ...(pressed === reset ? { delete: [name] } : { set: { [name]: typed } }) }];
+    return ["topic/configs", { name: topic, topic_id, ...(pressed === reset ? { delete: [name] } : { set: { [name]: typed } }) }];
   }
 
   const form = kit.changeForm("Save", [value], change,
@@ -125,6 +125,7 @@ export function topicConfigs(kit, topic) {
   const { h } = kit;
   const why = h("p", { class: "soft" });
   const pinned = new Set(everyday);
+  let shownID = "";
 
   /**
    * An update changes only the line that the form hides, so it never touches what is being typed.
@@ -137,7 +138,7 @@ export function topicConfigs(kit, topic) {
     const element = h("div", {}, line);
 
     function open() {
-      const form = configForm(kit, topic, config, () => {
+      const form = configForm(kit, topic, shownID, config, () => {
         form.remove();
         line.hidden = false;
         edit.focus();
@@ -167,7 +168,8 @@ export function topicConfigs(kit, topic) {
   ], (c) => pinned.has(c.name));
   return {
     elements: [why, ...table.elements],
-    async update({ denied = [] }) {
+    async update({ id, denied = [] }) {
+      shownID = id;
       kit.setText(why, kit.whyReadOnly(["ALTER_CONFIGS"], denied));
       table.update((await kit.ask("topic/configs", { name: topic })).rows);
     },

@@ -4,6 +4,7 @@
 import { clusterFaults, linesOf, nextFailure } from "./cluster.js";
 import { percent } from "./diagnosis.js";
 import { transactionFaults } from "./transactions.js";
+import { compressionAtRest } from "./units.js";
 
 /**
  * @typedef {{element: HTMLElement, update: (points: object[], now: number) => void}} Chart
@@ -61,7 +62,7 @@ export function overviewView(kit) {
     { title: "Node", text: (d) => String(d.node_id) }, { title: "Directory", text: (d) => d.directory },
     { title: "Free", number: true, text: (d) => kit.bytes(d.free_bytes) + " of " + kit.bytes(d.total_bytes) },
     { title: "Records", number: true, text: (d) => kit.bytes(d.disk_bytes) },
-    { title: "Compression", number: true, text: (d) => d.ratio.toFixed(1) + "×" },
+    { title: "Compression at rest", number: true, text: (d) => compressionAtRest(d.ratio) || "–" },
     { title: "Forecast", text: (d) => d.outlook + (d.fillers ? "; filled by " + d.fillers.map((f) => f.topic).join(", ") : ""),
       alarm: (d) => d.filling },
   ]), (d) => d.node_id + d.directory);

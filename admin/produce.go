@@ -37,6 +37,7 @@ type producedAnswer struct {
 func produce(v *view, r *request) (any, error) {
 	wish, err := wanted[struct {
 		Name        string  `json:"name"`
+		TopicID     string  `json:"topic_id"`
 		Partition   *int32  `json:"partition"`
 		Key         *string `json:"key"`
 		KeyBase64   []byte  `json:"key_base64"`
@@ -53,7 +54,7 @@ func produce(v *view, r *request) (any, error) {
 	if wish.Key != nil && wish.KeyBase64 != nil || wish.Value != nil && wish.ValueBase64 != nil {
 		return nil, refusef(http.StatusBadRequest, "give a key or a value as text or as base64, not as both")
 	}
-	t, err := v.topicNamed(wish.Name)
+	t, err := v.topicShown(wish.Name, wish.TopicID)
 	if err != nil {
 		return nil, err
 	}

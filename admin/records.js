@@ -391,7 +391,8 @@ export function recordsTab(kit, topic, given) {
   }
   form.onsubmit = (e) => { e.preventDefault(); begin(query()); };
 
-  const producer = produceForm(kit, topic, () => { if (shown.order === "newest") begin(shown); });
+  let latestID = "";
+  const producer = produceForm(kit, topic, () => list.topicID() ?? latestID, () => { if (shown.order === "newest") begin(shown); });
   const exporter = searchExport(kit, topic, () => {
     if (!form.reportValidity()) return null;
     if (JSON.stringify(query()) !== JSON.stringify(shown)) begin(query());
@@ -404,6 +405,7 @@ export function recordsTab(kit, topic, given) {
         ...["Partition", "Offset", "Time", "Key", "Value"].map((title) => h("span", {}, title))), list.element, ahead.more],
     start: () => begin(shown),
     async update({ id, denied = [] }) {
+      latestID = id;
       producer.offer(denied);
       replaced.hidden = id === (list.topicID() ?? id);
       if (replaced.hidden) await ahead.tail();
@@ -417,8 +419,11 @@ function isBase64(text) {
   return joined.length % 4 === 0 && /^[A-Za-z0-9+/]*={0,2}$/.test(joined);
 }
 
-/** @type {(kit: Kit, topic: string, done: () => void) => {element: HTMLElement, offer: (denied: string[]) => void}} */
-function produceForm(kit, topic, done) {
+/**
+ * @type {(kit: Kit, topic: string, shownID: () => string, done: () => void) =>
+ *   {element: HTMLElement, offer: (denied: string[]) => void}}
+ */
+function produceForm(kit, topic, shownID, done) {
   const { h, field } = kit, told = h("span", { id: "produced", class: "soft", role: "status" }), send = input(kit, {}, "button");
   const key = input(kit, { id: "new-key", placeholder: "null" });
   const partition = input(kit, { id: "new-partition", type: "number", min: "0", max: 2 ** 31 - 1, placeholder: "by key" });
@@ -436,7 +441,7 @@ function produceForm(kit, topic, done) {
 
   async function produce() {
     if (kind.value === "value_base64" && !isBase64(value.value)) throw new kit.Refused("The value is not base64, such as aGk=.");
-    const record = { name: topic, key: key.value || null, partition: partition.value ? Number(partition.value) : null,
+    const record = { name: topic, topic_id: shownID(), key: key.value || null, partition: partition.value ? Number(partition.value) : null,
       ...(kind.value ? { [kind.value]: value.value } : {}), headers: headers.value.split("\n").filter(Boolean).map(header) };
     if (JSON.stringify(record) === lastSent && !confirm("This record was sent already. Produce it a second time?")) return;
 

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"millrace/access/acl"
+	"millrace/meta/cluster"
 	"millrace/node/capacity"
 	"millrace/perf/forecast"
 )
@@ -26,16 +27,23 @@ type DiskSpace struct {
 // TopicSpace is all replicas of a topic, with the forecast in words.
 type TopicSpace struct {
 	forecast.Topic
-	Ratio   float64 `json:"ratio"`
-	Outlook string  `json:"outlook"`
+	Ratio           float64 `json:"ratio"`
+	Outlook         string  `json:"outlook"`
+	Daily           bool    `json:"daily"`                      // The history is long enough to show figures for a day.
+	ReplicasMissing int     `json:"replicas_missing,omitempty"` // That no node has reported.
 }
 
-func topicSpace(c *forecast.Cluster, name string) *TopicSpace {
-	t, reported := c.Topics[name]
+func topicSpace(c *forecast.Cluster, topic *cluster.Topic) *TopicSpace {
+	t, reported := c.Topics[topic.Name]
 	if !reported {
 		return nil
 	}
-	return &TopicSpace{t, t.Ratio(), t.Outlook()}
+
+	replicas := 0
+	for i := range topic.Partitions {
+		replicas += len(topic.Partitions[i].Replicas)
+	}
+	return &TopicSpace{t, t.Ratio(), t.Outlook(), t.CoversDay(), max(replicas-t.Replicas, 0)}
 }
 
 func (t *TopicSpace) figures() *forecast.Topic {

@@ -6,12 +6,12 @@ import { topicConfigs } from "./configs.js";
 import { describeLoss } from "./deletion.js";
 import { input, recordsTab } from "./records.js";
 import { tierSection } from "./tier.js";
-import { explainer, fromUnits, inWords, numberAmbiguity, unitExample } from "./units.js";
+import { compressionAtRest, explainer, fromUnits, inWords, numberAmbiguity, unitExample } from "./units.js";
 
 /**
  * @typedef {import("./cluster.js").Partition} Partition
  * @typedef {{disk_bytes: number, waiting_bytes?: number, store_bytes: number, replicas: number, ratio: number,
- *   intake_bytes_per_day: number, outlook: string}} Space
+ *   replicas_missing?: number, daily: boolean, intake_bytes_per_day: number, outlook: string}} Space
  * @typedef {{id: string, created: number, partitions: number, rows: Partition[], denied?: string[], space?: Space}} Topic
  * @typedef {{elements: HTMLElement[], update: (topic: Topic) => Promise<void>, start?: () => void,
  *   page?: () => {from: number, limit: number}}} Tab page names the partitions that update needs
@@ -27,10 +27,12 @@ const pageSize = 200; // Partitions.
 
 /** @type {(kit: Kit, space: Space) => string} */
 const spaceInWords = ({ bytes, whole }, s) =>
-  `${s.replicas === 1 ? "Its replica takes" : `Its ${whole(s.replicas)} replicas take`} ${bytes(s.disk_bytes)}, ` +
-  `at a compression of ${s.ratio.toFixed(1)}×` + (s.waiting_bytes ? `, and ${bytes(s.waiting_bytes)} wait for it. ` : ". ") +
+  `${s.replicas === 1 ? "Its replica takes" : `Its ${whole(s.replicas)} replicas take`} ${bytes(s.disk_bytes)}` +
+  (s.replicas_missing ? `, without ${whole(s.replicas_missing)} more that no node reports. ` : ". ") +
+  (compressionAtRest(s.ratio) ? `Compression at rest is ${compressionAtRest(s.ratio)}. ` : "") +
+  (s.waiting_bytes ? `${bytes(s.waiting_bytes)} wait for compression at rest. ` : "") +
   (s.store_bytes ? `The object store has ${bytes(s.store_bytes)}. ` : "") +
-  (s.intake_bytes_per_day ? `New records take ${bytes(s.intake_bytes_per_day)} a day. ` : "") + `Forecast: ${s.outlook}.`;
+  (s.daily && s.intake_bytes_per_day ? `New records take ${bytes(s.intake_bytes_per_day)} a day. ` : "") + `Forecast: ${s.outlook}.`;
 
 // Two responses give a rate if they are this far apart. Nearer ones are mostly noise, and after a pause a rate is not current.
 const rateSecondsMin = 1, rateSecondsMax = 30;
@@ -135,7 +137,7 @@ function partitionsTab(kit, name) {
       rates.update(topic.rows);
       partitions.update(topic.rows);
       tier.update(topic.rows);
-      changes.show(topic.denied);
+      changes.show(topic);
 
       pages.hidden = topic.partitions <= pageSize;
       previous.toggleAttribute("disabled", from === 0);
@@ -175,9 +177,16 @@ const deletionWarnings = new Map([
   ["mqtt.retained", "MQTT keeps its retained messages in this topic. Without it they are lost."],
 ]);
 
-/** @type {(kit: Kit, name: string) => ReturnType<Kit["changesOf"]>} */
+/** @type {(kit: Kit, name: string) => {element: HTMLElement, show: (topic: Topic) => void}} */
 function topicChanges(kit, name) {
-  const { changeForm, field } = kit;
+  const { field } = kit;
+  let shownID = "";
+  /** @type {Kit["changeForm"]} names the topic that was shown when the button was pressed, so that a recreated one is refused */
+  const changeForm = (button, fields, make, done) => kit.changeForm(button, fields, async (pressed) => {
+    const topic_id = shownID;
+    const [path, body] = await make(pressed);
+    return [path, { ...body, topic_id }];
+  }, done);
   /** @param {string} question */
   function confirmDeletion(question) {
     if (!confirm(question)) throw new kit.Refused("Nothing was deleted.");
@@ -214,7 +223,15 @@ function topicChanges(kit, name) {
     return ["topic/delete", { name }];
   }, () => { location.hash = "#/topics"; });
 
-  return kit.changesOf(["ALTER", addPartitions], ["DELETE", deleteRecords], ["DELETE", deleteTopic]);
+  const changes = kit.changesOf(["ALTER", addPartitions], ["DELETE", deleteRecords], ["DELETE", deleteTopic]);
+  return {
+    element: changes.element,
+    show({ id, denied }) {
+      if (id !== shownID) deleteTopic.reset(); // The typed name confirms the deletion of the earlier topic only.
+      shownID = id;
+      changes.show(denied);
+    },
+  };
 }
 
 /** @typedef {{name: string, typed: string, value: string}} NewConfig value is in the config's own unit */

@@ -119,3 +119,6 @@ export function withNumberHint(message) {
   const example = unitExample(message.match(/\.(ms|bytes)\b/)?.[0] ?? "");
   return `${message} Give a whole number${range}.` + (example ? ` Units work too, as in ${example}.` : "");
 }
+
+/** @type {(ratio: number) => string} is empty where nothing is compressed at rest */
+export const compressionAtRest = (ratio) => ratio >= 1.05 ? ratio.toFixed(1) + "×" : "";

@@ -258,7 +258,7 @@ func (v *view) topicRows() []TopicRow {
 				Bytes: sum.Bytes, Offsets: sum.Offsets, Unknown: max(len(t.Partitions)-sum.Partitions, 0), sum: sum}
 			row.ReplicationFactor, row.CleanupPolicy = replicationFactor(t), cleanupPolicy(v.Settings().Topic(t.Configs))
 			row.Condition, row.InCondition = census.WorstCondition(t, image.MinISR(t), corruption)
-			row.Space = topicSpace(space, t.Name)
+			row.Space = topicSpace(space, t)
 			// Give no rate if the set of missing partitions changed, since one that comes back would look like a burst.
 			if o := old[row.ID]; o != nil && o.sum.missing(o.Partitions) == sum.missing(row.Partitions) {
 				row.InRate, row.GrowthRate = rate(sum.Ends, o.sum.Ends, since), rate(row.Bytes, o.Bytes, since)

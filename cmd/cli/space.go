@@ -47,7 +47,7 @@ func countReplicas(t kadm.TopicDetail) (replicas int) {
 	return replicas
 }
 
-const topicSpaceHead = "DISK\tSTORE\tRATIO\tGROWTH/DAY\tLEVELS OFF AT"
+const topicSpaceHead = "DISK\tSTORE\tRATIO AT REST\tGROWTH/DAY\tLEVELS OFF AT"
 
 func (t *topicSpace) cells() string {
 	if t == nil {
@@ -57,10 +57,10 @@ func (t *topicSpace) cells() string {
 	if t.StoreBytes > 0 {
 		store = base.Size(t.StoreBytes)
 	}
-	if t.Measured() {
+	if t.CoversDay() {
 		growth = signedSize(t.Growth)
 	}
-	return fmt.Sprintf("%s\t%s\t%.1f\t%s\t%s", base.Size(t.DiskBytes), store, t.Ratio, growth, t.Level())
+	return fmt.Sprintf("%s\t%s\t%s\t%s\t%s", base.Size(t.DiskBytes), store, t.RatioCell(), growth, t.Level())
 }
 
 func signedSize(bytes int64) string {
@@ -81,7 +81,7 @@ func (t *topicSpace) print(a *base.App) error {
 		replicas = fmt.Sprintf("%d of %d replicas", t.Replicas, t.Replicas+t.ReplicasMissing)
 	}
 	text := fmt.Sprintf("  on %s, %s\n", replicas, t.Compression())
-	if t.Measured() {
+	if t.CoversDay() {
 		text += fmt.Sprintf("  new records take %s a day, and the size changes by %s a day\n", base.Size(t.Intake), signedSize(t.Growth))
 	}
 	_, err := fmt.Fprintf(a.Out, "%s  %s\n", text, t.Outlook())
@@ -125,10 +125,10 @@ func (o topicOrder) compare(x, y *topicSpace) int {
 // writeDisks writes the table of `cluster status`.
 func writeDisks(w io.Writer, disks []forecast.Disk) {
 	if len(disks) > 0 {
-		fmt.Fprintln(w, "\nNODE\tDIRECTORY\tSIZE\tFREE\tRECORDS\tRATIO\tFORECAST")
+		fmt.Fprintln(w, "\nNODE\tDIRECTORY\tSIZE\tFREE\tRECORDS\tRATIO AT REST\tFORECAST")
 	}
 	for _, d := range disks {
-		escape.Fprintf(w, "%d\t%s\t%s\t%s\t%s\t%.1f\t%s\n",
-			d.Node, d.Directory, base.Size(d.TotalBytes), base.Size(d.FreeBytes), base.Size(d.DiskBytes), d.Ratio(), d.Outlook())
+		escape.Fprintf(w, "%d\t%s\t%s\t%s\t%s\t%s\t%s\n",
+			d.Node, d.Directory, base.Size(d.TotalBytes), base.Size(d.FreeBytes), base.Size(d.DiskBytes), d.RatioCell(), d.Outlook())
 	}
 }

@@ -83,7 +83,7 @@ func planDisk(state *DiskState, track *diskTrack, topics map[string]Topic) Disk 
 	case fills:
 		d.Trend = Grows
 		d.FullInSeconds = math.Ceil(fullAt)
-	case d.HistorySeconds >= historyMin && unknown <= unknownIntakeMax*intake && state.TotalBytes > 0:
+	case d.HistorySeconds >= dailyHistoryMin && unknown <= unknownIntakeMax*intake && state.TotalBytes > 0:
 		d.Trend = Levels
 		d.LevelShare = 1 - max(plan.capacity-plan.all.maxFrom(settled), 0)/float64(state.TotalBytes)
 	}
@@ -96,7 +96,10 @@ func planDisk(state *DiskState, track *diskTrack, topics map[string]Topic) Disk 
 // describe fills in what follows from the history.
 func (o *outlook) describe(p *projection, t *Topic) {
 	window := min(o.track.history.span(), day)
-	t.Growth = int64(o.track.history.risenIn(window) * day / window)
+	if t.CoversDay() {
+		risen := o.track.history.risenIn(window)
+		t.Growth = int64(max(risen, risen*day/window)) // A fall is not scaled up, since what was deleted cannot go again.
+	}
 	t.Intake = int64(o.ratio * (o.inflow.rate + o.inflow.surge) * day)
 	switch {
 	case p.endless:

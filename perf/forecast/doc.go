@@ -22,6 +22,8 @@ const (
 	SampleSeconds = 5
 	// historyMin is the least history from which a rate is taken.
 	historyMin = 4 * SampleSeconds
+	// dailyHistoryMin is the least history from which a figure for a day is shown, or a disk is said to level off.
+	dailyHistoryMin = hour
 	// reachFactor relates how far a rate is carried forward to how long it has been seen.
 	reachFactor = 10
 

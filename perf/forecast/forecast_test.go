@@ -270,6 +270,38 @@ func TestShortHistoryGuessesNothing(t *testing.T) {
 	f(hour, true, Grows)
 }
 
+func TestSecondsGiveNoGrowthAndNoLevelOfADisk(t *testing.T) {
+	w := newWorld(100 * gb)
+	w.step = SampleSeconds
+	w.add("a", 1, kept(-1), during(30, math.Inf(1), 0, even(gb)))
+	w.run(minute, nil)
+	if a := w.report().Topics["a"]; a.CoversDay() || a.Growth != 0 {
+		t.Errorf("the topic has %+v", a)
+	}
+
+	idle := newWorld(100 * gb)
+	idle.step = SampleSeconds
+	idle.add("a", 1, kept(day), even(0))
+	for _, want := range []Trend{Unknown, Levels} {
+		idle.run(40*minute, nil)
+		if d := idle.report().Disks[0]; d.Trend != want {
+			t.Errorf("the disk has %+v, want %s", d, want)
+		}
+	}
+}
+
+func TestFallIsNotScaledToADay(t *testing.T) {
+	w := newWorld(100 * gb)
+	topic := w.add("a", 1, kept(-1), during(hour, math.Inf(1), 0, even(24*gb)))
+	w.run(2*hour, nil)
+	w.tracker = Tracker{}
+	w.run(2*hour, nil)
+	before := topic.size()
+	topic.policy = kept(minute)
+	w.run(10*minute, nil)
+	wantWithinAFifth(t, "the fall", -float64(w.report().Topics["a"].Growth), before)
+}
+
 func TestCopiesAreNoInflowAndDeparturesRelieveAtOnce(t *testing.T) {
 	w := newWorld(1000 * gb)
 	topic := w.add("a", 2, kept(7*day), even(20*gb))

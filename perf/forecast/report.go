@@ -51,13 +51,16 @@ type Topic struct {
 	LevelBytes     int64   `json:"level_bytes,omitempty"` // With Levels: the most that it will take on the disks.
 	HistorySeconds float64 `json:"history_seconds"`       // The shortest among the replicas.
 
-	// These are in disk bytes a day, and are 0 without Measured.
+	// These are in disk bytes a day, and are 0 without CoversDay and Measured, respectively.
 	Growth int64 `json:"growth_bytes_per_day"` // The change of DiskBytes over the last day, or over the history.
 	Intake int64 `json:"intake_bytes_per_day"` // What new records take once compressed.
 }
 
 // Measured reports whether the history is long enough for rates.
 func (t *Topic) Measured() bool { return t.HistorySeconds >= historyMin }
+
+// CoversDay reports whether the history is long enough to show Growth and Intake as figures for a day.
+func (t *Topic) CoversDay() bool { return t.HistorySeconds >= dailyHistoryMin }
 
 func (t *Topic) add(o Topic) {
 	if t.Replicas == 0 {
@@ -83,7 +86,10 @@ func (t *Topic) dropUnsupported() {
 		t.LevelBytes = 0
 	}
 	if !t.Measured() {
-		t.Growth, t.Intake = 0, 0
+		t.Intake = 0
+	}
+	if !t.CoversDay() {
+		t.Growth = 0
 	}
 }
 

@@ -72,9 +72,23 @@ func (s Sizes) Compression() string {
 	if s.WaitingBytes > 0 {
 		waiting = units.FormatSize(s.WaitingBytes) + " wait"
 	}
-	return fmt.Sprintf("%s of records take %s (ratio %.1f), and %s for compression",
+	if !s.shrunk() {
+		return fmt.Sprintf("records take %s, and %s for compression at rest", units.FormatSize(s.DiskBytes), waiting)
+	}
+	return fmt.Sprintf("%s of records take %s (ratio %.1f), and %s for compression at rest",
 		units.FormatSize(s.LogBytes), units.FormatSize(s.DiskBytes), s.Ratio(), waiting)
 }
+
+// RatioCell returns the ratio for a table, or "-" where nothing is compressed at rest.
+func (s Sizes) RatioCell() string {
+	if !s.shrunk() {
+		return "-"
+	}
+	return fmt.Sprintf("%.1f", s.Ratio())
+}
+
+// shrunk reports whether the ratio would be shown as more than 1.0, which would pass for a verdict on the producers' compression.
+func (s Sizes) shrunk() bool { return s.Ratio() >= 1.05 }
 
 // Blame returns a sentence, after a space, about the topics that fill the disk. It leaves out the hidden ones, and may be empty.
 func (d *Disk) Blame() string {

@@ -66,6 +66,44 @@ func TestPageCreatesAndDeletesATopic(t *testing.T) {
 	browser.wantNoFaults(400, 404) // A refresh of the topic's view may race with its deletion.
 }
 
+func TestPageChangesNoRecreatedTopic(t *testing.T) {
+	browser, b := startChromium(t), writableBroker(t)
+	c := bt.Dial(t, b.Addr)
+	topic := b.CreateTopic(t, "t", 1, nil)
+	recreate := func() {
+		wantPost(t, b, "/api/topic/delete", `{"name":"t"}`, 200, "")
+		topic = b.CreateTopic(t, "t", 1, nil)
+		c.MustProduce(topic, 0, bt.BatchOf("new"))
+	}
+	// f submits a form on a paused page, which still shows the earlier topic.
+	f := func(view, opener, field, text string) {
+		t.Helper()
+		browser.show("about:blank", 1280, 900, "light")
+		browser.show("http://"+b.AdminAddr+"/#/"+view, 1280, 900, "light")
+		browser.eval("window.confirm = () => true")
+		if opener != "" {
+			browser.activate(opener)
+		}
+		browser.fill(field, text)
+		browser.eval(`document.getElementById("pause").click()`)
+		recreate()
+		browser.press("Enter", "Enter", 13, "\r")
+		browser.sees(`"t" was deleted and created again`)
+		bt.Want(t, "the log start offset", c.LogStart(topic, 0), 0)
+	}
+	c.MustProduce(topic, 0, bt.BatchOf("old"))
+	f("topic?name=t", "", "Partition", "0")
+	f("topic?name=t", "", "New partition count", "2")
+	f("topic?name=t&tab=configs", "Edit retention.ms", "retention.ms", "9d")
+	f("records?topic=t", "Produce a record", "Key", "k")
+	f("topic?name=t", "", "Type the topic's name", "t")
+
+	browser.eval(`document.getElementById("pause").click()`)
+	bt.Eventually(t, "the typed name is cleared", func() bool {
+		return browser.eval(`String([...document.querySelectorAll("input")].some((i) => i.value === "t"))`) == "false"
+	})
+}
+
 func TestPageEditsConfigsInPlace(t *testing.T) {
 	browser, b := startChromium(t), writableBroker(t)
 	b.CreateTopic(t, "t", 1, map[string]string{"segment.ms": "60000"})
