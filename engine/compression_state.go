@@ -72,6 +72,7 @@ func (sh *Shard) describeForCompression(l *compressplan.Log, segments []*segment
 			Time:       s.retentionTime(),
 			Compressed: s.compressed,
 			Compacted:  s.compacted,
+			Complete:   s.complete.Load(),
 			Fixed:      damaged || keepsTails || s.markedAsGap() || s.sample.rejects(s),
 		})
 	}

@@ -40,7 +40,7 @@ func (sh *Shard) retain(now int64, byAge bool) error {
 	}
 	counted := func(s *segment) int64 {
 		sealedSince := s.number > active.number && config.LimitsBytes() // Nothing is known of it, and its roll leads here again.
-		if shrinking[s] || sealedSince { //rule: what waits for compression pushes nothing out; off: false
+		if shrinking[s] || sealedSince {                                //rule: what waits for compression pushes nothing out; off: false
 			return 0
 		}
 		return s.diskBytes()

@@ -51,6 +51,7 @@ type segment struct {
 	lastWritten      atomic.Int64 // time of the last append or later, milliseconds
 	firstWritten     atomic.Int64 // time of the first append in this run, or 0
 	sealed           atomic.Bool
+	complete         atomic.Bool  // see compressplan.Segment
 	removed          atomic.Bool  // no longer part of the log
 	edits            atomic.Int64 // rises after published bytes were overwritten
 

@@ -30,7 +30,11 @@ func (sh *Shard) rollDue(bytes, now int64) bool {
 	}
 
 	config := sh.config.Load()
-	return s.tail+bytes > config.RollBytes() || s.tooOld(sh.identity, config, now)
+	if s.tail+bytes > config.SegmentBytes || s.tooOld(sh.identity, config, now) {
+		s.complete.Store(true)
+		return true
+	}
+	return s.tail+bytes > config.RollBytes()
 }
 
 // tooOld reports whether a segment has exceeded segment.ms or, on a compacted topic, max.compaction.lag.ms. The jitter spreads

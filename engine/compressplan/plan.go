@@ -32,6 +32,8 @@ type Segment struct {
 	Time       int64 // from which retention measures its age
 	Compressed bool
 	Compacted  bool
+	// Complete means that it is known to have ended at segment.bytes or segment.ms, and not early. Those may have been raised since.
+	Complete bool
 	// Fixed means that its file must stay as it is: it does not shrink, is damaged, or has bytes beyond its end that are still needed.
 	Fixed bool
 }
@@ -149,7 +151,7 @@ func (l *Log) extends(i int) bool {
 		return false
 	}
 	before, s := &l.Segments[i-1], &l.Segments[i]
-	usable := before.Compressed && !before.Fixed && before.End == s.Base && before.End > l.LogStart
+	usable := before.Compressed && !before.Complete && !before.Fixed && before.End == s.Base && before.End > l.LogStart
 	uncleaned := !before.Compacted && !s.Compacted && before.Base >= l.Cleaned
 	// This takes the segment to shrink as much as the one before has.
 	grown := float64(before.DiskBytes) * (1 + float64(s.LogBytes)/float64(max(before.LogBytes, 1)))
@@ -173,7 +175,7 @@ func (l *Log) FirstYoung() int {
 	for i := len(l.Segments) - 1; i >= 0; i-- {
 		s := &l.Segments[i]
 		bytes += s.LogBytes
-		if s.Compacted || s.Base < l.Cleaned || !l.fitsOne(s, bytes, l.Now) {
+		if s.Complete || s.Compacted || s.Base < l.Cleaned || !l.fitsOne(s, bytes, l.Now) {
 			break
 		}
 		first = i

@@ -87,6 +87,7 @@ func TestPlan(t *testing.T) {
 	f("beyond that", "compress", second(), func(l *Log) { l.Config.RetentionBytes = 50 * mib })
 	f("too old together", "compress", second(), func(l *Log) { l.Config.SegmentAge = 9 * time.Hour })
 	f("behind a cleaned one", "compress", second(), func(l *Log) { l.Cleaned = 10 })
+	f("behind a complete one", "compress", second(), func(l *Log) { l.Segments[0].Complete = true })
 	f("behind a damaged one", "compress", second(), func(l *Log) { l.Segments[0].Fixed = true })
 	f("behind a gap", "compress", second(), func(l *Log) { l.Segments[0].End-- })
 }
@@ -109,5 +110,8 @@ func TestFirstYoung(t *testing.T) {
 	f("all would be one segment", 0, logOf(compressed(50*mib, 600, 20), plain(mib, 20, 8), plain(mib, 8, 0)))
 	f("it would be full", 1, logOf(compressed(99*mib, 600, 20), plain(mib, 20, 8), plain(mib, 8, 0)))
 	f("it would be too old", 1, logOf(compressed(50*mib, 1440, 20), plain(mib, 20, 8), plain(mib, 8, 0)))
+	forced := logOf(plain(mib, 20, 8), plain(mib, 8, 0))
+	forced.Segments[0].Complete = true
+	f("it was sealed under a lower segment.ms", 1, forced)
 	f("an oversized active segment", 1, logOf(plain(mib, 20, 8), plain(200*mib, 8, 0)))
 }

@@ -88,7 +88,7 @@ var adminRoutes = map[string]struct{ needs, rest string }{
 	"GET /{$}": {"nothing", ""}, "GET /page.css": {"nothing", ""}, "GET /page.svg": {"nothing", ""},
 	"GET /page.js": {"nothing", ""}, "GET /cluster.js": {"nothing", ""}, "GET /session.js": {"nothing", ""},
 	"GET /records.js": {"nothing", ""}, "GET /reset.js": {"nothing", ""}, "GET /export.js": {"nothing", ""},
-	"GET /diagnosis.js": {"nothing", ""}, "GET /topic.js": {"nothing", ""},
+	"GET /diagnosis.js": {"nothing", ""}, "GET /topic.js": {"nothing", ""}, "GET /deletion.js": {"nothing", ""},
 	"GET /configs.js": {"nothing", ""}, "GET /quotas.js": {"nothing", ""}, "GET /age.js": {"nothing", ""},
 	"GET /deletion.js": {"nothing", ""},
 
