@@ -11,6 +11,7 @@ import (
 
 	"millrace/engine/compact"
 	"millrace/engine/compressplan"
+	"millrace/engine/journal"
 	"millrace/engine/ondisk"
 	"millrace/internal/logs"
 )
@@ -54,6 +55,7 @@ type compressor struct {
 	wake      chan struct{}
 	receivers chan struct{} // a semaphore for AppendChunks
 	enabled   atomic.Bool
+	barred    atomic.Bool  // see barEarlierReleases
 	pending   atomic.Int64 // the plain bytes of all shards that will be compressed, as of the last plan
 
 	workers  []worker
@@ -79,6 +81,18 @@ func (s *Store) EnableCompression() {
 	if trySet(&s.compressor.enabled) {
 		signal(s.compressor.wake)
 	}
+}
+
+// barEarlierReleases precedes the first compressed segment of a run. It blocks.
+func (s *Store) barEarlierReleases() error {
+	if s.compressor.barred.Load() {
+		return nil
+	}
+	if err := journal.BarEarlierReleases(s.fs, s.opts.Dir); err != nil {
+		return fmt.Errorf("mark %s as compressed: %w: %w", s.opts.Dir, ErrStorage, err)
+	}
+	s.compressor.barred.Store(true)
+	return nil
 }
 
 func (c *compressor) run() {
@@ -249,7 +263,7 @@ func (c *compressor) record(jobs []dueShard) error {
 		}
 	}
 
-	err := c.store.markUnclean()
+	err := errors.Join(c.store.markUnclean(), c.store.barEarlierReleases())
 	if err == nil && len(unrecorded) > 0 && c.usable() {
 		c.rest(c.store.io.Step(len(unrecorded), func() { err = c.store.checkpointer.checkpointAll(unrecorded) }))
 	}

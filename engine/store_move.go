@@ -166,6 +166,12 @@ func (m *shardMove) catchUp() (bytes int64, err error) {
 // copySegment copies the bytes [at, upTo) of a segment's file to the file at path, and fsyncs it. begun says that the file exists. It
 // sleeps to keep to the rate. A missing source file is copied as zeros, like unreadable bytes.
 func (m *shardMove) copySegment(s *segment, path string, at, upTo int64, begun bool) error {
+	if s.compressed {
+		if err := m.to.barEarlierReleases(); err != nil {
+			return err
+		}
+	}
+
 	var from io.ReaderAt
 	h, err := m.from.store.handles.openSegment(s)
 	switch {

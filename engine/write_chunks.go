@@ -146,7 +146,7 @@ func (sh *Shard) storeChunks(c *shippedChunks) error {
 	err := sh.admitStoredLocked(&c.run)
 	sh.mu.Unlock()
 	if err == nil {
-		err = store.markUnclean()
+		err = errors.Join(store.markUnclean(), store.barEarlierReleases())
 	}
 	if err == nil {
 		err = sh.beginExclusive()

@@ -89,7 +89,7 @@ func (c *Contents) dir() string { return filepath.Join(c.dataDir, DirName) }
 // the file stays open until Close.
 func (c *Contents) readFile(name string) error {
 	id, fileVersion, ok := parseName(name)
-	if !ok {
+	if !ok || name == barrierName {
 		return nil
 	}
 	if fileVersion != version {

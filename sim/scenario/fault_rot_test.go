@@ -142,13 +142,13 @@ func (s *simulation) rotFile(n *bt.Node, path string, from int64) {
 }
 
 func (s *simulation) rotJournal(n *bt.Node) {
-	for _, path := range filesIn(n, "journal", "") {
+	for _, path := range filesIn(n, "journal", ".v1") {
 		s.rotFile(n, path, 0)
 	}
 }
 
 func (s *simulation) loseJournal(n *bt.Node) {
-	for _, path := range filesIn(n, "journal", "") {
+	for _, path := range filesIn(n, "journal", ".v1") {
 		s.Check(n.Disk().Remove(path))
 	}
 }
@@ -222,7 +222,7 @@ func afterPowerCut(t *testing.T, partitions int, body func(*simulation, *lab.Fsy
 
 // rotRecord flips a bit of a record of partition 0, in the node's journal and segments.
 func (s *simulation) rotRecord(n *bt.Node, offset int) {
-	for _, path := range append(filesIn(n, "journal", ""), segmentsOf(n)...) {
+	for _, path := range append(filesIn(n, "journal", ".v1"), segmentsOf(n)...) {
 		if at := bytes.Index(s.contentOf(n, path), []byte(lab.FsyncedValue(0, offset))); at >= 0 {
 			s.flipBitAt(n, path, int64(at))
 		}
@@ -259,7 +259,7 @@ func TestV30BitInTheLeadersJournalLosesNoRecord(t *testing.T) {
 func TestV31LostJournalsLoseNoRecord(t *testing.T) {
 	afterPowerCut(t, lab.FsyncedPartitions, func(s *simulation, f *lab.FsyncedTopic) {
 		for _, n := range s.Others(bt.Pick(s.Nodes...)) {
-			if len(filesIn(n, "journal", "")) > 0 {
+			if len(filesIn(n, "journal", ".v1")) > 0 {
 				s.loseJournal(n)
 				defer s.wantLogged(n, "journal file is missing")
 				defer s.wantStatusToSay("was missing")

@@ -1,10 +1,13 @@
 package cluster
 
 import (
+	"context"
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -103,4 +106,30 @@ func TestKillsDuringCompressionLoseNothing(t *testing.T) {
 		t.Logf("%d records take %d bytes", sent, topicBytes(wiped, topic))
 		w.Verify()
 	})
+}
+
+func TestN62LastReleaseLeavesCompressedSegmentsAlone(t *testing.T) {
+	released := os.Getenv("MILLRACE_TEST_RELEASED")
+	if released == "" {
+		t.Skip("MILLRACE_TEST_RELEASED does not name the last release: make test-upgrade")
+	}
+	b := brokertest.Start(t, nil)
+	topic := b.NewTopic(t, 1, map[string]string{brokertest.CompressAfter: "0", "retention.ms": "-1"})
+	c := brokertest.Dial(t, b.Addr)
+	for i := range int64(20) {
+		c.MustProduce(topic, 0, brokertest.LogBatch(brokertest.None, 100*i))
+	}
+	brokertest.Eventually(t, "the log is compressed", func() bool { return topicBytes(&brokertest.Node{Broker: b}, topic) < 70_000 })
+	b.Kill(t)
+
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	out, err := exec.CommandContext(ctx, released, "serve", "--data-dir", b.DataDir, "--listen", b.Addr, "--set", "millrace.admin.listen=").
+		CombinedOutput()
+	if err == nil || !strings.Contains(string(out), "install the release that wrote it") {
+		t.Errorf("the last release ends with %v:\n%s", err, out)
+	}
+
+	b.Restart(t)
+	brokertest.Want(t, "records", len(brokertest.Dial(t, b.Addr).Records(topic, 0, 0)), 2000)
 }

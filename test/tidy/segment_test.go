@@ -13,6 +13,7 @@ var otherFiles = map[string]string{
 	"engine/evidence/keeper.go":     "the evidence and its markers",
 	"engine/indexstore/readonly.go": "the index store",
 	"engine/indexstore/store.go":    "the index store",
+	"engine/journal/barrier.go":     "an empty journal file",
 	"engine/journal/contents.go":    "journal files",
 	"engine/scrub_state.go":         "the scrubber's progress",
 	"engine/scrub_tables.go":        "tables of Pebble",
