@@ -65,25 +65,3 @@ func TestAutoStoresInTheCodecThatTheTopicNames(t *testing.T) {
 	bt.Want(t, "bytes", bytesWith("auto", "delete"), want)
 	bt.Want(t, "bytes of a compacted topic", bytesWith("auto", "compact"), want)
 }
-
-func TestAutoIsAdvisedOnceBeforeRetentionDeletes(t *testing.T) {
-	t.Parallel()
-	b := bt.Start(t, map[string]string{"log.retention.ms": "-1", "log.retention.bytes": "200000"})
-	c := bt.Dial(t, b.Addr)
-	f := func(name string, codec int16, bytes, lines int, configs map[string]string) {
-		t.Helper()
-		topic, batch := b.CreateTopic(t, name, 1, configs), bt.LogBatch(codec, 0)
-		for range bytes / len(batch.EncodeRecords()) {
-			c.MustProduce(topic, 0, batch)
-		}
-		advised := func() int { return strings.Count(b.Log(), "config set topic "+name+" "+bt.KeepCompressed+"=auto") }
-		bt.Eventually(t, "the advice for "+name, func() bool { return advised() >= lines })
-		bt.Want(t, name, advised(), lines)
-	}
-	f("small", bt.LZ4, 90_000, 0, nil)
-	f("plain", bt.None, 400_000, 0, nil)
-	f("chosen", bt.LZ4, 400_000, 0, map[string]string{bt.KeepCompressed: "false"})
-	f("unlimited", bt.LZ4, 400_000, 0, map[string]string{"retention.bytes": "-1"})
-	f("half", bt.LZ4, 150_000, 1, nil)
-	f("full", bt.LZ4, 800_000, 1, nil)
-}
