@@ -90,7 +90,6 @@ var adminRoutes = map[string]struct{ needs, rest string }{
 	"GET /records.js": {"nothing", ""}, "GET /reset.js": {"nothing", ""}, "GET /export.js": {"nothing", ""},
 	"GET /diagnosis.js": {"nothing", ""}, "GET /topic.js": {"nothing", ""}, "GET /deletion.js": {"nothing", ""},
 	"GET /configs.js": {"nothing", ""}, "GET /quotas.js": {"nothing", ""}, "GET /age.js": {"nothing", ""},
-	"GET /deletion.js": {"nothing", ""},
 
 	"GET /tier.js": {"nothing", ""}, "GET /mirror.js": {"nothing", ""}, "GET /traffic.js": {"nothing", ""},
 	"GET /transactions.js": {"nothing", ""}, "GET /mqtt.js": {"nothing", ""},
