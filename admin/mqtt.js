@@ -2,7 +2,7 @@
 
 /**
  * @typedef {import("./cluster.js").Kit & {ask: (path: "mqtt", parameters: object) => Promise<State>,
- *   time: (when: string) => string, refresh: () => void}} Kit
+ *   time: (when: string, precise?: boolean) => string, refresh: () => void}} Kit
  * @typedef {{id: string, user: string, state: string, node_id: number, address: string, version: string, last_seen?: string,
  *   subscriptions: number, filters: {filter: string, qos: number}[], inflight: number, queued: number, lag: number}} Session
  * @typedef {Record<typeof figures[number][0], ?number> &

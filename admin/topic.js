@@ -206,6 +206,7 @@ function topicChanges(kit, name) {
   const deleteRecords = changeForm("Delete records", [field("Partition", partition), field("Before offset", before)], async () => {
     const body = { name, partition: numberIn(kit, partition), before: numberIn(kit, before) ?? -1 };
     const where = partition.value ? "partition " + partition.value : "all partitions";
+    /** @type {Record<string, number>} */
     const scope = body.partition === undefined ? {} : { partition: body.partition };
     const loss = await describeLoss(kit, { name, before: body.before, ...scope });
     confirmDeletion(`Delete the records of ${where} before ${before.value ? "offset " + before.value : "the end"}?${loss.words}`);
