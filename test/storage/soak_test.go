@@ -64,8 +64,9 @@ const soakPartitions = 4
 
 func startSoak(t *testing.T, ctx context.Context, b *bt.Broker) *soak {
 	s := &soak{b: b, load: load{expires: true}}
+	// These records compress so well that they would not reach the limit within the run.
 	s.Workload = checker.NewAlone(t, b, soakPartitions,
-		map[string]string{"segment.bytes": "1048576", "retention.bytes": "1048576", "segment.ms": "3000"})
+		map[string]string{"segment.bytes": "1048576", "retention.bytes": "1048576", "segment.ms": "3000", bt.CompressAfter: "-1"})
 	s.StartBulkyProducer(true, 0)
 	s.StartBulkyProducer(true, 0)
 	s.startGroups(soakPartitions, 1, 1)
