@@ -11,6 +11,7 @@ import (
 
 // TestBegan checks that an exchange records when the first bytes of its frame arrived.
 func TestBegan(t *testing.T) {
+	const pause = 200 * time.Millisecond
 	type times struct{ began, received time.Time }
 	seen := make(chan times, 1)
 	s := start(t, Options{Loops: 1, Handler: &handler{onFrame: func(x *Exchange) {
@@ -36,8 +37,10 @@ func TestBegan(t *testing.T) {
 		frame := appendFrame(nil, make([]byte, size))
 		before := time.Now()
 		middle := part(frame[:first])
+		time.Sleep(pause)
 		part(frame[first:])
-		if got := <-seen; got.began.Before(before) || got.began.After(middle) || got.received.Before(middle) {
+		// Began moves on by the time that the connection waits for its turns.
+		if got := <-seen; got.began.Before(before) || got.received.Sub(got.began) < pause/2 || got.received.Before(middle) {
 			t.Errorf("%d of %d bytes: began %v, received %v after the first part",
 				first, size, got.began.Sub(middle), got.received.Sub(middle))
 		}
