@@ -104,7 +104,7 @@ func (e *exact) journaled(partitions int32) bt.Topic {
 	return topic
 }
 
-func (e *exact) journalFiles() int { return len(filesIn(e.node, "journal", "")) }
+func (e *exact) journalFiles() int { return len(filesIn(e.node, "journal", ".v1")) }
 
 func TestJournalOutlivesAFailedFsyncOfItsSegments(t *testing.T) {
 	exactly(t, 1, func(e *exact) {
@@ -160,7 +160,7 @@ func TestEachLostOrDamagedJournalFileIsNamed(t *testing.T) {
 		time.Sleep(70 * time.Second) // The first file is sealed.
 		e.journaled(3)
 		e.node.CutPower(disktest.CrashDrop)
-		for _, path := range filesIn(e.node, "journal", "") {
+		for _, path := range filesIn(e.node, "journal", ".v1") {
 			e.Check(e.node.Disk().Remove(path))
 		}
 		e.begin()

@@ -88,7 +88,7 @@ func TestJournalServesARoundWithOneFsyncAndIsRemovedLater(t *testing.T) {
 		e.begin()
 		topic := e.newTopic(3, fsyncEach)
 		write := func(partitions int32) { produce(e.conn, toAll(topic, partitions, -1, numbered(0, 1000))) }
-		files := func() []int { return []int{len(filesIn(e.node, "journal", "")), len(filesIn(e.node, "", ".journal"))} }
+		files := func() []int { return []int{len(filesIn(e.node, "journal", ".v1")), len(filesIn(e.node, "", ".journal"))} }
 		together := func(partitions int32) { e.inOneRound(func() { write(partitions) }) }
 		write(3)
 		e.counted("a round of two partitions", e.node, counts{"engine_journal_syncs_total": 0, "engine_syncs_total": 3}, func() { together(2) })
@@ -98,7 +98,7 @@ func TestJournalServesARoundWithOneFsyncAndIsRemovedLater(t *testing.T) {
 			e.sees("the fsyncs of segments", "0", e.operations(disktest.KindSync, ".msg", func() {
 				for range rounds {
 					write(3)
-					sizes[float64(e.sizeOf(filesIn(e.node, "journal", "")[0]))] = true
+					sizes[float64(e.sizeOf(filesIn(e.node, "journal", ".v1")[0]))] = true
 				}
 			}))
 		})
@@ -176,7 +176,7 @@ func TestJournalStaysWithinItsFiles(t *testing.T) {
 				produce(e.conn, toAll(topic, 4, -1, numbered(0, 60_000)))
 			}
 			time.Sleep(100 * time.Millisecond) // The journal removes what it must.
-			return float64(len(filesIn(e.node, "journal", "")))
+			return float64(len(filesIn(e.node, "journal", ".v1")))
 		}
 		e.between("the files after a burst", filesAfterBurst(), 1, 8)
 		release := e.hold(disktest.KindRemove, "/journal/")

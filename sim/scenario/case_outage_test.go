@@ -285,6 +285,7 @@ func TestO84BacklogWithoutReceiptsIsReadOnceTheDiskIsHalfFull(t *testing.T) {
 		s.addBucket()
 		s.runFor(10 * time.Minute)
 		s.Set("millrace.tier.compression", "none")
+		s.keepPlain()
 		s.StartAlone()
 		n := s.Nodes[0]
 		p := lab.Partition{Lab: s.Lab, Topic: n.NewTopic(s.T, 1, map[string]string{"remote.storage.enable": "true"})}

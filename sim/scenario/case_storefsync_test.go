@@ -182,7 +182,7 @@ func TestStoreNamesAJournalFileThatIsDamaged(t *testing.T) {
 		opens := b.node.Disk().Opens()
 		sh.append(batchOf(1).durable(), batchOf(1).durable())
 		b.sees("the files that the journal keeps open", "1", b.node.Disk().Opens()-opens)
-		damaged := filesIn(b.node, "journal", "")[0]
+		damaged := filesIn(b.node, "journal", ".v1")[0]
 		b.flipBitAt(b.node, damaged, 100)
 		b.crash(disktest.CrashKeep)
 		b.sees("what recovery has found", "[the journal file "+damaged+" was damaged or torn]", b.store.RecoveryFindings())
