@@ -73,8 +73,8 @@ func Kept(t *topicconfig.Topic, sent model.Codec) Method {
 	return Configured(t)
 }
 
-// keptByAuto is Kept for millrace.keep.compressed=auto. Unless the topic names a codec, it keeps only what is worthwhile.
-func keptByAuto(t *topicconfig.Topic, name string, sent model.Codec) Method {
+// KeptByAuto is Kept for millrace.keep.compressed=auto. Unless the topic names a codec, it keeps only what is worthwhile.
+func KeptByAuto(t *topicconfig.Topic, name string, sent model.Codec) Method {
 	m := Kept(t, sent)
 	if t.NamesCodec() {
 		return m
@@ -92,7 +92,7 @@ func Stored(t *topicconfig.Topic, name string, sent model.Codec) Method {
 	case topicconfig.KeepAlways:
 		return Kept(t, sent)
 	case topicconfig.KeepAuto:
-		return keptByAuto(t, name, sent)
+		return KeptByAuto(t, name, sent)
 	}
 	return Method{}
 }

@@ -44,9 +44,8 @@ type consumeFlags struct {
 	provisional provisional
 
 	// These are set by bounds.
-	topicID        kadm.TopicID
-	partitionCount int
-	heldBack       []topicPartition // Their last stable offset is below their end.
+	topicID  kadm.TopicID
+	heldBack []topicPartition // Their last stable offset is below their end.
 }
 
 const consumeHelp = `Print the records of a topic from any broker that speaks the Kafka protocol, up to its end offsets when the command
@@ -327,7 +326,7 @@ func newConsumption(a *base.App, topic string, client *kgo.Client, f *consumeFla
 	c.decoder.usesKeys = f.format == "json" || f.keySeparator != "" || f.search.text != ""
 	c.write = c.writeLine(f.keySeparator, a.OutTerminal)
 	if f.format == "json" {
-		c.write = c.writeJSON(f, a.OutTerminal)
+		c.write = c.writeJSON(a.OutTerminal)
 	}
 	return c
 }
@@ -366,7 +365,6 @@ func (f *consumeFlags) bounds(ctx context.Context, adm *remote.Session, topic st
 		return nil, nil, remote.Explain(topic, d.Err)
 	}
 	f.topicID = d.ID
-	f.partitionCount = len(d.Partitions)
 	for _, p := range f.partitions {
 		if _, ok := d.Partitions[p]; !ok {
 			return nil, nil, fmt.Errorf("topic %s has no partition %d: it has %s, numbered from 0",
@@ -639,10 +637,10 @@ func (c *consumption) writeLine(separator string, terminal bool) func(decodedRec
 	}
 }
 
-func (c *consumption) writeJSON(f *consumeFlags, terminal bool) func(decodedRecord) error {
+func (c *consumption) writeJSON(terminal bool) func(decodedRecord) error {
 	encoder := recordjson.NewEncoder(c.out)
 	if terminal {
 		encoder = recordjson.NewEncoder(escape.JSON(c.out))
 	}
-	return func(r decodedRecord) error { return encoder.Encode(r.json(f.partitionCount)) }
+	return func(r decodedRecord) error { return encoder.Encode(r.json()) }
 }

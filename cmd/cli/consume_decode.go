@@ -128,9 +128,8 @@ func (d *recordDecoder) warnOfFailure(r *kgo.Record, part recordjson.Part, how s
 	}
 }
 
-func (r decodedRecord) json(partitionCount int) recordjson.Record {
+func (r decodedRecord) json() recordjson.Record {
 	j := recordjson.New(r.Record)
-	j.TopicPartitions = partitionCount
 	j.DeliveryCount = r.DeliveryCount()
 	j.SetDecoded(r.key, r.value)
 	return j

@@ -19,7 +19,8 @@ func TestExportIsProducedIntoOtherPartitionsOnlyOnRequest(t *testing.T) {
 	}
 	b.must(lines.String(), "produce", "old", "-K", ":")
 	b.must(lines.String(), "produce", "live", "-K", ":")
-	export := b.must("", "consume", "old", "-f", "json")
+	// The page's export adds the number of partitions.
+	export := strings.ReplaceAll(b.must("", "consume", "old", "-f", "json"), `{"topic":`, `{"topic_partitions":3,"topic":`)
 	replay := func(code int, rest, want string) {
 		t.Helper()
 		wantOutput(t, code, want, fmt.Sprintf("produce -f json -b %s --file %s %s", b.Listeners, inputFile(t, export), rest))

@@ -248,10 +248,10 @@ func TestCommands(t *testing.T) {
 	f(1, "", "", "topic a partition 1 has offsets 0 to 3, not 4", "consume", "a", "-p", "1", "--from", "4")
 	f(1, "", "", "topic a has no partition 7", "consume", "a", "-p", "7")
 	f(1, "", "", "topic none: UNKNOWN_TOPIC_OR_PARTITION", "consume", "none")
-	f(0, "", `{"topic":"a","partition":1,"offset":2,"leader_epoch":0,"topic_partitions":4,"timestamp":1700000000123,"timestamp_type":"create",`+
+	f(0, "", `{"topic":"a","partition":1,"offset":2,"leader_epoch":0,"timestamp":1700000000123,"timestamp_type":"create",`+
 		`"key":"k","value":"three","headers":[{"key":"h","value":"x"},{"key":"h","value":""}]}`+"\n",
 		"", "consume", "a", "-p", "1", "--from", "2", "-f", "json")
-	f(0, "", `{"topic":"a","partition":2,"offset":1,"leader_epoch":0,"topic_partitions":4,"timestamp":6,"timestamp_type":"create",`+
+	f(0, "", `{"topic":"a","partition":2,"offset":1,"leader_epoch":0,"timestamp":6,"timestamp_type":"create",`+
 		`"key":"","value_base64":"/w=="}`+"\n",
 		"", "consume", "a", "-p", "2", "--from", "time:6", "-f", "json")
 

@@ -1,4 +1,6 @@
-// Package footprint estimates the size of the uncompressed records in logs. It samples segment files, so it costs the data path nothing.
+// Package footprint estimates the size of logs on disk compared with their uncompressed content, and how small keeping batches
+// compressed would make them. It samples segment files, so it costs the data path nothing and works whether or not a broker is
+// running.
 package footprint
 
 import (
@@ -10,6 +12,7 @@ import (
 	"millrace/diskio"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
+	"millrace/engine/topicconfig"
 )
 
 // Each log is sampled at 2 to 16 positions; the more logs there are, the fewer.
@@ -23,20 +26,25 @@ const (
 type Size struct {
 	Bytes   int64 `json:"bytes"`         // on disk
 	Content int64 `json:"content_bytes"` // of the uncompressed records
+	Packed  int64 `json:"packed_bytes"`  // on disk with millrace.keep.compressed=auto; Bytes if it keeps batches already
 }
 
 // Plus returns the sum of two sizes.
 func (s Size) Plus(t Size) Size {
-	return Size{Bytes: s.Bytes + t.Bytes, Content: s.Content + t.Content}
+	return Size{Bytes: s.Bytes + t.Bytes, Content: s.Content + t.Content, Packed: s.Packed + t.Packed}
 }
 
 // Log is one shard to estimate.
 type Log struct {
-	FS                  diskio.FS
-	DataDir             string
-	ID                  model.ShardID
-	LogBytes, DiskBytes int64 // without padding
-	Size                Size  // the result
+	FS      diskio.FS
+	DataDir string
+	ID      model.ShardID
+	Topic   string
+	// Config is nil if unknown. Whatever it says, the topic counts as packed if its newest samples are.
+	Config *topicconfig.Topic
+	// LogBytes and DiskBytes leave out padding.
+	LogBytes, DiskBytes int64
+	Size                Size // the result
 
 	segments []segment
 	bytes    int64
@@ -82,8 +90,11 @@ func (l *Log) list() {
 // estimate sets l.Size from the average of the ratios found at evenly spaced positions. It leaves it unset if no probe finds an append.
 func (l *Log) estimate(s *sampler, probes int64) {
 	s.identity = l.ID.Identity()
+	s.config = cmp.Or(l.Config, new(topicconfig.Topic))
+	s.topic = l.Topic
+	s.lastPacked = false
 
-	var content, found float64
+	var content, packed, found float64
 	width := min(l.bytes/probes, probeBytes)
 	for i := range probes {
 		position := (l.bytes - width) * i / (probes - 1)
@@ -96,10 +107,21 @@ func (l *Log) estimate(s *sampler, probes int64) {
 		got := s.probe(l.FS, segments[0].path, position, position+width)
 		if got.Bytes > 0 {
 			content += float64(got.Content) / float64(got.Bytes)
+			packed += float64(got.Packed) / float64(got.Bytes)
 			found++
 		}
 	}
-	if found > 0 {
-		l.Size = Size{Bytes: l.DiskBytes, Content: int64(content / found * float64(l.LogBytes))}
+	if found == 0 {
+		return
+	}
+
+	l.Size = Size{
+		Bytes:   l.DiskBytes,
+		Content: int64(content / found * float64(l.LogBytes)),
+		Packed:  int64(packed / found * float64(l.LogBytes)),
+	}
+	// The newest compressed batch is stored compressed already, so the setting has nothing more to save.
+	if s.lastPacked {
+		l.Size.Packed = l.DiskBytes
 	}
 }

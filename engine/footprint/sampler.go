@@ -6,6 +6,7 @@ import (
 	"millrace/diskio"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
+	"millrace/engine/topicconfig"
 	"millrace/packed"
 	"millrace/perf"
 )
@@ -20,11 +21,15 @@ const (
 
 // sampler measures the appends at sampled positions. It is reused from probe to probe.
 type sampler struct {
-	identity uint32
+	identity   uint32
+	config     *topicconfig.Topic
+	topic      string
+	lastPacked bool // the last compressed batch seen was stored packed
 
-	file            *ondisk.SegmentFile
-	buffer, content []byte
-	reader          packed.Reader
+	file                  *ondisk.SegmentFile
+	buffer, content, body []byte
+	reader                packed.Reader
+	packer                packed.Packer
 }
 
 // probe measures the positions [from, to) of a segment. Each append is weighted by its share of that range; otherwise the small
@@ -50,6 +55,7 @@ func (s *sampler) probe(fsys diskio.FS, path string, from, to int64) (sum Size) 
 		overlap := max(min(position+length, to)-max(position, from), 0)
 		sum.Bytes += size.Bytes * overlap / length
 		sum.Content += size.Content * overlap / length
+		sum.Packed += size.Packed * overlap / length
 		position += length
 	}
 	return sum
@@ -70,10 +76,13 @@ func (s *sampler) findHeader(position int64) int64 {
 	return max(position, ondisk.SegmentHeaderSize)
 }
 
-// measure returns the sizes of an append. For one stored uncompressed, it extrapolates from the first records. It returns zero if
-// no record can be read.
+// measure returns the sizes of an append. For one stored uncompressed, it extrapolates from the first records. It compresses those to
+// estimate Packed, if millrace.keep.compressed=auto would change how they are stored. It returns zero if no record can be read.
 func (s *sampler) measure(h *model.AppendHeader, position int64) Size {
-	size := Size{Bytes: int64(h.Length), Content: int64(h.ContentLength)}
+	size := Size{Bytes: int64(h.Length), Content: int64(h.ContentLength), Packed: int64(h.Length)}
+	if h.Packed() || h.Codec != model.CodecNone {
+		s.lastPacked = h.Packed()
+	}
 	if h.BlockCount == 0 {
 		return size
 	}
@@ -92,6 +101,15 @@ func (s *sampler) measure(h *model.AppendHeader, position int64) Size {
 		return Size{}
 	}
 	size.Content = int64(len(s.content)) * all / seen
+
+	codec := packed.KeptByAuto(s.config, s.topic, h.Codec).Codec
+	if codec != model.CodecNone && !s.config.Keeps(s.topic) {
+		var err error
+		s.body, err = s.packer.Pack(s.body[:0], packed.Default(codec), s.content)
+		if err == nil && packed.Worthwhile(len(s.body), len(s.content)) {
+			size.Packed = model.HeaderSize + int64(len(s.body))*all/seen
+		}
+	}
 	return size
 }
 

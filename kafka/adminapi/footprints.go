@@ -13,7 +13,7 @@ import (
 )
 
 // FootprintTag is a private tagged field of DescribeLogDirs. In the request it is empty and asks for size estimates. In a
-// partition of the response it holds the two big-endian integers of a footprint.Size.
+// partition of the response it holds the three big-endian integers of a footprint.Size.
 const FootprintTag = 0x4D52
 
 const footprintTimeMax = 2 * time.Second

@@ -40,6 +40,7 @@ func TestPackedSizesAndSearch(t *testing.T) {
 		t.Errorf("search: %+v", found)
 	}
 	commandPrints(t, "topic describe "+kept.Name+at, "bytes of uncompressed records")
+	commandPrints(t, "topic describe --json "+kept.Name+at, `"packed_bytes": `)
 	commandPrints(t, "shard list --json "+kept.Name+at, `"content_bytes": 2`)
 }
 

@@ -67,8 +67,8 @@ With --format json each JSON object is a record, as consume --format json writes
   {"key":"k","value":"v","headers":[{"key":"h","value":"x"}],"partition":0,"timestamp":1700000000000}
 Bytes that are not UTF-8 are given in base64 as key_base64, value_base64. null is a null key or value.
 A timestamp is in milliseconds; one that looks like seconds is written as it is, with a warning. So is one that the
-topic's retention has already passed. Records that consume has written keep their partition, so a topic with another
-number of partitions is refused unless --partition-by is given.
+topic's retention has already passed. Records that consume has written keep their partition: for a topic with another
+number of partitions, give --partition-by key. The page's export has that number, and is refused without the flag.
 
 A file is checked completely before anything is written; of a pipe, only the beginning. Trailing empty lines are not
 records. After a failure, the error says how many records were written and which --skip continues from there.`,
