@@ -88,7 +88,9 @@ func TestJournalServesARoundWithOneFsyncAndIsRemovedLater(t *testing.T) {
 		e.begin()
 		topic := e.newTopic(3, fsyncEach)
 		write := func(partitions int32) { produce(e.conn, toAll(topic, partitions, -1, numbered(0, 1000))) }
-		files := func() []int { return []int{len(filesIn(e.node, "journal", ".v1")), len(filesIn(e.node, "", ".journal"))} }
+		files := func() []int {
+			return []int{len(filesIn(e.node, "journal", ".v1")), len(filesIn(e.node, "", ".journal"))}
+		}
 		together := func(partitions int32) { e.inOneRound(func() { write(partitions) }) }
 		write(3)
 		e.counted("a round of two partitions", e.node, counts{"engine_journal_syncs_total": 0, "engine_syncs_total": 3}, func() { together(2) })
