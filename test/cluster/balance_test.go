@@ -38,7 +38,7 @@ func startJBOD(t *testing.T, disks ...string) jbod {
 			j.dirs[int32(i+1)] = append(j.dirs[int32(i+1)], filepath.Join(mount, "data"))
 		}
 	}
-	j.operated = operated{t, bt.NewCluster(t, len(disks), "min.insync.replicas=1")}
+	j.operated = operated{t, bt.NewCluster(t, len(disks), "min.insync.replicas=1", bt.CompressAfter+"=-1")}
 	for _, n := range j.Nodes {
 		n.Settings["log.dirs"] = strings.Join(j.dirs[n.ID], ",")
 	}
@@ -262,7 +262,7 @@ func TestV23DrainExt4WithoutAFreeBlock(t *testing.T) {
 	t.Cleanup(func() { syscall.Unmount(mount, syscall.MNT_DETACH) })
 	bt.MountTmpfs(t, other, "128m")
 	full := filepath.Join(mount, "data")
-	j := jbod{operated{t, bt.NewCluster(t, 1)}, map[int32][]string{1: {full, filepath.Join(other, "data")}}}
+	j := jbod{operated{t, bt.NewCluster(t, 1, bt.CompressAfter+"=-1")}, map[int32][]string{1: {full, filepath.Join(other, "data")}}}
 	j.Node(1).Settings["log.dirs"] = strings.Join(j.dirs[1], ",")
 	j.Start(t)
 	topic := j.topicIn(full, 4, 1)

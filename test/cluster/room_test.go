@@ -45,6 +45,7 @@ func startOnOneDisk(t *testing.T, size string, settings ...string) jbod {
 	j := jbod{operated: operated{t, bt.NewCluster(t, 3, settings...)}}
 	for i, n := range j.Nodes {
 		n.Settings["log.dirs"] = filepath.Join(mount, "abc"[i:i+1])
+		n.Settings[bt.CompressAfter] = "-1"
 	}
 	j.Start(t)
 	return j

@@ -29,7 +29,8 @@ func twoDirs(t *testing.T, secondSize string) (b *bt.Broker, second string) {
 	if secondSize != "" {
 		bt.MountTmpfs(t, second, secondSize)
 	}
-	b, err := bt.Launch(dir, map[string]string{"log.dirs": filepath.Join(dir, "data") + "," + second, "log.segment.bytes": "1048576"})
+	b, err := bt.Launch(dir, map[string]string{"log.dirs": filepath.Join(dir, "data") + "," + second, "log.segment.bytes": "1048576",
+		bt.CompressAfter: "-1"})
 	if err != nil {
 		t.Fatal(err)
 	}

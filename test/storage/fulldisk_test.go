@@ -26,7 +26,7 @@ func smallDisk(t *testing.T) (b *bt.Broker, dir string) {
 	}
 	dir = t.TempDir()
 	bt.MountTmpfs(t, dir, "64m")
-	b, err := bt.Launch(dir, map[string]string{"log.segment.bytes": "4194304", "log.segment.delete.delay.ms": "0"})
+	b, err := bt.Launch(dir, map[string]string{"log.segment.bytes": "4194304", "log.segment.delete.delay.ms": "0", bt.CompressAfter: "-1"})
 	if err != nil {
 		t.Fatal(err)
 	}

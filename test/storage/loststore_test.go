@@ -15,7 +15,8 @@ func TestO83FullDiskKeepsTheRecordsOfADeadDeviceBehindFUSE(t *testing.T) {
 	d, store, dir := newDevice(t, "ext4"), t.TempDir(), t.TempDir()
 	serveFUSE(t, store, "bindfs", "-f", d.path, store)
 	bt.MountTmpfs(t, dir, "64m")
-	b, err := bt.Launch(dir, map[string]string{"millrace.tier.url": "file://" + store, "millrace.tier.upload.interval.ms": "500"})
+	b, err := bt.Launch(dir, map[string]string{"millrace.tier.url": "file://" + store, "millrace.tier.upload.interval.ms": "500",
+		bt.CompressAfter: "-1"})
 	bt.Require(t, "launch", err, nil)
 	t.Cleanup(b.End)
 

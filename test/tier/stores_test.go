@@ -30,7 +30,7 @@ func onEachRealStore(t *testing.T, test func(*fixture, realStore)) {
 			store := open(t)
 			dir := t.TempDir()
 			bt.MountTmpfs(t, dir, "64m")
-			b, err := bt.Launch(dir, store.bucket.SettingsMap(brisk("millrace.tier.upload.interval.ms=500")...))
+			b, err := bt.Launch(dir, store.bucket.SettingsMap(brisk("millrace.tier.upload.interval.ms=500", bt.CompressAfter+"=-1")...))
 			bt.Require(t, "launch", err, nil)
 			t.Cleanup(func() {
 				b.End()
