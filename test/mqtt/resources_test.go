@@ -58,7 +58,7 @@ func TestQ49FullDisk(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	bt.MountTmpfs(t, dir, "64m")
-	b, err := bt.Launch(dir, settings())
+	b, err := bt.Launch(dir, settings(bt.CompressAfter+"=-1"))
 	if err != nil {
 		t.Fatal(err)
 	}
