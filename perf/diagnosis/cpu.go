@@ -104,6 +104,8 @@ func (a *analysis) brokersBeside(n *Node) (sharing []*Node, share float64) {
 func (a *analysis) saturatedHost(n *Node) Finding {
 	cpus := float64(len(n.CPU.Allowed))
 	sharing, brokers := a.brokersBeside(n)
+	// A node that may also run elsewhere is not limited by these CPUs.
+	sharing = slices.DeleteFunc(sharing, func(other *Node) bool { return len(other.CPU.Allowed) > len(n.CPU.Allowed) })
 	busy := n.hostUtilization()
 	others := busy - brokers
 	if others < othersMin {
