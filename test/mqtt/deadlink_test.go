@@ -11,7 +11,7 @@ import (
 // smallRetention starts a broker that keeps about 2 MiB of the topic mqtt.
 func smallRetention(t *testing.T) *fixture {
 	f := own(t, "log.retention.check.interval.ms=20")
-	f.broker.CreateTopic(t, "mqtt", 1, map[string]string{"retention.bytes": "2097152", "segment.bytes": "1048576"})
+	f.broker.CreateTopic(t, "mqtt", 1, map[string]string{bt.CompressAfter: "-1", "retention.bytes": "2097152", "segment.bytes": "1048576"})
 	return f
 }
 
