@@ -20,9 +20,6 @@ import (
 //   - A topic is written plain and then compressed, as at the default age. Only the row beside does both at once.
 //   - No chunk holds a record twice (corpusBytesMin).
 
-// defaultCorpora is used, if it exists, where no file is named.
-const defaultCorpora = "../shared/trials/rest/corpora"
-
 const restUsage = `Name files of records, each of at least 2 MiB, or directories of such files:
 
     make bench-rest ARGS='-rows disk,replay /var/log/events.log'
@@ -121,13 +118,8 @@ func (s *study) settleRest() error {
 		return errors.New("-time must be between 100ms and 1m")
 	case len(s.systems) == 0:
 		return fmt.Errorf("none of the rows %v applies to Apache Kafka", s.rows)
-	}
-
-	if s.paths == nil {
-		if _, err := os.Stat(defaultCorpora); err != nil {
-			return fmt.Errorf("there are no records to measure. %s", restUsage)
-		}
-		s.paths = []string{defaultCorpora}
+	case s.paths == nil:
+		return fmt.Errorf("there are no records to measure. %s", restUsage)
 	}
 	return nil
 }
