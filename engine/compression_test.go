@@ -190,6 +190,26 @@ func TestEventLoopsDecodeNothing(t *testing.T) {
 	}
 }
 
+func TestReplayFillsTheCacheOnlyIfAnotherFollows(t *testing.T) {
+	r, _ := newPair(t, ShardConfig{})
+	r.fill(1000)
+	r.compress()
+	cache := r.s.ChunkCache()
+
+	r.stored()
+	chunks, alone := cache.Decodes(), cache.Bytes()
+	r.stored()
+	twice, followed := cache.Decodes(), cache.Bytes()
+	if followed < 2*alone {
+		t.Fatalf("of %d chunks, the cache has %d bytes after one replay and %d after two", chunks, alone, followed)
+	}
+
+	r.stored()
+	if again := cache.Decodes() - twice; again > chunks/4 {
+		t.Fatalf("the third replay has decoded %d of %d chunks", again, chunks)
+	}
+}
+
 func TestLargeReadTakesSeveralChunks(t *testing.T) {
 	r, _ := compressedPair(t, ShardConfig{})
 	var sp Span

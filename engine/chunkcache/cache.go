@@ -45,6 +45,7 @@ type Cache struct {
 	ahead    int64 // the part of used that is prefetched and not yet read
 	waiting  []roomRequest
 	misses   int
+	reread   time.Time     // when a chunk last had to be loaded after a reader had passed it
 	changed  chan struct{} // closed when a load ends
 }
 
@@ -56,7 +57,8 @@ type cachedLog struct {
 	Key
 	chunks      []*Chunk // sorted by offset, without overlaps; some may still be loading
 	misses      map[int64]miss
-	prefetching bool // a prefetch is locating the next ranges
+	prefetching bool  // a prefetch is locating the next ranges
+	passed      int64 // the highest end of a finished chunk
 	// waitingSince is when a reader first had to wait after the end of the last load, or zero.
 	waitingSince time.Time
 }
@@ -239,6 +241,9 @@ func (c *Cache) leaseLocked(l *cachedLog, i int, local int64) (prefetch func()) 
 	if !found.served {
 		found.firstUsed = found.used
 		prefetch = c.planPrefetchLocked(l, i, local)
+		if found.End <= l.passed {
+			c.reread = found.used
+		}
 	}
 
 	c.unmarkPrefetchedLocked(found)
@@ -301,6 +306,7 @@ func (c *Cache) admitLocked() {
 // takeLocked reserves space, dropping chunks if necessary, and reports whether it could.
 func (c *Cache) takeLocked(bytes int64) bool {
 	now := time.Now()
+	c.recycleLocked(now)
 	c.evictLocked(&c.finished, bytes, func(*Chunk) bool { return true })
 	c.evictLocked(&c.recent, bytes, func(old *Chunk) bool {
 		if !c.source.Remote() {

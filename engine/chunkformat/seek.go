@@ -33,6 +33,9 @@ func Seek(appends []byte, identity uint32, offset int64, maxBytes int) (p Part) 
 		}
 	}
 
+	if len(appends)-p.Start <= maxBytes { // Walking the headers would miss the CPU's cache at each.
+		p.End = len(appends)
+	}
 	for p.End < len(appends) {
 		length, _ = model.PeekAppend(appends[p.End:])
 		if p.End+length-p.Start > maxBytes {
