@@ -136,7 +136,7 @@ func restore(parent context.Context, a *base.App, loaded *config.Broker, o offli
 func writeRestoration(w *tabwriter.Writer, r *offline.Restoration) {
 	escape.Fprintf(w, "cluster %s, state of %s\n\n", r.ClusterID, r.State.Taken.UTC().Format(time.RFC3339))
 	fmt.Fprintln(w, "TOPIC\tPARTITIONS\tOFFSETS\tSIZE\tRECORDS\tLAST RECORD")
-	var damage []string
+	var damage, untiered []string
 	for t := range r.Image.Topics {
 		var offsets, bytes, newest int64
 		before := len(damage)
@@ -157,6 +157,7 @@ func writeRestoration(w *tabwriter.Writer, r *offline.Restoration) {
 			continue
 		case !config.Tiered(t.Configs):
 			records = "lost: the topic was not tiered"
+			untiered = append(untiered, t.Name)
 		case len(damage) > before:
 			records = "damaged: see below"
 		case offsets == 0:
@@ -172,6 +173,9 @@ func writeRestoration(w *tabwriter.Writer, r *offline.Restoration) {
 		base.Count(int64(offsets), "offset"), r.Lowered, base.Count(int64(r.Aborted), "open transaction"),
 		base.Count(int64(len(r.Image.Users())), "user"), base.Count(int64(len(r.Image.ACLs())), "ACL"),
 		base.Count(int64(len(r.Image.QuotaEntities())), "quota"))
+	if len(untiered) > 0 {
+		escape.Fprintf(w, "%s\n", untieredWarning(untiered, "the table"))
+	}
 	for _, line := range damage {
 		escape.Fprintf(w, "%s\n", line)
 	}

@@ -20,6 +20,7 @@ import (
 	"millrace/cmd/cli/remote"
 	"millrace/internal/escape"
 	"millrace/kafka/adminapi"
+	"millrace/meta/config"
 	"millrace/meta/controller"
 	"millrace/node"
 	"millrace/node/repair"
@@ -213,9 +214,15 @@ func readStatus(ctx context.Context, s *remote.Session) (*clusterStatus, error) 
 		return nil, err
 	}
 	minISR := map[string]int{}
-	if err := eachConfig(ctx, s, kmsg.ConfigResourceTypeTopic, v.topics, []string{"min.insync.replicas"},
+	var untiered []string
+	if err := eachConfig(ctx, s, kmsg.ConfigResourceTypeTopic, v.topics, []string{"min.insync.replicas", config.RemoteStorage},
 		func(topic string, c kmsg.DescribeConfigsResponseResourceConfig) {
-			minISR[topic], _ = strconv.Atoi(base.Deref(c.Value))
+			switch value := base.Deref(c.Value); {
+			case c.Name != config.RemoteStorage:
+				minISR[topic], _ = strconv.Atoi(value)
+			case value != "true" && !slices.Contains(v.internal, topic):
+				untiered = append(untiered, topic)
+			}
 		}); err != nil {
 		return nil, err
 	}
@@ -243,6 +250,9 @@ func readStatus(ctx context.Context, s *remote.Session) (*clusterStatus, error) 
 		return cmp.Or(cmp.Compare(min(a.Leader, 0), min(b.Leader, 0)), len(a.ISR)-len(b.ISR))
 	})
 	c.Store = sumStores(storeReports(ctx, s, slices.Collect(maps.Keys(supported))))
+	if c.Store != nil && c.Store.URL != "" { // A store in the data directory is no backup.
+		c.Store.Untiered = untiered
+	}
 	c.Healing = healingStatus(ctx, s)
 	space := readSpace(ctx, s, adminapi.TagSpace)
 	c.Disks, c.NodeLosses = space.Disks, space.Losses
@@ -426,6 +436,9 @@ func (c *clusterStatus) write(w *tabwriter.Writer) {
 	}
 	if c.Store != nil {
 		escape.Fprintf(w, "object store %s: %s\n", c.Store.place(), c.Store.summary())
+		if len(c.Store.Untiered) > 0 {
+			escape.Fprintf(w, "  %s\n", untieredWarning(c.Store.Untiered, "--json"))
+		}
 	}
 	if room := forecast.DescribeLosses(c.NodeLosses); room != "" {
 		fmt.Fprintln(w, "if a node is lost:", room)

@@ -13,6 +13,7 @@ import (
 
 	"millrace/cmd/cli/base"
 	"millrace/cmd/cli/remote"
+	"millrace/engine/model"
 	"millrace/internal/escape"
 	"millrace/internal/sleep"
 	"millrace/kafka/adminapi"
@@ -33,6 +34,7 @@ type uploadResult struct {
 	Partitions    int              `json:"partitions"` // The number of tiered partitions selected.
 	Left          []*awaitedUpload `json:"left"`
 	StateBackedUp bool             `json:"state_backed_up"`
+	Untiered      []string         `json:"untiered_topics,omitempty"` // They would come back empty from a restore.
 }
 
 // awaitedUpload is a partition whose offsets [Offset, EndOffset) are not yet in the object store.
@@ -81,19 +83,22 @@ It does not look for objects that the store has lost since their upload; a dry r
 	return cmd
 }
 
-// tieredPartitions lists the partitions of the named topics, which must be tiered, or of all tiered topics if names is empty.
-func tieredPartitions(ctx context.Context, s *remote.Session, names []string) ([]*awaitedUpload, error) {
+// tieredPartitions lists the partitions of the named topics, which must be tiered, or of all tiered topics if names is empty. In
+// that case it also returns the topics whose records a restore would lack.
+func tieredPartitions(ctx context.Context, s *remote.Session, names []string) (_ []*awaitedUpload, untiered []string, _ error) {
 	details, err := topics(ctx, s, names...)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	var asked []string // describeTopics returns configs only for topics that are named.
+	internal := map[string]bool{}
 	for _, d := range details {
 		asked = append(asked, d.Topic)
+		internal[d.Topic] = isInternal(d.Topic, model.TopicID(d.ID))
 	}
 	described, err := describeTopics(ctx, s, asked, true)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	all := []*awaitedUpload{}
 	for _, t := range described {
@@ -102,26 +107,29 @@ func tieredPartitions(ctx context.Context, s *remote.Session, names []string) ([
 		})
 		switch {
 		case t.configsDenied:
-			return nil, errors.New("to tell which topics are tiered, the command needs the DESCRIBE_CONFIGS permission on each")
+			return nil, nil, errors.New("to tell which topics are tiered, the command needs the DESCRIBE_CONFIGS permission on each")
 		case !tiered && len(names) > 0:
-			return nil, fmt.Errorf("topic %q is not tiered: set its config %s=true", t.Topic, config.RemoteStorage)
+			return nil, nil, fmt.Errorf("topic %q is not tiered: set its config %s=true", t.Topic, config.RemoteStorage)
 		case !tiered:
+			if !internal[t.Topic] {
+				untiered = append(untiered, t.Topic)
+			}
 			continue
 		}
 		for _, p := range t.Partitions {
 			all = append(all, &awaitedUpload{Topic: t.Topic, Partition: p.Partition, Offset: -1, EndOffset: p.EndOffset, leader: p.Leader})
 		}
 	}
-	return all, nil
+	return all, untiered, nil
 }
 
 // uploadRecords polls the leaders until they have uploaded everything or have made no progress for the duration wait.
 func uploadRecords(ctx context.Context, a *base.App, s *remote.Session, names []string, wait time.Duration) (uploadResult, error) {
-	left, err := tieredPartitions(ctx, s, names)
+	left, untiered, err := tieredPartitions(ctx, s, names)
 	if err != nil {
 		return uploadResult{}, err
 	}
-	r := uploadResult{Partitions: len(left)}
+	r := uploadResult{Partitions: len(left), Untiered: untiered}
 	progressed, shown := time.Now(), time.Now()
 	for {
 		moved, err := askForUploads(ctx, s, left)
@@ -336,6 +344,9 @@ func printUpload(a *base.App, r uploadResult, asJSON bool) (err error) {
 		for _, u := range r.Left[:min(len(r.Left), uploadLeftLinesMax)] {
 			_, err = escape.Fprintf(a.Out, "not uploaded: %s\n", u.String())
 		}
+	}
+	if !asJSON && len(r.Untiered) > 0 {
+		escape.Fprintf(a.Err, "%s\n", untieredWarning(r.Untiered, "--json"))
 	}
 	if len(r.Left) > 0 {
 		return fmt.Errorf("the object store lacks records of %d of %s", len(r.Left), base.Count(int64(r.Partitions), "tiered partition"))

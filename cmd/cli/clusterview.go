@@ -27,6 +27,7 @@ type clusterView struct {
 	unprotected map[int32]string                     // By node: the security that others enforce and it does not.
 	maintenance map[int32]node.Maintenance
 	topics      []string
+	internal    []string // The topics for which isInternal holds.
 	partitions  []partitionView
 }
 
@@ -107,6 +108,9 @@ func readView(ctx context.Context, s *remote.Session) (*clusterView, error) {
 		}
 		for _, t := range page.Topics {
 			v.topics = append(v.topics, base.Deref(t.Topic))
+			if isInternal(base.Deref(t.Topic), t.TopicID) {
+				v.internal = append(v.internal, *t.Topic)
+			}
 			for _, in := range t.Partitions {
 				p := partitionView{topicPartition: topicPartition{base.Deref(t.Topic), in.Partition}, Leader: in.LeaderID,
 					Replicas: in.Replicas, ISR: except(in.ISR), ELR: in.EligibleLeaderReplicas, lastKnownELR: in.LastKnownELR}

@@ -138,6 +138,7 @@ func writeTierRows(w io.Writer, t *topicDescription) {
 type storeStatus struct {
 	node.StoreReport                                 // The sum over all nodes.
 	Nodes            map[int32]*adminapi.StoreReport `json:"nodes"`
+	Untiered         []string                        `json:"untiered_topics,omitempty"` // They would come back empty from a restore.
 }
 
 // sumStores returns nil if no node has a store.
