@@ -46,7 +46,7 @@ millrace.bootstrap.users=%s
 `, bound(n.address()), n.address(), bound(n.AdminAddress()), brokerKeystore, adminUser, s.users)
 	if s.keepCompressed != "" {
 		text = fmt.Appendf(text, `
-# Store batches as producers compress them, as Kafka does. Decompressed, they take several times the disk and network.
+# Store batches as producers compress them, as Kafka does. That saves network and CPU, but costs disk.
 # Consumers then need the producers' codecs.
 %s=%s
 `, config.KeepCompressed, s.keepCompressed)

@@ -10,7 +10,7 @@ services:
     volumes: ["data:/data"]
     environment:
       MILLRACE_ADMIN_TOKEN: ${ADMIN_TOKEN:-}
-      # Store batches as producers compress them. Decompressed, they take several times the disk and network.
+      # Store batches as producers compress them. That saves network and CPU, but costs disk.
       MILLRACE_KEEP_COMPRESSED: auto
       MILLRACE_LISTENERS: INSIDE://:19092,HOST://:9092
       MILLRACE_ADVERTISED_LISTENERS: INSIDE://millrace:19092,HOST://localhost:9092

@@ -12,7 +12,7 @@ image:
 # Any broker setting, such as log.retention.hours: 24. A change restarts the nodes one by one.
 settings:
   min.insync.replicas: 2
-  # Store batches as producers compress them. Decompressed, they take several times the disk and network.
+  # Store batches as producers compress them. That saves network and CPU, but costs disk.
   millrace.keep.compressed: auto
 
 # Kubernetes does not let an upgrade change these.
