@@ -58,6 +58,7 @@ type cachedLog struct {
 	chunks      []*Chunk // sorted by offset, without overlaps; some may still be loading
 	misses      map[int64]miss
 	prefetching bool  // a prefetch is locating the next ranges
+	room        int64 // of the chunk that a reader has last missed
 	passed      int64 // the highest end of a finished chunk
 	// waitingSince is when a reader first had to wait after the end of the last load, or zero.
 	waitingSince time.Time

@@ -89,6 +89,7 @@ func (c *Cache) claim(key Key, f *File) *Chunk {
 
 	wanted := c.newChunk(l, f, f.Chunks[0])
 	wanted.leases++
+	l.room = wanted.room()
 	l.insert(wanted)
 	if bytes := wanted.room() + wanted.Size; !c.takeLocked(bytes) {
 		c.evictLocked(&c.recent, bytes, func(*Chunk) bool { return true })
@@ -130,13 +131,15 @@ func (c *Chunk) Charge() int {
 func (c *Cache) Crowded(key Key, offset int64) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	room := int64(chunkformat.ChunkBytes)
 	if l := c.logs[key]; l != nil {
 		if _, found := l.find(offset); found != nil {
 			return false
 		}
+		room = max(room, l.room) // A large batch is one chunk.
 	}
 
-	lacking := c.used + chunkformat.ChunkBytes - c.limit
+	lacking := c.used + room - c.limit
 	for _, queue := range [...]*list.List{&c.finished, &c.recent} {
 		for e := queue.Front(); e != nil && lacking > 0; e = e.Next() {
 			old := e.Value.(*Chunk)
