@@ -39,6 +39,8 @@ const (
 	roundRollsMax = 256
 	// compressionRetry is how long a shard is left alone after a failure.
 	compressionRetry = 10 * time.Second
+	// compressionWorkersMax limits the worker processes, whose memory is outside the broker's budgets.
+	compressionWorkersMax = 4
 	// workerIdleMax is how long the worker processes outlive their last job.
 	workerIdleMax = 30 * time.Second
 	// lagWarning is the wait from which the compressor says that it cannot keep up, if more is waiting than before.
@@ -69,7 +71,7 @@ type compressor struct {
 
 func newCompressor(s *Store) *compressor {
 	c := &compressor{store: s, stop: make(chan struct{}), wake: make(chan struct{}, 1), receivers: make(chan struct{}, chunkReceiversMax)}
-	c.workers = make([]worker, max(1, s.opts.Writers/cpusPerHelper))
+	c.workers = make([]worker, min(max(1, s.opts.Writers/cpusPerHelper), compressionWorkersMax))
 	for i := range c.workers {
 		c.workers[i].store = s
 	}
@@ -279,10 +281,18 @@ func (c *compressor) rest(d time.Duration) {
 
 // runJobs shares the jobs among the workers, and reports whether any has succeeded.
 func (c *compressor) runJobs(jobs []dueShard) bool {
+	// Each job checks the room for itself alone, so several run only if there is room for all their inputs.
+	largest := int64(1)
+	for i := range jobs {
+		largest = max(largest, jobs[i].input().logBytes())
+	}
+	spare, _ := c.store.LastSpace()
+	workers := min(len(c.workers), len(jobs), int(max(spare/largest, 1)))
+
 	var next atomic.Int64
 	var succeeded atomic.Bool
 	var running sync.WaitGroup
-	for i := range min(len(c.workers), len(jobs)) {
+	for i := range workers {
 		running.Go(func() {
 			for j := next.Add(1) - 1; j < int64(len(jobs)) && c.usable(); j = next.Add(1) - 1 {
 				if err := c.compress(&c.workers[i], &jobs[j]); err != nil {
