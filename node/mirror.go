@@ -5,7 +5,6 @@ import (
 	"math"
 
 	"millrace/meta/cluster"
-	"millrace/meta/config"
 	"millrace/node/rpc"
 )
 
@@ -22,16 +21,6 @@ func (p Partition) EndOffsetForEpoch(epoch int32) (int32, int64) {
 	}
 	_, end := p.Shard.EndOffsetForEpoch(m.EndEpoch - 1)
 	return epoch, end
-}
-
-// shardConfig returns the settings of a topic's shards. A mirror topic has no retention: its log start follows the source's.
-func shardConfig(resolver *config.Resolver, t *cluster.Topic) *config.Topic {
-	settings := resolver.Topic(t.Configs)
-	if t.Mirroring() {
-		settings = new(*settings)
-		settings.CleanupDelete = false
-	}
-	return settings
 }
 
 // SourceAccessQuery asks the controller which of some ACLs and quotas the mirror's source had in the last round.

@@ -139,7 +139,7 @@ func topicCompression() []*Definition {
 	return []*Definition{
 		withSynonym(CompressAfter, numbered(CompressAfter, Long, "300000", -1,
 			"How long, in milliseconds, records are stored before they are compressed on the disk. Clients get the same records. "+
-				"-1 compresses no further records. It takes effect from feature level 15.")),
+				"-1 compresses no further records. A compacted topic that MQTT serves must set it itself. It takes effect from feature level 15.")),
 		{Name: KeepCompressed, Type: String, Default: "false", Synonyms: same(KeepCompressed),
 			Check: checkKeep, Valid: "[false, auto, true]",
 			Doc: "Whether compressed batches are stored and fetched as the producer sent them, which uses as little " +
