@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"millrace/diskio"
+	"millrace/engine/ondisk"
 )
 
 // Invariants of fsync:
@@ -44,7 +45,7 @@ func (g *syncGroup) reset() {
 	g.ops = g.ops[:0]
 }
 
-// add puts a shard into the group. Only consecutive duplicates are filtered; others are harmless.
+// add puts a shard into the group. It may be added again, and is still fsynced once.
 func (g *syncGroup) add(sh *Shard) {
 	if n := len(g.shards); n == 0 || g.shards[n-1] != sh {
 		g.shards = append(g.shards, sh)
@@ -59,6 +60,9 @@ func (g *syncGroup) sync(s *Store) error {
 		return err
 	}
 
+	// A shard that was added for each of its n dirty files would otherwise cost n² fsyncs.
+	slices.SortFunc(g.shards, func(a, b *Shard) int { return ondisk.CompareShardIDs(a.id, b.id) })
+	g.shards = slices.Compact(g.shards)
 	for _, sh := range g.shards {
 		g.collect(sh)
 	}

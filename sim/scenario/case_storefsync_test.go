@@ -224,3 +224,22 @@ func TestStoreAcknowledgesNothingBehindAFailedWriteback(t *testing.T) {
 		b.sees("whether a durable append was acknowledged, and survives a power cut", "false false", err == nil, sh.State().LogEnd > end)
 	})
 }
+
+// Two logs roll in turns, until their dirty files fill the cache of open ones.
+func TestEarlySyncsFsyncEachFileOnce(t *testing.T) {
+	const openMax = 64
+	onStore(t, func(b *bare) {
+		shards, metrics := []*shard{b.newShard(), b.newShard()}, b.store.Metrics()
+		for metrics.EarlySyncs.Load() == 0 {
+			for _, sh := range shards {
+				sh.fill(1)
+			}
+		}
+		time.Sleep(time.Second)
+
+		// The opener and the checkpointer may both have begun one.
+		if syncs, most := metrics.Syncs.Load(), metrics.EarlySyncs.Load()*(openMax+1); syncs > most {
+			b.T.Errorf("%d fsyncs for %d open files, want at most %d", syncs, openMax, most)
+		}
+	}, func(o *engine.Options) { o.OpenSegmentsMax = openMax })
+}
