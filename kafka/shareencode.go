@@ -30,6 +30,9 @@ func (l *loop) sendShare(f *shareRequest) {
 	if size > leastReply && f.fetch.Bytes >= 0 {
 		e.Charge(int64(size)) // limitReply checked for room, and acquired records are sent in any case.
 	}
+	if f.fetch.DecodedBytes > 0 {
+		c.net.ChargeWork(f.fetch.DecodedBytes)
+	}
 	f.count()
 	reply := f.encode(c.throttle(cluster.ConsumerByteRate, float64(size)), int(records/max(f.batchSize, 1)))
 	l.freeShare(f)

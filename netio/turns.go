@@ -79,7 +79,9 @@ func (c *Conn) ChargeInput(bytes int) {
 }
 
 // ChargeWork counts bytes that were decoded elsewhere for a reply as output of c. That gives c later turns, and shortens no round.
-func (c *Conn) ChargeWork(bytes int) { c.loop.output.waiting.Charge(&c.output.usage, bytes) }
+func (c *Conn) ChargeWork(bytes int) {
+	c.loop.output.waiting.Charge(&c.output.usage, bytes) //path: loops: decoding is charged
+}
 
 // chargeOutput counts bytes that were sent of the first reply.
 func (c *Conn) chargeOutput(bytes int) {

@@ -15,6 +15,7 @@ var paths = []string{
 	"loops: input waits for its turn",
 	"loops: output waits for its turn",
 	"loops: a producer waits for its answers",
+	"loops: decoding is charged",
 
 	"decode: on the loop",
 	"decode: in turns",

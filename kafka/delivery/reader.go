@@ -45,6 +45,8 @@ type Fetch struct {
 	Acquired []queue.Claim
 	// Isolation is the isolation of the acquired records. Unless it is queue.Shared, Records is 0.
 	Isolation queue.Isolation
+	// DecodedBytes is the size of the chunks that its reads were the first to need.
+	DecodedBytes int
 
 	released int // the size of Batches at ReleaseBatches
 }
@@ -198,7 +200,9 @@ func (r *Reader) Offers(p *Partition, at *Place, f *Fetch, enough int) int {
 		return 0
 	}
 	defer r.span.Release()
-	if p.log().Read(&r.span, offset, limit, 2*enough, false) != nil || r.span.Remote() || r.span.EndsBelow(limit) {
+	err := p.log().Read(&r.span, offset, limit, 2*enough, false)
+	f.DecodedBytes += r.span.TakeDecoded()
+	if err != nil || r.span.Remote() || r.span.EndsBelow(limit) {
 		return enough
 	}
 	if limit < state.HighWatermark { // An open transaction is not available.
@@ -266,6 +270,7 @@ func (r *Reader) read(next int64) (upTo int64, err error) {
 	size := int(min((upTo-r.at)*(recordBytes+recordBytes/2), int64(r.f.Bytes)))
 	if err == nil {
 		err = log.ReadUnlessStalled(&r.span, r.at, upTo, size, block)
+		r.f.DecodedBytes += r.span.TakeDecoded()
 	}
 	if errors.Is(err, engine.ErrNeedsLoad) {
 		err = ErrNeedsDisk

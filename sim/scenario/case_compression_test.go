@@ -376,3 +376,31 @@ func TestStopUploadsRecordsThatAreCompressed(t *testing.T) {
 		s.wantLogged(n, "the pending records are uploaded")
 	})
 }
+
+func TestFirstReaderOfAChunkIsChargedForIt(t *testing.T) {
+	const charged = "loops: decoding is charged"
+	simulate(t, nodes(1), func(s *simulation) {
+		e := &exact{simulation: s, node: s.Nodes[0]}
+		e.node.FixedStores = true
+		e.begin(compressAfter+"=0", "millrace.cache.bytes=0")
+		compressed := func() bt.Topic {
+			topic := e.newTopic(1)
+			e.fill(topic, 0, 10, 10_000)
+			before := e.node.Metric(e.T, "millrace_engine_compression_read_bytes_total")
+			e.Await("the records are compressed", func() bool {
+				return e.node.Metric(e.T, "millrace_engine_compression_read_bytes_total") > before
+			})
+			return topic
+		}
+
+		topic := compressed()
+		e.passes("the first Fetch", counts{charged: 1}, func() { e.conn.Fetch(topic, 0, 0) })
+		e.passes("the second Fetch", counts{charged: 0}, func() { e.conn.Fetch(topic, 0, 1) })
+
+		topic = compressed()
+		group, _ := e.node.NewQueue(e.T, topic)
+		member := e.node.NewShareConsumer(e.T, group, topic)
+		e.passes("the first ShareFetch", counts{charged: 1}, func() { member.Take(bt.Limit(1)) })
+		e.passes("the second ShareFetch", counts{charged: 0}, func() { member.Take(bt.Limit(1)) })
+	})
+}
