@@ -43,6 +43,7 @@ func (d *shardInspection) walk(s *SegmentInfo, last bool) error {
 	w := segmentWalk{
 		info:      s,
 		file:      f,
+		chunks:    file.Chunks(),
 		last:      last,
 		start:     d.info.LogStart,
 		visitor:   v,
@@ -83,8 +84,9 @@ type segmentWalk struct {
 	reader  packed.Reader
 	info    *SegmentInfo
 	file    io.ReaderAt
-	last    bool  // the log ends in this segment, so a write may be in progress
-	start   int64 // the log start; gaps below it are harmless
+	chunks  *ondisk.ChunkTable // nil unless the segment is compressed
+	last    bool               // the log ends in this segment, so a write may be in progress
+	start   int64              // the log start; gaps below it are harmless
 	visitor *Visitor
 	epoch   int32 // the leader epoch of the previous append
 	buffer  []byte
@@ -126,11 +128,16 @@ func (w *segmentWalk) step() error {
 	}
 
 	head, err := w.read(s.Bytes, model.HeaderSize)
-	if err != nil {
+	if err != nil && w.chunks != nil {
+		return w.brokenChunk(err)
+	} else if err != nil {
 		return w.broken(err)
 	}
 	var h model.AppendHeader
-	if err := h.Parse(head, s.Shard.Identity()); err != nil {
+	err = h.Parse(head, s.Shard.Identity())
+	if err != nil && w.chunks != nil && s.EndOffset < w.endOffset { // A damaged chunk reads as zeros.
+		return w.brokenChunk(ondisk.ErrCorrupt)
+	} else if err != nil {
 		return w.end(err)
 	}
 	if h.LastOffset >= s.Limit {
@@ -181,6 +188,19 @@ func (w *segmentWalk) end(cause error) error {
 	return nil
 }
 
+// brokenChunk is broken for the chunk that begins at the current position. That position is not its place in the file.
+func (w *segmentWalk) brokenChunk(cause error) error {
+	s := w.info
+	chunk := "a compressed chunk"
+	if following := w.chunks.From(s.EndOffset); len(following) > 0 && following[0].LogPosition == s.Bytes {
+		chunk = fmt.Sprintf("the compressed chunk at byte %d of the file", following[0].Position)
+	}
+	if next := w.nextGood(); next > 0 {
+		return w.broken(fmt.Errorf("%w in %s, so offsets %d to %d cannot be read", cause, chunk, s.EndOffset, next-1))
+	}
+	return w.broken(fmt.Errorf("%w in %s", cause, chunk))
+}
+
 // broken ends the walk and reports damage at the current position. Damage below the log start is only worth a note.
 func (w *segmentWalk) broken(err error) error {
 	w.done = true
@@ -191,11 +211,13 @@ func (w *segmentWalk) broken(err error) error {
 		return w.visitor.Note(fmt.Sprintf("%s has damage in deleted records, below offset %d, and is not read further", w.info.Path, nextGood))
 	}
 
-	if w.info.FileBytes < w.recorded {
+	switch {
+	case w.chunks != nil: // The sizes on record are those of the decoded bytes, and no write of a chunk is torn.
+	case w.info.FileBytes < w.recorded:
 		err = fmt.Errorf("%w: the file has %d bytes, %d are on record", err, w.info.FileBytes, w.recorded)
-	} else if w.info.Bytes < w.recorded {
+	case w.info.Bytes < w.recorded:
 		err = fmt.Errorf("%w: %d bytes are on record", err, w.recorded)
-	} else if !w.checkpointed {
+	case !w.checkpointed:
 		err = fmt.Errorf("%w: no checkpoint covers this place, so a start may take it for a torn write, end the log here and keep "+
 			"later segments as *.cut; restore the damaged or missing file, or index/, from a backup first", err)
 	}

@@ -1,12 +1,16 @@
 package storage
 
 import (
+	"bytes"
 	"fmt"
 	"os"
 	"path/filepath"
 	"reflect"
 	"testing"
 
+	"millrace/diskio"
+	"millrace/engine/chunkformat"
+	"millrace/engine/ondisk"
 	bt "millrace/test/brokertest"
 )
 
@@ -120,5 +124,39 @@ func TestPartitionStaysNearItsSizeLimit(t *testing.T) {
 	bt.Eventually(t, "the partition is within a fifth of its limit", func() bool { return segmentBytes(b) < limit*6/5 })
 	if kept := 200_000 * (c.LogEnd(topic, 0) - c.LogStart(topic, 0)); kept < limit*99/100 {
 		t.Fatalf("only %d bytes are kept", kept)
+	}
+}
+
+func TestInspectNamesADamagedChunk(t *testing.T) {
+	t.Parallel()
+	b := bt.Start(t, nil)
+	b.SkipOnKafka(t, "it has no "+bt.CompressAfter)
+	topic := b.CreateTopic(t, "logs", 1, map[string]string{"retention.ms": "-1"})
+	c := bt.Dial(t, b.Addr)
+	for i := range int64(300) {
+		c.MustProduce(topic, 0, bt.LogBatch(bt.None, 100*i))
+	}
+	at, plainBytes := " --timeout 60s --broker "+b.Addr, segmentBytes(b)
+	commandPrints(t, "config set topic logs "+bt.CompressAfter+"=0"+at)
+	bt.Eventually(t, "the log is compressed", func() bool { return segmentBytes(b) < plainBytes/20 })
+	b.Stop(t)
+
+	paths, _ := filepath.Glob(filepath.Join(b.DataDir, "*", "*-2.msg"))
+	bt.Require(t, "the compressed files", len(paths), 1)
+	file, err := ondisk.OpenSegment(diskio.Plain(), paths[0])
+	bt.Require(t, "open", err, nil)
+	chunks := file.Chunks().Chunks
+	file.Close()
+	intact, err := os.ReadFile(paths[0])
+	bt.Require(t, "read", err, nil)
+
+	for _, chunk := range []chunkformat.Chunk{chunks[0], chunks[1], chunks[len(chunks)-1]} {
+		damaged := bytes.Clone(intact)
+		damaged[chunk.Position+chunk.Size/2] ^= 1
+		bt.Require(t, "write", os.WriteFile(paths[0], damaged, 0o644), nil)
+		for _, flag := range []string{"", " --repair"} {
+			commandPrints(t, "inspect --data-dir "+b.DataDir+flag, paths[0], "restore the file from a backup", "!on record",
+				fmt.Sprintf("chunk at byte %d of the file, so offsets %d to %d cannot be read", chunk.Position, chunk.Base, chunk.End-1))
+		}
 	}
 }

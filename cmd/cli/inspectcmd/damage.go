@@ -16,12 +16,20 @@ const skipDamageAdvice = "consumers stop at damaged records: restore the file fr
 const replicaDamageAdvice = "start the node: it repairs these records from the other replicas, and `millrace cluster status` names any " +
 	"that none of them has"
 
+// damageAdvice returns the way out of damaged records in a data directory.
+func damageAdvice(dir string) string {
+	if offline.IsMember(dir) {
+		return replicaDamageAdvice
+	}
+	return skipDamageAdvice
+}
+
 // reportDamage lists the damaged records of a directory, which a repair cannot bring back, and reports whether there are any.
 func reportDamage(a *base.App, dir string, fs diskio.FS) (found bool, err error) {
 	var shard *inspect.ShardInfo
-	cannot, advice := "cannot be repaired", skipDamageAdvice
+	cannot := "cannot be repaired"
 	if offline.IsMember(dir) {
-		cannot, advice = "only another copy can repair", replicaDamageAdvice
+		cannot = "only another copy can repair"
 	}
 	err = inspect.Walk(dir, fs, &inspect.Visitor{
 		Shard:   func(s *inspect.ShardInfo) error { shard = s; return nil },
@@ -43,7 +51,7 @@ func reportDamage(a *base.App, dir string, fs diskio.FS) (found bool, err error)
 		},
 	})
 	if found {
-		fmt.Fprintln(a.Out, advice)
+		fmt.Fprintln(a.Out, damageAdvice(dir))
 	}
 	return found, err
 }

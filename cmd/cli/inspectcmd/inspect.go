@@ -108,6 +108,9 @@ func runInspect(a *base.App, f *inspectFlags) error {
 	if err == nil {
 		err = inspect.Walk(f.dir, fs, i.visitor())
 	}
+	if err == nil && i.stopsConsumers {
+		err = i.note(damageAdvice(f.dir))
+	}
 	if err == nil {
 		err = i.summary()
 	}
@@ -151,6 +154,7 @@ type inspection struct {
 	// appends and records count within the current segment.
 	appends, records int64
 	total            inspectSummary
+	stopsConsumers   bool // some damage does, unlike a torn tail
 }
 
 type inspectSummary struct {
@@ -369,6 +373,7 @@ func (i *inspection) note(text string) error {
 
 func (i *inspection) damage(d *inspect.Corruption) error {
 	i.total.Damages++
+	i.stopsConsumers = i.stopsConsumers || d.NextGood > 0
 	return i.print(struct {
 		Type     string `json:"type"`
 		Path     string `json:"path"`
