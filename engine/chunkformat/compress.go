@@ -44,7 +44,8 @@ func (y *yieldingBuffer) Write(b []byte) (int, error) {
 
 // work counts bytes that were processed, and gives way after each stepBytes.
 func (c *compressor) work(bytes int) {
-	if c.frame.worked += bytes; c.frame.worked >= stepBytes {
+	c.frame.worked += bytes
+	if c.frame.worked >= stepBytes {
 		c.frame.worked = 0
 		c.frame.yielder.GiveWay()
 	}

@@ -220,7 +220,8 @@ func (e *Encoder) addAppend(h *model.AppendHeader, b []byte) {
 			e.addRecord(&r, h.BaseTimestamp+r.TimestampDelta)
 			e.part.compressor.work(n)
 			records = records[n:]
-			if e.sampleLeft -= n; e.sampleLeft <= 0 {
+			e.sampleLeft -= n
+			if e.sampleLeft <= 0 {
 				return
 			}
 		}
