@@ -4,6 +4,8 @@ package scenario
 
 import (
 	"context"
+	"crypto/rand"
+	"encoding/hex"
 	"fmt"
 	"strings"
 	"testing"
@@ -285,7 +287,6 @@ func TestO84BacklogWithoutReceiptsIsReadOnceTheDiskIsHalfFull(t *testing.T) {
 		s.addBucket()
 		s.runFor(10 * time.Minute)
 		s.Set("millrace.tier.compression", "none")
-		s.keepPlain()
 		s.StartAlone()
 		n := s.Nodes[0]
 		p := lab.Partition{Lab: s.Lab, Topic: n.NewTopic(s.T, 1, map[string]string{"remote.storage.enable": "true"})}
@@ -308,6 +309,43 @@ func TestO84BacklogWithoutReceiptsIsReadOnceTheDiskIsHalfFull(t *testing.T) {
 		leaveRoom(1<<20, n)
 		s.Await("it is evicted during an outage", func() bool { return localStart(p) > 0 })
 	})
+}
+
+// evictCompressed uploads hexadecimal digits, which shrink by half, and has them compressed at an age. During an outage another topic then
+// needs more room than compression alone can make.
+func evictCompressed(t *testing.T, age string, wanted int64) {
+	simulate(t, nodes(3), func(s *simulation) {
+		const uploaded = 12_000_000
+		s.addBucket()
+		tiered := s.startTiered("segment.bytes", "1048576")
+		other := s.NewPartition(s.Nodes[0], "min.insync.replicas", "3")
+		for range uploaded / fillerBytes {
+			random := make([]byte, fillerBytes/2)
+			_, _ = rand.Read(random) // It never fails.
+			s.Check(tiered.Produce(s.Nodes[0], -1, hex.EncodeToString(random)))
+		}
+		time.Sleep(15 * time.Second)
+		tiered.SetConfig(compressAfter, age)
+		time.Sleep(15 * time.Second)
+
+		read := s.transferred(objstore.OpGet)
+		s.bucket.SetFault(objstoretest.Down())
+		leaveRoom(1<<20, s.Nodes...)
+		bt.Want(s.T, "bytes taken during the outage", offerFillers(other, wanted), wanted)
+		for _, n := range s.Nodes {
+			bt.Want(s.T, "records are compressed", n.Metric(s.T, "millrace_engine_compression_read_bytes_total") > uploaded/2, true)
+			bt.Want(s.T, "records are evicted", n.Metric(s.T, "millrace_tier_evicted_bytes_total") > 0, true)
+		}
+		bt.Want(s.T, "under 0.01 bytes were read for each uploaded", read < uploaded/100, true)
+		s.bucket.SetFault()
+		s.readsAll(tiered)
+	})
+}
+
+func TestO84ReceiptsOutliveCompression(t *testing.T) { evictCompressed(t, "0", 4_000_000) }
+
+func TestO84ReceiptsOutliveCompressionDuringAnOutage(t *testing.T) {
+	evictCompressed(t, "3600000", 9_000_000)
 }
 
 // The consumer's own limit on a long poll is far off.

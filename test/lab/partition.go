@@ -114,17 +114,17 @@ func (p Partition) CurrentLeader() *bt.Node {
 	return p.Node(p.Nodes[0].Metadata(p.T, p.Topic.Name).Topics[0].Partitions[0].Leader)
 }
 
-// Offer makes one attempt to write a record of the given size at whichever node leads.
+// Offer makes one attempt to write a record of the given size at whichever node leads. Its bytes are random, since a broker that is
+// short of space compresses what it can at once.
 func (p Partition) Offer(acks int16, bytes int) error {
-	return p.offer(acks, strings.Repeat("v", bytes))
-}
-
-func (p Partition) offer(acks int16, value string) error {
 	leader := p.CurrentLeader()
 	if leader == nil {
 		return errLeaderless
 	}
-	req := p.ProduceRequest(acks, value)
+
+	value := make([]byte, bytes)
+	_, _ = rand.Read(value) // It never fails.
+	req := p.ProduceRequest(acks, string(value))
 	req.TimeoutMillis = 1000
 	return p.ErrorOf(leader.Request(p.T, req, 9))
 }
@@ -135,11 +135,9 @@ func (p Partition) FillWithRecords(bytes int, nodes ...*bt.Node) {
 	p.T.Helper()
 	p.Await("the disks are full", func() bool {
 		for range 20 {
-			value := make([]byte, bytes)
-			_, _ = rand.Read(value) // Records that shrink would never fill a disk.
-			err := p.offer(-1, string(value))
+			err := p.Offer(-1, bytes)
 			if errors.Is(err, kerr.NotEnoughReplicas) {
-				err = p.offer(1, string(value))
+				err = p.Offer(1, bytes)
 			}
 			if err != nil {
 				break
