@@ -24,6 +24,9 @@ const (
 
 	// patience is reached only if something is broken, even on a busy machine.
 	patience = 150 * time.Second
+
+	// ballastBytes is the size of a header of each mark. The clients' records alone are too few to be worth compressing at rest.
+	ballastBytes = 40_000
 )
 
 func check(t *testing.T, err error) {
@@ -81,12 +84,13 @@ func kafkaSpec(t *testing.T) *peer.Spec {
 
 // cluster is three nodes of either broker, and what an operator does with them.
 type cluster struct {
-	t     *testing.T
-	nodes []*peer.Process
-	addrs []string // not those of the proxies
-	franz *kgo.Client
-	admin *kadm.Client
-	tiers bool // Kafka has no object store without a plugin.
+	t          *testing.T
+	nodes      []*peer.Process
+	addrs      []string // not those of the proxies
+	franz      *kgo.Client
+	admin      *kadm.Client
+	tiers      bool // Kafka has no object store without a plugin.
+	compresses bool // at rest
 
 	topics map[string]int // the partitions of each
 }
@@ -94,7 +98,8 @@ type cluster struct {
 func startCluster(t *testing.T, spec *peer.Spec, dir string) *cluster {
 	processes, err := spec.Cluster(t.Context(), dir, nodes)
 	check(t, err)
-	c := &cluster{t: t, nodes: processes, topics: map[string]int{}, tiers: spec.Program == peer.ProgramMillrace}
+	isMillrace := spec.Program == peer.ProgramMillrace
+	c := &cluster{t: t, nodes: processes, topics: map[string]int{}, tiers: isMillrace, compresses: isMillrace}
 	for _, node := range c.nodes {
 		check(t, node.Launch(t.Context()))
 		t.Cleanup(node.Kill)
@@ -253,13 +258,14 @@ func (c *cluster) read(partitions []partition) map[partition][]stored {
 	defer cancel()
 	starts := map[string]map[int32]kgo.Offset{}
 	var marks []*kgo.Record
+	ballast := []kgo.RecordHeader{{Key: "ballast", Value: make([]byte, ballastBytes)}}
 	for _, p := range partitions {
 		if starts[p.topic] == nil {
 			starts[p.topic] = map[int32]kgo.Offset{}
 		}
 		starts[p.topic][p.number] = kgo.NewOffset().AtStart()
 		mark := fmt.Append(nil, "mark-", time.Now().UnixNano())
-		marks = append(marks, &kgo.Record{Topic: p.topic, Partition: p.number, Key: mark, Value: mark})
+		marks = append(marks, &kgo.Record{Topic: p.topic, Partition: p.number, Key: mark, Value: mark, Headers: ballast})
 	}
 
 	client := c.connect(kgo.DisableIdempotentWrite(), kgo.FetchMaxWait(200*time.Millisecond))
@@ -283,4 +289,23 @@ func (c *cluster) read(partitions []partition) map[partition][]stored {
 		})
 	}
 	return logs
+}
+
+// awaitCompressed waits until no replica of some partitions takes as much as a few of its marks.
+func (c *cluster) awaitCompressed(partitions []partition) {
+	asked := kadm.TopicsSet{}
+	for _, p := range partitions {
+		asked.Add(p.topic, p.number)
+	}
+	eventually(c.t, "the records are compressed at rest", func() error {
+		all, err := c.admin.DescribeAllLogDirs(c.t.Context(), asked)
+		for _, dirs := range all {
+			dirs.EachPartition(func(p kadm.DescribedLogDirPartition) {
+				if p.Size > 3*ballastBytes {
+					err = fmt.Errorf("%s-%d takes %d bytes on node %d", p.Topic, p.Partition, p.Size, p.Broker)
+				}
+			})
+		}
+		return err
+	})
 }

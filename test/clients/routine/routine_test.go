@@ -83,6 +83,10 @@ func run(c *cluster, libraries []library, dir string) []finding {
 		check(c.t, os.WriteFile(filepath.Join(dir, "findings.txt"), []byte(details.String()), 0o644))
 	}
 
+	if c.compresses {
+		c.awaitCompressed(r.own(busy))
+	}
+
 	found := r.found.all()
 	c.t.Logf("the clients have met:\n%v", tableOf(found))
 	return found

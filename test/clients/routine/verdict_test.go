@@ -67,7 +67,7 @@ type difference struct {
 
 func differences() []difference {
 	return []difference{
-		{"Produce", "NOT_ENOUGH_REPLICAS", 8, []string{"From Produce v8", "has forgotten"}},
+		{"Produce", "NOT_ENOUGH_REPLICAS", 8, []string{"Produce v8", "has forgotten"}},
 	}
 }
 
