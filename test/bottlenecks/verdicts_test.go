@@ -105,7 +105,7 @@ func TestVerdictOnRetentionThatOvertakesConsumers(t *testing.T) {
 		g := s.startForGroups()
 		// Retention deletes whole segments, so a prediction may be off by one. These last 10 s.
 		g.create("time", 1, "retention.ms=75000", "segment.ms=10000")
-		g.create("size", 1, "retention.bytes=7500000", "segment.bytes=1048576")
+		g.create("size", 1, "retention.bytes=7500000", "segment.bytes=1048576", "millrace.compress.after.ms=-1")
 		consumers := map[string]*consumer{
 			"time": g.java("time", "app.work=0.03", "max.poll.records=20", "max.partition.fetch.bytes=50000"),
 			"size": g.librdkafka("size", "app.work=0.03", "max.partition.fetch.bytes=50000", "queued.max.messages.kbytes=50",

@@ -20,6 +20,7 @@ const (
 	smallLimit   = "retention.bytes=2000000"
 	smallSegment = "segment.bytes=1048576"
 	eagerDeletes = "log.retention.check.interval.ms=20"
+	keepPlain    = bt.CompressAfter + "=-1" // Compressed at rest, logLines would fit smallLimit.
 )
 
 // compressingSource keeps batches as Apache Kafka does.
@@ -82,7 +83,7 @@ func TestX31BatchesStayCompressed(t *testing.T) {
 // The broker's setting makes the copy as the mirror of 0.3.0 did.
 func TestX32X41PromotionOfADecodedCopyDeletesNothing(t *testing.T) {
 	parallel(t)
-	p := newPair(compressingSource(t), 1, eagerDeletes, bt.KeepCompressed+"=false")
+	p := newPair(compressingSource(t), 1, eagerDeletes, keepPlain, bt.KeepCompressed+"=false")
 	checked, forced := p.topic("t", 1, smallLimit, smallSegment), p.topic("u", 1, smallLimit, smallSegment)
 	p.src.produceLogLines(checked)
 	p.src.produceLogLines(forced)
@@ -105,7 +106,7 @@ func TestX32X41PromotionOfADecodedCopyDeletesNothing(t *testing.T) {
 
 func TestX32StoppedTopicGetsItsLimitToo(t *testing.T) {
 	parallel(t)
-	p := newPair(compressingSource(t), 1, eagerDeletes, bt.KeepCompressed+"=false")
+	p := newPair(compressingSource(t), 1, eagerDeletes, keepPlain, bt.KeepCompressed+"=false")
 	name := p.topic("t", 1, smallLimit, smallSegment)
 	p.src.produceLogLines(name)
 	p.start()

@@ -52,6 +52,7 @@ func BenchmarkProduceBesideCompaction(b *testing.B) {
 				"log.cleaner.backoff.ms":          "20",
 				"log.retention.check.interval.ms": "20",
 				"log.segment.delete.delay.ms":     "0",
+				bt.CompressAfter:                  "-1", // Retention would compress the records instead of deleting them.
 			}
 			broker := bt.Start(b, settings)
 			busy := broker

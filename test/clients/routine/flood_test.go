@@ -19,7 +19,7 @@ const (
 // its topic: a replica that returns need not catch up with producers that take all that the nodes can do.
 func (c *cluster) flood() {
 	_, err := c.admin.CreateTopic(c.t.Context(), floodPartitions, nodes, map[string]*string{"segment.bytes": new("33554432"),
-		"retention.bytes": new("33554432"), "file.delete.delay.ms": new("0")}, floodTopic)
+		"retention.bytes": new("33554432"), "file.delete.delay.ms": new("0"), "millrace.compress.after.ms": new("-1")}, floodTopic)
 	check(c.t, err)
 
 	ctx, stop := context.WithCancel(c.t.Context())
