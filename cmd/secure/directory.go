@@ -109,7 +109,7 @@ func (d *Directory) found(nodes []Node) (_ shared, secret []byte, err error) {
 		{AdminProperties, "client settings with the password of the super user " + adminUser, adminProperties(nodes, public, password)},
 	}
 
-	common := shared{users: bootstrapUsers(password), keepCompressed: "auto"}
+	common := shared{users: bootstrapUsers(password)}
 	return common, []byte(rand.Text() + rand.Text() + "\n"), err
 }
 

@@ -10,8 +10,6 @@ services:
     volumes: ["data:/data"]
     environment:
       MILLRACE_ADMIN_TOKEN: ${ADMIN_TOKEN:-}
-      # Store batches as producers compress them. That saves network and CPU, but costs disk.
-      MILLRACE_KEEP_COMPRESSED: auto
       MILLRACE_LISTENERS: INSIDE://:19092,HOST://:9092
       MILLRACE_ADVERTISED_LISTENERS: INSIDE://millrace:19092,HOST://localhost:9092
       MILLRACE_LISTENER_SECURITY_PROTOCOL_MAP: INSIDE:PLAINTEXT,HOST:PLAINTEXT

@@ -9,8 +9,6 @@ x-settings: &settings
   MILLRACE_ADMIN_TOKEN: ${ADMIN_TOKEN:-}
   MILLRACE_CLUSTER_SECRET: ${CLUSTER_SECRET:?see the first line of this file}
   MILLRACE_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS: node1:9093,node2:9093,node3:9093
-  # Store batches as producers compress them. That saves network and CPU, but costs disk.
-  MILLRACE_KEEP_COMPRESSED: auto
   MILLRACE_LISTENERS: INSIDE://:19092,HOST://:9092
   MILLRACE_LISTENER_SECURITY_PROTOCOL_MAP: INSIDE:PLAINTEXT,HOST:PLAINTEXT
 services:
