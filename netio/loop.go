@@ -181,10 +181,11 @@ func (l *Loop) Yield() {
 func (l *Loop) yieldIfDue() {
 	asked := l.yielding
 	l.yielding = false
+	weighs := l.server.options.Thresholds.WeighsYields
 	switch {
-	case l.catchUpLead > 0 && l.output.waiting.Len() > 0 && l.spendGiveWay():
+	case weighs && l.catchUpLead > 0 && l.output.waiting.Len() > 0 && l.spendGiveWay():
 		perf.GiveWay()
-	case asked && !(l.hasWaiters() && l.server.spareP):
+	case asked && !(weighs && l.hasWaiters() && l.server.spareP):
 		l.yield()
 	}
 }

@@ -56,7 +56,17 @@ var (
 	}}
 	timePerGB = figure{"time, s/GB", false, func(f *bench.Figures) float64 { return 1000 / f.Produced.PayloadMBPerSec }}
 	p99       = figure{"p99, ms", false, func(f *bench.Figures) float64 { return f.Latencies[0].P99 }}
+
+	// The light application of O1 sends too few records in a short run for a p99.
+	lightP50     = figure{"a light producer's p50, ms", false, func(f *bench.Figures) float64 { return latency(f, bench.LightProduce).P50 }}
+	readerP50    = figure{"p50 to a light reader, ms", false, func(f *bench.Figures) float64 { return latency(f, bench.DueToReceived).P50 }}
+	producersP99 = figure{"the producers' p99, ms", false, func(f *bench.Figures) float64 { return latency(f, bench.Produce).P99 }}
 )
+
+// latency returns one that the load is known to measure.
+func latency(f *bench.Figures, name string) bench.Latency {
+	return f.Latencies[slices.IndexFunc(f.Latencies, func(l bench.Latency) bool { return l.Of == name })]
+}
 
 func set(setting string) func(*variant) {
 	return func(v *variant) { v.settings = append(v.settings, setting) }
@@ -65,7 +75,7 @@ func set(setting string) func(*variant) {
 func forks() []fork {
 	// Both sides of the control are the same, so its saving shows what the method makes of noise.
 	control := fork{"control", short("P1", 1, "P1", 1), cpuPerGB, func(*variant) {}, nil}
-	return slices.Concat([]fork{control}, produceForks(), fsyncForks(), replicationForks(), fetchForks())
+	return slices.Concat([]fork{control}, produceForks(), fsyncForks(), replicationForks(), fetchForks(), overloadForks())
 }
 
 func produceForks() []fork {
@@ -131,5 +141,23 @@ func fetchForks() []fork {
 		{"reply: Produce fills the cache", f3, cpuPerGB, func(v *variant) { v.Relays = false }, nil},
 		{"reply: splices", f5, cpuPerGB, func(v *variant) { v.SpliceBytesMin = never }, nil},
 		{"wake: parked partitions", r1, cpuPerRecord, func(v *variant) { v.Parks = false }, nil},
+	}
+}
+
+// overloadForks are there for the latency of some clients while others saturate the nodes.
+func overloadForks() []fork {
+	// A follower takes half a second to find the heavy topics.
+	longer := func(s *bench.Settings) { s.Warmup, s.Duration = time.Second, time.Second }
+	flood := short("O1, 3 nodes", 3, "O1", 1).with(longer)
+	backfill := short("O2", 1, "O2", 1).with(longer)
+	// A part of this length would first fault in gigabytes, for up to all of runTimeout.
+	flood.options.ColdMemory = true
+	backfill.options.ColdMemory = true
+	plainYields := func(v *variant) { v.WeighsYields = false }
+	return []fork{
+		{"overload: no yield while clients wait", flood, readerP50, plainYields, nil},
+		{"overload: catch-up gives way", backfill, producersP99, plainYields, nil},
+		{"overload: window", flood, lightP50, func(v *variant) { v.WindowsFrom = math.MaxInt64 }, nil},
+		{"overload: heavy links", flood, lightP50, func(v *variant) { v.HeavyLinks = false }, nil},
 	}
 }

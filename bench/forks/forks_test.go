@@ -30,6 +30,30 @@ func TestVerdict(t *testing.T) {
 	f(slices.Repeat([]float64{90, 110}, 20), false, "none")
 }
 
+func TestManualHasARowForEachFork(t *testing.T) {
+	if err := checkPage("../../docs/contributing/hot-path.md", forks()); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestSavingGoesToItsRowAlone(t *testing.T) {
+	const page = "text\n| a: b c | x | 1 |\n| a: b | y | old |\n"
+	if got, err := withSaving(page, "a: b", "7.5"); got != strings.Replace(page, "old", "7.5", 1) || err != nil {
+		t.Errorf("%q, %v", got, err)
+	}
+	if _, err := withSaving(page, "a", "7.5"); err == nil {
+		t.Error("a fork without a row passes")
+	}
+}
+
+func TestEachLoadIsValid(t *testing.T) {
+	for _, f := range forks() {
+		if parts, err := f.load.options.Settled(); err != nil || len(parts) < f.load.options.Parts[0] {
+			t.Errorf("%s has %d parts: %v", f.name, len(parts), err)
+		}
+	}
+}
+
 func TestUnknownForkListsTheNames(t *testing.T) {
 	if _, err := choose("nope"); err == nil || !strings.Contains(err.Error(), "fsync: journal") {
 		t.Error(err)

@@ -55,6 +55,7 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	dir := flags.String("dir", "/var/tmp", "the directory below which data is written and removed, or '"+onVolume+
 		"' for a modelled cloud volume, which needs root")
 	limit := flags.Duration("time", 2*time.Minute, "how long to go on with a fork that has no verdict yet")
+	page := flags.String("page", "", "a Markdown `FILE`, such as docs/contributing/hot-path.md, whose table gets each fork's saving")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
@@ -65,8 +66,13 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	if err != nil {
 		return err
 	}
+	if *page != "" {
+		if err := checkPage(*page, chosen); err != nil {
+			return err
+		}
+	}
 	if *dir != onVolume {
-		return report(ctx, chosen, *dir, *limit, out)
+		return report(ctx, chosen, *dir, *page, *limit, out)
 	}
 	parent, err := os.MkdirTemp("", "millrace-bench-forks-")
 	if err != nil {
@@ -78,13 +84,13 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 		return err
 	}
 	if err = v.Limit(volume.Typical()); err == nil {
-		err = report(ctx, chosen, v.Dir, *limit, out)
+		err = report(ctx, chosen, v.Dir, *page, *limit, out)
 	}
 	return errors.Join(err, v.Close())
 }
 
-// report prints a line for each fork. One that fails does not keep the others from running.
-func report(ctx context.Context, chosen []fork, dir string, limit time.Duration, out io.Writer) (err error) {
+// report prints a line for each fork, and writes its saving to page unless that is empty. One that fails does not keep the others from running.
+func report(ctx context.Context, chosen []fork, dir, page string, limit time.Duration, out io.Writer) (err error) {
 	host := compare.HostOf(dir)
 	fmt.Fprintf(out, "%s (%s); %s, %d CPUs shared by all nodes and the load; Linux %s\n\n",
 		dir, host.FileSystem, host.CPU, host.CPUs, host.Kernel)
@@ -100,6 +106,9 @@ func report(ctx context.Context, chosen []fork, dir string, limit time.Duration,
 			continue
 		}
 		fmt.Fprintf(out, "| %s | %s | %s | %s |\n", f.name, f.load.name, f.figure.name, p)
+		if page != "" {
+			err = errors.Join(err, writeSaving(page, f.name, p.savingText()))
+		}
 	}
 	return err
 }

@@ -44,6 +44,10 @@ func (p pairs) String() string {
 		middle, _ := compare.Spread(of)
 		return compare.Number(middle)
 	}
-	return fmt.Sprintf("%s | %s | %.1f (%.1f to %.1f) | %d | %s",
-		median(p.with), median(p.without), s.Center, s.Lo, s.Hi, len(p.with), verdict)
+	return fmt.Sprintf("%s | %s | %s | %d | %s", median(p.with), median(p.without), p.savingText(), len(p.with), verdict)
+}
+
+func (p pairs) savingText() string {
+	s := p.saving(0.95)
+	return fmt.Sprintf("%.1f (%.1f to %.1f)", s.Center, s.Lo, s.Hi)
 }

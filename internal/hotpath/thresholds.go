@@ -20,6 +20,9 @@ type Thresholds struct {
 	RoundBytes int
 	// LoopBusy is the fraction of its time that an event loop may work before it gives connections to another.
 	LoopBusy float64
+	// WeighsYields lets a loop skip its yield while connections wait for their turn, and give way while consumers that catch up
+	// exceed their share. Without it a loop yields whenever it is asked to.
+	WeighsYields bool
 
 	// LoopWorkMax bounds the work that an event loop does for one Produce request, in about nanoseconds. A worker does the rest.
 	LoopWorkMax int64
@@ -50,6 +53,8 @@ type Thresholds struct {
 	BulkBytes int64
 	// LinkBusy is the load, in bytes per second, that one live link to a leader carries before the follower opens another.
 	LinkBusy float64
+	// HeavyLinks lets a follower move a leader's heavy topics to links of their own.
+	HeavyLinks bool
 	// CopiedAppendMax and CopiedRangeMax are the sizes below which a cached append and a range of a file are copied into the frame,
 	// which is cheaper than an element of writev and than a sendfile.
 	CopiedAppendMax, CopiedRangeMax int
@@ -92,6 +97,7 @@ func Defaults() Thresholds {
 		HeadReadFrom:     64 << 10,
 		RoundBytes:       512 << 10,
 		LoopBusy:         0.6,
+		WeighsYields:     true,
 
 		LoopWorkMax:    4 << 20,
 		LoopDecodedMax: 1 << 20,
@@ -110,6 +116,7 @@ func Defaults() Thresholds {
 		AnswerBytes:     1 << 20,
 		BulkBytes:       8 << 20,
 		LinkBusy:        100e6,
+		HeavyLinks:      true,
 		CopiedAppendMax: 4 << 10,
 		CopiedRangeMax:  32 << 10,
 

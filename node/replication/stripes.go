@@ -92,7 +92,9 @@ func (r *Replicator) restripe() {
 		s.rule.Observe(now, workPerSecond/r.o.Thresholds.LinkBusy, r.stripesUsable)
 		s.count.Store(int32(s.rule.Count()))
 		s.observedAt = now //path: replicate: several live links; if s.rule.Count() > 1
-		s.weighTopicsLocked(now)
+		if r.o.Thresholds.HeavyLinks {
+			s.weighTopicsLocked(now)
+		}
 	}
 }
 
