@@ -55,7 +55,7 @@ bench-figures: build
 	$(MEASURE) -save $(FIGURES)/one-broker.json -rows one-broker,one-broker-fsync -warm-max 4m -repeats 3
 	$(MEASURE) -save $(FIGURES)/production.json -rows production,catchup -warm-max 7m -repeats 2 -part 1 -part 2 \
 		-systems millrace,defaults,kafka
-	$(MEASURE) -save $(FIGURES)/fsync.json -rows production -part 3 -part 4 -systems millrace
+	$(MEASURE) -save $(FIGURES)/fsync.json -rows fsync -long 200s -warm-max 3m
 	$(MEASURE) -save $(FIGURES)/faults.json -rows kill,freeze,stop,partitions,cold-consumer,saturated-wide -warm-max 90s
 	$(GO) run ./bench/pages $(FIGURES) README.md docs/reference/performance.md
 	cp $(FIGURES)/latency.svg docs/images

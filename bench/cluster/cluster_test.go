@@ -111,6 +111,22 @@ func TestEveryShortLoadIsValid(t *testing.T) {
 	}
 }
 
+func TestFsyncLoadsDifferOnlyInTheirFsync(t *testing.T) {
+	without, with := fsyncLoad(false, time.Hour), fsyncLoad(true, time.Hour)
+	if len(without.TopicConfigs) != 0 || with.TopicConfigs["flush.messages"] != "1" {
+		t.Errorf("the topics have %v and %v", without.TopicConfigs, with.TopicConfigs)
+	}
+	for _, o := range []bench.Options{without, with} {
+		parts, err := o.Settled()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if s := parts[o.Parts[0]-1]; s.Partitions != 100 || s.Rate != 5000 || s.Duration != time.Hour || s.Flush {
+			t.Errorf("%+v", s)
+		}
+	}
+}
+
 func withDefaults(s bench.Settings) bench.Settings {
 	s.Acks = -1
 	s.Codec = "none"

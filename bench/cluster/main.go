@@ -88,7 +88,7 @@ func rows() []row {
 		{"near", clusters, distance(0).run},
 		{"partitions", []string{millrace}, (*cluster).manyPartitions},
 		{"checkpoints", []string{millrace, other}, (*cluster).checkpoints},
-		{"fsync", []string{millrace, other}, (*cluster).fsyncs},
+		{"fsync", clusters, (*cluster).fsyncs},
 		{"cold-consumer", clusters, (*cluster).coldConsumer},
 		{"cold-replica", []string{millrace, other}, (*cluster).coldReplica},
 		{"self-healing", []string{millrace}, (*cluster).selfHealing},

@@ -18,6 +18,9 @@ const (
 	// A request that writes to each partition of a leader has to stay below the brokers' limit.
 	widthMax     = 10_000
 	producersMax = 256
+
+	// The row fsync runs twice for -long, and warms up twice, within rowTimeout and -warm-max.
+	longMax = 6 * time.Minute
 )
 
 type options struct {
@@ -167,8 +170,8 @@ func (o *options) settle() error {
 	switch {
 	case min(o.rounds, o.repeats, o.megabytes, o.partitions) < 1 || max(o.megabytes, o.partitions) > 1e6:
 		return errors.New("-rounds, -repeats, -mb and -partitions must be between 1 and 1000000")
-	case o.long < retentionTime || o.long > rowTimeout/2:
-		return fmt.Errorf("-long must be between %v and %v", retentionTime, rowTimeout/2)
+	case o.long < retentionTime || o.long > longMax:
+		return fmt.Errorf("-long must be between %v and %v", retentionTime, longMax)
 	case min(o.linkTime, o.latencyTime) < time.Second || max(o.linkTime, o.latencyTime) > rowTimeout/2:
 		return fmt.Errorf("-links-time and -latency-time must be between 1s and %v", rowTimeout/2)
 	case o.warmMax < 0 || o.limit < 0:

@@ -16,9 +16,9 @@ import (
 	"millrace/internal/sleep"
 )
 
-// The rows in this file run R1 on 1,000 partitions for long enough to meet the broker's own background work.
+// The row in this file runs R1 on 1,000 partitions for long enough to meet the broker's own background work.
 const (
-	widePart, wideFsyncedPart = 3, 4
+	widePart = 3
 
 	calmTime      = 30 * time.Second // It ends before the first checkpoint.
 	retentionTime = 40 * time.Second
@@ -123,14 +123,6 @@ func (c *cluster) expireSegments(ctx context.Context) error {
 	}, names...)
 	for _, a := range altered {
 		err = errors.Join(err, a.Err)
-	}
-	return err
-}
-
-func (c *cluster) fsyncs(ctx context.Context) error {
-	t, err := c.runTimeline(ctx, wideFsyncedPart, c.long, func(context.Context) error { return nil })
-	if err == nil {
-		t.report(c, "1,000 partitions, fsync on every replica", 0, c.long)
 	}
 	return err
 }

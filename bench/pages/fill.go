@@ -71,12 +71,13 @@ func measured(lines []line, r *figures.Run) (rows []row, failures error) {
 	for _, l := range lines {
 		figure := l.load.name + ": " + l.figure.name
 		system := cmp.Or(l.load.system, "millrace")
-		values := r.Values[figure]
-		if len(values[system]) == 0 || (len(values["kafka"]) == 0 && !l.load.alone) {
+		ours := r.Values[figure][system]
+		theirs := r.Values[cmp.Or(l.load.against, l.load.name)+": "+l.figure.name]["kafka"]
+		if len(ours) == 0 || (len(theirs) == 0 && !l.load.alone) {
 			failures = errors.Join(failures, fmt.Errorf("%q was not measured on both %s and kafka", figure, system))
 			continue
 		}
-		rows = append(rows, row{l, values[system], values["kafka"]})
+		rows = append(rows, row{l, ours, theirs})
 	}
 	return rows, failures
 }

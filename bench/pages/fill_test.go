@@ -17,6 +17,7 @@ func level() *figures.Run {
 		for _, l := range t.lines {
 			for _, system := range []string{cmp.Or(l.load.system, "millrace"), "kafka"} {
 				r.Append(l.load.name+": "+l.figure.name, system, []float64{10})
+				r.Append(cmp.Or(l.load.against, l.load.name)+": "+l.figure.name, system, []float64{10})
 			}
 		}
 	}
@@ -44,6 +45,23 @@ b
 `
 	if got != want || err != nil {
 		t.Errorf("%v\n%s", err, got)
+	}
+}
+
+func TestFsyncIsComparedWithKafkaWithAndWithoutIt(t *testing.T) {
+	r := level()
+	r.Values["100 partitions, fsync on every replica: CPU per produced record, us"] = map[string][]float64{"millrace": {20}, "kafka": {80}}
+	r.Values["100 partitions, no fsync: CPU per produced record, us"] = map[string][]float64{"millrace": {15}, "kafka": {40}}
+
+	got, err := part("production", r)
+	for _, want := range []string{
+		"| | CPU, µs a record | 20 | 80 | 0.25 |",
+		"Kafka at its default, without fsync | CPU, µs a record | 20 | 40 | 0.5 |",
+		"both without fsync | CPU, µs a record | 15 | 40 | 0.38 |",
+	} {
+		if err != nil || !strings.Contains(got, want) {
+			t.Errorf("%v, want %q in\n%s", err, want, got)
+		}
 	}
 }
 

@@ -7,6 +7,7 @@ type load struct {
 	name, label string
 	system      string // The system of bench/cluster that stands for millrace, if it is not the one of that name.
 	alone       bool   // It does not run on Kafka.
+	against     string // The load whose figures stand for Kafka, if it is not the same.
 }
 
 type figure struct {
@@ -113,15 +114,19 @@ func overload() (all []line) {
 
 func production() []line {
 	ack50, ack99 := less("acknowledgement p50, ms", "Acknowledgement p50, ms"), less("acknowledgement p99, ms", "p99, ms")
-	const wide = "1000 partitions, 5000 records/s"
+	ack999 := less("acknowledgement p99.9, ms", "p99.9, ms")
+	const fsynced, unsynced = "100 partitions, fsync on every replica", "100 partitions, no fsync"
 	return slices.Concat(
 		lines(load{name: smallBatches, label: "5,000 records/s, one or two a batch", system: "defaults"},
 			recordCPU(), ack50, ack99, onDisk(), toConsumer()),
 		lines(load{name: largeBatches, label: "40,000 records/s, 20 a batch", system: "defaults"},
 			recordCPU(), ack50, ack99, onDisk(), toConsumer()),
 		lines(of(largeBatches, "40,000 records/s with `millrace.keep.compressed=auto`"), recordCPU(), onDisk(), toConsumer()),
-		lines(load{name: wide, label: "5,000 records/s on 1,000 partitions", alone: true}, recordCPU(), ack50, ack99),
-		lines(load{name: wide + ", fsync", label: "The same with `flush.messages=1`", alone: true}, recordCPU(), ack50, ack99),
+		lines(of(fsynced, "5,000 records/s on 100 partitions, through checkpoints, both with `flush.messages=1`"),
+			more("acknowledged records/s", "Records/s"), recordCPU(), ack50, ack99, ack999),
+		lines(load{name: fsynced, label: "The same, but Kafka at its default, without fsync", against: unsynced},
+			recordCPU(), ack50, ack99, ack999),
+		lines(of(unsynced, "The same, both without fsync"), recordCPU(), ack50, ack99),
 	)
 }
 
