@@ -89,7 +89,8 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	return errors.Join(err, v.Close())
 }
 
-// report prints a line for each fork, and writes its saving to page unless that is empty. One that fails does not keep the others from running.
+// report prints a line for each fork, and writes its saving to page unless that is empty. A fork that fails does not keep the
+// others from running.
 func report(ctx context.Context, chosen []fork, dir, page string, limit time.Duration, out io.Writer) (err error) {
 	host := compare.HostOf(dir)
 	fmt.Fprintf(out, "%s (%s); %s, %d CPUs shared by all nodes and the load; Linux %s\n\n",
