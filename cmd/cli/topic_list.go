@@ -97,7 +97,8 @@ func addSpace(ctx context.Context, a *base.App, adm *remote.Session, rows []topi
 	var missing int
 	for i := range rows {
 		r := &rows[i]
-		if r.Space = spaceOf(space, r.Topic, r.replicaCount); r.Space != nil {
+		r.Space = spaceOf(space, r.Topic, r.replicaCount)
+		if r.Space != nil {
 			missing += r.Space.ReplicasMissing
 		}
 	}
