@@ -84,6 +84,7 @@ type CompressionState struct {
 	CompressedDiskBytes int64
 	PendingBytes        int64 // plain bytes that will be compressed
 	WaitingBytes        int64 // those of them that are due
+	LagMillis           int64 // for which the oldest of those have been
 }
 
 // Compression returns the state of the log's compression. It does not block.
@@ -102,6 +103,7 @@ func (r *Reader) Compression() (state CompressionState) {
 		p := described.Plan()
 		state.PendingBytes = p.PendingBytes
 		state.WaitingBytes = p.WaitingBytes
+		state.LagMillis = described.Now - p.DueSince
 	}
 	return state
 }
@@ -117,40 +119,4 @@ func (sh *Shard) firstYoung(segments []*segment, cleaned, now int64) int {
 	var described compressplan.Log
 	sh.describeForCompression(&described, segments, now)
 	return described.FirstYoung() //rule: an early roll brings no early compaction; off: max(len(segments)-1, 0)
-}
-
-// burstFactor limits the plain bytes that do not count against a limit, relative to that. A larger burst leaves little room for history
-// even when it is compressed.
-const burstFactor = 8
-
-// compressBeforeDeleting is for a log of which a limit of bytes would delete a segment. It has the plain segments that will shrink
-// compressed at once, and returns them. They do not count until then, so that a burst does not push out history for which there is room.
-// It returns no more than the disk can afford to wait for. It blocks.
-func (sh *Shard) compressBeforeDeleting(limit int64) (shrinking map[*segment]bool) {
-	store := sh.store
-	segments := sh.list.Load().segments
-	if !sh.compresses() || len(segments) == 0 {
-		return nil
-	}
-
-	// Where each roll applies the limit, the active segment is small, and sealing it would lead here again and again.
-	waiting, below := len(segments), sh.highWatermark.Load()
-	if sh.config.Load().LimitsBytes() {
-		waiting--
-		below = min(below, segments[waiting].base)
-	}
-	sh.CompressSoon(below)
-
-	var described compressplan.Log
-	sh.describeForCompression(&described, segments, store.nowMillis())
-	spare, _ := store.LastSpace()
-	left := min(min(limit, math.MaxInt64/burstFactor)*burstFactor, spare)
-	shrinking = make(map[*segment]bool)
-	for i, s := range slices.Backward(segments[:waiting]) {
-		if s.logBytes() <= left && described.Pending(i) && store.compressor.sampler.shrinks(s) {
-			shrinking[s] = true
-			left -= s.logBytes()
-		}
-	}
-	return shrinking
 }

@@ -521,14 +521,62 @@ func TestJobThatCannotFitIsNotBegun(t *testing.T) {
 }
 
 func TestLimitOfBytesHoldsWhileCompressionIsStarved(t *testing.T) {
-	const limit = 5000
-	r, _ := newPair(t, ShardConfig{RetentionBytes: limit, SegmentBytes: 2000})
+	const limit = 50_000
+	f := func(letters, timesMin, timesMax int64) {
+		t.Helper()
+		r, _ := newPair(t, ShardConfig{RetentionBytes: limit, SegmentBytes: limit / 5})
+		defer r.pauseCompression()()
+		r.s.EnableCompression()
+		random, value := rand.New(rand.NewPCG(1, 2)), make([]byte, 3000)
+		for range 250 {
+			for i := range value {
+				value[i] = 'A' + byte(random.Int64N(letters))
+			}
+			r.put("k=" + string(value))
+		}
+		r.SetReplicatedEnd(250)
+
+		r.must(r.retain(r.s.nowMillis(), true /* byAge */))
+		if got := r.Reader().DiskBytes(); got < timesMin*limit || got > timesMax*limit {
+			t.Errorf("with %d letters the log has %d bytes: %s", letters, got, r.shape())
+		}
+	}
+	f(1, burstFactor, burstFactor+2)
+	f(26, 1, 3) // It keeps only what will fit.
+}
+
+func TestLagIsKnownWhileTheCompressorStandsStill(t *testing.T) {
+	r, _ := newPair(t, ShardConfig{})
 	defer r.pauseCompression()()
 	r.s.EnableCompression()
-	r.fill(400)
-	r.must(r.retain(r.s.nowMillis(), true /* byAge */))
-	if got := r.Reader().DiskBytes(); got < burstFactor*limit || got > (burstFactor+2)*limit {
-		t.Fatalf("the log has %d bytes: %s", got, r.shape())
+	r.fill(40)
+	r.late.Store(int64(time.Minute))
+	if lag := r.Reader().Compression().LagMillis; lag != time.Minute.Milliseconds() {
+		t.Fatalf("after a minute the lag is %d ms", lag)
+	}
+}
+
+func TestLimitOfBytesWaitsForOneSampleOnly(t *testing.T) {
+	const limit = 20_000
+	r, _ := newPair(t, ShardConfig{RetentionBytes: -1, SegmentBytes: limit / 5})
+	defer r.pauseCompression()()
+	r.s.EnableCompression()
+	random, value := rand.NewChaCha8([32]byte{}), make([]byte, 3000)
+	for range 40 {
+		_, _ = random.Read(value) // It never fails.
+		r.put("k=" + string(value))
+	}
+	r.SetReplicatedEnd(40)
+
+	shrinking := r.compressBeforeDeleting(limit)
+	samples := 0
+	for _, s := range r.list.Load().segments {
+		if s.sample.rejects(s) {
+			samples++
+		}
+	}
+	if len(shrinking) > 0 || samples != 1 {
+		t.Fatalf("%d segments were sampled, and %d are expected to shrink: %s", samples, len(shrinking), r.shape())
 	}
 }
 

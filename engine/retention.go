@@ -34,14 +34,15 @@ func (sh *Shard) retain(now int64, byAge bool) error {
 		sh.rollAndWait()
 	}
 
-	var shrinking map[*segment]bool
+	var shrinking map[*segment]int64
 	if bySize && !keepsNothing && list.diskBytes()-list.segments[0].diskBytes() >= config.RetentionBytes {
 		shrinking = sh.compressBeforeDeleting(config.RetentionBytes)
 	}
 	counted := func(s *segment) int64 {
+		compressedBytes, shrinks := shrinking[s]
 		sealedSince := s.number > active.number && config.LimitsBytes() // Nothing is known of it, and its roll leads here again.
-		if shrinking[s] || sealedSince {                                //rule: what waits for compression pushes nothing out; off: false
-			return 0
+		if shrinks || sealedSince {                                     //rule: what waits for compression pushes nothing out; off: false
+			return compressedBytes
 		}
 		return s.diskBytes()
 	}

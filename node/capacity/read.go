@@ -11,9 +11,16 @@ import (
 	"millrace/perf/forecast"
 )
 
-// readDisks describes the file systems that work, with their logs. Without allSegments, only compacted logs have their segments.
+// readDisks describes the file systems that work, with their logs. Without allSegments, only compacted logs have their segments,
+// and the room is too low.
 func (s *Service) readDisks(allSegments bool) []forecast.DiskState {
 	disks, diskOf := s.fileSystems()
+	if allSegments {
+		for store, at := range diskOf {
+			disks[at].RoomBytes += store.Reclaimable() // A filling disk removes deleted files at once.
+		}
+	}
+
 	image, now := s.o.Image(), time.Now().UnixMilli()
 	held := slices.ContainsFunc(s.o.Dirs.Stores(), func(store *engine.Store) bool { return s.o.Dirs.HadHold(store.Dir()) })
 	storeUp := s.o.StoreUp()
@@ -39,7 +46,10 @@ func (s *Service) readDisks(allSegments bool) []forecast.DiskState {
 			share := &d.Shares[len(d.Shares)-1]
 
 			p := &topic.Partitions[i]
-			r := s.replicaOf(shard, p)
+			compression := shard.Reader().Compression()
+			// The compressor's own figure stands still during a round, which takes longest when it is starved.
+			d.CompressionLag = max(d.CompressionLag, float64(compression.LagMillis)/1e3)
+			r := s.replicaOf(shard, p, compression)
 			if allSegments || share.Policy.Compact {
 				r.Segments = segmentsOf(shard.Reader(), now)
 			}
@@ -83,15 +93,13 @@ func (s *Service) fileSystems() (disks []forecast.DiskState, diskOf map[*engine.
 		d.Cordoned = d.Cordoned && cordoned
 		d.Full = d.Full || m.SpaceLow.Load() != 0
 		d.RoomBytes += m.JournalSize.Load() // A filling disk does without the journal.
-		d.CompressionLag = max(d.CompressionLag, float64(m.CompressionLagMillis.Load())/1e3)
 	}
 	return disks, diskOf
 }
 
-func (s *Service) replicaOf(shard *engine.Shard, p *cluster.Partition) forecast.Replica {
+func (s *Service) replicaOf(shard *engine.Shard, p *cluster.Partition, compression engine.CompressionState) forecast.Replica {
 	written, _ := shard.Traffic()
 	reader := shard.Reader()
-	compression := reader.Compression()
 	return forecast.Replica{
 		ID:           shard.Throughput(), // It is new whenever Traffic begins anew, and keeps no shard in memory.
 		Written:      written,
@@ -133,6 +141,7 @@ func policyOf(c engine.ShardConfig, held, storeUp bool) forecast.Policy {
 	}
 	if c.CleanupDelete && !held {
 		p.RetentionAge, p.RetentionBytes = c.RetentionAge.Seconds(), c.RetentionBytes
+		p.BytesAtOnce = c.LimitsBytes()
 	}
 	if p.Evicts {
 		p.RetentionAge = tighter(p.RetentionAge, c.LocalRetentionAge.Seconds())
