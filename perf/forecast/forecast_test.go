@@ -43,7 +43,8 @@ func nightly(perDay float64) func(float64) float64 {
 func limitedTo(bytes int64) Policy {
 	p := kept(-1)
 	p.RetentionBytes = bytes
-	p.RollBytes = min(p.RollBytes, bytes/5)
+	p.BytesAtOnce = true
+	p.RollBytes = min(p.RollBytes, bytes/10)
 	return p
 }
 
@@ -152,6 +153,43 @@ func TestYoungTopicThatWillLevelOffRaisesNoAlarm(t *testing.T) {
 			t.Fatalf("after %.0f s: %s", w.now, d.Outlook())
 		}
 	})
+}
+
+// Five minutes of the flood, which lie between two checks and before compression, would fill the disk.
+func TestFloodStaysWithinALimitOfBytes(t *testing.T) {
+	for _, ratio := range []float64{1, 0.1} {
+		w := newWorld(2 * gb)
+		w.step = SampleSeconds
+		topic := w.add("a", 1, limitedTo(gb), stepUp(10*minute, 100, even(0.1*mb*day)))
+		topic.ratio = ratio
+		w.run(40*minute, func() {
+			if d := w.disk(); d.Trend == Grows {
+				t.Fatalf("after %.0f s with a ratio of %v: %s", w.now, ratio, d.Outlook())
+			}
+		})
+		wantWithinAFifth(t, "the level", float64(w.report().Topics["a"].LevelBytes), w.peak(10*minute, topic.size))
+	}
+}
+
+// The alert needs a minute more than the forecast, and a scrape and an evaluation at Prometheus's default of a minute each.
+// A new topic also gets five minutes to show how well it compresses.
+func TestWarningLeavesTimeToAct(t *testing.T) {
+	const alertDelay = 3 * minute
+	for _, fillsIn := range []float64{day, 2 * hour, 20 * minute} {
+		for _, history := range []float64{0, 2 * day} {
+			w := newWorld(100 * gb)
+			w.add("steady", 4, kept(hour), even(10*gb))
+			w.run(history, nil)
+			w.add("new", 4, kept(-1), even((w.total-w.used())*day/fillsIn))
+			w.step = min(fillsIn/240, 2*minute)
+
+			_, left := warning(t, w)
+			t.Logf("a disk that fills in %.0f s, after %.0f s of history, is warned of %.0f s before", fillsIn, history, left-alertDelay)
+			if left-alertDelay < fillsIn/2 {
+				t.Error("that is too late")
+			}
+		}
+	}
 }
 
 func TestTimeToFullIsWithinAFifthAfterOneCycle(t *testing.T) {

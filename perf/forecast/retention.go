@@ -65,30 +65,38 @@ func (l log) play(a *arrivals, weight float64, sum *projection) (settled int) {
 		}
 
 		// Retention is taken to have looked one interval ago, which is when the log is largest.
-		if checked := t - p.CheckInterval; checked >= 0 {
-			byAge := p.RetentionAge >= 0
-			deletable := -1.0
-			if byAge && checked >= p.RetentionAge {
-				deletable = l.end + l.ratio*weight*a.expired[i]
-			}
-			if p.RetentionBytes >= 0 {
-				deletable = max(deletable, l.end+l.ratio*weight*a.checked[i]+plain-float64(p.RetentionBytes))
-			}
-
-			for len(rest) > 0 && (start+l.size(rest[0]) <= deletable || (byAge && rest[0].Age+checked > p.RetentionAge)) {
-				start += l.size(rest[0])
-				rest = rest[1:]
-				settled = max(settled, i)
-			}
-			if l.growing && deletable >= l.activeTo {
-				if start < l.activeTo || settled == 0 {
-					settled = i
-				}
-				start = l.activeTo + math.Floor((deletable-l.activeTo)/l.stride)*l.stride
-				rest = nil
-			}
+		checked := t - p.CheckInterval
+		byAge := p.RetentionAge >= 0 && checked >= 0
+		end := l.end + l.ratio*weight*a.all[i]
+		limited := p.BytesAtOnce && i > 0
+		deletable := -1.0
+		if byAge && checked >= p.RetentionAge {
+			deletable = l.end + l.ratio*weight*a.expired[i]
 		}
-		sum.bytes[i] += max(l.end+l.ratio*weight*a.all[i]-start, 0) + plain
+		if limited {
+			deletable = max(deletable, end-float64(p.RetentionBytes))
+		} else if p.RetentionBytes >= 0 && checked >= 0 {
+			deletable = max(deletable, l.end+l.ratio*weight*a.checked[i]+plain-float64(p.RetentionBytes))
+		}
+
+		for len(rest) > 0 && (start+l.size(rest[0]) <= deletable || (byAge && rest[0].Age+checked > p.RetentionAge)) {
+			start += l.size(rest[0])
+			rest = rest[1:]
+			settled = max(settled, i)
+		}
+		if l.growing && deletable >= l.activeTo {
+			if start < l.activeTo || settled == 0 {
+				settled = i
+			}
+			start = l.activeTo + math.Floor((deletable-l.activeTo)/l.stride)*l.stride
+			rest = nil
+		}
+
+		stored := max(end-start, 0)
+		if limited { // What would exceed the limit by more than its oldest and its active segment is compressed early.
+			plain = min(plain, max(float64(p.RetentionBytes)+2*float64(p.RollBytes)-stored, 0))
+		}
+		sum.bytes[i] += stored + plain
 		sum.plain[i] += plain
 	}
 

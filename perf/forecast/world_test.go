@@ -90,9 +90,14 @@ func (t *worldTopic) diskBytes(s worldSegment) float64 { return s.plain + t.rati
 
 func (t *worldTopic) size() (bytes float64) {
 	for _, l := range t.logs {
-		for _, s := range l.segments {
-			bytes += t.diskBytes(s)
-		}
+		bytes += l.size(t)
+	}
+	return bytes
+}
+
+func (l *worldLog) size(t *worldTopic) (bytes float64) {
+	for _, s := range l.segments {
+		bytes += t.diskBytes(s)
 	}
 	return bytes
 }
@@ -120,6 +125,10 @@ func (w *world) tick() {
 			if t.policy.Compact {
 				l.compact(t)
 			}
+			if t.policy.BytesAtOnce && l.size(t) > float64(t.policy.RetentionBytes+t.policy.RollBytes) {
+				l.compress(bytes * l.weight)
+				l.retain(w.now, t)
+			}
 			if check {
 				l.retain(w.now, t)
 			}
@@ -132,7 +141,7 @@ func (l *worldLog) append(now, bytes float64, p *Policy) {
 	l.written += bytes
 	for bytes > 0 {
 		n := len(l.segments)
-		limit := float64(min(p.SegmentBytes, p.RollBytes)) // No topic with a low RollBytes is compressed here.
+		limit := float64(min(p.SegmentBytes, p.RollBytes)) // Compressed segments are not joined here.
 		if n == 0 || l.segments[n-1].bytes >= limit-1 || now-l.segments[n-1].begun >= p.SegmentAge {
 			l.segments = append(l.segments, worldSegment{begun: now})
 		}
@@ -166,10 +175,7 @@ func (l *worldLog) compact(t *worldTopic) {
 }
 
 func (l *worldLog) retain(now float64, t *worldTopic) {
-	var size float64
-	for _, s := range l.segments {
-		size += t.diskBytes(s)
-	}
+	size := l.size(t)
 	for p := t.policy; len(l.segments) > 0; l.segments = l.segments[1:] {
 		s := l.segments[0]
 		size -= t.diskBytes(s)
