@@ -85,6 +85,9 @@ func (s *Service) answerQuestions(_ context.Context, questions []progress.Questi
 		}
 
 		s.describeLog(&log, shard) //rule: each log is described anew; off: { if log.Segments == nil { s.describeLog(&log, shard) } }
+		if log.RetentionBytes > 0 {
+			log.Shrink(plainShare(shard.Reader()))
+		}
 		a.RecordBytes = log.RecordBytes
 		a.Findings = make([]progress.Finding, len(q.Probes))
 		for j, probe := range q.Probes {
@@ -102,6 +105,17 @@ func (s *Service) answerQuestions(_ context.Context, questions []progress.Questi
 	return answers, nil
 }
 
+// plainShare returns the share of their size that a log's plain segments will keep, if they shrink as its earlier ones have.
+func plainShare(r *engine.Reader) float64 {
+	c := r.Compression()
+	if c.PendingBytes == 0 || c.CompressedLogBytes == 0 {
+		return 1
+	}
+	plain := max(r.DiskBytes()-c.CompressedDiskBytes, c.PendingBytes)
+	saved := 1 - float64(c.CompressedDiskBytes)/float64(c.CompressedLogBytes)
+	return 1 - saved*float64(c.PendingBytes)/float64(plain)
+}
+
 // partsMax limits the parts into which a run of uploaded records is divided.
 const partsMax = 64
 
@@ -110,7 +124,8 @@ func (s *Service) describeLog(log *progress.Log, shard *engine.Shard) {
 	config := shard.Config()
 	next, interval := shard.Store().RetentionChecks()
 	*log = progress.Log{Segments: log.Segments[:0], RetentionSeconds: -1, RetentionBytes: -1, SegmentBytes: config.RollBytes(),
-		SegmentSeconds: config.SegmentAge.Seconds(), NextCheck: next.Seconds(), CheckSeconds: interval.Seconds()}
+		SegmentSeconds: config.SegmentAge.Seconds(), NextCheck: next.Seconds(), CheckSeconds: interval.Seconds(),
+		BytesAtOnce: config.LimitsBytes()}
 	t := s.node.Log(shard).Tier()
 	totalsKnown := !t.Holds() || t.OldestTime != 0 // Otherwise they are about to be recomputed.
 	if config.CleanupDelete && totalsKnown {
@@ -144,7 +159,7 @@ func (s *Service) describeLog(log *progress.Log, shard *engine.Shard) {
 	}
 
 	for _, s := range local {
-		whole := progress.Segment{Base: s.Base, End: s.End, Bytes: s.DiskBytes,
+		whole := progress.Segment{Base: s.Base, End: s.End, Bytes: s.DiskBytes, Plain: !s.Compressed,
 			Begun: since(s.Begun), Written: since(s.Written), Time: since(s.Time)}
 		if s.Base < t.Start { // Its first objects are deleted.
 			whole.Base = t.Start
@@ -173,7 +188,7 @@ func appendParts(list []progress.Segment, whole progress.Segment, parts int64) [
 	for base, step := whole.Base, (records-1)/parts+1; base < whole.End; base += step {
 		end := min(base+step, whole.End)
 		list = append(list, progress.Segment{Base: base, End: end, Bytes: int64(float64(whole.Bytes) * (float64(end-base) / float64(records))),
-			Begun: arrival(base), Written: arrival(end), Time: whole.Time - (whole.Written - arrival(end))})
+			Begun: arrival(base), Written: arrival(end), Time: whole.Time - (whole.Written - arrival(end)), Plain: whole.Plain})
 	}
 	return list
 }

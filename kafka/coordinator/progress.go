@@ -88,7 +88,7 @@ func (s *Service) runRound(ctx context.Context, h *progress.History) (bookmarks,
 	queues := s.o.Queues(ctx, slices.DeleteFunc(slices.Clone(live), func(id string) bool { return !s.o.Groups.IsShareGroup(id) }))
 	rejoins := s.o.Rejoins()
 
-	var o progress.Observation
+	o := progress.Observation{OffsetRetention: s.node.Config.OffsetsRetention.Seconds()}
 	observe := func(id string, m *progress.Membership) {
 		o.ID, o.Membership, o.Rejoin = id, m, rejoins[id]
 		configs := image.GroupConfigs(id).Configs

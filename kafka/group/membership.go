@@ -130,10 +130,14 @@ func (g *classic) awaits(id string) bool {
 // Observe sets the epoch and the commits of an observation, whose memory it reuses. It reports whether the store has the group.
 func (s *Store) Observe(o *progress.Observation) bool {
 	o.Epoch, o.Share, o.Commits = 0, false, o.Commits[:0]
+	o.EmptiedAt = 0
 	return s.read(o.ID, func(g *stored) {
 		o.Epoch, o.Share = g.generation, g.kind == kindShare
 		if g.managed != nil {
 			o.Epoch = g.managed.epoch
+		}
+		if g.classic != nil && len(g.classic.Members) == 0 && g.classic.ProtocolType != "" {
+			o.EmptiedAt = float64(g.classic.Changed) / 1e3
 		}
 		for c := range g.offsets.all() {
 			if c.offset >= 0 {

@@ -77,3 +77,33 @@ func TestVerdictsHaveTheFiguresOfEachPartitionsOwnLog(t *testing.T) {
 		e.begin()
 	})
 }
+
+// The group's last commit is long before its member leaves, and the retention counts from the latter, also after a restart.
+func TestStoppedGroupIsWarnedBeforeItsOffsetsExpire(t *testing.T) {
+	exactly(t, 1, func(e *exact) {
+		e.begin("offsets.retention.minutes=10", "offsets.retention.check.interval.ms=1000")
+		topic := e.newTopic(1)
+		e.conn.MustProduce(topic, 0, bt.Numbered(0, 10))
+		m := e.node.NewMember(e.T, "g", topic.Name)
+		m.Session = 600_000
+		m.Enter()()
+		bt.Want(e.T, "sync", m.Sync(map[string]string{m.ID: ""}).ErrorCode, bt.ErrNone)
+		bt.Want(e.T, "commit", m.Commit(8, topic, 3, nil), bt.ErrNone)
+		time.Sleep(3 * time.Minute)
+		m.Leave()
+		e.node.Stop(e.T)
+		e.begin()
+
+		causesAfter := func(wait time.Duration) (causes []string) {
+			time.Sleep(wait)
+			for _, v := range checker.VerdictsIn(e.ask(e.node, checker.VerdictRequest("g")).(*kmsg.OffsetFetchResponse)) {
+				causes = append(causes, v.Cause)
+			}
+			return causes
+		}
+		e.sees("the causes with three minutes left", "[]", causesAfter(7*time.Minute))
+		e.sees("the causes with one minute left", "[offset_expiring]", causesAfter(2*time.Minute))
+		e.sees("the partitions after the expiry", "0", len(causesAfter(2*time.Minute)))
+		e.begin()
+	})
+}

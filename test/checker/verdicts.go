@@ -25,6 +25,7 @@ type Verdict struct {
 	Offset int64   `json:"offset"`
 	Lag    int64   `json:"lag"`
 	Behind float64 `json:"behind_seconds"`
+	Cause  string  `json:"cause"`
 }
 
 // VerdictRequest asks a coordinator for a group's verdict with its details. It needs version 8 or later.

@@ -8,6 +8,8 @@ import (
 	"millrace/internal/escape"
 )
 
+const timeLayout = "2006-01-02 15:04:05 MST"
+
 // Words returns a verdict for a table.
 func (v Verdict) Words() string { return strings.ReplaceAll(string(v), "_", " ") }
 
@@ -68,7 +70,7 @@ func (g *group) explain(r *Report, worst *bookmark, all []*bookmark) (summary, a
 			advice = g.scalingAdvice(worst, all)
 		}
 	case NoMember:
-		summary, advice = g.explainNoMember(r, where)
+		summary, advice = g.explainNoMember(r, where, worst)
 	case Rebalancing:
 		summary, advice = g.explainRebalance(r, worst)
 	case FallingBehind:
@@ -92,7 +94,7 @@ func (g *group) explain(r *Report, worst *bookmark, all []*bookmark) (summary, a
 
 	if r.Skipped > 0 {
 		summary += fmt.Sprintf(" %d records were deleted unread, the last of them by %s.",
-			r.Skipped, r.SkippedAt.Format("2006-01-02 15:04:05 MST"))
+			r.Skipped, r.SkippedAt.Format(timeLayout))
 	}
 	requested := worst != nil && worst.requested
 	switch {
@@ -123,10 +125,14 @@ func explainUnknown(r *Report, where string) string {
 	return "the coordinator has not seen enough of its commits yet."
 }
 
-func (g *group) explainNoMember(r *Report, where string) (summary, advice string) {
+func (g *group) explainNoMember(r *Report, where string, worst *bookmark) (summary, advice string) {
 	switch {
 	case r.Cause == Expiring:
 		return fmt.Sprintf("has no member, and is %s behind in %s.", r.Behind(), where), stoppedAdvice(r)
+	case r.Cause == OffsetExpiring:
+		return fmt.Sprintf("has no member, and is %s behind in %s. By offsets.retention.minutes, its offset expires at %s. Its consumers "+
+			"then begin where auto.offset.reset says, and so skip or repeat records.",
+			r.Behind(), where, timeOf(g.offsetExpiresAt(worst)).Format(timeLayout)), stoppedAdvice(r)
 	case r.Cause == Unassigned:
 		return fmt.Sprintf("has no member for %s, although its members subscribe to that topic.", where),
 			"Check that all members have the same subscription and assignor: services that read different topics need different groups. " +

@@ -10,6 +10,7 @@ type facts struct {
 	stalled       bool // It has waited too long for a commit.
 	skipped       bool // Unread records have lately been deleted.
 	expiring      bool // Unread records will soon be deleted.
+	offsetExpires bool // Its offset will soon be deleted, although records are unread.
 	losing        bool // Its backlog grows.
 
 	idle        bool // It is not attended.
@@ -47,11 +48,12 @@ func (r *round) decide(p *bookmark, rd *reader) {
 	if !r.maySkip {
 		f.skipped = p.skipped > 0 && r.now-p.skippedAt <= memory
 		f.expiring = (f.stopped && p.expiresSoon(r.now)) || (p.attended && !f.standsStill() && p.expiry <= expiryHorizon)
+		f.offsetExpires = f.stopped && r.offsetExpiresSoon(p)
 	}
 	p.outcome = f.outcome()
 }
 
-// factsOf returns the facts about the consumers of a bookmark, which are all but skipped and expiring.
+// factsOf returns the facts about the consumers of a bookmark, which are all but those about a loss.
 func (r *round) factsOf(p *bookmark, rd *reader) (f facts) {
 	waits := p.hasUnread() && (p.readable || p.held())
 	lately := r.now-r.lastAlive <= memory

@@ -88,6 +88,9 @@ type Observation struct {
 	Membership *Membership // Nil without members.
 	Commits    []Commit    // In the order of CompareIDs.
 	Rejoin     *Rejoin     // The consumer that has done so most often, or nil.
+
+	OffsetRetention float64 // For how long offsets outlast their commit and the last member. 0 is for ever.
+	EmptiedAt       float64 // When its last member left, if that is stored.
 }
 
 // CompareIDs orders partitions.
@@ -116,6 +119,8 @@ type group struct {
 	membership *Membership
 	rejoin     *Rejoin
 
+	offsetRetention, emptiedAt float64 // See Observation.
+
 	lastAlive   float64 // When it last had members.
 	rebalancing float64 // For how long it has been without a break.
 	epoch       int32
@@ -129,7 +134,7 @@ type group struct {
 
 // The memory of the parts of a History, in bytes. TestAccountedBytesAreNearTheHeap checks these.
 const (
-	groupBytes     = 200
+	groupBytes     = 216
 	memberBytes    = 56
 	assignedBytes  = 24
 	bookmarkBytes  = 256 + 32 + 32 // With its probe and finding.
@@ -172,6 +177,8 @@ func (h *History) Observe(o *Observation, bytesMax int, topicOf func(model.Shard
 	g.epoch, g.round = o.Epoch, h.round
 	g.membership, g.rejoin = o.Membership, o.Rejoin
 	g.maySkip = o.MaySkip
+	g.offsetRetention = o.OffsetRetention
+	g.emptiedAt = o.EmptiedAt
 
 	// The three lists have one order, and are merged.
 	h.merged = h.merged[:0]

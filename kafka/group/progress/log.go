@@ -19,6 +19,7 @@ type Log struct {
 	SegmentBytes     int64
 	// Retention is applied in NextCheck seconds, and then every CheckSeconds.
 	NextCheck, CheckSeconds float64
+	BytesAtOnce             bool // RetentionBytes does not wait for a check.
 }
 
 // Segment is a run of records that retention deletes together.
@@ -28,6 +29,7 @@ type Segment struct {
 	Bytes          int64
 	Begun, Written float64 // When its first and last records arrived.
 	Time           float64 // From when retention counts its age.
+	Plain          bool    // It is on the disk, and not compressed.
 }
 
 func (l *Log) find(offset int64) int {
@@ -43,6 +45,19 @@ func (l *Log) Age(offset int64) float64 {
 	s := &l.Segments[i]
 	fraction := float64(max(offset-s.Base, 0)) / float64(s.End-s.Base)
 	return max(-(s.Begun + fraction*(s.Written-s.Begun)), 0)
+}
+
+// Shrink counts the plain segments by a share of their size, as compression will leave them.
+func (l *Log) Shrink(share float64) {
+	var after int64
+	for i := len(l.Segments) - 1; i >= 0; i-- {
+		s := &l.Segments[i]
+		if s.Plain {
+			s.Bytes = int64(share * float64(s.Bytes))
+		}
+		s.After = after
+		after += s.Bytes
+	}
 }
 
 // Retained returns the first offset that retention would keep if it were applied now, or 0 if it would keep all.
@@ -136,18 +151,26 @@ func (l *Log) Expiry(offset int64, read, write float64) float64 {
 
 // deletion returns when a segment is deleted, or Never. Its age counts from time, and so many bytes follow it now.
 func (l *Log) deletion(time, after, growth float64) float64 {
-	due := Never
+	byAge, bySize := Never, Never
 	if l.RetentionSeconds >= 0 {
-		due = time + l.RetentionSeconds
+		byAge = time + l.RetentionSeconds
 	}
 	switch missing := float64(l.RetentionBytes) - after; {
 	case l.RetentionBytes < 0:
 	case missing <= 0 || l.RetentionBytes == 0:
-		due = 0
+		bySize = 0
 	case growth > 0:
-		due = min(due, missing/growth)
+		bySize = missing / growth
 	}
 
+	if l.BytesAtOnce {
+		return min(l.checkAfter(byAge), bySize)
+	}
+	return l.checkAfter(min(byAge, bySize))
+}
+
+// checkAfter returns the first check of retention from a time on, or Never.
+func (l *Log) checkAfter(due float64) float64 {
 	if due == Never {
 		return Never
 	}

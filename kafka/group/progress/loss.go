@@ -104,6 +104,22 @@ func (p *bookmark) expiresSoon(now float64) bool {
 	return p.arrivedAt > 0 && p.expiry <= min(max(waited/4, min(waited, warningMin)), expiryHorizon)
 }
 
+// offsetExpiresAt returns when the coordinator deletes the offset of a bookmark that stays unattended.
+func (g *group) offsetExpiresAt(p *bookmark) float64 {
+	return max(p.committedAt, g.lastAlive, g.emptiedAt) + g.offsetRetention
+}
+
+// offsetExpiresSoon reports whether a group that has stopped is about to lose its place among unread records. With the default
+// retentions that happens before any record is deleted, and it ends the bookmark, so no later verdict could warn.
+func (r *round) offsetExpiresSoon(p *bookmark) bool {
+	if r.share || r.offsetRetention == 0 || p.offset == uncommitted || !p.hasUnread() {
+		return false
+	}
+	left := r.offsetExpiresAt(p) - r.now
+	keptLonger := left < -memory // Old clients can ask for a retention of their own.
+	return left <= min(r.offsetRetention/5, offsetHorizon) && !keptLonger
+}
+
 // lostAll reports whether all unread records are deleted, and have yet to be counted as skipped.
 func (p *bookmark) lostAll() bool {
 	return !p.hasUnread() && p.offset != uncommitted && p.accounted+1 < p.log.Start

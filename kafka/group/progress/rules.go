@@ -23,6 +23,7 @@ func (f *facts) outcome() outcome {
 		{f.stalled, outcome{Stuck, f.obstacle, trouble}},
 		{f.skipped, outcome{Skipped, "", trouble}},
 		{f.expiring && f.stopped, outcome{NoMember, Expiring, trouble}},
+		{f.offsetExpires, outcome{NoMember, OffsetExpiring, trouble}},
 		{f.losing, outcome{FallingBehind, f.waste, trouble}},
 		{f.expiring, outcome{CatchingUp, f.waste, trouble}},
 

@@ -158,6 +158,34 @@ func TestConsumersThatHaveStopped(t *testing.T) {
 	f(2*24*3600, expiryHorizon)
 }
 
+func TestOffsetThatExpiresBeforeTheRecords(t *testing.T) {
+	stopped := func(write float64) *world {
+		w := newWorld(t, 1, write)
+		w.OffsetRetention = 5000
+		w.rules.RetentionSeconds, w.rules.SegmentSeconds = 5000, 5000 // As by default, all three are equal.
+		w.join(1, prompt)
+		w.calm(30)
+		w.join(0, prompt)
+		w.EmptiedAt = w.now
+		return w
+	}
+
+	w := stopped(1)
+	w.calm(3990)
+	for range 2 {
+		w.troubled(20, NoMember, "its offset expires at", "auto.offset.reset", "Start its consumers")
+		w.h = NewHistory()
+	}
+
+	w = stopped(1)
+	w.MaySkip = true
+	w.calm(5000)
+
+	w = stopped(0)
+	w.reset(0)
+	w.calm(5000)
+}
+
 func TestGroupThatMaySkip(t *testing.T) {
 	w := newWorld(t, 1, 10)
 	w.MaySkip = true
@@ -341,6 +369,22 @@ func TestPredictedLoss(t *testing.T) {
 	f("slow by time", 50, byTime)
 	f("slow by size", 30, bySize)
 	f("very slow", 5, byTime)
+
+	bySize.BytesAtOnce = true
+	f("stuck, with a limit that applies at once", 1e-9, bySize)
+	f("slow, with a limit that applies at once", 30, bySize)
+}
+
+func TestLossIsPredictedFromCompressedSizes(t *testing.T) {
+	// Records of 100 bytes take 10 in the end, and 100 arrive each second.
+	l := Log{RetentionSeconds: -1, RetentionBytes: 2e6, SegmentSeconds: 1e6, SegmentBytes: 2e5, CheckSeconds: 300, BytesAtOnce: true,
+		Segments: []Segment{
+			{Base: 0, End: 20_000, Bytes: 2e5},
+			{Base: 20_000, End: 22_000, Bytes: 2e5, Plain: true},
+			{Base: 22_000, End: 23_000, Bytes: 1e5, Plain: true},
+		}}
+	l.Shrink(0.1)
+	wantNear(t, "the time until the loss", new(l.Expiry(0, 0, 100)), 1970, 0.01)
 }
 
 func TestRecordsDeletedDuringAnOutage(t *testing.T) {

@@ -27,19 +27,20 @@ type Cause string
 
 // The causes.
 const (
-	ShortHistory Cause = "short_history" // Unknown: too few commits have been seen.
-	NoAnswer     Cause = "no_answer"     // Unknown: the partition's leader does not answer.
-	NoCommit     Cause = "no_commit"     // Unknown: nothing was ever committed.
-	Overdue      Cause = "overdue"       // Unknown: a commit is late, but not late enough for Stuck.
-	Transaction  Cause = "transaction"   // Stuck: an open transaction holds back all that is unread.
-	Unreadable   Cause = "unreadable"    // Stuck: the leader fails to read the partition.
-	BeyondEnd    Cause = "beyond_end"    // Stuck: the committed offset lies beyond the end of the log.
-	Restarts     Cause = "restarts"      // Stuck: consumers come and go without advancing.
-	Repeats      Cause = "repeats"       // Stuck: a member keeps going back to records that it has read.
-	Rejoins      Cause = "rejoins"       // Rebalancing: a running consumer keeps losing its membership.
-	Unassigned   Cause = "unassigned"    // NoMember: the members subscribe to the topic.
-	Expiring     Cause = "expiring"      // NoMember: the consumers have stopped, and retention is near.
-	Refetches    Cause = "refetches"     // FallingBehind, CatchingUp: the same records are fetched again and again.
+	ShortHistory   Cause = "short_history"   // Unknown: too few commits have been seen.
+	NoAnswer       Cause = "no_answer"       // Unknown: the partition's leader does not answer.
+	NoCommit       Cause = "no_commit"       // Unknown: nothing was ever committed.
+	Overdue        Cause = "overdue"         // Unknown: a commit is late, but not late enough for Stuck.
+	Transaction    Cause = "transaction"     // Stuck: an open transaction holds back all that is unread.
+	Unreadable     Cause = "unreadable"      // Stuck: the leader fails to read the partition.
+	BeyondEnd      Cause = "beyond_end"      // Stuck: the committed offset lies beyond the end of the log.
+	Restarts       Cause = "restarts"        // Stuck: consumers come and go without advancing.
+	Repeats        Cause = "repeats"         // Stuck: a member keeps going back to records that it has read.
+	Rejoins        Cause = "rejoins"         // Rebalancing: a running consumer keeps losing its membership.
+	Unassigned     Cause = "unassigned"      // NoMember: the members subscribe to the topic.
+	Expiring       Cause = "expiring"        // NoMember: the consumers have stopped, and retention is near.
+	OffsetExpiring Cause = "offset_expiring" // NoMember: the consumers have stopped, and their offset will soon be deleted.
+	Refetches      Cause = "refetches"       // FallingBehind, CatchingUp: the same records are fetched again and again.
 )
 
 // The times on which verdicts depend, in seconds.
@@ -64,6 +65,8 @@ const (
 	expiryHorizon = 4 * 3600
 	// warningMin is how long before a loss a group that has stopped is in trouble at least, if retention lasts twice as long.
 	warningMin = 600
+	// offsetHorizon is how long before its offset expires a group that has stopped is in trouble, unless a fifth of its time is shorter.
+	offsetHorizon = 24 * 3600
 	// abandonedAfter is for how long a group without consumers must have been losing records for that to be no trouble any more.
 	abandonedAfter = 24 * 3600
 	// stepMax limits what one round adds to a wait, since consumers cannot commit while the coordinator is frozen.
