@@ -9,7 +9,7 @@
 export async function describeLoss(kit, deletion) {
   /**
    * @type {{records: number, later_records?: number, bytes: number, newest?: string, groups: {group: string, unread: number}[],
-   *   other_groups: number, refused?: boolean, partitions: {partition: number, new_start_offset: number}[]}}
+   *   at_most?: boolean, other_groups: number, refused?: boolean, partitions: {partition: number, new_start_offset: number}[]}}
    */
   let loss;
   try {
@@ -24,6 +24,7 @@ export async function describeLoss(kit, deletion) {
   const shown = loss.groups.slice(0, 10), others = loss.other_groups + loss.groups.length - shown.length;
   const upTo = loss.newest ? ", up to " + kit.time(Date.parse(loss.newest)) : "";
   const words = ["\n", `This deletes ${kit.whole(loss.records)} records, about ${kit.bytes(loss.bytes)} of each replica${upTo}.`,
+    ...loss.at_most ? ["That is the most: records that are not compressed yet will shrink, and leave room for more."] : [],
     ...loss.later_records ? [`Of these, ${kit.whole(loss.later_records)} go once retention.bytes of newer records follow them.`] : [],
     ...shown.map((g) => `Group ${kit.visible(g.group)} has not read ${kit.whole(g.unread)} of them.`),
     ...others ? [`Groups with unread ones that are not shown: ${kit.whole(others)}.`] : []].join("\n");

@@ -12,7 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// refuser is a broker with one topic that answers every produce request with one code.
+// refuser is a broker with one topic that answers every produce request with one code. It accepts any config, and knows no
+// private field.
 type refuser struct {
 	t        *testing.T
 	listener net.Listener
@@ -76,17 +77,26 @@ func (r *refuser) answer(key, version int16, body []byte) kmsg.Response {
 	case kmsg.ApiVersions:
 		answer := kmsg.NewApiVersionsResponse()
 		produce := map[bool]int16{false: 7, true: 9}[r.message != nil]
-		for key, highest := range map[kmsg.Key]int16{kmsg.Produce: produce, kmsg.Metadata: 7, kmsg.ApiVersions: 3} {
+		for key, highest := range map[kmsg.Key]int16{
+			kmsg.Produce: produce, kmsg.ListOffsets: 4, kmsg.Metadata: 7, kmsg.ApiVersions: 3, kmsg.IncrementalAlterConfigs: 0,
+		} {
 			answer.ApiKeys = append(answer.ApiKeys, kmsg.ApiVersionsResponseApiKey{ApiKey: int16(key), MaxVersion: highest})
 		}
 		return &answer
 	case kmsg.Metadata:
 		answer := kmsg.NewMetadataResponse()
 		answer.Brokers = []kmsg.MetadataResponseBroker{{NodeID: 1, Host: "127.0.0.1", Port: int32(address.Port)}}
+		answer.ControllerID = 1
 		name := "a"
 		answer.Topics = []kmsg.MetadataResponseTopic{{Topic: &name, Partitions: []kmsg.MetadataResponseTopicPartition{
 			{Leader: 1, Replicas: []int32{1}, ISR: []int32{1}}}}}
 		return &answer
+	case kmsg.IncrementalAlterConfigs:
+		answer := kmsg.NewIncrementalAlterConfigsResponse()
+		answer.Resources = []kmsg.IncrementalAlterConfigsResponseResource{{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: "a"}}
+		return &answer
+	case kmsg.ListOffsets:
+		return kmsg.NewPtrListOffsetsResponse()
 	case kmsg.Produce:
 		request := kmsg.NewProduceRequest()
 		if request.SetVersion(version); request.IsFlexible() {

@@ -72,6 +72,9 @@ func writePreview(w io.Writer, p *coordinator.Preview) {
 		fmt.Fprintf(w, ", up to %s", p.Newest.Format(time.RFC3339))
 	}
 	fmt.Fprintln(w, ".")
+	if p.AtMost {
+		fmt.Fprintln(w, "That is the most: records that are not compressed yet will shrink, and leave room for more.")
+	}
 	if p.Later > 0 {
 		fmt.Fprintf(w, "Of these, %d go once their partition has got retention.bytes of newer records.\n", p.Later)
 	}

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"millrace/cmd/cli/base"
+	"millrace/kafka"
 	"millrace/kafka/coordinator"
 	bt "millrace/test/brokertest"
 )
@@ -93,6 +94,31 @@ func TestDryRunCountsASegmentThatOutgrowsTheNewLimit(t *testing.T) {
 	o.await("Of these, 40 go once", "topic", "alter", "orders", "-c", "retention.bytes=1MB", "--dry-run")
 	o.want(0, "Group billing has not read 38", "topic", "alter", "orders", "-c", "retention.bytes=1MB", "--dry-run")
 	o.want(0, "deletes no record", "topic", "alter", "orders", "-c", "retention.bytes=10MB", "--dry-run")
+
+	const caveat = "That is the most"
+	isCertain := func(config string) bool {
+		return !strings.Contains(o.want(0, "This deletes", "topic", "alter", "orders", "-c", config, "--dry-run"), caveat)
+	}
+	bt.Want(t, "whether the loss is certain without compression", isCertain("retention.bytes=1MB"), true)
+	o.want(0, "altered", "topic", "alter", "orders", "-c", "millrace.compress.after.ms=1h")
+	o.await(caveat, "topic", "alter", "orders", "-c", "retention.bytes=1MB", "--dry-run")
+	bt.Want(t, "whether a loss by age is certain", isCertain("retention.ms=1"), true)
+}
+
+func TestBrokerWithoutPreviewsFailsADryRunAndHoldsUpNoChange(t *testing.T) {
+	args := []string{"topic", "alter", "a", "-c", "retention.ms=1h", "--broker", refuse(t, 0, nil).listener.Addr().String()}
+	code, out, errOut := run(t, "", append(args, "--dry-run")...)
+	if code != 1 || out != "" || !strings.Contains(errOut, kafka.ErrNoPreview.Error()) {
+		t.Errorf("the dry run has code %d, and prints %q and %q", code, out, errOut)
+	}
+
+	var shown bytes.Buffer
+	code = Run(&base.App{Args: args, In: strings.NewReader(""), Out: &shown, Err: &shown, Context: t.Context(),
+		Terminal: true, InTerminal: true, OutTerminal: true})
+	text := shown.String()
+	if code != 0 || !strings.HasPrefix(text, "warning: it is not known whether a group loses") || !strings.Contains(text, "altered") {
+		t.Errorf("on a terminal the change has code %d, and prints %q", code, text)
+	}
 }
 
 func TestRaisedRetentionNeedsNoPreview(t *testing.T) {

@@ -55,6 +55,8 @@ type Removed struct {
 	Newest  *time.Time `json:"newest,omitempty"` // Their largest timestamp, if it was found in time.
 	// Later is how many of the records stay until retention.bytes of newer ones follow their segment.
 	Later int64 `json:"later_records,omitempty"`
+	// AtMost says that fewer may go, since records that wait for compression were counted against retention.bytes by their present size.
+	AtMost bool `json:"at_most,omitempty"`
 }
 
 // Cut is the offsets [From, To) of a partition.
@@ -183,22 +185,29 @@ func (s *Service) findCuts(ctx context.Context, q cutsRequest) (cuts []Cut, _ er
 		s.describeLog(&described, shard)
 		described.RetentionSeconds, described.RetentionBytes = q.RetentionSeconds, q.RetentionBytes
 
-		var later int64
+		var removed Removed
 		to, given := q.Before[number]
 		switch {
 		case !given:
 			atOnce := min(max(described.Retained(), state.LogStart), state.HighWatermark)
 			if q.RollBytes > 0 {
-				later = max(min(described.Outsized(q.RollBytes), state.HighWatermark)-atOnce, 0)
+				removed.Later = max(min(described.Outsized(q.RollBytes), state.HighWatermark)-atOnce, 0)
 			}
-			to = atOnce + later
+			to = atOnce + removed.Later
+
+			described.RetentionBytes = -1
+			bySize := q.RetentionBytes > 0 && to > described.Retained()
+			removed.AtMost = bySize && shard.Reader().Compression().PendingBytes > 0
 		case to == -1:
 			to = state.HighWatermark
 		case to < 0 || to > state.HighWatermark:
 			return nil, fmt.Errorf("partition %d ends at offset %d, so it has no offset %d", number, state.HighWatermark, to)
 		}
 		if from := state.LogStart; from < to {
-			cuts = append(cuts, Cut{number, from, to, Removed{to - from, described.Bytes(from, to), newestBelow(ctx, log, to), later}})
+			removed.Records = to - from
+			removed.Bytes = described.Bytes(from, to)
+			removed.Newest = newestBelow(ctx, log, to)
+			cuts = append(cuts, Cut{number, from, to, removed})
 		}
 	}
 	return cuts, nil
@@ -237,6 +246,7 @@ func (p *Preview) addCuts(cuts []Cut) {
 		p.Records += c.Records
 		p.Bytes += c.Bytes
 		p.Later += c.Later
+		p.AtMost = p.AtMost || c.AtMost
 		if c.Newest != nil && (p.Newest == nil || c.Newest.After(*p.Newest)) {
 			p.Newest = c.Newest
 		}
