@@ -78,10 +78,11 @@ func TestStartRequest(t *testing.T) {
 
 func TestCopiedConfigs(t *testing.T) {
 	const set, inherited = kmsg.ConfigSourceDynamicTopicConfig, kmsg.ConfigSourceDefaultConfig
+	brokers := []*cluster.Broker{{LevelMax: cluster.LevelMax}, {LevelMax: cluster.LevelMax}}
 	f := func(name, value string, source kmsg.ConfigSource, unfencedLimit, copiedAndLeft string) {
 		t.Helper()
 		described := []kmsg.DescribeConfigsResponseResourceConfig{{Name: name, Value: &value, Source: source}}
-		copied, left := copiedConfigs(described, unfencedLimit)
+		copied, left := copiedConfigs(described, unfencedLimit, brokers)
 		want(t, fmt.Sprint(copied, left), copiedAndLeft)
 	}
 	f("segment.ms", "5", set, "", "map[segment.ms:5] []")
@@ -94,6 +95,11 @@ func TestCopiedConfigs(t *testing.T) {
 	f(messageBytesMax, "0", set, "", "map[] [max.message.bytes]")
 
 	f("message.format.version", "2.8", set, "", "map[message.format.version:2.8] []")
+
+	f("millrace.compress.after.ms", "-1", set, "", "map[millrace.compress.after.ms:-1] []")
+	brokers[1].LevelMax = cluster.LevelCompression - 1
+	f("millrace.compress.after.ms", "-1", set, "", "map[] [millrace.compress.after.ms]")
+	f("segment.ms", "5", set, "", "map[segment.ms:5] []")
 }
 
 func TestStraysOutlastASourceThatDoesNotAnswer(t *testing.T) {

@@ -18,11 +18,8 @@ func checkNewConfigs(image *cluster.Image, brokers []*cluster.Broker, current, n
 	}
 
 	// This one must not wait for the level, since it is how a topic stays plain when the level is raised.
-	for _, b := range brokers {
-		tooOld := b.LevelMax != 0 && b.LevelMax < cluster.LevelCompression // A standalone broker registers none.
-		if tooOld && sets(config.CompressAfter) {
-			return fmt.Errorf("broker %d does not know %s: upgrade or remove it first", b.NodeID, config.CompressAfter)
-		}
+	if b := cluster.FirstLacking(brokers, cluster.LevelCompression); b != nil && sets(config.CompressAfter) {
+		return fmt.Errorf("broker %d does not know %s: upgrade or remove it first", b.NodeID, config.CompressAfter)
 	}
 	return nil
 }

@@ -56,6 +56,17 @@ func (i *Image) Require(level Level, feature string) error {
 	return fmt.Errorf("%s needs feature level %d, and the current level is %d: %w", feature, level, i.Level, ErrLevel)
 }
 
+// FirstLacking returns the first of some brokers whose release does not have a level, or nil. A standalone broker registers no LevelMax,
+// and has all.
+func FirstLacking(brokers []*Broker, level Level) *Broker {
+	for _, b := range brokers {
+		if b.LevelMax != 0 && b.LevelMax < level {
+			return b
+		}
+	}
+	return nil
+}
+
 // RaiseLevel finalises an upgrade.
 type RaiseLevel struct {
 	Level Level
