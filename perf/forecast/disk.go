@@ -29,7 +29,7 @@ func planDisk(state *DiskState, track *diskTrack, topics map[string]Topic) Disk 
 		Directory: state.Directory, TotalBytes: state.TotalBytes, FreeBytes: max(state.RoomBytes, 0), Trend: Unknown,
 		Cordoned:              state.Cordoned,
 		CompressionLagSeconds: state.CompressionLag, CompressionBehind: track.behindFor(state, lagMax),
-		HistorySeconds: math.Floor(track.waiting.span()),
+		HistorySeconds: math.Floor(track.pending.span()),
 	}
 
 	var (
@@ -38,7 +38,7 @@ func planDisk(state *DiskState, track *diskTrack, topics map[string]Topic) Disk 
 		intake, unknown, largest float64
 		settled                  int
 	)
-	starved := track.behindFor(state, min(max(track.waiting.span()/4, lagMin), lagMax))
+	starved := track.behindFor(state, min(max(track.pending.span()/4, lagMin), lagMax))
 	for i := range state.Shares {
 		s := &state.Shares[i]
 		t := Topic{Sizes: s.sizes(), Replicas: len(s.Replicas), Trend: Unknown}

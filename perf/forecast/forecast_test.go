@@ -387,6 +387,20 @@ func TestCompressionThatDoesNotKeepUpIsSaidBeforeTheDiskFills(t *testing.T) {
 	wantWithinAFifth(t, "the time to full", d.FullInSeconds, w.untilFull())
 }
 
+func TestCompressionIsBehindIfOnlyTheActiveSegmentGrows(t *testing.T) {
+	var tracker Tracker
+	var disks []DiskState
+	for now := 0.0; now <= 2*lagMax; now += minute {
+		plain := int64(mb + now*mb)
+		r := Replica{ID: 1, InSync: true, Written: plain, LogBytes: plain, DiskBytes: plain, PendingBytes: plain, WaitingBytes: mb}
+		disks = []DiskState{{RoomBytes: 100 * gb, CompressionLag: now, Shares: []Share{{Policy: kept(-1), Replicas: []Replica{r}}}}}
+		tracker.Observe(now, disks)
+	}
+	if d := tracker.Report(1, disks).Disks[0]; !d.CompressionBehind {
+		t.Errorf("the disk has %+v", d)
+	}
+}
+
 func TestYoungHistoryDoesNotCountOnStarvedCompression(t *testing.T) {
 	w := newWorld(2 * gb)
 	w.step = SampleSeconds

@@ -15,7 +15,7 @@ type Tracker struct {
 }
 
 type diskTrack struct {
-	waiting history // The level is what waits for compression.
+	pending history // The level is what will be compressed, due or not: a starved compressor seals nothing, so no more becomes due.
 	shares  map[string]*shareTrack
 }
 
@@ -49,7 +49,7 @@ func (t *Tracker) Observe(now float64, disks []DiskState) {
 		}
 		t.disks[d.Directory] = track
 
-		var waiting int64
+		var pending int64
 		for i := range d.Shares {
 			s := &d.Shares[i]
 			if track.shares[s.Topic] == nil {
@@ -57,9 +57,9 @@ func (t *Tracker) Observe(now float64, disks []DiskState) {
 			}
 			sizes := s.sizes()
 			track.shares[s.Topic].observe(now, fade, s, sizes.DiskBytes)
-			waiting += sizes.WaitingBytes
+			pending += sizes.PendingBytes
 		}
-		track.waiting.add(now, 0, waiting)
+		track.pending.add(now, 0, pending)
 		maps.DeleteFunc(track.shares, func(_ string, s *shareTrack) bool { return s.seen != now })
 	}
 }
@@ -124,8 +124,8 @@ const (
 	lagMax = 10 * minute
 )
 
-// behindFor reports whether a segment has waited for so many seconds, and what waits has grown in that time. An old history that is being
-// worked off has the lag too, but shrinks.
+// behindFor reports whether a segment has waited for so many seconds, and what is pending has grown in that time. An old history that is
+// being worked off has the lag too, but shrinks.
 func (t *diskTrack) behindFor(d *DiskState, seconds float64) bool {
-	return d.CompressionLag >= seconds && t.waiting.span() >= seconds && t.waiting.risenIn(seconds) > 0
+	return d.CompressionLag >= seconds && t.pending.span() >= seconds && t.pending.risenIn(seconds) > 0
 }
