@@ -545,6 +545,24 @@ func TestLimitOfBytesHoldsWhileCompressionIsStarved(t *testing.T) {
 	f(26, 1, 3) // It keeps only what will fit.
 }
 
+func TestFollowerCompressesAtOnceBeyondItsLimit(t *testing.T) {
+	const limit = 10_000
+	leader, r := newPair(t, ShardConfig{RetentionBytes: -1, SegmentBytes: limit / 5, CompressAfter: time.Hour})
+	config := r.Config()
+	config.CleanupDelete, config.RetentionAge, config.RetentionBytes = true, Forever, limit
+	r.SetConfig(&config)
+	for range 20 {
+		leader.fill(10)
+		r.catchUp(leader)
+		r.SetReplicatedEnd(r.State().LogEnd)
+	}
+
+	r.compress()
+	if shape := r.shape(); !strings.HasPrefix(shape, "c0-") {
+		t.Fatalf("the segments are %s", shape)
+	}
+}
+
 func TestLagIsKnownWhileTheCompressorStandsStill(t *testing.T) {
 	r, _ := newPair(t, ShardConfig{})
 	defer r.pauseCompression()()

@@ -24,9 +24,17 @@ func newSizeLimiter(s *Store) *sizeLimiter {
 	return &sizeLimiter{store: s, wake: make(chan struct{}, 1), stop: make(chan struct{})}
 }
 
-// noteGrown queues a shard that leads and has a limit. It does not block.
+// noteGrown queues a shard that leads and has a limit. A follower keeps all that its leader has room for, so beyond the limit it
+// compresses at once, as the leader does. It does not block.
 func (l *sizeLimiter) noteGrown(sh *Shard) {
-	if !sh.config.Load().LimitsBytes() || sh.following.Load() {
+	config := sh.config.Load()
+	if !config.LimitsBytes() {
+		return
+	}
+	if sh.following.Load() {
+		if list := sh.list.Load(); list.diskBytes() > config.RetentionBytes {
+			sh.CompressSoon(min(sh.highWatermark.Load(), list.active().base))
+		}
 		return
 	}
 
