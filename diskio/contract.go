@@ -55,6 +55,10 @@ type FS interface {
 	RingBytesMin() int64
 	// Sync makes the data of every file durable (fdatasync) as one batch and sets each Err.
 	Sync(ops []SyncOp)
+	// WriteThrough writes b at pos and makes it durable, as one io_uring operation that bypasses the page cache. pos, the length
+	// of b and its address are multiples of BlockBytes. After ErrUnfinished the caller must repeat the write with WriteAt and
+	// Sync; any other error counts as a failed Sync. f must have no other user, and is not read afterwards.
+	WriteThrough(f File, b []byte, pos int64) error
 	// LargeFolios reports whether the page cache stores an aligned multi-page write in a single large folio. It does not block.
 	LargeFolios() bool
 	// Backend returns the name of the backend ("ring", "posix" or "simulated") and the reason why it was chosen.

@@ -38,6 +38,6 @@ func ShortOf(err error) string {
 	return ""
 }
 
-// ErrUnfinished means that io_uring wrote only part of an op, or nothing, without a definite error. The caller
-// repeats the whole write with ordinary calls.
+// ErrUnfinished means that io_uring wrote only part of an op, or nothing, without a definite error, or that FS.WriteThrough
+// declined the write. The caller repeats the whole write with ordinary calls.
 var ErrUnfinished = errors.New("the ring did not finish the write")

@@ -41,7 +41,8 @@ type file struct {
 	probe           sync.Once
 	uninterruptible bool // see syncOnce
 
-	direct bool // O_DIRECT is set
+	direct        bool // O_DIRECT is set
+	directRefused bool // O_DIRECT does not work for this file; see WriteThrough
 }
 
 // Descriptor implements File.

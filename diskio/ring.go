@@ -5,7 +5,7 @@ import (
 	"sync"
 )
 
-// The ring backend is the posix backend with two uses of io_uring. A batch of fsyncs borrows a lane: a ring
+// The ring backend is the posix backend with two uses of io_uring. A batch of fsyncs, or a WriteThrough, borrows a lane: a ring
 // that serves one caller at a time (uring_lane.go). An event loop opens a ring of its own for writes (uring_writes.go).
 
 // lanesMin is the lowest limit on the number of lanes. Further concurrent batches wait. A lane of 256 ops uses 36 KiB in the
@@ -18,6 +18,7 @@ type ringFS struct {
 	ringBytesMin int64
 	inlineMax    int64 // see inlineBytesMax
 	syncOpsMin   int   // smaller batches use ordinary calls, which cost the same
+	besideOthers bool  // see Options
 	syncers      *lanePool
 }
 
@@ -25,7 +26,7 @@ type ringFS struct {
 func newRingFS(first *ring, report *Report, o *Options) *ringFS {
 	r := &ringFS{
 		posixFS: newPosixFS(report.Reason), ringBytesMin: report.RingBytesMin(*o),
-		syncOpsMin: 2, syncers: newLanePool(o.RingEntries),
+		syncOpsMin: 2, besideOthers: o.BesideOthers, syncers: newLanePool(o.RingEntries),
 	}
 	// An operator who forces this backend gets io_uring even for a single fsync.
 	if o.Backend == BackendRing {
@@ -126,6 +127,21 @@ func newLanePool(entries int) *lanePool {
 // closed. The caller then uses ordinary calls and must not call release.
 func (p *lanePool) take() *lane {
 	p.tokens <- struct{}{}
+	return p.useToken()
+}
+
+// tryTake is like take, but also returns nil if all lanes are in use.
+func (p *lanePool) tryTake() *lane {
+	select {
+	case p.tokens <- struct{}{}:
+		return p.useToken()
+	default:
+		return nil
+	}
+}
+
+// useToken returns an idle lane or opens one, for a caller that holds a token. If it returns nil, it has given the token back.
+func (p *lanePool) useToken() *lane {
 	l, closed := p.takeIdle()
 	if l != nil {
 		return l
@@ -152,7 +168,7 @@ func (p *lanePool) takeIdle() (l *lane, closed bool) {
 	return l, p.closed
 }
 
-// release takes back a lane from take. A lane whose ring has failed is closed, and a later take opens another.
+// release takes back a lane from take or tryTake. A lane whose ring has failed is closed, and a later take opens another.
 func (p *lanePool) release(l *lane) {
 	if l.broken {
 		l.ring.close()

@@ -10,9 +10,6 @@ import (
 	"millrace/perf"
 )
 
-// BlockBytes is the alignment of direct reads and of the journal's writes. It is a multiple of the logical block size of common devices.
-const BlockBytes = 4 << 10
-
 // Uncached reads a file past the page cache. It sees what the device holds, and evicts nothing that other readers need. Where the
 // file system refuses O_DIRECT, it drops the pages that it has brought in. The zero value has no file. It is not safe for
 // concurrent use.
@@ -109,25 +106,4 @@ func (u *Uncached) readDirect(f *file, b []byte, pos int64) (done int, err error
 		done += copy(b[done:], u.buffer[skip:n])
 	}
 	return done, nil
-}
-
-// setDirect sets or clears O_DIRECT on the open file. Nothing else may use the file meanwhile.
-func (f *file) setDirect(on bool) error {
-	if f.direct == on {
-		return nil
-	}
-
-	flags, err := unix.FcntlInt(uintptr(f.fd.get()), unix.F_GETFL, 0) // O_NOATIME must stay.
-	if err != nil {
-		return err
-	}
-	flags &^= unix.O_DIRECT
-	if on {
-		flags |= unix.O_DIRECT
-	}
-	if _, err := unix.FcntlInt(uintptr(f.fd.get()), unix.F_SETFL, flags); err != nil {
-		return err
-	}
-	f.direct = on
-	return nil
 }

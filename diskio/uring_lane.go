@@ -21,7 +21,8 @@ type lane struct {
 	ops      []SyncOp
 	inFlight int
 	batch    uint32
-	broken   bool // the ring failed and must not be used again
+	broken   bool       // the ring failed and must not be used again
+	iovec    unix.Iovec // of writeThrough
 }
 
 func newLane(r *ring) *lane { return &lane{ring: r} }

@@ -41,8 +41,8 @@
 //   - A failed fsync is never retried: that data directory takes no more writes.
 //   - Files are never shortened below what was published. Readers run under a guard that turns SIGBUS into an error.
 //   - When an append is acknowledged is decided in shard_watermark.go and sync_alone.go.
-//   - A group commit of small appends copies them into a journal with one write and fsync, in place of an fsync of each
-//     segment (sync_groupcommit.go). Segments are always written first, so no reader knows of the journal.
+//   - A group commit of small appends copies them into a journal with one direct, durable write through io_uring, in place of an fsync of
+//     each segment (sync_groupcommit.go). Segments are always written first, so no reader knows of the journal.
 //
 // # Background work
 //

@@ -39,7 +39,8 @@ type Metrics struct {
 	SyncDuration      Histogram    // microseconds per batch of fsyncs
 	JournalEntries    perf.Counter // each stands in for an fsync of a segment
 	JournalSyncs      atomic.Int64
-	JournalBytes      perf.Counter // bytes written to the journal, with zeros and repeated blocks
+	JournalRingBytes  perf.Counter // bytes written to the journal through io_uring, with zeros and repeated blocks
+	JournalPlainBytes perf.Counter // bytes written to the journal by ordinary system calls
 	JournalSize       atomic.Int64 // gauge: bytes in journal files
 	SpaceLow          atomic.Int64 // 1 while appends are refused for lack of disk space
 	SegmentsOpen      atomic.Int64 // gauge: open segment files

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"path/filepath"
@@ -115,24 +116,29 @@ func (j *journalStream) appendEntries(b []byte, chunks []*chunk) []byte {
 	return b
 }
 
-// writeDurablyLocked writes and fsyncs. An error stops all writes of the store, unless the write has met a temporary shortage.
+// writeDurablyLocked writes through io_uring if it can, and otherwise with an ordinary write and fsync. An error stops all writes of
+// the store, unless the ordinary write has met a temporary shortage.
 func (j *journalStream) writeDurablyLocked(b []byte, position int64) error {
 	s := j.set.store
 	f := j.file.File
 	defer s.metrics.SyncDuration.observeSince(time.Now())
 
-	_, err := f.WriteAt(b, position)
-	if err != nil {
-		s.metrics.WriteErrors.Add(1)
-		s.writeFailed(err)
-		return err
+	counter := &s.metrics.JournalRingBytes
+	err := s.fs.WriteThrough(f, b, position)
+	if errors.Is(err, diskio.ErrUnfinished) {
+		counter = &s.metrics.JournalPlainBytes //path: fsync: journal, written and fsynced
+		if _, err := f.WriteAt(b, position); err != nil {
+			s.metrics.WriteErrors.Add(1)
+			s.writeFailed(err)
+			return err
+		}
+		err = f.Sync() //rule: the journal is fsynced
 	}
-	err = f.Sync() //rule: the journal is fsynced
 	if err != nil {
 		return s.failSync(fmt.Errorf("sync %s: %w", f.Name(), err))
 	}
 
-	s.metrics.JournalBytes.Add(int64(len(b))) //path: fsync: journal, written and fsynced
+	counter.Add(int64(len(b))) //path: fsync: journal, written through; if counter == &s.metrics.JournalRingBytes
 	s.metrics.Syncs.Add(1)
 	s.metrics.JournalSyncs.Add(1)
 	return nil

@@ -42,9 +42,11 @@ var paths = []string{
 
 	"fsync: segments",
 	"fsync: journal and segments in one round",
+	"fsync: journal, written through",
 	"fsync: journal, written and fsynced",
 	"fsync: a batch in io_uring",
 	"fsync: a batch on threads",
+	"fsync: O_DIRECT in io_uring",
 
 	"replicate: the link's sender sends",
 	"replicate: the timer sends",
@@ -102,9 +104,10 @@ var kernelPaths = []string{"decode: kernel", "encode: kernel", "encode: verified
 // testedElsewhere has the paths that the seeds need not take, each with the directory and name of a test that does.
 var testedElsewhere = map[string][2]string{
 	// The simulated disk has neither io_uring nor the threads of the posix backend.
-	"write: io_uring":            {"diskio", "TestK12ShortResultsAreRepeated"},
-	"fsync: a batch in io_uring": {"diskio", "TestK12SyncErrors"},
-	"fsync: a batch on threads":  {"diskio", "TestSuite"},
+	"write: io_uring":             {"diskio", "TestK12ShortResultsAreRepeated"},
+	"fsync: a batch in io_uring":  {"diskio", "TestK12SyncErrors"},
+	"fsync: a batch on threads":   {"diskio", "TestSuite"},
+	"fsync: O_DIRECT in io_uring": {"diskio", "TestWriteThrough"},
 	// The format allows padding only beyond a segment's first megabyte.
 	"write: padding": {"engine", "TestPowerCutOverPaddingKeepsSyncedRecords"},
 	// Too few seeds get here for every batch to do so.

@@ -5,6 +5,7 @@ import (
 
 	"millrace/engine"
 	"millrace/internal/escape"
+	"millrace/perf"
 )
 
 // Engine exports the appends, disk I/O and recovery of one data directory. If the broker has several, directory names this one
@@ -34,14 +35,15 @@ func Engine(m *engine.Metrics, limits func() engine.Limits, failed func() error,
 		func(l engine.Limits) int64 { return l.GatheredBytes })
 	c.counter("engine_write_batches_total", "Groups of writes that were acknowledged together.", &m.WriteBatches)
 	c.counter("engine_writes_total", "Segment writes.", &m.Writes)
-	written := c.describe("engine_written_bytes_total",
-		"Bytes of appends written, through io_uring (ring) or with plain system calls (plain).", "path")
-	journaled := c.describe("engine_journal_written_bytes_total", "Bytes written to the journal, with plain system calls (plain).", "path")
-	c.reads = append(c.reads, func(out chan<- prometheus.Metric) {
-		out <- prometheus.MustNewConstMetric(written, prometheus.CounterValue, float64(m.RingBytes.Load()), "ring")
-		out <- prometheus.MustNewConstMetric(written, prometheus.CounterValue, float64(m.PlainBytes.Load()), "plain")
-		out <- prometheus.MustNewConstMetric(journaled, prometheus.CounterValue, float64(m.JournalBytes.Load()), "plain")
-	})
+	byPath := func(name, what string, ring, plain *perf.Counter) {
+		written := c.describe(name, what+", through io_uring (ring) or with plain system calls (plain).", "path")
+		c.reads = append(c.reads, func(out chan<- prometheus.Metric) {
+			out <- prometheus.MustNewConstMetric(written, prometheus.CounterValue, float64(ring.Load()), "ring")
+			out <- prometheus.MustNewConstMetric(written, prometheus.CounterValue, float64(plain.Load()), "plain")
+		})
+	}
+	byPath("engine_written_bytes_total", "Bytes of appends written", &m.RingBytes, &m.PlainBytes)
+	byPath("engine_journal_written_bytes_total", "Bytes written to the journal", &m.JournalRingBytes, &m.JournalPlainBytes)
 	c.counter("engine_stalled_writes_total",
 		"Plain writes that took over 5 ms, so that another goroutine took over the partitions waiting behind them.", &m.StalledWrites)
 	c.counter("engine_throttled_writes_total", "Writes that waited for writeback, because the disk is saturated.", &m.ThrottledWrites)

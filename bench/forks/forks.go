@@ -103,10 +103,15 @@ func fsyncForks() []fork {
 	p7 := short("P7, 100 partitions", 1, "P7", 2).with(func(s *bench.Settings) { s.Warmup = 300 * time.Millisecond })
 	large := p7.with(func(s *bench.Settings) { s.Batch = 500 }, "batch")
 	large.name += ", 500 KB a batch"
+	// With partitions and rate given, the parts of R1 without fsync become one, so that the part with fsync is the second.
+	r1 := short("R1 with fsync, 200 partitions, 3 nodes", 3, "R1", 2).with(func(s *bench.Settings) {
+		s.Partitions, s.Rate, s.Duration, s.Warmup = 200, 2000, 2*time.Second, 2*time.Second
+	}, "partitions", "rate")
 	noJournal, noRing := func(v *variant) { v.JournaledChunkMax = 0 }, set("millrace.io.backend=posix")
 	return []fork{
 		{"fsync: journal", p7, timePerGB, noJournal, nil},
 		{"fsync: large chunks bypass it", large, timePerGB, func(v *variant) { v.JournaledChunkMax = never }, nil},
+		{"fsync: direct journal writes", r1, cpuPerRecord, noRing, nil},
 		{"fsync: batches in io_uring", p7, cpuPerRequest, noRing, noJournal},
 	}
 }

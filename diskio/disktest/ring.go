@@ -22,6 +22,23 @@ func (d *Disk) OpenRing() (diskio.Ring, error) {
 	return &ring{disk: d, fd: fd, done: make(chan int, diskio.RingSlots)}, nil
 }
 
+// WriteThrough implements diskio.FS. It is subject to faults of KindWrite and then of KindSync. It leaves writes at odd blocks to
+// the caller, so that tests take both paths.
+func (d *Disk) WriteThrough(f diskio.File, b []byte, pos int64) error {
+	if pos%diskio.BlockBytes != 0 || len(b)%diskio.BlockBytes != 0 {
+		return fail("write through", f.Name(), unix.EINVAL)
+	}
+	if pos/diskio.BlockBytes%2 == 1 {
+		return diskio.ErrUnfinished
+	}
+	if _, err := f.WriteAt(b, pos); diskio.Short(err) {
+		return diskio.ErrUnfinished
+	} else if err != nil {
+		return err
+	}
+	return f.Sync()
+}
+
 type ring struct {
 	disk    *Disk
 	fd      int
