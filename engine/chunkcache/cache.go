@@ -307,7 +307,6 @@ func (c *Cache) admitLocked() {
 // takeLocked reserves space, dropping chunks if necessary, and reports whether it could.
 func (c *Cache) takeLocked(bytes int64) bool {
 	now := time.Now()
-	c.recycleLocked(now)
 	c.evictLocked(&c.finished, bytes, func(*Chunk) bool { return true })
 	c.evictLocked(&c.recent, bytes, func(old *Chunk) bool {
 		if !c.source.Remote() {

@@ -13,9 +13,6 @@ import (
 // keepUnfinished is how long a chunk that was not read to its end waits for its reader's next request.
 const keepUnfinished = 5 * time.Second
 
-// finishedKept is how many finished chunks stay while nobody reads anything twice.
-const finishedKept = 4
-
 // Loaded returns the chunk that holds offset if that is in memory, and else nil. The caller must release it. Offsets at or above end are
 // not prefetched. It does not block.
 func (c *Cache) Loaded(key Key, offset, end int64) *Chunk {
@@ -104,17 +101,20 @@ func (c *Chunk) Finish() {
 	defer c.cache.mu.Unlock()
 	c.queueIn(&c.cache.finished)
 	c.log.passed = max(c.log.passed, c.End)
+	if time.Since(c.cache.reread) > keepIdle { // Otherwise another reader follows.
+		c.cache.recycleBeforeLocked(c)
+	}
 }
 
-// recycleLocked drops finished chunks although there is room, unless readers follow one another. A lone replay would otherwise fill the
-// whole cache, and decoding into fresh memory is slower than into a buffer that was just used.
-func (c *Cache) recycleLocked(now time.Time) {
-	for c.finished.Len() > finishedKept && now.Sub(c.reread) > keepIdle {
-		old := c.finished.Front().Value.(*Chunk)
-		if old.leases > 0 {
-			return
+// recycleBeforeLocked drops the log's finished chunks before last, although there is room. A lone replay would otherwise fill the whole
+// cache, and decoding into fresh memory is slower than into a buffer that was just used. last stays, since it shows that the reader of the
+// next one is sequential.
+func (c *Cache) recycleBeforeLocked(last *Chunk) {
+	l := last.log
+	for i, _ := l.find(last.Base); i > 0; i-- {
+		if old := l.chunks[i-1]; old.queue == &c.finished && old.leases == 0 {
+			c.dropLocked(old)
 		}
-		c.dropLocked(old)
 	}
 }
 

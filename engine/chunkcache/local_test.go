@@ -22,7 +22,8 @@ func (testSource) Read(Shard, string, int64, int64) ([]byte, error) { return nil
 func (testSource) Decode(_ string, dst, _ []byte, c chunkformat.Chunk, _ uint32) ([]byte, error) {
 	return dst[:c.Bytes], nil
 }
-func (testSource) Remote() bool { return false }
+func (testSource) Go(load func()) { load() }
+func (testSource) Remote() bool   { return false }
 
 func TestLargeChunkCrowdsAnUnfinishedOne(t *testing.T) {
 	c := New(t.Context(), testSource{}, 10<<20)
@@ -44,5 +45,28 @@ func TestLargeChunkCrowdsAnUnfinishedOne(t *testing.T) {
 	unfinished.Finish()
 	if c.Crowded(a, 0) {
 		t.Fatal("a finished chunk makes no room")
+	}
+}
+
+func TestLoneReplayKeepsTheLastChunkOfEachLog(t *testing.T) {
+	const logs, chunks = 16, 5
+	c := New(t.Context(), testSource{}, 256<<20)
+	var keys [logs]Key
+	for i := range keys {
+		keys[i].Shard = &testLog{chunkformat.ChunkBytes}
+	}
+
+	for offset := range int64(chunks) {
+		for _, key := range keys {
+			chunk, err := c.Load(key, offset, 0 /* end: nothing is prefetched */)
+			if err != nil {
+				t.Fatal(err)
+			}
+			chunk.Finish()
+			chunk.Release()
+		}
+	}
+	if bytes, _ := c.Usage(); bytes != logs*chunkformat.ChunkBytes {
+		t.Fatalf("the cache has %d bytes", bytes)
 	}
 }
