@@ -154,7 +154,8 @@ func (s *Service) describeLog(log *progress.Log, shard *engine.Shard) {
 		oldest := since(cmp.Or(t.OldestTime, t.NewestTime))
 		share := float64(end-t.Start) / float64(t.End-t.Start)
 		newest := oldest + share*(since(t.NewestTime)-oldest)
-		evicted := progress.Segment{Base: t.Start, End: end, Bytes: int64(share * float64(t.Bytes)), Begun: oldest, Written: newest, Time: newest}
+		counted := int64(share * float64(min(t.Bytes, t.ObjectBytes))) // as retention counts them
+		evicted := progress.Segment{Base: t.Start, End: end, Bytes: counted, Begun: oldest, Written: newest, Time: newest}
 		log.Segments = appendParts(log.Segments, evicted, partsMax)
 	}
 
