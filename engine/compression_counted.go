@@ -65,8 +65,11 @@ func (sh *Shard) compressBeforeDeleting(limit int64) (shrinking map[*segment]int
 		if known := s.sample.share.Load(); known > 0 {
 			share = known
 		} else if !sampled {
-			store.compressor.sampler.shrinks(s)
 			sampled = true
+			if !store.compressor.sampler.shrinks(s) { // It may be an exception, which must not cost the history its room.
+				share = sh.shareOfOldest(&described, segments[:i])
+				continue
+			}
 			share = s.sample.share.Load()
 		}
 		if share > 0 {
@@ -75,4 +78,15 @@ func (sh *Shard) compressBeforeDeleting(limit int64) (shrinking map[*segment]int
 		}
 	}
 	return shrinking
+}
+
+// shareOfOldest returns the sampleVerdict.share of the oldest of the segments that is still to be compressed, or 0. It blocks.
+func (sh *Shard) shareOfOldest(described *compressplan.Log, segments []*segment) int64 {
+	for i, s := range segments {
+		if described.Pending(i) {
+			sh.store.compressor.sampler.shrinks(s)
+			return s.sample.share.Load()
+		}
+	}
+	return 0
 }

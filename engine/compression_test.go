@@ -574,7 +574,7 @@ func TestLagIsKnownWhileTheCompressorStandsStill(t *testing.T) {
 	}
 }
 
-func TestLimitOfBytesWaitsForOneSampleOnly(t *testing.T) {
+func TestLimitOfBytesWaitsForTwoSamplesOnly(t *testing.T) {
 	const limit = 20_000
 	r, _ := newPair(t, ShardConfig{RetentionBytes: -1, SegmentBytes: limit / 5})
 	defer r.pauseCompression()()
@@ -593,8 +593,26 @@ func TestLimitOfBytesWaitsForOneSampleOnly(t *testing.T) {
 			samples++
 		}
 	}
-	if len(shrinking) > 0 || samples != 1 {
+	if len(shrinking) > 0 || samples != 2 {
 		t.Fatalf("%d segments were sampled, and %d are expected to shrink: %s", samples, len(shrinking), r.shape())
+	}
+}
+
+func TestOneSegmentOfRandomValuesCostsTheHistoryNoRoom(t *testing.T) {
+	const limit = 20_000
+	r, _ := newPair(t, ShardConfig{RetentionBytes: -1, SegmentBytes: limit / 5})
+	defer r.pauseCompression()()
+	r.s.EnableCompression()
+	r.fill(200)
+	history := len(r.list.Load().segments) - 1
+
+	value := make([]byte, 3900)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(value) // It never fails.
+	r.put("k=" + string(value))
+	r.SetReplicatedEnd(201)
+
+	if shrinking := r.compressBeforeDeleting(limit); len(shrinking) < history {
+		t.Fatalf("%d segments are expected to shrink: %s", len(shrinking), r.shape())
 	}
 }
 
