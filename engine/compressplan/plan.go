@@ -78,6 +78,8 @@ func (l *Log) Plan() Plan {
 		if dueAt <= l.Now {
 			p.WaitingBytes += s.LogBytes
 			p.DueSince = min(p.DueSince, dueAt)
+		} else if i == last && p.Next >= 0 && s.Begun+l.age() <= l.Now { // It is not sealed while others wait, so it waits too.
+			p.WaitingBytes += s.LogBytes
 		}
 		switch {
 		case i == last:

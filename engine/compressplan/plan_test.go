@@ -115,3 +115,15 @@ func TestFirstYoung(t *testing.T) {
 	f("it was sealed under a lower segment.ms", 1, forced)
 	f("an oversized active segment", 1, logOf(plain(mib, 20, 8), plain(200*mib, 8, 0)))
 }
+
+func TestActiveSegmentWaitsBehindAStarvedOne(t *testing.T) {
+	f := func(want int64, segments ...Segment) {
+		t.Helper()
+		if got := logOf(segments...).Plan().WaitingBytes; got != want {
+			t.Errorf("%d bytes wait, want %d", got, want)
+		}
+	}
+	f(95*mib, plain(5*mib, 30, 28), plain(90*mib, 28, 0))
+	f(5*mib, plain(5*mib, 10, 8), plain(90*mib, 7, 0))
+	f(0, plain(90*mib, 28, 0))
+}
