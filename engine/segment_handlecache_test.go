@@ -14,6 +14,7 @@ import (
 func submitTogether(t *testing.T, s *testStore, all []*Shard, tag int64) {
 	t.Helper()
 	for _, sh := range all {
+		sh.awaitReleased()
 		sh.mu.Lock()
 		sh.queued = true // hold the writer back
 		sh.mu.Unlock()

@@ -217,6 +217,7 @@ func TestV83JournalGoesOnAfterAWriteThatFailedInPart(t *testing.T) {
 	}
 	r.disk.Inject(disktest.Fault{Kind: disktest.KindCreate, Path: ".msg", Err: syscall.ENOSPC})
 	sh, small, large := r.at(0), batchOf(1, 100, -1), batchOf(1, 30_000, -2)
+	sh.awaitReleased()
 	sh.mu.Lock()
 	sh.queued = true // hold the writer back, so that both go in one write
 	sh.mu.Unlock()

@@ -200,6 +200,7 @@ func TestFailedWriteIsNotRevived(t *testing.T) {
 	s.append(sh, batchOf(1, 100, 1))
 	disk.Inject(disktest.Fault{Kind: disktest.KindWrite, Path: segmentPath(1, 1), WrittenBytes: 1 << 20, Err: syscall.ENOSPC})
 	var sent []*Append
+	sh.awaitReleased()
 	sh.mu.Lock()
 	sh.queued = true // hold the writer back, so that both go in one write
 	sh.mu.Unlock()
@@ -230,6 +231,7 @@ func TestSegmentThatStaysCutsNothing(t *testing.T) {
 	s.append(sh, batchOf(1, 100, 1))
 	disk.Inject(disktest.Fault{Kind: disktest.KindWrite, Path: segmentPath(1, 1), Err: syscall.EROFS})
 	disk.Inject(disktest.Fault{Kind: disktest.KindRemove, Path: segmentPath(1, 2), Err: syscall.EROFS})
+	sh.awaitReleased()
 	sh.mu.Lock()
 	sh.queued = true // hold the writer back, so that both go in one write
 	sh.mu.Unlock()
@@ -337,6 +339,7 @@ func TestPartOfChunkFails(t *testing.T) {
 	disk := disktest.New(1)
 	s := simStore(t, disk, nil)
 	sh := s.shard(1, ShardConfig{SegmentBytes: 1500})
+	sh.awaitReleased()
 	sh.mu.Lock()
 	sh.queued = true
 	sh.mu.Unlock()
