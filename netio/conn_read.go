@@ -20,8 +20,6 @@ const (
 	// chunkBytes is the size of a loop's read buffer, and so the most input that is stashed for a paused connection. Larger
 	// reads gain nothing: 128, 256 and 512 KiB saved no CPU under saturated produce load.
 	chunkBytes = 64 << 10
-	// headReadBytes is the size of the first read after a large frame.
-	headReadBytes = 1 << 10
 	// smallReadBytes is the most that is read without a budget reservation, before the frame's size is known.
 	smallReadBytes = 4 << 10
 	// progressBytes is how much a frame must grow in order not to count as stalled.
@@ -228,15 +226,12 @@ func (c *Conn) noteProgress(n int, now time.Time) {
 }
 
 // readChunk reads into the loop's chunk, delivers the frames in it, stashes what is left, and returns the unused reservation. It
-// reports whether it read any bytes. The read is short without a reservation, and also after a large frame: the next one is
-// probably large too, and is better read by readDirect.
+// reports whether it read any bytes. The read is short without a reservation.
 func (c *Conn) readChunk() bool {
 	l := c.loop
 	chunk := l.chunk
 	if c.readCharge == 0 {
 		chunk = chunk[:min(l.server.options.SmallFrameBytes, smallReadBytes)]
-	} else if !c.asm.gathering() && int(c.asm.last) > l.server.options.Thresholds.HeadReadFrom {
-		chunk = chunk[:headReadBytes] //path: socket: short first read
 	}
 
 	n, ok := c.read(chunk) //path: socket: read into the loop's chunk

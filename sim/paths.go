@@ -3,7 +3,6 @@ package main
 // paths are the sides of the hot path's forks. Each has an anchor in the source, and every simulation counts how often it is taken.
 var paths = []string{
 	"socket: read into the loop's chunk",
-	"socket: short first read",
 	"socket: read into the frame",
 	"socket: one reply",
 	"socket: gathered replies",

@@ -79,7 +79,8 @@ func forks() []fork {
 }
 
 func produceForks() []fork {
-	p1, p2 := short("P1", 1, "P1", 1), short("P2", 1, "P2", 1)
+	p1 := short("P1, 900 KB a batch", 1, "P1", 1).with(func(s *bench.Settings) { s.Batch = 900 }, "batch")
+	p2 := short("P2", 1, "P2", 1)
 	pipelined := short("P3, 16 in flight", 1, "P3", 1).with(func(s *bench.Settings) { s.Window = 16 }, "window")
 	p4 := short("P4, 16 partitions", 1, "P4", 1).with(func(s *bench.Settings) { s.Partitions = 16 }, "partitions")
 	p9 := short("P9, 200 partitions", 1, "P9", 1).
@@ -88,8 +89,7 @@ func produceForks() []fork {
 	noKernels := func(v *variant) { v.VectorKernels = false }
 	return []fork{
 		{"socket: gathered replies", pipelined, cpuPerRequest, func(v *variant) { v.GatheredReplyMax = 0 }, nil},
-		{"socket: direct reads", p1, cpuPerGB, func(v *variant) { v.DirectReadMin, v.HeadReadFrom = never, never }, nil},
-		{"socket: short first read", p1, cpuPerGB, func(v *variant) { v.HeadReadFrom = never }, nil},
+		{"socket: direct reads", p1, cpuPerGB, func(v *variant) { v.DirectReadMin = never }, nil},
 		{"decode: kernel", p2, cpuPerGB, noKernels, nil},
 		{"decode: value runs", p2, cpuPerGB, func(v *variant) { v.ValueRuns = false }, noKernels},
 		{"decode: on a worker", l3, p99, func(v *variant) { v.LoopWorkMax = math.MaxInt64 }, nil},
@@ -117,7 +117,7 @@ func fsyncForks() []fork {
 }
 
 func replicationForks() []fork {
-	p1 := short("P1, 3 nodes", 3, "P1", 1)
+	p1 := short("P1, 900 KB a batch, 3 nodes", 3, "P1", 1).with(func(s *bench.Settings) { s.Batch = 900 }, "batch")
 	p9 := short("P9, 48 partitions, 3 nodes", 3, "P9", 1).
 		with(func(s *bench.Settings) { s.Partitions, s.Connections = 48, 3 }, "partitions", "connections")
 	noCache := set("millrace.cache.bytes=0")

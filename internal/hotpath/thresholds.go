@@ -13,9 +13,6 @@ type Thresholds struct {
 	// DirectReadMin is the smallest remainder of a frame that is read straight into the frame's buffer. A smaller one is read along
 	// with the following frames, which is cheaper than a second system call. netio's budget has slack for the default at most.
 	DirectReadMin int
-	// HeadReadFrom is the size of a frame above which the next read is short. The next frame is likely to be large too, and more of
-	// it is then read directly instead of copied.
-	HeadReadFrom int
 	// RoundBytes bounds what an event loop reads between two polls, from all its connections together. It sends a few times as much.
 	RoundBytes int
 	// LoopBusy is the fraction of its time that an event loop may work before it gives connections to another.
@@ -94,7 +91,6 @@ func Defaults() Thresholds {
 	return Thresholds{
 		GatheredReplyMax: 16 << 10,
 		DirectReadMin:    DirectReadDefault,
-		HeadReadFrom:     64 << 10,
 		RoundBytes:       512 << 10,
 		LoopBusy:         0.6,
 		WeighsYields:     true,

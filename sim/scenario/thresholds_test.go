@@ -39,7 +39,6 @@ func rarely[T any](threshold *T, others ...T) {
 func lowerProduceThresholds(t *hotpath.Thresholds) {
 	rarely(&t.GatheredReplyMax, 0, 100)
 	vary(&t.DirectReadMin, 1, 300)
-	vary(&t.HeadReadFrom, 0, 500)
 	vary(&t.RoundBytes, 300, 2000, 10_000)
 	vary(&t.LoopBusy, 0.0003, 0.001, 0.01) // Code takes no virtual time, so a loop's load is little more than its count of events.
 
