@@ -45,7 +45,7 @@ type options struct {
 
 func parse(args []string) (*options, error) {
 	o := &options{
-		systems:   []string{single, millrace, defaults, plain, compressed, kafka, kafkaTLS},
+		systems:   []string{single, millrace, defaults, aged, plain, compressed, kafka, kafkaTLS},
 		dirs:      []string{"/var/tmp", "/dev/shm"},
 		widths:    []int{100, 1000},
 		producers: []int{1, 8, 32},
@@ -127,7 +127,7 @@ func (o *options) flags(knownRows []string) *flag.FlagSet {
 	numbers(&o.floods, "overload-producers", "the `NUMBERS` of producers in the row overload", 1, producersMax)
 	flags.DurationVar(&o.latencyTime, "latency-time", time.Minute, "how long the row latency measures each rate")
 	flags.StringVar(&o.chart, "chart", "", "an SVG `FILE` in which the row latency draws its percentiles against the rate")
-	flags.StringVar(&o.saveFile, "save", "", "a JSON `FILE` for all figures, from which bench/pages writes the manual's tables")
+	flags.StringVar(&o.saveFile, "save", "", saveHelp)
 	flags.StringVar(&o.profiles, "profile", "",
 		"a `DIRECTORY` for CPU profiles of the millrace nodes, from further runs of throughput and overload")
 	flags.BoolVar(&o.sync, "sync", true, "write back the files after each run whose CPU is compared, so that the host's CPU includes it")

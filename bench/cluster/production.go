@@ -35,6 +35,8 @@ func (c *cluster) production(ctx context.Context) error {
 	switch c.system {
 	case defaults:
 		o.TopicConfigs = map[string]string{"millrace.keep.compressed": "false"}
+	case aged:
+		o.TopicConfigs = map[string]string{"millrace.keep.compressed": "false", ageConfig: "1000"}
 	case kafka, kafkaTLS:
 		if _, err := c.warmed(ctx, bench.Options{Workload: "R1", Parts: []int{1}}); err != nil {
 			return err

@@ -89,6 +89,7 @@ func parseRest(args []string) (*study, error) {
 	flags.BoolVar(&s.volumes, "volumes", os.Geteuid() == 0,
 		"run disk, replay and replica on modelled volumes, which needs root; otherwise the figures of the device are left out")
 	flags.StringVar(&s.dir, "dir", "/var/tmp", "the directory below which data is written and removed, unless it is on a volume")
+	flags.StringVar(&s.saveFile, "save", "", saveHelp)
 
 	for { // Flags may follow files.
 		if err := flags.Parse(args); err != nil {
@@ -174,6 +175,9 @@ func runRest(ctx context.Context, args []string, out, progress io.Writer) error 
 	err = errors.Join(err, t.print(out), t.printMeans(out, headlines()))
 	if ctx.Err() != nil {
 		return errors.New("interrupted")
+	}
+	if s.saveFile != "" {
+		err = errors.Join(err, s.save(ctx, t.means(headlines()), compare.HostOf(s.dir)))
 	}
 	return err
 }

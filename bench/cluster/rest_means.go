@@ -80,3 +80,24 @@ func (t *table) mean(subject, system string) string {
 	}
 	return compare.Number(math.Pow(product, 1/count))
 }
+
+// means returns a table with a figure "at rest: SUBJECT" for each subject. Its values are the geometric means of each repeat.
+func (t *table) means(subjects []string) *table {
+	means := &table{systems: t.systems, notes: t.notes, progress: io.Discard}
+	for _, subject := range subjects {
+		corpora := slices.DeleteFunc(slices.Clone(t.figures), func(figure string) bool { return subjectOf(figure) != subject })
+		for _, system := range t.systems {
+			for repeat := 0; len(corpora) > 0; repeat++ {
+				if slices.ContainsFunc(corpora, func(figure string) bool { return len(t.rounds[cell{figure, system}]) <= repeat }) {
+					break
+				}
+				mean := 1.0
+				for _, figure := range corpora {
+					mean *= math.Pow(t.rounds[cell{figure, system}][repeat], 1/float64(len(corpora)))
+				}
+				means.add("at rest: "+subject, system, mean)
+			}
+		}
+	}
+	return means
+}

@@ -11,6 +11,8 @@ import (
 	"millrace/bench/internal/figures"
 )
 
+const saveHelp = "a JSON `FILE` for the figures, from which bench/pages writes the manual's tables"
+
 // save writes the table to the file of -save.
 func (o *options) save(ctx context.Context, t *table, host compare.Host) error {
 	version, err := exec.CommandContext(ctx, o.binary, "--version").Output()

@@ -13,7 +13,7 @@ import (
 // level returns a run in which both sides have 10 of everything.
 func level() *figures.Run {
 	r := &figures.Run{Setup: figures.Setup{Build: "millrace 1.0.0", Host: "a host"}, Kafka: "a peer"}
-	for _, t := range tables() {
+	for _, t := range append(tables(), headline()) {
 		for _, l := range t.lines {
 			for _, system := range []string{cmp.Or(l.load.system, "millrace"), "kafka"} {
 				r.Append(l.load.name+": "+l.figure.name, system, []float64{10})

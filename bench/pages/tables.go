@@ -56,6 +56,7 @@ const (
 // tables returns those of docs/reference/performance.md. The part "behind" selects from their lines.
 func tables() []table {
 	return []table{
+		{"at-rest", atRest()},
 		{"throughput", throughput()},
 		{"latency", latency()},
 		{"overload", overload()},
@@ -71,12 +72,42 @@ func tables() []table {
 // headline returns the table of the README, which ends with the worst ordinary case.
 func headline() table {
 	return table{"headline", slices.Concat(
+		lines(of(atRestLoad, "Log lines, JSON and Avro in lz4, after five minutes"), restOnDisk(inLZ4)),
+		lines(of(atRestLoad, "A consumer replays them from 60 MB/s"), replayRate(fromVolume)),
 		lines(of("100 partitions, 8 producers", "Eight producers at their peak, three replicas"), rate(), clusterCPU()),
-		lines(load{name: largeBatches, label: "40,000 log lines a second in lz4, three replicas", system: "defaults"}, recordCPU(), memory()),
-		lines(of("store log lines in lz4", "**Log lines in large lz4 batches, one broker**"), onDisk()),
-		lines(of("fetch log lines in lz4", "**A consumer catches up on them**"), brokerCPU()),
-		lines(of("store log lines in zstd", "**The same log lines in zstd**"), onDisk()),
+		lines(of("latency at 50 % of the lowest peak", "The same rate on both, half of the lower peak"), p50(), p99()),
+		lines(load{name: largeBatches, label: "40,000 log lines a second, with compression", system: "aged"}, recordCPU(), memory()),
+		lines(of(atRestLoad, "**Producers send large zstd batches**"), restWritten(inZstd)),
+		lines(of(atRestLoad, "**A replay from the page cache**"), replayCPU()),
 	)}
+}
+
+// The figures of compression at rest have one load.
+const (
+	atRestLoad            = "at rest"
+	inLZ4, inZstd         = "lz4, 20 a batch", "zstd, 500 a batch"
+	fromVolume, fromCache = "replay from 60 MB/s", "replay from the page cache"
+)
+
+func restOnDisk(batching string) figure {
+	return less("disk, bytes a record of "+batching, "On disk, bytes a record")
+}
+
+func restWritten(batching string) figure {
+	return less("written to the device, bytes a record of "+batching, "Written to the device, bytes a record")
+}
+
+func replayRate(from string) figure { return more(from+", records/s", "Records/s") }
+func replayCPU() figure             { return less(fromCache+", CPU in us a record", "CPU, µs a record") }
+
+func atRest() (all []line) {
+	for _, batching := range []string{"uncompressed single records", inLZ4, inZstd} {
+		all = append(all, lines(of(atRestLoad, "Producers send "+batching), restOnDisk(batching), restWritten(batching))...)
+	}
+	return slices.Concat(all,
+		lines(of(atRestLoad, "Replay of compressed history from 60 MB/s"), replayRate(fromVolume)),
+		lines(of(atRestLoad, "Replay of compressed history from the page cache"), replayRate(fromCache), replayCPU()),
+	)
 }
 
 func throughput() []line {
@@ -121,6 +152,8 @@ func production() []line {
 			recordCPU(), ack50, ack99, onDisk(), toConsumer()),
 		lines(load{name: largeBatches, label: "40,000 records/s, 20 a batch", system: "defaults"},
 			recordCPU(), ack50, ack99, onDisk(), toConsumer()),
+		lines(load{name: smallBatches, label: "5,000 records/s, with compression", system: "aged"}, recordCPU(), ack99),
+		lines(load{name: largeBatches, label: "40,000 records/s, with compression", system: "aged"}, recordCPU(), ack99),
 		lines(of(largeBatches, "40,000 records/s with `millrace.keep.compressed=auto`"), recordCPU(), onDisk(), toConsumer()),
 		lines(of(fsynced, "5,000 records/s on 100 partitions, through checkpoints, both with `flush.messages=1`"),
 			more("acknowledged records/s", "Records/s"), recordCPU(), ack50, ack99, ack999),
@@ -171,8 +204,8 @@ func oneBroker() []line {
 		lines(of("fsync 100 partitions", "With fsync: 100 partitions"), rate()),
 		lines(of("fsync single records", "With fsync: one record in each request"), more("per second", "Requests/s")),
 		lines(of("fsync 2,000 requests/s", "With fsync: 2,000 requests/s"), p50(), p99()),
-		lines(of("store log lines in lz4", "Log lines in lz4, 500 a batch"), onDisk(), toConsumer()),
-		lines(of("store log lines in zstd", "Log lines in zstd, 500 a batch"), onDisk(), toConsumer()),
+		lines(of("store log lines in lz4", "New log lines in lz4, 500 a batch"), onDisk(), toConsumer()),
+		lines(of("store log lines in zstd", "New log lines in zstd, 500 a batch"), onDisk(), toConsumer()),
 		lines(of("transactions of 1 producer", "Transactions of 1 producer"), more("per second", "Transactions/s"), each),
 		lines(of("transactions of 100 producers", "Transactions of 100 producers"), more("per second", "Transactions/s"), each),
 	)
