@@ -55,16 +55,21 @@ func (a *analysis) fillingDisks() []Finding {
 	if len(disks) > 1 {
 		f.Text += fmt.Sprintf(" Within a day %d disks will be full, on %s.", len(disks), a.name(f.Nodes...))
 	}
-	f.Advice = fittingAdvice(disks)
+	f.Advice = fittingAdvice(disks, len(a.measured))
 	return []Finding{f}
 }
 
 // fittingAdvice gives each topic the shortest retention that any disk needs. That deletes records, so it is not among the commands
 // to paste.
-func fittingAdvice(disks []forecast.Disk) string {
-	disks = slices.SortedStableFunc(slices.Values(disks), func(x, y forecast.Disk) int { return cmp.Compare(x.FitSeconds, y.FitSeconds) })
-	advice := "Add space, or move replicas with `millrace cluster balance --by bytes`."
-	if disks[0].FitSeconds == 0 {
+func fittingAdvice(disks []forecast.Disk, nodes int) string {
+	disks = slices.SortedStableFunc(slices.Values(disks), func(x, y forecast.Disk) int {
+		return cmp.Or(cmp.Compare(x.FitSeconds, y.FitSeconds), cmp.Compare(x.FitBytes, y.FitBytes))
+	})
+	advice := "Add space."
+	if nodes > 1 {
+		advice = "Add space, or move replicas with `millrace cluster balance --by bytes`."
+	}
+	if disks[0].FitSeconds == 0 && disks[0].FitBytes == 0 {
 		advice += " On some disk, no retention of these topics would leave a tenth free."
 	}
 
@@ -76,11 +81,15 @@ func fittingAdvice(disks []forecast.Disk) string {
 			}
 			advised = append(advised, f.Topic)
 
-			args := []string{"topic", "alter", f.Topic, "--config", fmt.Sprintf("retention.ms=%.0f", 1e3*d.FitSeconds)}
+			amount, config := units.FormatSeconds(d.FitSeconds), fmt.Sprintf("retention.ms=%.0f", 1e3*d.FitSeconds)
+			if d.FitBytes > 0 {
+				amount, config = units.FormatSize(d.FitBytes)+" a partition", fmt.Sprint("retention.bytes=", d.FitBytes)
+			}
+			args := []string{"topic", "alter", f.Topic, "--config", config}
 			if f.SegmentSeconds > 0 {
 				args = append(args, "--config", fmt.Sprintf("segment.ms=%.0f", 1e3*f.SegmentSeconds))
 			}
-			advice += fmt.Sprintf(" A retention of %s would fit %s", units.FormatSeconds(d.FitSeconds), f.Topic)
+			advice += fmt.Sprintf(" A retention of %s would fit %s", amount, f.Topic)
 			for _, c := range command(args...) {
 				advice += ", and deletes its older records: `" + c + "`"
 			}

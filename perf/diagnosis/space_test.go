@@ -26,6 +26,10 @@ func TestFillingDisks(t *testing.T) {
 	check(t, "disk_full_soon", "A retention of 2 days would fit logs, and deletes its older records: "+
 		"`millrace topic alter logs --config retention.ms=172800000 --config segment.ms=43200000`. []", twoDisks)
 
+	check(t, "disk_full_soon", "`millrace topic alter logs --config retention.bytes=8388608`", func(n []Node) {
+		n[0].Space = fillingIn(1, 0.1, 0)
+		n[0].Space[0].FitBytes = 8 << 20
+	})
 	check(t, "disk_full_soon", "no retention of these topics would leave a tenth free", func(n []Node) {
 		n[0].Space = fillingIn(1, 5, 0)
 		n[0].Space[0].Fillers[0].Shorten = false

@@ -178,13 +178,19 @@ func (plan *diskPlan) blame(d *Disk) {
 		}
 	}
 
-	d.FitSeconds = plan.fittingRetention(fillers, plan.capacity-keepFree*float64(d.TotalBytes))
+	room := plan.roomFor(fillers) - keepFree*float64(d.TotalBytes)
+	if d.FitSeconds = fittingRetention(fillers, room); d.FitSeconds == 0 {
+		d.FitBytes = fittingBytes(fillers, room)
+	}
 	for i, o := range fillers {
-		if own, fit := o.share.Policy, o.share.Policy.keeping(d.FitSeconds); d.FitSeconds > 0 && fit != own {
+		own := o.share.Policy
+		if fit := own.keeping(d.FitSeconds); d.FitSeconds > 0 && fit != own {
 			d.Fillers[i].Shorten = true
 			if fit.SegmentAge < own.SegmentAge {
 				d.Fillers[i].SegmentSeconds = fit.SegmentAge
 			}
+		} else if d.FitBytes > 0 {
+			d.Fillers[i].Shorten = !own.Compact && (own.RetentionBytes < 0 || own.RetentionBytes > d.FitBytes)
 		}
 	}
 }
@@ -206,19 +212,25 @@ func (p Policy) keeping(age float64) Policy {
 	return p
 }
 
-// fittingRetention returns the longest retention of the fillers with which all shares stay within a limit, or 0. The fillers keep
-// their present rate, and the other shares count as they will be in a week.
-func (plan *diskPlan) fittingRetention(fillers []outlook, limit float64) float64 {
+// week is the point at which advice counts the shares that it does not change.
+var week = pointAt(7 * day)
+
+// roomFor returns the capacity that the other shares leave to the fillers.
+func (plan *diskPlan) roomFor(fillers []outlook) float64 {
 	var p projection
-	week := pointAt(7 * day)
-	others := plan.firm[week]
+	room := plan.capacity - plan.firm[week]
 	for _, o := range fillers {
 		o.project(&o.share.Policy, &p)
-		others -= p.squeezed(week)
+		room += p.squeezed(week)
 	}
+	return room
+}
 
+// fittingRetention returns the longest retention with which the fillers stay within room at their present rate, or 0.
+func fittingRetention(fillers []outlook, room float64) float64 {
+	var p projection
 	for _, age := range retentions {
-		need, shortens := others, false
+		need, shortens := 0.0, false
 		for _, o := range fillers {
 			policy := o.share.Policy.keeping(age)
 			shortens = shortens || policy != o.share.Policy
@@ -230,9 +242,31 @@ func (plan *diskPlan) fittingRetention(fillers []outlook, limit float64) float64
 				need += p.level()
 			}
 		}
-		if shortens && need <= limit {
+		if shortens && need <= room {
 			return age
 		}
 	}
 	return 0
+}
+
+// fittingBytes returns the highest retention.bytes, in whole MiB, with which the fillers stay within room, or 0. It helps where a disk
+// fills between two checks of the records' age.
+func fittingBytes(fillers []outlook, room float64) int64 {
+	const mebibyte = 1 << 20
+	var p projection
+	var replicas int
+	for _, o := range fillers {
+		if o.share.Policy.Compact {
+			o.project(&o.share.Policy, &p)
+			room -= p.supported(week)
+		} else {
+			replicas += len(o.share.Replicas)
+		}
+	}
+	if replicas == 0 {
+		return 0
+	}
+	each := room / float64(replicas)
+	limit := min(each/1.2, each-2*mebibyte) // A partition may exceed its limit by a fifth, or 2 MiB.
+	return max(int64(limit/mebibyte), 0) * mebibyte
 }

@@ -256,6 +256,23 @@ func TestFloodIsForeseenLongBeforeACycleHasPassed(t *testing.T) {
 	}
 }
 
+func TestDiskThatFillsBetweenTwoChecksIsAdvisedALimitOfBytes(t *testing.T) {
+	w := newWorld(10 * gb)
+	w.step = 1
+	topic := w.add("flood", 4, kept(day), even(40*mb*day))
+	w.run(3*minute, nil)
+
+	d := w.disk()
+	if d.FitSeconds != 0 || d.FitBytes == 0 || !d.Fillers[0].Shorten {
+		t.Fatalf("the advice is %+v", d)
+	}
+	topic.policy.RetentionBytes, topic.policy.RollBytes, topic.policy.BytesAtOnce = d.FitBytes, d.FitBytes/10, true
+	w.run(10*minute, nil)
+	if used := w.peak(10*minute, w.used) / w.total; used < 0.7 || used > 0.9 {
+		t.Errorf("the disk reaches %.2f with the advice", used)
+	}
+}
+
 func TestFittingRetentionFitsAndALongerOneDoesNot(t *testing.T) {
 	peak := func(longer bool) float64 {
 		w := newWorld(100 * gb)

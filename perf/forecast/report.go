@@ -116,6 +116,8 @@ type Disk struct {
 	MayCompress bool `json:"may_compress,omitempty"`
 	// FitSeconds is the longest retention of the fillers that leaves a tenth of the disk free, or 0 if none does.
 	FitSeconds float64 `json:"fitting_retention_seconds,omitempty"`
+	// FitBytes is set if none does, but this retention.bytes would.
+	FitBytes int64 `json:"fitting_retention_bytes,omitempty"`
 }
 
 // Filling reports whether the disk is full, or will be within WarningSeconds.
@@ -129,9 +131,9 @@ type Filler struct {
 	// Bytes is what it adds until the disk is full or, once that is so, what it takes.
 	Bytes int64 `json:"bytes"`
 
-	// These are set if the fitting retention is shorter than the topic's.
+	// Shorten is set if the fitting retention is lower than the topic's.
 	Shorten bool `json:"shorten,omitempty"`
-	// SegmentSeconds is the segment.ms that must go with it, or 0 if the topic's will do.
+	// SegmentSeconds is the segment.ms that must go with FitSeconds, or 0 if the topic's will do.
 	SegmentSeconds float64 `json:"segment_seconds,omitempty"`
 }
 
