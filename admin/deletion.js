@@ -9,7 +9,8 @@
 export async function describeLoss(kit, deletion) {
   /**
    * @type {{records: number, later_records?: number, bytes: number, newest?: string, groups: {group: string, unread: number}[],
-   *   at_most?: boolean, other_groups: number, refused?: boolean, partitions: {partition: number, new_start_offset: number}[]}}
+   *   at_most?: boolean, other_groups: number, refused?: boolean,
+   *   partitions: {partition: number, new_start_offset: number, freeing_start_offset?: number}[]}}
    */
   let loss;
   try {
@@ -25,7 +26,9 @@ export async function describeLoss(kit, deletion) {
   const upTo = loss.newest ? ", up to " + kit.time(Date.parse(loss.newest)) : "";
   const words = ["\n", `This deletes ${kit.whole(loss.records)} records, about ${kit.bytes(loss.bytes)} of each replica${upTo}.`,
     ...loss.at_most ? ["That is the most: records that are not compressed yet will shrink, and leave room for more."] : [],
-    ...loss.later_records ? [`Of these, ${kit.whole(loss.later_records)} go once retention.bytes of newer records follow them.`] : [],
+    ...loss.later_records ? [`Of these, ${kit.whole(loss.later_records)} stay until the newest record of their segment is too old as well.`] : [],
+    ...loss.partitions.filter((p) => p.freeing_start_offset).slice(0, 10).map((p) =>
+      `Partition ${p.partition} frees no space of its full disk unless the records before offset ${p.freeing_start_offset} go.`),
     ...shown.map((g) => `Group ${kit.visible(g.group)} has not read ${kit.whole(g.unread)} of them.`),
     ...others ? [`Groups with unread ones that are not shown: ${kit.whole(others)}.`] : []].join("\n");
   return { words, offsets };

@@ -1,6 +1,8 @@
 package engine
 
 import (
+	"errors"
+	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -74,6 +76,18 @@ func (e *expirer) retain() {
 
 	retain := func(sh *Shard) { sh.retainOrWarn(e.store.clock.Earliest(now), byAge) }
 	together(e.retainPaced(e.store.all(), retain), retain)
+	e.trim()
+}
+
+// trim trims shards until the next check is due, which must not wait for many rewrites.
+func (e *expirer) trim() {
+	nextCheck := time.Now().Add(max(e.store.opts.RetentionCheckInterval, time.Second))
+	for _, sh := range e.store.all() {
+		if e.store.Failed() != nil || e.store.closing.Load() || time.Now().After(nextCheck) {
+			return
+		}
+		e.warnUnfreed(sh, sh.trim())
+	}
 }
 
 // retainOrWarn is retain for a background goroutine.
@@ -182,13 +196,24 @@ func (e *expirer) reclaim() {
 		if e.store.Failed() != nil || e.store.closing.Load() {
 			return
 		}
-		if err := sh.reclaim(); err != nil {
-			if suppressed, ok := e.warnings.Allow(time.Now(), logLimitInterval); ok {
-				e.store.log.Warn("the space of deleted records cannot be freed yet", "shard", sh.id.String(), "err", err,
-					"suppressed", suppressed)
-			}
-		}
+		e.warnUnfreed(sh, sh.reclaim())
 	}
+}
+
+// warnUnfreed logs why a shard's deleted records keep their space. That a rewrite does not pay matters only on a full disk.
+func (e *expirer) warnUnfreed(sh *Shard, err error) {
+	tooMuchStays := errors.Is(err, errTooMuchStays)
+	if err == nil || (tooMuchStays && !e.store.Full()) {
+		return
+	}
+	suppressed, ok := e.warnings.Allow(time.Now(), time.Minute)
+	if !ok {
+		return
+	}
+	if tooMuchStays {
+		err = fmt.Errorf("%w: delete the records below offset %d, or add space", err, sh.FreeingStart())
+	}
+	e.store.log.Warn("the space of deleted records cannot be freed yet", "shard", sh.id.String(), "err", err, "suppressed", suppressed)
 }
 
 // retentionHeld reports whether a retention.hold file suspends retention and compaction.

@@ -2,15 +2,18 @@ package engine
 
 import (
 	"errors"
-	"fmt"
+	"sort"
 )
 
 // reclaimedBytesMin is the least space that a rewrite of a segment without its deleted records must free.
 const reclaimedBytesMin = 64 << 10
 
+var errTooMuchStays = errors.New("too much of its segment stays")
+
 // reclaim frees the space of the records below the log start without waiting for retention. A few records above the log start
 // would keep a whole segment, so a first segment that is mostly deleted is rewritten. That is the usual case when the disks of all
-// replicas are full, because each log then ends with appends that were never committed. It blocks.
+// replicas are full, because each log then ends with appends that were never committed. It returns errTooMuchStays if the rewrite does
+// not pay, or has no room. It blocks.
 func (sh *Shard) reclaim() error {
 	if sh.partlyDeleted() == nil {
 		return nil
@@ -20,54 +23,102 @@ func (sh *Shard) reclaim() error {
 	}
 
 	s := sh.partlyDeleted()
-	if s == nil || s.next.Load() <= sh.logStart.Load() {
+	start := sh.logStart.Load()
+	if s == nil || s.next.Load() <= start {
 		return nil
 	}
 
-	start := sh.logStart.Load()
-	_, position, err := sh.reader.findAppend(new(Span), s, start)
+	_, kept, err := s.tailFrom(start)
 	if errors.Is(err, ErrOffsetOutOfRange) { // the log has changed meanwhile
 		return nil
 	}
-	if err != nil {
+	if err != nil || s.diskBytes()-kept < reclaimedBytesMin {
 		return err
 	}
-
-	if position < max(reclaimedBytesMin, s.logBytes()/2) {
-		return nil
+	if kept > s.rewrittenBytesMax() {
+		return errTooMuchStays
 	}
-	return sh.dropHead(s, start, position)
+	return sh.dropHead(s, start, kept)
 }
 
-// dropHead replaces the first segment by one that begins with the append at the log start, which is at the given position. It fails if
-// the records to keep are damaged, or if there is no room for their copy. If the log changes or the store closes meanwhile, it returns
-// nil without having freed anything.
-func (sh *Shard) dropHead(s *segment, start, position int64) error {
-	store := sh.store
-	freed := int64(float64(position) / float64(s.logBytes()) * float64(s.diskBytes()))
-	w := rewrite{old: s, from: start, bytesMax: s.diskBytes() - freed, replace: refuseDamage}
+// FreeingStart returns the lowest log start that frees any space of a scarce disk, or 0 if that is not known. It blocks.
+func (sh *Shard) FreeingStart() int64 {
+	segments := sh.list.Load().segments
+	if len(segments) == 0 {
+		return 0
+	}
+	start, _ := segments[0].firstTailWithin(segments[0].rewrittenBytesMax())
+	return start
+}
+
+// rewrittenBytesMax returns the most that a rewrite of the segment may keep.
+func (s *segment) rewrittenBytesMax() int64 {
+	store := s.shard.store
+	freed := s.diskBytes() / 2
+	if config := s.shard.config.Load(); config.LimitsBytes() {
+		freed = min(freed, config.SlackBytes())
+	}
+	kept := s.diskBytes() - max(freed, reclaimedBytesMin)
+
+	// The copy may borrow most of the reserve, since the original then goes.
+	if free, err := store.fs.Free(store.opts.Dir); err == nil {
+		kept = min(kept, free-min(free/2, store.opts.ReserveBytes/4))
+	}
+	return kept
+}
+
+// tailFrom returns the base offset of the append or chunk that holds an offset, and the disk bytes from there to the segment's end.
+// It blocks.
+func (s *segment) tailFrom(offset int64) (base, diskBytes int64, err error) {
+	if !s.compressed {
+		base, position, err := s.shard.reader.findAppend(new(Span), s, offset)
+		return base, s.diskBytes() - position, err
+	}
+
+	h, err := s.shard.store.handles.openSegment(s)
+	if err != nil {
+		return 0, 0, err
+	}
+	defer h.release()
+	chunks, err := s.chunksFrom(h.log.Chunks(), offset)
+	if err != nil {
+		return 0, 0, err
+	}
+	return chunks[0].Base, s.diskBytes() - chunks[0].Position, nil
+}
+
+// firstTailWithin returns the lowest offset whose tail takes at most diskBytes, which may be the segment's end. It blocks.
+func (s *segment) firstTailWithin(diskBytes int64) (offset int64, err error) {
+	skipped := sort.Search(int(s.next.Load()-s.base), func(i int) bool {
+		var tail int64
+		if err == nil {
+			_, tail, err = s.tailFrom(s.base + int64(i))
+		}
+		return tail <= diskBytes
+	})
+	if err != nil {
+		return 0, err
+	}
+	return s.base + int64(skipped), nil
+}
+
+// dropHead replaces the first segment by one of about kept bytes that begins with the append at the log start. It fails if those records
+// are damaged. If the log changes or the store closes meanwhile, it returns nil without having freed anything.
+func (sh *Shard) dropHead(s *segment, start, kept int64) error {
 	if d, damaged := sh.DamageFrom(start); damaged && d.segment == s {
 		return refuseDamage(d)
 	}
 
-	// The copy may borrow most of the reserve, since it frees more than it takes.
-	free, err := store.fs.Free(store.opts.Dir)
-	room := free - min(free/2, store.opts.ReserveBytes/4)
-	if err == nil && w.bytesMax > room {
-		err = fmt.Errorf("segment %s keeps %d bytes, and there is room to copy %d: delete its records below offset %d, or add space",
-			s.path, w.bytesMax, room, s.next.Load())
-	}
-	if err == nil {
-		err = w.run()
-	}
-
+	w := rewrite{old: s, from: start, bytesMax: kept, replace: refuseDamage}
+	err := w.run()
 	if errors.Is(err, errLogChanged) || errors.Is(err, errCompactionStopped) || errors.Is(err, ErrClosed) {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	store.log.Info("segment rewritten without its deleted records", "segment", s.path, "log_start_offset", start, "freed_bytes", freed)
+	sh.store.log.Info("segment rewritten without its deleted records", "segment", s.path, "log_start_offset", start,
+		"freed_bytes", s.diskBytes()-kept)
 	return nil
 }
 

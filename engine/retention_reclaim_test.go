@@ -1,8 +1,8 @@
 package engine
 
 import (
+	"errors"
 	"log/slog"
-	"strings"
 	"testing"
 	"time"
 
@@ -126,8 +126,8 @@ func TestV11LargeSegmentIsRewrittenWithLittleMoreRoomThanItKeeps(t *testing.T) {
 		t.Fatal(err)
 	}
 	disk.SetCapacity(disk.Used() + kept<<20)
-	if err := sh.reclaim(); err == nil || !strings.Contains(err.Error(), "delete its records below offset 80") {
-		t.Fatalf("without room: %v", err)
+	if err := sh.reclaim(); !errors.Is(err, errTooMuchStays) || sh.FreeingStart() != megabytes-kept+3 {
+		t.Fatalf("without room: %v, and space is freed from offset %d", err, sh.FreeingStart())
 	}
 	disk.SetCapacity(disk.Used() + (kept+3)<<20)
 	if err := sh.reclaim(); err != nil || sh.Reader().LogBytes() > (kept+1)<<20 || len(readAll(t, sh, megabytes-kept, 1<<20)) != kept {

@@ -1,12 +1,12 @@
 package engine
 
 import (
+	"maps"
+	"slices"
 	"sync"
 
-	"maps"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
-	"slices"
 )
 
 // sizeLimiter is the goroutine that applies retention.bytes to the shards that have grown by a segment. A fast producer would fill the

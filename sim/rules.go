@@ -186,6 +186,7 @@ var rules = append([]rule{
 	{"an unreadable footer hides no other chunk", script("TestStoreLosesOnlyTheChunksOfABadSector")},
 	{"an extension may be newer than the index store", script("TestStoreFindsAnExtensionThatAnOldIndexStoreLacks")},
 	{"what waits for compression pushes nothing out", script("TestStoreCompressesABurstBeforeItDeletesBySize")},
+	{"a segment is compressed before it is trimmed", script("TestStoreTrimsALargeSegmentToALoweredLimit")},
 	{"a compressed segment takes no appends", shippedChunks},
 	{"only regular chunks are stored as they are", shippedChunks},
 	{"the next generation is fsynced before its swap", compressionCut},
@@ -259,5 +260,5 @@ var rare = []string{
 	"a bookmark stays with its partition",
 	"only a segment's end is extended", "a chunk ends with its segment", "a damaged chunk is no padding",
 	"an extension may be newer than the index store", "what waits for compression pushes nothing out",
-	"an unreadable footer hides no other chunk", "chunks are read until the store closes",
+	"an unreadable footer hides no other chunk", "chunks are read until the store closes", "a segment is compressed before it is trimmed",
 }

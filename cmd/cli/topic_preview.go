@@ -76,7 +76,12 @@ func writePreview(w io.Writer, p *coordinator.Preview) {
 		fmt.Fprintln(w, "That is the most: records that are not compressed yet will shrink, and leave room for more.")
 	}
 	if p.Later > 0 {
-		fmt.Fprintf(w, "Of these, %d go once their partition has got retention.bytes of newer records.\n", p.Later)
+		fmt.Fprintf(w, "Of these, %d stay until the newest record of their segment is too old as well.\n", p.Later)
+	}
+	for _, c := range p.Partitions {
+		if c.FreesFrom > 0 {
+			fmt.Fprintf(w, "Partition %d frees no space of its full disk unless the records before offset %d go.\n", c.Partition, c.FreesFrom)
+		}
 	}
 
 	for _, g := range p.Groups {

@@ -87,13 +87,14 @@ func TestDryRunCountsASegmentThatOutgrowsTheNewLimit(t *testing.T) {
 	b := bt.Start(t, nil)
 	o := hourlyOrders(t, b.Addr)
 	o.want(0, "altered", "topic", "alter", "orders", "-c", "millrace.compress.after.ms=-1")
-	lines := strings.Repeat(strings.Repeat("x", 100_000)+"\n", 30)
+	lines := strings.Repeat(strings.Repeat("x", 100_000)+"\n", 40)
 	if code, _, errOut := run(t, lines, "produce", "orders", "--partition", "0", "--broker", b.Addr); code != 0 {
 		t.Fatal(errOut)
 	}
-	o.await("Of these, 40 go once", "topic", "alter", "orders", "-c", "retention.bytes=1MB", "--dry-run")
-	o.want(0, "Group billing has not read 38", "topic", "alter", "orders", "-c", "retention.bytes=1MB", "--dry-run")
+	o.await("This deletes 37 records", "topic", "alter", "orders", "-c", "retention.bytes=1MB", "--dry-run")
+	o.want(0, "Group billing has not read 35", "topic", "alter", "orders", "-c", "retention.bytes=1MB", "--dry-run")
 	o.want(0, "deletes no record", "topic", "alter", "orders", "-c", "retention.bytes=10MB", "--dry-run")
+	o.want(0, "Of these, 10 stay until", "topic", "alter", "orders", "-c", "retention.ms=1d", "--dry-run")
 
 	const caveat = "That is the most"
 	isCertain := func(config string) bool {

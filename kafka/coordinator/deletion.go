@@ -37,7 +37,7 @@ type Deletion struct {
 	Reset  []string          `json:"reset,omitempty"`
 }
 
-// Preview is what a Deletion would remove now, or as soon as a lowered retention.bytes has been written.
+// Preview is what a Deletion would remove of the present records.
 type Preview struct {
 	Topic string `json:"topic"`
 	Removed
@@ -53,7 +53,7 @@ type Removed struct {
 	Records int64      `json:"records"`
 	Bytes   int64      `json:"bytes"`            // Of one replica. An estimate within a segment.
 	Newest  *time.Time `json:"newest,omitempty"` // Their largest timestamp, if it was found in time.
-	// Later is how many of the records stay until retention.bytes of newer ones follow their segment.
+	// Later is how many of the records are too old, but stay until the rest of their segment is.
 	Later int64 `json:"later_records,omitempty"`
 	// AtMost says that fewer may go, since records that wait for compression were counted against retention.bytes by their present size.
 	AtMost bool `json:"at_most,omitempty"`
@@ -64,6 +64,8 @@ type Cut struct {
 	Partition int32 `json:"partition"`
 	From      int64 `json:"start_offset"`
 	To        int64 `json:"new_start_offset"`
+	// FreesFrom is set if the leader's disk is full and the cut frees none of it. It is the lowest start that would.
+	FreesFrom int64 `json:"freeing_start_offset,omitempty"`
 	Removed
 }
 
@@ -81,7 +83,7 @@ type cutsRequest struct {
 	// These apply without Before, as in a progress.Log.
 	RetentionSeconds float64
 	RetentionBytes   int64
-	RollBytes        int64 // The new size of segments, if RetentionBytes deletes whole ones.
+	SlackBytes       int64
 }
 
 // Preview returns what a deletion would remove. It names only the groups that sees accepts. It blocks, and fails if the deletion
@@ -107,7 +109,7 @@ func (s *Service) Preview(ctx context.Context, d *Deletion, sees func(group stri
 
 	q := cutsRequest{Topic: t.ID, Before: d.Before, RetentionSeconds: settings.RetentionAge.Seconds(), RetentionBytes: settings.RetentionBytes}
 	if settings.LimitsBytes() {
-		q.RollBytes = settings.RollBytes()
+		q.SlackBytes = settings.SlackBytes()
 	}
 	cuts, err := s.askForCuts(ctx, t, q)
 	if err != nil {
@@ -183,20 +185,23 @@ func (s *Service) findCuts(ctx context.Context, q cutsRequest) (cuts []Cut, _ er
 		log := s.node.Log(shard)
 		state := log.State()
 		s.describeLog(&described, shard)
-		described.RetentionSeconds, described.RetentionBytes = q.RetentionSeconds, q.RetentionBytes
+		described.RetentionSeconds, described.RetentionBytes, described.SlackBytes = q.RetentionSeconds, q.RetentionBytes, q.SlackBytes
 
 		var removed Removed
 		to, given := q.Before[number]
 		switch {
 		case !given:
 			atOnce := min(max(described.Retained(), state.LogStart), state.HighWatermark)
-			if q.RollBytes > 0 {
-				removed.Later = max(min(described.Outsized(q.RollBytes), state.HighWatermark)-atOnce, 0)
+			if was := shard.Config().RetentionAge.Seconds(); q.RetentionSeconds >= 0 && (was < 0 || q.RetentionSeconds < was) {
+				young, _ := log.OffsetForTimestamp(ctx, max(s.o.Now().UnixMilli()-int64(1e3*q.RetentionSeconds), 0))
+				if young != nil {
+					removed.Later = max(min(young.Offset, state.HighWatermark)-atOnce, 0)
+				}
 			}
 			to = atOnce + removed.Later
 
-			described.RetentionBytes = -1
-			bySize := q.RetentionBytes > 0 && to > described.Retained()
+			described.RetentionBytes, described.SlackBytes = -1, 0
+			bySize := q.RetentionBytes > 0 && atOnce > max(described.Retained(), state.LogStart)
 			removed.AtMost = bySize && shard.Reader().Compression().PendingBytes > 0
 		case to == -1:
 			to = state.HighWatermark
@@ -207,7 +212,13 @@ func (s *Service) findCuts(ctx context.Context, q cutsRequest) (cuts []Cut, _ er
 			removed.Records = to - from
 			removed.Bytes = described.Bytes(from, to)
 			removed.Newest = newestBelow(ctx, log, to)
-			cuts = append(cuts, Cut{number, from, to, removed})
+			cut := Cut{Partition: number, From: from, To: to, Removed: removed}
+			if shard.Store().Full() && !shard.Config().RemoteStorage {
+				if enough := shard.FreeingStart(); to-removed.Later < enough {
+					cut.FreesFrom = enough
+				}
+			}
+			cuts = append(cuts, cut)
 		}
 	}
 	return cuts, nil

@@ -337,6 +337,30 @@ func TestStoreCompressesABurstBeforeItDeletesBySize(t *testing.T) {
 	}, func(o *engine.Options) { o.ChunkBytes = 4 << 10 })
 }
 
+func TestStoreTrimsALargeSegmentToALoweredLimit(t *testing.T) {
+	const limit = 1 << 20
+	onStore(t, func(b *bare) {
+		b.store.EnableCompression()
+		lowered := func(compressAfter time.Duration) *shard {
+			sh := b.newShard(oneSegment)
+			for sh.Reader().DiskBytes() < 10*limit {
+				sh.fill(100)
+			}
+			config := sh.Config()
+			config.CleanupDelete, config.RetentionAge, config.RetentionBytes = true, engine.Forever, limit
+			config.CompressAfter = compressAfter
+			sh.SetConfig(&config)
+			time.Sleep(11 * time.Minute)
+			return sh
+		}
+
+		plain := lowered(engine.Forever)
+		b.between("the bytes of a plain log", float64(plain.Reader().DiskBytes()), limit, 1.2*limit)
+		b.sees("its first append", fmt.Sprint(plain.State().LogStart), plain.bases()[0])
+		b.sees("the start of a log that fits once it is compressed", "0", lowered(1000*time.Hour).State().LogStart)
+	})
+}
+
 func TestEarlyRollLeavesTheNewestValuesUncompacted(t *testing.T) {
 	exactly(t, 1, func(e *exact) {
 		e.begin(cleanerBackoff + "=500")

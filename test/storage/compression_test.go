@@ -2,6 +2,7 @@ package storage
 
 import (
 	"bytes"
+	"crypto/rand"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -124,6 +125,28 @@ func TestPartitionStaysNearItsSizeLimit(t *testing.T) {
 	bt.Eventually(t, "the partition is within a fifth of its limit", func() bool { return segmentBytes(b) < limit*6/5 })
 	if kept := 200_000 * (c.LogEnd(topic, 0) - c.LogStart(topic, 0)); kept < limit*99/100 {
 		t.Fatalf("only %d bytes are kept", kept)
+	}
+}
+
+func TestLoweredSizeLimitShrinksEveryReplicaOfAnIdlePartition(t *testing.T) {
+	t.Parallel()
+	const limit, records, randomBytes = 3_000_000, 120, 100_000
+	cluster := bt.StartCluster(t, 3, "log.retention.check.interval.ms=200", "log.segment.delete.delay.ms=0")
+	topic := cluster.NewTopic(t, nil, []int32{1, 2, 3})
+	leader := cluster.Node(1)
+	c := bt.Dial(t, leader.Addr)
+	for range records {
+		value := make([]byte, 2*randomBytes)
+		rand.Read(value[:randomBytes])
+		c.MustProduce(topic, 0, bt.BatchOf(string(value)))
+	}
+
+	commandPrints(t, fmt.Sprintf("config set topic %s retention.bytes=%d --broker %s", topic.Name, limit, leader.Addr))
+	for _, n := range cluster.Nodes {
+		bt.Eventually(t, "the replica is within 2 MiB of its limit", func() bool { return segmentBytes(n.Broker) < limit+2<<20 })
+	}
+	if kept := len(c.Batches(topic, 0, c.LogStart(topic, 0))); kept < limit/randomBytes*9/10 {
+		t.Fatalf("only %d records are kept", kept)
 	}
 }
 
