@@ -200,17 +200,16 @@ func (e *expirer) reclaim() {
 	}
 }
 
-// warnUnfreed logs why a shard's deleted records keep their space. That a rewrite does not pay matters only on a full disk.
+// warnUnfreed logs why a shard's oldest records keep their space.
 func (e *expirer) warnUnfreed(sh *Shard, err error) {
-	tooMuchStays := errors.Is(err, errTooMuchStays)
-	if err == nil || (tooMuchStays && !e.store.Full()) {
+	if err == nil {
 		return
 	}
 	suppressed, ok := e.warnings.Allow(time.Now(), time.Minute)
 	if !ok {
 		return
 	}
-	if tooMuchStays {
+	if errors.Is(err, errNoRoomForCopy) {
 		err = fmt.Errorf("%w: delete the records below offset %d, or add space", err, sh.FreeingStart())
 	}
 	e.store.log.Warn("the space of deleted records cannot be freed yet", "shard", sh.id.String(), "err", err, "suppressed", suppressed)

@@ -3,17 +3,18 @@ package engine
 import (
 	"errors"
 	"sort"
+
+	"millrace/engine/topicconfig"
 )
 
 // reclaimedBytesMin is the least space that a rewrite of a segment without its deleted records must free.
 const reclaimedBytesMin = 64 << 10
 
-var errTooMuchStays = errors.New("too much of its segment stays")
+var errNoRoomForCopy = errors.New("there is no room to copy the rest of its first segment")
 
 // reclaim frees the space of the records below the log start without waiting for retention. A few records above the log start
 // would keep a whole segment, so a first segment that is mostly deleted is rewritten. That is the usual case when the disks of all
-// replicas are full, because each log then ends with appends that were never committed. It returns errTooMuchStays if the rewrite does
-// not pay, or has no room. It blocks.
+// replicas are full, because each log then ends with appends that were never committed. It blocks.
 func (sh *Shard) reclaim() error {
 	if sh.partlyDeleted() == nil {
 		return nil
@@ -32,11 +33,11 @@ func (sh *Shard) reclaim() error {
 	if errors.Is(err, ErrOffsetOutOfRange) { // the log has changed meanwhile
 		return nil
 	}
-	if err != nil || s.diskBytes()-kept < reclaimedBytesMin {
+	if err != nil || kept > s.rewrittenBytesMax() {
 		return err
 	}
-	if kept > s.rewrittenBytesMax() {
-		return errTooMuchStays
+	if kept > sh.store.roomForCopy() {
+		return errNoRoomForCopy
 	}
 	return sh.dropHead(s, start, kept)
 }
@@ -47,24 +48,23 @@ func (sh *Shard) FreeingStart() int64 {
 	if len(segments) == 0 {
 		return 0
 	}
-	start, _ := segments[0].firstTailWithin(segments[0].rewrittenBytesMax())
+	start, _ := segments[0].firstTailWithin(min(segments[0].rewrittenBytesMax(), sh.store.roomForCopy()))
 	return start
 }
 
-// rewrittenBytesMax returns the most that a rewrite of the segment may keep.
+// rewrittenBytesMax returns the most that a rewrite of the segment may keep, and still pay.
 func (s *segment) rewrittenBytesMax() int64 {
-	store := s.shard.store
 	freed := s.diskBytes() / 2
 	if config := s.shard.config.Load(); config.LimitsBytes() {
-		freed = min(freed, config.SlackBytes())
+		freed = min(freed, topicconfig.SlackBytes(config.RetentionBytes))
 	}
-	kept := s.diskBytes() - max(freed, reclaimedBytesMin)
+	return s.diskBytes() - max(freed, reclaimedBytesMin)
+}
 
-	// The copy may borrow most of the reserve, since the original then goes.
-	if free, err := store.fs.Free(store.opts.Dir); err == nil {
-		kept = min(kept, free-min(free/2, store.opts.ReserveBytes/4))
-	}
-	return kept
+// roomForCopy returns the bytes that a rewrite may take. It borrows most of the reserve, since the original then goes. It blocks.
+func (s *Store) roomForCopy() int64 {
+	free, _ := s.fs.Free(s.opts.Dir) // An error leaves no room.
+	return free - min(free/2, s.opts.ReserveBytes/4)
 }
 
 // tailFrom returns the base offset of the append or chunk that holds an offset, and the disk bytes from there to the segment's end.

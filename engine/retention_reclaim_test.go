@@ -126,11 +126,40 @@ func TestV11LargeSegmentIsRewrittenWithLittleMoreRoomThanItKeeps(t *testing.T) {
 		t.Fatal(err)
 	}
 	disk.SetCapacity(disk.Used() + kept<<20)
-	if err := sh.reclaim(); !errors.Is(err, errTooMuchStays) || sh.FreeingStart() != megabytes-kept+3 {
+	if err := sh.reclaim(); !errors.Is(err, errNoRoomForCopy) || sh.FreeingStart() != megabytes-kept+3 {
 		t.Fatalf("without room: %v, and space is freed from offset %d", err, sh.FreeingStart())
 	}
 	disk.SetCapacity(disk.Used() + (kept+3)<<20)
 	if err := sh.reclaim(); err != nil || sh.Reader().LogBytes() > (kept+1)<<20 || len(readAll(t, sh, megabytes-kept, 1<<20)) != kept {
 		t.Fatalf("the log takes %d bytes: %v", sh.Reader().LogBytes(), err)
+	}
+}
+
+func TestLoweredLimitDeletesNothingWhoseSpaceItCannotFree(t *testing.T) {
+	const megabytes, limit = 40, 20
+	disk := disktest.New(1)
+	s := openOnDisk(t, disk, 8<<20)
+	sh := s.shard(0, ShardConfig{})
+	for tag := range int64(1000) { // Most offsets hold few of the bytes.
+		s.append(sh, batchOf(1, 10, tag))
+	}
+	for tag := range int64(megabytes) {
+		s.append(sh, batchOf(1, 1<<20, tag))
+	}
+	config := sh.Config()
+	config.CleanupDelete, config.RetentionAge, config.RetentionBytes = true, Forever, limit<<20
+	sh.SetConfig(&config)
+	const want = 1000 + megabytes - limit
+	if start, err := sh.TrimmedStart(limit << 20); start != want || err != nil {
+		t.Fatalf("the preview is %d: %v", start, err)
+	}
+
+	disk.SetCapacity(disk.Used() + 10<<20)
+	if err := sh.trim(); !errors.Is(err, errNoRoomForCopy) || sh.State().LogStart != 0 {
+		t.Fatalf("without room the log starts at %d: %v", sh.State().LogStart, err)
+	}
+	disk.SetCapacity(disk.Used() + 30<<20)
+	if err := sh.trim(); err != nil || sh.State().LogStart != want || sh.Reader().DiskBytes() > (limit+1)<<20 {
+		t.Fatalf("the log starts at %d, and takes %d bytes: %v", sh.State().LogStart, sh.Reader().DiskBytes(), err)
 	}
 }

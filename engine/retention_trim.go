@@ -1,55 +1,85 @@
 package engine
 
-import "millrace/engine/compressplan"
+import (
+	"slices"
+
+	"millrace/engine/compressplan"
+	"millrace/engine/topicconfig"
+)
 
 // trim applies retention.bytes within a first segment that is too large for it, because it was written under a higher limit. The leader
 // raises the log start into the segment, and every replica rewrites it. It blocks.
 func (sh *Shard) trim() error {
 	config, segments := sh.config.Load(), sh.list.Load().segments
-	if !config.LimitsBytes() || len(segments) == 0 || segments[0].diskBytes() <= config.SlackBytes() || sh.unusable() != nil {
+	if !config.LimitsBytes() || len(segments) == 0 || sh.unusable() != nil ||
+		segments[0].diskBytes() <= topicconfig.SlackBytes(config.RetentionBytes) {
 		return nil
 	}
 
 	if !sh.following.Load() {
-		start, err := sh.trimmedStart(config, segments)
-		if err == nil && start > sh.logStart.Load() {
-			_, err = sh.DeleteRecords(min(start, sh.highWatermark.Load()))
-		}
-		if err != nil {
+		if err := sh.raiseStartWithin(segments, config.RetentionBytes); err != nil {
 			return err
 		}
 	}
 	return sh.reclaim()
 }
 
-// trimmedStart returns the highest log start within the first segment that leaves retention.bytes, or 0 if that frees less than the slack.
-// Unless the disk is full, it waits for the first segment to be compressed, and does not count the others that will be.
-func (sh *Shard) trimmedStart(config *ShardConfig, segments []*segment) (int64, error) {
+// raiseStartWithin deletes the records of the first segment that lie beyond a limit, but none for which there will be room once they are
+// compressed, and none if their space could not be freed. A full disk does not wait for compression.
+func (sh *Shard) raiseStartWithin(segments []*segment, limit int64) error {
 	var described compressplan.Log
 	sh.describeForCompression(&described, segments, sh.store.nowMillis())
 	shrinks := func(i int) bool { return sh.compresses() && !sh.store.Full() && described.Pending(i) }
 
-	first, needed := segments[0], config.RetentionBytes
+	first, needed := segments[0], limit
 	for i := 1; i < len(segments); i++ {
 		if !shrinks(i) {
 			needed -= segments[i].diskBytes()
 		}
 	}
-	if needed <= 0 || first.diskBytes()-needed < config.SlackBytes() {
-		return 0, nil
-	}
-	if shrinks(0) { //rule: a segment is compressed before it is trimmed; off: false
-		sh.CompressSoon(min(first.next.Load(), sh.highWatermark.Load()))
-		return 0, nil
+	start, kept, err := first.trimmedTo(needed, limit)
+	if err != nil || start <= sh.logStart.Load() {
+		return err
 	}
 
-	tooHigh, err := first.firstTailWithin(needed - 1)
-	if err != nil || tooHigh == first.base {
-		return 0, err
+	if shrinks(0) { //rule: a segment is compressed before it is trimmed; off: false
+		sh.CompressSoon(min(first.next.Load(), sh.highWatermark.Load()))
+		return nil
 	}
-	start, kept, err := first.tailFrom(tooHigh - 1)
-	if err != nil || first.diskBytes()-kept < config.SlackBytes() {
-		return 0, err
+	if kept > sh.store.roomForCopy() {
+		return errNoRoomForCopy
 	}
-	return start, nil
+	_, err = sh.DeleteRecords(min(start, sh.highWatermark.Load()))
+	return err
+}
+
+// TrimmedStart returns the log start to which a retention.bytes would cut within a segment, at the present sizes, or 0. It blocks.
+func (sh *Shard) TrimmedStart(limit int64) (start int64, err error) {
+	needed := limit
+	for _, s := range slices.Backward(sh.list.Load().segments) {
+		if s.diskBytes() >= needed {
+			start, _, err = s.trimmedTo(needed, limit)
+			break
+		}
+		needed -= s.diskBytes()
+	}
+	return start, err
+}
+
+// trimmedTo returns the highest offset whose tail has the needed disk bytes, and the size of that tail. The offset is 0 if the rest is
+// within the slack of the limit. It blocks.
+func (s *segment) trimmedTo(needed, limit int64) (start, kept int64, err error) {
+	keptMax := s.diskBytes() - topicconfig.SlackBytes(limit)
+	if needed <= 0 || needed > keptMax {
+		return 0, 0, nil
+	}
+	tooHigh, err := s.firstTailWithin(needed - 1)
+	if err != nil || tooHigh == s.base {
+		return 0, 0, err
+	}
+	start, kept, err = s.tailFrom(tooHigh - 1)
+	if err != nil || kept > keptMax {
+		return 0, 0, err
+	}
+	return start, kept, nil
 }

@@ -20,7 +20,8 @@ func TestLimitFor(t *testing.T) {
 	f(logSize{900, 500}, 100, "1800") // nothing is deleted at once, but it would be sooner than on the source
 	f(logSize{8000, 7000}, 800, "8200")
 	f(logSize{8000, 7000}, 0, "8000")
-	f(logSize{1500, 1000}, 1500, "1500") // its segments have different boundaries
+	f(logSize{1500, 1000}, 1500, "1500")           // its segments have different boundaries
+	f(logSize{9_000_000, 0}, 9_000_000, "9000000") // its one segment would be trimmed
 }
 
 func TestFetchSizeFollowsTheLink(t *testing.T) {

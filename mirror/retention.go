@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"millrace/engine"
+	"millrace/engine/topicconfig"
 	"millrace/meta/cluster"
 	"millrace/meta/config"
 )
@@ -43,7 +44,7 @@ func sizeOf(shard *engine.Shard) *logSize {
 			return &logSize{bytes, remaining}
 		}
 	}
-	return &logSize{Bytes: bytes} // the active segment is never deleted by size
+	return &logSize{Bytes: bytes}
 }
 
 // limitFor returns the retention.bytes under which a partition keeps the records that its source keeps.
@@ -53,7 +54,7 @@ func limitFor(limit int64, size logSize, sourceBytes int64) int64 {
 	if excess := size.Bytes - sourceBytes; sourceBytes > 0 && excess > limit/10 {
 		limit += excess
 	}
-	if size.Remaining >= limit {
+	if size.Remaining >= limit || size.Bytes-limit >= topicconfig.SlackBytes(limit) {
 		return max(size.Bytes, size.Remaining+1)
 	}
 	return limit

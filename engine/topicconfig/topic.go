@@ -79,8 +79,8 @@ func (t *Topic) RollBytes() int64 {
 	return min(t.SegmentBytes, max(t.RetentionBytes/segmentsPerLimit, rollBytesMin))
 }
 
-// SlackBytes returns by how much a partition may exceed RetentionBytes.
-func (t *Topic) SlackBytes() int64 { return 2 * max(t.RetentionBytes/segmentsPerLimit, rollBytesMin) }
+// SlackBytes returns by how much a partition may exceed a RetentionBytes.
+func SlackBytes(limit int64) int64 { return 2 * max(limit/segmentsPerLimit, rollBytesMin) }
 
 // Keep is a value of millrace.keep.compressed.
 type Keep uint8

@@ -83,7 +83,7 @@ type cutsRequest struct {
 	// These apply without Before, as in a progress.Log.
 	RetentionSeconds float64
 	RetentionBytes   int64
-	SlackBytes       int64
+	Trims            bool // RetentionBytes also applies within a segment.
 }
 
 // Preview returns what a deletion would remove. It names only the groups that sees accepts. It blocks, and fails if the deletion
@@ -108,9 +108,7 @@ func (s *Service) Preview(ctx context.Context, d *Deletion, sees func(group stri
 	}
 
 	q := cutsRequest{Topic: t.ID, Before: d.Before, RetentionSeconds: settings.RetentionAge.Seconds(), RetentionBytes: settings.RetentionBytes}
-	if settings.LimitsBytes() {
-		q.SlackBytes = settings.SlackBytes()
-	}
+	q.Trims = settings.LimitsBytes()
 	cuts, err := s.askForCuts(ctx, t, q)
 	if err != nil {
 		return out, err
@@ -185,13 +183,20 @@ func (s *Service) findCuts(ctx context.Context, q cutsRequest) (cuts []Cut, _ er
 		log := s.node.Log(shard)
 		state := log.State()
 		s.describeLog(&described, shard)
-		described.RetentionSeconds, described.RetentionBytes, described.SlackBytes = q.RetentionSeconds, q.RetentionBytes, q.SlackBytes
+		described.RetentionSeconds, described.RetentionBytes = q.RetentionSeconds, q.RetentionBytes
 
 		var removed Removed
 		to, given := q.Before[number]
 		switch {
 		case !given:
-			atOnce := min(max(described.Retained(), state.LogStart), state.HighWatermark)
+			var trimmed int64
+			if q.Trims {
+				var err error
+				if trimmed, err = shard.TrimmedStart(q.RetentionBytes); err != nil {
+					return nil, fmt.Errorf("partition %d: %w", number, err)
+				}
+			}
+			atOnce := min(max(described.Retained(), trimmed, state.LogStart), state.HighWatermark)
 			if was := shard.Config().RetentionAge.Seconds(); q.RetentionSeconds >= 0 && (was < 0 || q.RetentionSeconds < was) {
 				young, _ := log.OffsetForTimestamp(ctx, max(s.o.Now().UnixMilli()-int64(1e3*q.RetentionSeconds), 0))
 				if young != nil {
@@ -200,7 +205,7 @@ func (s *Service) findCuts(ctx context.Context, q cutsRequest) (cuts []Cut, _ er
 			}
 			to = atOnce + removed.Later
 
-			described.RetentionBytes, described.SlackBytes = -1, 0
+			described.RetentionBytes = -1
 			bySize := q.RetentionBytes > 0 && atOnce > max(described.Retained(), state.LogStart)
 			removed.AtMost = bySize && shard.Reader().Compression().PendingBytes > 0
 		case to == -1:

@@ -180,7 +180,7 @@ func (plan *diskPlan) blame(d *Disk) {
 
 	room := plan.roomFor(fillers) - keepFree*float64(d.TotalBytes)
 	if d.FitSeconds = fittingRetention(fillers, room); d.FitSeconds == 0 {
-		d.FitBytes = fittingBytes(fillers, room)
+		d.FitBytes = fittingBytes(fillers, room, float64(d.FreeBytes))
 	}
 	for i, o := range fillers {
 		own := o.share.Policy
@@ -251,22 +251,30 @@ func fittingRetention(fillers []outlook, room float64) float64 {
 
 // fittingBytes returns the highest retention.bytes, in whole MiB, with which the fillers stay within room, or 0. It helps where a disk
 // fills between two checks of the records' age.
-func fittingBytes(fillers []outlook, room float64) int64 {
+func fittingBytes(fillers []outlook, room, free float64) int64 {
 	const mebibyte = 1 << 20
 	var p projection
-	var replicas int
+	var replicas, largest float64
 	for _, o := range fillers {
 		if o.share.Policy.Compact {
 			o.project(&o.share.Policy, &p)
 			room -= p.supported(week)
-		} else {
-			replicas += len(o.share.Replicas)
+			continue
+		}
+		for _, r := range o.share.Replicas {
+			replicas++
+			for _, s := range r.Segments {
+				largest = max(largest, float64(s.DiskBytes))
+			}
 		}
 	}
 	if replicas == 0 {
 		return 0
 	}
-	each := room / float64(replicas)
+	each := room / replicas
+	if largest > each/6 { // Such a segment may stay until the limit has been written behind it.
+		each = min(each, free/replicas)
+	}
 	limit := min(each/1.2, each-2*mebibyte) // A partition may exceed its limit by a fifth, or 2 MiB.
 	return max(int64(limit/mebibyte), 0) * mebibyte
 }

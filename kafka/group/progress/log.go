@@ -20,8 +20,6 @@ type Log struct {
 	// Retention is applied in NextCheck seconds, and then every CheckSeconds.
 	NextCheck, CheckSeconds float64
 	BytesAtOnce             bool // RetentionBytes does not wait for a check.
-	// SlackBytes is the excess over RetentionBytes from which retention deletes a part of a segment, or 0 if it never does.
-	SlackBytes int64
 }
 
 // Segment is a run of records that retention deletes together.
@@ -62,19 +60,14 @@ func (l *Log) Shrink(share float64) {
 	}
 }
 
-// Retained returns the first offset that retention would keep if it were applied now, or 0 if it would keep all. Within a
-// segment, that is an estimate.
+// Retained returns the first offset that retention would keep if it were applied now, or 0 if it would keep all.
 func (l *Log) Retained() (start int64) {
 	for _, s := range l.Segments {
 		old := l.RetentionSeconds >= 0 && s.Time+l.RetentionSeconds < 0
-		if excess := l.RetentionBytes >= 0 && s.After >= l.RetentionBytes; old || excess {
-			start = s.End
-			continue
+		if excess := l.RetentionBytes >= 0 && s.After >= l.RetentionBytes; !old && !excess {
+			break
 		}
-		if excess := s.After + s.Bytes - l.RetentionBytes; l.SlackBytes > 0 && excess >= l.SlackBytes {
-			return s.Base + int64(float64(s.End-s.Base)*float64(excess)/float64(s.Bytes))
-		}
-		break
+		start = s.End
 	}
 	return start
 }
