@@ -28,7 +28,8 @@ export async function describeLoss(kit, deletion) {
     ...loss.at_most ? ["That is the most: records that are not compressed yet will shrink, and leave room for more."] : [],
     ...loss.later_records ? [`Of these, ${kit.whole(loss.later_records)} stay until the newest record of their segment is too old as well.`] : [],
     ...loss.partitions.filter((p) => p.freeing_start_offset).slice(0, 10).map((p) =>
-      `Partition ${p.partition} frees no space of its full disk unless the records before offset ${p.freeing_start_offset} go.`),
+      `Partition ${p.partition} may free no space, since its disk lacks room to copy what stays. ` +
+      `Deleting before offset ${p.freeing_start_offset} would.`),
     ...shown.map((g) => `Group ${kit.visible(g.group)} has not read ${kit.whole(g.unread)} of them.`),
     ...others ? [`Groups with unread ones that are not shown: ${kit.whole(others)}.`] : []].join("\n");
   return { words, offsets };

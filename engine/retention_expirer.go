@@ -212,7 +212,8 @@ func (e *expirer) warnUnfreed(sh *Shard, err error) {
 	if errors.Is(err, errNoRoomForCopy) {
 		err = fmt.Errorf("%w: delete the records below offset %d, or add space", err, sh.FreeingStart())
 	}
-	e.store.log.Warn("the space of deleted records cannot be freed yet", "shard", sh.id.String(), "err", err, "suppressed", suppressed)
+	e.store.log.Warn("the space of deleted records cannot be freed yet", "shard", sh.id.String(), "topic", sh.topic(), "err", err,
+		"suppressed", suppressed)
 }
 
 // retentionHeld reports whether a retention.hold file suspends retention and compaction.

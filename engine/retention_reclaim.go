@@ -48,7 +48,11 @@ func (sh *Shard) FreeingStart() int64 {
 	if len(segments) == 0 {
 		return 0
 	}
-	start, _ := segments[0].firstTailWithin(min(segments[0].rewrittenBytesMax(), sh.store.roomForCopy()))
+	room := sh.store.roomForCopy()
+	if spare, err := sh.store.Spare(); err == nil && !sh.store.Full() { // A copy that reaches into the reserve stops writes meanwhile.
+		room = min(room, max(spare*9/10, sh.store.opts.ReserveBytes/2))
+	}
+	start, _ := segments[0].firstTailWithin(min(segments[0].rewrittenBytesMax(), room))
 	return start
 }
 

@@ -126,7 +126,7 @@ func TestV11LargeSegmentIsRewrittenWithLittleMoreRoomThanItKeeps(t *testing.T) {
 		t.Fatal(err)
 	}
 	disk.SetCapacity(disk.Used() + kept<<20)
-	if err := sh.reclaim(); !errors.Is(err, errNoRoomForCopy) || sh.FreeingStart() != megabytes-kept+3 {
+	if err := sh.reclaim(); !errors.Is(err, errNoRoomForCopy) || sh.FreeingStart() != 57 {
 		t.Fatalf("without room: %v, and space is freed from offset %d", err, sh.FreeingStart())
 	}
 	disk.SetCapacity(disk.Used() + (kept+3)<<20)

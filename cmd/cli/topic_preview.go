@@ -80,7 +80,8 @@ func writePreview(w io.Writer, p *coordinator.Preview) {
 	}
 	for _, c := range p.Partitions {
 		if c.FreesFrom > 0 {
-			fmt.Fprintf(w, "Partition %d frees no space of its full disk unless the records before offset %d go.\n", c.Partition, c.FreesFrom)
+			fmt.Fprintf(w, "Partition %d may free no space, since its disk lacks room to copy what stays. Deleting before offset %d would.\n",
+				c.Partition, c.FreesFrom)
 		}
 	}
 

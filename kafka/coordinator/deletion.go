@@ -64,7 +64,7 @@ type Cut struct {
 	Partition int32 `json:"partition"`
 	From      int64 `json:"start_offset"`
 	To        int64 `json:"new_start_offset"`
-	// FreesFrom is set if the leader's disk is full and the cut frees none of it. It is the lowest start that would.
+	// FreesFrom is set if the leader's disk lacks the room to free any space by the cut. It is the lowest start that would.
 	FreesFrom int64 `json:"freeing_start_offset,omitempty"`
 	Removed
 }
@@ -186,10 +186,10 @@ func (s *Service) findCuts(ctx context.Context, q cutsRequest) (cuts []Cut, _ er
 		described.RetentionSeconds, described.RetentionBytes = q.RetentionSeconds, q.RetentionBytes
 
 		var removed Removed
+		var trimmed int64
 		to, given := q.Before[number]
 		switch {
 		case !given:
-			var trimmed int64
 			if q.Trims {
 				var err error
 				if trimmed, err = shard.TrimmedStart(q.RetentionBytes); err != nil {
@@ -218,7 +218,7 @@ func (s *Service) findCuts(ctx context.Context, q cutsRequest) (cuts []Cut, _ er
 			removed.Bytes = described.Bytes(from, to)
 			removed.Newest = newestBelow(ctx, log, to)
 			cut := Cut{Partition: number, From: from, To: to, Removed: removed}
-			if shard.Store().Full() && !shard.Config().RemoteStorage {
+			if (shard.Store().Full() || trimmed > from) && !shard.Config().RemoteStorage {
 				if enough := shard.FreeingStart(); to-removed.Later < enough {
 					cut.FreesFrom = enough
 				}

@@ -55,18 +55,18 @@ func (a *analysis) fillingDisks() []Finding {
 	if len(disks) > 1 {
 		f.Text += fmt.Sprintf(" Within a day %d disks will be full, on %s.", len(disks), a.name(f.Nodes...))
 	}
-	f.Advice = fittingAdvice(disks, len(a.measured))
+	f.Advice = fittingAdvice(disks, len(f.Nodes) < len(a.measured))
 	return []Finding{f}
 }
 
 // fittingAdvice gives each topic the shortest retention that any disk needs. That deletes records, so it is not among the commands
 // to paste.
-func fittingAdvice(disks []forecast.Disk, nodes int) string {
+func fittingAdvice(disks []forecast.Disk, roomElsewhere bool) string {
 	disks = slices.SortedStableFunc(slices.Values(disks), func(x, y forecast.Disk) int {
 		return cmp.Or(cmp.Compare(x.FitSeconds, y.FitSeconds), cmp.Compare(x.FitBytes, y.FitBytes))
 	})
 	advice := "Add space."
-	if nodes > 1 {
+	if roomElsewhere {
 		advice = "Add space, or move replicas with `millrace cluster balance --by bytes`."
 	}
 	if disks[0].FitSeconds == 0 && disks[0].FitBytes == 0 {

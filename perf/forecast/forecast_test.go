@@ -272,6 +272,20 @@ func TestDiskThatFillsBetweenTwoChecksIsAdvisedALimitOfBytes(t *testing.T) {
 	}
 }
 
+func TestNoRetentionIsAdvisedThatWouldFreeNothing(t *testing.T) {
+	w := newWorld(150 * mb)
+	w.step = 1
+	topic := w.add("flood", 1, kept(7*day), even(mb*day))
+	w.run(110, nil)
+	topic.policy.RetentionBytes, topic.policy.RollBytes, topic.policy.BytesAtOnce = 60*mb, 6*mb, true
+	w.run(10, nil)
+
+	// The one large segment stays until 60 MB follow it, for which there is no room.
+	if d := w.disk(); !d.Filling() || d.FitSeconds != 0 || d.FitBytes == 0 || d.FitBytes > 25*mb || !d.Fillers[0].Shorten {
+		t.Errorf("the advice is %+v", d)
+	}
+}
+
 func TestFittingRetentionFitsAndALongerOneDoesNot(t *testing.T) {
 	peak := func(longer bool) float64 {
 		w := newWorld(100 * gb)
