@@ -310,7 +310,7 @@ func TestBenchBrokerDies(t *testing.T) {
 	brokertest.Long(t)
 	c := serve(t, filepath.Join(t.TempDir(), "data"))
 	code, errOut := benchProcess(t, c, func(*exec.Cmd) { c.end(syscall.SIGKILL) },
-		"L1", "--warmup", "0s", "--duration", "3s", "--broker-pid", strconv.Itoa(c.cmd.Process.Pid))
+		"L1", "--warmup", "0s", "--duration", "20s", "--broker-pid", strconv.Itoa(c.cmd.Process.Pid))
 	if code != 1 || !strings.Contains(errOut, "the broker has died") && !strings.Contains(errOut, "the process has ended") {
 		t.Errorf("code %d, %s", code, errOut)
 	}

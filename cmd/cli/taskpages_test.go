@@ -93,7 +93,7 @@ func TestPoisonPageRevivesNoAbortedRecordOrOldValue(t *testing.T) {
 func restoresOrders(blocks []string) string {
 	return blocks[0] + "millrace topic delete orders\n" + blocks[1] + blocks[2] + `
 millrace topic alter orders -c cleanup.policy=compact --delete-config max.message.bytes --delete-config message.timestamp.type
-content() { cut -d , -f 2,6,8- | sort -s -t , -k 1,1; }
+content() { cut -d , -f 2,5,7- | sort -s -t , -k 1,1; }
 cmp <(content < orders.json) <(millrace consume orders --format json | content)
 `
 }
