@@ -106,7 +106,7 @@ func (p *compactionPlan) job() (*compact.Job, error) {
 		LastStable:      p.lastStable,
 		Now:             p.now,
 		DeleteRetention: config.DeleteRetention.Milliseconds(),
-		SegmentBytes:    config.RollBytes(),
+		SegmentBytes:    config.SegmentBytes,
 		MemoryBytes:     store.upkeep.Load().CleanMemoryBytes,
 		ReserveBytes:    store.opts.ReserveBytes,
 		WindowBytes:     2 * store.io.Piece(),

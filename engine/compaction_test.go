@@ -225,6 +225,28 @@ func TestCleanKeepsTheLastOfEachKey(t *testing.T) {
 	wantLog(t, sh, want+" 8:f=1")
 }
 
+func TestBurstBeyondTheLimitOfBytesWaitsForCompaction(t *testing.T) {
+	const limit = 4 << 20
+	disk, now := disktest.New(1), time.UnixMilli(1_000_000)
+	s := cleanStore(t, disk, &now)
+	config := compacting
+	config.SegmentBytes = limit
+	config.RetentionBytes = limit
+	sh := s.shard(1, config)
+
+	put(t, s, sh, -1, 0, "rare=1")
+	for range 100 {
+		put(t, s, sh, -1, 0, "busy="+strings.Repeat("v", limit/32))
+		s.sizeLimiter.round()
+	}
+	if err := errors.Join(cleanNow(t, s, sh), sh.retain(s.nowMillis(), false /* byAge */)); err != nil {
+		t.Fatal(err)
+	}
+	if log := keyedLog(t, sh); !strings.HasPrefix(log, "0:rare=1 ") {
+		t.Errorf("the log begins with %.20q, and not with the rare key", log)
+	}
+}
+
 func TestCleanTombstones(t *testing.T) {
 	disk, now := disktest.New(1), time.UnixMilli(1_000_000)
 	s := cleanStore(t, disk, &now)

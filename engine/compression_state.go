@@ -111,9 +111,7 @@ func (r *Reader) Compression() (state CompressionState) {
 // firstYoung returns the index of the first of the shard's segments that compaction must leave alone: the active one, or those that were
 // sealed early and would still be part of it. wantCompacted overrides that.
 func (sh *Shard) firstYoung(segments []*segment, cleaned, now int64) int {
-	config := sh.config.Load()
-	rollsEarly := sh.compresses() || config.RollBytes() < config.SegmentBytes
-	if !rollsEarly || sh.compaction.wanted.Load() > cleaned {
+	if !sh.compresses() || sh.compaction.wanted.Load() > cleaned {
 		return max(len(segments)-1, 0)
 	}
 	var described compressplan.Log

@@ -66,9 +66,10 @@ const (
 	rollBytesMin     = 1 << 20
 )
 
-// LimitsBytes reports whether the engine deletes a partition's oldest segments as new ones are sealed.
+// LimitsBytes reports whether the engine deletes a partition's oldest segments as new ones are sealed. In a compacted log that
+// would come before compaction has made room, and take the only values of keys.
 func (t *Topic) LimitsBytes() bool {
-	return t.CleanupDelete && !t.RemoteStorage && t.RetentionBytes > 0
+	return t.CleanupDelete && !t.CleanupCompact && !t.RemoteStorage && t.RetentionBytes > 0
 }
 
 // RollBytes returns the disk bytes at which a segment ends. Only whole segments are deleted, so a low RetentionBytes lowers it.
