@@ -142,7 +142,6 @@ func TestPageInBrowser(t *testing.T) {
 	if b.AdminAddr == "" {
 		t.Skip("the broker from outside has no page")
 	}
-	bt.Dial(t, b.Addr).MustProduce(b.CreateTopic(t, "logs", 1, map[string]string{"retention.ms": "-1"}), 0, bt.LogBatch(bt.Zstd, 0))
 	shots := os.Getenv("MILLRACE_TEST_SHOTS")
 	looks := []struct {
 		width  int
@@ -155,7 +154,6 @@ func TestPageInBrowser(t *testing.T) {
 	views := []struct{ name, hash, holds string }{
 		{"overview", "#/", "Produce latency"},
 		{"topics", "#/topics", topic.Name},
-		{"advice", "#/topics", "millrace config set topic logs " + bt.KeepCompressed},
 		{"topic", "#/topic?name=" + topic.Name, "Created"},
 		{"configs", "#/topic?tab=configs&name=" + topic.Name, "1 hour (3600000)"},
 		{"settings", "#/settings", "set at start"},

@@ -86,7 +86,9 @@ func TestPageExportsASearchAsConsumePrintsIt(t *testing.T) {
 		browser.sees(`50 records found.*Up to 10,000 records or 50 MB`)
 		file = string(saved("Export", topic.Name+".jsonl"))
 		browser.sees("Saved 1,201 records")
-		bt.Want(t, order+": the file has what consume prints", slices.Equal(byPartition(file), want), true)
+		const width = `"topic_partitions":2,`
+		bt.Want(t, order+": the records that name the topic's partitions", strings.Count(file, width), len(want))
+		bt.Want(t, order+": the file has what consume prints", slices.Equal(byPartition(strings.ReplaceAll(file, width, "")), want), true)
 	}
 	browser.wantFit("the export")
 

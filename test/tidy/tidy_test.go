@@ -153,8 +153,8 @@ var rooms = []room{
 	{dir: "kafka/sharestate", may: []string{"node", "netio/.", "engine/.", "engine/model", "meta/cluster"},
 		tests: []string{"diskio/.", "meta/config", "perf"}},
 	{dir: "mirror", may: []string{
-		"access/acl", "node", "engine/.", "engine/model", "meta", "packed", "perf", "kafka/errcode", "kafka/group",
-		"kafka/legacy", "kafka/recordbatch",
+		"access/acl", "node", "engine/.", "engine/model", "engine/topicconfig", "meta", "packed", "perf", "kafka/errcode",
+		"kafka/group", "kafka/legacy", "kafka/recordbatch",
 	}, packages: clients},
 	{dir: "kafka/txnapi", may: []string{"access/acl", "node", "engine", "kafka/call", "kafka/errcode", "kafka/group", "kafka/txn"},
 		packages: kmsg},
