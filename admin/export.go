@@ -2,7 +2,6 @@ package admin
 
 import (
 	"errors"
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -63,9 +62,8 @@ func (e *exporter) Visit(r *partition.Record) bool {
 	}
 	j.SetDecoded(e.decode(unguessed(e.formats[0]), r.Key), e.decode(unguessed(e.formats[1]), r.Value))
 
-	var line strings.Builder
-	if recordjson.NewEncoder(&line).Encode(j) == nil {
-		e.match.Exported = line.String()
+	if line, err := j.AppendLine(nil); err == nil {
+		e.match.Exported = string(line)
 	}
 	return false
 }

@@ -50,7 +50,7 @@ func fromKcat(object []byte, fields map[string]json.RawMessage) (Record, error) 
 		j.Timestamp = &in.TS
 	}
 	for i := 0; i < len(in.Headers); i += 2 {
-		j.Headers = append(j.Headers, Header{Key: &in.Headers[i].text, Value: in.Headers[i+1]})
+		j.Headers = append(j.Headers, Header{Key: new(string(in.Headers[i].text)), Value: in.Headers[i+1]})
 	}
 	return j, nil
 }

@@ -3,12 +3,10 @@
 package recordjson
 
 import (
-	"bytes"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"time"
 	"unicode/utf8"
 
@@ -55,41 +53,40 @@ type Header struct {
 
 // Optional is a JSON string that may also be null or absent.
 type Optional struct {
-	there, null bool
-	text        string
+	there bool
+	text  []byte // nil for null
 }
 
 // IsZero reports whether the field is absent, so that omitzero leaves it out.
 func (o Optional) IsZero() bool { return !o.there }
 
 // MarshalJSON implements json.Marshaler.
-func (o Optional) MarshalJSON() ([]byte, error) {
-	if o.null {
-		return []byte("null"), nil
+func (o Optional) MarshalJSON() ([]byte, error) { return o.appendTo(nil), nil }
+
+func (o Optional) appendTo(b []byte) []byte {
+	if o.text == nil {
+		return append(b, "null"...)
 	}
-	// json.Marshal would needlessly escape <, > and &.
-	var b bytes.Buffer
-	err := NewEncoder(&b).Encode(o.text)
-	return bytes.TrimSuffix(b.Bytes(), []byte("\n")), err
+	return appendQuoted(b, o.text)
 }
 
 // UnmarshalJSON implements json.Unmarshaler. A null counts as present.
 func (o *Optional) UnmarshalJSON(b []byte) error {
-	o.there = true
-	if string(b) == "null" {
-		o.null = true
+	p := Parser{rest: b}
+	if *o = p.optional(); !p.declined {
 		return nil
 	}
-	return json.Unmarshal(b, &o.text)
+
+	var text string
+	err := json.Unmarshal(b, &text)
+	o.text = []byte(text)
+	return err
 }
 
-// ToText converts bytes to a plain field or, if they are not UTF-8, a base64 field.
+// ToText converts bytes to a plain field, which refers to them, or else, if they are not UTF-8, to a base64 field.
 func ToText(b []byte) (Optional, *string) {
-	switch {
-	case b == nil:
-		return Optional{there: true, null: true}, nil
-	case utf8.Valid(b):
-		return Optional{there: true, text: string(b)}, nil
+	if utf8.Valid(b) {
+		return Optional{there: true, text: b}, nil
 	}
 	encoded := base64.StdEncoding.EncodeToString(b)
 	return Optional{}, &encoded
@@ -106,10 +103,8 @@ func toBytes(name string, text Optional, encoded *string) ([]byte, error) {
 			return nil, fmt.Errorf("%s_base64: %w", name, err)
 		}
 		return NotNil(b), nil
-	case text.there && !text.null:
-		return NotNil([]byte(text.text)), nil
 	}
-	return nil, nil
+	return text.text, nil
 }
 
 // NotNil turns nil, which would be a null key or value, into an empty slice.
@@ -123,7 +118,7 @@ func NotNil(b []byte) []byte {
 // LogAppendTime is the TimestampType of a record whose time the broker has set.
 const LogAppendTime = "append"
 
-// New converts a consumed record.
+// New converts a consumed record. The result refers to r and its bytes.
 func New(r *kgo.Record) Record {
 	timestamp := r.Timestamp.UnixMilli()
 	j := Record{Topic: r.Topic, Partition: &r.Partition, Offset: &r.Offset, Timestamp: &timestamp, TimestampType: "create"}
@@ -139,13 +134,6 @@ func New(r *kgo.Record) Record {
 		j.Headers = append(j.Headers, NewHeader([]byte(h.Key), h.Value))
 	}
 	return j
-}
-
-// NewEncoder returns an encoder that writes each Record on a line.
-func NewEncoder(w io.Writer) *json.Encoder {
-	encoder := json.NewEncoder(w)
-	encoder.SetEscapeHTML(false)
-	return encoder
 }
 
 // NewHeader converts a header.

@@ -127,10 +127,3 @@ func (d *recordDecoder) warnOfFailure(r *kgo.Record, part recordjson.Part, how s
 			r.Partition, r.Offset, how, later, escape.Text(err.Error()))
 	}
 }
-
-func (r decodedRecord) json() recordjson.Record {
-	j := recordjson.New(r.Record)
-	j.DeliveryCount = r.DeliveryCount()
-	j.SetDecoded(r.key, r.value)
-	return j
-}

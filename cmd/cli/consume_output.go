@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"io"
 
 	"millrace/admin/recordjson"
 	"millrace/cmd/cli/base"
@@ -48,9 +49,19 @@ func (c *consumption) writeLine(separator string, terminal bool) func(decodedRec
 }
 
 func (c *consumption) writeJSON(terminal bool) func(decodedRecord) error {
-	encoder := recordjson.NewEncoder(c.out)
+	var out io.Writer = c.out
 	if terminal {
-		encoder = recordjson.NewEncoder(escape.JSON(c.out))
+		out = escape.JSON(c.out)
 	}
-	return func(r decodedRecord) error { return encoder.Encode(r.json()) }
+
+	var line []byte
+	return func(r decodedRecord) (err error) {
+		j := recordjson.New(r.Record)
+		j.DeliveryCount = r.DeliveryCount()
+		j.SetDecoded(r.key, r.value)
+		if line, err = j.AppendLine(line[:0]); err == nil {
+			_, err = out.Write(line)
+		}
+		return err
+	}
 }

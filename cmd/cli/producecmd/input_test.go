@@ -2,11 +2,12 @@ package producecmd
 
 import (
 	"bytes"
-	"encoding/json"
+	"errors"
 	"io"
 	"reflect"
 	"strings"
 	"testing"
+	"testing/iotest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -18,16 +19,15 @@ import (
 func TestJSONRecordRoundTrip(t *testing.T) {
 	f := func(r *kgo.Record, want string) {
 		t.Helper()
-		var b bytes.Buffer
-		encoder := json.NewEncoder(&b)
-		encoder.SetEscapeHTML(false)
-		if err := encoder.Encode(recordjson.New(r)); err != nil {
+		j := recordjson.New(r)
+		line, err := j.AppendLine(nil)
+		if err != nil {
 			t.Fatal(err)
 		}
-		if got := strings.TrimSpace(b.String()); got != want {
+		if got := strings.TrimSpace(string(line)); got != want {
 			t.Errorf("got  %s\nwant %s", got, want)
 		}
-		back, err := newJSONReader(&b).read()
+		back, err := newJSONReader(bytes.NewReader(line)).read()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -57,13 +57,11 @@ func TestJSONRecordRoundTrip(t *testing.T) {
 func TestJSONReaderFaults(t *testing.T) {
 	f := func(in, want string) {
 		t.Helper()
-		r := newJSONReader(strings.NewReader(in))
-		var err error
-		for err == nil {
-			_, err = r.read()
-		}
-		if want == "" && err != io.EOF || want != "" && !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v, want %q", in, err, want)
+		for _, text := range []io.Reader{strings.NewReader(in), iotest.OneByteReader(strings.NewReader(in))} {
+			_, err := ReadJSON(text)
+			if (err == nil) != (want == "") || (err != nil && !strings.Contains(err.Error(), want)) {
+				t.Errorf("%s: %v, want %q", in, err, want)
+			}
 		}
 	}
 	f(``, "")
@@ -92,6 +90,25 @@ func TestJSONReaderFaults(t *testing.T) {
 	f(`[{"value":"a"},`, "the input ends within the record")
 	f(`{"value":"a"}]`, "input record 2, line 1: not JSON")
 	f(`{"value":"a","headers":[{"name":"h"}]}`, `unknown field "headers.name"`)
+	f("[{\"value\":\"a\"}\n{\"value\":\"a\"}]", "input record 2, line 2: not JSON")
+	f("{\"value\":\"é\"}\n{\n\"value\":\"caf\xe9\"\n}", "input record 2, line 3: not UTF-8")
+	f("\xff", "input record 1, line 1: not UTF-8")
+}
+
+// TestJSONReaderOnAnOpenPipe cuts the input at every byte. Each whole record must come without more input, and the rest is no fault.
+func TestJSONReaderOnAnOpenPipe(t *testing.T) {
+	const input = `{"value":"é"} [{"Value":"é"}, {"value":"\u00e9"}]`
+	for end := range len(input) + 1 {
+		r := newJSONReader(io.MultiReader(strings.NewReader(input[:end]), iotest.ErrReader(errPipeOpen)))
+		for range strings.Count(input[:end], "}") {
+			if record, err := r.read(); err != nil || string(record.Value) != "é" {
+				t.Fatalf("%s gives %+v, %v", input[:end], record, err)
+			}
+		}
+		if _, err := r.read(); !errors.Is(err, errPipeOpen) {
+			t.Errorf("%s ends with %v", input[:end], err)
+		}
+	}
 }
 
 func TestLineReader(t *testing.T) {

@@ -2,36 +2,30 @@ package producecmd
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kgo"
-	"golang.org/x/text/encoding"
-	"golang.org/x/text/transform"
 
 	"millrace/admin/recordjson"
 )
 
-// jsonReader reads records from a stream of JSON objects, or of arrays of objects. It looks ahead and explains errors from its own
-// copy of the input, because the decoder's buffer and errors differ between releases of Go.
+// jsonReader reads records from a stream of JSON objects, or of arrays of objects. It never waits for input beyond a record's end.
 type jsonReader struct {
-	decoder *json.Decoder
-	input   *inputWindow
-	n       int
-	inArray bool
+	input      inputWindow
+	parser     recordjson.Parser
+	n          int
+	inArray    bool
+	needsComma bool
 
 	partitions int // See recordReader.
 }
 
-func newJSONReader(in io.Reader) *jsonReader {
-	// The decoder would silently replace invalid bytes.
-	input := &inputWindow{in: transform.NewReader(in, encoding.UTF8Validator)}
-	d := json.NewDecoder(input)
-	d.DisallowUnknownFields()
-	return &jsonReader{decoder: d, input: input}
-}
+func newJSONReader(in io.Reader) *jsonReader { return &jsonReader{input: inputWindow{in: in}} }
 
 // ReadJSON returns all records of a text as produce --format json reads them. An error names the record and the line.
 func ReadJSON(text io.Reader) (records []*kgo.Record, _ error) {
@@ -48,134 +42,174 @@ func ReadJSON(text io.Reader) (records []*kgo.Record, _ error) {
 }
 
 func (r *jsonReader) read() (*kgo.Record, error) {
-	var j recordjson.Record
-	err := r.decode(&j)
+	err := r.findRecord()
 	if err == io.EOF && !r.inArray {
 		return nil, io.EOF
 	}
-	r.n++
-	if err != nil {
-		// The decoder has passed a whole value even if its fields do not fit.
-		converted, why := recordjson.Convert(bytes.TrimLeft(r.input.before(r.decoder.InputOffset()), ", \t\r\n"))
-		if why != nil && !errors.Is(why, recordjson.ErrOtherForm) {
-			return nil, fmt.Errorf("%s: %w", r.place(), why)
-		}
-		if why == nil {
-			j, err = converted, nil
-		}
-	}
-	if err != nil {
-		position, err := r.explain(err)
-		return nil, fmt.Errorf("%s: %w", r.placeAt(position), err)
-	}
 
-	r.partitions = j.TopicPartitions
-	record, err := j.Kafka()
+	r.n++
+	var record *kgo.Record
+	if err == nil {
+		record, err = r.decode()
+	}
+	if err == io.EOF {
+		err = errors.New("the input ends within the record")
+	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", r.place(), err)
 	}
+	r.needsComma = r.inArray
 	return record, nil
 }
 
-// decode decodes the next record, skipping the brackets of arrays. It leaves the window at that record or at the comma before it.
-func (r *jsonReader) decode(j *recordjson.Record) error {
-	for {
-		r.input.advance(r.decoder.InputOffset())
-		r.decoder.More() // This reads up to the next token.
-		r.input.skipSpace()
-
-		bracket := byte('[')
-		if r.inArray {
-			bracket = ']'
-		}
-		if !r.input.startsWith(bracket) {
-			return r.decoder.Decode(j)
-		}
-		if _, err := r.decoder.Token(); err != nil {
+// findRecord passes white space, and the brackets and commas of arrays.
+func (r *jsonReader) findRecord() error {
+	for w := &r.input; ; w.advance(1) {
+		switch c, err := w.nextToken(); {
+		case err != nil:
 			return err
+		case (c == '[' && !r.inArray) || (c == ']' && r.inArray):
+			r.inArray = !r.inArray
+			r.needsComma = false
+		case !r.needsComma:
+			return nil
+		case c == ',':
+			w.advance(1)
+			_, err = w.nextToken()
+			return err
+		default:
+			w.advance(1)
+			return notJSON(errors.New("expected a comma after an element of the array"))
 		}
-		r.inArray = !r.inArray
 	}
 }
 
-// explain parses a record that decode has refused once more, and returns where and why it is wrong.
-func (r *jsonReader) explain(refusal error) (position int64, _ error) {
-	w := r.input
-	if r.inArray && w.startsWith(',') {
-		w.advance(w.start + 1)
-		w.skipSpace()
+// decode leaves the window after the record, or after the byte that is wrong.
+func (r *jsonReader) decode() (_ *kgo.Record, err error) {
+	j, size := r.parser.Parse(r.input.text.Bytes())
+	if size == 0 {
+		j, size, err = decodeAny(&r.input)
+	}
+	r.input.advance(size)
+	if err != nil {
+		return nil, err
+	}
+	r.partitions = j.TopicPartitions
+	return j.Kafka()
+}
+
+// decodeAny reads a record that the Parser has declined, or that the window has only in part. It returns the size of the record, or of
+// the input up to its fault.
+func decodeAny(w *inputWindow) (j recordjson.Record, size int, _ error) {
+	d := json.NewDecoder(&lookahead{window: w})
+	d.DisallowUnknownFields()
+	refusal := d.Decode(&j)
+	text := w.text.Bytes()
+	size = int(d.InputOffset()) // The decoder has passed a whole value even if its fields do not fit.
+	syntax, _ := errors.AsType[*json.SyntaxError](refusal)
+	if syntax != nil {
+		size = min(int(syntax.Offset), len(text))
+	} else if w.err != nil && (errors.Is(refusal, w.err) || errors.Is(refusal, io.ErrUnexpectedEOF)) {
+		return j, len(text), w.err
 	}
 
-	var value json.RawMessage
-	err := json.NewDecoder(bytes.NewReader(w.text)).Decode(&value)
-	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
-		return w.start + syntax.Offset, notJSON(syntax)
+	// The decoder silently replaces invalid bytes.
+	if at := invalidUTF8(text, size); at >= 0 {
+		return j, at + 1, errors.New("not UTF-8: save the file as UTF-8, or put binary data in key_base64 and value_base64")
 	}
-	switch {
-	case errors.Is(refusal, encoding.ErrInvalidUTF8):
-		return w.end() + 1, errors.New("not UTF-8: save the file as UTF-8, or put binary data in key_base64 and value_base64")
-	case err != nil && w.ended:
-		return w.end(), errors.New("the input ends within the record")
-	case errors.As(refusal, new(*json.SyntaxError)): // A comma is missing or misplaced.
-		return w.start + 1, notJSON(refusal)
-	case err != nil:
-		return w.end(), refusal
+	if syntax != nil {
+		return j, size, notJSON(syntax)
+	}
+	if refusal == nil {
+		return j, size, nil
 	}
 
-	if mismatch := checkRecordFields(value); mismatch != nil {
-		refusal = mismatch
+	j, err := recordjson.Convert(text[:size])
+	if errors.Is(err, recordjson.ErrOtherForm) {
+		err = cmp.Or(checkRecordFields(text[:size]), refusal)
 	}
-	return w.start + int64(len(value)), refusal
+	return j, size, err
+}
+
+// invalidUTF8 returns the index of the first invalid character that begins before end, or -1.
+func invalidUTF8(text []byte, end int) int {
+	for at := 0; at < end; {
+		r, size := utf8.DecodeRune(text[at:])
+		if r == utf8.RuneError && size == 1 {
+			return at
+		}
+		at += size
+	}
+	return -1
 }
 
 func notJSON(cause error) error { return fmt.Errorf("not JSON (%w); %s", cause, jsonExample) }
 
 func (r *jsonReader) sourcePartitions() int { return r.partitions }
 
-func (r *jsonReader) place() string { return r.placeAt(r.decoder.InputOffset()) }
-
-func (r *jsonReader) placeAt(position int64) string {
-	return fmt.Sprintf("input record %d, line %d", r.n, r.input.line(position))
+func (r *jsonReader) place() string {
+	return fmt.Sprintf("input record %d, line %d", r.n, r.input.line)
 }
 
-// inputWindow is a reader that keeps what it has read from a position on.
+// inputWindow holds the input that is read and not yet parsed.
 type inputWindow struct {
-	in    io.Reader
-	text  []byte
-	start int64 // The position of text in the input.
-	lines int   // The line ends before start.
-	ended bool
+	in       io.Reader
+	text     bytes.Buffer
+	err      error // What follows text, once that is known.
+	lineEnds int   // Those before text.
+	line     int   // That of the byte before text, counted from 1.
 }
 
-func (w *inputWindow) Read(p []byte) (int, error) {
-	n, err := w.in.Read(p)
-	w.text = append(w.text, p[:n]...)
-	w.ended = err == io.EOF
-	return n, err
+// fill reads once.
+func (w *inputWindow) fill() error {
+	const readBytes = 256 << 10
+	if w.err != nil {
+		return w.err
+	}
+
+	w.text.Grow(readBytes)
+	room := w.text.AvailableBuffer()[:readBytes]
+	var n int
+	n, w.err = w.in.Read(room)
+	w.text.Write(room[:n])
+	return nil
 }
 
-func (w *inputWindow) end() int64 { return w.start + int64(len(w.text)) }
-
-func (w *inputWindow) startsWith(c byte) bool { return len(w.text) > 0 && w.text[0] == c }
-
-// before returns the part of the window that precedes position.
-func (w *inputWindow) before(position int64) []byte {
-	return w.text[:max(min(position, w.end())-w.start, 0)]
+// advance drops n bytes.
+func (w *inputWindow) advance(n int) {
+	if dropped := w.text.Next(n); n > 0 {
+		w.line = w.lineEnds + bytes.Count(dropped[:n-1], []byte("\n")) + 1
+		w.lineEnds = w.line - 1 + bytes.Count(dropped[n-1:], []byte("\n"))
+	}
 }
 
-// advance drops the input before position.
-func (w *inputWindow) advance(position int64) {
-	dropped := w.before(position)
-	w.lines += bytes.Count(dropped, []byte("\n"))
-	w.start += int64(len(dropped))
-	w.text = w.text[len(dropped):]
+// nextToken drops white space, and returns the byte that follows.
+func (w *inputWindow) nextToken() (byte, error) {
+	for {
+		rest := bytes.TrimLeft(w.text.Bytes(), " \t\r\n")
+		w.advance(w.text.Len() - len(rest))
+		if len(rest) > 0 {
+			return rest[0], nil
+		}
+		if err := w.fill(); err != nil {
+			return 0, err
+		}
+	}
 }
 
-func (w *inputWindow) skipSpace() {
-	w.advance(w.end() - int64(len(bytes.TrimLeft(w.text, " \t\r\n"))))
+// lookahead reads from the start of a window, and drops nothing.
+type lookahead struct {
+	window *inputWindow
+	at     int
 }
 
-// line returns the 1-based number of the line that holds the byte before position.
-func (w *inputWindow) line(position int64) int {
-	return w.lines + bytes.Count(w.before(position-1), []byte("\n")) + 1
+func (l *lookahead) Read(p []byte) (int, error) {
+	for l.at == l.window.text.Len() {
+		if err := l.window.fill(); err != nil {
+			return 0, err
+		}
+	}
+	n := copy(p, l.window.text.Bytes()[l.at:])
+	l.at += n
+	return n, nil
 }
