@@ -144,3 +144,29 @@ func TestApplyWarnsOfUsersWhoCannotLogIn(t *testing.T) {
 		t.Error(s.printed)
 	}
 }
+
+// Two topics claim one MQTT filter, which the broker finds only once the first exists.
+func TestApplyListsAndClaimsTheRestOfAFailedBatch(t *testing.T) {
+	s := newSecured(t)
+	s.serve()
+	const apply = "apply -f - --owner o --exact --prune @admin"
+	files := func(spec string, names ...string) (text string) {
+		for _, name := range names {
+			text += resourceFile("KafkaTopic", name, spec)
+		}
+		return text
+	}
+
+	rivals := files("config: {mqtt.topics: x/y}", "a", "b")
+	s.want(1, `(?s)\+ topic a .*\+ topic c .*\+ topic d .*topic b: .*apply can be repeated`, rivals+files("", "c", "d"), apply)
+	s.want(0, "- topic c\n- topic d\n0 created, 1 changed, 2 deleted", files("", "a"), apply)
+	s.want(0, "2 created", files("", "a", "e", "f"), apply)
+
+	changed := files("partitions: 2", "a") + files("partitions: 3, config: {retention.ms: 70000}", "e")
+	s.want(1, "^stdin:15: topic f: INVALID_CONFIG.*\n.*1 fault", changed+files("config: {segment.ms: soon}", "f"), apply)
+	changed += files("config: {retention.ms: 80000}", "f")
+	s.want(0, "3 changed", changed, apply)
+	s.want(0, "3 unchanged", changed, apply+" --check")
+	s.want(0, "2 changed", files("", "a", "e", "f"), apply)
+	s.want(0, "3 unchanged", files("", "a", "e", "f"), apply+" --check")
+}

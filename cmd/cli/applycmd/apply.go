@@ -183,7 +183,7 @@ func (r *applier) withoutClaims(err error) error {
 	return nil
 }
 
-// execute makes the changes in order, up to the first that fails, and records the claims.
+// execute makes the changes in order, up to the first batch in which one fails, and records the claims.
 func (r *applier) execute(ctx context.Context, plan *strimzi.Plan) error {
 	changes := plan.Changes
 	last := len(changes)
@@ -202,14 +202,24 @@ func (r *applier) execute(ctx context.Context, plan *strimzi.Plan) error {
 	return err
 }
 
-func (r *applier) makeChanges(ctx context.Context, changes []strimzi.Change) (done int, _ error) {
-	for i, change := range changes {
-		if err := r.change(ctx, change, false); err != nil {
-			return i, fmt.Errorf("%s; the changes listed so far were made, and apply can be repeated", describeFailure(change, err))
+// makeChanges moves the changes that are done to the front, since one that fails does not stop the rest of its batch.
+func (r *applier) makeChanges(ctx context.Context, changes []strimzi.Change) (done int, failure error) {
+	for batch := range batches(changes, r.cluster) {
+		start := done
+		for i, err := range r.change(ctx, batch, false) {
+			if err == nil {
+				r.printChange(batch[i])
+				changes[done], changes[start+i] = changes[start+i], changes[done]
+				done++
+			} else if failure == nil {
+				failure = fmt.Errorf("%s; the changes listed so far were made, and apply can be repeated", describeFailure(batch[i], err))
+			}
 		}
-		r.printChange(change)
+		if failure != nil {
+			break
+		}
 	}
-	return len(changes), nil
+	return done, failure
 }
 
 func (r *applier) record(ctx context.Context, claims []strimzi.Claim) error {

@@ -1,7 +1,6 @@
 package applycmd
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,7 +8,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -25,15 +23,15 @@ func (r *applier) plan(ctx context.Context) (plan *strimzi.Plan, faults []strimz
 		Owner: r.owner, Paths: r.absolute, Prune: r.prune, Exact: r.exact, Login: r.client.User, Protected: r.protected,
 	})
 	var dropped []strimzi.Note
-	for _, change := range plan.Changes {
-		if change.Declared == nil {
-			continue
-		}
-		if err := r.change(ctx, change, true); errors.As(err, new(*kerr.Error)) {
-			faults = append(faults, blame(change, err))
-			dropped = append(dropped, change.Declared.DropObsolete(err.Error())...)
-		} else if err != nil {
-			return nil, nil, fmt.Errorf("%s: %w", change.ID, err)
+	declared := slices.DeleteFunc(slices.Clone(plan.Changes), func(c strimzi.Change) bool { return c.Declared == nil })
+	for batch := range batches(declared, r.cluster) {
+		for i, err := range r.change(ctx, batch, true) {
+			if change := batch[i]; errors.As(err, new(*kerr.Error)) {
+				faults = append(faults, blame(change, err))
+				dropped = append(dropped, change.Declared.DropObsolete(err.Error())...)
+			} else if err != nil {
+				return nil, nil, fmt.Errorf("%s: %w", change.ID, err)
+			}
 		}
 	}
 	if len(dropped) > 0 {
@@ -68,19 +66,19 @@ func describeFailure(c strimzi.Change, err error) string {
 	return blame(c, err).String()
 }
 
-// change makes one change, or only validates it.
-func (r *applier) change(ctx context.Context, c strimzi.Change, validateOnly bool) error {
-	switch {
+// change makes the changes of a batch, or only validates them, and returns the error of each.
+func (r *applier) change(ctx context.Context, batch []strimzi.Change, validateOnly bool) []error {
+	switch c := batch[0]; {
 	case c.Action == strimzi.Keep:
-		return nil
+		return make([]error, len(batch))
 	case c.Kind == strimzi.User:
-		return r.changeUser(ctx, c, validateOnly)
+		return []error{r.changeUser(ctx, c, validateOnly)}
 	case c.Action == strimzi.Add:
-		return r.createTopic(ctx, c, validateOnly)
+		return r.createTopics(ctx, batch, validateOnly)
 	case c.Action == strimzi.Remove:
-		return r.deleteTopic(ctx, c.Name)
+		return r.deleteTopics(ctx, batch)
 	}
-	return r.changeTopic(ctx, c, validateOnly)
+	return r.changeTopics(ctx, batch, validateOnly)
 }
 
 // stepsOf returns the steps that do one of the actions to items of a type.
@@ -88,73 +86,6 @@ func stepsOf(c strimzi.Change, t strimzi.ItemType, actions ...strimzi.Action) []
 	return slices.DeleteFunc(slices.Clone(c.Steps), func(s strimzi.Step) bool {
 		return s.Item.Type != t || !slices.Contains(actions, s.Action)
 	})
-}
-
-func (r *applier) createTopic(ctx context.Context, c strimzi.Change, validateOnly bool) error {
-	configs := map[string]*string{}
-	for _, step := range stepsOf(c, strimzi.Config, strimzi.Add) {
-		configs[step.Item.Name] = &step.New
-	}
-	create := r.session.CreateTopics
-	if validateOnly {
-		create = r.session.ValidateCreateTopics
-	}
-	items := c.Declared.Items
-	created, err := create(ctx, items.Count(strimzi.Partitions), int16(items.Count(strimzi.Replicas)), configs, c.Name)
-	if err = cmp.Or(err, remote.WithMessage(created[c.Name].Err, created[c.Name].ErrMessage)); err == nil && !validateOnly {
-		r.cluster.TopicIDs[c.Name] = optionalTopicID(created[c.Name].ID)
-	}
-	return err
-}
-
-func (r *applier) changeTopic(ctx context.Context, c strimzi.Change, validateOnly bool) error {
-	alter, grow := r.session.AlterTopicConfigs, r.session.UpdatePartitions
-	if validateOnly {
-		alter, grow = r.session.ValidateAlterTopicConfigs, r.session.ValidateUpdatePartitions
-	}
-	var configs []kadm.AlterConfig
-	for _, step := range stepsOf(c, strimzi.Config, strimzi.Add, strimzi.Alter) {
-		configs = append(configs, kadm.AlterConfig{Op: kadm.SetConfig, Name: step.Item.Name, Value: &step.New})
-	}
-	for _, step := range stepsOf(c, strimzi.Config, strimzi.Remove) {
-		configs = append(configs, kadm.AlterConfig{Op: kadm.DeleteConfig, Name: step.Item.Name})
-	}
-	if len(configs) > 0 {
-		responses, err := alter(ctx, configs, c.Name)
-		for _, response := range responses {
-			err = cmp.Or(err, remote.WithMessage(response.Err, response.ErrMessage))
-		}
-		if err != nil {
-			return err
-		}
-	}
-	if len(stepsOf(c, strimzi.Partitions, strimzi.Alter)) == 0 {
-		return nil
-	}
-	grown, err := grow(ctx, int(c.Declared.Items.Count(strimzi.Partitions)), c.Name)
-	return cmp.Or(err, remote.WithMessage(grown[c.Name].Err, grown[c.Name].ErrMessage))
-}
-
-// deleteTopic deletes by ID where the cluster has IDs, so it spares a topic that has taken the name since the plan was made.
-func (r *applier) deleteTopic(ctx context.Context, name string) error {
-	found, err := topicMetadata(ctx, r.session, []string{name})
-	if err != nil || len(found) == 0 {
-		return err
-	}
-	topic := kmsg.DeleteTopicsRequestTopic{TopicID: found[0].TopicID}
-	if id := optionalTopicID(topic.TopicID); id != r.cluster.TopicIDs[name] {
-		return errors.New("somebody has just created it again")
-	} else if id == "" {
-		topic.Topic = &name
-	}
-	req := kmsg.DeleteTopicsRequest{
-		TopicNames: []string{name}, Topics: []kmsg.DeleteTopicsRequestTopic{topic}, TimeoutMillis: r.session.BrokerTimeout(),
-	}
-	resp, err := req.RequestWith(ctx, r.session.Raw)
-	for i := 0; err == nil && i < len(resp.Topics); i++ {
-		err = remote.Refusal(resp.Topics[i].ErrorCode, resp.Topics[i].ErrorMessage)
-	}
-	return err
 }
 
 // changeUser adds rules before it removes any, so that clients keep their access while one rule replaces another. A new password
