@@ -1,6 +1,7 @@
 package search
 
 import (
+	"encoding/json"
 	"fmt"
 	"strconv"
 	"strings"
@@ -81,6 +82,11 @@ func TestComparisons(t *testing.T) {
 	if got, _ := mustQuery(t, "", `.name == "MÜLLER"`, true).Holds([]byte(record)); !got {
 		t.Error("letter case is not ignored")
 	}
+	for _, twice := range []string{`{"a":1,"a":2}`, `{"a":1,"\u0061":2}`} {
+		if got, _ := mustQuery(t, "", `.a == 2`, false).Holds([]byte(twice)); !got {
+			t.Errorf("the last member of %s does not count", twice)
+		}
+	}
 }
 
 func TestTextIsFoundBehindAPrefixAndWithinStrings(t *testing.T) {
@@ -147,4 +153,18 @@ func TestFaultyComparisonsAreExplained(t *testing.T) {
 			t.Errorf("%s: %v; want %s", where, err, want)
 		}
 	}
+}
+
+func FuzzIsJSONAgreesWithEncodingJSON(f *testing.F) {
+	for _, text := range []string{
+		``, `{"a":[1,-0.5e+3,true,null,"\u00e9\/"]}`, `01`, `1.`, `-`, `1e`, `[1,]`, `{"a":1,}`, `"\x"`, `"\u12"`, "\"\n\"", "\"\xff\"", `nul`, `1 2`,
+		strings.Repeat("[", 1000) + strings.Repeat("]", 1000), strings.Repeat("[", 10_001) + strings.Repeat("]", 10_001),
+	} {
+		f.Add([]byte(text))
+	}
+	f.Fuzz(func(t *testing.T, b []byte) {
+		if got, want := isJSON(b), json.Valid(b); got != want {
+			t.Errorf("%.80q: %v, want %v", b, got, want)
+		}
+	})
 }

@@ -50,15 +50,23 @@ func (q *Query) Holds(value []byte) (holds, readable bool) {
 	return slices.ContainsFunc(q.where, func(all []comparison) bool { return !slices.ContainsFunc(all, fails) }), true
 }
 
-// parseJSON does not use gjson's validator, which recurses without a limit.
 func parseJSON(b []byte) (_ gjson.Result, ok bool) {
-	if b = trimJSON(b); json.Valid(b) {
+	if b = trimJSON(b); isJSON(b) {
 		return gjson.ParseBytes(b), true
 	}
-	if b = toStrictJSON(b); json.Valid(b) {
+	if b = toStrictJSON(b); isJSON(b) {
 		return gjson.ParseBytes(b), true
 	}
 	return gjson.Result{}, false
+}
+
+// isJSON uses gjson's faster validator only where the nesting cannot be deep, because that recurses without a limit.
+func isJSON(b []byte) bool {
+	const depthMax = 1000
+	if bytes.Count(b, []byte("{"))+bytes.Count(b, []byte("[")) <= depthMax {
+		return gjson.ValidBytes(b)
+	}
+	return json.Valid(b)
 }
 
 // infinity is a number of JSON that is beyond float64.
@@ -110,9 +118,14 @@ func (q *Query) holdsAt(c *comparison, at gjson.Result, rest []step) bool {
 		}
 		return false
 	case s.kind == toMember && at.IsObject():
+		mayRepeat := strings.Contains(at.Raw, `\`) || strings.Count(at.Raw, s.name) > 1
 		for name, member := range at.All() {
-			if name.Str == s.name {
-				next = member
+			if name.Str != s.name {
+				continue
+			}
+			next = member
+			if !mayRepeat {
+				break
 			}
 		}
 	case s.kind == toElement && at.IsArray():
