@@ -74,7 +74,8 @@ func createClaimsTopic(ctx context.Context, s *remote.Session) error {
 	}
 	configs := map[string]*string{"cleanup.policy": new("compact"), "segment.bytes": new("16777216")}
 	created, err := s.CreateTopic(ctx, 1, int16(min(3, len(cluster.Brokers))), configs, strimzi.ClaimsTopic)
-	if errors.Is(err, kerr.TopicAlreadyExists) {
+	if err == nil || errors.Is(err, kerr.TopicAlreadyExists) {
+		awaitTopics(ctx, s, []string{strimzi.ClaimsTopic})
 		return nil
 	}
 	return remote.WithMessage(err, created.ErrMessage)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"iter"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -13,6 +14,7 @@ import (
 	"millrace/cmd/cli/base"
 	"millrace/cmd/cli/remote"
 	"millrace/cmd/cli/strimzi"
+	"millrace/internal/sleep"
 )
 
 // A request costs the cluster about as much for one topic as for a hundred. These limits keep it well within --timeout, and below the
@@ -101,13 +103,29 @@ func (r *applier) createTopics(ctx context.Context, batch []strimzi.Change, vali
 		return answers.of(batch, err)
 	}
 
+	var created []string
 	for _, t := range resp.Topics {
 		answers[t.Topic] = refusal(t.ErrorCode, t.ErrorMessage)
 		if t.ErrorCode == 0 && !validateOnly {
 			r.cluster.TopicIDs[t.Topic] = optionalTopicID(t.TopicID)
+			created = append(created, t.Topic)
 		}
 	}
+	awaitTopics(ctx, r.session, created)
 	return answers.of(batch, nil)
+}
+
+// awaitTopics waits up to the timeout until a broker lists new topics. Apache Kafka answers before its brokers know of them. Without
+// the wait they fall seconds behind, so that the claims cannot be written, and the next run does not find the topics.
+func awaitTopics(ctx context.Context, s *remote.Session, names []string) {
+	ctx, cancel := context.WithTimeout(ctx, s.Timeout)
+	defer cancel()
+	for len(names) > 0 {
+		found, err := topicMetadata(ctx, s, names)
+		if err != nil || len(found) == len(names) || !sleep.For(ctx, 20*time.Millisecond) {
+			return
+		}
+	}
 }
 
 // changeTopics adds partitions to a topic only if its configs have been accepted.
