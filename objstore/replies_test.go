@@ -129,6 +129,20 @@ func TestAmazonsDefaultChecksumProvesAnUpload(t *testing.T) {
 	must(t, objstore.PutBytes(t.Context(), s, "a", []byte("123456789")))
 }
 
+func TestO52NoSuchKeyCountsOnlyIfAListingConfirmsIt(t *testing.T) {
+	_, s := behind(t, func(w http.ResponseWriter, r *http.Request, _ http.Handler) {
+		if r.URL.Query().Has("list-type") {
+			reply(503, s3Error("SlowDown", ""))(w, r)
+		} else {
+			reply(404, s3Error("NoSuchKey", ""))(w, r)
+		}
+	})
+	_, err := s.GetRange(t.Context(), "a/b", 0, make([]byte, 4))
+	if errors.Is(err, objstore.ErrMissing) || !strings.Contains(fmt.Sprint(err), "no listing confirms") {
+		t.Errorf("got %v", err)
+	}
+}
+
 func TestO52ReadsThatTheListingContradicts(t *testing.T) {
 	var answer atomic.Value
 	b, s := behind(t, func(w http.ResponseWriter, r *http.Request, bucket http.Handler) {

@@ -196,7 +196,9 @@ func (s *S3) GetRange(ctx context.Context, name string, position int64, dst []by
 	n, err := s.getRange(ctx, name, position, dst)
 	if isNoSuchKey(err, name) {
 		// A cache or a lagging replica can repeat a NoSuchKey that is no longer true.
-		if _, found, _ := s.listedSize(ctx, name); found {
+		if _, found, listErr := s.listedSize(ctx, name); listErr != nil {
+			err = MaybeEmptied(fmt.Errorf("reading it gives NoSuchKey, and no listing confirms that: %w", s.classify(OpList, listErr)))
+		} else if found {
 			err = MaybeEmptied(errors.New("it is listed, but reading it gives NoSuchKey; if that lasts, put the object back or delete it"))
 		}
 	}
