@@ -115,7 +115,7 @@ rm -r '/opt/a broker/etc/millrace'
 removed /opt
 echo 'ok: archive, as a service'
 
-echo '# edited' >>/etc/millrace/broker.properties
+mv /etc/millrace/broker.properties{.rpmsave,}
 make -C /src install GO=false
 use_service /usr/local clone
 secure_service
