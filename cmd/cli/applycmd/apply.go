@@ -205,14 +205,23 @@ func (r *applier) execute(ctx context.Context, plan *strimzi.Plan) error {
 // makeChanges moves the changes that are done to the front, since one that fails does not stop the rest of its batch.
 func (r *applier) makeChanges(ctx context.Context, changes []strimzi.Change) (done int, failure error) {
 	for batch := range batches(changes, r.cluster) {
+		if err := context.Cause(ctx); err != nil {
+			return done, fmt.Errorf("%w; the changes listed so far were made, and apply can be repeated", err)
+		}
+		requests := ctx
+		if batch[0].Kind == strimzi.Topic { // An interrupt waits for the answer, so that all changes are listed.
+			requests = context.WithoutCancel(ctx)
+		}
 		start := done
-		for i, err := range r.change(ctx, batch, false) {
+		for i, err := range r.change(requests, batch, false) {
 			if err == nil {
 				r.printChange(batch[i])
 				changes[done], changes[start+i] = changes[start+i], changes[done]
 				done++
 			} else if failure == nil {
 				failure = fmt.Errorf("%s; the changes listed so far were made, and apply can be repeated", describeFailure(batch[i], err))
+			} else {
+				escape.Fprintf(r.Err, "%s\n", describeFailure(batch[i], err))
 			}
 		}
 		if failure != nil {

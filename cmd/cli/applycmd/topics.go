@@ -33,7 +33,7 @@ func batches(changes []strimzi.Change, cluster *strimzi.Cluster) iter.Seq[[]stri
 		for i, c := range changes {
 			size := partitionsOf(c, cluster)
 			first := changes[start]
-			alike := c.Kind == strimzi.Topic && first.Kind == strimzi.Topic && c.Action == first.Action
+			alike := joinsOthers(c) && joinsOthers(first) && c.Action == first.Action
 			if i > start && (!alike || i-start == batchTopicsMax || partitions+size > batchPartitionsMax) {
 				if !yield(changes[start:i]) {
 					return
@@ -47,6 +47,11 @@ func batches(changes []strimzi.Change, cluster *strimzi.Cluster) iter.Seq[[]stri
 		}
 	}
 }
+
+// joinsOthers keeps a topic alone if it gets more partitions, which cannot be undone and so must not follow a failure.
+func joinsOthers(c strimzi.Change) bool { return c.Kind == strimzi.Topic && !grows(c) }
+
+func grows(c strimzi.Change) bool { return len(stepsOf(c, strimzi.Partitions, strimzi.Alter)) > 0 }
 
 func partitionsOf(c strimzi.Change, cluster *strimzi.Cluster) int {
 	items := cluster.Resources[c.ID]
@@ -92,12 +97,6 @@ func (r *applier) createTopics(ctx context.Context, batch []strimzi.Change, vali
 	}
 
 	answers := outcomes{}
-	if err := ctx.Err(); err != nil {
-		return answers.of(batch, err)
-	}
-	if !validateOnly { // An interrupt waits for the answer, so that the new topics are claimed.
-		ctx = context.WithoutCancel(ctx)
-	}
 	resp, err := req.RequestWith(ctx, r.session.Raw)
 	if err != nil {
 		return answers.of(batch, err)
@@ -112,6 +111,13 @@ func (r *applier) createTopics(ctx context.Context, batch []strimzi.Change, vali
 		}
 	}
 	awaitTopics(ctx, r.session, created)
+
+	// Nearly full nodes refuse a request as a whole, although its topics may fit one by one.
+	for _, c := range batch {
+		if len(batch) > 1 && errors.Is(answers[c.Name], kerr.PolicyViolation) {
+			answers[c.Name] = r.createTopics(ctx, []strimzi.Change{c}, validateOnly)[0]
+		}
+	}
 	return answers.of(batch, nil)
 }
 
@@ -136,7 +142,7 @@ func (r *applier) changeTopics(ctx context.Context, batch []strimzi.Change, vali
 		grow = r.session.ValidateUpdatePartitions
 	}
 	for i, c := range batch {
-		if errs[i] == nil && len(stepsOf(c, strimzi.Partitions, strimzi.Alter)) > 0 {
+		if errs[i] == nil && grows(c) {
 			grown, err := grow(ctx, int(c.Declared.Items.Count(strimzi.Partitions)), c.Name)
 			errs[i] = cmp.Or(err, remote.WithMessage(grown[c.Name].Err, grown[c.Name].ErrMessage))
 		}

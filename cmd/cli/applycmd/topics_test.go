@@ -29,6 +29,9 @@ func TestBatches(t *testing.T) {
 		}
 	}
 
+	growing := changes(2, strimzi.Topic, strimzi.Alter, nil)
+	growing[1].Steps = []strimzi.Step{{Action: strimzi.Alter, Item: partitions}}
+	f(slices.Concat(growing, growing), 1, 1, 1, 1)
 	f(nil)
 	f(created(201, "1"), 100, 100, 1)
 	f(slices.Concat(created(1, "5000"), created(3, "500")), 1, 2, 1)

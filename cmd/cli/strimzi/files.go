@@ -308,7 +308,7 @@ func (files *Files) addResource(document mapping, isTopic bool) {
 	}
 	d := readResource(document, isTopic)
 	key := d.ID
-	if isTopic { // The broker validates each new topic alone, so it would notice a collision only after it has created the first.
+	if isTopic { // The broker notices a collision only with a topic that exists already.
 		key.Name = strings.ReplaceAll(key.Name, ".", "_")
 	}
 	first, twice := files.byKey[key]
