@@ -210,7 +210,7 @@ func (e *expirer) warnUnfreed(sh *Shard, err error) {
 		return
 	}
 	if errors.Is(err, errNoRoomForCopy) {
-		err = fmt.Errorf("%w: delete the records below offset %d, or add space", err, sh.FreeingStart())
+		err = fmt.Errorf("%w: delete the records below offset %d, or add space", err, sh.FreeingStart(sh.trimLimit()))
 	}
 	e.store.log.Warn("the space of deleted records cannot be freed yet", "shard", sh.id.String(), "topic", sh.topic(), "err", err,
 		"suppressed", suppressed)

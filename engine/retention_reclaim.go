@@ -33,7 +33,7 @@ func (sh *Shard) reclaim() error {
 	if errors.Is(err, ErrOffsetOutOfRange) { // the log has changed meanwhile
 		return nil
 	}
-	if err != nil || kept > s.rewrittenBytesMax() {
+	if err != nil || kept > s.rewrittenBytesMax(sh.trimLimit()) {
 		return err
 	}
 	if kept > sh.store.roomForCopy() {
@@ -42,8 +42,9 @@ func (sh *Shard) reclaim() error {
 	return sh.dropHead(s, start, kept)
 }
 
-// FreeingStart returns the lowest log start that frees any space of a scarce disk, or 0 if that is not known. It blocks.
-func (sh *Shard) FreeingStart() int64 {
+// FreeingStart returns the lowest log start that frees any space of a scarce disk, or 0 if that is not known. limit is the
+// retention.bytes to which the log is trimmed, or 0. It blocks.
+func (sh *Shard) FreeingStart(limit int64) int64 {
 	segments := sh.list.Load().segments
 	if len(segments) == 0 {
 		return 0
@@ -52,15 +53,15 @@ func (sh *Shard) FreeingStart() int64 {
 	if spare, err := sh.store.Spare(); err == nil && !sh.store.Full() { // A copy that reaches into the reserve stops writes meanwhile.
 		room = min(room, max(spare*9/10, sh.store.opts.ReserveBytes/2))
 	}
-	start, _ := segments[0].firstTailWithin(min(segments[0].rewrittenBytesMax(), room))
+	start, _ := segments[0].firstTailWithin(min(segments[0].rewrittenBytesMax(limit), room))
 	return start
 }
 
 // rewrittenBytesMax returns the most that a rewrite of the segment may keep, and still pay.
-func (s *segment) rewrittenBytesMax() int64 {
+func (s *segment) rewrittenBytesMax(limit int64) int64 {
 	freed := s.diskBytes() / 2
-	if config := s.shard.config.Load(); config.LimitsBytes() {
-		freed = min(freed, topicconfig.SlackBytes(config.RetentionBytes))
+	if limit > 0 {
+		freed = min(freed, topicconfig.SlackBytes(limit))
 	}
 	return s.diskBytes() - max(freed, reclaimedBytesMin)
 }

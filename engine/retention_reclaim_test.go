@@ -126,8 +126,8 @@ func TestV11LargeSegmentIsRewrittenWithLittleMoreRoomThanItKeeps(t *testing.T) {
 		t.Fatal(err)
 	}
 	disk.SetCapacity(disk.Used() + kept<<20)
-	if err := sh.reclaim(); !errors.Is(err, errNoRoomForCopy) || sh.FreeingStart() != 57 {
-		t.Fatalf("without room: %v, and space is freed from offset %d", err, sh.FreeingStart())
+	if err := sh.reclaim(); !errors.Is(err, errNoRoomForCopy) || sh.FreeingStart(0) != 57 {
+		t.Fatalf("without room: %v, and space is freed from offset %d", err, sh.FreeingStart(0))
 	}
 	disk.SetCapacity(disk.Used() + (kept+3)<<20)
 	if err := sh.reclaim(); err != nil || sh.Reader().LogBytes() > (kept+1)<<20 || len(readAll(t, sh, megabytes-kept, 1<<20)) != kept {
@@ -152,6 +152,9 @@ func TestLoweredLimitDeletesNothingWhoseSpaceItCannotFree(t *testing.T) {
 	const want = 1000 + megabytes - limit
 	if start, err := sh.TrimmedStart(limit << 20); start != want || err != nil {
 		t.Fatalf("the preview is %d: %v", start, err)
+	}
+	if start := sh.FreeingStart(30 << 20); start > 1000+megabytes-30 {
+		t.Fatalf("with room, a higher limit frees space only from offset %d", start)
 	}
 
 	disk.SetCapacity(disk.Used() + 10<<20)

@@ -10,18 +10,25 @@ import (
 // trim applies retention.bytes within a first segment that is too large for it, because it was written under a higher limit. The leader
 // raises the log start into the segment, and every replica rewrites it. It blocks.
 func (sh *Shard) trim() error {
-	config, segments := sh.config.Load(), sh.list.Load().segments
-	if !config.LimitsBytes() || len(segments) == 0 || sh.unusable() != nil ||
-		segments[0].diskBytes() <= topicconfig.SlackBytes(config.RetentionBytes) {
+	limit, segments := sh.trimLimit(), sh.list.Load().segments
+	if limit == 0 || len(segments) == 0 || sh.unusable() != nil || segments[0].diskBytes() <= topicconfig.SlackBytes(limit) {
 		return nil
 	}
 
 	if !sh.following.Load() {
-		if err := sh.raiseStartWithin(segments, config.RetentionBytes); err != nil {
+		if err := sh.raiseStartWithin(segments, limit); err != nil {
 			return err
 		}
 	}
 	return sh.reclaim()
+}
+
+// trimLimit returns the retention.bytes to which the log is trimmed, or 0.
+func (sh *Shard) trimLimit() int64 {
+	if config := sh.config.Load(); config.LimitsBytes() {
+		return config.RetentionBytes
+	}
+	return 0
 }
 
 // raiseStartWithin deletes the records of the first segment that lie beyond a limit, but none for which there will be room once they are

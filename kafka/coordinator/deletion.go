@@ -83,7 +83,7 @@ type cutsRequest struct {
 	// These apply without Before, as in a progress.Log.
 	RetentionSeconds float64
 	RetentionBytes   int64
-	Trims            bool // RetentionBytes also applies within a segment.
+	TrimLimit        int64 // RetentionBytes if that also applies within a segment, or else 0.
 }
 
 // Preview returns what a deletion would remove. It names only the groups that sees accepts. It blocks, and fails if the deletion
@@ -108,7 +108,9 @@ func (s *Service) Preview(ctx context.Context, d *Deletion, sees func(group stri
 	}
 
 	q := cutsRequest{Topic: t.ID, Before: d.Before, RetentionSeconds: settings.RetentionAge.Seconds(), RetentionBytes: settings.RetentionBytes}
-	q.Trims = settings.LimitsBytes()
+	if settings.LimitsBytes() {
+		q.TrimLimit = settings.RetentionBytes
+	}
 	cuts, err := s.askForCuts(ctx, t, q)
 	if err != nil {
 		return out, err
@@ -190,9 +192,9 @@ func (s *Service) findCuts(ctx context.Context, q cutsRequest) (cuts []Cut, _ er
 		to, given := q.Before[number]
 		switch {
 		case !given:
-			if q.Trims {
+			if q.TrimLimit > 0 {
 				var err error
-				if trimmed, err = shard.TrimmedStart(q.RetentionBytes); err != nil {
+				if trimmed, err = shard.TrimmedStart(q.TrimLimit); err != nil {
 					return nil, fmt.Errorf("partition %d: %w", number, err)
 				}
 			}
@@ -219,7 +221,7 @@ func (s *Service) findCuts(ctx context.Context, q cutsRequest) (cuts []Cut, _ er
 			removed.Newest = newestBelow(ctx, log, to)
 			cut := Cut{Partition: number, From: from, To: to, Removed: removed}
 			if (shard.Store().Full() || trimmed > from) && !shard.Config().RemoteStorage {
-				if enough := shard.FreeingStart(); to-removed.Later < enough {
+				if enough := shard.FreeingStart(q.TrimLimit); to-removed.Later < enough {
 					cut.FreesFrom = enough
 				}
 			}
