@@ -165,12 +165,14 @@ func (b *snapshots) verify() {
 		for partition := range int32(3) {
 			for _, n := range b.Nodes {
 				what := fmt.Sprintf("node %d serves %s in %s-%d", n.ID, b.last[topic], topic.Name, partition)
+				from := bt.FetchFrom{Partition: partition}
 				b.Await(what, func() bool {
-					resp, _ := b.ask(n, bt.FetchRequest(16, 0, topic, bt.FetchFrom{Partition: partition})).(*kmsg.FetchResponse)
+					resp, _ := b.ask(n, bt.FetchRequest(16, 0, topic, from)).(*kmsg.FetchResponse)
 					if resp == nil || len(resp.Topics) == 0 {
 						return false
 					}
-					records, _, _ := bt.Delivered(resp.Topics[0].Partitions[0], 0)
+					records, next, _ := bt.Delivered(resp.Topics[0].Partitions[0], from.Offset)
+					from.Offset = next // A fetch ends with its segment.
 					return slices.ContainsFunc(records, func(r bt.Record) bool { return string(r.Value) == b.last[topic] })
 				})
 			}
