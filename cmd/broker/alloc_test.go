@@ -7,6 +7,7 @@ import (
 	"io"
 	"math"
 	"net"
+	"os"
 	"runtime"
 	"testing"
 
@@ -19,13 +20,23 @@ import (
 // the background goroutines of the index store and the clock.
 const allocationsMax = 0.05
 
+// dirInMemory makes fsyncs free. On a slow disk, the background goroutines would exceed the margin while the requests wait.
+func dirInMemory(t *testing.T) string {
+	dir, err := os.MkdirTemp("/dev/shm", "millrace-test-")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { os.RemoveAll(dir) })
+	return dir
+}
+
 // TestHotPathDoesNotAllocate sends the same Produce, then the same Fetch, again and again through a real
 // socket, and counts the allocations of the whole process, of which the client makes none.
 func TestHotPathDoesNotAllocate(t *testing.T) {
 	if raceEnabled {
 		t.Skip("the race detector allocates")
 	}
-	b, _ := start(t, parse(t, t.TempDir(), "num.partitions", "1"))
+	b, _ := start(t, parse(t, dirInMemory(t), "num.partitions", "1"))
 	defer stop(t, b)
 	cl := client(t, b)
 	defer cl.Close()
@@ -65,7 +76,7 @@ func TestFetchSessionDoesNotAllocate(t *testing.T) {
 	if raceEnabled {
 		t.Skip("the race detector allocates")
 	}
-	b, _ := start(t, parse(t, t.TempDir()))
+	b, _ := start(t, parse(t, dirInMemory(t)))
 	defer stop(t, b)
 	outside := &brokertest.Broker{Addr: b.Addresses()[0]}
 	topic, c := outside.NewTopic(t, 20, nil), brokertest.Dial(t, outside.Addr)
@@ -96,7 +107,7 @@ func TestShareRequestsDoNotAllocate(t *testing.T) {
 	if raceEnabled {
 		t.Skip("the race detector allocates")
 	}
-	b, _ := start(t, parse(t, t.TempDir()))
+	b, _ := start(t, parse(t, dirInMemory(t)))
 	defer stop(t, b)
 	outside := &brokertest.Broker{Addr: b.Addresses()[0]}
 	topic := outside.NewTopic(t, 1, nil)
