@@ -46,8 +46,6 @@ type Loop struct {
 	throttled []*Conn // see Conn.Mute; unordered
 
 	input, output waitlist
-	catchUpLead   int   // see addCatchUpLead
-	gaveWayFor    int64 // see spendGiveWay
 
 	coalescing []*Conn
 	leaving    []*Conn // connections that drain in order to move
@@ -176,16 +174,10 @@ func (l *Loop) Yield() {
 
 // yieldIfDue carries out Yield, unless the loop has a waitlist. It will not wait in the poller then, and by yielding it would queue behind
 // all the work that its input has caused, and its consumers with it. Without a spare P, nothing else would run.
-//
-// A loop that has sent more than its share to consumers that catch up lets all other work go first, which is that of the producers.
 func (l *Loop) yieldIfDue() {
 	asked := l.yielding
 	l.yielding = false
-	weighs := l.server.options.Thresholds.WeighsYields
-	switch {
-	case weighs && l.catchUpLead > 0 && l.output.waiting.Len() > 0 && l.spendGiveWay():
-		perf.GiveWay()
-	case asked && !(weighs && l.hasWaiters() && l.server.spareP):
+	if asked && !(l.server.options.Thresholds.SkipsYields && l.hasWaiters() && l.server.spareP) {
 		l.yield()
 	}
 }

@@ -75,7 +75,6 @@ func (w *waitlist) charge(s *account, bytes int) {
 // the loop works on and what it has to send to readers.
 func (c *Conn) ChargeInput(bytes int) {
 	c.loop.input.charge(&c.input, bytes)
-	c.loop.addCatchUpLead(-outputPerInput * bytes)
 }
 
 // ChargeWork counts bytes that were decoded elsewhere for a reply as output of c. That gives c later turns, and shortens no round.
@@ -87,9 +86,6 @@ func (c *Conn) ChargeWork(bytes int) {
 func (c *Conn) chargeOutput(bytes int) {
 	x := c.sending.first
 	c.loop.output.charge(&c.output, bytes/x.weight())
-	if !x.Preferred {
-		c.loop.addCatchUpLead(bytes)
-	}
 }
 
 // join queues c for a turn, unless it waits already. The poller is edge-triggered, and would not report again what c has left undone.

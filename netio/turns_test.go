@@ -271,17 +271,3 @@ func TestSmallRepliesLeaveLargeOnesTheirTurns(t *testing.T) {
 	}
 	arrived.Store(true)
 }
-
-func TestLoopGivesWayOnlyForInput(t *testing.T) {
-	l := &Loop{server: &Server{}, input: newWaitlist(testRound)}
-	for _, c := range []struct{ read, want int64 }{{0, 0}, {100, 0}, {testRound / 2, giveWaysPerRound / 2}, {9 * testRound, giveWaysPerRound}} {
-		l.server.metrics.BytesIn.Add(c.read)
-		got := int64(0)
-		for got <= giveWaysPerRound && l.spendGiveWay() {
-			got++
-		}
-		if got != c.want {
-			t.Errorf("after reading %d more bytes, the loop gives way %d times, want %d", c.read, got, c.want)
-		}
-	}
-}

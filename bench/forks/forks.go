@@ -58,9 +58,8 @@ var (
 	p99       = figure{"p99, ms", false, func(f *bench.Figures) float64 { return f.Latencies[0].P99 }}
 
 	// The light application of O1 sends too few records in a short run for a p99.
-	lightP50     = figure{"a light producer's p50, ms", false, func(f *bench.Figures) float64 { return latency(f, bench.LightProduce).P50 }}
-	readerP50    = figure{"p50 to a light reader, ms", false, func(f *bench.Figures) float64 { return latency(f, bench.DueToReceived).P50 }}
-	producersP99 = figure{"the producers' p99, ms", false, func(f *bench.Figures) float64 { return latency(f, bench.Produce).P99 }}
+	lightP50  = figure{"a light producer's p50, ms", false, func(f *bench.Figures) float64 { return latency(f, bench.LightProduce).P50 }}
+	readerP50 = figure{"p50 to a light reader, ms", false, func(f *bench.Figures) float64 { return latency(f, bench.DueToReceived).P50 }}
 )
 
 // latency returns one that the load is known to measure.
@@ -154,15 +153,15 @@ func overloadForks() []fork {
 	// A follower takes half a second to find the heavy topics.
 	longer := func(s *bench.Settings) { s.Warmup, s.Duration = time.Second, time.Second }
 	flood := short("O1, 3 nodes", 3, "O1", 1).with(longer)
-	backfill := short("O2", 1, "O2", 1).with(longer)
 	// A part of this length would first fault in gigabytes, for up to all of runTimeout.
 	flood.options.ColdMemory = true
-	backfill.options.ColdMemory = true
-	plainYields := func(v *variant) { v.WeighsYields = false }
+	// Large batches and one reader leave replication as the bottleneck, if the network is slower than loopback.
+	bulk := flood.with(func(s *bench.Settings) { s.Partitions, s.PerRequest, s.Batch, s.Readers = 12, 4, 200, 1 },
+		"partitions", "per-request", "batch", "readers")
+	bulk.name = "O1, 200 KB a batch, 3 nodes"
 	return []fork{
-		{"overload: no yield while clients wait", flood, readerP50, plainYields, nil},
-		{"overload: catch-up gives way", backfill, producersP99, plainYields, nil},
+		{"overload: no yield while clients wait", flood, readerP50, func(v *variant) { v.SkipsYields = false }, nil},
 		{"overload: window", flood, lightP50, func(v *variant) { v.WindowsFrom = math.MaxInt64 }, nil},
-		{"overload: heavy links", flood, lightP50, func(v *variant) { v.HeavyLinks = false }, nil},
+		{"overload: heavy links", bulk, lightP50, func(v *variant) { v.HeavyLinks = false }, nil},
 	}
 }

@@ -17,9 +17,8 @@ type Thresholds struct {
 	RoundBytes int
 	// LoopBusy is the fraction of its time that an event loop may work before it gives connections to another.
 	LoopBusy float64
-	// WeighsYields lets a loop skip its yield while connections wait for their turn, and give way while consumers that catch up
-	// exceed their share. Without it a loop yields whenever it is asked to.
-	WeighsYields bool
+	// SkipsYields lets a loop skip its yield while connections wait for their turn.
+	SkipsYields bool
 
 	// LoopWorkMax bounds the work that an event loop does for one Produce request, in about nanoseconds. A worker does the rest.
 	LoopWorkMax int64
@@ -93,7 +92,7 @@ func Defaults() Thresholds {
 		DirectReadMin:    DirectReadDefault,
 		RoundBytes:       512 << 10,
 		LoopBusy:         0.6,
-		WeighsYields:     true,
+		SkipsYields:      true,
 
 		LoopWorkMax:    4 << 20,
 		LoopDecodedMax: 1 << 20,

@@ -35,7 +35,7 @@ func rarely[T any](threshold *T, others ...T) {
 	}
 }
 
-// lowerProduceThresholds leaves WeighsYields and HeavyLinks on, since the load already decides which side they take.
+// lowerProduceThresholds leaves SkipsYields and HeavyLinks on, since the load already decides which side they take.
 func lowerProduceThresholds(t *hotpath.Thresholds) {
 	rarely(&t.GatheredReplyMax, 0, 100)
 	vary(&t.DirectReadMin, 1, 300)
