@@ -260,7 +260,7 @@ func (c *compressor) round(due []dueShard) (progress bool) {
 func (c *compressor) record(jobs []dueShard) error {
 	var unrecorded []*Shard
 	for _, d := range jobs {
-		if !d.input().recorded.Load() {
+		if !d.input().recorded.Load() { //rule: a checkpoint lies behind what is compressed; off: false
 			unrecorded = append(unrecorded, d.shard)
 		}
 	}
