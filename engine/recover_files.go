@@ -251,6 +251,9 @@ func (r *shardRecovery) adopt(f segmentFile) (*segment, error) {
 		if r.recordLost(number, header.BaseOffset) {
 			return nil, fmt.Errorf("%w: it lacks segment %s", errRecordLost, path)
 		}
+		if !f.rewritten() && size.LogBytes <= ondisk.SegmentHeaderSize { // It has no records, and the next segment has replaced it.
+			return nil, store.fs.Remove(path)
+		}
 		if header.BaseOffset < r.known.LogStart {
 			// A power cut undid its deletion.
 			store.log.Warn("removing a deleted segment that has reappeared", "segment", path, "base_offset", header.BaseOffset)
