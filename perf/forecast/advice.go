@@ -42,7 +42,8 @@ func (plan *diskPlan) blame(d *Disk) {
 	}
 
 	room := plan.roomFor(fillers) - keepFree*float64(d.TotalBytes)
-	if d.FitSeconds = fittingRetention(fillers, room, keepFree/2*float64(d.TotalBytes)); d.FitSeconds == 0 {
+	d.FitSeconds = fittingRetention(fillers, room, keepFree/2*float64(d.TotalBytes))
+	if d.FitSeconds == 0 {
 		d.FitBytes = fittingBytes(fillers, room)
 	}
 	for i, o := range fillers {
