@@ -208,12 +208,8 @@ func (r *applier) makeChanges(ctx context.Context, changes []strimzi.Change) (do
 		if err := context.Cause(ctx); err != nil {
 			return done, fmt.Errorf("%w; the changes listed so far were made, and apply can be repeated", err)
 		}
-		requests := ctx
-		if batch[0].Kind == strimzi.Topic { // An interrupt waits for the answer, so that all changes are listed.
-			requests = context.WithoutCancel(ctx)
-		}
 		start := done
-		for i, err := range r.change(requests, batch, false) {
+		for i, err := range r.change(ctx, batch, false) {
 			if err == nil {
 				r.printChange(batch[i])
 				changes[done], changes[start+i] = changes[start+i], changes[done]

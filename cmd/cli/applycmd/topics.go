@@ -83,6 +83,15 @@ func refusal(code int16, message *string) error {
 	return remote.WithMessage(kerr.ErrorForCode(code), base.Deref(message))
 }
 
+// untilAnswered returns the context of a request that changes topics. An earlier interrupt keeps it from being sent, and a later one
+// waits for the answer, so that all changes are listed.
+func untilAnswered(ctx context.Context, validateOnly bool) context.Context {
+	if validateOnly || ctx.Err() != nil {
+		return ctx
+	}
+	return context.WithoutCancel(ctx)
+}
+
 func (r *applier) createTopics(ctx context.Context, batch []strimzi.Change, validateOnly bool) []error {
 	req := kmsg.CreateTopicsRequest{TimeoutMillis: r.session.BrokerTimeout(), ValidateOnly: validateOnly}
 	for _, c := range batch {
@@ -97,7 +106,7 @@ func (r *applier) createTopics(ctx context.Context, batch []strimzi.Change, vali
 	}
 
 	answers := outcomes{}
-	resp, err := req.RequestWith(ctx, r.session.Raw)
+	resp, err := req.RequestWith(untilAnswered(ctx, validateOnly), r.session.Raw)
 	if err != nil {
 		return answers.of(batch, err)
 	}
@@ -110,7 +119,7 @@ func (r *applier) createTopics(ctx context.Context, batch []strimzi.Change, vali
 			created = append(created, t.Topic)
 		}
 	}
-	awaitTopics(ctx, r.session, created)
+	awaitTopics(context.WithoutCancel(ctx), r.session, created)
 
 	// Nearly full nodes refuse a request as a whole, although its topics may fit one by one.
 	for _, c := range batch {
@@ -143,7 +152,7 @@ func (r *applier) changeTopics(ctx context.Context, batch []strimzi.Change, vali
 	}
 	for i, c := range batch {
 		if errs[i] == nil && grows(c) {
-			grown, err := grow(ctx, int(c.Declared.Items.Count(strimzi.Partitions)), c.Name)
+			grown, err := grow(untilAnswered(ctx, validateOnly), int(c.Declared.Items.Count(strimzi.Partitions)), c.Name)
 			errs[i] = cmp.Or(err, remote.WithMessage(grown[c.Name].Err, grown[c.Name].ErrMessage))
 		}
 	}
@@ -173,7 +182,7 @@ func (r *applier) changeConfigs(ctx context.Context, batch []strimzi.Change, val
 		return answers.of(batch, nil)
 	}
 
-	resp, err := req.RequestWith(ctx, r.session.Raw)
+	resp, err := req.RequestWith(untilAnswered(ctx, validateOnly), r.session.Raw)
 	for i := 0; err == nil && i < len(resp.Resources); i++ {
 		resource := resp.Resources[i]
 		answers[resource.ResourceName] = refusal(resource.ErrorCode, resource.ErrorMessage)
@@ -217,7 +226,7 @@ func (r *applier) deleteTopics(ctx context.Context, batch []strimzi.Change) []er
 		return answers.of(batch, nil)
 	}
 
-	resp, err := req.RequestWith(ctx, r.session.Raw)
+	resp, err := req.RequestWith(untilAnswered(ctx, false), r.session.Raw)
 	for i := 0; err == nil && i < len(resp.Topics); i++ {
 		t := resp.Topics[i]
 		answers[cmp.Or(base.Deref(t.Topic), nameOf[t.TopicID])] = remote.Refusal(t.ErrorCode, t.ErrorMessage)
