@@ -162,7 +162,7 @@ func (v *view) describeBroker(out *Overview) {
 	segments := v.engine(func(m *engine.Metrics) int64 { return m.SegmentsOpen.Load() })
 	out.Bounded = []Gauge{
 		{Name: "connections", Value: v.Net.ConnectionsOpen.Load(), Limit: v.Net.ConnectionsMax.Load()},
-		{Name: "bytes of requests in flight", Value: v.Net.InflightBytes.Load(), Limit: v.Config.QueuedRequestBytesMax, Bytes: true},
+		{Name: "bytes of requests in flight", Value: v.Net.BudgetBytes(), Limit: v.Config.QueuedRequestBytesMax, Bytes: true},
 		{Name: "fetch sessions", Value: int64(v.Kafka.SessionCount()), Limit: int64(v.Kafka.SessionCapacity())},
 		{Name: "bytes of replies that wait", Label: "bytes waiting to be sent", Value: v.Net.OutboundBytes.Load(), Bytes: true},
 		{Name: "bytes that wait for the disk", Label: "bytes waiting to be written", Value: unwritten, Bytes: true,

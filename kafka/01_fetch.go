@@ -248,7 +248,7 @@ func (l *loop) chargeReply(f *fetchRequest, total, credit int) {
 	}
 
 	for size := total; size > leastReply; size /= 4 {
-		charged := f.e.Charge(int64(size))
+		charged := f.e.ChargeReply(int64(size))
 		if charged {
 			f.maxBytes = min(f.maxBytes, max(size, 1))
 			return

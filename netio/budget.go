@@ -21,6 +21,9 @@ import (
 // soft and no partial frame is queued. A frame larger than the gap between soft and hard could wait forever, so it is refused
 // when its length is announced.
 //
+// A reply that is being built may wait for a disk. Its bytes count toward hard alone, and all such replies together leave half of
+// soft free, so requests are read meanwhile.
+//
 // Frames that arrive slowly would hold their bytes for a long time; slowsender.go keeps them from blocking others.
 type budget struct {
 	soft          int64
@@ -30,7 +33,7 @@ type budget struct {
 	overdraft     int64        // bytes that a connection may hold unreserved; see Options.SmallFrameBytes
 	shedsSlow     bool         // see Options.ShedSlowFrames
 	postedMax     int          // see postedPerLoop
-	metrics       *Metrics     // InflightBytes is the amount in use, ConnectionsWaiting the length of all queues
+	metrics       *Metrics     // InflightBytes and ReplyBytes are in use, ConnectionsWaiting is the length of all queues
 
 	queued atomic.Int64 // the combined length of begun, priority and fresh
 
@@ -102,9 +105,38 @@ func (b *budget) canFit(size int64) bool { return size <= b.frameFitsMax.Load() 
 // add charges n bytes unconditionally, for data that is already in memory.
 func (b *budget) add(n int64) { b.metrics.InflightBytes.Add(n) }
 
+// requestsMax returns what replies leave of the hard limit.
+func (b *budget) requestsMax() int64 { return b.hard.Load() - b.metrics.ReplyBytes.Load() }
+
+// readsMax returns the limit for connections without a partial frame.
+func (b *budget) readsMax() int64 { return min(b.soft, b.requestsMax()) }
+
 // reserve acquires n bytes below the soft limit, unless a connection is queued.
 func (b *budget) reserve(n int64) bool {
-	return b.queued.Load() == 0 && b.take(n, b.soft)
+	return b.queued.Load() == 0 && b.take(n, b.readsMax())
+}
+
+// takeForReply acquires n bytes for a reply, if they fit.
+func (b *budget) takeForReply(n int64) bool {
+	for {
+		replies := b.metrics.ReplyBytes.Load()
+		left := b.hard.Load() - replies - n
+		if left < b.soft/2 || b.metrics.InflightBytes.Exceeds(left) {
+			return false
+		}
+		if b.metrics.ReplyBytes.CompareAndSwap(replies, replies+n) {
+			return true
+		}
+	}
+}
+
+// releaseReply is release for bytes of takeForReply.
+func (b *budget) releaseReply(n int64) {
+	if n == 0 {
+		return
+	}
+	b.metrics.ReplyBytes.Add(-n)
+	b.resume()
 }
 
 // take acquires n bytes if the total stays within limit.
@@ -155,7 +187,7 @@ func (b *budget) queue(c *Conn, need int64, begun bool) {
 func (b *budget) admit() {
 	// The overdraft is what a connection has read without a reservation, in case its frame is small. Queued connections release it
 	// only after they are admitted, so it must not count against them.
-	hard := b.hard.Load() + b.overdraft*b.queued.Load()
+	hard := b.requestsMax() + b.overdraft*b.queued.Load()
 	for c := b.next(); c != nil; c = b.next() {
 		if b.amidSlowFrames() && b.posted >= b.postedMax {
 			return
@@ -167,7 +199,7 @@ func (b *budget) admit() {
 		b.grants++
 	}
 
-	for c := b.fresh.first; c != nil && b.metrics.InflightBytes.TryAdd(int64(c.wait.need), b.soft); c = b.fresh.first {
+	for c := b.fresh.first; c != nil && b.metrics.InflightBytes.TryAdd(int64(c.wait.need), b.readsMax()); c = b.fresh.first {
 		b.grant(c)
 	}
 }

@@ -12,7 +12,7 @@ import (
 
 // Exchange is one request and the slot for its reply in the connection's reply order. It is pooled, so neither it nor its Frame
 // may be used once it is finished and OnFrame has returned. After OnFrame, the loop may lend an exchange to another goroutine,
-// which may call Charge, Uncharge and Discard until it hands the exchange back.
+// which may call Charge, ChargeReply, Uncharge and Discard until it hands the exchange back.
 type Exchange struct {
 	Conn     *Conn
 	Frame    []byte    // the bytes after the head; see Handler.OnFrame for how long they live
@@ -30,16 +30,17 @@ type Exchange struct {
 	Notes    [3]int64
 	Tell     bool // call OnSent even if the reply is written immediately
 
-	next    *Exchange
-	owned   *perf.Buffer // holds Frame; nil when Frame lies in the loop's chunk
-	reply   *perf.Buffer
-	stream  streaming
-	builder Builder
-	reason  string // passed to Close
-	charge  int64  // bytes in flight
-	status  exchangeStatus
-	fresh   bool // OnFrame has not returned
-	kept    bool // Retain was called
+	next        *Exchange
+	owned       *perf.Buffer // holds Frame; nil when Frame lies in the loop's chunk
+	reply       *perf.Buffer
+	stream      streaming
+	builder     Builder
+	reason      string // passed to Close
+	charge      int64  // bytes in flight
+	replyCharge int64  // see ChargeReply
+	status      exchangeStatus
+	fresh       bool // OnFrame has not returned
+	kept        bool // Retain was called
 }
 
 type exchangeStatus uint8
@@ -75,11 +76,29 @@ func (x *Exchange) Discard(n int) { x.owned.Discard(n) }
 // false; the handler must then manage without the memory or reply with an error.
 func (x *Exchange) Charge(n int64) bool {
 	x.mustBeOpen()
-	if n < 0 || !x.Conn.loop.server.budget.take(n, x.Conn.loop.server.budget.hard.Load()) {
+	if n < 0 || !x.Conn.loop.server.budget.take(n, x.Conn.loop.server.budget.requestsMax()) {
 		return false
 	}
 	x.charge += n
 	return true
+}
+
+// ChargeReply is Charge for a reply that may take long to build. Those bytes keep no request from being read.
+func (x *Exchange) ChargeReply(n int64) bool {
+	x.mustBeOpen()
+	if n < 0 || !x.Conn.loop.server.budget.takeForReply(n) {
+		return false
+	}
+	x.replyCharge += n
+	return true
+}
+
+// releaseCharges returns all that x holds of the budget.
+func (x *Exchange) releaseCharges() {
+	b := x.Conn.loop.server.budget
+	b.release(x.charge)
+	b.releaseReply(x.replyCharge)
+	x.charge, x.replyCharge = 0, 0
 }
 
 // First reports whether x is the connection's oldest exchange, so that all its other replies are waiting for x.
@@ -99,8 +118,7 @@ func (x *Exchange) Uncharge(n int64) {
 // will wait a long time, so that a few such exchanges do not exhaust the budget for everyone else.
 func (x *Exchange) Forget() {
 	x.mustBeOpen()
-	x.Conn.loop.server.budget.release(x.charge)
-	x.charge = 0
+	x.releaseCharges()
 	x.kept = false
 	if !x.fresh {
 		x.dropFrame()
@@ -149,8 +167,7 @@ func (x *Exchange) mustBeOpen() {
 func (x *Exchange) finish(s exchangeStatus) {
 	c := x.Conn
 	x.status = s
-	c.loop.server.budget.release(x.charge)
-	x.charge = 0
+	x.releaseCharges()
 	if !x.fresh {
 		x.dropFrame()
 	}

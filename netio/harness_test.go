@@ -116,7 +116,7 @@ func start(t testing.TB, o Options) *Server {
 // balanced checks that all bytes in flight and all buffers came back.
 func balanced(t testing.TB, s *Server) {
 	t.Helper()
-	eventually(t, "no bytes in flight", func() bool { return s.metrics.InflightBytes.Load() == 0 })
+	eventually(t, "no bytes in flight", func() bool { return s.metrics.BudgetBytes() == 0 })
 	eventually(t, "no buffer on lease", func() bool { return s.options.Pool.Leased() == 0 })
 }
 

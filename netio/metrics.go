@@ -90,6 +90,7 @@ type Metrics struct {
 	FramesIn           perf.Counter
 	OutboundBytes      perf.Counter // gauge: unsent reply bytes
 	InflightBytes      perf.Gauge   // gauge: frames being received or answered, and charges
+	ReplyBytes         atomic.Int64 // gauge: see Exchange.ChargeReply
 	PausesInflight     atomic.Int64 // times a connection waited for InflightBytesMax
 	PausesOutbound     atomic.Int64 // times a connection was paused because of OutboundBytesMax
 	PausesExchanges    atomic.Int64 // times a connection was paused because it had too many open exchanges
@@ -126,3 +127,6 @@ func (m *LoopMetrics) Load() LoopLoad {
 
 // Closed returns how many connections were closed for the cause.
 func (m *Metrics) Closed(c Cause) int64 { return m.closed[c].Load() }
+
+// BudgetBytes returns how much of InflightBytesMax is in use.
+func (m *Metrics) BudgetBytes() int64 { return m.InflightBytes.Load() + m.ReplyBytes.Load() }

@@ -28,7 +28,7 @@ func Net(m *netio.Metrics) prometheus.Collector {
 	c.counter("net_received_bytes_total", "Bytes received.", &m.BytesIn)
 	c.counter("net_sent_bytes_total", "Bytes sent.", &m.BytesOut)
 	c.counter("net_frames_total", "Request frames received.", &m.FramesIn)
-	c.gauge("net_inflight_bytes", "Bytes of requests being received or answered.", &m.InflightBytes)
+	c.gauge("net_inflight_bytes", "Bytes of requests being received or answered.", function(m.BudgetBytes))
 	c.gauge("net_outbound_bytes", "Bytes of responses waiting to be sent.", &m.OutboundBytes)
 	c.gauge("net_connections_waiting", "Connections paused because queued.max.request.bytes is used up.", &m.ConnectionsWaiting)
 	c.counter("net_pauses_inflight_total", "Times a connection was paused because queued.max.request.bytes was used up.", &m.PausesInflight)

@@ -7,7 +7,7 @@ func (b *Broker) budgets() []metrics.Budget {
 	producers, transactions := &b.dirs.Producers.Metrics, &b.kafka.Groups().TransactionBudget
 	groups := b.kafka.Groups().GroupBudget()
 	return append([]metrics.Budget{
-		{Name: "requests", Limit: fixed(b.config.QueuedRequestBytesMax), Used: b.net.Metrics().InflightBytes.Load},
+		{Name: "requests", Limit: fixed(b.config.QueuedRequestBytesMax), Used: b.net.Metrics().BudgetBytes},
 		{Name: "producers", Limit: fixed(b.config.Memory.Producers), Used: producers.Bytes.Load, Evictions: producers.Evicted.Load,
 			Refusals: producers.Refused.Load},
 		{Name: "groups", Limit: fixed(b.config.Memory.Groups), Used: groups.Used, Evictions: groups.Evictions.Load,
