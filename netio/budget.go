@@ -21,8 +21,8 @@ import (
 // soft and no partial frame is queued. A frame larger than the gap between soft and hard could wait forever, so it is refused
 // when its length is announced.
 //
-// A reply that is being built may wait for a disk. Its bytes count toward hard alone, and all such replies together leave half of
-// soft free, so requests are read meanwhile.
+// A reply that is being built may wait for a disk. Such replies are counted apart, and together leave half of soft free, so that
+// requests are read meanwhile. A reply and a request that are charged at the same instant may exceed hard by the smaller of them.
 //
 // Frames that arrive slowly would hold their bytes for a long time; slowsender.go keeps them from blocking others.
 type budget struct {
@@ -108,8 +108,13 @@ func (b *budget) add(n int64) { b.metrics.InflightBytes.Add(n) }
 // requestsMax returns what replies leave of the hard limit.
 func (b *budget) requestsMax() int64 { return b.hard.Load() - b.metrics.ReplyBytes.Load() }
 
-// readsMax returns the limit for connections without a partial frame.
-func (b *budget) readsMax() int64 { return min(b.soft, b.requestsMax()) }
+// readsMax returns the limit for connections without a partial frame. Where replies have used up soft, they get only a part of what is
+// left, since the requests that they read may have to be decompressed.
+func (b *budget) readsMax() int64 {
+	const readParts = 4
+	replies := b.metrics.ReplyBytes.Load()
+	return max(b.soft-replies, min(b.soft, b.hard.Load()-replies)/readParts)
+}
 
 // reserve acquires n bytes below the soft limit, unless a connection is queued.
 func (b *budget) reserve(n int64) bool {

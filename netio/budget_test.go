@@ -4,7 +4,7 @@ import "testing"
 
 // Replies that wait for a disk take all the memory that they can get. Requests are still read, and the limit holds.
 func TestRepliesLeaveRoomForRequests(t *testing.T) {
-	const inflightMax, frameMax, step = 10 << 20, 8 << 20, 64 << 10
+	const inflightMax, frameMax, step = 40 << 20, 32 << 20, 64 << 10
 	waiting := make(chan *Exchange, 1)
 	s := start(t, Options{InflightBytesMax: inflightMax, FrameBytesMax: frameMax, Handler: &handler{onFrame: func(x *Exchange) {
 		if string(x.Frame) != "fetch" {
@@ -46,4 +46,22 @@ func TestRepliesLeaveRoomForRequests(t *testing.T) {
 	consumer.Close()
 	producer.Close()
 	balanced(t, s)
+}
+
+func TestReadsLeaveRoomForDecompression(t *testing.T) {
+	const inflightMax, frameMax, step = 256 << 20, 100 << 20, 1 << 20
+	for _, replies := range []int64{0, 50 << 20, 150 << 20, 175 << 20} {
+		b := newBudget(inflightMax, frameMax, 1, new(Metrics))
+		if !b.takeForReply(replies) {
+			t.Fatalf("replies of %d bytes do not fit", replies)
+		}
+		var read int64
+		for b.reserve(step) {
+			read += step
+		}
+		left := inflightMax - replies - read
+		if read < 16<<20 || left < min(frameMax, 3*read) {
+			t.Errorf("beside replies of %d bytes, %d were read and %d are left", replies, read, left)
+		}
+	}
 }
