@@ -69,7 +69,7 @@ func tables() []table {
 	}
 }
 
-// headline returns the table of the README, which ends with the worst ordinary case.
+// headline returns the table of the README, which ends with the worst ordinary cases.
 func headline() table {
 	return table{"headline", slices.Concat(
 		lines(of(atRestLoad, "Log lines, JSON and Avro in lz4, after five minutes"), restOnDisk(inLZ4)),
@@ -77,6 +77,7 @@ func headline() table {
 		lines(of("100 partitions, 8 producers", "Eight producers at their peak, three replicas"), rate(), clusterCPU()),
 		lines(of("latency at 50 % of the lowest peak", "The same rate on both, half of the lower peak"), p50(), p99()),
 		lines(load{name: largeBatches, label: "40,000 log lines a second, with compression", system: "aged"}, recordCPU(), memory()),
+		lines(of("store log lines in zstd", "**New log lines from large zstd batches**"), onDisk(), toConsumer()),
 		lines(of(atRestLoad, "**Producers send large zstd batches**"), restWritten(inZstd)),
 		lines(of(atRestLoad, "**A replay from the page cache**"), replayCPU()),
 	)}
