@@ -153,13 +153,30 @@ func TestResponseShrinksToWhatIsLeftOfTheBudget(t *testing.T) {
 		e.conn.Batches(topic, 0, 0) // The connection earns the credit for large responses.
 		e.conn.Fetch(topic, 0, 0)
 		defer hang(e.node, folderOf(cold, 0))()
-		var sizes []int
-		for range 7 {
+		sizes := []int{len(e.conn.Fetch(topic, 0, 0).RecordBatches) / 10_000}
+		for range 4 {
 			e.dial(e.node).Send(bt.FetchRequest(12, 0, cold, bt.FetchFrom{}), 12)
 			time.Sleep(atOnce) // It is charged for its response, and waits for the disk.
 			sizes = append(sizes, len(e.conn.Fetch(topic, 0, 0).RecordBatches)/10_000)
 		}
-		e.sees("the records of a response beside ever more of those", "[104 104 104 26 26 26 6]", sizes)
+		e.sees("the records of a response beside ever more of those", "[104 26 26 26 6]", sizes)
+	})
+}
+
+func TestProducersAreServedWhileFetchesWaitForTheDisk(t *testing.T) {
+	exactly(t, 1, func(e *exact) {
+		e.begin(smallBudget...)
+		topic, cold := e.newTopic(1), e.newTopic(1)
+		e.fill(cold, 0, 1, 10)
+		e.evict()
+		defer hang(e.node, folderOf(cold, 0))()
+		for range 7 {
+			e.dial(e.node).Send(bt.FetchRequest(12, 0, cold, bt.FetchFrom{}), 12)
+			time.Sleep(atOnce)
+		}
+		began := time.Now()
+		e.fill(topic, 0, 10, 300_000)
+		e.between("the seconds that ten Produce requests took", time.Since(began).Seconds(), 0, 0.1)
 	})
 }
 
