@@ -131,10 +131,9 @@ func (j *journalSet) oldest() *journalFile {
 func (j *journalSet) syncSegments(f *journalFile) (err error) {
 	s := j.store
 	var group syncGroup
-	// reach holds the position at which each segment's entries in this file end.
-	for seg, end := range f.reach {
-		if seg.synced.Load() < end {
-			group.add(seg.shard) //rule: the journal outlives unsynced segments
+	for _, r := range f.reach {
+		if r.segment.synced.Load() < r.end {
+			group.add(r.segment.shard) //rule: the journal outlives unsynced segments
 		}
 		if !j.hurried() && len(group.shards) >= s.io.Batch() {
 			pause := s.io.Step(len(group.shards), func() { err = group.sync(s) })

@@ -33,10 +33,16 @@ type journalFile struct {
 	diskio.File
 	id      journal.FileID
 	created time.Time
-	end     int64              // where the entries end
-	size    int64              // The file holds zeros from end to size.
-	tail    []byte             // the bytes before end in its block
-	reach   map[*segment]int64 // where each segment's entries end
+	end     int64  // where the entries end
+	size    int64  // The file holds zeros from end to size.
+	tail    []byte // the bytes before end in its block
+	reach   map[journal.Segment]segmentReach
+}
+
+// segmentReach is the position in a segment at which its entries in one journal file end.
+type segmentReach struct {
+	segment *segment
+	end     int64
 }
 
 // commit makes chunks of one part each durable, with one write. After an error their segments must be fsynced. It creates a file if
@@ -110,7 +116,7 @@ func (j *journalStream) appendEntries(b []byte, chunks []*chunk) []byte {
 
 		clear(j.pieces)
 		j.pieces = j.pieces[:0]
-		j.file.reach[p.segment] = p.end
+		j.file.reach[id] = segmentReach{p.segment, p.end}
 		c.shard.journaled.Store(true)
 	}
 	return b
@@ -161,7 +167,7 @@ func (j *journalStream) createLocked() error {
 	if err != nil {
 		return err
 	}
-	j.file = &journalFile{File: file, id: id, created: time.Now(), reach: map[*segment]int64{}}
+	j.file = &journalFile{File: file, id: id, created: time.Now(), reach: map[journal.Segment]segmentReach{}}
 	signal(j.set.wake)
 
 	if err := s.syncDir(dir); err != nil {
