@@ -242,6 +242,7 @@ func (s *simulation) electPastDamagedLog(broken *bt.Node) (end func()) {
 	behind.Spawn(s.T)
 	observer.AwaitPartition(s.T, p.Topic, 0, func(p bt.Partition) bool { return p.Leader == behind.ID })
 	write(behind, "third")
+	write(behind, "fourth") // If compression had begun an empty segment, "nowhere" is kept too, and the log start must pass it.
 	return func() {
 		broken.Spawn(s.T)
 		observer.AwaitPartition(s.T, p.Topic, 0, bt.InSync)

@@ -95,7 +95,9 @@ func (s *simulation) loseFirstSegment(n *bt.Node) (end func()) {
 	n.Disk().Inject(disktest.Fault{Kind: disktest.KindWrite, Path: ".msg", Times: -1})
 	p.Write(others[0], "third")
 	n.CutPower(disktest.CrashKeep)
-	s.Check(n.Disk().Remove(slices.Min(segmentsOfTopic(n, p.Topic.ID))))
+	first := slices.Min(segmentsOfTopic(n, p.Topic.ID))
+	s.complaints.Removal(n.ID, first) // Compression may have had it recorded.
+	s.Check(n.Disk().Remove(first))
 	return func() {
 		n.Spawn(s.T)
 		s.awaitInSync()
