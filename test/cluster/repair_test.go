@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"bytes"
+	"fmt"
 	"os"
 	"strings"
 	"testing"
@@ -72,6 +73,12 @@ func TestV77ScrubberRepairsTheDeviceBehindThePageCache(t *testing.T) {
 		p.Write(n, "rots-on-the-device")
 		rot(disk, "rots-on-the-device")
 		l.Await("the device has the record again", func() bool { return holds(disk, "rots-on-the-device") })
-		operated{t, l.Cluster}.awaitOutput("cluster status", "1 found, 1 repaired")
+
+		// A scrub that read the bytes before their repair counts them once more.
+		l.Await("cluster status shows the damage as repaired", func() bool {
+			found := l.Gauge(n, "millrace_damage_found_total")
+			_, status := operated{t, l.Cluster}.try("cluster status")
+			return found > 0 && strings.Contains(status, fmt.Sprintf("%.0f found, %.0f repaired", found, found))
+		})
 	})
 }
