@@ -348,9 +348,11 @@ func (p *specimen) strandMarker() {
 	}
 
 	marker := bt.Pick(markers...)
+	// Without its index store, the victim would not know of such an epoch, and could not use a copy that was set aside meanwhile.
+	hidesEpoch := sharesBytesWithWholeEpoch(appendsOf(victim, p.shard()), marker)
 	p.s.corruptByte(victim, marker.path, marker.From+rand.Int64N(marker.To-marker.From), 1<<rand.IntN(8))
 	p.Check(victim.Disk().Evict(marker.path))
-	if rand.IntN(4) > 0 {
+	if rand.IntN(4) > 0 && !hidesEpoch {
 		p.s.loseIndexStore(victim)
 	}
 	for _, n := range p.replicas {
@@ -366,6 +368,16 @@ func (p *specimen) strandMarker() {
 	p.s.start()
 	p.maybeCompact()
 	p.readWhileDamaged(bt.Pick(3*time.Second, 10*time.Second))
+}
+
+// sharesBytesWithWholeEpoch reports whether a wrong bit in one of a log's appends would destroy all appends of a leader epoch.
+func sharesBytesWithWholeEpoch(log []storedAppend, hit storedAppend) bool {
+	survives := map[int32]bool{}
+	for _, a := range log {
+		epoch := a.Header.LeaderEpoch
+		survives[epoch] = survives[epoch] || a.path != hit.path || a.From != hit.From
+	}
+	return slices.ContainsFunc(log, func(a storedAppend) bool { return !survives[a.Header.LeaderEpoch] })
 }
 
 func (p *specimen) sealedMarkers(n *bt.Node) []storedAppend {
