@@ -99,6 +99,8 @@ func randomness() []Edit {
 		{selects, "\t\t\tblockTimerChan(c)\n", "\n"},
 		before(selects, "// pass 2 - enqueue on all chans",
 			"for _, i := range pollorder { if c := scases[i].c; c.timer != nil { blockTimerChan(c) } } "),
+		// All keys that hold an address share one table (see simHash). A chunk cache has such a key for each segment.
+		{"internal/runtime/maps/table.go", "const maxTableCapacity = 1024", "const maxTableCapacity = 8192"},
 		after("internal/runtime/maps/table.go", "func (t *table) split(typ *abi.MapType, m *Map) {", " simCheckSplit(t)"),
 	}
 }
