@@ -77,6 +77,7 @@ func TestFaultsExplainOnlyTheirOwnComplaints(t *testing.T) {
 	h.Damage(2, "/data/"+other+"/1.msg")
 	judge(1, shrunk, time.Hour, true)
 	judge(2, full, 0, true)
+	judge(2, `WARN msg="the space of deleted records cannot be freed yet" err="there is no room to copy the rest"`, 0, true)
 	judge(1, full, 0, false)
 	judge(2, damaged, 0, false)
 	judge(2, belowHigh, 0, false)

@@ -31,7 +31,7 @@ var (
 	saysDamage   = regexp.MustCompile(`damaged|checksum|corrupt`)
 	saysDiverged = regexp.MustCompile(`diverged|differs from the leader`)
 	saysRefused  = regexp.MustCompile(`no space left|disk is full|bytes (are )?free|read-only file|disk quota|many open files|input/output|` +
-		`there is room (for|to copy)`)
+		`there is (room for|no room)`)
 	saysUnread = regexp.MustCompile(`\b(read|load|sendfile) .*(input/output|cannot be read)`)
 	saysDenied = regexp.MustCompile(`\.msg: permission denied`)
 	saysStore  = regexp.MustCompile(`the store is (throttling|unavailable)|access to the store failed`)

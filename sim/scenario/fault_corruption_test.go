@@ -156,7 +156,7 @@ func (s *simulation) injectCorruption() {
 	s.phase("corruption")
 	s.Set(cleanerBackoff, "500")
 	for _, n := range s.Nodes { // As `cluster recover` advises. A repair may have to wait for another replica's compaction.
-		for _, dir := range dirsOf(n) {
+		for _, dir := range append(dirsOf(n), n.DataDir) { // The last may be a metadata.log.dir.
 			_ = n.Disk().Remove(filepath.Join(dir, datadir.HoldName))
 		}
 	}
