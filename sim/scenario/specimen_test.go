@@ -252,12 +252,17 @@ func (p *specimen) claim(n *bt.Node, path string, from, to int64) bool {
 	if p.s.isOnlyCopy(n, path, from, to) { // A coordinator that takes over during a stop writes its markers again.
 		return false
 	}
-	hit := intact.Range{Base: 0, End: math.MaxInt64}
-	for _, a := range appendsOf(n, p.shard()) {
+	hit, appends := intact.Range{Base: 0, End: math.MaxInt64}, appendsOf(n, p.shard())
+	for _, a := range appends {
 		if a.path < path || a.path == path && a.To <= from {
 			hit.Base = max(hit.Base, a.End-1)
 		} else if a.path > path || a.From >= to {
 			hit.End = min(hit.End, a.Base+1)
+		}
+	}
+	for _, a := range appends { // A compaction's output repeats the offsets of the files before it, until those are removed.
+		if a.path == path && a.From < to && from < a.To {
+			hit = intact.Range{Base: min(hit.Base, a.Base), End: max(hit.End, a.End)}
 		}
 	}
 	if slices.ContainsFunc(p.Others(n), func(other *bt.Node) bool { return slices.ContainsFunc(p.corrupt[other], hit.Overlaps) }) {
