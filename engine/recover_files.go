@@ -203,7 +203,8 @@ func (r *shardRecovery) handleOtherFile(name, path string) {
 }
 
 // adopt builds a segment for a file, from its entry in the index store or else from its header. It returns nil if the file is
-// not part of the log. It deletes a file that is unfinished, left over from compaction, or has reappeared below the log start.
+// not part of the log. It deletes a file that is unfinished, left over from compaction, or has reappeared below the log start, and
+// sets one aside that was truncated away.
 func (r *shardRecovery) adopt(f segmentFile) (*segment, error) {
 	sh := r.shard
 	store := sh.store
@@ -259,8 +260,9 @@ func (r *shardRecovery) adopt(f segmentFile) (*segment, error) {
 			store.log.Warn("removing a deleted segment that has reappeared", "segment", path, "base_offset", header.BaseOffset)
 			return nil, store.fs.Remove(path)
 		}
-		store.log.Warn("ignoring a segment file that is not in the index store", "segment", path, "base_offset", header.BaseOffset)
-		return nil, nil
+		// A power cut undid a truncation's deletion. If the file stayed, a start without the index store would take it for part of
+		// the log, once the segment that superseded it is merged into an earlier one.
+		return nil, r.setAside(newSegment(sh, &header, path))
 	}
 
 	s := newSegment(sh, &header, path)

@@ -145,7 +145,7 @@ func (h *History) Judge(node int32, line string, now time.Duration) error {
 	if strings.HasPrefix(message, segmentCut) || strings.HasPrefix(message, headerTorn) { // Either file is set aside.
 		h.events = append(h.events, event{causes: cutSegments, node: node, shard: shardName.FindString(details)})
 	}
-	if strings.HasPrefix(message, headerTorn) || strings.HasPrefix(message, segmentUnknown) {
+	if strings.HasPrefix(message, headerTorn) {
 		h.events = append(h.events, event{causes: unusedSegment, node: node, shard: shardName.FindString(details)})
 	}
 	return nil

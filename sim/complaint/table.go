@@ -17,14 +17,13 @@ type kind struct {
 }
 
 const (
-	brokerReady    = "broker ready"
-	segmentUnknown = "ignoring a segment file that is not in the index store"
-	isrChanged     = "ISR changed"
-	segmentCut     = "segment is set aside: the log was cut before it"
-	tailSpared     = "segment is kept for the records beyond its end"
-	startsOver     = "replica starts over at the leader's log start"
-	quarantined    = "shard quarantined"
-	headerTorn     = "segment file is not used: its header is damaged"
+	brokerReady = "broker ready"
+	isrChanged  = "ISR changed"
+	segmentCut  = "segment is set aside: the log was cut before it"
+	tailSpared  = "segment is kept for the records beyond its end"
+	startsOver  = "replica starts over at the leader's log start"
+	quarantined = "shard quarantined"
+	headerTorn  = "segment file is not used: its header is damaged"
 )
 
 var (
@@ -73,7 +72,6 @@ var kinds = []kind{
 	{message: "segment does not reach its checkpoint", here: truncation | rottenRecords | rottenIndex},
 	{message: "checkpoint does not fit the files", here: truncation | lostFiles | rottenRecords | rottenIndex},
 	{message: headerTorn, here: tornAtStart | rottenRecords | unusedSegment}, // A power cut may undo the rename.
-	{message: segmentUnknown, here: tornFiles | rottenIndex | unusedSegment}, // Every start says so.
 	{message: "removing a deleted segment that has reappeared", here: powerCut | outage},
 	{message: "journal is damaged or torn", here: tornAtStart | rottenJournal},
 	{message: "journal file is missing", here: lostFiles | rottenJournal},

@@ -103,8 +103,17 @@ func (d divergence) verify() {
 	}
 	for _, line := range complaintLine.FindAllString(d.node.Log(), -1) {
 		about := strings.Contains(line, d.topic.Name) || strings.Contains(line, fmt.Sprintf("%x", d.topic.ID))
-		if about && !(d.lostPower && strings.Contains(line, "ignoring a segment file")) { // A removal is not fsynced.
+		if about && !(d.lostPower && strings.Contains(line, "set aside")) { // A removal is not fsynced.
 			d.T.Errorf("the first node complains: %s", line)
+		}
+	}
+}
+
+// wantNoStraySegment checks the files, since a start without the index store would take such a segment for part of the log.
+func (d divergence) wantNoStraySegment() {
+	for _, path := range segmentsOfTopic(d.node, d.topic.ID) {
+		if content := string(d.contentOf(d.node, path)); strings.Count(content, " 100") > 2 {
+			d.T.Errorf("%s has only stray records, and is still there", path)
 		}
 	}
 }
@@ -112,11 +121,7 @@ func (d divergence) verify() {
 func TestTruncationRewindsAllThatALogDerives(t *testing.T) {
 	exactly(t, 3, func(e *exact) {
 		d := e.diverge(func() {})
-		for _, path := range segmentsOfTopic(e.node, d.topic.ID) {
-			if content := string(e.contentOf(e.node, path)); strings.Count(content, " 100") > 2 {
-				e.T.Errorf("%s has only stray records, and is still there", path)
-			}
-		}
+		d.wantNoStraySegment()
 		d.verify()
 	})
 }
@@ -137,6 +142,7 @@ func TestTruncationSurvivesAPowerCut(t *testing.T) {
 		e.node.CutPower(disktest.CrashDrop)
 		d.lostPower = true
 		e.begin()
+		d.wantNoStraySegment()
 		d.verify()
 		e.sees("the truncations since the start", "0", e.sumOf(e.node, "replication_truncations_total", ""))
 	})
