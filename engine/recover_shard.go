@@ -132,14 +132,16 @@ func (r *shardRecovery) run() error {
 		return err
 	}
 
+	for _, path := range r.torn {
+		if err := sh.store.fs.Rename(path, path+setaside.CutSuffix); err == nil { // After a failure, the next start tries again.
+			r.aside = append(r.aside, path+setaside.CutSuffix)
+		}
+	}
 	r.noteCutTails()
 	r.initShard()
 	r.assessEvidence()
 	if err := errors.Join(r.restoreCleaned(), r.lowerHighWatermark()); err != nil {
 		return err
-	}
-	for _, path := range r.torn {
-		_ = sh.store.fs.Rename(path, path+setaside.CutSuffix) // After a failure, the next start tries again.
 	}
 
 	if invariant.Enabled {

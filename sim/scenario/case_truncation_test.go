@@ -5,6 +5,8 @@ package scenario
 import (
 	"errors"
 	"fmt"
+	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -260,5 +262,23 @@ func TestTruncatedSegmentsThatReappearAreNoLossOfTheIndexStore(t *testing.T) {
 		e.wantAtRest()
 		e.sees("its records, and whether it blames the index store", "4 false",
 			len(e.recordsAt(p.leader, topic)), strings.Contains(p.leader.Log(), "index store lost"))
+	})
+}
+
+// A power cut can bring back a removed segment, whose header may have rotted meanwhile.
+func TestOldFileWithADamagedHeaderGoesWithoutAnotherStart(t *testing.T) {
+	exactly(t, 3, func(e *exact) {
+		e.troubled = true
+		p := e.beginPair()
+		topic := p.newTopic(1, smallSegments)
+		e.fill(topic, 0, 5, 300)
+		p.leader.Stop(e.T)
+		first := segmentsOfTopic(p.leader, topic.ID)[0]
+		old, content := filepath.Join(filepath.Dir(first), ondisk.SegmentName(0)), slices.Clone(e.contentOf(p.leader, first))
+		content[ondisk.SegmentHeaderSize/2] ^= 1
+		e.Check(ondisk.ReplaceFile(p.leader.Disk(), old, content, true /* sync */))
+		e.begin()
+		e.complains("its header is damaged")
+		e.Await("the file is removed", func() bool { return strings.Contains(p.leader.Log(), "set aside is removed") })
 	})
 }
