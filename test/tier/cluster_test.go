@@ -138,6 +138,7 @@ func TestO10NewReplicaCopiesOnlyTheLocalTail(t *testing.T) {
 func TestO11RetentionBytesNeverDeletesEarly(t *testing.T) {
 	const kept = 1000 // records: ten objects, since nine are below the limit
 	r := startReplicated(t, objstoretest.NewBucket, []int32{1, 2, 3}, "local.retention.bytes=200000")
+	r.bucket.Calm() // Records whose upload has failed count with their size on the disk, which is that of several objects.
 	leader := r.follow(r.cluster.Nodes[0], bt.InSync)
 	end := r.fillObjects(6, 100)
 	r.mustAlter(fmt.Sprint("retention.bytes=", len(r.objects()[5].data)*96/10))

@@ -121,7 +121,8 @@ func TestO16ReadersProgressOnASlowThrottlingStore(t *testing.T) {
 		readers.Go(func() { reader.wantLog(0, end) })
 	}
 	readers.Wait()
-	gets := f.gets()[verified:]
+	isProbe := func(r objstore.Request) bool { return r.Bytes == 1 } // Eviction tries the store first.
+	gets := slices.DeleteFunc(f.gets()[verified:], isProbe)
 	for i, a := range gets {
 		for _, b := range gets[:i] {
 			if a.Name == b.Name && a.Position < b.Position+b.Bytes && b.Position < a.Position+a.Bytes {
