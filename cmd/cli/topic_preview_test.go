@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -87,9 +88,9 @@ func TestDryRunCountsASegmentThatOutgrowsTheNewLimit(t *testing.T) {
 	b := bt.Start(t, nil)
 	o := hourlyOrders(t, b.Addr)
 	o.want(0, "altered", "topic", "alter", "orders", "-c", "millrace.compress.after.ms=-1")
-	lines := strings.Repeat(strings.Repeat("x", 100_000)+"\n", 40)
-	if code, _, errOut := run(t, lines, "produce", "orders", "--partition", "0", "--broker", b.Addr); code != 0 {
-		t.Fatal(errOut)
+	conn := bt.Dial(t, b.Addr) // The cut falls between batches, which a producer would form by the clock.
+	for values := range slices.Chunk(slices.Repeat([]string{strings.Repeat("x", 100_000)}, 40), 9) {
+		conn.MustProduce(bt.Topic{Name: "orders"}, 0, bt.BatchOf(values...))
 	}
 	o.await("This deletes 37 records", "topic", "alter", "orders", "-c", "retention.bytes=1MB", "--dry-run")
 	o.want(0, "Group billing has not read 35", "topic", "alter", "orders", "-c", "retention.bytes=1MB", "--dry-run")
