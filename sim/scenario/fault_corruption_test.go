@@ -342,7 +342,8 @@ func (p *specimen) strandMarker() {
 		n.Stop(p.T)
 	}
 	victim := bt.Pick(p.replicas...)
-	markers := p.sealedMarkers(victim)
+	onlyHere := func(a storedAppend) bool { return p.s.isOnlyCopy(victim, a.path, a.From, a.To) }
+	markers := slices.DeleteFunc(p.sealedMarkers(victim), onlyHere) // A coordinator that takes over during a stop writes them again.
 	if len(markers) == 0 {
 		return
 	}
