@@ -252,7 +252,9 @@ func (p *specimen) claim(n *bt.Node, path string, from, to int64) bool {
 	if p.s.isOnlyCopy(n, path, from, to) { // A coordinator that takes over during a stop writes its markers again.
 		return false
 	}
-	hit, appends := intact.Range{Base: 0, End: math.MaxInt64}, appendsOf(n, p.shard())
+
+	appends := appendsOf(n, p.shard())
+	hit := intact.Range{Base: 0, End: math.MaxInt64}
 	for _, a := range appends {
 		if a.path < path || a.path == path && a.To <= from {
 			hit.Base = max(hit.Base, a.End-1)
