@@ -80,7 +80,7 @@ var otherAlerts = regexp.MustCompile(`^Millrace(Down|NotLeader|ConnectionsRefuse
 // The tests that fire an alert and follow its remedy restate the expression in Go. A comment above each restatement quotes the rule,
 // so that neither can change without the other.
 func TestEveryAlertOnDisksAndReplicasHasATestOfItsRemedy(t *testing.T) {
-	quoted := quotedAlerts(t, "sim/scenario", "test/cluster", "test/lab")
+	quoted := quotedAlerts(t, "sim/scenario", "test/cluster", "test/lab", "test/operations")
 	for _, rule := range alertRules(t) {
 		quotes := quoted[rule.Alert]
 		if len(quotes) == 0 && !otherAlerts.MatchString(rule.Alert) {

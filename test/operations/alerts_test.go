@@ -34,7 +34,7 @@ func exportedNames(t *testing.T) (is func(name string) bool, exported string) {
 	}
 	// These have series only while a group is in trouble. The stages of test/bottlenecks check their names.
 	troubles := []string{"millrace_group_trouble", "millrace_group_expiry_seconds", "millrace_group_skipped_records"}
-	troubles = append(troubles, "millrace_disk_filler_bytes") // Only a filling disk has it. test/cluster checks its name.
+	troubles = append(troubles, "millrace_disk_filler_bytes") // Only a filling disk has it. forecast_test.go checks its name.
 	return func(name string) bool {
 		for _, suffix := range []string{"", "_bucket", "_sum", "_count"} {
 			if base, ok := strings.CutSuffix(name, suffix); ok && strings.Contains(exported, "\n# TYPE "+base+" ") {
