@@ -226,7 +226,7 @@ test-model-rules:
 	MILLRACE_TEST_RULES=1 CGO_ENABLED=0 $(GO) test -count=1 -vet=off -run '^TestRulesAreNeeded$$' ./node/replica
 
 # Rolling upgrades under load from RELEASED, the last release, which is built from git.
-RELEASED ?= b13be08
+RELEASED ?= 093a164
 test-upgrade: bin/at-$(RELEASED)/bin/millrace
 	MILLRACE_TEST_RELEASED=$(CURDIR)/$< CGO_ENABLED=0 $(GO) test -count=1 -vet=off -timeout 20m \
 		-run '^Test(N62RollingUpgradeFromTheLastRelease|N62RollingUpgradeServesMQTT|N62LastRelease|V14|O87)' $(CLUSTERTEST) ./test/tier
