@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math"
 	"net"
 	"slices"
 	"strconv"
@@ -48,7 +47,7 @@ type admin struct {
 	prefix            string            // Prefix of this run's topic names.
 	replicas          int               // of each topic; 0 leaves it to the cluster
 	configs           map[string]string // of each topic, over those of the workload
-	fromPageCache     bool              // A topic without a flush config gets one that asks for no fsync.
+	defaults          map[string]string // of each topic, below those of the workload
 	effective         map[string]string // All configs of the topic that was last created, as the cluster reported them.
 	created           []string          // The topics that deleteTopics has yet to delete.
 	topicCount        int               // The topics named so far; their names end in this number.
@@ -116,14 +115,10 @@ func (a *admin) createTopic(ctx context.Context, partitions int, configs map[str
 // request is repeated if the controller changes.
 func (a *admin) createTopics(ctx context.Context, count, partitions int, configs map[string]string) ([]*topic, error) {
 	values := map[string]*string{}
-	for _, each := range []map[string]string{configs, a.configs} {
+	for _, each := range []map[string]string{a.defaults, configs, a.configs} {
 		for k, v := range each {
 			values[k] = &v
 		}
-	}
-
-	if a.fromPageCache && values["flush.messages"] == nil && values["flush.ms"] == nil {
-		values["flush.messages"] = new(strconv.Itoa(math.MaxInt64))
 	}
 
 	topics := make([]*topic, count)

@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/bench/peer"
 )
 
 // Identify returns "millrace" or "kafka" if the cluster of the options answers as one of them does, and "" otherwise. `bench compare`
@@ -38,12 +40,23 @@ func Identify(ctx context.Context, o Options) string {
 	return ""
 }
 
-// fsyncsAlone reports whether the cluster is millrace without a flush interval, so that a topic of one replica fsyncs for acks=all.
-func (a *admin) fsyncsAlone(ctx context.Context) bool {
+// pageCacheConfigs returns the topic configs that spare acks=all the fsync of millrace's lone replicas. There are none for other
+// brokers, or if the brokers' settings decide it.
+func (a *admin) pageCacheConfigs(ctx context.Context) map[string]string {
 	probe := a.prefix + "probe"
 	created, _ := a.adm.ValidateCreateTopics(ctx, 1, -1, nil, probe)
 	configs := created[probe].Configs
 	_, isMillrace := configs[keepConfig]
-	unset := func(name string) bool { return configs[name].Source == kmsg.ConfigSourceDefaultConfig }
-	return isMillrace && unset("flush.messages") && unset("flush.ms")
+	if _, decided := configs[peer.AcksFsync]; decided || !isMillrace {
+		return nil
+	}
+
+	created, err := a.adm.ValidateCreateTopics(ctx, 1, -1, map[string]*string{peer.AcksFsync: new("false")}, probe)
+	if err == nil && created[probe].Err == nil {
+		return map[string]string{peer.AcksFsync: "false"}
+	}
+
+	// A release that lacks that config takes any flush config to mean the same.
+	interval := configs["flush.messages"]
+	return map[string]string{"flush.messages": interval.MaybeValue()}
 }

@@ -296,7 +296,9 @@ func (r *runner) connectAdmin(ctx context.Context) (err error) {
 	if err == nil {
 		r.replicas = r.options.Replicas
 		r.configs = r.options.TopicConfigs
-		r.fromPageCache = r.options.FromPageCache && r.fsyncsAlone(ctx)
+		if r.options.FromPageCache {
+			r.defaults = r.pageCacheConfigs(ctx)
+		}
 	}
 	return err
 }

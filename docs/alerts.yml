@@ -116,7 +116,7 @@ groups:
         annotations:
           summary: "A batch of fsyncs takes {{ $value | humanizeDuration }} on {{ $labels.instance }}"
           description: >-
-            The disk is saturated (`iostat -x 1`). Raise `flush.messages` or use a faster disk.
+            The disk is saturated (`iostat -x 1`). Use a faster disk, or give up fsyncs (`flush.messages`, `millrace.acks.fsync`).
       - alert: MillraceBackpressure
         expr: rate(millrace_engine_backpressure_total[5m]) > 0
         for: 5m
@@ -124,7 +124,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} receives records faster than its disk can write them"
           description: >-
-            The disk is saturated (`iostat -x 1`). Raise `flush.messages` or use a faster disk.
+            The disk is saturated (`iostat -x 1`). Use a faster disk, or give up fsyncs (`flush.messages`, `millrace.acks.fsync`).
       - alert: MillraceConnectionsRefused
         expr: increase(millrace_net_connections_refused_total[5m]) > 0 or increase(millrace_net_connections_refused_address_total[5m]) > 0 or increase(millrace_net_connections_refused_rate_total[5m]) > 0 or increase(millrace_net_accept_pauses_total[5m]) > 0
         labels: {severity: warning}

@@ -36,7 +36,7 @@ func (sh *Shard) SetAlone(alone bool) {
 		}
 
 		// What was acknowledged with two copies now has one that may lead.
-		sh.store.flushTimer.note(sh, 0) //rule: the last in-sync replica fsyncs its log
+		sh.store.flushTimer.schedule(sh, 0) //rule: the last in-sync replica fsyncs its log
 
 		high := sh.highWatermark.Load()
 		awaited := len(sh.waiting) > 0 || sh.busyLocked() // A retry in progress may be about to wait for its original.

@@ -31,11 +31,13 @@ func (f *flushTimer) note(sh *Shard, interval time.Duration) {
 	if interval == math.MaxInt64 {
 		return
 	}
-	running := sh.flushWaits.Swap(true)
-	if running {
-		return
+	if running := sh.flushWaits.Swap(true); !running {
+		f.schedule(sh, interval)
 	}
+}
 
+// schedule has the shard fsynced after interval, even if its timer is running and ends later.
+func (f *flushTimer) schedule(sh *Shard, interval time.Duration) {
 	f.mu.Lock()
 	f.due = append(f.due, flushDue{shard: sh, at: time.Now().Add(interval)})
 	f.mu.Unlock()

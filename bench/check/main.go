@@ -149,7 +149,7 @@ func brokers(ctx context.Context, o options, work string, binaries map[string]st
 	}
 	report, err := compare.Run(ctx, compare.Options{
 		A:   peer.Millrace("this tree", binaries["this"], "", peer.FromPageCache()),
-		B:   peer.Millrace("base", binaries["base"], "", peer.FromPageCache()),
+		B:   peer.Millrace("base", binaries["base"], "", peer.FromPageCacheOf(ctx, binaries["base"])),
 		Out: out, Command: "bench/check",
 		Plan: compare.Plan{Workloads: workloads, Rounds: o.rounds, Placements: []string{placement}, Scale: checkScale},
 		Say:  func(line string) { fmt.Println(line) },

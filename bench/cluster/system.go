@@ -51,15 +51,20 @@ func (o *options) specOf(ctx context.Context, system string, r rig, progress io.
 	}
 
 	if !r.fsyncs {
-		common = peer.FromPageCache(common...)
+		common = peer.FromPageCacheOf(ctx, o.binaryOf(system), common...)
 	}
 	if clustered {
 		common = append(common, "millrace.cluster.secret.file="+o.secret)
 	}
+	return peer.Millrace(millrace, o.binaryOf(system), "", append(common, o.settingsOf(system)...)), nil
+}
+
+// binaryOf returns the program of a system of millrace.
+func (o *options) binaryOf(system string) string {
 	if system == other {
-		return peer.Millrace(millrace, o.otherBinary, "", common), nil
+		return o.otherBinary
 	}
-	return peer.Millrace(millrace, o.binary, "", append(common, o.settingsOf(system)...)), nil
+	return o.binary
 }
 
 // settingsOf returns the settings that a system has beyond those of its row. The last one for a key counts.
@@ -79,11 +84,7 @@ func (o *options) settingsOf(system string) []string {
 
 // describeSystem says what a system runs and how it replicates.
 func (o *options) describeSystem(system string, spec *peer.Spec) string {
-	program := o.binary
-	if system == other {
-		program = o.otherBinary
-	}
-
+	program := o.binaryOf(system)
 	settings := o.settingsOf(system)
 	var text string
 	switch {

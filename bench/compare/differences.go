@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"millrace/bench"
+	"millrace/bench/peer"
 )
 
 // parts yields what was measured on a side.
@@ -74,6 +75,8 @@ func fsyncOf(_ *bench.Result, f *bench.Figures) string {
 		return ""
 	case records == "1" || ms == "0":
 		return "before each acknowledgement"
+	case f.TopicConfigs[peer.AcksFsync] == "true":
+		return "before acks=all where one replica is in sync"
 	case records != never && ms != never:
 		return "every " + records + " records or " + ms + " ms"
 	case records != never:

@@ -102,7 +102,7 @@ func (c *check) start(ctx context.Context, dir string) error {
 	if err != nil {
 		return err
 	}
-	nodes, err := peer.Millrace("millrace", c.binary, "", peer.FromPageCache()).Cluster(ctx, dir, 1)
+	nodes, err := peer.Millrace("millrace", c.binary, "", peer.FromPageCacheOf(ctx, c.binary)).Cluster(ctx, dir, 1)
 	if err != nil {
 		return err
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"net"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -91,9 +92,20 @@ func Running(address string, pids ...int) *Spec {
 	return s
 }
 
+// AcksFsync is the setting and topic config by which millrace fsyncs for acks=all where only one replica is in sync.
+const AcksFsync = "millrace.acks.fsync"
+
 // FromPageCache returns settings by which millrace acknowledges from the page cache even with one replica, as Kafka and Mosquitto do,
 // followed by others, which may override them.
 func FromPageCache(others ...string) []string {
+	return append([]string{AcksFsync + "=false"}, others...)
+}
+
+// FromPageCacheOf is FromPageCache for a binary of any release. One that refuses AcksFsync takes any flush interval to mean the same.
+func FromPageCacheOf(ctx context.Context, binary string, others ...string) []string {
+	if exec.CommandContext(ctx, binary, "serve", "--print-config", "--set", AcksFsync+"=false").Run() == nil {
+		return FromPageCache(others...)
+	}
 	return append([]string{"log.flush.interval.messages=" + strconv.Itoa(math.MaxInt64)}, others...)
 }
 

@@ -79,6 +79,7 @@ type Broker struct {
 	objects      objectStore
 
 	stopBootstrapTopics func() // nil unless topics are being created in the background
+	flushDefaultLogged  bool   // owned by logFlushConfigs
 
 	// Both are nil on a single broker.
 	membership *membership.Agent
@@ -279,6 +280,7 @@ func (b *Broker) join(ctx context.Context, endpoints []cluster.Endpoint) error {
 		Raft:       b.meta, Peers: b.peers, Logger: b.log, Audit: b.access.audit, Thresholds: b.thresholds, Release: b.program.Version,
 		AdminURL: b.adminURL()})
 	b.node.OnSettings(b.setLogLevels)
+	b.machine.OnChange(b.logFlushConfigs)
 	if err := b.node.RemoveOrphans(); err != nil {
 		return err
 	}

@@ -3,6 +3,7 @@ package broker
 import (
 	"strings"
 
+	"millrace/meta/cluster"
 	"millrace/meta/config"
 )
 
@@ -27,6 +28,33 @@ func (b *Broker) logNotices(settings *config.Broker) {
 	}
 	if names := settings.Inactive(); len(names) > 0 {
 		b.log.Info("settings have no meaning here; `millrace docs inactive-settings` says why", "settings", strings.Join(names, ","))
+	}
+}
+
+// logFlushConfigs names config.AcksFsync to those who have set a flush config and may expect fewer fsyncs from it. It tells of
+// the broker's default once, and otherwise of the topics that are new or have new configs.
+func (b *Broker) logFlushConfigs(d cluster.Delta) {
+	const (
+		message = "flush.ms and flush.messages only add fsyncs: acks=all still waits for one where only one replica is in sync"
+		remedy  = "to accept that a power failure loses acknowledged records, set " + config.AcksFsync + "=false"
+	)
+	settings := b.node.Settings()
+	if settings.ExpectsFewerFsyncs(nil) {
+		if !b.flushDefaultLogged {
+			b.log.Info(message, "set_on", "the broker", "remedy", remedy)
+		}
+		b.flushDefaultLogged = true
+		return
+	}
+
+	var topics []string
+	for _, t := range d.Topics {
+		if t.New != nil && (t.Old == nil || changesConfigs(t)) && settings.ExpectsFewerFsyncs(t.New.Configs) {
+			topics = append(topics, t.New.Name)
+		}
+	}
+	if len(topics) > 0 {
+		b.log.Info(message, "set_on", "topic "+topics[0], "other_topics", len(topics)-1, "remedy", remedy)
 	}
 }
 

@@ -368,7 +368,7 @@ func (h *powerHistory) send(c *powerChange) error {
 		if c.topic.durable {
 			configs["flush.messages"] = "1"
 		} else {
-			configs["flush.messages"] = "9223372036854775807" // By default acks=all would be fsynced, and a power cut take nothing.
+			configs["millrace.acks.fsync"] = "false" // By default acks=all would be fsynced, and a power cut take nothing.
 		}
 		results, err := client.CreateTopics(ctx, cluster.CreateTopics{Time: time.Now(), Topics: []cluster.NewTopic{
 			{Name: c.name, ID: c.topic.id, Partitions: int32(c.partitions), ReplicationFactor: 1, Configs: configs}}})

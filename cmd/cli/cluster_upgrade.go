@@ -33,7 +33,7 @@ func changesBetween(from, to int16) (changes []string) {
 		{cluster.LevelSafeAcks, "Where nobody has set min.insync.replicas, it is 2 for topics with three or more replicas. " +
 			"With one replica left in sync, they refuse acks=all, and consumers get no new records."},
 		{cluster.LevelSafeAcks, "Where only one replica is in sync, as on a single broker, acks=all and MQTT's acknowledgements wait " +
-			"for an fsync, unless flush.messages or flush.ms is set."},
+			"for an fsync, unless millrace.acks.fsync is false."},
 		{cluster.LevelCompression, "Records are compressed on the disk after five minutes, also those that are there already, unless " +
 			"millrace.compress.after.ms is set. retention.bytes counts compressed bytes, and so keeps more records."},
 	} {

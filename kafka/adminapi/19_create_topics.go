@@ -183,7 +183,8 @@ func withOwn(defaults []kmsg.CreateTopicsResponseTopicConfig, own map[string]str
 	}
 	configs := slices.Clone(defaults)
 	for _, d := range config.TopicDefinitions() {
-		if _, set := own[d.Name]; set && d.Unlisted {
+		isSame := func(c kmsg.CreateTopicsResponseTopicConfig) bool { return c.Name == d.Name }
+		if _, set := own[d.Name]; set && d.Unlisted && !slices.ContainsFunc(defaults, isSame) {
 			configs = append(configs, kmsg.CreateTopicsResponseTopicConfig{Name: d.Name})
 		}
 	}

@@ -126,8 +126,8 @@ type Definition struct {
 	PerListener bool
 	// Sensitive values are never shown.
 	Sensitive bool
-	// Unlisted settings are described only if they are set or asked for by name. Kafka omits them too, and tools take their presence
-	// to mean that they are set.
+	// Unlisted settings are described only if they are set or asked for by name. Kafka does not list them either, and tools take their
+	// presence to mean that they are set.
 	Unlisted bool
 	// Check validates a value that has the right type. If it is nil, every such value is valid.
 	Check func(v Parsed) error

@@ -45,7 +45,7 @@ func synonymDefinitions(topic *Definition) []*Definition {
 	for i, s := range topic.Synonyms {
 		d := &Definition{
 			Name: s.Name, Scope: ScopeBroker, Standing: topic.Standing, Importance: Medium,
-			Type: topic.Type, Default: topic.Default, Check: topic.Check, Valid: topic.Valid, Reason: topic.Reason,
+			Type: topic.Type, Default: topic.Default, Check: topic.Check, Valid: topic.Valid, Reason: topic.Reason, Unlisted: topic.Unlisted,
 			Doc:   "Default of " + topic.Name + " for topics that do not set it. " + topic.Doc,
 			short: "Default of " + topic.Name + ": " + firstSentence(topic.Doc),
 		}

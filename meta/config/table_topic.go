@@ -16,7 +16,7 @@ const (
 	noCopyLag = "Accepted, and changes nothing: uploads follow millrace.tier.upload.interval.ms."
 )
 
-// topicTable lists the configs of topics: those of Apache Kafka 4.4 and 3.9, CompressAfter, KeepCompressed and MQTTTopics.
+// topicTable lists the configs of topics: those of Apache Kafka 4.4 and 3.9, AcksFsync, CompressAfter, KeepCompressed and MQTTTopics.
 func topicTable() []*Definition {
 	var list []*Definition
 	list = append(list, topicCompression()...)
@@ -65,6 +65,7 @@ func (r *Resolver) parseTopic(overrides map[string]string) *Topic {
 		SegmentJitter:               duration("segment.jitter.ms"),
 		FlushMessages:               number("flush.messages"),
 		FlushInterval:               duration("flush.ms"),
+		FlushAlone:                  value(AcksFsync).Bool && !r.throwaway,
 		FileDeleteDelay:             duration("file.delete.delay.ms"),
 		DeleteRetention:             duration("delete.retention.ms"),
 		MinCleanableDirtyRatio:      value("min.cleanable.dirty.ratio").Double,
@@ -84,8 +85,6 @@ func (r *Resolver) parseTopic(overrides map[string]string) *Topic {
 	if set := r.search(TopicDefinition(MinInsyncReplicas), overrides); len(set) > 0 {
 		t.MinInsyncReplicas = int(set[0].parsed.Number)
 	}
-	isSet := func(name string) bool { return len(r.search(TopicDefinition(name), overrides)) > 0 }
-	t.FlushAlone = !r.throwaway && !isSet("flush.messages") && !isSet("flush.ms")
 
 	for _, policy := range value("cleanup.policy").List {
 		t.CleanupDelete = t.CleanupDelete || policy == "delete"
@@ -236,18 +235,6 @@ func checkCleanupPolicy(v Parsed) error {
 		}
 	}
 	return nil
-}
-
-func topicFlush() []*Definition {
-	interval := withSynonym("log.flush.interval.ms", numbered("flush.ms", Long, forever, 0,
-		"The longest time that appended records stay in the page cache before the partition is fsynced."))
-	interval.Synonyms[0].Null = true
-	return []*Definition{
-		withSynonym("log.flush.interval.messages", numbered("flush.messages", Long, forever, 1,
-			"The number of records after which a partition is fsynced. With 1, no produce request is acknowledged before its "+
-				"records are on disk. Unless this or flush.ms is set, acks=all waits for an fsync where only one replica is in sync.")),
-		interval,
-	}
 }
 
 func topicCompaction() []*Definition {

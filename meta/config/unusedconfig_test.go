@@ -7,7 +7,7 @@ import (
 
 // A row that parseTopic forgets would be accepted, documented as effective, and ignored.
 func TestEveryEffectiveTopicConfigReachesTheStruct(t *testing.T) {
-	r := NewResolver(&Broker{}, nil, nil)
+	r := NewResolver(&Broker{MetaFsync: true}, nil, nil)
 	values := []string{"2", "2000000", "0.25", "true", "false", "gzip", "compact", "LogAppendTime", "*"}
 	for _, d := range TopicDefinitions() {
 		if d.Name == MQTTTopics || d.Name == RemoteDeleteOnDisable { // read by the cluster state

@@ -145,7 +145,7 @@ func (s *simulation) newCalm() *calm {
 func (c *calm) newTopic(flushMessages int64) *calmTopic {
 	spec := bt.NewTopicSpec(bt.FreshName("calm"), -1, map[string]string{"flush.messages": fmt.Sprint(flushMessages),
 		"flush.ms": "3600000", "min.insync.replicas": fmt.Sprint(min(2, len(c.replicas))), "compression.type": "producer",
-		"segment.bytes": "1073741824"})
+		"segment.bytes": "1073741824", bt.AcksFsync: "false"})
 	spec.ReplicationFactor = -1
 	for p := range int32(calmPartitions) {
 		spec.ReplicaAssignment = append(spec.ReplicaAssignment,

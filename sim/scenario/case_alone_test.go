@@ -4,6 +4,7 @@ package scenario
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -18,11 +19,11 @@ import (
 
 // At the defaults, acks=all survives any one failure: it has two copies, or else an fsync.
 
-// atTheDefaults is exactly, with no flush interval set.
+// atTheDefaults is exactly, with the fsync of a lone replica.
 func atTheDefaults(t *testing.T, size int, script func(e *exact)) {
 	exactly(t, size, func(e *exact) {
 		for _, n := range e.Nodes {
-			delete(n.Settings, flushMessages)
+			delete(n.Settings, bt.AcksFsync)
 		}
 		script(e)
 	})
@@ -32,8 +33,8 @@ func TestSingleBrokerAtItsDefaultsKeepsAcksAllThroughPowerCuts(t *testing.T) {
 	const partitions = 4 // The journal needs three.
 	atTheDefaults(t, 1, func(e *exact) {
 		e.troubled = true
-		e.begin()
-		topic := e.newTopic(partitions, "internal.segment.bytes=200000")
+		e.begin("log.flush.interval.messages=" + never) // Settings files and tools spell out the default.
+		topic := e.newTopic(partitions, "internal.segment.bytes=200000", bt.Pick("flush.ms="+never, "flush.ms=5", "flush.messages=4"))
 		end := int64(0)
 		for _, mode := range disktest.CrashModes() {
 			// Every third record is sent with acks=1, and must not leave a gap before the next.
@@ -52,7 +53,7 @@ func TestSingleBrokerAtItsDefaultsKeepsAcksAllThroughPowerCuts(t *testing.T) {
 	})
 }
 
-func TestLoneReplicaFsyncsOnlyForAcksAllWhereNoFlushIsSet(t *testing.T) {
+func TestLoneReplicaFsyncsOnlyForAcksAllWhateverTheFlushConfigs(t *testing.T) {
 	atTheDefaults(t, 1, func(e *exact) {
 		fsyncs := func(acks int16, configs ...string) int {
 			topic := e.newTopic(1, configs...)
@@ -60,7 +61,8 @@ func TestLoneReplicaFsyncsOnlyForAcksAllWhereNoFlushIsSet(t *testing.T) {
 		}
 		e.begin()
 		e.sees("the fsyncs for acks=all and acks=1", "1 0", fsyncs(-1), fsyncs(1))
-		e.sees("those where the topic has a flush config", "0 0", fsyncs(-1, "flush.ms=60000"), fsyncs(-1, neverFsync))
+		e.sees("those with flush configs", "1 1 1", fsyncs(-1, "flush.ms=60000"), fsyncs(-1, "flush.messages="+never), fsyncs(-1, fsyncEach))
+		e.sees("those without "+bt.AcksFsync, "0 1", fsyncs(-1, neverFsync), fsyncs(-1, neverFsync, fsyncEach))
 
 		e.node.Stop(e.T)
 		e.begin("millrace.transactions.flush=false")
@@ -74,6 +76,27 @@ func TestLoneReplicaFsyncsOnlyForAcksAllWhereNoFlushIsSet(t *testing.T) {
 		e.node.Stop(e.T)
 		e.begin("millrace.meta.fsync=false")
 		e.sees("those of a throwaway broker", "0", fsyncs(-1))
+	})
+}
+
+func TestLogNamesAcksFsyncToThoseWhoSetAFlushConfig(t *testing.T) {
+	atTheDefaults(t, 1, func(e *exact) {
+		told := func(setOn string) int {
+			return len(regexp.MustCompile(setOn+`.*`+bt.AcksFsync+`=false`).FindAllString(e.node.Log(), -1))
+		}
+		e.begin()
+		e.newTopic(1)
+		e.newTopic(1, fsyncEach)
+		e.newTopic(1, "flush.ms=1000", neverFsync)
+		e.sees("the lines without a reason", "0", told(""))
+
+		topic := e.newTopic(1, "flush.ms=1000")
+		e.sees("those about a topic", "1", told(topic.Name))
+
+		e.node.Stop(e.T)
+		e.begin("log.flush.interval.ms=1000")
+		e.newTopic(1)
+		e.sees("those about the broker", "1", told("the broker"))
 	})
 }
 
@@ -131,10 +154,10 @@ func TestRetryOfABatchWhoseFsyncAKillPreventedSurvivesAPowerCut(t *testing.T) {
 }
 
 // leaderOfTwo returns a topic with a record, which the first node leads and the second follows.
-func (e *exact) leaderOfTwo() bt.Topic {
+func (e *exact) leaderOfTwo(configs ...string) bt.Topic {
 	e.troubled = true
 	e.begin("replica.lag.time.max.ms=2000")
-	topic := e.NewTopic(e.T, nil, []int32{e.node.ID, e.Nodes[1].ID})
+	topic := e.NewTopic(e.T, pairs(configs), []int32{e.node.ID, e.Nodes[1].ID})
 	time.Sleep(20 * time.Millisecond) // The follower begins to pull.
 	e.sees("the fsyncs for two copies", "0", e.operations(disktest.KindSync, ".msg", func() { e.fill(topic, 0, 1, 10) }))
 	return topic
@@ -170,13 +193,14 @@ func TestAppendThatLosesItsLastFollowerWaitsForAnFsync(t *testing.T) {
 
 func TestRecordsOfTwoCopiesAreFsyncedWhenOneStops(t *testing.T) {
 	atTheDefaults(t, 3, func(e *exact) {
-		topic := e.leaderOfTwo()
+		topic := e.leaderOfTwo("flush.ms=10000") // Its timer is running, and must not delay the fsync.
 		e.Nodes[1].Stop(e.T)
 		e.node.AwaitPartition(e.T, topic, 0, func(p bt.Partition) bool { return len(p.ISR) == 1 })
 		time.Sleep(atOnce) // The leader acts on it.
 		e.sees("the records after a power cut", "1", e.recordsAfterPowerCut(topic))
 		e.begin()
 		e.awaitInSync()
+		time.Sleep(10 * time.Second) // The timer lets go of the shard.
 	})
 }
 

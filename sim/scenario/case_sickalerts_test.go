@@ -59,7 +59,7 @@ func (s *simulation) wantRemedyClears(fires func() bool, cause, remedy func()) {
 }
 
 func (s *simulation) raiseFlushMessages(topic bt.Topic) {
-	_, err := s.command("topic", "alter", topic.Name, "--config", "flush.messages=1000000", "--broker", s.Nodes[0].Addr)
+	_, err := s.command("topic", "alter", topic.Name, "--config", "flush.messages=1000000", "--config", neverFsync, "--broker", s.Nodes[0].Addr)
 	s.Check(err)
 }
 

@@ -68,7 +68,7 @@ func (s *simulation) newAuditorOf(ids []int32, partitions int, configs map[strin
 
 // auditFlushInterval checks flush.ms, whose promise holds only while the disks are quick.
 func (s *simulation) auditFlushInterval() {
-	a := s.newAuditor(map[string]string{"flush.ms": fmt.Sprint(auditedFlush.Milliseconds())})
+	a := s.newAuditor(map[string]string{"flush.ms": fmt.Sprint(auditedFlush.Milliseconds()), bt.AcksFsync: "false"})
 	for range 1 + rand.IntN(3) {
 		s.Await("the audited topic takes records", a.produce)
 		time.Sleep(rand.N(auditedFlush))
@@ -81,7 +81,7 @@ func (s *simulation) auditFlushInterval() {
 // auditFlushMessages checks flush.messages above 1. The segments are small, so that an fsync often has to cover earlier ones.
 func (s *simulation) auditFlushMessages() {
 	every := bt.Pick(2, 3, 7)
-	a := s.newAuditor(pairs([]string{fmt.Sprint("flush.messages=", every), smallSegments}))
+	a := s.newAuditor(pairs([]string{fmt.Sprint("flush.messages=", every), neverFsync, smallSegments}))
 	a.sizes, a.unsyncedMax = []int{0, 10, 500, 1000}, int64(every-1)
 	for range every + rand.IntN(2*every) {
 		s.Await("the audited topic takes records", a.produce)

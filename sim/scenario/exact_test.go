@@ -29,13 +29,10 @@ const atOnce = 3 * time.Millisecond
 const (
 	smallSegments = "internal.segment.bytes=1700"
 	fsyncEach     = "flush.messages=1"
-	neverFsync    = "flush.messages=" + never // Not even a lone replica fsyncs for acks=all.
+	neverFsync    = bt.AcksFsync + "=false" // Not even a lone replica fsyncs for acks=all.
 )
 
-const (
-	flushMessages = "log.flush.interval.messages"
-	never         = "9223372036854775807"
-)
+const never = "9223372036854775807"
 
 // exact is a script that counts and times. It runs in a calm, with true clocks and the real thresholds and store sizes, so that
 // every answer and every metric has one correct value.
@@ -55,7 +52,7 @@ func exactly(t *testing.T, size int, script func(e *exact)) {
 		e := &exact{simulation: s, node: s.Nodes[0]}
 		s.Set("millrace.scrub.period.ms", "0")
 		s.Set("log.segment.delete.delay.ms", "0")
-		s.Set(flushMessages, never) // The fsyncs of a lone replica would hide those that a script is about; see atTheDefaults.
+		s.Set(bt.AcksFsync, "false") // The fsyncs of a lone replica would hide those that a script is about; see atTheDefaults.
 		for _, n := range s.Nodes {
 			n.FixedStores, n.Thresholds = true, hotpath.Defaults()
 			n.Host().DriftPPM, n.Host().StallOneIn = 0, 0

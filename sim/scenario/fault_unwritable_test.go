@@ -89,6 +89,7 @@ func unwritableText(dir string, r refusal) string {
 func TestV50LeaderWhoseDiskRefusesWritesHandsOver(t *testing.T) {
 	simulate(t, nodes(3), func(s *simulation) {
 		s.Set("log.flush.interval.messages", bt.Pick("1", "1000000"))
+		s.Set(bt.AcksFsync, "false")
 		for _, n := range s.Nodes {
 			n.Host().DriftPPM = 0 // The script lasts so long that the status would rightly complain of a clock.
 		}

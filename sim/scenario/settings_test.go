@@ -62,7 +62,10 @@ func (s *simulation) drawTuning() {
 		}
 	}
 	s.flushesAlone = !s.durable && rand.IntN(3) > 0
-	if !s.flushesAlone {
+	if !s.flushesAlone && !s.durable {
+		s.Set(bt.AcksFsync, "false")
+	}
+	if !s.flushesAlone || rand.IntN(2) == 0 {
 		if !s.durable {
 			set("log.flush.interval.messages", never, "2", "10", "500")
 		}

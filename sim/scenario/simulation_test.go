@@ -37,7 +37,7 @@ type simulation struct {
 
 	// durable means that every append is fsynced before it is acknowledged, so any hosts may lose power together.
 	durable bool
-	// flushesAlone says that the nodes set no flush interval, so that a replica that is alone in sync fsyncs for acks=all.
+	// flushesAlone says that a replica that is alone in sync fsyncs for acks=all by millrace.acks.fsync, and not by flush.messages=1.
 	flushesAlone bool
 	faults       []fault
 	special      []fault // of the workload's object store or source, or of several directories; every seed has them all

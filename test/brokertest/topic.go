@@ -253,6 +253,9 @@ func (c *Conn) TopicExists(name string) bool {
 	return c.Request(MetadataRequest(name), 9).(*kmsg.MetadataResponse).Topics[0].ErrorCode == ErrNone
 }
 
+// AcksFsync is the config that makes acks=all wait for an fsync where only one replica is in sync.
+const AcksFsync = "millrace.acks.fsync"
+
 // CompressAfter is the config for the age at which records are compressed on the disk.
 const CompressAfter = "millrace.compress.after.ms"
 

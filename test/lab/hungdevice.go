@@ -39,10 +39,10 @@ func HungDeviceSettings() map[string]string {
 func (h HungDevice) Check() {
 	t := h.T
 	served := CreateTopicIn(t, h.Broker, h.Healthy, bt.FreshName("served"), map[string]string{"segment.bytes": "1048576"})
-	unsynced := map[string]string{"flush.messages": "9223372036854775807"}
+	unsynced := map[string]string{bt.AcksFsync: "false"}
 	unmapped, _ := h.sickTopic(unsynced)
 	growing, _ := h.sickTopic(unsynced)
-	fsynced, segment := h.sickTopic(map[string]string{"flush.messages": "3"})
+	fsynced, segment := h.sickTopic(map[string]string{bt.AcksFsync: "false", "flush.messages": "3"})
 	c := bt.Dial(t, h.Broker.Addr)
 	c.Fetch(growing, 0, 0)
 	c.Fetch(fsynced, 0, 0)

@@ -16,7 +16,7 @@ func BenchmarkProduceBesideScrubber(b *testing.B) {
 	const rounds, requests = 9, 1500
 	broker := bt.Start(b, nil)
 	c := bt.Dial(b, broker.Addr)
-	old := broker.NewTopic(b, 1, map[string]string{"retention.ms": "-1", "flush.messages": "100"})
+	old := broker.NewTopic(b, 1, map[string]string{"retention.ms": "-1", "flush.messages": "100", bt.AcksFsync: "false"})
 	batch := bt.BatchOf(strings.Repeat("v", 1e6))
 	for range 2000 {
 		c.MustProduce(old, 0, batch)
@@ -40,7 +40,7 @@ func BenchmarkProduceBesideScrubber(b *testing.B) {
 		period      int
 	}{{"paced", never, 500_000}, {"paced+fsync", "1", 500_000}, {"behind", never, 10}, {"behind+fsync", "1", 10}} {
 		b.Run(row.name, func(b *testing.B) {
-			topic := broker.NewTopic(b, 1, map[string]string{"retention.ms": "-1", "flush.messages": row.flush})
+			topic := broker.NewTopic(b, 1, map[string]string{"retention.ms": "-1", "flush.messages": row.flush, bt.AcksFsync: "false"})
 			var ratios, calm []float64
 			before := scrubbed()
 			for round := range rounds {

@@ -369,7 +369,7 @@ func otherMillrace(ctx context.Context, path string, settings []string) (*peer.S
 	if err != nil {
 		return nil, base.Usagef("--against %s is not a millrace binary: %w", path, err)
 	}
-	return peer.Millrace("other millrace", path, strings.TrimSpace(string(out)), peer.FromPageCache(settings...)), nil
+	return peer.Millrace("other millrace", path, strings.TrimSpace(string(out)), peer.FromPageCacheOf(ctx, path, settings...)), nil
 }
 
 func compareLine(p compare.Progress) string {
