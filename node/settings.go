@@ -39,18 +39,22 @@ func (n *Node) resolveSettings(image *cluster.Image) {
 // DescribeTopic returns every config of a topic, with the min.insync.replicas that applies to it. The settings alone cannot tell that,
 // since it depends on the feature level, the replication factor and the other brokers.
 func (n *Node) DescribeTopic(t *cluster.Topic) []config.Entry {
-	entries := n.Settings().DescribeTopic(t.Configs)
+	entries := describeShardConfig(n.Settings(), t)
 	if n.Clustered() {
 		config.Find(entries, config.MinInsyncReplicas).Apply(strconv.Itoa(n.MinISR(t)))
 	}
 	return entries
 }
 
-// DescribeBroker returns every setting of a broker. A min.insync.replicas that it does not set is the one that a new topic gets.
+// DescribeBroker returns every setting of a broker. Where it sets no min.insync.replicas or default.replication.factor, they
+// are those that a new topic gets.
 func (n *Node) DescribeBroker(settings *config.Resolver) []config.Entry {
 	entries := settings.DescribeBroker(true /* own */)
 	if e := config.Find(entries, config.MinInsyncReplicas); n.Clustered() && e.Source == config.SourceDefault {
 		e.Apply(strconv.Itoa(n.MinISR(&cluster.Topic{})))
+	}
+	if e := config.Find(entries, "default.replication.factor"); n.Clustered() && e.Source == config.SourceDefault {
+		e.Apply(strconv.Itoa(int(n.NewTopic("").ReplicationFactor)))
 	}
 	return entries
 }

@@ -13,11 +13,25 @@ func shardConfig(resolver *config.Resolver, t *cluster.Topic) *config.Topic {
 		settings.CleanupDelete = false
 	}
 
-	// A wildcard subscription reads such a table in the order of its keys, and would decode a chunk for each message.
-	servesMQTT := settings.ClaimsMQTT || t.Name == config.MQTTDefaultTopic || isMQTTState(t.Name)
-	if servesMQTT && settings.CleanupCompact && t.Configs[config.CompressAfter] == "" {
+	if staysPlain(settings, t) {
 		settings = new(*settings)
 		settings.CompressAfter = -1
 	}
 	return settings
+}
+
+// staysPlain reports whether a topic ignores the brokers' default of config.CompressAfter. A wildcard subscription reads a compacted
+// table of MQTT in the order of its keys, and would decode a chunk for each message.
+func staysPlain(settings *config.Topic, t *cluster.Topic) bool {
+	servesMQTT := settings.ClaimsMQTT || t.Name == config.MQTTDefaultTopic || isMQTTState(t.Name)
+	return servesMQTT && settings.CleanupCompact && t.Configs[config.CompressAfter] == ""
+}
+
+// describeShardConfig returns the configs of a topic, with the values that shardConfig puts in force.
+func describeShardConfig(resolver *config.Resolver, t *cluster.Topic) []config.Entry {
+	entries := resolver.DescribeTopic(t.Configs)
+	if staysPlain(resolver.Topic(t.Configs), t) {
+		config.Find(entries, config.CompressAfter).Apply("-1")
+	}
+	return entries
 }

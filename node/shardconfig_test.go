@@ -25,3 +25,12 @@ func TestTablesOfMQTTAreCompressedOnlyIfTheyAsk(t *testing.T) {
 	f("mqtt", nil, true)
 	f("accounts", map[string]string{"cleanup.policy": "compact"}, true)
 }
+
+func TestSettingWhatIsDescribedLeavesTablesOfMQTTPlain(t *testing.T) {
+	resolver := config.NewResolver(&config.Broker{}, nil, nil)
+	table := &cluster.Topic{Name: "mqtt.retained", Configs: MQTTStateConfigs()}
+	table.Configs[config.CompressAfter] = config.Find(describeShardConfig(resolver, table), config.CompressAfter).Value
+	if after := shardConfig(resolver, table).CompressAfter; after >= 0 {
+		t.Errorf("it is compressed after %v", after)
+	}
+}

@@ -135,7 +135,7 @@ func (s *Service) checkBrokerName(name string) string {
 // of thousands of them.
 func (d *configDescriber) shared(e *config.Entry) kmsg.DescribeConfigsResponseResourceConfig {
 	if e.Source == config.SourceTopic || e.Source == config.SourceGroup || e.Definition == nil || e.Definition.Scope == config.ScopeBroker ||
-		e.Inherits() || e.Name == config.MinInsyncReplicas { // That default differs between topics.
+		e.Inherits() || e.Applied {
 		return d.config(e)
 	}
 	out, ok := d.defaults[e.Definition]

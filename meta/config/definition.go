@@ -172,6 +172,7 @@ type Entry struct {
 	Name       string
 	Value      string // Empty if Null.
 	Null       bool   // There is no value, or it is sensitive.
+	Applied    bool   // Apply has set the value, which may then differ between resources whatever its Source.
 	Source     Source
 	ReadOnly   bool
 	Sensitive  bool

@@ -199,7 +199,9 @@ func (r *Resolver) Upkeep() Upkeep {
 
 // DescribeTopic returns every config of a topic with these overrides, sorted by name.
 func (r *Resolver) DescribeTopic(overrides map[string]string) []Entry {
-	return r.describe(TopicDefinitions(), overrides)
+	entries := r.describe(TopicDefinitions(), overrides)
+	r.applyTimestampBounds(entries, overrides)
+	return entries
 }
 
 // describe returns the DescribeConfigs entries of a topic or group: each effective value, with the values of all sources as synonyms.
@@ -261,9 +263,11 @@ func Find(entries []Entry, name string) *Entry {
 	return &entries[slices.IndexFunc(entries, func(e Entry) bool { return e.Name == name })]
 }
 
-// Apply replaces the value by the one that is in force, where that depends on more than the settings.
+// Apply replaces the value by the one that is in force, where that depends on more than the config's own sources. Tools set what
+// they are shown, and that must change nothing.
 func (e *Entry) Apply(value string) {
 	e.Value = value
+	e.Applied = true
 	if e.Source == SourceDefault {
 		e.Synonyms[0].Value = value
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"math"
 	"regexp"
+	"strconv"
 )
 
 // The topic configs of Kafka 3.9 that Kafka 4 has removed.
@@ -41,7 +42,8 @@ func topicKafka3() []*Definition {
 }
 
 // timestampBound returns the value in force of message.timestamp.before.max.ms or message.timestamp.after.max.ms. As in Kafka 3.9,
-// a limit under that name wins over message.timestamp.difference.max.ms, even if it is the broker's (KIP-937).
+// a limit under that name wins over message.timestamp.difference.max.ms, even if it is the broker's (KIP-937). A broker that
+// only spells out its default sets no limit.
 func (r *Resolver) timestampBound(name string, overrides map[string]string) int64 {
 	bound := r.topicValue(name, overrides).Number
 	difference := r.search(TopicDefinition(timestampDifference), overrides)
@@ -49,9 +51,20 @@ func (r *Resolver) timestampBound(name string, overrides map[string]string) int6
 		return bound
 	}
 
-	set := len(r.search(TopicDefinition(name), overrides)) > 0
+	_, own := overrides[name]
+	set := own || bound != TopicDefinition(name).defaultValue().Number
 	if set && bound < math.MaxInt64 {
 		return bound
 	}
 	return difference[0].parsed.Number
+}
+
+// applyTimestampBounds shows the bounds that message.timestamp.difference.max.ms has replaced.
+func (r *Resolver) applyTimestampBounds(entries []Entry, overrides map[string]string) {
+	if _, set := overrides[timestampDifference]; !set {
+		return
+	}
+	for _, name := range []string{"message.timestamp.before.max.ms", "message.timestamp.after.max.ms"} {
+		Find(entries, name).Apply(strconv.FormatInt(r.timestampBound(name, overrides), 10))
+	}
 }
