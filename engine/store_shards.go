@@ -96,6 +96,15 @@ func (s *Store) SyncRecovered() error {
 	return recovered.sync(s)
 }
 
+// SyncShards fsyncs all that these shards of the store have written. An error fails the store. It blocks.
+func (s *Store) SyncShards(shards []*Shard) error {
+	var group syncGroup
+	for _, sh := range shards {
+		group.add(sh)
+	}
+	return group.sync(s)
+}
+
 // Orphans lists the shards found on disk that were not ensured.
 func (s *Store) Orphans() []model.ShardID {
 	s.mu.RLock()

@@ -7,6 +7,7 @@ import (
 	"math"
 	"time"
 
+	"millrace/engine/model"
 	"millrace/internal/sleep"
 	"millrace/meta/cluster"
 )
@@ -55,8 +56,8 @@ func settled(t *cluster.Topic, r partitionReport) string {
 	return ""
 }
 
-// await polls the leaders until lacks, which describes what a partition is still waiting for, returns "" for every partition.
-// It gives up after limit.
+// await polls the leaders until lacks, which describes what a partition is still waiting for, returns "" for every partition,
+// and the fsyncs that the request asks for are done. It gives up after limit.
 func (p *promotion) await(
 	ctx context.Context, limit time.Duration, request reportRequest, lacks func(*cluster.Topic, partitionReport) string,
 ) (survey, error) {
@@ -69,6 +70,9 @@ func (p *promotion) await(
 				r, answered := leaders.of(t, i)
 				if answered {
 					why = lacks(t, r) //rule: a promotion waits for the copy; off: ""
+				}
+				if why == "" && request.Sync[t.Name] {
+					why = leaders.lacksFsync(p.node.Image(), model.ShardID{Topic: t.ID, Partition: int32(i)})
 				}
 				if r.Halt != "" && !p.Force {
 					return leaders, fmt.Errorf("%s cannot be copied: %s", at, r.Halt)

@@ -56,7 +56,7 @@ func (p *promotion) force(ctx context.Context) error {
 	for _, t := range p.topics {
 		abort[t.Name] = true
 	}
-	leaders, err := p.await(ctx, stallTime, reportRequest{Abort: abort}, settled)
+	leaders, err := p.awaitDurable(ctx, stallTime, reportRequest{Abort: abort})
 	if err != nil {
 		return err
 	}

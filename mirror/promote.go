@@ -15,7 +15,7 @@ import (
 const (
 	// quietTime is how long the source must see no writes or commits before a promotion.
 	quietTime = 2 * time.Second
-	// stallTime is how long a promotion waits for a copy that is not catching up, or for its markers to be replicated.
+	// stallTime is how long a promotion waits for a copy that is not catching up, for its markers to be replicated, or for its fsync.
 	// settleTime is how long it waits for a fence to take effect or a leader to be elected.
 	stallTime   = 25 * time.Second
 	settleTime  = 10 * time.Second
@@ -184,7 +184,7 @@ func (p *promotion) promote(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	leaders, err := p.await(ctx, settleTime, reportRequest{}, settled)
+	leaders, err := p.awaitDurable(ctx, settleTime, reportRequest{})
 	if err != nil {
 		return err
 	}

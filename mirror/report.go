@@ -25,6 +25,8 @@ type reportRequest struct {
 	Abort map[string]bool
 	// Sizes requests the Size of the partitions that have retention.bytes set, which may need a disk read for each.
 	Sizes bool
+	// Sync names topics whose replicas are fsynced before the answer, whether the node leads or follows them.
+	Sync map[string]bool
 }
 
 // nodeReport describes the mirror partitions that a node leads.
@@ -32,6 +34,7 @@ type nodeReport struct {
 	Version                       uint64 // the version of its cluster state
 	BytesPerSecond, GainPerSecond float64
 	Partitions                    []partitionReport
+	Unsynced                      []model.ShardID // the replicas whose requested fsync has failed
 }
 
 // partitionReport describes one mirror partition. It has ages rather than times, so that the nodes' clocks need not agree.
@@ -85,6 +88,9 @@ func (c *copier) answerReport(_ context.Context, request reportRequest) (nodeRep
 			}
 		}
 	}
+
+	// This comes last, so that the fsync covers all that is reported.
+	report.Unsynced = c.syncReplicas(request.Sync) //rule: a promotion fsyncs the copy
 	return report, nil
 }
 
@@ -127,6 +133,7 @@ func (c *copier) abortTransactions(local node.Partition) error {
 // survey combines the reports of the live nodes that answered.
 type survey struct {
 	partitions                    map[model.ShardID]partitionReport
+	unsynced                      map[int32][]model.ShardID // has an entry for each node that answered
 	bytesPerSecond, gainPerSecond float64
 	version                       uint64 // the lowest cluster state version; 0 if a node did not answer
 }
@@ -147,12 +154,15 @@ func (s survey) continued() survey {
 func (s *Service) survey(ctx context.Context, request reportRequest) survey {
 	ctx, cancel := s.node.RPC.WithTimeout(ctx, surveyTimeout)
 	defer cancel()
-	all := survey{partitions: map[model.ShardID]partitionReport{}, version: s.node.Image().Version}
+	all := survey{partitions: map[model.ShardID]partitionReport{}, unsynced: map[int32][]model.ShardID{}, version: s.node.Image().Version}
 	var mu sync.Mutex
 	s.eachNode(func(id int32) {
-		report, _ := reportQuery.Ask(ctx, s.node.RPC, id, request) // on failure its partitions are missing from the survey
+		report, err := reportQuery.Ask(ctx, s.node.RPC, id, request) // on failure its partitions are missing from the survey
 		mu.Lock()
 		defer mu.Unlock()
+		if err == nil {
+			all.unsynced[id] = report.Unsynced
+		}
 		all.version = min(all.version, report.Version)
 		all.bytesPerSecond, all.gainPerSecond = all.bytesPerSecond+report.BytesPerSecond, all.gainPerSecond+report.GainPerSecond
 		for _, p := range report.Partitions {

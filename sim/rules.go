@@ -230,6 +230,7 @@ var rules = append([]rule{
 
 	// The mirror.
 	{"a promotion waits for the copy", sourceFaults},
+	{"a promotion fsyncs the copy", script("TestX46PromotedCopySurvivesAPowerCutOfAllNodes")},
 	{"inherited defaults outlast a replacement of the configs", sourceFaults},
 }, wakeUps...)
 
