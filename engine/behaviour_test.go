@@ -64,7 +64,7 @@ func TestJitterOfSegments(t *testing.T) {
 		sh := s.shard(n, config)
 		s.append(sh, batchOf(1, 10, 1).at(begun))
 		segment, minute := sh.list.Load().active(), 0
-		for !segment.tooOld(sh.identity, &config, begun+int64(minute)*time.Minute.Milliseconds()) {
+		for !segment.tooOld(&config, begun+int64(minute)*time.Minute.Milliseconds()) {
 			minute++
 		}
 		if minute < 30 || minute > 60 {

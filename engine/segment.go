@@ -49,7 +49,7 @@ type segment struct {
 	maxTimestamp     atomic.Int64
 	maxTimestampBase atomic.Int64
 	lastWritten      atomic.Int64 // time of the last append or later, milliseconds
-	firstWritten     atomic.Int64 // time of the first append in this run, or 0
+	firstWritten     atomic.Int64 // time of the first append, or 0 if an earlier run wrote that
 	sealed           atomic.Bool
 	complete         atomic.Bool  // see compressplan.Segment
 	removed          atomic.Bool  // no longer part of the log

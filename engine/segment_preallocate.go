@@ -53,10 +53,6 @@ func (p *preallocator) serve(s *segment) {
 	s.allocating.Store(false)
 }
 
-// ExpectBacklog says that the records below an offset are the backlog of a new replica. They cause no preallocation, which would
-// take up to twice the space that was planned for the replica. It does not block.
-func (sh *Shard) ExpectBacklog(end int64) { sh.backlogEnd.Store(end) }
-
 // preallocationDue reports whether a segment that is written up to end has used half of its last preallocation step.
 func (s *segment) preallocationDue(end int64) bool {
 	allocated := s.allocated.Load()

@@ -30,7 +30,7 @@ func (sh *Shard) rollDue(bytes, now int64) bool {
 	}
 
 	config := sh.config.Load()
-	if s.tail+bytes > config.SegmentBytes || s.tooOld(sh.identity, config, now) {
+	if s.tail+bytes > config.SegmentBytes || s.tooOld(config, now) {
 		s.complete.Store(true)
 		return true
 	}
@@ -39,10 +39,14 @@ func (sh *Shard) rollDue(bytes, now int64) bool {
 
 // tooOld reports whether a segment has exceeded segment.ms or, on a compacted topic, max.compaction.lag.ms. The jitter spreads
 // the rolls of segments created together. It is derived from the shard identity and segment number, so it is stable.
-func (s *segment) tooOld(identity uint32, config *ShardConfig, now int64) bool {
+func (s *segment) tooOld(config *ShardConfig, now int64) bool {
+	if config.CleanupCompact && s.shard.inBacklog(s.writtenNext) { // Compaction has joined years of segments at the leader.
+		return false
+	}
+
 	age := config.SegmentAge
 	if config.SegmentJitter > 0 {
-		hash := mix((uint64(identity) << 32) ^ s.number)
+		hash := mix((uint64(s.shard.identity) << 32) ^ s.number)
 		jitter, _ := bits.Mul64(hash, uint64(config.SegmentJitter)) // in [0, SegmentJitter)
 		age -= min(age, time.Duration(jitter))
 	}
@@ -52,7 +56,7 @@ func (s *segment) tooOld(identity uint32, config *ShardConfig, now int64) bool {
 	return now-s.begun() >= age.Milliseconds()
 }
 
-// begun returns the time of the segment's first append in milliseconds, or its creation time if it has had none since the
+// begun returns the time of the segment's first append in milliseconds, or its creation time if that append was not made since the
 // broker started.
 func (s *segment) begun() int64 {
 	if first := s.firstWritten.Load(); first != 0 {
@@ -191,6 +195,9 @@ func (sh *Shard) rollIdle(now int64) {
 		base := sh.logStart.Load() // The segment may end below the log start.
 		if s != nil {
 			base = max(base, s.writtenNext)
+			if sh.inBacklog(base) {
+				now = s.lastWritten.Load()
+			}
 		}
 		if err := sh.roll(base, now); err != nil {
 			sh.store.log.Warn("segment roll failed", "shard", sh.id.String(), "topic", sh.topicName, "err", err)

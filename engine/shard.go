@@ -52,6 +52,7 @@ type Shard struct {
 	damage        damageList
 	suspicions    []suspicion  // guarded by the damageLocator's mu
 	backlogEnd    atomic.Int64 // see ExpectBacklog
+	backlogDate   atomic.Int64 // of the last append of the backlog, or 0
 	gapsEnd       atomic.Int64 // end offset of the last gap segment
 	watchers      watchers
 	list          segmentSet

@@ -21,6 +21,7 @@ type entry struct {
 	at           int64   // the shard's next offset before this entry was added
 	base, last   int64   // its offsets, inclusive
 	maxTimestamp int64
+	date         int64 // see dateAppend
 	records      int32
 	length       uint32
 	received     uint32 // its bytes for Throughput; 0 for a copy from another replica

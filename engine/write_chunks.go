@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -30,7 +31,9 @@ type shippedChunks struct {
 	outline     []byte  // their appends, without the bodies of those that hold data
 	run         storedRun
 	logBytes    int64
-	thinned     bool // compaction has removed records from some appends
+	// begun and written are the times at which the first and the last append count as written.
+	begun, written int64
+	thinned        bool // compaction has removed records from some appends
 	// regular means that the appends have no gap and no placeholder, and that their epochs never fall. AppendStored would store such
 	// appends unchanged.
 	regular bool
@@ -163,6 +166,7 @@ func (sh *Shard) storeChunks(c *shippedChunks) error {
 	}
 	sh.mu.Unlock()
 
+	sh.dateChunks(c)
 	written, err := sh.writeChunks(c)
 	if errors.Is(err, ondisk.ErrSync) {
 		return store.failSync(err)
@@ -178,10 +182,20 @@ func (sh *Shard) storeChunks(c *shippedChunks) error {
 	return group.sync(store)
 }
 
-// writeChunks extends the last segment if that is compressed and has room, and else writes a new one.
+// dateChunks sets the times of chunks that begin at the log end.
+func (sh *Shard) dateChunks(c *shippedChunks) {
+	now := sh.store.nowMillis()
+	c.begun = cmp.Or(sh.dateAppend(&c.run.firstFilled), now)
+	var h model.AppendHeader
+	for outline := c.outline; len(outline) > 0; outline = outline[outlineBytes(&h):] {
+		_ = h.Parse(outline, sh.identity) // verifyStored has checked it.
+		c.written = cmp.Or(sh.dateAppend(&h), now)
+	}
+}
+
+// writeChunks extends the last segment if that is compressed, has room and is young enough, and else writes a new one.
 func (sh *Shard) writeChunks(c *shippedChunks) (done ondisk.WrittenSegment, err error) {
 	store := sh.store
-	now := store.nowMillis()
 	w := ondisk.SegmentWriter{WindowBytes: shippedLogBytesMax, Pace: func(bytes int) error {
 		store.space.wrote(int64(bytes))
 		return nil
@@ -191,7 +205,7 @@ func (sh *Shard) writeChunks(c *shippedChunks) (done ondisk.WrittenSegment, err 
 	s := sh.active
 	config := sh.config.Load()
 	extends := s != nil && s.compressed && !s.mustRoll && s.next.Load() == sh.next &&
-		s.logBytes()+c.logBytes <= config.SegmentBytes && s.diskBytes() < config.RollBytes()
+		s.logBytes()+c.logBytes <= config.SegmentBytes && s.diskBytes() < config.RollBytes() && !s.tooOld(config, c.written)
 	if extends && w.Extend(store.fs, s.path, sh.id, s.meta()) != nil {
 		w.Abandon()
 		extends = false
@@ -199,13 +213,13 @@ func (sh *Shard) writeChunks(c *shippedChunks) (done ondisk.WrittenSegment, err 
 
 	suffix := unfinishedSuffix()
 	if !extends {
-		h, err := sh.prepareRoll(sh.next, now)
+		h, err := sh.prepareRoll(sh.next, c.begun)
 		if err != nil {
 			return done, err
 		}
 		sh.nextNumber++
-		m := ondisk.SegmentMeta{Number: h.Number, Generation: 2, Base: h.BaseOffset, Epoch: h.LeaderEpoch, Created: now, Uncompacted: true,
-			Compressed: true}
+		m := ondisk.SegmentMeta{Number: h.Number, Generation: 2, Base: h.BaseOffset, Epoch: h.LeaderEpoch, Created: h.Created,
+			Uncompacted: true, Compressed: true}
 		if err := w.Create(store.fs, sh.dir, suffix, sh.id, m, 0 /* bytesMax */); err != nil {
 			return done, err
 		}
@@ -227,7 +241,7 @@ func (sh *Shard) writeChunks(c *shippedChunks) (done ondisk.WrittenSegment, err 
 
 	w.HandedOver()
 	done.Meta.Sealed = false
-	done.Meta.LastWritten = now
+	done.Meta.LastWritten = c.written
 	return done, nil
 }
 
@@ -251,7 +265,7 @@ func (sh *Shard) publishChunks(c *shippedChunks, written ondisk.WrittenSegment) 
 	if old == nil {
 		store.evidence.Mark(sh.id)
 	}
-	appends, records := sh.noteOutline(c.outline, m.LastWritten)
+	appends, records := sh.noteOutline(c.outline, store.nowMillis())
 
 	d := deliverer{store: store}
 	sh.mu.Lock()

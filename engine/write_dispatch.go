@@ -102,7 +102,8 @@ func (sh *Shard) takeReady(now int64) *chunk {
 
 	// The opener handles rolls, the first write to a segment, the first write after the store was marked clean, and a failed store.
 	c := sh.gather
-	continuesSegment := c != nil && len(sh.rollAsked) == 0 && !sh.rollDue(c.bytes, now) && sh.active.tail != ondisk.SegmentHeaderSize
+	continuesSegment := c != nil && len(sh.rollAsked) == 0 && !sh.rollDue(c.bytes, c.entries[len(c.entries)-1].writtenAt(now)) &&
+		sh.active.tail != ondisk.SegmentHeaderSize
 	var h *handle
 	if continuesSegment && !s.cleanMark.Load() && s.Failed() == nil {
 		h = sh.active.pinOpen()

@@ -62,6 +62,7 @@ func (sh *Shard) appendStored(stored []byte, done Completion, round *Round) erro
 	sh.mu.Lock()
 	err = sh.admitStoredLocked(&run)
 	if err == nil {
+		sh.dateAppend(&run.firstFilled) // The gap before it has no timestamp of its own.
 		sh.gatherStoredLocked(stored, done)
 	}
 	if err == nil && round != nil && !sh.queued {
@@ -75,9 +76,10 @@ func (sh *Shard) appendStored(stored []byte, done Completion, round *Round) erro
 
 // storedRun summarises verified appends.
 type storedRun struct {
-	first    model.AppendHeader
-	lastBase int64 // the base offset of the last append
-	epoch    int32 // of the first append with records
+	first       model.AppendHeader
+	firstFilled model.AppendHeader // the first that is not empty, or else the last
+	lastBase    int64              // the base offset of the last append
+	epoch       int32              // of the first append with records
 
 	placeholdersEnd int64 // the offset after the last placeholder, or 0
 }
@@ -130,6 +132,9 @@ func verifyStored(b []byte, identity uint32) (run storedRun, err error) {
 
 		if next == 0 {
 			run.first = h
+		}
+		if next == 0 || run.firstFilled.Kind == model.KindEmpty {
+			run.firstFilled = h
 		}
 		if h.Kind != model.KindEmpty {
 			run.epoch = min(run.epoch, h.LeaderEpoch)

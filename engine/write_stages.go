@@ -60,9 +60,10 @@ func (c *chunk) plan(now int64) {
 		}
 
 		// An empty segment can have the wrong base offset, if the write of an append that straddled the log start failed.
-		rolls := sh.rollDue(int64(e.length), now) || (sh.active.tail == ondisk.SegmentHeaderSize && sh.active.base != e.base)
+		at := e.writtenAt(now)
+		rolls := sh.rollDue(int64(e.length), at) || (sh.active.tail == ondisk.SegmentHeaderSize && sh.active.base != e.base)
 		if rolls {
-			if err := sh.roll(e.base, now); err != nil {
+			if err := sh.roll(e.base, at); err != nil {
 				c.good = i
 				c.err = err
 				sh.store.NoteRefusal(err)
@@ -167,7 +168,10 @@ func (c *chunk) checkWrite(d *deliverer, now int64) {
 	c.parts = parts[:written]
 	for i := range c.parts {
 		p := &c.parts[i]
-		sh.noteWritten(p.segment, p.end, c.nextAfter(p), now)
+		if p.position == ondisk.SegmentHeaderSize {
+			p.segment.firstWritten.Store(c.entries[p.from].writtenAt(now))
+		}
+		sh.noteWritten(p.segment, p.end, c.nextAfter(p), c.entries[p.to-1].writtenAt(now))
 	}
 	for i := range parts {
 		if parts[i].handle != nil {
@@ -231,9 +235,6 @@ func (sh *Shard) noteWritten(s *segment, end, next, now int64) {
 	grown := end - s.written.Swap(end)
 	s.writtenNext = next
 	s.lastWritten.Store(now)
-	if s.firstWritten.Load() == 0 {
-		s.firstWritten.Store(now)
-	}
 	// What a failed write may have left ends at staleEnd, and needs no masking once it is overwritten.
 	if end >= s.staleEnd {
 		s.staleEnd = 0

@@ -153,6 +153,8 @@ func (sh *Shard) addLocked(c *chunk, a *Append, h *model.AppendHeader, buffer in
 	}
 	if a != nil {
 		e.received = cmp.Or(a.ReceivedBytes, h.Length)
+	} else {
+		e.date = sh.dateAppend(h)
 	}
 
 	submitted := a != nil && !a.Mirrored
