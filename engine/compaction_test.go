@@ -237,7 +237,6 @@ func TestBurstBeyondTheLimitOfBytesWaitsForCompaction(t *testing.T) {
 	put(t, s, sh, -1, 0, "rare=1")
 	for range 100 {
 		put(t, s, sh, -1, 0, "busy="+strings.Repeat("v", limit/32))
-		s.sizeLimiter.round()
 	}
 	if err := errors.Join(cleanNow(t, s, sh), sh.retain(s.nowMillis(), false /* byAge */)); err != nil {
 		t.Fatal(err)

@@ -129,12 +129,12 @@ func (c *compressor) usable() bool {
 	return c.enabled.Load() && !c.store.closing.Load() && !stopped(c.stop) && c.store.Failed() == nil
 }
 
-// urgent reports whether everything is to be compressed at once, and ahead of other work: space is scarce, and that would add much to it.
-// A large disk, or one of tiered topics, may stay scarce for good.
+// urgent reports whether everything is to be compressed at once, and ahead of other work: the bytes beyond retention.bytes threaten
+// the disk, or space is scarce and that would add much to it. A large disk, or one of tiered topics, may stay scarce for good.
 func (c *compressor) urgent() bool {
 	const spareParts = 4
 	spare, _ := c.store.LastSpace()
-	return c.store.space.scarce() && c.pending.Load() >= spare/spareParts
+	return c.store.sizeLimiter.pressed.Load() || (c.store.space.scarce() && c.pending.Load() >= spare/spareParts)
 }
 
 // catchUp runs rounds until one finds nothing to do. It returns the time until the next look, and how much of it no wake may shorten.
@@ -358,7 +358,6 @@ func (c *compressor) compress(w *worker, d *dueShard) error {
 
 	switch {
 	case err == nil:
-		store.sizeLimiter.noteGrown(sh)
 		c.rest(pause)
 	case errors.Is(err, errSpaceLow): // The next attempt waits for more room, since each one keeps producers out.
 		plain.sample.share.Store(min(2*plain.sample.share.Load(), 1000))

@@ -43,9 +43,7 @@ type sampler struct {
 // shrinks reports whether a plain segment shrinks at its start or in its middle. Damage makes no sample, and is recorded. It blocks.
 func (p *sampler) shrinks(s *segment) bool {
 	verdict := &s.sample
-	if s.shard.config.Load().RetentionBytes <= 0 { // A limit deletes by the share, and a burst may be unlike the records before it.
-		verdict.share.CompareAndSwap(0, s.shard.compression.lastShare.Load())
-	}
+	verdict.share.CompareAndSwap(0, s.shard.compression.lastShare.Load())
 	if verdict.share.Load() > 0 {
 		return true
 	}

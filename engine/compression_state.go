@@ -2,7 +2,6 @@ package engine
 
 import (
 	"math"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -43,8 +42,11 @@ func (sh *Shard) compresses() bool {
 
 // describeForCompression fills l for a snapshot of the shard's segments, and reuses its memory. It does not block.
 func (sh *Shard) describeForCompression(l *compressplan.Log, segments []*segment, now int64) {
+	config := sh.config.Load()
+	limited := config.CleanupDelete && config.RetentionBytes > 0
 	*l = compressplan.Log{
-		Config:     sh.config.Load(),
+		Config:     config,
+		OverLimit:  limited && (&segmentList{segments: segments}).diskBytes() > config.RetentionBytes,
 		ChunkBytes: int64(sh.store.opts.ChunkBytes),
 		Segments:   l.Segments[:0],
 		LogStart:   sh.logStart.Load(),
@@ -58,10 +60,14 @@ func (sh *Shard) describeForCompression(l *compressplan.Log, segments []*segment
 	}
 
 	damage := sh.Damage()
-	// Which file has a cut tail cannot be asked without blocking, and they are soon discarded.
-	keepsTails := sh.HasCutTails() && (!sh.Leads() || sh.awaitsRepair())
 	for _, s := range segments {
-		damaged := slices.ContainsFunc(damage, func(d Damage) bool { return d.segment == s })
+		held, lost := sh.needsCutTailOf(s), false
+		for _, d := range damage {
+			if d.segment == s {
+				lost = lost || d.State == DamageLost
+				held = true
+			}
+		}
 		l.Segments = append(l.Segments, compressplan.Segment{
 			Base:       s.base,
 			End:        s.next.Load(),
@@ -73,9 +79,18 @@ func (sh *Shard) describeForCompression(l *compressplan.Log, segments []*segment
 			Compressed: s.compressed,
 			Compacted:  s.compacted,
 			Complete:   s.complete.Load(),
-			Fixed:      damaged || keepsTails || s.markedAsGap() || s.sample.rejects(s),
+			Fixed:      lost || s.markedAsGap() || s.sample.rejects(s),
+			Held:       held,
 		})
 	}
+}
+
+// describeSizes tells which of a snapshot of the shard's segments will shrink. It does not block.
+func (sh *Shard) describeSizes(segments []*segment) *compressplan.Log {
+	var described compressplan.Log
+	sh.describeForCompression(&described, segments, sh.store.nowMillis())
+	described.Disabled = !sh.compresses()
+	return &described
 }
 
 // CompressionState describes what compression has done with a log, and what it will do.
@@ -98,8 +113,7 @@ func (r *Reader) Compression() (state CompressionState) {
 	}
 
 	if sh := r.shard; sh.compresses() {
-		var described compressplan.Log
-		sh.describeForCompression(&described, segments, sh.store.nowMillis())
+		described := sh.describeSizes(segments)
 		p := described.Plan()
 		state.PendingBytes = p.PendingBytes
 		state.WaitingBytes = p.WaitingBytes

@@ -486,8 +486,10 @@ func TestBurstPushesOutNoHistoryThatFits(t *testing.T) {
 	}
 
 	r.fill(600)
-	r.must(r.retain(r.s.nowMillis(), true /* byAge */))
-	eventually(t, "the limit applies to the compressed log", func() bool { return r.Reader().DiskBytes() < 3*config.RetentionBytes/2 })
+	eventually(t, "the limit applies to the compressed log", func() bool {
+		r.must(r.retain(r.s.nowMillis(), true /* byAge */))
+		return r.Reader().DiskBytes() < 3*config.RetentionBytes/2
+	})
 }
 
 func TestFullDiskIsFreedByCompression(t *testing.T) {
@@ -520,31 +522,6 @@ func TestJobThatCannotFitIsNotBegun(t *testing.T) {
 	r.wantStored(want)
 }
 
-func TestLimitOfBytesHoldsWhileCompressionIsStarved(t *testing.T) {
-	const limit = 50_000
-	f := func(letters, timesMin, timesMax int64) {
-		t.Helper()
-		r, _ := newPair(t, ShardConfig{RetentionBytes: limit, SegmentBytes: limit / 5})
-		defer r.pauseCompression()()
-		r.s.EnableCompression()
-		random, value := rand.New(rand.NewPCG(1, 2)), make([]byte, 3000)
-		for range 250 {
-			for i := range value {
-				value[i] = 'A' + byte(random.Int64N(letters))
-			}
-			r.put("k=" + string(value))
-		}
-		r.SetReplicatedEnd(250)
-
-		r.must(r.retain(r.s.nowMillis(), true /* byAge */))
-		if got := r.Reader().DiskBytes(); got < timesMin*limit || got > timesMax*limit {
-			t.Errorf("with %d letters the log has %d bytes: %s", letters, got, r.shape())
-		}
-	}
-	f(1, burstFactor, burstFactor+2)
-	f(26, 1, 3) // It keeps only what will fit.
-}
-
 func TestFollowerCompressesAtOnceBeyondItsLimit(t *testing.T) {
 	const limit = 10_000
 	leader, r := newPair(t, ShardConfig{RetentionBytes: -1, SegmentBytes: limit / 5, CompressAfter: time.Hour})
@@ -571,48 +548,6 @@ func TestLagIsKnownWhileTheCompressorStandsStill(t *testing.T) {
 	r.late.Store(int64(time.Minute))
 	if lag := r.Reader().Compression().LagMillis; lag != time.Minute.Milliseconds() {
 		t.Fatalf("after a minute the lag is %d ms", lag)
-	}
-}
-
-func TestLimitOfBytesWaitsForTwoSamplesOnly(t *testing.T) {
-	const limit = 20_000
-	r, _ := newPair(t, ShardConfig{RetentionBytes: -1, SegmentBytes: limit / 5})
-	defer r.pauseCompression()()
-	r.s.EnableCompression()
-	random, value := rand.NewChaCha8([32]byte{}), make([]byte, 3000)
-	for range 40 {
-		_, _ = random.Read(value) // It never fails.
-		r.put("k=" + string(value))
-	}
-	r.SetReplicatedEnd(40)
-
-	shrinking := r.compressBeforeDeleting(limit)
-	samples := 0
-	for _, s := range r.list.Load().segments {
-		if s.sample.rejects(s) {
-			samples++
-		}
-	}
-	if len(shrinking) > 0 || samples != 2 {
-		t.Fatalf("%d segments were sampled, and %d are expected to shrink: %s", samples, len(shrinking), r.shape())
-	}
-}
-
-func TestOneSegmentOfRandomValuesCostsTheHistoryNoRoom(t *testing.T) {
-	const limit = 20_000
-	r, _ := newPair(t, ShardConfig{RetentionBytes: -1, SegmentBytes: limit / 5})
-	defer r.pauseCompression()()
-	r.s.EnableCompression()
-	r.fill(200)
-	history := len(r.list.Load().segments) - 1
-
-	value := make([]byte, 3900)
-	_, _ = rand.NewChaCha8([32]byte{}).Read(value) // It never fails.
-	r.put("k=" + string(value))
-	r.SetReplicatedEnd(201)
-
-	if shrinking := r.compressBeforeDeleting(limit); len(shrinking) < history {
-		t.Fatalf("%d segments are expected to shrink: %s", len(shrinking), r.shape())
 	}
 }
 

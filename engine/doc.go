@@ -50,7 +50,7 @@
 //   - indexer, checkpointer: save index entries and recovery points.
 //   - journalSet: fsyncs the segments that a journal file covers, and removes it.
 //   - expirer: retention and producer expiry; while space is scarce, frees that of deleted records (retention_reclaim.go).
-//   - sizeLimiter: applies retention.bytes to a shard as soon as it has sealed a segment.
+//   - sizeLimiter: applies retention.bytes between its checks, while the bytes beyond the limits threaten the disk.
 //   - compactionScheduler: picks the dirtiest shard and gives it to millrace compact.
 //   - compressor: seals and compresses what has become old, through millrace compact as well.
 //   - damageLocator, scrubber: locate the damage that readers meet; verify every segment in turn.

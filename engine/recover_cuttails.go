@@ -30,6 +30,8 @@ const (
 // longest log are intact in the cut tails of another.
 type cutTails struct {
 	cut bool // this run's recovery has cut the log
+	// inLog holds the paths of the files that were segments of the log at the start, so that they can be asked for without mu.
+	inLog sync.Map
 
 	mu    sync.Mutex // held over I/O
 	files []cutTail  // ordered by segment number
@@ -67,6 +69,7 @@ func (r *shardRecovery) noteCutTails() {
 		//rule: a cut tail outlives the next start; off: r.sizes[s.number] > end && s.mustRoll
 		if r.sizes[s.number] > end && (s.mustRoll || i < len(r.segments)-1) {
 			note(s.path, end)
+			found.inLog.Store(s.path, nil)
 		}
 		if end > ondisk.SegmentHeaderSize {
 			break
@@ -103,16 +106,14 @@ func (sh *Shard) RecoveredShort() bool {
 func (sh *Shard) HasCutTails() bool { return sh.cutTails() != nil }
 
 // needsCutTailOf reports whether the bytes beyond a segment's end may be the only intact copy of records that this replica has yet to
-// fetch or repair.
+// fetch or repair. It does not block.
 func (sh *Shard) needsCutTailOf(s *segment) bool {
 	tails := sh.cutTails()
-	if tails == nil || (sh.Leads() && !sh.awaitsRepair()) {
+	if tails == nil {
 		return false
 	}
-
-	tails.mu.Lock()
-	defer tails.mu.Unlock()
-	return slices.ContainsFunc(tails.files, func(f cutTail) bool { return f.path == s.path })
+	_, has := tails.inLog.Load(s.path)
+	return has && (!sh.Leads() || sh.awaitsRepair())
 }
 
 // spareCutTail is asked before the file of a segment that has left the log is deleted. If its cut tail may not go, it sets the file
@@ -173,6 +174,7 @@ func (sh *Shard) forgetCutTail(path string) {
 		tails.mu.Lock()
 		defer tails.mu.Unlock()
 		tails.files = slices.DeleteFunc(tails.files, func(f cutTail) bool { return f.path == path })
+		tails.inLog.Delete(path)
 	}
 }
 

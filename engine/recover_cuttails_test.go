@@ -272,3 +272,25 @@ func TestV31InspectFindsAFaultyJournal(t *testing.T) {
 		return errors.Join(err, file.Close())
 	})
 }
+
+func TestOnlyTheSegmentWithACutTailWaitsForItsCompression(t *testing.T) {
+	r := newReplica(t, 1, ShardConfig{FlushMessages: 1})
+	r.must(r.s.Registered(5))
+	r.Lead(1, Unreplicated)
+	r.fill(20)
+	s, last := r.place(19)
+	r.flipAt(s.path, last.From+8)
+	r.restart(disktest.CrashDrop)
+	r.Lead(2, Unreplicated)
+	r.fill(20)
+	r.Follow(3)
+
+	r.s.EnableCompression()
+	eventually(t, "the later segment is compressed", func() bool { return r.shape() == "p0-18 c19-38" })
+	if state := r.Reader().Compression(); state.WaitingBytes != r.Reader().Segments()[0].LogBytes {
+		t.Fatalf("the first segment does not show as waiting: %+v", state)
+	}
+
+	r.must(r.DiscardCutTails(t.Context()))
+	eventually(t, "both are compressed", func() bool { return !strings.Contains(r.shape(), "p") })
+}

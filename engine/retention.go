@@ -10,59 +10,52 @@ import "fmt"
 //   - Only sealed segments are deleted, oldest first, so the log has no hole and keeps its active segment.
 
 // retain deletes the shard's oldest sealed segments while they exceed retention.ms or retention.bytes, or lie below the log
-// start. It first seals the active segment if its newest record has expired, if it lies below the log start, or if
-// retention.bytes is 0, so that retention also applies to idle topics. Followers and tiered topics delete only by the log
-// start. now is in milliseconds. If byAge is false, retention.ms is not applied. The log start never passes the high watermark, so it
-// may end up inside a segment that stays.
+// start. It first seals the active segment if its newest record has expired or if retention.bytes is 0, so that retention also applies
+// to idle topics. Followers and tiered topics delete only by the log start. now is in milliseconds. If byAge is false, retention.ms
+// is not applied.
 func (sh *Shard) retain(now int64, byAge bool) error {
-	list := sh.list.Load()
-	active := list.active()
+	config := sh.config.Load()
+	if !config.CleanupDelete || config.RemoteStorage || sh.following.Load() {
+		return sh.deleteBelowStart()
+	}
+
+	expired := func(s *segment) bool {
+		old := byAge && config.RetentionAge >= 0 && now-s.retentionTime() > config.RetentionAge.Milliseconds()
+		return old || config.RetentionBytes == 0
+	}
+	return sh.sealAndDelete(expired, config.RetentionBytes)
+}
+
+// deleteBelowStart deletes the segments that lie below the log start, also the active one. It blocks.
+func (sh *Shard) deleteBelowStart() error {
+	return sh.sealAndDelete(func(*segment) bool { return false }, -1 /* limit */)
+}
+
+// sealAndDelete deletes the oldest segments that are expired, beyond a positive limit of bytes, or below the log start.
+func (sh *Shard) sealAndDelete(expired func(*segment) bool, limit int64) error {
+	active := sh.list.Load().active()
 	if active == nil || sh.unusable() != nil {
 		return nil
 	}
-
-	config := sh.config.Load()
-	deletes := config.CleanupDelete && !config.RemoteStorage && !sh.following.Load()
-	expired := func(s *segment) bool {
-		return byAge && deletes && config.RetentionAge >= 0 && now-s.retentionTime() > config.RetentionAge.Milliseconds()
-	}
-	bySize := deletes && config.RetentionBytes >= 0
-	keepsNothing := bySize && config.RetentionBytes == 0
-
-	start := sh.logStart.Load()
-	if !active.empty() && (keepsNothing || expired(active) || active.next.Load() <= start) {
+	if !active.empty() && (expired(active) || active.next.Load() <= sh.logStart.Load()) {
 		sh.rollAndWait()
-	}
-
-	var shrinking map[*segment]int64
-	if bySize && !keepsNothing && list.diskBytes()-list.segments[0].diskBytes() >= config.RetentionBytes {
-		shrinking = sh.compressBeforeDeleting(config.RetentionBytes)
-	}
-	counted := func(s *segment) int64 {
-		compressedBytes, shrinks := shrinking[s]
-		sealedSince := s.number > active.number && config.LimitsBytes() // Nothing is known of it, and its roll leads here again.
-		if shrinks || sealedSince {                                     //rule: what waits for compression pushes nothing out; off: false
-			return compressedBytes
-		}
-		return s.diskBytes()
 	}
 
 	sh.maintain.Lock()
 	defer sh.maintain.Unlock()
-	list = sh.list.Load()
-	start = sh.logStart.Load() // A reset may have lowered the log start meanwhile.
-	var size int64
-	for _, s := range list.segments {
-		size += counted(s)
-	}
+	excess := sh.finalExcess(sh.list.Load().segments, limit)
+	return sh.deleteWhile(func(i int, s *segment) bool { return i < excess || expired(s) })
+}
 
-	sealed := list.segments[:max(len(list.segments)-1, 0)]
+// deleteWhile deletes the oldest sealed segments while they are due or lie below the log start. That never passes the high watermark, so
+// it may end up inside a segment that stays. The caller holds maintain.
+func (sh *Shard) deleteWhile(due func(int, *segment) bool) error {
+	segments := sh.list.Load().segments
+	start := sh.logStart.Load()
 	n := 0 // the number of segments to delete
-	for _, s := range sealed {
-		bytes := counted(s)
-		overSize := keepsNothing || (bySize && size-bytes >= config.RetentionBytes)
-		deletable := expired(s) || overSize || s.next.Load() <= start
-		if !deletable {
+	for ; n < len(segments)-1; n++ {
+		s := segments[n]
+		if s.next.Load() > start && !due(n, s) {
 			break
 		}
 		if high := sh.highWatermark.Load(); s.next.Load() > high {
@@ -72,14 +65,12 @@ func (sh *Shard) retain(now int64, byAge bool) error {
 			}
 			break
 		}
-		size -= bytes
-		n++
 	}
 
 	if n == 0 {
 		return nil
 	}
-	return sh.deleteSegments(n, max(list.segments[n].base, start))
+	return sh.deleteSegments(n, max(segments[n].base, start))
 }
 
 // deleteSegments raises the log start and removes the first n segments from the log. The log start and the segment list are

@@ -43,8 +43,7 @@ func (sh *Shard) FollowLogStart(offset int64) (err error) {
 	sh.store.io.Step(0 /* files */, func() {
 		_, err = sh.DeleteRecords(offset)
 		if err == nil {
-			// DeleteRecords spares the active segment. retain seals and deletes it if it lies below the log start.
-			err = sh.retain(0 /* now */, false /* byAge */)
+			err = sh.deleteBelowStart() // DeleteRecords spares the active segment.
 		}
 	})
 	return err

@@ -95,13 +95,17 @@ func (sh *Shard) retainOrWarn(now int64, byAge bool) {
 	if sh.store.Failed() != nil || sh.store.closing.Load() {
 		return
 	}
-	if err := sh.retain(now, byAge); err != nil {
+	sh.warnUnretained(sh.retain(now, byAge))
+}
+
+func (sh *Shard) warnUnretained(err error) {
+	if err != nil {
 		sh.store.log.Warn("retention failed", "shard", sh.id.String(), "err", err)
 	}
 }
 
 // together handles shards concurrently, so that their deletions share fsyncs.
-func together(shards []*Shard, retain func(*Shard)) {
+func together[S any](shards []S, retain func(S)) {
 	var next atomic.Int64
 	var running sync.WaitGroup
 	for range min(len(shards), deletionsMax) {

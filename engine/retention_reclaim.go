@@ -19,7 +19,7 @@ func (sh *Shard) reclaim() error {
 	if sh.partlyDeleted() == nil {
 		return nil
 	}
-	if err := sh.retain(0 /* now */, false /* byAge */); err != nil {
+	if err := sh.deleteBelowStart(); err != nil {
 		return err
 	}
 

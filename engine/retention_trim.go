@@ -3,7 +3,6 @@ package engine
 import (
 	"slices"
 
-	"millrace/engine/compressplan"
 	"millrace/engine/topicconfig"
 )
 
@@ -34,9 +33,8 @@ func (sh *Shard) trimLimit() int64 {
 // raiseStartWithin deletes the records of the first segment that lie beyond a limit, but none for which there will be room once they are
 // compressed, and none if their space could not be freed. A full disk does not wait for compression.
 func (sh *Shard) raiseStartWithin(segments []*segment, limit int64) error {
-	var described compressplan.Log
-	sh.describeForCompression(&described, segments, sh.store.nowMillis())
-	shrinks := func(i int) bool { return sh.compresses() && !sh.store.Full() && described.Pending(i) }
+	described := sh.describeSizes(segments)
+	shrinks := func(i int) bool { return !sh.store.Full() && described.Pending(i) }
 
 	first, needed := segments[0], limit
 	for i := 1; i < len(segments); i++ {

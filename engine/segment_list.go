@@ -42,7 +42,6 @@ func (set *segmentSet) enlist(s *segment) {
 		set.sealedBytes += last.logBytes()
 		last.sealed.Store(true)
 		last.shard.store.fileReaper.sealed(last)
-		last.shard.store.sizeLimiter.noteGrown(last.shard)
 	}
 }
 
@@ -144,6 +143,7 @@ type SegmentInfo struct {
 	LogBytes     int64 // total size of its appends
 	DiskBytes    int64 // the space that they take
 	Compressed   bool
+	Pending      bool  // it is still to be compressed, so DiskBytes is not final
 	MaxTimestamp int64 // math.MinInt64 if the segment is empty
 	Time         int64 // the time from which retention measures its age, milliseconds
 	Begun        int64 // the time of its first append or earlier, milliseconds
@@ -152,13 +152,16 @@ type SegmentInfo struct {
 
 // Segments describes the log's segments, of which the last is the active one. It does not block.
 func (r *Reader) Segments() (all []SegmentInfo) {
-	for _, s := range r.list.Load().segments {
+	segments := r.list.Load().segments
+	described := r.shard.describeSizes(segments)
+	for i, s := range segments {
 		all = append(all, SegmentInfo{
 			Base:         s.base,
 			End:          s.next.Load(),
 			LogBytes:     s.logBytes() - ondisk.SegmentHeaderSize,
 			DiskBytes:    max(s.diskBytes()-ondisk.SegmentHeaderSize, 0),
 			Compressed:   s.compressed,
+			Pending:      described.Pending(i),
 			MaxTimestamp: s.maxTimestamp.Load(),
 			Time:         s.retentionTime(),
 			Begun:        s.created,
@@ -187,10 +190,10 @@ func (r *Reader) DiskBytesBelow(offset int64) int64 {
 	return below
 }
 
-// DiskBytesFrom returns the space that the appends from the one that holds offset take. A part of a segment counts by its share of the
-// log bytes, so the result is exact unless that segment is compressed.
-func (r *Reader) DiskBytesFrom(offset int64) (bytes int64, _ error) {
-	for _, s := range r.Segments() {
+// DiskBytesFrom returns the space that the appends from the one that holds offset take in some of the log's segments. A part of a segment
+// counts by its share of the log bytes, so the result is exact unless that segment is compressed.
+func (r *Reader) DiskBytesFrom(segments []SegmentInfo, offset int64) (bytes int64, _ error) {
+	for _, s := range segments {
 		if s.Base >= offset {
 			bytes += s.DiskBytes
 		} else if s.End > offset {

@@ -24,7 +24,7 @@ type fileReaper struct {
 	mu       sync.Mutex
 	removals []removal  // ordered by time; after a stop, the next start recognizes leftovers by their names
 	seals    []*segment // sealed segments whose preallocated tails are to be released
-	busy     bool       // a round is removing files
+	begun    []removal  // those that the present round carries out
 }
 
 // removalsPerRound keeps a long list of removals from delaying the closing of files.
@@ -101,7 +101,7 @@ func (f *fileReaper) hurry() {
 func (f *fileReaper) removing() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.busy || f.dueLocked(time.Now()) > 0
+	return len(f.begun) > 0 || f.dueLocked(time.Now()) > 0
 }
 
 // dueLocked returns how many removals are due at a time.
@@ -117,7 +117,7 @@ func (f *fileReaper) round(now time.Time) time.Duration {
 	f.mu.Lock()
 	due := f.removals[:min(f.dueLocked(now), removalsPerRound)]
 	f.removals = f.removals[len(due):]
-	f.busy = len(due) > 0
+	f.begun = due
 	next := time.Hour
 	if len(f.removals) > 0 {
 		next = f.removals[0].at.Sub(now)
@@ -146,7 +146,7 @@ func (f *fileReaper) round(now time.Time) time.Duration {
 		f.store.space.check()
 	}
 	f.mu.Lock()
-	f.busy = false
+	f.begun = nil
 	f.mu.Unlock()
 	return next
 }

@@ -157,6 +157,7 @@ func (p *spaceMonitor) check() {
 
 	spare := free - p.store.opts.ReserveBytes
 	p.spare.Store(spare)
+	signal(p.store.sizeLimiter.wake)
 	p.setNearlyFull()
 
 	ample := spare > 2*p.store.journal.bytesMax
@@ -280,7 +281,7 @@ func (s *Store) Reclaimable() (bytes int64) {
 	}
 
 	s.fileReaper.mu.Lock()
-	removals := slices.Clone(s.fileReaper.removals)
+	removals := slices.Concat(s.fileReaper.begun, s.fileReaper.removals)
 	s.fileReaper.mu.Unlock()
 
 	for _, r := range removals {

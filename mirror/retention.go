@@ -33,11 +33,12 @@ func sizeOf(shard *engine.Shard) *logSize {
 	if state.LogStart >= state.LogEnd {
 		return &logSize{}
 	}
-	bytes, err := reader.DiskBytesFrom(state.LogStart)
+	segments := reader.Segments()
+	bytes, err := reader.DiskBytesFrom(segments, state.LogStart)
 	if err != nil {
 		return nil
 	}
-	remaining, segments := reader.DiskBytes(), reader.Segments()
+	remaining := reader.DiskBytes()
 	for _, s := range segments[:max(len(segments)-1, 0)] {
 		remaining -= s.DiskBytes
 		if s.End > state.LogStart {

@@ -185,7 +185,8 @@ var rules = append([]rule{
 	{"a checkpoint outlives its empty segment", script("TestStoreResumesAtChunksThatFollowAnEarlyRoll")},
 	{"an unreadable footer hides no other chunk", script("TestStoreLosesOnlyTheChunksOfABadSector")},
 	{"an extension may be newer than the index store", script("TestStoreFindsAnExtensionThatAnOldIndexStoreLacks")},
-	{"what waits for compression pushes nothing out", script("TestStoreCompressesABurstBeforeItDeletesBySize")},
+	{"what waits for compression pushes nothing out", script("TestDiskWithRoomKeepsTheLimitInFinalSizes")},
+	{"an early roll gives retention nothing to delete", script("TestEarlyRollGivesRetentionNoKeyThatCompactionWouldKeep")},
 	{"a segment is compressed before it is trimmed", script("TestStoreTrimsALargeSegmentToALoweredLimit")},
 	{"a compressed segment takes no appends", shippedChunks},
 	{"only regular chunks are stored as they are", shippedChunks},
@@ -195,6 +196,8 @@ var rules = append([]rule{
 	{"only committed records are compressed", script("TestStoreCompressesOnlyCommittedRecords")},
 
 	// Retention.
+	{"the bytes beyond the limits fill no disk", script("TestLimitsThatAddUpToHalfOfEachDiskFillNone")},
+	{"a copy is as old as its records", script("TestMoveProlongsNoRetention")},
 	{"recovery dates a segment late", aim{"compaction", "^kill"}},
 	{"a record without a timestamp ages from its append", aim{"compaction", "^kill"}},
 
@@ -261,5 +264,6 @@ var rare = []string{
 	"a bookmark stays with its partition",
 	"only a segment's end is extended", "a chunk ends with its segment", "a damaged chunk is no padding",
 	"an extension may be newer than the index store", "what waits for compression pushes nothing out",
+	"an early roll gives retention nothing to delete", "the bytes beyond the limits fill no disk",
 	"an unreadable footer hides no other chunk", "chunks are read until the store closes", "a segment is compressed before it is trimmed",
 }

@@ -1,15 +1,11 @@
-// Package compressplan decides what of a log is compressed next. It is pure.
+// Package compressplan decides what of a log is compressed next, and which of its sizes are final. It is pure.
 //
 // Records are compressed once they have been stored for the topic's age. That does not wait for a segment to fill: the active one is
 // sealed early, and its chunks are later added to the compressed segment before it. So the compressed segments come to be those that the
 // log would have had anyway, and only its young end has more files.
 package compressplan
 
-import (
-	"math"
-
-	"millrace/engine/topicconfig"
-)
+import "millrace/engine/topicconfig"
 
 const (
 	// An active segment is sealed early once it fills a chunk, since a smaller one compresses less well. A part of that is enough if
@@ -34,13 +30,17 @@ type Segment struct {
 	Compacted  bool
 	// Complete means that it is known to have ended at segment.bytes or segment.ms, and not early. Those may have been raised since.
 	Complete bool
-	// Fixed means that its file must stay as it is: it does not shrink, is damaged, or has bytes beyond its end that are still needed.
+	// Fixed means that its file stays as it is: it does not shrink, or has lost records.
 	Fixed bool
+	// Held means that its file must stay for now: it awaits a repair, or has bytes beyond its end that are still needed.
+	Held bool
 }
 
 // Log describes a log at one moment.
 type Log struct {
 	Config     *topicconfig.Topic
+	Disabled   bool // the topic or the cluster does not compress
+	OverLimit  bool // it takes more than retention.bytes, so its sealed segments are due whatever their age
 	ChunkBytes int64
 	Segments   []Segment // the last is the active one
 	LogStart   int64
@@ -59,7 +59,7 @@ type Plan struct {
 	Roll bool
 
 	PendingBytes int64 // plain bytes that will be compressed
-	WaitingBytes int64 // those of them that are due
+	WaitingBytes int64 // those of them that are due, whatever holds them up
 	DueSince     int64 // when the oldest of those became due
 }
 
@@ -74,7 +74,7 @@ func (l *Log) Plan() Plan {
 		s := &l.Segments[i]
 		p.PendingBytes += s.LogBytes
 
-		dueAt := l.dueAt(s)
+		dueAt := l.dueAt(i)
 		if dueAt <= l.Now {
 			p.WaitingBytes += s.LogBytes
 			p.DueSince = min(p.DueSince, dueAt)
@@ -83,8 +83,8 @@ func (l *Log) Plan() Plan {
 		}
 		switch {
 		case i == last:
-			p.Roll = p.Next < 0 && s.Base < l.Committed && l.rollDue(s)
-		case dueAt <= l.Now && p.Next < 0:
+			p.Roll = p.Next < 0 && !s.Held && s.Base < l.Committed && l.rollDue(s)
+		case dueAt <= l.Now && p.Next < 0 && l.ready(s):
 			p.Next = i
 			p.Extends = l.extends(i)
 		}
@@ -96,7 +96,7 @@ func (l *Log) Plan() Plan {
 func (l *Log) Pending(i int) bool {
 	s := &l.Segments[i]
 	switch {
-	case l.Config.CompressAfter < 0 || s.Compressed || s.Fixed || s.End <= max(l.LogStart, s.Base) || l.expiresSoon(s):
+	case l.Disabled || l.Config.CompressAfter < 0 || s.Compressed || s.Fixed || s.End <= max(l.LogStart, s.Base) || l.expiresSoon(s):
 		return false
 	case i == len(l.Segments)-1:
 		return s.LogBytes >= l.ChunkBytes/idleRollPart
@@ -104,19 +104,46 @@ func (l *Log) Pending(i int) bool {
 	return s.LogBytes >= l.ChunkBytes/filePart || l.extends(i)
 }
 
+// Excess returns how many of the oldest segments lie beyond a limit of bytes. Only final sizes count, so what has yet to shrink pushes
+// nothing out. A compacted log keeps what compaction may not touch yet, where the only values of keys would go before the superseded ones.
+func (l *Log) Excess(limit int64) int {
+	deletable := max(len(l.Segments)-1, 0)
+	if l.Config.CleanupCompact && !l.Disabled { //rule: an early roll gives retention nothing to delete; off: false
+		deletable = l.FirstYoung()
+	}
+
+	var kept int64
+	for i := len(l.Segments) - 1; i > 0; i-- {
+		if !l.Pending(i) { //rule: what waits for compression pushes nothing out; off: true
+			kept += l.Segments[i].DiskBytes
+		}
+		if kept >= limit {
+			return min(i, deletable)
+		}
+	}
+	return 0
+}
+
 func (l *Log) age() int64 { return l.Config.CompressAfter.Milliseconds() }
 
 func (l *Log) hurried(s *Segment) bool { return s.Base < l.HurryBelow }
 
-// dueAt returns when a segment is due. It must be committed: a damaged chunk is repaired as a whole, from replicas that have all of it.
-func (l *Log) dueAt(s *Segment) int64 {
-	if s.End > l.Committed { //rule: only committed records are compressed; off: false
-		return math.MaxInt64
-	}
-	if l.hurried(s) {
+// dueAt returns when the i-th segment is due.
+func (l *Log) dueAt(i int) int64 {
+	s := &l.Segments[i]
+	if l.hurried(s) || (l.OverLimit && i < len(l.Segments)-1) {
 		return min(s.Written+l.age(), l.Now)
 	}
 	return s.Written + l.age()
+}
+
+// ready reports whether nothing holds a segment up. It must be committed: a damaged chunk is repaired as a whole, from replicas that have
+// all of it.
+func (l *Log) ready(s *Segment) bool {
+	if s.End > l.Committed { //rule: only committed records are compressed; off: false
+		return false
+	}
+	return !s.Held
 }
 
 func (l *Log) rollDue(s *Segment) bool {
@@ -139,7 +166,7 @@ func (l *Log) expiresSoon(s *Segment) bool {
 	}
 
 	life := keep.Milliseconds() - (l.Now - min(s.Time, l.Now))
-	if l.hurried(s) {
+	if l.hurried(s) || l.OverLimit {
 		return life <= 0
 	}
 	wait := max(l.age()-(l.Now-s.Written), 0)
@@ -153,7 +180,7 @@ func (l *Log) extends(i int) bool {
 		return false
 	}
 	before, s := &l.Segments[i-1], &l.Segments[i]
-	usable := before.Compressed && !before.Complete && !before.Fixed && before.End == s.Base && before.End > l.LogStart
+	usable := before.Compressed && !before.Complete && !before.Fixed && !before.Held && before.End == s.Base && before.End > l.LogStart
 	uncleaned := !before.Compacted && !s.Compacted && before.Base >= l.Cleaned
 	// This takes the segment to shrink as much as the one before has.
 	grown := float64(before.DiskBytes) * (1 + float64(s.LogBytes)/float64(max(before.LogBytes, 1)))

@@ -2,6 +2,7 @@ package compressplan
 
 import (
 	"math"
+	"slices"
 	"testing"
 	"time"
 
@@ -15,7 +16,7 @@ const (
 
 // plain returns a segment that was written between so many minutes ago. logOf gives it offsets.
 func plain(bytes, from, until int64) Segment {
-	return Segment{LogBytes: bytes, Begun: -from * minute, Written: -until * minute, Time: -until * minute}
+	return Segment{LogBytes: bytes, DiskBytes: bytes, Begun: -from * minute, Written: -until * minute, Time: -until * minute}
 }
 
 func compressed(bytes, from, until int64) Segment {
@@ -78,6 +79,8 @@ func TestPlan(t *testing.T) {
 	f("a retention of twice the age", "nothing", logOf(plain(5*mib, 2, 0)), func(l *Log) { l.Config.RetentionAge = 16 * time.Minute })
 	f("about to be evicted", "nothing", old(), func(l *Log) { l.Config.RemoteStorage = true })
 	f("young, in a hurry", "roll", logOf(plain(5*mib, 0, 0)), hurry)
+	f("young, beyond retention.bytes", "compress", logOf(plain(5*mib, 0, 0), active), func(l *Log) { l.OverLimit = true })
+	f("active, beyond retention.bytes", "nothing", logOf(plain(5*mib, 0, 0)), func(l *Log) { l.OverLimit = true })
 	f("a tiny sealed segment", "nothing", logOf(plain(500, 20, 8), active))
 
 	f("behind a compressed one", "extend", second())
@@ -126,4 +129,41 @@ func TestActiveSegmentWaitsBehindAStarvedOne(t *testing.T) {
 	f(95*mib, plain(5*mib, 30, 28), plain(90*mib, 28, 0))
 	f(5*mib, plain(5*mib, 10, 8), plain(90*mib, 7, 0))
 	f(0, plain(90*mib, 28, 0))
+}
+
+func TestWhatIsHeldUpWaits(t *testing.T) {
+	f := func(name string, change func(*Log)) {
+		t.Helper()
+		l := logOf(plain(5*mib, 20, 8), plain(0, 0, 0))
+		change(l)
+		if p := l.Plan(); p.Next >= 0 || p.WaitingBytes != 5*mib {
+			t.Errorf("%s: the plan is %+v", name, p)
+		}
+	}
+	f("held", func(l *Log) { l.Segments[0].Held = true })
+	f("not committed", func(l *Log) { l.Committed = 9 })
+}
+
+func TestExcess(t *testing.T) {
+	// f applies a limit of 10 MiB to compressed segments of 5 MiB, which two plain ones of 20 MiB follow.
+	f := func(name string, want, history int, change func(*Log)) {
+		t.Helper()
+		segments := slices.Repeat([]Segment{compressed(50*mib, 60, 50)}, history)
+		l := logOf(append(segments, plain(20*mib, 20, 2), plain(20*mib, 2, 0))...)
+		l.Config.SegmentBytes = 1 << 30
+		l.OverLimit = true
+		change(l)
+		if got := l.Excess(10 * mib); got != want {
+			t.Errorf("%s: %d segments are beyond the limit, want %d", name, got, want)
+		}
+	}
+	f("history that fits", 0, 2, func(*Log) {})
+	f("history that does not", 2, 4, func(*Log) {})
+	f("a burst that is held up", 0, 2, func(l *Log) { l.Segments[2].Held = true })
+	f("a burst with a short retention", 0, 2, func(l *Log) { l.Config.RetentionAge = 10 * time.Minute })
+	f("a burst that does not shrink", 2, 2, func(l *Log) { l.Segments[2].Fixed = true })
+	f("a topic that is not compressed", 3, 2, func(l *Log) { l.Config.CompressAfter = -1 })
+	f("a cluster that does not compress", 3, 2, func(l *Log) { l.Disabled = true })
+	f("a compacted log that would be one segment", 0, 4, func(l *Log) { l.Config.CleanupCompact = true })
+	f("one whose first segment is complete", 1, 4, func(l *Log) { l.Config.CleanupCompact, l.Segments[0].Complete = true, true })
 }

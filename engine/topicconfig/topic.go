@@ -59,15 +59,15 @@ type Topic struct {
 	FollowerThrottled     *ReplicaSet // replicas that pull at a limited rate while out of sync
 }
 
-// A partition with RetentionBytes has segmentsPerLimit segments or more, of at least rollBytesMin. It exceeds its limit by two of them at
-// most: the oldest, which stays while the rest are too few, and the active one.
+// A partition with RetentionBytes has segmentsPerLimit segments or more, of at least rollBytesMin. After a check its final sizes exceed the
+// limit by two of them at most: the oldest, which stays while the rest are too few, and the active one.
 const (
 	segmentsPerLimit = 10
 	rollBytesMin     = 1 << 20
 )
 
-// LimitsBytes reports whether the engine deletes a partition's oldest segments as new ones are sealed. In a compacted log that
-// would come before compaction has made room, and take the only values of keys.
+// LimitsBytes reports whether RetentionBytes also shortens segments, and applies between checks on a threatened disk. In a compacted log
+// that would come before compaction has made room, and take the only values of keys.
 func (t *Topic) LimitsBytes() bool {
 	return t.CleanupDelete && !t.CleanupCompact && !t.RemoteStorage && t.RetentionBytes > 0
 }
@@ -80,7 +80,7 @@ func (t *Topic) RollBytes() int64 {
 	return min(t.SegmentBytes, max(t.RetentionBytes/segmentsPerLimit, rollBytesMin))
 }
 
-// SlackBytes returns by how much a partition may exceed a RetentionBytes.
+// SlackBytes returns by how much a partition may exceed a RetentionBytes without being trimmed.
 func SlackBytes(limit int64) int64 { return 2 * max(limit/segmentsPerLimit, rollBytesMin) }
 
 // Keep is a value of millrace.keep.compressed.

@@ -124,8 +124,7 @@ func (s *Service) describeLog(log *progress.Log, shard *engine.Shard) {
 	config := shard.Config()
 	next, interval := shard.Store().RetentionChecks()
 	*log = progress.Log{Segments: log.Segments[:0], RetentionSeconds: -1, RetentionBytes: -1, SegmentBytes: config.RollBytes(),
-		SegmentSeconds: config.SegmentAge.Seconds(), NextCheck: next.Seconds(), CheckSeconds: interval.Seconds(),
-		BytesAtOnce: config.LimitsBytes()}
+		SegmentSeconds: config.SegmentAge.Seconds(), NextCheck: next.Seconds(), CheckSeconds: interval.Seconds()}
 	t := s.node.Log(shard).Tier()
 	totalsKnown := !t.Holds() || t.OldestTime != 0 // Otherwise they are about to be recomputed.
 	if config.CleanupDelete && totalsKnown {

@@ -141,7 +141,7 @@ func policyOf(c engine.ShardConfig, held, storeUp bool) forecast.Policy {
 	}
 	if c.CleanupDelete && !held {
 		p.RetentionAge, p.RetentionBytes = c.RetentionAge.Seconds(), c.RetentionBytes
-		p.BytesAtOnce = c.LimitsBytes()
+		p.LimitsBytes = c.LimitsBytes()
 	}
 	if p.Evicts {
 		p.RetentionAge = tighter(p.RetentionAge, c.LocalRetentionAge.Seconds())

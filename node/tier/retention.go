@@ -115,14 +115,19 @@ func (s *Service) mayApplyRetention(p *partition, r retention) bool {
 func (s *Service) expire(p *partition, l logView, m limits, storeUp *bool) error {
 	t := l.tier
 	localFrom := func(offset int64) int64 {
-		return m.cut(l.shard.CountedSegments(m.bytes), offset, l.state.HighWatermark, func(s engine.SegmentInfo) int64 { return s.Time })
+		rest := m
+		if m.bytes > 0 {
+			offset = max(offset, min(l.shard.RetainedFrom(m.bytes), l.state.HighWatermark))
+			rest.bytes = -1
+		}
+		return rest.cut(l.shard.Reader().Segments(), offset, l.state.HighWatermark, func(s engine.SegmentInfo) int64 { return s.Time })
 	}
 
 	start := t.LogStart(l.state.LogStart)
 	var pending int64
 	var err error
 	if m.bytes >= 0 {
-		pending, err = s.pendingBytes(p, l)
+		pending, err = s.localOnlyBytes(p, l)
 		if err != nil {
 			return err
 		}
@@ -156,19 +161,16 @@ func (s *Service) expire(p *partition, l logView, m limits, storeUp *bool) error
 	return s.trim(l, kept)
 }
 
-// pendingBytes returns what the records that exist only locally count against retention.bytes. That is their space on the disk. But
-// records that are about to be uploaded count for no more than they will in the store, if they shrink as the earlier ones did. A burst
-// would otherwise push out many times its size of compressed history.
-func (s *Service) pendingBytes(p *partition, l logView) (int64, error) {
-	r, t := l.shard.Reader(), l.tier
-	onDisk, err := r.DiskBytesFrom(l.uploadFrom())
+// localOnlyBytes returns what the records that exist only locally count against retention.bytes: the space of those that have their final
+// size. Plain ones do not while uploads work and shrink, or a burst would push out many times its size of compressed history.
+func (s *Service) localOnlyBytes(p *partition, l logView) (int64, error) {
 	var failing bool
 	s.locked(func() { failing = p.err != nil })
-	if err != nil || failing || !l.uploads() || !s.settings().Compress || t.ObjectBytes >= t.Bytes {
-		return onDisk, err
-	}
-	inStore := float64(t.ObjectBytes) / float64(t.Bytes) * float64(r.Behind(l.uploadFrom()))
-	return min(onDisk, int64(inStore)), nil
+	uploadsShrink := !failing && l.uploads() && s.settings().Compress && l.tier.ObjectBytes < l.tier.Bytes
+
+	r := l.shard.Reader()
+	final := slices.DeleteFunc(r.Segments(), func(s engine.SegmentInfo) bool { return s.Pending || (uploadsShrink && !s.Compressed) })
+	return r.DiskBytesFrom(final, l.uploadFrom())
 }
 
 func counted(m tierformat.Manifest) (bytes int64) {

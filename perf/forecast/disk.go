@@ -48,7 +48,7 @@ func planDisk(state *DiskState, track *diskTrack, topics map[string]Topic) Disk 
 		}
 
 		if t.Measured() {
-			o := newOutlook(s, shareTrack, starved)
+			o := newOutlook(s, shareTrack, state.RoomBytes, starved)
 			o.project(&s.Policy, &p)
 			o.describe(&p, &t)
 			plan.add(o, &p)

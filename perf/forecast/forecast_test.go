@@ -43,7 +43,7 @@ func nightly(perDay float64) func(float64) float64 {
 func limitedTo(bytes int64) Policy {
 	p := kept(-1)
 	p.RetentionBytes = bytes
-	p.BytesAtOnce = true
+	p.LimitsBytes = true
 	p.RollBytes = min(p.RollBytes, bytes/10)
 	return p
 }
@@ -266,7 +266,7 @@ func TestDiskThatFillsBetweenTwoChecksIsAdvisedALimitOfBytes(t *testing.T) {
 	if d.FitSeconds != 0 || d.FitBytes == 0 || !d.Fillers[0].Shorten {
 		t.Fatalf("the advice is %+v", d)
 	}
-	topic.policy.RetentionBytes, topic.policy.RollBytes, topic.policy.BytesAtOnce = d.FitBytes, d.FitBytes/10, true
+	topic.policy.RetentionBytes, topic.policy.RollBytes, topic.policy.LimitsBytes = d.FitBytes, d.FitBytes/10, true
 	if used := w.peak(20*minute, w.used) / w.total; used > 1 {
 		t.Errorf("the disk reaches %.2f with the advice", used)
 	}
@@ -277,7 +277,7 @@ func TestNoRetentionIsAdvisedThatWouldFreeNothing(t *testing.T) {
 	w.step = 1
 	topic := w.add("flood", 1, kept(7*day), even(mb*day))
 	w.run(110, nil)
-	topic.policy.RetentionBytes, topic.policy.RollBytes, topic.policy.BytesAtOnce = 60*mb, 6*mb, true
+	topic.policy.RetentionBytes, topic.policy.RollBytes, topic.policy.LimitsBytes = 60*mb, 6*mb, true
 	w.run(10, nil)
 
 	// The one large segment stays until 60 MB follow it, for which there is no room.

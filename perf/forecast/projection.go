@@ -41,15 +41,17 @@ type outlook struct {
 	inflow  inflow
 	ratio   float64 // The disk bytes that a log byte takes in the end.
 	untried bool    // Nothing has been compressed yet, so the ratio is 1 for now.
+	room    float64 // What it takes now, and what its disk has left.
 }
 
 // ratioBytesMin is the least that must be past compression for its ratio to be known.
 const ratioBytesMin = 64 << 10
 
 // newOutlook needs a history of historyMin. If compression is behind, nothing is expected of it.
-func newOutlook(s *Share, track *shareTrack, compressionBehind bool) outlook {
+func newOutlook(s *Share, track *shareTrack, diskRoom int64, compressionBehind bool) outlook {
 	o := outlook{share: s, track: track, inflow: expectedInflow(track.history, s), ratio: 1}
 	sizes := s.sizes()
+	o.room = float64(sizes.DiskBytes + diskRoom)
 	switch done := sizes.LogBytes - sizes.PendingBytes; {
 	case compressionBehind:
 	case done >= max(ratioBytesMin, sizes.LogBytes/1000):
@@ -64,12 +66,12 @@ func newOutlook(s *Share, track *shareTrack, compressionBehind bool) outlook {
 
 // projection is the future of a share.
 type projection struct {
-	bytes   curve // On the disk.
-	plain   curve // The part of that which compression will take away.
-	reach   int   // The last point that the history supports.
-	settled int   // The point from which the size depends on the inflow and no longer on the present records.
-	known   bool  // The history supports the points from settled on.
-	endless bool  // Nothing bounds it.
+	bytes    curve // On the disk.
+	freeable curve // The part of that which waits for compression, or for a check of RetentionBytes.
+	reach    int   // The last point that the history supports.
+	settled  int   // The point from which the size depends on the inflow and no longer on the present records.
+	known    bool  // The history supports the points from settled on.
+	endless  bool  // Nothing bounds it.
 }
 
 // level returns the size at which the share levels off.
@@ -78,9 +80,9 @@ func (p *projection) level() float64 { return p.bytes.maxFrom(p.settled) }
 // supported returns the size at a point, which stays as it is beyond the reach.
 func (p *projection) supported(point int) float64 { return p.bytes[p.within(point)] }
 
-// squeezed is supported for a disk that is short of space, on which nothing waits for its age to be compressed.
+// squeezed is supported for a disk that is short of space, on which nothing that is freeable waits.
 func (p *projection) squeezed(point int) float64 {
-	return max(p.supported(point)-p.plain[p.within(point)], 0)
+	return max(p.supported(point)-p.freeable[p.within(point)], 0)
 }
 
 func (p *projection) within(point int) int {
@@ -136,6 +138,12 @@ func (o *outlook) project(policy *Policy, p *projection) {
 			heaviest = weight
 			p.settled = settled
 		}
+	}
+
+	for i := 1; i < points && policy.LimitsBytes; i++ { // The bytes beyond a limit never exceed those that stay spare.
+		firm := p.bytes[i] - p.freeable[i]
+		p.freeable[i] = min(p.freeable[i], max(o.room-firm, 0)/2)
+		p.bytes[i] = firm + p.freeable[i]
 	}
 
 	limited := policy.RetentionAge >= 0 || policy.RetentionBytes >= 0

@@ -52,6 +52,20 @@ func (l *log) size(s Segment) float64 {
 	return l.shrink * float64(s.DiskBytes)
 }
 
+// boundaryBelow returns the last end of a segment, present or future, that is not beyond a position.
+func (l *log) boundaryBelow(position float64) (end float64) {
+	if l.growing && position >= l.activeTo {
+		return l.activeTo + math.Floor((position-l.activeTo)/l.stride)*l.stride
+	}
+	for _, s := range l.segments {
+		if end+l.size(s) > position {
+			break
+		}
+		end += l.size(s)
+	}
+	return end
+}
+
 // play adds the log's size at each point to a projection. The log gets the part weight of the arrivals. It returns the point from which the
 // present records are gone, or else stay for good.
 func (l log) play(a *arrivals, weight float64, sum *projection) (settled int) {
@@ -68,15 +82,16 @@ func (l log) play(a *arrivals, weight float64, sum *projection) (settled int) {
 		checked := t - p.CheckInterval
 		byAge := p.RetentionAge >= 0 && checked >= 0
 		end := l.end + l.ratio*weight*a.all[i]
-		limited := p.BytesAtOnce && i > 0
 		deletable := -1.0
 		if byAge && checked >= p.RetentionAge {
 			deletable = l.end + l.ratio*weight*a.expired[i]
 		}
-		if limited {
-			deletable = max(deletable, end-float64(p.RetentionBytes))
-		} else if p.RetentionBytes >= 0 && checked >= 0 {
-			deletable = max(deletable, l.end+l.ratio*weight*a.checked[i]+plain-float64(p.RetentionBytes))
+		if p.RetentionBytes >= 0 && checked >= 0 {
+			counted := l.end + l.ratio*weight*a.checked[i]
+			if p.Evicts { // Eviction loses no record, so it does not wait for final sizes.
+				counted += plain
+			}
+			deletable = max(deletable, counted-float64(p.RetentionBytes))
 		}
 
 		for len(rest) > 0 && (start+l.size(rest[0]) <= deletable || (byAge && rest[0].Age+checked > p.RetentionAge)) {
@@ -88,16 +103,19 @@ func (l log) play(a *arrivals, weight float64, sum *projection) (settled int) {
 			if start < l.activeTo || settled == 0 {
 				settled = i
 			}
-			start = l.activeTo + math.Floor((deletable-l.activeTo)/l.stride)*l.stride
+			start = l.boundaryBelow(deletable)
 			rest = nil
 		}
 
 		stored := max(end-start, 0)
-		if limited { // What would exceed the limit by more than its oldest and its active segment is compressed early.
+		var excess float64
+		if p.LimitsBytes && i > 0 {
+			// What would exceed the limit by more than its oldest and its active segment is compressed early.
 			plain = min(plain, max(float64(p.RetentionBytes)+2*float64(p.RollBytes)-stored, 0))
+			excess = max(l.boundaryBelow(end-float64(p.RetentionBytes))-start, 0)
 		}
 		sum.bytes[i] += stored + plain
-		sum.plain[i] += plain
+		sum.freeable[i] += plain + excess
 	}
 
 	if l.growing && start < l.activeTo {

@@ -25,7 +25,7 @@ type Policy struct {
 	RetentionAge   float64
 	RetentionBytes int64
 	CheckInterval  float64 // Between two applications of retention.
-	BytesAtOnce    bool    // RetentionBytes waits neither for a check nor for the age of compression.
+	LimitsBytes    bool    // RetentionBytes does not wait for a check if the disk is short of space.
 	SegmentAge     float64
 	SegmentBytes   int64 // The log bytes at which a segment ends.
 	RollBytes      int64 // The disk bytes at which it does.

@@ -125,11 +125,11 @@ func (w *world) tick() {
 			if t.policy.Compact {
 				l.compact(t)
 			}
-			if t.policy.BytesAtOnce && l.size(t) > float64(t.policy.RetentionBytes+t.policy.RollBytes) {
+			over := t.policy.LimitsBytes && l.size(t) > float64(t.policy.RetentionBytes+t.policy.RollBytes)
+			if over {
 				l.compress(bytes * l.weight)
-				l.retain(w.now, t)
 			}
-			if check {
+			if check || (over && w.used() > w.total*3/4) {
 				l.retain(w.now, t)
 			}
 		}

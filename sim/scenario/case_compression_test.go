@@ -333,7 +333,7 @@ func TestStoreCompressesABurstBeforeItDeletesBySize(t *testing.T) {
 
 		sh.fill(slices.Repeat([]int64{1}, 1000)...)
 		time.Sleep(10 * time.Minute)
-		b.between("the bytes after a burst that does not", float64(sh.Reader().DiskBytes()), limit, 1.5*limit)
+		b.between("the bytes after a burst that does not", float64(sh.Reader().DiskBytes()), limit, limit+2*10_000)
 	}, func(o *engine.Options) { o.ChunkBytes = 4 << 10 })
 }
 

@@ -111,10 +111,10 @@ func TestCompressedGoldenDirectory(t *testing.T) {
 	}
 }
 
-func TestPartitionStaysNearItsSizeLimit(t *testing.T) {
+func TestCheckLeavesAPartitionNearItsSizeLimit(t *testing.T) {
 	t.Parallel()
 	const limit = 10_000_000
-	b := bt.Start(t, map[string]string{"log.segment.delete.delay.ms": "0"})
+	b := bt.Start(t, map[string]string{"log.retention.check.interval.ms": "200", "log.segment.delete.delay.ms": "0"})
 	b.SkipOnKafka(t, "it deletes only whole segments of segment.bytes")
 	c := bt.Dial(t, b.Addr)
 	topic := b.NewTopic(t, 1, map[string]string{"retention.bytes": fmt.Sprint(limit), bt.CompressAfter: "-1"})

@@ -259,7 +259,7 @@ func TestO86BurstBeforeTheFirstUploadIsCompressedAndKept(t *testing.T) {
 	f.wantLog(0, end)
 }
 
-func TestO86BurstPushesOutNoMoreThanItWillTakeInTheStore(t *testing.T) {
+func TestO86BurstPushesOutNothingUntilItHasItsFinalSize(t *testing.T) {
 	f := start(t, objstoretest.NewBucket).with(1)
 	f.fillObjects(10, 100)
 	objects := f.objects()

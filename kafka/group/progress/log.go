@@ -19,7 +19,6 @@ type Log struct {
 	SegmentBytes     int64
 	// Retention is applied in NextCheck seconds, and then every CheckSeconds.
 	NextCheck, CheckSeconds float64
-	BytesAtOnce             bool // RetentionBytes does not wait for a check.
 }
 
 // Segment is a run of records that retention deletes together.
@@ -150,10 +149,6 @@ func (l *Log) deletion(time, after, growth float64) float64 {
 		bySize = 0
 	case growth > 0:
 		bySize = missing / growth
-	}
-
-	if l.BytesAtOnce {
-		return min(l.checkAfter(byAge), bySize)
 	}
 	return l.checkAfter(min(byAge, bySize))
 }

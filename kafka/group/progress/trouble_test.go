@@ -369,15 +369,11 @@ func TestPredictedLoss(t *testing.T) {
 	f("slow by time", 50, byTime)
 	f("slow by size", 30, bySize)
 	f("very slow", 5, byTime)
-
-	bySize.BytesAtOnce = true
-	f("stuck, with a limit that applies at once", 1e-9, bySize)
-	f("slow, with a limit that applies at once", 30, bySize)
 }
 
 func TestLossIsPredictedFromCompressedSizes(t *testing.T) {
 	// Records of 100 bytes take 10 in the end, and 100 arrive each second.
-	l := Log{RetentionSeconds: -1, RetentionBytes: 2e6, SegmentSeconds: 1e6, SegmentBytes: 2e5, CheckSeconds: 300, BytesAtOnce: true,
+	l := Log{RetentionSeconds: -1, RetentionBytes: 2e6, SegmentSeconds: 1e6, SegmentBytes: 2e5, CheckSeconds: 1,
 		Segments: []Segment{
 			{Base: 0, End: 20_000, Bytes: 2e5},
 			{Base: 20_000, End: 22_000, Bytes: 2e5, Plain: true},

@@ -105,9 +105,9 @@ func (w *world) append(l *testLog, records float64) {
 
 func (w *world) retain(l *testLog) {
 	checks := math.Mod(w.now, w.rules.CheckSeconds) == 0
-	for len(l.segments) > 0 && (checks || w.rules.BytesAtOnce) {
+	for len(l.segments) > 0 && checks {
 		s := l.segments[0]
-		old := checks && w.rules.RetentionSeconds >= 0 && w.now-s.Time >= w.rules.RetentionSeconds
+		old := w.rules.RetentionSeconds >= 0 && w.now-s.Time >= w.rules.RetentionSeconds
 		if large := w.rules.RetentionBytes >= 0 && 100*(int64(l.end)-s.End) >= w.rules.RetentionBytes; !old && !large {
 			break
 		}

@@ -1,0 +1,46 @@
+package engine
+
+import (
+	"fmt"
+	"testing"
+
+	"millrace/diskio/disktest"
+)
+
+func TestThreatenedDiskTakesFromTheLargestExcessOfItsLeaders(t *testing.T) {
+	const mib, limit = 1 << 20, 4
+	// f gives each log so many MiB beyond its limit. The third follows, the fourth is compacted and the fifth tiered.
+	f := func(spare int64, excess [5]int64, want string, wantPressed bool) {
+		t.Helper()
+		disk := disktest.New(1)
+		s := openOnDisk(t, disk, 1)
+		var shards []*Shard
+		for i, bytes := range excess {
+			sh := s.shard(i, ShardConfig{CleanupDelete: true, RetentionAge: Forever, RetentionBytes: limit * mib, SegmentBytes: mib,
+				CleanupCompact: i == 3, RemoteStorage: i == 4})
+			for tag := range limit + bytes {
+				s.append(sh, batchOf(1, mib, tag))
+			}
+			shards = append(shards, sh)
+		}
+		shards[2].Follow(1)
+
+		s.sizeLimiter.stop <- struct{}{} // The test takes the place of the goroutine.
+		disk.SetCapacity(disk.Used() + spare*mib + mib/2)
+		s.space.check()
+		s.sizeLimiter.look()
+
+		var starts []int64
+		for _, sh := range shards {
+			starts = append(starts, sh.State().LogStart)
+		}
+		if got, pressed := fmt.Sprint(starts), s.compressor.urgent(); got != want || pressed != wantPressed {
+			t.Errorf("with %d MiB spare and the excess %v: the log starts are %s and the urgency %v, want %s and %v", spare, excess, got,
+				pressed, want, wantPressed)
+		}
+	}
+	f(12, [5]int64{4, 8, 0, 9, 9}, "[0 0 0 0 0]", false)
+	f(12, [5]int64{4, 8, 9, 0, 0}, "[0 0 0 0 0]", true)
+	f(6, [5]int64{4, 8, 9, 0, 0}, "[0 3 0 0 0]", true)
+	f(0, [5]int64{3, 4, 0, 0, 0}, "[0 4 0 0 0]", true)
+}
