@@ -15,6 +15,7 @@ import (
 
 	"millrace/bench/peer"
 	"millrace/mqtt/packet"
+	bt "millrace/test/brokertest"
 )
 
 // makerProperties returns the guide's file for MirrorMaker 2, adapted to a pair whose source is the Kafka to go back to.
@@ -55,7 +56,7 @@ func TestX44WayBackToKafka(t *testing.T) {
 	parallel(t)
 	maker, err := peer.MirrorMaker(t.Context(), func(text string) { t.Log(text) })
 	must(t, err)
-	p := newPair(newSource(t, 1), 1, shortDefault, mqttListener)
+	p := newPair(newSource(t, 1), 1, shortDefault, mqttListener, bt.KeepCompressed+"=true")
 	name, claiming, group := p.topic("t", 1, smallSegment, "min.insync.replicas=1"), p.prefix+"sensors", p.prefix+"g"
 	declared := p.src.own(name)
 	p.src.produceAged(name)
@@ -69,15 +70,21 @@ func TestX44WayBackToKafka(t *testing.T) {
 	p.dst.create(claiming, 1, "mqtt.topics=sensors/#", smallSegment)
 	p.dst.device("", newSession).Publish(packet.Publish{Name: []byte("sensors/1"), QoS: 1, ID: 1, Payload: []byte("warm"), Retain: true})
 
+	// These records fit their limit only while they are compressed.
+	limited := p.prefix + "logs"
+	p.dst.create(limited, 1, smallLimit, smallSegment)
+	p.dst.produceLogLines(limited)
+
 	_, err = p.src.admin.DeleteTopic(p.src.ctx(), name)
 	must(t, err)
 	p.startMaker(maker)
-	for _, topic := range []string{name, claiming} {
+	for _, topic := range []string{name, claiming, limited} {
 		await(t, topic+" is back", func() error {
 			return sameLines(valuesOf(p.src.read(topic, 0, false)), valuesOf(p.dst.read(topic, 0, true)))
 		})
 	}
 	must(t, equal(p.src.ends(name)[0], agedRecords+10), equal(p.src.own(name), declared), equal(p.src.own(claiming), []string{smallSegment}))
+	must(t, equal(len(p.src.read(limited, 0, false)), logLines), equal(p.src.own(limited), []string{smallSegment}))
 	await(t, "the group is back", func() error { return equal(strings.Fields(p.src.committed(group, name, 0))[0], agedRecords+10) })
 	listed, err := p.src.admin.ListTopics(p.src.ctx())
 	must(t, err, equal(slices.DeleteFunc(listed.Names(), func(name string) bool { return !strings.HasPrefix(name, "mqtt") }), "[mqtt]"))
