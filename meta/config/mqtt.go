@@ -170,9 +170,9 @@ func brokerMQTT() []*Definition {
 		{Name: "millrace.mqtt.allow.anonymous", Type: Bool, Default: "false",
 			Doc: "Whether a broker with logins or ACLs admits MQTT clients without a password or certificate, as User:ANONYMOUS."},
 		{Name: MQTTAllowedOrigins, Type: List, Check: origins, Valid: "SCHEME://HOST[:PORT],... or *",
-			Doc: "The origins of the web pages that may use MQTT over WebSocket without a password. Clients that send no Origin, " +
-				"or the address that they connect to, need no entry. In a browser, that address must be an IP address, localhost " +
-				"or the listener's host, because any site can point its own name at the listener."},
+			Doc: "The origins of the web pages that may use MQTT over WebSocket without a password. Clients other than browsers " +
+				"need no entry. Nor does a page at the address that it connects to, if that is an IP address, localhost " +
+				"or the listener's host."},
 		limited("millrace.mqtt.packet.bytes.max", Int, strconv.Itoa(MQTTPacketBytesDefault), 16, mqttPacketBytesMax,
 			"The largest packet that an MQTT client may send, in bytes. If not set, it grows with the highest "+
 				"max.message.bytes of the broker or any topic, up to socket.request.max.bytes. "+

@@ -34,19 +34,22 @@ func (c *Conn) warnOfOrigin(attributes ...any) {
 	c.hub.loop.Warn("MQTT client refused: "+errForeignOrigin.Error(), append(attributes, "remote", c.net.RemoteAddress())...)
 }
 
-// isForeign reports whether a request names an origin that is neither listed nor the listener's own address.
+// isForeign reports whether a browser makes a request for a page whose origin is neither listed nor the listener's own address.
 func isForeign(r *http.Request, settings *config.MQTT) bool {
 	origin := config.NormalOrigin(r.Header.Get("Origin"))
-	if origin == "" || slices.Contains(settings.AllowedOrigins, origin) || slices.Contains(settings.AllowedOrigins, "*") {
+	listed := slices.Contains(settings.AllowedOrigins, origin) || slices.Contains(settings.AllowedOrigins, "*")
+	if origin == "" || listed || !isBrowser(r) {
 		return false
 	}
-	scheme, _, _ := strings.Cut(origin, "://")
-	if origin != config.NormalOrigin(scheme+"://"+r.Host) {
-		return true
-	}
 
-	// Libraries such as paho send the address that they dial, under any name. So does a page whose site has pointed its own name at
-	// this listener (DNS rebinding), but it cannot hide the User-Agent with which every browser begins.
-	isBrowser := strings.HasPrefix(r.UserAgent(), "Mozilla/")
-	return isBrowser && !slices.ContainsFunc(settings.Listeners, func(l config.MQTTListener) bool { return config.IsOwnHost(r.Host, l.Host) })
+	// An equal Host is no proof, since any site can point its own name at this listener (DNS rebinding).
+	scheme, _, _ := strings.Cut(origin, "://")
+	return origin != config.NormalOrigin(scheme+"://"+r.Host) ||
+		!slices.ContainsFunc(settings.Listeners, func(l config.MQTTListener) bool { return config.IsOwnHost(r.Host, l.Host) })
+}
+
+// isBrowser looks for headers that browsers send and that no page can change. Either will do, as a proxy may replace the User-Agent.
+// The Origin of other programs says nothing: they choose it freely, and behind a proxy it need not match the Host.
+func isBrowser(r *http.Request) bool {
+	return strings.HasPrefix(r.UserAgent(), "Mozilla/") || r.Header.Get("Accept-Language") != ""
 }

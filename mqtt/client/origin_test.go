@@ -8,31 +8,40 @@ import (
 )
 
 func TestWhichOriginsAreForeign(t *testing.T) {
-	const browser, library = "Mozilla/5.0 (X11; Linux x86_64)", ""
+	browser := http.Header{"User-Agent": {"Mozilla/5.0 (X11; Linux x86_64)"}}
+	proxiedBrowser := http.Header{"User-Agent": {"A Proxy"}, "Accept-Language": {"en"}}
 	settings := config.MQTT{Listeners: []config.MQTTListener{{Host: "own.test"}}, AllowedOrigins: []string{"https://listed.test"}}
-	f := func(agent, host, origin string, want bool) {
+	f := func(host, origin string, foreignInBrowser bool) {
 		t.Helper()
-		r := &http.Request{Host: host, Header: http.Header{"Origin": {origin}, "User-Agent": {agent}}}
-		if got := isForeign(r, &settings); got != want {
-			t.Errorf("%q at %s from %q: foreign is %v, want %v", agent, host, origin, got, want)
-		}
-	}
-	for _, agent := range []string{browser, library} {
-		for _, host := range []string{"127.0.0.1:8083", "[::1]:8083", "localhost:8083", "own.test:8083"} {
-			for _, origin := range []string{"", "http://" + host, "https://" + host, "https://listed.test"} {
-				f(agent, host, origin, false)
-			}
-			for _, origin := range []string{"null", "file://", "https://other.test", "http://listed.test", "https://listed.test:444",
-				"https://listed.test.other.test", "http://localhost:3000", "http://127.0.0.1", "http://" + host + "0"} {
-				f(agent, host, origin, true)
+		judge := func(client http.Header, want bool) {
+			t.Helper()
+			r := &http.Request{Host: host, Header: client.Clone()}
+			r.Header.Set("Origin", origin)
+			if got := isForeign(r, &settings); got != want {
+				t.Errorf("%v at %s: foreign is %v, want %v", r.Header, host, got, want)
 			}
 		}
+		judge(browser, foreignInBrowser)
+		judge(proxiedBrowser, foreignInBrowser)
+		judge(http.Header{}, false)
+		judge(http.Header{"User-Agent": {"okhttp/4.12.0"}}, false)
 	}
-	f(library, "Alias.test:8083", "http://alias.test:8083", false)
-	f(library, "alias.test:443", "https://alias.test", false)
-	f(library, "alias.test", "http://alias.test:80", false)
-	f(browser, "rebound.test:8083", "http://rebound.test:8083", true)
+	for _, host := range []string{"127.0.0.1:8083", "[::1]:8083", "localhost:8083", "own.test:8083"} {
+		for _, origin := range []string{"", "http://" + host, "https://" + host, "https://listed.test"} {
+			f(host, origin, false)
+		}
+		for _, origin := range []string{"null", "file://", "https://other.test", "http://listed.test", "https://listed.test:444",
+			"https://listed.test.other.test", "http://localhost:3000", "http://127.0.0.1", "http://" + host + "0"} {
+			f(host, origin, true)
+		}
+	}
+	f("Own.test:443", "https://own.test", false)
+	f("rebound.test:8083", "http://rebound.test:8083", true)
+
+	// A proxy sends the address of its upstream, or the name without the port.
+	f("127.0.0.1:8083", "https://proxy.test:8443", true)
+	f("proxy.test", "https://proxy.test:8443", true)
 
 	settings.AllowedOrigins = []string{"*"}
-	f(browser, "localhost:8083", "null", false)
+	f("localhost:8083", "null", false)
 }
