@@ -2,28 +2,20 @@ package broker
 
 import (
 	"context"
-	"crypto/rand"
-	"errors"
 	"fmt"
 	"log/slog"
 	"os"
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
-	"millrace/access/acl"
 	"millrace/access/sasl"
 	"millrace/internal/logs"
-	"millrace/internal/sleep"
 	"millrace/internal/sys"
 	"millrace/kafka"
-	"millrace/meta/cluster"
 	"millrace/meta/config"
 	"millrace/netio"
 )
-
-const bootstrapTimeout = 10 * time.Second
 
 // accessParts holds the broker's state for authentication, authorization and the audit log.
 type accessParts struct {
@@ -89,18 +81,7 @@ func (b *Broker) prepareAccess(ctx context.Context) error {
 		return err
 	}
 	b.restrictState()
-	if err := b.createBootstrapUsers(ctx); err != nil {
-		b.log.Warn("millrace.bootstrap.users will be created as soon as possible", "err", err)
-		retries, stop := context.WithCancel(context.Background())
-		b.access.stopBootstrap = stop
-		b.access.bootstrap.Go(func() {
-			for b.createBootstrapUsers(retries) != nil {
-				if !sleep.For(retries, shortRetry) {
-					return
-				}
-			}
-		})
-	}
+	b.bootstrapUsers(ctx)
 	b.warnOfAccess()
 	return nil
 }
@@ -118,31 +99,6 @@ func (b *Broker) restrictState() {
 			}
 		}
 	}
-}
-
-func (b *Broker) createBootstrapUsers(ctx context.Context) error {
-	command := cluster.AlterUsers{Bootstrap: true}
-	for name, credential := range b.config.BootstrapUsers() {
-		i := slices.IndexFunc(command.Changes, func(c cluster.UserChange) bool { return c.Name == name })
-		if i < 0 {
-			i, command.Changes = len(command.Changes), append(command.Changes, cluster.UserChange{Name: name})
-		}
-		command.Changes[i].Set = append(command.Changes[i].Set, credential)
-	}
-	if len(command.Changes) == 0 || len(b.node.Image().Users()) > 0 {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, bootstrapTimeout)
-	defer cancel()
-	command.Secret = rand.Text()
-	outcomes, err := b.node.Controller.AlterUsers(ctx, command)
-	for i, outcome := range outcomes {
-		err = errors.Join(err, outcome.Err())
-		if err == nil {
-			b.node.Access.Internal().AuditChange("millrace.bootstrap.users", acl.User, command.Changes[i].Name, "")
-		}
-	}
-	return err
 }
 
 // warnOfAccess logs the settings that protect less than they seem to.

@@ -131,13 +131,10 @@ func (b *Broker) recordProtection() {
 	if lost == "" && beingClosed(b.config) {
 		now = last
 	}
+	now.HadLogins = !now.Logins && (b.config.AdminLogin || last.Logins || last.HadLogins)
 
 	var err error
-	switch {
-	case now == b.access.recorded:
-	case now == protection{}:
-		err = sys.Remove(path)
-	default:
+	if now != b.access.recorded {
 		err = datadir.WriteJSON(path, now)
 	}
 	if err != nil {

@@ -61,6 +61,9 @@ func (i *Image) findUser(name string) (int, bool) {
 // DecoySecret returns the secret from which all nodes derive the same salt for an unknown user.
 func (i *Image) DecoySecret() string { return i.decoySecret }
 
+// HadUsers reports whether there is or was a user. The first change of users leaves the decoy secret behind.
+func (i *Image) HadUsers() bool { return len(i.users) > 0 || i.decoySecret != "" }
+
 // AlterUsers changes users. Below LevelSecurity it returns an error and proposes nothing.
 func (c *Client) AlterUsers(ctx context.Context, command AlterUsers) ([]Outcome, error) {
 	if err := c.Image().Require(LevelSecurity, "managing users"); err != nil {

@@ -41,11 +41,11 @@ func brokerAccess() []*Definition {
 			Doc: "Whether a resource that no ACL covers is open to everybody."},
 		&Definition{Name: bootstrapUsers, Type: Password, Null: true, Sensitive: true, Check: checkBootstrapUsers,
 			Valid: "NAME:MECHANISM:ITERATIONS:SALT:STORED_KEY:SERVER_KEY,...",
-			Doc: "The initial users, as SCRAM verifiers. They are created at startup if the cluster has no users. " +
-				"'millrace secure' writes this setting."},
+			Doc: "The initial users, as SCRAM verifiers. Those that do not exist are created once: by the start that first turns logins on, " +
+				"or while the cluster has never had a user. 'millrace secure' writes this setting."},
 		&Definition{Name: bootstrapAdmin, Type: Password, Null: true, Sensitive: true,
-			Doc: "The password of the initial user admin, who is created at startup if the cluster has no users. It replaces an entry " +
-				"of that name in millrace.bootstrap.users. List User:admin in super.users."},
+			Doc: "The password of the initial user admin, who is created once, like millrace.bootstrap.users. It replaces an entry " +
+				"of that name there. List User:admin in super.users."},
 		&Definition{Name: SecurityDowngrade, Type: Bool, Default: "false",
 			Doc: "Whether the broker may start without the logins or the authorizer that it last ran with, or that its " +
 				"cluster enforces. It only needs to be set for one start."},
