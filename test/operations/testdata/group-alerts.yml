@@ -57,3 +57,33 @@ tests:
             exp_annotations: {<<: &MillraceGroupRecordsSkipped {
               description: "The records are gone from the topic. Have their source send them again. `millrace group describe` says what deleted them."},
               summary: 5683 records of t were deleted before group g read them}
+  - name: a node that two jobs scrape breaks no rule, and counts once
+    interval: 1m
+    input_series:
+      - {series: 'millrace_group_expiry_seconds{job="one", instance="a", group="g", topic="t", partition="0"}', values: 1800-60x20}
+      - {series: 'millrace_group_expiry_seconds{job="two", instance="a", group="g", topic="t", partition="0"}', values: 1800-60x20}
+      - {series: 'millrace_group_lag_seconds{job="one", instance="a", group="g"}', values: 2820+60x20}
+      - {series: 'millrace_group_lag_seconds{job="two", instance="a", group="g"}', values: 2820+60x20}
+      - {series: 'millrace_group_skipped_records{job="one", instance="a", group="g", topic="t", partition="0"}', values: 5000x20}
+      - {series: 'millrace_group_skipped_records{job="two", instance="a", group="g", topic="t", partition="0"}', values: 5000x20}
+      - {series: 'millrace_group_lag{job="one", instance="a", group="g", topic="t", partition="0"}', values: 60000+10x20}
+      - {series: 'millrace_group_lag{job="two", instance="a", group="g", topic="t", partition="0"}', values: 60000+10x20}
+      - {series: 'millrace_group_lag{job="one", instance="a", group="far", topic="t", partition="0"}', values: 60000+10x20}
+      - {series: 'millrace_group_lag{job="one", instance="a", group="far", topic="t", partition="1"}', values: 60000x20}
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: MillraceGroupRecordsExpiring
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: a, group: g, topic: t}
+            exp_annotations: {<<: *MillraceGroupRecordsExpiring,
+              summary: "In 10m 0s, retention deletes records of t that group g has not read"}
+      - eval_time: 20m
+        alertname: MillraceGroupRecordsSkipped
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: a, group: g, topic: t}
+            exp_annotations: {<<: *MillraceGroupRecordsSkipped, summary: 5000 records of t were deleted before group g read them}
+      - eval_time: 20m
+        alertname: MillraceGroupLag
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a, group: far, topic: t}
+            exp_annotations: {description: Add consumers or speed them up., summary: Group far falls behind on t}

@@ -1,5 +1,6 @@
 # Alert rules for Prometheus. The annotation description says what to do, and manual names the pages that say more.
 # `make docs` writes docs/reference/alerts.md from this file.
+# Two jobs may scrape one node. So a sum keeps the labels of the target, and the single side of a join is aggregated first.
 groups:
   - name: millrace
     rules:
@@ -61,7 +62,7 @@ groups:
         annotations:
           summary: >-
             The disk of {{ $labels.directory }} on {{ $labels.instance }} will be full in {{ $value | humanizeDuration }}, because of
-            {{ range $i, $t := printf "millrace_disk_filler_bytes{instance=%q, directory=%q}" $labels.instance $labels.directory
+            {{ range $i, $t := printf "max by (topic) (millrace_disk_filler_bytes{instance=%q, directory=%q})" $labels.instance $labels.directory
             | query | sortByLabel "topic" }}{{ if $i }}, {{ end }}{{ $t.Labels.topic }}{{ end }}
           description: >-
             Add space, or lower the retention of these topics to what `millrace diagnose` says would fit.
@@ -194,7 +195,9 @@ groups:
           description: >-
             A collector failed or took over 5 s. Check for a hung disk.
       - alert: MillraceGroupLag
-        expr: sum by (instance, group, topic) (millrace_group_lag) > 100000 and sum by (instance, group, topic) (delta(millrace_group_lag[10m])) > 0
+        expr: >-
+          max by (instance, group, topic)
+          (sum without (partition) (millrace_group_lag) > 100000 and sum without (partition) (delta(millrace_group_lag[10m])) > 0)
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -224,7 +227,7 @@ groups:
       - alert: MillraceGroupRecordsExpiring
         expr: >-
           min by (instance, group, topic) (millrace_group_expiry_seconds < 4 * 3600
-          unless millrace_group_expiry_seconds > on (instance, group) group_left millrace_group_lag_seconds)
+          unless millrace_group_expiry_seconds > on (instance, group) group_left max by (instance, group) (millrace_group_lag_seconds))
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -233,7 +236,7 @@ groups:
             Raise the topic's retention to gain time, and then start or mend the consumer. The group config `millrace.skipping.allowed`
             exempts a group.
       - alert: MillraceGroupRecordsSkipped
-        expr: sum by (instance, group, topic) (millrace_group_skipped_records)
+        expr: max by (instance, group, topic) (sum without (partition) (millrace_group_skipped_records))
         labels: {severity: critical}
         annotations:
           summary: "{{ $value }} records of {{ $labels.topic }} were deleted before group {{ $labels.group }} read them"
