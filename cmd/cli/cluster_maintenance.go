@@ -202,7 +202,7 @@ func (v *clusterView) inMaintenance(id int32) bool {
 	return on
 }
 
-// adviseOnMaintenance leaves the cluster healthy, so that a rolling restart can wait for --check before it ends a maintenance.
+// adviseOnMaintenance leaves the cluster healthy, so that a rolling restart can use --wait before it ends a maintenance.
 func (c *clusterStatus) adviseOnMaintenance() {
 	for _, n := range c.Nodes {
 		if n.Maintenance != nil && n.State != "fenced" {

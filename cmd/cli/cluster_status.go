@@ -111,8 +111,12 @@ unlisted (it has no listener of the name that this command reached) or unregiste
 A disk's FREE is what records may still take. Its forecast accounts for retention, compression and compaction.`,
 		Args: base.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			failing := diagnosis.Conditions.Blocking
+			if check {
+				failing = diagnosis.Conditions.Faults
+			}
 			if wait > 0 {
-				if err := awaitHealthy(cmd.Context(), a, &flags, wait); err != nil {
+				if err := awaitStatus(cmd.Context(), a, &flags, wait, failing); err != nil {
 					return err
 				}
 			}
@@ -125,7 +129,7 @@ A disk's FREE is what records may still take. Its forecast accounts for retentio
 				default:
 					err = a.Table(status.write)
 				}
-				if err == nil && (check || wait > 0) && !status.Healthy {
+				if err == nil && (check || wait > 0) && len(failing(status.Findings)) > 0 {
 					return base.ErrQuiet
 				}
 				return err
@@ -134,22 +138,25 @@ A disk's FREE is what records may still take. Its forecast accounts for retentio
 	}
 	flags.Add(cmd)
 	cmd.Flags().BoolVar(&check, "check", false,
-		"exit with 1 if a finding blocks a rolling restart: no controller, a node that is down or stalls, a replica out of sync, or damage")
-	cmd.Flags().DurationVar(&wait, "wait", 0, "like --check, but first wait this long for it to pass, also while no broker answers")
+		"exit with 1 unless healthy: no controller, a node that is down or stalls, a replica out of sync, damage, or a full disk")
+	cmd.Flags().DurationVar(&wait, "wait", 0,
+		"wait this long until a rolling restart may go on, also while no broker answers, or exit with 1; a full disk counts only with --check")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
 }
 
-// awaitHealthy returns once the cluster is healthy or the time is over. It fails only if waiting is of no use.
-func awaitHealthy(parent context.Context, a *base.App, flags *remote.Flags, wait time.Duration) error {
+// awaitStatus returns once failing selects no finding, or the time is over. It fails only if waiting is of no use.
+func awaitStatus(parent context.Context, a *base.App, flags *remote.Flags, wait time.Duration,
+	failing func(diagnosis.Conditions) diagnosis.Conditions) error {
 	ctx, stop := base.Interruptible(parent)
 	defer stop()
 	end := time.Now().Add(wait)
 	return await(ctx, a, func() (string, bool, error) {
-		err := flags.Admin(ctx, func(ctx context.Context, s *remote.Session) error {
-			status, err := readStatus(ctx, s)
-			if err == nil && !status.Healthy {
-				err = errors.New(status.trouble())
+		var status *clusterStatus
+		err := flags.Admin(ctx, func(ctx context.Context, s *remote.Session) (err error) {
+			status, err = readStatus(ctx, s)
+			if err == nil && len(failing(status.Findings)) > 0 {
+				err = errors.New(subjectsOf(failing(status.Findings)))
 			}
 			return err
 		})
@@ -157,8 +164,10 @@ func awaitHealthy(parent context.Context, a *base.App, flags *remote.Flags, wait
 			return "", false, err
 		}
 		switch {
-		case err == nil:
+		case err == nil && status.Healthy:
 			return "the cluster is healthy", true, nil
+		case err == nil:
+			return "a rolling restart may go on, but " + subjectsOf(status.Findings.Faults()), true, nil
 		case time.Now().After(end):
 			return fmt.Sprintf("gave up waiting after %v", wait), true, nil
 		}
@@ -166,11 +175,11 @@ func awaitHealthy(parent context.Context, a *base.App, flags *remote.Flags, wait
 	})
 }
 
-// trouble sums up why the cluster is not healthy.
-func (c *clusterStatus) trouble() string {
+// subjectsOf sums up findings.
+func subjectsOf(findings diagnosis.Conditions) string {
 	const namedMax = 3
 	var subjects []string
-	for _, f := range c.Findings.Blocking() {
+	for _, f := range findings {
 		if !slices.Contains(subjects, f.Subject) && len(subjects) < namedMax {
 			subjects = append(subjects, f.Subject)
 		}

@@ -22,7 +22,7 @@ func (c *clusterStatus) racks(v *clusterView) *placement.Racks {
 	return placement.NewRacks(v.placementBrokers(), closed)
 }
 
-// adviseOnPlacement leaves the cluster healthy: a rolling restart waits for --check, and no waiting would move a replica.
+// adviseOnPlacement leaves the cluster healthy: a rolling restart waits for that, and no waiting would move a replica.
 func (c *clusterStatus) adviseOnPlacement(v *clusterView) {
 	if warning := v.rackWarning(); warning != "" { // The advice below would make it come true.
 		c.notice("%s", warning)
@@ -36,7 +36,7 @@ func (c *clusterStatus) adviseOnPlacement(v *clusterView) {
 	for _, n := range c.Nodes {
 		most = max(most, n.Replicas)
 	}
-	if !c.Healthy || !slices.ContainsFunc(c.Nodes, func(n nodeStatus) bool { return farBelow(n, most) }) {
+	if len(c.Findings.Blocking()) > 0 || !slices.ContainsFunc(c.Nodes, func(n nodeStatus) bool { return farBelow(n, most) }) {
 		return
 	}
 

@@ -42,8 +42,13 @@ const (
 // Conditions is a list of findings.
 type Conditions []Condition
 
-// Healthy reports whether a rolling restart may go on.
-func (all Conditions) Healthy() bool { return len(all.Blocking()) == 0 }
+// Healthy reports whether no condition is a fault.
+func (all Conditions) Healthy() bool { return len(all.Faults()) == 0 }
+
+// Faults returns the conditions that block a rolling restart, and those under which records are refused.
+func (all Conditions) Faults() Conditions {
+	return slices.DeleteFunc(slices.Clone(all), func(c Condition) bool { return !c.BlocksRestart && c.Kind != DiskFull })
+}
 
 // Blocking returns the conditions for which a rolling restart must wait.
 func (all Conditions) Blocking() Conditions {

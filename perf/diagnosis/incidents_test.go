@@ -16,7 +16,7 @@ func TestWhatBlocksARestart(t *testing.T) {
 		for _, c := range all.Blocking() {
 			got = append(got, c.Kind)
 		}
-		if len(all) == 0 || !slices.Equal(got, want) || all.Healthy() != (len(want) == 0) {
+		if len(all) == 0 || !slices.Equal(got, want) || all.Healthy() != (len(want)+len(n.Full) == 0) {
 			t.Errorf("want %v to block, got %+v", want, all)
 		}
 	}
@@ -27,7 +27,8 @@ func TestWhatBlocksARestart(t *testing.T) {
 	f(Health{}, NodeHealth{State: "fenced", Faults: []string{"its disk hangs"}}, NodeFault)
 	f(Health{}, NodeHealth{State: "up", Damage: []Damage{{}}}, Damaged)
 	f(Health{Corrupt: 1}, up, Damaged)
-	f(Health{TooFewRacks: 1, LostRecords: 1}, NodeHealth{State: "up", Full: []string{"/data"}, Damage: []Damage{{Lost: true}}})
+	f(Health{}, NodeHealth{State: "up", Full: []string{"/data"}})
+	f(Health{TooFewRacks: 1, LostRecords: 1}, NodeHealth{State: "up", Filling: []string{"/data"}, Damage: []Damage{{Lost: true}}})
 }
 
 func withHealth(s *Sample, h Health) {

@@ -411,3 +411,26 @@ func TestV16LowerMinISRFreesDisksFullOfUncommittedRecords(t *testing.T) {
 		s.resumes(p)
 	})
 }
+
+func TestV140FullDiskFailsTheCheckAndHoldsUpNoRestart(t *testing.T) {
+	simulate(t, nodes(1), func(s *simulation) {
+		s.StartAlone()
+		n := s.Nodes[0]
+		p := lab.Partition{Lab: s.Lab, Topic: n.NewTopic(s.T, 1, nil)}
+		leaveRoom(4<<20, n)
+		p.FillWithRecords(fillerBytes, n)
+		f := func(flags string, passes bool, want string) {
+			s.T.Helper()
+			out, err := s.command(strings.Fields("cluster status --broker " + n.Addr + " " + flags)...)
+			if (err == nil) != passes || !strings.Contains(out, want) {
+				s.T.Errorf("%s should pass: %t, and say %q; got %v:\n%s", flags, passes, want, err, out)
+			}
+		}
+		f("--check --json", false, `"healthy": false`)
+		f("--wait 5s", true, "is full")
+		f("--check --wait 5s", false, "is full")
+
+		n.Disk().SetCapacity(0)
+		f("--check --wait 1m --json", true, `"healthy": true`)
+	})
+}
