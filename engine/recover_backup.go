@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"slices"
 
 	"millrace/diskio"
 	"millrace/engine/ondisk"
@@ -14,9 +15,13 @@ import (
 // of that rewrite, and only its content shows that it is the better one.
 
 // preferBackup returns s, or an earlier generation among files that has all the records while s lacks some. That one is then recorded
-// in place of s. No file replaces a compacted segment, since it would bring deleted keys back.
+// in place of s. No file replaces a segment that compaction may have passed, since it would bring deleted keys back.
 func (r *shardRecovery) preferBackup(s *segment, files []segmentFile) (*segment, error) {
-	if s.compacted || !s.recorded.Load() || files[len(files)-1].generation >= s.generation {
+	if !s.recorded.Load() || files[len(files)-1].generation >= s.generation {
+		return s, nil
+	}
+	// Compaction leaves a gap as it is, so only the later segments, which are chosen first, show that their tombstones may be gone.
+	if s.compacted || slices.ContainsFunc(r.segments, func(later *segment) bool { return later.compacted }) {
 		return s, nil
 	}
 	if _, whole, err := r.verifyWhole(s, s.path); whole || err != nil {

@@ -132,7 +132,8 @@ func (r *shardRecovery) choose(files []segmentFile) error {
 		if chosen == nil || f.path == chosen.path || f.path == current {
 			continue
 		}
-		if chosen.markedAsGap() && f.generation < chosen.generation {
+		lacksRecords := chosen.markedAsGap() || r.sizes[number] < chosen.published.Load() // The draft of a gap is only shorter.
+		if lacksRecords && f.generation < chosen.generation {
 			r.keepUnused(f.path) // It may be a backup that has some of the lost records.
 		} else if err := r.removeLeftover(f.path); err != nil {
 			return err

@@ -53,7 +53,7 @@ func newGapLog(t *testing.T, script string) *gapLog {
 
 func (l *gapLog) start() {
 	l.s = openTest(l.t, l.options)
-	l.Shard = l.s.shard(0, ShardConfig{})
+	l.Shard = l.s.shard(0, l.settings)
 }
 
 func (l *gapLog) loseIndex() { l.must(os.RemoveAll(filepath.Join(l.options.Dir, indexstore.DirName))) }

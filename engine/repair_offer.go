@@ -52,8 +52,12 @@ func (sh *Shard) Offer(r patch.Request) (patch.Offer, error) {
 }
 
 func (sh *Shard) patchProgress() patch.Progress {
-	compacted := sh.config.Load().CleanupCompact || sh.compaction.upTo.Load() > sh.logStart.Load()
-	return patch.Progress{Compacted: compacted, Cleaned: sh.Cleaned(), Purged: sh.Purged()}
+	// A rebuild of the index store loses the progress, but finds Purged again. A header alone may be that of an earlier release's repair.
+	purged := sh.Purged()
+	thinned := func(s *segment) bool { return s.compacted && !s.markedAsGap() && s.base < purged }
+	compacted := sh.config.Load().CleanupCompact || sh.compaction.upTo.Load() > sh.logStart.Load() ||
+		slices.ContainsFunc(sh.list.Load().segments, thinned)
+	return patch.Progress{Compacted: compacted, Cleaned: sh.Cleaned(), Purged: purged}
 }
 
 // epochInLog is EpochAt, but returns -1 from the log end on.

@@ -167,7 +167,7 @@ func (d *shardInspection) recordedHeader(number uint64) (ondisk.SegmentHeader, b
 	if d.hasRecord() {
 		for _, m := range d.record.Segments {
 			if m.Number == number {
-				return ondisk.SegmentHeader{Generation: m.Generation, BaseOffset: m.Base, LeaderEpoch: m.Epoch, Created: m.Created}, true
+				return m.Header(d.info.ID), true
 			}
 		}
 	}

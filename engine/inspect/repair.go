@@ -40,7 +40,8 @@ func Repair(dir string, fsys diskio.FS, apply bool, report func(string)) error {
 
 // repairShard does the work of Repair for the shard in dir, whose record in the index store is k. Before it writes a gap, it deletes
 // the data directory's evidence file, and replays and deletes its journal. If the newest segment is the missing one, it also writes an
-// empty segment after it.
+// empty segment after it. The gap of a rewritten segment counts as compacted, unless its entry says otherwise. The recorded progress
+// of compaction proves nothing, since a rebuild of the index store or a power cut loses it.
 func repairShard(dir string, fsys diskio.FS, id model.ShardID, k *indexstore.ShardRecord, apply bool, report func(string)) error {
 	names, err := fsys.List(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -63,7 +64,6 @@ func repairShard(dir string, fsys diskio.FS, id model.ShardID, k *indexstore.Sha
 		}
 
 		path := filepath.Join(dir, ondisk.SegmentFileName(m.Number, m.Generation))
-		m.Uncompacted = m.Generation > 1 && k.Cleaned.UpTo <= m.Base // A backup of an earlier generation may then replace the gap.
 		end := successorBase(dir, fsys, names, k, m)
 		newest := i == len(k.Segments)-1 && m.Number > lastFile && m.End > m.Base
 		if newest {
