@@ -97,8 +97,8 @@ crash-shares:
 # A cluster of the oldest release that has clusters, and one of 0.7.0, refuse a rolling upgrade and then upgrade as a whole. Last, a
 # cluster goes to a build with one more level, and back.
 .PHONY: test-upgrade-older
-test-upgrade-older: bin/at-$(COMMIT_0.2.0)/bin/millrace bin/at-$(COMMIT_0.7.0)/bin/millrace bin/at-$(RELEASED)/bin/millrace
-	MILLRACE_TEST_OLDEST=$(CURDIR)/$< MILLRACE_TEST_OLDER=$(CURDIR)/$(word 2,$^) MILLRACE_TEST_RELEASED=$(CURDIR)/$(lastword $^) \
+test-upgrade-older: bin/at-$(COMMIT_0.2.0)/bin/millrace bin/at-$(COMMIT_0.7.0)/bin/millrace bin/at-$(FLOOR)/bin/millrace
+	MILLRACE_TEST_OLDEST=$(CURDIR)/$< MILLRACE_TEST_OLDER=$(CURDIR)/$(word 2,$^) MILLRACE_TEST_FLOOR=$(CURDIR)/$(lastword $^) \
 		MILLRACE_TEST_UPGRADE=1 CGO_ENABLED=0 $(GO) test -count=1 -vet=off -timeout 30m -run '^TestN62(Older|RollingUpgradeAndBack)' $(CLUSTERTEST)
 
 # Five nodes go from the last release to each setting of the replication links, one by one, and are then killed under load.

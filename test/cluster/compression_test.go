@@ -108,11 +108,8 @@ func TestKillsDuringCompressionLoseNothing(t *testing.T) {
 	})
 }
 
-func TestN62LastReleaseLeavesCompressedSegmentsAlone(t *testing.T) {
-	released := os.Getenv("MILLRACE_TEST_RELEASED")
-	if released == "" {
-		t.Skip("MILLRACE_TEST_RELEASED does not name the last release: make test-upgrade")
-	}
+func TestN62FloorReleaseLeavesCompressedSegmentsAlone(t *testing.T) {
+	released := floorRelease(t)
 	b := brokertest.Start(t, nil)
 	topic := b.NewTopic(t, 1, map[string]string{brokertest.CompressAfter: "0", "retention.ms": "-1"})
 	c := brokertest.Dial(t, b.Addr)
@@ -127,7 +124,7 @@ func TestN62LastReleaseLeavesCompressedSegmentsAlone(t *testing.T) {
 	out, err := exec.CommandContext(ctx, released, "serve", "--data-dir", b.DataDir, "--listen", b.Addr, "--set", "millrace.admin.listen=").
 		CombinedOutput()
 	if err == nil || !strings.Contains(string(out), "install the release that wrote it") {
-		t.Errorf("the last release ends with %v:\n%s", err, out)
+		t.Errorf("the earlier release ends with %v:\n%s", err, out)
 	}
 
 	b.Restart(t)

@@ -86,8 +86,8 @@ func TestN62OlderClusterUpgradesOnlyAsAWhole(t *testing.T) {
 	}
 }
 
-func TestN62OlderLevelUnderTheLastRelease(t *testing.T) {
-	older, released := programIn(t, "MILLRACE_TEST_OLDER"), programIn(t, "MILLRACE_TEST_RELEASED")
+func TestN62OlderLevelUnderTheFloorRelease(t *testing.T) {
+	older, released := programIn(t, "MILLRACE_TEST_OLDER"), programIn(t, "MILLRACE_TEST_FLOOR")
 	unfinished := func(t *testing.T) (operated, func()) {
 		o, verify := olderCluster(t, older)
 		o.restartAs(released, o.Nodes...)

@@ -1,11 +1,9 @@
 package cluster
 
 import (
-	"os"
 	"regexp"
 	"testing"
 
-	"millrace/meta/cluster"
 	bt "millrace/test/brokertest"
 )
 
@@ -13,19 +11,8 @@ import (
 var stopsAtTheLevel = regexp.MustCompile(`the data is at feature level \d+ and this|(kind 38|snapshot version \d+) is unknown`)
 
 // A release that got to the end of the Raft log could write a snapshot that no release can read.
-func TestN62LastReleaseDoesNotReplayAHigherLevel(t *testing.T) {
-	released := os.Getenv("MILLRACE_TEST_RELEASED")
-	if released == "" {
-		t.Skip("MILLRACE_TEST_RELEASED does not name the last release: make test-upgrade")
-	}
-	old := operated{t, bt.NewCluster(t, 1)}
-	old.Node(1).Binary = released
-	old.Node(1).Restart(t)
-	if old.featureLevel() == cluster.LevelMax {
-		t.Skip("this release adds no feature level")
-	}
-	old.Node(1).Stop(t)
-
+func TestN62FloorReleaseDoesNotReplayAHigherLevel(t *testing.T) {
+	released := floorRelease(t)
 	for name, founder := range map[string]string{"upgraded": released, "new": ""} {
 		t.Run(name, func(t *testing.T) {
 			o := operated{t, bt.NewCluster(t, 1)}
@@ -42,7 +29,7 @@ func TestN62LastReleaseDoesNotReplayAHigherLevel(t *testing.T) {
 
 			n.Binary = released
 			n.Spawn(t)
-			o.is("the exit status of the last release", n.AwaitExit(t), 1)
+			o.is("the exit status of the earlier release", n.AwaitExit(t), 1)
 			if log := n.Log(); !stopsAtTheLevel.MatchString(log) {
 				t.Errorf("it has not stopped at the level:\n%s", log)
 			}

@@ -16,43 +16,58 @@ func TestN62RollingUpgradeFromTheLastRelease(t *testing.T) {
 	if released == "" {
 		t.Skip("MILLRACE_TEST_RELEASED does not name the last release: make test-upgrade")
 	}
-	t.Setenv("GOMAXPROCS", "8") // several links to each leader
-	secret := t.TempDir() + "/secret"
-	for name, settings := range map[string][]string{"plain": nil, "TLS": {"millrace.cluster.secret.file=" + secret}} {
-		t.Run(name, func(t *testing.T) {
-			o := operated{t, brokertest.NewCluster(t, 3, settings...)}
-			o.is("secret", os.WriteFile(secret, []byte("the secret of this test"), 0o600), nil)
-			for _, n := range o.Nodes {
-				n.Binary = released
-			}
-			o.Start(t)
-			o.cli(0, "topic create orders -p 12 -r 3 -c min.insync.replicas=2")
-			verify := o.load("orders")
-			roll := func(binary string, n *brokertest.Node) {
-				n.Stop(t)
-				n.Binary = binary
-				n.Restart(t)
-				o.awaitOutput("cluster status --json", `"healthy": true`)
-				for _, replicas := range [][]int32{{1, 2, 3}, {2, 3, 1}, {3, 1, 2}} { // each node leads the two others
-					o.fill(o.NewTopic(t, map[string]string{"min.insync.replicas": "3"}, replicas), 5, 500_000)
-				}
-				o.cli(0, "topic elect --all")
-			}
-			roll("", o.Node(1))
-			roll("", o.Node(2))
-			roll(released, o.Node(1))
-			roll("", o.Node(3))
-			roll("", o.Node(1))
-			o.cli(0, "topic create plain -r 3")
-			if o.featureLevel() < cluster.LevelSafeAcks {
-				o.is("min.insync.replicas below its level", o.minISR("plain"), "1 DEFAULT_CONFIG")
-				o.cli(0, "cluster upgrade --dry-run", "min.insync.replicas", "fsync")
-			}
-			o.upgradeFromRelease()
-			brokertest.Eventually(t, "the default of min.insync.replicas applies", func() bool { return o.minISR("plain") == "2 DEFAULT_CONFIG" })
-			verify()
-		})
+	t.Run("plain", func(t *testing.T) { upgradeNodeByNode(t, released) })
+	t.Run("TLS", func(t *testing.T) {
+		secret := t.TempDir() + "/secret"
+		brokertest.Want(t, "secret", os.WriteFile(secret, []byte("the secret of this test"), 0o600), nil)
+		upgradeNodeByNode(t, released, "millrace.cluster.secret.file="+secret)
+	})
+}
+
+func TestN62RollingUpgradeFromTheFloorRelease(t *testing.T) { upgradeNodeByNode(t, floorRelease(t)) }
+
+// floorRelease returns the program of the last release whose highest level is cluster.LevelFloor.
+func floorRelease(t *testing.T) string {
+	program := os.Getenv("MILLRACE_TEST_FLOOR")
+	if program == "" {
+		t.Skip("MILLRACE_TEST_FLOOR does not name the last release of feature level 14: make test-upgrade")
 	}
+	return program
+}
+
+// upgradeNodeByNode upgrades three nodes of a release under load, one of which goes back in between, and then raises the level.
+func upgradeNodeByNode(t *testing.T, released string, settings ...string) {
+	t.Setenv("GOMAXPROCS", "8") // several links to each leader
+	o := operated{t, brokertest.NewCluster(t, 3, settings...)}
+	for _, n := range o.Nodes {
+		n.Binary = released
+	}
+	o.Start(t)
+	o.cli(0, "topic create orders -p 12 -r 3 -c min.insync.replicas=2")
+	verify := o.load("orders")
+	roll := func(binary string, n *brokertest.Node) {
+		n.Stop(t)
+		n.Binary = binary
+		n.Restart(t)
+		o.awaitOutput("cluster status --json", `"healthy": true`)
+		for _, replicas := range [][]int32{{1, 2, 3}, {2, 3, 1}, {3, 1, 2}} { // each node leads the two others
+			o.fill(o.NewTopic(t, map[string]string{"min.insync.replicas": "3"}, replicas), 5, 500_000)
+		}
+		o.cli(0, "topic elect --all")
+	}
+	roll("", o.Node(1))
+	roll("", o.Node(2))
+	roll(released, o.Node(1))
+	roll("", o.Node(3))
+	roll("", o.Node(1))
+	o.cli(0, "topic create plain -r 3")
+	if o.featureLevel() < cluster.LevelSafeAcks {
+		o.is("min.insync.replicas below its level", o.minISR("plain"), "1 DEFAULT_CONFIG")
+		o.cli(0, "cluster upgrade --dry-run", "min.insync.replicas", "fsync")
+	}
+	o.upgradeFromRelease()
+	brokertest.Eventually(t, "the default of min.insync.replicas applies", func() bool { return o.minISR("plain") == "2 DEFAULT_CONFIG" })
+	verify()
 }
 
 // featureLevel returns the level that the cluster runs at.

@@ -9,10 +9,10 @@ import (
 	bt "millrace/test/brokertest"
 )
 
-func TestO87ObjectsSuitTheLastReleaseUntilTheUpgrade(t *testing.T) {
-	released := os.Getenv("MILLRACE_TEST_RELEASED")
+func TestO87ObjectsSuitTheFloorReleaseUntilTheUpgrade(t *testing.T) {
+	released := os.Getenv("MILLRACE_TEST_FLOOR")
 	if released == "" {
-		t.Skip("MILLRACE_TEST_RELEASED does not name the last release: make test-upgrade")
+		t.Skip("MILLRACE_TEST_FLOOR does not name the last release of feature level 14: make test-upgrade")
 	}
 	r := replicated{fixture: &fixture{T: t, bucket: objstoretest.NewBucket(t)}}
 	r.cluster = bt.NewCluster(t, 3, r.bucket.Settings(brisk()...)...)
