@@ -99,7 +99,7 @@ type CompressionState struct {
 	CompressedDiskBytes int64
 	PendingBytes        int64 // plain bytes that will be compressed
 	WaitingBytes        int64 // those of them that are due
-	LagMillis           int64 // for which the oldest of those have been
+	LagMillis           int64 // for which the oldest of those have waited for a worker
 }
 
 // Compression returns the state of the log's compression. It does not block.

@@ -60,7 +60,7 @@ type Plan struct {
 
 	PendingBytes int64 // plain bytes that will be compressed
 	WaitingBytes int64 // those of them that are due, whatever holds them up
-	DueSince     int64 // when the oldest of those became due
+	DueSince     int64 // when the oldest of those that only need a worker became due
 }
 
 // Plan returns what is due.
@@ -77,14 +77,17 @@ func (l *Log) Plan() Plan {
 		dueAt := l.dueAt(i)
 		if dueAt <= l.Now {
 			p.WaitingBytes += s.LogBytes
-			p.DueSince = min(p.DueSince, dueAt)
 		} else if i == last && p.Next >= 0 && s.Begun+l.age() <= l.Now { // It is not sealed while others wait, so it waits too.
 			p.WaitingBytes += s.LogBytes
+		}
+		runnable := dueAt <= l.Now && l.ready(s)
+		if runnable {
+			p.DueSince = min(p.DueSince, dueAt)
 		}
 		switch {
 		case i == last:
 			p.Roll = p.Next < 0 && !s.Held && s.Base < l.Committed && l.rollDue(s)
-		case dueAt <= l.Now && p.Next < 0 && l.ready(s):
+		case runnable && p.Next < 0:
 			p.Next = i
 			p.Extends = l.extends(i)
 		}

@@ -131,12 +131,12 @@ func TestActiveSegmentWaitsBehindAStarvedOne(t *testing.T) {
 	f(0, plain(90*mib, 28, 0))
 }
 
-func TestWhatIsHeldUpWaits(t *testing.T) {
+func TestWhatIsHeldUpWaitsAndIsNoLag(t *testing.T) {
 	f := func(name string, change func(*Log)) {
 		t.Helper()
-		l := logOf(plain(5*mib, 20, 8), plain(0, 0, 0))
+		l := logOf(plain(5*mib, 20, 10), plain(0, 0, 0))
 		change(l)
-		if p := l.Plan(); p.Next >= 0 || p.WaitingBytes != 5*mib {
+		if p := l.Plan(); p.Next >= 0 || p.WaitingBytes != 5*mib || p.DueSince != l.Now {
 			t.Errorf("%s: the plan is %+v", name, p)
 		}
 	}
