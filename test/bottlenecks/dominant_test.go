@@ -83,6 +83,7 @@ func TestProducerThatFloods(t *testing.T) {
 func TestProducerThatFloodsItsOwnHost(t *testing.T) {
 	run(t, func(s stage) {
 		s.Need(runtime.NumCPU() <= 2) // The load would not fill a larger host.
+		s.Set("log.retention.check.interval.ms", "1000")
 		s.start("--partitions 6 --config retention.bytes=100000000 --config segment.bytes=50000000 --config millrace.compress.after.ms=-1")
 		s.startInnocents()
 		s.consume("billing", "orders")
