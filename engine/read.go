@@ -40,7 +40,7 @@ func (r *Reader) Read(sp *Span, offset, upTo int64, maxBytes int) error {
 // ReadBlocking is like Read, but opens files, decodes chunks, and loads index entries and headers as needed.
 // Call sp.Load afterwards to load the
 // record bytes. It reports damage as ErrCorrupt. On the way it rebuilds a wrong index, and adds the damage that it meets to the shard's
-// list.
+// list. sp.IfFull says whether it waits for room to decode a chunk in, or fails with ErrNoRoom.
 func (r *Reader) ReadBlocking(sp *Span, offset, upTo int64, maxBytes int) error {
 	list := r.list.Load()
 	err := r.read(sp, offset, upTo, maxBytes, true /* blocking */)
@@ -266,6 +266,7 @@ func (r *Reader) repairAndRead(sp *Span, offset, upTo int64, maxBytes int, cause
 // findAppend returns base offset and position of the append that holds offset, or of the next. If the index is wrong, it rebuilds it
 // and tries once more. sp is scratch space.
 func (r *Reader) findAppend(sp *Span, s *segment, offset int64) (base, position int64, err error) {
+	sp.IfFull = ExceedIfFull // A truncation holds up its replica, and must not wait behind consumers.
 	for range 2 {
 		sp.Offset = offset
 		err = r.readSegment(sp, s, 1 /* maxBytes */, true /* blocking */)

@@ -20,8 +20,8 @@ const (
 	shippedLogBytesMax = 32 << 20
 )
 
-// Crowds reports whether a read at offset would decode a chunk at the cost of one that another read has yet to finish. A reader of many
-// partitions leaves this one for later if it has anything else to serve. It does not block.
+// Crowds reports whether a read at offset would have to wait for room to decode a chunk in. A reader of many partitions leaves this one
+// for later if it has anything else to serve. It does not block.
 func (r *Reader) Crowds(offset int64) bool {
 	list := r.list.Load()
 	if last := list.active(); last == nil || (offset >= last.base && !last.compressed) {
@@ -37,11 +37,11 @@ func (r *Reader) Crowds(offset int64) bool {
 
 // leaseChunk returns the decoded chunk that holds offset, which the caller releases, and those of its appends that a truncation has left.
 // At least one of them ends at or above offset.
-func (s *segment) leaseChunk(offset int64, blocking bool) (c *chunkcache.Chunk, appends []byte, err error) {
+func (s *segment) leaseChunk(offset int64, blocking bool, ifFull chunkcache.IfFull) (c *chunkcache.Chunk, appends []byte, err error) {
 	cache := s.shard.store.opts.Chunks.cache
 	offset = max(offset, s.base)
 	if blocking {
-		c, err = cache.Load(s.decoded, offset, s.next.Load())
+		c, err = cache.Load(s.decoded, offset, s.next.Load(), ifFull)
 	} else if c = cache.Loaded(s.decoded, offset, s.next.Load()); c == nil {
 		err = ErrNeedsLoad
 	}
@@ -74,7 +74,7 @@ func appendsBelow(appends []byte, offset int64) (bytes int) {
 
 // readChunks is Reader.readSegment for a compressed segment, whose table is given.
 func (s *segment) readChunks(sp *Span, table *ondisk.ChunkTable, maxBytes int, blocking bool) error {
-	c, appends, err := s.leaseChunk(sp.Offset, blocking)
+	c, appends, err := s.leaseChunk(sp.Offset, blocking, sp.IfFull)
 	if err != nil {
 		return err
 	}
@@ -82,7 +82,7 @@ func (s *segment) readChunks(sp *Span, table *ondisk.ChunkTable, maxBytes int, b
 	// With a Form, maxBytes counts bytes as they are sent. The first append's header converts it.
 	first := appendsBelow(appends, sp.Offset)
 	_ = sp.Header.Parse(appends[first:], s.shard.identity) // The decoder has verified it.
-	maxBytes = sp.Form.Stored(&sp.Header, min(maxBytes, joinedBytesMax))
+	maxBytes = sp.Form.Stored(&sp.Header, min(maxBytes, max(joinedBytesMax, len(appends))))
 	part := chunkformat.Seek(appends[first:], s.shard.identity, sp.Offset, maxBytes)
 	start, end := first+part.Start, first+part.End
 
@@ -93,7 +93,12 @@ func (s *segment) readChunks(sp *Span, table *ondisk.ChunkTable, maxBytes int, b
 			c.Release()
 			return ErrNeedsLoad
 		}
-		c.Finish()
+
+		// A span has at least a block, of which a reader with a small limit uses only a part. A read of one byte is followed by others.
+		beforeLast := (c.End - 1 - max(sp.Offset, c.Base)) * c.Bytes / (c.End - c.Base)
+		if maxBytes > 1 && (end-start <= maxBytes || beforeLast < int64(maxBytes) || sp.Header.Packed()) {
+			c.Finish()
+		}
 	}
 
 	sp.firstRead += c.Charge()
@@ -135,15 +140,18 @@ func (j *joinedChunks) Remote() bool     { return false }
 func (j *joinedChunks) EndOffset() int64 { return j.end }
 func (j *joinedChunks) Release()         { j.buffer.Release() }
 
-// join copies the rest of a chunk, which it releases, and further chunks as far as they can be read.
+// join copies the rest of a chunk, which it releases, and further chunks as far as they can be read without waiting for room.
 func (s *segment) join(sp *Span, c *chunkcache.Chunk, rest []byte, further []chunkformat.Chunk) *joinedChunks {
-	size := len(rest) + int(further[len(further)-1].LogEnd()-c.LogEnd())
+	size := len(rest)
+	for _, next := range further {
+		size += int(next.Bytes)
+	}
 	j := &joinedChunks{buffer: s.shard.store.pool.Get(size), path: s.path, end: c.End}
 	j.buffer.B = append(j.buffer.B[:0], rest...)
 	c.Release()
 
 	for _, next := range further {
-		c, appends, err := s.leaseChunk(next.Base, true /* blocking */)
+		c, appends, err := s.leaseChunk(next.Base, true /* blocking */, chunkcache.Skip)
 		if err != nil {
 			break // The next read begins there, and deals with the error.
 		}
@@ -170,15 +178,18 @@ func (sp *Span) endDecodedBefore(offset int64) {
 	}
 }
 
-// leaseCompressed is Stored.lease for a compressed segment. With frames it leases chunks as they are stored, if it can.
+// leaseCompressed is Stored.lease for a compressed segment. With frames it leases chunks as they are stored, if it can. Otherwise it then
+// decodes one at once and leases a copy: a link must not wait behind consumers, and keeps many leases until its peer has taken them.
 func (s *Stored) leaseCompressed(in segmentView, offset, upTo, maxBytes int64, frames bool) error {
+	ifFull := chunkcache.Wait
 	if frames {
+		ifFull = chunkcache.Exceed
 		if err := s.leaseFrames(in, offset, upTo, maxBytes); err != nil || s.Len() > 0 {
 			return err
 		}
 	}
 
-	c, appends, err := in.segment.leaseChunk(offset, true /* blocking */)
+	c, appends, err := in.segment.leaseChunk(offset, true /* blocking */, ifFull)
 	if err != nil {
 		return err
 	}
@@ -198,7 +209,12 @@ func (s *Stored) leaseCompressed(in segmentView, offset, upTo, maxBytes int64, f
 	if end == len(appends) {
 		c.Finish()
 	}
-	s.span.Borrow(c, appends, start, end)
+	if frames {
+		j := in.segment.join(&s.span, c, appends[start:end], nil)
+		s.span.Borrow(j, j.buffer.B, 0, len(j.buffer.B))
+	} else {
+		s.span.Borrow(c, appends, start, end)
+	}
 	return nil
 }
 
@@ -297,7 +313,7 @@ func (t *timeSearch) inStamps(h *handle, c chunkformat.Chunk, below int64) (sear
 
 // inDecoded searches the appends of a chunk up to t.limit.
 func (t *timeSearch) inDecoded(c chunkformat.Chunk) (err error) {
-	t.chunk, _, err = t.segment.leaseChunk(c.Base, true /* blocking */)
+	t.chunk, _, err = t.segment.leaseChunk(c.Base, true /* blocking */, chunkcache.Wait)
 	if err != nil {
 		return err
 	}

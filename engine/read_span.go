@@ -5,6 +5,8 @@ import (
 	"fmt"
 
 	"millrace/diskio"
+	"millrace/engine/chunkcache"
+	"millrace/engine/chunkformat"
 	"millrace/engine/model"
 )
 
@@ -35,6 +37,16 @@ func (f Form) Sent(h *model.AppendHeader, stored int) int {
 	return int(int64(stored) * f(h) / int64(h.Length))
 }
 
+// The values of Span.IfFull, which says what a blocking read does if there is no room to decode a chunk in.
+const (
+	WaitIfFull   = chunkcache.Wait   // It waits for its turn.
+	SkipIfFull   = chunkcache.Skip   // It fails with ErrNoRoom.
+	ExceedIfFull = chunkcache.Exceed // It exceeds the limit until the span is released.
+)
+
+// ErrNoRoom is the error of SkipIfFull.
+var ErrNoRoom = chunkcache.ErrNoRoom
+
 // Span is a lease on stored bytes, obtained from Reader.Read or Borrow. It holds whole appends and blocks, and may begin at a
 // block in the middle of an append. Release ends the lease, after which the Span can be reused. It is not safe for concurrent
 // use.
@@ -50,6 +62,8 @@ type Span struct {
 	LogEnd int64
 	// Form is an input of the next reads. If it is set, their maxBytes counts bytes in that form instead of stored ones.
 	Form Form
+	// IfFull is an input of the next blocking reads. By default they wait for room, so a caller that holds other spans must set it.
+	IfFull chunkcache.IfFull
 
 	handle     *handle
 	mapping    diskio.Mapping
@@ -67,6 +81,15 @@ type Span struct {
 func (sp *Span) TakeDecoded() (bytes int) {
 	bytes, sp.firstRead = sp.firstRead, 0
 	return bytes
+}
+
+// RestOfChunk returns the bytes from the start of the span to the end of its first append, if that append is a chunk by itself for its
+// size, and else 0.
+func (sp *Span) RestOfChunk() int {
+	if !sp.Decoded() || sp.Header.Length <= chunkformat.ChunkBytes {
+		return 0
+	}
+	return int(sp.walk.headerPosition + int64(sp.Header.Length) - sp.start)
 }
 
 // Borrow makes a released span refer to b[start:end], which lease owns. Releasing the span releases the lease. The caller sets
@@ -94,15 +117,15 @@ func (sp *Span) EndsBelow(offset int64) bool {
 
 // Limited reports whether the segment has more bytes than the read asked for. The span may still be well below maxBytes, since it
 // ends with a block.
-func (sp *Span) Limited() bool { return (sp.handle != nil || sp.decoded()) && sp.end < sp.walk.limit }
+func (sp *Span) Limited() bool { return (sp.handle != nil || sp.Decoded()) && sp.end < sp.walk.limit }
 
-// decoded reports whether the bytes are from a compressed segment.
-func (sp *Span) decoded() bool { return sp.lease != nil && !sp.lease.Remote() }
+// Decoded reports whether the bytes are from a compressed segment.
+func (sp *Span) Decoded() bool { return sp.lease != nil && !sp.lease.Remote() }
 
 // EndBefore ends a span from Reader.Read before the append that begins at offset, as if the log ended there. It does nothing if that
 // append is neither in the span nor right behind it, or if finding it would need the disk. It does not block or allocate.
 func (sp *Span) EndBefore(offset int64) {
-	if sp.decoded() {
+	if sp.Decoded() {
 		sp.endDecodedBefore(offset)
 	}
 	if sp.handle == nil || offset >= min(sp.LogEnd, sp.handle.segment.next.Load()) {

@@ -13,6 +13,7 @@ import (
 	"millrace/kafka/wire"
 	"millrace/meta/cluster"
 	"millrace/node"
+	"millrace/node/quota"
 	"millrace/node/work"
 	"millrace/perf"
 )
@@ -31,8 +32,10 @@ import (
 //   - Every attempt resolves its partitions again, since leadership and ACLs may change during a wait. Parked partitions are exempt
 //     until they wake (fetchpark.go).
 //   - A long poll holds no lease on records, so it keeps neither segments nor cached batches alive.
+//   - A fetch waits for room to decode a chunk in only while it holds no lease (fetchchunks.go).
 //   - A long poll checks its shards again after it has begun to watch them. Otherwise it could miss a wake-up.
-//   - Only the first batch of a response may exceed the limits, so that a consumer always makes progress (KIP-74).
+//   - Only the first batch of a response may exceed the limits, so that a consumer always makes progress (KIP-74). That is
+//     a batch as it was produced, which may be sent as several.
 
 // fetchRequest is a Fetch being answered. It is pooled per loop. When it cannot be answered yet, one of these calls attempt
 // again later:
@@ -78,6 +81,8 @@ type fetchRequest struct {
 	capped       bool         // Whether there are more records than one response can carry; see due.
 	farBehind    bool         // Whether some partition is; see fetchSlot.farBehind.
 	offered      int          // The bytes that count towards minBytes; see due.
+	askedMax     int          // maxBytes before chargeReply lowered it.
+	credit       int          // The connection's credit at that time.
 	heldTo       int          // The connection's credit, if the planned response exceeded it.
 	planned      int          // The cached and stored bytes that the response is made from.
 	decodedBytes int          // The chunks that its reads were the first to need.
@@ -86,6 +91,11 @@ type fetchRequest struct {
 	hints        leaderHints
 	records      int // The number of records in the response so far.
 	bytes        int // The bytes of records in the response so far.
+
+	// See fetchchunks.go.
+	postponed *fetchSlot    // The first partition that the plan has left out for lack of room to decode in.
+	awaited   *fetchSlot    // The partition for which the request has waited, and which is therefore not left out.
+	quota     *quota.Client // The connection's, while a worker has the request.
 
 	collected int          // The slots whose records were encoded ahead of the response; see fetchturns.go.
 	pieces    []perf.Piece // Their records.
@@ -235,13 +245,13 @@ func (f *fetchRequest) sameTopic(a, b *fetchSlot) bool {
 // waiting for slow readers, or if it exceeds credit. A response of up to leastReply is not charged, so that every fetch makes
 // progress. total is the expected size of the records. Shrinking lowers f.maxBytes, which the encoder obeys.
 func (l *loop) chargeReply(f *fetchRequest, total, credit int) {
+	f.askedMax = f.maxBytes
+	f.credit = credit
 	if total > credit {
 		f.heldTo = credit
 	}
 
-	// One response may take half of the room that slow readers have left.
-	share := max(int(l.server.replyRoom(f.e.Conn)/2), leastReply)
-	allowed := min(share, credit)
+	allowed := min(l.server.fetchShare(f.e.Conn), credit)
 	if total > allowed {
 		total = allowed
 		f.maxBytes = min(f.maxBytes, allowed)

@@ -10,7 +10,6 @@ import (
 	"millrace/kafka/errcode"
 	"millrace/meta/cluster"
 	"millrace/node"
-	"millrace/node/work"
 )
 
 // ShareFetch, key 78, versions 1 and 2 (KIP-932; from v2 KIP-1206's acquire modes and KIP-1222's renewals).
@@ -120,7 +119,7 @@ func (f *shareRequest) offered(r *delivery.Reader) bool {
 // quota.
 func (f *shareRequest) limitReply() {
 	c, s := f.e.conn, f.loop.server
-	f.fetch.Bytes = min(f.maxBytes, s.thresholds.LoopReplyMax, c.credit(), max(int(s.replyRoom(c.net)/2), leastReply))
+	f.fetch.Bytes = min(f.maxBytes, s.thresholds.LoopReplyMax, c.credit(), s.fetchShare(c.net))
 	if most, limited := c.quota.Burst(cluster.ConsumerByteRate); limited {
 		f.fetch.Bytes = int(min(float64(f.fetch.Bytes), most))
 	}
@@ -178,13 +177,10 @@ func (f *shareRequest) slotAfter(id model.ShardID) int {
 }
 
 func (l *loop) shareOnWorker(f *shareRequest, effort delivery.Effort) {
-	class, q := work.Ordinary, f.e.conn.quota
-	if effort == delivery.WithCodec {
-		class = work.Busy
-	}
+	q := f.e.conn.quota
 	l.server.metrics.FetchesBlocking.Add(1)
 	l.watchWorker(&f.wait, f.e.conn)
-	l.server.node.Work.Run(class, func() {
+	l.server.node.Work.Run(effort.Class(), func() {
 		var needs delivery.Effort
 		q.During(func() {
 			needs = f.take(&delivery.Reader{Pool: l.server.o.Pool, Thresholds: l.server.thresholds}, effort)

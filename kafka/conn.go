@@ -44,7 +44,7 @@ type conn struct {
 	quota           *quota.Client // nil while there are no quotas
 	transactionalID string        // From the last Produce that had one.
 	produceAnswered time.Time     // When the last Produce was answered.
-	pushOutAt       atomic.Int64  // Since opened; see mayPushOut, which workers call too.
+	chunkDueAt      atomic.Int64  // Since opened; see dueForChunk, which workers call too.
 	membership      membership
 	window          inflight.Window
 

@@ -1,8 +1,8 @@
 package kafka
 
 import (
+	"cmp"
 	"errors"
-	"time"
 
 	"millrace/engine"
 	"millrace/engine/model"
@@ -13,7 +13,8 @@ import (
 )
 
 // plan leases the bytes that each partition can serve, within the limits of the request. Unless block is set, it touches
-// neither the disk nor non-resident pages, and returns needsDisk if it would have to. total is the room that the records need. With
+// neither the disk nor non-resident pages, and returns needsDisk if it would have to. It also does so if all records would have to wait for
+// room to be decoded in. total is the room that the records need. With
 // needsDisk it holds no lease. A failed read becomes the error of its partition. plan also sets f.offered and f.capped, by which
 // due decides whether to wait for more.
 func (f *fetchRequest) plan(block bool) (total int, needsDisk bool) {
@@ -22,25 +23,25 @@ func (f *fetchRequest) plan(block bool) (total int, needsDisk bool) {
 	f.farBehind = false
 	f.offered = 0
 	f.planned = 0
+	f.postponed = nil
 
 	left := f.maxBytes
-	postponed := false
 	for i := range f.slots {
 		f.giveWayAt(i)
 		s := &f.slots[i]
 		s.abortedFrom, s.abortedTo = 0, 0
 		s.spanOffset = s.offset
 		replyFull := left <= 0 && total > 0
-		if !s.serves() || s.offset >= s.upTo || replyFull {
+		if !s.hasRecords() || replyFull {
 			continue
 		}
 		if block && total > 0 && s.found.Shard.Store().ShortOfFiles() {
 			continue // Reading it may open another file, so it is left to the next fetch.
 		}
 
-		// Small fetches from many compressed partitions would each decode a chunk, and push out one that the next fetch needs.
-		if (total > 0 || !block) && s.found.Shard.Reader().Crowds(s.offset) && !f.mayPushOut(block) {
-			postponed = true
+		// If it is time to wait for room, the plan of a loop goes on to the read, which leaves the fetch to a worker.
+		if s != f.awaited && s.crowded() && (block || !f.e.conn.dueForChunk()) {
+			f.postponed = cmp.Or(f.postponed, s)
 			continue
 		}
 
@@ -68,7 +69,9 @@ func (f *fetchRequest) plan(block bool) (total int, needsDisk bool) {
 				f.releaseSpans()
 				return 0, true
 			}
-			if err != nil && cached == 0 {
+			if errors.Is(err, engine.ErrNoRoom) {
+				f.postponed = cmp.Or(f.postponed, s)
+			} else if err != nil && cached == 0 {
 				f.readFailed(s, err)
 			}
 			left -= sent
@@ -78,31 +81,14 @@ func (f *fetchRequest) plan(block bool) (total int, needsDisk bool) {
 		total += min(s.spanBytes, limit)
 	}
 
-	if postponed && total == 0 {
+	if f.postponed != nil && total == 0 {
 		f.releaseSpans()
 		return 0, true
 	}
-	if (left <= 0 || postponed) && total > 0 {
+	if (left <= 0 || f.postponed != nil) && total > 0 {
 		f.capped = true
 	}
 	return min(total, max(f.maxBytes, 1)), false
-}
-
-// pushOutInterval is how often a connection may decode a chunk although the cache is crowded. Otherwise a partition that lags could wait
-// for good behind one that always has new records.
-const pushOutInterval = 100 * time.Millisecond
-
-// mayPushOut reports whether it is time for that. The blocking plan, which does decode the chunk, begins the next interval.
-func (f *fetchRequest) mayPushOut(block bool) bool {
-	c := f.e.conn
-	now := time.Since(c.opened)
-	if now < time.Duration(c.pushOutAt.Load()) {
-		return false
-	}
-	if block {
-		c.pushOutAt.Store(int64(now + pushOutInterval))
-	}
-	return true
 }
 
 // fewBatchesBytes is the limit up to which one missing batch would leave much of a response empty. There it is better to lease too
@@ -117,6 +103,10 @@ func (f *fetchRequest) planSpan(s *fetchSlot, limit int, block bool) (sent int, 
 	if limit <= fewBatchesBytes {
 		s.span.Form = recordbatch.LeastServedSize
 	}
+	s.span.IfFull = engine.SkipIfFull
+	if s == f.awaited {
+		s.span.IfFull = engine.ExceedIfFull // Its records may begin only in the chunk after the one that it has waited for.
+	}
 	err = s.readPastEmpty(limit, block)
 	f.decodedBytes += s.span.TakeDecoded()
 	s.span.Form = nil // The later reads of a stream count stored bytes.
@@ -127,6 +117,9 @@ func (f *fetchRequest) planSpan(s *fetchSlot, limit int, block bool) (sent int, 
 	if s.upTo < s.state.HighWatermark && f.minBytes > 1 {
 		// As in Kafka, nothing at or above the last stable offset counts towards minBytes.
 		s.span.EndBefore(s.upTo)
+	}
+	if s.span.Decoded() {
+		f.e.conn.gotChunk()
 	}
 	s.spanBytes = s.span.Len()
 	s.behind = block || s.span.Limited()

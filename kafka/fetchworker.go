@@ -24,9 +24,9 @@ func (l *loop) handToWorker(f *fetchRequest, class work.Class) {
 	l.server.metrics.FetchesBlocking.Add(1)
 	l.watchWorker(&f.wait, f.e.conn)
 
-	quota := f.e.conn.quota
+	f.quota = f.e.conn.quota
 	l.server.node.Work.Run(class, func() {
-		quota.During(func() { f.runOnWorker(class) })
+		f.quota.During(func() { f.runOnWorker(class) })
 	})
 }
 
@@ -55,7 +55,7 @@ func (f *fetchRequest) askedBytes() int {
 	total := 0
 	for i := range f.slots {
 		s := &f.slots[i]
-		if s.serves() && s.offset < s.upTo {
+		if s.hasRecords() {
 			total += max(s.maxBytes, 0)
 		}
 		if total >= f.maxBytes {
@@ -65,8 +65,7 @@ func (f *fetchRequest) askedBytes() int {
 	return total
 }
 
-// runOnWorker reads and encodes the response on a worker of the given class. If the records turn out to need another class, it
-// hands the encoding on.
+// runOnWorker reads and encodes the response on a worker of the given class, or has it wait for room to decode its records in.
 func (f *fetchRequest) runOnWorker(class work.Class) {
 	if class == work.Replies { // The loop has planned it and found all bytes resident.
 		f.encodeOnWorker() //path: encode: on a worker, for its size
@@ -74,7 +73,21 @@ func (f *fetchRequest) runOnWorker(class work.Class) {
 	}
 
 	f.releaseSpans()
-	f.plan(true /* block */)
+	if f.e.conn.dueForChunk() {
+		if s := f.firstCrowded(); s != nil {
+			f.awaitChunk(s, class)
+			return
+		}
+	}
+	if _, needsRoom := f.plan(true /* block */); needsRoom && f.postponed != nil {
+		f.awaitChunk(f.postponed, class)
+		return
+	}
+	f.encodePlanned(class)
+}
+
+// encodePlanned encodes the response on a worker of the given class. If the records need another class, it hands the encoding on.
+func (f *fetchRequest) encodePlanned(class work.Class) {
 	if next := f.encoderClass(); next != work.Ordinary && next != class {
 		f.loop.server.node.Work.Run(next, f.encodeOnWorker)
 		return
@@ -109,10 +122,10 @@ func (l *loop) fetchWide(f *fetchRequest, hurried bool) {
 	l.server.metrics.FetchesBlocking.Add(1)
 	l.watchWorker(&f.wait, f.e.conn)
 
-	quota := f.e.conn.quota
+	f.quota = f.e.conn.quota
 	credit := f.e.conn.credit()
 	l.server.node.Work.Run(work.Large, func() {
-		quota.During(func() { f.runWide(hurried, credit) })
+		f.quota.During(func() { f.runWide(hurried, credit) })
 	})
 }
 

@@ -9,7 +9,7 @@ import (
 )
 
 // A request of a few bytes may ask for a description of every partition. Such responses are called wide. They are built for at
-// most widePartitionsMax partitions at a time, and refused while much output is waiting for slow readers.
+// most widePartitionsMax partitions at a time, and refused while output that nobody reads has nearly used up the budget.
 const (
 	widePartitionsMin   = 1024 // Smaller responses are not wide.
 	widePartitionsMax   = 1 << 16
@@ -60,7 +60,7 @@ func (j *job) Reserve(partitions int) bool {
 	if partitions < widePartitionsMin {
 		return true
 	}
-	if s.replyRoom(j.e.Conn) < s.node.Config.QueuedRequestBytesMax/2 {
+	if s.replyRoom(j.e.Conn) < s.node.Config.QueuedRequestBytesMax/16 {
 		j.reason = "the request covers too many partitions while slow readers hold much of queued.max.request.bytes"
 		return false
 	}
@@ -77,4 +77,10 @@ func (j *job) Reserve(partitions int) bool {
 // leastReply if that is more. Apart from small ones, responses thus stay within queued.max.request.bytes.
 func (s *Server) replyRoom(c *netio.Conn) int64 {
 	return s.node.Config.QueuedRequestBytesMax - max(c.ServerOutboundBytes()-s.unreadBytes.Load(), 0)
+}
+
+// fetchShare returns the largest response with records. Such responses can be made smaller, so they leave a quarter of the budget to those
+// that would have to be refused. One takes two thirds of what slow readers have left of the rest.
+func (s *Server) fetchShare(c *netio.Conn) int {
+	return max(int(s.replyRoom(c)-s.node.Config.QueuedRequestBytesMax/4)*2/3, leastReply)
 }

@@ -4,6 +4,7 @@ import (
 	"millrace/engine/model"
 	"millrace/kafka/recordbatch"
 	"millrace/kafka/wire"
+	"millrace/netio"
 	"millrace/node/tier"
 	"millrace/packed"
 	"millrace/perf"
@@ -23,14 +24,14 @@ const (
 // isOversize reports whether size bytes of records need more memory than a response of limit bytes was granted.
 func isOversize(size, limit int) bool { return size > max(limit, wholeBatchMax) }
 
-// chargeOversize charges an oversize batch to the budget, and reports whether it has room. Oversize batches leave half of the budget
-// to the responses that can be made smaller.
+// oversizeRoom returns the room for responses that oversize batches may take. They leave half of the budget to the others.
+func (s *Server) oversizeRoom(c *netio.Conn) int64 {
+	return s.replyRoom(c) - s.node.Config.QueuedRequestBytesMax/2
+}
+
+// chargeOversize charges an oversize batch to the budget, and reports whether it has room.
 func (s *Server) chargeOversize(e *exchange, size int) bool {
-	roomLeft := s.replyRoom(e.Conn) - int64(size)
-	if roomLeft < s.node.Config.QueuedRequestBytesMax/2 {
-		return false
-	}
-	return e.Charge(int64(size))
+	return int64(size) <= s.oversizeRoom(e.Conn) && e.Charge(int64(size))
 }
 
 // payloadKind names bytes that are the same in the log and in every format of a response.

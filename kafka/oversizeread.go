@@ -50,7 +50,11 @@ func (r *payloadReader) lease(piece []byte, class work.Class) error {
 	}
 
 	read := func() error { return r.log.ReadUnlessStalled(&r.span, r.offset, r.offset+1, 1, true) }
-	err := read()
+	// A piece that has to wait for the object store, or for room to be decoded in, lends its worker meanwhile.
+	err := tier.ErrLoading
+	if !r.log.Shard.Reader().Crowds(r.offset) {
+		err = read()
+	}
 	if errors.Is(err, tier.ErrLoading) {
 		r.server.node.Work.Aside(class, func() { err = r.log.Await(r.server.ctx, read) })
 	}

@@ -12,7 +12,7 @@ import (
 
 // Exchange is one request and the slot for its reply in the connection's reply order. It is pooled, so neither it nor its Frame
 // may be used once it is finished and OnFrame has returned. After OnFrame, the loop may lend an exchange to another goroutine,
-// which may call Charge, ChargeReply, Uncharge and Discard until it hands the exchange back.
+// which may call Charge, ChargeReply, Uncharge, UnchargeReply and Discard until it hands the exchange back.
 type Exchange struct {
 	Conn     *Conn
 	Frame    []byte    // the bytes after the head; see Handler.OnFrame for how long they live
@@ -73,7 +73,7 @@ func (x *Exchange) Retain() {
 func (x *Exchange) Discard(n int) { x.owned.Discard(n) }
 
 // Charge counts n more bytes against InflightBytesMax until x is finished. If they do not fit, it counts nothing and returns
-// false; the handler must then manage without the memory or reply with an error.
+// false; the handler must then manage without the memory or wait for it.
 func (x *Exchange) Charge(n int64) bool {
 	x.mustBeOpen()
 	if n < 0 || !x.Conn.loop.server.budget.take(n, x.Conn.loop.server.budget.requestsMax()) {
@@ -91,6 +91,13 @@ func (x *Exchange) ChargeReply(n int64) bool {
 	}
 	x.replyCharge += n
 	return true
+}
+
+// UnchargeReply releases all that ChargeReply has counted.
+func (x *Exchange) UnchargeReply() {
+	x.mustBeOpen()
+	x.Conn.loop.server.budget.releaseReply(x.replyCharge)
+	x.replyCharge = 0
 }
 
 // releaseCharges returns all that x holds of the budget.

@@ -14,12 +14,8 @@ import (
 )
 
 const (
-	// A loaded chunk is kept for keepLoaded, so that its reader gets it however many loads are waiting for
-	// space. After a read it is kept for keepServed, since a small reply uses only part of it, but never beyond
-	// keepLoaded. An unused chunk is dropped after keepIdle.
-	keepLoaded = 2 * time.Second
-	keepServed = 50 * time.Millisecond
-	keepIdle   = time.Minute
+	// keepIdle is how long an unused chunk is kept.
+	keepIdle = time.Minute
 	// keepFailure is how long the error for a missing or damaged file is cached.
 	keepFailure = 2 * time.Second
 	// missesMax limits the cache misses in progress. Readers beyond the limit are not woken, and must retry by themselves.
@@ -30,11 +26,14 @@ const (
 )
 
 // Cache holds decoded chunks up to a byte limit, which includes the chunks being loaded. The limit is exceeded only by a single
-// chunk that is larger than the whole cache, and that chunk is then the only one; or by those that callers of Load have leased.
+// chunk that is larger than the whole cache, and that chunk is then the only one; and, until they are released, by chunks that are stuck
+// (exemptStuckLocked) or were loaded with Exceed.
 type Cache struct {
 	ctx     context.Context
 	source  Source
 	buffers sync.Pool // of *chunkBuffer
+
+	decoding atomic.Int32 // the chunks that are being decoded
 
 	mu       sync.Mutex // A leaf lock. Event loops acquire it.
 	logs     map[Key]*cachedLog
@@ -43,7 +42,10 @@ type Cache struct {
 	limit    int64
 	used     int64
 	ahead    int64 // the part of used that is prefetched and not yet read
+	exempt   int64 // the part of used that is stuck, and does not count against the limit
 	waiting  []roomRequest
+	moved    time.Time // when the first waiter became that, or a load last ended
+	retries  bool      // whether a timer will call admitLocked
 	misses   int
 	reread   time.Time     // when a chunk last had to be loaded after a reader had passed it
 	changed  chan struct{} // closed when a load ends
@@ -83,17 +85,14 @@ type Chunk struct {
 	queue     *list.List
 	element   *list.Element // in queue
 	leases    int
-	ahead     bool // counted in Cache.ahead
+	exempt    int64 // its share of Cache.exempt
+	queued    bool  // in Cache.waiting
+	ahead     bool  // counted in Cache.ahead
 	served    bool
 	charged   atomic.Bool
 	loaded    time.Time
 	firstUsed time.Time
 	used      time.Time
-}
-
-type roomRequest struct {
-	bytes   int64
-	granted chan struct{}
 }
 
 // New returns a cache of up to limit bytes. Loads stop waiting for space when ctx ends.
@@ -144,6 +143,9 @@ func (c *Chunk) Release() {
 	c.cache.mu.Lock()
 	defer c.cache.mu.Unlock()
 	c.leases--
+	if c.leases == 0 && !c.cache.source.Remote() {
+		c.cache.releasedLocked(c)
+	}
 }
 
 // queueIn moves the chunk to the end of a list of the cache, or takes it out of its list if that is nil.
@@ -270,69 +272,6 @@ func (c *Cache) unmarkPrefetchedLocked(found *Chunk) {
 	}
 }
 
-// reserve waits, in FIFO order, until bytes of cache space are reserved. It returns false if the context has ended.
-func (c *Cache) reserve(bytes int64) bool {
-	r := roomRequest{bytes, make(chan struct{})}
-	c.mu.Lock()
-	c.waiting = append(c.waiting, r)
-	if len(c.waiting) == 1 {
-		c.admitLocked()
-	}
-	c.mu.Unlock()
-
-	select {
-	case <-r.granted:
-		return true
-	case <-c.ctx.Done():
-		return false
-	}
-}
-
-// admitLocked grants space to the waiters at the head of the queue. Chunks may be dropped as time passes, so it retries on a
-// timer until nobody is waiting.
-func (c *Cache) admitLocked() {
-	for len(c.waiting) > 0 && c.takeLocked(c.waiting[0].bytes) {
-		close(c.waiting[0].granted)
-		c.waiting = c.waiting[1:]
-	}
-	if len(c.waiting) > 0 && c.ctx.Err() == nil {
-		time.AfterFunc(keepServed/5, func() {
-			c.mu.Lock()
-			defer c.mu.Unlock()
-			c.admitLocked()
-		})
-	}
-}
-
-// takeLocked reserves space, dropping chunks if necessary, and reports whether it could.
-func (c *Cache) takeLocked(bytes int64) bool {
-	now := time.Now()
-	c.evictLocked(&c.finished, bytes, func(*Chunk) bool { return true })
-	c.evictLocked(&c.recent, bytes, func(old *Chunk) bool {
-		if !c.source.Remote() {
-			return now.Sub(old.used) > keepUnfinished
-		}
-		return now.Sub(old.loaded) > keepLoaded || (old.served && now.Sub(old.used) > keepServed)
-	})
-
-	if c.used > 0 && c.used+bytes > c.limit {
-		return false
-	}
-	c.used += bytes
-	return true
-}
-
-// evictLocked drops the chunks of a list that have no lease and may go, oldest first, until there is room for bytes.
-func (c *Cache) evictLocked(queue *list.List, bytes int64, mayGo func(*Chunk) bool) {
-	for e := queue.Front(); e != nil && c.used+bytes > c.limit; {
-		old := e.Value.(*Chunk)
-		e = e.Next()
-		if old.leases == 0 && mayGo(old) {
-			c.dropLocked(old)
-		}
-	}
-}
-
 // dropLocked removes a chunk, loaded or not, and frees its reservation. The chunk must have no leases.
 func (c *Cache) dropLocked(old *Chunk) {
 	c.unmarkPrefetchedLocked(old)
@@ -390,6 +329,7 @@ func (c *Cache) Forget(key Key) {
 func (c *Cache) update(l *cachedLog, change func()) {
 	c.mu.Lock()
 	change()
+	c.moved = time.Now()
 	l.waitingSince = time.Time{}
 	close(c.changed)
 	c.changed = make(chan struct{})

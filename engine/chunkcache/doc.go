@@ -1,9 +1,11 @@
 // Package chunkcache keeps decoded chunks within a limit of memory, and lends them to readers without blocking. On a miss a goroutine
 // loads the chunk (load.go) and wakes the log's readers; for a sequential reader it loads the next ones early (prefetch.go). A Source
-// says where chunks are stored. A reader of local files loads a missing chunk itself instead (local.go).
+// says where chunks are stored. A reader of local files loads a missing chunk itself instead (local.go). room.go decides
+// who gets memory when it is short.
 //
 // Invariants:
 //   - A chunk that has a lease is never dropped, and its bytes never change.
+//   - A reader waits for room only while it holds no lease, so readers do not wait for each other in a circle.
 //   - Cache.mu is a leaf lock, which event loops acquire. No method of the Source is called under it, except Remote.
 package chunkcache
 

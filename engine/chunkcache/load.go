@@ -22,7 +22,7 @@ func (c *Cache) loadMiss(l *cachedLog, offset, local int64) {
 			l.insert(wanted)
 		}
 		c.mu.Unlock()
-		if found == nil && c.reserve(wanted.room()+wanted.Size) {
+		if found == nil && c.reserve(wanted) {
 			c.prefetchBeyond(wanted, local)
 			err = c.load(l, []*Chunk{wanted})
 		}
@@ -62,6 +62,7 @@ func (c *Cache) load(l *cachedLog, chunks []*Chunk) error {
 			appends, err = c.decode(next, stored[next.Position-first.Position:][:next.Size])
 		}
 		c.update(l, func() {
+			c.countAgainLocked(next)
 			if next == last {
 				c.used -= size
 			}
@@ -83,6 +84,9 @@ func (c *Cache) load(l *cachedLog, chunks []*Chunk) error {
 // decode verifies and decompresses a chunk. One of about the usual size gets a pooled buffer, which returns to the pool when the chunk is
 // dropped.
 func (c *Cache) decode(next *Chunk, stored []byte) (appends []byte, err error) {
+	c.decoding.Add(1)
+	defer c.decoding.Add(-1)
+
 	if next.pooled() {
 		next.buffer, _ = c.buffers.Get().(*chunkBuffer)
 		if next.buffer == nil {

@@ -2,35 +2,61 @@ package chunkcache
 
 import (
 	"container/list"
+	"errors"
+	"slices"
 	"time"
 
 	"millrace/engine/chunkformat"
 )
 
-// A reader of local files waits for the disk as it would for a plain segment, and so never waits for room: it may hold other leases.
-// Readers of many partitions ask Crowded first, and finish the chunks that they have begun before they begin others.
+// A reader of local files waits for the disk as it would for a plain segment. Readers of many partitions ask Crowded first, and finish the
+// chunks that they have begun before they begin others.
 
-// keepUnfinished is how long a chunk that was not read to its end waits for its reader's next request.
-const keepUnfinished = 5 * time.Second
+// IfFull says what Load does if the cache has no room for a chunk.
+type IfFull uint8
+
+const (
+	// Wait waits for room. The caller must hold no lease.
+	Wait IfFull = iota
+	// Skip fails with ErrNoRoom.
+	Skip
+	// Exceed pushes out any chunk without a lease, and exceeds the limit if that is not enough. The caller must bound such loads.
+	Exceed
+)
+
+// ErrNoRoom is the error of Skip.
+var ErrNoRoom = errors.New("the cache of decoded chunks has no room")
 
 // Loaded returns the chunk that holds offset if that is in memory, and else nil. The caller must release it. Offsets at or above end are
 // not prefetched. It does not block.
 func (c *Cache) Loaded(key Key, offset, end int64) *Chunk {
-	found, _ := c.leaseLoaded(key, offset, end)
+	found, _, _ := c.leaseLoaded(key, offset, end, Wait)
 	return found
 }
 
-// leaseLoaded is Loaded. If the chunk is being loaded, it returns a channel that is closed when a load ends.
-func (c *Cache) leaseLoaded(key Key, offset, end int64) (found *Chunk, loading <-chan struct{}) {
+// leaseLoaded is Loaded. If another reader loads the chunk, it returns a channel that is closed when a load ends. ifFull applies if that
+// reader is still waiting for room.
+func (c *Cache) leaseLoaded(key Key, offset, end int64, ifFull IfFull) (leased *Chunk, loading <-chan struct{}, err error) {
+	var found *Chunk
+	var i int
 	var prefetch func()
 	c.mu.Lock()
-	if l := c.logs[key]; l != nil {
-		var i int
-		if i, found = l.find(offset); found != nil && found.appends != nil {
-			prefetch = c.leaseLocked(l, i, end)
-		} else if found != nil {
-			found = nil
-			loading = c.changed
+	l := c.logs[key]
+	if l != nil {
+		i, found = l.find(offset)
+	}
+
+	switch {
+	case found == nil:
+	case found.appends != nil:
+		leased = found
+		prefetch = c.leaseLocked(l, i, end)
+	case found.queued && ifFull == Skip:
+		err = ErrNoRoom
+	default:
+		loading = c.changed
+		if found.queued && ifFull == Exceed {
+			c.exceedLocked(found)
 		}
 	}
 	c.mu.Unlock()
@@ -38,16 +64,16 @@ func (c *Cache) leaseLoaded(key Key, offset, end int64) (found *Chunk, loading <
 	if prefetch != nil {
 		c.source.Go(prefetch)
 	}
-	return found, loading
+	return leased, loading, err
 }
 
-// Load is Loaded, but reads and decodes the chunk if necessary, or waits for whoever does so. Its errors are those of the Source, whose
-// Locate must return a file or an error.
-func (c *Cache) Load(key Key, offset, end int64) (*Chunk, error) {
+// Load is Loaded, but reads and decodes the chunk if necessary, or waits for whoever does so. Its errors are ErrNoRoom and those of the
+// Source, whose Locate must return a file or an error.
+func (c *Cache) Load(key Key, offset, end int64, ifFull IfFull) (*Chunk, error) {
 	for {
-		found, loading := c.leaseLoaded(key, offset, end)
-		if found != nil {
-			return found, nil
+		found, loading, err := c.leaseLoaded(key, offset, end, ifFull)
+		if found != nil || err != nil {
+			return found, err
 		}
 		if loading != nil {
 			<-loading
@@ -58,16 +84,22 @@ func (c *Cache) Load(key Key, offset, end int64) (*Chunk, error) {
 		if err != nil {
 			return nil, err
 		}
-		wanted := c.claim(key, f)
+		wanted, granted, err := c.claim(key, f, ifFull)
+		if err != nil {
+			return nil, err
+		}
 		if wanted == nil {
 			continue
+		}
+		if granted != nil {
+			<-granted
 		}
 
 		c.prefetchBeyond(wanted, end)
 		if err = c.load(wanted.log, []*Chunk{wanted}); err != nil {
 			return nil, err
 		}
-		found, _ = c.leaseLoaded(key, offset, end)
+		found = c.Loaded(key, offset, end)
 		wanted.Release()
 		if found != nil {
 			return found, nil
@@ -75,24 +107,37 @@ func (c *Cache) Load(key Key, offset, end int64) (*Chunk, error) {
 	}
 }
 
-// claim enters the first chunk of f as loading, with a lease and with room for it. It returns nil if someone else has done so.
-func (c *Cache) claim(key Key, f *File) *Chunk {
+// claim enters the first chunk of f as loading, with a lease. It has room at once if granted is nil, and else when that is closed. wanted
+// is nil if someone else has entered it.
+func (c *Cache) claim(key Key, f *File, ifFull IfFull) (wanted *Chunk, granted <-chan struct{}, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	l := c.logLocked(key)
 	if _, found := l.find(f.Chunks[0].Base); found != nil {
-		return nil
+		return nil, nil, nil
 	}
 
-	wanted := c.newChunk(l, f, f.Chunks[0])
-	wanted.leases++
-	l.room = wanted.room()
-	l.insert(wanted)
-	if bytes := wanted.room() + wanted.Size; !c.takeLocked(bytes) {
-		c.evictLocked(&c.recent, bytes, func(*Chunk) bool { return true })
-		c.used += bytes
+	wanted = c.newChunk(l, f, f.Chunks[0])
+	l.room = wanted.loadingRoom()
+	if !c.takeLocked(l.room) {
+		if ifFull == Skip {
+			return nil, nil, ErrNoRoom
+		}
+		granted = c.enqueueLocked(wanted)
 	}
-	return wanted
+	if wanted.queued && ifFull == Exceed {
+		c.exceedLocked(wanted)
+	}
+
+	wanted.leases++
+	l.insert(wanted)
+	return wanted, granted, nil
+}
+
+// exceedLocked ends a chunk's wait for room.
+func (c *Cache) exceedLocked(queued *Chunk) {
+	c.makeRoomLocked(queued.loadingRoom(), anyChunk)
+	c.grantLocked(slices.IndexFunc(c.waiting, func(r roomRequest) bool { return r.chunk == queued }))
 }
 
 // Finish says that the caller's read reaches the end of a chunk that it has leased. Such chunks are the first to make room.
@@ -126,24 +171,28 @@ func (c *Chunk) Charge() int {
 	return int(c.Bytes)
 }
 
-// Crowded reports whether the chunk that holds offset is not in the cache, and would push out one that a reader has yet to finish. It
-// does not block.
+// Crowded predicts whether Load with Skip would fail: the chunk that holds offset is not in the cache, and others wait for room or it would
+// push out one that a reader has yet to finish. It does not block.
 func (c *Cache) Crowded(key Key, offset int64) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	room := int64(chunkformat.ChunkBytes)
 	if l := c.logs[key]; l != nil {
 		if _, found := l.find(offset); found != nil {
-			return false
+			return found.queued
 		}
 		room = max(room, l.room) // A large batch is one chunk.
 	}
+	if len(c.waiting) > 0 {
+		return true
+	}
 
-	lacking := c.used + room - c.limit
+	counted := c.used - c.exempt
+	lacking := min(counted+room-c.limit, counted)
 	for _, queue := range [...]*list.List{&c.finished, &c.recent} {
 		for e := queue.Front(); e != nil && lacking > 0; e = e.Next() {
 			old := e.Value.(*Chunk)
-			if queue == &c.recent && time.Since(old.used) <= keepUnfinished {
+			if queue == &c.recent && !c.abandoned(old) {
 				break
 			}
 			if old.leases == 0 {

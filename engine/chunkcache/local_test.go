@@ -29,7 +29,7 @@ func TestLargeChunkCrowdsAnUnfinishedOne(t *testing.T) {
 	c := New(t.Context(), testSource{}, 10<<20)
 	a, b := Key{Shard: &testLog{8 << 20}}, Key{Shard: &testLog{8 << 20}}
 	read := func(key Key) *Chunk {
-		chunk, err := c.Load(key, 0, 1)
+		chunk, err := c.Load(key, 0, 1, Exceed)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -58,7 +58,7 @@ func TestLoneReplayKeepsTheLastChunkOfEachLog(t *testing.T) {
 
 	for offset := range int64(chunks) {
 		for _, key := range keys {
-			chunk, err := c.Load(key, offset, 0 /* end: nothing is prefetched */)
+			chunk, err := c.Load(key, offset, 0 /* end: nothing is prefetched */, Wait)
 			if err != nil {
 				t.Fatal(err)
 			}

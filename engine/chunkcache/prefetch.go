@@ -114,11 +114,11 @@ func (c *Cache) claimRange(l *cachedLog, f *File, local, most int64) (chunks []*
 	for _, of := range f.Chunks {
 		next := c.newChunk(l, f, of)
 		_, found := l.find(next.Base)
-		if len(c.waiting) > 0 || found != nil || next.Base >= local {
+		if found != nil || next.Base >= local {
 			break
 		}
 		requestFull := cost > 0 && cost+next.prefetchCost() > most
-		if requestFull || c.ahead+next.room() > c.limit/2 || !c.takeLocked(next.room()+next.Size) {
+		if requestFull || c.ahead+next.room() > c.limit/2 || !c.takeLocked(next.loadingRoom()) {
 			break
 		}
 

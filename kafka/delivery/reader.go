@@ -10,6 +10,7 @@ import (
 	"millrace/kafka/recordbatch"
 	"millrace/node/queue"
 	"millrace/node/tier"
+	"millrace/node/work"
 	"millrace/perf"
 )
 
@@ -33,6 +34,14 @@ const (
 	WithDisk                // May wait for the disk.
 	WithCodec               // May also decompress, and copy huge records.
 )
+
+// Class returns the workers on which a Take with more effort than OnLoop must run.
+func (e Effort) Class() work.Class {
+	if e == WithCodec {
+		return work.Busy
+	}
+	return work.Ordinary
+}
 
 // Fetch holds the limits and the results of one request. Take decrements the limits.
 type Fetch struct {
@@ -269,13 +278,30 @@ func (r *Reader) read(next int64) (upTo int64, err error) {
 	}
 	size := int(min((upTo-r.at)*(recordBytes+recordBytes/2), int64(r.f.Bytes)))
 	if err == nil {
-		err = log.ReadUnlessStalled(&r.span, r.at, upTo, size, block)
+		err = r.readSpan(log, upTo, size)
 		r.f.DecodedBytes += r.span.TakeDecoded()
 	}
-	if errors.Is(err, engine.ErrNeedsLoad) {
+	if errors.Is(err, engine.ErrNeedsLoad) || errors.Is(err, engine.ErrNoRoom) {
 		err = ErrNeedsDisk
 	}
 	return upTo, err
+}
+
+// readSpan fills r.span. Only a fetch that has no records yet waits for room to decode a chunk in, and it lends its worker meanwhile.
+func (r *Reader) readSpan(log tier.Log, upTo int64, size int) (err error) {
+	block, empty := r.effort > OnLoop, len(r.f.Acquired) == 0
+	r.span.IfFull = engine.SkipIfFull
+	if empty {
+		r.span.IfFull = engine.WaitIfFull
+	}
+
+	read := func() { err = log.ReadUnlessStalled(&r.span, r.at, upTo, size, block) }
+	if block && empty && log.Shard.Reader().Crowds(r.at) {
+		r.p.service.o.Node.Work.Aside(r.effort.Class(), read)
+	} else {
+		read()
+	}
+	return err
 }
 
 func (r *Reader) isAborted(producerID, offset int64) bool {
