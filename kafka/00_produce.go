@@ -63,6 +63,13 @@ type produceRequest struct {
 	crowding       int         // Batches that needed a new producer state while the broker had very many.
 	crowdedOut     int         // Batches that were refused for lack of memory for their producer state.
 
+	// These fields are used if a batch finds no memory to be decompressed in; see producememory.go.
+	starved       bool  // Whether appending paused for that.
+	lacks         int64 // What the batch had needed by then.
+	reserved      int64 // What the last wait was for.
+	storedCharged int64 // The decompressed bytes of its appends that are charged to the budget.
+	storedBeyond  int64 // Those that did not fit.
+
 	timing     engine.Timing // Of the append that finished last.
 	leftAt     int64         // When it was last handed to a worker.
 	workerWait time.Duration // How long it has waited for workers.

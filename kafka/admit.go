@@ -1,8 +1,6 @@
 package kafka
 
 import (
-	"time"
-
 	"millrace/kafka/errcode"
 	"millrace/netio"
 	"millrace/node/work"
@@ -16,7 +14,7 @@ const largeRequest = 4 << 20
 const requestTooLarge = "request would take more memory than half of queued.max.request.bytes"
 
 // admit hands a request to a worker once its estimated memory fits the budget for bytes in flight (queued.max.request.bytes). A
-// request that can never fit closes its connection; one that does not fit now is retried.
+// request that can never fit closes its connection; one that does not fit now waits (memorywait.go).
 func (l *loop) admit(e *exchange) {
 	version := e.version
 	if e.api.key == keyApiVersions && version > e.api.max {
@@ -71,9 +69,8 @@ func (l *loop) estimated(e *exchange, bytes int64, err error) {
 		return
 	}
 	e.charged = bytes
-	if len(l.waiting) > 0 && !e.urgent() || !e.Charge(bytes) { // Those that are overtaken get their turn by overdraw.
-		l.waiting = append(l.waiting, e)
-		l.armTimer()
+	if !e.Charge(bytes) {
+		l.awaitMemory(e, bytes, func() { l.resume(e) })
 		return
 	}
 	l.work(e)
@@ -90,18 +87,22 @@ func (l *loop) afford(e *exchange, bytes int64) bool {
 		return false
 	}
 	e.charged = bytes
-	if len(l.waiting) == 0 && e.Charge(bytes) {
+	if e.Charge(bytes) {
 		return true
 	}
 	e.retain()
 	e.conn.alone++ // Later requests must not overtake it.
-	l.waiting = append(l.waiting, e)
-	l.armTimer()
+	l.awaitMemory(e, bytes, func() { l.resume(e) })
 	return false
 }
 
-// resume starts a request whose memory has been granted.
+// resume starts a request whose memory has been granted, unless its client has left.
 func (l *loop) resume(e *exchange) {
+	if e.conn.net.Closed() {
+		l.drop(e)
+		return
+	}
+
 	e.started = l.server.o.Now()
 	if e.api.class == onWorker {
 		l.work(e)
@@ -111,40 +112,4 @@ func (l *loop) resume(e *exchange) {
 	c.alone--
 	e.api.start(l, e)
 	c.pump()
-}
-
-func (l *loop) retryAdmission() {
-	for len(l.waiting) > 0 {
-		e := l.waiting[0]
-		if e.conn.net.Closed() {
-			l.waiting = l.waiting[1:]
-			l.drop(e)
-			continue
-		}
-		if !e.Charge(e.charged) && !e.overdraw() {
-			return
-		}
-		l.waiting = l.waiting[1:]
-		l.resume(e)
-	}
-	l.waiting = nil
-}
-
-// overdraftWait is how long a request waits for memory before it may exceed the limit.
-const overdraftWait = time.Second
-
-// overdraw lets one request at a time run without being charged. Requests that wait for memory hold their frames, so
-// a few large ones would otherwise block each other, and all requests behind them, for ever.
-func (e *exchange) overdraw() bool {
-	s := e.conn.loop.server
-	due := e.conn.hurried || s.o.Now().Sub(e.started) >= overdraftWait
-	e.overdrawn = due && s.overdrawn.CompareAndSwap(false, true)
-	return e.overdrawn
-}
-
-func (e *exchange) endOverdraft() {
-	if e.overdrawn {
-		e.overdrawn = false
-		e.conn.loop.server.overdrawn.Store(false)
-	}
 }

@@ -65,7 +65,7 @@ type exchange struct {
 	body        []byte // in the frame
 	retained    bool
 	overlapping bool          // It counts in conn.overlapping.
-	overdrawn   bool          // See producer.claimOverdraft.
+	overdrawn   bool          // Whether it may exceed the memory budget; see memorywait.go.
 	metered     bool          // Whether a Produce has been charged to its client's quota.
 	throttled   int32         // The throttle time of a Produce, in milliseconds.
 	started     time.Time     // When it left the connection's queue.

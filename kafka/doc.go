@@ -15,6 +15,7 @@
 //   - A few bytes of request must not cost much memory. Fetch replies grow with what the peer has read (fetchbackpressure.go), and are
 //     never empty while there are records. Responses about many partitions are built a few at a time (largereplies.go).
 //   - A fetch's limits count bytes as they are sent. A read converts them by its first append's header (engine.Form), and the encoder
-//     enforces them. A first batch may exceed them, but not the budget for responses (oversize.go).
+//     enforces them. A first batch may exceed them, but not the budget for responses (oversize.go, fetchchunks.go).
+//   - A request that finds no room in the memory budget waits, and is not refused (memorywait.go).
 //   - No request changes a process-wide setting.
 package kafka

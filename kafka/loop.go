@@ -30,7 +30,8 @@ type loop struct {
 	stalled     []*conn                       // Connections with fetches that wait for the peer to read.
 	pollSlots   fair.Pool                     // The slots of large long polls.
 	parkedSlots int                           // The parked partitions of all sessions.
-	waiting     []*exchange                   // Requests that wait for memory.
+	waiting     []memoryWaiter                // Requests that wait for memory, oldest first.
+	oldestWait  atomic.Int64                  // The ticket of the first of them, or 0. Other goroutines read it.
 	timerAt     int64                         // When the loop's timer fires, or 0 if it is not set.
 	woken       []*fetchRequest               // Scratch space of wake.
 	keys        []*engine.Shard               // Scratch space of poll.
@@ -127,12 +128,14 @@ func (l *loop) onTimer() {
 			l.workerLate(w, (*conn)(request))
 		case *produceRequest:
 			l.review(request, now)
+		case *starvedProduce:
+			l.starve((*produceRequest)(request))
 		case *shareRequest:
 			l.shareDue(request)
 		}
 	}
 
-	l.retryAdmission()
+	l.retryWaiting()
 	l.retryStalled()
 	l.armTimer()
 }

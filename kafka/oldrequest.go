@@ -60,20 +60,16 @@ func (s *Server) rewrite(r *call.Request) kmsg.Response {
 		o.logs = map[topicPartition]tier.Log{}
 		o.body = o.fetch.Request(now)
 	case *kmsg.ProduceRequest:
-		if !o.rewriteProduce(r, req, false) {
-			s.node.Work.Run(work.Expanding, func() {
-				r.Quota.During(func() { o.rewriteProduce(r, req, true) })
-				o.loop.net.Post(o)
-			})
-			return call.Pending{}
-		}
+		o.rewriteProduce(r, req, false /* expands */)
+		return call.Pending{}
 	}
 	o.loop.net.Post(o)
 	return call.Pending{}
 }
 
-// rewriteProduce returns false if the request has to be rewritten again, in work.Expanding; see expansionMax.
-func (o *oldRequest) rewriteProduce(r *call.Request, req *kmsg.ProduceRequest, expands bool) bool {
+// rewriteProduce rewrites a request and posts it to its loop. It begins again in work.Expanding if a batch expands too much for another
+// class (see expansionMax), and with the overdraft if the memory budget has no room.
+func (o *oldRequest) rewriteProduce(r *call.Request, req *kmsg.ProduceRequest, expands bool) {
 	s := o.loop.server
 	limits := &oldLimits{server: s, request: r, e: o.e, expands: expands, credit: expansionSlack}
 	c := s.converters.Get().(*legacy.Converter)
@@ -81,7 +77,32 @@ func (o *oldRequest) rewriteProduce(r *call.Request, req *kmsg.ProduceRequest, e
 	o.produce, o.body = c.Produce(req, limits)
 	c.Memory = packed.Memory{}
 	s.converters.Put(c)
-	return !limits.lowered || !slices.ContainsFunc(o.produce.Faults(), func(err error) bool { return errors.Is(err, recordbatch.ErrTooLarge) })
+
+	failed := func(cause error) bool {
+		return slices.ContainsFunc(o.produce.Faults(), func(err error) bool { return errors.Is(err, cause) })
+	}
+	starved := failed(recordbatch.ErrMemory) && !o.e.overdrawn
+	demoted := limits.lowered && failed(recordbatch.ErrTooLarge)
+	if !starved && !demoted {
+		o.loop.net.Post(o)
+		return
+	}
+
+	o.produce, o.body = nil, nil
+	o.e.Uncharge(limits.keptCharged)
+	expands = expands || demoted
+	class := work.Busy
+	if expands {
+		class = work.Expanding
+	}
+	again := func() {
+		s.node.Work.Run(class, func() { r.Quota.During(func() { o.rewriteProduce(r, req, expands) }) })
+	}
+	if starved {
+		o.loop.net.Post(loopTask(func() { o.loop.awaitMemory(o.e, onlyOverdraft, again) }))
+	} else {
+		again()
+	}
 }
 
 // oldLimits implements legacy.Limits.
@@ -92,6 +113,9 @@ type oldLimits struct {
 	expands bool
 	credit  int64 // What is left of expansionSlack.
 	lowered bool  // Whether a limit was below that of its topic.
+
+	keptCharged int64 // The converted batches that are charged to the budget.
+	keptBeyond  int64 // Those that the overdraft covers.
 }
 
 func (l *oldLimits) Decompressed(topic string, setBytes int) (bytesMax int64, allowed bool) {
@@ -103,17 +127,31 @@ func (l *oldLimits) Decompressed(topic string, setBytes int) (bytesMax int64, al
 	if t := n.Image().TopicByName([]byte(topic)); t != nil {
 		bytesMax = n.Config.DecodedLimit(n.Settings().Topic(t.Configs)).Bytes
 	}
-	bytesMax = min(bytesMax, n.Config.QueuedRequestBytesMax/4) // More could never be charged, and the producer would retry for ever.
+	bytesMax = min(bytesMax, n.Config.QueuedRequestBytesMax/4) // The conversion takes three times as much.
 	if most := expansionMax*int64(setBytes) + l.credit; !l.expands && most < bytesMax {
 		bytesMax, l.credit, l.lowered = most, l.credit/2, true
 	}
 	return bytesMax, true
 }
 
-func (l *oldLimits) Keep(bytes int) bool { return bytes <= leastReply || l.e.Charge(int64(bytes)) }
+// Keep bounds the overdraft too, since all batches of a request are converted before the first is written.
+func (l *oldLimits) Keep(bytes int) bool {
+	switch {
+	case bytes <= leastReply:
+		return true
+	case l.e.Charge(int64(bytes)):
+		l.keptCharged += int64(bytes)
+		return true
+	}
+	l.keptBeyond += int64(bytes)
+	return l.e.overdrawn && l.keptBeyond <= l.server.node.Config.QueuedRequestBytesMax/2
+}
 
-// charge counts decompressed messages twice, since they are copied into a list of records.
+// charge counts decompressed messages twice, since they are copied into a list of records. With the overdraft it counts nothing.
 func (l *oldLimits) charge(bytes int64) bool {
+	if l.e.overdrawn {
+		return true
+	}
 	if bytes < 0 {
 		l.e.Uncharge(-2 * bytes)
 	}
@@ -173,7 +211,7 @@ func (o *oldRequest) explain(p *produceRequest) {
 // convert takes ownership of the response to the rewritten request.
 func (o *oldRequest) convert(reply *perf.Buffer) {
 	s, q := o.loop.server, o.e.conn.quota
-	room := min(max(int(s.replyRoom(o.e.Conn)/2), leastReply), s.node.Config.FetchBytesMax)
+	room := min(s.fetchShare(o.e.Conn), s.node.Config.FetchBytesMax)
 	if burst, limited := q.Burst(cluster.ConsumerByteRate); limited {
 		room = int(min(float64(room), burst))
 	}

@@ -56,14 +56,12 @@ func (l *loop) review(p *produceRequest, now int64) {
 	givesUp := now >= p.deadline || c.net.Closed() || c.draining
 	own := func(a *engine.Append) bool { return a.Owner == p }
 
-	written := true
 	for i := range p.slots {
 		s := &p.slots[i]
 		// A slot has a shard only while its append is in progress.
 		if s.shard == nil {
 			continue
 		}
-		written = written && s.lastOffset < s.shard.Current().State().LogEnd
 		if l.server.deposed(&l.lookup, s.shard.ID()) { // A lease expires without any event.
 			s.shard.Abandon(engine.ErrNotLeader, own)
 		} else if givesUp {
@@ -71,7 +69,7 @@ func (l *loop) review(p *produceRequest, now int64) {
 		}
 	}
 
-	if written && !p.released {
+	if !p.released && p.written() {
 		// The records are in the log now, so release their memory. Otherwise one unresponsive follower could stop all reading
 		// of requests.
 		p.released = true

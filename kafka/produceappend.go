@@ -51,9 +51,9 @@ type producer struct {
 	decoder   *recordbatch.Decoder
 	batch     recordbatch.Batch
 	limits    recordbatch.Limits
-	charging  *exchange // The request that the decoder's memory is charged to.
-	charged   int64     // The decoder's memory that is charged to the budget.
-	overdraft int64     // The decoder's memory beyond the budget.
+	charging  *produceRequest // The request that the decoder's memory is charged to.
+	charged   int64           // The decoder's memory that is charged to the budget.
+	overdraft int64           // The decoder's memory beyond the budget.
 }
 
 // newProducer returns the producer of l, or one for workers if l is nil.
@@ -68,7 +68,7 @@ func newProducer(s *Server, l *loop) *producer {
 }
 
 // walk appends the rest of p, and discards the frame as far as it has got. It returns false if it stops at a partition that needs a
-// further turn, a worker of some class, the transaction coordinator or a newer cluster state. The next walk continues there.
+// further turn, a worker of some class, memory, the transaction coordinator or a newer cluster state. The next walk continues there.
 func (c *producer) walk(p *produceRequest) bool {
 	for {
 		for ; p.partitionsLeft > 0; p.partitionsLeft-- {
@@ -109,8 +109,8 @@ func (c *producer) topic(p *produceRequest) {
 }
 
 // partition appends the batch of one partition. It returns false without appending if the batch is too much work for a loop, or
-// needs a further turn, a newer cluster state or the transaction coordinator. Otherwise it adds the partition's slot to p, also for a
-// refused batch.
+// needs a further turn, memory, a newer cluster state or the transaction coordinator. Otherwise it adds the partition's slot to p, also
+// for a refused batch.
 func (c *producer) partition(p *produceRequest) bool {
 	s := produceSlot{partition: p.rest.Int32(), code: p.refusal, baseOffset: -1, appendTime: -1, logStart: -1}
 	records, _ := p.rest.NullableBytes()
@@ -152,7 +152,8 @@ func (c *producer) partition(p *produceRequest) bool {
 }
 
 // append checks one batch and hands it to its shard, or records its refusal in s. It returns false if the batch must be tried again
-// on a worker, or after the transaction coordinator has answered. The result of an accepted batch arrives later, through p.Appended.
+// on a worker, with more memory, or after the transaction coordinator has answered. The result of an accepted batch arrives later, through
+// p.Appended.
 func (c *producer) append(p *produceRequest, s *produceSlot, to node.Partition, records []byte) bool {
 	a := c.newAppend(p)
 	a.Owner = p
@@ -185,7 +186,8 @@ func (c *producer) append(p *produceRequest, s *produceSlot, to node.Partition, 
 	}
 	// The batch would open a transaction in the shard, so the coordinator must be asked first (producetxn.go).
 	p.enrols = err == engine.ErrNotEnrolled
-	if p.enrols || err == errNotOnLoop {
+	p.starved = errors.Is(err, recordbatch.ErrMemory)
+	if p.enrols || p.starved || err == errNotOnLoop {
 		return false
 	}
 
@@ -223,8 +225,8 @@ func (c *producer) newAppend(p *produceRequest) *engine.Append {
 	return &engine.Append{Loop: p.e.conn.loop.inbox.Index, ExpectedEpoch: -1}
 }
 
-// submit validates a batch and decodes it into its shard, without waiting for the write. It returns errNotOnLoop or engine.ErrNotEnrolled
-// if the batch is to be tried again, and any other error to refuse it. The decoder is open only within the call.
+// submit validates a batch and decodes it into its shard, without waiting for the write. It returns errNotOnLoop, ErrMemory or
+// engine.ErrNotEnrolled if the batch is to be tried again, and any other error to refuse it. The decoder is open only within the call.
 func (c *producer) submit(p *produceRequest, s *produceSlot, to node.Partition, records []byte, a *engine.Append) error {
 	shard := to.Shard
 	config := to.Config
@@ -277,8 +279,8 @@ func (c *producer) submit(p *produceRequest, s *produceSlot, to node.Partition, 
 		c.limits.BatchBytesMax = config.MessageBytesMax
 	}
 
-	c.charging = p.e
-	wasOverdrawn := p.e.overdrawn
+	c.charging = p
+	unpackCredit := p.unpackCredit
 	err := c.open(p, s)
 	if err == nil {
 		c.decoder.Header(&a.Header)
@@ -303,13 +305,16 @@ func (c *producer) submit(p *produceRequest, s *produceSlot, to node.Partition, 
 	}
 	c.decoder.Close()
 	c.charging = nil
-	if err != nil && !wasOverdrawn {
-		// Nothing of the batch stays in memory. It claims the overdraft anew if it is tried again, and others may have it meanwhile.
-		p.e.endOverdraft()
+	if errors.Is(err, recordbatch.ErrMemory) {
+		p.unpackCredit = unpackCredit // The batch is not to blame.
 	}
 
-	// The decompressed records now wait to be written, so charge them. If they do not fit, no more requests are read anyway.
-	p.e.Charge(stored)
+	// The decompressed records now wait to be written, so charge them.
+	if p.e.Charge(stored) {
+		p.storedCharged += stored
+	} else {
+		p.storedBeyond += stored
+	}
 	p.grown += max(stored-int64(len(records)), 0)
 	return err
 }
@@ -379,39 +384,24 @@ func (c *producer) open(p *produceRequest, s *produceSlot) error {
 // charge charges the decoder's memory to the budget for bytes in flight, and reports whether the decoder may use it. A negative size
 // releases memory, the overdraft first.
 func (c *producer) charge(bytes int64) bool {
+	p := c.charging
 	if bytes < 0 {
 		repaid := min(-bytes, c.overdraft)
 		released := -bytes - repaid
 		c.overdraft -= repaid
 		c.charged -= released
-		c.charging.Uncharge(released)
+		p.e.Uncharge(released)
 		return true
 	}
 
-	fits := c.charging.Charge(bytes)
-	if fits {
+	switch {
+	case p.e.Charge(bytes):
 		c.charged += bytes
-		return true
-	}
-
-	granted := c.claimOverdraft(bytes)
-	if granted {
+	case p.e.overdrawn && p.storedBeyond <= overdrawnStoredMax:
 		c.overdraft += bytes
+	default:
+		p.lacks = c.charged + bytes
+		return false
 	}
-	return granted
-}
-
-// claimOverdraft lets a batch exceed the memory budget if it is within the topic's limits but, together with its frame, would
-// barely fit even an empty budget, so that a retry would fail again. Only one batch of one request may do so at a time. Only a
-// worker gets the overdraft.
-func (c *producer) claimOverdraft(bytes int64) bool {
-	e := c.charging
-	budget := c.server.node.Config.QueuedRequestBytesMax
-	retryMayFit := int64(len(e.Frame))+c.charged+bytes <= budget-budget/8
-	if e.overdrawn || c.loop != nil || retryMayFit {
-		return c.overdraft > 0 // The batch that has the overdraft may extend it.
-	}
-
-	e.overdrawn = c.server.overdrawn.CompareAndSwap(false, true)
-	return e.overdrawn
+	return true
 }

@@ -8,7 +8,7 @@ import (
 	"millrace/node/work"
 )
 
-// leave hands the rest of p to a worker, or makes p wait for its connection's next turn, the cluster state or the transaction
+// leave hands the rest of p to a worker, or makes p wait for its connection's next turn, memory, the cluster state or the transaction
 // coordinator. Each way ends in RunOnLoop. p.catchesUp asks for the cluster state, p.enrols for the coordinator, and p.expands for the
 // workers that take batches with a very high compression ratio.
 func (l *loop) leave(p *produceRequest) {
@@ -24,6 +24,10 @@ func (l *loop) leave(p *produceRequest) {
 		e.conn.net.ContinueInTurn(p) //path: decode: in turns
 		return
 	}
+	if p.starved {
+		l.starve(p)
+		return
+	}
 	if p.catchesUp {
 		l.server.partitionCatchUp.then(func() { l.net.Post(p) })
 		return
@@ -34,14 +38,18 @@ func (l *loop) leave(p *produceRequest) {
 		l.server.enrolling.Go(p.enrol)
 		return
 	}
+	l.handOver(p, p.runOnWorker)
+}
 
+// handOver runs job on a worker of the class that p needs.
+func (l *loop) handOver(p *produceRequest, job func()) {
 	p.leftAt = l.now()
 	if p.expands {
-		l.server.node.Work.Run(work.Expanding, p.runOnWorker)
+		l.server.node.Work.Run(work.Expanding, job)
 		return
 	}
 	l.server.metrics.ProducesLeft.Add(1) //path: decode: begun on the loop, ended on a worker; if p.pending > 0
-	l.server.node.Work.Run(work.Busy, p.runOnWorker)
+	l.server.node.Work.Run(work.Busy, job)
 }
 
 // chargeGrowth counts what decompression has added as input of the connection, since consumers have to read it.
@@ -50,7 +58,7 @@ func (p *produceRequest) chargeGrowth() {
 	p.grown = 0
 }
 
-// runOnWorker appends as much of p as this worker may. If it stops early, p.demoted or p.enrols tells RunOnLoop why.
+// runOnWorker appends as much of p as this worker may. If it stops early, p.demoted, p.starved or p.enrols tells RunOnLoop why.
 func (p *produceRequest) runOnWorker() {
 	l := p.e.conn.loop
 	p.workerWait += time.Duration(l.now() - p.leftAt)
@@ -58,6 +66,9 @@ func (p *produceRequest) runOnWorker() {
 	c := l.server.producers.Get().(*producer)
 	c.walk(p)
 	l.server.producers.Put(c)
+	if p.reserved > 0 && p.storedBeyond == 0 && !p.demoted {
+		p.e.endOverdraft() // Nothing stays beyond the budget, so others need not wait for its writes or its coordinator.
+	}
 	l.net.Post(p)
 }
 
@@ -67,15 +78,7 @@ func (p *produceRequest) RunOnLoop(*netio.Loop) {
 	c := p.e.conn
 	p.away = false
 	c.alone--
-
-	done := p.done
-	p.done = nil
-	for done != nil {
-		a := done
-		done = a.Next
-		a.Next = nil
-		p.finished(a)
-	}
+	p.collectDone()
 
 	switch {
 	case p.demoted:
@@ -83,7 +86,7 @@ func (p *produceRequest) RunOnLoop(*netio.Loop) {
 		p.demoted = false
 		p.expands = true
 		c.loop.leave(p)
-	case p.enrols: // A worker has stopped for the coordinator. Another attempt on the loop would only return the batch to a worker.
+	case p.enrols || p.starved: // Another attempt on the loop would only return the batch to a worker.
 		c.loop.leave(p)
 	case p.usedItsTurn || p.catchesUp || p.enrolled:
 		p.usedItsTurn = false
@@ -94,4 +97,14 @@ func (p *produceRequest) RunOnLoop(*netio.Loop) {
 		c.loop.submitted(p)
 	}
 	c.pump()
+}
+
+// collectDone records the appends that have finished while p was away. It runs on the loop.
+func (p *produceRequest) collectDone() {
+	for p.done != nil {
+		a := p.done
+		p.done = a.Next
+		a.Next = nil
+		p.finished(a)
+	}
 }

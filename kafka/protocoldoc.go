@@ -114,7 +114,7 @@ const protocolTail = `
   batch that is being stored and the structures for each element of the request take additional memory.
 - A request that would take more memory than half of queued.max.request.bytes closes the connection, and the broker logs
   that. By default CreateTopics may name about 70,000 topics, and DescribeConfigs about 40,000.
-  A request that does not fit at the moment waits; after a second, one such request at a time may exceed the limit.
+  A request or batch that does not fit at the moment waits, and the oldest may exceed the limit.
 - Responses that wait for slow readers stay within queued.max.request.bytes, apart from those of up to 64 KiB. A larger
   response that exceeds half of the remaining room closes its connection, except that a Fetch response is made smaller,
   down to a first batch of 132 KiB. A larger batch is [streamed](limits.md#large-records).

@@ -59,12 +59,13 @@ type Server struct {
 
 	partitionCatchUp, metadataCatchUp *catchUp
 
-	encoders   sync.Pool // of *fetchEncoder, for workers
-	producers  sync.Pool // of *producer, for workers
-	converters sync.Pool // of *legacy.Converter, for workers
-	wide       wideReplies
-	refusesOld atomic.Bool // Whether config.ServeOldClients is false.
-	overdrawn  atomic.Bool // Whether a request is running beyond queued.max.request.bytes.
+	encoders    sync.Pool // of *fetchEncoder, for workers
+	producers   sync.Pool // of *producer, for workers
+	converters  sync.Pool // of *legacy.Converter, for workers
+	wide        wideReplies
+	refusesOld  atomic.Bool  // Whether config.ServeOldClients is false.
+	overdrawn   atomic.Bool  // Whether a request is running beyond queued.max.request.bytes.
+	waitTickets atomic.Int64 // Numbers the requests that wait for memory.
 
 	unreadBytes atomic.Int64 // The payloads that netio counts as unsent, and that are still in the log.
 

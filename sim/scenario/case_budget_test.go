@@ -224,3 +224,44 @@ func TestN148HungDirectoryDoesNotKeepTheBudgetOfRequests(t *testing.T) {
 		s.Await("the directory takes writes again", func() bool { return sick.Produce(1, lab.OneRecord()).ErrorCode == bt.ErrNone })
 	})
 }
+
+func TestL21BatchIsDecompressedWhileFetchesWaitForTheDisk(t *testing.T) {
+	exactly(t, 1, func(e *exact) {
+		e.begin(smallBudget...)
+		topic, cold := e.newTopic(1), e.newTopic(1)
+		e.fill(cold, 0, 1, 10)
+		e.evict()
+		defer hang(e.node, folderOf(cold, 0))()
+		for range 7 {
+			e.dial(e.node).Send(bt.FetchRequest(12, 0, cold, bt.FetchFrom{}), 12)
+			time.Sleep(atOnce)
+		}
+		began := time.Now()
+		for offset := range int64(10) {
+			e.conn.MustProduce(topic, 0, numbered(offset, 900_000).Compressed(bt.Zstd))
+		}
+		e.between("the seconds that ten Produce requests took", time.Since(began).Seconds(), 0, 0.1)
+	})
+}
+
+func TestL22SlowConsumersLeaveRoomForOtherResponses(t *testing.T) {
+	const partitions = 2000
+	exactly(t, 1, func(e *exact) {
+		e.node.Thresholds.NearEndBytes = 1 << 30
+		e.begin("socket.request.max.bytes=1048576", "millrace.produce.decoded.bytes.max=1048576", "queued.max.request.bytes=8388608")
+		wide, topic := e.newTopic(partitions), e.newTopic(1)
+		e.fill(topic, 0, 80, 100_000)
+		for range 6 {
+			c := e.dial(e.node)
+			defer e.reset(c)
+			for range 5 { // The connection earns the credit for large responses.
+				c.Fetch(topic, 0, 0)
+			}
+			c.Send(bt.FetchRequest(12, 0, topic, bt.FetchFrom{}), 12)
+			time.Sleep(atOnce)
+		}
+		e.between("the unsent bytes", e.node.Metric(e.T, "millrace_net_outbound_bytes"), 4<<20, 7<<20)
+		described := e.conn.Request(bt.MetadataRequest(wide.Name), 9).(*kmsg.MetadataResponse)
+		e.sees("the partitions in Metadata", "2000", len(described.Topics[0].Partitions))
+	})
+}
