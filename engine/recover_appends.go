@@ -37,6 +37,8 @@ type appendScan struct {
 	// unreadable means that the disk returned an error, or that a newer version wrote the append. The log may continue beyond
 	// this point.
 	unreadable bool
+	// padded means that bad is model.ErrShort only because the append ends in zeros, which may be padding or its own.
+	padded bool
 }
 
 // scanWindow is the number of bytes scanned between progress reports and checks for cancellation.
@@ -94,6 +96,8 @@ func (s *appendScan) step() {
 	if err != nil {
 		// A write that was interrupted inside the file's zero padding is incomplete rather than corrupt.
 		if !s.unreadable && !s.segment.compressed && ondisk.EndsInPadding(s.file, s.position, end, s.size) {
+			nothingWritten, _ := ondisk.AllZero(s.file, s.position, min(end, s.size))
+			s.padded = !nothingWritten
 			err = model.ErrShort
 		}
 		s.bad = err

@@ -20,6 +20,7 @@ func (r *shardRecovery) assessEvidence() {
 	// The signs of loss are invalid bytes, a recent file without a valid header, or no segments in a shard that is known to have had
 	// some.
 	traces := r.garbled || len(r.headless) > 0 || (len(r.segments) == 0 && evidence.Marked(sh.id))
+	traces = traces || r.doubtful //rule: a cut that padding explains is in doubt
 	if traces && evidence.Recovering() {
 		evidence.AfterRecovery(r.clearTraces)
 	}

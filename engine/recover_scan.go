@@ -217,6 +217,7 @@ func (r *shardRecovery) endAt(s *segment, scan *appendScan) error {
 		r.cutAt = scan.next
 		r.cause = scan.bad
 		r.garbled = r.garbled || !errors.Is(scan.bad, model.ErrShort)
+		r.doubtful = scan.padded
 		s.mustRoll = true
 	}
 	return nil
@@ -228,6 +229,7 @@ func (r *shardRecovery) cutInSealed(i int, scan *appendScan) error {
 	invariant.Check(!scan.unreadable, "a read error cuts the log in %s", r.segments[i].path)
 	r.cutAt = scan.next
 	r.cause = scan.bad
+	r.doubtful = scan.padded
 	if scan.bad != nil && !errors.Is(scan.bad, model.ErrShort) {
 		r.garbled = true
 	}

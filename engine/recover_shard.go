@@ -70,6 +70,7 @@ type shardRecovery struct {
 	cutAt       int64    // offset at which recovery cut the log short of its files' end, or -1
 	cause       error    // of the cut
 	garbled     bool     // the files have damage that a power cut can cause, but killing the process cannot
+	doubtful    bool     // only padding explains the cut, so a kill may have caused it, or a wrong bit in an append that ends in zeros
 	headless    []string // files after the checkpoint without a valid header
 	torn        []string // files without a valid header, to be set aside once the log is recovered
 	aside       []string // files with setaside.CutSuffix

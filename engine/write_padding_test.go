@@ -55,7 +55,13 @@ func TestPaddingIsNotTakenForDamage(t *testing.T) {
 	f("kill", evidence.Intact, 2, func(*testReplica) {})
 	f("sealed", evidence.Intact, 2, func(r *testReplica) { roll(r.Shard); r.must(inspectDamage(r.disk)) })
 	f("kill between a roll and its write", evidence.Intact, 2, func(r *testReplica) { r.must(r.Shard.roll(3, 0)) })
-	f("kill in a write", evidence.Intact, 2, func(r *testReplica) {
+	f("kill in a write beyond the padding", evidence.Intact, 2, func(r *testReplica) {
+		r.put(valueOfSize(100_000))
+		content, err := ondisk.ReadFile(r.disk, r.active.path, 2*ondisk.PaddingFrom)
+		r.must(err)
+		r.must(ondisk.ReplaceFile(r.disk, r.active.path, content[:ondisk.PaddingFrom+ondisk.PaddingBytes], true /* durable */))
+	})
+	f("kill in a write inside the padding", evidence.Lost, 2, func(r *testReplica) {
 		r.put(valueOfSize(20_000))
 		file, err := r.disk.Open(r.active.path)
 		r.must(err)
@@ -76,6 +82,33 @@ func TestPaddingIsNotTakenForDamage(t *testing.T) {
 			r.t.Error("inspect finds nothing")
 		}
 	})
+}
+
+func TestWrongBitInAnAppendThatEndsInZerosLeavesAReplicaInDoubt(t *testing.T) {
+	for _, rolled := range []bool{false, true} {
+		r := paddedReplica(t, 1)
+		from := r.Reader().LogBytes()
+		r.put(valueOfSize(1000) + string(make([]byte, 20_000)))
+		r.overwrite(from + 500)
+		if rolled {
+			r.must(r.Shard.roll(3, 0))
+		}
+		r.crash(disktest.CrashKeep)
+		r.open()
+		if level := r.s.Evidence(r.id, 5); level != evidence.Lost || r.State().LogEnd != 2 {
+			t.Errorf("rolled %v: evidence %d with %+v", rolled, level, r.State())
+		}
+		if findings := r.s.RecoveryFindings(); len(findings) > 0 {
+			t.Errorf("rolled %v: an alarm for what a kill can cause: %v", rolled, findings)
+		}
+
+		r.must(r.s.Registered(6))
+		r.crash(disktest.CrashKeep)
+		r.open()
+		if level := r.s.Evidence(r.id, 6); level != evidence.Intact {
+			t.Errorf("rolled %v: evidence %d after the next kill", rolled, level)
+		}
+	}
 }
 
 func TestCleanStartTrustsPaddingButNotJunk(t *testing.T) {

@@ -89,6 +89,7 @@ var rules = append([]rule{
 	{"the ISR of a previous run lets no copy go", script("TestV42CutTailOutlivesASlowRegistration")},
 	{"a damaged Raft log elects no shorter one", script("TestV35BitInTheRaftLogLosesNoChange")},
 	{"a wrong length is no interrupted write", script("TestV134WrongLengthAfterAKillDoesNotPassForAnInterruptedWrite")},
+	{"a cut that padding explains is in doubt", script("TestV134WrongBitInAnAppendThatEndsInZerosDoesNotPassForAnInterruptedWrite")},
 	{"a corrupt manifest leaves no gap", script("TestK05CorruptManifestForgetsNoAbortAndNoProducer")},
 
 	// Snapshots of all nodes.
@@ -259,7 +260,7 @@ var rare = []string{
 	"a cut tail outlives its segment", "a stalled directory frees the budget of requests",
 	"a streamed record is verified before its end",
 	"a node in doubt vouches for no other", "the leader's receipt ends no distrust",
-	"a wrong length is no interrupted write",
+	"a wrong length is no interrupted write", "a cut that padding explains is in doubt",
 	"a follower keeps its records while its receipts load",
 	"a bookmark stays with its partition",
 	"only a segment's end is extended", "a chunk ends with its segment", "a damaged chunk is no padding",
