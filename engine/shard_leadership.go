@@ -140,6 +140,14 @@ func (sh *Shard) SetObserver(o Observer) {
 	sh.changeRole(func(sh *Shard, _ *deliverer) { sh.observer.Store(boxed) })
 }
 
+// Observer returns the observer, or nil. It does not block.
+func (sh *Shard) Observer() Observer {
+	if o := sh.observer.Load(); o != nil {
+		return *o
+	}
+	return nil
+}
+
 // Tail returns the log end and the leader epoch of the last record, -1 if the log is empty. idle says that no write is
 // pending. It does not block.
 func (sh *Shard) Tail() (end int64, lastEpoch int32, idle bool) {

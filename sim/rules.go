@@ -116,6 +116,11 @@ var rules = append([]rule{
 	{"the last in-sync replica fsyncs its log", script("TestRecordsOfTwoCopiesAreFsyncedWhenOneStops")},
 	{"PUBACK waits for the fsync of a lone replica", script("TestPubackOfASingleBrokerSurvivesAPowerCutAndQoS0CostsNoFsync")},
 
+	// Load.
+	{"a needed follower stays while it advances", script("TestN191BurstOnManyPartitionsLeavesTheMinimumInSync")},
+	{"a pull that waits for its turn advances", script("TestN191BurstOnManyPartitionsLeavesTheMinimumInSync")},
+	{"producers are held to the speed of their followers", script("TestN191ProducerThatOutrunsBothFollowersIsSlowed")},
+
 	// Sick nodes.
 	{"a stalled follower leaves early", script("TestN92FencedFollowerIsNotCalledHealthy")},
 	{"a stalled directory frees the budget of requests", script("TestN148HungDirectoryDoesNotKeepTheBudgetOfRequests")},
@@ -261,6 +266,7 @@ var rare = []string{
 	"a streamed record is verified before its end",
 	"a node in doubt vouches for no other", "the leader's receipt ends no distrust",
 	"a wrong length is no interrupted write", "a cut that padding explains is in doubt",
+	"a needed follower stays while it advances", "a pull that waits for its turn advances",
 	"a follower keeps its records while its receipts load",
 	"a bookmark stays with its partition",
 	"only a segment's end is extended", "a chunk ends with its segment", "a damaged chunk is no padding",

@@ -21,7 +21,7 @@ func Net(m *netio.Metrics) prometheus.Collector {
 	c.counter("net_connections_held_total",
 		"Connections delayed because their address exceeded its connection_creation_rate.", &m.ConnectionsHeld)
 	c.counter("net_connections_moved_total", "Moves of connections between event loops, as the load changes.", &m.ConnectionsMoved)
-	c.gauge("net_connections_muted", "Connections that are muted because they exceeded a quota.", &m.ConnectionsMuted)
+	c.gauge("net_connections_muted", "Connections that are muted because they exceeded a quota or outran followers.", &m.ConnectionsMuted)
 	c.counter("net_accept_pauses_total", "Times accepting paused for lack of file descriptors or memory.", &m.AcceptPauses)
 	c.counter("net_accept_holds_total", "Times accepting waited for max.connection.creation.rate.", &m.AcceptHolds)
 	c.gauge("net_connection_rate_limit", "Limit of new connections per second; 0 if there is none.", &m.ConnectionRateMax)

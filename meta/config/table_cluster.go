@@ -84,7 +84,9 @@ func brokerCluster() []*Definition {
 		{Name: "leader.imbalance.check.interval.seconds", Type: Long, Default: "300",
 			Doc: "How often the controller looks for partitions to return to their preferred replica."},
 		{Name: "replica.lag.time.max.ms", Type: Long, Default: "30000",
-			Doc: "How long a follower may lag behind its leader before it leaves the in-sync replicas."},
+			Doc: "How long a follower may lag behind its leader before it leaves the in-sync replicas. One that " +
+				"min.insync.replicas needs stays while it advances; once its backlog takes a fifth of this time, producers with " +
+				"acks=0 or 1 are slowed to its speed."},
 		{Name: "replica.fetch.max.bytes", Type: Int, Default: "1048576",
 			Doc: "Raises the bytes that this broker, as a follower, gets over one link per round trip, as far as " + MemoryLimit +
 				" allows. It never lowers them: they follow the link, from 1 MiB for each partition to 32 MiB."},

@@ -51,6 +51,10 @@ func (l *Leader) reviewHandover(now time.Duration) int32 {
 	h := &l.handover
 	// The cluster state names a successor for a preferred leader election, a reassignment or maintenance.
 	successor := l.successor
+	if f := l.Follower(successor); f != nil && l.lags(f, now) {
+		// It is in the ISR only because it is needed there, and would discard its whole backlog of acks=1 records.
+		successor = cluster.NoLeader //rule: no handover to a follower that lags
+	}
 	if heir := l.heir(); heir != cluster.NoLeader {
 		successor = heir
 	}

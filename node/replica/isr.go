@@ -19,6 +19,7 @@ const (
 // Review returns the change of ISR or leader that is to be proposed, nil if there is none. It returns the same change
 // until Update shows its outcome. Call it after Update and Pull, and regularly.
 func (l *Leader) Review(image *cluster.Image, now time.Duration) *cluster.ISRChange {
+	l.reviewPace(now) //rule: producers are held to the speed of their followers
 	successor := l.reviewHandover(now)
 	if l.proposed != nil { //rule: one proposal at a time; off: false
 		l.checkProposal()
@@ -46,7 +47,8 @@ func (l *Leader) Review(image *cluster.Image, now time.Duration) *cluster.ISRCha
 		switch {
 		case joins:
 			change.Add = append(change.Add, f.Session)
-		case now-f.CaughtUp > l.lagMax && slices.Contains(l.state.ISR, f.NodeID):
+		case l.lags(f, now) && slices.Contains(l.state.ISR, f.NodeID) &&
+			!l.needed(f, now): //rule: a needed follower stays while it advances; off: true
 			change.Remove = append(change.Remove, f.NodeID)
 			change.Leader = l.state.Leader
 		// A follower that stalls while the others keep up is ejected before lagMax, unless this leader is sick and about to leave.

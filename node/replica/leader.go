@@ -34,6 +34,9 @@ type Progress struct {
 	near        bool          // it reached the last target within joinLag
 	joining     bool          // outside the ISR, but the high watermark waits for it
 	joinBegan   time.Duration // when joining was last set
+	advancedAt  time.Duration // when it last confirmed further records, or waited for its turn; see Queued
+	served      bool          // it was sent records, and has confirmed none since
+	speed       speed
 }
 
 // Leader is the leader's side of one partition in one leader epoch.
@@ -50,6 +53,7 @@ type Leader struct {
 	followers []*Progress
 	proposed  *cluster.ISRChange // may take effect until the partition epoch rises
 	handover  handover
+	pace      pace
 	slowDisk  bool
 }
 
@@ -158,6 +162,10 @@ func (l *Leader) confirm(f *Progress, p Pull, now time.Duration) {
 	_, _, end := l.log.Offsets()
 	invariant.Check(p.Next <= end, "a pull confirms records that the leader does not have")
 	first := f.LogEnd < 0
+	if !first && p.Next > f.LogEnd {
+		f.advancedAt = now
+		f.served = false
+	}
 	f.LogEnd = p.Next
 	f.LogStart = p.LogStart
 	f.cleaned = p.Cleaned

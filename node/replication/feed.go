@@ -34,7 +34,8 @@ type feed struct {
 	limit   throttle     // the follower's replication throttle
 	granted atomic.Int64 // the follower's window, or 0 if it has granted none
 
-	compresses atomic.Bool // the follower has offered to take compressed frames, and this broker has the setting too
+	carriedAt  atomic.Int64 // when the last frame with records was sent
+	compresses atomic.Bool  // the follower has offered to take compressed frames, and this broker has the setting too
 
 	intake    sync.Mutex // keeps the link's pulls in order
 	round     engine.Round

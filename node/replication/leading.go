@@ -124,10 +124,13 @@ func (p *partition) propose(change *cluster.ISRChange) {
 	}
 }
 
-// review acts on the leader's current state: it proposes ISR changes, fails appends below min.insync.replicas and answers
-// pulls.
+// review acts on the leader's current state: it proposes ISR changes, fails appends below min.insync.replicas, paces producers
+// and answers pulls.
 func (p *partition) review(image *cluster.Image) {
 	p.propose(p.leader.Review(image, p.r.now()))
+	if paces := p.leader.Paces(); paces != p.paced.Load() { // A store for each pull would take the cache line from the event loops.
+		p.paced.Store(paces)
+	}
 	if p.leader.UnderMinISR() {
 		p.shard().FailWaiting(ErrISRShrank, func(a *engine.Append) bool { return a.RequireHighWatermark })
 	}

@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"millrace/engine"
 	"millrace/engine/model"
@@ -17,6 +18,7 @@ type partition struct {
 	id    model.ShardID
 	topic string
 	log   *shardLog
+	paced atomic.Bool // the leader's Paces, so that other appends need no lock
 
 	mu      sync.Mutex
 	state   cluster.Partition // the state that its current role is based on
@@ -56,6 +58,9 @@ func (l *shardLog) Offsets() (logStart, highWatermark, logEnd int64) {
 func (l *shardLog) EndOffsetForEpoch(epoch int32) (int32, int64) {
 	return l.Current().EndOffsetForEpoch(epoch)
 }
+
+// Behind implements replica.Log.
+func (l *shardLog) Behind(offset int64) int64 { return l.Current().Reader().Behind(offset) }
 
 // Cleaned implements replica.Log.
 func (l *shardLog) Cleaned() int64 { return l.Current().Cleaned() }
@@ -181,6 +186,7 @@ func (p *partition) sweep() {
 	p.checkFault(image)
 	p.evacuate(image)
 	if p.leader != nil {
+		p.noteQueued()
 		p.review(image)
 	} else if p.fetcher == nil || p.log.Cleaned() != p.cleaned {
 		// The follower has stopped pulling and may be able to resume, or its leader has yet to learn how far it has compacted.

@@ -165,10 +165,10 @@ func (s *sender) plan(at *pendingPull) (job read, ok bool) {
 		job.most = t.step(job.most)
 	}
 
-	// sentAt serves only the metric of how long in-sync followers take to confirm.
 	if job.shard != nil && slices.Contains(p.state.ISR, s.from.NodeID) {
 		s.begin()
-		at.sentAt = s.began
+		at.sentAt = s.began // It serves only the metric of how long in-sync followers take to confirm.
+		p.leader.Follower(s.from.NodeID).Served(s.began)
 		if s.compresses.Load() {
 			s.noteLate(p)
 		}
@@ -342,6 +342,9 @@ func (s *sender) flush() error {
 		s.parts = append(s.parts, peer.Part{Bytes: s.buf[s.cut:]})
 	}
 	err := s.send()
+	if err == nil && s.size > 0 {
+		s.carriedAt.Store(int64(s.r.now()))
+	}
 	s.endFrame(err)
 	return err
 }

@@ -1,0 +1,175 @@
+//go:build sim
+
+package scenario
+
+import (
+	"crypto/rand"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	bt "millrace/test/brokertest"
+	"millrace/test/lab"
+)
+
+const (
+	floodBatchBytes = 100_000
+	floodPause      = 50 * time.Millisecond // It offers 20 batches per second.
+	slowLinkBytes   = 500_000               // It carries 5 batches per second.
+	pacedBatches    = "replication_paced_batches_total"
+)
+
+// outrun is a topic whose leader is not the controller. Its two followers are no voters, so the quorum outlasts them.
+type outrun struct {
+	*exact
+	topic     bt.Topic
+	followers []*bt.Node
+	batch     *bt.Batch
+}
+
+func withFollowersToOutrun(t *testing.T, partitions, answerBytes int, script func(o *outrun)) {
+	exactly(t, 5, func(e *exact) {
+		e.troubled = true
+		for _, n := range e.Nodes {
+			n.Thresholds.AnswerBytes = answerBytes
+		}
+		// Links that are slow enough for a quick test would also make the leader count as sick, and hand over.
+		e.begin("replica.lag.time.max.ms=6000", "millrace.stall.failover.enable=false")
+		value := make([]byte, floodBatchBytes)
+		_, _ = rand.Read(value) // It never fails.
+		o := &outrun{exact: e, batch: bt.BatchOf(string(value))}
+
+		e.Await("there are three voters", func() bool { return len(e.Quorum(e.node).CurrentVoters) == 3 })
+		quorum := e.Quorum(e.node)
+		for _, n := range e.Nodes {
+			isNode := func(voter kmsg.DescribeQuorumResponseTopicPartitionReplicaState) bool { return voter.ReplicaID == n.ID }
+			if !slices.ContainsFunc(quorum.CurrentVoters, isNode) {
+				o.followers = append(o.followers, n)
+			} else if n.ID != quorum.LeaderID {
+				e.node = n
+			}
+		}
+		e.conn = e.dial(e.node)
+		replicas := []int32{e.node.ID, o.followers[0].ID, o.followers[1].ID}
+		o.topic = e.NewTopic(e.T, nil, slices.Repeat([][]int32{replicas}, partitions)...)
+		e.awaitInSync()
+
+		script(o)
+		o.limitLinks(0, o.followers...)
+		e.begin()
+		e.awaitInSync()
+	})
+}
+
+// limitLinks spares the links to the controller, since a simulated link has one queue, in which heartbeats would wait for seconds.
+func (o *outrun) limitLinks(bytesPerSecond int, nodes ...*bt.Node) {
+	for _, n := range nodes {
+		n.Host().BytesPerSecond = bytesPerSecond
+		n.Host().Spared = o.Controller(o.T, o.node).Host()
+	}
+}
+
+func (o *outrun) logEnd() int64 { return lab.WireClient{T: o.T, Node: o.node, Topic: o.topic}.LogEnd() }
+
+// flood offers batches for a while, and returns how many were taken per second. None may be refused.
+func (o *outrun) flood(acks int16, span time.Duration) float64 {
+	conn := o.dial(o.node)
+	before := o.logEnd()
+	began := time.Now()
+	for ; time.Since(began) < span; time.Sleep(floodPause) {
+		if req := toAll(o.topic, 1, acks, o.batch); acks == 0 {
+			conn.Send(req, req.Version)
+		} else if code := produce(conn, req)[0].ErrorCode; code != 0 {
+			o.T.Fatalf("a batch got the error %d", code)
+		}
+	}
+	return float64(o.logEnd()-before) / time.Since(began).Seconds()
+}
+
+// smallestISR returns the size of the topic's smallest ISR.
+func (o *outrun) smallestISR() int {
+	smallest := 3
+	for _, p := range o.node.Metadata(o.T, o.topic.Name).Topics[0].Partitions {
+		smallest = min(smallest, len(p.ISR))
+	}
+	return smallest
+}
+
+func TestN191ProducerThatOutrunsBothFollowersIsSlowed(t *testing.T) { outrunBothFollowers(t, 1) }
+func TestN191ProducerWithoutAcksIsSlowedToo(t *testing.T)           { outrunBothFollowers(t, 0) }
+
+func outrunBothFollowers(t *testing.T, acks int16) {
+	withFollowersToOutrun(t, 1, 1<<20, func(o *outrun) {
+		o.limitLinks(slowLinkBytes, o.followers...)
+		for range 20 {
+			o.flood(acks, 3*time.Second)
+			o.between("the size of the ISR", float64(o.smallestISR()), 2, 3)
+		}
+		o.between("the batches per second", o.flood(acks, 20*time.Second), 4, 6)
+		o.between("the batches that consumers cannot read yet", float64(o.logEnd()-o.conn.LogEnd(o.topic, 0)), 0, 35)
+
+		o.limitLinks(0, o.followers...)
+		o.flood(acks, 3*time.Second)
+		o.between("the batches per second on fast links", o.flood(acks, 2*time.Second), 19, 21)
+	})
+}
+
+// A round of a link takes 12 s, so each partition waits for twice replica.lag.time.max.ms between two answers.
+func TestN191BurstOnManyPartitionsLeavesTheMinimumInSync(t *testing.T) {
+	const partitions, batches = 30, 5
+	withFollowersToOutrun(t, partitions, 250_000, func(o *outrun) {
+		o.limitLinks(slowLinkBytes, o.followers...)
+		for range batches {
+			produce(o.conn, toAll(o.topic, partitions, 1, o.batch))
+		}
+		for began := time.Now(); o.conn.LogEnd(o.topic, partitions-1) < batches; time.Sleep(200 * time.Millisecond) {
+			if size := o.smallestISR(); size < 2 || time.Since(began) > time.Minute {
+				o.T.Fatalf("after %v the smallest ISR has %d replicas", time.Since(began), size)
+			}
+		}
+	})
+}
+
+func TestN192OneSlowFollowerSlowsNoProducer(t *testing.T) {
+	spareOneFollower(t, func(o *outrun) { o.limitLinks(slowLinkBytes, o.followers[0]) })
+}
+
+func TestN192OneDeadFollowerSlowsNoProducer(t *testing.T) {
+	spareOneFollower(t, func(o *outrun) { o.kill(o.followers[0]) })
+}
+
+func spareOneFollower(t *testing.T, fault func(o *outrun)) {
+	withFollowersToOutrun(t, 1, 1<<20, func(o *outrun) {
+		fault(o)
+		o.between("the batches per second", o.flood(1, 10*time.Second), 19, 21)
+		o.sees("the ISR and the paced batches", "2 0", o.smallestISR(), o.sumOf(o.node, pacedBatches, ""))
+	})
+}
+
+func TestN192DeadFollowersEndThePacing(t *testing.T) {
+	failBothFollowers(t, func(o *outrun, n *bt.Node) (end func()) {
+		o.kill(n)
+		return func() {}
+	})
+}
+
+func TestN192HungFollowersEndThePacing(t *testing.T) {
+	failBothFollowers(t, func(o *outrun, n *bt.Node) (end func()) { return hang(n, folderOf(o.topic, 0)) })
+}
+
+func failBothFollowers(t *testing.T, fault func(*outrun, *bt.Node) (end func())) {
+	withFollowersToOutrun(t, 1, 1<<20, func(o *outrun) {
+		o.limitLinks(slowLinkBytes, o.followers...)
+		o.flood(1, 10*time.Second)
+		o.between("the paced batches", o.sumOf(o.node, pacedBatches, ""), 1, 200)
+
+		for _, n := range o.followers {
+			defer fault(o, n)()
+		}
+		o.between("the batches per second until that is known", o.flood(1, 10*time.Second), 2, 21)
+		o.between("the batches per second after that", o.flood(1, 2*time.Second), 19, 21)
+		o.sees("the ISR", "1", o.smallestISR())
+	})
+}
