@@ -77,6 +77,7 @@ type segment struct {
 	// The following fields belong to the writer.
 	written     atomic.Int64 // end position of the written bytes, published or not
 	staleEnd    int64        // a failed write may have left bytes up to here
+	unpaddedEnd int64        // writes that begin below it are not padded
 	tail        int64        // position of the next append, including planned writes
 	writtenNext int64        // offset after the last written record
 	previous    *segment     // the previous active segment

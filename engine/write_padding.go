@@ -10,6 +10,9 @@ import (
 // mistaking the failed write for a valid append.
 const tailGuard = 128
 
+// unpaddedBytes is how much is written without padding after an append that waits for an fsync, since the next one may be near.
+const unpaddedBytes = 16 * ondisk.PaddingBytes
+
 var zeros [ondisk.PaddingBytes]byte
 
 // zerosBehind returns the number of zero bytes to write after a part of c.
@@ -30,7 +33,7 @@ func (p *part) padding(c *chunk) int64 {
 		return 0
 	case config.FlushMessages != math.MaxInt64, config.FlushInterval != math.MaxInt64: // each fsync would write the zeros
 		return 0
-	case c.promised && c.shard.flushesAlone(): // likewise
+	case c.awaitsFsync(), p.position < p.segment.unpaddedEnd: // likewise
 		return 0
 	case aligned-p.position < ondisk.PaddingBytes: // an earlier write began this folio
 		return 0
@@ -39,3 +42,6 @@ func (p *part) padding(c *chunk) int64 {
 	}
 	return aligned - p.end //path: write: padding
 }
+
+// awaitsFsync reports whether one of the chunk's appends needs an fsync, whatever the flush configs say.
+func (c *chunk) awaitsFsync() bool { return c.durable || (c.promised && c.shard.flushesAlone()) }

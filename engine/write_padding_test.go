@@ -144,3 +144,26 @@ func TestPowerCutOverPaddingKeepsSyncedRecords(t *testing.T) {
 		})
 	}
 }
+
+func TestNoPaddingSoonAfterAnAppendThatWaitsForAnFsync(t *testing.T) {
+	r := paddedReplica(t, 1)
+	padded := func() bool {
+		size, _ := r.disk.Size(r.active.path)
+		return size > r.Reader().LogBytes()
+	}
+
+	b := batchOf(1, 70_000, 0)
+	a := appendOf(b)
+	a.Durable = true
+	r.must(r.Submit(a, b))
+	r.must(r.s.sink.wait(t, 1)[0].Err)
+	if r.put(valueOfSize(70_000)); padded() {
+		t.Error("the next append is padded")
+	}
+
+	r.put(valueOfSize(unpaddedBytes))
+	r.s.preallocator.serve(r.active)
+	if r.put(valueOfSize(70_000)); !padded() {
+		t.Error("a later append is not padded")
+	}
+}

@@ -172,6 +172,9 @@ func (c *chunk) checkWrite(d *deliverer, now int64) {
 			p.segment.firstWritten.Store(c.entries[p.from].writtenAt(now))
 		}
 		sh.noteWritten(p.segment, p.end, c.nextAfter(p), c.entries[p.to-1].writtenAt(now))
+		if c.awaitsFsync() {
+			p.segment.unpaddedEnd = p.end + unpaddedBytes
+		}
 	}
 	for i := range parts {
 		if parts[i].handle != nil {
