@@ -55,6 +55,10 @@ type Queue[T any] struct {
 	generation int           // counts how often the requests in flight were given up
 	progressAt time.Duration // when a request last ended, or began on an idle disk
 
+	commits         int           // group commits in progress
+	committingSince time.Duration // when the first of them began, or another last ended
+	backgroundUntil time.Duration // see BackgroundBusy
+
 	// The disk has moved movedBytes in the time busy. Both decay, see count.
 	movedBytes float64
 	busy       time.Duration
@@ -118,7 +122,7 @@ func (q *Queue[T]) Next(now time.Duration, relaxed bool) (id T, t Ticket, ok boo
 		q.generation++
 	}
 
-	class, ok := q.turn()
+	class, ok := q.turn(now)
 	if !ok {
 		return id, t, false
 	}
@@ -133,6 +137,9 @@ func (q *Queue[T]) Next(now time.Duration, relaxed bool) (id T, t Ticket, ok boo
 		q.passed = 0
 	}
 
+	if class == Background {
+		q.backgroundUntil = now + 2*windowTime
+	}
 	if q.inFlight == 0 {
 		q.progressAt = now
 	}
@@ -140,11 +147,12 @@ func (q *Queue[T]) Next(now time.Duration, relaxed bool) (id T, t Ticket, ok boo
 	return r.id, Ticket{bytes: r.bytes, generation: q.generation, began: now}, true
 }
 
-// turn returns the class to serve next: Writeback, unless it has no request or Background is due its share. ok is false if none waits.
-func (q *Queue[T]) turn() (class Class, ok bool) {
+// turn returns the class to serve next: Writeback, unless it has no request or Background is due its share. ok is false if none may.
+func (q *Queue[T]) turn(now time.Duration) (class Class, ok bool) {
 	writes := q.waiting[Writeback].All()
 	others := q.waiting[Background].All()
-	if len(others) > 0 && (len(writes) == 0 || q.passed >= (backgroundShare-1)*others[0].bytes) {
+	mayStart := len(others) > 0 && !q.commitExcludes(now)
+	if mayStart && (len(writes) == 0 || q.passed >= (backgroundShare-1)*others[0].bytes) {
 		return Background, true
 	}
 	return Writeback, len(writes) > 0

@@ -18,7 +18,7 @@ const (
 )
 
 // Gate makes a store's bulk I/O wait for its turn, and paces its background fsyncs, by the rules of iosched. Appends, and
-// the fsyncs that clients wait for, bypass it.
+// the fsyncs that clients wait for, never wait for it.
 type Gate struct {
 	meters Meters
 	began  time.Time
@@ -155,6 +155,28 @@ func (g *Gate) End(t iosched.Ticket) {
 
 // Withdraw gives a turn back without measuring the disk.
 func (g *Gate) Withdraw(t iosched.Ticket) { g.change(func() { g.queue.Withdraw(t) }) }
+
+// BeginCommit notes the start of a group commit, and returns the time for EndCommit. It does not wait.
+func (g *Gate) BeginCommit() (began time.Duration) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	began = g.Now()
+	g.queue.BeginCommit(began)
+	return began
+}
+
+// EndCommit starts the background work that has waited for a group commit, and returns the longest rest that may follow.
+func (g *Gate) EndCommit(began time.Duration) (restMax time.Duration) {
+	g.change(func() { restMax = g.queue.EndCommit(began, g.Now()) })
+	return restMax
+}
+
+// BackgroundBusy reports whether background work would use a rest between two group commits.
+func (g *Gate) BackgroundBusy() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.queue.BackgroundBusy(g.Now())
+}
 
 // change applies a change to the queue, and starts the requests whose turn has come.
 func (g *Gate) change(apply func()) {

@@ -1,0 +1,57 @@
+package iosched
+
+import (
+	"testing"
+	"time"
+)
+
+func TestBackgroundWaitsOnlyForALongCommitThatDoesNotHang(t *testing.T) {
+	for age, want := range map[time.Duration]bool{windowTime: true, 2 * windowTime: false, Patience: true} {
+		q := New[Class](piece, piece)
+		q.BeginCommit(0)
+		q.Add(Background, piece, Background)
+		if _, _, started := q.Next(age, false); started != want {
+			t.Errorf("beside a commit of %v: started %v", age, started)
+		}
+	}
+}
+
+func TestWritebackPassesACommitAndBackgroundStartsBetweenTwoThatOverlap(t *testing.T) {
+	const now = 5 * windowTime
+	q := New[Class](piece, piece)
+	q.BeginCommit(0)
+	q.BeginCommit(0)
+	q.Add(Background, piece, Background)
+	q.Add(Writeback, piece, Writeback)
+	if class, _, ok := q.Next(now, false); !ok || class != Writeback {
+		t.Errorf("during the commits: class %d, started %v", class, ok)
+	}
+
+	q.EndCommit(0, now)
+	if _, _, ok := q.Next(now, false); !ok || !q.BackgroundBusy(now) || q.BackgroundBusy(now+commitCycle) {
+		t.Errorf("after one of them: started %v, busy %v and then %v", ok, q.BackgroundBusy(now), q.BackgroundBusy(now+commitCycle))
+	}
+}
+
+func TestRestGivesWayToProducersThatNeedTheDisk(t *testing.T) {
+	for took, want := range map[time.Duration]time.Duration{1: 0, 10: 0, 40: 20, 70: 30, 90: 10, 270: 30, 500: 0} {
+		q := New[Class](piece, piece)
+		q.BeginCommit(0)
+		if got := q.EndCommit(0, took*time.Millisecond); got != want*time.Millisecond {
+			t.Errorf("after a commit of %d ms: a rest of %v, want %d ms", took, got, want)
+		}
+	}
+}
+
+func TestGatheringPaysOnlyForFilesThatRecurWithFewBytes(t *testing.T) {
+	f := func(want bool, files, writes int, bytes int64) {
+		t.Helper()
+		if GatheringPays(files, writes, bytes) != want {
+			t.Errorf("%d files, %d writes, %d bytes: want %v", files, writes, bytes, want)
+		}
+	}
+	f(true, 20, 30, 1e6)
+	f(false, 20, 30, 10e6)
+	f(false, 40, 42, 1e6)
+	f(false, 1, 30, 1e5)
+}
