@@ -42,7 +42,8 @@
 //   - Files are never shortened below what was published. Readers run under a guard that turns SIGBUS into an error.
 //   - When an append is acknowledged is decided in shard_watermark.go and sync_alone.go.
 //   - A group commit of small appends copies them into a journal with one direct, durable write through io_uring, in place of an fsync of
-//     each segment (sync_groupcommit.go). Segments are always written first, so no reader knows of the journal.
+//     each segment (sync_groupcommit.go). Segments are always written first, so no reader knows of the journal. An entry includes
+//     the appends before it that waited for no fsync (sync_journalentry.go).
 //
 // # Background work
 //

@@ -112,6 +112,8 @@ type Shard struct {
 	dirMade        atomic.Bool // the directory exists
 	dirEntrySynced atomic.Bool // the directory's entry in its parent is durable
 	unflushed      int64       // records written since the last fsync
+
+	fsyncedIn int64 // the last round in which the groupCommitter, which owns this field, has ruled out the journal
 }
 
 // ID returns the shard's id.

@@ -3,6 +3,15 @@ package engine
 import (
 	"sync"
 	"time"
+
+	"millrace/engine/iosched"
+)
+
+const (
+	// A chunk is small below the part 1/smallDivisor of Thresholds.JournaledChunkMax, where a second write costs less than an fsync.
+	smallDivisor = 4
+	// restPoll is how often a committer that rests checks whether it still has a reason to.
+	restPoll = time.Millisecond
 )
 
 // groupCommitter is a goroutine that fsyncs chunks before they are published, or before the high watermark passes them. One group commit
@@ -11,8 +20,8 @@ import (
 // A shard always uses the same committer. There are few of them, because more committers mean smaller batches: on two CPUs with
 // 100 partitions and flush.messages=1, one reached 6,600-11,900 requests/s and four 5,600-9,800 (millrace bench run P7).
 //
-// A round copies small chunks into the journal, whose one fsync serves all their shards, and fsyncs the segments of the others.
-// Then the chunks are published, or all fail.
+// A round copies the shards that have little to make durable into the journal, whose one fsync serves them all, and fsyncs the segments
+// of the others. Then the chunks are published, or all fail.
 type groupCommitter struct {
 	store   *Store
 	deliver deliverer
@@ -22,8 +31,12 @@ type groupCommitter struct {
 	wake    chan struct{}
 	stop    chan struct{}
 
+	rounds        int64
+	fsyncedChunks int // the chunks of this round that the journal does not take
+
 	mu    sync.Mutex
 	queue []*chunk
+	bytes int64    // of the queue's chunks
 	kept  int64    // the bytes of published chunks that the queue keeps for the journal
 	spare []*chunk // swapped with queue, so that a round allocates nothing
 }
@@ -56,6 +69,7 @@ func (y *groupCommitter) enqueue(c *chunk) {
 		}
 	}
 	y.queue = append(y.queue, c)
+	y.bytes += c.bytes
 	y.mu.Unlock()
 	signal(y.wake)
 }
@@ -67,6 +81,8 @@ func (y *groupCommitter) round() bool {
 	y.mu.Lock()
 	chunks := y.queue
 	y.queue = y.spare[:0]
+	bytes := y.bytes
+	y.bytes = 0
 	y.kept = 0
 	y.mu.Unlock()
 
@@ -75,7 +91,16 @@ func (y *groupCommitter) round() bool {
 		return false
 	}
 
+	began := y.store.io.BeginCommit()
 	err := y.commit(chunks)
+	restMax := y.store.io.EndCommit(began)
+
+	// Producers that wait for their acknowledgements can bring no more than this round's bytes again.
+	expected := int64(0)
+	if iosched.GatheringPays(len(y.group.segments), y.fsyncedChunks, bytes) {
+		expected = y.queuedBytes() + bytes
+	}
+
 	synced := time.Now()
 	for i, c := range chunks {
 		switch {
@@ -90,38 +115,32 @@ func (y *groupCommitter) round() bool {
 		chunks[i] = nil
 	}
 	y.deliver.flush()
+	y.rest(restMax, expected)
 	return true
+}
+
+// rest delays the next round while background work uses the disk, or fewer bytes than expected are queued.
+func (y *groupCommitter) rest(restMax time.Duration, expected int64) {
+	if restMax == 0 {
+		return
+	}
+
+	end := time.Now().Add(restMax)
+	for time.Now().Before(end) && !stopped(y.stop) && (y.queuedBytes() < expected || y.store.io.BackgroundBusy()) {
+		time.Sleep(restPoll)
+	}
+}
+
+func (y *groupCommitter) queuedBytes() int64 {
+	y.mu.Lock()
+	defer y.mu.Unlock()
+	return y.bytes
 }
 
 // commit makes the chunks durable that need it. It fails once any fsync has failed.
 func (y *groupCommitter) commit(chunks []*chunk) error {
 	y.group.reset()
-	thresholds := &y.store.opts.Thresholds
-	room := int64(0) // the bytes that this round may still put into the journal
-	if y.journals(chunks) {
-		room = thresholds.JournaledRoundMax
-	}
-
-	for _, c := range chunks {
-		if !c.flushes {
-			// The chunk is here only to stay in log order. An fsync for it would make the next chunk wait too, so that a busy
-			// shard would never stop fsyncing.
-			continue
-		}
-
-		journaled := c.bytes < min(room, thresholds.JournaledChunkMax) && c.journalable()
-		if journaled {
-			journaled = c.followsDurable() //rule: the journal continues a durable log; off: true
-		}
-		if journaled {
-			y.small = append(y.small, c)
-			room -= c.bytes
-			// The end may be recorded early, since this round either makes the chunk durable or fails the store.
-			c.parts[0].segment.journaledEnd = c.parts[0].end
-		} else {
-			y.group.add(c.shard)
-		}
-	}
+	y.divide(chunks)
 
 	if len(y.small) > 0 {
 		if err := y.journal.commit(y.small); err != nil {
@@ -136,6 +155,68 @@ func (y *groupCommitter) commit(chunks []*chunk) error {
 	return y.group.sync(y.store) //path: fsync: segments; if len(y.group.shards) > 0 && len(chunks) > 0
 }
 
+// divide puts each chunk that needs an fsync into y.small, or its shard into y.group. A shard goes one way with all its chunks, so that
+// the journal takes nothing that the same round writes to a segment. When the disk falls behind, the rounds grow, and with them the share
+// of the bytes that is written only once.
+func (y *groupCommitter) divide(chunks []*chunk) {
+	room := y.store.opts.Thresholds.JournaledRoundMax // the bytes that this round may still put into the journal
+	entryMax := y.entryMax(chunks)
+
+	y.rounds++
+	y.fsyncedChunks = 0
+	for _, c := range chunks {
+		if c.flushes && !c.journalable(entryMax) {
+			c.shard.fsyncedIn = y.rounds
+		}
+	}
+
+	for _, c := range chunks {
+		if !c.flushes {
+			// The chunk is here only to stay in log order. An fsync for it would make the next chunk wait too, so that a busy
+			// shard would never stop fsyncing.
+			continue
+		}
+
+		if c.shard.fsyncedIn == y.rounds || c.journalBytes() >= room || !c.readLead() {
+			y.group.add(c.shard)
+			y.fsyncedChunks++
+			continue
+		}
+		y.small = append(y.small, c)
+		room -= c.journalBytes()
+
+		// The end may be recorded early, since this round either makes the chunk durable or fails the store.
+		p := &c.parts[0]
+		p.segment.journaledEnd = max(p.segment.journaledEnd, p.end)
+	}
+}
+
+// entryMax returns the size from which a round does not journal a chunk. Those that are not small go along only if they have fewer
+// bytes than the small ones, which then need not wait for the fsync of a segment.
+func (y *groupCommitter) entryMax(chunks []*chunk) int64 {
+	if !y.journals(chunks) {
+		return 0
+	}
+
+	most := y.store.opts.Thresholds.JournaledChunkMax
+	var small, others int64
+	for _, c := range chunks {
+		if !c.flushes || len(c.parts) != 1 {
+			continue
+		}
+		if bytes := c.journalBytes(); bytes < most/smallDivisor {
+			small += bytes
+		} else {
+			others += bytes
+		}
+	}
+
+	if others > small {
+		return most / smallDivisor
+	}
+	return most
+}
+
 // journals reports whether a round should use the journal: it has enough shards, or a recent one had.
 func (y *groupCommitter) journals(chunks []*chunk) bool {
 	shards := 1
@@ -147,28 +228,4 @@ func (y *groupCommitter) journals(chunks []*chunk) bool {
 
 	s := y.store
 	return s.journal.usable() && (shards >= s.opts.JournalRoundMin || s.journal.bytes() > 0)
-}
-
-// journalable reports whether one journal entry can describe the chunk's write: it goes to one segment that was never rewritten, and
-// does not mask a failed write, since an entry would lack the masking zeros. The chunk must still have its bytes.
-func (c *chunk) journalable() bool {
-	hasBytes := len(c.buffers) > 0 || len(c.borrowed) > 0
-	return hasBytes && len(c.parts) == 1 && c.parts[0].segment.generation == 1 && !c.parts[0].masks
-}
-
-// followsDurable reports whether all of the log before the chunk is durable, including the segment's directory entry. Otherwise a
-// replay would put the chunk behind a gap.
-func (c *chunk) followsDurable() bool {
-	sh := c.shard
-	p := &c.parts[0]
-	s := p.segment
-	sh.mu.Lock()
-	defer sh.mu.Unlock()
-
-	for _, other := range sh.unsynced {
-		if other.number < s.number {
-			return false
-		}
-	}
-	return s.dirEntrySynced.Load() && max(s.synced.Load(), s.journaledEnd) >= p.position
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"runtime"
 	"slices"
 	"syscall"
 	"testing"
@@ -303,5 +304,87 @@ func TestJournalHistory(t *testing.T) {
 				r.check(mode, 1)
 			}
 		})
+	}
+}
+
+// commitTogether appends batches of the given sizes, each to the shard of its index, and returns how many of them the journal takes.
+func (r *journalRig) commitTogether(sizes ...int) int64 {
+	r.t.Helper()
+	y := r.committers[0]
+	release := make(chan struct{})
+	r.disk.Inject(disktest.Fault{Kind: disktest.KindSync, Path: testID(9).String(), Until: release})
+	before := r.metrics.JournalEntries.Load()
+	submit := func(i, size int) {
+		b := batchOf(1, size, 0)
+		sh := r.at(i)
+		if err := sh.Submit(appendOf(b), b); err != nil {
+			r.t.Fatal(err)
+		}
+		sh.awaitReleased()
+	}
+
+	submit(9, 100_000)
+	for y.queuedBytes() > 0 {
+		runtime.Gosched()
+	}
+	for i, size := range sizes {
+		submit(i%len(r.values), size)
+	}
+	close(release)
+	r.sink.wait(r.t, 1+len(sizes))
+	return r.metrics.JournalEntries.Load() - before
+}
+
+func TestJournalTakesLargerChunksOnlyBesideMoreSmallOnes(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // The store then has one committer.
+	f := func(want int64, sizes ...int) {
+		t.Helper()
+		if got := newJournalRig(t, 1, 0).commitTogether(sizes...); got != want {
+			t.Errorf("batches of %v bytes: %d entries, want %d", sizes, got, want)
+		}
+	}
+	f(4, 15_000, 15_000, 15_000, 15_000)
+	f(0, 32_000, 32_000, 32_000, 32_000)
+	f(1, 32_000, 32_000, 32_000, 100)
+	f(4, 20_000, 10_000, 10_000, 10_000)
+	f(3, 100, 100, 100, 100, 70_000) // The first shard is fsynced, with both its chunks.
+}
+
+// Crashes hit logs in which appends that wait for no fsync lie between those that do.
+func TestJournalHistoryOfMixedAppends(t *testing.T) {
+	for seed := range shortened(histories(10)) {
+		random := rand.New(rand.NewPCG(seed, 1))
+		r := newJournalRig(t, seed, 8<<10<<random.IntN(6))
+		var sent [][]byte
+		for range 6 {
+			sh := r.shard(8, ShardConfig{SegmentBytes: 50 << 10})
+			promised := len(sent)
+			r.disk.CutAfter(random.Int64N(400))
+			for {
+				r.tag++
+				b := batchOf(1, 16<<random.IntN(10), r.tag)
+				a := appendOf(b)
+				a.Durable = random.IntN(3) == 0
+				sent = append(sent, b.values[0])
+				if sh.Submit(a, b) != nil || r.sink.wait(t, 1)[0].Err != nil {
+					break
+				}
+				if a.Durable {
+					promised = len(sent)
+				}
+			}
+
+			r.crash(disktest.CrashModes()[random.IntN(len(disktest.CrashModes()))])
+			got := readAll(t, r.shard(8, ShardConfig{SegmentBytes: 50 << 10}), 0, 1<<20)
+			if len(got) < promised {
+				t.Fatalf("seed %d: %d records of %d", seed, len(got), promised)
+			}
+			sent = sent[:len(got)]
+			for offset, value := range got {
+				if !bytes.Equal(value, sent[offset]) {
+					t.Fatalf("seed %d: another record at %d", seed, offset)
+				}
+			}
+		}
 	}
 }

@@ -74,7 +74,8 @@ func (j *journalStream) appendLocked(chunks []*chunk) error {
 	f := j.file
 	end := f.end
 	for _, c := range chunks {
-		end += journal.HeaderSize + c.parts[0].end - c.parts[0].position // c.bytes also counts the appends that have failed.
+		written := c.parts[0].end - c.parts[0].position // c.bytes also counts the appends that have failed.
+		end += journal.HeaderSize + int64(len(c.lead)) + written
 	}
 
 	// The write covers [from, to). A small write that grows the file adds a step of zeros for the next ones.
@@ -105,6 +106,7 @@ func (j *journalStream) appendLocked(chunks []*chunk) error {
 func (j *journalStream) appendEntries(b []byte, chunks []*chunk) []byte {
 	for _, c := range chunks {
 		p := &c.parts[0]
+		j.pieces = append(j.pieces, c.lead)
 		for i := p.from; i < p.to; i++ {
 			if e := &c.entries[i]; e.length != 0 {
 				j.pieces = append(j.pieces, c.bytesOf(e))
@@ -112,11 +114,11 @@ func (j *journalStream) appendEntries(b []byte, chunks []*chunk) []byte {
 		}
 
 		id := journal.Segment{Shard: c.shard.id, Number: p.segment.number, Created: p.segment.created}
-		b = journal.AppendEntry(b, j.file.id, id, p.position, j.pieces)
+		b = journal.AppendEntry(b, j.file.id, id, p.position-int64(len(c.lead)), j.pieces)
 
 		clear(j.pieces)
 		j.pieces = j.pieces[:0]
-		j.file.reach[id] = segmentReach{p.segment, p.end}
+		j.file.reach[id] = segmentReach{p.segment, p.segment.journaledEnd}
 		c.shard.journaled.Store(true)
 	}
 	return b

@@ -57,6 +57,8 @@ type chunk struct {
 	promisedFrom int64 // the offset of the first of those
 	holds        bool  // it is published, and holds the high watermark at promisedFrom until its fsync
 
+	lead []byte // the appends before it that its journal entry includes, in one of buffers
+
 	ops  []diskio.WriteOp // one for each part
 	bufs [][]byte         // backing array for the Bufs of ops
 

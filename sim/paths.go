@@ -41,6 +41,7 @@ var paths = []string{
 
 	"fsync: segments",
 	"fsync: journal and segments in one round",
+	"fsync: journal, with earlier appends",
 	"fsync: journal, written through",
 	"fsync: journal, written and fsynced",
 	"fsync: a batch in io_uring",

@@ -105,7 +105,9 @@ var rules = append([]rule{
 	{"the journal is replayed", logPower},
 	{"a failed writeback counts as a failed fsync", script("TestStoreAcknowledgesNothingBehindAFailedWriteback")},
 	{"the journal is fsynced", logPower},
-	{"the journal continues a durable log", logPower},
+	{"the journal continues a durable log", script("TestStoreJournalsNothingBehindAnUnsyncedSegment")},
+	{"a journal entry begins where the log is durable", script("TestAcksAllBehindAcksOneUsesTheJournalAndSurvivesPowerCuts")},
+	{"the journal takes only intact appends", script("TestStoreJournalsNoEarlierAppendThatItCannotVerify")},
 	{"the journal outlives unsynced segments", script("TestJournalIsRetiredWithoutRestsWhenSpaceIsShort")},
 
 	// Two copies, or else an fsync.

@@ -36,7 +36,7 @@ type Thresholds struct {
 	RoundCostMax, SharedCostMin int64
 	// PaddedWriteMin is the smallest write that is padded to a large folio. Smaller ones would waste page cache and writeback.
 	PaddedWriteMin int64
-	// JournaledChunkMax is the size from which a chunk is not worth writing to the device twice, and its segment is fsynced.
+	// JournaledChunkMax is the size from which a chunk is never worth writing to the device twice. From a quarter of it, it seldom is.
 	// JournaledRoundMax bounds one write to the journal.
 	JournaledChunkMax, JournaledRoundMax int64
 	// DiskPieceMin and DiskPieceMax bound one request of writeback or of a cold read, whose size follows the disk's speed. Cloud volumes

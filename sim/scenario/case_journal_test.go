@@ -3,11 +3,15 @@
 package scenario
 
 import (
+	"fmt"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
 	"millrace/diskio/disktest"
+	"millrace/engine"
+	"millrace/engine/ondisk"
 	bt "millrace/test/brokertest"
 )
 
@@ -88,5 +92,109 @@ func TestCheckpointsLeaveMostOfTheDiskToProducers(t *testing.T) {
 		if share := disk.busyShare(); share > 0.5 {
 			s.T.Errorf("%d fsyncs have used %.2f of the disk's time", len(disk.began), share)
 		}
+	})
+}
+
+func TestAcksAllBehindAcksOneUsesTheJournalAndSurvivesPowerCuts(t *testing.T) {
+	const partitions = 4
+	atTheDefaults(t, 1, func(e *exact) {
+		e.troubled = true
+		e.node.Host().CPUs = 1
+		e.begin()
+		topic := e.newTopic(partitions)
+		end := int64(0)
+		write := func(acks ...int16) {
+			for _, a := range acks {
+				produce(e.conn, toAll(topic, partitions, a, numbered(end, bt.Pick(10, 1000, 3000))))
+				end++
+			}
+		}
+
+		for _, mode := range disktest.CrashModes() {
+			write(-1)
+			e.inOneRound(func() { write(-1) }) // The journal begins.
+			e.sees("the fsyncs of segments", "0", e.operations(disktest.KindSync, ".msg", func() { write(1, -1, 1, 1, 1, -1, -1, 1, -1) }))
+			e.node.CutPower(mode)
+			e.begin()
+			for p := range int32(partitions) {
+				e.sees("the log end after a power cut", fmt.Sprint(end), e.conn.LogEnd(topic, p))
+			}
+			e.sees("the records after a power cut", fmt.Sprint(end), len(e.recordsAt(e.node, topic)))
+		}
+	})
+}
+
+func TestStoreJournalsNothingBehindAnUnsyncedSegment(t *testing.T) {
+	onStore(t, func(b *bare) {
+		b.store.EnableJournal()
+		sh := b.newShard()
+		sh.append(batchOf(1).durable())
+		sh.fill(1, 1, 1, 1)
+		sh.append(batchOf(1).durable())
+		b.crash(disktest.CrashDrop)
+		sh.reopen()
+		b.sees("the appends after a power cut", "[0 1 2 3 4 5]", sh.bases())
+	}, journalsEachRound)
+}
+
+func TestStoreJournalsNoEarlierAppendThatItCannotVerify(t *testing.T) {
+	onStore(t, func(b *bare) {
+		for _, fault := range []string{"a wrong bit", "an error"} {
+			b.store.EnableJournal()
+			sh := b.newShard(oneSegment)
+			sh.append(batchOf(1).durable())
+			sh.fill(1)
+
+			path := b.node.DataDir + "/" + sh.folder() + ondisk.SegmentName(1)
+			if fault == "an error" {
+				b.node.Disk().Inject(disktest.Fault{Kind: disktest.KindRead, Path: path, Err: syscall.EIO})
+			} else {
+				b.Check(b.node.Disk().FlipBit(path, sh.Reader().LogBytes()-10, 0, true /* once */))
+			}
+			sh.append(batchOf(1).durable())
+			b.crash(disktest.CrashDrop)
+			sh.reopen()
+			b.sees("the appends after "+fault+" and a power cut", "[0 1 2]", sh.bases())
+		}
+	}, journalsEachRound)
+}
+
+// The disk moves 60 MB/s, and each fsync of a segment costs it 12 KiB besides the new bytes.
+func TestStoreWritesLargerBatchesOnceAndSharesItsFsyncs(t *testing.T) {
+	const batchBytes, batches, fsyncBytes = 32_000, 2000, 12 << 10
+	onStore(t, func(b *bare) {
+		b.store.EnableJournal()
+		var shards []*shard
+		for range 32 {
+			sh := b.newShard(oneSegment, func(c *engine.ShardConfig) { c.FlushMessages = 1 })
+			sh.fill(1)
+			shards = append(shards, sh)
+		}
+
+		dirty, written := map[string]int{}, 0
+		b.node.BeforeDiskOperation = func(k disktest.Kind, path string) {
+			if k == disktest.KindSync && strings.HasSuffix(path, ".msg") {
+				bytes := dirty[path] + fsyncBytes
+				dirty[path] = 0
+				written += bytes
+				time.Sleep(time.Duration(bytes) * time.Second / 60e6)
+			}
+		}
+
+		var waits []func() error
+		for i := range batches {
+			sh, a := shards[i%len(shards)], batchOf(1)
+			a.bytes = batchBytes
+			dirty[b.node.DataDir+"/"+sh.folder()+ondisk.SegmentName(1)] += batchBytes
+			waits = append(waits, sh.submit(a))
+			time.Sleep(batchBytes * time.Second / 36e6)
+		}
+		for _, wait := range waits {
+			b.Check(wait())
+		}
+		b.node.BeforeDiskOperation = nil
+
+		b.sees("the journal files", "0", b.journalFiles())
+		b.between("the bytes written for each one appended", float64(written)/(batches*batchBytes), 1, 1.15)
 	})
 }
