@@ -174,8 +174,8 @@ func TestJournalStaysWithinItsFiles(t *testing.T) {
 		e.begin()
 		topic := e.newTopic(4, fsyncEach)
 		filesAfterBurst := func() float64 {
-			for range 90 {
-				produce(e.conn, toAll(topic, 4, -1, numbered(0, 60_000)))
+			for range 360 {
+				produce(e.conn, toAll(topic, 4, -1, numbered(0, 15_000)))
 			}
 			time.Sleep(100 * time.Millisecond) // The journal removes what it must.
 			return float64(len(filesIn(e.node, "journal", ".v1")))

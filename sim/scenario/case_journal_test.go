@@ -159,7 +159,8 @@ func TestStoreJournalsNoEarlierAppendThatItCannotVerify(t *testing.T) {
 	}, journalsEachRound)
 }
 
-// The disk moves 60 MB/s, and each fsync of a segment costs it 12 KiB besides the new bytes.
+// The disk moves 60 MB/s, and each fsync of a segment costs it 12 KiB besides the new bytes. Commits that stay short never rest,
+// so it stalls once.
 func TestStoreWritesLargerBatchesOnceAndSharesItsFsyncs(t *testing.T) {
 	const batchBytes, batches, fsyncBytes = 32_000, 2000, 12 << 10
 	onStore(t, func(b *bare) {
@@ -176,14 +177,17 @@ func TestStoreWritesLargerBatchesOnceAndSharesItsFsyncs(t *testing.T) {
 			if k == disktest.KindSync && strings.HasSuffix(path, ".msg") {
 				bytes := dirty[path] + fsyncBytes
 				dirty[path] = 0
+				if written == 0 {
+					time.Sleep(50 * time.Millisecond) // This is the stall.
+				}
 				written += bytes
 				time.Sleep(time.Duration(bytes) * time.Second / 60e6)
 			}
 		}
 
 		var waits []func() error
-		for i := range batches {
-			sh, a := shards[i%len(shards)], batchOf(1)
+		for range batches {
+			sh, a := bt.Pick(shards...), batchOf(1)
 			a.bytes = batchBytes
 			dirty[b.node.DataDir+"/"+sh.folder()+ondisk.SegmentName(1)] += batchBytes
 			waits = append(waits, sh.submit(a))
