@@ -3,6 +3,7 @@
 package scenario
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"syscall"
@@ -128,12 +129,19 @@ func TestStoreJournalsNothingBehindAnUnsyncedSegment(t *testing.T) {
 	onStore(t, func(b *bare) {
 		b.store.EnableJournal()
 		sh := b.newShard()
-		sh.append(batchOf(1).durable())
-		sh.fill(1, 1, 1, 1)
+		sh.fill(1, 1)
+
+		// A write ends one segment and begins the next, whose header a checkpoint makes durable meanwhile.
+		release := b.hold(disktest.KindWrite, sh.folder()+ondisk.SegmentName(1))
+		last, first := sh.submit(batchOf(1)), sh.submit(batchOf(1))
+		b.awaitCheckpoint()
+		release()
+		b.Check(errors.Join(last(), first()))
+
 		sh.append(batchOf(1).durable())
 		b.crash(disktest.CrashDrop)
 		sh.reopen()
-		b.sees("the appends after a power cut", "[0 1 2 3 4 5]", sh.bases())
+		b.sees("the appends after a power cut", "[0 1 2 3 4]", sh.bases())
 	}, journalsEachRound)
 }
 
