@@ -49,6 +49,7 @@ func (sh *Shard) swapIn(old []*segment, planned []compact.Segment, truncations i
 	}
 	s.restore(m)
 	s.sealed.Store(true)
+	s.firstWritten.Store(min(old[0].begun(), s.created)) // A backlog is older than its file.
 	s.complete.Store(old[len(old)-1].complete.Load())
 	if !s.compressed {
 		s.index.Replace(done.Index, m.Bytes, m.Bytes)

@@ -41,7 +41,7 @@ func (sh *Shard) checkSegments() error {
 			return fmt.Errorf("%s keeps its predecessor in memory", s.path)
 		case i > 0 && (!list[i-1].sealed.Load() || list[i-1].base > s.base):
 			return fmt.Errorf("%s follows a segment that is active or begins later", s.path)
-		case s.firstWritten.Load() != 0 && s.inherited.Load():
+		case s.firstWritten.Load() != 0 && !s.empty() && !s.compressed && s.inherited.Load():
 			return fmt.Errorf("%s was written, and may lose the descriptor that would report a failed writeback", s.path)
 		case s.unsynced && !slices.Contains(sh.unsynced, s):
 			return fmt.Errorf("%s is not queued for its fsync", s.path)

@@ -195,9 +195,6 @@ func (sh *Shard) rollIdle(now int64) {
 		base := sh.logStart.Load() // The segment may end below the log start.
 		if s != nil {
 			base = max(base, s.writtenNext)
-			if sh.inBacklog(base) {
-				now = s.lastWritten.Load()
-			}
 		}
 		if err := sh.roll(base, now); err != nil {
 			sh.store.log.Warn("segment roll failed", "shard", sh.id.String(), "topic", sh.topicName, "err", err)

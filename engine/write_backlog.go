@@ -2,15 +2,14 @@ package engine
 
 import (
 	"cmp"
-	"slices"
 
 	"millrace/engine/model"
 )
 
-// The backlog is the history that a new replica copies. It counts as written when its timestamps say, not when it arrives, so that its
-// segments end where segment.ms would have ended them. Otherwise a move would prolong retention.ms and max.compaction.lag.ms.
+// The backlog is the history that a new replica copies. For segment.ms and max.compaction.lag.ms it counts as written when its timestamps
+// say, and not when it arrives. Otherwise a move would join records of any age in one segment, and prolong their retention.
 //
-// Recovery and retention take a segment's creation to be no earlier than the records before it, so the dates never fall.
+// These dates are not stored: recovery and the expiry of producers need the true time of a segment's creation.
 
 // ExpectBacklog says that the records below an offset are the backlog of a new replica. They also cause no preallocation, which would
 // take up to twice the space that was planned for the replica. It does not block.
@@ -21,7 +20,8 @@ func (sh *Shard) inBacklog(offset int64) bool {
 	return offset < sh.backlogEnd.Load() && sh.following.Load()
 }
 
-// dateAppend returns the time at which a follower's next append counts as written, or 0 if that is the present. Calls must not overlap.
+// dateAppend returns the time at which a follower's next append counts as written, or 0 if that is the present. The dates never fall,
+// so timestamps out of order cause no further rolls. Calls must not overlap.
 func (sh *Shard) dateAppend(h *model.AppendHeader) int64 {
 	if !sh.inBacklog(h.BaseOffset) { //rule: a copy is as old as its records; off: true
 		return 0
@@ -30,19 +30,13 @@ func (sh *Shard) dateAppend(h *model.AppendHeader) int64 {
 	now := sh.store.nowMillis()
 	date := sh.backlogDate.Load()
 	switch {
-	case h.Kind == model.KindEmpty && !h.Lost():
+	case h.Kind == model.KindEmpty:
 	case h.MaxTimestamp < 0:
 		date = now
 	default:
 		date = max(date, h.MaxTimestamp)
 	}
 
-	for _, s := range slices.Backward(sh.list.Load().segments) { // They may stem from an earlier run or role.
-		if !s.empty() {
-			date = max(date, s.retentionTime())
-			break
-		}
-	}
 	date = min(date, now)
 	sh.backlogDate.Store(date)
 	return date

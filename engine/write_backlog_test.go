@@ -29,7 +29,7 @@ func TestCopyOfACompactedLogIsOneSegmentThatIsOverdueAsTheOriginal(t *testing.T)
 	}
 }
 
-func TestCopyDatesNoRecordBeforeAnEarlierOne(t *testing.T) {
+func TestCopyRollsByTheLargestTimestampSoFar(t *testing.T) {
 	const hour = 3_600_000
 	leader, r := newPair(t, ShardConfig{SegmentAge: time.Hour, RetentionAge: 24 * time.Hour})
 	leader.late.Store(int64(100 * time.Hour))
@@ -38,6 +38,9 @@ func TestCopyDatesNoRecordBeforeAnEarlierOne(t *testing.T) {
 	}
 	r.copyLater(leader)
 	r.wantShape("p0-0 p1-2 p3-4")
+	if created := r.list.Load().segments[0].created; created != r.s.nowMillis() {
+		t.Errorf("the first segment was created at %d, and not at the copy", created)
+	}
 
 	r.Lead(1, Unreplicated)
 	if !r.keepsAfter(23*time.Hour, 3) || r.State().LogStart != 3 {

@@ -196,6 +196,7 @@ func (sh *Shard) dateChunks(c *shippedChunks) {
 // writeChunks extends the last segment if that is compressed, has room and is young enough, and else writes a new one.
 func (sh *Shard) writeChunks(c *shippedChunks) (done ondisk.WrittenSegment, err error) {
 	store := sh.store
+	now := store.nowMillis()
 	w := ondisk.SegmentWriter{WindowBytes: shippedLogBytesMax, Pace: func(bytes int) error {
 		store.space.wrote(int64(bytes))
 		return nil
@@ -213,13 +214,13 @@ func (sh *Shard) writeChunks(c *shippedChunks) (done ondisk.WrittenSegment, err 
 
 	suffix := unfinishedSuffix()
 	if !extends {
-		h, err := sh.prepareRoll(sh.next, c.begun)
+		h, err := sh.prepareRoll(sh.next, now)
 		if err != nil {
 			return done, err
 		}
 		sh.nextNumber++
-		m := ondisk.SegmentMeta{Number: h.Number, Generation: 2, Base: h.BaseOffset, Epoch: h.LeaderEpoch, Created: h.Created,
-			Uncompacted: true, Compressed: true}
+		m := ondisk.SegmentMeta{Number: h.Number, Generation: 2, Base: h.BaseOffset, Epoch: h.LeaderEpoch, Created: now, Uncompacted: true,
+			Compressed: true}
 		if err := w.Create(store.fs, sh.dir, suffix, sh.id, m, 0 /* bytesMax */); err != nil {
 			return done, err
 		}
@@ -241,7 +242,7 @@ func (sh *Shard) writeChunks(c *shippedChunks) (done ondisk.WrittenSegment, err 
 
 	w.HandedOver()
 	done.Meta.Sealed = false
-	done.Meta.LastWritten = c.written
+	done.Meta.LastWritten = now
 	return done, nil
 }
 
@@ -256,7 +257,9 @@ func (sh *Shard) publishChunks(c *shippedChunks, written ondisk.WrittenSegment) 
 	s.restore(m)
 	if extends {
 		s.edits.Store(old.edits.Load() + 1)
+		s.firstWritten.Store(old.begun())
 	} else {
+		s.firstWritten.Store(c.begun)
 		s.dirEntrySynced.Store(false)
 		s.inherited.Store(true) // Its bytes are durable, so it need not stay open.
 		sh.noteUnsynced(s)
@@ -265,7 +268,7 @@ func (sh *Shard) publishChunks(c *shippedChunks, written ondisk.WrittenSegment) 
 	if old == nil {
 		store.evidence.Mark(sh.id)
 	}
-	appends, records := sh.noteOutline(c.outline, store.nowMillis())
+	appends, records := sh.noteOutline(c.outline, m.LastWritten)
 
 	d := deliverer{store: store}
 	sh.mu.Lock()

@@ -60,10 +60,9 @@ func (c *chunk) plan(now int64) {
 		}
 
 		// An empty segment can have the wrong base offset, if the write of an append that straddled the log start failed.
-		at := e.writtenAt(now)
-		rolls := sh.rollDue(int64(e.length), at) || (sh.active.tail == ondisk.SegmentHeaderSize && sh.active.base != e.base)
+		rolls := sh.rollDue(int64(e.length), e.writtenAt(now)) || (sh.active.tail == ondisk.SegmentHeaderSize && sh.active.base != e.base)
 		if rolls {
-			if err := sh.roll(e.base, at); err != nil {
+			if err := sh.roll(e.base, now); err != nil {
 				c.good = i
 				c.err = err
 				sh.store.NoteRefusal(err)
@@ -72,6 +71,9 @@ func (c *chunk) plan(now int64) {
 		}
 
 		s := sh.active
+		if s.tail == ondisk.SegmentHeaderSize {
+			s.firstWritten.Store(e.writtenAt(now))
+		}
 		n := len(c.parts)
 		if rolls || n == 0 {
 			if n > 0 {
@@ -168,10 +170,7 @@ func (c *chunk) checkWrite(d *deliverer, now int64) {
 	c.parts = parts[:written]
 	for i := range c.parts {
 		p := &c.parts[i]
-		if p.position == ondisk.SegmentHeaderSize {
-			p.segment.firstWritten.Store(c.entries[p.from].writtenAt(now))
-		}
-		sh.noteWritten(p.segment, p.end, c.nextAfter(p), c.entries[p.to-1].writtenAt(now))
+		sh.noteWritten(p.segment, p.end, c.nextAfter(p), now)
 		if c.awaitsFsync() {
 			p.segment.unpaddedEnd = p.end + unpaddedBytes
 		}
