@@ -154,6 +154,8 @@ func (l *Leader) Delay(bytes int, now time.Duration) time.Duration {
 
 	share := max(2-backlog/pacedLag.Seconds(), pacedShareMin)
 	seconds := min(float64(bytes)/(share*f.speed.bytesPerSecond()), DelayMax.Seconds())
-	l.pace.due = min(max(l.pace.due, now)+time.Duration(seconds*float64(time.Second)), now+DelayMax)
+
+	// The time since the last append pays for this one. Its producer may have spent that on the delays of other partitions.
+	l.pace.due = min(max(l.pace.due+time.Duration(seconds*float64(time.Second)), now), now+DelayMax)
 	return max(l.pace.due-now-delaySlack, 0)
 }

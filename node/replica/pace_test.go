@@ -183,3 +183,26 @@ func TestScriptedNoHandoverToAFollowerThatStaysOnlyBecauseItIsNeeded(t *testing.
 		t.Errorf("node %d leads, and node 2 lacked %d records", w.partition().Leader, lacks)
 	}
 }
+
+// librdkafka sends a request for each partition, and a delay holds up its whole connection.
+func TestScriptedDelaysOfSeveralPartitionsDoNotAddUp(t *testing.T) {
+	const partitions, rounds, records = 10, 50, slow / 2
+	var worlds []*paceWorld
+	for range partitions {
+		w := newPaceWorld(t, 2, 1, 2)
+		w.log.end += 200 * slow
+		w.load(3*time.Second, 0, speeds{2: slow})
+		worlds = append(worlds, w)
+	}
+
+	var took time.Duration
+	for range rounds {
+		for _, w := range worlds {
+			took += w.leader.Delay(records*plainRecordBytes, w.clock+took)
+		}
+	}
+	speed, want := rounds*records/took.Seconds(), pacedShareMin*slow
+	if speed < 0.95*want || speed > 1.05*want {
+		t.Errorf("each partition gets %.0f records per second, want %.0f", speed, want)
+	}
+}
