@@ -25,8 +25,9 @@ type disk struct {
 	stalledAt    time.Duration
 	alternatives []int32 // the healthy peers, until shortly after a stall
 	traffic      diskio.Traffic
-	sheds        bool // It refuses appends until its stall ends; see starvesOthersLocked.
-	hasDevice    bool // traffic is that of the block device, not of the store
+	sheds        bool          // It refuses appends until its stall ends; see starvesOthersLocked.
+	hasDevice    bool          // traffic is that of the block device, not of the store
+	watchedUntil time.Duration // see sample
 
 	writes   verdict.Writes
 	refusal  error // the last one
@@ -91,9 +92,13 @@ func (m *Monitor) observeLocked(d *disk) {
 	}
 }
 
-// sample adds the traffic to the delays. That costs system calls, so a disk that is not slow is spared it.
+// sample adds the traffic to the delays. That costs system calls, so a disk that has not been late lately is spared it. One that is
+// watched only while an operation is late would seem to work in bursts, and never count as busy.
 func (d *disk) sample(now time.Duration) verdict.Sample {
-	if max(d.delay.Read, d.delay.Write) > verdict.SampleEvery/2 || !d.Healthy(now) {
+	if max(d.delay.Read, d.delay.Write) > verdict.SampleEvery/2 {
+		d.watchedUntil = now + d.Stall.Probation()
+	}
+	if now < d.watchedUntil || !d.Healthy(now) {
 		if traffic, ok := d.store.DeviceTraffic(); ok {
 			d.traffic, d.hasDevice = traffic, true
 		} else if !d.hasDevice {
