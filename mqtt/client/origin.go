@@ -34,22 +34,22 @@ func (c *Conn) warnOfOrigin(attributes ...any) {
 	c.hub.loop.Warn("MQTT client refused: "+errForeignOrigin.Error(), append(attributes, "remote", c.net.RemoteAddress())...)
 }
 
-// isForeign reports whether a browser makes a request for a page whose origin is neither listed nor the listener's own address.
+// isForeign reports whether a browser makes a request for a page whose origin is neither listed nor the listener's own address. The Origin
+// of other programs says nothing: they choose it freely, and behind a proxy it need not match the Host.
 func isForeign(r *http.Request, settings *config.MQTT) bool {
 	origin := config.NormalOrigin(r.Header.Get("Origin"))
-	listed := slices.Contains(settings.AllowedOrigins, origin) || slices.Contains(settings.AllowedOrigins, "*")
-	if origin == "" || listed || !isBrowser(r) {
+	if origin == "" || slices.Contains(settings.AllowedOrigins, origin) || slices.Contains(settings.AllowedOrigins, "*") {
 		return false
 	}
 
-	// An equal Host is no proof, since any site can point its own name at this listener (DNS rebinding).
+	// Browsers send both headers, and no page can remove them. A proxy may replace the User-Agent.
+	isBrowser := strings.HasPrefix(r.UserAgent(), "Mozilla/")
 	scheme, _, _ := strings.Cut(origin, "://")
-	return origin != config.NormalOrigin(scheme+"://"+r.Host) ||
-		!slices.ContainsFunc(settings.Listeners, func(l config.MQTTListener) bool { return config.IsOwnHost(r.Host, l.Host) })
-}
+	if origin != config.NormalOrigin(scheme+"://"+r.Host) {
+		return isBrowser || r.Header.Get("Accept-Language") != ""
+	}
 
-// isBrowser looks for headers that browsers send and that no page can change. Either will do, as a proxy may replace the User-Agent.
-// The Origin of other programs says nothing: they choose it freely, and behind a proxy it need not match the Host.
-func isBrowser(r *http.Request) bool {
-	return strings.HasPrefix(r.UserAgent(), "Mozilla/") || r.Header.Get("Accept-Language") != ""
+	// An equal Host is no proof, since any site can point its own name at this listener (DNS rebinding). Accept-Language does not count
+	// here: programs that name the address which they dial may send it too.
+	return isBrowser && !slices.ContainsFunc(settings.Listeners, func(l config.MQTTListener) bool { return config.IsOwnHost(r.Host, l.Host) })
 }

@@ -22,7 +22,7 @@ func TestWhichOriginsAreForeign(t *testing.T) {
 			}
 		}
 		judge(browser, foreignInBrowser)
-		judge(proxiedBrowser, foreignInBrowser)
+		judge(proxiedBrowser, foreignInBrowser && origin != "http://"+host) // It looks like a program that names what it dials.
 		judge(http.Header{}, false)
 		judge(http.Header{"User-Agent": {"okhttp/4.12.0"}}, false)
 	}
