@@ -40,3 +40,17 @@ func TestClockFarOff(t *testing.T) {
 	f(-25*time.Hour, false)
 	f(400*day, false)
 }
+
+func TestCopyOfOldRecordsIsNoSignOfAWrongClock(t *testing.T) {
+	leader, r := newPair(t, ShardConfig{})
+	leader.late.Store(int64(2 * clockAheadMax))
+	leader.putAt(1000)
+	r.copyLater(leader)
+	r.must(r.s.Close())
+
+	o := r.s.opts
+	o.CheckClock = true
+	s, err := Open(context.Background(), o)
+	r.must(err)
+	r.must(s.Close())
+}
