@@ -90,6 +90,7 @@ func (sh *Shard) describeSizes(segments []*segment) *compressplan.Log {
 	var described compressplan.Log
 	sh.describeForCompression(&described, segments, sh.store.nowMillis())
 	described.Disabled = !sh.compresses()
+	described.DiskFull = sh.store.Full()
 	return &described
 }
 

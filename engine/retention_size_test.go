@@ -3,6 +3,7 @@ package engine
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"millrace/diskio/disktest"
 )
@@ -43,4 +44,29 @@ func TestThreatenedDiskTakesFromTheLargestExcessOfItsLeaders(t *testing.T) {
 	f(12, [5]int64{4, 8, 9, 0, 0}, "[0 0 0 0 0]", true)
 	f(6, [5]int64{4, 8, 9, 0, 0}, "[0 3 0 0 0]", true)
 	f(0, [5]int64{3, 4, 0, 0, 0}, "[0 4 0 0 0]", true)
+}
+
+func TestLimitFreesADiskThatIsTooFullToCompress(t *testing.T) {
+	r := newReplica(t, 1, ShardConfig{SegmentBytes: 5000, CompressAfter: time.Hour})
+	r.must(r.s.Close())
+	o := r.s.opts
+	o.ReserveBytes = 1 << 20 // Deleting needs some.
+	r.s = openTest(t, o)
+	r.ensure()
+	r.Lead(0, Unreplicated)
+	r.fill(200)
+	defer r.pauseCompression()() // as for want of room
+	r.s.EnableCompression()
+	config := r.Config()
+	config.CleanupCompact, config.CleanupDelete, config.RetentionAge, config.RetentionBytes = true, true, Forever, 5000
+	r.SetConfig(&config)
+	if !r.keepsAfter(0, 0) {
+		t.Fatal("a disk with room does not wait for compression")
+	}
+
+	r.disk.SetCapacity(r.disk.Used() + o.ReserveBytes/2)
+	r.s.space.check()
+	if r.keepsAfter(0, 0) {
+		t.Fatalf("a full disk keeps %s", r.shape())
+	}
 }

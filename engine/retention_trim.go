@@ -34,11 +34,9 @@ func (sh *Shard) trimLimit() int64 {
 // compressed, and none if their space could not be freed. A full disk does not wait for compression.
 func (sh *Shard) raiseStartWithin(segments []*segment, limit int64) error {
 	described := sh.describeSizes(segments)
-	shrinks := func(i int) bool { return !sh.store.Full() && described.Pending(i) }
-
 	first, needed := segments[0], limit
 	for i := 1; i < len(segments); i++ {
-		if !shrinks(i) {
+		if !described.Shrinks(i) {
 			needed -= segments[i].diskBytes()
 		}
 	}
@@ -47,7 +45,7 @@ func (sh *Shard) raiseStartWithin(segments []*segment, limit int64) error {
 		return err
 	}
 
-	if shrinks(0) { //rule: a segment is compressed before it is trimmed; off: false
+	if described.Shrinks(0) { //rule: a segment is compressed before it is trimmed; off: false
 		sh.CompressSoon(min(first.next.Load(), sh.highWatermark.Load()))
 		return nil
 	}

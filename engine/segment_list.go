@@ -143,7 +143,7 @@ type SegmentInfo struct {
 	LogBytes     int64 // total size of its appends
 	DiskBytes    int64 // the space that they take
 	Compressed   bool
-	Pending      bool  // it is still to be compressed, so DiskBytes is not final
+	Pending      bool  // a limit of bytes waits for it to be compressed
 	MaxTimestamp int64 // math.MinInt64 if the segment is empty
 	Time         int64 // the time from which retention measures its age, milliseconds
 	Begun        int64 // the time of its first append or earlier, milliseconds
@@ -161,7 +161,7 @@ func (r *Reader) Segments() (all []SegmentInfo) {
 			LogBytes:     s.logBytes() - ondisk.SegmentHeaderSize,
 			DiskBytes:    max(s.diskBytes()-ondisk.SegmentHeaderSize, 0),
 			Compressed:   s.compressed,
-			Pending:      described.Pending(i),
+			Pending:      described.Shrinks(i),
 			MaxTimestamp: s.maxTimestamp.Load(),
 			Time:         s.retentionTime(),
 			Begun:        s.created,

@@ -40,6 +40,7 @@ type Segment struct {
 type Log struct {
 	Config     *topicconfig.Topic
 	Disabled   bool // the topic or the cluster does not compress
+	DiskFull   bool // there may be no room for a compressed copy
 	OverLimit  bool // it takes more than retention.bytes, so its sealed segments are due whatever their age
 	ChunkBytes int64
 	Segments   []Segment // the last is the active one
@@ -107,6 +108,9 @@ func (l *Log) Pending(i int) bool {
 	return s.LogBytes >= l.ChunkBytes/filePart || l.extends(i)
 }
 
+// Shrinks reports whether a limit of bytes waits for the i-th segment to be compressed. On a full disk it might wait for good.
+func (l *Log) Shrinks(i int) bool { return !l.DiskFull && l.Pending(i) }
+
 // Excess returns how many of the oldest segments lie beyond a limit of bytes. Only final sizes count, so what has yet to shrink pushes
 // nothing out. A compacted log keeps what compaction may not touch yet, where the only values of keys would go before the superseded ones.
 func (l *Log) Excess(limit int64) int {
@@ -117,7 +121,7 @@ func (l *Log) Excess(limit int64) int {
 
 	var kept int64
 	for i := len(l.Segments) - 1; i > 0; i-- {
-		if !l.Pending(i) { //rule: what waits for compression pushes nothing out; off: true
+		if !l.Shrinks(i) { //rule: what waits for compression pushes nothing out; off: true
 			kept += l.Segments[i].DiskBytes
 		}
 		if kept >= limit {
