@@ -40,7 +40,8 @@ func (sh *Shard) rollDue(bytes, now int64) bool {
 // tooOld reports whether a segment has exceeded segment.ms or, on a compacted topic, max.compaction.lag.ms. The jitter spreads
 // the rolls of segments created together. It is derived from the shard identity and segment number, so it is stable.
 func (s *segment) tooOld(config *ShardConfig, now int64) bool {
-	if config.CleanupCompact && s.shard.inBacklog(s.writtenNext) { // Compaction has joined years of segments at the leader.
+	expires := config.CleanupDelete && config.RetentionAge >= 0
+	if !expires && s.shard.inBacklog(s.writtenNext) { // Its timestamps may span years, and further files would free nothing.
 		return false
 	}
 

@@ -6,13 +6,13 @@ import (
 	"millrace/engine/model"
 )
 
-// The backlog is the history that a new replica copies. For segment.ms and max.compaction.lag.ms it counts as written when its timestamps
+// The backlog is the committed history that a new or returning replica copies. For segment.ms and max.compaction.lag.ms it counts as written when its timestamps
 // say, and not when it arrives. Otherwise a move would join records of any age in one segment, and prolong their retention.
 //
 // These dates are not stored: recovery and the expiry of producers need the true time of a segment's creation.
 
-// ExpectBacklog says that the records below an offset are the backlog of a new replica. They also cause no preallocation, which would
-// take up to twice the space that was planned for the replica. It does not block.
+// ExpectBacklog says that the records below an offset are a backlog. They also cause no preallocation, which would take up to twice
+// the space that was planned for a new replica. It does not block.
 func (sh *Shard) ExpectBacklog(end int64) { sh.backlogEnd.Store(end) }
 
 // inBacklog reports whether the shard copies an offset as part of its backlog.

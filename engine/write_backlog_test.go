@@ -15,7 +15,7 @@ func (r *testReplica) copyLater(leader *testReplica) {
 }
 
 func TestCopyOfACompactedLogIsOneSegmentThatIsOverdueAsTheOriginal(t *testing.T) {
-	leader, r := newPair(t, ShardConfig{CleanupCompact: true, MaxCompactionLag: time.Hour})
+	leader, r := newPair(t, ShardConfig{CleanupCompact: true, RetentionAge: Forever, MaxCompactionLag: time.Hour})
 	for range 10 {
 		leader.put("k=v")
 		leader.late.Add(int64(time.Hour))

@@ -119,10 +119,7 @@ func (p *partition) takeAnswer(a answer, payload []byte, in *frame) bool {
 	case p.lacksRoom(): // Other copies have taken the space since this one pulled.
 		p.pause(retryPause)
 	default:
-		// The backlog of a reassignment is written without preallocation, which would take more space than was planned.
-		if p.isNewCopy() {
-			p.shard().ExpectBacklog(a.Marks.HighWatermark)
-		}
+		p.shard().ExpectBacklog(a.Marks.HighWatermark) // A replica that is in sync has all that is committed.
 		p.topicLoad.bytes.Add(int64(a.bytes))
 		p.frame = in.hold()
 		p.marks = a.Marks
