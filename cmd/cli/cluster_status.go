@@ -140,7 +140,7 @@ A disk's FREE is what records may still take. Its forecast accounts for retentio
 	cmd.Flags().BoolVar(&check, "check", false,
 		"exit with 1 unless healthy: no controller, a node that is down or stalls, a replica out of sync, damage, or a full disk")
 	cmd.Flags().DurationVar(&wait, "wait", 0,
-		"wait this long until a rolling restart may go on, also while no broker answers, or exit with 1; a full disk counts only with --check")
+		"wait this long until a rolling restart may go on, also while no broker answers, or exit with 1; a full disk counts only if its replicas leave their ISRs")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
 }
