@@ -3,8 +3,6 @@ package engine
 import (
 	"sync"
 	"time"
-
-	"millrace/engine/iosched"
 )
 
 const (
@@ -31,12 +29,10 @@ type groupCommitter struct {
 	wake    chan struct{}
 	stop    chan struct{}
 
-	rounds        int64
-	fsyncedChunks int // the chunks of this round that the journal does not take
+	rounds int64
 
 	mu    sync.Mutex
 	queue []*chunk
-	bytes int64    // of the queue's chunks
 	kept  int64    // the bytes of published chunks that the queue keeps for the journal
 	spare []*chunk // swapped with queue, so that a round allocates nothing
 }
@@ -69,7 +65,6 @@ func (y *groupCommitter) enqueue(c *chunk) {
 		}
 	}
 	y.queue = append(y.queue, c)
-	y.bytes += c.bytes
 	y.mu.Unlock()
 	signal(y.wake)
 }
@@ -81,8 +76,6 @@ func (y *groupCommitter) round() bool {
 	y.mu.Lock()
 	chunks := y.queue
 	y.queue = y.spare[:0]
-	bytes := y.bytes
-	y.bytes = 0
 	y.kept = 0
 	y.mu.Unlock()
 
@@ -94,12 +87,6 @@ func (y *groupCommitter) round() bool {
 	began := y.store.io.BeginCommit()
 	err := y.commit(chunks)
 	restMax := y.store.io.EndCommit(began)
-
-	// Producers that wait for their acknowledgements can bring no more than this round's bytes again.
-	expected := int64(0)
-	if iosched.GatheringPays(len(y.group.segments), y.fsyncedChunks, bytes) {
-		expected = y.queuedBytes() + bytes
-	}
 
 	synced := time.Now()
 	for i, c := range chunks {
@@ -115,26 +102,20 @@ func (y *groupCommitter) round() bool {
 		chunks[i] = nil
 	}
 	y.deliver.flush()
-	y.rest(restMax, expected)
+	y.rest(restMax)
 	return true
 }
 
-// rest delays the next round while background work uses the disk, or fewer bytes than expected are queued.
-func (y *groupCommitter) rest(restMax time.Duration, expected int64) {
+// rest delays the next round while background work uses the disk.
+func (y *groupCommitter) rest(restMax time.Duration) {
 	if restMax == 0 {
 		return
 	}
 
 	end := time.Now().Add(restMax)
-	for time.Now().Before(end) && !stopped(y.stop) && (y.queuedBytes() < expected || y.store.io.BackgroundBusy()) {
+	for time.Now().Before(end) && !stopped(y.stop) && y.store.io.BackgroundBusy() {
 		time.Sleep(restPoll)
 	}
-}
-
-func (y *groupCommitter) queuedBytes() int64 {
-	y.mu.Lock()
-	defer y.mu.Unlock()
-	return y.bytes
 }
 
 // commit makes the chunks durable that need it. It fails once any fsync has failed.
@@ -163,7 +144,6 @@ func (y *groupCommitter) divide(chunks []*chunk) {
 	entryMax := y.entryMax(chunks)
 
 	y.rounds++
-	y.fsyncedChunks = 0
 	for _, c := range chunks {
 		if c.flushes && !c.journalable(entryMax) {
 			c.shard.fsyncedIn = y.rounds
@@ -179,7 +159,6 @@ func (y *groupCommitter) divide(chunks []*chunk) {
 
 		if c.shard.fsyncedIn == y.rounds || c.journalBytes() >= room || !c.readLead() {
 			y.group.add(c.shard)
-			y.fsyncedChunks++
 			continue
 		}
 		y.small = append(y.small, c)

@@ -324,9 +324,11 @@ func (r *journalRig) commitTogether(sizes ...int) int64 {
 	}
 
 	submit(9, 100_000)
-	for y.queuedBytes() > 0 {
-		runtime.Gosched()
-	}
+	eventually(r.t, "the committer has taken the first chunk", func() bool {
+		y.mu.Lock()
+		defer y.mu.Unlock()
+		return len(y.queue) == 0
+	})
 	for i, size := range sizes {
 		submit(i%len(r.values), size)
 	}

@@ -6,16 +6,8 @@ import "time"
 // several times, and would wait for a window of reads in each. So a long commit has the disk to itself. A rest may follow, in which
 // background work has it, and the next commit gathers more bytes for each file. A commit that takes less than windowTime affects nobody.
 
-const (
-	// commitCycle is the time of a commit and its rest. A commit that needs nearly all of it leaves background work only its least share.
-	commitCycle = 100 * time.Millisecond
-
-	// fsyncBytes is about what an fsync writes besides the new bytes of a file: the last block again, and the file system's journal.
-	fsyncBytes = 12 << 10
-	// A commit is wasteful if that adds more than one part in wasteShare, on wastefulFilesMin files or more.
-	wasteShare       = 16
-	wastefulFilesMin = 4
-)
+// commitCycle is the time of a commit and its rest. A commit that needs nearly all of it leaves background work only its least share.
+const commitCycle = 100 * time.Millisecond
 
 // BeginCommit notes the start of a group commit. EndCommit must follow.
 func (q *Queue[T]) BeginCommit(now time.Duration) {
@@ -46,12 +38,4 @@ func (q *Queue[T]) commitExcludes(now time.Duration) bool {
 // BackgroundBusy reports whether background work would use a rest: it waits, or has just had a turn.
 func (q *Queue[T]) BackgroundBusy(now time.Duration) bool {
 	return q.waiting[Background].Len() > 0 || now < q.backgroundUntil
-}
-
-// GatheringPays reports whether the next commit had better wait for more appends, after one that has fsynced so many files for so many
-// writes and bytes. Its files must have had few bytes each, and must recur: otherwise a longer wait only brings more files.
-func GatheringPays(files, writes int, bytes int64) bool {
-	wasteful := files >= wastefulFilesMin && int64(files)*fsyncBytes*wasteShare > bytes
-	recur := 4*writes >= 5*files
-	return wasteful && recur
 }

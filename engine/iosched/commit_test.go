@@ -42,16 +42,3 @@ func TestRestGivesWayToProducersThatNeedTheDisk(t *testing.T) {
 		}
 	}
 }
-
-func TestGatheringPaysOnlyForFilesThatRecurWithFewBytes(t *testing.T) {
-	f := func(want bool, files, writes int, bytes int64) {
-		t.Helper()
-		if GatheringPays(files, writes, bytes) != want {
-			t.Errorf("%d files, %d writes, %d bytes: want %v", files, writes, bytes, want)
-		}
-	}
-	f(true, 20, 30, 1e6)
-	f(false, 20, 30, 10e6)
-	f(false, 40, 42, 1e6)
-	f(false, 1, 30, 1e5)
-}

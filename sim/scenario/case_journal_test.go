@@ -167,8 +167,7 @@ func TestStoreJournalsNoEarlierAppendThatItCannotVerify(t *testing.T) {
 	}, journalsEachRound)
 }
 
-// The disk moves 60 MB/s, and each fsync of a segment costs it 12 KiB besides the new bytes. Commits that stay short never rest,
-// so it stalls once.
+// The disk moves 60 MB/s, and each fsync of a segment costs it 12 KiB besides the new bytes. The fuller it is, the more batches share one.
 func TestStoreWritesLargerBatchesOnceAndSharesItsFsyncs(t *testing.T) {
 	const batchBytes, batches, fsyncBytes = 32_000, 2000, 12 << 10
 	onStore(t, func(b *bare) {
@@ -185,9 +184,6 @@ func TestStoreWritesLargerBatchesOnceAndSharesItsFsyncs(t *testing.T) {
 			if k == disktest.KindSync && strings.HasSuffix(path, ".msg") {
 				bytes := dirty[path] + fsyncBytes
 				dirty[path] = 0
-				if written == 0 {
-					time.Sleep(50 * time.Millisecond) // This is the stall.
-				}
 				written += bytes
 				time.Sleep(time.Duration(bytes) * time.Second / 60e6)
 			}
@@ -199,7 +195,7 @@ func TestStoreWritesLargerBatchesOnceAndSharesItsFsyncs(t *testing.T) {
 			a.bytes = batchBytes
 			dirty[b.node.DataDir+"/"+sh.folder()+ondisk.SegmentName(1)] += batchBytes
 			waits = append(waits, sh.submit(a))
-			time.Sleep(batchBytes * time.Second / 36e6)
+			time.Sleep(batchBytes * time.Second / 55e6)
 		}
 		for _, wait := range waits {
 			b.Check(wait())
@@ -207,6 +203,6 @@ func TestStoreWritesLargerBatchesOnceAndSharesItsFsyncs(t *testing.T) {
 		b.node.BeforeDiskOperation = nil
 
 		b.sees("the journal files", "0", b.journalFiles())
-		b.between("the bytes written for each one appended", float64(written)/(batches*batchBytes), 1, 1.15)
+		b.between("the bytes written for each one appended", float64(written)/(batches*batchBytes), 1, 1.2)
 	})
 }
