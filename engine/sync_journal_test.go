@@ -324,11 +324,11 @@ func (r *journalRig) commitTogether(sizes ...int) int64 {
 	}
 
 	submit(9, 100_000)
-	eventually(r.t, "the committer has taken the first chunk", func() bool {
+	for taken := false; !taken; runtime.Gosched() {
 		y.mu.Lock()
-		defer y.mu.Unlock()
-		return len(y.queue) == 0
-	})
+		taken = len(y.queue) == 0
+		y.mu.Unlock()
+	}
 	for i, size := range sizes {
 		submit(i%len(r.values), size)
 	}
