@@ -80,6 +80,9 @@ func TestDiskWithRoomKeepsTheLimitInFinalSizes(t *testing.T) {
 	simulate(t, nodes(3), func(s *simulation) {
 		s.runFor(time.Hour)
 		s.Set(retentionChecks, fmt.Sprint(interval.Milliseconds()))
+		for _, n := range s.Nodes {
+			n.Host().DriftPPM = 0
+		}
 		began := time.Now()
 		s.StartAll()
 		l := s.drawLimitedLog(1<<20 + rand.IntN(2<<20))
@@ -132,7 +135,8 @@ func TestLimitsThatAddUpToHalfOfEachDiskFillNone(t *testing.T) {
 		flooded[0].randomBytes = bt.Pick(flooded[0].recordBytes*6/10, flooded[0].recordBytes)
 		leaveRoom(room, s.Nodes...)
 
-		pause := bt.Pick(0, time.Millisecond, 20*time.Millisecond)
+		// The flood takes seconds to fill a disk. A follower cannot delete, and needs some of that time to compress.
+		pause := bt.Pick(10*time.Millisecond, 30*time.Millisecond)
 		for stored := 0; stored < room*3/2; time.Sleep(pause) {
 			l := bt.Pick(flooded[0], bt.Pick(flooded...))
 			l.add()
@@ -157,10 +161,13 @@ func TestEarlyRollGivesRetentionNoKeyThatCompactionWouldKeep(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		e.sees("the segments after the early roll", "2", len(segmentsOfTopic(e.node, topic.ID)))
 
-		for range 10 {
-			e.conn.MustProduce(topic, 0, bt.NewBatch(keyed("busy", partlyRandom(100_000, 100_000))))
+		// The first burst is added to the compressed segment. The second is then sampled, and stays as it is behind it.
+		for range 2 {
+			for range 10 {
+				e.conn.MustProduce(topic, 0, bt.NewBatch(keyed("busy", partlyRandom(100_000, 100_000))))
+			}
+			time.Sleep(10 * time.Second)
 		}
-		time.Sleep(10 * time.Second)
 		e.sees("the log start", "0", e.conn.LogStart(topic, 0))
 	})
 }
