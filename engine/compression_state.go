@@ -61,7 +61,8 @@ func (sh *Shard) describeForCompression(l *compressplan.Log, segments []*segment
 
 	damage := sh.Damage()
 	for _, s := range segments {
-		held, lost := sh.needsCutTailOf(s), false
+		held := sh.needsCutTailOf(s)
+		lost := false
 		for _, d := range damage {
 			if d.segment == s {
 				lost = lost || d.State == DamageLost

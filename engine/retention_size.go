@@ -53,7 +53,7 @@ func (sh *Shard) presentExcess(enough int64) (segments int, bytes int64) {
 	return segments, bytes
 }
 
-// shed deletes so many bytes of a leader's presentExcess. It blocks.
+// shed deletes whole segments of a leader's presentExcess until they add up to bytes. It blocks.
 func (sh *Shard) shed(bytes int64) error {
 	sh.maintain.Lock()
 	defer sh.maintain.Unlock()
@@ -70,7 +70,7 @@ type sizeLimiter struct {
 	store   *Store
 	wake    chan struct{}
 	stop    chan struct{}
-	pressed atomic.Bool // those of all replicas exceed the spare room, so compression is urgent
+	pressed atomic.Bool // the excess of leaders and followers together exceeds the spare room, so compression is urgent
 	notices logs.Limiter
 }
 

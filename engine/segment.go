@@ -61,7 +61,7 @@ type segment struct {
 	recorded       atomic.Bool  // the index store lists the segment as sealed
 	allocated      atomic.Int64 // end of the preallocated space
 	allocateAt     atomic.Int64 // after a skipped or failed preallocation, the position from which it is tried again
-	backlog        atomic.Int64 // the bytes at its start that a new replica has copied
+	backlog        atomic.Int64 // the position up to which it holds a backlog; see ExpectBacklog
 	allocating     atomic.Bool  // queued at the preallocator
 	dirtyBytes     atomic.Int64 // its part of Metrics.DirtyBytes
 	writtenBack    atomic.Int64 // writeback was started up to here

@@ -63,7 +63,7 @@ func (s *segment) preallocationDue(end int64) bool {
 	return halfUsed && s.nextAllocation(end)-max(allocated, end) >= allocateStepMin
 }
 
-// allocationStep returns how many bytes to preallocate beyond end: as many as were written, without a new replica's backlog.
+// allocationStep returns how many bytes to preallocate beyond end: as many as were written, without a backlog.
 func (s *segment) allocationStep(end int64) int64 {
 	return min(max(end-s.backlog.Load(), 0), allocateMax)
 }

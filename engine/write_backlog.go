@@ -6,8 +6,9 @@ import (
 	"millrace/engine/model"
 )
 
-// The backlog is the committed history that a new or returning replica copies. For segment.ms and max.compaction.lag.ms it counts as written when its timestamps
-// say, and not when it arrives. Otherwise a move would join records of any age in one segment, and prolong their retention.
+// The backlog is the committed history that a new or returning replica copies. For segment.ms and max.compaction.lag.ms it counts as
+// written when its timestamps say, and not when it arrives. Otherwise a move would join records of any age in one segment, and prolong
+// their retention.
 //
 // These dates are not stored: recovery and the expiry of producers need the true time of a segment's creation.
 

@@ -243,7 +243,7 @@ func (sh *Shard) noteWritten(s *segment, end, next, now int64) {
 	}
 
 	sh.noteUnsynced(s)
-	// The backlog that a new replica copies causes no preallocation, which could double the space planned for it.
+	// A backlog causes no preallocation, which could double the space planned for a new replica.
 	if next <= sh.backlogEnd.Load() {
 		s.backlog.Store(end)
 	} else if s.preallocationDue(end) {
