@@ -9,6 +9,7 @@ import (
 
 	"millrace/engine"
 	"millrace/engine/model"
+	"millrace/engine/topicconfig"
 	"millrace/internal/escape"
 	"millrace/kafka/errcode"
 	"millrace/meta/cluster"
@@ -70,7 +71,7 @@ func (v *view) topicsSince(before map[*engine.Throughput]shardCounts) (topics []
 		}
 
 		config := v.Settings().Topic(t.Configs)
-		sum.KeepsCompressed = config.Keeps(t.Name)
+		sum.KeepsCompressed = config.Compression != topicconfig.CompressionUncompressed
 		if config.FlushMessages != math.MaxInt64 {
 			sum.FlushMessages = config.FlushMessages
 		}

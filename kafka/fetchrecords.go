@@ -5,7 +5,6 @@ import (
 
 	"millrace/engine"
 	"millrace/engine/model"
-	"millrace/engine/topicconfig"
 	"millrace/kafka/recordbatch"
 	"millrace/packed"
 	"millrace/perf"
@@ -49,9 +48,7 @@ func (c *fetchEncoder) RunGuarded() (err error) {
 // needs a compressor. If it does not, the partition's records stop before the first append that does.
 func (f *fetchRequest) needsCompressor(in *recordbatch.Input, s *fetchSlot) bool {
 	codec := packed.Configured(s.found.Config).Codec
-	// On a topic that stores decoded records, compression.type names the codec of every Fetch, whatever its version.
-	forcesZstd := codec == model.CodecZstd && s.found.Config.Keep != topicconfig.KeepAlways
-	in.NoZstd = f.e.version < zstdFetchVersion && !forcesZstd
+	in.NoZstd = f.e.version < zstdFetchVersion
 	in.UpTo = s.upTo
 	in.PackedOnly = codec != model.CodecNone
 	return in.NeedsCompressor(&s.span.Header)

@@ -9,7 +9,6 @@ import (
 
 	"millrace/engine"
 	"millrace/engine/model"
-	"millrace/engine/topicconfig"
 	"millrace/kafka/errcode"
 	"millrace/kafka/recordbatch"
 	"millrace/node"
@@ -267,6 +266,8 @@ func (c *producer) submit(p *produceRequest, s *produceSlot, to node.Partition, 
 		RecordBytesMax:     int64(config.DecompressedMessageBytesMax),
 		DecodedBytesMax:    decoded.Bytes,
 		DecodedSetting:     decoded.Setting,
+		Pack:               packed.Stored(config, batch.Codec()),
+		BatchBytesMax:      config.MessageBytesMax,
 		KeyRequired:        config.CleanupCompact,
 		LogAppendTime:      config.LogAppendTime,
 		TimestampBeforeMax: config.TimestampBeforeMaxMS,
@@ -276,10 +277,6 @@ func (c *producer) submit(p *produceRequest, s *produceSlot, to node.Partition, 
 	}
 	if decoded.Bytes > c.server.node.Config.ProduceDecodedBytesMax {
 		c.limits.PlainBytesMax = decoded.Bytes
-	}
-	if config.Keep > topicconfig.KeepNever {
-		c.limits.Pack = packed.Stored(config, to.Topic.Name, batch.Codec())
-		c.limits.BatchBytesMax = config.MessageBytesMax
 	}
 
 	c.charging = p

@@ -17,6 +17,7 @@ import (
 	"millrace/kafka/recordbatch"
 	"millrace/meta/cluster"
 	"millrace/node"
+	"millrace/packed"
 )
 
 const (
@@ -253,7 +254,7 @@ func (c *cursor) takeBatch(b *recordbatch.Batch) error {
 
 func (c *cursor) append(b *recordbatch.Batch) error {
 	batches, a := c.fetcher.batches, new(engine.Append)
-	if err := batches.Open(b, c.end, c.packing(b.Codec())); err != nil {
+	if err := batches.Open(b, c.end, packed.Stored(c.local.Config, b.Codec())); err != nil {
 		return err
 	}
 	if err := c.cover(b.BaseOffset); err != nil {

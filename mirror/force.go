@@ -42,9 +42,6 @@ func (p *promotion) force(ctx context.Context) error {
 		p.describe(before, 0)
 		return nil
 	}
-	if err := p.keepCompression(ctx); err != nil {
-		return err
-	}
 	if err := p.raiseLimits(ctx, limits); err != nil {
 		return err
 	}

@@ -86,8 +86,8 @@ func (s *Service) compareSpace(ctx context.Context, src *source, free map[int32]
 			notes = append(notes, TopicNote{Text: text})
 		}
 	}
-	if s.node.Settings().Topic(nil).Keep == config.KeepNever {
-		notes = append(notes, TopicNote{Text: "the brokers have millrace.keep.compressed=false, " +
+	if s.node.Settings().Topic(nil).Compression == config.CompressionUncompressed {
+		notes = append(notes, TopicNote{Text: "the brokers have compression.type=uncompressed, " +
 			"so compressed batches take several times the space that they take on the source"})
 	}
 	return &space, notes

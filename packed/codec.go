@@ -39,8 +39,6 @@ func known(c model.Codec) bool { return c != model.CodecNone && c <= model.Codec
 type Method struct {
 	Codec model.Codec
 	Level int
-	// IfWorthwhile applies the method only to a batch that Worthwhile accepts and that needs no new compression.
-	IfWorthwhile bool
 }
 
 // Worthwhile reports whether compression saves enough to be kept, which is a tenth.
@@ -65,34 +63,10 @@ func Configured(t *topicconfig.Topic) Method {
 	return Method{}
 }
 
-// Kept returns how a topic with millrace.keep.compressed=true stores a batch that its producer sent with the given codec.
-func Kept(t *topicconfig.Topic, sent model.Codec) Method {
+// Stored returns how a topic stores a batch that its producer sent with the given codec.
+func Stored(t *topicconfig.Topic, sent model.Codec) Method {
 	if t.Compression == topicconfig.CompressionProducer {
 		return Default(sent)
 	}
 	return Configured(t)
-}
-
-// KeptByAuto is Kept for millrace.keep.compressed=auto. Unless the topic names a codec, it keeps only what is worthwhile.
-func KeptByAuto(t *topicconfig.Topic, name string, sent model.Codec) Method {
-	m := Kept(t, sent)
-	if t.NamesCodec() {
-		return m
-	}
-	if m.Codec == model.CodecNone || !t.SuitsAuto(name) {
-		return Method{}
-	}
-	m.IfWorthwhile = true
-	return m
-}
-
-// Stored returns how the named topic stores a batch that its producer sent with the given codec.
-func Stored(t *topicconfig.Topic, name string, sent model.Codec) Method {
-	switch t.Keep {
-	case topicconfig.KeepAlways:
-		return Kept(t, sent)
-	case topicconfig.KeepAuto:
-		return KeptByAuto(t, name, sent)
-	}
-	return Method{}
 }

@@ -101,15 +101,6 @@ func (s *sampler) measure(h *model.AppendHeader, position int64) Size {
 		return Size{}
 	}
 	size.Content = int64(len(s.content)) * all / seen
-
-	codec := packed.KeptByAuto(s.config, s.topic, h.Codec).Codec
-	if codec != model.CodecNone && !s.config.Keeps(s.topic) {
-		var err error
-		s.body, err = s.packer.Pack(s.body[:0], packed.Default(codec), s.content)
-		if err == nil && packed.Worthwhile(len(s.body), len(s.content)) {
-			size.Packed = model.HeaderSize + int64(len(s.body))*all/seen
-		}
-	}
 	return size
 }
 

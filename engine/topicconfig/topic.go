@@ -9,8 +9,7 @@ import "time"
 // Topic holds the settings in force for a topic. It is immutable and shared by the topic's partitions. Every value is
 // literal: zero does not select a default.
 type Topic struct {
-	Keep                 Keep        // which compressed batches are stored as packed appends
-	Compression          Compression // of fetched batches, and with KeepAlways of stored ones
+	Compression          Compression // of the batches that are stored and fetched
 	CompressionGzipLevel int
 	CompressionLZ4Level  int
 	CompressionZstdLevel int
@@ -83,40 +82,13 @@ func (t *Topic) RollBytes() int64 {
 // SlackBytes returns by how much a partition may exceed a RetentionBytes without being trimmed.
 func SlackBytes(limit int64) int64 { return 2 * max(limit/segmentsPerLimit, rollBytesMin) }
 
-// Keep is a value of millrace.keep.compressed.
-type Keep uint8
-
-// KeepUnset acts like KeepNever, but nobody has chosen it.
-const (
-	KeepUnset Keep = iota
-	KeepNever
-	KeepAuto
-	KeepAlways
-)
-
 // MQTTDefault names the topic that holds the MQTT messages which no other topic claims.
 const MQTTDefault = "mqtt"
-
-// NamesCodec reports whether compression.type is a codec.
-func (t *Topic) NamesCodec() bool {
-	return t.Compression != CompressionProducer && t.Compression != CompressionUncompressed
-}
-
-// SuitsAuto reports whether KeepAuto stores any batches of the named topic compressed. Compaction and MQTT read every record, and
-// would have to decompress it again, so their topics must ask for it with a codec.
-func (t *Topic) SuitsAuto(name string) bool {
-	return t.NamesCodec() || (!t.CleanupCompact && !t.ClaimsMQTT && name != MQTTDefault)
-}
-
-// Keeps reports whether the named topic keeps the batches that compress well.
-func (t *Topic) Keeps(name string) bool {
-	return t.Keep == KeepAlways || (t.Keep == KeepAuto && t.SuitsAuto(name))
-}
 
 // Compression is a value of compression.type.
 type Compression uint8
 
-// The codecs. CompressionProducer keeps the producer's codec for packed appends, and fetches others uncompressed.
+// The codecs. CompressionProducer keeps the producer's, and CompressionUncompressed never sends one.
 const (
 	CompressionProducer Compression = iota
 	CompressionUncompressed

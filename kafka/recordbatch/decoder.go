@@ -125,8 +125,7 @@ func (d *Decoder) Open(b *Batch, limits *Limits) error {
 	return nil
 }
 
-// decompress fills d.records from the compressed records of d.batch. If packing is optional, it also decides against it for a batch
-// that would have to be compressed again, or that compresses poorly.
+// decompress fills d.records from the compressed records of d.batch.
 //
 // d.form says whether every client could read the producer's compressed bytes. ContentOnly skips the costly checks for that if those
 // bytes are not going to be stored. The form Legacy is an lz4 frame with the wrong header checksum of Kafka before 0.10 (KIP-57). It is
@@ -137,9 +136,6 @@ func (d *Decoder) decompress() (err error) {
 	d.unpacker.Yields = d.limits.Yields
 	d.unpacker.ContentOnly = !d.packs()
 	d.records, d.form, err = d.unpacker.Unpack(codec, d.batch.Records, most)
-	if d.limits.Pack.IfWorthwhile && (d.Compresses() || !packed.Worthwhile(len(d.batch.Records), len(d.records))) {
-		d.limits.Pack = packed.Method{}
-	}
 
 	switch {
 	case errors.Is(err, packed.ErrTooLarge):

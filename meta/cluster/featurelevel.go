@@ -39,10 +39,12 @@ const (
 	LevelSafeAcks    Level = 15            // by default, acks=all needs two copies of three, and an fsync where there is one
 	LevelCompression       = LevelSafeAcks // segments are compressed, and replicas get their chunks
 
+	LevelUnpack Level = 16 // copies of an append may differ in their form; compression.type alone decides which batches are kept
+
 	// LevelFloor is the lowest level at which a node serves. Lower ones occur only in stored state, which a start raises,
 	// so no feature checks for them.
 	LevelFloor = LevelStandstills
-	LevelMax   = LevelSafeAcks
+	LevelMax   = LevelUnpack
 )
 
 // ErrLevel is wrapped by the errors of Image.Require.

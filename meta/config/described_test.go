@@ -44,7 +44,6 @@ func spellOut(random *rand.Rand, configs map[string]string, entries []Entry) map
 func inForce(t *Topic) *Topic {
 	t = new(*t)
 	t.MinInsyncReplicas = max(t.MinInsyncReplicas, 1)
-	t.Keep = max(t.Keep, KeepNever)
 	return t
 }
 

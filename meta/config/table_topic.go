@@ -78,9 +78,9 @@ func (r *Resolver) parseTopic(overrides map[string]string) *Topic {
 		FollowerThrottled:           replicaSetOf(value("follower.replication.throttled.replicas").List),
 	}
 
-	// search leaves out the table's default, so Keep stays KeepUnset unless some source sets it.
-	if set := r.search(TopicDefinition(KeepCompressed), overrides); len(set) > 0 {
-		t.Keep = KeepOf(set[0].parsed.Text)
+	keep := r.search(TopicDefinition(KeepCompressed), overrides)
+	if len(keep) > 0 && KeepOf(keep[0].parsed.Text) == KeepNever && t.Compression == CompressionProducer {
+		t.Compression = CompressionUncompressed
 	}
 	if set := r.search(TopicDefinition(MinInsyncReplicas), overrides); len(set) > 0 {
 		t.MinInsyncReplicas = int(set[0].parsed.Number)

@@ -16,19 +16,22 @@ const KeepCompressed = "millrace.keep.compressed"
 // MinInsyncReplicas is the topic config, and its broker-wide default, whose built-in value depends on the replication factor.
 const MinInsyncReplicas = "min.insync.replicas"
 
+// Keep is a value of KeepCompressed.
+type Keep uint8
+
 // The values of KeepCompressed.
 const (
-	KeepUnset  = topicconfig.KeepUnset
-	KeepNever  = topicconfig.KeepNever
-	KeepAuto   = topicconfig.KeepAuto
-	KeepAlways = topicconfig.KeepAlways
+	KeepUnset Keep = iota
+	KeepNever
+	KeepAuto
+	KeepAlways
 )
 
 // MQTTDefaultTopic holds the MQTT messages which no other topic claims.
 const MQTTDefaultTopic = topicconfig.MQTTDefault
 
 // KeepOf parses a value of KeepCompressed. It returns KeepUnset for any other text.
-func KeepOf(text string) topicconfig.Keep {
+func KeepOf(text string) Keep {
 	switch strings.ToLower(strings.TrimSpace(text)) {
 	case "false":
 		return KeepNever
