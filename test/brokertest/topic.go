@@ -259,14 +259,17 @@ const AcksFsync = "millrace.acks.fsync"
 // CompressAfter is the config for the age at which records are compressed on the disk.
 const CompressAfter = "millrace.compress.after.ms"
 
-// KeepCompressed is the config that stores batches as they were compressed.
+// KeepCompressed is the config of 0.10.0 that is now read as compression.type.
 const KeepCompressed = "millrace.keep.compressed"
 
-// NewPackedTopic creates a topic that keeps compression, with further configs as NAME=VALUE.
+// Decoded returns the configs of a topic that stores decoded appends, whatever producers send.
+func Decoded() map[string]string { return map[string]string{"compression.type": "uncompressed"} }
+
+// NewPackedTopic creates a topic that stores compressed batches as packed appends, with further configs as NAME=VALUE.
 func (b *Broker) NewPackedTopic(t *testing.T, more ...string) Topic {
 	t.Helper()
-	b.SkipOnKafka(t, "it has no "+KeepCompressed)
-	configs := map[string]string{KeepCompressed: "true"}
+	b.SkipOnKafka(t, "it has no packed appends")
+	configs := map[string]string{"compression.type": "producer"}
 	for _, config := range more {
 		name, value, _ := strings.Cut(config, "=")
 		configs[name] = value

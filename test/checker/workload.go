@@ -54,7 +54,7 @@ func NewWorkload(l *lab.Lab, led int, configs map[string]string) *Workload {
 		a, b, c := i+1, (i+1)%nodes+1, (i+2)%nodes+1
 		w.Replicas = append(w.Replicas, [][]int32{{a, b, c}, {a, c, b}}[:led]...)
 	}
-	all := map[string]string{"min.insync.replicas": "2", "segment.bytes": "1048576", "millrace.keep.compressed": "true",
+	all := map[string]string{"min.insync.replicas": "2", "segment.bytes": "1048576",
 		"file.delete.delay.ms": "0", "message.timestamp.after.max.ms": "86400000"}
 	if nodes == 1 {
 		w.Replicas, all["min.insync.replicas"] = slices.Repeat([][]int32{{1}}, 3*led), "1"

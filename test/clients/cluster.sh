@@ -92,7 +92,7 @@ if [ $# -eq 0 ]; then
 fi
 for suite; do
   case $suite in
-  kgo) net=127.0.83 part=gotests start="start_three --set millrace.keep.compressed=true" ;;
+  kgo) net=127.0.83 part=gotests start=start_three ;;
   librdkafka) net=127.0.84 part="librdkafka java" start=start_three ;;
   consumer) net=127.0.85 part="librdkafka java" start=start_three ;;
   noautocreate) net=127.0.86 part=librdkafka start="start_three --set auto.create.topics.enable=false" ;;

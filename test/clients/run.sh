@@ -63,8 +63,7 @@ for suite in ${SUITES:-kafka-go confluent-go scripts kgo librdkafka idempotent c
   case $suite in
   kafka-go | confluent-go) with=sasl,acls; serve "${secured[@]}" group.initial.rebalance.delay.ms=0 ;;
   scripts) serve "${open[@]}" group.initial.rebalance.delay.ms=0 group.streams.min.session.timeout.ms=6000 group.streams.min.heartbeat.interval.ms=1000 ;;
-  kgo) serve "${open[@]}" num.partitions=4 millrace.keep.compressed=true ;;
-  librdkafka | idempotent | consumer) serve "${open[@]}" num.partitions=4 ;;
+  kgo | librdkafka | idempotent | consumer) serve "${open[@]}" num.partitions=4 ;;
   *) echo "run.sh: no suite $suite; docs/contributing/results.md lists them" >&2; exit 2 ;;
   esac
   "$bin/matrix" run -broker millrace -addr localhost:9092 -with "$with" -suites "$suite" -out "$bin/$suite.json" "$@"

@@ -204,7 +204,7 @@ func decompressionBombs() map[string][]byte {
 func TestBombDecompression(t *testing.T) {
 	b := bt.Start(t, nil)
 	bystander := bt.Dial(t, b.Addr)
-	topic, kept := b.NewTopic(t, 2, nil), b.NewPackedTopic(t)
+	topic, kept := b.NewTopic(t, 2, bt.Decoded()), b.NewPackedTopic(t)
 	bystander.Alive()
 	bombs := decompressionBombs()
 	w := watchMemory(t, b)

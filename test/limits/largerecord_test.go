@@ -19,15 +19,11 @@ func TestRaisedMessageLimitHoldsForEveryCodec(t *testing.T) {
 	bt.Long(t)
 	b := bt.Start(t, map[string]string{"queued.max.request.bytes": "110000000"})
 	c, value := bt.Dial(t, b.Addr), strings.Repeat("0123456789", 6_800_000)
-	decoded := b.NewTopic(t, 1, map[string]string{"max.message.bytes": "69000000"})
+	decoded := b.NewTopic(t, 1, map[string]string{"max.message.bytes": "69000000", "compression.type": "uncompressed"})
 	for codec := bt.Gzip; codec <= bt.Zstd; codec++ {
 		c.MustProduce(decoded, 0, bt.BatchOf(value).Compressed(codec))
 	}
-	packed := b.NewTopic(t, 1, map[string]string{
-		"max.message.bytes":        "69000000",
-		"millrace.keep.compressed": "true",
-		"compression.type":         "lz4",
-	})
+	packed := b.NewTopic(t, 1, map[string]string{"max.message.bytes": "69000000", "compression.type": "lz4"})
 	c.MustProduce(packed, 0, bt.BatchOf(value).Compressed(bt.Zstd))
 	for topic, offset := range map[bt.Topic]int64{decoded: 3, packed: 0} {
 		if got := c.Records(topic, 0, offset); len(got) != 1 || string(got[0].Value) != value {

@@ -69,7 +69,7 @@ func TestL21BatchesWaitForMemoryToBeDecompressedIn(t *testing.T) {
 		bt.Want(t, what+": log end", bt.Dial(t, b.Addr).LogEnd(topic, 0), producers*rounds)
 	}
 	batch := bt.BatchOf(string(value))
-	f("compressed by the broker", 9, batch.Encode(), map[string]string{bt.KeepCompressed: "true", "compression.type": "lz4"})
+	f("compressed by the broker", 9, batch.Encode(), map[string]string{"compression.type": "lz4"})
 	f("compressed by the producer", 9, batch.Compressed(bt.Snappy).Encode(), nil)
 	f("of an old client", 2, bt.MessageSet(bt.Wrapped(bt.Snappy, bt.Messages(1, bt.Now(), string(value))...)), nil)
 }

@@ -61,9 +61,9 @@ func TestE34OversizeBatchIsStreamedInEveryForm(t *testing.T) {
 	}
 
 	for form, configs := range map[string]map[string]string{
-		"decoded":               nil,
-		"packed":                {bt.KeepCompressed: "true"},
-		"compressed on the way": {"compression.type": "lz4"},
+		"decoded":          bt.Decoded(),
+		"packed":           nil,
+		"in another codec": {"compression.type": "lz4"},
 	} {
 		topic := b.NewTopic(t, 3, configs)
 		c.MustProduce(topic, 1, bt.NewBatch(sent...).Compressed(bt.Zstd))

@@ -93,7 +93,7 @@ func TestQ08FilterIsClaimedOnce(t *testing.T) {
 func TestQ09AnyTopicIsReachedUnderKafka(t *testing.T) {
 	f := shared(t)
 	s := f.client(v5).Subscribe("$kafka/q09/#", 0)
-	topic := f.broker.CreateTopic(t, "q09", 1, map[string]string{"millrace.keep.compressed": "true"})
+	topic := f.broker.CreateTopic(t, "q09", 1, nil)
 	large := record("large", strings.Repeat("x", 2<<20))
 	bt.Dial(t, f.broker.Addr).MustProduce(topic, 0, bt.NewBatch(record("k1", "v"), large, record("\xff", "w")).Compressed(4))
 	p := s.Expect("$kafka/q09/k1 v q0 kafka.partition=0 kafka.offset=0 kafka.timestamp=*", "$kafka/q09/large xx*", "$kafka/q09 w q0*")

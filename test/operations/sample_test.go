@@ -64,7 +64,7 @@ func sampledClient(n diagnosis.Node, id string) diagnosis.Client {
 
 func TestSampleOfACluster(t *testing.T) {
 	c := bt.StartCluster(t, 3)
-	topic := c.NewTopic(t, map[string]string{"flush.messages": "1", "millrace.keep.compressed": "false"}, []int32{2, 1, 3}, []int32{2, 3, 1})
+	topic := c.NewTopic(t, map[string]string{"flush.messages": "1", "compression.type": "uncompressed"}, []int32{2, 1, 3}, []int32{2, 3, 1})
 	writer := dialAs(t, c.Node(2).Broker, "writer")
 	batch := bt.BatchOf(strings.Repeat("x", 5000), "y").Compressed(bt.Zstd).Encode()
 

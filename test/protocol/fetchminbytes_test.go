@@ -61,10 +61,6 @@ func TestE31MinBytesWithABacklog(t *testing.T) {
 	f := func(codec int16, size, count, batches int) {
 		t.Helper()
 		topic := b.NewTopic(t, 2, nil)
-		if codec != bt.None {
-			b.SkipOnKafka(t, "it has no such config")
-			topic = b.NewTopic(t, 2, map[string]string{"millrace.keep.compressed": "true"})
-		}
 		value := make([]byte, size)
 		rand.Read(value)
 		for i := range 2 * batches {

@@ -44,7 +44,7 @@ func oldFetch(t *testing.T, c *bt.Conn, version int16, topic bt.Topic, from ...b
 func TestC12OldMessageFormats(t *testing.T) {
 	b, c := startForOldClients(t)
 	now := bt.Now()
-	for _, topic := range []bt.Topic{b.NewTopic(t, 1, nil), b.NewPackedTopic(t)} {
+	for _, topic := range []bt.Topic{b.NewTopic(t, 1, bt.Decoded()), b.NewPackedTopic(t)} {
 		for version := range int16(3) {
 			for magic := range byte(2) {
 				for codec := range int16(4) {
@@ -117,7 +117,7 @@ func TestC12PipelinedOldAndCurrentRequestsKeepTheirOrder(t *testing.T) {
 
 func TestE26OldFetchLimits(t *testing.T) {
 	b, c := startForOldClients(t)
-	for _, topic := range []bt.Topic{b.NewTopic(t, 2, nil), b.NewPackedTopic(t)} {
+	for _, topic := range []bt.Topic{b.NewTopic(t, 2, bt.Decoded()), b.NewPackedTopic(t)} {
 		c.MustProduce(topic, 0, bt.BatchOf(strings.Repeat("a", 1000), strings.Repeat("b", 1000), "c").Compressed(bt.Zstd))
 		for version := range int16(4) {
 			bt.Want(t, "from the middle", oldFetch(t, c, version, topic, bt.FetchFrom{Offset: 1}), "1:bbbbb 2:c")
@@ -131,7 +131,7 @@ func TestE26RecordThatFitsOnlyCompressedIsServed(t *testing.T) {
 	b, c := startForOldClients(t)
 	large := bt.Record{Key: []byte("key"), Value: bytes.Repeat([]byte("large"), 400_000), Timestamp: bt.Now()}
 	stamped := b.NewTopic(t, 1, map[string]string{"message.timestamp.type": "LogAppendTime"})
-	for _, topic := range []bt.Topic{b.NewTopic(t, 1, nil), b.NewPackedTopic(t), stamped} {
+	for _, topic := range []bt.Topic{b.NewTopic(t, 1, bt.Decoded()), b.NewPackedTopic(t), stamped} {
 		c.MustProduce(topic, 0, bt.BatchOf("a"))
 		c.MustProduce(topic, 0, bt.NewBatch(large, large).Compressed(bt.Gzip))
 		for _, stored := range c.Records(topic, 0, 1) {

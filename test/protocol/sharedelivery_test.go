@@ -322,8 +322,8 @@ func TestW29W30StartOffsets(t *testing.T) {
 func TestW31GapsOfCompactionTakeNoLocks(t *testing.T) {
 	bt.Long(t)
 	b := bt.Start(t, map[string]string{"log.cleaner.backoff.ms": "50"})
-	for _, keep := range []string{"false", "true"} {
-		topic := b.NewTopic(t, 1, map[string]string{"cleanup.policy": "compact", "max.compaction.lag.ms": "100", bt.KeepCompressed: keep})
+	for _, stored := range []string{"uncompressed", "producer"} {
+		topic := b.NewTopic(t, 1, map[string]string{"cleanup.policy": "compact", "max.compaction.lag.ms": "100", "compression.type": stored})
 		q := workQueueOn(t, b, topic, nil, "share.partition.max.record.locks=100")
 		for _, keys := range [][2]int64{{0, 100}, {100, 200}, {100, 200}, {1, 50}, {51, 100}} {
 			batch := bt.LogBatch(bt.Zstd, keys[0])

@@ -101,7 +101,7 @@ func TestCompressedGoldenDirectory(t *testing.T) {
 		return
 	}
 
-	b, err := launchGolden(t, "testdata/compressed-1.tar.gz", "false")
+	b, err := launchGolden(t, "testdata/compressed-1.tar.gz")
 	bt.Want(t, "start", err, nil)
 	c := bt.Dial(t, b.Addr)
 	all := c.Batches(namedTopic(c, "logs"), 0, 0)

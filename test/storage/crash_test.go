@@ -28,7 +28,7 @@ type crashMachine struct {
 func newCrashMachine(t *testing.T, b *bt.Broker) *crashMachine {
 	const partitions = 9
 	m := &crashMachine{t: t, b: b}
-	m.Workload = checker.NewAlone(t, b, partitions, map[string]string{"segment.bytes": "1048576", bt.KeepCompressed: "true"})
+	m.Workload = checker.NewAlone(t, b, partitions, map[string]string{"segment.bytes": "1048576"})
 	for _, idempotent := range []bool{true, true, false, false} {
 		m.StartBulkyProducer(idempotent, 0)
 	}

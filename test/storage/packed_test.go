@@ -56,7 +56,7 @@ func TestPackedUnusualStreamsAreRepacked(t *testing.T) {
 		f("two streams", codec, slices.Concat(bt.Compress(codec, plain[:99]), bt.Compress(codec, plain[99:])), false)
 	}
 	f("bytes behind gzip", bt.Gzip, append(bt.Compress(bt.Gzip, plain), 1, 2, 3), false)
-	f("raw snappy", bt.Snappy, snappy.Encode(nil, plain), false)
+	f("raw snappy", bt.Snappy, snappy.Encode(nil, plain), true)
 	f("framed snappy", bt.Snappy, bt.SnappyJava(1, 1, plain), true)
 	f("snappy framing version 0", bt.Snappy, bt.SnappyJava(0, 0, plain), false)
 	f("lz4 of Kafka 0.9", bt.LZ4, slices.Concat(bt.Hex(t, "04224d1860401a"),
@@ -126,15 +126,19 @@ func TestPackedZstdReachesOldConsumersUncompressed(t *testing.T) {
 func TestPackedAndDecodedAppendsShareALog(t *testing.T) {
 	b := bt.Start(t, nil)
 	c := bt.Dial(t, b.Addr)
-	topic := b.NewPackedTopic(t, "compression.type=lz4", "retention.ms=-1")
-	for i, keep := range []string{"true", "false", "true"} {
+	topic := b.NewPackedTopic(t, "retention.ms=-1")
+	f := func(compression, codecs string) {
+		t.Helper()
 		req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 		req.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: topic.Name,
-			Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: bt.KeepCompressed, Value: &keep}}}}
+			Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "compression.type", Value: &compression}}}}
 		bt.Want(t, "config", c.Request(req, 1).(*kmsg.IncrementalAlterConfigsResponse).Resources[0].ErrorCode, bt.ErrNone)
-		c.MustProduce(topic, 0, bt.LogBatch(bt.None, 100*int64(i)))
+		c.MustProduce(topic, 0, bt.LogBatch(bt.None, c.LogEnd(topic, 0)))
+		bt.Want(t, "codecs with "+compression, fetchedCodecs(c, topic), codecs)
 	}
-	bt.Want(t, "codecs", fetchedCodecs(c, topic), "333")
+	f("lz4", "3")
+	f("uncompressed", "00")
+	f("lz4", "333")
 }
 
 func TestPackedCompactionKeepsTheCodec(t *testing.T) {

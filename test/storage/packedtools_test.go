@@ -45,13 +45,13 @@ func TestPackedSizesAndSearch(t *testing.T) {
 }
 
 // launchGolden starts a broker on a copy of a golden directory.
-func launchGolden(t *testing.T, file string, keep string) (*bt.Broker, error) {
+func launchGolden(t *testing.T, file string) (*bt.Broker, error) {
 	if bt.Outside() != "" {
 		t.Skip("needs a directory of its own")
 	}
 	dir := t.TempDir()
 	bt.Want(t, "unpack", unpack(file, filepath.Join(dir, "data")), nil)
-	b, err := bt.Launch(dir, map[string]string{"millrace.clock.check": "false", bt.KeepCompressed: keep})
+	b, err := bt.Launch(dir, map[string]string{"millrace.clock.check": "false", "compression.type": "producer"})
 	if err == nil {
 		t.Cleanup(b.End)
 	}
@@ -64,7 +64,7 @@ func namedTopic(c *bt.Conn, name string) bt.Topic {
 
 func TestPackedAppendsFollowThoseOfTheFirstRelease(t *testing.T) {
 	t.Parallel()
-	b, err := launchGolden(t, "testdata/data-4.tar.gz", "true")
+	b, err := launchGolden(t, "testdata/data-4.tar.gz")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -79,7 +79,7 @@ func TestPackedGoldenDirectoryAndDamage(t *testing.T) {
 	t.Parallel()
 	if file := os.Getenv("MILLRACE_TEST_GOLDEN"); file != "" {
 		b := bt.Start(t, nil)
-		topic := b.CreateTopic(t, "packed", 1, map[string]string{bt.KeepCompressed: "true", "retention.ms": "-1"})
+		topic := b.CreateTopic(t, "packed", 1, map[string]string{"retention.ms": "-1"})
 		for codec := bt.None; codec <= bt.Zstd; codec++ {
 			bt.Dial(t, b.Addr).MustProduce(topic, 0, bt.LogBatch(codec, 100*int64(codec)))
 		}
@@ -87,7 +87,7 @@ func TestPackedGoldenDirectoryAndDamage(t *testing.T) {
 		bt.Want(t, "archive", pack(file, b.DataDir), nil)
 		return
 	}
-	b, err := launchGolden(t, "testdata/packed-1.tar.gz", "false")
+	b, err := launchGolden(t, "testdata/packed-1.tar.gz")
 	if err != nil {
 		t.Fatal(err)
 	}

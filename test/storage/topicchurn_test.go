@@ -75,7 +75,7 @@ func TestTopicsComeAndGoUnderLoad(t *testing.T) {
 			set := func(k, v string) kadm.AlterConfig { return kadm.AlterConfig{Op: kadm.SetConfig, Name: k, Value: &v} }
 			codecs := []string{"gzip", "zstd", "lz4", "snappy", "producer", "uncompressed"}
 			r, err := adm.AlterTopicConfigs(ctx,
-				[]kadm.AlterConfig{set("compression.type", codecs[rand.IntN(6)]), set(bt.KeepCompressed, fmt.Sprint(rand.IntN(2) == 0)),
+				[]kadm.AlterConfig{set("compression.type", codecs[rand.IntN(6)]),
 					set("segment.bytes", fmt.Sprint(1<<20+rand.IntN(1<<20))), set("retention.ms", fmt.Sprint(1+rand.IntN(1000))),
 					set("retention.bytes", fmt.Sprint(rand.IntN(1<<22)))}, names[rand.IntN(3)])
 			if err == nil && len(r) == 1 && r[0].Err == nil {

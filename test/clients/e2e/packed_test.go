@@ -10,11 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 )
 
-// packed lets every client write every codec to one topic that keeps compression, and every client read all of it.
+// packed lets every client write every codec to one topic, and every client read all of it.
 func (r *run) packed(t *testing.T) {
-	if r.broker == nil {
-		t.Skip("needs millrace.keep.compressed, and the broker is from outside")
-	}
 	topic, input := r.topic(t, "packed"), r.inputs["tiny"]
 	content, err := os.ReadFile(input.Path)
 	if err != nil {
@@ -22,8 +19,7 @@ func (r *run) packed(t *testing.T) {
 	}
 	all, digest := Input{}, sha256.New()
 	produce := func(producer Client, codec, topicCodec string) {
-		altered, err := r.admin.AlterTopicConfigs(t.Context(), []kadm.AlterConfig{
-			{Name: "millrace.keep.compressed", Value: kadm.StringPtr("true")}, {Name: "compression.type", Value: &topicCodec}}, topic)
+		altered, err := r.admin.AlterTopicConfigs(t.Context(), []kadm.AlterConfig{{Name: "compression.type", Value: &topicCodec}}, topic)
 		if err != nil || altered[0].Err != nil {
 			t.Fatal(altered, err)
 		}

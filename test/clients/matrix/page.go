@@ -29,8 +29,7 @@ const pageOutro = `
 
 - You need Go, make, gcc, g++, Python, Node, Java and Maven. The rest is downloaded once into ~/.cache/millrace-clients.
 - kafka-go and confluent-go need ports 9092 and 9093. If one is in use, the run moves to its own network namespace where permitted.
-- test/clients/run.sh has each suite's broker settings. kgo needs ` + "`millrace.keep.compressed=true`" + `, because two of its tests
-  expect to fetch compressed batches.
+- test/clients/run.sh has each suite's broker settings.
 - A test runs only if the broker advertises the APIs that it needs. A failure not listed in test/clients/reasons.txt fails a full run.
 - test/clients/results/millrace.json gets the result of every test.
 

@@ -79,8 +79,8 @@ func startCluster(t *testing.T) *cluster {
 
 func (c *cluster) createTopics(t *testing.T) {
 	configs := map[string]map[string]*string{
-		compacted:      {"cleanup.policy": new("compact"), "segment.ms": new("3000"), "min.cleanable.dirty.ratio": new("0.01")},
-		keptCompressed: {"millrace.keep.compressed": new("true")},
+		compacted: {"cleanup.policy": new("compact"), "segment.ms": new("3000"), "min.cleanable.dirty.ratio": new("0.01")},
+		decoded:   {"compression.type": new("uncompressed")},
 	}
 	c.awaitHealth(t)
 	for _, topic := range topics() {

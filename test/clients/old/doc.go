@@ -1,5 +1,5 @@
 // Package old runs clients that Kafka 4 no longer serves through a rolling restart of three nodes, beside franz-go and MQTT on the
-// same topics: a plain, a compacted, a transactional and a kept-compressed one.
+// same topics: a plain, a compacted, a transactional and a decoded one.
 //
 // An old client is a program with the arguments ADDRS NAME TOPIC... and the client id NAME. It consumes the topics in the group NAME,
 // from the start unless the group has offsets, commits as it goes, and prints each record:

@@ -15,15 +15,15 @@ import (
 )
 
 const (
-	plain          = "plain"
-	compacted      = "compacted"
-	transactional  = "transactional"
-	keptCompressed = "kept-compressed"
+	plain         = "plain"
+	compacted     = "compacted"
+	transactional = "transactional"
+	decoded       = "decoded"
 
 	nodes = 3 // and as many partitions of each topic, so that every node leads each kind
 )
 
-func topics() []string { return []string{plain, compacted, transactional, keptCompressed} }
+func topics() []string { return []string{plain, compacted, transactional, decoded} }
 
 func partitions() (all []partition) {
 	for _, topic := range topics() {
