@@ -111,6 +111,7 @@ func (p *compactionPlan) job() (*compact.Job, error) {
 		ReserveBytes:    store.opts.ReserveBytes,
 		WindowBytes:     2 * store.io.Piece(),
 		ChunkBytes:      store.opts.ChunkBytes,
+		Unpack:          store.compressor.unpacks.Load(),
 		Unfinished:      unfinishedSuffix(),
 	}
 	for _, s := range p.segments {

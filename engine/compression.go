@@ -57,6 +57,7 @@ type compressor struct {
 	wake      chan struct{}
 	receivers chan struct{} // a semaphore for AppendChunks
 	enabled   atomic.Bool
+	unpacks   atomic.Bool  // see EnableUnpacking
 	barred    atomic.Bool  // see barEarlierReleases
 	pending   atomic.Int64 // the plain bytes of all shards that will be compressed, as of the last plan
 
@@ -81,6 +82,14 @@ func newCompressor(s *Store) *compressor {
 // EnableCompression lets ShardConfig.CompressAfter take effect. Earlier releases cannot read the store afterwards.
 func (s *Store) EnableCompression() {
 	if trySet(&s.compressor.enabled) {
+		signal(s.compressor.wake)
+	}
+}
+
+// EnableUnpacking lets compression store packed appends in their canonical form. Copies of an append may then differ in their bytes,
+// which a node of an earlier release takes for divergence.
+func (s *Store) EnableUnpacking() {
+	if trySet(&s.compressor.unpacks) {
 		signal(s.compressor.wake)
 	}
 }
@@ -329,7 +338,7 @@ func (c *compressor) compress(w *worker, d *dueShard) error {
 
 	truncations := sh.compaction.truncations.Load() // This is read first, so that any later truncation voids the job.
 	job := &compact.Job{Compress: true, Uncompacted: !plain.compacted, Shard: sh.id, Dir: sh.dir, WindowBytes: 2 * store.io.Piece(),
-		ChunkBytes: store.opts.ChunkBytes, Unfinished: unfinishedSuffix()}
+		ChunkBytes: store.opts.ChunkBytes, Unpack: store.compressor.unpacks.Load(), Unfinished: unfinishedSuffix()}
 	for _, s := range old {
 		job.Segments = append(job.Segments, compact.Segment{Path: s.path, Meta: s.meta()})
 	}

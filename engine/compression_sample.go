@@ -6,7 +6,9 @@ import (
 	"sync/atomic"
 
 	"millrace/engine/chunkformat"
+	"millrace/engine/model"
 	"millrace/engine/ondisk"
+	"millrace/packed"
 )
 
 // sampleBytes is the size from which a sample takes no further append.
@@ -65,9 +67,13 @@ func (p *sampler) shrinks(s *segment) bool {
 			if err != nil {
 				return err
 			}
+			size := int64(len(appends))
+			if s.shard.store.compressor.unpacks.Load() {
+				appends = unpackSample(appends, s.shard.identity)
+			}
 			if len(appends) > 0 && len(appends) <= ondisk.CompressedAppendMax {
 				if stored, method := p.encoder.Encode(nil, appends, s.shard.identity); method != chunkformat.Plain {
-					verdict.share.Store(shareOf(int64(len(stored)), int64(len(appends))))
+					verdict.share.Store(shareOf(int64(len(stored)), size))
 					break
 				}
 			}
@@ -94,4 +100,25 @@ func (s *segment) takeSample(file io.ReaderAt, offset int64) (appends []byte, er
 		appends = append(appends, stored...)
 	}
 	return appends, nil
+}
+
+// unpackSample returns verified appends in the form that a chunk would give them.
+func unpackSample(appends []byte, identity uint32) (out []byte) {
+	var reader packed.Reader
+	defer reader.Close()
+	for len(appends) > 0 {
+		var h model.AppendHeader
+		_ = h.Parse(appends, identity)
+		stored := appends[:h.Length]
+		appends = appends[h.Length:]
+
+		before := len(out)
+		if int64(before)+packed.CanonicalBytesMax(&h) <= ondisk.CompressedAppendMax {
+			out, _ = reader.Canonical(out, &h, stored)
+		}
+		if len(out) == before {
+			out = append(out, stored...)
+		}
+	}
+	return out
 }

@@ -46,6 +46,9 @@ func (r *reconciler) apply(d cluster.Delta, settings *config.Resolver) {
 		if d.Image.Level >= cluster.LevelSafeAcks {
 			store.EnableFlushAlone()
 		}
+		if d.Image.Level >= cluster.LevelUnpack { // It comes first, so that no segment is judged without it.
+			store.EnableUnpacking()
+		}
 		if d.Image.Level >= cluster.LevelCompression {
 			store.EnableCompression()
 		}

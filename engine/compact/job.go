@@ -18,6 +18,8 @@ type Job struct {
 	// Compress asks instead to compress the last of Segments, onto the end of the first if there are two. See compress.go.
 	Compress    bool
 	Uncompacted bool // of that segment, whose Meta loses this in the pipe
+	// Unpack lets packed appends go into chunks in their canonical form.
+	Unpack bool
 
 	Shard    model.ShardID
 	Dir      string

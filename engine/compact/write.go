@@ -5,6 +5,7 @@ import (
 
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
+	"millrace/packed"
 )
 
 // errCleanSpace means that there is no room for the output of compaction next to the old segments.
@@ -16,6 +17,7 @@ type segmentOutput struct {
 	compactor *compactor
 	end       int64 // the offset at which the appends must end
 	builder   model.Builder
+	unpacker  packed.Reader
 }
 
 // open creates the file. It takes the number of the group's last segment and the base offset of the first, so recovery
@@ -138,11 +140,25 @@ func (o *segmentOutput) copyPrefix(s *Segment, position int64) error {
 		if err != nil {
 			return err
 		}
-		if err := o.Add(&h, b); err != nil {
+		if err := o.add(&h, b); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// add writes an append with the same records.
+func (o *segmentOutput) add(h *model.AppendHeader, b []byte) (err error) {
+	job := o.compactor.job
+	if !job.Compress || !job.Unpack || !h.Packed() || packed.CanonicalBytesMax(h) > ondisk.CompressedAppendMax {
+		return o.Add(h, b)
+	}
+
+	start := len(o.Buffer)
+	if o.Buffer, err = o.unpacker.Canonical(o.Buffer, h, b); err != nil {
+		return o.Add(h, b) // Its checksums hold, so it is what was stored, and the same on every replica.
+	}
+	return o.Added(h, start)
 }
 
 // finish completes and fsyncs the file, still under its temporary name.
