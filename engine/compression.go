@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -39,10 +38,6 @@ const (
 	roundRollsMax = 256
 	// compressionRetry is how long a shard is left alone after a failure.
 	compressionRetry = 10 * time.Second
-	// compressionWorkersMax limits the worker processes, whose memory is outside the broker's budgets.
-	compressionWorkersMax = 4
-	// workerIdleMax is how long the worker processes outlive their last job.
-	workerIdleMax = 30 * time.Second
 	// lagWarning is the wait from which the compressor says that it cannot keep up, if more is waiting than before.
 	lagWarning = 10 * time.Minute
 	// chunkReceiversMax limits the calls of AppendChunks that decode and write at once.
@@ -72,10 +67,7 @@ type compressor struct {
 
 func newCompressor(s *Store) *compressor {
 	c := &compressor{store: s, stop: make(chan struct{}), wake: make(chan struct{}, 1), receivers: make(chan struct{}, chunkReceiversMax)}
-	c.workers = make([]worker, min(max(1, s.opts.Writers/cpusPerHelper), compressionWorkersMax))
-	for i := range c.workers {
-		c.workers[i].store = s
-	}
+	c.workers = newCompressionWorkers(s)
 	return c
 }
 
@@ -125,12 +117,6 @@ func (c *compressor) run() {
 		}
 		timer.Reset(interval)
 		rest(c.stop, pause)
-	}
-}
-
-func (c *compressor) stopWorkers() {
-	for i := range c.workers {
-		c.workers[i].stop()
 	}
 }
 
@@ -288,35 +274,6 @@ func (c *compressor) rest(d time.Duration) {
 	}
 }
 
-// runJobs shares the jobs among the workers, and reports whether any has succeeded.
-func (c *compressor) runJobs(jobs []dueShard) bool {
-	// Each job checks the room for itself alone, so several run only if there is room for all their inputs.
-	largest := int64(1)
-	for i := range jobs {
-		largest = max(largest, jobs[i].input().logBytes())
-	}
-	spare, _ := c.store.LastSpace()
-	workers := min(len(c.workers), len(jobs), int(max(spare/largest, 1)))
-
-	var next atomic.Int64
-	var succeeded atomic.Bool
-	var running sync.WaitGroup
-	for i := range workers {
-		running.Go(func() {
-			for j := next.Add(1) - 1; j < int64(len(jobs)) && c.usable(); j = next.Add(1) - 1 {
-				if err := c.compress(&c.workers[i], &jobs[j]); err != nil {
-					c.reportFailure(jobs[j].shard, err)
-				} else {
-					succeeded.Store(true)
-				}
-			}
-		})
-	}
-	running.Wait()
-	c.worked = time.Now()
-	return succeeded.Load()
-}
-
 // compress has a worker compress one segment, and swaps in the result.
 func (c *compressor) compress(w *worker, d *dueShard) error {
 	store := c.store
@@ -400,26 +357,6 @@ func (c *compressor) swap(job *compact.Job, old []*segment, truncations int64, d
 
 // freeBytesMin is what a job must leave of the disk. It may borrow most of the reserve, since it frees more than it takes.
 func (c *compressor) freeBytesMin() int64 { return c.store.opts.ReserveBytes / 4 }
-
-// pause lets a job wait for the disk time that clients leave. It ends one that is no longer wanted, that has become urgent, or that has
-// used up the room.
-func (c *compressor) pause(w *worker, sh *Shard, bytes int64) error {
-	store := c.store
-	becameUrgent := !w.urgent && c.urgent()
-	if !c.usable() || becameUrgent || sh.compression.paused.Load() > 0 || sh.config.Load().CompressAfter < 0 {
-		return errCompactionStopped
-	}
-	if !w.urgent {
-		store.GiveWay(bytes)
-	}
-
-	if store.space.scarce() {
-		if free, err := store.fs.Free(store.opts.Dir); err == nil && free < c.freeBytesMin() {
-			return fmt.Errorf("there is no room for the compressed copy: %w", errSpaceLow)
-		}
-	}
-	return nil
-}
 
 // reportFailure logs and counts a failed job, unless it was stopped on purpose, and leaves the shard alone for a while.
 func (c *compressor) reportFailure(sh *Shard, err error) {
