@@ -80,8 +80,6 @@ type Node struct {
 	static     *config.Broker // The broker's own settings, as last read.
 	onSettings []func(*config.Resolver)
 
-	estimating sync.Mutex // Limits Footprints to one CPU.
-
 	mu      sync.Mutex
 	inboxes []engine.Sink
 }

@@ -214,7 +214,7 @@ func askForUploads(ctx context.Context, s *remote.Session, left []*awaitedUpload
 		awaited[topicPartition{u.Topic, u.Partition}] = u
 		u.leader, u.Reason = -1, "no leader answers; see `millrace cluster status`"
 	}
-	requests := askLeaders(asked, adminapi.TierTag, func(partitionDescription) bool { return true })
+	requests := askLeaders(asked, func(partitionDescription) bool { return true })
 	err = takeUploadStep(ctx, s, adminapi.UploadRecords, requests, func(id int32, resp *kmsg.DescribeLogDirsResponse) {
 		store := adminapi.TierReport[adminapi.StoreReport](&resp.UnknownTags)
 		for _, dir := range resp.Dirs {

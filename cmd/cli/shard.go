@@ -26,16 +26,15 @@ func shardCommand(a *base.App) *cobra.Command {
 
 // shardRow is one log on one broker. Offsets that the broker does not report are -1.
 type shardRow struct {
-	Topic        string `json:"topic"`
-	Partition    int32  `json:"partition"`
-	Broker       int32  `json:"broker"`
-	Directory    string `json:"directory"` // Empty if the broker does not report it; it may have failed.
-	Bytes        int64  `json:"bytes"`
-	StartOffset  int64  `json:"start_offset"`
-	EndOffset    int64  `json:"end_offset"`
-	LeaderEpoch  int32  `json:"leader_epoch"`
-	ContentBytes int64  `json:"content_bytes"` // estimated size of the uncompressed records; -1: unknown
-	sole         bool   // the partition has no other replica
+	Topic       string `json:"topic"`
+	Partition   int32  `json:"partition"`
+	Broker      int32  `json:"broker"`
+	Directory   string `json:"directory"` // Empty if the broker does not report it; it may have failed.
+	Bytes       int64  `json:"bytes"`
+	StartOffset int64  `json:"start_offset"`
+	EndOffset   int64  `json:"end_offset"`
+	LeaderEpoch int32  `json:"leader_epoch"`
+	sole        bool   // the partition has no other replica
 }
 
 func shardListCommand(a *base.App) *cobra.Command {
@@ -47,8 +46,7 @@ func shardListCommand(a *base.App) *cobra.Command {
 		Use:   "list [TOPIC...]",
 		Short: "List logs with directory, size, offsets and leader epoch",
 		Long: `List the log of each partition with its data directory, its size on disk, its log start offset, its log
-end offset, its leader epoch, and an estimate of its uncompressed size in bytes.
-Failed directories are reported on standard error.`,
+end offset and its leader epoch. Failed directories are reported on standard error.`,
 		Example: `  millrace shard list
   millrace shard list orders --json`,
 		RunE: func(cmd *cobra.Command, names []string) error {
@@ -63,7 +61,6 @@ Failed directories are reported on standard error.`,
 				}
 				rows := shardRows(described, dirs)
 				addReplicaOffsets(ctx, adm, rows)
-				addContentBytes(ctx, adm, described, rows)
 				if asJSON {
 					err = a.PrintJSON(rows)
 				} else {
@@ -122,10 +119,10 @@ func addReplicaOffsets(ctx context.Context, s *remote.Session, rows []shardRow) 
 
 func printShards(a *base.App, rows []shardRow) error {
 	return a.Table(func(w *tabwriter.Writer) {
-		fmt.Fprintln(w, "TOPIC\tPARTITION\tBROKER\tDIRECTORY\tBYTES\tSTART\tEND\tEPOCH\tCONTENT")
+		fmt.Fprintln(w, "TOPIC\tPARTITION\tBROKER\tDIRECTORY\tBYTES\tSTART\tEND\tEPOCH")
 		for _, r := range rows {
-			escape.Fprintf(w, "%s\t%d\t%d\t%s\t%s\t%s\t%s\t%d\t%s\n", r.Topic, r.Partition, r.Broker, base.Dash(r.Directory),
-				known(r.Bytes), known(r.StartOffset), known(r.EndOffset), r.LeaderEpoch, known(r.ContentBytes))
+			escape.Fprintf(w, "%s\t%d\t%d\t%s\t%s\t%s\t%s\t%d\n", r.Topic, r.Partition, r.Broker, base.Dash(r.Directory),
+				known(r.Bytes), known(r.StartOffset), known(r.EndOffset), r.LeaderEpoch)
 		}
 	})
 }

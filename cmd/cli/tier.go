@@ -40,7 +40,7 @@ func storeReports(ctx context.Context, s *remote.Session, ids []int32) map[int32
 
 // addTierReports asks the leaders about tiered partitions. It skips brokers that fail, refuse or are not millrace.
 func addTierReports(ctx context.Context, s *remote.Session, topics []topicDescription) {
-	requests := askLeaders(topics, adminapi.TierTag, func(p partitionDescription) bool { return p.EndOffset >= 0 })
+	requests := askLeaders(topics, func(p partitionDescription) bool { return p.EndOffset >= 0 })
 	reports := map[topicPartition]*node.TierReport{}
 	eachLogDirPartition(ctx, s, requests, func(tp topicPartition, p *kmsg.DescribeLogDirsResponseDirTopicPartition) {
 		reports[tp] = cmp.Or(reports[tp], adminapi.TierReport[node.TierReport](&p.UnknownTags))

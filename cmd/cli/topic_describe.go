@@ -15,7 +15,6 @@ import (
 
 	"millrace/cmd/cli/base"
 	"millrace/cmd/cli/remote"
-	"millrace/engine/footprint"
 	"millrace/internal/escape"
 	"millrace/kafka/adminapi"
 	"millrace/meta/config"
@@ -30,7 +29,6 @@ type topicDescription struct {
 	Configs           []configDescription    `json:"configs"`
 	Inherited         map[string]string      `json:"inherited,omitempty"` // from the source of a mirror, by stored name
 	Partitions        []partitionDescription `json:"partitions"`
-	Size              footprint.Size         `json:"size,omitzero"`
 	Tier              *node.TierFigures      `json:"tier,omitempty"`
 	Space             *topicSpace            `json:"space,omitempty"`
 
@@ -80,7 +78,6 @@ func topicDescribeCommand(a *base.App) *cobra.Command {
 					fmt.Fprintln(a.Err, "warning: configs are left out: they need the DESCRIBE_CONFIGS permission on each topic")
 				}
 				explainUnavailable(ctx, adm, described)
-				addTopicSizes(ctx, adm, described)
 				addTierReports(ctx, adm, described)
 				space := readSpace(ctx, adm, adminapi.TagTopicSpace)
 				for i := range described {
@@ -231,9 +228,6 @@ func printTopic(a *base.App, t *topicDescription, separate bool) error {
 		}
 	}
 	if err := t.Space.print(a); err != nil {
-		return err
-	}
-	if err := printTopicSize(a, t); err != nil {
 		return err
 	}
 	return a.Table(func(w *tabwriter.Writer) {

@@ -71,7 +71,6 @@ func (s *Service) DescribeLogDirs(r *call.Request) kmsg.Response {
 			}
 		}
 	}
-	s.addFootprints(image, req, d.list)
 	resp.Dirs = d.list
 	s.takeUploadStep(r, req, resp)
 	s.addTierReports(image, req, resp)

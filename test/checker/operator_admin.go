@@ -278,9 +278,9 @@ func (v *visit) describeCluster() {
 	v.expect(kerr.BrokerIDNotRegistered, bt.Minimal(64, 0, v.Topic), 0)
 	v.do(bt.Minimal(57, 0, v.Topic)) // the level that the feature has
 
-	// The tags ask for loads, size estimates, and reports on tiering and on damage.
+	// The tags ask for loads, and for reports on tiering and on damage.
 	dirs := &kmsg.DescribeLogDirsRequest{}
-	for _, tag := range []uint32{19788, 19794, 19796, 19780} {
+	for _, tag := range []uint32{19788, 19796, 19780} {
 		dirs.UnknownTags.Set(tag, nil)
 	}
 	var replicas []string

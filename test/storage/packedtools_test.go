@@ -26,10 +26,10 @@ func commandPrints(t *testing.T, line string, texts ...string) {
 	}
 }
 
-func TestPackedSizesAndSearch(t *testing.T) {
+func TestPackedSearch(t *testing.T) {
 	t.Parallel()
 	b := bt.Start(t, map[string]string{"log.retention.ms": "-1"})
-	c, at := bt.Dial(t, b.Addr), " --timeout 60s --broker "+b.Addr
+	c := bt.Dial(t, b.Addr)
 	kept := b.NewPackedTopic(t)
 	for i := range int64(20) {
 		c.MustProduce(kept, 0, bt.LogBatch(bt.LZ4, 100*i))
@@ -39,9 +39,6 @@ func TestPackedSizesAndSearch(t *testing.T) {
 	if len(found.Records) != 1 || found.Records[0].Offset != 1234 {
 		t.Errorf("search: %+v", found)
 	}
-	commandPrints(t, "topic describe "+kept.Name+at, "bytes of uncompressed records")
-	commandPrints(t, "topic describe --json "+kept.Name+at, `"packed_bytes": `)
-	commandPrints(t, "shard list --json "+kept.Name+at, `"content_bytes": 2`)
 }
 
 // launchGolden starts a broker on a copy of a golden directory.

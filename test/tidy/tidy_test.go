@@ -64,7 +64,6 @@ var rooms = []room{
 	{dir: "engine/ondisk", may: []string{"diskio/.", "engine/chunkformat", "engine/copies", "engine/model", "perf"}},
 	{dir: "engine/indexstore", may: []string{"diskio/.", "diskio/lsm", "engine/model", "engine/ondisk"}, packages: []string{pebble}},
 	{dir: "engine/compact", may: []string{"packed", "diskio/.", "engine/model", "engine/ondisk"}},
-	{dir: "engine/footprint", may: []string{"packed", "diskio/.", "engine/model", "engine/ondisk", "engine/topicconfig", "perf"}},
 	{dir: "engine/journal", may: []string{"diskio/.", "engine/model", "engine/ondisk", "perf"}, packages: []string{"golang.org/x/sync"}},
 	{dir: "engine/inspect", may: []string{"packed", "diskio/.", "engine/indexstore", "engine/journal", "engine/model", "engine/ondisk"}},
 	{dir: "engine/patch", may: []string{"engine/model", "engine/ondisk"}, pure: true},
