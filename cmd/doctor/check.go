@@ -202,8 +202,8 @@ func fileSystem(d *Directory) Finding {
 		f.Level, f.Says = Note, "on zfs, "+noWriteback
 		f.Repair = "for even latency, use ext4 or XFS, which may lie on a zvol"
 	case kind == "btrfs" && strings.Contains(p.Options, "compress") && !hasOption(p.Options, "compress=no"):
-		f.Level, f.Says = Note, "btrfs does not compress preallocated files, so segments stay uncompressed"
-		f.Repair = "let producers compress, and set millrace.keep.compressed=auto if every consumer has their codec"
+		f.Level, f.Says = Note, "btrfs does not compress preallocated files, so young records stay as they arrive"
+		f.Repair = "let producers compress, and use compression.type=producer if every consumer has their codec"
 	case d.NoAtimeRefused && !hasOption(p.Options, "noatime"):
 		f.Level = Warning
 		f.Says = "the files belong to another user, so a broker run as this one updates their access times; " +

@@ -83,7 +83,7 @@ func TestCheck(t *testing.T) {
 		h.Directories[0].Probe.Options = "rw,noatime,nobarrier"
 	})
 	f("file system", Note, "zvol", func(h *Host, _ map[string]string) { h.Directories[0].Probe.FileSystem = "zfs" })
-	f("file system", Note, "keep.compressed", func(h *Host, _ map[string]string) {
+	f("file system", Note, "compression.type=producer", func(h *Host, _ map[string]string) {
 		h.Directories[0].Probe.FileSystem, h.Directories[0].Probe.Options = "btrfs", "rw,noatime,compress=zstd:3"
 	})
 	f("file system", Warning, "noatime", func(h *Host, _ map[string]string) {

@@ -5,8 +5,8 @@ import "fmt"
 // What diagnose and tune both advise of clients.
 
 // CodecWarning accompanies any advice to compress or to keep compression.
-const CodecWarning = "Every consumer of the topic then needs the codec, which some clients lack without a further package, " +
-	"and undoing the change does not convert the stored records."
+const CodecWarning = "Every consumer of the topic then needs the codec, which some clients lack without a further package. " +
+	"With compression.type=uncompressed they read on at once."
 
 // javaBufferBytes is the default of buffer.memory.
 const javaBufferBytes = 32 << 20

@@ -177,7 +177,7 @@ func (a *analysis) saturatedDisk(n *Node, d Disk, readers ranking) Finding {
 			a.name(n.ID), d.Directory, percent(busy), byteRate(n.rate(d.DeviceWrittenBytes)), byteRate(n.rate(d.DeviceReadBytes)),
 			byteRate(n.rate(d.AppendedBytes))),
 		Advice: "Use a disk with more throughput, or add a disk or a node and run `millrace cluster balance --by traffic --execute`. " +
-			"Compressed batches with millrace.keep.compressed=auto need less. " + CodecWarning,
+			"Batches that producers compress need less, with compression.type=producer. " + CodecWarning,
 	}
 
 	// The journal and the file system multiply the bytes of small appends, but hardly tenfold.

@@ -176,7 +176,7 @@ func (a *analysis) discardedCompression() (found []Finding) {
 	topics := a.topics()
 	for name, t := range a.flowsByTopic(func(f Flow) int64 { return f.DecodedBytes }) {
 		growth := t.decodedStored - t.decoded
-		// A topic that is set to keep compression and does not has a reason, such as compaction.
+		// Any other compression.type decodes only the batches that some clients could not read as they were sent.
 		if growth < discardedBytesMin || growth < t.decoded/2 || topics[name].KeepsCompressed {
 			continue
 		}
@@ -185,8 +185,8 @@ func (a *analysis) discardedCompression() (found []Finding) {
 			Subject: "discarded compression in topic " + name,
 			Text: sentence("topic %s gets %s of compressed batches, which it stores and replicates decompressed, as %s.",
 				name, byteRate(t.decoded), byteRate(t.decodedStored)) + t.clients.blame("them"),
-			Advice:   "Set millrace.keep.compressed=auto, which keeps the producers' compression. " + CodecWarning + a.consumersOf(name),
-			Commands: command("topic", "alter", "--topic", name, "--config", "millrace.keep.compressed=auto"),
+			Advice:   "Set compression.type=producer, which keeps the producers' compression. " + CodecWarning + a.consumersOf(name),
+			Commands: command("topic", "alter", "--topic", name, "--config", "compression.type=producer"),
 		})
 	}
 	return found

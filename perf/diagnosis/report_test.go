@@ -240,8 +240,9 @@ func TestHabits(t *testing.T) {
 	check(t, "tiny_batches", "linger.ms=40", flow(Flow{Topic: "orders", Batches: 5000, Records: 5000, ProducedBytes: 1e6}))
 	check(t, "", "", flow(Flow{Topic: "orders", Batches: 50, Records: 50, ProducedBytes: 1e4}))
 	check(t, "", "", flow(Flow{Topic: "orders", Batches: 1000, Records: 1000, ProducedBytes: 1e8}))
-	check(t, "discarded_compression", "--topic orders", flow(Flow{Topic: "orders", DecodedBytes: 2e6, DecodedStoredBytes: 9e6}))
-	check(t, "discarded_compression", "stored records. []", flow(Flow{Topic: Others, DecodedBytes: 2e6, DecodedStoredBytes: 9e6}))
+	check(t, "discarded_compression", "orders --config compression.type=producer",
+		flow(Flow{Topic: "orders", DecodedBytes: 2e6, DecodedStoredBytes: 9e6}))
+	check(t, "discarded_compression", "read on at once. []", flow(Flow{Topic: Others, DecodedBytes: 2e6, DecodedStoredBytes: 9e6}))
 	check(t, "", "", flow(Flow{Topic: "orders", DecodedBytes: 90e6, DecodedStoredBytes: 99e6}))
 	check(t, "discarded_compression", `read by client "py" of user bob.`, func(n []Node) {
 		n[0].Clients[0].Flows[0] = Flow{Topic: "orders", DecodedBytes: 2e6, DecodedStoredBytes: 9e6}

@@ -228,7 +228,7 @@ type Topic struct {
 
 	// These are empty if the asker may not describe the topic's configs.
 	FlushMessages   int64 `json:"flush_messages"`   // 0 if no number of records forces an fsync.
-	KeepsCompressed bool  `json:"keeps_compressed"` // millrace.keep.compressed is true or auto.
+	KeepsCompressed bool  `json:"keeps_compressed"` // compression.type is not uncompressed.
 }
 
 // Group is the progress of a consumer group.

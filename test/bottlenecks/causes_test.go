@@ -396,7 +396,7 @@ func TestConnectionForEachRecord(t *testing.T) {
 
 func TestDiscardedCompression(t *testing.T) {
 	run(t, func(s stage) {
-		s.start("--partitions 6")
+		s.start("--partitions 6 --config compression.type=uncompressed")
 		s.produce(medium, kgo.ProducerBatchCompression(kgo.Lz4Compression()))
 		s.consume("billing", "orders")
 		others := s.startInnocents()
