@@ -70,7 +70,7 @@ func (v *view) topicsSince(before map[*engine.Throughput]shardCounts) (topics []
 			continue
 		}
 
-		config := v.Settings().Topic(t.Configs)
+		config := v.Settings().For(t.Name).Topic(t.Configs)
 		sum.KeepsCompressed = config.Compression != topicconfig.CompressionUncompressed
 		if config.FlushMessages != math.MaxInt64 {
 			sum.FlushMessages = config.FlushMessages

@@ -254,7 +254,7 @@ func (c *cursor) takeBatch(b *recordbatch.Batch) error {
 
 func (c *cursor) append(b *recordbatch.Batch) error {
 	batches, a := c.fetcher.batches, new(engine.Append)
-	if err := batches.Open(b, c.end, packed.Stored(c.local.Config, b.Codec())); err != nil {
+	if err := batches.Open(b, c.end, packed.Stored(c.config(), b.Codec())); err != nil {
 		return err
 	}
 	if err := c.cover(b.BaseOffset); err != nil {

@@ -42,6 +42,9 @@ func (p *promotion) force(ctx context.Context) error {
 		p.describe(before, 0)
 		return nil
 	}
+	if err := p.inheritKeep(ctx); err != nil {
+		return err
+	}
 	if err := p.raiseLimits(ctx, limits); err != nil {
 		return err
 	}

@@ -59,6 +59,34 @@ func underlay(copied, defaults map[string]string, local *cluster.Topic) {
 	}
 }
 
+// withKeep returns the configs of a mirror topic with the inherited value that makes it keep compressed batches in an upgraded
+// installation, or nil if it needs none.
+func withKeep(settings *config.Resolver, configs map[string]string) map[string]string {
+	if !settings.MirrorInheritsKeep(configs) {
+		return nil
+	}
+	with := map[string]string{config.Inherited(config.KeepCompressed): string(config.KeepAlways)}
+	maps.Copy(with, configs)
+	return with
+}
+
+// inheritKeep stores the results of withKeep, which outlast the promotion.
+func (s *Service) inheritKeep(ctx context.Context) error {
+	settings := s.node.Settings()
+	return s.editConfigs(ctx, topicsWhere(s.node.Image(), (*cluster.Topic).Mirroring), func(_ *cluster.Topic, configs map[string]string) {
+		maps.Copy(configs, withKeep(settings, configs))
+	})
+}
+
+// config returns the settings of the cursor's topic. Its first batches can arrive before inheritKeep has run.
+func (c *cursor) config() *config.Topic {
+	settings := c.fetcher.node.Settings()
+	if configs := withKeep(settings, c.local.Topic.Configs); configs != nil {
+		return settings.Topic(configs)
+	}
+	return c.local.Config
+}
+
 // answerDefaults returns this node's values of config.SourceDefaults, by their inherited names.
 func (s *Service) answerDefaults(context.Context, struct{}) (map[string]string, error) {
 	defaults := map[string]string{}
@@ -108,7 +136,8 @@ func inheritedNotes(topics []*cluster.Topic, settings *config.Resolver) (notes [
 	heirs, pinned := map[string][]string{}, []string(nil)
 	for _, t := range topics {
 		for stored := range t.Configs {
-			if config.IsInherited(stored) && stored != config.Inherited(config.KeepCompressed) && !t.Mirroring() {
+			ofCompression := stored == config.Inherited(config.KeepCompressed) || stored == config.DormantProducer
+			if config.IsInherited(stored) && !ofCompression && !t.Mirroring() {
 				heirs[stored] = append(heirs[stored], t.Name)
 			}
 		}

@@ -86,7 +86,7 @@ func (s *Service) compareSpace(ctx context.Context, src *source, free map[int32]
 			notes = append(notes, TopicNote{Text: text})
 		}
 	}
-	if s.node.Settings().Topic(nil).Compression == config.CompressionUncompressed {
+	if settings := s.node.Settings(); settings.Topic(withKeep(settings, nil)).Compression == config.CompressionUncompressed {
 		notes = append(notes, TopicNote{Text: "the brokers have compression.type=uncompressed, " +
 			"so compressed batches take several times the space that they take on the source"})
 	}

@@ -116,7 +116,7 @@ func (s *Service) syncTopics(ctx context.Context, src *source, md *metadata) (r 
 			return r, err
 		}
 	}
-	return r, nil
+	return r, s.inheritKeep(ctx)
 }
 
 func (s *Service) putTopics(ctx context.Context, src *source, topics []cluster.SourceTopic, r *topicSync) error {

@@ -178,7 +178,9 @@ func (l *Lookup) InSyncReplica(topic TopicRef, index int32) (Partition, error) {
 func (n *Node) CutOff() bool { return n.Control != nil && !n.Control.Leased() }
 
 func (l *Lookup) view(ref *TopicRef) (*topicView, error) {
-	image, settings := l.node.Image(), l.node.Settings()
+	// The settings must not be newer than the image, or they would misread a topic that a raise of the level migrates.
+	settings := l.node.Settings()
+	image := l.node.Image()
 	if v := l.last; l.image == image && v.settings == settings && ref.names(v.topic) {
 		return v, nil
 	}
@@ -192,7 +194,7 @@ func (l *Lookup) view(ref *TopicRef) (*topicView, error) {
 	}
 	v := l.views[topic.ID]
 	if v == nil || v.topic != topic || v.settings != settings {
-		v = &topicView{topic: topic, settings: settings, config: settings.Topic(topic.Configs)}
+		v = &topicView{topic: topic, settings: settings, config: settings.For(topic.Name).Topic(topic.Configs)}
 		if len(l.views) >= viewsMax {
 			clear(l.views)
 		}

@@ -28,7 +28,7 @@ func (n *Node) Reread(static *config.Broker) {
 }
 
 func (n *Node) resolveSettings(image *cluster.Image) {
-	r := config.NewResolver(n.static, image.BrokerConfigs(cluster.AllBrokers).Configs, image.BrokerConfigs(n.ID).Configs)
+	r := image.Settings(n.static, n.ID)
 	n.settings.Store(r)
 	n.Dirs.Configure(r)
 	for _, f := range n.onSettings {

@@ -7,7 +7,7 @@ import (
 
 // shardConfig returns the settings of a topic's shards.
 func shardConfig(resolver *config.Resolver, t *cluster.Topic) *config.Topic {
-	settings := resolver.Topic(t.Configs)
+	settings := resolver.For(t.Name).Topic(t.Configs)
 	if t.Mirroring() { // Its log start follows the source's.
 		settings = new(*settings)
 		settings.CleanupDelete = false
@@ -29,7 +29,7 @@ func staysPlain(settings *config.Topic, t *cluster.Topic) bool {
 
 // describeShardConfig returns the configs of a topic, with the values that shardConfig puts in force.
 func describeShardConfig(resolver *config.Resolver, t *cluster.Topic) []config.Entry {
-	entries := resolver.DescribeTopic(t.Configs)
+	entries := resolver.For(t.Name).DescribeTopic(t.Configs)
 	if staysPlain(resolver.Topic(t.Configs), t) {
 		config.Find(entries, config.CompressAfter).Apply("-1")
 	}

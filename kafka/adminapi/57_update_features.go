@@ -79,13 +79,10 @@ func (s *Service) updateFeatures(r *call.Request, req *kmsg.UpdateFeaturesReques
 			return errcode.InvalidUpdateVersion, call.TextOrNull(refusal)
 		}
 	}
-	switch {
-	case command.Level == 0:
+	if command.Level == 0 {
 		return errcode.None, nil
-	case req.ValidateOnly:
-		return onlyOutcome(s.node.Image().Check(command))
 	}
 	ctx, cancel := r.Deadline(req.TimeoutMillis)
 	defer cancel()
-	return onlyOutcome(s.node.Controller.RaiseLevel(ctx, command))
+	return onlyOutcome(s.node.RaiseLevel(ctx, command, req.ValidateOnly))
 }

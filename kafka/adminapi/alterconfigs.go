@@ -206,6 +206,9 @@ func (s *Service) alteredResource(image *cluster.Image, a *alteration) (cluster.
 	}
 	current := out.Configs
 	configs, err := s.computed(image, a, scope, current)
+	if err == nil && image.Level >= cluster.LevelUnpack {
+		config.Supersede(current, configs, a.ops)
+	}
 	if err == nil {
 		err = checkNewConfigs(image, image.Brokers(), current, configs)
 	}

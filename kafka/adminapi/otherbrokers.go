@@ -26,7 +26,7 @@ func (s *Service) describeOtherBroker(image *cluster.Image, id int32) []config.E
 	static := func(source config.Source) bool {
 		return source != config.SourceDynamicBroker && source != config.SourceDynamicDefaultBroker
 	}
-	resolver := config.NewResolver(s.node.Config, image.BrokerConfigs(cluster.AllBrokers).Configs, image.BrokerConfigs(id).Configs)
+	resolver := image.Settings(s.node.Config, id)
 	entries := slices.DeleteFunc(resolver.DescribeBroker(true), func(e config.Entry) bool { return static(e.Source) })
 	for i := range entries {
 		entries[i].Synonyms = slices.DeleteFunc(entries[i].Synonyms, func(y config.SynonymValue) bool { return static(y.Source) })

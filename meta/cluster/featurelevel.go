@@ -102,9 +102,17 @@ func (c RaiseLevel) run(t *transaction) Outcome {
 		}
 	}
 
-	t.next.Level = c.Level
-	t.delta.Brokers = true
+	t.raiseLevel(c.Level)
 	return Outcome{}
+}
+
+// raiseLevel sets a higher level, and migrates the state of an existing installation to it.
+func (t *transaction) raiseLevel(level Level) {
+	if t.next.ClusterID != "" && t.next.Level < LevelUnpack && LevelUnpack <= level {
+		t.migrateCompression()
+	}
+	t.next.Level = level
+	t.delta.Brokers = true
 }
 
 // RequireLevel accompanies a raise of the level in the log. It changes nothing, but a release that lacks the level cannot parse it. Such a
@@ -145,8 +153,7 @@ func parseForceLevel(r *reader) ForceLevel { return ForceLevel(parseRequireLevel
 
 func (c ForceLevel) apply(t *transaction) []byte {
 	if c.Level > t.next.Level {
-		t.next.Level = c.Level
-		t.delta.Brokers = true
+		t.raiseLevel(c.Level)
 	}
 	return appendOutcomes(nil, []Outcome{{}})
 }

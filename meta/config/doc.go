@@ -8,6 +8,8 @@
 // the broker's static settings, and finally the table's default. Resolver does this lookup and returns a typed Topic or the
 // entries for DescribeConfigs.
 //
+// keep.go reads the retired millrace.keep.compressed in terms of compression.type.
+//
 // Invariants:
 //   - The package is pure: no files, no environment, no clock. The caller gathers the settings.
 //   - Everything it returns is immutable, so goroutines share it without locks.

@@ -56,7 +56,7 @@ func OwnConfigs(overrides map[string]string) map[string]string {
 func Replace(scope Scope, current, configs map[string]string) (map[string]string, error) {
 	next := map[string]string{}
 	for name, value := range current {
-		if IsInherited(name) {
+		if IsInherited(name) && name != DormantProducer {
 			next[name] = value //rule: inherited defaults outlast a replacement of the configs
 		}
 	}
@@ -109,7 +109,8 @@ func (r *Resolver) KeepsMore(name, text string) bool {
 	case err != nil:
 		return false
 	case name == KeepCompressed:
-		return KeepOf(value.Text) > KeepOf(here.Text)
+		keep, _ := r.keep(nil)
+		return keep.Less(KeepOf(value.Text))
 	case name == "cleanup.policy":
 		return slices.ContainsFunc(here.List, func(policy string) bool { return !slices.Contains(value.List, policy) })
 	case name == "message.timestamp.type": // Retention goes by the timestamps, and a producer's may be old.

@@ -63,7 +63,6 @@ func TestKeepsMore(t *testing.T) {
 	f("cleanup.policy", "")
 	f("message.timestamp.type", "LogAppendTime", "CreateTime")
 	f("max.message.bytes", "9000000", "1000")
-	f(KeepCompressed, "true", "false")
 }
 
 func TestTopicDefault(t *testing.T) {

@@ -20,6 +20,8 @@ type Resolver struct {
 	audited      bool
 	hasStore     bool
 	throwaway    bool // not even the cluster state is fsynced
+	unmigrated   bool // see Unmigrated
+	holdsMQTT    bool // see For
 }
 
 // NewResolver returns a resolver over the static settings of b, the cluster-wide dynamic configs and this broker's dynamic
@@ -201,7 +203,7 @@ func (r *Resolver) Upkeep() Upkeep {
 func (r *Resolver) DescribeTopic(overrides map[string]string) []Entry {
 	entries := r.describe(TopicDefinitions(), overrides)
 	r.applyTimestampBounds(entries, overrides)
-	return entries
+	return r.describeCompression(entries, overrides, SourceTopic)
 }
 
 // describe returns the DescribeConfigs entries of a topic or group: each effective value, with the values of all sources as synonyms.
@@ -290,7 +292,7 @@ func (r *Resolver) DescribeBroker(own bool) []Entry {
 			add(value, ok, SourceDynamicBroker)
 		}
 		value, ok := r.dynamicAll[d.Name]
-		if !own && !ok {
+		if !own && !ok && d.Name != CompressionType {
 			continue
 		}
 		add(value, ok, SourceDynamicDefaultBroker)
@@ -313,7 +315,13 @@ func (r *Resolver) DescribeBroker(own bool) []Entry {
 		}
 		entries = append(entries, e)
 	}
-	return entries
+
+	if own {
+		return r.describeCompression(entries, nil, SourceDynamicBroker)
+	}
+	clusterWide := &Resolver{dynamicAll: r.dynamicAll, unmigrated: r.unmigrated}
+	entries = clusterWide.describeCompression(entries, nil, SourceDynamicDefaultBroker)
+	return slices.DeleteFunc(entries, func(e Entry) bool { return e.Source != SourceDynamicDefaultBroker })
 }
 
 // nodeID returns the value that node.id or broker.id takes from the other name, if any.

@@ -25,6 +25,11 @@ var theTable = sync.OnceValue(func() *table {
 	t.topicByName = index(t.topic)
 	t.brokerByName = index(t.broker)
 	t.groupByName = index(t.group)
+
+	// A retired setting is found by its name, and is in no list.
+	keep := retiredKeep()
+	t.topicByName[keep.Name] = keep
+	t.brokerByName[keep.Name] = synonymDefinitions(keep)[0]
 	return t
 })
 

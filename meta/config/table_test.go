@@ -39,7 +39,7 @@ func TestTopicsHaveTheConfigsOfKafka(t *testing.T) {
 	rows := kafkaRows(t, "kafka-4.4-topic.txt")
 	r := NewResolver(mustBroker(t, nil), nil, nil)
 	for _, e := range r.DescribeTopic(nil) {
-		if e.Name == CompressAfter || e.Name == KeepCompressed || e.Name == MQTTTopics || !e.Listed() {
+		if e.Name == CompressAfter || e.Name == MQTTTopics || !e.Listed() {
 			continue
 		}
 		row := rows[e.Name]

@@ -16,7 +16,7 @@ const (
 	noCopyLag = "Accepted, and changes nothing: uploads follow millrace.tier.upload.interval.ms."
 )
 
-// topicTable lists the configs of topics: those of Apache Kafka 4.4 and 3.9, AcksFsync, CompressAfter, KeepCompressed and MQTTTopics.
+// topicTable lists the configs of topics: those of Apache Kafka 4.4 and 3.9, AcksFsync, CompressAfter and MQTTTopics.
 func topicTable() []*Definition {
 	var list []*Definition
 	list = append(list, topicCompression()...)
@@ -47,7 +47,7 @@ func (r *Resolver) parseTopic(overrides map[string]string) *Topic {
 	number := func(name string) int64 { return value(name).Number }
 	duration := func(name string) time.Duration { return milliseconds(number(name)) }
 	t := &Topic{
-		Compression:                 compressionOf(value("compression.type").Text),
+		Compression:                 r.compression(overrides),
 		CompressionGzipLevel:        int(number("compression.gzip.level")),
 		CompressionLZ4Level:         int(number("compression.lz4.level")),
 		CompressionZstdLevel:        int(number("compression.zstd.level")),
@@ -78,10 +78,6 @@ func (r *Resolver) parseTopic(overrides map[string]string) *Topic {
 		FollowerThrottled:           replicaSetOf(value("follower.replication.throttled.replicas").List),
 	}
 
-	keep := r.search(TopicDefinition(KeepCompressed), overrides)
-	if len(keep) > 0 && KeepOf(keep[0].parsed.Text) == KeepNever && t.Compression == CompressionProducer {
-		t.Compression = CompressionUncompressed
-	}
 	if set := r.search(TopicDefinition(MinInsyncReplicas), overrides); len(set) > 0 {
 		t.MinInsyncReplicas = int(set[0].parsed.Number)
 	}
@@ -139,16 +135,10 @@ func topicCompression() []*Definition {
 		withSynonym(CompressAfter, numbered(CompressAfter, Long, "300000", -1,
 			"How long, in milliseconds, records are stored before they are compressed on the disk. Clients get the same records. "+
 				"-1 compresses no further records. A compacted topic that MQTT serves must set it itself. It takes effect from feature level 15.")),
-		{Name: KeepCompressed, Type: String, Default: "false", Synonyms: same(KeepCompressed),
-			Check: checkKeep, Valid: "[false, auto, true]",
-			Doc: "Whether compressed batches are stored and fetched as the producer sent them, which uses as little " +
-				"network as Kafka does. Otherwise records are stored decoded, and compressed later. 'auto' keeps the batches whose compression saves a " +
-				"tenth or more, unless the topic is compacted or holds MQTT messages, and obeys a codec in compression.type. " +
-				"It applies to new records."},
-		checked(&Definition{Name: "compression.type", Type: String, Default: "producer", Synonyms: same("compression.type"),
-			Doc: "The codec of the batches that consumers fetch. Records are stored decoded, so 'producer' and " +
-				"'uncompressed' both yield uncompressed batches, and a codec's name yields batches compressed with that " +
-				"codec. With millrace.keep.compressed=true or auto, it determines how batches are stored, as in Kafka."},
+		checked(&Definition{Name: CompressionType, Type: String, Default: "producer", Synonyms: same(CompressionType),
+			Doc: "The codec of the batches that are stored and fetched. 'producer' keeps the producer's, a codec's name compresses " +
+				"batches on arrival, and 'uncompressed' never sends a codec, even of older records. An upgraded installation " +
+				"keeps its earlier default."},
 			types, typesValid),
 		checked(&Definition{Name: "compression.gzip.level", Type: Int, Default: "-1", Synonyms: same("compression.gzip.level"),
 			Doc: "The compression level used if compression.type is gzip."}, gzip, "[1,...,9] or -1"),

@@ -1,54 +1,15 @@
 package config
 
-import (
-	"errors"
-	"strings"
-
-	"millrace/engine/topicconfig"
-)
+import "millrace/engine/topicconfig"
 
 // CompressAfter is the topic config, and its broker-wide default, for the age from which stored records are compressed.
 const CompressAfter = "millrace.compress.after.ms"
 
-// KeepCompressed is the topic config, and its broker-wide default, that enables packed appends.
-const KeepCompressed = "millrace.keep.compressed"
-
 // MinInsyncReplicas is the topic config, and its broker-wide default, whose built-in value depends on the replication factor.
 const MinInsyncReplicas = "min.insync.replicas"
 
-// Keep is a value of KeepCompressed.
-type Keep uint8
-
-// The values of KeepCompressed.
-const (
-	KeepUnset Keep = iota
-	KeepNever
-	KeepAuto
-	KeepAlways
-)
-
 // MQTTDefaultTopic holds the MQTT messages which no other topic claims.
 const MQTTDefaultTopic = topicconfig.MQTTDefault
-
-// KeepOf parses a value of KeepCompressed. It returns KeepUnset for any other text.
-func KeepOf(text string) Keep {
-	switch strings.ToLower(strings.TrimSpace(text)) {
-	case "false":
-		return KeepNever
-	case "auto":
-		return KeepAuto
-	case "true":
-		return KeepAlways
-	}
-	return KeepUnset
-}
-
-func checkKeep(v Parsed) error {
-	if KeepOf(v.Text) == KeepUnset {
-		return errors.New("expected true, false or auto")
-	}
-	return nil
-}
 
 // Topic holds the settings in force for a topic.
 type Topic = topicconfig.Topic

@@ -69,7 +69,7 @@ func (f *Feed) describe() {
 	topic, p := f.catalog.Image.Partition(f.ID)
 	f.Topic, f.IsOpen = nil, false
 	if p != nil {
-		f.Topic, f.config, f.IsOpen = topic, f.catalog.settings.Topic(topic.Configs), IsOpen(topic)
+		f.Topic, f.config, f.IsOpen = topic, f.catalog.settings.For(topic.Name).Topic(topic.Configs), IsOpen(topic)
 	}
 }
 

@@ -1,0 +1,220 @@
+package config
+
+import (
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+)
+
+// KeepCompressed is retired. Up to feature level 15 it said whether compression.type=producer keeps the producer's codec, or means
+// uncompressed. It is in no list of settings, but every source still accepts and stores it, and Resolver.keeps reads it.
+//
+// The migration, which raises the level to 16, changes no topic's compression. From then on:
+//   - An upgraded installation has the default of KeepCompressed that its nodes' files had, stored as OldKeepDefault. A new one has true.
+//   - A client that sets compression.type=producer gets Kafka's meaning. One that was set earlier is dormant, and keeps its old meaning.
+//     So does one in a file, since nothing tells when it was written.
+
+const (
+	// KeepCompressed is the name of the retired topic config and broker setting.
+	KeepCompressed = "millrace.keep.compressed"
+
+	// CompressionType is the topic config, and its broker-wide default, for the codec of stored and fetched batches.
+	CompressionType = "compression.type"
+
+	// OldKeepDefault is among the cluster-wide configs of an upgraded installation. Earlier releases preserve and ignore it.
+	OldKeepDefault = inheritedPrefix + KeepCompressed
+
+	// DormantProducer marks a resource whose compression.type=producer is older than the migration.
+	DormantProducer = inheritedPrefix + "dormant.producer"
+)
+
+// Keep is a value of KeepCompressed.
+type Keep string
+
+// The values of KeepCompressed.
+const (
+	KeepNever  Keep = "false"
+	KeepAuto   Keep = "auto" // all but those of compacted topics and of MQTT
+	KeepAlways Keep = "true"
+)
+
+// KeepOf parses a value of KeepCompressed. It returns KeepNever for any other text.
+func KeepOf(text string) Keep {
+	if k := Keep(strings.ToLower(strings.TrimSpace(text))); k == KeepAuto || k == KeepAlways {
+		return k
+	}
+	return KeepNever
+}
+
+// Less reports whether k keeps fewer batches than other.
+func (k Keep) Less(other Keep) bool {
+	order := []Keep{KeepNever, KeepAuto, KeepAlways}
+	return slices.Index(order, k) < slices.Index(order, other)
+}
+
+func retiredKeep() *Definition {
+	check := func(v Parsed) error {
+		if !strings.EqualFold(v.Text, string(KeepOf(v.Text))) {
+			return errors.New("expected true, false or auto")
+		}
+		return nil
+	}
+	return &Definition{Name: KeepCompressed, Scope: ScopeTopic, Standing: Effective, Importance: Low, Type: String,
+		Default: string(KeepNever), Synonyms: same(KeepCompressed), Check: check, Valid: "[false, auto, true]",
+		Doc: "Whether compression.type=producer keeps the producer's codec. From feature level 16 on, set compression.type instead."}
+}
+
+// Unmigrated returns the resolver of an installation below feature level 16, which reads every config as release 0.10.0 does.
+func (r *Resolver) Unmigrated() *Resolver {
+	next := *r
+	next.unmigrated = true
+	next.defaultTopic = next.parseTopic(nil)
+	return &next
+}
+
+// IsUnmigrated reports whether r is a result of Unmigrated.
+func (r *Resolver) IsUnmigrated() bool { return r.unmigrated }
+
+// For returns the resolver for a topic's name, which Topic.Compression can depend on. It allocates only for MQTTDefaultTopic.
+func (r *Resolver) For(topic string) *Resolver {
+	if topic != MQTTDefaultTopic {
+		return r
+	}
+	next := *r
+	next.holdsMQTT = true
+	next.defaultTopic = next.parseTopic(nil)
+	return &next
+}
+
+// compression returns a topic's compression.type in Kafka's meaning. A codec and uncompressed apply whatever KeepCompressed says.
+func (r *Resolver) compression(overrides map[string]string) Compression {
+	c := compressionOf(r.topicValue(CompressionType, overrides).Text)
+	if c == CompressionProducer && !r.keeps(overrides) {
+		return CompressionUncompressed
+	}
+	return c
+}
+
+// keeps reports whether compression.type=producer keeps the producer's codec for a topic.
+func (r *Resolver) keeps(overrides map[string]string) bool {
+	keep, source := r.keep(overrides)
+	topicRefuses := keep == KeepNever && source == SourceTopic
+	brokersChoose := r.choosesProducer(r.dynamic) || r.choosesProducer(r.dynamicAll)
+	if r.choosesProducer(overrides) || (brokersChoose && !topicRefuses) {
+		return true
+	}
+
+	if keep == KeepAuto {
+		compacted := slices.Contains(r.topicValue("cleanup.policy", overrides).List, "compact")
+		return !compacted && !r.holdsMQTT && overrides[MQTTTopics] == ""
+	}
+	return keep == KeepAlways
+}
+
+// keep returns the effective value of KeepCompressed for a topic, and its source.
+func (r *Resolver) keep(overrides map[string]string) (Keep, Source) {
+	if set := r.search(TopicDefinition(KeepCompressed), overrides); len(set) > 0 {
+		return KeepOf(set[0].Value), set[0].Source
+	}
+	if r.unmigrated {
+		return KeepNever, SourceDefault
+	}
+	if old, upgraded := r.dynamicAll[OldKeepDefault]; upgraded {
+		return KeepOf(old), SourceDefault
+	}
+	return KeepAlways, SourceDefault
+}
+
+// choosesProducer reports whether a resource has compression.type=producer in Kafka's meaning.
+func (r *Resolver) choosesProducer(configs map[string]string) bool {
+	return !r.unmigrated && namesProducer(configs) && configs[DormantProducer] == "" && configs[KeepCompressed] == ""
+}
+
+func namesProducer(configs map[string]string) bool {
+	return strings.TrimSpace(configs[CompressionType]) == "producer"
+}
+
+// StaticKeep returns the value of KeepCompressed in the broker's own settings.
+func (r *Resolver) StaticKeep() Keep { return KeepOf(r.static[KeepCompressed].Value) }
+
+// Migrate returns the configs that a topic or broker has after the migration, or nil if they stay as they are. It is part of a Raft
+// command, so its effect must never change.
+func Migrate(configs map[string]string) map[string]string {
+	if !namesProducer(configs) {
+		return nil
+	}
+	next := maps.Clone(configs)
+	next[DormantProducer] = "true"
+	return next
+}
+
+// Supersede removes from next what would override a client's change of compression.type. next is the result of ops on current, in a
+// migrated installation.
+func Supersede(current, next map[string]string, ops []Op) {
+	names := func(name string) bool { return slices.ContainsFunc(ops, func(op Op) bool { return op.Name == name }) }
+	if !names(CompressionType) {
+		return
+	}
+	delete(next, DormantProducer)
+
+	// Where only KeepCompressed is stored, clients see it as compression.type, and delete it by that name.
+	deletesShown := current[CompressionType] == "" && next[CompressionType] == ""
+	if !names(KeepCompressed) && (namesProducer(next) || deletesShown) {
+		delete(next, KeepCompressed)
+	}
+}
+
+// MirrorInheritsKeep reports whether a mirror topic with these overrides needs to inherit KeepCompressed=true. The source's
+// retention.bytes counts compressed bytes, so such a topic keeps its batches unless an operator has set false.
+func (r *Resolver) MirrorInheritsKeep(overrides map[string]string) bool {
+	keep, source := r.keep(overrides)
+	chosen := source <= SourceInherited || (keep == KeepNever && source != SourceDefault)
+	return keep != KeepAlways && !chosen
+}
+
+// describeCompression puts into the entry of compression.type what KeepCompressed makes of it, with that setting's values as
+// synonyms. The entries describe the resource of the source own.
+//
+// Below level 16, a resource's own values are shown as release 0.10.0 shows them, so that tools find no drift while nodes are upgraded.
+func (r *Resolver) describeCompression(entries []Entry, overrides map[string]string, own Source) []Entry {
+	d, e := TopicDefinition(KeepCompressed), Find(entries, CompressionType)
+	var values []SynonymValue
+	for _, f := range r.search(d, overrides) {
+		values = append(values, f.SynonymValue)
+	}
+	isOwn := func(source Source) bool {
+		return source == own || (own == SourceDynamicBroker && source != SourceDefault)
+	}
+
+	shownAsStored := r.unmigrated && isOwn(e.Source)
+	if compressionOf(strings.TrimSpace(e.Value)) == CompressionProducer && !shownAsStored {
+		if !r.keeps(overrides) {
+			e.Value = "uncompressed"
+			e.Applied = true
+			if e.Source == SourceDefault {
+				e.Synonyms[0].Value = e.Value
+			}
+		}
+		if len(values) > 0 && !r.unmigrated {
+			e.Source = min(e.Source, values[0].Source)
+		}
+	}
+	if len(values) == 0 {
+		return entries
+	}
+
+	e.Applied = true
+	e.Synonyms = append(e.Synonyms, values...)
+	slices.SortStableFunc(e.Synonyms, func(a, b SynonymValue) int { return int(a.Source) - int(b.Source) })
+	if !r.unmigrated || !isOwn(values[0].Source) {
+		return entries
+	}
+
+	old := d.entry(values)
+	old.Value = values[0].Value
+	old.Source = values[0].Source
+	old.Applied = true
+	at, _ := slices.BinarySearchFunc(entries, old.Name, func(e Entry, name string) int { return strings.Compare(e.Name, name) })
+	return slices.Insert(entries, at, old)
+}
