@@ -1,6 +1,7 @@
 package producecmd
 
 import (
+	"bufio"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -44,7 +45,10 @@ type input struct {
 
 // each passes the records after --skip to yield, until the input ends, an error occurs or ctx is cancelled.
 func (in *input) each(ctx context.Context, text io.Reader, yield func(*kgo.Record)) error {
-	reader := in.reader(text)
+	reader, err := in.reader(text)
+	if err != nil {
+		return err
+	}
 	for n := uint64(0); ctx.Err() == nil; n++ {
 		r, err := reader.read()
 		switch {
@@ -81,16 +85,20 @@ func (in *input) each(ctx context.Context, text io.Reader, yield func(*kgo.Recor
 	return errInputInterrupted
 }
 
-func (in *input) reader(text io.Reader) recordReader {
+func (in *input) reader(text io.Reader) (recordReader, error) {
 	if !in.flags.raw {
-		text = textfile.NewReader(text)
+		buffered := bufio.NewReader(text)
+		if err := refuseCompressed(buffered); err != nil {
+			return nil, err
+		}
+		text = textfile.NewReader(buffered)
 	}
 	if in.flags.format == "json" {
-		return newJSONReader(text)
+		return newJSONReader(text), nil
 	}
 	lines := newLineReader(text, in.flags.keySeparator)
 	lines.raw, lines.warn, lines.bytesMax = in.flags.raw, in.warn, max(lineBytesMax, in.limits.batchBytes)
-	return lines
+	return lines, nil
 }
 
 // checkFile validates the whole input and rewinds it, if it is seekable. It reports whether it was.

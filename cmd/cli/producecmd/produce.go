@@ -98,7 +98,7 @@ records. After a failure, the error says how many records were written and which
 	flags.Int32Var(&f.batchBytes, "batch-bytes", 1_000_000,
 		"largest batch in bytes, before compression; by default it grows with the topic's max.message.bytes")
 	flags.Uint64Var(&f.skip, "skip", 0, "skip this many records of the input, to continue after a failure")
-	flags.BoolVar(&f.raw, "raw", false, "keep a byte order mark and empty lines at the end, and do not convert UTF-16")
+	flags.BoolVar(&f.raw, "raw", false, "keep a byte order mark and empty lines at the end, do not convert UTF-16, and accept a compressed file")
 	flags.BoolVarP(&f.quiet, "quiet", "q", false, "print neither progress nor totals")
 	return cmd
 }
