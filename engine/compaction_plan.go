@@ -71,10 +71,10 @@ func (sh *Shard) planCompaction(now int64) (p compactionPlan, due bool) {
 
 		p.segments = append(p.segments, s)
 		if !dirty {
-			cleanBytes += s.logBytes()
+			cleanBytes += s.arrivedBytes()
 			continue
 		}
-		dirtyBytes += s.logBytes()
+		dirtyBytes += s.arrivedBytes()
 		overdue = overdue || now-s.begun() >= config.MaxCompactionLag.Milliseconds()
 	}
 	if len(p.segments) == 0 {
@@ -111,7 +111,7 @@ func (p *compactionPlan) job() (*compact.Job, error) {
 		ReserveBytes:    store.opts.ReserveBytes,
 		WindowBytes:     2 * store.io.Piece(),
 		ChunkBytes:      store.opts.ChunkBytes,
-		Unpack:          store.compressor.unpacks.Load(),
+		Unpack:          sh.unpacks(),
 		Unfinished:      unfinishedSuffix(),
 	}
 	for _, s := range p.segments {

@@ -81,7 +81,7 @@ func (sh *Shard) unchanged(segments []*segment, planned []compact.Segment) bool 
 	return !sh.deleted.Load() && sh.store.Failed() == nil && sh.list.Load().holds(segments, planned)
 }
 
-// commitReplaced durably records that s replaces the old segments, and publishes it. equal says that it has the same appends.
+// commitReplaced durably records that s replaces the old segments, and publishes it. equal says that it has the same records.
 func (sh *Shard) commitReplaced(old []*segment, s *segment, equal bool) error {
 	store := sh.store
 	store.catalogue.Lock()

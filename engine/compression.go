@@ -12,12 +12,17 @@ import (
 	"millrace/engine/compressplan"
 	"millrace/engine/journal"
 	"millrace/engine/ondisk"
+	"millrace/engine/unpacking"
 	"millrace/internal/logs"
 )
 
 // Invariants of compression:
 //
-//   - A compressed segment has the same appends as the plain ones that it replaces. Each chunk is decoded and compared before it is written.
+//   - A compressed segment has the same records in the same appends as those that it replaces. Each unpacked append is compared with its
+//     batch, and each chunk is decoded and compared, before it is written.
+//   - Unpacking changes lengths and positions. So those mean nothing outside their segment: generations and replicas share only offsets.
+//   - Nothing is unpacked before EnableUnpacking, nor unless that saves a fifth of a chunk (package unpacking).
+//   - segment.bytes and compaction count arrivedBytes, which compression leaves as they are. Room and retention.bytes count diskBytes.
 //   - The plain file goes only after the chunks are durable and the index store has recorded them (swapIn).
 //   - Until then the chunks that extend a file lie at or above the plain segment's base offset, and so are not part of the log.
 //   - Compaction and moves come first, and never wait for it.
@@ -36,6 +41,8 @@ const (
 	jobBytesMin = 4 << 20
 	// roundRollsMax lets the segments of many partitions be compressed while others are still to be sealed.
 	roundRollsMax = 256
+	// roundRevisitsMax limits the compressed segments that a round samples or unpacks, since young ones become due meanwhile.
+	roundRevisitsMax = 32
 	// compressionRetry is how long a shard is left alone after a failure.
 	compressionRetry = 10 * time.Second
 	// lagWarning is the wait from which the compressor says that it cannot keep up, if more is waiting than before.
@@ -139,10 +146,11 @@ func (c *compressor) catchUp() (interval, pause time.Duration) {
 		c.store.opts.Chunks.cache.Expire()
 		began := time.Now()
 		wasUrgent := c.urgent()
-		due, age := c.plan()
+		due, revisits, age := c.plan()
 		pause = min(max(planningRestFactor*time.Since(began), lookIntervalMin), lookIntervalMax)
 		interval = min(max(age/looksPerAge, pause), lookIntervalMax)
-		if !c.round(due) && (wasUrgent || !c.urgent()) {
+		progress := c.round(due) || c.round(revisits)
+		if !progress && (wasUrgent || !c.urgent()) {
 			break
 		}
 	}
@@ -165,8 +173,8 @@ func (d *dueShard) input() *segment {
 }
 
 // plan returns the shards that are due, those that have waited longest first, and the lowest age of any shard. While space is scarce the
-// smallest come first, since they need the least room to free some.
-func (c *compressor) plan() (due []dueShard, age time.Duration) {
+// smallest come first, since they need the least room to free some. revisits are some shards whose input is a compressed segment.
+func (c *compressor) plan() (due, revisits []dueShard, age time.Duration) {
 	store := c.store
 	now := store.nowMillis()
 	age = time.Hour
@@ -188,6 +196,9 @@ func (c *compressor) plan() (due []dueShard, age time.Duration) {
 		if (p.Roll || p.Next >= 0) && sh.compression.mayRun() {
 			due = append(due, dueShard{Plan: p, shard: sh, segments: segments})
 		}
+		if p.Revisit >= 0 && len(revisits) < roundRevisitsMax && sh.compression.mayRun() {
+			revisits = append(revisits, dueShard{Plan: compressplan.Plan{Next: p.Revisit}, shard: sh, segments: segments})
+		}
 	}
 
 	c.pending.Store(pending)
@@ -198,11 +209,11 @@ func (c *compressor) plan() (due []dueShard, age time.Duration) {
 	scarce := store.space.scarce()
 	slices.SortFunc(due, func(a, b dueShard) int {
 		if scarce {
-			return cmp.Compare(a.input().logBytes(), b.input().logBytes())
+			return cmp.Compare(a.input().diskBytes(), b.input().diskBytes())
 		}
 		return cmp.Compare(a.DueSince, b.DueSince)
 	})
-	return due, age
+	return due, revisits, age
 }
 
 // warnIfBehind compares what is waiting every lagWarning. The history of an upgrade has waited long too, but it gets less.
@@ -237,7 +248,7 @@ func (c *compressor) round(due []dueShard) (progress bool) {
 			progress = progress || d.input().sealed.Load()
 		default:
 			jobs = append(jobs, d)
-			bytes += max(d.input().logBytes(), jobBytesMin)
+			bytes += max(d.input().unpackedBytes(), jobBytesMin)
 		}
 	}
 
@@ -289,13 +300,13 @@ func (c *compressor) compress(w *worker, d *dueShard) error {
 
 	// What an abandoned job has added to a file stays there, so a job that might run out of room writes a new one.
 	old := d.segments[d.Next : d.Next+1]
-	if d.Extends && plain.logBytes() <= free-store.opts.ReserveBytes {
+	if d.Extends && plain.diskBytes() <= free-store.opts.ReserveBytes {
 		old = d.segments[d.Next-1 : d.Next+1]
 	}
 
 	truncations := sh.compaction.truncations.Load() // This is read first, so that any later truncation voids the job.
 	job := &compact.Job{Compress: true, Uncompacted: !plain.compacted, Shard: sh.id, Dir: sh.dir, WindowBytes: 2 * store.io.Piece(),
-		ChunkBytes: store.opts.ChunkBytes, Unpack: store.compressor.unpacks.Load(), Unfinished: unfinishedSuffix()}
+		ChunkBytes: store.opts.ChunkBytes, Unpack: sh.unpacks(), Unfinished: unfinishedSuffix()}
 	for _, s := range old {
 		job.Segments = append(job.Segments, compact.Segment{Path: s.path, Meta: s.meta()})
 	}
@@ -344,14 +355,26 @@ func (c *compressor) swap(job *compact.Job, old []*segment, truncations int64, d
 	if len(old) > 1 {
 		written -= old[0].compressedBytes
 	}
+	if !plain.compressed {
+		sh.compression.lastShare.Store(shareOf(max(written, 0), plain.diskBytes()))
+	}
+
+	// The samples may have promised too much. An extension is kept anyway, since its chunks are in the file now.
+	pays := written < plain.diskBytes()
+	if plain.compressed {
+		pays = unpacking.Pays(written, plain.diskBytes())
+	}
+	if !pays && len(old) == 1 {
+		plain.sample.refuse(plain, plain.logBytes(), job.Unpack)
+		return errCompactionStopped
+	}
 	if err := sh.swapIn(old, job.Segments[done.First:], truncations, done, job.Unfinished); err != nil {
 		return err
 	}
 
-	sh.compression.lastShare.Store(shareOf(max(written, 0), plain.logBytes()))
-	c.store.metrics.CompressionReadBytes.Add(plain.logBytes())
+	c.store.metrics.CompressionReadBytes.Add(plain.diskBytes())
 	c.store.metrics.CompressionWrittenBytes.Add(max(written, 0))
-	c.store.log.Debug("segment compressed", "segment", plain.path, "into", done.Path, "log_bytes", plain.logBytes(), "disk_bytes", written)
+	c.store.log.Debug("segment compressed", "segment", plain.path, "into", done.Path, "read_bytes", plain.diskBytes(), "disk_bytes", written)
 	return nil
 }
 

@@ -2,26 +2,53 @@ package engine
 
 import (
 	"io"
+	"slices"
 	"sync"
 	"sync/atomic"
 
 	"millrace/engine/chunkformat"
-	"millrace/engine/model"
 	"millrace/engine/ondisk"
-	"millrace/packed"
+	"millrace/engine/unpacking"
 )
 
-// sampleBytes is the size from which a sample takes no further append.
-const sampleBytes = 64 << 10
+const (
+	// sampleBytes is the size from which a sample takes no further append. Those that are unpacked do not count, and may fill a chunk: in
+	// less, they would seem to shrink no better than in their large batches.
+	sampleBytes = 64 << 10
+	// unsampledBytesMax is the size below which a segment is taken to shrink as the last one has. A sample would add much to its cost.
+	unsampledBytesMax = 16 << 20
+	// compressedSamples is in how many places a compressed segment is searched for packed appends.
+	compressedSamples = 4
+)
 
-// sampleVerdict remembers whether samples of a plain segment have shrunk.
+// sampleVerdict remembers whether samples of a segment have shrunk.
 type sampleVerdict struct {
-	share   atomic.Int64 // the thousandths of their size to which they did, or 0
-	refused atomic.Int64 // the segment's size when they did not, or 0
+	share atomic.Int64 // the thousandths of their size on disk to which they did, or 0
+	// refused is the segment's size when they did not, or 0. What was found without unpacking says nothing once that is enabled.
+	refused, refusedUnpacked atomic.Int64
+}
+
+func (v *sampleVerdict) refusal(unpack bool) *atomic.Int64 {
+	if unpack {
+		return &v.refusedUnpacked
+	}
+	return &v.refused
 }
 
 // rejects reports whether the segment is not worth compressing. One that has doubled since gets another chance.
-func (v *sampleVerdict) rejects(s *segment) bool { return s.logBytes() < 2*v.refused.Load() }
+func (v *sampleVerdict) rejects(s *segment) bool {
+	return s.settled.Load() || s.logBytes() < 2*v.refusal(s.shard.store.compressor.unpacks.Load()).Load()
+}
+
+// refuse notes that a segment is not worth compressing at the given size. It blocks.
+func (v *sampleVerdict) refuse(s *segment, size int64, unpack bool) {
+	v.share.Store(0)
+	if s.compressed {
+		s.settle()
+	} else {
+		v.refusal(unpack).Store(size)
+	}
+}
 
 // shareOf returns the thousandths of its size to which something has shrunk, or 0 if it has not shrunk by a tenth.
 func shareOf(compressed, plain int64) int64 {
@@ -33,19 +60,21 @@ func shareOf(compressed, plain int64) int64 {
 
 // compressedBytes estimates the size of a segment whose samples have shrunk.
 func (v *sampleVerdict) compressedBytes(s *segment) int64 {
-	return s.logBytes() * v.share.Load() / 1000
+	return s.diskBytes() * v.share.Load() / 1000
 }
 
 // sampler finds out whether segments shrink, so that random or compressed records cost neither files nor CPU.
 type sampler struct {
 	mu      sync.Mutex // held over I/O
-	encoder *chunkformat.Encoder
+	encoder *unpacking.Encoder
 }
 
-// shrinks reports whether a plain segment shrinks at its start or in its middle. Damage makes no sample, and is recorded. It blocks.
+// shrinks reports whether a plain segment shrinks, or a compressed one by unpacking. Damage makes no sample, and is recorded. It blocks.
 func (p *sampler) shrinks(s *segment) bool {
 	verdict := &s.sample
-	verdict.share.CompareAndSwap(0, s.shard.compression.lastShare.Load())
+	if !s.compressed && s.unpackedBytes() < unsampledBytesMax {
+		verdict.share.CompareAndSwap(0, s.shard.compression.lastShare.Load())
+	}
 	if verdict.share.Load() > 0 {
 		return true
 	}
@@ -56,69 +85,119 @@ func (p *sampler) shrinks(s *segment) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.encoder == nil {
-		p.encoder = new(chunkformat.Encoder)
+		p.encoder = new(unpacking.Encoder)
 	}
 
 	size := s.logBytes()
+	unpack := s.shard.store.compressor.unpacks.Load()
+	var share int64
 	background := backgroundIO{store: s.shard.store}
-	err := background.fromCache(s, func(file io.ReaderAt) error {
-		for _, offset := range [...]int64{s.base, (s.base + s.next.Load()) / 2} {
-			appends, err := s.takeSample(file, offset)
-			if err != nil {
-				return err
-			}
-			size := int64(len(appends))
-			if s.shard.store.compressor.unpacks.Load() {
-				appends = unpackSample(appends, s.shard.identity)
-			}
-			if len(appends) > 0 && len(appends) <= ondisk.CompressedAppendMax {
-				if stored, method := p.encoder.Encode(nil, appends, s.shard.identity); method != chunkformat.Plain {
-					verdict.share.Store(shareOf(int64(len(stored)), size))
-					break
-				}
-			}
+	err := background.fromCache(s, func(file io.ReaderAt) (err error) {
+		if s.compressed {
+			share, err = p.shareOfCompressed(s, file)
+		} else {
+			share, err = p.shareOfPlain(s, file, unpack)
 		}
-		return nil
+		return err
 	})
 
-	if err == nil && verdict.share.Load() == 0 {
-		verdict.refused.Store(size)
+	if share > 0 {
+		verdict.share.Store(share)
+	} else if err == nil {
+		verdict.refuse(s, size, unpack)
 	}
-	return verdict.share.Load() > 0
+	return share > 0
 }
 
-// takeSample returns some intact appends from about offset on.
-func (s *segment) takeSample(file io.ReaderAt, offset int64) (appends []byte, err error) {
-	for scan := s.scanFrom(file, offset); scan.More() && len(appends) < sampleBytes; {
-		_, stored, err := s.step(scan)
+// shareOfPlain returns sampleVerdict.share for the start of a plain segment, or else for its middle.
+func (p *sampler) shareOfPlain(s *segment, file io.ReaderAt, unpack bool) (int64, error) {
+	for _, offset := range [...]int64{s.base, (s.base + s.next.Load()) / 2} {
+		taken, err := s.takeSample(file, offset, unpack)
+		if err != nil {
+			return 0, err
+		}
+		if len(taken.appends) == 0 {
+			continue
+		}
+		if share := shareOf(p.storedBytes(s, taken, unpack), int64(len(taken.appends))); share > 0 {
+			return share, nil
+		}
+	}
+	return 0, nil
+}
+
+// shareOfCompressed returns sampleVerdict.share for unpacking what a compressed segment has of packed appends.
+func (p *sampler) shareOfCompressed(s *segment, file io.ReaderAt) (int64, error) {
+	var samples []sample
+	for i := range int64(compressedSamples) {
+		taken, err := s.takeSample(file, s.base+(s.next.Load()-s.base)*(2*i+1)/(2*compressedSamples), true /* unpack */)
+		if err != nil {
+			return 0, err
+		}
+		if len(taken.appends) > 0 {
+			samples = append(samples, taken)
+		}
+	}
+	if !slices.ContainsFunc(samples, func(taken sample) bool { return taken.unpacks }) {
+		return 0, nil
+	}
+
+	// Each sample stands for as many offsets as any other, so its sizes are scaled to a million.
+	var before, after int64
+	for _, taken := range samples {
+		before += p.storedBytes(s, taken, false /* unpack */) << 20 / taken.offsets
+		after += p.storedBytes(s, taken, true /* unpack */) << 20 / taken.offsets
+	}
+	if before == 0 || !unpacking.Pays(after, before) {
+		return 0, nil
+	}
+	return shareOf(after, before), nil
+}
+
+// storedBytes returns the size of a sample as a chunk.
+func (p *sampler) storedBytes(s *segment, taken sample, unpack bool) int64 {
+	stored, _, _ := p.encoder.Encode(nil, taken.appends, s.shard.identity, unpack)
+	return int64(len(stored))
+}
+
+// sample is some intact appends that fit into one chunk.
+type sample struct {
+	appends []byte
+	offsets int64 // that they cover
+	unpacks bool  // some may be unpacked
+}
+
+// takeSample returns a sample from about offset on. It is empty if an append there is too large to be compressed.
+func (s *segment) takeSample(file io.ReaderAt, offset int64, unpack bool) (taken sample, err error) {
+	var counted, inChunk int64
+	for scan := s.scanFrom(file, offset); scan.More() && counted < sampleBytes; {
+		e, stored, err := s.step(scan)
 		if stored == nil {
-			return appends, err
+			return taken, err
 		}
-		if len(stored) > chunkformat.ChunkBytes-len(appends) { // Only a single append may exceed a chunk.
-			appends = nil
-		}
-		appends = append(appends, stored...)
-	}
-	return appends, nil
-}
 
-// unpackSample returns verified appends in the form that a chunk would give them.
-func unpackSample(appends []byte, identity uint32) (out []byte) {
-	var reader packed.Reader
-	defer reader.Close()
-	for len(appends) > 0 {
-		var h model.AppendHeader
-		_ = h.Parse(appends, identity)
-		stored := appends[:h.Length]
-		appends = appends[h.Length:]
-
-		before := len(out)
-		if int64(before)+packed.CanonicalBytesMax(&h) <= ondisk.CompressedAppendMax {
-			out, _ = reader.Canonical(out, &h, stored)
+		unpacks := unpack && unpacking.Unpacks(&e.Header)
+		size := int64(len(stored))
+		if unpacks {
+			size = unpacking.Bytes(&e.Header)
 		}
-		if len(out) == before {
-			out = append(out, stored...)
+		if inChunk+size > chunkformat.ChunkBytes { // Only a single append may exceed a chunk, and the larger part is taken.
+			if inChunk >= chunkformat.ChunkBytes/2 {
+				break
+			}
+			taken, inChunk = sample{}, 0
+		}
+		if size > ondisk.CompressedAppendMax {
+			break
+		}
+
+		taken.appends = append(taken.appends, stored...)
+		taken.offsets += e.End - e.Base
+		taken.unpacks = taken.unpacks || unpacks
+		inChunk += size
+		if !unpacks {
+			counted += size
 		}
 	}
-	return out
+	return taken, nil
 }

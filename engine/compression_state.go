@@ -40,6 +40,26 @@ func (sh *Shard) compresses() bool {
 	return sh.store.compressor.enabled.Load() && sh.config.Load().CompressAfter >= 0
 }
 
+// unpacks reports whether the shard's packed appends go into chunks in their canonical form.
+func (sh *Shard) unpacks() bool {
+	return sh.store.compressor.unpacks.Load() && sh.config.Load().CompressAfter >= 0
+}
+
+// settle notes that unpacking would not shrink a compressed segment, so that later runs need not sample it again. It blocks.
+func (s *segment) settle() {
+	sh := s.shard
+	store := sh.store
+	s.settled.Store(true)
+
+	store.catalogue.Lock()
+	defer store.catalogue.Unlock()
+	if !s.removed.Load() && !sh.deleted.Load() && store.Failed() == nil {
+		b := store.index.NewBatch()
+		b.SetUnpacking(sh.id, new(s.meta()))
+		_ = store.index.Commit(b, false /* sync */) // Without the note, the next run takes samples again.
+	}
+}
+
 // describeForCompression fills l for a snapshot of the shard's segments, and reuses its memory. It does not block.
 func (sh *Shard) describeForCompression(l *compressplan.Log, segments []*segment, now int64) {
 	config := sh.config.Load()
@@ -60,6 +80,7 @@ func (sh *Shard) describeForCompression(l *compressplan.Log, segments []*segment
 	}
 
 	damage := sh.Damage()
+	unpacks := sh.store.compressor.unpacks.Load()
 	for _, s := range segments {
 		held := sh.needsCutTailOf(s)
 		lost := false
@@ -70,18 +91,20 @@ func (sh *Shard) describeForCompression(l *compressplan.Log, segments []*segment
 			}
 		}
 		l.Segments = append(l.Segments, compressplan.Segment{
-			Base:       s.base,
-			End:        s.next.Load(),
-			LogBytes:   s.logBytes() - ondisk.SegmentHeaderSize,
-			DiskBytes:  s.diskBytes(),
-			Begun:      s.begun(),
-			Written:    s.lastWritten.Load(),
-			Time:       s.retentionTime(),
-			Compressed: s.compressed,
-			Compacted:  s.compacted,
-			Complete:   s.complete.Load(),
-			Fixed:      lost || s.markedAsGap() || s.sample.rejects(s),
-			Held:       held,
+			Base:          s.base,
+			End:           s.next.Load(),
+			ArrivedBytes:  s.arrivedBytes() - ondisk.SegmentHeaderSize,
+			UnpackedBytes: s.unpackedBytes() - ondisk.SegmentHeaderSize,
+			DiskBytes:     s.diskBytes(),
+			Begun:         s.begun(),
+			Written:       s.lastWritten.Load(),
+			Time:          s.retentionTime(),
+			Compressed:    s.compressed,
+			Compacted:     s.compacted,
+			MayUnpack:     unpacks && s.compressed && !s.settled.Load(),
+			Complete:      s.complete.Load(),
+			Fixed:         lost || s.markedAsGap() || (!s.compressed && s.sample.rejects(s)),
+			Held:          held,
 		})
 	}
 }
@@ -97,7 +120,7 @@ func (sh *Shard) describeSizes(segments []*segment) *compressplan.Log {
 
 // CompressionState describes what compression has done with a log, and what it will do.
 type CompressionState struct {
-	CompressedLogBytes  int64
+	CompressedLogBytes  int64 // as they arrived, like the pending ones
 	CompressedDiskBytes int64
 	PendingBytes        int64 // plain bytes that will be compressed
 	WaitingBytes        int64 // those of them that are due
@@ -109,7 +132,7 @@ func (r *Reader) Compression() (state CompressionState) {
 	segments := r.list.Load().segments
 	for _, s := range segments {
 		if s.compressed {
-			state.CompressedLogBytes += s.logBytes()
+			state.CompressedLogBytes += s.arrivedBytes()
 			state.CompressedDiskBytes += s.diskBytes()
 		}
 	}

@@ -33,7 +33,7 @@ func (c *compressor) runJobs(jobs []dueShard) bool {
 	// Each job checks the room for itself alone, so several run only if there is room for all their inputs.
 	largest := int64(1)
 	for i := range jobs {
-		largest = max(largest, jobs[i].input().logBytes())
+		largest = max(largest, jobs[i].input().diskBytes())
 	}
 	spare, _ := c.store.LastSpace()
 	workers := min(len(c.workers), len(jobs), int(max(spare/largest, 1)))

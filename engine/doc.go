@@ -22,7 +22,8 @@
 //   - recover: what a start makes of the files that it finds.
 //   - retention: deletion by age, by size and on request.
 //   - compaction: when and what to compact, and swapping in the result. Package compact does the work.
-//   - compression: which old records to compress, as package compressplan decides. Package compact does that work too.
+//   - compression: which old records to compress and unpack, as packages compressplan and unpacking decide. Package compact does that
+//     work too.
 //   - damage: locating and listing bytes that fail verification.
 //   - scrub: verifying all stored bytes in the background.
 //   - repair: replacing damage from other copies, and serving as one.
@@ -34,8 +35,10 @@
 //
 //   - Call Shard.Watch first and check the shard's state afterwards. In the other order, an append in between would wake nobody.
 //   - State derived from the log, such as producer sequences, is updated when an append is submitted and rolled back if its write fails.
-//   - Every change of a log, except an append or a higher log start offset, calls invalidateCaches. Cached buffers are shared and never
-//     change.
+//   - Every change of a log's records, except an append or a higher log start offset, calls invalidateCaches. Cached buffers are shared
+//     and never change.
+//   - Replicas and generations have the same records in the same appends, but an append may be packed in one and decoded in another.
+//     Compare offsets, record counts or canonical forms (packed.Reader.Canonical), never stored bytes, lengths or positions.
 //   - A segment's file size is not its log end: large writes are padded with zeros (write_padding.go).
 //   - Appends go through the page cache, not O_DIRECT (docs/contributing/hot-path.md).
 //   - A failed fsync is never retried: that data directory takes no more writes.

@@ -67,6 +67,7 @@ func (r *shardRecovery) verifyWhole(s *segment, path string) (m ondisk.SegmentMe
 	m.Uncompacted = h.Uncompacted
 	m.Compressed = h.Compressed
 	m.CompressedBytes = size.DiskBytes
+	m.Unpacking = ondisk.Unpacking{}
 	m.Base = h.BaseOffset
 	m.Sealed = true
 	whole, err = r.measure(file, size.LogBytes, &m)

@@ -203,6 +203,7 @@ func (r *shardRecovery) distrust() error {
 	index := r.shard.store.index
 	b := index.NewBatch()
 	b.DeleteKind(ondisk.KeySegment, r.shard.id)
+	b.DeleteKind(ondisk.KeyUnpacking, r.shard.id)
 	return index.Commit(b, true /* sync */)
 }
 

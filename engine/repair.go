@@ -25,8 +25,8 @@ const overwriteBytesMax = 64 << 20
 type Donor func(patch.Request) (patch.Offer, error)
 
 // Repair replaces damage with the appends of the first donors that have them, while the log is read and written. Appends of the
-// same size are written over the damage. Otherwise, as in a compacted log whose replicas differ, or if the segment is
-// compressed, it is rewritten.
+// same size are written over the damage. Otherwise, as where replicas differ in their compaction or in the form of an
+// append, or if the segment is compressed, it is rewritten.
 // If only some appends are found, the rest remains as new damage. Calls for one shard must not overlap. Repair blocks.
 //
 // Errors: ErrNoCopy, ErrUnreadableCopy, ErrStaleCopy, ErrUnfitCopy, ErrUncommittedDamage, and those of the disk. A truncation or a replay
@@ -109,6 +109,11 @@ func (d *Damage) fits(appends []byte) bool {
 		return false
 	}
 
+	// The index may point at the blocks of the damaged append, or must learn of the new ones.
+	if d.HasHeader() && d.Header.Packed() != model.IsPacked(appends) {
+		return false
+	}
+
 	next := d.Base
 	var h model.AppendHeader
 	for len(appends) > 0 {
@@ -178,7 +183,7 @@ func (sh *Shard) rewriteDamaged(target Damage, donors []Donor) error {
 	s := target.segment
 	known := sh.Damage()
 	w := rewrite{old: s, from: s.base, bytesMax: s.diskBytes()}
-	if err := w.checkRoom(); err != nil {
+	if err := w.checkRoom(w.bytesMax); err != nil {
 		return err
 	}
 
@@ -191,6 +196,9 @@ func (sh *Shard) rewriteDamaged(target Damage, donors []Donor) error {
 		c := sh.newPatchCollector(d, donors)
 		for c.more() {
 			piece, err := c.piece()
+			if err == nil && !s.compressed { // A donor's unpacked appends are several times as large as the packed ones were.
+				err = w.checkRoom(int64(len(piece)))
+			}
 			if err == nil {
 				err = w.addForeign(piece)
 			}

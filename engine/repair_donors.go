@@ -8,6 +8,7 @@ import (
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
 	"millrace/engine/patch"
+	"millrace/engine/unpacking"
 )
 
 // patchCollector gets the appends for one range of damage from the donors, piece by piece.
@@ -114,6 +115,8 @@ func (c *patchCollector) piece() ([]byte, error) {
 			continue
 		}
 
+		o.Appends = inFormOf(target, o.Appends, sh.identity)
+
 		// Judge knows only how far each log is compacted. Comparing their records can show that the difference is harmless.
 		verdict := patch.Judge(log, target, from, o)
 		switch {
@@ -152,6 +155,18 @@ func (c *patchCollector) piece() ([]byte, error) {
 	c.doubted = c.doubted || failed
 	c.uncommitted = c.uncommitted || resume > sh.State().HighWatermark
 	return sh.Placeholders(*d, from, resume)
+}
+
+// inFormOf returns the canonical form of offered appends if that has the size of the damage, and else the appends. Where headers are
+// damaged, only the size shows that they are the same records.
+func inFormOf(target patch.Target, appends []byte, identity uint32) []byte {
+	if int64(len(appends)) < target.Bytes {
+		canonical := unpacking.Canonical(appends, identity, 2*min(target.Bytes, unpacking.AppendBytesMax))
+		if int64(len(canonical)) == target.Bytes {
+			return canonical
+		}
+	}
+	return appends
 }
 
 // keepsNoMoreThan reports whether a donor still has every record that this log has below an offset. Then none of them waits for a

@@ -9,6 +9,7 @@ import (
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
 	"millrace/engine/sparseindex"
+	"millrace/engine/unpacking"
 )
 
 // Invariants of segments:
@@ -37,8 +38,12 @@ type segment struct {
 
 	compressed      bool           // the file holds chunks
 	compressedBytes int64          // its size, if so
+	grownBytes      int64          // see ondisk.Unpacking
+	settled         atomic.Bool    // see ondisk.Unpacking
 	decoded         chunkcache.Key // names its chunks in Options.Chunks
-	sample          sampleVerdict  // of a plain segment
+	sample          sampleVerdict
+	// willGrow is about what unpacking would add to a plain segment, as far as this run has seen its appends.
+	willGrow atomic.Int64
 
 	// Readers may see [SegmentHeaderSize, published) and the offsets [base, next). published is stored
 	// before next.
@@ -118,6 +123,22 @@ func newSegment(sh *Shard, h *ondisk.SegmentHeader, path string) *segment {
 // logBytes returns the size of the published part as readers get it, with the header. It is also the position of its end.
 func (s *segment) logBytes() int64 { return s.published.Load() }
 
+// arrivedBytes is logBytes without what unpacking has added. It is the one size that compression at rest leaves as it is.
+func (s *segment) arrivedBytes() int64 {
+	return max(s.logBytes()-s.grownBytes, ondisk.SegmentHeaderSize)
+}
+
+// unpacked reports whether the segment has appends that were unpacked.
+func (s *segment) unpacked() bool { return s.grownBytes > 0 }
+
+// unpackedBytes estimates what logBytes will be once the segment is compressed.
+func (s *segment) unpackedBytes() int64 {
+	if s.shard.store.compressor.unpacks.Load() {
+		return s.logBytes() + s.willGrow.Load()
+	}
+	return s.logBytes()
+}
+
 // diskBytes returns the space that the published part takes.
 func (s *segment) diskBytes() int64 {
 	if s.compressed {
@@ -176,6 +197,11 @@ func (s *segment) noteAppend(e *entry, b []byte, position int64) {
 		return
 	}
 
+	if model.IsPacked(b) {
+		sizes := model.PeekSizes(b)
+		s.willGrow.Add(unpacking.Bytes(&sizes) - int64(sizes.Length))
+	}
+
 	queue := false
 	const firstEntry = ondisk.SegmentHeaderSize + ondisk.IndexStride // No entry points below it.
 	if position <= firstEntry && position+int64(len(b)) > firstEntry {
@@ -204,6 +230,10 @@ func (s *segment) id() indexstore.SegmentID {
 // recorded size.
 func (s *segment) restore(m *ondisk.SegmentMeta) {
 	s.compressedBytes = m.CompressedBytes
+	if s.compressed {
+		s.grownBytes = m.GrownBytes
+		s.settled.Store(m.Settled)
+	}
 	s.published.Store(m.Bytes)
 	s.written.Store(m.Bytes)
 	s.synced.Store(m.Bytes)
@@ -235,5 +265,6 @@ func (s *segment) meta() ondisk.SegmentMeta {
 		Uncompacted:      s.generation > 1 && !s.compacted,
 		Compressed:       s.compressed,
 		CompressedBytes:  s.compressedBytes,
+		Unpacking:        ondisk.Unpacking{GrownBytes: s.grownBytes, Settled: s.settled.Load()},
 	}
 }

@@ -15,7 +15,7 @@ import (
 // the shard is not shared yet.
 type segmentSet struct {
 	list        atomic.Pointer[segmentList]
-	sealedBytes int64 // the log bytes of all segments that enlist has sealed, including those removed since
+	sealedBytes int64 // the arrived bytes of all segments that enlist has sealed, including those removed since
 }
 
 // Load returns the current snapshot. Every change creates a new one, so comparing pointers detects changes.
@@ -39,7 +39,7 @@ func (set *segmentSet) enlist(s *segment) {
 	s.previous = nil // otherwise the chain would keep every old segment in memory
 	set.add(s)
 	if last != nil {
-		set.sealedBytes += last.logBytes()
+		set.sealedBytes += last.arrivedBytes()
 		last.sealed.Store(true)
 		last.shard.store.fileReaper.sealed(last)
 	}
@@ -141,6 +141,7 @@ func (l *segmentList) behind(offset int64) (bytes int64) {
 type SegmentInfo struct {
 	Base, End    int64 // offsets
 	LogBytes     int64 // total size of its appends
+	ArrivedBytes int64 // about their size before any were unpacked, which segment.bytes limits
 	DiskBytes    int64 // the space that they take
 	Compressed   bool
 	Pending      bool  // a limit of bytes waits for it to be compressed
@@ -159,6 +160,7 @@ func (r *Reader) Segments() (all []SegmentInfo) {
 			Base:         s.base,
 			End:          s.next.Load(),
 			LogBytes:     s.logBytes() - ondisk.SegmentHeaderSize,
+			ArrivedBytes: s.arrivedBytes() - ondisk.SegmentHeaderSize,
 			DiskBytes:    max(s.diskBytes()-ondisk.SegmentHeaderSize, 0),
 			Compressed:   s.compressed,
 			Pending:      described.Shrinks(i),
@@ -173,6 +175,28 @@ func (r *Reader) Segments() (all []SegmentInfo) {
 
 // LogBytes returns the size of the log's segments as readers get them. It does not block.
 func (r *Reader) LogBytes() int64 { return r.list.Load().logBytes() }
+
+// ArrivedBytes is LogBytes without what unpacking has added, and so in the unit of Shard.Traffic. It does not block.
+func (r *Reader) ArrivedBytes() (bytes int64) {
+	for _, s := range r.list.Load().segments {
+		bytes += s.arrivedBytes()
+	}
+	return bytes
+}
+
+// ArrivedBehind is Behind in the unit of ArrivedBytes, in which young and old records can be compared. It does not block.
+func (r *Reader) ArrivedBehind(offset int64) (bytes int64) {
+	list := r.list.Load()
+	for i := list.find(offset); i < len(list.segments); i++ {
+		s := list.segments[i]
+		part := (&segmentList{segments: list.segments[i : i+1]}).behind(offset)
+		if s.grownBytes > 0 {
+			part = int64(math.Ceil(float64(part) * float64(s.arrivedBytes()) / float64(s.logBytes())))
+		}
+		bytes += part
+	}
+	return bytes
+}
 
 // DiskBytes returns the space that the log's segments take, without padding. Limits and placement count these. It does not block.
 func (r *Reader) DiskBytes() int64 { return r.list.Load().diskBytes() }

@@ -33,11 +33,11 @@ func refuseDamage(d Damage) error {
 	return fmt.Errorf("offset %d must be repaired first: %w", d.Base, ErrCorrupt)
 }
 
-// checkRoom fails if the new file would reach into the disk's reserve.
-func (w *rewrite) checkRoom() error {
+// checkRoom fails if so many more bytes of the new file would reach into the disk's reserve.
+func (w *rewrite) checkRoom(bytes int64) error {
 	sh := w.old.shard
-	if free, err := sh.store.fs.Free(sh.dir); err == nil && free-w.bytesMax < sh.store.opts.ReserveBytes {
-		return fmt.Errorf("rewrite segment %s of %d bytes: %w", w.old.path, w.bytesMax, errSpaceLow)
+	if free, err := sh.store.fs.Free(sh.dir); err == nil && free-bytes < sh.store.opts.ReserveBytes {
+		return fmt.Errorf("rewrite segment %s with %d bytes: %w", w.old.path, bytes, errSpaceLow)
 	}
 	return nil
 }
@@ -56,6 +56,8 @@ func (w *rewrite) run() error {
 	suffix := unfinishedSuffix()
 	w.writer.WindowBytes = max(2*sh.store.io.Piece(), 2*ondisk.WriteBytes)
 	w.writer.ChunkBytes = sh.store.opts.ChunkBytes
+	w.writer.GrownShare = old.Meta.GrownShare()
+	w.writer.Unpack = s.unpacked() // A donor may have the appends packed.
 	w.writer.Pace = func(bytes int) error {
 		sh.store.GiveWay(int64(bytes))
 		sh.store.space.wrote(int64(bytes))

@@ -78,7 +78,7 @@ func (sh *Shard) Traffic() (written, fetched int64) {
 
 	written = sh.list.sealedBytes
 	if active := sh.list.Load().active(); active != nil {
-		written += active.logBytes()
+		written += active.arrivedBytes()
 	}
 	return written, sh.throughput.BytesOut.Load()
 }

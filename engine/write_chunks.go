@@ -31,6 +31,7 @@ type shippedChunks struct {
 	outline     []byte  // their appends, without the bodies of those that hold data
 	run         storedRun
 	logBytes    int64
+	grownBytes  int64
 	// begun and written are the times at which the first and the last append count as written.
 	begun, written int64
 	thinned        bool // compaction has removed records from some appends
@@ -121,6 +122,7 @@ func (sh *Shard) verifyChunks(stored []byte, decoded *[]byte) (*shippedChunks, e
 
 		c.regular = c.regular && run.placeholdersEnd == 0 && h.LastOffset+1 == f.End
 		c.frames = append(c.frames, f)
+		c.grownBytes += f.GrownBytes
 		c.latestBases = append(c.latestBases, latestBase)
 		c.logBytes += f.Bytes
 		stored = stored[f.Size:]
@@ -206,7 +208,7 @@ func (sh *Shard) writeChunks(c *shippedChunks) (done ondisk.WrittenSegment, err 
 	s := sh.active
 	config := sh.config.Load()
 	extends := s != nil && s.compressed && !s.mustRoll && s.next.Load() == sh.next &&
-		s.logBytes()+c.logBytes <= config.SegmentBytes && s.diskBytes() < config.RollBytes() && !s.tooOld(config, c.written)
+		s.arrivedBytes()+c.logBytes-c.grownBytes <= config.SegmentBytes && s.diskBytes() < config.RollBytes() && !s.tooOld(config, c.written)
 	if extends && w.Extend(store.fs, s.path, sh.id, s.meta()) != nil {
 		w.Abandon()
 		extends = false
@@ -242,6 +244,7 @@ func (sh *Shard) writeChunks(c *shippedChunks) (done ondisk.WrittenSegment, err 
 
 	w.HandedOver()
 	done.Meta.Sealed = false
+	done.Meta.Settled = false // The leader may have yet to unpack these chunks.
 	done.Meta.LastWritten = now
 	return done, nil
 }

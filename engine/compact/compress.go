@@ -1,7 +1,8 @@
 package compact
 
-// compress does a job with Compress set. The result has the same appends as the plain segment. If the job has a compressed segment
-// before that, they are added to its file, so that a log has no more files than it would without early rolls.
+// compress does a job with Compress set. The result has the same records in the same appends as the last segment, which is plain, or has
+// chunks with packed appends. If the job has a compressed segment before that, they are added to its file, so that a log has no more
+// files than it would without early rolls.
 func (c *compactor) compress(job *Job) (*Result, error) {
 	c.job = job
 	defer c.reader.close()

@@ -18,7 +18,7 @@ type Job struct {
 	// Compress asks instead to compress the last of Segments, onto the end of the first if there are two. See compress.go.
 	Compress    bool
 	Uncompacted bool // of that segment, whose Meta loses this in the pipe
-	// Unpack lets packed appends go into chunks in their canonical form.
+	// Unpack lets packed appends go into chunks in their canonical form, where that pays.
 	Unpack bool
 
 	Shard    model.ShardID
@@ -100,7 +100,7 @@ type Output struct {
 	First, Count int
 	ondisk.WrittenSegment
 	Removed int64 // number of records removed
-	Equal   bool  // it has the same appends as those segments
+	Equal   bool  // it has the same records in the same appends as those segments, though perhaps unpacked
 }
 
 // Result is the outcome of a successful job.
@@ -256,10 +256,10 @@ func (c *compactor) compact(job *Job) (*Result, error) {
 
 // group returns how many adjacent segments from first on are merged: they begin below end and fit into SegmentBytes.
 func (j *Job) group(first int, end int64) (count int) {
-	bytes := j.Segments[first].Meta.Bytes
+	bytes := j.Segments[first].Meta.ArrivedBytes()
 	for count = 1; first+count < len(j.Segments); count++ {
 		m := &j.Segments[first+count].Meta
-		bytes += m.Bytes
+		bytes += m.ArrivedBytes()
 		if bytes > j.SegmentBytes || m.Base >= end {
 			break
 		}

@@ -61,6 +61,7 @@ func (p *cleanPass) run() error {
 		if err := p.reader.open(&p.group[i]); err != nil {
 			return err
 		}
+		p.output.GrownShare = p.group[i].Meta.GrownShare()
 		for p.reader.more() {
 			position := p.reader.position
 			var h model.AppendHeader

@@ -5,7 +5,6 @@ import (
 
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
-	"millrace/packed"
 )
 
 // errCleanSpace means that there is no room for the output of compaction next to the old segments.
@@ -17,7 +16,6 @@ type segmentOutput struct {
 	compactor *compactor
 	end       int64 // the offset at which the appends must end
 	builder   model.Builder
-	unpacker  packed.Reader
 }
 
 // open creates the file. It takes the number of the group's last segment and the base offset of the first, so recovery
@@ -54,6 +52,7 @@ func (o *segmentOutput) prepare(end int64) {
 	o.Pace = func(n int) error { return o.compactor.pace(0 /* read */, n) }
 	o.WindowBytes = o.compactor.job.stride()
 	o.ChunkBytes = o.compactor.job.ChunkBytes
+	o.Unpack = o.compactor.job.Unpack
 	o.end = end
 }
 
@@ -126,7 +125,7 @@ func (o *segmentOutput) addRecords(h *model.AppendHeader, b []byte, kept []bool)
 	return nil
 }
 
-// copyPrefix copies a segment's appends below a position unchanged.
+// copyPrefix copies a segment's appends below a position.
 func (o *segmentOutput) copyPrefix(s *Segment, position int64) error {
 	reader := appendReader{compactor: o.compactor}
 	if err := reader.open(s); err != nil {
@@ -134,31 +133,18 @@ func (o *segmentOutput) copyPrefix(s *Segment, position int64) error {
 	}
 	defer reader.close()
 
+	o.GrownShare = s.Meta.GrownShare()
 	for reader.position < position {
 		var h model.AppendHeader
 		b, err := reader.read(&h)
 		if err != nil {
 			return err
 		}
-		if err := o.add(&h, b); err != nil {
+		if err := o.Add(&h, b); err != nil {
 			return err
 		}
 	}
 	return nil
-}
-
-// add writes an append with the same records.
-func (o *segmentOutput) add(h *model.AppendHeader, b []byte) (err error) {
-	job := o.compactor.job
-	if !job.Compress || !job.Unpack || !h.Packed() || packed.CanonicalBytesMax(h) > ondisk.CompressedAppendMax {
-		return o.Add(h, b)
-	}
-
-	start := len(o.Buffer)
-	if o.Buffer, err = o.unpacker.Canonical(o.Buffer, h, b); err != nil {
-		return o.Add(h, b) // Its checksums hold, so it is what was stored, and the same on every replica.
-	}
-	return o.Added(h, start)
 }
 
 // finish completes and fsyncs the file, still under its temporary name.

@@ -2,7 +2,8 @@
 //
 // Records are compressed once they have been stored for the topic's age. That does not wait for a segment to fill: the active one is
 // sealed early, and its chunks are later added to the compressed segment before it. So the compressed segments come to be those that the
-// log would have had anyway, and only its young end has more files.
+// log would have had anyway, and only its young end has more files. Unpacking changes none of that, since limits count bytes as they
+// arrived.
 package compressplan
 
 import "millrace/engine/topicconfig"
@@ -20,14 +21,20 @@ const (
 
 // Segment describes a segment. Times are in milliseconds.
 type Segment struct {
-	Base, End  int64 // offsets
-	LogBytes   int64
-	DiskBytes  int64
+	Base, End int64 // offsets
+	// ArrivedBytes is the size of its appends as they were written, packed or not. The limits of a segment count these.
+	ArrivedBytes int64
+	// UnpackedBytes is their size in chunks, which decides whether there is enough to compress.
+	UnpackedBytes int64
+	DiskBytes     int64
+
 	Begun      int64 // the time of its first append
 	Written    int64 // and of its last
 	Time       int64 // from which retention measures its age
 	Compressed bool
 	Compacted  bool
+	// MayUnpack means that it is compressed, but may have packed appends that would shrink.
+	MayUnpack bool
 	// Complete means that it is known to have ended at segment.bytes or segment.ms, and not early. Those may have been raised since.
 	Complete bool
 	// Fixed means that its file stays as it is: it does not shrink, or has lost records.
@@ -59,6 +66,10 @@ type Plan struct {
 	// Roll says that the active segment is to be sealed. A log that has segments waiting is not, since it would only gain files.
 	Roll bool
 
+	// Revisit is the index of a compressed segment whose packed appends may be unpacked when nothing else is due, or -1. It is not pending:
+	// most turn out to have none.
+	Revisit int
+
 	PendingBytes int64 // plain bytes that will be compressed
 	WaitingBytes int64 // those of them that are due, whatever holds them up
 	DueSince     int64 // when the oldest of those that only need a worker became due
@@ -66,20 +77,23 @@ type Plan struct {
 
 // Plan returns what is due.
 func (l *Log) Plan() Plan {
-	p := Plan{Next: -1, DueSince: l.Now}
+	p := Plan{Next: -1, Revisit: -1, DueSince: l.Now}
 	last := len(l.Segments) - 1
 	for i := range l.Segments {
+		if p.Revisit < 0 && i < last && l.revisits(&l.Segments[i]) {
+			p.Revisit = i
+		}
 		if !l.Pending(i) {
 			continue
 		}
 		s := &l.Segments[i]
-		p.PendingBytes += s.LogBytes
+		p.PendingBytes += s.ArrivedBytes
 
 		dueAt := l.dueAt(i)
 		if dueAt <= l.Now {
-			p.WaitingBytes += s.LogBytes
+			p.WaitingBytes += s.ArrivedBytes
 		} else if i == last && p.Next >= 0 && s.Begun+l.age() <= l.Now { // It is not sealed while others wait, so it waits too.
-			p.WaitingBytes += s.LogBytes
+			p.WaitingBytes += s.ArrivedBytes
 		}
 		runnable := dueAt <= l.Now && l.ready(s)
 		if runnable {
@@ -100,13 +114,20 @@ func (l *Log) Plan() Plan {
 func (l *Log) Pending(i int) bool {
 	s := &l.Segments[i]
 	switch {
-	case l.Disabled || l.Config.CompressAfter < 0 || s.Compressed || s.Fixed || s.End <= max(l.LogStart, s.Base) || l.expiresSoon(s):
+	case s.Compressed || !l.mayChange(s):
 		return false
 	case i == len(l.Segments)-1:
-		return s.LogBytes >= l.ChunkBytes/idleRollPart
+		return s.UnpackedBytes >= l.ChunkBytes/idleRollPart
 	}
-	return s.LogBytes >= l.ChunkBytes/filePart || l.extends(i)
+	return s.UnpackedBytes >= l.ChunkBytes/filePart || l.extends(i)
 }
+
+// mayChange reports whether compression may replace a segment, and whether that would last long enough to pay.
+func (l *Log) mayChange(s *Segment) bool {
+	return !l.Disabled && l.Config.CompressAfter >= 0 && !s.Fixed && s.End > max(l.LogStart, s.Base) && !l.expiresSoon(s)
+}
+
+func (l *Log) revisits(s *Segment) bool { return s.MayUnpack && l.mayChange(s) && l.ready(s) }
 
 // Shrinks reports whether a limit of bytes waits for the i-th segment to be compressed. On a full disk it might wait for good.
 func (l *Log) Shrinks(i int) bool { return !l.DiskFull && l.Pending(i) }
@@ -154,7 +175,7 @@ func (l *Log) ready(s *Segment) bool {
 }
 
 func (l *Log) rollDue(s *Segment) bool {
-	if s.LogBytes < l.ChunkBytes {
+	if s.UnpackedBytes < l.ChunkBytes {
 		return l.Now-s.Written >= l.age()
 	}
 	return l.hurried(s) || l.Now-s.Begun >= l.age()/rollsPerAge
@@ -190,8 +211,9 @@ func (l *Log) extends(i int) bool {
 	usable := before.Compressed && !before.Complete && !before.Fixed && !before.Held && before.End == s.Base && before.End > l.LogStart
 	uncleaned := !before.Compacted && !s.Compacted && before.Base >= l.Cleaned
 	// This takes the segment to shrink as much as the one before has.
-	grown := float64(before.DiskBytes) * (1 + float64(s.LogBytes)/float64(max(before.LogBytes, 1)))
-	return usable && uncleaned && grown <= float64(l.Config.RollBytes()) && l.fitsOne(before, before.LogBytes+s.LogBytes, s.Written)
+	grown := float64(before.DiskBytes) * (1 + float64(s.ArrivedBytes)/float64(max(before.ArrivedBytes, 1)))
+	fits := grown <= float64(l.Config.RollBytes()) && l.fitsOne(before, before.ArrivedBytes+s.ArrivedBytes, s.Written)
+	return usable && uncleaned && fits
 }
 
 // fitsOne reports whether a segment that began with first could have grown to so many bytes, and have been active until a time.
@@ -210,7 +232,7 @@ func (l *Log) FirstYoung() int {
 	var bytes int64
 	for i := len(l.Segments) - 1; i >= 0; i-- {
 		s := &l.Segments[i]
-		bytes += s.LogBytes
+		bytes += s.ArrivedBytes
 		if s.Complete || s.Compacted || s.Base < l.Cleaned || !l.fitsOne(s, bytes, l.Now) {
 			break
 		}

@@ -16,7 +16,8 @@ const (
 
 // plain returns a segment that was written between so many minutes ago. logOf gives it offsets.
 func plain(bytes, from, until int64) Segment {
-	return Segment{LogBytes: bytes, DiskBytes: bytes, Begun: -from * minute, Written: -until * minute, Time: -until * minute}
+	return Segment{ArrivedBytes: bytes, UnpackedBytes: bytes, DiskBytes: bytes,
+		Begun: -from * minute, Written: -until * minute, Time: -until * minute}
 }
 
 func compressed(bytes, from, until int64) Segment {
@@ -51,6 +52,8 @@ func TestPlan(t *testing.T) {
 			got = "extend"
 		case p.Next >= 0:
 			got = "compress"
+		case p.Revisit >= 0:
+			got = "revisit"
 		}
 		if got != want {
 			t.Errorf("%s: the plan is %s, want %s", name, got, want)
@@ -93,11 +96,33 @@ func TestPlan(t *testing.T) {
 	f("behind a complete one", "compress", second(), func(l *Log) { l.Segments[0].Complete = true })
 	f("behind a damaged one", "compress", second(), func(l *Log) { l.Segments[0].Fixed = true })
 	f("behind a gap", "compress", second(), func(l *Log) { l.Segments[0].End-- })
+
+	f("packed appends that fill a chunk", "roll", logOf(unpacking(plain(mib/8, 2, 0))))
+	f("an idle log of packed appends", "roll", logOf(unpacking(plain(10<<10, 600, 8))))
+	f("a small sealed segment of them", "compress", logOf(unpacking(plain(2<<10, 20, 8)), active))
+	f("limits count them as they arrived", "extend", logOf(unpacking(compressed(50*mib, 600, 20)), unpacking(plain(mib, 20, 8)), active))
+
+	earlier := func() *Log {
+		l := logOf(compressed(50*mib, 600, 20), active)
+		l.Segments[0].MayUnpack = true
+		return l
+	}
+	f("chunks that may be packed", "revisit", earlier())
+	f("but are damaged", "nothing", earlier(), func(l *Log) { l.Segments[0].Held = true })
+	f("but are about to expire", "nothing", earlier(), func(l *Log) { l.Config.RetentionAge = 25 * time.Minute })
+	f("but are declined", "nothing", earlier(), func(l *Log) { l.Config.CompressAfter = -1 })
+	f("but are still being copied", "nothing", earlier(), func(l *Log) { l.Segments = l.Segments[:1] })
+}
+
+// unpacking returns s with eight times as many bytes once it is unpacked.
+func unpacking(s Segment) Segment {
+	s.UnpackedBytes = 8 * s.ArrivedBytes
+	return s
 }
 
 func TestPlanCountsWhatIsPendingAndWaiting(t *testing.T) {
 	got := logOf(compressed(50*mib, 600, 20), plain(5*mib, 20, 11), plain(3*mib, 11, 2), plain(mib, 1, 0)).Plan()
-	want := Plan{Next: 1, Extends: true, PendingBytes: 9 * mib, WaitingBytes: 5 * mib, DueSince: -3 * minute}
+	want := Plan{Next: 1, Extends: true, Revisit: -1, PendingBytes: 9 * mib, WaitingBytes: 5 * mib, DueSince: -3 * minute}
 	if got != want {
 		t.Fatalf("the plan is %+v, want %+v", got, want)
 	}
@@ -111,6 +136,7 @@ func TestFirstYoung(t *testing.T) {
 		}
 	}
 	f("all would be one segment", 0, logOf(compressed(50*mib, 600, 20), plain(mib, 20, 8), plain(mib, 8, 0)))
+	f("also once it is unpacked", 0, logOf(unpacking(compressed(50*mib, 600, 20)), plain(mib, 20, 8), plain(mib, 8, 0)))
 	f("it would be full", 1, logOf(compressed(99*mib, 600, 20), plain(mib, 20, 8), plain(mib, 8, 0)))
 	f("it would be too old", 1, logOf(compressed(50*mib, 1440, 20), plain(mib, 20, 8), plain(mib, 8, 0)))
 	forced := logOf(plain(mib, 20, 8), plain(mib, 8, 0))

@@ -84,6 +84,14 @@ func (b *Batch) SetResetting(id model.ShardID) {
 // SetSegment records a durable segment.
 func (b *Batch) SetSegment(id model.ShardID, m *ondisk.SegmentMeta) {
 	b.set(ondisk.AppendSegmentKey(b.key, id, m.Number), m.Append(b.value))
+	if m.Compressed {
+		b.SetUnpacking(id, m)
+	}
+}
+
+// SetUnpacking stores only the Unpacking of a recorded segment.
+func (b *Batch) SetUnpacking(id model.ShardID, m *ondisk.SegmentMeta) {
+	b.set(ondisk.AppendUnpackingKey(b.key, id, m.Number), m.AppendUnpacking(b.value))
 }
 
 // SetIndexEntry stores an entry of a sparse index.
@@ -109,6 +117,7 @@ func (b *Batch) SetState(kind byte, id model.ShardID, e StateEntry) {
 // DeleteSegment deletes a segment and its index entries.
 func (b *Batch) DeleteSegment(s SegmentID) {
 	b.raw.Delete(ondisk.AppendSegmentKey(b.key, s.Shard, s.Number), nil)
+	b.raw.Delete(ondisk.AppendUnpackingKey(b.key, s.Shard, s.Number), nil)
 	b.DeleteIndex(s, 0)
 }
 

@@ -1,6 +1,7 @@
 package indexstore
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"slices"
@@ -83,6 +84,8 @@ func (k *ShardRecord) Decode(kind byte, rest, value []byte) error {
 			return err
 		}
 		k.Segments = append(k.Segments, m)
+	case ondisk.KeyUnpacking:
+		k.addUnpacking(rest, value)
 	case ondisk.KeyCleaned:
 		return k.Cleaned.Parse(value)
 	case ondisk.KeyMoved:
@@ -98,6 +101,17 @@ func (k *ShardRecord) Decode(kind byte, rest, value []byte) error {
 		k.setStates(kind, append(k.States[kind], StateEntry{Key: slices.Clone(rest), Value: slices.Clone(value)}))
 	}
 	return nil
+}
+
+// addUnpacking completes the entry of the segment that key names, if there is one.
+func (k *ShardRecord) addUnpacking(key, value []byte) {
+	if len(key) != 8 {
+		return
+	}
+	byNumber := func(m ondisk.SegmentMeta, number uint64) int { return cmp.Compare(m.Number, number) }
+	if i, found := slices.BinarySearchFunc(k.Segments, binary.BigEndian.Uint64(key), byNumber); found {
+		k.Segments[i].ParseUnpacking(value)
+	}
 }
 
 func (k *ShardRecord) setStates(kind byte, entries []StateEntry) {

@@ -1,6 +1,7 @@
 package model
 
 import (
+	"encoding/binary"
 	"fmt"
 	"math"
 
@@ -63,3 +64,11 @@ func (b *Builder) AddPacked(codec Codec, records, contentLength int, body ...[]b
 
 // IsPacked reports whether a stored append is packed. Its header must already be verified.
 func IsPacked(stored []byte) bool { return Codec(stored[11]) != CodecNone }
+
+// PeekSizes returns the length, the record count, the body codec and the content length of a stored append, whose header must already be
+// verified. The other fields are zero.
+func PeekSizes(stored []byte) AppendHeader {
+	be := binary.BigEndian
+	return AppendHeader{BodyCodec: Codec(stored[11]), Length: be.Uint32(stored[16:]), RecordCount: be.Uint32(stored[20:]),
+		ContentLength: be.Uint32(stored[96:])}
+}

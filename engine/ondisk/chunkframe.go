@@ -14,14 +14,21 @@ import (
 const (
 	ChunkHeaderSize = 68
 	chunkMagic      = 0x4D43484B // "MCHK"
+
+	// The header has ChunkFrame.GrownBytes in 24 bits, and so in units of several bytes.
+	grownUnit = 4
+	grownMask = 1<<24 - 1
 )
 
 // A ChunkFrame is a chunk as a compressed segment holds it: a header and the stored appends. Its Position and Size include the header.
 type ChunkFrame struct {
 	chunkformat.Chunk
 	Identity uint32
-	sum      uint32 // of Stored
-	Stored   []byte // nil if only the header was parsed
+	// GrownBytes is the chunk's part of Unpacking.GrownBytes, for the replicas that are sent it.
+	GrownBytes int64
+
+	sum    uint32 // of Stored
+	Stored []byte // nil if only the header was parsed
 }
 
 // IsChunkFrame reports whether b begins like a ChunkFrame. No append does.
@@ -36,7 +43,7 @@ func (f *ChunkFrame) putHeader(dst []byte) {
 
 	be.PutUint32(d[4:], chunkMagic)
 	be.PutUint32(d[8:], f.Identity)
-	be.PutUint32(d[12:], uint32(f.Method)<<24)
+	be.PutUint32(d[12:], uint32(f.Method)<<24|uint32(min(f.GrownBytes/grownUnit, grownMask)))
 	be.PutUint32(d[16:], uint32(len(f.Stored)))
 	be.PutUint32(d[20:], uint32(f.Bytes))
 	be.PutUint32(d[24:], perf.CRC32C(f.Stored))
@@ -58,6 +65,7 @@ func (f *ChunkFrame) parseHeader(b []byte) error {
 
 	f.Identity = be.Uint32(b[8:])
 	f.Method = chunkformat.Method(b[12])
+	f.GrownBytes = int64(be.Uint32(b[12:])&grownMask) * grownUnit
 	f.Size = ChunkHeaderSize + int64(be.Uint32(b[16:]))
 	f.Bytes = int64(be.Uint32(b[20:]))
 	f.sum = be.Uint32(b[24:])

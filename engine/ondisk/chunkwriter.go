@@ -6,17 +6,23 @@ import (
 	"millrace/diskio"
 	"millrace/engine/chunkformat"
 	"millrace/engine/model"
+	"millrace/engine/unpacking"
 )
 
 // CompressedAppendMax is the largest append that is compressed. Its reader needs all of it in memory.
-const CompressedAppendMax = 32 << 20
+const CompressedAppendMax = unpacking.AppendBytesMax
 
 // chunkWriter is the state with which a SegmentWriter writes a compressed segment. Buffer then holds the appends of the next chunk.
 type chunkWriter struct {
 	table   ChunkTable
-	encoder chunkformat.Encoder
+	encoder unpacking.Encoder
 	frames  []byte // not written yet
-	latest  int64  // the largest timestamp in Buffer
+
+	// These describe the appends in Buffer.
+	latest int64   // the largest timestamp
+	bytes  int64   // the most that they take in a chunk
+	grown  float64 // what an earlier unpacking has added to them
+
 	// sizeBefore is the size of a file that is extended. A crash may have left more there than is written now, and the footer must be last.
 	sizeBefore int64
 }
@@ -55,19 +61,33 @@ func (w *SegmentWriter) beginChunks(before []chunkformat.Chunk) {
 	c := &w.chunks
 	c.table = ChunkTable{Chunks: before, identity: w.header.Shard.Identity()}
 	c.frames = c.frames[:0]
-	c.latest = NoTimestamp
+	c.beginChunk()
 	c.sizeBefore = 0
 	w.Buffer = w.Buffer[:0]
 }
 
+func (c *chunkWriter) beginChunk() {
+	c.latest = NoTimestamp
+	c.bytes = 0
+	c.grown = 0
+}
+
 // addedToChunk is the part of Added for a compressed segment. It comes before the append counts in the segment's metadata.
 func (w *SegmentWriter) addedToChunk(h *model.AppendHeader, start int) error {
-	if len(w.Buffer) > w.ChunkBytes && start > 0 {
+	c := &w.chunks
+	bytes := int64(h.Length)
+	if w.Unpack {
+		bytes = unpacking.Bytes(h)
+	}
+	if c.bytes+bytes > int64(w.ChunkBytes) && start > 0 {
 		if err := w.endChunk(start); err != nil {
 			return err
 		}
 	}
-	w.chunks.latest = max(w.chunks.latest, h.MaxTimestamp)
+
+	c.latest = max(c.latest, h.MaxTimestamp)
+	c.bytes += bytes
+	c.grown += w.GrownShare * float64(h.Length)
 	return nil
 }
 
@@ -78,13 +98,14 @@ func (w *SegmentWriter) endChunk(n int) error {
 	start := len(c.frames)
 	c.frames = append(c.frames, make([]byte, ChunkHeaderSize)...)
 	if n <= CompressedAppendMax {
-		c.frames, f.Method = c.encoder.Encode(c.frames, w.Buffer[:n], c.table.identity)
+		c.frames, f.Method, f.Bytes = c.encoder.Encode(c.frames, w.Buffer[:n], c.table.identity, w.Unpack)
 	} else {
 		c.frames = append(c.frames, w.Buffer[:n]...)
 	}
+	f.GrownBytes = max(f.Bytes-int64(n)+int64(c.grown), 0) / grownUnit * grownUnit
 
 	w.Buffer = w.Buffer[:copy(w.Buffer, w.Buffer[n:])]
-	c.latest = NoTimestamp
+	c.beginChunk()
 	return w.placeChunk(f, start)
 }
 
@@ -117,6 +138,7 @@ func (w *SegmentWriter) placeChunk(f ChunkFrame, start int) error {
 	f.Stored = c.frames[start+ChunkHeaderSize:]
 	f.putHeader(c.frames[start:])
 	c.table.Chunks = append(c.table.Chunks, f.Chunk)
+	w.out.Meta.GrownBytes += f.GrownBytes
 
 	if len(c.frames) < WriteBytes {
 		return nil

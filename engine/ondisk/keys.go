@@ -17,6 +17,7 @@ const (
 	KeyStart      = 'l' // log start
 	KeyCheckpoint = 'k' // recovery checkpoint
 	KeySegment    = 's' // + number u64: a segment whose file is durable
+	KeyUnpacking  = 'n' // + number u64: the Unpacking of a compressed segment
 	KeyIndex      = 'i' // + number u64, generation u32, offset u64
 	KeyArchive    = 'a' // + offset u64 of the last marker: a block of ended transactions
 	KeyCleaned    = 'd' // progress of compaction
@@ -24,9 +25,11 @@ const (
 	KeyDropped    = 'x' // deleted just before a stop, or being reset: the next start removes the files and the other keys
 )
 
-// ShardKinds returns all kinds of keys that belong to shards, given those of derived state.
+// ShardKinds returns all kinds of keys that belong to shards, given those of derived state. KeyUnpacking follows KeySegment, which
+// it adds to.
 func ShardKinds(stateKeys []byte) []byte {
-	return append(slices.Clone(stateKeys), KeyStart, KeyCheckpoint, KeySegment, KeyIndex, KeyArchive, KeyCleaned, KeyMoved, KeyDropped)
+	return append(slices.Clone(stateKeys), KeyStart, KeyCheckpoint, KeySegment, KeyUnpacking, KeyIndex, KeyArchive, KeyCleaned, KeyMoved,
+		KeyDropped)
 }
 
 // ShardKeySize is the length of a key's kind and shard.
@@ -76,6 +79,12 @@ func AppendIndexKey(dst []byte, id model.ShardID, number uint64, generation uint
 // AppendSegmentKey appends the key of a SegmentMeta.
 func AppendSegmentKey(dst []byte, id model.ShardID, number uint64) []byte {
 	dst = AppendShardKey(dst, KeySegment, id)
+	return binary.BigEndian.AppendUint64(dst, number)
+}
+
+// AppendUnpackingKey appends the key of a segment's Unpacking.
+func AppendUnpackingKey(dst []byte, id model.ShardID, number uint64) []byte {
+	dst = AppendShardKey(dst, KeyUnpacking, id)
 	return binary.BigEndian.AppendUint64(dst, number)
 }
 

@@ -27,6 +27,10 @@ type SegmentWriter struct {
 	WindowBytes int64
 	// ChunkBytes limits the appends of a chunk, unless it has only one.
 	ChunkBytes int
+	// Unpack stores the packed appends of a chunk in their canonical form, where that pays.
+	Unpack bool
+	// GrownShare is that of the segment from which the next appends are.
+	GrownShare float64
 	// Buffer holds what is not written yet. A caller may encode an append at its end, and then calls Added.
 	Buffer []byte
 
@@ -48,6 +52,7 @@ func (w *SegmentWriter) Create(fsys diskio.FS, dir, suffix string, id model.Shar
 	m.End = m.Base
 	m.MaxTimestamp = NoTimestamp
 	m.MaxTimestampBase = -1
+	m.Unpacking = Unpacking{Settled: m.Compressed && w.Unpack}
 	w.out = WrittenSegment{Path: filepath.Join(dir, SegmentFileName(m.Number, m.Generation)), Meta: m}
 
 	file, err := diskio.CreateOrRemove(fsys, w.out.Path+suffix)
@@ -85,7 +90,7 @@ func (w *SegmentWriter) Next() int64 { return w.out.Meta.End }
 // MarkCompacted withdraws SegmentHeader.Uncompacted, for a segment that turns out to lack records. A gap between appends does so too.
 func (w *SegmentWriter) MarkCompacted() { w.out.Meta.Uncompacted = false }
 
-// Add writes an append unchanged.
+// Add writes an append unchanged, apart from Unpack.
 func (w *SegmentWriter) Add(h *model.AppendHeader, stored []byte) error {
 	start := len(w.Buffer)
 	w.Buffer = append(w.Buffer, stored...)

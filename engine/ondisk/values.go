@@ -75,7 +75,39 @@ type SegmentMeta struct {
 	Uncompacted     bool
 	Compressed      bool
 	CompressedBytes int64 // the size of the file, if it is compressed
+	Unpacking
 }
+
+// Unpacking is what a compressed segment knows of its packed appends. It is stored under a key of its own, since release 0.10.0 reads the
+// index store before it learns that it must not start. It is only a hint, and is lost with the index store.
+type Unpacking struct {
+	GrownBytes int64 // about how much of SegmentMeta.Bytes is due to unpacking
+	Settled    bool  // no packed appends are left whose unpacking would pay
+}
+
+const unpackingValueSize = 1 + 4 + 1 + 8
+
+// AppendUnpacking appends the encoded value of m.Unpacking.
+func (m *SegmentMeta) AppendUnpacking(dst []byte) []byte {
+	dst = append(dst, ValueVersion)
+	dst = binary.BigEndian.AppendUint32(dst, m.Generation)
+	dst = append(dst, BoolByte(m.Settled))
+	return binary.BigEndian.AppendUint64(dst, uint64(m.GrownBytes))
+}
+
+// ParseUnpacking sets m.Unpacking, unless the value is invalid or of another generation.
+func (m *SegmentMeta) ParseUnpacking(value []byte) {
+	be := binary.BigEndian
+	if len(value) == unpackingValueSize && value[0] == ValueVersion && be.Uint32(value[1:]) == m.Generation && m.Compressed {
+		m.Unpacking = Unpacking{Settled: value[5] == 1, GrownBytes: max(int64(be.Uint64(value[6:])), 0)}
+	}
+}
+
+// ArrivedBytes returns about the size that the segment had before it was unpacked. segment.bytes and compaction count that, as Kafka does.
+func (m *SegmentMeta) ArrivedBytes() int64 { return max(m.Bytes-m.GrownBytes, SegmentHeaderSize) }
+
+// GrownShare returns the part of Bytes that is due to unpacking.
+func (m *SegmentMeta) GrownShare() float64 { return 1 - float64(m.ArrivedBytes())/float64(m.Bytes) }
 
 // DiskBytes returns the space that the segment takes.
 func (m *SegmentMeta) DiskBytes() int64 {
@@ -151,13 +183,16 @@ func (m *SegmentMeta) Parse(rest, value []byte) error {
 
 // MarshalBinary implements encoding.BinaryMarshaler.
 func (m SegmentMeta) MarshalBinary() ([]byte, error) {
-	return m.Append(binary.BigEndian.AppendUint64(nil, m.Number)), nil
+	return m.AppendUnpacking(m.Append(binary.BigEndian.AppendUint64(nil, m.Number))), nil
 }
 
 // UnmarshalBinary implements encoding.BinaryUnmarshaler.
 func (m *SegmentMeta) UnmarshalBinary(b []byte) error {
 	numberEnd := min(8, len(b))
-	return m.Parse(b[:numberEnd], b[numberEnd:])
+	valueEnd := max(len(b)-unpackingValueSize, numberEnd)
+	err := m.Parse(b[:numberEnd], b[numberEnd:valueEnd])
+	m.ParseUnpacking(b[valueEnd:])
+	return err
 }
 
 // CheckpointValue records how far a shard's log is known to be durable and valid. Recovery scans the rest.

@@ -160,17 +160,23 @@ func examine(identity uint32, target Target, from int64, o Offer) (c content, va
 		c.lost = c.lost || last.Lost()
 	}
 
-	// Compaction removes records in the same order everywhere, so an equal size means equal records.
+	// Compaction removes records in the same order everywhere, so an equal size means equal records. Between a packed append and an
+	// unpacked one, an equal count does.
 	sameOffsets := c.base == target.Base && o.Next == target.End
 	sameSize := int64(len(o.Appends)) == target.Bytes
-	sameHeader := target.Header.Length == 0 || alike(target.Header, last)
-	c.same = sameOffsets && sameSize && sameHeader
+	hasHeader := target.Header.Length > 0
+	otherForm := hasHeader && target.Header.Packed() != last.Packed()
+	c.same = sameOffsets && (sameSize || otherForm) && (!hasHeader || alike(target.Header, last))
 	return c, true
 }
 
-// alike reports whether two headers are equal, apart from the delete horizon, which each replica sets by its own clock, and from
-// TransactionStarted, which the horizon overwrites.
+// alike reports whether two headers are equal, apart from the form, from the delete horizon, which each replica sets by its own clock,
+// and from TransactionStarted, which the horizon overwrites.
 func alike(a, b model.AppendHeader) bool {
+	if a.Packed() != b.Packed() {
+		b.Length, b.BlockCount = a.Length, a.BlockCount
+		b.BodyCodec, b.BodyCRC, b.ContentLength = a.BodyCodec, a.BodyCRC, a.ContentLength
+	}
 	a.Flags &^= model.FlagDeleteHorizon
 	b.Flags &^= model.FlagDeleteHorizon
 	a.DeleteHorizon, b.DeleteHorizon = 0, 0

@@ -60,7 +60,7 @@ func (l *shardLog) EndOffsetForEpoch(epoch int32) (int32, int64) {
 }
 
 // Behind implements replica.Log.
-func (l *shardLog) Behind(offset int64) int64 { return l.Current().Reader().Behind(offset) }
+func (l *shardLog) Behind(offset int64) int64 { return l.Current().Reader().ArrivedBehind(offset) }
 
 // Cleaned implements replica.Log.
 func (l *shardLog) Cleaned() int64 { return l.Current().Cleaned() }

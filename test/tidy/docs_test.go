@@ -76,6 +76,7 @@ var formatPhrases = map[string]map[string]string{
 		"| `%c` | - | log start":             "KeyStart",
 		"| `%c` | - | segment u64, position": "KeyCheckpoint",
 		"| `%c` | segment u64 | sealed":      "KeySegment",
+		"| `%c` | segment u64 | generation":  "KeyUnpacking",
 		"| `%c` | - | compacted":             "KeyCleaned",
 		"| `%c` | - | the directory":         "KeyMoved",
 		"| `%c` | - | nothing at a stop":     "KeyDropped",

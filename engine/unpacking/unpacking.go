@@ -1,0 +1,124 @@
+// Package unpacking decides which packed appends go into a chunk in their canonical form, and encodes such chunks. It does no I/O.
+//
+// Invariants:
+//   - The appends of a chunk have the same headers, apart from their form, and the same records either way. packed.Reader.Canonical
+//     compares the records with the batch, and the encoder checks the chunk by decoding it.
+//   - A chunk is never stored in more bytes than its appends had.
+//   - Memory is a few times the sum of Bytes over the appends, whatever their bodies decompress to.
+package unpacking
+
+import (
+	"millrace/engine/chunkformat"
+	"millrace/engine/model"
+	"millrace/packed"
+)
+
+const (
+	// AppendBytesMax limits the canonical form of an append that is unpacked. Each reader of its chunk needs all of it in memory.
+	AppendBytesMax = 32 << 20
+	// expansionMax limits the work and the chunks that a byte from a producer can cause. A batch beyond it has little left to save.
+	expansionMax = 256
+	// bufferBytesKept limits what an Encoder holds on to after an unusual chunk.
+	bufferBytesKept = 2 * chunkformat.ChunkBytes
+)
+
+// Unpacks reports whether an append is a packed one that may be unpacked.
+func Unpacks(h *model.AppendHeader) bool {
+	return h.Packed() && packed.CanonicalBytesMax(h) <= min(AppendBytesMax, expansionMax*int64(h.Length))
+}
+
+// Bytes returns an upper bound on the size of an append in a chunk, which is close if it is unpacked.
+func Bytes(h *model.AppendHeader) int64 {
+	if Unpacks(h) {
+		return max(packed.CanonicalBytesMax(h), int64(h.Length))
+	}
+	return int64(h.Length)
+}
+
+// Pays reports whether unpacking saves enough to be worth the CPU that each replay then costs, which is a fifth.
+func Pays(unpackedDiskBytes, packedDiskBytes int64) bool {
+	return 5*unpackedDiskBytes <= 4*packedDiskBytes
+}
+
+// Encoder compresses chunks. The zero value is ready. It serves one goroutine at a time, and reuses its buffers.
+type Encoder struct {
+	// Each form has its own encoder, since one goes by what it has learnt from its last chunks.
+	asTheyAre, unpacked chunkformat.Encoder
+
+	reader    packed.Reader
+	canonical []byte
+}
+
+// Encode is chunkformat.Encoder.Encode. With unpack it stores the canonical form instead, if that pays. logBytes is the size to which the
+// chunk decodes.
+func (e *Encoder) Encode(dst, appends []byte, identity uint32, unpack bool) (_ []byte, _ chunkformat.Method, logBytes int64) {
+	if unpack {
+		defer e.trim()
+		if e.unpack(appends, identity) {
+			out, method := e.unpacked.Encode(dst, e.canonical, identity)
+			if Pays(int64(len(out)-len(dst)), int64(len(appends))) {
+				return out, method, int64(len(e.canonical))
+			}
+			dst = out[:len(dst)]
+		}
+	}
+
+	out, method := e.asTheyAre.Encode(dst, appends, identity)
+	return out, method, int64(len(appends))
+}
+
+// unpack fills e.canonical, and reports whether that differs from appends. A body that cannot be unpacked stays as it was stored, so that
+// it holds up neither its neighbours nor a repair.
+func (e *Encoder) unpack(appends []byte, identity uint32) (differs bool) {
+	e.canonical = e.canonical[:0]
+	copied := 0 // Nothing is copied until an append has been unpacked.
+	for at := 0; at < len(appends); {
+		var h model.AppendHeader
+		if h.Parse(appends[at:], identity) != nil || int(h.Length) > len(appends)-at {
+			return false
+		}
+
+		end := at + int(h.Length)
+		if Unpacks(&h) {
+			var err error
+			e.canonical = append(e.canonical, appends[copied:at]...)
+			copied = at
+			if e.canonical, err = e.reader.Canonical(e.canonical, &h, appends[at:end]); err == nil {
+				copied = end
+				differs = true
+			}
+		}
+		at = end
+	}
+
+	if differs {
+		e.canonical = append(e.canonical, appends[copied:]...)
+	}
+	return differs
+}
+
+func (e *Encoder) trim() {
+	if cap(e.canonical) > bufferBytesKept {
+		e.canonical = nil
+		e.reader.Close()
+	}
+}
+
+// Canonical returns whole appends with those unpacked that may be. It returns them as they are if they are invalid, or if the result might
+// exceed bytesMax.
+func Canonical(appends []byte, identity uint32, bytesMax int64) []byte {
+	var h model.AppendHeader
+	for rest := appends; len(rest) > 0 && bytesMax >= 0; rest = rest[h.Length:] {
+		if h.Parse(rest, identity) != nil || int(h.Length) > len(rest) {
+			return appends
+		}
+		bytesMax -= Bytes(&h)
+	}
+
+	var e Encoder
+	defer e.reader.Close()
+	if bytesMax < 0 || !e.unpack(appends, identity) {
+		return appends
+	}
+	return e.canonical
+}
