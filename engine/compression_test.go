@@ -15,19 +15,24 @@ import (
 	"millrace/diskio/disktest"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
+	"millrace/engine/unpacking"
 )
 
 // testChunkBytes is the size of a testReplica's chunks, which hold a few small appends.
 const testChunkBytes = 1 << 10
 
-// compress compresses all that is due, in the place of the store's own compressor.
-func (r *testReplica) compress() {
-	c := newCompressor(r.s.Store)
+// compressNow compresses all that is due, in the place of the store's own compressor.
+func compressNow(s *Store) {
+	c := newCompressor(s)
 	c.enabled.Store(true)
 	defer c.stopWorkers()
-	r.compression.retryAt.Store(nil)
+	for _, sh := range s.all() {
+		sh.compression.retryAt.Store(nil)
+	}
 	c.catchUp()
 }
+
+func (r *testReplica) compress() { compressNow(r.s.Store) }
 
 // fill appends and commits so many records that shrink, one to an append.
 func (r *testReplica) fill(records int) {
@@ -70,9 +75,15 @@ func (r *testReplica) stored() (all []byte) {
 	return all
 }
 
+// canonical returns appends in their canonical form.
+func (r *testReplica) canonical(appends []byte) []byte {
+	return unpacking.Canonical(appends, r.identity, math.MaxInt32)
+}
+
+// wantStored compares the log with appends in either form.
 func (r *testReplica) wantStored(want []byte) {
 	r.t.Helper()
-	if got := r.stored(); !bytes.Equal(got, want) {
+	if got := r.stored(); !bytes.Equal(r.canonical(got), r.canonical(want)) {
 		r.t.Fatalf("the log %q has %d bytes that differ from the %d expected", r.shape(), len(got), len(want))
 	}
 }
@@ -225,13 +236,15 @@ func TestLargeReadTakesSeveralChunks(t *testing.T) {
 	}
 }
 
-// twoSteps is a log whose first 20 records are plain, and then one whose next 20 are to extend them.
+// twoSteps is a log whose first 20 records are plain, and then one whose next 20 are to extend them. Half of each are packed.
 func twoSteps(t *testing.T, extends bool) (r *testReplica, want []byte) {
 	r, _ = newPair(t, ShardConfig{FlushMessages: 1})
-	r.fill(20)
+	r.fill(10)
+	r.fillPacked(model.CodecLZ4, 5, 2)
 	if extends {
 		r.compress()
-		r.fill(20)
+		r.fillPacked(model.CodecZstd, 5, 2)
+		r.fill(10)
 	}
 	return r, r.stored()
 }

@@ -77,6 +77,7 @@ type testBatch struct {
 	deltas    []int64
 	keyed     bool        // each record has the key that keyOf makes of its value
 	codec     model.Codec // packs the append
+	slack     int         // what SizeBound adds for timestamps, and for a codec that shrinks nothing
 	err       error
 }
 
@@ -90,7 +91,7 @@ func (b *testBatch) SizeBound() int {
 	for _, v := range b.values {
 		n += len(v)
 	}
-	return model.SizeBound(len(b.values), n+len(b.values)) // each record has a one-byte key
+	return model.SizeBound(len(b.values), n+len(b.values)+b.slack) // each record has a one-byte key
 }
 
 func (b *testBatch) EncodeAppend(builder *model.Builder, base int64) error {

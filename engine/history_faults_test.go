@@ -50,29 +50,6 @@ func (h *history) removeOrphans() {
 	}
 }
 
-// compact compacts a shard if its policy says so. From then on, any record but the last of its key may be missing.
-func (h *history) compact(i int) {
-	sh, m := h.shard(i), h.shards[i]
-	plan, _ := sh.planCompaction(h.clock.UnixMilli())
-	if len(plan.segments) == 0 {
-		return
-	}
-	last := map[string]int64{}
-	for o := m.start; o < plan.segments[len(plan.segments)-1].next.Load(); o++ {
-		if v := m.values[o]; v != nil {
-			if before, ok := last[string(keyOf(v))]; ok {
-				m.replaced[before] = true
-			}
-			last[string(keyOf(v))] = o
-		}
-	}
-	err := h.store.cleanPlanned(&plan)
-	h.note("compaction of %d, %d segments up to %d: %v", i, len(plan.segments), sh.compaction.upTo.Load(), err)
-	if err != nil && !h.disk.IsCut() {
-		h.t.Errorf("compaction: %v", err)
-	}
-}
-
 // flip flips a bit in a segment and reads everything. Whatever is served must be correct, and everything must be served once
 // the bit is restored.
 func (h *history) flip(i int) {
@@ -81,6 +58,7 @@ func (h *history) flip(i int) {
 	if err != nil || h.disk.IsCut() {
 		return
 	}
+	h.endLeases()
 	for _, name := range names {
 		path := filepath.Join(sh.dir, name)
 		size, err := h.disk.Size(path)
@@ -95,6 +73,9 @@ func (h *history) flip(i int) {
 	}
 	h.readPast(i, sh, m)
 	h.disk.ClearFlips()
+	if h.random.IntN(4) > 0 { // Until then, the listed damage keeps its segments from being compressed.
+		h.repair(sh)
+	}
 	h.compare(i, sh, m.start, 1<<20)
 }
 

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"errors"
 	"flag"
 	"fmt"
@@ -58,6 +59,9 @@ type testReplica struct {
 	s        *testStore
 	settings ShardConfig
 	boots    int
+
+	chunkBytes  int  // 0 for testChunkBytes
+	keepsPacked bool // the cluster's level does not allow unpacking yet
 }
 
 func newReplica(t *testing.T, seed uint64, settings ShardConfig) *testReplica {
@@ -76,9 +80,12 @@ func (r *testReplica) must(err error) {
 func (r *testReplica) open() {
 	o := (&history{disk: r.disk, clock: time.UnixMilli(1e6)}).options()
 	o.BootID, o.ArchiveBlock = fmt.Sprint(r.boots), 2
-	o.ChunkBytes = testChunkBytes
+	o.ChunkBytes = cmp.Or(r.chunkBytes, testChunkBytes)
 	o.Now = func() time.Time { return time.UnixMilli(1e6).Add(time.Duration(r.late.Load())) }
 	r.s = openTest(r.t, o)
+	if !r.keepsPacked {
+		r.s.EnableUnpacking()
+	}
 	r.ensure()
 }
 

@@ -13,6 +13,7 @@ import (
 	"os"
 	"slices"
 	"strconv"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -20,8 +21,6 @@ import (
 	"millrace/diskio"
 	"millrace/diskio/disktest"
 	"millrace/engine/model"
-	"millrace/engine/ondisk"
-	"millrace/packed/packedtest"
 )
 
 var (
@@ -94,6 +93,26 @@ type history struct {
 	cuts   int64
 	made   int // number of shards created
 	log    []string
+	seen   *historyCounts
+
+	unpacks  bool // the cluster's level allows that
+	leases   []heldLease
+	running  string // the segmentJob that waits while steps are taken
+	movedTo  string // the directory of a move that has not ended
+	mend     func() // ends a repair that has not ended
+	starting bool   // the model is yet to be brought in line with what a start has found
+}
+
+// historyCounts says how often the histories have reached what a wrong weight could keep them from.
+type historyCounts struct {
+	mu     sync.Mutex
+	counts map[string]int
+}
+
+func (h *history) saw(what string) {
+	h.seen.mu.Lock()
+	defer h.seen.mu.Unlock()
+	h.seen.counts[what]++
 }
 
 func TestHistory(t *testing.T) {
@@ -108,8 +127,9 @@ func TestHistory(t *testing.T) {
 	if raceEnabled && os.Getenv("MILLRACE_TEST_CUTS") == "" {
 		cuts /= 5
 	}
+	seen := &historyCounts{counts: map[string]int{}}
 	if *historySeed != 0 {
-		runHistory(t, *historySeed)
+		runHistory(t, *historySeed, seen)
 		return
 	}
 	began := time.Now()
@@ -118,16 +138,16 @@ func TestHistory(t *testing.T) {
 		t.Run(fmt.Sprint("worker=", worker), func(t *testing.T) {
 			t.Parallel()
 			for done.Load() < cuts && !t.Failed() && time.Since(began) < span {
-				done.Add(runHistory(t, rand.Uint64()))
+				done.Add(runHistory(t, rand.Uint64(), seen))
 			}
 		})
 	}
-	t.Cleanup(func() { t.Logf("%d power cuts and kills in %v", done.Load(), time.Since(began)) })
+	t.Cleanup(func() { t.Logf("%d power cuts and kills in %v: %v", done.Load(), time.Since(began), seen.counts) })
 }
 
-func runHistory(t *testing.T, seed uint64) int64 {
+func runHistory(t *testing.T, seed uint64, seen *historyCounts) int64 {
 	h := &history{t: t, seed: seed, random: rand.New(rand.NewPCG(seed, 7)), disk: disktest.New(seed),
-		clock: time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)}
+		clock: time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC), seen: seen, unpacks: seed%4 > 0}
 	defer func() {
 		if t.Failed() {
 			t.Logf("repeat: make test PKG=./engine RUN=TestHistory ARGS='-history.seed=%d -history.steps=%d'", seed, *historySteps)
@@ -162,6 +182,7 @@ func (h *history) newModel(i int) *modelShard {
 		m.config.FlushMessages = 1
 	}
 	m.config.CleanupCompact = i == 0
+	m.config.CompressAfter = []time.Duration{0, 0, 10 * time.Minute}[h.random.IntN(3)]
 	return m
 }
 
@@ -173,7 +194,7 @@ func (h *history) options() Options {
 	o := Options{
 		Dir: "/data", FS: h.disk, IndexFS: h.disk.PebbleFS(), ReserveBytes: 1, Now: func() time.Time { return h.clock },
 		CheckpointInterval: time.Hour, RetentionCheckInterval: time.Hour, Logger: slog.New(slog.DiscardHandler),
-		OpenSegmentsMax: 4, JournalRoundMin: 1, JournalFileBytes: 4 << 10 << (h.seed % 7),
+		OpenSegmentsMax: 4, JournalRoundMin: 1, JournalFileBytes: 4 << 10 << (h.seed % 7), ChunkBytes: 1 << 10 << (h.seed % 5),
 	}
 	o.CleanInterval = time.Hour // compaction is a step of the history
 	return o
@@ -195,8 +216,14 @@ func (h *history) open() {
 	if h.seed%3 > 0 {
 		s.EnableJournal()
 	}
+	if h.unpacks {
+		s.EnableUnpacking()
+	}
 	if !s.Clean() {
 		h.epoch++
+	}
+	if h.movedTo != "" {
+		h.endMove()
 	}
 	for i := range h.shards {
 		h.shard(i)
@@ -215,12 +242,21 @@ func (h *history) shard(i int) *Shard {
 }
 
 func (h *history) step() {
-	i := h.random.IntN(len(h.shards))
-	if h.disk.IsCut() {
-		h.restart(false)
-		return
-	}
 	switch p := h.random.IntN(100); {
+	case h.disk.IsCut() || p < 5:
+		h.restart(false)
+	case p < 6:
+		h.restart(true)
+	case p < 8:
+		h.clock = h.clock.Add(time.Duration(h.random.IntN(3600)) * time.Second)
+	default:
+		h.stepOn(h.random.IntN(len(h.shards)))
+	}
+}
+
+// stepOn takes a step that can also be taken in the middle of a segmentJob.
+func (h *history) stepOn(i int) {
+	switch p := h.random.IntN(120); {
 	case p < 42:
 		h.appendSome(i)
 	case p < 50:
@@ -241,24 +277,53 @@ func (h *history) step() {
 	case p < 75:
 		h.retain(i)
 	case p < 78:
-		h.times(i)
+		h.lease(i)
 	case p < 80:
-		h.clock = h.clock.Add(time.Duration(h.random.IntN(3600)) * time.Second)
-	case p < 82:
 		h.epoch++ // a new leader
-	case p < 83:
+	case p < 81:
 		h.recreate(i)
-	case p < 86:
+	case p < 84:
 		h.flip(i)
-	case p < 90:
-		h.compact(i)
-	case p < 94:
+	case p < 89:
 		h.disk.CutAfter(int64(h.random.IntN(40)))
-	case p < 95:
-		h.restart(true)
 	default:
-		h.restart(false)
+		h.changeSegments(i)
 	}
+}
+
+// drawBatch returns records of drawn sizes, contents and times, with a drawn codec.
+func (h *history) drawBatch() *testBatch {
+	h.tag++
+	b := batchOf(1+h.random.IntN(8), 16+h.random.IntN(300), h.tag)
+	if h.random.IntN(20) == 0 {
+		b = batchOf(3, 90_000, h.tag)
+	}
+	if h.random.IntN(3) > 0 {
+		b.codec = 1 + model.Codec(h.random.IntN(int(model.CodecMax)))
+	}
+
+	// Some values stay zeros, and some do not shrink.
+	content := h.random.IntN(8)
+	noise := rand.NewChaCha8([32]byte{byte(h.tag), byte(h.tag >> 8)})
+	for _, v := range b.values {
+		for rest := v[16:]; len(rest) > 0 && content > 1; {
+			rest = rest[copy(rest, fmt.Sprintf(`{"order":%d,"state":"delivered","carrier":"post"}`, h.random.IntN(100))):]
+		}
+		if content == 0 {
+			noise.Read(v[16:])
+		}
+		b.slack += 64 + len(v)/64
+	}
+
+	b.timestamp = h.clock.UnixMilli() + h.random.Int64N(1000)
+	if h.random.IntN(4) == 0 {
+		b.timestamp -= h.random.Int64N(time.Hour.Milliseconds())
+	}
+	b.deltas = make([]int64, len(b.values))
+	for k := range b.deltas[1:] {
+		b.deltas[1+k] = h.random.Int64N(1000) - 700
+	}
+	return b
 }
 
 // appendSome submits a few appends at once and checks their results.
@@ -267,13 +332,8 @@ func (h *history) appendSome(i int) {
 	n := 1 + h.random.IntN(4)
 	var sent []*Append
 	for range n {
-		h.tag++
-		b := batchOf(1+h.random.IntN(8), 16+h.random.IntN(300), h.tag)
-		if h.random.IntN(20) == 0 {
-			b = batchOf(3, 90_000, h.tag)
-		}
-		b.codec = packedtest.Mixed(h.tag)
-		b.timestamp, b.keyed = h.clock.UnixMilli()+int64(h.random.IntN(1000)), m.config.CleanupCompact
+		b := h.drawBatch()
+		b.keyed = m.config.CleanupCompact
 		a := appendOf(b)
 		a.Owner = b
 		if p := h.random.IntN(6); p < 4 {
@@ -319,7 +379,7 @@ func (h *history) record(m *modelShard, i int, a *Append) {
 	}
 	for k, v := range b.values {
 		m.values[a.BaseOffset+int64(k)] = v
-		m.times[a.BaseOffset+int64(k)] = b.timestamp
+		m.times[a.BaseOffset+int64(k)] = b.timestamp + b.deltas[k]
 		h.publish(i, a.Header.LeaderEpoch, a.BaseOffset+int64(k), v)
 	}
 	m.end = a.LastOffset + 1
@@ -384,8 +444,16 @@ func (h *history) read(i int) {
 	h.compare(i, sh, from, 1<<h.random.IntN(20))
 }
 
-// compare reads from an offset to the end and compares all values.
+// compare reads a copy of a shard in every way, from an offset to the end.
 func (h *history) compare(i int, sh *Shard, from int64, maxBytes int) {
+	h.noteForms(sh)
+	h.compareSpans(i, sh, from, maxBytes)
+	h.compareStored(i, sh, from, maxBytes)
+	h.compareTimes(i, sh)
+}
+
+// compareSpans reads as a consumer does.
+func (h *history) compareSpans(i int, sh *Shard, from int64, maxBytes int) {
 	m := h.shards[i]
 	got, err := tryReadAll(h.t, sh, from, maxBytes)
 	if h.disk.IsCut() {
@@ -546,44 +614,9 @@ func (h *history) retain(i int) {
 	}
 }
 
-// times compares time look-ups.
-func (h *history) times(i int) {
-	sh, m := h.shard(i), h.shards[i]
-	if len(m.replaced) > 0 {
-		return // it is unknown whether these records exist
-	}
-	ts := h.clock.UnixMilli() - int64(h.random.IntN(3_000_000)) + 1000
-	want := int64(-1)
-	for o := m.start; o < m.end; o++ {
-		if m.times[o] >= ts {
-			want = o
-			break
-		}
-	}
-	offset, timestamp, _, found, err := sh.Reader().OffsetForTimestamp(0, ts)
-	if h.disk.IsCut() {
-		return
-	}
-	if err != nil || found != (want >= 0) || found && (offset != want || timestamp != m.times[want]) {
-		h.t.Errorf("shard %d: offset for %d is %d (%d, %v, %v), want %d", i, ts, offset, timestamp, found, err, want)
-	}
-	most, at := int64(ondisk.NoTimestamp), int64(-1)
-	for o := m.start; o < m.end; o++ {
-		if m.times[o] > most {
-			most, at = m.times[o], o
-		}
-	}
-	offset, timestamp, _, found, err = sh.Reader().MaxTimestamp(0)
-	if h.disk.IsCut() {
-		return
-	}
-	if err != nil || found != (at >= 0) || found && (offset != at || timestamp != most) {
-		h.t.Errorf("shard %d: largest timestamp %d at %d (%v, %v), want %d at %d", i, timestamp, offset, found, err, most, at)
-	}
-}
-
 // restart stops the store, cleanly or by a power cut, and compares what the next one finds.
 func (h *history) restart(clean bool) {
+	h.endLeases()
 	mode := disktest.CrashKeep
 	if h.disk.IsCut() {
 		clean = false
@@ -614,6 +647,11 @@ func (h *history) restart(clean bool) {
 	bare := h.disk.Crash(disktest.CrashKeep)
 	h.open()
 	h.removeOrphans()
+	if h.mend != nil {
+		h.starting = true
+		h.mend()
+		h.starting = false
+	}
 	if clean && !h.store.Clean() {
 		h.t.Errorf("a clean stop is not seen as one")
 	}

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"millrace/diskio"
 	"millrace/diskio/disktest"
 	"millrace/engine/copies"
 	"millrace/engine/model"
@@ -29,26 +30,45 @@ func (r *testReplica) place(offset int64) (in *segment, at ondisk.Extent) {
 	return in, at
 }
 
-func (r *testReplica) flipAt(path string, position int64) {
-	f, err := r.disk.Open(path)
-	r.must(err)
+// flipStored durably changes a bit of a file.
+func flipStored(fsys diskio.FS, path string, position int64) error {
+	f, err := fsys.Open(path)
+	if err != nil {
+		return err
+	}
 	b := make([]byte, 1)
-	_, err = f.ReadAt(b, position)
-	r.must(err)
-	_, err = f.WriteAt([]byte{b[0] ^ 4}, position)
-	r.must(errors.Join(err, f.Sync(), f.Close()))
+	if _, err = f.ReadAt(b, position); err == nil {
+		_, err = f.WriteAt([]byte{b[0] ^ 4}, position)
+	}
+	return errors.Join(err, f.Sync(), f.Close())
 }
 
-func (r *testReplica) flip(offset, where int64) {
-	s, at := r.place(offset)
-	if s.compressed {
-		h, err := r.s.handles.openSegment(s)
-		r.must(err)
-		defer h.release()
-		c := h.log.Chunks().From(at.Base)[0]
-		at.From, where = c.Position, where%c.Size
+// placeOnDisk returns the place that lies so many bytes into the append or the chunk that holds an offset, and wraps around at its end.
+func placeOnDisk(sh *Shard, offset, where int64) (path string, position int64, err error) {
+	var s *segment
+	var at ondisk.Extent
+	if err := sh.scan(offset, func(in *segment, e *ondisk.Extent, _ []byte) bool { s, at = in, *e; return e.End <= offset }); err != nil {
+		return "", 0, err
 	}
-	r.flipAt(s.path, at.From+where)
+	if !s.compressed {
+		return s.path, at.From + where%(at.To-at.From), nil
+	}
+
+	h, err := sh.store.handles.openSegment(s)
+	if err != nil {
+		return "", 0, err
+	}
+	defer h.release()
+	c := h.log.Chunks().From(at.Base)[0]
+	return s.path, c.Position + where%c.Size, nil
+}
+
+func (r *testReplica) flipAt(path string, position int64) { r.must(flipStored(r.disk, path, position)) }
+
+func (r *testReplica) flip(offset, where int64) {
+	path, position, err := placeOnDisk(r.Shard, offset, where)
+	r.must(err)
+	r.flipAt(path, position)
 }
 
 // donors leaves compaction to the test.
