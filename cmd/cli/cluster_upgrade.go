@@ -22,6 +22,8 @@ type upgradeResult struct {
 	Executed bool  `json:"executed"`
 	// Changes says what the new levels do to clients without being asked.
 	Changes []string `json:"changes,omitempty"`
+	// Codecs is set if the upgrade reaches cluster.LevelUnpack.
+	Codecs *codecReport `json:"codecs,omitempty"`
 }
 
 // changesBetween describes the defaults that change when the feature level is raised.
@@ -36,6 +38,8 @@ func changesBetween(from, to int16) (changes []string) {
 			"for an fsync, unless millrace.acks.fsync is false."},
 		{cluster.LevelCompression, "Records are compressed on the disk after five minutes, also those that are there already, unless " +
 			"millrace.compress.after.ms is set. retention.bytes counts compressed bytes, and so keeps more records."},
+		{cluster.LevelUnpack, "compression.type replaces millrace.keep.compressed, which can leave the nodes' settings afterwards. " +
+			"Every topic keeps its compression, and new topics get the present default."},
 	} {
 		if from < int16(c.level) && int16(c.level) <= to {
 			changes = append(changes, fmt.Sprintf("Level %d: %s", c.level, c.text))
@@ -98,6 +102,10 @@ func upgrade(ctx context.Context, s *remote.Session, dryRun bool) (upgradeResult
 		return r, nil
 	}
 	r.Changes = changesBetween(r.From, r.To)
+	if r.From < int16(cluster.LevelUnpack) && int16(cluster.LevelUnpack) <= r.To {
+		r.addCodecs(ctx, s, v)
+	}
+
 	req := kmsg.UpdateFeaturesRequest{ValidateOnly: dryRun,
 		FeatureUpdates: []kmsg.UpdateFeaturesRequestFeatureUpdate{{Feature: adminapi.FeatureLevel, MaxVersionLevel: r.To, UpgradeType: 1}}}
 	resp, err := req.RequestWith(ctx, s)
@@ -106,6 +114,20 @@ func upgrade(ctx context.Context, s *remote.Session, dryRun bool) (upgradeResult
 	}
 	r.Executed = !dryRun
 	return r, remote.Refusal(resp.ErrorCode, resp.ErrorMessage)
+}
+
+// addCodecs must run before the level is raised. Its failure, as for lack of a permission, does not stop the upgrade.
+func (r *upgradeResult) addCodecs(ctx context.Context, s *remote.Session, v *clusterView) {
+	var lines []string
+	var err error
+	if r.Codecs, err = reportCodecs(ctx, s, v); err != nil {
+		lines = []string{fmt.Sprintf("The topics' compression could not be read (%s); see `millrace docs upgrade`.", base.Brief(err))}
+	} else {
+		lines = r.Codecs.sentences()
+	}
+	for _, line := range lines {
+		r.Changes = append(r.Changes, fmt.Sprintf("Level %d: %s", cluster.LevelUnpack, line))
+	}
 }
 
 // readLevels returns the cluster's feature level, and the highest level that each responding broker supports. A broker that reports

@@ -165,7 +165,7 @@ const resourcesMax = 2000
 func eachConfig(ctx context.Context, s *remote.Session, kind kmsg.ConfigResourceType, owners, names []string,
 	visit func(owner string, c kmsg.DescribeConfigsResponseResourceConfig)) error {
 	for chunk := range slices.Chunk(owners, resourcesMax) {
-		var req kmsg.DescribeConfigsRequest
+		req := kmsg.DescribeConfigsRequest{IncludeSynonyms: true}
 		for _, owner := range chunk {
 			resource := kmsg.DescribeConfigsRequestResource{ResourceType: kind, ResourceName: owner, ConfigNames: names}
 			req.Resources = append(req.Resources, resource)

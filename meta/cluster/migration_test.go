@@ -66,7 +66,9 @@ func TestRecordedDefaultAppliesFromTheRaise(t *testing.T) {
 
 func TestNewInstallationIsNotMigrated(t *testing.T) {
 	m := newMembers(t)
-	m.do(RaiseLevel{LevelUnpack}, OK)
+	if _, err := m.RaiseLevel(t.Context(), RaiseLevel{LevelUnpack}); err != nil {
+		t.Fatal(err)
+	}
 	if got := m.Image().Settings(&config.Broker{}, 1).Topic(nil).Compression; got != config.CompressionProducer {
 		t.Errorf("the default is %d", got)
 	}
