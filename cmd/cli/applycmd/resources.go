@@ -91,12 +91,20 @@ func describeTopics(ctx context.Context, s *remote.Session, c *strimzi.Cluster, 
 
 // addConfig adds a topic's own config to c, and notes the value that the topic has or would have without one.
 func addConfig(c *strimzi.Cluster, topic string, config kmsg.DescribeConfigsResponseResourceConfig) {
+	id := strimzi.ID{Kind: strimzi.Topic, Name: topic}
 	switch {
 	case config.Value == nil:
+	case config.Name == "compression.type" && len(config.ConfigSynonyms) > 0:
+		// Its value can stem from the retired millrace.keep.compressed. The synonyms have what is stored, by the names that files declare.
+		for _, stored := range config.ConfigSynonyms {
+			if stored.Source == kmsg.ConfigSourceDynamicTopicConfig {
+				c.Set(id, strimzi.Item{Type: strimzi.Config, Name: stored.Name}, base.Deref(stored.Value))
+			}
+		}
 	case config.Source != kmsg.ConfigSourceDynamicTopicConfig:
 		c.Inherit(topic, config.Name, *config.Value)
 	default:
-		c.Set(strimzi.ID{Kind: strimzi.Topic, Name: topic}, strimzi.Item{Type: strimzi.Config, Name: config.Name}, *config.Value)
+		c.Set(id, strimzi.Item{Type: strimzi.Config, Name: config.Name}, *config.Value)
 		// A synonym that ends otherwise, such as log.retention.hours, has another unit.
 		if next := config.ConfigSynonyms; len(next) > 1 && next[1].Value != nil && strings.HasSuffix(next[1].Name, config.Name) {
 			c.Inherit(topic, config.Name, *next[1].Value)

@@ -113,13 +113,14 @@ func (c *Cluster) limitsBytes(topic string) bool {
 func (c *Cluster) lossWithout(topic string, item Item) string {
 	value := c.Resources[ID{Topic, topic}][item]
 	_, decides := retentionConfigs()[item.Name]
+	compresses := item.Name == "millrace.keep.compressed" || (item.Name == "compression.type" && normalValue(value) != "uncompressed")
 	switch fallback, known := c.fallback(topic, item.Name); {
 	case item.Type != Config:
 	case item.Name == "remote.storage.enable" && normalValue(value) == "true":
 		return "without it, the records in the object store are lost"
 	case item.Name == "mqtt.topics" && value != "":
 		return "without it, MQTT messages go to another topic"
-	case item.Name == "millrace.keep.compressed" && c.limitsBytes(topic): // Which value takes less depends on the records.
+	case compresses && c.limitsBytes(topic): // Which value takes less depends on the records.
 		return "without it, records may take more space, so that retention.bytes keeps fewer"
 	case decides && !known:
 		return "the default may keep less"

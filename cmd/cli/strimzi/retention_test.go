@@ -45,9 +45,9 @@ func TestDefaultsOfAnExportsSource(t *testing.T) {
 	}
 	source.Set(ID{Topic, "compacted"}, Item{Type: Config, Name: "cleanup.policy"}, "compact")
 	source.Set(ID{Topic, "own"}, Item{Type: Config, Name: "retention.ms"}, "1")
-	source.Set(ID{Topic, "own"}, Item{Type: Config, Name: "millrace.keep.compressed"}, "true")
+	source.Set(ID{Topic, "own"}, Item{Type: Config, Name: "millrace.acks.fsync"}, "true")
 	text, warnings, err := Export(source.Cluster, "")
-	want := regexp.MustCompile(`^\[for topic a and 1 more, .* retention.ms=2592000000, [^=]* Kafka does not know the config millrace.keep`)
+	want := regexp.MustCompile(`^\[for topic a and 1 more, .* retention.ms=2592000000, [^=]* Kafka does not know the config millrace.acks`)
 	if err != nil || !want.MatchString(fmt.Sprint(warnings)) {
 		t.Errorf("%q, %v", warnings, err)
 	}

@@ -242,6 +242,8 @@ func TestExactDoesNotShortenWhatWasSetByHand(t *testing.T) {
 	f(stock, "mqtt.topics", "a/#", Keep)
 	f(stock, "millrace.keep.compressed", "true", Remove)
 	f(Retention{"retention.bytes": "999"}, "millrace.keep.compressed", "true", Keep)
+	f(Retention{"retention.bytes": "999"}, "compression.type", "producer", Keep)
+	f(Retention{"retention.bytes": "999"}, "compression.type", "uncompressed", Remove)
 	f(nil, "max.message.bytes", "1", Remove)
 
 	m, g := history(t)
