@@ -114,7 +114,7 @@ func (r *Resolver) keeps(overrides map[string]string) bool {
 
 // keep returns the effective value of KeepCompressed for a topic, and its source.
 func (r *Resolver) keep(overrides map[string]string) (Keep, Source) {
-	if set := r.search(TopicDefinition(KeepCompressed), overrides); len(set) > 0 {
+	if set := r.searchKeep(overrides); len(set) > 0 {
 		return KeepOf(set[0].Value), set[0].Source
 	}
 	if r.unmigrated {
@@ -124,6 +124,15 @@ func (r *Resolver) keep(overrides map[string]string) (Keep, Source) {
 		return KeepOf(old), SourceDefault
 	}
 	return KeepAlways, SourceDefault
+}
+
+// searchKeep returns the values that are set for KeepCompressed. A new installation ignores auto in a file: the manual of 0.10.0 advised
+// it for what is now the default, and the Helm chart passes it to every release, since it cannot always tell which are new.
+func (r *Resolver) searchKeep(overrides map[string]string) []found {
+	isNew := !r.unmigrated && r.dynamicAll[OldKeepDefault] == ""
+	return slices.DeleteFunc(r.search(TopicDefinition(KeepCompressed), overrides), func(f found) bool {
+		return isNew && f.Source == SourceStaticBroker && KeepOf(f.Value) == KeepAuto
+	})
 }
 
 // choosesProducer reports whether a resource has compression.type=producer in Kafka's meaning.
@@ -180,7 +189,7 @@ func (r *Resolver) MirrorInheritsKeep(overrides map[string]string) bool {
 func (r *Resolver) describeCompression(entries []Entry, overrides map[string]string, own Source) []Entry {
 	d, e := TopicDefinition(KeepCompressed), Find(entries, CompressionType)
 	var values []SynonymValue
-	for _, f := range r.search(d, overrides) {
+	for _, f := range r.searchKeep(overrides) {
 		values = append(values, f.SynonymValue)
 	}
 	isOwn := func(source Source) bool {

@@ -211,6 +211,7 @@ func TestMirrorInheritsKeep(t *testing.T) {
 	}
 	keep := func(value string) map[string]string { return map[string]string{KeepCompressed: value} }
 	f(installation{}, false)
+	f(installation{static: keep("auto")}, false)
 	f(installation{unmigrated: true}, true)
 	f(installation{all: map[string]string{OldKeepDefault: "false"}}, true)
 	f(installation{unmigrated: true, static: keep("auto")}, true)

@@ -115,7 +115,6 @@ func TestDefaults(t *testing.T) {
 	bt.Want(t, "advertised", b.Listeners[0].AdvertisedHost, "millrace-1.millrace-nodes.shop.svc.cluster.local")
 	bt.Want(t, "own peer address", b.Cluster.Addresses[1], b.Cluster.Listener.AdvertisedHost+":9093")
 	bt.Want(t, "minimum", set["min.insync.replicas"].Value, "2")
-	bt.Want(t, "compression", set["millrace.keep.compressed"].Value, "auto")
 	bt.Want(t, "protocol", b.Listeners[0].Protocol, "SASL_PLAINTEXT")
 	bt.Want(t, "ACLs, and logins on the admin endpoint", b.Access.Authorizer && b.AdminLogin, true)
 	pod := r.objects["StatefulSet/millrace"].Spec.Template.Spec
@@ -125,6 +124,22 @@ func TestDefaults(t *testing.T) {
 	for name, text := range render(t, "").text {
 		bt.Want(t, "a second rendering of "+name, text, r.text[name])
 	}
+}
+
+// A rendering cannot tell an existing release from a new one under every tool, so the same settings must suit both.
+func TestOldCompressionSettingConcernsOnlyExistingReleases(t *testing.T) {
+	t.Parallel()
+	f := func(settings *config.Resolver, plain, compacted config.Compression) {
+		t.Helper()
+		bt.Want(t, "a plain topic", settings.Topic(nil).Compression, plain)
+		bt.Want(t, "a compacted topic", settings.Topic(map[string]string{"cleanup.policy": "compact"}).Compression, compacted)
+	}
+	b, _ := render(t, "").broker("millrace-0")
+	f(config.NewResolver(b, nil, nil), config.CompressionProducer, config.CompressionProducer)
+	f(config.NewResolver(b, nil, nil).Unmigrated(), config.CompressionProducer, config.CompressionUncompressed)
+
+	b, _ = render(t, "settings: {millrace.keep.compressed: null}").broker("millrace-0")
+	f(config.NewResolver(b, nil, nil).Unmigrated(), config.CompressionUncompressed, config.CompressionUncompressed)
 }
 
 func TestOnlyChangedSettingsRestartNodes(t *testing.T) {
