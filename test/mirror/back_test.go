@@ -56,7 +56,7 @@ func TestX44WayBackToKafka(t *testing.T) {
 	parallel(t)
 	maker, err := peer.MirrorMaker(t.Context(), func(text string) { t.Log(text) })
 	must(t, err)
-	p := newPair(newSource(t, 1), 1, shortDefault, mqttListener, bt.KeepCompressed+"=true")
+	p := newPair(newSource(t, 1), 1, shortDefault, mqttListener)
 	name, claiming, group := p.topic("t", 1, smallSegment, "min.insync.replicas=1"), p.prefix+"sensors", p.prefix+"g"
 	declared := p.src.own(name)
 	p.src.produceAged(name)

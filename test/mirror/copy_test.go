@@ -23,16 +23,13 @@ import (
 
 func TestX01EachCodecUnderLoad(t *testing.T) {
 	parallel(t)
-	for _, keep := range []string{"false", "true"} {
-		p := newPair(newSource(t, 1), 1, "millrace.keep.compressed="+keep)
+	for _, stored := range []string{"uncompressed", "producer"} {
+		p := newPair(newSource(t, 1), 1, "compression.type="+stored)
 		var all []string
 		var stops []func()
 		for i, codec := range []kgo.CompressionCodec{kgo.NoCompression(), kgo.GzipCompression(),
 			kgo.SnappyCompression(), kgo.Lz4Compression(), kgo.ZstdCompression()} {
-			var configs []string
-			if kafka == nil { // or the source would send them uncompressed
-				configs = []string{"compression.type=" + []string{"producer", "gzip", "snappy", "lz4", "zstd"}[i]}
-			}
+			configs := []string{"compression.type=" + []string{"producer", "gzip", "snappy", "lz4", "zstd"}[i]}
 			names := []string{p.topic(fmt.Sprint(i, "a"), 2, configs...), p.topic(fmt.Sprint(i, "b"), 2)}
 			all, stops = append(all, names...), append(stops, p.src.load(names, 2, kgo.ProducerBatchCompression(codec)))
 		}

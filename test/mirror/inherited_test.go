@@ -88,7 +88,7 @@ func TestX39UnchangedDeclarationsShowNoDriftAndDeleteNothing(t *testing.T) {
 	must(t, p.dst.declare(name, smallSegment, "retention.ms=-1"), equal(p.dst.config(name, "retention.ms"), -1))
 	must(t, p.dst.declare(name, smallSegment), p.dst.deleteConfig(name, "retention.ms"))
 	p.dst.awaitRetention()
-	must(t, equal(len(p.dst.read(name, 0, false)), agedRecords), equal(p.dst.config(name, bt.KeepCompressed), true))
+	must(t, equal(len(p.dst.read(name, 0, false)), agedRecords), equal(p.dst.config(name, "compression.type"), "producer"))
 
 	p.want(0, "millrace.inherited.retention.ms outranks the brokers' settings for "+name, "status", "--check")
 	p.dst.cli("millrace.inherited.retention.ms="+week, "topic", "describe", name)
@@ -129,7 +129,7 @@ func TestX40DefaultOfOneNodeDiffers(t *testing.T) {
 	name := p.topic("t", 1)
 	p.start()
 	p.want(0, `the replication factor is not the source's for t \(2 here, 1 there\)`, "promote", "--all")
-	p.dst.cli(`replicas\n  \S+delete.retention.ms=86400000\n  \S+keep.compressed=true\n  \S+inherited.retention.ms=`+week+`\n[^=]*$`,
+	p.dst.cli(`replicas\n  \S+delete.retention.ms=86400000\n  \S+inherited.retention.ms=`+week+`\n[^=]*$`,
 		"topic", "describe", name)
 }
 
@@ -160,7 +160,7 @@ func TestX42TopicsThatAnOlderReleaseHasMirrored(t *testing.T) {
 	p.want(0, "promoted", "promote", names[1])
 	p.want(0, fmt.Sprintf("defaults are topic configs of %s, which", names[0]), "status")
 	for _, name := range names {
-		must(t, p.dst.declare(name), equal(p.dst.own(name), "[]"), equal(p.dst.config(name, bt.KeepCompressed), true))
+		must(t, p.dst.declare(name), equal(p.dst.own(name), "[]"), equal(p.dst.config(name, "compression.type"), "producer"))
 	}
 	p.dst.awaitRetention()
 	for _, name := range names {

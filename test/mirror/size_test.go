@@ -23,14 +23,6 @@ const (
 	keepPlain    = bt.CompressAfter + "=-1" // Compressed at rest, logLines would fit smallLimit.
 )
 
-// compressingSource keeps batches as Apache Kafka does.
-func compressingSource(t *testing.T) *side {
-	if kafka != nil {
-		return newSource(t, 1)
-	}
-	return newMillrace(t, 1, bt.KeepCompressed+"=true")
-}
-
 func (s *side) produceLogLines(name string) {
 	s.t.Helper()
 	client := s.newClient(kgo.ProducerBatchCompression(kgo.ZstdCompression()), kgo.ProducerBatchMaxBytes(256<<10))
@@ -65,25 +57,25 @@ func (s *side) awaitRetention() {
 
 func TestX31BatchesStayCompressed(t *testing.T) {
 	parallel(t)
-	p := newPair(compressingSource(t), 1, eagerDeletes)
+	p := newPair(newSource(t, 1), 1, eagerDeletes)
 	name, decoded := p.topic("t", 1, smallLimit, smallSegment), p.topic("u", 1)
 	p.src.produceLogLines(name)
 	p.start()
 	p.caughtUp(name, decoded)
-	must(t, p.dst.setConfig(decoded, bt.KeepCompressed, "false"))
+	must(t, p.dst.setConfig(decoded, "compression.type", "uncompressed"))
 	p.src.produceLogLines(decoded)
 	p.want(0, "the mirror has ended", "promote", "--all")
 	p.dst.produceLogLines(name)
 	p.dst.awaitRetention()
 	must(t, equal(len(p.dst.read(name, 0, false)), 2*logLines), equal(p.dst.config(name, "retention.bytes"), "2000000"))
-	must(t, equal(p.dst.config(name, bt.KeepCompressed), "true"), equal(p.dst.size(name) < 1<<20, true))
-	must(t, equal(p.dst.config(decoded, bt.KeepCompressed), "false"), equal(p.dst.size(decoded) > 5<<20, true))
+	must(t, equal(p.dst.config(name, "compression.type"), "producer"), equal(p.dst.size(name) < 1<<20, true))
+	must(t, equal(p.dst.config(decoded, "compression.type"), "uncompressed"), equal(p.dst.size(decoded) > 5<<20, true))
 }
 
 // The broker's setting makes the copy as the mirror of 0.3.0 did.
 func TestX32X41PromotionOfADecodedCopyDeletesNothing(t *testing.T) {
 	parallel(t)
-	p := newPair(compressingSource(t), 1, eagerDeletes, keepPlain, bt.KeepCompressed+"=false")
+	p := newPair(newSource(t, 1), 1, eagerDeletes, keepPlain, "compression.type=uncompressed")
 	checked, forced := p.topic("t", 1, smallLimit, smallSegment), p.topic("u", 1, smallLimit, smallSegment)
 	p.src.produceLogLines(checked)
 	p.src.produceLogLines(forced)
@@ -106,7 +98,7 @@ func TestX32X41PromotionOfADecodedCopyDeletesNothing(t *testing.T) {
 
 func TestX32StoppedTopicGetsItsLimitToo(t *testing.T) {
 	parallel(t)
-	p := newPair(compressingSource(t), 1, eagerDeletes, keepPlain, bt.KeepCompressed+"=false")
+	p := newPair(newSource(t, 1), 1, eagerDeletes, keepPlain, "compression.type=uncompressed")
 	name := p.topic("t", 1, smallLimit, smallSegment)
 	p.src.produceLogLines(name)
 	p.start()
