@@ -19,7 +19,7 @@ const sources = {
 
 // These topic configs are changed so often that they are listed even while they have their defaults.
 const everyday = [
-  "cleanup.policy", "max.message.bytes", "millrace.keep.compressed", "min.insync.replicas", "retention.bytes", "retention.ms",
+  "cleanup.policy", "compression.type", "max.message.bytes", "min.insync.replicas", "retention.bytes", "retention.ms",
 ];
 
 /** @type {(c: Config) => boolean} */

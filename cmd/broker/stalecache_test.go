@@ -180,7 +180,6 @@ func (c *cacheTest) history() {
 		{"a new codec", func() { c.set("compression.type", "snappy", "lz4") }},
 		{"no codec", func() { c.set("compression.type", "producer", "uncompressed") }},
 		{"a timestamp type", func() { c.set("message.timestamp.type", "LogAppendTime", "CreateTime") }},
-		{"packing", func() { c.set("millrace.keep.compressed", "true") }},
 		{"a sweep", func() { c.cache.Sweep(); c.produce(); c.cache.Sweep() }},
 		{"compaction", c.compact},
 		{"a move", c.move},
@@ -252,7 +251,6 @@ func TestCacheIsFilledOnlyWhileAConsumerKeepsUp(t *testing.T) {
 
 func TestPackedBatchIsCachedAsItIsStored(t *testing.T) {
 	c := newCacheTest(t, 1, 1<<20)
-	c.set("millrace.keep.compressed", "true")
 	c.produce()
 	c.read(cachedFetch, 0, 1<<20)
 	offset := c.conn.MustProduce(c.topic, 0, c.batch(10, 1000).Compressed(3))

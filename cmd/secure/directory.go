@@ -144,7 +144,7 @@ func (d *Directory) extend(nodes []Node, existing []string) (_ shared, secret []
 		}
 	}
 	secret, err = os.ReadFile(d.path(existing[0], clusterSecret))
-	common := shared{first["millrace.bootstrap.users"].Value, first[config.KeepCompressed].Value, first[config.MinInsyncReplicas].Value}
+	common := shared{first["millrace.bootstrap.users"].Value, first[config.MinInsyncReplicas].Value}
 	return common, secret, cmp.Or(err, d.loadAuthority())
 }
 

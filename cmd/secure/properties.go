@@ -27,9 +27,8 @@ func bound(address string) string {
 
 // shared holds the settings that a node which is added takes over from the first.
 type shared struct {
-	users          string
-	keepCompressed string // Empty if the cluster has the built-in default.
-	minISR         string // Likewise.
+	users  string
+	minISR string // Empty if the cluster has the built-in default.
 }
 
 func brokerProperties(n Node, all []Node, s shared, authority []byte) []byte {
@@ -44,13 +43,6 @@ super.users=User:%s
 # SCRAM verifiers of the initial password. They apply only while no user exists.
 millrace.bootstrap.users=%s
 `, bound(n.address()), n.address(), bound(n.AdminAddress()), brokerKeystore, adminUser, s.users)
-	if s.keepCompressed != "" {
-		text = fmt.Appendf(text, `
-# Store batches as producers compress them, as Kafka does. That saves network and CPU, but costs disk.
-# Consumers then need the producers' codecs.
-%s=%s
-`, config.KeepCompressed, s.keepCompressed)
-	}
 	if n.Peer != "" {
 		var peers []string
 		for _, other := range all {
