@@ -25,6 +25,7 @@ type Cache struct {
 	Consumers, Followers Traffic
 
 	limit   int64
+	lent    atomic.Int64 // the part of Bytes that Borrow has taken
 	started time.Time
 	stripes []stripe
 	logs    atomic.Uint32 // counts logs, to assign stripes round-robin
@@ -71,6 +72,28 @@ func New(limit int64) *Cache {
 
 // Limit returns the budget in bytes.
 func (c *Cache) Limit() int64 { return c.limit }
+
+// Lendable returns the part of the budget that Borrow may take. Readers that keep up always have the other half.
+func (c *Cache) Lendable() int64 { return c.limit / 2 }
+
+// Borrow takes bytes of the budget for batches that are kept elsewhere, and reports whether it could. It evicts batches to make room.
+func (c *Cache) Borrow(bytes int64) bool {
+	if c.lent.Add(bytes) <= c.Lendable() {
+		for evicted := true; evicted; evicted = c.evictOldest() {
+			if c.Bytes.TryAdd(bytes, c.limit) {
+				return true
+			}
+		}
+	}
+	c.lent.Add(-bytes)
+	return false
+}
+
+// Repay undoes Borrow.
+func (c *Cache) Repay(bytes int64) {
+	c.Bytes.Add(-bytes)
+	c.lent.Add(-bytes)
+}
 
 // Sweep evicts the batches that were already cached at the previous Sweep. Called periodically, it empties an idle cache.
 func (c *Cache) Sweep() {

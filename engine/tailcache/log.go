@@ -110,7 +110,7 @@ func (l *Log) DropBelow(offset int64) {
 // dropPassedLocked evicts what all readers have probably passed. The buffers are then reused while they are in the CPU's cache,
 // and the budget is left to the logs that need it.
 func (l *Log) dropPassedLocked() {
-	for len(l.entries) > 0 && l.cache.Bytes.Estimate() > passedBytesKept {
+	for len(l.entries) > 0 && l.cache.Bytes.Estimate()-l.cache.lent.Load() > passedBytesKept {
 		// A batch counts as passed once it is twice as far behind as readers have been seen.
 		behind := l.readTo - l.entries[l.head].Next
 		if behind>>1 < l.spread {
