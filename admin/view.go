@@ -209,6 +209,7 @@ func workersLabel(kind string) string {
 		work.Wide.String():      "metadata of all topics",
 		work.Urgent.String():    "commits and heartbeats",
 		work.Expanding.String(): "highly compressed batches",
+		work.Replay.String():    "history for consumers",
 	}
 	return "workers for " + cmp.Or(jobs[kind], kind)
 }

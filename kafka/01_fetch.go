@@ -8,8 +8,10 @@ import (
 	"millrace/engine/tailcache"
 	"millrace/internal/hotpath"
 	"millrace/kafka/errcode"
+	"millrace/kafka/fetchcodec"
 	"millrace/kafka/fetchsession"
 	"millrace/kafka/purgatory"
+	"millrace/kafka/recode"
 	"millrace/kafka/wire"
 	"millrace/meta/cluster"
 	"millrace/node"
@@ -54,6 +56,8 @@ type fetchRequest struct {
 	readCommitted bool
 	usesIDs       bool   // Whether topics are named by ID.
 	rack          string // The client's rack, if a replica is to be selected by it.
+	consumer      fetchcodec.Consumer
+	quota         *quota.Client // The connection's, for workers.
 
 	topics       wire.Reader           // The unparsed topics, until the session is opened.
 	session      *fetchsession.Session // Nil for a sessionless fetch.
@@ -68,7 +72,7 @@ type fetchRequest struct {
 
 	slots    []fetchSlot
 	names    []byte            // The slots' topic names, copied because a long poll releases its frame.
-	cached   []tailcache.Batch // The batches that the slots have leased from the tail cache.
+	cached   []tailcache.Batch // The batches that the slots have leased from the tail cache, or recoded.
 	aborted  []model.Aborted   // The slots' aborted transactions, with read_committed.
 	uncached bool              // Whether the tail cache is bypassed.
 	terms    fetchTerms        // The terms under which the slots were resolved, if there is a session.
@@ -93,9 +97,13 @@ type fetchRequest struct {
 	bytes        int // The bytes of records in the response so far.
 
 	// See fetchchunks.go.
-	postponed *fetchSlot    // The first partition that the plan has left out for lack of room to decode in.
-	awaited   *fetchSlot    // The partition for which the request has waited, and which is therefore not left out.
-	quota     *quota.Client // The connection's, while a worker has the request.
+	postponed *fetchSlot // The first partition that the plan has left out for lack of room to decode in.
+	awaited   *fetchSlot // The partition for which the request has waited, and which is therefore not left out.
+
+	// See fetchrecode.go.
+	recoding     recoding
+	survey       spanSurvey
+	swollenBytes int // The records in the response that lack their producer's codec because nothing asks for it.
 
 	collected int          // The slots whose records were encoded ahead of the response; see fetchturns.go.
 	pieces    []perf.Piece // Their records.
@@ -122,7 +130,10 @@ type fetchSlot struct {
 	state                  engine.State
 	upTo                   int64 // The exclusive upper bound of the offsets to serve.
 	cache                  tailcache.View
+	codecs                 recode.Key
 	cachedFrom, cachedTo   int   // Its range in fetchRequest.cached.
+	recodedBytes           int   // The size of those that are recoded.
+	compresses             bool  // Whether the span needs a compressor.
 	abortedFrom, abortedTo int   // Its range in fetchRequest.aborted.
 	spanOffset             int64 // The offset at which the cached batches end and the span takes over.
 	span                   engine.Span
@@ -308,6 +319,7 @@ func (l *loop) sendFetch(f *fetchRequest, reply *perf.Buffer) {
 		// The credit has limited a response that used less than half of it, so the next batch needs more.
 		e.conn.unusedCredit += f.heldTo
 	}
+	f.observeLink()
 	l.park(f)
 
 	f.reply = nil
@@ -339,6 +351,7 @@ func (l *loop) freeFetch(f *fetchRequest) {
 		s.known = nil
 		s.found = node.Partition{}
 		s.cache = tailcache.View{}
+		s.codecs = recode.Key{}
 		s.hole = hole{}
 	}
 
@@ -352,7 +365,7 @@ func (l *loop) freeFetch(f *fetchRequest) {
 
 // The approximate memory of a slot, a lease on a cached batch and an aborted transaction.
 const (
-	fetchSlotBytes   = 600
+	fetchSlotBytes   = 700
 	cachedBatchBytes = 48
 	abortedBytes     = 24 // in memory; on the wire it is less
 )

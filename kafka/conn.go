@@ -6,6 +6,7 @@ import (
 
 	"millrace/kafka/delivery"
 	"millrace/kafka/errcode"
+	"millrace/kafka/fetchcodec"
 	"millrace/kafka/inflight"
 	"millrace/kafka/wire"
 	"millrace/netio"
@@ -45,6 +46,7 @@ type conn struct {
 	transactionalID string        // From the last Produce that had one.
 	produceAnswered time.Time     // When the last Produce was answered.
 	chunkDueAt      atomic.Int64  // Since opened; see dueForChunk, which workers call too.
+	link            fetchcodec.Link
 	membership      membership
 	window          inflight.Window
 

@@ -2,7 +2,6 @@ package kafka
 
 import (
 	"millrace/engine"
-	"millrace/engine/model"
 	"millrace/engine/tailcache"
 	"millrace/kafka/recordbatch"
 	"millrace/meta/config"
@@ -19,8 +18,7 @@ const cachedFetchVersion = zstdFetchVersion
 
 // cacheForm returns what cached batches depend on besides their records: the leader epoch and the topic's compression.
 func cacheForm(topic *config.Topic, leaderEpoch int32) tailcache.Form {
-	m := packed.Configured(topic)
-	return tailcache.Form{LeaderEpoch: leaderEpoch, Codec: int32(m.Codec), Level: int32(m.Level)}
+	return tailcache.Form{LeaderEpoch: leaderEpoch, Codec: int32(topic.Compression), Level: int32(packed.Configured(topic).Level)}
 }
 
 // cacheProduced copies a submitted batch into the cache. Fetch does not see it until the high watermark has passed it, and a
@@ -33,7 +31,7 @@ func (c *producer) cacheProduced(view tailcache.View, to node.Partition, records
 	h := &a.Header
 	view.Form = cacheForm(to.Config, h.LeaderEpoch)
 	// The size is 0 if consumers cannot be sent these records as they were produced.
-	size := c.decoder.RelayedSize(h, model.Codec(view.Form.Codec))
+	size := c.decoder.RelayedSize(h, packed.Configured(to.Config).Codec)
 	if size == 0 || !view.Admits(size) {
 		return
 	}

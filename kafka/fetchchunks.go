@@ -25,12 +25,14 @@ func (c *conn) gotChunk() { c.chunkDueAt.Store(int64(time.Since(c.opened) + wait
 func (s *fetchSlot) hasRecords() bool { return s.serves() && s.offset < s.upTo }
 
 // crowded reports whether the records of s would have to wait for room.
-func (s *fetchSlot) crowded() bool { return s.found.Shard.Reader().Crowds(s.offset) }
+func (f *fetchRequest) crowded(s *fetchSlot) bool {
+	return s.found.Shard.Reader().Crowds(s.offset) && !f.loop.server.recoded.Has(s.codecs, s.offset)
+}
 
 // firstCrowded returns the first partition whose records would have to wait for room, or nil.
 func (f *fetchRequest) firstCrowded() *fetchSlot {
 	for i := range f.slots {
-		if s := &f.slots[i]; s.hasRecords() && s.crowded() {
+		if s := &f.slots[i]; s.hasRecords() && f.crowded(s) {
 			return s
 		}
 	}

@@ -87,6 +87,8 @@ func (l *loop) parseFetch(f *fetchRequest, r *wire.Reader) fetchParsed {
 
 	f.slots = slices.Grow(f.slots, partitions) // Growing by append would leave as much again in garbage.
 	f.rack = l.server.knownRack(rack)
+	f.consumer = f.e.conn.consumer(rack)
+	f.quota = f.e.conn.quota
 	f.topics = topics
 	f.sessionID = sessionID
 	f.sessionEpoch = sessionEpoch

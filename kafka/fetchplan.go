@@ -24,6 +24,7 @@ func (f *fetchRequest) plan(block bool) (total int, needsDisk bool) {
 	f.offered = 0
 	f.planned = 0
 	f.postponed = nil
+	f.recoding = recoding{until: f.recoding.until}
 
 	left := f.maxBytes
 	for i := range f.slots {
@@ -31,6 +32,7 @@ func (f *fetchRequest) plan(block bool) (total int, needsDisk bool) {
 		s := &f.slots[i]
 		s.abortedFrom, s.abortedTo = 0, 0
 		s.spanOffset = s.offset
+		s.recodedBytes = 0
 		replyFull := left <= 0 && total > 0
 		if !s.hasRecords() || replyFull {
 			continue
@@ -40,7 +42,7 @@ func (f *fetchRequest) plan(block bool) (total int, needsDisk bool) {
 		}
 
 		// If it is time to wait for room, the plan of a loop goes on to the read, which leaves the fetch to a worker.
-		if s != f.awaited && s.crowded() && (block || !f.e.conn.dueForChunk()) {
+		if s != f.awaited && f.crowded(s) && (block || !f.e.conn.dueForChunk()) {
 			f.postponed = cmp.Or(f.postponed, s)
 			continue
 		}
@@ -55,17 +57,25 @@ func (f *fetchRequest) plan(block bool) (total int, needsDisk bool) {
 			continue
 		}
 
-		// A partition's records come from the tail cache as far as it has them, and from a span of the log after that.
+		// A partition's records come from the tail cache as far as it has them, then as recoded batches, and from a span after that.
 		limit := max(min(s.maxBytes, left), 1)
 		cached, full := f.planCached(s, limit, left == f.maxBytes)
+		if !full && f.recodes(s) {
+			var recoded int
+			recoded, full = f.planRecoded(s, limit-cached, total+cached, block)
+			cached += recoded
+		}
 		total += cached
 		left -= cached
-		limit -= cached
+		limit = max(limit-cached, 0)
 		f.planned += cached
 
 		if !full && s.spanOffset < s.upTo {
-			sent, err := f.planSpan(s, limit, block)
-			if errors.Is(err, engine.ErrNeedsLoad) {
+			// A worker that has stopped recoding decodes no further chunks, which it would not use.
+			sent, err := f.planSpan(s, limit, total, block && !f.recoding.stopped(total))
+			if errors.Is(err, engine.ErrNeedsLoad) && block {
+				err = nil
+			} else if errors.Is(err, engine.ErrNeedsLoad) {
 				f.releaseSpans()
 				return 0, true
 			}
@@ -79,9 +89,12 @@ func (f *fetchRequest) plan(block bool) (total int, needsDisk bool) {
 
 		f.offered += s.offers(cached, full, total == 0)
 		total += min(s.spanBytes, limit)
+		if block && f.awaitsRecoder() {
+			break // A worker that recodes will plan again.
+		}
 	}
 
-	if f.postponed != nil && total == 0 {
+	if f.postponed != nil && total == 0 && !f.awaitsRecoder() {
 		f.releaseSpans()
 		return 0, true
 	}
@@ -95,8 +108,9 @@ func (f *fetchRequest) plan(block bool) (total int, needsDisk bool) {
 // much, although the encoder may then have to cut the last batch.
 const fewBatchesBytes = 256 << 10
 
-// planSpan leases the stored bytes for limit bytes of the response, and estimates how many they will be there.
-func (f *fetchRequest) planSpan(s *fetchSlot, limit int, block bool) (sent int, err error) {
+// planSpan leases the stored bytes for limit bytes of the response, and estimates how many they will be there. total is what the
+// response has so far.
+func (f *fetchRequest) planSpan(s *fetchSlot, limit, total int, block bool) (sent int, err error) {
 	// The form converts between stored bytes and bytes in a response.
 	form := engine.Form(recordbatch.ServedSize)
 	s.span.Form = form
@@ -117,6 +131,10 @@ func (f *fetchRequest) planSpan(s *fetchSlot, limit int, block bool) (sent int, 
 	if s.upTo < s.state.HighWatermark && f.minBytes > 1 {
 		// As in Kafka, nothing at or above the last stable offset counts towards minBytes.
 		s.span.EndBefore(s.upTo)
+	}
+	if kept := f.surveySpan(s, total); !kept {
+		s.span.Release()
+		return 0, nil
 	}
 	if s.span.Decoded() {
 		f.e.conn.gotChunk()
@@ -231,17 +249,6 @@ func (s *fetchSlot) changed() bool {
 	// The end of a download does not show in the log's state, so try to read.
 	defer s.span.Release()
 	return log.Read(&s.span, s.spanOffset, s.upTo, 1, false /* block */) != tier.ErrLoading
-}
-
-// compresses reports whether any partition's records have to be compressed or unpacked.
-func (f *fetchRequest) compresses() bool {
-	var in recordbatch.Input
-	for i := range f.slots {
-		if s := &f.slots[i]; s.spanBytes > 0 && f.needsCompressor(&in, s) {
-			return true
-		}
-	}
-	return false
 }
 
 // releaseSpans ends the leases of plan.

@@ -1,17 +1,17 @@
 package kafka
 
 import (
+	"cmp"
 	"errors"
 
 	"millrace/engine"
 	"millrace/engine/model"
+	"millrace/engine/topicconfig"
+	"millrace/kafka/fetchcodec"
 	"millrace/kafka/recordbatch"
 	"millrace/packed"
 	"millrace/perf"
 )
-
-// zstdFetchVersion is the first version of Fetch that may carry zstd (KIP-110).
-const zstdFetchVersion = 10
 
 // fetchEncoder writes the records of one partition at a time. A loop has one, and each worker that encodes
 // takes one.
@@ -26,6 +26,7 @@ type fetchEncoder struct {
 
 	compressor recordbatch.Compressor // used on workers only
 	compresses bool                   // Whether the current partition needs the compressor.
+	swollen    bool                   // Whether its last piece lacks a codec that other consumers would get.
 }
 
 func (c *fetchEncoder) init(s *Server) {
@@ -42,16 +43,6 @@ func (c *fetchEncoder) RunGuarded() (err error) {
 	}
 	c.dst, err = recordbatch.AppendBatches(c.dst, &c.in, &c.result)
 	return err
-}
-
-// needsCompressor sets the codec restrictions and the offset limit of in for s, and reports whether the span's first append
-// needs a compressor. If it does not, the partition's records stop before the first append that does.
-func (f *fetchRequest) needsCompressor(in *recordbatch.Input, s *fetchSlot) bool {
-	codec := packed.Configured(s.found.Config).Codec
-	in.NoZstd = f.e.version < zstdFetchVersion
-	in.UpTo = s.upTo
-	in.PackedOnly = codec != model.CodecNone
-	return in.NeedsCompressor(&s.span.Header)
 }
 
 // add appends p to c.pieces, joining neighbours.
@@ -72,7 +63,11 @@ func (f *fetchRequest) collectRecords(c *fetchEncoder, s *fetchSlot) {
 	s.recordBytes = hit
 
 	if all && s.spanBytes > 0 {
+		c.swollen = false
 		at, err := f.encodeSpan(c, s)
+		if c.swollen && s.codecs.Mode == fetchcodec.AsStored {
+			f.swollenBytes += s.recordBytes - hit
+		}
 		if err != nil && s.recordBytes == 0 {
 			place := f.place(s)
 			place.segment, place.position = s.span.PlaceOf(at)
@@ -88,6 +83,7 @@ func (f *fetchRequest) collectRecords(c *fetchEncoder, s *fetchSlot) {
 	if s.recordBytes > 0 {
 		s.found.Shard.Throughput().Served(s.recordBytes)
 		s.found.Shard.Throughput().ServedFrom.Store(s.offset)
+		hit = max(hit-s.recodedBytes, 0)
 		traffic := &s.found.Shard.ConsumerCache().Cache().Consumers
 		traffic.HitBytes.Add(int64(hit))
 		traffic.MissBytes.Add(int64(s.recordBytes - hit))
@@ -99,15 +95,18 @@ func (f *fetchRequest) collectRecords(c *fetchEncoder, s *fetchSlot) {
 func (f *fetchRequest) encodeSpan(c *fetchEncoder, s *fetchSlot) (at int, err error) {
 	// The response will be converted to a version that Kafka 4 has removed, which needs the producer's codec and the log.
 	if old := f.e.old; old != nil {
-		old.fetch.NoteCodec(string(f.name(s)), s.partition, s.span.Header.Codec)
+		old.fetch.NoteCodec(string(f.name(s)), s.partition, cmp.Or(packed.Configured(s.found.Config).Codec, s.span.Header.Codec))
 		old.logs[topicPartition{string(f.name(s)), s.partition}] = s.found.Log()
 	}
 
-	c.compresses = f.needsCompressor(&c.in, s)
+	c.compresses = s.compresses
 	if c.compresses {
 		c.compressor.Method = packed.Configured(s.found.Config)
 	}
 	in := &c.in
+	in.Mode = s.codecs.Mode
+	in.NoZstd = s.codecs.NoZstd
+	in.UpTo = s.upTo
 	in.AtBlock = s.span.AtBlock
 	in.Header = s.span.Header
 	in.Identity = s.found.Shard.Identity()
@@ -117,7 +116,7 @@ func (f *fetchRequest) encodeSpan(c *fetchEncoder, s *fetchSlot) (at int, err er
 	t := f.thresholds()
 	span := s.span.Bytes()
 	cachedBytes := s.recordBytes
-	streams := !c.compresses && f.streams(s)
+	streams := f.streams(s)
 	window := t.PieceBytes // The stored bytes that make one piece.
 	if streams {
 		window = s.headBytes(t)
@@ -173,9 +172,9 @@ func (f *fetchRequest) encodePiece(c *fetchEncoder, s *fetchSlot, stored []byte)
 		charged := f.loop.server.chargeOversize(f.e, len(b.B))
 		outlined = !charged
 	}
-	if outlined && recordbatch.Served(b.B).Compressed() && !s.span.Header.Packed() && c.compressor.Method.Codec != model.CodecNone {
+	if outlined && recordbatch.Served(b.B).Compressed() && !in.Header.Packed() {
 		// The log lacks the bytes that were compressed for this fetch, so the record is streamed uncompressed.
-		c.compressor.Method = packed.Method{}
+		in.Mode = fetchcodec.AsStored
 		in.Header = s.span.Header
 		return f.encodePiece(c, s, stored)
 	}
@@ -190,7 +189,11 @@ func (f *fetchRequest) encodePiece(c *fetchEncoder, s *fetchSlot, stored []byte)
 	}
 
 	c.add(perf.Piece{Buffer: b, To: len(b.B)})
-	cut := in.MaxBytes < len(stored) && result.Consumed < len(stored) && result.NextOffset < in.UpTo
-	f.cacheEncoded(s, b, in.From, result.NextOffset, cut)
+	// The cache serves all consumers, so it takes nothing that depends on which one has asked.
+	c.swollen = result.Swollen && s.found.Config.Compression == topicconfig.CompressionProducer
+	if !c.swollen && !c.compresses {
+		cut := in.MaxBytes < len(stored) && result.Consumed < len(stored) && result.NextOffset < in.UpTo
+		f.cacheEncoded(s, b, in.From, result.NextOffset, cut)
+	}
 	return nil
 }

@@ -63,12 +63,15 @@ func (s *fetchSlot) check(lookup *node.Lookup, f *fetchRequest) {
 	}
 
 	// The view is taken before the state, so that a truncation in between invalidates it. The zero view bypasses the cache.
+	view := s.found.Shard.ConsumerCache().View()
+	s.state, err = s.found.State(max(s.leaderEpoch, -1))
+	view.Form = cacheForm(s.found.Config, s.state.LeaderEpoch)
 	s.cache = tailcache.View{}
 	if !f.uncached && f.e.version >= cachedFetchVersion && !s.found.Log().Remote(s.offset) {
-		s.cache = s.found.Shard.ConsumerCache().View()
+		s.cache = view
 	}
-	s.state, err = s.found.State(max(s.leaderEpoch, -1))
-	s.cache.Form = cacheForm(s.found.Config, s.state.LeaderEpoch)
+	s.codecs.View = view
+	f.chooseCodecs(s)
 
 	s.upTo = s.state.HighWatermark
 	if f.readCommitted {

@@ -30,7 +30,7 @@ type hole struct {
 	loaded int  // The stored bytes from offset on that the fetch has made resident.
 	padded bool // Whether the records have ended and only padding follows.
 
-	noZstd, packedOnly, afterEmpty bool // See recordbatch.Input.
+	afterEmpty bool // See recordbatch.Input.
 }
 
 // fetchStream is a fetchRequest whose reply is being sent.
@@ -45,7 +45,7 @@ type fetchStream struct {
 func (f *fetchRequest) streams(s *fetchSlot) bool {
 	t := f.thresholds()
 	// Each piece is read anew, which needs a mapped segment, and the response to an old version is converted as a whole.
-	if f.planned <= t.LoopReplyMax || f.wide || s.spanBytes < t.StreamSpanMin || s.span.Borrowed() || f.e.old != nil {
+	if f.planned <= t.LoopReplyMax || f.wide || s.spanBytes < t.StreamSpanMin || s.span.Borrowed() || f.e.old != nil || s.compresses {
 		return false
 	}
 
@@ -94,20 +94,15 @@ func (f *fetchRequest) leaveHole(c *fetchEncoder, s *fetchSlot, consumed, encode
 	estimate := int(int64(remaining) * int64(encoded) / int64(consumed))
 	size := min(estimate, room)
 
-	// The hole must also end before an append that needs the compressor, or all the rest would be padding.
-	mayNeedCompressor := c.in.NoZstd || c.in.PackedOnly
 	h := &s.span.Header
-	if h.Packed() && !c.result.AtBlock && (h.Length >= measuredAppendMin || mayNeedCompressor) {
+	if h.Packed() && !c.result.AtBlock && h.Length >= measuredAppendMin {
 		size = c.measure(s.span.Bytes()[consumed:], room)
 	}
 	if size <= 0 {
 		return
 	}
 
-	s.hole = hole{
-		offset: c.result.NextOffset, bytes: size, loaded: remaining,
-		noZstd: c.in.NoZstd, packedOnly: c.in.PackedOnly, afterEmpty: c.result.EndsEmpty,
-	}
+	s.hole = hole{offset: c.result.NextOffset, bytes: size, loaded: remaining, afterEmpty: c.result.EndsEmpty}
 	f.stream = fetchStream{request: f, conn: f.e.conn}
 	c.pieces = append(c.pieces, perf.Piece{To: size}) // A piece without a buffer is a hole.
 	s.recordBytes += size
@@ -221,8 +216,8 @@ func (t *fetchStream) encode(s *fetchSlot) *perf.Buffer {
 		MaxBytes:   h.bytes,
 		AtLeastOne: true,
 		AfterEmpty: h.afterEmpty,
-		NoZstd:     h.noZstd,
-		PackedOnly: h.packedOnly,
+		Mode:       s.codecs.Mode,
+		NoZstd:     s.codecs.NoZstd,
 		Thresholds: l.server.thresholds,
 	}
 	c.compresses = false

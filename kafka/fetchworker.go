@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"slices"
+	"time"
 
 	"millrace/engine"
 	"millrace/kafka/fetchsession"
@@ -24,7 +25,6 @@ func (l *loop) handToWorker(f *fetchRequest, class work.Class) {
 	l.server.metrics.FetchesBlocking.Add(1)
 	l.watchWorker(&f.wait, f.e.conn)
 
-	f.quota = f.e.conn.quota
 	l.server.node.Work.Run(class, func() {
 		f.quota.During(func() { f.runOnWorker(class) })
 	})
@@ -73,6 +73,9 @@ func (f *fetchRequest) runOnWorker(class work.Class) {
 	}
 
 	f.releaseSpans()
+	if class == work.Replay || class == work.Busy {
+		f.recoding.until = time.Now().Add(recodeTimeMax)
+	}
 	if f.e.conn.dueForChunk() {
 		if s := f.firstCrowded(); s != nil {
 			f.awaitChunk(s, class)
@@ -86,20 +89,23 @@ func (f *fetchRequest) runOnWorker(class work.Class) {
 	f.encodePlanned(class)
 }
 
-// encodePlanned encodes the response on a worker of the given class. If the records need another class, it hands the encoding on.
+// encodePlanned encodes the response on a worker of the given class. If the records need another class, it hands the request on.
 func (f *fetchRequest) encodePlanned(class work.Class) {
-	if next := f.encoderClass(); next != work.Ordinary && next != class {
-		f.loop.server.node.Work.Run(next, f.encodeOnWorker)
+	next := f.encoderClass()
+	if next == work.Ordinary || next == class || !f.recoding.until.IsZero() {
+		f.encodeOnWorker()
 		return
 	}
-	f.encodeOnWorker()
+	f.loop.server.node.Work.Run(next, func() {
+		f.quota.During(func() { f.runOnWorker(next) })
+	})
 }
 
 // encoderClass returns the class of worker that must encode the planned response. work.Ordinary means that an event loop can do it.
 func (f *fetchRequest) encoderClass() work.Class {
 	switch {
-	case f.compresses():
-		return work.Busy
+	case f.recoding.needed:
+		return f.recoding.class()
 	case f.planned-f.splicedBytes()-f.streamedBytes() > f.thresholds().LoopReplyMax:
 		return work.Replies
 	}
@@ -122,7 +128,6 @@ func (l *loop) fetchWide(f *fetchRequest, hurried bool) {
 	l.server.metrics.FetchesBlocking.Add(1)
 	l.watchWorker(&f.wait, f.e.conn)
 
-	f.quota = f.e.conn.quota
 	credit := f.e.conn.credit()
 	l.server.node.Work.Run(work.Large, func() {
 		f.quota.During(func() { f.runWide(hurried, credit) })

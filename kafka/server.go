@@ -16,6 +16,7 @@ import (
 	"millrace/kafka/fetchsession"
 	"millrace/kafka/groupapi"
 	"millrace/kafka/legacy"
+	"millrace/kafka/recode"
 	"millrace/kafka/redirect"
 	"millrace/kafka/txnapi"
 	"millrace/kafka/wire"
@@ -39,6 +40,7 @@ type Server struct {
 	table        [keyMax]*api
 	loops        []*loop
 	sessions     *fetchsession.Cache
+	recoded      *recode.Cache
 	redirects    redirect.History
 	coordinator  *coordinator.Service
 	groups       *groupapi.Service
@@ -88,6 +90,7 @@ func New(o Options) (*Server, error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	s := &Server{o: o, node: o.Node, thresholds: &o.Node.Thresholds, started: time.Now(), ctx: ctx, cancel: cancel,
 		sessions: fetchsession.NewCache(o.Node.Config.FetchSessionSlots, o.Node.Config.Memory.Fit(sessionBytesMax, 32))}
+	s.recoded = recode.New(o.Pool, o.Node.Work, s.thresholds, &s.metrics.RecodedBytes)
 	s.serving, s.stopServing = context.WithCancel(ctx)
 	s.partitionCatchUp = &catchUp{server: s, waitMax: partitionCatchUpMax}
 	s.metadataCatchUp = &catchUp{server: s, waitMax: metadataCatchUpMax}
@@ -151,6 +154,7 @@ func (s *Server) Close() {
 	s.loginSteps.Wait()
 	s.partitionCatchUp.rounds.Wait()
 	s.metadataCatchUp.rounds.Wait()
+	s.recoded.Close()
 	s.node.Work.Wait()
 	s.enrolling.Wait()
 	s.searching.Wait()

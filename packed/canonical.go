@@ -20,6 +20,9 @@ func (r *Reader) Canonical(dst []byte, h *model.AppendHeader, stored []byte) ([]
 
 	var builder model.Builder
 	builder.Begin(slices.Grow(dst, int(CanonicalBytesMax(h))), h.Identity, h, h.BaseOffset)
+	if h.Flags&model.FlagLogAppendTime != 0 {
+		builder.Header.BaseTimestamp = h.MaxTimestamp // A packed append has the base of the producer's times, which end here.
+	}
 	r.Reset(Whole(h, stored))
 	for r.Next() {
 		builder.Add(&r.Record)

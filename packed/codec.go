@@ -11,12 +11,13 @@ type codec struct {
 	unpack       func(u *Unpacker, src []byte) error
 	newWriter    func(level int) (writer, error)
 	defaultLevel int
+	fastLevel    int
 	level        func(*topicconfig.Topic) int
 }
 
 var codecs = [model.CodecMax + 1]codec{
 	model.CodecGzip: {
-		setting: topicconfig.CompressionGzip, unpack: unpackGzip, newWriter: newGzipWriter, defaultLevel: -1,
+		setting: topicconfig.CompressionGzip, unpack: unpackGzip, newWriter: newGzipWriter, defaultLevel: -1, fastLevel: 6,
 		level: func(t *topicconfig.Topic) int { return t.CompressionGzipLevel },
 	},
 	model.CodecSnappy: {
@@ -28,7 +29,7 @@ var codecs = [model.CodecMax + 1]codec{
 		level: func(t *topicconfig.Topic) int { return t.CompressionLZ4Level },
 	},
 	model.CodecZstd: {
-		setting: topicconfig.CompressionZstd, unpack: unpackZstd, newWriter: newZstdWriter, defaultLevel: 3,
+		setting: topicconfig.CompressionZstd, unpack: unpackZstd, newWriter: newZstdWriter, defaultLevel: 3, fastLevel: 1,
 		level: func(t *topicconfig.Topic) int { return t.CompressionZstdLevel },
 	},
 }
@@ -50,6 +51,14 @@ func Default(c model.Codec) Method {
 		return Method{Codec: c}
 	}
 	return Method{Codec: c, Level: codecs[c].defaultLevel}
+}
+
+// Fast returns a codec at the fastest level that gives about the bytes of its usual producers.
+func Fast(c model.Codec) Method {
+	if !known(c) {
+		return Method{Codec: c}
+	}
+	return Method{Codec: c, Level: codecs[c].fastLevel}
 }
 
 // Configured returns the method that a topic's compression.type selects. For "producer" and "uncompressed" that is no

@@ -48,7 +48,7 @@ func ParseRecord(list []byte, r *model.Record) (offsetDelta int64, size int) {
 	if i == len(b)-1 && b[i] == 0 {
 		return offsetDelta, size
 	}
-	if !headersFit(b, i) {
+	if !HeadersFit(b, i) {
 		return BadRecord, size
 	}
 	if zeroHeaders(b, i) {
@@ -58,8 +58,8 @@ func ParseRecord(list []byte, r *model.Record) (offsetDelta int64, size int) {
 	return offsetDelta, size
 }
 
-// headersFit reports whether b[i:] is exactly a count and that many headers.
-func headersFit(b []byte, i int) bool {
+// HeadersFit reports whether b[i:] is exactly a count and that many headers.
+func HeadersFit(b []byte, i int) bool {
 	count, i := varint(b, i)
 	// A header takes two bytes or more.
 	if i < 0 || count < 0 || count > int64(len(b)-i)/2 {

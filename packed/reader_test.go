@@ -94,7 +94,7 @@ func TestReaderFindsEveryFlippedByte(t *testing.T) {
 func TestGoldenBytes(t *testing.T) {
 	list := sparseList()
 	block := append([]byte{byte(len(list)), byte(len(list)-1) << 2}, list...) // one snappy literal, whatever the library does
-	got := stored(1000, model.CodecSnappy, 3, len(list), append(AppendFraming(nil, block), block...))
+	got := stored(1000, model.CodecSnappy, 3, len(list), append(append([]byte(xerialHeader), 0, 0, 0, byte(len(block))), block...))
 	golden, err := os.ReadFile("testdata/packed-v1.hex")
 	if err != nil || strings.ReplaceAll(string(golden), "\n", "") != hex.EncodeToString(got) {
 		t.Fatalf("written %x: %v", got, err)

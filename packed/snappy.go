@@ -7,17 +7,20 @@ import (
 	"strings"
 
 	strict "github.com/golang/snappy"
+	"github.com/klauspost/compress/s2"
 	"github.com/klauspost/compress/snappy"
 )
 
 // The Java client uses the framing of snappy-java (xerial): a 16-byte header, then chunks that each consist of a big-endian
-// length and a snappy block. Other clients write one bare block.
+// length and a snappy block. Other clients write one bare block. All read that, and some nothing else, so it is what Packer writes.
 const (
 	xerialMagic      = "\x82SNAPPY\x00"
 	xerialHeader     = xerialMagic + "\x00\x00\x00\x01\x00\x00\x00\x01" // version and least compatible version
 	xerialHeaderSize = len(xerialHeader)
-	xerialChunkSize  = 32 << 10 // before compression, as in the Java client
 )
+
+// snappyWindow is how much is compressed at a time. The usual encoders refer no further back, so decoders may rely on that.
+const snappyWindow = 64 << 10
 
 // snappyFactorMax is an upper bound on the compression ratio of a snappy block: its longest copy expands 3 bytes to 64.
 const snappyFactorMax = 64
@@ -28,7 +31,6 @@ var errSnappyLength = errors.New("a block length is invalid")
 // or use the wrong byte order.
 func unpackSnappy(u *Unpacker, src []byte) error {
 	if !isXerial(src) {
-		u.markIf(true, Bare)
 		return decodeSnappyBlock(src, u)
 	}
 	u.markIf(string(src[:xerialHeaderSize]) != xerialHeader, Unusual)
@@ -93,25 +95,22 @@ func decodeSnappyBlock(src []byte, u *Unpacker) error {
 	return nil
 }
 
-// AppendFraming appends the prefix that turns a Bare stream into a Usual one.
-func AppendFraming(dst, bare []byte) []byte {
-	return binary.BigEndian.AppendUint32(append(dst, xerialHeader...), uint32(len(bare)))
-}
-
 type snappyWriter struct{ out *appender }
 
 func newSnappyWriter(int) (writer, error) { return new(snappyWriter), nil }
 
-func (w *snappyWriter) begin(out *appender, _ int) {
-	w.out, out.b = out, append(out.b, xerialHeader...)
+func (w *snappyWriter) begin(out *appender, size int) {
+	w.out = out
+	out.b = binary.AppendUvarint(out.b, uint64(size))
 }
 
+// Write continues the one block with the elements of others, without the length that each of those begins with.
 func (w *snappyWriter) Write(content []byte) (int, error) {
-	for chunk := range slices.Chunk(content, xerialChunkSize) {
-		dst := slices.Grow(w.out.b, 4+snappy.MaxEncodedLen(len(chunk)))
-		at := len(dst) + 4
-		block := snappy.Encode(dst[at:cap(dst)], chunk)
-		w.out.b = binary.BigEndian.AppendUint32(dst, uint32(len(block)))[:at+len(block)]
+	for part := range slices.Chunk(content, snappyWindow) {
+		dst := slices.Grow(w.out.b, s2.MaxEncodedLen(len(part)))
+		block := s2.EncodeSnappy(dst[len(dst):cap(dst)], part)
+		_, lengthBytes := binary.Uvarint(block)
+		w.out.b = append(dst, block[lengthBytes:]...)
 	}
 	return len(content), nil
 }

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	strict "github.com/golang/snappy"
 	"github.com/klauspost/compress/s2"
 	"github.com/klauspost/compress/snappy"
 	"github.com/klauspost/compress/zstd"
@@ -143,7 +144,6 @@ func TestC14GoodStreams(t *testing.T) {
 		form  Form
 	}{
 		"snappy with S2 repeats":  {model.CodecSnappy, s2.EncodeBetter(nil, raw), Unusual},
-		"snappy reframed":         {model.CodecSnappy, cat(AppendFraming(nil, bare), bare), Usual},
 		"lz4 old header checksum": {model.CodecLZ4, old, Legacy},
 		"lz4 linked":              {model.CodecLZ4, lz4Linked(t, raw, 1), Unusual},
 		"zstd skippable":          {model.CodecZstd, cat(zstdFrame(t, raw), []byte{0x50, 0x2a, 0x4d, 0x18, 0, 0, 0, 0}), Unusual},
@@ -154,7 +154,7 @@ func TestC14GoodStreams(t *testing.T) {
 		"gzip two members":        {model.CodecGzip, cat(gz(raw[:half]), gz(raw[half:])), Unusual},
 		"gzip junk":               {model.CodecGzip, append(gz(raw), 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11), Unusual},
 		"gzip one byte of junk":   {model.CodecGzip, append(gz(raw), 0x1f), Unusual},
-		"snappy":                  {model.CodecSnappy, snappy.Encode(nil, raw), Bare},
+		"snappy":                  {model.CodecSnappy, bare, Usual},
 		"xerial":                  {model.CodecSnappy, xerial(1, raw, 32<<10, false), Usual},
 		"xerial version 0":        {model.CodecSnappy, xerial(0, raw, 32<<10, false), Unusual},
 		"xerial little-endian":    {model.CodecSnappy, xerial(0x01000000, raw, 32<<10, false), Unusual},
@@ -331,10 +331,13 @@ func TestXXH32(t *testing.T) {
 	}
 }
 
-// TestC13XerialHeader: the framing's version words are big-endian 1.
-func TestC13XerialHeader(t *testing.T) {
-	got := compressBody(t, model.CodecSnappy, make([]byte, 70000))
-	if !bytes.HasPrefix(got, []byte("\x82SNAPPY\x00\x00\x00\x00\x01\x00\x00\x00\x01\x00")) {
-		t.Errorf("%x", got[:20])
+// Some clients read no framing, and the library that is compared here reads none either.
+func TestC13SnappyIsWrittenAsOneBareBlock(t *testing.T) {
+	for _, size := range []int{1, 100, snappyWindow, snappyWindow + 1, 3*packStepBytes + 5} {
+		content := bytes.Repeat([]byte("a line of the log\n"), size)[:size]
+		got, err := strict.Decode(nil, compressBody(t, model.CodecSnappy, content))
+		if err != nil || !bytes.Equal(got, content) {
+			t.Errorf("%d bytes have become %d: %v", size, len(got), err)
+		}
 	}
 }

@@ -15,10 +15,8 @@ type Form uint8
 
 // The forms, from best to worst.
 const (
-	// Usual streams are readable by every client.
+	// Usual streams are as the common clients write them.
 	Usual Form = iota
-	// Bare is a raw snappy block, which not all clients read. AppendFraming returns the header that makes it readable by all.
-	Bare
 	// Unusual streams must be compressed again.
 	Unusual
 	// Legacy is an lz4 frame with the wrong header checksum of Kafka before 0.10 (KIP-57). It must be compressed again.

@@ -87,12 +87,37 @@ func oneZstdFrame(src []byte) bool {
 	return false
 }
 
-type zstdWriter struct{ *zstd.Encoder }
+// zstdWriter compresses content that comes in one step without the copy that a stream needs.
+type zstdWriter struct {
+	*zstd.Encoder
+	atOnce *appender // nil for a stream
+}
 
 func newZstdWriter(level int) (writer, error) {
 	w, err := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithEncoderCRC(false),
 		zstd.WithEncoderLevel(zstd.EncoderLevelFromZstd(level)), zstd.WithLowerEncoderMem(true))
-	return zstdWriter{w}, err
+	return &zstdWriter{Encoder: w}, err
 }
 
-func (w zstdWriter) begin(out *appender, size int) { w.ResetContentSize(out, int64(size)) }
+func (w *zstdWriter) begin(out *appender, size int) {
+	w.atOnce = out
+	if size == 0 || size > packStepBytes {
+		w.atOnce = nil
+		w.ResetContentSize(out, int64(size))
+	}
+}
+
+func (w *zstdWriter) Write(content []byte) (int, error) {
+	if w.atOnce == nil {
+		return w.Encoder.Write(content)
+	}
+	w.atOnce.b = w.EncodeAll(content, w.atOnce.b)
+	return len(content), nil
+}
+
+func (w *zstdWriter) Close() error {
+	if w.atOnce != nil {
+		return nil
+	}
+	return w.Encoder.Close()
+}

@@ -20,6 +20,7 @@ func Kafka(s *kafka.Server, host *node.Node) prometheus.Collector {
 	c.counter("kafka_fetched_bytes_total", "Bytes of batches sent.", &m.FetchedBytes)
 	c.counter("kafka_fetched_records_total", "Records sent.", &m.FetchedRecords)
 	c.counter("kafka_fetch_padding_bytes_total", "Bytes of Fetch responses that were filled with zeros instead of records.", &m.FetchPadding)
+	c.counter("kafka_fetch_recoded_bytes_total", "Uncompressed bytes that were compressed or decompressed for consumers.", &m.RecodedBytes)
 	c.counter("kafka_fetch_streamed_batches_total", "Large batches that were sent piece by piece, for lack of memory.", &m.StreamedBatches)
 	c.counter("kafka_fetch_partitions_total", "Partitions that Fetch requests looked at.", &m.FetchPartitions)
 	c.counter("kafka_fetches_blocking_total", "Fetch requests moved from an event loop to a worker.", &m.FetchesBlocking)

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"bytes"
+	"crypto/rand"
 	"encoding/binary"
 	"fmt"
 	"io"
@@ -69,6 +70,35 @@ func TestHotPathDoesNotAllocate(t *testing.T) {
 
 	fetch.MaxBytes, fetch.Topics[0].Partitions[0].PartitionMaxBytes = 3<<20, 3<<20
 	measure(t, "streamed fetch", 50, c, kmsg.NewRequestFormatter().AppendRequest(nil, fetch, 9))
+}
+
+// TestKeptBatchesDoNotAllocate is the same for compressed batches. With a rack, every Fetch also looks for history to compress.
+func TestKeptBatchesDoNotAllocate(t *testing.T) {
+	if raceEnabled {
+		t.Skip("the race detector allocates")
+	}
+	b, _ := start(t, parse(t, dirInMemory(t), "broker.rack", "a"))
+	defer stop(t, b)
+	outside := &brokertest.Broker{Addr: b.Addresses()[0]}
+	c := brokertest.Dial(t, outside.Addr)
+	for _, codec := range []int16{brokertest.Snappy, brokertest.LZ4, brokertest.Zstd} {
+		topic := outside.NewTopic(t, 1, map[string]string{"retention.ms": "-1"})
+		batch := brokertest.LogBatch(codec, 0)
+		for i := range batch.Records {
+			batch.Records[i].Value = append(batch.Records[i].Value, rand.Text()+rand.Text()+rand.Text()+rand.Text()...)
+		}
+		produce := kmsg.NewPtrProduceRequest()
+		produce.Acks, produce.TimeoutMillis = -1, 1000
+		produce.Topics = []kmsg.ProduceRequestTopic{{Topic: topic.Name, Partitions: []kmsg.ProduceRequestTopicPartition{{Records: batch.Encode()}}}}
+		frame, _ := c.Frame(produce, 9)
+		measure(t, fmt.Sprint("produce with codec ", codec), 1000, c.NetConn, frame)
+		brokertest.Want(t, "codec", c.Batches(topic, 0, 99_900)[0].Codec, codec)
+
+		for limit, requests := range map[int32]int{1 << 16: 1000, 3 << 20: 50} {
+			frame, _ = c.Frame(brokertest.FetchRequest(12, 100, topic, brokertest.FetchFrom{Offset: 250, BytesMax: limit}), 12)
+			measure(t, fmt.Sprint("fetch of ", limit), requests, c.NetConn, frame)
+		}
+	}
 }
 
 // TestFetchSessionDoesNotAllocate wakes and parks one partition of a session with each request.

@@ -196,6 +196,11 @@ func (h *AppendHeader) check() error {
 // IsHeader reports whether b may begin with an append header. It checks only the magic number; Parse verifies the rest.
 func IsHeader(b []byte) bool { return len(b) >= HeaderSize && binary.BigEndian.Uint16(b[4:]) == Magic }
 
+// PeekCodecs returns the Kind, Codec and BodyCodec of the append at the start of b, without verifying them.
+func PeekCodecs(b []byte) (kind Kind, sent, body Codec) {
+	return Kind(b[7]), Codec(b[10]), Codec(b[11])
+}
+
 // PeekAppend returns the length and the last offset of the append at the start of b, which must already be verified.
 func PeekAppend(b []byte) (length int, lastOffset int64) {
 	return int(binary.BigEndian.Uint32(b[16:])), int64(binary.BigEndian.Uint64(b[40:]))

@@ -2,6 +2,7 @@ package recordbatch
 
 import (
 	"millrace/engine/model"
+	"millrace/kafka/fetchcodec"
 	"millrace/packed"
 	"millrace/perf"
 )
@@ -15,7 +16,7 @@ const compressorKeepMax = 1 << 20
 // Compressor encodes like AppendBatches, but it compresses decoded appends, and decompresses packed appends that cannot be sent
 // as they are. It belongs to one goroutine at a time, and is too slow for event loops.
 type Compressor struct {
-	Method packed.Method // for decoded appends; the zero value leaves them uncompressed
+	Method packed.Method // for fetchcodec.Named
 	Pool   *perf.Pool    // optional
 
 	plain  []byte // the batch before compression
@@ -23,13 +24,11 @@ type Compressor struct {
 	reader packed.Reader
 }
 
-// AppendBatches is like the function AppendBatches, but compresses the batches. Control batches and empty batches stay uncompressed,
-// and so does a batch that compression would both enlarge and take beyond MaxBytes. MaxBytes also limits each batch before
-// compression. If Method is zstd and the consumer cannot read that (NoZstd), nothing is compressed. Pooled memory that was used to
-// decompress packed appends is given back before the call returns.
+// AppendBatches is like the function AppendBatches, but also serves the appends that need a Compressor. A batch that compression enlarges
+// stays uncompressed, unless the topic names the codec and it fits MaxBytes. MaxBytes also limits each batch before compression. Pooled
+// memory that was used to decompress packed appends is given back before the call returns.
 func (c *Compressor) AppendBatches(dst []byte, in *Input, res *Result) ([]byte, error) {
 	e := encoding{in: in, start: len(dst), compressor: c, paths: pathsOf(in.Thresholds)}
-	e.compresses = c.Method.Codec != model.CodecNone && !(in.NoZstd && c.Method.Codec == model.CodecZstd)
 	c.reader.Pool = c.Pool
 	dst, err := e.run(dst, res)
 	c.reader.Close()
@@ -52,15 +51,18 @@ func (c *Compressor) block(e *encoding, dst, records []byte, last bool, from int
 	}
 
 	e.batch = len(dst)
-	if e.in.Header.Flags&model.FlagControl == 0 {
-		out, err := c.packer.Pack(append(dst, c.plain[:HeaderSize]...), c.Method, c.plain[HeaderSize:])
-		if err != nil {
-			return dst, err
-		}
-		if size := len(out) - e.batch; size <= limit || size <= len(c.plain) {
-			e.seal(out, c.Method.Codec)
-			return out, nil
-		}
+	named := e.in.Mode == fetchcodec.Named
+	method := c.Method
+	if !named {
+		method = packed.Fast(e.in.Header.Codec)
+	}
+	out, err := c.packer.Pack(append(dst, c.plain[:HeaderSize]...), method, c.plain[HeaderSize:])
+	if err != nil {
+		return dst, err
+	}
+	if size := len(out) - e.batch; size <= len(c.plain) || (named && size <= limit) {
+		e.seal(out, method.Codec)
+		return out, nil
 	}
 
 	dst = append(dst, c.plain...)

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"millrace/engine/model"
+	"millrace/kafka/fetchcodec"
 )
 
 func TestCompressorEachCodec(t *testing.T) {
@@ -25,7 +26,7 @@ func TestCompressorEachCodec(t *testing.T) {
 			}
 			for _, maxBytes := range []int{1 << 30, 100, 20000} {
 				var got []testRecord
-				in := Input{Span: span, Identity: testIdentity, UpTo: 1 << 40, MaxBytes: maxBytes, AtLeastOne: true}
+				in := Input{Span: span, Identity: testIdentity, UpTo: 1 << 40, MaxBytes: maxBytes, AtLeastOne: true, Mode: modeOf(c)}
 				for len(got) < len(records) {
 					var res Result
 					wire, err := c.AppendBatches([]byte{1}, &in, &res)
@@ -67,7 +68,8 @@ func TestCompressorSkipsControl(t *testing.T) {
 		t.Fatal(err)
 	}
 	var res Result
-	wire, err := c.AppendBatches(nil, &Input{Span: b.Finish(nil), Identity: testIdentity, UpTo: 9, MaxBytes: 1000}, &res)
+	in := Input{Span: b.Finish(nil), Identity: testIdentity, UpTo: 9, MaxBytes: 1000, Mode: fetchcodec.Named}
+	wire, err := c.AppendBatches(nil, &in, &res)
 	if err != nil || parseAll(t, wire)[0].Codec() != model.CodecNone {
 		t.Error(err)
 	}
@@ -94,7 +96,7 @@ func TestHigherLZ4LevelIsNotLarger(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		in := Input{Span: span, Identity: testIdentity, UpTo: 1 << 40, MaxBytes: 1 << 30, AtLeastOne: true}
+		in := Input{Span: span, Identity: testIdentity, UpTo: 1 << 40, MaxBytes: 1 << 30, AtLeastOne: true, Mode: fetchcodec.Named}
 		wire, err := c.AppendBatches(nil, &in, new(Result))
 		if err != nil {
 			t.Fatal(err)

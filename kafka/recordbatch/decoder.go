@@ -178,7 +178,7 @@ func (d *Decoder) Header(h *model.AppendHeader) {
 	h.BaseTimestamp, h.MaxTimestamp = b.BaseTimestamp, b.MaxTimestamp
 	if d.limits.LogAppendTime {
 		h.Flags |= model.FlagLogAppendTime
-		h.BaseTimestamp, h.MaxTimestamp = d.limits.Now, d.limits.Now
+		h.BaseTimestamp, h.MaxTimestamp = d.baseTimestamp(), d.limits.Now
 	}
 
 	h.RecordCount = uint32(b.Count)
@@ -189,10 +189,18 @@ func (d *Decoder) Header(h *model.AppendHeader) {
 	h.DeleteHorizon = 0
 }
 
+// baseTimestamp returns the time to which the timestamp deltas of the stored records refer.
+func (d *Decoder) baseTimestamp() int64 {
+	if d.limits.LogAppendTime && !d.kept.keepsTimes {
+		return d.limits.Now
+	}
+	return d.batch.BaseTimestamp
+}
+
 // SizeBound returns an upper bound of the stored append's size.
 func (d *Decoder) SizeBound() int {
 	if d.packs() {
-		return model.HeaderSize + len(d.kept.framing) + len(d.kept.stream)
+		return model.HeaderSize + len(d.kept.stream)
 	}
 	return d.decodedSizeBound()
 }

@@ -8,6 +8,7 @@ import (
 
 	"millrace/engine/model"
 	"millrace/internal/hotpath"
+	"millrace/kafka/fetchcodec"
 	"millrace/perf"
 )
 
@@ -42,9 +43,9 @@ type Input struct {
 	// Yields makes the encoder yield the CPU every yieldBytes. A little delay matters less to a response of megabytes than to
 	// the work behind it.
 	Yields bool
-	// NoZstd is set if the consumer cannot read zstd, and PackedOnly if decoded records must be compressed. See
-	// NeedsCompressor.
-	NoZstd, PackedOnly bool
+	// Mode says which codecs the consumer gets, and NoZstd that it cannot read zstd. See NeedsCompressor.
+	Mode   fetchcodec.Mode
+	NoZstd bool
 	// Thresholds choose the fast paths; nil stands for the defaults.
 	Thresholds *hotpath.Thresholds
 }
@@ -59,6 +60,8 @@ type Result struct {
 	Consumed int
 	AtBlock  bool
 	Records  int
+	// Swollen is whether any records were served uncompressed although their producer had compressed them.
+	Swollen bool
 	// EndsEmpty is the Input.AfterEmpty of a call that continues the response.
 	EndsEmpty bool
 }
@@ -83,7 +86,7 @@ type encoding struct {
 	start      int // The length of dst at the start of the call.
 	emptyEnd   int // Where the last empty batch of this call ends in dst, or 0.
 	compressor *Compressor
-	compresses bool // Whether decoded appends are compressed.
+	compresses bool // Whether the current block is compressed.
 	paths
 	// fused is the current block if it is verified while it is copied. bodySum is then the checksum of the batch's records.
 	fused   []byte
@@ -159,7 +162,7 @@ func (e *encoding) header(dst, rest []byte, res *Result) (out []byte, more bool,
 		// The append must be compressed or decompressed, which is too slow for an event loop and is left to a Compressor.
 		return dst, false, errNeedsCompressor
 	case h.Packed() && e.in.NeedsCompressor(h):
-		// The consumer cannot read zstd, or UpTo lies inside the append, and a compressed body cannot be cut.
+		// The consumer must not get this codec, or UpTo lies inside the append, and a compressed body cannot be cut.
 		return e.unpacked(dst, rest, res) //path: encode: a packed append unpacked
 	case h.Packed():
 		return e.verbatim(dst, rest, res) //path: encode: a packed append as it is
@@ -185,6 +188,7 @@ func (e *encoding) header(dst, rest []byte, res *Result) (out []byte, more bool,
 func (e *encoding) block(dst, rest []byte, appendStart int64, res *Result) (out []byte, more bool, err error) {
 	var b model.BlockHeader
 	e.fused = nil
+	e.compresses = e.compressor != nil && e.in.NeedsCompressor(&e.in.Header)
 	if e.fuses(&b, rest) {
 		e.fused = rest[:b.Size()] //path: encode: verified while copied
 	} else if err := b.Verify(rest, e.in.Identity); err != nil {
@@ -197,10 +201,13 @@ func (e *encoding) block(dst, rest []byte, appendStart int64, res *Result) (out 
 		// Prefer to report a checksum error, which is the more likely cause.
 		foreign := fmt.Errorf("block at %d: %w: it belongs to another append", res.Consumed, model.ErrMalformed)
 		err = cmp.Or(b.Verify(rest, e.in.Identity), foreign)
+	case e.compressor == nil && res.Consumed == 0 && e.in.NeedsCompressor(&e.in.Header):
+		err = errNeedsCompressor // The span has begun behind the append's header.
 	case e.compresses:
 		dst, err = e.compressor.block(e, dst, records, b.Last, res.NextOffset) //path: encode: compressed
 	default:
 		dst, err = e.plain(dst, &b, records, res.NextOffset)
+		res.Swollen = res.Swollen || e.in.Header.Codec != model.CodecNone
 	}
 	if err != nil {
 		return dst, false, err

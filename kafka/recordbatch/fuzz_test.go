@@ -139,6 +139,7 @@ func FuzzRoundTrip(f *testing.F) {
 		compressor := compressors[codec%5]
 		var got []testRecord
 		in := Input{Span: span, Identity: testIdentity, From: 5, UpTo: 5 + int64(len(records)), MaxBytes: int(maxBytes), AtLeastOne: true}
+		in.Mode = modeOf(compressor)
 		for in.From < in.UpTo {
 			var res Result
 			wire, err := compressor.AppendBatches(nil, &in, &res)

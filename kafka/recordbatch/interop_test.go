@@ -50,7 +50,8 @@ func TestClientReadsWhatIsEncoded(t *testing.T) {
 			t.Fatal(err)
 		}
 		var res Result
-		wire, err := c.AppendBatches(nil, &Input{Span: span, Identity: testIdentity, From: 1017, UpTo: 1300, MaxBytes: 1 << 30}, &res)
+		in := Input{Span: span, Identity: testIdentity, From: 1017, UpTo: 1300, MaxBytes: 1 << 30, Mode: modeOf(c)}
+		wire, err := c.AppendBatches(nil, &in, &res)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -10,15 +10,17 @@ import (
 // is. The body is the producer's own if it has the topic's codec and every client can read it. Otherwise the records are compressed
 // here.
 //
-// Decoder.form says how widely the producer's body can be read. packed.Bare is a raw snappy block, which every client reads once it has
-// a framing header before it. From packed.Unusual on, some client could not read the body.
+// With log append time the producer's body keeps its timestamps, and the header their base, as in Kafka. Only the batch's attribute and
+// its max timestamp tell the time of the append. A client that overlooks them, as kafka-go does, sees the producer's times.
 
 // keptBody is the compressed body of the packed append that the open batch becomes.
 type keptBody struct {
-	framing, stream []byte // The body is the two in this order. framing is empty except before a raw snappy block.
-	maxTimestamp    int64
-	buffer          *perf.Buffer // holds stream if it was compressed here
-	charged         int64
+	stream       []byte
+	contentBytes int
+	keepsTimes   bool // Whether the records have the producer's timestamp deltas.
+	maxTimestamp int64
+	buffer       *perf.Buffer // holds stream if it was compressed here
+	charged      int64
 }
 
 func (d *Decoder) packs() bool { return d.limits.Pack.Codec != model.CodecNone }
@@ -46,9 +48,8 @@ func (d *Decoder) Prepare() (err error) {
 		return d.compress()
 	}
 	k.stream = d.batch.Records
-	if d.form == packed.Bare {
-		k.framing = packed.AppendFraming(k.framing, k.stream)
-	}
+	k.contentBytes = len(d.records)
+	k.keepsTimes = true
 	return nil
 }
 
@@ -58,6 +59,9 @@ func (d *Decoder) compress() (err error) {
 	k := &d.kept
 	method := d.limits.Pack
 	size := len(d.records)
+	if d.limits.LogAppendTime {
+		size *= 2
+	}
 	if d.charge != nil {
 		if !d.charge(int64(size)) {
 			return refuse(ErrMemory, "cannot reserve %d bytes for compression (queued.max.request.bytes)", size)
@@ -66,7 +70,14 @@ func (d *Decoder) compress() (err error) {
 	}
 
 	k.buffer = d.pool.Get(size)
-	k.stream, err = d.packer.Pack(k.buffer.B, method, d.records)
+	content := d.records
+	room := k.buffer.B
+	if d.limits.LogAppendTime {
+		content = d.appendUntimed(room)
+		room = content[len(content):]
+	}
+	k.contentBytes = len(content)
+	k.stream, err = d.packer.Pack(room, method, content)
 	if err != nil {
 		return err
 	}
@@ -79,11 +90,22 @@ func (d *Decoder) compress() (err error) {
 	return nil
 }
 
+// appendUntimed appends the batch's records, which are validated, with timestamp deltas of 0. That makes none of them larger.
+func (d *Decoder) appendUntimed(list []byte) []byte {
+	for rest := d.records; len(rest) > 0; {
+		offsetDelta, size := packed.ParseRecord(rest, &d.record)
+		d.record.TimestampDelta = 0
+		list = packed.AppendRecord(list, &d.record, offsetDelta)
+		rest = rest[size:]
+	}
+	return list
+}
+
 func (d *Decoder) releaseKept() {
 	k := &d.kept
 	k.buffer.Release()
 	if k.charged != 0 {
 		d.charge(-k.charged)
 	}
-	*k = keptBody{framing: k.framing[:0]}
+	*k = keptBody{}
 }

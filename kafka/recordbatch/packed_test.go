@@ -55,7 +55,7 @@ func TestPackedAppendStopsAtTheBound(t *testing.T) {
 }
 
 func TestPackedProduceDoesNotAllocate(t *testing.T) {
-	for _, codec := range []model.Codec{model.CodecSnappy, model.CodecLZ4} {
+	for _, codec := range []model.Codec{model.CodecSnappy, model.CodecLZ4, model.CodecZstd} {
 		wire, stored := storePacked(t, codec, someRecords(200))
 		d, limits := NewDecoder(perf.NewPool(1<<24), nil), testLimits()
 		limits.Pack = packed.Default(codec)

@@ -17,7 +17,7 @@ import (
 func (d *Decoder) EncodeAppend(b *model.Builder, baseOffset int64) (err error) {
 	maxTimestamp := d.kept.maxTimestamp
 	if d.packs() {
-		b.AddPacked(d.limits.Pack.Codec, int(d.batch.Count), len(d.records), d.kept.framing, d.kept.stream)
+		b.AddPacked(d.limits.Pack.Codec, int(d.batch.Count), d.kept.contentBytes, d.kept.stream)
 	} else {
 		maxTimestamp, err = d.walkRecords(b, baseOffset)
 		if err != nil {
@@ -25,20 +25,23 @@ func (d *Decoder) EncodeAppend(b *model.Builder, baseOffset int64) (err error) {
 		}
 	}
 
-	b.Header.BaseTimestamp, b.Header.MaxTimestamp = d.batch.BaseTimestamp, maxTimestamp
+	b.Header.BaseTimestamp, b.Header.MaxTimestamp = d.baseTimestamp(), maxTimestamp
 	if d.limits.LogAppendTime {
-		b.Header.BaseTimestamp, b.Header.MaxTimestamp = d.limits.Now, d.limits.Now
+		b.Header.MaxTimestamp = d.limits.Now
 	}
 	return nil
 }
 
 // walkRecords validates every record and adds it to b, unless b is nil. A fast path takes as many records as it can, next takes one,
 // and so on in turn. The assembly kernel (d.vector) writes into the builder's open block, which exists only after the first record, so
-// it needs a builder and a second record. The loop in Go (d.valueRuns) takes only records without a key.
+// it needs a builder and a second record. The loop in Go (d.valueRuns) takes only records without a key, unless it
+// only validates them.
 func (d *Decoder) walkRecords(b *model.Builder, baseOffset int64) (maxTimestamp int64, err error) {
 	w := d.newWalk(baseOffset)
 	for count := int(d.batch.Count); ; {
-		if d.vector && b != nil && count > 1 {
+		if d.valueRuns && b == nil {
+			w.check(count, d.limits.KeyRequired)
+		} else if d.vector && b != nil && count > 1 {
 			for w.kernel(b, count, d.limits.KeyRequired) {
 			}
 		} else if d.valueRuns && !d.limits.KeyRequired {
@@ -90,8 +93,8 @@ func (d *Decoder) newWalk(baseOffset int64) walk {
 	return w
 }
 
-// values is the fast path in Go, with all its state in registers. It runs where the kernel does not: on other CPUs, for a batch of one
-// record, and to only validate, for which b is nil. It consumes leading records as long as they are valid and have only a value and a
+// values is the fast path in Go, with all its state in registers. It runs where the kernel does not: on other CPUs, and for a batch of
+// one record. It consumes leading records as long as they are valid and have only a value and a
 // timestamp near the base; next handles all others.
 //
 // head reads a varint of one or two bytes. After a longer one it keeps returning positions beyond headSize, so one test of at covers all.
@@ -122,10 +125,56 @@ func (w *walk) values(b *model.Builder, count int) {
 		}
 
 		maxTimestamp = max(maxTimestamp, timestamp)
-		if b != nil {
-			b.AddValue(w.baseOffset+int64(i), delta&w.keepTime, src[at:end-1])
-		}
+		b.AddValue(w.baseOffset+int64(i), delta&w.keepTime, src[at:end-1])
 		src = src[end:] //path: decode: value runs
+	}
+
+	w.src = src
+	w.index = i
+	w.maxTimestamp = maxTimestamp
+}
+
+// check is like values for records that stay compressed, and so are only validated. They may have a key and headers.
+func (w *walk) check(count int, keyRequired bool) {
+	src := w.src
+	base := w.base
+	maxTimestamp := w.maxTimestamp
+	i := w.index
+	for ; i < count && len(src) >= headSize; i++ {
+		p := (*[headSize]byte)(src)
+		body, at := head(p, 0)
+		end := at + int(body>>1)
+		timeDelta, at := head(p, at+1)
+		offsetDelta, at := head(p, at)
+		key, at := head(p, at)
+		// In zigzag encoding, valid lengths are even and null is 1, so halving gives the bytes of either.
+		badKey := key&1 != 0 && (key != 1 || keyRequired)
+		if at >= headSize || body&1 != 0 || badKey || offsetDelta != uint64(i)<<1 || end > len(src) || int64(end) > w.sizeMax {
+			break
+		}
+
+		at += int(key >> 1)
+		if at+2 > end { // The value's length and the header count follow.
+			break
+		}
+		length := uint64(src[at])
+		at++
+		if length >= 0x80 {
+			length = length&0x7f | uint64(src[at])<<7 // If the varint is longer still, this is too much for a body of two bytes' length.
+			at++
+		}
+		at += int(length >> 1)
+		if (length&1 != 0 && length != 1) || at >= end || ((at+1 != end || src[at] != 0) && !packed.HeadersFit(src[:end], at)) {
+			break
+		}
+
+		delta := unzigzag(timeDelta)
+		timestamp := base + delta
+		if timestamp < w.least || timestamp > w.most || (base^timestamp)&(delta^timestamp) < 0 {
+			break
+		}
+		maxTimestamp = max(maxTimestamp, timestamp)
+		src = src[end:]
 	}
 
 	w.src = src

@@ -11,14 +11,14 @@ import (
 
 // RelayedSize returns the size of the batch that AppendRelayed would make of the open batch, stored with header h. It returns 0 if the
 // batch cannot be relayed: consumers must get other timestamps or attributes than the producer sent, or the records would have to be
-// compressed or framed anew. codec is the compression that fetches apply to appends that are not packed.
+// compressed anew. codec is the compression that fetches apply to appends that are not packed.
 func (d *Decoder) RelayedSize(h *model.AppendHeader, codec model.Codec) int {
 	b := &d.batch
 	special := b.Attributes&^(attributeCodec|attributeTransactional) != 0 || h.Flags&^model.FlagTransactional != 0
 	switch {
 	case special || b.MaxTimestamp != h.MaxTimestamp:
 		return 0
-	case d.packs() && !d.Compresses() && len(d.kept.framing) == 0:
+	case d.packs() && !d.Compresses():
 		return b.Size()
 	case !d.packs() && codec == model.CodecNone:
 		return HeaderSize + len(d.records)

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"millrace/engine/model"
+	"millrace/kafka/fetchcodec"
 	"millrace/packed"
 	"millrace/perf"
 )
@@ -163,6 +164,14 @@ func storeWith(d *Decoder, limits *Limits, wire []byte, offset int64) ([]byte, e
 		panic("size bound")
 	}
 	return out, nil
+}
+
+// modeOf returns the mode in which c applies its Method, if it has one.
+func modeOf(c *Compressor) fetchcodec.Mode {
+	if c.Method.Codec == model.CodecNone {
+		return fetchcodec.AsStored
+	}
+	return fetchcodec.Named
 }
 
 func newCompressor(codec model.Codec, level int) (*Compressor, error) {

@@ -1,7 +1,8 @@
 package recordbatch
 
 import (
-	"errors"
+	"math"
+	"slices"
 
 	"millrace/engine/model"
 	"millrace/packed"
@@ -9,18 +10,6 @@ import (
 
 // A packed append is a stored batch that keeps its records as one compressed body in Kafka's format. It is served by putting a new
 // batch header before that body.
-
-var errNeedsCompressor = errors.New("the append must be encoded by a Compressor")
-
-// NeedsCompressor reports whether serving an append takes compression or decompression. A packed append is decompressed if the
-// consumer cannot read its codec, or if it must be cut at UpTo. The function AppendBatches stops before such an append;
-// Compressor.AppendBatches serves it. Any other append is compressed if PackedOnly asks for that.
-func (in *Input) NeedsCompressor(h *model.AppendHeader) bool {
-	if !h.Packed() {
-		return in.PackedOnly
-	}
-	return (in.NoZstd && h.BodyCodec == model.CodecZstd) || (h.BaseOffset < in.UpTo && h.LastOffset >= in.UpTo)
-}
 
 // verbatim serves the packed append at the start of rest as one batch, or not at all. CopyBody verifies the body against
 // BodyCRC while it copies, and joinSum derives the batch's checksum from that, so the body is read once. The batch may begin below
@@ -49,9 +38,9 @@ func (e *encoding) verbatim(dst, rest []byte, res *Result) (out []byte, more boo
 	return out, true, nil
 }
 
-// unpacked serves the wanted records of the packed append at the start of rest as an uncompressed batch. The batch keeps
-// the append's base offset, so the records need no encoding. The reader verifies and decompresses the body, and yields the records in
-// the range. If the batch ends before the append does, for lack of room or at UpTo, encoding stops with the append not consumed.
+// unpacked serves the wanted records of the packed append at the start of rest as uncompressed batches of about the size of blocks. The
+// reader verifies and decompresses the body, and yields the records in the range. If they end before the append does, for lack of room or
+// at UpTo, encoding stops with the append not consumed.
 func (e *encoding) unpacked(dst, rest []byte, res *Result) (out []byte, more bool, err error) {
 	in := e.in
 	h := &e.in.Header
@@ -59,41 +48,69 @@ func (e *encoding) unpacked(dst, rest []byte, res *Result) (out []byte, more boo
 	if !e.fits(dst, HeaderSize) {
 		return dst, false, nil
 	}
+	if h.Flags&model.FlagLogAppendTime != 0 {
+		h.BaseTimestamp = h.MaxTimestamp // The reader makes all deltas 0.
+	}
 
 	next := min(h.LastOffset+1, in.UpTo)
 	r.Reset(packed.Source{Bytes: rest, Identity: in.Identity, From: res.NextOffset, UpTo: next})
-	out = append(dst, make([]byte, HeaderSize)...)
-	count := 0
-	maxTimestamp := int64(-1)
-	for ; r.Next(); count++ {
-		if count == 0 && !e.fits(dst, HeaderSize+len(r.Raw())) {
-			return dst, false, nil
+	out = dst
+	served := 0
+	e.fused = nil
+	e.keepTime = -1
+	e.records = 0
+	for ; r.Next(); served++ {
+		// The record takes no more here than it does in the body, where its offset delta is at least as large.
+		size := len(r.Raw())
+		begins := e.records == 0 || len(out)-e.batch+size > model.BlockPayloadTarget
+		if begins {
+			size += HeaderSize
 		}
-		if count > 0 && !e.fits(out, len(r.Raw())) {
+		if !e.fits(out, size) {
 			next = r.Record.Offset
 			break
 		}
-		out = append(out, r.Raw()...)
-		maxTimestamp = max(maxTimestamp, r.Timestamp())
+
+		if begins {
+			out = e.nextBatch(out, r.Record.Offset)
+		}
+		at := len(out)
+		body := e.bodySize(&r.Record)
+		out = slices.Grow(out, size)[:at+varintLen(int64(body))+body]
+		e.record(out, at, body, &r.Record, 0)
 	}
-	if r.Err() != nil {
+
+	switch {
+	case r.Err() != nil:
 		return dst, false, r.Err()
-	}
-
-	if count == 0 {
+	case served > 0:
+		e.lastDelta = next - 1 - e.base
+		e.seal(out, model.CodecNone)
+	case next < min(h.LastOffset+1, in.UpTo):
+		return dst, false, nil
+	default:
 		out, _ = e.emptyBatch(dst, max(h.BaseOffset, res.NextOffset)) // The room for it was checked above.
-	} else {
-		putHeader(out[len(dst):], h, model.CodecNone, h.BaseOffset, next-1-h.BaseOffset, maxTimestamp, count)
-		putSum(out[len(dst):])
 	}
 
-	res.Records += count
+	res.Records += served
 	res.NextOffset = next
 	if next <= h.LastOffset {
 		return out, false, nil
 	}
 	res.Consumed += int(h.Length)
 	return out, true, nil
+}
+
+// nextBatch seals the open batch at the end of dst, if there is one, and begins another at the given offset.
+func (e *encoding) nextBatch(dst []byte, base int64) []byte {
+	if e.records > 0 {
+		e.seal(dst, model.CodecNone)
+	}
+	e.batch = len(dst)
+	e.base = base
+	e.records = 0
+	e.maxDelta = math.MinInt64
+	return append(dst, make([]byte, HeaderSize)...)
 }
 
 // fits reports whether size more bytes may be appended to dst.

@@ -1,8 +1,8 @@
 // Package work runs jobs that are too slow for an event loop, for all protocols, on goroutines that are started on demand. It
 // also defines Loop, the interface through which results return to an event loop.
 //
-// Commits and heartbeats, metadata of all topics, and batches that expand far beyond their size each have their own class of workers.
-// Long work on a worker calls perf.GiveWay.
+// Commits and heartbeats, metadata of all topics, replays, and batches that expand far beyond their size each have their own class of
+// workers. Long work on a worker calls perf.GiveWay.
 package work
 
 import (
@@ -23,12 +23,13 @@ const (
 	Wide                   // describing all of many partitions
 	Urgent                 // small commits and heartbeats, which go on to a coordinator
 	Expanding              // batches that decompress to far more than was sent
+	Replay                 // compressing or decompressing history for consumers
 	classes
 )
 
 // String returns the class's label in metrics.
 func (c Class) String() string {
-	return [classes]string{"ordinary", "large", "busy", "replies", "wide", "urgent", "expanding"}[c]
+	return [classes]string{"ordinary", "large", "busy", "replies", "wide", "urgent", "expanding", "replay"}[c]
 }
 
 func (c Class) heavy() bool { return c >= Large && c <= Wide }
@@ -60,6 +61,8 @@ func (s *Scheduler) classMax(c Class) int {
 		return ordinaryMax + s.replaced
 	case Expanding:
 		return s.heavyMax/2 + s.replaced
+	case Replay:
+		return s.heavyMax + s.replaced
 	}
 	return s.heavyMax - 1 + s.replaced
 }

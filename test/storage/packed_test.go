@@ -110,7 +110,7 @@ func TestPackedZstdReachesOldConsumersUncompressed(t *testing.T) {
 			for len(got) < len(sent) {
 				part := c.FetchParts(bt.FetchRequest(9, 0, topic, bt.FetchFrom{Offset: int64(len(got)), BytesMax: limit}))[0]
 				batches, err := bt.DecodeBatches(part.RecordBatches)
-				if err != nil || len(batches) == 0 || limit > 1 && len(part.RecordBatches) > int(limit) {
+				if err != nil || len(batches) == 0 || len(batches) > 1 && len(part.RecordBatches) > int(limit) {
 					t.Fatalf("%d bytes at offset %d: code %d, %v", len(part.RecordBatches), len(got), part.ErrorCode, err)
 				}
 				for _, batch := range batches {

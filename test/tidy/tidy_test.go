@@ -162,7 +162,11 @@ var rooms = []room{
 	{dir: "kafka/wire", pure: true},
 	{dir: "kafka/layout", may: []string{"kafka/wire"}, packages: kmsg, pure: true},
 	{dir: "kafka/layout/gen", packages: kmsg},
-	{dir: "kafka/recordbatch", may: []string{"packed", "engine/model", "perf"}},
+	{dir: "kafka/recordbatch", may: []string{"packed", "engine/model", "perf", "kafka/fetchcodec"}},
+	{dir: "kafka/fetchcodec", may: []string{"engine/topicconfig"}, pure: true},
+	{dir: "kafka/recode", may: []string{
+		"packed", "perf", "engine/.", "engine/tailcache", "node/quota", "node/tier", "node/work", "kafka/fetchcodec", "kafka/recordbatch",
+	}},
 	{dir: "kafka/legacy", may: []string{"packed", "engine/model", "perf", "kafka/errcode", "kafka/recordbatch"}, packages: kmsg},
 	{dir: "kafka/group", may: []string{"engine/model", "kafka/txn", "perf"}, packages: append([]string{btree}, kmsg...), pure: true},
 	{dir: "kafka/inflight", pure: true},

@@ -324,6 +324,9 @@ type inspectedRecord struct {
 
 func (i *inspection) record(_ *inspect.SegmentInfo, h *model.AppendHeader, r *model.Record) error {
 	timestamp := h.BaseTimestamp + r.TimestampDelta
+	if h.Flags&model.FlagLogAppendTime != 0 {
+		timestamp = h.MaxTimestamp
+	}
 	if !i.flags.json {
 		_, err := fmt.Fprintf(i.out,
 			"      record %d: timestamp %d, key %s, value %s\n", r.Offset, timestamp, quoted(r.Key), quoted(r.Value))
