@@ -35,7 +35,7 @@ func topicBytes(n *brokertest.Node, topic brokertest.Topic) (bytes int64) {
 }
 
 // TestKillsDuringCompressionLoseNothing kills nodes while a busy partition is compressed a second after its records have come, or for
-// MILLRACE_TEST_TIME. At last a node loses its disk.
+// MILLRACE_TEST_TIME. Its producers use every codec, and none. At last a node loses its disk.
 func TestKillsDuringCompressionLoseNothing(t *testing.T) {
 	lab.Run(t, 3, func(l *lab.Lab) {
 		l.Set(brokertest.CompressAfter, "1000")
@@ -43,7 +43,11 @@ func TestKillsDuringCompressionLoseNothing(t *testing.T) {
 		w := checker.StartLog(l)
 		defer w.Close()
 		topic := l.NewTopic(t, nil, []int32{1, 2, 3})
-		producer := w.Client(kgo.DefaultProduceTopic(topic.Name))
+		var producers []*kgo.Client
+		codecs := []kgo.CompressionCodec{kgo.Lz4Compression(), kgo.ZstdCompression(), kgo.SnappyCompression(), kgo.GzipCompression()}
+		for _, codec := range append(codecs, kgo.NoCompression()) {
+			producers = append(producers, w.Client(kgo.DefaultProduceTopic(topic.Name), kgo.ProducerBatchCompression(codec)))
+		}
 
 		sent := 0
 		stop := make(chan struct{})
@@ -59,6 +63,7 @@ func TestKillsDuringCompressionLoseNothing(t *testing.T) {
 				for i := range 200 {
 					burst = append(burst, kgo.StringRecord(orderValue(sent+i)))
 				}
+				producer := producers[sent/len(burst)%len(producers)]
 				if err := producer.ProduceSync(t.Context(), burst...).FirstErr(); err != nil {
 					t.Errorf("produce: %v", err)
 					return
@@ -77,7 +82,8 @@ func TestKillsDuringCompressionLoseNothing(t *testing.T) {
 			l.StartAll()
 		}
 		stopProducing()
-		small := func(n *brokertest.Node) bool { return topicBytes(n, topic) < int64(sent)*50+1<<20 }
+		// Packed, these records take ten bytes or more.
+		small := func(n *brokertest.Node) bool { return topicBytes(n, topic) < int64(sent)*4+1<<17 }
 		for _, n := range l.Nodes {
 			l.Await("the replica is compressed", func() bool { return small(n) })
 		}
