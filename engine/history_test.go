@@ -446,6 +446,9 @@ func (h *history) read(i int) {
 
 // compare reads a copy of a shard in every way, from an offset to the end.
 func (h *history) compare(i int, sh *Shard, from int64, maxBytes int) {
+	if h.disk.IsCut() { // It may have left damage, which the next start repairs.
+		return
+	}
 	h.noteForms(sh)
 	h.compareSpans(i, sh, from, maxBytes)
 	h.compareStored(i, sh, from, maxBytes)
