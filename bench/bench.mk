@@ -56,8 +56,7 @@ bench-figures: build
 	$(MEASURE) -save $(FIGURES)/load.json -rows throughput,overload,latency -warm-max 4m -repeats 2 -mb 600 \
 		-throughput-partitions 100 -overload-producers 8,32 -latency-time 20s -chart $(FIGURES)/latency.svg
 	$(MEASURE) -save $(FIGURES)/one-broker.json -rows one-broker,one-broker-fsync -warm-max 6m -repeats 3
-	$(MEASURE) -save $(FIGURES)/production.json -rows production,catchup,fsync -warm-max 12m -long 200s -repeats 2 -part 1 -part 2 \
-		-systems millrace,defaults,aged,kafka
+	$(MEASURE) -save $(FIGURES)/production.json -rows production,catchup,fsync -warm-max 12m -long 200s -repeats 2 -part 1 -part 2
 	$(MEASURE) -save $(FIGURES)/faults.json -rows kill,freeze,stop,partitions,cold-consumer,saturated-wide -warm-max 90s
 	$(GO) run ./bench/pages $(FIGURES) README.md docs/reference/performance.md
 	cp $(FIGURES)/latency.svg docs/images

@@ -4,6 +4,7 @@ import (
 	"context"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/bench/peer"
@@ -21,13 +22,9 @@ func Identify(ctx context.Context, o Options) string {
 
 	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
 	defer cancel()
-	probe := a.prefix + "probe"
-	created, _ := a.adm.ValidateCreateTopics(ctx, 1, -1, nil, probe)
-	configs := created[probe].Configs
-	for name := range configs {
-		if strings.HasPrefix(name, "millrace.") {
-			return "millrace"
-		}
+	configs := a.listedConfigs(ctx, nil)
+	if hasOwnConfig(configs) || a.knowsAcksFsync(ctx) {
+		return "millrace"
 	}
 
 	// Other brokers of this protocol have no KRaft quorum to describe.
@@ -40,20 +37,40 @@ func Identify(ctx context.Context, o Options) string {
 	return ""
 }
 
+// listedConfigs returns the configs that a new topic would list, or none if the broker refuses the given ones.
+func (a *admin) listedConfigs(ctx context.Context, given map[string]*string) map[string]kadm.Config {
+	probe := a.prefix + "probe"
+	created, _ := a.adm.ValidateCreateTopics(ctx, 1, -1, given, probe)
+	return created[probe].Configs
+}
+
+func hasOwnConfig(configs map[string]kadm.Config) bool {
+	for name := range configs {
+		if strings.HasPrefix(name, "millrace.") {
+			return true
+		}
+	}
+	return false
+}
+
+// knowsAcksFsync sets the config, since millrace lists it only then.
+func (a *admin) knowsAcksFsync(ctx context.Context) bool {
+	_, listed := a.listedConfigs(ctx, map[string]*string{peer.AcksFsync: new("false")})[peer.AcksFsync]
+	return listed
+}
+
 // pageCacheConfigs returns the topic configs that spare acks=all the fsync of millrace's lone replicas. There are none for other
 // brokers, or if the brokers' settings decide it.
 func (a *admin) pageCacheConfigs(ctx context.Context) map[string]string {
-	probe := a.prefix + "probe"
-	created, _ := a.adm.ValidateCreateTopics(ctx, 1, -1, nil, probe)
-	configs := created[probe].Configs
-	_, isMillrace := configs[keepConfig]
-	if _, decided := configs[peer.AcksFsync]; decided || !isMillrace {
+	configs := a.listedConfigs(ctx, nil)
+	if _, decided := configs[peer.AcksFsync]; decided {
 		return nil
 	}
-
-	created, err := a.adm.ValidateCreateTopics(ctx, 1, -1, map[string]*string{peer.AcksFsync: new("false")}, probe)
-	if err == nil && created[probe].Err == nil {
+	if a.knowsAcksFsync(ctx) {
 		return map[string]string{peer.AcksFsync: "false"}
+	}
+	if !hasOwnConfig(configs) {
+		return nil
 	}
 
 	// A release that lacks that config takes any flush config to mean the same.

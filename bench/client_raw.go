@@ -61,11 +61,6 @@ func (r *runner) prepare(ctx context.Context, s Settings) (*rawLoad, error) {
 	if l.content.plain > batchBytesMax {
 		configs["max.message.bytes"] = strconv.Itoa(l.content.plain)
 	}
-	if s.Packed { // Unless it is told to keep them, millrace stores compressed batches decoded.
-		if err := r.keepCompressed(ctx, configs); err != nil {
-			return nil, err
-		}
-	}
 
 	l.topic, err = r.createTopic(ctx, s.Partitions, configs)
 	if err != nil {

@@ -143,14 +143,13 @@ func many() Settings {
 }
 
 // logs is the load of P8.
-func logs(codec string, packed bool) Settings {
+func logs(codec string) Settings {
 	return with(saturated(), func(s *Settings) {
 		s.LogLines = true
 		s.Size = logLineBytes
 		s.Batch = 500
 		s.Bytes = 2 * gb
 		s.Codec = codec
-		s.Packed = packed
 	})
 }
 
@@ -183,9 +182,6 @@ func produceWorkloads() []Workload {
 		return "saturated"
 	}
 	codec := func(s Settings) string { return s.Codec }
-	storage := func(s Settings) string {
-		return s.Codec + map[bool]string{true: ", kept compressed", false: ", default"}[s.Packed]
-	}
 	partitions := func(s Settings) string { return plural(s.Partitions, "partition") }
 	durable := with(saturated(), func(s *Settings) {
 		s.Batch = 10
@@ -232,10 +228,9 @@ func produceWorkloads() []Workload {
 					s.Connections = 10
 					s.Bytes = 200 * mb
 				})}},
-		{ID: "P8", Summary: "produce JSON log lines with lz4 and zstd, kept compressed and by default: " +
-			"bytes on disk and to a consumer", name: storage,
+		{ID: "P8", Summary: "produce JSON log lines with lz4 and zstd: bytes on disk and to a consumer", name: codec,
 			accepts: without(producing(), "size", "partitions"), run: runSizes,
-			parts: []Settings{logs("lz4", true), logs("zstd", true), logs("lz4", false), logs("zstd", false)}},
+			parts: []Settings{logs("lz4"), logs("zstd")}},
 		{ID: "P9", Summary: "produce, saturated, appends of 1 KB to 1,000 partitions, 8 connections",
 			accepts: producing(), run: runProduce, parts: []Settings{
 				with(saturated(), func(s *Settings) {
@@ -281,7 +276,7 @@ const (
 
 // packedCatchUp is the load of F7, whose batches have about 12 KB.
 func packedCatchUp() Settings {
-	return with(logs("lz4", true), func(s *Settings) {
+	return with(logs("lz4"), func(s *Settings) {
 		s.Role = roleWide
 		s.Partitions = 4
 		s.PerRequest = 4
@@ -303,7 +298,7 @@ func fetchWorkloads() []Workload {
 	f4 := func(s Settings) string { return cmp.Or(s.Role, "from beginning") + ", " + plural(s.Readers, "reader") }
 	f5 := func(s Settings) string { return f1(s) + ", " + plural(s.Partitions, "partition") }
 	packed := func(role string, readers int) Settings {
-		return with(logs("lz4", true), func(s *Settings) {
+		return with(logs("lz4"), func(s *Settings) {
 			s.Role = role
 			s.Readers = readers
 			s.Bytes = 4 * gb
@@ -351,7 +346,7 @@ func fetchWorkloads() []Workload {
 					s.Readers = 4
 					s.Bytes = 2 * gb
 				})}},
-		{ID: "F4", Summary: "fetch lz4 log lines that were kept compressed, from the beginning and at the end, 1 and 5 readers", name: f4,
+		{ID: "F4", Summary: "fetch lz4 log lines, from the beginning and at the end, 1 and 5 readers", name: f4,
 			accepts: without(fetching(), "size"), run: runFetch, reads: true,
 			parts: []Settings{packed("", 1), packed("", 5), packed(roleAtEnd, 1), packed(roleAtEnd, 5)}},
 		{ID: "F5", Summary: "fetch at the end, 1 and 5 readers, 100 B and 1 KB, " +
@@ -365,16 +360,15 @@ func fetchWorkloads() []Workload {
 					s.Partitions = widePartitions
 					s.PerRequest = widePartitions
 				})}},
-		{ID: "F7", Summary: "catch-up fetch of lz4 log lines that were kept compressed, 1 MiB from each of 4 partitions",
+		{ID: "F7", Summary: "catch-up fetch of lz4 log lines, 1 MiB from each of 4 partitions",
 			accepts: without(fetching(), "size"), run: runFetch, reads: true, parts: []Settings{packedCatchUp()}},
-		{ID: "F8", Summary: "10 readers at the end of 2,000 batches/s of lz4 log lines that are kept compressed",
+		{ID: "F8", Summary: "10 readers at the end of 2,000 batches/s of lz4 log lines",
 			accepts: append(without(producing(), "size"), "readers"), run: runTail, parts: []Settings{
 				with(endToEnd(10), func(s *Settings) {
 					s.LogLines = true
 					s.Size = logLineBytes
 					s.Batch = 200
 					s.Codec = "lz4"
-					s.Packed = true
 					s.Rate = 2000
 				})}},
 		{ID: "M1", Summary: "half produce, half fetch, together at 70 % of the bytes/s that P1 reaches first",

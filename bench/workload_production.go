@@ -7,8 +7,6 @@ import (
 	"math"
 	"slices"
 	"time"
-
-	"github.com/twmb/franz-go/pkg/kadm"
 )
 
 // This file has the workloads R1, which runs real clients at fixed rates, and R2, which repeats such a run to find the highest rate
@@ -65,15 +63,6 @@ func productionWorkloads() []Workload {
 	}
 }
 
-// keepAuto adds millrace.keep.compressed=auto, which the guides recommend, if the broker accepts it. With it, millrace stores the batches
-// that compress well as they arrive, and not decoded.
-func (a *admin) keepAuto(ctx context.Context, configs map[string]string) {
-	created, err := a.adm.ValidateCreateTopics(ctx, 1, -1, map[string]*string{keepConfig: kadm.StringPtr("auto")}, a.prefix+"probe")
-	if err == nil && created.Error() == nil {
-		configs[keepConfig] = "auto"
-	}
-}
-
 // productionValues returns the pool of the records' values: log lines, or else values of s.Size bytes that are random or text. The
 // pool is large, so that compression gains nothing from a value that is repeated in a batch.
 func (s *Settings) productionValues() [][]byte {
@@ -96,7 +85,6 @@ func runProduction(ctx context.Context, r *runner, s Settings) ([]*Figures, erro
 	if s.Flush {
 		configs["flush.messages"] = "1"
 	}
-	r.keepAuto(ctx, configs)
 
 	f, err := r.runClients(ctx, s, configs, s.productionValues())
 	if err != nil {
@@ -115,10 +103,6 @@ func runProduction(ctx context.Context, r *runner, s Settings) ([]*Figures, erro
 	}
 	f.Extras = append(f.Extras, Extra{ExtraBatch, ratio(records, float64(f.Produced.Batches)), ""})
 	f.Extras = append(f.Extras, sizes...)
-	// r.configs are the user's topic configs, which override the workload's.
-	if configs[keepConfig] != "" && r.configs[keepConfig] == "" {
-		f.Notes = append(f.Notes, "the topic has "+keepConfig+"=auto")
-	}
 	return []*Figures{f}, nil
 }
 

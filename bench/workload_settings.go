@@ -33,7 +33,6 @@ type Settings struct {
 	Idle        int            `json:"idle_connections,omitempty"`  // S1
 	Flush       bool           `json:"fsync_before_acks,omitempty"` // flush.messages=1
 	LogLines    bool           `json:"log_lines,omitempty"`         // values are JSON log lines
-	Packed      bool           `json:"keep_compressed,omitempty"`   // millrace.keep.compressed=true, where the broker has it
 	QoS         int            `json:"qos,omitempty"`               // of MQTT
 	Many        int            `json:"partitions_beside,omitempty"` // S2
 	Topics      int            `json:"topics,omitempty"`            // of a file

@@ -14,8 +14,6 @@ import (
 // This file measures the bytes that a record takes on disk and on the network: runSizes for workload P8, and addSizes for any load of
 // real clients.
 
-const keepConfig = "millrace.keep.compressed"
-
 // The names and the unit of the figures that count bytes.
 const (
 	ExtraOnDisk       = "on disk" // in one replica
@@ -23,16 +21,6 @@ const (
 	ExtraToConsumer   = "to a consumer"
 	UnitBytes         = "B/record"
 )
-
-// keepCompressed adds to configs the topic config that makes millrace store compressed batches as they arrive, as Kafka does. It adds
-// nothing for a broker that lacks the config, which it finds out by validating the creation of a topic.
-func (a *admin) keepCompressed(ctx context.Context, configs map[string]string) error {
-	created, err := a.adm.ValidateCreateTopics(ctx, 1, -1, nil, a.prefix+"probe")
-	if _, has := created[a.prefix+"probe"].Configs[keepConfig]; has {
-		configs[keepConfig] = "true"
-	}
-	return err
-}
 
 // runSizes is like runProduce, and also reports the bytes per record on disk and in fetch responses. The latter come from l.readBack, the
 // fetches with which produce has verified the end of the log.

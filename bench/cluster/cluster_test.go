@@ -84,7 +84,6 @@ func TestEveryClusterHasTheSecretAndSaysHowItReplicates(t *testing.T) {
 	}
 	f(single, false, "new, one node without replication")
 	f(millrace, true, "new with the cluster secret, replication over TLS")
-	f(defaults, true, "new with the cluster secret, replication over TLS")
 	f(other, true, "old with the cluster secret, replication over TLS")
 	f(plain, true, "new with the cluster secret, replication in plain text; "+plainSetting)
 	f(compressed, true, "new with the cluster secret, replication over TLS; "+compressedSetting)
@@ -104,7 +103,7 @@ func TestEveryShapeIsAValidLoad(t *testing.T) {
 
 func TestEveryShortLoadIsValid(t *testing.T) {
 	for _, l := range shortLoads() {
-		o := l.options(millrace)
+		o := l.options()
 		if parts, err := o.Settled(); err != nil || len(parts) < l.part {
 			t.Errorf("%s has %d parts, want part %d: %v", l.name, len(parts), l.part, err)
 		}

@@ -11,17 +11,16 @@ import (
 // metricOnTheWire counts what leaders send to followers in other racks, after compression and before TLS.
 const metricOnTheWire = "millrace_replication_cross_rack_wire_bytes_total"
 
-// linkLoad is a part of the production load, with the topics' millrace.keep.compressed.
+// linkLoad is a part of the production load.
 type linkLoad struct {
 	part   int
-	keep   string
 	random bool // Its values are random bytes, which the producers do not compress.
 }
 
 // links measures what replication between three racks sends and costs, without and with compression.
 func (k *contest) links(ctx context.Context) error {
 	var phases []phase
-	for _, l := range []linkLoad{{1, "false", false}, {2, "false", false}, {2, "auto", false}, {2, "false", true}} {
+	for _, l := range []linkLoad{{part: 1}, {part: 2}, {part: 2, random: true}} {
 		phases = append(phases, l.measure)
 	}
 	k.alternate(ctx, "links", phases)
@@ -32,11 +31,10 @@ func (l linkLoad) measure(c *cluster, ctx context.Context) error {
 	var begin, end float64
 	var scraped error
 	o := bench.Options{
-		Workload:     "R1",
-		Parts:        []int{l.part},
-		Given:        []string{"duration"},
-		Settings:     bench.Settings{Duration: c.linkTime},
-		TopicConfigs: map[string]string{"millrace.keep.compressed": l.keep},
+		Workload: "R1",
+		Parts:    []int{l.part},
+		Given:    []string{"duration"},
+		Settings: bench.Settings{Duration: c.linkTime},
 		Mark: func() {
 			sent, err := c.metric(ctx, metricOnTheWire)
 			begin, end = end, sent
@@ -60,9 +58,9 @@ func (l linkLoad) measure(c *cluster, ctx context.Context) error {
 	}
 
 	f := parts[0]
-	name := f.Part + ", keep.compressed=" + l.keep
+	name := f.Part
 	if l.random {
-		name = f.Part + ", random bytes"
+		name += ", random bytes"
 	}
 	records := float64(f.Produced.Records)
 	followers := float64(len(c.nodes) - 1)

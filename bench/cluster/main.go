@@ -78,7 +78,7 @@ func rows() []row {
 		{"kill", clusters, fault{"kill -9", syscall.SIGKILL, 1}.run},
 		{"freeze", clusters, fault{"freeze", syscall.SIGSTOP, 1}.run},
 		{"stop", clusters, fault{"clean stop", syscall.SIGTERM, batchRecords}.run},
-		{"production", append([]string{defaults, aged}, secured...), (*cluster).production},
+		{"production", secured, (*cluster).production},
 		{"rate", secured, (*cluster).highestRate},
 		{"transactions", all, (*cluster).transactions},
 		{"commits", clusters, (*cluster).commits},

@@ -20,7 +20,6 @@ type shortLoad struct {
 	workload string
 	part     int
 	bytes    int64 // If 0, the load lasts for shortTime.
-	decoded  bool  // millrace stores the batches uncompressed, as it does by default, even if the workload asks it to keep them.
 	report   func(c *cluster, name string, f *bench.Figures)
 }
 
@@ -29,12 +28,11 @@ func shortLoads() []shortLoad {
 		{name: "produce large batches", workload: "P1", part: 1, bytes: 1e9, report: (*cluster).reportProduce},
 		{name: "produce single records", workload: "P3", part: 1, report: (*cluster).reportRequests},
 		{name: "produce 2,000 requests/s", workload: "L1", part: 1, report: (*cluster).reportLatency},
-		{name: "store log lines in lz4", workload: "P8", part: 3, bytes: 200e6, report: (*cluster).reportExtras},
-		{name: "store log lines in zstd", workload: "P8", part: 4, bytes: 200e6, report: (*cluster).reportExtras},
+		{name: "store log lines in lz4", workload: "P8", part: 1, bytes: 200e6, report: (*cluster).reportExtras},
+		{name: "store log lines in zstd", workload: "P8", part: 2, bytes: 200e6, report: (*cluster).reportExtras},
 		{name: "fetch 1 KB records", workload: "F1", part: 3, report: (*cluster).reportFetch},
 		{name: "fetch 100 B records in 16 MiB", workload: "F6", part: 1, report: (*cluster).reportFetch},
-		{name: "fetch log lines in lz4", workload: "F7", part: 1, decoded: true, report: (*cluster).reportFetch},
-		{name: "fetch log lines kept in lz4", workload: "F7", part: 1, report: (*cluster).reportFetch},
+		{name: "fetch log lines in lz4", workload: "F7", part: 1, report: (*cluster).reportFetch},
 		{name: "transactions of 1 producer", workload: "X1", part: 1, report: (*cluster).reportRequests},
 		{name: "transactions of 100 producers", workload: "X1", part: 2, report: (*cluster).reportRequests},
 	}
@@ -50,7 +48,7 @@ func fsyncedLoads() []shortLoad {
 	}
 }
 
-func (l shortLoad) options(system string) bench.Options {
+func (l shortLoad) options() bench.Options {
 	o := bench.Options{
 		Workload:  l.workload,
 		Parts:     []int{l.part},
@@ -61,9 +59,6 @@ func (l shortLoad) options(system string) bench.Options {
 	if l.bytes > 0 {
 		o.Given = []string{"bytes", "warmup"}
 		o.Settings = bench.Settings{Bytes: l.bytes}
-	}
-	if l.decoded && !isKafka(system) {
-		o.TopicConfigs = map[string]string{"millrace.keep.compressed": "false"}
 	}
 	return o
 }
@@ -88,7 +83,7 @@ func (k *contest) runShort(ctx context.Context, row string, loads []shortLoad) {
 		return c.untilWarm(func() (bench.JVMTime, error) {
 			before := bench.ReadJVMTime(c.pids()...)
 			for _, l := range loads {
-				o := l.options(c.system)
+				o := l.options()
 				o.ColdMemory = true
 				if _, err := c.runWorkload(ctx, o); err != nil {
 					return bench.JVMTime{}, err
@@ -101,7 +96,7 @@ func (k *contest) runShort(ctx context.Context, row string, loads []shortLoad) {
 	var phases []phase
 	for _, l := range loads {
 		phases = append(phases, func(c *cluster, ctx context.Context) error {
-			parts, err := c.runWorkload(ctx, l.options(c.system))
+			parts, err := c.runWorkload(ctx, l.options())
 			if err == nil {
 				l.report(c, l.name, parts[0])
 			}

@@ -45,7 +45,7 @@ type options struct {
 
 func parse(args []string) (*options, error) {
 	o := &options{
-		systems:   []string{single, millrace, defaults, aged, plain, compressed, kafka, kafkaTLS},
+		systems:   []string{single, millrace, plain, compressed, kafka, kafkaTLS},
 		dirs:      []string{"/var/tmp", "/dev/shm"},
 		widths:    []int{100, 1000},
 		producers: []int{1, 8, 32},
@@ -96,7 +96,7 @@ func (o *options) flags(knownRows []string) *flag.FlagSet {
 
 	listFlag(flags, &o.rows, "rows",
 		"what to measure; self-healing, the cold and the saturated rows need root, as do the further rows distant and near", knownRows)
-	listFlag(flags, &o.systems, "systems", "one millrace node; three, also with default storage, with plain and with compressed "+
+	listFlag(flags, &o.systems, "systems", "one millrace node; three, also with plain and with compressed "+
 		"replication; three of Apache Kafka, also with TLS between them", o.systems)
 	listFlag(flags, &o.dirs, "dirs", "directories below which data is written and removed; "+onVolumes+" models a cloud volume", nil)
 	o.brokerFlags(flags)

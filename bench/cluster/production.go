@@ -32,12 +32,7 @@ func (c *cluster) warmed(ctx context.Context, o bench.Options) (parts []*bench.F
 
 func (c *cluster) production(ctx context.Context) error {
 	o := bench.Options{Workload: "R1", Parts: c.parts}
-	switch c.system {
-	case defaults:
-		o.TopicConfigs = map[string]string{"millrace.keep.compressed": "false"}
-	case aged:
-		o.TopicConfigs = map[string]string{"millrace.keep.compressed": "false", ageConfig: "1000"}
-	case kafka, kafkaTLS:
+	if isKafka(c.system) {
 		if _, err := c.warmed(ctx, bench.Options{Workload: "R1", Parts: []int{1}}); err != nil {
 			return err
 		}

@@ -14,8 +14,6 @@ import (
 const (
 	single     = "single"
 	millrace   = "millrace"
-	defaults   = "defaults"   // Its topics do not get millrace.keep.compressed=auto from the production load.
-	aged       = "aged"       // Like defaults, but it compresses after a second, so that a short run pays for that as a long one does.
 	plain      = "plain"      // It replicates without encryption.
 	compressed = "compressed" // It compresses replication between racks.
 	other      = "other"      // It runs the program that -other names.

@@ -88,14 +88,8 @@ func fsyncOf(_ *bench.Result, f *bench.Figures) string {
 }
 
 func storageOf(_ *bench.Result, f *bench.Figures) string {
-	switch codec, keep := f.TopicConfigs["compression.type"], f.TopicConfigs["millrace.keep.compressed"]; {
-	case codec == "":
-		return ""
-	case keep == "false" && f.Settings.Codec != "none":
-		return "none (millrace.keep.compressed=false)"
-	case keep == "auto" && f.Settings.Codec != "none":
-		return "the producer's where it pays"
-	case keep == "false", codec == "uncompressed", codec == "producer" && f.Settings.Codec == "none":
+	switch codec := f.TopicConfigs["compression.type"]; {
+	case codec == "uncompressed":
 		return "none"
 	case codec == "producer":
 		return f.Settings.Codec

@@ -70,11 +70,10 @@ type row struct {
 func measured(lines []line, r *figures.Run) (rows []row, failures error) {
 	for _, l := range lines {
 		figure := l.load.name + ": " + l.figure.name
-		system := cmp.Or(l.load.system, "millrace")
-		ours := r.Values[figure][system]
+		ours := r.Values[figure]["millrace"]
 		theirs := r.Values[cmp.Or(l.load.against, l.load.name)+": "+l.figure.name]["kafka"]
 		if len(ours) == 0 || (len(theirs) == 0 && !l.load.alone) {
-			failures = errors.Join(failures, fmt.Errorf("%q was not measured on both %s and kafka", figure, system))
+			failures = errors.Join(failures, fmt.Errorf("%q was not measured on both millrace and kafka", figure))
 			continue
 		}
 		rows = append(rows, row{l, ours, theirs})

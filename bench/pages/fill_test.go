@@ -15,7 +15,7 @@ func level() *figures.Run {
 	r := &figures.Run{Setup: figures.Setup{Build: "millrace 1.0.0", Host: "a host"}, Kafka: "a peer"}
 	for _, t := range append(tables(), headline()) {
 		for _, l := range t.lines {
-			for _, system := range []string{cmp.Or(l.load.system, "millrace"), "kafka"} {
+			for _, system := range []string{"millrace", "kafka"} {
 				r.Append(l.load.name+": "+l.figure.name, system, []float64{10})
 				r.Append(cmp.Or(l.load.against, l.load.name)+": "+l.figure.name, system, []float64{10})
 			}

@@ -5,7 +5,6 @@ import "slices"
 // load and figure have a name by which bench/cluster reports them, as "LOAD: FIGURE", and a label for the page.
 type load struct {
 	name, label string
-	system      string // The system of bench/cluster that stands for millrace, if it is not the one of that name.
 	alone       bool   // It does not run on Kafka.
 	against     string // The load whose figures stand for Kafka, if it is not the same.
 }
@@ -76,7 +75,7 @@ func headline() table {
 		lines(of(atRestLoad, "A consumer replays them from 60 MB/s"), replayRate(fromVolume)),
 		lines(of("100 partitions, 8 producers", "Eight producers at their peak, three replicas"), rate(), clusterCPU()),
 		lines(of("latency at 50 % of the lowest peak", "The same rate on both, half of the lower peak"), p50(), p99()),
-		lines(load{name: largeBatches, label: "40,000 log lines a second, with compression", system: "aged"}, recordCPU(), memory()),
+		lines(of(largeBatches, "40,000 log lines a second"), recordCPU(), memory()),
 		lines(of("store log lines in zstd", "**New log lines from large zstd batches**"), onDisk(), toConsumer()),
 		lines(of(atRestLoad, "**Producers send large zstd batches**"), restWritten(inZstd)),
 		lines(of(atRestLoad, "**A replay from the page cache**"), replayCPU()),
@@ -149,12 +148,8 @@ func production() []line {
 	ack999 := less("acknowledgement p99.9, ms", "p99.9, ms")
 	const fsynced, unsynced = "100 partitions, fsync on every replica", "100 partitions, no fsync"
 	return slices.Concat(
-		lines(load{name: smallBatches, label: "5,000 records/s, one or two a batch", system: "defaults"},
-			recordCPU(), ack50, ack99, onDisk(), toConsumer()),
-		lines(load{name: largeBatches, label: "40,000 records/s, 20 a batch", system: "defaults"},
-			recordCPU(), ack50, ack99, onDisk(), toConsumer()),
-		lines(load{name: largeBatches, label: "40,000 records/s, with compression", system: "aged"}, recordCPU(), ack99, onDisk()),
-		lines(of(largeBatches, "40,000 records/s with `millrace.keep.compressed=auto`"), recordCPU(), onDisk(), toConsumer()),
+		lines(of(smallBatches, "5,000 records/s, one or two a batch"), recordCPU(), ack50, ack99, onDisk(), toConsumer()),
+		lines(of(largeBatches, "40,000 records/s, 20 a batch"), recordCPU(), ack50, ack99, onDisk(), toConsumer()),
 		lines(of(fsynced, "5,000 records/s on 100 partitions, through checkpoints, both with `flush.messages=1`"),
 			more("acknowledged records/s", "Records/s"), recordCPU(), ack50, ack99, ack999),
 		lines(load{name: fsynced, label: "The same, but Kafka at its default, without fsync", against: unsynced},
@@ -168,7 +163,6 @@ func catchUp() []line {
 		lines(of("fetch 1 KB records", "Catch-up on records of 1 KB"), rate(), brokerCPU()),
 		lines(of("fetch 100 B records in 16 MiB", "Catch-up on records of 100 B, in responses of 16 MiB"), rate(), brokerCPU()),
 		lines(of("fetch log lines in lz4", "Catch-up on log lines that were produced in lz4"), rate(), brokerCPU()),
-		lines(of("fetch log lines kept in lz4", "Catch-up on log lines with `millrace.keep.compressed=true`"), rate(), brokerCPU()),
 		lines(of("a new replica catches up", "A new replica copies a partition"), rate()),
 	)
 }
@@ -215,7 +209,7 @@ func memoryAndStartup() []line {
 	return slices.Concat(
 		lines(of("one broker", "One broker starts without data"), less("start to ready, s", "Until it is ready, s")),
 		lines(of("produce large batches", "One producer saturates it"), memory()),
-		lines(load{name: largeBatches, label: "The production load, 40,000 records/s", system: "defaults"}, memory()),
+		lines(of(largeBatches, "The production load, 40,000 records/s"), memory()),
 		lines(of("overload, 32 producers", "32 producers overload three nodes"), memory()),
 	)
 }

@@ -85,7 +85,7 @@ func tuneTwoTrials(t *testing.T, args ...string) {
 	if code := cmd.ProcessState.ExitCode(); err != nil || code != 1 || !strings.Contains(stderr.String(), "interrupted") {
 		t.Fatalf("code %d, %v\n%s", code, err, &stderr)
 	}
-	if r.Outcome != search.Unfinished || len(r.Trials) < 2 || r.Paste != nil || r.Start.KeepCompressed != "false" || r.SampleRecords == 0 {
+	if r.Outcome != search.Unfinished || len(r.Trials) < 2 || r.Paste != nil || r.SampleRecords == 0 {
 		t.Errorf("%+v", r)
 	}
 	if text, err := os.ReadFile(page); !bytes.Contains(text, []byte("did not finish")) {

@@ -11,7 +11,6 @@ type Candidate struct {
 	LingerMs            int    `json:"linger_ms"`
 	BatchBytes          int    `json:"batch_bytes"`
 	Codec               string `json:"codec"`
-	KeepCompressed      string `json:"keep_compressed,omitempty"` // Empty if the brokers have no such config.
 	FetchMinBytes       int    `json:"fetch_min_bytes"`
 	FetchWaitMs         int    `json:"fetch_wait_ms"`
 	PartitionFetchBytes int    `json:"partition_fetch_bytes"`
@@ -30,17 +29,16 @@ type Dimension string
 
 // The dimensions of the search.
 const (
-	Linger         Dimension = "linger"
-	Partitions     Dimension = "partitions"
-	KeepCompressed Dimension = "keep-compressed"
-	Batch          Dimension = "batch"
-	Codec          Dimension = "codec"
-	Fetch          Dimension = "fetch"
+	Linger     Dimension = "linger"
+	Partitions Dimension = "partitions"
+	Batch      Dimension = "batch"
+	Codec      Dimension = "codec"
+	Fetch      Dimension = "fetch"
 )
 
 // Dimensions returns all dimensions, first those that usually gain most.
 func Dimensions() []Dimension {
-	return []Dimension{Linger, Partitions, KeepCompressed, Batch, Codec, Fetch}
+	return []Dimension{Linger, Partitions, Batch, Codec, Fetch}
 }
 
 const (
@@ -78,12 +76,10 @@ func (s *search) moves(d Dimension) []move {
 		return movesTo(s.setLinger, s.lingers()...)
 	case Partitions:
 		return movesTo(s.setPartitions, s.partitionCounts()...)
-	case KeepCompressed:
-		return []move{s.keepCompressed}
 	case Batch:
 		return movesTo(s.setBatch, batchBytesRoomy, 1_000_000, 16<<10)
 	case Codec:
-		return movesTo(s.setCodec, "lz4", "zstd", "snappy", "none") // gzip takes more CPU than zstd, for no fewer bytes.
+		return movesTo(setCodec, "lz4", "zstd", "snappy", "none") // gzip takes more CPU than zstd, for no fewer bytes.
 	}
 
 	moves := movesTo(s.setFetchWait, s.percentOfBound(20), s.percentOfBound(45), 0)
@@ -166,17 +162,7 @@ func (s *search) setPartitions(c *Candidate, count int) {
 	c.Partitions = count
 }
 
-func (p *Problem) keepCompressed(c *Candidate) {
-	if c.KeepCompressed == "false" && c.Codec != "none" && p.searches(KeepCompressed) {
-		c.KeepCompressed = "auto"
-	}
-}
-
-// setCodec also keeps the compression, without which a codec only costs the brokers.
-func (p *Problem) setCodec(c *Candidate, codec string) {
-	c.Codec = codec
-	p.keepCompressed(c)
-}
+func setCodec(c *Candidate, codec string) { c.Codec = codec }
 
 // setBatch spares the trial if the batches stay far below both the old limit and the new one.
 func (s *search) setBatch(c *Candidate, bytes int) {

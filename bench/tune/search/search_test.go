@@ -55,20 +55,16 @@ func cluster(c Candidate, rate float64) Figures {
 
 	packed := map[string]float64{"none": 1, "snappy": 0.33, "lz4": 0.3, "zstd": 0.2}[c.Codec]
 	produced := recordBytes * (packed + (1-packed)/perBatch)
-	stored := produced
-	if c.KeepCompressed == "false" {
-		stored = recordBytes
-	}
 
-	cpu := (40_000+500*rounds+200*fetches)/rate + 30/perBatch + stored/100 + 0.5/packed
+	cpu := (40_000+500*rounds+200*fetches)/rate + 30/perBatch + produced/100 + 0.5/packed
 	busy := cpu * rate / 2e6
 	return Figures{Carried: busy < 1, P99Ms: float64(c.WaitMs()) + 6/max(1-busy, 0.01) + 1000*max(busy-1, 0), CPUMicros: cpu,
-		ProducedBytes: produced, StoredBytes: stored, FetchedBytes: stored, MeanBatchBytes: perBatch * recordBytes}
+		ProducedBytes: produced, StoredBytes: produced, FetchedBytes: produced, MeanBatchBytes: perBatch * recordBytes}
 }
 
 func problem(goal Goal) Problem {
 	return Problem{Goal: goal, BoundMs: 100, Rate: 10_000, Brokers: 3, Consumers: 2, Start: Candidate{Partitions: 96, LingerMs: 5,
-		BatchBytes: 16 << 10, Codec: "lz4", KeepCompressed: "false", FetchMinBytes: 1, FetchWaitMs: 500, PartitionFetchBytes: 1 << 20}}
+		BatchBytes: 16 << 10, Codec: "lz4", FetchMinBytes: 1, FetchWaitMs: 500, PartitionFetchBytes: 1 << 20}}
 }
 
 // expect runs a search with 200 seeds. None may overrun its trials, and the given percentage must be good.
@@ -142,7 +138,7 @@ func TestBytesAreTradedForCPUOnlyOnRequest(t *testing.T) {
 	f := func(goal Goal, cpuShare, bytesTimes float64, traded bool) {
 		t.Helper()
 		p := problem(goal)
-		p.Held = []Dimension{Linger, Partitions, KeepCompressed, Batch, Fetch}
+		p.Held = []Dimension{Linger, Partitions, Batch, Fetch}
 		truth := func(c Candidate, rate float64) Figures {
 			figures := cluster(p.Start, rate)
 			if c.Codec == "none" {
@@ -253,7 +249,6 @@ func TestWhatIsHeldIsNeverTried(t *testing.T) {
 	}
 	f(Linger, func(c Candidate) any { return c.LingerMs })
 	f(Partitions, func(c Candidate) any { return c.Partitions })
-	f(KeepCompressed, func(c Candidate) any { return c.KeepCompressed })
 	f(Batch, func(c Candidate) any { return c.BatchBytes })
 	f(Codec, func(c Candidate) any { return c.Codec })
 	f(Fetch, func(c Candidate) any { return c.FetchWaitMs })
@@ -261,12 +256,12 @@ func TestWhatIsHeldIsNeverTried(t *testing.T) {
 
 func TestARefusedCandidateIsPassedOver(t *testing.T) {
 	older := func(c Candidate, rate float64) Figures {
-		if c.KeepCompressed == "auto" {
+		if c.Codec == "zstd" {
 			return Figures{Refusal: "unknown value"}
 		}
 		return cluster(c, rate)
 	}
-	expect(t, 95, problem(Cost), 50, older, func(r Result) bool { return r.Outcome == Confirmed && r.Best.KeepCompressed == "false" })
+	expect(t, 95, problem(Cost), 50, older, func(r Result) bool { return r.Outcome == Confirmed && r.Best.Codec != "zstd" })
 }
 
 func TestEveryBrokerAndConsumerGetsAPartition(t *testing.T) {

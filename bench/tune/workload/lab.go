@@ -35,7 +35,7 @@ type lab struct {
 	startTook time.Duration // The latest trial of the start.
 }
 
-// survey runs the load once as it is. That warms the brokers up, and shows their number and the topics' defaults.
+// survey runs the load once as it is. That warms the brokers up, and shows their number.
 func (l *lab) survey() error {
 	r := l.report
 	result, err := l.run(search.Trial{Candidate: r.Start, Rate: r.Rate})
@@ -46,7 +46,6 @@ func (l *lab) survey() error {
 	f := result.Parts[0]
 	r.Brokers = max(result.Brokers, 1)
 	r.Replicas = result.Replicas
-	r.Start.KeepCompressed = f.TopicConfigs[keepConfig]
 	if _, measured := f.CPU(); r.Goal != search.Throughput && measured < r.Brokers {
 		return &bench.UsageError{Err: fmt.Errorf("the CPU time of only %d of the %d brokers is known: "+
 			"name them all with --admin or --broker-pid", measured, r.Brokers)}
@@ -164,9 +163,6 @@ func (l *lab) options(t search.Trial) bench.Options {
 	// The files of earlier trials would otherwise fill the disks, and be deleted at the expense of a later one.
 	o.TopicConfigs = map[string]string{"file.delete.delay.ms": "0"}
 	maps.Copy(o.TopicConfigs, l.load.TopicConfigs)
-	if c.KeepCompressed != l.report.Start.KeepCompressed {
-		o.TopicConfigs[keepConfig] = c.KeepCompressed
-	}
 	return o
 }
 

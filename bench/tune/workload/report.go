@@ -9,7 +9,6 @@ import (
 	"millrace/bench"
 	"millrace/bench/compare"
 	"millrace/bench/tune/search"
-	"millrace/perf/diagnosis"
 )
 
 // Report is the result of Run.
@@ -99,15 +98,15 @@ func (r *Report) sideEffects(recommended []search.Candidate) (all []string) {
 			"sends at most %s records/s: leave such producers as they are.", lingerMs, compare.Number(1000/float64(lingerMs))))
 	}
 	if slices.ContainsFunc(recommended, r.needsAnotherCodec) {
-		all = append(all, "Consumers will get compressed batches as the producers send them. "+diagnosis.CodecWarning)
+		all = append(all, "Consumers get the producers' codec, unless the topic's compression.type names another or uncompressed. "+
+			"Every consumer of the topic then needs the codec, which some clients lack without a further package.")
 	}
 	return all
 }
 
 // needsAnotherCodec reports whether consumers may get batches of a codec that they did not get before.
 func (r *Report) needsAnotherCodec(c search.Candidate) bool {
-	changed := c.Codec != r.Start.Codec || c.KeepCompressed != r.Start.KeepCompressed
-	return changed && c.Codec != "none" && c.KeepCompressed != "false"
+	return c.Codec != r.Start.Codec && c.Codec != "none"
 }
 
 func (r *Report) summary() []string {

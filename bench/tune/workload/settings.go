@@ -13,14 +13,11 @@ import (
 	"millrace/perf/diagnosis"
 )
 
-const keepConfig = "millrace.keep.compressed"
-
-// setting has the name of the Java client or of a topic config.
+// setting has the name of the Java client, or is the number of partitions.
 type setting struct{ key, value string }
 
 func (s setting) String() string { return s.key + "=" + s.value }
 
-// candidateOf leaves out the kept compression, whose default only the cluster knows.
 func candidateOf(s bench.Settings) search.Candidate {
 	return search.Candidate{
 		Partitions:          s.Partitions,
@@ -47,7 +44,7 @@ func clientSettings(c search.Candidate) []setting {
 }
 
 func allSettings(c search.Candidate) []setting {
-	return append(clientSettings(c), setting{"partitions", strconv.Itoa(c.Partitions)}, setting{keepConfig, c.KeepCompressed})
+	return append(clientSettings(c), setting{"partitions", strconv.Itoa(c.Partitions)})
 }
 
 func lines(settings []setting) []string {
@@ -112,22 +109,16 @@ func (r *Report) batching(c search.Candidate) diagnosis.Batching {
 	}
 }
 
-// topicCommand returns the command that gives a topic a candidate's settings, or "" if it has them. A new topic also gets the
+// topicCommand returns the command that makes a topic with a candidate's partitions, or "" if those are today's. The topic also gets the
 // replicas and configs with which it was measured.
 func (r *Report) topicCommand(c search.Candidate) string {
-	configs := maps.Collect(maps.All(r.TopicConfigs))
-	command := ""
-	if c.KeepCompressed != r.Start.KeepCompressed {
-		configs[keepConfig] = c.KeepCompressed
-		command = "millrace topic alter TOPIC --config " + keepConfig + "=" + c.KeepCompressed
-	}
 	if c.Partitions == r.Start.Partitions {
-		return command
+		return ""
 	}
 
-	command = fmt.Sprintf("millrace topic create TOPIC --partitions %d --replication-factor %d", c.Partitions, r.Replicas)
-	for _, key := range slices.Sorted(maps.Keys(configs)) {
-		command += " --config " + key + "=" + configs[key]
+	command := fmt.Sprintf("millrace topic create TOPIC --partitions %d --replication-factor %d", c.Partitions, r.Replicas)
+	for _, key := range slices.Sorted(maps.Keys(r.TopicConfigs)) {
+		command += " --config " + key + "=" + r.TopicConfigs[key]
 	}
 	return command
 }
@@ -139,8 +130,6 @@ func (r *Report) flags(c search.Candidate) string {
 		switch s.key {
 		case "partitions":
 			flags = append(flags, "--partitions", s.value)
-		case keepConfig:
-			flags = append(flags, "--topic-config", s.String())
 		case "compression.type": // The user may have given it in either way, and the two must agree.
 			flags = append(flags, "--codec", s.value, "--client-set", s.String())
 		default:

@@ -12,7 +12,7 @@ import (
 	"millrace/bench/tune/search"
 )
 
-var tuned = search.Candidate{Partitions: 24, LingerMs: 50, BatchBytes: 1_000_000, Codec: "zstd", KeepCompressed: "auto",
+var tuned = search.Candidate{Partitions: 24, LingerMs: 50, BatchBytes: 1_000_000, Codec: "zstd",
 	FetchMinBytes: 4096, FetchWaitMs: 20, PartitionFetchBytes: 1 << 20}
 
 // testLab returns a lab as its survey leaves it.
@@ -35,7 +35,6 @@ func testLab(t *testing.T, clients map[string]string) *lab {
 		t.Fatal(err)
 	}
 	l.report.Replicas = 3
-	l.report.Start.KeepCompressed = "false"
 	return l
 }
 
@@ -50,7 +49,6 @@ func TestATrialHasItsSettingsAndTheUsersGuarantees(t *testing.T) {
 
 		s := parts[0]
 		got := candidateOf(s)
-		got.KeepCompressed = o.TopicConfigs[keepConfig]
 		if got != tuned || s.Rate != 500 || s.Duration != 6*time.Second {
 			t.Errorf("the trial has %+v", s)
 		}
@@ -106,7 +104,7 @@ func TestReport(t *testing.T) {
 		"&lt;Orders&gt;", "The load generator may have been the limit in 2 of the 2", "at least 90 instead of 5",
 		"Recommended: linger.ms=50", "3 times as much", `class="start missed" cx="540"`, "Lines to paste", "Codecs were not compared")
 	f(search.Confirmed, "{librdkafka consumer [fetch.min.bytes=4096 fetch.wait.max.ms=20 ")
-	f(search.Confirmed, "--partitions 24 --replication-factor 3 --config millrace.keep.compressed=auto --config min.insync.replicas=2")
+	f(search.Confirmed, "--partitions 24 --replication-factor 3 --config min.insync.replicas=2")
 	f(search.NotConfirmed, "[]", "Nothing to recommend", "not confirmed")
 	f(search.Unfinished, "[]", "not confirmed: --client-set linger.ms=50")
 }
@@ -136,8 +134,6 @@ func TestOnlyChangedSettingsArePrinted(t *testing.T) {
 		"[{Java producer [batch.size=1000000 buffer.memory=192000000]} {librdkafka producer [batch.size=1000000]}]")
 	f(func(c *search.Candidate) { c.FetchWaitMs = 20 },
 		"[{Java consumer [fetch.max.wait.ms=20]} {librdkafka consumer [fetch.wait.max.ms=20]}]")
-	f(func(c *search.Candidate) { c.KeepCompressed = "auto" },
-		"[{Topic [millrace topic alter TOPIC --config millrace.keep.compressed=auto]}]")
 }
 
 func TestReportGivesTodaysPartitionsFirst(t *testing.T) {
@@ -146,7 +142,7 @@ func TestReportGivesTodaysPartitionsFirst(t *testing.T) {
 	best.LingerMs = 50
 	fewer := best
 	fewer.Partitions = 12
-	fewer.Codec, fewer.KeepCompressed = "zstd", "auto"
+	fewer.Codec = "zstd"
 	r.Result = search.Result{Outcome: search.Confirmed, Best: best, Pairs: confirmedPairs(r.Start, best, 90),
 		Repartitioned: &search.Alternative{Outcome: search.Confirmed, Best: fewer, Pairs: confirmedPairs(best, fewer, 40)}}
 	r.explain()

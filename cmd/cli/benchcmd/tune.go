@@ -41,7 +41,7 @@ func Tune(a *base.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "tune [FILE]",
 		Short: "Find the best settings for your workload, or for this host",
-		Long: `With a workload file, search linger, batch size, codec, kept compression, partitions and fetch settings for the
+		Long: `With a workload file, search linger, batch size, codec, partitions and fetch settings for the
 lowest cost at the file's rate, or for the highest rate, within --p99. Give the settings that you have today as flags.
 The trials run on a running cluster, in topics of their own, or on brokers that are started in --data-dir. Acks,
 replicas and idempotence stay as they are. A change is recommended only if it wins again in fresh alternating pairs.

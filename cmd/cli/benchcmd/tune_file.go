@@ -121,7 +121,9 @@ func tuneFileOptions(a *base.App, cmd *cobra.Command, path string, f *tuneFlags)
 		o.Goal = search.Goal(f.goal)
 	}
 	for _, name := range f.file.held {
-		o.Held = append(o.Held, search.Dimension(strings.TrimSpace(name)))
+		if name = strings.TrimSpace(name); name != "keep-compressed" { // Scripts for 0.10.0 may name it, and no search changes it.
+			o.Held = append(o.Held, search.Dimension(name))
+		}
 	}
 
 	if f.dataDir != "" {
