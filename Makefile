@@ -108,6 +108,7 @@ Benchmarks
   bench-full             all workloads, for many hours
   bench-cluster          three nodes beside three of Apache Kafka
   bench-rest             compression at rest beside Apache Kafka, on the files of records in ARGS
+  bench-life             records from producer to replay beside Apache Kafka, on the files in RECORDS
   bench-scale            1, 2, 4 ... cores
   bench-mqtt             beside Mosquitto
   bench-replication      the CPU of three replicas

@@ -43,6 +43,12 @@ bench-cluster: build
 bench-rest: build
 	CGO_ENABLED=0 $(GO) run ./bench/cluster rest $(ARGS)
 
+# A record's bytes and costs from its producer to its replay, as ratios to Apache Kafka's. It needs root. RECORDS names files of records,
+# ARGS=-quick takes about 20 minutes, and ARGS=-help lists the options. A run continues the one before it.
+.PHONY: bench-life
+bench-life: build
+	CGO_ENABLED=0 $(GO) run ./bench/cluster life $(ARGS) $(RECORDS)
+
 # Measures what docs/reference/performance.md and the README show, and writes their tables and the chart. It needs root and a quiet host.
 # RECORDS names the files of records for compression at rest.
 FIGURES     := bench-results/figures
@@ -52,7 +58,9 @@ MEASURE      = CGO_ENABLED=0 $(GO) run ./bench/cluster -dirs $(FIGURES_DIR) -sys
 bench-figures: build
 	@test -n '$(RECORDS)' || { echo 'name files of records, as for bench-rest: make bench-figures RECORDS=DIR' >&2; exit 2; }
 	rm -rf $(FIGURES) && mkdir -p $(FIGURES)
-	CGO_ENABLED=0 $(GO) run ./bench/cluster rest -dir $(FIGURES_DIR) -save $(FIGURES)/rest.json -rows disk,replay $(RECORDS)
+	CGO_ENABLED=0 $(GO) run ./bench/cluster rest -dir $(FIGURES_DIR) -save $(FIGURES)/rest.json -rows disk $(RECORDS)
+	CGO_ENABLED=0 $(GO) run ./bench/cluster life -dir $(FIGURES_DIR) -results $(FIGURES)/life.results -save $(FIGURES)/life.json \
+		-rows production,fast,slow -shapes lz4 $(RECORDS)
 	$(MEASURE) -save $(FIGURES)/load.json -rows throughput,overload,latency -warm-max 4m -repeats 2 -mb 600 \
 		-throughput-partitions 100 -overload-producers 8,32 -latency-time 20s -chart $(FIGURES)/latency.svg
 	$(MEASURE) -save $(FIGURES)/one-broker.json -rows one-broker,one-broker-fsync -warm-max 6m -repeats 3

@@ -118,6 +118,9 @@ func (r *runner) runClients(ctx context.Context, s Settings, configs map[string]
 	stopSearch := l.searchIfAsked(ctx) // A rate of 0 asks for the highest sustained rate.
 	f, err = m.run(ctx)
 	stopSearch()
+	if err == nil && r.options.AfterClients != nil {
+		err = r.options.AfterClients(ctx)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -85,6 +85,8 @@ type Options struct {
 	// Mark, if not nil, is called at the start and at the end of a measured interval. F2 does not call it, and the parts that fetch at the
 	// log end also call it in each of their rounds.
 	Mark func()
+	// AfterClients, if not nil, runs once real clients have sent and received their last record, while their topics still exist.
+	AfterClients func(ctx context.Context) error
 	// Acknowledged, if not nil, gets the latency of each record of a real producer, also in the warm-up and from several goroutines.
 	Acknowledged func(latency time.Duration)
 	// Restart kills the broker, which must not lose acknowledged records, and starts it again at the same address without

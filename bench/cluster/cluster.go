@@ -140,7 +140,9 @@ func (c *cluster) prepare(ctx context.Context, r rig) (err error) {
 	if err != nil {
 		return err
 	}
-	spec.Racks = r.racks
+	if !isKafka(c.system) { // At its defaults, Kafka sends the same whatever the racks are.
+		spec.Racks = r.racks
+	}
 	spec.LateNodes = r.lateNodes
 	if r.delayed {
 		spec.Detour = &peer.Detour{Listen: nearIP, Dial: farIP}

@@ -174,7 +174,7 @@ func TestMeasuringAwaitsItsFile(t *testing.T) {
 				t.Error(err)
 			}
 		})
-		k.awaitGo(t.Context())
+		k.awaitGo(t.Context(), io.Discard)
 		if k.began.Before(created) {
 			t.Errorf("the limit counts from %v before the file was there", created.Sub(k.began))
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"slices"
 	"time"
@@ -56,6 +57,14 @@ type contest struct {
 // phase is one short run on one cluster.
 type phase func(*cluster, context.Context) error
 
+// kafkaInTurns returns the settings of a Kafka that takes turns with other systems.
+func kafkaInTurns() []string {
+	// Kafka would otherwise remove the files of a phase a minute later, in another system's turn.
+	soon := []string{"log.segment.delete.delay.ms=100", "log.initial.task.delay.ms=1000"}
+	// Its default of 50 would make clients that connect together repeat their SYN a second later.
+	return append(soon, "socket.listen.backlog.size=4096")
+}
+
 // holdContests runs the selected rows in a directory. Kafka's three nodes stay up, and warm, from one row to the next.
 func (o *options) holdContests(ctx context.Context, dir string, t *table) (failures error) {
 	all := map[string]*cluster{}
@@ -82,10 +91,7 @@ func (o *options) holdContests(ctx context.Context, dir string, t *table) (failu
 			continue
 		}
 
-		// Kafka would otherwise remove the files of a phase a minute later, in another system's turn.
-		soon := []string{"log.segment.delete.delay.ms=100", "log.initial.task.delay.ms=1000"}
-		// Its default of 50 would make clients that connect together repeat their SYN a second later.
-		nodes := rig{racks: r.racks, oneNode: r.oneNode, fsyncs: r.fsyncs, kafkaSettings: append(soon, "socket.listen.backlog.size=4096")}
+		nodes := rig{racks: r.racks, oneNode: r.oneNode, fsyncs: r.fsyncs, kafkaSettings: kafkaInTurns()}
 		k.each(ctx, "starting", rowTimeout, func(c *cluster, ctx context.Context) error {
 			c.row = r.name
 			c.say("starting")
@@ -129,7 +135,7 @@ func (k *contest) warm(ctx context.Context, run phase) {
 // alternate runs all phases on all clusters, -repeats times or until -limit. So an early end leaves figures of every phase. The order
 // of the clusters is reversed each time, which cancels a steady drift.
 func (k *contest) alternate(ctx context.Context, name string, phases []phase) {
-	k.awaitGo(ctx)
+	k.awaitGo(ctx, k.table.progress)
 
 	var longest time.Duration
 	for repeat := 1; repeat <= k.repeats && ctx.Err() == nil; repeat++ {
@@ -161,18 +167,18 @@ func (k *contest) favourLoad(ctx context.Context) {
 }
 
 // awaitGo holds the first measurement back until the file of -await exists. The warm-up takes long but needs no quiet host.
-func (k *contest) awaitGo(ctx context.Context) {
-	if k.goFile == "" {
+func (o *options) awaitGo(ctx context.Context, progress io.Writer) {
+	if o.goFile == "" {
 		return
 	}
-	fmt.Fprintln(k.table.progress, "ready; waiting for the file", k.goFile)
+	fmt.Fprintln(progress, "ready; waiting for the file", o.goFile)
 	for {
-		if _, err := os.Stat(k.goFile); err == nil || !sleep.For(ctx, time.Second) {
+		if _, err := os.Stat(o.goFile); err == nil || !sleep.For(ctx, time.Second) {
 			break
 		}
 	}
-	k.goFile = ""
-	k.began = time.Now()
+	o.goFile = ""
+	o.began = time.Now()
 }
 
 // settle waits until the nodes have finished what a phase left them, such as deleting its topic.

@@ -43,7 +43,7 @@ func runIsolated(ctx context.Context, args []string, out, progress io.Writer) er
 	again.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET}
 	again.Cancel = func() error { return again.Process.Signal(os.Interrupt) }
 	if err := again.Start(); err != nil {
-		return fmt.Errorf("the rows distant and near need root, for a network namespace: %w", err)
+		return fmt.Errorf("these rows need root, for a network namespace: %w", err)
 	}
 	return again.Wait()
 }

@@ -5,5 +5,9 @@
 //
 // With the first argument rest it measures compression at rest instead, on files of records. That is the subject of the files rest*.go.
 //
-//	go run ./bench/cluster rest [-rows disk,replay] [-other PROGRAM] FILE...
+//	go run ./bench/cluster rest [-rows disk,replica] [-other PROGRAM] FILE...
+//
+// With life it follows such records from the producer to their replay, with one configuration for all rows, in the files life*.go.
+//
+//	go run ./bench/cluster life [-quick] [-rows stored,peak] [-other PROGRAM] FILE...
 package main

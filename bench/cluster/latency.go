@@ -41,7 +41,7 @@ func (k *contest) latency(ctx context.Context) error {
 		return err
 	})
 
-	k.awaitGo(ctx)
+	k.awaitGo(ctx, k.table.progress)
 	lowest := &bench.Flow{RequestsPerSecond: math.Inf(1)}
 	k.each(ctx, "finding the peak", rowTimeout, func(c *cluster, ctx context.Context) error {
 		peak, err := c.peak(ctx, latencyLoad)

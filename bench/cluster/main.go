@@ -38,7 +38,9 @@ type rig struct {
 	confined bool // Each node has a volume and a memory limit, whatever the directory is.
 	settings []string
 
-	kafkaSettings []string
+	kafkaSettings    []string
+	millraceSettings []string
+	defaultFsyncs    bool // Each system fsyncs as it does by default.
 
 	racks     string // If set, there is a node for each letter.
 	lateNodes int    // The last nodes do not found the cluster, and the row launches them.
@@ -99,12 +101,18 @@ func rows() []row {
 
 func main() {
 	volume.ServeIfAsked()
-	if len(os.Args) > 1 && os.Args[1] == "rest" {
-		command.Main("bench-rest", func(ctx context.Context, args []string) error { return runRest(ctx, args[1:], os.Stdout, os.Stderr) })
-		return
+	name, subject, skip := "bench-cluster", run, 0
+	if len(os.Args) > 1 {
+		if named := map[string]subjectFunc{"rest": runRest, "life": runLife}[os.Args[1]]; named != nil {
+			name = "bench-" + os.Args[1]
+			subject = named
+			skip = 1
+		}
 	}
-	command.Main("bench-cluster", func(ctx context.Context, args []string) error { return run(ctx, args, os.Stdout, os.Stderr) })
+	command.Main(name, func(ctx context.Context, args []string) error { return subject(ctx, args[skip:], os.Stdout, os.Stderr) })
 }
+
+type subjectFunc = func(ctx context.Context, args []string, out, progress io.Writer) error
 
 // run prints a table for each directory. A row that fails does not keep the others from running.
 func run(ctx context.Context, args []string, out, progress io.Writer) error {

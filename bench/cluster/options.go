@@ -79,21 +79,6 @@ func parse(args []string) (*options, error) {
 
 func (o *options) flags(knownRows []string) *flag.FlagSet {
 	flags := flag.NewFlagSet("bench-cluster", flag.ContinueOnError)
-	numbers := func(into *[]int, name, usage string, low, high int) {
-		preset := strings.ReplaceAll(strings.Trim(fmt.Sprint(*into), "[]"), " ", ",")
-		flags.Func(name, usage+" (default "+preset+")", func(text string) error {
-			*into = nil
-			for word := range strings.SplitSeq(text, ",") {
-				n, err := strconv.Atoi(word)
-				if err != nil || n < low || n > high {
-					return fmt.Errorf("%q is not a number between %d and %d", word, low, high)
-				}
-				*into = append(*into, n)
-			}
-			return nil
-		})
-	}
-
 	listFlag(flags, &o.rows, "rows",
 		"what to measure; self-healing, the cold and the saturated rows need root, as do the further rows distant and near", knownRows)
 	listFlag(flags, &o.systems, "systems", "one millrace node; three, also with plain and with compressed "+
@@ -122,9 +107,9 @@ func (o *options) flags(knownRows []string) *flag.FlagSet {
 	flags.IntVar(&o.partitions, "partitions", 9000, "partitions for the row of that name")
 	flags.DurationVar(&o.long, "long", 130*time.Second, "how long the rows checkpoints, fsync and saturated measure")
 	flags.DurationVar(&o.linkTime, "links-time", 15*time.Second, "how long the row links measures each load")
-	numbers(&o.widths, "throughput-partitions", "the `NUMBERS` of partitions in the row throughput", 3, widthMax)
-	numbers(&o.producers, "producers", "the `NUMBERS` of producers in the row throughput", 1, producersMax)
-	numbers(&o.floods, "overload-producers", "the `NUMBERS` of producers in the row overload", 1, producersMax)
+	numbersFlag(flags, &o.widths, "throughput-partitions", "the `NUMBERS` of partitions in the row throughput", 3, widthMax)
+	numbersFlag(flags, &o.producers, "producers", "the `NUMBERS` of producers in the row throughput", 1, producersMax)
+	numbersFlag(flags, &o.floods, "overload-producers", "the `NUMBERS` of producers in the row overload", 1, producersMax)
 	flags.DurationVar(&o.latencyTime, "latency-time", time.Minute, "how long the row latency measures each rate")
 	flags.StringVar(&o.chart, "chart", "", "an SVG `FILE` in which the row latency draws its percentiles against the rate")
 	flags.StringVar(&o.saveFile, "save", "", saveHelp)
@@ -153,6 +138,21 @@ func listFlag(flags *flag.FlagSet, into *[]string, name, usage string, known []s
 			if slices.Contains((*into)[:i], word) {
 				return fmt.Errorf("%q is named twice", word)
 			}
+		}
+		return nil
+	})
+}
+
+func numbersFlag(flags *flag.FlagSet, into *[]int, name, usage string, low, high int) {
+	preset := strings.ReplaceAll(strings.Trim(fmt.Sprint(*into), "[]"), " ", ",")
+	flags.Func(name, usage+" (default "+preset+")", func(text string) error {
+		*into = nil
+		for word := range strings.SplitSeq(text, ",") {
+			n, err := strconv.Atoi(word)
+			if err != nil || n < low || n > high {
+				return fmt.Errorf("%q is not a number between %d and %d", word, low, high)
+			}
+			*into = append(*into, n)
 		}
 		return nil
 	})

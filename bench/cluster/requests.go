@@ -83,8 +83,16 @@ func (c *cluster) coordinator(ctx context.Context, at int32, group string) (int3
 
 // createTopic makes a partition for each list of replicas and waits until all are served.
 func (c *cluster) createTopic(ctx context.Context, replicas ...[]int32) (string, error) {
+	return c.createTopicWith(ctx, nil, replicas)
+}
+
+// createTopicWith is createTopic with configs.
+func (c *cluster) createTopicWith(ctx context.Context, configs map[string]string, replicas [][]int32) (string, error) {
 	c.topics++
 	topic := kmsg.CreateTopicsRequestTopic{Topic: fmt.Sprint("bench-", c.topics), NumPartitions: -1, ReplicationFactor: -1}
+	for key, value := range configs {
+		topic.Configs = append(topic.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: key, Value: &value})
+	}
 	for i, nodes := range replicas {
 		topic.ReplicaAssignment = append(topic.ReplicaAssignment,
 			kmsg.CreateTopicsRequestTopicReplicaAssignment{Partition: int32(i), Replicas: nodes})

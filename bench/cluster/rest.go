@@ -22,9 +22,12 @@ import (
 
 const restUsage = `Name files of records, each of at least 2 MiB, or directories of such files:
 
-    make bench-rest ARGS='-rows disk,replay /var/log/events.log'
+    make bench-rest ARGS='-rows disk /var/log/events.log'
 
-A text file has one record a line. In a file named *.rec, each record is a key and a value, both after a big-endian length of 4 bytes.
+` + recordsUsage
+
+const recordsUsage = `A text file has one record a line.
+In a file named *.rec, each record is a key and a value, both after a big-endian length of 4 bytes.
 Either may be packed with gzip or xz.`
 
 // study is one run of the rows of compression at rest.
@@ -57,7 +60,7 @@ type restGroup struct {
 
 func restGroups() []restGroup {
 	return []restGroup{
-		{rows: []string{"disk", "replay"}, againstKafka: true, oneNode: true, run: (*study).diskAndReplay},
+		{rows: []string{"disk"}, againstKafka: true, oneNode: true, run: (*study).disk},
 		{rows: []string{"replica"}, againstKafka: true, run: (*study).newReplica},
 		{rows: []string{"partitions", "offsets", "lookups", "retries"}, oneNode: true, run: (*study).scatteredReads},
 		{rows: []string{"beside"}, oneNode: true, run: (*study).beside},
@@ -75,25 +78,32 @@ func parseRest(args []string) (*study, error) {
 		fmt.Fprintf(flags.Output(), "%s\n\n", restUsage)
 		flags.PrintDefaults()
 	}
-	listFlag(flags, &s.rows, "rows", "what to measure; Kafka takes part in the first three", s.rows)
+	listFlag(flags, &s.rows, "rows", "what to measure; Kafka takes part in the first two", s.rows)
 	listFlag(flags, &s.systems, "systems", "the brokers", s.systems)
 	s.brokerFlags(flags)
 	flags.IntVar(&s.megabytes, "mb", 100, "megabytes of keys and values in a topic, and the most that is read of a file")
 	flags.IntVar(&s.repeats, "repeats", 3, "repetitions of what is timed, except the row replica; the table shows median and range")
 	flags.DurationVar(&s.age, "age", time.Second, "the topics' "+ageConfig+"; a negative one is never")
 	flags.DurationVar(&s.time, "time", 3*time.Second, "how long lookups, retries and each load of beside are measured")
-	flags.DurationVar(&s.warmMax, "warm-max", 15*time.Second, "how long replay may warm up Kafka if its JIT compilers do not become quiet")
 	flags.IntVar(&s.partitions, "partitions", 10_000, "partitions for the row of that name")
 	flags.IntVar(&s.deep, "deep", 200, "how many of those hold 2 MiB; the others hold one batch")
 	flags.IntVar(&s.rate, "rate", 100_000, "records a second at which beside measures latency")
 	flags.BoolVar(&s.volumes, "volumes", os.Geteuid() == 0,
-		"run disk, replay and replica on modelled volumes, which needs root; otherwise the figures of the device are left out")
+		"run disk and replica on modelled volumes, which needs root; otherwise the figures of the device are left out")
 	flags.StringVar(&s.dir, "dir", "/var/tmp", "the directory below which data is written and removed, unless it is on a volume")
 	flags.StringVar(&s.saveFile, "save", "", saveHelp)
 
-	for { // Flags may follow files.
+	if err := s.parseAmongFiles(flags, args); err != nil {
+		return nil, err
+	}
+	return s, s.settleRest()
+}
+
+// parseAmongFiles parses flags, which may follow files.
+func (s *study) parseAmongFiles(flags *flag.FlagSet, args []string) error {
+	for {
 		if err := flags.Parse(args); err != nil {
-			return nil, err
+			return err
 		}
 		if flags.NArg() == 0 {
 			break
@@ -101,10 +111,10 @@ func parseRest(args []string) (*study, error) {
 		s.paths = append(s.paths, flags.Arg(0))
 		args = flags.Args()[1:]
 	}
-	if s.otherBinary != "" {
+	if s.otherBinary != "" && !slices.Contains(s.systems, other) {
 		s.systems = append(s.systems, other)
 	}
-	return s, s.settleRest()
+	return nil
 }
 
 // settleRest checks the flags together, and drops Kafka if it is in none of the rows.
@@ -177,7 +187,7 @@ func runRest(ctx context.Context, args []string, out, progress io.Writer) error 
 		return errors.New("interrupted")
 	}
 	if s.saveFile != "" {
-		err = errors.Join(err, s.save(ctx, t.means(headlines()), compare.HostOf(s.dir)))
+		err = errors.Join(err, s.save(ctx, t.means("at rest", headlines()), compare.HostOf(s.dir)))
 	}
 	return err
 }

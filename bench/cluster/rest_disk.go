@@ -5,23 +5,16 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"slices"
 
-	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"millrace/bench"
 	"millrace/bench/compare"
 )
 
-// The rows in this file store each corpus in a topic for each batching, and replay those of smallBatches.
+// The row in this file stores each corpus in a topic for each batching.
 const (
 	diskSubject   = "disk, bytes a record of "
 	deviceSubject = "written to the device, bytes a record of "
-	coldSubject   = "replay from 60 MB/s"
-	cachedSubject = "replay from the page cache"
-	rateUnit      = ", records/s"
-	cpuUnit       = ", CPU in us a record"
 
 	// Kafka takes single records slowly, and stores each as it came. So a part of them gives the same figure.
 	kafkaSinglesDivisor = 8
@@ -29,45 +22,22 @@ const (
 
 func batchings() []batching { return []batching{singleRecords(), smallBatches(), largeBatches()} }
 
-func (s *study) diskAndReplay(ctx context.Context, k *contest) error {
-	replayed := map[*cluster][]*history{}
-	k.each(ctx, "storing", rowTimeout, func(c *cluster, ctx context.Context) error {
-		all, err := s.store(ctx, c)
-		replayed[c] = slices.DeleteFunc(all, func(h *history) bool { return h.batching != smallBatches() })
-		return err
-	})
-	if !s.wants("replay") {
-		return nil
-	}
-
-	k.warm(ctx, func(c *cluster, ctx context.Context) error {
-		return c.untilWarm(func() (bench.JVMTime, error) {
-			before := bench.ReadJVMTime(c.pids()...)
-			_, err := c.readBack(ctx, replayed[c][0], kgo.FetchMaxPartitionBytes(smallFetchBytes))
-			return bench.ReadJVMTime(c.pids()...).Minus(before), err
-		})
-	})
-	phases := []phase{func(c *cluster, ctx context.Context) error { return c.replayCached(ctx, replayed[c]) }}
-	if s.volumes {
-		phases = append(phases, func(c *cluster, ctx context.Context) error { return c.replayCold(ctx, replayed[c]) })
-	}
-	k.alternate(ctx, "replay", phases)
+func (s *study) disk(ctx context.Context, k *contest) error {
+	k.each(ctx, "storing", rowTimeout, func(c *cluster, ctx context.Context) error { return s.store(ctx, c) })
 	return nil
 }
 
 // store writes the topics, has them compressed, reports what they take, and reads them back.
-func (s *study) store(ctx context.Context, c *cluster) (all []*history, err error) {
-	kinds := []batching{smallBatches()}
-	if s.wants("disk") {
-		kinds = batchings()
-	}
+func (s *study) store(ctx context.Context, c *cluster) error {
+	kinds := batchings()
 	if err := s.checkRoomFor(c, len(kinds)*len(s.corpora)); err != nil {
-		return nil, err
+		return err
 	}
 	empty := diskBytes(c.dataDir(1))
 	device := &deviceMeter{cluster: c}
 	device.lap()
 
+	var all []*history
 	var written []int64
 	for _, b := range kinds {
 		bytes := s.topicBytes()
@@ -78,44 +48,42 @@ func (s *study) store(ctx context.Context, c *cluster) (all []*history, err erro
 		for _, corpus := range s.corpora {
 			h, err := s.writeCorpus(ctx, c, corpus, b, bytes)
 			if err != nil {
-				return nil, err
+				return err
 			}
 			all = append(all, h)
 			written = append(written, device.lap())
 		}
 	}
 
-	if err := s.compress(ctx, c, "disk and replay", all...); err != nil {
-		return nil, err
+	if err := s.compress(ctx, c, "disk", all...); err != nil {
+		return err
 	}
 	settled := diskBytes(c.dataDir(1))
 	rewritten := device.lap()
 	if device.err != nil {
-		return nil, device.err
+		return device.err
 	}
-	if s.wants("disk") {
-		if err := c.reportStored(ctx, all, empty, written, rewritten); err != nil {
-			return nil, err
-		}
+	if err := c.reportStored(ctx, all, empty, written, rewritten); err != nil {
+		return err
 	}
 
 	c.say("reading back")
 	if err := c.restart(ctx, all); err != nil {
-		return nil, err
+		return err
 	}
 	for _, h := range all {
 		if _, err := c.readBack(ctx, h); err != nil {
-			return nil, err
+			return err
 		}
 	}
-	if s.wants("disk") && !isKafka(c.system) {
+	if !isKafka(c.system) {
 		later := diskBytes(c.dataDir(1))
 		c.report("data directory, MB: after a restart and reading", float64(later)/1e6)
 		if shrunk(settled, later) {
 			c.table.note("disk: the directory of " + c.system + " went on shrinking after it was measured, as it may on a busy host")
 		}
 	}
-	return all, nil
+	return nil
 }
 
 // writeCorpus makes a topic of one partition.
@@ -205,39 +173,4 @@ func (m *deviceMeter) lap() int64 {
 	m.last = now
 	m.err = errors.Join(m.err, err)
 	return now - before
-}
-
-func (c *cluster) replayCached(ctx context.Context, histories []*history) error {
-	if err := c.restart(ctx, histories); err != nil {
-		return err
-	}
-	return c.replay(ctx, cachedSubject, histories)
-}
-
-// replayCold leaves the topics in the page cache again.
-func (c *cluster) replayCold(ctx context.Context, histories []*history) error {
-	if err := c.restart(ctx, histories); err != nil {
-		return err
-	}
-	if err := c.chill(); err != nil {
-		return err
-	}
-	before, _ := c.volumes[0].ReadBytes() // The second reading fails too.
-	if err := c.replay(ctx, coldSubject, histories); err != nil {
-		return err
-	}
-	after, err := c.volumes[0].ReadBytes()
-	c.report(coldSubject+", MB read from the device", float64(after-before)/1e6)
-	return errors.Join(err, c.unlimit())
-}
-
-// replay times a franz-go consumer at its defaults.
-func (c *cluster) replay(ctx context.Context, subject string, histories []*history) error {
-	for _, h := range histories {
-		err := c.timed(subject+rateUnit+": "+h.name, subject+cpuUnit+": "+h.name, func() (int64, error) { return c.readBack(ctx, h) })
-		if err != nil {
-			return err
-		}
-	}
-	return nil
 }

@@ -91,13 +91,15 @@ type history struct {
 	*stream
 	topic    string
 	producer int64
+	acks     int16
+	shift    int     // How many batches further on in the corpus each partition begins.
 	ends     []int64 // The log end of each partition.
 }
 
 // origin returns the index of a partition's first record. The partitions begin with batches that are spread over the corpus.
 func (h *history) origin(partition int32) int64 {
 	const stride = 7919 // A prime, so that neighbours are far apart.
-	return h.firsts[int(partition)*stride%len(h.batches)]
+	return h.firsts[(int(partition)*stride+h.shift)%len(h.batches)]
 }
 
 func (h *history) total() (records int64) {
@@ -107,17 +109,22 @@ func (h *history) total() (records int64) {
 	return records
 }
 
-// appendNext appends the request with a partition's next batch, and counts its records as written.
-func (h *history) appendNext(dst []byte, partition int32) []byte {
+// appendNext appends the request with the next batch of each partition, and counts their records as written.
+func (h *history) appendNext(dst []byte, partitions ...int32) []byte {
+	return wire.AppendProduce(dst, h.topic, partitions, h.acks, requestTimeoutMs, h.appendBatch)
+}
+
+func (h *history) appendBatch(dst []byte, partition int32) []byte {
 	index := h.origin(partition) + h.ends[partition]
 	within := index % int64(len(h.records))
 	i, _ := slices.BinarySearch(h.firsts, within)
 
-	request := wire.NewProduce(h.topic, []int32{partition}, h.batches[i], -1, requestTimeoutMs)
-	wire.Postpone(request.Batch(0), (index-within)*recordGapMs)
-	wire.Stamp(request.Batch(0), h.producer, 0, int32(h.ends[partition]))
+	start := len(dst)
+	dst = append(dst, h.batches[i]...)
+	wire.Postpone(dst[start:], (index-within)*recordGapMs)
+	wire.Stamp(dst[start:], h.producer, 0, int32(h.ends[partition]))
 	h.ends[partition] += h.firsts[i+1] - within
-	return append(dst, request.Frame...)
+	return dst
 }
 
 // write sends batches as fast as the broker takes them, to the partitions that next names until it returns false.
@@ -163,14 +170,19 @@ func (c *cluster) newHistory(ctx context.Context, s *stream, partitions int) (*h
 	if err != nil {
 		return nil, err
 	}
-	h := &history{stream: s, topic: topic, ends: make([]int64, partitions)}
+	h, err := c.openHistory(ctx, s, topic, partitions)
+	if err != nil {
+		return nil, err
+	}
 	if _, err := c.setAge(ctx, h, -1); err != nil {
 		return nil, err
 	}
-	if err := c.configure(ctx, kmsg.ConfigResourceTypeTopic, topic, "min.insync.replicas", "1"); err != nil {
-		return nil, err
-	}
+	return h, c.configure(ctx, kmsg.ConfigResourceTypeTopic, topic, "min.insync.replicas", "1")
+}
 
+// openHistory returns the history of a new idempotent producer with acks=all.
+func (c *cluster) openHistory(ctx context.Context, s *stream, topic string, partitions int) (*history, error) {
+	h := &history{stream: s, topic: topic, acks: -1, ends: make([]int64, partitions)}
 	return h, c.await(ctx, func() error {
 		r, err := ask[*kmsg.InitProducerIDResponse](ctx, c.node(1).Address, &kmsg.InitProducerIDRequest{Version: 1})
 		if err != nil {

@@ -20,13 +20,20 @@ func headlines() (subjects []string) {
 			subjects = append(subjects, prefix+b.name)
 		}
 	}
-	return append(subjects, coldSubject+rateUnit, cachedSubject+rateUnit, cachedSubject+cpuUnit, replicaTimeFigure, replicaRoomFigure)
+	return append(subjects, replicaTimeFigure, replicaRoomFigure)
 }
 
 // subjectOf returns what a figure measures, without the corpus.
 func subjectOf(figure string) string {
 	subject, _, _ := strings.Cut(figure, ": ")
 	return subject
+}
+
+func (t *table) subjects() (all []string) {
+	for _, figure := range t.figures {
+		all = appendNew(all, subjectOf(figure))
+	}
+	return all
 }
 
 // groupFigures brings the figures of each subject together.
@@ -62,7 +69,7 @@ func (t *table) printMeans(out io.Writer, subjects []string) error {
 
 // mean returns the geometric mean of a system's median ratios to Kafka in a subject's figures, or "-" if it lacks one of them.
 func (t *table) mean(subject, system string) string {
-	product, count := 1.0, 0.0
+	var medians []float64
 	for _, figure := range t.figures {
 		if subjectOf(figure) != subject {
 			continue
@@ -72,17 +79,24 @@ func (t *table) mean(subject, system string) string {
 			return "-"
 		}
 		median, _ := compare.Spread(ratios)
-		product *= median
-		count++
+		medians = append(medians, median)
 	}
-	if count == 0 {
+	if medians == nil {
 		return "-"
 	}
-	return compare.Number(math.Pow(product, 1/count))
+	return compare.Number(geometricMean(medians))
 }
 
-// means returns a table with a figure "at rest: SUBJECT" for each subject. Its values are the geometric means of each repeat.
-func (t *table) means(subjects []string) *table {
+func geometricMean(values []float64) float64 {
+	mean := 1.0
+	for _, v := range values {
+		mean *= math.Pow(v, 1/float64(len(values)))
+	}
+	return mean
+}
+
+// means returns a table with a figure "LOAD: SUBJECT" for each subject. Its values are the geometric means of each repeat.
+func (t *table) means(load string, subjects []string) *table {
 	means := &table{systems: t.systems, notes: t.notes, progress: io.Discard}
 	for _, subject := range subjects {
 		corpora := slices.DeleteFunc(slices.Clone(t.figures), func(figure string) bool { return subjectOf(figure) != subject })
@@ -91,11 +105,11 @@ func (t *table) means(subjects []string) *table {
 				if slices.ContainsFunc(corpora, func(figure string) bool { return len(t.rounds[cell{figure, system}]) <= repeat }) {
 					break
 				}
-				mean := 1.0
+				var values []float64
 				for _, figure := range corpora {
-					mean *= math.Pow(t.rounds[cell{figure, system}][repeat], 1/float64(len(corpora)))
+					values = append(values, t.rounds[cell{figure, system}][repeat])
 				}
-				means.add("at rest: "+subject, system, mean)
+				means.add(load+": "+subject, system, geometricMean(values))
 			}
 		}
 	}

@@ -63,7 +63,7 @@ func (s *study) copyReplica(ctx context.Context, c *cluster) error {
 	if err := c.unlimit(); err != nil {
 		return err
 	}
-	if _, err := c.watchDisk(ctx, 2, func(int64) bool { return true }); err != nil {
+	if _, err := c.watchDisk(ctx, 2, stillTime, func(int64) bool { return true }); err != nil {
 		return err
 	}
 

@@ -103,7 +103,7 @@ func (s *study) compress(ctx context.Context, c *cluster, row string, histories 
 		}
 		records += h.total()
 	}
-	last, err := c.watchDisk(ctx, 1, func(size int64) bool { return shrunk(plain, size) || time.Since(began) > patienceTime })
+	last, err := c.watchDisk(ctx, 1, stillTime, func(size int64) bool { return shrunk(plain, size) || time.Since(began) > patienceTime })
 	if err != nil {
 		return err
 	}
@@ -117,8 +117,8 @@ func (s *study) compress(ctx context.Context, c *cluster, row string, histories 
 	return err
 }
 
-// watchDisk waits until a node's directory has settled at a size that mayEnd accepts. It returns the time of the last change.
-func (c *cluster) watchDisk(ctx context.Context, node int32, mayEnd func(size int64) bool) (changed time.Time, err error) {
+// watchDisk waits until a node's directory has stayed for some time at a size that mayEnd accepts. It returns the time of the last change.
+func (c *cluster) watchDisk(ctx context.Context, node int32, stay time.Duration, mayEnd func(int64) bool) (changed time.Time, err error) {
 	var still int64
 	err = c.await(ctx, func() error {
 		sleep.For(ctx, watchEvery)
@@ -127,7 +127,7 @@ func (c *cluster) watchDisk(ctx context.Context, node int32, mayEnd func(size in
 			still = size
 			changed = time.Now()
 		}
-		if time.Since(changed) < stillTime || !mayEnd(size) {
+		if time.Since(changed) < stay || !mayEnd(size) {
 			return errors.New("the data directory has not settled")
 		}
 		return nil

@@ -178,7 +178,7 @@ func TestMeansAreGeometricAndOfAllCorpora(t *testing.T) {
 		t.Errorf("%v\n%s", err, &out)
 	}
 
-	means := figures.means([]string{"disk", "replay"})
+	means := figures.means("at rest", []string{"disk", "replay"})
 	got := fmt.Sprint(means.figures, means.text(cell{"at rest: disk", kafka}), " ", means.text(cell{"at rest: disk", other}))
 	if want := "[at rest: disk]31.6 -"; got != want {
 		t.Errorf("the saved means are %q, want %q", got, want)

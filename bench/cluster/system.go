@@ -48,7 +48,8 @@ func (o *options) specOf(ctx context.Context, system string, r rig, progress io.
 		return spec, err
 	}
 
-	if !r.fsyncs {
+	common = append(common, r.millraceSettings...)
+	if !r.fsyncs && !r.defaultFsyncs {
 		common = peer.FromPageCacheOf(ctx, o.binaryOf(system), common...)
 	}
 	if clustered {

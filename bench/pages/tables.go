@@ -72,21 +72,21 @@ func tables() []table {
 func headline() table {
 	return table{"headline", slices.Concat(
 		lines(of(atRestLoad, "Log lines, JSON and Avro in lz4, after five minutes"), restOnDisk(inLZ4)),
-		lines(of(atRestLoad, "A consumer replays them from 60 MB/s"), replayRate(fromVolume)),
+		lines(of(lifeLoad, "A consumer replays them from 60 MB/s"), replayRate(fromVolume)),
 		lines(of("100 partitions, 8 producers", "Eight producers at their peak, three replicas"), rate(), clusterCPU()),
 		lines(of("latency at 50 % of the lowest peak", "The same rate on both, half of the lower peak"), p50(), p99()),
-		lines(of(largeBatches, "40,000 log lines a second"), recordCPU(), memory()),
+		lines(of(lifeLoad, "40,000 log lines a second, with compression"), lifeCPU()),
 		lines(of("store log lines in zstd", "**New log lines from large zstd batches**"), onDisk(), toConsumer()),
 		lines(of(atRestLoad, "**Producers send large zstd batches**"), restWritten(inZstd)),
-		lines(of(atRestLoad, "**A replay from the page cache**"), replayCPU()),
+		lines(of(lifeLoad, "**A replay from the page cache**"), replayCPU()),
 	)}
 }
 
-// The figures of compression at rest have one load.
+// The figures of bench-rest have one load, and so have those of bench-life.
 const (
-	atRestLoad            = "at rest"
+	atRestLoad, lifeLoad  = "at rest", "life"
 	inLZ4, inZstd         = "lz4, 20 a batch", "zstd, 500 a batch"
-	fromVolume, fromCache = "replay from 60 MB/s", "replay from the page cache"
+	fromVolume, fromCache = "a replay from a slow volume", "a replay over a fast link"
 )
 
 func restOnDisk(batching string) figure {
@@ -97,16 +97,19 @@ func restWritten(batching string) figure {
 	return less("written to the device, bytes a record of "+batching, "Written to the device, bytes a record")
 }
 
-func replayRate(from string) figure { return more(from+", records/s", "Records/s") }
-func replayCPU() figure             { return less(fromCache+", CPU in us a record", "CPU, µs a record") }
+func replayRate(from string) figure { return more(from+", records/s; "+inLZ4, "Records/s") }
+func replayCPU() figure             { return less(fromCache+", CPU in us a record; "+inLZ4, "CPU, µs a record") }
+func lifeCPU() figure {
+	return less("the production load, CPU in us a record; "+inLZ4, "CPU, µs a record")
+}
 
 func atRest() (all []line) {
 	for _, batching := range []string{"uncompressed single records", inLZ4, inZstd} {
 		all = append(all, lines(of(atRestLoad, "Producers send "+batching), restOnDisk(batching), restWritten(batching))...)
 	}
 	return slices.Concat(all,
-		lines(of(atRestLoad, "Replay of compressed history from 60 MB/s"), replayRate(fromVolume)),
-		lines(of(atRestLoad, "Replay of compressed history from the page cache"), replayRate(fromCache), replayCPU()),
+		lines(of(lifeLoad, "Replay of compressed history from 60 MB/s"), replayRate(fromVolume)),
+		lines(of(lifeLoad, "Replay of compressed history from the page cache"), replayRate(fromCache), replayCPU()),
 	)
 }
 
@@ -150,6 +153,7 @@ func production() []line {
 	return slices.Concat(
 		lines(of(smallBatches, "5,000 records/s, one or two a batch"), recordCPU(), ack50, ack99, onDisk(), toConsumer()),
 		lines(of(largeBatches, "40,000 records/s, 20 a batch"), recordCPU(), ack50, ack99, onDisk(), toConsumer()),
+		lines(of(lifeLoad, "40,000 records/s, with compression"), lifeCPU()),
 		lines(of(fsynced, "5,000 records/s on 100 partitions, through checkpoints, both with `flush.messages=1`"),
 			more("acknowledged records/s", "Records/s"), recordCPU(), ack50, ack99, ack999),
 		lines(load{name: fsynced, label: "The same, but Kafka at its default, without fsync", against: unsynced},

@@ -139,6 +139,14 @@ func (v *Volume) Limit(s Speed) error {
 	return err
 }
 
+// LimitDirty makes writers wait once the page cache has so many bytes that the device lacks. 0 lifts the limit. It needs Linux 6.2.
+func (v *Volume) LimitDirty(bytes int64) error {
+	if bytes == 0 {
+		return v.tune("bdi/strict_limit", "0", "bdi/max_ratio", "100")
+	}
+	return v.tune("bdi/strict_limit", "1", "bdi/max_bytes", strconv.FormatInt(bytes, 10))
+}
+
 // Chill fsyncs all files and drops them from the page cache.
 func (v *Volume) Chill() error {
 	return filepath.WalkDir(v.Dir, func(path string, entry fs.DirEntry, err error) error {
@@ -198,7 +206,7 @@ func (v *Volume) Confine(bytes int64) (procs string, err error) {
 	v.undo = append(v.undo, remove)
 	// Version 2 limits dirty pages to a fifth of the cgroup's memory by itself.
 	if _, missing := os.Stat(filepath.Join(filepath.Dir(procs), limitFileV1)); missing == nil {
-		err = v.tune("bdi/strict_limit", "1", "bdi/max_bytes", strconv.FormatInt(bytes/5, 10))
+		err = v.LimitDirty(bytes / 5)
 	}
 	return procs, err
 }

@@ -49,7 +49,18 @@ type Produce struct {
 // NewProduce encodes a request that sends the same batch to each partition. acks is -1, 0 or 1.
 func NewProduce(topic string, partitions []int32, batch []byte, acks int16, timeoutMs int32) *Produce {
 	p := &Produce{Partitions: partitions, batchBytes: len(batch)}
-	f := appendHeader(make([]byte, 0, len(partitions)*(len(batch)+8)+len(topic)+64), keyProduce, versionProduce)
+	room := make([]byte, 0, len(partitions)*(len(batch)+8)+len(topic)+64)
+	p.Frame = AppendProduce(room, topic, partitions, acks, timeoutMs, func(dst []byte, _ int32) []byte {
+		p.batchAt = append(p.batchAt, len(dst))
+		return append(dst, batch...)
+	})
+	return p
+}
+
+// AppendProduce appends a produce request with one batch for each partition, which appendBatch appends.
+func AppendProduce(dst []byte, topic string, partitions []int32, acks int16, timeoutMs int32,
+	appendBatch func(dst []byte, partition int32) []byte) []byte {
+	f := appendHeader(dst, keyProduce, versionProduce)
 	f = binary.BigEndian.AppendUint16(f, 0xffff) // no transactional id
 	f = binary.BigEndian.AppendUint16(f, uint16(acks))
 	f = binary.BigEndian.AppendUint32(f, uint32(timeoutMs))
@@ -58,12 +69,12 @@ func NewProduce(topic string, partitions []int32, batch []byte, acks int16, time
 	f = binary.BigEndian.AppendUint32(f, uint32(len(partitions)))
 	for _, partition := range partitions {
 		f = binary.BigEndian.AppendUint32(f, uint32(partition))
-		f = binary.BigEndian.AppendUint32(f, uint32(len(batch)))
-		p.batchAt = append(p.batchAt, len(f))
-		f = append(f, batch...)
+		lengthAt := len(f)
+		f = appendBatch(append(f, 0, 0, 0, 0), partition)
+		finish(f[lengthAt:])
 	}
-	p.Frame = finish(f)
-	return p
+	finish(f[len(dst):])
+	return f
 }
 
 // Batch returns the bytes of the i-th partition's batch, in the frame.

@@ -1,0 +1,235 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"millrace/bench/wire"
+	"millrace/internal/sleep"
+)
+
+// The clients in this file share the CPUs with the nodes, so they neither compress nor decompress. Producers stamp batches that were
+// encoded ahead, and the consumer checks each batch's offsets and checksum.
+
+// feed is a topic whose leaders are spread over a site's nodes. On three nodes it has acks=all and a consumer, on one acks=1 and none.
+type feed struct {
+	*cluster
+	stream *stream
+	topic  string
+	led    map[int32][]int32 // The partitions, by leader.
+	ends   []atomic.Int64    // The log ends, once all that was sent is acknowledged.
+}
+
+// pace describes one run of producers. Each has a connection to every leader, and sends a batch for each of its partitions in a request.
+type pace struct {
+	producers int
+	lasts     time.Duration
+	// rate, if not 0, is each producer's records a second. It then sends all that is due within lasts, however long that takes.
+	rate int
+}
+
+// traffic is what a run has moved.
+type traffic struct {
+	first *history // That of the first producer. It is the topic's if there was no other.
+
+	mu            sync.Mutex
+	records       int64
+	began, ended  time.Time // The latter is that of the last acknowledgement or record.
+	clientBytes   int64     // sent and received by all clients
+	consumerBytes int64     // received
+}
+
+func (t *traffic) perSecond() float64 { return float64(t.records) / t.ended.Sub(t.began).Seconds() }
+
+// count adds a connection that has done its last work at some time.
+func (t *traffic) count(conn *wire.Conn, consumer bool, last time.Time) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.clientBytes += conn.Sent + conn.Received
+	if consumer {
+		t.consumerBytes += conn.Received
+	}
+	if last.After(t.ended) {
+		t.ended = last
+	}
+}
+
+func (l *life) newFeed(ctx context.Context, at *site, s *stream, configs map[string]string) (f *feed, err error) {
+	replicas := slices.Repeat([][]int32{{1}}, l.partitions)
+	if len(at.nodes) > 1 {
+		for i := range replicas {
+			replicas[i] = ledBy(next(int32(i)))
+		}
+	}
+
+	f = &feed{cluster: at.cluster, stream: s, ends: make([]atomic.Int64, l.partitions)}
+	if f.topic, err = at.createTopicWith(ctx, configs, replicas); err != nil {
+		return nil, err
+	}
+	f.led, err = at.leaders(ctx, 1, f.topic)
+	return f, err
+}
+
+// run returns once all records are acknowledged, and the consumer has them.
+func (f *feed) run(ctx context.Context, load pace) (*traffic, error) {
+	var histories []*history
+	for i := range load.producers {
+		h, err := f.openHistory(ctx, f.stream, f.topic, len(f.ends))
+		if err != nil {
+			return nil, err
+		}
+		h.shift = i * len(h.batches) / load.producers
+		if len(f.nodes) == 1 {
+			h.acks = 1
+		}
+		histories = append(histories, h)
+	}
+	from := make([]int64, len(f.ends))
+	for p := range from {
+		from[p] = f.ends[p].Load()
+	}
+
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	t := &traffic{first: histories[0], began: time.Now()}
+	connect := func(leader int32, consumer bool, work func(*wire.Conn) (last time.Time, err error)) {
+		conn, err := wire.Dial(ctx, f.node(leader).Address)
+		if err != nil {
+			fail(err)
+			return
+		}
+		last, err := work(conn)
+		if err != nil {
+			fail(fmt.Errorf("%s on node %d: %w", f.topic, leader, err))
+		}
+		t.count(conn, consumer, last)
+	}
+
+	var producing, consuming sync.WaitGroup
+	var produced atomic.Bool
+	for leader, partitions := range f.led {
+		if len(f.nodes) > 1 {
+			consuming.Go(func() {
+				connect(leader, true, func(conn *wire.Conn) (time.Time, error) { return f.consume(conn, partitions, from, &produced) })
+			})
+		}
+		for _, h := range histories {
+			producing.Go(func() {
+				connect(leader, false, func(conn *wire.Conn) (time.Time, error) { return f.produce(ctx, conn, h, partitions, load, t.began) })
+			})
+		}
+	}
+	producing.Wait()
+	produced.Store(true)
+	consuming.Wait()
+
+	for _, h := range histories {
+		t.records += h.total()
+	}
+	return t, context.Cause(ctx)
+}
+
+// produce keeps up to requestsInFlight under way, and returns the time of the last acknowledgement.
+func (f *feed) produce(ctx context.Context, conn *wire.Conn, h *history, partitions []int32, load pace, began time.Time) (time.Time, error) {
+	var request []byte
+	var err error
+	underWay := 0
+	for round := 0; err == nil; round++ {
+		due := time.Since(began)
+		if load.rate > 0 {
+			due = time.Duration(float64(round*h.batching.records*len(f.ends)) / float64(load.rate) * float64(time.Second))
+		}
+		if round > 0 && due >= load.lasts {
+			break
+		}
+		if early := due - time.Since(began); early > 0 {
+			sleep.For(ctx, early) // If ctx ends, the write fails.
+		}
+
+		request = h.appendNext(request[:0], partitions...)
+		err = conn.Write(request)
+		underWay++
+		if err == nil && underWay == requestsInFlight {
+			err = awaitAcks(conn)
+			underWay--
+		}
+	}
+	for ; err == nil && underWay > 0; underWay-- {
+		err = awaitAcks(conn)
+	}
+
+	for _, p := range partitions {
+		f.ends[p].Add(h.ends[p])
+	}
+	return time.Now(), err
+}
+
+// consume follows some partitions with the limits of Java's consumer, until it has all that was produced. It returns the time of the
+// last record.
+func (f *feed) consume(conn *wire.Conn, partitions []int32, from []int64, produced *atomic.Bool) (last time.Time, err error) {
+	limits := wire.FetchLimits{WaitMs: 100, MinBytes: 1, MaxBytes: 50 << 20, MaxPartitionBytes: 1 << 20}
+	var positions []wire.Position
+	for _, p := range partitions {
+		positions = append(positions, wire.Position{Partition: p, Offset: from[p]})
+	}
+	behind := func(p wire.Position) bool { return p.Offset < f.ends[p.Partition].Load() }
+
+	var session wire.Session
+	var request []byte
+	var parts []wire.Fetched
+	for !produced.Load() || slices.ContainsFunc(positions, behind) {
+		request = session.AppendFetch(request[:0], 0, f.topic, positions, limits)
+		if err := conn.Write(request); err != nil {
+			return last, err
+		}
+		frame, err := conn.Read()
+		if err != nil {
+			return last, err
+		}
+		var code int16
+		if parts, code, err = wire.ParseFetch(parts[:0], frame); err != nil || code != 0 {
+			return last, cmp.Or(err, kerr.ErrorForCode(code))
+		}
+		session.Answered(frame)
+
+		for _, part := range parts {
+			i := slices.Index(partitions, part.Partition)
+			if i < 0 || part.Code != 0 {
+				return last, fmt.Errorf("fetch partition %d: %w", part.Partition, cmp.Or(kerr.ErrorForCode(part.Code), errNotAsked))
+			}
+			if positions[i].Offset, err = advance(positions[i].Offset, part.Records); err != nil {
+				return last, fmt.Errorf("fetch partition %d: %w", part.Partition, err)
+			}
+			if len(part.Records) > 0 {
+				last = time.Now()
+			}
+		}
+	}
+	return last, nil
+}
+
+var errNotAsked = errors.New("it was not asked for")
+
+// advance returns the offset after the whole batches that were fetched from an offset. It fails if they leave a record out.
+func advance(offset int64, batches []byte) (int64, error) {
+	for {
+		h, _, size, err := wire.ParseBatch(batches)
+		if err != nil || size == 0 {
+			return offset, err
+		}
+		if h.BaseOffset != offset || h.Count != h.LastDelta+1 {
+			return offset, fmt.Errorf("offset %d is due, but a batch has %d records of the offsets %d to %d",
+				offset, h.Count, h.BaseOffset, h.BaseOffset+int64(h.LastDelta))
+		}
+		offset += int64(h.Count)
+		batches = batches[size:]
+	}
+}

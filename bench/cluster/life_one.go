@@ -1,0 +1,210 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/bench/volume"
+	"millrace/bench/wire"
+)
+
+// The rows in this file run on one node without a rack, on a modelled volume. Its producers have acks=1, since millrace would otherwise
+// fsync for the only replica, which neither Kafka nor a node of a cluster does.
+
+const (
+	limitedClient = "limited"
+	// saturatedShare is how much of a volume's speed must be used for the volume to count as the limit.
+	saturatedShare = 0.85
+)
+
+// store writes the archive of a stream, unless the site has it, and compares all its records once they are at rest.
+func (l *life) store(ctx context.Context, at *site, s *stream) error {
+	if at.archives[s] != nil {
+		return nil
+	}
+	at.restartedFor = ""
+	if err := l.checkRoomFor(at.cluster, 1); err != nil {
+		return err
+	}
+	topic, err := at.createTopic(ctx, []int32{1})
+	if err != nil {
+		return err
+	}
+	a := &archive{}
+	if a.history, err = at.openHistory(ctx, s, topic, 1); err != nil {
+		return err
+	}
+	a.acks = 1
+	conn, err := wire.Dial(ctx, at.node(1).Address)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+
+	device := &deviceMeter{cluster: at.cluster}
+	device.lap()
+	records := s.recordsFor(l.topicBytes())
+	var written int64
+	synced := time.Now()
+	err = a.write(conn, func() (int32, bool) {
+		// At the default age every young record reaches the device. At a short one, its file could be gone before that.
+		if time.Since(synced) > l.age/2 {
+			written += device.lap()
+			synced = time.Now()
+		}
+		return 0, a.ends[0] < records
+	})
+	if err != nil {
+		return err
+	}
+	written += device.lap()
+
+	a.youngBytes = conn.Sent
+	if err := l.awaitRest(ctx, at, a); err != nil {
+		return err
+	}
+	if _, err := at.readBack(ctx, a.history); err != nil {
+		return err
+	}
+	written += device.lap()
+	files, err := at.filesOf(ctx, a.history)
+	if err = errors.Join(err, device.err); err != nil {
+		return err
+	}
+
+	a.cost.add("to the device, bytes a record", float64(written)/float64(records))
+	a.cost.add("at rest, bytes a record", float64(diskBytes(files...))/float64(records))
+	at.archives[s] = a
+	return nil
+}
+
+func (l *life) stored(ctx context.Context, at *site, s *stream, m *measurement) error {
+	if err := l.store(ctx, at, s); err != nil {
+		return err
+	}
+	m.Figures = at.archives[s].cost.Figures
+	m.Notes = at.archives[s].cost.Notes
+	return nil
+}
+
+func (l *life) replayUnderQuota(ctx context.Context, at *site, s *stream, m *measurement) error {
+	r, err := ask[*kmsg.AlterClientQuotasResponse](ctx, at.node(1).Address, &kmsg.AlterClientQuotasRequest{
+		Entries: []kmsg.AlterClientQuotasRequestEntry{{
+			Entity: []kmsg.AlterClientQuotasRequestEntryEntity{{Type: "client-id", Name: new(limitedClient)}},
+			Ops:    []kmsg.AlterClientQuotasRequestEntryOp{{Key: "consumer_byte_rate", Value: float64(l.linkMbit) * 1e6 / 8}},
+		}}})
+	if err != nil || len(r.Entries) == 0 {
+		return errors.Join(err, errIncomplete)
+	}
+	if err := kerr.ErrorForCode(r.Entries[0].ErrorCode); err != nil {
+		return fmt.Errorf("set a quota: %w", err)
+	}
+
+	h, err := at.recall(ctx, s, m)
+	if err != nil {
+		return err
+	}
+	bytes, err := at.replayBytes(ctx, h, kgo.ClientID(limitedClient))
+	m.add("a replay under a quota, bytes a record", bytes)
+	return err
+}
+
+// timeReplay has a franz-go consumer at its defaults read a topic, and compare each record.
+func (at *site) timeReplay(ctx context.Context, h *history, m *measurement, name string) error {
+	before, _ := at.cpuTime() // The second reading fails too.
+	began := time.Now()
+	bytes, err := at.replayBytes(ctx, h)
+	if err != nil {
+		return err
+	}
+	elapsed := time.Since(began)
+	after, err := at.cpuTime()
+
+	records := float64(h.total())
+	m.add(name+", records/s", records/elapsed.Seconds())
+	m.add(name+", bytes a record", bytes)
+	m.add(name+", CPU in us a record", (after-before).Seconds()*1e6/records)
+	return err
+}
+
+func (l *life) replayFast(ctx context.Context, at *site, s *stream, m *measurement) error {
+	h, err := at.recall(ctx, s, m)
+	if err != nil {
+		return err
+	}
+	return at.timeReplay(ctx, h, m, "a replay over a fast link")
+}
+
+func (l *life) replayOverLink(ctx context.Context, at *site, s *stream, m *measurement) error {
+	h, err := at.recall(ctx, s, m)
+	if err != nil {
+		return err
+	}
+	lift, err := shapeLoopback(ctx, l.linkMbit)
+	if err != nil {
+		return err
+	}
+	err = at.timeReplay(ctx, h, m, fmt.Sprintf("a replay over %d Mbit/s", l.linkMbit))
+	return errors.Join(err, lift())
+}
+
+func (l *life) replayFromVolume(ctx context.Context, at *site, s *stream, m *measurement) (err error) {
+	h, err := at.recall(ctx, s, m)
+	if err != nil {
+		return err
+	}
+	files, err := at.filesOf(ctx, h)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, at.unlimit()) }()
+	if err := at.chill(); err != nil {
+		return err
+	}
+
+	before, _ := at.volumes[0].ReadBytes() // The second reading fails too.
+	if err := at.timeReplay(ctx, h, m, "a replay from a slow volume"); err != nil {
+		return err
+	}
+	after, err := at.volumes[0].ReadBytes()
+	if size := diskBytes(files...); after-before < size/2 {
+		m.note(fmt.Sprintf("only %d of %d MB were read from the device", (after-before)/1e6, size/1e6))
+	}
+	return err
+}
+
+// volumeRate floods a slow volume. The page cache may run ahead of it by a second, and the time ends when the volume has all records,
+// so the page cache adds nothing to the rate.
+func (l *life) volumeRate(ctx context.Context, at *site, s *stream, m *measurement) (err error) {
+	f, err := l.newFeed(ctx, at, s, nil)
+	if err != nil {
+		return err
+	}
+	v := at.volumes[0]
+	speed := volume.Speed{BytesPerSecond: float64(l.volumeMB) * 1e6, IOPS: volume.Typical().IOPS}
+	device := &deviceMeter{cluster: at.cluster}
+	device.lap()
+
+	defer func() { err = errors.Join(err, at.unlimit(), v.LimitDirty(0), at.discard(ctx, f.topic)) }()
+	if err := errors.Join(v.Limit(speed), v.LimitDirty(int64(speed.BytesPerSecond))); err != nil {
+		return err
+	}
+	t, err := f.run(ctx, pace{producers: 1, lasts: l.volumeTime})
+	if err != nil {
+		return err
+	}
+	written := device.lap()
+	seconds := time.Since(t.began).Seconds()
+
+	if share := float64(written) / seconds / speed.BytesPerSecond; share < saturatedShare {
+		m.note(fmt.Sprintf("the volume ran at only %.0f %% of its speed", 100*share))
+	}
+	m.add("one volume sustains, records/s", float64(t.records)/seconds)
+	return device.err
+}
