@@ -20,6 +20,7 @@ var decoder = NewDecoder()
 // the method Plain.
 func roundTrip(t testing.TB, e *Encoder, appends []byte, cuts bool) (stored []byte) {
 	t.Helper()
+	e.verifies = true
 	stored, ok := e.encode(nil, appends, identity, cuts)
 	if !ok {
 		t.Fatal("the appends are not encoded")
@@ -146,6 +147,28 @@ func TestEncodeKeepsAppendsPlainThatItCannotRestore(t *testing.T) {
 	e.checker.columns[firstFieldColumn] = e.checker.columns[firstFieldColumn+1]
 	if stored, method := e.Encode(nil, appends, identity); method != Plain || !bytes.Equal(stored, appends) {
 		t.Errorf("method %d after a wrong decoding", method)
+	}
+	if first, second := e.FailedChecks(), e.FailedChecks(); first != 1 || second != 0 {
+		t.Errorf("%d failed checks are reported, and then %d", first, second)
+	}
+}
+
+func TestIrregularAndDamagedAppendsAreCompressedWithoutAFailedCheck(t *testing.T) {
+	var e Encoder
+	for seed := range uint64(300) {
+		g := newGenerator(seed)
+		appends := g.steady(20_000, 20, func() (key, value []byte) { return nil, g.logLine() })
+		if length, _ := model.PeekAppend(appends); g.oneIn(2) {
+			appends[model.HeaderSize+g.IntN(pick(g, 60, length-model.HeaderSize))] ^= 1 << g.IntN(8)
+		} else {
+			appends = g.any(g.any(appends))
+		}
+
+		stored, method := e.Encode(nil, appends, identity)
+		got, err := decoder.Decode(nil, stored, describe(appends, method), identity)
+		if failed := e.FailedChecks(); failed > 0 || (method != Streams && len(appends) < 40_000) || err != nil || !bytes.Equal(got, appends) {
+			t.Fatalf("seed %d: method %d, %d failed checks: %v", seed, method, failed, err)
+		}
 	}
 }
 

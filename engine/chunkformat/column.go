@@ -56,6 +56,8 @@ type column struct {
 	// These are copies of the prefix's beginning and of the suffix, for putFields.
 	head [wideCopyBytes]byte
 	tail uint64
+	// wideBelow bounds the positions of text from which wideCopyBytes can be read. It is 0 if the prefix is too long for putFields.
+	wideBelow int
 }
 
 // load reads the column from its part.
@@ -110,6 +112,9 @@ func (c *column) load(p *partReader) {
 	}
 	if uint64(len(c.text)) != end {
 		p.payload.fail()
+	}
+	if len(c.prefix) < wideCopyBytes {
+		c.wideBelow = cap(c.text) - wideCopyBytes
 	}
 }
 

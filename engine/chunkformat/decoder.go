@@ -1,6 +1,7 @@
 package chunkformat
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -105,7 +106,7 @@ func (d Decoder) decode(dst, src []byte, c Chunk, identity uint32) (last int64, 
 		defer d.pool.put(w)
 		switch c.Method {
 		case Streams:
-			return w.decodeStreams(dst[:c.Bytes], src, identity)
+			return w.decodeStreams(dst[:c.Bytes], src, identity, nil /* expected */)
 		case Zstd:
 			src, err = w.zstd.DecodeAll(src, dst)
 		default:
@@ -223,8 +224,9 @@ func resized[T any](b []T, n int) []T {
 	return b[:n]
 }
 
-// decodeStreams fills dst, and returns the last offset.
-func (w *workspace) decodeStreams(dst, src []byte, identity uint32) (last int64, _ error) {
+// decodeStreams fills dst, and returns the last offset. Given the appends that are expected, it instead compares each with those, and
+// then overwrites it with the next, which keeps dst in the CPU's cache.
+func (w *workspace) decodeStreams(dst, src []byte, identity uint32, expected []byte) (last int64, _ error) {
 	if err := w.open(src, len(dst), identity); err != nil {
 		return 0, err
 	}
@@ -242,6 +244,12 @@ func (w *workspace) decodeStreams(dst, src []byte, identity uint32) (last int64,
 	w.fieldsLeft = len(dst)
 	for at <= len(dst) && w.headers.next() {
 		at = w.putAppend(dst, at, identity)
+		if expected != nil && at <= len(dst) && bytes.Equal(dst[:at], expected[:at]) {
+			dst, expected = dst[:len(dst)-at], expected[at:]
+			at = 0
+		} else if expected != nil {
+			return 0, errStreams
+		}
 	}
 	if at != len(dst) || !w.headers.ok() {
 		return 0, errStreams

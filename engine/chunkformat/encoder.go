@@ -1,9 +1,7 @@
 package chunkformat
 
 import (
-	"bytes"
 	"encoding/binary"
-	"hash/maphash"
 	"math"
 	"slices"
 
@@ -23,19 +21,24 @@ const (
 
 // Encoder compresses chunks. The zero value is ready. It serves one goroutine at a time, and reuses its buffers.
 type Encoder struct {
-	seed    maphash.Seed
+	hasher  hasher
+	chunk   []byte // the appends that are being added
 	headers headerWriter
+	// verifies says that each append is examined before it is taken apart.
+	verifies bool
 	// hasWhole says that the body of an append was not taken apart.
 	hasWhole bool
 	// sampleLeft is how many bytes of records are still to be added.
 	sampleLeft int
 
 	columns        *[columnsMax]columnWriter
+	intakes        *[columnsMax]intake // of each column
 	columnCount    int
 	cuts           bool // values are cut into fields
 	literals       table
 	literalColumns []uint8 // by the index in literals
 	shape          []byte
+	lastShape      int // the index of the previous record's
 	fusion         fusion
 	line           line
 
@@ -48,23 +51,43 @@ type Encoder struct {
 
 	checker *workspace
 	decoded []byte
+	failed  int // see FailedChecks
 }
 
 // Encode appends the stored form of whole appends to dst. It is Streams if that saves a tenth and decodes to the same bytes, and
 // otherwise Plain. Only the appends' headers need be valid: a body that fails its checksum is kept as it is. Encode gives way to other
 // work as it goes.
 func (e *Encoder) Encode(dst, appends []byte, identity uint32) ([]byte, Method) {
-	if e.part.compressor.looksRandom(appends) {
+	if e.part.compressor.looksRandom(appends, bitsPerByte(appends)) {
 		return append(dst, appends...), Plain
 	}
 	defer e.trim(len(appends))
 
-	out, ok := e.encode(dst, appends, identity, e.worthCutting(appends, identity))
-	stored := out[len(dst):]
-	if ok && len(stored) <= len(appends)*9/10 && e.restores(stored, appends, identity) {
-		return out, Streams
+	// Nearly all appends are regular, and the check shows whether they were. So they are examined only once it has failed.
+	e.verifies = false
+	cuts := e.worthCutting(appends, identity)
+	for _, e.verifies = range [...]bool{false, true} {
+		out, ok := e.encode(dst, appends, identity, cuts)
+		stored := out[len(dst):]
+		dst = out[:len(dst)]
+		switch {
+		case !ok:
+		case len(stored) > len(appends)*9/10:
+			return append(dst, appends...), Plain
+		case e.restores(stored, appends, identity):
+			return out, Streams
+		case e.verifies:
+			e.failed++
+		}
 	}
-	return append(out[:len(dst)], appends...), Plain
+	return append(dst, appends...), Plain
+}
+
+// FailedChecks returns how many chunks have stayed plain since its last call because they did not decode to the same bytes. Each is a
+// fault of this package or of the hardware.
+func (e *Encoder) FailedChecks() (chunks int) {
+	chunks, e.failed = e.failed, 0
+	return chunks
 }
 
 // worthCutting reports whether the first records shrink when their values are cut into fields. Prose does not.
@@ -99,9 +122,9 @@ func (e *Encoder) restores(stored, appends []byte, identity uint32) bool {
 		e.checker = newWorkspace()
 	}
 	e.decoded = slices.Grow(e.decoded[:0], len(appends))[:len(appends)]
-	_, err := e.checker.decodeStreams(e.decoded, stored, identity)
+	_, err := e.checker.decodeStreams(e.decoded, stored, identity, appends)
 	e.checker.release()
-	return err == nil && bytes.Equal(e.decoded, appends)
+	return err == nil
 }
 
 // trim drops the buffers that an unusual chunk has left too large.
@@ -111,14 +134,14 @@ func (e *Encoder) trim(chunkBytes int) {
 		held += e.columns[i].heldBytes()
 	}
 	if chunkBytes > 2*ChunkBytes {
-		*e = Encoder{}
+		*e = Encoder{failed: e.failed}
 	} else if held > columnBytesKept {
 		e.columns = nil
 		e.headers.producers = nil
 	}
 }
 
-// encode appends the method Streams to dst. It fails if a header is invalid.
+// encode appends the method Streams to dst. It fails as addAppends does.
 func (e *Encoder) encode(dst, appends []byte, identity uint32, cuts bool) (_ []byte, ok bool) {
 	e.reset(cuts)
 	if !e.addAppends(appends, identity) {
@@ -162,7 +185,8 @@ func (e *Encoder) appendColumns(dst []byte) (_ []byte, positions int) {
 func (e *Encoder) reset(cuts bool) {
 	if e.columns == nil {
 		e.columns = new([columnsMax]columnWriter)
-		e.seed = maphash.MakeSeed()
+		e.intakes = new([columnsMax]intake)
+		e.hasher = newHasher()
 	}
 	e.columnCount = 0
 	for range firstFieldColumn {
@@ -170,69 +194,85 @@ func (e *Encoder) reset(cuts bool) {
 	}
 	e.cuts = cuts
 	e.line = line{}
-	e.literals.reset(e.seed)
+	e.literals.reset(e.hasher)
 	e.literalColumns = e.literalColumns[:0]
 
 	w := &e.headers
-	*w = headerWriter{history{sequences: w.sequences[:0]}, &e.columns[producerColumn], w.counts[:0], w.times[:0]}
+	*w = headerWriter{history: history{sequences: w.sequences[:0]}, producers: &e.columns[producerColumn], counts: w.counts[:0],
+		times: w.times[:0], body: w.body}
 	e.hasWhole = false
 	e.sampleLeft = math.MaxInt
 }
 
-// addAppends returns false at an invalid header.
+// addAppends returns false at an invalid header and, unless e.verifies, at a block or a record that cannot be parsed.
 func (e *Encoder) addAppends(appends []byte, identity uint32) bool {
+	e.chunk = slices.Clip(appends)
+	defer func() { e.chunk = nil }()
+
 	var h model.AppendHeader
-	for ; len(appends) > 0 && e.sampleLeft > 0; appends = appends[h.Length:] {
-		if h.Parse(appends, identity) != nil || int(h.Length) > len(appends) {
+	for at := 0; at < len(appends) && e.sampleLeft > 0; at += int(h.Length) {
+		if h.Parse(appends[at:], identity) != nil || int(h.Length) > len(appends)-at || !e.addAppend(&h, at) {
 			return false
 		}
-		e.addAppend(&h, appends[:h.Length])
+	}
+	for number := range e.columnCount {
+		e.drain(uint8(number))
 	}
 	return true
 }
 
-// addAppend adds the append b, whose header is h.
-func (e *Encoder) addAppend(h *model.AppendHeader, b []byte) {
-	o := outlineOf(h, b)
-	e.headers.add(h, o)
-	b = b[model.HeaderSize:]
-	if o.whole {
-		number := valueColumn
+// addAppend adds the append at a position of the chunk, whose header is h.
+func (e *Encoder) addAppend(h *model.AppendHeader, at int) bool {
+	end := at + int(h.Length)
+	whole := h.Packed() || (e.verifies && !isRegular(h, e.chunk[at:end]))
+	e.headers.begin(h)
+	defer e.headers.finish(h, whole)
+
+	at += model.HeaderSize
+	if whole {
+		number := uint8(valueColumn)
 		if h.Packed() {
 			number = packedColumn
 		}
-		e.columns[number].add(b)
+		e.note(number, at, end)
 		e.hasWhole = true
-		e.sampleLeft -= len(b)
-		e.part.compressor.work(len(b))
-		return
+		e.sampleLeft -= end - at
+		e.part.compressor.work(end - at)
+		return true
 	}
 
 	var block model.BlockHeader
 	var r model.Record
-	for ; len(b) > 0; b = b[block.Size():] {
-		_ = block.Parse(b) // outlineOf has checked the blocks and the records
+	for at < end {
+		if block.Parse(e.chunk[at:end]) != nil {
+			return false
+		}
 		e.headers.addBlock(&block)
-		for records := b[model.BlockHeaderSize:block.Size()]; len(records) > 0; {
-			n, _ := model.ParseRecord(records, &r)
+		at += model.BlockHeaderSize
+		for range block.Count {
+			n, err := model.ParseRecord(e.chunk[at:end], &r)
+			if err != nil {
+				return false
+			}
+			at += n
+			value := at - len(r.Value)
 			r.Value = r.Value[:min(len(r.Value), e.sampleLeft)]
 			e.headers.addRecord(h, &r)
-			e.addRecord(&r, h.BaseTimestamp+r.TimestampDelta)
+			e.addRecord(&r, value, h.BaseTimestamp+r.TimestampDelta)
 			e.part.compressor.work(n)
-			records = records[n:]
 			e.sampleLeft -= n
 			if e.sampleLeft <= 0 {
-				return
+				return true
 			}
 		}
 	}
+	return true
 }
 
-// outlineOf examines the append b. It stays whole unless putAppend would write the same bytes from its records.
-func outlineOf(h *model.AppendHeader, b []byte) (o outline) {
-	whole := outline{whole: true}
-	if h.Packed() || h.Verify(b, h.Identity) != nil {
-		return whole
+// isRegular reports whether putAppend would write the append b from its records.
+func isRegular(h *model.AppendHeader, b []byte) bool {
+	if h.Verify(b, h.Identity) != nil {
+		return false
 	}
 
 	var block model.BlockHeader
@@ -244,18 +284,14 @@ func outlineOf(h *model.AppendHeader, b []byte) (o outline) {
 		for range block.Count {
 			n, err := model.ParseRecord(records, &r)
 			if err != nil || n != recordBytes(&r) || r.Offset < least || r.Offset > h.LastOffset {
-				return whole
+				return false
 			}
-			if least == h.BaseOffset {
-				o.firstDelta = r.TimestampDelta
-			}
-			o.largestDelta = max(o.largestDelta, r.TimestampDelta)
 			least = r.Offset + 1
 			records = records[n:]
 		}
 		if len(records) > 0 {
-			return whole
+			return false
 		}
 	}
-	return o
+	return true
 }

@@ -25,7 +25,7 @@ func (e *Encoder) fuse() {
 	var gone [columnsMax]bool
 	for first := firstFieldColumn; first < e.columnCount; first++ {
 		for second := next[first]; !gone[first] && second != 0 && e.fusion.join(&e.columns[first], &e.columns[second]); {
-			e.columns[second].reset(e.seed)
+			e.columns[second].reset(e.hasher)
 			gone[second] = true
 			second = next[second]
 			next[first] = second
@@ -97,7 +97,7 @@ func (f *fusion) join(a, b *columnWriter) bool {
 	clear(f.pairs)
 
 	c := &f.fused
-	c.reset(a.seed)
+	c.reset(a.hasher)
 	for n, i := range a.indexes {
 		j := b.indexes[n]
 		pair := &f.pairs[int(i)*len(b.ends)+int(j)]

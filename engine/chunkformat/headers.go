@@ -95,18 +95,24 @@ type headerWriter struct {
 	history
 	producers     *columnWriter
 	counts, times []byte
-}
 
-// outline is what a header's encoding needs to know of the append's records.
-type outline struct {
-	whole                    bool
+	// The header of the current append is predicted from its records, so what they add to counts waits in body.
+	body                     []byte
 	firstDelta, largestDelta int64
 }
 
-// add begins an append. Unless it is whole, addBlock and addRecord follow for each of its blocks and records.
-func (w *headerWriter) add(h *model.AppendHeader, o outline) {
+// begin enters an append. Unless it is whole, addBlock and addRecord follow for each of its blocks and records. Then finish does.
+func (w *headerWriter) begin(h *model.AppendHeader) {
+	w.times = binary.AppendVarint(w.times, h.BaseTimestamp-w.timestamp)
+	w.offset = h.BaseOffset
+	w.timestamp = h.BaseTimestamp
+	w.body = w.body[:0]
+	w.firstDelta, w.largestDelta = 0, 0
+}
+
+func (w *headerWriter) finish(h *model.AppendHeader, whole bool) {
 	var b [producerBytes]byte
-	producer := w.producers.add(appendProducer(b[:0], h, o.whole))
+	producer := w.producers.add(appendProducer(b[:0], h, whole))
 	if producer == len(w.sequences) {
 		w.sequences = append(w.sequences, noSequence)
 	}
@@ -114,8 +120,8 @@ func (w *headerWriter) add(h *model.AppendHeader, o outline) {
 	all := [corrections]int64{
 		baseOffsetCorrection:    h.BaseOffset - w.end,
 		lastOffsetCorrection:    h.LastOffset - (h.BaseOffset + int64(h.RecordCount) - 1),
-		firstDeltaCorrection:    o.firstDelta,
-		maxTimestampCorrection:  h.MaxTimestamp - expectedMaxTimestamp(h, o.largestDelta),
+		firstDeltaCorrection:    w.firstDelta,
+		maxTimestampCorrection:  h.MaxTimestamp - expectedMaxTimestamp(h, w.largestDelta),
 		baseSequenceCorrection:  int64(h.BaseSequence - w.sequences[producer]),
 		lastSequenceCorrection:  int64(h.LastSequence - expectedLastSequence(h)),
 		horizonCorrection:       h.DeleteHorizon | h.TransactionStarted,
@@ -133,27 +139,28 @@ func (w *headerWriter) add(h *model.AppendHeader, o outline) {
 	for ; mask != 0; mask &= mask - 1 {
 		w.counts = binary.AppendVarint(w.counts, all[bits.TrailingZeros64(mask)])
 	}
-	w.times = binary.AppendVarint(w.times, h.BaseTimestamp-w.timestamp)
+	w.counts = append(w.counts, w.body...)
 
 	w.end = h.LastOffset + 1
-	w.offset = h.BaseOffset
-	w.timestamp = h.BaseTimestamp
 	w.sequences[producer] = sequenceAfter(h.LastSequence)
 }
 
 func (w *headerWriter) addBlock(block *model.BlockHeader) {
 	if !block.Last {
-		w.counts = binary.AppendUvarint(w.counts, uint64(block.Count))
+		w.body = binary.AppendUvarint(w.body, uint64(block.Count))
 	}
 }
 
 func (w *headerWriter) addRecord(h *model.AppendHeader, r *model.Record) {
 	timestamp := h.BaseTimestamp + r.TimestampDelta
-	if w.offset != h.BaseOffset {
+	if w.offset == h.BaseOffset {
+		w.firstDelta = r.TimestampDelta
+	} else {
 		w.times = binary.AppendVarint(w.times, timestamp-w.timestamp)
 	}
+	w.largestDelta = max(w.largestDelta, r.TimestampDelta)
 	if hasGaps(h) {
-		w.counts = binary.AppendUvarint(w.counts, uint64(r.Offset-w.offset))
+		w.body = binary.AppendUvarint(w.body, uint64(r.Offset-w.offset))
 	}
 	w.offset = r.Offset + 1
 	w.timestamp = timestamp

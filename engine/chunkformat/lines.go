@@ -34,14 +34,15 @@ func separatorOf(v []byte) (separator byte) {
 }
 
 // addLine is addFields for a value that may be a line of text.
-func (e *Encoder) addLine(v []byte) (rest []byte) {
+func (e *Encoder) addLine(at, end int) (rest int) {
 	l := &e.line
+	v := e.chunk[at:end]
 	if !l.examined && len(v) > 0 {
 		l.examined = true
 		l.separator = separatorOf(v)
 	}
 	if l.separator == 0 {
-		return v
+		return at
 	}
 
 	for i := 0; i < lineFieldsMax && len(v) > 0 && !(l.separator == ' ' && isProse(v)); i++ {
@@ -50,12 +51,12 @@ func (e *Encoder) addLine(v []byte) (rest []byte) {
 				break
 			}
 		}
-		end := fieldEnd(v, l.separator)
-		e.columns[l.columns[i]].add(v[:end])
-		e.shape = append(e.shape, l.columns[i])
-		v = v[end:]
+		size := fieldEnd(v, l.separator)
+		e.addField(l.columns[i], at, at+size)
+		at += size
+		v = v[size:]
 	}
-	return v
+	return at
 }
 
 // fieldEnd returns the position after the separator that ends the first field. None does so in quotes, or in brackets that open the field.
@@ -65,6 +66,12 @@ func fieldEnd(v []byte, separator byte) int {
 		at = max(0, bytes.IndexByte(v[:min(len(v), 256)], ']'))
 	}
 	for ; at < len(v); at++ {
+		for ; at+8 < len(v); at += 8 {
+			if w := word(v, at); bytesEqual(w, separator)|bytesEqual(w, '"') != 0 {
+				at += firstMarked(bytesEqual(w, separator) | bytesEqual(w, '"'))
+				break
+			}
+		}
 		switch v[at] {
 		case '"':
 			at = stringEnd(v, at) - 1

@@ -1,6 +1,7 @@
 package chunkformat
 
 import (
+	"bytes"
 	"encoding/binary"
 	"math/bits"
 
@@ -41,16 +42,23 @@ func recordBytes(r *model.Record) int {
 	return model.RecordOverhead + metadata + len(r.ProtocolData) + len(r.Value)
 }
 
-// addRecord adds a record to the columns.
-func (e *Encoder) addRecord(r *model.Record, timestamp int64) {
+// addRecord adds a record to the columns. Its value is at a position of the chunk.
+func (e *Encoder) addRecord(r *model.Record, value int, timestamp int64) {
+	// The key and the headers are followed by the expiry, and by the protocol data between two lengths.
+	headersEnd := value - 4 - len(r.ProtocolData) - 4
+	if r.Expiry != 0 {
+		headersEnd -= 8
+	}
+	keyEnd := headersEnd - len(r.Headers)
+
 	var flags byte
 	if r.Key != nil {
 		flags |= model.MetaKey
-		e.columns[keyColumn].add(r.Key)
+		e.note(keyColumn, keyEnd-len(r.Key), keyEnd)
 	}
 	if r.Headers != nil {
 		flags |= model.MetaHeaders
-		e.columns[headersColumn].add(r.Headers)
+		e.note(headersColumn, keyEnd, headersEnd)
 	}
 	if r.Expiry != 0 {
 		flags |= model.MetaExpiry
@@ -66,11 +74,17 @@ func (e *Encoder) addRecord(r *model.Record, timestamp int64) {
 	}
 
 	e.shape = append(e.shape[:0], flags)
-	if rest := e.addFields(r.Value, r.Key); len(rest) > 0 {
-		e.shape = append(e.shape, valueColumn)
-		e.columns[valueColumn].add(rest)
+	end := value + len(r.Value)
+	if rest := e.addFields(value, end, r.Key); rest < end {
+		e.addField(valueColumn, rest, end)
 	}
-	e.columns[shapeColumn].add(e.shape)
+
+	// Most records have the shape of the one before.
+	if shapes := &e.columns[shapeColumn]; len(shapes.indexes) > 0 && bytes.Equal(e.shape, shapes.value(e.lastShape)) {
+		shapes.indexes = append(shapes.indexes, uint32(e.lastShape))
+	} else {
+		e.lastShape = shapes.add(e.shape)
+	}
 }
 
 // The functions that follow write to dst at a position, and return the position after what they wrote. If that does not fit, or the
@@ -191,59 +205,58 @@ func (w *workspace) putRecord(dst []byte, start int) int {
 func (w *workspace) putFields(dst []byte, at int, columns, key []byte) int {
 	for _, number := range columns {
 		c := w.columns[number]
-		v := key
-		if !c.isKey {
-			if c.left == 0 {
-				c.resolve()
-			}
-			v = c.take()
-		}
-
-		value := at + len(c.prefix)
-		suffix := value + len(v)
-		if suffix+wideCopyBytes > len(dst) {
-			at = c.putValue(dst, at, v)
+		s := c.ahead[-c.left%aheadValues]
+		from, size := int(s.from), uint(s.to-s.from)
+		if c.left == 0 || size > wideCopyBytes || from >= c.wideBelow || at > len(dst)-wideFieldBytes {
+			at = c.putField(dst, at, key)
 			continue
 		}
-		if len(c.prefix) <= wideCopyBytes {
-			copyWide(dst[at:at+wideCopyBytes], c.head[:])
-		} else {
-			copy(dst[at:], c.prefix)
-		}
-		if len(v) <= wideCopyBytes && cap(v) >= wideCopyBytes {
-			copyWide(dst[value:value+wideCopyBytes], v[:wideCopyBytes])
-		} else {
-			perf.Copy(dst[value:], v)
-		}
-		binary.LittleEndian.PutUint64(dst[suffix:suffix+suffixBytesMax], c.tail)
-		at = suffix + len(c.suffix)
+
+		c.left--
+		out := (*[wideFieldBytes]byte)(dst[at : at+wideFieldBytes])
+		value := uint(len(c.prefix)) % wideCopyBytes
+		copyWide(out[:], c.head[:])
+		copyWide(out[value:], c.text[from:from+wideCopyBytes])
+		binary.LittleEndian.PutUint64(out[value+size:], c.tail)
+		at += int(value+size) + len(c.suffix)
 	}
 	return at
 }
 
-// copyWide copies wideCopyBytes, in halves because the compiler would call memmove for the whole.
-func copyWide(dst, src []byte) {
-	d, s := (*[wideCopyBytes]byte)(dst), (*[wideCopyBytes]byte)(src)
-	*(*[16]byte)(d[:]) = [16]byte(s[:])
-	*(*[16]byte)(d[16:]) = [16]byte(s[16:])
+// wideFieldBytes is the most that putFields touches for a short field.
+const wideFieldBytes = 2*wideCopyBytes + suffixBytesMax
+
+// putField is put for the column of a field.
+func (c *column) putField(dst []byte, at int, key []byte) int {
+	if c.isKey {
+		return c.putValue(dst, at, key)
+	}
+	return c.put(dst, at)
 }
 
 // put writes the column's next value.
 func (c *column) put(dst []byte, at int) int { return c.putValue(dst, at, c.next()) }
 
-// putValue writes v between the column's prefix and suffix.
+// putValue writes v between the column's prefix and suffix. Like putFields, it may overwrite some of dst beyond them.
 func (c *column) putValue(dst []byte, at int, v []byte) int {
+	if len(c.prefix) <= wideCopyBytes && len(v)+wideFieldBytes <= len(dst)-at {
+		copyWide(dst[at:], c.head[:])
+		at += len(c.prefix)
+		if len(v) <= wideCopyBytes && cap(v) >= wideCopyBytes {
+			copyWide(dst[at:], v[:wideCopyBytes])
+		} else {
+			perf.Copy(dst[at:], v)
+		}
+		binary.LittleEndian.PutUint64(dst[at+len(v):], c.tail)
+		return at + len(v) + len(c.suffix)
+	}
+
 	if len(c.prefix)+len(v)+len(c.suffix) > len(dst)-at {
 		return len(dst) + 1
 	}
-	if len(c.prefix) > 0 {
-		at += copy(dst[at:], c.prefix)
-	}
+	at += copy(dst[at:], c.prefix)
 	at += perf.Copy(dst[at:], v)
-	if len(c.suffix) > 0 {
-		at += copy(dst[at:], c.suffix)
-	}
-	return at
+	return at + copy(dst[at:], c.suffix)
 }
 
 func put(dst []byte, at int, b []byte) int {
