@@ -174,6 +174,8 @@ func (w *worker) stop() error {
 // Compact runs the compaction jobs that a store sends on in, and reports on out, until in is closed. The process that
 // Options.CompactCommand starts must call it.
 func Compact(fs diskio.FS, in io.Reader, out io.Writer) error {
+	// A job is one goroutine, and each of its yields would wake a thread for an idle P.
+	runtime.GOMAXPROCS(1)
 	// Without a limit, the key map's earlier tables and the collector's headroom would take twice its size again.
 	return compact.Serve(fs, in, out, func(bytes int64) { debug.SetMemoryLimit(bytes) })
 }

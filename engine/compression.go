@@ -63,8 +63,7 @@ type compressor struct {
 	barred    atomic.Bool  // see barEarlierReleases
 	pending   atomic.Int64 // the plain bytes of all shards that will be compressed, as of the last plan
 
-	workers  []worker
-	worked   time.Time // when the last job ended
+	jobs     *runningJobs
 	sampler  sampler
 	warnings logs.Limiter
 
@@ -74,7 +73,7 @@ type compressor struct {
 
 func newCompressor(s *Store) *compressor {
 	c := &compressor{store: s, stop: make(chan struct{}), wake: make(chan struct{}, 1), receivers: make(chan struct{}, chunkReceiversMax)}
-	c.workers = newCompressionWorkers(s)
+	c.jobs = newRunningJobs(s.opts.Workers)
 	return c
 }
 
@@ -119,9 +118,7 @@ func (c *compressor) run() {
 		}
 
 		interval, pause := c.catchUp()
-		if time.Since(c.worked) >= workerIdleMax {
-			c.stopWorkers()
-		}
+		c.store.opts.Workers.stopIdle(c.store, workerIdleMax)
 		timer.Reset(interval)
 		rest(c.stop, pause)
 	}
@@ -141,8 +138,10 @@ func (c *compressor) urgent() bool {
 
 // catchUp runs rounds until one finds nothing to do. It returns the time until the next look, and how much of it no wake may shorten.
 func (c *compressor) catchUp() (interval, pause time.Duration) {
+	defer c.jobs.finish()
 	interval = lookIntervalMax
 	for c.usable() {
+		c.store.opts.Workers.stopIdle(c.store, workerIdleMax)
 		c.store.opts.Chunks.cache.Expire()
 		began := time.Now()
 		wasUrgent := c.urgent()
@@ -230,7 +229,7 @@ func (c *compressor) warnIfBehind(waiting int64, lag time.Duration) {
 	c.waitingBefore = waiting
 }
 
-// round seals and compresses what is due, and reports whether anything came of it.
+// round seals what is due and starts its jobs, and reports whether anything came of it or may yet.
 func (c *compressor) round(due []dueShard) (progress bool) {
 	var jobs []dueShard
 	var bytes int64
@@ -239,6 +238,7 @@ func (c *compressor) round(due []dueShard) (progress bool) {
 		switch {
 		case !c.usable():
 			return false
+		case c.jobs.has(d.shard):
 		case (d.Roll && rolls == roundRollsMax) || (!d.Roll && bytes >= roundBytes):
 		case !c.sampler.shrinks(d.input()):
 			progress = progress || d.input().sample.rejects(d.input())
@@ -257,9 +257,9 @@ func (c *compressor) round(due []dueShard) (progress bool) {
 			c.reportFailure(batch[0].shard, err)
 			break
 		}
-		progress = c.runJobs(batch) || progress
+		c.startJobs(batch)
 	}
-	return progress
+	return progress || c.jobs.awaitProgress()
 }
 
 // record checkpoints the shards whose input is not recorded as sealed yet. Recovery then begins behind it, and needs none of its appends.
@@ -306,7 +306,7 @@ func (c *compressor) compress(w *worker, d *dueShard) error {
 
 	truncations := sh.compaction.truncations.Load() // This is read first, so that any later truncation voids the job.
 	job := &compact.Job{Compress: true, Uncompacted: !plain.compacted, Shard: sh.id, Dir: sh.dir, WindowBytes: 2 * store.io.Piece(),
-		ChunkBytes: store.opts.ChunkBytes, Unpack: sh.unpacks(), Unfinished: unfinishedSuffix()}
+		ChunkBytes: store.opts.ChunkBytes, Unpack: sh.unpacks(), ReportInterval: c.reportInterval(), Unfinished: unfinishedSuffix()}
 	for _, s := range old {
 		job.Segments = append(job.Segments, compact.Segment{Path: s.path, Meta: s.meta()})
 	}

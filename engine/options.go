@@ -57,6 +57,7 @@ type Options struct {
 	Pool    *perf.Pool
 	Cache   *tailcache.Cache // shared by all stores; if nil, nothing is cached
 	Chunks  *ChunkCache      // shared by all stores; by default the store has 256 MiB of its own
+	Workers *WorkerPool      // shared by all stores; by default the store has one of its own, which knows no CPU quota
 	Logger  *slog.Logger
 	// Watch, if set, receives a function that reports why the index store is stalled. It is a callback because Open itself may
 	// block waiting for disk space.
@@ -176,6 +177,9 @@ func (o *Options) EnsureDefaults() {
 	}
 
 	fill(&o.Writers, runtime.GOMAXPROCS(0))
+	if o.Workers == nil {
+		o.Workers = NewWorkerPool(o.Writers, perf.MemoryBytes(), nil)
+	}
 	fill(&o.IndexCacheBytes, indexCacheDefault)
 	fill(&o.OpenSegmentsMax, openSegmentsLimit())
 	fill(&o.MappingsMax, o.OpenSegmentsMax)

@@ -200,6 +200,7 @@ func (b *Broker) openStores(ctx context.Context) error {
 	engineOptions.Cache, engineOptions.Thresholds = b.cache, b.thresholds
 	engineOptions.Pool, engineOptions.Logger, engineOptions.Watch = b.pool, logs.For(b.log, "engine"), b.start.watch
 	engineOptions.CompactCommand = b.program.Compact
+	engineOptions.Workers = newWorkerPool(b.config.Memory.Limit)
 	if sys.Simulated && !hotpath.FixedStores(ctx) {
 		varyThresholds(&engineOptions, &metaOptions)
 	}

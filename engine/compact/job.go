@@ -7,6 +7,7 @@ import (
 	"io"
 	"runtime"
 	"slices"
+	"time"
 
 	"millrace/diskio"
 	"millrace/engine/model"
@@ -33,6 +34,8 @@ type Job struct {
 	ReserveBytes    int64 // free disk space that must remain
 	WindowBytes     int64 // what may be queued at the disk without delaying others
 	ChunkBytes      int
+	// ReportInterval, unless it is 0, is the time after which a report is due however few bytes have moved.
+	ReportInterval time.Duration
 	// Last holds the last append of each producer whose last append is in the segments. That append is kept, without its
 	// records if necessary, so that a retry of it is still recognized as a duplicate.
 	Last map[int64]LastAppend
@@ -145,6 +148,8 @@ func (j *Job) stride() int64 { return min(max(j.WindowBytes, 2*ondisk.WriteBytes
 const (
 	bufferBytes = 12 << 20
 	codecBytes  = 48 << 20
+	// CompressionBytes is the memory of a job with Compress set.
+	CompressionBytes = bufferBytes + codecBytes
 )
 
 func (j *Job) memoryBytes() int64 {
@@ -166,6 +171,8 @@ type compactor struct {
 	orders *gob.Decoder
 	out    *gob.Encoder
 	report Report // the next report, being accumulated
+	// resumed is when the store last let the compactor go on.
+	resumed time.Time
 
 	job          *Job
 	keys         *keyMap
@@ -272,7 +279,8 @@ func (c *compactor) pace(read, written int) error {
 	runtime.Gosched()
 	c.report.Read += int64(read)
 	c.report.Written += int64(written)
-	if c.report.Read+c.report.Written < c.job.stride() {
+	due := c.job.ReportInterval > 0 && time.Since(c.resumed) >= c.job.ReportInterval
+	if !due && c.report.Read+c.report.Written < c.job.stride() {
 		return nil
 	}
 	return c.reportAndWait()
@@ -291,6 +299,7 @@ func (c *compactor) reportAndWait() error {
 	if err := c.orders.Decode(&goOn); err != nil {
 		return fmt.Errorf("compaction stopped: %w", err)
 	}
+	c.resumed = time.Now()
 	return nil
 }
 

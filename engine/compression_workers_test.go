@@ -1,0 +1,131 @@
+package engine
+
+import (
+	"fmt"
+	"math"
+	"os/exec"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"millrace/diskio"
+	"millrace/engine/compact"
+	"millrace/engine/ondisk"
+)
+
+// heldOutputs holds up each job when it creates its file, until release is called.
+type heldOutputs struct {
+	jobs     atomic.Int64 // that have come so far
+	released chan struct{}
+	release  func()
+}
+
+func newHeldOutputs() *heldOutputs {
+	h := &heldOutputs{released: make(chan struct{})}
+	h.release = sync.OnceFunc(func() { close(h.released) })
+	return h
+}
+
+type holdingFS struct {
+	diskio.FS
+	*heldOutputs
+}
+
+func (h holdingFS) Create(path string) (diskio.File, error) {
+	if strings.HasSuffix(path, ondisk.UnfinishedSuffix) {
+		h.jobs.Add(1)
+		<-h.released
+	}
+	return h.FS.Create(path)
+}
+
+// storeWithBacklog begins to compress a sealed segment of each of its shards. done reports whether it has compressed them all.
+func storeWithBacklog(t *testing.T, pool *WorkerPool, held *heldOutputs, shards int) (done func() bool) {
+	o := testOptions(t, t.TempDir())
+	o.FS = holdingFS{o.FS, held}
+	o.Workers = pool
+	o.CompactCommand = func() *exec.Cmd { return exec.Command(o.Dir) } // It cannot start, so the workers use o.FS.
+	s := openTest(t, o)
+	t.Cleanup(held.release)
+
+	var all []*Shard
+	for n := range shards {
+		sh := s.shard(n, ShardConfig{})
+		put(t, s, sh, -1, 0, fmt.Sprint("k=", strings.Repeat("shrinks ", 10_000)))
+		roll(sh)
+		all = append(all, sh)
+	}
+	s.EnableCompression()
+	return func() bool {
+		for _, sh := range all {
+			if sh.Reader().Compression().CompressedLogBytes == 0 {
+				return false
+			}
+		}
+		return true
+	}
+}
+
+func TestBacklogGetsAllWorkersThatTheDirectoriesShare(t *testing.T) {
+	const workers = 3
+	pool := NewWorkerPool(16, 8*workers*compact.CompressionBytes, nil)
+	held := newHeldOutputs()
+	first := storeWithBacklog(t, pool, held, 5)
+	eventually(t, "all workers begin", func() bool { return held.jobs.Load() == workers })
+
+	second := storeWithBacklog(t, pool, held, 2)
+	time.Sleep(2 * time.Second)
+	if jobs := held.jobs.Load(); jobs != workers {
+		t.Fatalf("%d jobs run at once", jobs)
+	}
+	held.release()
+	eventually(t, "all is compressed", func() bool { return first() && second() })
+
+	pool.mu.Lock()
+	defer pool.mu.Unlock()
+	if len(pool.idle) > workers {
+		t.Errorf("%d workers are kept", len(pool.idle))
+	}
+}
+
+func TestJobWaitsButEndsWhileTheBrokerUsesUpItsQuota(t *testing.T) {
+	began := time.Now()
+	pool := NewWorkerPool(2, math.MaxInt64, func() (float64, time.Duration) { return 1, time.Hour + time.Since(began) })
+	held := newHeldOutputs()
+	held.release()
+
+	done := storeWithBacklog(t, pool, held, 1)
+	due := time.Now()
+	eventually(t, "the segment is compressed", done)
+	if took := time.Since(due); took < time.Second/2 {
+		t.Fatalf("the job has taken %v", took)
+	}
+}
+
+func TestDirectoryThatHangsKeepsNoOtherFromItsFirstWorker(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		pool := NewWorkerPool(1, math.MaxInt64, nil)
+		hanging, other := new(Store), new(Store)
+		pool.take(hanging, true /* hasNone */, nil)
+		var taken atomic.Bool
+		go func() {
+			_, ok := pool.take(other, true /* hasNone */, nil)
+			taken.Store(ok)
+		}()
+
+		for range 10 {
+			pool.awaitQuota(false /* urgent */, nil)
+			time.Sleep(workersSilenceMax / 2)
+		}
+		if taken.Load() {
+			t.Fatal("the limit is exceeded while the first worker reports")
+		}
+		time.Sleep(2 * workersSilenceMax)
+		if !taken.Load() {
+			t.Fatal("the other directory has no worker")
+		}
+	})
+}
