@@ -49,6 +49,7 @@ func (w *worker) run(job *compact.Job, take func(*compact.Report) error) (*compa
 		}
 
 		w.store.space.wrote(r.Written)
+		w.store.NoteFailedChecks(job.Shard, r.FailedChecks)
 		if err := take(&r); err != nil {
 			w.stop()
 			return nil, err

@@ -11,6 +11,7 @@ import (
 	"millrace/engine/compact"
 	"millrace/engine/compressplan"
 	"millrace/engine/journal"
+	"millrace/engine/model"
 	"millrace/engine/ondisk"
 	"millrace/engine/unpacking"
 	"millrace/internal/logs"
@@ -63,9 +64,10 @@ type compressor struct {
 	barred    atomic.Bool  // see barEarlierReleases
 	pending   atomic.Int64 // the plain bytes of all shards that will be compressed, as of the last plan
 
-	jobs     *runningJobs
-	sampler  sampler
-	warnings logs.Limiter
+	jobs          *runningJobs
+	sampler       sampler
+	warnings      logs.Limiter
+	checkWarnings logs.Limiter
 
 	lagWarned     time.Time
 	waitingBefore int64 // at that time
@@ -392,5 +394,17 @@ func (c *compressor) reportFailure(sh *Shard, err error) {
 	if suppressed, ok := c.warnings.Allow(time.Now(), logLimitInterval); ok {
 		c.store.log.Warn("compression failed, and will be tried again", "shard", sh.id.String(), "topic", sh.topic(), "err", err,
 			"suppressed", suppressed)
+	}
+}
+
+// NoteFailedChecks counts and logs what chunkformat.Encoder.FailedChecks has returned for chunks of a shard.
+func (s *Store) NoteFailedChecks(id model.ShardID, chunks int) {
+	if chunks == 0 {
+		return
+	}
+	s.metrics.CompressionFailedChecks.Add(int64(chunks))
+	if suppressed, ok := s.compressor.checkWarnings.Allow(time.Now(), logLimitInterval); ok {
+		s.log.Warn("chunks stay uncompressed because they did not decode to the same bytes: test this host's memory, or report a bug",
+			"shard", id.String(), "chunks", chunks, "suppressed", suppressed)
 	}
 }

@@ -101,6 +101,7 @@ func (p *sampler) shrinks(s *segment) bool {
 		return err
 	})
 
+	s.shard.store.NoteFailedChecks(s.shard.id, p.encoder.FailedChecks())
 	if share > 0 {
 		verdict.share.Store(share)
 	} else if err == nil {

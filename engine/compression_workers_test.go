@@ -1,7 +1,12 @@
 package engine
 
 import (
+	"bytes"
+	"encoding/gob"
+	"errors"
 	"fmt"
+	"io"
+	"log/slog"
 	"math"
 	"os/exec"
 	"strings"
@@ -128,4 +133,25 @@ func TestDirectoryThatHangsKeepsNoOtherFromItsFirstWorker(t *testing.T) {
 			t.Fatal("the other directory has no worker")
 		}
 	})
+}
+
+func TestFailedChecksOfAWorkerAreCountedAndLoggedOnce(t *testing.T) {
+	log := new(bytes.Buffer)
+	o := testOptions(t, t.TempDir())
+	o.Logger = slog.New(slog.NewTextHandler(log, nil))
+	s := openTest(t, o)
+
+	var reports bytes.Buffer
+	out := gob.NewEncoder(&reports)
+	last := compact.Report{FailedChecks: 1, Result: &compact.Result{}}
+	if err := errors.Join(out.Encode(compact.Report{FailedChecks: 2}), out.Encode(last)); err != nil {
+		t.Fatal(err)
+	}
+	w := worker{store: s.Store, link: &workerLink{orders: gob.NewEncoder(io.Discard), reports: gob.NewDecoder(&reports)}}
+	_, err := w.run(&compact.Job{}, func(*compact.Report) error { return nil })
+
+	s.Close()
+	if n := s.metrics.CompressionFailedChecks.Load(); err != nil || n != 3 || strings.Count(log.String(), "did not decode") != 1 {
+		t.Errorf("%d failed checks, %v, log:\n%s", n, err, log)
+	}
 }

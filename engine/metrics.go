@@ -75,6 +75,7 @@ type Metrics struct {
 	CompressionReadBytes    atomic.Int64 // log bytes that were compressed
 	CompressionWrittenBytes atomic.Int64 // the disk bytes that they have become
 	CompressionErrors       atomic.Int64
+	CompressionFailedChecks atomic.Int64 // chunks that did not decode to their appends, and stayed plain
 	CompressionWaitingBytes atomic.Int64 // gauge: plain bytes that are due
 	CompressionLagMillis    atomic.Int64 // gauge: how long the oldest of them have been due
 }

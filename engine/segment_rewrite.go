@@ -54,6 +54,7 @@ func (w *rewrite) run() error {
 
 	old := compact.Segment{Path: s.path, Meta: s.meta()}
 	suffix := unfinishedSuffix()
+	defer func() { sh.store.NoteFailedChecks(sh.id, w.writer.FailedChecks()) }()
 	w.writer.WindowBytes = max(2*sh.store.io.Piece(), 2*ondisk.WriteBytes)
 	w.writer.ChunkBytes = sh.store.opts.ChunkBytes
 	w.writer.GrownShare = old.Meta.GrownShare()

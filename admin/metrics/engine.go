@@ -97,6 +97,8 @@ func (c *collector) addCompression(m *engine.Metrics) {
 	c.counter("engine_compression_read_bytes_total", "Bytes of records that were compressed at rest.", &m.CompressionReadBytes)
 	c.counter("engine_compression_written_bytes_total", "Bytes that those records have become.", &m.CompressionWrittenBytes)
 	c.counter("engine_compression_errors_total", "Compressions that failed, and are tried again.", &m.CompressionErrors)
+	c.counter("engine_compression_failed_checks_total", "Chunks that stayed uncompressed because they did not decode to the same bytes.",
+		&m.CompressionFailedChecks)
 	c.gauge("engine_compression_waiting_bytes", "Bytes of records that are due for compression.", &m.CompressionWaitingBytes)
 	c.value("engine_compression_lag_seconds", "Time for which the oldest of those records have waited for a worker.",
 		prometheus.GaugeValue, 1e-3, &m.CompressionLagMillis)

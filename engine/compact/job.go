@@ -93,6 +93,7 @@ type RecentAppends struct {
 type Report struct {
 	Read, Written int64 // bytes since the last report
 	MapBytes      int64 // memory of the key map
+	FailedChecks  int   // chunks since the last report that are stored plain because they did not decode
 	Segment       *Output
 	Result        *Result
 	Failure       *Failure
@@ -305,6 +306,7 @@ func (c *compactor) reportAndWait() error {
 
 // sendReport sends the accumulated report, and begins a new one.
 func (c *compactor) sendReport() error {
+	c.report.FailedChecks = c.output.FailedChecks()
 	err := c.out.Encode(&c.report)
 	c.report = Report{}
 	if err != nil {

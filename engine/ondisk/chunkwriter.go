@@ -109,6 +109,9 @@ func (w *SegmentWriter) endChunk(n int) error {
 	return w.placeChunk(f, start)
 }
 
+// FailedChecks is that of chunkformat.Encoder.
+func (w *SegmentWriter) FailedChecks() int { return w.chunks.encoder.FailedChecks() }
+
 // AddChunk writes a verified chunk of another replica unchanged. Its appends continue the segment without a gap. latestBase is the base
 // offset of the first one that has its largest timestamp. It cannot be mixed with Add.
 func (w *SegmentWriter) AddChunk(f ChunkFrame, latestBase int64) error {

@@ -67,6 +67,9 @@ func (e *Encoder) Encode(dst, appends []byte, identity uint32, unpack bool) (_ [
 	return out, method, int64(len(appends))
 }
 
+// FailedChecks is that of chunkformat.Encoder.
+func (e *Encoder) FailedChecks() int { return e.asTheyAre.FailedChecks() + e.unpacked.FailedChecks() }
+
 // unpack fills e.canonical, and reports whether that differs from appends. A body that cannot be unpacked stays as it was stored, so that
 // it holds up neither its neighbours nor a repair.
 func (e *Encoder) unpack(appends []byte, identity uint32) (differs bool) {
