@@ -59,10 +59,25 @@ func (h *history) start(job *segmentJob) {
 		return
 	}
 
-	overlapped, err := h.overlap(job, func() { h.stepOn(h.random.IntN(len(h.shards))) })
+	overlapped, err := h.overlap(job, h.disturb)
 	h.note("%s: %v", job.name, err)
 	if err != nil && !h.disk.IsCut() && !(overlapped && interrupted(err)) {
 		h.t.Errorf("%s: %v", job.name, err)
+	}
+}
+
+// disturb takes a step while a job waits at a file. It is often one that takes the job's input away.
+func (h *history) disturb(path string) {
+	i := slices.IndexFunc(h.shards, func(m *modelShard) bool { return strings.Contains(path, m.id.String()) })
+	switch p := h.random.IntN(10); {
+	case i < 0 || p < 3:
+		h.stepOn(h.random.IntN(len(h.shards)))
+	case p < 7:
+		h.stepOn(i)
+	case p < 9:
+		h.truncate(i)
+	default:
+		h.deleteRecords(i)
 	}
 }
 
@@ -72,28 +87,30 @@ func interrupted(err error) bool {
 	return slices.ContainsFunc(causes, func(cause error) bool { return errors.Is(err, cause) })
 }
 
-// overlap runs a job. Half of the time, it holds the job at a drawn operation of the disk, and meanwhile calls step a few times.
-func (h *history) overlap(job *segmentJob, step func()) (overlapped bool, err error) {
+// overlap runs a job. Half of the time, it holds the job at a drawn operation of the disk, and meanwhile calls step a few times with
+// the path of its file.
+func (h *history) overlap(job *segmentJob, step func(path string)) (overlapped bool, err error) {
 	if h.running != "" || h.random.IntN(2) == 0 {
 		return false, job.run()
 	}
 
 	var left atomic.Int64
 	left.Store(1 + h.random.Int64N(2))
-	held, resume, done := make(chan struct{}), make(chan struct{}), make(chan error, 1)
+	held, resume, done := make(chan string), make(chan struct{}), make(chan error, 1)
 	h.disk.Before(func(kind disktest.Kind, path string) {
 		if left.Load() > 0 && job.waitsAt(kind, path) && left.Add(-1) == 0 {
-			close(held)
+			held <- path
 			<-resume
 		}
 	})
 	defer h.disk.Before(nil)
 	go func() { done <- job.run() }()
 
+	var path string
 	select {
 	case err := <-done:
 		return false, err
-	case <-held:
+	case path = <-held:
 	}
 	h.note("%s waits", job.name)
 	h.saw("steps within " + job.name)
@@ -104,7 +121,7 @@ func (h *history) overlap(job *segmentJob, step func()) (overlapped bool, err er
 		err = <-done
 	}()
 	for n := 1 + h.random.IntN(6); n > 0 && !h.disk.IsCut() && !h.t.Failed(); n-- {
-		step()
+		step(path)
 	}
 	return true, nil
 }
@@ -378,7 +395,7 @@ func (h *history) damage(sh *Shard, m *modelShard) {
 
 // repair repairs all damage of a shard. Meanwhile, appends, rolls and compression go on in the history's store.
 func (h *history) repair(sh *Shard, donors ...Donor) {
-	meanwhile := func() {
+	meanwhile := func(string) {
 		switch i := h.random.IntN(len(h.shards)); h.random.IntN(3) {
 		case 0:
 			h.appendSome(i)

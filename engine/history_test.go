@@ -509,7 +509,7 @@ func (h *history) deleteRecords(i int) {
 
 func (h *history) truncate(i int) {
 	sh, m := h.shard(i), h.shards[i]
-	if m.end == m.start || h.random.IntN(3) > 0 {
+	if m.end == m.start || (h.running == "" && h.random.IntN(3) > 0) {
 		return
 	}
 	at := m.start + h.random.Int64N(m.end-m.start)
