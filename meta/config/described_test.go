@@ -39,8 +39,8 @@ func spellOut(random *rand.Rand, configs map[string]string, entries []Entry) map
 	return spelled
 }
 
-// inForce returns t without the two distinctions that Topic keeps for others: the minimum of a cluster follows the replication factor
-// unless it is set, and a mirror keeps batches compressed unless that is forbidden.
+// inForce returns t without the distinction that Topic keeps for a cluster, whose minimum follows each topic's replication factor unless
+// it is set. No one value of a broker's setting stands for that.
 func inForce(t *Topic) *Topic {
 	t = new(*t)
 	t.MinInsyncReplicas = max(t.MinInsyncReplicas, 1)

@@ -22,7 +22,13 @@ type Row struct {
 // Rows returns every setting of the broker, sorted by name. Sensitive values are hidden.
 func (b *Broker) Rows() []Row {
 	var rows []Row
-	for _, d := range brokerDefinitions(maps.Keys(b.settings)) {
+	definitions := brokerDefinitions(maps.Keys(b.settings))
+	if _, set := b.settings[KeepCompressed]; set { // It is in no list, and yet can decide what compression.type means.
+		definitions = append(definitions, BrokerDefinition(KeepCompressed))
+		slices.SortFunc(definitions, func(a, b *Definition) int { return strings.Compare(a.Name, b.Name) })
+	}
+
+	for _, d := range definitions {
 		value := d.defaultFor(b.Cluster.Enabled)
 		row := Row{Name: d.Name, Value: value, Default: value, Source: SourceDefault.String(), Effect: d.Standing.String(), Doc: d.short}
 		if row.Doc == "" {

@@ -62,7 +62,7 @@ func retiredKeep() *Definition {
 	}
 	return &Definition{Name: KeepCompressed, Scope: ScopeTopic, Standing: Effective, Importance: Low, Type: String,
 		Default: string(KeepNever), Synonyms: same(KeepCompressed), Check: check, Valid: "[false, auto, true]",
-		Doc: "Whether compression.type=producer keeps the producer's codec. From feature level 16 on, set compression.type instead."}
+		Doc: "Whether compression.type=producer keeps the producer's codec; from feature level 16 on, set compression.type instead."}
 }
 
 // Unmigrated returns the resolver of an installation below feature level 16, which reads every config as release 0.10.0 does.

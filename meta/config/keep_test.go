@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -200,6 +201,15 @@ func TestOldNameIsDescribedOnlyBelowTheLevel(t *testing.T) {
 	f(old.resolver().DescribeBroker(false), "true (dynamic default)")
 	f(old.migrated().resolver().DescribeBroker(false), "producer (dynamic default)")
 	f(installation{}.resolver().DescribeTopic(nil), "producer (default)")
+}
+
+func TestOldNameIsPrintedOnlyIfItIsSet(t *testing.T) {
+	for _, settings := range []map[string]string{nil, {KeepCompressed: "false"}} {
+		printed := slices.ContainsFunc(mustBroker(t, settings).Rows(), func(r Row) bool { return r.Name == KeepCompressed })
+		if printed != (settings != nil) {
+			t.Errorf("with %v, it is printed: %t", settings, printed)
+		}
+	}
 }
 
 func TestMirrorInheritsKeep(t *testing.T) {
