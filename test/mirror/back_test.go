@@ -15,7 +15,6 @@ import (
 
 	"millrace/bench/peer"
 	"millrace/mqtt/packet"
-	bt "millrace/test/brokertest"
 )
 
 // makerProperties returns the guide's file for MirrorMaker 2, adapted to a pair whose source is the Kafka to go back to.
