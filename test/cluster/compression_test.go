@@ -82,7 +82,6 @@ func TestKillsDuringCompressionLoseNothing(t *testing.T) {
 			l.StartAll()
 		}
 		stopProducing()
-		// Packed, these records take ten bytes or more.
 		small := func(n *brokertest.Node) bool { return topicBytes(n, topic) < int64(sent)*4+1<<17 }
 		for _, n := range l.Nodes {
 			l.Await("the replica is compressed", func() bool { return small(n) })
