@@ -39,9 +39,10 @@ func (s *Service) readDisks(allSegments bool) []forecast.DiskState {
 
 			d := &disks[at]
 			if n := len(d.Shares); n == 0 || d.Shares[n-1].Topic != topic.Name {
-				policy := policyOf(shard.Config(), held, storeUp)
+				config := shard.Config()
+				policy := policyOf(config, held, storeUp)
 				policy.CheckInterval = s.o.Config.RetentionCheckInterval.Seconds()
-				d.Shares = append(d.Shares, forecast.Share{Topic: topic.Name, Policy: policy})
+				d.Shares = append(d.Shares, forecast.Share{Topic: topic.Name, Policy: policy, Form: int(config.Compression)})
 			}
 			share := &d.Shares[len(d.Shares)-1]
 
@@ -104,7 +105,7 @@ func (s *Service) replicaOf(shard *engine.Shard, p *cluster.Partition, compressi
 		ID:           shard.Throughput(), // It is new whenever Traffic begins anew, and keeps no shard in memory.
 		Written:      written,
 		InSync:       slices.Contains(p.ISR, s.o.Config.NodeID),
-		LogBytes:     reader.LogBytes(),
+		ArrivedBytes: reader.ArrivedBytes(),
 		DiskBytes:    reader.DiskBytes(),
 		PendingBytes: compression.PendingBytes,
 		WaitingBytes: compression.WaitingBytes,
@@ -116,11 +117,11 @@ func segmentsOf(reader *engine.Reader, now int64) []forecast.Segment {
 	segments := make([]forecast.Segment, len(infos))
 	for i, s := range infos {
 		segments[i] = forecast.Segment{
-			LogBytes:   s.LogBytes,
-			DiskBytes:  s.DiskBytes,
-			Compressed: s.Compressed,
-			Age:        (float64(now) - float64(s.Time)) / 1e3,
-			Open:       float64(now-s.Begun) / 1e3,
+			ArrivedBytes: s.ArrivedBytes,
+			DiskBytes:    s.DiskBytes,
+			Compressed:   s.Compressed,
+			Age:          (float64(now) - float64(s.Time)) / 1e3,
+			Open:         float64(now-s.Begun) / 1e3,
 		}
 	}
 	return segments

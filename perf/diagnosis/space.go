@@ -11,7 +11,7 @@ import (
 )
 
 const compressionAdvice = "It gets only spare CPU and disk time: relieve what is saturated, or add a node. " +
-	"Until then the disk must hold new records uncompressed."
+	"Until then the disk must hold new records as they arrive."
 
 // addForecasts blocks nothing, since adding a disk takes a rolling restart.
 func (all *Conditions) addForecasts(n NodeHealth) {

@@ -38,7 +38,7 @@ func TestFillingDisks(t *testing.T) {
 
 func TestCompressionThatIsBehind(t *testing.T) {
 	disk := forecast.Disk{Directory: "/data", CompressionLagSeconds: 1200}
-	disk.Sizes = forecast.Sizes{DiskBytes: 5e9, LogBytes: 20e9, WaitingBytes: 3e9}
+	disk.Sizes = forecast.Sizes{DiskBytes: 5e9, ArrivedBytes: 20e9, WaitingBytes: 3e9}
 	check(t, "", "No limit of this load", func(n []Node) { n[1].Space = []forecast.Disk{disk} })
 
 	s := healthy()

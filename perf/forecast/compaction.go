@@ -16,7 +16,7 @@ type floor struct {
 
 // compaction follows the floors of one replica.
 type compaction struct {
-	logBytes, diskBytes, written int64 // At the last sample.
+	arrivedBytes, diskBytes, written int64 // At the last sample.
 
 	latest     floor // Of the last fall, or the size at the first sample.
 	fallen     bool  // The log has shrunk at least once.
@@ -31,24 +31,24 @@ type compaction struct {
 }
 
 func floorOf(now float64, r *Replica, p *Policy) floor {
-	f := floor{now, r.Written, r.LogBytes}
+	f := floor{now, r.Written, r.ArrivedBytes}
 	active, sealed := r.active(p)
 	if len(sealed) == 0 && len(r.Segments) > 1 { // What a compaction has left may be small enough to pass for a part of the active segment.
-		active.LogBytes -= r.Segments[0].LogBytes
+		active.ArrivedBytes -= r.Segments[0].ArrivedBytes
 	}
-	f.bytes -= active.LogBytes
+	f.bytes -= active.ArrivedBytes
 	return f
 }
 
 func newCompaction(now float64, r *Replica, p *Policy) *compaction {
-	return &compaction{logBytes: r.LogBytes, diskBytes: r.DiskBytes, written: r.Written, latest: floorOf(now, r, p)}
+	return &compaction{arrivedBytes: r.ArrivedBytes, diskBytes: r.DiskBytes, written: r.Written, latest: floorOf(now, r, p)}
 }
 
 func (c *compaction) observe(now float64, r *Replica, p *Policy) {
-	removed := c.logBytes + (r.Written - c.written) - r.LogBytes
+	removed := c.arrivedBytes + (r.Written - c.written) - r.ArrivedBytes
 	dirty := float64(r.Written - c.latest.written)
 	switch {
-	case removed > r.LogBytes/100: // The figures of a busy log are not read at one instant.
+	case removed > r.ArrivedBytes/100: // The figures of a busy log are not read at one instant.
 		if !c.unfinished {
 			c.peakBytes = c.diskBytes
 		}
@@ -63,7 +63,7 @@ func (c *compaction) observe(now float64, r *Replica, p *Policy) {
 		c.keepsAll = true
 	}
 
-	c.logBytes = r.LogBytes
+	c.arrivedBytes = r.ArrivedBytes
 	c.diskBytes = r.DiskBytes
 	c.written = r.Written
 }
@@ -130,7 +130,7 @@ func (o *outlook) compactions(policy *Policy) compactions {
 		}
 		sum.unseenFor = max(sum.unseenFor, o.track.seen-c.latest.at)
 		active, _ := r.active(policy)
-		untilFull := float64(policy.SegmentBytes-active.LogBytes) / (ratePerWeight * track.weight)
+		untilFull := float64(policy.SegmentBytes-active.ArrivedBytes) / (ratePerWeight * track.weight)
 		sum.nextRoll = min(sum.nextRoll, untilFull, policy.SegmentAge-active.Open)
 	}
 	return sum

@@ -8,9 +8,12 @@
 //   - With a day of history, each coming day repeats the last one. With less, it looks only reachFactor times as far ahead as it has
 //     looked back, and what levels off later is unknown.
 //   - A surge above the usual rate is expected to last reachFactor times as long as it has.
+//   - Records are expected to shrink as those have from which the inflow was taken.
+//   - A change of compression.type changes what the same records count, so the topic's history begins anew.
 //   - What other programs keep on a disk is taken to stay as it is.
 //
-// Times are in seconds. Log bytes are those of records as readers get them, and disk bytes the space that they take.
+// Times are in seconds. Arrived bytes are those of records as they were first stored, with the compression of their batches. They are
+// about what Kafka would store, and compression at rest does not change them. Disk bytes are the space that the records take now.
 package forecast
 
 const (

@@ -65,6 +65,12 @@ var patterns = []struct {
 		t.ratio = 0.1
 		return t
 	}},
+	{"compacted and compressed", 2 * day, func(w *world) *worldTopic {
+		t := w.add("a", 4, compacted(), cycling(100*gb))
+		t.live = func(float64) float64 { return 8 * gb }
+		t.ratio = 0.3
+		return t
+	}},
 	{"limit of bytes", day, func(w *world) *worldTopic { return w.add("a", 4, limitedTo(10*gb), cycling(20*gb)) }},
 	{"limit below a segment", day, func(w *world) *worldTopic { return w.add("a", 4, limitedTo(100*mb), cycling(gb)) }},
 	{"limit of bytes, and one busy partition", day, func(w *world) *worldTopic {
@@ -114,6 +120,35 @@ func TestLevelFollowsAStepAndForgetsABackfill(t *testing.T) {
 			wantWithinAFifth(t, "the level", float64(level), w.peak(3*day, topic.size))
 		})
 	}
+}
+
+// The same records arrive four times smaller, and take the same space in the end. The disk is just large enough for them.
+func TestLevelStaysWhenBatchesAreKept(t *testing.T) {
+	f := func(name string, retention, settles float64, byProducers bool) {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(1000 * gb)
+			topic := w.add("a", 4, kept(retention), even(200*gb))
+			topic.ratio = 0.05
+			level := w.peak(8*day, topic.size)
+			w.total = level / 0.85
+
+			topic.keepBatches(4)
+			if byProducers {
+				topic.form = 0
+			}
+			w.run(settles, func() {
+				if d := w.disk(); d.Filling() {
+					t.Fatalf("on day %.2f: %s", w.now/day, d.Outlook())
+				}
+			})
+			for range 3 {
+				wantWithinAFifth(t, "the level", float64(w.report().Topics["a"].LevelBytes), w.peak(day, topic.size))
+			}
+		})
+	}
+	f("by compression.type", 7*day, day, false)
+	f("by compression.type, with a retention of hours", 6*hour, 6*hour, false)
+	f("by the producers", 7*day, hour, true)
 }
 
 // The disk is just large enough: its records reach 85 %. The node restarts at another hour on each day of the second run of weeks.
@@ -422,7 +457,7 @@ func TestCompressionIsBehindIfOnlyTheActiveSegmentGrows(t *testing.T) {
 	var disks []DiskState
 	for now := 0.0; now <= 2*lagMax; now += minute {
 		plain := int64(mb + now*mb)
-		r := Replica{ID: 1, InSync: true, Written: plain, LogBytes: plain, DiskBytes: plain, PendingBytes: plain, WaitingBytes: mb}
+		r := Replica{ID: 1, InSync: true, Written: plain, ArrivedBytes: plain, DiskBytes: plain, PendingBytes: plain, WaitingBytes: mb}
 		disks = []DiskState{{RoomBytes: 100 * gb, CompressionLag: now, Shares: []Share{{Policy: kept(-1), Replicas: []Replica{r}}}}}
 		tracker.Observe(now, disks)
 	}
@@ -459,7 +494,8 @@ func TestCombinedTopicIsOnlyAsCertainAsItsLeastCertainNode(t *testing.T) {
 	f := func(a, b, want Trend, level int64) {
 		t.Helper()
 		report := func(trend Trend) *Report {
-			return &Report{Topics: map[string]Topic{"a": {Sizes: Sizes{DiskBytes: 1, LogBytes: 4}, Replicas: 1, Trend: trend, LevelBytes: 5}}}
+			sizes := Sizes{DiskBytes: 1, ArrivedBytes: 4}
+			return &Report{Topics: map[string]Topic{"a": {Sizes: sizes, Replicas: 1, Trend: trend, LevelBytes: 5}}}
 		}
 		for range 10 { // The order of the nodes varies.
 			got := Combine(map[int32]*Report{1: report(a), 2: report(b)}).Topics["a"]

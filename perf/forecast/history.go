@@ -11,7 +11,7 @@ const historyMax = 28 * hour
 // sample is a moment of a history.
 type sample struct {
 	at      float64
-	written float64 // A running total of log bytes.
+	written float64 // A running total of arrived bytes.
 	level   int64   // The bytes that were there.
 	peak    int64   // The highest level since the sample before.
 }

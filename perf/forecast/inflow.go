@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// inflow is the log bytes that a share is expected to get.
+// inflow is the arrived bytes that a share is expected to get.
 type inflow struct {
 	rate  float64      // The usual one, in bytes a second.
 	daily *[25]float64 // The running total of a usual day at each hour from now. nil stands for an even rate.
@@ -103,9 +103,9 @@ func (s *Share) loggedDay() (hours hourly, known bool) {
 	var covered, all int64
 	for i := range s.Replicas {
 		r := &s.Replicas[i]
-		all += r.LogBytes
+		all += r.ArrivedBytes
 		if len(r.Segments) > 0 && max(r.Segments[0].Age, r.Segments[0].Open) >= day {
-			covered += r.LogBytes
+			covered += r.ArrivedBytes
 		}
 		hours.addSegments(r.Segments)
 	}
@@ -117,7 +117,7 @@ func (s *Share) loggedDay() (hours hourly, known bool) {
 func (hours *hourly) addSegments(segments []Segment) {
 	for i, s := range segments {
 		to := max(s.Age, 0)
-		if s.LogBytes == 0 || to >= day {
+		if s.ArrivedBytes == 0 || to >= day {
 			continue
 		}
 		from := s.Open
@@ -128,7 +128,7 @@ func (hours *hourly) addSegments(segments []Segment) {
 
 		for age := math.Floor(to/hour) * hour; age < min(from, day); age += hour {
 			overlap := min(from, age+hour) - max(to, age)
-			hours[23-int(age/hour)] += float64(s.LogBytes) * overlap / (from - to)
+			hours[23-int(age/hour)] += float64(s.ArrivedBytes) * overlap / (from - to)
 		}
 	}
 }

@@ -39,7 +39,7 @@ type outlook struct {
 	share   *Share
 	track   *shareTrack
 	inflow  inflow
-	ratio   float64 // The disk bytes that a log byte takes in the end.
+	ratio   float64 // The disk bytes that an arrived byte takes in the end.
 	untried bool    // Nothing has been compressed yet, so the ratio is 1 for now.
 	room    float64 // What it takes now, and what its disk has left.
 }
@@ -52,10 +52,22 @@ func newOutlook(s *Share, track *shareTrack, diskRoom int64, compressionBehind b
 	o := outlook{share: s, track: track, inflow: expectedInflow(track.history, s), ratio: 1}
 	sizes := s.sizes()
 	o.room = float64(sizes.DiskBytes + diskRoom)
-	switch done := sizes.LogBytes - sizes.PendingBytes; {
+
+	// Older records may have arrived with another codec, or with none, and then have shrunk several times more or less.
+	window := day
+	if o.inflow.daily == nil {
+		window = track.history.span()
+	}
+	enough := max(ratioBytesMin, sizes.ArrivedBytes/1000)
+	final := s.final(window)
+	if final.ArrivedBytes < enough {
+		final = s.final(math.Inf(1))
+	}
+
+	switch {
 	case compressionBehind:
-	case done >= max(ratioBytesMin, sizes.LogBytes/1000):
-		o.ratio = min(max(float64(sizes.DiskBytes-sizes.PendingBytes), 1)/float64(done), 1)
+	case final.ArrivedBytes >= enough:
+		o.ratio = min(float64(max(final.DiskBytes, 1))/float64(final.ArrivedBytes), 1)
 	case sizes.PendingBytes > 0 && track.history.span() < 2*s.Policy.CompressAfter:
 		// The first segments will soon show how well they compress.
 		o.untried = true
@@ -92,7 +104,7 @@ func (p *projection) within(point int) int {
 	return min(point, p.reach)
 }
 
-// arrivals holds the log bytes that have arrived at each point.
+// arrivals holds the bytes that have arrived at each point.
 type arrivals struct {
 	all     curve
 	checked curve // Those that retention has seen.

@@ -9,7 +9,7 @@ import (
 // Sizes describes the records of some replicas.
 type Sizes struct {
 	DiskBytes    int64 `json:"disk_bytes"`
-	LogBytes     int64 `json:"log_bytes"`
+	ArrivedBytes int64 `json:"log_bytes"`               // What they took before compression at rest.
 	PendingBytes int64 `json:"pending_bytes,omitempty"` // Plain bytes that will be compressed.
 	WaitingBytes int64 `json:"waiting_bytes,omitempty"` // The part of those that is due.
 }
@@ -17,7 +17,7 @@ type Sizes struct {
 // Add adds the sizes of further replicas.
 func (s *Sizes) Add(o Sizes) {
 	s.DiskBytes += o.DiskBytes
-	s.LogBytes += o.LogBytes
+	s.ArrivedBytes += o.ArrivedBytes
 	s.PendingBytes += o.PendingBytes
 	s.WaitingBytes += o.WaitingBytes
 }
@@ -27,7 +27,7 @@ func (s Sizes) Ratio() float64 {
 	if s.DiskBytes <= 0 {
 		return 1
 	}
-	return float64(s.LogBytes) / float64(s.DiskBytes)
+	return float64(s.ArrivedBytes) / float64(s.DiskBytes)
 }
 
 // Trend says where a size is going.

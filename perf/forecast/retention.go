@@ -17,7 +17,7 @@ type log struct {
 	stride   float64 // The size of each later one.
 }
 
-// newLog takes the replica's rate in log bytes.
+// newLog takes the replica's rate in arrived bytes.
 func newLog(r *Replica, p *Policy, ratio, rate float64) log {
 	l := log{policy: p, ratio: ratio, segments: r.Segments, shrink: 1, growing: rate > 0}
 	var plain float64
@@ -39,7 +39,7 @@ func newLog(r *Replica, p *Policy, ratio, rate float64) log {
 
 	var active Segment
 	active, l.segments = r.active(p)
-	rest := min(float64(p.SegmentBytes-active.LogBytes), rate*(p.SegmentAge-active.Open))
+	rest := min(float64(p.SegmentBytes-active.ArrivedBytes), rate*(p.SegmentAge-active.Open))
 	l.activeTo = l.end + max(min(ratio*rest, float64(p.RollBytes-active.DiskBytes)), 0)
 	l.stride = max(min(ratio*float64(p.SegmentBytes), ratio*rate*p.SegmentAge, float64(p.RollBytes)), 1)
 	return l

@@ -17,6 +17,7 @@ type DiskState struct {
 type Share struct {
 	Topic    string
 	Policy   Policy
+	Form     int // Stands for compression.type. Only a change has a meaning.
 	Replicas []Replica
 }
 
@@ -27,7 +28,7 @@ type Policy struct {
 	CheckInterval  float64 // Between two applications of retention.
 	LimitsBytes    bool    // RetentionBytes does not wait for a check if the disk is short of space.
 	SegmentAge     float64
-	SegmentBytes   int64 // The log bytes at which a segment ends.
+	SegmentBytes   int64 // The arrived bytes at which a segment ends.
 	RollBytes      int64 // The disk bytes at which it does.
 	CompressAfter  float64
 
@@ -42,15 +43,15 @@ type Policy struct {
 type Replica struct {
 	// ID is comparable, and stays the same for as long as the differences of Written have a meaning.
 	ID      any
-	Written int64 // A running total of the appended log bytes.
+	Written int64 // A running total of the arrived bytes.
 	// InSync is false while a replica copies older records, which say nothing about the rate of new ones.
 	InSync bool
 	Others []int32 // The nodes of the partition's other replicas, in ascending order.
 
-	LogBytes, DiskBytes int64
-	PendingBytes        int64 // Plain bytes that will be compressed.
-	WaitingBytes        int64 // The part of those that is due.
-	StoreBytes          int64 // In the object store. Only one replica of a partition has them.
+	ArrivedBytes, DiskBytes int64
+	PendingBytes            int64 // Plain bytes that will be compressed.
+	WaitingBytes            int64 // The part of those that is due.
+	StoreBytes              int64 // In the object store. Only one replica of a partition has them.
 
 	// Segments ends with the active one. Observe needs them only of compacted topics.
 	Segments []Segment
@@ -58,10 +59,10 @@ type Replica struct {
 
 // Segment is a part of a log that retention deletes as a whole.
 type Segment struct {
-	LogBytes, DiskBytes int64
-	Compressed          bool
-	Age                 float64 // By which retention judges it.
-	Open                float64 // Since its first append.
+	ArrivedBytes, DiskBytes int64
+	Compressed              bool
+	Age                     float64 // By which retention judges it.
+	Open                    float64 // Since its first append.
 }
 
 // active returns the last segment as it would be without compression, which seals it early and joins the parts later. It also returns
@@ -70,13 +71,13 @@ func (r *Replica) active(p *Policy) (active Segment, sealed []Segment) {
 	first := len(r.Segments)
 	for ; first > 0; first-- {
 		s := r.Segments[first-1]
-		fits := active.LogBytes+s.LogBytes <= p.SegmentBytes && active.DiskBytes+s.DiskBytes <= p.RollBytes
+		fits := active.ArrivedBytes+s.ArrivedBytes <= p.SegmentBytes && active.DiskBytes+s.DiskBytes <= p.RollBytes
 		joins := p.CompressAfter >= 0 && fits && s.Open < p.SegmentAge
 		if first < len(r.Segments) && !joins {
 			break
 		}
-		if s.LogBytes > 0 {
-			active.LogBytes += s.LogBytes
+		if s.ArrivedBytes > 0 {
+			active.ArrivedBytes += s.ArrivedBytes
 			active.DiskBytes += s.DiskBytes
 			active.Open = s.Open
 		}
@@ -84,11 +85,34 @@ func (r *Replica) active(p *Policy) (active Segment, sealed []Segment) {
 	return active, r.Segments[:first]
 }
 
+// final returns the sizes of the segments that are younger than an age, without what is yet to be compressed.
+func (s *Share) final(age float64) (sum Sizes) {
+	for i := range s.Replicas {
+		r := &s.Replicas[i]
+		var plain int64
+		for _, segment := range r.Segments {
+			if segment.Age >= age {
+				continue
+			}
+			sum.ArrivedBytes += segment.ArrivedBytes
+			sum.DiskBytes += segment.DiskBytes
+			if !segment.Compressed {
+				plain += segment.DiskBytes
+			}
+		}
+
+		pending := min(r.PendingBytes, plain)
+		sum.ArrivedBytes -= pending
+		sum.DiskBytes -= pending
+	}
+	return sum
+}
+
 // sizes sums the replicas.
 func (s *Share) sizes() (sum Sizes) {
 	for i := range s.Replicas {
 		r := &s.Replicas[i]
-		sum.Add(Sizes{DiskBytes: r.DiskBytes, LogBytes: r.LogBytes, PendingBytes: r.PendingBytes, WaitingBytes: r.WaitingBytes})
+		sum.Add(Sizes{DiskBytes: r.DiskBytes, ArrivedBytes: r.ArrivedBytes, PendingBytes: r.PendingBytes, WaitingBytes: r.WaitingBytes})
 	}
 	return sum
 }

@@ -22,6 +22,7 @@ type diskTrack struct {
 type shareTrack struct {
 	history  history // The level is in disk bytes.
 	replicas map[any]*replicaTrack
+	form     int
 	seen     float64
 }
 
@@ -52,8 +53,8 @@ func (t *Tracker) Observe(now float64, disks []DiskState) {
 		var pending int64
 		for i := range d.Shares {
 			s := &d.Shares[i]
-			if track.shares[s.Topic] == nil {
-				track.shares[s.Topic] = &shareTrack{replicas: map[any]*replicaTrack{}}
+			if share := track.shares[s.Topic]; share == nil || share.form != s.Form {
+				track.shares[s.Topic] = &shareTrack{replicas: map[any]*replicaTrack{}, form: s.Form}
 			}
 			sizes := s.sizes()
 			track.shares[s.Topic].observe(now, fade, s, sizes.DiskBytes)

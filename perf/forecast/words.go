@@ -76,7 +76,7 @@ func (s Sizes) Compression() string {
 		return fmt.Sprintf("records take %s, and %s for compression at rest", units.FormatSize(s.DiskBytes), waiting)
 	}
 	return fmt.Sprintf("%s of records take %s (ratio %.1f), and %s for compression at rest",
-		units.FormatSize(s.LogBytes), units.FormatSize(s.DiskBytes), s.Ratio(), waiting)
+		units.FormatSize(s.ArrivedBytes), units.FormatSize(s.DiskBytes), s.Ratio(), waiting)
 }
 
 // RatioCell returns the ratio for a table, or "-" where nothing is compressed at rest.

@@ -27,8 +27,9 @@ type world struct {
 type worldTopic struct {
 	name   string
 	policy Policy
-	rate   func(now float64) float64 // Log bytes a second, of all partitions.
-	ratio  float64                   // Disk bytes for each log byte.
+	rate   func(now float64) float64 // Arrived bytes a second, of all partitions.
+	ratio  float64                   // Disk bytes for each byte that arrives from now on.
+	form   int
 	live   func(written float64) float64
 	logs   []*worldLog
 }
@@ -44,6 +45,7 @@ type worldLog struct {
 type worldSegment struct {
 	begun, last  float64
 	bytes, plain float64 // plain is the part that is not compressed yet.
+	shrunk       float64 // What the other part takes.
 }
 
 func newWorld(total float64) *world {
@@ -86,18 +88,26 @@ func (w *world) add(name string, partitions int, policy Policy, rate func(float6
 	return t
 }
 
-func (t *worldTopic) diskBytes(s worldSegment) float64 { return s.plain + t.ratio*(s.bytes-s.plain) }
+func (s worldSegment) diskBytes() float64 { return s.plain + s.shrunk }
+
+// keepBatches makes the same records arrive so many times smaller, as a change of compression.type does. They end up as small as before.
+func (t *worldTopic) keepBatches(factor float64) {
+	before := t.rate
+	t.rate = func(now float64) float64 { return before(now) / factor }
+	t.ratio *= factor
+	t.form++
+}
 
 func (t *worldTopic) size() (bytes float64) {
 	for _, l := range t.logs {
-		bytes += l.size(t)
+		bytes += l.size()
 	}
 	return bytes
 }
 
-func (l *worldLog) size(t *worldTopic) (bytes float64) {
+func (l *worldLog) size() (bytes float64) {
 	for _, s := range l.segments {
-		bytes += t.diskBytes(s)
+		bytes += s.diskBytes()
 	}
 	return bytes
 }
@@ -120,14 +130,14 @@ func (w *world) tick() {
 		for _, l := range t.logs {
 			l.append(w.now, bytes*l.weight*(0.9+0.2*w.random.Float64()), &t.policy)
 			if !w.stalled {
-				l.compress(t.rate(w.now) * l.weight * t.policy.CompressAfter)
+				l.compress(t.rate(w.now)*l.weight*t.policy.CompressAfter, t.ratio)
 			}
 			if t.policy.Compact {
 				l.compact(t)
 			}
-			over := t.policy.LimitsBytes && l.size(t) > float64(t.policy.RetentionBytes+t.policy.RollBytes)
+			over := t.policy.LimitsBytes && l.size() > float64(t.policy.RetentionBytes+t.policy.RollBytes)
 			if over {
-				l.compress(bytes * l.weight)
+				l.compress(bytes*l.weight, t.ratio)
 			}
 			if check || (over && w.used() > w.total*3/4) {
 				l.retain(w.now, t)
@@ -154,9 +164,10 @@ func (l *worldLog) append(now, bytes float64, p *Policy) {
 	}
 }
 
-func (l *worldLog) compress(young float64) {
+func (l *worldLog) compress(young, ratio float64) {
 	for i := len(l.segments) - 1; i >= 0 && l.segments[i].plain > 0; i-- {
 		s := &l.segments[i]
+		s.shrunk += ratio * max(s.plain-young, 0)
 		s.plain = min(s.plain, young)
 		young -= s.plain
 	}
@@ -170,15 +181,16 @@ func (l *worldLog) compact(t *worldTopic) {
 	}
 	if sealed-l.clean > t.policy.DirtyRatio*sealed {
 		l.clean = min(sealed, l.weight*t.live(l.written/l.weight))
-		l.segments = []worldSegment{{begun: l.segments[0].begun, last: l.segments[n-1].last, bytes: l.clean}, l.segments[n]}
+		cleaned := worldSegment{begun: l.segments[0].begun, last: l.segments[n-1].last, bytes: l.clean, shrunk: t.ratio * l.clean}
+		l.segments = []worldSegment{cleaned, l.segments[n]}
 	}
 }
 
 func (l *worldLog) retain(now float64, t *worldTopic) {
-	size := l.size(t)
+	size := l.size()
 	for p := t.policy; len(l.segments) > 0; l.segments = l.segments[1:] {
 		s := l.segments[0]
-		size -= t.diskBytes(s)
+		size -= s.diskBytes()
 		expired := p.RetentionAge >= 0 && now-s.last > p.RetentionAge
 		if !expired && (p.RetentionBytes < 0 || len(l.segments) == 1 || size < float64(p.RetentionBytes)) {
 			return
@@ -190,12 +202,12 @@ func (w *world) state(allSegments bool) []DiskState {
 	d := DiskState{Directory: "/data", TotalBytes: int64(w.total), RoomBytes: int64(w.total - w.used())}
 	d.Full = d.RoomBytes <= 0
 	for _, t := range w.topics {
-		share := Share{Topic: t.name, Policy: t.policy}
+		share := Share{Topic: t.name, Policy: t.policy, Form: t.form}
 		for _, l := range t.logs {
 			r := Replica{ID: l, Written: int64(l.written), InSync: !l.copying}
 			for _, s := range l.segments {
-				r.LogBytes += int64(s.bytes)
-				r.DiskBytes += int64(t.diskBytes(s))
+				r.ArrivedBytes += int64(s.bytes)
+				r.DiskBytes += int64(s.diskBytes())
 				r.PendingBytes += int64(s.plain)
 				if due := w.now - s.last - t.policy.CompressAfter; due > 0 && s.plain > 0 {
 					r.WaitingBytes += int64(s.plain)
@@ -203,7 +215,8 @@ func (w *world) state(allSegments bool) []DiskState {
 				}
 				if allSegments || t.policy.Compact {
 					r.Segments = append(r.Segments, Segment{
-						LogBytes: int64(s.bytes), DiskBytes: int64(t.diskBytes(s)), Compressed: s.plain == 0, Age: w.now - s.last, Open: w.now - s.begun,
+						ArrivedBytes: int64(s.bytes), DiskBytes: int64(s.diskBytes()), Compressed: s.plain == 0,
+						Age: w.now - s.last, Open: w.now - s.begun,
 					})
 				}
 			}
