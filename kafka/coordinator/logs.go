@@ -86,7 +86,7 @@ func (s *Service) answerQuestions(_ context.Context, questions []progress.Questi
 
 		s.describeLog(&log, shard) //rule: each log is described anew; off: { if log.Segments == nil { s.describeLog(&log, shard) } }
 		if log.RetentionBytes > 0 {
-			log.Shrink(plainShare(shard.Reader()))
+			log.Shrink()
 		}
 		a.RecordBytes = log.RecordBytes
 		a.Findings = make([]progress.Finding, len(q.Probes))
@@ -103,17 +103,6 @@ func (s *Service) answerQuestions(_ context.Context, questions []progress.Questi
 		}
 	}
 	return answers, nil
-}
-
-// plainShare returns the share of their size that a log's plain segments will keep, if they shrink as its earlier ones have.
-func plainShare(r *engine.Reader) float64 {
-	c := r.Compression()
-	if c.PendingBytes == 0 || c.CompressedLogBytes == 0 {
-		return 1
-	}
-	plain := max(r.DiskBytes()-c.CompressedDiskBytes, c.PendingBytes)
-	saved := 1 - float64(c.CompressedDiskBytes)/float64(c.CompressedLogBytes)
-	return 1 - saved*float64(c.PendingBytes)/float64(plain)
 }
 
 // partsMax limits the parts into which a run of uploaded records is divided.
@@ -141,12 +130,13 @@ func (s *Service) describeLog(log *progress.Log, shard *engine.Shard) {
 	since := func(millis int64) float64 { return float64(millis)/1e3 - float64(now)/1e3 }
 	local := slices.DeleteFunc(shard.Reader().Segments(), func(s engine.SegmentInfo) bool { return s.End <= max(s.Base, t.Start) })
 
-	var logBytes, records int64
+	// Young records are served in their batches, and older ones may be served unpacked, at several times the size.
+	servedFrom := shard.Throughput().ServedFrom.Load()
 	for _, s := range local {
-		logBytes += s.LogBytes
-		records += s.End - s.Base
+		if log.RecordBytes == 0 || s.Base <= servedFrom {
+			log.RecordBytes = float64(s.LogBytes) / float64(s.End-s.Base)
+		}
 	}
-	log.RecordBytes = float64(logBytes) / float64(max(records, 1))
 
 	// Of the records that only the object store has, memory holds just the totals.
 	if end := min(shard.State().LogStart, t.End); t.Start < end {
@@ -159,8 +149,11 @@ func (s *Service) describeLog(log *progress.Log, shard *engine.Shard) {
 	}
 
 	for _, s := range local {
-		whole := progress.Segment{Base: s.Base, End: s.End, Bytes: s.DiskBytes, Plain: !s.Compressed,
+		whole := progress.Segment{Base: s.Base, End: s.End, Bytes: s.DiskBytes, Pending: s.Pending,
 			Begun: since(s.Begun), Written: since(s.Written), Time: since(s.Time)}
+		if s.Compressed {
+			whole.Share = float64(s.DiskBytes) / float64(max(s.ArrivedBytes, 1))
+		}
 		if s.Base < t.Start { // Its first objects are deleted.
 			whole.Base = t.Start
 			whole.Bytes = int64(float64(s.DiskBytes) * float64(s.End-t.Start) / float64(s.End-s.Base))
@@ -188,7 +181,8 @@ func appendParts(list []progress.Segment, whole progress.Segment, parts int64) [
 	for base, step := whole.Base, (records-1)/parts+1; base < whole.End; base += step {
 		end := min(base+step, whole.End)
 		list = append(list, progress.Segment{Base: base, End: end, Bytes: int64(float64(whole.Bytes) * (float64(end-base) / float64(records))),
-			Begun: arrival(base), Written: arrival(end), Time: whole.Time - (whole.Written - arrival(end)), Plain: whole.Plain})
+			Begun: arrival(base), Written: arrival(end), Time: whole.Time - (whole.Written - arrival(end)),
+			Share: whole.Share, Pending: whole.Pending})
 	}
 	return list
 }

@@ -2,6 +2,7 @@ package progress
 
 import (
 	"math"
+	"slices"
 	"sort"
 )
 
@@ -11,7 +12,7 @@ const Never = math.MaxFloat64
 // Log is what a partition's leader knows of it. Its times are relative to the present.
 type Log struct {
 	Segments    []Segment // The oldest first, none of them empty. The last is taken to be active.
-	RecordBytes float64   // The average size of a record as readers get it, or 0.
+	RecordBytes float64   // The average size of a record where consumers have last read, or 0.
 
 	RetentionSeconds float64 // Negative for no limit, as is RetentionBytes.
 	RetentionBytes   int64
@@ -28,7 +29,8 @@ type Segment struct {
 	Bytes          int64
 	Begun, Written float64 // When its first and last records arrived.
 	Time           float64 // From when retention counts its age.
-	Plain          bool    // It is on the disk, and not compressed.
+	Share          float64 // The part of its size that compression has left, or 0 if it is not compressed.
+	Pending        bool    // It is yet to be compressed.
 }
 
 func (l *Log) find(offset int64) int {
@@ -46,13 +48,27 @@ func (l *Log) Age(offset int64) float64 {
 	return max(-(s.Begun + fraction*(s.Written-s.Begun)), 0)
 }
 
-// Shrink counts the plain segments by a share of their size, as compression will leave them.
-func (l *Log) Shrink(share float64) {
+// Shrink counts the pending segments as compression will leave them. It goes by as many of the newest compressed bytes, since older
+// records may have arrived with another codec.
+func (l *Log) Shrink() {
+	var pending, before, left float64
+	for _, s := range slices.Backward(l.Segments) {
+		if s.Pending {
+			pending += float64(s.Bytes)
+		} else if s.Share > 0 && before < pending {
+			before += float64(s.Bytes) / s.Share
+			left += float64(s.Bytes)
+		}
+	}
+	if before == 0 {
+		return
+	}
+
 	var after int64
 	for i := len(l.Segments) - 1; i >= 0; i-- {
 		s := &l.Segments[i]
-		if s.Plain {
-			s.Bytes = int64(share * float64(s.Bytes))
+		if s.Pending {
+			s.Bytes = int64(left / before * float64(s.Bytes))
 		}
 		s.After = after
 		after += s.Bytes

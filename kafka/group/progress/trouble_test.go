@@ -372,15 +372,16 @@ func TestPredictedLoss(t *testing.T) {
 }
 
 func TestLossIsPredictedFromCompressedSizes(t *testing.T) {
-	// Records of 100 bytes take 10 in the end, and 100 arrive each second.
+	// Records of 100 bytes take 10 in the end, and 100 arrive each second. The oldest ones arrived five times as large.
 	l := Log{RetentionSeconds: -1, RetentionBytes: 2e6, SegmentSeconds: 1e6, SegmentBytes: 2e5, CheckSeconds: 1,
 		Segments: []Segment{
-			{Base: 0, End: 20_000, Bytes: 2e5},
-			{Base: 20_000, End: 22_000, Bytes: 2e5, Plain: true},
-			{Base: 22_000, End: 23_000, Bytes: 1e5, Plain: true},
+			{Base: 0, End: 15_000, Bytes: 1.5e5, Share: 0.02},
+			{Base: 15_000, End: 20_000, Bytes: 5e4, Share: 0.1},
+			{Base: 20_000, End: 22_000, Bytes: 2e5, Pending: true},
+			{Base: 22_000, End: 23_000, Bytes: 1e5, Pending: true},
 		}}
-	l.Shrink(0.1)
-	wantNear(t, "the time until the loss", new(l.Expiry(0, 0, 100)), 1970, 0.01)
+	l.Shrink()
+	wantNear(t, "the time until the loss", new(l.Expiry(0, 0, 100)), 1920, 0.01)
 }
 
 func TestRecordsDeletedDuringAnOutage(t *testing.T) {
