@@ -50,7 +50,7 @@ type partitionReport struct {
 	OpenTransactions             bool
 	Problem, Halt                string
 	Keeps                        bool     // the log keeps records that the source has deleted
-	Bytes                        int64    // the size of its segments
+	Bytes                        int64    // the size of its segments before compression at rest, to compare with the source
 	Size                         *logSize // nil unless it was asked for and is known
 }
 
@@ -102,7 +102,7 @@ func reportOf(local node.Partition, known progress) (p partitionReport, ok bool)
 	p = partitionReport{ID: local.Shard.ID(), LeaderEpoch: state.LeaderEpoch, LogStart: state.LogStart, HighWatermark: state.HighWatermark,
 		OpenTransactions: len(local.Shard.OpenTransactions()) > 0, End: local.Shard.NextOffset(), SourceEnd: known.sourceEnd,
 		FreshAge: time.Since(known.fresh), WasCurrent: !known.current.IsZero(), Halt: known.halt, Keeps: known.keeps,
-		Bytes: local.Shard.Reader().DiskBytes()}
+		Bytes: local.Shard.Reader().ArrivedBytes()}
 	if p.WasCurrent {
 		p.CurrentAge = time.Since(known.current)
 	}
