@@ -15,7 +15,7 @@ import (
 // TierFigures describe a tiered partition as its leader sees it, or the sum of several.
 type TierFigures struct {
 	LocalBytes     int64   `json:"local_bytes"`
-	RemoteBytes    int64   `json:"remote_bytes"` // before compression, as retention.bytes counts them
+	RemoteBytes    int64   `json:"remote_bytes"` // as readers get them, and so mostly uncompressed
 	ObjectBytes    int64   `json:"object_bytes"` // compressed size in the object store
 	PendingBytes   int64   `json:"pending_bytes"`
 	PendingSeconds float64 `json:"pending_seconds"`     // age of the oldest data that awaits upload

@@ -46,7 +46,7 @@ func (s *Service) statusOf(l logView) Status {
 	from := l.uploadFrom()
 	held := l.uploads() && l.state.LastStable <= from && from < l.state.HighWatermark
 	status := Status{
-		PendingBytes: l.shard.Reader().Behind(from),
+		PendingBytes: l.shard.Reader().ArrivedBehind(from),
 		PendingSince: p.pendingSince,
 		Held:         held,
 		Disabled:     !l.uploads(),
