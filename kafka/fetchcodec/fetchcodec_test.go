@@ -121,6 +121,18 @@ func TestLinkKeepsItsVerdictOverAPause(t *testing.T) {
 	}
 }
 
+func TestLinkThatBecomesSlowerStillGetsCompression(t *testing.T) {
+	for _, proxied := range []bool{false, true} {
+		r := replay{link: 60e6, compressor: 300e6, consumer: 2e9, proxied: proxied}
+		r.run(time.Minute)
+		r.link = 2e6
+		r.run(time.Minute)
+		if !r.Slow() || r.changes != 1 {
+			t.Errorf("behind a proxy %t: slow is %t after %d changes", proxied, r.Slow(), r.changes)
+		}
+	}
+}
+
 func TestLinkThatHasBecomeFastIsNoticed(t *testing.T) {
 	r := replay{link: 60e6, compressor: 300e6, consumer: 2e9}
 	r.run(time.Minute)

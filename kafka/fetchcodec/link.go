@@ -49,7 +49,7 @@ type Link struct {
 // interval is what a link has done since it was last judged.
 type interval struct {
 	elapsed, sending, blocked time.Duration
-	content                   int64
+	bytes, content            int64
 }
 
 // Slow reports whether the consumer gets its records sooner if they are compressed.
@@ -58,11 +58,12 @@ func (l *Link) Slow() bool { return l.slow }
 // Observe notes a response with history that could go either way, before it is sent. content is the uncompressed size of that history.
 func (l *Link) Observe(now time.Duration, t Traffic, content int) {
 	elapsed := now - l.lastAt
+	bytes := t.Bytes - l.last.Bytes
 	busy := t.Busy - l.last.Busy
 	blocked := t.Blocked - l.last.Blocked
 	sending := busy - blocked
 	if t.Rate > 0 { // A connection is also busy while the peer delays its last acknowledgement.
-		sending = min(sending, time.Duration(float64(t.Bytes-l.last.Bytes)/float64(t.Rate)*float64(time.Second)))
+		sending = min(sending, time.Duration(float64(bytes)/float64(t.Rate)*float64(time.Second)))
 	}
 
 	resumes := !l.started || elapsed-busy > idleTime
@@ -75,6 +76,7 @@ func (l *Link) Observe(now time.Duration, t Traffic, content int) {
 		l.interval.elapsed += elapsed
 		l.interval.sending += sending
 		l.interval.blocked += blocked
+		l.interval.bytes += bytes
 		l.judge(now)
 	}
 	l.interval.content += int64(content)
@@ -90,7 +92,10 @@ func (l *Link) judge(now time.Duration) {
 	rate := float64(i.content) / elapsed
 	whole := i.elapsed >= judgeTime
 	sends := i.sending.Seconds() >= sendingShare*elapsed
-	blocks := whole && (i.sending+i.blocked).Seconds() >= blockedShare*elapsed
+	occupied := (i.sending + i.blocked).Seconds()
+	blocks := whole && occupied >= blockedShare*elapsed
+	// The link itself may have become slower. Records then still arrive faster than it carries bytes.
+	outrunsLink := rate*occupied > float64(i.bytes)
 
 	switch {
 	case !l.slow && (sends || blocks) && rate < fastRate && now >= l.pauseUntil:
@@ -100,12 +105,12 @@ func (l *Link) judge(now time.Duration) {
 	case !whole:
 		return
 	case !l.slow:
-	case sends:
-		l.confirmed = now
-	case rate < l.plainRate:
+	case rate < l.plainRate && !outrunsLink:
 		l.slow = false
 		l.pause = min(max(2*l.pause, pauseMin), pauseMax)
 		l.pauseUntil = now + l.pause
+	case sends:
+		l.confirmed = now
 	case now-l.confirmed >= recheckTime:
 		l.slow = false
 	}
