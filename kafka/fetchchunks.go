@@ -57,6 +57,7 @@ func (f *fetchRequest) awaitChunk(s *fetchSlot, class work.Class) {
 			extended := f.extendToBatch(s, chunk.RestOfChunk())
 			f.loop.chargeReply(f, f.askedBytes(), max(f.credit, extended))
 			f.awaited = s
+			f.recoding.queue(class)
 			f.plan(true /* block */)
 			chunk.Release()
 			f.encodePlanned(class)

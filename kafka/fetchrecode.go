@@ -20,7 +20,8 @@ import (
 // room, and streams oversize records.
 
 const (
-	// recodeTimeMax is the time after which a worker sends what it has. Records that shrink a thousandfold would never fill a response.
+	// recodeTimeMax is the time after which a worker sends what it has: records that shrink a thousandfold would never fill a response.
+	// It includes the wait for the worker, so that turns get shorter as the queue grows.
 	recodeTimeMax = 500 * time.Millisecond
 	// The work ahead of a consumer is aheadFactor times what it has just got, so one that goes elsewhere wastes no more than that.
 	aheadFactor   = 2
@@ -33,7 +34,8 @@ const (
 type recoding struct {
 	needed  bool      // Whether some partition has records that are still to be recoded.
 	history bool      // Whether some of those are not the newest of their log.
-	until   time.Time // On a worker that recodes, when it stops. It is zero elsewhere.
+	until   time.Time // When a worker that recodes stops. It is zero until the request goes to one.
+	made    bool      // Whether the plan has waited for a piece.
 	unsent  int       // The bytes of pieces that were waited for, less those that the response has taken of any.
 	content int       // The uncompressed size of the batches that the response has taken.
 }
@@ -46,10 +48,17 @@ func (r *recoding) class() work.Class {
 	return work.Busy
 }
 
+// queue notes that the request goes to a worker of the given class.
+func (r *recoding) queue(class work.Class) {
+	if class == work.Replay || class == work.Busy {
+		r.until = time.Now().Add(recodeTimeMax)
+	}
+}
+
 // mayMake reports whether the plan may make a piece, or wait for one. It may not while more than half of such work is left over, as it
 // is if the batches of many partitions exceed their limits.
 func (r *recoding) mayMake(sent int) bool {
-	return !r.until.IsZero() && (sent == 0 || (r.unsent <= sent && time.Now().Before(r.until)))
+	return !r.until.IsZero() && (sent == 0 || !r.made || (r.unsent <= sent && time.Now().Before(r.until)))
 }
 
 // stopped reports whether a worker that recodes has done its share.
@@ -73,7 +82,7 @@ func (f *fetchRequest) planRecoded(s *fetchSlot, limit, sent int, block bool) (b
 		Log:        s.found.Log(),
 		Method:     packed.Configured(s.found.Config),
 		UpTo:       s.state.HighWatermark,
-		PieceBytes: max(min(s.maxBytes, f.maxBytes, f.thresholds().PieceBytes/2), 1),
+		PieceBytes: max(min(s.maxBytes, f.maxBytes, f.thresholds().PieceBytes), 1),
 		Quota:      f.quota,
 	}
 
@@ -82,6 +91,7 @@ func (f *fetchRequest) planRecoded(s *fetchSlot, limit, sent int, block bool) (b
 		if piece.Buffer == nil && f.recoding.mayMake(sent+bytes) {
 			piece, coming = cache.Obtain(&source, s.spanOffset, limit-bytes), false
 			if piece.Buffer != nil {
+				f.recoding.made = true
 				f.recoding.unsent += len(piece.Buffer.B)
 			}
 		}

@@ -2,7 +2,6 @@ package kafka
 
 import (
 	"slices"
-	"time"
 
 	"millrace/engine"
 	"millrace/kafka/fetchsession"
@@ -24,8 +23,13 @@ func (l *loop) fetchOnWorker(f *fetchRequest, class work.Class) {
 func (l *loop) handToWorker(f *fetchRequest, class work.Class) {
 	l.server.metrics.FetchesBlocking.Add(1)
 	l.watchWorker(&f.wait, f.e.conn)
+	f.queueFor(class)
+}
 
-	l.server.node.Work.Run(class, func() {
+// queueFor has a worker of the given class go on with f.
+func (f *fetchRequest) queueFor(class work.Class) {
+	f.recoding.queue(class)
+	f.loop.server.node.Work.Run(class, func() {
 		f.quota.During(func() { f.runOnWorker(class) })
 	})
 }
@@ -73,9 +77,6 @@ func (f *fetchRequest) runOnWorker(class work.Class) {
 	}
 
 	f.releaseSpans()
-	if class == work.Replay || class == work.Busy {
-		f.recoding.until = time.Now().Add(recodeTimeMax)
-	}
 	if f.e.conn.dueForChunk() {
 		if s := f.firstCrowded(); s != nil {
 			f.awaitChunk(s, class)
@@ -96,9 +97,7 @@ func (f *fetchRequest) encodePlanned(class work.Class) {
 		f.encodeOnWorker()
 		return
 	}
-	f.loop.server.node.Work.Run(next, func() {
-		f.quota.During(func() { f.runOnWorker(next) })
-	})
+	f.queueFor(next)
 }
 
 // encoderClass returns the class of worker that must encode the planned response. work.Ordinary means that an event loop can do it.

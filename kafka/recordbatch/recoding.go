@@ -87,7 +87,7 @@ func (in *Input) Reach() (next int64, contentBytes int) {
 			}
 			if int(h.Length) <= len(rest) {
 				next = max(next, h.LastOffset+1)
-				contentBytes += int(max(h.Length, h.ContentLength))
+				contentBytes += max(int(ServedSize(&h)), int(h.ContentLength))
 				rest = rest[h.Length:]
 				continue
 			}
