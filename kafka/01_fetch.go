@@ -23,7 +23,7 @@ import (
 // Fetch, key 1, versions 4 to 18 (KIP-227 incremental sessions from v7, KIP-320 epochs from v9, KIP-516
 // topic ids from v13, KIP-392 followers from v11, KIP-951 leader hints from v16).
 // A request is parsed in place, planned against the records that are cached or resident in memory, and encoded on the loop. It
-// moves to a worker if records must be read from disk or compressed, or if those of one partition are many. It becomes a long poll
+// moves to a worker if records must be read from disk or recoded, or if those of one partition are many. It becomes a long poll
 // if there is too little to send. A large response is encoded in turns (fetchturns.go), and for a consumer that is far behind mostly
 // while it is sent (fetchstream.go).
 //

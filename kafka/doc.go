@@ -16,6 +16,8 @@
 //     never empty while there are records. Responses about many partitions are built a few at a time (largereplies.go).
 //   - A fetch's limits count bytes as they are sent. A read converts them by its first append's header (engine.Form), and the encoder
 //     enforces them. A first batch may exceed them, but not the budget for responses (oversize.go, fetchchunks.go).
+//   - Package fetchcodec decides a consumer's codecs. No loop compresses or decompresses for a Fetch, and history is recoded on workers
+//     that neither producers nor consumers that keep up wait for (fetchrecode.go).
 //   - A request that finds no room in the memory budget waits, and is not refused (memorywait.go).
 //   - No request changes a process-wide setting.
 package kafka

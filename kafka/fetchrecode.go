@@ -86,6 +86,7 @@ func (f *fetchRequest) planRecoded(s *fetchSlot, limit, sent int, block bool) (b
 		Quota:      f.quota,
 	}
 
+	start := s.spanOffset
 	for !full && (s.spanOffset < s.upTo || f.listMoreAborted(s, block)) {
 		piece, coming := cache.Lease(s.codecs, s.spanOffset)
 		if piece.Buffer == nil && f.recoding.mayMake(sent+bytes) {
@@ -120,11 +121,11 @@ func (f *fetchRequest) planRecoded(s *fetchSlot, limit, sent int, block bool) (b
 		}
 	}
 
-	// A shard forgets the aborted transactions of records that it has deleted, and only a read of the log would notice.
-	if bytes > 0 && f.readCommitted && s.offset < source.Log.State().LogStart {
+	if s.spanOffset > start && s.outdated() {
 		tailcache.Release(f.cached[s.cachedTo:])
 		f.cached = f.cached[:s.cachedTo]
-		return 0, true
+		s.spanOffset = start
+		return 0, false
 	}
 	s.cachedTo = len(f.cached)
 	s.recodedBytes = bytes
@@ -135,6 +136,14 @@ func (f *fetchRequest) planRecoded(s *fetchSlot, limit, sent int, block bool) (b
 		cache.Ahead(&source, s.spanOffset, min(aheadFactor*bytes, aheadBytesMax))
 	}
 	return bytes, full
+}
+
+// outdated reports whether the log has lost or changed records since s was resolved, which pieces do not notice. The shard may then have
+// forgotten an aborted transaction whose records they still hold.
+func (s *fetchSlot) outdated() bool {
+	view := s.found.Shard.ConsumerCache().View()
+	view.Form = s.codecs.View.Form
+	return view != s.codecs.View || s.offset < s.found.Log().State().LogStart
 }
 
 // takePiece leases the batches of a piece from s.spanOffset on that fit in room, and moves s.spanOffset past them. refused is whether the

@@ -128,3 +128,28 @@ func TestCacheGrowsOnlyWithTheDistanceBetweenReaders(t *testing.T) {
 		t.Errorf("two readers: %d misses, %d bytes", misses, c.Bytes.Load())
 	}
 }
+
+func TestBorrowingEvictsBatchesButLeavesThemHalf(t *testing.T) {
+	const cost = 512 + entryBytes
+	pool, c := perf.NewPool(1<<20), New(10*cost)
+	var l Log
+	l.Init(c)
+	for offset := range int64(10) {
+		put(pool, l.View(), offset, 1)
+	}
+
+	if !c.Borrow(5*cost) || c.Borrow(1) || c.Bytes.Load() != c.Limit() {
+		t.Fatalf("%d bytes are lent, and %d held", c.lent.Load(), c.Bytes.Load())
+	}
+	v := l.View()
+	leased, _ := v.Read(nil, 5, 10, 10)
+	if len(leased) != 5 {
+		t.Errorf("%d of the newest batches are left", len(leased))
+	}
+	Release(leased)
+
+	c.Repay(5 * cost)
+	if c.Bytes.Load() != 5*cost || !c.Borrow(1) {
+		t.Errorf("after the repayment %d bytes are held", c.Bytes.Load())
+	}
+}

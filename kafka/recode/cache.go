@@ -21,7 +21,7 @@ import (
 const (
 	// keepUnread is how long a piece waits for its reader although another needs the room, and keepIdle how long it is kept otherwise.
 	keepUnread = 5 * time.Second
-	keepIdle   = 20 * time.Second
+	keepIdle   = 15 * time.Second
 	// pieceOverhead is the memory of a piece besides its batches.
 	pieceOverhead = 512
 )

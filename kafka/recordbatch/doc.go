@@ -4,8 +4,8 @@
 // Producing: Batch.ParseProduced checks one batch in place, and Decoder.Open decompresses it within limits.
 // Decoder.EncodeAppend then walks its records once, checks each and writes the protocol-neutral form through a model.Builder.
 // Fetching: AppendBatches verifies stored blocks and encodes their records as batches, cut at record boundaries; Compressor
-// does the same with compression. A packed append keeps the compressed body of its batch (keep.go) and is sent with a new batch
-// header (verbatim.go).
+// also compresses or decompresses them (recoding.go). A packed append keeps the compressed body of its batch (keep.go) and is sent with a
+// new batch header (verbatim.go).
 //
 // If the CPU supports them, assembly kernels convert runs of ordinary records in both directions (kernel.go), and a block of
 // large records is verified while it is copied. Without them, the Go code produces the same bytes and errors.
