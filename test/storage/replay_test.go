@@ -141,7 +141,7 @@ func inRack(rack string) func(*kmsg.FetchRequest) {
 	return func(r *kmsg.FetchRequest) { r.Rack = rack }
 }
 
-func TestE40HistoryGetsItsProducersCodecInOtherRacks(t *testing.T) {
+func TestE37HistoryGetsItsProducersCodecInOtherRacks(t *testing.T) {
 	t.Parallel()
 	h := newHistory(t, bt.Start(t, map[string]string{"broker.rack": "a"}), 1, "uncompressed")
 	h.produce(500, 20, bt.None, bt.Gzip, bt.Snappy, bt.LZ4, bt.Zstd)
@@ -165,7 +165,7 @@ func TestE40HistoryGetsItsProducersCodecInOtherRacks(t *testing.T) {
 	}
 }
 
-func TestE40HistoryGetsItsProducersCodecUnderAQuota(t *testing.T) {
+func TestE37HistoryGetsItsProducersCodecUnderAQuota(t *testing.T) {
 	t.Parallel()
 	h := newHistory(t, bt.Start(t, nil), 1, "uncompressed")
 	h.produce(10, 100, bt.Snappy)
@@ -177,7 +177,7 @@ func TestE40HistoryGetsItsProducersCodecUnderAQuota(t *testing.T) {
 	bt.Want(t, "snappy has a framing", strings.Contains(string(h.conn.Fetch(h.topic, 0, 0).RecordBatches), "SNAPPY"), false)
 }
 
-func TestE41ConsumersAtTheSamePlaceShareTheCompression(t *testing.T) {
+func TestE38ConsumersAtTheSamePlaceShareTheCompression(t *testing.T) {
 	t.Parallel()
 	h := newHistory(t, bt.Start(t, nil), 1, "uncompressed")
 	h.produce(100, 100, bt.None)
@@ -200,7 +200,7 @@ func TestE41ConsumersAtTheSamePlaceShareTheCompression(t *testing.T) {
 	h.wantWorkOf("six consumers", replayed{recoded: int(h.broker.Metric(t, recodedBytes) - before)}, 1.3)
 }
 
-func TestE41ReplayWorkIsProportionalToItsBytes(t *testing.T) {
+func TestE38ReplayWorkIsProportionalToItsBytes(t *testing.T) {
 	for _, cacheBytes := range []string{"0", "2000000", "64000000"} {
 		t.Run(cacheBytes, func(t *testing.T) {
 			t.Parallel()
@@ -226,7 +226,7 @@ func TestE41ReplayWorkIsProportionalToItsBytes(t *testing.T) {
 	}
 }
 
-func TestE42UncompressedSendsNoCodecAtOnce(t *testing.T) {
+func TestE39UncompressedSendsNoCodecAtOnce(t *testing.T) {
 	t.Parallel()
 	// The large record has no room among the responses, and is streamed.
 	b := bt.Start(t, map[string]string{"broker.rack": "a", "queued.max.request.bytes": "16777216", "socket.request.max.bytes": "8000000",

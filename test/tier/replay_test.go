@@ -9,7 +9,7 @@ import (
 )
 
 // One transaction stays open over several chunks, and so is in the lists of them all.
-func TestE40RemoteHistoryIsCompressedInFullResponses(t *testing.T) {
+func TestE37RemoteHistoryIsCompressedInFullResponses(t *testing.T) {
 	f := start(t, objstoretest.NewBucket, "broker.rack=a").with(1, evictAll, "compression.type=uncompressed")
 	x := f.conn.NewTransactor(f.topic)
 	const batches, count = 60, 100
