@@ -65,7 +65,7 @@ func TestCompressionAtRestChangesNoAnswer(t *testing.T) {
 	b := bt.Start(t, map[string]string{"log.retention.ms": "-1"})
 	b.SkipOnKafka(t, "it has no "+bt.CompressAfter)
 	c := bt.Dial(t, b.Addr)
-	topic := b.CreateTopic(t, "logs", 1, nil)
+	topic := b.CreateTopic(t, "logs", 1, bt.Decoded())
 	fillLogs(t, c, topic)
 	want, plainBytes := answersOf(c, topic), segmentBytes(b)
 
