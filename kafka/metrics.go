@@ -20,7 +20,7 @@ type Metrics struct {
 	FetchedBytes    perf.Counter // bytes of batches sent
 	FetchedRecords  perf.Counter
 	FetchPadding    perf.Counter                                    // bytes of FetchedBytes that hold no records
-	RecodedBytes    perf.Counter                                    // of records that were compressed or decompressed for consumers, by their uncompressed size
+	RecodedBytes    perf.Counter                                    // uncompressed, of the pieces that package recode has made
 	FetchPartitions perf.Counter                                    // slots of answered fetches
 	FetchesBlocking atomic.Int64                                    // fetches that had to leave the event loop
 	FetchesWaited   perf.Counter                                    // fetches that became long polls

@@ -89,7 +89,8 @@ func TestKeptBatchesDoNotAllocate(t *testing.T) {
 		}
 		produce := kmsg.NewPtrProduceRequest()
 		produce.Acks, produce.TimeoutMillis = -1, 1000
-		produce.Topics = []kmsg.ProduceRequestTopic{{Topic: topic.Name, Partitions: []kmsg.ProduceRequestTopicPartition{{Records: batch.Encode()}}}}
+		partitions := []kmsg.ProduceRequestTopicPartition{{Records: batch.Encode()}}
+		produce.Topics = []kmsg.ProduceRequestTopic{{Topic: topic.Name, Partitions: partitions}}
 		frame, _ := c.Frame(produce, 9)
 		measure(t, fmt.Sprint("produce with codec ", codec), 1000, c.NetConn, frame)
 		brokertest.Want(t, "codec", c.Batches(topic, 0, 99_900)[0].Codec, codec)

@@ -59,7 +59,7 @@ type Cache struct {
 	closed   bool
 }
 
-// cachedLog holds the pieces of one Key, in the order of their first offsets. Those of consumers that began at different places may overlap.
+// cachedLog holds the pieces of one Key, by their first offsets. Those of consumers that began at different places may overlap.
 type cachedLog struct {
 	key    Key
 	pieces []*piece
