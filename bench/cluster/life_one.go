@@ -53,8 +53,9 @@ func (l *life) store(ctx context.Context, at *site, s *stream) error {
 	var written int64
 	synced := time.Now()
 	err = a.write(conn, func() (int32, bool) {
-		// At the default age every young record reaches the device. At a short one, its file could be gone before that.
-		if time.Since(synced) > l.age/2 {
+		// At the default age every young record reaches the device. At a short one, its file could be gone before that. Kafka keeps
+		// its files, and would only write more for each sync.
+		if !isKafka(at.system) && time.Since(synced) > l.age/2 {
 			written += device.lap()
 			synced = time.Now()
 		}
