@@ -122,7 +122,7 @@ func (r *Reader) Truncated(disk *disktest.Disk, dir string, id model.ShardID) bo
 		}
 
 		appends := r.InSegment(file, id)
-		extends := len(appends) > 0 && slices.ContainsFunc(chunked, func(a Append) bool { return a.Header == appends[0].Header })
+		extends := len(appends) > 0 && slices.ContainsFunc(chunked, func(a Append) bool { return a.is(appends[0]) })
 		if !header.Compacted() && !extends && header.Number > number && header.BaseOffset < reached {
 			return true
 		}

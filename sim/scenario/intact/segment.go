@@ -21,7 +21,8 @@ type Append struct {
 	// From and To are the places in the file between which a wrong bit destroys it. The appends of a chunk share them.
 	From, To int64
 	Header   model.AppendHeader
-	position int64 // in the segment's log
+	position int64  // in the segment's log
+	stored   []byte // nil unless its Reader keepsBytes
 }
 
 // chunkMagic is in the header of each chunk.
@@ -29,8 +30,9 @@ const chunkMagic = "MCHK"
 
 // Reader reads segments and objects, and remembers the chunks that it has decoded. The zero value is ready.
 type Reader struct {
-	decoder *chunkformat.Decoder
-	chunks  map[[ondisk.ChunkHeaderSize]byte][]Append // by their header, which has the checksum of the rest
+	keepsBytes bool
+	decoder    *chunkformat.Decoder
+	chunks     map[[ondisk.ChunkHeaderSize]byte][]Append // by their header, which has the checksum of the rest
 }
 
 // InSegment returns the intact appends of a segment file, also those behind corruption.
@@ -42,7 +44,7 @@ func (r *Reader) InSegment(file []byte, id model.ShardID) []Append {
 			return all
 		}
 	}
-	return scan(file, ondisk.SegmentHeaderSize, id.Identity())
+	return r.scan(file, ondisk.SegmentHeaderSize, id.Identity())
 }
 
 // inChunks finds the chunks of a compressed segment by their headers, and believes no footer.
@@ -86,10 +88,10 @@ func (r *Reader) decode(stored []byte, c chunkformat.Chunk, identity uint32) []A
 		r.chunks = map[[ondisk.ChunkHeaderSize]byte][]Append{}
 	}
 	appends, _ := r.decoder.Decode(make([]byte, 0, c.Bytes), stored, c, identity)
-	return scan(appends, 0, identity)
+	return r.scan(appends, 0, identity)
 }
 
-func scan(b []byte, position int, identity uint32) (all []Append) {
+func (r *Reader) scan(b []byte, position int, identity uint32) (all []Append) {
 	const magicAt = 4
 	magic, next := binary.BigEndian.AppendUint16(nil, model.Magic), int64(0)
 	for h := (model.AppendHeader{}); position+model.HeaderSize <= len(b); {
@@ -98,6 +100,9 @@ func scan(b []byte, position int, identity uint32) (all []Append) {
 			next = h.LastOffset + 1
 			from := int64(position)
 			all = append(all, Append{Range: Range{h.BaseOffset, next}, From: from, To: from + int64(h.Length), Header: h, position: from})
+			if r.keepsBytes {
+				all[len(all)-1].stored = b[position:][:h.Length]
+			}
 			position += int(h.Length)
 		} else if skipped := bytes.Index(b[position+1+magicAt:], magic); skipped >= 0 {
 			position += 1 + skipped

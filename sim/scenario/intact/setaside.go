@@ -96,25 +96,33 @@ func (c *Census) givenUp(id model.ShardID) (all ranges) {
 	return all
 }
 
-// inService returns the intact appends of a shard's objects and of its replicas in dirs, without those that a truncation has left behind.
+// inService returns the intact appends of a shard's objects and of its replicas in dirs.
 func (c *Census) inService(id model.ShardID, dirs []Dir) (all []Append) {
 	for _, dir := range dirs {
-		var log []Append
-		shard := filepath.Join(dir.Path, id.String())
-		for _, name := range dir.Disk.Names(shard) {
-			var header ondisk.SegmentHeader
-			file := dir.Disk.OnDevice(filepath.Join(shard, name))
-			if _, _, ok := ondisk.ParseSegmentName(name); ok && header.Parse(file) == nil {
-				log = slices.DeleteFunc(log, func(a Append) bool { return a.End > header.BaseOffset })
-				log = append(log, c.InSegment(file, id)...)
-			}
-		}
-		all = append(all, log...)
+		all = append(all, c.inReplica(dir, id)...)
 	}
-	if c.Store == nil {
-		return all
-	}
+	return append(all, c.InStore(id)...)
+}
 
+// inReplica returns the intact appends of a replica, without those that a truncation has left behind.
+func (c *Census) inReplica(dir Dir, id model.ShardID) (log []Append) {
+	shard := filepath.Join(dir.Path, id.String())
+	for _, name := range dir.Disk.Names(shard) {
+		var header ondisk.SegmentHeader
+		file := dir.Disk.OnDevice(filepath.Join(shard, name))
+		if _, _, ok := ondisk.ParseSegmentName(name); ok && header.Parse(file) == nil {
+			log = slices.DeleteFunc(log, func(a Append) bool { return a.End > header.BaseOffset })
+			log = append(log, c.InSegment(file, id)...)
+		}
+	}
+	return log
+}
+
+// InStore returns the intact appends of all objects of a shard.
+func (c *Census) InStore(id model.ShardID) (all []Append) {
+	if c.Store == nil {
+		return nil
+	}
 	for o := range c.Store.List(context.Background(), "", "") {
 		if strings.Contains(o.Name, tierformat.Prefix(id)) {
 			all = append(all, c.inObject(o, id)...)
