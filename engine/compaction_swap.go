@@ -47,6 +47,7 @@ func (sh *Shard) swapIn(old []*segment, planned []compact.Segment, truncations i
 		m.MaxTimestampBase = -1
 		s.gap = old[0].gap
 	}
+	//rule: unpacking changes a segment's log size; off: { if done.Equal && !extends { m.Bytes = old[0].logBytes() }; s.restore(m) }
 	s.restore(m)
 	s.sealed.Store(true)
 	s.firstWritten.Store(min(old[0].begun(), s.created)) // A backlog is older than its file.

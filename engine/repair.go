@@ -105,12 +105,13 @@ func (sh *Shard) readAgain(d Damage, open segmentOpener) (appends []byte, err er
 // fits reports whether verified appends can take the place of the damage without moving other bytes.
 func (d *Damage) fits(appends []byte) bool {
 	s := d.segment
+	//rule: another form is not written in place; off: s.compressed || (s.compacted && int64(len(appends)) != d.To-d.From)
 	if s.compressed || int64(len(appends)) != d.To-d.From {
 		return false
 	}
 
 	// The index may point at the blocks of the damaged append, or must learn of the new ones.
-	if d.HasHeader() && d.Header.Packed() != model.IsPacked(appends) {
+	if d.HasHeader() && d.Header.Packed() != model.IsPacked(appends) { //rule: another form is not written in place; off: false
 		return false
 	}
 

@@ -31,6 +31,9 @@ var (
 	cutTailDiscard    = aim{"log", "last copy in a cut tail|files are discarded"}
 	emptiedRestart    = aim{"tiering", "is emptied|outage and a restart"}
 	badObjectRestart  = aim{"tiering", "one replica reads|outage and a restart"}
+	lostCommits       = aim{"tiering", "before a commit"}
+	logFlips          = aim{"log", "^rot behind|corruption of running"}
+	chainForms        = script("TestO90ChainInAnotherFormIsRenewedOnlyForRemovedRecords")
 	logFilled         = aim{"log", "records fill all"}
 	sourceFaults      = aim{"mirror", "source|slow link"}
 	ownLogs           = script("TestVerdictsHaveTheFiguresOfEachPartitionsOwnLog")
@@ -202,6 +205,15 @@ var rules = append([]rule{
 	{"the directory is fsynced before a swap", compressionCut},
 	{"a start removes the file of a merged segment", compressionCut},
 	{"only committed records are compressed", script("TestStoreCompressesOnlyCommittedRecords")},
+
+	// Appends in mixed forms.
+	{"the tier compares canonical forms", lostCommits},
+	{"a footer has the size of the unpacked chunk", aim{"tiering", ""}},
+	{"unpacking changes a segment's log size", logAny},
+	{"another form is not written in place", logFlips},
+	{"a repair takes a donor's other form", logFlips},
+	{"a chain is compared by its records", chainForms},
+	{"a chain with removed records differs", chainForms},
 
 	// Retention.
 	{"the bytes beyond the limits fill no disk", script("TestLimitsThatAddUpToHalfOfEachDiskFillNone")},

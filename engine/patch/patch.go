@@ -98,6 +98,7 @@ func Judge(l Log, target Target, from int64, o Offer) Verdict {
 	switch {
 	case c.same:
 		return Usable
+	//rule: a repair takes a donor's other form; off: !compacted && (c.covered < o.Next-c.base || o.Next == target.End)
 	case !compacted && c.covered < o.Next-c.base:
 		return Useless
 	case c.lost && (o.Archived || target.Bytes < OfferBytes):

@@ -45,6 +45,14 @@ func TestJudge(t *testing.T) {
 		}
 	}
 	f("the same bytes from any log", Usable, func(_ *Log, _ *Target, o *Offer) { o.Archived, o.Progress = true, Progress{} })
+	for count, want := range map[uint32]Verdict{1: Useless, 2: Usable, 3: Useless} {
+		f(fmt.Sprint("an unpacked archive of a packed append with ", count, " records"), want, func(_ *Log, h *Target, o *Offer) {
+			h.Header.BodyCodec, h.Header.BodyCRC, h.Header.ContentLength = model.CodecLZ4, 1, 30
+			h.Header.RecordCount, h.Header.BlockCount = count, 0
+			h.Header.Length, h.Bytes = 120, 120
+			o.Archived, o.Progress = true, Progress{}
+		})
+	}
 	f("nothing", Useless, func(_ *Log, _ *Target, o *Offer) { *o = Offer{} })
 	f("damaged too", Useless, func(_ *Log, _ *Target, o *Offer) { o.Appends = append(two[:len(two)-1:len(two)-1], 0) })
 	f("beyond the target", Useless, func(_ *Log, h *Target, _ *Offer) { h.End = 12 })

@@ -57,6 +57,50 @@ func example(t testing.TB, method chunkformat.Method) ([]byte, *Footer, [][]byte
 	return object, f, chunks
 }
 
+func TestUnpackedAppendsMakeChunksOfTheUsualSize(t *testing.T) {
+	const count, valueBytes = 30, 100_000
+	var appends, want []byte
+	var reader packed.Reader
+	for offset := range int64(count) {
+		value := bytes.Repeat([]byte{'v'}, valueBytes)
+		list := binary.AppendVarint(nil, valueBytes+8)
+		list = append(binary.AppendVarint(append(list, 0, 0, 0, 1), valueBytes), append(value, 0)...)
+		body, err := new(packed.Packer).Pack(nil, packed.Default(model.CodecSnappy), list)
+
+		var b model.Builder
+		h := model.AppendHeader{Kind: model.KindData}
+		b.Begin(nil, shard.Identity(), &h, offset)
+		b.AddPacked(model.CodecSnappy, 1, len(list), body)
+		stored := b.Finish(&h)
+		appends = append(appends, stored...)
+		if err == nil {
+			want, err = reader.Canonical(want, &h, stored)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	w := Writer{Unpack: true}
+	w.Begin(Footer{Shard: shard}, chunkformat.Streams)
+	if err := w.AddChunk(appends, count); err != nil || w.GivenBytes() != int64(len(appends)) || w.Bytes() != int64(len(want)) {
+		t.Fatalf("%d bytes became %d, want %d and %d: %v", w.GivenBytes(), w.Bytes(), len(appends), len(want), err)
+	}
+	object, f := w.Finish(nil, 0, false)
+	var got []byte
+	decoder := chunkformat.NewDecoder()
+	for _, c := range f.Chunks {
+		decoded, err := decoder.Decode(make([]byte, 0, c.Bytes), object[c.Position:][:c.Size], c, shard.Identity())
+		if err != nil || c.Bytes > chunkformat.ChunkBytes {
+			t.Fatalf("%+v: %v", c, err)
+		}
+		got = append(got, decoded...)
+	}
+	if len(f.Chunks) != 3 || !bytes.Equal(got, want) {
+		t.Errorf("%d chunks have %d bytes, want 3 with the %d of the canonical forms", len(f.Chunks), len(got), len(want))
+	}
+}
+
 // read parses and decodes a whole object.
 func read(object []byte, id ID) (f *Footer, chunks [][]byte, err error) {
 	size := int64(len(object))

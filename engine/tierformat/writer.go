@@ -11,16 +11,21 @@ import (
 
 	"millrace/engine/chunkformat"
 	"millrace/engine/model"
+	"millrace/engine/unpacking"
 	"millrace/perf"
 )
 
 // Writer builds objects in memory, one after the other: Begin, then AddAborted and AddChunk, then Finish.
 type Writer struct {
+	// Unpack lets packed appends go into chunks of the method Streams in their canonical form, where that pays.
+	Unpack bool
+
 	footer  Footer
 	object  []byte
 	bytes   int64
+	given   int64
 	method  chunkformat.Method
-	encoder chunkformat.Encoder
+	encoder unpacking.Encoder
 	zstd    *zstd.Encoder
 }
 
@@ -31,6 +36,7 @@ func (w *Writer) Begin(f Footer, method chunkformat.Method) {
 	w.footer.End = f.Base
 	w.object = w.object[:0]
 	w.bytes = 0
+	w.given = 0
 	w.method = method
 }
 
@@ -39,6 +45,9 @@ func (w *Writer) End() int64 { return w.footer.End }
 
 // Bytes returns the size of the appends so far, before compression.
 func (w *Writer) Bytes() int64 { return w.bytes }
+
+// GivenBytes is Bytes without what unpacking has added. The chunks take no more than that.
+func (w *Writer) GivenBytes() int64 { return w.given }
 
 // AddAborted adds the aborted transactions in list that the object does not have yet.
 func (w *Writer) AddAborted(list []model.Aborted) {
@@ -52,7 +61,8 @@ func (w *Writer) AddAborted(list []model.Aborted) {
 }
 
 // AddChunk verifies stored appends that continue the object, and adds those that begin below upTo as one chunk, which ends at
-// upTo at the latest. It returns the errors of package model; the appends before an invalid one are still added.
+// upTo at the latest. It returns the errors of package model; the appends before an invalid one are still added. Appends that would
+// exceed chunkformat.ChunkBytes when unpacked make several chunks.
 //
 // The object's first records without a timestamp get a chunk of their own. The footer has only each chunk's largest timestamp, and
 // would otherwise not show that retention must take the upload time into account (see Entry.Time).
@@ -64,6 +74,7 @@ func (w *Writer) AddChunk(appends []byte, upTo int64) (err error) {
 	var rest []byte       // the appends that are left for another chunk
 
 	var h model.AppendHeader
+	var unpackedBytes int64
 	for c.Bytes < int64(len(appends)) {
 		err = h.Verify(appends[c.Bytes:], f.Shard.Identity())
 		if err != nil || h.BaseOffset >= upTo {
@@ -71,6 +82,12 @@ func (w *Writer) AddChunk(appends []byte, upTo int64) (err error) {
 		}
 		if h.LastOffset < c.End {
 			err = fmt.Errorf("%w: offset %d after %d", model.ErrOrder, h.LastOffset, c.End-1)
+			break
+		}
+
+		unpackedBytes += unpacking.Bytes(&h)
+		if w.Unpack && c.Bytes > 0 && unpackedBytes > chunkformat.ChunkBytes {
+			rest = appends[c.Bytes:]
 			break
 		}
 
@@ -92,9 +109,12 @@ func (w *Writer) AddChunk(appends []byte, upTo int64) (err error) {
 		return err
 	}
 
+	w.given += c.Bytes
 	switch chunk := appends[:c.Bytes]; {
 	case w.method == chunkformat.Streams:
-		w.object, c.Method = w.encoder.Encode(w.object, chunk, f.Shard.Identity())
+		var decodedBytes int64
+		w.object, c.Method, decodedBytes = w.encoder.Encode(w.object, chunk, f.Shard.Identity(), w.Unpack)
+		c.Bytes = decodedBytes //rule: a footer has the size of the unpacked chunk; off: c.Bytes
 	case w.method == chunkformat.Zstd && compressible && w.addFrame(chunk):
 		c.Method = chunkformat.Zstd
 	default:

@@ -34,6 +34,7 @@
 //
 //   - A Log leases a span from the shard's engine.Reader or from a cache of decoded chunks. On a miss, a goroutine loads the chunk and
 //     wakes the shard's watchers, so no loop or worker waits for the store.
+//   - The log and the store may hold an append in different forms, so only canonical forms show a divergence (forms.go).
 //   - The eviction is committed too, before the shard's log start is raised.
 //   - Objects are built in memory, two at a time, because a full disk must not stop the uploads that free it.
 //   - An object is garbage if the committed sequence has passed it and no manifest leads to it. That holds however stale the sweeper's

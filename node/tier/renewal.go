@@ -24,6 +24,8 @@ type chainState struct {
 	// dirtySince is the log's engine.CompactionProgress.DirtySince when the chain last matched the log, or 0 if unknown. Any
 	// record removed from the log since then was superseded after that time.
 	dirtySince int64
+	compareAt  time.Time // when to repeat a comparison that the store has failed
+	growth     float64   // the size of the appends that were last uploaded, relative to their size in the log
 
 	skipped   *localDamage // the last records that were left out of the chain
 	preserved *localDamage // damaged records that may be intact only in the chain, which rules out a renewal
@@ -45,7 +47,7 @@ func (s *Service) chainStateLocked(l logView) *chainState {
 	if len(u.chains) > 2*len(s.partitions) {
 		maps.DeleteFunc(u.chains, func(id model.ShardID, _ *chainState) bool { return s.partitions[id] == nil })
 	}
-	u.chains[l.id] = &chainState{logKey: l.key(), compared: -1}
+	u.chains[l.id] = &chainState{logKey: l.key(), compared: -1, growth: 1}
 	return u.chains[l.id]
 }
 
@@ -92,7 +94,19 @@ func (c *chainState) renewalDue(l logView, now time.Time) bool {
 	}
 
 	late := now.UnixMilli()-c.dirtySince >= l.config.MaxCompactionLag.Milliseconds()
-	return (c.differs && late) || t.Bytes > max(2*l.shard.Reader().LogBytes(), renewBytesMin)
+	return c.differs && (late || (t.Bytes > renewBytesMin && t.Bytes > 2*c.renewedBytes(l)))
+}
+
+// renewedBytes estimates the Tier.Bytes of a new chain. An upload unpacks what is still packed in the log.
+func (c *chainState) renewedBytes(l logView) (bytes int64) {
+	for _, s := range l.shard.Reader().Segments() {
+		if s.Compressed {
+			bytes += s.LogBytes
+		} else {
+			bytes += int64(c.growth * float64(s.LogBytes))
+		}
+	}
+	return bytes
 }
 
 // repairDueLocked reports whether a bad object is to be replaced now. It is not while local damage among the records to upload awaits
@@ -144,24 +158,6 @@ func (c *chainState) noteComparison(progress engine.CompactionProgress, differs 
 	if !differs {
 		c.dirtySince = progress.DirtySince
 	}
-}
-
-// compare checks, if a comparison is due, whether the chain still has the same appends as the log. It compares sizes, which
-// needs no request to the store and also works after a restart. It blocks, and no upload of the partition may be in progress.
-func (s *Service) compare(l logView) {
-	var due bool
-	s.locked(func() { due = s.chainStateLocked(l).comparisonDue(l) })
-	if !due {
-		return
-	}
-
-	progress := l.shard.CompactionProgress()
-	differs := false
-	if l.tier.Holds() {
-		bytes, err := l.shard.Reader().BytesBetween(l.tier.Start, l.tier.End)
-		differs = err != nil || bytes != l.tier.Bytes
-	}
-	s.locked(func() { s.chainStateLocked(l).noteComparison(progress, differs) })
 }
 
 // holdsRemoved reports whether the chain may have records that compaction has removed from the log. Nothing may be evicted

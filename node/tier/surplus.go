@@ -1,7 +1,6 @@
 package tier
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -9,7 +8,9 @@ import (
 	"time"
 
 	"millrace/engine"
+	"millrace/engine/chunkformat"
 	"millrace/engine/model"
+	"millrace/engine/tierformat"
 	"millrace/meta/cluster"
 	"millrace/objstore"
 )
@@ -75,8 +76,8 @@ func (s *Service) findSurplus(ctx context.Context, shard *engine.Shard, known cl
 	return found, nil
 }
 
-// sameAt reports whether a log and a tier have the same append at an offset. Logs only grow, so they then agree below it too. It also
-// returns true if there is nothing to compare: either side lacks the append, or compaction has changed it.
+// sameAt reports whether a log and a tier have the same append at an offset, in any form. Logs only grow, so they then agree below it too.
+// It also returns true if there is nothing to compare: either side lacks the append, or compaction has changed it.
 func (s *Service) sameAt(ctx context.Context, shard *engine.Shard, t cluster.Tier, offset int64) (bool, error) {
 	remote, err := s.remoteAppend(ctx, shard, t, offset)
 	if missingOrDamaged(err) {
@@ -95,23 +96,21 @@ func (s *Service) sameAt(ctx context.Context, shard *engine.Shard, t cluster.Tie
 		return true, err
 	}
 
-	var ours, theirs model.AppendHeader
-	if err := errors.Join(ours.Verify(local.appends, shard.Identity()), theirs.Parse(remote, shard.Identity())); err != nil {
+	ours, _ := firstAppend(local.appends, shard.Identity()) // Verify reports the same errors.
+	theirs, err := firstAppend(remote, shard.Identity())
+	if err := errors.Join(ours.Verify(local.appends, shard.Identity()), err); err != nil {
 		return false, fmt.Errorf("%w: %w", engine.ErrCorrupt, err)
 	}
 	if !shard.Config().CleanupCompact {
-		return bytes.Equal(local.appends[:ours.Length], remote[:theirs.Length]), nil
+		same := ours.equal(theirs) //rule: the tier compares canonical forms; off: string(ours.bytes) == string(theirs.bytes)
+		return same, nil
 	}
 
 	// Compaction rewrites and removes appends, so only two that have lost no record can be compared.
-	whole := func(h *model.AppendHeader) bool {
-		return h.BaseOffset <= offset && int64(h.RecordCount) == h.LastOffset-h.BaseOffset+1
+	whole := func(a storedAppend) bool {
+		return a.BaseOffset <= offset && int64(a.RecordCount) == a.LastOffset-a.BaseOffset+1
 	}
-	if !whole(&ours) || !whole(&theirs) {
-		return true, nil
-	}
-	return ours.BaseOffset == theirs.BaseOffset && ours.LastOffset == theirs.LastOffset && ours.LeaderEpoch == theirs.LeaderEpoch &&
-		ours.MaxTimestamp == theirs.MaxTimestamp && ours.ProducerID == theirs.ProducerID, nil
+	return !whole(ours) || !whole(theirs) || ours.sameBatch(theirs), nil
 }
 
 // remoteAppend returns a tier's appends from the one that holds offset, or the next one, to the end of their chunk. It returns nil if the
@@ -123,14 +122,8 @@ func (s *Service) remoteAppend(ctx context.Context, shard *engine.Shard, t clust
 		return nil, err
 	}
 
-	c := f.ChunksFrom(offset)[0]
-	stored, err := s.objects.get(ctx, f.Name(shard.ID()), c.Position, c.Size)
-	if err != nil {
-		return nil, err
-	}
-
-	// Decode verifies every append, as PeekAppend requires. With an error it returns nil, so the loop does nothing.
-	appends, err := s.decode(make([]byte, 0, c.Bytes), stored, c, shard.Identity())
+	// The appends are verified, as PeekAppend requires. With an error there are none, so the loop does nothing.
+	appends, err := s.readChunk(ctx, shard, f, f.ChunksFrom(offset)[0])
 	for len(appends) > 0 {
 		length, last := model.PeekAppend(appends)
 		if last >= offset {
@@ -139,6 +132,15 @@ func (s *Service) remoteAppend(ctx context.Context, shard *engine.Shard, t clust
 		appends = appends[length:]
 	}
 	return appends, err
+}
+
+// readChunk returns the verified appends of an object's chunk, from the store.
+func (s *Service) readChunk(ctx context.Context, shard *engine.Shard, f *tierformat.Footer, c chunkformat.Chunk) ([]byte, error) {
+	stored, err := s.objects.get(ctx, f.Name(shard.ID()), c.Position, c.Size)
+	if err != nil {
+		return nil, err
+	}
+	return s.decode(make([]byte, 0, c.Bytes), stored, c, shard.Identity())
 }
 
 // adopt commits a surplus, so that its objects become part of the tier. It returns errOvertaken if the tier has changed since the surplus

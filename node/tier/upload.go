@@ -28,10 +28,13 @@ import (
 // A leader uploads its records below the last stable offset as objects, and commits each to the partition's tier.
 
 const (
-	// objectBytesMax limits the total size of an object's appends, unless it has only one. Objects are built in memory, because
-	// a full disk must not stop the uploads that would free it.
+	// objectBytesMax limits the total size that an object's appends have in the log, unless it has only one. The object is no larger.
+	// Objects are built in memory, because a full disk must not stop the uploads that would free it.
 	objectBytesMax = 64 << 20
-	uploadsMax     = 2
+	// growthMax limits the size of an object's appends after unpacking, as a multiple of objectBytesMax. That bounds its footer and the CPU
+	// time of its upload.
+	growthMax  = 8
+	uploadsMax = 2
 	// putAttempts is how many times an object is sent before its upload slot passes to the next partition. It is high because
 	// rebuilding the object costs CPU.
 	putAttempts = 12
@@ -110,7 +113,7 @@ func (s *Service) uploadDueLocked(p *partition, l logView, interval time.Duratio
 	// A renewal, or a comparison of the chain with the log, is due even without pending records. Eviction waits for the comparison,
 	// so that is also made while uploads are stopped.
 	compares := l.uploads() || (l.config.RemoteStorage && !l.config.CleanupCompact)
-	upkeep := (l.uploads() && s.renewsLocked(l)) || (compares && s.chainStateLocked(l).comparisonDue(l))
+	upkeep := (l.uploads() && s.renewsLocked(l)) || (compares && s.comparesLocked(l))
 	if !l.uploads() || from >= l.state.LastStable {
 		p.wanted = false
 		if !l.uploads() || from >= l.state.HighWatermark {
@@ -241,6 +244,8 @@ func (s *Service) upload(p *partition) error {
 			s.chainStateLocked(l).noteComparison(progress, false)
 			p.fullSweepAt = time.Time{}
 			p.recheckAt = time.Time{}
+		} else {
+			s.chainStateLocked(l).growth = put.growth
 		}
 	})
 	return nil
@@ -276,6 +281,7 @@ type putObjects struct {
 	footers  []*tierformat.Footer // after an error, of those that may have reached the store
 	receipts copies.Receipts
 	skipped  []*localDamage // the damaged ranges that were left out
+	growth   float64        // of the last object; see chainState
 }
 
 // check states what the commit of the objects relies on, and what the evictions after it do.
@@ -327,6 +333,7 @@ func (s *Service) putChain(p *partition, l logView, next tierformat.Footer, rene
 
 		put.footers = append(put.footers, f)
 		put.skipped = append(put.skipped, st.skipped...)
+		put.growth = float64(st.writer.Bytes()) / float64(max(st.writer.GivenBytes(), 1))
 		stored, err := s.put(p, f.Name(l.id), object, wanted)
 		if err != nil {
 			return put, err
@@ -356,6 +363,7 @@ func (s *Service) build(st *staging, l logView, next tierformat.Footer, renews b
 	next.Random = rand.Uint64()
 	next.Uploaded = time.Now().UnixMilli()
 	st.skipped = nil
+	st.writer.Unpack = s.unpacksNow(l)
 	st.writer.Begin(next, s.method())
 	if err := s.fill(st, l); err != nil {
 		return nil, nil, err
@@ -397,7 +405,7 @@ func (s *Service) fill(st *staging, l logView) (err error) {
 			return errOvertaken
 		case !gotAborted:
 			return &localDamage{from, from, err, "the list of their aborted transactions cannot be read; check the disk"}
-		case w.Bytes() > 0 && w.Bytes()+int64(st.stored.Len()) > s.objectBytesMax():
+		case w.Bytes() > 0 && w.GivenBytes()+int64(st.stored.Len()) > s.objectBytesMax(), w.Bytes() >= growthMax*s.objectBytesMax():
 			return nil
 		case err == nil:
 			err = st.addStored(l.state.LastStable)

@@ -30,6 +30,7 @@ func (s *simulation) hearComplaints() {
 		s.complaints.boots[n] = n.Host().BootID()
 		n.OnLog = func(line string) {
 			s.noteUnannounced()
+			s.noteFormEvent(line)
 			if n.Opened == nil && !strings.HasPrefix(line, "INFO") {
 				kernel.Intervene(func() { s.noteTruncation(n, complaint.ShardIn(line)) })
 			}

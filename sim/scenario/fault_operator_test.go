@@ -43,6 +43,7 @@ func (s *simulation) operatorFaults() []fault {
 			return func() {}
 		}},
 		{removal, needsNode | needsReplicas, s.remove},
+		s.formFault(),
 	}
 }
 

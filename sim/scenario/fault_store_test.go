@@ -28,6 +28,7 @@ func (s *simulation) addBucket() {
 		}})
 	}
 	s.special = append(s.special, s.objectFaults()...)
+	s.special = append(s.special, s.lostCommitFault())
 	fault("store is down", objstoretest.Down)
 	fault("store has no bucket", objstoretest.NoBucket)
 	fault("store loses replies", objstoretest.LoseReply)
@@ -39,4 +40,15 @@ func (s *simulation) addBucket() {
 		status := bt.Pick(http.StatusOK, http.StatusOK, http.StatusNoContent, http.StatusNotFound)
 		return objstoretest.Answer(status, "<html>maintenance</html>")
 	})
+}
+
+// lostCommitFault kills a node whose objects have reached the store, but not the cluster state. The next leader compares them with its log.
+func (s *simulation) lostCommitFault() fault {
+	return fault{"kill before a commit for the store", needsNode, func(n *bt.Node) func() {
+		s.bucket.SetFault(objstoretest.Only(objstoretest.LoseReply(), objstore.OpPut))
+		time.Sleep(2500 * time.Millisecond) // Each partition is uploaded meanwhile.
+		s.kill(n)
+		s.bucket.SetFault()
+		return func() { n.Spawn(s.T) }
+	}}
 }

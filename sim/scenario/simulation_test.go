@@ -137,6 +137,7 @@ func TestRandomFaults(t *testing.T) {
 			s.recover()
 		}
 		s.phase("verification")
+		s.compareForms()
 		for _, l := range s.loads {
 			l.verify()
 		}

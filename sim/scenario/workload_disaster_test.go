@@ -14,6 +14,7 @@ import (
 
 	"millrace/cmd/offline"
 	"millrace/diskio/disktest"
+	"millrace/engine/model"
 	"millrace/sim/complaint"
 	"millrace/sim/kernel"
 	bt "millrace/test/brokertest"
@@ -37,11 +38,15 @@ func (s *simulation) startDisaster() {
 			w.Close()
 		}
 		s.uploadAndEnd()
+		for _, w := range topics {
+			s.countMix("restore", model.ShardID{Topic: w.Topic.ID})
+		}
 		bt.Pick(s.restoreFromStore, s.restoreFromStore, s.recoverFromMinority, s.recoverFromOldCopies)()
 		s.Start(s.T)
 		for _, w := range topics {
 			s.verifyCopy(w)
 		}
+		s.compareForms()
 	}})
 }
 

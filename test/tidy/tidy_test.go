@@ -83,7 +83,7 @@ var rooms = []room{
 	{dir: "engine/chunkformat", may: []string{"engine/model", "perf"}, tests: []string{"packed"},
 		packages: []string{"github.com/klauspost/compress/huff0", "github.com/klauspost/compress/zstd"}, pure: true},
 	{dir: "engine/chunkcache", may: []string{"engine/chunkformat", "engine/model", "perf"}},
-	{dir: "engine/tierformat", may: []string{"engine/chunkformat", "engine/model", "perf"},
+	{dir: "engine/tierformat", may: []string{"engine/chunkformat", "engine/model", "engine/unpacking", "perf"},
 		packages: []string{"github.com/klauspost/compress/zstd"}, tests: []string{"engine/ondisk", "packed"}, pure: true},
 	{dir: "engine/compressplan", may: []string{"engine/topicconfig"}, pure: true},
 	{dir: "engine/topicconfig", pure: true},

@@ -44,8 +44,8 @@ func TestO01O03EvictedRecordsAreReadAsOneLog(t *testing.T) {
 func TestO02EveryKindOfBatchComesBack(t *testing.T) {
 	bt.Long(t)
 	base := start(t, objstoretest.NewBucket, "millrace.tier.cache.bytes=16777216")
-	for _, packed := range []string{"false", "true"} {
-		f := base.with(1, evictAll, "millrace.keep.compressed="+packed, "max.message.bytes=60000000")
+	for _, compression := range []string{"uncompressed", "producer"} {
+		f := base.with(1, evictAll, "compression.type="+compression, "max.message.bytes=60000000")
 		var sent []bt.Record
 		produce := func(b *bt.Batch) {
 			f.conn.MustProduce(f.topic, 0, b)
@@ -56,11 +56,11 @@ func TestO02EveryKindOfBatchComesBack(t *testing.T) {
 				Headers: []bt.Header{{Key: "null"}, {Key: "k", Value: []byte("v")}}}).Compressed(codec))
 			produce(bt.NewBatch(bt.Values(bt.Now(), slices.Repeat([]string{string(valueAt(2))}, 900)...)...).Compressed(codec))
 		}
-		if packed == "false" { // larger than the cache
+		if compression == "uncompressed" { // larger than the cache
 			produce(bt.NewBatch(bt.Record{Value: bytes.Repeat(valueAt(3), 50_000), Timestamp: bt.Now()}))
 		}
 		f.awaitEvicted()
-		bt.WantRecords(t, "packed "+packed, f.read(0, 0), sent, 0)
+		bt.WantRecords(t, compression, f.read(0, 0), sent, 0)
 		bt.WantRecords(t, "from inside a batch", f.read(700, 0), sent[700:], 700)
 	}
 }
