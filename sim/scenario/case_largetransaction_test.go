@@ -26,7 +26,7 @@ func TestT54TransactionBeginsWithABatchForAWorker(t *testing.T) {
 			x.AwaitState("CompleteCommit")
 			bt.Require(s.T, "the end after the record and its marker", conn.LogEnd(x.Topic, 0), 2)
 		}
-		f(bt.None, 100, map[string]string{"millrace.keep.compressed": "true", "compression.type": "lz4"})
+		f(bt.None, 100, map[string]string{"compression.type": "lz4"})
 		f(bt.Snappy, 2<<20, nil)
 		f(bt.None, 5<<20, map[string]string{"max.message.bytes": "8000000"})
 	})

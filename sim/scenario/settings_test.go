@@ -47,8 +47,8 @@ func (s *simulation) drawCompression() {
 	s.Set(compressAfter, bt.Pick(ages...))
 	for _, n := range s.Nodes {
 		n.Settings["millrace.compress.cache.bytes"] = bt.Pick("65536", "2097152", "268435456")
-		if rand.IntN(4) == 0 {
-			n.Settings[compressAfter] = bt.Pick(append(ages, "-1")...)
+		if rand.IntN(2) == 0 { // Replicas then hold their appends in different forms for long.
+			n.Settings[compressAfter] = bt.Pick(append(ages, "60000", "-1")...)
 		}
 	}
 }
@@ -104,9 +104,8 @@ func drawTopicConfigs() map[string]string {
 			configs[name] = value
 		}
 	}
-	set("millrace.keep.compressed", "true", "true", "false", "auto")
-	set(compressAfter, "", "", "", "", "", "-1", "0", "1000")
-	set("compression.type", "", "", "", "", "", "", "", "uncompressed", "snappy", "snappy", "lz4", "gzip", "zstd")
+	set(compressAfter, "", "", "", "", "", "", "", "-1", "0", "1000")
+	set("compression.type", "", "", "", "", "", "", "producer", "uncompressed", "snappy", "snappy", "lz4", "gzip", "zstd")
 	set("message.timestamp.type", "", "", "", "LogAppendTime")
 	set("segment.bytes", "1048576", "1048576", "1073741824")
 	set("segment.ms", "", "", "2000", "15000")

@@ -120,7 +120,7 @@ func (p *specimen) write(x *bt.Transactor) (records []bt.Record) {
 		value := fmt.Sprint(rand.Uint32(), strings.Repeat("v", bt.Pick(0, 100, 3000)))
 		records = append(records, keyed(fmt.Sprint("key ", rand.IntN(20)), []byte(value)))
 	}
-	batch := bt.NewBatch(records...)
+	batch := bt.NewBatch(records...).Compressed(bt.Pick(bt.None, bt.None, bt.Snappy, bt.Snappy, bt.LZ4, bt.Gzip, bt.Zstd))
 	var transaction *string
 	if x != nil {
 		transaction, batch.Attributes = &x.ID, batch.Attributes|bt.TransactionalBit

@@ -1,11 +1,15 @@
 package checker
 
 import (
+	"bytes"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kversion"
+
+	"millrace/test/brokertest"
 )
 
 // The functions of this file draw the settings of franz-go in a varied lab, and return none in any other.
@@ -14,8 +18,19 @@ func (w *Workload) drawCodec() []kgo.Opt {
 	if w.shape == nil {
 		return nil
 	}
-	return []kgo.Opt{kgo.ProducerBatchCompression(pick(kgo.NoCompression(), kgo.NoCompression(), kgo.NoCompression(),
-		kgo.SnappyCompression(), kgo.SnappyCompression(), kgo.Lz4Compression(), kgo.GzipCompression(), kgo.ZstdCompression()))}
+	if oneIn(7) {
+		return []kgo.Opt{kgo.WithCompressor(framedSnappy{})}
+	}
+	return []kgo.Opt{kgo.ProducerBatchCompression(pick(kgo.NoCompression(), kgo.NoCompression(),
+		kgo.SnappyCompression(), kgo.Lz4Compression(), kgo.GzipCompression(), kgo.ZstdCompression()))}
+}
+
+// framedSnappy compresses as the Java client does. franz-go's own snappy is a raw block.
+type framedSnappy struct{}
+
+// Compress implements kgo.Compressor.
+func (framedSnappy) Compress(_ *bytes.Buffer, src []byte, _ ...kgo.CompressFlag) ([]byte, kgo.CompressionCodecType) {
+	return brokertest.SnappyJava(1, 1, slices.Collect(slices.Chunk(src, 32<<10))...), kgo.CodecSnappy
 }
 
 // drawProducer also returns the size of the largest value that fits a batch.
