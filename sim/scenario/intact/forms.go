@@ -14,6 +14,9 @@ import (
 func formless(h model.AppendHeader) model.AppendHeader {
 	h.Length, h.BlockCount = 0, 0
 	h.BodyCodec, h.BodyCRC, h.ContentLength = model.CodecNone, 0, 0
+	if h.Flags&model.FlagLogAppendTime != 0 { // Only the packed form keeps the base of the producer's times.
+		h.BaseTimestamp = h.MaxTimestamp
+	}
 	h.Flags &^= model.FlagDeleteHorizon
 	h.DeleteHorizon, h.TransactionStarted = 0, 0
 	return h
