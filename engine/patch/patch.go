@@ -177,6 +177,9 @@ func alike(a, b model.AppendHeader) bool {
 	if a.Packed() != b.Packed() {
 		b.Length, b.BlockCount = a.Length, a.BlockCount
 		b.BodyCodec, b.BodyCRC, b.ContentLength = a.BodyCodec, a.BodyCRC, a.ContentLength
+		if a.Flags&model.FlagLogAppendTime != 0 { // Only the packed form keeps the base of the producer's times.
+			b.BaseTimestamp = a.BaseTimestamp
+		}
 	}
 	a.Flags &^= model.FlagDeleteHorizon
 	b.Flags &^= model.FlagDeleteHorizon

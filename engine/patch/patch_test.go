@@ -53,6 +53,11 @@ func TestJudge(t *testing.T) {
 			o.Archived, o.Progress = true, Progress{}
 		})
 	}
+	f("an unpacked archive with log append time, where the packed append has the producer's", Usable, func(_ *Log, h *Target, o *Offer) {
+		h.Header, o.Appends = appendOf(model.FlagLogAppendTime, 10, 12)
+		h.Header.BodyCodec, h.Header.BaseTimestamp = model.CodecLZ4, 5
+		o.Archived, o.Progress = true, Progress{}
+	})
 	f("nothing", Useless, func(_ *Log, _ *Target, o *Offer) { *o = Offer{} })
 	f("damaged too", Useless, func(_ *Log, _ *Target, o *Offer) { o.Appends = append(two[:len(two)-1:len(two)-1], 0) })
 	f("beyond the target", Useless, func(_ *Log, h *Target, _ *Offer) { h.End = 12 })
