@@ -2,6 +2,7 @@ package packed
 
 import (
 	"fmt"
+	"math"
 
 	"millrace/engine/model"
 	"millrace/perf"
@@ -18,6 +19,9 @@ type Source struct {
 	From, UpTo int64
 	// UnpackBytesMax, if positive, limits the total number of bytes decompressed; see ErrBudget.
 	UnpackBytesMax int64
+	// Cache, if set, supplies the contents of the packed appends, which are of Shard. Without UnpackBytesMax, the Reader may wait for it.
+	Cache *Cache
+	Shard model.ShardID
 }
 
 // Whole returns the source of all records of one stored append.
@@ -35,6 +39,7 @@ type Reader struct {
 
 	source   Source
 	unpacker Unpacker
+	content  *Content // of the current append, if it is from Source.Cache
 	unpacked int64
 	records  []byte // unread part of the current block or content
 	left     uint32 // records in it
@@ -45,12 +50,14 @@ type Reader struct {
 
 // Reset starts reading s.
 func (r *Reader) Reset(s Source) {
+	r.releaseContent()
 	r.source, r.Header, r.least = s, s.Header, s.Header.BaseOffset
 	r.records, r.left, r.unpacked, r.err = nil, 0, 0, nil
 }
 
-// Close frees the decompression buffer. The Reader may be Reset afterwards.
+// Close frees the decompression buffer, or ends the lease on the cache. The Reader may be Reset afterwards.
 func (r *Reader) Close() {
+	r.releaseContent()
 	r.unpacker.Release()
 	r.source.Bytes, r.records, r.left, r.raw, r.Record = nil, nil, 0, nil, model.Record{}
 }
@@ -142,6 +149,7 @@ func (r *Reader) enterBlock() error {
 
 func (r *Reader) enterAppend() error {
 	s, h := &r.source, &r.Header
+	r.releaseContent()
 	if err := h.Parse(s.Bytes, s.Identity); err != nil {
 		return err
 	}
@@ -155,16 +163,56 @@ func (r *Reader) enterAppend() error {
 		s.Bytes, s.AtBlock = s.Bytes[model.HeaderSize:], true
 		return nil
 	}
-	r.unpacked += int64(h.ContentLength)
-	if s.UnpackBytesMax > 0 && r.unpacked > s.UnpackBytesMax {
-		return ErrBudget
+
+	if uint64(h.Length) > uint64(len(s.Bytes)) {
+		return model.ErrShort
 	}
-	body, err := h.Body(s.Bytes)
-	if err != nil {
+	if err := r.unpack(); err != nil {
 		return err
 	}
-	r.unpacker.Pool = r.Pool
-	r.records, err = r.unpacker.Content(h, body)
-	r.left, r.Record, s.Bytes = h.RecordCount, model.Record{}, s.Bytes[h.Length:]
-	return err
+	r.Record = model.Record{}
+	s.Bytes = s.Bytes[h.Length:]
+	return nil
+}
+
+// unpack finds the records of the packed append at the start of the source.
+func (r *Reader) unpack() (err error) {
+	s, h := &r.source, &r.Header
+	if s.Cache != nil {
+		r.content = s.Cache.Cached(s.Shard, h)
+	}
+	if r.content == nil {
+		r.unpacked += int64(h.ContentLength)
+		if s.UnpackBytesMax > 0 && r.unpacked > s.UnpackBytesMax {
+			return ErrBudget
+		}
+	}
+
+	if s.Cache == nil {
+		body, err := h.Body(s.Bytes)
+		if err != nil {
+			return err
+		}
+		r.unpacker.Pool = r.Pool
+		r.records, err = r.unpacker.Content(h, body)
+		r.left = h.RecordCount
+		return err
+	}
+
+	if r.content == nil {
+		if r.content, err = s.Cache.Unpack(s.Shard, h, s.Bytes, s.UnpackBytesMax <= 0 /* wait */); err != nil {
+			return err
+		}
+	}
+	var skipped uint32
+	r.records, skipped = r.content.Range(s.From, math.MaxInt64)
+	r.left = h.RecordCount - skipped
+	return nil
+}
+
+func (r *Reader) releaseContent() {
+	if r.content != nil {
+		r.content.Release(r.left == 0 /* finished */)
+		r.content = nil
+	}
 }
