@@ -68,7 +68,6 @@ func (v *view) ownRun(ctx context.Context, q browseQuery) (run, error) {
 	if t := v.Image().TopicByID(q.Topic); t != nil {
 		m.topic, m.partitions = t.Name, len(t.Partitions)
 	}
-	m.reader.Pool = v.Pool
 	out := run{Positions: map[int32]int64{}, Passed: map[int32]tally{}, Failed: map[int32]string{},
 		KnowsFilters: true, ComparesAndExports: true, KnowsCommitted: true, KnowsLate: true}
 	var tracks []*track

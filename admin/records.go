@@ -179,10 +179,7 @@ func (v *view) ownRecords(p *parameters) (any, error) {
 	ctx, cancel := withDecodeTimeout(p.ctx)
 	defer cancel()
 	text, _ := search.New(p.text("search"), "", false) // Only comparisons can be wrong.
-	scan := &recordScan{
-		sieve: v.newSieve(ctx, text, formats, most), answer: out, limit: int(limit),
-		reader: partition.Reader{Pool: v.Pool},
-	}
+	scan := &recordScan{sieve: v.newSieve(ctx, text, formats, most), answer: out, limit: int(limit)}
 	err = scan.fill(p.ctx, log)
 	if err == nil {
 		err = markTransactions(p.ctx, log, out.Records, out.Next)

@@ -144,7 +144,7 @@ func (c *compressor) catchUp() (interval, pause time.Duration) {
 	interval = lookIntervalMax
 	for c.usable() {
 		c.store.opts.Workers.stopIdle(c.store, workerIdleMax)
-		c.store.opts.Chunks.cache.Expire()
+		c.store.opts.Chunks.expire()
 		began := time.Now()
 		wasUrgent := c.urgent()
 		due, revisits, age := c.plan()

@@ -12,24 +12,43 @@ import (
 	"millrace/engine/chunkformat"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
+	"millrace/packed"
 )
 
-// ChunkCache holds the decoded chunks of compressed segments, for all stores of a broker.
+// contentParts is the ratio of the memory for chunks to that for the contents of packed appends. These have their own, so that readers
+// of young records never wait for the turn of a replay.
+const contentParts = 4
+
+// ChunkCache holds the decoded chunks of compressed segments and the contents of packed appends, for all stores of a broker.
 type ChunkCache struct {
-	cache   *chunkcache.Cache
-	decoder chunkformat.Decoder
-	decodes atomic.Int64
+	cache    *chunkcache.Cache
+	contents *packed.Cache
+	decoder  chunkformat.Decoder
+	decodes  atomic.Int64
 }
 
-// NewChunkCache returns a cache of up to limit bytes, which includes its decoder's if that takes at most half. It needs no closing.
+// NewChunkCache returns a cache of up to limit bytes for chunks, which includes its decoder's if that takes at most half. It needs no
+// closing.
 func NewChunkCache(limit int64) *ChunkCache {
-	c := &ChunkCache{decoder: chunkformat.NewDecoder()}
+	c := &ChunkCache{decoder: chunkformat.NewDecoder(), contents: packed.NewCache(limit / contentParts)}
 	c.cache = chunkcache.New(context.Background(), segmentChunks{c}, max(limit-int64(c.decoder.ScratchBytesMax()), limit/2))
 	return c
 }
 
 // ChunkCache returns the cache that the store reads through.
 func (s *Store) ChunkCache() *ChunkCache { return s.opts.Chunks }
+
+// Contents returns the cache through which readers of single records decompress the shard's packed appends.
+func (sh *Shard) Contents() *packed.Cache { return sh.store.opts.Chunks.contents }
+
+// UnpackedBytes returns how many bytes of packed appends were decompressed for such readers.
+func (c *ChunkCache) UnpackedBytes() int64 { return c.contents.UnpackedBytes() }
+
+// expire drops what has been idle for long.
+func (c *ChunkCache) expire() {
+	c.cache.Expire()
+	c.contents.Expire()
+}
 
 // Bytes returns the memory that the chunks take.
 func (c *ChunkCache) Bytes() int64 {

@@ -107,6 +107,9 @@ type timeSearch struct {
 	loaded   int64             // the position up to which the bytes have been brought into memory
 	records  packed.Reader
 
+	best         model.AppendHeader // has the largest timestamp of the appends that were passed without a scan
+	bestPosition int64              // -1 if there is none
+
 	found             bool
 	offset, timestamp int64
 	epoch             int32
@@ -195,7 +198,11 @@ func (l *landing) RunGuarded() (err error) {
 }
 
 // RunGuarded walks the append headers from t.position on, and reads the records of only those appends that can hold a match.
+//
+// Timestamps mostly rise, so that each append would be read in a search for the largest. Of those that lie wholly in the range, only the
+// one whose header has the largest is.
 func (t *timeSearch) RunGuarded() error {
+	t.bestPosition = -1
 	for t.position < t.limit {
 		b, err := t.bytes(min(t.position+model.HeaderSize, t.limit))
 		if err != nil {
@@ -211,19 +218,42 @@ func (t *timeSearch) RunGuarded() error {
 			return fmt.Errorf("%w: %s at %d: %w", ErrCorrupt, t.segment.path, t.position, err)
 		}
 		if h.BaseOffset >= t.below {
-			return nil
+			break
 		}
 
-		if h.Kind != model.KindEmpty && h.LastOffset >= t.from && h.MaxTimestamp >= t.least() {
-			if err := t.scanAppend(&h); err != nil {
+		switch {
+		case h.Kind == model.KindEmpty || h.LastOffset < t.from || h.MaxTimestamp < t.least():
+		case t.largest && h.BaseOffset >= t.from && h.LastOffset < t.below:
+			if t.bestPosition < 0 || h.MaxTimestamp > t.best.MaxTimestamp {
+				t.best, t.bestPosition = h, t.position
+			}
+		default:
+			if err := t.scanBest(); err != nil { // It has the lower offsets, and so wins a tie.
 				return err
 			}
-			if t.done() {
-				return nil
+			if err := t.scanAppend(&h); err != nil || t.done() {
+				return err
 			}
 		}
 		t.position += int64(h.Length)
 	}
+	return t.scanBest()
+}
+
+// scanBest goes back to scan t.best, if there is one.
+func (t *timeSearch) scanBest() error {
+	if t.bestPosition < 0 {
+		return nil
+	}
+
+	position := t.position
+	t.position = t.bestPosition
+	t.bestPosition = -1
+	t.loaded = 0
+	if err := t.scanAppend(&t.best); err != nil {
+		return err
+	}
+	t.position = position
 	return nil
 }
 
@@ -255,9 +285,9 @@ func (t *timeSearch) scanAppend(h *model.AppendHeader) error {
 	}
 
 	r := &t.records
-	r.Pool = t.segment.shard.store.pool
+	sh := t.segment.shard
 	defer r.Close()
-	r.Reset(packed.Source{Bytes: b, Identity: h.Identity, From: t.from, UpTo: t.below})
+	r.Reset(packed.Source{Bytes: b, Identity: h.Identity, From: t.from, UpTo: t.below, Cache: sh.Contents(), Shard: sh.id})
 	for !t.done() && r.Next() {
 		t.consider(r.Record.Offset, r.Timestamp(), h.LeaderEpoch)
 	}

@@ -80,7 +80,7 @@ func (c *cursor) prepare(now time.Time) bool {
 	if !idle {
 		return false
 	}
-	c.tail, err = readTail(local.Log(), end, c.fetcher.o.Pool)
+	c.tail, err = readTail(local.Log(), end)
 	if err != nil {
 		c.fail(err)
 		return false

@@ -10,7 +10,6 @@ import (
 	"millrace/node/partition"
 	"millrace/node/tier"
 	"millrace/packed"
-	"millrace/perf"
 )
 
 // tailOffsets is how many of a log's last offsets are compared with the source's. A source that was truncated and written again
@@ -34,9 +33,9 @@ func digest(r *model.Record, timestamp int64) [sha256.Size]byte {
 }
 
 // readTail computes the digests of the last records below end. It blocks.
-func readTail(log tier.Log, end int64, pool *perf.Pool) (t tail, err error) {
+func readTail(log tier.Log, end int64) (t tail, err error) {
 	t = tail{max(end-tailOffsets, log.State().LogStart), map[int64][sha256.Size]byte{}}
-	reader := partition.Reader{Pool: pool}
+	var reader partition.Reader
 	for next := t.from; next < end; {
 		scan := partition.Scan{From: next, To: end, Isolation: partition.ReadUncommitted, BytesMax: partitionBytesMax, Blocking: true}
 		next, err = reader.Scan(log, scan, t)

@@ -90,6 +90,8 @@ func Engine(m *engine.Metrics, limits func() engine.Limits, failed func() error,
 func Chunks(cache *engine.ChunkCache) prometheus.Collector {
 	c := &collector{}
 	c.counter("engine_chunks_decoded_total", "Chunks of compressed segments that were decoded for readers.", function(cache.Decodes))
+	c.counter("engine_unpacked_bytes_total", "Bytes of kept batches that were decompressed for share groups, MQTT, the page and "+
+		"lookups by time.", function(cache.UnpackedBytes))
 	return c
 }
 

@@ -316,7 +316,7 @@ func (b *Broker) serve(endpoints []cluster.Endpoint) error {
 	}
 	network.EnsureDefaults()
 	b.partitions = partition.Start(partition.Options{
-		Node: b.node, Pool: b.pool, Logger: logs.For(b.log, "mqtt"), Fences: mqtt.CoordinatorChanged,
+		Node: b.node, Logger: logs.For(b.log, "mqtt"), Fences: mqtt.CoordinatorChanged,
 	})
 	var err error
 	b.kafka, err = kafka.New(kafka.Options{

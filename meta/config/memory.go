@@ -62,7 +62,7 @@ func budgets() []budget {
 	return []budget{
 		{name: BudgetRequests, weight: 20, percent: 125}, // Paused slow senders have an extra quarter.
 		{name: BudgetCache, weight: 6, percent: 100},
-		{name: BudgetChunks, weight: 6, percent: 100},
+		{name: BudgetChunks, weight: 6, percent: 125}, // The contents of packed appends have an extra quarter.
 		{name: BudgetProducers, weight: 12, percent: 100},
 		{name: BudgetGroups, weight: 28, percent: 100},
 		{name: BudgetTransactions, weight: 4, percent: 100},
@@ -83,7 +83,7 @@ func brokerMemory() []*Definition {
 				"If not set, it is GOMEMLIMIT or 70% of the cgroup's limit, whichever is lower. 0 means no limit."),
 		limited(BudgetChunks, Long, "268435456", 1<<16, math.MaxInt64,
 			"The memory, in bytes, for the decoded chunks of compressed segments. A consumer of old records needs 1 MiB for each "+
-				"partition that it reads at a time."+follows),
+				"partition that it reads at a time. Share groups, MQTT and the page decompress kept batches in a further quarter."+follows),
 		limited(BudgetProducers, Long, "2147483648", 1<<16, math.MaxInt64,
 			"The memory limit, in bytes, for the state of idempotent producers in all partitions of this broker. "+
 				"Near it, the state that has been idle longest is evicted, and new producers are refused if none is idle."+follows),

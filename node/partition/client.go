@@ -30,7 +30,7 @@ type Client struct {
 // be nil if Tail is not used.
 func (s *Service) NewClient(loop work.Loop, net *netio.Loop, advanced func(model.ShardID) bool) *Client {
 	n := s.o.Node
-	c := &Client{node: n, loop: loop, net: net, advanced: advanced, lookup: n.CachedLookup(), reader: Reader{Pool: s.o.Pool}}
+	c := &Client{node: n, loop: loop, net: net, advanced: advanced, lookup: n.CachedLookup()}
 	if net == nil {
 		c.sink = n.AddSink(postingSink{c})
 	} else {
@@ -109,7 +109,7 @@ func (c *Client) tryRead(shard *engine.Shard, offset int64, isolation Isolation,
 	if shard == nil {
 		return Page{Records: buffer[:0]}, false
 	}
-	p, err := c.reader.page(c.node.Log(shard), Scan{From: offset, Isolation: isolation, UnpackBytesMax: lightUnpackBytesMax}, buffer)
+	p, err := c.reader.page(c.node.Log(shard), Scan{From: offset, Isolation: isolation, UnpackBytesMax: loopUnpackBytesMax}, buffer)
 	return p, err == nil
 }
 

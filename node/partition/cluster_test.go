@@ -94,7 +94,7 @@ func (c *testCluster) startNode(id int32) *testNode {
 	replicator := replication.New(replication.Options{Session: n.session, Peers: peers, Controller: c.client, Logger: log, Address: address,
 		Config: config.Cluster{HeartbeatInterval: time.Second, SessionTimeout: time.Hour, ReplicaLagMax: time.Hour}, Shard: dirs.Shard})
 	c.machine.OnChange(func(d cluster.Delta) { replicator.Apply(d, n.Settings()) })
-	n.service = Start(Options{Node: n.Node, Pool: pool, Logger: log})
+	n.service = Start(Options{Node: n.Node, Logger: log})
 	n.client = n.service.NewClient(n.loop, nil, func(id model.ShardID) bool {
 		select {
 		case n.advanced <- id:

@@ -110,7 +110,8 @@ func whileLeading[R any](l *leader, id model.ShardID, reply func(R, error)) func
 
 // load reads a page on a worker. It switches to a worker for CPU-heavy jobs if there is much to decompress.
 func (l *leader) load(shard *engine.Shard, q ReadRequest, unpackBytesMax int64, reply func(Page, error)) {
-	reader, log := Reader{Pool: l.service.o.Pool}, l.service.o.Node.Log(shard)
+	var reader Reader
+	log := l.service.o.Node.Log(shard)
 	p, err := reader.page(log, Scan{From: q.Offset, Isolation: q.Isolation, Blocking: true, UnpackBytesMax: unpackBytesMax}, nil)
 	if errors.Is(err, packed.ErrBudget) {
 		l.service.run(work.Busy, func() { l.load(shard, q, 0, reply) })

@@ -9,7 +9,8 @@ const (
 	pageReadBytes = 32 << 10
 	// pageBytesMax limits the size of a page, which always holds at least one record.
 	pageBytesMax = 512 << 10
-	// lightUnpackBytesMax limits how much is decompressed for a page on a loop or on an Ordinary worker.
+	// These limit how much is decompressed for a page on a loop, which reads several in a turn, and on an Ordinary worker.
+	loopUnpackBytesMax  = 256 << 10
 	lightUnpackBytesMax = 1 << 20
 )
 

@@ -8,7 +8,6 @@ import (
 	"millrace/engine/model"
 	"millrace/node/tier"
 	"millrace/packed"
-	"millrace/perf"
 )
 
 // Isolation is the isolation level of a read. The values are Kafka's, and are part of the protocol between nodes.
@@ -32,10 +31,11 @@ func (i Isolation) Limit(state engine.State) int64 {
 type Scan struct {
 	From, To  int64 // To is at most Isolation.Limit
 	Isolation Isolation
-	BytesMax  int // log bytes to read, rounded up to a block
+	BytesMax  int // log bytes to read, rounded up to a block; those of packed appends count decompressed
 	// Blocking allows waiting for the disk. Without it, such a step fails with engine.ErrNeedsLoad.
 	Blocking bool
-	// UnpackBytesMax, if positive, ends the step with packed.ErrBudget rather than decompress more.
+	// UnpackBytesMax, if positive, ends the step with packed.ErrBudget rather than decompress more. Otherwise the step may wait for
+	// memory to decompress in.
 	UnpackBytesMax int64
 }
 
@@ -56,19 +56,18 @@ type Visitor interface {
 // Reader yields the records of this node's replicas, whether packed or not, after verifying their checksums. It belongs to one
 // goroutine at a time, and allocates nothing in the steady state.
 type Reader struct {
-	Pool *perf.Pool // optional, for decompressing
-
 	step   step
 	filler filler
 }
 
 // step is the part of a scan that touches mapped bytes.
 type step struct {
-	span    engine.Span
-	records packed.Reader
-	record  Record
-	visitor Visitor
-	next    int64
+	span     engine.Span
+	records  packed.Reader
+	record   Record
+	visitor  Visitor
+	next     int64
+	bytesMax int
 
 	aborted []model.Aborted
 	judged  int64 // the base offset of the last transactional append
@@ -108,9 +107,9 @@ func (r *Reader) scanSpan(log tier.Log, scan Scan, v Visitor) (next int64, err e
 	if s.span.Len() == 0 { // compaction removed the remaining records
 		return max(scan.From, scan.To), nil
 	}
-	s.records.Pool, s.record.Append, s.visitor, s.next = r.Pool, &s.records.Header, v, scan.From
+	s.record.Append, s.visitor, s.next, s.bytesMax = &s.records.Header, v, scan.From, scan.BytesMax
 	s.records.Reset(packed.Source{Bytes: s.span.Bytes(), AtBlock: s.span.AtBlock, Header: s.span.Header, Identity: log.Shard.Identity(),
-		From: scan.From, UpTo: scan.To, UnpackBytesMax: scan.UnpackBytesMax})
+		From: scan.From, UpTo: scan.To, UnpackBytesMax: scan.UnpackBytesMax, Cache: log.Shard.Contents(), Shard: log.Shard.ID()})
 	defer s.records.Close()
 	err = engine.Guard(s)
 	if err != nil && scan.Blocking {
@@ -121,16 +120,17 @@ func (r *Reader) scanSpan(log tier.Log, scan Scan, v Visitor) (next int64, err e
 
 // RunGuarded implements engine.Guarded.
 func (s *step) RunGuarded() error {
+	bytes := 0
 	for r := &s.record; s.records.Next(); {
-		if len(s.aborted) > 0 && s.isAborted(r.Append) {
-			s.next = s.records.Record.Offset + 1
-			continue
-		}
 		r.Record, r.StoredBytes = s.records.Record, len(s.records.Raw())
 		r.TimestampDelta = s.records.Timestamp()
-		more := s.visitor.Visit(r)
+		more := (len(s.aborted) > 0 && s.isAborted(r.Append)) || s.visitor.Visit(r)
 		s.next = r.Offset + 1
-		if !more {
+
+		// The span limits only the compressed size. The scan ends where it would if the append had blocks.
+		bytes += r.StoredBytes
+		enough := bytes >= s.bytesMax && r.Append.Packed() && (r.Offset == r.Append.LastOffset || bytes >= model.BlockPayloadTarget)
+		if !more || enough {
 			return nil
 		}
 	}

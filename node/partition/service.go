@@ -12,7 +12,6 @@ import (
 	"millrace/meta/cluster"
 	"millrace/node"
 	"millrace/node/work"
-	"millrace/perf"
 )
 
 const leadersMax = 16 // loops that serve calls
@@ -20,7 +19,6 @@ const leadersMax = 16 // loops that serve calls
 // Options holds the dependencies of a Service.
 type Options struct {
 	Node   *node.Node
-	Pool   *perf.Pool
 	Logger *slog.Logger
 	// Fences, if set, reports whether a change to the cluster state invalidates the appends that were sent without knowledge of
 	// it. A change to the brokers always does.

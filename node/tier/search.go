@@ -212,7 +212,8 @@ func (q search) scan(ctx context.Context, of chunkformat.Chunk, visit func(Found
 
 	var r packed.Reader
 	defer r.Close()
-	r.Reset(packed.Source{Bytes: c.Appends(), Identity: q.Shard.Identity(), From: from, UpTo: min(of.End, q.upTo)})
+	r.Reset(packed.Source{Bytes: c.Appends(), Identity: q.Shard.Identity(), From: from, UpTo: min(of.End, q.upTo),
+		Cache: q.Shard.Contents(), Shard: q.Shard.ID()})
 	for r.Next() && visit(Found{r.Record.Offset, r.Timestamp(), r.Header.LeaderEpoch}) {
 	}
 	return r.Err()
