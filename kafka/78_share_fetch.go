@@ -48,6 +48,7 @@ func (l *loop) attemptShare(f *shareRequest) {
 		l.pollShare(f)
 	default:
 		f.limitReply()
+		f.fetch.Consumer = c.consumer(nil /* rack */) // ShareFetch has no such field.
 		l.tookShare(f, f.take(&l.shares.reader, delivery.OnLoop))
 	}
 }
@@ -131,6 +132,7 @@ func (f *shareRequest) take(r *delivery.Reader, effort delivery.Effort) (needs d
 	got, turn := &f.fetch, f.session.Turn()
 	first := f.slotAfter(turn.Served)
 	f.busy = turn.Busy(got.Member)
+	crowded := false
 	for i := 0; i < len(f.slots) && !f.busy && got.Records > 0 && (got.Bytes > 0 || got.Size() == 0); i++ {
 		s := &f.slots[(first+i)%len(f.slots)]
 		if s.partition == nil {
@@ -145,6 +147,8 @@ func (f *shareRequest) take(r *delivery.Reader, effort delivery.Effort) (needs d
 			f.fitFirstBatch(s.partition)
 		case err == delivery.ErrBusy:
 			f.busy = true // Records from other partitions would keep the member busy forever.
+		case err == delivery.ErrCrowded:
+			crowded = true
 		case err == delivery.ErrNeedsDisk && len(got.Acquired) == 0:
 			return delivery.WithDisk
 		case err == delivery.ErrNeedsCPU && len(got.Acquired) == 0:
@@ -153,6 +157,10 @@ func (f *shareRequest) take(r *delivery.Reader, effort delivery.Effort) (needs d
 			place := readPlace{topic: s.partition.Topic(), partition: s.id.Partition, offset: -1, shard: s.partition.Shard()}
 			s.code, s.message, f.failed = f.loop.server.readFailed(place, err), "", true
 		}
+	}
+	if crowded && len(got.Acquired) == 0 && !f.busy {
+		got.Insists = true
+		return f.take(r, effort)
 	}
 	return delivery.OnLoop
 }

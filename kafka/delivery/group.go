@@ -87,6 +87,9 @@ func (g *Group) Partition(found node.Partition) (*Partition, error) {
 				return nil, err
 			}
 		case p.current(found):
+			if p.topic.Load() != found.Config {
+				p.topic.Store(found.Config)
+			}
 			return p, nil
 		case found.LeaderEpoch < p.found.LeaderEpoch:
 			return nil, node.ErrNotLeader

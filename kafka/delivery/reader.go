@@ -2,12 +2,16 @@ package delivery
 
 import (
 	"errors"
+	"math"
 	"slices"
+	"time"
 
 	"millrace/engine"
 	"millrace/engine/model"
 	"millrace/internal/hotpath"
+	"millrace/kafka/fetchcodec"
 	"millrace/kafka/recordbatch"
+	"millrace/meta/config"
 	"millrace/node/queue"
 	"millrace/node/tier"
 	"millrace/node/work"
@@ -23,6 +27,8 @@ const (
 	guessedRecordBytes = 256
 	// hugeBytes is the size above which a read needs WithCodec. Few workers have that effort, so few such copies exist at once.
 	hugeBytes = 2 << 20
+	// crowdedWaitMax limits how long a partition gives way to others because the caches have no room for it.
+	crowdedWaitMax = 5 * time.Second
 )
 
 // Effort is how much slow work a Take may do.
@@ -30,9 +36,9 @@ type Effort uint8
 
 // The efforts.
 const (
-	OnLoop    Effort = iota // Neither blocks nor decompresses.
+	OnLoop    Effort = iota // Does not block, and decompresses little.
 	WithDisk                // May wait for the disk.
-	WithCodec               // May also decompress, and copy huge records.
+	WithCodec               // May also compress, decompress much, and copy huge records.
 )
 
 // Class returns the workers on which a Take with more effort than OnLoop must run.
@@ -45,19 +51,23 @@ func (e Effort) Class() work.Class {
 
 // Fetch holds the limits and the results of one request. Take decrements the limits.
 type Fetch struct {
-	Member  string
-	Records int64
-	Bytes   int  // the first record may be larger
-	Whole   bool // Whether Records may be exceeded so that a packed append stays compressed.
+	Member   string
+	Records  int64
+	Bytes    int  // the first record may be larger
+	Whole    bool // Whether Records may be exceeded so that a packed append stays compressed.
+	Consumer fetchcodec.Consumer
+	// Insists says that only partitions with ErrCrowded have records, so that the first of them is to push out another.
+	Insists bool
 
 	Batches  *perf.Buffer // nil before the first read; the caller releases it
 	Acquired []queue.Claim
 	// Isolation is the isolation of the acquired records. Unless it is queue.Shared, Records is 0.
 	Isolation queue.Isolation
-	// DecodedBytes is the size of the chunks that its reads were the first to need.
+	// DecodedBytes is the size of the chunks and packed appends that its reads were the first to need.
 	DecodedBytes int
 
-	released int // the size of Batches at ReleaseBatches
+	released      int // the size of Batches at ReleaseBatches
+	unpackedBytes int
 }
 
 // ReleaseBatches frees the batches of a fetch that takes no more records. Size stays the same.
@@ -87,6 +97,9 @@ type Reader struct {
 	claims  [claimsMax]queue.Claim
 	unsent  []queue.Unsent
 	aborted []model.Aborted
+
+	unpacking  unpacking
+	compressor *recordbatch.Compressor // only during a send that compresses
 }
 
 // turn is the state of one Take.
@@ -94,21 +107,27 @@ type turn struct {
 	p         *Partition
 	f         *Fetch
 	effort    Effort
+	topic     *config.Topic
+	mode      fetchcodec.Mode
 	lease     queue.Lease
 	allowed   queue.Isolation
 	isolation queue.Isolation // The isolation of the next available records.
 	limit     int64
 	committed bool
 	at        int64 // the next offset to account for
+	nextClaim int64 // the first offset of the claim after the current one
 	own       int   // where the partition's ranges begin in f.Acquired
 	reads     int
 	full      bool
+	gaveWay   bool
 }
 
-// Take acquires records of p and adds exactly those to f. It returns an error only if it got no records: ErrBusy, ErrNeedsDisk,
-// ErrNeedsCPU or an engine error. Waiting for the object store is not an error: the waiters are woken when the records arrive.
+// Take acquires records of p and adds exactly those to f. It returns an error only if it got no records: ErrBusy, ErrCrowded,
+// ErrNeedsDisk, ErrNeedsCPU or an engine error. Waiting for the object store is not an error: the waiters are woken when the records
+// arrive.
 func (r *Reader) Take(p *Partition, at *Place, f *Fetch, effort Effort) (err error) {
-	r.turn = turn{p: p, f: f, effort: effort, own: len(f.Acquired)}
+	r.turn = turn{p: p, f: f, effort: effort, own: len(f.Acquired), topic: p.topic.Load()}
+	r.mode = fetchcodec.Choose(r.topic.Compression, f.Consumer)
 	if len(f.Acquired) == 0 {
 		r.allowed = queue.Apart
 	}
@@ -127,6 +146,10 @@ func (r *Reader) Take(p *Partition, at *Place, f *Fetch, effort Effort) (err err
 		r.unsent, r.at = r.unsent[:0], 0
 		for i := range claims {
 			c := &claims[i]
+			r.nextClaim = math.MaxInt64
+			if i+1 < len(claims) {
+				r.nextClaim = claims[i+1].First
+			}
 			for r.at = max(r.at, c.First); r.at < c.Next && err == nil && !r.full; {
 				err = r.step(c)
 			}
@@ -138,6 +161,9 @@ func (r *Reader) Take(p *Partition, at *Place, f *Fetch, effort Effort) (err err
 	}
 	if r.delivered() && r.isolation != queue.Shared {
 		f.Isolation, f.Records = r.isolation, 0
+	}
+	if r.delivered() && p.crowdedSince.Load() != 0 {
+		p.crowdedSince.Store(0)
 	}
 	if r.delivered() || err == tier.ErrLoading {
 		err = nil // The next fetch will hit the error again.
@@ -179,7 +205,7 @@ func (r *Reader) returnUnsent() {
 	defer p.unlock()
 	if p.lock() {
 		p.window.ReturnUnsent(r.lease, r.unsent)
-		if r.f.Size() > 0 || r.reads > readsMax || r.unsent[0].Absent {
+		if r.f.Size() > 0 || r.reads > readsMax || r.gaveWay || r.unsent[0].Absent {
 			p.signalLocked()
 		}
 		// No acknowledgement will save this state, and after a restart the skipped offsets would count as lag.
@@ -232,6 +258,9 @@ func (r *Reader) step(c *queue.Claim) error {
 		r.full = true
 		return nil
 	}
+	if r.p.found.Shard.Reader().Crowds(r.at) && r.givesWay() {
+		return ErrCrowded
+	}
 	upTo, err := r.read(c.Next)
 	h := &r.span.Header
 	switch {
@@ -245,14 +274,22 @@ func (r *Reader) step(c *queue.Claim) error {
 		r.skip(r.span.Offset)
 	case h.RecordCount == 0 || h.Kind != model.KindData || h.Flags&model.FlagTransactional != 0 && r.isAborted(h.ProducerID, h.BaseOffset):
 		r.skip(h.LastOffset + 1)
-	case r.span.Len() > hugeBytes && r.effort < WithCodec:
-		return ErrNeedsCPU
 	case h.Packed():
 		return r.fallBack(r.sendPacked(c, upTo))
 	default:
-		return r.fallBack(r.send(c, upTo, nil))
+		return r.fallBack(r.sendDecoded(c, upTo))
 	}
 	return nil
+}
+
+// givesWay is called if a read would push a chunk or a packed append out of its cache before that is read to its end. It reports whether
+// the fetch is to look for other records first. Partitions that took turns by the fetch would have a whole chunk decoded for each.
+func (r *Reader) givesWay() bool {
+	now := r.p.service.now()
+	r.p.crowdedSince.CompareAndSwap(0, int64(now))
+	overdue := now-time.Duration(r.p.crowdedSince.Load()) > crowdedWaitMax
+	r.gaveWay = len(r.f.Acquired) > 0 || !(r.f.Insists || overdue)
+	return r.gaveWay
 }
 
 // fallBack suppresses the error for damaged local records if the next step can read them from the object store.
@@ -310,66 +347,63 @@ func (r *Reader) isAborted(producerID, offset int64) bool {
 	})
 }
 
-// sendPacked sends the packed append at the start of the span. It stays compressed if all of it is acquired; otherwise a
-// decompressed slice is sent.
-func (r *Reader) sendPacked(c *queue.Claim, upTo int64) error {
-	h := &r.span.Header
-	whole := r.at == h.BaseOffset && int64(h.RecordCount) == h.LastOffset+1-h.BaseOffset
-	if whole && r.f.Whole && h.LastOffset >= c.Next && upTo == c.Next {
-		r.full = r.delivered() && c.Deliveries == 1
-		if r.full { // Leave the whole append to the next fetch.
-			return nil
-		}
-		r.widen(c, h.LastOffset+1)
-		upTo = c.Next
+// send sends the span's records from r.at up to upTo.
+func (r *Reader) send(c *queue.Claim, upTo int64) error {
+	before := r.f.Size()
+	err := r.encode(upTo)
+	if err == nil {
+		r.sent(c, before)
 	}
-	if whole && h.LastOffset < upTo {
-		return r.send(c, upTo, nil)
+	return err
+}
+
+// encode adds the batches of the span from r.at up to upTo to the fetch, or nothing after an error.
+func (r *Reader) encode(upTo int64) error {
+	if r.span.Len() > hugeBytes && r.effort < WithCodec {
+		return ErrNeedsCPU
 	}
-	content, err := r.p.service.unpacked.get(r.p.id, &r.span, r.effort == WithCodec)
+
+	before := r.f.Size()
+	r.prepare(upTo, r.span.Len())
+	err := engine.Guard(r)
 	if err != nil {
-		return err
+		r.f.Batches.B = r.f.Batches.B[:before]
 	}
-	return r.send(c, upTo, content)
+	return err
 }
 
-func (r *Reader) widen(c *queue.Claim, next int64) {
-	defer r.p.unlock()
-	if r.p.lock() && next <= r.limit {
-		r.p.window.Widen(c, r.lease, next)
-	}
-}
-
-// send encodes from the span, or from the content of its packed append.
-func (r *Reader) send(c *queue.Claim, upTo int64, content []byte) (err error) {
-	f, from := r.f, r.at
+// prepare sets r.in for the offsets from r.at up to upTo, and makes room for about so many bytes.
+func (r *Reader) prepare(upTo int64, bytes int) {
+	f := r.f
 	r.in = recordbatch.Input{AtBlock: r.span.AtBlock, Header: r.span.Header, Identity: r.p.found.Shard.Identity(),
-		From: from, UpTo: upTo, MaxBytes: f.Bytes, AtLeastOne: f.Size() == 0, Thresholds: r.Thresholds}
-	r.reserve(min(max(r.span.Len(), len(content)+recordbatch.HeaderSize), f.Bytes))
-	before := f.Size()
-	if content != nil {
-		f.Batches.B, r.result.NextOffset, err = recordbatch.AppendSlice(f.Batches.B, &r.in, content)
-	} else {
-		err = engine.Guard(r)
+		From: r.at, UpTo: upTo, MaxBytes: f.Bytes, AtLeastOne: f.Size() == 0, Thresholds: r.Thresholds}
+	if r.compressor != nil || r.mode == fetchcodec.Uncompressed {
+		r.in.Mode = r.mode
 	}
-	if err != nil {
-		f.Batches.B = f.Batches.B[:before]
-		return err
-	}
+	r.reserve(min(bytes, f.Bytes))
+}
+
+// sent accounts for the batches that were encoded from a position on.
+func (r *Reader) sent(c *queue.Claim, position int) {
+	f := r.f
+	from := r.at
 	wanted := f.Records
-	r.account(before, c.Deliveries)
-	f.Bytes -= f.Size() - before
+	r.account(position, c.Deliveries)
+	f.Bytes -= f.Size() - position
 	if f.Records < wanted {
-		r.p.recordBytes.Store(int64(f.Size()-before) / (wanted - f.Records))
+		r.p.recordBytes.Store(int64(f.Size()-position) / (wanted - f.Records))
 	}
 	r.full = r.at == from
-	return nil
 }
 
 // RunGuarded implements engine.Guarded.
 func (r *Reader) RunGuarded() (err error) {
 	r.in.Span = r.span.Bytes()
-	r.f.Batches.B, err = recordbatch.AppendBatches(r.f.Batches.B, &r.in, &r.result)
+	if r.compressor != nil {
+		r.f.Batches.B, err = r.compressor.AppendBatches(r.f.Batches.B, &r.in, &r.result)
+	} else {
+		r.f.Batches.B, err = recordbatch.AppendBatches(r.f.Batches.B, &r.in, &r.result)
+	}
 	r.in.Span = nil
 	return err
 }

@@ -55,8 +55,9 @@ type Service struct {
 	reviewDue chan struct{}
 	loader    loader
 	letters   chan struct{} // A semaphore for writing dead letters.
-	unpacked  unpackedCache
 	warnings  logs.Limiter
+
+	compressors sync.Pool // of *recordbatch.Compressor
 
 	slots       sessionSlots
 	writeMicros engine.Histogram
@@ -75,8 +76,7 @@ func Start(o Options) *Service {
 	s := &Service{o: o, started: time.Now(), loop: work.NewSerial(), reviewDue: make(chan struct{}, 1),
 		letters: make(chan struct{}, letterWritersMax), groups: map[string]*Group{}, byShard: map[*engine.Shard][]*Partition{}}
 	s.slots.sessions.Max, s.slots.partitions.Max = int(o.Node.Config.ShareSessionsMax), sessionPartitionsMax
-	memory := o.Node.Config.Memory
-	s.unpacked.bytesMax, s.extraRunsMax = int(memory.Fit(unpackedBytesMax, 32)), memory.Fit(extraRunsMax, 16*runBytes)
+	s.extraRunsMax = o.Node.Config.Memory.Fit(extraRunsMax, 16*runBytes)
 	s.ctx, s.stop = context.WithCancel(context.Background())
 	s.state = sharestate.Start(sharestate.Options{Node: o.Node, Partitions: o.Partitions, Logger: o.Logger,
 		StateEpoch: func(group string, id model.ShardID) (int64, bool) {

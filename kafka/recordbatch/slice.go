@@ -12,7 +12,7 @@ import (
 // stored batch that keeps its records as one compressed body in Kafka's format.
 
 // AppendSlice appends an uncompressed batch of the records in [in.From, in.UpTo) of a packed append. in.Header is the append's header,
-// and content is its decompressed body. It returns the offset at which to continue. The batch keeps the append's base offset, so the
+// and content has those records of its body. It returns the offset at which to continue. The batch keeps the append's base offset, so the
 // records can be copied unchanged. It stops at in.MaxBytes, which only the first record may exceed, and only with in.AtLeastOne. It
 // appends nothing if no record is served. With log append time the records' own timestamps do not count, and the append's is used.
 func AppendSlice(dst []byte, in *Input, content []byte) (_ []byte, next int64, err error) {

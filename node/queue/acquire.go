@@ -126,11 +126,14 @@ func (r *run) lock(lease Lease) {
 	r.status = status{acquired, r.deliveries + 1, lease.Owner, lease.deadline}
 }
 
+// widenMax limits an extension, and so the records that can be locked beyond the limit. It is the highest limit that can be set.
+const widenMax = 10_000
+
 // Widen extends a claim up to the offset next, and reports whether it could. The claim must be a first delivery at the end of
-// the window, and the lock limit must allow the extension.
+// the window. As in Kafka, the rest of a batch may exceed the lock limit.
 func (w *Window) Widen(c *Claim, lease Lease, next int64) bool {
 	more := Range{c.Next, next}
-	if c.Deliveries != 1 || c.Next != w.End() || w.counts.Locked+more.Len() > w.Rules.LocksMax {
+	if c.Deliveries != 1 || c.Next != w.End() || w.counts.Locked+more.Len() > w.Rules.LocksMax+widenMax {
 		return false
 	}
 	w.rewrite(1, func(int) Range { return more }, func(_ int, piece *run) { piece.lock(lease) })

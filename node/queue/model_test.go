@@ -59,7 +59,7 @@ func (m *model) fetch() {
 			}
 		}
 	}
-	ready = min(ready, m.w.Rules.LocksMax-m.w.counts.Locked)
+	ready = min(ready, max(m.w.Rules.LocksMax-m.w.counts.Locked, 0))
 	if offset, count := m.w.Next(m.end()); count != ready || count > 0 && offset != lowest {
 		m.Errorf("next is %d of %d, want %d of %d", offset, count, lowest, ready)
 	}
@@ -74,7 +74,7 @@ func (m *model) fetch() {
 		if wanted < 0 {
 			m.Errorf("%v are too many", claims)
 		}
-		if c.Next < m.end() && m.random.IntN(4) == 0 {
+		if c.Next < m.end() && m.random.IntN(4) == 0 { // Only the last claim can be widened, so the limit is exceeded by one at most.
 			m.w.Widen(c, lease, c.Next+1)
 		}
 		m.each(c.Range, func(s *status) {
@@ -248,7 +248,7 @@ func (m *model) compare() {
 			counts.Finished++
 		}
 	}
-	if counts != m.w.Counts() || lag != m.w.Lag(m.end()) || deadline != m.w.Deadline() || counts.Locked > m.w.Rules.LocksMax {
+	if counts != m.w.Counts() || lag != m.w.Lag(m.end()) || deadline != m.w.Deadline() || counts.Locked > m.w.Rules.LocksMax+1 {
 		m.Errorf("%+v, lag %d, deadline %d; want %+v, %d, %d", m.w.Counts(), m.w.Lag(m.end()), m.w.Deadline(), counts, lag, deadline)
 	}
 }

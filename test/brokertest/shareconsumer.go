@@ -93,7 +93,7 @@ func (c *ShareConsumer) Take(options ...ShareOption) string {
 func Waiting(q *kmsg.ShareFetchRequest) { q.MaxWaitMillis = 600_000 }
 
 // Begin sends a ShareFetch, and returns a function that reads its result. That function fails the test unless the response
-// holds exactly the acquired records.
+// holds each acquired record once, and others only in compressed batches.
 func (c *ShareConsumer) Begin(options ...ShareOption) func() string {
 	c.t.Helper()
 	q := c.FetchRequest(options...)
@@ -133,7 +133,9 @@ func (c *ShareConsumer) read(p kmsg.ShareFetchResponseTopicPartition) (words []s
 	batches, err := DecodeBatches(p.Records)
 	for _, b := range batches {
 		for _, r := range b.Records {
-			sent, c.Records = append(sent, r.Offset), append(c.Records, r)
+			if _, own := slices.BinarySearch(acquired, r.Offset); own || b.Codec == None {
+				sent, c.Records = append(sent, r.Offset), append(c.Records, r)
+			}
 		}
 	}
 	if err != nil || !slices.Equal(acquired, sent) {

@@ -200,10 +200,10 @@ func TestW16PackedAppendsGoWholeOrAsSlices(t *testing.T) {
 		take(10, 0, "0-99#1", codec)
 		take(150, 0, "100-199#1", codec)
 		take(3, 1, "200-202#1", bt.None)
-		take(197, 1, "203-399#1", bt.None, codec)
-		take(53, 1, "400-452#1", bt.None)
-		q.see("ok", q.a.Ack("50r"))
-		take(500, 0, "50-50#2 453-499#1", bt.None, bt.None)
+		take(197, 1, "203-399#1", codec, codec) // The whole batch is smaller than its 97 records.
+		take(98, 1, "400-497#1", codec)
+		q.see("ok", q.a.Ack("0-89r"))
+		take(500, 0, "0-89#2 498-499#1", bt.None, bt.None)
 	}
 }
 
