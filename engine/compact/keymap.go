@@ -16,6 +16,8 @@ type keyMap struct {
 	// last is a bitmap of the offsets [bitmapFrom, end). A bit is set if that record is the last of its key.
 	last            []uint64
 	bitmapFrom, end int64
+	// hasTombstones is whether any record that was put is a tombstone.
+	hasTombstones bool
 }
 
 // keyHash is the 128-bit hash that stands for a key.
@@ -105,6 +107,20 @@ func (m *keyMap) buildBitmap(from, end int64) {
 func (m *keyMap) replaced(offset int64) bool {
 	at := uint64(offset - m.bitmapFrom) // An offset below the bitmap wraps around, and fails the range check too.
 	return at < uint64(m.end-m.bitmapFrom) && (m.last[at/64]>>(at%64))&1 == 0
+}
+
+// survivors counts the records at the offsets [from, to) that are the last of their key, if the bitmap covers them all.
+func (m *keyMap) survivors(from, to int64) (count int, known bool) {
+	if from < m.bitmapFrom || to > m.end {
+		return 0, false
+	}
+
+	for at, end := from-m.bitmapFrom, to-m.bitmapFrom; at < end; {
+		n := min(64-at%64, end-at)
+		count += bits.OnesCount64(m.last[at/64] >> (at % 64) << (64 - n))
+		at += n
+	}
+	return count, true
 }
 
 // find returns the slot of a key, or the free slot where it would be inserted.

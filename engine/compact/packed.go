@@ -1,7 +1,10 @@
 package compact
 
 import (
+	"slices"
+
 	"millrace/engine/model"
+	"millrace/engine/unpacking"
 	"millrace/packed"
 )
 
@@ -12,6 +15,41 @@ type repacker struct {
 	records [][]byte // of the append parsed last, in the reader's memory
 	content []byte
 	body    []byte
+	decoded []byte // the result of unpack
+}
+
+// unpacks reports whether the packed appends of a segment are better unpacked before they are judged, instead of being compressed again
+// only for the output to unpack them. That is so if they join older records for which unpacking has paid.
+func (p *cleanPass) unpacks(s *Segment) bool {
+	hasGrown := func(other Segment) bool { return other.Meta.GrownBytes > 0 }
+	return p.job.Unpack && !s.Meta.Compressed && slices.ContainsFunc(p.group, hasGrown)
+}
+
+// unpack returns the canonical form of an append, and makes h its header. It leaves the append as it is if none of its records stay, or if
+// it cannot be unpacked, which judge then reports.
+func (p *cleanPass) unpack(h *model.AppendHeader, b []byte) []byte {
+	if v, known := p.judgeUnread(h); !unpacking.Unpacks(h) || (known && v.kept == 0) {
+		return b
+	}
+
+	decoded, err := p.repacker.reader.Canonical(p.repacker.decoded[:0], h, b)
+	if err != nil {
+		return b
+	}
+	p.repacker.decoded = decoded
+	p.output.GrownShare = max(1-float64(len(b))/float64(len(decoded)), 0)
+	return decoded
+}
+
+// judgeUnread judges a packed append without decompressing it again, if the bitmap shows that all its records go, or that all stay and
+// none is a tombstone.
+func (c *compactor) judgeUnread(h *model.AppendHeader) (v verdict, known bool) {
+	if !h.Packed() {
+		return v, false
+	}
+	v.kept, known = c.keys.survivors(h.BaseOffset, h.LastOffset+1)
+	allStay := v.kept == int(h.RecordCount) && !c.keys.hasTombstones
+	return v, known && (v.kept == 0 || allStay)
 }
 
 // parsePacked decompresses a packed append into c.records, and hashes the keys at offsets [from, to). A record that is known to be
@@ -37,7 +75,7 @@ func (c *compactor) parsePacked(h *model.AppendHeader, b []byte, from, to int64)
 	return nil
 }
 
-// addKept compresses the retained records of the append parsed last into b. Like Kafka's cleaner, it uses the default level.
+// addKept compresses the retained records of the append parsed last into b.
 func (p *repacker) addKept(b *model.Builder, codec model.Codec, kept []bool) (err error) {
 	p.content = p.content[:0]
 	count := 0
@@ -48,7 +86,7 @@ func (p *repacker) addKept(b *model.Builder, codec model.Codec, kept []bool) (er
 		}
 	}
 
-	p.body, err = p.packer.Pack(p.body[:0], packed.Default(codec), p.content)
+	p.body, err = p.packer.Pack(p.body[:0], packed.Fast(codec), p.content)
 	if err != nil {
 		return err
 	}

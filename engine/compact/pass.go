@@ -61,13 +61,17 @@ func (p *cleanPass) run() error {
 		if err := p.reader.open(&p.group[i]); err != nil {
 			return err
 		}
-		p.output.GrownShare = p.group[i].Meta.GrownShare()
+		unpacks := p.unpacks(&p.group[i])
 		for p.reader.more() {
 			position := p.reader.position
 			var h model.AppendHeader
 			b, err := p.reader.read(&h)
 			if err != nil {
 				return err
+			}
+			p.output.GrownShare = p.group[i].Meta.GrownShare()
+			if unpacks {
+				b = p.unpack(&h, b)
 			}
 			last := i == final && !p.reader.more()
 			if err := p.append(&h, b, position, last); err != nil {
@@ -183,6 +187,27 @@ func (p *cleanPass) judge(h *model.AppendHeader, b []byte) (v verdict, err error
 		return verdict{kept: 1}, nil
 	}
 
+	v, known := p.judgeUnread(h)
+	if !known {
+		if v, err = p.judgeRecords(h, b); err != nil {
+			return v, err
+		}
+	}
+
+	// TombstoneBound protects the tombstones of the last append, so this one has only records without a key.
+	if v.kept == 0 && h.LastOffset+1 == p.job.LastStable { //rule: compaction keeps the last append; off: false
+		v.kept = int(h.RecordCount)
+	}
+
+	// judgeMarker keeps the marker of a transaction that still has records.
+	if v.kept > 0 && h.Flags&model.FlagTransactional != 0 {
+		p.transactions.retained[h.ProducerID] = true
+	}
+	return v, nil
+}
+
+// judgeRecords is the part of judge that reads the records.
+func (p *cleanPass) judgeRecords(h *model.AppendHeader, b []byte) (v verdict, err error) {
 	// Only the keys below the bitmap have to be hashed and looked up.
 	if err := p.parse(h, b, 0, p.keys.bitmapFrom); err != nil {
 		return v, err
@@ -220,16 +245,6 @@ func (p *cleanPass) judge(h *model.AppendHeader, b []byte) (v verdict, err error
 			}
 			p.kept = append(p.kept, stays)
 		}
-	}
-
-	// TombstoneBound protects the tombstones of the last append, so this one has only records without a key.
-	if v.kept == 0 && h.LastOffset+1 == p.job.LastStable { //rule: compaction keeps the last append; off: false
-		v.kept = int(h.RecordCount)
-	}
-
-	// judgeMarker keeps the marker of a transaction that still has records.
-	if v.kept > 0 && h.Flags&model.FlagTransactional != 0 {
-		p.transactions.retained[h.ProducerID] = true
 	}
 	return v, nil
 }

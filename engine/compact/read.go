@@ -285,6 +285,7 @@ func (c *compactor) noteKeys(h *model.AppendHeader, b []byte, from int64) (full 
 			if !fits {
 				return r.offset, nil
 			}
+			c.keys.hasTombstones = c.keys.hasTombstones || r.tombstone
 		}
 	}
 	return -1, nil
