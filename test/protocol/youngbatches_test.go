@@ -134,7 +134,9 @@ func TestShareGroupFinishesBatchesThatDoNotFitTogether(t *testing.T) {
 				once += content
 			}
 			if configs != nil {
-				bt.Eventually(t, "compression", func() bool { return b.Metric(t, "millrace_engine_compression_read_bytes_total") > float64(once) })
+				bt.Eventually(t, "compression", func() bool {
+					return b.Metric(t, "millrace_engine_compression_read_bytes_total") > float64(once)
+				})
 				once = partitions
 			}
 
