@@ -121,6 +121,19 @@ func TestLinkKeepsItsVerdictOverAPause(t *testing.T) {
 	}
 }
 
+func TestLinkOutlastsAShortageOfCPU(t *testing.T) {
+	r := replay{link: 60e6, compressor: 300e6, consumer: 2e9}
+	for range 10 {
+		r.compressor = 300e6
+		r.run(5 * time.Second)
+		r.compressor = 10e6
+		r.run(3 * time.Second)
+	}
+	if !r.Slow() || r.changes != 1 {
+		t.Errorf("slow is %t after %d changes", r.Slow(), r.changes)
+	}
+}
+
 func TestLinkThatBecomesSlowerStillGetsCompression(t *testing.T) {
 	for _, proxied := range []bool{false, true} {
 		r := replay{link: 60e6, compressor: 300e6, consumer: 2e9, proxied: proxied}

@@ -12,6 +12,13 @@ const (
 	// fastRate, in bytes a second, is a rate that compression is unlikely to beat.
 	fastRate = 400e6
 
+	// rateSlack is by how much the kernel may overrate a link that lets bursts pass.
+	rateSlack = 3
+
+	// Compression has proved slower once the consumer is lagMax behind where it would be without it. Up to leadMax that it has gained
+	// before counts against that, so a passing shortage of CPU changes nothing.
+	lagMax  = 500 * time.Millisecond
+	leadMax = 10 * time.Second
 	// After compression has proved slower, the next attempt waits for pauseMin, and each later one twice as long.
 	pauseMin = 4 * time.Second
 	pauseMax = 10 * time.Minute
@@ -36,6 +43,7 @@ type Traffic struct {
 type Link struct {
 	slow       bool
 	plainRate  float64       // the content a second before compression began
+	lead       time.Duration // that compression has given the consumer since
 	confirmed  time.Duration // when the link was last found to be the limit
 	pause      time.Duration
 	pauseUntil time.Duration
@@ -63,7 +71,7 @@ func (l *Link) Observe(now time.Duration, t Traffic, content int) {
 	blocked := t.Blocked - l.last.Blocked
 	sending := busy - blocked
 	if t.Rate > 0 { // A connection is also busy while the peer delays its last acknowledgement.
-		sending = min(sending, time.Duration(float64(bytes)/float64(t.Rate)*float64(time.Second)))
+		sending = min(sending, seconds(rateSlack*float64(bytes)/float64(t.Rate)))
 	}
 
 	resumes := !l.started || elapsed-busy > idleTime
@@ -94,18 +102,25 @@ func (l *Link) judge(now time.Duration) {
 	sends := i.sending.Seconds() >= sendingShare*elapsed
 	occupied := (i.sending + i.blocked).Seconds()
 	blocks := whole && occupied >= blockedShare*elapsed
-	// The link itself may have become slower. Records then still arrive faster than it carries bytes.
-	outrunsLink := rate*occupied > float64(i.bytes)
+
+	if l.slow && whole {
+		gained := seconds(float64(i.content)/l.plainRate) - i.elapsed
+		if rate*occupied > float64(i.bytes) { // Records arrive faster than the link carries bytes, so it is the link that has slowed.
+			gained = max(gained, 0)
+		}
+		l.lead = min(l.lead+gained, leadMax)
+	}
 
 	switch {
 	case !l.slow && (sends || blocks) && rate < fastRate && now >= l.pauseUntil:
 		l.slow = true
-		l.plainRate = rate
+		l.plainRate = max(rate, 1)
+		l.lead = 0
 		l.confirmed = now
 	case !whole:
 		return
 	case !l.slow:
-	case rate < l.plainRate && !outrunsLink:
+	case l.lead < -lagMax:
 		l.slow = false
 		l.pause = min(max(2*l.pause, pauseMin), pauseMax)
 		l.pauseUntil = now + l.pause
@@ -116,3 +131,5 @@ func (l *Link) judge(now time.Duration) {
 	}
 	*i = interval{}
 }
+
+func seconds(s float64) time.Duration { return time.Duration(s * float64(time.Second)) }
