@@ -42,9 +42,6 @@ type Method struct {
 	Level int
 }
 
-// Worthwhile reports whether compression saves enough to be kept, which is a tenth.
-func Worthwhile(compressedBytes, contentBytes int) bool { return 10*compressedBytes <= 9*contentBytes }
-
 // Default returns a codec at its default level.
 func Default(c model.Codec) Method {
 	if !known(c) {
