@@ -282,7 +282,8 @@ func brokerOwn() []*Definition {
 				"an ordinary topic has that name."},
 		limited("millrace.cache.bytes", Long, "67108864", 0, 1<<36,
 			"The size, in bytes, of the cache of recent batches that serves caught-up consumers and followers. "+
-				"Only partitions with such readers use it, and a batch stays for 20 seconds at most. 0 turns the cache off."),
+				"Only partitions with such readers use it, and a batch stays for 20 seconds at most. "+
+				"Replays that are compressed again borrow up to half. 0 turns the cache off."),
 		limited("millrace.net.outbound.bytes.max", Long, "4194304", 64<<10, math.MaxInt32,
 			"How many bytes of unsent responses a connection may have before the broker stops reading its requests. "+
 				"A single response may exceed this limit."),
