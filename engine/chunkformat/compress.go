@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"math"
+	"slices"
 
 	"github.com/klauspost/compress/huff0"
 
@@ -70,6 +71,9 @@ func (c *compressor) compress(b []byte) []byte {
 // bitsPerByte estimates what a byte of b takes if each is coded by its frequency.
 func bitsPerByte(b []byte) float32 {
 	const run = 32
+	if len(b) == 0 {
+		return 1
+	}
 	var counts [256]uint16
 	total := 0
 	for at, step := 0, run*max(8, 1+len(b)/sampleBytes); at < len(b); at += step {
@@ -80,18 +84,17 @@ func bitsPerByte(b []byte) float32 {
 		total += len(some)
 	}
 
-	var bits float32
-	all := log2(float32(total))
+	var logs float32
 	for _, n := range counts {
-		if n > 0 {
-			if length := all - log2(float32(n)); length > 1 {
-				bits += float32(n) * length
-			} else {
-				bits += float32(n) // No Huffman code is shorter than a bit.
-			}
-		}
+		logs += float32(n) * log2(float32(n))
 	}
-	return max(1, bits/float32(max(total, 1)))
+	bits := log2(float32(total)) - logs/float32(total)
+
+	// No Huffman code is shorter than a bit.
+	if share := float32(slices.Max(counts[:])) / float32(total); share > 0.5 {
+		bits += share * (1 + log2(share))
+	}
+	return max(1, bits)
 }
 
 // log2 is right to about 0.01. It takes the exponent of x, and a parabola through the logarithm of its mantissa.

@@ -67,8 +67,9 @@ func fieldEnd(v []byte, separator byte) int {
 	}
 	for ; at < len(v); at++ {
 		for ; at+8 < len(v); at += 8 {
-			if w := word(v, at); bytesEqual(w, separator)|bytesEqual(w, '"') != 0 {
-				at += firstMarked(bytesEqual(w, separator) | bytesEqual(w, '"'))
+			w := word(v, at)
+			if stops := bytesEqual(w, separator) | bytesEqual(w, '"'); stops != 0 {
+				at += firstMarked(stops)
 				break
 			}
 		}

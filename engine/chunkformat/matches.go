@@ -52,10 +52,20 @@ func (m *matcher) split(b []byte, from int) {
 			break
 		}
 
-		start, end := found, found+commonPrefix(b[found:], b[found-offset:])
-		if found-offset >= 8 {
-			start -= min(bits.LeadingZeros64(word(b, found-8)^word(b, found-offset-8))>>3, found-from)
+		// Most matches are short, so the words on both sides of their beginning mostly tell all.
+		start, end := found, found
+		if before := found - offset; before >= 8 && found+16 <= len(b) {
+			these, those := (*[24]byte)(b[found-8:found+16]), (*[24]byte)(b[before-8:before+16])
+			start -= min(bits.LeadingZeros64(word(these[:], 0)^word(those[:], 0))>>3, found-from)
+			same := firstMarked(word(these[:], 8) ^ word(those[:], 8))
+			end += same + same>>3*firstMarked(word(these[:], 16)^word(those[:], 16))
+			if end == found+16 {
+				end += commonPrefix(b[end:], b[end-offset:])
+			}
+		} else {
+			end += commonPrefix(b[found:], b[before:])
 		}
+
 		stored, lengthMin := offset+offsetBias, m.lengthMin
 		if offset == m.offset && start > from {
 			stored, lengthMin = repeatedOffset, lengthMin/2

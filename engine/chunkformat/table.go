@@ -10,14 +10,17 @@ import (
 const indexedMax = 1<<15 - 1
 
 // hasher makes digests. Its seeds are secret, so that nobody can choose values that collide.
-type hasher struct{ first, second uint64 }
+type hasher struct {
+	seed          maphash.Seed
+	first, second uint64
+}
 
 func newHasher() hasher {
 	seed := maphash.MakeSeed()
-	return hasher{maphash.String(seed, "first"), maphash.String(seed, "second")}
+	return hasher{seed, maphash.String(seed, "first"), maphash.String(seed, "second")}
 }
 
-// digestBytes is how much a hasher takes in one step.
+// digestBytes is the length up to which a value's digest takes one multiplication.
 const digestBytes = 16
 
 // digestMasks has the masks of the two words of a value of each length. It is written once, by its initialiser.
@@ -29,7 +32,7 @@ var digestMasks = func() (masks [2 * digestBytes][2]uint64) {
 }()
 
 // mix returns the digest of two words and a length. It is never 0.
-func (h hasher) mix(a, b uint64, length int) uint64 {
+func (h *hasher) mix(a, b uint64, length int) uint64 {
 	high, low := bits.Mul64(a^h.first, b^h.second)
 	return (high ^ low + 2*uint64(length)) | 1
 }
@@ -40,22 +43,15 @@ func firstWords(b *[digestBytes]byte, n int) (uint64, uint64, int) {
 	return binary.LittleEndian.Uint64(b[:]) & masks[0], binary.LittleEndian.Uint64(b[8:]) & masks[1], n
 }
 
-func (h hasher) digest(v []byte) uint64 {
-	if len(v) <= digestBytes {
-		var b [digestBytes]byte
-		if cap(v) >= digestBytes {
-			return h.mix(firstWords((*[digestBytes]byte)(v[:digestBytes]), len(v)))
-		}
-		return h.mix(firstWords(&b, copy(b[:], v)))
+func (h *hasher) digest(v []byte) uint64 {
+	switch {
+	case len(v) > digestBytes:
+		return maphash.Bytes(h.seed, v) | 1
+	case cap(v) >= digestBytes:
+		return h.mix(firstWords((*[digestBytes]byte)(v[:digestBytes]), len(v)))
 	}
-
-	var digest uint64
-	last := len(v) - digestBytes
-	for at := 0; at < last; at += digestBytes {
-		b := v[at : at+digestBytes : at+digestBytes]
-		digest = h.mix(word(b, 0), word(b, 8)^digest, 0)
-	}
-	return h.mix(word(v, last), word(v, last+8)^digest, len(v))
+	var b [digestBytes]byte
+	return h.mix(firstWords(&b, copy(b[:], v)))
 }
 
 // table is a list of values that can be searched. Values count as equal if their digests are, which saves comparing them. Should two
