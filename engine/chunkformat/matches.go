@@ -13,7 +13,7 @@ const (
 	tagBits     = 8
 	slotBitsMax = 15
 	// The search takes steps of one more byte after each 1<<hasteShift bytes without a match.
-	hasteShift = 5
+	hasteShift = 6
 	// repeatedOffset is how a sequence with literals says that its offset is the one before. Any other offset is stored plus offsetBias.
 	repeatedOffset = 1
 	offsetBias     = 3
