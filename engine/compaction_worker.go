@@ -11,9 +11,11 @@ import (
 	"runtime/debug"
 	"strings"
 	"syscall"
+	"time"
 
 	"millrace/diskio"
 	"millrace/engine/compact"
+	"millrace/perf/proc"
 )
 
 // worker runs the jobs of package compact for one goroutine.
@@ -32,9 +34,11 @@ type worker struct {
 type workerLink struct {
 	orders  *gob.Encoder
 	reports *gob.Decoder
-	in      io.Closer    // closes the pipe of orders
-	out     io.Reader    // the pipe of reports
-	ended   func() error // waits for the worker to exit
+	in      io.Closer     // closes the pipe of orders
+	out     io.Reader     // the pipe of reports
+	ended   func() error  // waits for the worker to exit
+	pid     int           // 0 in this process
+	cpu     time.Duration // of that process, at the last call of spent
 }
 
 // run has a job done, and passes each report to take. The job waits for take, and is abandoned if that fails.
@@ -69,6 +73,18 @@ func (w *worker) run(job *compact.Job, take func(*compact.Report) error) (*compa
 	}
 	w.sweep(job)
 	return nil, fmt.Errorf("the compaction process exited: %w", err)
+}
+
+// spent returns the CPU time that the worker's process has had since the last call, or 0 if it has no process of its own.
+func (w *worker) spent() time.Duration {
+	if w.link == nil || w.link.pid == 0 {
+		return 0
+	}
+	before := w.link.cpu
+	if cpu, err := proc.CPUTime(w.link.pid); err == nil {
+		w.link.cpu = cpu
+	}
+	return w.link.cpu - before
 }
 
 // sweep removes the temporary files left by a worker that exited unexpectedly.
@@ -118,7 +134,7 @@ func startWorker(cmd *exec.Cmd, lock io.Closer) (*workerLink, error) {
 		in.Close()
 		return nil, fmt.Errorf("start compaction: %w", err)
 	}
-	return &workerLink{orders: gob.NewEncoder(in), reports: gob.NewDecoder(out), in: in, out: out, ended: wait}, nil
+	return &workerLink{orders: gob.NewEncoder(in), reports: gob.NewDecoder(out), in: in, out: out, ended: wait, pid: cmd.Process.Pid}, nil
 }
 
 // startPinned starts cmd from an OS thread that stays reserved until wait is called. Pdeathsig fires when the parent thread

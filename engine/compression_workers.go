@@ -77,6 +77,11 @@ func (j *runningJobs) withBacklog(use func(*compressplan.Backlog)) {
 	use(&j.backlog)
 }
 
+func (j *runningJobs) noteWork(w *worker) {
+	cpu := w.spent()
+	j.withBacklog(func(b *compressplan.Backlog) { b.Worked(cpu) })
+}
+
 func (c *compressor) stopWorkers() { c.store.opts.Workers.stopIdle(c.store, 0) }
 
 // startJobs starts each job as soon as it may have a worker.
@@ -99,6 +104,7 @@ func (c *compressor) startJobs(jobs []dueShard) {
 			urgent := c.urgent()
 			pool.awaitQuota(urgent, c.stop)
 			err := c.compress(w.worker, d)
+			c.jobs.noteWork(w.worker)
 			pool.put(w)
 			if err != nil {
 				c.reportFailure(d.shard, err)
@@ -111,11 +117,11 @@ func (c *compressor) startJobs(jobs []dueShard) {
 // awaitVacancy waits until a job with an input of so many bytes may run beside the others.
 func (c *compressor) awaitVacancy(bytes int64) {
 	for len(c.jobs.inputBytes) > 0 {
-		urgent := c.urgent()
 		capacity := c.store.opts.Workers.capacity()
-		capacity.InBroker = urgent || c.store.opts.CompactCommand == nil
+		capacity.Urgent = c.urgent()
+		capacity.InBroker = c.store.opts.CompactCommand == nil
 		workers := capacity.Workers()
-		if !urgent {
+		if !capacity.Urgent && !capacity.InBroker {
 			c.jobs.withBacklog(func(b *compressplan.Backlog) { workers = b.Workers(workers) })
 		}
 
@@ -124,13 +130,14 @@ func (c *compressor) awaitVacancy(bytes int64) {
 		for _, input := range c.jobs.inputBytes {
 			spare -= input
 		}
-		if len(c.jobs.inputBytes) < workers && bytes <= spare {
+		running := len(c.jobs.inputBytes)
+		if running < workers && bytes <= spare {
 			return
 		}
 
 		began := time.Now()
 		c.jobs.awaitEnd(backlogStep)
-		c.jobs.withBacklog(func(b *compressplan.Backlog) { b.JobWaited(time.Since(began), capacity.Workers()) })
+		c.jobs.withBacklog(func(b *compressplan.Backlog) { b.JobWaited(time.Since(began), running, capacity.Workers()) })
 	}
 }
 
@@ -151,12 +158,11 @@ func (c *compressor) pause(w *worker, sh *Shard, bytes int64) error {
 		return errCompactionStopped
 	}
 
-	began := time.Now()
+	c.jobs.noteWork(w)
 	if !w.urgent {
 		store.GiveWay(bytes)
 	}
 	store.opts.Workers.awaitQuota(w.urgent, c.stop)
-	c.jobs.withBacklog(func(b *compressplan.Backlog) { b.WorkerWaited(time.Since(began)) })
 
 	if store.space.scarce() {
 		if free, err := store.fs.Free(store.opts.Dir); err == nil && free < c.freeBytesMin() {

@@ -8,6 +8,7 @@ import (
 	"io"
 	"log/slog"
 	"math"
+	"os"
 	"os/exec"
 	"strings"
 	"sync"
@@ -52,7 +53,6 @@ func storeWithBacklog(t *testing.T, pool *WorkerPool, held *heldOutputs, shards 
 	o := testOptions(t, t.TempDir())
 	o.FS = holdingFS{o.FS, held}
 	o.Workers = pool
-	o.CompactCommand = func() *exec.Cmd { return exec.Command(o.Dir) } // It cannot start, so the workers use o.FS.
 	s := openTest(t, o)
 	t.Cleanup(held.release)
 
@@ -74,7 +74,7 @@ func storeWithBacklog(t *testing.T, pool *WorkerPool, held *heldOutputs, shards 
 	}
 }
 
-func TestBacklogGetsAllWorkersThatTheDirectoriesShare(t *testing.T) {
+func TestDirectoriesShareOneLimitOfWorkers(t *testing.T) {
 	const workers = 3
 	pool := NewWorkerPool(16, 8*workers*compact.CompressionBytes, nil)
 	held := newHeldOutputs()
@@ -82,7 +82,7 @@ func TestBacklogGetsAllWorkersThatTheDirectoriesShare(t *testing.T) {
 	eventually(t, "all workers begin", func() bool { return held.jobs.Load() == workers })
 
 	second := storeWithBacklog(t, pool, held, 2)
-	time.Sleep(2 * time.Second)
+	time.Sleep(time.Second)
 	if jobs := held.jobs.Load(); jobs != workers {
 		t.Fatalf("%d jobs run at once", jobs)
 	}
@@ -93,6 +93,24 @@ func TestBacklogGetsAllWorkersThatTheDirectoriesShare(t *testing.T) {
 	defer pool.mu.Unlock()
 	if len(pool.idle) > workers {
 		t.Errorf("%d workers are kept", len(pool.idle))
+	}
+}
+
+func TestWorkerProcessTellsItsCPUTimeOnce(t *testing.T) {
+	o := testOptions(t, t.TempDir())
+	o.CompactCommand = func() *exec.Cmd {
+		cmd := exec.Command(os.Args[0])
+		cmd.Env = append(os.Environ(), compactVariable+"=yes")
+		return cmd
+	}
+	w := worker{store: openTest(t, o).Store}
+	defer w.stop()
+	if _, err := w.run(&compact.Job{Dir: o.Dir, MemoryBytes: cleanMemoryMin, Compress: true, Segments: []compact.Segment{{}}},
+		func(*compact.Report) error { return nil }); err == nil {
+		t.Fatal("a segment without a file is compressed")
+	}
+	if first, second := w.spent(), w.spent(); first <= 0 || second >= first {
+		t.Errorf("it has spent %v, and then %v", first, second)
 	}
 }
 

@@ -34,8 +34,8 @@ func WorkersMax(cpus int, memoryBytes, workerBytes int64) int {
 type Capacity struct {
 	WorkersMax, CPUs int
 	QuotaCPUs        float64 // 0 if there is no quota
-	// InBroker says that the workers have the priority of clients, and so must leave them CPUs.
-	InBroker bool
+	// Workers have the priority of clients if they run in the broker, as urgent ones do. They must then leave them CPUs.
+	InBroker, Urgent bool
 }
 
 // Workers returns how many may work at once.
@@ -44,23 +44,31 @@ func (c Capacity) Workers() int {
 	if c.QuotaCPUs > 0 {
 		most = min(most, int(math.Ceil(c.QuotaCPUs*quotaShare)))
 	}
-	if c.InBroker {
+	if c.Urgent {
 		most = min(most, c.CPUs/2)
+	} else if c.InBroker {
+		most = min(most, c.CPUs/4)
 	}
 	return max(most, 1)
 }
 
-// Backlog decides how many workers a data directory uses. It adds some while jobs wait for workers, and removes some while workers wait
-// for the disk or the quota, since more would only wait too. The zero value has one.
-type Backlog struct{ waited time.Duration }
-
-// JobWaited notes a time in which all workers were busy and a job was due. At most so many workers may come of it.
-func (b *Backlog) JobWaited(d time.Duration, most int) {
-	b.waited = min(b.waited+d, time.Duration(most)*backlogPerWorker)
+// Backlog decides how many worker processes a data directory uses. While jobs wait, it adds some as long as they run about half of the time
+// or more, and otherwise removes some. Workers that wait for the disk, a CPU or the quota gain nothing by company. The zero value has one.
+type Backlog struct {
+	waited time.Duration // one backlogPerWorker for each further worker
+	worked time.Duration // CPU time that has not been set against a wait yet
 }
 
-// WorkerWaited notes a time in which a worker had to give way.
-func (b *Backlog) WorkerWaited(d time.Duration) { b.waited = max(b.waited-d, 0) }
+// Worked notes CPU time of a worker.
+func (b *Backlog) Worked(cpu time.Duration) { b.worked += cpu }
+
+// JobWaited notes a time in which a job was due while so many others ran. At most so many workers may come of it.
+func (b *Backlog) JobWaited(d time.Duration, running, most int) {
+	expected := d * time.Duration(running-1) / 2
+	counted := min(b.worked, expected+d)
+	b.worked = min(b.worked-counted, backlogPerWorker)
+	b.waited = min(max(b.waited+counted-expected, 0), time.Duration(most)*backlogPerWorker)
+}
 
 // Workers returns how many of at most so many workers to use.
 func (b *Backlog) Workers(most int) int { return min(1+int(b.waited/backlogPerWorker), most) }

@@ -20,31 +20,37 @@ func TestWorkersFollowCPUsMemoryAndQuota(t *testing.T) {
 	f(64, 64<<20, 0, false, 1)
 	f(64, math.MaxInt64, 4, false, 3)
 	f(2, math.MaxInt64, 0.1, false, 1)
-	f(7, math.MaxInt64, 0, true, 3)
+	f(8, math.MaxInt64, 0, true, 2)
 	f(1, math.MaxInt64, 0, true, 1)
+	if got := (Capacity{WorkersMax: 8, CPUs: 8, Urgent: true}).Workers(); got != 4 {
+		t.Errorf("%d urgent workers on 8 CPUs", got)
+	}
 }
 
 func TestBacklogAddsWorkersOnlyWhileTheyWork(t *testing.T) {
-	// Jobs wait all the time. The disk lets so many workers work, and the others wait for it.
-	f := func(b *Backlog, diskWorkers float64, least, most int) {
+	// Jobs wait all the time. The disk and the idle CPUs let the workers together run on so many CPUs, and each for most of its time.
+	f := func(b *Backlog, cpus float64, least, most int) {
 		t.Helper()
 		const step = 100 * time.Millisecond
 		for i := range 300 {
-			b.JobWaited(step, 7)
-			b.WorkerWaited(time.Duration(max(float64(b.Workers(7))-diskWorkers, 0) * float64(step)))
+			running := b.Workers(7)
+			b.Worked(time.Duration(min(0.7*float64(running), cpus) * float64(step)))
+			b.JobWaited(step, running, 7)
 			if got := b.Workers(7); i >= 150 && (got < least || got > most) {
-				t.Fatalf("%d workers on a disk for %v", got, diskWorkers)
+				t.Fatalf("%d workers for %v CPUs", got, cpus)
 			}
 		}
 	}
 
 	var b Backlog
-	if b.JobWaited(backlogPerWorker/2, 7); b.Workers(7) != 1 {
+	b.Worked(time.Hour)
+	if b.JobWaited(backlogPerWorker/2, 1, 7); b.Workers(7) != 1 {
 		t.Errorf("%d workers after a short wait", b.Workers(7))
 	}
 	f(&b, 100, 7, 7)
 	f(&b, 0.05, 1, 2)
-	f(&b, 3, 3, 4)
+	f(&b, 1.6, 4, 5)
+	f(new(Backlog), 0.02, 1, 1)
 }
 
 // cgroupModel runs a broker that takes a steady part of a quota, and workers that always have more to do. It returns the most CPUs that
