@@ -53,7 +53,7 @@ const (
 )
 
 // compressor is the goroutine that compresses old records. In each round it plans all shards, seals the active segments that are due, and
-// has its workers compress one segment of each shard that has any waiting. The workers have the lowest priority, unless it is urgent.
+// has workers compress one segment of each shard that has any waiting. The workers have the lowest priority, unless it is urgent.
 type compressor struct {
 	store     *Store
 	stop      chan struct{}
