@@ -39,7 +39,7 @@ type pooledWorker struct {
 	idleSince time.Time
 }
 
-// NewWorkerPool returns the pool of a node with so many CPUs and so much memory. cpuQuota may be nil. It is called by one goroutine at a time.
+// NewWorkerPool returns the pool of a node with so many CPUs and so much memory. cpuQuota may be nil, and gets one call at a time.
 func NewWorkerPool(cpus int, memoryBytes int64, cpuQuota CPUQuota) *WorkerPool {
 	if cpuQuota == nil {
 		cpuQuota = func() (float64, time.Duration) { return 0, 0 }

@@ -166,7 +166,8 @@ func TestIrregularAndDamagedAppendsAreCompressedWithoutAFailedCheck(t *testing.T
 
 		stored, method := e.Encode(nil, appends, identity)
 		got, err := decoder.Decode(nil, stored, describe(appends, method), identity)
-		if failed := e.FailedChecks(); failed > 0 || (method != Streams && len(appends) < 40_000) || err != nil || !bytes.Equal(got, appends) {
+		failed := e.FailedChecks()
+		if failed > 0 || (method != Streams && len(appends) < 40_000) || err != nil || !bytes.Equal(got, appends) {
 			t.Fatalf("seed %d: method %d, %d failed checks: %v", seed, method, failed, err)
 		}
 	}

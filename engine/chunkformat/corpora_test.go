@@ -31,7 +31,8 @@ func BenchmarkCorpora(b *testing.B) {
 			codec model.Codec
 			batch int
 		}{{model.CodecLZ4, 20}, {model.CodecZstd, 500}} {
-			b.Run(fmt.Sprintf("%s/%s-%d", strings.TrimSuffix(filepath.Base(file), ".rec"), producer.codec, producer.batch), func(b *testing.B) {
+			corpus := strings.TrimSuffix(filepath.Base(file), ".rec")
+			b.Run(fmt.Sprintf("%s/%s-%d", corpus, producer.codec, producer.batch), func(b *testing.B) {
 				records := readCorpus(b, file)
 				benchmarkWorker(b, packRecords(b, records, producer.codec, producer.batch), len(records))
 			})

@@ -11,7 +11,7 @@ const (
 	// backlogPerWorker is how long jobs must have waited for each worker beyond the first.
 	backlogPerWorker = time.Second
 
-	// quotaShare is the part of a CPU quota up to which workers fill it. The rest is for their steps in progress and for bursts of requests.
+	// quotaShare is the part of a CPU quota up to which workers fill it. The rest is for their steps in progress and bursts of requests.
 	quotaShare = 0.75
 	// quotaPeriod is the usual time for which the kernel grants a quota. What was used earlier no longer matters.
 	quotaPeriod = 100 * time.Millisecond

@@ -95,7 +95,7 @@ func TestWorkersUseOnlyWhatTheBrokerLeavesOfAQuota(t *testing.T) {
 		brokerPart := 0.7 * r.Float64()
 		peak, workers := cgroupModel(r, cpus, brokerPart, false)
 		if left := cpus * (quotaShare - brokerPart); peak >= cpus || workers < left/2 {
-			t.Errorf("seed %d: of %.2f CPUs %.2f are used in one period; workers get %.2f of the %.2f left", seed, cpus, peak, workers, left)
+			t.Errorf("seed %d: of %.2f CPUs %.2f are used in one period; workers get %.2f of %.2f", seed, cpus, peak, workers, left)
 		}
 	}
 }
