@@ -40,6 +40,9 @@ func (w *Writer) Begin(f Footer, method chunkformat.Method) {
 	w.method = method
 }
 
+// FailedChecks is that of chunkformat.Encoder.
+func (w *Writer) FailedChecks() int { return w.encoder.FailedChecks() }
+
 // End returns the offset after the last chunk.
 func (w *Writer) End() int64 { return w.footer.End }
 

@@ -365,6 +365,7 @@ func (s *Service) build(st *staging, l logView, next tierformat.Footer, renews b
 	st.skipped = nil
 	st.writer.Unpack = s.unpacksNow(l)
 	st.writer.Begin(next, s.method())
+	defer func() { l.shard.Store().NoteFailedChecks(l.shard.ID(), st.writer.FailedChecks()) }()
 	if err := s.fill(st, l); err != nil {
 		return nil, nil, err
 	}
