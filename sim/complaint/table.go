@@ -35,6 +35,7 @@ var (
 	saysDenied = regexp.MustCompile(`\.msg: permission denied`)
 	saysStore  = regexp.MustCompile(`the store is (throttling|unavailable)|access to the store failed`)
 	saysCopied = regexp.MustCompile(`that this one was copied from`)
+	saysLacks  = regexp.MustCompile(`that its log lacks`)
 	saysLookup = regexp.MustCompile(`api=ListOffsets `)
 	saysClock  = regexp.MustCompile(`clock|timestamp`)
 )
@@ -166,6 +167,7 @@ var kinds = []kind{
 
 	// The object store and the mirror's source. Their work also needs the controller.
 	{message: "object store is failing", anywhere: storeDown | outage},
+	{message: "upload failed", details: saysLacks, anywhere: disaster | unclean | rollback | lostLog | tornFiles | badSector | lostSegment},
 	{message: "upload failed", anywhere: storeDown | outage},
 	{message: "records are not evicted until the object store can be read", anywhere: storeDown | outage},
 	{message: "the local log is set aside as", anywhere: rottenObject},
