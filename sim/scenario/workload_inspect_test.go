@@ -145,6 +145,9 @@ func hasSibling(paths []string, path string) bool {
 
 func storedRecord(h *model.AppendHeader, r *model.Record) bt.Record {
 	record := bt.Record{Offset: r.Offset, Key: r.Key, Value: r.Value, Timestamp: h.BaseTimestamp + r.TimestampDelta}
+	if h.Flags&model.FlagLogAppendTime != 0 {
+		record.Timestamp = h.MaxTimestamp
+	}
 	var header model.Header
 	for headers := model.ReadHeaders(r.Headers); headers.Next(&header); {
 		record.Headers = append(record.Headers, bt.Header{Key: string(header.Name), Value: header.Value})
