@@ -32,7 +32,7 @@ var (
 	emptiedRestart    = aim{"tiering", "is emptied|outage and a restart"}
 	badObjectRestart  = aim{"tiering", "one replica reads|outage and a restart"}
 	lostCommits       = aim{"tiering", "before a commit"}
-	logFlips          = aim{"log", "^rot behind|corruption of running"}
+	specimenRot       = aim{"growth", "^corruption of|^corruption and an"}
 	chainForms        = script("TestO90ChainInAnotherFormIsRenewedOnlyForRemovedRecords")
 	logFilled         = aim{"log", "records fill all"}
 	sourceFaults      = aim{"mirror", "source|slow link"}
@@ -210,8 +210,8 @@ var rules = append([]rule{
 	{"the tier compares canonical forms", lostCommits},
 	{"a footer has the size of the unpacked chunk", aim{"tiering", ""}},
 	{"unpacking changes a segment's log size", logAny},
-	{"another form is not written in place", logFlips},
-	{"a repair takes a donor's other form", logFlips},
+	{"another form is not written in place", specimenRot},
+	{"a repair takes a donor's other form", specimenRot},
 	{"a chain is compared by its records", chainForms},
 	{"a chain with removed records differs", chainForms},
 
