@@ -182,7 +182,11 @@ func (l *life) takeAll(ctx context.Context, turns []turn) (failures error) {
 // prepareAll does all for the timed rows that needs no quiet host. The turns repeat whatever has failed here.
 func (l *life) prepareAll(ctx context.Context, turns []turn) (failures error) {
 	failed := map[siteKey]bool{}
-	for _, t := range slices.Backward(turns) { // The first row's warm-up then comes last.
+	// A single node has its archives before it warms up. Three warm up last, since their rows come next.
+	turns = slices.Clone(turns)
+	rank := func(t turn) int { return slices.Index([]bool{t.row.replays, t.row.oneNode, true}, true) }
+	slices.SortStableFunc(turns, func(a, b turn) int { return rank(a) - rank(b) })
+	for _, t := range turns {
 		if failed[t.site()] || ctx.Err() != nil {
 			continue
 		}

@@ -31,7 +31,7 @@ type feed struct {
 // pace describes one run of producers. Each has a connection to every leader, and sends a batch for each of its partitions in a request.
 type pace struct {
 	producers int
-	lasts     time.Duration
+	lasts     time.Duration // Each connection sends one request in any case.
 	// rate, if not 0, is each producer's records a second. It then sends all that is due within lasts, however long that takes.
 	rate int
 }

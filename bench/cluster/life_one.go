@@ -187,6 +187,10 @@ func (l *life) volumeRate(ctx context.Context, at *site, s *stream, m *measureme
 	if err != nil {
 		return err
 	}
+	if _, err := f.run(ctx, pace{producers: 1}); err != nil { // The first batch of each partition costs more, and does not count.
+		return err
+	}
+
 	v := at.volumes[0]
 	speed := volume.Speed{BytesPerSecond: float64(l.volumeMB) * 1e6, IOPS: volume.Typical().IOPS}
 	device := &deviceMeter{cluster: at.cluster}

@@ -54,7 +54,7 @@ func (l *life) prepare(ctx context.Context, t turn) (at *site, s *stream, err er
 	if t.row.replays {
 		err = l.inTime(ctx, func(ctx context.Context) error { return l.store(ctx, at, s) })
 	}
-	if err == nil && t.row.timed && isKafka(t.system) && !at.warm && (t.row.replays || !t.row.oneNode) {
+	if err == nil && t.row.timed && isKafka(t.system) && !at.warm {
 		at.warm = true
 		err = l.warmUp(ctx, at, s)
 	}
@@ -103,16 +103,13 @@ func (l *life) stopSites(turns []turn) {
 	}
 }
 
-// warmUp repeats the loads of the selected timed rows until Kafka's JIT compilers are quiet. A single node replays the archive of s.
+// warmUp repeats the loads of the selected timed rows until Kafka's JIT compilers are quiet.
 func (l *life) warmUp(ctx context.Context, at *site, s *stream) error {
 	bound := l.warmMax
 	pass := func(ctx context.Context) error { return l.rehearse(ctx, at) }
 	if len(at.nodes) == 1 {
 		bound /= oneNodeWarmPart
-		pass = func(ctx context.Context) error {
-			_, err := at.readBack(ctx, at.archives[s].history, kgo.FetchMaxPartitionBytes(smallFetchBytes))
-			return err
-		}
+		pass = func(ctx context.Context) error { return l.rehearseAlone(ctx, at, s) }
 	}
 	if bound == 0 {
 		return nil
@@ -123,6 +120,27 @@ func (l *life) warmUp(ctx context.Context, at *site, s *stream) error {
 		err := l.inTime(ctx, pass)
 		return bench.ReadJVMTime(at.pids()...).Minus(before), err
 	})
+	return err
+}
+
+// rehearseAlone runs short forms of the row volume and of the replays.
+func (l *life) rehearseAlone(ctx context.Context, at *site, s *stream) error {
+	if l.wants("volume") {
+		f, err := l.newFeed(ctx, at, s, nil)
+		if err != nil {
+			return err
+		}
+		if _, err := f.run(ctx, pace{producers: 1, lasts: time.Second}); err != nil {
+			return err
+		}
+		if err := at.discard(ctx, f.topic); err != nil {
+			return err
+		}
+	}
+	if at.archives[s] == nil {
+		return nil
+	}
+	_, err := at.readBack(ctx, at.archives[s].history, kgo.FetchMaxPartitionBytes(smallFetchBytes))
 	return err
 }
 
