@@ -21,6 +21,8 @@ const (
 	limitedClient = "limited"
 	// saturatedShare is how much of a volume's speed must be used for the volume to count as the limit.
 	saturatedShare = 0.85
+	// dirtySeconds is how far the page cache may run ahead of a saturated volume. With less, Kafka would often rewrite its indexes.
+	dirtySeconds = 2
 )
 
 // store writes the archive of a stream, unless the site has it, and compares all its records once they are at rest.
@@ -180,8 +182,7 @@ func (l *life) replayFromVolume(ctx context.Context, at *site, s *stream, m *mea
 	return err
 }
 
-// volumeRate floods a slow volume. The page cache may run ahead of it by a second, and the time ends when the volume has all records,
-// so the page cache adds nothing to the rate.
+// volumeRate floods a slow volume. The time ends when the volume has all records, so the page cache adds nothing to the rate.
 func (l *life) volumeRate(ctx context.Context, at *site, s *stream, m *measurement) (err error) {
 	f, err := l.newFeed(ctx, at, s, nil)
 	if err != nil {
@@ -197,7 +198,7 @@ func (l *life) volumeRate(ctx context.Context, at *site, s *stream, m *measureme
 	device.lap()
 
 	defer func() { err = errors.Join(err, at.unlimit(), v.LimitDirty(0), at.discard(ctx, f.topic)) }()
-	if err := errors.Join(v.Limit(speed), v.LimitDirty(int64(speed.BytesPerSecond))); err != nil {
+	if err := errors.Join(v.Limit(speed), v.LimitDirty(int64(dirtySeconds*speed.BytesPerSecond))); err != nil {
 		return err
 	}
 	t, err := f.run(ctx, pace{producers: 1, lasts: l.volumeTime})
@@ -211,5 +212,6 @@ func (l *life) volumeRate(ctx context.Context, at *site, s *stream, m *measureme
 		m.note(fmt.Sprintf("the volume ran at only %.0f %% of its speed", 100*share))
 	}
 	m.add("one volume sustains, records/s", float64(t.records)/seconds)
+	m.add("to that saturated volume, bytes a record", float64(written)/float64(t.records))
 	return device.err
 }
