@@ -311,9 +311,6 @@ func (s *Store) Clean() bool { return s.clean && !s.tailLost.Load() }
 // Offline reports whether the directory could not be opened.
 func (s *Store) Offline() bool { return s.offline }
 
-// FS returns the file system of the data directory.
-func (s *Store) FS() diskio.FS { return s.fs }
-
 // Dir returns the data directory.
 func (s *Store) Dir() string { return s.opts.Dir }
 

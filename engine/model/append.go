@@ -193,9 +193,6 @@ func (h *AppendHeader) check() error {
 	return nil
 }
 
-// IsHeader reports whether b may begin with an append header. It checks only the magic number; Parse verifies the rest.
-func IsHeader(b []byte) bool { return len(b) >= HeaderSize && binary.BigEndian.Uint16(b[4:]) == Magic }
-
 // PeekCodecs returns the Kind, Codec and BodyCodec of the append at the start of b, without verifying them.
 func PeekCodecs(b []byte) (kind Kind, sent, body Codec) {
 	return Kind(b[7]), Codec(b[10]), Codec(b[11])
