@@ -104,6 +104,7 @@ const twoEpochs = fourWords + " fifth sixth seventh eighth"
 
 // writeSecondEpoch restarts the leader of fourSegments, and adds the other words of twoEpochs.
 func (p rottenPartition) writeSecondEpoch(leader *bt.Node) {
+	p.SetConfig(compressAfter, "-1") // An early roll would date the last segment too close to the damaged one.
 	leader.Stop(p.T)
 	leader.Restart(p.T)
 	leader.AwaitPartition(p.T, p.Topic, 0, bt.InSync)

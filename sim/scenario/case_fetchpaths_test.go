@@ -80,10 +80,11 @@ func TestWorkerTakesOnlyTheFetchesThatAreSlow(t *testing.T) {
 	exactly(t, 1, func(e *exact) {
 		e.node.Thresholds.LoopReplyMax = 100_000
 		e.begin()
-		large, small, packed := e.newTopic(1), e.newTopic(1), e.newTopic(1, "compression.type=gzip")
+		large, small, packed := e.newTopic(1), e.newTopic(1), e.newTopic(1)
 		e.fill(large, 0, 20, 10_000)
 		e.fill(small, 0, 200, 1000)
 		e.fill(packed, 0, 2, 1000)
+		e.sees("a codec for records that have none", "0", e.conn.AlterTopic(packed.Name, bt.Change("compression.type", 0, new("gzip"))))
 		want := func(what string, workers int, version int16, topic bt.Topic, offset int64, limit int32) {
 			e.counted(what, e.node, counts{"kafka_fetches_blocking_total": workers}, func() {
 				e.numberedIn(e.conn.FetchParts(bt.FetchRequest(version, 0, topic, bt.FetchFrom{Offset: offset, BytesMax: limit}))[0], offset)
@@ -144,7 +145,7 @@ func TestCacheHoldsWhatConsumersNearTheEndWillRead(t *testing.T) {
 func TestFetchHasTheCodecOfItsTopic(t *testing.T) {
 	exactly(t, 1, func(e *exact) {
 		e.begin()
-		topic := e.newTopic(1, bt.KeepCompressed+"=true")
+		topic := e.newTopic(1)
 		codecs := func(version int16, topic bt.Topic, offset int64) string {
 			part := e.conn.FetchParts(bt.FetchRequest(version, 0, topic, bt.FetchFrom{Offset: offset}))[0]
 			batches, err := bt.DecodeBatches(part.RecordBatches)
@@ -159,13 +160,14 @@ func TestFetchHasTheCodecOfItsTopic(t *testing.T) {
 		value := strings.Repeat("v", 1000)
 		e.conn.MustProduce(topic, 0, bt.BatchOf(value).Compressed(gzip))
 		e.conn.MustProduce(topic, 0, bt.BatchOf(value).Compressed(zstd))
-		e.sees("code:codecs for v10, and for v9 before and at zstd", "0:14 0:1 0:0", codecs(10, topic, 0), codecs(9, topic, 0), codecs(9, topic, 1))
+		e.sees("code:codecs for v10, and for v9 before and at zstd", "0:14 0:10 0:0",
+			codecs(10, topic, 0), codecs(9, topic, 0), codecs(9, topic, 1))
 
-		topic = e.newTopic(1, bt.KeepCompressed+"=false")
+		topic = e.newTopic(1)
 		for i, name := range []string{"uncompressed", "gzip", "snappy", "lz4", "zstd"} {
 			e.sees("the change", "0", e.conn.AlterTopic(topic.Name, bt.Change("compression.type", 0, &name)))
 			e.conn.MustProduce(topic, 0, bt.BatchOf(value))
-			want := "0:" + strings.Repeat(fmt.Sprint(i), i+1)
+			want := fmt.Sprint("0:", i, "1234"[:i]) // The first batch is stored without a codec, and the others keep theirs.
 			e.sees("code:codecs with "+name+", twice", want+" "+want, codecs(12, topic, 0), codecs(12, topic, 0))
 		}
 	})
@@ -298,7 +300,7 @@ func TestBatchesThatStayCompressedAreStreamed(t *testing.T) {
 		t.LoopReplyMax, t.NearEndBytes, t.StreamSpanMin, t.StreamHeadBytes, t.StreamPieceBytes = 100_000, 0, 10_000, 4000, 50_000
 		e.begin("millrace.cache.bytes=0")
 		f := func(version int16, valueBytes int) {
-			topic := e.newTopic(1, bt.KeepCompressed+"=true")
+			topic := e.newTopic(1)
 			for range 1_000_000 / valueBytes {
 				value := make([]byte, valueBytes)
 				rand.Read(value)
