@@ -18,7 +18,7 @@ func TestL20ReplayOfLargeBatchesDecodesEachAboutOnce(t *testing.T) {
 	exactly(t, 1, func(e *exact) {
 		e.begin("millrace.compress.cache.bytes=4000000")
 		e.complains("slow request")
-		topic := e.newTopic(consumers, compressAfter+"=0", "segment.ms=100")
+		topic := e.newTopic(consumers, compressAfter+"=0", "segment.ms=100", "compression.type=uncompressed")
 		batch := bt.BatchOf(slices.Repeat([]string{strings.Repeat("v", recordBytes)}, records)...).Compressed(bt.Zstd)
 		for p := range int32(consumers) {
 			e.conn.MustProduce(topic, p, batch)
