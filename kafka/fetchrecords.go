@@ -172,7 +172,7 @@ func (f *fetchRequest) encodePiece(c *fetchEncoder, s *fetchSlot, stored []byte)
 		charged := f.loop.server.chargeOversize(f.e, len(b.B))
 		outlined = !charged
 	}
-	if outlined && recordbatch.Served(b.B).Compressed() && !in.Header.Packed() {
+	if outlined && recordbatch.Served(b.B).Compressed() && !s.span.Header.Packed() {
 		// The log lacks the bytes that were compressed for this fetch, so the record is streamed uncompressed.
 		in.Mode = fetchcodec.AsStored
 		in.Header = s.span.Header
