@@ -39,7 +39,7 @@ type Source struct {
 	Log        tier.Log
 	Method     packed.Method // for fetchcodec.Named
 	UpTo       int64         // the high watermark
-	PieceBytes int           // of the log; a piece has at least one block or packed append
+	PieceBytes int           // both stored and uncompressed; a piece has at least one block or packed append
 	Quota      *quota.Client // is charged the time of work ahead
 }
 

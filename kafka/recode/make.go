@@ -17,6 +17,7 @@ type maker struct {
 	result     recordbatch.Result
 	compressor recordbatch.Compressor
 	out        []byte
+	pieceBytes int
 
 	next    int64 // With content, the result of surveying.
 	content int
@@ -104,6 +105,7 @@ func (m *maker) read(s *Source, offset int64) bool {
 	in.NoZstd = s.NoZstd
 	m.compressor.Method = s.Method
 
+	m.pieceBytes = s.PieceBytes
 	m.next = offset
 	return engine.Guard((*surveying)(m)) == nil && m.next > offset
 }
@@ -114,7 +116,7 @@ type surveying maker
 // RunGuarded implements engine.Guarded.
 func (m *surveying) RunGuarded() error {
 	if m.in.Recodes() {
-		m.next, m.content = m.in.Reach()
+		m.next, m.content = m.in.Reach(m.pieceBytes)
 	}
 	return nil
 }

@@ -72,12 +72,13 @@ func skipBlocks(b []byte) (rest, last []byte, ended bool) {
 }
 
 // Reach tells ahead of the work how far a Compressor without a limit of bytes gets in Span, and about how large those records are
-// uncompressed. It leaves out a packed append that UpTo would cut. Damage may stop the Compressor earlier.
-func (in *Input) Reach() (next int64, contentBytes int) {
+// uncompressed. It leaves out a packed append that UpTo would cut, and all appends after those that come to enoughBytes, since packed ones
+// may expand a thousandfold. Damage may stop the Compressor earlier.
+func (in *Input) Reach(enoughBytes int) (next int64, contentBytes int) {
 	next = in.From
 	h := in.Header
 	atBlock := in.AtBlock
-	for rest := in.Span; len(rest) > 0 && next < in.UpTo; atBlock = false {
+	for rest := in.Span; len(rest) > 0 && next < in.UpTo && contentBytes < enoughBytes; atBlock = false {
 		if !atBlock {
 			if h.Parse(rest, in.Identity) != nil || h.BaseOffset >= in.UpTo {
 				break

@@ -74,7 +74,7 @@ func TestReachIsWhereTheCompressorStops(t *testing.T) {
 		in := Input{Identity: testIdentity, UpTo: end, MaxBytes: 1 << 30, Mode: fetchcodec.AsProduced}
 		for rest := span; len(rest) > 0; {
 			in.Span = rest[:min(len(rest), 140_000+rng.IntN(300_000))]
-			next, _ := in.Reach()
+			next, _ := in.Reach(1 << 30)
 			var res Result
 			if _, err := c.AppendBatches(nil, &in, &res); err != nil || res.NextOffset != next {
 				t.Fatalf("from offset %d it reaches %d, and not %d: %v", in.From, res.NextOffset, next, err)
