@@ -12,6 +12,7 @@ import (
 
 	"millrace/diskio"
 	"millrace/engine"
+	"millrace/engine/tailcache"
 	"millrace/kafka/call"
 	"millrace/kafka/errcode"
 	"millrace/kafka/group"
@@ -78,7 +79,7 @@ func newHandlerTest(t *testing.T, settings ...string) *handlerTest {
 	}
 	var dirs datadir.Set
 	dirs.Add(dir, fs)
-	if err := dirs.Open(t.Context(), engine.Options{Pool: perf.NewPool(1 << 20)}); err != nil {
+	if err := dirs.Open(t.Context(), engine.Options{Pool: perf.NewPool(1 << 20), Cache: tailcache.New(8 << 20)}); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { dirs.Close(); dirs.Release() })
