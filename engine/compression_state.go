@@ -118,27 +118,17 @@ func (sh *Shard) describeSizes(segments []*segment) *compressplan.Log {
 	return &described
 }
 
-// CompressionState describes what compression has done with a log, and what it will do.
+// CompressionState describes what compression has yet to do with a log.
 type CompressionState struct {
-	CompressedLogBytes  int64 // as they arrived, like the pending ones
-	CompressedDiskBytes int64
-	PendingBytes        int64 // plain bytes that will be compressed
-	WaitingBytes        int64 // those of them that are due
-	LagMillis           int64 // for which the oldest of those have waited for a worker
+	PendingBytes int64 // plain bytes that will be compressed
+	WaitingBytes int64 // those of them that are due
+	LagMillis    int64 // for which the oldest of those have waited for a worker
 }
 
 // Compression returns the state of the log's compression. It does not block.
 func (r *Reader) Compression() (state CompressionState) {
-	segments := r.list.Load().segments
-	for _, s := range segments {
-		if s.compressed {
-			state.CompressedLogBytes += s.arrivedBytes()
-			state.CompressedDiskBytes += s.diskBytes()
-		}
-	}
-
 	if sh := r.shard; sh.compresses() {
-		described := sh.describeSizes(segments)
+		described := sh.describeSizes(r.list.Load().segments)
 		p := described.Plan()
 		state.PendingBytes = p.PendingBytes
 		state.WaitingBytes = p.WaitingBytes

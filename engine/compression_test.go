@@ -124,8 +124,8 @@ func TestOldRecordsAreCompressedIntoOneFile(t *testing.T) {
 	r.compress()
 	r.wantShape("c0-39")
 	r.wantStored(want)
-	if state := r.Reader().Compression(); 2*state.CompressedDiskBytes > state.CompressedLogBytes {
-		t.Fatalf("too little is saved: %+v", state)
+	if s := r.Reader().Segments()[0]; 2*s.DiskBytes > s.ArrivedBytes {
+		t.Fatalf("too little is saved: %+v", s)
 	}
 
 	for _, restart := range []func(disktest.CrashMode){r.restart, r.loseIndexStore} {

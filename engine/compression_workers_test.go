@@ -66,7 +66,7 @@ func storeWithBacklog(t *testing.T, pool *WorkerPool, held *heldOutputs, shards 
 	s.EnableCompression()
 	return func() bool {
 		for _, sh := range all {
-			if sh.Reader().Compression().CompressedLogBytes == 0 {
+			if !sh.Reader().Segments()[0].Compressed {
 				return false
 			}
 		}
