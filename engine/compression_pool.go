@@ -55,10 +55,10 @@ func (p *WorkerPool) capacity() compressplan.Capacity {
 	return compressplan.Capacity{WorkersMax: cap(p.turns), CPUs: p.cpus, QuotaCPUs: quota}
 }
 
-// take waits for a worker of a store, which put must get back. It returns false once stop is closed. If the store has none at work, it may
-// exceed the limit when all others hang.
-func (p *WorkerPool) take(s *Store, hasNone bool, stop <-chan struct{}) (w pooledWorker, ok bool) {
-	patience := time.NewTicker(workersSilenceMax)
+// take waits for a worker of a store, which put must get back. It returns false once stop is closed. It exceeds the limit once
+// cannotWait says so.
+func (p *WorkerPool) take(s *Store, cannotWait func() bool, stop <-chan struct{}) (w pooledWorker, ok bool) {
+	patience := time.NewTicker(backlogStep)
 	defer patience.Stop()
 	for waits := true; waits; {
 		select {
@@ -68,7 +68,7 @@ func (p *WorkerPool) take(s *Store, hasNone bool, stop <-chan struct{}) (w poole
 			w.hasTurn = true
 			waits = false
 		case <-patience.C:
-			waits = !hasNone || !p.silent()
+			waits = !cannotWait()
 		}
 	}
 

@@ -94,7 +94,7 @@ func (c *compressor) startJobs(jobs []dueShard) {
 		if !c.usable() {
 			return
 		}
-		w, ok := pool.take(c.store, len(c.jobs.inputBytes) == len(c.jobs.ended), c.stop)
+		w, ok := pool.take(c.store, c.cannotWait, c.stop)
 		if !ok {
 			return
 		}
@@ -112,6 +112,13 @@ func (c *compressor) startJobs(jobs []dueShard) {
 			c.jobs.ended <- endedJob{d.shard, err == nil || (!urgent && c.urgent())}
 		}()
 	}
+}
+
+// cannotWait reports whether the store needs a worker beyond the limit: it has none at work, and all others hang or it is urgent. The job
+// of another directory that gives way to clients may take hours.
+func (c *compressor) cannotWait() bool {
+	hasNone := len(c.jobs.inputBytes) == len(c.jobs.ended)
+	return hasNone && (c.urgent() || c.store.opts.Workers.silent())
 }
 
 // awaitVacancy waits until a job with an input of so many bytes may run beside the others.

@@ -49,7 +49,7 @@ func (h holdingFS) Create(path string) (diskio.File, error) {
 }
 
 // storeWithBacklog begins to compress a sealed segment of each of its shards. done reports whether it has compressed them all.
-func storeWithBacklog(t *testing.T, pool *WorkerPool, held *heldOutputs, shards int) (done func() bool) {
+func storeWithBacklog(t *testing.T, pool *WorkerPool, held *heldOutputs, shards int) (_ *Store, done func() bool) {
 	o := testOptions(t, t.TempDir())
 	o.FS = holdingFS{o.FS, held}
 	o.Workers = pool
@@ -64,7 +64,7 @@ func storeWithBacklog(t *testing.T, pool *WorkerPool, held *heldOutputs, shards 
 		all = append(all, sh)
 	}
 	s.EnableCompression()
-	return func() bool {
+	return s.Store, func() bool {
 		for _, sh := range all {
 			if !sh.Reader().Segments()[0].Compressed {
 				return false
@@ -78,10 +78,10 @@ func TestDirectoriesShareOneLimitOfWorkers(t *testing.T) {
 	const workers = 3
 	pool := NewWorkerPool(16, 8*workers*compact.CompressionBytes, nil)
 	held := newHeldOutputs()
-	first := storeWithBacklog(t, pool, held, 5)
+	_, first := storeWithBacklog(t, pool, held, 5)
 	eventually(t, "all workers begin", func() bool { return held.jobs.Load() == workers })
 
-	second := storeWithBacklog(t, pool, held, 2)
+	_, second := storeWithBacklog(t, pool, held, 2)
 	time.Sleep(time.Second)
 	if jobs := held.jobs.Load(); jobs != workers {
 		t.Fatalf("%d jobs run at once", jobs)
@@ -93,6 +93,24 @@ func TestDirectoriesShareOneLimitOfWorkers(t *testing.T) {
 	defer pool.mu.Unlock()
 	if len(pool.idle) > workers {
 		t.Errorf("%d workers are kept", len(pool.idle))
+	}
+}
+
+func TestUrgentDirectoryWaitsForNoOther(t *testing.T) {
+	pool := NewWorkerPool(1, math.MaxInt64, nil)
+	slow, free := newHeldOutputs(), newHeldOutputs()
+	free.release()
+	storeWithBacklog(t, pool, slow, 1)
+	eventually(t, "the only worker begins", func() bool { return slow.jobs.Load() == 1 })
+
+	s, done := storeWithBacklog(t, pool, free, 2)
+	time.Sleep(backlogStep)
+	s.sizeLimiter.stop <- struct{}{} // The test takes the place of the goroutine.
+	s.sizeLimiter.pressed.Store(true)
+	began := time.Now()
+	eventually(t, "the urgent directory is compressed", done)
+	if took := time.Since(began); took > workersSilenceMax/2 {
+		t.Fatalf("it has taken %v", took)
 	}
 }
 
@@ -120,7 +138,7 @@ func TestJobWaitsButEndsWhileTheBrokerUsesUpItsQuota(t *testing.T) {
 	held := newHeldOutputs()
 	held.release()
 
-	done := storeWithBacklog(t, pool, held, 1)
+	_, done := storeWithBacklog(t, pool, held, 1)
 	due := time.Now()
 	eventually(t, "the segment is compressed", done)
 	if took := time.Since(due); took < time.Second/2 {
@@ -132,10 +150,10 @@ func TestDirectoryThatHangsKeepsNoOtherFromItsFirstWorker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		pool := NewWorkerPool(1, math.MaxInt64, nil)
 		hanging, other := new(Store), new(Store)
-		pool.take(hanging, true /* hasNone */, nil)
+		pool.take(hanging, pool.silent, nil)
 		var taken atomic.Bool
 		go func() {
-			_, ok := pool.take(other, true /* hasNone */, nil)
+			_, ok := pool.take(other, pool.silent, nil)
 			taken.Store(ok)
 		}()
 
