@@ -59,13 +59,14 @@ func underlay(copied, defaults map[string]string, local *cluster.Topic) {
 	}
 }
 
-// withKeep returns the configs of a mirror topic with the inherited value that makes it keep compressed batches in an upgraded
+// withKeep returns the configs of a mirror topic with the inherited value that decides about its compressed batches in an upgraded
 // installation, or nil if it needs none.
 func withKeep(settings *config.Resolver, configs map[string]string) map[string]string {
-	if !settings.MirrorInheritsKeep(configs) {
+	keep := settings.MirrorInheritsKeep(configs)
+	if keep == "" {
 		return nil
 	}
-	with := map[string]string{config.Inherited(config.KeepCompressed): string(config.KeepAlways)}
+	with := map[string]string{config.Inherited(config.KeepCompressed): string(keep)}
 	maps.Copy(with, configs)
 	return with
 }

@@ -174,12 +174,19 @@ func Supersede(current, next map[string]string, ops []Op) {
 	}
 }
 
-// MirrorInheritsKeep reports whether a mirror topic with these overrides needs to inherit KeepCompressed=true. The source's
-// retention.bytes counts compressed bytes, so such a topic keeps its batches unless an operator has set false.
-func (r *Resolver) MirrorInheritsKeep(overrides map[string]string) bool {
+// MirrorInheritsKeep returns the value of KeepCompressed that a mirror topic with these overrides needs to inherit, or "". The source's
+// retention.bytes counts compressed bytes, so such a topic keeps its batches unless an operator has set false. After the migration a
+// file may lose that value, and OldKeepDefault does not tell it from none.
+func (r *Resolver) MirrorInheritsKeep(overrides map[string]string) Keep {
 	keep, source := r.keep(overrides)
 	chosen := source <= SourceInherited || (keep == KeepNever && source != SourceDefault)
-	return keep != KeepAlways && !chosen
+	switch {
+	case keep == KeepNever && source == SourceStaticBroker && !r.unmigrated:
+		return KeepNever
+	case keep == KeepAlways || chosen:
+		return ""
+	}
+	return KeepAlways
 }
 
 // describeCompression puts into the entry of compression.type what KeepCompressed makes of it, with that setting's values as

@@ -213,19 +213,39 @@ func TestOldNameIsPrintedOnlyIfItIsSet(t *testing.T) {
 }
 
 func TestMirrorInheritsKeep(t *testing.T) {
-	f := func(in installation, want bool) {
+	f := func(in installation, want Keep) {
 		t.Helper()
 		if got := in.resolver().MirrorInheritsKeep(in.topic); got != want {
-			t.Errorf("%+v: got %t", in, got)
+			t.Errorf("%+v: got %q", in, got)
 		}
 	}
 	keep := func(value string) map[string]string { return map[string]string{KeepCompressed: value} }
-	f(installation{}, false)
-	f(installation{static: keep("auto")}, false)
-	f(installation{unmigrated: true}, true)
-	f(installation{all: map[string]string{OldKeepDefault: "false"}}, true)
-	f(installation{unmigrated: true, static: keep("auto")}, true)
-	f(installation{unmigrated: true, static: keep("false")}, false)
-	f(installation{unmigrated: true, static: keep("true")}, false)
-	f(installation{unmigrated: true, topic: keep("auto")}, false)
+	f(installation{}, "")
+	f(installation{static: keep("auto")}, "")
+	f(installation{unmigrated: true}, KeepAlways)
+	f(installation{all: map[string]string{OldKeepDefault: "false"}}, KeepAlways)
+	f(installation{unmigrated: true, static: keep("auto")}, KeepAlways)
+	f(installation{unmigrated: true, static: keep("false")}, "")
+	f(installation{unmigrated: true, static: keep("true")}, "")
+	f(installation{unmigrated: true, topic: keep("auto")}, "")
+}
+
+func TestMirrorTopicGetsNoCodecWhenFalseLeavesTheFiles(t *testing.T) {
+	in := installation{topic: map[string]string{}, all: map[string]string{}, static: map[string]string{KeepCompressed: "false"}}.migrated()
+	follow := func() Compression {
+		if keep := in.resolver().MirrorInheritsKeep(in.topic); keep != "" {
+			in.topic[Inherited(KeepCompressed)] = string(keep)
+		}
+		return in.compression()
+	}
+
+	follow()
+	in.static = nil
+	if got := follow(); got != CompressionUncompressed {
+		t.Errorf("without the setting, the compression is %v", got)
+	}
+	in.all[CompressionType] = "producer"
+	if got := follow(); got != CompressionProducer {
+		t.Errorf("with producer on all brokers, the compression is %v", got)
+	}
 }
