@@ -312,7 +312,10 @@ func (c *compressor) compress(w *worker, d *dueShard) error {
 	for _, s := range old {
 		job.Segments = append(job.Segments, compact.Segment{Path: s.path, Meta: s.meta()})
 	}
-	valid := func() bool { return sh.list.Load().holds(old, job.Segments) && !sh.deleted.Load() }
+	// A truncation since the plan may have left the input wholly below the log start, and its appends short of its end.
+	valid := func() bool {
+		return sh.list.Load().holds(old, job.Segments) && !sh.deleted.Load() && plain.next.Load() > sh.logStart.Load()
+	}
 	if !plain.recorded.Load() || !valid() { //rule: a checkpoint lies behind what is compressed; off: !valid()
 		return errCompactionStopped
 	}

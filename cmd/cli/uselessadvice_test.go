@@ -19,7 +19,7 @@ func TestSizesIgnorePadding(t *testing.T) {
 		t.Fatal(err)
 	}
 	os.Truncate(segments[0], 64<<10)
-	s.want(0, fmt.Sprintf(`"bytes": %d,`, info.Size()), "", "topic describe a --json"+at)
+	s.want(0, fmt.Sprintf(`"disk_bytes": %d,`, info.Size()), "", "topic describe a --json"+at)
 }
 
 func TestPolicyViolationBlamesNoMirrorWithoutOne(t *testing.T) {
