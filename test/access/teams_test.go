@@ -28,7 +28,7 @@ func TestDeadLettersNeedTheRightsOfWhoDirectsThem(t *testing.T) {
 }
 
 func TestTrafficIsToldApartByUserAndTopic(t *testing.T) {
-	f := start(t)
+	f := start(t, "compression.type=uncompressed") // The stored bytes then differ from the produced ones.
 	f.only("all topic * User:alice", "all topic * User:bob")
 	logs, orders := f.topic("logs"), f.topic("orders")
 	alice, bob := f.as("alice"), f.as("bob")
