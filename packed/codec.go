@@ -40,7 +40,12 @@ func known(c model.Codec) bool { return c != model.CodecNone && c <= model.Codec
 type Method struct {
 	Codec model.Codec
 	Level int
+	// IfWorthwhile applies the method only to a batch that Worthwhile accepts and that needs no new compression.
+	IfWorthwhile bool
 }
+
+// Worthwhile reports whether compression saves a tenth.
+func Worthwhile(compressedBytes, contentBytes int) bool { return 10*compressedBytes <= 9*contentBytes }
 
 // Default returns a codec at its default level.
 func Default(c model.Codec) Method {
@@ -72,7 +77,9 @@ func Configured(t *topicconfig.Topic) Method {
 // Stored returns how a topic stores a batch that its producer sent with the given codec.
 func Stored(t *topicconfig.Topic, sent model.Codec) Method {
 	if t.Compression == topicconfig.CompressionProducer {
-		return Default(sent)
+		m := Default(sent)
+		m.IfWorthwhile = t.OnlyWorthwhile
+		return m
 	}
 	return Configured(t)
 }

@@ -181,6 +181,7 @@ func (b *Broker) open(ctx context.Context) error {
 		b.bootstrapTopics(ctx)
 	}
 	b.warnOfReplicaShortage()
+	b.warnOfWithheldCodecs()
 	b.startBackup()
 	b.ready.Store(true)
 	return nil

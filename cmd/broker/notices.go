@@ -64,3 +64,10 @@ func (b *Broker) warnOfReplicaShortage() {
 		b.log.Warn("topics cannot be created with the default replication factor", "reason", reason)
 	}
 }
+
+func (b *Broker) warnOfWithheldCodecs() {
+	if b.node.Settings().WithholdsCodecs() {
+		b.log.Warn("topics are uncompressed by default, as "+config.KeepCompressed+" has decided, here or before the upgrade",
+			"remedy", "once every consumer has the producers' codecs, run `millrace config set brokers compression.type=producer`")
+	}
+}

@@ -135,20 +135,21 @@ func judgeCodecs(brokers, topics map[string]describedCodec) *codecReport {
 // sentences returns the report as text.
 func (r *codecReport) sentences() (lines []string) {
 	if r.keepsBatches {
-		lines = append(lines, "Batches that are kept compressed are unpacked and compressed at rest after five minutes, also those that are "+
-			"there already. The smaller disk costs CPU, and a replay then gets more bytes, or is slower for being compressed again. "+
+		lines = append(lines, "Batches that are kept compressed are unpacked and compressed at rest after "+config.CompressAfter+
+			", also those that are there already. The smaller disk costs CPU, and a replay then gets more bytes, or is slower for being compressed again. "+
 			"To decline it, best before the level is raised: "+declineCommand)
 	}
 	if len(r.Dormant) > 0 {
 		lines = append(lines, "The compression.type=producer of these topics has brought no codec, and now shows as uncompressed. "+
-			"If a tool sets it again, their consumers need the producers' codecs: "+someTopics(r.Dormant))
+			"If it is set again, on them or on the brokers, their consumers need the producers' codecs; "+
+			"compression.type=uncompressed on a topic prevents the latter: "+someTopics(r.Dormant))
 	}
 	if len(r.Declining) > 0 {
 		lines = append(lines, "These topics have "+config.KeepCompressed+"=false, and stay uncompressed until you set "+
 			"compression.type=producer on each: "+someTopics(r.Declining))
 	}
 	if r.Command != "" {
-		lines = append(lines, "Once every consumer has the producers' codecs, let the other topics and new ones send and replicate "+
+		lines = append(lines, "Once every consumer has the producers' codecs, let old and new topics send and replicate "+
 			"compressed batches, as Kafka does: "+r.Command)
 	}
 	return lines

@@ -10,6 +10,7 @@ import "time"
 // literal: zero does not select a default.
 type Topic struct {
 	Compression          Compression // of the batches that are stored and fetched
+	OnlyWorthwhile       bool        // CompressionProducer keeps only the codecs that save a tenth, as consumers of an upgraded topic may rely on
 	CompressionGzipLevel int
 	CompressionLZ4Level  int
 	CompressionZstdLevel int

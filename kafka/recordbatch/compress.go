@@ -24,9 +24,9 @@ type Compressor struct {
 	reader packed.Reader
 }
 
-// AppendBatches is like the function AppendBatches, but also serves the appends that need a Compressor. A batch that compression enlarges
-// stays uncompressed, unless the topic names the codec and it fits MaxBytes. MaxBytes also limits each batch before compression. Pooled
-// memory that was used to decompress packed appends is given back before the call returns.
+// AppendBatches is like the function AppendBatches, but also serves the appends that need a Compressor. A batch stays uncompressed unless
+// that saves a tenth, or the topic names the codec and the batch does not grow beyond MaxBytes. MaxBytes also limits each batch before
+// compression. Pooled memory that was used to decompress packed appends is given back before the call returns.
 func (c *Compressor) AppendBatches(dst []byte, in *Input, res *Result) ([]byte, error) {
 	e := encoding{in: in, start: len(dst), compressor: c, paths: pathsOf(in.Thresholds)}
 	c.reader.Pool = c.Pool
@@ -60,7 +60,8 @@ func (c *Compressor) block(e *encoding, dst, records []byte, last bool, from int
 	if err != nil {
 		return dst, err
 	}
-	if size := len(out) - e.batch; size <= len(c.plain) || (named && size <= limit) {
+	size := len(out) - e.batch
+	if (named && size <= max(len(c.plain), limit)) || packed.Worthwhile(size-HeaderSize, len(c.plain)-HeaderSize) {
 		e.seal(out, method.Codec)
 		return out, nil
 	}

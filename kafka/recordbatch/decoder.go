@@ -136,6 +136,9 @@ func (d *Decoder) decompress() (err error) {
 	d.unpacker.Yields = d.limits.Yields
 	d.unpacker.ContentOnly = !d.packs()
 	d.records, d.form, err = d.unpacker.Unpack(codec, d.batch.Records, most)
+	if d.limits.Pack.IfWorthwhile && (d.Compresses() || !packed.Worthwhile(len(d.batch.Records), len(d.records))) {
+		d.limits.Pack = packed.Method{}
+	}
 
 	switch {
 	case errors.Is(err, packed.ErrTooLarge):

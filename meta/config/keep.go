@@ -35,7 +35,7 @@ type Keep string
 // The values of KeepCompressed.
 const (
 	KeepNever  Keep = "false"
-	KeepAuto   Keep = "auto" // all but those of compacted topics and of MQTT
+	KeepAuto   Keep = "auto" // batches that save a tenth, but not those of compacted topics and of MQTT
 	KeepAlways Keep = "true"
 )
 
@@ -98,18 +98,31 @@ func (r *Resolver) compression(overrides map[string]string) Compression {
 
 // keeps reports whether compression.type=producer keeps the producer's codec for a topic.
 func (r *Resolver) keeps(overrides map[string]string) bool {
-	keep, source := r.keep(overrides)
-	topicRefuses := keep == KeepNever && source == SourceTopic
-	brokersChoose := r.choosesProducer(r.dynamic) || r.choosesProducer(r.dynamicAll)
-	if r.choosesProducer(overrides) || (brokersChoose && !topicRefuses) {
-		return true
-	}
-
+	keep := r.keepInForce(overrides)
 	if keep == KeepAuto {
 		compacted := slices.Contains(r.topicValue("cleanup.policy", overrides).List, "compact")
 		return !compacted && !r.holdsMQTT && overrides[MQTTTopics] == ""
 	}
 	return keep == KeepAlways
+}
+
+// keepInForce returns the value of KeepCompressed for a topic, which is true once a client has chosen producer.
+func (r *Resolver) keepInForce(overrides map[string]string) Keep {
+	keep, source := r.keep(overrides)
+	topicRefuses := keep == KeepNever && source == SourceTopic
+	brokersChoose := r.choosesProducer(r.dynamic) || r.choosesProducer(r.dynamicAll)
+	if r.choosesProducer(overrides) || (brokersChoose && !topicRefuses) {
+		return KeepAlways
+	}
+	return keep
+}
+
+// WithholdsCodecs reports whether topics get no codec by default, although the broker's own settings name only producer or the retired
+// setting. Nothing else tells their reader so.
+func (r *Resolver) WithholdsCodecs() bool {
+	named := r.static[CompressionType].Value != "" || r.static[KeepCompressed].Value != ""
+	asksForProducer := compressionOf(r.topicValue(CompressionType, nil).Text) == CompressionProducer
+	return !r.unmigrated && named && asksForProducer && !r.keeps(nil)
 }
 
 // keep returns the effective value of KeepCompressed for a topic, and its source.

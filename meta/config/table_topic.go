@@ -48,6 +48,7 @@ func (r *Resolver) parseTopic(overrides map[string]string) *Topic {
 	duration := func(name string) time.Duration { return milliseconds(number(name)) }
 	t := &Topic{
 		Compression:                 r.compression(overrides),
+		OnlyWorthwhile:              r.keepInForce(overrides) == KeepAuto,
 		CompressionGzipLevel:        int(number("compression.gzip.level")),
 		CompressionLZ4Level:         int(number("compression.lz4.level")),
 		CompressionZstdLevel:        int(number("compression.zstd.level")),

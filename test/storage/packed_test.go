@@ -2,8 +2,10 @@ package storage
 
 import (
 	"bytes"
+	"crypto/rand"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/klauspost/compress/snappy"
@@ -139,6 +141,26 @@ func TestPackedAndDecodedAppendsShareALog(t *testing.T) {
 	f("lz4", "3")
 	f("uncompressed", "00")
 	f("lz4", "333")
+}
+
+func TestAutoOfAnUpgradeSendsNoCodecThatSavesLittle(t *testing.T) {
+	t.Parallel()
+	b := bt.Start(t, map[string]string{bt.KeepCompressed: "false"})
+	b.SkipOnKafka(t, "it has no "+bt.KeepCompressed)
+	c := bt.Dial(t, b.Addr)
+	topic := b.NewTopic(t, 1, map[string]string{bt.KeepCompressed: "auto"})
+	noise := make([]byte, 2000)
+	rand.Read(noise)
+	send := func(repeated int) {
+		c.MustProduce(topic, 0, bt.BatchOf(string(noise)+strings.Repeat("x", repeated)).Compressed(bt.LZ4))
+	}
+
+	send(130)
+	send(500)
+	commandPrints(t, "config set topic "+topic.Name+" compression.type=producer --timeout 60s --broker "+b.Addr)
+	send(130)
+	bt.Want(t, "codecs", fetchedCodecs(c, topic), "033")
+	bt.Want(t, "the log names the default", strings.Contains(b.Log(), "topics are uncompressed by default"), true)
 }
 
 func TestPackedCompactionKeepsTheCodec(t *testing.T) {
