@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// sampleBytes is the size from which a sample takes no further append. Those that are unpacked do not count, and may fill a chunk: in
-	// less, they would seem to shrink no better than in their large batches.
+	// sampleBytes is the size from which a sample takes no further append. Those that are unpacked get a second chance with a whole
+	// chunk: in less, they may seem to shrink no better than in their large batches.
 	sampleBytes = 64 << 10
 	// unsampledBytesMax is the size below which a segment is taken to shrink as the last one has. A sample would add much to its cost.
 	unsampledBytesMax = 16 << 20
@@ -113,15 +113,20 @@ func (p *sampler) shrinks(s *segment) bool {
 // shareOfPlain returns sampleVerdict.share for the start of a plain segment, or else for its middle.
 func (p *sampler) shareOfPlain(s *segment, file io.ReaderAt, unpack bool) (int64, error) {
 	for _, offset := range [...]int64{s.base, (s.base + s.next.Load()) / 2} {
-		taken, err := s.takeSample(file, offset, unpack)
-		if err != nil {
-			return 0, err
-		}
-		if len(taken.appends) == 0 {
-			continue
-		}
-		if share := shareOf(p.storedBytes(s, taken, unpack), int64(len(taken.appends))); share > 0 {
-			return share, nil
+		for _, bytes := range [...]int64{sampleBytes, chunkformat.ChunkBytes} {
+			taken, err := s.takeSample(file, offset, bytes, unpack)
+			if err != nil {
+				return 0, err
+			}
+			if len(taken.appends) == 0 {
+				break
+			}
+			if share := shareOf(p.storedBytes(s, taken, unpack), int64(len(taken.appends))); share > 0 {
+				return share, nil
+			}
+			if !taken.unpacks {
+				break
+			}
 		}
 	}
 	return 0, nil
@@ -131,7 +136,8 @@ func (p *sampler) shareOfPlain(s *segment, file io.ReaderAt, unpack bool) (int64
 func (p *sampler) shareOfCompressed(s *segment, file io.ReaderAt) (int64, error) {
 	var samples []sample
 	for i := range int64(compressedSamples) {
-		taken, err := s.takeSample(file, s.base+(s.next.Load()-s.base)*(2*i+1)/(2*compressedSamples), true /* unpack */)
+		offset := s.base + (s.next.Load()-s.base)*(2*i+1)/(2*compressedSamples)
+		taken, err := s.takeSample(file, offset, chunkformat.ChunkBytes, true /* unpack */)
 		if err != nil {
 			return 0, err
 		}
@@ -168,10 +174,11 @@ type sample struct {
 	unpacks bool  // some may be unpacked
 }
 
-// takeSample returns a sample from about offset on. It is empty if an append there is too large to be compressed.
-func (s *segment) takeSample(file io.ReaderAt, offset int64, unpack bool) (taken sample, err error) {
+// takeSample returns a sample from about offset on, which ends once it takes so many bytes in a chunk. It is empty if an append there is
+// too large to be compressed.
+func (s *segment) takeSample(file io.ReaderAt, offset, bytes int64, unpack bool) (taken sample, err error) {
 	var counted, inChunk int64
-	for scan := s.scanFrom(file, offset); scan.More() && counted < sampleBytes; {
+	for scan := s.scanFrom(file, offset); scan.More() && counted < sampleBytes && inChunk < bytes; {
 		e, stored, err := s.step(scan)
 		if stored == nil {
 			return taken, err
