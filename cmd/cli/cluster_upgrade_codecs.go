@@ -141,8 +141,8 @@ func (r *codecReport) sentences() (lines []string) {
 	}
 	if len(r.Dormant) > 0 {
 		lines = append(lines, "The compression.type=producer of these topics has brought no codec, and now shows as uncompressed. "+
-			"If it is set again, on them or on the brokers, their consumers need the producers' codecs; "+
-			"compression.type=uncompressed on a topic prevents the latter: "+someTopics(r.Dormant))
+			"Set that on those that must stay so. If producer is set again, on them or on the brokers, "+
+			"their consumers need the producers' codecs: "+someTopics(r.Dormant))
 	}
 	if len(r.Declining) > 0 {
 		lines = append(lines, "These topics have "+config.KeepCompressed+"=false, and stay uncompressed until you set "+
