@@ -68,17 +68,11 @@ func tables() []table {
 	}
 }
 
-// headline returns the table of the README, which ends with the worst ordinary cases.
+// headline returns the table of the README.
 func headline() table {
 	return table{"headline", slices.Concat(
-		lines(of(atRestLoad, "Log lines, JSON and Avro in lz4, after five minutes"), restOnDisk(inLZ4)),
-		lines(of(lifeLoad, "A consumer replays them from 60 MB/s"), replayRate(fromVolume)),
 		lines(of("100 partitions, 8 producers", "Eight producers at their peak, three replicas"), rate(), clusterCPU()),
 		lines(of("latency at 50 % of the lowest peak", "The same rate on both, half of the lower peak"), p50(), p99()),
-		lines(of(lifeLoad, "40,000 log lines a second, with compression"), lifeCPU()),
-		lines(of("store log lines in zstd", "**New log lines from large zstd batches**"), onDisk(), toConsumer()),
-		lines(of(atRestLoad, "**Producers send large zstd batches**"), restWritten(inZstd)),
-		lines(of(lifeLoad, "**A replay from the page cache**"), replayCPU()),
 	)}
 }
 
