@@ -82,7 +82,7 @@ func TestDirectoriesShareOneLimitOfWorkers(t *testing.T) {
 	eventually(t, "all workers begin", func() bool { return held.jobs.Load() == workers })
 
 	_, second := storeWithBacklog(t, pool, held, 2)
-	time.Sleep(time.Second)
+	time.Sleep(time.Second) // No event shows that a job does not begin. A slow host can only hide a fault.
 	if jobs := held.jobs.Load(); jobs != workers {
 		t.Fatalf("%d jobs run at once", jobs)
 	}
@@ -104,6 +104,7 @@ func TestUrgentDirectoryWaitsForNoOther(t *testing.T) {
 	eventually(t, "the only worker begins", func() bool { return slow.jobs.Load() == 1 })
 
 	s, done := storeWithBacklog(t, pool, free, 2)
+	// The directory is to become urgent while it waits, though the test also passes if it is not waiting yet.
 	time.Sleep(backlogStep)
 	s.sizeLimiter.stop <- struct{}{} // The test takes the place of the goroutine.
 	s.sizeLimiter.pressed.Store(true)
