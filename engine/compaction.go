@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"millrace/engine/compact"
 	"millrace/engine/ondisk"
+	"millrace/engine/rewrite"
 )
 
 // Invariants of compaction:
@@ -219,9 +219,9 @@ func (c *compactionScheduler) clean(p *compactionPlan) error {
 }
 
 // compact hands a job to the worker and swaps in each segment that the worker finishes.
-func (c *compactionScheduler) compact(p *compactionPlan, job *compact.Job) (*compact.Result, error) {
+func (c *compactionScheduler) compact(p *compactionPlan, job *rewrite.Job) (*rewrite.Result, error) {
 	metrics := c.store.metrics
-	return c.worker.run(job, func(r *compact.Report) error {
+	return c.worker.run(job, func(r *rewrite.Report) error {
 		metrics.CleanReadBytes.Add(r.Read)
 		metrics.CleanWrittenBytes.Add(r.Written)
 		metrics.CleanMapBytes.Store(r.MapBytes)

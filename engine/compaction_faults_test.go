@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"millrace/diskio/disktest"
-	"millrace/engine/compact"
 	"millrace/engine/indexstore"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
+	"millrace/engine/rewrite"
 )
 
 // Whichever step of a compaction fails, the log is unchanged, no files are left behind, and the next compaction succeeds.
@@ -158,7 +158,7 @@ func TestCleanAfterTruncation(t *testing.T) {
 func TestCleanInPasses(t *testing.T) {
 	disk, now := disktest.New(1), time.UnixMilli(1_000_000)
 	s := cleanStore(t, disk, &now)
-	s.SetUpkeep(Upkeep{CleanMemoryBytes: compact.KeySlotSize * compact.KeySlotsMin, CleanInterval: time.Hour})
+	s.SetUpkeep(Upkeep{CleanMemoryBytes: rewrite.KeySlotSize * rewrite.KeySlotsMin, CleanInterval: time.Hour})
 	config := compacting
 	config.MinCleanableDirtyRatio = 0
 	sh := s.shard(1, config)

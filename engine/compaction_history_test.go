@@ -13,10 +13,10 @@ import (
 	"time"
 
 	"millrace/diskio/disktest"
-	"millrace/engine/compact"
 	"millrace/engine/inspect"
 	"millrace/engine/model"
 	"millrace/engine/producers"
+	"millrace/engine/rewrite"
 	"millrace/packed/packedtest"
 )
 
@@ -265,7 +265,7 @@ func (h *cleanHistory) clean() {
 		// Make the key map fill up repeatedly.
 		before := *h.store.upkeep.Load()
 		few := before
-		few.CleanMemoryBytes = compact.KeySlotSize * (1 + h.random.Int64N(12))
+		few.CleanMemoryBytes = rewrite.KeySlotSize * (1 + h.random.Int64N(12))
 		h.store.SetUpkeep(few)
 		err = h.store.cleanPlanned(&plan)
 		h.store.SetUpkeep(before)

@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"slices"
 
-	"millrace/engine/compact"
 	"millrace/engine/ondisk"
 	"millrace/engine/producers"
+	"millrace/engine/rewrite"
 )
 
 // compactionPlan describes the input of one compaction of a shard.
@@ -94,12 +94,12 @@ func (sh *Shard) planCompaction(now int64) (p compactionPlan, due bool) {
 
 // job builds the description of the plan that is sent to the worker. It also makes the shard forget the aborted transactions that
 // earlier compactions have removed.
-func (p *compactionPlan) job() (*compact.Job, error) {
+func (p *compactionPlan) job() (*rewrite.Job, error) {
 	sh := p.shard
 	store := sh.store
 	config := sh.config.Load()
 
-	job := &compact.Job{
+	job := &rewrite.Job{
 		Shard:           sh.id,
 		Dir:             sh.dir,
 		From:            p.from,
@@ -115,7 +115,7 @@ func (p *compactionPlan) job() (*compact.Job, error) {
 		Unfinished:      unfinishedSuffix(),
 	}
 	for _, s := range p.segments {
-		job.Segments = append(job.Segments, compact.Segment{Path: s.path, Meta: s.meta()})
+		job.Segments = append(job.Segments, rewrite.Segment{Path: s.path, Meta: s.meta()})
 	}
 	end := p.segments[len(p.segments)-1].next.Load()
 	job.Last = sh.lastAppends(end)
@@ -148,7 +148,7 @@ func (p *compactionPlan) job() (*compact.Job, error) {
 
 // addLost lets the job pass the damage that no replica can repair, or the log would grow for good. Other damage must stop it: a
 // tombstone that is repaired later would not be applied.
-func (p *compactionPlan) addLost(job *compact.Job) error {
+func (p *compactionPlan) addLost(job *rewrite.Job) error {
 	for _, d := range p.shard.Damage() {
 		i := slices.Index(p.segments, d.segment)
 		if i < 0 || d.State != DamageLost || d.mayBeIntact() {
@@ -159,7 +159,7 @@ func (p *compactionPlan) addLost(job *compact.Job) error {
 		if err != nil {
 			return err
 		}
-		job.Segments[i].Lost = append(job.Segments[i].Lost, compact.Lost{From: d.From, To: d.To, Placeholders: placeholders})
+		job.Segments[i].Lost = append(job.Segments[i].Lost, rewrite.Lost{From: d.From, To: d.To, Placeholders: placeholders})
 	}
 	return nil
 }
@@ -174,30 +174,30 @@ func (sh *Shard) wantCompacted(offset int64) {
 }
 
 // stillValid reports whether the segments that the job has yet to process are still in the log, unchanged.
-func (p *compactionPlan) stillValid(job *compact.Job) bool {
+func (p *compactionPlan) stillValid(job *rewrite.Job) bool {
 	p.shard.maintain.Lock()
 	defer p.shard.maintain.Unlock()
 	return p.replaced == len(p.segments) || p.shard.unchanged(p.segments[p.replaced:], job.Segments[p.replaced:])
 }
 
 // lastAppends returns the last append of each producer whose last append ends below the given offset.
-func (sh *Shard) lastAppends(below int64) map[int64]compact.LastAppend {
-	last := make(map[int64]compact.LastAppend)
+func (sh *Shard) lastAppends(below int64) map[int64]rewrite.LastAppend {
+	last := make(map[int64]rewrite.LastAppend)
 	sh.visitProducers(func(p producers.Recent) {
 		if p.LastOffset < below {
-			last[p.ID] = compact.LastAppend{Epoch: p.Epoch, Sequence: p.LastSequence, Offset: p.LastOffset}
+			last[p.ID] = rewrite.LastAppend{Epoch: p.Epoch, Sequence: p.LastSequence, Offset: p.LastOffset}
 		}
 	})
 	return last
 }
 
 // recentAppends returns the recent appends of the producers that have written more than one.
-func (sh *Shard) recentAppends() map[int64]compact.RecentAppends {
-	recent := make(map[int64]compact.RecentAppends)
+func (sh *Shard) recentAppends() map[int64]rewrite.RecentAppends {
+	recent := make(map[int64]rewrite.RecentAppends)
 	sh.visitProducers(func(p producers.Recent) {
 		if p.Batches > 1 {
 			before := producers.NextSequence(p.FirstSequence, -1)
-			recent[p.ID] = compact.RecentAppends{From: p.FirstOffset, Epoch: p.Epoch, SequenceBefore: before}
+			recent[p.ID] = rewrite.RecentAppends{From: p.FirstOffset, Epoch: p.Epoch, SequenceBefore: before}
 		}
 	})
 	return recent

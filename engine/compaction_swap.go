@@ -3,12 +3,12 @@ package engine
 import (
 	"fmt"
 
-	"millrace/engine/compact"
 	"millrace/engine/model"
+	"millrace/engine/rewrite"
 )
 
 // replace swaps a compacted segment for the segments that it was built from.
-func (c *compactionScheduler) replace(p *compactionPlan, job *compact.Job, done *compact.Output) error {
+func (c *compactionScheduler) replace(p *compactionPlan, job *rewrite.Job, done *rewrite.Output) error {
 	old := p.segments[done.First : done.First+done.Count]
 	return p.shard.swapIn(old, job.Segments[done.First:], p.truncations, done, job.Unfinished)
 }
@@ -19,7 +19,7 @@ func (c *compactionScheduler) replace(p *compactionPlan, job *compact.Job, done 
 //
 // The order of steps lets recovery resolve a crash at any point: the new file, already fsynced, gets its final name; the index store
 // commits the swap; and only then are the old files deleted.
-func (sh *Shard) swapIn(old []*segment, planned []compact.Segment, truncations int64, done *compact.Output, unfinished string) error {
+func (sh *Shard) swapIn(old []*segment, planned []rewrite.Segment, truncations int64, done *rewrite.Output, unfinished string) error {
 	store := sh.store
 	sh.maintain.Lock()
 	defer sh.maintain.Unlock()
@@ -78,7 +78,7 @@ func (sh *Shard) swapIn(old []*segment, planned []compact.Segment, truncations i
 }
 
 // unchanged reports whether the segments are still in the log as they were when planned. The caller holds maintain.
-func (sh *Shard) unchanged(segments []*segment, planned []compact.Segment) bool {
+func (sh *Shard) unchanged(segments []*segment, planned []rewrite.Segment) bool {
 	return !sh.deleted.Load() && sh.store.Failed() == nil && sh.list.Load().holds(segments, planned)
 }
 

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"millrace/diskio"
-	"millrace/engine/compact"
+	"millrace/engine/rewrite"
 	"millrace/perf/proc"
 )
 
@@ -42,11 +42,11 @@ type workerLink struct {
 }
 
 // run has a job done, and passes each report to take. The job waits for take, and is abandoned if that fails.
-func (w *worker) run(job *compact.Job, take func(*compact.Report) error) (*compact.Result, error) {
+func (w *worker) run(job *rewrite.Job, take func(*rewrite.Report) error) (*rewrite.Result, error) {
 	w.start()
 	err := w.link.orders.Encode(job)
 	for err == nil {
-		var r compact.Report
+		var r rewrite.Report
 		err = w.link.reports.Decode(&r)
 		if err != nil {
 			break
@@ -88,7 +88,7 @@ func (w *worker) spent() time.Duration {
 }
 
 // sweep removes the temporary files left by a worker that exited unexpectedly.
-func (w *worker) sweep(job *compact.Job) {
+func (w *worker) sweep(job *rewrite.Job) {
 	names, _ := w.store.fs.List(job.Dir)
 	for _, name := range names {
 		if strings.HasSuffix(name, job.Unfinished) {
@@ -166,7 +166,7 @@ func startInProcess(fs diskio.FS) *workerLink {
 	out, reports := io.Pipe()
 	done := make(chan error, 1)
 	go func() {
-		err := compact.Serve(fs, orders, reports, func(int64) {})
+		err := rewrite.Serve(fs, orders, reports, func(int64) {})
 		reports.Close()
 		done <- err
 	}()
@@ -194,5 +194,5 @@ func Compact(fs diskio.FS, in io.Reader, out io.Writer) error {
 	// A job is one goroutine, and each of its yields would wake a thread for an idle P.
 	runtime.GOMAXPROCS(1)
 	// Without a limit, the key map's earlier tables and the collector's headroom would take twice its size again.
-	return compact.Serve(fs, in, out, func(bytes int64) { debug.SetMemoryLimit(bytes) })
+	return rewrite.Serve(fs, in, out, func(bytes int64) { debug.SetMemoryLimit(bytes) })
 }

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"millrace/diskio"
-	"millrace/engine/compact"
 	"millrace/engine/ondisk"
+	"millrace/engine/rewrite"
 )
 
 // compactVariable turns this test binary into a compaction process: "yes" for a working one, "dies" for one that exits midway.
@@ -102,7 +102,7 @@ func TestLastAppends(t *testing.T) {
 	below := sh.State().LogEnd
 	put(t, s, sh, 1, 1, "k=2")
 	last := sh.lastAppends(below)
-	if len(last) != producers-1 || last[2] != (compact.LastAppend{Epoch: 0, Sequence: 0, Offset: 2}) {
+	if len(last) != producers-1 || last[2] != (rewrite.LastAppend{Epoch: 0, Sequence: 0, Offset: 2}) {
 		t.Errorf("%d producers, the third %v", len(last), last[2])
 	}
 }

@@ -8,11 +8,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"millrace/engine/compact"
 	"millrace/engine/compressplan"
 	"millrace/engine/journal"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
+	"millrace/engine/rewrite"
 	"millrace/engine/unpacking"
 	"millrace/internal/logs"
 )
@@ -307,10 +307,10 @@ func (c *compressor) compress(w *worker, d *dueShard) error {
 	}
 
 	truncations := sh.compaction.truncations.Load() // This is read first, so that any later truncation voids the job.
-	job := &compact.Job{Compress: true, Uncompacted: !plain.compacted, Shard: sh.id, Dir: sh.dir, WindowBytes: 2 * store.io.Piece(),
+	job := &rewrite.Job{Compress: true, Uncompacted: !plain.compacted, Shard: sh.id, Dir: sh.dir, WindowBytes: 2 * store.io.Piece(),
 		ChunkBytes: store.opts.ChunkBytes, Unpack: sh.unpacks(), ReportInterval: c.reportInterval(), Unfinished: unfinishedSuffix()}
 	for _, s := range old {
-		job.Segments = append(job.Segments, compact.Segment{Path: s.path, Meta: s.meta()})
+		job.Segments = append(job.Segments, rewrite.Segment{Path: s.path, Meta: s.meta()})
 	}
 	// A truncation since the plan may have left the input wholly below the log start, and its appends short of its end.
 	valid := func() bool {
@@ -325,7 +325,7 @@ func (c *compressor) compress(w *worker, d *dueShard) error {
 		w.urgent = urgent
 	}
 	var pause time.Duration
-	_, err = w.run(job, func(r *compact.Report) (err error) {
+	_, err = w.run(job, func(r *rewrite.Report) (err error) {
 		switch {
 		case r.Result != nil || r.Failure != nil:
 			return nil
@@ -352,7 +352,7 @@ func (c *compressor) compress(w *worker, d *dueShard) error {
 }
 
 // swap replaces those of the job's segments that the worker has compressed.
-func (c *compressor) swap(job *compact.Job, old []*segment, truncations int64, done *compact.Output) error {
+func (c *compressor) swap(job *rewrite.Job, old []*segment, truncations int64, done *rewrite.Output) error {
 	old = old[done.First:]
 	plain := old[len(old)-1]
 	sh := plain.shard

@@ -5,8 +5,8 @@ import (
 	"sync"
 	"time"
 
-	"millrace/engine/compact"
 	"millrace/engine/compressplan"
+	"millrace/engine/rewrite"
 )
 
 const (
@@ -44,7 +44,7 @@ func NewWorkerPool(cpus int, memoryBytes int64, cpuQuota CPUQuota) *WorkerPool {
 	if cpuQuota == nil {
 		cpuQuota = func() (float64, time.Duration) { return 0, 0 }
 	}
-	turns := make(chan struct{}, compressplan.WorkersMax(cpus, memoryBytes, compact.CompressionBytes))
+	turns := make(chan struct{}, compressplan.WorkersMax(cpus, memoryBytes, rewrite.CompressionBytes))
 	return &WorkerPool{cpus: cpus, began: time.Now(), turns: turns, cpuQuota: cpuQuota}
 }
 

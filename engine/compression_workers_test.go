@@ -18,8 +18,8 @@ import (
 	"time"
 
 	"millrace/diskio"
-	"millrace/engine/compact"
 	"millrace/engine/ondisk"
+	"millrace/engine/rewrite"
 )
 
 // heldOutputs holds up each job when it creates its file, until release is called.
@@ -76,7 +76,7 @@ func storeWithBacklog(t *testing.T, pool *WorkerPool, held *heldOutputs, shards 
 
 func TestDirectoriesShareOneLimitOfWorkers(t *testing.T) {
 	const workers = 3
-	pool := NewWorkerPool(16, 8*workers*compact.CompressionBytes, nil)
+	pool := NewWorkerPool(16, 8*workers*rewrite.CompressionBytes, nil)
 	held := newHeldOutputs()
 	_, first := storeWithBacklog(t, pool, held, 5)
 	eventually(t, "all workers begin", func() bool { return held.jobs.Load() == workers })
@@ -124,8 +124,8 @@ func TestWorkerProcessTellsItsCPUTimeOnce(t *testing.T) {
 	}
 	w := worker{store: openTest(t, o).Store}
 	defer w.stop()
-	if _, err := w.run(&compact.Job{Dir: o.Dir, MemoryBytes: cleanMemoryMin, Compress: true, Segments: []compact.Segment{{}}},
-		func(*compact.Report) error { return nil }); err == nil {
+	if _, err := w.run(&rewrite.Job{Dir: o.Dir, MemoryBytes: cleanMemoryMin, Compress: true, Segments: []rewrite.Segment{{}}},
+		func(*rewrite.Report) error { return nil }); err == nil {
 		t.Fatal("a segment without a file is compressed")
 	}
 	if first, second := w.spent(), w.spent(); first <= 0 || second >= first {
@@ -180,12 +180,12 @@ func TestFailedChecksOfAWorkerAreCountedAndLoggedOnce(t *testing.T) {
 
 	var reports bytes.Buffer
 	out := gob.NewEncoder(&reports)
-	last := compact.Report{FailedChecks: 1, Result: &compact.Result{}}
-	if err := errors.Join(out.Encode(compact.Report{FailedChecks: 2}), out.Encode(last)); err != nil {
+	last := rewrite.Report{FailedChecks: 1, Result: &rewrite.Result{}}
+	if err := errors.Join(out.Encode(rewrite.Report{FailedChecks: 2}), out.Encode(last)); err != nil {
 		t.Fatal(err)
 	}
 	w := worker{store: s.Store, link: &workerLink{orders: gob.NewEncoder(io.Discard), reports: gob.NewDecoder(&reports)}}
-	_, err := w.run(&compact.Job{}, func(*compact.Report) error { return nil })
+	_, err := w.run(&rewrite.Job{}, func(*rewrite.Report) error { return nil })
 
 	s.Close()
 	if n := s.metrics.CompressionFailedChecks.Load(); err != nil || n != 3 || strings.Count(log.String(), "did not decode") != 1 {

@@ -21,8 +21,8 @@
 //   - checkpoint: the recovery points in the index store.
 //   - recover: what a start makes of the files that it finds.
 //   - retention: deletion by age, by size and on request.
-//   - compaction: when and what to compact, and swapping in the result. Package compact does the work.
-//   - compression: which old records to compress and unpack, as packages compressplan and unpacking decide. Package compact does that
+//   - compaction: when and what to compact, and swapping in the result. Package rewrite does the work.
+//   - compression: which old records to compress and unpack, as packages compressplan and unpacking decide. Package rewrite does that
 //     work too.
 //   - damage: locating and listing bytes that fail verification.
 //   - scrub: verifying all stored bytes in the background.

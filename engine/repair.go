@@ -183,7 +183,7 @@ func (sh *Shard) overwriteAt(s *segment, b []byte, position int64) error {
 func (sh *Shard) rewriteDamaged(target Damage, donors []Donor) error {
 	s := target.segment
 	known := sh.Damage()
-	w := rewrite{old: s, from: s.base, bytesMax: s.diskBytes()}
+	w := segmentRewrite{old: s, from: s.base, bytesMax: s.diskBytes()}
 	if err := w.checkRoom(w.bytesMax); err != nil {
 		return err
 	}

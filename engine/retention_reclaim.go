@@ -114,7 +114,7 @@ func (sh *Shard) dropHead(s *segment, start, kept int64) error {
 		return refuseDamage(d)
 	}
 
-	w := rewrite{old: s, from: start, bytesMax: kept, replace: refuseDamage}
+	w := segmentRewrite{old: s, from: start, bytesMax: kept, replace: refuseDamage}
 	err := w.run()
 	if errors.Is(err, errLogChanged) || errors.Is(err, errCompactionStopped) || errors.Is(err, ErrClosed) {
 		return nil

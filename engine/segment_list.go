@@ -7,8 +7,8 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"millrace/engine/compact"
 	"millrace/engine/ondisk"
+	"millrace/engine/rewrite"
 )
 
 // segmentSet holds the segments of a shard's log. Readers take a snapshot without a lock. Changes need Shard.mu, unless
@@ -94,7 +94,7 @@ func (l *segmentList) active() *segment {
 
 // holds reports whether the segments are still in the list, are sealed, and have the end offsets given in planned. A truncation
 // changes those.
-func (l *segmentList) holds(segments []*segment, planned []compact.Segment) bool {
+func (l *segmentList) holds(segments []*segment, planned []rewrite.Segment) bool {
 	at := slices.Index(l.segments, segments[0])
 	if at < 0 || len(l.segments)-at <= len(segments) {
 		return false // retention deleted some, or one is the active segment

@@ -7,14 +7,14 @@ import (
 	"io/fs"
 	"math/rand/v2"
 
-	"millrace/engine/compact"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
+	"millrace/engine/rewrite"
 )
 
-// rewrite writes the next generation of a segment and swaps it in, as compaction would. It serves repair and reclaim. The
+// segmentRewrite writes the next generation of a segment and swaps it in, as compaction would. It serves repair and reclaim. The
 // result counts as compacted only if the old segment did, or if it lacks records that the old one may have had.
-type rewrite struct {
+type segmentRewrite struct {
 	old *segment
 	// from is the offset from which records are kept. An append that spans it is kept whole.
 	from int64
@@ -34,7 +34,7 @@ func refuseDamage(d Damage) error {
 }
 
 // checkRoom fails if so many more bytes of the new file would reach into the disk's reserve.
-func (w *rewrite) checkRoom(bytes int64) error {
+func (w *segmentRewrite) checkRoom(bytes int64) error {
 	sh := w.old.shard
 	if free, err := sh.store.fs.Free(sh.dir); err == nil && free-bytes < sh.store.opts.ReserveBytes {
 		return fmt.Errorf("rewrite segment %s with %d bytes: %w", w.old.path, bytes, errSpaceLow)
@@ -44,7 +44,7 @@ func (w *rewrite) checkRoom(bytes int64) error {
 
 // run seals the segment, copies it and swaps in the copy. It blocks, and yields the disk to clients. After an error the unfinished copy
 // is deleted.
-func (w *rewrite) run() error {
+func (w *segmentRewrite) run() error {
 	s := w.old
 	sh := s.shard
 	truncations := sh.compaction.truncations.Load()
@@ -52,7 +52,7 @@ func (w *rewrite) run() error {
 		return err
 	}
 
-	old := compact.Segment{Path: s.path, Meta: s.meta()}
+	old := rewrite.Segment{Path: s.path, Meta: s.meta()}
 	suffix := unfinishedSuffix()
 	defer func() { sh.store.NoteFailedChecks(sh.id, w.writer.FailedChecks()) }()
 	w.writer.WindowBytes = max(2*sh.store.io.Piece(), 2*ondisk.WriteBytes)
@@ -68,7 +68,7 @@ func (w *rewrite) run() error {
 
 	background := backgroundIO{store: sh.store}
 	err := background.fromCache(s, func(file io.ReaderAt) error { return w.copy(file, old.Meta, suffix) })
-	var done compact.Output
+	var done rewrite.Output
 	if err == nil {
 		done.WrittenSegment, err = w.writer.Finish(old.Meta.End)
 	}
@@ -76,7 +76,7 @@ func (w *rewrite) run() error {
 		err = s.recreateIfMissing()
 	}
 	if err == nil {
-		err = sh.swapIn([]*segment{s}, []compact.Segment{old}, truncations, &done, suffix)
+		err = sh.swapIn([]*segment{s}, []rewrite.Segment{old}, truncations, &done, suffix)
 	}
 	if err != nil {
 		return fmt.Errorf("rewrite segment %s: %w", s.path, err)
@@ -127,7 +127,7 @@ func (sh *Shard) sealAndRecord(s *segment) error {
 
 // copy writes the old segment, which m describes, to a new file with the given suffix. That file is created at the first extent that
 // is kept, which decides its base offset. If nothing is left to keep, it returns errLogChanged.
-func (w *rewrite) copy(file io.ReaderAt, m ondisk.SegmentMeta, suffix string) error {
+func (w *segmentRewrite) copy(file io.ReaderAt, m ondisk.SegmentMeta, suffix string) error {
 	s := w.old
 	sh := s.shard
 	for scan := s.scanFrom(file, w.from); scan.More(); {
@@ -169,7 +169,7 @@ func (w *rewrite) copy(file io.ReaderAt, m ondisk.SegmentMeta, suffix string) er
 }
 
 // addForeign writes whole appends that are not from the old segment. A donor may have compacted them.
-func (w *rewrite) addForeign(appends []byte) error {
+func (w *segmentRewrite) addForeign(appends []byte) error {
 	var h model.AppendHeader
 	for rest := appends; len(rest) > 0; rest = rest[h.Length:] {
 		if err := h.Parse(rest, w.old.shard.identity); err != nil {
@@ -184,7 +184,7 @@ func (w *rewrite) addForeign(appends []byte) error {
 }
 
 // add writes whole appends.
-func (w *rewrite) add(appends []byte) error {
+func (w *segmentRewrite) add(appends []byte) error {
 	var h model.AppendHeader
 	for len(appends) > 0 {
 		if err := h.Parse(appends, w.old.shard.identity); err != nil {

@@ -12,7 +12,7 @@ import (
 func (sh *Shard) rewriteUnchanged(offset int64) error {
 	list := sh.list.Load()
 	s := list.segments[list.find(offset)]
-	w := rewrite{old: s, from: s.base, bytesMax: s.diskBytes(), replace: refuseDamage}
+	w := segmentRewrite{old: s, from: s.base, bytesMax: s.diskBytes(), replace: refuseDamage}
 	return w.run()
 }
 

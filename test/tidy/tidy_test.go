@@ -64,7 +64,7 @@ var rooms = []room{
 	{dir: "engine/ondisk", may: []string{"diskio/.", "engine/chunkformat", "engine/copies", "engine/model", "engine/unpacking", "perf"}},
 	{dir: "engine/unpacking", may: []string{"engine/chunkformat", "engine/model", "packed"}},
 	{dir: "engine/indexstore", may: []string{"diskio/.", "diskio/lsm", "engine/model", "engine/ondisk"}, packages: []string{pebble}},
-	{dir: "engine/compact", may: []string{"packed", "diskio/.", "engine/model", "engine/ondisk", "engine/unpacking"}},
+	{dir: "engine/rewrite", may: []string{"packed", "diskio/.", "engine/model", "engine/ondisk", "engine/unpacking"}},
 	{dir: "engine/journal", may: []string{"diskio/.", "engine/model", "engine/ondisk", "perf"}, packages: []string{"golang.org/x/sync"}},
 	{dir: "engine/inspect", may: []string{"packed", "diskio/.", "engine/indexstore", "engine/journal", "engine/model", "engine/ondisk"}},
 	{dir: "engine/patch", may: []string{"engine/model", "engine/ondisk"}, pure: true},

@@ -1,4 +1,4 @@
-package compact
+package rewrite
 
 // compress does a job with Compress set. The result has the same records in the same appends as the last segment, which is plain, or has
 // chunks with packed appends. If the job has a compressed segment before that, they are added to its file, so that a log has no more

@@ -1,4 +1,4 @@
-// Package compact rewrites sealed segments: so that each key keeps only its last record, or to compress them. It normally runs in its
+// Package rewrite rewrites sealed segments: so that each key keeps only its last record, or to compress them. It normally runs in its
 // own process and shares only files and two pipes with the store, which sends a Job and receives Reports. It never changes
 // appends that are in a log: an Output takes effect when the store swaps it in.
 //
@@ -14,4 +14,4 @@
 //   - A record of an aborted transaction supersedes nothing, or a key would lose its last committed value.
 //   - A tombstone that is the last committed record of its key stays until its delete horizon has passed and it lies below
 //     Job.TombstoneBound, so that readers and replicas see it (tombstones.go).
-package compact
+package rewrite

@@ -1,4 +1,4 @@
-package compact
+package rewrite
 
 import (
 	"encoding/binary"
