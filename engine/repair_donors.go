@@ -93,7 +93,7 @@ func (c *patchCollector) piece() ([]byte, error) {
 	sh := c.shard
 	d := &c.damage
 	from := c.next
-	log := patch.Log{Identity: sh.identity, EpochAt: sh.epochInLog, Progress: sh.patchProgress()}
+	log := patch.Log{Identity: sh.identity, EpochAt: sh.epochForRepair, Progress: sh.patchProgress()}
 	target := patch.Target{Base: d.Base, End: d.End, Bytes: d.To - d.From, Header: d.Header}
 	if from > max(d.Base, sh.logStart.Load()) {
 		// Earlier pieces have covered a part, so the rest is judged as damage that takes several offers.

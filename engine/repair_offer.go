@@ -68,6 +68,15 @@ func (sh *Shard) epochInLog(offset int64) int32 {
 	return sh.EpochAt(offset)
 }
 
+// epochForRepair is epochInLog, but at the log end it returns the epoch in the header of an empty active segment. That is the last record's
+// or this replica's own as the leader, so it names the history even if damage hides all appends.
+func (sh *Shard) epochForRepair(offset int64) int32 {
+	if s := sh.list.Load().active(); s != nil && s.empty() && s.base == offset {
+		return s.epoch
+	}
+	return sh.epochInLog(offset)
+}
+
 // Placeholders returns the appends that stand for the damaged offsets [from, end) of d in a copy of the log. Transaction markers
 // are rebuilt from the shard's state as far as that knows them, or the copy would show aborted records. It blocks.
 func (sh *Shard) Placeholders(d Damage, from, end int64) (appends []byte, err error) {

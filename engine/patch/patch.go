@@ -67,7 +67,7 @@ type Target struct {
 // Log is the damaged log.
 type Log struct {
 	Identity uint32
-	EpochAt  func(offset int64) int32 // -1 outside the log
+	EpochAt  func(offset int64) int32 // -1 if it is not known
 	Progress
 }
 
