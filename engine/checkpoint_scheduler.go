@@ -180,8 +180,8 @@ func (k *checkpointer) checkpointDirty() error {
 // to wait for it.
 func (k *checkpointer) syncEarly() {
 	handles := &k.store.handles
-	crowded := handles.crowded.Swap(false)
-	if !crowded {
+	mostlyDirty := handles.mostlyDirty.Swap(false)
+	if !mostlyDirty {
 		return
 	}
 	if err := handles.syncOldest(handles.syncMax()); err != nil {

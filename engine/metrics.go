@@ -80,8 +80,8 @@ type Metrics struct {
 	CompressionLagMillis    atomic.Int64 // gauge: how long the oldest of them have been due
 }
 
-// noteWrite counts and times a chunk's writes, and adds their bytes to path, which is RingBytes or PlainBytes.
-func (m *Metrics) noteWrite(path *perf.Counter, c *chunk, started time.Time) {
+// noteWrite counts and times a bundle's writes, and adds their bytes to path, which is RingBytes or PlainBytes.
+func (m *Metrics) noteWrite(path *perf.Counter, c *bundle, started time.Time) {
 	path.Add(c.bytes)
 	m.Writes.Add(int64(len(c.ops)))
 

@@ -19,9 +19,9 @@ func (sh *Shard) invalidateCaches() {
 	sh.followerCache.Invalidate()
 }
 
-// cacheForFollowers shares the buffers of a written chunk with the cache, without a copy. It also evicts what is below the high
+// cacheForFollowers shares the buffers of a written bundle with the cache, without a copy. It also evicts what is below the high
 // watermark. It does nothing unless a follower is keeping up with the log end.
-func (sh *Shard) cacheForFollowers(c *chunk) {
+func (sh *Shard) cacheForFollowers(c *bundle) {
 	if !sh.followerCache.Wanted() {
 		return
 	}

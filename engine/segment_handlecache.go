@@ -31,8 +31,8 @@ type handleCache struct {
 
 	makingRoom sync.Mutex // held over the fsyncs of makeRoom
 
-	order   atomic.Int64 // sequence number that orders segments by when they became dirty
-	crowded atomic.Bool  // most open files are dirty, so the checkpointer should fsync early
+	order       atomic.Int64 // sequence number that orders segments by when they became dirty
+	mostlyDirty atomic.Bool  // most open files are dirty, so the checkpointer should fsync early
 }
 
 // openSegment returns a reference to the segment's file, opening it if necessary. It returns ErrOffsetOutOfRange if the segment has
@@ -233,8 +233,8 @@ func (c *handleCache) victimLocked(keep *handle) *handle {
 		if held <= len(c.open)/2 {
 			return
 		}
-		wasCrowded := c.crowded.Swap(true)
-		if !wasCrowded {
+		wasMostlyDirty := c.mostlyDirty.Swap(true)
+		if !wasMostlyDirty {
 			c.store.checkpointer.kick()
 		}
 	}()

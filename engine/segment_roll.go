@@ -204,7 +204,7 @@ func (sh *Shard) rollIdle(now int64) {
 	}
 
 	sh.mu.Lock()
-	// The new segment must not enter the log while a chunk of the old one waits for its fsync. Retention will ask again.
+	// The new segment must not enter the log while a bundle of the old one waits for its fsync. Retention will ask again.
 	if sh.syncing == 0 {
 		sh.list.enlist(sh.active)
 	}

@@ -77,13 +77,13 @@ type Shard struct {
 	mu           sync.Mutex
 	idle         *sync.Cond // signalled when writes finish or the exclusive section ends
 	builder      model.Builder
-	gather       *chunk // collects new appends until the writer takes it
-	next         int64  // offset of the next append
+	gather       *bundle // collects new appends until the writer takes it
+	next         int64   // offset of the next append
 	states       logstate.Set
 	producers    producers.Table
 	transactions txnindex.Index
-	pending      []*chunk        // taken by the writer and not finished, oldest first
-	syncing      int             // how many pending chunks wait for the groupCommitter
+	pending      []*bundle       // taken by the writer and not finished, oldest first
+	syncing      int             // how many pending bundles wait for the groupCommitter
 	queued       bool            // one of the parties in write_dispatch.go owns its write side
 	queuedBytes  int64           // the size of gather when it was queued; that party may read it without mu
 	throttled    bool            // its next write has waited at the dirtyThrottle
@@ -95,7 +95,7 @@ type Shard struct {
 
 	replicatedEnd int64     // bounds the high watermark, see SetReplicatedEnd
 	holds         []int64   // bound it too, each until an fsync; sorted
-	committing    int       // how many published chunks wait for the groupCommitter
+	committing    int       // how many published bundles wait for the groupCommitter
 	waiting       []*Append // published but not acknowledged, by offset; bounded by the callers' requests in flight
 
 	// maintain serialises retention, DeleteRecords, truncation, the drop and the replacement of segments by

@@ -48,7 +48,7 @@ func (t *Throughput) noteLoad(m diskio.Mapping, from, to int64) {
 	}
 }
 
-// intake sums the appends of a chunk that came from Submit rather than from another replica.
+// intake sums the appends of a bundle that came from Submit rather than from another replica.
 type intake struct{ appends, records, bytes int64 }
 
 func (in *intake) add(e *entry) {

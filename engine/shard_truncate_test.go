@@ -15,11 +15,11 @@ func TestTruncationRemovesASegmentThatWasRolledDuringAnFsync(t *testing.T) {
 	for i := range int64(3) {
 		s.append(sh, batchOf(1, 100, i))
 	}
-	pretendSyncing := func(chunks int) {
+	pretendSyncing := func(bundles int) {
 		sh.awaitReleased()
 		sh.mu.Lock()
 		defer sh.mu.Unlock()
-		sh.syncing = chunks
+		sh.syncing = bundles
 	}
 	pretendSyncing(1)
 	roll(sh)

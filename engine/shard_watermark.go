@@ -75,9 +75,9 @@ func (sh *Shard) raiseHighWatermarkLocked(d *deliverer) (moved bool) {
 	return true
 }
 
-// holdLocked moves the appends of a published chunk that still need replication to sh.waiting, in offset order. It clears them in the
-// chunk, so that the caller acknowledges only the others. During a handover of leadership, holdAcks makes every append wait.
-func (sh *Shard) holdLocked(c *chunk) {
+// holdLocked moves the appends of a published bundle that still need replication to sh.waiting, in offset order. It clears them in the
+// bundle, so that the caller acknowledges only the others. During a handover of leadership, holdAcks makes every append wait.
+func (sh *Shard) holdLocked(c *bundle) {
 	high := sh.highWatermark.Load()
 	if high == sh.logEnd.Load() {
 		return

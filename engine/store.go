@@ -48,7 +48,7 @@ type Store struct {
 	index     *indexstore.Store
 	handles   handleCache
 	readAhead readAhead
-	chunks    chunkPool
+	bundles   bundlePool
 	loops     atomic.Pointer[[]loopEntry]
 	evidence  *evidence.Keeper
 	findings  recoveryFindings

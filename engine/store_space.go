@@ -45,18 +45,18 @@ const (
 	spaceCheckFull     = 100 * time.Millisecond
 )
 
-// scarceShare is the divisor of the file system's size that gives the margin above the reserve in which space is scarce.
-const scarceShare = 20
+// scarceDivisor is the divisor of the file system's size that gives the margin above the reserve in which space is scarce.
+const scarceDivisor = 20
 
-// nearlyFullShare says when a directory is nearly full: once less than 1/nearlyFullShare of its usable space is left. It exceeds
-// scarceShare, since eviction keeps a directory of tiered topics right at the bound of scarcity.
-const nearlyFullShare = 100
+// nearlyFullDivisor says when a directory is nearly full: once less than 1/nearlyFullDivisor of its usable space is left. It exceeds
+// scarceDivisor, since eviction keeps a directory of tiered topics right at the bound of scarcity.
+const nearlyFullDivisor = 100
 
 // nearlyFullBytesMin leaves a tiny disk room for one more answer of replication.
 const nearlyFullBytesMin = 2 << 20
 
 // NearlyFullMargin returns the spare bytes below which a directory with so many usable bytes is NearlyFull.
-func NearlyFullMargin(usable int64) int64 { return max(usable/nearlyFullShare, nearlyFullBytesMin) }
+func NearlyFullMargin(usable int64) int64 { return max(usable/nearlyFullDivisor, nearlyFullBytesMin) }
 
 // NearlyFull reports whether the remaining space must be kept for the logs that the directory already has. It counts all appends
 // accepted since the free space was measured, because many replicas that are copied at once can use it up sooner. It does not block.
@@ -85,7 +85,7 @@ func (p *spaceMonitor) scarce() bool { return p.shortfall.Load() > 0 }
 // scarceBelow returns the free bytes below which space is scarce.
 func (p *spaceMonitor) scarceBelow() int64 {
 	reserve := p.store.opts.ReserveBytes
-	return reserve + max(reserve, p.size.Load()/scarceShare)
+	return reserve + max(reserve, p.size.Load()/scarceDivisor)
 }
 
 // spares reports whether space is not scarce even after the given bytes are taken. It blocks.

@@ -58,9 +58,9 @@ func (sh *Shard) Abandon(err error, match func(*Append) bool) {
 }
 
 // abandonUnwrittenLocked completes with err the unpublished appends that match, or all if match is nil. Their records stay in their
-// chunks and are still written, but are not acknowledged again.
+// bundles and are still written, but are not acknowledged again.
 func (sh *Shard) abandonUnwrittenLocked(d *deliverer, err error, match func(*Append) bool) {
-	abandon := func(c *chunk) {
+	abandon := func(c *bundle) {
 		for i := range c.entries {
 			e := &c.entries[i]
 			if e.append != nil && (match == nil || match(e.append)) {

@@ -41,7 +41,7 @@ func (sh *Shard) SetAlone(alone bool) {
 		high := sh.highWatermark.Load()
 		awaited := len(sh.waiting) > 0 || sh.busyLocked() // A retry in progress may be about to wait for its original.
 		if awaited && high < sh.logEnd.Load() {           //rule: an append that loses its follower waits for an fsync; off: false
-			c := sh.store.chunks.get(sh)
+			c := sh.store.bundles.get(sh)
 			c.promisedFrom = high
 			sh.beginHoldLocked(c)
 			sh.committer().enqueue(c)
@@ -50,7 +50,7 @@ func (sh *Shard) SetAlone(alone bool) {
 }
 
 // beginHoldLocked keeps the high watermark at or below c.promisedFrom until endHold. The caller passes c to the groupCommitter.
-func (sh *Shard) beginHoldLocked(c *chunk) {
+func (sh *Shard) beginHoldLocked(c *bundle) {
 	c.holds = true
 	c.flushes = true
 	at, _ := slices.BinarySearch(sh.holds, c.promisedFrom)
@@ -68,9 +68,9 @@ func (sh *Shard) heldAtLocked() int64 {
 	return sh.holds[0]
 }
 
-// endHold lets the high watermark pass a chunk that was fsynced, or fails the appends that wait if err says that it was not. It recycles
-// the chunk.
-func (d *deliverer) endHold(c *chunk, synced time.Time, err error) {
+// endHold lets the high watermark pass a bundle that was fsynced, or fails the appends that wait if err says that it was not. It recycles
+// the bundle.
+func (d *deliverer) endHold(c *bundle, synced time.Time, err error) {
 	sh := c.shard.lockCurrent()
 	if len(c.parts) > 0 {
 		sh.committing--

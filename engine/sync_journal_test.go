@@ -337,7 +337,7 @@ func (r *journalRig) commitTogether(sizes ...int) int64 {
 	return r.metrics.JournalEntries.Load() - before
 }
 
-func TestJournalTakesLargerChunksOnlyBesideMoreSmallOnes(t *testing.T) {
+func TestJournalTakesLargerBundlesOnlyBesideMoreSmallOnes(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // The store then has one committer.
 	f := func(want int64, sizes ...int) {
 		t.Helper()
@@ -349,7 +349,7 @@ func TestJournalTakesLargerChunksOnlyBesideMoreSmallOnes(t *testing.T) {
 	f(0, 32_000, 32_000, 32_000, 32_000)
 	f(1, 32_000, 32_000, 32_000, 100)
 	f(4, 20_000, 10_000, 10_000, 10_000)
-	f(3, 100, 100, 100, 100, 70_000) // The first shard is fsynced, with both its chunks.
+	f(3, 100, 100, 100, 100, 70_000) // The first shard is fsynced, with both its bundles.
 }
 
 // Crashes hit logs in which appends that wait for no fsync lie between those that do.

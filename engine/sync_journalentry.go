@@ -2,14 +2,14 @@ package engine
 
 import "millrace/engine/ondisk"
 
-// A chunk's journal entry begins where its segment is durable, since a replay would otherwise put the chunk behind a gap. The appends in
+// A bundle's journal entry begins where its segment is durable, since a replay would otherwise put the bundle behind a gap. The appends in
 // between, its lead, have waited for no fsync, as with acks=1. Their buffers are gone, so they are read from the segment.
 //
 // Only the group committer calls these methods.
 
-// journalable reports whether a journal entry of less than bytesMax can make the chunk durable. The chunk must still have its bytes, and
+// journalable reports whether a journal entry of less than bytesMax can make the bundle durable. The bundle must still have its bytes, and
 // go to one segment that was never rewritten. It must not mask a failed write, since an entry would lack the masking zeros.
-func (c *chunk) journalable(bytesMax int64) bool {
+func (c *bundle) journalable(bytesMax int64) bool {
 	hasBytes := len(c.buffers) > 0 || len(c.borrowed) > 0
 	if !hasBytes || len(c.parts) != 1 {
 		return false
@@ -41,12 +41,12 @@ func (p *part) leadFrom() int64 {
 	return min(max(p.segment.synced.Load(), p.segment.journaledEnd), p.position)
 }
 
-// journalBytes returns the size of a chunk of one part, with its lead.
-func (c *chunk) journalBytes() int64 { return c.parts[0].end - c.parts[0].leadFrom() }
+// journalBytes returns the size of a bundle of one part, with its lead.
+func (c *bundle) journalBytes() int64 { return c.parts[0].end - c.parts[0].leadFrom() }
 
 // readLead sets c.lead, and reports whether it could. The bytes are verified: after a failed writeback the kernel may drop their pages,
 // and only an fsync of the segment would tell.
-func (c *chunk) readLead() bool {
+func (c *bundle) readLead() bool {
 	sh := c.shard
 	p := &c.parts[0]
 	from := p.leadFrom()

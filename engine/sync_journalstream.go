@@ -45,9 +45,9 @@ type segmentReach struct {
 	end     int64
 }
 
-// commit makes chunks of one part each durable, with one write. After an error their segments must be fsynced. It creates a file if
+// commit makes bundles of one part each durable, with one write. After an error their segments must be fsynced. It creates a file if
 // there is none, and seals one that is full or whose write has failed.
-func (j *journalStream) commit(chunks []*chunk) error {
+func (j *journalStream) commit(bundles []*bundle) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 
@@ -57,7 +57,7 @@ func (j *journalStream) commit(chunks []*chunk) error {
 		}
 	}
 
-	err := j.appendLocked(chunks)
+	err := j.appendLocked(bundles)
 	if err != nil || j.file.end >= j.set.store.opts.JournalFileBytes { // A failed write may leave a torn entry, which none may follow.
 		j.sealLocked()
 	} else if j.set.pressed() {
@@ -67,13 +67,13 @@ func (j *journalStream) commit(chunks []*chunk) error {
 	return err
 }
 
-// appendLocked writes the chunks' entries in whole blocks, which begin with the file's last partial block. The entries are durable when
+// appendLocked writes the bundles' entries in whole blocks, which begin with the file's last partial block. The entries are durable when
 // it returns nil.
-func (j *journalStream) appendLocked(chunks []*chunk) error {
+func (j *journalStream) appendLocked(bundles []*bundle) error {
 	s := j.set.store
 	f := j.file
 	end := f.end
-	for _, c := range chunks {
+	for _, c := range bundles {
 		written := c.parts[0].end - c.parts[0].position // c.bytes also counts the appends that have failed.
 		end += journal.HeaderSize + int64(len(c.lead)) + written
 	}
@@ -88,7 +88,7 @@ func (j *journalStream) appendLocked(chunks []*chunk) error {
 
 	buffer := s.pool.Get(int(to - from))
 	defer buffer.Release()
-	b := j.appendEntries(append(buffer.B, f.tail...), chunks)
+	b := j.appendEntries(append(buffer.B, f.tail...), bundles)
 	lastBlock := len(b) &^ (diskio.BlockBytes - 1)
 	f.tail = append(f.tail[:0], b[lastBlock:]...)
 	f.end = end
@@ -97,14 +97,14 @@ func (j *journalStream) appendLocked(chunks []*chunk) error {
 	grown := max(to-f.size, 0)
 	f.size += grown
 	s.metrics.JournalSize.Add(grown)
-	s.metrics.JournalEntries.Add(int64(len(chunks)))
+	s.metrics.JournalEntries.Add(int64(len(bundles)))
 	defer s.space.wrote(grown)
 	return j.writeDurablyLocked(b[:to-from], from)
 }
 
-// appendEntries encodes one journal entry for each chunk, and records that their segments now depend on the file.
-func (j *journalStream) appendEntries(b []byte, chunks []*chunk) []byte {
-	for _, c := range chunks {
+// appendEntries encodes one journal entry for each bundle, and records that their segments now depend on the file.
+func (j *journalStream) appendEntries(b []byte, bundles []*bundle) []byte {
+	for _, c := range bundles {
 		p := &c.parts[0]
 		j.pieces = append(j.pieces, c.lead)
 		for i := p.from; i < p.to; i++ {

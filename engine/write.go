@@ -10,7 +10,7 @@ import (
 //
 //   - Offsets are assigned under Shard.mu, before the write. So a failed write also fails every append gathered after it, because the
 //     log must have no gap.
-//   - A shard has one write in flight, and its chunks are published in log order.
+//   - A shard has one write in flight, and its bundles are published in log order.
 //   - Readers see only published bytes, and a published append is not undone by the failure of a later write.
 //   - Every append that Submit accepts completes exactly once, since its owner reuses it afterwards.
 //   - Sinks and observers are called without Shard.mu, so they may call back into the shard.
@@ -18,7 +18,7 @@ import (
 // Append carries one batch through a shard and then holds its result. The owner may reuse it once the Sink has received it.
 // The stages, in order:
 //
-//  1. Gathered (Submit): epoch and sequence are checked, offsets assigned, and the records encoded into the shard's chunk.
+//  1. Gathered (Submit): epoch and sequence are checked, offsets assigned, and the records encoded into the shard's bundle.
 //  2. Written, through the io_uring of its event loop or by a writer (write_dispatch.go).
 //  3. Synced (groupCommitter), if flush.messages or Durable requires it.
 //  4. Published (deliverer.publish): the log end passes the append. A failure before this stage undoes it.
@@ -80,9 +80,9 @@ type Append struct {
 	Next *Append
 }
 
-// Timing divides the time of a published append. Its clock readings are shared by whole chunks and rounds.
+// Timing divides the time of a published append. Its clock readings are shared by whole bundles and rounds.
 type Timing struct {
-	Written     time.Time     // Zero if its chunk held only duplicates.
+	Written     time.Time     // Zero if its bundle held only duplicates.
 	Sync        time.Duration // From the write to the end of the fsync, if it waited for one.
 	Replication time.Duration // From its publication until it stopped waiting for the high watermark.
 

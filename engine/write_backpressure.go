@@ -12,7 +12,7 @@ import (
 // throttlePoll is how often the limit is checked while shards wait.
 const throttlePoll = time.Millisecond
 
-// dirtyThrottle is the backpressure of a saturated disk. While there is a backlog of dirty pages, it limits the writes of the busy
+// dirtyThrottle is the backpressure of a saturated disk. While many pages are dirty, it limits the writes of the busy
 // shards, and only those. The kernel would pause every writer, also a light one, for up to 200 ms at a time.
 type dirtyThrottle struct {
 	store   *Store
@@ -53,23 +53,23 @@ func (t *dirtyThrottle) burstSpent() bool {
 	return most > 0 && t.store.metrics.DirtyBytes.Estimate() > most
 }
 
-// backlog is the amount of dirty pages up to which nobody waits. It keeps the disk busy, and is too little to wake the kernel's flusher.
-func (t *dirtyThrottle) backlog() int64 { return t.store.writeback.dirtyMax() / 2 }
+// allowance is the amount of dirty pages up to which nobody waits. It keeps the disk busy, and is too little to wake the kernel's flusher.
+func (t *dirtyThrottle) allowance() int64 { return t.store.writeback.dirtyMax() / 2 }
 
-// overLimitLocked reports whether busy shards must wait: the burst is spent, or there is a backlog and appends exceed their rate.
+// overLimitLocked reports whether busy shards must wait: the burst is spent, or the allowance is, and appends exceed their rate.
 func (t *dirtyThrottle) overLimitLocked() bool {
 	if t.burstSpent() {
 		return true
 	}
 	s := t.store
-	return s.metrics.DirtyBytes.Estimate() > t.backlog() && t.rule.Exceeded(s.io.Now(), s.metrics.AppendBytes.Load())
+	return s.metrics.DirtyBytes.Estimate() > t.allowance() && t.rule.Exceeded(s.io.Now(), s.metrics.AppendBytes.Load())
 }
 
-// busy reports whether a shard waits for writeback with about its share of the backlog, or more.
+// busy reports whether a shard waits for writeback with about its share of the allowance, or more.
 func (t *dirtyThrottle) busy(sh *Shard) bool {
 	active := sh.list.Load().active()
 	sharers := int64(len(t.store.writeback.queue) + writebackWorkers)
-	return active != nil && active.writingBack.Load() && active.dirtyBytes.Load()*sharers > t.backlog()*2/3
+	return active != nil && active.writingBack.Load() && active.dirtyBytes.Load()*sharers > t.allowance()*2/3
 }
 
 // holdLocked takes over a shard that is to wait, and reports whether it has. Each write waits once at most. The caller holds the

@@ -83,9 +83,9 @@ func (sh *Shard) releaseWaiting() {
 	sh.mu.Unlock()
 }
 
-// takeReady plans and returns the gathered chunk if it needs only a write to an open file. Otherwise it passes the shard to the
+// takeReady plans and returns the gathered bundle if it needs only a write to an open file. Otherwise it passes the shard to the
 // opener or the throttle, and returns nil. It does not block.
-func (sh *Shard) takeReady(now int64) *chunk {
+func (sh *Shard) takeReady(now int64) *bundle {
 	s := sh.store
 	// A SubmitLong may hold the shard's lock for long, and the opener can afford to wait for it.
 	if sh.Occupied() {
@@ -125,8 +125,8 @@ func (sh *Shard) takeReady(now int64) *chunk {
 	return c
 }
 
-// takeLocked moves the gathered chunk, if any, to the pending list and returns it.
-func (sh *Shard) takeLocked() *chunk {
+// takeLocked moves the gathered bundle, if any, to the pending list and returns it.
+func (sh *Shard) takeLocked() *bundle {
 	c := sh.gather
 	if c != nil {
 		sh.gather = nil
@@ -151,8 +151,8 @@ type writeRound struct {
 	bytes  int64
 }
 
-// checkWrite adds the result of a chunk's write.
-func (r *writeRound) checkWrite(c *chunk, now int64) {
+// checkWrite adds the result of a bundle's write.
+func (r *writeRound) checkWrite(c *bundle, now int64) {
 	r.shards = append(r.shards, c.shard)
 	r.bytes += c.bytes
 	c.checkWrite(&r.deliverer, now)

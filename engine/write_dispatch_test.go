@@ -101,7 +101,7 @@ func TestAppendsBehindAWriteAreBatched(t *testing.T) {
 	}
 }
 
-func TestWriterSharesItsBacklog(t *testing.T) {
+func TestWriterSplitsALongQueue(t *testing.T) {
 	s := simStore(t, disktest.New(1), func(o *Options) { o.Writers = 4 })
 	all := openShards(s, 200)
 	for _, sh := range all {

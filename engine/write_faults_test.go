@@ -334,8 +334,8 @@ func TestFailedSegmentCreation(t *testing.T) {
 	wantValues(t, again.shard(1, ShardConfig{}), 0, 30)
 }
 
-// A chunk spans several segments and a later part fails. The earlier parts are acknowledged.
-func TestPartOfChunkFails(t *testing.T) {
+// A bundle spans several segments and a later part fails. The earlier parts are acknowledged.
+func TestPartOfBundleFails(t *testing.T) {
 	disk := disktest.New(1)
 	s := simStore(t, disk, nil)
 	sh := s.shard(1, ShardConfig{SegmentBytes: 1500})

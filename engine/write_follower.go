@@ -173,10 +173,10 @@ func (sh *Shard) admitStoredLocked(run *storedRun) error {
 	return nil
 }
 
-// gatherStoredLocked adds verified appends to the gathered chunk, and fills the offset gaps before them with empty appends. It raises
+// gatherStoredLocked adds verified appends to the gathered bundle, and fills the offset gaps before them with empty appends. It raises
 // the shard's leader epoch to the newest among them.
 func (sh *Shard) gatherStoredLocked(stored []byte, done Completion) {
-	c := sh.chunkLocked()
+	c := sh.bundleLocked()
 	history := sh.epochsLocked()
 	now := sh.store.nowMillis()
 	buffer := c.borrow(stored, done)
@@ -212,7 +212,7 @@ func (sh *Shard) gatherStoredLocked(stored []byte, done Completion) {
 }
 
 // coverLocked adds empty appends to c that fill the offsets up to end. lost marks their records as lost rather than compacted away.
-func (sh *Shard) coverLocked(c *chunk, end int64, epoch int32, lost bool) {
+func (sh *Shard) coverLocked(c *bundle, end int64, epoch int32, lost bool) {
 	for sh.next < end {
 		c.header = ondisk.GapHeader(sh.identity, epoch, sh.next, end)
 		if lost {

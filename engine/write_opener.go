@@ -76,7 +76,7 @@ func (o *opener) run() {
 	}
 }
 
-// write rolls the segment if that was requested or is due, and writes the shard's gathered chunk. If the store has failed, the chunk's
+// write rolls the segment if that was requested or is due, and writes the shard's gathered bundle. If the store has failed, the bundle's
 // appends fail instead. Those who asked for a roll are woken even if there was none. The shard always joins round, whose end delivers
 // the results and releases it.
 func (o *opener) write(sh *Shard, round *writeRound) {

@@ -16,14 +16,14 @@ const unpaddedBytes = 16 * ondisk.PaddingBytes
 var zeros [ondisk.PaddingBytes]byte
 
 // zerosBehind returns the number of zero bytes to write after a part of c.
-func (p *part) zerosBehind(c *chunk) int64 {
+func (p *part) zerosBehind(c *bundle) int64 {
 	return max(min(p.segment.staleEnd-p.end, tailGuard), p.padding(c))
 }
 
 // padding returns the number of zero bytes that align the end of a write. The kernel covers a write with the largest aligned
 // folios that fit, so an unaligned end allocates several small ones, and the next write as many again. Copying zeros is
 // cheaper.
-func (p *part) padding(c *chunk) int64 {
+func (p *part) padding(c *bundle) int64 {
 	aligned := (p.end + ondisk.PaddingBytes - 1) &^ (ondisk.PaddingBytes - 1)
 	store := p.segment.shard.store
 	config := p.segment.shard.config.Load()
@@ -43,5 +43,5 @@ func (p *part) padding(c *chunk) int64 {
 	return aligned - p.end //path: write: padding
 }
 
-// awaitsFsync reports whether one of the chunk's appends needs an fsync, whatever the flush configs say.
-func (c *chunk) awaitsFsync() bool { return c.durable || (c.promised && c.shard.flushesAlone()) }
+// awaitsFsync reports whether one of the bundle's appends needs an fsync, whatever the flush configs say.
+func (c *bundle) awaitsFsync() bool { return c.durable || (c.promised && c.shard.flushesAlone()) }

@@ -60,12 +60,12 @@ func (d *deliverer) logMoved(sh *Shard) {
 	}
 }
 
-// recycle returns a chunk to the pool and queues the completions of the AppendStored calls whose bytes it borrowed.
-func (d *deliverer) recycle(c *chunk, err error) {
+// recycle returns a bundle to the pool and queues the completions of the AppendStored calls whose bytes it borrowed.
+func (d *deliverer) recycle(c *bundle, err error) {
 	for _, b := range c.borrowed {
 		d.stored = append(d.stored, storedResult{done: b.done, err: err})
 	}
-	d.store.chunks.put(c)
+	d.store.bundles.put(c)
 }
 
 // flush delivers the collected results to the observers, completions and sinks.
@@ -135,9 +135,9 @@ func (d *deliverer) batchOf(loop int) *loopBatch {
 	return b
 }
 
-// publish adds a chunk's written appends to the log, acknowledges those that need no replication, and recycles the chunk, or
+// publish adds a bundle's written appends to the log, acknowledges those that need no replication, and recycles the bundle, or
 // hands it to the groupCommitter if the high watermark waits for its fsync. The acknowledgements go out with the next flush.
-func (d *deliverer) publish(c *chunk) {
+func (d *deliverer) publish(c *bundle) {
 	sh := c.shard
 	metrics := d.store.metrics
 
@@ -190,10 +190,10 @@ func (d *deliverer) publish(c *chunk) {
 	d.recycle(c, c.err)
 }
 
-// publishParts moves the log end over a chunk's written entries, and reports whether the high watermark moved too. A new segment enters
-// the list here, which seals the one before. Appends that must wait for replication move to sh.waiting, and the chunk is no longer
+// publishParts moves the log end over a bundle's written entries, and reports whether the high watermark moved too. A new segment enters
+// the list here, which seals the one before. Appends that must wait for replication move to sh.waiting, and the bundle is no longer
 // pending.
-func (sh *Shard) publishParts(d *deliverer, c *chunk) (advanced bool) {
+func (sh *Shard) publishParts(d *deliverer, c *bundle) (advanced bool) {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
 
@@ -223,7 +223,7 @@ func (sh *Shard) publishParts(d *deliverer, c *chunk) (advanced bool) {
 
 // fail undoes and fails c.entries[from:] and all appends gathered since, whose offsets depended on them. If from is 0, it also
 // recycles c.
-func (d *deliverer) fail(c *chunk, from int, err error) {
+func (d *deliverer) fail(c *bundle, from int, err error) {
 	sh := c.shard
 	sh.mu.Lock()
 	later := sh.gather
@@ -231,7 +231,7 @@ func (d *deliverer) fail(c *chunk, from int, err error) {
 	refused := c.entries[from:]
 	c.entries = c.entries[:from]
 
-	sh.next = min(sh.next, refused[0].at) // an earlier chunk may have failed already
+	sh.next = min(sh.next, refused[0].at) // an earlier bundle may have failed already
 	sh.states.Undo(sh.next)
 	sh.openRetryWindow() //rule: a failed write opens the retry window
 	sh.invalidateCaches()

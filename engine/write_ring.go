@@ -36,7 +36,7 @@ type ringWriter struct {
 
 // ringWrite is a write in flight, or zero in a free slot.
 type ringWrite struct {
-	chunk   *chunk
+	bundle  *bundle
 	started time.Time
 }
 
@@ -166,14 +166,14 @@ func (r *ringWriter) submit(ring diskio.Ring) (started bool) {
 		if c == nil { // The opener or the throttle has taken the shard.
 			continue
 		}
-		if len(c.ops) == 0 { // The chunk holds only duplicates.
+		if len(c.ops) == 0 { // The bundle holds only duplicates.
 			r.round.checkWrite(c, now)
 			continue
 		}
 
 		slot := r.free[len(r.free)-1]
 		r.free = r.free[:len(r.free)-1]
-		r.writes[slot] = ringWrite{chunk: c, started: startedAt}
+		r.writes[slot] = ringWrite{bundle: c, started: startedAt}
 		ring.Start(slot, &c.ops[0]) //path: write: ring
 	}
 
@@ -198,7 +198,7 @@ func (r *ringWriter) reap(ring diskio.Ring, wait bool) {
 		r.writes[slot] = ringWrite{}
 		r.free = append(r.free, slot)
 
-		c := write.chunk
+		c := write.bundle
 		if c.ops[0].Err == nil {
 			s.metrics.noteWrite(&s.metrics.RingBytes, c, write.started)
 			s.space.wroteOnLoop(c.bytes)
@@ -225,7 +225,7 @@ func (r *ringWriter) rescue(before time.Time) (found bool) {
 	r.mu.Unlock()
 
 	for slot, write := range r.writes {
-		if write.chunk != nil && write.started.Before(before) {
+		if write.bundle != nil && write.started.Before(before) {
 			ring.Cancel(slot)
 			found = true
 		}
@@ -244,7 +244,7 @@ func (r *ringWriter) rescue(before time.Time) (found bool) {
 }
 
 // finishOffLoop ends a ring write on a separate goroutine, for the cases in which that may block.
-func (c *chunk) finishOffLoop() {
+func (c *bundle) finishOffLoop() {
 	if errors.Is(c.ops[0].Err, diskio.ErrUnfinished) {
 		c.write()
 	}

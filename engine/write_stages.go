@@ -9,7 +9,7 @@ import (
 	"millrace/engine/ondisk"
 )
 
-// The stages of a chunk's write, run by whoever owns its shard (see write_dispatch.go):
+// The stages of a bundle's write, run by whoever owns its shard (see write_dispatch.go):
 //
 //  1. plan assigns each append a segment and position, rolling where due.
 //  2. write, or a ring, carries the writes out.
@@ -17,7 +17,7 @@ import (
 //  4. finish publishes the rest, or hands it to a groupCommitter where the flush policy wants an fsync first.
 
 // write performs the planned writes with ordinary system calls, without io_uring.
-func (c *chunk) write() {
+func (c *bundle) write() {
 	if len(c.ops) == 0 {
 		return
 	}
@@ -29,8 +29,8 @@ func (c *chunk) write() {
 	s.space.wrote(c.bytes)
 }
 
-// planInto is a non-blocking version of plan for a chunk that fits into the active segment, whose file must be open and pinned.
-func (c *chunk) planInto(h *handle) {
+// planInto is a non-blocking version of plan for a bundle that fits into the active segment, whose file must be open and pinned.
+func (c *bundle) planInto(h *handle) {
 	s := h.segment
 	c.good = len(c.entries)
 	c.err = nil
@@ -45,10 +45,10 @@ func (c *chunk) planInto(h *handle) {
 	c.addOp(&c.parts[0])
 }
 
-// plan assigns the chunk's entries to segments, rolling new ones as needed, and builds its list of writes. Entries that cannot
+// plan assigns the bundle's entries to segments, rolling new ones as needed, and builds its list of writes. Entries that cannot
 // be placed are left out, as recorded in c.good and c.err. A part whose file cannot be opened gets no write, and keeps the error for
 // checkWrite.
-func (c *chunk) plan(now int64) {
+func (c *bundle) plan(now int64) {
 	sh := c.shard
 	c.good = len(c.entries)
 	c.err = nil
@@ -104,7 +104,7 @@ func (c *chunk) plan(now int64) {
 
 // addOp adds the write of a part: entries that are adjacent in a buffer are coalesced. Zeros may follow them, as padding or to mask
 // what a failed write has left.
-func (c *chunk) addOp(p *part) {
+func (c *bundle) addOp(p *part) {
 	first := len(c.bufs)
 	buffer := int32(math.MaxInt32) // No buffer has this index.
 	var start, end uint32          // the current run of entries in buffer
@@ -135,10 +135,10 @@ func (c *chunk) addOp(p *part) {
 	})
 }
 
-// checkWrite checks the results of a chunk's writes and then publishes the chunk, hands it to the groupCommitter, or fails it.
+// checkWrite checks the results of a bundle's writes and then publishes the bundle, hands it to the groupCommitter, or fails it.
 // Parts after a failed one are undone too, because no data may follow a gap. A write error also fails the store, unless it is a
 // temporary shortage such as a full disk.
-func (c *chunk) checkWrite(d *deliverer, now int64) {
+func (c *bundle) checkWrite(d *deliverer, now int64) {
 	sh := c.shard
 	written := len(c.parts) // the number of parts before the first that failed
 	for i := range c.parts {
@@ -183,7 +183,7 @@ func (c *chunk) checkWrite(d *deliverer, now int64) {
 
 	if c.good < len(c.entries) {
 		sh.store.warnAppend(sh, c.err)
-		good := c.good // If it is 0, fail recycles the chunk.
+		good := c.good // If it is 0, fail recycles the bundle.
 		d.fail(c, good, c.err)
 		if good == 0 {
 			return
@@ -202,9 +202,9 @@ func (sh *Shard) undoPart(p *part, remove bool) {
 	sh.unroll(p.segment)
 }
 
-// finish publishes a written chunk, or hands it to the groupCommitter if it or an earlier chunk of the shard needs an fsync. Records
+// finish publishes a written bundle, or hands it to the groupCommitter if it or an earlier bundle of the shard needs an fsync. Records
 // that need no fsync yet start the shard's flush.ms timer.
-func (c *chunk) finish(d *deliverer) {
+func (c *bundle) finish(d *deliverer) {
 	sh := c.shard
 	config := sh.config.Load()
 	sh.unflushed += c.records

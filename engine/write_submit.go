@@ -57,8 +57,8 @@ func (sh *Shard) refusalLocked() error {
 	return nil
 }
 
-// gatherLocked checks the shard's role, the leader epoch and the producer's sequence, and adds the append to the gathered chunk. A
-// duplicate joins the chunk without bytes. A Mirrored append, which is a copy from another cluster, skips the producer checks but must
+// gatherLocked checks the shard's role, the leader epoch and the producer's sequence, and adds the append to the gathered bundle. A
+// duplicate joins the bundle without bytes. A Mirrored append, which is a copy from another cluster, skips the producer checks but must
 // begin at the shard's next offset.
 func (sh *Shard) gatherLocked(a *Append, e Encoder) error {
 	if sh.following.Load() {
@@ -98,10 +98,10 @@ func (sh *Shard) gatherLocked(a *Append, e Encoder) error {
 	return sh.encodeLocked(a, e, epoch)
 }
 
-// encodeLocked encodes the append straight into the gathered chunk. It assigns the offsets, and stores them in a. An error of the
+// encodeLocked encodes the append straight into the gathered bundle. It assigns the offsets, and stores them in a. An error of the
 // encoder leaves the log unchanged.
 func (sh *Shard) encodeLocked(a *Append, e Encoder, epoch int32) error {
-	c := sh.chunkLocked()
+	c := sh.bundleLocked()
 	buffer, index := c.room(sh.store.pool, e.SizeBound())
 	start := len(buffer.B)
 
@@ -139,7 +139,7 @@ func (sh *Shard) encodeLocked(a *Append, e Encoder, epoch int32) error {
 
 // addLocked adds an entry to c for the append that is encoded at position in the given buffer, and updates the derived state. On a
 // follower, a is nil.
-func (sh *Shard) addLocked(c *chunk, a *Append, h *model.AppendHeader, buffer int32, position int, now int64) {
+func (sh *Shard) addLocked(c *bundle, a *Append, h *model.AppendHeader, buffer int32, position int, now int64) {
 	e := entry{
 		append:       a,
 		at:           sh.next,
@@ -174,7 +174,7 @@ func (sh *Shard) gatherDuplicateLocked(a *Append, b *producers.Batch) {
 	sh.producers.NoteRetry(a.Header.ProducerID, sh.store.nowMillis())
 	a.BaseOffset, a.LastOffset, a.MaxTimestamp = b.Result()
 
-	c := sh.chunkLocked()
+	c := sh.bundleLocked()
 	c.durable = c.durable || a.Durable
 	if a.promised() && sh.flushesAlone() { //rule: a lone replica fsyncs the original of a repeated batch; off: false
 		// After a kill, the original is below the high watermark although it may never have been fsynced.
@@ -184,24 +184,24 @@ func (sh *Shard) gatherDuplicateLocked(a *Append, b *producers.Batch) {
 	sh.store.metrics.DuplicateAppends.Add(1)
 }
 
-// chunkLocked returns the chunk that gathers new appends, and begins one if there is none.
-func (sh *Shard) chunkLocked() *chunk {
+// bundleLocked returns the bundle that gathers new appends, and begins one if there is none.
+func (sh *Shard) bundleLocked() *bundle {
 	if sh.gather == nil {
-		sh.gather = sh.store.chunks.get(sh)
+		sh.gather = sh.store.bundles.get(sh)
 	}
 	return sh.gather
 }
 
-// dropEmptyLocked discards the gathered chunk c if it has no entry, since the write path expects at least one.
-func (sh *Shard) dropEmptyLocked(c *chunk) {
+// dropEmptyLocked discards the gathered bundle c if it has no entry, since the write path expects at least one.
+func (sh *Shard) dropEmptyLocked(c *bundle) {
 	if len(c.entries) == 0 {
 		sh.gather = nil
-		sh.store.chunks.put(c)
+		sh.store.bundles.put(c)
 	}
 }
 
-// finishLocked removes a chunk from the pending ones. It wakes those who wait for the shard to become idle.
-func (sh *Shard) finishLocked(c *chunk) {
+// finishLocked removes a bundle from the pending ones. It wakes those who wait for the shard to become idle.
+func (sh *Shard) finishLocked(c *bundle) {
 	for i, p := range sh.pending {
 		if p == c {
 			copy(sh.pending[i:], sh.pending[i+1:])

@@ -28,7 +28,7 @@ const (
 )
 
 // writer writes to shards with ordinary system calls. There is one per P. An event loop always queues at the same writer, so a
-// light load wakes one goroutine and is acknowledged in one batch. A writer with a backlog gives half of it to an idle one.
+// light load wakes one goroutine and is acknowledged in one batch. A writer with a long queue gives half of it to an idle one.
 //
 // A writer is not tied to its goroutine: when a write stalls, a new goroutine takes over the queue and the round, and the
 // old one exits after its write.
@@ -149,7 +149,7 @@ func (w *writer) writeNextLocked(shift int64, own *writeRound) bool {
 		w.queue = slices.Delete(w.queue, 0, w.head)
 		w.head = 0
 	}
-	w.shareLocked()
+	w.splitLocked()
 	light := w.isLightLocked(sh.queuedBytes)
 	w.meanBytes += (sh.queuedBytes - w.meanBytes) / meanDivisor
 
@@ -196,11 +196,11 @@ func (w *writer) sleepLocked() bool {
 	return w.running
 }
 
-// shareLocked gives half of a long queue to the next idle writer.
-func (w *writer) shareLocked() {
-	backlog := len(w.queue) - w.head
+// splitLocked gives half of a long queue to the next idle writer.
+func (w *writer) splitLocked() {
+	waiting := len(w.queue) - w.head
 	writers := w.store.writers
-	if int64(backlog)*w.lastCost < w.store.opts.Thresholds.SharedCostMin {
+	if int64(waiting)*w.lastCost < w.store.opts.Thresholds.SplitCostMin {
 		return
 	}
 
@@ -209,14 +209,14 @@ func (w *writer) shareLocked() {
 		if other.busy.Load() {
 			continue
 		}
-		if !other.mu.TryLock() { // Lock could deadlock, because the other writer may be sharing too.
+		if !other.mu.TryLock() { // Lock could deadlock, because the other writer may be splitting its queue too.
 			continue
 		}
 
-		keep := w.head + backlog/2
+		keep := w.head + waiting/2
 		other.queue, _ = moveAll(other.queue, w.queue[keep:])
 		w.queue = w.queue[:keep]
-		other.rouseLocked() //path: write: shared backlog
+		other.rouseLocked() //path: write: split queue
 		other.mu.Unlock()
 		return
 	}

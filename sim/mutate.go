@@ -14,7 +14,7 @@ import (
 
 // dataPath lists the files that append, fsync, replicate and fetch.
 var dataPath = []string{
-	"engine/write.go", "engine/write_follower.go", "engine/write_submit.go", "engine/write_chunk.go", "engine/write_stages.go",
+	"engine/write.go", "engine/write_follower.go", "engine/write_submit.go", "engine/write_bundle.go", "engine/write_stages.go",
 	"engine/write_round.go", "engine/write_writer.go", "engine/write_dispatch.go", "engine/write_publish.go", "engine/segment_roll.go",
 	"engine/shard_watermark.go", "engine/store_goroutines.go", "engine/shard_watchers.go", "engine/producers/state.go",
 	"engine/producers/sequence.go", "engine/state_producers.go",

@@ -30,7 +30,7 @@ var paths = []string{
 	"write: opener",
 	"write: a round is cut short",
 	"write: a light one overtakes",
-	"write: shared backlog",
+	"write: split queue",
 	"write: a stalled writer is relieved",
 	"write: a follower's, with its frame",
 	"write: padding",

@@ -93,7 +93,7 @@ func produceForks() []fork {
 		{"decode: value runs", p2, cpuPerGB, func(v *variant) { v.ValueRuns = false }, noKernels},
 		{"decode: on a worker", l3, p99, func(v *variant) { v.LoopWorkMax = math.MaxInt64 }, nil},
 		{"write: io_uring", p2, timePerGB, set("millrace.io.ring.bytes.min=2147483647"), nil},
-		{"write: shared backlog", p9, timePerGB, func(v *variant) { v.SharedCostMin = math.MaxInt64 }, nil},
+		{"write: split queue", p9, timePerGB, func(v *variant) { v.SplitCostMin = math.MaxInt64 }, nil},
 		{"write: padding", p4, cpuPerGB, func(v *variant) { v.PaddedWriteMin = never }, nil},
 	}
 }
@@ -106,10 +106,10 @@ func fsyncForks() []fork {
 	r1 := short("R1 with fsync, 200 partitions, 3 nodes", 3, "R1", 2).with(func(s *bench.Settings) {
 		s.Partitions, s.Rate, s.Duration, s.Warmup = 200, 2000, 2*time.Second, 2*time.Second
 	}, "partitions", "rate")
-	noJournal, noRing := func(v *variant) { v.JournaledChunkMax = 0 }, set("millrace.io.backend=posix")
+	noJournal, noRing := func(v *variant) { v.JournaledBundleMax = 0 }, set("millrace.io.backend=posix")
 	return []fork{
 		{"fsync: journal", p7, timePerGB, noJournal, nil},
-		{"fsync: large chunks bypass it", large, timePerGB, func(v *variant) { v.JournaledChunkMax = never }, nil},
+		{"fsync: large bundles bypass it", large, timePerGB, func(v *variant) { v.JournaledBundleMax = never }, nil},
 		{"fsync: direct journal writes", r1, cpuPerRecord, noRing, nil},
 		{"fsync: batches in io_uring", p7, cpuPerRequest, noRing, noJournal},
 	}

@@ -32,13 +32,13 @@ type Thresholds struct {
 	WideRequest int
 
 	// RoundCostMax bounds a writer's round, by default to about 0.3 ms, so that producers get their acknowledgements while it
-	// continues. SharedCostMin is the smallest backlog that is worth waking another writer for.
-	RoundCostMax, SharedCostMin int64
+	// continues. SplitCostMin is the cheapest queue that is worth waking another writer for.
+	RoundCostMax, SplitCostMin int64
 	// PaddedWriteMin is the smallest write that is padded to a large folio. Smaller ones would waste page cache and writeback.
 	PaddedWriteMin int64
-	// JournaledChunkMax is the size from which a chunk is never worth writing to the device twice. From a quarter of it, it seldom is.
+	// JournaledBundleMax is the size from which a bundle is never worth writing to the device twice. From a quarter of it, it seldom is.
 	// JournaledRoundMax bounds one write to the journal.
-	JournaledChunkMax, JournaledRoundMax int64
+	JournaledBundleMax, JournaledRoundMax int64
 	// DiskPieceMin and DiskPieceMax bound one request of writeback or of a cold read, whose size follows the disk's speed. Cloud volumes
 	// count 256 KiB as one operation.
 	DiskPieceMin, DiskPieceMax int64
@@ -100,13 +100,13 @@ func Defaults() Thresholds {
 		WindowsFrom:    4 << 20,
 		WideRequest:    4096,
 
-		RoundCostMax:      1 << 20,
-		SharedCostMin:     512 << 10,
-		PaddedWriteMin:    4 << 10,
-		JournaledChunkMax: 64 << 10,
-		JournaledRoundMax: 8 << 20,
-		DiskPieceMin:      256 << 10,
-		DiskPieceMax:      8 << 20,
+		RoundCostMax:       1 << 20,
+		SplitCostMin:       512 << 10,
+		PaddedWriteMin:     4 << 10,
+		JournaledBundleMax: 64 << 10,
+		JournaledRoundMax:  8 << 20,
+		DiskPieceMin:       256 << 10,
+		DiskPieceMax:       8 << 20,
 
 		AnswerBytes:     1 << 20,
 		BulkBytes:       8 << 20,

@@ -243,7 +243,7 @@ func TestAppendsOfGrowingSizesInOneWriteAllocateNothing(t *testing.T) {
 	})
 }
 
-func TestFirstWriteOfEachPartitionAllocatesOneChunk(t *testing.T) {
+func TestFirstWriteOfEachPartitionAllocatesOneBundle(t *testing.T) {
 	const partitions = 200
 	exactly(t, 1, func(e *exact) {
 		e.begin()
@@ -253,10 +253,10 @@ func TestFirstWriteOfEachPartitionAllocatesOneChunk(t *testing.T) {
 			e.conn.Send(toAll(topic, partitions, 0, bt.BatchOf("v")), 12)
 			time.Sleep(atOnce) // The appends are gathered.
 		}) {
-			if strings.Contains(strings.ToLower(name), "chunk") {
+			if strings.Contains(strings.ToLower(name), "bundle") {
 				objects += a.objects
 			}
 		}
-		e.between("the objects of the chunks", float64(objects), partitions, 1.2*partitions)
+		e.between("the objects of the bundles", float64(objects), partitions, 1.2*partitions)
 	})
 }

@@ -49,9 +49,9 @@ func lowerProduceThresholds(t *hotpath.Thresholds) {
 	rarely(&t.WideRequest, 1, 2, 3)
 
 	vary(&t.RoundCostMax, 1, 40_000)
-	vary(&t.SharedCostMin, 1, 40_000)
+	vary(&t.SplitCostMin, 1, 40_000)
 	vary(&t.PaddedWriteMin, 1, 500)
-	vary(&t.JournaledChunkMax, 500, 2000)
+	vary(&t.JournaledBundleMax, 500, 2000)
 	rarely(&t.JournaledRoundMax, 1000, 4000)
 	if rand.IntN(3) > 0 {
 		t.DiskPieceMin, t.DiskPieceMax = bt.Pick[int64](1024, 4096), bt.Pick[int64](4096, 16_384)

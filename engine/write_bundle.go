@@ -8,14 +8,14 @@ import (
 	"millrace/perf"
 )
 
-// gatherBufferMax limits the growth of a chunk's buffers. The first buffer just fits its append, so that 10,000 shards with one
+// gatherBufferMax limits the growth of a bundle's buffers. The first buffer just fits its append, so that 10,000 shards with one
 // small append each use little memory. Each further buffer is twice as large, so that a busy shard is written in large pieces.
 const gatherBufferMax = 1 << 20
 
-// pooledEntriesMax is the capacity above which a chunk is not reused, so that one burst does not pin memory forever.
+// pooledEntriesMax is the capacity above which a bundle is not reused, so that one burst does not pin memory forever.
 const pooledEntriesMax = 1 << 14
 
-// entry is one append in a chunk. A duplicate has no bytes.
+// entry is one append in a bundle. A duplicate has no bytes.
 type entry struct {
 	append       *Append // nil on a follower, and once holdLocked has taken it or it is abandoned
 	at           int64   // the shard's next offset before this entry was added
@@ -25,25 +25,25 @@ type entry struct {
 	records      int32
 	length       uint32
 	received     uint32 // its bytes for Throughput; 0 for a copy from another replica
-	buffer       int32  // see chunk.buffer
+	buffer       int32  // see bundle.buffer
 	position     uint32 // where it begins in its buffer
 }
 
-// part is the run of a chunk's entries that goes into one segment.
+// part is the run of a bundle's entries that goes into one segment.
 type part struct {
 	segment  *segment
-	from, to int   // range of indexes in chunk.entries
+	from, to int   // range of indexes in bundle.entries
 	position int64 // start position in the segment
 	end      int64 // end position in the segment
-	op       int   // index of its write in chunk.ops
+	op       int   // index of its write in bundle.ops
 	handle   *handle
 	err      error // why it could not be written
 	made     bool  // the segment was created for this part
 	masks    bool  // it overwrites what a failed write may have left
 }
 
-// chunk holds the appends of one shard that are written and published together.
-type chunk struct {
+// bundle holds the appends of one shard that are written and published together.
+type bundle struct {
 	shard   *Shard
 	buffers []*perf.Buffer
 	entries []entry
@@ -68,7 +68,7 @@ type chunk struct {
 	good    int   // entries[:good] were written; owned by the writer
 	err     error // why the remaining entries failed
 	syncing bool  // counted in Shard.syncing
-	flushes bool  // needs an fsync itself, and does not just wait behind a chunk that does
+	flushes bool  // needs an fsync itself, and does not just wait behind a bundle that does
 }
 
 // borrowed is the input of one AppendStored, which is written without a copy.
@@ -77,15 +77,15 @@ type borrowed struct {
 	done  Completion
 }
 
-// borrow adds the caller's bytes to the chunk without copying them, and returns their index for chunk.buffer. The index is negative,
+// borrow adds the caller's bytes to the bundle without copying them, and returns their index for bundle.buffer. The index is negative,
 // which tells it from that of a pooled buffer.
-func (c *chunk) borrow(bytes []byte, done Completion) int32 {
+func (c *bundle) borrow(bytes []byte, done Completion) int32 {
 	c.borrowed = append(c.borrowed, borrowed{bytes: bytes, done: done})
 	return ^int32(len(c.borrowed) - 1)
 }
 
 // buffer returns the bytes for an index from room or borrow.
-func (c *chunk) buffer(index int32) []byte {
+func (c *bundle) buffer(index int32) []byte {
 	if index < 0 {
 		return c.borrowed[^index].bytes
 	}
@@ -93,7 +93,7 @@ func (c *chunk) buffer(index int32) []byte {
 }
 
 // room returns a buffer with n bytes to spare and its index.
-func (c *chunk) room(pool *perf.Pool, n int) (*perf.Buffer, int32) {
+func (c *bundle) room(pool *perf.Pool, n int) (*perf.Buffer, int32) {
 	last := len(c.buffers) - 1
 	size := n
 	if last >= 0 {
@@ -110,12 +110,12 @@ func (c *chunk) room(pool *perf.Pool, n int) (*perf.Buffer, int32) {
 }
 
 // bytesOf returns the stored bytes of an entry.
-func (c *chunk) bytesOf(e *entry) []byte {
+func (c *bundle) bytesOf(e *entry) []byte {
 	return c.buffer(e.buffer)[e.position : e.position+e.length]
 }
 
 // nextAfter returns the offset after the last record of a part.
-func (c *chunk) nextAfter(p *part) int64 {
+func (c *bundle) nextAfter(p *part) int64 {
 	for i := p.to - 1; i >= p.from; i-- {
 		if e := &c.entries[i]; e.length != 0 {
 			return e.last + 1
@@ -125,7 +125,7 @@ func (c *chunk) nextAfter(p *part) int64 {
 }
 
 // releaseBuffers gives the bytes back to the pool.
-func (c *chunk) releaseBuffers() {
+func (c *bundle) releaseBuffers() {
 	for i, b := range c.buffers {
 		b.Release()
 		c.buffers[i] = nil
@@ -133,11 +133,11 @@ func (c *chunk) releaseBuffers() {
 	c.buffers = c.buffers[:0]
 }
 
-// newChunk allocates a chunk together with the first element of each of its slices. Most chunks hold one append, and with many
+// newBundle allocates a bundle together with the first element of each of its slices. Most bundles hold one append, and with many
 // partitions each further allocation is a cache miss in every step.
-func newChunk() *chunk {
+func newBundle() *bundle {
 	a := new(struct {
-		chunk
+		bundle
 		buffer [1]*perf.Buffer
 		entry  [1]entry
 		part   [1]part
@@ -150,23 +150,23 @@ func newChunk() *chunk {
 	a.parts = a.part[:0]
 	a.ops = a.op[:0]
 	a.bufs = a.buf[:0]
-	return &a.chunk
+	return &a.bundle
 }
 
-// chunkPool keeps chunks for reuse.
-type chunkPool struct{ free sync.Pool }
+// bundlePool keeps bundles for reuse.
+type bundlePool struct{ free sync.Pool }
 
-func (p *chunkPool) get(sh *Shard) *chunk {
-	c, _ := p.free.Get().(*chunk)
+func (p *bundlePool) get(sh *Shard) *bundle {
+	c, _ := p.free.Get().(*bundle)
 	if c == nil {
-		c = newChunk()
+		c = newBundle()
 	}
 	c.shard = sh
 	return c
 }
 
-// put returns a chunk to the pool. Its entries must have been delivered.
-func (p *chunkPool) put(c *chunk) {
+// put returns a bundle to the pool. Its entries must have been delivered.
+func (p *bundlePool) put(c *bundle) {
 	c.releaseBuffers()
 	clear(c.entries)
 	clear(c.parts[:cap(c.parts)]) // A failed write has shortened it.
@@ -178,7 +178,7 @@ func (p *chunkPool) put(c *chunk) {
 		return
 	}
 
-	*c = chunk{
+	*c = bundle{
 		buffers:  c.buffers,
 		entries:  c.entries[:0],
 		parts:    c.parts[:0],
