@@ -58,7 +58,7 @@ func (sh *Shard) swapIn(old []*segment, planned []rewrite.Segment, truncations i
 	if extends {
 		s.edits.Store(old[0].edits.Load() + 1)
 	}
-	if err := sh.commitReplaced(old, s, done.Equal); err != nil {
+	if err := sh.apply(edit{gone: old, added: s, rewritten: !done.Equal}); err != nil {
 		return err
 	}
 
@@ -80,38 +80,4 @@ func (sh *Shard) swapIn(old []*segment, planned []rewrite.Segment, truncations i
 // unchanged reports whether the segments are still in the log as they were when planned. The caller holds maintain.
 func (sh *Shard) unchanged(segments []*segment, planned []rewrite.Segment) bool {
 	return !sh.deleted.Load() && sh.store.Failed() == nil && sh.list.Load().holds(segments, planned)
-}
-
-// commitReplaced durably records that s replaces the old segments, and publishes it. equal says that it has the same records.
-func (sh *Shard) commitReplaced(old []*segment, s *segment, equal bool) error {
-	store := sh.store
-	store.catalogue.Lock()
-	defer store.catalogue.Unlock()
-
-	b := store.index.NewBatch()
-	for _, o := range old {
-		b.DeleteSegment(o.id())
-	}
-	meta := s.meta()
-	b.SetSegment(sh.id, &meta)
-	b.DeleteIndex(s.id(), 0) // entries left by a failed earlier attempt
-	// The new version discards the checkpoints in progress, which may still name the old segments.
-	sh.checkpoint.version.Add(1)
-	if err := store.index.Commit(b, true /* sync */); err != nil {
-		return fmt.Errorf("%w: %w", ErrStorage, err)
-	}
-
-	sh.mu.Lock()
-	sh.list.replace(old, s)
-	if !equal {
-		sh.compaction.rewrites.Add(1)
-		sh.invalidateCaches()
-	}
-	sh.mu.Unlock()
-
-	for _, o := range old {
-		o.removed.Store(true) // keeps the indexer from writing its entries again
-	}
-	store.indexer.enqueue(s)
-	return nil
 }

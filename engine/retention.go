@@ -1,7 +1,5 @@
 package engine
 
-import "fmt"
-
 // Invariants of retention:
 //
 //   - Retention and DeleteRecords never raise the log start above the high watermark, because the records there are not committed.
@@ -98,19 +96,9 @@ func (sh *Shard) deleteSegments(n int, start int64) error {
 		}
 	}
 
-	change := newStart{shard: sh, gone: list.segments[:n], offset: start}
-	if err := store.deletionCommits.do(change, store.commitStarts); err != nil {
+	if err := sh.apply(edit{gone: list.segments[:n], logStart: start}); err != nil {
 		return err
 	}
-
-	sh.mu.Lock()
-	sh.logStart.Store(max(start, sh.logStart.Load()))
-	sh.consumerCache.DropBelow(start)
-	sh.followerCache.DropBelow(start)
-	sh.states.Trim(start)
-	// The current list is shortened, not the snapshot, because the writer may have added a segment since.
-	sh.list.dropFirst(n)
-	sh.mu.Unlock()
 
 	for _, s := range list.segments[:n] {
 		sh.deleteSegment(s)
@@ -128,33 +116,5 @@ func (sh *Shard) deleteSegments(n int, start int64) error {
 		}
 	}
 	sh.notify()
-	return nil
-}
-
-// newStart is a shard's new log start, and the segments that go with it.
-type newStart struct {
-	shard  *Shard
-	gone   []*segment
-	offset int64
-}
-
-// commitStarts durably records new log starts and the removal of their segments.
-func (s *Store) commitStarts(starts []newStart) error {
-	s.catalogue.Lock()
-	defer s.catalogue.Unlock()
-
-	b := s.index.NewBatch()
-	for _, start := range starts {
-		b.SetLogStart(start.shard.id, start.offset)
-		for _, seg := range start.gone {
-			b.DeleteSegment(seg.id())
-		}
-		// The new version discards the checkpoints in progress, which may still name the removed segments.
-		start.shard.checkpoint.version.Add(1)
-	}
-
-	if err := s.index.Commit(b, true /* sync */); err != nil {
-		return fmt.Errorf("%w: %w", ErrStorage, err)
-	}
 	return nil
 }

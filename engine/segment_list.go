@@ -45,14 +45,20 @@ func (set *segmentSet) enlist(s *segment) {
 	}
 }
 
-// dropFirst removes the n oldest segments.
-func (set *segmentSet) dropFirst(n int) { set.reset(set.Load().segments[n:]) }
-
-// replace substitutes s for the segments in old, which must be adjacent.
+// replace substitutes s, which may be nil, for the segments in old, which must be adjacent. If old is empty, s goes to the end.
 func (set *segmentSet) replace(old []*segment, s *segment) {
 	all := set.Load().segments
-	i := slices.Index(all, old[0])
-	set.reset(all[:i], []*segment{s}, all[i+len(old):])
+	i := len(all)
+	if len(old) > 0 {
+		i = slices.Index(all, old[0])
+	}
+
+	before, after := all[:i], all[i+len(old):]
+	if s == nil {
+		set.reset(before, after)
+	} else {
+		set.reset(before, []*segment{s}, after)
+	}
 }
 
 // replaced reports whether err came from a segment that has been replaced since *list was loaded, as compaction does. If so, it

@@ -116,9 +116,9 @@ type Store struct {
 	// or deletion removed.
 	catalogue sync.Mutex
 
-	// Concurrent deletions share their checkpoint and their commit, since each fsync takes long on a saturated disk.
+	// Concurrent deletions share their checkpoint, and concurrent edits their commit, since each fsync takes long on a saturated disk.
 	deletionCheckpoints combiner[*Shard]
-	deletionCommits     combiner[newStart]
+	editCommits         combiner[shardEdit]
 
 	mu           sync.RWMutex
 	shards       map[model.ShardID]*Shard
