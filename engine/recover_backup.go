@@ -108,12 +108,8 @@ func (r *shardRecovery) recordBackup(old *segment, path string, m *ondisk.Segmen
 	}
 	s := newSegment(sh, new(m.Header(sh.id)), path)
 	s.restore(m)
-
-	b := sh.store.index.NewBatch()
-	b.DeleteSegment(old.id())
-	b.SetSegment(sh.id, m)
-	b.DeleteIndex(s.id(), 0 /* from */)
-	if err := sh.store.index.Commit(b, true /* sync */); err != nil {
+	s.sealed.Store(true)
+	if err := r.record(edit{gone: []*segment{old}, added: s}, true /* sync */); err != nil {
 		return nil, err
 	}
 

@@ -428,13 +428,9 @@ func (r *shardRecovery) removeCompacted(s *segment) error {
 
 // forgetSegment durably deletes a segment's entry in the index store. If its file went first, the next start would report it as missing.
 func (r *shardRecovery) forgetSegment(s *segment) error {
-	store := r.shard.store
 	s.removed.Store(true)
-	store.handles.forget(s)
-
-	b := store.index.NewBatch()
-	b.DeleteSegment(s.id())
-	if err := store.index.Commit(b, true /* sync */); err != nil {
+	r.shard.store.handles.forget(s)
+	if err := r.record(edit{gone: []*segment{s}}, true /* sync */); err != nil {
 		return err
 	}
 	r.known.Segments = slices.DeleteFunc(slices.Clone(r.known.Segments), func(m ondisk.SegmentMeta) bool { return m.Number == s.number })

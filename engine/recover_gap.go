@@ -146,17 +146,13 @@ func (r *shardRecovery) describeFile(s *segment, end int64, wasGap bool) error {
 			"segment", s.path, "offset", s.base, "next_good_offset", end)
 	}
 	s.restore(&m)
+	s.sealed.Store(m.Sealed)
 	r.replaced = append(r.replaced, s)
 
-	b := sh.store.index.NewBatch()
-	b.DeleteIndex(s.id(), 0 /* from */)
-	if m.Sealed {
-		b.SetSegment(sh.id, &m)
-	}
 	if !isGap { // The backup may end transactions in another way than the gap did, so the state is compared with the log.
 		sh.replayMark.doubt()
 	}
-	return sh.store.index.Commit(b, false /* sync */)
+	return r.record(edit{added: s}, false /* sync */) // The next start would find the same.
 }
 
 // visitFile visits the extents of a segment's file below an offset, before recovery has found the segment's size.

@@ -154,6 +154,14 @@ func (r *shardRecovery) run() error {
 	return nil
 }
 
+// record commits an edit of the log that recovery builds. There is nothing to publish before initShard.
+func (r *shardRecovery) record(e edit, sync bool) error {
+	index := r.shard.store.index
+	b := index.NewBatch()
+	r.shard.recordEdit(b, e)
+	return index.Commit(b, sync)
+}
+
 // checkResult checks what readers, and the first append, rely on in a recovered log.
 func (r *shardRecovery) checkResult() {
 	sh := r.shard

@@ -139,15 +139,16 @@ func (sh *Shard) truncateTo(offset int64) error {
 		return err // the store has failed permanently
 	}
 
-	kept, gone := list.segments[:i+1], list.segments[i+1:]
+	e := edit{gone: list.segments[i+1:], added: sh.active}
 	if position == ondisk.SegmentHeaderSize { // Nothing of s remains.
-		kept, gone = list.segments[:i], list.segments[i:]
+		e.gone = list.segments[i:]
 	}
 
 	// A checkpoint in flight holds changes that the cut's own checkpoint would miss.
 	sh.store.checkpointer.checkpoints.Lock()
 	sh.store.indexer.flush() // Recovery scans nothing below the cut's checkpoint either.
 
+	// Unlike in apply, the edit is published before its commit, whose checkpoint must describe the log after the cut.
 	sh.mu.Lock()
 	s.recorded.Store(false)
 	s.sealed.Store(true)
@@ -164,16 +165,16 @@ func (sh *Shard) truncateTo(offset int64) error {
 	sh.cutHighWatermarkLocked(&d, cut)
 	sh.logEnd.Store(cut)
 	sh.active.previous = nil
-	sh.list.reset(kept, []*segment{sh.active})
+	sh.publishEditLocked(e)
 	sh.invalidateCaches()
 	sh.mu.Unlock()
 
 	sh.reader.cursors.forget(s)
-	err = sh.commitCut(c.batch, cut, gone)
+	err = sh.commitCut(c.batch, cut, e)
 	sh.store.checkpointer.checkpoints.Unlock()
 
 	if err == nil {
-		for _, g := range gone {
+		for _, g := range e.gone {
 			sh.forgetCutTail(g.path) // It continues records that have diverged.
 			sh.deleteSegment(g)
 		}
@@ -182,9 +183,9 @@ func (sh *Shard) truncateTo(offset int64) error {
 	return err
 }
 
-// commitCut records the cut as a checkpoint at the start of the new segment: recovery begins there. The same commit removes the
-// segments in gone, and lowers the progress of compaction to the cut. Compactions and checkpoints in progress become void.
-func (sh *Shard) commitCut(b *indexstore.Batch, cut int64, gone []*segment) error {
+// commitCut records the cut as a checkpoint at the start of the new segment: recovery begins there. The same commit records the
+// edit, and lowers the progress of compaction to the cut. Compactions and checkpoints in progress become void.
+func (sh *Shard) commitCut(b *indexstore.Batch, cut int64, e edit) error {
 	store := sh.store
 	store.catalogue.Lock()
 	defer store.catalogue.Unlock()
@@ -203,10 +204,7 @@ func (sh *Shard) commitCut(b *indexstore.Batch, cut int64, gone []*segment) erro
 		b.SetCleaned(sh.id, ondisk.CleanedValue{UpTo: cut, Horizon: sh.compaction.horizon.Load()})
 	}
 
-	for _, g := range gone {
-		b.DeleteSegment(g.id())
-	}
-	sh.checkpoint.version.Add(1)
+	sh.recordEdit(b, e)
 	if err := store.index.Commit(b, true /* sync */); err != nil {
 		checkpoint.giveBack()
 		return fmt.Errorf("%w: %w", ErrStorage, err)
