@@ -53,25 +53,30 @@ func TestBacklogAddsWorkersOnlyWhileTheyWork(t *testing.T) {
 	f(new(Backlog), 0.02, 1, 1)
 }
 
-// cgroupModel runs a broker that takes a steady part of a quota, and workers that always have more to do. It returns the most CPUs that
-// all have used in any period, and those that the workers have had on average.
+// cgroupModel runs a broker that takes a steady part of a quota, and workers that have more to do at all times but one pause. It returns
+// the most CPUs that all have used in any period, and those that the workers have had on average outside the pause.
 func cgroupModel(r *rand.Rand, cpus, brokerPart float64, urgent bool) (peak, workers float64) {
 	const tick, duration = 100 * time.Microsecond, 5 * time.Second
+	const pauseAt, pause = 2 * time.Second, time.Second
 	type worker struct{ worksUntil, asksAt time.Duration }
 	all := make([]worker, Capacity{WorkersMax: 64, QuotaCPUs: cpus}.Workers())
 	// A step ends with a chunk, which can take several times QuotaStep.
 	stepMax := QuotaStep + time.Duration(r.Int64N(int64(4*QuotaStep)))
 
 	var q Quota
-	var worked time.Duration
+	var worked, resumedAt time.Duration
 	used := []time.Duration{time.Hour}
-	for now := time.Duration(0); now < duration; now += tick {
+	for now := time.Duration(0); now < duration+pause; now += tick {
 		total := used[len(used)-1]
 		next := total + time.Duration(2*r.Float64()*brokerPart*cpus*float64(tick))
 		for i := range all {
 			w := &all[i]
+			if now == pauseAt {
+				*w = worker{worksUntil: now, asksAt: now + pause}
+				resumedAt = w.asksAt
+			}
 			if now >= w.asksAt {
-				w.asksAt = now + q.Wait(now, total, cpus, now-w.worksUntil, urgent)
+				w.asksAt = now + q.Wait(now, total, cpus, now-max(w.worksUntil, resumedAt), urgent)
 				if w.asksAt == now {
 					w.worksUntil = now + QuotaStep + time.Duration(r.Int64N(int64(stepMax-QuotaStep)+1))
 					w.asksAt = w.worksUntil
@@ -94,7 +99,9 @@ func TestWorkersUseOnlyWhatTheBrokerLeavesOfAQuota(t *testing.T) {
 		cpus := 0.5 * math.Pow(32, r.Float64())
 		brokerPart := 0.7 * r.Float64()
 		peak, workers := cgroupModel(r, cpus, brokerPart, false)
-		if left := cpus * (quotaShare - brokerPart); peak >= cpus || workers < left/2 {
+		left := cpus * (quotaShare - brokerPart)
+		// A small excess in each step would stay below the peak, but add up.
+		if peak >= cpus || workers < left/2 || workers > left+cpus/50 {
 			t.Errorf("seed %d: of %.2f CPUs %.2f are used in one period; workers get %.2f of %.2f", seed, cpus, peak, workers, left)
 		}
 	}
