@@ -7,7 +7,7 @@ const (
 	streakMin = 3
 )
 
-// bookmark is the history of a group in a partition. Each of its parts has a file of its own, and none depends on the outcome.
+// bookmark is the history of a group in a partition. The package comment says how one round's judgement reaches into the next.
 type bookmark struct {
 	log *partition
 	commits

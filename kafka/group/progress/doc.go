@@ -6,7 +6,12 @@
 // count only where retention goes by them.
 //
 // Each round updates the parts of every bookmark, derives its facts from them (facts.go), and looks the verdict up in a table of
-// rules (rules.go), which sees nothing else.
+// rules (rules.go), which sees nothing else. A judgement affects later rounds in three ways:
+//
+//   - waiting.stuck keeps a stall until the offset advances, so that a change of members does not excuse it.
+//   - countLoss counts what a blocked or stopped consumer loses, and expects no reading of one that stands still.
+//   - ask wants a forecast only after a verdict other than Current or Unknown, which spares the leaders that work for healthy
+//     groups. So the fact expiring comes a round after such a verdict at the earliest.
 //
 // # Terms
 //
