@@ -42,7 +42,7 @@ func (r *round) decide(p *bookmark, rd *reader) {
 	}
 
 	f := r.factsOf(p, rd)
-	p.stuck = (f.stalled && !f.unassigned) || f.restarting
+	p.stuck = (f.stalled && !f.unassigned) || f.restarting || (p.stuck && f.rebalancing) // A rebalance only hides a stall.
 
 	r.countLoss(p, &f)
 	if !r.maySkip {
