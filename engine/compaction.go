@@ -251,7 +251,7 @@ func (c *compactionScheduler) checkpointInput(p *compactionPlan) error {
 	// A checkpoint can be discarded without an error, so the second pass checks what the first has stored.
 	for range 2 {
 		unrecorded := slices.ContainsFunc(p.segments, func(s *segment) bool { return !s.recorded.Load() })
-		if !unrecorded && p.shard.purged.saved.Load() >= purged {
+		if !unrecorded && p.shard.purged.Saved() >= purged {
 			return nil
 		}
 		if err := c.store.checkpointer.checkpointAll([]*Shard{p.shard}); err != nil {

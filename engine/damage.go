@@ -181,7 +181,7 @@ func (sh *Shard) SetDamageState(d Damage, state DamageState) {
 
 // noteRepaired forgets damage that is gone.
 func (sh *Shard) noteRepaired(d Damage) {
-	if sh.replayMark.spans() != nil {
+	if sh.replayMark.Spans() != nil {
 		sh.requestReplay()
 	}
 

@@ -124,7 +124,7 @@ func (r *shardRecovery) recordBackup(old *segment, path string, m *ondisk.Segmen
 	*r.metas[s.number] = *m
 	r.sizes[s.number] = size.LogBytes
 	r.replaced = append(r.replaced, s)
-	sh.replayMark.doubt() // The backup may end transactions in another way than a gap did.
+	sh.replayMark.Doubt() // The backup may end transactions in another way than a gap did.
 	sh.store.log.Info("segment is replaced by an earlier file that has all its records", "segment", old.path, "by", path)
 	return s, nil
 }

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"millrace/engine/marks"
 	"millrace/engine/ondisk"
 )
 
@@ -146,7 +147,7 @@ func (r *shardRecovery) scanPastDamage(s *segment, scan *appendScan) error {
 				scan.take(e.Header, stored)
 			} else {
 				unknownFrom := sh.transactions.Skip(e.Base, e.End)
-				sh.replayMark.set(withUnread(sh.replayMark.spans(), unknownFrom, e.Base, e.End))
+				sh.replayMark.Set(marks.WithSpan(sh.replayMark.Spans(), unknownFrom, e.Base, e.End))
 			}
 
 			sh.store.progress.scanned(e.To - e.From)

@@ -102,8 +102,8 @@ func (r *shardRecovery) completeGap(s *segment, end int64) error {
 	}
 
 	// The derived state lacks some offsets, so the replayer must compare it with the log that now has these markers.
-	if sh.replayMark.spans() != nil {
-		sh.replayMark.doubt()
+	if sh.replayMark.Spans() != nil {
+		sh.replayMark.Doubt()
 	}
 
 	epochAt := func(offset int64) int32 { return max(s.epoch, sh.epochsLocked().At(offset)) }
@@ -150,7 +150,7 @@ func (r *shardRecovery) describeFile(s *segment, end int64, wasGap bool) error {
 	r.replaced = append(r.replaced, s)
 
 	if !isGap { // The backup may end transactions in another way than the gap did, so the state is compared with the log.
-		sh.replayMark.doubt()
+		sh.replayMark.Doubt()
 	}
 	return r.record(edit{added: s}, false /* sync */) // The next start would find the same.
 }

@@ -92,7 +92,7 @@ func (sh *Shard) Placeholders(d Damage, from, end int64) (appends []byte, err er
 		aborts[a.Last] = a.ProducerID
 	}
 	// A marker that is not listed as an abort is a commit only if the shard's state was derived from these offsets too.
-	replayed := !slices.ContainsFunc(sh.replayMark.spans(), func(u unreadSpan) bool { return u.base < end && from < u.end })
+	replayed := !sh.replayMark.Overlaps(from, end)
 
 	// An intact header says what the damaged append was.
 	header := d.Header

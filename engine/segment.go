@@ -180,7 +180,7 @@ func (s *segment) retentionTime() int64 {
 	newest := s.maxTimestamp.Load()
 	undated := newest < 0
 	if !undated {
-		undated = s.shard.undated.overlaps(s.base, s.next.Load()) //rule: a record without a timestamp ages from its append; off: false
+		undated = s.shard.undated.Overlaps(s.base, s.next.Load()) //rule: a record without a timestamp ages from its append; off: false
 	}
 	if undated {
 		newest = max(newest, s.lastWritten.Load())

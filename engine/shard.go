@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"millrace/engine/logstate"
+	"millrace/engine/marks"
 	"millrace/engine/model"
 	"millrace/engine/producers"
 	"millrace/engine/tailcache"
@@ -67,8 +68,8 @@ type Shard struct {
 	occupied      atomic.Int32 // SubmitLong calls in progress
 	compaction    compactionState
 	compression   compressionState
-	purged        purgeMark
-	undated       undatedRange
+	purged        marks.Purged
+	undated       marks.Undated
 	replayMark    replayMark
 	movedTo       string // the data directory to which the index store says the shard was moved, or ""
 	role

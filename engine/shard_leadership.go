@@ -200,7 +200,7 @@ func (sh *Shard) handOver(to *Shard) {
 	// The move has refused appends.
 	to.openRetryWindow() //rule: a move opens the retry window
 	to.tombstoneBound.Store(sh.tombstoneBound.Load())
-	to.purged.raise(sh.purged.offset.Load())
+	to.purged.Raise(sh.purged.Offset())
 	to.observer.Store(sh.observer.Load())
 	to.unrepairable.Store(sh.unrepairable.Load())
 	to.gapsEnd.Store(sh.gapsEnd.Load())

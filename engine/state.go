@@ -6,6 +6,7 @@ import (
 
 	"millrace/engine/indexstore"
 	"millrace/engine/logstate"
+	"millrace/engine/marks"
 	"millrace/engine/model"
 	"millrace/engine/producers"
 	"millrace/engine/txnindex"
@@ -26,9 +27,9 @@ func stateKinds() []stateKind {
 		{name: "transactions", key: txnindex.Key, open: openTransactions},
 		{name: "producers", key: producers.Key, open: openProducers},
 		{name: "epochs", open: openEpochs},
-		{name: "purged", key: keyPurged, open: openPurgeMark},
-		{name: "undated", key: keyUndated, open: openUndatedRange},
-		{name: "unread", key: keyReplay, open: openReplayMark},
+		{name: "purged", key: marks.PurgedKey, open: openPurgeMark},
+		{name: "undated", key: marks.UndatedKey, open: openUndatedRange},
+		{name: "unread", key: marks.UnreadKey, open: openReplayMark},
 	}
 }
 
@@ -36,6 +37,11 @@ type stateKind struct {
 	name string
 	key  byte                        // key prefix of the state's entries in the index store, or 0 if it has none
 	open func(*Shard) logstate.State // returns the state of an empty log
+}
+
+func openUndatedRange(sh *Shard) logstate.State {
+	sh.undated.Reset()
+	return &sh.undated
 }
 
 // resetStates gives the shard the states of an empty log.

@@ -76,8 +76,8 @@ func (sh *Shard) openRetryWindow() { sh.retryWindowFrom.Store(sh.store.nowMillis
 // leadershipLocked returns what the checks of transactional batches and markers need to know of the log.
 func (sh *Shard) leadershipLocked() producers.Leadership {
 	lead := producers.Leadership{Epoch: sh.leaderEpoch.Load(), EpochStart: sh.epochStart.Load(), HighWatermark: sh.highWatermark.Load()}
-	for _, u := range sh.replayMark.spans() {
-		lead.LastUnread = max(lead.LastUnread, u.base)
+	for _, u := range sh.replayMark.Spans() {
+		lead.LastUnread = max(lead.LastUnread, u.Base)
 	}
 	return lead
 }

@@ -8,6 +8,7 @@ import (
 
 	"millrace/engine/epochs"
 	"millrace/engine/logstate"
+	"millrace/engine/marks"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
 	"millrace/engine/producers"
@@ -25,8 +26,8 @@ type replay struct {
 	producers    producers.Replay // only those that the shard tracks
 	epochs       epochs.List
 	timestamps   map[*segment]timestampAt // the largest timestamp found in a segment, if it exceeds the one in use
-	undated      undatedRange
-	unread       []unreadSpan
+	undated      marks.Undated
+	unread       []marks.Span
 
 	// A snapshot of the state in use, taken when the log end offset was end. It says nothing of the offsets below cleaned.
 	end, cleaned int64
@@ -99,7 +100,7 @@ func (r *replay) take(s *segment, e *ondisk.Extent, stored []byte) {
 	stored = replayable(e, stored)
 	if stored == nil {
 		unknownFrom := r.transactions.Skip(e.Base, e.End)
-		r.unread = withUnread(r.unread, unknownFrom, e.Base, e.End)
+		r.unread = marks.WithSpan(r.unread, unknownFrom, e.Base, e.End)
 	} else {
 		r.apply(s, &e.Header, stored)
 	}
@@ -197,7 +198,7 @@ func (r *replay) correctLocked() {
 	}
 
 	sh.producers.CatchUp(&r.producers, func(id, last int64) { r.differ("producer %d has written up to offset %d", id, last) })
-	sh.undated.add(r.undated.from.Load(), r.undated.end.Load())
+	sh.undated.Include(&r.undated)
 	for s, at := range r.timestamps {
 		s.noteTimestamp(at.timestamp, at.base)
 		// This makes the next checkpoint store the segment's entry again.
@@ -224,7 +225,7 @@ func (r *replay) install() error {
 	sh.transactions.Replace(&r.transactions)
 	sh.transactions.SetHighWatermark(sh.highWatermark.Load())
 	sh.transactions.Trim(sh.Cleaned())
-	sh.replayMark.set(r.unread)
+	sh.replayMark.Set(r.unread)
 	sh.replayMark.Trim(sh.logStart.Load())
 	// The last checkpoint has the old state, so a deletion of records must not rely on it.
 	sh.checkpoint.last.Store(nil)

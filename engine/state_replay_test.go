@@ -14,6 +14,7 @@ import (
 	"millrace/engine/epochs"
 	"millrace/engine/indexstore"
 	"millrace/engine/logstate"
+	"millrace/engine/marks"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
 	"millrace/engine/txnindex"
@@ -197,7 +198,7 @@ func TestV107StateOfAnEarlierReleaseIsChecked(t *testing.T) {
 				r.mu.Unlock()
 				r.must(r.s.checkpointer.checkpointAll(r.s.all()))
 				b := r.s.index.NewBatch()
-				b.DeleteKind(keyReplay, r.id)
+				b.DeleteKind(marks.UnreadKey, r.id)
 				r.must(errors.Join(r.s.index.Commit(b, true), r.s.Close()))
 				r.open()
 				awaitBackground()
@@ -241,12 +242,12 @@ func TestV105RepairByRecordsThatAreCompactedAwayEndsTheRefusal(t *testing.T) {
 		s, at := r.place(1)
 		r.rebuild(func([]*segment) { r.flipAt(s.path, at.From+inHeader) })
 		awaitBackground()
-		if r.replayMark.spans() == nil {
+		if r.replayMark.Spans() == nil {
 			t.Fatal("the rebuild has read everything")
 		}
 		r.must(r.repairAll(leader))
 		awaitBackground()
-		if unread := r.replayMark.spans(); unread != nil {
+		if unread := r.replayMark.Spans(); unread != nil {
 			t.Errorf("%v are still unread in %s", unread, keyedLog(t, r.Shard))
 		}
 	})

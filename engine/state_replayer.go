@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"millrace/engine/marks"
 	"millrace/engine/ondisk"
 	"millrace/internal/logs"
 )
@@ -37,7 +38,7 @@ func newReplayer(s *Store) *replayer {
 func (sh *Shard) requestReplay() {
 	p := sh.store.replayer
 	sh.replayMark.due.Store(true)
-	if sh.replayMark.spans() != nil {
+	if sh.replayMark.Spans() != nil {
 		p.urgent.Store(true)
 	}
 	signal(p.wake)
@@ -47,7 +48,7 @@ func (sh *Shard) requestReplay() {
 func (sh *Shard) mayNeedReplay() bool {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
-	return !sh.replayMark.checked || sh.replayMark.spans() != nil
+	return !sh.replayMark.Checked() || sh.replayMark.Spans() != nil
 }
 
 // run starts a round at each request, and repeats one that has left work, with exponential backoff.
@@ -115,7 +116,7 @@ func (p *replayer) due() []*Shard {
 
 		sh.mu.Lock()
 		switch {
-		case sh.replayMark.spans() != nil:
+		case sh.replayMark.Spans() != nil:
 			unread = append(unread, sh)
 		case sh.transactions.Used():
 			transactional = append(transactional, sh)
@@ -131,8 +132,8 @@ func (p *replayer) due() []*Shard {
 // if the state was checked before and none of the unread offsets has become readable.
 func (p *replayer) replay(sh *Shard) error {
 	sh.mu.Lock()
-	checked := sh.replayMark.checked
-	unread := sh.replayMark.spans()
+	checked := sh.replayMark.Checked()
+	unread := sh.replayMark.Spans()
 	sh.mu.Unlock()
 
 	readable, err := p.anyReadable(sh, unread)
@@ -206,25 +207,25 @@ func (r *replay) confirm() error {
 		return errLogChanged
 	}
 	r.correctLocked()
-	sh.replayMark.set(nil)
+	sh.replayMark.Set(nil)
 	return nil
 }
 
 // anyReadable reports whether some of the offsets that could not be read have been repaired, or put back. The repair from a
 // compacted replica may leave no append at all for them.
-func (p *replayer) anyReadable(sh *Shard, unread []unreadSpan) (readable bool, err error) {
+func (p *replayer) anyReadable(sh *Shard, unread []marks.Span) (readable bool, err error) {
 	for _, u := range unread {
-		if u.base >= u.end {
+		if u.Base >= u.End {
 			continue
 		}
 
-		next := u.base
-		err = sh.scanBy(p.io.fromCache, u.base, func(_ *segment, e *ondisk.Extent, stored []byte) bool {
+		next := u.Base
+		err = sh.scanBy(p.io.fromCache, u.Base, func(_ *segment, e *ondisk.Extent, stored []byte) bool {
 			compactedAway := e.Base > next
-			inSpan := e.End > u.base && e.Base < u.end
+			inSpan := e.End > u.Base && e.Base < u.End
 			readable = compactedAway || (inSpan && replayable(e, stored) != nil)
 			next = max(next, e.End)
-			return !readable && e.End < u.end
+			return !readable && e.End < u.End
 		})
 		if readable || err != nil {
 			return readable, err

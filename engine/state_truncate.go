@@ -7,6 +7,7 @@ import (
 	"millrace/diskio"
 	"millrace/engine/indexstore"
 	"millrace/engine/logstate"
+	"millrace/engine/marks"
 	"millrace/engine/model"
 )
 
@@ -16,7 +17,7 @@ type logCut struct {
 	segments []*segment        // the segments that Cut.Segments describes
 	position int64             // byte position of the cut in the last segment
 	batch    *indexstore.Batch // committed with the truncation; nil when recovering
-	unread   []unreadSpan      // the segments that replay could not read to their end
+	unread   []marks.Span      // the segments that replay could not read to their end
 }
 
 // last returns the segment in which the cut lies.
@@ -42,7 +43,7 @@ func (c *logCut) replay(s *segment, visit func(h model.AppendHeader, stored []by
 	if damaged {
 		// Old damage must not keep the shard from being truncated or opened.
 		sh.store.warnDamage("segment is damaged: state derived from it is not restored", s, "err", err)
-		c.unread = append(c.unread, unreadSpan{from: c.segments[0].base, base: s.base, end: min(s.next.Load(), c.End)})
+		c.unread = append(c.unread, marks.Span{From: c.segments[0].base, Base: s.base, End: min(s.next.Load(), c.End)})
 	} else {
 		c.Err = err
 	}
@@ -79,8 +80,8 @@ func (sh *Shard) prepareCut(c *logCut) (applyLocked func(), err error) {
 			c.batch.DeleteIndex(c.last().id(), c.End)
 		}
 		if c.unread != nil {
-			sh.replayMark.set(slices.Concat(sh.replayMark.spans(), c.unread))
-			sh.replayMark.doubt()
+			sh.replayMark.Set(slices.Concat(sh.replayMark.Spans(), c.unread))
+			sh.replayMark.Doubt()
 			sh.requestReplay()
 		}
 	}

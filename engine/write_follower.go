@@ -95,7 +95,7 @@ type placeholderCompletion struct {
 // Stored implements Completion.
 func (c placeholderCompletion) Stored(err error) {
 	c.shard.suspect(c.at)
-	if c.shard.replayMark.spans() != nil {
+	if c.shard.replayMark.Spans() != nil {
 		c.shard.requestReplay()
 	}
 	c.Completion.Stored(err)

@@ -74,6 +74,7 @@ var rooms = []room{
 	{dir: "engine/sparseindex", may: []string{"engine/ondisk"}},
 	{dir: "engine/iosched/gate", may: []string{"diskio/.", "engine/iosched", "perf"}},
 	{dir: "engine/setaside", may: []string{"diskio/.", "engine/copies", "engine/model", "engine/ondisk", "engine/patch"}},
+	{dir: "engine/marks", may: []string{"engine/indexstore", "engine/logstate", "engine/model", "engine/ondisk"}},
 	{dir: "engine/evidence", may: []string{"diskio/.", "engine/model", "engine/ondisk"}},
 	{dir: "engine/logstate", may: []string{"engine/indexstore", "engine/model", "engine/ondisk"}},
 	{dir: "engine/txnindex", may: []string{"engine/indexstore", "engine/logstate", "engine/model", "engine/ondisk"}},
