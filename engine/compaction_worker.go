@@ -52,7 +52,7 @@ func (w *worker) run(job *rewrite.Job, take func(*rewrite.Report) error) (*rewri
 			break
 		}
 
-		w.store.space.wrote(r.Written)
+		w.store.space.Wrote(r.Written)
 		w.store.NoteFailedChecks(job.Shard, r.FailedChecks)
 		if err := take(&r); err != nil {
 			w.stop()

@@ -135,7 +135,7 @@ func (c *compressor) usable() bool {
 func (c *compressor) urgent() bool {
 	const spareParts = 4
 	spare, _ := c.store.LastSpace()
-	return c.store.sizeLimiter.pressed.Load() || (c.store.space.scarce() && c.pending.Load() >= spare/spareParts)
+	return c.store.sizeLimiter.pressed.Load() || (c.store.space.Scarce() && c.pending.Load() >= spare/spareParts)
 }
 
 // catchUp runs rounds until one finds nothing to do. It returns the time until the next look, and how much of it no wake may shorten.
@@ -207,7 +207,7 @@ func (c *compressor) plan() (due, revisits []dueShard, age time.Duration) {
 	store.metrics.CompressionLagMillis.Store(lag)
 	c.warnIfBehind(waiting, time.Duration(lag)*time.Millisecond)
 
-	scarce := store.space.scarce()
+	scarce := store.space.Scarce()
 	slices.SortFunc(due, func(a, b dueShard) int {
 		if scarce {
 			return cmp.Compare(a.input().diskBytes(), b.input().diskBytes())

@@ -513,8 +513,8 @@ func TestFullDiskIsFreedByCompression(t *testing.T) {
 	r.SetReplicatedEnd(40)
 	want := r.stored()
 	r.disk.SetCapacity(r.disk.Used() + 200<<10)
-	r.s.space.size.Store(20 << 20)
-	r.s.space.check()
+	r.s.space.SetSize(20 << 20)
+	r.s.space.Check()
 	r.s.EnableCompression()
 
 	eventually(t, "the log is compressed", func() bool { return r.shape() == "c0-39" })

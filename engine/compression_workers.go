@@ -171,7 +171,7 @@ func (c *compressor) pause(w *worker, sh *Shard, bytes int64) error {
 	}
 	store.opts.Workers.awaitQuota(w.urgent, c.stop)
 
-	if store.space.scarce() {
+	if store.space.Scarce() {
 		if free, err := store.fs.Free(store.opts.Dir); err == nil && free < c.freeBytesMin() {
 			return fmt.Errorf("there is no room for the compressed copy: %w", errSpaceLow)
 		}

@@ -59,7 +59,7 @@
 //   - compressor: seals and compresses what has become old, through millrace compact as well.
 //   - damageLocator, scrubber: locate the damage that readers meet; verify every segment in turn.
 //   - replayer: derives state from the log again after a repair.
-//   - fileReaper, spaceMonitor: close and remove files, watch free space.
+//   - fileReaper, freespace.Monitor: close and remove files, watch free space.
 //   - producerEvictor: makes room in the producers.Budget that all stores share.
 //   - preallocator, writeback: allocate blocks ahead of growing segments, and write their dirty pages steadily.
 package engine

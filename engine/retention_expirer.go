@@ -162,7 +162,7 @@ func (e *expirer) retainPaced(shards []*Shard, retain func(*Shard)) (remaining [
 		if race.losing() && time.Now().After(nextCheck) {
 			return shards[i+1:]
 		}
-		if !e.store.space.scarce() {
+		if !e.store.space.Scarce() {
 			rest(e.stop, iosched.Hurry(pause, time.Until(deadline), leadersLeft))
 		}
 	}

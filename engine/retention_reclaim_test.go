@@ -37,9 +37,9 @@ func TestV11MostlyDeletedSegmentIsRewrittenWhenSpaceIsScarce(t *testing.T) {
 	disk := disktest.New(1)
 	s, sh := mostlyDeleted(t, disk)
 	before := disk.Used()
-	s.space.size.Store(1 << 40)
+	s.space.SetSize(1 << 40)
 	disk.SetCapacity(before + 1<<20)
-	s.space.check()
+	s.space.Check()
 	if err := sh.reclaim(); err != nil {
 		t.Fatal(err)
 	}
@@ -81,7 +81,7 @@ func TestV12RecordsLeaveTheReserveFree(t *testing.T) {
 	s := openOnDisk(t, disk, reserve)
 	sh := s.shard(0, ShardConfig{SegmentBytes: 1 << 30})
 	disk.SetCapacity(disk.Used() + 20<<20)
-	s.space.check()
+	s.space.Check()
 	// The writes are held, so that only the limit on accepted appends can stop them.
 	held, accepted := make(chan struct{}), 0
 	disk.Inject(disktest.Fault{Kind: disktest.KindWrite, Path: ".msg", Times: -1, Until: held})

@@ -28,7 +28,7 @@ func TestThreatenedDiskTakesFromTheLargestExcessOfItsLeaders(t *testing.T) {
 
 		s.sizeLimiter.stop <- struct{}{} // The test takes the place of the goroutine.
 		disk.SetCapacity(disk.Used() + spare*mib + mib/2)
-		s.space.check()
+		s.space.Check()
 		s.sizeLimiter.look()
 
 		var starts []int64
@@ -65,7 +65,7 @@ func TestLimitFreesADiskThatIsTooFullToCompress(t *testing.T) {
 	}
 
 	r.disk.SetCapacity(r.disk.Used() + o.ReserveBytes/2)
-	r.s.space.check()
+	r.s.space.Check()
 	if r.keepsAfter(0, 0) {
 		t.Fatalf("a full disk keeps %s", r.shape())
 	}

@@ -83,7 +83,7 @@ func (s *segment) preallocate(h *handle) {
 	}
 
 	allocated := false
-	if s.shard.store.space.spares(to - from) {
+	if s.shard.store.space.Spares(to - from) {
 		err := h.file.Preallocate(from, to-from)
 		allocated = err == nil
 	}
@@ -93,7 +93,7 @@ func (s *segment) preallocate(h *handle) {
 	}
 
 	s.allocated.Store(to)
-	s.shard.store.space.took(to - from)
+	s.shard.store.space.Took(to - from)
 	// If the segment was sealed in the meantime, the fileReaper may already have released its tail.
 	s.shard.store.fileReaper.sealed(s)
 }

@@ -74,7 +74,7 @@ func (f *fileReaper) sealed(s *segment) {
 func (f *fileReaper) remove(path string, tree bool, delay time.Duration) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.store.space.scarce() {
+	if f.store.space.Scarce() {
 		delay = 0
 	}
 	f.scheduleLocked(path, tree, delay)
@@ -136,14 +136,14 @@ func (f *fileReaper) round(now time.Time) time.Duration {
 		pause := f.store.io.Step(0 /* files */, func() { f.carryOut(&due[i]) })
 
 		behind := time.Since(due[i].at) > removalLate && race.losing()
-		if pause > 0 && !behind && !f.store.space.scarce() {
+		if pause > 0 && !behind && !f.store.space.Scarce() {
 			rest(f.stop, pause)
 			f.store.handles.closeRetired()
 		}
 	}
 
-	if len(due) > 0 && f.store.space.scarce() {
-		f.store.space.check()
+	if len(due) > 0 && f.store.space.Scarce() {
+		f.store.space.Check()
 	}
 	f.mu.Lock()
 	f.begun = nil

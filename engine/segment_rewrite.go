@@ -61,7 +61,7 @@ func (w *segmentRewrite) run() error {
 	w.writer.Unpack = s.unpacked() // A donor may have the appends packed.
 	w.writer.Pace = func(bytes int) error {
 		sh.store.GiveWay(int64(bytes))
-		sh.store.space.wrote(int64(bytes))
+		sh.store.space.Wrote(int64(bytes))
 		return nil
 	}
 	defer w.writer.Abandon()

@@ -13,6 +13,7 @@ import (
 
 	"millrace/diskio"
 	"millrace/engine/evidence"
+	"millrace/engine/freespace"
 	"millrace/engine/indexstore"
 	"millrace/engine/iosched/gate"
 	"millrace/engine/model"
@@ -77,7 +78,7 @@ type Store struct {
 	evictor        *producerEvictor
 	compaction     *compactionScheduler
 	compressor     *compressor
-	space          *spaceMonitor
+	space          *freespace.Monitor
 	locator        *damageLocator
 	scrubber       *scrubber
 	replayer       *replayer
@@ -176,7 +177,7 @@ func Open(ctx context.Context, o Options) (*Store, error) {
 		return nil, err
 	}
 
-	s.space.check()
+	s.space.Check()
 	s.metrics.RecoveryNanos.Store(int64(time.Since(start)))
 	o.Producers.EndRecovery(s.nowMillis())
 	s.start()
@@ -268,6 +269,7 @@ func (s *Store) start() {
 	for range writebackWorkers {
 		s.helpers.Go(s.writeback.run)
 	}
+	s.helpers.Go(func() { s.space.Run(s.jobsStop) })
 	for _, task := range s.backgroundTasks() {
 		s.helpers.Go(task.run)
 	}
@@ -279,8 +281,8 @@ type backgroundTask struct {
 	stop chan struct{}
 }
 
-// backgroundTasks lists the store's goroutines, except the writers, which must stop first, and those of preallocation and
-// writeback, which jobsStop stops.
+// backgroundTasks lists the store's goroutines, except the writers, which must stop first, and those of preallocation,
+// writeback and the free space, which jobsStop stops.
 func (s *Store) backgroundTasks() []backgroundTask {
 	tasks := []backgroundTask{
 		{run: s.flushTimer.run, stop: s.flushTimer.stop},
@@ -293,7 +295,6 @@ func (s *Store) backgroundTasks() []backgroundTask {
 		{run: s.evictor.run, stop: s.evictor.stop},
 		{run: s.compaction.run, stop: s.compaction.stop},
 		{run: s.compressor.run, stop: s.compressor.stop},
-		{run: s.space.run, stop: s.space.stop},
 		{run: s.locator.run, stop: s.locator.stop},
 		{run: s.scrubber.run, stop: s.scrubber.stop},
 		{run: s.replayer.run, stop: s.replayer.stop},

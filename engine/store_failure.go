@@ -94,7 +94,7 @@ func (s *Store) refusal() error {
 		return err
 	}
 
-	gatherMax := min(s.opts.GatherBytesMax, s.space.gatherMax.Load())
+	gatherMax := min(s.opts.GatherBytesMax, s.space.GatherMax())
 	if s.metrics.GatheredBytes.Exceeds(gatherMax) {
 		s.metrics.Backpressured.Add(1)
 		return ErrBackpressure

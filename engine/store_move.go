@@ -215,7 +215,7 @@ func (m *shardMove) copySegment(s *segment, path string, at, upTo int64, begun b
 			return err
 		}
 		at += chunk
-		m.to.space.took(chunk)
+		m.to.space.Took(chunk)
 		m.progress.Bytes.Add(chunk)
 	}
 	return out.Writable().Sync()

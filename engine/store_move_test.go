@@ -408,8 +408,8 @@ func TestMoveCountsItsOwnBytesTowardsANearlyFullTarget(t *testing.T) {
 	}
 	defer p.close()
 	sh := p.filled(t)
-	disk.SetCapacity(disk.Used() + p.b.opts.ReserveBytes + nearlyFullBytesMin + sh.Reader().LogBytes()/4)
-	p.b.space.check()
+	disk.SetCapacity(disk.Used() + p.b.opts.ReserveBytes + NearlyFullMargin(0) + sh.Reader().LogBytes()/4)
+	p.b.space.Check()
 
 	err = sh.Move(t.Context(), p.b.Store, nil, new(MoveProgress))
 	disk.SetCapacity(1 << 30)

@@ -39,7 +39,7 @@ type refusals struct {
 
 // NoteRefusal records that the directory's file system has refused to create, open or write a file. It may block.
 func (s *Store) NoteRefusal(err error) {
-	s.space.check()
+	s.space.Check()
 	s.refusals.fresh.Store(&err)
 
 	run := refusalRun{began: time.Now(), last: time.Now()}
@@ -72,7 +72,7 @@ func (s *Store) Full() bool { return s.metrics.SpaceLow.Load() != 0 }
 // CheckWritable does what the first append to a new shard does, without an fsync, and removes the files again. It blocks, and calls
 // must not overlap. Success clears the refused write that Waiting reports.
 func (s *Store) CheckWritable() error {
-	s.space.check()
+	s.space.Check()
 	if err := s.Failed(); err != nil {
 		return err
 	}

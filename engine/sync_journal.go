@@ -29,6 +29,7 @@ type journalSet struct {
 	store    *Store
 	bytesMax int64
 	enabled  atomic.Bool
+	ample    atomic.Bool // the disk has room for the journal
 	streams  []*journalStream
 	wake     chan struct{}
 	stop     chan struct{}
@@ -57,20 +58,29 @@ func (j *journalSet) newStream() *journalStream {
 
 func (j *journalSet) bytes() int64 { return j.store.metrics.JournalSize.Load() }
 
+// noteSpare records how many more bytes the disk can take.
+func (j *journalSet) noteSpare(bytes int64) {
+	ample := bytes > 2*j.bytesMax
+	wasAmple := j.ample.Swap(ample)
+	if wasAmple && !ample {
+		signal(j.wake)
+	}
+}
+
 // usable reports whether group commits may write to the journal now.
 func (j *journalSet) usable() bool {
 	s := j.store
-	return j.enabled.Load() && s.space.ample.Load() && j.bytes() < j.bytesMax && s.Failed() == nil
+	return j.enabled.Load() && j.ample.Load() && j.bytes() < j.bytesMax && s.Failed() == nil
 }
 
 // pressed reports whether files must be removed early.
 func (j *journalSet) pressed() bool {
-	return j.bytes() > j.bytesMax/2 || !j.store.space.ample.Load()
+	return j.bytes() > j.bytesMax/2 || !j.ample.Load()
 }
 
 // hurried reports whether there is no time to rest between fsyncs.
 func (j *journalSet) hurried() bool {
-	return j.bytes() > j.bytesMax/4*3 || !j.store.space.ample.Load() || j.store.closing.Load()
+	return j.bytes() > j.bytesMax/4*3 || !j.ample.Load() || j.store.closing.Load()
 }
 
 func (j *journalSet) addSealed(f *journalFile) {

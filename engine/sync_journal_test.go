@@ -145,7 +145,7 @@ func TestJournalIsGoneAfterACleanStop(t *testing.T) {
 func TestJournalNeedsItsFeatureLevelAndRoom(t *testing.T) {
 	for _, forbid := range []func(*journalRig){
 		func(r *journalRig) { r.journal.enabled.Store(false) },
-		func(r *journalRig) { r.disk.SetCapacity(100 << 20); r.space.check() },
+		func(r *journalRig) { r.disk.SetCapacity(100 << 20); r.space.Check() },
 	} {
 		r := newJournalRig(t, 1, 0)
 		forbid(r)
@@ -244,7 +244,7 @@ func TestJournalOnAFullDisk(t *testing.T) {
 	}
 	r.check(disktest.CrashKeep, 0)
 	r.disk.SetCapacity(0)
-	r.space.check()
+	r.space.Check()
 	if err := r.Failed(); err != nil {
 		t.Fatal(err)
 	}

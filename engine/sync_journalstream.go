@@ -98,7 +98,7 @@ func (j *journalStream) appendLocked(bundles []*bundle) error {
 	f.size += grown
 	s.metrics.JournalSize.Add(grown)
 	s.metrics.JournalEntries.Add(int64(len(bundles)))
-	defer s.space.wrote(grown)
+	defer s.space.Wrote(grown)
 	return j.writeDurablyLocked(b[:to-from], from)
 }
 

@@ -201,7 +201,7 @@ func (r *ringWriter) reap(ring diskio.Ring, wait bool) {
 		c := write.bundle
 		if c.ops[0].Err == nil {
 			s.metrics.noteWrite(&s.metrics.RingBytes, c, write.started)
-			s.space.wroteOnLoop(c.bytes)
+			s.space.WroteOnLoop(c.bytes)
 		}
 
 		if c.ops[0].Err != nil || c.shard.Occupied() {

@@ -200,7 +200,7 @@ func (sh *Shard) writeChunks(c *shippedChunks) (done ondisk.WrittenSegment, err 
 	store := sh.store
 	now := store.nowMillis()
 	w := ondisk.SegmentWriter{WindowBytes: shippedLogBytesMax, Pace: func(bytes int) error {
-		store.space.wrote(int64(bytes))
+		store.space.Wrote(int64(bytes))
 		return nil
 	}}
 	defer w.Abandon()

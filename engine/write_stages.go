@@ -26,7 +26,7 @@ func (c *bundle) write() {
 	start := time.Now()
 	s.fs.Write(c.ops)
 	s.metrics.noteWrite(&s.metrics.PlainBytes, c, start)
-	s.space.wrote(c.bytes)
+	s.space.Wrote(c.bytes)
 }
 
 // planInto is a non-blocking version of plan for a bundle that fits into the active segment, whose file must be open and pinned.
