@@ -3,13 +3,10 @@ package engine
 import (
 	"errors"
 	"io/fs"
-	"slices"
-	"sort"
 	"sync"
 	"time"
 
-	"millrace/diskio"
-	"millrace/internal/logs"
+	"millrace/engine/removal"
 )
 
 // fileReaper is the goroutine that closes unused files, deletes files after their delay, and releases the preallocated
@@ -19,32 +16,22 @@ type fileReaper struct {
 	wake  chan struct{}
 	stop  chan struct{}
 
-	warnings logs.Limiter
+	removals *removal.Queue // after a stop, the next start recognizes leftovers by their names
 
-	mu       sync.Mutex
-	removals []removal  // ordered by time; after a stop, the next start recognizes leftovers by their names
-	seals    []*segment // sealed segments whose preallocated tails are to be released
-	begun    []removal  // those that the present round carries out
+	mu    sync.Mutex
+	seals []*segment // sealed segments whose preallocated tails are to be released
 }
-
-// removalsPerRound keeps a long list of removals from delaying the closing of files.
-const removalsPerRound = 256
-
-// removalRetry is the pause after a removal that failed for lack of descriptors, memory or space.
-const removalRetry = time.Second
 
 // removalLate is how long a removal must be overdue before the fileReaper may skip the pause after it.
 const removalLate = time.Second
 
-// removal is a path that is scheduled for deletion.
-type removal struct {
-	path string
-	tree bool
-	at   time.Time
-}
-
 func newFileReaper(s *Store) *fileReaper {
-	return &fileReaper{store: s, wake: make(chan struct{}, 1), stop: make(chan struct{})}
+	return &fileReaper{
+		store:    s,
+		wake:     make(chan struct{}, 1),
+		stop:     make(chan struct{}),
+		removals: removal.NewQueue(s.fs, s.log, func() bool { return s.space.Scarce() }),
+	}
 }
 
 // kick wakes the fileReaper. It does not block.
@@ -72,41 +59,14 @@ func (f *fileReaper) sealed(s *segment) {
 
 // remove deletes a file or a tree after the delay, or at once while space is scarce. Readers that have it open keep their bytes.
 func (f *fileReaper) remove(path string, tree bool, delay time.Duration) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.store.space.Scarce() {
-		delay = 0
-	}
-	f.scheduleLocked(path, tree, delay)
-}
-
-func (f *fileReaper) scheduleLocked(path string, tree bool, delay time.Duration) {
-	at := time.Now().Add(max(delay, 0))
-	f.removals = slices.Insert(f.removals, f.dueLocked(at), removal{path: path, tree: tree, at: at})
+	f.removals.Add(path, tree, delay)
 	f.kick()
 }
 
 // hurry makes all scheduled removals due.
 func (f *fileReaper) hurry() {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	now := time.Now()
-	for i := f.dueLocked(now); i < len(f.removals); i++ {
-		f.removals[i].at = now
-	}
+	f.removals.Hurry()
 	f.kick()
-}
-
-// removing reports whether removals are due or in progress.
-func (f *fileReaper) removing() bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return len(f.begun) > 0 || f.dueLocked(time.Now()) > 0
-}
-
-// dueLocked returns how many removals are due at a time.
-func (f *fileReaper) dueLocked(at time.Time) int {
-	return sort.Search(len(f.removals), func(i int) bool { return f.removals[i].at.After(at) })
 }
 
 func (f *fileReaper) run() { runTimedRounds(f.wake, f.stop, f.round) }
@@ -114,28 +74,17 @@ func (f *fileReaper) run() { runTimedRounds(f.wake, f.stop, f.round) }
 // round does the work that is due and returns the time until the next removal. It sleeps between removals to leave the disk to
 // producers, unless space is scarce, or the removals are late and appends outrun them.
 func (f *fileReaper) round(now time.Time) time.Duration {
-	f.mu.Lock()
-	due := f.removals[:min(f.dueLocked(now), removalsPerRound)]
-	f.removals = f.removals[len(due):]
-	f.begun = due
-	next := time.Hour
-	if len(f.removals) > 0 {
-		next = f.removals[0].at.Sub(now)
-	} else {
-		f.removals = nil
-	}
-	f.mu.Unlock()
-
+	due := f.removals.Begin(now)
 	f.store.handles.closeRetired() // An open file would keep its space.
 	f.releaseTails()
 
 	race := f.store.newDeletionRace()
 	for i := 0; i < len(due) && !stopped(f.stop); i++ {
-		size, _ := f.store.fs.Size(due[i].path) // The removal reports a failure.
+		size, _ := f.store.fs.Size(due[i].Path) // The removal reports a failure.
 		race.freed += size
-		pause := f.store.io.Step(0 /* files */, func() { f.carryOut(&due[i]) })
+		pause := f.store.io.Step(0 /* files */, func() { f.removals.CarryOut(due[i]) })
 
-		behind := time.Since(due[i].at) > removalLate && race.losing()
+		behind := time.Since(due[i].Due) > removalLate && race.losing()
 		if pause > 0 && !behind && !f.store.space.Scarce() {
 			rest(f.stop, pause)
 			f.store.handles.closeRetired()
@@ -145,30 +94,7 @@ func (f *fileReaper) round(now time.Time) time.Duration {
 	if len(due) > 0 && f.store.space.Scarce() {
 		f.store.space.Check()
 	}
-	f.mu.Lock()
-	f.begun = nil
-	f.mu.Unlock()
-	return next
-}
-
-// carryOut removes a file or a tree. A removal that fails for a shortage of resources is scheduled again.
-func (f *fileReaper) carryOut(r *removal) {
-	remove := f.store.fs.Remove
-	if r.tree {
-		remove = f.store.fs.RemoveAll
-	}
-
-	err := remove(r.path)
-	if diskio.Short(err) {
-		if suppressed, ok := f.warnings.Allow(time.Now(), logLimitInterval); ok {
-			f.store.log.Warn("removal will be retried", "path", r.path, "err", err, "suppressed", suppressed)
-		}
-		f.mu.Lock()
-		f.scheduleLocked(r.path, r.tree, removalRetry)
-		f.mu.Unlock()
-	} else if err != nil && !errors.Is(err, fs.ErrNotExist) { // A file may have gone with its shard.
-		f.store.log.Warn("removal failed", "path", r.path, "err", err)
-	}
+	return f.removals.End()
 }
 
 // releaseTails releases the preallocated tails of the queued segments.

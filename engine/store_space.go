@@ -2,8 +2,6 @@ package engine
 
 import (
 	"fmt"
-	"path/filepath"
-	"slices"
 
 	"millrace/engine/freespace"
 )
@@ -71,7 +69,7 @@ func (s *Store) NearlyFull() bool {
 // Shortfall returns how many bytes should be freed to keep the directory from filling up. It is 0 while files are being
 // removed, since their space is not counted yet. It does not block.
 func (s *Store) Shortfall() int64 {
-	if s.offline || !s.space.Scarce() || s.fileReaper.removing() {
+	if s.offline || !s.space.Scarce() || s.fileReaper.removals.Busy() {
 		return 0
 	}
 	return s.space.Shortfall()
@@ -107,25 +105,9 @@ func (s *Store) FileSystem() string {
 }
 
 // Reclaimable returns the size of the deleted segments and shards whose files still wait for file.delete.delay.ms. It blocks.
-func (s *Store) Reclaimable() (bytes int64) {
+func (s *Store) Reclaimable() int64 {
 	if s.offline {
 		return 0
 	}
-
-	s.fileReaper.mu.Lock()
-	removals := slices.Concat(s.fileReaper.begun, s.fileReaper.removals)
-	s.fileReaper.mu.Unlock()
-
-	for _, r := range removals {
-		names := []string{""} // For a single file, this joins to its own path.
-		if r.tree {
-			names, _ = s.fs.List(r.path) // What has been removed meanwhile counts as nothing.
-		}
-		for _, name := range names {
-			if size, err := s.fs.Size(filepath.Join(r.path, name)); err == nil {
-				bytes += size
-			}
-		}
-	}
-	return bytes
+	return s.fileReaper.removals.Bytes()
 }

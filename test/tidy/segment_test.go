@@ -23,7 +23,7 @@ var otherFiles = map[string]string{
 	"engine/store_backgroundio.go":  "tables of Pebble",
 	"engine/store_delay.go":         "the lock, to time the disk",
 	"engine/store_receipts.go":      "receipts",
-	"engine/store_space.go":         "the space of any file that is removed",
+	"engine/removal/queue.go":       "the space of any file that is removed",
 	"engine/store_unwritable.go":    "probes",
 	"engine/sync_failed.go":         "the mark of a failed fsync",
 	"engine/sync_journalstream.go":  "journal files and their markers",

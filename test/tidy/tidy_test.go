@@ -76,6 +76,7 @@ var rooms = []room{
 	{dir: "engine/setaside", may: []string{"diskio/.", "engine/copies", "engine/model", "engine/ondisk", "engine/patch"}},
 	{dir: "engine/marks", may: []string{"engine/indexstore", "engine/logstate", "engine/model", "engine/ondisk"}},
 	{dir: "engine/freespace", may: []string{"perf"}},
+	{dir: "engine/removal", may: []string{"diskio/."}},
 	{dir: "engine/evidence", may: []string{"diskio/.", "engine/model", "engine/ondisk"}},
 	{dir: "engine/logstate", may: []string{"engine/indexstore", "engine/model", "engine/ondisk"}},
 	{dir: "engine/txnindex", may: []string{"engine/indexstore", "engine/logstate", "engine/model", "engine/ondisk"}},
