@@ -31,7 +31,9 @@ func TestAppendDoesNotAllocate(t *testing.T) {
 	}{{"plain", 0, false, false}, {"idempotent", 0, true, false}, {"flush each", 1, true, false}, {"journal", 1, true, true}} {
 		t.Run(c.name, func(t *testing.T) {
 			o := testOptions(t, t.TempDir())
-			o.JournalRoundMin = 1
+			if c.journal {
+				o.JournalRoundMin = 1
+			}
 			s := openTest(t, o)
 			sink := &plainSink{done: make(chan *Append, 64)}
 			s.SetSinks([]Sink{sink})
@@ -39,7 +41,6 @@ func TestAppendDoesNotAllocate(t *testing.T) {
 			sh.Watch(0)
 			b := batchOf(100, 100, 1)
 			if c.journal {
-				s.EnableJournal()
 				b = batchOf(100, 16, 1)
 			}
 			a := appendOf(b)

@@ -76,14 +76,8 @@ type compressor struct {
 func newCompressor(s *Store) *compressor {
 	c := &compressor{store: s, stop: make(chan struct{}), wake: make(chan struct{}, 1), receivers: make(chan struct{}, chunkReceiversMax)}
 	c.jobs = newRunningJobs(s.opts.Workers)
+	c.enabled.Store(!s.opts.manualCompression)
 	return c
-}
-
-// EnableCompression lets ShardConfig.CompressAfter take effect. Earlier releases cannot read the store afterwards.
-func (s *Store) EnableCompression() {
-	if trySet(&s.compressor.enabled) {
-		signal(s.compressor.wake)
-	}
 }
 
 // EnableUnpacking lets compression store packed appends in their canonical form. Copies of an append may then differ in their bytes,

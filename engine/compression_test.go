@@ -21,6 +21,12 @@ import (
 // testChunkBytes is the size of a testReplica's chunks, which hold a few small appends.
 const testChunkBytes = 1 << 10
 
+// EnableCompression starts the store's own compressor.
+func (s *Store) EnableCompression() {
+	s.compressor.enabled.Store(true)
+	signal(s.compressor.wake)
+}
+
 // compressNow compresses all that is due, in the place of the store's own compressor.
 func compressNow(s *Store) {
 	c := newCompressor(s)

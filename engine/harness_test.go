@@ -168,10 +168,15 @@ func testOptions(t testing.TB, dir string) Options {
 	return o
 }
 
+// withoutJournal is an Options.JournalRoundMin that no group commit reaches.
+const withoutJournal = 1 << 30
+
 func openTest(t testing.TB, o Options) *testStore {
 	t.Helper()
 	sink := newTestSink()
 	o.Sinks = []Sink{sink}
+	o.manualCompression = true
+	o.JournalRoundMin = cmp.Or(o.JournalRoundMin, withoutJournal)
 	if virtualTime := time.Now().Year() == 2000; virtualTime {
 		o.Sinks[0] = struct{ Sink }{sink} // An event loop's poll would keep the clock from advancing.
 	}

@@ -197,6 +197,10 @@ func (h *history) options() Options {
 		OpenSegmentsMax: 4, JournalRoundMin: 1, JournalFileBytes: 4 << 10 << (h.seed % 7), ChunkBytes: 1 << 10 << (h.seed % 5),
 	}
 	o.CleanInterval = time.Hour // compaction is a step of the history
+	o.manualCompression = true
+	if h.seed%3 == 0 {
+		o.JournalRoundMin = withoutJournal
+	}
 	return o
 }
 
@@ -213,9 +217,6 @@ func (h *history) open() {
 		h.t.Fatalf("open: %v", err)
 	}
 	h.store = &testStore{Store: s, t: h.t, dir: o.Dir, fs: o.FS, sink: sink, opts: o}
-	if h.seed%3 > 0 {
-		s.EnableJournal()
-	}
 	if h.unpacks {
 		s.EnableUnpacking()
 	}

@@ -128,6 +128,8 @@ type Options struct {
 	// compression run in child processes. If it is nil, they run in this process.
 	CompactCommand func() *exec.Cmd
 	Upkeep
+
+	manualCompression bool // Tests of this package run the compressor themselves.
 }
 
 // Upkeep holds the options that SetUpkeep can change while the store is open.

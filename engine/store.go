@@ -62,8 +62,7 @@ type Store struct {
 	ringBytesMin   int64
 	opener         *opener
 	committers     []*groupCommitter
-	flushesAlone   atomic.Bool // see EnableFlushAlone
-	syncEnded      *sync.Cond  // signalled when a batch of fsyncs ends; its lock guards segment.syncs
+	syncEnded      *sync.Cond // signalled when a batch of fsyncs ends; its lock guards segment.syncs
 	flushTimer     *flushTimer
 	fileReaper     *fileReaper
 	indexer        *indexer

@@ -21,6 +21,7 @@ func openPair(t *testing.T, disk *disktest.Disk) (p movePair, err error) {
 	open := func(dir string) (*testStore, error) {
 		sink := newTestSink()
 		o := Options{Dir: dir, FS: disk, IndexFS: disk.PebbleFS(), ReserveBytes: 1, Sinks: []Sink{sink}, CheckpointInterval: time.Hour}
+		o.manualCompression = true
 		s, err := Open(context.Background(), o)
 		return &testStore{Store: s, t: t, dir: dir, fs: disk, sink: sink, opts: o}, err
 	}

@@ -15,15 +15,12 @@ import (
 //     stays where it is until then.
 //   - The hold of a failed fsync is never lifted.
 
-// EnableFlushAlone lets ShardConfig.FlushAlone take effect.
-func (s *Store) EnableFlushAlone() { s.flushesAlone.Store(true) }
-
 // promised reports whether the acknowledgement of an append says that it survives any one failure.
 func (a *Append) promised() bool { return a.RequireHighWatermark && !a.Volatile }
 
 // flushesAlone reports whether promised appends need an fsync.
 func (sh *Shard) flushesAlone() bool {
-	return sh.alone.Load() && sh.config.Load().FlushAlone && sh.store.flushesAlone.Load()
+	return sh.alone.Load() && sh.config.Load().FlushAlone
 }
 
 // SetAlone says whether this leader is the only in-sync replica. It must come before the SetReplicatedEnd that stops waiting for the

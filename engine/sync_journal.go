@@ -28,7 +28,6 @@ const (
 type journalSet struct {
 	store    *Store
 	bytesMax int64
-	enabled  atomic.Bool
 	ample    atomic.Bool // the disk has room for the journal
 	streams  []*journalStream
 	wake     chan struct{}
@@ -46,9 +45,6 @@ func newJournalSet(s *Store) *journalSet {
 		stop:     make(chan struct{}),
 	}
 }
-
-// EnableJournal lets the store write journal files. Until then it fsyncs each segment.
-func (s *Store) EnableJournal() { s.journal.enabled.Store(true) }
 
 func (j *journalSet) newStream() *journalStream {
 	stream := &journalStream{set: j}
@@ -70,7 +66,7 @@ func (j *journalSet) noteSpare(bytes int64) {
 // usable reports whether group commits may write to the journal now.
 func (j *journalSet) usable() bool {
 	s := j.store
-	return j.enabled.Load() && j.ample.Load() && j.bytes() < j.bytesMax && s.Failed() == nil
+	return j.ample.Load() && j.bytes() < j.bytesMax && s.Failed() == nil
 }
 
 // pressed reports whether files must be removed early.

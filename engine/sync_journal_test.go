@@ -38,7 +38,6 @@ func (r *journalRig) open() {
 		o.JournalRoundMin, o.JournalFileBytes = 1, r.fileBytes
 		o.Now = func() time.Time { return time.UnixMilli(1e12) } // Segment headers then repeat as often as they can.
 	})
-	r.EnableJournal()
 }
 
 func (r *journalRig) at(i int) *Shard {
@@ -142,19 +141,15 @@ func TestJournalIsGoneAfterACleanStop(t *testing.T) {
 	r.check(disktest.CrashKeep, 0)
 }
 
-func TestJournalNeedsItsFeatureLevelAndRoom(t *testing.T) {
-	for _, forbid := range []func(*journalRig){
-		func(r *journalRig) { r.journal.enabled.Store(false) },
-		func(r *journalRig) { r.disk.SetCapacity(100 << 20); r.space.Check() },
-	} {
-		r := newJournalRig(t, 1, 0)
-		forbid(r)
-		r.rounds(5)
-		if n := r.metrics.JournalEntries.Load(); n > 0 {
-			t.Errorf("%d entries", n)
-		}
-		r.crash(disktest.CrashDrop)
+func TestJournalNeedsRoom(t *testing.T) {
+	r := newJournalRig(t, 1, 0)
+	r.disk.SetCapacity(100 << 20)
+	r.space.Check()
+	r.rounds(5)
+	if n := r.metrics.JournalEntries.Load(); n > 0 {
+		t.Errorf("%d entries", n)
 	}
+	r.crash(disktest.CrashDrop)
 }
 
 func TestJournalRevivesNothing(t *testing.T) {

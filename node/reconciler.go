@@ -41,18 +41,12 @@ func newReconciler(n *Node) *reconciler {
 }
 
 func (r *reconciler) apply(d cluster.Delta, settings *config.Resolver) {
-	for _, store := range r.node.Dirs.Stores() {
-		store.EnableJournal()
-		if d.Image.Level >= cluster.LevelSafeAcks {
-			store.EnableFlushAlone()
-		}
-		if d.Image.Level >= cluster.LevelUnpack { // It comes first, so that no segment is judged without it.
+	if d.Image.Level >= cluster.LevelUnpack { // It comes before the configs, so that no segment is judged without it.
+		for _, store := range r.node.Dirs.Stores() {
 			store.EnableUnpacking()
 		}
-		if d.Image.Level >= cluster.LevelCompression {
-			store.EnableCompression()
-		}
 	}
+
 	changes := d.Topics
 	if d.BrokerConfigs { // Broker configs hold the defaults of every topic.
 		changes = slices.Concat(changes, everyTopic(d.Image).Topics)

@@ -89,7 +89,7 @@ func TestShardEnsuredDuringItsDropSurvives(t *testing.T) {
 	dropped := make(chan error, 1)
 	resume := stallSync(t, disks[0], func() { go func() { dropped <- d.Drop([]model.ShardID{old.ID()}, nil) }() })
 	time.AfterFunc(10*time.Millisecond, resume)
-	sh, err := d.Ensure(old.ID(), engine.ShardSpec{Config: &engine.ShardConfig{}}, false)
+	sh, err := d.Ensure(old.ID(), engine.ShardSpec{Config: &engine.ShardConfig{CompressAfter: engine.Forever}}, false)
 	if err := errors.Join(err, <-dropped); err != nil || sh.Gone() || d.Shard(old.ID()) != sh {
 		t.Fatalf("the new shard went with the old one (error %v)", err)
 	}

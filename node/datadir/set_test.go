@@ -31,7 +31,7 @@ func TestDirectoryFailsWhileServing(t *testing.T) {
 	}
 	defer d.Close()
 	ensure := func(partition int32) *engine.Shard {
-		spec := engine.ShardSpec{TopicName: "a", Config: &engine.ShardConfig{SegmentBytes: 1 << 20}}
+		spec := engine.ShardSpec{TopicName: "a", Config: &engine.ShardConfig{SegmentBytes: 1 << 20, CompressAfter: engine.Forever}}
 		sh, err := d.Ensure(model.ShardID{Topic: model.TopicID{1}, Partition: partition}, spec, false)
 		if err != nil {
 			t.Fatal(err)

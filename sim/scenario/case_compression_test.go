@@ -32,7 +32,6 @@ func onDemand(c *engine.ShardConfig) {
 
 // compress has all records compressed, if the plain ones fill a chunk.
 func (sh *shard) compress() {
-	sh.b.store.EnableCompression()
 	sh.CompressSoon(sh.State().LogEnd)
 	time.Sleep(time.Second)
 }
@@ -308,7 +307,6 @@ func TestStoreCompressesOnlyCommittedRecords(t *testing.T) {
 		sh := b.newShard(oneSegment, func(c *engine.ShardConfig) { c.CompressAfter = 0 })
 		sh.Lead(0, 5)
 		sh.fill(1, 1, 1, 1, 1, 1)
-		b.store.EnableCompression()
 		time.Sleep(time.Minute)
 		b.sees("the segments while one record is not committed", "p0-5", sh.shape())
 
@@ -325,7 +323,6 @@ func TestStoreCompressesABurstBeforeItDeletesBySize(t *testing.T) {
 			c.SegmentBytes = 10_000
 			c.CleanupDelete, c.RetentionAge, c.RetentionBytes = true, engine.Forever, limit
 		})
-		b.store.EnableCompression()
 		sh.fill(slices.Repeat([]int64{1}, 100)...)
 		b.between("the bytes of the burst", float64(sh.Reader().DiskBytes()), 2*limit, 3*limit)
 		time.Sleep(10 * time.Minute)
@@ -340,7 +337,6 @@ func TestStoreCompressesABurstBeforeItDeletesBySize(t *testing.T) {
 func TestStoreTrimsALargeSegmentToALoweredLimit(t *testing.T) {
 	const limit = 1 << 20
 	onStore(t, func(b *bare) {
-		b.store.EnableCompression()
 		lowered := func(compressAfter time.Duration) *shard {
 			sh := b.newShard(oneSegment)
 			for sh.Reader().DiskBytes() < 10*limit {

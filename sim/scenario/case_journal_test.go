@@ -127,7 +127,6 @@ func TestAcksAllBehindAcksOneUsesTheJournalAndSurvivesPowerCuts(t *testing.T) {
 
 func TestStoreJournalsNothingBehindAnUnsyncedSegment(t *testing.T) {
 	onStore(t, func(b *bare) {
-		b.store.EnableJournal()
 		sh := b.newShard()
 		sh.fill(1, 1)
 
@@ -148,7 +147,6 @@ func TestStoreJournalsNothingBehindAnUnsyncedSegment(t *testing.T) {
 func TestStoreJournalsNoEarlierAppendThatItCannotVerify(t *testing.T) {
 	onStore(t, func(b *bare) {
 		for _, fault := range []string{"a wrong bit", "an error"} {
-			b.store.EnableJournal()
 			sh := b.newShard(oneSegment)
 			sh.append(batchOf(1).durable())
 			sh.fill(1)
@@ -171,7 +169,6 @@ func TestStoreJournalsNoEarlierAppendThatItCannotVerify(t *testing.T) {
 func TestStoreWritesLargerBatchesOnceAndSharesItsFsyncs(t *testing.T) {
 	const batchBytes, batches, fsyncBytes = 32_000, 2000, 12 << 10
 	onStore(t, func(b *bare) {
-		b.store.EnableJournal()
 		var shards []*shard
 		for range 32 {
 			sh := b.newShard(oneSegment, func(c *engine.ShardConfig) { c.FlushMessages = 1 })
@@ -204,5 +201,5 @@ func TestStoreWritesLargerBatchesOnceAndSharesItsFsyncs(t *testing.T) {
 
 		b.sees("the journal files", "0", b.journalFiles())
 		b.between("the bytes written for each one appended", float64(written)/(batches*batchBytes), 1, 1.2)
-	})
+	}, func(o *engine.Options) { o.JournalRoundMin = 0 }) // the default
 }

@@ -19,7 +19,6 @@ func TestStoreKeepsEachDurableAppendWhateverCameBefore(t *testing.T) {
 	onStore(t, func(b *bare) {
 		// In each history a digit is a write of so many durable appends, and a dot one append without an fsync.
 		for _, history := range []string{"11", "1.1", "13", "111.1", "11.1", "1211", "1..11"} {
-			b.store.EnableJournal()
 			sh := b.newShard()
 			for _, step := range history {
 				if step == '.' {
@@ -53,7 +52,7 @@ func TestT59StoreKnowsTheSequencesOfDeletedRecordsAfterAPowerCut(t *testing.T) {
 	})
 }
 
-func TestStoreBeginsAJournalOnlyWhenAllowedAndSealsItsFiles(t *testing.T) {
+func TestStoreSealsItsJournalFiles(t *testing.T) {
 	onStore(t, func(b *bare) {
 		sh := b.newShard(oneSegment)
 		write := func(appends int) {
@@ -61,9 +60,6 @@ func TestStoreBeginsAJournalOnlyWhenAllowedAndSealsItsFiles(t *testing.T) {
 				sh.append(batchOf(1).durable())
 			}
 		}
-		write(3)
-		b.sees("the journal files before it is enabled", "0", b.journalFiles())
-		b.store.EnableJournal()
 		write(300)
 		b.sees("the files for 300 entries", "3", b.journalFiles())
 		b.node.Disk().Inject(disktest.Fault{Kind: disktest.KindWrite, Path: "journal", Times: 2, Err: syscall.ENOSPC})
@@ -72,8 +68,7 @@ func TestStoreBeginsAJournalOnlyWhenAllowedAndSealsItsFiles(t *testing.T) {
 		write(5)
 		b.crash(disktest.CrashDrop)
 		sh.reopen()
-		b.sees("the records after a failed write to the journal and a power cut", "309", sh.State().LogEnd)
-		b.store.EnableJournal()
+		b.sees("the records after a failed write to the journal and a power cut", "306", sh.State().LogEnd)
 		write(3)
 	}, journalsEachRound, func(o *engine.Options) { o.JournalFileBytes = 64 << 10 })
 }
@@ -139,7 +134,6 @@ func TestStoreResumesItsStableOffset(t *testing.T) {
 
 func TestStoreRemovesEachJournalFileWithItsMarker(t *testing.T) {
 	onStore(t, func(b *bare) {
-		b.store.EnableJournal()
 		sh := b.newShard(oneSegment)
 		sh.append(batchOf(1).durable(), batchOf(1).durable())
 		b.node.Disk().Inject(disktest.Fault{Kind: disktest.KindRemove})
@@ -176,7 +170,6 @@ func TestStoreSaysWhenItCannotRecordATruncationOrACheckpoint(t *testing.T) {
 
 func TestStoreNamesAJournalFileThatIsDamaged(t *testing.T) {
 	onStore(t, func(b *bare) {
-		b.store.EnableJournal()
 		sh := b.newShard(oneSegment)
 		sh.append(batchOf(1).durable())
 		opens := b.node.Disk().Opens()

@@ -210,7 +210,7 @@ func (a *auditor) recoverEnds(disk *disktest.Disk, dir string, ends []int64) err
 	if err != nil {
 		return err
 	}
-	keepAll := engine.ShardConfig{SegmentBytes: 1 << 30, RetentionAge: engine.Forever}
+	keepAll := engine.ShardConfig{SegmentBytes: 1 << 30, RetentionAge: engine.Forever, CompressAfter: engine.Forever}
 	for p := range ends {
 		spec := engine.ShardSpec{TopicName: a.topic.Name, Config: &keepAll, Replicated: true}
 		shard, err := store.EnsureShard(model.ShardID{Topic: a.topic.ID, Partition: int32(p)}, spec)

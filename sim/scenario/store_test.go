@@ -36,6 +36,7 @@ func onStore(t *testing.T, script func(b *bare), tune ...func(*engine.Options)) 
 		b := &bare{exact: &exact{simulation: s, node: s.Nodes[0]}, woken: map[*engine.Shard]int{}}
 		b.options = engine.Options{Dir: b.node.DataDir, Sinks: []engine.Sink{b}, Writers: 1, IndexCacheBytes: 1 << 20,
 			Logger: slog.New(slog.NewTextHandler(&b.log, nil))}
+		b.options.JournalRoundMin = math.MaxInt32 // Scripts of the journal ask for it.
 		for _, change := range tune {
 			change(&b.options)
 		}
