@@ -266,21 +266,21 @@ func (v *view) runs(ctx context.Context, t *cluster.Topic, q browseQuery, number
 }
 
 func (v *view) askSources(ctx context.Context, q browseQuery, sources map[int32]int32) (runs []*run) {
-	shares := map[int32]map[int32]int64{}
+	positions := map[int32]map[int32]int64{}
 	for i, source := range sources {
-		if shares[source] == nil {
-			shares[source] = map[int32]int64{}
+		if positions[source] == nil {
+			positions[source] = map[int32]int64{}
 		}
-		shares[source][i] = q.Positions[i]
+		positions[source][i] = q.Positions[i]
 	}
 	var asking sync.WaitGroup
-	for _, source := range slices.Sorted(maps.Keys(shares)) {
-		r, share := &run{}, q
-		runs, share.Positions = append(runs, r), shares[source]
+	for _, source := range slices.Sorted(maps.Keys(positions)) {
+		r, part := &run{}, q
+		runs, part.Positions = append(runs, r), positions[source]
 		asking.Go(func() {
-			if err := v.askSource(ctx, source, share, r); err != nil {
+			if err := v.askSource(ctx, source, part, r); err != nil {
 				*r = run{Failed: map[int32]string{}}
-				for i := range share.Positions {
+				for i := range part.Positions {
 					r.Failed[i] = err.Error()
 				}
 			}

@@ -9,9 +9,9 @@ import (
 // These constants control how long a board's rows are reused. Collecting rows costs time in proportion to the number of
 // partitions and groups, so it happens only on request, and concurrent requests share one collection.
 const (
-	boardFresh = time.Second      // Rows are reused for this long, or longer if collecting is slow.
-	boardShare = 20               // Collecting takes at most 1/boardShare of the time.
-	boardOld   = 30 * time.Second // Older rows are not used to compute rates.
+	boardFresh   = time.Second      // Rows are reused for this long, or longer if collecting is slow.
+	boardDivisor = 20               // Collecting takes at most 1/boardDivisor of the time.
+	boardOld     = 30 * time.Second // Older rows are not used to compute rates.
 )
 
 // board caches the latest snapshot of some changing rows, so that the next snapshot can compute rates. The zero value is ready
@@ -34,7 +34,7 @@ func (b *board[T]) look(take func(before []T, since float64) []T) []T {
 	now := time.Now()
 	passed := now.Sub(b.at)
 	switch {
-	case passed < min(max(boardFresh, boardShare*b.took), boardOld/2):
+	case passed < min(max(boardFresh, boardDivisor*b.took), boardOld/2):
 		return b.rows
 	case passed > boardOld:
 		b.rows = take(nil, 0)

@@ -95,7 +95,7 @@ func (c shardCounts) addTo(t *diagnosis.Topic, partition int32) {
 // Read-ahead loads most cold bytes before anybody fetches them. So a topic's are divided among the clients that were behind in it.
 func (v *view) clientSamples(all []node.ClientReading, cold map[model.TopicID]int64, n *diagnosis.Node) []diagnosis.Client {
 	image := v.Image()
-	crowded := n.Admission.RefusedTotal+n.Admission.RefusedPerAddress > 0
+	refusing := n.Admission.RefusedTotal+n.Admission.RefusedPerAddress > 0
 	backlog := map[model.TopicID]int64{}
 	for _, r := range all {
 		for _, f := range r.Flows {
@@ -113,11 +113,11 @@ func (v *view) clientSamples(all []node.ClientReading, cold map[model.TopicID]in
 		c.Calls, c.Refusals = v.apiSamples(r.APIs)
 		for _, f := range r.Flows {
 			if f.Recent.Produced+f.Recent.Fetched > 0 {
-				coldShare := min(float64(cold[f.Topic])/float64(max(backlog[f.Topic], 1)), 1)
-				c.Flows = append(c.Flows, flowSample(flowTopic(image, f.Topic), f.Recent, coldShare))
+				coldFraction := min(float64(cold[f.Topic])/float64(max(backlog[f.Topic], 1)), 1)
+				c.Flows = append(c.Flows, flowSample(flowTopic(image, f.Topic), f.Recent, coldFraction))
 			}
 		}
-		if c.Requests > 0 || len(c.Calls)+len(c.Throttles)+len(c.Flows) > 0 || crowded && c.Open > 0 {
+		if c.Requests > 0 || len(c.Calls)+len(c.Throttles)+len(c.Flows) > 0 || refusing && c.Open > 0 {
 			slices.SortFunc(c.Flows, func(a, b diagnosis.Flow) int { return strings.Compare(a.Topic, b.Topic) })
 			clients = append(clients, c)
 		}
@@ -150,12 +150,12 @@ func (v *view) apiSamples(r node.APIReading) (calls []diagnosis.Call, refusals [
 	return calls, refusals
 }
 
-func flowSample(topic string, f node.FlowCounts, coldShare float64) diagnosis.Flow {
+func flowSample(topic string, f node.FlowCounts, coldFraction float64) diagnosis.Flow {
 	return diagnosis.Flow{
 		Topic: topic, Batches: f.Batches, Records: f.Records,
 		ProducedBytes: f.Produced, StoredBytes: f.Stored,
 		DecodedBytes: f.Decoded, DecodedStoredBytes: f.DecodedStored,
-		FetchedBytes: f.Fetched, ColdBytes: int64(coldShare * float64(f.Backlog)),
+		FetchedBytes: f.Fetched, ColdBytes: int64(coldFraction * float64(f.Backlog)),
 	}
 }
 

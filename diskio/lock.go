@@ -55,7 +55,7 @@ func (tree) Lock(path string) (io.Closer, error) {
 	return &fileLock{shared: shared, owner: owner}, nil
 }
 
-// Close releases this process's share of the lock.
+// Close releases this process's hold on the lock.
 func (l *fileLock) Close() error { return errors.Join(l.shared.Close(), l.owner.Close()) }
 
 // ShareLock makes the process that cmd starts hold a lock from FS.Lock too, until it exits. It ignores the lock of a

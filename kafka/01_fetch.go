@@ -262,7 +262,7 @@ func (l *loop) chargeReply(f *fetchRequest, total, credit int) {
 		f.heldTo = credit
 	}
 
-	allowed := min(l.server.fetchShare(f.e.Conn), credit)
+	allowed := min(l.server.fetchRoom(f.e.Conn), credit)
 	if total > allowed {
 		total = allowed
 		f.maxBytes = min(f.maxBytes, allowed)

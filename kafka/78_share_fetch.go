@@ -120,7 +120,7 @@ func (f *shareRequest) offered(r *delivery.Reader) bool {
 // quota.
 func (f *shareRequest) limitReply() {
 	c, s := f.e.conn, f.loop.server
-	f.fetch.Bytes = min(f.maxBytes, s.thresholds.LoopReplyMax, c.credit(), s.fetchShare(c.net))
+	f.fetch.Bytes = min(f.maxBytes, s.thresholds.LoopReplyMax, c.credit(), s.fetchRoom(c.net))
 	if most, limited := c.quota.Burst(cluster.ConsumerByteRate); limited {
 		f.fetch.Bytes = int(min(float64(f.fetch.Bytes), most))
 	}

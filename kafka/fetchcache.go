@@ -86,7 +86,7 @@ func (f *fetchRequest) planCached(s *fetchSlot, limit int, first bool) (bytes in
 	var run tailcache.Run
 	s.cachedFrom = len(f.cached)
 	f.cached, run = s.cache.Read(f.cached, s.offset, s.upTo, limit)
-	if first && run.Bytes > wholeBatchMax && isOversize(f.cached[s.cachedFrom].Len(), f.loop.server.fetchShare(f.e.Conn)) {
+	if first && run.Bytes > wholeBatchMax && isOversize(f.cached[s.cachedFrom].Len(), f.loop.server.fetchRoom(f.e.Conn)) {
 		// The response would keep the batch in memory after the cache has let go of it. From the log it can be cut or streamed.
 		tailcache.Release(f.cached[s.cachedFrom:])
 		f.cached = f.cached[:s.cachedFrom]

@@ -160,7 +160,7 @@ func (f *fetchRequest) takePiece(s *fetchSlot, piece recode.Piece, room int, fir
 			continue
 		}
 		begins := first && bytes == 0
-		if next > s.upTo || (begins && isOversize(size, min(room, f.loop.server.fetchShare(f.e.Conn)))) {
+		if next > s.upTo || (begins && isOversize(size, min(room, f.loop.server.fetchRoom(f.e.Conn)))) {
 			return bytes, false
 		}
 		if !begins && bytes+size > room {
@@ -168,7 +168,7 @@ func (f *fetchRequest) takePiece(s *fetchSlot, piece recode.Piece, room int, fir
 		}
 
 		if run < 0 || f.cached[run].To != at || f.cached[run].Len()+size > recodedRunBytes {
-			b.Share()
+			b.Retain()
 			run = len(f.cached)
 			f.cached = append(f.cached, tailcache.Batch{Piece: perf.Piece{Buffer: b, From: at, To: at}, Offset: s.spanOffset})
 		}

@@ -51,7 +51,7 @@ func (c *fetchEncoder) add(p perf.Piece) {
 		c.pieces[n].To = p.To
 		return
 	}
-	p.Buffer.Share()
+	p.Buffer.Retain()
 	c.pieces = append(c.pieces, p)
 }
 

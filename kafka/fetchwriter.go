@@ -104,7 +104,7 @@ func (w *replyWriter) spliceCopy(pool *perf.Pool, records []byte) {
 		w.splices = append(w.splices, perf.Splice{At: len(w.b), Piece: perf.Piece{Buffer: w.copies}})
 	case w.splices[last].Buffer != b || w.splices[last].At != len(w.b):
 		// The buffer has room, but other bytes follow its last splice in the reply, so that splice cannot be extended.
-		b.Share()
+		b.Retain()
 		w.splices = append(w.splices, perf.Splice{At: len(w.b), Piece: perf.Piece{Buffer: b, From: len(b.B)}})
 	}
 

@@ -56,7 +56,7 @@ func (l *loop) work(e *exchange) {
 	}
 }
 
-// classOf picks the queue of an admitted request, so that none waits behind a crowd of far more expensive ones.
+// classOf picks the queue of an admitted request, so that none waits behind many far more expensive ones.
 func (l *loop) classOf(e *exchange) work.Class {
 	switch {
 	case e.charged > largeRequest:

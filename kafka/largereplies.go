@@ -64,7 +64,7 @@ func (j *job) Reserve(partitions int) bool {
 		j.reason = "the request covers too many partitions while slow readers hold much of queued.max.request.bytes"
 		return false
 	}
-	if j.class == work.Ordinary { // A crowd of these would take all the workers of ordinary requests.
+	if j.class == work.Ordinary { // Many of these would take all the workers of ordinary requests.
 		s.node.Work.Aside(j.class, func() { s.wide.acquire(partitions) })
 	} else {
 		s.wide.acquire(partitions)
@@ -79,8 +79,8 @@ func (s *Server) replyRoom(c *netio.Conn) int64 {
 	return s.node.Config.QueuedRequestBytesMax - max(c.ServerOutboundBytes()-s.unreadBytes.Load(), 0)
 }
 
-// fetchShare returns the largest response with records. Such responses can be made smaller, so they leave a quarter of the budget to those
+// fetchRoom returns the largest response with records. Such responses can be made smaller, so they leave a quarter of the budget to those
 // that would have to be refused. One takes two thirds of what slow readers have left of the rest.
-func (s *Server) fetchShare(c *netio.Conn) int {
+func (s *Server) fetchRoom(c *netio.Conn) int {
 	return max(int(s.replyRoom(c)-s.node.Config.QueuedRequestBytesMax/4)*2/3, leastReply)
 }

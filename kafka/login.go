@@ -18,11 +18,11 @@ const (
 	loginTimeout  = 30 * time.Second
 	loginQueueMax = 16 // pipelined requests
 
-	// Once more than loginCrowd clients are logging in, further ones may only send frames large enough for a real login.
+	// Once more than busyLogins clients are logging in, further ones may only send frames large enough for a real login.
 	// Otherwise a few hundred unfinished frames would use up queued.max.request.bytes.
-	loginCrowd             = 32
-	crowdedFrameBytes      = 4 << 10
-	crowdedTokenFrameBytes = 16 << 10
+	busyLogins          = 32
+	busyFrameBytes      = 4 << 10
+	busyTokenFrameBytes = 16 << 10
 )
 
 // refusalLinger is how long a connection stays open after a refusal. kafka-python discards a response that it reads together
@@ -60,10 +60,10 @@ func newLogin(c *conn, from auth.Origin, settings config.Login) *login {
 	g := &login{conn: c, from: from, mechanisms: settings.Mechanisms}
 	g.timeout, g.timed = time.AfterFunc(loginTimeout, func() { c.loop.net.Post(g) }), true
 	g.frameBytesMax = min(settings.FrameBytesMax, c.loop.server.node.Config.RequestBytesMax)
-	if crowded := c.loop.server.strangers.Add(1) > loginCrowd; crowded && settings.OAuth != nil {
-		g.frameBytesMax = min(g.frameBytesMax, crowdedTokenFrameBytes)
-	} else if crowded {
-		g.frameBytesMax = min(g.frameBytesMax, crowdedFrameBytes)
+	if busy := c.loop.server.strangers.Add(1) > busyLogins; busy && settings.OAuth != nil {
+		g.frameBytesMax = min(g.frameBytesMax, busyTokenFrameBytes)
+	} else if busy {
+		g.frameBytesMax = min(g.frameBytesMax, busyFrameBytes)
 	}
 	c.net.SetFrameBytesMax(g.frameBytesMax)
 	c.loop.enrolLogin(g)

@@ -211,7 +211,7 @@ func (o *oldRequest) explain(p *produceRequest) {
 // convert takes ownership of the response to the rewritten request.
 func (o *oldRequest) convert(reply *perf.Buffer) {
 	s, q := o.loop.server, o.e.conn.quota
-	room := min(s.fetchShare(o.e.Conn), s.node.Config.FetchBytesMax)
+	room := min(s.fetchRoom(o.e.Conn), s.node.Config.FetchBytesMax)
 	if burst, limited := q.Burst(cluster.ConsumerByteRate); limited {
 		room = int(min(float64(room), burst))
 	}

@@ -11,8 +11,8 @@ import (
 
 // The parts of the remaining room for responses that one piece of a payload may take. Costly pieces are larger, so that there are few.
 const (
-	pieceShare       = 32
-	costlyPieceShare = 8
+	pieceDivisor       = 32
+	costlyPieceDivisor = 8
 )
 
 // payloadStream fills the holes of an outline while its reply is sent. It holds one piece at a time.
@@ -20,7 +20,7 @@ type payloadStream struct {
 	reader payloadReader // A worker owns it while reading is set.
 	loop   *loop
 	conn   *conn
-	unread int // its share of Server.unreadBytes
+	unread int // its part of Server.unreadBytes
 
 	piece   *perf.Buffer
 	err     error
@@ -54,9 +54,9 @@ func (t *payloadStream) pieceBytes() int {
 	s := t.loop.server
 	r := &t.reader
 	room := int(s.replyRoom(t.conn.net))
-	size := min(room/pieceShare, r.done, s.thresholds.StreamPieceBytes)
+	size := min(room/pieceDivisor, r.done, s.thresholds.StreamPieceBytes)
 	if r.costly {
-		size = min(room/costlyPieceShare, 2*r.done)
+		size = min(room/costlyPieceDivisor, 2*r.done)
 	}
 
 	size = max(size, leastReply)

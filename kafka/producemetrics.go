@@ -31,7 +31,7 @@ func (s *Server) ProduceTime() (sum ProduceTime) {
 	return sum
 }
 
-// produceTime is one loop's share of ProduceTime, in microseconds.
+// produceTime is one loop's part of ProduceTime, in microseconds.
 type produceTime struct{ queue, write, fsync, followers, throttle atomic.Int64 }
 
 // add counts a request that was answered after the given time. It reads no clock.

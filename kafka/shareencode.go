@@ -148,7 +148,7 @@ func (f *shareRequest) encodeRecords(w *replyWriter, s *shareSlot) {
 	} else if f.e.outline != nil {
 		f.e.outline.writeTo(w)
 	} else {
-		f.fetch.Batches.Share()
+		f.fetch.Batches.Retain()
 		w.appendRecords(f.loop.server.o.Pool, pieces[:], size)
 	}
 	ranges := w.openCount(s.acquired.to - s.acquired.from)

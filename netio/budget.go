@@ -60,9 +60,9 @@ type waitNode struct {
 	next, previous *Conn
 	queue          *waitQueue
 	need           int32 // bytes asked for; outside a queue, those granted but not yet collected by the loop
-	held           int32 // its share of budget.heldBytes
-	parkedBytes    int32 // this connection's share of budget.parkedBytes
-	permitBytes    int32 // its share of budget.permitBytes; the loop may read it while it is not queued
+	held           int32 // its part of budget.heldBytes
+	parkedBytes    int32 // this connection's part of budget.parkedBytes
+	permitBytes    int32 // its part of budget.permitBytes; the loop may read it while it is not queued
 }
 
 // unaskedBytesMax is the most that one loop can charge beyond the chunk that it reserved. The excess is the room for a frame
@@ -70,7 +70,7 @@ type waitNode struct {
 const unaskedBytesMax = 2 * hotpath.DirectReadDefault
 
 // postedPerLoop limits the frames that a loop is told to read in one round while there are slow senders. Every step of another
-// client's request takes a round, which would otherwise grow with the crowd.
+// client's request takes a round, which would otherwise grow with their number.
 const postedPerLoop = 8
 
 // newBudget keeps the gap between soft and hard wide enough for the largest frame and for what the loops can charge unasked, but
@@ -210,7 +210,7 @@ func (b *budget) admit() {
 }
 
 // next returns the partial frame whose turn it is, or nil. The two queues take turns, so that neither starves. Among slow senders
-// so do their ends: the front lets a newcomer pass a crowd, and the back keeps a crowd that is still arriving from burying anybody.
+// so do their ends: the front lets a newcomer pass the others, and the back keeps those that are still arriving from burying anybody.
 func (b *budget) next() *Conn {
 	q := &b.begun
 	if b.priority.first != nil && (b.grants%2 == 0 || q.first == nil) {
@@ -283,7 +283,7 @@ func (b *budget) remove(c *Conn) {
 		b.heldBytes -= int64(c.wait.held)
 		b.neededBytes -= int64(c.wait.need)
 	}
-	// The peak is the size of the current crowd, from which patience derives how long a frame may pause (slowsender.go).
+	// The peak is the demand of those that wait, from which patience derives how long a frame may pause (slowsender.go).
 	if b.next() == nil {
 		b.neededPeak = 0
 	}

@@ -8,7 +8,7 @@ import (
 )
 
 // Each loop measures the time that it works, in periods of balance.Period. That feeds its metrics and, with Options.ByLoad, the
-// balancer, which tells it what share of its work to move elsewhere (move.go). A connection's work is counted in bytes.
+// balancer, which tells it what fraction of its work to move elsewhere (move.go). A connection's work is counted in bytes.
 // Loop.idle holds the connections in the order of their last request or reply, so the active ones are at its younger end.
 
 const (
@@ -125,7 +125,7 @@ func (l *Loop) publishLoad(elapsed time.Duration) (total float64) {
 	}
 
 	load.Busy = m.load.Busy
-	load.BusiestShare = float64(most) / total
+	load.BusiestFraction = float64(most) / total
 	if named, ok := busiest.State.(Named); ok {
 		load.BusiestUser, load.BusiestClient = named.Name()
 	}
@@ -144,9 +144,9 @@ func (l *Loop) rebalance(now, elapsed time.Duration, total float64) {
 
 	moved := 0.0
 	l.idle.eachYounger(l.now(), elapsed, func(c *Conn) {
-		// A connection goes if that brings the moved work nearer to the share, but the last one would only move the load.
+		// A connection goes if that brings the moved work nearer to the fraction, but the last one would only move the load.
 		work := float64(c.work)
-		fits := work > 0 && moved+work/2 < move.Share*total && moved+work < total
+		fits := work > 0 && moved+work/2 < move.Fraction*total && moved+work < total
 		if (fits || move.Gathers()) && c.sendTo(l.server.loops[move.To], !move.Gathers()) {
 			moved += work
 		}
@@ -155,6 +155,6 @@ func (l *Loop) rebalance(now, elapsed time.Duration, total float64) {
 
 	// The balancer books the move at once, so that other loops do not choose the same target before it reports again.
 	if moved > 0 {
-		b.rules.Moved(l.index, now, balance.Move{To: move.To, Share: moved / total})
+		b.rules.Moved(l.index, now, balance.Move{To: move.To, Fraction: moved / total})
 	}
 }

@@ -108,7 +108,7 @@ type LoopLoad struct {
 
 	// These describe the last period with traffic.
 	Connections                int     // That were active.
-	BusiestShare               float64 // The busiest connection's share of the work.
+	BusiestFraction            float64 // The busiest connection's part of the work.
 	BusiestUser, BusiestClient string  // Set if that connection's State is Named.
 }
 

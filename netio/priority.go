@@ -6,7 +6,7 @@ import "time"
 // Options.ShedSlowFrames, a sender that is evidently fast does not wait for that: its frame moves to the budget's priority queue.
 // Other partial frames wait in the queue begun or, if they were slow and got no permit to stay in the budget, in parked.
 //
-// A first frame that is larger than the receive buffer can show nothing that the crowd does not. SO_RCVLOWAT would make the kernel
+// A first frame that is larger than the receive buffer can show nothing that a slow sender does not. SO_RCVLOWAT would make the kernel
 // gather all of it, but outside any budget, and a host that runs out of TCP memory also stalls the links between nodes.
 
 // resumedBytesMin is how much a parked sender must add at once to show that it had only paused. Any receive buffer holds that.

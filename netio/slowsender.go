@@ -12,7 +12,7 @@ import (
 // it gets a permit. A sender that is still making progress is closed, after SlowTimeout, only if there is no room left to park
 // it either, or if its frame alone exceeds the limit of permits. Options.ShedSlowFrames closes it at once.
 //
-// A waiting frame shows whether it is slow only once it is admitted. At slowFrameAge for each, the last of a crowd would wait for
+// A waiting frame shows whether it is slow only once it is admitted. At slowFrameAge for each, the last of many would wait for
 // many seconds. So with Options.ShedSlowFrames, once the permits have run out, a short pause already makes a frame slow.
 //
 // The budget (budget.go) limits a server's bytes in flight. New reads must fit below its soft limit, and the rest up to its hard
@@ -61,11 +61,11 @@ func (b *budget) patience() time.Duration {
 	}
 
 	least := patienceMin
-	if b.parkedBytes == 0 { // The crowd may all be fast, so allow for a retransmission.
+	if b.parkedBytes == 0 { // Those that wait may all be fast, so allow for a retransmission.
 		least = slowFrameAge / 2
 	}
-	share := float64(b.hard.Load()-b.heldBytes-b.permitBytes) / float64(b.neededPeak) // of the queue that is admitted at a time
-	return min(max(time.Duration(share*float64(queueTime)), least), slowFrameAge)
+	fraction := float64(b.hard.Load()-b.heldBytes-b.permitBytes) / float64(b.neededPeak) // of the queue that is admitted at a time
+	return min(max(time.Duration(fraction*float64(queueTime)), least), slowFrameAge)
 }
 
 // watchSlowFrames schedules the next sweep for slow frames on a server that sheds them. The general sweep is too rare for that.

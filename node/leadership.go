@@ -137,9 +137,9 @@ func (n *Node) VouchesFor(shard *engine.Shard, state engine.State) bool {
 	return state.HighWatermark >= shard.EpochStart() || (n.Replication != nil && n.Replication.VouchesFor(shard.ID(), state))
 }
 
-// A replica has room to lead in place of a full one if it can take roomBytesMin, and one part in roomShare of its disk. Disks that
+// A replica has room to lead in place of a full one if it can take roomBytesMin, and one part in roomDivisor of its disk. Disks that
 // hold the same replicas differ by less.
-const roomBytesMin, roomShare = 16 << 20, 1000
+const roomBytesMin, roomDivisor = 16 << 20, 1000
 
 const roomQuery rpc.Query[[]model.ShardID, []model.ShardID] = "replicas with room"
 
@@ -154,6 +154,6 @@ func (n *Node) answerRoom(_ context.Context, ids []model.ShardID) ([]model.Shard
 			return true
 		}
 		spare, total := shard.Store().LastSpace()
-		return spare < max(roomBytesMin, total/roomShare)
+		return spare < max(roomBytesMin, total/roomDivisor)
 	}), nil
 }

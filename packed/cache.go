@@ -225,9 +225,9 @@ func (c *Cache) makeRoomLocked(room int64) {
 	}
 }
 
-// Crowded reports whether unpacking an append would push out one that a reader is expected back for. A reader of many partitions then
+// WouldEvict reports whether unpacking an append would push out one that a reader is expected back for. A reader of many partitions then
 // goes on with another: if they took turns by the request, each request would decompress a whole append. It does not block.
-func (c *Cache) Crowded(h *model.AppendHeader) bool {
+func (c *Cache) WouldEvict(h *model.AppendHeader) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	kept := c.leased + c.begun.bytes

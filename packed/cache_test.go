@@ -97,16 +97,16 @@ func TestCacheKeepsWhatIsBegunWithinItsLimit(t *testing.T) {
 		for i := range int64(50) {
 			n := newNumbered(t, 1000*(i+1), 200, 1)
 			n.read(t, c, 0, n.LastOffset+1)
-			if c.Bytes() > limit || !begun.cached(c) || c.Crowded(&n.AppendHeader) {
+			if c.Bytes() > limit || !begun.cached(c) || c.WouldEvict(&n.AppendHeader) {
 				t.Fatalf("after %d finished appends: %d bytes, has the begun one: %t", i+1, c.Bytes(), begun.cached(c))
 			}
 		}
 
 		large := newNumbered(t, 100_000, 2000, 1)
-		crowded := c.Crowded(&large.AppendHeader)
+		evicts := c.WouldEvict(&large.AppendHeader)
 		time.Sleep(keepBegun + 1)
-		if later := c.Crowded(&large.AppendHeader); !crowded || later {
-			t.Errorf("crowded while the reader is expected: %t, and afterwards: %t", crowded, later)
+		if later := c.WouldEvict(&large.AppendHeader); !evicts || later {
+			t.Errorf("would evict while the reader is expected: %t, and afterwards: %t", evicts, later)
 		}
 
 		large.read(t, c, large.BaseOffset, large.BaseOffset+1)

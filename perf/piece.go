@@ -2,8 +2,8 @@ package perf
 
 import "millrace/internal/sys"
 
-// Share adds a reference to the buffer, which needs its own call of Release. The bytes of a shared buffer must not change.
-func (b *Buffer) Share() { b.shares.Add(1) }
+// Retain adds a reference to the buffer, which needs its own call of Release. The bytes of a retained buffer must not change.
+func (b *Buffer) Retain() { b.retains.Add(1) }
 
 // Piece is a range of a buffer's bytes.
 type Piece struct {

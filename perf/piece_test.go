@@ -10,7 +10,7 @@ func TestSplicedBufferIsReadInOrderAndReleasedOnce(t *testing.T) {
 	outer, inner := pool.Get(8), pool.Get(8)
 	outer.B, inner.B = append(outer.B, "abfi"...), append(inner.B, "cdegh"...)
 	for _, s := range []Splice{{2, Piece{inner, 0, 1}}, {2, Piece{inner, 1, 3}}, {3, Piece{inner, 3, 5}}} {
-		inner.Share()
+		inner.Retain()
 		outer.Splices = append(outer.Splices, s)
 	}
 	inner.Release()

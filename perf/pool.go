@@ -37,7 +37,7 @@ type Buffer struct {
 
 	// Splices, ordered by position, compose a reply from several buffers. Each holds a reference, which Release drops.
 	Splices []Splice
-	shares  atomic.Int32 // references in addition to the first
+	retains atomic.Int32 // references in addition to the first
 
 	mapped    bool // full is an anonymous mapping from Reserve, which is unmapped and never pooled
 	discarded int  // leading bytes of a mapping whose pages were freed
@@ -46,11 +46,11 @@ type Buffer struct {
 // Release drops a reference, and returns the buffer to its pool after the last one. It does nothing for a nil buffer, or for one
 // that has no pool. The last Release also releases the buffers that are spliced into this one.
 func (b *Buffer) Release() {
-	if b == nil || b.pool == nil || b.shares.Add(-1) >= 0 {
+	if b == nil || b.pool == nil || b.retains.Add(-1) >= 0 {
 		return
 	}
 
-	b.shares.Store(0)
+	b.retains.Store(0)
 	for _, s := range b.Splices {
 		s.Buffer.Release()
 	}

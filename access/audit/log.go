@@ -13,7 +13,7 @@ import (
 
 const (
 	window        = time.Minute
-	distinctMax   = 10_000 // per kind and window, so that failed logins cannot crowd out other kinds
+	distinctMax   = 10_000 // per kind and window, so that failed logins cannot displace other kinds
 	fieldBytesMax = 300
 )
 

@@ -78,7 +78,7 @@ func (pl *planner) roomOf(dir *dataDir, neighbours []*dataDir) int64 {
 		usage.Evictable += d.evictableBytes
 	}
 	if pl.keepFree == 0 {
-		return usage.Room(usage.Share(placement.KeepFree))
+		return usage.Room(usage.Part(placement.KeepFree))
 	}
 	return usage.Room(dir.margin(pl.keepFree))
 }

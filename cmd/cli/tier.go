@@ -79,10 +79,10 @@ func askStoreHint(s *remote.Session, topic string, partition int32, offset int64
 
 func tierSummary(f node.TierFigures) string {
 	return fmt.Sprintf("%s local, %s remote (%s in the store), %s",
-		base.Size(f.LocalBytes), base.Size(f.RemoteBytes), base.Size(f.ObjectBytes), backlog(f))
+		base.Size(f.LocalBytes), base.Size(f.RemoteBytes), base.Size(f.ObjectBytes), pending(f))
 }
 
-func backlog(f node.TierFigures) string {
+func pending(f node.TierFigures) string {
 	text, notes := "nothing", []string{}
 	if f.PendingBytes > 0 {
 		text = base.Size(f.PendingBytes)
@@ -174,7 +174,7 @@ func (s *storeStatus) troubles() (list []string) {
 		case r == nil:
 			list = append(list, fmt.Sprintf("Node %d has no object store: restart it with the millrace.tier settings of the others.", id))
 		case r.Error != "":
-			list = append(list, fmt.Sprintf("The object store fails on node %d, which has %s: %s.", id, backlog(r.TierFigures), r.Error))
+			list = append(list, fmt.Sprintf("The object store fails on node %d, which has %s: %s.", id, pending(r.TierFigures), r.Error))
 		}
 	}
 	return append(list, s.localDamage(true)...)

@@ -163,7 +163,7 @@ func (s *stripe) addLocked(l *Log, b Batch) *entry {
 	e.older.newer = e
 	s.ring.older = e
 	s.oldest.Store(s.ring.newer.arrival)
-	b.Buffer.Share()
+	b.Buffer.Retain()
 	return e
 }
 

@@ -259,7 +259,7 @@ func (v *View) Read(dst []Batch, offset, upTo int64, maxBytes int) ([]Batch, Run
 			break
 		}
 
-		e.Buffer.Share()
+		e.Buffer.Retain()
 		dst = append(dst, e.Batch)
 		run.Next = e.Next
 		run.Bytes += e.Len()

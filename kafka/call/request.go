@@ -52,7 +52,7 @@ type Transport interface {
 	Reserve(partitions int) bool
 	// Own returns a bytes field of Body in memory that outlives the frame.
 	Own(field []byte) []byte
-	// Forget releases the frame and its share of queued.max.request.bytes before a long wait. Only the fields that went
+	// Forget releases the frame and its part of queued.max.request.bytes before a long wait. Only the fields that went
 	// through Own stay valid.
 	Forget()
 }

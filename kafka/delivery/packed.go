@@ -107,7 +107,7 @@ func (r *Reader) leaseContent() (*packed.Content, error) {
 	}
 
 	switch {
-	case cache.Crowded(h) && r.givesWay():
+	case cache.WouldEvict(h) && r.givesWay():
 		return nil, ErrCrowded
 	case r.effort < WithCodec && r.f.unpackedBytes+int(h.ContentLength) > lightUnpackBytesMax:
 		return nil, ErrNeedsCPU

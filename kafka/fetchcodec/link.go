@@ -3,12 +3,12 @@ package fetchcodec
 import "time"
 
 const (
-	// A link is the limit once it was sending for sendingShare of at least noticeTime. A full window at the peer may mean a slow link
-	// behind a proxy, or only a slow consumer. It counts too if both together take blockedShare of a whole judgeTime.
-	noticeTime   = 50 * time.Millisecond
-	judgeTime    = time.Second
-	sendingShare = 0.5
-	blockedShare = 0.75
+	// A link is the limit once it was sending for sendingFraction of at least noticeTime. A full window at the peer may mean a slow link
+	// behind a proxy, or only a slow consumer. It counts too if both together take blockedFraction of a whole judgeTime.
+	noticeTime      = 50 * time.Millisecond
+	judgeTime       = time.Second
+	sendingFraction = 0.5
+	blockedFraction = 0.75
 	// fastRate, in bytes a second, is a rate that compression is unlikely to beat.
 	fastRate = 400e6
 
@@ -99,9 +99,9 @@ func (l *Link) judge(now time.Duration) {
 	elapsed := i.elapsed.Seconds()
 	rate := float64(i.content) / elapsed
 	whole := i.elapsed >= judgeTime
-	sends := i.sending.Seconds() >= sendingShare*elapsed
+	sends := i.sending.Seconds() >= sendingFraction*elapsed
 	occupied := (i.sending + i.blocked).Seconds()
-	blocks := whole && occupied >= blockedShare*elapsed
+	blocks := whole && occupied >= blockedFraction*elapsed
 
 	if l.slow && whole {
 		gained := seconds(float64(i.content)/l.plainRate) - i.elapsed

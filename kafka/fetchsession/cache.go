@@ -38,7 +38,7 @@ type Cache struct {
 	sessions    ring[*Session]
 	users       ring[*user]
 	usersByName map[string]*user
-	greediest   *user // The user with the largest share as far as is known, or nil.
+	greediest   *user // The user with the largest usage as far as is known, or nil.
 	evicted     int64
 }
 
@@ -109,7 +109,7 @@ func (c *Cache) Create(nowMillis int64, usesIDs bool, partitions int, owner stri
 
 	s.index = c.sessions.add(s)
 	s.ownerIndex = s.owner.sessions.add(s)
-	c.noteShareLocked(s.owner)
+	c.noteUsageLocked(s.owner)
 	c.byID.Store(id, s)
 	return s
 }

@@ -103,14 +103,14 @@ func (c *Cache) evictIdleLocked(nowMillis int64) bool {
 	return true
 }
 
-// displaceLocked evicts a large session of the user who has the largest share of the cache, if that is over twice what the owner of
+// displaceLocked evicts a large session of the user who takes the most of the cache, if that is over twice what the owner of
 // a new session would have. It reports whether it did.
 func (c *Cache) displaceLocked(owner string, bytes int64) bool {
 	for u := range c.users.sample {
-		c.noteShareLocked(u)
+		c.noteUsageLocked(u)
 	}
-	wanted := c.share(1, bytes) + c.shareLocked(c.usersByName[owner])
-	if c.shareLocked(c.greediest) <= 2*wanted {
+	wanted := c.usage(1, bytes) + c.usageLocked(c.usersByName[owner])
+	if c.usageLocked(c.greediest) <= 2*wanted {
 		return false
 	}
 
@@ -125,22 +125,22 @@ func (c *Cache) displaceLocked(owner string, bytes int64) bool {
 	return true
 }
 
-// noteShareLocked makes u the greediest user if it has more than the one that is known.
-func (c *Cache) noteShareLocked(u *user) {
-	if c.shareLocked(u) > c.shareLocked(c.greediest) {
+// noteUsageLocked makes u the greediest user if it has more than the one that is known.
+func (c *Cache) noteUsageLocked(u *user) {
+	if c.usageLocked(u) > c.usageLocked(c.greediest) {
 		c.greediest = u
 	}
 }
 
-// shareLocked returns a user's share of the cache. u may be nil.
-func (c *Cache) shareLocked(u *user) float64 {
+// usageLocked returns how much of the cache a user takes. u may be nil.
+func (c *Cache) usageLocked(u *user) float64 {
 	if u == nil {
 		return 0
 	}
-	return c.share(len(u.sessions.items), u.bytes.Load())
+	return c.usage(len(u.sessions.items), u.bytes.Load())
 }
 
-// share returns the part of the slots plus the part of the bytes.
-func (c *Cache) share(sessions int, bytes int64) float64 {
+// usage returns the part of the slots plus the part of the bytes.
+func (c *Cache) usage(sessions int, bytes int64) float64 {
 	return float64(sessions)/float64(c.slots) + float64(bytes)/float64(c.bytesMax)
 }

@@ -17,11 +17,11 @@ import (
 
 const (
 	// roundPause is the minimum time between two rounds of copying; commits for one partition within it are merged. After a
-	// long round the pause is pauseFactor times the round's work, which limits the copy's share of a CPU.
+	// long round the pause is pauseFactor times the round's work, which limits the copy's use of a CPU.
 	roundPause  = 100 * time.Millisecond
 	pauseFactor = 9
-	// backlogBytes is how much is encoded before it is written. A group is never split, so it may be exceeded.
-	backlogBytes = 1 << 20
+	// pendingBytesMax is how much is encoded before it is written. A group is never split, so it may be exceeded.
+	pendingBytesMax = 1 << 20
 )
 
 // writer copies groups to the topic for one leader epoch. Its methods may block until ctx is done.
@@ -106,16 +106,16 @@ func (w *writer) follow(ctx context.Context) error {
 // copy brings the log up to date for the given groups. It returns the time spent, not counting waits for the log.
 func (w *writer) copy(ctx context.Context, ids []string) (worked time.Duration, err error) {
 	for len(ids) > 0 && err == nil {
-		var backlog []record
+		var pending []record
 		began := time.Now()
-		for bytes := 0; len(ids) > 0 && bytes < backlogBytes; ids = ids[1:] {
+		for bytes := 0; len(ids) > 0 && bytes < pendingBytesMax; ids = ids[1:] {
 			for _, r := range w.contents.update(ids[0], recordsOf(w.groups, ids[0])) {
-				backlog, bytes = append(backlog, r), bytes+len(r.key)+len(r.value)
+				pending, bytes = append(pending, r), bytes+len(r.key)+len(r.value)
 			}
 		}
 		worked += time.Since(began)
-		if len(backlog) > 0 {
-			err = w.write(ctx, backlog)
+		if len(pending) > 0 {
+			err = w.write(ctx, pending)
 		}
 	}
 	return worked, err

@@ -83,7 +83,7 @@ type piece struct {
 	from, next int64 // Its offsets. Until its end is known, next is from+1.
 	wanted     int   // How many bytes of batches a consumer will soon want from its start on.
 	content    int   // The uncompressed size of its records.
-	room       int64 // Its share of the budget.
+	room       int64 // Its part of the budget.
 	done       chan struct{}
 
 	buffer  *perf.Buffer
@@ -131,7 +131,7 @@ func (c *Cache) Has(key Key, offset int64) bool {
 }
 
 func (p *piece) leaseLocked() Piece {
-	p.buffer.Share()
+	p.buffer.Retain()
 	p.used = time.Now()
 	p.queue.MoveToBack(p.element)
 	return Piece{Buffer: p.buffer, Next: p.next, Content: p.content, entry: p}

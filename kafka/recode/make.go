@@ -76,7 +76,7 @@ func (c *Cache) publish(p *piece, made Piece) *piece {
 		return nil
 	}
 
-	made.Buffer.Share()
+	made.Buffer.Retain()
 	p.buffer = made.Buffer
 	p.next = made.Next
 	p.log.ratio = float64(len(p.buffer.B)) / float64(p.content)

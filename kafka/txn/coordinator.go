@@ -117,7 +117,7 @@ type Coordinator struct {
 	ticked time.Duration
 	ends   Ends
 
-	backlog backlog
+	unloaded unloaded
 }
 
 // entry is a transactional id in memory.

@@ -15,8 +15,8 @@ const (
 	slicePause  = time.Millisecond
 )
 
-// backlog is what a coordinator has yet to load.
-type backlog struct {
+// unloaded is what a coordinator has yet to load.
+type unloaded struct {
 	stored Table
 	states []*State      // The longest idle first. Some may have been loaded out of turn.
 	ids    int           // The number of ids that are not loaded.
@@ -27,7 +27,7 @@ type backlog struct {
 func (c *Coordinator) beginLoading(stored Table) {
 	states := slices.AppendSeq(make([]*State, 0, stored.Len()), stored.All())
 	slices.SortFunc(states, func(a, b *State) int { return cmp.Compare(a.Updated, b.Updated) })
-	c.backlog = backlog{stored: stored, states: states, ids: len(states)}
+	c.unloaded = unloaded{stored: stored, states: states, ids: len(states)}
 	c.bytes = stored.Bytes()
 
 	for _, s := range states {
@@ -46,24 +46,24 @@ func (c *Coordinator) beginLoading(stored Table) {
 	c.loadSlice()
 }
 
-func (c *Coordinator) loading() bool { return len(c.backlog.states) > 0 }
+func (c *Coordinator) loading() bool { return len(c.unloaded.states) > 0 }
 
 // count returns the number of ids, loaded or not.
-func (c *Coordinator) count() int { return len(c.ids) + c.backlog.ids }
+func (c *Coordinator) count() int { return len(c.ids) + c.unloaded.ids }
 
 // find returns the entry of an id, which it loads if necessary, or nil if there is none.
 func (c *Coordinator) find(id string) *entry {
 	if e := c.ids[id]; e != nil || !c.loading() {
 		return e
 	}
-	if s := c.backlog.stored.Get(id); s != nil {
+	if s := c.unloaded.stored.Get(id); s != nil {
 		return c.load(s)
 	}
 	return nil
 }
 
 func (c *Coordinator) load(s *State) *entry {
-	c.backlog.ids--
+	c.unloaded.ids--
 	c.bytes -= s.Bytes() // It has been counted from the start, and apply counts it again.
 	return c.apply(new(s.Whole()))
 }
@@ -71,7 +71,7 @@ func (c *Coordinator) load(s *State) *entry {
 // loadSlice loads the most recently used of the remaining ids, and puts them in front of all that were used later. The front of a
 // list of Coordinator.byUse is evicted first.
 func (c *Coordinator) loadSlice() {
-	b := &c.backlog
+	b := &c.unloaded
 	rest := max(len(b.states)-sliceIDsMax, 0)
 	for _, s := range slices.Backward(b.states[rest:]) {
 		e := c.ids[s.ID]
@@ -86,11 +86,11 @@ func (c *Coordinator) loadSlice() {
 	b.states = b.states[:rest]
 	b.due = c.now.Monotonic + slicePause
 	if rest == 0 {
-		*b = backlog{}
+		*b = unloaded{}
 	}
 }
 
-// loadAll loads the whole backlog at once, for a caller that has to see every id.
+// loadAll loads all the rest at once, for a caller that has to see every id.
 func (c *Coordinator) loadAll() {
 	for c.loading() {
 		c.loadSlice()

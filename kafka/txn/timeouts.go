@@ -31,7 +31,7 @@ func (c *Coordinator) awaitMarkers(e *entry, done func(Result), again func()) {
 // Deadline returns the monotonic time at which Tick may have something to do.
 func (c *Coordinator) Deadline() (at time.Duration, ok bool) {
 	if c.loading() {
-		return c.backlog.due, true
+		return c.unloaded.due, true
 	}
 	if len(c.active) > 0 {
 		return c.ticked + tickInterval, true
@@ -43,7 +43,7 @@ func (c *Coordinator) Deadline() (at time.Duration, ok bool) {
 // new coordinator also loads its stored ids here, a slice at a time. All else happens at most once per tickInterval.
 func (c *Coordinator) Tick(now Now) {
 	c.now = now
-	if c.loading() && now.Monotonic >= c.backlog.due {
+	if c.loading() && now.Monotonic >= c.unloaded.due {
 		c.loadSlice()
 	}
 

@@ -169,7 +169,7 @@ func (l *layout) restrict(r *review, t task, keepFree float64) {
 func (l *layout) room(disk int, keepFree float64) int64 {
 	usage := l.usage[l.dirs[disk].FileSystem]
 	usage.Spare = l.dirs[disk].SpareBytes
-	return usage.Room(usage.Share(keepFree))
+	return usage.Room(usage.Part(keepFree))
 }
 
 // refusal returns why the disk of a new replica cannot take the copies in progress, or "". That it takes no writes counts only if

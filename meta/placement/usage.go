@@ -11,9 +11,9 @@ type Usage struct {
 	Evictable   int64 // the part of Held that the object store has too
 }
 
-// Share returns a fraction of the space that the brokers can use. The same fraction of a large disk that other programs have
+// Part returns a fraction of the space that the brokers can use. The same fraction of a large disk that other programs have
 // nearly filled would stop even the smallest move.
-func (u Usage) Share(fraction float64) int64 {
+func (u Usage) Part(fraction float64) int64 {
 	return int64(float64(max(u.Held+u.Reclaimable+u.Spare, 0)) * fraction)
 }
 

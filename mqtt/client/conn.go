@@ -140,15 +140,15 @@ func (c *Conn) waitsForServer() bool {
 }
 
 // pace pauses or resumes reading from the socket.
-func (c *Conn) pace() { c.net.Pause(c.waitsForServer() || c.outputBacklogged()) }
+func (c *Conn) pace() { c.net.Pause(c.waitsForServer() || c.outputFull()) }
 
-func (c *Conn) outputBacklogged() bool { return bufferLen(c.out.pending) > 4*outputBytesMax }
+func (c *Conn) outputFull() bool { return bufferLen(c.out.pending) > 4*outputBytesMax }
 
 // transfers reports whether a client that cannot be heard has made progress since the last sweep: it is in the middle of a large
 // packet, behind which its pings wait, or it takes output while its packets are not read.
 func (c *Conn) transfers() bool {
 	progress := int64(c.net.PartialBytes())
-	if c.outputBacklogged() {
+	if c.outputFull() {
 		progress += c.net.TakenBytes()
 	}
 	if progress == 0 {

@@ -52,7 +52,7 @@ func (q *deferral) hold(f *topics.Feed, r *model.Record, ticket session.Ticket) 
 	size := partition.RecordSize(r)
 	q.bytes += size
 	q.conn.hub.catalog.StagedBytes += size
-	if q.bytes > topics.BacklogBytesMax {
+	if q.bytes > topics.WaitingBytesMax {
 		q.conn.session.Throttle()
 	}
 	return deferredAppend{f, partition.AppendRecord(make([]byte, 0, size), r), ticket}

@@ -77,7 +77,7 @@ func (c *Conn) publish(p *packet.Publish) {
 	} else {
 		c.append(f, &record, ticket, durable)
 	}
-	if f.Appender.Backlogged() || h.catalog.StagedBytes > h.catalog.StagedBytesHigh {
+	if f.Appender.Overloaded() || h.catalog.StagedBytes > h.catalog.StagedBytesHigh {
 		c.session.Throttle()
 	}
 }

@@ -51,8 +51,8 @@ type BacklogMeter struct {
 	openRecords int64 // The number of records in all open topics.
 
 	// Scratch space.
-	outline stored.Outline
-	named   []*topicExtent // The topics that the session's $kafka/ filters name.
+	overview stored.Overview
+	named    []*topicExtent // The topics that the session's $kafka/ filters name.
 }
 
 type topicExtent struct {
@@ -69,11 +69,11 @@ func (m *BacklogMeter) Add(sum *metrics.OfflineBacklog, catalog *topics.Catalog,
 			m.topic(catalog, f.Topic)
 		}
 	}
-	m.outline.Parse(state)
+	m.overview.Parse(state)
 	// Starting from all records and subtracting those that were read also covers partitions added after the disconnect.
 	lag, open := m.subscribedRecords(catalog)
 	overtaken := false
-	for _, p := range m.outline.Positions {
+	for _, p := range m.overview.Positions {
 		t := m.extents[p.Shard.Topic]
 		if t == nil || int(p.Shard.Partition) >= len(t.partitions) || !(open && t.open || slices.Contains(m.named, t)) {
 			continue
@@ -84,23 +84,23 @@ func (m *BacklogMeter) Add(sum *metrics.OfflineBacklog, catalog *topics.Catalog,
 			overtaken = true
 		}
 	}
-	if m.outline.Followed {
+	if m.overview.Followed {
 		lag, overtaken = 0, false
 	}
-	lag += int64(m.outline.Collected)
-	sum.Subscriptions += int64(len(m.outline.Subscriptions))
-	sum.Queued += int64(m.outline.Deliveries - m.outline.Collected)
+	lag += int64(m.overview.Collected)
+	sum.Subscriptions += int64(len(m.overview.Subscriptions))
+	sum.Queued += int64(m.overview.Deliveries - m.overview.Collected)
 	sum.Lag, sum.LagMax = sum.Lag+lag, max(sum.LagMax, lag)
 	if overtaken {
 		sum.Overtaken++
 	}
 }
 
-// subscribedRecords returns the number of records in the topics from which the session in m.outline can be owed messages,
+// subscribedRecords returns the number of records in the topics from which the session in m.overview can be owed messages,
 // and whether those topics include the open ones. It also sets m.named.
 func (m *BacklogMeter) subscribedRecords(catalog *topics.Catalog) (records int64, open bool) {
 	m.named = m.named[:0]
-	for _, s := range m.outline.Subscriptions {
+	for _, s := range m.overview.Subscriptions {
 		if s.Options.QoS() == 0 || bytes.HasPrefix(s.Filter, []byte(packet.SharePrefix)) {
 			continue
 		}

@@ -64,14 +64,14 @@ func newCoordinator(r *Role, epoch int32) *coordinator {
 		amendments: map[string]amendments{}, groups: map[string]*Group{}, joined: map[string][]*member{},
 		wills: wills{appenders: map[*topics.Feed]*topics.Appender{}, producerID: -1},
 	}
-	var outline stored.Outline
+	var overview stored.Overview
 	co.table = session.Registry{
 		Table: session.NewTable(TableBuckets), SessionsMax: l.Config.SessionsMax, BytesMax: l.Config.SessionsBytesMax,
 		Clustered: l.Node.Clustered(), Alive: r.catalog.Alive,
 		FenceSeconds: uint32((l.Node.Config.Cluster.SessionTimeout + call.Timeout) / time.Second),
 		FilterBytes: func(body []byte) int {
-			outline.Parse(body)
-			return outline.FilterBytes()
+			overview.Parse(body)
+			return overview.FilterBytes()
 		},
 	}
 	co.retained = retained.New(l, r.catalog, r.router, co)
@@ -113,7 +113,7 @@ func (co *coordinator) load() {
 			}
 		}
 		co.table.Loaded()
-		if co.table.Crowded() {
+		if co.table.NearlyFull() {
 			co.warnOfSessions("stored MQTT sessions leave no memory for new ones")
 		}
 		co.report()
@@ -183,8 +183,8 @@ func (co *coordinator) append(key, value []byte, done func(committed bool, offse
 	co.log.Append(&record, topics.Waiter{Done: done})
 }
 
-// Backlogged reports whether so many writes are uncommitted that requests and optional writes have to wait.
-func (co *coordinator) Backlogged() bool { return co.log.Bytes() > co.catalog.StagedBytesHigh }
+// Overloaded reports whether so many writes are uncommitted that requests and optional writes have to wait.
+func (co *coordinator) Overloaded() bool { return co.log.Bytes() > co.catalog.StagedBytesHigh }
 
 // store replaces a session, or deletes it if it has ended. done, which may be nil, may run before store returns.
 func (co *coordinator) store(id string, s session.Record, done func(call.Status)) {
@@ -227,7 +227,7 @@ func (co *coordinator) serve(q *call.Request, reply func(*call.Response)) {
 	switch {
 	case q.Op == call.OpAdmit:
 		reply(co.retained.Admit(q))
-	case co.Backlogged() || !co.willsReady():
+	case co.Overloaded() || !co.willsReady():
 		done(call.Retry)
 	case q.Op == call.OpAcquire:
 		co.acquire(q, reply)

@@ -304,7 +304,7 @@ func (g *Group) sweep() {
 	}
 	age, interval := l.Now.Sub(g.savedAt), session.SaveInterval*time.Duration(1+len(g.rules.Members())/savedMembersRate)
 	due := g.rules.Changed() && age >= interval || age >= session.IdleInterval && g.reader.Progress() != g.savedProgress
-	if due && !g.coordinator.Backlogged() {
+	if due && !g.coordinator.Overloaded() {
 		g.save(nil)
 	}
 }

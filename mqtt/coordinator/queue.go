@@ -28,7 +28,7 @@ func newOffice(co *coordinator) *offline.Office {
 	})
 }
 
-func (h queueHost) Backlogged() bool { return h.co.log.Backlogged() }
+func (h queueHost) Overloaded() bool { return h.co.log.Overloaded() }
 
 func (h queueHost) Expires(id model.ShardID) bool { return h.co.catalog.Feed(id).Expires() }
 
@@ -75,7 +75,7 @@ func (h queueHost) Abandoned(id string, count int, bytes int64) {
 	h.co.loop.ReportAbandoned(clientID, count, bytes)
 }
 
-func (h queueHost) Crowded(id string) {
+func (h queueHost) MailboxRefused(id string) {
 	l := h.co.loop
 	clientID, _ := call.SplitSessionKey(id)
 	l.Metrics.Budgets.Queues.Refusals.Add(1)

@@ -42,10 +42,10 @@ func (h *Host) Warn(message string, attributes ...any) {
 	}
 }
 
-// Fit returns a limit on buffers or caches, in bytes: most, or a share of the broker's memory limit if that is less.
-func (h *Host) Fit(most, share int) int {
+// Fit returns a limit on buffers or caches, in bytes: most, or the broker's memory limit over divisor if that is less.
+func (h *Host) Fit(most, divisor int) int {
 	if limit := h.Node.Config.Memory.Limit; limit > 0 {
-		return int(min(int64(most), limit/int64(share)))
+		return int(min(int64(most), limit/int64(divisor)))
 	}
 	return most
 }

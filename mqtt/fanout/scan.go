@@ -54,7 +54,7 @@ func (r *Reader) scan(c *cursor) {
 		if !finished {
 			return
 		}
-		// Summaries would only slow down a reader that wants a large share of the records.
+		// Summaries would only slow down a reader that wants a large part of the records.
 		if q != nil && 4*(x.accepted-accepted) <= x.records-records {
 			f.Summarize(p)
 		}

@@ -99,7 +99,7 @@ func (b *block) each(name *[]byte, visit func(at int, value []byte) bool) {
 	}
 }
 
-// bytes returns the memory of the block, including its share of the tree that holds it.
+// bytes returns the memory of the block, including its part of the tree that holds it.
 func (b *block) bytes() int {
 	const overhead = 144
 	return overhead + cap(b.entries) + 8*cap(b.terms.words)

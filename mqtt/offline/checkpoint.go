@@ -43,7 +43,7 @@ func (o *Office) advanceCheckpoint(now int64, due bool) {
 			c.before = o.unsaved.Len()
 		}
 		for ; c.before > 0; c.before-- {
-			if c.debt > tickBytesMax || o.logs.Backlogged() {
+			if c.debt > tickBytesMax || o.logs.Overloaded() {
 				return
 			}
 			m := o.unsaved.Take(0)

@@ -70,7 +70,7 @@ func (m *Mailbox) Full() bool {
 
 func (m *Mailbox) hasUncopied() bool { return len(m.kept) < len(m.queue) }
 
-func (m *Mailbox) hasRoom() bool { return m.bytes < m.office.options.Limits.BytesMax/sessionShare }
+func (m *Mailbox) hasRoom() bool { return m.bytes < m.office.options.Limits.BytesMax/sessionDivisor }
 
 // Accept queues a message and has its record copied. The mailbox must not be Full.
 func (m *Mailbox) Accept(d stored.Delivery, r *model.Record) {

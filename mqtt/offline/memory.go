@@ -8,7 +8,7 @@ import (
 // Mailboxes are opened up to seven eighths of Limits.MemoryMax, which leaves the rest for their messages. A session without a
 // mailbox, like one whose mailbox takes no more, is still owed all its messages, but they wait in their topics.
 
-// These are the sizes on the heap, in bytes, including the shares of the maps that refer to each.
+// These are the sizes on the heap, in bytes, including the parts of the maps that refer to each.
 const (
 	// DeliveryBytes is the size of a stored.Delivery.
 	DeliveryBytes = 32
@@ -43,7 +43,7 @@ func mailboxCost(id string, subscriptions []stored.Subscription) int {
 	return cost
 }
 
-// account brings the mailbox's share of Office.Memory up to date.
+// account brings the mailbox's part of Office.Memory up to date.
 func (m *Mailbox) account() {
 	if !m.closed {
 		cost := m.base + int32(DeliveryBytes*cap(m.queue)+8*cap(m.kept)+m.reader.CursorBytes())
@@ -52,11 +52,11 @@ func (m *Mailbox) account() {
 	}
 }
 
-// adoptCrowded continues the pass that gives mailboxes to the sessions that went without. It begins once half of the budget is
+// adoptRefused continues the pass that gives mailboxes to the sessions that went without. It begins once half of the budget is
 // free, so that it is rare.
-func (o *Office) adoptCrowded(now int64) {
-	if o.revisit == 0 && o.crowded && o.Memory() < o.options.Limits.MemoryMax/2 {
-		o.revisit, o.crowded = o.table.Buckets(), false
+func (o *Office) adoptRefused(now int64) {
+	if o.revisit == 0 && o.refused && o.Memory() < o.options.Limits.MemoryMax/2 {
+		o.revisit, o.refused = o.table.Buckets(), false
 	}
 	for seen := 0; o.revisit > 0 && seen < tickOpensMax; {
 		o.revisit--

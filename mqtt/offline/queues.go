@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// sessionShare is the divisor of Limits.BytesMax that gives the limit for one session or shared group.
-	sessionShare = 16
+	// sessionDivisor is the divisor of Limits.BytesMax that gives the limit for one session or shared group.
+	sessionDivisor = 16
 
 	// tickOpensMax is how many stored sessions one tick examines after a failover.
 	tickOpensMax = 5000
@@ -30,8 +30,8 @@ type Limits struct {
 
 // Logs provides the facts about the logs that the rules depend on. Its methods return at once and change nothing.
 type Logs interface {
-	// Backlogged reports whether so many writes to mqtt.sessions are uncommitted that optional ones should wait.
-	Backlogged() bool
+	// Overloaded reports whether so many writes to mqtt.sessions are uncommitted that optional ones should wait.
+	Overloaded() bool
 	// Expires reports whether retention may delete records of a partition. It is false for mqtt.sessions and for a
 	// partition that no longer exists.
 	Expires(id model.ShardID) bool
@@ -60,8 +60,8 @@ type Effects interface {
 	// Abandoned reports that a session is being ended for lost messages. count and bytes are to be compared with Limits,
 	// to tell whether one of them was the cause.
 	Abandoned(id string, count int, bytes int64)
-	// Crowded reports that an offline session gets no mailbox because of Limits.MemoryMax.
-	Crowded(id string)
+	// MailboxRefused reports that an offline session gets no mailbox because of Limits.MemoryMax.
+	MailboxRefused(id string)
 }
 
 // Options are the parts of an Office. All are required.
@@ -98,7 +98,7 @@ type Office struct {
 	inherited []*messageCopy          // The same copies, held until all sessions have been examined.
 
 	// Once there is room again, another pass gives mailboxes to the sessions that went without.
-	crowded bool // A session has gone without since the last such pass began.
+	refused bool // A session has gone without since the last such pass began.
 	revisit int  // The number of buckets that this pass has yet to examine.
 
 	checkpoint checkpoint
@@ -161,9 +161,9 @@ func (o *Office) Mailboxes(yield func(*Mailbox) bool) {
 // Bytes returns the size of all copies, as it is counted against Limits.BytesMax.
 func (o *Office) Bytes() int64 { return o.copies.bytes }
 
-// Congested reports whether new copies have to wait, because they would exceed the Limits or the log is backlogged.
+// Congested reports whether new copies have to wait, because they would exceed the Limits or the log is overloaded.
 func (o *Office) Congested() bool {
-	return o.copies.bytes >= o.options.Limits.BytesMax || o.OutOfMemory() || o.logs.Backlogged()
+	return o.copies.bytes >= o.options.Limits.BytesMax || o.OutOfMemory() || o.logs.Overloaded()
 }
 
 // Tick does the periodic work: it wakes stalled mailboxes, examines more stored sessions after a failover, and advances
@@ -177,7 +177,7 @@ func (o *Office) Tick(now int64, checkpointDue bool) {
 	o.checkpoint.debt = max(o.checkpoint.debt-tickBytesMax, 0)
 	if o.adoptAll(now) {
 		o.advanceCheckpoint(now, checkpointDue)
-		o.adoptCrowded(now)
+		o.adoptRefused(now)
 	}
 }
 
@@ -239,8 +239,8 @@ func (o *Office) adopt(now int64, id string, s session.Record) {
 		s.Body = state.Encode()
 		o.store(now, id, s)
 	default:
-		o.crowded = true
-		o.effects.Crowded(id)
+		o.refused = true
+		o.effects.MailboxRefused(id)
 	}
 }
 
@@ -263,7 +263,7 @@ func (o *Office) adoptBucket(now int64, bucket int, connectedToo bool) (seen int
 // adoptAll continues the pass over the sessions that were loaded from the log, and reports whether it is complete.
 func (o *Office) adoptAll(now int64) bool {
 	for seen := 0; o.bucket < o.table.Buckets(); o.bucket++ {
-		if seen >= tickOpensMax || seen > 0 && o.logs.Backlogged() {
+		if seen >= tickOpensMax || seen > 0 && o.logs.Overloaded() {
 			return false
 		}
 		seen += o.adoptBucket(now, o.bucket, true)
@@ -334,7 +334,7 @@ func (o *Office) Lost(d stored.Delivery) bool {
 // key under which the missing copies would have been held: that of the session, or of its shared group.
 func (o *Office) End(now int64, id string, s session.Record, holder string) {
 	count, size := o.copies.usage(holder)
-	o.effects.Abandoned(id, count, max(size*sessionShare, o.copies.bytes))
+	o.effects.Abandoned(id, count, max(size*sessionDivisor, o.copies.bytes))
 	s.Expiry, s.Body = 0, nil
 	if m := o.open[id]; m != nil {
 		o.close(m)

@@ -73,7 +73,7 @@ func (r *Rescue) Run() {
 
 func (r *Rescue) full() bool {
 	limits := r.office.options.Limits
-	return r.count >= limits.MessagesMax || r.bytes >= limits.BytesMax/sessionShare || r.office.Congested()
+	return r.count >= limits.MessagesMax || r.bytes >= limits.BytesMax/sessionDivisor || r.office.Congested()
 }
 
 // Over reports whether the rescue has stopped reading.

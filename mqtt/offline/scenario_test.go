@@ -29,7 +29,7 @@ import (
 //	tick [N] [due]                 runs N ticks; with due, each asks for a checkpoint
 //	flush                          the coordinator's node prepares to stop
 //	failover [memory=N]            another coordinator takes over, and uncommitted writes are lost
-//	hold [writes] [reads] [backlog]   from now on these wait, or the log is backlogged, and the rest goes on
+//	hold [writes] [reads] [overload]   from now on these wait, or the log is overloaded, and the rest goes on
 //	commit                         commits one held write
 //	usage                          prints the bytes counted against the limit
 //
@@ -195,7 +195,7 @@ func (s *scenario) elect() {
 		Now:        func() int64 { return 0 },
 		Submit:     func(commit, fail func()) { s.writes = append(s.writes, write{commit, fail}) },
 		Slow:       func() bool { return false },
-		Backlogged: func() bool { return slices.Contains(s.held, "backlog") },
+		Overloaded: func() bool { return slices.Contains(s.held, "overload") },
 		OnCommit:   s.onCommit,
 		OnAbandon:  func(id string) { s.printf("%s is abandoned", id) },
 	})

@@ -14,8 +14,8 @@ import (
 // are outstanding then, and for a successor, whose index of the same names may be a little larger.
 
 const (
-	// allowanceShare is the divisor of the free room that gives one loop's allowance.
-	allowanceShare = 128
+	// allowanceDivisor is the divisor of the free room that gives one loop's allowance.
+	allowanceDivisor = 128
 	// reservationMillis is how long the room for an admitted name is held.
 	reservationMillis = 60_000
 	// clearedBytesMax limits Index.cleared.
@@ -66,7 +66,7 @@ func (x *Index) Allowance() int64 {
 	if unread < 0 {
 		return 0
 	}
-	return max(x.room()-unread*call.NameCost(nil), 0) / allowanceShare
+	return max(x.room()-unread*call.NameCost(nil), 0) / allowanceDivisor
 }
 
 // Admit answers a call.OpAdmit request.

@@ -31,8 +31,8 @@ const (
 type Log interface {
 	// Write appends a record to mqtt.sessions. done may be nil.
 	Write(key string, value []byte, done func(call.Status))
-	// Backlogged reports whether optional writes should wait.
-	Backlogged() bool
+	// Overloaded reports whether optional writes should wait.
+	Overloaded() bool
 }
 
 // Index is the index of retained messages for one term of a coordinator. It runs on the coordinator's loop.
@@ -45,7 +45,7 @@ type Index struct {
 	copies    *topics.Appender // It appends to mqtt.retained.
 	compacted map[model.TopicID]*compactedTopic
 
-	// Names that have a copy and keys of compacted topics have separate budgets, so neither can crowd out the other. No name is
+	// Names that have a copy and keys of compacted topics have separate budgets, so neither can displace the other. No name is
 	// in both.
 	copied, keys names
 	codec        codec
@@ -94,7 +94,7 @@ func (x *Index) Stop() {
 }
 
 // Full implements fanout.Sink.
-func (x *Index) Full() bool { return x.copies.Backlogged() }
+func (x *Index) Full() bool { return x.copies.Overloaded() }
 
 // Run implements fanout.Sink.
 func (x *Index) Run() {
@@ -300,7 +300,7 @@ func (x *Index) obsolete(e *entry) bool {
 
 // Tick does the periodic work: it writes checkpoints and removes obsolete names.
 func (x *Index) Tick() {
-	if !x.loaded || x.log.Backlogged() {
+	if !x.loaded || x.log.Overloaded() {
 		return
 	}
 	if x.checkpoint == nil && x.loop.Every(eventloop.CheckpointTicks) && x.reader.Progress() != x.savedProgress {

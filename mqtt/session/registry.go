@@ -74,8 +74,8 @@ type Registry struct {
 // Used returns the memory of the sessions.
 func (r *Registry) Used() int64 { return r.Memory() + r.Beside }
 
-// Crowded reports whether new persistent sessions are refused for lack of memory.
-func (r *Registry) Crowded() bool { return r.Used() > r.BytesMax-r.BytesMax/8 }
+// NearlyFull reports whether new persistent sessions are refused for lack of memory.
+func (r *Registry) NearlyFull() bool { return r.Used() > r.BytesMax-r.BytesMax/8 }
 
 // Loaded must be called once the table has been filled from the log, which may have more than BytesMax.
 func (r *Registry) Loaded() { r.inherited = r.Used() }
@@ -101,7 +101,7 @@ func (r *Registry) Acquire(now int64, id string, claim Record, cleanStart bool, 
 		return Decision{Status: Retry}
 	case len(old.Will) > 0 && (old.dueAt() <= now || !resumes && !old.orphaned):
 		return Decision{Retry, PublishWill, old}
-	case !exists && r.count >= r.SessionsMax, r.Crowded() && (old.Expiry == 0 && claim.Expiry > 0 || len(claim.Will) > smallWillBytes):
+	case !exists && r.count >= r.SessionsMax, r.NearlyFull() && (old.Expiry == 0 && claim.Expiry > 0 || len(claim.Will) > smallWillBytes):
 		return Decision{Status: Full} // A session that ends with its connection cannot pile up, so memory never locks it out.
 	}
 	claim.Number = claim.Token

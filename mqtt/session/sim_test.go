@@ -254,7 +254,7 @@ func (s *simulation) rest(elapsed time.Duration) {
 // heal ends the faults, and checks that every device gets connected and gets all that it is owed.
 func (s *simulation) heal() {
 	s.note("the world heals")
-	s.healed, s.backlogged = true, false
+	s.healed, s.overloaded = true, false
 	for round := 0; round == 0 || slices.ContainsFunc(s.devices, func(d *device) bool { return !d.connected }); round++ {
 		s.require(round < 5, "every client gets connected")
 		for _, d := range s.devices {

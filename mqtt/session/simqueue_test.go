@@ -30,8 +30,8 @@ func (s *simulation) queueFault() {
 		}
 		d.away = 5 + s.rng.IntN(30)
 	case n == 4:
-		s.backlogged = !s.backlogged
-		s.note("the log of sessions is backlogged: %v", s.backlogged)
+		s.overloaded = !s.overloaded
+		s.note("the log of sessions is overloaded: %v", s.overloaded)
 	case n == 5:
 		s.note("the coordinator flushes")
 		s.queue.Office.Flush(s.now, true, func(bool, int64) {})
@@ -50,7 +50,7 @@ func (s *simulation) queueFault() {
 // sessions that are within the limits of the queue must survive that.
 func (s *simulation) deleteAfterRest() {
 	s.note("the coordinator catches up")
-	s.backlogged = false
+	s.overloaded = false
 	for range 2 * checkpointTicks {
 		s.rest(0)
 	}

@@ -26,7 +26,7 @@ type world struct {
 	epochs    [2]int64 // The current run of each node.
 
 	queueLimits offline.Limits
-	backlogged  bool // The offline queue has to postpone its optional writes.
+	overloaded  bool // The offline queue has to postpone its optional writes.
 	ticks       int
 
 	log      []message
@@ -195,7 +195,7 @@ func (w *world) elect() {
 		Now:        func() int64 { return w.now },
 		Submit:     func(commit, fail func()) { w.steps = append(w.steps, step{lane: laneWrites, run: commit, fail: fail}) },
 		Slow:       func() bool { return w.chance(5) },
-		Backlogged: func() bool { return w.backlogged },
+		Overloaded: func() bool { return w.overloaded },
 		OnCommit: func(key string, value []byte, offset int64) {
 			if strings.HasPrefix(key, stored.InternalKey) && w.tracingQueue {
 				w.note("sessions[%d] = %q: %x", offset, key, value)

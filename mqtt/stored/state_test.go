@@ -39,7 +39,7 @@ func TestStoredFormsAreStable(t *testing.T) {
 		"000000000101230100020161000000")
 }
 
-func TestMarksSurviveAndOutlineAgrees(t *testing.T) {
+func TestMarksSurviveAndOverviewAgrees(t *testing.T) {
 	s := &State{
 		Routing: 5, Followed: true,
 		Positions:     []Position{At(shard, 3)},
@@ -49,10 +49,10 @@ func TestMarksSurviveAndOutlineAgrees(t *testing.T) {
 	if again, err := ParseState(s.Encode()); err != nil || !reflect.DeepEqual(again, s) {
 		t.Errorf("read back %+v: %v", again, err)
 	}
-	var o Outline
+	var o Overview
 	o.Parse(s.Encode())
 	if !o.Followed || o.Deliveries != 3 || o.Collected != 1 || len(o.Subscriptions) != 1 || string(o.Subscriptions[0].Filter) != "a" {
-		t.Errorf("the outline is %+v", o)
+		t.Errorf("the overview is %+v", o)
 	}
 	if cut, err := ParseState(s.Encode()[:20]); err == nil || !reflect.DeepEqual(cut, &State{}) {
 		t.Errorf("a part of it is read as %+v: %v", cut, err)

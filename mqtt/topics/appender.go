@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// BacklogBytesMax is how many bytes may wait to be appended to one partition before its publishers are paused.
-	BacklogBytesMax = 1 << 20
+	// WaitingBytesMax is how many bytes may wait to be appended to one partition before its publishers are paused.
+	WaitingBytesMax = 1 << 20
 	// StagedBytesMax is how many bytes may wait to be appended on one loop before further messages are refused.
 	StagedBytesMax = 128 << 20
 )
@@ -56,8 +56,8 @@ func NewAppender(f *Feed, leaderEpoch int32) *Appender {
 // DropFenced makes all appenders drop the waiting messages of publishers that are Fenced, before their next attempt.
 func (c *Catalog) DropFenced() { c.fencings++ }
 
-// Backlogged reports whether more than BacklogBytesMax are waiting.
-func (a *Appender) Backlogged() bool { return a.Bytes() > BacklogBytesMax }
+// Overloaded reports whether more than WaitingBytesMax are waiting.
+func (a *Appender) Overloaded() bool { return a.Bytes() > WaitingBytesMax }
 
 // Append copies a record into the next batch.
 func (a *Appender) Append(r *model.Record, w Waiter) {

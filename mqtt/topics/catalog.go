@@ -87,7 +87,7 @@ type Catalog struct {
 // NewCatalog returns the catalog of a loop. It is empty until the first Sync.
 func NewCatalog(loop *eventloop.Loop, partitions *partition.Service) *Catalog {
 	c := &Catalog{loop: loop, Limits: loop.Config, feeds: map[model.ShardID]*Feed{}, producerID: -1}
-	c.StagedBytesHigh = max(loop.Fit(StagedBytesMax/4, 32*loop.Loops), BacklogBytesMax)
+	c.StagedBytesHigh = max(loop.Fit(StagedBytesMax/4, 32*loop.Loops), WaitingBytesMax)
 	c.summaryBytesMax = loop.Fit(summaryBytesMax, 32*loop.Loops)
 	c.pages.bytesMax = loop.Fit(pageCacheBytesMax, 16*loop.Loops)
 	c.partitions = partitions.NewClient(loop, loop.Net, c.onAdvance)

@@ -53,14 +53,14 @@ func (b *Balancer) firstBelow(load float64, now time.Duration) (least int) {
 // Place returns the loop for a new connection.
 func (b *Balancer) Place(now time.Duration) int { return b.firstBelow(b.busy, now) }
 
-// Move asks a loop to give a share of its work to another. The zero value asks for nothing.
+// Move asks a loop to give a fraction of its work to another. The zero value asks for nothing.
 type Move struct {
-	To    int
-	Share float64 // 1 for all connections
+	To       int
+	Fraction float64 // 1 for all connections
 }
 
 // Gathers reports whether the move empties a light loop. Otherwise it relieves a busy one.
-func (m Move) Gathers() bool { return m.Share == 1 }
+func (m Move) Gathers() bool { return m.Fraction == 1 }
 
 // Report takes a loop's load since its last report, and returns what it is to do. Moved must follow.
 func (b *Balancer) Report(i int, now time.Duration, sample float64) Move {
@@ -85,9 +85,9 @@ func (b *Balancer) Report(i int, now time.Duration, sample float64) Move {
 	return Move{}
 }
 
-// Moved books the share of its work that a loop has given up, so that others do not choose the same target meanwhile.
+// Moved books the fraction of its work that a loop has given up, so that others do not choose the same target meanwhile.
 func (b *Balancer) Moved(from int, now time.Duration, m Move) {
-	load := b.load(from, now) * m.Share
+	load := b.load(from, now) * m.Fraction
 	b.loops[from].load -= load
 	b.loops[m.To].load, b.loops[m.To].at = b.load(m.To, now)+load, now
 }

@@ -20,9 +20,9 @@ func (s *server) run(d time.Duration) (used int) {
 			if work == 0 {
 				continue
 			}
-			if m := s.Report(i, s.now, min(work, 1)); m.Share > 0 {
+			if m := s.Report(i, s.now, min(work, 1)); m.Fraction > 0 {
 				s.Moved(i, s.now, m)
-				s.work[i], s.work[m.To] = work*(1-m.Share), s.work[m.To]+work*m.Share
+				s.work[i], s.work[m.To] = work*(1-m.Fraction), s.work[m.To]+work*m.Fraction
 				s.moves++
 			}
 		}
@@ -57,7 +57,7 @@ func TestLoopsFollowTheLoadWithoutFlapping(t *testing.T) {
 func TestOnePauseMovesNothing(t *testing.T) {
 	b := New(4, 0.6)
 	for i, sample := range []float64{0.1, 0.1, 1, 0.1} {
-		if m := b.Report(0, time.Duration(i)*Period, sample); m.Share > 0 {
+		if m := b.Report(0, time.Duration(i)*Period, sample); m.Fraction > 0 {
 			t.Errorf("report %d: %+v", i, m)
 		}
 	}

@@ -28,7 +28,7 @@ type localGate struct {
 }
 
 // Connections are checked in batches, because reading the kernel's socket table takes milliseconds. With one read per
-// connection, the backlog would grow until every dialer had timed out.
+// connection, the listener's backlog would grow until every dialer had timed out.
 const (
 	batchMax  = 1024
 	batchWait = time.Millisecond

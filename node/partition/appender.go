@@ -31,7 +31,7 @@ type Owner[W any] interface {
 }
 
 // Appender writes records to one partition in order, wherever its leader is. One batch is in flight at a time, and is retried
-// until its outcome is known; the next batch accumulates meanwhile. The owner must limit that backlog.
+// until its outcome is known; the next batch accumulates meanwhile. The owner must limit its size.
 type Appender[W any] struct {
 	// ProducerID, unless -1, keeps a retried batch from being stored twice. No other appender of the partition may use it.
 	ProducerID int64

@@ -11,15 +11,15 @@ const (
 
 	// loadInterval is the time over which a link's use of the CPU is judged.
 	loadInterval = 250 * time.Millisecond
-	// A link rests once it spends busyShare of its time compressing, or lateShare while an in-sync follower is late. The time is the
+	// A link rests once it spends busyFraction of its time compressing, or lateFraction while an in-sync follower is late. The time is the
 	// clock's, so it includes waiting for a CPU.
-	busyShare = 0.75
-	lateShare = 0.1
-	restTime  = 5 * time.Second
-	// A rest that moves less than slowerShare of the bytes per second has not helped. It ends, and the next waits for insistTime.
+	busyFraction = 0.75
+	lateFraction = 0.1
+	restTime     = 5 * time.Second
+	// A rest that moves less than slowerRatio of the bytes per second has not helped. It ends, and the next waits for insistTime.
 	// While the follower is late, the producers do not limit the rate, so a smaller drop counts.
-	slowerShare     = 2.0 / 3
-	lateSlowerShare = 0.95
+	slowerRatio     = 2.0 / 3
+	lateSlowerRatio = 0.95
 	insistTime      = 2 * time.Second
 )
 
@@ -63,8 +63,8 @@ type Compression struct {
 	interval    load
 	restUntil   time.Duration
 	rateAtRest  float64       // the bytes per second in the interval before the rest
-	insistUntil time.Duration // no rest begins for busyShare before
-	insistLate  bool          // nor for lateShare
+	insistUntil time.Duration // no rest begins for busyFraction before
+	insistLate  bool          // nor for lateFraction
 }
 
 // load is what a link has done since a time.
@@ -126,9 +126,9 @@ func (c *Compression) judgeLoad(now time.Duration) {
 	elapsed := (now - c.interval.since).Seconds()
 	rate := float64(c.interval.bytes) / elapsed
 	if now < c.restUntil {
-		slower := slowerShare
+		slower := slowerRatio
 		if c.interval.late {
-			slower = lateSlowerShare
+			slower = lateSlowerRatio
 		}
 		if rate < slower*c.rateAtRest {
 			c.restUntil = now
@@ -138,10 +138,10 @@ func (c *Compression) judgeLoad(now time.Duration) {
 		return
 	}
 
-	share := c.interval.took.Seconds() / elapsed
+	fraction := c.interval.took.Seconds() / elapsed
 	insists := now < c.insistUntil
-	busy := share >= busyShare && !insists
-	late := c.interval.late && share >= lateShare && !(insists && c.insistLate)
+	busy := fraction >= busyFraction && !insists
+	late := c.interval.late && fraction >= lateFraction && !(insists && c.insistLate)
 	if busy || late {
 		c.restUntil = now + restTime
 		c.rateAtRest = rate

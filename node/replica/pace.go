@@ -17,8 +17,8 @@ const (
 	outrunDivisor = 5
 	// pacedLag is the backlog at which producers may be as fast as the follower. With none they may be twice as fast.
 	pacedLag = time.Second
-	// pacedShareMin is the least part of the follower's speed that producers get. The rest works its backlog off.
-	pacedShareMin = 0.5
+	// pacedFractionMin is the least part of the follower's speed that producers get. The rest works its backlog off.
+	pacedFractionMin = 0.5
 	// freeBacklogBytes fit in one answer. A partition with no more is not what keeps its follower busy.
 	freeBacklogBytes = 1 << 20
 	// speedSpan is the shortest measurement of a follower's speed, and the lag below which it keeps up.
@@ -152,8 +152,8 @@ func (l *Leader) Delay(bytes int, now time.Duration) time.Duration {
 		return 0
 	}
 
-	share := max(2-backlog/pacedLag.Seconds(), pacedShareMin)
-	seconds := min(float64(bytes)/(share*f.speed.bytesPerSecond()), DelayMax.Seconds())
+	fraction := max(2-backlog/pacedLag.Seconds(), pacedFractionMin)
+	seconds := min(float64(bytes)/(fraction*f.speed.bytesPerSecond()), DelayMax.Seconds())
 
 	// The time since the last append pays for this one. Its producer may have spent that on the delays of other partitions.
 	l.pace.due = min(max(l.pace.due+time.Duration(seconds*float64(time.Second)), now), now+DelayMax)

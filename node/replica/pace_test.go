@@ -201,7 +201,7 @@ func TestScriptedDelaysOfSeveralPartitionsDoNotAddUp(t *testing.T) {
 			took += w.leader.Delay(records*plainRecordBytes, w.clock+took)
 		}
 	}
-	speed, want := rounds*records/took.Seconds(), pacedShareMin*slow
+	speed, want := rounds*records/took.Seconds(), pacedFractionMin*slow
 	if speed < 0.95*want || speed > 1.05*want {
 		t.Errorf("each partition gets %.0f records per second, want %.0f", speed, want)
 	}

@@ -4,9 +4,9 @@ package tier
 // all later records on the disk, since a log is evicted from its start. So what no replica has a receipt for is read while the store is up.
 // A node reads one object at a time, which leaves the rest of the link to evictions and consumers.
 
-// backlogObjectsMax limits, in full objects, the backlogs that one run of a node reads although they may never be evicted. That is enough
+// optionalObjectsMax limits, in full objects, what one run of a node reads although it may never be evicted. That is enough
 // for a kill after a log's first upload.
-const backlogObjectsMax = 2
+const optionalObjectsMax = 2
 
 // backfill reads the objects that lack receipts, until none is left or the store fails. The partitions take turns.
 func (s *Service) backfill() {
@@ -39,8 +39,8 @@ func (s *Service) backfillStep(p *partition) bool {
 	if !ok || from == end { //rule: lost receipts are made up for; off: true
 		return false
 	}
-	backlog := backlogBytes(l, from, end)
-	if (backlog > 0 && s.backlogRead+backlog > backlogObjectsMax*s.objectBytesMax()) || s.peerHasBackfilled(p, from, end) {
+	optional := optionalBytes(l, from, end)
+	if (optional > 0 && s.optionalRead+optional > optionalObjectsMax*s.objectBytesMax()) || s.peerHasBackfilled(p, from, end) {
 		return false
 	}
 
@@ -48,14 +48,14 @@ func (s *Service) backfillStep(p *partition) bool {
 	if !s.storeHas(p, l, &p.receipts, from, end) {
 		return false
 	}
-	s.backlogRead += backlog
+	s.optionalRead += optional
 	s.locked(func() { p.backfilled = end })
 	return true
 }
 
-// backlogBytes returns the size of the offsets [from, end) if they are a backlog, and otherwise 0. A backlog is the beginning of a log
-// that has never evicted, on a disk that is less than half full. An upgrade from 0.6.0 or earlier leaves every log without receipts.
-func backlogBytes(l logView, from, end int64) int64 {
+// optionalBytes returns the size of the offsets [from, end) if they may never be evicted, and otherwise 0. That is so at the beginning
+// of a log that has never evicted, on a disk that is less than half full. Data of 0.6.0 or earlier has no receipts at all.
+func optionalBytes(l logView, from, end int64) int64 {
 	spare, total := l.shard.Store().LastSpace()
 	if from > max(l.state.LogStart, l.tier.Start) || l.tier.HasEvicted() || spare <= total/2 {
 		return 0

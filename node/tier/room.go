@@ -149,8 +149,8 @@ func appendPieces(pieces []piece, log int, segments []engine.SegmentInfo, from, 
 			continue
 		}
 		time = max(time, min(s.Time, s.Written)) // A timestamp in the future must not pin a segment to the disk.
-		share := float64(end-base) / float64(s.End-s.Base)
-		pieces = append(pieces, piece{log, end, int64(share * float64(s.DiskBytes)), time})
+		fraction := float64(end-base) / float64(s.End-s.Base)
+		pieces = append(pieces, piece{log, end, int64(fraction * float64(s.DiskBytes)), time})
 	}
 	return pieces
 }

@@ -89,7 +89,7 @@ type Service struct {
 	uploads      uploader
 	sweeper      sweeper
 
-	backlogRead int64 // in bytes; only the goroutine of backfill uses it
+	optionalRead int64 // in bytes; only the goroutine of backfill uses it
 
 	// Each kind of work has slots of its own, so that a silent peer delays no eviction.
 	evictions, receiptCopies, storeChecks semaphore

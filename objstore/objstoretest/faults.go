@@ -71,9 +71,9 @@ func Only(fault objstore.Interceptor, ops ...objstore.Op) objstore.Interceptor {
 	return When(func(r objstore.Request) bool { return slices.Contains(ops, r.Op) }, fault)
 }
 
-// Sometimes applies a fault to a random share of the requests, between 0 and 1.
-func Sometimes(share float64, fault objstore.Interceptor) objstore.Interceptor {
-	return When(func(objstore.Request) bool { return rand.Float64() < share }, fault)
+// Sometimes applies a fault to a random fraction of the requests, between 0 and 1.
+func Sometimes(fraction float64, fault objstore.Interceptor) objstore.Interceptor {
+	return When(func(objstore.Request) bool { return rand.Float64() < fraction }, fault)
 }
 
 // Chain applies several faults, the first outermost.

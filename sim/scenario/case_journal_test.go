@@ -46,8 +46,8 @@ func (s *simulation) startJournaled(partitions int) (*auditor, *slowFsyncs) {
 	return a, disk
 }
 
-// busyShare returns the part of the time since the first fsync that the disk has spent on them.
-func (d *slowFsyncs) busyShare() float64 {
+// busyFraction returns the part of the time since the first fsync that the disk has spent on them.
+func (d *slowFsyncs) busyFraction() float64 {
 	return float64(time.Duration(len(d.began))*slowFsync) / float64(d.began[len(d.began)-1].Sub(d.began[0])+slowFsync)
 }
 
@@ -76,7 +76,7 @@ func TestJournalIsRetiredWithoutRestsWhenSpaceIsShort(t *testing.T) {
 		bt.Want(s.T, "fsyncs of segments beside the journal", len(disk.began), 0)
 		leaveRoom(100<<20, n) // A full journal would not fit.
 		s.Await("the journal is empty", func() bool { return s.sumOf(n, "engine_journal_bytes", "") == 0 })
-		if share := disk.busyShare(); len(disk.began) < partitions || share < 0.8 {
+		if share := disk.busyFraction(); len(disk.began) < partitions || share < 0.8 {
 			s.T.Errorf("%d fsyncs have used %.2f of the disk's time", len(disk.began), share)
 		}
 	})
@@ -90,7 +90,7 @@ func TestCheckpointsLeaveMostOfTheDiskToProducers(t *testing.T) {
 		defer s.produceSteadily(s.Nodes[0].NewTopic(s.T, 1, nil), 1, 20_000)()
 		a.produce()
 		s.Await("the segments are fsynced", func() bool { return len(disk.began) >= partitions })
-		if share := disk.busyShare(); share > 0.5 {
+		if share := disk.busyFraction(); share > 0.5 {
 			s.T.Errorf("%d fsyncs have used %.2f of the disk's time", len(disk.began), share)
 		}
 	})

@@ -18,8 +18,8 @@ type Options struct {
 	// Submit takes a write to mqtt.sessions. The caller later calls commit for the writes in order, or fail for those that
 	// are lost with the coordinator.
 	Submit func(commit, fail func())
-	// Slow reports whether a read has to wait for the next Step, and Backlogged whether optional writes have to wait.
-	Slow, Backlogged func() bool
+	// Slow reports whether a read has to wait for the next Step, and Overloaded whether optional writes have to wait.
+	Slow, Overloaded func() bool
 	// OnCommit is called after each write is committed, and OnAbandon before a session is ended for lost messages.
 	OnCommit  func(key string, value []byte, offset int64)
 	OnAbandon func(id string)
@@ -166,8 +166,8 @@ func (c *Coordinator) advanceTail() {
 	c.tail = max(c.tail+1, start)
 }
 
-// Backlogged implements offline.Logs.
-func (c *Coordinator) Backlogged() bool { return c.o.Backlogged() }
+// Overloaded implements offline.Logs.
+func (c *Coordinator) Overloaded() bool { return c.o.Overloaded() }
 
 // Expires implements offline.Logs.
 func (c *Coordinator) Expires(id model.ShardID) bool { return id == Topic }
@@ -234,5 +234,5 @@ func (c *Coordinator) Overtaken(model.ShardID, int64) {}
 // Abandoned implements offline.Effects.
 func (c *Coordinator) Abandoned(id string, _ int, _ int64) { c.o.OnAbandon(id) }
 
-// Crowded implements offline.Effects.
-func (c *Coordinator) Crowded(string) {}
+// MailboxRefused implements offline.Effects.
+func (c *Coordinator) MailboxRefused(string) {}
