@@ -29,6 +29,9 @@ const (
 // chunk that is larger than the whole cache, and that chunk is then the only one; and, until they are released, by chunks that are stuck
 // (exemptStuckLocked) or were loaded with Exceed.
 type Cache struct {
+	// Dropped lets a test spoil the memory of each chunk that leaves the cache, as the next chunk might. It is set before the first read.
+	Dropped func(appends []byte)
+
 	ctx     context.Context
 	source  Source
 	buffers sync.Pool // of *chunkBuffer
@@ -278,6 +281,9 @@ func (c *Cache) dropLocked(old *Chunk) {
 	old.log.remove(old)
 	c.used -= old.room()
 	old.queueIn(nil)
+	if c.Dropped != nil {
+		c.Dropped(old.appends)
+	}
 	if old.buffer != nil {
 		c.buffers.Put(old.buffer)
 	}
