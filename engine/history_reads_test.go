@@ -2,66 +2,13 @@ package engine
 
 import (
 	"bytes"
+	"fmt"
 	"math"
 
 	"millrace/engine/model"
-	"millrace/engine/ondisk"
 	"millrace/packed"
 	"millrace/packed/packedtest"
 )
-
-// heldLease is a Span or a Stored, and the bytes that it had at first.
-type heldLease struct {
-	lease interface {
-		Bytes() []byte
-		Release()
-	}
-	bytes []byte
-}
-
-// lease takes a lease as a consumer or a follower does, and holds it across later steps.
-func (h *history) lease(i int) {
-	sh, m := h.shard(i), h.shards[i]
-	if len(h.leases) > 4 {
-		h.endLeases()
-	}
-	if m.start == m.end {
-		return
-	}
-
-	from, maxBytes := m.start+h.random.Int64N(m.end-m.start), 1<<h.random.IntN(20)
-	var held heldLease
-	var err error
-	if h.random.IntN(2) == 0 {
-		sp := new(Span)
-		held.lease = sp
-		err = sh.Reader().ReadLoaded(sp, from, m.end, maxBytes)
-	} else {
-		s := new(Stored)
-		held.lease = s
-		err = sh.Reader().ReadForReplica(s, from, m.end, maxBytes)
-	}
-	if err != nil {
-		if !h.disk.IsCut() {
-			h.t.Errorf("shard %d: lease at %d: %v", i, from, err)
-		}
-		return
-	}
-	held.bytes = bytes.Clone(held.lease.Bytes())
-	h.leases = append(h.leases, held)
-}
-
-// endLeases checks that the leases still have their bytes, and releases them.
-func (h *history) endLeases() {
-	for _, held := range h.leases {
-		h.saw("leases")
-		if !bytes.Equal(held.lease.Bytes(), held.bytes) && !h.disk.IsCut() {
-			h.t.Errorf("the %d bytes of a lease have changed", len(held.bytes))
-		}
-		held.lease.Release()
-	}
-	h.leases = nil
-}
 
 // compareStored reads whole appends from an offset on, and compares their bounds, records and times.
 func (h *history) compareStored(i int, sh *Shard, from int64, maxBytes int) {
@@ -112,10 +59,10 @@ func (h *history) compareStored(i int, sh *Shard, from int64, maxBytes int) {
 	}
 }
 
-// compareTimes compares lookups by time with the records that compaction has left.
-func (h *history) compareTimes(i int, sh *Shard) {
+// compareTimes compares lookups by time with the records that compaction has left below the high watermark.
+func (h *history) compareTimes(i int, sh *Shard, highWatermark int64) {
 	m := h.shards[i]
-	left, err := tryReadAll(h.t, sh, m.start, math.MaxInt32)
+	values, err := tryReadAll(h.t, sh, m.start, math.MaxInt32)
 	if err != nil {
 		if !h.disk.IsCut() {
 			h.t.Errorf("shard %d: %v", i, err)
@@ -123,31 +70,54 @@ func (h *history) compareTimes(i int, sh *Shard) {
 		return
 	}
 
-	ts := h.clock.UnixMilli() - h.random.Int64N(3_000_000) + 1000
-	if m.end > m.start && h.random.IntN(2) == 0 {
-		ts = m.times[m.start+h.random.Int64N(m.end-m.start)] + h.random.Int64N(2)
+	// lowest returns the first offset from one on whose timestamp is at least ts, or -1.
+	lowest := func(from, ts int64) int64 {
+		for o := max(from, m.start); o < highWatermark; o++ {
+			if values[o] != nil && m.times[o] >= ts {
+				return o
+			}
+		}
+		return -1
 	}
-	first, latest := int64(-1), int64(-1)
-	most := int64(ondisk.NoTimestamp)
-	for o := m.start; o < m.end; o++ {
-		if left[o] != nil && first < 0 && m.times[o] >= ts {
-			first = o
+	check := func(question string, want, offset, timestamp int64, epoch int32, found bool, err error) {
+		right := found == (want >= 0) && (!found || (offset == want && timestamp == m.times[want] && epoch == sh.EpochAt(want)))
+		if (err != nil || !right) && !h.disk.IsCut() {
+			h.t.Errorf("shard %d below %d: %s is %d at offset %d in epoch %d (%v, %v), want %d at %d",
+				i, highWatermark, question, timestamp, offset, epoch, found, err, m.times[want], want)
 		}
-		if left[o] != nil && m.times[o] > most {
-			most, latest = m.times[o], o
+	}
+	first := func(from, ts int64) {
+		offset, timestamp, epoch, found, err := sh.Reader().OffsetForTimestamp(from, ts)
+		check(fmt.Sprintf("the first timestamp of at least %d from %d on", ts, from), lowest(from, ts), offset, timestamp, epoch, found, err)
+	}
+	largest := func(from int64) (want int64) {
+		want = -1
+		for o := lowest(from, 0); o >= 0; o = lowest(o+1, m.times[o]+1) {
+			want = o
 		}
+		offset, timestamp, epoch, found, err := sh.Reader().MaxTimestamp(from)
+		check(fmt.Sprintf("the largest timestamp from %d on", from), want, offset, timestamp, epoch, found, err)
+		return want
 	}
 
-	offset, timestamp, _, found, err := sh.Reader().OffsetForTimestamp(0, ts)
-	wrong := err != nil || found != (first >= 0) || (found && (offset != first || timestamp != m.times[first]))
-	if wrong && !h.disk.IsCut() {
-		h.t.Errorf("shard %d: offset for %d is %d (%d, %v, %v), want %d", i, ts, offset, timestamp, found, err, first)
+	// Segments, chunks, index entries and appends each note their largest timestamp. A search that begins just behind such a record
+	// must do without the note, and one for that very timestamp must not pass it.
+	from := int64(0)
+	for range 5 {
+		at := largest(from)
+		if at < 0 {
+			break
+		}
+		first(from, m.times[at])
+		from = at + 1
 	}
 
-	offset, timestamp, _, found, err = sh.Reader().MaxTimestamp(0)
-	wrong = err != nil || found != (latest >= 0) || (found && (offset != latest || timestamp != most))
-	if wrong && !h.disk.IsCut() {
-		h.t.Errorf("shard %d: largest timestamp %d at %d (%v, %v), want %d at %d", i, timestamp, offset, found, err, most, latest)
+	first(0, h.clock.UnixMilli()-h.random.Int64N(3_000_000)+1000)
+	if m.end > m.start {
+		drawn := func() int64 { return m.start + h.random.Int64N(m.end-m.start) }
+		first(0, m.times[drawn()]+h.random.Int64N(2))
+		first(drawn(), m.times[drawn()]+h.random.Int64N(2))
+		largest(drawn())
 	}
 }
 

@@ -5,27 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync/atomic"
 
 	"millrace/diskio/disktest"
 	"millrace/engine/ondisk"
 )
-
-// segmentJob is an operation that writes a segment's next file. It touches no state of the history, so it can run beside other steps.
-type segmentJob struct {
-	name string
-	run  func() error
-	// waitsAt reports whether the job holds no lock at an operation of the disk.
-	waitsAt func(kind disktest.Kind, path string) bool
-}
-
-// writesUnfinished matches the operations on a segment that is not part of the log yet.
-func writesUnfinished(kind disktest.Kind, path string) bool {
-	unfinished := strings.Contains(path, ondisk.SegmentSuffix) && strings.HasSuffix(path, ondisk.UnfinishedSuffix)
-	return unfinished && (kind == disktest.KindWrite || kind == disktest.KindSync)
-}
 
 // changeSegments takes one of the steps that replace, move or copy segments.
 func (h *history) changeSegments(i int) {
@@ -36,12 +21,14 @@ func (h *history) changeSegments(i int) {
 		h.note("unpacking is enabled")
 		h.unpacks = true
 		h.store.EnableUnpacking()
-	case p < 50:
-		h.start(h.compression())
-	case p < 62:
-		h.start(h.compaction(0))
+	case p < 42:
+		h.start(h.compression(), h.disturb)
+	case p < 51:
+		h.start(h.compaction(0), h.disturb)
+	case p < 58:
+		h.start(h.cutDown(i), h.disturb)
 	case p < 72:
-		h.start(h.cutDown(i))
+		h.collide(i * h.random.IntN(2)) // Shard 0 has all kinds of rewrites.
 	case p < 77:
 		h.move(i)
 	case p < 83:
@@ -51,79 +38,6 @@ func (h *history) changeSegments(i int) {
 	default:
 		h.lease(i)
 	}
-}
-
-// start runs a job, and often takes other steps in the middle of it.
-func (h *history) start(job *segmentJob) {
-	if job == nil || h.running == job.name { // The store has one goroutine for each kind.
-		return
-	}
-
-	overlapped, err := h.overlap(job, h.disturb)
-	h.note("%s: %v", job.name, err)
-	if err != nil && !h.disk.IsCut() && !(overlapped && interrupted(err)) {
-		h.t.Errorf("%s: %v", job.name, err)
-	}
-}
-
-// disturb takes a step while a job waits at a file. It is often one that takes the job's input away.
-func (h *history) disturb(path string) {
-	i := slices.IndexFunc(h.shards, func(m *modelShard) bool { return strings.Contains(path, m.id.String()) })
-	switch p := h.random.IntN(10); {
-	case i < 0 || p < 3:
-		h.stepOn(h.random.IntN(len(h.shards)))
-	case p < 7:
-		h.stepOn(i)
-	case p < 9:
-		h.truncate(i)
-	default:
-		h.deleteRecords(i)
-	}
-}
-
-// interrupted reports whether another step may have caused an error.
-func interrupted(err error) bool {
-	causes := []error{errCompactionStopped, errLogChanged, ErrShardDeleted, ErrOffsetOutOfRange}
-	return slices.ContainsFunc(causes, func(cause error) bool { return errors.Is(err, cause) })
-}
-
-// overlap runs a job. Half of the time, it holds the job at a drawn operation of the disk, and meanwhile calls step a few times with
-// the path of its file.
-func (h *history) overlap(job *segmentJob, step func(path string)) (overlapped bool, err error) {
-	if h.running != "" || h.random.IntN(2) == 0 {
-		return false, job.run()
-	}
-
-	var left atomic.Int64
-	left.Store(1 + h.random.Int64N(2))
-	held, resume, done := make(chan string), make(chan struct{}), make(chan error, 1)
-	h.disk.Before(func(kind disktest.Kind, path string) {
-		if left.Load() > 0 && job.waitsAt(kind, path) && left.Add(-1) == 0 {
-			held <- path
-			<-resume
-		}
-	})
-	defer h.disk.Before(nil)
-	go func() { done <- job.run() }()
-
-	var path string
-	select {
-	case err := <-done:
-		return false, err
-	case path = <-held:
-	}
-	h.note("%s waits", job.name)
-	h.saw("steps within " + job.name)
-	h.running = job.name
-	defer func() { // Also if a step fails the test.
-		h.running = ""
-		close(resume)
-		err = <-done
-	}()
-	for n := 1 + h.random.IntN(6); n > 0 && !h.disk.IsCut() && !h.t.Failed(); n-- {
-		step(path)
-	}
-	return true, nil
 }
 
 // compression compresses, extends and unpacks what is due in all shards.
@@ -197,7 +111,7 @@ func (h *history) move(i int) {
 	hasFiles := sh.Reader().DiskBytes() > 0
 	home := h.store.Store
 	h.start(&segmentJob{
-		name: "a move",
+		name: moveJob,
 		waitsAt: func(kind disktest.Kind, path string) bool {
 			return hasFiles && kind == disktest.KindWrite && strings.Contains(path, futureSuffix) && !begun.Swap(true)
 		},
@@ -208,7 +122,7 @@ func (h *history) move(i int) {
 			compressNow(other)
 			return other.Shard(sh.id).Move(context.Background(), home, nil, new(MoveProgress))
 		},
-	})
+	}, h.disturb)
 
 	if !h.disk.IsCut() {
 		h.movedTo = ""
@@ -279,6 +193,8 @@ func (h *history) replicate(i int) *Shard {
 		return nil
 	}
 
+	replica.SetReplicatedEnd(m.start + h.random.Int64N(m.end-m.start+1))
+	h.compareTimes(i, replica, replica.State().HighWatermark)
 	replica.SetReplicatedEnd(m.end)
 	if h.random.IntN(2) == 0 {
 		compressNow(store)

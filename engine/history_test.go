@@ -97,10 +97,11 @@ type history struct {
 
 	unpacks  bool // the cluster's level allows that
 	leases   []heldLease
-	running  string // the segmentJob that waits while steps are taken
-	movedTo  string // the directory of a move that has not ended
-	mend     func() // ends a repair that has not ended
-	starting bool   // the model is yet to be brought in line with what a start has found
+	running  string      // the segmentJob that waits while steps are taken
+	waiting  *waitingJob // that job, if it has not ended and may end within another
+	movedTo  string      // the directory of a move that has not ended
+	mend     func()      // ends a repair that has not ended
+	starting bool        // the model is yet to be brought in line with what a start has found
 }
 
 // historyCounts says how often the histories have reached what a wrong weight could keep them from.
@@ -201,6 +202,7 @@ func (h *history) options() Options {
 	if h.seed%3 == 0 {
 		o.JournalRoundMin = withoutJournal
 	}
+	o.Chunks = spoilingChunkCache()
 	return o
 }
 
@@ -453,13 +455,13 @@ func (h *history) compare(i int, sh *Shard, from int64, maxBytes int) {
 	h.noteForms(sh)
 	h.compareSpans(i, sh, from, maxBytes)
 	h.compareStored(i, sh, from, maxBytes)
-	h.compareTimes(i, sh)
+	h.compareTimes(i, sh, h.shards[i].end)
 }
 
 // compareSpans reads as a consumer does.
 func (h *history) compareSpans(i int, sh *Shard, from int64, maxBytes int) {
 	m := h.shards[i]
-	got, err := tryReadAll(h.t, sh, from, maxBytes)
+	got, err := h.readToEnd(sh, from, maxBytes)
 	if h.disk.IsCut() {
 		return
 	}
@@ -486,8 +488,12 @@ func (m *modelShard) right(offset int64, got []byte) bool {
 func head(b []byte) []byte { return b[:min(len(b), 16)] }
 
 func (h *history) deleteRecords(i int) {
+	m := h.shards[i]
+	h.deleteBefore(i, m.start+h.random.Int64N(m.end-m.start+1))
+}
+
+func (h *history) deleteBefore(i int, before int64) {
 	sh, m := h.shard(i), h.shards[i]
-	before := m.start + h.random.Int64N(m.end-m.start+1)
 	h.note("delete records of %d below %d (%d to %d)", i, before, m.start, m.end)
 	start, err := sh.DeleteRecords(before)
 	if err != nil {
@@ -682,7 +688,10 @@ func (h *history) found(i int, m *modelShard, clean bool, mode disktest.CrashMod
 	if st.LogEnd < least {
 		h.t.Errorf("shard %d: log end %d, want at least %d (mode %v)", i, st.LogEnd, least, mode)
 	}
-	got := readAll(h.t, sh, st.LogStart, 1<<20)
+	got, err := h.readToEnd(sh, st.LogStart, 1<<20)
+	if err != nil {
+		h.t.Fatalf("shard %d: %v", i, err)
+	}
 	for o := st.LogStart; o < st.LogEnd; o++ {
 		if got[o] == nil && m.replaced[o] {
 			continue
