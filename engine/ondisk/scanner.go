@@ -42,6 +42,12 @@ func (e *Extent) HasHeader() bool { return e.Header.Length != 0 }
 // Missing reports whether the extent's file does not exist.
 func (e *Extent) Missing() bool { return errors.Is(e.Err, fs.ErrNotExist) }
 
+// Extents gives the extents of a segment in order, as a Scanner does.
+type Extents interface {
+	More() bool
+	Step() (e Extent, stored []byte, err error)
+}
+
 // Scanner divides a segment file into intact appends and damage. Unlike a reader it goes on behind damage, also behind unreadable
 // blocks and the end of a file that is too short. It blocks.
 type Scanner struct {
