@@ -16,15 +16,15 @@ import (
 //
 //   - The bytes and index entries below a checkpoint are stored before it is, because recovery does not scan them.
 //   - Checkpoints are committed in the order of their capture, so that an older one never replaces a newer one.
-//   - A capture is discarded if checkpointState.version has changed since, because it may name segments that are gone.
+//   - A capture is discarded if checkpointState.voided has risen since, because it may name segments that are gone.
 //   - A discarded capture of a live shard is given back, so that the next one includes its changes to the derived state.
 
 // checkpointState tracks the changes to a shard since its last checkpoint.
 type checkpointState struct {
-	bytes   atomic.Int64 // bytes published since the last checkpoint
-	queued  atomic.Bool  // the shard is in the checkpointer's list of dirty shards
-	full    atomic.Bool  // the shard is in the checkpointer's list of those that have reached CheckpointBytes
-	version atomic.Int64 // version of the segment list; changed under the store's catalogue lock
+	bytes  atomic.Int64 // bytes published since the last checkpoint
+	queued atomic.Bool  // the shard is in the checkpointer's list of dirty shards
+	full   atomic.Bool  // the shard is in the checkpointer's list of those that have reached CheckpointBytes
+	voided atomic.Int64 // rises to discard the captures in progress; changed under the store's catalogue lock
 
 	last atomic.Pointer[checkpointReach] // nil before the first checkpoint of this run
 }
@@ -39,7 +39,7 @@ type checkpointReach struct {
 // checkpointedUpTo reports whether the last checkpoint lies in a segment or after it, and covers the offsets below end.
 func (sh *Shard) checkpointedUpTo(s *segment, end int64) bool {
 	last := sh.checkpoint.last.Load()
-	if last == nil || last.truncations != sh.compaction.truncations.Load() {
+	if last == nil || last.truncations != sh.truncations.Load() {
 		return false
 	}
 	return last.segment >= s.number && last.committed >= end
@@ -63,7 +63,7 @@ func trySet(flag *atomic.Bool) bool { return !flag.Load() && !flag.Swap(true) }
 // capturedCheckpoint is a shard's checkpoint before it is committed.
 type capturedCheckpoint struct {
 	shard       *Shard // nil once the capture is discarded
-	version     int64  // checkpointState.version at the capture
+	voided      int64  // checkpointState.voided at the capture
 	truncations int64
 	bytes       int64 // checkpointState.bytes at the capture
 	value       ondisk.CheckpointValue
@@ -87,9 +87,9 @@ func (sh *Shard) capture() (c capturedCheckpoint, ok bool) {
 	sh.checkInvariantsLocked()
 
 	c.shard = sh
-	c.version = sh.checkpoint.version.Load()
+	c.voided = sh.checkpoint.voided.Load()
 	c.bytes = sh.checkpoint.bytes.Load()
-	c.truncations = sh.compaction.truncations.Load()
+	c.truncations = sh.truncations.Load()
 	c.value = ondisk.CheckpointValue{
 		Segment:  active.number,
 		Position: active.published.Load(),
@@ -248,7 +248,7 @@ func (k *checkpointer) commit(taken []capturedCheckpoint) error {
 			c.shard = nil
 			continue
 		}
-		if sh.checkpoint.version.Load() != c.version {
+		if sh.checkpoint.voided.Load() != c.voided {
 			c.giveBack()
 			continue
 		}

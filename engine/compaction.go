@@ -2,14 +2,13 @@ package engine
 
 import (
 	"errors"
-	"fmt"
 	"math"
-	"slices"
 	"sync/atomic"
 	"time"
 
 	"millrace/engine/ondisk"
 	"millrace/engine/rewrite"
+	"millrace/engine/rewrite/worker"
 )
 
 // Invariants of compaction:
@@ -18,29 +17,24 @@ import (
 //   - The last append below that offset keeps a record, even an expired tombstone or marker. Kafka never compacts its last append,
 //     and kafka-go starts a log over if no record is left before its end.
 //   - A checkpoint covers the segments first, because the state that is derived from removed records cannot be rebuilt.
-//   - A truncation voids a running compaction, because it may remove the records that superseded others.
 //   - The Purged offset is durable before an expired tombstone is removed, so that a replica that has missed it can be recognized.
 //   - The worker only writes new files. The log changes in swapIn, which recovery can resolve after a crash at any point.
 
-// errCompactionStopped aborts a compaction that has become obsolete: the store is closing, or the shard was dropped, was truncated,
-// or lost the segments to retention.
+// errCompactionStopped ends a rewrite that is void (rewriteJob.void) or no longer wanted.
 var errCompactionStopped = errors.New("compaction stopped")
 
 // compactionState records the progress of compaction in a shard.
 type compactionState struct {
-	upTo        atomic.Int64 // all records below this offset have been compacted
-	horizon     atomic.Int64 // earliest time (ms) at which a tombstone below upTo may be removed, or 0 if there is none
-	held        atomic.Int64 // the lowest tombstone bound that would release another expired tombstone, or 0
-	truncations atomic.Int64 // counts truncations, which may move the log end below the compacted range
-	damaged     atomic.Bool  // compaction found corrupt data, and skips the shard until that is repaired or lost
-	wanted      atomic.Int64 // compaction is due until it has passed this offset; see wantCompacted
-
-	rewrites atomic.Int64 // segments swapped in or repaired since the start
+	upTo    atomic.Int64 // all records below this offset have been compacted
+	horizon atomic.Int64 // earliest time (ms) at which a tombstone below upTo may be removed, or 0 if there is none
+	held    atomic.Int64 // the lowest tombstone bound that would release another expired tombstone, or 0
+	damaged atomic.Bool  // compaction found corrupt data, and skips the shard until that is repaired or lost
+	wanted  atomic.Int64 // compaction is due until it has passed this offset; see wantCompacted
 }
 
 // compactionScheduler is the goroutine that compacts one shard at a time, the dirtiest first. The stages, in order:
-// planCompaction selects sealed segments; checkpointInput checkpoints them; a worker rewrites them, throttled by pause;
-// replace swaps in each finished file; noteCleaned stores the progress. No lock of the append path is held over I/O.
+// planCompaction selects sealed segments; recordSealed checkpoints them; a worker rewrites them, throttled by pause;
+// swapIn takes each finished file; noteCleaned stores the progress. No lock of the append path is held over I/O.
 type compactionScheduler struct {
 	store *Store
 	stop  chan struct{}
@@ -50,14 +44,14 @@ type compactionScheduler struct {
 
 	clock    ClockWatch
 	throttle ioThrottle
-	worker   worker
+	worker   *worker.Worker
 }
 
 func newCompactionScheduler(s *Store) *compactionScheduler {
 	c := &compactionScheduler{store: s, stop: make(chan struct{}), reconfigured: make(chan struct{}, 1), wake: make(chan struct{}, 1)}
 	c.throttle.perSecond = func() int64 { return s.upkeep.Load().CleanBytesPerSecond }
 	c.throttle.stop = c.stop
-	c.worker.store = s
+	c.worker = worker.New(&s.workerDir)
 	return c
 }
 
@@ -93,7 +87,7 @@ func (c *compactionScheduler) compactDue(wall, mono time.Time) {
 
 	now := c.store.clock.Millis(wall)
 	c.rollIdle(now)
-	defer c.worker.stop()
+	defer c.worker.Stop()
 
 	// A shard that fails or makes no progress is skipped for the rest of the round, or it would be picked forever.
 	skipped := make(map[*Shard]bool)
@@ -176,7 +170,8 @@ func (c *compactionScheduler) clean(p *compactionPlan) error {
 	defer metrics.CleanMapBytes.Store(0)
 	defer p.shard.pauseCompression()() // Each of its swaps would void the job.
 
-	if err := c.checkpointInput(p); err != nil {
+	p.shard.RaisePurged(min(p.bound, p.segments[len(p.segments)-1].next.Load()))
+	if err := p.shard.recordSealed(p.segments, p.shard.Purged()); err != nil {
 		return err
 	}
 	p.shard.beginCompaction()
@@ -185,12 +180,12 @@ func (c *compactionScheduler) clean(p *compactionPlan) error {
 		return err
 	}
 
-	result, err := c.compact(p, job)
+	result, err := c.compact(job)
 	if err != nil {
-		if !p.stillValid(job) {
-			return errCompactionStopped // for example, its input files were deleted
+		if job.voided() {
+			return errCompactionStopped
 		}
-		end := job.Segments[len(job.Segments)-1].Meta.End
+		end := job.Inputs[len(job.Inputs)-1].Meta.End
 		if errors.Is(err, ErrCorrupt) {
 			p.shard.suspendCompaction(end)
 		} else if errors.Is(err, ondisk.ErrUnreadable) {
@@ -203,7 +198,7 @@ func (c *compactionScheduler) clean(p *compactionPlan) error {
 		metrics.CleanMapFull.Add(1)
 	}
 	p.moved = result.End > p.from || result.Horizon != p.shard.compaction.horizon.Load()
-	if err := p.noteCleaned(ondisk.CleanedValue{UpTo: max(result.End, p.from), Horizon: result.Horizon}, result.Held); err != nil {
+	if err := job.noteCleaned(ondisk.CleanedValue{UpTo: max(result.End, p.from), Horizon: result.Horizon}, result.Held); err != nil {
 		return err
 	}
 
@@ -219,9 +214,10 @@ func (c *compactionScheduler) clean(p *compactionPlan) error {
 }
 
 // compact hands a job to the worker and swaps in each segment that the worker finishes.
-func (c *compactionScheduler) compact(p *compactionPlan, job *rewrite.Job) (*rewrite.Result, error) {
+func (c *compactionScheduler) compact(job *rewriteJob) (*rewrite.Result, error) {
 	metrics := c.store.metrics
-	return c.worker.run(job, func(r *rewrite.Report) error {
+	return c.worker.Run(&job.Job, func(r *worker.Report) error {
+		job.noteReport(r)
 		metrics.CleanReadBytes.Add(r.Read)
 		metrics.CleanWrittenBytes.Add(r.Written)
 		metrics.CleanMapBytes.Store(r.MapBytes)
@@ -232,33 +228,13 @@ func (c *compactionScheduler) compact(p *compactionPlan, job *rewrite.Job) (*rew
 			return nil
 		case r.Failure != nil:
 			return nil
-		case r.Segment != nil:
-			if err := c.replace(p, job, r.Segment); err != nil {
+		case r.Output != nil:
+			if err := job.swapIn(r.Output); err != nil {
 				return err
 			}
-			p.replaced = r.Segment.First + r.Segment.Count
 		}
-		return c.pause(p.shard, r.Read+r.Written)
+		return c.pause(job.shard, r.Read+r.Written)
 	})
-}
-
-// checkpointInput checkpoints the shard, if necessary, so that the index store lists all segments of the plan as sealed and holds the
-// offset up to which tombstones may be removed. It first raises that offset, Purged, as far as the plan allows.
-func (c *compactionScheduler) checkpointInput(p *compactionPlan) error {
-	p.shard.RaisePurged(min(p.bound, p.segments[len(p.segments)-1].next.Load()))
-	purged := p.shard.Purged()
-
-	// A checkpoint can be discarded without an error, so the second pass checks what the first has stored.
-	for range 2 {
-		unrecorded := slices.ContainsFunc(p.segments, func(s *segment) bool { return !s.recorded.Load() })
-		if !unrecorded && p.shard.purged.Saved() >= purged {
-			return nil
-		}
-		if err := c.store.checkpointer.checkpointAll([]*Shard{p.shard}); err != nil {
-			return err
-		}
-	}
-	return fmt.Errorf("%w: a segment is not recorded in the index store yet", errCompactionStopped)
 }
 
 // pause throttles compaction. It returns errCompactionStopped if the compaction is no longer wanted.
@@ -272,20 +248,21 @@ func (c *compactionScheduler) pause(sh *Shard, bytes int64) error {
 
 // CompactionProgress tells the holder of a copy of the log how far compaction has changed the original.
 type CompactionProgress struct {
-	Rewrites int64 // see Shard.Rewrites
+	Revision int64 // see Shard.Revision
 	End      int64 // compaction has changed nothing from this offset on
 	// DirtySince is the time in milliseconds at which the oldest uncompacted record was written, or the current time if there
 	// is none. max.compaction.lag.ms is measured from it.
 	DirtySince int64
 }
 
-// Rewrites counts the segments that compaction has swapped in since the shard was opened. It does not block.
-func (sh *Shard) Rewrites() int64 { return sh.compaction.rewrites.Load() }
+// Revision tells the holder of a copy of the log that compaction, repair or cutting down has changed the original since the shard was
+// opened. Compression changes no record, and does not count. It does not block.
+func (sh *Shard) Revision() int64 { return sh.revision.Load() }
 
 // CompactionProgress returns the shard's compaction progress. It does not block.
 func (sh *Shard) CompactionProgress() CompactionProgress {
 	cleaned := sh.Cleaned()
-	p := CompactionProgress{Rewrites: sh.Rewrites(), End: cleaned, DirtySince: sh.store.nowMillis()}
+	p := CompactionProgress{Revision: sh.Revision(), End: cleaned, DirtySince: sh.store.nowMillis()}
 	for _, s := range sh.list.Load().segments {
 		if s.compacted { // the header shows it even if a power cut lost the stored progress
 			p.End = max(p.End, s.next.Load())

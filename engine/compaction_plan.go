@@ -14,12 +14,11 @@ type compactionPlan struct {
 	shard       *Shard
 	segments    []*segment // the sealed segments that may be compacted, beginning at the log start
 	from        int64      // the first dirty offset: records from here on have never been compacted
-	ratio       float64    // the dirty ratio: the share of bytes in segments that end above from
+	ratio       float64    // the dirty ratio: the fraction of bytes in segments that end above from
 	now         int64      // milliseconds
 	bound       int64      // tombstones and markers at or above this offset are kept
 	lastStable  int64      // the append that ends here keeps a record
 	truncations int64      // the shard's truncation count at planning time
-	replaced    int        // how many leading segments have been replaced or left unchanged so far
 	moved       bool       // the compaction made progress
 }
 
@@ -34,7 +33,7 @@ func (sh *Shard) planCompaction(now int64) (p compactionPlan, due bool) {
 		return p, false
 	}
 
-	truncations := sh.compaction.truncations.Load() // This is read first, so that any later truncation voids the plan.
+	truncations := sh.truncations.Load() // This is read first, so that any later truncation voids the plan.
 	start := sh.logStart.Load()
 	// Compaction must know the outcome of each transaction, so it also stops where damage may hide a marker.
 	lastStable := sh.State().LastStable
@@ -92,74 +91,67 @@ func (sh *Shard) planCompaction(now int64) (p compactionPlan, due bool) {
 	return p, dirtyEnough || tombstoneExpired
 }
 
-// job builds the description of the plan that is sent to the worker. It also makes the shard forget the aborted transactions that
+// job returns the job that carries out the plan. It also makes the shard forget the aborted transactions that
 // earlier compactions have removed.
-func (p *compactionPlan) job() (*rewrite.Job, error) {
+func (p *compactionPlan) job() (*rewriteJob, error) {
 	sh := p.shard
 	store := sh.store
 	config := sh.config.Load()
 
-	job := &rewrite.Job{
-		Shard:           sh.id,
-		Dir:             sh.dir,
-		From:            p.from,
+	job := sh.newRewrite(p.segments, p.truncations)
+	end := p.segments[len(p.segments)-1].next.Load()
+	filter := &rewrite.Filter{
+		Dirty:           p.from,
 		LastStable:      p.lastStable,
 		Now:             p.now,
 		DeleteRetention: config.DeleteRetention.Milliseconds(),
 		SegmentBytes:    config.SegmentBytes,
 		MemoryBytes:     store.upkeep.Load().CleanMemoryBytes,
 		ReserveBytes:    store.opts.ReserveBytes,
-		WindowBytes:     2 * store.io.Piece(),
-		ChunkBytes:      store.opts.ChunkBytes,
-		Unpack:          sh.unpacks(),
-		Unfinished:      unfinishedSuffix(),
+		Last:            sh.lastAppends(end),
 	}
-	for _, s := range p.segments {
-		job.Segments = append(job.Segments, rewrite.Segment{Path: s.path, Meta: s.meta()})
-	}
-	end := p.segments[len(p.segments)-1].next.Load()
-	job.Last = sh.lastAppends(end)
+	job.Filter = filter
 
 	sh.mu.Lock()
 	// Earlier compactions removed these aborted records. Their ranges stayed until now for readers that still held them.
 	sh.transactions.Trim(min(p.from, sh.Cleaned()))
 	droppable := sh.tombstonesDroppable()
-	job.TombstoneBound = min(p.bound, droppable)
+	filter.TombstoneBound = min(p.bound, droppable)
 	// A replica that copies the log derives epochs and producers from it, so the job must keep the headers that show them.
 	replicated := droppable != Unreplicated || sh.replicatedEnd != Unreplicated
 	if replicated {
 		for _, e := range sh.epochsLocked().List {
-			job.EpochStarts = append(job.EpochStarts, e.Start)
+			filter.EpochStarts = append(filter.EpochStarts, e.Start)
 		}
 	}
 	sh.mu.Unlock()
 
 	var err error
 	if replicated {
-		job.Recent = sh.recentAppends()
-		if err := p.addLost(job); err != nil {
+		filter.Recent = sh.recentAppends()
+		if err := job.patchLost(); err != nil {
 			return nil, err
 		}
 	}
 
-	job.Aborted, err = sh.transactions.AllAborted(end)
+	filter.Aborted, err = sh.transactions.AllAborted(end)
 	return job, err
 }
 
-// addLost lets the job pass the damage that no replica can repair, or the log would grow for good. Other damage must stop it: a
+// patchLost lets the job pass the damage that no replica can repair, or the log would grow for good. Other damage must stop it: a
 // tombstone that is repaired later would not be applied.
-func (p *compactionPlan) addLost(job *rewrite.Job) error {
-	for _, d := range p.shard.Damage() {
-		i := slices.Index(p.segments, d.segment)
+func (j *rewriteJob) patchLost() error {
+	for _, d := range j.shard.Damage() {
+		i := slices.Index(j.segments, d.segment)
 		if i < 0 || d.State != DamageLost || d.mayBeIntact() {
 			continue
 		}
 
-		placeholders, err := p.shard.Placeholders(d, d.Base, d.End)
+		placeholders, err := j.shard.Placeholders(d, d.Base, d.End)
 		if err != nil {
 			return err
 		}
-		job.Segments[i].Lost = append(job.Segments[i].Lost, rewrite.Lost{From: d.From, To: d.To, Placeholders: placeholders})
+		j.Inputs[i].Patches = append(j.Inputs[i].Patches, rewrite.Patch{From: d.From, To: d.To, End: d.End, Appends: placeholders})
 	}
 	return nil
 }
@@ -171,13 +163,6 @@ func (sh *Shard) wantCompacted(offset int64) {
 		sh.compaction.wanted.Store(max(offset, sh.compaction.wanted.Load()))
 		signal(sh.store.compaction.wake)
 	}
-}
-
-// stillValid reports whether the segments that the job has yet to process are still in the log, unchanged.
-func (p *compactionPlan) stillValid(job *rewrite.Job) bool {
-	p.shard.maintain.Lock()
-	defer p.shard.maintain.Unlock()
-	return p.replaced == len(p.segments) || p.shard.unchanged(p.segments[p.replaced:], job.Segments[p.replaced:])
 }
 
 // lastAppends returns the last append of each producer whose last append ends below the given offset.
@@ -205,19 +190,19 @@ func (sh *Shard) recentAppends() map[int64]rewrite.RecentAppends {
 
 // noteCleaned stores the progress of compaction. held is the lowest tombstone bound that would release another expired tombstone,
 // or 0.
-func (p *compactionPlan) noteCleaned(v ondisk.CleanedValue, held int64) error {
-	sh := p.shard
+func (j *rewriteJob) noteCleaned(v ondisk.CleanedValue, held int64) error {
+	sh := j.shard
 	store := sh.store
 	store.catalogue.Lock()
 	defer store.catalogue.Unlock()
-	if sh.deleted.Load() || sh.compaction.truncations.Load() != p.truncations {
+	if j.void(0, 0) { // It needs none of its inputs any more. A truncation is counted under catalogue.
 		return errCompactionStopped
 	}
 
 	b := store.index.NewBatch()
 	saved := v
 	if held != 0 {
-		saved.Horizon = p.now // the first compaction after a start finds the held tombstones again
+		saved.Horizon = j.Filter.Now // the first compaction after a start finds the held tombstones again
 	}
 	b.SetCleaned(sh.id, saved)
 	// A log that a start sets aside has no config. Only its progress then says that it is compacted, without which it repairs no other.

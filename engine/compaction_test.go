@@ -91,7 +91,7 @@ func cleanNow(t testing.TB, s *testStore, sh *Shard) error {
 
 // cleanPlanned compacts as planned, with a worker of its own.
 func (s *Store) cleanPlanned(plan *compactionPlan) error {
-	defer s.compaction.worker.stop()
+	defer s.compaction.worker.Stop()
 	return s.compaction.clean(plan)
 }
 

@@ -11,9 +11,7 @@ import (
 	"millrace/engine/compressplan"
 	"millrace/engine/journal"
 	"millrace/engine/model"
-	"millrace/engine/ondisk"
-	"millrace/engine/rewrite"
-	"millrace/engine/unpacking"
+	"millrace/engine/rewrite/worker"
 	"millrace/internal/logs"
 )
 
@@ -64,7 +62,7 @@ type compressor struct {
 	barred    atomic.Bool  // see barEarlierReleases
 	pending   atomic.Int64 // the plain bytes of all shards that will be compressed, as of the last plan
 
-	jobs          *runningJobs
+	team          *worker.Team
 	sampler       sampler
 	warnings      logs.Limiter
 	checkWarnings logs.Limiter
@@ -75,8 +73,8 @@ type compressor struct {
 
 func newCompressor(s *Store) *compressor {
 	c := &compressor{store: s, stop: make(chan struct{}), wake: make(chan struct{}, 1), receivers: make(chan struct{}, chunkReceiversMax)}
-	c.jobs = newRunningJobs(s.opts.Workers)
 	c.enabled.Store(!s.opts.manualCompression)
+	c.team = worker.NewTeam(s.opts.Workers, &s.workerDir, c, c.stop)
 	return c
 }
 
@@ -101,7 +99,7 @@ func (s *Store) barEarlierReleases() error {
 }
 
 func (c *compressor) run() {
-	defer c.stopWorkers()
+	defer c.team.StopWorkers()
 	timer := time.NewTimer(lookIntervalMax)
 	defer timer.Stop()
 
@@ -114,38 +112,44 @@ func (c *compressor) run() {
 		}
 
 		interval, pause := c.catchUp()
-		c.store.opts.Workers.stopIdle(c.store, workerIdleMax)
+		c.team.StopIdle()
 		timer.Reset(interval)
 		rest(c.stop, pause)
 	}
 }
 
-func (c *compressor) usable() bool {
+// Usable implements worker.Scheduler.
+func (c *compressor) Usable() bool {
 	return c.enabled.Load() && !c.store.closing.Load() && !stopped(c.stop) && c.store.Failed() == nil
 }
 
-// urgent reports whether everything is to be compressed at once, and ahead of other work: the bytes beyond retention.bytes threaten
+// Urgent reports whether everything is to be compressed at once, and ahead of other work: the bytes beyond retention.bytes threaten
 // the disk, or space is scarce and that would add much to it. A large disk, or one of tiered topics, may stay scarce for good.
-func (c *compressor) urgent() bool {
+func (c *compressor) Urgent() bool {
 	const spareParts = 4
+	return c.store.sizeLimiter.pressed.Load() || (c.store.space.Scarce() && c.pending.Load() >= c.SpareBytes()/spareParts)
+}
+
+// SpareBytes implements worker.Scheduler.
+func (c *compressor) SpareBytes() int64 {
 	spare, _ := c.store.LastSpace()
-	return c.store.sizeLimiter.pressed.Load() || (c.store.space.Scarce() && c.pending.Load() >= spare/spareParts)
+	return spare
 }
 
 // catchUp runs rounds until one finds nothing to do. It returns the time until the next look, and how much of it no wake may shorten.
 func (c *compressor) catchUp() (interval, pause time.Duration) {
-	defer c.jobs.finish()
+	defer c.team.Finish()
 	interval = lookIntervalMax
-	for c.usable() {
-		c.store.opts.Workers.stopIdle(c.store, workerIdleMax)
+	for c.Usable() {
+		c.team.StopIdle()
 		c.store.opts.Chunks.expire()
 		began := time.Now()
-		wasUrgent := c.urgent()
+		wasUrgent := c.Urgent()
 		due, revisits, age := c.plan()
 		pause = min(max(planningRestFactor*time.Since(began), lookIntervalMin), lookIntervalMax)
 		interval = min(max(age/looksPerAge, pause), lookIntervalMax)
 		progress := c.round(due) || c.round(revisits)
-		if !progress && (wasUrgent || !c.urgent()) {
+		if !progress && (wasUrgent || !c.Urgent()) {
 			break
 		}
 	}
@@ -217,9 +221,8 @@ func (c *compressor) warnIfBehind(waiting int64, lag time.Duration) {
 		return
 	}
 	if lag >= lagWarning && waiting > c.waitingBefore && !c.lagWarned.IsZero() {
-		spare, _ := c.store.LastSpace()
 		c.store.log.Warn("compression cannot keep up, and the disk fills faster: add CPU or nodes, or shorten retention",
-			"dir", c.store.opts.Dir, "waiting_bytes", waiting, "lag_ms", lag.Milliseconds(), "spare_bytes", spare)
+			"dir", c.store.opts.Dir, "waiting_bytes", waiting, "lag_ms", lag.Milliseconds(), "spare_bytes", c.SpareBytes())
 	}
 	c.lagWarned = time.Now()
 	c.waitingBefore = waiting
@@ -232,12 +235,12 @@ func (c *compressor) round(due []dueShard) (progress bool) {
 	rolls := 0
 	for _, d := range due {
 		switch {
-		case !c.usable():
+		case !c.Usable():
 			return false
-		case c.jobs.has(d.shard):
+		case c.team.Has(d.shard.id):
 		case (d.Roll && rolls == roundRollsMax) || (!d.Roll && bytes >= roundBytes):
 		case !c.sampler.shrinks(d.input()):
-			progress = progress || d.input().sample.rejects(d.input())
+			progress = progress || d.input().doesNotShrink()
 		case d.Roll:
 			rolls++
 			c.rest(c.store.io.Step(0 /* files */, d.shard.rollAndWait))
@@ -255,7 +258,7 @@ func (c *compressor) round(due []dueShard) (progress bool) {
 		}
 		c.startJobs(batch)
 	}
-	return progress || c.jobs.awaitProgress()
+	return progress || c.team.AwaitProgress(lookIntervalMax)
 }
 
 // record checkpoints the shards whose input is not recorded as sealed yet. Recovery then begins behind it, and needs none of its appends.
@@ -268,7 +271,7 @@ func (c *compressor) record(jobs []dueShard) error {
 	}
 
 	err := errors.Join(c.store.markUnclean(), c.store.barEarlierReleases())
-	if err == nil && len(unrecorded) > 0 && c.usable() {
+	if err == nil && len(unrecorded) > 0 && c.Usable() {
 		c.rest(c.store.io.Step(len(unrecorded), func() { err = c.store.checkpointer.checkpointAll(unrecorded) }))
 	}
 	return err
@@ -276,113 +279,14 @@ func (c *compressor) record(jobs []dueShard) error {
 
 // rest leaves the disk to producers after a step with fsyncs.
 func (c *compressor) rest(d time.Duration) {
-	if !c.urgent() {
+	if !c.Urgent() {
 		rest(c.stop, d)
 	}
 }
 
-// compress has a worker compress one segment, and swaps in the result.
-func (c *compressor) compress(w *worker, d *dueShard) error {
-	store := c.store
-	sh := d.shard
-	plain := d.input()
-	free, err := store.fs.Free(store.opts.Dir)
-	if err != nil {
-		return err
-	}
-	if needed := plain.sample.compressedBytes(plain); needed > free-c.freeBytesMin() {
-		return fmt.Errorf("the compressed copy of %s needs about %d bytes: %w", plain.path, needed, errSpaceLow)
-	}
-
-	// What an abandoned job has added to a file stays there, so a job that might run out of room writes a new one.
-	old := d.segments[d.Next : d.Next+1]
-	if d.Extends && plain.diskBytes() <= free-store.opts.ReserveBytes {
-		old = d.segments[d.Next-1 : d.Next+1]
-	}
-
-	truncations := sh.compaction.truncations.Load() // This is read first, so that any later truncation voids the job.
-	job := &rewrite.Job{Compress: true, Uncompacted: !plain.compacted, Shard: sh.id, Dir: sh.dir, WindowBytes: 2 * store.io.Piece(),
-		ChunkBytes: store.opts.ChunkBytes, Unpack: sh.unpacks(), ReportInterval: c.reportInterval(), Unfinished: unfinishedSuffix()}
-	for _, s := range old {
-		job.Segments = append(job.Segments, rewrite.Segment{Path: s.path, Meta: s.meta()})
-	}
-	// A truncation since the plan may have left the input wholly below the log start, and its appends short of its end.
-	valid := func() bool {
-		return sh.list.Load().holds(old, job.Segments) && !sh.deleted.Load() && plain.next.Load() > sh.logStart.Load()
-	}
-	if !plain.recorded.Load() || !valid() { //rule: a checkpoint lies behind what is compressed; off: !valid()
-		return errCompactionStopped
-	}
-
-	if urgent := c.urgent(); urgent != w.urgent {
-		w.stop()
-		w.urgent = urgent
-	}
-	var pause time.Duration
-	_, err = w.run(job, func(r *rewrite.Report) (err error) {
-		switch {
-		case r.Result != nil || r.Failure != nil:
-			return nil
-		case r.Segment != nil:
-			pause = store.io.Step(0 /* files */, func() { err = c.swap(job, old, truncations, r.Segment) })
-			return err
-		case !valid():
-			return errCompactionStopped
-		}
-		return c.pause(w, sh, r.Read+r.Written)
-	})
-
-	switch {
-	case err == nil:
-		c.rest(pause)
-	case errors.Is(err, errSpaceLow): // The next attempt waits for more room, since each one keeps producers out.
-		plain.sample.share.Store(min(2*plain.sample.share.Load(), 1000))
-	case !valid():
-		return errCompactionStopped // for example, retention has deleted the input
-	case errors.Is(err, ErrCorrupt) || errors.Is(err, ondisk.ErrUnreadable):
-		sh.suspectRange(plain.base, plain.next.Load())
-	}
-	return err
-}
-
-// swap replaces those of the job's segments that the worker has compressed.
-func (c *compressor) swap(job *rewrite.Job, old []*segment, truncations int64, done *rewrite.Output) error {
-	old = old[done.First:]
-	plain := old[len(old)-1]
-	sh := plain.shard
-	written := done.Meta.CompressedBytes
-	if len(old) > 1 {
-		written -= old[0].compressedBytes
-	}
-	if !plain.compressed {
-		sh.compression.lastShare.Store(shareOf(max(written, 0), plain.diskBytes()))
-	}
-
-	// The samples may have promised too much. An extension is kept anyway, since its chunks are in the file now.
-	pays := written < plain.diskBytes()
-	if plain.compressed {
-		pays = unpacking.Pays(written, plain.diskBytes())
-	}
-	if !pays && len(old) == 1 {
-		plain.sample.refuse(plain, plain.logBytes(), job.Unpack)
-		return errCompactionStopped
-	}
-	if err := sh.swapIn(old, job.Segments[done.First:], truncations, done, job.Unfinished); err != nil {
-		return err
-	}
-
-	c.store.metrics.CompressionReadBytes.Add(plain.diskBytes())
-	c.store.metrics.CompressionWrittenBytes.Add(max(written, 0))
-	c.store.log.Debug("segment compressed", "segment", plain.path, "into", done.Path, "read_bytes", plain.diskBytes(), "disk_bytes", written)
-	return nil
-}
-
-// freeBytesMin is what a job must leave of the disk. It may borrow most of the reserve, since it frees more than it takes.
-func (c *compressor) freeBytesMin() int64 { return c.store.opts.ReserveBytes / 4 }
-
 // reportFailure logs and counts a failed job, unless it was stopped on purpose, and leaves the shard alone for a while.
 func (c *compressor) reportFailure(sh *Shard, err error) {
-	if errors.Is(err, errCompactionStopped) || !c.usable() {
+	if errors.Is(err, errCompactionStopped) || !c.Usable() {
 		return
 	}
 

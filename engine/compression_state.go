@@ -11,10 +11,10 @@ import (
 
 // compressionState is what a shard keeps for the compressor. None of it is stored.
 type compressionState struct {
-	hurryBelow atomic.Int64 // see CompressSoon
-	paused     atomic.Int32 // compactions and moves in progress
-	lastShare  atomic.Int64 // see sampleVerdict.share; if the last segment has shrunk, the next needs no sample
-	retryAt    atomic.Pointer[time.Time]
+	hurryBelow   atomic.Int64 // see CompressSoon
+	paused       atomic.Int32 // compactions and moves in progress
+	lastPermille atomic.Int64 // the sampling.Permille of the last segment; if that has shrunk, the next needs no sample
+	retryAt      atomic.Pointer[time.Time]
 }
 
 func (c *compressionState) mayRun() bool {
@@ -75,7 +75,7 @@ func (sh *Shard) describeForCompression(l *compressplan.Log, segments []*segment
 		HurryBelow: sh.compression.hurryBelow.Load(),
 		Now:        now,
 	}
-	if sh.store.compressor.urgent() {
+	if sh.store.compressor.Urgent() {
 		l.HurryBelow = math.MaxInt64
 	}
 
@@ -103,7 +103,7 @@ func (sh *Shard) describeForCompression(l *compressplan.Log, segments []*segment
 			Compacted:     s.compacted,
 			MayUnpack:     unpacks && s.compressed && !s.settled.Load(),
 			Complete:      s.complete.Load(),
-			Fixed:         lost || s.markedAsGap() || (!s.compressed && s.sample.rejects(s)),
+			Fixed:         lost || s.markedAsGap() || (!s.compressed && s.doesNotShrink()),
 			Held:          held,
 		})
 	}

@@ -31,7 +31,7 @@ func (s *Store) EnableCompression() {
 func compressNow(s *Store) {
 	c := newCompressor(s)
 	c.enabled.Store(true)
-	defer c.stopWorkers()
+	defer c.team.StopWorkers()
 	for _, sh := range s.all() {
 		sh.compression.retryAt.Store(nil)
 	}

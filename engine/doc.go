@@ -16,20 +16,28 @@
 //   - write: an append from Submit or AppendStored to its acknowledgement.
 //   - sync: fsync, group commit, the journal and writeback.
 //   - read: by offset, by timestamp, and as stored for followers.
-//   - segment: one file. Rolling, the cache of open files, its index, scans, rewriting and removal.
+//   - segment: one file. Rolling, the cache of open files, its index, scans, rewriting, swapping and removal.
 //   - state: what is derived from the log, and the replay that derives it again.
 //   - checkpoint: the recovery points in the index store.
 //   - recover: what a start makes of the files that it finds.
 //   - retention: deletion by age, by size and on request.
-//   - compaction: when and what to compact, and swapping in the result. Package rewrite does the work.
-//   - compression: which old records to compress and unpack, as packages compressplan and unpacking decide. Package rewrite does that
-//     work too.
+//   - compaction: when and what to compact.
+//   - compression: which old records to compress and unpack, as packages compressplan, sampling and unpacking decide.
 //   - damage: locating and listing bytes that fail verification.
 //   - scrub: verifying all stored bytes in the background.
 //   - repair: replacing damage from other copies, and serving as one.
 //
 // These share the locks of Shard and Store. What owns its state is a package that does not import this one: producers, txnindex,
 // epochs, sparseindex, evidence, setaside and iosched/gate.
+//
+// # Rewrites
+//
+// Compaction, compression, repair by rewriting and cutting down (retention_reclaim.go) are one kind of job, which package rewrite does in
+// one loop: it copies sealed segments from a first offset on, through a filter and with patches for damage, into a plain or compressed
+// file. Compaction and compression each have a scheduler, so that neither starves the other, and run in the processes of package worker;
+// the other two run in their caller's goroutine. A checkpoint covers the inputs first, and swapIn then gives each output to Shard.apply.
+// A job is void only if its own inputs have changed or the log was truncated (rewriteJob.void), and only one that frees space may borrow
+// the disk's reserve (rewrite.Room). Shipped chunks are appends, and no rewrite.
 //
 // # Rules
 //

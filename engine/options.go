@@ -15,6 +15,7 @@ import (
 	"millrace/diskio/lsm"
 	"millrace/engine/chunkformat"
 	"millrace/engine/producers"
+	"millrace/engine/rewrite/worker"
 	"millrace/engine/tailcache"
 	"millrace/engine/topicconfig"
 	"millrace/internal/hotpath"
@@ -57,7 +58,7 @@ type Options struct {
 	Pool    *perf.Pool
 	Cache   *tailcache.Cache // shared by all stores; if nil, nothing is cached
 	Chunks  *ChunkCache      // shared by all stores; by default the store has 256 MiB of its own
-	Workers *WorkerPool      // shared by all stores; by default the store has one of its own, which knows no CPU quota
+	Workers *worker.Pool     // shared by all stores; by default the store has one of its own, which knows no CPU quota
 	Logger  *slog.Logger
 	// Watch, if set, receives a function that reports why the index store is stalled. It is a callback because Open itself may
 	// block waiting for disk space.
@@ -180,7 +181,7 @@ func (o *Options) EnsureDefaults() {
 
 	fill(&o.Writers, runtime.GOMAXPROCS(0))
 	if o.Workers == nil {
-		o.Workers = NewWorkerPool(o.Writers, perf.MemoryBytes(), nil)
+		o.Workers = worker.NewPool(o.Writers, perf.MemoryBytes(), nil)
 	}
 	fill(&o.IndexCacheBytes, indexCacheDefault)
 	fill(&o.OpenSegmentsMax, openSegmentsLimit())

@@ -172,8 +172,8 @@ func (sh *Shard) overwriteAt(s *segment, b []byte, position int64) error {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
 	// The counters tell whoever holds a copy of the segment, such as a move between directories, that it is out of date.
-	s.edits.Add(1)
-	sh.compaction.rewrites.Add(1)
+	s.overwrites.Add(1)
+	sh.revision.Add(1)
 	sh.invalidateCaches()
 	return nil
 }
@@ -183,13 +183,19 @@ func (sh *Shard) overwriteAt(s *segment, b []byte, position int64) error {
 func (sh *Shard) rewriteDamaged(target Damage, donors []Donor) error {
 	s := target.segment
 	known := sh.Damage()
-	w := segmentRewrite{old: s, from: s.base, bytesMax: s.diskBytes()}
-	if err := w.checkRoom(w.bytesMax); err != nil {
+	checkRoom := func(bytes int64) error {
+		if room, err := sh.store.room(false /* frees */); err == nil && bytes > room {
+			return fmt.Errorf("rewrite segment %s with %d bytes: %w", s.path, bytes, errSpaceLow)
+		}
+		return nil
+	}
+	if err := checkRoom(s.diskBytes()); err != nil {
 		return err
 	}
 
 	var cleaned int64 // the furthest that a donor has compacted
-	w.replace = func(d Damage) error {
+	fromDonors := func(e ondisk.Extent, add func(appends []byte) error) error {
+		d := Damage{Extent: e, segment: s}
 		if !slices.ContainsFunc(known, func(other Damage) bool { return other.Same(&d) }) {
 			return errLogChanged
 		}
@@ -198,10 +204,10 @@ func (sh *Shard) rewriteDamaged(target Damage, donors []Donor) error {
 		for c.more() {
 			piece, err := c.piece()
 			if err == nil && !s.compressed { // A donor's unpacked appends are several times as large as the packed ones were.
-				err = w.checkRoom(int64(len(piece)))
+				err = checkRoom(int64(len(piece)))
 			}
 			if err == nil {
-				err = w.addForeign(piece)
+				err = add(piece)
 			}
 			if err != nil {
 				return err
@@ -210,7 +216,7 @@ func (sh *Shard) rewriteDamaged(target Damage, donors []Donor) error {
 		cleaned = max(cleaned, c.cleaned)
 		return c.objection(d.Same(&target))
 	}
-	if err := w.run(); err != nil {
+	if err := s.rewriteFrom(s.base, s.diskBytes(), fromDonors); err != nil {
 		return err
 	}
 

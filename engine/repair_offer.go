@@ -18,7 +18,7 @@ func (sh *Shard) Offer(r patch.Request) (patch.Offer, error) {
 	}
 	sh.wantCompacted(r.Compact)
 
-	truncations := sh.compaction.truncations.Load()
+	truncations := sh.truncations.Load()
 	state := sh.State()
 	// Compaction may run during the scan. To be safe bounds, Cleaned is read before the appends, and Purged again after them.
 	o := patch.Offer{Next: r.From, Progress: sh.patchProgress()}
@@ -45,7 +45,7 @@ func (sh *Shard) Offer(r patch.Request) (patch.Offer, error) {
 	o.Epoch = sh.epochInLog(o.Next - 1)
 	o.EpochAtEnd = sh.epochInLog(r.End)
 	o.Purged = sh.Purged()
-	if err == nil && (sh.compaction.truncations.Load() != truncations || sh.logStart.Load() > r.From) {
+	if err == nil && (sh.truncations.Load() != truncations || sh.logStart.Load() > r.From) {
 		err = errLogChanged
 	}
 	return o, err

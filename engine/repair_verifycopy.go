@@ -19,14 +19,14 @@ func (sh *Shard) VerifyCopy(from, end int64) (v copies.Verification, err error) 
 		return v, err
 	}
 
-	truncations := sh.compaction.truncations.Load()
+	truncations := sh.truncations.Load()
 	state := sh.State()
 	v = copies.Verification{Next: max(from, state.LogStart), HighWatermark: state.HighWatermark, LogEnd: state.LogEnd}
 	end = min(end, state.HighWatermark)
 	if v.Next < end {
 		err = sh.verifyInto(&v, end)
 	}
-	if err == nil && sh.compaction.truncations.Load() != truncations {
+	if err == nil && sh.truncations.Load() != truncations {
 		err = errLogChanged
 	}
 

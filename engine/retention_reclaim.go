@@ -2,13 +2,10 @@ package engine
 
 import (
 	"errors"
-	"sort"
 
-	"millrace/engine/topicconfig"
+	"millrace/engine/cutplan"
+	"millrace/engine/rewrite"
 )
-
-// reclaimedBytesMin is the least space that a rewrite of a segment without its deleted records must free.
-const reclaimedBytesMin = 64 << 10
 
 var errNoRoomForCopy = errors.New("there is no room to copy the rest of its first segment")
 
@@ -33,10 +30,10 @@ func (sh *Shard) reclaim() error {
 	if errors.Is(err, ErrOffsetOutOfRange) { // the log has changed meanwhile
 		return nil
 	}
-	if err != nil || kept > s.rewrittenBytesMax(sh.trimLimit()) {
+	if err != nil || kept > s.describeForCut().KeptBytesMax(sh.trimLimit()) {
 		return err
 	}
-	if kept > sh.store.roomForCopy() {
+	if room, _ := sh.store.room(true /* frees */); kept > room {
 		return errNoRoomForCopy
 	}
 	return sh.dropHead(s, start, kept)
@@ -49,31 +46,21 @@ func (sh *Shard) FreeingStart(limit int64) int64 {
 	if len(segments) == 0 {
 		return 0
 	}
-	room := sh.store.roomForCopy()
-	if spare, err := sh.store.Spare(); err == nil && !sh.store.Full() { // A copy that reaches into the reserve stops writes meanwhile.
+	room, _ := sh.store.room(true /* frees */)
+	if spare, err := sh.store.Spare(); err == nil && !sh.store.Full() { // A copy that borrows the reserve stops writes meanwhile.
 		room = min(room, max(spare*9/10, sh.store.opts.ReserveBytes/2))
 	}
-	start, _ := segments[0].firstTailWithin(min(segments[0].rewrittenBytesMax(limit), room))
+	first := segments[0].describeForCut()
+	start, _ := first.FirstTailWithin(min(first.KeptBytesMax(limit), room))
 	return start
 }
 
-// rewrittenBytesMax returns the most that a rewrite of the segment may keep, and still pay.
-func (s *segment) rewrittenBytesMax(limit int64) int64 {
-	freed := s.diskBytes() / 2
-	if limit > 0 {
-		freed = min(freed, topicconfig.SlackBytes(limit))
-	}
-	return s.diskBytes() - max(freed, reclaimedBytesMin)
+// describeForCut describes the segment as it is now. The methods of the result block.
+func (s *segment) describeForCut() cutplan.Segment {
+	return cutplan.Segment{Base: s.base, End: s.next.Load(), DiskBytes: s.diskBytes(), TailFrom: s.tailFrom}
 }
 
-// roomForCopy returns the bytes that a rewrite may take. It borrows most of the reserve, since the original then goes. It blocks.
-func (s *Store) roomForCopy() int64 {
-	free, _ := s.fs.Free(s.opts.Dir) // An error leaves no room.
-	return free - min(free/2, s.opts.ReserveBytes/4)
-}
-
-// tailFrom returns the base offset of the append or chunk that holds an offset, and the disk bytes from there to the segment's end.
-// It blocks.
+// tailFrom is the TailFrom of a cutplan.Segment. It blocks.
 func (s *segment) tailFrom(offset int64) (base, diskBytes int64, err error) {
 	if !s.compressed {
 		base, position, err := s.shard.reader.findAppend(new(Span), s, offset)
@@ -92,30 +79,14 @@ func (s *segment) tailFrom(offset int64) (base, diskBytes int64, err error) {
 	return chunks[0].Base, s.diskBytes() - chunks[0].Position, nil
 }
 
-// firstTailWithin returns the lowest offset whose tail takes at most diskBytes, which may be the segment's end. It blocks.
-func (s *segment) firstTailWithin(diskBytes int64) (offset int64, err error) {
-	skipped := sort.Search(int(s.next.Load()-s.base), func(i int) bool {
-		var tail int64
-		if err == nil {
-			_, tail, err = s.tailFrom(s.base + int64(i))
-		}
-		return tail <= diskBytes
-	})
-	if err != nil {
-		return 0, err
-	}
-	return s.base + int64(skipped), nil
-}
-
 // dropHead replaces the first segment by one of about kept bytes that begins with the append at the log start. It fails if those records
 // are damaged. If the log changes or the store closes meanwhile, it returns nil without having freed anything.
 func (sh *Shard) dropHead(s *segment, start, kept int64) error {
 	if d, damaged := sh.DamageFrom(start); damaged && d.segment == s {
-		return refuseDamage(d)
+		return rewrite.Unpatched(&d.Extent)
 	}
 
-	w := segmentRewrite{old: s, from: start, bytesMax: kept, replace: refuseDamage}
-	err := w.run()
+	err := s.rewriteFrom(start, kept, nil /* patch */)
 	if errors.Is(err, errLogChanged) || errors.Is(err, errCompactionStopped) || errors.Is(err, ErrClosed) {
 		return nil
 	}

@@ -35,7 +35,7 @@ func TestThreatenedDiskTakesFromTheLargestExcessOfItsLeaders(t *testing.T) {
 		for _, sh := range shards {
 			starts = append(starts, sh.State().LogStart)
 		}
-		if got, pressed := fmt.Sprint(starts), s.compressor.urgent(); got != want || pressed != wantPressed {
+		if got, pressed := fmt.Sprint(starts), s.compressor.Urgent(); got != want || pressed != wantPressed {
 			t.Errorf("with %d MiB spare and the excess %v: the log starts are %s and the urgency %v, want %s and %v", spare, excess, got,
 				pressed, want, wantPressed)
 		}

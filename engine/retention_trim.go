@@ -40,7 +40,7 @@ func (sh *Shard) raiseStartWithin(segments []*segment, limit int64) error {
 			needed -= segments[i].diskBytes()
 		}
 	}
-	start, kept, err := first.trimmedTo(needed, limit)
+	start, kept, err := first.describeForCut().TrimmedTo(needed, limit)
 	if err != nil || start <= sh.logStart.Load() {
 		return err
 	}
@@ -49,7 +49,7 @@ func (sh *Shard) raiseStartWithin(segments []*segment, limit int64) error {
 		sh.CompressSoon(min(first.next.Load(), sh.highWatermark.Load()))
 		return nil
 	}
-	if kept > sh.store.roomForCopy() {
+	if room, _ := sh.store.room(true /* frees */); kept > room {
 		return errNoRoomForCopy
 	}
 	_, err = sh.DeleteRecords(min(start, sh.highWatermark.Load()))
@@ -61,28 +61,10 @@ func (sh *Shard) TrimmedStart(limit int64) (start int64, err error) {
 	needed := limit
 	for _, s := range slices.Backward(sh.list.Load().segments) {
 		if s.diskBytes() >= needed {
-			start, _, err = s.trimmedTo(needed, limit)
+			start, _, err = s.describeForCut().TrimmedTo(needed, limit)
 			break
 		}
 		needed -= s.diskBytes()
 	}
 	return start, err
-}
-
-// trimmedTo returns the highest offset whose tail has the needed disk bytes, and the size of that tail. The offset is 0 if the rest is
-// within the slack of the limit. It blocks.
-func (s *segment) trimmedTo(needed, limit int64) (start, kept int64, err error) {
-	keptMax := s.diskBytes() - topicconfig.SlackBytes(limit)
-	if needed <= 0 || needed > keptMax {
-		return 0, 0, nil
-	}
-	tooHigh, err := s.firstTailWithin(needed - 1)
-	if err != nil || tooHigh == s.base {
-		return 0, 0, err
-	}
-	start, kept, err = s.tailFrom(tooHigh - 1)
-	if err != nil || kept > keptMax {
-		return 0, 0, err
-	}
-	return start, kept, nil
 }

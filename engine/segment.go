@@ -8,6 +8,7 @@ import (
 	"millrace/engine/indexstore"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
+	"millrace/engine/sampling"
 	"millrace/engine/sparseindex"
 	"millrace/engine/unpacking"
 )
@@ -41,7 +42,7 @@ type segment struct {
 	grownBytes      int64          // see ondisk.Unpacking
 	settled         atomic.Bool    // see ondisk.Unpacking
 	decoded         chunkcache.Key // names its chunks in Options.Chunks
-	sample          sampleVerdict
+	sample          sampling.Verdict
 	// willGrow is about what unpacking would add to a plain segment, as far as this run has seen its appends.
 	willGrow atomic.Int64
 
@@ -58,7 +59,7 @@ type segment struct {
 	sealed           atomic.Bool
 	complete         atomic.Bool  // see compressplan.Segment
 	removed          atomic.Bool  // no longer part of the log
-	edits            atomic.Int64 // rises after published bytes were overwritten
+	overwrites       atomic.Int64 // rises after published bytes were overwritten, for whoever is copying the file
 
 	synced         atomic.Int64 // bytes known to be durable
 	dirEntrySynced atomic.Bool  // the file's directory entry is durable

@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 
 	"millrace/engine/ondisk"
-	"millrace/engine/rewrite"
 )
 
 // segmentSet holds the segments of a shard's log. Readers take a snapshot without a lock. Changes need Shard.mu, unless
@@ -96,22 +95,6 @@ func (l *segmentList) active() *segment {
 		return nil
 	}
 	return l.segments[len(l.segments)-1]
-}
-
-// holds reports whether the segments are still in the list, are sealed, and have the end offsets given in planned. A truncation
-// changes those.
-func (l *segmentList) holds(segments []*segment, planned []rewrite.Segment) bool {
-	at := slices.Index(l.segments, segments[0])
-	if at < 0 || len(l.segments)-at <= len(segments) {
-		return false // retention deleted some, or one is the active segment
-	}
-
-	for i, s := range segments {
-		if l.segments[at+i] != s || s.next.Load() != planned[i].Meta.End {
-			return false
-		}
-	}
-	return true
 }
 
 func (l *segmentList) logBytes() (bytes int64) {

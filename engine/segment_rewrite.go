@@ -6,84 +6,144 @@ import (
 	"io"
 	"io/fs"
 	"math/rand/v2"
+	"slices"
 
+	"millrace/diskio"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
 	"millrace/engine/rewrite"
+	"millrace/engine/rewrite/worker"
 )
 
-// segmentRewrite writes the next generation of a segment and swaps it in, as compaction would. It serves repair and reclaim. The
-// result counts as compacted only if the old segment did, or if it lacks records that the old one may have had.
-type segmentRewrite struct {
-	old *segment
-	// from is the offset from which records are kept. An append that spans it is kept whole.
-	from int64
-	// bytesMax is about the size of the new file.
-	bytesMax int64
-	// replace is called for each extent that is damaged, and adds what takes its place.
-	replace func(Damage) error
-
-	writer ondisk.SegmentWriter
-	begun  bool  // the new file has been created
-	epoch  int32 // of the last append
+// rewriteJob is a rewrite.Job, with what the log was like when it began.
+type rewriteJob struct {
+	rewrite.Job
+	shard       *Shard
+	segments    []*segment // one for each input
+	overwrites  []int64    // of each of those
+	truncations int64
+	replaced    int // how many leading inputs the job has dealt with, up to its last swap
 }
 
-// refuseDamage is the replace of a rewrite that has no other copy of the records.
-func refuseDamage(d Damage) error {
-	return fmt.Errorf("offset %d must be repaired first: %w", d.Base, ErrCorrupt)
-}
-
-// checkRoom fails if so many more bytes of the new file would reach into the disk's reserve.
-func (w *segmentRewrite) checkRoom(bytes int64) error {
-	sh := w.old.shard
-	if free, err := sh.store.fs.Free(sh.dir); err == nil && free-bytes < sh.store.opts.ReserveBytes {
-		return fmt.Errorf("rewrite segment %s with %d bytes: %w", w.old.path, bytes, errSpaceLow)
+// newRewrite returns a job that copies some adjacent segments as they are. The caller has read truncations before anything else of the log
+// that the job relies on.
+func (sh *Shard) newRewrite(segments []*segment, truncations int64) *rewriteJob {
+	j := &rewriteJob{shard: sh, segments: segments, truncations: truncations}
+	j.Job = rewrite.Job{
+		Shard:       sh.id,
+		Dir:         sh.dir,
+		Format:      rewrite.Format{ChunkBytes: sh.store.opts.ChunkBytes, Unpack: sh.unpacks()},
+		WindowBytes: 2 * sh.store.io.Piece(),
+		Unfinished:  unfinishedSuffix(),
 	}
-	return nil
+	for _, s := range segments {
+		j.overwrites = append(j.overwrites, s.overwrites.Load())
+		j.Inputs = append(j.Inputs, rewrite.Input{Path: s.path, Meta: s.meta(), Compacted: s.compacted})
+	}
+	return j
 }
 
-// run seals the segment, copies it and swaps in the copy. It blocks, and yields the disk to clients. After an error the unfinished copy
-// is deleted.
-func (w *segmentRewrite) run() error {
-	s := w.old
+// void reports whether the job must give up what it makes of the inputs [first, end): one of them has changed, or the log was truncated or
+// is gone. A truncation anywhere counts, because it may remove the records that have superseded others. Nothing else voids a job. It does
+// not block, and a false result holds only as long as the caller holds maintain.
+func (j *rewriteJob) void(first, end int) bool {
+	sh := j.shard
+	if sh.truncations.Load() != j.truncations || sh.deleted.Load() || sh.store.Failed() != nil {
+		return true
+	}
+
+	list := sh.list.Load().segments
+	sealed := list[:max(len(list)-1, 0)]
+	for i := first; i < end; i++ {
+		s := j.segments[i]
+		at := slices.Index(sealed, s)
+		if at < 0 || s.next.Load() != j.Inputs[i].Meta.End || s.overwrites.Load() != j.overwrites[i] {
+			return true
+		}
+		sealed = sealed[at+1:]
+	}
+	return false
+}
+
+// voided reports whether a job that has failed is void, which explains any error: retention may have deleted its files. It blocks.
+func (j *rewriteJob) voided() bool {
+	j.shard.maintain.Lock()
+	defer j.shard.maintain.Unlock()
+	return j.void(j.replaced, len(j.Inputs))
+}
+
+// noteReport counts what a worker has done for the job.
+func (j *rewriteJob) noteReport(r *worker.Report) {
+	j.shard.store.space.Wrote(r.Written)
+	j.shard.store.NoteFailedChecks(j.Shard, r.FailedChecks)
+}
+
+// Compact does the jobs that a store sends on in, and reports on out, until in is closed. The process that Options.CompactCommand starts
+// must call it.
+func Compact(fs diskio.FS, in io.Reader, out io.Writer) error { return worker.Serve(fs, in, out) }
+
+// patcher is a rewrite.Rewriter's Patch.
+type patcher func(damage ondisk.Extent, add func(appends []byte) error) error
+
+// rewriteFrom seals a segment and replaces it by a copy of about keptBytes that begins with the append at an offset. Without a patcher it
+// fails at damage. The job runs in this process, where it records damage and shares the open file, and yields the disk to clients.
+func (s *segment) rewriteFrom(offset, keptBytes int64, patch patcher) error {
 	sh := s.shard
-	truncations := sh.compaction.truncations.Load()
-	if err := sh.sealAndRecord(s); err != nil {
-		return err
+	store := sh.store
+	truncations := sh.truncations.Load()
+	if !s.sealed.Load() {
+		sh.rollAndWait()
+	}
+	if !s.recorded.Load() {
+		if err := errors.Join(store.markUnclean(), sh.recordSealed([]*segment{s}, 0 /* purged */)); err != nil {
+			return err
+		}
 	}
 
-	old := rewrite.Segment{Path: s.path, Meta: s.meta()}
-	suffix := unfinishedSuffix()
-	defer func() { sh.store.NoteFailedChecks(sh.id, w.writer.FailedChecks()) }()
-	w.writer.WindowBytes = max(2*sh.store.io.Piece(), 2*ondisk.WriteBytes)
-	w.writer.ChunkBytes = sh.store.opts.ChunkBytes
-	w.writer.GrownShare = old.Meta.GrownShare()
-	w.writer.Unpack = s.unpacked() // A donor may have the appends packed.
-	w.writer.Pace = func(bytes int) error {
-		sh.store.GiveWay(int64(bytes))
-		sh.store.space.Wrote(int64(bytes))
-		return nil
-	}
-	defer w.writer.Abandon()
+	job := sh.newRewrite([]*segment{s}, truncations)
+	job.From = offset
+	job.KeptBytes = keptBytes
+	job.Format.Unpack = s.unpacked() // A donor may have the appends packed.
 
-	background := backgroundIO{store: sh.store}
-	err := background.fromCache(s, func(file io.ReaderAt) error { return w.copy(file, old.Meta, suffix) })
-	var done rewrite.Output
-	if err == nil {
-		done.WrittenSegment, err = w.writer.Finish(old.Meta.End)
+	background := backgroundIO{store: store}
+	r := rewrite.Rewriter{
+		FS: store.fs,
+		Open: func(_ *rewrite.Input, read func(ondisk.Extents) error) error {
+			return background.fromCache(s, func(file io.ReaderAt) error { return read(s.extentsFrom(file, offset)) })
+		},
+		Patch:    patch,
+		EndEpoch: sh.EpochAt(s.next.Load() - 1),
+		Pace: func(_, written int) error {
+			store.GiveWay(int64(written))
+			store.space.Wrote(int64(written))
+			return nil
+		},
+		SwapIn: func(done *rewrite.Output) error {
+			if err := s.recreateIfMissing(); err != nil {
+				return err
+			}
+			return job.swapIn(done)
+		},
 	}
-	if err == nil {
-		err = s.recreateIfMissing()
-	}
-	if err == nil {
-		err = sh.swapIn([]*segment{s}, []rewrite.Segment{old}, truncations, &done, suffix)
+
+	_, err := r.Run(&job.Job)
+	store.NoteFailedChecks(sh.id, r.FailedChecks())
+	if errors.Is(err, rewrite.ErrNothingKept) {
+		err = errLogChanged
 	}
 	if err != nil {
 		return fmt.Errorf("rewrite segment %s: %w", s.path, err)
 	}
-
-	w.writer.HandedOver()
 	return nil
+}
+
+// room returns how many bytes a job may write now; see rewrite.Room. It is 0 after an error. It blocks.
+func (s *Store) room(frees bool) (int64, error) {
+	free, err := s.fs.Free(s.opts.Dir)
+	if err != nil {
+		return 0, err
+	}
+	return rewrite.Room(free, s.opts.ReserveBytes, frees), nil
 }
 
 // recreateIfMissing gives a missing segment an empty file. A start that found only the next generation, before that is recorded,
@@ -108,95 +168,22 @@ func unfinishedSuffix() string {
 	return fmt.Sprintf(".%x%s", rand.Uint64(), ondisk.UnfinishedSuffix)
 }
 
-// sealAndRecord seals a segment and checkpoints the shard, so that recovery begins after the segment. The checkpoint also saves the
-// state that only the segment's records could rebuild.
-func (sh *Shard) sealAndRecord(s *segment) error {
-	if !s.sealed.Load() {
-		sh.rollAndWait()
-	}
-	if !s.recorded.Load() {
-		if err := errors.Join(sh.store.markUnclean(), sh.store.checkpointer.checkpointAll([]*Shard{sh})); err != nil {
+// recordSealed checkpoints the shard, if necessary, so that the index store lists some segments as sealed and has an offset as Purged.
+// Recovery then begins after them, and needs none of their records to rebuild the derived state.
+func (sh *Shard) recordSealed(segments []*segment, purged int64) error {
+	const attemptsMax = 2 // Any edit of the log discards a checkpoint in progress, without an error.
+	for attempts := 0; ; attempts++ {
+		unrecorded := slices.ContainsFunc(segments, func(s *segment) bool { return !s.recorded.Load() })
+		if !unrecorded && sh.purged.Saved() >= purged {
+			return nil
+		}
+		if attempts == attemptsMax {
+			return fmt.Errorf("%w: a segment is not recorded in the index store yet", errCompactionStopped)
+		}
+		if err := sh.store.checkpointer.checkpointAll([]*Shard{sh}); err != nil {
 			return err
 		}
 	}
-	if !s.recorded.Load() {
-		return errLogChanged
-	}
-	return nil
-}
-
-// copy writes the old segment, which m describes, to a new file with the given suffix. That file is created at the first extent that
-// is kept, which decides its base offset. If nothing is left to keep, it returns errLogChanged.
-func (w *segmentRewrite) copy(file io.ReaderAt, m ondisk.SegmentMeta, suffix string) error {
-	s := w.old
-	sh := s.shard
-	for scan := s.scanFrom(file, w.from); scan.More(); {
-		e, stored, err := s.step(scan)
-		if err != nil {
-			return err
-		}
-		if e.End <= w.from && w.from > s.base {
-			continue // The scan begins at an index entry, which may lie before w.from.
-		}
-
-		if !w.begun {
-			w.begun = true
-			m.Generation++
-			m.Uncompacted = !s.compacted
-			m.Base = min(e.Base, w.from)
-			if err := w.writer.Create(sh.store.fs, sh.dir, suffix, sh.id, m, w.bytesMax); err != nil {
-				return err
-			}
-		}
-
-		if e.Err != nil {
-			err = w.replace(Damage{Extent: e, segment: s})
-		} else {
-			err = w.add(stored)
-		}
-		if err != nil {
-			return err
-		}
-	}
-
-	if !w.begun {
-		return errLogChanged
-	}
-
-	// The end offset of a segment must follow from its file, so the offsets after the last append are written as a gap.
-	epoch := max(w.epoch, sh.EpochAt(m.End-1))
-	return w.addForeign(ondisk.AppendGap(nil, sh.identity, epoch, w.writer.Next(), m.End))
-}
-
-// addForeign writes whole appends that are not from the old segment. A donor may have compacted them.
-func (w *segmentRewrite) addForeign(appends []byte) error {
-	var h model.AppendHeader
-	for rest := appends; len(rest) > 0; rest = rest[h.Length:] {
-		if err := h.Parse(rest, w.old.shard.identity); err != nil {
-			return err
-		}
-		thinned := int64(h.RecordCount) <= h.LastOffset-h.BaseOffset
-		if thinned && !ondisk.IsPlaceholder(rest, h.Identity) {
-			w.writer.MarkCompacted()
-		}
-	}
-	return w.add(appends)
-}
-
-// add writes whole appends.
-func (w *segmentRewrite) add(appends []byte) error {
-	var h model.AppendHeader
-	for len(appends) > 0 {
-		if err := h.Parse(appends, w.old.shard.identity); err != nil {
-			return err
-		}
-		if err := w.writer.Add(&h, appends[:h.Length]); err != nil {
-			return err
-		}
-		w.epoch = h.LeaderEpoch
-		appends = appends[h.Length:]
-	}
-	return nil
 }
 
 // segmentHeaderOf encodes the header of a segment's file.

@@ -12,8 +12,7 @@ import (
 func (sh *Shard) rewriteUnchanged(offset int64) error {
 	list := sh.list.Load()
 	s := list.segments[list.find(offset)]
-	w := segmentRewrite{old: s, from: s.base, bytesMax: s.diskBytes(), replace: refuseDamage}
-	return w.run()
+	return s.rewriteFrom(s.base, s.diskBytes(), nil /* patch */)
 }
 
 // wantCompactedUpTo checks how far the log counts as changed by compaction, also after a power cut.

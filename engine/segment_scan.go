@@ -62,6 +62,19 @@ func (s *segment) step(scan *ondisk.Scanner) (e ondisk.Extent, stored []byte, er
 	return e, stored, err
 }
 
+// extentsFrom is scanFrom for a scanner that takes its steps through segment.step.
+func (s *segment) extentsFrom(file io.ReaderAt, offset int64) ondisk.Extents {
+	return recordingScanner{s.scanFrom(file, offset), s}
+}
+
+type recordingScanner struct {
+	*ondisk.Scanner
+	segment *segment
+}
+
+// Step implements ondisk.Extents.
+func (r recordingScanner) Step() (ondisk.Extent, []byte, error) { return r.segment.step(r.Scanner) }
+
 // withFile calls read with the segment's open file. If the open fails in a way that suggests damage, read gets a file whose every
 // read fails, so that a scan records the damage.
 func (s *segment) withFile(read func(io.ReaderAt) error) error {

@@ -66,6 +66,8 @@ type Shard struct {
 	doubtedStart  int64        // a log start that recovery took from the first file, although segments may be missing before it
 	journaled     atomic.Bool  // a journal file may name its segments
 	occupied      atomic.Int32 // SubmitLong calls in progress
+	truncations   atomic.Int64 // counts truncations and resets, which void all work that has read the log before
+	revision      atomic.Int64 // see Revision
 	compaction    compactionState
 	compression   compressionState
 	purged        marks.Purged

@@ -89,8 +89,8 @@ func (sh *Shard) recordEdit(b *indexstore.Batch, e edit) {
 		}
 	}
 
-	// The new version discards the checkpoints in progress, which may still name the segments that are gone.
-	sh.checkpoint.version.Add(1)
+	// The checkpoints in progress may still name the segments that are gone.
+	sh.checkpoint.voided.Add(1)
 }
 
 // publishEditLocked shows an edit to readers.
@@ -104,7 +104,7 @@ func (sh *Shard) publishEditLocked(e edit) {
 
 	sh.list.replace(e.gone, e.added)
 	if e.rewritten {
-		sh.compaction.rewrites.Add(1)
+		sh.revision.Add(1)
 		sh.invalidateCaches()
 	}
 }

@@ -91,7 +91,7 @@ func (sh *Shard) clearLog(start int64, inherited producers.Inherited) []byte {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
 
-	sh.checkpoint.version.Add(1)
+	sh.checkpoint.voided.Add(1)
 	sh.closeSegmentsLocked()
 	sh.list.reset()
 	sh.active = nil
@@ -109,7 +109,7 @@ func (sh *Shard) clearLog(start int64, inherited producers.Inherited) []byte {
 	}
 	sh.resetStates()
 
-	sh.compaction.truncations.Add(1)
+	sh.truncations.Add(1)
 	sh.compaction.upTo.Store(0)
 	sh.compaction.horizon.Store(0)
 	sh.compaction.held.Store(0)

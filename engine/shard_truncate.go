@@ -196,7 +196,7 @@ func (sh *Shard) commitCut(b *indexstore.Batch, cut int64, e edit) error {
 	}
 	checkpoint.write(b)
 
-	sh.compaction.truncations.Add(1)
+	sh.truncations.Add(1)
 	sh.compaction.wanted.Store(min(sh.compaction.wanted.Load(), cut))
 	sh.compression.hurryBelow.Store(min(sh.compression.hurryBelow.Load(), cut))
 	if sh.compaction.upTo.Load() > cut {

@@ -46,7 +46,7 @@ type timestampAt struct{ timestamp, base int64 }
 func (sh *Shard) newReplay() (*replay, error) {
 	r := &replay{
 		shard:       sh,
-		truncations: sh.compaction.truncations.Load(),
+		truncations: sh.truncations.Load(),
 		timestamps:  map[*segment]timestampAt{},
 		aborted:     map[int64][]model.Aborted{},
 		tracked:     map[int64]bool{},
@@ -84,7 +84,7 @@ func (r *replay) advance(open segmentOpener, upTo int64, pause func() bool) erro
 		return err
 	}
 
-	if !going || sh.compaction.truncations.Load() != r.truncations {
+	if !going || sh.truncations.Load() != r.truncations {
 		return errLogChanged
 	}
 	overtakenByCompaction := resumed > 0 && sh.Cleaned() > max(resumed, r.cleaned)

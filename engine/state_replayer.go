@@ -203,7 +203,7 @@ func (r *replay) confirm() error {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
 
-	if sh.compaction.truncations.Load() != r.truncations || sh.deleted.Load() {
+	if sh.truncations.Load() != r.truncations || sh.deleted.Load() {
 		return errLogChanged
 	}
 	r.correctLocked()

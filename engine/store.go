@@ -19,6 +19,7 @@ import (
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
 	"millrace/engine/producers"
+	"millrace/engine/rewrite/worker"
 	"millrace/engine/setaside"
 	"millrace/internal/logs"
 	"millrace/perf"
@@ -75,6 +76,7 @@ type Store struct {
 	expirer        *expirer
 	sizeLimiter    *sizeLimiter
 	evictor        *producerEvictor
+	workerDir      worker.Directory
 	compaction     *compactionScheduler
 	compressor     *compressor
 	space          *freespace.Monitor
@@ -240,6 +242,7 @@ func newStore(o Options, lock io.Closer) *Store {
 
 	s.checkpointer = newCheckpointer(s)
 	s.expirer = newExpirer(s)
+	s.workerDir = worker.Directory{FS: s.fs, Lock: lock, Log: s.log, Command: o.CompactCommand}
 	s.compaction = newCompactionScheduler(s)
 	s.compressor = newCompressor(s)
 	s.sizeLimiter = newSizeLimiter(s)

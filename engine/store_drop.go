@@ -320,7 +320,7 @@ func (s *Store) dropFromIndexStore(shards ...*Shard) error {
 	s.catalogue.Lock()
 	for i, sh := range shards {
 		ids[i] = sh.id
-		sh.checkpoint.version.Add(1)
+		sh.checkpoint.voided.Add(1)
 		// A later shard with the same id must not reuse segment numbers that journal entries still name.
 		if sh.journaled.Load() {
 			s.firstNumber.Store(max(s.firstNumber.Load(), sh.nextNumber))

@@ -85,8 +85,12 @@ type shardMove struct {
 	done     bool        // the shard is in the other store
 }
 
-// segmentCopy says how much of a segment has been copied, and as of which of its edits.
-type segmentCopy struct{ bytes, edits int64 }
+// segmentCopy says how much of a file has been copied, and as of when. An extension gives the file another segment.
+type segmentCopy struct {
+	bytes      int64
+	segment    *segment
+	overwrites int64
+}
 
 // run copies the shard into an empty directory, pass by pass, and swaps once a pass has copied no more than moveRestBytes.
 func (m *shardMove) run() error {
@@ -129,14 +133,14 @@ func (m *shardMove) checkRoom(bytes int64) error {
 // again from its start.
 func (m *shardMove) catchUp() (bytes int64, err error) {
 	for _, s := range m.from.list.Load().segments {
-		edits := s.edits.Load()
+		overwrites := s.overwrites.Load()
 		next := s.next.Load()
 		upTo := s.diskBytes()
 
 		name := filepath.Base(s.path)
 		before, begun := m.copied[name]
 		at := before.bytes
-		if begun && (at > upTo || edits != before.edits) { // truncated, repaired or extended meanwhile
+		if begun && (at > upTo || overwrites != before.overwrites || s != before.segment) { // truncated, repaired or extended meanwhile
 			if err := m.to.fs.Remove(filepath.Join(m.dir, name)); err != nil {
 				return 0, err
 			}
@@ -156,7 +160,7 @@ func (m *shardMove) catchUp() (bytes int64, err error) {
 			return 0, err
 		}
 
-		m.copied[name] = segmentCopy{bytes: upTo, edits: edits}
+		m.copied[name] = segmentCopy{bytes: upTo, segment: s, overwrites: overwrites}
 		m.progress.Next.Store(next)
 		bytes += upTo - at
 	}

@@ -259,7 +259,6 @@ func (sh *Shard) publishChunks(c *shippedChunks, written ondisk.WrittenSegment) 
 	s := newSegment(sh, new(m.Header(sh.id)), written.Path)
 	s.restore(m)
 	if extends {
-		s.edits.Store(old.edits.Load() + 1)
 		s.firstWritten.Store(old.begun())
 	} else {
 		s.firstWritten.Store(c.begun)

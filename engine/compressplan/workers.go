@@ -8,11 +8,11 @@ import (
 const (
 	// The workers of a node may take one part in workersMemoryPart of its memory.
 	workersMemoryPart = 8
-	// backlogPerWorker is how long jobs must have waited for each worker beyond the first.
-	backlogPerWorker = time.Second
+	// waitPerWorker is how long jobs must have waited for each worker beyond the first.
+	waitPerWorker = time.Second
 
-	// quotaShare is the part of a CPU quota up to which workers fill it. The rest is for their steps in progress and bursts of requests.
-	quotaShare = 0.75
+	// quotaFill is the part of a CPU quota up to which workers fill it. The rest is for their steps in progress and bursts of requests.
+	quotaFill = 0.75
 	// quotaPeriod is the usual time for which the kernel grants a quota. What was used earlier no longer matters.
 	quotaPeriod = 100 * time.Millisecond
 	// quotaExcessMax is the excess that is not worth a wait.
@@ -42,7 +42,7 @@ type Capacity struct {
 func (c Capacity) Workers() int {
 	most := c.WorkersMax
 	if c.QuotaCPUs > 0 {
-		most = min(most, int(math.Ceil(c.QuotaCPUs*quotaShare)))
+		most = min(most, int(math.Ceil(c.QuotaCPUs*quotaFill)))
 	}
 	if c.Urgent {
 		most = min(most, c.CPUs/2)
@@ -52,26 +52,26 @@ func (c Capacity) Workers() int {
 	return max(most, 1)
 }
 
-// Backlog decides how many worker processes a data directory uses. While jobs wait, it adds some as long as they run about half of the time
+// Demand decides how many worker processes a data directory uses. While jobs wait, it adds some as long as they run about half of the time
 // or more, and otherwise removes some. Workers that wait for the disk, a CPU or the quota gain nothing by company. The zero value has one.
-type Backlog struct {
-	waited time.Duration // one backlogPerWorker for each further worker
+type Demand struct {
+	waited time.Duration // one waitPerWorker for each further worker
 	worked time.Duration // CPU time that has not been set against a wait yet
 }
 
 // Worked notes CPU time of a worker.
-func (b *Backlog) Worked(cpu time.Duration) { b.worked += cpu }
+func (d *Demand) Worked(cpu time.Duration) { d.worked += cpu }
 
 // JobWaited notes a time in which a job was due while so many others ran. At most so many workers may come of it.
-func (b *Backlog) JobWaited(d time.Duration, running, most int) {
-	expected := d * time.Duration(running-1) / 2
-	counted := min(b.worked, expected+d)
-	b.worked = min(b.worked-counted, backlogPerWorker)
-	b.waited = min(max(b.waited+counted-expected, 0), time.Duration(most)*backlogPerWorker)
+func (d *Demand) JobWaited(wait time.Duration, running, most int) {
+	expected := wait * time.Duration(running-1) / 2
+	counted := min(d.worked, expected+wait)
+	d.worked = min(d.worked-counted, waitPerWorker)
+	d.waited = min(max(d.waited+counted-expected, 0), time.Duration(most)*waitPerWorker)
 }
 
 // Workers returns how many of at most so many workers to use.
-func (b *Backlog) Workers(most int) int { return min(1+int(b.waited/backlogPerWorker), most) }
+func (d *Demand) Workers(most int) int { return min(1+int(d.waited/waitPerWorker), most) }
 
 // Quota keeps workers to what the broker leaves of a cgroup's CPU quota. A low priority does not: once the quota is used up, the kernel
 // stops all threads until its period ends. Time that was not used is not saved up, since it belongs to earlier periods. The zero value is
@@ -81,7 +81,7 @@ type Quota struct{ at, used, excess time.Duration }
 // Wait returns how long a worker is to wait before it asks again, or 0 if it may take a step. used is the CPU time that all processes of
 // the cgroup have had until now, and waited is how long the worker has waited since its last step.
 func (q *Quota) Wait(now, used time.Duration, cpus float64, waited time.Duration, urgent bool) time.Duration {
-	rate := cpus * quotaShare
+	rate := cpus * quotaFill
 	q.excess += used - q.used - time.Duration(rate*float64(now-q.at))
 	q.excess = min(max(q.excess, 0), time.Duration(rate*float64(quotaPeriod)))
 	q.at, q.used = now, used

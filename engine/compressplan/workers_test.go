@@ -27,9 +27,9 @@ func TestWorkersFollowCPUsMemoryAndQuota(t *testing.T) {
 	}
 }
 
-func TestBacklogAddsWorkersOnlyWhileTheyWork(t *testing.T) {
+func TestDemandAddsWorkersOnlyWhileTheyWork(t *testing.T) {
 	// Jobs wait all the time. The disk and the idle CPUs let the workers together run on so many CPUs, and each for most of its time.
-	f := func(b *Backlog, cpus float64, least, most int) {
+	f := func(b *Demand, cpus float64, least, most int) {
 		t.Helper()
 		const step = 100 * time.Millisecond
 		for i := range 300 {
@@ -42,15 +42,15 @@ func TestBacklogAddsWorkersOnlyWhileTheyWork(t *testing.T) {
 		}
 	}
 
-	var b Backlog
+	var b Demand
 	b.Worked(time.Hour)
-	if b.JobWaited(backlogPerWorker/2, 1, 7); b.Workers(7) != 1 {
+	if b.JobWaited(waitPerWorker/2, 1, 7); b.Workers(7) != 1 {
 		t.Errorf("%d workers after a short wait", b.Workers(7))
 	}
 	f(&b, 100, 7, 7)
 	f(&b, 0.05, 1, 2)
 	f(&b, 1.6, 4, 5)
-	f(new(Backlog), 0.02, 1, 1)
+	f(new(Demand), 0.02, 1, 1)
 }
 
 // cgroupModel runs a broker that takes a steady part of a quota, and workers that have more to do at all times but one pause. It returns
@@ -99,7 +99,7 @@ func TestWorkersUseOnlyWhatTheBrokerLeavesOfAQuota(t *testing.T) {
 		cpus := 0.5 * math.Pow(32, r.Float64())
 		brokerPart := 0.7 * r.Float64()
 		peak, workers := cgroupModel(r, cpus, brokerPart, false)
-		left := cpus * (quotaShare - brokerPart)
+		left := cpus * (quotaFill - brokerPart)
 		// A small excess in each step would stay below the peak, but add up.
 		if peak >= cpus || workers < left/2 || workers > left+cpus/50 {
 			t.Errorf("seed %d: of %.2f CPUs %.2f are used in one period; workers get %.2f of %.2f", seed, cpus, peak, workers, left)

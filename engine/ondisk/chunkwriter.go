@@ -87,7 +87,7 @@ func (w *SegmentWriter) addedToChunk(h *model.AppendHeader, start int) error {
 
 	c.latest = max(c.latest, h.MaxTimestamp)
 	c.bytes += bytes
-	c.grown += w.GrownShare * float64(h.Length)
+	c.grown += w.GrownRatio * float64(h.Length)
 	return nil
 }
 

@@ -29,8 +29,8 @@ type SegmentWriter struct {
 	ChunkBytes int
 	// Unpack stores the packed appends of a chunk in their canonical form, where that pays.
 	Unpack bool
-	// GrownShare is that of the segment from which the next appends are.
-	GrownShare float64
+	// GrownRatio is that of the segment from which the next appends are.
+	GrownRatio float64
 	// Buffer holds what is not written yet. A caller may encode an append at its end, and then calls Added.
 	Buffer []byte
 

@@ -106,8 +106,8 @@ func (m *SegmentMeta) ParseUnpacking(value []byte) {
 // ArrivedBytes returns about the size that the segment had before it was unpacked. segment.bytes and compaction count that, as Kafka does.
 func (m *SegmentMeta) ArrivedBytes() int64 { return max(m.Bytes-m.GrownBytes, SegmentHeaderSize) }
 
-// GrownShare returns the part of Bytes that is due to unpacking.
-func (m *SegmentMeta) GrownShare() float64 { return 1 - float64(m.ArrivedBytes())/float64(m.Bytes) }
+// GrownRatio returns the part of Bytes that is due to unpacking.
+func (m *SegmentMeta) GrownRatio() float64 { return 1 - float64(m.ArrivedBytes())/float64(m.Bytes) }
 
 // DiskBytes returns the space that the segment takes.
 func (m *SegmentMeta) DiskBytes() int64 {

@@ -1,8 +1,6 @@
 package rewrite
 
 import (
-	"slices"
-
 	"millrace/engine/model"
 	"millrace/engine/unpacking"
 	"millrace/packed"
@@ -18,27 +16,21 @@ type repacker struct {
 	decoded []byte // the result of unpack
 }
 
-// unpacks reports whether the packed appends of a segment are better unpacked before they are judged, instead of being compressed again
-// only for the output to unpack them. That is so if they join older records for which unpacking has paid.
-func (p *cleanPass) unpacks(s *Segment) bool {
-	hasGrown := func(other Segment) bool { return other.Meta.GrownBytes > 0 }
-	return p.job.Unpack && !s.Meta.Compressed && slices.ContainsFunc(p.group, hasGrown)
-}
-
-// unpack returns the canonical form of an append, and makes h its header. It leaves the append as it is if none of its records stay, or if
-// it cannot be unpacked, which judge then reports.
-func (p *cleanPass) unpack(h *model.AppendHeader, b []byte) []byte {
+// unpack gives an append its canonical form. It leaves it as it is if none of its records stay, or if it cannot be unpacked, which judge
+// then reports.
+func (p *cleanPass) unpack(a *storedAppend) {
+	h := &a.header
 	if v, known := p.judgeUnread(h); !unpacking.Unpacks(h) || (known && v.kept == 0) {
-		return b
+		return
 	}
 
-	decoded, err := p.repacker.reader.Canonical(p.repacker.decoded[:0], h, b)
+	decoded, err := p.repacker.reader.Canonical(p.repacker.decoded[:0], h, a.bytes)
 	if err != nil {
-		return b
+		return
 	}
 	p.repacker.decoded = decoded
-	p.output.GrownShare = max(1-float64(len(b))/float64(len(decoded)), 0)
-	return decoded
+	p.output.GrownRatio = max(1-float64(len(a.bytes))/float64(len(decoded)), 0)
+	a.bytes = decoded
 }
 
 // judgeUnread judges a packed append without decompressing it again, if the bitmap shows that all its records go, or that all stay and
@@ -54,10 +46,10 @@ func (c *compactor) judgeUnread(h *model.AppendHeader) (v verdict, known bool) {
 
 // parsePacked decompresses a packed append into c.records, and hashes the keys at offsets [from, to). A record that is known to be
 // superseded gets only its offset. The raw records stay in the repacker for addKept.
-func (c *compactor) parsePacked(h *model.AppendHeader, b []byte, from, to int64) error {
+func (c *compactor) parsePacked(a *storedAppend, from, to int64) error {
 	p := &c.repacker
 	p.records = p.records[:0]
-	p.reader.Reset(packed.Whole(h, b))
+	p.reader.Reset(packed.Whole(&a.header, a.bytes))
 
 	for p.reader.Next() {
 		r := &p.reader.Record
@@ -70,7 +62,7 @@ func (c *compactor) parsePacked(h *model.AppendHeader, b []byte, from, to int64)
 	}
 
 	if err := p.reader.Err(); err != nil {
-		return c.reader.damage(err)
+		return a.damage(err)
 	}
 	return nil
 }

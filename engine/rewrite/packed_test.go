@@ -17,18 +17,22 @@ const batchRecords = 100
 // packedLog is a job whose segments have zstd batches.
 type packedLog struct {
 	*testing.T
-	compactor
+	Rewriter
 	next int64
+	out  *Output // the last one
 }
 
 func newPackedLog(t *testing.T) *packedLog {
 	disk := disktest.New(1)
 	l := &packedLog{T: t}
 	l.must(disk.MkdirAll("/log"))
-	l.fs = disk
-	l.reader.compactor = &l.compactor
-	l.output.compactor = &l.compactor
-	l.job = &Job{Unpack: true, Dir: "/log", Unfinished: ".new", Now: 1, MemoryBytes: 1 << 20, WindowBytes: 1 << 30, ChunkBytes: 1 << 20}
+	l.FS = disk
+	l.Pace = func(int, int) error { return nil }
+	l.SwapIn = func(done *Output) error {
+		l.out = done
+		return nil
+	}
+	l.job = &Job{Dir: "/log", Unfinished: ".new", WindowBytes: 1 << 30, Format: Format{Unpack: true, ChunkBytes: 1 << 20}}
 	return l
 }
 
@@ -42,8 +46,8 @@ func (l *packedLog) must(err error) {
 // add adds a segment with a batch for each number, whose keys count from there. A negative number gives tombstones.
 func (l *packedLog) add(compressed bool, firstKeys ...int) {
 	w := ondisk.SegmentWriter{Pace: func(int) error { return nil }, WindowBytes: 1 << 30, ChunkBytes: 1 << 20, Unpack: true}
-	meta := ondisk.SegmentMeta{Number: uint64(len(l.job.Segments)), Base: l.next, Compressed: compressed}
-	l.must(w.Create(l.fs, "/log", "", l.job.Shard, meta, 0 /* bytesMax */))
+	meta := ondisk.SegmentMeta{Number: uint64(len(l.job.Inputs)), Base: l.next, Compressed: compressed}
+	l.must(w.Create(l.FS, "/log", "", l.job.Shard, meta, 0 /* bytesMax */))
 	for _, first := range firstKeys {
 		records := make([]model.Record, batchRecords)
 		for i := range records {
@@ -64,33 +68,37 @@ func (l *packedLog) add(compressed bool, firstKeys ...int) {
 
 	written, err := w.Finish(l.next)
 	l.must(err)
-	l.job.Segments = append(l.job.Segments, Segment{Path: written.Path, Meta: written.Meta})
+	l.job.Inputs = append(l.job.Inputs, Input{Path: written.Path, Meta: written.Meta})
 }
 
 // run compacts all segments into one, and describes its appends. Afterwards the repacker shows only what was done after the key map.
-func (l *packedLog) run() (appends []string) {
-	l.keys = newKeyMap(l.job.MemoryBytes)
-	l.transactions = newTransactions(nil)
-	var err error
-	l.end, _, err = l.buildKeyMap()
-	l.must(err)
-	l.keys.buildBitmap(0, l.end)
-	l.repacker = repacker{}
+func (l *packedLog) run() []string {
+	l.job.Filter = &Filter{Now: 1, MemoryBytes: 1 << 20}
+	l.output = ondisk.SegmentWriter{Pace: func(int) error { return nil }, WindowBytes: 1 << 30, ChunkBytes: 1 << 20, Unpack: true}
+	c := newCompactor(l.job.Filter)
+	l.compactor = c
+	l.must(c.buildKeyMap(&l.Rewriter))
+	c.keys.buildBitmap(0, c.result.End)
+	c.repacker = repacker{}
 
-	l.must((&cleanPass{compactor: &l.compactor, group: l.job.Segments}).run())
-	out, err := l.output.finish()
-	l.must(err)
+	p := newCleanPass(c, &pass{Rewriter: &l.Rewriter, inputs: l.job.Inputs})
+	l.must(p.run(p.take))
+	return l.describeOutput()
+}
 
-	l.must(l.reader.open(&Segment{Path: out.Path + l.job.Unfinished, Meta: out.Meta}))
-	for l.reader.more() {
-		var h model.AppendHeader
-		b, err := l.reader.read(&h)
-		l.must(err)
+func (l *packedLog) describeOutput() (appends []string) {
+	reader := Rewriter{FS: l.FS, Pace: l.Pace, job: new(Job)}
+	l.must(reader.each(&Input{Path: l.out.Path + l.job.Unfinished, Meta: l.out.Meta}, func(a *storedAppend) (err error) {
+		h := &a.header
+		if h.Kind == model.KindEmpty {
+			appends = append(appends, fmt.Sprintf("gap from %d to %d, epoch %d", h.BaseOffset, h.LastOffset, h.LeaderEpoch))
+			return nil
+		}
 		var offsets []int64
-		_, err = packedtest.Walk(packed.Whole(&h, b), func(r *model.Record) { offsets = append(offsets, r.Offset) })
-		l.must(err)
+		_, err = packedtest.Walk(packed.Whole(h, a.bytes), func(r *model.Record) { offsets = append(offsets, r.Offset) })
 		appends = append(appends, fmt.Sprintf("%d from %d, packed %t, horizon %d", len(offsets), offsets[0], h.Packed(), h.DeleteHorizon))
-	}
+		return err
+	}))
 	return appends
 }
 
@@ -105,7 +113,7 @@ func TestBatchesThatGoOrStayWholeAreDecompressedOnlyForTheKeyMap(t *testing.T) {
 	l := newPackedLog(t)
 	l.add(false, 0, 100, 0)
 	l.want("100 from 100, packed true, horizon 0", "100 from 200, packed true, horizon 0")
-	if l.repacker.records != nil {
+	if l.compactor.repacker.records != nil {
 		t.Error("a batch was decompressed a second time")
 	}
 }
@@ -121,7 +129,7 @@ func TestBatchesThatJoinUnpackedChunksAreNotCompressedAgain(t *testing.T) {
 	l.add(true, 1000)
 	l.add(false, 0, 0, 30)
 	l.want("100 from 0, packed false, horizon 0", "30 from 200, packed false, horizon 0", "100 from 300, packed false, horizon 0")
-	if l.repacker.body != nil {
+	if l.compactor.repacker.body != nil {
 		t.Error("a batch was compressed with its producer's codec")
 	}
 }

@@ -1,264 +1,160 @@
 package rewrite
 
 import (
-	"cmp"
-	"slices"
+	"fmt"
 
-	"millrace/engine/model"
 	"millrace/engine/ondisk"
 )
 
-// cleanPass is the compaction of one group of segments: which records stay, and what is written.
-type cleanPass struct {
-	*compactor
-	group []Segment
-	// earliest is the earliest delete horizon among the kept appends, or 0 if there is none.
-	earliest int64
-	removed  int64
-	writing  bool // an append has changed, so the output is open and holds everything before it
+// pass writes the one segment that replaces some adjacent inputs of a job.
+type pass struct {
+	*Rewriter
+	first  int // the index of inputs[0] in the job
+	inputs []Input
+
+	writing bool  // the output is open, and holds all that is kept so far
+	patched bool  // keep has written some of a patch
+	epoch   int32 // of the last append that keep has written
+	removed int64 // see Output
 }
 
-// cleanGroup writes the retained records of a group of segments to a new file and hands it to the store. A single segment
-// without changes is not rewritten. It returns the earliest delete horizon among the kept appends, or 0. It waits until the store has
-// swapped the file in, and deletes the unfinished file after an error.
-func (c *compactor) cleanGroup(first, count int) (earliest int64, err error) {
-	pass := &cleanPass{compactor: c, group: c.job.Segments[first : first+count]}
-	defer c.output.Abandon()
-	if err := pass.run(); err != nil || !pass.writing {
-		return pass.earliest, err
+// run gives each append of the inputs to take, which writes what stays of it, and swaps in the result. A Filter that changes nothing of a
+// single input leaves no result. After an error the unfinished file is deleted.
+func (p *pass) run(take func(*storedAppend) error) error {
+	defer p.output.Abandon()
+	copied := p.inputs
+	if p.job.Format.Extend {
+		copied = p.inputs[1:]
+		p.extend()
 	}
-
-	finished, err := c.output.finish()
-	if err != nil {
-		return 0, err
-	}
-	finished.First, finished.Count = first, count
-	finished.Removed = pass.removed
-
-	c.report.Segment = finished
-	if err := c.reportAndWait(); err != nil {
-		return 0, err
-	}
-	c.output.HandedOver()
-	return pass.earliest, nil
-}
-
-// run reads the group and writes the records that are kept.
-func (p *cleanPass) run() error {
-	// A merge always needs an output. So does lost damage, because change could not copy a prefix that ends in the middle of it.
-	if len(p.group) > 1 || len(p.group[0].Lost) > 0 {
-		if err := p.begin(); err != nil {
+	if !p.writing && !p.beginsLater() {
+		if err := p.begin(p.inputs[0].Meta.Base); err != nil {
 			return err
 		}
 	}
 
-	final := len(p.group) - 1 // the last segment that has appends
-	for final > 0 && p.group[final].empty() {
-		final--
-	}
-
-	for i := range p.group {
-		if err := p.reader.open(&p.group[i]); err != nil {
+	for i := range copied {
+		if err := p.each(&copied[i], take); err != nil {
 			return err
 		}
-		unpacks := p.unpacks(&p.group[i])
-		for p.reader.more() {
-			position := p.reader.position
-			var h model.AppendHeader
-			b, err := p.reader.read(&h)
-			if err != nil {
-				return err
-			}
-			p.output.GrownShare = p.group[i].Meta.GrownShare()
-			if unpacks {
-				b = p.unpack(&h, b)
-			}
-			last := i == final && !p.reader.more()
-			if err := p.append(&h, b, position, last); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
-// begin opens the output.
-func (p *cleanPass) begin() error {
-	p.writing = true
-	return p.output.open(p.group)
-}
-
-// change opens the output at the first modified append, and copies the segment up to its position.
-func (p *cleanPass) change(position int64) error {
-	if p.writing {
-		return nil
-	}
-	if err := p.begin(); err != nil {
-		return err
-	}
-	return p.output.copyPrefix(&p.group[0], position)
-}
-
-// verdict describes the records of one batch that survive compaction.
-type verdict struct {
-	kept       int
-	tombstones bool  // a kept record in the compacted range is a tombstone
-	latest     int64 // largest timestamp delta of the kept records
-}
-
-// append copies, rewrites or drops an append, whose bytes are b. The last append of a group is always kept, at least as an
-// empty one, so that the segment's end offset can be read from the file.
-func (p *cleanPass) append(h *model.AppendHeader, b []byte, position int64, last bool) error {
-	if h.Kind == model.KindEmpty {
-		if last || h.Lost() || p.job.keepsHeader(h) {
-			return p.copy(h, b)
-		}
-		// The append is dropped by opening the output without copying it.
-		return p.change(position)
-	}
-
-	v, err := p.judge(h, b)
-	if err != nil {
-		return err
-	}
-
-	// The first compaction that keeps a tombstone stamps the append with the time from which it may go (KIP-534).
-	hadHorizon := h.Flags&model.FlagDeleteHorizon != 0
-	var horizon int64
-	if v.tombstones {
-		horizon = p.job.deleteHorizon(h)
-	}
-	hasHorizon := horizon != 0
-
-	// The store schedules the next compaction by what the tombstones wait for: a higher TombstoneBound, or their horizon.
-	if hasHorizon && horizon <= p.job.Now && h.LastOffset >= p.job.TombstoneBound {
-		p.held = cmp.Or(p.held, h.LastOffset+1)
-	} else if hasHorizon && (p.earliest == 0 || horizon < p.earliest) {
-		p.earliest = horizon
-	}
-	p.removed += int64(h.RecordCount) - int64(v.kept)
-
-	sameHeader := horizon == h.DeleteHorizon && hasHorizon == hadHorizon
-	if v.kept == int(h.RecordCount) && sameHeader {
-		return p.copy(h, b)
-	}
-
-	if err := p.change(position); err != nil {
-		return err
-	}
-	changed := *h
-	changed.DeleteHorizon = horizon
-	changed.Flags &^= model.FlagDeleteHorizon
-	if hasHorizon {
-		changed.Flags |= model.FlagDeleteHorizon
 	}
 
 	switch {
-	case v.kept == int(h.RecordCount):
-		return p.output.addHeader(&changed, b)
-	case v.kept > 0:
-		return p.output.addKept(&changed, b, p.kept, v.latest)
-	case last || p.job.keepsHeader(h):
-		return p.output.addEmpty(&changed)
+	case p.writing:
+		return p.finish()
+	case p.job.Filter == nil:
+		return ErrNothingKept
 	}
 	return nil
 }
 
-// copy retains an append unchanged. Before the first change it writes nothing, since change copies the whole prefix.
-func (p *cleanPass) copy(h *model.AppendHeader, b []byte) error {
+// beginsLater reports whether an append decides when the output is opened: the first that is kept, for its base offset, or the first that
+// the Filter changes. A merge always needs an output. So does a patch, because a prefix cannot end in the middle of it.
+func (p *pass) beginsLater() bool {
+	if p.job.Filter == nil {
+		return p.job.cuts(&p.inputs[0])
+	}
+	return len(p.inputs) == 1 && len(p.inputs[0].Patches) == 0
+}
+
+func (p *pass) last() *ondisk.SegmentMeta { return &p.inputs[len(p.inputs)-1].Meta }
+
+// extend opens the first input's file as the output, or else leaves that input out of the pass.
+func (p *pass) extend() {
+	onto := &p.inputs[0]
+	p.writing = p.output.Extend(p.FS, onto.Path, p.job.Shard, onto.Meta) == nil
 	if !p.writing {
-		return nil
+		p.output.Abandon()
+		p.first++
+		p.inputs = p.inputs[1:]
 	}
-	return p.output.Add(h, b)
 }
 
-// judge decides which records of an append to keep, and stores the result in p.kept. A record is kept if it is the last of its
-// key and not an expired tombstone (KIP-58, KIP-534). Records from p.end on, which the key map does not cover, are kept, and those
-// below it without a key are not. A marker, an aborted append or a placeholder is judged as a whole, without p.kept.
-func (p *cleanPass) judge(h *model.AppendHeader, b []byte) (v verdict, err error) {
-	if h.Kind == model.KindControl {
-		return p.judgeMarker(h), nil
+// begin creates the output. It takes the number of the last input and the offsets of all, so recovery treats them all as superseded.
+func (p *pass) begin(base int64) error {
+	job := p.job
+	var bytes int64
+	compacted := job.Filter != nil
+	for i := range p.inputs {
+		bytes += p.inputs[i].Meta.DiskBytes()
+		compacted = compacted || p.inputs[i].Compacted
 	}
-	if p.transactions.isAborted(h) {
-		return v, nil
-	}
-	if p.reader.placeholder {
-		p.transactions.retained[h.ProducerID] = true
-		return verdict{kept: 1}, nil
+	if job.KeptBytes > 0 {
+		bytes = job.KeptBytes
 	}
 
-	v, known := p.judgeUnread(h)
-	if !known {
-		if v, err = p.judgeRecords(h, b); err != nil {
-			return v, err
+	if job.Filter != nil { // The store cannot know which files such a job will write.
+		if free, err := p.FS.Free(job.Dir); err == nil && bytes > Room(free, job.Filter.ReserveBytes, false /* frees */) {
+			return fmt.Errorf("%w: too little free space to compact: %d bytes free, %d to be written", ondisk.ErrStorage, free, bytes)
 		}
 	}
 
-	// TombstoneBound protects the tombstones of the last append, so this one has only records without a key.
-	if v.kept == 0 && h.LastOffset+1 == p.job.LastStable { //rule: compaction keeps the last append; off: false
-		v.kept = int(h.RecordCount)
+	p.writing = true
+	first, last := &p.inputs[0].Meta, p.last()
+	next := ondisk.SegmentMeta{
+		Number:      last.Number,
+		Generation:  last.Generation + 1,
+		Base:        base,
+		Epoch:       first.Epoch,
+		Created:     first.Created,
+		Uncompacted: !compacted,
+		Compressed:  job.Format.Compress || anyCompressed(p.inputs),
 	}
-
-	// judgeMarker keeps the marker of a transaction that still has records.
-	if v.kept > 0 && h.Flags&model.FlagTransactional != 0 {
-		p.transactions.retained[h.ProducerID] = true
-	}
-	return v, nil
+	return p.output.Create(p.FS, job.Dir, job.Unfinished, job.Shard, next, bytes)
 }
 
-// judgeRecords is the part of judge that reads the records.
-func (p *cleanPass) judgeRecords(h *model.AppendHeader, b []byte) (v verdict, err error) {
-	// Only the keys below the bitmap have to be hashed and looked up.
-	if err := p.parse(h, b, 0, p.keys.bitmapFrom); err != nil {
-		return v, err
-	}
-	p.kept = p.kept[:0]
-	v.latest = ondisk.NoTimestamp
-	expired := p.job.expired(h)
-
-	for left := p.records; len(left) > 0; {
-		batch := left[:min(judgeBatch, len(left))]
-		left = left[len(batch):]
-		if batch[0].offset < p.keys.bitmapFrom {
-			p.touched += p.keys.touch(batch)
-		}
-
-		for i := range batch {
-			r := &batch[i]
-			stays := true
-			if r.offset < p.end {
-				if r.offset < p.keys.bitmapFrom {
-					stays = r.keyed && p.keys.get(r.hash) <= r.offset
-				} else {
-					stays = !r.replaced
-				}
-				if r.tombstone && expired {
-					stays = false
-				}
-				if r.tombstone && stays {
-					v.tombstones = true
-				}
-			}
-			if stays {
-				v.kept++
-				v.latest = max(v.latest, r.timestampDelta)
-			}
-			p.kept = append(p.kept, stays)
+// keep writes an append as it is.
+func (p *pass) keep(a *storedAppend) error {
+	h := &a.header
+	if !p.writing {
+		if err := p.begin(min(h.BaseOffset, p.job.From)); err != nil {
+			return err
 		}
 	}
-	return v, nil
+
+	thinned := int64(h.RecordCount) <= h.LastOffset-h.BaseOffset
+	if a.patched && thinned && !ondisk.IsPlaceholder(a.bytes, h.Identity) { // A donor has compacted it.
+		p.output.MarkCompacted()
+	}
+	p.patched = p.patched || a.patched
+	p.epoch = h.LeaderEpoch
+	p.output.GrownRatio = a.input.Meta.GrownRatio()
+	return p.output.Add(h, a.bytes)
 }
 
-// keepsHeader reports whether an append is among the last of a producer, or the last of a leader epoch.
-func (j *Job) keepsHeader(h *model.AppendHeader) bool {
-	if r, ok := j.Recent[h.ProducerID]; ok && h.BaseSequence >= 0 && h.ProducerEpoch == r.Epoch {
-		if h.LastOffset >= r.From || h.LastSequence == r.SequenceBefore {
-			return true
+// finish completes and fsyncs the output, and has it swapped in.
+func (p *pass) finish() error {
+	job := p.job
+	last := p.last()
+	if job.Filter == nil { // A Filter keeps the last append.
+		if err := p.fillUpTo(last.End); err != nil {
+			return err
 		}
 	}
 
-	last, known := j.Last[h.ProducerID]
-	lastOfProducer := known && last == LastAppend{Epoch: h.ProducerEpoch, Sequence: h.LastSequence, Offset: h.LastOffset}
-	_, lastOfEpoch := slices.BinarySearch(j.EpochStarts, h.LastOffset+1)
-	return lastOfProducer || lastOfEpoch
+	written, err := p.output.Finish(last.End)
+	if err != nil {
+		return err
+	}
+	written.Meta.LastWritten = last.LastWritten
+
+	done := &Output{First: p.first, Count: len(p.inputs), WrittenSegment: written, Removed: p.removed}
+	done.Equal = job.Format.Compress && job.Filter == nil && !p.patched && !job.cuts(&p.inputs[0])
+	if err := p.SwapIn(done); err != nil {
+		return err
+	}
+	p.output.HandedOver()
+	return nil
+}
+
+// fillUpTo writes the offsets after the last append as a gap, since the end offset of a segment must follow from its file.
+func (p *pass) fillUpTo(end int64) error {
+	for p.output.Next() < end {
+		h := ondisk.GapHeader(p.job.Shard.Identity(), max(p.epoch, p.EndEpoch), p.output.Next(), end)
+		p.output.MarkCompacted()
+		if err := p.output.Add(&h, ondisk.AppendEmpty(nil, h)); err != nil {
+			return err
+		}
+	}
+	return nil
 }

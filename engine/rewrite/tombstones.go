@@ -4,14 +4,14 @@ import "millrace/engine/model"
 
 // deleteHorizon returns the time from which an append's tombstones may go: delete.retention.ms after the first compaction that kept
 // them. It is never 0, which stands for none.
-func (j *Job) deleteHorizon(h *model.AppendHeader) int64 {
+func (f *Filter) deleteHorizon(h *model.AppendHeader) int64 {
 	if h.Flags&model.FlagDeleteHorizon != 0 && h.DeleteHorizon != 0 {
 		return h.DeleteHorizon
 	}
-	return max(j.Now+j.DeleteRetention, 1)
+	return max(f.Now+f.DeleteRetention, 1)
 }
 
 // expired reports whether an append's tombstones, or its marker, may be removed.
-func (j *Job) expired(h *model.AppendHeader) bool {
-	return h.Flags&model.FlagDeleteHorizon != 0 && h.DeleteHorizon <= j.Now && h.LastOffset < j.TombstoneBound
+func (f *Filter) expired(h *model.AppendHeader) bool {
+	return h.Flags&model.FlagDeleteHorizon != 0 && h.DeleteHorizon <= f.Now && h.LastOffset < f.TombstoneBound
 }

@@ -39,10 +39,10 @@ func (t *transactions) isAborted(h *model.AppendHeader) bool {
 func (p *cleanPass) judgeMarker(h *model.AppendHeader) verdict {
 	//rule: compaction keeps the markers of kept records; off: false
 	hasRecords := p.transactions.retained[h.ProducerID] || p.transactions.isAborted(h)
-	needed := hasRecords || h.LastOffset >= p.end
+	needed := hasRecords || h.LastOffset >= p.result.End
 	delete(p.transactions.retained, h.ProducerID)
 
-	if !needed && p.job.expired(h) {
+	if !needed && p.filter.expired(h) {
 		return verdict{}
 	}
 	return verdict{kept: 1, tombstones: !needed}

@@ -73,7 +73,7 @@ func (l logView) compacted() bool {
 
 // comparisonDue reports whether compaction may have changed the log since c.differs was computed.
 func (c *chainState) comparisonDue(l logView) bool {
-	return c.compared != l.shard.Rewrites() && l.whollyLocal() && l.compacted()
+	return c.compared != l.shard.Revision() && l.whollyLocal() && l.compacted()
 }
 
 // renewalDue reports whether the chain must be replaced: because it comes from a different history, consists mostly of superseded records,
@@ -153,7 +153,7 @@ func (s *Service) planRenewal(p *partition, l logView) (base int64, kept tierfor
 
 // noteComparison records the result of comparing the chain with the log at the given compaction progress.
 func (c *chainState) noteComparison(progress engine.CompactionProgress, differs bool) {
-	c.compared = progress.Rewrites
+	c.compared = progress.Revision
 	c.differs = differs
 	if !differs {
 		c.dirtySince = progress.DirtySince

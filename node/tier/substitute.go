@@ -20,13 +20,13 @@ const substitutesMax = 256
 type substitute struct {
 	logKey
 	offset   int64
-	rewrites int64 // the shard's rewrite count; after another rewrite the store may have records that the log dropped
+	revision int64 // see engine.Shard.Revision; after the next one the store may have records that the log dropped
 	cause    error
 	absent   bool // the store does not have the records either: they were damaged before their upload
 }
 
 func (s *substitute) appliesTo(shard *engine.Shard) bool {
-	return s.shard == shard && s.rewrites == shard.Rewrites() && s.epoch == shard.State().LeaderEpoch
+	return s.shard == shard && s.revision == shard.Revision() && s.epoch == shard.State().LeaderEpoch
 }
 
 // substitutes is a copy-on-write list, replaced under Service.mu, so that every read can consult it without a lock.
@@ -88,7 +88,7 @@ func (l Log) FallBack(sp *engine.Span, offset int64, cause error) bool {
 	}
 
 	// This is read before hasCopy, so that a rewrite in between voids the entry.
-	rewrites := l.Shard.Rewrites()
+	revision := l.Shard.Revision()
 	at, leads := s.leading(l.Shard.ID())
 	if !leads || !s.hasCopy(at, offset) {
 		return false
@@ -97,7 +97,7 @@ func (l Log) FallBack(sp *engine.Span, offset int64, cause error) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	known := slices.ContainsFunc(s.substitutes.all(), func(e substitute) bool { return e.appliesTo(l.Shard) })
-	s.substitutes.addLocked(substitute{logKey: at.key(), offset: offset, rewrites: rewrites, cause: cause})
+	s.substitutes.addLocked(substitute{logKey: at.key(), offset: offset, revision: revision, cause: cause})
 	if p := s.partitions[at.id]; p != nil && !known {
 		s.o.Logger.Error("local records cannot be read: trying their copy in the object store", "topic", p.topic,
 			"partition", p.id.Partition, "offset", offset, "err", cause)

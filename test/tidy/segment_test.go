@@ -36,7 +36,7 @@ var (
 )
 
 // notOpeners have the names of openers, but get no path of a file.
-var notOpeners = []string{"indexstore.Open", "evidence.Open", "o.Create", "w.writer.Create", "w.Create", "c.output.Create"}
+var notOpeners = []string{"indexstore.Open", "evidence.Open", "w.Create", "p.output.Create"}
 
 // TestTidySegmentOpeners keeps ondisk.SegmentFile the only way to a segment's bytes. Outside engine, the program may not even form the
 // name of a segment.

@@ -65,6 +65,10 @@ var rooms = []room{
 	{dir: "engine/unpacking", may: []string{"engine/chunkformat", "engine/model", "packed"}},
 	{dir: "engine/indexstore", may: []string{"diskio/.", "diskio/lsm", "engine/model", "engine/ondisk"}, packages: []string{pebble}},
 	{dir: "engine/rewrite", may: []string{"packed", "diskio/.", "engine/model", "engine/ondisk", "engine/unpacking"}},
+	{dir: "engine/rewrite/worker", may: []string{
+		"diskio/.", "engine/compressplan", "engine/model", "engine/ondisk", "engine/rewrite", "perf/proc",
+	}},
+	{dir: "engine/sampling", may: []string{"engine/chunkformat", "engine/ondisk", "engine/unpacking"}},
 	{dir: "engine/journal", may: []string{"diskio/.", "engine/model", "engine/ondisk", "perf"}, packages: []string{"golang.org/x/sync"}},
 	{dir: "engine/inspect", may: []string{"packed", "diskio/.", "engine/indexstore", "engine/journal", "engine/model", "engine/ondisk"}},
 	{dir: "engine/patch", may: []string{"engine/model", "engine/ondisk"}, pure: true},
@@ -89,6 +93,7 @@ var rooms = []room{
 	{dir: "engine/tierformat", may: []string{"engine/chunkformat", "engine/model", "engine/unpacking", "perf"},
 		packages: []string{"github.com/klauspost/compress/zstd"}, tests: []string{"engine/ondisk", "packed"}, pure: true},
 	{dir: "engine/compressplan", may: []string{"engine/topicconfig"}, pure: true},
+	{dir: "engine/cutplan", may: []string{"engine/topicconfig"}, pure: true},
 	{dir: "engine/topicconfig", pure: true},
 	{dir: "access/acl", pure: true},
 	{dir: "access/audit"},

@@ -1,14 +1,14 @@
-package engine
+package worker
 
 import (
 	"encoding/gob"
 	"fmt"
 	"io"
+	"log/slog"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"runtime"
-	"runtime/debug"
 	"strings"
 	"syscall"
 	"time"
@@ -18,20 +18,41 @@ import (
 	"millrace/perf/proc"
 )
 
-// worker runs the jobs of package compact for one goroutine.
-//
-// They run in a child process so that they share neither Go's scheduler nor the garbage collector with the broker: a long-running
-// low-priority thread would stall both. If no process can be started, they run in this one.
-type worker struct {
-	store *Store
-	// urgent keeps the jobs in this process, where they have the priority of clients.
-	urgent bool
-	link   *workerLink // nil while there is nothing to do
-	warned bool        // the fallback to this process was logged
+// Directory is what workers need of the data directory to which they belong.
+type Directory struct {
+	FS   diskio.FS
+	Lock io.Closer
+	Log  *slog.Logger
+	// Command returns a command that runs Serve. If it is nil, jobs run in this process.
+	Command func() *exec.Cmd
 }
 
-// workerLink leads to Compact at the other end of two pipes.
-type workerLink struct {
+// Worker runs jobs for one goroutine. It starts its process when it needs one, and keeps it until Stop.
+type Worker struct {
+	dir *Directory
+	// urgent keeps the jobs in this process, where they have the priority of clients.
+	urgent         bool
+	reportInterval time.Duration // see order
+	link           *link         // nil while there is nothing to do
+	warned         bool          // the fallback to this process was logged
+}
+
+// New returns a worker that belongs to no pool.
+func New(dir *Directory) *Worker { return &Worker{dir: dir} }
+
+// Urgent reports whether the worker's job has the priority of clients.
+func (w *Worker) Urgent() bool { return w.urgent }
+
+// setUrgent decides where the next job runs.
+func (w *Worker) setUrgent(urgent bool) {
+	if urgent != w.urgent {
+		_ = w.Stop() // It has no job that could fail.
+		w.urgent = urgent
+	}
+}
+
+// link leads to a server at the other end of two pipes.
+type link struct {
 	orders  *gob.Encoder
 	reports *gob.Decoder
 	in      io.Closer     // closes the pipe of orders
@@ -41,21 +62,19 @@ type workerLink struct {
 	cpu     time.Duration // of that process, at the last call of spent
 }
 
-// run has a job done, and passes each report to take. The job waits for take, and is abandoned if that fails.
-func (w *worker) run(job *rewrite.Job, take func(*rewrite.Report) error) (*rewrite.Result, error) {
+// Run has a job done, and passes each report to take. The job waits for take, and is abandoned if that fails.
+func (w *Worker) Run(job *rewrite.Job, take func(*Report) error) (*rewrite.Result, error) {
 	w.start()
-	err := w.link.orders.Encode(job)
+	err := w.link.orders.Encode(order{Job: job, ReportInterval: w.reportInterval})
 	for err == nil {
-		var r rewrite.Report
+		var r Report
 		err = w.link.reports.Decode(&r)
 		if err != nil {
 			break
 		}
 
-		w.store.space.Wrote(r.Written)
-		w.store.NoteFailedChecks(job.Shard, r.FailedChecks)
 		if err := take(&r); err != nil {
-			w.stop()
+			w.Stop()
 			return nil, err
 		}
 		switch {
@@ -68,7 +87,7 @@ func (w *worker) run(job *rewrite.Job, take func(*rewrite.Report) error) (*rewri
 	}
 
 	// A pipe has failed. The worker's exit status, if it has one, explains more than the pipe's error.
-	if exitErr := w.stop(); exitErr != nil {
+	if exitErr := w.Stop(); exitErr != nil {
 		err = exitErr
 	}
 	w.sweep(job)
@@ -76,7 +95,7 @@ func (w *worker) run(job *rewrite.Job, take func(*rewrite.Report) error) (*rewri
 }
 
 // spent returns the CPU time that the worker's process has had since the last call, or 0 if it has no process of its own.
-func (w *worker) spent() time.Duration {
+func (w *Worker) spent() time.Duration {
 	if w.link == nil || w.link.pid == 0 {
 		return 0
 	}
@@ -88,34 +107,34 @@ func (w *worker) spent() time.Duration {
 }
 
 // sweep removes the temporary files left by a worker that exited unexpectedly.
-func (w *worker) sweep(job *rewrite.Job) {
-	names, _ := w.store.fs.List(job.Dir)
+func (w *Worker) sweep(job *rewrite.Job) {
+	names, _ := w.dir.FS.List(job.Dir)
 	for _, name := range names {
 		if strings.HasSuffix(name, job.Unfinished) {
-			_ = w.store.fs.Remove(filepath.Join(job.Dir, name)) // on failure, the next start removes the file
+			_ = w.dir.FS.Remove(filepath.Join(job.Dir, name)) // on failure, the next start removes the file
 		}
 	}
 }
 
 // start starts the worker, unless it is running.
-func (w *worker) start() {
-	if w.link == nil && w.store.opts.CompactCommand != nil && !w.urgent {
+func (w *Worker) start() {
+	if w.link == nil && w.dir.Command != nil && !w.urgent {
 		var err error
-		w.link, err = startWorker(w.store.opts.CompactCommand(), w.store.lock)
+		w.link, err = startProcess(w.dir.Command(), w.dir.Lock)
 		if err != nil && !w.warned {
 			w.warned = true
-			w.store.log.Warn("compaction runs within the broker, which may raise latency: cannot start a child process", "err", err)
+			w.dir.Log.Warn("compaction runs within the broker, which may raise latency: cannot start a child process", "err", err)
 		}
 	}
 
 	if w.link == nil {
-		w.link = startInProcess(w.store.fs)
+		w.link = startInProcess(w.dir.FS)
 	}
 }
 
-// startWorker starts a process that runs Compact. The kernel kills it when the broker dies, and it shares the directory's
+// startProcess starts a process that runs Serve. The kernel kills it when the broker dies, and it shares the directory's
 // lock, so that the lock is not free before its last write has returned.
-func startWorker(cmd *exec.Cmd, lock io.Closer) (*workerLink, error) {
+func startProcess(cmd *exec.Cmd, lock io.Closer) (*link, error) {
 	// A separate process group keeps the child from receiving the signals that a terminal sends to the broker.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 	cmd.Stderr = os.Stderr
@@ -134,7 +153,7 @@ func startWorker(cmd *exec.Cmd, lock io.Closer) (*workerLink, error) {
 		in.Close()
 		return nil, fmt.Errorf("start compaction: %w", err)
 	}
-	return &workerLink{orders: gob.NewEncoder(in), reports: gob.NewDecoder(out), in: in, out: out, ended: wait, pid: cmd.Process.Pid}, nil
+	return &link{orders: gob.NewEncoder(in), reports: gob.NewDecoder(out), in: in, out: out, ended: wait, pid: cmd.Process.Pid}, nil
 }
 
 // startPinned starts cmd from an OS thread that stays reserved until wait is called. Pdeathsig fires when the parent thread
@@ -161,38 +180,29 @@ func startPinned(cmd *exec.Cmd) (wait func() error, err error) {
 }
 
 // startInProcess starts a worker in this process.
-func startInProcess(fs diskio.FS) *workerLink {
+func startInProcess(fs diskio.FS) *link {
 	orders, in := io.Pipe()
 	out, reports := io.Pipe()
 	done := make(chan error, 1)
 	go func() {
-		err := rewrite.Serve(fs, orders, reports, func(int64) {})
+		err := serve(fs, orders, reports, func(int64) {})
 		reports.Close()
 		done <- err
 	}()
 
 	wait := func() error { return <-done }
-	return &workerLink{orders: gob.NewEncoder(in), reports: gob.NewDecoder(out), in: in, out: out, ended: wait}
+	return &link{orders: gob.NewEncoder(in), reports: gob.NewDecoder(out), in: in, out: out, ended: wait}
 }
 
-// stop stops the worker and waits until it has abandoned its job. It returns the worker's exit error, if any.
-func (w *worker) stop() error {
-	link := w.link
-	if link == nil {
+// Stop stops the worker and waits until it has abandoned its job. It returns the worker's exit error, if any.
+func (w *Worker) Stop() error {
+	l := w.link
+	if l == nil {
 		return nil
 	}
 	w.link = nil
 
-	link.in.Close()
-	_, _ = io.Copy(io.Discard, link.out) // otherwise the worker could block on writing a report
-	return link.ended()
-}
-
-// Compact runs the compaction jobs that a store sends on in, and reports on out, until in is closed. The process that
-// Options.CompactCommand starts must call it.
-func Compact(fs diskio.FS, in io.Reader, out io.Writer) error {
-	// A job is one goroutine, and each of its yields would wake a thread for an idle P.
-	runtime.GOMAXPROCS(1)
-	// Without a limit, the key map's earlier tables and the collector's headroom would take twice its size again.
-	return rewrite.Serve(fs, in, out, func(bytes int64) { debug.SetMemoryLimit(bytes) })
+	l.in.Close()
+	_, _ = io.Copy(io.Discard, l.out) // otherwise the worker could block on writing a report
+	return l.ended()
 }

@@ -7,31 +7,26 @@ import (
 	"millrace/engine/rewrite"
 )
 
-// replace swaps a compacted segment for the segments that it was built from.
-func (c *compactionScheduler) replace(p *compactionPlan, job *rewrite.Job, done *rewrite.Output) error {
-	old := p.segments[done.First : done.First+done.Count]
-	return p.shard.swapIn(old, job.Segments[done.First:], p.truncations, done, job.Unfinished)
-}
-
-// swapIn replaces the old segments by done, which is the first one's file if that was extended, and else a file whose name still has
-// the suffix unfinished. It returns errCompactionStopped if the segments are no longer as planned, or if the shard's count of
-// truncations has changed.
+// swapIn replaces some of the job's inputs by done, which is the first one's file if that was extended, and else a file that still has
+// its temporary name. It returns errCompactionStopped if the job is void.
 //
 // The order of steps lets recovery resolve a crash at any point: the new file, already fsynced, gets its final name; the index store
 // commits the swap; and only then are the old files deleted.
-func (sh *Shard) swapIn(old []*segment, planned []rewrite.Segment, truncations int64, done *rewrite.Output, unfinished string) error {
+func (j *rewriteJob) swapIn(done *rewrite.Output) error {
+	sh := j.shard
 	store := sh.store
 	sh.maintain.Lock()
 	defer sh.maintain.Unlock()
 
-	// After a truncation, the records that superseded the removed ones may be gone.
-	if sh.compaction.truncations.Load() != truncations || !sh.unchanged(old, planned) {
+	end := done.First + done.Count
+	if j.void(done.First, end) {
 		return errCompactionStopped
 	}
 
+	old := j.segments[done.First:end]
 	extends := done.Path == old[0].path
 	if !extends {
-		if err := store.fs.Rename(done.Path+unfinished, done.Path); err != nil {
+		if err := store.fs.Rename(done.Path+j.Unfinished, done.Path); err != nil {
 			return fmt.Errorf("rename segment %s: %w: %w", done.Path, ErrStorage, err)
 		}
 	}
@@ -55,12 +50,10 @@ func (sh *Shard) swapIn(old []*segment, planned []rewrite.Segment, truncations i
 	if !s.compressed {
 		s.index.Replace(done.Index, m.Bytes, m.Bytes)
 	}
-	if extends {
-		s.edits.Store(old[0].edits.Load() + 1)
-	}
 	if err := sh.apply(edit{gone: old, added: s, rewritten: !done.Equal}); err != nil {
 		return err
 	}
+	j.replaced = end
 
 	if extends {
 		sh.releaseSegment(old[0])
@@ -75,9 +68,4 @@ func (sh *Shard) swapIn(old []*segment, planned []rewrite.Segment, truncations i
 	}
 	store.metrics.CleanedRecords.Add(done.Removed)
 	return nil
-}
-
-// unchanged reports whether the segments are still in the log as they were when planned. The caller holds maintain.
-func (sh *Shard) unchanged(segments []*segment, planned []rewrite.Segment) bool {
-	return !sh.deleted.Load() && sh.store.Failed() == nil && sh.list.Load().holds(segments, planned)
 }
