@@ -91,7 +91,7 @@ func (sh *Shard) deleteSegments(n int, start int64) error {
 		needsCheckpoint = !sh.checkpointedUpTo(list.segments[n], start) //rule: the log is durable up to its start; off: n > 0
 	}
 	if needsCheckpoint {
-		if err := store.deletionCheckpoints.do(sh, store.checkpointer.checkpointForDeletion); err != nil {
+		if err := store.deletionCheckpoints.Do(sh, store.checkpointer.checkpointForDeletion); err != nil {
 			return err
 		}
 	}

@@ -40,7 +40,7 @@ type shardEdit struct {
 // apply durably commits an edit and then publishes it. The shards that call it at the same time share one fsync. It touches no segment
 // file. The caller holds maintain. It blocks.
 func (sh *Shard) apply(e edit) error {
-	return sh.store.editCommits.do(shardEdit{sh, e}, sh.store.applyAll)
+	return sh.store.editCommits.Do(shardEdit{sh, e}, sh.store.applyAll)
 }
 
 // applyAll is apply for the edits of several shards.

@@ -21,6 +21,7 @@ import (
 	"millrace/engine/producers"
 	"millrace/engine/rewrite/worker"
 	"millrace/engine/setaside"
+	"millrace/internal/combine"
 	"millrace/internal/logs"
 	"millrace/perf"
 )
@@ -119,8 +120,8 @@ type Store struct {
 	catalogue sync.Mutex
 
 	// Concurrent deletions share their checkpoint, and concurrent edits their commit, since each fsync takes long on a saturated disk.
-	deletionCheckpoints combiner[*Shard]
-	editCommits         combiner[shardEdit]
+	deletionCheckpoints combine.Group[*Shard]
+	editCommits         combine.Group[shardEdit]
 
 	mu           sync.RWMutex
 	shards       map[model.ShardID]*Shard

@@ -1,4 +1,4 @@
-package engine
+package combine
 
 import (
 	"errors"
@@ -8,7 +8,7 @@ import (
 )
 
 func TestCallersThatWaitShareOneBatch(t *testing.T) {
-	var c combiner[int]
+	var c Group[int]
 	var sizes []int
 	var callers sync.WaitGroup
 	failure := errors.New("second batch")
@@ -20,11 +20,11 @@ func TestCallersThatWaitShareOneBatch(t *testing.T) {
 		}
 		return len(c.next.items)
 	}
-	err := c.do(0, func(items []int) error {
+	err := c.Do(0, func(items []int) error {
 		sizes = append(sizes, len(items))
 		for i := range 5 {
 			callers.Go(func() {
-				if err := c.do(i, func(items []int) error { sizes = append(sizes, len(items)); return failure }); !errors.Is(err, failure) {
+				if err := c.Do(i, func(items []int) error { sizes = append(sizes, len(items)); return failure }); !errors.Is(err, failure) {
 					t.Errorf("caller %d got %v", i, err)
 				}
 			})
