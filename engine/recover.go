@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"millrace/diskio"
+	"millrace/engine/cuttails"
 	"millrace/engine/evidence"
 	"millrace/engine/indexstore"
 	"millrace/engine/model"
@@ -357,7 +358,7 @@ type recoveryFindings struct {
 	journalFaults []string
 	indexRebuilt  bool
 	garbled       atomic.Int64 // shards whose logs it cut at invalid bytes
-	cutTails      sync.Map     // model.ShardID to *cutTails
+	cutTails      cuttails.Set
 }
 
 // RecoveryFindings describes the damage found by this run's start that a power cut could also explain. It does not block.

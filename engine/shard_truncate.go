@@ -175,7 +175,7 @@ func (sh *Shard) truncateTo(offset int64) error {
 
 	if err == nil {
 		for _, g := range e.gone {
-			sh.forgetCutTail(g.path) // It continues records that have diverged.
+			sh.cutTails().Forget(g.path) // It continues records that have diverged.
 			sh.deleteSegment(g)
 		}
 	}
