@@ -73,7 +73,6 @@ var (
 var (
 	errBadLanding = errors.New("index entry does not point to an append or block")
 	errThinIndex  = errors.New("index entries are missing")
-	errRecordLost = errors.New("the index store is out of date")
 )
 
 var errUnknownOutcome = fmt.Errorf("%w: transactions at this offset may have ended in records that are damaged, or not replayed yet",

@@ -2,95 +2,12 @@ package engine
 
 import (
 	"cmp"
-	"fmt"
 	"io"
-	"maps"
-	"path/filepath"
 	"slices"
 
 	"millrace/engine/marks"
 	"millrace/engine/ondisk"
 )
-
-// recordLost reports whether the index store has lost its entry for a segment, as when corruption rolled it back to an older
-// state. A segment that was deliberately deleted or truncated away is recognized by a recorded successor that begins at or
-// below the log start or the segment's own base offset. If recovery has set that successor aside, the segment that superseded it
-// takes its place, although no checkpoint may have recorded that one yet.
-func (r *shardRecovery) recordLost(number uint64, base int64) bool {
-	for i := range r.known.Segments {
-		if m := &r.known.Segments[i]; m.Number > number && m.Base <= max(base, r.known.LogStart) {
-			return false
-		}
-	}
-
-	supersedes := func(s *segment) bool { return s.number > number && s.base <= base && !s.compacted }
-	return !slices.ContainsFunc(r.segments, supersedes)
-}
-
-// checkIndexCurrent returns errRecordLost if a recorded segment's file is missing because of a compaction or rewrite that the index store
-// does not know of, as when corruption rolled the store back to an older state. A file that is lost after a crash in the middle of a swap
-// looks the same, and the compaction's output has its records too. It runs before recovery removes any file.
-func (r *shardRecovery) checkIndexCurrent(files map[uint64][]segmentFile) error {
-	for number, m := range r.metas {
-		there := func(f segmentFile) bool { return f.generation == m.Generation }
-		if slices.ContainsFunc(files[number], there) {
-			continue
-		}
-
-		merged, err := r.mergedSince(m)
-		if err != nil {
-			return err
-		}
-		if merged { //rule: an extension may be newer than the index store; off: false
-			return fmt.Errorf("%w: the file of segment %d is missing, and an earlier one has its records", errRecordLost, number)
-		}
-
-		// A compaction's output has the number of the last segment that it replaces. Any other rewrite replaces only its own number.
-		for later, generations := range files {
-			for _, f := range generations {
-				recorded := r.metas[later]
-				unknown := f.rewritten() && (recorded == nil || f.generation > recorded.Generation)
-				if later < number || !unknown {
-					continue
-				}
-				uncompacted, err := r.uncompacted(later, f.generation)
-				if err != nil {
-					return err
-				}
-				if later == number || !uncompacted {
-					return fmt.Errorf("%w: the file of segment %d is missing, and %s may have replaced it", errRecordLost, number, f.path)
-				}
-			}
-		}
-	}
-	return nil
-}
-
-// mergedSince reports whether the file of an earlier compressed segment has grown since it was recorded, and now reaches the end of
-// the missing one. It fails only for a shortage of resources.
-func (r *shardRecovery) mergedSince(missing *ondisk.SegmentMeta) (bool, error) {
-	fsys := r.shard.store.fs
-	for _, m := range r.known.Segments {
-		if m.Number >= missing.Number || !m.Compressed {
-			continue
-		}
-		path := filepath.Join(r.shard.dir, ondisk.SegmentFileName(m.Number, m.Generation))
-		if bytes, err := ondisk.SegmentDiskBytes(fsys, path); err != nil || bytes <= m.CompressedBytes {
-			continue
-		}
-
-		file, err := ondisk.Compressed.Open(fsys, path)
-		if err != nil {
-			return false, onlyShortage(err)
-		}
-		reaches := len(file.Chunks().From(max(missing.End-1, missing.Base))) > 0
-		file.Close()
-		if reaches {
-			return true, nil
-		}
-	}
-	return false, nil
-}
 
 // checkpointsUntilDurable is the number of checkpoint intervals after which a sealed segment is assumed to be durable.
 const checkpointsUntilDurable = 10
@@ -162,34 +79,4 @@ func (r *shardRecovery) scanPastDamage(s *segment, scan *appendScan) error {
 	s.writtenNext = scan.limit
 	s.next.Store(scan.limit)
 	return err
-}
-
-// listMissing adds to files the sealed segments that a replica has recorded but lacks, so that they are repaired like other damage.
-// If the checkpoint does not cover one, an empty file is created for the scan to pass. A broker without replicas quarantines the
-// shard instead, until the operator restores the files or gives them up.
-func (r *shardRecovery) listMissing(files map[uint64][]segmentFile) error {
-	checkpoint := r.known.Checkpoint
-	if !r.shard.store.evidence.Member() || checkpoint == nil {
-		return nil
-	}
-
-	present := slices.Sorted(maps.Keys(files))
-	for number, m := range r.metas {
-		covered := m.Sealed && number < checkpoint.Segment
-		// At the start of the log, retention may have deleted it before the index store was rolled back.
-		inside := len(present) > 0 && present[0] < number && number < present[len(present)-1]
-		if files[number] != nil || (!covered && !inside) {
-			continue
-		}
-
-		path := filepath.Join(r.shard.dir, ondisk.SegmentFileName(number, m.Generation))
-		files[number] = []segmentFile{{number: number, generation: m.Generation, path: path, missing: covered}}
-		if covered {
-			continue
-		}
-		if err := ondisk.ReplaceFile(r.shard.store.fs, path, nil, true /* durable */); err != nil {
-			return fmt.Errorf("replace missing segment %s: %w", path, err)
-		}
-	}
-	return nil
 }

@@ -5,66 +5,52 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
-	"maps"
 	"math"
 	"path/filepath"
 	"slices"
 	"strings"
 
-	"millrace/diskio"
+	"millrace/engine/inventory"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
 	"millrace/engine/setaside"
 )
 
 // collectSegments fills r.segments from the shard's directory, oldest first, and deletes leftover files on the way. It returns
-// errRecordLost if the index store is out of date. A recorded segment without a file is an error too, unless listMissing leaves it to a
-// repair from other replicas.
+// inventory.ErrOutdated if the index store is out of date. A replica leaves a sealed segment without a file to a repair. A broker without
+// replicas quarantines the shard instead, until the operator restores the file or gives it up.
 func (r *shardRecovery) collectSegments() error {
 	sh := r.shard
 	store := sh.store
-	names, err := store.fs.List(sh.dir)
+	files, err := inventory.Take(store.fs, sh.dir, sh.id, r.known)
 	if err != nil {
-		return fmt.Errorf("list %s: %w", sh.dir, err)
+		return err
 	}
+	r.files = files
+	sh.nextNumber = max(sh.nextNumber, files.NextNumber())
 
 	r.metas = make(map[uint64]*ondisk.SegmentMeta)
 	r.sizes = make(map[uint64]int64)
 	for i := range r.known.Segments {
-		m := &r.known.Segments[i]
-		r.metas[m.Number] = m
-		sh.nextNumber = max(sh.nextNumber, m.Number+1)
+		r.metas[r.known.Segments[i].Number] = &r.known.Segments[i]
+	}
+	for _, name := range files.Others() {
+		r.handleOtherFile(name)
+	}
 
-		// The index store does not say what a rewrite has done. A start reads no header for what compaction is known to have passed.
-		if !m.Compressed && m.Compacted() && m.End > r.known.Cleaned.UpTo {
-			m.Uncompacted, err = r.uncompacted(m.Number, m.Generation)
-			if err != nil {
-				return err
+	if err := files.CheckCurrent(); err != nil {
+		return err
+	}
+	if store.evidence.Member() {
+		for _, path := range files.AddMissing() {
+			if err := ondisk.ReplaceFile(store.fs, path, nil, true /* durable */); err != nil {
+				return fmt.Errorf("replace missing segment %s: %w", path, err)
 			}
 		}
 	}
 
-	files := make(map[uint64][]segmentFile)
-	for _, name := range names {
-		path := filepath.Join(sh.dir, name)
-		number, generation, ok := ondisk.ParseSegmentName(name)
-		if !ok {
-			r.handleOtherFile(name, path)
-			continue
-		}
-		sh.nextNumber = max(sh.nextNumber, number+1)
-		files[number] = append(files[number], segmentFile{number: number, generation: generation, path: path})
-	}
-
-	if err := r.checkIndexCurrent(files); err != nil {
-		return err
-	}
-	if err := r.listMissing(files); err != nil {
-		return err
-	}
-
-	for _, number := range slices.Backward(slices.Sorted(maps.Keys(files))) { // A later segment may show that an earlier one is dead.
-		if err := r.choose(files[number]); err != nil {
+	for _, generations := range files.NewestFirst() { // A later segment may show that an earlier one is dead.
+		if err := r.choose(generations); err != nil {
 			return err
 		}
 	}
@@ -78,44 +64,23 @@ func (r *shardRecovery) collectSegments() error {
 	return nil
 }
 
-// segmentFile is a segment's file with the fields parsed from its name.
-type segmentFile struct {
-	number     uint64
-	generation uint32
-	path       string
-	missing    bool // the file does not exist; see listMissing
-}
-
-// rewritten reports whether the file has replaced another. It was then complete and durable before it got its name.
-func (f segmentFile) rewritten() bool { return f.generation > 1 }
-
-// uncompacted reports whether the header of a later generation proves that compaction has not changed it. It fails only for a
-// shortage of resources.
-func (r *shardRecovery) uncompacted(number uint64, generation uint32) (bool, error) {
-	sh := r.shard
-	h, err := ondisk.ReadSegmentHeader(sh.store.fs, filepath.Join(sh.dir, ondisk.SegmentFileName(number, generation)))
-	own := err == nil && h.Shard == sh.id && h.Number == number && h.Generation == generation
-	return own && !h.Compacted(), onlyShortage(err)
-}
-
 // choose adopts the current one of a segment's files: the generation in the index store or, if none is recorded, the highest.
 // Both choices are safe, because a file gets its final name only when it is complete and durable, and loses it only after the
 // next generation is recorded. The other files are leftovers and are removed, unless one is a backup (recover_backup.go).
-func (r *shardRecovery) choose(files []segmentFile) error {
-	slices.SortFunc(files, func(a, b segmentFile) int { return int(b.generation) - int(a.generation) })
-	number := files[0].number
+func (r *shardRecovery) choose(files []inventory.File) error {
+	number := files[0].Number
 	recorded := r.metas[number]
 
 	var chosen *segment
 	var current string
 	for _, f := range files {
-		if recorded != nil && f.generation != recorded.Generation {
+		if recorded != nil && f.Generation != recorded.Generation {
 			continue
 		}
 		s, err := r.adopt(f)
 		if s != nil && recorded != nil {
 			s, err = r.preferBackup(s, files)
-			current = f.path // It is either chosen, or replaced and gone.
+			current = f.Path // It is either chosen, or replaced and gone.
 		}
 		if err != nil {
 			return err
@@ -129,13 +94,13 @@ func (r *shardRecovery) choose(files []segmentFile) error {
 	}
 
 	for _, f := range files {
-		if chosen == nil || f.path == chosen.path || f.path == current {
+		if chosen == nil || f.Path == chosen.path || f.Path == current {
 			continue
 		}
 		lacksRecords := chosen.markedAsGap() || r.sizes[number] < chosen.published.Load() // The draft of a gap is only shorter.
-		if lacksRecords && f.generation < chosen.generation {
-			r.keepUnused(f.path) // It may be a backup that has some of the lost records.
-		} else if err := r.removeLeftover(f.path); err != nil {
+		if lacksRecords && f.Generation < chosen.generation {
+			r.keepUnused(f.Path) // It may be a backup that has some of the lost records.
+		} else if err := r.removeLeftover(f.Path); err != nil {
 			return err
 		}
 	}
@@ -163,33 +128,13 @@ func (r *shardRecovery) keepUnused(path string) {
 		"single broker and produce them again, then delete it", "segment", path)
 }
 
-// compacted reports whether the records of an unrecorded file are in a later segment that compaction produced.
-func (r *shardRecovery) compacted(number uint64, base int64) bool {
-	for i := range r.known.Segments {
-		if m := &r.known.Segments[i]; m.Number > number && m.Compacted() && m.Base <= base {
-			return true
-		}
-	}
-	return false
-}
-
-// merged reports whether the records of an unrecorded file were compressed onto the end of an earlier segment.
-func (r *shardRecovery) merged(number uint64, base int64) bool {
-	for i := range r.known.Segments {
-		if m := &r.known.Segments[i]; m.Number < number && m.Compressed && m.Base <= base && base < m.End {
-			return true
-		}
-	}
-	return false
-}
-
 // handleOtherFile handles a file that is not a segment. The engine's own leftovers are removed, and unknown files are kept. Segments
-// that an earlier run has set aside are listed in r.aside. A segment number in the name is not reused.
-func (r *shardRecovery) handleOtherFile(name, path string) {
+// that an earlier run has set aside are listed in r.aside.
+func (r *shardRecovery) handleOtherFile(name string) {
 	sh := r.shard
-	first, suffix, _ := strings.Cut(name, ".")
-	if number, _, ok := ondisk.ParseSegmentName(first + ondisk.SegmentSuffix); ok {
-		sh.nextNumber = max(sh.nextNumber, number+1)
+	path := filepath.Join(sh.dir, name)
+	if _, ofSegment := inventory.NumberIn(name); ofSegment {
+		_, suffix, _ := strings.Cut(name, ".")
 		if "."+suffix == ondisk.SegmentSuffix+deletedSuffix || strings.HasSuffix(suffix, ondisk.UnfinishedSuffix) {
 			sh.store.fileReaper.remove(path, false /* tree */, 0 /* delay */)
 		} else if strings.HasSuffix(name, ondisk.SegmentSuffix+setaside.CutSuffix) {
@@ -206,14 +151,16 @@ func (r *shardRecovery) handleOtherFile(name, path string) {
 // adopt builds a segment for a file, from its entry in the index store or else from its header. It returns nil if the file is
 // not part of the log. It deletes a file that is unfinished, left over from compaction, or has reappeared below the log start, and
 // sets one aside that was truncated away.
-func (r *shardRecovery) adopt(f segmentFile) (*segment, error) {
+func (r *shardRecovery) adopt(f inventory.File) (*segment, error) {
 	sh := r.shard
 	store := sh.store
-	number, path := f.number, f.path
+	number, path := f.Number, f.Path
 	if m := r.metas[number]; m != nil {
-		if err := r.measureRecorded(f, m); err != nil {
+		bytes, err := r.files.LogBytes(f, m)
+		if err != nil {
 			return nil, fmt.Errorf("size of segment %s: %w", path, err)
 		}
+		r.sizes[number] = bytes
 		s := newSegment(sh, new(m.Header(sh.id)), path)
 		s.restore(m)
 		return s, nil
@@ -227,7 +174,7 @@ func (r *shardRecovery) adopt(f segmentFile) (*segment, error) {
 
 	header, err := ondisk.ReadSegmentHeader(store.fs, path)
 	garbled := errors.Is(err, ErrCorrupt)
-	if err == nil && (header.Shard != sh.id || header.Number != number || header.Generation != f.generation) {
+	if err == nil && (header.Shard != sh.id || header.Number != number || header.Generation != f.Generation) {
 		err = fmt.Errorf("%w: header is of shard %s segment %d generation %d", ErrCorrupt, header.Shard, header.Number,
 			header.Generation)
 	}
@@ -244,26 +191,8 @@ func (r *shardRecovery) adopt(f segmentFile) (*segment, error) {
 		return nil, nil
 	}
 
-	// The checkpoint should have recorded a segment this old, so either it has left the log or the index store has lost its entry.
 	if c := r.known.Checkpoint; c != nil && number < c.Segment {
-		merged := r.merged(number, header.BaseOffset) //rule: a start removes the file of a merged segment; off: false
-		if merged || r.compacted(number, header.BaseOffset) {
-			return nil, r.removeLeftover(path)
-		}
-		if r.recordLost(number, header.BaseOffset) {
-			return nil, fmt.Errorf("%w: it lacks segment %s", errRecordLost, path)
-		}
-		if !f.rewritten() && size.LogBytes <= ondisk.SegmentHeaderSize { // It has no records, and the next segment has replaced it.
-			return nil, store.fs.Remove(path)
-		}
-		if header.BaseOffset < r.known.LogStart {
-			// A power cut undid its deletion.
-			store.log.Warn("removing a deleted segment that has reappeared", "segment", path, "base_offset", header.BaseOffset)
-			return nil, store.fs.Remove(path)
-		}
-		// A power cut undid a truncation's deletion. If the file stayed, a start without the index store would take it for part of
-		// the log, once the segment that superseded it is merged into an earlier one.
-		return nil, r.setAside(newSegment(sh, &header, path))
+		return nil, r.dismiss(f, &header)
 	}
 
 	s := newSegment(sh, &header, path)
@@ -273,57 +202,47 @@ func (r *shardRecovery) adopt(f segmentFile) (*segment, error) {
 	return s, nil
 }
 
-// measureRecorded notes the log bytes of a recorded segment's file. It opens only a later generation that has another size than
-// recorded. That may also have another format, as a gap or a backup does, and m is corrected for both.
-func (r *shardRecovery) measureRecorded(f segmentFile, m *ondisk.SegmentMeta) error {
-	fsys := r.shard.store.fs
-	bytes, err := ondisk.SegmentDiskBytes(fsys, f.path)
-	r.sizes[f.number] = bytes
-	switch {
-	case f.missing:
-		return nil
-	case err != nil || !f.rewritten():
-		return err
-	case bytes == m.DiskBytes():
-		r.sizes[f.number] = m.Bytes
-		return nil
+// dismiss removes or sets aside a file that the checkpoint should have recorded. It returns inventory.ErrOutdated if nothing shows that
+// the file has left the log.
+func (r *shardRecovery) dismiss(f inventory.File, header *ondisk.SegmentHeader) error {
+	store := r.shard.store
+	supersedes := func(s *segment) bool { return s.number > f.Number && s.base <= header.BaseOffset && !s.compacted }
+	unrecorded := inventory.Unrecorded{
+		File:       f,
+		Base:       header.BaseOffset,
+		LogBytes:   r.sizes[f.Number],
+		Superseded: slices.ContainsFunc(r.segments, supersedes),
 	}
 
-	if header, err := ondisk.ReadSegmentHeader(fsys, f.path); err == nil {
-		m.Compressed = header.Compressed
-	} else if diskio.Short(err) {
-		return err
+	switch unrecorded.Origin(r.known) {
+	case inventory.Forgotten:
+		return fmt.Errorf("%w: it lacks segment %s", inventory.ErrOutdated, f.Path)
+	case inventory.Replaced:
+		return r.removeLeftover(f.Path)
+	case inventory.Empty:
+		return store.fs.Remove(f.Path)
+	case inventory.Deleted:
+		store.log.Warn("removing a deleted segment that has reappeared", "segment", f.Path, "base_offset", header.BaseOffset)
+		return store.fs.Remove(f.Path)
+	default:
+		// If a truncated file stayed, a start without the index store would take it for part of the log, once the segment that superseded
+		// it is merged into an earlier one.
+		return r.setAside(newSegment(r.shard, header, f.Path))
 	}
-	if !m.Compressed {
-		return nil
-	}
-
-	m.CompressedBytes = bytes
-	r.sizes[f.number] = m.Bytes // If the file cannot be read, its readers and the scan report that.
-	file, err := ondisk.Compressed.Open(fsys, f.path)
-	if err != nil {
-		return onlyShortage(err)
-	}
-	defer file.Close()
-	size, err := file.Size()
-	if err == nil {
-		r.sizes[f.number] = size.LogBytes
-	}
-	return onlyShortage(err)
 }
 
 // omitHeadless reports an unrecorded file whose header is of no use. If that is garbled, rather than foreign or newer, the file is set
 // aside, so that only one start reports it. The rename happens later: r.torn lists the files for the end of this shard's recovery, and
 // r.headless the recent ones, which are a sign of loss.
-func (r *shardRecovery) omitHeadless(f segmentFile, garbled bool, cause error) {
+func (r *shardRecovery) omitHeadless(f inventory.File, garbled bool, cause error) {
 	store := r.shard.store
 	checkpoint := r.known.Checkpoint
-	recent := checkpoint == nil || f.number > checkpoint.Segment
+	recent := checkpoint == nil || f.Number > checkpoint.Segment
 	if recent {
-		r.headless = append(r.headless, f.path)
+		r.headless = append(r.headless, f.Path)
 	}
-	if !garbled || f.rewritten() {
-		store.log.Error("segment file is not used: its header is damaged or foreign", "segment", f.path, "err", cause)
+	if !garbled || f.Rewritten() {
+		store.log.Error("segment file is not used: its header is damaged or foreign", "segment", f.Path, "err", cause)
 		return
 	}
 
@@ -333,26 +252,26 @@ func (r *shardRecovery) omitHeadless(f segmentFile, garbled bool, cause error) {
 		level = slog.LevelWarn
 	}
 	store.log.Log(r.ctx, level, "segment file is not used: its header is damaged, as when a power failure tears a new segment",
-		"segment", f.path, "kept_as", f.path+setaside.CutSuffix, "err", cause)
+		"segment", f.Path, "kept_as", f.Path+setaside.CutSuffix, "err", cause)
 
 	// A replica must first save the evidence of its loss; see clearTraces.
 	replica := store.evidence.Member()
 	if !recent || !replica {
-		r.torn = append(r.torn, f.path)
+		r.torn = append(r.torn, f.Path)
 	}
 }
 
 // neverWritten reports whether a power cut has left a new segment's size, but none of its bytes.
-func (r *shardRecovery) neverWritten(f segmentFile, size int64) bool {
+func (r *shardRecovery) neverWritten(f inventory.File, size int64) bool {
 	store := r.shard.store
 	checkpoint := r.known.Checkpoint
 	powerCut := !store.clean && !store.evidence.Killed()
-	wasDurable := f.rewritten() || (checkpoint != nil && f.number <= checkpoint.Segment)
+	wasDurable := f.Rewritten() || (checkpoint != nil && f.Number <= checkpoint.Segment)
 	if !powerCut || wasDurable {
 		return false
 	}
 
-	file, err := ondisk.OpenSegment(store.fs, f.path)
+	file, err := ondisk.OpenSegment(store.fs, f.Path)
 	if err != nil {
 		return false
 	}

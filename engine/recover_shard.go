@@ -10,6 +10,7 @@ import (
 
 	"millrace/diskio"
 	"millrace/engine/indexstore"
+	"millrace/engine/inventory"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
 	"millrace/engine/setaside"
@@ -59,6 +60,7 @@ type shardRecovery struct {
 	ctx      context.Context
 	shard    *Shard
 	known    *indexstore.ShardRecord // what the index store has recorded
+	files    *inventory.Inventory
 	segments []*segment
 	metas    map[uint64]*ondisk.SegmentMeta // recorded segments whose file has not been adopted yet, by number
 	sizes    map[uint64]int64               // the log bytes of the files, by segment number
@@ -101,7 +103,7 @@ func (r *shardRecovery) run() error {
 	}
 
 	err := r.collectSegments()
-	if errors.Is(err, errRecordLost) {
+	if errors.Is(err, inventory.ErrOutdated) {
 		sh.store.log.Error("index store does not fit the segment files: the whole log is scanned", "shard", sh.id.String(), "err", err)
 		if err := r.distrust(); err != nil {
 			return err
