@@ -19,7 +19,7 @@ var dataPath = []string{
 	"engine/shard_watermark.go", "engine/store_goroutines.go", "engine/shard_watchers.go", "engine/producers/state.go",
 	"engine/producers/sequence.go", "engine/state_producers.go",
 	"engine/sync_groupcommit.go", "engine/sync.go", "engine/sync_flushtimer.go", "engine/checkpoint.go",
-	"engine/sync_journal*.go", "engine/read.go", "engine/read_stored.go", "engine/shard_truncate.go",
+	"engine/sync_journal*.go", "engine/read.go", "engine/read_stored.go", "engine/shard_truncate.go", "engine/shard_edit.go",
 	"node/replica/leader.go", "node/replica/highwatermark.go", "node/replica/divergence.go",
 	"node/replica/follower.go", "node/replica/isr.go",
 	"node/replication/sender.go", "node/replication/feed.go", "node/replication/fetcher.go", "node/replication/following.go",
