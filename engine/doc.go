@@ -12,14 +12,14 @@
 // A file's name begins with its subject, and the file that has only that name is the one to read first.
 //
 //   - store: one data directory. Opening and closing; creating, dropping and moving shards; a full, slow or failed disk.
-//   - shard: one log. Its role in replication, high watermark, faults, truncation and reset.
+//   - shard: one log. Its role in replication, high watermark, faults, edits of its segments and start, truncation and reset.
 //   - write: an append from Submit or AppendStored to its acknowledgement.
 //   - sync: fsync, group commit, the journal and writeback.
 //   - read: by offset, by timestamp, and as stored for followers.
 //   - segment: one file. Rolling, the cache of open files, its index, scans, rewriting, swapping and removal.
 //   - state: what is derived from the log, and the replay that derives it again.
 //   - checkpoint: the recovery points in the index store.
-//   - recover: what a start makes of the files that it finds.
+//   - recover: what a start makes of the files that package inventory finds.
 //   - retention: deletion by age, by size and on request.
 //   - compaction: when and what to compact.
 //   - compression: which old records to compress and unpack, as packages compressplan, sampling and unpacking decide.
@@ -28,7 +28,7 @@
 //   - repair: replacing damage from other copies, and serving as one.
 //
 // These share the locks of Shard and Store. What owns its state is a package that does not import this one: producers, txnindex,
-// epochs, sparseindex, evidence, setaside and iosched/gate.
+// epochs, sparseindex, evidence, cuttails, setaside and iosched/gate.
 //
 // # Rewrites
 //
@@ -43,6 +43,7 @@
 //
 //   - Call Shard.Watch first and check the shard's state afterwards. In the other order, an append in between would wake nobody.
 //   - State derived from the log, such as producer sequences, is updated when an append is submitted and rolled back if its write fails.
+//   - Shard.apply commits and publishes a change of the segment list or the log start. shard_edit.go has its order and exceptions.
 //   - Every change of a log's records, except an append or a higher log start offset, calls invalidateCaches. Cached buffers are shared
 //     and never change.
 //   - Replicas and generations have the same records in the same appends, but an append may be packed in one and decoded in another.
