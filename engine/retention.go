@@ -1,5 +1,7 @@
 package engine
 
+import "millrace/engine/retention"
+
 // Invariants of retention:
 //
 //   - Retention and DeleteRecords never raise the log start above the high watermark, because the records there are not committed.
@@ -17,11 +19,11 @@ func (sh *Shard) retain(now int64, byAge bool) error {
 		return sh.deleteBelowStart()
 	}
 
-	expired := func(s *segment) bool {
-		old := byAge && config.RetentionAge >= 0 && now-s.retentionTime() > config.RetentionAge.Milliseconds()
-		return old || config.RetentionBytes == 0
+	limits := retention.Of(config)
+	if !byAge {
+		limits.Age = Forever
 	}
-	return sh.sealAndDelete(expired, config.RetentionBytes)
+	return sh.sealAndDelete(func(s *segment) bool { return limits.Expired(s.retentionTime(), now) }, limits.Bytes)
 }
 
 // deleteBelowStart deletes the segments that lie below the log start, also the active one. It blocks.

@@ -150,7 +150,7 @@ func TestLoweredLimitDeletesNothingWhoseSpaceItCannotFree(t *testing.T) {
 	config.CleanupDelete, config.RetentionAge, config.RetentionBytes = true, Forever, limit<<20
 	sh.SetConfig(&config)
 	const want = 1000 + megabytes - limit
-	if start, err := sh.TrimmedStart(limit << 20); start != want || err != nil {
+	if start, _, err := sh.PreviewRetention(&config); start != want || err != nil {
 		t.Fatalf("the preview is %d: %v", start, err)
 	}
 	if start := sh.FreeingStart(30 << 20); start > 1000+megabytes-30 {

@@ -7,12 +7,13 @@ import (
 	"sync/atomic"
 	"time"
 
+	"millrace/engine/retention"
 	"millrace/internal/logs"
 )
 
 // retention.bytes applies in two ways:
 //
-//   - At the expirer's checks, to the segments that have their final size (compressplan.Log.Excess).
+//   - At the expirer's checks, to the segments that have their final size (retention.Log.Excess).
 //   - At once and to the sizes as they are, while the bytes beyond the limits exceed the disk's spare room. Only leaders delete: a
 //     follower may just be slower to compress, and would lack records that fit the limit when it comes to lead.
 
@@ -30,7 +31,7 @@ func (sh *Shard) finalExcess(segments []*segment, limit int64) int {
 	if limit <= 0 {
 		return 0
 	}
-	return sh.describeSizes(segments).Excess(limit)
+	return retention.Describe(sh.describeSizes(segments), retention.Limits{Bytes: limit}).Excess()
 }
 
 // presentExcess returns how many of the oldest committed segments lie beyond retention.bytes at their present sizes, and their space. It

@@ -1,8 +1,7 @@
 package engine
 
 import (
-	"slices"
-
+	"millrace/engine/retention"
 	"millrace/engine/topicconfig"
 )
 
@@ -34,12 +33,8 @@ func (sh *Shard) trimLimit() int64 {
 // compressed, and none if their space could not be freed. A full disk does not wait for compression.
 func (sh *Shard) raiseStartWithin(segments []*segment, limit int64) error {
 	described := sh.describeSizes(segments)
-	first, needed := segments[0], limit
-	for i := 1; i < len(segments); i++ {
-		if !described.Shrinks(i) {
-			needed -= segments[i].diskBytes()
-		}
-	}
+	first := segments[0]
+	needed := retention.Describe(described, retention.Limits{Bytes: limit}).Needed(0)
 	start, kept, err := first.describeForCut().TrimmedTo(needed, limit)
 	if err != nil || start <= sh.logStart.Load() {
 		return err
@@ -54,17 +49,4 @@ func (sh *Shard) raiseStartWithin(segments []*segment, limit int64) error {
 	}
 	_, err = sh.DeleteRecords(min(start, sh.highWatermark.Load()))
 	return err
-}
-
-// TrimmedStart returns the log start to which a retention.bytes would cut within a segment, at the present sizes, or 0. It blocks.
-func (sh *Shard) TrimmedStart(limit int64) (start int64, err error) {
-	needed := limit
-	for _, s := range slices.Backward(sh.list.Load().segments) {
-		if s.diskBytes() >= needed {
-			start, _, err = s.describeForCut().TrimmedTo(needed, limit)
-			break
-		}
-		needed -= s.diskBytes()
-	}
-	return start, err
 }

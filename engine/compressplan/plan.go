@@ -132,26 +132,6 @@ func (l *Log) revisits(s *Segment) bool { return s.MayUnpack && l.mayChange(s) &
 // Shrinks reports whether a limit of bytes waits for the i-th segment to be compressed. On a full disk it might wait for good.
 func (l *Log) Shrinks(i int) bool { return !l.DiskFull && l.Pending(i) }
 
-// Excess returns how many of the oldest segments lie beyond a limit of bytes. Only final sizes count, so what has yet to shrink pushes
-// nothing out. A compacted log keeps what compaction may not touch yet, where the only values of keys would go before the superseded ones.
-func (l *Log) Excess(limit int64) int {
-	deletable := max(len(l.Segments)-1, 0)
-	if l.Config.CleanupCompact && !l.Disabled { //rule: an early roll gives retention nothing to delete; off: false
-		deletable = l.FirstYoung()
-	}
-
-	var kept int64
-	for i := len(l.Segments) - 1; i > 0; i-- {
-		if !l.Shrinks(i) { //rule: what waits for compression pushes nothing out; off: true
-			kept += l.Segments[i].DiskBytes
-		}
-		if kept >= limit {
-			return min(i, deletable)
-		}
-	}
-	return 0
-}
-
 func (l *Log) age() int64 { return l.Config.CompressAfter.Milliseconds() }
 
 func (l *Log) hurried(s *Segment) bool { return s.Base < l.HurryBelow }

@@ -2,7 +2,6 @@ package compressplan
 
 import (
 	"math"
-	"slices"
 	"testing"
 	"time"
 
@@ -168,28 +167,4 @@ func TestWhatIsHeldUpWaitsAndIsNoLag(t *testing.T) {
 	}
 	f("held", func(l *Log) { l.Segments[0].Held = true })
 	f("not committed", func(l *Log) { l.Committed = 9 })
-}
-
-func TestExcess(t *testing.T) {
-	// f applies a limit of 10 MiB to compressed segments of 5 MiB, which two plain ones of 20 MiB follow.
-	f := func(name string, want, history int, change func(*Log)) {
-		t.Helper()
-		segments := slices.Repeat([]Segment{compressed(50*mib, 60, 50)}, history)
-		l := logOf(append(segments, plain(20*mib, 20, 2), plain(20*mib, 2, 0))...)
-		l.Config.SegmentBytes = 1 << 30
-		l.OverLimit = true
-		change(l)
-		if got := l.Excess(10 * mib); got != want {
-			t.Errorf("%s: %d segments are beyond the limit, want %d", name, got, want)
-		}
-	}
-	f("history that fits", 0, 2, func(*Log) {})
-	f("history that does not", 2, 4, func(*Log) {})
-	f("a burst that is held up", 0, 2, func(l *Log) { l.Segments[2].Held = true })
-	f("a burst with a short retention", 0, 2, func(l *Log) { l.Config.RetentionAge = 10 * time.Minute })
-	f("a burst that does not shrink", 2, 2, func(l *Log) { l.Segments[2].Fixed = true })
-	f("a topic that is not compressed", 3, 2, func(l *Log) { l.Config.CompressAfter = -1 })
-	f("a cluster that does not compress", 3, 2, func(l *Log) { l.Disabled = true })
-	f("a compacted log that would be one segment", 0, 4, func(l *Log) { l.Config.CleanupCompact = true })
-	f("one whose first segment is complete", 1, 4, func(l *Log) { l.Config.CleanupCompact, l.Segments[0].Complete = true, true })
 }

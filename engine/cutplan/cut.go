@@ -4,6 +4,7 @@ package cutplan
 import (
 	"sort"
 
+	"millrace/engine/retention"
 	"millrace/engine/topicconfig"
 )
 
@@ -45,7 +46,7 @@ func (s Segment) FirstTailWithin(diskBytes int64) (offset int64, err error) {
 // TrimmedTo returns the highest offset whose tail has the needed disk bytes, and the size of that tail. The offset is 0 if the rest is
 // within the slack of the limit.
 func (s Segment) TrimmedTo(needed, limit int64) (start, kept int64, err error) {
-	keptMax := s.DiskBytes - topicconfig.SlackBytes(limit)
+	keptMax := retention.Limits{Bytes: limit, Trims: true}.TrimmedBytesMax(s.DiskBytes)
 	if needed <= 0 || needed > keptMax {
 		return 0, 0, nil
 	}

@@ -193,8 +193,11 @@ func (s *Service) findCuts(ctx context.Context, q cutsRequest) (cuts []Cut, _ er
 		switch {
 		case !given:
 			if q.TrimLimit > 0 {
+				limited := shard.Config()
+				limited.CleanupDelete, limited.CleanupCompact, limited.RemoteStorage = true, false, false
+				limited.RetentionAge, limited.RetentionBytes = -1, q.TrimLimit
 				var err error
-				if trimmed, err = shard.TrimmedStart(q.TrimLimit); err != nil {
+				if trimmed, _, err = shard.PreviewRetention(&limited); err != nil {
 					return nil, fmt.Errorf("partition %d: %w", number, err)
 				}
 			}

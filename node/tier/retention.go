@@ -9,6 +9,7 @@ import (
 
 	"millrace/engine"
 	"millrace/engine/model"
+	"millrace/engine/retention"
 	"millrace/engine/tierformat"
 	"millrace/meta/cluster"
 	"millrace/meta/config"
@@ -20,17 +21,13 @@ import (
 // manifestTimeout limits how long a failing store can delay one round of retention.
 const manifestTimeout = 5 * time.Second
 
-// limits is a retention policy evaluated at one moment. A negative age or size is no limit.
+// limits is a retention policy evaluated at one moment.
 type limits struct {
-	now   int64 // milliseconds
-	age   time.Duration
-	bytes int64
+	retention.Limits
+	now int64 // milliseconds
 }
 
-func (m limits) expired(time int64) bool { return m.age >= 0 && m.now-time > m.age.Milliseconds() }
-
-// exceeded reports whether rest bytes alone reach the size limit, so that the data before them can be deleted.
-func (m limits) exceeded(rest int64) bool { return m.bytes >= 0 && rest >= m.bytes }
+func (m limits) expired(time int64) bool { return m.Expired(time, m.now) }
 
 // cut returns the offset below which segments are to be deleted, given that those below from already are. timeOf returns the
 // time by which a segment's age is measured.
@@ -45,7 +42,7 @@ func (m limits) cut(segments []engine.SegmentInfo, from, highWatermark int64, ti
 		if s.End <= from {
 			continue
 		}
-		if s.LogBytes == 0 || (!m.expired(timeOf(s)) && !m.exceeded(rest)) {
+		if s.LogBytes == 0 || (!m.expired(timeOf(s)) && !m.Exceeded(rest)) {
 			break
 		}
 		if s.End > highWatermark { // The followers that would commit the rest may be waiting for the space of the committed part.
@@ -67,7 +64,7 @@ func (s *Service) retain(clock *engine.ClockWatch) {
 		if !byAge {
 			age = engine.Forever
 		}
-		return limits{now.UnixMilli(), age, bytes}
+		return limits{retention.Limits{Age: age, Bytes: bytes}, now.UnixMilli()}
 	}
 
 	for _, p := range s.all() {
@@ -96,17 +93,14 @@ func (s *Service) retain(clock *engine.ClockWatch) {
 	}
 }
 
-// retention holds a partition's retention settings.
-type retention struct {
-	age   time.Duration
-	bytes int64
+// retentionOf returns a partition's retention settings, whatever its cleanup.policy.
+func retentionOf(c *config.Topic) retention.Limits {
+	return retention.Limits{Age: c.RetentionAge, Bytes: c.RetentionBytes}
 }
-
-func retentionOf(c *config.Topic) retention { return retention{c.RetentionAge, c.RetentionBytes} }
 
 // mayApplyRetention reports whether retention settings may be applied. An old copy of the cluster state may have a shorter
 // retention than the original had in the end, so settings from before the start are not applied until the state is verified.
-func (s *Service) mayApplyRetention(p *partition, r retention) bool {
+func (s *Service) mayApplyRetention(p *partition, r retention.Limits) bool {
 	return s.o.Bucket == nil || p.retentionAtStart == nil || *p.retentionAtStart != r || s.o.Bucket.Verified()
 }
 
@@ -116,9 +110,9 @@ func (s *Service) expire(p *partition, l logView, m limits, storeUp *bool) error
 	t := l.tier
 	localFrom := func(offset int64) int64 {
 		rest := m
-		if m.bytes > 0 {
-			offset = max(offset, min(l.shard.RetainedFrom(m.bytes), l.state.HighWatermark))
-			rest.bytes = -1
+		if m.Bytes > 0 {
+			offset = max(offset, min(l.shard.RetainedFrom(m.Bytes), l.state.HighWatermark))
+			rest.Bytes = -1
 		}
 		return rest.cut(l.shard.Reader().Segments(), offset, l.state.HighWatermark, func(s engine.SegmentInfo) int64 { return s.Time })
 	}
@@ -126,7 +120,7 @@ func (s *Service) expire(p *partition, l logView, m limits, storeUp *bool) error
 	start := t.LogStart(l.state.LogStart)
 	var pending int64
 	var err error
-	if m.bytes >= 0 {
+	if m.Bytes >= 0 {
 		pending, err = s.localOnlyBytes(p, l)
 		if err != nil {
 			return err
@@ -140,13 +134,13 @@ func (s *Service) expire(p *partition, l logView, m limits, storeUp *bool) error
 		}
 		// A backup is the store's copy of a compacted log that is wholly local, so only the segments decide what expires. Without limits,
 		// the steps below only recompute totals that raise has left as upper bounds.
-		m = limits{age: engine.Forever, bytes: -1}
-	case m.expired(t.NewestTime) || m.exceeded(pending):
+		m = limits{Limits: retention.Limits{Age: engine.Forever, Bytes: -1}}
+	case m.expired(t.NewestTime) || m.Exceeded(pending):
 		// All objects expire, and perhaps local segments after them.
 		return s.raiseStart(s.ctx, l.id, l.state.LeaderEpoch, localFrom(t.End))
 	}
 
-	keepsAll := t.OldestTime != 0 && !m.expired(t.OldestTime) && !m.exceeded(min(t.Bytes, t.ObjectBytes)+pending)
+	keepsAll := t.OldestTime != 0 && !m.expired(t.OldestTime) && !m.Exceeded(min(t.Bytes, t.ObjectBytes)+pending)
 	if !t.Holds() || !*storeUp || keepsAll {
 		return nil
 	}
@@ -187,7 +181,7 @@ func (s *Service) keptObjects(ctx context.Context, l logView, m limits, pending 
 	kept = kept.From(l.tier.Start)
 	rest := pending + counted(kept)
 	for err == nil && len(kept) > 0 {
-		if first := kept[0]; m.expired(first.Time) || m.exceeded(rest-first.Counted()) {
+		if first := kept[0]; m.expired(first.Time) || m.Exceeded(rest-first.Counted()) {
 			kept = kept[1:]
 			rest -= first.Counted()
 		} else if !first.Run {

@@ -17,6 +17,7 @@ import (
 	"millrace/engine/chunkformat"
 	"millrace/engine/copies"
 	"millrace/engine/model"
+	"millrace/engine/retention"
 	"millrace/internal/invariant"
 	"millrace/internal/sleep"
 	"millrace/meta/cluster"
@@ -108,7 +109,7 @@ type partition struct {
 	// These fields never change. retentionAtStart is nil for a partition that was added after the start.
 	id               model.ShardID
 	topic            string
-	retentionAtStart *retention
+	retentionAtStart *retention.Limits
 
 	epoch     int32 // the leader epoch in which this node was last seen to lead it
 	preparing bool
