@@ -239,6 +239,7 @@ func (h *history) copyBack(i int) {
 	h.note("shard %d fetches from %d on again (%d to %d)", i, at, m.start, m.end)
 	sh.Follow(h.epoch)
 	err := sh.Truncate(at)
+	emptied := err == nil && sh.State().LogEnd == m.start
 	if err == nil {
 		m.durable = min(m.durable, sh.State().LogEnd)
 		err = h.fetch(sh, replica, m.end)
@@ -249,12 +250,26 @@ func (h *history) copyBack(i int) {
 	if h.disk.IsCut() {
 		m.durable = min(m.durable, m.start)
 		m.maybe[m.start] = append(m.maybe[m.start], m.values[m.start]) // Not even a kill keeps the log end.
+		m.resetting = emptied                                          // An empty log is reset for an append that straddles its start.
 		return
 	}
 	if err != nil {
 		h.t.Errorf("shard %d: %v", i, err)
 	}
 	h.compare(i, h.shard(i), m.start, 1<<20)
+}
+
+// endReset gives a shard its log start again, as its leader would, if an interrupted reset has left an empty log that begins at 0.
+func (h *history) endReset(i int) {
+	sh, m := h.shard(i), h.shards[i]
+	if m.resetting && m.start > 0 && sh.State().LogEnd == 0 {
+		h.saw("interrupted resets")
+		sh.Follow(h.epoch)
+		if err := sh.Reset(m.start); err != nil {
+			h.t.Fatalf("shard %d: %v", i, err)
+		}
+	}
+	m.resetting = false
 }
 
 // damageAndRepair flips a stored bit of a shard or of its replica, and repairs it from the other. Either may have been compressed since.

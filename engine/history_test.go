@@ -62,6 +62,8 @@ type modelShard struct {
 	appends  []modelAppend
 	epochs   map[epochOffset][]byte // everything ever published, to check that no offset is reused within an epoch
 	replaced map[int64]bool         // compaction may have removed it
+
+	resetting bool // a power cut may have interrupted a reset
 }
 
 type epochOffset struct {
@@ -675,6 +677,7 @@ func (h *history) restart(clean bool) {
 
 // found compares a recovered shard with the model, and updates the model to what was lost or kept.
 func (h *history) found(i int, m *modelShard, clean bool, mode disktest.CrashMode) {
+	h.endReset(i)
 	sh := h.shard(i)
 	st := sh.State()
 	h.note("shard %d found: %+v, model %d to %d, durable %d", i, st, m.start, m.end, m.durable)
