@@ -30,7 +30,7 @@ func (s *Store) spaceChanged(e freespace.Event) {
 	switch e {
 	case freespace.Measured:
 		signal(s.sizeLimiter.wake)
-		s.journal.noteSpare(s.space.Spare())
+		s.journal.files.NoteSpare(s.space.Spare())
 	case freespace.BecameScarce:
 		s.fileReaper.hurry()
 		signal(s.compressor.wake)

@@ -3,6 +3,8 @@ package engine
 import (
 	"sync"
 	"time"
+
+	"millrace/engine/journal"
 )
 
 const (
@@ -24,7 +26,7 @@ type groupCommitter struct {
 	store   *Store
 	deliver deliverer
 	group   syncGroup
-	journal *journalStream
+	journal *journal.Stream[segmentReach]
 	small   []*bundle // the bundles of this round that go into the journal
 	wake    chan struct{}
 	stop    chan struct{}
@@ -41,7 +43,7 @@ func newGroupCommitter(s *Store) *groupCommitter {
 	return &groupCommitter{
 		store:   s,
 		deliver: deliverer{store: s},
-		journal: s.journal.newStream(),
+		journal: s.journal.files.NewStream(),
 		wake:    make(chan struct{}, 1),
 		stop:    make(chan struct{}),
 	}
@@ -124,7 +126,7 @@ func (y *groupCommitter) commit(bundles []*bundle) error {
 	y.divide(bundles)
 
 	if len(y.small) > 0 {
-		if err := y.journal.commit(y.small); err != nil {
+		if err := y.store.journal.commit(y.journal, y.small); err != nil {
 			// Fall back to an fsync of each segment.
 			for _, c := range y.small {
 				y.group.add(c.shard)
@@ -206,5 +208,5 @@ func (y *groupCommitter) journals(bundles []*bundle) bool {
 	}
 
 	s := y.store
-	return s.journal.usable() && (shards >= s.opts.JournalRoundMin || s.journal.bytes() > 0)
+	return s.journal.usable() && (shards >= s.opts.JournalRoundMin || s.journal.files.Bytes() > 0)
 }

@@ -3,11 +3,8 @@ package engine
 import (
 	"errors"
 	"fmt"
-	"io/fs"
-	"path/filepath"
+	"iter"
 	"slices"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"millrace/diskio"
@@ -15,133 +12,112 @@ import (
 	"millrace/engine/model"
 )
 
-const (
-	// journalFilesMax limits the journal's size, in full files, and with it the work of a replay.
-	journalFilesMax = 16
-	// journalIntervals is the age, in checkpoint intervals, at which a file is removed. It is sealed after one interval, so by then
-	// checkpoints have fsynced its segments.
-	journalIntervals = 3
-)
-
-// journalSet holds a store's journal files, and is the goroutine that removes them. An entry is a copy of bytes that a segment
-// already has in the page cache, so only a power cut makes it needed. Whenever the journal is not usable, segments are fsynced.
+// journalSet connects the journal's files to the segments, and is the goroutine that removes them. An entry is a copy of bytes that a
+// segment already has in the page cache, so only a power cut makes it needed. Whenever the journal is not usable, segments are fsynced.
 type journalSet struct {
-	store    *Store
-	bytesMax int64
-	ample    atomic.Bool // the disk has room for the journal
-	streams  []*journalStream
-	wake     chan struct{}
-	stop     chan struct{}
+	store *Store
+	files *journal.Writer[segmentReach]
+	stop  chan struct{}
+}
 
-	mu     sync.Mutex
-	sealed []*journalFile // oldest first
+// segmentReach is the position in a segment at which its entries in one journal file end.
+type segmentReach struct {
+	segment *segment
+	end     int64
 }
 
 func newJournalSet(s *Store) *journalSet {
-	return &journalSet{
-		store:    s,
-		bytesMax: journalFilesMax * s.opts.JournalFileBytes,
-		wake:     make(chan struct{}, 1),
-		stop:     make(chan struct{}),
-	}
-}
-
-func (j *journalSet) newStream() *journalStream {
-	stream := &journalStream{set: j}
-	j.streams = append(j.streams, stream)
-	return stream
-}
-
-func (j *journalSet) bytes() int64 { return j.store.metrics.JournalSize.Load() }
-
-// noteSpare records how many more bytes the disk can take.
-func (j *journalSet) noteSpare(bytes int64) {
-	ample := bytes > 2*j.bytesMax
-	wasAmple := j.ample.Swap(ample)
-	if wasAmple && !ample {
-		signal(j.wake)
-	}
+	j := &journalSet{store: s, stop: make(chan struct{})}
+	j.files = journal.NewWriter(journal.WriterOptions[segmentReach]{
+		FS:           s.fs,
+		DataDir:      s.opts.Dir,
+		Pool:         s.pool,
+		FileBytes:    s.opts.JournalFileBytes,
+		Interval:     s.opts.CheckpointInterval,
+		Size:         &s.metrics.JournalSize,
+		InPlace:      s.checkPlace,
+		SyncDir:      s.syncDir,
+		SyncSegments: j.syncSegments,
+		Fail:         j.fail,
+	})
+	return j
 }
 
 // usable reports whether group commits may write to the journal now.
-func (j *journalSet) usable() bool {
+func (j *journalSet) usable() bool { return j.files.HasRoom() && j.store.Failed() == nil }
+
+// commit makes bundles of one part each durable, with one write. After an error their segments must be fsynced.
+func (j *journalSet) commit(stream *journal.Stream[segmentReach], bundles []*bundle) error {
+	for _, c := range bundles {
+		c.addTo(stream)
+	}
+	w, err := stream.Commit()
+	if w.Bytes == 0 {
+		return err
+	}
+
+	metrics := j.store.metrics
+	metrics.JournalEntries.Add(int64(len(bundles)))
+	metrics.SyncDuration.Observe(w.Took.Microseconds())
+	j.store.space.Wrote(w.Grown)
+	if err != nil {
+		return err
+	}
+
+	counter := &metrics.JournalRingBytes
+	if w.Plain {
+		counter = &metrics.JournalPlainBytes //path: fsync: journal, written and fsynced
+	}
+	counter.Add(w.Bytes) //path: fsync: journal, written through; if !w.Plain
+	metrics.Syncs.Add(1)
+	metrics.JournalSyncs.Add(1)
+	return nil
+}
+
+// fail stops all writes of the store, unless an ordinary write has met a temporary shortage.
+func (j *journalSet) fail(step journal.Step, err error) error {
 	s := j.store
-	return j.ample.Load() && j.bytes() < j.bytesMax && s.Failed() == nil
-}
-
-// pressed reports whether files must be removed early.
-func (j *journalSet) pressed() bool {
-	return j.bytes() > j.bytesMax/2 || !j.ample.Load()
-}
-
-// hurried reports whether there is no time to rest between fsyncs.
-func (j *journalSet) hurried() bool {
-	return j.bytes() > j.bytesMax/4*3 || !j.ample.Load() || j.store.closing.Load()
-}
-
-func (j *journalSet) addSealed(f *journalFile) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	j.sealed = append(j.sealed, f)
-	signal(j.wake)
+	switch step {
+	case journal.StepWrite:
+		s.metrics.WriteErrors.Add(1)
+		s.writeFailed(err)
+		return err
+	case journal.StepSync:
+		return s.failSync(err)
+	default:
+		return s.fail(err)
+	}
 }
 
 func (j *journalSet) run() {
-	runTimedRounds(j.wake, j.stop, func(time.Time) time.Duration { return j.round(false /* all */) })
+	runTimedRounds(j.files.Wake(), j.stop, func(time.Time) time.Duration { return j.round(false /* all */) })
 }
 
-// round removes the files that are due, or all, and returns the time until the next one is. It first seals the open files that are old
-// enough. Each removal waits for the fsyncs of the file's segments, and one that fails is tried again in the next round.
+// round removes the files that are due, or all, and returns the time until the next one is. A failed store keeps them for the next start.
 func (j *journalSet) round(all bool) time.Duration {
-	interval := j.store.opts.CheckpointInterval
-	sealAge := interval
-	if all || j.pressed() {
-		sealAge = 0
-	}
-	next := time.Hour
-	for _, stream := range j.streams {
-		next = min(next, stream.sealOlder(sealAge))
+	next, stuck, err := j.files.Retire(all)
+	if err == nil {
+		return next
 	}
 
-	for f := j.oldest(); f != nil; f = j.oldest() {
-		wait := journalIntervals*interval - time.Since(f.created)
-		if wait > 0 && !all && !j.pressed() {
-			return min(next, wait)
-		}
-
-		if err := j.retire(f); err != nil {
-			if j.store.Failed() == nil {
-				j.store.log.Warn("journal file cannot be removed, retrying", "path", f.Name(), "err", err)
-			}
-			return logLimitInterval
-		}
-
-		j.mu.Lock()
-		j.sealed = slices.Delete(j.sealed, 0, 1)
-		j.mu.Unlock()
+	if j.store.Failed() == nil {
+		j.store.log.Warn("journal file cannot be removed, retrying", "path", stuck, "err", err)
 	}
-	return next
-}
-
-func (j *journalSet) oldest() *journalFile {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	if len(j.sealed) == 0 {
-		return nil
-	}
-	return j.sealed[0]
+	return logLimitInterval
 }
 
 // syncSegments fsyncs the segments that still depend on a file, a few at a time. It sleeps between batches. When hurried, it fsyncs all
 // the remaining ones together.
-func (j *journalSet) syncSegments(f *journalFile) (err error) {
+func (j *journalSet) syncSegments(reaches iter.Seq[segmentReach]) (err error) {
 	s := j.store
 	var group syncGroup
-	for _, r := range f.reach {
+	for r := range reaches {
 		if r.segment.synced.Load() < r.end {
 			group.add(r.segment.shard) //rule: the journal outlives unsynced segments
 		}
-		if !j.hurried() && len(group.shards) >= s.io.Batch() {
+
+		hurried := j.files.Hurried() || s.closing.Load()
+		if !hurried && len(group.shards) >= s.io.Batch() {
 			pause := s.io.Step(len(group.shards), func() { err = group.sync(s) })
 			if err != nil {
 				return err
@@ -151,33 +127,6 @@ func (j *journalSet) syncSegments(f *journalFile) (err error) {
 		}
 	}
 	return group.sync(s)
-}
-
-// retire fsyncs the segments that depend on a file, and then removes the file and its marker. A failed store keeps both for the next
-// start.
-func (j *journalSet) retire(f *journalFile) error {
-	s := j.store
-	if err := j.syncSegments(f); err != nil {
-		return err
-	}
-
-	// The marker must be durably gone first, or a start after a crash would report the file as lost.
-	if err := s.fs.Remove(filepath.Join(s.opts.Dir, f.id.MarkerName())); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	err := s.syncDir(s.opts.Dir)
-	if diskio.Short(err) {
-		return err
-	}
-	if err != nil {
-		return s.fail(err)
-	}
-
-	if err := s.fs.Remove(f.Name()); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	s.metrics.JournalSize.Add(-f.size)
-	return nil
 }
 
 // replayJournal writes the journal's entries into their segments before recovery reads those, and then deletes the journal. Damaged

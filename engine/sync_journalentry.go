@@ -1,6 +1,9 @@
 package engine
 
-import "millrace/engine/ondisk"
+import (
+	"millrace/engine/journal"
+	"millrace/engine/ondisk"
+)
 
 // A bundle's journal entry begins where its segment is durable, since a replay would otherwise put the bundle behind a gap. The appends in
 // between, its lead, have waited for no fsync, as with acks=1. Their buffers are gone, so they are read from the segment.
@@ -73,4 +76,19 @@ func (c *bundle) readLead() bool {
 
 	c.lead = lead //path: fsync: journal, with earlier appends
 	return true
+}
+
+// addTo makes the bundle's lead and written appends an entry of the stream's next commit.
+func (c *bundle) addTo(stream *journal.Stream[segmentReach]) {
+	p := &c.parts[0]
+	id := journal.Segment{Shard: c.shard.id, Number: p.segment.number, Created: p.segment.created}
+	stream.Begin(id, p.position-int64(len(c.lead)), segmentReach{p.segment, p.segment.journaledEnd})
+
+	stream.Add(c.lead)
+	for i := p.from; i < p.to; i++ {
+		if e := &c.entries[i]; e.length != 0 {
+			stream.Add(c.bytesOf(e))
+		}
+	}
+	c.shard.journaled.Store(true)
 }

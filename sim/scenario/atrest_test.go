@@ -25,7 +25,7 @@ var brokerHeap = heap.Rules{
 		"node.Lookup.views", "node.Lookup.last", "kafka.loop.keys", "kafka.probedShard.shard", "purgatory.Wait.Owner", "purgatory.Set.found",
 		"engine.syncGroup.shards", "engine.syncGroup.segments", "engine.syncGroup.handles", "replication.lease.shard",
 		// These let go within minutes, or when they need the room.
-		"engine.dirtyShard.shard", "engine.journalFile.reach", "tier.Service.cache", "tier.Service.substitutes",
+		"engine.dirtyShard.shard", "journal.file.needs", "tier.Service.cache", "tier.Service.substitutes",
 		"tier.uploader.chains",
 	},
 }

@@ -26,7 +26,7 @@ var otherFiles = map[string]string{
 	"engine/removal/queue.go":       "the space of any file that is removed",
 	"engine/store_unwritable.go":    "probes",
 	"engine/sync_failed.go":         "the mark of a failed fsync",
-	"engine/sync_journalstream.go":  "journal files and their markers",
+	"engine/journal/stream.go":      "journal files and their markers",
 }
 
 // opener matches the functions that open or create a file, whatever their receiver. sizer matches a file system's Size.
