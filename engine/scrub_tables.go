@@ -33,7 +33,7 @@ func (c *scrubber) scrubTables() error {
 			}
 		}
 	}
-	c.change(func(s *scrubState) { s.Tables = damaged })
+	c.plan.SetDamagedTables(damaged)
 	return nil
 }
 
@@ -50,16 +50,16 @@ func verifierOf(name string) func(file io.ReaderAt, size int64) error {
 
 // recheckTables forgets the damaged tables that are gone or whole.
 func (c *scrubber) recheckTables() {
-	if len(c.state.Tables) == 0 {
+	if len(c.plan.DamagedTables()) == 0 {
 		return
 	}
 
 	defer c.io.Close()
-	damaged := slices.DeleteFunc(slices.Clone(c.state.Tables), func(name string) bool {
+	damaged := slices.DeleteFunc(slices.Clone(c.plan.DamagedTables()), func(name string) bool {
 		_, err := c.verifyTable(name)
 		return err == nil
 	})
-	c.change(func(s *scrubState) { s.Tables = damaged })
+	c.plan.SetDamagedTables(damaged)
 }
 
 // tableDamaged verifies a table. New damage counts, and is logged, only if it is still there after tableWriteGrace. It sleeps for that
@@ -69,7 +69,7 @@ func (c *scrubber) tableDamaged(name string) bool {
 	if err == nil {
 		return false
 	}
-	if slices.Contains(c.state.Tables, name) {
+	if slices.Contains(c.plan.DamagedTables(), name) {
 		return true
 	}
 

@@ -59,8 +59,9 @@ var formatPhrases = map[string]map[string]string{
 	"engine/producers": {
 		"| `%c` | producer id": "Key",
 	},
-	"engine": {
-		"`version` (%d), `verified_since`": "scrubStateVersion",
+	"engine": {},
+	"engine/scrubplan": {
+		"`version` (%d), `verified_since`": "stateVersion",
 	},
 	"engine/ondisk": {
 		"begins with a header of %d bytes":   "SegmentHeaderSize",

@@ -15,7 +15,7 @@ var otherFiles = map[string]string{
 	"engine/indexstore/store.go":    "the index store",
 	"engine/journal/barrier.go":     "an empty journal file",
 	"engine/journal/contents.go":    "journal files",
-	"engine/scrub_state.go":         "the scrubber's progress",
+	"engine/scrubplan/file.go":      "the scrubber's progress",
 	"engine/scrub_tables.go":        "tables of Pebble",
 	"engine/segment_reaper.go":      "the space of any file that is removed",
 	"engine/setaside/set.go":        "moved.json, and the space of any file that is set aside",
