@@ -111,7 +111,7 @@ func (r *Reader) read(sp *Span, offset, upTo int64, maxBytes int, blocking bool)
 
 	err := r.readSegment(sp, list.segments[i], max(maxBytes, 1), blocking)
 	if err == nil {
-		r.shard.store.readAhead.follow(sp)
+		sp.readAhead(&r.shard.store.readAhead)
 	}
 	if err != nil && !blocking {
 		if !errors.Is(err, ErrCorrupt) {

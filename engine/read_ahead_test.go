@@ -58,7 +58,7 @@ func readAheadOn(t *testing.T, speed float64) bool {
 		if err := sh.Reader().ReadLoaded(&sp, offset, 80, bytes); err != nil {
 			t.Fatal(err)
 		}
-		s.readAhead.workers.Wait()
+		s.readAhead.Wait()
 	}
 	read(0, 1)
 	h, cold := sp.handle, &coldMapping{Mapping: sp.mapping, speed: speed}
@@ -67,7 +67,7 @@ func readAheadOn(t *testing.T, speed float64) bool {
 	if cold.end.Load() > sp.end {
 		t.Error("a single read started read-ahead")
 	}
-	h.ahead.crossed = time.Now().Add(time.Hour) // however slow the host is
+	s.readAhead.Follow(&h.ahead, aheadFile{h}, sp.end, sp.end, time.Now().Add(time.Hour)) // however slow the host is
 	read(35, 1<<20)
 	if cold.end.Load() != sh.Reader().LogBytes() {
 		t.Errorf("read ahead to position %d of %d", cold.end.Load(), sh.Reader().LogBytes())

@@ -8,6 +8,7 @@ import (
 
 	"millrace/diskio"
 	"millrace/engine/ondisk"
+	"millrace/engine/readahead"
 )
 
 // handle is a reference-counted open segment file with its memory mapping. The cache of open files holds one reference, and so
@@ -20,7 +21,7 @@ type handle struct {
 	refs    atomic.Int64
 	slot    int         // index in handleCache.open while it is there; guarded by the cache's mu
 	used    atomic.Bool // the reference bit of the cache's clock algorithm
-	ahead   aheadState
+	ahead   readahead.Window
 
 	view    atomic.Pointer[view]
 	mu      sync.Mutex

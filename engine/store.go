@@ -19,6 +19,7 @@ import (
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
 	"millrace/engine/producers"
+	"millrace/engine/readahead"
 	"millrace/engine/rewrite/worker"
 	"millrace/engine/setaside"
 	"millrace/internal/combine"
@@ -50,7 +51,7 @@ type Store struct {
 	place     diskio.Place // device and inode of the directory
 	index     *indexstore.Store
 	handles   handleCache
-	readAhead readAhead
+	readAhead readahead.Pool
 	bundles   bundlePool
 	loops     atomic.Pointer[[]loopEntry]
 	evidence  *evidence.Keeper
@@ -413,7 +414,7 @@ func (s *Store) Close() error {
 	}
 	s.helpers.Wait()
 	s.opts.Producers.Leave(s.producers)
-	s.readAhead.stop()
+	s.readAhead.Stop()
 
 	for _, sh := range s.all() {
 		sh.FailWaiting(ErrClosed, nil)
