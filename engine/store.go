@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"millrace/diskio"
+	"millrace/engine/diskdelay"
 	"millrace/engine/evidence"
 	"millrace/engine/freespace"
 	"millrace/engine/indexstore"
@@ -87,7 +88,7 @@ type Store struct {
 	replayer       *replayer
 	setAside       *setaside.Set
 	progress       recoveryProgress
-	coldReads      coldReads
+	coldReads      diskdelay.Reads
 	stall          stallFlags
 	refusals       refusals
 	deliverers     sync.Pool      // for callers without a deliverer of their own

@@ -85,6 +85,7 @@ var rooms = []room{
 	{dir: "engine/inventory", may: []string{"diskio/.", "engine/indexstore", "engine/model", "engine/ondisk"}},
 	{dir: "engine/scrubplan", may: []string{"diskio/.", "engine/ondisk"}},
 	{dir: "engine/readahead"},
+	{dir: "engine/diskdelay"},
 	{dir: "engine/evidence", may: []string{"diskio/.", "engine/model", "engine/ondisk"}},
 	{dir: "engine/logstate", may: []string{"engine/indexstore", "engine/model", "engine/ondisk"}},
 	{dir: "engine/txnindex", may: []string{"engine/indexstore", "engine/logstate", "engine/model", "engine/ondisk"}},
