@@ -23,6 +23,7 @@ import (
 	"millrace/engine/readahead"
 	"millrace/engine/rewrite/worker"
 	"millrace/engine/setaside"
+	"millrace/engine/writable"
 	"millrace/internal/combine"
 	"millrace/internal/logs"
 	"millrace/perf"
@@ -90,7 +91,7 @@ type Store struct {
 	progress       recoveryProgress
 	coldReads      diskdelay.Reads
 	stall          stallFlags
-	refusals       refusals
+	refusals       writable.Refusals
 	deliverers     sync.Pool      // for callers without a deliverer of their own
 	tasks          sync.WaitGroup // the goroutines that write
 	helpers        sync.WaitGroup // all other goroutines

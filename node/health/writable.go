@@ -2,7 +2,7 @@ package health
 
 import (
 	"millrace/diskio"
-	"millrace/engine"
+	"millrace/engine/writable"
 	"millrace/node/health/verdict"
 )
 
@@ -62,6 +62,6 @@ func (m *Monitor) describeRefusalsLocked(r *Report, d *disk, subject string) boo
 	if m.replication == nil {
 		outcome = "each append tries again"
 	}
-	r.add(subject, "unwritable", "refuses writes: %s; %s", engine.ExplainRefusal(d.refusal), outcome)
+	r.add(subject, "unwritable", "refuses writes: %s; %s", writable.Explain(d.refusal), outcome)
 	return true
 }

@@ -24,7 +24,7 @@ var otherFiles = map[string]string{
 	"engine/store_delay.go":         "the lock, to time the disk",
 	"engine/store_receipts.go":      "receipts",
 	"engine/removal/queue.go":       "the space of any file that is removed",
-	"engine/store_unwritable.go":    "probes",
+	"engine/writable/check.go":      "probes",
 	"engine/sync_failed.go":         "the mark of a failed fsync",
 	"engine/journal/stream.go":      "journal files and their markers",
 }

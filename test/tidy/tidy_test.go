@@ -86,6 +86,7 @@ var rooms = []room{
 	{dir: "engine/scrubplan", may: []string{"diskio/.", "engine/ondisk"}},
 	{dir: "engine/readahead"},
 	{dir: "engine/diskdelay"},
+	{dir: "engine/writable", may: []string{"diskio/."}},
 	{dir: "engine/evidence", may: []string{"diskio/.", "engine/model", "engine/ondisk"}},
 	{dir: "engine/logstate", may: []string{"engine/indexstore", "engine/model", "engine/ondisk"}},
 	{dir: "engine/txnindex", may: []string{"engine/indexstore", "engine/logstate", "engine/model", "engine/ondisk"}},
@@ -125,7 +126,9 @@ var rooms = []room{
 		tests: []string{"node/membership"}},
 	{dir: "node/datadir", may: []string{"diskio/.", "diskio/lsm", "engine", "meta/config"}},
 	{dir: "node/healing", may: []string{"access/audit", "engine/.", "engine/model", "meta", "node/datadir", "node/rpc"}},
-	{dir: "node/health", may: []string{"diskio/.", "engine/.", "meta", "node/replica", "node/replication", "node/rpc", "node/work"}},
+	{dir: "node/health", may: []string{
+		"diskio/.", "engine/.", "engine/writable", "meta", "node/replica", "node/replication", "node/rpc", "node/work",
+	}},
 	{dir: "node/health/verdict", may: []string{"meta/cluster", "node/replica"}, pure: true},
 	{dir: "node/membership", may: []string{"access/audit", "netio/peer", "meta/.", "meta/cluster", "meta/config", "node/datadir"}},
 	{dir: "node/repair", may: []string{"diskio/.",
