@@ -27,8 +27,11 @@
 //   - scrub: verifying all stored bytes in the background.
 //   - repair: replacing damage from other copies, and serving as one.
 //
-// These share the locks of Shard and Store. What owns its state is a package that does not import this one: producers, txnindex,
-// epochs, sparseindex, evidence, cuttails, setaside and iosched/gate.
+// These share the locks of Shard and Store. What owns its state is a package that does not import this one:
+//
+//   - of a shard: producers, txnindex, epochs, marks and sparseindex;
+//   - of a store: evidence, cuttails, setaside, journal, freespace, removal, scrubplan, readahead, diskdelay, writable and
+//     iosched/gate.
 //
 // # Rewrites
 //
