@@ -78,11 +78,10 @@ func TestStartRequest(t *testing.T) {
 
 func TestCopiedConfigs(t *testing.T) {
 	const set, inherited = kmsg.ConfigSourceDynamicTopicConfig, kmsg.ConfigSourceDefaultConfig
-	brokers := []*cluster.Broker{{LevelMax: cluster.LevelMax}, {LevelMax: cluster.LevelMax}}
 	f := func(name, value string, source kmsg.ConfigSource, unfencedLimit, copiedAndLeft string) {
 		t.Helper()
 		described := []kmsg.DescribeConfigsResponseResourceConfig{{Name: name, Value: &value, Source: source}}
-		copied, left := copiedConfigs(described, unfencedLimit, brokers)
+		copied, left := copiedConfigs(described, unfencedLimit)
 		want(t, fmt.Sprint(copied, left), copiedAndLeft)
 	}
 	f("segment.ms", "5", set, "", "map[segment.ms:5] []")
@@ -97,9 +96,6 @@ func TestCopiedConfigs(t *testing.T) {
 	f("message.format.version", "2.8", set, "", "map[message.format.version:2.8] []")
 
 	f("millrace.compress.after.ms", "-1", set, "", "map[millrace.compress.after.ms:-1] []")
-	brokers[1].LevelMax = cluster.LevelCompression - 1
-	f("millrace.compress.after.ms", "-1", set, "", "map[] [millrace.compress.after.ms]")
-	f("segment.ms", "5", set, "", "map[segment.ms:5] []")
 }
 
 func TestStraysOutlastASourceThatDoesNotAnswer(t *testing.T) {

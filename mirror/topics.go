@@ -175,7 +175,7 @@ func (s *Service) sourceTopic(
 	}
 	var left []string
 	t.Partitions = int32(len(origin.Partitions))
-	t.Configs, left = copiedConfigs(configs.Configs, s.unfencedLimit(t.Name, local), s.node.Image().Brokers())
+	t.Configs, left = copiedConfigs(configs.Configs, s.unfencedLimit(t.Name, local))
 	underlay(t.Configs, defaults, local)
 	if _, set := config.Override(t.Configs, messageBytesMax); set { // behind a fence, the default is the topic's limit
 		left = slices.DeleteFunc(left, func(name string) bool { return name == messageBytesMax })
@@ -209,15 +209,8 @@ func canCopy(name, value string) bool {
 		config.CheckTopicConfigs(map[string]string{name: value}) == nil
 }
 
-// knownToAll reports whether all brokers here know a config. One that does not would refuse every other change of a topic that has it.
-func knownToAll(name string, brokers []*cluster.Broker) bool {
-	return name != config.CompressAfter || cluster.FirstLacking(brokers, cluster.LevelCompression) == nil
-}
-
 // copiedConfigs returns the configs to set or inherit here, and the names of those that are set on the source and left out.
-func copiedConfigs(
-	described []kmsg.DescribeConfigsResponseResourceConfig, unfencedLimit string, brokers []*cluster.Broker,
-) (copied map[string]string, left []string) {
+func copiedConfigs(described []kmsg.DescribeConfigsResponseResourceConfig, unfencedLimit string) (copied map[string]string, left []string) {
 	copied = map[string]string{}
 	for _, c := range described {
 		switch {
@@ -228,7 +221,7 @@ func copiedConfigs(
 			} else {
 				left = append(left, c.Name)
 			}
-		case !canCopy(c.Name, *c.Value) || !knownToAll(c.Name, brokers):
+		case !canCopy(c.Name, *c.Value):
 			left = append(left, c.Name)
 		case c.Source == kmsg.ConfigSourceDynamicTopicConfig:
 			copied[c.Name] = *c.Value

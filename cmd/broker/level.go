@@ -7,6 +7,7 @@ import (
 
 	"millrace/meta"
 	"millrace/meta/cluster"
+	"millrace/netio/peer"
 )
 
 // settleLevel brings the stored state to a feature level at which this program serves, or says why it cannot. It runs on an
@@ -48,6 +49,9 @@ func (b *Broker) raiseToFloor(ctx context.Context, client *cluster.Client) error
 	}
 	b.log.Info("feature level raised to the lowest that this release serves at; releases that lack it no longer open the data",
 		"from", from, "to", cluster.LevelFloor)
+	for _, change := range cluster.ChangesBetween(from, cluster.LevelFloor) {
+		b.log.Warn("a default has changed with the feature level", "change", change)
+	}
 	return nil
 }
 
@@ -60,6 +64,6 @@ func checkFounder(image *cluster.Image) error {
 }
 
 func belowFloor(level cluster.Level, cause string) error {
-	return fmt.Errorf("the cluster is at feature level %d, this release needs %d, and %s: either bring every node to 0.9.0 and run "+
-		"`millrace cluster upgrade` first, or stop all nodes and then start them all with this release", level, cluster.LevelFloor, cause)
+	return fmt.Errorf("the cluster is at feature level %d, this release needs %d, and %s: %s", level, cluster.LevelFloor, cause,
+		peer.UpgradeRemedy)
 }

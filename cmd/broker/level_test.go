@@ -31,7 +31,14 @@ func TestN62KillDuringTheRaiseToTheFloorLosesNothing(t *testing.T) {
 		if level := b.machine.Image().Level; level != cluster.LevelFloor {
 			t.Fatalf("the start reached level %d", level)
 		}
-		return contentOfBroker(t, b), strings.Contains(log.String(), "feature level raised")
+
+		raised = strings.Contains(log.String(), "feature level raised")
+		for _, changed := range []string{"min.insync.replicas", "millrace.acks.fsync", "millrace.compress.after.ms"} {
+			if raised && !strings.Contains(log.String(), changed) {
+				t.Fatalf("the log of the raise does not name the new default of %s:\n%s", changed, log)
+			}
+		}
+		return contentOfBroker(t, b), raised
 	}
 	want, raised := start(stored.Crash(disktest.CrashKeep))
 	if !raised || want["readers plain-0"] == nil {

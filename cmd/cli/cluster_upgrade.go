@@ -26,28 +26,6 @@ type upgradeResult struct {
 	Codecs *codecReport `json:"codecs,omitempty"`
 }
 
-// changesBetween describes the defaults that change when the feature level is raised.
-func changesBetween(from, to int16) (changes []string) {
-	for _, c := range []struct {
-		level cluster.Level
-		text  string
-	}{
-		{cluster.LevelSafeAcks, "Where nobody has set min.insync.replicas, it is 2 for topics with three or more replicas. " +
-			"With one replica left in sync, they refuse acks=all, and consumers get no new records."},
-		{cluster.LevelSafeAcks, "Where only one replica is in sync, as on a single broker, acks=all and MQTT's acknowledgements wait " +
-			"for an fsync, unless millrace.acks.fsync is false."},
-		{cluster.LevelCompression, "Records are compressed on the disk after five minutes, also those that are there already, unless " +
-			"millrace.compress.after.ms is set. retention.bytes counts compressed bytes, and so keeps more records."},
-		{cluster.LevelUnpack, "compression.type replaces millrace.keep.compressed, which can leave the nodes' settings afterwards. " +
-			"Every topic keeps its compression, and new topics get the present default."},
-	} {
-		if from < int16(c.level) && int16(c.level) <= to {
-			changes = append(changes, fmt.Sprintf("Level %d: %s", c.level, c.text))
-		}
-	}
-	return changes
-}
-
 func clusterUpgradeCommand(a *base.App) *cobra.Command {
 	var (
 		flags          remote.Flags
@@ -101,7 +79,7 @@ func upgrade(ctx context.Context, s *remote.Session, dryRun bool) (upgradeResult
 	if r.To == r.From {
 		return r, nil
 	}
-	r.Changes = changesBetween(r.From, r.To)
+	r.Changes = cluster.ChangesBetween(cluster.Level(r.From), cluster.Level(r.To))
 	if r.From < int16(cluster.LevelUnpack) && int16(cluster.LevelUnpack) <= r.To {
 		r.addCodecs(ctx, s, v)
 	}

@@ -22,7 +22,6 @@ type setup struct {
 	Advertised                []string // Advertised hosts.
 	Peers                     []string
 	ReplicationFactor, MinISR int    // Defaults for new topics.
-	BelowSafeAcks             bool   // The feature level is too low for the default of min.insync.replicas.
 	WeakTopics                int    // Topics with three or more replicas and min.insync.replicas=1.
 	WeakTopic                 string // One of those topics.
 	LacksSecret               bool   // The node is secured but has no cluster secret.
@@ -55,7 +54,6 @@ func AnswerPeers(n *node.Node) {
 		image := n.Image()
 		s := setupOf(n.Config, n.Settings(), len(image.Brokers()))
 		s.MinISR = image.MinISR(&cluster.Topic{}).For(s.ReplicationFactor)
-		s.BelowSafeAcks = image.Level < cluster.LevelSafeAcks
 		s.Unprotected = n.Unprotected()
 		for _, m := range n.Raft.Members() {
 			s.Peers = append(s.Peers, m.Address)
@@ -88,8 +86,6 @@ func (s *setup) durability() Finding {
 	found := fmt.Sprintf("%d by default, with replication factor %d", s.MinISR, s.ReplicationFactor)
 	f := Finding{Check: "min.insync.replicas", Level: OK, Found: found}
 	switch {
-	case s.ReplicationFactor >= 3 && s.MinISR < 2 && s.BelowSafeAcks:
-		f.Repair = "millrace cluster upgrade, once every node runs this release"
 	case s.ReplicationFactor >= 3 && s.MinISR < 2:
 		f.Repair = "set min.insync.replicas=2 on every node"
 	case s.WeakTopics > 0:

@@ -224,12 +224,7 @@ func (s *Service) newTopic(image *cluster.Image, in *kmsg.CreateTopicsRequestTop
 	}
 	err := config.CheckTopicConfigs(topic.Configs)
 	if err == nil {
-		image := s.node.Image()
-		err = cmp.Or(
-			checkNewConfigs(image, image.Brokers(), nil, topic.Configs),
-			node.CheckClaims(in.Topic, topic.Configs),
-			s.node.Settings().CheckTopic(topic.Configs),
-		)
+		err = cmp.Or(node.CheckClaims(in.Topic, topic.Configs), s.node.Settings().CheckTopic(topic.Configs))
 	}
 	if err != nil {
 		return refuse(errcode.InvalidConfig, "%v", err)

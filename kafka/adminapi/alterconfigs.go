@@ -209,9 +209,6 @@ func (s *Service) alteredResource(image *cluster.Image, a *alteration) (cluster.
 	if err == nil && image.Level >= cluster.LevelUnpack {
 		config.Supersede(current, configs, a.ops)
 	}
-	if err == nil {
-		err = checkNewConfigs(image, image.Brokers(), current, configs)
-	}
 	if err == nil && startsFilling(current, configs) {
 		err = node.CheckOffsetsTopic(image)
 	}

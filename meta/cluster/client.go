@@ -113,23 +113,14 @@ func (c *Client) RaiseLevel(ctx context.Context, command RaiseLevel) ([]Outcome,
 // RaiseToFloor raises the level to LevelFloor, unless it is there. The caller must know that no node serves at a lower one. It may be
 // repeated after any failure.
 func (c *Client) RaiseToFloor(ctx context.Context) error {
-	image := c.Image()
-	if image.Level >= LevelFloor {
+	if c.Image().Level >= LevelFloor {
 		return nil
 	}
 
-	// The release of the floor does not know ForceLevel. If the members have run that release, they can go back to it.
-	raise := RaiseLevel{Level: LevelFloor}
-	if outcomes, err := image.Check(raise); err == nil && !outcomes[0].Failed() {
-		// The requirement comes first, since nothing would add it after a kill between the two.
-		if err := c.requireLevel(ctx, LevelFloor); err != nil {
-			return err
-		}
-		if _, err := c.propose(ctx, raise); err != nil || c.Image().Level >= LevelFloor {
-			return err
-		}
+	// A release that lacks the level stops at either command, but names the level only at this one.
+	if err := c.requireLevel(ctx, LevelFloor); err != nil {
+		return err
 	}
-
 	_, err := c.propose(ctx, ForceLevel{Level: LevelFloor})
 	return err
 }

@@ -43,7 +43,7 @@ const (
 
 	// LevelFloor is the lowest level at which a node serves. Lower ones occur only in stored state, which a start raises,
 	// so no feature checks for them.
-	LevelFloor = LevelStandstills
+	LevelFloor = LevelSafeAcks
 	LevelMax   = LevelUnpack
 )
 
@@ -56,17 +56,6 @@ func (i *Image) Require(level Level, feature string) error {
 		return nil
 	}
 	return fmt.Errorf("%s needs feature level %d, and the current level is %d: %w", feature, level, i.Level, ErrLevel)
-}
-
-// FirstLacking returns the first of some brokers whose release does not have a level, or nil. A standalone broker registers no LevelMax,
-// and has all.
-func FirstLacking(brokers []*Broker, level Level) *Broker {
-	for _, b := range brokers {
-		if b.LevelMax != 0 && b.LevelMax < level {
-			return b
-		}
-	}
-	return nil
 }
 
 // RaiseLevel finalises an upgrade.

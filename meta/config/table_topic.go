@@ -135,7 +135,7 @@ func topicCompression() []*Definition {
 	return []*Definition{
 		withSynonym(CompressAfter, numbered(CompressAfter, Long, "300000", -1,
 			"How long, in milliseconds, records are stored before they are compressed on the disk. Clients get the same records. "+
-				"-1 compresses no further records. A compacted topic that MQTT serves must set it itself. It takes effect from feature level 15.")),
+				"-1 compresses no further records. A compacted topic that MQTT serves must set it itself.")),
 		checked(&Definition{Name: CompressionType, Type: String, Default: "producer", Synonyms: same(CompressionType),
 			Doc: "The codec of the batches that are stored and fetched. 'producer' keeps the producer's, a codec's name compresses " +
 				"batches on arrival, and 'uncompressed' never sends a codec, even of older records. An upgraded installation " +

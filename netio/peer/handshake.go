@@ -50,6 +50,10 @@ const (
 	portRemedy   = "name the node's peer address (--peer-listen), not its client or admin address"
 )
 
+// UpgradeRemedy is the way out for a cluster whose running nodes are too old to serve beside this release.
+const UpgradeRemedy = "either run 0.10.0 on every node and `millrace cluster upgrade` first, " +
+	"or stop all nodes and then start them all with this release"
+
 // handshake is one side's state while a link is set up.
 type handshake struct {
 	network    *Network
@@ -165,8 +169,7 @@ func (h *handshake) readGreeting() ([]byte, error) {
 	ownSecret := h.hasSecret()
 	switch {
 	case newest < version:
-		return nil, fmt.Errorf("%w: it runs a release before 0.8.0; either bring every node to 0.9.0 and run `millrace cluster upgrade` "+
-			"first, or stop all nodes and then start them all with this release", ErrVersion)
+		return nil, fmt.Errorf("%w: it runs an earlier release; %s", ErrVersion, UpgradeRemedy)
 	case oldest > version:
 		return nil, fmt.Errorf("%w: it speaks versions %d to %d and this node %d; upgrade this node", ErrVersion, oldest, newest, version)
 	case remoteSecret && !ownSecret:

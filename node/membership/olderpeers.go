@@ -13,7 +13,8 @@ import (
 )
 
 // FindOlderPeer returns the address of a running node whose program would serve below cluster.LevelFloor, or "" if there is none. It
-// waits until it finds one, or a majority of the voters has answered.
+// waits until it finds one, or a majority of the voters has answered. Such a node may serve at higher levels too, so the answer matters
+// only while the cluster is below the floor.
 func (a *Agent) FindOlderPeer(ctx context.Context) (address string, err error) {
 	defer a.options.OnWait(nil)
 	for {

@@ -21,7 +21,7 @@ func TestOlderPeerIsFoundOrRuledOutByAMajority(t *testing.T) {
 	current := func(member uint64) answer {
 		return answer{id: peer.Identity{ClusterID: "c", Member: member}, Floor: cluster.LevelFloor}
 	}
-	older := func(id peer.Identity) answer { return answer{asked: "old", id: id} }
+	older := func(id peer.Identity) answer { return answer{asked: "old", id: id, Floor: cluster.LevelFloor - 1} }
 	silent := answer{err: context.DeadlineExceeded}
 
 	f("", true, current(2), silent)

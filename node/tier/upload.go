@@ -375,13 +375,10 @@ func (s *Service) build(st *staging, l logView, next tierformat.Footer, renews b
 	return object, f, nil
 }
 
-// method returns how the chunks of new objects are stored. Until the feature level is raised, a node may run an earlier release.
+// method returns how the chunks of new objects are stored.
 func (s *Service) method() chunkformat.Method {
-	switch {
-	case !s.settings().Compress:
+	if !s.settings().Compress {
 		return chunkformat.Plain
-	case s.image().Level < cluster.LevelCompression:
-		return chunkformat.Zstd
 	}
 	return chunkformat.Streams
 }
