@@ -7,7 +7,6 @@ import (
 	"encoding/base64"
 	"encoding/binary"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"hash/crc32"
 	"maps"
@@ -85,19 +84,18 @@ type match struct {
 
 // run is a node's answer to a browseQuery.
 type run struct {
-	tally              // The sum of Passed.
-	Records            []match
-	Passed             map[int32]tally // The records up to Positions. Those that were read ahead are counted by the next request.
-	Positions          map[int32]int64 // The positions after Records.
-	Frontier           *int64          // The timestamp at which the node stopped; nil if nothing is left.
-	Remaining          int64
-	Late               int64 // The offsets that are left to browseQuery.Late.
-	Failed             map[int32]string
-	KnowsFilters       bool // Always set, since a node of the last release refuses an answer without it.
-	ComparesAndExports bool // False from a node of 0.8.0, which has the same feature level and ignores Where and Export.
-	KnowsCommitted     bool // Likewise for Committed.
-	KnowsLate          bool // Likewise for Late, up to 0.9.0.
-	HeldBack           []int32
+	tally     // The sum of Passed.
+	Records   []match
+	Passed    map[int32]tally // The records up to Positions. Those that were read ahead are counted by the next request.
+	Positions map[int32]int64 // The positions after Records.
+	Frontier  *int64          // The timestamp at which the node stopped; nil if nothing is left.
+	Remaining int64
+	Late      int64 // The offsets that are left to browseQuery.Late.
+	Failed    map[int32]string
+	HeldBack  []int32
+
+	// These are always set, since a node of 0.10.0 refuses an answer without them.
+	ComparesAndExports, KnowsCommitted, KnowsLate bool
 }
 
 // count sets what has been passed in a partition.
@@ -302,24 +300,7 @@ func (v *view) askSource(ctx context.Context, source int32, q browseQuery, into 
 	if err != nil {
 		return err
 	}
-	return q.parseRun(body, into)
-}
-
-// parseRun reads another node's answer. It refuses one that has ignored a filter, since that lacks records or has wrong ones.
-func (q *browseQuery) parseRun(body []byte, into *run) error {
-	if err := json.Unmarshal(body, into); err != nil {
-		return err
-	}
-	if (q.Where != "" || q.Export) && !into.ComparesAndExports {
-		return errors.New("its node runs an older release, which can neither compare fields nor export: use `millrace consume`")
-	}
-	if q.Committed && !into.KnowsCommitted {
-		return errors.New("its node runs an older release, which cannot leave out aborted records: use `millrace consume`")
-	}
-	if q.Late && !into.KnowsLate {
-		return errors.New("its node runs an older release, which misses records whose times are out of order")
-	}
-	return nil
+	return json.Unmarshal(body, into)
 }
 
 // join merges the runs up to the point where one of them might still have an earlier record, and advances the positions to that

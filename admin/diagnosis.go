@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"net/http"
 	"slices"
-	"sync"
 	"time"
 
 	"millrace/access/acl"
@@ -102,35 +101,22 @@ func (s *Server) watch(r *request, c caller, window windowQuery) (sample diagnos
 		return sample, err
 	}
 
-	sample = v.gatherSample(window, before, opened)
+	sample = v.gatherSample(window, before)
 	sample.Groups, sample.GroupsMissing = v.groupSamples(c, sample.Seconds)
 	sample.Transactions = v.transactionSamples(c)
 	sample.Health = v.clusterState().Findings
 	return sample, refusal
 }
 
-// gatherSample closes a window on all nodes. before is the cluster state at its beginning, and opened has the nodes that answered then.
-func (v *view) gatherSample(window windowQuery, before *cluster.Image, opened map[int32]bool) diagnosis.Sample {
-	var reports map[int32]*nodeReport
-	var asking sync.WaitGroup
-	if len(opened) < len(before.Brokers()) { // Every release answers this query.
-		asking.Go(func() {
-			reports = surveyWithin(sampleTimeout, v, queryNode, func(struct{}) *nodeReport { return nil }, struct{}{})
-		})
-	}
+// gatherSample closes a window on all nodes. before is the cluster state at its beginning.
+func (v *view) gatherSample(window windowQuery, before *cluster.Image) diagnosis.Sample {
 	closed := surveyWithin(sampleTimeout, v, queryCloseWindow, v.closeWindow, window)
-	asking.Wait()
 
 	image := v.Image()
 	sample := diagnosis.Sample{Seconds: float64(window.Seconds)}
 	for _, b := range image.Brokers() {
 		n, answered := closed[b.NodeID]
 		n.ID = b.NodeID
-		report := reports[n.ID]
-		if !answered && report != nil {
-			n.Version = report.Version
-			n.UptimeSeconds = max(time.Since(report.Started).Seconds(), 0)
-		}
 
 		switch old := before.Broker(n.ID); {
 		case n.State == diagnosis.Measured:
@@ -140,8 +126,6 @@ func (v *view) gatherSample(window windowQuery, before *cluster.Image, opened ma
 			n.State = diagnosis.Restarted
 		case b.Fenced:
 			n.State = diagnosis.Down
-		case report != nil && !answered && !opened[n.ID]:
-			n.State = diagnosis.OlderRelease
 		default:
 			n.State = diagnosis.Silent
 		}

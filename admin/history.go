@@ -3,6 +3,7 @@ package admin
 import (
 	"math"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -202,16 +203,19 @@ func (v *view) recentHistory(span int64) [][]float64 {
 }
 
 // addHistory adds to each row the last point of another node that is not later. Of latencies and ratios it keeps the worst.
-// An earlier release has fewer columns.
 func addHistory(rows, other [][]float64, now float64) {
+	if slices.ContainsFunc(other, func(point []float64) bool { return len(point) < len(columns) }) {
+		return // A malformed answer must not cause a panic.
+	}
+
 	for _, row := range rows {
-		for len(other) > 1 && len(other[1]) > 0 && now+other[1][0] <= row[0] {
+		for len(other) > 1 && now+other[1][0] <= row[0] {
 			other = other[1:]
 		}
-		if len(other) == 0 || len(other[0]) == 0 || math.Abs(row[0]-now-other[0][0]) > float64(2*historyStep.Milliseconds()) {
+		if len(other) == 0 || math.Abs(row[0]-now-other[0][0]) > float64(2*historyStep.Milliseconds()) {
 			continue
 		}
-		for i := 1; i < min(len(row), len(other[0])); i++ {
+		for i := 1; i < len(row); i++ {
 			if strings.HasSuffix(columns[i], "_seconds") || strings.HasSuffix(columns[i], "_ratio") {
 				row[i] = max(row[i], other[0][i])
 			} else {

@@ -69,7 +69,7 @@ func (v *view) ownRun(ctx context.Context, q browseQuery) (run, error) {
 		m.topic, m.partitions = t.Name, len(t.Partitions)
 	}
 	out := run{Positions: map[int32]int64{}, Passed: map[int32]tally{}, Failed: map[int32]string{},
-		KnowsFilters: true, ComparesAndExports: true, KnowsCommitted: true, KnowsLate: true}
+		ComparesAndExports: true, KnowsCommitted: true, KnowsLate: true}
 	var tracks []*track
 	for _, i := range slices.Sorted(maps.Keys(q.Positions)) {
 		t := &track{partition: i, step: 1}

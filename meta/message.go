@@ -108,7 +108,7 @@ func (l *loop) step(from uint64, m *raftpb.Message) {
 		return
 	}
 	// A starting member may have lost entries, so it first helps to elect only a log that is as long as every voter's.
-	drop := l.withholds(from, m) //rule: a damaged Raft log elects no shorter one; off: false
+	drop := l.withholds(m) //rule: a damaged Raft log elects no shorter one; off: false
 	if drop {
 		return
 	}

@@ -75,7 +75,7 @@ func (n *Node) PassVote(ctx context.Context) error {
 		attempt, cancel := context.WithTimeout(ctx, n.options.Cluster.Tick)
 		got := n.attempt(attempt, request{PassVote: &self})
 		cancel()
-		if got.Done || got.Refusal != "" { // A leader of an earlier release refuses, and leaves the vote where it is.
+		if got.Done {
 			return nil
 		}
 		if _, err := receive(ctx, n, time.After(callPause)); err != nil {

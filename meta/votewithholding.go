@@ -65,9 +65,8 @@ func (l *loop) beginDoubt(invalid error) (keepLogs bool) {
 	return l.doubt.torn
 }
 
-// withholds reports whether a message must be dropped because it could elect a log that is too short. It also notes the log end
-// of a voter that campaigns.
-func (l *loop) withholds(from uint64, m *raftpb.Message) bool {
+// withholds reports whether a message must be dropped because it could elect a log that is too short.
+func (l *loop) withholds(m *raftpb.Message) bool {
 	l.reviewDoubt()
 	if l.doubt == nil {
 		return false
@@ -76,7 +75,6 @@ func (l *loop) withholds(from uint64, m *raftpb.Message) bool {
 	candidate := logEnd{term: m.GetLogTerm(), index: m.GetIndex()}
 	switch m.GetType() {
 	case raftpb.MsgPreVote, raftpb.MsgVote:
-		l.doubt.ends[from] = candidate // An earlier release tells its log's end in no other way.
 	case raftpb.MsgPreVoteResp:
 		if m.GetReject() {
 			return false

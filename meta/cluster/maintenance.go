@@ -40,7 +40,7 @@ func (c SetMaintenance) run(t *transaction) Outcome {
 	return Outcome{}
 }
 
-// Check must pass before the command is proposed, since an earlier release cannot parse it.
+// Check returns why the command would be refused, if it would.
 func (c SetMaintenance) Check(i *Image) Outcome {
 	if !i.clustered {
 		return Outcome{ErrInvalidRequest, "this broker is not part of a cluster, so no other could take over"}

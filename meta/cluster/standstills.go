@@ -17,7 +17,7 @@ type Standstills struct {
 }
 
 // Standstill holds the replicas of one broker that have failed at the same time. One without IDs says that the broker has lost replicas
-// to a full or failed disk, and is to get its share back. A controller of release 0.8.0 drops it.
+// to a full or failed disk, and is to get its share back.
 type Standstill struct {
 	Broker Session       // its latest run
 	Starts int32         // how often it has started during the standstill

@@ -127,7 +127,7 @@ func (r *review) needsSurvey() bool {
 func (r *review) judgeProgress(l *layout) {
 	advancing := map[int]bool{} // by disk
 	for id, s := range r.standstills {
-		if log, found := l.logs[id]; found && s.sampled && log.progress() > s.progress {
+		if log, found := l.logs[id]; found && s.sampled && log.End > s.progress {
 			advancing[log.disk] = true
 		}
 	}
@@ -150,7 +150,7 @@ func (r *review) judgeProgress(l *layout) {
 		}
 
 		if found {
-			s.progress = log.progress()
+			s.progress = log.End
 			s.sampled = true
 			s.dir = l.dirs[log.disk].Path
 		}

@@ -1,7 +1,6 @@
 package controller
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 
@@ -38,9 +37,6 @@ type Replica struct {
 	End            int64 `json:"o,omitempty"` // its log end offset
 	Damaged        bool  `json:"d,omitempty"`
 }
-
-// progress rises while the replica follows its leader. A node of 0.7.0 reports no offsets.
-func (r *Replica) progress() int64 { return cmp.Or(r.End, r.Bytes) }
 
 // layout is the planner's input, made from an image and a survey.
 type layout struct {

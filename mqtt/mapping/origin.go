@@ -15,7 +15,7 @@ const (
 	hasPublisher = 1 << 2
 	hasSource    = 1 << 3
 	isState      = 1 << 4
-	isUnserved   = 1 << 5 // Releases that do not know this flag ignore it, so it needs no feature level.
+	isUnserved   = 1 << 5
 )
 
 // StateMark is the protocol data of the records in mqtt.sessions. A Kafka producer cannot set protocol data, so it cannot

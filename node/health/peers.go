@@ -19,7 +19,6 @@ const (
 	clocksEvery = 10 * time.Second
 )
 
-// A node of a release without these queries counts as not healthy, so nothing moves on its word.
 const (
 	pingQuery     rpc.Query[string, time.Time]           = "health.ping"
 	checkQuery    rpc.Query[checkRequest, verdict.Peer]  = "health.check"

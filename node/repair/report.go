@@ -48,7 +48,7 @@ func (k *Kept) Advice() string {
 	if k.OnlyCopy {
 		return fmt.Sprintf("%s is kept: %s; it goes once they are repaired or deleted, or save what you need and delete it", k.Dir, k.Cause)
 	}
-	return fmt.Sprintf("%s is kept until an in-sync replica of this release can verify it: %s", k.Dir, k.Cause)
+	return fmt.Sprintf("%s is kept until an in-sync replica can verify it: %s", k.Dir, k.Cause)
 }
 
 // Finding is a run of records that this broker cannot read.
@@ -112,13 +112,7 @@ func (d *Finding) Lost() bool { return d.State == engine.DamageLost.String() }
 
 // Advice names the damage and the way out.
 func (d *Finding) Advice() string {
-	text := d.Remedy
-	for state := range engine.DamageLost + 1 {
-		if text == "" && d.State == state.String() { // An earlier release reports none.
-			text = remedy(new(engine.Damage), state)
-		}
-	}
-	return fmt.Sprintf("offsets %d to %d of %s:%d are damaged; %s", d.Offset, d.NextGood-1, d.Topic, d.Partition, text)
+	return fmt.Sprintf("offsets %d to %d of %s:%d are damaged; %s", d.Offset, d.NextGood-1, d.Topic, d.Partition, d.Remedy)
 }
 
 func remedy(d *engine.Damage, state engine.DamageState) string {
@@ -140,6 +134,6 @@ func remedy(d *engine.Damage, state engine.DamageState) string {
 		return fmt.Sprintf("the disk cannot read them (%v), and no other copy has been found: start the nodes that are down, "+
 			"check the disk, %s, or %s", d.Err, restore, giveUp)
 	}
-	return "they are repaired once a copy can be fetched: start the nodes that are down, finish an upgrade, and check " +
+	return "they are repaired once a copy can be fetched: start the nodes that are down, and check " +
 		"the other nodes' damage and retention.hold, the object store and the free space; the node's log has the cause"
 }

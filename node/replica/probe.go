@@ -3,7 +3,7 @@ package replica
 // A follower whose disk is full needs its leader's log start, which frees its space. It must not pull for it: a pull confirms
 // its log, so the leader would take it back into the ISR and wait for records that it cannot store.
 
-// Probe returns the pull changed so that it confirms nothing. It lies below every log start, so a leader of any release answers
+// Probe returns the pull changed so that it confirms nothing. It lies below every log start, so a leader answers
 // it at once with Restart. Only the answer's LogStart may be used.
 func (p Pull) Probe() Pull {
 	p.Next = -1

@@ -38,8 +38,7 @@ type pull struct {
 	corrupt   bool // the last records did not verify
 }
 
-// grantOf returns the item that tells a leader the link's window. It has the form of a withdrawn pull for no topic, which releases up
-// to 0.6 ignore.
+// grantOf returns the item that tells a leader the link's window. It has the form of a withdrawn pull for no topic.
 func grantOf(windowBytes int) pull {
 	return pull{Pull: replica.Pull{Next: int64(windowBytes)}, withdrawn: true}
 }
@@ -101,8 +100,7 @@ func readPull(r *fields.Reader) (p pull) {
 	return p
 }
 
-// append encodes the answer. Purged shares a field with EpochEnd, which only Diverged needs. For the other kinds, older
-// releases send 0 in that field and ignore it.
+// append encodes the answer. Purged shares a field with EpochEnd, which only Diverged needs.
 func (a *answer) append(dst []byte) []byte {
 	shared := a.Purged
 	if a.Kind == replica.Diverged {

@@ -31,8 +31,7 @@ type copyState struct {
 	askedEnd   int64
 }
 
-// receiptsQuery asks a replica for its receipts. A node of 0.6.0 or earlier refuses it, and one of 0.7.0 leaves out those after
-// a missing one.
+// receiptsQuery asks a replica for its receipts.
 const receiptsQuery rpc.Query[receiptsRequest, receiptsResponse] = "tier.receipts"
 
 // answeredReceiptsMax limits the receipts in one response.

@@ -62,7 +62,7 @@ func TestOrdinaryDays(t *testing.T) {
 			n[i] = Node{State: Measured, Seconds: 1}
 		}
 	})
-	check(t, "", "Only 2 of 3", func(n []Node) { n[2] = Node{ID: 3, State: OlderRelease} })
+	check(t, "", "Only 2 of 3", func(n []Node) { n[2] = Node{ID: 3, State: Silent} })
 	check(t, "", "no quorum", func(n []Node) { n[1], n[2] = Node{ID: 2, State: Silent}, Node{ID: 3, State: Down} })
 	check(t, "", "A restart of node 2", func(n []Node) {
 		n[1] = Node{ID: 2, State: Stopped}

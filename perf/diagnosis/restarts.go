@@ -41,8 +41,6 @@ func (a *analysis) noteNodes() {
 			a.note("%s is down: see `millrace cluster status`.", name)
 		case n.State == Silent:
 			a.note("%s did not answer in time: see `millrace cluster status`.", name)
-		case n.State == OlderRelease:
-			a.note("%s cannot be measured until it is upgraded.", name)
 		case n.catchingUp():
 			a.note("%s started %.0f s ago, and is catching up in %d of its partitions.", name, n.UptimeSeconds, n.OutOfSync)
 		case n.awaitsLeaders():

@@ -23,12 +23,11 @@ type State string
 
 // The states of a node.
 const (
-	Measured     State = "measured"
-	Stopped      State = "stopped"       // It has shut down cleanly, or is doing so.
-	Restarted    State = "restarted"     // It has started during the window, or is starting.
-	Down         State = "down"          // It is fenced without a clean stop, and does not answer.
-	Silent       State = "silent"        // It is not fenced, but has missed the beginning or the end of the window.
-	OlderRelease State = "older_release" // It runs, but its release takes no samples.
+	Measured  State = "measured"
+	Stopped   State = "stopped"   // It has shut down cleanly, or is doing so.
+	Restarted State = "restarted" // It has started during the window, or is starting.
+	Down      State = "down"      // It is fenced without a clean stop, and does not answer.
+	Silent    State = "silent"    // It is not fenced, but has missed the beginning or the end of the window.
 )
 
 // Node is one broker's part of a sample. The fields from Seconds on are set only in the state Measured.

@@ -59,7 +59,7 @@ func (r *round) factsOf(p *bookmark, rd *reader) (f facts) {
 	lately := r.now-r.lastAlive <= memory
 	behind := rd.isBehind(p, r.step)
 
-	beyond := p.log.HasLimit && p.offset > max(p.log.End, p.log.Limit)
+	beyond := p.log.Known && p.offset > max(p.log.End, p.log.Limit)
 	f.beyondEnd = !r.share && !p.left && beyond && (p.attended || r.now-p.committedAt <= abandonedAfter)
 	f.rejoining = r.keepsRejoining() && !p.left && p.hasUnread() && (behind || r.now-p.movedAt > briskSpan)
 	f.restarting = waits && p.restarts == attemptsMin && lately

@@ -28,9 +28,9 @@ type Answer struct {
 	Start, Stable, End int64 // The log start offset, the last stable offset and the high watermark.
 	// The last fetch that was refused because its records had been deleted was at MissedFrom, and the log then began at MissedTo.
 	MissedFrom, MissedTo int64
-	// Limit is the highest offset that a consumer can rightly have, if that is above End. A leader of 0.9.0 tells none.
+	// Limit is the highest offset that a consumer can rightly have, if that is above End.
 	Limit    int64
-	HasLimit bool
+	HasLimit bool // Always set, since a coordinator of 0.10.0 ignores Limit otherwise.
 	// DeletedTo is the log start that a client's request has last set, if this leader knows of one.
 	DeletedTo int64
 

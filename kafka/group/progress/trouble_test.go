@@ -213,15 +213,6 @@ func TestOffsetBeyondTheEnd(t *testing.T) {
 	}
 }
 
-func TestOffsetAboveTheHighWatermarkOfALeaderThatTellsNoLimit(t *testing.T) {
-	w := newWorld(t, 1, 0)
-	w.oldLeader = true
-	w.fill(280)
-	w.join(1, testMember{dead: true})
-	w.reset(285)
-	w.calm(100)
-}
-
 func TestRequestThatDeletesUnreadRecordsIsNamed(t *testing.T) {
 	w := newWorld(t, 1, 0)
 	w.fill(1000)

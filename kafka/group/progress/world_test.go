@@ -19,8 +19,6 @@ type world struct {
 	rules   Log // Without segments.
 	Observation
 	rebalancing, unassigned, unsubscribed, selfAssigned, leaderDown, copied bool
-
-	oldLeader bool // It tells no Limit.
 }
 
 type testLog struct {
@@ -197,8 +195,7 @@ func (w *world) answer(q Question) Answer {
 	l, log := w.logs[q.ID.Partition], w.rules
 	end := int64(l.end)
 	a := Answer{Known: !w.leaderDown, Start: l.start, Stable: min(end, l.open), End: end, MissedFrom: l.missedFrom, MissedTo: l.missedTo,
-		DeletedTo: l.deletedTo, FailedReads: l.failedReads, ServedFrom: l.servedFrom, ServedBytes: l.servedBytes, RecordBytes: 100,
-		HasLimit: !w.oldLeader}
+		DeletedTo: l.deletedTo, FailedReads: l.failedReads, ServedFrom: l.servedFrom, ServedBytes: l.servedBytes, RecordBytes: 100}
 	log.NextCheck = log.CheckSeconds - math.Mod(w.now, log.CheckSeconds)
 	for _, s := range l.segments {
 		s.Begun, s.Written, s.Time, s.After = s.Begun-w.now, s.Written-w.now, s.Time-w.now, 100*(end-s.End)
