@@ -226,13 +226,11 @@ sim:
 test-model-rules:
 	MILLRACE_TEST_RULES=1 CGO_ENABLED=0 $(GO) test -count=1 -vet=off -run '^TestRulesAreNeeded$$' ./node/replica
 
-# Rolling upgrades under load from RELEASED, the last release, and from FLOOR, the last one at the lowest feature level that is served.
-# Both are built from git.
+# Rolling upgrades under load from RELEASED, the last release, whose level is the lowest that is served. It is built from git.
 RELEASED ?= 093a164
-FLOOR := b13be08
-test-upgrade: bin/at-$(RELEASED)/bin/millrace bin/at-$(FLOOR)/bin/millrace
-	MILLRACE_TEST_RELEASED=$(CURDIR)/$< MILLRACE_TEST_FLOOR=$(CURDIR)/$(lastword $^) CGO_ENABLED=0 $(GO) test -count=1 -vet=off -timeout 20m \
-		-run '^Test(N62RollingUpgradeFrom|N62RollingUpgradeServesMQTT|N62LastRelease|N62FloorRelease|V14|O87)' $(CLUSTERTEST) ./test/tier
+test-upgrade: bin/at-$(RELEASED)/bin/millrace
+	MILLRACE_TEST_RELEASED=$(CURDIR)/$< CGO_ENABLED=0 $(GO) test -count=1 -vet=off -timeout 20m \
+		-run '^Test(N62RollingUpgradeFrom|N62RollingUpgradeServesMQTT|N62LastRelease|V14|O87)' $(CLUSTERTEST) ./test/tier
 
 # The program of an earlier commit.
 bin/at-%/bin/millrace:

@@ -13,7 +13,7 @@ HOSTILE_SECONDS ?= 10
 # The earlier releases that tests need.
 COMMIT_0.2.0 := dde39af
 COMMIT_0.4.0 := 1fb137a
-COMMIT_0.7.0 := 7e499eb
+COMMIT_0.9.0 := b13be08
 
 .PHONY: fuzz test-clients test-clients-cluster test-clients-secure torture crash hostile soak test-large test-models test-containers
 
@@ -94,11 +94,11 @@ crash-shares:
 	MILLRACE_TEST_KILLS=$(KILLS) MILLRACE_TEST_TIME=$$(($(CRASH_SECONDS) / 4))s MILLRACE_TEST_LOGS=$(CURDIR)/tmp/crash CGO_ENABLED=0 \
 		$(GO) test -count=1 -vet=off -v -timeout 0 -run '^TestShareGroupUnderKills$$' $(CLUSTERTEST)
 
-# A cluster of the oldest release that has clusters, and one of 0.7.0, refuse a rolling upgrade and then upgrade as a whole. Last, a
-# cluster goes to a build with one more level, and back.
+# A cluster of the oldest release that has clusters, and one of 0.9.0, refuse a rolling upgrade and then upgrade as a whole. So does the
+# last release at the level of 0.9.0. Last, a cluster goes to a build with one more level, and back.
 .PHONY: test-upgrade-older
-test-upgrade-older: bin/at-$(COMMIT_0.2.0)/bin/millrace bin/at-$(COMMIT_0.7.0)/bin/millrace bin/at-$(FLOOR)/bin/millrace
-	MILLRACE_TEST_OLDEST=$(CURDIR)/$< MILLRACE_TEST_OLDER=$(CURDIR)/$(word 2,$^) MILLRACE_TEST_FLOOR=$(CURDIR)/$(lastword $^) \
+test-upgrade-older: bin/at-$(COMMIT_0.2.0)/bin/millrace bin/at-$(COMMIT_0.9.0)/bin/millrace bin/at-$(RELEASED)/bin/millrace
+	MILLRACE_TEST_OLDEST=$(CURDIR)/$< MILLRACE_TEST_OLDER=$(CURDIR)/$(word 2,$^) MILLRACE_TEST_RELEASED=$(CURDIR)/$(lastword $^) \
 		MILLRACE_TEST_UPGRADE=1 CGO_ENABLED=0 $(GO) test -count=1 -vet=off -timeout 30m -run '^TestN62(Older|RollingUpgradeAndBack)' $(CLUSTERTEST)
 
 # Five nodes go from the last release to each setting of the replication links, one by one, and are then killed under load.

@@ -113,8 +113,8 @@ func TestKillsDuringCompressionLoseNothing(t *testing.T) {
 	})
 }
 
-func TestN62FloorReleaseLeavesCompressedSegmentsAlone(t *testing.T) {
-	released := floorRelease(t)
+func TestN62OlderReleaseLeavesCompressedSegmentsAlone(t *testing.T) {
+	released := programIn(t, "MILLRACE_TEST_OLDER")
 	b := brokertest.Start(t, nil)
 	topic := b.NewTopic(t, 1, map[string]string{brokertest.CompressAfter: "0", "retention.ms": "-1"})
 	c := brokertest.Dial(t, b.Addr)

@@ -9,7 +9,7 @@ import (
 	bt "millrace/test/brokertest"
 )
 
-const floorStep = "stop all nodes and then start them all with this release"
+const floorStep = "`millrace cluster upgrade` first, or stop all nodes and then start them all with this release"
 
 // programIn returns the program that an environment variable names, or skips the test.
 func programIn(t *testing.T, variable string) string {
@@ -86,8 +86,8 @@ func TestN62OlderClusterUpgradesOnlyAsAWhole(t *testing.T) {
 	}
 }
 
-func TestN62OlderLevelUnderTheFloorRelease(t *testing.T) {
-	older, released := programIn(t, "MILLRACE_TEST_OLDER"), programIn(t, "MILLRACE_TEST_FLOOR")
+func TestN62OlderLevelUnderTheLastRelease(t *testing.T) {
+	older, released := programIn(t, "MILLRACE_TEST_OLDER"), lastRelease(t)
 	unfinished := func(t *testing.T) (operated, func()) {
 		o, verify := olderCluster(t, older)
 		o.restartAs(released, o.Nodes...)
@@ -97,7 +97,12 @@ func TestN62OlderLevelUnderTheFloorRelease(t *testing.T) {
 	t.Run("node by node", func(t *testing.T) {
 		o, verify := unfinished(t)
 		o.wantRefusedBesideOlderNodes(o.Node(3))
-		o.cli(0, "cluster upgrade", "raised the feature level")
+		o.restartAs(released, o.Node(3))
+		o.awaitOutput("cluster status --json", `"healthy": true`)
+
+		// The node misses the raise, so it starts with a stored level below the floor.
+		o.Node(3).Stop(t)
+		o.cli(0, "cluster upgrade", "raised the feature level", "min.insync.replicas", "fsync")
 		o.restartAs("", o.Node(3))
 		o.awaitOutput("cluster status --json", `"healthy": true`)
 		verify()

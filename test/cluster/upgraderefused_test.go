@@ -8,11 +8,11 @@ import (
 )
 
 // stopsAtTheLevel matches the refusal of the command that requires a level, or of a snapshot.
-var stopsAtTheLevel = regexp.MustCompile(`the data is at feature level \d+ and this|(kind 38|snapshot version \d+) is unknown`)
+var stopsAtTheLevel = regexp.MustCompile(`the data is at feature level \d+ and this|snapshot version \d+ is unknown`)
 
 // A release that got to the end of the Raft log could write a snapshot that no release can read.
-func TestN62FloorReleaseDoesNotReplayAHigherLevel(t *testing.T) {
-	released := floorRelease(t)
+func TestN62LastReleaseDoesNotReplayAHigherLevel(t *testing.T) {
+	released := lastRelease(t)
 	for name, founder := range map[string]string{"upgraded": released, "new": ""} {
 		t.Run(name, func(t *testing.T) {
 			o := operated{t, bt.NewCluster(t, 1)}

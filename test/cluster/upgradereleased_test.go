@@ -12,10 +12,7 @@ import (
 )
 
 func TestN62RollingUpgradeFromTheLastRelease(t *testing.T) {
-	released := os.Getenv("MILLRACE_TEST_RELEASED")
-	if released == "" {
-		t.Skip("MILLRACE_TEST_RELEASED does not name the last release: make test-upgrade")
-	}
+	released := lastRelease(t)
 	t.Run("plain", func(t *testing.T) { upgradeNodeByNode(t, released) })
 	t.Run("TLS", func(t *testing.T) {
 		secret := t.TempDir() + "/secret"
@@ -24,13 +21,11 @@ func TestN62RollingUpgradeFromTheLastRelease(t *testing.T) {
 	})
 }
 
-func TestN62RollingUpgradeFromTheFloorRelease(t *testing.T) { upgradeNodeByNode(t, floorRelease(t)) }
-
-// floorRelease returns the program of the last release whose highest level is cluster.LevelFloor.
-func floorRelease(t *testing.T) string {
-	program := os.Getenv("MILLRACE_TEST_FLOOR")
+// lastRelease returns the program of the last release, whose highest level is cluster.LevelFloor, or skips the test.
+func lastRelease(t *testing.T) string {
+	program := os.Getenv("MILLRACE_TEST_RELEASED")
 	if program == "" {
-		t.Skip("MILLRACE_TEST_FLOOR does not name the last release of feature level 14: make test-upgrade")
+		t.Skip("MILLRACE_TEST_RELEASED does not name the last release: make test-upgrade")
 	}
 	return program
 }
@@ -61,12 +56,8 @@ func upgradeNodeByNode(t *testing.T, released string, settings ...string) {
 	roll("", o.Node(3))
 	roll("", o.Node(1))
 	o.cli(0, "topic create plain -r 3")
-	if o.featureLevel() < cluster.LevelSafeAcks {
-		o.is("min.insync.replicas below its level", o.minISR("plain"), "1 DEFAULT_CONFIG")
-		o.cli(0, "cluster upgrade --dry-run", "min.insync.replicas", "fsync")
-	}
+	o.is("the default of min.insync.replicas", o.minISR("plain"), "2 DEFAULT_CONFIG")
 	o.upgradeFromRelease()
-	brokertest.Eventually(t, "the default of min.insync.replicas applies", func() bool { return o.minISR("plain") == "2 DEFAULT_CONFIG" })
 	verify()
 }
 

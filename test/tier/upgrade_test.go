@@ -9,10 +9,10 @@ import (
 	bt "millrace/test/brokertest"
 )
 
-func TestO87ObjectsSuitTheFloorReleaseUntilTheUpgrade(t *testing.T) {
-	released := os.Getenv("MILLRACE_TEST_FLOOR")
+func TestO87LastReleaseReadsTheObjectsOfThisOne(t *testing.T) {
+	released := os.Getenv("MILLRACE_TEST_RELEASED")
 	if released == "" {
-		t.Skip("MILLRACE_TEST_FLOOR does not name the last release of feature level 14: make test-upgrade")
+		t.Skip("MILLRACE_TEST_RELEASED does not name the last release: make test-upgrade")
 	}
 	r := replicated{fixture: &fixture{T: t, bucket: objstoretest.NewBucket(t)}}
 	r.cluster = bt.NewCluster(t, 3, r.bucket.Settings(brisk()...)...)
@@ -38,7 +38,7 @@ func TestO87ObjectsSuitTheFloorReleaseUntilTheUpgrade(t *testing.T) {
 	}
 
 	roll("", 1)
-	bt.Want(t, "the method before the upgrade", upload(), chunkformat.Zstd)
+	bt.Want(t, "the method before the upgrade", upload(), chunkformat.Streams)
 	roll(released, 1)
 	upload()
 
@@ -49,5 +49,5 @@ func TestO87ObjectsSuitTheFloorReleaseUntilTheUpgrade(t *testing.T) {
 		_, code := r.millrace("cluster", "upgrade", "--broker", r.broker.Addr)
 		return code == 0
 	})
-	r.await("the new method", func() bool { return upload() == chunkformat.Streams })
+	upload()
 }
