@@ -20,9 +20,9 @@ const (
 	shippedLogBytesMax = 32 << 20
 )
 
-// Crowds reports whether a read at offset would have to wait for room to decode a chunk in. A reader of many partitions leaves this one
+// LacksRoom reports whether a read at offset would have to wait for room to decode a chunk in. A reader of many partitions leaves this one
 // for later if it has anything else to serve. It does not block.
-func (r *Reader) Crowds(offset int64) bool {
+func (r *Reader) LacksRoom(offset int64) bool {
 	list := r.list.Load()
 	if last := list.active(); last == nil || (offset >= last.base && !last.compressed) {
 		return false
@@ -32,7 +32,7 @@ func (r *Reader) Crowds(offset int64) bool {
 	if i == len(list.segments) || !list.segments[i].compressed || offset < list.segments[i].base {
 		return false
 	}
-	return r.shard.store.opts.Chunks.cache.Crowded(list.segments[i].decoded, offset)
+	return r.shard.store.opts.Chunks.cache.LacksRoom(list.segments[i].decoded, offset)
 }
 
 // leaseChunk returns the decoded chunk that holds offset, which the caller releases, and those of its appends that a truncation has left.

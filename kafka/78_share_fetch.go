@@ -132,7 +132,7 @@ func (f *shareRequest) take(r *delivery.Reader, effort delivery.Effort) (needs d
 	got, turn := &f.fetch, f.session.Turn()
 	first := f.slotAfter(turn.Served)
 	f.busy = turn.Busy(got.Member)
-	crowded := false
+	lacksRoom := false
 	for i := 0; i < len(f.slots) && !f.busy && got.Records > 0 && (got.Bytes > 0 || got.Size() == 0); i++ {
 		s := &f.slots[(first+i)%len(f.slots)]
 		if s.partition == nil {
@@ -147,8 +147,8 @@ func (f *shareRequest) take(r *delivery.Reader, effort delivery.Effort) (needs d
 			f.fitFirstBatch(s.partition)
 		case err == delivery.ErrBusy:
 			f.busy = true // Records from other partitions would keep the member busy forever.
-		case err == delivery.ErrCrowded:
-			crowded = true
+		case err == delivery.ErrNoRoom:
+			lacksRoom = true
 		case err == delivery.ErrNeedsDisk && len(got.Acquired) == 0:
 			return delivery.WithDisk
 		case err == delivery.ErrNeedsCPU && len(got.Acquired) == 0:
@@ -158,7 +158,7 @@ func (f *shareRequest) take(r *delivery.Reader, effort delivery.Effort) (needs d
 			s.code, s.message, f.failed = f.loop.server.readFailed(place, err), "", true
 		}
 	}
-	if crowded && len(got.Acquired) == 0 && !f.busy {
+	if lacksRoom && len(got.Acquired) == 0 && !f.busy {
 		got.Insists = true
 		return f.take(r, effort)
 	}

@@ -24,15 +24,15 @@ func (c *conn) gotChunk() { c.chunkDueAt.Store(int64(time.Since(c.opened) + wait
 // hasRecords reports whether s has records to serve.
 func (s *fetchSlot) hasRecords() bool { return s.serves() && s.offset < s.upTo }
 
-// crowded reports whether the records of s would have to wait for room.
-func (f *fetchRequest) crowded(s *fetchSlot) bool {
-	return s.found.Shard.Reader().Crowds(s.offset) && !f.loop.server.recoded.Has(s.codecs, s.offset)
+// lacksRoom reports whether the records of s would have to wait for room.
+func (f *fetchRequest) lacksRoom(s *fetchSlot) bool {
+	return s.found.Shard.Reader().LacksRoom(s.offset) && !f.loop.server.recoded.Has(s.codecs, s.offset)
 }
 
-// firstCrowded returns the first partition whose records would have to wait for room, or nil.
-func (f *fetchRequest) firstCrowded() *fetchSlot {
+// firstWithoutRoom returns the first partition whose records would have to wait for room, or nil.
+func (f *fetchRequest) firstWithoutRoom() *fetchSlot {
 	for i := range f.slots {
-		if s := &f.slots[i]; s.hasRecords() && f.crowded(s) {
+		if s := &f.slots[i]; s.hasRecords() && f.lacksRoom(s) {
 			return s
 		}
 	}

@@ -42,7 +42,7 @@ func (f *fetchRequest) plan(block bool) (total int, needsDisk bool) {
 		}
 
 		// If it is time to wait for room, the plan of a loop goes on to the read, which leaves the fetch to a worker.
-		if s != f.awaited && f.crowded(s) && (block || !f.e.conn.dueForChunk()) {
+		if s != f.awaited && f.lacksRoom(s) && (block || !f.e.conn.dueForChunk()) {
 			f.postponed = cmp.Or(f.postponed, s)
 			continue
 		}

@@ -78,7 +78,7 @@ func (f *fetchRequest) runOnWorker(class work.Class) {
 
 	f.releaseSpans()
 	if f.e.conn.dueForChunk() {
-		if s := f.firstCrowded(); s != nil {
+		if s := f.firstWithoutRoom(); s != nil {
 			f.awaitChunk(s, class)
 			return
 		}

@@ -52,7 +52,7 @@ func (r *payloadReader) lease(piece []byte, class work.Class) error {
 	read := func() error { return r.log.ReadUnlessStalled(&r.span, r.offset, r.offset+1, 1, true) }
 	// A piece that has to wait for the object store, or for room to be decoded in, lends its worker meanwhile.
 	err := tier.ErrLoading
-	if !r.log.Shard.Reader().Crowds(r.offset) {
+	if !r.log.Shard.Reader().LacksRoom(r.offset) {
 		err = read()
 	}
 	if errors.Is(err, tier.ErrLoading) {

@@ -9,7 +9,7 @@ import (
 	"millrace/engine/chunkformat"
 )
 
-// A reader of local files waits for the disk as it would for a plain segment. Readers of many partitions ask Crowded first, and finish the
+// A reader of local files waits for the disk as it would for a plain segment. Readers of many partitions ask LacksRoom first, and finish the
 // chunks that they have begun before they begin others.
 
 // IfFull says what Load does if the cache has no room for a chunk.
@@ -171,9 +171,9 @@ func (c *Chunk) Charge() int {
 	return int(c.Bytes)
 }
 
-// Crowded predicts whether Load with Skip would fail: the chunk that holds offset is not in the cache, and others wait for room or it would
+// LacksRoom predicts whether Load with Skip would fail: the chunk that holds offset is not in the cache, and others wait for room or it would
 // push out one that a reader has yet to finish. It does not block.
-func (c *Cache) Crowded(key Key, offset int64) bool {
+func (c *Cache) LacksRoom(key Key, offset int64) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	room := int64(chunkformat.ChunkBytes)

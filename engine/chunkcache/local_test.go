@@ -25,7 +25,7 @@ func (testSource) Decode(_ string, dst, _ []byte, c chunkformat.Chunk, _ uint32)
 func (testSource) Go(load func()) { load() }
 func (testSource) Remote() bool   { return false }
 
-func TestLargeChunkCrowdsAnUnfinishedOne(t *testing.T) {
+func TestLargeChunkLacksRoomBesideAnUnfinishedOne(t *testing.T) {
 	c := New(t.Context(), testSource{}, 10<<20)
 	a, b := Key{Shard: &testLog{8 << 20}}, Key{Shard: &testLog{8 << 20}}
 	read := func(key Key) *Chunk {
@@ -39,11 +39,11 @@ func TestLargeChunkCrowdsAnUnfinishedOne(t *testing.T) {
 
 	read(a)
 	unfinished := read(b)
-	if !c.Crowded(a, 0) {
+	if !c.LacksRoom(a, 0) {
 		t.Fatal("a chunk of 8 MiB fits beside another in 10 MiB")
 	}
 	unfinished.Finish()
-	if c.Crowded(a, 0) {
+	if c.LacksRoom(a, 0) {
 		t.Fatal("a finished chunk makes no room")
 	}
 }

@@ -12,8 +12,8 @@ var (
 	// ErrBusy says that a Take has to wait for the member's own acknowledgements: see queue.Exclusive.
 	ErrBusy = errors.New("the member has to acknowledge the records that it holds")
 
-	// ErrCrowded means that the partition's records would push those of others out of a cache. See Fetch.Insists.
-	ErrCrowded = errors.New("no room to decode the records in")
+	// ErrNoRoom means that the partition's records would push those of others out of a cache. See Fetch.Insists.
+	ErrNoRoom = errors.New("no room to decode the records in")
 	// ErrNeedsDisk and ErrNeedsCPU ask for a Take with more Effort.
 	ErrNeedsDisk = errors.New("the records are not in memory")
 	ErrNeedsCPU  = errors.New("the records have to be compressed or decompressed")

@@ -108,7 +108,7 @@ func (r *Reader) leaseContent() (*packed.Content, error) {
 
 	switch {
 	case cache.WouldEvict(h) && r.givesWay():
-		return nil, ErrCrowded
+		return nil, ErrNoRoom
 	case r.effort < WithCodec && r.f.unpackedBytes+int(h.ContentLength) > lightUnpackBytesMax:
 		return nil, ErrNeedsCPU
 	}

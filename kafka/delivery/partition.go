@@ -34,7 +34,7 @@ type Partition struct {
 
 	resets       atomic.Uint64 // The value of Service.resets when entry was last validated.
 	recordBytes  atomic.Int64  // The mean record size in the last read.
-	crowdedSince atomic.Int64  // When it first gave way to other partitions after its last delivery, or 0.
+	gaveWaySince atomic.Int64  // When it first gave way to other partitions after its last delivery, or 0.
 
 	topic atomic.Pointer[config.Topic] // As of the last request, unlike that of found.
 

@@ -27,8 +27,8 @@ const (
 	guessedRecordBytes = 256
 	// hugeBytes is the size above which a read needs WithCodec. Few workers have that effort, so few such copies exist at once.
 	hugeBytes = 2 << 20
-	// crowdedWaitMax limits how long a partition gives way to others because the caches have no room for it.
-	crowdedWaitMax = 5 * time.Second
+	// giveWayMax limits how long a partition gives way to others because the caches have no room for it.
+	giveWayMax = 5 * time.Second
 )
 
 // Effort is how much slow work a Take may do.
@@ -56,7 +56,7 @@ type Fetch struct {
 	Bytes    int  // the first record may be larger
 	Whole    bool // Whether Records may be exceeded so that a packed append stays compressed.
 	Consumer fetchcodec.Consumer
-	// Insists says that only partitions with ErrCrowded have records, so that the first of them is to push out another.
+	// Insists says that only partitions with ErrNoRoom have records, so that the first of them is to push out another.
 	Insists bool
 
 	Batches  *perf.Buffer // nil before the first read; the caller releases it
@@ -122,7 +122,7 @@ type turn struct {
 	gaveWay   bool
 }
 
-// Take acquires records of p and adds exactly those to f. It returns an error only if it got no records: ErrBusy, ErrCrowded,
+// Take acquires records of p and adds exactly those to f. It returns an error only if it got no records: ErrBusy, ErrNoRoom,
 // ErrNeedsDisk, ErrNeedsCPU or an engine error. Waiting for the object store is not an error: the waiters are woken when the records
 // arrive.
 func (r *Reader) Take(p *Partition, at *Place, f *Fetch, effort Effort) (err error) {
@@ -162,8 +162,8 @@ func (r *Reader) Take(p *Partition, at *Place, f *Fetch, effort Effort) (err err
 	if r.delivered() && r.isolation != queue.Shared {
 		f.Isolation, f.Records = r.isolation, 0
 	}
-	if r.delivered() && p.crowdedSince.Load() != 0 {
-		p.crowdedSince.Store(0)
+	if r.delivered() && p.gaveWaySince.Load() != 0 {
+		p.gaveWaySince.Store(0)
 	}
 	if r.delivered() || err == tier.ErrLoading {
 		err = nil // The next fetch will hit the error again.
@@ -258,8 +258,8 @@ func (r *Reader) step(c *queue.Claim) error {
 		r.full = true
 		return nil
 	}
-	if r.p.found.Shard.Reader().Crowds(r.at) && r.givesWay() {
-		return ErrCrowded
+	if r.p.found.Shard.Reader().LacksRoom(r.at) && r.givesWay() {
+		return ErrNoRoom
 	}
 	upTo, err := r.read(c.Next)
 	h := &r.span.Header
@@ -286,8 +286,8 @@ func (r *Reader) step(c *queue.Claim) error {
 // the fetch is to look for other records first. Partitions that took turns by the fetch would have a whole chunk decoded for each.
 func (r *Reader) givesWay() bool {
 	now := r.p.service.now()
-	r.p.crowdedSince.CompareAndSwap(0, int64(now))
-	overdue := now-time.Duration(r.p.crowdedSince.Load()) > crowdedWaitMax
+	r.p.gaveWaySince.CompareAndSwap(0, int64(now))
+	overdue := now-time.Duration(r.p.gaveWaySince.Load()) > giveWayMax
 	r.gaveWay = len(r.f.Acquired) > 0 || !(r.f.Insists || overdue)
 	return r.gaveWay
 }
@@ -333,7 +333,7 @@ func (r *Reader) readSpan(log tier.Log, upTo int64, size int) (err error) {
 	}
 
 	read := func() { err = log.ReadUnlessStalled(&r.span, r.at, upTo, size, block) }
-	if block && empty && log.Shard.Reader().Crowds(r.at) {
+	if block && empty && log.Shard.Reader().LacksRoom(r.at) {
 		r.p.service.o.Node.Work.Aside(r.effort.Class(), read)
 	} else {
 		read()
