@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"sync/atomic"
 	"weak"
 
 	"millrace/engine/chunkcache"
@@ -24,14 +23,15 @@ type ChunkCache struct {
 	cache    *chunkcache.Cache
 	contents *packed.Cache
 	decoder  chunkformat.Decoder
-	decodes  atomic.Int64
 }
 
 // NewChunkCache returns a cache of up to limit bytes for chunks, which includes its decoder's if that takes at most half. It needs no
 // closing.
 func NewChunkCache(limit int64) *ChunkCache {
 	c := &ChunkCache{decoder: chunkformat.NewDecoder(), contents: packed.NewCache(limit / contentParts)}
-	c.cache = chunkcache.New(context.Background(), segmentChunks{c}, max(limit-int64(c.decoder.ScratchBytesMax()), limit/2))
+	// A disk answers soon, so prefetching only has to let reading, decoding and sending overlap.
+	window := chunkcache.Window{Bytes: 8 << 20, RangeBytes: 2 << 20}
+	c.cache = chunkcache.New(context.Background(), segmentChunks{c}, max(limit-int64(c.decoder.ScratchBytesMax()), limit/2), window)
 	return c
 }
 
@@ -57,7 +57,7 @@ func (c *ChunkCache) Bytes() int64 {
 }
 
 // Decodes returns how many chunks were decoded for readers.
-func (c *ChunkCache) Decodes() int64 { return c.decodes.Load() }
+func (c *ChunkCache) Decodes() int64 { return c.cache.Decodes() }
 
 // cachedSegment stands for a compressed segment in the cache, whose idle chunks must not keep a deleted log in memory.
 type cachedSegment struct {
@@ -100,12 +100,7 @@ func (segmentChunks) Locate(log chunkcache.Shard, offset int64) (*chunkcache.Fil
 	if err != nil {
 		return nil, err
 	}
-	// One read takes adjacent chunks, so they end at a hole. No prefetch asks for more than a few.
-	n := 1
-	for n < min(len(chunks), 64) && chunks[n].Position == chunks[n-1].Position+chunks[n-1].Size {
-		n++
-	}
-	return &chunkcache.File{Name: h.segment.path, Chunks: chunks[:n]}, nil
+	return &chunkcache.File{Name: h.segment.path, Chunks: chunks}, nil
 }
 
 // chunksFrom returns the chunks of the segment's table from the one that holds offset. It fails if damage has taken that one.
@@ -115,6 +110,16 @@ func (s *segment) chunksFrom(table *ondisk.ChunkTable, offset int64) ([]chunkfor
 		return nil, fmt.Errorf("%w: segment %s has no chunk for offset %d", ErrCorrupt, s.path, offset)
 	}
 	return chunks, nil
+}
+
+// Prepare implements chunkcache.Source. It brings the chunk into the page cache.
+func (segmentChunks) Prepare(log chunkcache.Shard, c chunkformat.Chunk) error {
+	h, err := log.(*cachedSegment).open()
+	if err != nil {
+		return err
+	}
+	defer h.release()
+	return h.loadFrames(c.Position, c.Position+c.Size)
 }
 
 // Read implements chunkcache.Source.
@@ -129,32 +134,38 @@ func (segmentChunks) Read(log chunkcache.Shard, _ string, position, size int64) 
 	return b, h.readFrames(b, position)
 }
 
-// readFrames fills b from the file of a compressed segment, for a client that waits. Cold bytes are loaded like those of a plain
-// segment, so that they wait for their turn at the disk, and a stall is noticed. What a short file lacks stays zero.
+// readFrames fills b from the file of a compressed segment, for a client that waits. What a short file lacks stays zero.
 func (h *handle) readFrames(b []byte, position int64) error {
-	s := h.segment
-	end := position + int64(len(b))
+	if err := h.loadFrames(position, position+int64(len(b))); err != nil {
+		return err
+	}
+	_, err := h.log.Stored().ReadAt(b, position)
+	return h.segment.frameError(position, err)
+}
+
+// loadFrames loads cold bytes of a compressed segment like those of a plain one, so that they wait for their turn at the disk, and a stall
+// is noticed.
+func (h *handle) loadFrames(position, end int64) error {
 	mapping, err := h.mapTo(end)
-	if err != nil {
+	if err != nil || mapping.Cached(position, end) {
 		return err
 	}
 
-	if !mapping.Cached(position, end) {
-		s.shard.throughput.noteLoad(mapping, position, end)
-		err = s.shard.store.load(mapping, position, end)
+	s := h.segment
+	s.shard.throughput.noteLoad(mapping, position, end)
+	return s.frameError(position, s.shard.store.load(mapping, position, end))
+}
+
+// frameError returns the error for a read of frames. The end of the file is none, since the decoder reports it as damage.
+func (s *segment) frameError(position int64, cause error) error {
+	if cause == nil || errors.Is(cause, io.EOF) {
+		return nil
 	}
-	if err == nil {
-		_, err = h.log.Stored().ReadAt(b, position)
-	}
-	if err != nil && !errors.Is(err, io.EOF) {
-		return fmt.Errorf("load segment %s at %d: %w: %w", s.path, position, ErrStorage, err)
-	}
-	return nil
+	return fmt.Errorf("load segment %s at %d: %w: %w", s.path, position, ErrStorage, cause)
 }
 
 // Decode implements chunkcache.Source.
 func (c segmentChunks) Decode(path string, dst, stored []byte, of chunkformat.Chunk, identity uint32) ([]byte, error) {
-	c.decodes.Add(1)
 	appends, err := ondisk.DecodeChunk(c.decoder, dst, stored, of, identity)
 	if err != nil {
 		return nil, fmt.Errorf("segment %s at %d: %w", path, of.Position, err)
@@ -167,6 +178,3 @@ func (segmentChunks) Failed(cause error) error { return cause }
 
 // Go implements chunkcache.Source. A prefetch that outlives its store finds that closed.
 func (segmentChunks) Go(load func()) { go load() }
-
-// Remote implements chunkcache.Source.
-func (segmentChunks) Remote() bool { return false }

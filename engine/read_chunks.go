@@ -136,7 +136,6 @@ type joinedChunks struct {
 }
 
 func (j *joinedChunks) Place() string    { return j.path }
-func (j *joinedChunks) Remote() bool     { return false }
 func (j *joinedChunks) EndOffset() int64 { return j.end }
 func (j *joinedChunks) Release()         { j.buffer.Release() }
 
@@ -178,8 +177,8 @@ func (sp *Span) endDecodedBefore(offset int64) {
 	}
 }
 
-// leaseCompressed is Stored.lease for a compressed segment. With frames it leases chunks as they are stored, if it can. Otherwise it then
-// decodes one at once and leases a copy: a link must not wait behind consumers, and keeps many leases until its peer has taken them.
+// leaseCompressed is Stored.lease for a compressed segment. With frames it leases chunks as they are stored if it can, and else decodes one
+// at once, since a link must not wait behind consumers. Decoded appends are a copy, so that no silent peer or store holds any room.
 func (s *Stored) leaseCompressed(in segmentView, offset, upTo, maxBytes int64, frames bool) error {
 	ifFull := chunkcache.Wait
 	if frames {
@@ -209,12 +208,8 @@ func (s *Stored) leaseCompressed(in segmentView, offset, upTo, maxBytes int64, f
 	if end == len(appends) {
 		c.Finish()
 	}
-	if frames {
-		j := in.segment.join(&s.span, c, appends[start:end], nil)
-		s.span.Borrow(j, j.buffer.B, 0, len(j.buffer.B))
-	} else {
-		s.span.Borrow(c, appends, start, end)
-	}
+	j := in.segment.join(&s.span, c, appends[start:end], nil)
+	s.span.Borrow(j, j.buffer.B, 0, len(j.buffer.B))
 	return nil
 }
 

@@ -14,8 +14,6 @@ import (
 type Lease interface {
 	// Place describes the origin of the bytes, for errors and logs.
 	Place() string
-	// Remote reports whether they came from the object store, rather than from this replica's files.
-	Remote() bool
 	// EndOffset returns the offset after the last append that the lease holds.
 	EndOffset() int64
 	Release()
@@ -37,14 +35,18 @@ func (f Form) Sent(h *model.AppendHeader, stored int) int {
 	return int(int64(stored) * f(h) / int64(h.Length))
 }
 
-// The values of Span.IfFull, which says what a blocking read does if there is no room to decode a chunk in.
+// IfFull says what a blocking read does if there is no room to decode a chunk in.
+type IfFull = chunkcache.IfFull
+
+// The values of IfFull.
 const (
 	WaitIfFull   = chunkcache.Wait   // It waits for its turn.
+	TryIfFull    = chunkcache.Try    // It waits for a second or two, and then fails with ErrNoRoom but keeps its place.
 	SkipIfFull   = chunkcache.Skip   // It fails with ErrNoRoom.
 	ExceedIfFull = chunkcache.Exceed // It exceeds the limit until the span is released.
 )
 
-// ErrNoRoom is the error of SkipIfFull.
+// ErrNoRoom is the error of TryIfFull and SkipIfFull.
 var ErrNoRoom = chunkcache.ErrNoRoom
 
 // Span is a lease on stored bytes, obtained from Reader.Read or Borrow. It holds whole appends and blocks, and may begin at a
@@ -63,12 +65,13 @@ type Span struct {
 	// Form is an input of the next reads. If it is set, their maxBytes counts bytes in that form instead of stored ones.
 	Form Form
 	// IfFull is an input of the next blocking reads. By default they wait for room, so a caller that holds other spans must set it.
-	IfFull chunkcache.IfFull
+	IfFull IfFull
 
 	handle     *handle
 	mapping    diskio.Mapping
 	start, end int64       // positions
 	resident   bool        // the bytes are known to be in memory
+	remote     bool        // see Remote
 	walk       walk        // state of the read's search, kept here to avoid an allocation
 	resume     resumePoint // used instead of the index for a read past damage
 	lease      Lease
@@ -100,12 +103,18 @@ func (sp *Span) Borrow(lease Lease, b []byte, start, end int) {
 	sp.start, sp.end = int64(start), int64(end)
 }
 
+// BorrowRemote is Borrow for bytes from the object store.
+func (sp *Span) BorrowRemote(lease Lease, b []byte, start, end int) {
+	sp.Borrow(lease, b, start, end)
+	sp.remote = true
+}
+
 // Borrowed reports whether the bytes came from Borrow rather than from a segment's mapping. Reading them again may cost as much as
 // all of their lease. It says nothing of where they are stored; see Remote.
 func (sp *Span) Borrowed() bool { return sp.lease != nil }
 
 // Remote reports whether the bytes came from the object store.
-func (sp *Span) Remote() bool { return sp.lease != nil && sp.lease.Remote() }
+func (sp *Span) Remote() bool { return sp.remote }
 
 // EndsBelow reports whether the bytes are from a lease or a sealed segment that ends below offset. A span never goes beyond either.
 func (sp *Span) EndsBelow(offset int64) bool {
@@ -120,7 +129,7 @@ func (sp *Span) EndsBelow(offset int64) bool {
 func (sp *Span) Limited() bool { return (sp.handle != nil || sp.Decoded()) && sp.end < sp.walk.limit }
 
 // Decoded reports whether the bytes are from a compressed segment.
-func (sp *Span) Decoded() bool { return sp.lease != nil && !sp.lease.Remote() }
+func (sp *Span) Decoded() bool { return sp.lease != nil && !sp.remote }
 
 // EndBefore ends a span from Reader.Read before the append that begins at offset, as if the log ended there. It does nothing if that
 // append is neither in the span nor right behind it, or if finding it would need the disk. It does not block or allocate.
@@ -215,6 +224,7 @@ func (sp *Span) Release() {
 	} else if lease := sp.lease; lease != nil {
 		sp.lease = nil
 		sp.borrowed = nil
+		sp.remote = false
 		sp.start, sp.end = 0, 0
 		lease.Release()
 	}

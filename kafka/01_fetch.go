@@ -99,6 +99,8 @@ type fetchRequest struct {
 	// See fetchchunks.go.
 	postponed *fetchSlot // The first partition that the plan has left out for lack of room to decode in.
 	awaited   *fetchSlot // The partition for which the request has waited, and which is therefore not left out.
+	vainWaits int        // How often it has waited for room without getting any.
+	replans   bool       // Whether it returns to its loop from such a wait.
 
 	// See fetchrecode.go.
 	recoding     recoding

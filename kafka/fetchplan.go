@@ -137,7 +137,7 @@ func (f *fetchRequest) planSpan(s *fetchSlot, limit, total int, block bool) (sen
 		return 0, nil
 	}
 	if s.span.Decoded() {
-		f.e.conn.gotChunk()
+		f.e.conn.beginWaitInterval()
 	}
 	s.spanBytes = s.span.Len()
 	s.behind = block || s.span.Limited()

@@ -132,7 +132,7 @@ func (f *fetchRequest) planRecoded(s *fetchSlot, limit, sent int, block bool) (b
 	if bytes > 0 && s.spanOffset < s.upTo {
 		s.behind = true
 		f.farBehind = true
-		f.e.conn.gotChunk()
+		f.e.conn.beginWaitInterval()
 		cache.Ahead(&source, s.spanOffset, min(aheadFactor*bytes, aheadBytesMax))
 	}
 	return bytes, full

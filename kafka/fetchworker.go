@@ -176,7 +176,8 @@ func (f *fetchRequest) RunOnLoop(*netio.Loop) {
 		l.sendFetch(f, f.reply)
 	case c.net.Closed():
 		l.abandonStalled([]*fetchRequest{f})
-	case c.hurried: // The connection was hurried while the worker ran.
+	case c.hurried || f.replans: // The connection was hurried while the worker ran, or the worker has waited in vain.
+		f.replans = false
 		l.attempt(f)
 	default:
 		l.poll(f)

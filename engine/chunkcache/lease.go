@@ -1,204 +1,139 @@
 package chunkcache
 
 import (
-	"container/list"
 	"errors"
-	"slices"
 	"time"
-
-	"millrace/engine/chunkformat"
 )
 
-// A reader of local files waits for the disk as it would for a plain segment. Readers of many partitions ask LacksRoom first, and finish the
-// chunks that they have begun before they begin others.
+// Loaded, Load and Lease return the chunk that holds an offset, which the caller must release. They differ in what they do if it is not in
+// memory. Offsets at or above their parameter end are not prefetched.
 
-// IfFull says what Load does if the cache has no room for a chunk.
-type IfFull uint8
+// missesMax limits the loads that Lease has started. Readers beyond the limit are not woken, and must retry by themselves.
+const missesMax = 4096
 
-const (
-	// Wait waits for room. The caller must hold no lease.
-	Wait IfFull = iota
-	// Skip fails with ErrNoRoom.
-	Skip
-	// Exceed pushes out any chunk without a lease, and exceeds the limit if that is not enough. The caller must bound such loads.
-	Exceed
-)
+// miss is an offset whose chunk is being loaded for Lease or, if err is set, was found to be lost.
+type miss struct {
+	err    error
+	failed time.Time
+}
 
-// ErrNoRoom is the error of Skip.
-var ErrNoRoom = errors.New("the cache of decoded chunks has no room")
-
-// Loaded returns the chunk that holds offset if that is in memory, and else nil. The caller must release it. Offsets at or above end are
-// not prefetched. It does not block.
+// Loaded returns nil for a chunk that is not in memory. It does not block.
 func (c *Cache) Loaded(key Key, offset, end int64) *Chunk {
-	found, _, _ := c.leaseLoaded(key, offset, end, Wait)
+	c.mu.Lock()
+	_, found := c.logs[key].find(offset)
+	if found == nil || found.appends == nil {
+		c.mu.Unlock()
+		return nil
+	}
+
+	found.leases++
+	c.serveAndUnlock(found, offset, end)
 	return found
 }
 
-// leaseLoaded is Loaded. If another reader loads the chunk, it returns a channel that is closed when a load ends. ifFull applies if that
-// reader is still waiting for room.
-func (c *Cache) leaseLoaded(key Key, offset, end int64, ifFull IfFull) (leased *Chunk, loading <-chan struct{}, err error) {
-	var found *Chunk
-	var i int
-	var prefetch func()
-	c.mu.Lock()
-	l := c.logs[key]
-	if l != nil {
-		i, found = l.find(offset)
+// Load reads and decodes a chunk that is not in memory, or waits for whoever does so. Its errors are ErrNoRoom and those of the Source.
+func (c *Cache) Load(key Key, offset, end int64, ifFull IfFull) (*Chunk, error) {
+	found, err := c.obtain(key, offset, end, ifFull)
+	if err != nil {
+		return nil, err
 	}
 
+	c.mu.Lock()
+	c.serveAndUnlock(found, offset, end)
+	return found, nil
+}
+
+// Lease returns nil for a chunk that is not in memory, has a goroutine load it, and then wakes the log's readers. Its errors are those of
+// Source.Failed, which it repeats for absenceMax. It does not block.
+func (c *Cache) Lease(key Key, offset, end int64) (*Chunk, error) {
+	c.mu.Lock()
+	l := c.logLocked(key)
+	_, found := l.find(offset)
+	if found != nil && found.appends != nil {
+		found.leases++
+		c.serveAndUnlock(found, offset, end)
+		return found, nil
+	}
+
+	m, known := l.misses[offset]
+	starts := found == nil && !known && c.misses < missesMax
+	if starts {
+		l.misses[offset] = miss{}
+		c.misses++
+	}
+	if m.err == nil && l.waitingSince.IsZero() {
+		l.waitingSince = time.Now()
+	}
+	c.mu.Unlock()
+
+	if starts {
+		c.source.Go(func() { c.loadMiss(l, offset, end) })
+	}
+	return nil, m.err
+}
+
+// loadMiss is the goroutine of Lease.
+func (c *Cache) loadMiss(l *cachedLog, offset, end int64) {
+	found, err := c.obtain(l.Key, offset, end, stay)
 	switch {
-	case found == nil:
-	case found.appends != nil:
-		leased = found
-		prefetch = c.leaseLocked(l, i, end)
-	case found.queued && ifFull == Skip:
-		err = ErrNoRoom
+	case err == nil:
+		found.Release()
+	case errors.Is(err, errNoFile): // The log has changed, which its readers will see.
+		err = nil
 	default:
-		loading = c.changed
-		if found.queued && ifFull == Exceed {
-			c.exceedLocked(found)
+		err = c.source.Failed(err)
+	}
+
+	c.update(l, func() {
+		c.misses--
+		if err != nil {
+			l.misses[offset] = miss{err, time.Now()}
+		} else {
+			delete(l.misses, offset)
 		}
+	})
+}
+
+// serveAndUnlock notes a read at offset of a chunk that is loaded and leased. It unlocks Cache.mu, since the Source may take a lock to
+// start a prefetch.
+func (c *Cache) serveAndUnlock(found *Chunk, offset, end int64) {
+	var prefetch func()
+	found.used = time.Now()
+	if !found.served {
+		found.served = true
+		found.firstUsed = found.used
+		c.unmarkPrefetchedLocked(found)
+		prefetch = c.planPrefetchLocked(found, end)
+		if found.End <= found.log.passed {
+			c.reread = found.used
+		}
+	}
+
+	found.queueIn(&c.recent)
+	if previous := found.log.readBefore(found); previous != nil && offset == found.Base {
+		previous.queueIn(&c.finished)
+		c.admitLocked()
 	}
 	c.mu.Unlock()
 
 	if prefetch != nil {
 		c.source.Go(prefetch)
 	}
-	return leased, loading, err
 }
 
-// Load is Loaded, but reads and decodes the chunk if necessary, or waits for whoever does so. Its errors are ErrNoRoom and those of the
-// Source, whose Locate must return a file or an error.
-func (c *Cache) Load(key Key, offset, end int64, ifFull IfFull) (*Chunk, error) {
-	for {
-		found, loading, err := c.leaseLoaded(key, offset, end, ifFull)
-		if found != nil || err != nil {
-			return found, err
-		}
-		if loading != nil {
-			<-loading
-			continue
-		}
-
-		f, err := c.source.Locate(key.Shard, offset)
-		if err != nil {
-			return nil, err
-		}
-		wanted, granted, err := c.claim(key, f, ifFull)
-		if err != nil {
-			return nil, err
-		}
-		if wanted == nil {
-			continue
-		}
-		if granted != nil {
-			<-granted
-		}
-
-		c.prefetchBeyond(wanted, end)
-		if err = c.load(wanted.log, []*Chunk{wanted}); err != nil {
-			return nil, err
-		}
-		found = c.Loaded(key, offset, end)
-		wanted.Release()
-		if found != nil {
-			return found, nil
-		}
-	}
-}
-
-// claim enters the first chunk of f as loading, with a lease. It has room at once if granted is nil, and else when that is closed. wanted
-// is nil if someone else has entered it.
-func (c *Cache) claim(key Key, f *File, ifFull IfFull) (wanted *Chunk, granted <-chan struct{}, err error) {
+// NextChange returns a channel that is closed when the next load ends.
+func (c *Cache) NextChange() <-chan struct{} {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	l := c.logLocked(key)
-	if _, found := l.find(f.Chunks[0].Base); found != nil {
-		return nil, nil, nil
-	}
-
-	wanted = c.newChunk(l, f, f.Chunks[0])
-	l.room = wanted.loadingRoom()
-	if !c.takeLocked(l.room) {
-		if ifFull == Skip {
-			return nil, nil, ErrNoRoom
-		}
-		granted = c.enqueueLocked(wanted)
-	}
-	if wanted.queued && ifFull == Exceed {
-		c.exceedLocked(wanted)
-	}
-
-	wanted.leases++
-	l.insert(wanted)
-	return wanted, granted, nil
+	return c.changed
 }
 
-// exceedLocked ends a chunk's wait for room.
-func (c *Cache) exceedLocked(queued *Chunk) {
-	c.makeRoomLocked(queued.loadingRoom(), anyChunk)
-	c.grantLocked(slices.IndexFunc(c.waiting, func(r roomRequest) bool { return r.chunk == queued }))
-}
-
-// Finish says that the caller's read reaches the end of a chunk that it has leased. Such chunks are the first to make room.
-func (c *Chunk) Finish() {
-	c.cache.mu.Lock()
-	defer c.cache.mu.Unlock()
-	c.queueIn(&c.cache.finished)
-	c.log.passed = max(c.log.passed, c.End)
-	if time.Since(c.cache.reread) > keepIdle { // Otherwise another reader follows.
-		c.cache.recycleBeforeLocked(c)
-	}
-}
-
-// recycleBeforeLocked drops the log's finished chunks before last, although there is room. A lone replay would otherwise fill the whole
-// cache, and decoding into fresh memory is slower than into a buffer that was just used. last stays, since it shows that the reader of the
-// next one is sequential.
-func (c *Cache) recycleBeforeLocked(last *Chunk) {
-	l := last.log
-	for i, _ := l.find(last.Base); i > 0; i-- {
-		if old := l.chunks[i-1]; old.queue == &c.finished && old.leases == 0 {
-			c.dropLocked(old)
-		}
-	}
-}
-
-// Charge returns the chunk's size to its first caller, and 0 to later ones.
-func (c *Chunk) Charge() int {
-	if c.charged.Load() || c.charged.Swap(true) {
-		return 0
-	}
-	return int(c.Bytes)
-}
-
-// LacksRoom predicts whether Load with Skip would fail: the chunk that holds offset is not in the cache, and others wait for room or it would
-// push out one that a reader has yet to finish. It does not block.
-func (c *Cache) LacksRoom(key Key, offset int64) bool {
+// Waited returns how long Lease has returned nil for a log without the end of any of its loads.
+func (c *Cache) Waited(key Key) time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	room := int64(chunkformat.ChunkBytes)
-	if l := c.logs[key]; l != nil {
-		if _, found := l.find(offset); found != nil {
-			return found.queued
-		}
-		room = max(room, l.room) // A large batch is one chunk.
+	if l := c.logs[key]; l != nil && !l.waitingSince.IsZero() {
+		return time.Since(l.waitingSince)
 	}
-	if len(c.waiting) > 0 {
-		return true
-	}
-
-	counted := c.used - c.exempt
-	lacking := min(counted+room-c.limit, counted)
-	for _, queue := range [...]*list.List{&c.finished, &c.recent} {
-		for e := queue.Front(); e != nil && lacking > 0; e = e.Next() {
-			old := e.Value.(*Chunk)
-			if queue == &c.recent && !c.abandoned(old) {
-				break
-			}
-			if old.leases == 0 {
-				lacking -= old.room()
-			}
-		}
-	}
-	return lacking > 0
+	return 0
 }

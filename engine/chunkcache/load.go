@@ -1,80 +1,111 @@
 package chunkcache
 
 import (
+	"errors"
 	"time"
 
-	"millrace/engine/chunkformat"
 	"millrace/perf"
 )
 
-// A chunk is entered in its cachedLog before it is loaded, so that no other reader loads it too. It is charged room() bytes once decoded,
-// and its stored Size in addition while it loads.
+// A chunk is entered in its cachedLog as soon as it has room, so that no other reader loads it too. Such readers lease it at once and wait
+// for the end of its load, so it cannot be dropped before they have seen it.
 
-// loadMiss loads the chunk that holds offset for a reader that has missed the cache, on a goroutine of its own, and then wakes the
-// log's readers. An error that a retry would not cure is kept for them for keepFailure. Offsets at or above local are not prefetched.
-func (c *Cache) loadMiss(l *cachedLog, offset, local int64) {
-	f, err := c.source.Locate(l.Shard, offset)
-	if f != nil {
-		wanted := c.newChunk(l, f, f.Chunks[0])
+var errNoFile = errors.New("no file holds the offset")
+
+// obtain returns the chunk that holds offset, loaded and leased.
+func (c *Cache) obtain(key Key, offset, end int64, ifFull IfFull) (*Chunk, error) {
+	for {
 		c.mu.Lock()
-		_, found := l.find(offset)
-		if found == nil {
-			l.insert(wanted)
-		}
+		found := c.joinLocked(key, offset)
 		c.mu.Unlock()
-		if found == nil && c.reserve(wanted) {
-			c.prefetchBeyond(wanted, local)
-			err = c.load(l, []*Chunk{wanted})
+
+		if found == nil {
+			wanted, err := c.locate(key, offset)
+			if err != nil {
+				return nil, err
+			}
+			found, err = c.reserve(key, wanted, ifFull)
+			if err != nil {
+				return nil, err
+			}
+			if found == wanted {
+				return c.loadWanted(wanted, end)
+			}
+		}
+
+		if found != nil {
+			<-found.ended
+			if found.appends != nil {
+				return found, nil
+			}
+			found.Release() // The error of that load may be about another chunk of its range.
 		}
 	}
+}
 
+// joinLocked leases the chunk that holds offset, loaded or not, or returns nil.
+func (c *Cache) joinLocked(key Key, offset int64) *Chunk {
+	_, found := c.logs[key].find(offset)
+	if found != nil {
+		found.leases++
+	}
+	return found
+}
+
+// locate returns a new chunk for offset, which the Source has prepared.
+func (c *Cache) locate(key Key, offset int64) (*Chunk, error) {
+	f, err := c.source.Locate(key.Shard, offset)
 	if err != nil {
-		err = c.source.Failed(err)
+		return nil, err
 	}
-	c.update(l, func() {
-		c.misses--
-		if err != nil {
-			l.misses[offset] = miss{err, time.Now().Add(keepFailure)}
-		} else {
-			delete(l.misses, offset)
-		}
-	})
+	if f == nil {
+		return nil, errNoFile
+	}
+	return c.newChunk(f, f.Chunks[0]), c.source.Prepare(key.Shard, f.Chunks[0])
 }
 
-func (c *Cache) newChunk(l *cachedLog, f *File, of chunkformat.Chunk) *Chunk {
-	made := &Chunk{Chunk: of, cache: c, log: l, file: f.Name}
-	if f.Aborted != nil {
-		made.aborted = f.Aborted(of.Base, of.End)
+// loadWanted loads a chunk that has room and a lease, which it releases after an error. Prefetching begins meanwhile.
+func (c *Cache) loadWanted(wanted *Chunk, end int64) (*Chunk, error) {
+	c.mu.Lock()
+	prefetch := c.planPrefetchLocked(wanted, end)
+	c.mu.Unlock()
+	if prefetch != nil {
+		c.source.Go(prefetch)
 	}
-	return made
+
+	if err := c.load([]*Chunk{wanted}); err != nil {
+		wanted.Release()
+		return nil, err
+	}
+	return wanted, nil
 }
 
-// load fetches adjacent chunks of a file with one request, and decodes them. The caller has reserved space for both their stored
+// load fetches adjacent chunks of a file with one request, and decodes them. The caller has reserved room for both their stored
 // and decoded sizes; load frees the former. After an error it drops the remaining chunks from the cache.
-func (c *Cache) load(l *cachedLog, chunks []*Chunk) error {
+func (c *Cache) load(chunks []*Chunk) error {
 	first, last := chunks[0], chunks[len(chunks)-1]
 	size := last.Position + last.Size - first.Position
-	stored, err := c.source.Read(l.Shard, first.file, first.Position, size)
+	stored, err := c.source.Read(first.log.Shard, first.file, first.Position, size)
 
 	for _, next := range chunks {
 		var appends []byte
 		if err == nil {
 			appends, err = c.decode(next, stored[next.Position-first.Position:][:next.Size])
 		}
-		c.update(l, func() {
-			c.countAgainLocked(next)
+		c.update(next.log, func() {
 			if next == last {
 				c.used -= size
 			}
 			if err != nil {
 				c.dropLocked(next)
-				return
+			} else {
+				next.appends = appends
+				next.loaded = time.Now()
+				next.used = next.loaded
+				next.queueIn(&c.recent)
 			}
-			now := time.Now()
-			next.appends = appends
-			next.loaded = now
-			next.used = now
-			next.queueIn(&c.recent)
+			close(next.ended)
+			c.settleLocked()
 		})
 		perf.GiveWay()
 	}
@@ -84,9 +115,6 @@ func (c *Cache) load(l *cachedLog, chunks []*Chunk) error {
 // decode verifies and decompresses a chunk. One of about the usual size gets a pooled buffer, which returns to the pool when the chunk is
 // dropped.
 func (c *Cache) decode(next *Chunk, stored []byte) (appends []byte, err error) {
-	c.decoding.Add(1)
-	defer c.decoding.Add(-1)
-
 	if next.pooled() {
 		next.buffer, _ = c.buffers.Get().(*chunkBuffer)
 		if next.buffer == nil {
@@ -97,5 +125,17 @@ func (c *Cache) decode(next *Chunk, stored []byte) (appends []byte, err error) {
 		appends = make([]byte, 0, next.Bytes)
 	}
 
+	c.decodes.Add(1)
 	return c.source.Decode(next.file, appends, stored, next.Chunk, next.log.Shard.ID().Identity())
+}
+
+// update calls change under the cache's lock, and then wakes the log's readers so that they retry.
+func (c *Cache) update(l *cachedLog, change func()) {
+	c.mu.Lock()
+	change()
+	l.waitingSince = time.Time{}
+	close(c.changed)
+	c.changed = make(chan struct{})
+	c.mu.Unlock()
+	l.Shard.Wake()
 }

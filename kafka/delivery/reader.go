@@ -325,11 +325,12 @@ func (r *Reader) read(next int64) (upTo int64, err error) {
 }
 
 // readSpan fills r.span. Only a fetch that has no records yet waits for room to decode a chunk in, and it lends its worker meanwhile.
+// If that wait is in vain, ErrNeedsDisk has it look at all its partitions again.
 func (r *Reader) readSpan(log tier.Log, upTo int64, size int) (err error) {
 	block, empty := r.effort > OnLoop, len(r.f.Acquired) == 0
 	r.span.IfFull = engine.SkipIfFull
 	if empty {
-		r.span.IfFull = engine.WaitIfFull
+		r.span.IfFull = engine.TryIfFull
 	}
 
 	read := func() { err = log.ReadUnlessStalled(&r.span, r.at, upTo, size, block) }

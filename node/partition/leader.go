@@ -77,7 +77,7 @@ func (l *leader) read(q ReadRequest, reply func(Page, error)) {
 	switch p, ok := l.client.tryRead(shard, q.Offset, q.Isolation, nil); {
 	case !ok:
 		reply := whileLeading(l, q.Shard, reply)
-		l.service.run(work.Ordinary, func() { l.load(shard, q, lightUnpackBytesMax, reply) })
+		l.service.run(work.Ordinary, func() { l.load(shard, q, work.Ordinary, reply) })
 	case q.Wait && p.Next == q.Offset && q.Offset <= p.HighWatermark:
 		l.park(poll{q, reply})
 	default:
@@ -108,16 +108,28 @@ func whileLeading[R any](l *leader, id model.ShardID, reply func(R, error)) func
 	return once
 }
 
-// load reads a page on a worker. It switches to a worker for CPU-heavy jobs if there is much to decompress.
-func (l *leader) load(shard *engine.Shard, q ReadRequest, unpackBytesMax int64, reply func(Page, error)) {
+// load reads a page on a worker of the given class. It switches to a worker for CPU-heavy jobs if there is much to decompress, and lends
+// its worker while it waits for room to decode a chunk in.
+func (l *leader) load(shard *engine.Shard, q ReadRequest, class work.Class, reply func(Page, error)) {
+	scan := Scan{From: q.Offset, Isolation: q.Isolation, Blocking: true, IfFull: engine.SkipIfFull}
+	if class == work.Ordinary {
+		scan.UnpackBytesMax = lightUnpackBytesMax
+	}
+
 	var reader Reader
 	log := l.service.o.Node.Log(shard)
-	p, err := reader.page(log, Scan{From: q.Offset, Isolation: q.Isolation, Blocking: true, UnpackBytesMax: unpackBytesMax}, nil)
+	p, err := reader.page(log, scan, nil)
+	if errors.Is(err, engine.ErrNoRoom) {
+		scan.IfFull = engine.TryIfFull
+		l.service.o.Node.Work.Aside(class, func() { p, err = reader.page(log, scan, nil) })
+	}
+
 	if errors.Is(err, packed.ErrBudget) {
-		l.service.run(work.Busy, func() { l.load(shard, q, 0, reply) })
+		l.service.run(work.Busy, func() { l.load(shard, q, work.Busy, reply) })
 		return
 	}
-	if errors.Is(err, tier.ErrLoading) { // a call that waited would keep its caller from reading other partitions
+	// A call that waited on would keep its caller from reading other partitions.
+	if errors.Is(err, tier.ErrLoading) || errors.Is(err, engine.ErrNoRoom) {
 		err = rpc.ErrRetry
 	} else if err != nil {
 		p.Next, err = l.skipUnreadable(log, q, p, err)

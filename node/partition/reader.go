@@ -34,6 +34,8 @@ type Scan struct {
 	BytesMax  int // log bytes to read, rounded up to a block; those of packed appends count decompressed
 	// Blocking allows waiting for the disk. Without it, such a step fails with engine.ErrNeedsLoad.
 	Blocking bool
+	// IfFull says whether a blocking step waits for room to decode a chunk in.
+	IfFull engine.IfFull
 	// UnpackBytesMax, if positive, ends the step with packed.ErrBudget rather than decompress more. Otherwise the step may wait for
 	// memory to decompress in.
 	UnpackBytesMax int64
@@ -101,6 +103,7 @@ func (r *Reader) scanSpan(log tier.Log, scan Scan, v Visitor) (next int64, err e
 			return scan.From, err
 		}
 	}
+	s.span.IfFull = scan.IfFull
 	if err = log.Read(&s.span, scan.From, scan.To, scan.BytesMax, scan.Blocking); err != nil {
 		return scan.From, err
 	}

@@ -2,6 +2,7 @@ package tier
 
 import (
 	"fmt"
+	"time"
 
 	"millrace/engine"
 	"millrace/engine/chunkcache"
@@ -13,6 +14,15 @@ import (
 
 // Records in the object store are read through a chunkcache.Cache. This file is its source, and shares the cache's memory with footers and
 // receipts.
+
+const (
+	// A sequential reader has up to prefetchBytes loaded ahead of it, in parallel requests of up to rangeBytes each.
+	prefetchBytes = 128 << 20
+	rangeBytes    = 8 << 20
+	// overdueAfter is how long readers of a log wait without the end of any load before they had better ask another replica. The request
+	// to a silent store fails only after half a minute, or never on a mount.
+	overdueAfter = 3 * time.Second
+)
 
 // logKey identifies a partition's log in one leader epoch, since only within an epoch does an offset always refer to the same
 // record.
@@ -80,6 +90,9 @@ func (c storedChunks) Locate(log chunkcache.Shard, offset int64) (*chunkcache.Fi
 	return &chunkcache.File{Name: f.Name(f.Shard), Chunks: f.ChunksFrom(offset), Aborted: aborted}, err
 }
 
+// Prepare implements chunkcache.Source. Nothing of an object is kept outside the cache.
+func (storedChunks) Prepare(chunkcache.Shard, chunkformat.Chunk) error { return nil }
+
 // Read implements chunkcache.Source.
 func (c storedChunks) Read(_ chunkcache.Shard, name string, position, size int64) ([]byte, error) {
 	return c.s.objects.get(c.s.ctx, name, position, size)
@@ -106,6 +119,3 @@ func (c storedChunks) Failed(cause error) error {
 
 // Go implements chunkcache.Source.
 func (c storedChunks) Go(load func()) { c.s.locked(func() { c.s.goLocked(load) }) }
-
-// Remote implements chunkcache.Source.
-func (storedChunks) Remote() bool { return true }

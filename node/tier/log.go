@@ -63,7 +63,7 @@ func (l Log) StoreFails() bool {
 	if l.tiers == nil {
 		return false
 	}
-	return l.tiers.objects.failure() != nil || l.tiers.cache.Overdue(logKey{l.Shard, l.Shard.State().LeaderEpoch}.cached())
+	return l.tiers.objects.failure() != nil || l.tiers.cache.Waited(logKey{l.Shard, l.Shard.State().LeaderEpoch}.cached()) >= overdueAfter
 }
 
 // Read leases bytes like engine.Reader.Read, but they are always resident in memory. Unless block is set, it fails with engine.ErrNeedsLoad
@@ -103,7 +103,7 @@ func (l Log) Read(sp *engine.Span, offset, upTo int64, maxBytes int, block bool)
 	sp.AtBlock = part.AtBlock
 	sp.Offset = max(offset, part.Header.BaseOffset)
 	sp.LogEnd = l.Shard.State().LogEnd
-	sp.Borrow(c, c.Appends(), part.Start, part.End)
+	sp.BorrowRemote(c, c.Appends(), part.Start, part.End)
 	return nil
 }
 

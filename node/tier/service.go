@@ -140,7 +140,8 @@ func New(o Options) *Service {
 	s := &Service{o: o, began: time.Now(), partitions: map[model.ShardID]*partition{}, receiptsLoaded: map[*engine.Store]bool{}}
 	s.ctx, s.stop = context.WithCancel(context.Background())
 	s.objects = newObjects(s)
-	s.cache = chunkcache.New(s.ctx, storedChunks{s}, s.chunkBytesMax(0 /* receiptBytes */))
+	window := chunkcache.Window{Bytes: prefetchBytes, RangeBytes: rangeBytes}
+	s.cache = chunkcache.New(s.ctx, storedChunks{s}, s.chunkBytesMax(0 /* receiptBytes */), window)
 	s.decoder = sync.OnceValue(chunkformat.NewDecoder)
 
 	s.uploads.slots = make(chan struct{}, uploadsMax)
