@@ -36,7 +36,7 @@ func (k logKey) cached() chunkcache.Key { return chunkcache.Key{Shard: k.shard, 
 // chunkBytesMax returns the bytes that footers and receipts leave for chunks.
 func (s *Service) chunkBytesMax(receiptBytes int64) int64 {
 	total := s.o.Config.Tier.CacheBytes
-	return total - total/footerShare - min(receiptBytes, total/receiptShare)
+	return total - total/footerDivisor - min(receiptBytes, total/receiptDivisor)
 }
 
 // chargeReceipts lowers the limit for chunks by the bytes that the receipts of all partitions now take (see receipts.go). Each call

@@ -18,8 +18,8 @@ import (
 )
 
 const (
-	// Footers get 1/footerShare of the cache.
-	footerShare = 8
+	// Footers get 1/footerDivisor of the cache.
+	footerDivisor = 8
 	// getAttempts is how many times a read is attempted before its error is returned.
 	getAttempts = 5
 	// failureLasts is how long a failed read is reported if no further read follows.
@@ -293,7 +293,7 @@ func (o *objects) keepLocked(c *cachedFooter) {
 
 	c.element = o.recent.PushBack(c)
 	o.bytes += size(c.footer)
-	for o.bytes > o.s.o.Config.Tier.CacheBytes/footerShare {
+	for o.bytes > o.s.o.Config.Tier.CacheBytes/footerDivisor {
 		old := o.recent.Remove(o.recent.Front()).(*cachedFooter)
 		o.bytes -= size(old.footer)
 		delete(o.footers, old.name)

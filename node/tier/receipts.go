@@ -17,8 +17,8 @@ import (
 // of memory, and on the disk.
 
 const (
-	// Receipts get up to 1/receiptShare of the cache.
-	receiptShare = 8
+	// Receipts get up to 1/receiptDivisor of the cache.
+	receiptDivisor = 8
 	// evictedReceiptsMax is how many receipts of evicted records are kept for replicas that are behind.
 	evictedReceiptsMax = 64
 	// The pause between two saves grows with the receipts, so that a large file is written rarely.
@@ -129,7 +129,7 @@ func (s *Service) budgetReceipts(all []*partition) (limit int) {
 		total += lengths[i]
 	}
 	s.chargeReceipts(int64(total) * copies.ReceiptBytes)
-	return copies.FairLimit(lengths, int(s.o.Config.Tier.CacheBytes/receiptShare/copies.ReceiptBytes))
+	return copies.FairLimit(lengths, int(s.o.Config.Tier.CacheBytes/receiptDivisor/copies.ReceiptBytes))
 }
 
 // receiptsLoadedLocked reports whether the receipts of a data directory are in memory. Its first call has them loaded.
