@@ -67,7 +67,7 @@ func TestLoadsStayCloseToFewFastReaders(t *testing.T) {
 			disk.pool.Stop()
 
 			if slow.loaded.Load() != 0 || fast[0].loaded.Load() == 0 {
-				t.Errorf("seed %d: loaded up to %d for a slow reader, and %d for a fast one", seed, slow.loaded.Load(), fast[0].loaded.Load())
+				t.Errorf("seed %d: loaded to %d for a slow reader, %d for a fast one", seed, slow.loaded.Load(), fast[0].loaded.Load())
 			}
 			if held := disk.held.Load(); held != 0 {
 				t.Errorf("seed %d: %d files are still held", seed, held)

@@ -32,7 +32,7 @@ func TestNoByteWaitsLongerThanAPeriod(t *testing.T) {
 				at := plan.At().Offset
 				waited := time.Duration(now-verifiedAt[at]) * time.Millisecond
 				if age := plan.Status(now, period).AgeSeconds; waited > period || waited.Seconds() > age+1e-3 {
-					t.Fatalf("seed %d: step %d has waited %v of a period of %v, and the reported age is %v s", seed, at, waited, period, age)
+					t.Fatalf("seed %d: step %d has waited %v of a period of %v, and reports %v s", seed, at, waited, period, age)
 				}
 				verifiedAt[at] = now
 				plan.Verified(at+1, stepBytes)
