@@ -20,7 +20,7 @@ import (
 const (
 	// futureSuffix marks the directory of a shard that is being copied. The next start removes it.
 	futureSuffix   = ".future"
-	moveChunkBytes = 1 << 20
+	movePieceBytes = 1 << 20
 	// moveRestBytes is the most that may remain to be copied when a move blocks appends for its final step.
 	moveRestBytes = 4 << 20
 )
@@ -105,7 +105,7 @@ func (m *shardMove) run() error {
 		return err
 	}
 
-	m.buffer = make([]byte, moveChunkBytes)
+	m.buffer = make([]byte, movePieceBytes)
 	for {
 		n, err := m.catchUp()
 		if err != nil {
@@ -207,7 +207,7 @@ func (m *shardMove) copySegment(s *segment, path string, at, upTo int64, begun b
 			return ErrShardDeleted
 		}
 
-		chunk, err := m.pace(min(upTo-at, moveChunkBytes))
+		piece, err := m.pace(min(upTo-at, movePieceBytes))
 		if err == nil {
 			err = m.checkRoom(upTo - at)
 		}
@@ -215,19 +215,19 @@ func (m *shardMove) copySegment(s *segment, path string, at, upTo int64, begun b
 			return err
 		}
 
-		if err := m.copyChunk(s, from, out.Writable(), at, m.buffer[:chunk]); err != nil {
+		if err := m.copyPiece(s, from, out.Writable(), at, m.buffer[:piece]); err != nil {
 			return err
 		}
-		at += chunk
-		m.to.space.Took(chunk)
-		m.progress.Bytes.Add(chunk)
+		at += piece
+		m.to.space.Took(piece)
+		m.progress.Bytes.Add(piece)
 	}
 	return out.Writable().Sync()
 }
 
-// copyChunk copies the bytes at a position through b. Until appends are blocked, it gives way to the producers of both disks.
+// copyPiece copies the bytes at a position through b. Until appends are blocked, it gives way to the producers of both disks.
 // Unreadable bytes become damage of the copy, and are repaired there: the disk that is being drained may have no room for that.
-func (m *shardMove) copyChunk(s *segment, from io.ReaderAt, out diskio.File, at int64, b []byte) error {
+func (m *shardMove) copyPiece(s *segment, from io.ReaderAt, out diskio.File, at int64, b []byte) error {
 	yields := !m.progress.Swapping.Load()
 	if yields {
 		m.from.store.GiveWay(int64(len(b)))

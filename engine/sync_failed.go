@@ -67,7 +67,7 @@ func (c *handleCache) writeAgain(s *segment, from, to int64) error {
 	if s.compressed { // The positions in the log say nothing about those in the file.
 		from, to = 0, s.compressedBytes
 	}
-	buffer := make([]byte, min(to-from, moveChunkBytes))
+	buffer := make([]byte, min(to-from, movePieceBytes))
 	for from < to {
 		b := buffer[:min(int64(len(buffer)), to-from)]
 		_, err = h.file.ReadAt(b, from)
