@@ -24,7 +24,7 @@ import (
 )
 
 // A reset has two steps, so that exactly the offsets shown are committed: a GET computes them, and a POST sends them back. The POST also
-// has the offsets from which they were computed, and is refused if those have changed.
+// has the offsets from which they were computed, and is refused if those have changed, or if the log no longer has a new one.
 
 // previewTimeout is how long a preview waits for the leaders of its partitions.
 const previewTimeout = 15 * time.Second
@@ -161,11 +161,33 @@ func resetOffsets(v *view, r *request) (any, error) {
 			return nil, refusef(http.StatusBadRequest, "topic %q has no partition %d with an offset %d", t.Name, number, offset)
 		}
 	}
+	if wish.Current != nil {
+		if err := v.checkRetained(t, wish.Offsets); err != nil {
+			return nil, err
+		}
+	}
+
 	coordinator := v.ID
 	if v.Clustered() && v.ControllerID() != cluster.NoLeader {
 		coordinator = v.ControllerID()
 	}
 	return v.route(r.Context(), coordinator, routedChange{By: authorOf(r), Reset: &newOffsets{wish.ID, t.Name, wish.Offsets, wish.Current}})
+}
+
+// checkRetained refuses a reset to records that were deleted after its preview. A consumer would begin where its auto.offset.reset says,
+// which by default is the end.
+func (v *view) checkRetained(t *cluster.Topic, offsets map[int32]int64) error {
+	extents := v.extents(map[string]bool{t.Name: true})[t.Name]
+	for _, number := range slices.Sorted(maps.Keys(offsets)) {
+		switch e, known := extents[number]; {
+		case !known:
+			return refusef(http.StatusServiceUnavailable, "partition %d has no leader that responds, so nothing was reset", number)
+		case offsets[number] < e.Start:
+			return refusef(http.StatusConflict, "partition %d now starts at offset %d, after %d, so nothing was reset: preview again",
+				number, e.Start, offsets[number])
+		}
+	}
+	return nil
 }
 
 // commitHere commits offsets from outside the group, as an admin client does. The coordinator allows that only while the group
