@@ -29,6 +29,16 @@ type limits struct {
 
 func (m limits) expired(time int64) bool { return m.Expired(time, m.now) }
 
+// takesAll reports whether a tier's totals show that all its objects go. pending is the number of bytes that exist only locally.
+func (m limits) takesAll(t cluster.Tier, pending int64) bool {
+	return m.expired(t.NewestTime) || m.Exceeded(pending)
+}
+
+// keepsAll reports whether they show that none goes.
+func (m limits) keepsAll(t cluster.Tier, pending int64) bool {
+	return t.OldestTime != 0 && !m.expired(t.OldestTime) && !m.Exceeded(min(t.Bytes, t.ObjectBytes)+pending)
+}
+
 // cut returns the offset below which segments are to be deleted, given that those below from already are. timeOf returns the
 // time by which a segment's age is measured.
 func (m limits) cut(segments []engine.SegmentInfo, from, highWatermark int64, timeOf func(engine.SegmentInfo) int64) int64 {
@@ -135,13 +145,12 @@ func (s *Service) expire(p *partition, l logView, m limits, storeUp *bool) error
 		// A backup is the store's copy of a compacted log that is wholly local, so only the segments decide what expires. Without limits,
 		// the steps below only recompute totals that raise has left as upper bounds.
 		m = limits{Limits: retention.Limits{Age: engine.Forever, Bytes: -1}}
-	case m.expired(t.NewestTime) || m.Exceeded(pending):
+	case m.takesAll(t, pending):
 		// All objects expire, and perhaps local segments after them.
 		return s.raiseStart(s.ctx, l.id, l.state.LeaderEpoch, localFrom(t.End))
 	}
 
-	keepsAll := t.OldestTime != 0 && !m.expired(t.OldestTime) && !m.Exceeded(min(t.Bytes, t.ObjectBytes)+pending)
-	if !t.Holds() || !*storeUp || keepsAll {
+	if !t.Holds() || !*storeUp || m.keepsAll(t, pending) {
 		return nil
 	}
 
