@@ -71,10 +71,18 @@ function configTable(kit, title, columns, pinned) {
   };
 }
 
-/** @type {(name: string, from: string, to: string) => boolean} whether a change lets the topic drop records that it keeps now */
-function dropsRecords(name, from, to) {
+// A lower value of one of these makes compaction remove records sooner.
+const compactionPaces = ["min.compaction.lag.ms", "max.compaction.lag.ms", "min.cleanable.dirty.ratio", "segment.ms", "segment.bytes"];
+
+/**
+ * Whether a change lets a topic with some cleanup.policy drop records that it keeps now.
+ * @type {(name: string, from: string, to: string, cleanup: string) => boolean}
+ */
+function dropsRecords(name, from, to, cleanup) {
   if (name === "cleanup.policy") return ["delete", "compact"].some((policy) => to.includes(policy) && !from.includes(policy));
-  if (!["retention.ms", "retention.bytes", "delete.retention.ms"].includes(name)) return false;
+  if (name === "remote.storage.enable") return from === "true" && to.trim().toLowerCase() !== "true";
+  const hastensCompaction = compactionPaces.includes(name) && cleanup.includes("compact");
+  if (!hastensCompaction && !["retention.ms", "retention.bytes", "delete.retention.ms"].includes(name)) return false;
   /** @param {string} text */
   const limit = (text) => text && Number(text) >= 0 ? Number(text) : Infinity;
   return limit(to) < limit(from);
@@ -106,7 +114,7 @@ function configForm(kit, topic, topic_id, config, close) {
     const from = current.value ?? "";
     const to = pressed === reset ? current.fallback ?? from : typed;
 
-    if (dropsRecords(name, from, to)) {
+    if (dropsRecords(name, from, to, rows.find((c) => c.name === "cleanup.policy")?.value ?? "")) {
       const question = `Change ${name} from ${words(from)} to ${words(to)}? This can delete records for good.`;
       const loss = await describeLoss(kit, { name: topic, config: name, ...(pressed === reset ? {} : { value: typed }) });
       if (!confirm(question + loss.words)) throw new kit.Refused("Nothing was changed.");

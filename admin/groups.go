@@ -34,6 +34,7 @@ type GroupRow struct {
 	lag         int64
 	assigned    []groupOffset // The uncommitted partitions, with those whose end is not known.
 	uncommitted []groupOffset
+	neverRead   bool       // It has stopped, and Lag counts partitions in which it has no offset.
 	queues      []queueRow // Set for share groups.
 }
 

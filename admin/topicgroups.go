@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+	"sync"
 
 	"millrace/access/acl"
 	"millrace/engine/model"
@@ -31,6 +32,7 @@ func (v *view) topicGroups(p *parameters) (any, error) {
 	}
 	var rows []readerRow
 	groups, lags := visible(p.caller, acl.Group, v.groupRows(), groupID), v.Kafka.Groups().Lags()
+	extents := sync.OnceValue(func() map[int32]extent { return v.extents(map[string]bool{t.Name: true})[t.Name] })
 	for _, g := range groups {
 		var in GroupRow
 		if g.queues != nil {
@@ -39,7 +41,11 @@ func (v *view) topicGroups(p *parameters) (any, error) {
 			in.setSum(lags.Sum(groupID(&g), func(topic model.TopicID) bool { return topic == t.ID }))
 		}
 		offsets := in.Offsets + in.Unknown
-		in.addUncommitted(slices.DeleteFunc(slices.Clone(g.assigned), func(u groupOffset) bool { return u.Topic != t.Name }))
+		if g.neverRead && offsets > 0 {
+			in.addUncommitted(v.withoutOffset(groupID(&g), t, extents()))
+		} else {
+			in.addUncommitted(slices.DeleteFunc(slices.Clone(g.assigned), func(u groupOffset) bool { return u.Topic != t.Name }))
+		}
 		if offsets+len(in.assigned) > 0 {
 			rows = append(rows, readerRow{ID: g.ID, State: g.State, Members: g.Members, Offsets: offsets, Lag: in.Lag, lag: in.lag,
 				Uncommitted: in.Uncommitted, Unknown: in.Unknown})

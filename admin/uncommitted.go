@@ -3,6 +3,8 @@ package admin
 import (
 	"maps"
 	"slices"
+
+	"millrace/meta/cluster"
 )
 
 // extent is the range of offsets that consumers can read in a partition.
@@ -58,6 +60,17 @@ func (v *view) uncommitted() map[string][]groupOffset {
 					Topic: a.Topic, Partition: p, Offset: e.Start, Lag: e.End - e.Start, End: e.End, unknown: !known,
 				})
 			}
+		}
+	}
+	return rows
+}
+
+// withoutOffset returns the partitions of a topic in which a group has no offset, unless they are known to be empty.
+func (v *view) withoutOffset(group string, t *cluster.Topic, extents map[int32]extent) (rows []groupOffset) {
+	for p := range int32(len(t.Partitions)) {
+		_, committed := v.Kafka.Groups().GroupStore().Offset(group, t.ID, p)
+		if e, known := extents[p]; !committed && (!known || e.Start < e.End) {
+			rows = append(rows, groupOffset{Topic: t.Name, Partition: p, Offset: e.Start, Lag: e.End - e.Start, End: e.End, unknown: !known})
 		}
 	}
 	return rows

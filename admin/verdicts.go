@@ -35,8 +35,16 @@ func (v *view) addVerdicts(rows []GroupRow, q coordinator.ReportsQuery) {
 	}
 }
 
+// setVerdict must follow the count of the lag, to which it adds.
 func (g *GroupRow) setVerdict(r *progress.Report) {
 	g.Status, g.ReadRate, g.LagRate = r.Status, r.ReadRate, r.LagRate
+	g.neverRead = r.Uncommitted != nil && g.Members == 0
+	if g.neverRead { // Only the verdicts follow the partitions that have neither a member nor an offset.
+		g.lag += r.Uncommitted.Lag
+		g.Uncommitted += r.Uncommitted.Partitions
+		g.Unknown += r.Uncommitted.Unknown
+		g.Lag = g.knownLag()
+	}
 }
 
 // addPartitionVerdicts gives a group and its listed partitions the verdicts of one moment.
@@ -67,14 +75,14 @@ func (v *view) addPartitionVerdicts(g *groupDetail, c caller) {
 	}
 }
 
-// addUnassigned lists the partitions that have neither a member nor a commit, although the members subscribe to their topics.
+// addUnassigned lists the partitions that have neither a member nor a commit, although the group reads their topics.
 func (g *groupDetail) addUnassigned(judged []progress.Partition) {
 	listed := make(map[topicPartition]bool, len(g.UncommittedList))
 	for _, u := range g.UncommittedList {
 		listed[topicPartition{u.Topic, u.Partition}] = true
 	}
 	for _, p := range judged {
-		untouched := p.Cause == progress.Unassigned && p.Offset < 0
+		untouched := p.NeverRead() || (p.Cause == progress.Unassigned && p.Offset < 0)
 		if untouched && !listed[topicPartition{p.Topic, p.Partition}] && len(g.UncommittedList) < listMax {
 			g.UncommittedList = append(g.UncommittedList,
 				groupOffset{Topic: p.Topic, Partition: p.Partition, Offset: p.Start, Lag: p.Lag, End: p.Start + p.Lag})

@@ -1,8 +1,10 @@
 package kafka
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -15,6 +17,9 @@ import (
 // PreviewTag is a private tagged field of ListOffsets, which is harmless at a broker that ignores the field. In a request without
 // topics it holds a coordinator.Deletion as JSON, and in the response a previewAnswer.
 const PreviewTag = 0x4D58
+
+// previewWaitMax bounds the timeout that a request for a preview may set.
+const previewWaitMax = 5 * time.Minute
 
 // ErrNoPreview is the answer of a broker that does not know PreviewTag.
 var ErrNoPreview = errors.New("this broker cannot tell what a deletion would remove: that takes millrace 0.10 or later")
@@ -56,6 +61,13 @@ func DeletionNeeds(d *coordinator.Deletion) acl.Operation {
 
 // previewDeletion answers a PreviewRequest, whose sender must be allowed to make the deletion. It blocks.
 func (s *Server) previewDeletion(r *call.Request, field []byte, resp *kmsg.ListOffsetsResponse) {
+	ctx := r.Ctx
+	if req := r.Body.(*kmsg.ListOffsetsRequest); req.Version >= 10 && req.TimeoutMillis > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, min(time.Duration(req.TimeoutMillis)*time.Millisecond, previewWaitMax))
+		defer cancel()
+	}
+
 	var d coordinator.Deletion
 	var a previewAnswer
 	rights := r.Session.Rights()
@@ -64,7 +76,7 @@ func (s *Server) previewDeletion(r *call.Request, field []byte, resp *kmsg.ListO
 		err = kerr.TopicAuthorizationFailed
 	}
 	if err == nil {
-		a.Preview, err = s.coordinator.Preview(r.Ctx, &d, func(group string) bool { return rights.Allows(acl.Describe, acl.Group, group) })
+		a.Preview, err = s.coordinator.Preview(ctx, &d, func(group string) bool { return rights.Allows(acl.Describe, acl.Group, group) })
 	}
 	if err != nil {
 		a = previewAnswer{Error: err.Error()}

@@ -74,8 +74,12 @@ func (d *groupDescription) addVerdicts(ctx context.Context, adm *remote.Session,
 
 	// A partition with neither a member nor a commit is known only from its verdict.
 	for tp, p := range judged {
-		if p.Cause == progress.Unassigned && p.Offset < 0 {
-			d.Partitions = append(d.Partitions, groupLagRow{topicPartition: tp, End: new(p.Start + p.Lag), Status: p.Status, start: p.Start})
+		row := groupLagRow{topicPartition: tp, End: new(p.Start + p.Lag), Status: p.Status, start: p.Start}
+		if p.NeverRead() {
+			row.Lag = &p.Lag
+		}
+		if p.NeverRead() || (p.Cause == progress.Unassigned && p.Offset < 0) {
+			d.Partitions = append(d.Partitions, row)
 		}
 	}
 	slices.SortFunc(d.Partitions, func(a, b groupLagRow) int {

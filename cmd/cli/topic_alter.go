@@ -82,7 +82,7 @@ func topicAlterCommand(a *base.App) *cobra.Command {
 	flags.StringArrayVarP(&f.configs, "config", "c", nil, "NAME=VALUE of a topic config to set; repeatable")
 	flags.StringArrayVar(&f.deleted, "delete-config", nil, "NAME of a topic config to reset to its default; repeatable")
 	flags.BoolVar(&f.dryRun, "dry-run", false,
-		"only show the moves of --replication-factor, or what retention would delete under the new configs")
+		"only show the moves of --replication-factor, or what retention and compaction would delete under the new configs")
 	flags.BoolVarP(&f.yes, "yes", "y", false, yesHelp)
 	flags.BoolVar(&f.asJSON, "json", false, "print JSON")
 	return cmd
@@ -125,8 +125,16 @@ func (f *alterFlags) changes(a *base.App, cmd *cobra.Command) (changes []kadm.Al
 
 func concernsRetention(c kadm.AlterConfig) bool { return isRetention(c.Name) }
 
+// isRetention reports whether a change of a config can make records go sooner.
 func isRetention(config string) bool {
-	return config == "retention.ms" || config == "retention.bytes" || config == "cleanup.policy"
+	return pacesCompaction(config) ||
+		slices.Contains([]string{"retention.ms", "retention.bytes", "cleanup.policy", "remote.storage.enable"}, config)
+}
+
+// pacesCompaction reports whether a lower value of a config makes compaction remove records sooner.
+func pacesCompaction(config string) bool {
+	return slices.Contains([]string{"min.compaction.lag.ms", "max.compaction.lag.ms", "min.cleanable.dirty.ratio", "delete.retention.ms",
+		"segment.ms", "segment.bytes"}, config)
 }
 
 // deletionBy has the broker validate changes of configs, and returns them as a deletion.

@@ -16,6 +16,7 @@ import (
 	"millrace/internal/escape"
 	"millrace/kafka"
 	"millrace/kafka/coordinator"
+	"millrace/kafka/group/progress"
 )
 
 const yesHelp = "on a terminal, do not ask before a group loses records that it has not read"
@@ -27,11 +28,19 @@ type deletionPlan func(context.Context, *remote.Session) (*coordinator.Deletion,
 
 // previewDeletion asks a broker what a deletion would remove.
 func previewDeletion(ctx context.Context, adm *remote.Session, d *coordinator.Deletion) (p coordinator.Preview, err error) {
-	cluster, err := adm.BrokerMetadata(ctx)
+	cluster, err := adm.Brokers(ctx)
 	if err != nil {
 		return p, err
 	}
-	resp, err := kafka.PreviewRequest(d).RequestWith(ctx, adm.Raw.Broker(int(cluster.Controller)))
+
+	ctx, cancel := adm.Traffic.WithTimeout(ctx, adm.Timeout)
+	defer cancel()
+	req := kafka.PreviewRequest(d)
+	req.TimeoutMillis = adm.BrokerTimeout()
+	resp, err := req.RequestWith(ctx, adm.Raw.Broker(int(cluster.ControllerID)))
+	if err != nil && errors.Is(context.Cause(ctx), context.DeadlineExceeded) {
+		return p, fmt.Errorf("topic %s: node %d has sent no preview within %v; --timeout waits longer", d.Topic, cluster.ControllerID, adm.Timeout)
+	}
 	if err == nil {
 		p, err = kafka.PreviewOf(resp)
 	}
@@ -61,19 +70,40 @@ func showDeletion(ctx context.Context, a *base.App, client *remote.Flags, plan d
 }
 
 func writePreview(w io.Writer, p *coordinator.Preview) {
-	if p.Records == 0 {
+	switch {
+	case p.Records > 0:
+		writeRemoved(w, p)
+		writeLosers(w, p)
+	case p.Complete:
 		escape.Fprintf(w, "This deletes no record of %s now.\n", p.Topic)
-		return
 	}
 
-	escape.Fprintf(w, "This deletes %s in %s of %s, about %s of each replica", base.Count(p.Records, "record"),
+	for _, g := range p.Expiring {
+		escape.Fprintf(w, "Group %s may lose records in %s, unless it reads them first.\n", g.Group, progress.Span(g.Seconds))
+	}
+	if p.ExpiringLeft > 0 {
+		fmt.Fprintf(w, "Unread records expire sooner for %s, not shown here.\n", base.Count(int64(p.ExpiringLeft), "group"))
+	}
+	if !p.Complete {
+		fmt.Fprintln(w, "Not all was examined, since a node runs an earlier release: other records may go, and other groups may lose some.")
+	}
+}
+
+func writeRemoved(w io.Writer, p *coordinator.Preview) {
+	bound := ""
+	if p.AtMost {
+		bound = "at most "
+	}
+	escape.Fprintf(w, "This deletes %s%s in %s of %s, about %s of each replica", bound, base.Count(p.Records, "record"),
 		base.Count(int64(len(p.Partitions)), "partition"), p.Topic, base.Size(p.Bytes))
 	if p.Newest != nil {
 		fmt.Fprintf(w, ", up to %s", p.Newest.Format(time.RFC3339))
 	}
 	fmt.Fprintln(w, ".")
-	if p.AtMost {
-		fmt.Fprintln(w, "That is the most: records that are not compressed yet will shrink, and leave room for more.")
+
+	if p.Compactable > 0 {
+		fmt.Fprintf(w, "Of these, %d are left to compaction, which keeps the last value of each key. Their keys were not examined.\n",
+			p.Compactable)
 	}
 	if p.Later > 0 {
 		fmt.Fprintf(w, "Of these, %d stay until the newest record of their segment is too old as well.\n", p.Later)
@@ -84,13 +114,19 @@ func writePreview(w io.Writer, p *coordinator.Preview) {
 				c.Partition, c.FreesFrom)
 		}
 	}
+}
 
+func writeLosers(w io.Writer, p *coordinator.Preview) {
 	for _, g := range p.Groups {
-		escape.Fprintf(w, "Group %s has not read %d of them.\n", g.Group, g.Unread)
+		escape.Fprintf(w, "Group %s has not read %d of them", g.Group, g.Unread)
+		if g.Uncommitted > 0 {
+			fmt.Fprintf(w, ", counting all %d in partitions where it has no offset", g.Uncommitted)
+		}
+		fmt.Fprintln(w, ".")
 	}
 	if p.GroupsLeft > 0 {
 		fmt.Fprintf(w, "Some are unread by %s, not shown here.\n", base.Count(int64(p.GroupsLeft), "group"))
-	} else if len(p.Groups) == 0 {
+	} else if len(p.Groups) == 0 && p.Complete {
 		fmt.Fprintln(w, "No group has an offset before them.")
 	}
 }
@@ -101,7 +137,7 @@ func asks(a *base.App) bool { return a.InTerminal && a.OutTerminal && a.Terminal
 // confirmDeletion asks before a deletion by which a group would, or might, lose records. It returns errDeclined unless the answer is
 // yes. It has a session of its own, so that the wait for the answer uses up no timeout.
 func confirmDeletion(ctx context.Context, a *base.App, client *remote.Flags, plan deletionPlan) error {
-	var p coordinator.Preview
+	p := coordinator.Preview{Complete: true}
 	var unknown error
 	if err := client.Admin(ctx, func(ctx context.Context, adm *remote.Session) error {
 		d, err := plan(ctx, adm)
@@ -113,8 +149,9 @@ func confirmDeletion(ctx context.Context, a *base.App, client *remote.Flags, pla
 		return err
 	}
 
+	harmless := p.Complete && len(p.Groups)+p.GroupsLeft+len(p.Expiring)+p.ExpiringLeft == 0
 	switch {
-	case unknown == nil && len(p.Groups)+p.GroupsLeft == 0:
+	case unknown == nil && (harmless || p.Refused):
 		return nil
 	case errors.Is(unknown, kafka.ErrNoPreview):
 		escape.Fprintf(a.Err, "warning: it is not known whether a group loses records: %s\n", kafka.ErrNoPreview)
@@ -153,11 +190,12 @@ func keepsAsMuch(d *coordinator.Deletion, current map[string]string) bool {
 	if len(d.Before) > 0 || slices.ContainsFunc(d.Reset, isRetention) {
 		return false
 	}
+	compacted := current["cleanup.policy"] != "delete"
 	for name, value := range d.Set {
-		from, fromErr := strconv.ParseInt(current[name], 10, 64)
-		to, toErr := strconv.ParseInt(value, 10, 64)
+		from, fromErr := strconv.ParseFloat(current[name], 64)
+		to, toErr := strconv.ParseFloat(value, 64)
 		raised := toErr == nil && (to < 0 || (fromErr == nil && 0 <= from && from <= to))
-		if isRetention(name) && !raised && value != current[name] {
+		if isRetention(name) && (compacted || !pacesCompaction(name)) && !raised && value != current[name] {
 			return false
 		}
 	}

@@ -47,7 +47,7 @@ func TestDryRunsSayWhatWouldGoAndWhoHasNotReadIt(t *testing.T) {
 	o.want(0, "deletes 10 records", "topic", "alter", "orders", "--delete-config", "retention.ms", "--dry-run")
 	o.want(0, "deletes 10 records", "topic", "alter", "orders", "-c", "retention.bytes=0", "--dry-run")
 	o.want(0, "deletes no record", "topic", "alter", "orders", "-c", "retention.bytes=1MB", "--dry-run")
-	o.want(0, "deletes no record", "topic", "alter", "orders", "-c", "retention.ms=1d", "-c", "cleanup.policy=compact", "--dry-run")
+	o.want(0, "10 are left to compaction", "topic", "alter", "orders", "-c", "retention.ms=1d", "-c", "cleanup.policy=compact", "--dry-run")
 	o.want(1, "retention.ms", "topic", "alter", "orders", "-c", "retention.ms=-7", "--dry-run")
 	o.want(0, "v0\nv1\n", "consume", "orders")
 	o.want(0, "-1", "config", "describe", "topic", "orders", "retention.ms")
@@ -75,6 +75,7 @@ func TestDeletionsAskOnATerminalIfAGroupWouldLoseRecords(t *testing.T) {
 	f("", false, 0, "v1", before("1")...)
 	f("", true, 1, "v1", before("3")...)
 	f("no\n", true, 1, "v1", "topic", "alter", "orders", "-c", "retention.ms=1h")
+	f("no\n", true, 1, "v1", "topic", "alter", "orders", "-c", "cleanup.policy=compact")
 	f("", false, 0, "v1", "topic", "alter", "orders", "-c", "retention.bytes=1GB")
 	f("y\n", true, 0, "v3", before("3")...)
 	f("", false, 0, "v4", before("4", "--yes")...)
@@ -97,7 +98,7 @@ func TestDryRunCountsASegmentThatOutgrowsTheNewLimit(t *testing.T) {
 	o.want(0, "deletes no record", "topic", "alter", "orders", "-c", "retention.bytes=10MB", "--dry-run")
 	o.want(0, "Of these, 10 stay until", "topic", "alter", "orders", "-c", "retention.ms=1d", "--dry-run")
 
-	const caveat = "That is the most"
+	const caveat = "deletes at most"
 	isCertain := func(config string) bool {
 		return !strings.Contains(o.want(0, "This deletes", "topic", "alter", "orders", "-c", config, "--dry-run"), caveat)
 	}
@@ -124,14 +125,19 @@ func TestBrokerWithoutPreviewsFailsADryRunAndHoldsUpNoChange(t *testing.T) {
 }
 
 func TestRaisedRetentionNeedsNoPreview(t *testing.T) {
-	current := map[string]string{"retention.ms": "1000", "retention.bytes": "-1", "cleanup.policy": "compact"}
+	current := map[string]string{"retention.ms": "1000", "retention.bytes": "-1", "cleanup.policy": "compact",
+		"min.compaction.lag.ms": "50", "min.cleanable.dirty.ratio": "0.5"}
 	for change, want := range map[string]bool{
-		"retention.ms=2000": true, "retention.ms=-1": true, "cleanup.policy=compact": true, "segment.ms=1": true,
+		"retention.ms=2000": true, "retention.ms=-1": true, "cleanup.policy=compact": true, "flush.ms=1": true,
 		"retention.ms=999": false, "retention.bytes=5": false, "cleanup.policy=delete": false,
+		"min.compaction.lag.ms=60": true, "min.compaction.lag.ms=40": false, "min.cleanable.dirty.ratio=0.1": false,
 	} {
 		name, value, _ := strings.Cut(change, "=")
 		bt.Want(t, change, keepsAsMuch(&coordinator.Deletion{Set: map[string]string{name: value}}, current), want)
 	}
+	current["cleanup.policy"] = "delete"
+	bt.Want(t, "a lag without compaction", keepsAsMuch(&coordinator.Deletion{Set: map[string]string{"min.compaction.lag.ms": "1"}}, current),
+		true)
 	bt.Want(t, "an unknown limit", keepsAsMuch(&coordinator.Deletion{Set: map[string]string{"retention.ms": "5"}}, nil), false)
 	bt.Want(t, "a reset", keepsAsMuch(&coordinator.Deletion{Reset: []string{"retention.ms"}}, current), false)
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"millrace/engine"
+	"millrace/engine/retention"
 	"millrace/kafka/group/progress"
 	"millrace/meta/cluster"
 	"millrace/node/rpc"
@@ -116,8 +117,8 @@ func (s *Service) describeLog(log *progress.Log, shard *engine.Shard) {
 		SegmentSeconds: config.SegmentAge.Seconds(), NextCheck: next.Seconds(), CheckSeconds: interval.Seconds()}
 	t := s.node.Log(shard).Tier()
 	totalsKnown := !t.Holds() || t.OldestTime != 0 // Otherwise they are about to be recomputed.
-	if config.CleanupDelete && totalsKnown {
-		log.RetentionSeconds, log.RetentionBytes = config.RetentionAge.Seconds(), config.RetentionBytes
+	if totalsKnown {
+		log.SetLimits(retention.Of(&config))
 	}
 
 	// The retention of a tiered topic deletes objects, and does not wait for the end of a segment.

@@ -89,6 +89,12 @@ func (s *Service) runRound(ctx context.Context, h *progress.History) (bookmarks,
 	rejoins := s.o.Rejoins()
 
 	o := progress.Observation{OffsetRetention: s.node.Config.OffsetsRetention.Seconds()}
+	o.PartitionsOf = func(id model.TopicID) int {
+		if t := image.TopicByID(id); t != nil {
+			return len(t.Partitions)
+		}
+		return 0
+	}
 	observe := func(id string, m *progress.Membership) {
 		o.ID, o.Membership, o.Rejoin = id, m, rejoins[id]
 		configs := image.GroupConfigs(id).Configs

@@ -3,6 +3,7 @@ package progress
 import (
 	"bytes"
 	"cmp"
+	"maps"
 	"slices"
 
 	"millrace/engine/model"
@@ -91,6 +92,8 @@ type Observation struct {
 
 	OffsetRetention float64 // For how long offsets outlast their commit and the last member. 0 is for ever.
 	EmptiedAt       float64 // When its last member left, if that is stored.
+
+	PartitionsOf func(model.TopicID) int // If it is set, a group without members also lags where it has no offset.
 }
 
 // CompareIDs orders partitions.
@@ -103,6 +106,7 @@ func CompareIDs(a, b model.ShardID) int {
 type History struct {
 	groups     map[string]*group
 	partitions map[model.ShardID]*partition
+	whole      map[model.TopicID]*wholeTopic
 	asked      []*partition // In the order of the questions.
 	round      uint32
 	now        float64
@@ -138,12 +142,13 @@ const (
 	memberBytes    = 56
 	assignedBytes  = 24
 	bookmarkBytes  = 256 + 32 + 32 // With its probe and finding.
-	partitionBytes = 360 + arrivalsMax*24
+	partitionBytes = 376 + arrivalsMax*24
 )
 
 // NewHistory returns a history without groups.
 func NewHistory() *History {
-	return &History{groups: map[string]*group{}, partitions: map[model.ShardID]*partition{}, round: 1}
+	return &History{groups: map[string]*group{}, partitions: map[model.ShardID]*partition{}, whole: map[model.TopicID]*wholeTopic{},
+		round: 1}
 }
 
 // Size returns the number of bookmarks that this round has observed so far, and that of those for which it had no room.
@@ -226,6 +231,7 @@ func (h *History) Observe(o *Observation, bytesMax int, topicOf func(model.Shard
 
 	h.bytes += own + bookmarkBytes*len(g.bookmarks)
 	h.bookmarks += len(g.bookmarks)
+	h.observeWholeTopics(g, o, bytesMax, topicOf)
 }
 
 func (h *History) partition(id model.ShardID) *partition {
@@ -265,6 +271,7 @@ func (h *History) Questions() []Question {
 			delete(h.partitions, id)
 		}
 	}
+	maps.DeleteFunc(h.whole, func(_ model.TopicID, t *wholeTopic) bool { return t.round != h.round })
 
 	questions := make([]Question, len(h.asked))
 	for i, p := range h.asked {
@@ -288,6 +295,7 @@ func (h *History) Judge(now float64, answers []Answer) {
 
 	for _, p := range h.asked {
 		p.Probes, p.Findings = nil, nil
+		p.probesToStart = 0
 	}
 	clear(h.asked)
 	h.asked, h.merged = h.asked[:0], nil

@@ -4,6 +4,9 @@ import (
 	"math"
 	"slices"
 	"sort"
+	"time"
+
+	"millrace/engine/retention"
 )
 
 // Never is the time until something that is not going to happen.
@@ -16,6 +19,7 @@ type Log struct {
 
 	RetentionSeconds float64 // Negative for no limit, as is RetentionBytes.
 	RetentionBytes   int64
+	Trims            bool // See retention.Limits.
 	SegmentSeconds   float64
 	SegmentBytes     int64
 	// Retention is applied in NextCheck seconds, and then every CheckSeconds.
@@ -31,6 +35,21 @@ type Segment struct {
 	Time           float64 // From when retention counts its age.
 	Share          float64 // The part of its size that compression has left, or 0 if it is not compressed.
 	Pending        bool    // It is yet to be compressed.
+}
+
+// SetLimits sets the retention.
+func (l *Log) SetLimits(m retention.Limits) {
+	l.RetentionSeconds = m.Age.Seconds()
+	l.RetentionBytes = m.Bytes
+	l.Trims = m.Trims
+}
+
+func (l *Log) limits() retention.Limits {
+	m := retention.Limits{Age: -1, Bytes: l.RetentionBytes, Trims: l.Trims}
+	if l.RetentionSeconds >= 0 {
+		m.Age = time.Duration(min(l.RetentionSeconds*1e9, 1<<62))
+	}
+	return m
 }
 
 func (l *Log) find(offset int64) int {
@@ -75,18 +94,6 @@ func (l *Log) Shrink() {
 	}
 }
 
-// Retained returns the first offset that retention would keep if it were applied now, or 0 if it would keep all.
-func (l *Log) Retained() (start int64) {
-	for _, s := range l.Segments {
-		old := l.RetentionSeconds >= 0 && s.Time+l.RetentionSeconds < 0
-		if excess := l.RetentionBytes >= 0 && s.After >= l.RetentionBytes; !old && !excess {
-			break
-		}
-		start = s.End
-	}
-	return start
-}
-
 // Bytes returns the size of the records [from, to), as if those of a segment were equally large.
 func (l *Log) Bytes(from, to int64) (bytes int64) {
 	for _, s := range l.Segments {
@@ -123,7 +130,11 @@ func (l *Log) Expiry(offset int64, read, write float64) float64 {
 			time += rest
 			after = -growth * rest
 		}
+		older := at
 		at = max(at, l.deletion(time, after, growth))
+		if start, trimmedAt := l.trim(s, offset, growth); i >= first && trimmedAt <= at && overtaken(start, max(trimmedAt, older)) {
+			return max(trimmedAt, older)
+		}
 		if at == Never || (i >= first && overtaken(end, at)) {
 			return at
 		}
@@ -153,26 +164,35 @@ func (l *Log) Expiry(offset int64, read, write float64) float64 {
 	return at
 }
 
-// deletion returns when a segment is deleted, or Never. Its age counts from time, and so many bytes follow it now.
-func (l *Log) deletion(time, after, growth float64) float64 {
-	byAge, bySize := Never, Never
-	if l.RetentionSeconds >= 0 {
-		byAge = time + l.RetentionSeconds
+// trim returns where and when a limit of bytes first cuts a segment beyond an offset, as if its records were equally large. The time is
+// Never if it does not.
+func (l *Log) trim(s *Segment, offset int64, growth float64) (start, at float64) {
+	keptMax := l.limits().TrimmedBytesMax(s.Bytes)
+	if keptMax == 0 || offset >= s.End {
+		return 0, Never
 	}
-	switch missing := float64(l.RetentionBytes) - after; {
-	case l.RetentionBytes < 0:
-	case missing <= 0 || l.RetentionBytes == 0:
-		bySize = 0
-	case growth > 0:
-		bySize = missing / growth
+
+	recordBytes := float64(s.Bytes) / float64(s.End-s.Base)
+	kept := min(recordBytes*float64(s.End-max(offset, s.Base)-1), float64(keptMax))
+	wait, goes := retention.Limits{Age: -1, Bytes: l.RetentionBytes}.Wait(0 /* age */, float64(s.After)+kept, growth)
+	if !goes {
+		return 0, Never
 	}
-	return l.checkAfter(min(byAge, bySize))
+	at = l.checkAfter(wait)
+	needed := max(float64(l.RetentionBytes-s.After)-growth*at, 0)
+	return float64(s.End) - needed/recordBytes, at
 }
 
-// checkAfter returns the first check of retention from a time on, or Never.
-func (l *Log) checkAfter(due float64) float64 {
-	if due == Never {
+// deletion returns when a segment is deleted, or Never. Its age counts from time, and so many bytes follow it now.
+func (l *Log) deletion(time, after, growth float64) float64 {
+	wait, goes := l.limits().Wait(-time, after, growth)
+	if !goes {
 		return Never
 	}
+	return l.checkAfter(wait)
+}
+
+// checkAfter returns the first check of retention from a time on.
+func (l *Log) checkAfter(due float64) float64 {
 	return l.NextCheck + math.Ceil(max(due-l.NextCheck, 0)/l.CheckSeconds)*l.CheckSeconds
 }

@@ -62,6 +62,10 @@ type partition struct {
 
 	served   float64 // About how many records were sent to consumers since the last answer.
 	failedAt float64 // When a read last failed.
+
+	// These serve the groups that have no offset here.
+	probesToStart int32   // This round's probes up to the one at the log start, or 0 without that.
+	startExpiry   float64 // The time until retention deletes the first record, or Never.
 }
 
 // arrival says that the records from the previous arrival's end up to end came between two times.
@@ -88,6 +92,10 @@ func (p *partition) update(a *Answer, now float64) {
 		p.failedAt = now
 	}
 	p.Answer = *a
+	p.startExpiry = Never
+	if p.probesToStart > 0 {
+		p.startExpiry = a.Findings[p.probesToStart-1].Expiry
+	}
 
 	switch {
 	case p.firstSeen == 0 || a.End < p.firstEnd:

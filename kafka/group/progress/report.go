@@ -50,6 +50,8 @@ type Report struct {
 	Lag      *int64   `json:"lag"`             // Nil while a leader does not answer.
 	ReadRate *float64 `json:"read_per_second"` // In records, as is LagRate.
 	LagRate  *float64 `json:"lag_growth_per_second"`
+	// Uncommitted is the part of Lag in the partitions in which a stopped group has no offset.
+	Uncommitted *Uncommitted `json:"without_offset,omitempty"`
 
 	Summary    string      `json:"summary,omitempty"` // What the group does, as the predicate of a sentence.
 	Advice     string      `json:"advice,omitempty"`
@@ -148,6 +150,7 @@ func (h *History) Report(id string, detailed bool, sees func(topic string) bool)
 		r.Status = Status{Verdict: Unknown, Cause: NoCommit}
 	}
 
+	uncommitted := h.addUncommitted(&r, g, detailed, sees)
 	if detailed {
 		r.Summary, r.Advice = g.explain(&r, worst, shown)
 		slices.SortStableFunc(shown, g.compare)
@@ -155,6 +158,7 @@ func (h *History) Report(id string, detailed bool, sees func(topic string) bool)
 		for i, p := range shown {
 			r.Partitions[i] = g.partitionOf(p, h.now)
 		}
+		r.Partitions = append(r.Partitions, uncommitted...)
 	}
 	return r, true
 }
