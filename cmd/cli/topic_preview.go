@@ -39,7 +39,8 @@ func previewDeletion(ctx context.Context, adm *remote.Session, d *coordinator.De
 	req.TimeoutMillis = adm.BrokerTimeout()
 	resp, err := req.RequestWith(ctx, adm.Raw.Broker(int(cluster.ControllerID)))
 	if err != nil && errors.Is(context.Cause(ctx), context.DeadlineExceeded) {
-		return p, fmt.Errorf("topic %s: node %d has sent no preview within %v; --timeout waits longer", d.Topic, cluster.ControllerID, adm.Timeout)
+		return p, fmt.Errorf("topic %s: node %d has sent no preview within %v; --timeout waits longer",
+			d.Topic, cluster.ControllerID, adm.Timeout)
 	}
 	if err == nil {
 		p, err = kafka.PreviewOf(resp)
