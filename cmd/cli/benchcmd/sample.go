@@ -10,8 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"millrace/admin/recordjson"
 	"millrace/cmd/cli/base"
-	"millrace/cmd/cli/producecmd"
 	"millrace/internal/textfile"
 )
 
@@ -44,7 +44,7 @@ func readSample(path, format string) (s sample, err error) {
 
 	s.isJSON = format == "json" || (format == "" && beginsWithRecord(text))
 	if s.isJSON {
-		s.records, err = producecmd.ReadJSON(bytes.NewReader(text))
+		s.records, err = recordjson.ReadAll(bytes.NewReader(text))
 		if err != nil && !utf8.Valid(text) {
 			err = fmt.Errorf("%w; %s keeps binary records whole", err, sampleRecipe)
 		} else if err != nil && format == "" {
@@ -116,7 +116,7 @@ func beginsWithRecord(text []byte) bool {
 	if has("offset") && (has("timestamp_type") || has("tstype")) {
 		return true // Its faults are then reported, and not taken for values.
 	}
-	_, err := producecmd.ReadJSON(bytes.NewReader(first))
+	_, err := recordjson.ReadAll(bytes.NewReader(first))
 	return err == nil && slices.ContainsFunc([]string{"offset", "headers", "key_base64", "value_base64"}, has)
 }
 
@@ -173,7 +173,7 @@ func (s sample) describe() string {
 	}
 	if !s.isJSON {
 		text := "the sample has " + count + ", a value on each line"
-		if _, err := producecmd.ReadJSON(bytes.NewReader(s.records[0].Value)); err == nil {
+		if _, err := recordjson.ReadAll(bytes.NewReader(s.records[0].Value)); err == nil {
 			text += "; if the lines are records for produce, add --sample-format json"
 		}
 		return text

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/admin/recordjson"
 	"millrace/cmd/cli/base"
 	"millrace/cmd/cli/remote"
 	"millrace/internal/textfile"
@@ -24,12 +25,12 @@ import (
 const batchOverheadMin = 68
 
 type recordReader interface {
-	// read returns io.EOF at the end.
-	read() (*kgo.Record, error)
-	// place describes where the last record was in the input, for error messages.
-	place() string
-	// sourcePartitions returns how many partitions the topic had from which the last record was exported, or 0.
-	sourcePartitions() int
+	// Read returns io.EOF at the end.
+	Read() (*kgo.Record, error)
+	// Place describes where the last record was in the input, for error messages.
+	Place() string
+	// SourcePartitions returns how many partitions the topic had from which the last record was exported, or 0.
+	SourcePartitions() int
 }
 
 // input turns the bytes given to produce into complete, checked records.
@@ -50,7 +51,7 @@ func (in *input) each(ctx context.Context, text io.Reader, yield func(*kgo.Recor
 		return err
 	}
 	for n := uint64(0); ctx.Err() == nil; n++ {
-		r, err := reader.read()
+		r, err := reader.Read()
 		switch {
 		case err == io.EOF && n < in.flags.skip:
 			return fmt.Errorf("--skip %d is more than the input's %s", in.flags.skip, base.Count(int64(n), "record"))
@@ -63,22 +64,22 @@ func (in *input) each(ctx context.Context, text io.Reader, yield func(*kgo.Recor
 		}
 		if text := base.SecondsWarning(r.Timestamp); text != "" && !in.warnedOfTime {
 			in.warnedOfTime = true
-			in.warn(reader.place() + ": " + text + "; retention may delete such records at once")
+			in.warn(reader.Place() + ": " + text + "; retention may delete such records at once")
 		}
 		in.template.apply(in.limits.topic, r)
 		if !in.warnedOfTime && in.limits.expires(r) {
 			in.warnedOfTime = true
 			in.warn(fmt.Sprintf("%s: its time, %s, is beyond the topic's retention.ms, so it and others as old may be deleted at once; "+
 				"to keep them, first run `millrace topic alter %s --config retention.ms=-1`",
-				reader.place(), r.Timestamp.UTC().Format(time.RFC3339), in.limits.topic))
+				reader.Place(), r.Timestamp.UTC().Format(time.RFC3339), in.limits.topic))
 		}
 
-		source := reader.sourcePartitions()
+		source := reader.SourcePartitions()
 		if in.template.partition >= 0 || r.Partition < 0 || in.flags.partitionBy != "" {
 			source = 0
 		}
 		if err := in.limits.check(ctx, r, source); err != nil {
-			return fmt.Errorf("%s: %w", reader.place(), err)
+			return fmt.Errorf("%s: %w", reader.Place(), err)
 		}
 		yield(r)
 	}
@@ -94,7 +95,7 @@ func (in *input) reader(text io.Reader) (recordReader, error) {
 		text = textfile.NewReader(buffered)
 	}
 	if in.flags.format == "json" {
-		return newJSONReader(text), nil
+		return recordjson.NewReader(text), nil
 	}
 	lines := newLineReader(text, in.flags.keySeparator)
 	lines.raw, lines.warn, lines.bytesMax = in.flags.raw, in.warn, max(lineBytesMax, in.limits.batchBytes)

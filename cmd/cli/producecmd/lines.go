@@ -38,7 +38,8 @@ func newLineReader(in io.Reader, separator string) *lineReader {
 	return r
 }
 
-func (r *lineReader) read() (*kgo.Record, error) {
+// Read implements recordReader.
+func (r *lineReader) Read() (*kgo.Record, error) {
 	if r.separator != nil {
 		return r.readKeyed()
 	}
@@ -72,12 +73,13 @@ func (r *lineReader) readKeyed() (*kgo.Record, error) {
 			return &kgo.Record{Key: key, Value: value, Partition: -1}, nil
 		}
 		if len(bytes.TrimSpace(line)) > 0 {
-			return nil, fmt.Errorf("%s has no key separator %q", r.place(), r.separator)
+			return nil, fmt.Errorf("%s has no key separator %q", r.Place(), r.separator)
 		}
 	}
 }
 
-func (r *lineReader) place() string {
+// Place implements recordReader.
+func (r *lineReader) Place() string {
 	n := r.n
 	if r.ahead != nil {
 		n -= r.blanks + 1
@@ -127,4 +129,5 @@ func (r *lineReader) line() ([]byte, error) {
 	}
 }
 
-func (*lineReader) sourcePartitions() int { return 0 }
+// SourcePartitions implements recordReader.
+func (*lineReader) SourcePartitions() int { return 0 }

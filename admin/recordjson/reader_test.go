@@ -1,4 +1,4 @@
-package producecmd
+package recordjson
 
 import (
 	"bytes"
@@ -11,15 +11,13 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
-
-	"millrace/admin/recordjson"
 )
 
-// TestJSONRecordRoundTrip checks that a record survives conversion to JSON and back.
-func TestJSONRecordRoundTrip(t *testing.T) {
+// TestRecordRoundTrip checks that a record survives conversion to JSON and back.
+func TestRecordRoundTrip(t *testing.T) {
 	f := func(r *kgo.Record, want string) {
 		t.Helper()
-		j := recordjson.New(r)
+		j := New(r)
 		line, err := j.AppendLine(nil)
 		if err != nil {
 			t.Fatal(err)
@@ -27,7 +25,7 @@ func TestJSONRecordRoundTrip(t *testing.T) {
 		if got := strings.TrimSpace(string(line)); got != want {
 			t.Errorf("got  %s\nwant %s", got, want)
 		}
-		back, err := newJSONReader(bytes.NewReader(line)).read()
+		back, err := NewReader(bytes.NewReader(line)).Read()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -54,11 +52,11 @@ func TestJSONRecordRoundTrip(t *testing.T) {
 			`{"key_base64":"/w==","value_base64":"/w=="},{"key":"","value":""}]}`)
 }
 
-func TestJSONReaderFaults(t *testing.T) {
+func TestReaderFaults(t *testing.T) {
 	f := func(in, want string) {
 		t.Helper()
 		for _, text := range []io.Reader{strings.NewReader(in), iotest.OneByteReader(strings.NewReader(in))} {
-			_, err := ReadJSON(text)
+			_, err := ReadAll(text)
 			if (err == nil) != (want == "") || (err != nil && !strings.Contains(err.Error(), want)) {
 				t.Errorf("%s: %v, want %q", in, err, want)
 			}
@@ -95,55 +93,24 @@ func TestJSONReaderFaults(t *testing.T) {
 	f("\xff", "input record 1, line 1: not UTF-8")
 }
 
-// TestJSONReaderOnAnOpenPipe cuts the input at every byte. Each whole record must come without more input, and the rest is no fault.
-func TestJSONReaderOnAnOpenPipe(t *testing.T) {
+// TestReaderOnAnOpenPipe cuts the input at every byte. Each whole record must come without more input, and the rest is no fault.
+func TestReaderOnAnOpenPipe(t *testing.T) {
+	errPipeOpen := errors.New("the pipe is still open")
 	const input = `{"value":"é"} [{"Value":"é"}, {"value":"\u00e9"}]`
 	for end := range len(input) + 1 {
-		r := newJSONReader(io.MultiReader(strings.NewReader(input[:end]), iotest.ErrReader(errPipeOpen)))
+		r := NewReader(io.MultiReader(strings.NewReader(input[:end]), iotest.ErrReader(errPipeOpen)))
 		for range strings.Count(input[:end], "}") {
-			if record, err := r.read(); err != nil || string(record.Value) != "é" {
+			if record, err := r.Read(); err != nil || string(record.Value) != "é" {
 				t.Fatalf("%s gives %+v, %v", input[:end], record, err)
 			}
 		}
-		if _, err := r.read(); !errors.Is(err, errPipeOpen) {
+		if _, err := r.Read(); !errors.Is(err, errPipeOpen) {
 			t.Errorf("%s ends with %v", input[:end], err)
 		}
 	}
 }
 
-func TestLineReader(t *testing.T) {
-	f := func(in, separator string, want ...string) {
-		t.Helper()
-		r := newLineReader(strings.NewReader(in), separator)
-		var got []string
-		for {
-			record, err := r.read()
-			if err != nil {
-				if err != io.EOF {
-					got = append(got, err.Error())
-				}
-				break
-			}
-			if separator != "" {
-				got = append(got, string(record.Key)+"|"+string(record.Value))
-				continue
-			}
-			got = append(got, string(record.Value))
-		}
-		if !reflect.DeepEqual(got, want) {
-			t.Errorf("%q gives %q, want %q", in, got, want)
-		}
-	}
-	f("", "")
-	f("a\nb", "", "a", "b")
-	f("a\r\n\nb\n", "", "a", "", "b")
-	f("k:v:w\n:x\ny:\n", ":", "k|v:w", "|x", "y|")
-	f("k=v\nnone\n", "=", "k|v", `input line 2 has no key separator "="`)
-	long := strings.Repeat("x", 1<<19)
-	f(long+"\n"+long, "", long, long)
-}
-
-func TestJSONReaderConvertsOtherForms(t *testing.T) {
+func TestReaderConvertsOtherForms(t *testing.T) {
 	const (
 		own  = `{"partition":2,"timestamp":7,"key":"k","value":null,"headers":[{"key":"h","value":""}]}`
 		kcat = `{"topic":"t","partition":2,"offset":0,"tstype":"create","ts":7,"broker":1,"headers":["h",""],"key":"k","payload":null}`
@@ -151,7 +118,7 @@ func TestJSONReaderConvertsOtherForms(t *testing.T) {
 			"headers": [{"key": {"bytes": 1, "text": "h"}, "value": {"bytes": 0, "text": ""}}], "leader_epoch": 0, "producer_id": -1}`
 	)
 	for _, text := range []string{own + kcat + "\r\n" + api + own, "[" + own + " ,\n" + kcat + "," + api + "," + own + "]"} {
-		records, err := ReadJSON(strings.NewReader(text))
+		records, err := ReadAll(strings.NewReader(text))
 		if err != nil || len(records) != 4 {
 			t.Fatalf("%d records, %v", len(records), err)
 		}
@@ -164,7 +131,7 @@ func TestJSONReaderConvertsOtherForms(t *testing.T) {
 
 	refused := func(record, old, replacement, want string) {
 		t.Helper()
-		_, err := ReadJSON(strings.NewReader(strings.Replace(record, old, replacement, 1)))
+		_, err := ReadAll(strings.NewReader(strings.Replace(record, old, replacement, 1)))
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", replacement, err, want)
 		}

@@ -1,4 +1,4 @@
-package producecmd
+package recordjson
 
 import (
 	"encoding/json"
@@ -7,8 +7,6 @@ import (
 	"reflect"
 	"slices"
 	"strings"
-
-	"millrace/admin/recordjson"
 )
 
 const jsonExample = `a record is an object like {"key":"k","value":"v"}`
@@ -18,7 +16,7 @@ func checkRecordFields(value json.RawMessage) error {
 	if value[0] != '{' {
 		return fmt.Errorf("%s is not a record; %s", jsonKind(value), jsonExample)
 	}
-	return checkObject("", value, reflect.TypeFor[recordjson.Record]())
+	return checkObject("", value, reflect.TypeFor[Record]())
 }
 
 func checkObject(prefix string, object json.RawMessage, t reflect.Type) error {
@@ -49,7 +47,7 @@ func checkField(path string, value json.RawMessage, t reflect.Type) error {
 	found := jsonKind(value)
 	var wanted string
 	switch target.(type) {
-	case *[]recordjson.Header:
+	case *[]Header:
 		var headers []json.RawMessage
 		_ = json.Unmarshal(value, &headers) // A value that is no array is reported below.
 		for _, header := range headers {
@@ -58,12 +56,12 @@ func checkField(path string, value json.RawMessage, t reflect.Type) error {
 			}
 		}
 		wanted = `an array of {"key":"h","value":"v"}`
-	case *recordjson.Header:
+	case *Header:
 		if value[0] == '{' {
 			return checkObject(path+".", value, t)
 		}
 		wanted = `an object like {"key":"h","value":"v"}`
-	case *recordjson.Optional:
+	case *Optional:
 		wanted = "a string or null"
 	case *int32, **int32:
 		found = jsonNumberOrKind(value)

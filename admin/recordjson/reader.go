@@ -1,4 +1,4 @@
-package producecmd
+package recordjson
 
 import (
 	"bytes"
@@ -10,38 +10,40 @@ import (
 	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kgo"
-
-	"millrace/admin/recordjson"
 )
 
-// jsonReader reads records from a stream of JSON objects, or of arrays of objects. It never waits for input beyond a record's end.
-type jsonReader struct {
+// ErrCutShort is the fault of an input whose last record is not whole.
+var ErrCutShort = errors.New("the input ends within the record")
+
+// Reader reads records from a stream of JSON objects, or of arrays of objects. It never waits for input beyond a record's end.
+type Reader struct {
 	input      inputWindow
-	parser     recordjson.Parser
+	parser     Parser
 	n          int
 	inArray    bool
 	needsComma bool
-
-	partitions int // See recordReader.
+	partitions int
 }
 
-func newJSONReader(in io.Reader) *jsonReader { return &jsonReader{input: inputWindow{in: in}} }
+// NewReader returns a reader of what produce --format json takes.
+func NewReader(in io.Reader) *Reader { return &Reader{input: inputWindow{in: in}} }
 
-// ReadJSON returns all records of a text as produce --format json reads them. An error names the record and the line.
-func ReadJSON(text io.Reader) (records []*kgo.Record, _ error) {
-	for reader := newJSONReader(text); ; {
-		r, err := reader.read()
+// ReadAll returns the records of a text. With an error it returns those before the fault.
+func ReadAll(text io.Reader) (records []*kgo.Record, _ error) {
+	for reader := NewReader(text); ; {
+		r, err := reader.Read()
 		if err == io.EOF {
 			return records, nil
 		}
 		if err != nil {
-			return nil, err
+			return records, err
 		}
 		records = append(records, r)
 	}
 }
 
-func (r *jsonReader) read() (*kgo.Record, error) {
+// Read returns io.EOF after the last record. Any other error names the record and the line.
+func (r *Reader) Read() (*kgo.Record, error) {
 	err := r.findRecord()
 	if err == io.EOF && !r.inArray {
 		return nil, io.EOF
@@ -53,17 +55,17 @@ func (r *jsonReader) read() (*kgo.Record, error) {
 		record, err = r.decode()
 	}
 	if err == io.EOF {
-		err = errors.New("the input ends within the record")
+		err = ErrCutShort
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", r.place(), err)
+		return nil, fmt.Errorf("%s: %w", r.Place(), err)
 	}
 	r.needsComma = r.inArray
 	return record, nil
 }
 
 // findRecord passes white space, and the brackets and commas of arrays.
-func (r *jsonReader) findRecord() error {
+func (r *Reader) findRecord() error {
 	for w := &r.input; ; w.advance(1) {
 		switch c, err := w.nextToken(); {
 		case err != nil:
@@ -85,7 +87,7 @@ func (r *jsonReader) findRecord() error {
 }
 
 // decode leaves the window after the record, or after the byte that is wrong.
-func (r *jsonReader) decode() (_ *kgo.Record, err error) {
+func (r *Reader) decode() (_ *kgo.Record, err error) {
 	j, size := r.parser.Parse(r.input.text.Bytes())
 	if size == 0 {
 		j, size, err = decodeAny(&r.input)
@@ -100,7 +102,7 @@ func (r *jsonReader) decode() (_ *kgo.Record, err error) {
 
 // decodeAny reads a record that the Parser has declined, or that the window has only in part. It returns the size of the record, or of
 // the input up to its fault.
-func decodeAny(w *inputWindow) (j recordjson.Record, size int, _ error) {
+func decodeAny(w *inputWindow) (j Record, size int, _ error) {
 	d := json.NewDecoder(&lookahead{window: w})
 	d.DisallowUnknownFields()
 	refusal := d.Decode(&j)
@@ -124,8 +126,8 @@ func decodeAny(w *inputWindow) (j recordjson.Record, size int, _ error) {
 		return j, size, nil
 	}
 
-	j, err := recordjson.Convert(text[:size])
-	if errors.Is(err, recordjson.ErrOtherForm) {
+	j, err := Convert(text[:size])
+	if errors.Is(err, ErrOtherForm) {
 		err = cmp.Or(checkRecordFields(text[:size]), refusal)
 	}
 	return j, size, err
@@ -145,9 +147,11 @@ func invalidUTF8(text []byte, end int) int {
 
 func notJSON(cause error) error { return fmt.Errorf("not JSON (%w); %s", cause, jsonExample) }
 
-func (r *jsonReader) sourcePartitions() int { return r.partitions }
+// SourcePartitions returns how many partitions the topic had from which the last record was exported, or 0.
+func (r *Reader) SourcePartitions() int { return r.partitions }
 
-func (r *jsonReader) place() string {
+// Place describes where the last record was in the input.
+func (r *Reader) Place() string {
 	return fmt.Sprintf("input record %d, line %d", r.n, r.input.line)
 }
 
