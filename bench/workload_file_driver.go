@@ -43,6 +43,8 @@ func (o *Options) applyDriver(d omb.Driver) error {
 		switch set := setters[key]; {
 		case key == "bootstrap.servers", key == "auto.offset.reset" && value == "earliest":
 			// The caller gets the servers, and consumers always begin at the log start.
+		case key == "auto.commit.interval.ms" && !strings.EqualFold(d.Clients["enable.auto.commit"], "true"):
+			// It has no effect there either, so files have any value.
 		case set == nil, key == settingInFlight && d.Clients["enable.idempotence"] != "false":
 			// The key is not supported, or it limits the requests in flight, which are always five with idempotence.
 			o.unapplied = append(o.unapplied, key)

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// Driver is the content of a file for the Kafka driver.
+// Driver is the content of a file for the Kafka driver, or for Redpanda's, which uses the same clients and keys.
 type Driver struct {
 	Replicas int               // 0 if the file does not say.
 	Topic    map[string]string // The configs of the topics.
@@ -24,8 +24,9 @@ func ParseDriver(text []byte) (Driver, error) {
 	switch class := p.text("driverClass"); {
 	case class == "":
 		return Driver{}, errors.New("this is not a driver file: it has no driverClass")
-	case !strings.HasSuffix(class, ".KafkaBenchmarkDriver"):
-		return Driver{}, fmt.Errorf("driverClass is %.100q, but only files for KafkaBenchmarkDriver can be used", class)
+	case !strings.HasSuffix(class, ".KafkaBenchmarkDriver") && !strings.HasSuffix(class, ".RedpandaBenchmarkDriver"):
+		return Driver{}, fmt.Errorf("driverClass is %.100q, but only files for KafkaBenchmarkDriver or RedpandaBenchmarkDriver can be used",
+			class)
 	}
 	d := Driver{Replicas: p.count("replicationFactor", 0, 1, 1<<15-1), Topic: p.properties("topicConfig"),
 		Clients: p.properties("commonConfig")}

@@ -40,7 +40,7 @@ type Workload struct {
 	Keys          string
 	SizeBytes     int
 	PayloadFile   string  // If it is empty, the values are generated.
-	RandomRatio   float64 // The share of random bytes in a generated value; the others are zero.
+	RandomRatio   float64 // The fraction of random bytes in a generated value; the others are zero.
 	Pool          int     // The number of generated values.
 	Rate          float64 // Records per second of all producers, or 0 to search for the highest.
 	BacklogBytes  int64   // of all subscriptions together
@@ -50,7 +50,7 @@ type Workload struct {
 }
 
 // Parse reads a file whose lines end in LF. Its error lists all faults, with their lines. An unknown key is one of them, unless
-// lenient is set: then it is returned in ignored.
+// lenient is set or a fork of the benchmark has it: then it is returned in ignored.
 func Parse(text []byte, lenient bool) (w Workload, ignored []string, err error) {
 	p, err := newParser(text, "workload")
 	if err != nil {
@@ -62,13 +62,19 @@ func Parse(text []byte, lenient bool) (w Workload, ignored []string, err error) 
 	p.known = nil
 	w = p.workload()
 	for _, e := range p.entries {
-		if !e.used && lenient {
+		if !e.used && (lenient || isOfFork(e.key)) {
 			ignored = append(ignored, e.key)
 		} else if !e.used {
 			p.fault(e, "is not a key of a workload, which has %s; --ignore-unknown-keys skips it", strings.Join(p.known, ", "))
 		}
 	}
 	return w, ignored, errors.Join(p.faults...)
+}
+
+// isOfFork reports whether a key is in the files that forks of the benchmark publish, and so is no slip of the user's.
+func isOfFork(key string) bool {
+	return slices.Contains([]string{"acceptableBacklog", "ensureTopicsAreReady", "messageRateReceivedForSubscription",
+		"producerIncrementRate", "producerIncrementSeconds", "producerPauseDuringDrain", "producerPermits", "producerStartRate"}, key)
 }
 
 // newParser reads the keys of a file. Its errors say what kind of file was expected.
@@ -90,6 +96,8 @@ func newParser(text []byte, kind string) (*parser, error) {
 // decode returns the file's only mapping. Text from a web page has no-break spaces, and a comment may be in any encoding.
 func decode(text []byte, kind string) (root *yaml.Node, _ error) {
 	text = bytes.ReplaceAll(bytes.ToValidUTF8(text, []byte("?")), []byte("\u00a0"), []byte(" "))
+	// Some forks publish templates. A variable stands for its default, which flags can override.
+	text = regexp.MustCompile(`\$\{\w+:-([^}\n]*)\}`).ReplaceAll(text, []byte("$1"))
 	for decoder := yaml.NewDecoder(bytes.NewReader(text)); ; {
 		var document yaml.Node
 		switch err := decoder.Decode(&document); {

@@ -82,6 +82,16 @@ func TestUnknownKeysCanBeIgnored(t *testing.T) {
 	if err != nil || w.Topics != 2 || !slices.Equal(ignored, []string{"sampleRateMillis", "extra"}) {
 		t.Errorf("%+v, %q, %v", w, ignored, err)
 	}
+	if _, ignored, err := Parse([]byte(sample+"producerStartRate: 1000\n"), false); err != nil || len(ignored) != 1 {
+		t.Errorf("with a key of a fork: %q, %v", ignored, err)
+	}
+}
+
+func TestAVariableStandsForItsDefault(t *testing.T) {
+	w, _, err := Parse([]byte(strings.Replace(sample, "10000", "${RATE:-250}", 1)), false)
+	if err != nil || w.Rate != 250 {
+		t.Errorf("%+v, %v", w, err)
+	}
 }
 
 func TestDriver(t *testing.T) {
@@ -91,6 +101,9 @@ func TestDriver(t *testing.T) {
 	if want := map[string]string{"bootstrap.servers": "a:1", "acks": "all", "long": "a b"}; err != nil || d.Replicas != 3 ||
 		len(d.Topic) != 0 || !maps.Equal(d.Clients, want) || len(d.Ignored) != 1 || d.Ignored[0] != "reset" {
 		t.Errorf("%+v, %v", d, err)
+	}
+	if same, err := ParseDriver([]byte(strings.Replace(file, "Kafka", "Redpanda", 1))); err != nil || !maps.Equal(same.Clients, d.Clients) {
+		t.Errorf("for Redpanda's driver: %+v, %v", same, err)
 	}
 	f := func(old, replacement, want string) {
 		t.Helper()
