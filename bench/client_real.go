@@ -69,6 +69,10 @@ type clientLoad struct {
 	codecs      atomic.Uint32 // A bit for each of Codecs in which a consumer has got a batch.
 	commits     atomic.Int64  // Those that followed a poll.
 	extras      []Extra
+
+	// The nodes' counters before the first record, or why they are unknown.
+	counters    Counters
+	countersErr error
 }
 
 // clientGroup is a consumer group on one topic.
@@ -101,6 +105,7 @@ func (r *runner) runClients(ctx context.Context, s Settings, configs map[string]
 	if err := l.connect(ctx, configs); err != nil {
 		return nil, err
 	}
+	l.counters, l.countersErr = ReadCounters(ctx, r.options.Nodes)
 	if err := l.awaitStart(ctx, m); err != nil {
 		return nil, err
 	}

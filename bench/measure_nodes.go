@@ -3,8 +3,6 @@ package bench
 import (
 	"context"
 	"fmt"
-	"io"
-	"net/http"
 	"strconv"
 	"strings"
 	"sync"
@@ -59,13 +57,15 @@ const (
 	metricThrottled = "millrace_kafka_throttled_seconds_total"
 )
 
-// parseSeries returns the series of the metrics above from Prometheus's text format, and skips all others.
+// parseSeries returns the series of this package's metrics from Prometheus's text format, and skips all others.
 func parseSeries(text []byte) series {
 	all := series{}
 	for line := range strings.Lines(string(text)) {
 		name, _, _ := strings.Cut(line, " ")
 		switch name, _, _ = strings.Cut(name, "{"); name {
-		case metricCPU, metricStart, metricCPUs, metricHostCPUs, metricHostIdle, metricDiskBusy, metricWritten, metricJournal, metricThrottled:
+		case metricCPU, metricStart, metricCPUs, metricHostCPUs, metricHostIdle, metricDiskBusy, metricWritten, metricJournal, metricThrottled,
+			metricReplicated, metricCrossRack, metricCrossRackWire, metricLinkSkipped, metricRecordsIn, metricDeviceWritten,
+			metricCompressedInto, metricWaiting:
 			if i := strings.LastIndexByte(line, ' '); i > 0 {
 				all[line[:i]], _ = strconv.ParseFloat(strings.TrimSpace(line[i:]), 64)
 			}
@@ -98,9 +98,9 @@ func (s series) addGrowth(before, after series) series {
 	return s
 }
 
-// ringShare returns the fraction of the written bytes that went through io_uring, or nil if none were written. s must hold the growth of
+// ringFraction returns the fraction of the written bytes that went through io_uring, or nil if none were written. s must hold the growth of
 // the counters.
-func (s series) ringShare() *float64 {
+func (s series) ringFraction() *float64 {
 	ring, _ := s.of(metricWritten, `path="ring"`)
 	if all := s.sum(metricWritten); all > 0 {
 		return new(ring / all)
@@ -124,26 +124,13 @@ func (e Endpoint) scrape(ctx context.Context) (series, error) {
 	return all, nil
 }
 
-// localSeries reads the metrics at Options.Admin, from which runPart takes Figures.RingShare. It returns nil if there is no such
+// localSeries reads the metrics at Options.Admin, from which runPart takes Figures.RingFraction. It returns nil if there is no such
 // endpoint or it cannot be read.
 func (r *runner) localSeries(ctx context.Context) series {
 	if r.options.Admin == "" {
 		return nil
 	}
-
-	get := func(ctx context.Context) ([]byte, error) {
-		request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+r.options.Admin+"/metrics", nil)
-		if err != nil {
-			return nil, err
-		}
-		response, err := http.DefaultClient.Do(request)
-		if err != nil {
-			return nil, err
-		}
-		defer response.Body.Close()
-		return io.ReadAll(io.LimitReader(response.Body, MetricsBytesMax))
-	}
-	all, _ := Endpoint{Metrics: get}.scrape(ctx)
+	all, _ := LocalEndpoint(r.options.Admin).scrape(ctx)
 	return all
 }
 

@@ -7,18 +7,18 @@ import (
 	"time"
 )
 
-func TestRingShare(t *testing.T) {
+func TestRingFraction(t *testing.T) {
 	before := parseSeries([]byte(`millrace_engine_written_bytes_total{dir="/a b",path="ring"} 1e6`))
 	after := parseSeries([]byte(`# TYPE millrace_engine_written_bytes_total counter
 millrace_engine_written_bytes_total{dir="/a b",path="plain"} 1e+06
 millrace_engine_written_bytes_total{dir="/a b",path="ring"} 2.5e+06
 millrace_engine_written_bytes_total{dir="/c",path="ring"} 1500000
 other_total{path="ring"} 7`))
-	if share := (series{}).addGrowth(before, after).ringShare(); share == nil || *share != 0.75 {
-		t.Errorf("the ring's share of %+v is %v, want 0.75", after, share)
+	if fraction := (series{}).addGrowth(before, after).ringFraction(); fraction == nil || *fraction != 0.75 {
+		t.Errorf("the ring's fraction of %+v is %v, want 0.75", after, fraction)
 	}
-	if share := (series{}).addGrowth(before, before).ringShare(); share != nil {
-		t.Errorf("the ring's share without any writes is %v, want nil", *share)
+	if fraction := (series{}).addGrowth(before, before).ringFraction(); fraction != nil {
+		t.Errorf("the ring's fraction without any writes is %v, want nil", *fraction)
 	}
 }
 

@@ -69,8 +69,8 @@ type Figures struct {
 	LoadPerGB  float64   `json:"load_cpu_seconds_per_gb"`
 	Latencies  []Latency `json:"latencies,omitempty"`
 	Extras     []Extra   `json:"extras,omitempty"`
-	// RingShare is the fraction of millrace's appended bytes that went through io_uring, warm-up included, or nil if unknown.
-	RingShare *float64 `json:"ring_share,omitempty"`
+	// RingFraction is the fraction of millrace's appended bytes that went through io_uring, warm-up included, or nil if unknown.
+	RingFraction *float64 `json:"ring_share,omitempty"`
 	// Verified is the number of records that were read back and checked: after the run, or in a load of real clients by its consumers.
 	// Where several processes share a load, their counts are compared only when the reports are merged.
 	Verified int64    `json:"verified_records,omitempty"`
@@ -139,7 +139,7 @@ const SendAfterDue = "sent after due"
 
 // Label returns the name under which reports show a latency or a figure. JSON keeps the released names, which scripts match.
 func Label(name string) string {
-	return strings.NewReplacer(DueToReceived, "end-to-end", SendAfterDue, "send delay").Replace(name)
+	return strings.NewReplacer(DueToReceived, "end-to-end", SendAfterDue, "send delay", ExtraOnDisk, "on disk, not yet at rest").Replace(name)
 }
 
 // Latency holds latency percentiles in milliseconds.

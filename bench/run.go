@@ -255,9 +255,9 @@ func (r *runner) runPart(ctx context.Context, s Settings) ([]*Figures, error) {
 		return figures, err
 	}
 
-	// The metrics span the whole run function, so the share of io_uring is given only to a single result that measures writes.
+	// The metrics span the whole run function, so the fraction of io_uring is given only to a single result that measures writes.
 	if before != nil && len(figures) == 1 && figures[0].Produced != nil && !r.workload.reads {
-		figures[0].RingShare = series{}.addGrowth(before, r.localSeries(ctx)).ringShare()
+		figures[0].RingFraction = series{}.addGrowth(before, r.localSeries(ctx)).ringFraction()
 	}
 	for _, f := range figures {
 		f.Notes = append(f.Notes, r.notes...)

@@ -46,7 +46,7 @@ type Workload struct {
 	accepts  []string                // The flags that apply to this workload.
 	run      func(ctx context.Context, r *runner, s Settings) ([]*Figures, error)
 	file     *workloadFile // Nil for a built-in workload.
-	reads    bool          // Writes are not what it measures, so it gets no warm memory and no RingShare.
+	reads    bool          // Writes are not what it measures, so it gets no warm memory and no RingFraction.
 }
 
 // Find returns the workload, or nil.

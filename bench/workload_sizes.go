@@ -16,7 +16,7 @@ import (
 
 // The names and the unit of the figures that count bytes.
 const (
-	ExtraOnDisk       = "on disk" // in one replica
+	ExtraOnDisk       = "on disk" // in one replica when the load ends, which is mostly before compression at rest
 	ExtraBetweenNodes = "between nodes"
 	ExtraToConsumer   = "to a consumer"
 	UnitBytes         = "B/record"
@@ -47,19 +47,21 @@ func runSizes(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 }
 
 // addSizes adds what a record of real clients takes on disk, between the nodes and on the way to a consumer.
-//
-// Kafka's protocol has no counter of replicated bytes. But a follower stores the batches as it gets them, so the size of the
-// followers' logs is that figure without the requests' headers, and it is found in the same way on every broker.
 func (l *clientLoad) addSizes(ctx context.Context, f *Figures) {
 	r := l.runner
-	switch perRecord, err := l.storedBytesPerRecord(ctx); {
-	case err != nil:
-		r.note("the bytes on disk and between nodes are unknown: %v", err)
-	case r.replicationFactor.Load() > 1:
-		f.Extras = append(f.Extras, Extra{ExtraOnDisk, perRecord, UnitBytes},
-			Extra{ExtraBetweenNodes, perRecord * float64(r.replicationFactor.Load()-1), UnitBytes})
-	default:
+	if perRecord, err := l.storedBytesPerRecord(ctx); err != nil {
+		r.note("the bytes on disk are unknown: %v", err)
+	} else {
 		f.Extras = append(f.Extras, Extra{ExtraOnDisk, perRecord, UnitBytes})
+	}
+
+	// Kafka's protocol has no counter of replicated bytes, so only the metrics of millrace tell them.
+	if r.replicationFactor.Load() > 1 && len(r.options.Nodes) > 0 {
+		if perRecord, err := l.replicatedBytesPerRecord(ctx); err != nil {
+			r.note("the bytes between nodes are unknown: %v", err)
+		} else {
+			f.Extras = append(f.Extras, Extra{ExtraBetweenNodes, perRecord, UnitBytes})
+		}
 	}
 
 	if got := sum(workers(l.consumers)); got.records > 0 {
@@ -70,6 +72,35 @@ func (l *clientLoad) addSizes(ctx context.Context, f *Figures) {
 			f.FetchedCodecs = append(f.FetchedCodecs, codec)
 		}
 	}
+}
+
+// replicatedBytesPerRecord divides what the nodes have sent to their followers since the start by the records of all processes.
+func (l *clientLoad) replicatedBytesPerRecord(ctx context.Context) (float64, error) {
+	const otherRecordsMax = 0.02
+	r := l.runner
+	if len(r.options.Nodes) < len(r.brokers) {
+		return 0, errors.New("they take the metrics of all nodes")
+	}
+	if l.countersErr != nil {
+		return 0, l.countersErr
+	}
+	grown, err := GrowthSince(ctx, r.options.Nodes, l.counters)
+	if err != nil {
+		return 0, err
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
+	defer cancel()
+	records, err := l.sumOfEndOffsets(ctx)
+	switch {
+	case err != nil:
+		return 0, err
+	case records == 0:
+		return 0, errors.New("no record was stored")
+	case grown.Records() > (1+otherRecordsMax)*float64(records):
+		return 0, errors.New("other clients wrote too, and the nodes do not count replication by topic")
+	}
+	return grown.ToFollowers() / float64(records), nil
 }
 
 // storedBytesPerRecord divides the size of each partition's largest replica by the records that retention has left. r.effective holds the

@@ -153,8 +153,8 @@ func (k *contest) measureThroughput(ctx context.Context, c *cluster, s shape) er
 	c.reportPaired(name+": MB/s", f.Produced.PayloadMBPerSec)
 	m.report(name, f.Produced.PayloadBytes)
 	c.report(name+": fetches per GB", float64(f.Fetched.Requests)*1e9/float64(f.Fetched.PayloadBytes))
-	if f.RingShare != nil {
-		c.report(name+": bytes written through io_uring, %", 100**f.RingShare)
+	if f.RingFraction != nil {
+		c.report(name+": bytes written through io_uring, %", 100**f.RingFraction)
 	}
 	c.sayNotes(name, f)
 	return nil

@@ -55,7 +55,7 @@ func (r *Report) notes() []string {
 	} else if r.Host.FileSystem == "tmpfs" || r.Host.FileSystem == "ramfs" {
 		notes = append(notes, "the data was in memory ("+r.Host.FileSystem+"): these figures say nothing about a disk")
 	}
-	if shares := r.ringShares(); shares != nil {
+	if shares := r.ringFractions(); shares != nil {
 		notes = append(notes, "share of "+r.Brokers[0].Name+"'s appended bytes that went through io_uring: "+strings.Join(shares, "; "))
 	}
 	for side, results := range r.lastRound() {
@@ -96,18 +96,18 @@ func (r *Report) lastRound() (sides [2][]*bench.Result) {
 	return sides
 }
 
-// ringShares returns, for each part that produces, the median share of bytes written through io_uring.
-func (r *Report) ringShares() []string {
+// ringFractions returns, for each part that produces, the median share of bytes written through io_uring.
+func (r *Report) ringFractions() []string {
 	var order []string
 	found := map[string][]float64{}
 	for _, s := range r.Starts {
 		for _, result := range s.Results {
 			for _, f := range result.Parts {
-				if name := part(result.Workload, f.Part); s.Side == 0 && f.RingShare != nil {
+				if name := part(result.Workload, f.Part); s.Side == 0 && f.RingFraction != nil {
 					if found[name] == nil {
 						order = append(order, name)
 					}
-					found[name] = append(found[name], *f.RingShare)
+					found[name] = append(found[name], *f.RingFraction)
 				}
 			}
 		}

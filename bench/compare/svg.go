@@ -44,7 +44,7 @@ func (r *Report) Chart() []byte {
 	panels := []struct{ title, metric string }{
 		{"Throughput, higher is better", MetricThroughput},
 		{"Broker CPU for the same work, lower is better", MetricCPU},
-		{"Bytes on disk, lower is better", bench.ExtraOnDisk},
+		{"Bytes on disk, not yet at rest, lower is better", bench.ExtraOnDisk},
 		{"Bytes between nodes, lower is better", bench.ExtraBetweenNodes},
 		{"Bytes to a consumer, lower is better", bench.ExtraToConsumer},
 	}

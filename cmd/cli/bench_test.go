@@ -320,7 +320,7 @@ func TestBenchLogsIn(t *testing.T) {
 	s := newSecured(t)
 	s.serve()
 	s.want(0, "fetched payload", "", "bench run T2 --bytes 1MB --warmup 0s --client-config DIR/admin.properties")
-	s.want(0, `on disk +\d\d\b`, "", "bench run P8 --codec lz4 --bytes 1MB --warmup 0s --client-config DIR/admin.properties")
+	s.want(0, `on disk, not yet at rest +\d\d\b`, "", "bench run P8 --codec lz4 --bytes 1MB --warmup 0s --client-config DIR/admin.properties")
 	s.want(2, "needs --client-config", "", "bench run T1")
 }
 

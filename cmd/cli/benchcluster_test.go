@@ -147,7 +147,7 @@ func benchTwoClusters(t *testing.T, c *brokertest.Cluster) {
 func benchWithADriver(t *testing.T, c *brokertest.Cluster) {
 	driver := filepath.Join(t.TempDir(), "driver.yaml")
 	text := "driverClass: a.KafkaBenchmarkDriver\nreplicationFactor: 3\ntopicConfig: min.insync.replicas=2\n" +
-		"commonConfig: bootstrap.servers=" + c.Nodes[0].Addr + "\nproducerConfig: retries=1\n"
+		"commonConfig: bootstrap.servers=" + c.Nodes[0].Addr + "\nproducerConfig: retries=1\nconsumerConfig: auto.commit.interval.ms=0\n"
 	if err := os.WriteFile(driver, []byte(text), 0o644); err != nil {
 		t.Error(err)
 	}
@@ -157,10 +157,34 @@ func benchWithADriver(t *testing.T, c *brokertest.Cluster) {
 			sizes[e.Name] = e.Value
 		}
 		notes, disk := fmt.Sprint(f.Notes), sizes[bench.ExtraOnDisk]
-		if disk < 110 || disk > 300 || sizes[bench.ExtraBetweenNodes] != 2*disk || sizes[bench.ExtraToConsumer] < 110 || f.Count.Commits == 0 ||
+		if between := sizes[bench.ExtraBetweenNodes]; between > 6*disk || (between == 0) != strings.Contains(notes, "other clients wrote too") {
+			t.Errorf("beside other loads, two followers got %v bytes for a record of %v: %s", between, disk, notes)
+		}
+		if disk < 110 || disk > 300 || sizes[bench.ExtraToConsumer] < 110 || f.Count.Commits == 0 ||
 			f.TopicConfigs["min.insync.replicas"] != "2" || !strings.Contains(notes, "sampleRateMillis") || !strings.Contains(notes, "retries") {
 			t.Errorf("with a driver: %+v, %+v", f, f.Count)
 		}
+	}
+}
+
+// The values are zeros, which a compressed link shrinks to little, and a log does not.
+func TestBenchCountsWhatLinksCarry(t *testing.T) {
+	brokertest.Long(t)
+	t.Parallel()
+	c := brokertest.NewCluster(t, 3, "group.initial.rebalance.delay.ms=0", "millrace.replication.compression=zstd")
+	for _, n := range c.Nodes {
+		n.Settings["broker.rack"] = fmt.Sprint("r", n.ID)
+	}
+	c.Start(t)
+
+	file := workloadFile(t, "useRandomizedPayloads: true\nrandomBytesRatio: 0\n")
+	f := benchJSON[bench.Result](t, "run "+file+" --size 4000 --replication-factor 3 --broker "+c.Nodes[0].Addr).Parts[0]
+	sizes := map[string]float64{}
+	for _, e := range f.Extras {
+		sizes[e.Name] = e.Value
+	}
+	if between, disk := sizes[bench.ExtraBetweenNodes], sizes[bench.ExtraOnDisk]; disk < 4000 || between == 0 || between > disk {
+		t.Errorf("two followers got %v bytes for a record of %v: %q", between, disk, f.Notes)
 	}
 }
 

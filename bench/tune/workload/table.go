@@ -82,5 +82,6 @@ func sides(pairs []search.Pair) (starts, bests []search.Trial) {
 // Conditions says what the table's figures are, and how they were measured.
 func (r *Report) Conditions() string {
 	layout := (&bench.Result{Brokers: r.Brokers, Replicas: r.Replicas}).Layout()
-	return fmt.Sprintf("%s; %s. Medians of trials of %v; CPU time and bytes are per record.", r.Settings.Load(), layout, r.Settings.Duration)
+	return fmt.Sprintf("%s; %s. Medians of trials of %v; CPU time and bytes are per record, and those stored are not yet at rest.",
+		r.Settings.Load(), layout, r.Settings.Duration)
 }

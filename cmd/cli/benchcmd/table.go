@@ -271,10 +271,10 @@ func extraRows(r *bench.Result) []benchRow {
 	var rows []benchRow
 	for _, part := range r.Parts {
 		for _, e := range part.Extras {
-			if slices.ContainsFunc(rows, func(row benchRow) bool { return row.name == e.Name }) {
+			if slices.ContainsFunc(rows, func(row benchRow) bool { return row.name == bench.Label(e.Name) }) {
 				continue
 			}
-			rows = append(rows, benchRow{e.Name, func(f *bench.Figures) string {
+			rows = append(rows, benchRow{bench.Label(e.Name), func(f *bench.Figures) string {
 				for _, other := range f.Extras {
 					if other.Name == e.Name {
 						return strings.TrimSpace(compare.Number(other.Value) + " " + other.Unit)
