@@ -11,6 +11,7 @@ import (
 
 	"millrace/bench"
 	"millrace/bench/compare"
+	"millrace/bench/sample"
 )
 
 // Invariants of the rows of a record's life:
@@ -29,7 +30,7 @@ type lifeRow struct {
 	timed      bool // Its figures need a quiet host and a warm Kafka. The other rows count bytes.
 	replays    bool // It reads the topics of the row stored.
 	ownRecords bool // It runs once, and not for each corpus and shape.
-	measure    func(*life, context.Context, *site, *stream, *measurement) error
+	measure    func(*life, context.Context, *site, *sample.Stream, *measurement) error
 }
 
 // lifeRows returns the rows in the order in which they run. Those that count bytes come first, and so help to warm Kafka up. The row slow
@@ -57,7 +58,7 @@ type life struct {
 	results       *lifeResults
 	builds        map[string]string // by system
 	sites         map[siteKey]*site
-	keyedCorpora  map[*corpus]*corpus
+	keyedCorpora  map[*sample.Corpus]*sample.Corpus
 	pages         *bench.WarmPages
 }
 
@@ -71,9 +72,9 @@ type turn struct {
 func (t turn) site() siteKey { return siteKey{t.system, t.row.oneNode} }
 
 func (t turn) subject() subject {
-	s := subject{Row: t.row.name, System: t.system, Shape: t.batching.name, Corpus: "log lines"}
+	s := subject{Row: t.row.name, System: t.system, Shape: t.batching.Name, Corpus: "log lines"}
 	if t.corpus != nil {
-		s.Corpus = t.corpus.name
+		s.Corpus = t.corpus.Name
 	}
 	return s
 }
@@ -84,7 +85,7 @@ func runLife(ctx context.Context, args []string, out, progress io.Writer) error 
 	if err != nil {
 		return err
 	}
-	l := &life{lifeOptions: o, out: out, progress: progress, sites: map[siteKey]*site{}, keyedCorpora: map[*corpus]*corpus{}}
+	l := &life{lifeOptions: o, out: out, progress: progress, sites: map[siteKey]*site{}, keyedCorpora: map[*sample.Corpus]*sample.Corpus{}}
 	if l.results, err = loadResults(o.resultsFile); err != nil {
 		return err
 	}
@@ -98,7 +99,7 @@ func runLife(ctx context.Context, args []string, out, progress io.Writer) error 
 		return runIsolated(ctx, append([]string{"life"}, args...), out, progress)
 	}
 
-	if err := errors.Join(l.results.continueWith(o.method()), o.readCorpora(ctx)); err != nil {
+	if err := errors.Join(l.results.continueWith(o.method()), o.readCorpora()); err != nil {
 		return err
 	}
 	if o.secret, err = writeSecret(); err != nil {

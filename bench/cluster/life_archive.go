@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"time"
+
+	"millrace/bench/sample"
 )
 
 const (
@@ -15,7 +17,7 @@ const (
 
 // archive is a topic that stays for the rows that replay it.
 type archive struct {
-	*history
+	*sample.History
 	youngBytes int64       // About what its batches took on the wire.
 	cost       measurement // The figures of the row stored, and whether it is at rest.
 }
@@ -58,7 +60,7 @@ func (l *life) awaitRest(ctx context.Context, at *site, archives ...*archive) er
 // stillYoung returns the archives that have not shrunk on the first node.
 func (at *site) stillYoung(ctx context.Context, archives []*archive) (young []*archive, _ error) {
 	for _, a := range archives {
-		files, err := at.filesOf(ctx, a.history)
+		files, err := at.filesOf(ctx, a.History)
 		if err != nil {
 			return nil, err
 		}
@@ -71,17 +73,17 @@ func (at *site) stillYoung(ctx context.Context, archives []*archive) (young []*a
 
 // recall returns the archive of a stream. A row reads each archive once, so one restart for the row keeps millrace from serving what
 // it has cached for another.
-func (at *site) recall(ctx context.Context, s *stream, m *measurement) (*history, error) {
+func (at *site) recall(ctx context.Context, s *sample.Stream, m *measurement) (*sample.History, error) {
 	a := at.archives[s]
 	m.Notes = append(m.Notes, a.cost.Notes...)
 	if at.restartedFor == at.row {
-		return a.history, nil
+		return a.History, nil
 	}
 	at.restartedFor = at.row
 
-	var all []*history
+	var all []*sample.History
 	for _, a := range at.archives {
-		all = append(all, a.history)
+		all = append(all, a.History)
 	}
-	return a.history, at.restart(ctx, all)
+	return a.History, at.restart(ctx, all)
 }

@@ -1,17 +1,14 @@
 package main
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
-
+	"millrace/bench/sample"
 	"millrace/bench/wire"
 	"millrace/internal/sleep"
 )
@@ -22,7 +19,7 @@ import (
 // feed is a topic whose leaders are spread over a site's nodes. On three nodes it has acks=all and a consumer, on one acks=1 and none.
 type feed struct {
 	*cluster
-	stream *stream
+	stream *sample.Stream
 	topic  string
 	led    map[int32][]int32 // The partitions, by leader.
 	ends   []atomic.Int64    // The log ends, once all that was sent is acknowledged.
@@ -38,7 +35,7 @@ type pace struct {
 
 // traffic is what a run has moved.
 type traffic struct {
-	first *history // That of the first producer. It is the topic's if there was no other.
+	first *sample.History // That of the first producer. It is the topic's if there was no other.
 
 	mu            sync.Mutex
 	records       int64
@@ -62,7 +59,7 @@ func (t *traffic) count(conn *wire.Conn, consumer bool, last time.Time) {
 	}
 }
 
-func (l *life) newFeed(ctx context.Context, at *site, s *stream, configs map[string]string) (f *feed, err error) {
+func (l *life) newFeed(ctx context.Context, at *site, s *sample.Stream, configs map[string]string) (f *feed, err error) {
 	replicas := slices.Repeat([][]int32{{1}}, l.partitions)
 	if len(at.nodes) > 1 {
 		for i := range replicas {
@@ -80,15 +77,15 @@ func (l *life) newFeed(ctx context.Context, at *site, s *stream, configs map[str
 
 // run returns once all records are acknowledged, and the consumer has them.
 func (f *feed) run(ctx context.Context, load pace) (*traffic, error) {
-	var histories []*history
+	var histories []*sample.History
 	for i := range load.producers {
 		h, err := f.openHistory(ctx, f.stream, f.topic, len(f.ends))
 		if err != nil {
 			return nil, err
 		}
-		h.shift = i * len(h.batches) / load.producers
+		h.Shift = i * h.Batches() / load.producers
 		if len(f.nodes) == 1 {
-			h.acks = 1
+			h.Acks = 1
 		}
 		histories = append(histories, h)
 	}
@@ -132,20 +129,21 @@ func (f *feed) run(ctx context.Context, load pace) (*traffic, error) {
 	consuming.Wait()
 
 	for _, h := range histories {
-		t.records += h.total()
+		t.records += h.Total()
 	}
 	return t, context.Cause(ctx)
 }
 
 // produce keeps up to requestsInFlight under way, and returns the time of the last acknowledgement.
-func (f *feed) produce(ctx context.Context, conn *wire.Conn, h *history, partitions []int32, load pace, began time.Time) (time.Time, error) {
+func (f *feed) produce(ctx context.Context, conn *wire.Conn, h *sample.History, partitions []int32, load pace,
+	began time.Time) (time.Time, error) {
 	var request []byte
 	var err error
 	underWay := 0
 	for round := 0; err == nil; round++ {
 		due := time.Since(began)
 		if load.rate > 0 {
-			due = time.Duration(float64(round*h.batching.records*len(f.ends)) / float64(load.rate) * float64(time.Second))
+			due = time.Duration(float64(round*h.Batching.Records*len(f.ends)) / float64(load.rate) * float64(time.Second))
 		}
 		if round > 0 && due >= load.lasts {
 			break
@@ -154,82 +152,30 @@ func (f *feed) produce(ctx context.Context, conn *wire.Conn, h *history, partiti
 			sleep.For(ctx, early) // If ctx ends, the write fails.
 		}
 
-		request = h.appendNext(request[:0], partitions...)
+		request = h.AppendNext(request[:0], partitions...)
 		err = conn.Write(request)
 		underWay++
 		if err == nil && underWay == requestsInFlight {
-			err = awaitAcks(conn)
+			err = conn.AwaitAcks()
 			underWay--
 		}
 	}
 	for ; err == nil && underWay > 0; underWay-- {
-		err = awaitAcks(conn)
+		err = conn.AwaitAcks()
 	}
 
 	for _, p := range partitions {
-		f.ends[p].Add(h.ends[p])
+		f.ends[p].Add(h.Ends[p])
 	}
 	return time.Now(), err
 }
 
-// consume follows some partitions with the limits of Java's consumer, until it has all that was produced. It returns the time of the
-// last record.
+// consume follows some partitions until it has all that was produced. It returns the time of the last record.
 func (f *feed) consume(conn *wire.Conn, partitions []int32, from []int64, produced *atomic.Bool) (last time.Time, err error) {
-	limits := wire.FetchLimits{WaitMs: 100, MinBytes: 1, MaxBytes: 50 << 20, MaxPartitionBytes: 1 << 20}
 	var positions []wire.Position
 	for _, p := range partitions {
 		positions = append(positions, wire.Position{Partition: p, Offset: from[p]})
 	}
 	behind := func(p wire.Position) bool { return p.Offset < f.ends[p.Partition].Load() }
-
-	var session wire.Session
-	var request []byte
-	var parts []wire.Fetched
-	for !produced.Load() || slices.ContainsFunc(positions, behind) {
-		request = session.AppendFetch(request[:0], 0, f.topic, positions, limits)
-		if err := conn.Write(request); err != nil {
-			return last, err
-		}
-		frame, err := conn.Read()
-		if err != nil {
-			return last, err
-		}
-		var code int16
-		if parts, code, err = wire.ParseFetch(parts[:0], frame); err != nil || code != 0 {
-			return last, cmp.Or(err, kerr.ErrorForCode(code))
-		}
-		session.Answered(frame)
-
-		for _, part := range parts {
-			i := slices.Index(partitions, part.Partition)
-			if i < 0 || part.Code != 0 {
-				return last, fmt.Errorf("fetch partition %d: %w", part.Partition, cmp.Or(kerr.ErrorForCode(part.Code), errNotAsked))
-			}
-			if positions[i].Offset, err = advance(positions[i].Offset, part.Records); err != nil {
-				return last, fmt.Errorf("fetch partition %d: %w", part.Partition, err)
-			}
-			if len(part.Records) > 0 {
-				last = time.Now()
-			}
-		}
-	}
-	return last, nil
-}
-
-var errNotAsked = errors.New("it was not asked for")
-
-// advance returns the offset after the whole batches that were fetched from an offset. It fails if they leave a record out.
-func advance(offset int64, batches []byte) (int64, error) {
-	for {
-		h, _, size, err := wire.ParseBatch(batches)
-		if err != nil || size == 0 {
-			return offset, err
-		}
-		if h.BaseOffset != offset || h.Count != h.LastDelta+1 {
-			return offset, fmt.Errorf("offset %d is due, but a batch has %d records of the offsets %d to %d",
-				offset, h.Count, h.BaseOffset, h.BaseOffset+int64(h.LastDelta))
-		}
-		offset += int64(h.Count)
-		batches = batches[size:]
-	}
+	return conn.Follow(f.topic, positions, func(at []wire.Position) bool { return produced.Load() && !slices.ContainsFunc(at, behind) })
 }

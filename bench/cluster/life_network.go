@@ -7,10 +7,10 @@ import (
 	"os"
 	"os/exec"
 	"strings"
-	"sync/atomic"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"millrace/bench/sample"
 )
 
 // This file shapes and counts the traffic of the benchmark's own network namespace, in which only loopback exists.
@@ -48,17 +48,7 @@ func loopbackBytes() (int64, error) {
 	return bytes - packets*headerBytes, nil
 }
 
-// receivedBytes is a hook that counts a client's responses.
-type receivedBytes struct{ atomic.Int64 }
-
-// OnBrokerRead implements kgo.HookBrokerRead.
-func (r *receivedBytes) OnBrokerRead(_ kgo.BrokerMetadata, _ int16, bytes int, _, _ time.Duration, _ error) {
-	r.Add(int64(bytes))
-}
-
 // replayBytes reads a whole topic, and returns the bytes that the consumer got for a record.
-func (c *cluster) replayBytes(ctx context.Context, h *history, options ...kgo.Opt) (float64, error) {
-	var received receivedBytes
-	records, err := c.readBack(ctx, h, append(options, kgo.WithHooks(&received))...)
-	return float64(received.Load()) / float64(records), err
+func (c *cluster) replayBytes(ctx context.Context, h *sample.History, options ...kgo.Opt) (float64, error) {
+	return h.Replay(ctx, c.node(1).Address, options...)
 }

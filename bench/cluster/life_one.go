@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/bench/sample"
 	"millrace/bench/volume"
 	"millrace/bench/wire"
 )
@@ -19,14 +20,14 @@ import (
 
 const (
 	limitedClient = "limited"
-	// saturatedShare is how much of a volume's speed must be used for the volume to count as the limit.
-	saturatedShare = 0.85
+	// saturatedFraction is how much of a volume's speed must be used for the volume to count as the limit.
+	saturatedFraction = 0.85
 	// dirtySeconds is how far the page cache may run ahead of a saturated volume. With less, Kafka would often rewrite its indexes.
 	dirtySeconds = 2
 )
 
 // store writes the archive of a stream, unless the site has it, and compares all its records once they are at rest.
-func (l *life) store(ctx context.Context, at *site, s *stream) error {
+func (l *life) store(ctx context.Context, at *site, s *sample.Stream) error {
 	if at.archives[s] != nil {
 		return nil
 	}
@@ -39,10 +40,10 @@ func (l *life) store(ctx context.Context, at *site, s *stream) error {
 		return err
 	}
 	a := &archive{}
-	if a.history, err = at.openHistory(ctx, s, topic, 1); err != nil {
+	if a.History, err = at.openHistory(ctx, s, topic, 1); err != nil {
 		return err
 	}
-	a.acks = 1
+	a.Acks = 1
 	conn, err := wire.Dial(ctx, at.node(1).Address)
 	if err != nil {
 		return err
@@ -51,17 +52,17 @@ func (l *life) store(ctx context.Context, at *site, s *stream) error {
 
 	device := &deviceMeter{cluster: at.cluster}
 	device.lap()
-	records := s.recordsFor(l.topicBytes())
+	records := s.RecordsFor(l.topicBytes())
 	var written int64
 	synced := time.Now()
-	err = a.write(conn, func() (int32, bool) {
+	err = a.Write(conn, func() (int32, bool) {
 		// At the default age every young record reaches the device. At a short one, its file could be gone before that. Kafka keeps
 		// its files, and would only write more for each sync.
 		if !isKafka(at.system) && time.Since(synced) > l.age/2 {
 			written += device.lap()
 			synced = time.Now()
 		}
-		return 0, a.ends[0] < records
+		return 0, a.Ends[0] < records
 	})
 	if err != nil {
 		return err
@@ -72,11 +73,11 @@ func (l *life) store(ctx context.Context, at *site, s *stream) error {
 	if err := l.awaitRest(ctx, at, a); err != nil {
 		return err
 	}
-	if _, err := at.readBack(ctx, a.history); err != nil {
+	if _, err := at.readBack(ctx, a.History); err != nil {
 		return err
 	}
 	written += device.lap()
-	files, err := at.filesOf(ctx, a.history)
+	files, err := at.filesOf(ctx, a.History)
 	if err = errors.Join(err, device.err); err != nil {
 		return err
 	}
@@ -87,7 +88,7 @@ func (l *life) store(ctx context.Context, at *site, s *stream) error {
 	return nil
 }
 
-func (l *life) stored(ctx context.Context, at *site, s *stream, m *measurement) error {
+func (l *life) stored(ctx context.Context, at *site, s *sample.Stream, m *measurement) error {
 	if err := l.store(ctx, at, s); err != nil {
 		return err
 	}
@@ -96,7 +97,7 @@ func (l *life) stored(ctx context.Context, at *site, s *stream, m *measurement) 
 	return nil
 }
 
-func (l *life) replayUnderQuota(ctx context.Context, at *site, s *stream, m *measurement) error {
+func (l *life) replayUnderQuota(ctx context.Context, at *site, s *sample.Stream, m *measurement) error {
 	r, err := ask[*kmsg.AlterClientQuotasResponse](ctx, at.node(1).Address, &kmsg.AlterClientQuotasRequest{
 		Entries: []kmsg.AlterClientQuotasRequestEntry{{
 			Entity: []kmsg.AlterClientQuotasRequestEntryEntity{{Type: "client-id", Name: new(limitedClient)}},
@@ -119,7 +120,7 @@ func (l *life) replayUnderQuota(ctx context.Context, at *site, s *stream, m *mea
 }
 
 // timeReplay has a franz-go consumer at its defaults read a topic, and compare each record.
-func (at *site) timeReplay(ctx context.Context, h *history, m *measurement, name string) error {
+func (at *site) timeReplay(ctx context.Context, h *sample.History, m *measurement, name string) error {
 	before, _ := at.cpuTime() // The second reading fails too.
 	began := time.Now()
 	bytes, err := at.replayBytes(ctx, h)
@@ -129,14 +130,14 @@ func (at *site) timeReplay(ctx context.Context, h *history, m *measurement, name
 	elapsed := time.Since(began)
 	after, err := at.cpuTime()
 
-	records := float64(h.total())
+	records := float64(h.Total())
 	m.add(name+", records/s", records/elapsed.Seconds())
 	m.add(name+", bytes a record", bytes)
 	m.add(name+", CPU in us a record", (after-before).Seconds()*1e6/records)
 	return err
 }
 
-func (l *life) replayFast(ctx context.Context, at *site, s *stream, m *measurement) error {
+func (l *life) replayFast(ctx context.Context, at *site, s *sample.Stream, m *measurement) error {
 	h, err := at.recall(ctx, s, m)
 	if err != nil {
 		return err
@@ -144,7 +145,7 @@ func (l *life) replayFast(ctx context.Context, at *site, s *stream, m *measureme
 	return at.timeReplay(ctx, h, m, "a replay over a fast link")
 }
 
-func (l *life) replayOverLink(ctx context.Context, at *site, s *stream, m *measurement) error {
+func (l *life) replayOverLink(ctx context.Context, at *site, s *sample.Stream, m *measurement) error {
 	h, err := at.recall(ctx, s, m)
 	if err != nil {
 		return err
@@ -157,7 +158,7 @@ func (l *life) replayOverLink(ctx context.Context, at *site, s *stream, m *measu
 	return errors.Join(err, lift())
 }
 
-func (l *life) replayFromVolume(ctx context.Context, at *site, s *stream, m *measurement) (err error) {
+func (l *life) replayFromVolume(ctx context.Context, at *site, s *sample.Stream, m *measurement) (err error) {
 	h, err := at.recall(ctx, s, m)
 	if err != nil {
 		return err
@@ -183,7 +184,7 @@ func (l *life) replayFromVolume(ctx context.Context, at *site, s *stream, m *mea
 }
 
 // volumeRate floods a slow volume. The time ends when the volume has all records, so the page cache adds nothing to the rate.
-func (l *life) volumeRate(ctx context.Context, at *site, s *stream, m *measurement) (err error) {
+func (l *life) volumeRate(ctx context.Context, at *site, s *sample.Stream, m *measurement) (err error) {
 	f, err := l.newFeed(ctx, at, s, nil)
 	if err != nil {
 		return err
@@ -208,8 +209,8 @@ func (l *life) volumeRate(ctx context.Context, at *site, s *stream, m *measureme
 	written := device.lap()
 	seconds := time.Since(t.began).Seconds()
 
-	if share := float64(written) / seconds / speed.BytesPerSecond; share < saturatedShare {
-		m.note(fmt.Sprintf("the volume ran at only %.0f %% of its speed", 100*share))
+	if fraction := float64(written) / seconds / speed.BytesPerSecond; fraction < saturatedFraction {
+		m.note(fmt.Sprintf("the volume ran at only %.0f %% of its speed", 100*fraction))
 	}
 	m.add("one volume sustains, records/s", float64(t.records)/seconds)
 	m.add("to that saturated volume, bytes a record", float64(written)/float64(t.records))

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"millrace/bench/compare"
+	"millrace/bench/sample"
 )
 
 const lifeUsage = `Name files of records, each of at least 2 MiB, or directories of such files:
@@ -45,7 +46,7 @@ func parseLife(args []string) (*lifeOptions, error) {
 	o := &lifeOptions{
 		study: &study{
 			options: &options{systems: []string{millrace, kafka}, producers: []int{1, 8, 32}},
-			streams: map[streamKey]*stream{},
+			streams: map[streamKey]*sample.Stream{},
 		},
 		shapes:    []string{"lz4", "zstd"},
 		otherRows: []string{"stored"},
@@ -137,22 +138,22 @@ func (o *lifeOptions) settleLife() error {
 }
 
 // readCorpora reads the files, and keeps those that -corpora names.
-func (o *lifeOptions) readCorpora(ctx context.Context) (err error) {
-	o.corpora, err = readCorpora(ctx, o.paths, max(o.topicBytes(), 2*corpusBytesMin))
+func (o *lifeOptions) readCorpora() (err error) {
+	o.corpora, err = readCorpora(o.paths, max(o.topicBytes(), 2*sample.RepeatedBytesMin))
 	if err != nil || o.corpusNames == nil {
 		return err
 	}
 
 	var known []string
 	for _, c := range o.corpora {
-		known = append(known, c.name)
+		known = append(known, c.Name)
 	}
 	for _, name := range o.corpusNames {
 		if !slices.Contains(known, name) {
 			return fmt.Errorf("-corpora: %q is not one of %s", name, strings.Join(known, ", "))
 		}
 	}
-	o.corpora = slices.DeleteFunc(o.corpora, func(c *corpus) bool { return !slices.Contains(o.corpusNames, c.name) })
+	o.corpora = slices.DeleteFunc(o.corpora, func(c *sample.Corpus) bool { return !slices.Contains(o.corpusNames, c.Name) })
 	return nil
 }
 
@@ -160,7 +161,7 @@ func (o *lifeOptions) readCorpora(ctx context.Context) (err error) {
 func (o *lifeOptions) cases() (all []streamKey) {
 	for _, c := range o.corpora {
 		for _, b := range batchings() {
-			if slices.Contains(o.shapes, b.codec) {
+			if slices.Contains(o.shapes, b.Codec) {
 				all = append(all, streamKey{c, b})
 			}
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/bench"
+	"millrace/bench/sample"
 )
 
 const (
@@ -26,14 +27,14 @@ type siteKey struct {
 // site is a system's nodes for some rows: one on a volume and in no rack, or three in racks. They stay up from row to row.
 type site struct {
 	*cluster
-	archives     map[*stream]*archive
+	archives     map[*sample.Stream]*archive
 	started      bool
 	warm         bool
 	restartedFor string // The row since whose restart no archive was written.
 }
 
 // prepare does what is still missing before a turn can be measured.
-func (l *life) prepare(ctx context.Context, t turn) (at *site, s *stream, err error) {
+func (l *life) prepare(ctx context.Context, t turn) (at *site, s *sample.Stream, err error) {
 	at = l.sites[t.site()]
 	if at == nil {
 		at = &site{cluster: &cluster{options: l.options, system: t.system, parent: l.dir, table: &table{progress: l.progress}}}
@@ -63,7 +64,7 @@ func (l *life) prepare(ctx context.Context, t turn) (at *site, s *stream, err er
 
 func (l *life) startSite(ctx context.Context, at *site, oneNode bool) error {
 	at.say("starting")
-	*at = site{cluster: at.cluster, archives: map[*stream]*archive{}}
+	*at = site{cluster: at.cluster, archives: map[*sample.Stream]*archive{}}
 	r := rig{
 		oneNode:          oneNode,
 		defaultFsyncs:    true,
@@ -104,7 +105,7 @@ func (l *life) stopSites(turns []turn) {
 }
 
 // warmUp repeats the loads of the selected timed rows until Kafka's JIT compilers are quiet.
-func (l *life) warmUp(ctx context.Context, at *site, s *stream) error {
+func (l *life) warmUp(ctx context.Context, at *site, s *sample.Stream) error {
 	bound := l.warmMax
 	pass := func(ctx context.Context) error { return l.rehearse(ctx, at) }
 	if len(at.nodes) == 1 {
@@ -124,7 +125,7 @@ func (l *life) warmUp(ctx context.Context, at *site, s *stream) error {
 }
 
 // rehearseAlone runs short forms of the row volume and of the replays.
-func (l *life) rehearseAlone(ctx context.Context, at *site, s *stream) error {
+func (l *life) rehearseAlone(ctx context.Context, at *site, s *sample.Stream) error {
 	if l.wants("volume") {
 		f, err := l.newFeed(ctx, at, s, nil)
 		if err != nil {
@@ -140,7 +141,7 @@ func (l *life) rehearseAlone(ctx context.Context, at *site, s *stream) error {
 	if at.archives[s] == nil {
 		return nil
 	}
-	_, err := at.readBack(ctx, at.archives[s].history, kgo.FetchMaxPartitionBytes(smallFetchBytes))
+	_, err := at.readBack(ctx, at.archives[s].History, kgo.FetchMaxPartitionBytes(smallFetchBytes))
 	return err
 }
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"millrace/bench/wire"
+	"millrace/bench/sample"
 )
 
 func TestLifeFlags(t *testing.T) {
@@ -37,9 +37,9 @@ func TestARunTakesWhatIsSelectedAndNotSaved(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		o.corpora = []*corpus{{name: "a"}, {name: "b"}}
+		o.corpora = []*sample.Corpus{{Name: "a"}, {Name: "b"}}
 		l := &life{lifeOptions: o, results: &lifeResults{}}
-		l.results.put(&measurement{subject: subject{"peak", kafka, largeBatches().name, "a"}})
+		l.results.put(&measurement{subject: subject{"peak", kafka, largeBatches().Name, "a"}})
 
 		var got []string
 		for _, turn := range l.turns() {
@@ -102,19 +102,5 @@ func TestSavedResultsGiveTheRatios(t *testing.T) {
 	}
 	if _, err := loadResults(path); err == nil {
 		t.Error("a file of something else would be overwritten")
-	}
-}
-
-func TestTheConsumerNoticesAMissingBatch(t *testing.T) {
-	batchAt := func(offset byte) []byte {
-		batch, _ := wire.AppendBatch(nil, [][]byte{{1}, {2}}, 0, nil)
-		batch[7] = offset
-		return batch
-	}
-	if got, err := advance(4, append(append(batchAt(4), batchAt(6)...), batchAt(8)[:20]...)); got != 8 || err != nil {
-		t.Errorf("two batches and a cut one end at %d, want 8: %v", got, err)
-	}
-	if _, err := advance(4, append(batchAt(4), batchAt(8)...)); err == nil {
-		t.Error("a gap passes")
 	}
 }

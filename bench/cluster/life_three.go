@@ -10,26 +10,29 @@ import (
 	"sync"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"millrace/bench"
+	"millrace/bench/sample"
 )
 
 // The rows in this file run on three nodes, which for millrace are in three racks. No consumer names a rack.
 
 // network leaves its topic to the row racks, if that is selected.
-func (l *life) network(ctx context.Context, at *site, s *stream, m *measurement) error {
+func (l *life) network(ctx context.Context, at *site, s *sample.Stream, m *measurement) error {
 	t, err := l.steadyLoad(ctx, at, s, m, "", nil)
 	if err != nil {
 		return err
 	}
 	if !l.wants("racks") {
-		return at.discard(ctx, t.first.topic)
+		return at.discard(ctx, t.first.Topic)
 	}
-	at.archives[s] = &archive{history: t.first, youngBytes: t.consumerBytes}
+	at.archives[s] = &archive{History: t.first, youngBytes: t.consumerBytes}
 	at.restartedFor = ""
 	return nil
 }
 
-func (l *life) replayAmongRacks(ctx context.Context, at *site, s *stream, m *measurement) error {
+func (l *life) replayAmongRacks(ctx context.Context, at *site, s *sample.Stream, m *measurement) error {
 	if at.archives[s] == nil {
 		if err := l.network(ctx, at, s, &measurement{}); err != nil {
 			return err
@@ -51,11 +54,11 @@ func (l *life) replayAmongRacks(ctx context.Context, at *site, s *stream, m *mea
 	}
 	m.add("a replay among racks, bytes a record", bytes)
 	delete(at.archives, s)
-	return at.discard(ctx, h.topic)
+	return at.discard(ctx, h.Topic)
 }
 
-func (l *life) compacted(ctx context.Context, at *site, s *stream, m *measurement) error {
-	s, err := l.stream(l.keyed(s.corpus), s.batching)
+func (l *life) compacted(ctx context.Context, at *site, s *sample.Stream, m *measurement) error {
+	s, err := l.stream(l.keyed(s.Corpus), s.Batching)
 	if err != nil {
 		return err
 	}
@@ -63,18 +66,18 @@ func (l *life) compacted(ctx context.Context, at *site, s *stream, m *measuremen
 	if err != nil {
 		return err
 	}
-	return at.discard(ctx, t.first.topic)
+	return at.discard(ctx, t.first.Topic)
 }
 
 // keyed returns a corpus whose records all have keys, as a compacted topic demands. Those without one get their number.
-func (l *life) keyed(c *corpus) *corpus {
+func (l *life) keyed(c *sample.Corpus) *sample.Corpus {
 	if l.keyedCorpora[c] == nil {
-		keyed := &corpus{name: c.name}
-		for i, r := range c.records {
-			if r.key == nil {
-				r.key = strconv.AppendInt(nil, int64(i), 10)
+		keyed := &sample.Corpus{Name: c.Name}
+		for i, r := range c.Records {
+			if r.Key == nil {
+				r = &kgo.Record{Key: strconv.AppendInt(nil, int64(i), 10), Value: r.Value, Headers: r.Headers}
 			}
-			keyed.add(r)
+			keyed.Add(r)
 		}
 		l.keyedCorpora[c] = keyed
 	}
@@ -83,7 +86,8 @@ func (l *life) keyed(c *corpus) *corpus {
 
 // steadyLoad counts as the followers' bytes all that the network has carried for anybody but the clients. That has their requests, TLS
 // and the nodes' heartbeats, and is found in the same way for every broker.
-func (l *life) steadyLoad(ctx context.Context, at *site, s *stream, m *measurement, of string, configs map[string]string) (*traffic, error) {
+func (l *life) steadyLoad(ctx context.Context, at *site, s *sample.Stream, m *measurement, of string,
+	configs map[string]string) (*traffic, error) {
 	f, err := l.newFeed(ctx, at, s, configs)
 	if err != nil {
 		return nil, err
@@ -102,7 +106,7 @@ func (l *life) steadyLoad(ctx context.Context, at *site, s *stream, m *measureme
 }
 
 // peak runs each number of producers on one topic. A run that does not count comes first, so that compression is due in all others.
-func (l *life) peak(ctx context.Context, at *site, s *stream, m *measurement) error {
+func (l *life) peak(ctx context.Context, at *site, s *sample.Stream, m *measurement) error {
 	leadTime := min(l.age, l.peakTime)
 	bytes := int64(peakBytesPerSecond * (leadTime + time.Duration(len(l.producers))*l.peakTime).Seconds())
 	if err := at.checkRoom(bytes/int64(len(at.nodes)), "-peak-time"); err != nil {
@@ -136,7 +140,7 @@ func productionLoad(lasts time.Duration) bench.Options {
 
 // production counts the CPU time of the nodes and their workers from the first record until the last is at rest. That of Kafka's JIT
 // compilers is left out, since it would end in a longer run.
-func (l *life) production(ctx context.Context, at *site, _ *stream, m *measurement) error {
+func (l *life) production(ctx context.Context, at *site, _ *sample.Stream, m *measurement) error {
 	compressedBefore, err := at.compressedBytes(ctx)
 	if err != nil {
 		return err

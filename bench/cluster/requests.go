@@ -190,25 +190,7 @@ func produceFrame(conn *wire.Conn, request []byte) error {
 	if err := conn.Write(request); err != nil {
 		return err
 	}
-	return awaitAcks(conn)
-}
-
-// awaitAcks reads the response to a Produce request, and fails unless all its batches are acknowledged.
-func awaitAcks(conn *wire.Conn) error {
-	frame, err := conn.Read()
-	if err != nil {
-		return err
-	}
-	acks, err := wire.ParseProduce(nil, frame)
-	if err != nil || len(acks) == 0 {
-		return errors.Join(err, errIncomplete)
-	}
-	for _, ack := range acks {
-		if ack.Code != 0 {
-			return kerr.ErrorForCode(ack.Code)
-		}
-	}
-	return nil
+	return conn.AwaitAcks()
 }
 
 // committer returns a function that commits a rising offset for partition 0.

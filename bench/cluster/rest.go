@@ -12,13 +12,14 @@ import (
 	"time"
 
 	"millrace/bench/compare"
+	"millrace/bench/sample"
 )
 
 // Invariants of the rows of compression at rest:
 //
 //   - All systems get the same batches, and every record is read back and compared.
 //   - A topic is written plain and then compressed, as at the default age. Only the row beside does both at once.
-//   - No chunk holds a record twice (corpusBytesMin).
+//   - No chunk holds a record twice (sample.RepeatedBytesMin).
 
 const restUsage = `Name files of records, each of at least 2 MiB, or directories of such files:
 
@@ -26,9 +27,9 @@ const restUsage = `Name files of records, each of at least 2 MiB, or directories
 
 ` + recordsUsage
 
-const recordsUsage = `A text file has one record a line.
+const recordsUsage = `A file has what millrace consume --format json or kcat -J writes, or a value on each line.
 In a file named *.rec, each record is a key and a value, both after a big-endian length of 4 bytes.
-Either may be packed with gzip or xz.`
+Any may be packed with gzip or xz.`
 
 // study is one run of the rows of compression at rest.
 type study struct {
@@ -40,13 +41,13 @@ type study struct {
 	deep      int
 	rate      int
 
-	corpora []*corpus
-	streams map[streamKey]*stream
+	corpora []*sample.Corpus
+	streams map[streamKey]*sample.Stream
 }
 
 type streamKey struct {
-	*corpus
-	batching
+	corpus   *sample.Corpus
+	batching sample.Batching
 }
 
 // restGroup is some rows that share their nodes and their topics.
@@ -68,7 +69,7 @@ func restGroups() []restGroup {
 }
 
 func parseRest(args []string) (*study, error) {
-	s := &study{options: &options{systems: []string{millrace, kafka}, began: time.Now()}, streams: map[streamKey]*stream{}}
+	s := &study{options: &options{systems: []string{millrace, kafka}, began: time.Now()}, streams: map[streamKey]*sample.Stream{}}
 	for _, g := range restGroups() {
 		s.rows = append(s.rows, g.rows...)
 	}
@@ -143,10 +144,10 @@ func (s *study) wants(rows ...string) bool {
 func (s *study) topicBytes() int64 { return int64(s.megabytes) * 1e6 }
 
 // stream encodes a corpus once for all systems and rows.
-func (s *study) stream(c *corpus, b batching) (_ *stream, err error) {
+func (s *study) stream(c *sample.Corpus, b sample.Batching) (_ *sample.Stream, err error) {
 	key := streamKey{c, b}
 	if s.streams[key] == nil {
-		s.streams[key], err = newStream(c, b)
+		s.streams[key], err = sample.NewStream(c, b)
 	}
 	return s.streams[key], err
 }
@@ -157,7 +158,7 @@ func runRest(ctx context.Context, args []string, out, progress io.Writer) error 
 	if err != nil {
 		return err
 	}
-	s.corpora, err = readCorpora(ctx, s.paths, max(s.topicBytes(), 2*corpusBytesMin))
+	s.corpora, err = readCorpora(s.paths, max(s.topicBytes(), 2*sample.RepeatedBytesMin))
 	if err != nil {
 		return err
 	}
@@ -205,7 +206,7 @@ func (s *study) describeSetup(ctx context.Context, progress io.Writer) (string, 
 		fmt.Fprintf(&lines, "%s: %s\n", system, s.describeSystem(system, spec))
 	}
 	for _, c := range s.corpora {
-		fmt.Fprintf(&lines, "%s: %d records of %d bytes on average\n", c.name, len(c.records), c.bytes/int64(len(c.records)))
+		fmt.Fprintf(&lines, "%s: %d records of %d bytes on average\n", c.Name, len(c.Records), c.Bytes/int64(len(c.Records)))
 	}
 	return lines.String(), nil
 }

@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"millrace/bench"
+	"millrace/bench/sample"
 	"millrace/bench/wire"
 )
 
@@ -22,18 +23,18 @@ const (
 )
 
 // besideLoad writes to a topic, and reports its figures under a name. What it does before warmEnd does not count.
-type besideLoad func(ctx context.Context, c *cluster, h *history, name string, warmEnd time.Time) error
+type besideLoad func(ctx context.Context, c *cluster, h *sample.History, name string, warmEnd time.Time) error
 
 func (s *study) beside(ctx context.Context, k *contest) error {
 	joined := joinCorpora(s.corpora)
 	pages := bench.NewWarmPages()
 	defer pages.Close()
 	warmTime := min(max(s.age, time.Second), time.Minute) + besideLead
-	pacedBytesPerSecond := float64(s.rate) * float64(joined.bytes) / float64(len(joined.records))
+	pacedBytesPerSecond := float64(s.rate) * float64(joined.Bytes) / float64(len(joined.Records))
 
 	var phases []phase
-	for _, corpus := range []*corpus{joined, randomLike(joined)} {
-		stream, err := newStream(corpus, smallBatches())
+	for _, corpus := range []*sample.Corpus{joined, randomLike(joined)} {
+		stream, err := sample.NewStream(corpus, smallBatches())
 		if err != nil {
 			return err
 		}
@@ -46,7 +47,7 @@ func (s *study) beside(ctx context.Context, k *contest) error {
 				if err := pages.Hold(ctx, bytes); err != nil {
 					return err
 				}
-				return s.produceBeside(ctx, c, stream, partitions, name+" of "+corpus.name, warmTime, load)
+				return s.produceBeside(ctx, c, stream, partitions, name+" of "+corpus.Name, warmTime, load)
 			}
 		}
 		phases = append(phases,
@@ -58,7 +59,7 @@ func (s *study) beside(ctx context.Context, k *contest) error {
 }
 
 // produceBeside runs a load on a new topic. Its size at the end shows how far compression has kept up.
-func (s *study) produceBeside(ctx context.Context, c *cluster, stream *stream, partitions int, name string, warmTime time.Duration,
+func (s *study) produceBeside(ctx context.Context, c *cluster, stream *sample.Stream, partitions int, name string, warmTime time.Duration,
 	load besideLoad) error {
 	h, err := c.newHistory(ctx, stream, partitions)
 	if err != nil {
@@ -83,18 +84,18 @@ func (s *study) produceBeside(ctx context.Context, c *cluster, stream *stream, p
 	if err != nil {
 		return err
 	}
-	c.reportPaired(name+": CPU, us a record", (after-before).Seconds()*1e6/float64(h.total()))
-	c.reportPaired(name+": disk at the end, bytes a record", float64(diskBytes(files...))/float64(h.total()))
+	c.reportPaired(name+": CPU, us a record", (after-before).Seconds()*1e6/float64(h.Total()))
+	c.reportPaired(name+": disk at the end, bytes a record", float64(diskBytes(files...))/float64(h.Total()))
 
 	if _, err := c.readBack(ctx, h); err != nil {
 		return err
 	}
-	return c.deleteTopic(ctx, h.topic)
+	return c.deleteTopic(ctx, h.Topic)
 }
 
 // pacedLoad sends -rate records a second, one request at a time. The latency of a request that has to wait for an earlier one counts
 // from the time at which it was due.
-func (s *study) pacedLoad(ctx context.Context, c *cluster, h *history, name string, warmEnd time.Time) error {
+func (s *study) pacedLoad(ctx context.Context, c *cluster, h *sample.History, name string, warmEnd time.Time) error {
 	conn, err := wire.Dial(ctx, c.node(1).Address)
 	if err != nil {
 		return err
@@ -104,8 +105,8 @@ func (s *study) pacedLoad(ctx context.Context, c *cluster, h *history, name stri
 	var latencies []time.Duration
 	var request []byte
 	for began := time.Now(); latencies == nil || time.Since(warmEnd) < s.time; {
-		due := began.Add(time.Duration(h.ends[0]) * time.Second / time.Duration(s.rate))
-		request = h.appendNext(request[:0], 0)
+		due := began.Add(time.Duration(h.Ends[0]) * time.Second / time.Duration(s.rate))
+		request = h.AppendNext(request[:0], 0)
 		if early := time.Until(due); early > 0 {
 			// Go's timers would round up to a millisecond. After a signal, the request is a little early.
 			_ = unix.Nanosleep(new(unix.NsecToTimespec(int64(early))), nil)
@@ -120,13 +121,13 @@ func (s *study) pacedLoad(ctx context.Context, c *cluster, h *history, name stri
 	}
 
 	slices.Sort(latencies)
-	for i, share := range []float64{0.5, 0.99, 0.999} {
-		c.reportPaired(name+": "+percentiles()[i]+", ms", latencies[int(share*float64(len(latencies)-1))].Seconds()*1000)
+	for i, quantile := range []float64{0.5, 0.99, 0.999} {
+		c.reportPaired(name+": "+percentiles()[i]+", ms", latencies[int(quantile*float64(len(latencies)-1))].Seconds()*1000)
 	}
 	return nil
 }
 
-func (s *study) peakLoad(ctx context.Context, c *cluster, h *history, name string, warmEnd time.Time) error {
+func (s *study) peakLoad(ctx context.Context, c *cluster, h *sample.History, name string, warmEnd time.Time) error {
 	flood := func(end time.Time) error {
 		return inParallel(peakProducers, func(partition int) error {
 			conn, err := wire.Dial(ctx, c.node(1).Address)
@@ -134,18 +135,18 @@ func (s *study) peakLoad(ctx context.Context, c *cluster, h *history, name strin
 				return err
 			}
 			defer conn.Close()
-			return h.write(conn, func() (int32, bool) { return int32(partition), time.Now().Before(end) })
+			return h.Write(conn, func() (int32, bool) { return int32(partition), time.Now().Before(end) })
 		})
 	}
 	if err := flood(warmEnd); err != nil {
 		return err
 	}
 
-	before := h.total()
+	before := h.Total()
 	began := time.Now()
 	if err := flood(began.Add(s.time)); err != nil {
 		return err
 	}
-	c.reportPaired(name+": records/s", float64(h.total()-before)/time.Since(began).Seconds())
+	c.reportPaired(name+": records/s", float64(h.Total()-before)/time.Since(began).Seconds())
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/bench/compare"
+	"millrace/bench/sample"
 )
 
 // The row in this file stores each corpus in a topic for each batching.
@@ -20,7 +21,9 @@ const (
 	kafkaSinglesDivisor = 8
 )
 
-func batchings() []batching { return []batching{singleRecords(), smallBatches(), largeBatches()} }
+func batchings() []sample.Batching {
+	return []sample.Batching{singleRecords(), smallBatches(), largeBatches()}
+}
 
 func (s *study) disk(ctx context.Context, k *contest) error {
 	k.each(ctx, "storing", rowTimeout, func(c *cluster, ctx context.Context) error { return s.store(ctx, c) })
@@ -37,14 +40,14 @@ func (s *study) store(ctx context.Context, c *cluster) error {
 	device := &deviceMeter{cluster: c}
 	device.lap()
 
-	var all []*history
+	var all []*sample.History
 	var written []int64
 	for _, b := range kinds {
 		bytes := s.topicBytes()
 		if isKafka(c.system) && b == singleRecords() {
 			bytes /= kafkaSinglesDivisor
 		}
-		c.say("writing " + b.name)
+		c.say("writing " + b.Name)
 		for _, corpus := range s.corpora {
 			h, err := s.writeCorpus(ctx, c, corpus, b, bytes)
 			if err != nil {
@@ -87,12 +90,13 @@ func (s *study) store(ctx context.Context, c *cluster) error {
 }
 
 // writeCorpus makes a topic of one partition.
-func (s *study) writeCorpus(ctx context.Context, c *cluster, corpus *corpus, b batching, bytes int64) (*history, error) {
+func (s *study) writeCorpus(ctx context.Context, c *cluster, corpus *sample.Corpus, b sample.Batching,
+	bytes int64) (*sample.History, error) {
 	stream, err := s.stream(corpus, b)
 	if err != nil {
 		return nil, err
 	}
-	return c.writeHistory(ctx, stream, stream.recordsFor(bytes))
+	return c.writeHistory(ctx, stream, stream.RecordsFor(bytes))
 }
 
 // checkRoomFor fails if the first node lacks space for some topics of -mb, with the headers of their records.
@@ -105,7 +109,7 @@ func (s *study) checkRoomFor(c *cluster, topics int) error {
 
 // reportStored divides the directory's growth, and the bytes written to the device, among the topics. Each has an equal share of the
 // files that belong to none, and a share by its size of what was written while they were compressed.
-func (c *cluster) reportStored(ctx context.Context, all []*history, empty int64, written []int64, rewritten int64) error {
+func (c *cluster) reportStored(ctx context.Context, all []*sample.History, empty int64, written []int64, rewritten int64) error {
 	sizes := make([]int64, len(all))
 	var sum, common int64
 	for i, h := range all {
@@ -126,8 +130,8 @@ func (c *cluster) reportStored(ctx context.Context, all []*history, empty int64,
 	}
 
 	for i, h := range all {
-		of := h.batching.name + ": " + h.name
-		records := float64(h.total())
+		of := h.Batching.Name + ": " + h.Name
+		records := float64(h.Total())
 		c.reportPaired(diskSubject+of, float64(sizes[i]+common/int64(len(all)))/records)
 		if c.volumes != nil {
 			c.reportPaired(deviceSubject+of, (float64(written[i])+float64(rewritten)*float64(sizes[i])/float64(sum))/records)
@@ -137,11 +141,11 @@ func (c *cluster) reportStored(ctx context.Context, all []*history, empty int64,
 }
 
 // filesOf returns Kafka's log files of a topic, without its indexes, or millrace's directories of it.
-func (c *cluster) filesOf(ctx context.Context, h *history) ([]string, error) {
-	pattern := h.topic + "-*/*.log"
+func (c *cluster) filesOf(ctx context.Context, h *sample.History) ([]string, error) {
+	pattern := h.Topic + "-*/*.log"
 	if !isKafka(c.system) {
 		m, err := ask[*kmsg.MetadataResponse](ctx, c.node(1).Address,
-			&kmsg.MetadataRequest{Version: 10, Topics: []kmsg.MetadataRequestTopic{{Topic: &h.topic}}})
+			&kmsg.MetadataRequest{Version: 10, Topics: []kmsg.MetadataRequestTopic{{Topic: &h.Topic}}})
 		if err != nil || len(m.Topics) == 0 {
 			return nil, errors.Join(err, errIncomplete)
 		}

@@ -17,7 +17,7 @@ import (
 func headlines() (subjects []string) {
 	for _, prefix := range []string{diskSubject, deviceSubject} {
 		for _, b := range batchings() {
-			subjects = append(subjects, prefix+b.name)
+			subjects = append(subjects, prefix+b.Name)
 		}
 	}
 	return append(subjects, replicaTimeFigure, replicaRoomFigure)

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/bench/sample"
 	"millrace/bench/wire"
 )
 
@@ -31,11 +32,11 @@ const (
 var errTimeIsUp = errors.New("the time is up")
 
 func (s *study) scatteredReads(ctx context.Context, k *contest) error {
-	stream, err := newStream(joinCorpora(s.corpora), smallBatches())
+	stream, err := sample.NewStream(joinCorpora(s.corpora), smallBatches())
 	if err != nil {
 		return err
 	}
-	wide, long := map[*cluster]*history{}, map[*cluster]*history{}
+	wide, long := map[*cluster]*sample.History{}, map[*cluster]*sample.History{}
 	k.each(ctx, "storing", rowTimeout, func(c *cluster, ctx context.Context) (err error) {
 		wide[c], long[c], err = s.storeForReads(ctx, c, stream)
 		return err
@@ -44,8 +45,8 @@ func (s *study) scatteredReads(ctx context.Context, k *contest) error {
 	var phases []phase
 	for _, r := range []struct {
 		row       string
-		histories map[*cluster]*history
-		run       func(context.Context, *cluster, *history) error
+		histories map[*cluster]*sample.History
+		run       func(context.Context, *cluster, *sample.History) error
 	}{
 		{"partitions", wide, s.smallFetches},
 		{"offsets", long, s.spreadOffsets},
@@ -61,11 +62,11 @@ func (s *study) scatteredReads(ctx context.Context, k *contest) error {
 }
 
 // storeForReads makes the topics that the selected rows need: a wide one of many partitions, and a long one of one.
-func (s *study) storeForReads(ctx context.Context, c *cluster, stream *stream) (wide, long *history, err error) {
-	recordsIn := func(bytes int64) int64 { return 1 + bytes*int64(len(stream.records))/stream.bytes }
+func (s *study) storeForReads(ctx context.Context, c *cluster, stream *sample.Stream) (wide, long *sample.History, err error) {
+	recordsIn := func(bytes int64) int64 { return 1 + bytes*int64(len(stream.Records))/stream.Bytes }
 	c.say("writing")
 
-	var all []*history
+	var all []*sample.History
 	if s.wants("partitions") {
 		counts := slices.Repeat([]int64{1}, s.partitions)
 		deep := min(s.deep, s.partitions)
@@ -109,7 +110,7 @@ func (c *cluster) timedFor(ctx context.Context, limit time.Duration, name string
 	})
 }
 
-func (s *study) smallFetches(ctx context.Context, c *cluster, h *history) error {
+func (s *study) smallFetches(ctx context.Context, c *cluster, h *sample.History) error {
 	name := fmt.Sprintf("records in fetches of 16 KiB from %d partitions", s.partitions)
 	return c.timedFor(ctx, readTimes*s.time, name, func(ctx context.Context) (int64, error) {
 		return c.readBack(ctx, h, kgo.FetchMaxPartitionBytes(smallFetchBytes))
@@ -117,13 +118,13 @@ func (s *study) smallFetches(ctx context.Context, c *cluster, h *history) error 
 }
 
 // spreadOffsets has each of several consumers read a part of one partition.
-func (s *study) spreadOffsets(ctx context.Context, c *cluster, h *history) error {
+func (s *study) spreadOffsets(ctx context.Context, c *cluster, h *sample.History) error {
 	name := fmt.Sprintf("records in fetches of 16 KiB at %d offsets of a partition", spreadConsumers)
 	return c.timedFor(ctx, readTimes*s.time, name, func(ctx context.Context) (int64, error) {
 		var total atomic.Int64
 		err := inParallel(spreadConsumers, func(i int) error {
-			from, to := h.ends[0]*int64(i)/spreadConsumers, h.ends[0]*int64(i+1)/spreadConsumers
-			read, err := c.readBetween(ctx, h, []int64{from}, []int64{to}, kgo.FetchMaxPartitionBytes(smallFetchBytes))
+			from, to := h.Ends[0]*int64(i)/spreadConsumers, h.Ends[0]*int64(i+1)/spreadConsumers
+			read, err := h.ReadBetween(ctx, c.node(1).Address, []int64{from}, []int64{to}, kgo.FetchMaxPartitionBytes(smallFetchBytes))
 			total.Add(read)
 			if errors.Is(err, errTimeIsUp) { // It must not hide the error of another consumer.
 				return nil
@@ -145,7 +146,7 @@ func inParallel(count int, run func(i int) error) error {
 }
 
 // lookups asks for the times of random records, one after another.
-func (s *study) lookups(ctx context.Context, c *cluster, h *history) error {
+func (s *study) lookups(ctx context.Context, c *cluster, h *sample.History) error {
 	conn, err := wire.Dial(ctx, c.node(1).Address)
 	if err != nil {
 		return err
@@ -154,11 +155,11 @@ func (s *study) lookups(ctx context.Context, c *cluster, h *history) error {
 
 	return c.timedFor(ctx, s.time, "lookups by time", func(ctx context.Context) (done int64, _ error) {
 		for ; ctx.Err() == nil; done++ {
-			offset := rand.Int64N(h.ends[0])
-			_, timestamp := h.at(h.origin(0) + offset)
+			offset := rand.Int64N(h.Ends[0])
+			_, timestamp := h.At(0, offset)
 			r, err := wire.Call[*kmsg.ListOffsetsResponse](conn, &kmsg.ListOffsetsRequest{Version: 3, ReplicaID: -1,
 				Topics: []kmsg.ListOffsetsRequestTopic{
-					{Topic: h.topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{{Timestamp: timestamp}}}}})
+					{Topic: h.Topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{{Timestamp: timestamp}}}}})
 			if err != nil || len(r.Topics) == 0 || len(r.Topics[0].Partitions) == 0 {
 				return done, errors.Join(err, errIncomplete)
 			}
@@ -172,12 +173,12 @@ func (s *study) lookups(ctx context.Context, c *cluster, h *history) error {
 }
 
 // retries has the member of a new share group take one record at a time, release it, and accept it when it comes again.
-func (s *study) retries(ctx context.Context, c *cluster, h *history) error {
+func (s *study) retries(ctx context.Context, c *cluster, h *sample.History) error {
 	group := fmt.Sprint("retries-", time.Now().UnixNano())
 	if err := c.configure(ctx, kmsg.ConfigResourceTypeGroupConfig, group, "share.auto.offset.reset", "earliest"); err != nil {
 		return err
 	}
-	client, err := kgo.NewClient(kgo.SeedBrokers(c.node(1).Address), kgo.ConsumeTopics(h.topic),
+	client, err := kgo.NewClient(kgo.SeedBrokers(c.node(1).Address), kgo.ConsumeTopics(h.Topic),
 		kgo.ShareGroup(group), kgo.ShareMaxRecords(1), kgo.ShareMaxRecordsStrict())
 	if err != nil {
 		return err
@@ -187,13 +188,13 @@ func (s *study) retries(ctx context.Context, c *cluster, h *history) error {
 	var accepted int64
 	deliveries := map[int64]int32{}
 	take := func(ctx context.Context) error {
-		fetches, err := poll(ctx, client)
+		fetches, err := sample.Poll(ctx, client)
 		for r := range fetches.RecordsAll() {
 			deliveries[r.Offset]++
 			if n := deliveries[r.Offset]; n > 2 || n != r.DeliveryCount() {
 				return fmt.Errorf("delivery %d of offset %d has the count %d", n, r.Offset, r.DeliveryCount())
 			}
-			err = errors.Join(err, h.check(r))
+			err = errors.Join(err, h.Check(r))
 			if r.DeliveryCount() == 1 {
 				r.Ack(kgo.AckRelease)
 			} else {
@@ -210,7 +211,7 @@ func (s *study) retries(ctx context.Context, c *cluster, h *history) error {
 	}
 
 	return c.timedFor(ctx, s.time, "single records that a share group retries", func(ctx context.Context) (_ int64, err error) {
-		for accepted < h.ends[0] && err == nil {
+		for accepted < h.Ends[0] && err == nil {
 			err = take(ctx)
 		}
 		return accepted, err

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"millrace/bench/sample"
 	"millrace/internal/sleep"
 )
 
@@ -34,7 +35,7 @@ func (s *study) copyReplica(ctx context.Context, c *cluster) error {
 		return err
 	}
 	emptySource, emptyTarget := diskBytes(c.dataDir(1)), diskBytes(c.dataDir(2))
-	var all []*history
+	var all []*sample.History
 	for _, corpus := range s.corpora {
 		h, err := s.writeCorpus(ctx, c, corpus, smallBatches(), s.topicBytes())
 		if err != nil {
@@ -86,14 +87,14 @@ func (s *study) copyReplica(ctx context.Context, c *cluster) error {
 }
 
 // move gives topics of one partition other replicas, and waits until just those are in sync.
-func (c *cluster) move(ctx context.Context, histories []*history, replicas ...int32) error {
+func (c *cluster) move(ctx context.Context, histories []*sample.History, replicas ...int32) error {
 	for _, h := range histories {
-		if err := c.reassign(ctx, h.topic, 1, replicas); err != nil {
-			return fmt.Errorf("move %s to the nodes %v: %w", h.topic, replicas, err)
+		if err := c.reassign(ctx, h.Topic, 1, replicas); err != nil {
+			return fmt.Errorf("move %s to the nodes %v: %w", h.Topic, replicas, err)
 		}
 	}
 	for _, h := range histories {
-		if err := c.awaitISR(ctx, h.topic, len(replicas)); err != nil {
+		if err := c.awaitISR(ctx, h.Topic, len(replicas)); err != nil {
 			return err
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/bench/sample"
 	"millrace/internal/sleep"
 )
 
@@ -69,10 +70,10 @@ func (c *cluster) configure(ctx context.Context, kind kmsg.ConfigResourceType, n
 }
 
 // setAge sets a topic's ageConfig if the broker knows it, and reports whether the topic is now compressed. A negative age is never.
-func (c *cluster) setAge(ctx context.Context, h *history, age time.Duration) (bool, error) {
+func (c *cluster) setAge(ctx context.Context, h *sample.History, age time.Duration) (bool, error) {
 	r, err := ask[*kmsg.DescribeConfigsResponse](ctx, c.node(1).Address, &kmsg.DescribeConfigsRequest{Version: 1,
 		Resources: []kmsg.DescribeConfigsRequestResource{
-			{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: h.topic, ConfigNames: []string{ageConfig}}}})
+			{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: h.Topic, ConfigNames: []string{ageConfig}}}})
 	if err != nil || len(r.Resources) == 0 {
 		return false, errors.Join(err, errIncomplete)
 	}
@@ -87,11 +88,11 @@ func (c *cluster) setAge(ctx context.Context, h *history, age time.Duration) (bo
 	if age >= 0 {
 		value = strconv.FormatInt(age.Milliseconds(), 10)
 	}
-	return age >= 0, c.configure(ctx, kmsg.ConfigResourceTypeTopic, h.topic, ageConfig, value)
+	return age >= 0, c.configure(ctx, kmsg.ConfigResourceTypeTopic, h.Topic, ageConfig, value)
 }
 
 // compress has the topics compressed, if the system can, and waits until the first node's directory has settled.
-func (s *study) compress(ctx context.Context, c *cluster, row string, histories ...*history) error {
+func (s *study) compress(ctx context.Context, c *cluster, row string, histories ...*sample.History) error {
 	began := time.Now()
 	plain := diskBytes(c.dataDir(1))
 	before, _ := c.cpuTime() // A node that has died fails the wait.
@@ -101,7 +102,7 @@ func (s *study) compress(ctx context.Context, c *cluster, row string, histories 
 		if on, err := c.setAge(ctx, h, s.age); err != nil || !on {
 			return err
 		}
-		records += h.total()
+		records += h.Total()
 	}
 	last, err := c.watchDisk(ctx, 1, stillTime, func(size int64) bool { return shrunk(plain, size) || time.Since(began) > patienceTime })
 	if err != nil {
@@ -137,7 +138,7 @@ func (c *cluster) watchDisk(ctx context.Context, node int32, stay time.Duration,
 
 // restart empties millrace's cache of decoded chunks, and ends the mappings that would keep its files in the page cache. Kafka has
 // neither, and would lose its compiled code.
-func (c *cluster) restart(ctx context.Context, histories []*history) error {
+func (c *cluster) restart(ctx context.Context, histories []*sample.History) error {
 	if isKafka(c.system) {
 		return nil
 	}
@@ -148,7 +149,7 @@ func (c *cluster) restart(ctx context.Context, histories []*history) error {
 		return err
 	}
 	for _, h := range histories {
-		if err := c.await(ctx, func() error { return c.served(ctx, 1, h.topic) }); err != nil {
+		if err := c.await(ctx, func() error { return c.served(ctx, 1, h.Topic) }); err != nil {
 			return err
 		}
 	}

@@ -28,16 +28,16 @@ const (
 type timeline struct {
 	mu      sync.Mutex
 	began   time.Time
-	samples []sample
+	samples []timedRequest
 }
 
-type sample struct{ at, latency time.Duration }
+type timedRequest struct{ at, latency time.Duration }
 
 func (t *timeline) add(latency time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if !t.began.IsZero() {
-		t.samples = append(t.samples, sample{time.Since(t.began) - latency, latency})
+		t.samples = append(t.samples, timedRequest{time.Since(t.began) - latency, latency})
 	}
 }
 

@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"fmt"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"millrace/perf"
 )
 
@@ -38,10 +40,33 @@ func AppendBatch(dst []byte, values [][]byte, timestampMs int64, compress Compre
 	return AppendRecords(dst, records, compress)
 }
 
-// Record is a record without headers. A nil key is null.
+// Record is a record to be encoded. A nil key or value is null.
 type Record struct {
 	Key, Value  []byte
+	Headers     []kgo.RecordHeader
 	TimestampMs int64
+}
+
+// SizeAfter returns the bytes that the record adds to a batch of others, before compression.
+func (r Record) SizeAfter(earlier []Record) int {
+	var timeDelta int64
+	if len(earlier) > 0 {
+		timeDelta = r.TimestampMs - earlier[0].TimestampMs
+	}
+	size := r.bodySize(int64(len(earlier)), timeDelta)
+	return varintSize(int64(size)) + size
+}
+
+// bodySize is the size without the record's own length.
+func (r Record) bodySize(offsetDelta, timeDelta int64) int {
+	const attributesBytes = 1
+	field := func(length int) int { return varintSize(int64(length)) + length } // Null takes as much as empty.
+	size := attributesBytes + varintSize(timeDelta) + varintSize(offsetDelta) + field(len(r.Key)) + field(len(r.Value))
+	size += varintSize(int64(len(r.Headers)))
+	for _, h := range r.Headers {
+		size += field(len(h.Key)) + field(len(h.Value))
+	}
+	return size
 }
 
 // AppendRecords is AppendBatch for at least one record, with keys and with timestamps that do not fall.
@@ -72,20 +97,26 @@ func AppendRecords(dst []byte, records []Record, compress Compress) ([]byte, int
 }
 
 func appendRecord(dst []byte, offsetDelta, timeDelta int64, r Record) []byte {
-	keyLength, valueLength := int64(len(r.Key)), int64(len(r.Value))
-	if r.Key == nil {
-		keyLength = -1
-	}
-
-	// The attributes and the count of headers take a byte each.
-	size := 2 + varintSize(timeDelta) + varintSize(offsetDelta) + varintSize(keyLength) + len(r.Key) + varintSize(valueLength) + len(r.Value)
-	dst = binary.AppendVarint(dst, int64(size))
+	dst = binary.AppendVarint(dst, int64(r.bodySize(offsetDelta, timeDelta)))
 	dst = append(dst, 0)
 	dst = binary.AppendVarint(dst, timeDelta)
 	dst = binary.AppendVarint(dst, offsetDelta)
-	dst = append(binary.AppendVarint(dst, keyLength), r.Key...)
-	dst = append(binary.AppendVarint(dst, valueLength), r.Value...)
-	return append(dst, 0)
+	dst = appendNullable(dst, r.Key)
+	dst = appendNullable(dst, r.Value)
+
+	dst = binary.AppendVarint(dst, int64(len(r.Headers)))
+	for _, h := range r.Headers {
+		dst = append(binary.AppendVarint(dst, int64(len(h.Key))), h.Key...)
+		dst = appendNullable(dst, h.Value)
+	}
+	return dst
+}
+
+func appendNullable(dst, b []byte) []byte {
+	if b == nil {
+		return binary.AppendVarint(dst, -1)
+	}
+	return append(binary.AppendVarint(dst, int64(len(b))), b...)
 }
 
 func varintSize(v int64) int {

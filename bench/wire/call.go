@@ -1,8 +1,10 @@
 package wire
 
 import (
+	"cmp"
 	"fmt"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -39,4 +41,22 @@ func Call[R kmsg.Response](c *Conn, request kmsg.Request) (R, error) {
 		return request.ResponseKind().(R), err
 	}
 	return Receive[R](c, request)
+}
+
+// AwaitAcks reads the response to a Produce request, and fails unless all its batches are acknowledged.
+func (c *Conn) AwaitAcks() error {
+	frame, err := c.Read()
+	if err != nil {
+		return err
+	}
+	acks, err := ParseProduce(nil, frame)
+	if err != nil || len(acks) == 0 {
+		return cmp.Or(err, errShort)
+	}
+	for _, ack := range acks {
+		if ack.Code != 0 {
+			return kerr.ErrorForCode(ack.Code)
+		}
+	}
+	return nil
 }

@@ -42,10 +42,10 @@ func TestTuneFileUsage(t *testing.T) {
 	f("--backlog 0", "FILE -d DIR --backlog 1GB")
 	f("no p99", "FILE -d DIR --rate 1")
 	f("ends in .html or .json", "FILE -d DIR --out DIR.txt")
-	f("--sample: open", "FILE -d DIR --sample FILE.missing")
+	f("orders.yaml.missing: no such file", "FILE -d DIR --sample FILE.missing")
 	f("--sample is empty", "FILE -d DIR --sample=")
 	f("--sample-format needs --sample", "FILE -d DIR --sample-format json")
-	f("must be json or lines", "FILE -d DIR --sample FILE --sample-format avro")
+	f("must be one of json, lines, rec", "FILE -d DIR --sample FILE --sample-format avro")
 	f("--for cpu needs a fixed rate", "FILE -d DIR --for cpu --rate 0")
 	f("--size does not apply", "FILE -d DIR --sample FILE --size 5")
 	if left := names(t, dir); len(left) != 0 {

@@ -25,7 +25,17 @@ func Read(path string, bytesMax int) ([]byte, error) {
 	if len(text) > bytesMax {
 		return nil, fmt.Errorf("%s is larger than %d bytes", path, bytesMax)
 	}
-	return bytes.ReplaceAll(bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n")), []byte("\r"), []byte("\n")), nil
+	return withLF(text), nil
+}
+
+// Decode is Read for the content of a file.
+func Decode(content []byte) ([]byte, error) {
+	text, err := io.ReadAll(NewReader(bytes.NewReader(content)))
+	return withLF(text), err
+}
+
+func withLF(text []byte) []byte {
+	return bytes.ReplaceAll(bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n")), []byte("\r"), []byte("\n"))
 }
 
 // NewReader drops a byte order mark and converts UTF-16 that has one to UTF-8. Other input passes unchanged and

@@ -222,7 +222,8 @@ var rooms = []room{
 	{dir: "mqtt/packet", pure: true},
 	{dir: "mqtt/sys", pure: true},
 	{dir: "mqtt/filter", packages: []string{btree}, pure: true},
-	{dir: "bench", may: []string{"perf", "bench/omb", "bench/profile", "bench/tune/search", "bench/volume"},
+	{dir: "bench", may: []string{"perf", "bench/omb", "bench/profile", "bench/sample", "bench/tune/needs", "bench/tune/search",
+		"bench/volume"},
 		packages: append([]string{
 			"github.com/HdrHistogram/hdrhistogram-go",
 			"golang.org/x/perf",
@@ -232,6 +233,8 @@ var rooms = []room{
 		}, clients...)},
 	{dir: "bench/forks", may: []string{"bench", "cmd/cli"}, packages: []string{"golang.org/x/perf"}}, // It is its own broker.
 	{dir: "bench/omb", packages: []string{"go.yaml.in/yaml/v3"}, pure: true},
+	{dir: "bench/sample", may: []string{"admin/recordjson", "bench/.", "bench/wire"}, packages: clients},
+	{dir: "bench/tune/needs", pure: true},
 	{dir: "bench/tune/search", pure: true},
 	{dir: "bench/volume", packages: []string{"github.com/hanwen/go-fuse/v2", "golang.org/x/sys"}},
 	{dir: "bench/profile", may: []string{"perf/proc"}, packages: []string{"golang.org/x/exp/trace"}},

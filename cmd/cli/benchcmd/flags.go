@@ -10,9 +10,13 @@ import (
 	"github.com/spf13/pflag"
 
 	"millrace/bench"
+	"millrace/bench/sample"
 	"millrace/cmd/cli/base"
 	"millrace/internal/units"
 )
+
+// sampleBytesMax is how much of --sample is read for a workload file.
+const sampleBytesMax = 256 << 20
 
 // workloadFlags change a workload, in bench run, bench compare and tune.
 type workloadFlags struct {
@@ -45,8 +49,8 @@ func (f *workloadFlags) add(flags *pflag.FlagSet) {
 	flags.StringArrayVar(&f.topicConfigs, "topic-config", nil, "KEY=VALUE of a config of the topics; repeatable")
 	flags.StringArrayVar(&f.clients, "client-set", nil, "KEY=VALUE of a producer or consumer setting, such as linger.ms=5; repeatable")
 	flags.StringVar(&f.sample, "sample", "",
-		"`FILE` of real records for a file's load: what consume --format json or kcat -J writes, or a value on each line")
-	flags.StringVar(&f.sampleFormat, "sample-format", "", "json or lines; by default the sample's first record decides")
+		"`FILE` of real records, perhaps in gzip or xz: what consume --format json or kcat -J writes, or a value on each line")
+	flags.StringVar(&f.sampleFormat, "sample-format", "", "json, lines or rec; by default the name *.rec or the sample's first record decides")
 	flags.BoolVar(&f.wholePool, "whole-pool", false, "draw each value at random from a file's whole payload pool")
 	flags.BoolVar(&f.lenient, "ignore-unknown-keys", false, "skip the keys of a workload file that mean nothing here")
 	flags.StringVar(&f.driver, "driver", "",
@@ -147,16 +151,25 @@ func (f *workloadFlags) read(path string) (*bench.Workload, error) {
 		return w, nil
 	}
 
-	if !slices.Contains([]string{"", "json", "lines"}, f.sampleFormat) {
-		return nil, base.Usagef("--sample-format %q must be json or lines", f.sampleFormat)
+	records, err := f.readSample(sampleBytesMax)
+	if err != nil {
+		return nil, err
 	}
-	s, err := readSample(f.sample, f.sampleFormat)
-	if err == nil {
-		err = w.UseSample(s.records)
+	if err := w.UseSample(records.Records); err != nil {
+		return nil, base.Usagef("--sample: %w", err)
 	}
+	f.sampleRead = records.Describe()
+	return w, nil
+}
+
+// readSample reads the beginning of --sample. All its faults are usage errors.
+func (f *workloadFlags) readSample(bytesMax int64) (*sample.Corpus, error) {
+	if f.sampleFormat != "" && !slices.Contains(sample.Formats(), f.sampleFormat) {
+		return nil, base.Usagef("--sample-format %q must be one of %s", f.sampleFormat, strings.Join(sample.Formats(), ", "))
+	}
+	records, err := sample.Read(f.sample, f.sampleFormat, bytesMax)
 	if err != nil {
 		return nil, base.Usagef("--sample: %w", err)
 	}
-	f.sampleRead = s.describe()
-	return w, nil
+	return records, nil
 }

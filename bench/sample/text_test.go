@@ -1,4 +1,4 @@
-package benchcmd
+package sample
 
 import (
 	"bytes"
@@ -15,24 +15,27 @@ import (
 	"millrace/admin/recordjson"
 )
 
-func sampleOf(t *testing.T, text, format string) (sample, error) {
+func sampleOf(t *testing.T, text, format string) (*Corpus, error) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "sample")
 	if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	return readSample(path, format)
+	return Read(path, format, 1<<30)
 }
 
 func wantValues(t *testing.T, text, format string, want ...string) {
 	t.Helper()
 	s, err := sampleOf(t, text, format)
+	if err != nil {
+		t.Fatalf("%q: %v", text, err)
+	}
 	var got []string
-	for _, r := range s.records {
+	for _, r := range s.Records {
 		got = append(got, string(r.Value))
 	}
-	if err != nil || !reflect.DeepEqual(got, want) {
-		t.Errorf("%q: got %q, %v; want %q", text, got, err, want)
+	if !reflect.DeepEqual(got, want) {
+		t.Errorf("%q: got %q, want %q", text, got, want)
 	}
 }
 
@@ -76,15 +79,15 @@ func TestSampleKeepsWhatConsumeWrote(t *testing.T) {
 	fromWindows := "\ufeff\r\n" + strings.Join(lines, "\r\n\r\n\ufeff")
 	for _, text := range []string{strings.Join(lines, "\n") + "\n", fromWindows, array, indented.String()} {
 		s, err := sampleOf(t, text, "")
-		if err != nil || len(s.records) != len(want) {
-			t.Fatalf("%q: %d records, %v", text, len(s.records), err)
+		if err != nil || len(s.Records) != len(want) {
+			t.Fatalf("%q: %+v, %v", text, s, err)
 		}
-		for i, r := range s.records {
+		for i, r := range s.Records {
 			if !reflect.DeepEqual([]any{r.Key, r.Value, r.Headers}, []any{want[i].Key, want[i].Value, want[i].Headers}) {
 				t.Errorf("%q: record %d has key %q, value %q and headers %q", text, i, r.Key, r.Value, r.Headers)
 			}
 		}
-		if got := s.describe(); !strings.Contains(got, "3 records as JSON, 2 with a key and 1 with headers") {
+		if got := s.Describe(); !strings.Contains(got, "3 records as JSON, 2 with a key and 1 with headers") {
 			t.Error(got)
 		}
 	}
@@ -95,8 +98,8 @@ func TestSampleOfLinesStaysLines(t *testing.T) {
 		"caf\xe9 cr\xe8me", "8=FIX.4.2\x019=65\x0135=A\x01", "\x1b[31merror\x1b[0m\tdisk"} {
 		wantValues(t, line+"\n"+line, "", line, line)
 	}
-	if s, err := sampleOf(t, strings.Repeat("text\n", 50)+"a bell\a\n", ""); err != nil || len(s.records) != 51 {
-		t.Errorf("with one odd line: %d records, %v", len(s.records), err)
+	if s, err := sampleOf(t, strings.Repeat("text\n", 50)+"a bell\a\n", ""); err != nil || len(s.Records) != 51 {
+		t.Errorf("with one odd line: %+v, %v", s, err)
 	}
 }
 
@@ -107,8 +110,8 @@ const kcatLine = `{"topic":"t","partition":0,"offset":0,"tstype":"create","ts":1
 func TestSampleOfKcatHasItsPayloads(t *testing.T) {
 	text := "\ufeff% Auto-selecting Consumer mode\r\n" + kcatLine + "\r\n\r\n" + kcatLine + "\r\n% Reached end of topic t [0] at offset 2\r\n"
 	wantValues(t, text, "", `{"a":1}`, `{"a":1}`)
-	if s, _ := sampleOf(t, text, ""); !strings.Contains(s.describe(), "(beside 2 comment lines) as JSON, 2 with a key and 2 with headers") {
-		t.Error(s.describe())
+	if s, _ := sampleOf(t, text, ""); !strings.Contains(s.Describe(), "(beside 2 comment lines) as JSON, 2 with a key and 2 with headers") {
+		t.Error(s.Describe())
 	}
 }
 
@@ -124,7 +127,7 @@ func TestSampleSkipsCommentsAbovePlainText(t *testing.T) {
 	const text = "# words\n\n// more\nplain\n#tag\n"
 	wantValues(t, text, "", "plain", "#tag")
 	wantValues(t, text, "lines", "# words", "// more", "plain", "#tag")
-	if s, err := sampleOf(t, text, ""); err != nil || !strings.Contains(s.describe(), "2 records (beside 2 comment lines)") {
+	if s, err := sampleOf(t, text, ""); err != nil || !strings.Contains(s.Describe(), "2 records (beside 2 comment lines)") {
 		t.Errorf("%+v, %v", s, err)
 	}
 }
@@ -133,8 +136,8 @@ func TestSampleFormatDecides(t *testing.T) {
 	wantValues(t, `{"key":"a","value":"b"}`, "json", "b")
 	wantValues(t, `{"offset":1,"value":"b"}`, "lines", `{"offset":1,"value":"b"}`)
 	wantValues(t, "a\x02b", "lines", "a\x02b")
-	if s, _ := sampleOf(t, `{"key":"a","value":"b"}`, ""); !strings.Contains(s.describe(), "--sample-format json") {
-		t.Error(s.describe())
+	if s, _ := sampleOf(t, `{"key":"a","value":"b"}`, ""); !strings.Contains(s.Describe(), "--sample-format json") {
+		t.Error(s.Describe())
 	}
 }
 
@@ -149,7 +152,10 @@ func TestSampleIsRefused(t *testing.T) {
 	f("", "", "no records")
 	f("\ufeff\r\n \r\n", "", "no records")
 	f("[]", "json", "no records")
-	f("\x1f\x8b\x08\x00", "", "binary")
+	f("\x1f\x8b\x08\x00", "", "not a whole gzip file")
+	f("\x28\xb5\x2f\xfd\x00", "", "neither gzip nor xz")
+	f(`[{"a":1},{"a":2}]`, "", "jq -c '.[]'")
+	f(`{"partition":0,"offset":1,"value":{"a":1}}`, "", "field value is an object")
 	f(strings.Repeat(protobuf+"\n", 20), "", "--format json")
 	f(strings.Repeat("\x0a\xd2\x01"+strings.Repeat("a", 210)+"\n", 20), "", "--format json")
 	f("\x00\x00\x00\x00\x07Avro\n", "", "--format json")
