@@ -54,6 +54,7 @@ type Spec struct {
 
 	// These shape a Cluster of millrace.
 	Racks     string `json:"-"` // a letter for each node, or empty
+	HasSecret bool   `json:"-"` // StartNodes gives them a cluster secret, with which they encrypt their links.
 	LateNodes int    `json:"-"` // The last nodes join the cluster that the others have founded.
 
 	lacks    []wire.Protocol

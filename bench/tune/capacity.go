@@ -11,11 +11,11 @@ import (
 	"millrace/bench/compare"
 )
 
-// sustainedBytesMax bounds what the measurement of a disk writes.
-const sustainedBytesMax = 32_000_000_000
+// sustainedBytes bounds what the measurement of a disk writes.
+func sustainedBytes(dir string) int64 { return min(compare.FreeRoom(dir)/roomDivisor, 32_000_000_000) }
 
-// Capacity is what a host can do, and the load that a node on it will carry. A load is in MB per second of records as the node
-// stores them, whether it leads or follows.
+// Capacity is what a host can do, and the load that a node on it will carry. A load is in MB per second of batches as
+// producers send them, whether it leads or follows.
 type Capacity struct {
 	Disks []Disk `json:"disks"` // one for each file system
 	// CPUSecondsPerGB is the broker's cost of taking 1 KB records in batches of 16 and passing them to one consumer, without TLS.
@@ -51,7 +51,7 @@ func Estimate(ctx context.Context, o Options) (c *Capacity, err error) {
 			continue
 		}
 		m.say("measuring the disk of %s", o.DataDirs[i])
-		d, err := measureDisk(ctx, dir, o.Duration, min(compare.FreeRoom(dir)/roomShare, sustainedBytesMax))
+		d, err := measureDisk(ctx, dir, o.Duration, sustainedBytes(dir))
 		if err != nil {
 			return nil, err
 		}
@@ -68,7 +68,7 @@ func (m *machine) cpuCost(ctx context.Context) (float64, error) {
 	span := m.options.Duration
 	m.left = func() time.Duration { return 2 * span }
 	m.loads = []load{{workload: "F3", given: []string{"partitions", "per-request", "batch", "readers", "duration", "warmup", "bytes"},
-		settings: bench.Settings{Partitions: 16, PerRequest: 8, Batch: 16, Readers: 1, Duration: span, Warmup: span / warmupShare,
+		settings: bench.Settings{Partitions: 16, PerRequest: 8, Batch: 16, Readers: 1, Duration: span, Warmup: span / warmupDivisor,
 			Bytes: min(m.bytes, fillBytes)}}}
 	figures, err := m.measure(ctx, Variant{Name: "defaults"}, Progress{Phase: "CPU cost", Round: 1, Rounds: 1, Variant: "defaults"})
 	for _, f := range figures {

@@ -22,8 +22,8 @@ const (
 	queueDepth = 16      // Small writes in flight.
 	blockBytes = 4 << 10
 	syncBytes  = 16 << 10
-	// sustainedShare is how many times Options.Duration the sustained writes last. The other figures take less.
-	sustainedShare = 5
+	// sustainedFactor is how many times Options.Duration the sustained writes last. The other figures take less.
+	sustainedFactor = 5
 )
 
 // Disk is what the device of a data directory can do.
@@ -43,20 +43,46 @@ type diskTest struct {
 	sizes  [streams]int64
 }
 
+// newDiskTest returns a test whose buffer the caller unmaps.
+func newDiskTest(ctx context.Context, dir string) (t *diskTest, err error) {
+	t = &diskTest{ctx: ctx, dir: dir}
+	t.buffer, err = unix.Mmap(-1, 0, chunkBytes, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(t.buffer) // It never fails.
+	return t, err
+}
+
+// SustainedWrites returns the bytes a second that the device of a directory takes, measured as for Disk.WriteMB. It leaves no file.
+func SustainedWrites(ctx context.Context, below string, each time.Duration) (_ float64, err error) {
+	dirs, remove, err := fresh([]string{below}, dirPattern)
+	if err != nil {
+		return 0, err
+	}
+	defer func() { err = errors.Join(err, remove()) }()
+	t, err := newDiskTest(ctx, dirs[0])
+	if err != nil {
+		return 0, err
+	}
+	defer unix.Munmap(t.buffer)
+
+	megabytes, err := t.write(sustainedFactor*each, sustainedBytes(below)/streams)
+	if err != nil {
+		return 0, fmt.Errorf("measure the disk: %w", err)
+	}
+	return megabytes * 1e6, nil
+}
+
 // measureDisk writes at most about bytes to dir, and leaves its files there.
 func measureDisk(ctx context.Context, dir string, each time.Duration, bytes int64) (d Disk, err error) {
-	t := &diskTest{ctx: ctx, dir: dir}
-	t.buffer, err = unix.Mmap(-1, 0, chunkBytes, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS)
+	t, err := newDiskTest(ctx, dir)
 	if err != nil {
 		return d, err
 	}
 	defer unix.Munmap(t.buffer)
-	_, _ = rand.NewChaCha8([32]byte{}).Read(t.buffer) // It never fails.
 	for _, step := range []struct {
 		into    *float64
 		measure func() (float64, error)
 	}{
-		{&d.WriteMB, func() (float64, error) { return t.write(sustainedShare*each, bytes/streams) }},
+		{&d.WriteMB, func() (float64, error) { return t.write(sustainedFactor*each, bytes/streams) }},
 		{&d.ReadMB, func() (float64, error) { return t.read(2 * each) }},
 		{&d.IOPS, func() (float64, error) { return t.iops(each) }},
 		{&d.FsyncP99, func() (float64, error) { return t.fsyncP99(2 * each) }},

@@ -31,7 +31,7 @@ type load struct {
 
 // loads returns the workloads to run on each start of a broker. bytes limits how much a saturated one writes.
 func (g Goal) loads(seconds time.Duration, bytes int64) []load {
-	base := bench.Settings{Duration: seconds, Warmup: seconds / warmupShare, Bytes: bytes}
+	base := bench.Settings{Duration: seconds, Warmup: seconds / warmupDivisor, Bytes: bytes}
 	timed, bounded := []string{"duration", "warmup"}, []string{"duration", "warmup", "bytes"}
 	with := func(of []string, names ...string) []string { return slices.Concat(of, names) }
 	reading := base

@@ -17,16 +17,16 @@ import (
 
 // Bounds of Options.
 const (
-	RoundsMax   = 100
-	DurationMin = 100 * time.Millisecond
-	DurationMax = 5 * time.Minute
-	warmupShare = 4 // The warm-up is 1/warmupShare of the measured time.
+	RoundsMax     = 100
+	DurationMin   = 100 * time.Millisecond
+	DurationMax   = 5 * time.Minute
+	warmupDivisor = 4 // The warm-up is 1/warmupDivisor of the measured time.
 
-	bytesMax   = 2_000_000_000 // The most that one workload writes.
-	bytesMin   = 50_000_000
-	roomShare  = 8 // A workload writes at most 1/roomShare of the free space, since deleted topics keep their files for a while.
-	fillBytes  = 256_000_000
-	dirPattern = "millrace-tune-"
+	bytesMax    = 2_000_000_000 // The most that one workload writes.
+	bytesMin    = 50_000_000
+	roomDivisor = 8 // A workload writes at most 1/roomDivisor of the free space, since deleted topics keep their files for a while.
+	fillBytes   = 256_000_000
+	dirPattern  = "millrace-tune-"
 )
 
 // Options say what to tune and how.
@@ -100,14 +100,24 @@ func newMachine(o Options) (m *machine, remove func() error, err error) {
 	}
 	m = &machine{options: o, bytes: bytesMax}
 	for _, dir := range o.DataDirs {
-		m.bytes = min(m.bytes, compare.FreeRoom(dir)/roomShare)
-		if m.bytes < bytesMin {
-			return nil, nil, &bench.UsageError{Err: fmt.Errorf("--data-dir %s: there is too little free space on its file system: "+
-				"%d MB are needed", dir, bytesMin*roomShare/1_000_000)}
+		room, err := Room(dir)
+		if err != nil {
+			return nil, nil, err
 		}
+		m.bytes = min(m.bytes, room)
 	}
 	m.dirs, remove, err = fresh(o.DataDirs, dirPattern)
 	return m, remove, err
+}
+
+// Room returns the most that one workload may write below a directory. If that is too little, the error is a *bench.UsageError.
+func Room(dir string) (int64, error) {
+	bytes := min(compare.FreeRoom(dir)/roomDivisor, bytesMax)
+	if bytes < bytesMin {
+		return 0, &bench.UsageError{Err: fmt.Errorf("--data-dir %s: there is too little free space on its file system: %d MB are needed",
+			dir, bytesMin*roomDivisor/1_000_000)}
+	}
+	return bytes, nil
 }
 
 // fresh creates a temporary directory below each of the given ones.

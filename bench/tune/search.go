@@ -109,7 +109,7 @@ func (s *search) left() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	n := len(s.options.Goal.loads(s.options.Duration, bytesMax))
-	each := time.Duration(n)*(s.options.Duration+s.options.Duration/warmupShare+guessedAround) + guessedAround
+	each := time.Duration(n)*(s.options.Duration+s.options.Duration/warmupDivisor+guessedAround) + guessedAround
 	if s.done > 0 {
 		each = time.Since(s.began) / time.Duration(s.done)
 	}

@@ -16,7 +16,7 @@ const (
 	// cleanupTime is kept from the time limit for deleting the last topics and writing the report.
 	cleanupTime = 3 * time.Second
 	// A trial measures for a share of the time limit, so that more time buys both longer trials and more of them.
-	trialShare         = 100
+	trialDivisor       = 100
 	trialMin, trialMax = 2 * time.Second, time.Minute
 	// recordsMin is the least that gives a trial a p99.
 	recordsMin = 100
@@ -57,11 +57,11 @@ func Run(parent context.Context, o Options) (_ *Report, err error) {
 
 	if o.Brokers != nil {
 		o.Say("starting the brokers")
-		c := new(cluster)
-		defer func() { err = c.stop(err) }()
-		if err := c.start(ctx, o.Brokers, &l.load); err != nil {
-			return nil, l.explain(err)
+		nodes, failed := o.Brokers.start(ctx, &l.load)
+		if failed != nil {
+			return nil, l.explain(failed)
 		}
+		defer func() { err = nodes.Stop(err) }()
 	}
 
 	r := l.report
@@ -96,7 +96,7 @@ func newLab(o Options) (*lab, error) {
 	}
 	s := parts[0]
 	if !slices.Contains(o.Load.Given, "duration") {
-		s.Duration = min(max(o.Limit/trialShare, trialMin), trialMax)
+		s.Duration = min(max(o.Limit/trialDivisor, trialMin), trialMax)
 	}
 	if !slices.Contains(o.Load.Given, "warmup") {
 		s.Warmup = max(s.Duration/5, time.Second)

@@ -33,6 +33,7 @@ type tuneFlags struct {
 	seconds            float64
 	asJSON, estimate   bool
 	file               tuneFileFlags
+	sample             tuneSampleFlags
 }
 
 // Tune returns the command `millrace tune`.
@@ -40,15 +41,20 @@ func Tune(a *base.App) *cobra.Command {
 	var f tuneFlags
 	cmd := &cobra.Command{
 		Use:   "tune [FILE]",
-		Short: "Find the best settings for your workload, or for this host",
-		Long: `With a workload file, search linger, batch size, codec, partitions and fetch settings for the
+		Short: "Size a cluster for your records, or find the best settings",
+		Long: `With --estimate and --sample, say what a load needs: each node's disk, volume, network and cores, and the bytes
+between zones. The sample needs 2 MiB of real records. They are produced in their order, replicated, consumed,
+compressed at rest and replayed on throwaway brokers, within a minute. Give --rate and --batch; the defaults are
+no codec, 3 nodes and replicas, and 4 partitions for each node. With --data-dir, its disk counts as a node's.
+
+With a workload file, search linger, batch size, codec, partitions and fetch settings for the
 lowest cost at the file's rate, or for the highest rate, within --p99. Give the settings that you have today as flags.
 The trials run on a running cluster, in topics of their own, or on brokers that are started in --data-dir. Acks,
 replicas and idempotence stay as they are. A change is recommended only if it wins again in fresh alternating pairs.
 The best settings for today's partitions come first. More bytes for less CPU are recommended only with --for cpu.
 The search ends within --time, and Ctrl-C reports what it has. docs/tuning.md is the guide.
 
-Without a file, estimate the load that this host will carry, and find its best settings. The estimate follows from the
+With neither, estimate the load that this host will carry, and find its best settings. The estimate follows from the
 disk's sustained speed and the broker's CPU cost; --estimate stops there, after about half a minute.
 
 The command goes on to measure the file system, memory and the loopback.
@@ -59,7 +65,8 @@ again in a second measurement. With several directories, each is measured and th
 All files go into a temporary directory in each --data-dir, which is removed at the end, even after Ctrl-C or a
 failure. No broker may run in --data-dir meanwhile. --out FILE writes the settings as a file for serve --config.
 docs/benchmarking.md explains the estimate, and docs/contributing/benchmarking.md the search.`,
-		Example: `  millrace tune orders.yaml --data-dir /var/tmp --p99 100ms --sample orders.json --codec lz4 --out tune.html
+		Example: `  millrace tune --estimate --sample orders.json --rate 20000 --codec lz4 --batch 50 --retention 7d --groups 2
+  millrace tune orders.yaml --data-dir /var/tmp --p99 100ms --sample orders.json --codec lz4 --out tune.html
   millrace tune orders.yaml --broker a:9092 --client-set linger.ms=5 --hold partitions
   millrace tune --data-dir /var/lib/millrace --estimate
   millrace tune --data-dir /var/lib/millrace --out tuned.properties
@@ -71,6 +78,15 @@ docs/benchmarking.md explains the estimate, and docs/contributing/benchmarking.m
 			return nil
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if f.estimate && len(args) == 1 {
+				return base.Usagef("--estimate does not apply to a workload file: name real records with --sample FILE")
+			}
+			if f.estimate && cmd.Flags().Changed("sample") {
+				return tuneSample(a, cmd, &f)
+			}
+			if err := refuseFlags(cmd, "needs --estimate and --sample FILE", f.sample.names...); err != nil {
+				return err
+			}
 			if len(args) == 1 {
 				return tuneFile(a, cmd, args[0], &f)
 			}
@@ -86,8 +102,9 @@ docs/benchmarking.md explains the estimate, and docs/contributing/benchmarking.m
 	flags.Float64Var(&f.seconds, "seconds", 2, "how long each workload is measured on each start")
 	flags.StringVarP(&f.out, "out", "o", "", "with a workload file, FILE.html for a page or FILE.json; without one, a new file for the settings")
 	flags.BoolVar(&f.asJSON, "json", false, "print JSON")
-	flags.BoolVar(&f.estimate, "estimate", false, "only estimate the load, and try no settings")
+	flags.BoolVar(&f.estimate, "estimate", false, "only estimate what the load of --sample needs, or else what this host carries")
 	f.file.add(flags)
+	f.sample.add(flags)
 	return cmd
 }
 
@@ -100,6 +117,9 @@ type tuned struct {
 
 func runTune(a *base.App, cmd *cobra.Command, f *tuneFlags) error {
 	if err := base.RefuseEmpty(cmd, "data-dir", "out", "for"); err != nil {
+		return err
+	}
+	if err := refuseFlags(cmd, "needs a workload file, or --estimate and --sample FILE", flagsOfLoad()...); err != nil {
 		return err
 	}
 	if err := refuseFlags(cmd, "needs a workload file: millrace tune FILE", f.file.names...); err != nil {
@@ -210,7 +230,8 @@ func printCapacity(a *base.App, c *tune.Capacity) error {
 			fmt.Fprintf(w, "%s\t%s\t%s\n", names[i], compare.Number(load.MB), load.LimitedBy)
 		}
 	})
-	fmt.Fprintln(a.Out, "these are records as stored, the node's copies of other leaders' included; the network is not measured")
+	fmt.Fprintln(a.Out, "these are estimates, in batches as producers send them, the node's copies of other leaders' included;\n"+
+		"the network and compression at rest are left out: add --sample FILE to size a cluster for your records")
 	return err
 }
 

@@ -47,12 +47,12 @@ func (f *tuneFileFlags) add(flags *pflag.FlagSet) {
 	own.StringVar(&f.cluster.configFile, "client-config", "", remote.ClientConfigUsage)
 	own.StringSliceVar(&f.cluster.admins, "admin", nil, adminsUsage)
 	own.IntSliceVar(&f.pids, "broker-pid", nil, "process ids of all running brokers, if they are on this host; in place of --admin")
-	own.IntVar(&f.nodes, "nodes", 3, "brokers to start in --data-dir for a file")
+	own.IntVar(&f.nodes, "nodes", 3, "brokers to start in --data-dir for a file, or the nodes of an estimate")
 	own.StringArrayVar(&f.settings, "set", nil, "KEY=VALUE of a setting of the brokers that are started for a file; repeatable")
 
 	f.load.add(own)
 	own.Lookup("duration").Usage = "how long each trial measures; by default a hundredth of --time, from 2s to 1m"
-	own.Lookup("rate").Usage = "records per second; 0 searches for the highest rate"
+	own.Lookup("rate").Usage = "records per second; with a file, 0 searches for the highest rate"
 	own.VisitAll(func(flag *pflag.Flag) { f.names = append(f.names, flag.Name) })
 	flags.AddFlagSet(own)
 }
@@ -108,7 +108,7 @@ func tuneFileOptions(a *base.App, cmd *cobra.Command, path string, f *tuneFlags)
 	if err := base.RefuseEmpty(cmd, "data-dir", "out", "for", "broker"); err != nil {
 		return o, err
 	}
-	if err := refuseFlags(cmd, "does not apply to a workload file, whose search --time limits", "rounds", "seconds", "estimate"); err != nil {
+	if err := refuseFlags(cmd, "does not apply to a workload file, whose search --time limits", "rounds", "seconds"); err != nil {
 		return o, err
 	}
 	if _, err := os.Stat(path); err != nil {
