@@ -114,6 +114,7 @@ Benchmarks
   bench-replication      the CPU of three replicas
   bench-scrub            producers beside the scrubber
   bench-estimate         the estimate of tune against a modelled volume
+  bench-sizing           the estimate of tune for the files in RECORDS against three nodes
   bench-ageing           what clients leave behind, under a memory limit
   bench-verdicts         the verdicts of 10,000 consumer groups
   bench-state            a cluster state of 1,000,000 partitions

@@ -84,6 +84,12 @@ bench-replication: build
 bench-estimate: build
 	CGO_ENABLED=0 $(GO) run ./bench/estimate $(ARGS)
 
+# Fails if what tune estimates for the files in RECORDS is off against three nodes with real clients: bytes by a tenth, or cores by a
+# third. Each file takes a minute, and the cores need a quiet host.
+.PHONY: bench-sizing
+bench-sizing: build
+	CGO_ENABLED=0 $(GO) run ./bench/estimate sample $(ARGS) $(RECORDS)
+
 bench-micro:
 	CGO_ENABLED=0 $(GO) test -run '^$$' -bench . -benchmem -benchtime $(BENCHTIME) $(HOT)
 
