@@ -28,7 +28,7 @@ func AreChunks(stored []byte) bool { return ondisk.IsChunkFrame(stored) }
 type shippedChunks struct {
 	frames      []ondisk.ChunkFrame
 	latestBases []int64 // for each, the base offset of the first append with its largest timestamp
-	outline     []byte  // their appends, without the bodies of those that hold data
+	skeleton    []byte  // their appends, without the bodies of those that hold data
 	run         storedRun
 	logBytes    int64
 	grownBytes  int64
@@ -117,7 +117,7 @@ func (sh *Shard) verifyChunks(stored []byte, decoded *[]byte) (*shippedChunks, e
 			if latestBase < 0 && h.MaxTimestamp == f.MaxTimestamp {
 				latestBase = h.BaseOffset
 			}
-			c.outline = append(c.outline, rest[:outlineBytes(&h)]...)
+			c.skeleton = append(c.skeleton, rest[:skeletonBytes(&h)]...)
 		}
 
 		c.regular = c.regular && run.placeholdersEnd == 0 && h.LastOffset+1 == f.End
@@ -133,8 +133,8 @@ func (sh *Shard) verifyChunks(stored []byte, decoded *[]byte) (*shippedChunks, e
 	return c, nil
 }
 
-// outlineBytes returns how much of an append the derived state needs.
-func outlineBytes(h *model.AppendHeader) int {
+// skeletonBytes returns how much of an append the derived state needs.
+func skeletonBytes(h *model.AppendHeader) int {
 	if h.Kind == model.KindData {
 		return model.HeaderSize
 	}
@@ -189,8 +189,8 @@ func (sh *Shard) dateChunks(c *shippedChunks) {
 	now := sh.store.nowMillis()
 	c.begun = cmp.Or(sh.dateAppend(&c.run.firstFilled), now)
 	var h model.AppendHeader
-	for outline := c.outline; len(outline) > 0; outline = outline[outlineBytes(&h):] {
-		_ = h.Parse(outline, sh.identity) // verifyStored has checked it.
+	for skeleton := c.skeleton; len(skeleton) > 0; skeleton = skeleton[skeletonBytes(&h):] {
+		_ = h.Parse(skeleton, sh.identity) // verifyStored has checked it.
 		c.written = cmp.Or(sh.dateAppend(&h), now)
 	}
 }
@@ -270,7 +270,7 @@ func (sh *Shard) publishChunks(c *shippedChunks, written ondisk.WrittenSegment) 
 	if old == nil {
 		store.evidence.Mark(sh.id)
 	}
-	appends, records := sh.noteOutline(c.outline, m.LastWritten)
+	appends, records := sh.noteSkeleton(c.skeleton, m.LastWritten)
 
 	d := deliverer{store: store}
 	sh.mu.Lock()
@@ -298,18 +298,18 @@ func (sh *Shard) publishChunks(c *shippedChunks, written ondisk.WrittenSegment) 
 	d.flush()
 }
 
-// noteOutline applies appends to the derived state, as pending ones, and counts them.
-func (sh *Shard) noteOutline(outline []byte, now int64) (appends, records int64) {
+// noteSkeleton applies appends to the derived state, as pending ones, and counts them.
+func (sh *Shard) noteSkeleton(skeleton []byte, now int64) (appends, records int64) {
 	var h model.AppendHeader
-	for len(outline) > 0 {
+	for len(skeleton) > 0 {
 		sh.mu.Lock()
-		for i := 0; i < notesPerLock && len(outline) > 0; i++ {
-			_ = h.Parse(outline, sh.identity) // verifyStored has checked it.
-			stored := outline[:outlineBytes(&h)]
+		for i := 0; i < notesPerLock && len(skeleton) > 0; i++ {
+			_ = h.Parse(skeleton, sh.identity) // verifyStored has checked it.
+			stored := skeleton[:skeletonBytes(&h)]
 			sh.states.Note(logstate.Append{Header: &h, Stored: stored, Now: now, Pending: true})
 			sh.next = h.LastOffset + 1
 
-			outline = outline[len(stored):]
+			skeleton = skeleton[len(stored):]
 			appends++
 			records += int64(h.RecordCount)
 		}
