@@ -134,8 +134,9 @@ func TestShareGroupFinishesBatchesThatDoNotFitTogether(t *testing.T) {
 				once += content
 			}
 			if configs != nil {
+				stored := b.Metric(t, "millrace_engine_append_bytes_total")
 				bt.Eventually(t, "compression", func() bool {
-					return b.Metric(t, "millrace_engine_compression_read_bytes_total") > float64(once)
+					return b.Metric(t, "millrace_engine_compression_read_bytes_total") >= stored
 				})
 				once = partitions
 			}
