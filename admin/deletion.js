@@ -30,7 +30,8 @@ export async function describeLoss(kit, deletion) {
   const offsets = Object.fromEntries(loss.partitions.map((p) => [p.partition, p.new_start_offset]));
   const lines = [...removedLines(kit, loss), ...expiringLines(kit, loss)];
   if (!loss.complete) {
-    lines.push("Not all was examined, since a node runs an earlier release: other records may go, and other groups may lose some.");
+    lines.push("Not all was examined, since a node runs an earlier release or share groups have too many partitions: " +
+      "other records may go, and other groups may lose some.");
   }
   return { words: lines.length ? "\n\n" + lines.join("\n") : "", offsets };
 }

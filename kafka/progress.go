@@ -18,13 +18,13 @@ const (
 )
 
 // queuePositions implements coordinator.Options.Queues.
-func (s *Server) queuePositions(ctx context.Context, groups []string) map[string][]progress.Commit {
+func (s *Server) queuePositions(ctx context.Context, groups []string) (_ map[string][]progress.Commit, partial bool) {
 	if len(groups) == 0 {
-		return nil
+		return nil, false
 	}
 	ctx, cancel := context.WithTimeout(ctx, judgedQueuesWait)
 	defer cancel()
-	queues, _ := s.Queues(ctx, groups, judgedQueuesMax)
+	queues, left := s.Queues(ctx, groups, judgedQueuesMax)
 
 	image, byGroup := s.node.Image(), map[string][]progress.Commit{}
 	for _, q := range queues {
@@ -37,7 +37,7 @@ func (s *Server) queuePositions(ctx context.Context, groups []string) map[string
 	for _, list := range byGroup {
 		slices.SortFunc(list, func(a, b progress.Commit) int { return progress.CompareIDs(a.ID, b.ID) })
 	}
-	return byGroup
+	return byGroup, left > 0
 }
 
 // worstRejoins implements coordinator.Options.Rejoins.

@@ -37,7 +37,8 @@ type Preview struct {
 	// Expiring are the groups whose unread records retention keeps for now, but would take sooner than before. The soonest is first.
 	Expiring     []Expiring `json:"expiring_groups"`
 	ExpiringLeft int        `json:"other_expiring_groups"`
-	// Complete is false if a node of 0.10.0 has answered. It examines neither compaction nor later losses, and may overlook groups.
+	// Complete is false if share groups have more partitions than are examined, or if a node of 0.10.0 has answered. That examines neither
+	// compaction nor later losses, and may overlook groups.
 	Complete bool `json:"complete"`
 	// Refused is set if the topic takes no DeleteRecords, because it is only compacted or a mirror.
 	Refused bool `json:"refused,omitempty"`
@@ -104,7 +105,7 @@ func (s *Service) Preview(ctx context.Context, d *Deletion, sees func(group stri
 	if out.Refused {
 		return out, nil
 	}
-	groups, err := s.readersOf(ctx, t)
+	groups, partial, err := s.readersOf(ctx, t)
 	if err != nil {
 		return out, err
 	}
@@ -130,6 +131,7 @@ func (s *Service) Preview(ctx context.Context, d *Deletion, sees func(group stri
 	if changesConfigs {
 		out.Complete = len(answers) == len(t.Partitions) && !slices.ContainsFunc(answers, func(a cutAnswer) bool { return !a.Examined })
 	}
+	out.Complete = out.Complete && !partial
 	out.addCuts(answers)
 	out.addGroups(groups, answers, q.Offsets, sees)
 	return out, nil

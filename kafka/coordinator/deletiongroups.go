@@ -27,8 +27,8 @@ const (
 // readers holds the offsets of a topic's groups, by group and partition.
 type readers map[string]map[int32]int64
 
-// readersOf blocks.
-func (s *Service) readersOf(ctx context.Context, t *cluster.Topic) (readers, error) {
+// readersOf blocks. With partial, some share groups may be missing.
+func (s *Service) readersOf(ctx context.Context, t *cluster.Topic) (_ readers, partial bool, _ error) {
 	all := readers{}
 	add := func(group string, id model.ShardID, offset int64) {
 		if id.Topic != t.ID || offset < 0 {
@@ -51,10 +51,12 @@ func (s *Service) readersOf(ctx context.Context, t *cluster.Topic) (readers, err
 			add(id, model.ShardID{Topic: topic, Partition: partition}, offset)
 		})
 	}
-	for id, starts := range s.o.Queues(ctx, queues) {
+	positions, partial := s.o.Queues(ctx, queues)
+	for id, starts := range positions {
 		for _, start := range starts {
 			if start.Unanswered && start.ID.Topic == t.ID {
-				return nil, fmt.Errorf("the leader of partition %d does not tell how far its share groups are; try again", start.ID.Partition)
+				return nil, false, fmt.Errorf("the leader of partition %d does not tell how far its share groups are; try again",
+					start.ID.Partition)
 			}
 			add(id, start.ID, start.Offset)
 		}
@@ -67,7 +69,7 @@ func (s *Service) readersOf(ctx context.Context, t *cluster.Topic) (readers, err
 			}
 		}
 	}
-	return all, nil
+	return all, partial, nil
 }
 
 // offsets returns, for each partition, the sorted offsets at which groups wait. The first is 0, for those that have none.

@@ -34,8 +34,9 @@ type Options struct {
 	// WriteMarkers writes a transaction's commit or abort markers to its partitions. It retries until ctx is cancelled. Its
 	// argument confirmed is Service.Confirmed.
 	WriteMarkers func(ctx context.Context, m txn.Markers, term uint64, confirmed func() bool) error
-	// Queues returns the start offsets of share groups by group, in the order of progress.CompareIDs. It blocks.
-	Queues func(ctx context.Context, groups []string) map[string][]progress.Commit
+	// Queues returns the start offsets of share groups by group, in the order of progress.CompareIDs, and whether it has had to leave
+	// some out. It blocks.
+	Queues func(ctx context.Context, groups []string) (_ map[string][]progress.Commit, partial bool)
 	// Rejoins returns, by group, the running consumer that has joined anew most often.
 	Rejoins func() map[string]*progress.Rejoin
 	Logger  *slog.Logger

@@ -85,7 +85,7 @@ func (s *Service) runRound(ctx context.Context, h *progress.History) (bookmarks,
 		}
 		return ""
 	}
-	queues := s.o.Queues(ctx, slices.DeleteFunc(slices.Clone(live), func(id string) bool { return !s.o.Groups.IsShareGroup(id) }))
+	queues, _ := s.o.Queues(ctx, slices.DeleteFunc(slices.Clone(live), func(id string) bool { return !s.o.Groups.IsShareGroup(id) }))
 	rejoins := s.o.Rejoins()
 
 	o := progress.Observation{OffsetRetention: s.node.Config.OffsetsRetention.Seconds()}
