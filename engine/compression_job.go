@@ -70,13 +70,13 @@ func (c *compressor) compress(w *worker.Worker, d *dueShard) error {
 		case !wanted():
 			return errCompactionStopped
 		}
-		return c.pause(w, sh, r.Read+r.Written, free-room)
+		return c.pause(w, sh, r.Read+r.Written)
 	})
 
 	switch {
 	case err == nil:
 		c.rest(pause)
-	case errors.Is(err, errSpaceLow):
+	case errors.Is(err, rewrite.ErrNoRoom):
 		plain.sample.Overran()
 	case errors.Is(err, errCompactionStopped) || job.voided() || deleted():
 		return errCompactionStopped
@@ -86,9 +86,9 @@ func (c *compressor) compress(w *worker.Worker, d *dueShard) error {
 	return err
 }
 
-// pause lets a job wait for the disk time and the CPU quota that clients leave. It ends one that is no longer wanted, that has become
-// urgent, or that has left less of the disk than freeMin.
-func (c *compressor) pause(w *worker.Worker, sh *Shard, bytes, freeMin int64) error {
+// pause lets a job wait for the disk time and the CPU quota that clients leave. It ends one that is no longer wanted, or that has become
+// urgent.
+func (c *compressor) pause(w *worker.Worker, sh *Shard, bytes int64) error {
 	store := c.store
 	becameUrgent := !w.Urgent() && c.Urgent()
 	if !c.Usable() || becameUrgent || sh.compression.paused.Load() > 0 || sh.config.Load().CompressAfter < 0 {
@@ -99,12 +99,6 @@ func (c *compressor) pause(w *worker.Worker, sh *Shard, bytes, freeMin int64) er
 		store.GiveWay(bytes)
 	}
 	c.team.Step(w)
-
-	if store.space.Scarce() {
-		if free, err := store.fs.Free(store.opts.Dir); err == nil && free < freeMin {
-			return fmt.Errorf("there is no room for the compressed copy: %w", errSpaceLow)
-		}
-	}
 	return nil
 }
 

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -15,6 +16,7 @@ import (
 	"millrace/diskio/disktest"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
+	"millrace/engine/rewrite"
 	"millrace/engine/unpacking"
 )
 
@@ -539,6 +541,81 @@ func TestJobThatCannotFitIsNotBegun(t *testing.T) {
 		t.Fatalf("%d writes and %d errors", got, r.s.metrics.CompressionErrors.Load())
 	}
 	r.wantStored(want)
+}
+
+func TestTooLowEstimateDoesNotFillTheDisk(t *testing.T) {
+	const reserve = 4 << 20
+	// f compresses 5 MiB that do not shrink but are expected to. Meanwhile something else takes some of the free bytes.
+	f := func(free, taken, wantLeft int64) {
+		t.Helper()
+		disk := disktest.New(1)
+		s := openOnDisk(t, disk, reserve)
+		sh := s.shard(0, ShardConfig{RetentionAge: Forever})
+		random := rand.NewChaCha8([32]byte{})
+		for tag := range int64(80) {
+			b := batchOf(1, 64<<10, tag)
+			_, _ = random.Read(b.values[0])
+			s.append(sh, b)
+		}
+		roll(sh)
+		if err := s.checkpointer.checkpointAll(s.all()); err != nil {
+			t.Fatal(err)
+		}
+		s.journal.round(true /* all */)
+		s.fileReaper.releaseTails()
+		sh.compression.lastPermille.Store(10)
+
+		var left atomic.Int64 // when the output was deleted
+		disk.Before(func(k disktest.Kind, path string) {
+			switch {
+			case !strings.HasSuffix(path, ondisk.UnfinishedSuffix):
+			case k == disktest.KindCreate:
+				disk.SetCapacity(disk.Used() + free - taken)
+			case k == disktest.KindRemove:
+				bytes, _ := disk.Free(sh.dir)
+				left.Store(bytes)
+			}
+		})
+		disk.SetCapacity(disk.Used() + free)
+		s.space.Check()
+		compressNow(s.Store)
+
+		if failed := s.metrics.CompressionErrors.Load(); failed != 1 || left.Load() < wantLeft {
+			t.Errorf("%d jobs have failed and left %d of %d free bytes, want one that leaves %d", failed, left.Load(), free, wantLeft)
+		}
+		if plain := sh.list.Load().segments[0]; plain.sample.NeededBytes(1000) != 20 {
+			t.Errorf("with %d free bytes, the next job does not wait for twice the room", free)
+		}
+	}
+	f(200<<10, 0, 100<<10)
+	f(reserve/4, 0, reserve/8)
+	f(reserve*3/4, 0, reserve/4)
+	f(reserve, reserve/2, reserve/4)
+}
+
+func TestCopyOfChunksEndsWhenOthersTakeItsRoom(t *testing.T) {
+	const reserve = 1 << 20
+	f := func(name string, run func(*testReplica) error) {
+		t.Helper()
+		r, _ := compressedPair(t, ShardConfig{CleanupCompact: true})
+		r.s.Store.opts.ReserveBytes = reserve
+		r.put("k3=new")
+		r.SetReplicatedEnd(41)
+		roll(r.Shard)
+		want := r.stored()
+
+		r.disk.Before(func(k disktest.Kind, path string) {
+			if k == disktest.KindCreate && strings.HasSuffix(path, ondisk.UnfinishedSuffix) {
+				r.disk.SetCapacity(r.disk.Used() + reserve/8)
+			}
+		})
+		if err := run(r); !errors.Is(err, rewrite.ErrNoRoom) {
+			t.Errorf("%s ends with %v", name, err)
+		}
+		r.wantStored(want)
+	}
+	f("compaction", func(r *testReplica) error { return cleanNow(t, r.s, r.Shard) })
+	f("cutting down", func(r *testReplica) error { return r.dropHead(r.list.Load().segments[0], 20, 1000) })
 }
 
 func TestFollowerCompressesAtOnceBeyondItsLimit(t *testing.T) {

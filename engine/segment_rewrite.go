@@ -26,7 +26,7 @@ type rewriteJob struct {
 }
 
 // newRewrite returns a job that copies some adjacent segments as they are. The caller has read truncations before anything else of the log
-// that the job relies on.
+// that the job relies on. It blocks.
 func (sh *Shard) newRewrite(segments []*segment, truncations int64) *rewriteJob {
 	j := &rewriteJob{shard: sh, segments: segments, truncations: truncations}
 	j.Job = rewrite.Job{
@@ -35,6 +35,9 @@ func (sh *Shard) newRewrite(segments []*segment, truncations int64) *rewriteJob 
 		Format:      rewrite.Format{ChunkBytes: sh.store.opts.ChunkBytes, Unpack: sh.unpacks()},
 		WindowBytes: 2 * sh.store.io.Piece(),
 		Unfinished:  unfinishedSuffix(),
+	}
+	if free, err := sh.store.fs.Free(sh.store.opts.Dir); err == nil { // The least that Room leaves binds every job.
+		j.FreeMin = free - rewrite.Room(free, sh.store.opts.ReserveBytes, true /* frees */)
 	}
 	for _, s := range segments {
 		j.overwrites = append(j.overwrites, s.overwrites.Load())
@@ -104,6 +107,8 @@ func (s *segment) rewriteFrom(offset, keptBytes int64, patch patcher) error {
 	job.From = offset
 	job.KeptBytes = keptBytes
 	job.Format.Unpack = s.unpacked() // A donor may have the appends packed.
+	// A cut may be planned to take all of its room, and its new chunks may be a little larger than the old.
+	job.FreeMin /= 2
 
 	background := backgroundIO{store: store}
 	r := rewrite.Rewriter{

@@ -22,6 +22,8 @@ type Job struct {
 
 	// KeptBytes is about the size of an output that is smaller than its inputs, or 0. Only so much is preallocated.
 	KeptBytes int64
+	// FreeMin is what each write of chunks must leave of the disk. They are not preallocated, and their size is only an estimate.
+	FreeMin int64
 	// WindowBytes is what may be queued at the disk without delaying others.
 	WindowBytes int64
 	// Unfinished is the suffix of temporary files. It is unique to the job, because the files of a killed worker may still
@@ -82,7 +84,7 @@ const (
 // MemoryBytes returns the memory that the job needs.
 func (j *Job) MemoryBytes() int64 {
 	bytes := int64(bufferBytes)
-	if j.Format.Compress || anyCompressed(j.Inputs) {
+	if j.usesChunks() {
 		bytes += codecBytes
 	}
 	if j.Filter != nil {
@@ -90,6 +92,8 @@ func (j *Job) MemoryBytes() int64 {
 	}
 	return bytes
 }
+
+func (j *Job) usesChunks() bool { return j.Format.Compress || anyCompressed(j.Inputs) }
 
 func anyCompressed(inputs []Input) bool {
 	return slices.ContainsFunc(inputs, func(in Input) bool { return in.Meta.Compressed })

@@ -13,6 +13,9 @@ import (
 // ErrNothingKept means that a job's inputs have no append from its first offset on.
 var ErrNothingKept = errors.New("nothing of the segment is left to keep")
 
+// ErrNoRoom means that a job has reached its FreeMin.
+var ErrNoRoom = fmt.Errorf("%w: the disk is too full for the copy", ondisk.ErrStorage)
+
 // Unpatched returns the error of a job that has no patch for some damage.
 func Unpatched(damage *ondisk.Extent) error {
 	return fmt.Errorf("offset %d must be repaired first: %w", damage.Base, ondisk.ErrCorrupt)
@@ -43,7 +46,7 @@ type Rewriter struct {
 // is zero for a job without a Filter.
 func (r *Rewriter) Run(job *Job) (Result, error) {
 	r.job = job
-	r.output.Pace = func(bytes int) error { return r.Pace(0 /* read */, bytes) }
+	r.output.Pace = r.beforeWrite
 	r.output.WindowBytes = job.Stride()
 	r.output.ChunkBytes = job.Format.ChunkBytes
 	r.output.Unpack = job.Format.Unpack
@@ -56,6 +59,18 @@ func (r *Rewriter) Run(job *Job) (Result, error) {
 	r.compactor = newCompactor(job.Filter)
 	defer func() { r.compactor = nil }() // Its memory is not kept between jobs.
 	return r.compactor.compact(r)
+}
+
+// beforeWrite paces a write, and then refuses it if it would leave less than Job.FreeMin. A store that checked between two reports would
+// be late by a stride, which can be more than is free.
+func (r *Rewriter) beforeWrite(bytes int) error {
+	if err := r.Pace(0 /* read */, bytes); err != nil || !r.job.usesChunks() {
+		return err
+	}
+	if free, err := r.FS.Free(r.job.Dir); err == nil && free-int64(bytes) < r.job.FreeMin {
+		return ErrNoRoom
+	}
+	return nil
 }
 
 // FailedChecks is that of chunkformat.Encoder.

@@ -37,6 +37,7 @@ type Failure struct {
 	Text       string
 	Corrupt    bool // ErrCorrupt, or else ErrStorage
 	Unreadable bool
+	NoRoom     bool
 }
 
 // Error implements error.
@@ -51,6 +52,8 @@ func (f *Failure) Is(target error) bool {
 		return !f.Corrupt
 	case ondisk.ErrUnreadable:
 		return f.Unreadable
+	case rewrite.ErrNoRoom:
+		return f.NoRoom
 	}
 	return false
 }
@@ -93,6 +96,7 @@ func serve(fs diskio.FS, in io.Reader, out io.Writer, begins func(memoryBytes in
 				Text:       err.Error(),
 				Corrupt:    errors.Is(err, ondisk.ErrCorrupt),
 				Unreadable: errors.Is(err, ondisk.ErrUnreadable) && !diskio.Short(err),
+				NoRoom:     errors.Is(err, rewrite.ErrNoRoom),
 			}
 		} else {
 			s.report.Result = &result
