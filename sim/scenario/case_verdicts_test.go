@@ -55,6 +55,13 @@ func TestVerdictsHaveTheFiguresOfEachPartitionsOwnLog(t *testing.T) {
 			time.Sleep(rounds)
 
 			judged := checker.VerdictsIn(e.ask(coordinator(), checker.VerdictRequest("g")).(*kmsg.OffsetFetchResponse))
+			for _, l := range logs {
+				at := checker.TopicPartition{Topic: l.topic.Name, Partition: l.partition}
+				if v, listed := judged[at]; listed && !slices.Contains(read, l) {
+					e.sees(fmt.Sprint("the cause and lag of ", at, ", which has no offset"), fmt.Sprint("no_commit ", l.end-l.start), v.Cause, v.Lag)
+					delete(judged, at)
+				}
+			}
 			bt.Require(e.T, "the partitions with a verdict "+when, len(judged), len(read))
 			for _, l := range read {
 				what := fmt.Sprintf("%s-%d %s", l.topic.Name, l.partition, when)
