@@ -6,6 +6,9 @@ import (
 	"millrace/bench"
 )
 
+// linkBytesMin is the least of records, before any compression, that a link is meant to carry.
+const linkBytesMin = 2 << 20
+
 // measureLinks returns the fraction of the bytes that is left on a compressed link, or 0 if that is unknown.
 //
 // A link compresses all its partitions as one stream, where a batch that came again would shrink to nothing. So the partitions of a leader
@@ -41,6 +44,3 @@ func (t *trial) measureLinks(ctx context.Context) (_ float64, err error) {
 	grown, err := bench.GrowthSince(ctx, c.endpoints, before)
 	return max(grown.LinkRatio(), 0), err
 }
-
-// linkBytesMin is the least of records, before any compression, that a link is meant to carry.
-const linkBytesMin = 2 << 20

@@ -68,25 +68,26 @@ func (t *trial) writeArchive(ctx context.Context, c *cluster, name string) (*sam
 	return h, h.Write(conn, func() (int32, bool) { return 0, h.Ends[0] < records })
 }
 
-// compress measures the size at rest of two equal archives, and what it costs.
+// compress brings two equal archives to rest, and measures the second. The first also pays for the start of the node's worker, which
+// under a steady load happens only once.
 func (t *trial) compress(ctx context.Context, c *cluster, near, far *sample.History) error {
 	young, err := c.storedBytes(ctx, near)
 	if err != nil {
 		return err
 	}
 
-	var atRest float64
-	cpu, elapsed, err := c.timed(func() (err error) {
-		for _, h := range []*sample.History{near, far} {
-			if err := c.setAge(ctx, h.Topic, restAgeMs); err != nil {
-				return err
+	var atRest, cpu, elapsed float64
+	for _, h := range []*sample.History{near, far} {
+		cpu, elapsed, err = c.timed(func() (err error) {
+			if err = c.setAge(ctx, h.Topic, restAgeMs); err == nil {
+				atRest, err = t.awaitRest(ctx, c, h, young)
 			}
-			if atRest, err = t.awaitRest(ctx, c, h, young); err != nil || atRest == 0 {
-				return err
-			}
+			return err
+		})
+		if err != nil || atRest == 0 {
+			break
 		}
-		return nil
-	})
+	}
 	switch {
 	case errors.Is(err, errRestIsLate):
 		t.warn("compression at rest found no time on this host, so the records count as uncompressed: try a quiet one, or raise --seconds")
@@ -95,8 +96,8 @@ func (t *trial) compress(ctx context.Context, c *cluster, near, far *sample.Hist
 	case atRest == 0:
 		t.warn("these records do not shrink at rest")
 	default:
-		t.Bytes.AtRest = atRest / float64(near.Total())
-		t.CPU.Compression = t.microseconds(cpu, elapsed, float64(near.Total()+far.Total()))
+		t.Bytes.AtRest = atRest / float64(far.Total())
+		t.CPU.Compression = t.microseconds(cpu, elapsed, float64(far.Total()))
 	}
 	return nil
 }
