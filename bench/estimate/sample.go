@@ -99,10 +99,11 @@ func (c *sampleCheck) run(ctx context.Context, path string) (err error) {
 	for _, warning := range estimate.Measured.Warnings {
 		fmt.Println("it warns: " + warning)
 	}
-	return c.compare(estimate.Measured.Bytes, estimate.Computed.Node, actual)
+	return c.compare(estimate.Measured.Costs, estimate.Computed.Node, actual)
 }
 
-func (c *sampleCheck) compare(b needs.Bytes, node needs.Node, actual observed) (missed error) {
+func (c *sampleCheck) compare(costs needs.Costs, node needs.Node, actual observed) (missed error) {
+	b := costs.Bytes
 	coresOffMax := coresTolerance
 	if c.onlyBytes {
 		coresOffMax = math.Inf(1)
@@ -123,6 +124,7 @@ func (c *sampleCheck) compare(b needs.Bytes, node needs.Node, actual observed) (
 		{"its network in, MB/s", node.NetworkIn / 1e6, actual.NetworkIn / 1e6, bytesTolerance},
 		{"its network out, MB/s", node.NetworkOut / 1e6, actual.NetworkOut / 1e6, bytesTolerance},
 		{"its cores", node.Cores, actual.Cores, coresOffMax},
+		{"of those, for compression", c.rate * costs.CPU.Compression / 1e6, actual.workerCores, math.Inf(1)}, // It tells where a miss is.
 	} {
 		off := row.estimated/row.actual - 1
 		fmt.Fprintf(w, "%s\t%s\t%s\t%+.1f %%\n", row.name, compare.Number(row.estimated), compare.Number(row.actual), 100*off)

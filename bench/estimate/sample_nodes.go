@@ -42,6 +42,7 @@ const (
 type observed struct {
 	needs.Bytes
 	needs.Node
+	workerCores float64
 }
 
 // site is three nodes in three racks with a topic.
@@ -116,7 +117,8 @@ func (c *sampleCheck) observeLife(ctx context.Context, o *observed) error {
 			return err
 		}
 		nodeSeconds := nodeCount * lifeTime.Seconds()
-		o.Cores += (all - s.brokersCPU()).Seconds() / nodeSeconds // The workers count in full, however far they have lagged.
+		o.workerCores = (all - s.brokersCPU()).Seconds() / nodeSeconds // They count in full, however far they have lagged.
+		o.Cores += o.workerCores
 		o.Batches = float64(sent.batchBytes.Load()) / records
 		o.Volume = grown.Written() / nodeSeconds
 		o.NetworkIn = (float64(sent.requestBytes.Load()) + grown.ToFollowers()) / nodeSeconds
